@@ -42,27 +42,31 @@ func listing(tb testing.TB, fs vfs.FS) []string {
 // was overwritten, deleted and compacted before.
 func TestRebuild(t *testing.T) {
 	t.Parallel()
-	tables := 0
+	const rounds, entries = 3, 50
 	for seed := range uint64(3) {
 		fs := vfs.NewMem()
 		cfg := testConfig(fs)
-		cfg.MemTableSize = 16 << 10
+		cfg.MemTableSize = 1 << 20
 		s := openStore(t, cfg)
 		input := &script{seed: seed}
-		for range 3 {
-			must(t, input.apply(s, 50))
-			must(t, s.Flush()) // for a table more, however fast the machine flushes
+		must(t, input.apply(s, entries))
+		must(t, s.h.db.Compact(t.Context(), []byte{prefixMeta}, []byte{0xff}, false))
+		s.h.compactions.Unregister() // what follows is left for Rebuild to merge
+		for round := uint64(2); round <= rounds; round++ {
+			must(t, input.apply(s, round*entries))
+			must(t, s.Flush())
 		}
 		commit(t, s, func(b *Batch) {
 			for id := range record.StreamID(16) { // else they are made up
 				b.PutStreamState(id, &record.StreamState{FirstSeq: 1, LastSeq: 1000})
 			}
 		})
-		must(t, s.PublishLocal(SnapshotMeta{Index: 151, Term: 1}))
+		must(t, s.PublishLocal(SnapshotMeta{Index: s.Applied().Index, Term: 1}))
 		want, applied := hashOf(t, s), s.Applied()
 		closeStore(t, s)
 		names, err := fs.List(testDir + "/db-1")
 		must(t, err)
+		tables := 0
 		for _, name := range names {
 			if strings.HasPrefix(name, "MANIFEST") {
 				must(t, flipBit(fs, testDir+"/db-1/"+name, 20))
@@ -71,6 +75,9 @@ func TestRebuild(t *testing.T) {
 				tables++
 			}
 		}
+		if tables <= rounds {
+			t.Errorf("seed %d: %d tables, want one of each of %d rounds, and one of the snapshot", seed, tables, rounds)
+		}
 		got, damage := rebuilt(t, fs)
 		if h := hashOf(t, got); h != want || len(damage) != 0 {
 			t.Errorf("seed %d: state %v, want %v; damage %v", seed, h, want, damage)
@@ -78,9 +85,6 @@ func TestRebuild(t *testing.T) {
 		if a := got.Applied(); a.Index != applied.Index || a.Fence != applied.Fence {
 			t.Errorf("seed %d: applied %+v, want %+v", seed, a, applied)
 		}
-	}
-	if tables < 6 {
-		t.Errorf("%d tables: the run does too little", tables)
 	}
 }
 
