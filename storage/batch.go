@@ -231,9 +231,6 @@ func (b *Batch) Commit() error {
 	if err := h.db.Apply(pb, pebble.NoSync); err != nil {
 		return h.wrap(fmt.Errorf("apply entry %d: %w", b.index, err))
 	}
-	for _, r := range b.ranges {
-		h.deleted.note(b.arena[r.start:r.mid], b.arena[r.mid:r.end])
-	}
 	s.mu.Lock()
 	// Covered is written by another goroutine.
 	next.Covered = s.applied.Covered

@@ -32,8 +32,7 @@ type handle struct {
 	refs   int  // guarded by Store.mu; the store itself holds one
 	remove bool // guarded by Store.mu; the files go when it is closed
 
-	unseen  int // bytes committed since room looked; guarded by Store.commitMu
-	deleted deletions
+	unseen  int           // bytes committed since room looked; guarded by Store.commitMu
 	eased   chan struct{} // a flush or a compaction has ended; cap 1
 	flushed flushes
 	flushes atomic.Uint64          // completed flushes

@@ -3,50 +3,34 @@ package storage
 import (
 	"context"
 	"errors"
-	"sync"
+	"math"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// maxSpans is how many ranges of deleted rows are remembered. With more, all are forgotten: what Pebble does by itself has
-// to do then.
-const maxSpans = 4096
+// The bounds of Reclaim follow Config.MemTableSize, as the sizes of new tables do.
+const (
+	// reclaimLeastPart: less than this part of a memtable is not worth a compaction.
+	reclaimLeastPart = 32
+	// reclaimMostTables: a span with more memtables of live messages is not compacted as a whole. They are written anew
+	// before any room comes back, on a disk that has little.
+	reclaimMostTables = 2
+)
 
-// deletions are the ranges of rows that were deleted since they were last taken. A deletion that goes on where another
-// one ended is one with it. Memory alone holds them: Pebble looks for all of them itself when it opens a database.
-type deletions struct {
-	mu    sync.Mutex
-	spans map[string]string // from the end of each, which it does not hold, to its start
-}
-
-func (d *deletions) note(start, end []byte) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.spans == nil || len(d.spans) >= maxSpans {
-		d.spans = make(map[string]string)
-	}
-	from, ok := d.spans[string(start)]
-	if ok {
-		delete(d.spans, string(start))
-	} else {
-		from = string(start)
-	}
-	d.spans[string(end)] = from
-}
-
-func (d *deletions) take() map[string]string {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	spans := d.spans
-	d.spans = nil
-	return spans
-}
-
-// Reclaim gives the room of deleted rows back to the disk. Pebble does that by itself for tables that lay below a deletion
-// when it was written out. What was written shortly before it, and is merged later, keeps its room until much more is
-// written, which a disk that is short of space does not allow. Reclaim ends early with ctx, and then has done a part.
+// Reclaim gives the room of deleted messages back to the disk. Pebble does that by itself only when much more is written,
+// which a disk that is short of space does not allow.
+//
+// It compacts the spans of messages whose tables take more than twice what the streams' counters say is left in them.
+// Nothing is remembered for that, so it is no matter how messages were deleted, or by which process. Reclaim ends early
+// with ctx, and then has done a part.
 func (s *Store) Reclaim(ctx context.Context) error {
 	if err := s.writable(); err != nil {
+		return err
+	}
+	edges, err := s.edges()
+	if err != nil {
 		return err
 	}
 	h, err := s.acquire()
@@ -54,18 +38,59 @@ func (s *Store) Reclaim(ctx context.Context) error {
 		return err
 	}
 	defer s.release(h)
-	var errs []error
-	for end, start := range h.deleted.take() {
-		err := ctx.Err()
-		if err == nil {
-			err = h.db.Compact(ctx, []byte(start), []byte(end), false)
+	table := uint64(s.cfg.MemTableSize)
+	r := reclaim{db: h.db, least: table / reclaimLeastPart, most: table * reclaimMostTables}
+	return h.wrap(r.between(ctx, edges))
+}
+
+// edge is a place among the message rows where those of a stream begin or end.
+type edge struct {
+	stream record.StreamID
+	seq    uint64
+	live   uint64 // bytes of the messages before it, of all streams
+}
+
+func (e edge) key() []byte { return messageKey(nil, e.stream, e.seq) }
+
+// edges returns all of them in the order of keys, between the lowest and the highest place there can be.
+func (s *Store) edges() ([]edge, error) {
+	edges, live := []edge{{}}, uint64(0)
+	err := s.Streams(func(r StreamRow) bool {
+		if st := &r.State; st.Messages > 0 {
+			edges = append(edges, edge{r.ID, st.FirstSeq, live}, edge{r.ID, st.LastSeq + 1, live + st.Bytes})
+			live += st.Bytes
 		}
-		if err != nil {
-			h.deleted.note([]byte(start), []byte(end))
-		}
-		if err != nil && !errors.Is(err, pebble.ErrCancelledCompaction) {
-			errs = append(errs, h.wrap(err))
-		}
+		return true
+	})
+	return append(edges, edge{math.MaxUint32, math.MaxUint64, live}), err
+}
+
+// reclaim looks for spans that are worth a compaction.
+type reclaim struct {
+	db    *pebble.DB
+	least uint64 // bytes that one must give back
+	most  uint64 // bytes that may be alive in one
+}
+
+func (r reclaim) worth(used, live uint64) bool { return live <= r.most && used >= 2*live+r.least }
+
+// between compacts from the first edge to the last, or else looks at each half: many small queues are one compaction, and
+// the dead head of a large one is found all the same.
+func (r reclaim) between(ctx context.Context, edges []edge) error {
+	if err := ctx.Err(); err != nil {
+		return err
 	}
-	return errors.Join(errs...)
+	from, to := edges[0], edges[len(edges)-1]
+	used, err := r.db.EstimateDiskUsage(from.key(), to.key())
+	if err != nil {
+		return err
+	}
+	if r.worth(used, to.live-from.live) {
+		return r.db.Compact(ctx, from.key(), to.key(), false)
+	}
+	if used < r.least || len(edges) == 2 {
+		return nil
+	}
+	mid := len(edges) / 2
+	return errors.Join(r.between(ctx, edges[:mid+1]), r.between(ctx, edges[mid:]))
 }

@@ -3,70 +3,146 @@ package storage
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
+	"slices"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// TestReclaim: what was written just before it was deleted gives its room back, wherever flushes fell; what is left stays.
+const reclaimMessage = 10 << 10
+
+// putNoise stores the messages 1 to n of a stream.
+func putNoise(t *testing.T, s *Store, id record.StreamID, n uint64) {
+	t.Helper()
+	commit(t, s, func(b *Batch) {
+		for seq := uint64(1); seq <= n; seq++ {
+			must(t, b.PutMessage(id, seq, noise(newRNG(uint64(id)<<32+seq), reclaimMessage)))
+		}
+	})
+}
+
+// flushAmongOthers flushes with rows that fill many blocks and take little room: Pebble compacts by itself a table that is
+// mostly deletions.
+func flushAmongOthers(t *testing.T, s *Store) {
+	t.Helper()
+	commit(t, s, func(b *Batch) {
+		for id := range record.ConsumerID(40) {
+			b.PutConsumer(1000, id, make([]byte, blockSize))
+		}
+	})
+	must(t, s.Flush())
+}
+
+func tableBytes(s *Store) int64 { return s.h.db.Metrics().Total().TablesSize }
+
+// TestReclaim: messages give their room back however they were deleted, over a restart, too; what is left stays.
 func TestReclaim(t *testing.T) {
 	t.Parallel()
-	const size, n = 10 << 10, 400
-	random := rand.NewChaCha8([32]byte{})
-	for _, flushEach := range []uint64{0, 7, 100, n} {
-		s := openStore(t, Config{FS: vfs.NewMem(), Dir: testDir, MemTableSize: 256 << 10})
-		put := func(seq uint64) {
-			body := make([]byte, size)
-			_, _ = random.Read(body) // never fails
-			msg := record.AppendMessage(nil, &record.Message{Time: 1, Subject: "s", Payload: body})
-			commit(t, s, func(b *Batch) { must(t, b.PutMessage(1, seq, msg)) })
-			if flushEach > 0 && seq%flushEach == 0 {
-				must(t, s.Flush())
+	for name, c := range map[string]struct {
+		streams record.StreamID
+		each    uint64
+		left    []uint64
+		remove  func(*Batch, record.StreamID) // nil: one by one
+	}{
+		"purged":            {1, 400, []uint64{400}, func(b *Batch, id record.StreamID) { b.DeleteMessages(id, 1, 399) }},
+		"stream deleted":    {1, 400, nil, (*Batch).DeleteStream},
+		"worked off":        {1, 400, nil, nil},
+		"first job stuck":   {1, 400, []uint64{1, 400}, nil},
+		"many small queues": {100, 5, []uint64{1}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cfg := Config{FS: vfs.NewMem(), Dir: testDir, MemTableSize: 16 << 20}
+			s := openStore(t, cfg)
+			for id := range c.streams {
+				putNoise(t, s, id, c.each)
 			}
-		}
-		for seq := range uint64(n) {
-			put(seq + 1)
-		}
-		for at := uint64(1); at < n; at += 100 { // in steps, as a sweep does
-			commit(t, s, func(b *Batch) { b.DeleteMessages(1, at, min(at+99, n-1)) })
-		}
-		must(t, s.Flush())
-		canceled, cancel := context.WithCancel(t.Context())
-		cancel()
-		if err := s.Reclaim(canceled); !errors.Is(err, context.Canceled) {
-			t.Fatalf("canceled: %v", err)
-		}
-		must(t, s.Reclaim(t.Context()))
-		for begin := time.Now(); s.Stats().DiskBytes > 20*size && time.Since(begin) < 10*time.Second; {
-			<-time.After(time.Millisecond) // Pebble removes files a little later
-		}
-		if got := s.Stats().DiskBytes; got > 20*size {
-			t.Errorf("flushed each %d: %d bytes on disk for one message of %d", flushEach, got, size)
-		}
-		if _, err := s.Message(1, n); err != nil {
-			t.Errorf("flushed each %d: the message that is left: %v", flushEach, err)
-		}
+			must(t, s.Flush())
+			n := uint64(len(c.left))
+			state := record.StreamState{FirstSeq: c.each + 1, LastSeq: c.each, Messages: n, Bytes: n * reclaimMessage}
+			if n > 0 {
+				state.FirstSeq = c.left[0]
+			}
+			for id := range c.streams {
+				commit(t, s, func(b *Batch) {
+					b.PutStreamState(id, &state)
+					if c.remove != nil {
+						c.remove(b, id)
+						return
+					}
+					for seq := uint64(1); seq <= c.each; seq++ {
+						if !slices.Contains(c.left, seq) {
+							b.DeleteMessage(id, seq)
+						}
+					}
+				})
+			}
+			flushAmongOthers(t, s)
+			closeStore(t, s)
+			s = openStore(t, cfg)
+			before := hashOf(t, s)
+			must(t, s.Reclaim(t.Context()))
+			live := int64(c.streams) * int64(state.Bytes)
+			if got := tableBytes(s); got > live+10*reclaimMessage {
+				t.Errorf("%d bytes of tables for messages of %d", got, live)
+			}
+			if got := hashOf(t, s); got != before {
+				t.Errorf("state %v, want %v", got, before)
+			}
+		})
 	}
 }
 
-// TestDeletionsAreRemembered: one after another is one, and there are never more than maxSpans.
-func TestDeletionsAreRemembered(t *testing.T) {
+// TestReclaimIsCanceled: a stop does not wait for it.
+func TestReclaimIsCanceled(t *testing.T) {
 	t.Parallel()
-	var d deletions
-	for _, s := range [][2]string{{"a", "c"}, {"x", "y"}, {"c", "d"}, {"d", "f"}} {
-		d.note([]byte(s[0]), []byte(s[1]))
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := openStore(t, testConfig(vfs.NewMem())).Reclaim(ctx); !errors.Is(err, context.Canceled) {
+		t.Errorf("%v, want it canceled", err)
 	}
-	if got := d.take(); len(got) != 2 || got["f"] != "a" || got["y"] != "x" {
-		t.Errorf("%v, want a to f and x to y", got)
+}
+
+// TestReclaimBesideALargeQueue: what was worked off is found although most of the state is alive, and only then is
+// anything written.
+func TestReclaimBesideALargeQueue(t *testing.T) {
+	t.Parallel()
+	const n, done = 400, 100
+	s := openStore(t, Config{FS: vfs.NewMem(), Dir: testDir, MemTableSize: 16 << 20})
+	putNoise(t, s, 1, n)
+	from := func(first uint64) {
+		commit(t, s, func(b *Batch) {
+			for seq := uint64(1); seq < first; seq++ {
+				b.DeleteMessage(1, seq)
+			}
+			left := n + 1 - first
+			b.PutStreamState(1, &record.StreamState{FirstSeq: first, LastSeq: n, Messages: left, Bytes: left * reclaimMessage})
+		})
+		flushAmongOthers(t, s)
+		must(t, s.Reclaim(t.Context()))
 	}
-	for i := range 3 * maxSpans {
-		d.note([]byte{byte(i >> 8), byte(i), 0}, []byte{byte(i >> 8), byte(i), 1})
+	from(1)
+	if got := s.Stats().Compactions; got != 0 {
+		t.Errorf("%d compactions with nothing deleted", got)
 	}
-	if got := d.take(); len(got) == 0 || len(got) > maxSpans {
-		t.Errorf("%d spans are remembered, want up to %d", len(got), maxSpans)
+	from(done + 1)
+	if got := tableBytes(s); got > (n-done+10)*reclaimMessage {
+		t.Errorf("%d bytes of tables for %d messages of %d", got, n-done, reclaimMessage)
+	}
+}
+
+// TestWorthCompacting tries each bound at its edge, and past it.
+func TestWorthCompacting(t *testing.T) {
+	t.Parallel()
+	r := reclaim{least: 10, most: 100}
+	for _, c := range []struct {
+		used, live uint64
+		want       bool
+	}{{10, 0, true}, {9, 0, false}, {50, 20, true}, {49, 20, false}, {1000, 100, true}, {1000, 101, false}} {
+		if got := r.worth(c.used, c.live); got != c.want {
+			t.Errorf("%d bytes alive of %d: %v, want %v", c.live, c.used, got, c.want)
+		}
 	}
 }
