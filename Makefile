@@ -28,9 +28,13 @@ SCALE    ?= 1
 OUT      ?= bin/bench-compare.md
 
 # The stages of `make ci`, in order. A target that has come to exist is added here.
-CI_STAGES := test vet lint planted sim race fuzz ci-kills ci-differential ci-conformance ci-chaos
+CI_STAGES := test vet lint planted sim race fuzz ci-kills ci-full-disks ci-differential ci-conformance ci-chaos
 # Packages that only drive processes of their own: the race detector would watch nothing but the driver.
 NORACE := /testenv/(bench|chaos|jepsen|process)(/|$$)
+
+# Runs a command that may mount without being root, and whose mounts end with it. Until then it holds on to those of
+# others: a power cut of `make chaos` at the same time waits for it.
+OWN_MOUNTS := unshare --map-root-user --mount
 
 # unbuilt fails plainly: a target that does nothing must not look like one that passed.
 unbuilt = @echo "make $@: not built yet: $(1)" >&2; exit 2
@@ -38,7 +42,7 @@ unbuilt = @echo "make $@: not built yet: $(1)" >&2; exit 2
 need = @test -d $(1) || { echo "make $@: not built yet: $(1) does not exist" >&2; exit 2; }
 
 .PHONY: help run cluster demo test race lint fmt vet arch ci fuzz bench benchcmp bench-compare bench-smoke \
-	conformance differential chaos kills chaos-power crash sim planted jepsen-compare security console-test vuln clean
+	conformance differential chaos kills chaos-power full-disks crash sim planted jepsen-compare security console-test vuln clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' Makefile
@@ -108,6 +112,9 @@ kills: ## the same, kills only: KILLS of the leader, ALL of everybody
 chaos-power: ## the same to a build in which SIGKILL is a power cut: what was not synced is lost (KILLS= ALL=)
 	KILLS=$(KILLS) ALL=$(ALL) go test -count=1 -v -timeout 80m -run '^TestNothingAckedIsLostByPowerCuts$$' ./testenv/chaos
 
+full-disks: ## real processes with the default settings, each on a tmpfs that gets full (Linux; 4 GiB of memory)
+	TMPFS=1 go test -count=1 -v -timeout 20m -exec '$(OWN_MOUNTS)' -run '^TestTmpfs' ./testenv/chaos
+
 conformance: ## nats.go's suites against Holdfast, by testenv/conformance/expected.tsv (CORE=1, ARGS="-run X -jobs 4")
 	cd testenv/conformance && go vet ./... && go test -count=1 ./... && \
 	  go run ./cmd/conformance $(if $(CORE),-core) $(ARGS)
@@ -128,9 +135,11 @@ vuln: ## known vulnerabilities (needs the vulnerability database; not part of ci
 	$(TOOL) govulncheck ./...
 
 # What CI takes of the long runs. Their seeds are fixed: a failure repeats.
-.PHONY: ci-kills ci-differential ci-conformance ci-chaos
+.PHONY: ci-kills ci-full-disks ci-differential ci-conformance ci-chaos
 ci-kills:
 	$(MAKE) kills KILLS=3 ALL=2
+ci-full-disks:
+	@if $(OWN_MOUNTS) true; then $(MAKE) full-disks; else echo "full-disks NOT RUN: no mount namespace on this machine"; fi
 ci-differential:
 	$(MAKE) differential SEEDS=10
 ci-conformance:

@@ -23,6 +23,7 @@
 //	kills        SIGKILL of the leader, and of all
 //	power cuts   the same to a build (tag powerloss) in which it loses what was not synced
 //	disks        the leader's syncs fail, or hang: the process ends by itself
+//	full disks   a tmpfs for each node, filled by load or by another program; with large jobs of their own
 //
 // What levels leader and none lost is counted, not judged: losing some is their contract.
 package chaos

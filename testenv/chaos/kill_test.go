@@ -35,6 +35,12 @@ func must(t *testing.T, what string, err error) {
 // HOLDFAST_BIN if it needs none.
 func newCluster(ctx context.Context, t *testing.T, tags ...string) *process.Cluster {
 	t.Helper()
+	return newClusterWith(ctx, t, []string{"--disk-ballast", "0"}, tags...)
+}
+
+// newClusterWith is newCluster with these flags for every node, and no others.
+func newClusterWith(ctx context.Context, t *testing.T, flags []string, tags ...string) *process.Cluster {
+	t.Helper()
 	dir := t.TempDir()
 	bin := os.Getenv("HOLDFAST_BIN")
 	if bin == "" || len(tags) > 0 {
@@ -44,7 +50,7 @@ func newCluster(ctx context.Context, t *testing.T, tags ...string) *process.Clus
 		must(t, "building", err)
 		t.Logf("built in %v", time.Since(begin).Round(time.Millisecond))
 	}
-	c, err := process.New(process.Config{Bin: bin, Dir: dir, Nodes: 3, Args: []string{"--disk-ballast", "0"}})
+	c, err := process.New(process.Config{Bin: bin, Dir: dir, Nodes: 3, Args: flags})
 	must(t, "preparing the cluster", err)
 	t.Cleanup(func() {
 		if t.Failed() {

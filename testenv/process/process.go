@@ -257,7 +257,7 @@ type Status struct {
 
 // Raft returns the groups of a node.
 func (n *Node) Raft(ctx context.Context) ([]Status, error) {
-	b, err := n.get(ctx, "/raft")
+	b, err := n.Get(ctx, "/raft")
 	if err != nil {
 		return nil, err
 	}
@@ -266,7 +266,8 @@ func (n *Node) Raft(ctx context.Context) ([]Status, error) {
 	return out, err
 }
 
-func (n *Node) get(ctx context.Context, path string) ([]byte, error) {
+// Get asks the admin listener for a path and returns the body; any status but 200 is an error.
+func (n *Node) Get(ctx context.Context, path string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.Admin+path, nil)
@@ -290,7 +291,7 @@ func (n *Node) Ready(ctx context.Context) error {
 	if !n.Running() {
 		return fmt.Errorf("node %s does not run; its log ends:\n%s", n.ID, n.Log(2000))
 	}
-	_, err := n.get(ctx, "/readyz")
+	_, err := n.Get(ctx, "/readyz")
 	return err
 }
 
