@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -64,13 +63,20 @@ type node struct {
 	next *diskError
 
 	mu struct {
-		lock sync.Mutex
+		lock bubbleLock
 
 		fs      *vfs.MemFS
 		host    *Host // nil while down
 		planner *planner
 	}
 }
+
+// bubbleLock is a mutex that may be held while virtual time passes, as it does in a start on a disk that fails. That time
+// stands still as long as anybody waits for a sync.Mutex.
+type bubbleLock chan struct{}
+
+func (l bubbleLock) Lock()   { l <- struct{}{} }
+func (l bubbleLock) Unlock() { <-l }
 
 func (n *node) host() *Host {
 	n.mu.lock.Lock()
@@ -98,7 +104,7 @@ func newWorld(t *testing.T, nodes int) *world {
 	for i := range nodes {
 		n := &node{w: w, name: string(rune('a' + i)), fatal: make(chan error, 16)}
 		n.machine.at = w.start
-		n.mu.fs = vfs.NewCrashableMem()
+		n.mu.lock, n.mu.fs = make(bubbleLock, 1), vfs.NewCrashableMem()
 		w.nodes = append(w.nodes, n)
 	}
 	return w
@@ -191,6 +197,22 @@ func (n *node) start() error {
 	}
 	n.mu.host = h
 	return nil
+}
+
+// TestStartMayTakeTime: who asks for a node meanwhile does not stop the clock.
+func TestStartMayTakeTime(t *testing.T) {
+	bubble(t, 1, func(w *world) {
+		n, asked := w.nodes[0], make(chan *Host)
+		n.down()
+		w.tune = func(*Config) {
+			go func() { asked <- n.host() }()
+			w.pause(time.Second)
+		}
+		n.up()
+		if <-asked == nil {
+			w.t.Error("the start was not waited for")
+		}
+	})
 }
 
 // down stops a node cleanly.
