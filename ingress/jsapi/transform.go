@@ -154,7 +154,8 @@ func wildcardPositions(src string) []int {
 	return pos
 }
 
-// Apply returns the subject rewritten, or false when the source does not match it.
+// Apply returns the subject rewritten, or false when the source does not match it or nothing is
+// left of it, as of a token of delimiters that is split.
 func (t *Transform) Apply(subject string) (string, bool) {
 	if !SubjectMatches(t.src, subject) {
 		return "", false
@@ -175,7 +176,7 @@ func (t *Transform) Apply(subject string) (string, bool) {
 		}
 		tt.write(&b, subject, toks)
 	}
-	return b.String(), true
+	return b.String(), b.Len() > 0
 }
 
 func (t *transformTok) write(b *strings.Builder, subject string, toks []string) {

@@ -131,6 +131,7 @@ func FuzzTransform(f *testing.F) {
 	for _, tc := range transforms() {
 		f.Add(tc[0], tc[1], "a.bcd")
 	}
+	f.Add("*", "{{split(1,-)}}", "-")
 	f.Fuzz(func(t *testing.T, src, dest, subject string) {
 		tr, err := ParseTransform(src, dest)
 		if err != nil {
