@@ -3,8 +3,6 @@ package node
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -60,27 +58,6 @@ type sighting struct {
 
 // flapWindow is how long a failure counts against a node.
 const flapWindow = 10 * time.Minute
-
-// observe keeps what gossip says, and gives the hub the routes to the others.
-func (n *Node) observe() {
-	for members := range n.gossip.Changes() {
-		n.members.Store(&members)
-		var routes []string
-		for _, m := range members {
-			if m.NodeID == n.cfg.NodeID || m.Status != discovery.Alive {
-				continue
-			}
-			n.heard.Store(m.NodeID, m.Tags.RaftAddr)
-			if m.Tags.RouteAddr != "" {
-				routes = append(routes, "nats://"+m.Tags.RouteAddr)
-			}
-		}
-		slices.Sort(routes)
-		if err := n.hub.SetRoutes(routes); err != nil {
-			n.log.Warn("setting the routes of the hub", zap.Strings("routes", routes), zap.Error(err))
-		}
-	}
-}
 
 // peers returns the members that gossip knows.
 func (n *Node) peers() []discovery.Member {
@@ -310,58 +287,4 @@ func (n *Node) desired() (membership.Desired, uint64) {
 	}
 	slices.Sort(d.Voters)
 	return d, row.Version
-}
-
-// handOver gives a group to another node, to the best one if to is empty, if it can take it.
-func (n *Node) handOver(ctx context.Context, g *replication.Group, to string) {
-	ctx, cancel := context.WithTimeout(ctx, resignTimeout)
-	defer cancel()
-	if err := g.Transfer(ctx, to); err != nil && !errors.Is(err, record.ErrNotLeader) {
-		n.log.Info("group not handed over", zap.Uint32("group", g.ID()), zap.Error(err))
-	}
-}
-
-// handOverAll gives away every group that this node leads.
-func (n *Node) handOverAll(ctx context.Context) {
-	for _, g := range slices.Backward(n.host.Groups()) { // group 0 last: it knows where the others went
-		if g.Term() != nil && len(g.Status().Members) > 1 {
-			n.handOver(ctx, g, "")
-		}
-	}
-}
-
-// linkPatience is how long a leader may be without its hub link before it gives
-// leadership to a node whose link lives.
-const linkPatience = time.Second
-
-// watchLink gives leadership away while the hub link is down, that of group 0 too: its leader answers clients as well,
-// over the link. Nobody knows whose link lives, so any other voter will do, another one each time: one without a link
-// gives the group on at once.
-func (n *Node) watchLink(ctx context.Context) {
-	n.every(ctx, linkPatience/4, func() bool {
-		since, down := n.server.LinkDown()
-		if !down || time.Since(since) <= linkPatience {
-			return true
-		}
-		for _, g := range slices.Backward(n.host.Groups()) {
-			if to := n.anyOther(g); g.Term() != nil && to != "" {
-				n.handOver(ctx, g, to)
-			}
-		}
-		return true
-	})
-}
-
-// anyOther returns a voter of a group by chance, this node left out; "" if there is no other.
-func (n *Node) anyOther(g *replication.Group) string {
-	var others []string
-	for _, m := range g.Status().Members {
-		if m.Voter && m.Node != n.cfg.NodeID {
-			others = append(others, m.Node)
-		}
-	}
-	if len(others) == 0 {
-		return ""
-	}
-	return others[rand.IntN(len(others))] //nolint:gosec // no secret
 }

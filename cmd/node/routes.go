@@ -2,9 +2,11 @@ package node
 
 import (
 	"encoding/json"
+	"slices"
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -27,5 +29,26 @@ func (n *Node) fixedRoutes() {
 	})
 	if err := n.hub.SetRoutes(routes); err != nil {
 		n.log.Warn("setting the routes of the hub", zap.Strings("routes", routes), zap.Error(err))
+	}
+}
+
+// observe keeps what gossip says, and gives the hub the routes to the others.
+func (n *Node) observe() {
+	for members := range n.gossip.Changes() {
+		n.members.Store(&members)
+		var routes []string
+		for _, m := range members {
+			if m.NodeID == n.cfg.NodeID || m.Status != discovery.Alive {
+				continue
+			}
+			n.heard.Store(m.NodeID, m.Tags.RaftAddr)
+			if m.Tags.RouteAddr != "" {
+				routes = append(routes, "nats://"+m.Tags.RouteAddr)
+			}
+		}
+		slices.Sort(routes)
+		if err := n.hub.SetRoutes(routes); err != nil {
+			n.log.Warn("setting the routes of the hub", zap.Strings("routes", routes), zap.Error(err))
+		}
 	}
 }

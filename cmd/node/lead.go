@@ -1,0 +1,179 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// handler leads a group through ingress.
+func (n *Node) handler(group uint32) replication.Handler { //nolint:ireturn // as the port wants it
+	if group == replication.Metadata {
+		return nil
+	}
+	return leader{n, group}
+}
+
+type leader struct {
+	n     *Node
+	group uint32
+}
+
+// Lead implements replication.Handler.
+func (l leader) Lead(ctx context.Context, t *replication.Term) {
+	select {
+	case <-l.n.ready:
+	case <-ctx.Done():
+		return
+	}
+	l.n.server.Lead(ctx, l.group, t, rows{l.n.host.Group(l.group).Reader()})
+}
+
+func (n *Node) startIngress(context.Context) error {
+	minAck, err := jsapi.ParseAckLevel(n.cfg.MinAck)
+	if err != nil {
+		return fmt.Errorf("min-ack: %w", err)
+	}
+	n.server, err = ingress.New(ingress.Config{
+		Node: n.cfg.NodeID, Domain: n.hub.Domain(), Version: Version, MinAck: minAck, Groups: uint32(n.cfg.Groups),
+		Voters: n.voters, Resign: n.resign, Cluster: n.cluster, ReadIndex: n.readIndex,
+		Open:        n.open,
+		Full:        n.disk.Refusing,
+		AgesTrusted: n.agesTrusted, Now: n.clusterTime,
+		Logger: n.log.Named("ingress"),
+	}, natsHub{n.hub, n.cfg.NodeID, n.log}, n.meta, func(group uint32) ingress.Store {
+		return rows{n.host.Group(group).Reader()}
+	})
+	if err != nil {
+		return err
+	}
+	close(n.ready)
+	return nil
+}
+
+func (n *Node) voters(group uint32) int {
+	voters := 0
+	if g := n.host.Group(group); g != nil {
+		for _, m := range g.Status().Members {
+			if m.Voter {
+				voters++
+			}
+		}
+	}
+	return voters
+}
+
+// cluster describes a group by node ids; a node alone shows only its name.
+func (n *Node) cluster(group uint32) *jsapi.ClusterInfo {
+	g := n.host.Group(group)
+	if g == nil {
+		return nil
+	}
+	st := g.Status()
+	info := &jsapi.ClusterInfo{Leader: st.Leader}
+	if len(st.Members) < 2 {
+		return info
+	}
+	info.Name = "holdfast"
+	progress := make(map[string]replication.Progress)
+	for _, p := range g.Progress() {
+		progress[p.Server] = p
+	}
+	for _, m := range st.Members {
+		if m.Node == st.Leader {
+			continue
+		}
+		p := progress[m.Server]
+		peer := jsapi.PeerInfo{Name: m.Node, Peer: m.Node, Active: max(p.Contact, 0)}
+		peer.Lag = st.LastLog - min(p.Match, st.LastLog)
+		peer.Current = peer.Lag == 0
+		info.Replicas = append(info.Replicas, peer)
+	}
+	return info
+}
+
+// resignTimeout bounds one try to hand a group over.
+const resignTimeout = 5 * time.Second
+
+// resign gives the leadership of a group away.
+func (n *Node) resign(group uint32) {
+	n.wg.Go(func() {
+		ctx, cancel := context.WithTimeout(n.ctx, resignTimeout)
+		defer cancel()
+		if err := n.host.Group(group).Transfer(ctx, ""); err != nil {
+			n.log.Warn("handing a group over", zap.Uint32("group", group), zap.Error(err))
+		}
+	})
+}
+
+func (n *Node) readIndex(ctx context.Context, group uint32) error {
+	index, err := n.host.LeaderApplied(ctx, group)
+	if err != nil {
+		return err
+	}
+	return n.host.Group(group).WaitApplied(ctx, index)
+}
+
+// handOver gives a group to another node, to the best one if to is empty, if it can take it.
+func (n *Node) handOver(ctx context.Context, g *replication.Group, to string) {
+	ctx, cancel := context.WithTimeout(ctx, resignTimeout)
+	defer cancel()
+	if err := g.Transfer(ctx, to); err != nil && !errors.Is(err, record.ErrNotLeader) {
+		n.log.Info("group not handed over", zap.Uint32("group", g.ID()), zap.Error(err))
+	}
+}
+
+// handOverAll gives away every group that this node leads.
+func (n *Node) handOverAll(ctx context.Context) {
+	for _, g := range slices.Backward(n.host.Groups()) { // group 0 last: it knows where the others went
+		if g.Term() != nil && len(g.Status().Members) > 1 {
+			n.handOver(ctx, g, "")
+		}
+	}
+}
+
+// linkPatience is how long a leader may be without its hub link before it gives
+// leadership to a node whose link lives.
+const linkPatience = time.Second
+
+// watchLink gives leadership away while the hub link is down, that of group 0 too: its leader answers clients as well,
+// over the link. Nobody knows whose link lives, so any other voter will do, another one each time: one without a link
+// gives the group on at once.
+func (n *Node) watchLink(ctx context.Context) {
+	n.every(ctx, linkPatience/4, func() bool {
+		since, down := n.server.LinkDown()
+		if !down || time.Since(since) <= linkPatience {
+			return true
+		}
+		for _, g := range slices.Backward(n.host.Groups()) {
+			if to := n.anyOther(g); g.Term() != nil && to != "" {
+				n.handOver(ctx, g, to)
+			}
+		}
+		return true
+	})
+}
+
+// anyOther returns a voter of a group by chance, this node left out; "" if there is no other.
+func (n *Node) anyOther(g *replication.Group) string {
+	var others []string
+	for _, m := range g.Status().Members {
+		if m.Voter && m.Node != n.cfg.NodeID {
+			others = append(others, m.Node)
+		}
+	}
+	if len(others) == 0 {
+		return ""
+	}
+	return others[rand.IntN(len(others))] //nolint:gosec // no secret
+}

@@ -1,0 +1,58 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/discovery"
+)
+
+// Stop ends the node; it is idempotent.
+func (n *Node) Stop(ctx context.Context) error {
+	n.once.Do(func() { n.failed = n.stop(ctx) })
+	return n.failed
+}
+
+const (
+	// settleTimeout bounds the answering of publishes that are on their way, before a stop.
+	settleTimeout = 2 * time.Second
+	// handOverTimeout bounds the handing over of all groups before a stop.
+	handOverTimeout = 5 * time.Second
+)
+
+func (n *Node) stop(ctx context.Context) error {
+	var errs []error
+	if n.gossip != nil {
+		// Nobody shall count on this node from here on.
+		_ = n.gossip.SetTags(func(t *discovery.Tags) { t.Draining = true })
+	}
+	if n.server != nil {
+		n.server.Drain() // what ends from here on ends with "Server Shutdown"
+		settle, cancel := context.WithTimeout(ctx, settleTimeout)
+		n.server.Settle(settle)
+		cancel()
+	}
+	if n.host != nil {
+		over, cancel := context.WithTimeout(ctx, handOverTimeout)
+		n.handOverAll(over) // a planned change of leader takes milliseconds, an unplanned one seconds
+		cancel()
+		errs = append(errs, n.host.Shutdown()) // ends the terms: every publish is answered
+	}
+	n.cancel()
+	if n.gossip != nil {
+		n.gossip.Shutdown()
+	}
+	if n.server != nil {
+		n.server.Close()
+	}
+	if n.hub != nil {
+		n.hub.Stop() // after the answers above could leave
+	}
+	n.wg.Wait()
+	if n.admin != nil {
+		errs = append(errs, n.admin.close()) // late: it tells of the stop while it goes on
+	}
+	errs = append(errs, n.lock.Release()) // last: a successor may use the directory
+	return errors.Join(errs...)
+}
