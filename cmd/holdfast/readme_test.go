@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestReadmeFlags checks that the README's table of settings is what the command line says.
+// TestReadmeFlags checks that the table of flags in docs/configuration.md matches the command line.
 func TestReadmeFlags(t *testing.T) {
 	t.Parallel()
 	var c cli
@@ -43,14 +43,14 @@ func TestReadmeFlags(t *testing.T) {
 			}
 		}
 	}
-	b, err := os.ReadFile("../../README.md")
+	b, err := os.ReadFile("../../docs/configuration.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, rest, _ := strings.Cut(string(b), "<!-- flags: checked by a test -->\n")
 	got, _, found := strings.Cut(rest, "<!-- end of flags -->")
 	if diff := cmp.Diff(want.String(), got); diff != "" || !found {
-		t.Errorf("the README's table of flags (-command line +README):\n%s\nIt should be:\n%s", diff,
+		t.Errorf("the flags in docs/configuration.md (-command line +document):\n%s\nIt should be:\n%s", diff,
 			want.String())
 	}
 }
