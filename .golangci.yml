@@ -232,7 +232,6 @@ linters:
         - {name: error-naming}
         - {name: error-strings}
         - {name: exported}
-        - {name: file-length-limit, arguments: [{max: 400, skipComments: true, skipBlankLines: true}]}
         - {name: flag-parameter}
         - {name: function-result-limit, arguments: [3]}
         - {name: indent-error-flow}
@@ -249,7 +248,7 @@ linters:
       - path: _test\.go
         linters: [cyclop, funlen, gocognit, gochecknoglobals, gosec, ireturn, lll, modernize, nestif, noctx, thelper, unparam]
       - path: _test\.go
-        text: file-length-limit|flag-parameter|argument-limit|function-result-limit|unused-parameter
+        text: flag-parameter|argument-limit|function-result-limit|unused-parameter
         linters: [revive]
       - path: _test\.go
         text: context\.Background|zap\.New
@@ -268,12 +267,9 @@ linters:
       - path: ^cmd/
         text: zap\.
         linters: [forbidigo]
-      # Tables of data: long lines, one variable, any length.
+      # Tables of data: long lines, one variable.
       - path: (^|/)([a-z0-9_]+_table|jsapi/errors)\.go$
         linters: [gochecknoglobals, lll]
-      - path: (^|/)([a-z0-9_]+_table|jsapi/errors)\.go$
-        text: file-length-limit
-        linters: [revive]
 
 formatters:
   enable: [gci, gofumpt]

@@ -81,7 +81,7 @@ lint: ## golangci-lint, as .golangci.yml says
 fmt: ## format the tree (gofumpt, import order)
 	$(TOOL) golangci-lint fmt
 
-arch: ## imports, file sizes, package comments, README links
+arch: ## imports, package comments, README links
 	go test -count=1 -run '^TestArch' ./testenv
 
 fuzz: ## every fuzz target for FUZZTIME (ONLY=regexp)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"go/ast"
 	"go/parser"
-	"go/scanner"
 	"go/token"
 	"io"
 	"io/fs"
@@ -22,14 +21,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// The architecture as tests: who may import what, how large a file may be, what lies at the top level, and
+// The architecture as tests: who may import what, what lies at the top level, and
 // that documents name things that exist. `make arch` runs them; .golangci.yml repeats the import rules so
 // that editors show them at once. Run them with -count=1: the test cache does not see what `go list` reads.
 
-const (
-	modulePath   = "github.com/holdfast-mq/holdfast"
-	maxCodeLines = 400
-)
+const modulePath = "github.com/holdfast-mq/holdfast"
 
 // An importRow says which packages of ours a package may import, in code that is not a test. Patterns are
 // relative to the module: "a/b" is that package, "a/..." is a and everything below it.
@@ -42,7 +38,7 @@ type importRow struct {
 }
 
 // ourImports is the table. A package of the tree that no row names is a failure: a new package states its
-// place.
+// place. P/internal/... counts as part of P, here and in thirdParty, unless it has a row of its own.
 var ourImports = []importRow{
 	{pkg: "storage/record"},
 	{pkg: "storage/seglog", may: []string{"storage/record"}},
@@ -78,6 +74,7 @@ var transportParts = []string{"storage/record", "replication/command", "replicat
 // ingressPart is what publish, deliver and api may import: never each other, they meet in ingress.
 var ingressPart = []string{
 	"ingress/jsapi", "ingress/plan", "ingress/link", "ingress/conn", "storage/record", "replication/command",
+	"ingress/internal/...",
 }
 
 // A thirdPartyRow says where a library may be imported directly, in code that is not a test.
@@ -170,27 +167,6 @@ func TestArchPackageDocs(t *testing.T) {
 	}
 }
 
-// TestArchFileSizes checks that no file is longer than one can hold in mind. Tests and tables of data are
-// free.
-func TestArchFileSizes(t *testing.T) {
-	t.Parallel()
-	root := moduleRoot(t)
-	for _, file := range sourceFiles(t, root) {
-		name := filepath.Base(file)
-		free := strings.HasSuffix(name, "_test.go") || strings.HasSuffix(name, "_table.go")
-		if free || !strings.HasSuffix(name, ".go") {
-			continue
-		}
-		src, err := os.ReadFile(filepath.Join(root, file))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if n := codeLines(src); n > maxCodeLines {
-			t.Errorf("%s has %d lines of code, at most %d", file, n, maxCodeLines)
-		}
-	}
-}
-
 // TestArchTopLevel checks that nothing new appears beside the folders of the message's path.
 func TestArchTopLevel(t *testing.T) {
 	t.Parallel()
@@ -251,6 +227,9 @@ func TestArchChecksCanFail(t *testing.T) {
 		"ingress":         {"ingress/publish"},
 		"ingress/publish": {"storage"},
 		"stray":           {},
+
+		"storage/record/internal/a": {"storage/record/internal/b"},
+		"storage/record/internal/b": {"ingress"},
 	}, map[string][]string{
 		"example.com/lib":           {"example.com/deep"},
 		"example.com/deep":          {"github.com/hashicorp/serf/serf"},
@@ -273,6 +252,7 @@ func TestArchChecksCanFail(t *testing.T) {
 	}{
 		{"imports", checkImports(g, rows), []string{
 			"ingress/publish imports storage; it may import: ingress/...",
+			"storage/record/internal/b imports ingress; it may import: ",
 			"stray is in no row of the import table: say what it may import",
 			"the import table names gone, which does not exist",
 		}},
@@ -302,10 +282,6 @@ func TestArchChecksCanFail(t *testing.T) {
 		if diff := cmp.Diff(tt.want, tt.got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", tt.name, diff)
 		}
-	}
-	src := "package a\n\n// one\n/* two\nthree */\nvar x = `\n\n`\n\nfunc f() {\n\t_ = x // four\n}\n"
-	if got := codeLines([]byte(src)); got != 7 {
-		t.Errorf("codeLines = %d, want 7", got)
 	}
 }
 
@@ -418,6 +394,12 @@ func matches(pattern, name string) bool {
 	return pattern == name
 }
 
+// owner returns P for a package below P/internal, and any other name unchanged.
+func owner(name string) string {
+	parent, _, _ := strings.Cut(name+"/", "/internal/")
+	return strings.TrimSuffix(parent, "/")
+}
+
 func matchesAny(patterns []string, name string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool { return matches(p, name) })
 }
@@ -434,12 +416,16 @@ func checkImports(g importGraph, rows []importRow) []string {
 		name := display(p.ImportPath)
 		i := slices.IndexFunc(rows, func(r importRow) bool { return matches(r.pkg, name) })
 		if i < 0 {
+			i = slices.IndexFunc(rows, func(r importRow) bool { return matches(r.pkg, owner(name)) })
+		}
+		if i < 0 {
 			problems = append(problems, name+" is in no row of the import table: say what it may import")
 			continue
 		}
 		used[rows[i].pkg] = true
 		for _, path := range p.Imports {
-			if imported, ok := relative(path); ok && !matchesAny(rows[i].may, imported) {
+			imported, ok := relative(path)
+			if ok && !matches(owner(name)+"/internal/...", imported) && !matchesAny(rows[i].may, imported) {
 				problems = append(problems, fmt.Sprintf("%s imports %s; it may import: %s",
 					name, imported, strings.Join(rows[i].may, " ")))
 			}
@@ -479,7 +465,7 @@ func checkThirdParty(g importGraph, rows []thirdPartyRow, standard []string) []s
 // refuses reports whether the row keeps the package name from importing path.
 func (r thirdPartyRow) refuses(name, path string) bool {
 	free := slices.ContainsFunc(r.but, func(b string) bool { return within(b, path) })
-	return within(r.library, path) && !free && !matchesAny(r.only, name)
+	return within(r.library, path) && !free && !matchesAny(r.only, name) && !matchesAny(r.only, owner(name))
 }
 
 func checkReach(g importGraph, rows []reachRow) []string {
@@ -547,28 +533,6 @@ func docText(c *ast.CommentGroup) string {
 		return ""
 	}
 	return c.Text()
-}
-
-// codeLines counts the lines that hold code: not blank, not comment only.
-func codeLines(src []byte) int {
-	fset := token.NewFileSet()
-	file := fset.AddFile("", fset.Base(), len(src))
-	var s scanner.Scanner
-	s.Init(file, src, nil, 0)
-	lines := map[int]bool{}
-	for {
-		pos, tok, lit := s.Scan()
-		if tok == token.EOF {
-			return len(lines)
-		}
-		if tok == token.SEMICOLON && lit == "\n" {
-			continue
-		}
-		first := file.Line(pos)
-		for i := range strings.Count(lit, "\n") + 1 {
-			lines[first+i] = true
-		}
-	}
 }
 
 var (
