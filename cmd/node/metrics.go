@@ -47,6 +47,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	collectDisk(e, c.n.disk.Status())
 	c.collectIngress(e)
 	c.collectTransport(e)
+	c.n.collectRejections(e)
 }
 
 // emitter sends series whose labels are pairs of name and value.

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/secret"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
@@ -42,6 +43,9 @@ type Node struct {
 	once   sync.Once
 	failed error
 
+	keyring    *secret.Keyring // nil without a cluster secret
+	rejections *secret.Rejections
+
 	gossip  *discovery.Discovery // nil with fixed membership
 	members atomic.Pointer[[]discovery.Member]
 	fixed   map[string]string // Raft addresses of a fixed membership
@@ -72,7 +76,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		balance: newBalance(),
 	}
 	for _, step := range []func(context.Context) error{
-		n.claim, n.watchDisk, n.startGroups, n.startHub, n.startIngress, n.join, n.startAdmin,
+		n.loadSecrets, n.claim, n.watchDisk, n.startGroups, n.startHub, n.startIngress, n.join, n.startAdmin,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, errors.Join(err, n.Stop(ctx))
