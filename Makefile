@@ -26,9 +26,18 @@ BENCHTIME ?= 100ms
 ROUNDS   ?= 3
 SCALE    ?= 1
 OUT      ?= bin/bench-compare.md
+SOAK_KILLS ?= 3
+SOAK_ALL   ?= 2
 
-# The stages of `make ci`, in order. A target that has come to exist is added here.
-CI_STAGES := test vet lint planted sim race fuzz ci-kills ci-full-disks ci-differential ci-conformance ci-chaos
+# The stages of `make ci` and `make soak`, in order. STAGES="a b" runs only those.
+CI_STAGES := vet lint test
+CI_STAGES += ci-sim ci-race ci-kills ci-differential ci-conformance
+
+SOAK_STAGES := soak-test race planted fuzz sim
+SOAK_STAGES += soak-kills soak-full-disks soak-chaos differential soak-conformance
+
+# Packages that CI runs under the race detector.
+CONCURRENT := ./cmd/node/... ./discovery/... ./ingress/... ./replication/transport/...
 # Packages that only drive processes of their own: the race detector would watch nothing but the driver.
 NORACE := /testenv/(bench|chaos|jepsen|process)(/|$$)
 
@@ -41,7 +50,7 @@ unbuilt = @echo "make $@: not built yet: $(1)" >&2; exit 2
 # need is for a target whose code is a package of this tree.
 need = @test -d $(1) || { echo "make $@: not built yet: $(1) does not exist" >&2; exit 2; }
 
-.PHONY: help run cluster demo test race lint fmt vet arch ci fuzz bench benchcmp bench-compare bench-smoke \
+.PHONY: help run cluster demo test race lint fmt vet arch ci soak fuzz bench benchcmp bench-compare bench-smoke \
 	conformance differential chaos kills chaos-power full-disks crash sim planted jepsen-compare security console-test vuln clean
 
 help: ## list the targets
@@ -64,7 +73,7 @@ bin/holdfast:
 
 ## Test it.
 
-test: ## all tests, shuffled (PKG=./storage/...)
+test: ## the fast tests, shuffled (PKG=./storage/...; SOAK=1 adds the long ones)
 	go test -shuffle=on -timeout 10m -count=1 $(PKG)
 	$(if $(filter ./...,$(PKG)),cd testenv/lazyfs && go vet ./... && go test -shuffle=on -timeout 10m -count=1 ./...)
 
@@ -134,31 +143,39 @@ console-test: ## the console in a real browser engine
 vuln: ## known vulnerabilities (needs the vulnerability database; not part of ci)
 	$(TOOL) govulncheck ./...
 
-# What CI takes of the long runs. Their seeds are fixed: a failure repeats.
-.PHONY: ci-kills ci-full-disks ci-differential ci-conformance ci-chaos
+ci: ## everything a change must pass; fixed seeds (STAGES="lint test")
+	@MAKE='$(MAKE)' .ci/stages ci $(or $(STAGES),$(CI_STAGES))
+
+soak: ## the long and the random checks (STAGES="fuzz sim"; sizes: docs/testing.md)
+	@MAKE='$(MAKE)' .ci/stages soak $(or $(STAGES),$(SOAK_STAGES))
+
+# Short runs for CI. Their seeds are fixed.
+.PHONY: ci-sim ci-race ci-kills ci-differential ci-conformance
+ci-sim:
+	$(MAKE) sim SEEDS=10
+ci-race:
+	$(MAKE) race PKG="$(CONCURRENT)"
 ci-kills:
-	$(MAKE) kills KILLS=3 ALL=2
-ci-full-disks:
-	@if $(OWN_MOUNTS) true; then $(MAKE) full-disks; else echo "full-disks NOT RUN: no mount namespace on this machine"; fi
+	$(MAKE) kills KILLS=1 ALL=1
 ci-differential:
-	$(MAKE) differential SEEDS=10
+	$(MAKE) differential SEEDS=3
 ci-conformance:
 	$(MAKE) conformance CORE=1
-# One fault of each kind that needs no right to mount.
-CI_FAULTS := kill,pause:20s,part:both,bitflip,truncate,member:replaced
-ci-chaos:
-	$(MAKE) chaos SEED=1 MINUTES=3 ARGS="--nemesis $(CI_FAULTS) --must-run $(CI_FAULTS)"
 
-ci: ## everything a change must pass
-	@begin=$$SECONDS; log=$$(mktemp); trap 'rm -f "$$log"' EXIT; \
-	for stage in $(CI_STAGES); do \
-	  echo "== $$stage"; start=$$SECONDS; \
-	  $(MAKE) $$stage 2>&1 | tee "$$log" || { \
-	    echo "== $$stage, what failed:"; .ci/failures "$$log"; \
-	    echo "== $$stage FAILED after $$((SECONDS - start)) s"; exit 1; }; \
-	  echo "== $$stage ok, $$((SECONDS - start)) s"; \
-	done; \
-	echo "== ci ok, $$((SECONDS - begin)) s"
+# Runs for `make soak`.
+.PHONY: soak-test soak-kills soak-full-disks soak-chaos soak-conformance ci-full-disks ci-chaos
+soak-test:
+	$(MAKE) test SOAK=1
+soak-kills:
+	$(MAKE) kills KILLS=$(SOAK_KILLS) ALL=$(SOAK_ALL)
+soak-full-disks ci-full-disks:
+	@if $(OWN_MOUNTS) true; then $(MAKE) full-disks; else echo "full-disks NOT RUN: no mount namespace on this machine"; fi
+# One fault of each kind that needs no right to mount.
+SOAK_FAULTS := kill,pause:20s,part:both,bitflip,truncate,member:replaced
+soak-chaos ci-chaos:
+	$(MAKE) chaos ARGS="--nemesis $(SOAK_FAULTS) --must-run $(SOAK_FAULTS)"
+soak-conformance:
+	$(MAKE) conformance CORE=1
 
 ## Measure it.
 
