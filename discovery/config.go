@@ -47,8 +47,13 @@ type Config struct {
 	// (0.0.0.0, ::). Port 0 means the bound port. A name is resolved once, at the start.
 	AdvertiseAddr string
 	// Join holds gossip addresses of other nodes, host:port, at most MaxSeeds; none is fine for the first
-	// node.
+	// node. A name stands for all its addresses and is resolved at each attempt. The own address is skipped.
 	Join []string
+	// LookupHost resolves the names in Join; nil means the system's resolver.
+	LookupHost func(ctx context.Context, host string) ([]netip.Addr, error)
+	// Incomplete reports whether the owner still misses nodes. While it does, the seeds are tried even though
+	// other members are known. Nil means never. It must not block.
+	Incomplete func() bool
 	// Tags is what this node says about itself at first. Its NodeID may be empty or equal to NodeID.
 	Tags Tags
 	// SnapshotPath is a file that remembers members over restarts; empty: none.
@@ -229,7 +234,7 @@ func resolveAddr(ctx context.Context, addr string) (netip.AddrPort, error) {
 	if err != nil {
 		return netip.AddrPort{}, err
 	}
-	return netip.AddrPortFrom(ips[0].Unmap(), uint16(port)), nil
+	return netip.AddrPortFrom(preferIPv4(ips), uint16(port)), nil
 }
 
 // serfConfig builds the configuration of the two libraries. Events, delegates and transport are set by the

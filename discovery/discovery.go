@@ -40,6 +40,10 @@ type Discovery struct {
 	twin    atomic.Pointer[Conflict] // set once, by a join that was refused; see Twin
 	told    []Conflict               // owned by the loop: what Changes has announced
 
+	bound      netip.AddrPort // where the sockets are bound
+	lookupHost func(ctx context.Context, host string) ([]netip.Addr, error)
+	incomplete func() bool
+
 	tagsMu sync.Mutex
 	tags   Tags // guarded by tagsMu
 
@@ -77,6 +81,7 @@ func Start(ctx context.Context, c Config) (*Discovery, error) {
 	if err != nil {
 		return nil, err
 	}
+	bound := netip.AddrPortFrom(ends.bind.Addr(), port)
 	if p := ends.advertise.Port(); p != 0 {
 		port = p
 	}
@@ -88,6 +93,7 @@ func Start(ctx context.Context, c Config) (*Discovery, error) {
 	d := &Discovery{
 		log: c.Logger, library: library, t: t, tags: c.Tags,
 		addr:  netip.AddrPortFrom(ends.advertise.Addr(), port),
+		bound: bound, lookupHost: c.LookupHost, incomplete: c.Incomplete,
 		queue: newQueue(), seeds: newSeeds(c.Join),
 		changes: make(chan []Member, 1), done: make(chan struct{}),
 	}
@@ -224,6 +230,7 @@ func (d *Discovery) publish(members []Member) {
 	}
 	d.told = conflicts
 	d.latest.Store(&members)
+	d.seeds.retry() // a name that did not resolve may belong to a node that just arrived
 	select {
 	case <-d.changes:
 	default:

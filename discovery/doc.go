@@ -9,8 +9,8 @@
 //     later.)
 //   - Changes delivers complete member lists, newest wins: a slow reader misses lists in between, never
 //     the last one. Lists are sorted by node id, hold this node too, and are the receiver's to keep.
-//   - A seed that does not answer is normal. While no other live member is known the seeds are tried again,
-//     with growing pauses, for ever.
+//   - A seed that does not answer is normal. While no other live member is known, or Config.Incomplete says
+//     so, the seeds are resolved and tried again, with growing pauses, for ever. Unreached lists the failures.
 //   - Since of a member is when this node saw its present status begin. A member that failed and came back
 //     has a new Since even if both happened between two lists: a flapping node can be told from a steady one.
 //   - A lost event is made good: the list is rebuilt from Serf's own state every 10 s at the latest.

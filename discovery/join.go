@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/serf/serf"
@@ -17,6 +19,9 @@ type seeds struct {
 	mu    sync.Mutex
 	addrs []string // guarded by mu
 	wake  chan struct{}
+
+	// latest holds the failures of the latest round of joins; nil before the first round has ended.
+	latest atomic.Pointer[[]seedFailure]
 }
 
 func newSeeds(addrs []string) *seeds {
@@ -43,11 +48,16 @@ func (s *seeds) add(addrs []string) error {
 		return err
 	}
 	s.addrs = next
+	s.retry()
+	return nil
+}
+
+// retry starts the next round of joins without waiting for its pause to end.
+func (s *seeds) retry() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
 	}
-	return nil
 }
 
 // Join tries the addresses once, adds them to the seeds that are tried while this node is alone, and
@@ -71,25 +81,29 @@ func (d *Discovery) joinNow(addrs []string) (int, error) {
 	}
 	n, err := d.serf.Join(addrs, true)
 	if err != nil {
-		if c, ok := d.gate.twin(); ok {
-			d.twin.CompareAndSwap(nil, &c)
-		}
+		d.checkDuplicateID()
 		return n, fmt.Errorf("discovery: join: %w", err)
 	}
 	return n, nil
 }
 
-// joinSeeds tries the seeds while this node knows no other live member, and while the others hold an old
-// address for it. Contact with a seed is not enough: a seed may be this node itself.
+// checkDuplicateID records whether a failed join showed that another live node has this node's id.
+func (d *Discovery) checkDuplicateID() {
+	if c, ok := d.gate.twin(); ok {
+		d.twin.CompareAndSwap(nil, &c)
+	}
+}
+
+// joinSeeds tries the seeds, with growing pauses, whenever mustJoin says so.
 func (d *Discovery) joinSeeds(ctx context.Context) {
 	pause := d.t.firstRetry
 	failures := 0
-	for {
+	for first := true; ; first = false {
 		wait := d.t.lastRetry
-		if d.mustJoin() {
-			if err := d.tryJoin(); err != nil {
+		if first || d.mustJoin() {
+			if d.joinRound(ctx) && ctx.Err() == nil && d.alone() {
 				failures++
-				d.reportJoin(failures, err)
+				d.reportJoin(failures)
 			} else {
 				failures = 0
 			}
@@ -109,41 +123,75 @@ func (d *Discovery) joinSeeds(ctx context.Context) {
 	}
 }
 
-// mustJoin says whether the seeds are to be tried.
+// mustJoin reports whether the seeds are to be tried: while this node is alone, while the others hold an old
+// address for it, and while its owner misses nodes.
 func (d *Discovery) mustJoin() bool {
-	if d.stopping() {
-		return false
-	}
-	if d.gate.hasMoved() {
-		return true
-	}
+	return !d.stopping() && (d.gate.hasMoved() || d.alone() || d.incomplete != nil && d.incomplete())
+}
+
+func (d *Discovery) alone() bool {
 	return !slices.ContainsFunc(d.serf.Members(), func(m serf.Member) bool {
 		return m.Name != d.gate.self.name && m.Status == serf.StatusAlive
 	})
 }
 
-// tryJoin tries all seeds once; after a move also the members, who are the ones to be told.
-func (d *Discovery) tryJoin() error {
-	addrs := d.seeds.all()
-	if d.gate.hasMoved() {
-		for _, m := range d.Members() {
-			a := m.Addr.String()
-			if m.NodeID != d.gate.self.name && m.Status == Alive && !slices.Contains(addrs, a) {
-				addrs = append(addrs, a)
+// joinRound resolves the seeds and contacts every address at which no live member is known. It reports whether any
+// failed. Seeds are tried concurrently, because one that drops packets takes the whole dial timeout.
+func (d *Discovery) joinRound(ctx context.Context) (failed bool) {
+	addrs, failures := d.resolveSeeds(ctx)
+	live := d.liveAddrs()
+	if d.gate.hasMoved() { // the members are the ones that need the new address
+		addrs = append(addrs, live...)
+	} else {
+		addrs = slices.DeleteFunc(addrs, func(a netip.AddrPort) bool { return slices.Contains(live, a) })
+	}
+	slices.SortFunc(addrs, netip.AddrPort.Compare)
+	addrs = slices.DeleteFunc(slices.Compact(addrs), d.isSelf)
+
+	results := make(chan seedFailure, len(addrs))
+	for _, addr := range addrs {
+		// A dial cannot be interrupted. Shutdown does not wait for it; it ends with its timeout.
+		go func() {
+			_, err := d.serf.Memberlist().Join([]string{addr.String()})
+			results <- seedFailure{addr: addr, err: err}
+		}()
+	}
+	announced := false
+	for range addrs {
+		select {
+		case <-ctx.Done():
+			return false
+		case r := <-results:
+			if r.err == nil && !announced { // only a join through Serf takes back an earlier leave
+				_, r.err = d.joinNow([]string{r.addr.String()})
+				announced = r.err == nil
+			}
+			if r.err != nil {
+				d.checkDuplicateID()
+				failures = append(failures, r)
 			}
 		}
 	}
-	if len(addrs) == 0 {
-		return nil
+	d.seeds.latest.Store(&failures)
+	return len(failures) > 0
+}
+
+// liveAddrs returns the gossip addresses of the live members.
+func (d *Discovery) liveAddrs() []netip.AddrPort {
+	var addrs []netip.AddrPort
+	for _, m := range d.Members() {
+		if m.Status == Alive {
+			addrs = append(addrs, m.Addr)
+		}
 	}
-	_, err := d.joinNow(addrs)
-	return err
+	return addrs
 }
 
 // reportJoin logs the first failure in a row and then each that doubles the count.
-func (d *Discovery) reportJoin(failures int, err error) {
+func (d *Discovery) reportJoin(failures int) {
 	if failures&(failures-1) != 0 {
 		return
 	}
-	d.log.Warn("no seed lets this node in yet, trying on", zap.Int("attempts", failures), zap.Error(err))
+	d.log.Warn("no seed lets this node in yet, trying on",
+		zap.Int("attempts", failures), zap.Strings("reasons", d.Unreached()))
 }

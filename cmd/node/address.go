@@ -87,35 +87,41 @@ type listener struct {
 	advertise string // setting of the address that others dial; empty: nobody is told one
 	dialed    string // its value
 	udp       bool   // beside TCP
+	port      string // the default port
+	bound     bool   // the host is that of --bind
 }
 
 // listeners returns what the node listens on; client and admin first, where it is
 // open to others, then the three ports between nodes.
 func (c *Config) listeners() []listener {
-	plane := func(name, value, dialed string) listener {
+	plane := func(name, value, dialed, port string) listener {
 		return listener{
 			setting: "--" + name + "-listen", value: value,
-			advertise: "--" + name + "-advertise", dialed: dialed,
+			advertise: "--" + name + "-advertise", dialed: dialed, port: port,
 		}
 	}
-	out := []listener{plane("raft", c.RaftListen, c.RaftAdvertise)}
+	out := []listener{plane("raft", c.RaftListen, c.RaftAdvertise, defaultRaftPort)}
 	if len(c.Peers) == 0 && c.SerfListen != "" {
-		serf := plane("serf", c.SerfListen, c.SerfAdvertise)
+		serf := plane("serf", c.SerfListen, c.SerfAdvertise, defaultGossipPort)
 		serf.udp = true
 		out = append(out, serf)
 	}
 	if c.RouteListen != "" {
-		out = append(out, plane("route", c.RouteListen, c.RouteAdvertise))
+		out = append(out, plane("route", c.RouteListen, c.RouteAdvertise, defaultRoutePort))
 	}
 	client := c.Listen
 	if client == "" && c.NATSConfig == "" {
 		client = hub.DefaultListen
 	}
 	if client != "" {
-		out = append(out, listener{setting: "--listen", value: client})
+		out = append(out, listener{setting: "--listen", value: client, port: defaultClientPort})
+	}
+	for i := range out {
+		host, _, _ := net.SplitHostPort(out[i].value)
+		out[i].bound = c.Bind != "" && host == c.Bind
 	}
 	if c.AdminListen != "" {
-		out = append(out, listener{setting: "--admin-listen", value: c.AdminListen})
+		out = append(out, listener{setting: "--admin-listen", value: c.AdminListen, port: defaultAdminPort})
 	}
 	return out
 }
@@ -126,7 +132,7 @@ func (c *Config) checkListeners(v *verdict) {
 	for _, l := range c.listeners() {
 		a, err := parseAddress(l.value)
 		if err != nil {
-			v.add(l.setting, err.Error(), "give host:port, such as 127.0.0.1:7222")
+			v.add(l.setting, err.Error(), "give host:port, such as 127.0.0.1:"+l.port)
 			continue
 		}
 		for _, t := range taken {
@@ -137,7 +143,7 @@ func (c *Config) checkListeners(v *verdict) {
 		}
 		taken = append(taken, l)
 		if l.advertise != "" {
-			checkPlane(v, l, a)
+			c.checkPlane(v, l, a)
 		}
 		if l.setting == "--admin-listen" && !a.loopback() && c.AdminTokenFile == "" {
 			v.add(l.setting, l.value+" can be reached from the network, and anybody could remove nodes there",
@@ -146,18 +152,29 @@ func (c *Config) checkListeners(v *verdict) {
 	}
 }
 
-// checkPlane judges a port between nodes.
-func checkPlane(v *verdict, l listener, a address) {
-	if !a.loopback() {
-		v.add(l.setting,
-			l.value+" can be reached from the network, and there is no cluster secret to keep strangers out",
-			"give a loopback address such as 127.0.0.1 or localhost (this version supports no secret)")
+// checkPlane validates a listener that other nodes connect to.
+func (c *Config) checkPlane(v *verdict, l listener, a address) {
+	setting, value, advertise := l.setting, l.value, l.advertise
+	if l.bound {
+		setting, value, advertise = "--bind", c.Bind, "--advertise"
+	}
+	if !a.loopback() && !c.secretConfigured() {
+		v.add(setting, value+" can be reached from the network, and there is no cluster secret",
+			"make one with `holdfast secret new` and give it to every node with --cluster-secret-file, "+
+				"or use a loopback address (a single node needs only --listen to serve remote clients)")
 	}
 	switch {
 	case l.dialed != "":
 		dialable(v, l.advertise, l.dialed)
+	case c.Advertise != "" && (!validHost(c.Advertise) || hostAddress(c.Advertise).unspecified()):
+		// checkHosts reports it.
+	case c.Advertise != "" && a.port == 0:
+		v.add(l.setting, l.value+" has no fixed port for --advertise to announce", "give a port other than 0")
+	case c.Advertise != "":
+		v.add("--advertise", c.Advertise+" cannot reach a node that listens for other nodes on loopback",
+			"add --bind with an address of this machine, or 0.0.0.0")
 	case a.unspecified():
-		v.add(l.setting, l.value+" means every interface, which other nodes cannot dial",
-			"give "+l.advertise+" with the address at which they reach this node")
+		v.add(setting, value+" means every interface, which other nodes cannot dial",
+			"give "+advertise+" with the address at which they reach this node")
 	}
 }

@@ -161,6 +161,11 @@ func (l *listener) await(ctx context.Context) error {
 			l.setting, l.value + " is in use by another process",
 			"stop it, or give another address",
 		}
+	case err != nil && l.bound && !errors.Is(err, syscall.EACCES):
+		return &ConfigError{
+			"--bind", err.Error(),
+			"give an address of this machine; behind NAT, give the outside address to --advertise",
+		}
 	case err != nil:
 		return &ConfigError{
 			l.setting, err.Error(),

@@ -119,8 +119,8 @@ func (n *Node) register(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 		defer cancel()
 		row := replication.NodeRow{
-			Raft: n.raftAddr(), Serf: n.serfAddr(), NATS: n.hub.ClientAddr(), Route: n.hub.RouteAddr(),
-			Admin: n.cfg.AdminListen, Version: Version, Feature: n.feature(),
+			Raft: n.raftAddr(), Serf: n.serfAddr(), NATS: n.hub.AdvertisedClientAddr(), Route: n.hub.RouteAddr(),
+			Admin: n.cfg.adminAddr(), Version: Version, Feature: n.feature(),
 		}
 		if err := n.host.Register(ctx, row); err != nil {
 			n.log.Debug("not registered yet", zap.Error(err))

@@ -74,6 +74,11 @@ const nodeIDRule = "give 1 to 127 letters, digits, '-' and '.', beginning with a
 
 // Validate says everything that is wrong, as ConfigErrors joined into one error; nil if nothing is.
 func (c *Config) Validate() error {
+	expanded := c.expanded()
+	return expanded.validate()
+}
+
+func (c *Config) validate() error {
 	v := &verdict{}
 	switch {
 	case c.NodeID == "":
@@ -96,7 +101,9 @@ func (c *Config) Validate() error {
 		v.add("--profile", fmt.Sprintf("%q is unknown", c.Profile), "give lan, fast or local")
 	}
 	c.checkUnbuilt(v)
+	c.checkCredentials(v)
 	c.checkTogether(v)
+	c.checkHosts(v)
 	c.checkListeners(v)
 	c.checkJoin(v)
 	c.checkPeers(v)
@@ -107,7 +114,11 @@ func (c *Config) Validate() error {
 type verdict struct{ errs []error }
 
 func (v *verdict) add(setting, problem, cure string) {
-	v.errs = append(v.errs, &ConfigError{Setting: setting, Problem: problem, Cure: cure})
+	err := &ConfigError{Setting: setting, Problem: problem, Cure: cure}
+	// A mistake in --bind shows in several listeners and is reported once.
+	if !slices.ContainsFunc(v.errs, func(e error) bool { return e.Error() == err.Error() }) {
+		v.errs = append(v.errs, err)
+	}
 }
 
 func (c *Config) checkNumbers(v *verdict) {
@@ -134,8 +145,6 @@ func (c *Config) checkUnbuilt(v *verdict) {
 		{"--nats-url", c.NATSURL, "remove it: the embedded hub is used"},
 		{"--nats-leaf-url", c.NATSLeafURL, "remove it: the embedded hub is used"},
 		{"--nats-creds", c.NATSCreds, "remove it: the embedded hub needs none"},
-		{"--cluster-secret-file", c.ClusterSecretFile, "remove it, and keep all nodes on loopback addresses"},
-		{"HOLDFAST_CLUSTER_SECRET", c.ClusterSecret, "remove it, and keep all nodes on loopback addresses"},
 	} {
 		if s.value != "" {
 			v.add(s.setting, "is not supported by this version", s.cure)
@@ -192,8 +201,9 @@ func (c *Config) checkJoin(v *verdict) {
 		case !ok:
 		case seen[a.String()]:
 			v.add("--join", "names "+seed+" twice", "give each node once")
-		case a.String() == canonical(own):
-			v.add("--join", seed+" is this node's own gossip address", "give those of other nodes")
+		case a.String() == canonical(own) && len(c.Join) == 1 && c.BootstrapExpect == 0:
+			v.add("--join", seed+" is this node's own gossip address, and the only one",
+				"add those of other nodes, or --bootstrap-expect to start a new cluster")
 		}
 		seen[a.String()] = true
 	}

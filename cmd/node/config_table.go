@@ -1,6 +1,9 @@
 package node
 
 import (
+	"context"
+	"net/netip"
+
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/replication"
@@ -30,7 +33,7 @@ type Config struct {
 	Profile string `name:"profile" env:"HOLDFAST_PROFILE" default:"lan" help:"Raft timeouts: lan, fast (fsync never above 100 ms) or local (tests); the same on all nodes." group:"Node"`
 
 	// Listen is for NATS clients. Empty: what NATSConfig says, else hub.DefaultListen.
-	Listen string `name:"listen" env:"HOLDFAST_LISTEN" placeholder:"HOST:PORT" help:"Address for NATS clients; 127.0.0.1:4222, unless --nats-config has one." group:"NATS"`
+	Listen string `name:"listen" env:"HOLDFAST_LISTEN" placeholder:"HOST:PORT" help:"Address for NATS clients; default: that of --nats-config, else port 4222 on --bind." group:"NATS"`
 	// NATSConfig is a nats-server configuration file for the embedded hub: accounts, users, TLS, limits.
 	NATSConfig string `name:"nats-config" env:"HOLDFAST_NATS_CONFIG" placeholder:"FILE" help:"nats-server configuration for accounts, users, TLS and limits of the embedded hub." group:"NATS"`
 	// NATSURL, NATSLeafURL and NATSCreds are for a hub of your own. This version refuses them.
@@ -38,6 +41,14 @@ type Config struct {
 	NATSLeafURL string `name:"nats-leaf-url" env:"HOLDFAST_NATS_LEAF_URL" placeholder:"URL" help:"Its leafnode listener (not supported by this version)." group:"NATS"`
 	NATSCreds   string `name:"nats-creds" env:"HOLDFAST_NATS_CREDS" placeholder:"FILE" help:"Credentials for it (not supported by this version)." group:"NATS"`
 
+	// Bind is the host of the client, Raft, gossip and route listeners; empty means loopback. It applies to each
+	// listener that has its default value or is a bare port. The admin listener does not follow it.
+	Bind string `name:"bind" env:"HOLDFAST_BIND" placeholder:"HOST" help:"Address or host name to listen on for clients (4222), routes (6222), Raft (7222) and gossip (7223); default 127.0.0.1. Needs a cluster secret unless it is loopback." group:"Cluster"`
+	// Advertise is the host at which other nodes and clients reach those listeners, on the same ports.
+	Advertise string `name:"advertise" env:"HOLDFAST_ADVERTISE" placeholder:"HOST" help:"Address or host name at which other nodes and clients reach this node; needed behind NAT and with --bind 0.0.0.0." group:"Cluster"`
+	// ExplicitListeners names the listeners, as flags without dashes, that Bind leaves alone even though they have
+	// their default value.
+	ExplicitListeners []string `kong:"-"`
 	// RaftListen is the port of all groups; RaftAdvertise is where other nodes dial it, default RaftListen.
 	RaftListen    string `name:"raft-listen" env:"HOLDFAST_RAFT_LISTEN" default:"127.0.0.1:7222" help:"Address for replication." group:"Cluster"`
 	RaftAdvertise string `name:"raft-advertise" env:"HOLDFAST_RAFT_ADVERTISE" placeholder:"HOST:PORT" help:"Where other nodes reach it, if that differs." group:"Cluster"`
@@ -47,16 +58,18 @@ type Config struct {
 	// RouteListen is where the hubs of other nodes connect. Empty only for a node that is and stays alone.
 	RouteListen    string `name:"route-listen" env:"HOLDFAST_ROUTE_LISTEN" default:"127.0.0.1:6222" help:"Address for the hubs of other nodes." group:"Cluster"`
 	RouteAdvertise string `name:"route-advertise" env:"HOLDFAST_ROUTE_ADVERTISE" placeholder:"HOST:PORT" help:"Where other nodes reach it, if that differs." group:"Cluster"`
-	// Join are gossip addresses of other nodes, at most discovery.MaxSeeds.
-	Join []string `name:"join" env:"HOLDFAST_JOIN" sep:"," placeholder:"HOST:PORT" help:"Gossip addresses of other nodes." group:"Cluster"`
+	// Join are gossip addresses of nodes, at most discovery.MaxSeeds. The port defaults to 7223, a DNS name stands
+	// for all its addresses, and this node's own address is skipped.
+	Join []string `name:"join" env:"HOLDFAST_JOIN" sep:"," placeholder:"HOST[:PORT]" help:"Gossip addresses or DNS names of nodes of the cluster; this node may be among them." group:"Cluster"`
 	// Peers is a fixed membership without gossip: id=raft-address of every node, this one included.
 	Peers []string `name:"peers" env:"HOLDFAST_PEERS" sep:"," placeholder:"ID=HOST:PORT" help:"Fixed membership without gossip: every node and its Raft address, this one too." group:"Cluster"`
 	// BootstrapExpect is how many nodes found the cluster together; 0 = none: alone, or joining one that exists.
-	BootstrapExpect int `name:"bootstrap-expect" env:"HOLDFAST_BOOTSTRAP_EXPECT" default:"0" placeholder:"N" help:"Found a new cluster when so many nodes are there; the same on all of them." group:"Cluster"`
+	BootstrapExpect int `name:"bootstrap-expect" env:"HOLDFAST_BOOTSTRAP_EXPECT" default:"0" placeholder:"N" help:"Start a new cluster once this many nodes are present and every --join address has answered. If a cluster exists, join it." group:"Cluster"`
 	// MaxVoters is the most voters a group has, odd, at most MaxMaxVoters; further nodes follow without a vote.
 	MaxVoters int `name:"max-voters" env:"HOLDFAST_MAX_VOTERS" default:"5" help:"Most voters of a group, odd; further nodes follow without a vote." group:"Cluster"`
-	// ClusterSecretFile and ClusterSecret are for networks that are not yours alone. This version refuses them.
-	ClusterSecretFile string `name:"cluster-secret-file" env:"HOLDFAST_CLUSTER_SECRET_FILE" placeholder:"FILE" help:"Secret shared by all nodes (not supported by this version)." group:"Cluster"`
+	// ClusterSecretFile or ClusterSecret supplies the secret that secures Raft, gossip and routes. Without one,
+	// those listeners must be on loopback.
+	ClusterSecretFile string `name:"cluster-secret-file" env:"HOLDFAST_CLUSTER_SECRET_FILE" placeholder:"FILE" help:"File with the secret shared by all nodes; make one with: holdfast secret new. HOLDFAST_CLUSTER_SECRET may hold the secret instead." group:"Cluster"`
 	ClusterSecret     string `kong:"-"`
 
 	// AdminListen is for health, metrics and operators. Empty: none.
@@ -77,6 +90,9 @@ type Config struct {
 	// Feature is the highest feature level that the node pretends to know; 0 = replication.FeatureLevel. For
 	// tests of upgrades.
 	Feature int `kong:"-"`
+
+	// LookupHost resolves the names in Join; nil means the system's resolver. For tests.
+	LookupHost func(ctx context.Context, host string) ([]netip.Addr, error) `kong:"-"`
 
 	// FS is the file system of DataDir; nil = the operating system's. For tests.
 	FS storage.FS `kong:"-"`

@@ -177,14 +177,6 @@ func TestValidateRefuses(t *testing.T) {
 			func(c *Config) { c.NATSCreds = "f" },
 			[]want{{"--nats-creds", "not supported by this version", "remove it"}},
 		},
-		{
-			"secret file", func(c *Config) { c.ClusterSecretFile = "f" },
-			[]want{{"--cluster-secret-file", "not supported by this version", "loopback"}},
-		},
-		{
-			"secret", func(c *Config) { c.ClusterSecret = "s" },
-			[]want{{"HOLDFAST_CLUSTER_SECRET", "not supported by this version", "loopback"}},
-		},
 
 		{
 			"join and peers",
@@ -232,9 +224,9 @@ func TestValidateRefuses(t *testing.T) {
 			[]want{{"--join", "this node's own", "other nodes"}},
 		},
 		{
-			"seed without port",
-			func(c *Config) { c.Join = []string{"10.0.0.1"} },
-			[]want{{"--join", `"10.0.0.1" is not host:port`, "host:port"}},
+			"seed without host",
+			func(c *Config) { c.Join = []string{"7223"} },
+			[]want{{"--join", `"7223" is not host:port`, "host:port"}},
 		},
 		{
 			"seed with port 0",

@@ -9,6 +9,7 @@ import (
 func (n *Node) startHub(ctx context.Context) error {
 	h, err := hub.Start(ctx, hub.Config{
 		ServerName: n.cfg.NodeID, Listen: n.cfg.Listen, ConfigFile: n.cfg.NATSConfig,
+		DefaultHost: n.cfg.Bind, AdvertiseHost: n.cfg.Advertise,
 		ClusterName: n.clusterName(), RouteListen: n.routeListen(), RouteAdvertise: n.cfg.RouteAdvertise,
 		Log: n.log.Named("nats"), OnFatal: n.onFatal,
 	})

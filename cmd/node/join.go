@@ -33,7 +33,7 @@ func (n *Node) join(ctx context.Context) error {
 		return []byte(n.host.ClusterID()), nil
 	})
 	if len(n.cfg.Peers) == 0 && n.cfg.SerfListen != "" {
-		if err := n.startGossip(); err != nil {
+		if err := n.startGossip(ctx); err != nil {
 			return err
 		}
 	}
@@ -44,7 +44,7 @@ func (n *Node) join(ctx context.Context) error {
 	case len(n.cfg.Peers) > 0:
 		n.wg.Go(func() { n.found(n.ctx, n.fixedFounders) })
 	case n.cfg.BootstrapExpect > 1 || n.cfg.BootstrapExpect == 1 && len(n.cfg.Join) > 0:
-		n.wg.Go(func() { n.found(n.ctx, n.gossipFounders) })
+		n.wg.Go(func() { n.found(n.ctx, n.unblockedFounders) })
 	case len(n.cfg.Join) > 0: // the cluster's leader adds this node
 	default:
 		if err := n.host.BootstrapSingle(ctx); err != nil {
@@ -64,10 +64,13 @@ func (n *Node) join(ctx context.Context) error {
 	return nil
 }
 
-func (n *Node) startGossip() error {
+func (n *Node) startGossip(ctx context.Context) error {
 	profile := discovery.LAN
 	if n.cfg.Profile == "local" {
 		profile = discovery.Local
+	}
+	if err := n.awaitAdvertisedName(ctx); err != nil {
+		return err
 	}
 	seeds := slices.Clone(n.cfg.Join)
 	n.meta.Scan(replication.NodePrefix, func(r record.MetaRow) bool {
@@ -83,16 +86,18 @@ func (n *Node) startGossip() error {
 		Join: slices.Compact(seeds), SnapshotPath: filepath.Join(n.cfg.DataDir, "gossip"), Profile: profile,
 		Tags: discovery.Tags{
 			ClusterID: n.host.ClusterID(), NodeID: n.cfg.NodeID, Expect: n.expect(),
-			RaftAddr: n.raftAddr(), RouteAddr: n.hub.RouteAddr(), AdminAddr: n.cfg.AdminListen,
-			ClientAddr: n.hub.ClientAddr(), Version: Version, Incarnations: n.host.Incarnation(),
+			RaftAddr: n.raftAddr(), RouteAddr: n.hub.RouteAddr(), AdminAddr: n.cfg.adminAddr(),
+			ClientAddr: n.hub.AdvertisedClientAddr(), Version: Version, Incarnations: n.host.Incarnation(),
 			Feature: n.feature(), Level: n.level(),
 		},
+		LookupHost: n.cfg.LookupHost, Incomplete: n.missesNodes,
 		Logger: n.log.Named("gossip"),
 	})
 	if err != nil {
 		return fmt.Errorf("gossip: %w", err)
 	}
 	n.gossip = g
+	n.bootstrap.gossip.Store(g)
 	n.wg.Go(n.observe)
 	return nil
 }
@@ -161,7 +166,14 @@ func (n *Node) found(ctx context.Context, founders func(context.Context) []repli
 			list = founders(ctx)
 		}
 		mine := len(list) > 0 && list[0].Node == n.cfg.NodeID
-		if !mine && (!begun || !n.meta.Leading()) || !begun && n.othersBegan(ctx, list) {
+		if !mine && (!begun || !n.meta.Leading()) {
+			n.bootstrap.waitFor("")
+			return true
+		}
+		// Set before the others are asked: of two nodes that try at once, at least one sees the other.
+		n.bootstrap.proposing.Store(true)
+		defer n.bootstrap.proposing.Store(false)
+		if !begun && (n.othersBegan(ctx, list) || !slices.Equal(list, founders(ctx))) {
 			return true
 		}
 		if err := n.establish(ctx, list); err != nil && ctx.Err() == nil {
@@ -205,34 +217,57 @@ func (n *Node) begun() []replication.Founder {
 	return out
 }
 
-// othersBegan says whether one of the other founders holds a first configuration already, or does not answer:
-// a second one beside it would make two clusters.
+// othersBegan reports whether another node that waits for a cluster objects to a bootstrap, or does not answer.
+// A second first configuration beside one that exists would make two clusters.
 func (n *Node) othersBegan(ctx context.Context, founders []replication.Founder) bool {
+	ids := make([]string, 0, len(founders))
 	for _, f := range founders {
-		if f.Node == n.cfg.NodeID {
+		ids = append(ids, f.Node)
+	}
+	if len(n.fixed) == 0 {
+		ids = append(ids, n.otherFounders()...)
+	}
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
+		if id == n.cfg.NodeID {
 			continue
 		}
 		call, cancel := context.WithTimeout(ctx, foreignCall)
-		b, err := n.host.Transport().Call(call, f.Node, replication.Metadata, callBegun, nil)
+		b, err := n.host.Transport().Call(call, id, replication.Metadata, callBegun, nil)
 		cancel()
-		if err != nil || string(b) != notBegun {
-			n.log.Info("bootstrap waits: a founder has begun one, or does not answer",
-				zap.String("node", f.Node), zap.Error(err))
-			return true
+		var reason string
+		switch {
+		case err != nil:
+			reason = "no answer from the Raft port of node " + id
+		case string(b) == isBlocked:
+			reason = "node " + id + " cannot rule out that a cluster exists; see its log"
+		case string(b) != notBegun:
+			reason = "node " + id + " has begun a bootstrap"
+		default:
+			continue
 		}
+		if n.bootstrap.waitFor(reason) {
+			n.log.Info("bootstrap waits", zap.String("reason", reason), zap.Error(err))
+		}
+		return true
 	}
+	n.bootstrap.waitFor("")
 	return false
 }
 
 // Answers to callBegun.
 const (
-	hasBegun = "begun"
-	notBegun = "not begun"
+	hasBegun  = "begun"
+	notBegun  = "not begun"
+	isBlocked = "blocked"
 )
 
 func (n *Node) onBegun(context.Context, string, uint32, []byte) ([]byte, error) {
-	if n.begun() != nil || n.host.Lost() {
+	switch {
+	case n.bootstrap.proposing.Load() || n.begun() != nil || n.host.Lost():
 		return []byte(hasBegun), nil
+	case len(n.bootstrapBlockers()) > 0:
+		return []byte(isBlocked), nil
 	}
 	return []byte(notBegun), nil
 }
@@ -299,8 +334,6 @@ func (n *Node) gossipFounders(context.Context) []replication.Founder {
 			continue
 		}
 		if m.Tags.ClusterID != "" || m.Tags.Expect != n.cfg.BootstrapExpect { // whether or not it expected anybody
-			n.log.Warn("bootstrap waits: a node expects another number, or is a member already",
-				zap.String("node", m.NodeID), zap.Int("expects", m.Tags.Expect), zap.String("cluster", m.Tags.ClusterID))
 			return nil
 		}
 		out = append(out, replication.Founder{Node: m.NodeID, Incarnation: m.Tags.Incarnations})

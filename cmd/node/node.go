@@ -50,6 +50,9 @@ type Node struct {
 	members atomic.Pointer[[]discovery.Member]
 	fixed   map[string]string // Raft addresses of a fixed membership
 	started time.Time
+
+	bootstrap bootstrapState
+
 	// Of the goroutine of control alone.
 	sightings    map[string]*sighting
 	leadingSince time.Time
@@ -68,6 +71,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
+	cfg = cfg.expanded()
 	run, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	n := &Node{
 		cfg: cfg, log: cfg.Logger, fatal: make(chan error, 1), ctx: run, cancel: cancel, ready: make(chan struct{}),

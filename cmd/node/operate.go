@@ -131,7 +131,7 @@ func (n *Node) transfer(ctx context.Context, group uint32, to string) error {
 
 // readiness says why this node does not serve; nothing if it does.
 func (n *Node) readiness() []string {
-	var why []string
+	why := n.waitingFor()
 	if n.host.ClusterID() == "" {
 		why = append(why, "not a member of a cluster yet")
 	}

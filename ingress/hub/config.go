@@ -31,6 +31,11 @@ type Config struct {
 	// Listen is the client address, host:port; port 0 is an ephemeral one. Empty: the file's, else
 	// DefaultListen.
 	Listen string
+	// DefaultHost is the host of the client listener if Listen is empty and the file gives none, or only a port.
+	DefaultHost string
+	// AdvertiseHost is the host that clients are told for this server, with the listener's port. The file's
+	// client_advertise takes precedence.
+	AdvertiseHost string
 
 	// ClusterName is the name all nodes of the route cluster share. Needed with RouteListen.
 	ClusterName string

@@ -110,6 +110,7 @@ func (p *plan) mergeAddresses() error {
 		inFile, _ = parseAddr("listen", DefaultListen)
 	}
 	p.listen = inFile
+	p.defaultHost()
 	return nil
 }
 
@@ -228,6 +229,7 @@ func (p *plan) options(routes []*url.URL) (*server.Options, error) {
 	if c.ServerName != "" {
 		o.ServerName = c.ServerName
 	}
+	p.advertise(o)
 	p.cluster(o, routes)
 	p.users(o)
 	p.leafUsers(o)

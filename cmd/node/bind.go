@@ -1,0 +1,145 @@
+package node
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Default host and ports of the listeners.
+const (
+	loopbackHost      = "127.0.0.1"
+	defaultClientPort = "4222"
+	defaultRoutePort  = "6222"
+	defaultRaftPort   = "7222"
+	defaultGossipPort = "7223"
+	defaultAdminPort  = "8222"
+)
+
+var hostNamePattern = regexp.MustCompile(`^([A-Za-z0-9_][A-Za-z0-9_-]*\.)*[0-9_-]*[A-Za-z][A-Za-z0-9_-]*\.?$`)
+
+// expanded returns the configuration with every shorthand written out: Bind and Advertise are applied to the
+// listeners, and addresses are host:port. Invalid values are left for Validate to report.
+func (c Config) expanded() Config {
+	c.Bind, c.Advertise = trimHost(c.Bind), trimHost(c.Advertise)
+	c.MinAck, c.Profile = strings.ToLower(c.MinAck), strings.ToLower(c.Profile)
+	host := loopbackHost
+	if validHost(c.Bind) {
+		host = c.Bind
+	}
+	c.Listen = expandListen(c.Listen, host, "nats")
+	if c.Listen == "" && c.NATSConfig == "" && c.Bind != "" { // otherwise the hub reads the file first
+		c.Listen = net.JoinHostPort(host, defaultClientPort)
+	}
+	c.AdminListen = expandListen(c.AdminListen, loopbackHost, "http")
+	for _, l := range []struct {
+		flag, port, scheme string
+		listen, advertise  *string
+	}{
+		{"raft-listen", defaultRaftPort, "tcp", &c.RaftListen, &c.RaftAdvertise},
+		{"serf-listen", defaultGossipPort, "tcp", &c.SerfListen, &c.SerfAdvertise},
+		{"route-listen", defaultRoutePort, "nats-route", &c.RouteListen, &c.RouteAdvertise},
+	} {
+		if *l.listen == net.JoinHostPort(loopbackHost, l.port) && !slices.Contains(c.ExplicitListeners, l.flag) {
+			*l.listen = l.port
+		}
+		*l.listen = expandListen(*l.listen, host, l.scheme)
+		if a, err := parseAddress(*l.listen); err == nil && *l.advertise == "" && c.advertises(a) {
+			*l.advertise = net.JoinHostPort(c.Advertise, strconv.Itoa(a.port))
+		}
+	}
+	c.Join, c.Peers = slices.Clone(c.Join), slices.Clone(c.Peers)
+	for i, seed := range c.Join {
+		c.Join[i] = strings.TrimSpace(seed)
+		if host := trimHost(seed); validHost(host) {
+			c.Join[i] = net.JoinHostPort(host, defaultGossipPort)
+		}
+	}
+	for i, peer := range c.Peers {
+		if id, addr, ok := strings.Cut(peer, "="); ok {
+			c.Peers[i] = strings.TrimSpace(id) + "=" + strings.TrimSpace(addr)
+		}
+	}
+	return c
+}
+
+// expandListen removes the listener's own URL scheme and puts a bare port on host.
+func expandListen(value, host, scheme string) string {
+	value = strings.TrimSpace(value)
+	if rest, ok := strings.CutPrefix(value, scheme+"://"); ok && rest != "" {
+		value = strings.TrimSuffix(rest, "/")
+	}
+	if _, err := strconv.ParseUint(value, 10, 64); err == nil {
+		return net.JoinHostPort(host, value)
+	}
+	return value
+}
+
+// trimHost removes blanks and the brackets of an IPv6 address.
+func trimHost(host string) string {
+	host = strings.TrimSpace(host)
+	if strings.HasPrefix(host, "[") && strings.HasSuffix(host, "]") {
+		return host[1 : len(host)-1]
+	}
+	return host
+}
+
+// validHost reports whether host is an IP address or a DNS name, without a port.
+func validHost(host string) bool {
+	if ip, err := netip.ParseAddr(host); err == nil {
+		return ip.Zone() == "" // gossip cannot carry a zone
+	}
+	return len(host) <= 254 && hostNamePattern.MatchString(host)
+}
+
+// hostAddress returns a host as an address without a port.
+func hostAddress(host string) address {
+	a, _ := parseAddress(net.JoinHostPort(host, "0"))
+	return a
+}
+
+// advertises reports whether Advertise applies to a listener. One on loopback cannot be reached at another host.
+func (c *Config) advertises(listen address) bool {
+	advertised := hostAddress(c.Advertise)
+	return validHost(c.Advertise) && !advertised.unspecified() && listen.port != 0 &&
+		(!listen.loopback() || advertised.loopback())
+}
+
+// checkHosts validates Bind and Advertise.
+func (c *Config) checkHosts(v *verdict) {
+	for _, s := range []struct{ setting, host, ports string }{
+		{"--bind", c.Bind, "--listen, --raft-listen, --serf-listen and --route-listen"},
+		{"--advertise", c.Advertise, "--raft-advertise, --serf-advertise and --route-advertise"},
+	} {
+		if s.host != "" && !validHost(s.host) {
+			v.add(s.setting, fmt.Sprintf("%q is not an IP address or a host name", s.host),
+				"give one without a port; ports are set with "+s.ports)
+		}
+	}
+	if c.Advertise != "" && hostAddress(c.Advertise).unspecified() {
+		v.add("--advertise", c.Advertise+" means every interface, which nobody can dial",
+			"give the address at which other nodes and clients reach this node")
+	}
+}
+
+// secretConfigured reports whether a cluster secret was given, valid or not.
+func (c *Config) secretConfigured() bool { return c.ClusterSecretFile != "" || c.ClusterSecret != "" }
+
+// adminAddr is the admin address that other nodes list for this one.
+func (c *Config) adminAddr() string {
+	a, err := parseAddress(c.AdminListen)
+	if err != nil || a.loopback() {
+		return c.AdminListen
+	}
+	host := c.Advertise
+	if host == "" && a.unspecified() {
+		raft, _ := c.advertised()
+		host, _, _ = net.SplitHostPort(raft)
+	}
+	return net.JoinHostPort(cmp.Or(host, a.host), strconv.Itoa(a.port))
+}

@@ -1,0 +1,165 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/discovery"
+	"github.com/holdfast-mq/holdfast/replication"
+)
+
+// advertiseWait is how long a start waits for the node's own DNS name, which an orchestrator may publish late.
+const advertiseWait = 30 * time.Second
+
+// bootstrapState is what a node without a cluster shares between its bootstrap loop, its peers' calls and /readyz.
+type bootstrapState struct {
+	gossip    atomic.Pointer[discovery.Discovery] // Node.gossip, for calls that arrive during the start
+	proposing atomic.Bool                         // this node is about to write the first configuration
+	objection atomic.Pointer[string]              // why another node held up the latest attempt
+	logged    string                              // the blockers logged last; used by the bootstrap loop only
+}
+
+// waitFor records why another node holds up the bootstrap, and reports whether the reason is new.
+func (b *bootstrapState) waitFor(reason string) bool {
+	old := b.objection.Swap(&reason)
+	return old == nil || *old != reason
+}
+
+// unblockedFounders returns the initial voters, or nil while a bootstrap would be unsafe.
+func (n *Node) unblockedFounders(ctx context.Context) []replication.Founder {
+	blockers := strings.Join(n.bootstrapBlockers(), "; ")
+	if blockers == "" {
+		return n.gossipFounders(ctx)
+	}
+	if blockers != n.bootstrap.logged {
+		n.bootstrap.logged = blockers
+		n.log.Info("not bootstrapping", zap.String("reason", blockers))
+	}
+	return nil
+}
+
+// bootstrapBlockers lists the reasons why this node must not take part in a bootstrap, however many nodes are
+// present. Every node runs with --bootstrap-expect, so new nodes can reach that number among themselves. They may
+// bootstrap only if they can rule out an existing cluster: a seed that does not answer might be a member of one,
+// and a member that gossip has seen proves one, even if it is down now.
+func (n *Node) bootstrapBlockers() []string {
+	gossip := n.bootstrap.gossip.Load()
+	if gossip == nil {
+		if len(n.cfg.Join) > 0 {
+			return []string{"gossip is starting"}
+		}
+		return nil
+	}
+	var blockers []string
+	if member := clusterMember(n.peers()); member != nil {
+		if member.Status == discovery.Alive {
+			return []string{"joining the cluster of node " + member.NodeID}
+		}
+		blockers = append(blockers, "node "+member.NodeID+" belongs to a cluster, but no member of it is reachable")
+	}
+	for _, m := range n.peers() {
+		if m.Status == discovery.Alive && n.expect() > 0 && m.Tags.Expect > 0 && m.Tags.Expect != n.expect() {
+			blockers = append(blockers, fmt.Sprintf("node %s has --bootstrap-expect %d and this node has %d",
+				m.NodeID, m.Tags.Expect, n.expect()))
+		}
+	}
+	return append(blockers, gossip.Unreached()...)
+}
+
+// clusterMember returns a node that belongs to a cluster, a live one if possible, or nil.
+func clusterMember(members []discovery.Member) *discovery.Member {
+	var found *discovery.Member
+	for i := range members {
+		if m := &members[i]; m.Tags.ClusterID != "" && (found == nil || found.Status != discovery.Alive) {
+			found = m
+		}
+	}
+	return found
+}
+
+// waitingFor says which nodes and addresses this node waits for. It is empty once the node has a cluster and a
+// leader.
+func (n *Node) waitingFor() []string {
+	gossip := n.bootstrap.gossip.Load()
+	if gossip == nil {
+		return nil
+	}
+	if n.host.ClusterID() != "" {
+		if n.host.Group(replication.Metadata).Status().Replicating {
+			return nil
+		}
+		return gossip.Unreached()
+	}
+	var why []string
+	if clusterMember(n.peers()) == nil {
+		why = append(why, n.headCount())
+	}
+	why = append(why, n.bootstrapBlockers()...)
+	if objection := n.bootstrap.objection.Load(); objection != nil && *objection != "" {
+		why = append(why, *objection)
+	}
+	return why
+}
+
+// headCount says how many of the expected nodes are present.
+func (n *Node) headCount() string {
+	if n.expect() == 0 {
+		return "no cluster found through --join yet"
+	}
+	ids := append(n.otherFounders(), n.cfg.NodeID)
+	slices.Sort(ids)
+	verb := "are"
+	if len(ids) == 1 {
+		verb = "is"
+	}
+	text := fmt.Sprintf("%d of %d nodes %s here (%s)", len(ids), n.expect(), verb, strings.Join(ids, ", "))
+	if len(ids) >= n.expect() && len(n.bootstrap.gossip.Load().Unreached()) > 0 {
+		text += ", but a new cluster starts only after every --join address has answered"
+	}
+	return text
+}
+
+// missesNodes reports whether gossip should keep trying the seeds although it knows other nodes: they may be
+// newcomers like this one, or one part of a cluster whose nodes all changed address.
+func (n *Node) missesNodes() bool {
+	status := n.host.Group(replication.Metadata).Status()
+	if n.host.ClusterID() == "" || !status.Replicating {
+		return true
+	}
+	live := n.known()
+	return slices.ContainsFunc(status.Members, func(m replication.Member) bool { return !slices.Contains(live, m.Node) })
+}
+
+// awaitAdvertisedName waits until the advertised gossip address resolves. Gossip can only announce an IP address.
+func (n *Node) awaitAdvertisedName(ctx context.Context) error {
+	host, _, _ := net.SplitHostPort(n.cfg.SerfAdvertise)
+	if host == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, advertiseWait)
+	defer cancel()
+	var failure error
+	n.every(ctx, time.Second, func() bool {
+		_, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+		if err != nil && failure == nil {
+			n.log.Warn("the advertised name does not resolve yet; waiting", zap.String("host", host), zap.Error(err))
+		}
+		failure = err
+		return err != nil
+	})
+	if failure == nil {
+		return nil
+	}
+	setting := "--serf-advertise"
+	if host == n.cfg.Advertise {
+		setting = "--advertise"
+	}
+	return &ConfigError{setting, failure.Error(), "give an IP address, or a name that resolves on every node"}
+}
