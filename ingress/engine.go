@@ -52,7 +52,8 @@ type engine struct {
 	q     *queue
 	tasks sync.WaitGroup // work of the term on other goroutines; it ends with ctx
 
-	cancel context.CancelFunc
+	cancel  context.CancelFunc
+	serving chan struct{} // closed when the hub has the subscriptions of the term
 
 	p         *plan.Planner
 	began     time.Time     // arrivals are told from then on: see arrived
@@ -88,7 +89,7 @@ const checkEvery = 250 * time.Millisecond
 func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store Store) *engine {
 	ctx, cancel := context.WithCancel(ctx)
 	e := &engine{
-		began: time.Now(), cancel: cancel,
+		began: time.Now(), cancel: cancel, serving: make(chan struct{}),
 		srv: srv, log: srv.log.With(zap.Uint32("group", group), zap.Uint64("term", term.Number())),
 		group: group, term: term, clock: &turnClock{Term: term}, store: store, ctx: ctx, q: newQueue(srv.cfg.QueueBytes),
 		streams: make(map[record.StreamID]*stream), byName: make(map[nameKey]*stream),
@@ -117,6 +118,7 @@ func (e *engine) run() error {
 	defer timer.Stop()
 	changed := e.srv.meta.Changed()
 	e.syncDirectory()
+	e.tasks.Go(func() { e.confirmSubscriptions() })
 	var evs []event
 	for {
 		select {
