@@ -102,13 +102,11 @@ func (h *Hub) dialLeaf(ctx context.Context) (net.Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("hub: dial leafnode listener: %w", err)
 	}
-	h.mu.Lock()
-	listener := h.leafTLS
-	h.mu.Unlock()
-	if listener == nil {
+	listener := &h.liveOptions().LeafNode
+	if listener.TLSConfig == nil {
 		return conn, nil
 	}
-	secure, err := leafTLS(ctx, conn, listener, h.opts.LeafNode.TLSHandshakeFirst)
+	secure, err := leafTLS(ctx, conn, listener.TLSConfig, listener.TLSHandshakeFirst)
 	if err != nil {
 		_ = conn.Close()
 		return nil, fmt.Errorf("hub: TLS to leafnode listener: %w", err)

@@ -54,6 +54,7 @@ type accountFacts struct {
 	limits     map[string]any
 	imports    []string
 	maxPayload int
+	maxConns   int // with our own connection; 0 without a limit
 }
 
 // readFile parses the file at path; without one it returns an empty configuration.
@@ -140,6 +141,10 @@ func (f *file) strip() {
 			}
 			addOne(limits, "max_connections", "max_conn")
 			addOne(limits, "max_leafnodes", "max_leafs")
+			if _, v, ok := lookup(limits, "max_connections", "max_conn"); ok {
+				n, _ := v.(int64)
+				facts.maxConns = max(int(n), 0)
+			}
 		}
 		f.accs[name] = facts
 	}

@@ -2,8 +2,6 @@ package hub
 
 import (
 	"context"
-	"crypto/tls"
-	"errors"
 	"fmt"
 	"net"
 	"net/url"
@@ -25,14 +23,16 @@ const readyPoll = 26 * time.Millisecond
 
 // Hub is a running embedded nats-server. Its methods may be called from any goroutine.
 type Hub struct {
-	plan *plan
+	plan *plan // as at start; a reload keeps its accounts and logins
 	log  *zap.Logger
+	out  *logger
 	srv  *server.Server
 	opts *server.Options // as at start, with the ports nats-server chose; read only
 
 	mu      sync.Mutex
-	routes  []string    // explicit routes in force, sorted
-	leafTLS *tls.Config // of the leafnode listener, as of the last reload; nil without TLS
+	current *plan           // as of the last reload
+	live    *server.Options // made from current; read only
+	routes  []*url.URL      // explicit routes in force
 	stopped bool
 }
 
@@ -48,13 +48,7 @@ func Start(ctx context.Context, cfg Config) (*Hub, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range p.skipped {
-		cfg.Log.Warn("account has no users and authorization is off: nobody can be in it, it is not served",
-			zap.String("account", name))
-	}
-	if p.file.opts.LogFile != "" || p.file.opts.Syslog || p.file.opts.RemoteSyslog != "" {
-		cfg.Log.Warn("log_file and syslog of the configuration file have no effect: the server logs here")
-	}
+	p.warn()
 	if len(cfg.Routes) > 0 && !p.routing {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, ErrNoRoutes)
 	}
@@ -62,14 +56,14 @@ func Start(ctx context.Context, cfg Config) (*Hub, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &Hub{plan: p, log: cfg.Log, routes: hosts(urls)}
+	h := &Hub{plan: p, current: p, log: cfg.Log, out: newLogger(cfg.Log, cfg.OnFatal), routes: urls}
 	if h.opts, err = p.options(urls); err != nil {
 		return nil, err
 	}
 	if h.srv, err = server.NewServer(h.opts); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
-	h.leafTLS = h.opts.LeafNode.TLSConfig
+	h.live = h.opts
 	if err := h.run(ctx); err != nil {
 		h.srv.Shutdown()
 		h.srv.WaitForShutdown()
@@ -82,7 +76,7 @@ func Start(ctx context.Context, cfg Config) (*Hub, error) {
 func (h *Hub) run(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, h.plan.cfg.StartTimeout)
 	defer cancel()
-	lg := newLogger(h.log, h.plan.cfg.OnFatal)
+	lg := h.out
 	h.srv.SetLoggerV2(lg, h.opts.Debug, h.opts.Trace, h.opts.TraceVerbose)
 	if _, err := h.srv.RegisterAccount(placeholderAccount); err != nil {
 		return fmt.Errorf("%w: account %s: %w", ErrConfig, placeholderAccount, err)
@@ -158,20 +152,17 @@ func (h *Hub) SetRoutes(routes []string) error {
 		return ErrStopped
 	case !h.plan.routing:
 		return ErrNoRoutes
-	case slices.Equal(h.routes, hosts(urls)):
+	case slices.Equal(hosts(h.routes), hosts(urls)):
 		return nil
 	}
-	opts, err := h.plan.options(urls)
+	opts, err := h.current.options(urls)
 	if err != nil {
 		return err
 	}
-	if err := h.srv.ReloadOptions(opts); err != nil {
-		if errors.Is(err, server.ErrServerNotRunning) {
-			return ErrStopped
-		}
-		return fmt.Errorf("hub: set routes: %w", err)
+	if err := h.apply(opts); err != nil {
+		return err
 	}
-	h.routes, h.leafTLS = hosts(urls), opts.LeafNode.TLSConfig
+	h.routes = urls
 	return nil
 }
 

@@ -3,6 +3,7 @@ package hub
 import (
 	"cmp"
 	"crypto/rand"
+	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"go.uber.org/zap"
 )
 
 // globalAccount is the account of clients for which the configuration names none.
@@ -33,7 +35,8 @@ const (
 type plan struct {
 	cfg      Config
 	file     *file
-	text     string // the stripped file
+	text     string            // the stripped file
+	digest   [sha256.Size]byte // of text and the certificates that it names
 	listen   addr
 	routing  bool // there is a route listener
 	auth     bool // clients must authenticate
@@ -56,9 +59,25 @@ func newPlan(cfg Config) (*plan, error) {
 	if p.text, err = render(f.raw); err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrConfig, f.path, err)
 	}
+	p.digest = digest(p.text, f.raw)
 	p.findAccounts()
 	p.makeLogins()
 	return p, nil
+}
+
+// warn logs the settings of the file that have no effect.
+func (p *plan) warn() {
+	log, o := p.cfg.Log, p.file.opts
+	for _, name := range p.skipped {
+		log.Warn("account has no users and authorization is off: nobody can be in it, it is not served",
+			zap.String("account", name))
+	}
+	if o.LogFile != "" || o.Syslog || o.RemoteSyslog != "" {
+		log.Warn("log_file and syslog of the configuration file have no effect: the server logs here")
+	}
+	if has(p.file.raw, "lame_duck_duration", "lame_duck_grace_period") {
+		log.Warn("lame_duck_duration and lame_duck_grace_period of the configuration file have no effect")
+	}
 }
 
 // mergeAddresses decides the listen address and finds settings given differently in Config and file.
@@ -223,6 +242,7 @@ func (p *plan) options(routes []*url.URL) (*server.Options, error) {
 	c := p.cfg
 	o.JetStream = false
 	o.NoSigs = true
+	o.NoLog = true // or a reload that changes debug or trace replaces our logger
 	o.Host, o.Port = p.listen.host, p.listen.natsPort()
 	o.LogFile, o.Syslog, o.RemoteSyslog = "", false, ""
 	o.LameDuckDuration, o.LameDuckGracePeriod = c.LameDuck, c.LameDuck/10

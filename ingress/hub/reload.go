@@ -1,0 +1,170 @@
+package hub
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"hash"
+	"maps"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// Reload reads Config.ConfigFile and the certificates it names again, and applies them as nats-server does on
+// SIGHUP: clients that are no longer authorized are disconnected, the others stay. If the file is invalid, or
+// changes a setting that needs a restart, the error wraps ErrConfig and the old settings stay in force. Reload
+// does nothing if the file and the certificates are unchanged.
+func (h *Hub) Reload() error {
+	next, err := newPlan(h.plan.cfg)
+	if err != nil {
+		return err
+	}
+	next.clients, next.leafs = h.plan.clients, h.plan.leafs
+
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.stopped {
+		return ErrStopped
+	}
+	if change := h.current.restartChange(next); change != "" {
+		return restartError(next.file.path, change)
+	}
+	if next.digest == h.current.digest {
+		return nil
+	}
+	if err := h.checkConnectionLimits(next); err != nil {
+		return err
+	}
+	opts, err := next.options(h.routes)
+	if err != nil {
+		return err
+	}
+	if err := h.apply(opts); err != nil {
+		return err
+	}
+	h.current = next
+	next.warn()
+	return nil
+}
+
+// apply gives nats-server new options. The caller holds h.mu.
+func (h *Hub) apply(opts *server.Options) error {
+	path := h.plan.file.path
+	switch err := h.srv.ReloadOptions(opts); {
+	case errors.Is(err, server.ErrServerNotRunning):
+		return ErrStopped
+	case errors.Is(err, server.ErrConfigReloadNotSupported):
+		// The rest of the text shows the old and the new value, which may hold passwords.
+		text, _, _ := strings.Cut(err.Error(), ": old=")
+		_, setting, _ := strings.Cut(text, " for ")
+		return restartError(path, setting+" changed")
+	case err != nil:
+		return fileError(path, err)
+	}
+	h.live = opts
+	h.srv.SetLoggerV2(h.out, opts.Debug, opts.Trace, opts.TraceVerbose)
+	return nil
+}
+
+// liveOptions returns the options in force. They must not be changed.
+func (h *Hub) liveOptions() *server.Options {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.live
+}
+
+func restartError(path, change string) error {
+	return fmt.Errorf("%w: %s: %s; restart the node to apply this", ErrConfig, path, change)
+}
+
+// restartChange describes a difference that nats-server could apply but Holdfast cannot, because its own
+// connections were set up from the old value. It returns "" if there is none.
+func (p *plan) restartChange(next *plan) string {
+	if p.auth != next.auth {
+		return "authorization was turned on or off"
+	}
+	if change := accountChange(p.accounts, next.accounts); change != "" {
+		return change
+	}
+	a, b := p.file.opts, next.file.opts
+	for _, s := range []struct {
+		key  string
+		same bool
+	}{
+		{"listen", p.listen == next.listen},
+		{"jetstream", reflect.DeepEqual(p.file.js, next.file.js)},
+		{"max_payload", a.MaxPayload == b.MaxPayload},
+		{"max_control_line", a.MaxControlLine == b.MaxControlLine},
+		{"tls (on or off)", (a.TLSConfig == nil) == (b.TLSConfig == nil)},
+		{"leafnodes", p.leaf == next.leaf},
+	} {
+		if !s.same {
+			return s.key + " changed"
+		}
+	}
+	return ""
+}
+
+func accountChange(old, next []Account) string {
+	for _, a := range next {
+		i := slices.IndexFunc(old, func(o Account) bool { return o.Name == a.Name })
+		if i < 0 {
+			return fmt.Sprintf("account %q was added", a.Name)
+		}
+		if !reflect.DeepEqual(a, old[i]) {
+			return fmt.Sprintf("jetstream, max_payload or a JetStream API import of account %q changed", a.Name)
+		}
+	}
+	for _, o := range old {
+		if !slices.ContainsFunc(next, func(a Account) bool { return a.Name == o.Name }) {
+			return fmt.Sprintf("account %q was removed", o.Name)
+		}
+	}
+	return ""
+}
+
+// checkConnectionLimits rejects a limit below the number of open connections: nats-server would close random
+// ones to meet it, and might pick ours.
+func (h *Hub) checkConnectionLimits(next *plan) error {
+	if limit := next.file.opts.MaxConn; limit != 0 && limit < h.srv.NumClients() {
+		return restartError(next.file.path, "max_connections is below the number of open connections")
+	}
+	for name, facts := range next.file.accs {
+		acc, err := h.srv.LookupAccount(name)
+		if err == nil && facts.maxConns > 0 && facts.maxConns < acc.NumConnections() {
+			return restartError(next.file.path,
+				fmt.Sprintf("max_connections of account %q is below the number of its open connections", name))
+		}
+	}
+	return nil
+}
+
+// digest identifies a configuration together with the contents of its certificate files.
+func digest(text string, raw map[string]any) [sha256.Size]byte {
+	sum := sha256.New()
+	_, _ = sum.Write([]byte(text))
+	hashCertificates(sum, "", raw)
+	return [sha256.Size]byte(sum.Sum(nil))
+}
+
+func hashCertificates(sum hash.Hash, key string, value any) {
+	switch v := plain(value).(type) {
+	case map[string]any:
+		for _, k := range slices.Sorted(maps.Keys(v)) {
+			hashCertificates(sum, strings.ToLower(k), v[k])
+		}
+	case []any:
+		for _, e := range v {
+			hashCertificates(sum, key, e)
+		}
+	case string:
+		if key == "cert_file" || key == "key_file" || key == "ca_file" {
+			content, _ := os.ReadFile(v) //nolint:gosec // the operator's file; nats-server reports read errors
+			_, _ = sum.Write(content)
+		}
+	}
+}
