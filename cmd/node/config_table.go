@@ -17,29 +17,29 @@ import (
 type Config struct {
 	// NodeID names this node, once and for ever: what its replicas, the gossip, the hub's server name and the
 	// infos of streams show. Letters, digits, '-' and '.', at most MaxNodeID, beginning with a letter or digit.
-	NodeID string `name:"node-id" env:"HOLDFAST_NODE_ID" default:"${hostname}" help:"Name of this node in the cluster, never to be changed." group:"Node"`
+	NodeID string `name:"node-id" env:"HOLDFAST_NODE_ID" default:"${hostname}" help:"Permanent name of this node in the cluster." group:"Node"`
 	// DataDir holds everything that the node keeps. One process at a time uses it.
-	DataDir string `name:"data-dir" env:"HOLDFAST_DATA_DIR" default:"./data" help:"Directory of everything the node keeps." group:"Node"`
+	DataDir string `name:"data-dir" env:"HOLDFAST_DATA_DIR" default:"./data" help:"Directory for all data of this node." group:"Node"`
 	// DiskMinFree is the room in bytes on the disk of DataDir below which publishes and creates of streams are
 	// refused; 0 = only once the disk was full. DiskBallast is the size of the file that is given back then.
-	DiskMinFree int `name:"disk-min-free" env:"HOLDFAST_DISK_MIN_FREE" default:"268435456" placeholder:"BYTES" help:"Free bytes on the disk of the data directory below which publishes are refused." group:"Node"`
-	DiskBallast int `name:"disk-ballast" env:"HOLDFAST_DISK_BALLAST" default:"67108864" placeholder:"BYTES" help:"Size of a file that is given back when the disk is full all the same." group:"Node"`
+	DiskMinFree int `name:"disk-min-free" env:"HOLDFAST_DISK_MIN_FREE" default:"268435456" placeholder:"BYTES" help:"Reject publishes when the data disk has less free space than this." group:"Node"`
+	DiskBallast int `name:"disk-ballast" env:"HOLDFAST_DISK_BALLAST" default:"67108864" placeholder:"BYTES" help:"Size of a reserve file that is deleted if the disk fills up anyway." group:"Node"`
 	// Groups is the number of event groups, 1 to replication.MaxGroups. The same on all nodes, never changed.
-	Groups int `name:"groups" env:"HOLDFAST_GROUPS" default:"1" help:"Raft groups that streams are spread over, 1 to 64; the same on all nodes, and never changed; a node with another number is refused (exit code 2)." group:"Node"`
+	Groups int `name:"groups" env:"HOLDFAST_GROUPS" default:"1" help:"Number of Raft groups that streams are spread over, 1 to 64. Must be the same on all nodes, and cannot be changed." group:"Node"`
 	// MinAck is the weakest acknowledgement level that any publish may ask for: none, leader or quorum.
-	MinAck string `name:"min-ack" env:"HOLDFAST_MIN_ACK" default:"none" help:"Weakest ack level that any publish may ask for: none, leader or quorum." group:"Node"`
+	MinAck string `name:"min-ack" env:"HOLDFAST_MIN_ACK" default:"none" help:"Weakest ack level that a publish may ask for: none, leader or quorum." group:"Node"`
 	// Profile chooses the Raft timeouts: lan, fast (disks whose fsync never takes 100 ms) or local (virtual
 	// time). The same on all nodes.
-	Profile string `name:"profile" env:"HOLDFAST_PROFILE" default:"lan" help:"Raft timeouts: lan, fast (fsync never above 100 ms) or local (tests); the same on all nodes." group:"Node"`
+	Profile string `name:"profile" env:"HOLDFAST_PROFILE" default:"lan" help:"Raft timeouts: lan, fast (if fsync never takes 100 ms) or local (for tests). Must be the same on all nodes." group:"Node"`
 
 	// Listen is for NATS clients. Empty: what NATSConfig says, else hub.DefaultListen.
-	Listen string `name:"listen" env:"HOLDFAST_LISTEN" placeholder:"HOST:PORT" help:"Address for NATS clients; default: that of --nats-config, else port 4222 on --bind." group:"NATS"`
+	Listen string `name:"listen" env:"HOLDFAST_LISTEN" placeholder:"HOST:PORT" help:"Address for NATS clients. Default: the one in --nats-config, else port 4222 on --bind." group:"NATS"`
 	// NATSConfig is a nats-server configuration file for the embedded hub: accounts, users, TLS, limits.
-	NATSConfig string `name:"nats-config" env:"HOLDFAST_NATS_CONFIG" placeholder:"FILE" help:"nats-server configuration for accounts, users, TLS and limits of the embedded hub." group:"NATS"`
+	NATSConfig string `name:"nats-config" env:"HOLDFAST_NATS_CONFIG" placeholder:"FILE" help:"nats-server configuration file with accounts, users, TLS and limits for the embedded server." group:"NATS"`
 	// NATSURL, NATSLeafURL and NATSCreds are for a hub of your own. This version refuses them.
-	NATSURL     string `name:"nats-url" env:"HOLDFAST_NATS_URL" placeholder:"URL" help:"A NATS server of your own instead of the embedded hub (not supported by this version)." group:"NATS"`
-	NATSLeafURL string `name:"nats-leaf-url" env:"HOLDFAST_NATS_LEAF_URL" placeholder:"URL" help:"Its leafnode listener (not supported by this version)." group:"NATS"`
-	NATSCreds   string `name:"nats-creds" env:"HOLDFAST_NATS_CREDS" placeholder:"FILE" help:"Credentials for it (not supported by this version)." group:"NATS"`
+	NATSURL     string `name:"nats-url" env:"HOLDFAST_NATS_URL" placeholder:"URL" help:"External NATS server to use instead of the embedded one (not supported by this version)." group:"NATS"`
+	NATSLeafURL string `name:"nats-leaf-url" env:"HOLDFAST_NATS_LEAF_URL" placeholder:"URL" help:"Leafnode listener of that server (not supported by this version)." group:"NATS"`
+	NATSCreds   string `name:"nats-creds" env:"HOLDFAST_NATS_CREDS" placeholder:"FILE" help:"Credentials for that server (not supported by this version)." group:"NATS"`
 
 	// Bind is the host of the client, Raft, gossip and route listeners; empty means loopback. It applies to each
 	// listener that has its default value or is a bare port. The admin listener does not follow it.
@@ -50,32 +50,32 @@ type Config struct {
 	// their default value.
 	ExplicitListeners []string `kong:"-"`
 	// RaftListen is the port of all groups; RaftAdvertise is where other nodes dial it, default RaftListen.
-	RaftListen    string `name:"raft-listen" env:"HOLDFAST_RAFT_LISTEN" default:"127.0.0.1:7222" help:"Address for replication." group:"Cluster"`
-	RaftAdvertise string `name:"raft-advertise" env:"HOLDFAST_RAFT_ADVERTISE" placeholder:"HOST:PORT" help:"Where other nodes reach it, if that differs." group:"Cluster"`
+	RaftListen    string `name:"raft-listen" env:"HOLDFAST_RAFT_LISTEN" default:"127.0.0.1:7222" help:"Address for Raft replication. The default host follows --bind." group:"Cluster"`
+	RaftAdvertise string `name:"raft-advertise" env:"HOLDFAST_RAFT_ADVERTISE" placeholder:"HOST:PORT" help:"Raft address that other nodes dial. Overrides --advertise." group:"Cluster"`
 	// SerfListen is for gossip (TCP and UDP). Empty only for a node without gossip: alone, or with Peers.
-	SerfListen    string `name:"serf-listen" env:"HOLDFAST_SERF_LISTEN" default:"127.0.0.1:7223" help:"Address for gossip, TCP and UDP." group:"Cluster"`
-	SerfAdvertise string `name:"serf-advertise" env:"HOLDFAST_SERF_ADVERTISE" placeholder:"HOST:PORT" help:"Where other nodes reach it, if that differs." group:"Cluster"`
+	SerfListen    string `name:"serf-listen" env:"HOLDFAST_SERF_LISTEN" default:"127.0.0.1:7223" help:"Address for gossip, TCP and UDP. The default host follows --bind." group:"Cluster"`
+	SerfAdvertise string `name:"serf-advertise" env:"HOLDFAST_SERF_ADVERTISE" placeholder:"HOST:PORT" help:"Gossip address that other nodes dial. Overrides --advertise." group:"Cluster"`
 	// RouteListen is where the hubs of other nodes connect. Empty only for a node that is and stays alone.
-	RouteListen    string `name:"route-listen" env:"HOLDFAST_ROUTE_LISTEN" default:"127.0.0.1:6222" help:"Address for the hubs of other nodes." group:"Cluster"`
-	RouteAdvertise string `name:"route-advertise" env:"HOLDFAST_ROUTE_ADVERTISE" placeholder:"HOST:PORT" help:"Where other nodes reach it, if that differs." group:"Cluster"`
+	RouteListen    string `name:"route-listen" env:"HOLDFAST_ROUTE_LISTEN" default:"127.0.0.1:6222" help:"Address for NATS routes from other nodes. The default host follows --bind." group:"Cluster"`
+	RouteAdvertise string `name:"route-advertise" env:"HOLDFAST_ROUTE_ADVERTISE" placeholder:"HOST:PORT" help:"Route address that other nodes dial. Overrides --advertise." group:"Cluster"`
 	// Join are gossip addresses of nodes, at most discovery.MaxSeeds. The port defaults to 7223, a DNS name stands
 	// for all its addresses, and this node's own address is skipped.
 	Join []string `name:"join" env:"HOLDFAST_JOIN" sep:"," placeholder:"HOST[:PORT]" help:"Gossip addresses or DNS names of nodes of the cluster; this node may be among them." group:"Cluster"`
 	// Peers is a fixed membership without gossip: id=raft-address of every node, this one included.
-	Peers []string `name:"peers" env:"HOLDFAST_PEERS" sep:"," placeholder:"ID=HOST:PORT" help:"Fixed membership without gossip: every node and its Raft address, this one too." group:"Cluster"`
+	Peers []string `name:"peers" env:"HOLDFAST_PEERS" sep:"," placeholder:"ID=HOST:PORT" help:"Fixed membership without gossip: the id and Raft address of every node, including this one." group:"Cluster"`
 	// BootstrapExpect is how many nodes found the cluster together; 0 = none: alone, or joining one that exists.
 	BootstrapExpect int `name:"bootstrap-expect" env:"HOLDFAST_BOOTSTRAP_EXPECT" default:"0" placeholder:"N" help:"Start a new cluster once this many nodes are present and every --join address has answered. If a cluster exists, join it." group:"Cluster"`
 	// MaxVoters is the most voters a group has, odd, at most MaxMaxVoters; further nodes follow without a vote.
-	MaxVoters int `name:"max-voters" env:"HOLDFAST_MAX_VOTERS" default:"5" help:"Most voters of a group, odd; further nodes follow without a vote." group:"Cluster"`
+	MaxVoters int `name:"max-voters" env:"HOLDFAST_MAX_VOTERS" default:"5" help:"Maximum number of voters in a group; odd. Further nodes are non-voters." group:"Cluster"`
 	// ClusterSecretFile or ClusterSecret supplies the secret that secures Raft, gossip and routes. Without one,
 	// those listeners must be on loopback.
 	ClusterSecretFile string `name:"cluster-secret-file" env:"HOLDFAST_CLUSTER_SECRET_FILE" placeholder:"FILE" help:"File with the secret shared by all nodes; make one with: holdfast secret new. HOLDFAST_CLUSTER_SECRET may hold the secret instead." group:"Cluster"`
 	ClusterSecret     string `kong:"-"`
 
 	// AdminListen is for health, metrics and operators. Empty: none.
-	AdminListen string `name:"admin-listen" env:"HOLDFAST_ADMIN_LISTEN" default:"127.0.0.1:8222" help:"Address for health, metrics and operators' commands." group:"Admin"`
+	AdminListen string `name:"admin-listen" env:"HOLDFAST_ADMIN_LISTEN" default:"127.0.0.1:8222" help:"Address for health checks, metrics and admin commands. Does not follow --bind." group:"Admin"`
 	// AdminTokenFile holds the token that every request to AdminListen must bear. Needed off loopback.
-	AdminTokenFile string `name:"admin-token-file" env:"HOLDFAST_ADMIN_TOKEN_FILE" placeholder:"FILE" help:"Bearer token that admin requests must show; needed off loopback." group:"Admin"`
+	AdminTokenFile string `name:"admin-token-file" env:"HOLDFAST_ADMIN_TOKEN_FILE" placeholder:"FILE" help:"File with the bearer token for admin requests. Required unless --admin-listen is loopback." group:"Admin"`
 
 	// SegmentSize is the size of the files of the event groups' logs, in bytes; 0: seglog.DefaultSegmentSize. It
 	// bounds a message, and it is written in full at the first start: tests that start many nodes make it small.
