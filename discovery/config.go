@@ -62,6 +62,11 @@ type Config struct {
 	SecretKey []byte
 	// AcceptKeys are further keys that are accepted but not used for sending, while keys are being replaced.
 	AcceptKeys [][]byte
+	// Secure wraps each new TCP stream, as TLS does, before the deadline that is set on it. Optional.
+	Secure func(conn net.Conn, dialer bool) (net.Conn, error)
+	// Rejected is called for each invalid packet or stream and each node of another cluster, which are then not
+	// logged. It must not block. Optional.
+	Rejected func(addr string, cause error)
 	// Logger receives what happens, and what Serf and memberlist have to say. Required.
 	Logger *zap.Logger
 	// Profile chooses the timings; default LAN.

@@ -30,6 +30,7 @@ type Discovery struct {
 	addr    netip.AddrPort
 	serf    *serf.Serf
 	gate    *gate
+	keyring *memberlist.Keyring // nil without a secret key
 	events  chan serf.Event
 	queue   *queue
 	seeds   *seeds
@@ -72,12 +73,13 @@ func Start(ctx context.Context, c Config) (*Discovery, error) {
 		return nil, err
 	}
 	library := newLibraryLog(c.Logger)
+	library.rejected = c.Rejected
 	sc, err := c.serfConfig(&t, tags, library)
 	if err != nil {
 		return nil, err
 	}
 	// Serf leaks goroutines when it cannot bind, so the sockets are opened first.
-	transport, port, err := listen(ends.bind, library)
+	sockets, port, err := listen(ends.bind, library)
 	if err != nil {
 		return nil, err
 	}
@@ -85,6 +87,7 @@ func Start(ctx context.Context, c Config) (*Discovery, error) {
 	if p := ends.advertise.Port(); p != 0 {
 		port = p
 	}
+	transport := newSecuredTransport(sockets, &c, t.dial, library)
 	sc.MemberlistConfig.Transport = transport
 	sc.MemberlistConfig.BindAddr, sc.MemberlistConfig.BindPort = ends.bind.Addr().String(), int(port)
 	sc.MemberlistConfig.AdvertiseAddr = ends.advertise.Addr().String()
@@ -130,7 +133,7 @@ func (d *Discovery) open(sc *serf.Config) error {
 		return fmt.Errorf("discovery: %w", err)
 	}
 	ml.Store(s.Memberlist())
-	d.serf = s
+	d.serf, d.keyring = s, sc.MemberlistConfig.Keyring
 	d.events = events
 	return nil
 }

@@ -226,9 +226,10 @@ func (g *gate) refuse(at nodeAt, why error) error {
 		c.Reason, c.Last = why.Error(), now
 	}
 	g.mu.Unlock()
+	if !known || g.log.rejected != nil { // Config.Rejected counts every occurrence
+		g.log.reject(at.addr.String(), why)
+	}
 	if !known {
-		g.log.entry(zap.WarnLevel, "refused a node",
-			zap.String("node", at.name), zap.Stringer("addr", at.addr), zap.Error(why))
 		g.changed()
 	}
 	return why

@@ -2,6 +2,7 @@ package discovery
 
 import (
 	"bytes"
+	"strings"
 	"sync"
 
 	"go.uber.org/zap"
@@ -11,7 +12,8 @@ import (
 // libraryLog is the logger for what runs on goroutines of Serf and memberlist. Those end a moment after their
 // Shutdown has returned; once it is silenced nothing reaches the logger any more, which may be gone by then.
 type libraryLog struct {
-	log *zap.Logger
+	log      *zap.Logger
+	rejected func(addr string, cause error) // Config.Rejected; may be nil
 
 	mu     sync.RWMutex
 	silent bool // guarded by mu
@@ -44,8 +46,27 @@ func (l *libraryLog) silence() {
 // library's logger calls it once per line.
 func (l *libraryLog) Write(line []byte) (int, error) {
 	level, text := parseLogLine(line)
-	l.entry(level, text)
+	switch addr, cause := rejection(text); {
+	case cause != nil && l.rejected != nil:
+		l.reject(addr, cause)
+	case l.rejected != nil && strings.Contains(text, ErrOtherCluster.Error()): // the gate has reported it
+	default:
+		l.entry(level, text)
+	}
 	return len(line), nil
+}
+
+// reject reports invalid input to Config.Rejected, or logs it if there is no such function.
+func (l *libraryLog) reject(addr string, cause error) {
+	if l.rejected == nil {
+		l.entry(zap.WarnLevel, "gossip rejected", zap.String("addr", addr), zap.Error(cause))
+		return
+	}
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	if !l.silent {
+		l.rejected(addr, cause)
+	}
 }
 
 // parseLogLine splits a line into level and text. A line without a level is informational.

@@ -26,6 +26,7 @@ const (
 type environment struct {
 	ctx     context.Context //nolint:containedctx // the process's own
 	signals <-chan os.Signal
+	reloads <-chan os.Signal // SIGHUP
 	stdout  io.Writer
 	stderr  io.Writer
 	args    []string

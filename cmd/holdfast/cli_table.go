@@ -15,6 +15,7 @@ type cli struct {
 	Check   checkCmd   `cmd:"" help:"Verify the files of a stopped node, changing nothing."`
 	Dump    dumpCmd    `cmd:"" help:"List what the files of a stopped node hold."`
 	Salvage salvageCmd `cmd:"" help:"Copy out of a stopped node's files the messages that verify, and list what does not."`
+	Secret  secretCmd  `cmd:"" help:"Create cluster secrets."`
 	Version versionCmd `cmd:"" help:"Print the version."`
 }
 
@@ -105,5 +106,11 @@ type salvageCmd struct {
 	Dir string `arg:"" help:"Data directory of a node that is stopped; nothing in it is changed."`
 	Out string `arg:"" help:"Directory to write to: a new or an empty one."`
 }
+
+type secretCmd struct {
+	New secretNewCmd `cmd:"" help:"Print a random secret for --cluster-secret-file or HOLDFAST_CLUSTER_SECRET."`
+}
+
+type secretNewCmd struct{}
 
 type versionCmd struct{}

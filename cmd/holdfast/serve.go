@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"slices"
 	"strings"
@@ -116,6 +117,8 @@ func attend(env *environment, n *node.Node, log *zap.Logger, dir string) error {
 		case sig := <-env.signals:
 			log.Info("stopping", zap.String("signal", sig.String()))
 			return stop(env, n, stopTimeout)
+		case <-env.reloads:
+			reload(n, log)
 		case err := <-n.Failed():
 			err = fmt.Errorf("the node cannot go on: %w", err)
 			log.Error("stopping", zap.Error(err))
@@ -134,6 +137,14 @@ func attend(env *environment, n *node.Node, log *zap.Logger, dir string) error {
 			}
 		}
 	}
+}
+
+func reload(n *node.Node, log *zap.Logger) {
+	if err := n.Reload(); err != nil {
+		log.Error("reload failed; each file named here keeps its previous settings", zap.Error(err))
+		return
+	}
+	log.Info("reloaded")
 }
 
 // stop stops a node in order, or at once at a further signal.
@@ -167,16 +178,25 @@ func atOnce(sig os.Signal) error {
 func announce(env *environment, n *node.Node, dir string) {
 	url := n.ClientURL()
 	env.say("\nHoldfast %s is ready.\n", node.Version)
-	env.say("  clients  %s", url)
+	listen, open := n.ClientListener()
+	if host, _, _ := net.SplitHostPort(listen); net.ParseIP(host).IsUnspecified() {
+		env.say("  clients  %s  (listening on %s, every interface)", url, listen)
+	} else {
+		env.say("  clients  %s", url)
+	}
 	if n.AdminURL() != "" {
 		env.say("  admin    %s  (/readyz, /raft, /members, /metrics)", n.AdminURL())
 	}
 	env.say("  data     %s\n", dir)
+	if open {
+		env.say("Warning: anybody who can reach %s may connect, and read or delete every stream.", listen)
+		env.say("To require credentials, add users or a token with --nats-config.\n")
+	}
 	env.say("Next, in another terminal, with the nats command line:\n")
 	for _, line := range firstSteps(url) {
 		env.say("  %s", line)
 	}
-	env.say("\nCtrl-C stops the node in order; a second one, at once.")
+	env.say("\nCtrl-C shuts the node down gracefully; a second Ctrl-C exits at once.")
 }
 
 // firstSteps are commands for a first queue: make it, put something in, take it out.

@@ -2,14 +2,12 @@ package node
 
 import (
 	"context"
-	"crypto/sha256"
-	"crypto/subtle"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
-	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -28,6 +26,7 @@ const (
 	// MaxAdminToken is the longest, white space around it not counted.
 	MaxAdminToken = 1024
 
+	adminMaxHeader     = 64 << 10
 	adminHeaderTimeout = 5 * time.Second
 	adminIdleTimeout   = time.Minute
 	// adminCloseTimeout is how long an answer in progress may take when the node stops.
@@ -50,10 +49,6 @@ func (n *Node) startAdmin(ctx context.Context) error {
 	if n.cfg.AdminListen == "" {
 		return nil
 	}
-	token, err := readToken(n.cfg.AdminTokenFile)
-	if err != nil {
-		return err
-	}
 	var lc net.ListenConfig
 	l, err := lc.Listen(ctx, "tcp", n.cfg.AdminListen)
 	if err != nil {
@@ -61,8 +56,9 @@ func (n *Node) startAdmin(ctx context.Context) error {
 	}
 	a := &admin{addr: l.Addr(), done: make(chan struct{}), left: make(chan struct{})}
 	a.srv = &http.Server{
-		Handler:           n.adminHandler(a, token),
+		Handler:           n.adminHandler(a),
 		ReadHeaderTimeout: adminHeaderTimeout,
+		MaxHeaderBytes:    adminMaxHeader,
 		IdleTimeout:       adminIdleTimeout,
 		ErrorLog:          zap.NewStdLog(n.log.Named("admin")),
 	}
@@ -89,25 +85,7 @@ func (a *admin) close() error {
 	return err
 }
 
-// readToken reads the token file; an empty path is no token.
-func readToken(path string) (string, error) {
-	if path == "" {
-		return "", nil
-	}
-	const cure = "put 16 to 1024 printable characters into the file"
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return "", &ConfigError{"--admin-token-file", err.Error(), cure}
-	}
-	token := strings.TrimSpace(string(b))
-	if len(token) < MinAdminToken || len(token) > MaxAdminToken {
-		problem := fmt.Sprintf("%s holds %d characters", path, len(token))
-		return "", &ConfigError{"--admin-token-file", problem, cure}
-	}
-	return token, nil
-}
-
-func (n *Node) adminHandler(a *admin, token string) http.Handler {
+func (n *Node) adminHandler(a *admin) http.Handler {
 	mux := http.NewServeMux()
 	get := func(path string, f func() any) {
 		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) {
@@ -118,7 +96,7 @@ func (n *Node) adminHandler(a *admin, token string) http.Handler {
 	get("/members", func() any { return n.memberStatus() })
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { answerHealth(w, n.Health()) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		why := n.readiness()
+		why := n.Readiness()
 		answerHealth(w, Health{OK: len(why) == 0, Reasons: why})
 	})
 	mux.Handle("GET /metrics", promhttp.HandlerFor(n.metrics(), promhttp.HandlerOpts{}))
@@ -128,25 +106,7 @@ func (n *Node) adminHandler(a *admin, token string) http.Handler {
 	mux.HandleFunc("POST /accept-clock", n.onAccept)
 	mux.HandleFunc("POST /leave", func(w http.ResponseWriter, r *http.Request) { n.onLeave(w, r, a) })
 	// A page in a browser on this machine must not be able to remove nodes.
-	return authorized(token, http.NewCrossOriginProtection().Handler(mux))
-}
-
-// authorized asks every request for the token, if there is one.
-func authorized(token string, next http.Handler) http.Handler {
-	if token == "" {
-		return next
-	}
-	want := sha256.Sum256([]byte("Bearer " + token))
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		got := sha256.Sum256([]byte(r.Header.Get("Authorization")))
-		if subtle.ConstantTimeCompare(want[:], got[:]) != 1 {
-			w.Header().Set("WWW-Authenticate", "Bearer")
-			answer(w, http.StatusUnauthorized,
-				Problem{Error: "the request bears no valid token (Authorization: Bearer …)"})
-			return
-		}
-		next.ServeHTTP(w, r)
-	})
+	return n.authorize(http.NewCrossOriginProtection().Handler(mux))
 }
 
 func answer(w http.ResponseWriter, status int, v any) {
@@ -316,10 +276,25 @@ func (n *Node) Left() <-chan struct{} {
 }
 
 // Readiness says why the node does not serve yet, or not any more; nothing if it does.
-func (n *Node) Readiness() []string { return n.readiness() }
+func (n *Node) Readiness() []string {
+	why := n.readiness()
+	named := slices.ContainsFunc(why, func(s string) bool { return strings.Contains(s, secretFlag) })
+	if mismatch := n.secretMismatch(); len(why) > 0 && mismatch != "" && !named {
+		return append([]string{mismatch}, why...)
+	}
+	return why
+}
 
 // ClientURL is where NATS clients connect.
 func (n *Node) ClientURL() string { return n.hub.ClientURL() }
+
+// ClientListener returns the address that the client listener is bound to, and whether it accepts clients from the
+// network without credentials.
+func (n *Node) ClientListener() (addr string, open bool) {
+	addr = n.hub.ListenAddr()
+	a, _ := parseAddress(addr)
+	return addr, !a.loopback() && n.hub.AcceptsAnonymous()
+}
 
 // AdminURL is where operators connect; empty without an admin listener.
 func (n *Node) AdminURL() string {

@@ -260,7 +260,7 @@ func TestToken(t *testing.T) {
 		if err := os.WriteFile(path, []byte(tt.content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		got, err := readToken(path)
+		got, err := ReadAdminToken(path)
 		if got != tt.want || (err == nil) != (tt.problem == "") {
 			t.Errorf("%s: %q, %v", tt.name, got, err)
 		}
@@ -271,7 +271,7 @@ func TestToken(t *testing.T) {
 			}
 		}
 	}
-	_, err := readToken(path + "x")
+	_, err := ReadAdminToken(path + "x")
 	if r := refusal(t, err); r.Setting != "--admin-token-file" ||
 		!strings.Contains(r.Problem, "no such file") {
 		t.Errorf("missing file: %+v", r)

@@ -17,19 +17,26 @@ const (
 	foreignTick = 250 * time.Millisecond
 	// foreignCall bounds the wait for one peer.
 	foreignCall = time.Second
+	// foreignWindow is how long after its start a node that serves may still exit because of another cluster.
+	foreignWindow = 5 * time.Second
 )
 
 // refuseForeign ends a node whose data directory belongs to another cluster than those
 // that its configuration leads it to: if some of them say so and none is of its own. One
-// wrong peer does not take a whole cluster down.
+// wrong peer does not take a whole cluster down. Only --peers and --join count: a node that
+// contacts this one, or that appears once this one serves, is rejected and logged.
 func (n *Node) refuseForeign(ctx context.Context) {
 	if n.host.ClusterID() == "" {
 		return
 	}
+	began := time.Now()
 	n.every(ctx, foreignTick, func() bool {
+		if time.Since(began) > foreignWindow && len(n.readiness()) == 0 {
+			return false
+		}
 		ours, foreign := n.foreignPeers(ctx)
 		if gossiping := n.gossip != nil; gossiping {
-			here, there := n.foreignMembers()
+			here, there := n.foreignMembers(ctx)
 			ours, foreign = ours || here, foreign+there
 		}
 		if ours || foreign == "" {
@@ -66,15 +73,13 @@ func (n *Node) foreignPeers(ctx context.Context) (ours bool, foreign string) {
 }
 
 // foreignMembers asks gossip the same.
-func (n *Node) foreignMembers() (ours bool, foreign string) {
+func (n *Node) foreignMembers(ctx context.Context) (ours bool, foreign string) {
 	for _, m := range n.gossip.Members() {
 		own := m.NodeID != n.cfg.NodeID && m.Tags.ClusterID == n.host.ClusterID()
 		ours = ours || own && m.Status == discovery.Alive
 	}
-	for _, c := range n.gossip.Conflicts() {
-		if strings.Contains(c.Reason, discovery.ErrOtherCluster.Error()) {
-			foreign = c.Reason
-		}
+	if err := n.gossip.ForeignSeed(ctx, n.cfg.Join); err != nil {
+		foreign = strings.Join(strings.Fields(err.Error()), " ")
 	}
 	return ours, foreign
 }

@@ -81,7 +81,7 @@ func (n *Node) startGossip(ctx context.Context) error {
 		return true
 	})
 	slices.Sort(seeds)
-	g, err := discovery.Start(n.ctx, discovery.Config{
+	g, err := discovery.Start(n.ctx, n.secureGossip(discovery.Config{
 		NodeID: n.cfg.NodeID, BindAddr: n.cfg.SerfListen, AdvertiseAddr: n.cfg.SerfAdvertise,
 		Join: slices.Compact(seeds), SnapshotPath: filepath.Join(n.cfg.DataDir, "gossip"), Profile: profile,
 		Tags: discovery.Tags{
@@ -92,7 +92,7 @@ func (n *Node) startGossip(ctx context.Context) error {
 		},
 		LookupHost: n.cfg.LookupHost, Incomplete: n.missesNodes,
 		Logger: n.log.Named("gossip"),
-	})
+	}))
 	if err != nil {
 		return fmt.Errorf("gossip: %w", err)
 	}

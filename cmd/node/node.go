@@ -45,6 +45,7 @@ type Node struct {
 
 	keyring    *secret.Keyring // nil without a cluster secret
 	rejections *secret.Rejections
+	security   security
 
 	gossip  *discovery.Discovery // nil with fixed membership
 	members atomic.Pointer[[]discovery.Member]
@@ -102,7 +103,7 @@ func (n *Node) onFatal(err error) {
 func (n *Node) startGroups(context.Context) error {
 	host, err := replication.Open(n.ctx, replication.Config{
 		NodeID: n.cfg.NodeID, Dir: n.cfg.DataDir, FS: n.disk.FS(), Groups: n.cfg.Groups, Timeouts: n.cfg.timeouts(),
-		Transport: transport.Config{Listen: n.cfg.RaftListen, Resolve: n.resolve}, LastAddress: n.lastHeard,
+		Transport: n.secureRaft(transport.Config{Listen: n.cfg.RaftListen, Resolve: n.resolve}), LastAddress: n.lastHeard,
 		Log:       seglog.Config{SegmentSize: n.cfg.SegmentSize, SealAfter: seglog.DefaultSealAfter},
 		Retention: n.cfg.Retention, Short: n.disk.Short,
 		Handler: n.handler, Nodes: n.known, Others: n.cfg.others(), Logger: n.log.Named("raft"), Fatal: n.onFatal,

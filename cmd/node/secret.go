@@ -2,9 +2,12 @@ package node
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"os"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"go.uber.org/zap"
 
@@ -15,6 +18,13 @@ const (
 	secretFlag     = "--cluster-secret-file"
 	secretVariable = "HOLDFAST_CLUSTER_SECRET"
 )
+
+// security is the state behind the authentication of other nodes and of admin requests.
+type security struct {
+	raft, gossip *secret.Guard
+	token        atomic.Pointer[[sha256.Size]byte] // digest of the admin token; nil without one
+	reloading    sync.Mutex
+}
 
 // NewClusterSecret returns a random cluster secret.
 func NewClusterSecret() string { return secret.New() }
@@ -52,34 +62,54 @@ func readCredentialFile(flag, path string) (string, error) {
 	if err == nil {
 		return text, nil
 	}
-	// A value that names nothing in an existing directory may be the credential itself.
 	if errors.Is(err, os.ErrNotExist) && mayBeCredential(path) {
 		path = "the file"
 	}
 	return "", &ConfigError{flag, "cannot read " + path + ": " + err.Error(), "give the path of a readable file"}
 }
 
+// mayBeCredential reports whether a value that names no file could be the credential itself, given by mistake.
 func mayBeCredential(path string) bool {
 	return len(path) >= MinAdminToken && !strings.ContainsAny(path, ".") && !strings.HasPrefix(path, "/")
 }
 
-// checkCredentials validates the cluster secret and the admin token.
+// isPipe reports whether path can be read only once, like the shell's <(command).
+func isPipe(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode()&os.ModeNamedPipe != 0
+}
+
+// checkCredentials validates the cluster secret. A pipe is left for Start to read.
 func (c *Config) checkCredentials(v *verdict) {
+	if isPipe(c.ClusterSecretFile) {
+		return
+	}
 	if _, err := c.readSecrets(); err != nil {
 		v.errs = append(v.errs, err)
 	}
 }
 
-// loadSecrets sets the node's keyring, if a secret is configured.
+// loadSecrets reads the cluster secret and the admin token. It runs before the node writes anything.
 func (n *Node) loadSecrets(context.Context) error {
 	n.rejections = secret.NewRejections(n.log.Named("security"))
 	secrets, err := n.cfg.readSecrets()
-	if err != nil || secrets == nil {
+	if err != nil {
 		return err
 	}
+	if secrets != nil {
+		if n.keyring, err = secret.NewKeyring(secrets...); err != nil {
+			return err
+		}
+		n.secretsLoaded(secrets)
+	}
+	n.security.raft = secret.NewGuard(secret.Raft, n.keyring, n.rejections)
+	n.security.gossip = secret.NewGuard(secret.Gossip, n.keyring, n.rejections)
+	return n.loadToken()
+}
+
+func (n *Node) secretsLoaded(secrets []string) {
+	n.log.Info("cluster secret loaded", zap.Int("secrets", len(secrets)))
 	n.warnIfReadable(n.cfg.ClusterSecretFile)
-	n.keyring, err = secret.NewKeyring(secrets...)
-	return err
 }
 
 // warnIfReadable logs a warning if every local user can read a credential file.

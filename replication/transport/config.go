@@ -55,6 +55,9 @@ type Config struct {
 	// Admit judges the node id that a peer stated against what Secure knows about
 	// the connection and against the membership. nil admits all.
 	Admit func(nodeID string, conn net.Conn) error
+	// Rejected is called for each inbound connection that fails its handshake or exceeds MaxInbound, and for each
+	// dial that reaches another cluster or node. It must not block. nil logs these at debug level.
+	Rejected func(peer net.Addr, cause error)
 
 	// HeartbeatTimeout is Raft's, the same on all nodes: the deadline of
 	// heartbeats and votes and the length of the embargo.
@@ -107,6 +110,11 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
+	}
+	if c.Rejected == nil {
+		c.Rejected = func(peer net.Addr, cause error) {
+			c.Logger.Debug("connection rejected", zap.Stringer("peer", peer), zap.Error(cause))
+		}
 	}
 	orDuration(&c.HeartbeatTimeout, DefaultHeartbeatTimeout)
 	orDuration(&c.AppendTimeout, DefaultAppendTimeout)

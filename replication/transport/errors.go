@@ -33,6 +33,10 @@ var (
 	ErrBelow = errors.New("below a mark")
 	// ErrOtherCluster: the other side of a connection belongs to another cluster.
 	ErrOtherCluster = errors.New("another cluster")
+	// ErrWrongNode: the other side of a connection is not the node that was dialed, or Config.Admit rejected it.
+	ErrWrongNode = errors.New("wrong node")
+	// ErrTooManyConnections: Config.MaxInbound connections are open.
+	ErrTooManyConnections = errors.New("too many inbound connections")
 	// ErrTwin: another live process has the node id that one side of a connection gave.
 	ErrTwin = errors.New("two live processes with one node id")
 	// ErrHello: the hello of a peer was not accepted here.

@@ -125,7 +125,7 @@ func checkIdentity(ownCluster, theirCluster, meant, got string) error {
 			ErrOtherCluster, theirCluster, ownCluster)
 	}
 	if meant != got {
-		return fmt.Errorf("node %q answers where %q was meant", got, meant)
+		return fmt.Errorf("%w: node %q answers where %q was meant", ErrWrongNode, got, meant)
 	}
 	return nil
 }

@@ -8,8 +8,6 @@ import (
 	"net"
 	"sync"
 	"time"
-
-	"go.uber.org/zap"
 )
 
 // inboundKey names what a new inbound connection replaces: the peer's control
@@ -35,7 +33,7 @@ func (t *Transport) serve(ctx context.Context, nc net.Conn) {
 	c, hs, err := t.greet(nc)
 	if err != nil {
 		t.count.HandshakeRefused.Add(1)
-		t.log.Debug("inbound connection refused", zap.Stringer("from", nc.RemoteAddr()), zap.Error(err))
+		t.cfg.Rejected(nc.RemoteAddr(), err)
 		return
 	}
 	key := inboundKey{node: c.peer, kind: c.kind}
@@ -97,7 +95,7 @@ func (t *Transport) greet(nc net.Conn) (*conn, handshake, error) {
 		err = checkIdentity(own, hs.cluster, hs.to, t.cfg.NodeID)
 	}
 	if err == nil && hs.from == t.cfg.NodeID {
-		err = fmt.Errorf("peer has this node's id %q", hs.from)
+		err = fmt.Errorf("%w: peer has this node's id %q", ErrWrongNode, hs.from)
 	}
 	if err == nil {
 		err = t.admit(hs.from, nc)

@@ -150,6 +150,9 @@ func (t *Transport) connect(ctx context.Context, node string, kind connKind, gro
 	c, err := t.shake(nc, deadline, node, kind, group)
 	if err != nil {
 		_ = raw.Close() // the handshake's error matters
+		if errors.Is(err, ErrOtherCluster) || errors.Is(err, ErrWrongNode) {
+			t.cfg.Rejected(raw.RemoteAddr(), err)
+		}
 		return nil, err
 	}
 	if err := t.claimed(c); err != nil {
@@ -239,7 +242,7 @@ func (t *Transport) admit(node string, nc net.Conn) error {
 		return nil
 	}
 	if err := t.cfg.Admit(node, nc); err != nil {
-		return fmt.Errorf("node %q not admitted: %w", node, err)
+		return fmt.Errorf("%w: node %q not admitted: %w", ErrWrongNode, node, err)
 	}
 	return nil
 }

@@ -229,8 +229,11 @@ func (t *Transport) accept(ctx context.Context) {
 		nc, err := t.listener.Accept()
 		if err == nil {
 			backoff = acceptBackoffMin
-			if !t.admitInbound() || !t.spawn(func(ctx context.Context) { t.serve(ctx, nc) }) {
-				_ = nc.Close() // over the limit or closing: the peer sees it end
+			if !t.admitInbound() {
+				t.cfg.Rejected(nc.RemoteAddr(), ErrTooManyConnections)
+				_ = nc.Close() // the peer sees it end
+			} else if !t.spawn(func(ctx context.Context) { t.serve(ctx, nc) }) {
+				_ = nc.Close() // closing: the peer sees it end
 			}
 			continue
 		}

@@ -37,7 +37,7 @@ type Keyring struct {
 
 // key is what one secret yields for one plane.
 type key struct {
-	bytes  []byte
+	aes    []byte // used for gossip packets only
 	public ed25519.PublicKey
 	cert   *tls.Certificate
 }
@@ -72,11 +72,12 @@ func (k *Keyring) Replace(secrets ...string) error {
 }
 
 func derive(secret string, p Plane) (key, error) {
-	seed, err := hkdf.Key(sha256.New, []byte(secret), []byte("holdfast cluster secret v1"), string(p), ed25519.SeedSize)
+	const salt, aesKeySize = "holdfast cluster secret v1", 32
+	material, err := hkdf.Key(sha256.New, []byte(secret), []byte(salt), string(p), aesKeySize+ed25519.SeedSize)
 	if err != nil {
 		return key{}, err
 	}
-	private := ed25519.NewKeyFromSeed(seed)
+	private := ed25519.NewKeyFromSeed(material[aesKeySize:])
 	public, _ := private.Public().(ed25519.PublicKey)
 	// The certificate only carries the public key. Peers ignore its other fields.
 	template := &x509.Certificate{
@@ -88,7 +89,7 @@ func derive(secret string, p Plane) (key, error) {
 	if err != nil {
 		return key{}, err
 	}
-	return key{seed, public, &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private}}, nil
+	return key{material[:aesKeySize], public, &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private}}, nil
 }
 
 func (k *Keyring) keys(p Plane) []key { return (*k.current.Load())[p] }
@@ -98,7 +99,7 @@ func (k *Keyring) GossipKeys() [][]byte {
 	keys := k.keys(Gossip)
 	out := make([][]byte, len(keys))
 	for i, key := range keys {
-		out[i] = slices.Clone(key.bytes)
+		out[i] = slices.Clone(key.aes)
 	}
 	return out
 }

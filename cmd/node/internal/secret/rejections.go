@@ -20,7 +20,7 @@ const (
 	WrongSecret  Reason = "wrong_secret"  // the two sides have different secrets
 	NoSecret     Reason = "no_secret"     // only one side has a secret
 	OtherCluster Reason = "other_cluster" // the peer has another cluster id
-	WrongNode    Reason = "wrong_node"    // the peer is not the node that was dialed, or is not admitted
+	WrongNode    Reason = "wrong_node"    // the peer is not the node that was dialed
 	Malformed    Reason = "malformed"     // garbage, or an oversized or truncated handshake
 	Stalled      Reason = "stalled"       // the handshake did not finish in time
 	Overloaded   Reason = "overloaded"    // dropped to make room for a newer handshake
@@ -54,7 +54,7 @@ func Classify(err error) Reason {
 	switch {
 	case has(ErrWrongSecret.Error()), has("tls: bad certificate"):
 		return WrongSecret
-	case has("didn't provide a certificate"), has("tls: certificate required"):
+	case has("didn't provide a certificate"), has("tls: certificate required"), has("tls: insufficient security"):
 		return NoSecret
 	case errors.Is(err, os.ErrDeadlineExceeded), has("i/o timeout"):
 		return Stalled
@@ -97,11 +97,7 @@ func NewRejections(log *zap.Logger) *Rejections {
 // Record notes one rejection, by this node or of this node. addr is the peer's host or host:port; detail may
 // be nil.
 func (r *Rejections) Record(p Plane, reason Reason, addr string, detail error) {
-	host, _, err := net.SplitHostPort(addr)
-	if err != nil {
-		host = addr
-	}
-	if !r.note(source{p, reason, clip(host)}) {
+	if !r.note(source{p, reason, clip(hostOf(addr))}) {
 		return
 	}
 	if detail != nil {
@@ -110,6 +106,13 @@ func (r *Rejections) Record(p Plane, reason Reason, addr string, detail error) {
 	cause, remedy := reason.advice()
 	r.log.Warn("peer rejected: "+cause, zap.String("plane", string(p)), zap.String("reason", string(reason)),
 		zap.String("peer", clip(addr)), zap.String("remedy", remedy), zap.Error(detail))
+}
+
+func hostOf(addr string) string {
+	if host, _, err := net.SplitHostPort(addr); err == nil {
+		return host
+	}
+	return addr
 }
 
 func clip(s string) string { return strings.Clone(s[:min(len(s), maxDetail)]) }

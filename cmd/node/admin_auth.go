@@ -1,0 +1,102 @@
+package node
+
+import (
+	"crypto/sha256"
+	"crypto/subtle"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/secret"
+)
+
+const tokenFlag = "--admin-token-file" //nolint:gosec // the name of a flag
+
+// ReadAdminToken returns the token in an admin token file, or "" if path is empty.
+func ReadAdminToken(path string) (string, error) {
+	if path == "" {
+		return "", nil
+	}
+	text, err := readCredentialFile(tokenFlag, path)
+	if err != nil {
+		return "", err
+	}
+	lines := slices.DeleteFunc(secret.Lines(text), func(line string) bool { return line == "" })
+	token := strings.Join(lines, "")
+	var problem string
+	switch {
+	case len(lines) > 1:
+		problem = fmt.Sprintf("holds %d lines", len(lines))
+	case strings.ContainsFunc(token, func(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar }):
+		problem = "holds a character that is not printable"
+	case len(token) < MinAdminToken || len(token) > MaxAdminToken:
+		problem = fmt.Sprintf("holds %d characters", len(token))
+	default:
+		return token, nil
+	}
+	remedy := fmt.Sprintf("put one line of %d to %d printable characters into the file", MinAdminToken, MaxAdminToken)
+	return "", &ConfigError{tokenFlag, path + " " + problem, remedy}
+}
+
+// loadToken reads the admin token, if one is configured, and keeps its digest.
+func (n *Node) loadToken() error {
+	if n.cfg.AdminListen == "" || n.cfg.AdminTokenFile == "" {
+		return nil
+	}
+	token, err := ReadAdminToken(n.cfg.AdminTokenFile)
+	if err != nil {
+		return err
+	}
+	n.warnIfReadable(n.cfg.AdminTokenFile)
+	n.security.token.Store(new(sha256.Sum256([]byte(token))))
+	return nil
+}
+
+// authorize requires the token if there is one, and a loopback Host header otherwise. A probe without credentials
+// gets the status of /healthz or /readyz, without the reasons.
+func (n *Node) authorize(next http.Handler) http.Handler {
+	probes := http.NewServeMux()
+	probes.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
+		answerHealth(w, Health{OK: n.Health().OK})
+	})
+	probes.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+		answerHealth(w, Health{OK: len(n.readiness()) == 0})
+	})
+	probes.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { answerUnauthorized(w) })
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		want, header := n.security.token.Load(), r.Header.Get("Authorization")
+		switch {
+		case want == nil && !isLocalHostHeader(r.Host):
+			// A web page whose DNS name resolves to 127.0.0.1 passes the cross-origin check.
+			answer(w, http.StatusForbidden, Problem{
+				Error: "without " + tokenFlag + ", the Host header must be localhost or a loopback address",
+			})
+		case want == nil, bearsToken(header, want):
+			next.ServeHTTP(w, r)
+		case header == "":
+			probes.ServeHTTP(w, r)
+		default:
+			answerUnauthorized(w)
+		}
+	})
+}
+
+func answerUnauthorized(w http.ResponseWriter) {
+	w.Header().Set("WWW-Authenticate", "Bearer")
+	answer(w, http.StatusUnauthorized, Problem{Error: "the request bears no valid token (Authorization: Bearer …)"})
+}
+
+func bearsToken(header string, want *[sha256.Size]byte) bool {
+	scheme, token, _ := strings.Cut(header, " ")
+	got := sha256.Sum256([]byte(strings.TrimSpace(token)))
+	return strings.EqualFold(scheme, "Bearer") && subtle.ConstantTimeCompare(want[:], got[:]) == 1
+}
+
+// isLocalHostHeader reports whether a Host header names this machine. Browsers always send one; HTTP/1.0 probes may not.
+func isLocalHostHeader(header string) bool {
+	host := (&url.URL{Host: header}).Hostname()
+	return header == "" || strings.EqualFold(host, "localhost") || address{host: host}.loopback()
+}

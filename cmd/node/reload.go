@@ -1,0 +1,45 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+)
+
+// Reload reads the cluster secret file, the admin token file and the NATS configuration file again. Each is
+// applied on its own: an invalid one keeps its previous settings and is named in the error.
+func (n *Node) Reload() error {
+	n.security.reloading.Lock()
+	defer n.security.reloading.Unlock()
+	if n.ctx.Err() != nil {
+		return errors.New("the node has stopped")
+	}
+	// The secret comes first, so that the hub closes the routes of a removed one.
+	return errors.Join(n.reloadSecrets(), n.reloadToken(), n.hub.Reload())
+}
+
+func (n *Node) reloadSecrets() error {
+	if n.cfg.ClusterSecretFile == "" || isPipe(n.cfg.ClusterSecretFile) {
+		return nil
+	}
+	secrets, err := n.cfg.readSecrets()
+	if err != nil {
+		return err
+	}
+	if err := n.keyring.Replace(secrets...); err != nil {
+		return fmt.Errorf("%s: %w", secretFlag, err)
+	}
+	n.secretsLoaded(secrets)
+	n.security.raft.CloseUntrusted()
+	n.security.gossip.CloseUntrusted()
+	if n.gossip == nil {
+		return nil
+	}
+	return n.gossip.SetKeys(n.keyring.GossipKeys())
+}
+
+func (n *Node) reloadToken() error {
+	if isPipe(n.cfg.AdminTokenFile) {
+		return nil
+	}
+	return n.loadToken()
+}

@@ -1,0 +1,35 @@
+package discovery
+
+import (
+	"context"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// ForeignSeed returns the error of the latest join if it reached another cluster at one of seeds (host:port), and
+// nil otherwise. Unlike Conflicts, it ignores nodes that contacted this one.
+func (d *Discovery) ForeignSeed(ctx context.Context, seeds []string) error {
+	latest := d.seeds.latest.Load()
+	if latest == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, d.t.dial)
+	defer cancel()
+	for _, f := range *latest {
+		if !strings.Contains(f.err.Error(), ErrOtherCluster.Error()) { // memberlist returns text
+			continue
+		}
+		for _, seed := range seeds {
+			host, port, _ := net.SplitHostPort(seed)
+			if port != strconv.Itoa(int(f.addr.Port())) {
+				continue
+			}
+			if ips, _ := d.resolveHost(ctx, host); slices.Contains(ips, f.addr.Addr()) {
+				return f.err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,19 @@
+package hub
+
+import (
+	"crypto/tls"
+	"net"
+	"strconv"
+)
+
+// ListenAddr is the address of the client listener, which may be unspecified (0.0.0.0), with the port in use.
+func (h *Hub) ListenAddr() string { return net.JoinHostPort(h.opts.Host, strconv.Itoa(h.opts.Port)) }
+
+// AcceptsAnonymous reports whether, as configured at start, a client needs neither credentials nor a certificate.
+func (h *Hub) AcceptsAnonymous() bool {
+	o := h.plan.file.opts
+	if o.TLSConfig != nil && o.TLSConfig.ClientAuth == tls.RequireAndVerifyClientCert && !o.AllowNonTLS {
+		return false
+	}
+	return !h.plan.auth || o.NoAuthUser != ""
+}
