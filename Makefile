@@ -134,8 +134,9 @@ differential: ## the same calls to Holdfast and to JetStream, answers compared (
 jepsen-compare: ## the same faults to Holdfast, JetStream and JetStream with sync_interval always; a table (SEED= MINUTES=)
 	go run ./testenv/jepsen/cmd/jepsen --system holdfast,default,always --disk lazy-names --seed $(SEED) --minutes $(MINUTES) $(ARGS)
 
-security: ## what a stranger on the network can and cannot do
-	$(call unbuilt,the security tests)
+CI_STAGES += security
+security: ## the cluster secret, rejected peers, reloads and the admin listener
+	go test -count=1 -timeout 5m -run '^TestSecurity' ./cmd/node/... ./cmd/holdfast ./ingress/hub
 
 console-test: ## the console in a real browser engine
 	$(call unbuilt,the console)
