@@ -97,10 +97,15 @@ func (a *account) closeConn() {
 	if a.conn == nil {
 		return
 	}
+	a.flush()
+	a.conn.Close()
+}
+
+// flush returns when the handlers have received what the server had sent, or after lastRequests.
+func (a *account) flush() {
 	ctx, cancel := context.WithTimeout(a.srv.ctx, lastRequests)
 	defer cancel()
 	_ = a.conn.Flush(ctx) // one that is down has sent nothing
-	a.conn.Close()
 }
 
 func (a *account) closeLink() {

@@ -19,7 +19,7 @@ func (e *engine) api(c *call) {
 	}
 	ac := e.srv.fencedCall(c, e.term.Check)
 	ac.Resubmit = func() bool { return e.ctx.Err() != nil && e.srv.successorHas(c) }
-	if bad := api.Precheck(ac); bad != nil {
+	if bad := e.srv.precheck(ac, e.group); bad != nil {
 		ac.Error(bad)
 		return
 	}
@@ -53,6 +53,8 @@ func (e *engine) api(c *call) {
 		}
 	case jsapi.VerbStreamPurge:
 		e.purge(st, c, ac)
+	case jsapi.VerbStreamLeaderStepdown, jsapi.VerbConsumerLeaderStepdown:
+		e.stepDown(st, ac)
 	default:
 		e.consumerCall(st, ac)
 	}

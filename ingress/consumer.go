@@ -3,6 +3,7 @@ package ingress
 import (
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -40,6 +41,11 @@ type consumer struct {
 	// unsure: messages left the history of a last_per_subject consumer. The store may lack, by then,
 	// others whose removal is told next, so what takes their place is counted when all are told.
 	unsure bool
+	// recording: a timer will record the inboxes of the waiting pulls.
+	recording bool
+	// inherited is how many messages awaited an ack when the consumer was loaded; extraWindow is what
+	// extendWindow adds to max_ack_pending.
+	inherited, extraWindow int
 }
 
 func (c *consumer) config() deliver.Config {
@@ -48,6 +54,9 @@ func (c *consumer) config() deliver.Config {
 	cfg.Settles = c.st.cfg().Retention == jsapi.WorkQueuePolicy
 	cfg.InactiveThreshold = c.inactive()
 	cfg.AckAnyDelivery = true
+	if cfg.MaxAckPending >= jsapi.DefaultMaxAckPending {
+		cfg.MaxAckPending += min(c.extraWindow, math.MaxInt-cfg.MaxAckPending)
+	}
 	if n, err := jsapi.ParseSampleFrequency(c.cfg.SampleFrequency); err == nil {
 		cfg.SampleFreq = n
 	}
@@ -333,6 +342,9 @@ func (e *engine) next(ev *event) {
 	c.sync(e)
 	q, err := jsapi.ParseNextRequest(m.Data)
 	c.after(e, c.m.Pull(e.actions[:0], &q, err, m.Reply, e.clock.Now()))
+	if err == nil {
+		c.recordPull(e, m.Reply, &q)
+	}
 }
 
 // older says that a delivery is of an earlier stream of the same name: its sequence is that

@@ -104,8 +104,12 @@ func (e *engine) loadConsumers(st *stream) error {
 	slices.SortFunc(rows, func(a, b row) int { return cmp.Compare(a.state.Next, b.state.Next) })
 	for _, r := range rows {
 		from := &deliver.Loaded{Cursor: r.state, Now: e.term.Now()}
+		unacked := 0
 		err := e.store.Pendings(st.row.ID, r.id, func(p record.Pending) bool {
 			from.Pending = append(from.Pending, p)
+			if p.Kind == record.PendingAck {
+				unacked++
+			}
 			return true
 		})
 		if err != nil {
@@ -113,7 +117,8 @@ func (e *engine) loadConsumers(st *stream) error {
 		}
 		from.NumPending = st.numPending(&r.state, r.d.Config.Filters())
 		c := st.newConsumer(r.id, r.d, from)
-		c.shown = c.cfg
+		c.shown, c.inherited = c.cfg, unacked
+		c.extendWindow(e)
 		c.watchInactive(e)
 		c.after(e, nil)
 	}

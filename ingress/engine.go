@@ -3,12 +3,14 @@ package ingress
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -55,6 +57,15 @@ type engine struct {
 	cancel  context.CancelFunc
 	serving chan struct{} // closed when the hub has the subscriptions of the term
 
+	// Leader changes: see handoff.go and wake.go. Only handoff and crashed belong to the goroutine of run.
+	inboxes      *inboxes.Registry
+	woken        atomic.Bool   // no worker still counts on a pull of an earlier leader
+	transferring chan struct{} // held by the Transfer in progress
+	stepDowns    chan struct{} // one slot per step-down in progress
+	released     chan struct{} // closed when the subscriptions have ended and the workers are told
+	handoff      *handoff      // nil unless a transfer is in progress
+	crashed      bool          // the previous leader did not hand off
+
 	p         *plan.Planner
 	began     time.Time     // arrivals are told from then on: see arrived
 	expired   time.Time     // when waiting operations were last checked for their timeout
@@ -95,7 +106,9 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 		streams: make(map[record.StreamID]*stream), byName: make(map[nameKey]*stream),
 		timers: newDeadlines[timed](), gathered: make(map[uint64][]*consumer),
 		unfinished: make(map[record.StreamID][]SweepRow),
+		released:   make(chan struct{}), transferring: make(chan struct{}, 1), stepDowns: make(chan struct{}, maxStepDowns),
 	}
+	e.inboxes = inboxes.New(group, srv.meta, srv.subscribed, e.log)
 	e.p = plan.New(srv.cfg.Plan, e.clock, store, e, plan.Notify{
 		Ended:   func(r plan.Result) { e.q.push(event{kind: evEnded, result: r}) },
 		Durable: func(tick uint64) { e.q.push(event{kind: evDurable, result: plan.Result{Tick: tick}}) },
@@ -117,8 +130,14 @@ func (e *engine) run() error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	changed := e.srv.meta.Changed()
+	e.inboxes.Load()
 	e.syncDirectory()
-	e.tasks.Go(func() { e.confirmSubscriptions() })
+	e.tasks.Go(func() { e.inboxes.Run(e.ctx) })
+	e.tasks.Go(func() {
+		if e.confirmSubscriptions() {
+			e.wakeWorkers()
+		}
+	})
 	var evs []event
 	for {
 		select {
@@ -133,10 +152,14 @@ func (e *engine) run() error {
 		evs = e.q.take(evs)
 		e.clock.turn()
 		e.handle(evs)
-		e.tick()
-		e.wakeReady()
+		e.expire(time.Now())
+		if e.handoff == nil {
+			e.tick()
+			e.wakeReady()
+		}
 		e.p.Flush()
 		e.lookQuiet()
+		e.checkDrained()
 		if err := e.p.Err(); err != nil {
 			return err
 		}
@@ -148,6 +171,9 @@ func (e *engine) handle(evs []event) {
 	leading := e.term.Check() == nil
 	for i := range evs {
 		ev := &evs[i]
+		if e.handoff != nil && e.park(ev) {
+			continue
+		}
 		switch ev.kind {
 		case evPublish:
 			e.publish(ev, leading)
@@ -260,7 +286,7 @@ func (e *engine) yield(op plan.Op) {
 // sleep is how long the loop may wait for an event.
 func (e *engine) sleep() time.Duration {
 	switch {
-	case e.blocked:
+	case e.blocked, e.handoff != nil:
 		return blockedWait
 	case len(e.ready) > 0:
 		return 0
@@ -281,7 +307,6 @@ const blockedWait = 10 * time.Millisecond
 // tick runs what fell due: each thing once, so that one that falls due again at
 // once lets others in between.
 func (e *engine) tick() {
-	e.expire(time.Now())
 	now := e.term.Now()
 	due := e.due[:0]
 	for {
@@ -300,7 +325,13 @@ func (e *engine) tick() {
 
 // stop ends what the term began: subscriptions first, so that no request reaches
 // an engine that can not answer, then the answers that are still owed.
+// During a handoff the subscriptions outlive the term: see release.
 func (e *engine) stop() {
+	if e.handoff != nil {
+		e.stopForHandoff()
+		return
+	}
+	defer close(e.released)
 	for _, st := range e.streams {
 		st.unsubscribe()
 	}
@@ -317,16 +348,21 @@ func (e *engine) stop() {
 		default: // for a term that is over
 		}
 	}
-	for _, st := range e.streams {
-		for _, c := range st.consumers {
-			for ; c != nil; c = c.before {
-				c.leave(e)
-			}
-		}
-	}
+	e.eachConsumer(func(c *consumer) { c.leave(e) })
 	e.p.Stop()
 	e.cancel()
 	e.tasks.Wait()
+}
+
+// eachConsumer calls f for every loaded consumer, including those that are being replaced.
+func (e *engine) eachConsumer(f func(*consumer)) {
+	for _, st := range e.streams {
+		for _, c := range st.consumers {
+			for ; c != nil; c = c.before {
+				f(c)
+			}
+		}
+	}
 }
 
 // Gather implements plan.Listener.

@@ -51,8 +51,9 @@ type fakeConn struct {
 	subs   map[int]fakeSub
 	closed bool
 	// flushErr is what the next calls of Flush return.
-	flushErr error
-	flushes  int
+	flushErr  error
+	flushes   int
+	published []Msg
 }
 
 func (c *fakeConn) Subscribe(subject string, h func(*Msg)) (func(), error) {
@@ -91,7 +92,19 @@ func (c *fakeConn) flushed() int {
 	return c.flushes
 }
 
-func (c *fakeConn) Publish(string, string, []byte, []byte) error { return nil }
+func (c *fakeConn) Publish(subject, reply string, header, body []byte) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.published = append(c.published, Msg{Subject: subject, Reply: reply, Header: header, Data: body})
+	return nil
+}
+
+// forwarded returns what the node published as a client.
+func (c *fakeConn) forwarded() []Msg {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.published)
+}
 
 // Close returns when no handler runs any more, as that of a real connection does.
 func (c *fakeConn) Close() {

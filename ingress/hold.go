@@ -17,8 +17,8 @@ import (
 //
 // Exactly one answers while leaders live, also over a transfer: the old one can not
 // (its lease is void), and the new one has not heard of it since. Only what a leader
-// answered in its last sureAfter may be answered twice; that is why nothing is kept
-// that destroys data, and why a spare create is void when a change of the same
+// answered in its last sureAfter may be answered twice; that is why a request that
+// destroys data is answered 10008 instead of being executed, and why a spare create is void when a change of the same
 // stream comes after it. A follower whose log lacks a change is not elected before it
 // has heard of who made it.
 type holder struct {
@@ -34,11 +34,14 @@ type holder struct {
 // above the time that a log entry takes from leader to follower.
 const sureAfter = 500 * time.Millisecond
 
+// keepFor is how long a request waits for a leader, well above the timeouts of clients.
+const keepFor = 30 * time.Second
+
 // holdable says that doing a request later, or twice, is harmless: a delete, purge or
 // update done twice would destroy newer data.
 func holdable(v jsapi.Verb) bool {
 	switch v {
-	case jsapi.VerbInfo, jsapi.VerbStreamNames, jsapi.VerbStreamList, jsapi.VerbStreamInfo,
+	case jsapi.VerbInfo, jsapi.VerbStreamNames, jsapi.VerbStreamList, jsapi.VerbStreamInfo, jsapi.VerbStreamMsgGet,
 		jsapi.VerbConsumerInfo, jsapi.VerbConsumerNames, jsapi.VerbConsumerList:
 		return true
 	default:
@@ -77,12 +80,13 @@ func (s *Server) leave(c *call) {
 		// Its lease ran out before it could answer. The new leader has it as a spare only if it had
 		// not heard of this one for long enough after it.
 		c.mine = false
-		if holdable(c.req.Verb) && time.Since(c.at) > 2*sureAfter {
+		if stepsDown(c.req.Verb) || time.Since(c.at) > 2*sureAfter {
 			s.apiCall(c).Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 			return
 		}
 	}
-	if heard.Sub(c.at) < sureAfter {
+	// The leader replies to a step-down after its successor serves, so the successor must keep no spare of it.
+	if heard.Sub(c.at) < sureAfter && !stepsDown(c.req.Verb) {
 		s.held.mu.Lock()
 		c.spare = true
 		s.held.mu.Unlock()
@@ -90,16 +94,13 @@ func (s *Server) leave(c *call) {
 	}
 }
 
-// lose takes a call whose answer was not given since the lease had run out. What
-// would have changed something is not answered: another leader may have done it.
+// lose takes a call whose answer was not given since the lease had run out.
 func (s *Server) lose(c *call) {
-	switch {
-	case !holdable(c.req.Verb):
-	case time.Since(c.at) < s.cfg.HoldFor:
+	if time.Since(c.at) < s.cfg.HoldFor {
 		s.hold(c)
-	default:
-		s.apiCall(c).Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
+		return
 	}
+	s.apiCall(c).Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 }
 
 // successorHas says that whoever leads next has a call as a spare, by its age when the
@@ -112,11 +113,8 @@ func (s *Server) successorHas(c *call) bool {
 	return true
 }
 
-// hold keeps a request if that is harmless. When there is no room the oldest spare goes.
+// hold keeps a request. When there is no room the oldest spare goes.
 func (s *Server) hold(c *call) {
-	if !holdable(c.req.Verb) {
-		return
-	}
 	h := &s.held
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -126,6 +124,7 @@ func (s *Server) hold(c *call) {
 	if len(h.calls) >= h.limit {
 		i := slices.IndexFunc(h.calls, func(o *call) bool { return o.spare })
 		if i < 0 {
+			s.dropped.Add(1)
 			return
 		}
 		h.calls = slices.Delete(h.calls, i, i+1)
@@ -182,8 +181,12 @@ func (s *Server) retry() {
 		h.mu.Lock()
 		void := c.void
 		h.mu.Unlock()
-		if !void && time.Since(c.at) < s.cfg.HoldFor {
+		switch {
+		case void:
+		case time.Since(c.at) < max(keepFor, s.cfg.HoldFor):
 			s.again(c)
+		default: // a leader that this node cannot reach may have answered it
+			s.dropped.Add(1)
 		}
 	}
 	h.mu.Lock()
@@ -198,12 +201,25 @@ func (s *Server) again(c *call) {
 	switch leads := s.leads(c.group); {
 	case !leads:
 		s.leave(c)
+	case !holdable(c.req.Verb):
+		s.rejectHeld(c)
 	case c.req.Verb == jsapi.VerbStreamCreate && c.group == 0:
 		c.mine = true
 		s.metaTask(c) // it knows what to do about a stream that lives by now
 	default:
 		s.dispatch(c)
 	}
+}
+
+// rejectHeld answers a held request that an earlier leader may have executed. It waits for a valid lease, so that a
+// deposed leader's error does not overtake its successor's result.
+func (s *Server) rejectHeld(c *call) {
+	if e := s.engine(c.group); e != nil && e.term.Check() != nil {
+		s.hold(c)
+		return
+	}
+	s.apiCall(c).Error(jsapi.WithText(jsapi.CodeClusterNotAvail,
+		"the leader changed and the request may or may not have been executed; check the result and retry"))
 }
 
 func (s *Server) leads(group uint32) bool {

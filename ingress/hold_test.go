@@ -42,7 +42,7 @@ var heldCalls = map[string]string{
 }
 
 // TestDeadLeaderStillNamed: a request that comes while a dead node is still named as
-// the leader is answered by the next one, once; what destroys data is not.
+// the leader is answered by the next one, once; what destroys data gets an error instead.
 func TestDeadLeaderStillNamed(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
@@ -73,8 +73,8 @@ func TestDeadLeaderStillNamed(t *testing.T) {
 		pass(10 * time.Second)
 		for call, inbox := range inboxes {
 			if _, held := heldCalls[call]; !held {
-				n2.silent(inbox, call+" must not be done later")
-				n3.silent(inbox, call+" must not be done later")
+				n2.wantError(inbox, jsapi.CodeClusterNotAvail, "may or may not have been executed")
+				n3.silent(inbox, "n2 leads")
 				continue
 			}
 			body := n2.answer(inbox).body

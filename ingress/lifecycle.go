@@ -19,7 +19,7 @@ func (s *Server) metaCall(c *call) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.HoldFor)
 	defer cancel()
 	ac := s.fencedCall(c, s.leadsMeta)
-	if bad := api.Precheck(ac); bad != nil {
+	if bad := s.precheck(ac, 0); bad != nil {
 		ac.Error(bad)
 		return
 	}

@@ -459,8 +459,8 @@ func TestWhoAnswers(t *testing.T) {
 	}
 }
 
-// TestCallsWithoutALeader: held as long as HoldFor says, answered by whoever leads
-// then; what destroys data is never held.
+// TestCallsWithoutALeader: held for keepFor and answered by the next leader;
+// a request that destroys data gets an error and is not executed.
 func TestCallsWithoutALeader(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
@@ -480,10 +480,10 @@ func TestCallsWithoutALeader(t *testing.T) {
 		} {
 			never[verb] = n.send("$JS.API."+verb, "", body)
 		}
-		if got := n.srv.Stats().Held; got != len(held) {
-			t.Fatalf("%d held, want %d", got, len(held))
+		if got := n.srv.Stats().Held; got != len(held)+len(never) {
+			t.Fatalf("%d held, want %d", got, len(held)+len(never))
 		}
-		pass(DefaultHoldFor - time.Second)
+		pass(keepFor - time.Second)
 		n.lead()
 		pass(time.Second)
 		for verb, inbox := range held {
@@ -491,15 +491,15 @@ func TestCallsWithoutALeader(t *testing.T) {
 				t.Errorf("%s: %s", verb, body)
 			}
 		}
-		for verb, inbox := range never {
-			n.silent(inbox, verb+" done later would destroy newer data")
+		for _, inbox := range never {
+			n.wantError(inbox, jsapi.CodeClusterNotAvail, "may or may not have been executed")
 		}
 		if st := n.state(); st.Msgs != 1 || st.Consumers != 1 {
 			t.Fatalf("state %+v", st)
 		}
 		n.endTerm()
 		late := n.send("$JS.API.STREAM.INFO.S", "", "")
-		pass(DefaultHoldFor + time.Second)
+		pass(keepFor + time.Second)
 		n.lead()
 		pass(time.Second)
 		n.silent(late, "its time is over")

@@ -28,7 +28,8 @@ type Config struct {
 	MinAck jsapi.AckLevel
 	// QueueBytes bounds the events that wait for one group's engine. Default 64 MiB.
 	QueueBytes int
-	// HoldFor is how long a request waits for a leader to be known. Default 4 s.
+	// HoldFor is how long a leader works on a request that waits for other commits. Default 4 s. A request that
+	// finds no leader waits for one at least 30 s.
 	HoldFor time.Duration
 	// HoldMax is how many requests may wait so. Default 1,024.
 	HoldMax int
@@ -50,6 +51,12 @@ type Config struct {
 	Voters func(group uint32) int
 	// Resign asks that this node gives up the leadership of a group.
 	Resign func(group uint32)
+	// AwaitSuccessor returns once another term of the group serves, by calling Claim on its leader with these
+	// arguments. nil = Transfer does not wait for a successor.
+	AwaitSuccessor func(ctx context.Context, group uint32, term uint64, pulls bool) error
+	// StepDown moves the leadership of a group to a node, or to the best one if to is empty, for the step-down API.
+	// nil = step-downs are rejected.
+	StepDown func(ctx context.Context, group uint32, to string) error
 	// Cluster describes who holds a group, for infos; nil = this node alone.
 	Cluster func(group uint32) *jsapi.ClusterInfo
 	// ReadIndex returns when this replica of a group has applied what its leader had, under its
@@ -115,6 +122,8 @@ type Server struct {
 	metaCalls atomic.Int32
 	limbo     *limbo
 	closing   atomic.Bool
+	claims    sync.Map       // group to the term whose leader ends its own pulls; see Claim
+	releasing sync.WaitGroup // terms that ended in a handoff and still owe replies
 
 	mu struct {
 		sync.RWMutex
@@ -251,6 +260,7 @@ func (s *Server) Drain() { s.closing.Store(true) }
 
 // Close ends everything; terms must have ended before.
 func (s *Server) Close() {
+	s.releasing.Wait()
 	for _, a := range s.accounts {
 		a.closeConn() // nothing comes in from here on
 	}

@@ -148,9 +148,8 @@ func (r replier) Provisional(subject string, header, body []byte) bool {
 func (st *stream) subscribe() error {
 	q, srv := st.e.q, st.e.srv
 	onPublish := func(m *Msg) {
-		size := len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Data) + eventOverhead
 		ev := event{kind: evPublish, stream: st, msg: m, at: time.Now()}
-		switch q.offer(ev, size) {
+		switch q.offer(ev, m.size()) {
 		case full:
 			srv.overloaded(st.e.term, &ev)
 		case closed:
@@ -210,6 +209,11 @@ func (st *stream) served() []string {
 }
 
 const eventOverhead = 256
+
+// size is what a message counts in a queue.
+func (m *Msg) size() int {
+	return len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Data) + eventOverhead
+}
 
 func (st *stream) unsubscribe() {
 	for _, cancel := range st.subs {

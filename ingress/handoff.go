@@ -1,0 +1,211 @@
+package ingress
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+const (
+	// drainTimeout bounds the wait for operations in flight before a transfer.
+	drainTimeout = 500 * time.Millisecond
+	// routeGrace lets the successor's subscriptions reach every server before the old ones end.
+	routeGrace = 50 * time.Millisecond
+	// unknownAfter is the head start of the successor's PubAck over this node's "outcome unknown".
+	unknownAfter = 500 * time.Millisecond
+)
+
+// handoff is a planned leadership transfer in progress. It belongs to the engine's goroutine until the term ends.
+type handoff struct {
+	// parked holds the publishes, acks and pulls that arrived since it began.
+	parked *queue
+	// drained is closed, and set to nil, when nothing is in flight any more.
+	drained chan struct{}
+}
+
+// Transfer runs transfer, which moves the leadership of a group to another node, so that no request falls between
+// the two leaders. It first lets the operations in flight commit. If transfer succeeds, Transfer returns once the
+// successor serves and the open pulls have been ended. If it fails, this node resumes with what arrived meanwhile.
+func (s *Server) Transfer(ctx context.Context, group uint32, transfer func(context.Context) error) error {
+	e := s.engine(group)
+	if e == nil || s.cfg.AwaitSuccessor == nil {
+		return transfer(ctx)
+	}
+	select {
+	case e.transferring <- struct{}{}:
+		defer func() { <-e.transferring }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	drained := make(chan struct{})
+	e.q.push(event{kind: evRun, fn: func(e *engine) {
+		e.handoff = &handoff{parked: newQueue(s.cfg.QueueBytes), drained: drained}
+	}})
+	select {
+	case <-drained:
+	case <-time.After(drainTimeout):
+	case <-e.ctx.Done():
+	case <-ctx.Done():
+	}
+	if err := transfer(ctx); err != nil {
+		e.q.push(event{kind: evRun, fn: (*engine).cancelHandoff})
+		return err
+	}
+	select {
+	case <-e.released:
+	case <-ctx.Done(): // the leadership has moved; release continues in the background
+	}
+	return nil
+}
+
+// Claim is called on a new leader by its predecessor, whose term was term. With pulls set, the predecessor promises
+// to end the open pulls itself. Claim reports whether this node serves the group in a later term.
+func (s *Server) Claim(group uint32, term uint64, pulls bool) bool { //nolint:revive // flag-parameter: part of the message
+	if pulls {
+		s.claims.Store(group, term)
+	}
+	e := s.engine(group)
+	return e != nil && e.term.Number() > term && s.Serving(group)
+}
+
+// claimed reports whether the leader of the term right before this one ends its pulls itself.
+func (s *Server) claimed(group uint32, term uint64) bool {
+	previous, ok := s.claims.Load(group)
+	return ok && previous == term-1
+}
+
+// park keeps a client's message for after the transfer. It returns false for any other event.
+func (e *engine) park(ev *event) bool {
+	if ev.kind != evPublish && ev.kind != evAck && ev.kind != evNext {
+		return false
+	}
+	switch {
+	case e.handoff.parked.offer(*ev, ev.msg.size()) == taken:
+	case ev.kind == evPublish:
+		e.srv.overloaded(e.term, ev)
+	default:
+		e.srv.dropped.Add(1)
+	}
+	return true
+}
+
+// checkDrained tells Transfer when every operation, delivery and ack so far is committed.
+func (e *engine) checkDrained() {
+	h := e.handoff
+	if h != nil && h.drained != nil && e.p.Held() == 0 && len(e.dirty) == 0 && len(e.gathered) == 0 {
+		close(h.drained)
+		h.drained = nil
+	}
+}
+
+// cancelHandoff resumes after a failed transfer. Parked publishes are stored only if the lease is valid, which
+// proves that no other leader can have received them.
+func (e *engine) cancelHandoff() {
+	if h := e.handoff; h != nil {
+		e.handoff = nil
+		e.handle(h.parked.close())
+	}
+}
+
+// openPulls sums the pull requests of each inbox: a worker gets one status, however many requests it has open.
+type openPulls map[inboxes.Inbox]inboxes.Pull
+
+func (o openPulls) add(a *account, reply string, q *jsapi.NextRequest) {
+	in, p := inboxes.Inbox{Account: a.Name, Subject: reply}, describePull(q)
+	sum := o[in]
+	o[in] = inboxes.Pull{Batch: sum.Batch + p.Batch, Bytes: sum.Bytes + p.Bytes, Heartbeat: sum.Heartbeat || p.Heartbeat}
+}
+
+// takePulls ends the consumers of the term without telling their workers yet.
+func (e *engine) takePulls() openPulls {
+	pulls := make(openPulls)
+	e.eachConsumer(func(c *consumer) {
+		a := c.st.acct
+		c.m.EachWaiting(e.term.Now(), func(reply string, left jsapi.NextRequest) { pulls.add(a, reply, &left) })
+		for _, act := range c.m.LeadershipChange(nil) { // includes requests whose deliveries were never sent
+			if _, listed := pulls[inboxes.Inbox{Account: a.Name, Subject: act.To}]; !listed {
+				pulls.add(a, act.To, &jsapi.NextRequest{Heartbeat: time.Second})
+			}
+		}
+	})
+	return pulls
+}
+
+// stopForHandoff ends the term's own work and leaves the subscriptions to release.
+func (e *engine) stopForHandoff() {
+	for _, ev := range e.q.take(nil) {
+		switch {
+		case e.park(&ev):
+		case ev.kind == evEnded:
+			e.p.Ended(ev.result)
+		case ev.kind == evAPI:
+			e.srv.hold(ev.call)
+		}
+	}
+	pulls := e.takePulls()
+	e.p.Stop()
+	e.cancel()
+	e.tasks.Wait()
+	e.srv.releasing.Go(func() { e.release(pulls) })
+}
+
+// release runs after a term that ended during a handoff. The subscriptions stay open until the successor serves;
+// then every message that arrived in between is answered or passed on. Publishes are never passed on, because the
+// successor may have received them too.
+func (e *engine) release(pulls openPulls) {
+	s := e.srv
+	ctx, cancel := context.WithTimeout(s.ctx, time.Duration(s.cfg.Plan.Timeout)-unknownAfter)
+	defer cancel()
+	if err := s.cfg.AwaitSuccessor(ctx, e.group, e.term.Number(), e.woken.Load()); err != nil {
+		e.log.Info("no successor serves after the leadership transfer", zap.Error(err))
+	} else {
+		sleep(ctx, routeGrace)
+	}
+	for _, st := range e.streams {
+		st.unsubscribe()
+	}
+	for _, a := range s.accounts {
+		a.flush() // what the hub had sent is in the queue afterwards
+	}
+	var publishes []lost
+	for _, ev := range append(e.handoff.parked.close(), e.q.close()...) {
+		switch ev.kind {
+		case evPublish:
+			publishes = append(publishes, lost{acct: ev.stream.acct, reply: ev.msg.Reply, stream: ev.stream.name})
+		case evAck:
+			ev.stream.acct.forwardAck(ev.msg)
+		case evNext:
+			q, _ := jsapi.ParseNextRequest(ev.msg.Data) // the successor reports a bad request
+			pulls.add(ev.stream.acct, ev.msg.Reply, &q)
+		case evAPI:
+			s.hold(ev.call)
+		default: // belongs to the term
+		}
+	}
+	for in, p := range pulls {
+		s.endPulls(in, p)
+	}
+	close(e.released)
+	if len(publishes) > 0 {
+		sleep(s.ctx, unknownAfter)
+	}
+	for i := range publishes {
+		s.tellLost(&publishes[i])
+	}
+}
+
+// forwardAck publishes an ack again for the successor. Acks are idempotent.
+func (a *account) forwardAck(m *Msg) {
+	reply := m.Reply
+	if strings.HasPrefix(reply, "_R_.") { // reserved for the server: the ack counts, and its sender asks again
+		reply = ""
+	}
+	if err := a.conn.Publish(m.Subject, reply, m.Header, m.Data); err != nil {
+		a.srv.log.Warn("ack not passed to the new leader; its message will be redelivered", zap.Error(err))
+	}
+}

@@ -1,0 +1,236 @@
+package ingress
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/publish"
+)
+
+const (
+	consumePull = `{"batch":10,"expires":30000000000,"idle_heartbeat":15000000000}`
+	nextSubject = "$JS.API.CONSUMER.MSG.NEXT.S.C"
+)
+
+// transferTest is a leader with stream S and consumer C, and the node that it transfers to.
+type transferTest struct {
+	old, next *node
+	begun     chan struct{} // closed when Raft is asked to transfer
+	result    chan error    // what Raft replies
+	done      chan error    // what Transfer returns
+}
+
+func inTransfer(t *testing.T, f func(t *testing.T, x *transferTest)) {
+	t.Helper()
+	x := &transferTest{}
+	cfg := Config{AwaitSuccessor: func(ctx context.Context, group uint32, term uint64, pulls bool) error {
+		for !x.next.srv.Claim(group, term, pulls) {
+			if !sleep(ctx, time.Millisecond) {
+				return ctx.Err()
+			}
+		}
+		return nil
+	}}
+	inWorld(t, cfg, func(t *testing.T, n *node) {
+		n.stream(nil)
+		n.consumer("C", nil)
+		x.old, x.next = n, n.w.node("n2", Config{})
+		x.begun, x.result, x.done = make(chan struct{}), make(chan error), make(chan error, 1)
+		pass(time.Second)
+		f(t, x)
+	})
+}
+
+func (x *transferTest) start() {
+	go func() {
+		x.done <- x.old.srv.Transfer(x.old.w.t.Context(), 1, func(context.Context) error {
+			close(x.begun)
+			return <-x.result
+		})
+	}()
+	wait()
+}
+
+// stepDown ends the old term; nobody leads afterwards.
+func (x *transferTest) stepDown() {
+	x.old.endTerm()
+	x.result <- nil
+	wait()
+}
+
+// statuses returns the status headers sent to an inbox, each on one line.
+func (n *node) statuses(inbox string) []string {
+	var out []string
+	for _, s := range n.hub.link.to(inbox) {
+		if s.subject == "" {
+			out = append(out, strings.Join(strings.Fields(strings.TrimPrefix(s.header, "NATS/1.0")), " "))
+		}
+	}
+	return out
+}
+
+func (n *node) wantStatuses(inbox string, want ...string) {
+	n.w.t.Helper()
+	if got := n.statuses(inbox); !slices.Equal(got, want) {
+		n.w.t.Fatalf("%s sent %q to %s, want %q", n.name, got, inbox, want)
+	}
+}
+
+func leadershipChange(messages string) string {
+	return "409 Leadership Change Nats-Pending-Messages: " + messages + " Nats-Pending-Bytes: 0"
+}
+
+func TestTransferEndsPullsOnceTheSuccessorServes(t *testing.T) {
+	t.Parallel()
+	inTransfer(t, func(t *testing.T, x *transferTest) {
+		worker := x.old.pull("C", consumePull)
+		pass(time.Second) // its inbox is recorded
+		x.start()
+		x.stepDown()
+		if got := x.old.hub.conn.inject(Msg{Subject: nextSubject, Reply: worker, Data: []byte(consumePull)}); got != 1 {
+			t.Fatalf("a pull between the terms reached %d subscriptions, want 1", got)
+		}
+		fetch := x.old.pull("C", `{"batch":3,"expires":1000000000}`)
+		pass(300 * time.Millisecond)
+		x.old.wantStatuses(worker)
+		x.next.lead()
+		pass(2 * routeGrace)
+		x.old.wantStatuses(worker, leadershipChange("20"), "408 Request Timeout")
+		x.old.wantStatuses(fetch, leadershipChange("3"))
+		if err := <-x.done; err != nil {
+			t.Fatal(err)
+		}
+		if got := x.old.hub.conn.inject(Msg{Subject: nextSubject, Reply: worker}); got != 0 {
+			t.Fatalf("the old leader still has %d subscriptions for pulls", got)
+		}
+		pass(time.Minute)
+		x.next.wantStatuses(worker) // a second status would make the worker pull twice
+	})
+}
+
+func TestTransferCommitsWhatIsInFlightAndNeverStoresLaterPublishes(t *testing.T) {
+	t.Parallel()
+	inTransfer(t, func(t *testing.T, x *transferTest) {
+		x.old.term.hold()
+		inFlight := x.old.publish("s.a", "", "before")
+		x.start()
+		during := x.old.publish("s.a", "", "during")
+		select {
+		case <-x.begun:
+			t.Fatal("the transfer began with a publish in flight")
+		default:
+		}
+		x.old.term.release()
+		<-x.begun
+		x.old.wantAck(inFlight, `{"stream":"S","seq":1}`)
+		x.stepDown()
+		between := x.old.publish("s.a", "", "between")
+		x.next.lead()
+		pass(unknownAfter)
+		x.old.silent(between, "the successor's PubAck comes first")
+		pass(2 * routeGrace)
+		for _, inbox := range []string{during, between} {
+			x.old.wantError(inbox, jsapi.CodeClusterNotAvail, publish.TextUnknown)
+		}
+		if st := x.next.state(); st.Msgs != 1 {
+			t.Fatalf("%d messages, want only the one that was in flight", st.Msgs)
+		}
+		if got := x.old.hub.conn.forwarded(); len(got) != 0 {
+			t.Fatalf("forwarded %+v", got)
+		}
+	})
+}
+
+func TestTransferPassesAcksOn(t *testing.T) {
+	t.Parallel()
+	inTransfer(t, func(t *testing.T, x *transferTest) {
+		x.old.fill(2)
+		got := x.old.deliveries(x.old.pull("C", `{"batch":2}`))
+		x.start()
+		x.old.ack(got[0].reply, "+ACK")
+		x.stepDown()
+		confirmed := x.old.send(got[1].reply, "", "+ACK")
+		x.next.lead()
+		pass(2 * routeGrace)
+		for _, m := range x.old.hub.conn.forwarded() {
+			x.next.hub.conn.inject(m)
+		}
+		wait()
+		x.next.answer(confirmed)
+		x.old.silent(confirmed, "only the successor commits it")
+		if info := x.next.consumerInfo("C"); info.NumAckPending != 0 || info.AckFloor.Stream != 2 {
+			t.Fatalf("%+v, want both messages acknowledged", info)
+		}
+	})
+}
+
+func TestFailedTransferResumes(t *testing.T) {
+	t.Parallel()
+	inTransfer(t, func(t *testing.T, x *transferTest) {
+		x.start()
+		worker := x.old.pull("C", consumePull)
+		parked := x.old.publish("s.a", "", "x")
+		x.old.silent(parked, "the transfer may succeed")
+		refused := errors.New("no voter is caught up")
+		x.result <- refused
+		if err := <-x.done; !errors.Is(err, refused) {
+			t.Fatalf("Transfer returned %v", err)
+		}
+		wait()
+		x.old.wantAck(parked, `{"stream":"S","seq":1}`)
+		if got := x.old.seqs(x.old.deliveries(worker)); !slices.Equal(got, []uint64{1}) {
+			t.Fatalf("delivered %v, want the parked message", got)
+		}
+		x.old.wantStatuses(worker)
+	})
+}
+
+func TestTransferWithoutASuccessorStillReplies(t *testing.T) {
+	t.Parallel()
+	inTransfer(t, func(t *testing.T, x *transferTest) {
+		x.start()
+		x.stepDown()
+		worker, between := x.old.pull("C", consumePull), x.old.publish("s.a", "", "x")
+		pass(time.Duration(x.old.srv.cfg.Plan.Timeout))
+		x.old.wantStatuses(worker, leadershipChange("10"), "408 Request Timeout")
+		x.old.wantError(between, jsapi.CodeClusterNotAvail, publish.TextUnknown)
+	})
+}
+
+func TestStepDown(t *testing.T) {
+	t.Parallel()
+	var asked []string
+	cfg := Config{Voters: func(uint32) int { return 3 }, StepDown: func(_ context.Context, _ uint32, to string) error {
+		asked = append(asked, to)
+		if to == "n9" {
+			return errors.New("n9 is not a voter")
+		}
+		return nil
+	}}
+	inWorld(t, cfg, func(t *testing.T, n *node) {
+		n.stream(nil)
+		n.consumer("C", nil)
+		must[jsapi.SuccessResponse](n, "STREAM.LEADER.STEPDOWN.S", nil)
+		must[jsapi.SuccessResponse](n, "CONSUMER.LEADER.STEPDOWN.S.C", m{"placement": m{"preferred": "n2"}})
+		for _, tc := range []struct {
+			call, body string
+			code       jsapi.ErrCode
+			text       string
+		}{
+			{"STREAM.LEADER.STEPDOWN.S", `{"placement":{"preferred":"n9"}}`, jsapi.CodeClusterNotAvail, "n9 is not a voter"},
+			{"STREAM.LEADER.STEPDOWN.S", `{"placement":{"tags":["a"]}}`, jsapi.CodeBadRequest, "placement.preferred"},
+			{"STREAM.LEADER.STEPDOWN.none", "", jsapi.CodeStreamNotFound, ""},
+			{"CONSUMER.LEADER.STEPDOWN.S.none", "", jsapi.CodeConsumerNotFound, ""},
+		} {
+			n.wantError(n.send("$JS.API."+tc.call, "", tc.body), tc.code, tc.text)
+		}
+		if !slices.Equal(asked, []string{"", "n2", "n9"}) {
+			t.Fatalf("transfers to %q", asked)
+		}
+	})
+}

@@ -1,0 +1,59 @@
+package ingress
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// stepsDown reports whether a request is a step-down.
+func stepsDown(v jsapi.Verb) bool {
+	return v == jsapi.VerbStreamLeaderStepdown || v == jsapi.VerbConsumerLeaderStepdown
+}
+
+// precheck is api.Precheck, except that a group with several voters accepts step-downs.
+func (s *Server) precheck(ac *api.Call, group uint32) *jsapi.Error {
+	if stepsDown(ac.Req.Verb) && s.cfg.StepDown != nil && s.streamEnv(group).MaxVoters > 1 {
+		return ac.CheckLevel()
+	}
+	return api.Precheck(ac)
+}
+
+// stepDown answers LEADER.STEPDOWN of a stream or a consumer. Both move the whole group.
+func (e *engine) stepDown(st *stream, ac *api.Call) {
+	var req jsapi.StepdownRequest
+	if bad := jsapi.DecodeOptional(ac.Body, &req); bad != nil {
+		ac.Error(bad)
+		return
+	}
+	if c := st.consumers[ac.Req.Consumer]; ac.Req.Consumer != "" && (c == nil || c.shown == nil) {
+		ac.Error(jsapi.NewError(jsapi.CodeConsumerNotFound))
+		return
+	}
+	var to jsapi.Placement
+	if req.Placement != nil {
+		to = *req.Placement
+	}
+	if to.Cluster != "" || len(to.Tags) > 0 {
+		ac.Error(jsapi.WithText(jsapi.CodeBadRequest,
+			"placement by cluster or tags is not supported by Holdfast; name a node in placement.preferred"))
+		return
+	}
+	ac.Fence = nil // the reply follows the end of the term
+	if len(e.stepDowns) == cap(e.stepDowns) {
+		ac.Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
+		return
+	}
+	e.stepDowns <- struct{}{}
+	s := e.srv
+	s.tasks.Go(func() {
+		defer func() { <-e.stepDowns }()
+		if err := s.cfg.StepDown(s.ctx, e.group, to.Preferred); err != nil {
+			ac.Error(jsapi.WithText(jsapi.CodeClusterNotAvail, "leadership was not transferred: "+err.Error()))
+			return
+		}
+		ac.Answer(jsapi.SuccessResponse{Response: jsapi.NewResponse(ac.Req.Verb), Success: true})
+	})
+}
+
+// maxStepDowns bounds the step-downs of one group that are in progress.
+const maxStepDowns = 64
