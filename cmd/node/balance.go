@@ -74,7 +74,7 @@ func (n *Node) spread(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, resignTimeout)
 	defer cancel()
 	n.balance.gifts[id] = gift{to, now}
-	if err := g.Transfer(ctx, to); err != nil {
+	if err := n.transferGroup(ctx, g, to); err != nil {
 		delete(n.balance.gifts, id)
 		if !errors.Is(err, record.ErrNotLeader) {
 			n.log.Info("group not given away", zap.Uint32("group", id), zap.String("to", to), zap.Error(err))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -47,6 +48,7 @@ func (n *Node) startIngress(context.Context) error {
 	n.server, err = ingress.New(ingress.Config{
 		Node: n.cfg.NodeID, Domain: n.hub.Domain(), Version: Version, MinAck: minAck, Groups: uint32(n.cfg.Groups),
 		Voters: n.voters, Resign: n.resign, Cluster: n.cluster, ReadIndex: n.readIndex,
+		AwaitSuccessor: n.awaitSuccessor, StepDown: n.stepDown,
 		Open:        n.open,
 		Full:        n.disk.Refusing,
 		AgesTrusted: n.agesTrusted, Now: n.clusterTime,
@@ -57,6 +59,7 @@ func (n *Node) startIngress(context.Context) error {
 	if err != nil {
 		return err
 	}
+	n.host.Transport().Handle(callClaim, n.onClaim)
 	close(n.ready)
 	return nil
 }
@@ -81,7 +84,7 @@ func (n *Node) resign(group uint32) {
 	n.wg.Go(func() {
 		ctx, cancel := context.WithTimeout(n.ctx, resignTimeout)
 		defer cancel()
-		if err := n.host.Group(group).Transfer(ctx, ""); err != nil {
+		if err := n.transferGroup(ctx, n.host.Group(group), ""); err != nil {
 			n.log.Warn("handing a group over", zap.Uint32("group", group), zap.Error(err))
 		}
 	})
@@ -99,18 +102,24 @@ func (n *Node) readIndex(ctx context.Context, group uint32) error {
 func (n *Node) handOver(ctx context.Context, g *replication.Group, to string) {
 	ctx, cancel := context.WithTimeout(ctx, resignTimeout)
 	defer cancel()
-	if err := g.Transfer(ctx, to); err != nil && !errors.Is(err, record.ErrNotLeader) {
+	if err := n.transferGroup(ctx, g, to); err != nil && !errors.Is(err, record.ErrNotLeader) {
 		n.log.Info("group not handed over", zap.Uint32("group", g.ID()), zap.Error(err))
 	}
 }
 
 // handOverAll gives away every group that this node leads.
 func (n *Node) handOverAll(ctx context.Context) {
-	for _, g := range slices.Backward(n.host.Groups()) { // group 0 last: it knows where the others went
-		if g.Term() != nil && len(g.Status().Members) > 1 {
+	handOver := func(g *replication.Group) {
+		if ctx.Err() == nil && g.Term() != nil && len(g.Status().Members) > 1 {
 			n.handOver(ctx, g, "")
 		}
 	}
+	var wg sync.WaitGroup
+	for _, g := range n.host.Groups()[1:] {
+		wg.Go(func() { handOver(g) })
+	}
+	wg.Wait()
+	handOver(n.host.Group(replication.Metadata)) // last: it knows where the others went
 }
 
 // linkPatience is how long a leader may be without its hub link before it gives

@@ -27,16 +27,18 @@ func (n *Node) stop(ctx context.Context) error {
 		// Nobody shall count on this node from here on.
 		_ = n.gossip.SetTags(func(t *discovery.Tags) { t.Draining = true })
 	}
-	if n.server != nil {
+	if n.host != nil {
+		over, cancel := context.WithTimeout(ctx, handOverTimeout)
+		n.handOverAll(over) // a planned change of leader takes milliseconds, an unplanned one seconds
+		cancel()
+	}
+	if n.server != nil { // for the groups that no other node could take
 		n.server.Drain() // what ends from here on ends with "Server Shutdown"
 		settle, cancel := context.WithTimeout(ctx, settleTimeout)
 		n.server.Settle(settle)
 		cancel()
 	}
 	if n.host != nil {
-		over, cancel := context.WithTimeout(ctx, handOverTimeout)
-		n.handOverAll(over) // a planned change of leader takes milliseconds, an unplanned one seconds
-		cancel()
 		errs = append(errs, n.host.Shutdown()) // ends the terms: every publish is answered
 	}
 	n.cancel()
