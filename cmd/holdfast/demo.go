@@ -47,6 +47,7 @@ type demo struct {
 	cluster *localCluster
 	began   time.Time
 	pubs    []*publisher
+	workers []*worker
 	queue   *tally // what the workers of the queue got
 	logged  *tally // what the worker of the log got
 	events  chan string

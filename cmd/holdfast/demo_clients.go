@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -21,9 +20,6 @@ const (
 	publishPause = 50 * time.Millisecond
 	// payloadSize is that of a message, bytes.
 	payloadSize = 128
-	// fetchBatch and fetchWait are those of one pull of a worker.
-	fetchBatch = 50
-	fetchWait  = time.Second
 	// ackWait is how long a worker waits for the confirmation of its ack.
 	ackWait = 2 * time.Second
 	// queueWorkers share the work queue.
@@ -216,81 +212,20 @@ func (d *demo) startClients(ctx context.Context, publishers int, c *crew) error 
 		if err != nil {
 			return err
 		}
-		w := worker{stream: queueName, to: d.queue, confirm: true}
+		w := &worker{stream: queueName, to: d.queue, confirm: true, quit: c.quit}
 		if i == queueWorkers {
-			w = worker{stream: logName, to: d.logged}
+			w = &worker{stream: logName, to: d.logged, quit: c.quit}
 		}
-		c.workers.Go(func() { w.run(ctx, js) })
+		consuming, err := w.start(ctx, js)
+		if err != nil {
+			return err
+		}
+		d.workers = append(d.workers, w)
+		c.workers.Go(func() {
+			<-ctx.Done()
+			consuming.Stop()
+			<-consuming.Closed()
+		})
 	}
 	return nil
-}
-
-// worker takes messages and acks them, until ctx ends.
-type worker struct {
-	stream  string
-	to      *tally
-	confirm bool // waits for the confirmation of each ack
-}
-
-func (w *worker) run(ctx context.Context, js jetstream.JetStream) {
-	var cons jetstream.Consumer
-	for ctx.Err() == nil {
-		var err error
-		if cons == nil {
-			ask, cancel := context.WithTimeout(ctx, publishWait)
-			cons, err = js.Consumer(ask, w.stream, workerName)
-			cancel()
-		}
-		if err == nil && w.fetch(ctx, cons) == nil {
-			continue
-		}
-		pause := time.NewTimer(publishPause)
-		select {
-		case <-ctx.Done():
-		case <-pause.C:
-		}
-		pause.Stop()
-	}
-}
-
-// fetch takes one batch. After an error it makes sense to wait for a moment: there may be no leader.
-func (w *worker) fetch(ctx context.Context, cons jetstream.Consumer) error {
-	batch, err := cons.Fetch(fetchBatch, jetstream.FetchMaxWait(fetchWait))
-	if err != nil {
-		return err
-	}
-	// Beside the reading, so that a message is noted when it comes and not after the acks of those before it.
-	acks := make(chan jetstream.Msg, fetchBatch)
-	var acking sync.WaitGroup
-	acking.Go(func() {
-		for msg := range acks {
-			w.ack(ctx, msg)
-		}
-	})
-	for msg := range batch.Messages() {
-		if meta, err := msg.Metadata(); err == nil {
-			w.to.saw(meta.Sequence.Stream, msg.Data())
-			acks <- msg
-		}
-	}
-	close(acks)
-	acking.Wait()
-	if err := batch.Error(); !errors.Is(err, nats.ErrTimeout) {
-		return err
-	}
-	return nil
-}
-
-// ack acknowledges a message; one whose ack is lost comes again.
-func (w *worker) ack(ctx context.Context, msg jetstream.Msg) {
-	if !w.confirm {
-		_ = msg.Ack()
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, ackWait)
-	defer cancel()
-	meta, err := msg.Metadata()
-	if err == nil && msg.DoubleAck(ctx) == nil {
-		w.to.settled(meta.Sequence.Stream)
-	}
 }

@@ -13,6 +13,9 @@ import (
 func (d *demo) drain(ctx context.Context, c *crew) error {
 	ctx, cancel := context.WithTimeout(ctx, drainTime)
 	defer cancel()
+	for _, w := range d.workers {
+		w.notePause() // counts a worker that never resumed
+	}
 	close(c.quit)
 	ended := make(chan struct{})
 	go func() {
@@ -183,6 +186,7 @@ func (d *demo) report(counts []count) error {
 			d.env.say("Leader %s killed: no ack came after it.", k.victim)
 		}
 	}
+	d.env.say("Longest pause of a worker (Consume with default options): %.1f s.", d.longestPause().Seconds())
 	switch {
 	case total.lost > 0:
 		return fmt.Errorf("%d acked messages are LOST", total.lost)
