@@ -132,6 +132,9 @@ func (w *world) complete(n int) {
 func TestDamageIsReplaced(t *testing.T) {
 	for i, kind := range damageKinds {
 		for group := range uint32(2) {
+			if !inSample(i+int(group), 2) {
+				continue
+			}
 			t.Run(fmt.Sprintf("%s of group %d", kind.name, group), func(t *testing.T) {
 				t.Parallel()
 				cared(t, func(w *world) {

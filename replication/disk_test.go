@@ -349,6 +349,9 @@ func TestFullDiskAtEachWrite(t *testing.T) {
 	stopped := 0
 	for i := range int64(runs) {
 		at := 1 + i*(total-1)/runs
+		if !inSample(int(i), 3) {
+			continue
+		}
 		for _, ballast := range []int64{0, ballastBytes} {
 			bubble(t, 1, func(w *world) {
 				if newFullDisk(w, at, ballast).fills(ballast) {
@@ -360,7 +363,7 @@ func TestFullDiskAtEachWrite(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("%d writes, %d tried: without a ballast the node had to stop at %d of them", total, runs, stopped)
+	t.Logf("%d writes: without a ballast the node had to stop at %d of those tried", total, stopped)
 }
 
 // fills runs the disk over its end and back; it says whether the node stopped.

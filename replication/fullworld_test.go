@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strconv"
@@ -59,7 +60,7 @@ func TestFullDisksAtEachStep(t *testing.T) {
 		samples = n
 	}
 	roles, kinds := []string{"leader", "follower", "all"}, []bool{false, true}
-	if underRace {
+	if underRace || !fullSize {
 		roles, kinds = roles[:1], kinds[:1]
 	}
 	for _, overwrites := range kinds {
@@ -89,7 +90,9 @@ func fullDisks(t *testing.T, role string, overwrites bool, samples int) {
 		}
 	}
 	hits, runs, why := 0, 0, map[string]int{}
-	for kind, n := range steps {
+	byName := func(a, b step) int { return strings.Compare(a.file+a.op, b.file+b.op) }
+	for _, kind := range slices.SortedFunc(maps.Keys(steps), byName) {
+		n := steps[kind]
 		for i := range min(samples, n) {
 			end := fullEnds[runs%len(fullEnds)]
 			runs++

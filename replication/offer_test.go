@@ -86,6 +86,9 @@ func smallChunks(c *transport.Config) { c.SnapshotChunk, c.SnapshotWindow = 4<<1
 // TestInstallGoesOnAfterResets: whatever cuts an install, the rest of it is sent, not all.
 func TestInstallGoesOnAfterResets(t *testing.T) {
 	for seed := range uint64(4) {
+		if !inSample(int(seed), 4) {
+			continue
+		}
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, 3, func(w *world) {
 				w.transport = smallChunks

@@ -62,6 +62,9 @@ func (e diskEdit) back(now diskEdit, path string) {
 func TestOldFilePutBack(t *testing.T) {
 	for i, kind := range oldFiles {
 		for group := range uint32(2) {
+			if !inSample(i+int(group), 2) {
+				continue
+			}
 			t.Run(fmt.Sprintf("%s of group %d", kind.name, group), func(t *testing.T) {
 				t.Parallel()
 				cared(t, func(w *world) {

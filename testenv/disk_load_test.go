@@ -13,6 +13,9 @@ import (
 // TestLoadFillsTheDisk: publishers that are as fast as they can be are refused before any write finds the disk full, and
 // a purge, or workers, make the room that they need to go on.
 func TestLoadFillsTheDisk(t *testing.T) {
+	if !fullSize {
+		t.Skip("writes gigabytes; set SOAK=1")
+	}
 	t.Parallel()
 	for name, makeRoom := range map[string]func(t *testing.T, s jetstream.Stream, n int){
 		"purge": func(t *testing.T, s jetstream.Stream, _ int) {

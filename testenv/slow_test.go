@@ -26,6 +26,10 @@ import (
 func TestManyQueuesOnSlowDisks(t *testing.T) {
 	t.Parallel()
 	const inFlight = 50
+	queues := slowQueues
+	if !fullSize {
+		queues = 200
+	}
 	disk := filepath.Join(t.TempDir(), "disk")
 	g := newGang(t, func(cfg *node.Config) {
 		cfg.FS, cfg.Profile = faultfs.NewSwitch(vfs.Default, disk), "lan"
@@ -43,7 +47,7 @@ func TestManyQueuesOnSlowDisks(t *testing.T) {
 		g.must(err)
 		asked := 0
 		next := func() {
-			if asked < slowQueues {
+			if asked < queues {
 				g.must(ask(asked, fmt.Sprint(inbox, ".", asked)))
 				asked++
 			}
@@ -51,7 +55,7 @@ func TestManyQueuesOnSlowDisks(t *testing.T) {
 		for range inFlight {
 			next()
 		}
-		for answered := 0; answered < slowQueues; {
+		for answered := 0; answered < queues; {
 			m, err := answers.NextMsg(3 * soon)
 			g.must(err)
 			switch {

@@ -16,6 +16,7 @@ import (
 // TestAgesWaitForTheClock: while the group's clock says that nothing may be deleted by age,
 // nothing is, and then it is.
 func TestAgesWaitForTheClock(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, func(*Config) {})
 	nc, err := nats.Connect(n.ClientURL())
 	if err != nil {

@@ -102,7 +102,7 @@ func within(t *testing.T, what string, d time.Duration, f func() bool) {
 // TestDamagedGroupOfASingleNode: the node goes on without the group, says which file it
 // is and what to do, and replaces nothing.
 func TestDamagedGroupOfASingleNode(t *testing.T) {
-	t.Cleanup(http.DefaultClient.CloseIdleConnections)
+	t.Parallel()
 	dir := t.TempDir()
 	c, err := testenv.StartCluster(t.Context(), 1, dir, &testenv.Ports{}, func(c *node.Config) {
 		c.Groups, c.AdminListen = 2, "127.0.0.1:0"
@@ -161,8 +161,8 @@ func TestDamagedGroupOfASingleNode(t *testing.T) {
 // TestDamagedNodeIsReseeded: with real nodes, a damaged event group and a damaged group 0
 // of one of three come back by themselves, with everything that was acknowledged.
 func TestDamagedNodeIsReseeded(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
-	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	c, err := testenv.StartCluster(t.Context(), 3, dir, &testenv.Ports{}, func(c *node.Config) {
 		c.AdminListen = "127.0.0.1:0"
 	})
@@ -269,7 +269,7 @@ func stream(t *testing.T, url string) nats.JetStreamContext {
 // TestLostDisk: a node whose whole data directory is gone comes back as another replica,
 // the one that founded the cluster, too. It serves what was stored before and meanwhile.
 func TestLostDisk(t *testing.T) {
-	t.Cleanup(http.DefaultClient.CloseIdleConnections)
+	t.Parallel()
 	dir := t.TempDir()
 	c, err := testenv.StartCluster(t.Context(), 3, dir, &testenv.Ports{}, func(c *node.Config) {
 		c.AdminListen = "127.0.0.1:0"
@@ -315,6 +315,7 @@ func TestLostDisk(t *testing.T) {
 // TestDirectoryOfAnotherCluster: a node that is given the data of another cluster ends,
 // and says which two clusters those are; the others go on.
 func TestDirectoryOfAnotherCluster(t *testing.T) {
+	t.Parallel()
 	var dirs [2]string
 	var clusters [2]*testenv.Cluster
 	for i := range clusters {

@@ -1,7 +1,6 @@
 package node_test
 
 import (
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -13,9 +12,10 @@ import (
 // TestFoundersWithDifferentGroups: founders that were given different numbers of groups found nothing, and each says
 // who has which; with one number they found the cluster, on the files that they have.
 func TestFoundersWithDifferentGroups(t *testing.T) {
-	t.Cleanup(http.DefaultClient.CloseIdleConnections)
+	t.Parallel()
 	for _, membership := range []string{"gossip", "fixed"} {
 		t.Run(membership, func(t *testing.T) {
+			t.Parallel()
 			c := newTrio(t, membership)
 			for i, groups := range []int{2, 1, 3} {
 				c.configs[i].Groups = groups

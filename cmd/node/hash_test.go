@@ -10,7 +10,7 @@ import (
 
 // TestHashSumsUpEveryGroup compares two answers of an idle node, and what they say with the stores.
 func TestHashSumsUpEveryGroup(t *testing.T) {
-	t.Cleanup(http.DefaultClient.CloseIdleConnections)
+	t.Parallel()
 	n := startNode(t, func(c *Config) { c.Groups = 2 })
 	get := func() []ReplicaHash {
 		t.Helper()

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -45,7 +44,7 @@ func rewrite(t *testing.T, path string, size int64) {
 // TestDamagedIdentityIsReplaced: a node whose file NODE, or the INCARNATION of a group, is
 // damaged says so, is a voter again by itself, and nothing is lost.
 func TestDamagedIdentityIsReplaced(t *testing.T) {
-	t.Cleanup(http.DefaultClient.CloseIdleConnections)
+	t.Parallel()
 	for _, tt := range []struct {
 		kind, membership, file string
 	}{
@@ -55,6 +54,7 @@ func TestDamagedIdentityIsReplaced(t *testing.T) {
 		{"missing", "fixed", "groups/0/INCARNATION"},
 	} {
 		t.Run(tt.kind, func(t *testing.T) {
+			t.Parallel()
 			damagedIdentity(t, identityCluster(t, tt.membership), identityDamage[tt.kind], []string{"NODE", tt.file})
 		})
 	}
@@ -146,9 +146,10 @@ func (c *trio) start(t *testing.T) {
 // TestAllIdentitiesDamaged: when no node knows any more who it is, nothing is founded beside
 // the data, and every node says what happened.
 func TestAllIdentitiesDamaged(t *testing.T) {
-	t.Cleanup(http.DefaultClient.CloseIdleConnections)
+	t.Parallel()
 	for _, membership := range []string{"gossip", "fixed"} {
 		t.Run(membership, func(t *testing.T) {
+			t.Parallel()
 			c := identityCluster(t, membership)
 			if _, err := stream(t, c.nodes[0].URL()).Publish("damage.x", []byte("0")); err != nil {
 				t.Fatal(err)
@@ -196,6 +197,7 @@ func TestAllIdentitiesDamaged(t *testing.T) {
 
 // TestDamagedIdentityOfASingleNode: it does not start, and says which file it is and what to do.
 func TestDamagedIdentityOfASingleNode(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	data := filepath.Join(dir, "n1")
 	c, err := testenv.StartCluster(t.Context(), 1, dir, &testenv.Ports{}, nil)

@@ -24,6 +24,7 @@ const (
 // under load. The process ends by itself both times and says why, and others lead
 // before that.
 func TestNothingAckedIsLostByFailedDisks(t *testing.T) {
+	long(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
 	c := newCluster(ctx, t, "powerloss")

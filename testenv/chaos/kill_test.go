@@ -24,6 +24,14 @@ func setting(t *testing.T, name string, def int) int {
 	return n
 }
 
+// long skips a test unless long runs are asked for.
+func long(t *testing.T) {
+	t.Helper()
+	if os.Getenv("SOAK") != "1" && os.Getenv("KILLS") == "" {
+		t.Skip("runs real processes under load; set SOAK=1")
+	}
+}
+
 func must(t *testing.T, what string, err error) {
 	t.Helper()
 	if err != nil {
@@ -66,6 +74,7 @@ func newClusterWith(ctx context.Context, t *testing.T, flags []string, tags ...s
 // TestNothingAckedIsLostByKills kills the leader under load KILLS times, then all
 // three nodes at once ALL times.
 func TestNothingAckedIsLostByKills(t *testing.T) {
+	long(t)
 	kills, all := setting(t, "KILLS", 1), setting(t, "ALL", 1)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(2+kills+2*all)*time.Minute)
 	defer cancel()
@@ -75,6 +84,7 @@ func TestNothingAckedIsLostByKills(t *testing.T) {
 // TestNothingAckedIsLostByPowerCuts does the same to a build in which SIGKILL loses
 // what was not synced, as a power cut does. One node keeps some of it by chance.
 func TestNothingAckedIsLostByPowerCuts(t *testing.T) {
+	long(t)
 	kills, all := setting(t, "KILLS", 1), setting(t, "ALL", 1)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(2+kills+2*all)*time.Minute)
 	defer cancel()
