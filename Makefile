@@ -26,6 +26,8 @@ BENCHTIME ?= 100ms
 ROUNDS   ?= 3
 SCALE    ?= 1
 OUT      ?= bin/bench-compare.md
+RELEASE  ?= 712a4be
+SHUFFLE  ?= 1
 SOAK_KILLS ?= 3
 SOAK_ALL   ?= 2
 
@@ -34,8 +36,11 @@ CI_STAGES := vet lint test
 CI_STAGES += ci-sim ci-race ci-kills ci-differential ci-conformance
 
 SOAK_STAGES := soak-test race planted fuzz sim
-SOAK_STAGES += soak-kills soak-full-disks soak-chaos differential soak-conformance
+SOAK_STAGES += soak-kills soak-full-disks soak-chaos upgrade differential soak-conformance
 
+# Most tests wait for timers, so more of them run at once than there are cores, and the slowest packages start first.
+TEST_FLAGS := -count=1 -shuffle=$(SHUFFLE) -timeout 20m -p 4 -parallel 8
+SLOWEST := ./testenv ./replication ./cmd/node ./cmd/holdfast
 # Packages that CI runs under the race detector.
 CONCURRENT := ./cmd/node/... ./discovery/... ./ingress/... ./replication/transport/...
 # Packages that only drive processes of their own: the race detector would watch nothing but the driver.
@@ -51,7 +56,7 @@ unbuilt = @echo "make $@: not built yet: $(1)" >&2; exit 2
 need = @test -d $(1) || { echo "make $@: not built yet: $(1) does not exist" >&2; exit 2; }
 
 .PHONY: help run cluster demo test race lint fmt vet arch ci soak fuzz bench benchcmp bench-compare bench-smoke \
-	conformance differential chaos kills chaos-power full-disks crash sim planted jepsen-compare security console-test vuln clean
+	conformance differential chaos kills chaos-power full-disks upgrade crash sim planted jepsen-compare security console-test vuln clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' Makefile
@@ -74,11 +79,11 @@ bin/holdfast:
 ## Test it.
 
 test: ## the fast tests, shuffled (PKG=./storage/...; SOAK=1 adds the long ones)
-	go test -shuffle=on -timeout 10m -count=1 $(PKG)
-	$(if $(filter ./...,$(PKG)),cd testenv/lazyfs && go vet ./... && go test -shuffle=on -timeout 10m -count=1 ./...)
+	go test $(TEST_FLAGS) $(if $(filter ./...,$(PKG)),$(SLOWEST)) $(PKG)
+	$(if $(filter ./...,$(PKG)),cd testenv/lazyfs && go vet ./... && go test $(TEST_FLAGS) ./...)
 
 race: ## the tests under the race detector, but for those that only drive processes
-	.ci/race $$(go list $(PKG) | grep -vE '$(NORACE)')
+	SHUFFLE=$(SHUFFLE) .ci/race $$(go list $(PKG) | grep -vE '$(NORACE)')
 
 vet: ## go vet
 	go vet $(PKG)
@@ -124,6 +129,9 @@ chaos-power: ## the same to a build in which SIGKILL is a power cut: what was no
 full-disks: ## real processes with the default settings, each on a tmpfs that gets full (Linux; 4 GiB of memory)
 	TMPFS=1 go test -count=1 -v -timeout 20m -exec '$(OWN_MOUNTS)' -run '^TestTmpfs' ./testenv/chaos
 
+upgrade: ## build RELEASE from git history and upgrade a running cluster of it (RECORD=1 also keeps its fixture)
+	RELEASE=$(RELEASE) go test -count=1 -v -timeout 20m ./testenv/internal/upgrade
+
 conformance: ## nats.go's suites against Holdfast, by testenv/conformance/expected.tsv (CORE=1, ARGS="-run X -jobs 4")
 	cd testenv/conformance && go vet ./... && go test -count=1 ./... && \
 	  go run ./cmd/conformance $(if $(CORE),-core) $(ARGS)
@@ -166,7 +174,7 @@ ci-conformance:
 # Runs for `make soak`.
 .PHONY: soak-test soak-kills soak-full-disks soak-chaos soak-conformance ci-full-disks ci-chaos
 soak-test:
-	$(MAKE) test SOAK=1
+	$(MAKE) test SOAK=1 SHUFFLE=on
 soak-kills:
 	$(MAKE) kills KILLS=$(SOAK_KILLS) ALL=$(SOAK_ALL)
 soak-full-disks ci-full-disks:

@@ -1,0 +1,158 @@
+package upgrade
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv/process"
+)
+
+// A client is a publisher and a worker that stay connected to one node and have a stream of their own.
+type client struct {
+	name           string // of the node and the stream
+	js             jetstream.JetStream
+	stopPublishing func()
+	acked, worked  sequences
+}
+
+// sequences records the stream sequence of each message id.
+type sequences struct {
+	mu   sync.Mutex
+	byID map[string]uint64
+}
+
+func (s *sequences) add(id string, seq uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byID == nil {
+		s.byID = map[string]uint64{}
+	}
+	s.byID[id] = seq
+}
+
+func (s *sequences) clone() map[string]uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.byID)
+}
+
+// contains reports a message of want that is missing or has another sequence.
+func (s *sequences) contains(want map[string]uint64) error {
+	got := s.clone()
+	for id, seq := range want {
+		if got[id] != seq {
+			return fmt.Errorf("%s was acknowledged with sequence %d and received with %d (0: never); %d of %d received",
+				id, seq, got[id], len(got), len(want))
+		}
+	}
+	return nil
+}
+
+func startClient(t *testing.T, n *process.Node) *client {
+	c := &client{name: n.ID, js: connect(t, n.Client, nats.IgnoreDiscoveredServers())}
+	c.retry(t, "creating the stream", func(ctx context.Context) error {
+		_, err := c.js.CreateStream(ctx, jetstream.StreamConfig{Name: c.name, Duplicates: time.Hour})
+		return err
+	})
+	t.Cleanup(c.consume(t, "worker", &c.worked))
+
+	ctx, cancel := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	wg.Go(func() { c.publish(ctx) })
+	c.stopPublishing = func() { cancel(); wg.Wait() }
+	t.Cleanup(c.stopPublishing)
+	return c
+}
+
+// retry repeats a request that a leader change may interrupt. Each try has the client's default timeout.
+func (c *client) retry(t *testing.T, what string, f func(context.Context) error) {
+	t.Helper()
+	if err := process.Until(bounded(t), func() error { return f(t.Context()) }); err != nil {
+		t.Fatalf("client of %s, %s: %v", c.name, what, err)
+	}
+}
+
+// publish sends 100 messages a second, each until it is acknowledged.
+func (c *client) publish(ctx context.Context) {
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	for i := 0; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		id := fmt.Sprint(c.name, "-", i)
+		if ack, err := c.js.Publish(ctx, c.name, []byte(id), jetstream.WithMsgID(id)); err == nil {
+			c.acked.add(id, ack.Sequence)
+			i++
+		}
+	}
+}
+
+// consume creates a consumer of the whole stream and runs Consume with the default options.
+func (c *client) consume(t *testing.T, durable string, into *sequences) (stop func()) {
+	t.Helper()
+	var consumer jetstream.Consumer
+	c.retry(t, "creating a consumer", func(ctx context.Context) (err error) {
+		consumer, err = c.js.CreateConsumer(ctx, c.name, jetstream.ConsumerConfig{Durable: durable})
+		return err
+	})
+	running, err := consumer.Consume(func(m jetstream.Msg) {
+		if meta, err := m.Metadata(); err == nil {
+			into.add(string(m.Data()), meta.Sequence.Stream)
+		}
+		_ = m.Ack() // a lost ack leads to a redelivery
+	})
+	must(t, err)
+	return running.Stop
+}
+
+// checkService checks that the node acknowledges publishes, delivers all acknowledged messages and takes acks.
+// It reads with a new consumer, because a leader of the first release leaves running workers idle for 30 s.
+func (c *client) checkService(t *testing.T) {
+	t.Helper()
+	target := len(c.acked.clone()) + 20
+	c.retry(t, "publishing", func(context.Context) error {
+		if n := len(c.acked.clone()); n < target {
+			return fmt.Errorf("%d messages acknowledged, want %d", n, target)
+		}
+		return nil
+	})
+	want := c.acked.clone()
+	durable := fmt.Sprint("reader-", len(want))
+	var read sequences
+	defer c.consume(t, durable, &read)()
+	c.retry(t, "reading the stream", func(context.Context) error { return read.contains(want) })
+	c.checkAckFloor(t, durable, len(want))
+}
+
+// checkWorker checks that the worker, which ran through the whole upgrade, processed every acknowledged message.
+func (c *client) checkWorker(t *testing.T) {
+	t.Helper()
+	want := c.acked.clone()
+	c.retry(t, "waiting for the worker", func(context.Context) error { return c.worked.contains(want) })
+	c.checkAckFloor(t, "worker", len(want))
+	t.Logf("%s: %d messages acknowledged and processed", c.name, len(want))
+}
+
+func (c *client) checkAckFloor(t *testing.T, durable string, want int) {
+	t.Helper()
+	c.retry(t, "waiting for acks", func(ctx context.Context) error {
+		consumer, err := c.js.Consumer(ctx, c.name, durable)
+		if err != nil {
+			return err
+		}
+		if floor := consumer.CachedInfo().AckFloor.Stream; floor < uint64(want) {
+			return fmt.Errorf("the ack floor of %s is %d, want %d", durable, floor, want)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,148 @@
+package upgrade
+
+import (
+	"context"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/storage/seglog"
+	"github.com/holdfast-mq/holdfast/testenv"
+)
+
+func TestDataOfEveryReleaseOpensWhole(t *testing.T) {
+	manifests, err := filepath.Glob("testdata/*.json")
+	must(t, err)
+	if len(manifests) == 0 {
+		t.Fatal("testdata holds no fixture")
+	}
+	for _, path := range manifests {
+		base := strings.TrimSuffix(path, ".json")
+		t.Run(filepath.Base(base), func(t *testing.T) {
+			t.Parallel()
+			checkFixture(t, base)
+		})
+	}
+}
+
+// checkFixture opens a fixture with the current build, compares it with its manifest, uses it, and restarts.
+func checkFixture(t *testing.T, base string) {
+	text, err := os.ReadFile(base + ".json")
+	must(t, err)
+	var want manifest
+	must(t, json.Unmarshal(text, &want))
+
+	n := startNode(t, &want, unpack(t, base+".tar.gz"))
+	js := connect(t, n.URL(), nats.NoReconnect())
+	compareStreams(t, "after opening", want.Streams, readStreams(t, js))
+	checkDuplicates(t, js, want.Streams)
+	for key, messages := range want.Unacked {
+		streamName, name, _ := strings.Cut(key, "/")
+		c, err := js.Consumer(bounded(t), streamName, name)
+		must(t, err)
+		drain(t, js, c, messages)
+	}
+	checkWrites(t, js, want.Streams)
+
+	written := readStreams(t, js)
+	must(t, n.Restart(bounded(t)))
+	compareStreams(t, "after a restart", written, readStreams(t, connect(t, n.URL(), nats.NoReconnect())))
+}
+
+// startNode starts a node with the default settings on free ports.
+func startNode(t *testing.T, m *manifest, dir string) *testenv.Node {
+	cfg := node.DefaultConfig()
+	cfg.NodeID, cfg.Groups, cfg.DataDir, cfg.DiskBallast = m.NodeID, m.Groups, dir, 0
+	cfg.SegmentSize = seglog.DefaultSegmentSize
+	ports := &testenv.Ports{}
+	for _, addr := range []*string{&cfg.Listen, &cfg.RaftListen, &cfg.SerfListen, &cfg.RouteListen, &cfg.AdminListen} {
+		var err error
+		*addr, err = ports.Address()
+		must(t, err)
+	}
+	n, err := testenv.NewNode(cfg, ports)
+	must(t, err)
+	must(t, n.Start(bounded(t)))
+	t.Cleanup(func() { must(t, n.Stop(context.Background())) })
+	must(t, n.WaitReady(bounded(t)))
+	return n
+}
+
+func compareStreams(t *testing.T, when string, want, got map[string]stream) {
+	t.Helper()
+	if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
+		t.Fatalf("streams %s (-want +got):\n%s", when, diff)
+	}
+}
+
+// checkDuplicates publishes every stored message id again.
+func checkDuplicates(t *testing.T, js jetstream.JetStream, streams map[string]stream) {
+	ctx := bounded(t)
+	for _, s := range streams {
+		for _, m := range s.Messages {
+			id := m.Header.Get(jetstream.MsgIDHeader)
+			if id == "" {
+				continue
+			}
+			ack, err := js.Publish(ctx, m.Subject, nil, jetstream.WithMsgID(id))
+			must(t, err)
+			if !ack.Duplicate || ack.Sequence != m.Sequence {
+				t.Errorf("publishing id %s again: %+v, want a duplicate of sequence %d", id, ack, m.Sequence)
+			}
+		}
+	}
+}
+
+// drain checks that a consumer delivers exactly its unacknowledged messages and continues their delivery counts.
+func drain(t *testing.T, js jetstream.JetStream, c jetstream.Consumer, messages []unacked) {
+	ctx := bounded(t)
+	want, got := map[uint64]uint64{}, map[uint64]uint64{}
+	for _, u := range messages {
+		want[u.Sequence] = u.Deliveries + 1
+		if u.Reply != "" && c.CachedInfo().Config.AckWait == century {
+			nak(t, js, u.Reply) // an ack subject issued by the release still works
+		}
+	}
+	for range messages { // one at a time, so that no short ack wait expires meanwhile
+		m := fetch(t, c, 1)[0]
+		meta, err := m.Metadata()
+		must(t, err)
+		got[meta.Sequence.Stream] = meta.NumDelivered
+		must(t, m.DoubleAck(ctx))
+	}
+	info, err := c.Info(ctx)
+	must(t, err)
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("consumer %s, delivery count by sequence (-want +got):\n%s", info.Name, diff)
+	}
+	if info.NumPending != 0 || info.NumAckPending != 0 {
+		t.Errorf("consumer %s has %d undelivered and %d unacknowledged messages left, want none",
+			info.Name, info.NumPending, info.NumAckPending)
+	}
+}
+
+// checkWrites appends to every stream and creates a new one, which must not inherit the data of a deleted stream.
+func checkWrites(t *testing.T, js jetstream.JetStream, streams map[string]stream) {
+	ctx := bounded(t)
+	_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "NEW", Subjects: []string{"deleted"}})
+	must(t, err)
+	for name, s := range readStreams(t, js) {
+		if s.Config.Retention == jetstream.WorkQueuePolicy && len(s.Messages) != 0 {
+			t.Errorf("work queue %s holds %d messages after all were acknowledged", name, len(s.Messages))
+		}
+		subject := strings.NewReplacer("*", "new", ">", "new").Replace(s.Config.Subjects[0])
+		ack, err := js.Publish(ctx, subject, []byte("written after the upgrade"))
+		must(t, err)
+		if want := streams[name].State.LastSeq + 1; ack.Stream != name || ack.Sequence != want {
+			t.Errorf("publishing to %s: %+v, want sequence %d of %s", subject, ack, want, name)
+		}
+	}
+}

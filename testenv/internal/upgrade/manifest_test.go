@@ -1,0 +1,138 @@
+package upgrade
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// A manifest describes a fixture.
+type manifest struct {
+	NodeID  string
+	Groups  int
+	Streams map[string]stream
+	// Unacked lists, by "stream/consumer", the messages that the consumer has yet to get acknowledged.
+	Unacked map[string][]unacked
+}
+
+// A stream is everything that a client can read about a stream without changing it.
+type stream struct {
+	Config    jetstream.StreamConfig
+	Created   time.Time
+	State     jetstream.StreamState
+	Messages  []message
+	Consumers map[string]consumer
+}
+
+type message struct {
+	Sequence uint64
+	Subject  string
+	Time     time.Time
+	Header   nats.Header `json:",omitempty"`
+	Data     []byte      `json:",omitempty"`
+}
+
+type consumer struct {
+	Config              jetstream.ConsumerConfig
+	Created             time.Time
+	Delivered, AckFloor [2]uint64 // consumer sequence, stream sequence
+	AckPending          int
+	Redelivered         int
+	Pending             uint64
+}
+
+type unacked struct {
+	Sequence   uint64
+	Deliveries uint64 `json:",omitempty"`
+	Reply      string `json:",omitempty"` // ack subject of the last delivery
+}
+
+// readStreams reads all streams, messages and consumers.
+func readStreams(t *testing.T, js jetstream.JetStream) map[string]stream {
+	t.Helper()
+	ctx := bounded(t)
+	streams := map[string]stream{}
+	names := js.StreamNames(ctx)
+	for name := range names.Name() {
+		s, err := js.Stream(ctx, name)
+		must(t, err)
+		info, err := s.Info(ctx, jetstream.WithDeletedDetails(true), jetstream.WithSubjectFilter(">"))
+		must(t, err)
+		dropServerMetadata(info.Config.Metadata)
+		slices.Sort(info.State.Deleted)
+		streams[name] = stream{
+			Config: info.Config, Created: info.Created, State: info.State,
+			Messages: readMessages(t, s, info.State.LastSeq), Consumers: readConsumers(t, s),
+		}
+	}
+	must(t, names.Err())
+	return streams
+}
+
+// readMessages asks for every sequence from 1, so that a deleted message that came back is seen.
+func readMessages(t *testing.T, s jetstream.Stream, last uint64) (messages []message) {
+	t.Helper()
+	ctx := bounded(t)
+	for seq := uint64(1); seq <= last; seq++ {
+		m, err := s.GetMsg(ctx, seq)
+		if errors.Is(err, jetstream.ErrMsgNotFound) {
+			continue
+		}
+		must(t, err)
+		messages = append(messages, message{m.Sequence, m.Subject, m.Time, m.Header, m.Data})
+	}
+	return messages
+}
+
+func readConsumers(t *testing.T, s jetstream.Stream) map[string]consumer {
+	t.Helper()
+	consumers := map[string]consumer{}
+	list := s.ListConsumers(bounded(t))
+	for c := range list.Info() {
+		dropServerMetadata(c.Config.Metadata)
+		consumers[c.Name] = consumer{
+			Config: c.Config, Created: c.Created,
+			Delivered:  [2]uint64{c.Delivered.Consumer, c.Delivered.Stream},
+			AckFloor:   [2]uint64{c.AckFloor.Consumer, c.AckFloor.Stream},
+			AckPending: c.NumAckPending, Redelivered: c.NumRedelivered, Pending: c.NumPending,
+		}
+	}
+	must(t, list.Err())
+	return consumers
+}
+
+// dropServerMetadata removes the keys that describe the running server instead of stored data.
+func dropServerMetadata(metadata map[string]string) {
+	maps.DeleteFunc(metadata, func(key, _ string) bool { return strings.HasPrefix(key, "_nats.") })
+}
+
+// fetch returns the next n messages of a consumer.
+func fetch(t *testing.T, c jetstream.Consumer, n int) (messages []jetstream.Msg) {
+	t.Helper()
+	if n == 0 {
+		return nil
+	}
+	batch, err := c.Fetch(n)
+	must(t, err)
+	for m := range batch.Messages() {
+		messages = append(messages, m)
+	}
+	must(t, batch.Error())
+	if len(messages) != n {
+		t.Fatalf("consumer %s delivered %d messages, want %d", c.CachedInfo().Name, len(messages), n)
+	}
+	return messages
+}
+
+// nak asks for a redelivery and waits for the confirmation.
+func nak(t *testing.T, js jetstream.JetStream, reply string) {
+	t.Helper()
+	_, err := js.Conn().RequestWithContext(bounded(t), reply, []byte("-NAK"))
+	must(t, err)
+}

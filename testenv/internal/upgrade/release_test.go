@@ -1,0 +1,103 @@
+package upgrade
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv/process"
+)
+
+const (
+	moduleRoot   = "../../.."
+	firstRelease = "712a4be"
+	// patience bounds a wait for a condition; it is generous because the machine may be loaded.
+	patience = 90 * time.Second
+)
+
+// release is the git revision to upgrade from.
+func release() string { return os.Getenv("RELEASE") }
+
+func needRelease(t *testing.T) {
+	t.Helper()
+	if os.Getenv("RELEASE") == "" {
+		t.Skip("builds a release from git history; run `make upgrade`")
+	}
+}
+
+// buildRelease builds the binary of release() from git history. The source is unpacked to the same place each
+// time, so that the build cache applies.
+func buildRelease(t *testing.T) string {
+	t.Helper()
+	buildMu.Lock()
+	defer buildMu.Unlock()
+	dir := t.TempDir()
+	archive := filepath.Join(dir, "source.tar")
+	out, err := exec.Command("git", "-C", moduleRoot, "archive", "-o", archive, release()).CombinedOutput()
+	if err != nil {
+		t.Fatalf("cannot read revision %s from git: %v: %s\n"+
+			"This test needs a clone with full history; in a shallow clone, run `git fetch --unshallow`.",
+			release(), err, out)
+	}
+	source := filepath.Join(moduleRoot, ".cache", "release")
+	must(t, os.RemoveAll(source))
+	must(t, os.MkdirAll(source, 0o750))
+	defer func() { must(t, os.RemoveAll(source)) }()
+	if out, err := exec.Command("tar", "-xf", archive, "-C", source).CombinedOutput(); err != nil {
+		t.Fatalf("unpacking %s: %v: %s", release(), err, out)
+	}
+	bin, err := process.Build(t.Context(), source, dir)
+	must(t, err)
+	return bin
+}
+
+// buildMu guards the source directory of buildRelease.
+var buildMu sync.Mutex
+
+// newCluster prepares stopped nodes of a binary and prints their logs if the test fails.
+func newCluster(t *testing.T, bin string, nodes int, args ...string) *process.Cluster {
+	t.Helper()
+	c, err := process.New(process.Config{
+		Bin: bin, Dir: t.TempDir(), Nodes: nodes, Args: append(args, "--disk-ballast", "0"),
+	})
+	must(t, err)
+	t.Cleanup(func() {
+		c.Close()
+		if t.Failed() {
+			for _, n := range c.Nodes {
+				t.Logf("log of %s ends:\n%s", n.ID, n.Events(40))
+			}
+		}
+	})
+	return c
+}
+
+func connect(t *testing.T, url string, options ...nats.Option) jetstream.JetStream {
+	t.Helper()
+	nc, err := nats.Connect(url, options...)
+	must(t, err)
+	t.Cleanup(nc.Close)
+	js, err := jetstream.New(nc)
+	must(t, err)
+	return js
+}
+
+func bounded(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
