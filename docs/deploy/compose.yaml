@@ -1,0 +1,39 @@
+# Three nodes on one Docker host. Setup: docs/install.md, "Docker Compose".
+name: holdfast
+
+x-node: &node
+  build:
+    context: ../..
+    dockerfile: docs/deploy/Dockerfile
+  restart: unless-stopped
+  # A graceful shutdown takes at most 32 s.
+  stop_grace_period: 45s
+  read_only: true
+  environment:
+    HOLDFAST_CLUSTER_SECRET: ${HOLDFAST_CLUSTER_SECRET:?set it to the output of holdfast secret new}
+
+# The host name is the node id, and also the name under which the other containers reach the node.
+services:
+  n1:
+    <<: *node
+    hostname: n1
+    command: [serve, --bind=0.0.0.0, --advertise=n1, --bootstrap-expect=3, "--join=n1,n2,n3"]
+    ports: ["127.0.0.1:4222:4222"]
+    volumes: ["n1:/data"]
+  n2:
+    <<: *node
+    hostname: n2
+    command: [serve, --bind=0.0.0.0, --advertise=n2, --bootstrap-expect=3, "--join=n1,n2,n3"]
+    ports: ["127.0.0.1:4223:4222"]
+    volumes: ["n2:/data"]
+  n3:
+    <<: *node
+    hostname: n3
+    command: [serve, --bind=0.0.0.0, --advertise=n3, --bootstrap-expect=3, "--join=n1,n2,n3"]
+    ports: ["127.0.0.1:4224:4222"]
+    volumes: ["n3:/data"]
+
+volumes:
+  n1:
+  n2:
+  n3:
