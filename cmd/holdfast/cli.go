@@ -91,11 +91,7 @@ func run(env *environment) (code int) {
 		_, _ = fmt.Fprintln(env.stderr, "holdfast:", err)
 		return exitFailed
 	}
-	args := env.args
-	if len(args) == 0 {
-		args = []string{"--help"}
-	}
-	ctx, err := parser.Parse(args)
+	ctx, err := parser.Parse(conventionalArgs(parser.Model.Node, env.args))
 	if err != nil {
 		_, _ = fmt.Fprintf(env.stderr, "holdfast: %v\nSee holdfast --help.\n", err)
 		return exitUsage
@@ -118,10 +114,4 @@ func exitCode(env *environment, err error) int {
 		return exit.code
 	}
 	return exitFailed
-}
-
-// Run prints the version.
-func (versionCmd) Run(env *environment) error {
-	_, err := fmt.Fprintln(env.stdout, "holdfast", node.Version)
-	return err
 }

@@ -23,10 +23,10 @@ type cli struct {
 type settings node.Config
 
 type serveCmd struct {
-	File string   `name:"config" env:"HOLDFAST_CONFIG" placeholder:"FILE" help:"YAML file of settings, named as the flags; flags and environment go before it." group:"Node"`
+	File string   `name:"config" short:"c" env:"HOLDFAST_CONFIG" placeholder:"FILE" help:"YAML file of settings, named like the flags. Flags and environment variables override it." group:"Node"`
 	Node settings `embed:""`
 
-	LogLevel  string `name:"log-level" env:"HOLDFAST_LOG_LEVEL" default:"info" help:"Least level that is logged: debug, info, warn or error." group:"Log"`
+	LogLevel  string `name:"log-level" env:"HOLDFAST_LOG_LEVEL" default:"info" help:"Minimum log level: debug, info, warn or error." group:"Log"`
 	LogFormat string `name:"log-format" env:"HOLDFAST_LOG_FORMAT" default:"auto" help:"console, json, or auto: console on a terminal, else json." group:"Log"`
 }
 

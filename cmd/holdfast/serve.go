@@ -177,7 +177,7 @@ func atOnce(sig os.Signal) error {
 // announce says where the node is and what to type next.
 func announce(env *environment, n *node.Node, dir string) {
 	url := n.ClientURL()
-	env.say("\nHoldfast %s is ready.\n", node.Version)
+	env.say("\nHoldfast %s is ready.\n", node.BuildVersion())
 	listen, open := n.ClientListener()
 	if host, _, _ := net.SplitHostPort(listen); net.ParseIP(host).IsUnspecified() {
 		env.say("  clients  %s  (listening on %s, every interface)", url, listen)

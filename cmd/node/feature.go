@@ -58,7 +58,7 @@ func (n *Node) checkLevel(level int) error {
 	}
 	return &ConfigError{
 		"--data-dir", fmt.Sprintf("%s: its cluster is at feature level %d, and version %s can do %d at most",
-			n.cfg.DataDir, level, Version, n.feature()),
+			n.cfg.DataDir, level, BuildVersion(), n.feature()),
 		"start the version that the other nodes run, or a newer one",
 	}
 }

@@ -87,7 +87,7 @@ func (n *Node) startGossip(ctx context.Context) error {
 		Tags: discovery.Tags{
 			ClusterID: n.host.ClusterID(), NodeID: n.cfg.NodeID, Expect: n.expect(),
 			RaftAddr: n.raftAddr(), RouteAddr: n.hub.RouteAddr(), AdminAddr: n.cfg.adminAddr(),
-			ClientAddr: n.hub.AdvertisedClientAddr(), Version: Version, Incarnations: n.host.Incarnation(),
+			ClientAddr: n.hub.AdvertisedClientAddr(), Version: BuildVersion(), Incarnations: n.host.Incarnation(),
 			Feature: n.feature(), Level: n.level(),
 		},
 		LookupHost: n.cfg.LookupHost, Incomplete: n.missesNodes,

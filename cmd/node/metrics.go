@@ -33,7 +33,7 @@ func (collector) Describe(chan<- *prometheus.Desc) {}
 // Collect implements prometheus.Collector.
 func (c collector) Collect(out chan<- prometheus.Metric) {
 	e := emitter{out: out}
-	e.of("version", Version, "node", c.n.cfg.NodeID).gauge("build_info", "Always 1.", 1)
+	e.of("version", BuildVersion(), "node", c.n.cfg.NodeID).gauge("build_info", "Always 1.", 1)
 	e.gauge("up_seconds", "Time since this node started.", time.Since(c.n.started).Seconds())
 	e.gauge("ready", "Whether this node serves.", truth(len(c.n.readiness()) == 0))
 	for _, g := range c.n.host.Groups() {

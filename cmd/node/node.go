@@ -21,7 +21,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
-// Version is what infos and status show.
+// Version is the release that this source belongs to. BuildVersion identifies the build.
 const Version = "0.1.0"
 
 // Node is a running node.

@@ -1,0 +1,47 @@
+package main
+
+import (
+	"fmt"
+	"runtime"
+	"runtime/debug"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/cmd/node"
+)
+
+// Run prints the version, and what the build recorded about itself.
+func (versionCmd) Run(env *environment) error {
+	text := "holdfast " + node.BuildVersion() + "\n"
+	if info, ok := debug.ReadBuildInfo(); ok {
+		text += describeBuild(info)
+	}
+	_, err := fmt.Fprint(env.stdout, text)
+	return err
+}
+
+// describeBuild lists the module, the commit, the embedded server and the toolchain, as far as they are known.
+func describeBuild(info *debug.BuildInfo) string {
+	var b strings.Builder
+	line := func(name, value string) {
+		if value = strings.TrimSpace(value); value != "" {
+			b.WriteString(fmt.Sprintf("  %-12s %s\n", name, value))
+		}
+	}
+	settings := make(map[string]string)
+	for _, s := range info.Settings {
+		settings[s.Key] = s.Value
+	}
+	line("module", info.Main.Path+" "+info.Main.Version)
+	commit := settings["vcs.revision"] + " " + settings["vcs.time"]
+	if settings["vcs.modified"] == "true" {
+		commit += " (modified)"
+	}
+	line("commit", commit)
+	for _, dep := range info.Deps {
+		if dep.Path == "github.com/nats-io/nats-server/v2" {
+			line("nats-server", dep.Version)
+		}
+	}
+	line("go", info.GoVersion+" "+runtime.GOOS+"/"+runtime.GOARCH)
+	return b.String()
+}

@@ -1,0 +1,40 @@
+package node
+
+import (
+	"regexp"
+	"runtime/debug"
+	"strings"
+	"sync"
+)
+
+// pseudoVersion matches the module version of an untagged commit, and captures the commit.
+var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})(\+dirty)?$`)
+
+var buildVersion = sync.OnceValue(func() string {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return Version
+	}
+	return versionOf(info)
+})
+
+// BuildVersion returns the version of this build: the release tag if it was built from one, else Version followed
+// by "+" and the commit, or just Version if the build recorded neither.
+func BuildVersion() string { return buildVersion() }
+
+func versionOf(info *debug.BuildInfo) string {
+	const modulePath = "github.com/holdfast-mq/holdfast"
+	version := ""
+	for _, m := range append([]*debug.Module{&info.Main}, info.Deps...) { // a dependency in programs that embed a node
+		if m.Path == modulePath {
+			version = m.Version
+		}
+	}
+	if match := pseudoVersion.FindStringSubmatch(version); match != nil {
+		return Version + "+" + match[1] + strings.Replace(match[2], "+", ".", 1)
+	}
+	if tag, ok := strings.CutPrefix(version, "v"); ok && !strings.HasPrefix(tag, "0.0.0") {
+		return tag
+	}
+	return Version
+}
