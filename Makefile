@@ -42,7 +42,11 @@ SOAK_STAGES += soak-kills soak-full-disks soak-chaos upgrade differential soak-c
 TEST_FLAGS := -count=1 -shuffle=$(SHUFFLE) -timeout 20m -p 4 -parallel 8
 SLOWEST := ./testenv ./replication ./cmd/node ./cmd/holdfast
 # Packages that CI runs under the race detector.
-CONCURRENT := ./cmd/node/... ./discovery/... ./ingress/... ./replication/transport/...
+CONCURRENT := ./cmd/node/... ./discovery ./ingress ./ingress/conn ./ingress/hub ./ingress/link
+CONCURRENT += ./replication ./replication/transport/... ./storage ./storage/disk ./storage/seglog
+# Sweeps in those packages that repeat one path with many inputs. Only `make race` runs them under the detector.
+SWEEPS := AtEach|AfterEvery|BitFlips|BitRot|BatchModel|StartCost|NothingIsLeft|NothingIsWrittenAfter|OldFilePutBack
+SWEEPS := $(SWEEPS)|RebuildBehindDamage|InstallGoesOnAfter|RefusingFollower|TailOfADeposed|IsReplaced|TestSim
 # Packages that only drive processes of their own: the race detector would watch nothing but the driver.
 NORACE := /testenv/(bench|chaos|jepsen|process)(/|$$)
 
@@ -163,7 +167,7 @@ soak: ## the long and the random checks (STAGES="fuzz sim"; sizes: docs/testing.
 ci-sim:
 	$(MAKE) sim SEEDS=10
 ci-race:
-	$(MAKE) race PKG="$(CONCURRENT)"
+	$(MAKE) race PKG="$(CONCURRENT)" SKIP="$(SWEEPS)"
 ci-kills:
 	$(MAKE) kills KILLS=1 ALL=1
 ci-differential:

@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/testseed"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -379,7 +380,7 @@ func TestPages(t *testing.T) {
 // TestDirectoryAgainstTheRows follows random changes and compares with a fresh look.
 func TestDirectoryAgainstTheRows(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
+	seed := testseed.Pick(t)
 	rng := rand.New(rand.NewPCG(seed, 5))
 	fake := newFakeMeta()
 	writer, reader := newDirectory(metaView{fake, "n1"}), newDirectory(metaView{fake, "n2"})
@@ -434,7 +435,7 @@ func TestDirectoryAgainstTheRows(t *testing.T) {
 // TestSubjectTreeAgainstPairs compares with a look at every pair of subjects.
 func TestSubjectTreeAgainstPairs(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
+	seed := testseed.Pick(t)
 	rng := rand.New(rand.NewPCG(seed, 6))
 	subject := func() string {
 		var tokens []string

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/testseed"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/replication/command"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -630,8 +631,7 @@ func TestRandom(t *testing.T) {
 	if testing.Short() {
 		seeds = 50
 	}
-	base := uint64(time.Now().UnixNano()) >> 10
-	t.Logf("seeds from %d", base)
+	base := testseed.Pick(t)
 	for i := range seeds {
 		seed := base + uint64(i)
 		if i < seeds/2 {

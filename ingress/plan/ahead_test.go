@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/testseed"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -147,8 +148,7 @@ func TestReadAheadIsBounded(t *testing.T) {
 // finds what is in the applied state at that moment.
 func TestReadAheadAgainstADumbStream(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testseed.Pick(t)
 	rng := rand.New(rand.NewPCG(seed, 3))
 	const n = 1500
 	w, s, _ := belowTail(t, n, Config{AheadBytes: 60_000})

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/testseed"
 )
 
 func TestOverlayKeepsAValueUntilItsLastChangeIsApplied(t *testing.T) {
@@ -30,7 +32,7 @@ func TestOverlayKeepsAValueUntilItsLastChangeIsApplied(t *testing.T) {
 // TestOverlayAgainstADumbOne compares with a list of all changes.
 func TestOverlayAgainstADumbOne(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
+	seed := testseed.Pick(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	type change struct {
 		k, v int

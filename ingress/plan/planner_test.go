@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/testseed"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -215,8 +216,7 @@ func TestExpiredOperationGetsOneAnswer(t *testing.T) {
 // compares the plan with a list of messages and the applied rows with the plan.
 func TestPlanAgainstADumbStream(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testseed.Pick(t)
 	rng := rand.New(rand.NewPCG(seed, 2))
 	w := newWorld(t, Config{InFlight: 3, TailBytes: 2000})
 	w.create()

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/testseed"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/replication/command"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -205,8 +206,7 @@ func TestTailsOfAllStreamsAreBounded(t *testing.T) {
 // was told, while the store already holds what is not told yet.
 func TestCountsWhileTheStoreIsAhead(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testseed.Pick(t)
 	rng := rand.New(rand.NewPCG(seed, 3))
 	w := newWorld(t, Config{InFlight: 4, TailBytes: 600})
 	s := w.create()

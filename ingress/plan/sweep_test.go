@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/testseed"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -263,8 +264,8 @@ func TestSweepOfAPurgeBeforeARebuild(t *testing.T) {
 // nothing of what was purged is left.
 func TestSweepsAtRandom(t *testing.T) {
 	t.Parallel()
-	for range 200 {
-		seed := rand.Uint64()
+	first := testseed.Pick(t)
+	for seed := first; seed < first+200; seed++ {
 		w := newWorld(t, Config{})
 		w.create()
 		z := &sweeper{w: w}

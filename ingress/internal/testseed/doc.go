@@ -1,0 +1,2 @@
+// Package testseed chooses the seed of a randomized test. Only tests import it.
+package testseed
