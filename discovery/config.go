@@ -54,6 +54,9 @@ type Config struct {
 	// Incomplete reports whether the owner still misses nodes. While it does, the seeds are tried even though
 	// other members are known. Nil means never. It must not block.
 	Incomplete func() bool
+	// Forgotten reports whether the owner has no record of a node. Such a member is dropped soon after it fails or
+	// leaves, instead of after a day. Nil means never. It must not block.
+	Forgotten func(nodeID string) bool
 	// Tags is what this node says about itself at first. Its NodeID may be empty or equal to NodeID.
 	Tags Tags
 	// SnapshotPath is a file that remembers members over restarts; empty: none.
@@ -270,7 +273,8 @@ func (c *Config) serfConfig(t *timings, tags map[string]string, log io.Writer) (
 	sc.DisableCoordinates = true
 	// Serf's own resolution stops the side that a majority does not know, which may be the one with the data.
 	sc.EnableNameConflictResolution = false
-	sc.ReconnectInterval = t.reconnect
+	sc.ReconnectInterval, sc.ReapInterval = t.reconnect, t.reconcile
+	sc.ReconnectTimeoutOverride = reaper{c.Forgotten, t.reclaim}
 	sc.BroadcastTimeout = t.broadcast
 	sc.LeavePropagateDelay = t.leaveDelay
 	return sc, nil

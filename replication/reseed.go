@@ -297,9 +297,11 @@ func (h *Host) serveReplica(ctx context.Context, from string, _ uint32, payload 
 		if err != nil {
 			return nil, err
 		}
-		if at.Version == 0 {
+		// Gossip names a node's first replicas. A replacement needs a row, which a forgotten node has lost.
+		if at.Version == 0 && r.Server == string(transport.Address(from, r.Incarnation)) {
 			return nil, fmt.Errorf("node %q: %w", from, record.ErrNotFound)
 		}
+		row.ID = from
 		if r.Incarnation == "" {
 			r.Incarnation = row.Incarnation
 		}
@@ -315,8 +317,8 @@ func (h *Host) serveReplica(ctx context.Context, from string, _ uint32, payload 
 		if err != nil {
 			return nil, err
 		}
-		err = h.meta.Write(ctx, []record.MetaCond{{Key: at.Key, Version: at.Version}},
-			[]record.MetaWrite{{Key: at.Key, Value: value}})
+		err = h.meta.Write(ctx, []record.MetaCond{{Key: NodeKey(from), Version: at.Version}},
+			[]record.MetaWrite{{Key: NodeKey(from), Value: value}})
 		if !errors.Is(err, record.ErrConflict) {
 			return []byte{1}, err
 		}

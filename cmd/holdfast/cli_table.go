@@ -40,6 +40,7 @@ type demoCmd struct {
 type clusterCmd struct {
 	Status      statusCmd      `cmd:"" help:"Show how the groups stand, as one node sees them."`
 	Members     membersCmd     `cmd:"" help:"Show the nodes and what they are in the groups."`
+	OkToStop    okToStopCmd    `cmd:"" help:"Exit 0 only if every group keeps a majority of healthy voters without a node."`
 	Transfer    transferCmd    `cmd:"" help:"Hand the leadership of a group to another node."`
 	AcceptClock acceptClockCmd `cmd:"" help:"Say that the wall clocks are right: clocks that are behind are corrected at once, and a wait before messages are deleted by age ends."`
 	Remove      removeCmd      `cmd:"" help:"Take a node out of the cluster for good."`
@@ -61,6 +62,11 @@ type statusCmd struct {
 
 type membersCmd struct {
 	Ask operatorFlags `embed:""`
+}
+
+type okToStopCmd struct {
+	Ask  operatorFlags `embed:""`
+	Node string        `arg:"" optional:"" help:"Id of the node (default: the node that is asked)."`
 }
 
 type transferCmd struct {

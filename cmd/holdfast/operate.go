@@ -61,7 +61,8 @@ func (f *operatorFlags) get(ctx context.Context, path string, out any) error {
 
 func decode(resp *http.Response, body []byte, out any) error {
 	_, health := out.(*node.Health)
-	if resp.StatusCode == http.StatusOK || health && resp.StatusCode == http.StatusServiceUnavailable {
+	_, check := out.(*node.StopCheck)
+	if resp.StatusCode == http.StatusOK || (health || check) && resp.StatusCode == http.StatusServiceUnavailable {
 		if err := json.Unmarshal(body, out); err != nil {
 			return fmt.Errorf("answer of %s: %w", resp.Request.URL, err)
 		}
@@ -174,6 +175,24 @@ func numbers(list []uint32) string {
 		out = append(out, strconv.FormatUint(uint64(n), 10))
 	}
 	return dash(strings.Join(out, ","))
+}
+
+// Run fails unless every group keeps a majority without the node.
+func (c *okToStopCmd) Run(env *environment) error {
+	var check node.StopCheck
+	if err := c.Ask.get(env.ctx, "/ok-to-stop?"+url.Values{"node": {c.Node}}.Encode(), &check); err != nil {
+		return err
+	}
+	printed, err := c.Ask.print(env, check)
+	switch {
+	case err != nil:
+		return err
+	case !check.OK:
+		return fmt.Errorf("it is not safe to stop %s: %s", check.Node, strings.Join(check.Reasons, "; "))
+	case !printed:
+		env.say("It is safe to stop %s: every group keeps a majority without it.", check.Node)
+	}
+	return nil
 }
 
 // Run hands a group over. Only its leader can; the asked node says who that is.

@@ -100,6 +100,7 @@ func (n *Node) adminHandler(a *admin) http.Handler {
 		answerHealth(w, Health{OK: len(why) == 0, Reasons: why})
 	})
 	mux.Handle("GET /metrics", promhttp.HandlerFor(n.metrics(), promhttp.HandlerOpts{}))
+	mux.HandleFunc("GET /ok-to-stop", n.onOKToStop)
 	mux.HandleFunc("GET /hash", n.onHash)
 	mux.HandleFunc("POST /transfer", n.onTransfer)
 	mux.HandleFunc("POST /remove", n.onRemove)

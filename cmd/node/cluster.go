@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -41,10 +42,20 @@ const (
 	callGivenUp
 	// callGroups answers with the number of groups that the node was given; see agree.
 	callGroups
+	// callReport answers with the groups that the node leads and whether it is stopping; see survey.
+	callReport
+	// callPending answers, at the leader of group 0, which change of voters the caller should wait for.
+	callPending
 )
 
 // membershipTick is how often decisions are taken and steps are made.
 const membershipTick = 500 * time.Millisecond
+
+// Rounds run every hurriedTick while a node waits for a decision, and for hurryFor after the membership changed.
+const (
+	hurriedTick = 100 * time.Millisecond
+	hurryFor    = 3 * time.Second
+)
 
 // changeTimeout bounds one change of a group's configuration.
 const changeTimeout = 10 * time.Second
@@ -79,6 +90,13 @@ func (n *Node) known() []string {
 		out = append(out, id)
 	}
 	return out
+}
+
+// seesMember reports whether gossip knows a node that belongs to a cluster.
+func (n *Node) seesMember() bool {
+	return slices.ContainsFunc(n.peers(), func(m discovery.Member) bool {
+		return m.Status == discovery.Alive && m.Tags.ClusterID != ""
+	})
 }
 
 // resolve finds the Raft address of a node that gossip or the configuration names, or that told it: one that
@@ -155,20 +173,26 @@ func holds(st replication.Status, server string) bool {
 // control decides, as leader of group 0, who is to be in the groups, and brings
 // the groups that this node leads there.
 func (n *Node) control(ctx context.Context) {
-	n.every(ctx, membershipTick, func() bool {
-		n.fixedRoutes()
-		nodes := n.gather()
-		if n.meta.Leading() {
-			if err := n.decide(ctx, nodes); err != nil && ctx.Err() == nil {
-				n.log.Warn("deciding the membership", zap.Error(err))
-			}
-		} else {
-			n.leadingSince = time.Time{}
+	var (
+		version       uint64
+		last, changed time.Time
+	)
+	n.every(ctx, hurriedTick, func() bool {
+		if row, _ := n.meta.Get(membershipKey); row.Version != version {
+			version, changed = row.Version, time.Now()
 		}
+		queries := n.scaling.takeQueries()
+		if len(queries) == 0 && time.Since(changed) > hurryFor && time.Since(last) < membershipTick-hurriedTick/2 {
+			return true
+		}
+		last = time.Now()
+		n.fixedRoutes()
+		n.govern(ctx, n.gather(), queries)
 		for _, g := range n.host.Groups() {
 			n.step(ctx, g)
 		}
 		n.spread(ctx)
+		n.prune()
 		return true
 	})
 }
@@ -176,7 +200,7 @@ func (n *Node) control(ctx context.Context) {
 // gather joins what gossip and the registry know of the nodes.
 func (n *Node) gather() []membership.Node {
 	now := time.Now()
-	seen := make(map[string]bool)
+	seen, stopping := make(map[string]bool), make(map[string]bool)
 	note := func(id string, alive bool, since time.Time) {
 		s := n.sightings[id]
 		if s == nil {
@@ -184,7 +208,7 @@ func (n *Node) gather() []membership.Node {
 			n.sightings[id] = s
 		}
 		if s.alive != alive {
-			if !alive {
+			if !alive && !stopping[id] { // a graceful shutdown is no failure
 				s.fails = append(s.fails, now)
 			}
 			s.alive, s.since = alive, since
@@ -192,10 +216,9 @@ func (n *Node) gather() []membership.Node {
 		s.fails = slices.DeleteFunc(s.fails, func(t time.Time) bool { return now.Sub(t) > flapWindow })
 		seen[id] = true
 	}
-	draining := make(map[string]bool)
 	for _, m := range n.peers() {
+		stopping[m.NodeID] = m.Tags.Draining
 		note(m.NodeID, m.Status == discovery.Alive, m.Since)
-		draining[m.NodeID] = m.Tags.Draining
 	}
 	for id := range n.fixed {
 		note(id, true, n.started)
@@ -212,6 +235,7 @@ func (n *Node) gather() []membership.Node {
 		}
 		return true
 	})
+	maps.DeleteFunc(n.sightings, func(id string, _ *sighting) bool { return !seen[id] })
 	var out []membership.Node
 	for id := range seen {
 		s := n.sightings[id]
@@ -220,7 +244,7 @@ func (n *Node) gather() []membership.Node {
 		}
 		leaving := n.leaving(id)
 		out = append(out, membership.Node{
-			ID: id, Alive: s.alive, For: now.Sub(s.since), Flaps: len(s.fails), Draining: draining[id], Leaving: leaving,
+			ID: id, Alive: s.alive, For: now.Sub(s.since), Flaps: len(s.fails), Stopping: stopping[id], Leaving: leaving,
 		})
 	}
 	return out

@@ -27,6 +27,8 @@ func (n *Node) join(ctx context.Context) error {
 	n.host.Transport().Handle(callGivenUp, n.onGivenUp)
 	n.host.Transport().Handle(callBegun, n.onBegun)
 	n.host.Transport().Handle(callGroups, n.onGroups)
+	n.host.Transport().Handle(callReport, n.onReport)
+	n.host.Transport().Handle(callPending, n.onPending)
 	n.host.Transport().Handle(callMoved, n.onMoved)
 	n.host.Transport().Handle(callAcceptClock, n.onAcceptClock)
 	n.host.Transport().Handle(callCluster, func(context.Context, string, uint32, []byte) ([]byte, error) {
@@ -60,6 +62,7 @@ func (n *Node) join(ctx context.Context) error {
 	n.wg.Go(func() { n.tellAddress(n.ctx) })
 	n.wg.Go(func() { n.register(n.ctx) })
 	n.wg.Go(func() { n.control(n.ctx) })
+	n.wg.Go(func() { n.arrive(n.ctx) })
 	n.wg.Go(func() { n.watchLink(n.ctx) })
 	return nil
 }
@@ -90,7 +93,7 @@ func (n *Node) startGossip(ctx context.Context) error {
 			ClientAddr: n.hub.AdvertisedClientAddr(), Version: BuildVersion(), Incarnations: n.host.Incarnation(),
 			Feature: n.feature(), Level: n.level(),
 		},
-		LookupHost: n.cfg.LookupHost, Incomplete: n.missesNodes,
+		LookupHost: n.cfg.LookupHost, Incomplete: n.missesNodes, Forgotten: n.forgotten,
 		Logger: n.log.Named("gossip"),
 	}))
 	if err != nil {
@@ -159,6 +162,9 @@ func (n *Node) found(ctx context.Context, founders func(context.Context) []repli
 			return true
 		}
 		begun := list != nil
+		if begun && n.seesMember() {
+			return true // the configuration is that of a running cluster, whose id is on its way
+		}
 		if agreed := n.agree(n.founderGroups(ctx)); !begun {
 			if !agreed {
 				return true

@@ -61,8 +61,9 @@ func (n *Node) memberStatus() []MemberStatus {
 	}
 	out := make([]MemberStatus, 0, len(byID))
 	for id, m := range byID {
-		if n.leaving(id) && len(m.Votes)+len(m.Follows) == 0 && m.Gossip != discovery.Alive.String() {
-			continue // it was taken out, and is out; its row stays for the list of founders
+		_, registered := n.meta.Get(replication.NodeKey(id))
+		if (n.leaving(id) || !registered) && len(m.Votes)+len(m.Follows) == 0 && m.Gossip != discovery.Alive.String() {
+			continue // removed or forgotten; gossip lists it a little longer
 		}
 		out = append(out, *m)
 	}

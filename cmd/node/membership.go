@@ -17,23 +17,39 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// govern runs one round of the membership controller if this node leads group 0, and replies to the queries.
+func (n *Node) govern(ctx context.Context, nodes []membership.Node, queries []pendingQuery) {
+	var s *survey
+	err := errNotDeciding
+	if n.meta.Leading() {
+		if n.leadingSince.IsZero() {
+			n.leadingSince = time.Now()
+		}
+		s = n.assess(ctx, nodes)
+		if err = n.decide(ctx, nodes); err != nil && ctx.Err() == nil {
+			n.log.Warn("deciding the membership", zap.Error(err))
+		}
+	} else {
+		n.leadingSince = time.Time{}
+	}
+	for _, q := range queries {
+		if err != nil {
+			q.reply <- pendingReply{err: err}
+		} else {
+			q.reply <- pendingReply{change: n.pendingFor(q.node, nodes, s)}
+		}
+	}
+}
+
 // decide writes, as leader of group 0, who is to vote and who is to follow.
 func (n *Node) decide(ctx context.Context, nodes []membership.Node) error {
-	if n.leadingSince.IsZero() {
-		n.leadingSince = time.Now()
-	}
 	before, version := n.desired()
 	if len(before.Voters) == 0 {
 		return nil
 	}
-	for i := range nodes { // what was missed before this node led is counted from then
-		if !nodes[i].Alive {
-			nodes[i].For = min(nodes[i].For, time.Since(n.leadingSince))
-		}
-	}
 	after := membership.Plan(n.settings(), before, n.admissible(nodes, before))
 	if version != 0 && after.Equal(before) {
-		return n.raise(ctx, before)
+		return errors.Join(n.raise(ctx, before), n.forget(ctx, nodes))
 	}
 	value, err := json.Marshal(after)
 	if err != nil {
@@ -92,8 +108,8 @@ func (n *Node) step(ctx context.Context, g *replication.Group) {
 			n.log.Info("membership waits", zap.Uint32("group", g.ID()), zap.String("reason", c.Reason))
 		}
 		n.reasons[g.ID()] = why
-		if !slices.Contains(desired.Voters, n.cfg.NodeID) && len(desired.Voters) > 0 {
-			n.handOver(ctx, g, "")
+		if to := membership.Successor(n.settings(), v); to != "" {
+			n.handOver(ctx, g, to)
 		}
 		return
 	}

@@ -53,6 +53,7 @@ type Node struct {
 	started time.Time
 
 	bootstrap bootstrapState
+	scaling   scaling
 
 	// Of the goroutine of control alone.
 	sightings    map[string]*sighting
@@ -94,6 +95,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 func (n *Node) Failed() <-chan error { return n.fatal }
 
 func (n *Node) onFatal(err error) {
+	n.scaling.fatal.Store(true)
 	select {
 	case n.fatal <- err:
 	default:

@@ -156,6 +156,9 @@ func (n *Node) readiness() []string {
 			why = append(why, fmt.Sprintf("hub link down for %v", time.Since(since).Round(time.Millisecond)))
 		}
 	}
+	if text := n.transition(); text != "" && (len(why) == 0 || n.scaling.stopping.Load()) {
+		why = append(why, text)
+	}
 	return why
 }
 

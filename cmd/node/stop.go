@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"time"
-
-	"github.com/holdfast-mq/holdfast/discovery"
 )
 
 // Stop ends the node; it is idempotent.
@@ -23,10 +21,7 @@ const (
 
 func (n *Node) stop(ctx context.Context) error {
 	var errs []error
-	if n.gossip != nil {
-		// Nobody shall count on this node from here on.
-		_ = n.gossip.SetTags(func(t *discovery.Tags) { t.Draining = true })
-	}
+	n.retire(ctx)
 	if n.host != nil {
 		over, cancel := context.WithTimeout(ctx, handOverTimeout)
 		n.handOverAll(over) // a planned change of leader takes milliseconds, an unplanned one seconds

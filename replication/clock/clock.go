@@ -3,6 +3,7 @@ package clock
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -86,6 +87,8 @@ func (c *Clock) SetVoters(self string, voters []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.self, c.voters = self, slices.Clone(voters)
+	now := c.cfg.Boottime()
+	maps.DeleteFunc(c.walls, func(_ string, r reading) bool { return now-r.at > Fresh })
 }
 
 // ObserveWall records a voter's wall clock as its hello or answer stated it. 0 says nothing.

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -57,6 +58,11 @@ func New(heartbeat time.Duration) *Lease {
 // replicas that stay are kept.
 func (l *Lease) SetVoters(self string, voters []string) {
 	l.self, l.voters = self, slices.Clone(voters)
+}
+
+// Forget drops the acknowledgements of replicas that are no longer in the group.
+func (l *Lease) Forget(gone func(peer string) bool) {
+	maps.DeleteFunc(l.sent, func(peer string, _ time.Duration) bool { return gone(peer) })
 }
 
 // Enter tells that this replica leads in term; a term other than the current one

@@ -15,7 +15,9 @@
 //
 //	join     known and alive → non-voter → caught up for a while → voter
 //	voters   the largest odd number ≤ max_voters and ≤ the healthy nodes; the rest follow
-//	replace  a voter gone for longer than reap_after is replaced: first the new one in, then the old one out
+//	replace  a voter that is stopping, or gone for ReapAfter, is replaced by a non-voter that has caught up, stable
+//	         or not: first the new one in, then the old one out; without one, five voters become three
+//	forget   a node that is in no group and gone for twice ReapAfter is dropped from the registry
 //	shrink   never below min_voters by itself; below it only by an operator's command, and never to nobody
 //	answer   no vote is taken away unless those that answer stay a majority; who does not answer goes first
 //	even     an even number above min_voters tolerates no more than the odd one below it: one more follows

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 )
@@ -12,9 +13,9 @@ type Settings struct {
 	MaxVoters int
 	// MinVoters is what the number of voters never falls below by itself. Default 3.
 	MinVoters int
-	// ReapAfter is how long a node is missed before it is replaced. Default 60 s.
+	// ReapAfter is how long a node is missed before it is replaced. After twice as long it is forgotten. Default 15 s.
 	ReapAfter time.Duration
-	// Stable is how long a node must be alive before it becomes a voter. Default 5 s.
+	// Stable is how long a node must be alive before it becomes an additional voter. Default 5 s.
 	Stable time.Duration
 	// MaxStable bounds the longer time that a flapping node must be alive. Default 10 min.
 	MaxStable time.Duration
@@ -35,7 +36,7 @@ type Settings struct {
 func (s Settings) WithDefaults() Settings {
 	s.MaxVoters = cmp.Or(s.MaxVoters, 5)
 	s.MinVoters = cmp.Or(s.MinVoters, 3)
-	s.ReapAfter = cmp.Or(s.ReapAfter, 60*time.Second)
+	s.ReapAfter = cmp.Or(s.ReapAfter, 15*time.Second)
 	s.Stable = cmp.Or(s.Stable, 5*time.Second)
 	s.MaxStable = cmp.Or(s.MaxStable, 10*time.Minute)
 	s.Lag = cmp.Or(s.Lag, 512)
@@ -57,6 +58,14 @@ type Node struct {
 	Leaving bool
 	// Draining: it is about to stop and will be back; it gets no new duties.
 	Draining bool
+	// Stopping: it was asked to stop and may never return, so another node should take its vote.
+	Stopping bool
+	// Lagging: it is unreachable, or has not caught up in some group.
+	Lagging bool
+	// Silent is how long it has not replied to the leader of the metadata group, whatever gossip says.
+	Silent time.Duration
+	// Leads counts the groups that it leads.
+	Leads int
 }
 
 // Desired is who is to be in the groups, by node id, sorted.
@@ -93,11 +102,13 @@ func odd(n int) int { return max(1, n-(n+1)%2) }
 
 // sorted are the nodes by what may become of them.
 type sorted struct {
-	keep    []string // voters that are alive, or missed for a moment only
-	lost    []string // voters that are gone for longer
-	spare   []string // others that may become voters, by id
-	healthy int
-	missed  []string // of keep, those that are missed for a moment
+	keep    []*Node  // voters that are alive or only briefly missed, the most useful first
+	lost    []string // voters that are stopping or gone, those that still run first
+	spare   []string // non-voters that have caught up and are stable
+	standby []string // non-voters that have caught up and are not stable yet
+	lagging []string // non-voters that are stable and have not caught up
+	healthy int      // nodes that run and are to stay
+	missed  int      // voters in keep that are briefly missed
 }
 
 // Plan returns who is to be in the groups from now on. There is always a voter, even if all of them want to leave.
@@ -107,85 +118,131 @@ func Plan(s Settings, before Desired, nodes []Node) Desired {
 	if len(out.Voters) == 0 {
 		return before
 	}
+	var missed []*Node
 	for i := range nodes {
-		n := &nodes[i]
-		follows := n.Alive || before.Has(n.ID) && n.For < s.ReapAfter
-		if follows && !n.Leaving && !slices.Contains(out.Voters, n.ID) {
+		switch n := &nodes[i]; {
+		case n.Leaving || slices.Contains(out.Voters, n.ID):
+		case n.Alive:
 			out.Followers = append(out.Followers, n.ID)
+		case before.Has(n.ID) && n.For < s.ReapAfter:
+			missed = append(missed, n)
 		}
+	}
+	// In a rapid series of replacements no leader lasts for ReapAfter, so the number is bounded as well.
+	slices.SortFunc(missed, func(a, b *Node) int { return cmp.Or(cmp.Compare(a.For, b.For), cmp.Compare(a.ID, b.ID)) })
+	for _, n := range missed[:min(len(missed), s.MaxVoters)] {
+		out.Followers = append(out.Followers, n.ID)
 	}
 	slices.Sort(out.Voters)
 	slices.Sort(out.Followers)
 	return out
 }
 
+// Expects reports whether Plan will make a node a voter once the waiting times have passed, if that node stays
+// healthy and nothing else changes.
+func Expects(s Settings, before Desired, nodes []Node, id string) bool {
+	later := slices.Clone(nodes)
+	for i := range later {
+		n := &later[i]
+		if n.ID == id {
+			*n = Node{ID: id, Alive: true, Leaving: n.Leaving}
+		}
+		n.For += max(s.Stable, s.ReapAfter)
+	}
+	return slices.Contains(Plan(s, before, later).Voters, id)
+}
+
+// Forgets reports whether the cluster may drop its records of a node that is in no group any more.
+func Forgets(s Settings, desired Desired, n Node) bool {
+	return !n.Alive && n.For >= 2*s.ReapAfter && !desired.Has(n.ID)
+}
+
+// gone reports whether a node has been unavailable for long enough to lose its vote.
+func (s Settings) gone(n *Node) bool {
+	return !n.Alive && n.For >= s.ReapAfter || n.Silent >= max(s.ReapAfter, s.Silence)
+}
+
 func (s Settings) sort(before Desired, nodes []Node) sorted {
 	var out sorted
 	byID := make(map[string]*Node, len(nodes))
 	for i := range nodes {
-		n := &nodes[i]
-		byID[n.ID] = n
-		if n.Alive && !n.Leaving {
-			out.healthy++
-		}
-		if s.mayVote(n) && !slices.Contains(before.Voters, n.ID) {
-			out.spare = append(out.spare, n.ID)
-		}
+		byID[nodes[i].ID] = &nodes[i]
 	}
-	slices.Sort(out.spare)
-	for _, id := range before.Voters {
-		switch n := byID[id]; {
-		case n != nil && n.Leaving:
-		case n == nil || !n.Alive && n.For >= s.ReapAfter:
-			out.lost = append(out.lost, id)
+	for _, id := range slices.Sorted(maps.Keys(byID)) {
+		n := byID[id]
+		if !n.Alive || n.Leaving || n.Stopping || s.gone(n) {
+			continue
+		}
+		out.healthy++
+		switch stable := n.For >= s.stable(n); {
+		case n.Draining || slices.Contains(before.Voters, id):
+		case n.Lagging && stable:
+			out.lagging = append(out.lagging, id)
+		case n.Lagging:
+		case stable:
+			out.spare = append(out.spare, id)
 		default:
-			out.keep = append(out.keep, id)
-			if !n.Alive {
-				out.missed = append(out.missed, id)
-			}
+			out.standby = append(out.standby, id)
 		}
 	}
+	out.sortVoters(s, before.Voters, byID)
 	return out
 }
 
-// mayVote says whether a node may become a voter.
-func (s Settings) mayVote(n *Node) bool {
-	return n.Alive && !n.Leaving && !n.Draining && n.For >= s.stable(n)
-}
-
-// last is the place of the voter that is the first to lose its vote: one that is missed, else the last.
-func (n *sorted) last(voters []string) int {
-	for i, id := range slices.Backward(voters) {
-		if slices.Contains(n.missed, id) {
-			return i
+func (out *sorted) sortVoters(s Settings, voters []string, byID map[string]*Node) {
+	var running, gone []string
+	for _, id := range voters {
+		switch n := byID[id]; {
+		case n != nil && n.Leaving:
+		case n == nil || s.gone(n) || n.Stopping && !n.responsive():
+			gone = append(gone, id)
+		case n.Stopping:
+			running = append(running, id)
+		default:
+			out.keep = append(out.keep, n)
+			if !n.Alive {
+				out.missed++
+			}
 		}
 	}
-	return len(voters) - 1
+	out.lost = slices.Concat(running, gone)
+	slices.SortStableFunc(out.keep, func(a, b *Node) int { return cmp.Compare(b.worth(), a.worth()) })
 }
 
-// choose picks the voters: those to keep, then spares, then, rather than fall
-// below the floor, those that are lost.
+func (n *Node) responsive() bool { return n.Alive && !n.Lagging }
+
+// worth ranks voters when there are too many. Keeping a leader saves a leadership transfer.
+func (n *Node) worth() int {
+	switch {
+	case !n.Alive:
+		return -2
+	case n.Lagging:
+		return -1
+	default:
+		return n.Leads
+	}
+}
+
+// choose picks the voters: those to keep, then non-voters that have caught up, then, rather than fall below the
+// floor, the lost ones.
 func (s Settings) choose(before Desired, nodes *sorted) []string {
 	floor := cmp.Or(before.Floor, s.MinVoters)
 	target := odd(min(s.MaxVoters, nodes.healthy))
-	most := odd(min(s.MaxVoters, nodes.healthy+len(nodes.missed))) // who is missed may be back in a moment
-	voters := slices.Clone(nodes.keep)
-	for len(voters) > max(most, floor) {
-		voters = slices.Delete(voters, nodes.last(voters), nodes.last(voters)+1)
+	most := max(floor, odd(min(s.MaxVoters, nodes.healthy+nodes.missed))) // a missed voter may be back in a moment
+	var voters []string
+	fill := func(size int, ids []string) {
+		voters = append(voters, ids[:max(0, min(len(ids), size-len(voters)))]...)
 	}
-	for _, id := range nodes.spare {
-		if len(voters) >= target {
-			break
-		}
-		voters = append(voters, id)
+	for _, n := range nodes.keep[:min(most, len(nodes.keep))] {
+		voters = append(voters, n.ID)
 	}
+	// A replacement need not be stable: any node that has caught up is better than a voter that is going or gone.
+	seats := min(most, len(nodes.keep)+len(nodes.lost))
+	fill(max(target, seats), nodes.spare)
+	fill(seats, nodes.standby)
 	// The floor counts what the cluster had: one that never had three does not need three.
-	for _, id := range nodes.lost {
-		if len(voters) >= min(floor, len(before.Voters)) {
-			break
-		}
-		voters = append(voters, id)
-	}
+	fill(min(floor, len(before.Voters)), nodes.lost)
+	fill(min(floor, len(before.Voters), target), nodes.lagging)
 	if len(voters)%2 == 0 && len(voters) > floor && len(voters) > len(nodes.keep) {
 		voters = voters[:len(voters)-1] // an even number tolerates no more than the odd one below it
 	}

@@ -1,0 +1,112 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/replication/membership"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// forget deletes the registry rows of nodes that are gone and in no group. It runs on the leader of group 0. A
+// forgotten node that returns joins like a new one and keeps its data.
+func (n *Node) forget(ctx context.Context, nodes []membership.Node) error {
+	desired, _ := n.desired()
+	inUse := n.configured()
+	for _, server := range n.host.GivenUp() { // their addresses are needed to tell them; see tellGivenUp
+		id, _, _ := strings.Cut(server, "/")
+		inUse[id] = true
+	}
+	for _, node := range nodes {
+		if inUse[node.ID] || !membership.Forgets(n.settings(), desired, node) {
+			continue
+		}
+		if err := n.deregister(ctx, node.ID); err != nil && !errors.Is(err, record.ErrConflict) {
+			return err
+		}
+	}
+	return nil
+}
+
+// deregister deletes a node's row and its entry in the list of initial voters.
+func (n *Node) deregister(ctx context.Context, id string) error {
+	row, ok := n.meta.Get(replication.NodeKey(id))
+	if !ok {
+		return nil
+	}
+	conds := []record.MetaCond{{Key: row.Key, Version: row.Version}}
+	writes := []record.MetaWrite{{Key: row.Key}}
+	initial, at, err := replication.Row[[]string](n.host.Meta(), foundersKey)
+	if err != nil {
+		return err
+	}
+	if i := slices.Index(initial, id); i >= 0 {
+		value, err := json.Marshal(slices.Delete(initial, i, i+1))
+		if err != nil {
+			return err
+		}
+		conds = append(conds, record.MetaCond{Key: foundersKey, Version: at.Version})
+		writes = append(writes, record.MetaWrite{Key: foundersKey, Value: value})
+	}
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	if err := n.meta.Write(ctx, conds, writes); err != nil {
+		return err
+	}
+	n.log.Info("forgot a node that is gone; it may join again", zap.String("node", id))
+	return nil
+}
+
+// configured returns the nodes in the local configuration of any group.
+func (n *Node) configured() map[string]bool {
+	ids := make(map[string]bool)
+	for _, g := range n.host.Groups() {
+		for _, m := range g.Status().Members {
+			ids[m.Node] = true
+		}
+	}
+	return ids
+}
+
+// prune drops what this process remembers of nodes that the cluster has forgotten. A node without a leader drops
+// nothing: it may need every address to find its way back.
+func (n *Node) prune() {
+	if n.transition() != "" || !n.host.Group(replication.Metadata).Status().Replicating {
+		n.scaling.known.Store(nil)
+		return
+	}
+	known := n.configured()
+	for _, id := range n.known() {
+		known[id] = true
+	}
+	n.meta.Scan(replication.NodePrefix, func(r record.MetaRow) bool {
+		known[strings.TrimPrefix(r.Key, replication.NodePrefix)] = true
+		return true
+	})
+	n.scaling.known.Store(&known)
+	for _, addresses := range []*sync.Map{&n.told, &n.heard} {
+		addresses.Range(func(key, _ any) bool {
+			if id, _ := key.(string); !known[id] {
+				addresses.Delete(key)
+			}
+			return true
+		})
+	}
+	maps.DeleteFunc(n.balance.refuse, func(id string, _ time.Time) bool { return !known[id] })
+	n.host.Transport().Retain(func(id string) bool { return known[id] })
+}
+
+// forgotten reports whether the cluster has no record of a node, so that gossip need not wait for its return.
+func (n *Node) forgotten(id string) bool {
+	known := n.scaling.known.Load()
+	return known != nil && !(*known)[id]
+}
