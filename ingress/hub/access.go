@@ -73,7 +73,11 @@ func (h *Hub) Client(account string) (ClientAccess, error) {
 			return h.srv.InProcessConn()
 		}
 		var d net.Dialer
-		return d.DialContext(ctx, "tcp", h.ClientAddr())
+		conn, err := d.DialContext(ctx, "tcp", h.ClientAddr())
+		if err == nil {
+			h.gate.pass(conn)
+		}
+		return conn, err
 	}
 	return ClientAccess{Dial: dial, User: l.user, Password: l.password}, nil
 }
@@ -102,7 +106,7 @@ func (h *Hub) dialLeaf(ctx context.Context) (net.Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("hub: dial leafnode listener: %w", err)
 	}
-	listener := &h.liveOptions().LeafNode
+	listener := &h.live.Load().LeafNode
 	if listener.TLSConfig == nil {
 		return conn, nil
 	}

@@ -48,6 +48,17 @@ type Config struct {
 	Routes []string
 	// RouteTLS secures routes, on both the accepting and the dialing side. Nil: the file's cluster.tls.
 	RouteTLS *tls.Config
+	// ClusterID, if set, limits routes to hubs that return the same id; there are none while it returns "". The
+	// id is sent in a self-signed certificate, so RouteTLS must supply its key through GetCertificate and
+	// GetClientCertificate and verify the peer's key alone. It must not call into the Hub.
+	ClusterID func() string
+	// OnRouteRejected, if set, is told of each failed handshake under RouteTLS, in either direction, in place of a
+	// log line. It must not block and must not call into the Hub.
+	OnRouteRejected func(addr string, err error)
+
+	// HoldClients makes new clients wait, before the server greets them, until AdmitClients is called. Connections
+	// from Hub.Client, leafnodes and routes do not wait. Reload and SetRoutes do.
+	HoldClients bool
 
 	// ConfigFile is the path of a nats-server configuration file; see the package comment. Empty: none.
 	ConfigFile string
@@ -56,6 +67,8 @@ type Config struct {
 	StartTimeout time.Duration
 	// LameDuck is how long Drain spreads the disconnects over. Zero: DefaultLameDuck; at least MinLameDuck.
 	LameDuck time.Duration
+	// LameDuckGrace is the first part of LameDuck, in which no client is closed. Zero: a tenth of it.
+	LameDuckGrace time.Duration
 
 	// Log receives the server's log lines. Needed.
 	Log *zap.Logger
@@ -82,10 +95,14 @@ func (c Config) validate() error {
 		return fmt.Errorf("%w: StartTimeout %v, must not be negative", ErrConfig, c.StartTimeout)
 	case c.LameDuck < MinLameDuck:
 		return fmt.Errorf("%w: LameDuck %v, must be at least %v", ErrConfig, c.LameDuck, MinLameDuck)
+	case c.LameDuckGrace < 0 || c.LameDuckGrace >= c.LameDuck:
+		return fmt.Errorf("%w: LameDuckGrace %v, must be from 0 to below LameDuck", ErrConfig, c.LameDuckGrace)
 	case strings.ContainsAny(c.ServerName, " \t\r\n"):
 		return fmt.Errorf("%w: server name %q contains white space", ErrConfig, c.ServerName)
 	case strings.ContainsAny(c.ClusterName, " \t\r\n"):
 		return fmt.Errorf("%w: cluster name %q contains white space", ErrConfig, c.ClusterName)
+	case c.ClusterID != nil && (c.RouteTLS == nil || c.RouteTLS.GetCertificate == nil || c.RouteTLS.GetClientCertificate == nil):
+		return fmt.Errorf("%w: ClusterID needs RouteTLS with GetCertificate and GetClientCertificate", ErrConfig)
 	case c.RouteListen != "" && c.ClusterName == "":
 		return fmt.Errorf("%w: route listen %s needs a cluster name", ErrConfig, c.RouteListen)
 	}

@@ -46,12 +46,20 @@
 //
 // # Routes
 //
-// Hub.SetRoutes replaces the explicit routes while the server runs, by an options reload with a freshly
-// parsed configuration: nats-server has no narrower way. A reload checks every connected client's
-// credentials again, which costs one bcrypt evaluation for each client with a bcrypt password; it is
-// skipped if nothing changed. One explicit route from a new node to any member is enough, nats-server
-// spreads the rest; an explicit one is retried for ever, a learned one is not, so every node should be told
-// of every other.
+// nats-server changes its explicit routes only by a reload. A reload checks every client's credentials again,
+// one bcrypt evaluation each, and accepts no connection meanwhile. Hub.SetPeers therefore uses no explicit
+// routes. While the route to a peer is down, the hub probes the peer's listener. Once the peer accepts it, the
+// hub announces the peer on its own route listener, in the cluster protocol, and nats-server dials it as it
+// would any server that it learns of. No message passes through these two short connections.
+//
+// With cluster.tls, a hashed cluster password, a negative cluster.pool_size or no_system_account in the file,
+// SetPeers falls back to Hub.SetRoutes, which reloads.
+//
+// # Log lines as events
+//
+// nats-server has no hook for a new connection or a failed route handshake, so Config.HoldClients and
+// Config.OnRouteRejected are driven by its log calls (serverlog.go). Their tests fail if an upgrade rewords
+// these lines. No access control depends on them.
 //
 // # Failure
 //

@@ -17,6 +17,12 @@ var (
 	// ErrNoRoutes is returned by SetRoutes of a hub that has no route listener.
 	ErrNoRoutes = errors.New("hub: no route listener is configured")
 
+	// ErrOtherCluster is passed to Config.OnRouteRejected for a peer with another cluster id.
+	ErrOtherCluster = errors.New("the peer has another cluster id")
+
+	// ErrOtherNode is passed to Config.OnRouteRejected if another server has the address of a peer.
+	ErrOtherNode = errors.New("another server has this address")
+
 	// ErrStopped is returned by methods of a hub after Stop.
 	ErrStopped = errors.New("hub: stopped")
 )

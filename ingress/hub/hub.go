@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -29,10 +30,17 @@ type Hub struct {
 	srv  *server.Server
 	opts *server.Options // as at start, with the ports nats-server chose; read only
 
+	live atomic.Pointer[server.Options] // as of the last reload; read only
+	gate *gate
+
+	ctx    context.Context //nolint:containedctx // the scope of the goroutines in wg; ended by Stop
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+
 	mu      sync.Mutex
-	current *plan           // as of the last reload
-	live    *server.Options // made from current; read only
-	routes  []*url.URL      // explicit routes in force
+	current *plan      // as of the last reload
+	routes  []*url.URL // explicit routes in force
+	peers   map[string]peer
 	stopped bool
 }
 
@@ -56,17 +64,23 @@ func Start(ctx context.Context, cfg Config) (*Hub, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &Hub{plan: p, current: p, log: cfg.Log, out: newLogger(cfg.Log, cfg.OnFatal), routes: urls}
+	h := &Hub{
+		plan: p, current: p, log: cfg.Log, out: newLogger(cfg.Log, cfg.OnFatal), gate: newGate(),
+		routes: urls, peers: map[string]peer{},
+	}
+	if !cfg.HoldClients {
+		h.gate.open()
+	}
 	if h.opts, err = p.options(urls); err != nil {
 		return nil, err
 	}
 	if h.srv, err = server.NewServer(h.opts); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
-	h.live = h.opts
+	h.live.Store(h.opts)
+	h.ctx, h.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	if err := h.run(ctx); err != nil {
-		h.srv.Shutdown()
-		h.srv.WaitForShutdown()
+		h.Stop()
 		return nil, err
 	}
 	return h, nil
@@ -77,7 +91,7 @@ func (h *Hub) run(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, h.plan.cfg.StartTimeout)
 	defer cancel()
 	lg := h.out
-	h.srv.SetLoggerV2(lg, h.opts.Debug, h.opts.Trace, h.opts.TraceVerbose)
+	h.setLogLevel(h.opts)
 	if _, err := h.srv.RegisterAccount(placeholderAccount); err != nil {
 		return fmt.Errorf("%w: account %s: %w", ErrConfig, placeholderAccount, err)
 	}
@@ -105,35 +119,19 @@ func (h *Hub) run(ctx context.Context) error {
 // Stop ends the server at once: clients are disconnected, listeners closed. It returns when that is done
 // and may be called more than once.
 func (h *Hub) Stop() {
-	h.mu.Lock()
-	h.stopped = true
-	h.mu.Unlock()
+	h.beginStop()
 	h.srv.Shutdown()
 	h.srv.WaitForShutdown()
 }
 
-// Drain sends the clients away before it ends the server: no new connections, clients are told to look for
-// another server and are closed one by one over Config.LameDuck. It returns when the server has ended,
-// which it does at once when ctx ends; the error then is ctx's.
-func (h *Hub) Drain(ctx context.Context) error {
+// beginStop ends the hub's own background work.
+func (h *Hub) beginStop() {
+	h.cancel()
+	h.gate.open()
 	h.mu.Lock()
 	h.stopped = true
 	h.mu.Unlock()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		h.srv.LameDuckShutdown()
-	}()
-	var err error
-	select {
-	case <-done:
-	case <-ctx.Done():
-		err = ctx.Err()
-	}
-	h.srv.Shutdown()
-	h.srv.WaitForShutdown()
-	<-done
-	return err
+	h.wg.Wait()
 }
 
 // SetRoutes replaces the explicit routes, host:port or nats-route URLs; those of the configuration file
@@ -145,6 +143,7 @@ func (h *Hub) SetRoutes(routes []string) error {
 	if err != nil {
 		return err
 	}
+	<-h.gate.opened // a reload waits for held clients, and no connection is accepted while it waits
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
@@ -229,7 +228,7 @@ func (h *Hub) RouteNames() ([]string, error) {
 	}
 	var out []string
 	for _, r := range rz.Routes {
-		if !slices.Contains(out, r.RemoteName) {
+		if r.RemoteName != introducerName && !slices.Contains(out, r.RemoteName) {
 			out = append(out, r.RemoteName)
 		}
 	}

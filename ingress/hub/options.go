@@ -56,6 +56,9 @@ func newPlan(cfg Config) (*plan, error) {
 	if err := p.mergeAddresses(); err != nil {
 		return nil, err
 	}
+	if err := p.checkRouteSecurity(); err != nil {
+		return nil, err
+	}
 	if p.text, err = render(f.raw); err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrConfig, f.path, err)
 	}
@@ -74,6 +77,10 @@ func (p *plan) warn() {
 	}
 	if o.LogFile != "" || o.Syslog || o.RemoteSyslog != "" {
 		log.Warn("log_file and syslog of the configuration file have no effect: the server logs here")
+	}
+	if p.auth && p.openRoutes() {
+		log.Warn("clients must authenticate but routes need not: any local user can read and change every account " +
+			"through the route port; set a cluster secret (--cluster-secret-file)")
 	}
 	if has(p.file.raw, "lame_duck_duration", "lame_duck_grace_period") {
 		log.Warn("lame_duck_duration and lame_duck_grace_period of the configuration file have no effect")
@@ -245,7 +252,7 @@ func (p *plan) options(routes []*url.URL) (*server.Options, error) {
 	o.NoLog = true // or a reload that changes debug or trace replaces our logger
 	o.Host, o.Port = p.listen.host, p.listen.natsPort()
 	o.LogFile, o.Syslog, o.RemoteSyslog = "", false, ""
-	o.LameDuckDuration, o.LameDuckGracePeriod = c.LameDuck, c.LameDuck/10
+	o.LameDuckDuration, o.LameDuckGracePeriod = c.LameDuck, cmp.Or(c.LameDuckGrace, c.LameDuck/10)
 	if c.ServerName != "" {
 		o.ServerName = c.ServerName
 	}
@@ -281,13 +288,14 @@ func (p *plan) cluster(o *server.Options, routes []*url.URL) {
 		o.Cluster.Advertise = c.RouteAdvertise
 	}
 	if c.RouteTLS != nil {
-		o.Cluster.TLSConfig = c.RouteTLS.Clone()
+		o.Cluster.TLSConfig = c.serverRouteTLS()
 	}
+	routeDefaults(o)
 	for _, r := range routes {
 		if !slices.ContainsFunc(o.Routes, func(u *url.URL) bool { return u.Host == r.Host }) {
 			u := *r
-			if u.User == nil && o.Cluster.Username != "" {
-				u.User = url.UserPassword(o.Cluster.Username, o.Cluster.Password)
+			if u.User == nil {
+				u.User = p.routeUser()
 			}
 			o.Routes = append(o.Routes, &u)
 		}

@@ -17,8 +17,15 @@ import (
 // Reload reads Config.ConfigFile and the certificates it names again, and applies them as nats-server does on
 // SIGHUP: clients that are no longer authorized are disconnected, the others stay. If the file is invalid, or
 // changes a setting that needs a restart, the error wraps ErrConfig and the old settings stay in force. Reload
-// does nothing if the file and the certificates are unchanged.
+// applies nothing if the file and the certificates are unchanged.
+//
+// Whatever the file says, Reload then disconnects routed servers that Config.RouteTLS no longer accepts.
 func (h *Hub) Reload() error {
+	<-h.gate.opened // see SetRoutes
+	return errors.Join(h.reloadFile(), h.dropUnverifiedRoutes(h.ctx))
+}
+
+func (h *Hub) reloadFile() error {
 	next, err := newPlan(h.plan.cfg)
 	if err != nil {
 		return err
@@ -65,16 +72,9 @@ func (h *Hub) apply(opts *server.Options) error {
 	case err != nil:
 		return fileError(path, err)
 	}
-	h.live = opts
-	h.srv.SetLoggerV2(h.out, opts.Debug, opts.Trace, opts.TraceVerbose)
+	h.live.Store(opts)
+	h.setLogLevel(opts)
 	return nil
-}
-
-// liveOptions returns the options in force. They must not be changed.
-func (h *Hub) liveOptions() *server.Options {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.live
 }
 
 func restartError(path, change string) error {
@@ -100,6 +100,7 @@ func (p *plan) restartChange(next *plan) string {
 		{"max_payload", a.MaxPayload == b.MaxPayload},
 		{"max_control_line", a.MaxControlLine == b.MaxControlLine},
 		{"tls (on or off)", (a.TLSConfig == nil) == (b.TLSConfig == nil)},
+		{"cluster", p.needsExplicitRoutes() == next.needsExplicitRoutes()},
 		{"leafnodes", p.leaf == next.leaf},
 	} {
 		if !s.same {

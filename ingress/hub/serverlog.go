@@ -1,0 +1,91 @@
+package hub
+
+import (
+	"errors"
+	"net"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// serverLog is the logger that nats-server gets. It acts on events that nats-server reports in no other way, and
+// demotes lines that the hub replaces with its own. A line about a connection starts with "ADDRESS - ".
+type serverLog struct {
+	*logger
+	hub   *Hub
+	debug bool // the configuration file asks for debug lines
+}
+
+// setLogLevel applies the debug and trace settings of opts.
+func (h *Hub) setLogLevel(opts *server.Options) {
+	h.srv.SetLoggerV2(serverLog{h.out, h, opts.Debug}, opts.Debug || h.HoldsClients(), opts.Trace, opts.TraceVerbose)
+}
+
+// Debugf implements nats-server's Logger. nats-server logs a new client from that client's goroutine, before it
+// sends INFO, so blocking here holds this client and nothing else.
+func (l serverLog) Debugf(format string, v ...any) {
+	if strings.HasSuffix(format, " - Client connection created") {
+		if addr := source(format); addr != "" { // an in-process connection has none
+			l.hub.gate.hold(addr)
+		}
+	}
+	if l.debug {
+		l.logger.Debugf(format, v...)
+	}
+}
+
+// Noticef implements nats-server's Logger.
+func (l serverLog) Noticef(format string, v ...any) {
+	if aboutRoute(format) &&
+		(strings.Contains(format, "Route connection created") || strings.Contains(format, "connection closed: ")) {
+		l.logger.Debugf(format, v...) // several per route; keepRoute logs one line
+		return
+	}
+	l.logger.Noticef(format, v...)
+}
+
+// Warnf implements nats-server's Logger.
+func (l serverLog) Warnf(format string, v ...any) {
+	cfg := l.hub.plan.cfg.RouteTLS
+	if cfg != nil && cfg.VerifyConnection != nil && strings.Contains(format, "solicited routes will not be verified") {
+		return // VerifyConnection verifies them
+	}
+	l.logger.Warnf(format, v...)
+}
+
+// Errorf implements nats-server's Logger.
+func (l serverLog) Errorf(format string, v ...any) {
+	cfg := &l.hub.plan.cfg
+	if cfg.RouteTLS != nil && cfg.OnRouteRejected != nil && aboutRoute(format) {
+		switch {
+		case strings.HasSuffix(format, " - TLS handshake timeout"):
+			return // the handshake error below reports it
+		case strings.Contains(format, " - TLS %s handshake error"):
+			err := errors.New("TLS handshake failed")
+			for _, arg := range v {
+				if e, ok := arg.(error); ok {
+					err = e
+				}
+			}
+			l.hub.rejected(source(format), err)
+			return
+		}
+	}
+	l.logger.Errorf(format, v...)
+}
+
+// source returns the host:port at the start of a log line's format, or "".
+func source(format string) string {
+	addr, _, _ := strings.Cut(format, " - ")
+	addr = strings.ReplaceAll(addr, "%%", "%")
+	if _, _, err := net.SplitHostPort(addr); err != nil || strings.HasPrefix(addr, "cid:") {
+		return ""
+	}
+	return addr
+}
+
+// aboutRoute reports whether a log line's format is about a route connection.
+func aboutRoute(format string) bool {
+	_, rest, _ := strings.Cut(format, " - ")
+	return strings.HasPrefix(rest, "rid:")
+}
