@@ -64,8 +64,9 @@ func TestRoutesAreCut(t *testing.T) {
 	}
 	apart("n1", "n2")
 	apart("n2", "n1")
-	for _, id := range all[1:] { // those who listen again; the first one dials them
-		g.must(g.nodes[id].Restart(bounded(t)))
+	for _, id := range all { // a severed listener returns only with a restart
+		g.must(g.nodes[id].Stop(bounded(t)))
+		g.must(g.nodes[id].Start(bounded(t)))
 	}
 	g.ready(all...)
 	for _, id := range all[:2] {

@@ -186,7 +186,6 @@ func (n *Node) control(ctx context.Context) {
 			return true
 		}
 		last = time.Now()
-		n.fixedRoutes()
 		n.govern(ctx, n.gather(), queries)
 		for _, g := range n.host.Groups() {
 			n.step(ctx, g)

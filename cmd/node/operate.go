@@ -155,6 +155,7 @@ func (n *Node) readiness() []string {
 		if since, down := n.server.LinkDown(); down {
 			why = append(why, fmt.Sprintf("hub link down for %v", time.Since(since).Round(time.Millisecond)))
 		}
+		why = append(why, n.hubReadiness()...)
 	}
 	if text := n.transition(); text != "" && (len(why) == 0 || n.scaling.stopping.Load()) {
 		why = append(why, text)

@@ -1,54 +1,103 @@
 package node
 
 import (
+	"context"
+	"crypto/tls"
 	"encoding/json"
-	"slices"
+	"errors"
+	"maps"
+	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/secret"
 	"github.com/holdfast-mq/holdfast/discovery"
+	"github.com/holdfast-mq/holdfast/ingress/hub"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// routesTick is how often the hub's peers are compared with gossip and the registry.
+const routesTick = 100 * time.Millisecond
+
 // Routes returns the node ids whose hubs this node's hub is connected to.
 func (n *Node) Routes() ([]string, error) { return n.hub.RouteNames() }
 
-// fixedRoutes gives the hub, where there is no gossip, the routes that the nodes registered.
-func (n *Node) fixedRoutes() {
-	if n.gossip != nil || len(n.fixed) == 0 {
+// keepRoutes tells the hub which nodes to keep a route to, until ctx ends.
+func (n *Node) keepRoutes(ctx context.Context) {
+	if n.hub.RouteAddr() == "" {
 		return
 	}
-	var routes []string
-	n.meta.Scan(replication.NodePrefix, func(r record.MetaRow) bool {
-		var row replication.NodeRow
-		if json.Unmarshal(r.Value, &row) == nil && row.ID != n.cfg.NodeID && row.Route != "" {
-			routes = append(routes, row.Route)
+	var applied, failed map[string]string
+	n.every(ctx, routesTick, func() bool {
+		peers := n.routePeers()
+		if maps.Equal(peers, applied) && failed == nil {
+			return true
+		}
+		err := n.hub.SetPeers(peers)
+		if err == nil {
+			applied, failed = peers, nil
+		} else if (failed == nil || !maps.Equal(peers, failed)) && ctx.Err() == nil {
+			failed = peers
+			n.log.Warn("cannot update the routes; retrying", zap.Any("peers", peers), zap.Error(err))
 		}
 		return true
 	})
-	if err := n.hub.SetRoutes(routes); err != nil {
-		n.log.Warn("setting the routes of the hub", zap.Strings("routes", routes), zap.Error(err))
-	}
 }
 
-// observe keeps what gossip says, and gives the hub the routes to the others.
+// routePeers returns the route addresses of the other nodes by node id.
+//
+// Registered nodes count even if gossip reports them failed, so that routes return as soon as a partition
+// heals. Without a secret nothing proves that the server at a failed node's address is still that node, so
+// only gossip counts, if there is gossip.
+func (n *Node) routePeers() map[string]string {
+	peers := make(map[string]string)
+	if n.keyring != nil && n.host.ClusterID() == "" {
+		return peers
+	}
+	if n.keyring != nil || len(n.fixed) > 0 {
+		n.meta.Scan(replication.NodePrefix, func(r record.MetaRow) bool {
+			var row replication.NodeRow
+			if json.Unmarshal(r.Value, &row) == nil && row.Route != "" {
+				peers[row.ID] = row.Route
+			}
+			return true
+		})
+	}
+	for _, m := range n.peers() {
+		if m.Status == discovery.Alive && m.Tags.RouteAddr != "" {
+			peers[m.NodeID] = m.Tags.RouteAddr
+		}
+	}
+	delete(peers, n.cfg.NodeID)
+	return peers
+}
+
+// routeRejected counts a failed route handshake, and logs the first one of each source.
+func (n *Node) routeRejected(addr string, err error) {
+	reason := secret.Classify(err)
+	var plain tls.RecordHeaderError
+	switch {
+	case errors.Is(err, hub.ErrOtherCluster):
+		reason = secret.OtherCluster
+	case errors.Is(err, hub.ErrOtherNode):
+		reason = secret.WrongNode
+	case errors.As(err, &plain):
+		if start := string(plain.RecordHeader[:]); start == "CONNE" || start == "INFO " {
+			reason = secret.NoSecret // the NATS protocol without TLS
+		}
+	}
+	n.rejections.Record(secret.Routes, reason, addr, err)
+}
+
+// observe records what gossip reports.
 func (n *Node) observe() {
 	for members := range n.gossip.Changes() {
 		n.members.Store(&members)
-		var routes []string
 		for _, m := range members {
-			if m.NodeID == n.cfg.NodeID || m.Status != discovery.Alive {
-				continue
+			if m.NodeID != n.cfg.NodeID && m.Status == discovery.Alive {
+				n.heard.Store(m.NodeID, m.Tags.RaftAddr)
 			}
-			n.heard.Store(m.NodeID, m.Tags.RaftAddr)
-			if m.Tags.RouteAddr != "" {
-				routes = append(routes, "nats://"+m.Tags.RouteAddr)
-			}
-		}
-		slices.Sort(routes)
-		if err := n.hub.SetRoutes(routes); err != nil {
-			n.log.Warn("setting the routes of the hub", zap.Strings("routes", routes), zap.Error(err))
 		}
 	}
 }

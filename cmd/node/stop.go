@@ -44,7 +44,7 @@ func (n *Node) stop(ctx context.Context) error {
 		n.server.Close()
 	}
 	if n.hub != nil {
-		n.hub.Stop() // after the answers above could leave
+		n.stopHub(ctx) // after the answers above could leave
 	}
 	n.wg.Wait()
 	if n.admin != nil {
