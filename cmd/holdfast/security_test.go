@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
 func TestSecuritySecretNewPrintsADifferentSecretEachTime(t *testing.T) {
@@ -24,6 +26,17 @@ func TestSecurityInvalidSecretIsAUsageErrorWithoutEcho(t *testing.T) {
 	code, stdout, stderr := try(t, "serve", "--node-id", "n1", "--data-dir", t.TempDir())
 	if code != exitUsage || !strings.Contains(stderr, secretVariable) || strings.Contains(stdout+stderr, "too-short") {
 		t.Errorf("code %d, stdout %q, stderr %q", code, stdout, stderr)
+	}
+}
+
+func TestSecurityBannerWarnsOfAnOpenClientPort(t *testing.T) {
+	t.Parallel()
+	for _, open := range []bool{true, false} {
+		var out strings.Builder
+		announceClients(&environment{stdout: &out}, node.ClientListener{URL: "nats://a:1", Addr: "0.0.0.0:1", Open: open})
+		if got := out.String(); !strings.Contains(got, "0.0.0.0:1") || strings.Contains(got, "Warning") != open {
+			t.Errorf("open %v: %s", open, got)
+		}
 	}
 }
 

@@ -178,25 +178,28 @@ func atOnce(sig os.Signal) error {
 func announce(env *environment, n *node.Node, dir string) {
 	url := n.ClientURL()
 	env.say("\nHoldfast %s is ready.\n", node.BuildVersion())
-	listen, open := n.ClientListener()
-	if host, _, _ := net.SplitHostPort(listen); net.ParseIP(host).IsUnspecified() {
-		env.say("  clients  %s  (listening on %s, every interface)", url, listen)
-	} else {
-		env.say("  clients  %s", url)
-	}
+	announceClients(env, n.ClientListener())
 	if n.AdminURL() != "" {
 		env.say("  admin    %s  (/readyz, /raft, /members, /metrics)", n.AdminURL())
 	}
 	env.say("  data     %s\n", dir)
-	if open {
-		env.say("Warning: anybody who can reach %s may connect, and read or delete every stream.", listen)
-		env.say("To require credentials, add users or a token with --nats-config.\n")
-	}
 	env.say("Next, in another terminal, with the nats command line:\n")
 	for _, line := range firstSteps(url) {
 		env.say("  %s", line)
 	}
 	env.say("\nCtrl-C shuts the node down gracefully; a second Ctrl-C exits at once.")
+}
+
+func announceClients(env *environment, l node.ClientListener) {
+	if host, _, _ := net.SplitHostPort(l.Addr); net.ParseIP(host).IsUnspecified() {
+		env.say("  clients  %s  (listening on %s, every interface)", l.URL, l.Addr)
+	} else {
+		env.say("  clients  %s", l.URL)
+	}
+	if l.Open {
+		env.say("           Warning: anybody who can reach this port may connect, and read or delete streams.")
+		env.say("           To require credentials, configure users with --nats-config.")
+	}
 }
 
 // firstSteps are commands for a first queue: make it, put something in, take it out.

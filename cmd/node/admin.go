@@ -289,12 +289,23 @@ func (n *Node) Readiness() []string {
 // ClientURL is where NATS clients connect.
 func (n *Node) ClientURL() string { return n.hub.ClientURL() }
 
-// ClientListener returns the address that the client listener is bound to, and whether it accepts clients from the
-// network without credentials.
-func (n *Node) ClientListener() (addr string, open bool) {
-	addr = n.hub.ListenAddr()
-	a, _ := parseAddress(addr)
-	return addr, !a.loopback() && n.hub.AcceptsAnonymous()
+// ClientListener describes how clients reach a node.
+type ClientListener struct {
+	// URL has the advertised address if there is one, and is ClientURL otherwise.
+	URL string
+	// Addr is the address that the listener is bound to, which may be unspecified (0.0.0.0).
+	Addr string
+	// Open is true if clients from the network need no credentials.
+	Open bool
+}
+
+// ClientListener describes the node's client listener.
+func (n *Node) ClientListener() ClientListener {
+	scheme, _, _ := strings.Cut(n.ClientURL(), "://")
+	l := ClientListener{URL: scheme + "://" + n.hub.AdvertisedClientAddr(), Addr: n.hub.ListenAddr()}
+	a, _ := parseAddress(l.Addr)
+	l.Open = !a.loopback() && n.hub.AcceptsAnonymous()
+	return l
 }
 
 // AdminURL is where operators connect; empty without an admin listener.

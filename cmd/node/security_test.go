@@ -195,6 +195,30 @@ func TestSecurityRotationByReloadKeepsTheClusterServing(t *testing.T) {
 	startObserved(t, late).waitRejected(t, secret.Gossip, secret.WrongSecret, 1)
 }
 
+func TestSecurityRotationByRollingRestartKeepsTheClusterServing(t *testing.T) {
+	if os.Getenv("SOAK") != "1" {
+		t.Skip("nine restarts; set SOAK=1")
+	}
+	t.Parallel()
+	nodes := startSecured(t, oldSecret)
+	var want uint64
+	for _, secrets := range [][]string{{oldSecret, newSecret}, {newSecret, oldSecret}, {newSecret}} {
+		for i, n := range nodes {
+			other := nodes[(i+1)%len(nodes)]
+			if err := n.Stop(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			want++
+			if got := storeOn(t, other, fmt.Sprint(want)); got != want {
+				t.Fatalf("sequence %d, want %d", got, want)
+			}
+			writeLines(t, n.cfg.ClusterSecretFile, secrets...)
+			nodes[i] = n.restart(t, func(c *Config) { c.Join = []string{other.serfAddr()} })
+			waitConnected(t, nodes)
+		}
+	}
+}
+
 func TestSecurityPeerThatKeepsARemovedSecretIsDisconnected(t *testing.T) {
 	t.Parallel()
 	nodes := startSecured(t, oldSecret, newSecret)

@@ -36,7 +36,7 @@ type RejectedError struct {
 // Error names the cause and the remedy.
 func (e *RejectedError) Error() string {
 	cause, remedy := e.Reason.advice()
-	return cause + " (" + remedy + ")"
+	return cause + ": " + remedy
 }
 
 // A Guard authenticates the TCP connections of one plane, in both directions. Without a keyring it leaves them
