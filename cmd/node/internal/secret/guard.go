@@ -153,7 +153,8 @@ func (c *conn) handshake() (*tls.Conn, error) {
 	config := c.guard.keyring.TLS(c.guard.plane)
 	if c.dialer {
 		secured := tls.Client(c.raw, config)
-		return secured, secured.Handshake() //nolint:noctx // bounded by the deadline
+		err := secured.Handshake() //nolint:noctx // bounded by the deadline
+		return secured, err
 	}
 	secured := tls.Server(c.raw, config)
 	c.guard.begin(c.raw)

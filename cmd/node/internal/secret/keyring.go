@@ -107,13 +107,13 @@ func (k *Keyring) GossipKeys() [][]byte {
 // TLS returns a configuration for both the dialer and the listener of a plane. Each side proves that it has
 // the first secret and accepts a peer that proves either one. The configuration and its clones follow Replace.
 func (k *Keyring) TLS(p Plane) *tls.Config {
-	own := func() (*tls.Certificate, error) { return k.keys(p)[0].cert, nil }
+	own := func() *tls.Certificate { return k.keys(p)[0].cert }
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		ClientAuth:             tls.RequireAnyClientCert,
 		SessionTicketsDisabled: true,
-		GetCertificate:         func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own() },
-		GetClientCertificate:   func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own() },
+		GetCertificate:         func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own(), nil },
+		GetClientCertificate:   func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own(), nil },
 		// Names, chains and dates are not checked, so a wrong clock disconnects no node.
 		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection pins the public key
 		VerifyConnection: func(cs tls.ConnectionState) error {
