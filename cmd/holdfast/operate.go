@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -37,11 +36,11 @@ func (f *operatorFlags) call(ctx context.Context, method, admin, path string, ou
 		return usage(fmt.Errorf("--admin: %w", err))
 	}
 	if f.TokenFile != "" {
-		token, err := os.ReadFile(f.TokenFile)
+		token, err := node.ReadAdminToken(f.TokenFile)
 		if err != nil {
-			return usage(fmt.Errorf("--admin-token-file: %w", err))
+			return usage(err)
 		}
-		req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
+		req.Header.Set("Authorization", "Bearer "+token)
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
