@@ -1,0 +1,9 @@
+// Package hosts tests a cluster whose nodes run on separate hosts. It contains only tests; `make hosts` runs them.
+//
+// A host is a network namespace with its own address, connected to the others by a bridge. The test runs the built
+// binary there with the documented commands and default settings, and keeps stock clients busy while it scales,
+// restarts, replaces, partitions and kills nodes and rotates their secret.
+//
+// Everything happens inside new user, network and mount namespaces. The test therefore needs no root, cannot reach
+// the machine's network, and leaves no interface or mount behind. It needs Linux, util-linux and iproute2.
+package hosts

@@ -1,0 +1,254 @@
+package hosts
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+const (
+	stream, consumer = "JOBS", "workers"
+	subject          = "jobs.confidential"
+	// marker is in every payload. It has no repetition that compression could hide.
+	marker = "payload-Zq7xK2vN9wTb4RmJ"
+	// publishEvery paces each publisher. There are up to nine.
+	publishEvery = 25 * time.Millisecond
+	// ackWait is the default time after which a message is redelivered.
+	ackWait = 30 * time.Second
+)
+
+// A client is a publisher or a worker with a connection of its own. All its options are the defaults.
+type client struct {
+	name   string
+	worker bool
+	conn   *nats.Conn
+
+	// Guarded by load.mu.
+	done      int // messages
+	last      time.Time
+	pause     time.Duration // the longest in this step
+	disturbed bool          // its node was stopped or disconnected in this step
+	lastErr   error
+}
+
+// A load is the clients of one work queue and a record of their messages.
+type load struct {
+	t          *testing.T
+	publishers sync.WaitGroup
+	stopping   chan struct{}
+	stop       func() // stops the publishers
+
+	mu        sync.Mutex
+	clients   []*client
+	acked     map[string]uint64   // payload → sequence in the publish acknowledgement
+	delivered map[string][]uint64 // payload → sequence of each delivery
+	retries   int
+}
+
+func newLoad(t *testing.T) *load {
+	l := &load{t: t, stopping: make(chan struct{}), acked: map[string]uint64{}, delivered: map[string][]uint64{}}
+	l.stop = sync.OnceFunc(func() {
+		close(l.stopping)
+		l.publishers.Wait()
+	})
+	t.Cleanup(l.stop)
+	conn, js := l.connect(clusterName)
+	defer conn.Close()
+	queue, err := js.CreateStream(t.Context(), jetstream.StreamConfig{
+		Name: stream, Subjects: []string{subject}, Retention: jetstream.WorkQueuePolicy, Replicas: 3,
+	})
+	must(t, err)
+	_, err = queue.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: consumer})
+	must(t, err)
+	return l
+}
+
+func (l *load) connect(server string) (*nats.Conn, jetstream.JetStream) {
+	conn, err := nats.Connect("nats://" + server)
+	must(l.t, err)
+	l.t.Cleanup(conn.Close)
+	js, err := jetstream.New(conn)
+	must(l.t, err)
+	return conn, js
+}
+
+// attach starts a publisher and a worker on each node. They know only that node's address, so they outlast it only if
+// the cluster advertises the others.
+func (l *load) attach(nodes ...*node) {
+	for _, n := range nodes {
+		publisher, js := l.addClient(n, &client{name: "publisher-" + n.name})
+		l.publishers.Go(func() { l.publish(publisher, js) })
+
+		worker, js := l.addClient(n, &client{name: "worker-" + n.name, worker: true})
+		source, err := js.Consumer(l.t.Context(), stream, consumer)
+		must(l.t, err)
+		consuming, err := source.Consume(func(m jetstream.Msg) { l.work(worker, m) })
+		must(l.t, err)
+		l.t.Cleanup(consuming.Stop)
+	}
+}
+
+func (l *load) addClient(n *node, c *client) (*client, jetstream.JetStream) {
+	conn, js := l.connect(n.addr.String())
+	c.conn, c.last = conn, time.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.clients = append(l.clients, c)
+	return c, js
+}
+
+// publish sends one message at a time, and repeats it with the same ID until it is acknowledged.
+func (l *load) publish(c *client, js jetstream.JetStream) {
+	pace := time.NewTicker(publishEvery)
+	defer pace.Stop()
+	for n := 0; ; {
+		select {
+		case <-l.stopping:
+			return
+		case <-pace.C:
+		}
+		id := fmt.Sprint(c.name, "-", n)
+		payload := marker + " " + id
+		ack, err := js.Publish(context.Background(), subject, []byte(payload), jetstream.WithMsgID(id))
+		l.mu.Lock()
+		if c.lastErr = err; err == nil {
+			l.acked[payload] = ack.Sequence
+			c.advance()
+			n++
+		} else {
+			l.retries++
+		}
+		l.mu.Unlock()
+	}
+}
+
+func (l *load) work(c *client, m jetstream.Msg) {
+	meta, err := m.Metadata()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c.lastErr = err; err != nil {
+		return
+	}
+	payload := string(m.Data())
+	l.delivered[payload] = append(l.delivered[payload], meta.Sequence.Stream)
+	c.advance()
+	c.lastErr = m.Ack()
+}
+
+func (c *client) advance() {
+	c.pause = max(c.pause, time.Since(c.last))
+	c.last = time.Now()
+	c.done++
+}
+
+func (c *client) connectedTo(nodes []*node) bool {
+	server, err := netip.ParseAddrPort(c.conn.ConnectedAddr())
+	return err == nil && slices.ContainsFunc(nodes, func(n *node) bool { return n.addr == server.Addr() })
+}
+
+// disturb notes that the clients of nodes are about to lose them.
+func (l *load) disturb(nodes ...*node) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, c := range l.clients {
+		c.disturbed = c.disturbed || c.connectedTo(nodes)
+	}
+}
+
+// awaitProgress waits until every client has handled ten more messages, except those connected to the given nodes.
+func (l *load) awaitProgress(except ...*node) {
+	l.t.Helper()
+	goals := make(map[*client]int)
+	l.mu.Lock()
+	for _, c := range l.clients {
+		if !c.connectedTo(except) {
+			goals[c] = c.done + 10
+		}
+	}
+	l.mu.Unlock()
+	if len(goals) == 0 {
+		l.t.Fatal("no client is connected to a node that could serve it")
+	}
+	await(l.t, stall, "the clients to make progress", func() error {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		var stalled []error
+		for c, goal := range goals {
+			if c.done < goal {
+				stalled = append(stalled, fmt.Errorf("%s (%v %s) has been idle for %v; last error: %w",
+					c.name, c.conn.Status(), c.conn.ConnectedAddr(), time.Since(c.last), c.lastErr))
+			}
+		}
+		return errors.Join(stalled...)
+	})
+}
+
+// pauses are the longest times between two messages of one client.
+type pauses struct{ publisher, worker time.Duration }
+
+// takePauses returns the pauses since the last call, of the clients that kept their node and of those that lost it.
+func (l *load) takePauses() (kept, lost pauses) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, c := range l.clients {
+		p := &kept
+		if c.disturbed {
+			p = &lost
+		}
+		if c.worker {
+			p.worker = max(p.worker, c.pause)
+		} else {
+			p.publisher = max(p.publisher, c.pause)
+		}
+		c.pause, c.disturbed = 0, false
+	}
+	return kept, lost
+}
+
+// drain stops the publishers and waits until the workers have emptied the queue.
+func (l *load) drain() {
+	l.stop()
+	_, js := l.connect(clusterName)
+	await(l.t, ackWait+stall, "the queue to be empty", func() error {
+		queue, err := js.Stream(l.t.Context(), stream)
+		if err == nil && queue.CachedInfo().State.Msgs > 0 {
+			err = fmt.Errorf("it holds %d messages", queue.CachedInfo().State.Msgs)
+		}
+		return err
+	})
+}
+
+// check fails unless every acknowledged message was stored once and delivered unchanged. The queue must be drained.
+func (l *load) check() (summary string, payloadBytes int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var lost, duplicated []string
+	redelivered := 0
+	for payload, sequence := range l.acked {
+		payloadBytes += len(payload)
+		deliveries := l.delivered[payload]
+		redelivered += max(0, len(deliveries)-1)
+		text := fmt.Sprintf("%q acknowledged as %d, delivered as %v", payload, sequence, deliveries)
+		if !slices.Contains(deliveries, sequence) {
+			lost = append(lost, text)
+		} else if slices.Min(deliveries) != slices.Max(deliveries) {
+			duplicated = append(duplicated, text)
+		}
+	}
+	for what, list := range map[string][]string{"lost": lost, "stored twice": duplicated} {
+		if len(list) > 0 {
+			l.t.Errorf("%d acknowledged messages were %s, such as:\n%s", len(list), what, strings.Join(list[:min(len(list), 5)], "\n"))
+		}
+	}
+	return fmt.Sprintf("messages: %d acknowledged, %d lost, %d stored twice, %d redelivered, %d publishes retried",
+		len(l.acked), len(lost), len(duplicated), redelivered, l.retries), payloadBytes
+}
