@@ -80,6 +80,16 @@ demo: bin/holdfast ## three nodes under load, two leaders killed with SIGKILL; c
 bin/holdfast:
 	go build -o $@ ./cmd/holdfast
 
+PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
+
+.PHONY: dist cross
+dist: ## release archives and their checksums, without cgo, into bin/dist (PLATFORMS=linux/amd64)
+	@.ci/dist $(PLATFORMS)
+
+CI_STAGES += cross
+cross: ## compile for every release platform
+	@.ci/dist --check $(PLATFORMS)
+
 ## Test it.
 
 test: ## the fast tests, shuffled (PKG=./storage/...; SOAK=1 adds the long ones)
