@@ -58,14 +58,20 @@ func usage(err error) error {
 
 // newParser makes the parser of the command line; host is what the default node id is.
 func newParser(c *cli, env *environment, host string, exit func(int)) (*kong.Kong, error) {
-	return kong.New(c,
+	parser, err := kong.New(c,
 		kong.Name("holdfast"),
 		kong.Description("A durable, replicated work queue for NATS. It speaks JetStream to its clients."),
 		kong.Vars{node.Hostname: host},
 		kong.Writers(env.stdout, env.stderr),
 		kong.Exit(exit),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
+		kong.ValueMapper(&c.Serve.Node.DiskMinFree, kong.MapperFunc(decodeSize)),
+		kong.ValueMapper(&c.Serve.Node.DiskBallast, kong.MapperFunc(decodeSize)),
 	)
+	if err != nil {
+		return nil, err
+	}
+	return parser, ignoreEmptyVariables(parser)
 }
 
 // helped is the panic by which --help leaves the parser.

@@ -28,6 +28,10 @@ type serveCmd struct {
 
 	LogLevel  string `name:"log-level" env:"HOLDFAST_LOG_LEVEL" default:"info" help:"Minimum log level: debug, info, warn or error." group:"Log"`
 	LogFormat string `name:"log-format" env:"HOLDFAST_LOG_FORMAT" default:"auto" help:"console, json, or auto: console on a terminal, else json." group:"Log"`
+
+	// Set by AfterApply.
+	nodeIDGiven bool
+	variables   []string // the names of all known environment variables
 }
 
 type demoCmd struct {

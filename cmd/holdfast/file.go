@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -38,18 +39,26 @@ func parseSettings(r io.Reader, known []string) (map[string]string, error) {
 		return nil, errors.New("more than one YAML document; give one")
 	}
 	root := doc.Content[0]
+	if isNull(root) { // only "---" and comments
+		return map[string]string{}, nil
+	}
 	if root.Kind != yaml.MappingNode {
 		return nil, fmt.Errorf("line %d: give settings as name: value", root.Line)
 	}
-	out := make(map[string]string)
+	out, seen := make(map[string]string), make(map[string]bool)
 	for i := 0; i+1 < len(root.Content); i += 2 {
 		key, value := root.Content[i], root.Content[i+1]
 		if !slices.Contains(known, key.Value) {
-			return nil, fmt.Errorf("line %d: unknown setting %q; accepted are %s",
-				key.Line, key.Value, strings.Join(known, ", "))
+			return nil, fmt.Errorf("line %d: unknown setting %q; accepted are %s; did you mean %s?",
+				key.Line, key.Value, strings.Join(known, ", "), nearest(key.Value, known))
 		}
-		if _, twice := out[key.Value]; twice {
+		if seen[key.Value] {
 			return nil, fmt.Errorf("line %d: %q is given twice; give it once", key.Line, key.Value)
+		}
+		seen[key.Value] = true
+		// Earlier versions took null for a directory's name, and stored data there.
+		if isNull(value) && (key.Value != "data-dir" || !exists(value.Value)) {
+			continue
 		}
 		text, err := settingText(key.Value, value)
 		if err != nil {
@@ -59,6 +68,8 @@ func parseSettings(r io.Reader, known []string) (map[string]string, error) {
 	}
 	return out, nil
 }
+
+func isNull(value *yaml.Node) bool { return value.Kind == yaml.ScalarNode && value.Tag == "!!null" }
 
 // settingText writes a value as on the command line: lists with commas, the mapping of peers as id=address.
 func settingText(key string, value *yaml.Node) (string, error) {
@@ -102,14 +113,28 @@ func fileResolver(path string, flags []*kong.Flag) (kong.ResolverFunc, error) {
 		return nil, err
 	}
 	return func(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
-		for _, name := range flag.Envs {
-			if _, given := os.LookupEnv(name); given {
-				return nil, nil //nolint:nilnil // kong's word for no opinion
-			}
+		text, given := settings[flag.Name]
+		switch {
+		case !given || setByVariable(flag):
+			return nil, nil //nolint:nilnil // kong's word for no opinion
+		case slices.Contains([]string{"nats-config", "cluster-secret-file", "admin-token-file"}, flag.Name):
+			return locate(flag.Name, text, filepath.Dir(path))
 		}
-		if text, given := settings[flag.Name]; given {
-			return text, nil
-		}
-		return nil, nil //nolint:nilnil // kong's word for no opinion
+		return text, nil
 	}, nil
+}
+
+// locate finds the file that a setting names: from the working directory, else from dir.
+func locate(setting, path, dir string) (string, error) {
+	if path == "" || filepath.IsAbs(path) || exists(path) || strings.ContainsAny(path, "~$") {
+		return path, nil
+	}
+	beside := filepath.Join(dir, path)
+	switch {
+	case exists(beside):
+		return beside, nil
+	case setting == "nats-config" && dir != ".": // the other values could be credentials given by mistake
+		return "", fmt.Errorf("%s is neither in the working directory nor at %s; give its full path", path, beside)
+	}
+	return path, nil
 }

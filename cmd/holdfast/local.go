@@ -67,6 +67,16 @@ func freePorts(ctx context.Context) (ports, error) {
 	return p, nil
 }
 
+// checkFree returns an error that names the first port in use.
+func (p ports) checkFree(ctx context.Context) error {
+	for _, port := range []int{p.client, p.raft, p.serf, p.route, p.admin} {
+		if !free(ctx, port) {
+			return fmt.Errorf("%s is in use; stop the process that listens there", loopback(port))
+		}
+	}
+	return nil
+}
+
 func free(ctx context.Context, port int) bool {
 	var lc net.ListenConfig
 	l, err := lc.Listen(ctx, "tcp", loopback(port))
@@ -217,6 +227,9 @@ func (c *localCmd) Run(env *environment) (err error) {
 	each := make([]ports, localNodes)
 	for i := range each {
 		each[i] = fixedPorts(i)
+		if err := each[i].checkFree(ctx); err != nil { // or another cluster would answer in place of this one
+			return usage(err)
+		}
 	}
 	cluster, err := newLocalCluster(c.Dir, "lan", each)
 	if err != nil {
@@ -245,7 +258,7 @@ func (c *localCmd) Run(env *environment) (err error) {
 		exited := n.now.Load().exited
 		go func() { <-exited; ended <- n }()
 	}
-	for {
+	for range cluster.nodes {
 		select {
 		case <-ctx.Done():
 			env.say("Stopping …")
@@ -258,4 +271,5 @@ func (c *localCmd) Run(env *environment) (err error) {
 			env.say("%s has ended: %s; its log is %s", n.id, how, n.logFile())
 		}
 	}
+	return errors.New("all three nodes have exited")
 }

@@ -64,8 +64,7 @@ func (c *serveCmd) Run(env *environment) error {
 	if err != nil {
 		return usage(err)
 	}
-	cfg := c.config()
-	cfg.Logger = log
+	cfg := c.nodeConfig(log)
 	if err := cfg.Validate(); err != nil {
 		return usage(err)
 	}

@@ -22,8 +22,8 @@ type Config struct {
 	DataDir string `name:"data-dir" env:"HOLDFAST_DATA_DIR" default:"./data" help:"Directory for all data of this node." group:"Node"`
 	// DiskMinFree is the room in bytes on the disk of DataDir below which publishes and creates of streams are
 	// refused; 0 = only once the disk was full. DiskBallast is the size of the file that is given back then.
-	DiskMinFree int `name:"disk-min-free" env:"HOLDFAST_DISK_MIN_FREE" default:"268435456" placeholder:"BYTES" help:"Reject publishes when the data disk has less free space than this." group:"Node"`
-	DiskBallast int `name:"disk-ballast" env:"HOLDFAST_DISK_BALLAST" default:"67108864" placeholder:"BYTES" help:"Size of a reserve file that is deleted if the disk fills up anyway." group:"Node"`
+	DiskMinFree int `name:"disk-min-free" env:"HOLDFAST_DISK_MIN_FREE" default:"268435456" placeholder:"BYTES" help:"Reject publishes when the data disk has less free space than this (default 256MiB)." group:"Node"`
+	DiskBallast int `name:"disk-ballast" env:"HOLDFAST_DISK_BALLAST" default:"67108864" placeholder:"BYTES" help:"Size of a reserve file that is deleted if the disk fills up anyway (default 64MiB)." group:"Node"`
 	// Groups is the number of event groups, 1 to replication.MaxGroups. The same on all nodes, never changed.
 	Groups int `name:"groups" env:"HOLDFAST_GROUPS" default:"1" help:"Number of Raft groups that streams are spread over, 1 to 64. Must be the same on all nodes, and cannot be changed." group:"Node"`
 	// MinAck is the weakest acknowledgement level that any publish may ask for: none, leader or quorum.

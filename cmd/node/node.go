@@ -82,7 +82,8 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		balance: newBalance(),
 	}
 	for _, step := range []func(context.Context) error{
-		n.loadSecrets, n.claim, n.watchDisk, n.startGroups, n.startHub, n.startIngress, n.join, n.startAdmin,
+		n.loadSecrets, n.checkNATSConfig, n.claim, n.checkNodeID, n.watchDisk,
+		n.startGroups, n.startHub, n.startIngress, n.join, n.startAdmin,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, errors.Join(err, n.Stop(ctx))

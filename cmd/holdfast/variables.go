@@ -1,0 +1,86 @@
+package main
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/alecthomas/kong"
+	"go.uber.org/zap"
+)
+
+// injectedVariable matches what Kubernetes and Docker links set for a service whose name begins with holdfast.
+var injectedVariable = regexp.MustCompile(`_(PORT|PORT_\d+_\w+|SERVICE_HOST|SERVICE_PORT_\w+)$`)
+
+// ignoreEmptyVariables makes the parser treat an empty variable as not set, since templates often leave them so.
+// The listeners that an empty value turns off are exempt.
+func ignoreEmptyVariables(parser *kong.Kong) error {
+	return kong.Visit(parser.Model, func(v kong.Visitable, next kong.Next) error {
+		flag, ok := v.(*kong.Flag)
+		if ok && !slices.Contains([]string{"admin-listen", "serf-listen", "route-listen"}, flag.Name) {
+			flag.Tag.Envs = slices.DeleteFunc(slices.Clone(flag.Tag.Envs), func(name string) bool {
+				value, set := os.LookupEnv(name)
+				return set && value == ""
+			})
+		}
+		return next(nil)
+	})
+}
+
+// setByVariable reports whether the environment gives a flag's value.
+func setByVariable(flag *kong.Flag) bool {
+	return slices.ContainsFunc(flag.Tag.Envs, func(name string) bool {
+		_, set := os.LookupEnv(name)
+		return set
+	})
+}
+
+// knownVariables lists the variables of all commands.
+func knownVariables(command *kong.Node) []string {
+	known := []string{secretVariable}
+	for _, flag := range command.Flags {
+		known = append(known, flag.Envs...)
+	}
+	for _, child := range command.Children {
+		known = append(known, knownVariables(child)...)
+	}
+	return known
+}
+
+// warnOfUnknownVariables logs the HOLDFAST_ variables of environ that are no setting. It never logs a value.
+func warnOfUnknownVariables(log *zap.Logger, environ, known []string) {
+	for _, entry := range environ {
+		name, _, _ := strings.Cut(entry, "=")
+		if strings.HasPrefix(name, "HOLDFAST_") && !slices.Contains(known, name) && !injectedVariable.MatchString(name) {
+			log.Warn("ignoring an unknown environment variable",
+				zap.String("variable", name), zap.String("nearest", nearest(name, known)))
+		}
+	}
+}
+
+// nearest returns the candidate with the smallest edit distance from name.
+func nearest(name string, candidates []string) string {
+	name = name[:min(len(name), 64)]
+	return slices.MinFunc(candidates, func(a, b string) int { return editDistance(name, a) - editDistance(name, b) })
+}
+
+func editDistance(a, b string) int {
+	row := make([]int, len(b)+1)
+	for j := range row {
+		row[j] = j
+	}
+	for i := range len(a) {
+		diagonal := row[0]
+		row[0] = i + 1
+		for j := range len(b) {
+			replace := diagonal
+			if a[i] != b[j] {
+				replace++
+			}
+			diagonal = row[j+1]
+			row[j+1] = min(replace, row[j]+1, row[j+1]+1)
+		}
+	}
+	return row[len(b)]
+}
