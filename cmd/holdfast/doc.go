@@ -10,11 +10,14 @@
 //	cluster transfer hand a group to another node
 //	cluster accept-clock
 //	                 say that the wall clocks are right
+//	cluster ok-to-stop
+//	                 exit 0 only if every group keeps a majority without a node
 //	cluster remove   take a node out
 //	cluster recover  go on with one stopped node after the majority was lost for good
 //	leave            take the asked node out, and stop it
 //	check, dump      the files of a node that is stopped
 //	salvage          copies out of them what verifies
+//	secret new       print a new cluster secret
 //	version
 //
 // # Settings
