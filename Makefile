@@ -59,7 +59,7 @@ unbuilt = @echo "make $@: not built yet: $(1)" >&2; exit 2
 # need is for a target whose code is a package of this tree.
 need = @test -d $(1) || { echo "make $@: not built yet: $(1) does not exist" >&2; exit 2; }
 
-.PHONY: help run cluster demo test race lint fmt vet arch ci soak fuzz bench benchcmp bench-compare bench-smoke \
+.PHONY: help run cluster demo test race lint fmt vet arch ci soak fuzz bench benchcmp bench-compare bench-failover bench-smoke \
 	conformance differential chaos kills chaos-power full-disks upgrade crash sim planted jepsen-compare security console-test vuln clean
 
 help: ## list the targets
@@ -214,6 +214,11 @@ bench-compare: ## Holdfast against JetStream on this machine, interleaved (ROUND
 	@mkdir -p bin
 	go build -o bin/bench-compare ./testenv/bench
 	bin/bench-compare --rounds $(ROUNDS) --scale $(SCALE) --out $(OUT) $(ARGS)
+
+bench-failover: ## how long clients pause during transfers, restarts and kills, beside JetStream (ARGS="--kills=3")
+	@mkdir -p bin
+	go build -o bin/bench-compare ./testenv/bench
+	bin/bench-compare failover $(ARGS)
 
 bench-smoke: ## that the comparison works: every system, measurements of milliseconds
 	BENCH_SMOKE=1 go test -count=1 -run 'Smoke|Leader' -timeout 10m ./testenv/bench

@@ -24,6 +24,11 @@ const (
 	endMarker   = "<!-- bench-compare: end -->"
 )
 
+// A section is the part of a document between two markers.
+type section struct{ begin, end string }
+
+func compareSection() section { return section{beginMarker, endMarker} }
+
 // errFailed says that measurements have no numbers.
 var errFailed = errors.New("measurements failed")
 
@@ -34,11 +39,11 @@ func compare(ctx context.Context, c *Config, out, log io.Writer) (err error) {
 		return err
 	}
 	if c.Update != "" { // found out before the run and not after it
-		if err := update(c.Update, nil); err != nil {
+		if err := compareSection().update(c.Update, nil); err != nil {
 			return err
 		}
 	}
-	dir, err := workDir(c, root)
+	dir, err := workDir(c.Dir, root)
 	if err != nil {
 		return err
 	}
@@ -77,8 +82,7 @@ func judge(done []measurement) error {
 }
 
 // workDir makes the directory of binaries and files of the servers.
-func workDir(c *Config, root string) (string, error) {
-	parent := c.Dir
+func workDir(parent, root string) (string, error) {
 	if parent == "" {
 		parent = filepath.Join(root, "bin") // ignored by git, and surely on a disk if the module is
 	}
@@ -154,13 +158,13 @@ func publish(c *Config, text string, done []measurement, out io.Writer) error {
 		errs = append(errs, os.WriteFile(c.JSON, b.Bytes(), 0o600))
 	}
 	if c.Update != "" {
-		errs = append(errs, update(c.Update, []byte(text)))
+		errs = append(errs, compareSection().update(c.Update, []byte(text)))
 	}
 	return errors.Join(errs...)
 }
 
 // update replaces what is between the markers of a document; with no text it only looks whether it could.
-func update(file string, text []byte) error {
+func (s section) update(file string, text []byte) error {
 	info, err := os.Stat(file)
 	if err != nil {
 		return err
@@ -169,7 +173,7 @@ func update(file string, text []byte) error {
 	if err != nil {
 		return err
 	}
-	fresh, err := between(doc, text)
+	fresh, err := s.between(doc, text)
 	if err != nil {
 		return fmt.Errorf("%s: %w", file, err)
 	}
@@ -180,18 +184,18 @@ func update(file string, text []byte) error {
 }
 
 // between puts text between the markers of a document.
-func between(doc, text []byte) ([]byte, error) {
-	for _, m := range []string{beginMarker, endMarker} {
+func (s section) between(doc, text []byte) ([]byte, error) {
+	for _, m := range []string{s.begin, s.end} {
 		if n := bytes.Count(doc, []byte(m)); n != 1 {
 			return nil, fmt.Errorf("has the line %q %d times, want once", m, n)
 		}
 	}
-	before, rest, _ := bytes.Cut(doc, []byte(beginMarker))
-	_, after, ok := bytes.Cut(rest, []byte(endMarker))
+	before, rest, _ := bytes.Cut(doc, []byte(s.begin))
+	_, after, ok := bytes.Cut(rest, []byte(s.end))
 	if !ok {
-		return nil, fmt.Errorf("has the line %q before %q", endMarker, beginMarker)
+		return nil, fmt.Errorf("has the line %q before %q", s.end, s.begin)
 	}
 	gap := []byte("\n\n")
-	parts := [][]byte{before, []byte(beginMarker), gap, bytes.TrimSpace(text), gap, []byte(endMarker), after}
+	parts := [][]byte{before, []byte(s.begin), gap, bytes.TrimSpace(text), gap, []byte(s.end), after}
 	return bytes.Join(parts, nil), nil
 }

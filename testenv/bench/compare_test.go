@@ -22,18 +22,18 @@ func TestBetween(t *testing.T) {
 	t.Parallel()
 	doc := "# A\n\n" + beginMarker + "\nold\n" + endMarker + "\n\n## B\n"
 	want := "# A\n\n" + beginMarker + "\n\nnew\ntable\n\n" + endMarker + "\n\n## B\n"
-	got, err := between([]byte(doc), []byte("new\ntable\n"))
+	got, err := compareSection().between([]byte(doc), []byte("new\ntable\n"))
 	if diff := cmp.Diff(want, string(got)); err != nil || diff != "" {
 		t.Errorf("%v (-want +got):\n%s", err, diff)
 	}
-	again, err := between(got, []byte("\nnew\ntable"))
+	again, err := compareSection().between(got, []byte("\nnew\ntable"))
 	if diff := cmp.Diff(want, string(again)); err != nil || diff != "" {
 		t.Errorf("a second time: %v (-want +got):\n%s", err, diff)
 	}
 	for _, bad := range []string{
 		"", beginMarker, endMarker, endMarker + "\n" + beginMarker, beginMarker + beginMarker + endMarker,
 	} {
-		if _, err := between([]byte(bad), nil); err == nil {
+		if _, err := compareSection().between([]byte(bad), nil); err == nil {
 			t.Errorf("%q was accepted", bad)
 		}
 	}
@@ -41,7 +41,7 @@ func TestBetween(t *testing.T) {
 
 func TestDocumentHasMarkers(t *testing.T) {
 	t.Parallel()
-	if err := update(filepath.Join("..", "..", "docs", "benchmarks.md"), nil); err != nil {
+	if err := compareSection().update(filepath.Join("..", "..", "docs", "benchmarks.md"), nil); err != nil {
 		t.Error(err)
 	}
 }

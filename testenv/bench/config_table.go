@@ -18,3 +18,15 @@ type Config struct {
 	Dir          string   `placeholder:"DIR" help:"Where servers keep their files, for the time of the run (default: bin of the module)."`
 	HoldfastArgs []string `name:"holdfast-arg" sep:"none" placeholder:"FLAG" help:"Flag of holdfast serve, repeatable."`
 }
+
+// failoverConfig is the command line of the failover benchmark.
+type failoverConfig struct {
+	Transfers uint   `default:"20" help:"Planned leadership transfers."`
+	Restarts  uint   `default:"5" help:"Rolling restarts; each restarts all three nodes in turn."`
+	Kills     uint   `default:"10" help:"Kills of the leader."`
+	Systems   []kind `default:"holdfast,default" enum:"holdfast,default,always" help:"Systems: holdfast, default (JetStream), always (JetStream with sync_interval always)."`
+
+	Update string `placeholder:"FILE" help:"Replace the report between the markers of this document."`
+	Root   string `default:"." type:"existingdir" help:"Directory of the module."`
+	Dir    string `placeholder:"DIR" help:"Where servers keep their files, for the time of the run (default: bin of the module)."`
+}

@@ -11,12 +11,20 @@ import (
 )
 
 func main() {
-	var c Config
-	kong.Parse(&c, kong.Name("bench"), kong.UsageOnError(),
+	var cli struct {
+		Compare  Config         `cmd:"" default:"withargs" help:"Measure throughput and CPU (the default)."`
+		Failover failoverConfig `cmd:"" help:"Measure how long clients pause when a leader changes."`
+	}
+	parsed := kong.Parse(&cli, kong.Name("bench"), kong.UsageOnError(),
 		kong.Description("Compares Holdfast with JetStream on this machine."))
 	base := context.Background() //nolint:forbidigo // main has no caller
 	ctx, stop := signal.NotifyContext(base, os.Interrupt, syscall.SIGTERM)
-	err := compare(ctx, &c, os.Stdout, os.Stderr)
+	var err error
+	if parsed.Command() == "failover" {
+		err = failover(ctx, &cli.Failover, os.Stdout, os.Stderr)
+	} else {
+		err = compare(ctx, &cli.Compare, os.Stdout, os.Stderr)
+	}
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -39,10 +40,17 @@ func kinds() []kind { return []kind{holdfast, streamAlways, streamDefault} }
 
 // A system is one that runs: one or three processes.
 type system struct {
-	urls string // of all nodes, comma-separated
-	pids []int
-	logs func() string // the ends of the logs, for errors
-	stop func() error  // ends the processes and waits for them
+	urls    string // of all nodes, comma-separated
+	pids    []int
+	members []member
+	logs    func() string // the ends of the logs, for errors
+	stop    func() error  // ends the processes and waits for them
+}
+
+// A member is one process of a system, which can be ended and started again on the same addresses and files.
+type member struct {
+	name, url         string
+	start, stop, kill func() error // stop sends SIGTERM; stop and kill wait for the exit
 }
 
 // binaries are the programs that the comparison runs.
@@ -151,6 +159,7 @@ func startHoldfast(ctx context.Context, cfg process.Config) (*system, error) {
 	}
 	for _, n := range c.Nodes {
 		s.pids = append(s.pids, n.PID())
+		s.members = append(s.members, member{n.ID, "nats://" + n.Client, n.Start, n.Stop, n.Kill})
 	}
 	return s, c.WaitReady(ctx)
 }
@@ -188,11 +197,26 @@ func startStreams(bin string, k kind, nodes int, dir string) (*system, error) {
 		if err := os.WriteFile(file, []byte(cfg.Text()), 0o600); err != nil {
 			return s, err
 		}
-		c, err := process.StartChild(filepath.Join(dir, name+".log"), nil, bin, file)
+		start := func() (*process.Child, error) {
+			return process.StartChild(filepath.Join(dir, name+".log"), nil, bin, file)
+		}
+		c, err := start()
 		if err != nil {
 			return s, err
 		}
 		children, s.pids = append(children, c), append(s.pids, c.PID())
+		s.members = append(s.members, member{
+			name: name, url: "nats://" + client,
+			start: func() error {
+				c, err := start()
+				if err == nil {
+					children[i] = c
+				}
+				return err
+			},
+			stop: func() error { return terminate(children[i]) },
+			kill: func() error { return children[i].Kill() },
+		})
 	}
 	return s, nil
 }
@@ -203,6 +227,14 @@ func tails(children []*process.Child) string {
 		fmt.Fprintf(&b, "%s ends:\n%s\n", c.Log(), c.Tail(logTail))
 	}
 	return b.String()
+}
+
+func terminate(c *process.Child) error {
+	if err := c.Signal(syscall.SIGTERM); err != nil {
+		return err
+	}
+	<-c.Done()
+	return nil
 }
 
 func killAll(children []*process.Child) error {

@@ -1,0 +1,137 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+)
+
+func failoverSection() section {
+	return section{
+		"<!-- bench-failover: begin (replaced by make bench-failover; do not edit) -->", "<!-- bench-failover: end -->",
+	}
+}
+
+// An outcome is what the clients of the running nodes saw during one event.
+type outcome struct {
+	publishers, workers time.Duration // the longest pause of any one
+	lag                 time.Duration // from the first publisher's resumption to the last worker's
+}
+
+// A scenario is one kind of event and how often it happens.
+type scenario struct {
+	title   string
+	count   uint
+	showLag bool
+	run     func(t *trial, ctx context.Context, i int) (outcome, error)
+}
+
+func (c *failoverConfig) scenarios() []scenario {
+	return []scenario{
+		{"planned transfer", c.Transfers, false, (*trial).transfer},
+		{"node restart", c.Restarts * failoverNodes, false, (*trial).restart},
+		{"leader kill", c.Kills, true, (*trial).kill},
+	}
+}
+
+// failover runs the failover benchmark and writes the report to out, progress to log.
+func failover(ctx context.Context, c *failoverConfig, out, log io.Writer) (err error) {
+	root, err := filepath.Abs(c.Root)
+	if err != nil {
+		return err
+	}
+	if c.Update != "" {
+		if err := failoverSection().update(c.Update, nil); err != nil {
+			return err
+		}
+	}
+	dir, err := workDir(c.Dir, root)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	h, err := describe(ctx, root, dir)
+	if err != nil {
+		return err
+	}
+	bin, err := build(ctx, root, dir)
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	results := table{head: []string{
+		"Event", "System", "Count", "Publisher pause", "Worker pause", "Workers resume after publishers",
+	}}
+	var failed error
+	for i, k := range c.Systems {
+		s, err := (&launcher{bin: bin}).launch(ctx, k, failoverNodes, filepath.Join(dir, strconv.Itoa(i)))
+		if err == nil {
+			if err = runScenarios(ctx, &trial{kind: k, system: s}, c.scenarios(), &results, log); err != nil {
+				err = fmt.Errorf("%s: %w\n%s", k.title(), err, s.logs())
+			}
+			err = errors.Join(err, s.stop())
+		}
+		failed = errors.Join(failed, err)
+	}
+	rank := func(row []string) int {
+		return slices.IndexFunc(c.scenarios(), func(s scenario) bool { return s.title == row[0] })
+	}
+	slices.SortStableFunc(results.rows, func(a, b []string) int { return rank(a) - rank(b) })
+	text := fmt.Sprintf("Holdfast %s against nats-server %s, %s. %s. The run took %v.\n\n%s",
+		h.holdfast, h.natsServer, h.goVersion, h.machine, time.Since(began).Round(time.Second), results.String())
+	if _, err := io.WriteString(out, text); err != nil || failed != nil || c.Update == "" {
+		return errors.Join(failed, err)
+	}
+	return failoverSection().update(c.Update, []byte(text))
+}
+
+// runScenarios adds a row to results for each scenario that it completes.
+func runScenarios(ctx context.Context, t *trial, scenarios []scenario, results *table, log io.Writer) error {
+	defer t.close()
+	if err := t.begin(ctx); err != nil {
+		return err
+	}
+	for _, s := range scenarios {
+		var publishers, workers, lags []float64
+		for i := range int(s.count) {
+			event, cancel := context.WithTimeout(ctx, eventTimeout)
+			o, err := s.run(t, event, i)
+			cancel()
+			if err != nil {
+				return fmt.Errorf("%s %d: %w", s.title, i+1, err)
+			}
+			_, _ = fmt.Fprintf(log, "%s, %s %d/%d: publishers paused %.2f s, workers %.2f s\n",
+				t.kind.title(), s.title, i+1, s.count, o.publishers.Seconds(), o.workers.Seconds())
+			publishers, workers = append(publishers, o.publishers.Seconds()), append(workers, o.workers.Seconds())
+			lags = append(lags, o.lag.Seconds())
+		}
+		if s.count == 0 {
+			continue
+		}
+		lag := none
+		if s.showLag {
+			lag = longest(lags)
+		}
+		results.add(s.title, t.kind.title(), strconv.Itoa(len(lags)), longest(publishers), longest(workers), lag)
+	}
+	return nil
+}
+
+// longest formats the maximum and the median of some durations in seconds.
+func longest(seconds []float64) string {
+	s := spreadOf(seconds)
+	return fmt.Sprintf("**%.2f s** (%.2f)", s.max, s.median)
+}
+
+func (k kind) title() string {
+	if k == holdfast {
+		return "Holdfast"
+	}
+	return "JetStream " + string(k)
+}
