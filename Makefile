@@ -28,6 +28,7 @@ SCALE    ?= 1
 OUT      ?= bin/bench-compare.md
 RELEASE  ?= 712a4be
 SHUFFLE  ?= 1
+SOAK_SEEDS ?= 20
 SOAK_KILLS ?= 3
 SOAK_ALL   ?= 2
 
@@ -35,8 +36,8 @@ SOAK_ALL   ?= 2
 CI_STAGES := vet lint test
 CI_STAGES += ci-sim ci-race ci-kills ci-differential ci-conformance
 
-SOAK_STAGES := soak-test race planted fuzz sim
-SOAK_STAGES += soak-kills soak-full-disks soak-chaos upgrade differential soak-conformance
+SOAK_STAGES := soak-test race planted fuzz soak-sim
+SOAK_STAGES += soak-kills soak-full-disks soak-chaos upgrade soak-differential
 
 # Most tests wait for timers, so more of them run at once than there are cores, and the slowest packages start first.
 TEST_FLAGS := -count=1 -shuffle=$(SHUFFLE) -timeout 20m -p 4 -parallel 8
@@ -169,7 +170,7 @@ vuln: ## known vulnerabilities (needs the vulnerability database; not part of ci
 ci: ## everything a change must pass; fixed seeds (STAGES="lint test")
 	@MAKE='$(MAKE)' .ci/stages ci $(or $(STAGES),$(CI_STAGES))
 
-soak: ## the long and the random checks (STAGES="fuzz sim"; sizes: docs/testing.md)
+soak: ## the long and the random checks (STAGES="fuzz race"; sizes: docs/testing.md)
 	@MAKE='$(MAKE)' .ci/stages soak $(or $(STAGES),$(SOAK_STAGES))
 
 # Short runs for CI. Their seeds are fixed.
@@ -186,7 +187,7 @@ ci-conformance:
 	$(MAKE) conformance CORE=1
 
 # Runs for `make soak`.
-.PHONY: soak-test soak-kills soak-full-disks soak-chaos soak-conformance ci-full-disks ci-chaos
+.PHONY: soak-test soak-kills soak-full-disks soak-chaos soak-sim soak-differential ci-full-disks ci-chaos
 soak-test:
 	$(MAKE) test SOAK=1 SHUFFLE=on
 soak-kills:
@@ -197,8 +198,10 @@ soak-full-disks ci-full-disks:
 SOAK_FAULTS := kill,pause:20s,part:both,bitflip,truncate,member:replaced
 soak-chaos ci-chaos:
 	$(MAKE) chaos ARGS="--nemesis $(SOAK_FAULTS) --must-run $(SOAK_FAULTS)"
-soak-conformance:
-	$(MAKE) conformance CORE=1
+soak-sim:
+	$(MAKE) sim SEEDS=$(SOAK_SEEDS)
+soak-differential:
+	$(MAKE) differential SEEDS=$(SOAK_SEEDS)
 
 ## Measure it.
 
