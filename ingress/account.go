@@ -84,6 +84,11 @@ func (a *account) open(hub Hub) error {
 				return err
 			}
 		}
+		if a.JetStream && a.srv.cfg.CollectWorkers != nil {
+			if _, err := a.conn.Subscribe(prefix+nextPrefix+">", func(m *Msg) { a.srv.watchPull(a, prefix, m) }); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }

@@ -41,8 +41,6 @@ type consumer struct {
 	// unsure: messages left the history of a last_per_subject consumer. The store may lack, by then,
 	// others whose removal is told next, so what takes their place is counted when all are told.
 	unsure bool
-	// recording: a timer will record the inboxes of the waiting pulls.
-	recording bool
 	// inherited is how many messages awaited an ack when the consumer was loaded; extraWindow is what
 	// extendWindow adds to max_ack_pending.
 	inherited, extraWindow int
@@ -342,9 +340,6 @@ func (e *engine) next(ev *event) {
 	c.sync(e)
 	q, err := jsapi.ParseNextRequest(m.Data)
 	c.after(e, c.m.Pull(e.actions[:0], &q, err, m.Reply, e.clock.Now()))
-	if err == nil {
-		c.recordPull(e, m.Reply, &q)
-	}
 }
 
 // older says that a delivery is of an earlier stream of the same name: its sequence is that

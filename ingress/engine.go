@@ -10,7 +10,6 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
-	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -58,7 +57,6 @@ type engine struct {
 	serving chan struct{} // closed when the hub has the subscriptions of the term
 
 	// Leader changes: see handoff.go and wake.go. Only handoff and crashed belong to the goroutine of run.
-	inboxes      *inboxes.Registry
 	woken        atomic.Bool   // no worker still counts on a pull of an earlier leader
 	transferring chan struct{} // held by the Transfer in progress
 	stepDowns    chan struct{} // one slot per step-down in progress
@@ -108,7 +106,6 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 		unfinished: make(map[record.StreamID][]SweepRow),
 		released:   make(chan struct{}), transferring: make(chan struct{}, 1), stepDowns: make(chan struct{}, maxStepDowns),
 	}
-	e.inboxes = inboxes.New(group, srv.meta, srv.subscribed, e.log)
 	e.p = plan.New(srv.cfg.Plan, e.clock, store, e, plan.Notify{
 		Ended:   func(r plan.Result) { e.q.push(event{kind: evEnded, result: r}) },
 		Durable: func(tick uint64) { e.q.push(event{kind: evDurable, result: plan.Result{Tick: tick}}) },
@@ -130,9 +127,7 @@ func (e *engine) run() error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	changed := e.srv.meta.Changed()
-	e.inboxes.Load()
 	e.syncDirectory()
-	e.tasks.Go(func() { e.inboxes.Run(e.ctx) })
 	e.tasks.Go(func() {
 		if e.confirmSubscriptions() {
 			e.wakeWorkers()

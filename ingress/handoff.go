@@ -126,7 +126,7 @@ func (e *engine) takePulls() openPulls {
 	pulls := make(openPulls)
 	e.eachConsumer(func(c *consumer) {
 		a := c.st.acct
-		c.m.EachWaiting(e.term.Now(), func(reply string, left jsapi.NextRequest) { pulls.add(a, reply, &left) })
+		c.m.EachWaiting(func(reply string, left jsapi.NextRequest) { pulls.add(a, reply, &left) })
 		for _, act := range c.m.LeadershipChange(nil) { // includes requests whose deliveries were never sent
 			if _, listed := pulls[inboxes.Inbox{Account: a.Name, Subject: act.To}]; !listed {
 				pulls.add(a, act.To, &jsapi.NextRequest{Heartbeat: time.Second})

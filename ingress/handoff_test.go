@@ -39,7 +39,9 @@ func inTransfer(t *testing.T, f func(t *testing.T, x *transferTest)) {
 	inWorld(t, cfg, func(t *testing.T, n *node) {
 		n.stream(nil)
 		n.consumer("C", nil)
-		x.old, x.next = n, n.w.node("n2", Config{})
+		var alive []*node
+		x.old, x.next = n, n.w.node("n2", watching(&alive))
+		alive = []*node{x.next}
 		x.begun, x.result, x.done = make(chan struct{}), make(chan error), make(chan error, 1)
 		pass(time.Second)
 		f(t, x)
@@ -89,7 +91,7 @@ func TestTransferEndsPullsOnceTheSuccessorServes(t *testing.T) {
 	t.Parallel()
 	inTransfer(t, func(t *testing.T, x *transferTest) {
 		worker := x.old.pull("C", consumePull)
-		pass(time.Second) // its inbox is recorded
+		pullThrough(worker, consumePull, x.next) // the worker is a client of the successor
 		x.start()
 		x.stepDown()
 		if got := x.old.hub.conn.inject(Msg{Subject: nextSubject, Reply: worker, Data: []byte(consumePull)}); got != 1 {

@@ -54,6 +54,9 @@ type Config struct {
 	// AwaitSuccessor returns once another term of the group serves, by calling Claim on its leader with these
 	// arguments. nil = Transfer does not wait for a successor.
 	AwaitSuccessor func(ctx context.Context, group uint32, term uint64, pulls bool) error
+	// CollectWorkers calls page, possibly concurrently, with everything that Workers returns on each node of a group,
+	// this one included. It keeps trying an unreachable node until ctx ends. nil = workers are not watched or woken.
+	CollectWorkers func(ctx context.Context, group uint32, term uint64, page func([]byte))
 	// StepDown moves the leadership of a group to a node, or to the best one if to is empty, for the step-down API.
 	// nil = step-downs are rejected.
 	StepDown func(ctx context.Context, group uint32, to string) error
@@ -121,6 +124,7 @@ type Server struct {
 	// metaCalls are the calls of group 0 that are worked on now.
 	metaCalls atomic.Int32
 	limbo     *limbo
+	watcher   *pullWatcher
 	closing   atomic.Bool
 	claims    sync.Map       // group to the term whose leader ends its own pulls; see Claim
 	releasing sync.WaitGroup // terms that ended in a handoff and still owe replies
@@ -147,6 +151,7 @@ func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
 		s.prefixes = append(s.prefixes, jsapi.DomainPrefix(cfg.Domain))
 	}
 	s.held.limit = cfg.HoldMax
+	s.watcher = newPullWatcher(cfg.Groups, meta)
 	s.limbo = newLimbo(time.Duration(cfg.Plan.Timeout), DefaultLimboMax, s.tellLost)
 	s.mu.engines = make(map[uint32]*engine)
 	for _, acc := range hub.Accounts() {
@@ -160,6 +165,7 @@ func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
 		}
 	}
 	s.tasks.Go(s.retryHeld)
+	s.tasks.Go(s.sweepInboxes)
 	s.tasks.Go(func() { s.limbo.run(ctx) })
 	return s, nil
 }

@@ -1,60 +1,27 @@
 package ingress
 
 import (
+	"bytes"
+	"encoding/gob"
+	"slices"
+	"sync"
 	"time"
+
+	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 const (
-	// recordAfter is how long a pull without heartbeats waits before its inbox is recorded.
-	recordAfter = 100 * time.Millisecond
-	// keepInbox is how long the inbox of a continuous consumer is remembered after its last pull: a busy worker
-	// pulls only when its buffer is half empty. It also applies to pulls that never expire.
-	keepInbox = time.Hour
 	// claimWait is how long a new leader waits to hear that its predecessor ends the open pulls itself.
 	claimWait = 100 * time.Millisecond
-	// wakeFor is how long a new leader waits for the subscribers of recorded inboxes, checking every wakeEvery.
-	wakeFor   = 5 * time.Second
-	wakeEvery = 100 * time.Millisecond
+	// wakeFor is how long a new leader waits for the route to a worker, checking every wakeEvery.
+	wakeFor   = 10 * time.Second
+	wakeEvery = 50 * time.Millisecond
+	// collectFor is how long after the start of a term the nodes that are alive have reported their workers.
+	collectFor = time.Second
 )
-
-// subscribed reports whether an inbox may have a subscriber.
-func (s *Server) subscribed(in inboxes.Inbox) bool {
-	a := s.account(in.Account)
-	return a != nil && a.link.Interest(in.Subject, time.Time{})
-}
-
-func describePull(q *jsapi.NextRequest) inboxes.Pull {
-	p := inboxes.Pull{Batch: max(q.Batch, 1), Bytes: max(q.MaxBytes, 0), Heartbeat: q.Heartbeat > 0, Keep: q.Expires}
-	if p.Heartbeat || q.Expires == 0 {
-		p.Keep = max(q.Expires, keepInbox)
-	}
-	return p
-}
-
-// recordPull records the inbox of a pull: at once if it asks for heartbeats, otherwise if it still waits after
-// recordAfter.
-func (c *consumer) recordPull(e *engine, reply string, q *jsapi.NextRequest) {
-	account := c.st.acct.Name
-	if q.Heartbeat > 0 {
-		e.inboxes.Note(inboxes.Inbox{Account: account, Subject: reply}, describePull(q))
-		return
-	}
-	if c.recording {
-		return
-	}
-	c.recording = true
-	e.later(recordAfter, func(e *engine) {
-		c.recording = false
-		c.m.EachWaiting(e.clock.Now(), func(reply string, left jsapi.NextRequest) {
-			if left.Heartbeat == 0 {
-				e.inboxes.Note(inboxes.Inbox{Account: account, Subject: reply}, describePull(&left))
-			}
-		})
-	})
-}
 
 // endPulls tells a worker that the requests it counts on are gone, so that it pulls again.
 func (s *Server) endPulls(in inboxes.Inbox, p inboxes.Pull) {
@@ -67,43 +34,52 @@ func (s *Server) endPulls(in inboxes.Inbox, p inboxes.Pull) {
 	}
 }
 
-// wakeWorkers ends the pulls that a crashed leader took with it. It runs once per term, after the subscriptions are
-// in place: the statuses follow them on each route, so the new pulls reach this node.
+// wakeWorkers ends the pulls that were lost with a crashed leader or sent while there was none. It runs once per
+// term, after the subscriptions are in place: the statuses follow them on each route, so the new pulls reach this node.
 func (e *engine) wakeWorkers() {
+	s := e.srv
+	if s.cfg.CollectWorkers == nil {
+		e.woken.Store(true)
+		return
+	}
+	s.watcher.registries[e.group].Reset()
 	if !sleep(e.ctx, claimWait) {
 		return
 	}
-	if e.srv.claimed(e.group, e.term.Number()) {
+	if s.claimed(e.group, e.term.Number()) {
 		e.woken.Store(true)
 		return
 	}
 	e.q.push(event{kind: evRun, fn: (*engine).extendWindows})
-	e.tasks.Go(e.wakeLateRows)
-	e.wakeStale()
-	e.woken.Store(true)
-}
-
-// wakeLateRows covers the rows that this node's replica of the metadata group had not applied at the crash.
-func (e *engine) wakeLateRows() {
-	if e.srv.cfg.ReadIndex == nil {
-		return
-	}
-	for e.srv.cfg.ReadIndex(e.ctx, 0) != nil {
-		if !sleep(e.ctx, wakeEvery) {
+	e.tasks.Go(func() { e.woken.Store(sleep(e.ctx, collectFor)) })
+	var woken sync.Map // several nodes may report the same inbox
+	s.cfg.CollectWorkers(e.ctx, e.group, e.term.Number(), func(page []byte) {
+		var workers []inboxes.Worker
+		if err := gob.NewDecoder(bytes.NewReader(page)).Decode(&workers); err != nil {
+			e.log.Warn("cannot decode a node's list of workers; they will resume late", zap.Error(err))
 			return
 		}
-	}
-	e.inboxes.Load()
-	e.wakeStale()
+		e.tasks.Go(func() { e.wake(workers, &woken) })
+	})
 }
 
-func (e *engine) wakeStale() {
+// wake ends the pulls of each worker as soon as this node has a route to it.
+func (e *engine) wake(workers []inboxes.Worker, woken *sync.Map) {
+	s := e.srv
 	for began := time.Now(); time.Since(began) < wakeFor; {
-		stale, left := e.inboxes.TakeStale()
-		for in, p := range stale {
-			e.srv.endPulls(in, p)
-		}
-		if left == 0 || !sleep(e.ctx, wakeEvery) {
+		workers = slices.DeleteFunc(workers, func(w inboxes.Worker) bool {
+			if s.watcher.registries[e.group].Refilled(w) {
+				return true
+			}
+			if !s.subscribed(w.Inbox) {
+				return false
+			}
+			if _, again := woken.LoadOrStore(w.Inbox, true); !again {
+				s.endPulls(w.Inbox, w.Pull)
+			}
+			return true
+		})
+		if len(workers) == 0 || !sleep(e.ctx, wakeEvery) {
 			return
 		}
 	}

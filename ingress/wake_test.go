@@ -1,88 +1,80 @@
 package ingress
 
 import (
+	"context"
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-func (w *world) inboxRows() (n int) {
-	w.meta.Scan("inbox/", func(record.MetaRow) bool {
-		n++
-		return true
-	})
-	return n
-}
-
-func (n *node) unsubscribe(inbox string) {
-	n.hub.link.mu.Lock()
-	defer n.hub.link.mu.Unlock()
-	if n.hub.link.gone == nil {
-		n.hub.link.gone = make(map[string]bool)
+// watching returns the configuration of nodes that watch pulls and collect the workers of the nodes in alive.
+func watching(alive *[]*node) Config {
+	return Config{
+		Voters: func(uint32) int { return 3 },
+		CollectWorkers: func(_ context.Context, group uint32, term uint64, each func([]byte)) {
+			for _, n := range *alive {
+				for page, _ := n.srv.Workers(group, term); page != nil; page, _ = n.srv.Workers(group, term) {
+					each(page)
+				}
+			}
+		},
 	}
-	n.hub.link.gone[inbox] = true
 }
 
-func TestNewLeaderWakesIdleAndBusyWorkers(t *testing.T) {
+// pullThrough sends a pull with a given inbox to the hubs of some nodes.
+func pullThrough(inbox, body string, nodes ...*node) {
+	for _, n := range nodes {
+		n.hub.conn.inject(Msg{Subject: nextSubject, Reply: inbox, Data: []byte(body)})
+	}
+	wait()
+}
+
+func TestNewLeaderWakesTheWorkersOfEveryNode(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
 		n1.stream(nil)
 		n1.consumer("C", nil)
-		n1.fill(11)
-		busy := n1.pull("C", consumePull) // served in full: no request of it waits
-		served := n1.pull("C", `{"batch":1,"expires":5000000000}`)
-		idle, reconnected := n1.pull("C", consumePull), n1.pull("C", consumePull)
-		fetch := n1.pull("C", `{"batch":3,"expires":5000000000}`)
-		pass(recordAfter + inboxes.WriteEvery + time.Millisecond)
-		n2 := n1.w.node("n2", Config{})
+		n1.fill(10)
+		var alive []*node
+		n2, n3 := n1.w.node("n2", watching(&alive)), n1.w.node("n3", watching(&alive))
+		alive = []*node{n2, n3}
+		pullThrough("busy", consumePull, n1, n3) // served in full: no request of it waits
+		pullThrough("idle", consumePull, n1, n2)
+		pullThrough("moved", consumePull, n1, n2, n3)
+		pullThrough("refilled", consumePull, n1, n3)
+		pullThrough("expired", `{"batch":1,"expires":1000000000}`, n1, n3)
+		pass(10 * time.Second)
 		n1.die()
+		pullThrough("in-the-gap", `{"batch":3,"expires":5000000000}`, n3)
 		pass(2 * time.Second)
 		n2.succeed(n1)
-		n2.hub.conn.inject(Msg{Subject: nextSubject, Reply: reconnected, Data: []byte(consumePull)})
-		n2.hub.conn.inject(Msg{Subject: nextSubject, Reply: busy, Data: []byte(`{"batch":5,"expires":30000000000,"idle_heartbeat":15000000000}`)})
+		pullThrough("refilled", consumePull, n2, n3)
+		pullThrough("busy", `{"batch":5,"expires":30000000000,"idle_heartbeat":15000000000}`, n2, n3)
 		pass(2 * claimWait)
 		for range 2 { // and no second time
-			n2.wantStatuses(idle, leadershipChange("10"), "408 Request Timeout")
-			n2.wantStatuses(busy, leadershipChange("10"), "408 Request Timeout")
-			n2.wantStatuses(fetch, leadershipChange("3"))
-			n2.wantStatuses(served)
-			n2.wantStatuses(reconnected)
+			for _, inbox := range []string{"busy", "idle", "moved"} {
+				n2.wantStatuses(inbox, leadershipChange("10"), "408 Request Timeout")
+			}
+			n2.wantStatuses("in-the-gap", leadershipChange("3"))
+			n2.wantStatuses("refilled")
+			n2.wantStatuses("expired")
 			pass(10 * time.Second)
 		}
 	})
 }
 
-func TestInboxRowsExpire(t *testing.T) {
+func TestPullForAMissingStreamHasNoResponders(t *testing.T) {
 	t.Parallel()
-	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.consumer("C", nil)
-		wantRows := func(want int, why string) {
-			t.Helper()
-			if got := n.w.inboxRows(); got != want {
-				t.Fatalf("%d rows, want %d: %s", got, want, why)
-			}
+	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
+		n1.stream(nil)
+		n2 := n1.w.node("n2", watching(nil))
+		n2.wantStatuses(n2.pull("C", consumePull))
+		must[jsapi.SuccessResponse](n1, "STREAM.DELETE.S", nil)
+		for _, name := range []string{"S.C", "none.C", "S", "S.C.x"} {
+			subject := "$JS.API.CONSUMER.MSG.NEXT." + name
+			n2.wantStatuses(n2.send(subject, "", ""), "503 Nats-Subject: "+subject)
 		}
-		for range 100 {
-			n.unsubscribe(n.pull("C", consumePull))
-		}
-		pass(time.Second)
-		wantRows(0, "short fetches are not recorded")
-		leaving := n.pull("C", consumePull)
-		n.pull("C", consumePull)
-		n.pull("C", `{"batch":1,"expires":20000000000}`)
-		pass(time.Second)
-		wantRows(3, "three workers wait")
-		n.unsubscribe(leaving)
-		pass(2 * inboxes.SweepEvery)
-		wantRows(2, "one worker has left")
-		pass(20 * time.Second)
-		wantRows(1, "the fetch has expired")
-		pass(keepInbox)
-		wantRows(0, "the last worker never pulled again")
 	})
 }
 
@@ -94,7 +86,7 @@ func TestLostAcksDoNotFillTheDefaultWindow(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			cfg := Config{Voters: func(uint32) int { return 3 }}
+			cfg := watching(new([]*node))
 			inWorld(t, cfg, func(t *testing.T, n1 *node) {
 				n1.stream(nil)
 				n1.consumer("C", m{"max_ack_pending": tc.window})

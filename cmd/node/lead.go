@@ -48,7 +48,7 @@ func (n *Node) startIngress(context.Context) error {
 	n.server, err = ingress.New(ingress.Config{
 		Node: n.cfg.NodeID, Domain: n.hub.Domain(), Version: Version, MinAck: minAck, Groups: uint32(n.cfg.Groups),
 		Voters: n.voters, Resign: n.resign, Cluster: n.cluster, ReadIndex: n.readIndex,
-		AwaitSuccessor: n.awaitSuccessor, StepDown: n.stepDown,
+		AwaitSuccessor: n.awaitSuccessor, StepDown: n.stepDown, CollectWorkers: n.collectWorkers,
 		Open:        n.open,
 		Full:        n.disk.Refusing,
 		AgesTrusted: n.agesTrusted, Now: n.clusterTime,
@@ -60,6 +60,7 @@ func (n *Node) startIngress(context.Context) error {
 		return err
 	}
 	n.host.Transport().Handle(callClaim, n.onClaim)
+	n.host.Transport().Handle(callWorkers, n.onWorkers)
 	close(n.ready)
 	return nil
 }

@@ -126,7 +126,7 @@ func (n *Node) transfer(ctx context.Context, group uint32, to string) error {
 	if g == nil {
 		return fmt.Errorf("group %d: %w; there are groups 0 to %d", group, record.ErrNotFound, n.cfg.Groups)
 	}
-	return g.Transfer(ctx, to)
+	return n.transferGroup(ctx, g, to)
 }
 
 // readiness says why this node does not serve; nothing if it does.

@@ -281,6 +281,7 @@ func (p *plan) cluster(o *server.Options, routes []*url.URL) {
 	if !p.routing {
 		return
 	}
+	keepPullWatcherLocal(&o.Cluster)
 	if c.ClusterName != "" {
 		o.Cluster.Name = c.ClusterName
 	}

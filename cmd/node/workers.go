@@ -1,0 +1,63 @@
+package node
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/replication/transport"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// callWorkers asks a node for the next page of its workers; the payload is the leader's term. See
+// ingress.Server.Workers.
+const callWorkers = callClaim + 1
+
+const (
+	// workersRetry is the pause before a node that could not be reached is asked again.
+	workersRetry = 250 * time.Millisecond
+	// workersTimeout bounds one call.
+	workersTimeout = 5 * time.Second
+)
+
+// collectWorkers implements ingress.Config.CollectWorkers. A node that is cut off is asked until it is back or is no
+// longer a member: its clients have lost their pulls too.
+func (n *Node) collectWorkers(ctx context.Context, group uint32, term uint64, page func([]byte)) {
+	g := n.host.Group(group)
+	payload := binary.BigEndian.AppendUint64(nil, term)
+	ask := func(id string) error {
+		for {
+			call, cancel := context.WithTimeout(ctx, workersTimeout)
+			reply, err := n.host.Transport().Call(call, id, group, callWorkers, payload)
+			cancel()
+			if err != nil || len(reply) == 0 {
+				return err
+			}
+			page(reply)
+		}
+	}
+	var wg sync.WaitGroup
+	for _, m := range g.Status().Members {
+		wg.Go(func() {
+			n.every(ctx, workersRetry, func() bool {
+				err := ask(m.Node) // a release that does not watch pulls refuses the call
+				return err != nil && !errors.Is(err, transport.ErrRefused) &&
+					slices.ContainsFunc(g.Status().Members, func(o replication.Member) bool { return o.Node == m.Node })
+			})
+		})
+	}
+	wg.Wait()
+}
+
+// onWorkers answers callWorkers.
+func (n *Node) onWorkers(_ context.Context, _ string, group uint32, payload []byte) ([]byte, error) {
+	if len(payload) != 8 {
+		return nil, fmt.Errorf("%w: term of %d bytes", record.ErrFormat, len(payload))
+	}
+	return n.server.Workers(group, binary.BigEndian.Uint64(payload))
+}

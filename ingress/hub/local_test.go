@@ -1,0 +1,28 @@
+package hub
+
+import (
+	"testing"
+)
+
+// Pulls must reach a leader on another node, but not every node's watcher.
+func TestPullWatcherStaysOffTheRoutes(t *testing.T) {
+	t.Parallel()
+	a, b := routed(t, "a", Config{}), routed(t, "b", Config{})
+	setRoutes(t, b, a.RouteAddr())
+	waitRoutes(t, a, b)
+	node := connect(t, a.ClientURL())
+	for _, prefix := range []string{"$JS.API", "$JS.domain.API"} {
+		for _, subject := range []string{".CONSUMER.MSG.NEXT.>", ".CONSUMER.MSG.NEXT.S.*"} {
+			if _, err := node.SubscribeSync(prefix + subject); err != nil {
+				t.Fatal(err)
+			}
+		}
+		remote := b.srv.GlobalAccount()
+		eventually(t, "the leader's subscription on the other node", func() bool {
+			return remote.SubscriptionInterest(prefix + ".CONSUMER.MSG.NEXT.S.C")
+		})
+		if remote.SubscriptionInterest(prefix + ".CONSUMER.MSG.NEXT.other.C") { // subscribed before the leader's
+			t.Errorf("the watcher under %s reached the other node", prefix)
+		}
+	}
+}

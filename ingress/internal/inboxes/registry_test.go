@@ -1,0 +1,68 @@
+package inboxes
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+func anySubscriber(Inbox) bool { return true }
+
+func inbox(i int) Inbox { return Inbox{"A", "_INBOX." + strconv.Itoa(i)} }
+
+func TestSweepForgetsUnusedInboxes(t *testing.T) {
+	t.Parallel()
+	var r Registry
+	start := time.Now()
+	r.Note(inbox(0), Pull{Keep: time.Hour}, start)
+	r.Note(inbox(1), Pull{Keep: time.Hour}, start)
+	r.Note(inbox(2), Pull{Keep: 10 * time.Second}, start)
+	for _, step := range []struct {
+		after time.Duration
+		want  int
+	}{{Grace - 1, 3}, {Grace, 2}, {11 * time.Second, 1}, {time.Hour, 1}, {time.Hour + 1, 0}} {
+		r.Sweep(start.Add(step.after), func(in Inbox) bool { return in != inbox(0) })
+		if len(r.entries) != step.want {
+			t.Fatalf("%d inboxes after %v, want %d", len(r.entries), step.after, step.want)
+		}
+	}
+}
+
+func TestReportListsEachWorkerOncePerTerm(t *testing.T) {
+	t.Parallel()
+	var r Registry
+	for i := range 5 {
+		r.Note(inbox(i), Pull{Batch: 500}, time.Now())
+		r.Note(inbox(i), Pull{Batch: 250}, time.Now())
+	}
+	for _, step := range []struct {
+		term uint64
+		want int
+	}{{7, 3}, {7, 2}, {7, 0}, {8, 3}} {
+		got := r.Report(step.term, 3, anySubscriber)
+		if len(got) != step.want || len(got) > 0 && got[0].Pull.Batch != 500 {
+			t.Fatalf("term %d: %+v, want %d workers with their first request", step.term, got, step.want)
+		}
+	}
+}
+
+func TestContinuousConsumersKeepHalfOfTheRoom(t *testing.T) {
+	t.Parallel()
+	var r Registry
+	now := time.Now()
+	if r.Note(Inbox{"A", strings.Repeat("x", MaxSubject+1)}, Pull{}, now) {
+		t.Fatal("a subject past the limit was remembered")
+	}
+	for i := range Max {
+		if got := r.Note(inbox(i), Pull{}, now); got != (i < Max/2) {
+			t.Fatalf("request %d without heartbeats: remembered = %v", i, got)
+		}
+		if !r.Note(inbox(i), Pull{Heartbeat: true}, now) {
+			t.Fatalf("request %d with heartbeats was not remembered", i)
+		}
+	}
+	if r.Note(inbox(Max), Pull{Heartbeat: true}, now) {
+		t.Fatal("an inbox past the limit was remembered")
+	}
+}

@@ -1,0 +1,152 @@
+package ingress
+
+import (
+	"bytes"
+	"context"
+	"encoding/gob"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+const (
+	// nextPrefix follows the API prefix in the subject of a pull; stream and consumer come after it.
+	nextPrefix = ".CONSUMER.MSG.NEXT."
+	// keepInbox is how long the inbox of a continuous consumer is remembered after its last pull: a busy worker
+	// pulls only when its buffer is half empty. It also applies to pulls that never expire.
+	keepInbox = time.Hour
+	// workersPerPage keeps the reply of Workers well below the size of a frame between nodes.
+	workersPerPage = 2048
+)
+
+// pullWatcher sees the pull requests of this node's clients, whichever node leads; see package inboxes. The hub
+// keeps its wildcard subscription off the routes, so other nodes' pulls arrive only while this node leads.
+type pullWatcher struct {
+	registries []inboxes.Registry // by group
+	warn       sync.Once
+
+	mu      sync.Mutex
+	groups  map[nameKey]uint32 // of live streams; valid until changed is closed
+	changed <-chan struct{}
+}
+
+func newPullWatcher(groups uint32, meta Meta) *pullWatcher {
+	return &pullWatcher{
+		registries: make([]inboxes.Registry, groups+1), groups: make(map[nameKey]uint32), changed: meta.Changed(),
+	}
+}
+
+func describePull(q *jsapi.NextRequest) inboxes.Pull {
+	p := inboxes.Pull{Batch: max(q.Batch, 1), Bytes: max(q.MaxBytes, 0), Heartbeat: q.Heartbeat > 0, Keep: q.Expires}
+	switch {
+	case q.NoWait && q.Expires == 0:
+		p.Keep = jsapi.DefaultInactiveThreshold // its client has given up by then
+	case p.Heartbeat || q.Expires == 0:
+		p.Keep = max(q.Expires, keepInbox)
+	}
+	return p
+}
+
+// watchPull handles a pull request as the node of its client. The subscription takes the server's "no responders"
+// away from pulls for streams that do not exist, so that is sent from here.
+func (s *Server) watchPull(a *account, prefix string, m *Msg) {
+	if m.Reply == "" {
+		return
+	}
+	stream, consumer, _ := strings.Cut(strings.TrimPrefix(m.Subject, prefix+nextPrefix), ".")
+	if consumer == "" || strings.Contains(consumer, ".") {
+		a.noResponders(m)
+		return
+	}
+	if s.notePull(a, stream, m) {
+		return
+	}
+	if s.metaCalls.Add(1) > maxMetaCalls {
+		s.metaCalls.Add(-1)
+		a.noResponders(m)
+		return
+	}
+	s.tasks.Go(func() {
+		defer s.metaCalls.Add(-1)
+		if s.cfg.ReadIndex != nil { // the stream may be newer than this node's replica of the directory
+			ctx, cancel := context.WithTimeout(s.ctx, time.Second)
+			defer cancel()
+			_ = s.cfg.ReadIndex(ctx, 0) // without a leader, the local replica decides
+		}
+		if !s.notePull(a, stream, m) {
+			a.noResponders(m)
+		}
+	})
+}
+
+// notePull remembers the inbox of a pull. It returns false if the stream does not exist.
+func (s *Server) notePull(a *account, stream string, m *Msg) bool {
+	group, ok := s.groupOf(nameKey{a.Name, stream})
+	if !ok {
+		return false
+	}
+	q, _ := jsapi.ParseNextRequest(m.Data) // the leader reports a bad request
+	if !s.watcher.registries[group].Note(inboxes.Inbox{Account: a.Name, Subject: m.Reply}, describePull(&q), time.Now()) {
+		s.watcher.warn.Do(func() {
+			s.log.Warn("too many workers, or a reply subject is too long; some will resume late after a leader crash",
+				zap.Int("max_workers", inboxes.Max), zap.Int("max_subject_bytes", inboxes.MaxSubject))
+		})
+	}
+	return true
+}
+
+// groupOf returns the group of a live stream.
+func (s *Server) groupOf(key nameKey) (uint32, bool) {
+	w := s.watcher
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	select {
+	case <-w.changed:
+		w.changed, w.groups = s.meta.Changed(), make(map[nameKey]uint32)
+	default:
+	}
+	if group, ok := w.groups[key]; ok {
+		return group, true
+	}
+	row, version := s.dir.row(key.account, key.name)
+	if version == 0 || row.Phase != record.StreamLive || row.Group > s.cfg.Groups {
+		return 0, false
+	}
+	w.groups[nameKey{key.account, row.Name}] = row.Group
+	return row.Group, true
+}
+
+// subscribed reports whether an inbox may have a subscriber.
+func (s *Server) subscribed(in inboxes.Inbox) bool {
+	a := s.account(in.Account)
+	return a != nil && a.link.Interest(in.Subject, time.Time{})
+}
+
+// sweepInboxes forgets unused inboxes until the server closes.
+func (s *Server) sweepInboxes() {
+	for sleep(s.ctx, inboxes.Grace) {
+		for i := range s.watcher.registries {
+			s.watcher.registries[i].Sweep(time.Now(), s.subscribed)
+		}
+	}
+}
+
+// Workers returns the next page of this node's workers for the leader of a group in a term, or nil after the last.
+func (s *Server) Workers(group uint32, term uint64) ([]byte, error) {
+	if group > s.cfg.Groups {
+		return nil, record.ErrNotFound
+	}
+	workers := s.watcher.registries[group].Report(term, workersPerPage, s.subscribed)
+	if len(workers) == 0 {
+		return nil, nil
+	}
+	var page bytes.Buffer
+	err := gob.NewEncoder(&page).Encode(workers) // subjects need not be UTF-8, which JSON requires
+	return page.Bytes(), err
+}
