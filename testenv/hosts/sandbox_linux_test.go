@@ -41,7 +41,7 @@ func enterSandbox(t *testing.T) *sandbox {
 		}
 	}
 	unshare := []string{"--map-root-user", "--net", "--mount"}
-	probe := append(unshare, "sh", "-c", "ip link add br0 type bridge && ip link add a type veth peer name b")
+	probe := append(unshare, "sh", "-c", "ip link add br0 type bridge && ip link add v0 type veth peer name v1")
 	if out, err := exec.Command("unshare", probe...).CombinedOutput(); err != nil {
 		t.Fatalf("cannot create a network namespace with a bridge and a veth pair: %v: %s"+
 			"Run as root, or allow user namespaces (sysctl user.max_user_namespaces above 0; on Ubuntu also "+
