@@ -161,6 +161,13 @@ CI_STAGES += security
 security: ## the cluster secret, rejected peers, reloads and the admin listener
 	go test -count=1 -timeout 5m -run '^TestSecurity' ./cmd/node/... ./cmd/holdfast ./ingress/hub
 
+SOAK_STAGES += hosts
+.PHONY: hosts
+hosts: ## nodes in network namespaces: scaled, replaced, cut off and killed under load (Linux; logs in bin/_artifacts)
+	@test "$$(go env GOOS)" = linux || { echo "make hosts: network namespaces need Linux; run it in a Linux VM" >&2; exit 2; }
+	@mkdir -p bin
+	HOSTS=1 go test -count=1 -v -timeout 15m -artifacts -outputdir $(CURDIR)/bin ./testenv/hosts
+
 console-test: ## the console in a real browser engine
 	$(call unbuilt,the console)
 
