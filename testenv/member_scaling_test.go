@@ -216,3 +216,39 @@ func TestDefaultsReplaceKilledVoters(t *testing.T) {
 	g.ready(rest[1:]...)
 	l.end(t)
 }
+
+func TestTransferNamesTheNewLeader(t *testing.T) {
+	t.Parallel()
+	g := newGang(t, nil)
+	g.found("n1", "n2", "n3")
+	for _, to := range []string{"n2", "n3", "n3"} { // the last one leads already
+		var done node.Transferred
+		g.until("the transfer to "+to, func() string {
+			if err := g.ask(g.leaderOf(1, "n1"), http.MethodPost, "/transfer?group=1&to="+to, &done); err != nil {
+				return err.Error()
+			}
+			return ""
+		})
+		if want := (node.Transferred{OK: true, Group: 1, Leader: to}); done != want {
+			t.Errorf("got %+v, want %+v", done, want)
+		}
+	}
+	g.until("the refusal of an unknown node", func() string {
+		err := g.ask(g.leaderOf(1, "n1"), http.MethodPost, "/transfer?group=1&to=n9", new(node.Transferred))
+		if err == nil || !strings.Contains(err.Error(), "no node n9") {
+			return fmt.Sprint(err)
+		}
+		return ""
+	})
+}
+
+func TestTwoNodesSayThatNoVoterMayFail(t *testing.T) {
+	t.Parallel()
+	g := newGang(t, nil)
+	g.found("n1", "n2")
+	var health node.Health
+	g.must(g.ask("n2", http.MethodGet, "/healthz", &health))
+	if !slices.ContainsFunc(health.Notes, func(note string) bool { return strings.Contains(note, "1 of 2 nodes") }) {
+		t.Errorf("notes are %q", health.Notes)
+	}
+}

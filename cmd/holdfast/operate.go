@@ -201,15 +201,23 @@ func (c *transferCmd) Run(env *environment) error {
 		q.Set("to", c.To)
 	}
 	path := "/transfer?" + q.Encode()
-	err := c.Ask.call(env.ctx, http.MethodPost, c.Ask.Admin, path, &node.Health{})
+	var done node.Transferred
+	err := c.Ask.call(env.ctx, http.MethodPost, c.Ask.Admin, path, &done)
 	var other *misdirected
 	if errors.As(err, &other) && other.Admin != "" {
-		err = c.Ask.call(env.ctx, http.MethodPost, other.Admin, path, &node.Health{})
+		err = c.Ask.call(env.ctx, http.MethodPost, other.Admin, path, &done)
 	}
 	if err != nil {
 		return err
 	}
-	env.say("Group %d was handed over.", c.Group)
+	if printed, err := c.Ask.print(env, done); printed {
+		return err
+	}
+	if done.Leader == "" { // an older node, or the election is not over
+		env.say("Group %d was handed over.", c.Group)
+		return nil
+	}
+	env.say("Group %d is now led by %s.", c.Group, done.Leader)
 	return nil
 }
 

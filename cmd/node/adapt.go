@@ -133,7 +133,7 @@ func (m *meta) Scan(prefix string, f func(record.MetaRow) bool) {
 
 // unread tells of rows that could not be read; that group 0 is damaged was told already.
 func (m *meta) unread(key string, err error) {
-	if err != nil && !errors.Is(err, record.ErrDamaged) {
+	if err != nil && !errors.Is(err, record.ErrDamaged) && !errors.Is(err, record.ErrClosed) {
 		m.log.Error("reading group 0", zap.String("key", key), zap.Error(err))
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -156,7 +155,7 @@ func (n *Node) raftStatus() []replication.Status {
 
 // Health says what is broken here, as opposed to what is not there yet.
 func (n *Node) Health() Health {
-	h := Health{Status: "ok", Notes: n.clockNotes()}
+	h := Health{Status: "ok", Notes: append(n.clockNotes(), n.voterNotes()...)}
 	degraded := func(reason string) {
 		h.Status, h.Reasons = "degraded", append(h.Reasons, reason)
 	}
@@ -191,30 +190,6 @@ func describe(d *replication.Damage) string {
 		text += "; " + d.Waits
 	}
 	return text
-}
-
-func (n *Node) onTransfer(w http.ResponseWriter, r *http.Request) {
-	text := r.URL.Query().Get("group")
-	group, err := strconv.ParseUint(text, 10, 32)
-	if err != nil || group >= uint64(len(n.host.Groups())) {
-		answer(w, http.StatusBadRequest, Problem{Error: fmt.Sprintf("group %q: give 0 to %d", text,
-			len(n.host.Groups())-1)})
-		return
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), operateTimeout)
-	defer cancel()
-	err = n.transfer(ctx, uint32(group), r.URL.Query().Get("to"))
-	if errors.Is(err, record.ErrNotLeader) {
-		leader := n.host.Group(uint32(group)).Status().Leader
-		p := Problem{Error: fmt.Sprintf("group %d is not led by %s", group, n.cfg.NodeID), Leader: leader}
-		row, _, err := replication.Row[replication.NodeRow](n.host.Meta(), replication.NodeKey(leader))
-		if err == nil {
-			p.Admin = row.Admin
-		}
-		answer(w, http.StatusMisdirectedRequest, p)
-		return
-	}
-	n.done(w, err)
 }
 
 func (n *Node) onRemove(w http.ResponseWriter, r *http.Request) {

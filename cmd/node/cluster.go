@@ -46,6 +46,8 @@ const (
 	callReport
 	// callPending answers, at the leader of group 0, which change of voters the caller should wait for.
 	callPending
+	// callTransfer asks the leader of a group to transfer it; see forwardTransfer.
+	callTransfer
 )
 
 // membershipTick is how often decisions are taken and steps are made.
@@ -131,7 +133,7 @@ func (n *Node) register(ctx context.Context) {
 	tagged, named := false, !n.host.Lost()
 	n.every(ctx, membershipTick, func() bool {
 		if !tagged && n.gossip != nil && n.host.ClusterID() != "" {
-			err := n.gossip.SetTags(func(t *discovery.Tags) { t.ClusterID = n.host.ClusterID() })
+			err := n.setTags(func(t *discovery.Tags) { t.ClusterID = n.host.ClusterID() })
 			tagged = err == nil
 		}
 		ctx, cancel := context.WithTimeout(ctx, changeTimeout)
@@ -146,10 +148,19 @@ func (n *Node) register(ctx context.Context) {
 		}
 		if !named {
 			named = !n.host.Lost() && (n.gossip == nil ||
-				n.gossip.SetTags(func(t *discovery.Tags) { t.Incarnations = n.host.Incarnation() }) == nil)
+				n.setTags(func(t *discovery.Tags) { t.Incarnations = n.host.Incarnation() }) == nil)
 		}
 		return true
 	})
+}
+
+// setTags changes this node's gossip tags, unless it is stopping: a broadcast that gossip can no longer finish would
+// hold up the exit until it times out.
+func (n *Node) setTags(change func(*discovery.Tags)) error {
+	if n.scaling.stopping.Load() {
+		return discovery.ErrStopped
+	}
+	return n.gossip.SetTags(change)
 }
 
 // every calls f at once and then at an interval, until it returns false or ctx ends.

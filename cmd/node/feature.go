@@ -73,7 +73,7 @@ func (n *Node) watchLevel(ctx context.Context) {
 	n.every(ctx, membershipTick, func() bool {
 		level := n.level()
 		if n.gossip != nil && level > told {
-			if err := n.gossip.SetTags(func(t *discovery.Tags) { t.Level = level }); err == nil {
+			if err := n.setTags(func(t *discovery.Tags) { t.Level = level }); err == nil {
 				told = level
 			}
 		}

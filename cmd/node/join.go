@@ -29,6 +29,7 @@ func (n *Node) join(ctx context.Context) error {
 	n.host.Transport().Handle(callGroups, n.onGroups)
 	n.host.Transport().Handle(callReport, n.onReport)
 	n.host.Transport().Handle(callPending, n.onPending)
+	n.host.Transport().Handle(callTransfer, n.onForwardedTransfer)
 	n.host.Transport().Handle(callMoved, n.onMoved)
 	n.host.Transport().Handle(callAcceptClock, n.onAcceptClock)
 	n.host.Transport().Handle(callCluster, func(context.Context, string, uint32, []byte) ([]byte, error) {

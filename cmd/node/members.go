@@ -2,8 +2,11 @@ package node
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
+
+	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -23,6 +26,24 @@ type MemberStatus struct {
 	Votes   []uint32 `json:"votes"`
 	Follows []uint32 `json:"follows"`
 	Leads   []uint32 `json:"leads"`
+}
+
+// voterNotes warns of a cluster whose nodes outnumber its voters although no voter may fail.
+func (n *Node) voterNotes() []string {
+	nodes, voters := len(n.host.Group(replication.Metadata).Status().Members), n.voters(replication.Metadata)
+	if nodes < 2 || voters > 2 {
+		return nil
+	}
+	return []string{fmt.Sprintf("voters: %d of %d nodes; no voter may fail until there are three", voters, nodes)}
+}
+
+// warnOfEvenSize says at the start what an even --bootstrap-expect amounts to.
+func (n *Node) warnOfEvenSize() {
+	if nodes := n.cfg.BootstrapExpect; nodes > 0 && nodes%2 == 0 {
+		voters := n.founderCount(nodes)
+		n.log.Warn("--bootstrap-expect is even, but the number of voters is always odd; the other nodes are non-voters",
+			zap.Int("nodes", nodes), zap.Int("voters", voters), zap.Int("voters_that_may_fail", (voters-1)/2))
+	}
 }
 
 // memberStatus joins the registry, gossip and the groups as this node sees them, ordered by id.

@@ -109,6 +109,9 @@ func (n *Node) step(ctx context.Context, g *replication.Group) {
 		}
 		n.reasons[g.ID()] = why
 		if to := membership.Successor(n.settings(), v); to != "" {
+			if routed := n.preferredSuccessors(g); len(routed) > 0 && !slices.Contains(routed, to) {
+				to = routed[0] // clients cannot reach a leader whose hub is not connected yet
+			}
 			n.handOver(ctx, g, to)
 		}
 		return

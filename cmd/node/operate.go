@@ -120,15 +120,6 @@ func (n *Node) departure(id string) (conds []record.MetaCond, writes []record.Me
 	return conds, []record.MetaWrite{{Key: leavePrefix + id, Value: []byte(server)}}, nil
 }
 
-// transfer hands a group to a node, or to the best one.
-func (n *Node) transfer(ctx context.Context, group uint32, to string) error {
-	g := n.host.Group(group)
-	if g == nil {
-		return fmt.Errorf("group %d: %w; there are groups 0 to %d", group, record.ErrNotFound, n.cfg.Groups)
-	}
-	return n.transferGroup(ctx, g, to)
-}
-
 // readiness says why this node does not serve; nothing if it does.
 func (n *Node) readiness() []string {
 	why := n.waitingFor()

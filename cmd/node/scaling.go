@@ -134,12 +134,13 @@ func (n *Node) votesAreFixed() bool {
 	}
 	desired, _ := n.desired()
 	others := slices.Concat(n.known(), desired.Followers)
-	return len(members) <= n.settings().MinVoters && !slices.ContainsFunc(others, func(id string) bool { return !voter(id) }) &&
-		n.unreached(desired, &survey{}) == ""
+	return len(members) <= n.settings().MinVoters && n.unreached(desired, &survey{}) == "" &&
+		len(slices.DeleteFunc(others, voter)) == 0
 }
 
 // arrive keeps the node from reporting ready until it has caught up in every group and has the vote that is due to it.
 func (n *Node) arrive(ctx context.Context) {
+	n.warnOfEvenSize()
 	// The second pass covers what was written during the first, which may have been a long snapshot transfer.
 	for range 2 {
 		for _, g := range n.host.Groups() {
