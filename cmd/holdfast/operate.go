@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"os"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -36,7 +37,7 @@ func (f *operatorFlags) call(ctx context.Context, method, admin, path string, ou
 		return usage(fmt.Errorf("--admin: %w", err))
 	}
 	if f.TokenFile != "" {
-		token, err := node.ReadAdminToken(f.TokenFile)
+		token, err := f.token()
 		if err != nil {
 			return usage(err)
 		}
@@ -51,6 +52,20 @@ func (f *operatorFlags) call(ctx context.Context, method, admin, path string, ou
 		return fmt.Errorf("answer of %s: %w", admin, err)
 	}
 	return decode(resp, body, out)
+}
+
+// token reads the token file as a node does, but leaves it to the receiver to reject a short token: the receiver may
+// be a proxy.
+func (f *operatorFlags) token() (string, error) {
+	token, err := node.ReadAdminToken(f.TokenFile)
+	if err == nil {
+		return token, nil
+	}
+	b, _ := os.ReadFile(f.TokenFile) // err says why it is unreadable
+	if words := strings.Fields(string(b)); len(words) == 1 && len(words[0]) < node.MinAdminToken {
+		return words[0], nil
+	}
+	return "", err
 }
 
 // get asks the node that the flags name.
