@@ -16,7 +16,8 @@
 // for a second or two, so every node also keeps, as a spare, what another one has to
 // answer, until it heard of that leader sureAfter after the request came. Whoever
 // leads the group next answers what it keeps (see holder for why that is once). A
-// request stays with the group that had to answer when it came.
+// request stays with the group that had to answer when it came. Updates, purges and
+// deletes are kept too, but never executed again: the next leader answers them 10008.
 //
 // # The directory in group 0
 //
@@ -68,9 +69,18 @@
 // whoever finishes it answers. The deletion of a stream is a phase of its directory
 // row, that of a consumer one entry.
 //
-// # A stop in order
+// # Leader changes
 //
-// Settle comes before a planned end of the terms. Each engine closes the subjects of
+// A planned transfer goes through Transfer (handoff.go). The engine parks new publishes, acks and pulls and lets what
+// is in flight commit. Its subscriptions outlive the term until the successor serves. Then acks are passed on, pulls
+// are ended with "409 Leadership Change", and publishes are answered "outcome unknown" 500 ms later.
+//
+// After any other change the new leader wakes the workers (wake.go). It learns of them from the other nodes, each of
+// which watches the pulls of its own clients (watch.go).
+//
+// # Graceful shutdown without a successor
+//
+// Settle comes before the end of a term that no other node takes over. Each engine closes the subjects of
 // its streams, takes what the server had sent until then, and waits until no operation
 // is open: those publishes get their PubAck, later ones find no responders and are
 // tried again by the client. Then the terms end. Acks, pulls and requests are served

@@ -11,7 +11,8 @@ import (
 // watching returns the configuration of nodes that watch pulls and collect the workers of the nodes in alive.
 func watching(alive *[]*node) Config {
 	return Config{
-		Voters: func(uint32) int { return 3 },
+		Voters:      func(uint32) int { return 3 },
+		Subscribers: func(string, string) int { return 2 },
 		CollectWorkers: func(_ context.Context, group uint32, term uint64, each func([]byte)) {
 			for _, n := range *alive {
 				for page, _ := n.srv.Workers(group, term); page != nil; page, _ = n.srv.Workers(group, term) {
@@ -64,17 +65,17 @@ func TestNewLeaderWakesTheWorkersOfEveryNode(t *testing.T) {
 	})
 }
 
-func TestPullForAMissingStreamHasNoResponders(t *testing.T) {
+func TestCutOffNodeRejectsPullsAndWakesItsWorkersAfterwards(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
 		n1.stream(nil)
-		n2 := n1.w.node("n2", watching(nil))
-		n2.wantStatuses(n2.pull("C", consumePull))
-		must[jsapi.SuccessResponse](n1, "STREAM.DELETE.S", nil)
-		for _, name := range []string{"S.C", "none.C", "S", "S.C.x"} {
-			subject := "$JS.API.CONSUMER.MSG.NEXT." + name
-			n2.wantStatuses(n2.send(subject, "", ""), "503 Nats-Subject: "+subject)
-		}
+		cfg := watching(nil)
+		cfg.Subscribers = func(string, string) int { return 1 }
+		n2 := n1.w.node("n2", cfg)
+		worker, missing := n2.pull("C", consumePull), n2.send("$JS.API.CONSUMER.MSG.NEXT.none.C", "", "")
+		n2.srv.WakeLocalWorkers(1)
+		n2.wantStatuses(worker, "503 Nats-Subject: "+nextSubject, leadershipChange("10"), "408 Request Timeout")
+		n2.wantStatuses(missing, "503 Nats-Subject: $JS.API.CONSUMER.MSG.NEXT.none.C")
 	})
 }
 

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"context"
 	"encoding/gob"
+	"math"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -23,6 +25,8 @@ const (
 	keepInbox = time.Hour
 	// workersPerPage keeps the reply of Workers well below the size of a frame between nodes.
 	workersPerPage = 2048
+	// maxLookups bounds the pulls that wait for this node's directory to catch up.
+	maxLookups = 64
 )
 
 // pullWatcher sees the pull requests of this node's clients, whichever node leads; see package inboxes. The hub
@@ -30,15 +34,18 @@ const (
 type pullWatcher struct {
 	registries []inboxes.Registry // by group
 	warn       sync.Once
+	lookups    chan struct{} // one slot per pull that waits for the directory
+	rounds     atomic.Uint64 // calls of WakeLocalWorkers
 
 	mu      sync.Mutex
-	groups  map[nameKey]uint32 // of live streams; valid until changed is closed
+	groups  map[nameKey]uint32 // valid until changed is closed
 	changed <-chan struct{}
 }
 
 func newPullWatcher(groups uint32, meta Meta) *pullWatcher {
 	return &pullWatcher{
 		registries: make([]inboxes.Registry, groups+1), groups: make(map[nameKey]uint32), changed: meta.Changed(),
+		lookups: make(chan struct{}, maxLookups),
 	}
 }
 
@@ -53,34 +60,33 @@ func describePull(q *jsapi.NextRequest) inboxes.Pull {
 	return p
 }
 
-// watchPull handles a pull request as the node of its client. The subscription takes the server's "no responders"
-// away from pulls for streams that do not exist, so that is sent from here.
+// watchPull handles a pull request as the node of its client. The server counts the watcher as a responder, so "no
+// responders" is sent from here when no leader subscribes.
 func (s *Server) watchPull(a *account, prefix string, m *Msg) {
 	if m.Reply == "" {
 		return
 	}
-	stream, consumer, _ := strings.Cut(strings.TrimPrefix(m.Subject, prefix+nextPrefix), ".")
-	if consumer == "" || strings.Contains(consumer, ".") {
+	stream, _, _ := strings.Cut(strings.TrimPrefix(m.Subject, prefix+nextPrefix), ".")
+	known := s.notePull(a, stream, m)
+	if s.cfg.Subscribers(a.Name, m.Subject) <= 1 {
 		a.noResponders(m)
 		return
 	}
-	if s.notePull(a, stream, m) {
+	if known || s.cfg.ReadIndex == nil {
 		return
 	}
-	if s.metaCalls.Add(1) > maxMetaCalls {
-		s.metaCalls.Add(-1)
-		a.noResponders(m)
-		return
+	// The stream is newer than this node's replica of the directory.
+	select {
+	case s.watcher.lookups <- struct{}{}:
+	default:
+		return // its worker is noted at its next pull
 	}
 	s.tasks.Go(func() {
-		defer s.metaCalls.Add(-1)
-		if s.cfg.ReadIndex != nil { // the stream may be newer than this node's replica of the directory
-			ctx, cancel := context.WithTimeout(s.ctx, time.Second)
-			defer cancel()
-			_ = s.cfg.ReadIndex(ctx, 0) // without a leader, the local replica decides
-		}
-		if !s.notePull(a, stream, m) {
-			a.noResponders(m)
+		defer func() { <-s.watcher.lookups }()
+		ctx, cancel := context.WithTimeout(s.ctx, s.cfg.HoldFor)
+		defer cancel()
+		if s.cfg.ReadIndex(ctx, 0) == nil {
+			s.notePull(a, stream, m)
 		}
 	})
 }
@@ -101,7 +107,7 @@ func (s *Server) notePull(a *account, stream string, m *Msg) bool {
 	return true
 }
 
-// groupOf returns the group of a live stream.
+// groupOf returns the group of a stream.
 func (s *Server) groupOf(key nameKey) (uint32, bool) {
 	w := s.watcher
 	w.mu.Lock()
@@ -115,7 +121,7 @@ func (s *Server) groupOf(key nameKey) (uint32, bool) {
 		return group, true
 	}
 	row, version := s.dir.row(key.account, key.name)
-	if version == 0 || row.Phase != record.StreamLive || row.Group > s.cfg.Groups {
+	if version == 0 || row.Group > s.cfg.Groups {
 		return 0, false
 	}
 	w.groups[nameKey{key.account, row.Name}] = row.Group
@@ -149,4 +155,16 @@ func (s *Server) Workers(group uint32, term uint64) ([]byte, error) {
 	var page bytes.Buffer
 	err := gob.NewEncoder(&page).Encode(workers) // subjects need not be UTF-8, which JSON requires
 	return page.Bytes(), err
+}
+
+// WakeLocalWorkers ends the pulls of this node's workers in a group, after the node was cut off from its leader.
+func (s *Server) WakeLocalWorkers(group uint32) {
+	if group > s.cfg.Groups {
+		return
+	}
+	// Report lists a worker once per number, and these numbers are never terms.
+	round := math.MaxUint64 - s.watcher.rounds.Add(1)
+	for _, w := range s.watcher.registries[group].Report(round, inboxes.Max, s.subscribed) {
+		s.endPulls(w.Inbox, w.Pull)
+	}
 }

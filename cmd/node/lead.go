@@ -49,6 +49,7 @@ func (n *Node) startIngress(context.Context) error {
 		Node: n.cfg.NodeID, Domain: n.hub.Domain(), Version: Version, MinAck: minAck, Groups: uint32(n.cfg.Groups),
 		Voters: n.voters, Resign: n.resign, Cluster: n.cluster, ReadIndex: n.readIndex,
 		AwaitSuccessor: n.awaitSuccessor, StepDown: n.stepDown, CollectWorkers: n.collectWorkers,
+		Subscribers: n.hub.Subscribers,
 		Open:        n.open,
 		Full:        n.disk.Refusing,
 		AgesTrusted: n.agesTrusted, Now: n.clusterTime,
@@ -62,6 +63,7 @@ func (n *Node) startIngress(context.Context) error {
 	n.host.Transport().Handle(callClaim, n.onClaim)
 	n.host.Transport().Handle(callWorkers, n.onWorkers)
 	close(n.ready)
+	n.wg.Go(func() { n.watchLeaderRoutes(n.ctx) })
 	return nil
 }
 

@@ -15,3 +15,12 @@ func keepPullWatcherLocal(c *server.ClusterOpts) {
 	c.Permissions.Import.Deny = append(c.Permissions.Import.Deny,
 		"$JS.API.CONSUMER.MSG.NEXT.*", "$JS.*.API.CONSUMER.MSG.NEXT.*")
 }
+
+// Subscribers counts the subscriptions of an account that a subject matches, on this server and behind its routes.
+func (h *Hub) Subscribers(account, subject string) int {
+	a, err := h.srv.LookupAccount(account)
+	if err != nil {
+		return 0
+	}
+	return a.Interest(subject)
+}
