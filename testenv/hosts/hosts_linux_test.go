@@ -86,7 +86,7 @@ func formatPause(kept, lost time.Duration) string {
 
 func (s *scenario) bootstrap() {
 	s.launch(3)
-	s.load = newLoad(s.t)
+	s.load = newLoad(s.t, s.logs)
 	s.load.attach(s.nodes...)
 }
 
@@ -99,14 +99,12 @@ func (s *scenario) shrink() {
 }
 
 func (s *scenario) scaleIn(nodes ...*node) {
-	s.load.disturb(nodes...)
 	s.stop(nodes...)
 	s.terminate(nodes...)
 }
 
 func (s *scenario) restartEach() {
 	for _, n := range s.nodes {
-		s.load.disturb(n)
 		s.stop(n)
 		s.start(n)
 		s.awaitReady(n)
@@ -166,7 +164,7 @@ func (s *scenario) rejectOldSecret() {
 
 // cutOff disconnects a host until both sides have noticed and the other nodes' clients have made progress without it.
 func (s *scenario) cutOff(n *node) {
-	s.load.disturb(n)
+	s.load.markCutOff(n)
 	s.disconnect(n.host)
 	await(s.t, stall, n.name+" to report that it is not ready", func() error {
 		if _, err := n.get("/readyz"); err == nil {
@@ -193,7 +191,6 @@ func (s *scenario) cutOff(n *node) {
 // killLeader kills the leader for good and starts a replacement once the other two serve all clients.
 func (s *scenario) killLeader() {
 	leader := s.leader()
-	s.load.disturb(leader)
 	must(s.t, leader.Kill())
 	s.load.awaitProgress()
 	s.terminate(leader)

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -33,11 +35,11 @@ type client struct {
 	conn   *nats.Conn
 
 	// Guarded by load.mu.
-	done      int // messages
-	last      time.Time
-	pause     time.Duration // the longest in this step
-	disturbed bool          // its node was stopped or disconnected in this step
-	lastErr   error
+	done       int // messages
+	last       time.Time
+	reconnects uint64 // at the last message
+	cutOff     bool   // its node was cut off in this step
+	lastErr    error
 }
 
 // A load is the clients of one work queue and a record of their messages.
@@ -47,20 +49,28 @@ type load struct {
 	stopping   chan struct{}
 	stop       func() // stops the publishers
 
-	mu        sync.Mutex
-	clients   []*client
-	acked     map[string]uint64   // payload → sequence in the publish acknowledgement
-	delivered map[string][]uint64 // payload → sequence of each delivery
-	retries   int
+	mu         sync.Mutex
+	clients    []*client
+	acked      map[string]uint64   // payload → sequence in the publish acknowledgement
+	delivered  map[string][]uint64 // payload → sequence of each delivery
+	retries    int
+	kept, lost pauses // in this step
+	longPauses []byte // lines for pauses.log
 }
 
-func newLoad(t *testing.T) *load {
+// newLoad creates the queue. At the end of the test, each pause of a second or more is listed in a file in logs.
+func newLoad(t *testing.T, logs string) *load {
 	l := &load{t: t, stopping: make(chan struct{}), acked: map[string]uint64{}, delivered: map[string][]uint64{}}
 	l.stop = sync.OnceFunc(func() {
 		close(l.stopping)
 		l.publishers.Wait()
 	})
-	t.Cleanup(l.stop)
+	t.Cleanup(func() {
+		l.stop()
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		must(t, os.WriteFile(filepath.Join(logs, "pauses.log"), l.longPauses, 0o600))
+	})
 	conn, js := l.connect(clusterName)
 	defer conn.Close()
 	queue, err := js.CreateStream(t.Context(), jetstream.StreamConfig{
@@ -122,7 +132,7 @@ func (l *load) publish(c *client, js jetstream.JetStream) {
 		l.mu.Lock()
 		if c.lastErr = err; err == nil {
 			l.acked[payload] = ack.Sequence
-			c.advance()
+			l.advance(c)
 			n++
 		} else {
 			l.retries++
@@ -140,27 +150,41 @@ func (l *load) work(c *client, m jetstream.Msg) {
 	}
 	payload := string(m.Data())
 	l.delivered[payload] = append(l.delivered[payload], meta.Sequence.Stream)
-	c.advance()
+	l.advance(c)
 	c.lastErr = m.Ack()
 }
 
-func (c *client) advance() {
-	c.pause = max(c.pause, time.Since(c.last))
-	c.last = time.Now()
+// advance notes that a client has handled a message. l.mu must be held.
+func (l *load) advance(c *client) {
+	now, reconnects := time.Now(), c.conn.Stats().Reconnects
+	pause, longest := now.Sub(c.last), &l.kept
+	if c.cutOff || reconnects != c.reconnects {
+		longest = &l.lost
+	}
+	if c.worker {
+		longest.worker = max(longest.worker, pause)
+	} else {
+		longest.publisher = max(longest.publisher, pause)
+	}
+	if pause >= time.Second {
+		l.longPauses = fmt.Appendf(l.longPauses, "%s %s paused for %v; now on %s, lost its node: %t\n",
+			c.last.Format("15:04:05.000"), c.name, pause.Round(time.Millisecond), c.conn.ConnectedAddr(), longest == &l.lost)
+	}
+	c.last, c.reconnects = now, reconnects
 	c.done++
 }
 
-func (c *client) connectedTo(nodes []*node) bool {
+func (c *client) connectedTo(nodes ...*node) bool {
 	server, err := netip.ParseAddrPort(c.conn.ConnectedAddr())
 	return err == nil && slices.ContainsFunc(nodes, func(n *node) bool { return n.addr == server.Addr() })
 }
 
-// disturb notes that the clients of nodes are about to lose them.
-func (l *load) disturb(nodes ...*node) {
+// markCutOff notes that the clients of a node lose it without losing their connection.
+func (l *load) markCutOff(n *node) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, c := range l.clients {
-		c.disturbed = c.disturbed || c.connectedTo(nodes)
+		c.cutOff = c.connectedTo(n)
 	}
 }
 
@@ -170,7 +194,7 @@ func (l *load) awaitProgress(except ...*node) {
 	goals := make(map[*client]int)
 	l.mu.Lock()
 	for _, c := range l.clients {
-		if !c.connectedTo(except) {
+		if !c.connectedTo(except...) {
 			goals[c] = c.done + 10
 		}
 	}
@@ -181,14 +205,17 @@ func (l *load) awaitProgress(except ...*node) {
 	await(l.t, stall, "the clients to make progress", func() error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		var stalled []error
+		var stalled []string
 		for c, goal := range goals {
 			if c.done < goal {
-				stalled = append(stalled, fmt.Errorf("%s (%v %s) has been idle for %v; last error: %w",
+				stalled = append(stalled, fmt.Sprintf("%s (%v %s) has been idle for %v; last error: %v",
 					c.name, c.conn.Status(), c.conn.ConnectedAddr(), time.Since(c.last), c.lastErr))
 			}
 		}
-		return errors.Join(stalled...)
+		if len(stalled) > 0 {
+			return errors.New(strings.Join(stalled, "\n"))
+		}
+		return nil
 	})
 }
 
@@ -200,17 +227,10 @@ func (l *load) takePauses() (kept, lost pauses) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, c := range l.clients {
-		p := &kept
-		if c.disturbed {
-			p = &lost
-		}
-		if c.worker {
-			p.worker = max(p.worker, c.pause)
-		} else {
-			p.publisher = max(p.publisher, c.pause)
-		}
-		c.pause, c.disturbed = 0, false
+		c.cutOff = false
 	}
+	kept, lost = l.kept, l.lost
+	l.kept, l.lost = pauses{}, pauses{}
 	return kept, lost
 }
 
