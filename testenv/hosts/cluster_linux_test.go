@@ -194,7 +194,7 @@ func (n *node) get(path string) ([]byte, error) {
 
 // A member is an entry of /members.
 type member struct {
-	ID           string
+	ID, Gossip   string
 	Votes, Leads []int
 }
 

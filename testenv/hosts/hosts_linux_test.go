@@ -174,6 +174,14 @@ func (s *scenario) cutOff(n *node) {
 	})
 	s.load.awaitProgress(n)
 	for _, other := range s.except(n) {
+		// By then its Raft connections and routes have timed out too, and have to be opened again.
+		await(s.t, stall, other.name+" to see "+n.name+" fail", func() error {
+			members, err := other.members()
+			if slices.ContainsFunc(members, func(m member) bool { return m.ID == n.name && m.Gossip == "alive" }) {
+				return errors.New("gossip reports it alive")
+			}
+			return err
+		})
 		await(s.t, stall, "ok-to-stop to protect the majority on "+other.name, func() error {
 			err := s.okToStop(other)
 			if err == nil {
