@@ -86,6 +86,7 @@ type timings struct {
 	pushPull    time.Duration // between two full exchanges with a random member
 	dial        time.Duration // deadline of a TCP exchange
 	reclaim     time.Duration // how long an address must be dead before its name may move
+	reap        time.Duration // how long a failed member stays listed once the owner has forgotten it
 	reconnect   time.Duration // between two attempts to reach a failed member
 	broadcast   time.Duration // longest wait until our own news is on its way
 	leaveDelay  time.Duration // pause after a leave, so that it travels before we stop answering
@@ -96,8 +97,8 @@ type timings struct {
 	keepRefusal time.Duration // how long a refusal stays in Conflicts after it last happened
 }
 
-// timingsOf returns the timings of a profile. The reclaim time of 30 s lets a node return under a new address
-// long before Serf forgets the old one (24 h), yet not while it may only be slow.
+// timingsOf returns the timings of a profile. The reclaim time is short because a restarted container usually has
+// a new address; a node that is only slow refutes the suspicion before it is declared dead.
 func timingsOf(p Profile) (timings, error) {
 	switch p {
 	case LAN, "":
@@ -105,7 +106,7 @@ func timingsOf(p Profile) (timings, error) {
 			memberlist: memberlist.DefaultLANConfig,
 			suspicion:  4, probe: time.Second, probeWait: 500 * time.Millisecond,
 			gossip: 200 * time.Millisecond, pushPull: 30 * time.Second, dial: 5 * time.Second,
-			reclaim: 30 * time.Second, reconnect: 30 * time.Second,
+			reclaim: time.Second, reap: 30 * time.Second, reconnect: 30 * time.Second,
 			broadcast: 5 * time.Second, leaveDelay: time.Second,
 			reconcile: 10 * time.Second, firstRetry: 250 * time.Millisecond, lastRetry: 5 * time.Second,
 			audit: 5 * time.Second, keepRefusal: time.Minute,
@@ -115,7 +116,7 @@ func timingsOf(p Profile) (timings, error) {
 			memberlist: memberlist.DefaultLocalConfig,
 			suspicion:  2, probe: 200 * time.Millisecond, probeWait: 100 * time.Millisecond,
 			gossip: 20 * time.Millisecond, pushPull: time.Second, dial: time.Second,
-			reclaim: 300 * time.Millisecond, reconnect: time.Second,
+			reclaim: 300 * time.Millisecond, reap: 300 * time.Millisecond, reconnect: time.Second,
 			broadcast: time.Second, leaveDelay: 50 * time.Millisecond,
 			reconcile:  500 * time.Millisecond,
 			firstRetry: 20 * time.Millisecond, lastRetry: 200 * time.Millisecond,
@@ -274,7 +275,7 @@ func (c *Config) serfConfig(t *timings, tags map[string]string, log io.Writer) (
 	// Serf's own resolution stops the side that a majority does not know, which may be the one with the data.
 	sc.EnableNameConflictResolution = false
 	sc.ReconnectInterval, sc.ReapInterval = t.reconnect, t.reconcile
-	sc.ReconnectTimeoutOverride = reaper{c.Forgotten, t.reclaim}
+	sc.ReconnectTimeoutOverride = reaper{c.Forgotten, t.reap}
 	sc.BroadcastTimeout = t.broadcast
 	sc.LeavePropagateDelay = t.leaveDelay
 	return sc, nil
