@@ -55,6 +55,10 @@ func (l serverLog) Warnf(format string, v ...any) {
 
 // Errorf implements nats-server's Logger.
 func (l serverLog) Errorf(format string, v ...any) {
+	if strings.HasPrefix(format, "Error trying to connect to route") && len(l.hub.live.Load().Routes) == 0 {
+		l.logger.Debugf(format, v...) // one per connection of the route; keepRoute logs one line
+		return
+	}
 	cfg := &l.hub.plan.cfg
 	if cfg.RouteTLS != nil && cfg.OnRouteRejected != nil && aboutRoute(format) {
 		switch {
