@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -132,6 +133,21 @@ func TestForgottenNodeRejoinsWithItsData(t *testing.T) {
 	g.members("n1- n2 n3 n4", "n1", "n2")
 	g.lists("n1", "n2", "n3", "n4")
 	l.end(t)
+}
+
+// Gossip cannot name a replica that replaces a corrupt one, and the registry row that could is gone.
+func TestForgottenNodeRejoinsWithCorruptReplicas(t *testing.T) {
+	t.Parallel()
+	g := newGang(t, func(cfg *node.Config) { cfg.Membership.Stable = time.Hour })
+	g.found("n1", "n2", "n3")
+	g.launch("n4")
+	g.terminate("n1")
+	g.lists("n2", "n3", "n4")
+	for _, group := range []string{"0", "1"} {
+		g.must(os.RemoveAll(filepath.Join(g.nodes["n1"].cfg.DataDir, "groups", group, "log")))
+	}
+	g.must(g.nodes["n1"].Start(bounded(t)))
+	g.members("n1- n2 n3 n4", "n1", "n2")
 }
 
 // stopCheck returns why a node says that another must not stop, or "" if it may.

@@ -66,7 +66,7 @@ func (n *Node) groupObstacle(g *replication.Group, id string, s *survey, unavail
 	r, ok := s.groups[g.ID()]
 	if leader := g.Status().Leader; !ok && s.outdated[leader] {
 		return fmt.Sprintf("group %d is led by %s, whose version cannot report on its replicas; "+
-			"run holdfast cluster transfer --group %d --to %s first", g.ID(), leader, g.ID(), n.cfg.NodeID)
+			"move it to an upgraded voter with holdfast cluster transfer", g.ID(), leader)
 	}
 	if !ok {
 		return fmt.Sprintf("group %d has no reachable leader", g.ID())

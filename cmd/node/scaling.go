@@ -141,6 +141,7 @@ func (n *Node) votesAreFixed() bool {
 // arrive keeps the node from reporting ready until it has caught up in every group and has the vote that is due to it.
 func (n *Node) arrive(ctx context.Context) {
 	n.warnOfEvenSize()
+	mayVote := time.Now().Add(n.cfg.timeouts().Heartbeat)
 	// The second pass covers what was written during the first, which may have been a long snapshot transfer.
 	for range 2 {
 		for _, g := range n.host.Groups() {
@@ -149,6 +150,10 @@ func (n *Node) arrive(ctx context.Context) {
 			n.every(ctx, scalingPoll, func() bool { return !n.catchUp(ctx, g) })
 		}
 	}
+	// A replica neither votes nor takes over for one heartbeat timeout after it starts. If the leader were stopped
+	// in that time, its transfer could fail.
+	n.scaling.joining.Store(new("the node cannot vote yet"))
+	n.every(ctx, scalingPoll, func() bool { return n.voters(replication.Metadata) > 1 && time.Now().Before(mayVote) })
 	wait, cancel := context.WithTimeout(ctx, promotionTimeout)
 	defer cancel()
 	n.every(wait, scalingPoll, func() bool {
