@@ -14,7 +14,7 @@ import (
 )
 
 // forgetAfter is how long docs/clustering.md says that a cluster remembers a node that is gone.
-const forgetAfter = 30 * time.Second
+const forgetAfter = 40 * time.Second
 
 // A scenario is the life of one cluster under load.
 type scenario struct {
@@ -194,6 +194,7 @@ func (s *scenario) cutOff(n *node) {
 		})
 	}
 	s.reconnect(n.host)
+	s.load.awaitHealed()
 }
 
 // killLeader kills the leader for good and starts a replacement once the other two serve all clients.

@@ -26,6 +26,9 @@ const (
 	publishEvery = 25 * time.Millisecond
 	// ackWait is the default time after which a message is redelivered.
 	ackWait = 30 * time.Second
+	// maxIdle separates a pause from a stall. A worker whose pull was lost recovers on its own after 30 s, when it
+	// has missed two heartbeats, so the limit must be lower than that.
+	maxIdle = 25 * time.Second
 )
 
 // A client is a publisher or a worker with a connection of its own. All its options are the defaults.
@@ -37,8 +40,9 @@ type client struct {
 	// Guarded by load.mu.
 	done       int // messages
 	last       time.Time
-	reconnects uint64 // at the last message
-	cutOff     bool   // its node was cut off in this step
+	reconnects uint64    // at the last message
+	cutOff     bool      // its node was cut off in this step
+	healed     time.Time // when its connection worked again after that
 	lastErr    error
 }
 
@@ -55,6 +59,7 @@ type load struct {
 	delivered  map[string][]uint64 // payload → sequence of each delivery
 	retries    int
 	kept, lost pauses // in this step
+	stalls     []string
 	longPauses []byte // lines for pauses.log
 }
 
@@ -170,6 +175,10 @@ func (l *load) advance(c *client) {
 		l.longPauses = fmt.Appendf(l.longPauses, "%s %s paused for %v; now on %s, lost its node: %t\n",
 			c.last.Format("15:04:05.000"), c.name, pause.Round(time.Millisecond), c.conn.ConnectedAddr(), longest == &l.lost)
 	}
+	if idle := min(pause, now.Sub(c.healed)); idle >= maxIdle && (!c.cutOff || !c.healed.IsZero()) {
+		l.stalls = append(l.stalls, fmt.Sprintf("%s was idle for %v until %s, although it could reach the cluster",
+			c.name, idle, now.Format(time.TimeOnly)))
+	}
 	c.last, c.reconnects = now, reconnects
 	c.done++
 }
@@ -184,7 +193,29 @@ func (l *load) markCutOff(n *node) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, c := range l.clients {
-		c.cutOff = c.connectedTo(n)
+		c.cutOff, c.healed = c.connectedTo(n), time.Time{}
+	}
+}
+
+// awaitHealed waits until the connections that were cut off work again. TCP doubles its pause between
+// retransmissions, so that can take as long again as the outage, whatever the node does.
+func (l *load) awaitHealed() {
+	var flushes sync.WaitGroup
+	defer flushes.Wait()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, c := range l.clients {
+		if !c.cutOff {
+			continue
+		}
+		flushes.Go(func() {
+			if err := c.conn.FlushTimeout(2 * stall); err != nil {
+				l.t.Errorf("%s cannot reach its node after the partition: %v", c.name, err)
+			}
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			c.healed = time.Now()
+		})
 	}
 }
 
@@ -247,10 +278,14 @@ func (l *load) drain() {
 	})
 }
 
-// check fails unless every acknowledged message was stored once and delivered unchanged. The queue must be drained.
+// check fails unless every acknowledged message was stored once and delivered unchanged, and no client stalled.
+// The queue must be drained.
 func (l *load) check() (summary string, payloadBytes int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	for _, text := range l.stalls {
+		l.t.Error(text)
+	}
 	var lost, duplicated []string
 	redelivered := 0
 	for payload, sequence := range l.acked {
