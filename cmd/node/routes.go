@@ -34,7 +34,7 @@ func (n *Node) keepRoutes(ctx context.Context) {
 		if maps.Equal(peers, applied) && failed == nil {
 			return true
 		}
-		err := n.hub.SetPeers(peers)
+		err := n.hub.SetPeers(peers) //nolint:contextcheck // dialing ends with the hub
 		if err == nil {
 			applied, failed = peers, nil
 		} else if (failed == nil || !maps.Equal(peers, failed)) && ctx.Err() == nil {

@@ -101,7 +101,8 @@ func (c Config) validate() error {
 		return fmt.Errorf("%w: server name %q contains white space", ErrConfig, c.ServerName)
 	case strings.ContainsAny(c.ClusterName, " \t\r\n"):
 		return fmt.Errorf("%w: cluster name %q contains white space", ErrConfig, c.ClusterName)
-	case c.ClusterID != nil && (c.RouteTLS == nil || c.RouteTLS.GetCertificate == nil || c.RouteTLS.GetClientCertificate == nil):
+	case c.ClusterID != nil &&
+		(c.RouteTLS == nil || c.RouteTLS.GetCertificate == nil || c.RouteTLS.GetClientCertificate == nil):
 		return fmt.Errorf("%w: ClusterID needs RouteTLS with GetCertificate and GetClientCertificate", ErrConfig)
 	case c.RouteListen != "" && c.ClusterName == "":
 		return fmt.Errorf("%w: route listen %s needs a cluster name", ErrConfig, c.RouteListen)

@@ -62,7 +62,7 @@ func (h *Hub) SetPeers(peers map[string]string) error {
 	}
 	for name, addr := range peers {
 		if _, ok := h.peers[name]; !ok && name != h.ServerName() {
-			ctx, cancel := context.WithCancel(h.ctx) //nolint:gosec // canceled above, or with h.ctx
+			ctx, cancel := context.WithCancel(h.ctx)
 			h.peers[name] = peer{addr, cancel}
 			h.wg.Go(func() { h.keepRoute(ctx, name, addr) })
 		}

@@ -106,9 +106,9 @@ func standIn(t *testing.T) (addr string, connects *atomic.Int32) {
 			if err != nil {
 				return
 			}
-			fmt.Fprint(conn, "INFO {\"server_name\":\"gone\"}\r\n")
+			_, _ = fmt.Fprint(conn, "INFO {\"server_name\":\"gone\"}\r\n")
 			_, _ = bufio.NewReader(conn).ReadString('\n')
-			fmt.Fprint(conn, "-ERR 'Authorization Violation'\r\n")
+			_, _ = fmt.Fprint(conn, "-ERR 'Authorization Violation'\r\n")
 			conn.Close()
 			connects.Add(1)
 		}
@@ -140,7 +140,7 @@ func TestSilentRouteIsDropped(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	fmt.Fprint(conn, `CONNECT {"name":"X","cluster":"c"}`+"\r\n"+`INFO {"server_id":"X","server_name":"x","route_pool_size":3}`+"\r\n")
+	_, _ = fmt.Fprint(conn, `CONNECT {"name":"X","cluster":"c"}`+"\r\n"+`INFO {"server_id":"X","server_name":"x","route_pool_size":3}`+"\r\n")
 	routes := func(want int) func() bool {
 		return func() bool { names, _ := h.RouteNames(); return len(names) == want }
 	}

@@ -164,7 +164,7 @@ func hashCertificates(sum hash.Hash, key string, value any) {
 		}
 	case string:
 		if key == "cert_file" || key == "key_file" || key == "ca_file" {
-			content, _ := os.ReadFile(v) //nolint:gosec // the operator's file; nats-server reports read errors
+			content, _ := os.ReadFile(v) // nats-server reports read errors
 			_, _ = sum.Write(content)
 		}
 	}

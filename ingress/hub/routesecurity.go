@@ -125,7 +125,8 @@ func (h *Hub) dropUnverifiedRoutes(ctx context.Context) error {
 			err = h.probe(ctx, name, p.addr)
 		}
 		if now, _ := h.RouteNames(); err != nil && slices.Contains(now, name) {
-			h.log.Warn("a routed server failed verification; reconnecting all routes", zap.String("node", name), zap.Error(err))
+			h.log.Warn("a routed server failed verification; reconnecting all routes",
+				zap.String("node", name), zap.Error(err))
 			return h.closeRoutes()
 		}
 	}

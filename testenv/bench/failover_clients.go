@@ -104,7 +104,7 @@ func (c *clients) startPublisher(ctx context.Context, url string) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) //nolint:gosec // called by close
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	c.cleanup = append(c.cleanup, cancel)
 	c.wg.Go(func() {
 		tick := time.NewTicker(publishEvery)
