@@ -40,6 +40,7 @@ type client struct {
 	// Guarded by load.mu.
 	done       int // messages
 	last       time.Time
+	server     string    // at the last message
 	reconnects uint64    // at the last message
 	cutOff     bool      // its node was cut off in this step
 	healed     time.Time // when its connection worked again after that
@@ -53,8 +54,11 @@ type load struct {
 	stopping   chan struct{}
 	stop       func() // stops the publishers
 
+	clients []*client // used only by the test's goroutine
+
+	// mu is never held during a call on a connection. Such a call blocks while the connection dials a host that is
+	// gone, and would pause all other clients.
 	mu         sync.Mutex
-	clients    []*client
 	acked      map[string]uint64   // payload → sequence in the publish acknowledgement
 	delivered  map[string][]uint64 // payload → sequence of each delivery
 	retries    int
@@ -115,8 +119,6 @@ func (l *load) attach(nodes ...*node) {
 func (l *load) addClient(n *node, c *client) (*client, jetstream.JetStream) {
 	conn, js := l.connect(n.addr.String())
 	c.conn, c.last = conn, time.Now()
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	l.clients = append(l.clients, c)
 	return c, js
 }
@@ -137,31 +139,36 @@ func (l *load) publish(c *client, js jetstream.JetStream) {
 		l.mu.Lock()
 		if c.lastErr = err; err == nil {
 			l.acked[payload] = ack.Sequence
-			l.advance(c)
-			n++
 		} else {
 			l.retries++
 		}
 		l.mu.Unlock()
+		if err == nil {
+			l.advance(c)
+			n++
+		}
 	}
 }
 
 func (l *load) work(c *client, m jetstream.Msg) {
-	meta, err := m.Metadata()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if c.lastErr = err; err != nil {
-		return
+	var sequence uint64 // 0 matches no acknowledgement
+	if meta, err := m.Metadata(); err == nil {
+		sequence = meta.Sequence.Stream
 	}
 	payload := string(m.Data())
-	l.delivered[payload] = append(l.delivered[payload], meta.Sequence.Stream)
+	l.mu.Lock()
+	l.delivered[payload] = append(l.delivered[payload], sequence)
+	l.mu.Unlock()
+	_ = m.Ack() // if it fails, the message is redelivered
 	l.advance(c)
-	c.lastErr = m.Ack()
 }
 
-// advance notes that a client has handled a message. l.mu must be held.
+// advance notes that a client has handled a message.
 func (l *load) advance(c *client) {
-	now, reconnects := time.Now(), c.conn.Stats().Reconnects
+	reconnects, server := c.conn.Stats().Reconnects, c.conn.ConnectedAddr()
+	now := time.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	pause, longest := now.Sub(c.last), &l.kept
 	if c.cutOff || reconnects != c.reconnects {
 		longest = &l.lost
@@ -173,13 +180,13 @@ func (l *load) advance(c *client) {
 	}
 	if pause >= time.Second {
 		l.longPauses = fmt.Appendf(l.longPauses, "%s %s paused for %v; now on %s, lost its node: %t\n",
-			c.last.Format("15:04:05.000"), c.name, pause.Round(time.Millisecond), c.conn.ConnectedAddr(), longest == &l.lost)
+			c.last.Format("15:04:05.000"), c.name, pause.Round(time.Millisecond), server, longest == &l.lost)
 	}
 	if idle := min(pause, now.Sub(c.healed)); idle >= maxIdle && (!c.cutOff || !c.healed.IsZero()) {
 		l.stalls = append(l.stalls, fmt.Sprintf("%s was idle for %v until %s, although it could reach the cluster",
 			c.name, idle, now.Format(time.TimeOnly)))
 	}
-	c.last, c.reconnects = now, reconnects
+	c.last, c.reconnects, c.server = now, reconnects, server
 	c.done++
 }
 
@@ -190,10 +197,11 @@ func (c *client) connectedTo(nodes ...*node) bool {
 
 // markCutOff notes that the clients of a node lose it without losing their connection.
 func (l *load) markCutOff(n *node) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	for _, c := range l.clients {
-		c.cutOff, c.healed = c.connectedTo(n), time.Time{}
+		cutOff := c.connectedTo(n)
+		l.mu.Lock()
+		c.cutOff, c.healed = cutOff, time.Time{}
+		l.mu.Unlock()
 	}
 }
 
@@ -223,13 +231,13 @@ func (l *load) awaitHealed() {
 func (l *load) awaitProgress(except ...*node) {
 	l.t.Helper()
 	goals := make(map[*client]int)
-	l.mu.Lock()
 	for _, c := range l.clients {
 		if !c.connectedTo(except...) {
+			l.mu.Lock()
 			goals[c] = c.done + 10
+			l.mu.Unlock()
 		}
 	}
-	l.mu.Unlock()
 	if len(goals) == 0 {
 		l.t.Fatal("no client is connected to a node that could serve it")
 	}
@@ -239,8 +247,8 @@ func (l *load) awaitProgress(except ...*node) {
 		var stalled []string
 		for c, goal := range goals {
 			if c.done < goal {
-				stalled = append(stalled, fmt.Sprintf("%s (%v %s) has been idle for %v; last error: %v",
-					c.name, c.conn.Status(), c.conn.ConnectedAddr(), time.Since(c.last), c.lastErr))
+				stalled = append(stalled, fmt.Sprintf("%s, last on %s, has been idle for %v; last error: %v",
+					c.name, c.server, time.Since(c.last), c.lastErr))
 			}
 		}
 		if len(stalled) > 0 {
