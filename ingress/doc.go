@@ -76,7 +76,8 @@
 // are ended with "409 Leadership Change", and publishes are answered "outcome unknown" 500 ms later.
 //
 // After any other change the new leader wakes the workers (wake.go). It learns of them from the other nodes, each of
-// which watches the pulls of its own clients (watch.go).
+// which watches the pulls of its own clients (watch.go). A node also wakes its own workers when it can reach a
+// leader again after it could reach none (probe.go).
 //
 // # Graceful shutdown without a successor
 //

@@ -56,7 +56,7 @@ type Config struct {
 	AwaitSuccessor func(ctx context.Context, group uint32, term uint64, pulls bool) error
 	// CollectWorkers calls page, possibly concurrently, with everything that Workers returns on each node of a group,
 	// this one included. It keeps trying an unreachable node until ctx ends. nil = workers are not watched or woken.
-	CollectWorkers func(ctx context.Context, group uint32, term uint64, page func([]byte))
+	CollectWorkers func(ctx context.Context, group uint32, page func([]byte))
 	// Subscribers counts the subscriptions of an account that a subject matches, in the whole cluster. It is required
 	// with CollectWorkers.
 	Subscribers func(account, subject string) int
@@ -171,7 +171,10 @@ func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
 		}
 	}
 	s.tasks.Go(s.retryHeld)
-	s.tasks.Go(s.sweepInboxes)
+	if cfg.CollectWorkers != nil {
+		s.tasks.Go(s.sweepInboxes)
+		s.tasks.Go(s.watchLeaders)
+	}
 	s.tasks.Go(func() { s.limbo.run(ctx) })
 	return s, nil
 }

@@ -53,7 +53,7 @@ func (e *engine) wakeWorkers() {
 	e.q.push(event{kind: evRun, fn: (*engine).extendWindows})
 	e.tasks.Go(func() { e.woken.Store(sleep(e.ctx, collectFor)) })
 	var woken sync.Map // several nodes may report the same inbox
-	s.cfg.CollectWorkers(e.ctx, e.group, e.term.Number(), func(page []byte) {
+	s.cfg.CollectWorkers(e.ctx, e.group, func(page []byte) {
 		var workers []inboxes.Worker
 		if err := gob.NewDecoder(bytes.NewReader(page)).Decode(&workers); err != nil {
 			e.log.Warn("cannot decode a node's list of workers; they will resume late", zap.Error(err))

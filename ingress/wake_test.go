@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,9 +14,10 @@ func watching(alive *[]*node) Config {
 	return Config{
 		Voters:      func(uint32) int { return 3 },
 		Subscribers: func(string, string) int { return 2 },
-		CollectWorkers: func(_ context.Context, group uint32, term uint64, each func([]byte)) {
+		CollectWorkers: func(_ context.Context, group uint32, each func([]byte)) {
+			const round = 1
 			for _, n := range *alive {
-				for page, _ := n.srv.Workers(group, term); page != nil; page, _ = n.srv.Workers(group, term) {
+				for page, _ := n.srv.Workers(group, round); page != nil; page, _ = n.srv.Workers(group, round) {
 					each(page)
 				}
 			}
@@ -69,13 +71,31 @@ func TestCutOffNodeRejectsPullsAndWakesItsWorkersAfterwards(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
 		n1.stream(nil)
+		var cutOff atomic.Bool
 		cfg := watching(nil)
-		cfg.Subscribers = func(string, string) int { return 1 }
+		cfg.Subscribers = func(_, subject string) int {
+			if cutOff.Load() || !jsapi.SubjectMatches("$JS.API.CONSUMER.MSG.NEXT.S.*", subject) {
+				return 1
+			}
+			return 2
+		}
 		n2 := n1.w.node("n2", cfg)
-		worker, missing := n2.pull("C", consumePull), n2.send("$JS.API.CONSUMER.MSG.NEXT.none.C", "", "")
-		n2.srv.WakeLocalWorkers(1)
-		n2.wantStatuses(worker, "503 Nats-Subject: "+nextSubject, leadershipChange("10"), "408 Request Timeout")
-		n2.wantStatuses(missing, "503 Nats-Subject: $JS.API.CONSUMER.MSG.NEXT.none.C")
+		const noResponders = "503 Nats-Subject: $JS.API.CONSUMER.MSG.NEXT."
+		before, refilled := n2.pull("C", consumePull), n2.pull("C", consumePull)
+		for _, name := range []string{"none.C", "S", "S.C.x"} {
+			n2.wantStatuses(n2.send("$JS.API.CONSUMER.MSG.NEXT."+name, "", ""), noResponders+name)
+		}
+		pass(time.Second)
+		cutOff.Store(true)
+		during := n2.pull("C", consumePull)
+		pass(10 * time.Second)
+		n2.wantStatuses(before)
+		cutOff.Store(false)
+		pullThrough(refilled, consumePull, n2)
+		pass(10 * time.Second)
+		n2.wantStatuses(before, leadershipChange("10"), "408 Request Timeout")
+		n2.wantStatuses(during, noResponders+"S.C", leadershipChange("10"), "408 Request Timeout")
+		n2.wantStatuses(refilled)
 	})
 }
 

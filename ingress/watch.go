@@ -4,10 +4,8 @@ import (
 	"bytes"
 	"context"
 	"encoding/gob"
-	"math"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -35,7 +33,7 @@ type pullWatcher struct {
 	registries []inboxes.Registry // by group
 	warn       sync.Once
 	lookups    chan struct{} // one slot per pull that waits for the directory
-	rounds     atomic.Uint64 // calls of WakeLocalWorkers
+	probes     []leaderProbe // by group
 
 	mu      sync.Mutex
 	groups  map[nameKey]uint32 // valid until changed is closed
@@ -45,7 +43,7 @@ type pullWatcher struct {
 func newPullWatcher(groups uint32, meta Meta) *pullWatcher {
 	return &pullWatcher{
 		registries: make([]inboxes.Registry, groups+1), groups: make(map[nameKey]uint32), changed: meta.Changed(),
-		lookups: make(chan struct{}, maxLookups),
+		lookups: make(chan struct{}, maxLookups), probes: make([]leaderProbe, groups+1),
 	}
 }
 
@@ -67,8 +65,9 @@ func (s *Server) watchPull(a *account, prefix string, m *Msg) {
 		return
 	}
 	stream, _, _ := strings.Cut(strings.TrimPrefix(m.Subject, prefix+nextPrefix), ".")
-	known := s.notePull(a, stream, m)
-	if s.cfg.Subscribers(a.Name, m.Subject) <= 1 {
+	lost := s.cfg.Subscribers(a.Name, m.Subject) <= 1
+	known := s.notePull(a, stream, m, lost)
+	if lost {
 		a.noResponders(m)
 		return
 	}
@@ -86,19 +85,25 @@ func (s *Server) watchPull(a *account, prefix string, m *Msg) {
 		ctx, cancel := context.WithTimeout(s.ctx, s.cfg.HoldFor)
 		defer cancel()
 		if s.cfg.ReadIndex(ctx, 0) == nil {
-			s.notePull(a, stream, m)
+			s.notePull(a, stream, m, false)
 		}
 	})
 }
 
 // notePull remembers the inbox of a pull. It returns false if the stream does not exist.
-func (s *Server) notePull(a *account, stream string, m *Msg) bool {
+func (s *Server) notePull(a *account, stream string, m *Msg, lost bool) bool { //nolint:revive // flag-parameter: a fact
 	group, ok := s.groupOf(nameKey{a.Name, stream})
 	if !ok {
 		return false
 	}
 	q, _ := jsapi.ParseNextRequest(m.Data) // the leader reports a bad request
-	if !s.watcher.registries[group].Note(inboxes.Inbox{Account: a.Name, Subject: m.Reply}, describePull(&q), time.Now()) {
+	p := describePull(&q)
+	p.Lost = lost
+	s.watcher.probes[group].offer(nameKey{a.Name, stream})
+	if lost {
+		s.probeLeader(group) // an outage may be shorter than probeEvery
+	}
+	if !s.watcher.registries[group].Note(inboxes.Inbox{Account: a.Name, Subject: m.Reply}, p, time.Now()) {
 		s.watcher.warn.Do(func() {
 			s.log.Warn("too many workers, or a reply subject is too long; some will resume late after a leader crash",
 				zap.Int("max_workers", inboxes.Max), zap.Int("max_subject_bytes", inboxes.MaxSubject))
@@ -143,28 +148,17 @@ func (s *Server) sweepInboxes() {
 	}
 }
 
-// Workers returns the next page of this node's workers for the leader of a group in a term, or nil after the last.
-func (s *Server) Workers(group uint32, term uint64) ([]byte, error) {
+// Workers returns the next page of this node's workers in a group, or nil after the last. A new round starts
+// again with the first page.
+func (s *Server) Workers(group uint32, round uint64) ([]byte, error) {
 	if group > s.cfg.Groups {
 		return nil, record.ErrNotFound
 	}
-	workers := s.watcher.registries[group].Report(term, workersPerPage, s.subscribed)
+	workers := s.watcher.registries[group].Report(round, workersPerPage, time.Now(), s.subscribed)
 	if len(workers) == 0 {
 		return nil, nil
 	}
 	var page bytes.Buffer
 	err := gob.NewEncoder(&page).Encode(workers) // subjects need not be UTF-8, which JSON requires
 	return page.Bytes(), err
-}
-
-// WakeLocalWorkers ends the pulls of this node's workers in a group, after the node was cut off from its leader.
-func (s *Server) WakeLocalWorkers(group uint32) {
-	if group > s.cfg.Groups {
-		return
-	}
-	// Report lists a worker once per number, and these numbers are never terms.
-	round := math.MaxUint64 - s.watcher.rounds.Add(1)
-	for _, w := range s.watcher.registries[group].Report(round, inboxes.Max, s.subscribed) {
-		s.endPulls(w.Inbox, w.Pull)
-	}
 }

@@ -63,7 +63,6 @@ func (n *Node) startIngress(context.Context) error {
 	n.host.Transport().Handle(callClaim, n.onClaim)
 	n.host.Transport().Handle(callWorkers, n.onWorkers)
 	close(n.ready)
-	n.wg.Go(func() { n.watchLeaderRoutes(n.ctx) })
 	return nil
 }
 

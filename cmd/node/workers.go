@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -14,7 +15,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// callWorkers asks a node for the next page of its workers; the payload is the leader's term. See
+// callWorkers asks a node for the next page of its workers; the payload is a round number. See
 // ingress.Server.Workers.
 const callWorkers = callClaim + 1
 
@@ -27,10 +28,11 @@ const (
 
 // collectWorkers implements ingress.Config.CollectWorkers. A node that is cut off is asked until it is back or is no
 // longer a member: its clients have lost their pulls too.
-func (n *Node) collectWorkers(ctx context.Context, group uint32, term uint64, page func([]byte)) {
+func (n *Node) collectWorkers(ctx context.Context, group uint32, page func([]byte)) {
 	g := n.host.Group(group)
-	payload := binary.BigEndian.AppendUint64(nil, term)
 	ask := func(id string) error {
+		// Each attempt is a new round, so a page whose reply was lost is sent again.
+		payload := binary.BigEndian.AppendUint64(nil, rand.Uint64()) //nolint:gosec // not a secret
 		for {
 			call, cancel := context.WithTimeout(ctx, workersTimeout)
 			reply, err := n.host.Transport().Call(call, id, group, callWorkers, payload)
@@ -57,7 +59,7 @@ func (n *Node) collectWorkers(ctx context.Context, group uint32, term uint64, pa
 // onWorkers answers callWorkers.
 func (n *Node) onWorkers(_ context.Context, _ string, group uint32, payload []byte) ([]byte, error) {
 	if len(payload) != 8 {
-		return nil, fmt.Errorf("%w: term of %d bytes", record.ErrFormat, len(payload))
+		return nil, fmt.Errorf("%w: round of %d bytes", record.ErrFormat, len(payload))
 	}
 	return n.server.Workers(group, binary.BigEndian.Uint64(payload))
 }

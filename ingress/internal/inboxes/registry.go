@@ -17,6 +17,8 @@ const (
 	Grace = 2 * time.Second
 	// recheck is how often an inbox that had a subscriber is checked again.
 	recheck = 30 * time.Second
+	// sameOutage is how close a leader's and this node's attempts to wake a worker are when they have one cause.
+	sameOutage = time.Second
 )
 
 // Inbox is a reply subject in an account.
@@ -30,6 +32,8 @@ type Pull struct {
 	Heartbeat bool
 	// Keep is how long the inbox is remembered after the request.
 	Keep time.Duration
+	// Lost is set if the request reached no leader.
+	Lost bool
 }
 
 // Worker is an inbox and its first request, which for a continuous consumer has the full size of its buffer.
@@ -43,8 +47,9 @@ type entry struct {
 	seen, checked time.Time
 	// batch and bytes are the largest request since Reset number resets.
 	batch, bytes, resets int
-	// reported is the last term for which Report returned the inbox.
-	reported uint64
+	// reported and taken are when Report and TakeStale last covered the inbox; round is the round of that report.
+	reported, taken time.Time
+	round           uint64
 }
 
 // Registry holds the inboxes of one group. The zero value is empty. It is safe for concurrent use.
@@ -70,15 +75,19 @@ func (r *Registry) Note(in Inbox, p Pull, now time.Time) bool {
 		e = &entry{first: p}
 		r.entries[in] = e
 	}
-	if e.resets != r.resets {
+	if e.resets != r.resets || p.Lost {
 		e.batch, e.bytes, e.resets = 0, 0, r.resets
 	}
 	e.seen, e.first.Keep = now, max(e.first.Keep, p.Keep)
+	if p.Lost {
+		e.taken = time.Time{} // it was woken too early, so the leader has to do it again
+		return true
+	}
 	e.batch, e.bytes = max(e.batch, p.Batch), max(e.bytes, p.Bytes)
 	return true
 }
 
-// Reset marks the start of a term on this node, for Refilled.
+// Reset marks the requests noted so far as lost.
 func (r *Registry) Reset() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -90,11 +99,16 @@ func (r *Registry) Refilled(w Worker) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e := r.entries[w.Inbox]
-	return e != nil && e.resets == r.resets && e.batch >= w.Pull.Batch && e.bytes >= w.Pull.Bytes
+	return e != nil && r.refilled(e, w.Pull)
 }
 
-// Report returns up to limit workers that have a subscriber and were not yet reported for the term.
-func (r *Registry) Report(term uint64, limit int, subscribed func(Inbox) bool) []Worker {
+func (r *Registry) refilled(e *entry, full Pull) bool {
+	return e.resets == r.resets && e.batch >= full.Batch && e.bytes >= full.Bytes
+}
+
+// Report returns, for a leader to wake, up to limit workers that have a subscriber and were not yet reported in the
+// round. It leaves out those that TakeStale has just returned.
+func (r *Registry) Report(round uint64, limit int, now time.Time, subscribed func(Inbox) bool) []Worker {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var out []Worker
@@ -102,8 +116,25 @@ func (r *Registry) Report(term uint64, limit int, subscribed func(Inbox) bool) [
 		if len(out) == limit {
 			break
 		}
-		if e.reported != term && subscribed(in) {
-			e.reported = term
+		if e.round != round && now.Sub(e.taken) > sameOutage && subscribed(in) {
+			e.round, e.reported = round, now
+			out = append(out, Worker{in, e.first})
+		}
+	}
+	return out
+}
+
+// TakeStale returns, for this node to wake, the workers that have not refilled since Reset. It leaves out those that
+// Report has just returned.
+func (r *Registry) TakeStale(now time.Time) []Worker {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var out []Worker
+	for in, e := range r.entries {
+		if now.Sub(e.reported) <= sameOutage {
+			continue
+		}
+		if e.taken = now; !r.refilled(e, e.first) {
 			out = append(out, Worker{in, e.first})
 		}
 	}

@@ -29,7 +29,7 @@ func TestSweepForgetsUnusedInboxes(t *testing.T) {
 	}
 }
 
-func TestReportListsEachWorkerOncePerTerm(t *testing.T) {
+func TestReportListsEachWorkerOncePerRound(t *testing.T) {
 	t.Parallel()
 	var r Registry
 	for i := range 5 {
@@ -37,13 +37,28 @@ func TestReportListsEachWorkerOncePerTerm(t *testing.T) {
 		r.Note(inbox(i), Pull{Batch: 250}, time.Now())
 	}
 	for _, step := range []struct {
-		term uint64
-		want int
+		round uint64
+		want  int
 	}{{7, 3}, {7, 2}, {7, 0}, {8, 3}} {
-		got := r.Report(step.term, 3, anySubscriber)
+		got := r.Report(step.round, 3, time.Now(), anySubscriber)
 		if len(got) != step.want || len(got) > 0 && got[0].Pull.Batch != 500 {
-			t.Fatalf("term %d: %+v, want %d workers with their first request", step.term, got, step.want)
+			t.Fatalf("round %d: %+v, want %d workers with their first request", step.round, got, step.want)
 		}
+	}
+}
+
+func TestOneOutageWakesAWorkerOnce(t *testing.T) {
+	t.Parallel()
+	var r Registry
+	now := time.Now()
+	r.Note(inbox(0), Pull{Batch: 500}, now)
+	r.Reset()
+	if local, leader := r.TakeStale(now), r.Report(1, 9, now, anySubscriber); len(local) != 1 || len(leader) != 0 {
+		t.Fatalf("this node first: it wakes %v and the leader %v", local, leader)
+	}
+	now = now.Add(2 * sameOutage)
+	if leader, local := r.Report(2, 9, now, anySubscriber), r.TakeStale(now); len(local) != 0 || len(leader) != 1 {
+		t.Fatalf("the leader first: it wakes %v and this node %v", leader, local)
 	}
 }
 

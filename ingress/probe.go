@@ -1,0 +1,66 @@
+package ingress
+
+import (
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// probeEvery is how often a node checks that its clients' pulls reach the leader of each group.
+const probeEvery = 100 * time.Millisecond
+
+// leaderProbe follows whether this node's hub knows the subscriptions of a group's leader, by one stream of the group.
+// They vanish when the leader dies or the route to it breaks, and with them the pulls of this node's clients.
+type leaderProbe struct {
+	mu     sync.Mutex
+	stream nameKey // zero until a client has pulled
+	lost   bool
+}
+
+// offer proposes a stream to probe.
+func (p *leaderProbe) offer(stream nameKey) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.stream.name == "" {
+		p.stream = nameKey{stream.account, strings.Clone(stream.name)}
+	}
+}
+
+// watchLeaders probes every group until the server closes.
+func (s *Server) watchLeaders() {
+	for sleep(s.ctx, probeEvery) {
+		for group := range s.cfg.Groups {
+			s.probeLeader(group + 1)
+		}
+	}
+}
+
+// probeLeader wakes this node's workers in a group when a leader can be reached again.
+func (s *Server) probeLeader(group uint32) {
+	p, workers := &s.watcher.probes[group], &s.watcher.registries[group]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.stream.name == "" {
+		return
+	}
+	if s.cfg.Subscribers(p.stream.account, jsapi.DefaultPrefix+nextPrefix+p.stream.name+".probe") > 1 {
+		if p.lost {
+			p.lost = false
+			for _, w := range workers.TakeStale(time.Now()) {
+				s.endPulls(w.Inbox, w.Pull)
+			}
+		}
+		return
+	}
+	if row, _ := s.dir.row(p.stream.account, p.stream.name); row.Phase != record.StreamLive || row.Group != group {
+		p.stream, p.lost = nameKey{}, false // the stream is gone, not the leader
+		return
+	}
+	if !p.lost {
+		p.lost = true
+		workers.Reset()
+	}
+}
