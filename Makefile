@@ -159,7 +159,7 @@ jepsen-compare: ## the same faults to Holdfast, JetStream and JetStream with syn
 
 CI_STAGES += security
 security: ## the cluster secret, rejected peers, reloads and the admin listener
-	go test -count=1 -timeout 5m -run '^TestSecurity' ./cmd/node/... ./cmd/holdfast ./ingress/hub
+	go test $(TEST_FLAGS) -run '^TestSecurity' ./cmd/node/... ./cmd/holdfast ./ingress/hub
 
 SOAK_STAGES += hosts
 .PHONY: hosts
