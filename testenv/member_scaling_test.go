@@ -138,6 +138,9 @@ func TestForgottenNodeRejoinsWithItsData(t *testing.T) {
 // Gossip cannot name a replica that replaces a corrupt one, and the registry row that could is gone.
 func TestForgottenNodeRejoinsWithCorruptReplicas(t *testing.T) {
 	t.Parallel()
+	if !fullSize {
+		t.Skip("takes about 20 s; set SOAK=1")
+	}
 	g := newGang(t, func(cfg *node.Config) { cfg.Membership.Stable = time.Hour })
 	g.found("n1", "n2", "n3")
 	g.launch("n4")
@@ -211,8 +214,8 @@ func TestReportsFollowAFailure(t *testing.T) {
 // forgotten.
 func TestDefaultsReplaceKilledVoters(t *testing.T) {
 	t.Parallel()
-	if os.Getenv("SOAK") != "1" {
-		t.Skip("takes about 45 s; set SOAK=1")
+	if !fullSize {
+		t.Skip("takes about 50 s; set SOAK=1")
 	}
 	g := newGang(t, func(cfg *node.Config) {
 		cfg.Profile, cfg.Membership = node.DefaultConfig().Profile, membership.Settings{}
