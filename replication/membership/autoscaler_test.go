@@ -374,3 +374,17 @@ func TestMajorityWithoutANode(t *testing.T) {
 		}
 	}
 }
+
+// Demoting n4 first would leave four voters, one of which may already be dead.
+func TestLeavingVoterGoesBeforeAHealthyOneIsDemoted(t *testing.T) {
+	t.Parallel()
+	s := Settings{}.WithDefaults()
+	v := view("n1V n2V n3V n4V n5V", Desired{Voters: []string{"n1", "n2", "n3"}, Followers: []string{"n4"}})
+	if c := Step(s, v); c.Kind != Remove || c.Server != "n5/a" {
+		t.Errorf("%v %s, want n5 removed", c.Kind, c.Server)
+	}
+	v.Elsewhere = map[string]uint32{"n5": 1}
+	if c := Step(s, v); c.Kind != None {
+		t.Errorf("%v %s while n5 waits for another group, want no change", c.Kind, c.Server)
+	}
+}

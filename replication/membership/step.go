@@ -149,7 +149,7 @@ func behind(s Settings, m *Member) string {
 // answer are no majority. Nobody could undo that: the group would have no leader.
 func shrink(s Settings, v *View) Change {
 	changes, waiting := leave(s, v)
-	changes = slices.Concat(replaced(v), demote(v), changes)
+	changes = slices.Concat(replaced(v), demote(s, v), changes)
 	slices.SortStableFunc(changes, func(a, b Change) int {
 		_, withoutA := v.without(s, a.Server)
 		_, withoutB := v.without(s, b.Server)
@@ -196,10 +196,15 @@ func replaced(v *View) (out []Change) {
 }
 
 // demote makes non-voters of voters that are to follow, once those that are to
-// vote do.
-func demote(v *View) (out []Change) {
+// vote do. A voter that answers keeps its vote while one that leaves the cluster has one: that node may be ended at
+// any moment.
+func demote(s Settings, v *View) (out []Change) {
+	leaving := slices.ContainsFunc(v.Members, func(m Member) bool { return m.Voter && !v.Desired.Has(m.Node) })
 	for i := range v.Members {
 		m := &v.Members[i]
+		if leaving && !m.Offline(s) {
+			continue
+		}
 		if m.Voter && slices.Contains(v.Desired.Followers, m.Node) && v.settled() && m.Node != v.Leader {
 			out = append(out, Change{Demote, m.Server, "node " + m.Node + " is to follow"})
 		}
