@@ -21,7 +21,8 @@ const (
 	stream, consumer = "JOBS", "workers"
 	subject          = "jobs.confidential"
 	// marker is in every payload. It has no repetition that compression could hide.
-	marker = "payload-Zq7xK2vN9wTb4RmJ"
+	marker     = "payload-Zq7xK2vN9wTb4RmJ"
+	timeFormat = "15:04:05.000"
 	// publishEvery paces each publisher. There are up to nine.
 	publishEvery = 25 * time.Millisecond
 	// ackWait is the default time after which a message is redelivered.
@@ -180,7 +181,7 @@ func (l *load) advance(c *client) {
 	}
 	if pause >= time.Second {
 		l.longPauses = fmt.Appendf(l.longPauses, "%s %s paused for %v; now on %s, lost its node: %t\n",
-			c.last.Format("15:04:05.000"), c.name, pause.Round(time.Millisecond), server, longest == &l.lost)
+			c.last.Format(timeFormat), c.name, pause.Round(time.Millisecond), server, longest == &l.lost)
 	}
 	if idle := min(pause, now.Sub(c.healed)); idle >= maxIdle && (!c.cutOff || !c.healed.IsZero()) {
 		l.stalls = append(l.stalls, fmt.Sprintf("%s was idle for %v until %s, although it could reach the cluster",
@@ -223,6 +224,7 @@ func (l *load) awaitHealed() {
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			c.healed = time.Now()
+			l.longPauses = fmt.Appendf(l.longPauses, "%s %s reaches its node again\n", c.healed.Format(timeFormat), c.name)
 		})
 	}
 }

@@ -40,9 +40,8 @@ func enterSandbox(t *testing.T) *sandbox {
 			t.Fatalf("the program %s is missing; install the package %s", program, pkg)
 		}
 	}
-	unshare := []string{"--map-root-user", "--net", "--mount"}
-	probe := append(unshare, "sh", "-c", "ip link add br0 type bridge && ip link add v0 type veth peer name v1")
-	if out, err := exec.Command("unshare", probe...).CombinedOutput(); err != nil {
+	probe := inNamespaces("sh", "-c", "ip link add br0 type bridge && ip link add v0 type veth peer name v1")
+	if out, err := probe.CombinedOutput(); err != nil {
 		t.Fatalf("cannot create a network namespace with a bridge and a veth pair: %v: %s"+
 			"Run as root, or allow user namespaces (sysctl user.max_user_namespaces above 0; on Ubuntu also "+
 			"kernel.apparmor_restrict_unprivileged_userns=0). The kernel needs the bridge and veth modules.", err, out)
@@ -53,11 +52,11 @@ func enterSandbox(t *testing.T) *sandbox {
 	}
 	self, err := os.Executable()
 	must(t, err)
-	args := append(unshare, self, "-test.v", "-test.run=^"+t.Name()+"$")
+	args := []string{self, "-test.v", "-test.run=^" + t.Name() + "$"}
 	if deadline, ok := t.Deadline(); ok {
 		args = append(args, "-test.timeout="+(time.Until(deadline)*9/10).String()) // the copy's stacks are the useful ones
 	}
-	cmd := exec.Command("unshare", args...)
+	cmd := inNamespaces(args...)
 	cmd.Env = append(withoutSettings(os.Environ()), dirVariable+"="+dir, logsVariable+"="+t.ArtifactDir())
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -67,6 +66,10 @@ func enterSandbox(t *testing.T) *sandbox {
 		t.Fatalf("the run inside the namespaces failed: %v", err)
 	}
 	return nil
+}
+
+func inNamespaces(command ...string) *exec.Cmd {
+	return exec.Command("unshare", append([]string{"--map-root-user", "--net", "--mount"}, command...)...)
 }
 
 // requireOwnNamespaces keeps a stray variable from making the test change the machine's network or mounts.
