@@ -28,7 +28,7 @@ type deployment struct {
 
 func deployFile(t *testing.T, name string) string {
 	t.Helper()
-	b, err := os.ReadFile(filepath.Join("../../docs/deploy", name))
+	b, err := os.ReadFile(filepath.Join("..", "..", "docs", "deploy", name))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,7 +24,7 @@ func describeBuild(info *debug.BuildInfo) string {
 	var b strings.Builder
 	line := func(name, value string) {
 		if value = strings.TrimSpace(value); value != "" {
-			b.WriteString(fmt.Sprintf("  %-12s %s\n", name, value))
+			fmt.Fprintf(&b, "  %-12s %s\n", name, value)
 		}
 	}
 	settings := make(map[string]string)

@@ -25,7 +25,13 @@ var hostNamePattern = regexp.MustCompile(`^([A-Za-z0-9_][A-Za-z0-9_-]*\.)*[0-9_-
 
 // expanded returns the configuration with every shorthand written out: Bind and Advertise are applied to the
 // listeners, and addresses are host:port. Invalid values are left for Validate to report.
-func (c Config) expanded() Config {
+func (c *Config) expanded() Config {
+	out := *c
+	out.expand()
+	return out
+}
+
+func (c *Config) expand() {
 	c.Bind, c.Advertise = trimHost(c.Bind), trimHost(c.Advertise)
 	c.MinAck, c.Profile = strings.ToLower(c.MinAck), strings.ToLower(c.Profile)
 	host := loopbackHost
@@ -65,7 +71,6 @@ func (c Config) expanded() Config {
 			c.Peers[i] = strings.TrimSpace(id) + "=" + strings.TrimSpace(addr)
 		}
 	}
-	return c
 }
 
 // expandListen removes the listener's own URL scheme and puts a bare port on host.

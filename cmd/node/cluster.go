@@ -130,7 +130,7 @@ func addressIn(m *sync.Map, id string) (string, bool) {
 // register keeps this node's row true while it is a member of every group, and says its
 // cluster in gossip; what its incarnation is if that was lost, too, once its row says it.
 func (n *Node) register(ctx context.Context) {
-	tagged, named := false, !n.host.Lost()
+	tagged, named, version := false, !n.host.Lost(), BuildVersion()
 	n.every(ctx, membershipTick, func() bool {
 		if !tagged && n.gossip != nil && n.host.ClusterID() != "" {
 			err := n.setTags(func(t *discovery.Tags) { t.ClusterID = n.host.ClusterID() })
@@ -140,7 +140,7 @@ func (n *Node) register(ctx context.Context) {
 		defer cancel()
 		row := replication.NodeRow{
 			Raft: n.raftAddr(), Serf: n.serfAddr(), NATS: n.hub.AdvertisedClientAddr(), Route: n.hub.RouteAddr(),
-			Admin: n.cfg.adminAddr(), Version: Version, Feature: n.feature(),
+			Admin: n.cfg.adminAddr(), Version: version, Feature: n.feature(),
 		}
 		if err := n.host.Register(ctx, row); err != nil {
 			n.log.Debug("not registered yet", zap.Error(err))

@@ -36,7 +36,10 @@ func (n *Node) join(ctx context.Context) error {
 		return []byte(n.host.ClusterID()), nil
 	})
 	if len(n.cfg.Peers) == 0 && n.cfg.SerfListen != "" {
-		if err := n.startGossip(ctx); err != nil {
+		if err := n.awaitAdvertisedName(ctx); err != nil {
+			return err
+		}
+		if err := n.startGossip(); err != nil {
 			return err
 		}
 	}
@@ -68,13 +71,10 @@ func (n *Node) join(ctx context.Context) error {
 	return nil
 }
 
-func (n *Node) startGossip(ctx context.Context) error {
+func (n *Node) startGossip() error {
 	profile := discovery.LAN
 	if n.cfg.Profile == "local" {
 		profile = discovery.Local
-	}
-	if err := n.awaitAdvertisedName(ctx); err != nil {
-		return err
 	}
 	seeds := slices.Clone(n.cfg.Join)
 	n.meta.Scan(replication.NodePrefix, func(r record.MetaRow) bool {

@@ -4,23 +4,20 @@ import (
 	"regexp"
 	"runtime/debug"
 	"strings"
-	"sync"
 )
 
 // pseudoVersion matches the module version of an untagged commit, and captures the commit.
 var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})(\+dirty)?$`)
 
-var buildVersion = sync.OnceValue(func() string {
+// BuildVersion returns the version of this build: the release tag if it was built from one, else Version followed
+// by "+" and the commit, or just Version if the build recorded neither.
+func BuildVersion() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return Version
 	}
 	return versionOf(info)
-})
-
-// BuildVersion returns the version of this build: the release tag if it was built from one, else Version followed
-// by "+" and the commit, or just Version if the build recorded neither.
-func BuildVersion() string { return buildVersion() }
+}
 
 func versionOf(info *debug.BuildInfo) string {
 	const modulePath = "github.com/holdfast-mq/holdfast"
