@@ -129,7 +129,8 @@ func (c *client) checkService(t *testing.T) {
 	want := c.acked.clone()
 	durable := fmt.Sprint("reader-", len(want))
 	var read sequences
-	defer c.consume(t, durable, &read)()
+	stop := c.consume(t, durable, &read)
+	defer stop()
 	c.retry(t, "reading the stream", func(context.Context) error { return read.contains(want) })
 	c.checkAckFloor(t, durable, len(want))
 }

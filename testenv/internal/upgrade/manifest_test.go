@@ -23,7 +23,7 @@ type manifest struct {
 
 // A stream is everything that a client can read about a stream without changing it.
 type stream struct {
-	Config    jetstream.StreamConfig
+	Config    *jetstream.StreamConfig
 	Created   time.Time
 	State     jetstream.StreamState
 	Messages  []message
@@ -67,7 +67,7 @@ func readStreams(t *testing.T, js jetstream.JetStream) map[string]stream {
 		dropServerMetadata(info.Config.Metadata)
 		slices.Sort(info.State.Deleted)
 		streams[name] = stream{
-			Config: info.Config, Created: info.Created, State: info.State,
+			Config: &info.Config, Created: info.Created, State: info.State,
 			Messages: readMessages(t, s, info.State.LastSeq), Consumers: readConsumers(t, s),
 		}
 	}

@@ -70,7 +70,7 @@ func record(t *testing.T, bin, base string) {
 // snapshot runs a stopped node until every group has taken a snapshot. A node that believes its disk is low on
 // space takes them after seconds instead of minutes.
 func snapshot(t *testing.T, n *process.Node, dir string) {
-	pointers, err := filepath.Glob(filepath.Join(dir, "groups/*/state/POINTER"))
+	pointers, err := filepath.Glob(filepath.Join(dir, "groups", "*", "state", "POINTER"))
 	must(t, err)
 	if len(pointers) != 1+groups {
 		t.Fatalf("snapshot pointers: %v, want one per group", pointers)
