@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -29,6 +28,12 @@ func (p *leaderProbe) offer(stream nameKey) {
 	}
 }
 
+// leaderSubscribes reports whether this node's hub knows a leader's subscriptions for a stream. It asks about acks,
+// which a leader subscribes together with pulls, because every pull subject also matches the watcher.
+func (s *Server) leaderSubscribes(stream nameKey) bool {
+	return s.cfg.Subscribed(stream.account, "$JS.ACK."+stream.name+".probe")
+}
+
 // watchLeaders probes every group until the server closes.
 func (s *Server) watchLeaders() {
 	for sleep(s.ctx, probeEvery) {
@@ -46,7 +51,7 @@ func (s *Server) probeLeader(group uint32) {
 	if p.stream.name == "" {
 		return
 	}
-	if s.cfg.Subscribers(p.stream.account, jsapi.DefaultPrefix+nextPrefix+p.stream.name+".probe") > 1 {
+	if s.leaderSubscribes(p.stream) {
 		if p.lost {
 			p.lost = false
 			for _, w := range workers.TakeStale(time.Now()) {

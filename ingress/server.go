@@ -57,9 +57,8 @@ type Config struct {
 	// CollectWorkers calls page, possibly concurrently, with everything that Workers returns on each node of a group,
 	// this one included. It keeps trying an unreachable node until ctx ends. nil = workers are not watched or woken.
 	CollectWorkers func(ctx context.Context, group uint32, page func([]byte))
-	// Subscribers counts the subscriptions of an account that a subject matches, in the whole cluster. It is required
-	// with CollectWorkers.
-	Subscribers func(account, subject string) int
+	// Subscribed reports whether this node's hub knows a subscriber of a subject. CollectWorkers requires it.
+	Subscribed func(account, subject string) bool
 	// StepDown moves the leadership of a group to a node, or to the best one if to is empty, for the step-down API.
 	// nil = step-downs are rejected.
 	StepDown func(ctx context.Context, group uint32, to string) error
@@ -85,8 +84,8 @@ func (c *Config) setDefaults() error {
 	if c.Logger == nil {
 		return fmt.Errorf("ingress: Logger is nil; it must be set")
 	}
-	if c.CollectWorkers != nil && c.Subscribers == nil {
-		return errors.New("ingress: Subscribers is nil; CollectWorkers requires it")
+	if c.CollectWorkers != nil && c.Subscribed == nil {
+		return errors.New("ingress: Subscribed is nil; CollectWorkers requires it")
 	}
 	if c.QueueBytes == 0 {
 		c.QueueBytes = DefaultQueueBytes

@@ -12,8 +12,8 @@ import (
 // watching returns the configuration of nodes that watch pulls and collect the workers of the nodes in alive.
 func watching(alive *[]*node) Config {
 	return Config{
-		Voters:      func(uint32) int { return 3 },
-		Subscribers: func(string, string) int { return 2 },
+		Voters:     func(uint32) int { return 3 },
+		Subscribed: func(string, string) bool { return true },
 		CollectWorkers: func(_ context.Context, group uint32, each func([]byte)) {
 			const round = 1
 			for _, n := range *alive {
@@ -73,11 +73,8 @@ func TestCutOffNodeRejectsPullsAndWakesItsWorkersAfterwards(t *testing.T) {
 		n1.stream(nil)
 		var cutOff atomic.Bool
 		cfg := watching(nil)
-		cfg.Subscribers = func(_, subject string) int {
-			if cutOff.Load() || !jsapi.SubjectMatches("$JS.API.CONSUMER.MSG.NEXT.S.*", subject) {
-				return 1
-			}
-			return 2
+		cfg.Subscribed = func(_, subject string) bool {
+			return !cutOff.Load() && jsapi.SubjectMatches("$JS.ACK.S.>", subject)
 		}
 		n2 := n1.w.node("n2", cfg)
 		const noResponders = "503 Nats-Subject: $JS.API.CONSUMER.MSG.NEXT."

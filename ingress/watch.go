@@ -64,8 +64,12 @@ func (s *Server) watchPull(a *account, prefix string, m *Msg) {
 	if m.Reply == "" {
 		return
 	}
-	stream, _, _ := strings.Cut(strings.TrimPrefix(m.Subject, prefix+nextPrefix), ".")
-	lost := s.cfg.Subscribers(a.Name, m.Subject) <= 1
+	stream, consumer, _ := strings.Cut(strings.TrimPrefix(m.Subject, prefix+nextPrefix), ".")
+	if consumer == "" || strings.Contains(consumer, ".") {
+		a.noResponders(m)
+		return
+	}
+	lost := !s.leaderSubscribes(nameKey{a.Name, stream})
 	known := s.notePull(a, stream, m, lost)
 	if lost {
 		a.noResponders(m)

@@ -49,7 +49,7 @@ func (n *Node) startIngress(context.Context) error {
 		Node: n.cfg.NodeID, Domain: n.hub.Domain(), Version: Version, MinAck: minAck, Groups: uint32(n.cfg.Groups),
 		Voters: n.voters, Resign: n.resign, Cluster: n.cluster, ReadIndex: n.readIndex,
 		AwaitSuccessor: n.awaitSuccessor, StepDown: n.stepDown, CollectWorkers: n.collectWorkers,
-		Subscribers: n.hub.Subscribers,
+		Subscribed:  n.hub.Subscribed,
 		Open:        n.open,
 		Full:        n.disk.Refusing,
 		AgesTrusted: n.agesTrusted, Now: n.clusterTime,

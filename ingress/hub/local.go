@@ -16,11 +16,8 @@ func keepPullWatcherLocal(c *server.ClusterOpts) {
 		"$JS.API.CONSUMER.MSG.NEXT.*", "$JS.*.API.CONSUMER.MSG.NEXT.*")
 }
 
-// Subscribers counts the subscriptions of an account that a subject matches, on this server and behind its routes.
-func (h *Hub) Subscribers(account, subject string) int {
+// Subscribed reports whether a subject has a subscriber in an account, on this server or behind its routes.
+func (h *Hub) Subscribed(account, subject string) bool {
 	a, err := h.srv.LookupAccount(account)
-	if err != nil {
-		return 0
-	}
-	return a.Interest(subject)
+	return err == nil && a.SubscriptionInterest(subject)
 }

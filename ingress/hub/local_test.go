@@ -17,11 +17,10 @@ func TestPullWatcherStaysOffTheRoutes(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		remote := b.srv.GlobalAccount()
 		eventually(t, "the leader's subscription on the other node", func() bool {
-			return remote.SubscriptionInterest(prefix + ".CONSUMER.MSG.NEXT.S.C")
+			return b.Subscribed("$G", prefix+".CONSUMER.MSG.NEXT.S.C")
 		})
-		if remote.SubscriptionInterest(prefix + ".CONSUMER.MSG.NEXT.other.C") { // subscribed before the leader's
+		if b.Subscribed("$G", prefix+".CONSUMER.MSG.NEXT.other.C") { // subscribed before the leader's
 			t.Errorf("the watcher under %s reached the other node", prefix)
 		}
 	}
