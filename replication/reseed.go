@@ -279,18 +279,27 @@ func (h *Host) announceNew(ctx context.Context, g *Group) error {
 	return err
 }
 
+// parseNewReplica decodes the payload of kindReplica, which must name a replica of the sender.
+func parseNewReplica(from string, payload []byte) (newReplica, error) {
+	var r newReplica
+	if err := json.Unmarshal(payload, &r); err != nil {
+		return r, fmt.Errorf("%w: %w", record.ErrFormat, err)
+	}
+	if node, err := transport.NodeOf(raft.ServerAddress(r.Server)); err != nil || node != from {
+		return r, fmt.Errorf("%w: server %q is not of node %q", record.ErrFormat, r.Server, from)
+	}
+	return r, nil
+}
+
 // serveReplica writes a node's new replica into its row.
 func (h *Host) serveReplica(ctx context.Context, from string, _ uint32, payload []byte) ([]byte, error) {
 	t := h.meta.group.Load().Term()
 	if t == nil || t.Check() != nil {
 		return nil, errTermOver
 	}
-	var r newReplica
-	if err := json.Unmarshal(payload, &r); err != nil {
-		return nil, fmt.Errorf("%w: %w", record.ErrFormat, err)
-	}
-	if node, err := transport.NodeOf(raft.ServerAddress(r.Server)); err != nil || node != from {
-		return nil, fmt.Errorf("%w: server %q is not of node %q", record.ErrFormat, r.Server, from)
+	r, err := parseNewReplica(from, payload)
+	if err != nil {
+		return nil, err
 	}
 	for {
 		row, at, err := Row[NodeRow](h.meta, NodeKey(from))
