@@ -131,7 +131,12 @@ func addressIn(m *sync.Map, id string) (string, bool) {
 // cluster in gossip; what its incarnation is if that was lost, too, once its row says it.
 func (n *Node) register(ctx context.Context) {
 	tagged, named, version := false, !n.host.Lost(), BuildVersion()
-	n.every(ctx, membershipTick, func() bool {
+	var last time.Time
+	n.every(ctx, hurriedTick, func() bool {
+		if n.scaling.registered.Load() && time.Since(last) < membershipTick { // readiness waits for the first time
+			return true
+		}
+		last = time.Now()
 		if !tagged && n.gossip != nil && n.host.ClusterID() != "" {
 			err := n.setTags(func(t *discovery.Tags) { t.ClusterID = n.host.ClusterID() })
 			tagged = err == nil
@@ -146,6 +151,7 @@ func (n *Node) register(ctx context.Context) {
 			n.log.Debug("not registered yet", zap.Error(err))
 			return true
 		}
+		n.scaling.registered.Store(true)
 		if !named {
 			named = !n.host.Lost() && (n.gossip == nil ||
 				n.setTags(func(t *discovery.Tags) { t.Incarnations = n.host.Incarnation() }) == nil)

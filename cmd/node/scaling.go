@@ -37,6 +37,8 @@ type scaling struct {
 	// joining says why the node is not ready yet. It is nil before the first check, and "" for good after the last.
 	joining  atomic.Pointer[string]
 	stopping atomic.Bool
+	// registered is set once the registry names this process's replicas.
+	registered atomic.Bool
 	// fatal is set when the node cannot continue. It may be a duplicate, which must not move the real node's vote.
 	fatal atomic.Bool
 	// known are the nodes that the cluster has a record of; nil while this node's records may be stale.
@@ -156,6 +158,9 @@ func (n *Node) arrive(ctx context.Context) {
 	n.every(ctx, scalingPoll, func() bool { return n.voters(replication.Metadata) > 1 && time.Now().Before(mayVote) })
 	wait, cancel := context.WithTimeout(ctx, promotionTimeout)
 	defer cancel()
+	// Restarted before it has registered, a node with replaced replicas would have them replaced again.
+	n.scaling.joining.Store(new("the node is not registered yet"))
+	n.every(wait, scalingPoll, func() bool { return !n.scaling.registered.Load() })
 	n.every(wait, scalingPoll, func() bool {
 		if n.votesAreFixed() {
 			return false
