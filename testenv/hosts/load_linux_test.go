@@ -30,6 +30,8 @@ const (
 	// maxIdle separates a pause from a stall. A worker whose pull was lost recovers on its own after 30 s, when it
 	// has missed two heartbeats, so the limit must be lower than that.
 	maxIdle = 25 * time.Second
+	// healedFor is how much of such a pause must come after a partition for it to count as a stall.
+	healedFor = 10 * time.Second
 )
 
 // A client is a publisher or a worker with a connection of its own. All its options are the defaults.
@@ -183,9 +185,9 @@ func (l *load) advance(c *client) {
 		l.longPauses = fmt.Appendf(l.longPauses, "%s %s paused for %v; now on %s, lost its node: %t\n",
 			c.last.Format(timeFormat), c.name, pause.Round(time.Millisecond), server, longest == &l.lost)
 	}
-	if idle := min(pause, now.Sub(c.healed)); idle >= maxIdle && (!c.cutOff || !c.healed.IsZero()) {
+	if pause >= maxIdle && (!c.cutOff || !c.healed.IsZero() && now.Sub(c.healed) >= healedFor) {
 		l.stalls = append(l.stalls, fmt.Sprintf("%s was idle for %v until %s, although it could reach the cluster",
-			c.name, idle, now.Format(time.TimeOnly)))
+			c.name, pause, now.Format(time.TimeOnly)))
 	}
 	c.last, c.reconnects, c.server = now, reconnects, server
 	c.done++
