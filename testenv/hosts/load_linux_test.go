@@ -266,14 +266,18 @@ func (l *load) awaitProgress(except ...*node) {
 type pauses struct{ publisher, worker time.Duration }
 
 // takePauses returns the pauses since the last call, of the clients that kept their node and of those that lost it.
+// It fails the test if one of them was a stall.
 func (l *load) takePauses() (kept, lost pauses) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, c := range l.clients {
 		c.cutOff = false
 	}
+	for _, text := range l.stalls {
+		l.t.Error(text)
+	}
 	kept, lost = l.kept, l.lost
-	l.kept, l.lost = pauses{}, pauses{}
+	l.kept, l.lost, l.stalls = pauses{}, pauses{}, nil
 	return kept, lost
 }
 
@@ -290,14 +294,10 @@ func (l *load) drain() {
 	})
 }
 
-// check fails unless every acknowledged message was stored once and delivered unchanged, and no client stalled.
-// The queue must be drained.
+// check fails unless every acknowledged message was stored once and delivered unchanged. The queue must be drained.
 func (l *load) check() (summary string, payloadBytes int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, text := range l.stalls {
-		l.t.Error(text)
-	}
 	var lost, duplicated []string
 	redelivered := 0
 	for payload, sequence := range l.acked {
