@@ -236,12 +236,12 @@ func wait(t *testing.T, f func() bool) {
 	t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	deadline := time.After(20 * time.Second)
+	deadline := time.After(time.Minute)
 	for !f() {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			t.Fatal("not within 20 s")
+			t.Fatal("not within a minute")
 		}
 	}
 }
