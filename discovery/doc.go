@@ -55,5 +55,6 @@
 // The pump takes events from Serf into a queue without a bound, because Serf sends them while it holds its
 // member lock and would stop if nobody took them; the loop is the only writer of the member list; the joiner
 // tries the seeds; the auditor asks disputed addresses. All four end with the context and are waited for in
-// Shutdown.
+// Shutdown. The transport has two more, which pass streams through Config.Secure and screen packets; they end when it
+// is shut down.
 package discovery

@@ -28,12 +28,12 @@
 //
 // # Signals and exit codes
 //
-// The first SIGTERM or SIGINT stops a node in order: leadership is handed over, every publish is answered.
-// The second one ends the process at once.
+// The first SIGTERM or SIGINT stops a node gracefully: its vote and leaderships move, every publish is answered.
+// The second one ends the process at once. SIGHUP reloads the cluster secret, the admin token and --nats-config.
 //
 //	0    done, or stopped in order
 //	1    failed
-//	2    wrong usage or configuration; nothing was started
+//	2    wrong usage or configuration, or the cluster rejected the node
 //	3    check, dump or salvage found damage
 //	4    a node that ran could not go on, because its disk failed, was full or hung; the last line of the log
 //	     names the file. What it acknowledged is safe on the others: start it again, on a disk that works

@@ -5,8 +5,9 @@
 // # Start and stop
 //
 // A node is built from the bottom up: replicas of the groups, the hub, the NATS
-// side, gossip, the admin listener. It stops from the top down, for a reason at
-// each step (see Node.Stop).
+// side, gossip, the admin listener. To stop, it passes on its vote and its
+// leaderships, then stops Raft, gossip, the NATS side, the hub and the admin
+// listener (see stop.go). Node.Reload reads the credential files again.
 //
 // # Configuration
 //
@@ -24,10 +25,12 @@
 //	                              notes say what breaks nothing (clocks that are off or not believed yet,
 //	                              founders with different numbers of groups)
 //	GET  /readyz                  200 if this node serves, else 503 and the reasons
+//	GET  /ok-to-stop?node=ID      200 if every group keeps a majority without the node, else 503 and the reasons
 //	GET  /raft                    replication.Status of every group, the metadata group first
 //	GET  /members                 the nodes that registry, gossip and groups know: MemberStatus
 //	GET  /metrics                 Prometheus; every number is read when it is asked for
-//	POST /transfer?group=N&to=ID  hands a group over, to the best node without to; 421 if another node leads it
+//	POST /transfer?group=N&to=ID  hands a group over, to the best node without to; 421 if another node leads it,
+//	                              unless both have the same admin address: then the request is forwarded
 //	POST /accept-clock            tells the leaders of all groups that the wall clocks are right: []AcceptedClock
 //	POST /remove?node=ID          the node is to leave; returns when that is decided
 //	POST /leave                   this node leaves; returns when it is out, and Left tells the process to stop
@@ -35,7 +38,7 @@
 // A node that is one too many ends by itself, with a ConfigError at Node.Failed: the second of two live ones with
 // one id, one that was removed, one that cannot do the cluster's feature level.
 //
-// Answers are JSON, refusals a Problem. Off loopback every request needs the
-// bearer token of AdminTokenFile; with such a file, on loopback too. A request that
-// a browser sends for another site is refused.
+// Answers are JSON, refusals a Problem. Off loopback AdminTokenFile is required. With that file every request needs
+// its bearer token, except that /healthz and /readyz give their status without it. Without the file the Host header
+// must be loopback. A request that a browser sends for another site is refused.
 package node
