@@ -40,7 +40,7 @@ SOAK_STAGES := soak-test race planted fuzz soak-sim
 SOAK_STAGES += soak-kills soak-full-disks soak-chaos upgrade soak-differential
 
 # Most tests wait for timers, so more of them run at once than there are cores, and the slowest packages start first.
-TEST_FLAGS := -count=1 -shuffle=$(SHUFFLE) -timeout 20m -p 4 -parallel 8
+TEST_FLAGS := -count=1 -shuffle=$(SHUFFLE) -timeout 20m -p 4 -parallel 6
 SLOWEST := ./testenv ./replication ./cmd/node ./cmd/holdfast
 # Packages that CI runs under the race detector.
 CONCURRENT := ./cmd/node/... ./discovery ./ingress ./ingress/conn ./ingress/hub ./ingress/link

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"os"
 	"testing"
 	"time"
 
@@ -165,6 +166,9 @@ func TestNothingIsLeft(t *testing.T) {
 		}},
 	} {
 		for _, steps := range []int{0, 1, 3} {
+			if steps != 1 && os.Getenv("SOAK") != "1" {
+				continue
+			}
 			t.Run(fmt.Sprintf("%s steps=%d", name, steps), func(t *testing.T) {
 				t.Parallel()
 				inWorld(t, Config{}, func(t *testing.T, n *node) {

@@ -126,6 +126,9 @@ var identityKinds = []struct {
 // of what it had, is filled from the others under names that were never used, and keeps its files.
 func TestLostIdentityIsReplaced(t *testing.T) {
 	for i, kind := range identityKinds {
+		if !inSample(i, 2) {
+			continue
+		}
 		t.Run(kind.name, func(t *testing.T) {
 			t.Parallel()
 			cared(t, func(w *world) { w.loseOne(w.nodes[i%3], w.nodes[(i+1)%3], kind.do) })

@@ -20,7 +20,7 @@ import (
 
 // Sizes of a simulated run, in virtual time.
 const (
-	simSeeds   = 4 // without SEEDS in the environment
+	simSeeds   = 2 // without SEEDS in the environment
 	simLength  = 12 * time.Second
 	simLength5 = 6 * time.Second // of five nodes, whose seconds cost more
 	simClients = 6

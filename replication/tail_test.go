@@ -17,6 +17,9 @@ import (
 func TestTailOfADeposedLeaderIsNotCommitted(t *testing.T) {
 	t.Parallel()
 	for delay := 700 * time.Millisecond; delay <= 1500*time.Millisecond; delay += 20 * time.Millisecond {
+		if !inSample(int(delay/(20*time.Millisecond)), 2) {
+			continue
+		}
 		t.Run(delay.String(), func(t *testing.T) {
 			t.Parallel()
 			bubble(t, 3, func(w *world) { w.deposedWithTail(delay) })

@@ -86,7 +86,9 @@ func (d *fullDisks) publish(size int) error {
 	d.t.Helper()
 	text := fmt.Sprintf("%d ", d.sent+1)
 	body := append([]byte(text), bytes.Repeat([]byte{'x'}, max(size-len(text), 0))...)
-	_, err := d.js.Publish(bounded(d.t), "q.x", body, jetstream.WithRetryAttempts(0))
+	// The id keeps a retry after an unknown outcome from being stored twice.
+	id := jetstream.WithMsgID(fmt.Sprint(d.sent + 1))
+	_, err := d.js.Publish(bounded(d.t), "q.x", body, jetstream.WithRetryAttempts(0), id)
 	if err == nil {
 		d.sent++
 	}

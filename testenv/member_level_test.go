@@ -11,6 +11,9 @@ import (
 // Six groups are led by the voters evenly: by the founders, again so when one of them was away, when two nodes joined,
 // when they left, and when a dead one was replaced.
 func TestLeadersAreSpread(t *testing.T) {
+	if !fullSize {
+		t.Skip("takes half a minute; set SOAK=1")
+	}
 	t.Parallel()
 	g := newGang(t, func(cfg *node.Config) { cfg.Groups, cfg.SegmentSize = 6, 1<<20 })
 	g.found("n1", "n2", "n3")

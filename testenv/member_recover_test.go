@@ -17,6 +17,9 @@ import (
 // more alone: while it serves, or before it does, when they serve as the majority that they were. They are told and
 // end, and it has what it acknowledged; what they had come to since is given up, too. With empty directories they join.
 func TestGivenUpNodesComeBack(t *testing.T) {
+	if !fullSize {
+		t.Skip("takes half a minute; set SOAK=1")
+	}
 	t.Parallel()
 	for name, first := range map[string]bool{"after it": false, "before it": true} {
 		t.Run(name, func(t *testing.T) {

@@ -297,18 +297,17 @@ func (l *traffic) end(t *testing.T) {
 	if l.err != nil {
 		t.Fatal(l.err)
 	}
-	s, err := l.js.Stream(bounded(t), "Q")
-	if err != nil {
-		t.Fatal(err)
-	}
-	c, err := s.OrderedConsumer(bounded(t), jetstream.OrderedConsumerConfig{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	all, err := c.Messages()
-	if err != nil {
-		t.Fatal(err)
-	}
+	var all jetstream.MessagesContext
+	(&gang{t: t}).until("the stream has a leader", func() string {
+		c, err := l.js.OrderedConsumer(t.Context(), "Q", jetstream.OrderedConsumerConfig{})
+		if err == nil {
+			all, err = c.Messages()
+		}
+		if err != nil {
+			return err.Error()
+		}
+		return ""
+	})
 	defer all.Stop()
 	for i := range l.sent {
 		m, err := all.Next(jetstream.NextMaxWait(soon))

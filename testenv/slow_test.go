@@ -43,7 +43,8 @@ func TestManyQueuesOnSlowDisks(t *testing.T) {
 	each := func(what string, ask func(i int, inbox string) error) {
 		t.Helper()
 		inbox := nats.NewInbox()
-		answers, err := nc.SubscribeSync(inbox + ".*")
+		answers := make(chan *nats.Msg, inFlight) // NextMsg would hide which request had no responders
+		sub, err := nc.ChanSubscribe(inbox+".*", answers)
 		g.must(err)
 		asked := 0
 		next := func() {
@@ -56,8 +57,12 @@ func TestManyQueuesOnSlowDisks(t *testing.T) {
 			next()
 		}
 		for answered := 0; answered < queues; {
-			m, err := answers.NextMsg(3 * soon)
-			g.must(err)
+			var m *nats.Msg
+			select {
+			case m = <-answers:
+			case <-time.After(3 * soon):
+				t.Fatalf("%s: no reply", what)
+			}
 			switch {
 			case m.Header.Get("Status") == "503", strings.Contains(string(m.Data), `"code":503`):
 				i, err := strconv.Atoi(strings.TrimPrefix(m.Subject, inbox+"."))
@@ -69,7 +74,7 @@ func TestManyQueuesOnSlowDisks(t *testing.T) {
 				next()
 			}
 		}
-		g.must(answers.Unsubscribe())
+		g.must(sub.Unsubscribe())
 	}
 	each("create", func(i int, inbox string) error {
 		return nc.PublishRequest("$JS.API.STREAM.CREATE."+streamName(i), inbox, fmt.Appendf(nil,

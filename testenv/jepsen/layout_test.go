@@ -63,8 +63,9 @@ func TestEffectsOnALog(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		end := written(before)
 		for at := range before {
-			if end := written(before); at > 80 && at%997 > 0 && at < end-128 || at > end && at%4999 > 0 {
+			if at > 80 && at%997 > 0 && at < end-128 || at > end && at%4999 > 0 {
 				continue // all bytes of the first and last batches, some of the others
 			}
 			after := append([]byte(nil), before...)
