@@ -23,15 +23,31 @@ type seedFailure struct {
 // resolve, and addresses that did not let it in and at which no live member is known. It is empty only once all
 // seeds were contacted. It stays current while Config.Incomplete reports true.
 func (d *Discovery) Unreached() []string {
+	out, silent := d.unreached()
+	if len(silent) > 0 {
+		slices.Sort(silent)
+		out = append(out, "no answer from "+strings.Join(silent, ", "))
+	}
+	slices.Sort(out)
+	return out
+}
+
+// ReachedAllBut reports whether every seed was contacted, except for at most limit addresses that do not answer.
+func (d *Discovery) ReachedAllBut(limit int) bool {
+	problems, silent := d.unreached()
+	return len(problems) == 0 && len(silent) <= limit
+}
+
+// unreached returns the addresses that do not answer, and a phrase for each other problem.
+func (d *Discovery) unreached() (out, silent []string) {
 	latest := d.seeds.latest.Load()
 	if latest == nil {
 		if seeds := d.seeds.all(); len(seeds) > 0 {
-			return []string{"contacting " + strings.Join(seeds, ", ")}
+			return []string{"contacting " + strings.Join(seeds, ", ")}, nil
 		}
-		return nil
+		return nil, nil
 	}
 	live := d.liveAddrs()
-	var out, silent []string
 	for _, f := range *latest {
 		switch text := f.err.Error(); {
 		case f.name != "":
@@ -44,12 +60,7 @@ func (d *Discovery) Unreached() []string {
 			out = append(out, fmt.Sprintf("cannot join %s (%s)", f.addr, strings.TrimSpace(reason)))
 		}
 	}
-	if len(silent) > 0 {
-		slices.Sort(silent)
-		out = append(out, "no answer from "+strings.Join(silent, ", "))
-	}
-	slices.Sort(out)
-	return out
+	return out, silent
 }
 
 // resolveSeeds returns the current addresses of the seeds, and the names that have none.

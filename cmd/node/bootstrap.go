@@ -47,7 +47,7 @@ func (n *Node) unblockedFounders(ctx context.Context) []replication.Founder {
 
 // bootstrapBlockers lists the reasons why this node must not take part in a bootstrap, however many nodes are
 // present. Every node runs with --bootstrap-expect, so new nodes can reach that number among themselves. They may
-// bootstrap only if they can rule out an existing cluster: a seed that does not answer might be a member of one,
+// bootstrap only if they can rule out an existing cluster: seeds that do not answer might be members of one,
 // and a member that gossip has seen proves one, even if it is down now.
 func (n *Node) bootstrapBlockers() []string {
 	gossip := n.bootstrap.gossip.Load()
@@ -70,7 +70,16 @@ func (n *Node) bootstrapBlockers() []string {
 				m.NodeID, m.Tags.Expect, n.expect()))
 		}
 	}
-	return append(blockers, gossip.Unreached()...)
+	if n.seedsMayHideCluster(gossip) {
+		blockers = append(blockers, gossip.Unreached()...)
+	}
+	return blockers
+}
+
+// seedsMayHideCluster reports whether the seeds that do not answer could be the majority of a cluster. Without a
+// secret all nodes are on this machine, and dead seeds never hold up a bootstrap, as in release 0.1.0.
+func (n *Node) seedsMayHideCluster(gossip *discovery.Discovery) bool {
+	return n.keyring != nil && !gossip.ReachedAllBut((n.expect()-1)/2)
 }
 
 // clusterMember returns a node that belongs to a cluster, a live one if possible, or nil.
@@ -102,6 +111,9 @@ func (n *Node) waitingFor() []string {
 		why = append(why, n.headCount())
 	}
 	why = append(why, n.bootstrapBlockers()...)
+	if !n.seedsMayHideCluster(gossip) && clusterMember(n.peers()) == nil {
+		why = append(why, gossip.Unreached()...)
+	}
 	if objection := n.bootstrap.objection.Load(); objection != nil && *objection != "" {
 		why = append(why, *objection)
 	}
@@ -120,8 +132,8 @@ func (n *Node) headCount() string {
 		verb = "is"
 	}
 	text := fmt.Sprintf("%d of %d nodes %s here (%s)", len(ids), n.expect(), verb, strings.Join(ids, ", "))
-	if len(ids) >= n.expect() && len(n.bootstrap.gossip.Load().Unreached()) > 0 {
-		text += ", but a new cluster starts only after every --join address has answered"
+	if len(ids) >= n.expect() && n.seedsMayHideCluster(n.bootstrap.gossip.Load()) {
+		text += ", but the --join addresses that have not answered may belong to a cluster; start them or remove them"
 	}
 	return text
 }

@@ -163,6 +163,22 @@ func TestNewNodesNeverBootstrapBesideAnUnreachableCluster(t *testing.T) {
 	}
 }
 
+func TestDeadSeedsThatCannotBeAClusterDoNotHoldUpABootstrap(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		seeds  []int
+		secret string
+	}{"one, with a secret": {[]int{1, 2, 3, 4}, NewClusterSecret()}, "any, without a secret": {[]int{1, 4, 5, 6}, ""}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t)
+			s.secret = tc.secret
+			s.publish(tc.seeds...)
+			s.awaitReady(s.start("n1", 1), s.start("n2", 2), s.start("n3", 3))
+		})
+	}
+}
+
 func TestAMemberThatIsDownStillRulesOutABootstrap(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)

@@ -64,7 +64,7 @@ type Config struct {
 	// Peers is a fixed membership without gossip: id=raft-address of every node, this one included.
 	Peers []string `name:"peers" env:"HOLDFAST_PEERS" sep:"," placeholder:"ID=HOST:PORT" help:"Fixed membership without gossip: the id and Raft address of every node, including this one." group:"Cluster"`
 	// BootstrapExpect is how many nodes found the cluster together; 0 = none: alone, or joining one that exists.
-	BootstrapExpect int `name:"bootstrap-expect" env:"HOLDFAST_BOOTSTRAP_EXPECT" default:"0" placeholder:"N" help:"Start a new cluster once this many nodes are present and every --join address has answered. If a cluster exists, join it." group:"Cluster"`
+	BootstrapExpect int `name:"bootstrap-expect" env:"HOLDFAST_BOOTSTRAP_EXPECT" default:"0" placeholder:"N" help:"Start a new cluster once this many nodes are present. If a cluster exists, join it." group:"Cluster"`
 	// MaxVoters is the most voters a group has, odd, at most MaxMaxVoters; further nodes follow without a vote.
 	MaxVoters int `name:"max-voters" env:"HOLDFAST_MAX_VOTERS" default:"5" help:"Maximum number of voters in a group; odd. Further nodes are non-voters." group:"Cluster"`
 	// ClusterSecretFile or ClusterSecret supplies the secret that secures Raft, gossip and routes. Without one,
