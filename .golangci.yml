@@ -257,7 +257,7 @@ linters:
         text: Error return value of `[^`]*\.Close` is not checked
         linters: [errcheck]
       # Scopes of servers end by Close, not with the context of their start.
-      - path: ^(cmd/node/node|ingress/server)\.go$
+      - path: ^(cmd/node/(node|lead|stop)|ingress/server)\.go$
         linters: [contextcheck]
       # The harness starts processes and files of its own.
       - path: ^testenv/

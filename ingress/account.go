@@ -85,7 +85,8 @@ func (a *account) open(hub Hub) error {
 			}
 		}
 		if a.JetStream && a.srv.cfg.CollectWorkers != nil {
-			if _, err := a.conn.Subscribe(prefix+nextPrefix+">", func(m *Msg) { a.srv.watchPull(a, prefix, m) }); err != nil {
+			watch := func(m *Msg) { a.srv.watchPull(a, prefix, m) }
+			if _, err := a.conn.Subscribe(prefix+nextPrefix+">", watch); err != nil {
 				return err
 			}
 		}

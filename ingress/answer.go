@@ -13,7 +13,7 @@ import (
 
 // api answers an API request about a live stream of this group.
 func (e *engine) api(c *call) {
-	if e.term.Check() != nil {
+	if !e.mayExecute(c) {
 		e.srv.hold(c)
 		return
 	}
@@ -53,8 +53,6 @@ func (e *engine) api(c *call) {
 		}
 	case jsapi.VerbStreamPurge:
 		e.purge(st, c, ac)
-	case jsapi.VerbStreamLeaderStepdown, jsapi.VerbConsumerLeaderStepdown:
-		e.stepDown(st, ac)
 	default:
 		e.consumerCall(st, ac)
 	}

@@ -339,6 +339,7 @@ func (e *engine) next(ev *event) {
 	c.used = true
 	c.sync(e)
 	q, err := jsapi.ParseNextRequest(m.Data)
+	e.received(st.acct, m.Reply, &q)
 	c.after(e, c.m.Pull(e.actions[:0], &q, err, m.Reply, e.clock.Now()))
 }
 

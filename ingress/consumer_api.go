@@ -31,6 +31,8 @@ func (e *engine) consumerCall(st *stream, ac *api.Call) {
 		e.submitCall(&deleteConsumerOp{st: st, ac: ac}, ac)
 	case jsapi.VerbConsumerPause:
 		e.pauseConsumer(st, ac)
+	case jsapi.VerbStreamLeaderStepdown, jsapi.VerbConsumerLeaderStepdown:
+		e.stepDown(st, ac)
 	case jsapi.VerbConsumerReset, jsapi.VerbConsumerUnpin, jsapi.VerbStreamSnapshot, jsapi.VerbStreamRestore:
 		ac.Error(jsapi.WithText(jsapi.CodeBadRequest, "this call is not supported by this version of Holdfast"))
 	default:

@@ -56,12 +56,13 @@ type engine struct {
 	cancel  context.CancelFunc
 	serving chan struct{} // closed when the hub has the subscriptions of the term
 
-	// Leader changes: see handoff.go and wake.go. Only handoff and crashed belong to the goroutine of run.
+	// Leader changes: see handoff.go and wake.go. Only the last three belong to the goroutine of run.
 	woken        atomic.Bool   // no worker still counts on a pull of an earlier leader
 	transferring chan struct{} // held by the Transfer in progress
 	stepDowns    chan struct{} // one slot per step-down in progress
 	released     chan struct{} // closed when the subscriptions have ended and the workers are told
 	handoff      *handoff      // nil unless a transfer is in progress
+	lastChange   time.Time     // of the last request that must not be executed twice
 	crashed      bool          // the previous leader did not hand off
 
 	p         *plan.Planner

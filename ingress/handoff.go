@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -64,7 +65,7 @@ func (s *Server) Transfer(ctx context.Context, group uint32, transfer func(conte
 }
 
 // Claim is called on a new leader by its predecessor, whose term was term. With pulls set, the predecessor promises
-// to end the open pulls itself. Claim reports whether this node serves the group in a later term.
+// to account for all open pulls. Claim reports whether this node serves the group in a later term.
 func (s *Server) Claim(group uint32, term uint64, pulls bool) bool { //nolint:revive // flag-parameter: part of the message
 	if pulls {
 		s.claims.Store(group, term)
@@ -73,7 +74,7 @@ func (s *Server) Claim(group uint32, term uint64, pulls bool) bool { //nolint:re
 	return e != nil && e.term.Number() > term && s.Serving(group)
 }
 
-// claimed reports whether the leader of the term right before this one ends its pulls itself.
+// claimed reports whether the leader of the term right before this one accounts for all open pulls.
 func (s *Server) claimed(group uint32, term uint64) bool {
 	previous, ok := s.claims.Load(group)
 	return ok && previous == term-1
@@ -94,10 +95,29 @@ func (e *engine) park(ev *event) bool {
 	return true
 }
 
+// mayExecute reports whether an API request may be executed now. Every node receives each request, and a transfer can
+// be quicker than a route. So the transfer starts only routeGrace after a request that must not be executed twice,
+// and no such request is executed once it has started.
+func (e *engine) mayExecute(c *call) bool {
+	switch {
+	case e.term.Check() != nil:
+		return false
+	case holdable(c.req.Verb):
+		return true
+	case e.handoff != nil && e.handoff.drained == nil:
+		return false
+	}
+	e.lastChange = time.Now()
+	return true
+}
+
 // checkDrained tells Transfer when every operation, delivery and ack so far is committed.
 func (e *engine) checkDrained() {
 	h := e.handoff
-	if h != nil && h.drained != nil && e.p.Held() == 0 && len(e.dirty) == 0 && len(e.gathered) == 0 {
+	if h == nil || h.drained == nil || time.Since(e.lastChange) < routeGrace {
+		return
+	}
+	if e.p.Held() == 0 && len(e.dirty) == 0 && len(e.gathered) == 0 {
 		close(h.drained)
 		h.drained = nil
 	}
@@ -187,15 +207,34 @@ func (e *engine) release(pulls openPulls) {
 		default: // belongs to the term
 		}
 	}
-	for in, p := range pulls {
-		s.endPulls(in, p)
-	}
+	s.endOpenPulls(ctx, e.group, pulls)
 	close(e.released)
 	if len(publishes) > 0 {
 		sleep(s.ctx, unknownAfter)
 	}
 	for i := range publishes {
 		s.tellLost(&publishes[i])
+	}
+}
+
+// endOpenPulls has the successor end the pulls, because only it knows which of them reached it too. If it cannot,
+// this node ends them.
+func (s *Server) endOpenPulls(ctx context.Context, group uint32, pulls openPulls) {
+	workers := make([]inboxes.Worker, 0, len(pulls))
+	for in, p := range pulls {
+		workers = append(workers, inboxes.Worker{Inbox: in, Pull: p})
+	}
+	passing := s.cfg.PassWorkers != nil
+	for some := range slices.Chunk(workers, workersPerPage) {
+		if passing {
+			page, err := encodeWorkers(some)
+			if passing = err == nil && s.cfg.PassWorkers(ctx, group, page) == nil; passing {
+				continue
+			}
+		}
+		for _, w := range some {
+			s.endPulls(w.Inbox, w.Pull)
+		}
 	}
 }
 

@@ -115,6 +115,27 @@ func TestTransferEndsPullsOnceTheSuccessorServes(t *testing.T) {
 	})
 }
 
+// A status would end the fetch while the successor is delivering to it.
+func TestTransferLeavesPullsThatReachedTheSuccessor(t *testing.T) {
+	t.Parallel()
+	inTransfer(t, func(t *testing.T, x *transferTest) {
+		x.old.srv.cfg.PassWorkers = func(_ context.Context, group uint32, page []byte) error {
+			return x.next.srv.WakeWorkers(group, page)
+		}
+		const fetch = `{"batch":3,"expires":30000000000}`
+		x.start()
+		x.stepDown()
+		pullThrough("between", fetch, x.old, x.next)
+		x.next.lead()
+		pullThrough("both", fetch, x.old, x.next)
+		pass(time.Second)
+		x.next.wantStatuses("between", leadershipChange("3"))
+		x.next.wantStatuses("both")
+		x.old.wantStatuses("between")
+		x.old.wantStatuses("both")
+	})
+}
+
 func TestTransferCommitsWhatIsInFlightAndNeverStoresLaterPublishes(t *testing.T) {
 	t.Parallel()
 	inTransfer(t, func(t *testing.T, x *transferTest) {
@@ -144,6 +165,28 @@ func TestTransferCommitsWhatIsInFlightAndNeverStoresLaterPublishes(t *testing.T)
 		}
 		if got := x.old.hub.conn.forwarded(); len(got) != 0 {
 			t.Fatalf("forwarded %+v", got)
+		}
+	})
+}
+
+func TestTransferDoesNotOvertakeAPurgeOnItsWayToTheSuccessor(t *testing.T) {
+	t.Parallel()
+	inTransfer(t, func(t *testing.T, x *transferTest) {
+		must[jsapi.PurgeResponse](x.old, "STREAM.PURGE.S", nil)
+		purged := time.Now()
+		x.old.fill(1)
+		x.start()
+		<-x.begun
+		if waited := time.Since(purged); waited < routeGrace {
+			t.Fatalf("the transfer began %v after the purge", waited)
+		}
+		late := x.old.send("$JS.API.STREAM.PURGE.S", "", "")
+		pass(2 * retryEvery)
+		x.old.wantError(late, jsapi.CodeClusterNotAvail, "")
+		x.stepDown()
+		x.next.lead()
+		if st := x.next.state(); st.Msgs != 1 {
+			t.Fatalf("%d messages, want the one after the first purge", st.Msgs)
 		}
 	})
 }

@@ -54,6 +54,8 @@ type Config struct {
 	// AwaitSuccessor returns once another term of the group serves, by calling Claim on its leader with these
 	// arguments. nil = Transfer does not wait for a successor.
 	AwaitSuccessor func(ctx context.Context, group uint32, term uint64, pulls bool) error
+	// PassWorkers calls WakeWorkers on the leader of a group. nil = the predecessor ends its pulls itself.
+	PassWorkers func(ctx context.Context, group uint32, page []byte) error
 	// CollectWorkers calls page, possibly concurrently, with everything that Workers returns on each node of a group,
 	// this one included. It keeps trying an unreachable node until ctx ends. nil = workers are not watched or woken.
 	CollectWorkers func(ctx context.Context, group uint32, page func([]byte))

@@ -2,6 +2,8 @@ package ingress
 
 import (
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
@@ -186,11 +188,12 @@ func (st *stream) subscribe() error {
 			delete(st.subs, subject)
 		}
 	}
-	for subject, h := range want {
+	// Sorted, acks come before pulls, so that a pull that is served never gets "no responders" from watchPull.
+	for _, subject := range slices.Sorted(maps.Keys(want)) {
 		if st.subs[subject] != nil {
 			continue
 		}
-		cancel, err := st.acct.conn.Subscribe(subject, h)
+		cancel, err := st.acct.conn.Subscribe(subject, want[subject])
 		if err != nil {
 			return err
 		}

@@ -1,8 +1,6 @@
 package ingress
 
 import (
-	"bytes"
-	"encoding/gob"
 	"slices"
 	"sync"
 	"time"
@@ -11,10 +9,11 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 const (
-	// claimWait is how long a new leader waits to hear that its predecessor ends the open pulls itself.
+	// claimWait is how long a new leader waits to hear that its predecessor accounts for the open pulls.
 	claimWait = 100 * time.Millisecond
 	// wakeFor is how long a new leader waits for the route to a worker, checking every wakeEvery.
 	wakeFor   = 10 * time.Second
@@ -34,6 +33,42 @@ func (s *Server) endPulls(in inboxes.Inbox, p inboxes.Pull) {
 	}
 }
 
+// received notes a pull that this term has received. Its worker must not be woken: a fetch would end early and lose
+// the messages that are on their way to it.
+func (e *engine) received(a *account, reply string, q *jsapi.NextRequest) {
+	if e.srv.cfg.CollectWorkers != nil {
+		w := inboxes.Worker{Inbox: inboxes.Inbox{Account: a.Name, Subject: reply}, Pull: describePull(q)}
+		e.srv.watcher.registries[e.group].Receive(e.term.Number(), w, time.Now())
+	}
+}
+
+// WakeWorkers is called on a new leader with a page of the workers whose pulls its predecessor held.
+func (s *Server) WakeWorkers(group uint32, page []byte) error {
+	workers, err := decodeWorkers(page)
+	if err != nil {
+		return err
+	}
+	e := s.engine(group)
+	if e == nil || s.cfg.CollectWorkers == nil {
+		return record.ErrNotLeader
+	}
+	// Through the queue, so that the pulls which reached both leaders are received first.
+	done := make(chan struct{})
+	e.q.push(event{kind: evRun, fn: func(e *engine) {
+		var woken sync.Map
+		if rest := e.wakeReachable(workers, &woken); len(rest) > 0 {
+			e.tasks.Go(func() { e.wake(rest, &woken) })
+		}
+		close(done)
+	}})
+	select {
+	case <-done:
+		return nil
+	case <-e.ctx.Done():
+		return record.ErrNotLeader
+	}
+}
+
 // wakeWorkers ends the pulls that were lost with a crashed leader or sent while there was none. It runs once per
 // term, after the subscriptions are in place: the statuses follow them on each route, so the new pulls reach this node.
 func (e *engine) wakeWorkers() {
@@ -42,7 +77,6 @@ func (e *engine) wakeWorkers() {
 		e.woken.Store(true)
 		return
 	}
-	s.watcher.registries[e.group].Reset()
 	if !sleep(e.ctx, claimWait) {
 		return
 	}
@@ -54,8 +88,8 @@ func (e *engine) wakeWorkers() {
 	e.tasks.Go(func() { e.woken.Store(sleep(e.ctx, collectFor)) })
 	var woken sync.Map // several nodes may report the same inbox
 	s.cfg.CollectWorkers(e.ctx, e.group, func(page []byte) {
-		var workers []inboxes.Worker
-		if err := gob.NewDecoder(bytes.NewReader(page)).Decode(&workers); err != nil {
+		workers, err := decodeWorkers(page)
+		if err != nil {
 			e.log.Warn("cannot decode a node's list of workers; they will resume late", zap.Error(err))
 			return
 		}
@@ -65,24 +99,28 @@ func (e *engine) wakeWorkers() {
 
 // wake ends the pulls of each worker as soon as this node has a route to it.
 func (e *engine) wake(workers []inboxes.Worker, woken *sync.Map) {
-	s := e.srv
 	for began := time.Now(); time.Since(began) < wakeFor; {
-		workers = slices.DeleteFunc(workers, func(w inboxes.Worker) bool {
-			if s.watcher.registries[e.group].Refilled(w) {
-				return true
-			}
-			if !s.subscribed(w.Inbox) {
-				return false
-			}
-			if _, again := woken.LoadOrStore(w.Inbox, true); !again {
-				s.endPulls(w.Inbox, w.Pull)
-			}
-			return true
-		})
-		if len(workers) == 0 || !sleep(e.ctx, wakeEvery) {
+		if workers = e.wakeReachable(workers, woken); len(workers) == 0 || !sleep(e.ctx, wakeEvery) {
 			return
 		}
 	}
+}
+
+// wakeReachable ends the pulls of the workers that need it, each once, and returns those without a route.
+func (e *engine) wakeReachable(workers []inboxes.Worker, woken *sync.Map) []inboxes.Worker {
+	s := e.srv
+	return slices.DeleteFunc(workers, func(w inboxes.Worker) bool {
+		if s.watcher.registries[e.group].Refilled(e.term.Number(), w) {
+			return true
+		}
+		if !s.subscribed(w.Inbox) {
+			return false
+		}
+		if _, again := woken.LoadOrStore(w.Inbox, true); !again {
+			s.endPulls(w.Inbox, w.Pull)
+		}
+		return true
+	})
 }
 
 // extendWindows applies extendWindow to the consumers loaded so far; later ones get it when they are loaded.

@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -67,6 +68,28 @@ func TestNewLeaderWakesTheWorkersOfEveryNode(t *testing.T) {
 	})
 }
 
+// A restarted node can win the election before its routes are up.
+func TestNewLeaderWaitsForTheRouteToAWorker(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
+		n1.stream(nil)
+		n1.consumer("C", nil)
+		var routed atomic.Bool
+		alive := []*node{n1.w.node("n3", watching(nil))}
+		cfg := watching(&alive)
+		cfg.Subscribed = func(string, string) bool { return routed.Load() }
+		n2 := n1.w.node("n2", cfg)
+		pullThrough("idle", consumePull, n1, alive[0])
+		n1.die()
+		n2.succeed(n1)
+		pass(time.Second)
+		n2.wantStatuses("idle")
+		routed.Store(true)
+		pass(wakeEvery)
+		n2.wantStatuses("idle", leadershipChange("10"), "408 Request Timeout")
+	})
+}
+
 func TestCutOffNodeRejectsPullsAndWakesItsWorkersAfterwards(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
@@ -74,7 +97,7 @@ func TestCutOffNodeRejectsPullsAndWakesItsWorkersAfterwards(t *testing.T) {
 		var cutOff atomic.Bool
 		cfg := watching(nil)
 		cfg.Subscribed = func(_, subject string) bool {
-			return !cutOff.Load() && jsapi.SubjectMatches("$JS.ACK.S.>", subject)
+			return strings.HasPrefix(subject, "_INBOX.") || !cutOff.Load() && jsapi.SubjectMatches("$JS.ACK.S.>", subject)
 		}
 		n2 := n1.w.node("n2", cfg)
 		const noResponders = "503 Nats-Subject: $JS.API.CONSUMER.MSG.NEXT."

@@ -137,10 +137,10 @@ func (s *Server) groupOf(key nameKey) (uint32, bool) {
 	return row.Group, true
 }
 
-// subscribed reports whether an inbox may have a subscriber.
+// subscribed reports whether a message to an inbox would reach a subscriber now. The link's interest table will not
+// do: for a while after a start it assumes that every subject has one.
 func (s *Server) subscribed(in inboxes.Inbox) bool {
-	a := s.account(in.Account)
-	return a != nil && a.link.Interest(in.Subject, time.Time{})
+	return s.account(in.Account) != nil && s.cfg.Subscribed(in.Account, in.Subject)
 }
 
 // sweepInboxes forgets unused inboxes until the server closes.
@@ -155,14 +155,23 @@ func (s *Server) sweepInboxes() {
 // Workers returns the next page of this node's workers in a group, or nil after the last. A new round starts
 // again with the first page.
 func (s *Server) Workers(group uint32, round uint64) ([]byte, error) {
-	if group > s.cfg.Groups {
+	if group > s.cfg.Groups || s.cfg.CollectWorkers == nil {
 		return nil, record.ErrNotFound
 	}
 	workers := s.watcher.registries[group].Report(round, workersPerPage, time.Now(), s.subscribed)
 	if len(workers) == 0 {
 		return nil, nil
 	}
+	return encodeWorkers(workers)
+}
+
+func encodeWorkers(workers []inboxes.Worker) ([]byte, error) {
 	var page bytes.Buffer
 	err := gob.NewEncoder(&page).Encode(workers) // subjects need not be UTF-8, which JSON requires
 	return page.Bytes(), err
+}
+
+func decodeWorkers(page []byte) (workers []inboxes.Worker, err error) {
+	err = gob.NewDecoder(bytes.NewReader(page)).Decode(&workers)
+	return workers, err
 }

@@ -38,7 +38,8 @@ func (w *stockWorker) failed(err error) {
 func startStockWorker(t *testing.T, n *Node, js jetstream.JetStream, kind string) *stockWorker {
 	t.Helper()
 	w := &stockWorker{name: kind + "-" + n.ID(), got: make(chan string, 1000)}
-	c, err := js.CreateConsumer(bounded(t), "Q", jetstream.ConsumerConfig{Durable: w.name})
+	// A job that is on its way when its worker reconnects must return before the test gives up.
+	c, err := js.CreateConsumer(bounded(t), "Q", jetstream.ConsumerConfig{Durable: w.name, AckWait: 5 * time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,8 +135,9 @@ func TestWorkersOutlastLeaderChanges(t *testing.T) {
 	allReceive("start")
 
 	for i, call := range []string{"STREAM.LEADER.STEPDOWN.Q", "CONSUMER.LEADER.STEPDOWN.Q.c"} {
-		before := leader()
+		var before *Node
 		for ctx := bounded(t); ; { // a transfer is rejected while the followers of a loaded machine are slow
+			before = leader()
 			reply, err := js.Conn().RequestWithContext(ctx, "$JS.API."+call, nil)
 			if err != nil {
 				t.Fatal(err)

@@ -49,7 +49,7 @@ func (n *Node) startIngress(context.Context) error {
 		Node: n.cfg.NodeID, Domain: n.hub.Domain(), Version: Version, MinAck: minAck, Groups: uint32(n.cfg.Groups),
 		Voters: n.voters, Resign: n.resign, Cluster: n.cluster, ReadIndex: n.readIndex,
 		AwaitSuccessor: n.awaitSuccessor, StepDown: n.stepDown, CollectWorkers: n.collectWorkers,
-		Subscribed:  n.hub.Subscribed,
+		Subscribed: n.hub.Subscribed, PassWorkers: n.passWorkers,
 		Open:        n.open,
 		Full:        n.disk.Refusing,
 		AgesTrusted: n.agesTrusted, Now: n.clusterTime,
@@ -62,6 +62,7 @@ func (n *Node) startIngress(context.Context) error {
 	}
 	n.host.Transport().Handle(callClaim, n.onClaim)
 	n.host.Transport().Handle(callWorkers, n.onWorkers)
+	n.host.Transport().Handle(callWake, n.onWake)
 	close(n.ready)
 	return nil
 }

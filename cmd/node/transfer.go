@@ -74,7 +74,9 @@ func (n *Node) preferredSuccessors(g *replication.Group) []string {
 		})
 		return !m.Voter || draining || !slices.Contains(routed, m.Node) || !slices.Contains(desired.Voters, m.Node)
 	})
-	slices.SortStableFunc(members, func(a, b replication.Member) int { return cmp.Compare(match[b.Server], match[a.Server]) })
+	slices.SortStableFunc(members, func(a, b replication.Member) int {
+		return cmp.Compare(match[b.Server], match[a.Server])
+	})
 	ids := make([]string, len(members))
 	for i, m := range members {
 		ids[i] = m.Node
@@ -95,15 +97,12 @@ func (n *Node) awaitSuccessor(ctx context.Context, group uint32, term uint64, pu
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(n.ctx, cancel)()
 	serves, reached := false, time.Now()
 	var oldSince time.Time
 	n.every(ctx, successorPoll, func() bool {
 		leader, _ := n.host.Group(group).Leader()
 		if leader == "" {
-			return time.Since(reached) < successorTimeout
+			return n.ctx.Err() == nil && time.Since(reached) < successorTimeout
 		}
 		call, cancel := context.WithTimeout(ctx, successorTimeout)
 		defer cancel()

@@ -19,6 +19,9 @@ import (
 // ingress.Server.Workers.
 const callWorkers = callClaim + 1
 
+// callWake passes a page of workers to a group's new leader. See ingress.Server.WakeWorkers.
+const callWake = callClaim + 2
+
 const (
 	// workersRetry is the pause before a node that could not be reached is asked again.
 	workersRetry = 250 * time.Millisecond
@@ -54,6 +57,23 @@ func (n *Node) collectWorkers(ctx context.Context, group uint32, page func([]byt
 		})
 	}
 	wg.Wait()
+}
+
+// passWorkers implements ingress.Config.PassWorkers.
+func (n *Node) passWorkers(ctx context.Context, group uint32, page []byte) error {
+	leader, _ := n.host.Group(group).Leader()
+	if leader == "" {
+		return errNoSuccessor
+	}
+	ctx, cancel := context.WithTimeout(ctx, successorTimeout)
+	defer cancel()
+	_, err := n.host.Transport().Call(ctx, leader, group, callWake, page)
+	return err
+}
+
+// onWake answers callWake.
+func (n *Node) onWake(_ context.Context, _ string, group uint32, page []byte) ([]byte, error) {
+	return nil, n.server.WakeWorkers(group, page)
 }
 
 // onWorkers answers callWorkers.

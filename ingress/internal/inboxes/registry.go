@@ -42,31 +42,47 @@ type Worker struct {
 	Pull  Pull
 }
 
+// size is the size of the largest request in a period: a term, or the time since a Reset.
+type size struct {
+	period       uint64
+	batch, bytes int
+}
+
+func (s *size) add(period uint64, p Pull) {
+	if s.period != period {
+		*s = size{period: period}
+	}
+	s.batch, s.bytes = max(s.batch, p.Batch), max(s.bytes, p.Bytes)
+}
+
+// covers reports whether the period had a request as large as p. The worker then counts on no earlier request.
+func (s *size) covers(period uint64, p Pull) bool {
+	return s.period == period && s.batch >= p.Batch && s.bytes >= p.Bytes
+}
+
 type entry struct {
 	first         Pull
 	seen, checked time.Time
-	// batch and bytes are the largest request since Reset number resets.
-	batch, bytes, resets int
-	// reported and taken are when Report and TakeStale last covered the inbox; round is the round of that report.
+	// sent covers the requests that found a leader since Reset, received those that this node got as the leader.
+	sent, received size
+	// reported and taken are when Report and TakeStale returned the inbox, unless it has pulled since.
 	reported, taken time.Time
-	round           uint64
+	round           uint64 // of the last Report
 }
 
 // Registry holds the inboxes of one group. The zero value is empty. It is safe for concurrent use.
 type Registry struct {
 	mu      sync.Mutex
 	entries map[Inbox]*entry
-	resets  int
+	resets  uint64
 }
 
-// Note remembers a pull request. It returns false if a limit does not allow that.
-func (r *Registry) Note(in Inbox, p Pull, now time.Time) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+// touch returns the entry for a request, or nil if a limit does not allow a new one.
+func (r *Registry) touch(in Inbox, p Pull, now time.Time) *entry {
 	e := r.entries[in]
 	if e == nil {
 		if n := len(r.entries); n >= Max || n >= Max/2 && !p.Heartbeat || len(in.Subject) > MaxSubject {
-			return false
+			return nil
 		}
 		if r.entries == nil {
 			r.entries = make(map[Inbox]*entry)
@@ -75,16 +91,42 @@ func (r *Registry) Note(in Inbox, p Pull, now time.Time) bool {
 		e = &entry{first: p}
 		r.entries[in] = e
 	}
-	if e.resets != r.resets || p.Lost {
-		e.batch, e.bytes, e.resets = 0, 0, r.resets
-	}
 	e.seen, e.first.Keep = now, max(e.first.Keep, p.Keep)
-	if p.Lost {
-		e.taken = time.Time{} // it was woken too early, so the leader has to do it again
-		return true
+	return e
+}
+
+// Note remembers a pull request that this node has seen. It returns false if a limit does not allow that.
+func (r *Registry) Note(in Inbox, p Pull, now time.Time) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	e := r.touch(in, p, now)
+	if e == nil {
+		return false
 	}
-	e.batch, e.bytes = max(e.batch, p.Batch), max(e.bytes, p.Bytes)
+	e.reported, e.taken = time.Time{}, time.Time{}
+	if p.Lost {
+		e.sent = size{}
+	} else {
+		e.sent.add(r.resets, p)
+	}
 	return true
+}
+
+// Receive remembers a pull request that this node has received as the leader of a term.
+func (r *Registry) Receive(term uint64, w Worker, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if e := r.touch(w.Inbox, w.Pull, now); e != nil {
+		e.received.add(term, w.Pull)
+	}
+}
+
+// Refilled reports whether this node, as the leader of a term, has received a request as large as the worker's.
+func (r *Registry) Refilled(term uint64, w Worker) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	e := r.entries[w.Inbox]
+	return e != nil && e.received.covers(term, w.Pull)
 }
 
 // Reset marks the requests noted so far as lost.
@@ -94,20 +136,8 @@ func (r *Registry) Reset() {
 	r.resets++
 }
 
-// Refilled reports whether a worker has sent a request of full size since Reset. It then counts on no earlier one.
-func (r *Registry) Refilled(w Worker) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	e := r.entries[w.Inbox]
-	return e != nil && r.refilled(e, w.Pull)
-}
-
-func (r *Registry) refilled(e *entry, full Pull) bool {
-	return e.resets == r.resets && e.batch >= full.Batch && e.bytes >= full.Bytes
-}
-
 // Report returns, for a leader to wake, up to limit workers that have a subscriber and were not yet reported in the
-// round. It leaves out those that TakeStale has just returned.
+// round. It leaves out those that TakeStale has just returned and that have not pulled since.
 func (r *Registry) Report(round uint64, limit int, now time.Time, subscribed func(Inbox) bool) []Worker {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -125,16 +155,14 @@ func (r *Registry) Report(round uint64, limit int, now time.Time, subscribed fun
 }
 
 // TakeStale returns, for this node to wake, the workers that have not refilled since Reset. It leaves out those that
-// Report has just returned.
+// Report has just returned and that have not pulled since.
 func (r *Registry) TakeStale(now time.Time) []Worker {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var out []Worker
 	for in, e := range r.entries {
-		if now.Sub(e.reported) <= sameOutage {
-			continue
-		}
-		if e.taken = now; !r.refilled(e, e.first) {
+		if now.Sub(e.reported) > sameOutage && !e.sent.covers(r.resets, e.first) {
+			e.taken = now
 			out = append(out, Worker{in, e.first})
 		}
 	}

@@ -60,6 +60,10 @@ func TestOneOutageWakesAWorkerOnce(t *testing.T) {
 	if leader, local := r.Report(2, 9, now, anySubscriber), r.TakeStale(now); len(local) != 0 || len(leader) != 1 {
 		t.Fatalf("the leader first: it wakes %v and this node %v", leader, local)
 	}
+	r.Note(inbox(0), Pull{Batch: 500, Lost: true}, now)
+	if local := r.TakeStale(now); len(local) != 1 {
+		t.Fatalf("the leader woke it before its subscriptions had arrived, and this node wakes %v", local)
+	}
 }
 
 func TestContinuousConsumersKeepHalfOfTheRoom(t *testing.T) {
