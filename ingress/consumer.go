@@ -324,6 +324,8 @@ func (e *engine) next(ev *event) {
 	if m.Reply == "" || st.gone || !e.load(st) {
 		return
 	}
+	q, err := jsapi.ParseNextRequest(m.Data)
+	e.received(st.acct, m.Reply, &q)
 	name := m.Subject[strings.LastIndexByte(m.Subject, '.')+1:]
 	c := st.consumers[name]
 	if c == nil || c.gone {
@@ -338,8 +340,6 @@ func (e *engine) next(ev *event) {
 	}
 	c.used = true
 	c.sync(e)
-	q, err := jsapi.ParseNextRequest(m.Data)
-	e.received(st.acct, m.Reply, &q)
 	c.after(e, c.m.Pull(e.actions[:0], &q, err, m.Reply, e.clock.Now()))
 }
 

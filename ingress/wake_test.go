@@ -55,7 +55,9 @@ func TestNewLeaderWakesTheWorkersOfEveryNode(t *testing.T) {
 		n2.succeed(n1)
 		pullThrough("refilled", consumePull, n2, n3)
 		pullThrough("busy", `{"batch":5,"expires":30000000000,"idle_heartbeat":15000000000}`, n2, n3)
+		rejected := n2.pull("none", consumePull)
 		pass(2 * claimWait)
+		n2.wantStatuses(rejected, "503 Nats-Subject: $JS.API.CONSUMER.MSG.NEXT.S.none")
 		for range 2 { // and no second time
 			for _, inbox := range []string{"busy", "idle", "moved"} {
 				n2.wantStatuses(inbox, leadershipChange("10"), "408 Request Timeout")
