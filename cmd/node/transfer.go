@@ -37,14 +37,11 @@ type claimRequest struct {
 // clients. Every planned transfer goes through it.
 func (n *Node) transferGroup(ctx context.Context, g *replication.Group, to string) error {
 	transfer := func(ctx context.Context) error {
+		targets := []string{to}
 		if to == "" {
-			for _, id := range n.preferredSuccessors(g) {
-				if err := g.Transfer(ctx, id); !errors.Is(err, record.ErrRefused) {
-					return err
-				}
-			}
+			targets = append(n.preferredSuccessors(g), "")
 		}
-		return g.Transfer(ctx, to)
+		return transferToAny(ctx, targets, g.Transfer)
 	}
 	select {
 	case <-n.ready:
@@ -52,6 +49,17 @@ func (n *Node) transferGroup(ctx context.Context, g *replication.Group, to strin
 	default:
 		return transfer(ctx)
 	}
+}
+
+// transferToAny tries the targets in turn while this node leads. A voter that restarted a moment ago is up to date,
+// but rejects the leadership until it may vote again.
+func transferToAny(ctx context.Context, targets []string, transfer func(context.Context, string) error) (err error) {
+	for _, id := range targets {
+		if err = transfer(ctx, id); err == nil || errors.Is(err, record.ErrNotLeader) || ctx.Err() != nil {
+			break
+		}
+	}
+	return err
 }
 
 // preferredSuccessors lists the voters that are staying and whose hub is connected, the most up to date first.

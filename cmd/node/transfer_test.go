@@ -1,0 +1,34 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+func TestTransferTriesTheNextVoterWhileThisNodeLeads(t *testing.T) {
+	t.Parallel()
+	embargo := errors.New("failed to make TimeoutNow RPC: vote embargo")
+	results := map[string]error{"restarted": embargo, "behind": record.ErrRefused, "deposed": record.ErrNotLeader}
+	for _, tc := range []struct {
+		targets []string
+		tries   int
+		want    error
+	}{
+		{[]string{"restarted", "behind", "healthy", "spare"}, 3, nil},
+		{[]string{"deposed", "healthy"}, 1, record.ErrNotLeader},
+		{[]string{"behind", "restarted"}, 2, embargo},
+	} {
+		var tried []string
+		err := transferToAny(t.Context(), tc.targets, func(_ context.Context, id string) error {
+			tried = append(tried, id)
+			return results[id]
+		})
+		if !errors.Is(err, tc.want) || !slices.Equal(tried, tc.targets[:tc.tries]) {
+			t.Errorf("targets %q: tried %q with result %v, want %d tries and %v", tc.targets, tried, err, tc.tries, tc.want)
+		}
+	}
+}
