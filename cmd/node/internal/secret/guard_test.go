@@ -72,6 +72,7 @@ func TestSecurityStalledHandshakesAreBoundedAndDoNotBlockPeers(t *testing.T) {
 			}
 		}
 		<-time.After(testTimeout + time.Second)
+		synctest.Wait() // orders the closed connections before the reads below
 		stalled, displaced := g.rejections.Count(Raft, Stalled), g.rejections.Count(Raft, Overloaded)
 		if stalled != maxPending-2 || stalled+displaced != 3*maxPending || len(g.pending)+len(g.open) != 0 {
 			t.Errorf("%d stalled, %d displaced, %d pending, %d open", stalled, displaced, len(g.pending), len(g.open))
