@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/secret"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 )
@@ -16,17 +18,31 @@ const (
 	lameDuckSpread = 100 * time.Millisecond
 )
 
-func (n *Node) startHub(ctx context.Context) error {
+// hubConfig returns the part of the hub's configuration that follows from the settings alone. keyring is nil
+// without a cluster secret.
+func (c *Config) hubConfig(log *zap.Logger, keyring *secret.Keyring) hub.Config {
 	cfg := hub.Config{
-		ServerName: n.cfg.NodeID, Listen: n.cfg.Listen, ConfigFile: n.cfg.NATSConfig,
-		DefaultHost: n.cfg.Bind, AdvertiseHost: n.cfg.Advertise,
-		ClusterName: n.clusterName(), RouteListen: n.routeListen(), RouteAdvertise: n.cfg.RouteAdvertise,
-		Log: n.log.Named("nats"), OnFatal: n.onFatal,
-		HoldClients: n.host.ClusterID() != "", // only a restarted node has clients that are waiting to reconnect
-		LameDuck:    lameDuckGrace + lameDuckSpread, LameDuckGrace: lameDuckGrace,
+		ServerName: c.NodeID, Listen: c.Listen, ConfigFile: c.NATSConfig,
+		DefaultHost: c.Bind, AdvertiseHost: c.Advertise,
+		RouteListen: c.RouteListen, RouteAdvertise: c.RouteAdvertise,
+		Log:      log.Named("nats"),
+		LameDuck: lameDuckGrace + lameDuckSpread, LameDuckGrace: lameDuckGrace,
 	}
+	if c.RouteListen != "" {
+		cfg.ClusterName = "holdfast"
+	}
+	if keyring != nil {
+		cfg.RouteTLS = keyring.TLS(secret.Routes)
+	}
+	return cfg
+}
+
+func (n *Node) startHub(ctx context.Context) error {
+	cfg := n.cfg.hubConfig(n.log, n.keyring)
+	cfg.OnFatal = n.onFatal
+	cfg.HoldClients = n.host.ClusterID() != "" // only a restarted node has clients that are waiting to reconnect
 	if n.keyring != nil {
-		cfg.RouteTLS, cfg.ClusterID, cfg.OnRouteRejected = n.keyring.TLS(secret.Routes), n.host.ClusterID, n.routeRejected
+		cfg.ClusterID, cfg.OnRouteRejected = n.host.ClusterID, n.routeRejected
 	}
 	h, err := hub.Start(ctx, cfg)
 	if err != nil {
@@ -52,14 +68,3 @@ func (n *Node) stopHub(ctx context.Context) {
 	}
 	n.hub.Stop()
 }
-
-// clusterName names the route cluster: all nodes of one use the same.
-func (n *Node) clusterName() string {
-	if n.routeListen() == "" {
-		return ""
-	}
-	return "holdfast"
-}
-
-// routeListen is the route address, if this node may have peers.
-func (n *Node) routeListen() string { return n.cfg.RouteListen }

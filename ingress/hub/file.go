@@ -80,7 +80,7 @@ func readFile(path string) (*file, error) {
 
 // fileError names the file, if nats-server's error does not do so itself.
 func fileError(path string, err error) error {
-	if strings.Contains(err.Error(), path) {
+	if strings.Contains(err.Error(), path) { // also without a file
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	return fmt.Errorf("%w: %s: %w", ErrConfig, path, err)

@@ -30,8 +30,9 @@ type Hub struct {
 	srv  *server.Server
 	opts *server.Options // as at start, with the ports nats-server chose; read only
 
-	live atomic.Pointer[server.Options] // as of the last reload; read only
-	gate *gate
+	live   atomic.Pointer[server.Options] // as of the last reload; read only
+	quotas atomic.Pointer[Quotas]         // likewise
+	gate   *gate
 
 	ctx    context.Context //nolint:containedctx // the scope of the goroutines in wg; ended by Stop
 	cancel context.CancelFunc
@@ -48,22 +49,11 @@ type Hub struct {
 // Config.StartTimeout passes first, with ErrConfig or with ErrStart; then nothing is left running. The
 // caller owns the Hub and must call Stop; ctx does not end the server.
 func Start(ctx context.Context, cfg Config) (*Hub, error) {
-	cfg = cfg.withDefaults()
-	if err := cfg.validate(); err != nil {
-		return nil, err
-	}
-	p, err := newPlan(cfg)
+	p, urls, err := prepare(cfg)
 	if err != nil {
 		return nil, err
 	}
 	p.warn()
-	if len(cfg.Routes) > 0 && !p.routing {
-		return nil, fmt.Errorf("%w: %w", ErrConfig, ErrNoRoutes)
-	}
-	urls, err := parseRoutes(cfg.Routes)
-	if err != nil {
-		return nil, err
-	}
 	h := &Hub{
 		plan: p, current: p, log: cfg.Log, out: newLogger(cfg.Log, cfg.OnFatal), gate: newGate(),
 		routes: urls, peers: map[string]peer{},
@@ -75,15 +65,33 @@ func Start(ctx context.Context, cfg Config) (*Hub, error) {
 		return nil, err
 	}
 	if h.srv, err = server.NewServer(h.opts); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
+		return nil, fileError(cfg.ConfigFile, err)
 	}
 	h.live.Store(h.opts)
+	h.quotas.Store(p.quotas())
 	h.ctx, h.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	if err := h.run(ctx); err != nil {
 		h.Stop()
 		return nil, err
 	}
 	return h, nil
+}
+
+// prepare validates cfg and returns its plan and its first routes.
+func prepare(cfg Config) (*plan, []*url.URL, error) {
+	cfg = cfg.withDefaults()
+	if err := cfg.validate(); err != nil {
+		return nil, nil, err
+	}
+	p, err := newPlan(cfg)
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(cfg.Routes) > 0 && !p.routing {
+		return nil, nil, fmt.Errorf("%w: %w", ErrConfig, ErrNoRoutes)
+	}
+	urls, err := parseRoutes(cfg.Routes)
+	return p, urls, err
 }
 
 // run starts the server and waits until it is ready.

@@ -1,11 +1,38 @@
 package hub
 
+import "github.com/nats-io/nats-server/v2/server"
+
+// Check validates cfg and its configuration file as Start does, and logs the same warnings, but it does not listen,
+// connect or write. An error wraps ErrConfig.
+func Check(cfg Config) error {
+	p, routes, err := prepare(cfg)
+	if err != nil {
+		return err
+	}
+	opts, err := p.options(routes)
+	if err != nil {
+		return err
+	}
+	// NewServer is the only way to nats-server's validation. It would fetch and store OCSP staples.
+	opts.OCSPConfig = &server.OCSPConfig{Mode: server.OCSPModeNever}
+	if _, err := server.NewServer(opts); err != nil {
+		return fileError(cfg.ConfigFile, err)
+	}
+	p.warn()
+	return nil
+}
+
 // FileSettings are the settings of a configuration file that can conflict with those of the node.
 type FileSettings struct {
 	// ServerName and ClusterName are server_name and cluster.name, or empty.
 	ServerName, ClusterName string
 	// Monitor is the address of the HTTP or HTTPS monitoring listener, or empty.
 	Monitor string
+	// MonitorKey is the key that sets Monitor, as written: http, http_port, https and so on.
+	MonitorKey string
+	// Listen, Cluster, Leafnodes, Websocket and Gateway are the addresses of the other listeners, or empty. The host
+	// is empty if the file names none. Ephemeral ports are left out.
+	Listen, Cluster, Leafnodes, Websocket, Gateway string
 }
 
 // Inspect reads and validates a configuration file without starting a server. An error wraps ErrConfig.
@@ -14,9 +41,19 @@ func Inspect(path string) (FileSettings, error) {
 	if err != nil {
 		return FileSettings{}, err
 	}
-	settings := FileSettings{ServerName: f.opts.ServerName, ClusterName: f.opts.Cluster.Name}
-	if port := max(f.opts.HTTPPort, f.opts.HTTPSPort); port > 0 {
-		settings.Monitor = addr{host: f.opts.HTTPHost, port: port}.String()
+	o := f.opts
+	fixed := func(host string, port int) string {
+		if port <= 0 {
+			return ""
+		}
+		return addr{host: host, port: port}.String()
 	}
-	return settings, nil
+	monitorKey, _, _ := lookup(f.raw, "http", "https", "http_port", "monitor_port", "https_port")
+	return FileSettings{
+		ServerName: o.ServerName, ClusterName: o.Cluster.Name,
+		Monitor: fixed(o.HTTPHost, max(o.HTTPPort, o.HTTPSPort)), MonitorKey: monitorKey,
+		Listen: fixed(o.Host, o.Port), Cluster: fixed(o.Cluster.Host, o.Cluster.Port),
+		Leafnodes: fixed(o.LeafNode.Host, o.LeafNode.Port), Websocket: fixed(o.Websocket.Host, o.Websocket.Port),
+		Gateway: fixed(o.Gateway.Host, o.Gateway.Port),
+	}, nil
 }

@@ -7,7 +7,6 @@ import (
 	"hash"
 	"maps"
 	"os"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -40,9 +39,19 @@ func (h *Hub) reloadFile() error {
 	if change := h.current.restartChange(next); change != "" {
 		return restartError(next.file.path, change)
 	}
-	if next.digest == h.current.digest {
-		return nil
+	if next.digest != h.current.digest {
+		if err := h.applyPlan(next); err != nil {
+			return err
+		}
 	}
+	h.current = next
+	h.quotas.Store(next.quotas()) // the digest does not cover the jetstream keys
+	next.warn()
+	return nil
+}
+
+// applyPlan gives nats-server the options of next. The caller holds h.mu.
+func (h *Hub) applyPlan(next *plan) error {
 	if err := h.checkConnectionLimits(next); err != nil {
 		return err
 	}
@@ -50,12 +59,7 @@ func (h *Hub) reloadFile() error {
 	if err != nil {
 		return err
 	}
-	if err := h.apply(opts); err != nil {
-		return err
-	}
-	h.current = next
-	next.warn()
-	return nil
+	return h.apply(opts)
 }
 
 // apply gives nats-server new options. The caller holds h.mu.
@@ -96,7 +100,7 @@ func (p *plan) restartChange(next *plan) string {
 		same bool
 	}{
 		{"listen", p.listen == next.listen},
-		{"jetstream", reflect.DeepEqual(p.file.js, next.file.js)},
+		{"jetstream.domain", p.file.js.Domain == next.file.js.Domain},
 		{"max_payload", a.MaxPayload == b.MaxPayload},
 		{"max_control_line", a.MaxControlLine == b.MaxControlLine},
 		{"tls (on or off)", (a.TLSConfig == nil) == (b.TLSConfig == nil)},
@@ -116,8 +120,8 @@ func accountChange(old, next []Account) string {
 		if i < 0 {
 			return fmt.Sprintf("account %q was added", a.Name)
 		}
-		if !reflect.DeepEqual(a, old[i]) {
-			return fmt.Sprintf("jetstream, max_payload or a JetStream API import of account %q changed", a.Name)
+		if o := old[i]; a.JetStream != o.JetStream || a.MaxPayload != o.MaxPayload || !slices.Equal(a.Imports, o.Imports) {
+			return fmt.Sprintf("jetstream (on or off), max_payload or a JetStream API import of account %q changed", a.Name)
 		}
 	}
 	for _, o := range old {
