@@ -29,3 +29,15 @@ func (s *Store) Stats() Stats {
 		ReadAmp:        m.ReadAmp(),
 	}
 }
+
+// CacheStats are the numbers of a shared block cache.
+type CacheStats struct {
+	Hits, Misses int64
+	Bytes        int64 // of cached blocks
+}
+
+// Stats reads the numbers of the block cache. It must not be called after Close.
+func (s *Shared) Stats() CacheStats {
+	m := s.cache.Metrics()
+	return CacheStats{Hits: m.Hits, Misses: m.Misses, Bytes: m.Size}
+}

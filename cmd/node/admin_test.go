@@ -147,6 +147,7 @@ func TestAdmin(t *testing.T) {
 		}
 		for _, name := range []string{
 			"holdfast_log_fsyncs_total{", "holdfast_store_disk_bytes{",
+			"holdfast_block_cache_hits_total ", "holdfast_block_cache_misses_total ",
 			"go_goroutines ", "process_open_fds ",
 		} {
 			if !strings.Contains(body, "\n"+name) {

@@ -46,6 +46,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		collectClock(e, g)
 	}
 	collectDisk(e, c.n.disk.Status())
+	c.n.collectCache(e)
 	c.collectIngress(e)
 	c.collectTransport(e)
 	c.n.collectRejections(e)

@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/transport"
+	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/disk"
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
@@ -46,6 +47,9 @@ type Node struct {
 	keyring    *secret.Keyring // nil without a cluster secret
 	rejections *secret.Rejections
 	security   security
+
+	caches cacheSizes
+	shared *storage.Shared
 
 	gossip  *discovery.Discovery // nil with fixed membership
 	members atomic.Pointer[[]discovery.Member]
@@ -108,7 +112,7 @@ func (n *Node) startGroups(context.Context) error {
 		NodeID: n.cfg.NodeID, Dir: n.cfg.DataDir, FS: n.disk.FS(), Groups: n.cfg.Groups, Timeouts: n.cfg.timeouts(),
 		Transport: n.secureRaft(transport.Config{Listen: n.cfg.RaftListen, Resolve: n.resolve}), LastAddress: n.lastHeard,
 		Log:       seglog.Config{SegmentSize: n.cfg.SegmentSize, SealAfter: seglog.DefaultSealAfter},
-		Retention: n.cfg.Retention, Short: n.disk.Short,
+		Retention: n.cfg.Retention, Short: n.disk.Short, Store: n.openCaches(),
 		Handler: n.handler, Nodes: n.known, Others: n.cfg.others(), Logger: n.log.Named("raft"), Fatal: n.onFatal,
 	})
 	if err != nil {

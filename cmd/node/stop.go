@@ -50,6 +50,9 @@ func (n *Node) stop(ctx context.Context) error {
 	if n.admin != nil {
 		errs = append(errs, n.admin.close()) // late: it tells of the stop while it goes on
 	}
+	if n.shared != nil {
+		n.shared.Close()
+	}
 	errs = append(errs, n.lock.Release()) // last: a successor may use the directory
 	return errors.Join(errs...)
 }
