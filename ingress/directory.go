@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/subjecttree"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -51,7 +52,7 @@ type accountRows struct {
 	names    []string // sorted; some may be gone
 	fresh    []string // names since the last look at names
 	unborn   int      // rows that are not live
-	subjects subjectTree[string]
+	subjects subjecttree.Tree[string]
 }
 
 type cachedRow struct {
@@ -209,7 +210,7 @@ func (d *directory) note(key nameKey, a *accountRows, m record.MetaRow, ok bool)
 		return
 	}
 	if had {
-		a.subjects.remove(key.name, old.row.Subjects)
+		a.subjects.Remove(key.name, old.row.Subjects)
 		d.mu.groups[old.row.Group]--
 		a.unborn -= unborn(&old.row)
 		delete(a.rows, key.name)
@@ -217,7 +218,7 @@ func (d *directory) note(key nameKey, a *accountRows, m record.MetaRow, ok bool)
 	if ok {
 		row := decodeRow(m)
 		a.rows[key.name] = cachedRow{m.Version, row}
-		a.subjects.add(key.name, row.Subjects)
+		a.subjects.Add(key.name, row.Subjects)
 		d.mu.groups[row.Group]++
 		a.unborn += unborn(&row)
 		if !had {
@@ -353,7 +354,7 @@ func (d *directory) overlap(account, except string, subjects []string) string {
 		return ""
 	}
 	for _, s := range subjects {
-		if name, ok := a.subjects.overlap(s, except); ok {
+		if name, ok := a.subjects.Overlap(s, except); ok {
 			return name
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/subjecttree"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -194,7 +195,7 @@ func (d *directory) plan(batch []*edit) (entry metaEntry, left []*edit, err erro
 			return entry, batch, fmt.Errorf("row %s: %w", idKey, err)
 		}
 	}
-	var made subjectTree[string] // subjects of the rows that are made here
+	var made subjecttree.Tree[string] // subjects of the rows that are made here
 	var names []string
 	first := last
 	for _, e := range batch {
@@ -205,7 +206,7 @@ func (d *directory) plan(batch []*edit) (entry metaEntry, left []*edit, err erro
 		}
 		if e.change == nil {
 			last++
-			made.add(e.row.Name, e.row.Subjects)
+			made.Add(e.row.Name, e.row.Subjects)
 		}
 		var value []byte
 		if e.next != nil {
@@ -223,7 +224,7 @@ func (d *directory) plan(batch []*edit) (entry metaEntry, left []*edit, err erro
 
 // judge says what becomes of the row of an edit, which is at the version returned. made
 // are the subjects of the rows that are made with it, id the one that a new row gets.
-func (d *directory) judge(e *edit, made *subjectTree[string], id uint64) (version uint64, err error) {
+func (d *directory) judge(e *edit, made *subjecttree.Tree[string], id uint64) (version uint64, err error) {
 	now, version := d.row(e.row.Account, e.row.Name)
 	if e.change != nil {
 		if version == 0 || now.ID != e.row.ID {
@@ -237,7 +238,7 @@ func (d *directory) judge(e *edit, made *subjectTree[string], id uint64) (versio
 	}
 	overlaps := d.overlap(e.row.Account, e.row.Name, e.row.Subjects) != ""
 	for _, s := range e.row.Subjects {
-		_, found := made.overlap(s, e.row.Name)
+		_, found := made.Overlap(s, e.row.Name)
 		overlaps = overlaps || found
 	}
 	if overlaps {

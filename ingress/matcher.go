@@ -3,6 +3,7 @@ package ingress
 import (
 	"slices"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/subjecttree"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -11,7 +12,7 @@ import (
 type matcher struct {
 	all     []*consumer            // no filter
 	literal map[string][]*consumer // one filter without wildcards
-	other   subjectTree[*consumer]
+	other   subjecttree.Tree[*consumer]
 	// several are the consumers with more than one filter, of which a subject may match two: no filter of a
 	// consumer covers another one, but a.* and *.b overlap.
 	several map[*consumer]struct{}
@@ -32,7 +33,7 @@ func (m *matcher) add(c *consumer) {
 		}
 		m.literal[filters[0]] = append(m.literal[filters[0]], c)
 	default:
-		m.other.add(c, filters)
+		m.other.Add(c, filters)
 		if len(filters) > 1 {
 			if m.several == nil {
 				m.several = make(map[*consumer]struct{})
@@ -56,7 +57,7 @@ func (m *matcher) remove(c *consumer) {
 			delete(m.literal, filters[0])
 		}
 	default:
-		m.other.remove(c, filters)
+		m.other.Remove(c, filters)
 		delete(m.several, c)
 	}
 }
@@ -69,13 +70,13 @@ func (m *matcher) each(subject string, f func(*consumer)) {
 		f(c)
 	}
 	switch {
-	case m.other.empty():
+	case m.other.Empty():
 	case len(m.several) == 0:
-		m.other.each(subject, f)
+		m.other.Each(subject, f)
 	default:
 		m.round++
 		round := m.round
-		m.other.each(subject, func(c *consumer) {
+		m.other.Each(subject, func(c *consumer) {
 			if c.found != round {
 				c.found = round
 				f(c)

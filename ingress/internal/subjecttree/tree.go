@@ -1,32 +1,34 @@
-package ingress
+package subjecttree
 
 import (
 	"slices"
 	"strings"
 )
 
-// subjectTree holds values by subjects that may have wildcards. It finds those that
+// Tree holds values by subjects that may have wildcards. It finds those that
 // a subject matches, or that a subject with wildcards overlaps, in time that depends
 // on the number of tokens and hits, not on the number of values. The zero tree is ready.
-type subjectTree[T comparable] struct{ root subjectNode[T] }
+type Tree[T comparable] struct{ root node[T] }
 
-type subjectNode[T comparable] struct {
-	next map[string]*subjectNode[T] // by token; "*" and ">" are tokens, too
-	here []T                        // values whose subject ends here
+type node[T comparable] struct {
+	next map[string]*node[T] // by token; "*" and ">" are tokens, too
+	here []T                 // values whose subject ends here
 }
 
-func (t *subjectTree[T]) empty() bool { return len(t.root.next) == 0 }
+// Empty reports whether the tree holds no value.
+func (t *Tree[T]) Empty() bool { return len(t.root.next) == 0 }
 
-func (t *subjectTree[T]) add(value T, subjects []string) {
+// Add stores value under each of the subjects.
+func (t *Tree[T]) Add(value T, subjects []string) {
 	for _, s := range subjects {
 		n := &t.root
 		for token := range strings.SplitSeq(s, ".") {
 			if n.next == nil {
-				n.next = make(map[string]*subjectNode[T])
+				n.next = make(map[string]*node[T])
 			}
 			child := n.next[token]
 			if child == nil {
-				child = &subjectNode[T]{}
+				child = &node[T]{}
 				n.next[token] = child
 			}
 			n = child
@@ -35,14 +37,15 @@ func (t *subjectTree[T]) add(value T, subjects []string) {
 	}
 }
 
-func (t *subjectTree[T]) remove(value T, subjects []string) {
+// Remove undoes Add.
+func (t *Tree[T]) Remove(value T, subjects []string) {
 	for _, s := range subjects {
 		t.root.remove(value, strings.Split(s, "."))
 	}
 }
 
 // remove says that the node is empty after it.
-func (n *subjectNode[T]) remove(value T, tokens []string) bool {
+func (n *node[T]) remove(value T, tokens []string) bool {
 	if len(tokens) == 0 {
 		if i := slices.Index(n.here, value); i >= 0 {
 			n.here = slices.Delete(n.here, i, i+1)
@@ -53,11 +56,11 @@ func (n *subjectNode[T]) remove(value T, tokens []string) bool {
 	return len(n.here) == 0 && len(n.next) == 0
 }
 
-// each calls f for the values that a subject without wildcards matches, once for
-// each of their subjects that it matches.
-func (t *subjectTree[T]) each(subject string, f func(T)) { t.root.each(subject, f) }
+// Each calls f for the values that a subject without wildcards matches, once for
+// Each of their subjects that it matches.
+func (t *Tree[T]) Each(subject string, f func(T)) { t.root.each(subject, f) }
 
-func (n *subjectNode[T]) each(rest string, f func(T)) {
+func (n *node[T]) each(rest string, f func(T)) {
 	if n.next == nil {
 		return
 	}
@@ -65,7 +68,7 @@ func (n *subjectNode[T]) each(rest string, f func(T)) {
 		all.tell(f)
 	}
 	token, rest, more := strings.Cut(rest, ".")
-	for _, child := range [2]*subjectNode[T]{n.next[token], n.next["*"]} {
+	for _, child := range [2]*node[T]{n.next[token], n.next["*"]} {
 		switch {
 		case child == nil:
 		case more:
@@ -76,18 +79,18 @@ func (n *subjectNode[T]) each(rest string, f func(T)) {
 	}
 }
 
-func (n *subjectNode[T]) tell(f func(T)) {
+func (n *node[T]) tell(f func(T)) {
 	for _, v := range n.here {
 		f(v)
 	}
 }
 
-// overlap returns a value other than except one of whose subjects overlaps subject.
-func (t *subjectTree[T]) overlap(subject string, except T) (T, bool) {
+// Overlap returns a value other than except one of whose subjects overlaps subject.
+func (t *Tree[T]) Overlap(subject string, except T) (T, bool) {
 	return t.root.overlap(strings.Split(subject, "."), except)
 }
 
-func (n *subjectNode[T]) overlap(tokens []string, except T) (v T, ok bool) {
+func (n *node[T]) overlap(tokens []string, except T) (v T, ok bool) {
 	if len(tokens) == 0 {
 		return n.other(except)
 	}
@@ -119,7 +122,7 @@ func (n *subjectNode[T]) overlap(tokens []string, except T) (v T, ok bool) {
 }
 
 // other is a value of this node that is not except.
-func (n *subjectNode[T]) other(except T) (v T, ok bool) {
+func (n *node[T]) other(except T) (v T, ok bool) {
 	if n == nil {
 		return v, false
 	}
@@ -132,7 +135,7 @@ func (n *subjectNode[T]) other(except T) (v T, ok bool) {
 }
 
 // below is other for everything below the node.
-func (n *subjectNode[T]) below(except T) (v T, ok bool) {
+func (n *node[T]) below(except T) (v T, ok bool) {
 	for _, child := range n.next {
 		if v, ok = child.other(except); ok {
 			return v, true
