@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -70,7 +71,7 @@ func (e *engine) purge(st *stream, c *call, ac *api.Call) {
 // may know it before this engine has looked.
 func (e *engine) live(c *call) *stream {
 	for range 2 {
-		st := e.byName[nameKey{c.acct.Name, c.req.Stream}]
+		st := e.byName[directory.Key{Account: c.acct.Name, Name: c.req.Stream}]
 		if st != nil && !st.gone && st.row.Phase == record.StreamLive && e.load(st) {
 			return st
 		}
@@ -147,7 +148,7 @@ func (s *Server) listed(ac *api.Call, c *call, limit int) ([]record.StreamRow, j
 			return slices.ContainsFunc(r.Subjects, func(s string) bool { return jsapi.SubjectsOverlap(s, req.Subject) })
 		}
 	}
-	rows, total := s.dir.page(c.acct.Name, keep, max(req.Offset, 0), limit)
+	rows, total := s.dir.Page(c.acct.Name, keep, max(req.Offset, 0), limit)
 	page, _, _ := jsapi.Page(total, req.Offset, limit)
 	return rows, page, true
 }

@@ -79,7 +79,7 @@ func (e *engine) goLive(st *stream) {
 			e.failed(st, "flushing the subscriptions of a new stream", err)
 			return
 		}
-		err := srv.dir.change(ctx, row, func(r *record.StreamRow) (*record.StreamRow, error) {
+		err := srv.dir.Change(ctx, row, func(r *record.StreamRow) (*record.StreamRow, error) {
 			next := *r
 			next.Phase, next.Request = record.StreamLive, nil
 			return &next, nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -75,7 +76,7 @@ type engine struct {
 	// unfinished is the long work that earlier leaders left, of streams not seen yet.
 	unfinished map[record.StreamID][]SweepRow
 	streams    map[record.StreamID]*stream
-	byName     map[nameKey]*stream
+	byName     map[directory.Key]*stream
 	dirty      []*consumer
 	// gathered: the consumers with changes in each envelope in flight, by tick.
 	gathered map[uint64][]*consumer
@@ -87,8 +88,6 @@ type engine struct {
 	change  command.ConsumerChange
 	ackBuf  []byte
 }
-
-type nameKey struct{ account, name string }
 
 // timed is something with a deadline in cluster time.
 type timed interface{ due(e *engine, now int64) }
@@ -102,7 +101,7 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 		began: time.Now(), cancel: cancel, serving: make(chan struct{}),
 		srv: srv, log: srv.log.With(zap.Uint32("group", group), zap.Uint64("term", term.Number())),
 		group: group, term: term, clock: &turnClock{Term: term}, store: store, ctx: ctx, q: newQueue(srv.cfg.QueueBytes),
-		streams: make(map[record.StreamID]*stream), byName: make(map[nameKey]*stream),
+		streams: make(map[record.StreamID]*stream), byName: make(map[directory.Key]*stream),
 		timers: newDeadlines[timed](), gathered: make(map[uint64][]*consumer),
 		unfinished: make(map[record.StreamID][]SweepRow),
 		released:   make(chan struct{}), transferring: make(chan struct{}, 1), stepDowns: make(chan struct{}, maxStepDowns),

@@ -2,7 +2,6 @@ package ingress
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -10,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/metatest"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // sent is a message that left over a link.
@@ -227,27 +226,19 @@ func (l *fakeLink) to(subject string) []sent {
 
 // fakeMeta is group 0 as all nodes of a test hold it.
 type fakeMeta struct {
-	mu      sync.Mutex
-	rows    map[string]record.MetaRow
-	version uint64
-	changed chan struct{}
+	*metatest.Rows
+
 	leader  string            // of group 0
 	leaders map[uint32]string // of the others
 	// dead: since when nobody heard of the leader of a group.
 	dead map[uint32]time.Time
 	// asked: how often Leading was true; it is limit times, 0 = for ever.
 	asked, limit int
-	// fail, if set, is asked before every write.
-	fail func(writes []record.MetaWrite) error
-	// gate, if set, is what every write waits for.
-	gate chan struct{}
-	// gets and scans count reads of stream rows.
-	gets, scanned int
 }
 
 func newFakeMeta() *fakeMeta {
 	return &fakeMeta{
-		rows: make(map[string]record.MetaRow), changed: make(chan struct{}), leaders: make(map[uint32]string),
+		Rows: metatest.New(), leaders: make(map[uint32]string),
 		dead: make(map[uint32]time.Time),
 	}
 }
@@ -258,108 +249,28 @@ type metaView struct {
 	node string
 }
 
-func (m *fakeMeta) Get(key string) (record.MetaRow, bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if strings.HasPrefix(key, streamPrefix) {
-		m.gets++
-	}
-	r, ok := m.rows[key]
-	return r, ok
+func (m *fakeMeta) set(f func()) { m.Set(f) }
+
+func (m *fakeMeta) block(gate chan struct{}) { m.Set(func() { m.Gate = gate }) }
+
+func (v metaView) Leading() (leading bool) {
+	v.Set(func() {
+		if leading = v.leader == v.node && (v.limit == 0 || v.asked < v.limit); leading {
+			v.asked++
+		}
+	})
+	return leading
 }
 
-func (m *fakeMeta) Scan(prefix string, f func(record.MetaRow) bool) {
-	m.mu.Lock()
-	var rows []record.MetaRow
-	for k, r := range m.rows {
-		if strings.HasPrefix(k, prefix) {
-			rows = append(rows, r)
+func (v metaView) GroupLeader(group uint32) (node string, heard time.Time) {
+	v.Set(func() {
+		heard, node = time.Now(), v.leaders[group]
+		if at, ok := v.dead[group]; ok {
+			heard = at
 		}
-	}
-	if strings.HasPrefix(prefix, streamPrefix) {
-		m.scanned += len(rows)
-	}
-	m.mu.Unlock()
-	slices.SortFunc(rows, func(a, b record.MetaRow) int { return cmp.Compare(a.Key, b.Key) })
-	for _, r := range rows {
-		if !f(r) {
-			return
+		if group == 0 {
+			node = v.leader
 		}
-	}
-}
-
-func (m *fakeMeta) block(gate chan struct{}) { m.set(func() { m.gate = gate }) }
-
-func (m *fakeMeta) Write(ctx context.Context, conds []record.MetaCond, writes []record.MetaWrite) error {
-	m.mu.Lock()
-	gate := m.gate
-	m.mu.Unlock()
-	if gate != nil {
-		select {
-		case <-gate:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	if m.fail != nil {
-		if err := m.fail(writes); err != nil {
-			return err
-		}
-	}
-	for _, c := range conds {
-		if m.rows[c.Key].Version != c.Version {
-			return record.ErrConflict
-		}
-	}
-	m.version++
-	for _, w := range writes {
-		if w.Value == nil {
-			delete(m.rows, w.Key)
-			continue
-		}
-		m.rows[w.Key] = record.MetaRow{Key: w.Key, Value: w.Value, Version: m.version}
-	}
-	close(m.changed)
-	m.changed = make(chan struct{})
-	return nil
-}
-
-func (m *fakeMeta) Changed() <-chan struct{} {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.changed
-}
-
-func (m *fakeMeta) set(f func()) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	f()
-}
-
-func (v metaView) Leading() bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.leader != v.node || v.limit > 0 && v.asked >= v.limit {
-		return false
-	}
-	v.asked++
-	return true
-}
-
-func (v metaView) GroupLeader(group uint32) (string, time.Time) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	heard := time.Now()
-	if at, ok := v.dead[group]; ok {
-		heard = at
-	}
-	if group == 0 {
-		return v.leader, heard
-	}
-	return v.leaders[group], heard
+	})
+	return node, heard
 }

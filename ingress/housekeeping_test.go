@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -324,7 +325,7 @@ func TestDueRows(t *testing.T) {
 		n.endTerm()
 		b := n.w.node("n2", Config{})
 		b.lead() // nobody touches the stream
-		if b.srv.engine(1).byName[nameKey{"A", "S"}].loaded {
+		if b.srv.engine(1).byName[directory.Key{Account: "A", Name: "S"}].loaded {
 			t.Fatal("the stream is loaded at the start of a term")
 		}
 		pass(9 * time.Minute)

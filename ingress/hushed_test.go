@@ -3,6 +3,8 @@ package ingress
 import (
 	"testing"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 )
 
 // TestRollupsInOneEnvelopeLeaveNothing: neither messages nor notes of those that left with the
@@ -23,7 +25,7 @@ func TestRollupsInOneEnvelopeLeaveNothing(t *testing.T) {
 			t.Fatalf("%d messages up to %d, want the last of 100", st.Msgs, st.LastSeq)
 		}
 		defer n.stall()()
-		if st := n.srv.engine(1).byName[nameKey{"A", "S"}]; len(st.hushed) != 0 {
+		if st := n.srv.engine(1).byName[directory.Key{Account: "A", Name: "S"}]; len(st.hushed) != 0 {
 			t.Errorf("%d notes are left", len(st.hushed))
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -98,7 +99,7 @@ func (s *Server) streamEnv(group uint32) *jsapi.StreamEnv {
 // createStream reserves name and subjects; the leader of the group stores the
 // stream and answers. A stream that lives by then is answered by its group.
 func (s *Server) createStream(ctx context.Context, c *call, ac *api.Call) {
-	group := s.dir.emptiest(s.cfg.Groups)
+	group := s.dir.Emptiest(s.cfg.Groups)
 	cfg, e := api.PrepareCreate(ac, s.streamEnv(group))
 	if e != nil {
 		ac.Error(e)
@@ -112,7 +113,7 @@ func (s *Server) createStream(ctx context.Context, c *call, ac *api.Call) {
 		ac.Error(jsapi.NewError(jsapi.CodeInsufficientResources))
 		return
 	}
-	if _, known := s.dir.row(c.acct.Name, cfg.Name); known == 0 && cfg.FirstSeq > jsapi.MaxFirstSeq {
+	if _, known := s.dir.Row(c.acct.Name, cfg.Name); known == 0 && cfg.FirstSeq > jsapi.MaxFirstSeq {
 		ac.Error(jsapi.ErrInvalidConfig(fmt.Sprintf("first sequence can not be larger than %d", uint64(jsapi.MaxFirstSeq))))
 		return
 	}
@@ -123,11 +124,11 @@ func (s *Server) createStream(ctx context.Context, c *call, ac *api.Call) {
 			Deadline: s.deadline(time.Now()),
 		},
 	}
-	err := s.dir.reserve(ctx, row)
+	err := s.dir.Reserve(ctx, row)
 	switch {
 	case err == nil:
 		return // the group's leader answers
-	case errors.Is(err, errNameTaken):
+	case errors.Is(err, directory.ErrNameTaken):
 		s.waitSettled(ctx, c, ac)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		if !s.reserved(&row) {
@@ -145,7 +146,7 @@ func (s *Server) createStream(ctx context.Context, c *call, ac *api.Call) {
 
 // reserved says that a row holds the request of want: whoever leads its group answers.
 func (s *Server) reserved(want *record.StreamRow) bool {
-	row, version := s.dir.row(want.Account, want.Name)
+	row, version := s.dir.Row(want.Account, want.Name)
 	return version != 0 && row.Request != nil && row.Request.Reply == want.Request.Reply
 }
 
@@ -155,7 +156,7 @@ func (s *Server) reserved(want *record.StreamRow) bool {
 func (s *Server) waitSettled(ctx context.Context, c *call, ac *api.Call) {
 	for {
 		changed := s.meta.Changed()
-		row, version := s.dir.row(c.acct.Name, c.req.Stream)
+		row, version := s.dir.Row(c.acct.Name, c.req.Stream)
 		switch {
 		case version == 0:
 			s.createStream(ctx, c, ac)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -21,7 +22,7 @@ const createS = `{"name":"S","subjects":["s.>"],"retention":"limits","storage":"
 	`"max_msgs":-1,"max_bytes":-1,"max_msgs_per_subject":-1,"max_msg_size":-1,"max_consumers":-1}`
 
 func phase(n *node) record.StreamPhase {
-	row, _ := n.srv.dir.row("A", "S")
+	row, _ := n.srv.dir.Row("A", "S")
 	return row.Phase
 }
 
@@ -64,7 +65,7 @@ func TestCreateGoesOnUnderTheNextLeader(t *testing.T) {
 		},
 		"subscribed, not live": func(n *node) {
 			n.w.meta.set(func() {
-				n.w.meta.fail = func(w []record.MetaWrite) error {
+				n.w.meta.Fail = func(w []record.MetaWrite) error {
 					for i := range w {
 						if strings.Contains(string(w[i].Value), `"live"`) {
 							return errors.New("no leader")
@@ -86,7 +87,7 @@ func TestCreateGoesOnUnderTheNextLeader(t *testing.T) {
 				}
 				n.endTerm()
 				n.silent(inbox, "the next leader finishes it")
-				n.w.meta.set(func() { n.w.meta.fail = nil })
+				n.w.meta.set(func() { n.w.meta.Fail = nil })
 				b := n.w.node("n2", Config{})
 				b.lead()
 				if body := b.answer(inbox).body; !strings.Contains(body, `"did_create":true`) {
@@ -184,7 +185,7 @@ func TestUpdateOfSubjects(t *testing.T) {
 			t.Fatalf("shows %v before it is applied", cfg.Subjects)
 		}
 		meanwhile := n.publish("s.a", "", "meanwhile") // reaches one subscription
-		row, _ := n.srv.dir.row("A", "S")
+		row, _ := n.srv.dir.Row("A", "S")
 		if diff := cmp.Diff([]string{"s.>", "s.a", "new"}, row.Subjects); diff != "" || row.Request == nil {
 			t.Fatalf("the row must hold old and new subjects meanwhile (-want +got):\n%s", diff)
 		}
@@ -194,7 +195,7 @@ func TestUpdateOfSubjects(t *testing.T) {
 		wait()
 		n.answer(up)
 		n.wantAck(meanwhile, `{"stream":"S","seq":1}`)
-		row, _ = n.srv.dir.row("A", "S")
+		row, _ = n.srv.dir.Row("A", "S")
 		if diff := cmp.Diff([]string{"s.a", "new"}, row.Subjects); diff != "" || row.Request != nil {
 			t.Fatalf("row (-want +got):\n%s", diff)
 		}
@@ -220,17 +221,17 @@ func TestUpdateGoesOnUnderTheNextLeader(t *testing.T) {
 				up := n.send("$JS.API.STREAM.UPDATE.S", "", strings.Replace(createS, `"s.>"`, `"new"`, 1))
 				if stored {
 					n.w.meta.set(func() {
-						n.w.meta.fail = func([]record.MetaWrite) error { return errors.New("no leader") }
+						n.w.meta.Fail = func([]record.MetaWrite) error { return errors.New("no leader") }
 					})
 					n.term.release()
 				}
 				n.endTerm()
 				n.silent(up, "the next leader finishes it")
-				n.w.meta.set(func() { n.w.meta.fail = nil })
+				n.w.meta.set(func() { n.w.meta.Fail = nil })
 				b := n.w.node("n2", Config{})
 				b.lead()
 				b.answer(up)
-				row, _ := b.srv.dir.row("A", "S")
+				row, _ := b.srv.dir.Row("A", "S")
 				cfg := must[jsapi.StreamInfoResponse](b, "STREAM.INFO.S", nil).Config
 				if !slices.Equal(row.Subjects, []string{"new"}) || !slices.Equal(cfg.Subjects, row.Subjects) || row.Request != nil {
 					t.Fatalf("row %v, configuration %v, want new in both", row.Subjects, cfg.Subjects)
@@ -329,7 +330,7 @@ func TestDelete(t *testing.T) {
 		if body := n.answer(gone).body; !strings.Contains(body, `"success":true`) {
 			t.Fatalf("answer %s", body)
 		}
-		if _, v := n.srv.dir.row("A", "S"); v != 0 {
+		if _, v := n.srv.dir.Row("A", "S"); v != 0 {
 			t.Fatal("the row is left")
 		}
 		n.stream(nil)
@@ -354,13 +355,13 @@ func TestDeleteGoesOnUnderTheNextLeader(t *testing.T) {
 				}
 				if stored {
 					n.w.meta.set(func() {
-						n.w.meta.fail = func([]record.MetaWrite) error { return errors.New("no leader") }
+						n.w.meta.Fail = func([]record.MetaWrite) error { return errors.New("no leader") }
 					})
 					n.term.release()
 				}
 				n.endTerm()
 				n.silent(gone, "the next leader finishes it")
-				n.w.meta.set(func() { n.w.meta.fail = nil })
+				n.w.meta.set(func() { n.w.meta.Fail = nil })
 				b := n.w.node("n2", Config{})
 				b.lead()
 				if body := b.answer(gone).body; !strings.Contains(body, `"success":true`) {
@@ -369,7 +370,7 @@ func TestDeleteGoesOnUnderTheNextLeader(t *testing.T) {
 				if _, err := n.w.group.store.Stream(1); !errors.Is(err, record.ErrNotFound) {
 					t.Fatalf("the group still holds the stream: %v", err)
 				}
-				if _, v := b.srv.dir.row("A", "S"); v != 0 {
+				if _, v := b.srv.dir.Row("A", "S"); v != 0 {
 					t.Fatal("the row is left")
 				}
 			})
@@ -383,7 +384,7 @@ func TestPublishToAStreamBeingDeleted(t *testing.T) {
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.stream(nil)
 		e := n.srv.engine(1)
-		st := e.byName[nameKey{"A", "S"}]
+		st := e.byName[directory.Key{Account: "A", Name: "S"}]
 		must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
 		inbox := n.w.newInbox()
 		e.q.offer(event{kind: evPublish, stream: st, msg: &Msg{Subject: "s.a", Reply: inbox}, at: time.Now()}, 1)
@@ -426,8 +427,8 @@ func TestWhoAnswers(t *testing.T) {
 				leader.lead()
 				if tc.phase != "" && tc.phase != record.StreamLive {
 					leader.term.hold() // so that the phase stays
-					row, _ := n.srv.dir.row("A", "S")
-					err := n.srv.dir.change(t.Context(), row, func(r *record.StreamRow) (*record.StreamRow, error) {
+					row, _ := n.srv.dir.Row("A", "S")
+					err := n.srv.dir.Change(t.Context(), row, func(r *record.StreamRow) (*record.StreamRow, error) {
 						r.Phase = tc.phase
 						r.Request = &record.Request{Body: []byte("{}")}
 						return r, nil

@@ -310,7 +310,7 @@ func (l *lifetimes) fault() {
 	case p < 31:
 		n.hub.conn.failFlush(errors.New("the hub is gone"))
 	case p < 32:
-		n.w.meta.set(func() { n.w.meta.fail = func([]record.MetaWrite) error { return record.ErrUnknownOutcome } })
+		n.w.meta.set(func() { n.w.meta.Fail = func([]record.MetaWrite) error { return record.ErrUnknownOutcome } })
 	case p < 33:
 		l.hangUp()
 	default:
@@ -338,7 +338,7 @@ func (l *lifetimes) mend() {
 	n.term.set(func() { n.term.lease = true })
 	n.hub.link.refuse(nil)
 	n.hub.conn.failFlush(nil)
-	n.w.meta.set(func() { n.w.meta.fail = nil })
+	n.w.meta.set(func() { n.w.meta.Fail = nil })
 }
 
 // failover ends the term. Of what it had in flight the first ones are in the next leader's log.

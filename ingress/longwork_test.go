@@ -213,10 +213,10 @@ func TestLongWorkOfAStreamThatIsSeenLater(t *testing.T) {
 		n.endTerm()
 		hidden := map[string]record.MetaRow{}
 		n.w.meta.set(func() {
-			for key, row := range n.w.meta.rows {
+			for key, row := range n.w.meta.All {
 				hidden[key] = row
 			}
-			clear(n.w.meta.rows)
+			clear(n.w.meta.All)
 		})
 		b := n.w.node("n2", Config{})
 		b.lead()
@@ -226,10 +226,9 @@ func TestLongWorkOfAStreamThatIsSeenLater(t *testing.T) {
 		}
 		b.w.meta.set(func() {
 			for key, row := range hidden {
-				b.w.meta.rows[key] = row
+				b.w.meta.All[key] = row
 			}
-			close(b.w.meta.changed)
-			b.w.meta.changed = make(chan struct{})
+			b.w.meta.Notify()
 		})
 		pass(time.Second)
 		if got := b.w.group.sweeps(t); len(got) != 0 {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -58,7 +59,7 @@ func TestPublishInTheQueueAtTheEndOfATerm(t *testing.T) {
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.stream(nil)
 		e := n.srv.engine(1)
-		st := e.byName[nameKey{"A", "S"}]
+		st := e.byName[directory.Key{Account: "A", Name: "S"}]
 		inbox := n.w.newInbox()
 		n.cancel() // the engine's goroutine does not run before this one waits
 		e.q.offer(event{

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -15,23 +16,23 @@ const probeEvery = 100 * time.Millisecond
 // They vanish when the leader dies or the route to it breaks, and with them the pulls of this node's clients.
 type leaderProbe struct {
 	mu     sync.Mutex
-	stream nameKey // zero until a client has pulled
+	stream directory.Key // zero until a client has pulled
 	lost   bool
 }
 
 // offer proposes a stream to probe.
-func (p *leaderProbe) offer(stream nameKey) {
+func (p *leaderProbe) offer(stream directory.Key) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.stream.name == "" {
-		p.stream = nameKey{stream.account, strings.Clone(stream.name)}
+	if p.stream.Name == "" {
+		p.stream = directory.Key{Account: stream.Account, Name: strings.Clone(stream.Name)}
 	}
 }
 
 // leaderSubscribes reports whether this node's hub knows a leader's subscriptions for a stream. It asks about acks,
 // which a leader subscribes together with pulls, because every pull subject also matches the watcher.
-func (s *Server) leaderSubscribes(stream nameKey) bool {
-	return s.cfg.Subscribed(stream.account, "$JS.ACK."+stream.name+".probe")
+func (s *Server) leaderSubscribes(stream directory.Key) bool {
+	return s.cfg.Subscribed(stream.Account, "$JS.ACK."+stream.Name+".probe")
 }
 
 // watchLeaders probes every group until the server closes.
@@ -48,7 +49,7 @@ func (s *Server) probeLeader(group uint32) {
 	p, workers := &s.watcher.probes[group], &s.watcher.registries[group]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.stream.name == "" {
+	if p.stream.Name == "" {
 		return
 	}
 	if s.leaderSubscribes(p.stream) {
@@ -60,8 +61,8 @@ func (s *Server) probeLeader(group uint32) {
 		}
 		return
 	}
-	if row, _ := s.dir.row(p.stream.account, p.stream.name); row.Phase != record.StreamLive || row.Group != group {
-		p.stream, p.lost = nameKey{}, false // the stream is gone, not the leader
+	if row, _ := s.dir.Row(p.stream.Account, p.stream.Name); row.Phase != record.StreamLive || row.Group != group {
+		p.stream, p.lost = directory.Key{}, false // the stream is gone, not the leader
 		return
 	}
 	if !p.lost {

@@ -13,7 +13,7 @@ import (
 // onRelease calls f when the row of S is about to give up subjects, with those that stay.
 func (n *node) onRelease(f func(stay []string)) {
 	n.w.meta.set(func() {
-		n.w.meta.fail = func(writes []record.MetaWrite) error {
+		n.w.meta.Fail = func(writes []record.MetaWrite) error {
 			for _, w := range writes {
 				var row record.StreamRow
 				if json.Unmarshal(w.Value, &row) == nil && row.Name == "S" &&
@@ -70,7 +70,7 @@ func TestSubjectIsKeptUntilTheServerKnows(t *testing.T) {
 		up := n.send("$JS.API.STREAM.UPDATE.S", "", renamed)
 		pass(3 * retryStep)
 		n.silent(up, "the server may still know the old subject")
-		if row, _ := n.srv.dir.row("A", "S"); !slices.Equal(row.Subjects, []string{"s.>", "t.>"}) {
+		if row, _ := n.srv.dir.Row("A", "S"); !slices.Equal(row.Subjects, []string{"s.>", "t.>"}) {
 			t.Errorf("the row has %v, want the old and the new subject", row.Subjects)
 		}
 		n.hub.conn.failFlush(nil)
@@ -78,7 +78,7 @@ func TestSubjectIsKeptUntilTheServerKnows(t *testing.T) {
 		if body := n.answer(up).body; strings.Contains(body, `"error"`) {
 			t.Errorf("answered %s", body)
 		}
-		if row, _ := n.srv.dir.row("A", "S"); !slices.Equal(row.Subjects, []string{"t.>"}) || row.Request != nil {
+		if row, _ := n.srv.dir.Row("A", "S"); !slices.Equal(row.Subjects, []string{"t.>"}) || row.Request != nil {
 			t.Errorf("the row has %v, want the new subject alone", row.Subjects)
 		}
 	})

@@ -30,7 +30,7 @@ func (e *engine) deleteStream(st *stream, c *call, ac *api.Call) {
 	st.deleting = append(st.deleting, c)
 	st.held += size
 	e.tasks.Go(func() {
-		err := srv.dir.change(ctx, row, func(r *record.StreamRow) (*record.StreamRow, error) {
+		err := srv.dir.Change(ctx, row, func(r *record.StreamRow) (*record.StreamRow, error) {
 			next := *r
 			if r.Phase != record.StreamDeleting {
 				next.Phase = record.StreamDeleting
@@ -100,7 +100,7 @@ func (e *engine) removeRow(st *stream) {
 	e.p.Release(st.held)
 	st.held = 0
 	e.tasks.Go(func() {
-		err := srv.dir.change(ctx, row, func(*record.StreamRow) (*record.StreamRow, error) { return nil, nil })
+		err := srv.dir.Change(ctx, row, func(*record.StreamRow) (*record.StreamRow, error) { return nil, nil })
 		if err != nil && !errors.Is(err, record.ErrNotFound) {
 			e.failed(st, "removing the row of a deleted stream", err)
 			return

@@ -53,7 +53,7 @@ func (s *Server) dispatch(c *call) {
 		s.toMeta(c)
 		return
 	}
-	row, version := s.dir.row(c.acct.Name, c.req.Stream)
+	row, version := s.dir.Row(c.acct.Name, c.req.Stream)
 	if version == 0 || row.Phase != record.StreamLive {
 		s.toMeta(c)
 		return

@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -118,7 +119,7 @@ type Server struct {
 	cfg      Config
 	log      *zap.Logger
 	meta     Meta
-	dir      *directory
+	dir      *directory.Directory
 	facts    *facts
 	read     Reader
 	prefixes []string
@@ -151,7 +152,7 @@ func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:forbidigo // ended by Close
 	s := &Server{
-		cfg: cfg, log: cfg.Logger, meta: meta, dir: newDirectory(meta), facts: newFacts(), read: read,
+		cfg: cfg, log: cfg.Logger, meta: meta, dir: directory.New(meta), facts: newFacts(), read: read,
 		prefixes: []string{jsapi.DefaultPrefix}, accounts: make(map[string]*account), ctx: ctx, cancel: cancel,
 	}
 	if cfg.Domain != "" {

@@ -5,24 +5,25 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // syncDirectory takes over what changed in the directory about the streams of the group.
 func (e *engine) syncDirectory() {
-	changed, next, all := e.srv.dir.follow(e.directory)
+	changed, next, all := e.srv.dir.Follow(e.directory)
 	e.directory = next
 	if !all {
 		for _, key := range changed {
-			row, ok := e.srv.dir.cached(key)
+			row, ok := e.srv.dir.Cached(key)
 			e.takeRow(key, &row, ok && e.mine(&row))
 		}
 		return
 	}
 	seen := make(map[record.StreamID]bool, len(e.streams))
-	for _, row := range e.srv.dir.rows("", e.mine) {
+	for _, row := range e.srv.dir.Rows("", e.mine) {
 		seen[row.ID] = true
-		e.takeRow(nameKey{row.Account, row.Name}, &row, true)
+		e.takeRow(directory.Key{Account: row.Account, Name: row.Name}, &row, true)
 	}
 	for id, st := range e.streams {
 		if !seen[id] {
@@ -37,7 +38,7 @@ func (e *engine) mine(row *record.StreamRow) bool {
 }
 
 // takeRow takes over the row of a name; there says that a stream of this group has it.
-func (e *engine) takeRow(key nameKey, row *record.StreamRow, there bool) { //nolint:revive // flag-parameter: a fact
+func (e *engine) takeRow(key directory.Key, row *record.StreamRow, there bool) { //nolint:revive // flag-parameter: a fact
 	st := e.byName[key]
 	if st != nil && (!there || st.row.ID != row.ID) {
 		e.drop(st)
@@ -69,8 +70,8 @@ func (e *engine) drop(st *stream) {
 	e.timers.set(&st.ids, 0)
 	st.end()
 	delete(e.streams, st.row.ID)
-	if e.byName[nameKey{st.row.Account, st.row.Name}] == st {
-		delete(e.byName, nameKey{st.row.Account, st.row.Name})
+	if e.byName[directory.Key{Account: st.row.Account, Name: st.row.Name}] == st {
+		delete(e.byName, directory.Key{Account: st.row.Account, Name: st.row.Name})
 	}
 	e.p.Forget(st.row.ID)
 }

@@ -52,7 +52,7 @@ func (s *Server) reserveUpdate(
 			return nil, jsapi.NewError(jsapi.CodeStreamNotFound)
 		case r.Request != nil:
 			return nil, errUpdating
-		case s.dir.overlap(row.Account, row.Name, cfg.Subjects) != "":
+		case s.dir.Overlap(row.Account, row.Name, cfg.Subjects) != "":
 			return nil, jsapi.NewError(jsapi.CodeStreamSubjectOverlap)
 		}
 		next := *r
@@ -67,7 +67,7 @@ func (s *Server) reserveUpdate(
 	}
 	for {
 		changed := s.meta.Changed()
-		err := s.dir.changeAlone(ctx, row, reserve)
+		err := s.dir.ChangeAlone(ctx, row, reserve)
 		var je *jsapi.Error
 		switch {
 		case err == nil:
@@ -216,7 +216,7 @@ func (e *engine) releaseUpdate(st *stream, row record.StreamRow, ac *api.Call, i
 		e.failed(st, "flushing the subscriptions of an updated stream", err)
 		return
 	}
-	err := srv.dir.change(ctx, row, func(r *record.StreamRow) (*record.StreamRow, error) {
+	err := srv.dir.Change(ctx, row, func(r *record.StreamRow) (*record.StreamRow, error) {
 		next := *r
 		if next.Phase == record.StreamLive {
 			next.Subjects, next.Request = info.Config.Subjects, nil

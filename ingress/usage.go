@@ -26,7 +26,7 @@ const (
 // that they make, so what it has to read of a stream is little. The streams are counted as they are; what they use
 // may be as old as manyStreams says.
 func (s *Server) accountInfo(ctx context.Context, c *call, ac *api.Call) {
-	rows := s.dir.rows(c.acct.Name, func(r *record.StreamRow) bool { return r.Phase == record.StreamLive })
+	rows := s.dir.Rows(c.acct.Name, func(r *record.StreamRow) bool { return r.Phase == record.StreamLive })
 	if err := s.caughtUp(ctx, rows); err != nil {
 		ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 		return

@@ -98,7 +98,7 @@ func TestUsageOfManyStreams(t *testing.T) {
 			each.ReservedStore != manyStreams/2<<20 || each.ReservedMemory != each.ReservedStore {
 			t.Fatalf("usage %+v", each)
 		}
-		rows := n.srv.dir.rows("A", func(*record.StreamRow) bool { return true })
+		rows := n.srv.dir.Rows("A", func(*record.StreamRow) bool { return true })
 		if one, all := n.srv.usageOfEach(rows), n.srv.usageOfAll(rows); one != all {
 			t.Fatalf("one by one %+v, at once %+v", one, all)
 		}

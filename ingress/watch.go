@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -36,13 +37,13 @@ type pullWatcher struct {
 	probes     []leaderProbe // by group
 
 	mu      sync.Mutex
-	groups  map[nameKey]uint32 // valid until changed is closed
+	groups  map[directory.Key]uint32 // valid until changed is closed
 	changed <-chan struct{}
 }
 
 func newPullWatcher(groups uint32, meta Meta) *pullWatcher {
 	return &pullWatcher{
-		registries: make([]inboxes.Registry, groups+1), groups: make(map[nameKey]uint32), changed: meta.Changed(),
+		registries: make([]inboxes.Registry, groups+1), groups: make(map[directory.Key]uint32), changed: meta.Changed(),
 		lookups: make(chan struct{}, maxLookups), probes: make([]leaderProbe, groups+1),
 	}
 }
@@ -69,7 +70,7 @@ func (s *Server) watchPull(a *account, prefix string, m *Msg) {
 		a.noResponders(m)
 		return
 	}
-	lost := !s.leaderSubscribes(nameKey{a.Name, stream})
+	lost := !s.leaderSubscribes(directory.Key{Account: a.Name, Name: stream})
 	known := s.notePull(a, stream, m, lost)
 	if lost {
 		a.noResponders(m)
@@ -96,14 +97,14 @@ func (s *Server) watchPull(a *account, prefix string, m *Msg) {
 
 // notePull remembers the inbox of a pull. It returns false if the stream does not exist.
 func (s *Server) notePull(a *account, stream string, m *Msg, lost bool) bool { //nolint:revive // flag-parameter: a fact
-	group, ok := s.groupOf(nameKey{a.Name, stream})
+	group, ok := s.groupOf(directory.Key{Account: a.Name, Name: stream})
 	if !ok {
 		return false
 	}
 	q, _ := jsapi.ParseNextRequest(m.Data) // the leader reports a bad request
 	p := describePull(&q)
 	p.Lost = lost
-	s.watcher.probes[group].offer(nameKey{a.Name, stream})
+	s.watcher.probes[group].offer(directory.Key{Account: a.Name, Name: stream})
 	if lost {
 		s.probeLeader(group) // an outage may be shorter than probeEvery
 	}
@@ -117,23 +118,23 @@ func (s *Server) notePull(a *account, stream string, m *Msg, lost bool) bool { /
 }
 
 // groupOf returns the group of a stream.
-func (s *Server) groupOf(key nameKey) (uint32, bool) {
+func (s *Server) groupOf(key directory.Key) (uint32, bool) {
 	w := s.watcher
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	select {
 	case <-w.changed:
-		w.changed, w.groups = s.meta.Changed(), make(map[nameKey]uint32)
+		w.changed, w.groups = s.meta.Changed(), make(map[directory.Key]uint32)
 	default:
 	}
 	if group, ok := w.groups[key]; ok {
 		return group, true
 	}
-	row, version := s.dir.row(key.account, key.name)
+	row, version := s.dir.Row(key.Account, key.Name)
 	if version == 0 || row.Group > s.cfg.Groups {
 		return 0, false
 	}
-	w.groups[nameKey{key.account, row.Name}] = row.Group
+	w.groups[directory.Key{Account: key.Account, Name: row.Name}] = row.Group
 	return row.Group, true
 }
 

@@ -1,6 +1,7 @@
-package ingress
+package directory
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -27,10 +28,20 @@ func streamKey(account, name string) string {
 
 func accountKey(account string) string { return accountPrefix + account }
 
-// directory is the typed view of the stream rows of group 0. It keeps what it read
+// Meta is the part of group 0 that a Directory uses. See ingress.Meta for the methods.
+type Meta interface {
+	Get(key string) (record.MetaRow, bool)
+	Scan(prefix string, f func(record.MetaRow) bool)
+	Write(ctx context.Context, conds []record.MetaCond, writes []record.MetaWrite) error
+}
+
+// Key names a stream.
+type Key struct{ Account, Name string }
+
+// Directory is the typed view of the stream rows of group 0. It keeps what it read
 // in memory: the journals tell what changed since, so that a change costs what it
 // changes and not a scan of all streams. Safe for concurrent use.
-type directory struct {
+type Directory struct {
 	meta  Meta
 	edits editQueue
 
@@ -39,7 +50,7 @@ type directory struct {
 		accounts map[string]*accountRows
 		groups   map[uint32]int // streams by group
 		// changes are the streams that changed, oldest first; forgotten those before them.
-		changes   []nameKey
+		changes   []Key
 		forgotten int
 	}
 }
@@ -63,18 +74,20 @@ type cachedRow struct {
 // maxChanges bounds the changes that a directory remembers for those who follow it.
 const maxChanges = 1 << 16
 
-func newDirectory(meta Meta) *directory {
-	d := &directory{meta: meta}
+// New returns a directory of the rows in meta.
+func New(meta Meta) *Directory {
+	d := &Directory{meta: meta}
 	d.mu.accounts = make(map[string]*accountRows)
 	d.mu.groups = make(map[uint32]int)
 	return d
 }
 
-var errNameTaken = errors.New("stream name is taken")
+// ErrNameTaken is returned by Reserve if the account has a stream of that name.
+var ErrNameTaken = errors.New("stream name is taken")
 
-// row returns the row of a stream as this replica has it now, and its version, 0 if
+// Row returns the row of a stream as this replica has it now, and its version, 0 if
 // there is none. Its slices are shared.
-func (d *directory) row(account, name string) (record.StreamRow, uint64) {
+func (d *Directory) Row(account, name string) (record.StreamRow, uint64) {
 	m, ok := d.meta.Get(streamKey(account, name))
 	if !ok {
 		return record.StreamRow{}, 0
@@ -143,7 +156,7 @@ func encodeJSON(v any) []byte {
 }
 
 // refresh reads what changed since the last call. d.mu is held.
-func (d *directory) refresh() {
+func (d *Directory) refresh() {
 	d.meta.Scan(accountPrefix, func(m record.MetaRow) bool {
 		d.refreshAccount(&m)
 		return true
@@ -152,7 +165,7 @@ func (d *directory) refresh() {
 
 // refreshed returns the streams of one account as they are now, nil if it never had any.
 // It costs one read if nothing changed. d.mu is held.
-func (d *directory) refreshed(account string) *accountRows {
+func (d *Directory) refreshed(account string) *accountRows {
 	if m, ok := d.meta.Get(accountKey(account)); ok {
 		d.refreshAccount(&m)
 	}
@@ -160,7 +173,7 @@ func (d *directory) refreshed(account string) *accountRows {
 }
 
 // refreshAccount reads what changed, by the account's row. d.mu is held.
-func (d *directory) refreshAccount(m *record.MetaRow) {
+func (d *Directory) refreshAccount(m *record.MetaRow) {
 	name := strings.TrimPrefix(m.Key, accountPrefix)
 	a := d.mu.accounts[name]
 	if a == nil {
@@ -178,25 +191,25 @@ func (d *directory) refreshAccount(m *record.MetaRow) {
 	} else {
 		for _, changed := range j.Names[uint64(len(j.Names))-missed:] {
 			m, ok := d.meta.Get(streamKey(name, changed))
-			d.note(nameKey{name, changed}, a, m, ok)
+			d.note(Key{name, changed}, a, m, ok)
 		}
 	}
 	a.count = j.Count
 }
 
 // rescan reads all rows of an account.
-func (d *directory) rescan(account string, a *accountRows) {
+func (d *Directory) rescan(account string, a *accountRows) {
 	prefix := streamKey(account, "")
 	seen := make(map[string]bool, len(a.rows))
 	d.meta.Scan(prefix, func(m record.MetaRow) bool {
 		name := strings.TrimPrefix(m.Key, prefix)
 		seen[name] = true
-		d.note(nameKey{account, name}, a, m, true)
+		d.note(Key{account, name}, a, m, true)
 		return true
 	})
 	for name := range a.rows {
 		if !seen[name] {
-			d.note(nameKey{account, name}, a, record.MetaRow{}, false)
+			d.note(Key{account, name}, a, record.MetaRow{}, false)
 		}
 	}
 }
@@ -204,25 +217,25 @@ func (d *directory) rescan(account string, a *accountRows) {
 // note takes over one row as it was read; ok is false if there is none.
 //
 //nolint:revive // flag-parameter: what Meta.Get returned.
-func (d *directory) note(key nameKey, a *accountRows, m record.MetaRow, ok bool) {
-	old, had := a.rows[key.name]
+func (d *Directory) note(key Key, a *accountRows, m record.MetaRow, ok bool) {
+	old, had := a.rows[key.Name]
 	if had == ok && old.version == m.Version {
 		return
 	}
 	if had {
-		a.subjects.Remove(key.name, old.row.Subjects)
+		a.subjects.Remove(key.Name, old.row.Subjects)
 		d.mu.groups[old.row.Group]--
 		a.unborn -= unborn(&old.row)
-		delete(a.rows, key.name)
+		delete(a.rows, key.Name)
 	}
 	if ok {
 		row := decodeRow(m)
-		a.rows[key.name] = cachedRow{m.Version, row}
-		a.subjects.Add(key.name, row.Subjects)
+		a.rows[key.Name] = cachedRow{m.Version, row}
+		a.subjects.Add(key.Name, row.Subjects)
 		d.mu.groups[row.Group]++
 		a.unborn += unborn(&row)
 		if !had {
-			a.fresh = append(a.fresh, key.name)
+			a.fresh = append(a.fresh, key.Name)
 		}
 	}
 	d.mu.changes = append(d.mu.changes, key)
@@ -232,9 +245,9 @@ func (d *directory) note(key nameKey, a *accountRows, m record.MetaRow, ok bool)
 	}
 }
 
-// follow returns the streams that changed since an earlier call, and where to go on
+// Follow returns the streams that changed since an earlier call, and where to go on
 // from. all: too much changed, or this is the first call (from is 0): every row is news.
-func (d *directory) follow(from int) (changed []nameKey, next int, all bool) {
+func (d *Directory) Follow(from int) (changed []Key, next int, all bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.refresh()
@@ -245,21 +258,21 @@ func (d *directory) follow(from int) (changed []nameKey, next int, all bool) {
 	return slices.Clone(d.mu.changes[from-1-d.mu.forgotten:]), next, false
 }
 
-// cached returns the row of a stream as it was read last.
-func (d *directory) cached(key nameKey) (record.StreamRow, bool) {
+// Cached returns the row of a stream as it was read last.
+func (d *Directory) Cached(key Key) (record.StreamRow, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	a := d.mu.accounts[key.account]
+	a := d.mu.accounts[key.Account]
 	if a == nil {
 		return record.StreamRow{}, false
 	}
-	r, ok := a.rows[key.name]
+	r, ok := a.rows[key.Name]
 	return r.row, ok
 }
 
-// rows returns the rows of an account for which keep says so, by name; of all
+// Rows returns the rows of an account for which keep says so, by name; of all
 // accounts if it is "".
-func (d *directory) rows(account string, keep func(*record.StreamRow) bool) []record.StreamRow {
+func (d *Directory) Rows(account string, keep func(*record.StreamRow) bool) []record.StreamRow {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.refresh()
@@ -297,9 +310,9 @@ func unborn(row *record.StreamRow) int {
 	return 1
 }
 
-// page returns the live rows of an account for which keep (nil: all) says so, by name,
+// Page returns the live rows of an account for which keep (nil: all) says so, by name,
 // from an offset on and at most limit, and how many there are.
-func (d *directory) page(account string, keep func(*record.StreamRow) bool, offset, limit int) ([]record.StreamRow, int) {
+func (d *Directory) Page(account string, keep func(*record.StreamRow) bool, offset, limit int) ([]record.StreamRow, int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	a := d.refreshed(account)
@@ -328,8 +341,8 @@ func (d *directory) page(account string, keep func(*record.StreamRow) bool, offs
 	return out, total
 }
 
-// emptiest returns the group from 1 to n with the fewest streams.
-func (d *directory) emptiest(n uint32) uint32 {
+// Emptiest returns the group from 1 to n with the fewest streams.
+func (d *Directory) Emptiest(n uint32) uint32 {
 	if n == 1 {
 		return 1
 	}
@@ -345,8 +358,8 @@ func (d *directory) emptiest(n uint32) uint32 {
 	return best
 }
 
-// overlap names a stream of the account whose subjects overlap, other than except.
-func (d *directory) overlap(account, except string, subjects []string) string {
+// Overlap names a stream of the account whose subjects overlap, other than except.
+func (d *Directory) Overlap(account, except string, subjects []string) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	a := d.refreshed(account)

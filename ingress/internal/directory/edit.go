@@ -1,4 +1,4 @@
-package ingress
+package directory
 
 import (
 	"context"
@@ -47,28 +47,28 @@ type edit struct {
 	done chan error        // of capacity one
 }
 
-// reserve creates a row in phase creating, giving it an id. It returns
-// errNameTaken, or 10065 when subjects overlap another stream's.
-func (d *directory) reserve(ctx context.Context, row record.StreamRow) error {
+// Reserve creates a row in phase creating, giving it an id. It returns
+// ErrNameTaken, or 10065 when subjects overlap another stream's.
+func (d *Directory) Reserve(ctx context.Context, row record.StreamRow) error {
 	return d.edit(ctx, &edit{row: row})
 }
 
-// change rewrites the row of a stream, as long as it is the row of this id. A nil
+// Change rewrites the row of a stream, as long as it is the row of this id. A nil
 // result of f removes it; an error of f ends the change. f may be called more than once.
-func (d *directory) change(
+func (d *Directory) Change(
 	ctx context.Context, row record.StreamRow, f func(*record.StreamRow) (*record.StreamRow, error),
 ) error {
 	return d.edit(ctx, &edit{row: row, change: f})
 }
 
-// changeAlone is change for an f that looks at other rows: nothing else changes with it.
-func (d *directory) changeAlone(
+// ChangeAlone is change for an f that looks at other rows: nothing else changes with it.
+func (d *Directory) ChangeAlone(
 	ctx context.Context, row record.StreamRow, f func(*record.StreamRow) (*record.StreamRow, error),
 ) error {
 	return d.edit(ctx, &edit{row: row, change: f, alone: true})
 }
 
-func (d *directory) edit(ctx context.Context, e *edit) error {
+func (d *Directory) edit(ctx context.Context, e *edit) error {
 	e.turn, e.done = make(chan struct{}), make(chan error, 1)
 	q := &d.edits
 	q.mu.Lock()
@@ -108,7 +108,7 @@ func (d *directory) edit(ctx context.Context, e *edit) error {
 }
 
 // writeNext writes the edit whose turn it is and those that go with it.
-func (d *directory) writeNext(ctx context.Context) {
+func (d *Directory) writeNext(ctx context.Context) {
 	q := &d.edits
 	q.mu.Lock()
 	batch, rest := together(q.waiting)
@@ -146,7 +146,7 @@ func together(waiting []*edit) (batch, rest []*edit) {
 
 // write writes edits of one account until no other node was faster, and tells each what
 // became of it.
-func (d *directory) write(ctx context.Context, batch []*edit) {
+func (d *Directory) write(ctx context.Context, batch []*edit) {
 	// The time of others does not end with that of the one who writes; its scope does.
 	write, cancel := context.WithTimeout(context.WithoutCancel(ctx), editTimeout)
 	defer cancel()
@@ -185,7 +185,7 @@ func (e *metaEntry) put(key string, version uint64, value []byte) {
 
 // plan judges edits on the rows as they are, answers those that fail, and returns what
 // writes the rest.
-func (d *directory) plan(batch []*edit) (entry metaEntry, left []*edit, err error) {
+func (d *Directory) plan(batch []*edit) (entry metaEntry, left []*edit, err error) {
 	account := batch[0].row.Account
 	lock, _ := d.meta.Get(accountKey(account))
 	ids, _ := d.meta.Get(idKey)
@@ -224,8 +224,8 @@ func (d *directory) plan(batch []*edit) (entry metaEntry, left []*edit, err erro
 
 // judge says what becomes of the row of an edit, which is at the version returned. made
 // are the subjects of the rows that are made with it, id the one that a new row gets.
-func (d *directory) judge(e *edit, made *subjecttree.Tree[string], id uint64) (version uint64, err error) {
-	now, version := d.row(e.row.Account, e.row.Name)
+func (d *Directory) judge(e *edit, made *subjecttree.Tree[string], id uint64) (version uint64, err error) {
+	now, version := d.Row(e.row.Account, e.row.Name)
 	if e.change != nil {
 		if version == 0 || now.ID != e.row.ID {
 			return 0, fmt.Errorf("stream %s: %w", e.row.Name, record.ErrNotFound)
@@ -234,9 +234,9 @@ func (d *directory) judge(e *edit, made *subjecttree.Tree[string], id uint64) (v
 		return version, err
 	}
 	if version != 0 {
-		return 0, errNameTaken
+		return 0, ErrNameTaken
 	}
-	overlaps := d.overlap(e.row.Account, e.row.Name, e.row.Subjects) != ""
+	overlaps := d.Overlap(e.row.Account, e.row.Name, e.row.Subjects) != ""
 	for _, s := range e.row.Subjects {
 		_, found := made.Overlap(s, e.row.Name)
 		overlaps = overlaps || found

@@ -1,4 +1,4 @@
-package ingress
+package directory
 
 import (
 	"context"
@@ -13,15 +13,16 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/metatest"
 	"github.com/holdfast-mq/holdfast/ingress/internal/testseed"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 func TestDirectoryReservations(t *testing.T) {
 	t.Parallel()
-	d := newDirectory(metaView{newFakeMeta(), "n1"})
+	d := New(metatest.New())
 	reserve := func(account, name string, subjects ...string) error {
-		return d.reserve(t.Context(), record.StreamRow{Account: account, Name: name, Subjects: subjects, Group: 1})
+		return d.Reserve(t.Context(), record.StreamRow{Account: account, Name: name, Subjects: subjects, Group: 1})
 	}
 	for _, step := range []struct {
 		account, name, subjects string
@@ -43,7 +44,7 @@ func TestDirectoryReservations(t *testing.T) {
 	}
 	var got []string
 	for _, account := range []string{"A", "A/B", "B"} {
-		for _, r := range d.rows(account, func(*record.StreamRow) bool { return true }) {
+		for _, r := range d.Rows(account, func(*record.StreamRow) bool { return true }) {
 			got = append(got, fmt.Sprintf("%s/%s %d %s", r.Account, r.Name, r.ID, r.Phase))
 		}
 	}
@@ -56,72 +57,72 @@ func TestDirectoryReservations(t *testing.T) {
 // TestDirectoryFollows: a follower reads what changed, not everything.
 func TestDirectoryFollows(t *testing.T) {
 	t.Parallel()
-	fake := newFakeMeta()
-	writer, reader := newDirectory(metaView{fake, "n1"}), newDirectory(metaView{fake, "n2"})
+	fake := metatest.New()
+	writer, reader := New(fake), New(fake)
 	create := func(name string) record.StreamRow {
 		t.Helper()
 		row := record.StreamRow{Account: "A", Name: name, Subjects: []string{name}, Group: 1}
-		if err := writer.reserve(t.Context(), row); err != nil {
+		if err := writer.Reserve(t.Context(), row); err != nil {
 			t.Fatal(err)
 		}
-		row, _ = writer.row("A", name)
+		row, _ = writer.Row("A", name)
 		return row
 	}
 	for i := range 300 {
 		create(fmt.Sprint("s", i))
 	}
-	_, at, all := reader.follow(0)
+	_, at, all := reader.Follow(0)
 	if !all {
 		t.Fatal("the first look is at everything")
 	}
-	fake.set(func() { fake.gets, fake.scanned = 0, 0 })
+	fake.Set(func() { fake.Gets, fake.Scanned = 0, 0 })
 	row := create("new")
-	err := writer.change(t.Context(), row, func(r *record.StreamRow) (*record.StreamRow, error) {
+	err := writer.Change(t.Context(), row, func(r *record.StreamRow) (*record.StreamRow, error) {
 		r.Subjects = []string{"other"}
 		return r, nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	gone, _ := writer.row("A", "s7")
-	err = writer.change(t.Context(), gone, func(*record.StreamRow) (*record.StreamRow, error) { return nil, nil })
+	gone, _ := writer.Row("A", "s7")
+	err = writer.Change(t.Context(), gone, func(*record.StreamRow) (*record.StreamRow, error) { return nil, nil })
 	if err != nil {
 		t.Fatal(err)
 	}
-	fake.set(func() { fake.gets, fake.scanned = 0, 0 })
-	changed, at, all := reader.follow(at)
-	if diff := cmp.Diff([]nameKey{{"A", "new"}, {"A", "s7"}}, changed, cmp.AllowUnexported(nameKey{})); diff != "" || all {
+	fake.Set(func() { fake.Gets, fake.Scanned = 0, 0 })
+	changed, at, all := reader.Follow(at)
+	if diff := cmp.Diff([]Key{{"A", "new"}, {"A", "s7"}}, changed); diff != "" || all {
 		t.Fatalf("changed (-want +got), all %v:\n%s", all, diff)
 	}
-	if fake.scanned != 0 || fake.gets != 3 {
-		t.Fatalf("%d rows scanned, %d read, want 3 read for 3 changes", fake.scanned, fake.gets)
+	if fake.Scanned != 0 || fake.Gets != 3 {
+		t.Fatalf("%d rows scanned, %d read, want 3 read for 3 changes", fake.Scanned, fake.Gets)
 	}
-	if r, ok := reader.cached(nameKey{"A", "new"}); !ok || r.Subjects[0] != "other" {
+	if r, ok := reader.Cached(Key{"A", "new"}); !ok || r.Subjects[0] != "other" {
 		t.Fatalf("new is %+v, %v", r, ok)
 	}
-	if _, ok := reader.cached(nameKey{"A", "s7"}); ok {
+	if _, ok := reader.Cached(Key{"A", "s7"}); ok {
 		t.Fatal("s7 is still there")
 	}
-	if changed, _, all := reader.follow(at); len(changed) != 0 || all {
+	if changed, _, all := reader.Follow(at); len(changed) != 0 || all {
 		t.Fatalf("changed %v, all %v, want nothing", changed, all)
 	}
 	for i := range journalNames + 1 { // more than a journal holds
 		create(fmt.Sprint("t", i))
 	}
-	if changed, _, all := reader.follow(at); len(changed) != journalNames+1 || all {
+	if changed, _, all := reader.Follow(at); len(changed) != journalNames+1 || all {
 		t.Fatalf("%d changed, all %v, want %d", len(changed), all, journalNames+1)
 	}
 }
 
 func TestDirectoryForgetsOldChanges(t *testing.T) {
 	t.Parallel()
-	d := newDirectory(metaView{newFakeMeta(), "n1"})
-	_, at, _ := d.follow(0)
+	d := New(metatest.New())
+	_, at, _ := d.Follow(0)
 	a := &accountRows{rows: make(map[string]cachedRow)}
 	for i := range maxChanges + 1 {
-		d.note(nameKey{"A", fmt.Sprint(i)}, a, record.MetaRow{Version: 1, Value: []byte("{}")}, true)
+		d.note(Key{"A", fmt.Sprint(i)}, a, record.MetaRow{Version: 1, Value: []byte("{}")}, true)
 	}
-	if changed, next, all := d.follow(at); !all || changed != nil || next != maxChanges+2 {
+	if changed, next, all := d.Follow(at); !all || changed != nil || next != maxChanges+2 {
 		t.Fatalf("%d changes, all %v, next %d: who is too far behind looks at everything", len(changed), all, next)
 	}
 	if len(d.mu.changes) > maxChanges {
@@ -158,17 +159,17 @@ func TestManyReservationsAtOnce(t *testing.T) {
 }
 
 func manyReservations(t *testing.T) {
-	fake := newFakeMeta()
-	a, b := newDirectory(metaView{fake, "n1"}), newDirectory(metaView{fake, "n2"}) // two nodes that write
+	fake := metatest.New()
+	a, b := New(fake), New(fake) // two nodes that write
 	writes := 0
 	gate := make(chan struct{})
-	fake.fail = func([]record.MetaWrite) error { writes++; return nil }
-	fake.gate = gate
+	fake.Fail = func([]record.MetaWrite) error { writes++; return nil }
+	fake.Gate = gate
 	const each = 200
 	errs := make([]error, 3*each)
 	var wg sync.WaitGroup
 	for i := range each {
-		for k, d := range []*directory{a, b, a} { // the third one of each name, or of its subject
+		for k, d := range []*Directory{a, b, a} { // the third one of each name, or of its subject
 			wg.Go(func() {
 				row := record.StreamRow{Account: "A", Name: fmt.Sprint("s", k, ".", i), Group: 1}
 				row.Subjects = []string{fmt.Sprint(k, ".", i)}
@@ -177,7 +178,7 @@ func manyReservations(t *testing.T) {
 				} else if k == 2 {
 					row.Subjects = []string{fmt.Sprint("*.", i)}
 				}
-				errs[3*i+k] = d.reserve(t.Context(), row)
+				errs[3*i+k] = d.Reserve(t.Context(), row)
 			})
 		}
 	}
@@ -185,7 +186,7 @@ func manyReservations(t *testing.T) {
 	close(gate)
 	wg.Wait()
 	made, ids := 0, map[record.StreamID]bool{}
-	for _, r := range newDirectory(metaView{fake, "n3"}).rows("A", func(*record.StreamRow) bool { return true }) {
+	for _, r := range New(fake).Rows("A", func(*record.StreamRow) bool { return true }) {
 		made++
 		if ids[r.ID] || r.ID == 0 {
 			t.Errorf("id %d of %s", r.ID, r.Name)
@@ -197,7 +198,7 @@ func manyReservations(t *testing.T) {
 		switch {
 		case err == nil:
 			good++
-		case errors.Is(err, errNameTaken), strings.Contains(err.Error(), "10065"):
+		case errors.Is(err, ErrNameTaken), strings.Contains(err.Error(), "10065"):
 		default:
 			t.Errorf("reservation %d: %v", i, err)
 		}
@@ -218,10 +219,10 @@ func TestEditsThatEndEarly(t *testing.T) {
 }
 
 func editsThatEndEarly(t *testing.T) {
-	fake := newFakeMeta()
-	d := newDirectory(metaView{fake, "n1"})
+	fake := metatest.New()
+	d := New(fake)
 	gate := make(chan struct{})
-	fake.gate = gate
+	fake.Gate = gate
 	var wg sync.WaitGroup
 	errs := make([]error, 20)
 	var cancels []context.CancelFunc
@@ -230,7 +231,7 @@ func editsThatEndEarly(t *testing.T) {
 		cancels = append(cancels, cancel)
 		wg.Go(func() {
 			row := record.StreamRow{Account: fmt.Sprint("A", i%3), Name: fmt.Sprint("s", i), Group: 1}
-			errs[i] = d.reserve(ctx, row)
+			errs[i] = d.Reserve(ctx, row)
 		})
 	}
 	synctest.Wait()
@@ -242,15 +243,15 @@ func editsThatEndEarly(t *testing.T) {
 	wg.Wait()
 	for i, err := range errs {
 		cancels[i]()
-		if _, v := d.row(fmt.Sprint("A", i%3), fmt.Sprint("s", i)); (v != 0) != (err == nil) && !errors.Is(err, context.Canceled) {
+		if _, v := d.Row(fmt.Sprint("A", i%3), fmt.Sprint("s", i)); (v != 0) != (err == nil) && !errors.Is(err, context.Canceled) {
 			t.Errorf("edit %d: %v, version %d", i, err, v)
 		}
 		if i%2 == 1 && err != nil && !errors.Is(err, context.Canceled) {
 			t.Errorf("edit %d: %v", i, err)
 		}
 	}
-	fake.gate = nil
-	if err := d.reserve(t.Context(), record.StreamRow{Account: "A0", Name: "last", Group: 1}); err != nil {
+	fake.Gate = nil
+	if err := d.Reserve(t.Context(), record.StreamRow{Account: "A0", Name: "last", Group: 1}); err != nil {
 		t.Errorf("after all: %v", err)
 	}
 }
@@ -306,19 +307,19 @@ func TestEditsGoTogether(t *testing.T) {
 // TestPages: live ones in order of name whatever the order of creation, after removals too.
 func TestPages(t *testing.T) {
 	t.Parallel()
-	d := newDirectory(metaView{newFakeMeta(), "n1"})
+	d := New(metatest.New())
 	create := func(name string) {
 		t.Helper()
 		row := record.StreamRow{Account: "A", Name: name, Subjects: []string{name}, Group: 1}
-		if err := d.reserve(t.Context(), row); err != nil {
+		if err := d.Reserve(t.Context(), row); err != nil {
 			t.Fatal(err)
 		}
-		d.page("A", nil, 0, 1)
+		d.Page("A", nil, 0, 1)
 	}
 	change := func(name string, f func(*record.StreamRow) (*record.StreamRow, error)) {
 		t.Helper()
-		row, _ := d.row("A", name)
-		if err := d.change(t.Context(), row, f); err != nil {
+		row, _ := d.Row("A", name)
+		if err := d.Change(t.Context(), row, f); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -331,7 +332,7 @@ func TestPages(t *testing.T) {
 		})
 	}
 	names := func(offset, limit int, keep func(*record.StreamRow) bool) string {
-		rows, total := d.page("A", keep, offset, limit)
+		rows, total := d.Page("A", keep, offset, limit)
 		out := fmt.Sprint(total)
 		for _, r := range rows {
 			out += " " + r.Name
@@ -371,7 +372,7 @@ func TestPages(t *testing.T) {
 	if got := names(0, 9, func(r *record.StreamRow) bool { return r.Name > "c" }); got != "2 d e" {
 		t.Errorf("some: %q", got)
 	}
-	if rows, total := d.page("none", nil, 0, 9); len(rows) != 0 || total != 0 {
+	if rows, total := d.Page("none", nil, 0, 9); len(rows) != 0 || total != 0 {
 		t.Errorf("of no account: %v, %d", rows, total)
 	}
 }
@@ -381,16 +382,16 @@ func TestDirectoryAgainstTheRows(t *testing.T) {
 	t.Parallel()
 	seed := testseed.Pick(t)
 	rng := rand.New(rand.NewPCG(seed, 5))
-	fake := newFakeMeta()
-	writer, reader := newDirectory(metaView{fake, "n1"}), newDirectory(metaView{fake, "n2"})
-	mine := map[nameKey]record.StreamID{}
+	fake := metatest.New()
+	writer, reader := New(fake), New(fake)
+	mine := map[Key]record.StreamID{}
 	at := 0
 	for step := range 600 {
 		account, name := string(rune('A'+rng.IntN(2))), fmt.Sprint("s", rng.IntN(30))
-		if row, v := writer.row(account, name); v == 0 {
-			_ = writer.reserve(context.Background(), record.StreamRow{Account: account, Name: name, Group: uint32(1 + rng.IntN(3))})
+		if row, v := writer.Row(account, name); v == 0 {
+			_ = writer.Reserve(context.Background(), record.StreamRow{Account: account, Name: name, Group: uint32(1 + rng.IntN(3))})
 		} else {
-			_ = writer.change(context.Background(), row, func(r *record.StreamRow) (*record.StreamRow, error) {
+			_ = writer.Change(context.Background(), row, func(r *record.StreamRow) (*record.StreamRow, error) {
 				if rng.IntN(2) == 0 {
 					return nil, nil
 				}
@@ -401,31 +402,31 @@ func TestDirectoryAgainstTheRows(t *testing.T) {
 		if rng.IntN(5) != 0 {
 			continue
 		}
-		changed, next, all := reader.follow(at)
+		changed, next, all := reader.Follow(at)
 		at = next
 		if all {
 			clear(mine)
-			for _, r := range reader.rows("", func(*record.StreamRow) bool { return true }) {
-				mine[nameKey{r.Account, r.Name}] = r.ID
+			for _, r := range reader.Rows("", func(*record.StreamRow) bool { return true }) {
+				mine[Key{r.Account, r.Name}] = r.ID
 			}
 		}
 		for _, key := range changed {
 			delete(mine, key)
-			if r, ok := reader.cached(key); ok {
+			if r, ok := reader.Cached(key); ok {
 				mine[key] = r.ID
 			}
 		}
-		want := map[nameKey]record.StreamID{}
+		want := map[Key]record.StreamID{}
 		groups := map[uint32]int{}
-		for _, r := range newDirectory(metaView{fake, "n3"}).rows("", func(*record.StreamRow) bool { return true }) {
-			want[nameKey{r.Account, r.Name}] = r.ID
+		for _, r := range New(fake).Rows("", func(*record.StreamRow) bool { return true }) {
+			want[Key{r.Account, r.Name}] = r.ID
 			groups[r.Group]++
 		}
-		if diff := cmp.Diff(want, mine, cmp.AllowUnexported(nameKey{})); diff != "" {
+		if diff := cmp.Diff(want, mine); diff != "" {
 			t.Fatalf("seed %d step %d (-want +got):\n%s", seed, step, diff)
 		}
 		least := slices.Min([]int{groups[1], groups[2], groups[3]})
-		if g := reader.emptiest(3); groups[g] != least {
+		if g := reader.Emptiest(3); groups[g] != least {
 			t.Fatalf("seed %d step %d: group %d has %d streams, the fewest is %d", seed, step, g, groups[g], least)
 		}
 	}

@@ -1,0 +1,2 @@
+// Package metatest is an in-memory group 0 for tests.
+package metatest
