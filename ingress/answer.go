@@ -18,7 +18,7 @@ func (e *engine) api(c *call) {
 		e.srv.hold(c)
 		return
 	}
-	ac := e.srv.fencedCall(c, e.term.Check)
+	ac := e.srv.fencedCall(c, e.Term.Check)
 	ac.Resubmit = func() bool { return e.ctx.Err() != nil && e.srv.successorHas(c) }
 	if bad := e.srv.precheck(ac, e.group); bad != nil {
 		ac.Error(bad)
@@ -27,7 +27,7 @@ func (e *engine) api(c *call) {
 	st := e.live(c)
 	switch {
 	case st != nil:
-	case e.p.Err() != nil: // it can not be read here; the next leader can
+	case e.Planner.Err() != nil: // it can not be read here; the next leader can
 		e.srv.hold(c)
 		return
 	case c.req.Verb == jsapi.VerbStreamCreate:
@@ -39,7 +39,7 @@ func (e *engine) api(c *call) {
 	}
 	switch c.req.Verb {
 	case jsapi.VerbStreamCreate:
-		e.srv.answerCreate(ac, e.view(st), e.group, e.wall())
+		e.srv.answerCreate(ac, e.view(st), e.group, e.Wall())
 	case jsapi.VerbStreamUpdate:
 		e.updateStream(st, c, ac)
 	case jsapi.VerbStreamDelete:
@@ -47,10 +47,10 @@ func (e *engine) api(c *call) {
 	case jsapi.VerbStreamInfo:
 		e.streamInfo(st, ac)
 	case jsapi.VerbStreamMsgGet:
-		api.Get(ac, st.plan())
+		api.Get(ac, st.Plan())
 	case jsapi.VerbStreamMsgDelete:
 		if op := api.NewMsgDelete(ac, st.lookup); op != nil {
-			e.submitCall(op, ac)
+			e.SubmitCall(op, ac)
 		}
 	case jsapi.VerbStreamPurge:
 		e.purge(st, c, ac)
@@ -63,7 +63,7 @@ func (e *engine) purge(st *stream, c *call, ac *api.Call) {
 	env := st.purgeEnv()
 	env.Reply, env.Deadline = c.msg.Reply, e.srv.deadline(c.at)
 	if op := api.NewPurge(ac, env); op != nil {
-		e.submitCall(op, ac)
+		e.SubmitCall(op, ac)
 	}
 }
 
@@ -72,7 +72,7 @@ func (e *engine) purge(st *stream, c *call, ac *api.Call) {
 func (e *engine) live(c *call) *stream {
 	for range 2 {
 		st := e.byName[directory.Key{Account: c.acct.Name, Name: c.req.Stream}]
-		if st != nil && !st.gone && st.row.Phase == record.StreamLive && e.load(st) {
+		if st != nil && !st.Gone && st.Row.Phase == record.StreamLive && e.load(st) {
 			return st
 		}
 		e.syncDirectory()
@@ -82,22 +82,20 @@ func (e *engine) live(c *call) *stream {
 
 // lookup implements api.Lookup.
 func (st *stream) lookup() (*plan.Stream, *jsapi.StreamConfig) {
-	if st.gone {
+	if st.Gone {
 		return nil, nil
 	}
-	return st.plan(), st.cfg()
+	return st.Plan(), st.Config()
 }
 
 // purgeEnv is what the purges of the stream share.
 func (st *stream) purgeEnv() api.PurgeEnv {
-	return api.PurgeEnv{Find: st.lookup, Again: st.e.yield, Hear: st, Slots: &st.purges}
+	return api.PurgeEnv{Find: st.lookup, Again: st.e.Yield, Hear: st, Slots: &st.purges}
 }
-
-func (e *engine) wall() time.Time { return time.Unix(0, e.term.Now()).UTC() }
 
 func (e *engine) view(st *stream) *api.View {
 	v := &api.View{
-		Config: st.shown.Config, Created: st.created, State: st.plan().Applied(), Consumers: st.shownConsumers(),
+		Config: st.shown.Config, Created: st.Created, State: st.Plan().Applied(), Consumers: st.shownConsumers(),
 		Domain: e.srv.cfg.Domain, Version: e.srv.cfg.Version, Cluster: e.srv.cluster(e.group),
 	}
 	return v
@@ -117,8 +115,8 @@ func (e *engine) streamInfo(st *stream, ac *api.Call) {
 		ac.Error(bad)
 		return
 	}
-	info := e.view(st).Info(e.wall())
-	page := api.Details(st.plan(), &req, &info.State)
+	info := e.view(st).Info(e.Wall())
+	page := api.Details(st.Plan(), &req, &info.State)
 	ac.Answer(jsapi.StreamInfoResponse{Response: jsapi.NewResponse(ac.Req.Verb), Paged: page, StreamInfo: info})
 }
 

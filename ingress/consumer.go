@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/link"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -48,8 +49,8 @@ type consumer struct {
 
 func (c *consumer) config() deliver.Config {
 	cfg := deliver.ConfigOf(c.cfg)
-	cfg.StreamID, cfg.ID, cfg.Stream = c.st.row.ID, c.id, c.st.row.Name
-	cfg.Settles = c.st.cfg().Retention == jsapi.WorkQueuePolicy
+	cfg.StreamID, cfg.ID, cfg.Stream = c.st.Row.ID, c.id, c.st.Row.Name
+	cfg.Settles = c.st.Config().Retention == jsapi.WorkQueuePolicy
 	cfg.InactiveThreshold = c.inactive()
 	cfg.AckAnyDelivery = true
 	if cfg.MaxAckPending >= jsapi.DefaultMaxAckPending {
@@ -71,7 +72,7 @@ func (c *consumer) inactive() time.Duration {
 
 // interest implements deliver.Interest.
 func (st *stream) interest(reply string, since int64) bool {
-	age := time.Duration(st.e.clock.Now() - since)
+	age := time.Duration(st.e.Clock.Now() - since)
 	return st.acct.link.Interest(reply, time.Now().Add(-age))
 }
 
@@ -82,16 +83,17 @@ const minInactiveDue = int64(time.Minute)
 // next leader comes back to one that nobody touches.
 func (c *consumer) watchInactive(e *engine) {
 	d := c.inactive()
-	due := jsapi.After(e.clock.Now(), max(int64(d), minInactiveDue))
+	due := jsapi.After(e.Clock.Now(), max(int64(d), minInactiveDue))
 	if d <= 0 || c.gone || c.dueAt != 0 && c.dueAt <= due { // later: the threshold was lowered
 		return
 	}
 	c.dueAt = due
-	e.submit(&dueOp{st: c.st, kind: dueConsumer, bucket: c.dueAt, ticket: uint64(c.id)})
+	c.st.WriteDue(leader.DueConsumer, c.dueAt, uint64(c.id))
 }
 
-// due implements timed.
-func (c *consumer) due(e *engine, now int64) {
+// Due implements leader.Timer.
+func (c *consumer) Due(now int64) {
+	e := c.st.e
 	c.sync(e)
 	c.after(e, c.m.Tick(e.actions[:0], now))
 }
@@ -100,7 +102,7 @@ func (c *consumer) due(e *engine, now int64) {
 // when the consumer has something to do, not when the sequence moves: that would
 // cost a step for every consumer of the stream.
 func (c *consumer) sync(e *engine) {
-	s := c.st.plan()
+	s := c.st.Plan()
 	if s != nil && c.unsure {
 		c.unsure = false
 		c.recount(e)
@@ -109,7 +111,7 @@ func (c *consumer) sync(e *engine) {
 		return
 	}
 	c.first = s.Applied().FirstSeq
-	out, recount := c.m.RemovedBelow(e.actions[:0], c.first, "", e.clock.Now())
+	out, recount := c.m.RemovedBelow(e.actions[:0], c.first, "", e.Clock.Now())
 	if recount {
 		c.recount(e)
 	}
@@ -118,8 +120,8 @@ func (c *consumer) sync(e *engine) {
 
 // recount counts what the consumer has still to deliver.
 func (c *consumer) recount(e *engine) {
-	c.st.show(e, c.st.plan())
-	cur := c.m.Info(e.clock.Now()).State
+	c.st.show(e, c.st.Plan())
+	cur := c.m.Info(e.Clock.Now()).State
 	c.m.SetNumPending(c.st.numPending(&cur, c.cfg.Filters()))
 }
 
@@ -148,7 +150,7 @@ func (st *stream) restore() {
 		}
 		c.gone = false
 		if c.cfg != c.shown {
-			c.use(e.p, c.shown)
+			c.use(e.Planner, c.shown)
 		}
 		c.after(e, nil)
 	}
@@ -160,7 +162,7 @@ func (c *consumer) forget() *consumer {
 	e := c.st.e
 	c.after(e, c.m.LeadershipChange(e.actions[:0])) // its requests come again
 	c.gone = true
-	e.timers.set(c, 0)
+	e.Timers.Set(c, 0)
 	c.st.match.remove(c)
 	delete(c.st.consumers, c.cfg.Name)
 	if c.before != nil {
@@ -184,7 +186,7 @@ func (c *consumer) after(e *engine, actions []deliver.Action) {
 	if due == deliver.Never {
 		due = 0
 	}
-	e.timers.set(c, due)
+	e.Timers.Set(c, due)
 	if !c.dirty {
 		c.dirty = true
 		e.dirty = append(e.dirty, c)
@@ -203,7 +205,7 @@ func (c *consumer) enqueue(e *engine) {
 // wakeReady gives every consumer that is ready one turn. Without a valid lease
 // nothing may be delivered, so nothing is booked as delivered.
 func (e *engine) wakeReady() {
-	e.blocked = len(e.ready) > 0 && e.term.Check() != nil
+	e.blocked = len(e.ready) > 0 && e.Term.Check() != nil
 	if e.blocked {
 		return
 	}
@@ -211,11 +213,11 @@ func (e *engine) wakeReady() {
 	e.ready = nil
 	for _, c := range turn {
 		c.queued = false
-		if c.gone || c.st.gone {
+		if c.gone || c.st.Gone {
 			continue
 		}
 		c.sync(e)
-		c.after(e, c.m.Wake(e.actions[:0], e.clock.Now()))
+		c.after(e, c.m.Wake(e.actions[:0], e.Clock.Now()))
 	}
 }
 
@@ -227,7 +229,7 @@ func (c *consumer) act(e *engine, actions []deliver.Action) {
 		case deliver.ActDeliver:
 			c.deliver(e, act)
 		case deliver.ActStatus:
-			if e.term.Check() == nil {
+			if e.Term.Check() == nil {
 				a.sendFenced(act.To, act.Header, nil)
 			}
 		case deliver.ActReply:
@@ -236,7 +238,7 @@ func (c *consumer) act(e *engine, actions []deliver.Action) {
 			c.settling = append(c.settling, act.Seq)
 		case deliver.ActExpire:
 			c.used = false
-			e.submit(&deleteConsumerOp{st: c.st, idle: c})
+			e.Submit(&deleteConsumerOp{st: c.st, idle: c})
 		default:
 			c.advise(e, act)
 		}
@@ -244,8 +246,8 @@ func (c *consumer) act(e *engine, actions []deliver.Action) {
 }
 
 func (c *consumer) deliver(e *engine, act *deliver.Action) {
-	if e.term.Check() != nil { // the lease may be valid again before the term is over
-		c.m.Unsent(act, e.clock.Now())
+	if e.Term.Check() != nil { // the lease may be valid again before the term is over
+		c.m.Unsent(act, e.Clock.Now())
 		return
 	}
 	m := act.Message
@@ -258,10 +260,10 @@ func (c *consumer) deliver(e *engine, act *deliver.Action) {
 	e.srv.counts.deliveries.Add(1)
 	if err := c.st.acct.link.Deliver(act.To, e.ackBuf, m.Subject, header, body); err != nil {
 		if errors.Is(err, link.ErrDown) || errors.Is(err, link.ErrOverflow) { // which the link tells of
-			c.m.Unsent(act, e.clock.Now())
+			c.m.Unsent(act, e.Clock.Now())
 			return
 		}
-		e.log.Warn("message not delivered", zap.String("stream", c.st.row.Name),
+		e.Log.Warn("message not delivered", zap.String("stream", c.st.Row.Name),
 			zap.Uint64("seq", m.Seq), zap.Error(err))
 	}
 }
@@ -276,12 +278,12 @@ func (c *consumer) take(e *engine, tick uint64) {
 // gather writes what changed into the envelope of tick; false if nothing did. Nothing is
 // written behind the removal of the consumer or of its stream: nobody would remove it.
 func (c *consumer) gather(e *engine, tick uint64) bool {
-	if c.gone || c.st.gone {
+	if c.gone || c.st.Gone {
 		return false
 	}
 	settled := len(c.settling) > 0
 	if settled {
-		s := c.st.plan()
+		s := c.st.Plan()
 		for _, seq := range c.settling {
 			s.Remove(seq)
 		}
@@ -290,15 +292,15 @@ func (c *consumer) gather(e *engine, tick uint64) bool {
 	if !c.m.TakeChange(&e.change, tick) {
 		return settled
 	}
-	e.p.Builder().Consumer(&e.change)
+	e.Planner.Builder().Consumer(&e.change)
 	return true
 }
 
 func (c *consumer) applied(e *engine, tick uint64) {
-	if c.st.gone {
+	if c.st.Gone {
 		return // its messages can not be read any more
 	}
-	c.after(e, c.m.Applied(e.actions[:0], tick, e.clock.Now()))
+	c.after(e, c.m.Applied(e.actions[:0], tick, e.Clock.Now()))
 }
 
 func (c *consumer) failed(e *engine, tick uint64) { c.after(e, c.m.Failed(e.actions[:0], tick)) }
@@ -309,11 +311,11 @@ func (c *consumer) stored(e *engine, seq uint64) {
 }
 
 func (c *consumer) removed(e *engine, seq uint64, subject, reason string) {
-	if c.st.gone {
+	if c.st.Gone {
 		return // its messages can not be read any more
 	}
 	c.unsure = c.unsure || c.m.InHistory(seq)
-	c.after(e, c.m.Removed(e.actions[:0], seq, subject, reason, e.clock.Now()))
+	c.after(e, c.m.Removed(e.actions[:0], seq, subject, reason, e.Clock.Now()))
 }
 
 // next handles a pull request.
@@ -321,7 +323,7 @@ func (e *engine) next(ev *event) {
 	st, m := ev.stream, ev.msg
 	e.srv.counts.pulls.Add(1)
 	// Without a lease, too: it waits, and is told of the end of the term.
-	if m.Reply == "" || st.gone || !e.load(st) {
+	if m.Reply == "" || st.Gone || !e.load(st) {
 		return
 	}
 	q, err := jsapi.ParseNextRequest(m.Data)
@@ -329,7 +331,7 @@ func (e *engine) next(ev *event) {
 	name := m.Subject[strings.LastIndexByte(m.Subject, '.')+1:]
 	c := st.consumers[name]
 	if c == nil || c.gone {
-		if e.term.Check() == nil {
+		if e.Term.Check() == nil {
 			st.acct.noResponders(m)
 		}
 		return
@@ -340,14 +342,14 @@ func (e *engine) next(ev *event) {
 	}
 	c.used = true
 	c.sync(e)
-	c.after(e, c.m.Pull(e.actions[:0], &q, err, m.Reply, e.clock.Now()))
+	c.after(e, c.m.Pull(e.actions[:0], &q, err, m.Reply, e.Clock.Now()))
 }
 
 // older says that a delivery is of an earlier stream of the same name: its sequence is that
 // of another message here, which the worker that now acknowledges it has never seen. If that
 // stream was in another group, whose clock was ahead, its last deliveries pass for ones of this.
 func (st *stream) older(tok *jsapi.AckReply) bool {
-	return tok.Timestamp != 0 && tok.Timestamp < st.created.UnixNano()
+	return tok.Timestamp != 0 && tok.Timestamp < st.Created.UnixNano()
 }
 
 // ack handles an acknowledgement.
@@ -355,24 +357,24 @@ func (e *engine) ack(ev *event) {
 	st, m := ev.stream, ev.msg
 	e.srv.counts.acks.Add(1)
 	// Without a lease, too: an ack is a fact, and its answer waits for the commit.
-	if st.gone || !e.load(st) {
+	if st.Gone || !e.load(st) {
 		return // not acknowledged: the client asks again, or the message comes again
 	}
 	tok, ok := jsapi.ParseAckReply(m.Subject)
 	if !ok {
-		if e.term.Check() == nil {
+		if e.Term.Check() == nil {
 			st.acct.noResponders(m)
 		}
 		return
 	}
 	c := st.consumers[tok.Consumer]
 	if c == nil || c.gone || c.cfg.AckPolicy == jsapi.AckNone || st.older(&tok) {
-		if e.term.Check() == nil {
+		if e.Term.Check() == nil {
 			st.acct.noResponders(m)
 		}
 		return
 	}
 	c.used = true
 	c.sync(e)
-	c.after(e, c.m.Ack(e.actions[:0], &tok, m.Data, m.Reply, e.clock.Now()))
+	c.after(e, c.m.Ack(e.actions[:0], &tok, m.Data, m.Reply, e.Clock.Now()))
 }

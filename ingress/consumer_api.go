@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/replication/command"
@@ -28,7 +29,7 @@ func (e *engine) consumerCall(st *stream, ac *api.Call) {
 			ac.Error(bad)
 			return
 		}
-		e.submitCall(&deleteConsumerOp{st: st, ac: ac}, ac)
+		e.SubmitCall(&deleteConsumerOp{st: st, ac: ac}, ac)
 	case jsapi.VerbConsumerPause:
 		e.pauseConsumer(st, ac)
 	case jsapi.VerbStreamLeaderStepdown, jsapi.VerbConsumerLeaderStepdown:
@@ -78,11 +79,11 @@ func (e *engine) createConsumer(st *stream, ac *api.Call) {
 		ac.Error(bad)
 		return
 	}
-	o := &createConsumerOp{st: st, ac: ac, req: req, created: e.wall(), generated: req.Config.Name == ""}
+	o := &createConsumerOp{st: st, ac: ac, req: req, created: e.Wall(), generated: req.Config.Name == ""}
 	if o.generated {
 		o.req.Config.Name = nuid.Next()[14:]
 	}
-	e.submitCall(o, ac)
+	e.SubmitCall(o, ac)
 }
 
 // createConsumerOp is CONSUMER.CREATE in all its forms.
@@ -100,45 +101,42 @@ type createConsumerOp struct {
 	err  *jsapi.Error
 }
 
-// Base implements plan.Op.
-func (o *createConsumerOp) Base() *plan.OpBase { return &o.OpBase }
-
 // Plan implements plan.Op.
 func (o *createConsumerOp) Plan(p *plan.Planner) uint64 {
 	st := o.st
 	o.err, o.is, o.made, o.cfg = nil, nil, false, nil
-	s := st.plan()
-	if s == nil || st.gone {
+	s := st.Plan()
+	if s == nil || st.Gone {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
 	}
-	cfg, bad := jsapi.CheckConsumerConfig(&o.req.Config, &jsapi.ConsumerEnv{Stream: st.cfg(), Pedantic: o.req.Pedantic})
+	cfg, bad := jsapi.CheckConsumerConfig(&o.req.Config, &jsapi.ConsumerEnv{Stream: st.Config(), Pedantic: o.req.Pedantic})
 	if bad == nil {
 		bad = unsupportedConsumer(cfg)
 	}
 	if bad != nil {
 		o.err = bad
-		return st.rests()
+		return st.DependsOn()
 	}
 	old := st.consumers[cfg.Name]
 	if old != nil && !old.gone {
 		return o.update(p, old, cfg)
 	}
 	if o.err = o.checkNew(cfg); o.err != nil {
-		return st.rests()
+		return st.DependsOn()
 	}
-	cur := deliver.Begin(source{st}, start(cfg, st.cfg()))
+	cur := deliver.Begin(source{st}, start(cfg, st.Config()))
 	d := &plan.ConsumerDescription{Config: cfg, Created: o.created, Nameless: o.generated}
 	id := s.NewConsumer()
-	p.Builder().PutConsumer(st.row.ID, id, d.Encode())
-	p.Builder().Consumer(&command.ConsumerChange{Stream: st.row.ID, Consumer: id, State: cur})
+	p.Builder().PutConsumer(st.Row.ID, id, d.Encode())
+	p.Builder().Consumer(&command.ConsumerChange{Stream: st.Row.ID, Consumer: id, State: cur})
 	c := st.newConsumer(id, d, &deliver.Loaded{
 		Cursor: cur, Now: p.Now(), NumPending: st.numPending(&cur, cfg.Filters()),
 	})
 	c.before = old
 	o.made, o.is, o.cfg = true, c, cfg
 	c.after(st.e, nil)
-	return st.changed(p)
+	return st.Changed(p)
 }
 
 func start(cfg *jsapi.ConsumerConfig, sc *jsapi.StreamConfig) deliver.Start {
@@ -157,10 +155,10 @@ func (o *createConsumerOp) checkNew(cfg *jsapi.ConsumerConfig) *jsapi.Error {
 	if o.req.Action == jsapi.ActionUpdate {
 		return jsapi.NewError(jsapi.CodeConsumerDoesNotExist)
 	}
-	if n := st.cfg().MaxConsumers; n > 0 && st.plannedConsumers() >= n {
+	if n := st.Config().MaxConsumers; n > 0 && st.plannedConsumers() >= n {
 		return jsapi.NewError(jsapi.CodeMaximumConsumersLimit)
 	}
-	if st.cfg().Retention == jsapi.WorkQueuePolicy {
+	if st.Config().Retention == jsapi.WorkQueuePolicy {
 		if bad := jsapi.CheckWorkQueue(cfg, st.configs(nil), false); bad != nil {
 			return bad
 		}
@@ -181,13 +179,13 @@ func (o *createConsumerOp) update(p *plan.Planner, old *consumer, cfg *jsapi.Con
 		o.err = jsapi.NewError(jsapi.CodeConsumerAlreadyExists)
 	case !same:
 		o.err = jsapi.CheckConsumerUpdate(old.cfg, cfg, false)
-		if o.err == nil && o.st.cfg().Retention == jsapi.WorkQueuePolicy {
+		if o.err == nil && o.st.Config().Retention == jsapi.WorkQueuePolicy {
 			o.err = jsapi.CheckWorkQueue(cfg, o.st.configs(old), true)
 		}
 	}
 	o.is = old
 	if same || o.err != nil {
-		return o.st.rests()
+		return o.st.DependsOn()
 	}
 	o.cfg = cfg
 	return old.describe(p, &plan.ConsumerDescription{Config: cfg, Created: old.created})
@@ -195,9 +193,9 @@ func (o *createConsumerOp) update(p *plan.Planner, old *consumer, cfg *jsapi.Con
 
 // describe plans a changed description of c.
 func (c *consumer) describe(p *plan.Planner, d *plan.ConsumerDescription) uint64 {
-	p.Builder().PutConsumer(c.st.row.ID, c.id, d.Encode())
+	p.Builder().PutConsumer(c.st.Row.ID, c.id, d.Encode())
 	c.use(p, d.Config)
-	return c.st.changed(p)
+	return c.st.Changed(p)
 }
 
 // Done implements plan.Op.
@@ -216,8 +214,8 @@ func (o *createConsumerOp) Done(*plan.Planner) {
 		o.is.before = nil
 		o.is.after(e, nil) // it may deliver from now on
 		name := o.cfg.Name
-		e.srv.advise(st.acct, jsapi.SubjectConsumerCreated+st.row.Name+"."+name, &jsapi.ConsumerActionAdvisory{
-			Event: e.srv.event(jsapi.AdvisoryConsumerAction), Stream: st.row.Name, Consumer: name,
+		e.srv.advise(st.acct, jsapi.SubjectConsumerCreated+st.Row.Name+"."+name, &jsapi.ConsumerActionAdvisory{
+			Event: leader.Event(jsapi.AdvisoryConsumerAction), Stream: st.Row.Name, Consumer: name,
 			Action: jsapi.ActionCreated,
 		})
 	}

@@ -25,7 +25,7 @@ func (c *consumer) deleted(e *engine) {
 	}
 	c.gone = true
 	c.after(e, c.m.Deleted(e.actions[:0]))
-	e.timers.set(c, 0)
+	e.Timers.Set(c, 0)
 	if c.st.consumers[c.cfg.Name] == c {
 		delete(c.st.consumers, c.cfg.Name)
 	}

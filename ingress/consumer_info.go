@@ -12,15 +12,15 @@ import (
 // info builds ConsumerInfo.
 func (c *consumer) info(e *engine) *jsapi.ConsumerInfo {
 	c.sync(e)
-	in := c.m.Info(e.term.Now())
+	in := c.m.Info(e.Term.Now())
 	out := &jsapi.ConsumerInfo{
-		Stream: c.st.row.Name, Name: c.cfg.Name, Created: c.created,
+		Stream: c.st.Row.Name, Name: c.cfg.Name, Created: c.created,
 		Config:        c.public().WithDynamicMetadata(e.srv.cfg.Version, api.Level),
 		Delivered:     sequence(in.State.DeliveredConsumer, in.State.DeliveredStream, in.State.DeliveredTime),
 		AckFloor:      sequence(in.State.AckFloorConsumer, in.State.AckFloorStream, in.State.AckTime),
 		NumAckPending: in.NumAckPending, NumRedelivered: in.NumRedelivered, NumWaiting: in.NumWaiting,
 		NumPending: in.NumPending, Paused: in.Paused, PauseRemaining: in.PauseRemaining,
-		Cluster: e.srv.consumerCluster(e.group), TimeStamp: e.wall(),
+		Cluster: e.srv.consumerCluster(e.group), TimeStamp: e.Wall(),
 	}
 	return out
 }

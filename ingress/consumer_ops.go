@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
@@ -20,15 +21,12 @@ type deleteConsumerOp struct {
 	err *jsapi.Error
 }
 
-// Base implements plan.Op.
-func (o *deleteConsumerOp) Base() *plan.OpBase { return &o.OpBase }
-
 // Plan implements plan.Op.
 func (o *deleteConsumerOp) Plan(p *plan.Planner) uint64 {
 	o.c, o.err = nil, nil
 	c := o.idle
 	switch {
-	case o.st.gone:
+	case o.st.Gone:
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
 	case c == nil:
@@ -38,12 +36,12 @@ func (o *deleteConsumerOp) Plan(p *plan.Planner) uint64 {
 	}
 	if c == nil || c.gone {
 		o.err = jsapi.NewError(jsapi.CodeConsumerNotFound)
-		return o.st.rests()
+		return o.st.DependsOn()
 	}
 	c.take(o.st.e, p.Tick()) // what it acked is a fact
 	o.c, c.gone = c, true    // nothing of it is written any more
-	p.Builder().DeleteConsumer(o.st.row.ID, c.id)
-	return o.st.changed(p)
+	p.Builder().DeleteConsumer(o.st.Row.ID, c.id)
+	return o.st.Changed(p)
 }
 
 // Done implements plan.Op.
@@ -51,8 +49,8 @@ func (o *deleteConsumerOp) Done(*plan.Planner) {
 	if o.c != nil {
 		e, st, name := o.st.e, o.st, o.c.cfg.Name
 		o.c.deleted(e)
-		e.srv.advise(st.acct, jsapi.SubjectConsumerDeleted+st.row.Name+"."+name, &jsapi.ConsumerActionAdvisory{
-			Event: e.srv.event(jsapi.AdvisoryConsumerAction), Stream: st.row.Name, Consumer: name,
+		e.srv.advise(st.acct, jsapi.SubjectConsumerDeleted+st.Row.Name+"."+name, &jsapi.ConsumerActionAdvisory{
+			Event: leader.Event(jsapi.AdvisoryConsumerAction), Stream: st.Row.Name, Consumer: name,
 			Action: jsapi.ActionDeleted,
 		})
 	}
@@ -79,7 +77,7 @@ func (e *engine) pauseConsumer(st *stream, ac *api.Call) {
 		ac.Error(bad)
 		return
 	}
-	e.submitCall(&pauseOp{st: st, ac: ac, until: req.PauseUntil}, ac)
+	e.SubmitCall(&pauseOp{st: st, ac: ac, until: req.PauseUntil}, ac)
 }
 
 type pauseOp struct {
@@ -93,15 +91,12 @@ type pauseOp struct {
 	same bool // it was paused until then
 }
 
-// Base implements plan.Op.
-func (o *pauseOp) Base() *plan.OpBase { return &o.OpBase }
-
 // Plan implements plan.Op.
 func (o *pauseOp) Plan(p *plan.Planner) uint64 {
 	o.c = o.st.consumers[o.ac.Req.Consumer]
-	if o.st.gone || o.c == nil || o.c.gone {
+	if o.st.Gone || o.c == nil || o.c.gone {
 		o.c = nil
-		return o.st.rests()
+		return o.st.DependsOn()
 	}
 	cfg := o.c.cfg.Clone()
 	before := time.Time{}
@@ -128,7 +123,7 @@ func (o *pauseOp) Done(*plan.Planner) {
 		return
 	}
 	c.shown = o.cfg
-	in := c.m.Info(st.e.term.Now())
+	in := c.m.Info(st.e.Term.Now())
 	o.ac.Answer(jsapi.PauseResponse{
 		Response: jsapi.NewResponse(o.ac.Req.Verb), Paused: in.Paused, PauseUntil: o.until,
 		PauseRemaining: in.PauseRemaining,
@@ -141,8 +136,8 @@ func (o *pauseOp) Done(*plan.Planner) {
 // advisePause tells that the consumer was paused or goes on.
 func (c *consumer) advisePause(until time.Time, paused bool) {
 	srv, st := c.st.e.srv, c.st
-	srv.advise(st.acct, jsapi.SubjectConsumerPause+st.row.Name+"."+c.cfg.Name, &jsapi.ConsumerPauseAdvisory{
-		Event: srv.event(jsapi.AdvisoryConsumerPause), Stream: st.row.Name, Consumer: c.cfg.Name,
+	srv.advise(st.acct, jsapi.SubjectConsumerPause+st.Row.Name+"."+c.cfg.Name, &jsapi.ConsumerPauseAdvisory{
+		Event: leader.Event(jsapi.AdvisoryConsumerPause), Stream: st.Row.Name, Consumer: c.cfg.Name,
 		Paused: paused, PauseUntil: until,
 	})
 }

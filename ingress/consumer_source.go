@@ -18,25 +18,25 @@ const scanLimit = 4096
 
 // Next implements deliver.Source.
 func (s source) Next(from uint64, filters []string) (*record.Message, uint64) {
-	return s.st.plan().Search(from, filters, scanLimit)
+	return s.st.Plan().Search(from, filters, scanLimit)
 }
 
 // Message implements deliver.Source.
 func (s source) Message(seq uint64) (*record.Message, bool) {
-	m := s.st.plan().Get(seq)
+	m := s.st.Plan().Get(seq)
 	return m, m != nil
 }
 
 // LastOf implements deliver.Source.
 func (s source) LastOf(subject string, upTo uint64) (uint64, bool) {
-	return s.st.plan().AppliedLastOf(subject, upTo)
+	return s.st.Plan().AppliedLastOf(subject, upTo)
 }
 
 // First implements deliver.Source.
-func (s source) First() uint64 { return s.st.plan().Applied().FirstSeq }
+func (s source) First() uint64 { return s.st.Plan().Applied().FirstSeq }
 
 // Last implements deliver.Source.
-func (s source) Last() uint64 { return s.st.plan().Applied().LastSeq }
+func (s source) Last() uint64 { return s.st.Plan().Applied().LastSeq }
 
 // LastMatch implements deliver.Positions.
 func (s source) LastMatch(filters []string) (last uint64, ok bool) {
@@ -44,7 +44,7 @@ func (s source) LastMatch(filters []string) (last uint64, ok bool) {
 		filters = []string{">"}
 	}
 	for _, f := range filters {
-		if seq, found := s.st.plan().AppliedLast(f); found && seq >= last {
+		if seq, found := s.st.Plan().AppliedLast(f); found && seq >= last {
 			last, ok = seq, true
 		}
 	}
@@ -54,7 +54,7 @@ func (s source) LastMatch(filters []string) (last uint64, ok bool) {
 // FirstMatch implements deliver.Positions.
 func (s source) FirstMatch(filters []string) (first uint64, ok bool) {
 	for _, f := range filters {
-		if m := s.st.plan().AppliedNext(s.First(), f); m != nil && (!ok || m.Seq < first) {
+		if m := s.st.Plan().AppliedNext(s.First(), f); m != nil && (!ok || m.Seq < first) {
 			first, ok = m.Seq, true
 		}
 	}
@@ -63,18 +63,18 @@ func (s source) FirstMatch(filters []string) (first uint64, ok bool) {
 
 // LowestLast implements deliver.Positions.
 func (s source) LowestLast(filters []string) (uint64, bool) {
-	return s.st.plan().AppliedLowestLast(filters)
+	return s.st.Plan().AppliedLowestLast(filters)
 }
 
 // AtTime implements deliver.Positions.
-func (s source) AtTime(t int64) (uint64, bool) { return s.st.plan().AppliedAt(t) }
+func (s source) AtTime(t int64) (uint64, bool) { return s.st.Plan().AppliedAt(t) }
 
 // numPending counts what a consumer with this cursor has still to deliver.
 func (st *stream) numPending(cur *record.ConsumerState, filters []string) uint64 {
 	if cur.SkipTo >= cur.Next {
 		return deliver.CountPending(source{st}, cur, filters)
 	}
-	return st.plan().AppliedCount(cur.Next, filters)
+	return st.Plan().AppliedCount(cur.Next, filters)
 }
 
 func (e *engine) loadConsumers(st *stream) error {
@@ -85,7 +85,7 @@ func (e *engine) loadConsumers(st *stream) error {
 	}
 	var rows []row
 	var bad error
-	err := e.store.Consumers(st.row.ID, func(id record.ConsumerID, b []byte, state record.ConsumerState) bool {
+	err := e.Store.Consumers(st.Row.ID, func(id record.ConsumerID, b []byte, state record.ConsumerState) bool {
 		d, err := plan.ParseConsumerDescription(b)
 		if err != nil {
 			bad = err
@@ -103,9 +103,9 @@ func (e *engine) loadConsumers(st *stream) error {
 	// In the order of their cursors, one count goes on where the one before ended.
 	slices.SortFunc(rows, func(a, b row) int { return cmp.Compare(a.state.Next, b.state.Next) })
 	for _, r := range rows {
-		from := &deliver.Loaded{Cursor: r.state, Now: e.term.Now()}
+		from := &deliver.Loaded{Cursor: r.state, Now: e.Term.Now()}
 		unacked := 0
-		err := e.store.Pendings(st.row.ID, r.id, func(p record.Pending) bool {
+		err := e.Store.Pendings(st.Row.ID, r.id, func(p record.Pending) bool {
 			from.Pending = append(from.Pending, p)
 			if p.Kind == record.PendingAck {
 				unacked++
@@ -128,7 +128,7 @@ func (e *engine) loadConsumers(st *stream) error {
 // newConsumer makes a consumer and puts it into its stream.
 func (st *stream) newConsumer(id record.ConsumerID, d *plan.ConsumerDescription, from *deliver.Loaded) *consumer {
 	c := &consumer{
-		st: st, id: id, cfg: d.Config, nameless: d.Nameless, created: d.Created, first: st.plan().Applied().FirstSeq,
+		st: st, id: id, cfg: d.Config, nameless: d.Nameless, created: d.Created, first: st.Plan().Applied().FirstSeq,
 	}
 	c.m = deliver.New(c.config(), source{st}, st.interest, from)
 	st.consumers[d.Config.Name] = c

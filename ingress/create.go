@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -21,16 +22,16 @@ func (e *engine) finishCreate(st *stream) {
 	}
 	st.busy = true
 	var cfg jsapi.StreamConfig
-	if st.row.Request == nil || json.Unmarshal(st.row.Request.Body, &cfg) != nil {
-		e.log.Error("reservation without a configuration", zap.String("stream", st.row.Name))
-		e.submit(&deleteOp{st: st})
+	if st.Row.Request == nil || json.Unmarshal(st.Row.Request.Body, &cfg) != nil {
+		e.Log.Error("reservation without a configuration", zap.String("stream", st.Row.Name))
+		e.Submit(&deleteOp{st: st})
 		return
 	}
 	if e.load(st) { // a leader before this one stored it
 		e.goLive(st)
 		return
 	}
-	e.submit(&createOp{st: st, cfg: &cfg})
+	e.Submit(&createOp{st: st, cfg: &cfg})
 }
 
 // createOp stores a stream.
@@ -40,17 +41,14 @@ type createOp struct {
 	cfg *jsapi.StreamConfig
 }
 
-// Base implements plan.Op.
-func (o *createOp) Base() *plan.OpBase { return &o.OpBase }
-
 // Plan implements plan.Op.
 func (o *createOp) Plan(p *plan.Planner) uint64 {
-	if s, err := p.Open(o.st.row.ID); err == nil && s != nil {
+	if s, err := p.Open(o.st.Row.ID); err == nil && s != nil {
 		return s.Rests()
 	}
 	// No message of the stream is older: see [stream.older].
-	d := plan.StreamDescription{Account: o.st.row.Account, Config: o.cfg, Created: time.Unix(0, p.Now()).UTC()}
-	p.Create(o.st.row.ID, d.Encode(), max(o.cfg.FirstSeq, 1))
+	d := plan.StreamDescription{Account: o.st.Row.Account, Config: o.cfg, Created: time.Unix(0, p.Now()).UTC()}
+	p.Create(o.st.Row.ID, d.Encode(), max(o.cfg.FirstSeq, 1))
 	return p.Tick()
 }
 
@@ -66,13 +64,13 @@ func (o *createOp) Fail(bool) {} // the next leader finds the reservation
 
 // goLive subscribes a stored stream, makes its row live and answers its creation.
 func (e *engine) goLive(st *stream) {
-	row := st.row
+	row := st.Row
 	if err := st.subscribe(); err != nil {
 		e.failed(st, "subscribing a new stream", err)
 		return
 	}
 	srv, acct, ctx := e.srv, st.acct, e.ctx
-	info := e.view(st).Info(e.wall())
+	info := e.view(st).Info(e.Wall())
 	info.Domain, info.Cluster = "", nil
 	e.tasks.Go(func() {
 		if err := acct.conn.Flush(ctx); err != nil {
@@ -92,7 +90,7 @@ func (e *engine) goLive(st *stream) {
 			Response: jsapi.NewResponse(jsapi.VerbStreamCreate), StreamInfo: info, DidCreate: true,
 		})
 		srv.advise(acct, jsapi.SubjectStreamCreated+row.Name, &jsapi.StreamActionAdvisory{
-			Event: srv.event(jsapi.AdvisoryStreamAction), Stream: row.Name, Action: jsapi.ActionCreated,
+			Event: leader.Event(jsapi.AdvisoryStreamAction), Stream: row.Name, Action: jsapi.ActionCreated,
 		})
 		e.q.push(event{kind: evRun, fn: func(e *engine) { e.settled(st) }})
 	})

@@ -8,18 +8,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
-)
-
-// Kinds of due rows.
-const (
-	// dueAge: a stream's oldest message may have reached max_age. A lower bound: it
-	// is written again for a later time when it was too early.
-	dueAge uint8 = 1
-	// dueConsumer: a consumer may have been inactive for its threshold; a lower bound too.
-	dueConsumer uint8 = 2
 )
 
 // minAgeDue bounds how often the due row of a stream is written anew.
@@ -28,27 +20,27 @@ const minAgeDue = int64(time.Second)
 // watchAge keeps the timer of max_age on the oldest message, and a due row behind
 // it so that the next leader comes back to a stream that nobody touches.
 func (e *engine) watchAge(st *stream) {
-	age := int64(st.cfg().MaxAge)
-	s := st.plan()
+	age := int64(st.Config().MaxAge)
+	s := st.Plan()
 	if s == nil || age <= 0 {
-		e.timers.set(st, 0)
+		e.Timers.Set(st, 0)
 		return
 	}
 	if state := s.Applied(); state.Messages == 0 {
-		e.timers.set(st, 0)
+		e.Timers.Set(st, 0)
 	} else if !st.expiring {
-		e.timers.set(st, jsapi.After(state.FirstTime, age))
+		e.Timers.Set(st, jsapi.After(state.FirstTime, age))
 	}
 	// What is planned counts here: its envelope has no due row if there was one at that time.
-	if due := st.nextAge(s, e.term.Now()); due != 0 && (st.ageDue == 0 || due < st.ageDue) && e.p.Planning() {
+	if due := st.nextAge(s, e.Term.Now()); due != 0 && (st.ageDue == 0 || due < st.ageDue) && e.Planner.Planning() {
 		st.ageDue = due // earlier: max_age was lowered
-		e.submit(&dueOp{st: st, kind: dueAge, bucket: st.ageDue})
+		st.WriteDue(leader.DueAge, st.ageDue, 0)
 	}
 }
 
 // nextAge is for when the due row of the planned messages is, 0 if they need none.
 func (st *stream) nextAge(s *plan.Stream, now int64) int64 {
-	age, state := int64(st.cfg().MaxAge), s.State()
+	age, state := int64(st.Config().MaxAge), s.State()
 	if age <= 0 || state.Messages == 0 {
 		return 0
 	}
@@ -58,58 +50,31 @@ func (st *stream) nextAge(s *plan.Stream, now int64) int64 {
 // Age implements publish.Ages: a message comes with the due row that brings the next leader back to it.
 func (st *stream) Age(s *plan.Stream, due int64) int64 {
 	if due == 0 && st.ageDue == 0 {
-		due = st.nextAge(s, st.e.term.Now())
+		due = st.nextAge(s, st.e.Term.Now())
 		st.ageDue = due
 	}
 	if due != 0 {
-		s.Due(dueAge, due, 0)
+		s.Due(leader.DueAge, due, 0)
 	}
 	return due
 }
 
-// due implements timed: the oldest message may have expired.
-func (st *stream) due(e *engine, now int64) {
+// Due implements leader.Timer: the oldest message may have expired.
+func (st *stream) Due(now int64) {
+	e := st.e
 	switch {
-	case st.gone, st.expiring, !e.load(st):
+	case st.Gone, st.expiring, !e.load(st):
 	case !e.srv.agesTrusted(e.group):
-		e.timers.set(st, now+untrustedWait)
+		e.Timers.Set(st, now+untrustedWait)
 	default:
 		st.expiring = true
-		e.submit(&expireOp{st: st})
+		e.Submit(&expireOp{st: st})
 	}
 }
 
 // untrustedWait is the pause between two looks at messages past max_age while the
 // clock is not believed.
 const untrustedWait = int64(time.Second)
-
-// dueOp writes a due row.
-type dueOp struct {
-	plan.OpBase
-	st     *stream
-	kind   uint8
-	bucket int64
-	ticket uint64
-}
-
-// Base implements plan.Op.
-func (o *dueOp) Base() *plan.OpBase { return &o.OpBase }
-
-// Plan implements plan.Op.
-func (o *dueOp) Plan(p *plan.Planner) uint64 {
-	s := o.st.plan()
-	if s == nil || o.st.gone {
-		return 0
-	}
-	s.Due(o.kind, o.bucket, o.ticket)
-	return p.Tick()
-}
-
-// Done implements plan.Op.
-func (o *dueOp) Done(*plan.Planner) {}
-
-// Fail implements plan.Op.
-func (o *dueOp) Fail(bool) {}
 
 // expireStep bounds the messages that one step of expiry removes.
 const expireStep = 1024
@@ -121,13 +86,10 @@ type expireOp struct {
 	more bool
 }
 
-// Base implements plan.Op.
-func (o *expireOp) Base() *plan.OpBase { return &o.OpBase }
-
 // Plan implements plan.Op.
 func (o *expireOp) Plan(p *plan.Planner) uint64 {
-	s, age := o.st.plan(), int64(o.st.cfg().MaxAge)
-	if s == nil || o.st.gone || age <= 0 || !o.st.e.srv.agesTrusted(o.st.e.group) {
+	s, age := o.st.Plan(), int64(o.st.Config().MaxAge)
+	if s == nil || o.st.Gone || age <= 0 || !o.st.e.srv.agesTrusted(o.st.e.group) {
 		return 0
 	}
 	n, now := 0, p.Now()
@@ -147,7 +109,7 @@ func (o *expireOp) Plan(p *plan.Planner) uint64 {
 // Done implements plan.Op.
 func (o *expireOp) Done(*plan.Planner) {
 	if o.more {
-		o.st.e.submit(&expireOp{st: o.st})
+		o.st.e.Submit(&expireOp{st: o.st})
 		return
 	}
 	o.st.expiring = false
@@ -160,26 +122,26 @@ func (o *expireOp) Fail(bool) {}
 // scheduleDue sets the timer for the due rows that the applied state holds, and reads
 // what long work the leaders before this one did not finish.
 func (e *engine) scheduleDue() {
-	e.timers.set(&dueScan{}, e.term.Now())
-	err := e.store.Sweeps(func(r SweepRow) bool {
+	e.Timers.Set(&dueScan{e: e}, e.Term.Now())
+	err := e.Store.Sweeps(func(r SweepRow) bool {
 		e.unfinished[r.Stream] = append(e.unfinished[r.Stream], r)
 		return true
 	})
 	if err != nil {
-		e.p.Fatal(err)
+		e.Planner.Fatal(err)
 	}
 }
 
 // resume goes on with the long work of a stream that earlier leaders left.
 func (e *engine) resume(st *stream) {
-	rows := e.unfinished[st.row.ID]
+	rows := e.unfinished[st.Row.ID]
 	if len(rows) == 0 || !e.load(st) {
 		return
 	}
-	delete(e.unfinished, st.row.ID)
+	delete(e.unfinished, st.Row.ID)
 	for i := range rows {
 		if err := e.resumeWork(st, &rows[i]); err != nil {
-			e.log.Error("long work that can not be read is left", zap.String("stream", st.row.Name),
+			e.Log.Error("long work that can not be read is left", zap.String("stream", st.Row.Name),
 				zap.Uint8("kind", rows[i].Kind), zap.Error(err))
 		}
 	}
@@ -192,8 +154,8 @@ func (e *engine) resumeWork(st *stream, r *SweepRow) error {
 			return err
 		}
 		from := &record.Request{Reply: c.Reply, Deadline: c.Deadline}
-		ac := e.srv.lateCall(st.acct, st.row.Name, jsapi.VerbStreamPurge, from)
-		e.submit(api.ResumePurge(ac, st.purgeEnv(), r.Kind, &c))
+		ac := e.srv.lateCall(st.acct, st.Row.Name, jsapi.VerbStreamPurge, from)
+		e.Submit(api.ResumePurge(ac, st.purgeEnv(), r.Kind, &c))
 		return nil
 	}
 	at, err := plan.ParseSweepCursor(r.Cursor)
@@ -203,7 +165,7 @@ func (e *engine) resumeWork(st *stream, r *SweepRow) error {
 	case r.Kind == plan.SweepDead:
 		st.sweep(at)
 	case r.Kind == plan.SweepLimits:
-		e.submit(&limitOp{st: st, run: st.beginLimits(), at: limitCursor{after: at.After, subjects: at.Seq == 1}})
+		e.Submit(&limitOp{st: st, run: st.beginLimits(), at: limitCursor{after: at.After, subjects: at.Seq == 1}})
 	default:
 		return fmt.Errorf("%w: sweep of kind %d", record.ErrFormat, r.Kind)
 	}
@@ -213,6 +175,7 @@ func (e *engine) resumeWork(st *stream, r *SweepRow) error {
 // dueScan looks at the due rows again and again: at the time of the earliest one
 // ahead, after a minute at the latest.
 type dueScan struct {
+	e    *engine
 	open int // rows of the last look whose removal is not applied
 }
 
@@ -221,14 +184,15 @@ const (
 	dueScanPause = int64(checkEvery)
 )
 
-func (d *dueScan) due(e *engine, now int64) {
+func (d *dueScan) Due(now int64) {
+	e := d.e
 	next := now + dueScanEvery
-	if d.open > 0 || !e.p.Planning() {
-		e.timers.set(d, now+dueScanPause)
+	if d.open > 0 || !e.Planner.Planning() {
+		e.Timers.Set(d, now+dueScanPause)
 		return
 	}
 	var rows []DueRow
-	err := e.store.Due(math.MaxInt64, func(r DueRow) bool {
+	err := e.Store.Due(math.MaxInt64, func(r DueRow) bool {
 		if r.Bucket > now || len(rows) == expireStep {
 			next = min(next, max(r.Bucket, now+dueScanPause))
 			return false
@@ -237,14 +201,14 @@ func (d *dueScan) due(e *engine, now int64) {
 		return true
 	})
 	if err != nil {
-		e.p.Fatal(err)
+		e.Planner.Fatal(err)
 		return
 	}
-	e.timers.set(d, next)
+	e.Timers.Set(d, next)
 	d.open = len(rows)
 	for _, r := range rows {
 		e.look(&r) // first: the row that is to follow must be there when this one goes
-		e.submit(&dropDueOp{scan: d, row: r})
+		e.Submit(&dropDueOp{scan: d, row: r})
 	}
 }
 
@@ -255,12 +219,12 @@ func (e *engine) look(r *DueRow) {
 		return
 	}
 	switch r.Kind {
-	case dueAge:
+	case leader.DueAge:
 		if st.ageDue == r.Bucket {
 			st.ageDue = 0
 		}
 		e.watchAge(st)
-	case dueConsumer:
+	case leader.DueConsumer:
 		for _, c := range st.consumers {
 			if uint64(c.id) != r.Ticket {
 				continue
@@ -280,9 +244,6 @@ type dropDueOp struct {
 	row  DueRow
 }
 
-// Base implements plan.Op.
-func (o *dropDueOp) Base() *plan.OpBase { return &o.OpBase }
-
 // Plan implements plan.Op.
 func (o *dropDueOp) Plan(p *plan.Planner) uint64 {
 	p.DropDue(o.row.Stream, o.row.Bucket, o.row.Ticket)
@@ -296,12 +257,3 @@ func (o *dropDueOp) Done(*plan.Planner) {
 
 // Fail implements plan.Op.
 func (o *dropDueOp) Fail(bool) {}
-
-// later runs f on the engine's goroutine after a while of cluster time.
-func (e *engine) later(d time.Duration, f func(*engine)) {
-	e.timers.set(&delayed{f}, e.term.Now()+int64(d))
-}
-
-type delayed struct{ f func(*engine) }
-
-func (d *delayed) due(e *engine, _ int64) { d.f(e) }

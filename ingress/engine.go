@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -44,12 +45,10 @@ type event struct {
 // engine is one leadership term of one group on this node, or a part of it: see Server.Lead. All fields but the
 // queue belong to the goroutine of run.
 type engine struct {
+	*leader.Group
+
 	srv   *Server
-	log   *zap.Logger
 	group uint32
-	term  Term
-	clock *turnClock // term, for what happens in a turn
-	store Store
 	ctx   context.Context //nolint:containedctx // the engine's scope; cancel ends it
 	q     *queue
 	tasks sync.WaitGroup // work of the term on other goroutines; it ends with ctx
@@ -66,8 +65,6 @@ type engine struct {
 	lastChange   time.Time     // of the last request that must not be executed twice
 	crashed      bool          // the previous leader did not hand off
 
-	p         *plan.Planner
-	began     time.Time     // arrivals are told from then on: see arrived
 	expired   time.Time     // when waiting operations were last checked for their timeout
 	blocked   bool          // something is ready, and the lease is not valid
 	muted     bool          // publishes are not taken in any more
@@ -81,16 +78,11 @@ type engine struct {
 	// gathered: the consumers with changes in each envelope in flight, by tick.
 	gathered map[uint64][]*consumer
 	ready    []*consumer // have something to deliver
-	timers   *deadlines[timed]
-	due      []timed // scratch space of tick
 	// Scratch space of the calls into consumers.
 	actions []deliver.Action
 	change  command.ConsumerChange
 	ackBuf  []byte
 }
-
-// timed is something with a deadline in cluster time.
-type timed interface{ due(e *engine, now int64) }
 
 // checkEvery is how often waiting operations are checked for their timeout.
 const checkEvery = 250 * time.Millisecond
@@ -98,21 +90,21 @@ const checkEvery = 250 * time.Millisecond
 func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store Store) *engine {
 	ctx, cancel := context.WithCancel(ctx)
 	e := &engine{
-		began: time.Now(), cancel: cancel, serving: make(chan struct{}),
-		srv: srv, log: srv.log.With(zap.Uint32("group", group), zap.Uint64("term", term.Number())),
-		group: group, term: term, clock: &turnClock{Term: term}, store: store, ctx: ctx, q: newQueue(srv.cfg.QueueBytes),
+		Group: leader.NewGroup(srv.log.With(zap.Uint32("group", group), zap.Uint64("term", term.Number())), term, store),
+		srv:   srv, cancel: cancel, serving: make(chan struct{}), group: group, ctx: ctx, q: newQueue(srv.cfg.QueueBytes),
 		streams: make(map[record.StreamID]*stream), byName: make(map[directory.Key]*stream),
-		timers: newDeadlines[timed](), gathered: make(map[uint64][]*consumer),
+		gathered:   make(map[uint64][]*consumer),
 		unfinished: make(map[record.StreamID][]SweepRow),
 		released:   make(chan struct{}), transferring: make(chan struct{}, 1), stepDowns: make(chan struct{}, maxStepDowns),
 	}
-	e.p = plan.New(srv.cfg.Plan, e.clock, store, e, plan.Notify{
+	e.Post = func(f func()) { e.q.push(event{kind: evRun, fn: func(*engine) { f() }}) }
+	e.Planner = plan.New(srv.cfg.Plan, e.Clock, store, e, plan.Notify{
 		Ended:   func(r plan.Result) { e.q.push(event{kind: evEnded, result: r}) },
 		Durable: func(tick uint64) { e.q.push(event{kind: evDurable, result: plan.Result{Tick: tick}}) },
 		Barrier: func() {
 			e.tasks.Go(func() {
 				err := term.Barrier(ctx)
-				e.q.push(event{kind: evRun, fn: func(e *engine) { e.p.BarrierDone(err) }})
+				e.q.push(event{kind: evRun, fn: func(e *engine) { e.Planner.BarrierDone(err) }})
 			})
 		},
 	})
@@ -145,17 +137,17 @@ func (e *engine) run() error {
 		case <-timer.C:
 		}
 		evs = e.q.take(evs)
-		e.clock.turn()
+		e.Clock.Turn()
 		e.handle(evs)
 		e.expire(time.Now())
 		if e.handoff == nil {
-			e.tick()
+			e.Tick()
 			e.wakeReady()
 		}
-		e.p.Flush()
+		e.Planner.Flush()
 		e.lookQuiet()
 		e.checkDrained()
-		if err := e.p.Err(); err != nil {
+		if err := e.Planner.Err(); err != nil {
 			return err
 		}
 		timer.Reset(e.sleep())
@@ -163,7 +155,7 @@ func (e *engine) run() error {
 }
 
 func (e *engine) handle(evs []event) {
-	leading := e.term.Check() == nil
+	leading := e.Term.Check() == nil
 	for i := range evs {
 		ev := &evs[i]
 		if e.handoff != nil && e.park(ev) {
@@ -181,9 +173,9 @@ func (e *engine) handle(evs []event) {
 		case evRun:
 			ev.fn(e)
 		case evEnded:
-			e.p.Ended(ev.result)
+			e.Planner.Ended(ev.result)
 		case evDurable:
-			for _, op := range e.p.Durable(ev.result.Tick) {
+			for _, op := range e.Planner.Durable(ev.result.Tick) {
 				if d, ok := op.(interface{ Durable() }); ok {
 					d.Durable()
 				}
@@ -200,33 +192,29 @@ func (e *engine) publish(ev *event, leading bool) { //nolint:revive // flag-para
 		e.srv.unplanned(ev)
 		return
 	}
-	if st.gone || !e.load(st) {
+	if st.Gone || !e.load(st) {
 		e.refuse(st, m.Reply)
 		return
 	}
-	op := publish.New(&st.target, st.out(e), &record.Message{
+	op := publish.New(&st.Target, st.out(e), &record.Message{
 		Subject: m.Subject, Header: m.Header, Payload: m.Data,
 	}, m.Reply)
-	op.Arrived = e.arrived(ev.at)
-	if !e.p.Admit(op.Size) {
+	op.Arrived = e.Arrived(ev.at)
+	if !e.Planner.Admit(op.Size) {
 		op.Refuse(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		return
 	}
-	e.p.Submit(op)
+	e.Planner.Submit(op)
 }
 
 // refuse answers a publish to a stream that is being deleted, or can not be read.
 func (e *engine) refuse(st *stream, reply string) {
 	err := jsapi.NewError(jsapi.CodeStreamNotFound)
-	if e.p.Err() != nil {
+	if e.Planner.Err() != nil {
 		err = jsapi.WithText(jsapi.CodeClusterNotAvail, publish.TextNotStored)
 	}
-	st.acct.send(reply, nil, jsapi.AppendPubError(nil, st.row.Name, err))
+	st.acct.send(reply, nil, jsapi.AppendPubError(nil, st.Row.Name, err))
 }
-
-// arrived is a time as operations keep it: since the engine began, so that a wall clock
-// that is set makes nobody wait shorter or longer.
-func (e *engine) arrived(at time.Time) int64 { return int64(at.Sub(e.began)) }
 
 // expire answers what has waited for too long, now and then.
 func (e *engine) expire(now time.Time) {
@@ -234,48 +222,23 @@ func (e *engine) expire(now time.Time) {
 		return
 	}
 	e.expired = now
-	e.p.Expire(e.arrived(now.Add(-time.Duration(e.p.Config().Timeout))))
-}
-
-// submit plans an operation of the engine's own.
-func (e *engine) submit(op plan.Op) {
-	op.Base().Arrived = e.arrived(time.Now())
-	e.p.Submit(op)
-}
-
-// submitCall plans the operation of an API call. It counts in the group's budget
-// until it is done: what waits for a commit is bounded.
-func (e *engine) submitCall(op plan.Op, ac *api.Call) {
-	size := len(ac.Body) + eventOverhead
-	if !e.p.Admit(size) {
-		ac.Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
-		return
-	}
-	op.Base().Size = size
-	ac.Fence = nil // the answer rests on what is applied, and stays true
-	e.submit(op)
+	e.Planner.Expire(e.Arrived(now.Add(-time.Duration(e.Planner.Config().Timeout))))
 }
 
 // callTask works on an API call on another goroutine. It counts in the group's budget
 // until that has ended. It is false, and the call is answered, if there is no room.
 func (e *engine) callTask(ac *api.Call, f func()) bool {
-	size := len(ac.Body) + eventOverhead
-	if !e.p.Admit(size) {
+	size := len(ac.Body) + leader.EventOverhead
+	if !e.Planner.Admit(size) {
 		ac.Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		return false
 	}
 	ac.Fence = nil // what it says of group 0 rests on what is applied
 	e.tasks.Go(func() {
 		f()
-		e.q.push(event{kind: evRun, fn: func(e *engine) { e.p.Release(size) }})
+		e.q.push(event{kind: evRun, fn: func(e *engine) { e.Planner.Release(size) }})
 	})
 	return true
-}
-
-// yield plans an operation after the events that wait now, so that long work in
-// steps lets others in between.
-func (e *engine) yield(op plan.Op) {
-	e.q.push(event{kind: evRun, fn: func(e *engine) { e.submit(op) }})
 }
 
 // sleep is how long the loop may wait for an event.
@@ -287,36 +250,17 @@ func (e *engine) sleep() time.Duration {
 		return 0
 	}
 	d := time.Hour
-	if e.p.Held() > 0 || !e.p.Idle() {
+	if e.Planner.Held() > 0 || !e.Planner.Idle() {
 		d = checkEvery
 	}
-	if next := e.timers.next(); next != 0 {
-		d = min(d, max(time.Duration(next-e.term.Now()), 0))
+	if next := e.Timers.Next(); next != 0 {
+		d = min(d, max(time.Duration(next-e.Term.Now()), 0))
 	}
 	return d
 }
 
 // blockedWait is how long deliveries wait for a lease that is not valid.
 const blockedWait = 10 * time.Millisecond
-
-// tick runs what fell due: each thing once, so that one that falls due again at
-// once lets others in between.
-func (e *engine) tick() {
-	now := e.term.Now()
-	due := e.due[:0]
-	for {
-		item, ok := e.timers.pop(now)
-		if !ok {
-			break
-		}
-		due = append(due, item)
-	}
-	for _, item := range due {
-		item.due(e, now)
-	}
-	clear(due)
-	e.due = due
-}
 
 // stop ends what the term began: subscriptions first, so that no request reaches
 // an engine that can not answer, then the answers that are still owed.
@@ -333,7 +277,7 @@ func (e *engine) stop() {
 	for _, ev := range e.q.close() {
 		switch ev.kind {
 		case evEnded:
-			e.p.Ended(ev.result) // what is known is told
+			e.Planner.Ended(ev.result) // what is known is told
 		case evPublish:
 			e.srv.unplanned(&ev)
 		case evAPI:
@@ -344,7 +288,7 @@ func (e *engine) stop() {
 		}
 	}
 	e.eachConsumer(func(c *consumer) { c.leave(e) })
-	e.p.Stop()
+	e.Planner.Stop()
 	e.cancel()
 	e.tasks.Wait()
 }
@@ -363,7 +307,7 @@ func (e *engine) eachConsumer(f func(*consumer)) {
 // Gather implements plan.Listener.
 func (e *engine) Gather(tick uint64) {
 	n := 0
-	for ; n < len(e.dirty) && !e.p.Full(); n++ {
+	for ; n < len(e.dirty) && !e.Planner.Full(); n++ {
 		c := e.dirty[n]
 		e.dirty[n] = nil
 		c.dirty = false
@@ -392,8 +336,8 @@ func (e *engine) eachGathered(tick uint64, f func(*consumer, *engine, uint64)) {
 func (e *engine) Rebuilt() {
 	for _, st := range e.streams {
 		clear(st.hushed)
-		if st.loaded && st.changedAt > e.p.AppliedTick() {
-			st.changedAt = 0
+		if st.loaded && st.ChangedAt > e.Planner.AppliedTick() {
+			st.ChangedAt = 0
 			st.restore()
 		}
 	}

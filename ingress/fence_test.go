@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -198,18 +199,18 @@ func TestCallsInGroupZeroCountInTheBudget(t *testing.T) {
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
 				n.stream(nil)
 				e := n.srv.engine(1)
-				cost := len(body) + eventOverhead
+				cost := len(body) + leader.EventOverhead
 				held := func() (held int) {
 					goOn := n.stall()
-					held = e.p.Held()
+					held = e.Planner.Held()
 					goOn()
 					return held
 				}
-				budget := e.p.Config().Budget
+				budget := e.Planner.Config().Budget
 				gate := make(chan struct{})
 				n.w.meta.block(gate)
 				goOn := n.stall()
-				e.p.Admit(budget - cost)
+				e.Planner.Admit(budget - cost)
 				goOn()
 				first := n.send("$JS.API.STREAM."+verb+".S", "", body)
 				n.silent(first, "group 0 has not written")

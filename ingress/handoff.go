@@ -71,7 +71,7 @@ func (s *Server) Claim(group uint32, term uint64, pulls bool) bool { //nolint:re
 		s.claims.Store(group, term)
 	}
 	e := s.engine(group)
-	return e != nil && e.term.Number() > term && s.Serving(group)
+	return e != nil && e.Term.Number() > term && s.Serving(group)
 }
 
 // claimed reports whether the leader of the term right before this one accounts for all open pulls.
@@ -88,7 +88,7 @@ func (e *engine) park(ev *event) bool {
 	switch {
 	case e.handoff.parked.offer(*ev, ev.msg.size()) == taken:
 	case ev.kind == evPublish:
-		e.srv.overloaded(e.term, ev)
+		e.srv.overloaded(e.Term, ev)
 	default:
 		e.srv.dropped.Add(1)
 	}
@@ -100,7 +100,7 @@ func (e *engine) park(ev *event) bool {
 // and no such request is executed once it has started.
 func (e *engine) mayExecute(c *call) bool {
 	switch {
-	case e.term.Check() != nil:
+	case e.Term.Check() != nil:
 		return false
 	case holdable(c.req.Verb):
 		return true
@@ -117,7 +117,7 @@ func (e *engine) checkDrained() {
 	if h == nil || h.drained == nil || time.Since(e.lastChange) < routeGrace {
 		return
 	}
-	if e.p.Held() == 0 && len(e.dirty) == 0 && len(e.gathered) == 0 {
+	if e.Planner.Held() == 0 && len(e.dirty) == 0 && len(e.gathered) == 0 {
 		close(h.drained)
 		h.drained = nil
 	}
@@ -162,13 +162,13 @@ func (e *engine) stopForHandoff() {
 		switch {
 		case e.park(&ev):
 		case ev.kind == evEnded:
-			e.p.Ended(ev.result)
+			e.Planner.Ended(ev.result)
 		case ev.kind == evAPI:
 			e.srv.hold(ev.call)
 		}
 	}
 	pulls := e.takePulls()
-	e.p.Stop()
+	e.Planner.Stop()
 	e.cancel()
 	e.tasks.Wait()
 	e.srv.releasing.Go(func() { e.release(pulls) })
@@ -181,8 +181,8 @@ func (e *engine) release(pulls openPulls) {
 	s := e.srv
 	ctx, cancel := context.WithTimeout(s.ctx, time.Duration(s.cfg.Plan.Timeout)-unknownAfter)
 	defer cancel()
-	if err := s.cfg.AwaitSuccessor(ctx, e.group, e.term.Number(), e.woken.Load()); err != nil {
-		e.log.Info("no successor serves after the leadership transfer", zap.Error(err))
+	if err := s.cfg.AwaitSuccessor(ctx, e.group, e.Term.Number(), e.woken.Load()); err != nil {
+		e.Log.Info("no successor serves after the leadership transfer", zap.Error(err))
 	} else {
 		sleep(ctx, routeGrace)
 	}

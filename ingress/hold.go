@@ -214,7 +214,7 @@ func (s *Server) again(c *call) {
 // rejectHeld answers a held request that an earlier leader may have executed. It waits for a valid lease, so that a
 // deposed leader's error does not overtake its successor's result.
 func (s *Server) rejectHeld(c *call) {
-	if e := s.engine(c.group); e != nil && e.term.Check() != nil {
+	if e := s.engine(c.group); e != nil && e.Term.Check() != nil {
 		s.hold(c)
 		return
 	}

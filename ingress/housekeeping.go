@@ -29,20 +29,21 @@ type trimmer struct {
 
 // watchIDs begins to trim if the stream has message ids.
 func (e *engine) watchIDs(st *stream, s *plan.Stream) {
-	if window := int64(st.cfg().Duplicates); window > 0 && s.HasIDs() && !st.ids.active {
+	if window := int64(st.Config().Duplicates); window > 0 && s.HasIDs() && !st.ids.active {
 		st.ids.active = true
-		e.timers.set(&st.ids, jsapi.After(e.term.Now(), window))
+		e.Timers.Set(&st.ids, jsapi.After(e.Term.Now(), window))
 	}
 }
 
-// due implements timed.
-func (t *trimmer) due(e *engine, now int64) {
-	window := int64(t.st.cfg().Duplicates)
-	if t.st.gone || window <= 0 {
+// Due implements leader.Timer.
+func (t *trimmer) Due(now int64) {
+	e := t.st.e
+	window := int64(t.st.Config().Duplicates)
+	if t.st.Gone || window <= 0 {
 		t.active = false
 		return
 	}
-	e.submit(&trimOp{st: t.st, until: now - window})
+	e.Submit(&trimOp{st: t.st, until: now - window})
 }
 
 type trimOp struct {
@@ -53,14 +54,11 @@ type trimOp struct {
 	next  int64
 }
 
-// Base implements plan.Op.
-func (o *trimOp) Base() *plan.OpBase { return &o.OpBase }
-
 // Plan implements plan.Op.
 func (o *trimOp) Plan(p *plan.Planner) uint64 {
 	o.n, o.next = 0, 0
-	s := o.st.plan()
-	if s == nil || o.st.gone {
+	s := o.st.Plan()
+	if s == nil || o.st.Gone {
 		return 0
 	}
 	if o.n, o.next = s.TrimDedup(o.until, trimStep); o.n == 0 {
@@ -72,14 +70,14 @@ func (o *trimOp) Plan(p *plan.Planner) uint64 {
 // Done implements plan.Op.
 func (o *trimOp) Done(*plan.Planner) {
 	e, st := o.st.e, o.st
-	s := st.plan()
+	s := st.Plan()
 	switch {
-	case s == nil || st.gone || !s.HasIDs():
+	case s == nil || st.Gone || !s.HasIDs():
 		st.ids.active = false
 	case o.n == trimStep:
-		e.submit(&trimOp{st: st, until: o.until})
+		e.Submit(&trimOp{st: st, until: o.until})
 	default:
-		e.timers.set(&st.ids, max(jsapi.After(o.next, int64(st.cfg().Duplicates)), e.term.Now()+trimEvery))
+		e.Timers.Set(&st.ids, max(jsapi.After(o.next, int64(st.Config().Duplicates)), e.Term.Now()+trimEvery))
 	}
 }
 
@@ -101,17 +99,14 @@ type sweepOp struct {
 // sweep begins to remove dead rows from a cursor on.
 func (st *stream) sweep(at plan.SweepCursor) {
 	st.sweeping++
-	st.e.submit(&sweepOp{st: st, run: st.sweeping, at: at})
+	st.e.Submit(&sweepOp{st: st, run: st.sweeping, at: at})
 }
-
-// Base implements plan.Op.
-func (o *sweepOp) Base() *plan.OpBase { return &o.OpBase }
 
 // Plan implements plan.Op.
 func (o *sweepOp) Plan(*plan.Planner) uint64 {
-	s := o.st.plan()
+	s := o.st.Plan()
 	o.more = false
-	if s == nil || o.st.gone || o.run != o.st.sweeping {
+	if s == nil || o.st.Gone || o.run != o.st.sweeping {
 		return 0
 	}
 	o.next, o.more = s.Sweep(o.at, plan.SweepLimit{Rows: sweepStep, Subjects: sweepLook})
@@ -121,7 +116,7 @@ func (o *sweepOp) Plan(*plan.Planner) uint64 {
 // Done implements plan.Op.
 func (o *sweepOp) Done(*plan.Planner) {
 	if o.more {
-		o.st.e.yield(&sweepOp{st: o.st, run: o.run, at: o.next})
+		o.st.e.Yield(&sweepOp{st: o.st, run: o.run, at: o.next})
 	}
 }
 

@@ -369,7 +369,7 @@ func (l *lifetimes) calm() {
 		l.call("STREAM.INFO."+name, "") // a stream that nobody touches may not know yet what is due
 	}
 	pass(20 * time.Second)
-	if e := l.n.srv.engine(1); e == nil || e.p.Err() != nil {
+	if e := l.n.srv.engine(1); e == nil || e.Planner.Err() != nil {
 		l.t.Fatalf("the engine has ended: %+v", e)
 	}
 }
@@ -498,13 +498,13 @@ func (l *lifetimes) end() {
 	wantSeqs(l.t, n, n.pull("C", `{"batch":1,"expires":3000000000}`), 1)
 	pass(10 * time.Second)
 	e := n.srv.engine(1)
-	if held := e.p.Held(); held != 0 {
+	if held := e.Planner.Held(); held != 0 {
 		l.t.Errorf("%d bytes are held for nothing", held)
 	}
 	// The timers are those of the scan of due rows, of the consumer, and of the stream's.
-	if len(e.streams) != 1 || len(e.byName) != 1 || len(e.gathered) != 0 || len(e.timers.heap) > 3 {
+	if len(e.streams) != 1 || len(e.byName) != 1 || len(e.gathered) != 0 || e.Timers.Len() > 3 {
 		l.t.Errorf("%d streams, %d names, %d envelopes and %d timers are kept",
-			len(e.streams), len(e.byName), len(e.gathered), len(e.timers.heap))
+			len(e.streams), len(e.byName), len(e.gathered), e.Timers.Len())
 	}
 	for inbox, what := range l.calls {
 		if got := n.hub.link.to(inbox); len(got) > 1 {

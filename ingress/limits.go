@@ -92,17 +92,14 @@ func (st *stream) beginLimits() (run uint64) {
 	return st.limiting
 }
 
-// Base implements plan.Op.
-func (o *limitOp) Base() *plan.OpBase { return &o.OpBase }
-
 // Plan implements plan.Op.
 func (o *limitOp) Plan(p *plan.Planner) uint64 {
-	s := o.st.plan()
+	s := o.st.Plan()
 	o.more = false
-	if s == nil || o.st.gone || o.run != o.st.limiting {
+	if s == nil || o.st.Gone || o.run != o.st.limiting {
 		return 0
 	}
-	if o.next, o.more = shrink(s, o.st.cfg(), o.at); o.more {
+	if o.next, o.more = shrink(s, o.st.Config(), o.at); o.more {
 		s.PutSweep(plan.SweepLimits, o.next.encode())
 	} else {
 		s.EndSweep(plan.SweepLimits)
@@ -113,7 +110,7 @@ func (o *limitOp) Plan(p *plan.Planner) uint64 {
 // Done implements plan.Op.
 func (o *limitOp) Done(*plan.Planner) {
 	if o.more {
-		o.st.e.yield(&limitOp{st: o.st, run: o.run, at: o.next})
+		o.st.e.Yield(&limitOp{st: o.st, run: o.run, at: o.next})
 	}
 }
 

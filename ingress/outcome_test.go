@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -142,7 +143,7 @@ func TestTimeoutThenLateApply(t *testing.T) {
 
 func TestOverloadByQueue(t *testing.T) {
 	t.Parallel()
-	const msg = len("s.a") + len("_INBOX.99") + eventOverhead
+	const msg = len("s.a") + len("_INBOX.99") + leader.EventOverhead
 	inWorld(t, Config{QueueBytes: 3 * msg}, func(t *testing.T, n *node) {
 		n.stream(nil)
 		n.term.hold()
@@ -193,7 +194,7 @@ func TestOverloadByBudget(t *testing.T) {
 
 func TestAnswersOfTheAPICountInTheBudget(t *testing.T) {
 	t.Parallel()
-	inWorld(t, Config{Plan: plan.Config{Budget: 3 * eventOverhead}}, func(t *testing.T, n *node) {
+	inWorld(t, Config{Plan: plan.Config{Budget: 3 * leader.EventOverhead}}, func(t *testing.T, n *node) {
 		n.stream(nil)
 		n.term.hold()
 		var inboxes []string

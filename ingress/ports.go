@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -103,21 +104,6 @@ type Rows interface {
 	Due(until int64, f func(DueRow) bool) error
 }
 
-// SweepRow is long work of a stream, its kind (see package plan) and how far it has come.
-type SweepRow struct {
-	Stream record.StreamID
-	Kind   uint8
-	Cursor []byte
-}
-
-// DueRow is one due row.
-type DueRow struct {
-	Bucket int64
-	Stream record.StreamID
-	Ticket uint64
-	Kind   uint8
-}
-
 // Store is the applied state of one group on this node.
 type Store interface {
 	plan.Store
@@ -141,3 +127,9 @@ type Meta interface {
 	// this node last heard of it as the leader, if it is another one.
 	GroupLeader(group uint32) (node string, heard time.Time)
 }
+
+// SweepRow is long work of a stream, its kind (see package plan) and how far it has come.
+type SweepRow = leader.SweepRow
+
+// DueRow is one due row.
+type DueRow = leader.DueRow

@@ -17,7 +17,7 @@ func (st *stream) Hush(seq uint64) {
 // Purged implements api.Purged and publish.Purged. A consumer that can want nothing
 // but what was purged goes on behind it, one that wants more where the stream begins.
 func (st *stream) Purged(subject string) {
-	s := st.plan()
+	s := st.Plan()
 	if s == nil {
 		return
 	}

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -20,13 +21,13 @@ func (e *engine) deleteStream(st *stream, c *call, ac *api.Call) {
 		ac.Error(bad)
 		return
 	}
-	size := len(ac.Body) + eventOverhead
-	if !e.p.Admit(size) {
+	size := len(ac.Body) + leader.EventOverhead
+	if !e.Planner.Admit(size) {
 		ac.Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		return
 	}
 	ac.Fence = nil
-	row, srv, ctx := st.row, e.srv, e.ctx
+	row, srv, ctx := st.Row, e.srv, e.ctx
 	st.deleting = append(st.deleting, c)
 	st.held += size
 	e.tasks.Go(func() {
@@ -44,12 +45,12 @@ func (e *engine) deleteStream(st *stream, c *call, ac *api.Call) {
 		if err == nil || errors.Is(err, record.ErrNotFound) {
 			return // answered when it is gone
 		}
-		e.log.Warn("deleting a stream", zap.String("stream", row.Name), zap.Error(err))
+		e.Log.Warn("deleting a stream", zap.String("stream", row.Name), zap.Error(err))
 		ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 		e.q.push(event{kind: evRun, fn: func(e *engine) {
 			st.deleting = slices.DeleteFunc(st.deleting, func(o *call) bool { return o == c })
 			st.held -= size
-			e.p.Release(size)
+			e.Planner.Release(size)
 		}})
 	})
 }
@@ -63,7 +64,7 @@ func (e *engine) finishDelete(st *stream) {
 	st.unsubscribe()
 	st.lastNames = st.consumerNames()
 	st.end()
-	e.submit(&deleteOp{st: st})
+	e.Submit(&deleteOp{st: st})
 }
 
 // deleteOp removes a stream from its group.
@@ -72,13 +73,10 @@ type deleteOp struct {
 	st *stream
 }
 
-// Base implements plan.Op.
-func (o *deleteOp) Base() *plan.OpBase { return &o.OpBase }
-
 // Plan implements plan.Op.
 func (o *deleteOp) Plan(p *plan.Planner) uint64 {
-	o.st.gone = true
-	s := o.st.plan()
+	o.st.Gone = true
+	s := o.st.Plan()
 	if s == nil {
 		return 0
 	}
@@ -94,10 +92,10 @@ func (o *deleteOp) Fail(bool) {} // the next leader finds the row
 
 // removeRow removes the row of a stream that its group does not hold any more, and answers.
 func (e *engine) removeRow(st *stream) {
-	row, srv, ctx := st.row, e.srv, e.ctx
+	row, srv, ctx := st.Row, e.srv, e.ctx
 	calls, names := slices.Clone(st.deleting), st.lastNames
-	e.p.Forget(row.ID)
-	e.p.Release(st.held)
+	e.Planner.Forget(row.ID)
+	e.Planner.Release(st.held)
 	st.held = 0
 	e.tasks.Go(func() {
 		err := srv.dir.Change(ctx, row, func(*record.StreamRow) (*record.StreamRow, error) { return nil, nil })
@@ -119,12 +117,12 @@ func (e *engine) removeRow(st *stream) {
 		}
 		for _, name := range names {
 			srv.advise(st.acct, jsapi.SubjectConsumerDeleted+row.Name+"."+name, &jsapi.ConsumerActionAdvisory{
-				Event: srv.event(jsapi.AdvisoryConsumerAction), Stream: row.Name, Consumer: name,
+				Event: leader.Event(jsapi.AdvisoryConsumerAction), Stream: row.Name, Consumer: name,
 				Action: jsapi.ActionDeleted,
 			})
 		}
 		srv.advise(st.acct, jsapi.SubjectStreamDeleted+row.Name, &jsapi.StreamActionAdvisory{
-			Event: srv.event(jsapi.AdvisoryStreamAction), Stream: row.Name, Action: jsapi.ActionDeleted,
+			Event: leader.Event(jsapi.AdvisoryStreamAction), Stream: row.Name, Action: jsapi.ActionDeleted,
 		})
 	})
 }

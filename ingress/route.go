@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -61,7 +62,7 @@ func (s *Server) dispatch(c *call) {
 	c.group = row.Group
 	if e := s.engine(row.Group); e != nil {
 		c.mine = true
-		switch e.q.offer(event{kind: evAPI, call: c}, len(c.msg.Data)+eventOverhead) {
+		switch e.q.offer(event{kind: evAPI, call: c}, len(c.msg.Data)+leader.EventOverhead) {
 		case full:
 			s.dropped.Add(1)
 			s.apiCall(c).Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))

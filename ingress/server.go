@@ -208,14 +208,14 @@ const resignEvery = 5 * time.Second
 // none after a while, and nothing is in flight any more that the engine proposed.
 func (s *Server) giveAway(ctx context.Context, e *engine, why error) bool {
 	if errors.Is(why, record.ErrNotLeader) || errors.Is(why, record.ErrUnknownOutcome) {
-		e.log.Info("term is ending", zap.Error(why))
+		e.Log.Info("term is ending", zap.Error(why))
 	} else {
-		e.log.Error("group leader can not go on, giving leadership away", zap.Error(why))
+		e.Log.Error("group leader can not go on, giving leadership away", zap.Error(why))
 	}
 	t := time.NewTicker(resignEvery)
 	defer t.Stop()
 	for {
-		if e.term.Check() == nil {
+		if e.Term.Check() == nil {
 			s.resign(e.group)
 		}
 		select {
@@ -223,8 +223,8 @@ func (s *Server) giveAway(ctx context.Context, e *engine, why error) bool {
 			return false
 		case <-t.C:
 		}
-		if e.term.Check() == nil && e.term.Barrier(ctx) == nil {
-			e.log.Warn("nobody else leads the group: going on")
+		if e.Term.Check() == nil && e.Term.Barrier(ctx) == nil {
+			e.Log.Warn("nobody else leads the group: going on")
 			return true
 		}
 	}

@@ -54,7 +54,7 @@ func (e *engine) settle(ctx context.Context) {
 
 // lookQuiet tells who waits for it that no operation is open any more.
 func (e *engine) lookQuiet() {
-	if e.quiet != nil && e.p.Held() == 0 {
+	if e.quiet != nil && e.Planner.Held() == 0 {
 		close(e.quiet)
 		e.quiet = nil
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -17,26 +18,22 @@ import (
 // stream is a stream that an engine leads. It is loaded on first touch: until
 // then only its directory row and subscriptions are here.
 type stream struct {
+	leader.Stream
+
 	e         *engine
 	name      string // as row has it; never written again, for other goroutines
-	row       record.StreamRow
 	acct      *account
 	subs      map[string]func() // open subscriptions by subject
-	gone      bool
-	busy      bool     // a step of creation, update or deletion is under way
-	lastNames []string // of the consumers, when it was deleted
+	busy      bool              // a step of creation, update or deletion is under way
+	lastNames []string          // of the consumers, when it was deleted
 	// deleting are the delete calls to answer when the stream is gone; held is what they
 	// count in the group's budget.
 	deleting []*call
 	held     int
 
 	loaded bool
-	// target is what publishes are judged by, as planned; shown is the description that is applied.
-	target publish.Target
-	shown  *plan.StreamDescription
-	// changedAt is the tick of the last planned change of a description of the stream or a consumer.
-	changedAt uint64
-	created   time.Time
+	// shown is the description that is applied.
+	shown     *plan.StreamDescription
 	consumers map[string]*consumer
 	match     matcher
 	seenLast  uint64 // messages up to it were shown to the consumers
@@ -52,35 +49,24 @@ type stream struct {
 	hushed map[uint64]struct{}
 }
 
-func (st *stream) cfg() *jsapi.StreamConfig { return st.target.Config }
-
-// plan returns the plan of the stream; nil only if the group does not hold it.
-func (st *stream) plan() *plan.Stream {
-	s, err := st.e.p.Open(st.row.ID)
-	if err != nil {
-		return nil
-	}
-	return s
-}
-
 // load reads description and consumers; false if the stream can not be served.
 func (e *engine) load(st *stream) bool {
 	if st.loaded {
 		return true
 	}
-	b, _, err := e.store.Stream(st.row.ID)
+	b, _, err := e.Store.Stream(st.Row.ID)
 	if err != nil {
 		if !errors.Is(err, record.ErrNotFound) {
-			e.p.Fatal(err)
+			e.Planner.Fatal(err)
 		}
 		return false
 	}
 	d, err := plan.ParseStreamDescription(b)
 	if err != nil {
-		e.p.Fatal(err)
+		e.Planner.Fatal(err)
 		return false
 	}
-	s := st.plan()
+	s := st.Plan()
 	if s == nil {
 		return false
 	}
@@ -88,7 +74,7 @@ func (e *engine) load(st *stream) bool {
 	st.shown = d
 	st.seenLast = s.Applied().LastSeq
 	if err := e.loadConsumers(st); err != nil {
-		e.p.Fatal(err)
+		e.Planner.Fatal(err)
 		return false
 	}
 	st.loaded = true
@@ -98,26 +84,12 @@ func (e *engine) load(st *stream) bool {
 	return true
 }
 
-// rests is the tick that an answer about the planned stream and its consumers rests on.
-func (st *stream) rests() uint64 {
-	if s := st.plan(); s != nil {
-		return max(s.Rests(), st.changedAt)
-	}
-	return st.changedAt
-}
-
-// changed notes that the forming envelope changes a description, and returns its tick.
-func (st *stream) changed(p *plan.Planner) uint64 {
-	st.changedAt = p.Tick()
-	return st.changedAt
-}
-
 // use puts a description in force.
 func (st *stream) use(d *plan.StreamDescription) {
-	st.created = d.Created
+	st.Created = d.Created
 	levels, _ := jsapi.StreamAckLevels(d.Config) // judged when the stream was created
-	st.target = publish.Target{
-		ID: st.row.ID, Config: d.Config, Levels: levels,
+	st.Target = publish.Target{
+		ID: st.Row.ID, Config: d.Config, Levels: levels,
 		Domain: st.e.srv.cfg.Domain, Floor: st.e.srv.cfg.MinAck, Full: st.e.srv.cfg.Full, Hear: st, Ages: st,
 	}
 }
@@ -138,7 +110,7 @@ func (r replier) Reply(subject string, header, body []byte) {
 
 // Provisional implements publish.Replier.
 func (r replier) Provisional(subject string, header, body []byte) bool {
-	if r.e.term.Check() != nil || !r.acct.post(&Outgoing{Subject: subject, Header: header, Body: body, Fenced: true}) {
+	if r.e.Term.Check() != nil || !r.acct.post(&Outgoing{Subject: subject, Header: header, Body: body, Fenced: true}) {
 		return false
 	}
 	r.e.srv.counts.answers.Add(1)
@@ -153,7 +125,7 @@ func (st *stream) subscribe() error {
 		ev := event{kind: evPublish, stream: st, msg: m, at: time.Now()}
 		switch q.offer(ev, m.size()) {
 		case full:
-			srv.overloaded(st.e.term, &ev)
+			srv.overloaded(st.e.Term, &ev)
 		case closed:
 			srv.unplanned(&ev)
 		case taken:
@@ -161,7 +133,7 @@ func (st *stream) subscribe() error {
 	}
 	of := func(kind eventKind) func(*Msg) {
 		return func(m *Msg) {
-			switch q.offer(event{kind: kind, stream: st, msg: m, at: time.Now()}, len(m.Data)+eventOverhead) {
+			switch q.offer(event{kind: kind, stream: st, msg: m, at: time.Now()}, len(m.Data)+leader.EventOverhead) {
 			case full:
 				srv.dropped.Add(1)
 			case closed:
@@ -172,9 +144,9 @@ func (st *stream) subscribe() error {
 			}
 		}
 	}
-	want := map[string]func(*Msg){"$JS.ACK." + st.row.Name + ".>": of(evAck)}
+	want := map[string]func(*Msg){"$JS.ACK." + st.Row.Name + ".>": of(evAck)}
 	for _, prefix := range srv.prefixes {
-		want[prefix+".CONSUMER.MSG.NEXT."+st.row.Name+".*"] = of(evNext)
+		want[prefix+".CONSUMER.MSG.NEXT."+st.Row.Name+".*"] = of(evNext)
 	}
 	if !st.e.muted {
 		for _, subject := range st.served() {
@@ -205,17 +177,15 @@ func (st *stream) subscribe() error {
 // served are the subjects whose messages are the stream's: while an update of them
 // is not finished its row holds the old and the new ones.
 func (st *stream) served() []string {
-	if st.row.Phase == record.StreamLive && st.row.Request != nil && st.loaded {
+	if st.Row.Phase == record.StreamLive && st.Row.Request != nil && st.loaded {
 		return st.shown.Config.Subjects
 	}
-	return st.row.Subjects
+	return st.Row.Subjects
 }
-
-const eventOverhead = 256
 
 // size is what a message counts in a queue.
 func (m *Msg) size() int {
-	return len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Data) + eventOverhead
+	return len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Data) + leader.EventOverhead
 }
 
 func (st *stream) unsubscribe() {

@@ -6,6 +6,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -40,7 +41,7 @@ func (e *engine) mine(row *record.StreamRow) bool {
 // takeRow takes over the row of a name; there says that a stream of this group has it.
 func (e *engine) takeRow(key directory.Key, row *record.StreamRow, there bool) { //nolint:revive // flag-parameter: a fact
 	st := e.byName[key]
-	if st != nil && (!there || st.row.ID != row.ID) {
+	if st != nil && (!there || st.Row.ID != row.ID) {
 		e.drop(st)
 		st = nil
 	}
@@ -49,13 +50,13 @@ func (e *engine) takeRow(key directory.Key, row *record.StreamRow, there bool) {
 	}
 	if st == nil {
 		st = &stream{
-			e: e, name: row.Name, row: *row, acct: e.srv.account(row.Account),
+			Stream: leader.Stream{Group: e.Group, Row: *row}, e: e, name: row.Name, acct: e.srv.account(row.Account),
 			subs: make(map[string]func()), consumers: make(map[string]*consumer),
 		}
 		e.streams[row.ID] = st
 		e.byName[key] = st
 	}
-	st.row = *row
+	st.Row = *row
 	e.advance(st)
 	if len(e.unfinished) > 0 {
 		e.resume(st)
@@ -64,33 +65,33 @@ func (e *engine) takeRow(key directory.Key, row *record.StreamRow, there bool) {
 
 // drop forgets a stream that is gone.
 func (e *engine) drop(st *stream) {
-	st.gone = true
+	st.Gone = true
 	st.unsubscribe()
-	e.timers.set(st, 0)
-	e.timers.set(&st.ids, 0)
+	e.Timers.Set(st, 0)
+	e.Timers.Set(&st.ids, 0)
 	st.end()
-	delete(e.streams, st.row.ID)
-	if e.byName[directory.Key{Account: st.row.Account, Name: st.row.Name}] == st {
-		delete(e.byName, directory.Key{Account: st.row.Account, Name: st.row.Name})
+	delete(e.streams, st.Row.ID)
+	if e.byName[directory.Key{Account: st.Row.Account, Name: st.Row.Name}] == st {
+		delete(e.byName, directory.Key{Account: st.Row.Account, Name: st.Row.Name})
 	}
-	e.p.Forget(st.row.ID)
+	e.Planner.Forget(st.Row.ID)
 }
 
 // advance brings a stream to what its directory row says.
 func (e *engine) advance(st *stream) {
-	if e.streams[st.row.ID] != st {
+	if e.streams[st.Row.ID] != st {
 		return // gone meanwhile
 	}
-	switch st.row.Phase {
+	switch st.Row.Phase {
 	case record.StreamLive:
-		if st.row.Request != nil && !e.load(st) {
+		if st.Row.Request != nil && !e.load(st) {
 			return // the group can not be read, the term is ending
 		}
 		if err := st.subscribe(); err != nil {
 			e.failed(st, "subscribing a stream's subjects", err)
 			return
 		}
-		if st.row.Request != nil {
+		if st.Row.Request != nil {
 			e.finishUpdate(st)
 		}
 	case record.StreamCreating:
@@ -117,6 +118,6 @@ func (e *engine) failed(st *stream, what string, err error) {
 	if e.ctx.Err() != nil {
 		return
 	}
-	e.log.Warn(what, zap.String("stream", st.name), zap.Error(err))
-	e.q.push(event{kind: evRun, fn: func(e *engine) { e.later(retryStep, func(e *engine) { e.settled(st) }) }})
+	e.Log.Warn(what, zap.String("stream", st.name), zap.Error(err))
+	e.q.push(event{kind: evRun, fn: func(e *engine) { e.Later(retryStep, func() { e.settled(st) }) }})
 }

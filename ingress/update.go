@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -18,17 +19,17 @@ import (
 // request, the group's leader applies it, then the row gives up the old ones. Whoever
 // leads the group finishes what a crash left in between.
 func (e *engine) updateStream(st *stream, c *call, ac *api.Call) {
-	cfg, bad := api.PrepareUpdate(ac, st.cfg(), e.srv.streamEnv(e.group))
+	cfg, bad := api.PrepareUpdate(ac, st.Config(), e.srv.streamEnv(e.group))
 	if bad == nil {
-		bad = jsapi.CheckConsumerLimits(st.cfg(), cfg, st.configs(nil))
+		bad = jsapi.CheckConsumerLimits(st.Config(), cfg, st.configs(nil))
 	}
 	switch {
 	case bad != nil:
-		e.submitCall(&refuseOp{st: st, ac: ac, err: bad}, ac)
-	case st.row.Request == nil && slices.Equal(st.row.Subjects, cfg.Subjects):
-		e.submitCall(&updateOp{st: st, cfg: cfg, ac: ac}, ac)
+		e.SubmitCall(&refuseOp{st: st, ac: ac, err: bad}, ac)
+	case st.Row.Request == nil && slices.Equal(st.Row.Subjects, cfg.Subjects):
+		e.SubmitCall(&updateOp{st: st, cfg: cfg, ac: ac}, ac)
 	default:
-		row := st.row
+		row := st.Row
 		e.callTask(ac, func() { e.srv.reserveUpdate(e.ctx, row, cfg, c, ac) })
 	}
 }
@@ -98,11 +99,8 @@ type refuseOp struct {
 	err *jsapi.Error
 }
 
-// Base implements plan.Op.
-func (o *refuseOp) Base() *plan.OpBase { return &o.OpBase }
-
 // Plan implements plan.Op.
-func (o *refuseOp) Plan(*plan.Planner) uint64 { return o.st.rests() }
+func (o *refuseOp) Plan(*plan.Planner) uint64 { return o.st.DependsOn() }
 
 // Done implements plan.Op.
 func (o *refuseOp) Done(*plan.Planner) { o.ac.Error(o.err) }
@@ -117,12 +115,12 @@ func (e *engine) finishUpdate(st *stream) {
 	}
 	st.busy = true
 	var cfg jsapi.StreamConfig
-	if err := json.Unmarshal(st.row.Request.Body, &cfg); err != nil {
+	if err := json.Unmarshal(st.Row.Request.Body, &cfg); err != nil {
 		e.failed(st, "reading an update from the directory", err)
 		return
 	}
-	ac := e.srv.rowCall(st.acct, &st.row, jsapi.VerbStreamUpdate)
-	e.submit(&updateOp{st: st, cfg: &cfg, ac: ac, reserved: true})
+	ac := e.srv.rowCall(st.acct, &st.Row, jsapi.VerbStreamUpdate)
+	e.Submit(&updateOp{st: st, cfg: &cfg, ac: ac, reserved: true})
 }
 
 // updateOp stores a new configuration and begins to apply what it lowers.
@@ -140,26 +138,23 @@ type updateOp struct {
 	err  *jsapi.Error
 }
 
-// Base implements plan.Op.
-func (o *updateOp) Base() *plan.OpBase { return &o.OpBase }
-
 // Plan implements plan.Op.
 func (o *updateOp) Plan(*plan.Planner) uint64 {
 	st := o.st
-	s := st.plan()
+	s := st.Plan()
 	o.err, o.more = nil, false
-	if s == nil || st.gone {
+	if s == nil || st.Gone {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
 	}
-	o.d = &plan.StreamDescription{Account: st.row.Account, Config: o.cfg, Created: st.created}
+	o.d = &plan.StreamDescription{Account: st.Row.Account, Config: o.cfg, Created: st.Created}
 	st.use(o.d)
 	s.Describe(o.d.Encode())
 	if o.next, o.more = shrink(s, o.cfg, limitCursor{}); o.more {
 		o.run = st.beginLimits()
 		s.PutSweep(plan.SweepLimits, o.next.encode())
 	}
-	return st.changed(st.e.p)
+	return st.Changed(st.e.Planner)
 }
 
 // Done implements plan.Op.
@@ -172,13 +167,13 @@ func (o *updateOp) Done(*plan.Planner) {
 	st.shown = o.d
 	e.watchAge(st)
 	if o.more {
-		e.yield(&limitOp{st: st, run: o.run, at: o.next})
+		e.Yield(&limitOp{st: st, run: o.run, at: o.next})
 	}
-	if st.plan() == nil { // its removal was planned meanwhile
+	if st.Plan() == nil { // its removal was planned meanwhile
 		o.ac.Error(jsapi.NewError(jsapi.CodeStreamNotFound))
 		return
 	}
-	info := e.view(st).Info(e.wall())
+	info := e.view(st).Info(e.Wall())
 	info.Cluster = nil
 	if !o.reserved {
 		e.srv.updated(st.acct, o.ac, info)
@@ -188,7 +183,7 @@ func (o *updateOp) Done(*plan.Planner) {
 		e.failed(st, "subscribing an updated stream's subjects", err)
 		return
 	}
-	row := st.row
+	row := st.Row
 	e.tasks.Go(func() { e.releaseUpdate(st, row, o.ac, info) })
 }
 
@@ -201,7 +196,7 @@ func (o *updateOp) Fail(bool) {
 
 // resubscribe brings the subscriptions of a stream to the subjects of an applied update.
 func (e *engine) resubscribe(st *stream) error {
-	if e.streams[st.row.ID] != st || st.row.Phase != record.StreamLive {
+	if e.streams[st.Row.ID] != st || st.Row.Phase != record.StreamLive {
 		return nil // it is on its way out, or is
 	}
 	return st.subscribe()
@@ -235,6 +230,6 @@ func (s *Server) updated(a *account, ac *api.Call, info *jsapi.StreamInfo) {
 	ac.Answer(jsapi.StreamUpdateResponse{Response: jsapi.NewResponse(ac.Req.Verb), StreamInfo: info})
 	name := info.Config.Name
 	s.advise(a, jsapi.SubjectStreamUpdated+name, &jsapi.StreamActionAdvisory{
-		Event: s.event(jsapi.AdvisoryStreamAction), Stream: name, Action: jsapi.ActionModified,
+		Event: leader.Event(jsapi.AdvisoryStreamAction), Stream: name, Action: jsapi.ActionModified,
 	})
 }

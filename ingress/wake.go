@@ -38,7 +38,7 @@ func (s *Server) endPulls(in inboxes.Inbox, p inboxes.Pull) {
 func (e *engine) received(a *account, reply string, q *jsapi.NextRequest) {
 	if e.srv.cfg.CollectWorkers != nil {
 		w := inboxes.Worker{Inbox: inboxes.Inbox{Account: a.Name, Subject: reply}, Pull: describePull(q)}
-		e.srv.watcher.registries[e.group].Receive(e.term.Number(), w, time.Now())
+		e.srv.watcher.registries[e.group].Receive(e.Term.Number(), w, time.Now())
 	}
 }
 
@@ -80,7 +80,7 @@ func (e *engine) wakeWorkers() {
 	if !sleep(e.ctx, claimWait) {
 		return
 	}
-	if s.claimed(e.group, e.term.Number()) {
+	if s.claimed(e.group, e.Term.Number()) {
 		e.woken.Store(true)
 		return
 	}
@@ -90,7 +90,7 @@ func (e *engine) wakeWorkers() {
 	s.cfg.CollectWorkers(e.ctx, e.group, func(page []byte) {
 		workers, err := decodeWorkers(page)
 		if err != nil {
-			e.log.Warn("cannot decode a node's list of workers; they will resume late", zap.Error(err))
+			e.Log.Warn("cannot decode a node's list of workers; they will resume late", zap.Error(err))
 			return
 		}
 		e.tasks.Go(func() { e.wake(workers, &woken) })
@@ -110,7 +110,7 @@ func (e *engine) wake(workers []inboxes.Worker, woken *sync.Map) {
 func (e *engine) wakeReachable(workers []inboxes.Worker, woken *sync.Map) []inboxes.Worker {
 	s := e.srv
 	return slices.DeleteFunc(workers, func(w inboxes.Worker) bool {
-		if s.watcher.registries[e.group].Refilled(e.term.Number(), w) {
+		if s.watcher.registries[e.group].Refilled(e.Term.Number(), w) {
 			return true
 		}
 		if !s.subscribed(w.Inbox) {
@@ -137,16 +137,16 @@ func (e *engine) extendWindows() {
 // their messages would fill max_ack_pending until the ack wait is over. So the messages inherited from the crashed
 // leader do not count for that long. A limit below the default was chosen to bound concurrency and stays strict.
 func (c *consumer) extendWindow(e *engine) {
-	left := c.cfg.AckWait - time.Since(e.began)
+	left := c.cfg.AckWait - time.Since(e.Began)
 	if !e.crashed || c.inherited == 0 || c.gone || c.cfg.MaxAckPending < jsapi.DefaultMaxAckPending || left <= 0 {
 		return
 	}
 	resize := func(extra int) {
 		c.extraWindow = extra
-		if !c.gone && !c.st.gone {
-			c.use(e.p, c.cfg)
+		if !c.gone && !c.st.Gone {
+			c.use(e.Planner, c.cfg)
 		}
 	}
 	resize(c.inherited)
-	e.later(left, func(*engine) { resize(0) })
+	e.Later(left, func() { resize(0) })
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 	"unsafe"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 )
 
 // stepped is t as a wall clock that was moved by d would have read it: the reading of the
@@ -23,14 +25,14 @@ func stepped(t time.Time, d time.Duration) time.Time {
 // business. Virtual time has no monotonic clock apart from the wall clock, so this is real time.
 func TestWallClockStepsMoveNoArrival(t *testing.T) {
 	t.Parallel()
-	e := &engine{began: time.Now()}
+	e := &leader.Group{Began: time.Now()}
 	for _, step := range []time.Duration{time.Hour, -time.Hour, 365 * 24 * time.Hour, -365 * 24 * time.Hour} {
 		for _, waited := range []time.Duration{0, time.Second, time.Minute} {
-			at := stepped(e.began.Add(waited), step)
-			if got := at.UnixNano() - e.began.UnixNano(); got != int64(step+waited) {
+			at := stepped(e.Began.Add(waited), step)
+			if got := at.UnixNano() - e.Began.UnixNano(); got != int64(step+waited) {
 				t.Fatalf("a step of %v moves the wall clock by %v", step, time.Duration(got))
 			}
-			if got := e.arrived(at); got != int64(waited) {
+			if got := e.Arrived(at); got != int64(waited) {
 				t.Errorf("a step of %v: arrived %v after the begin, want %v", step, time.Duration(got), waited)
 			}
 		}

@@ -106,3 +106,6 @@ type OpBase struct {
 	n    uint64
 	late bool
 }
+
+// Base implements Op for every operation that embeds OpBase.
+func (b *OpBase) Base() *OpBase { return b }

@@ -1,4 +1,4 @@
-package ingress
+package leader
 
 import "testing"
 
@@ -16,7 +16,7 @@ func (t *tickingTerm) Now() int64 {
 func TestATurnReadsTheClockOnceInAWhile(t *testing.T) {
 	t.Parallel()
 	term := &tickingTerm{}
-	c := &turnClock{Term: term}
+	c := &Clock{Term: term}
 	for i := range turnReads {
 		if got := c.Now(); got != 1 {
 			t.Fatalf("read %d of the turn is %d, want 1", i+1, got)
@@ -25,7 +25,7 @@ func TestATurnReadsTheClockOnceInAWhile(t *testing.T) {
 	if got := c.Now(); got != 2 {
 		t.Errorf("read %d is %d, want 2", turnReads+1, got)
 	}
-	c.turn()
+	c.Turn()
 	if got := c.Now(); got != 3 {
 		t.Errorf("the first read of the next turn is %d, want 3", got)
 	}

@@ -1,21 +1,25 @@
-package ingress
+package leader
 
-// deadlines is a heap of things by the time they fall due; each stands in it at
+// Timers is a heap of things by the time they fall due; each stands in it at
 // most once.
-type deadlines[T comparable] struct {
-	heap []deadline[T]
-	at   map[T]int
+type Timers struct {
+	heap []deadline
+	at   map[Timer]int
 }
 
-type deadline[T comparable] struct {
+type deadline struct {
 	due  int64
-	item T
+	item Timer
 }
 
-func newDeadlines[T comparable]() *deadlines[T] { return &deadlines[T]{at: make(map[T]int)} }
+// Timer is something with a deadline in cluster time.
+type Timer interface{ Due(now int64) }
 
-// set makes item fall due at a time; 0 removes it.
-func (d *deadlines[T]) set(item T, due int64) {
+// Len returns the number of timers that are set.
+func (d *Timers) Len() int { return len(d.heap) }
+
+// Set makes item fall due at a time; 0 removes it.
+func (d *Timers) Set(item Timer, due int64) {
 	i, ok := d.at[item]
 	switch {
 	case due == 0 && ok:
@@ -25,22 +29,22 @@ func (d *deadlines[T]) set(item T, due int64) {
 		d.heap[i].due = due
 		d.fix(i)
 	default:
-		d.heap = append(d.heap, deadline[T]{due, item})
+		d.heap = append(d.heap, deadline{due, item})
 		d.at[item] = len(d.heap) - 1
 		d.up(len(d.heap) - 1)
 	}
 }
 
-// next returns the earliest time, 0 if there is none.
-func (d *deadlines[T]) next() int64 {
+// Next returns the earliest time, 0 if there is none.
+func (d *Timers) Next() int64 {
 	if len(d.heap) == 0 {
 		return 0
 	}
 	return d.heap[0].due
 }
 
-// pop removes and returns the earliest item due up to now.
-func (d *deadlines[T]) pop(now int64) (item T, ok bool) {
+// Pop removes and returns the earliest item due up to now.
+func (d *Timers) Pop(now int64) (item Timer, ok bool) {
 	if len(d.heap) == 0 || d.heap[0].due > now {
 		return item, false
 	}
@@ -49,27 +53,27 @@ func (d *deadlines[T]) pop(now int64) (item T, ok bool) {
 	return item, true
 }
 
-func (d *deadlines[T]) remove(i int) {
+func (d *Timers) remove(i int) {
 	last := len(d.heap) - 1
 	delete(d.at, d.heap[i].item)
 	if i != last {
 		d.heap[i] = d.heap[last]
 		d.at[d.heap[i].item] = i
 	}
-	d.heap[last] = deadline[T]{}
+	d.heap[last] = deadline{}
 	d.heap = d.heap[:last]
 	if i < last {
 		d.fix(i)
 	}
 }
 
-func (d *deadlines[T]) fix(i int) {
+func (d *Timers) fix(i int) {
 	if !d.up(i) {
 		d.down(i)
 	}
 }
 
-func (d *deadlines[T]) up(i int) bool {
+func (d *Timers) up(i int) bool {
 	moved := false
 	for i > 0 {
 		parent := (i - 1) / 2
@@ -82,7 +86,7 @@ func (d *deadlines[T]) up(i int) bool {
 	return moved
 }
 
-func (d *deadlines[T]) down(i int) {
+func (d *Timers) down(i int) {
 	for {
 		least, l, r := i, 2*i+1, 2*i+2
 		if l < len(d.heap) && d.heap[l].due < d.heap[least].due {
@@ -99,7 +103,7 @@ func (d *deadlines[T]) down(i int) {
 	}
 }
 
-func (d *deadlines[T]) swap(i, j int) {
+func (d *Timers) swap(i, j int) {
 	d.heap[i], d.heap[j] = d.heap[j], d.heap[i]
 	d.at[d.heap[i].item], d.at[d.heap[j].item] = i, j
 }

@@ -1,0 +1,100 @@
+package leader
+
+import (
+	"time"
+
+	"github.com/nats-io/nuid"
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+// EventOverhead is what a request counts in queues and budgets besides its own bytes.
+const EventOverhead = 256
+
+// Group is one leadership term of one group on this node.
+type Group struct {
+	Log     *zap.Logger
+	Term    Term
+	Clock   *Clock // Term, for what happens in a turn
+	Store   Store
+	Planner *plan.Planner
+	Timers  *Timers
+	Began   time.Time // see Arrived
+	// Post runs a function on the engine's goroutine, after the events that wait now. Any goroutine may call it.
+	Post func(func())
+
+	due []Timer // scratch space of Tick
+}
+
+// NewGroup returns a group whose term begins now. The caller sets Planner and Post.
+func NewGroup(log *zap.Logger, term Term, store Store) *Group {
+	return &Group{
+		Log: log, Term: term, Clock: &Clock{Term: term}, Store: store, Timers: &Timers{at: make(map[Timer]int)}, Began: time.Now(),
+	}
+}
+
+// Wall returns the cluster time as a timestamp for replies.
+func (g *Group) Wall() time.Time { return time.Unix(0, g.Term.Now()).UTC() }
+
+// Event starts an advisory.
+func Event(kind string) jsapi.Event { return jsapi.NewEvent(kind, nuid.Next(), time.Now().UTC()) }
+
+// Arrived is a time as operations keep it: since the engine began, so that a wall clock
+// that is set makes nobody wait shorter or longer.
+func (g *Group) Arrived(at time.Time) int64 { return int64(at.Sub(g.Began)) }
+
+// Submit plans an operation of the engine's own.
+func (g *Group) Submit(op plan.Op) {
+	op.Base().Arrived = g.Arrived(time.Now())
+	g.Planner.Submit(op)
+}
+
+// SubmitCall plans the operation of an API call. It counts in the group's budget
+// until it is done: what waits for a commit is bounded.
+func (g *Group) SubmitCall(op plan.Op, ac *api.Call) {
+	size := len(ac.Body) + EventOverhead
+	if !g.Planner.Admit(size) {
+		ac.Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
+		return
+	}
+	op.Base().Size = size
+	ac.Fence = nil // the answer rests on what is applied, and stays true
+	g.Submit(op)
+}
+
+// Yield plans an operation after the events that wait now, so that long work in
+// steps lets others in between.
+func (g *Group) Yield(op plan.Op) {
+	g.Post(func() { g.Submit(op) })
+}
+
+// Tick runs what fell due: each thing once, so that one that falls due again at
+// once lets others in between.
+func (g *Group) Tick() {
+	now := g.Term.Now()
+	due := g.due[:0]
+	for {
+		item, ok := g.Timers.Pop(now)
+		if !ok {
+			break
+		}
+		due = append(due, item)
+	}
+	for _, item := range due {
+		item.Due(now)
+	}
+	clear(due)
+	g.due = due
+}
+
+// Later runs f on the engine's goroutine after a while of cluster time.
+func (g *Group) Later(d time.Duration, f func()) {
+	g.Timers.Set(&delayed{f}, g.Term.Now()+int64(d))
+}
+
+type delayed struct{ f func() }
+
+func (d *delayed) Due(int64) { d.f() }
