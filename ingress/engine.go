@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -70,11 +71,10 @@ type engine struct {
 	muted     bool          // publishes are not taken in any more
 	quiet     chan struct{} // closed when no operation is open; nil while nobody waits
 	directory int           // where to go on with the changes of the directory
-	// unfinished is the long work that earlier leaders left, of streams not seen yet.
-	unfinished map[record.StreamID][]SweepRow
-	streams    map[record.StreamID]*stream
-	byName     map[directory.Key]*stream
-	dirty      []*consumer
+	runner    *maintenance.Runner
+	streams   map[record.StreamID]*stream
+	byName    map[directory.Key]*stream
+	dirty     []*consumer
 	// gathered: the consumers with changes in each envelope in flight, by tick.
 	gathered map[uint64][]*consumer
 	ready    []*consumer // have something to deliver
@@ -93,10 +93,10 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 		Group: leader.NewGroup(srv.log.With(zap.Uint32("group", group), zap.Uint64("term", term.Number())), term, store),
 		srv:   srv, cancel: cancel, serving: make(chan struct{}), group: group, ctx: ctx, q: newQueue(srv.cfg.QueueBytes),
 		streams: make(map[record.StreamID]*stream), byName: make(map[directory.Key]*stream),
-		gathered:   make(map[uint64][]*consumer),
-		unfinished: make(map[record.StreamID][]SweepRow),
-		released:   make(chan struct{}), transferring: make(chan struct{}, 1), stepDowns: make(chan struct{}, maxStepDowns),
+		gathered: make(map[uint64][]*consumer),
+		released: make(chan struct{}), transferring: make(chan struct{}, 1), stepDowns: make(chan struct{}, maxStepDowns),
 	}
+	e.runner = maintenance.NewRunner(e.Group, func() bool { return srv.agesTrusted(group) })
 	e.Post = func(f func()) { e.q.push(event{kind: evRun, fn: func(*engine) { f() }}) }
 	e.Planner = plan.New(srv.cfg.Plan, e.Clock, store, e, plan.Notify{
 		Ended:   func(r plan.Result) { e.q.push(event{kind: evEnded, result: r}) },
@@ -115,7 +115,7 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 // ended when it returns, and has been answered.
 func (e *engine) run() error {
 	defer e.stop()
-	e.scheduleDue()
+	e.runner.Start(e.look)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	changed := e.srv.meta.Changed()

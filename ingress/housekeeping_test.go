@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -45,7 +46,7 @@ func TestMessageIDsLeaveWithTheirWindow(t *testing.T) {
 		pass(30 * time.Second)
 		n.wantAck(id("1"), `{"stream":"S","seq":1,"duplicate": true}`)
 		id("2")
-		pass(30*time.Second + 2*time.Duration(trimEvery))
+		pass(30*time.Second + 2*time.Duration(maintenance.TrimEvery))
 		if _, ids, _, _, _, _ := n.w.group.rows(t); ids != 1 {
 			t.Fatalf("%d ids, want the one within the window", ids)
 		}
@@ -116,11 +117,11 @@ func TestManyIDsAreTrimmed(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.stream(m{"duplicate_window": time.Second})
-		for i := range 2*trimStep + 10 {
+		for i := range 2*maintenance.TrimStep + 10 {
 			n.hub.conn.inject(Msg{Subject: "s.a", Header: []byte(header("Nats-Msg-Id", fmt.Sprint(i)))})
 		}
 		wait()
-		pass(time.Second + 2*time.Duration(trimEvery))
+		pass(time.Second + 2*time.Duration(maintenance.TrimEvery))
 		if _, ids, _, _, _, _ := n.w.group.rows(t); ids != 1 {
 			t.Fatalf("%d ids left, want that of the last message", ids)
 		}
@@ -138,7 +139,7 @@ func TestPurgeSweepsItsRows(t *testing.T) {
 				t.Parallel()
 				inWorld(t, Config{}, func(t *testing.T, n *node) {
 					n.stream(m{"allow_rollup_hdrs": true})
-					for i := range 2*sweepStep + 100 {
+					for i := range 2*maintenance.SweepStep + 100 {
 						n.hub.conn.inject(Msg{Subject: []string{"s.a", "s.b"}[i%2]})
 					}
 					wait()
@@ -149,7 +150,7 @@ func TestPurgeSweepsItsRows(t *testing.T) {
 					if failover {
 						n.term.commit() // the purge
 						n.term.commit() // one step of the sweep
-						if _, _, _, rows, sweeps, _ := n.w.group.rows(t); rows < sweepStep || sweeps != 1 {
+						if _, _, _, rows, sweeps, _ := n.w.group.rows(t); rows < maintenance.SweepStep || sweeps != 1 {
 							t.Fatalf("%d rows and %d sweeps after the first step", rows, sweeps)
 						}
 						n.endTerm()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -112,7 +113,7 @@ func (n *node) use() {
 // go, whoever leads meanwhile: all rows of the state are looked at.
 func TestNothingIsLeft(t *testing.T) {
 	t.Parallel()
-	const total = 2*sweepStep + 100
+	const total = 2*maintenance.SweepStep + 100
 	call := func(verb, body string) func(n *node) { return func(n *node) { n.call(verb, body) } }
 	none := func(*node) {}
 	// consumers and messages are how many are left.

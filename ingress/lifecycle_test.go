@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -275,7 +276,7 @@ func TestLoweredLimitsInSteps(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
 				n.stream(nil)
-				for range 3*limitStep + 10 {
+				for range 3*maintenance.LimitStep + 10 {
 					n.hub.conn.inject(Msg{Subject: "s.a", Data: []byte("x")})
 				}
 				wait()
@@ -285,8 +286,8 @@ func TestLoweredLimitsInSteps(t *testing.T) {
 				n.term.commit()
 				wait()
 				n.answer(up)
-				if st := n.state(); st.Msgs != 2*limitStep+10 {
-					t.Fatalf("%d messages after the first step, want %d", st.Msgs, 2*limitStep+10)
+				if st := n.state(); st.Msgs != 2*maintenance.LimitStep+10 {
+					t.Fatalf("%d messages after the first step, want %d", st.Msgs, 2*maintenance.LimitStep+10)
 				}
 				n.endTerm()
 				n.lead()

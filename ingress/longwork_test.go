@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage"
@@ -243,7 +244,7 @@ func TestLongWorkOfAStreamThatIsSeenLater(t *testing.T) {
 // TestLimitsGoOnUnderTheNextLeader: from where the leader before it had come.
 func TestLimitsGoOnUnderTheNextLeader(t *testing.T) {
 	t.Parallel()
-	const subjects = 3 * limitStep
+	const subjects = 3 * maintenance.LimitStep
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.stream(nil)
 		for i := range 2 * subjects {
@@ -256,7 +257,7 @@ func TestLimitsGoOnUnderTheNextLeader(t *testing.T) {
 		n.term.commit()
 		n.term.commit()
 		c, err := plan.ParseSweepCursor(n.w.group.sweeps(t)[plan.SweepLimits])
-		if want := (plan.SweepCursor{After: fmt.Sprintf("s.%05d", 2*limitStep-1)}); err != nil || c != want {
+		if want := (plan.SweepCursor{After: fmt.Sprintf("s.%05d", 2*maintenance.LimitStep-1)}); err != nil || c != want {
 			t.Fatalf("cursor %+v, %v, want %+v", c, err, want)
 		}
 		n.endTerm()
@@ -281,7 +282,7 @@ func TestSweepGoesOnUnderTheNextLeader(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
 				n.stream(nil)
-				n.mixed(4 * sweepStep)
+				n.mixed(4 * maintenance.SweepStep)
 				n.term.hold()
 				n.send("$JS.API.STREAM.PURGE.S", "", "")
 				n.term.commit()

@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -37,13 +38,8 @@ type stream struct {
 	consumers map[string]*consumer
 	match     matcher
 	seenLast  uint64 // messages up to it were shown to the consumers
-	ageDue    int64  // time of a due row that this engine wrote, 0 if it knows none
-	expiring  bool   // an operation removes what is past max_age
-	ids       trimmer
-	// Of long work that goes in steps: how often a sweep of dead rows, and lowered limits,
-	// were begun; the purges that are under way.
-	sweeping, limiting uint64
-	purges             api.Slots
+	tasks     *maintenance.Tasks
+	purges    api.Slots // the purges that are under way
 	// hushed are messages that a purge or rollup removes: no advisory tells of those that
 	// were delivered.
 	hushed map[uint64]struct{}
@@ -78,9 +74,7 @@ func (e *engine) load(st *stream) bool {
 		return false
 	}
 	st.loaded = true
-	e.watchAge(st)
-	st.ids.st = st
-	e.watchIDs(st, s)
+	st.tasks.Watch(s)
 	return true
 }
 
@@ -90,7 +84,7 @@ func (st *stream) use(d *plan.StreamDescription) {
 	levels, _ := jsapi.StreamAckLevels(d.Config) // judged when the stream was created
 	st.Target = publish.Target{
 		ID: st.Row.ID, Config: d.Config, Levels: levels,
-		Domain: st.e.srv.cfg.Domain, Floor: st.e.srv.cfg.MinAck, Full: st.e.srv.cfg.Full, Hear: st, Ages: st,
+		Domain: st.e.srv.cfg.Domain, Floor: st.e.srv.cfg.MinAck, Full: st.e.srv.cfg.Full, Hear: st, Ages: st.tasks,
 	}
 }
 
@@ -201,10 +195,9 @@ func (st *stream) stored(e *engine, s *plan.Stream) {
 		return
 	}
 	st.show(e, s)
-	e.watchAge(st)
-	e.watchIDs(st, s)
+	st.tasks.Watch(s)
 	if s.TakeDead() {
-		st.sweep(plan.SweepCursor{})
+		st.tasks.Sweep(plan.SweepCursor{})
 	}
 }
 

@@ -53,22 +53,20 @@ func (e *engine) takeRow(key directory.Key, row *record.StreamRow, there bool) {
 			Stream: leader.Stream{Group: e.Group, Row: *row}, e: e, name: row.Name, acct: e.srv.account(row.Account),
 			subs: make(map[string]func()), consumers: make(map[string]*consumer),
 		}
+		st.tasks = e.runner.NewTasks(&st.Stream)
 		e.streams[row.ID] = st
 		e.byName[key] = st
 	}
 	st.Row = *row
 	e.advance(st)
-	if len(e.unfinished) > 0 {
-		e.resume(st)
-	}
+	e.resume(st)
 }
 
 // drop forgets a stream that is gone.
 func (e *engine) drop(st *stream) {
 	st.Gone = true
 	st.unsubscribe()
-	e.Timers.Set(st, 0)
-	e.Timers.Set(&st.ids, 0)
+	st.tasks.Stop()
 	st.end()
 	delete(e.streams, st.Row.ID)
 	if e.byName[directory.Key{Account: st.Row.Account, Name: st.Row.Name}] == st {

@@ -132,9 +132,7 @@ type updateOp struct {
 	reserved bool // the row carries it, and is to be changed afterwards
 	// What Plan decided.
 	d    *plan.StreamDescription
-	next limitCursor
-	more bool   // limits are left to apply
-	run  uint64 // by whom
+	rest func() // applies the limits that are left
 	err  *jsapi.Error
 }
 
@@ -142,7 +140,7 @@ type updateOp struct {
 func (o *updateOp) Plan(*plan.Planner) uint64 {
 	st := o.st
 	s := st.Plan()
-	o.err, o.more = nil, false
+	o.err, o.rest = nil, nil
 	if s == nil || st.Gone {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
@@ -150,10 +148,7 @@ func (o *updateOp) Plan(*plan.Planner) uint64 {
 	o.d = &plan.StreamDescription{Account: st.Row.Account, Config: o.cfg, Created: st.Created}
 	st.use(o.d)
 	s.Describe(o.d.Encode())
-	if o.next, o.more = shrink(s, o.cfg, limitCursor{}); o.more {
-		o.run = st.beginLimits()
-		s.PutSweep(plan.SweepLimits, o.next.encode())
-	}
+	o.rest = st.tasks.ApplyLimits(s)
 	return st.Changed(st.e.Planner)
 }
 
@@ -165,9 +160,9 @@ func (o *updateOp) Done(*plan.Planner) {
 		return
 	}
 	st.shown = o.d
-	e.watchAge(st)
-	if o.more {
-		e.Yield(&limitOp{st: st, run: o.run, at: o.next})
+	st.tasks.WatchAge()
+	if o.rest != nil {
+		o.rest()
 	}
 	if st.Plan() == nil { // its removal was planned meanwhile
 		o.ac.Error(jsapi.NewError(jsapi.CodeStreamNotFound))

@@ -1,14 +1,14 @@
-package ingress
+package maintenance
 
 import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-// limitStep bounds the messages that one step removes when limits were lowered,
+// LimitStep bounds the messages that one step removes when limits were lowered,
 // limitRows the subjects that it looks at.
 const (
-	limitStep = 1024
+	LimitStep = 1024
 	limitRows = 8192
 )
 
@@ -21,7 +21,7 @@ type limitCursor struct {
 // shrink plans the removal of what a stream's limits do not allow, at most a step;
 // more says that there may be more to do from next on.
 func shrink(s *plan.Stream, cfg *jsapi.StreamConfig, at limitCursor) (next limitCursor, more bool) {
-	left := limitStep
+	left := LimitStep
 	if n := cfg.MaxMsgsPer; n > 0 && !at.subjects {
 		if at, more = shrinkSubjects(s, uint64(n), at, &left); more {
 			return at, true
@@ -79,27 +79,39 @@ func (c limitCursor) encode() []byte {
 // one that began is the one that counts.
 type limitOp struct {
 	plan.OpBase
-	st   *stream
+	t    *Tasks
 	run  uint64
 	at   limitCursor
 	next limitCursor
 	more bool
 }
 
+// ApplyLimits plans the first step of removing what the planned limits do not allow. If more is left, it returns
+// a function that continues; call it once the step is applied.
+func (t *Tasks) ApplyLimits(s *plan.Stream) (rest func()) {
+	next, more := shrink(s, t.st.Config(), limitCursor{})
+	if !more {
+		return nil
+	}
+	op := &limitOp{t: t, run: t.beginLimits(), at: next}
+	s.PutSweep(plan.SweepLimits, next.encode())
+	return func() { t.g.Yield(op) }
+}
+
 // beginLimits makes the limits that are applied from now on the ones that count.
-func (st *stream) beginLimits() (run uint64) {
-	st.limiting++
-	return st.limiting
+func (t *Tasks) beginLimits() (run uint64) {
+	t.limiting++
+	return t.limiting
 }
 
 // Plan implements plan.Op.
 func (o *limitOp) Plan(p *plan.Planner) uint64 {
-	s := o.st.Plan()
+	s := o.t.st.Plan()
 	o.more = false
-	if s == nil || o.st.Gone || o.run != o.st.limiting {
+	if s == nil || o.t.st.Gone || o.run != o.t.limiting {
 		return 0
 	}
-	if o.next, o.more = shrink(s, o.st.Config(), o.at); o.more {
+	if o.next, o.more = shrink(s, o.t.st.Config(), o.at); o.more {
 		s.PutSweep(plan.SweepLimits, o.next.encode())
 	} else {
 		s.EndSweep(plan.SweepLimits)
@@ -110,7 +122,7 @@ func (o *limitOp) Plan(p *plan.Planner) uint64 {
 // Done implements plan.Op.
 func (o *limitOp) Done(*plan.Planner) {
 	if o.more {
-		o.st.e.Yield(&limitOp{st: o.st, run: o.run, at: o.next})
+		o.t.g.Yield(&limitOp{t: o.t, run: o.run, at: o.next})
 	}
 }
 

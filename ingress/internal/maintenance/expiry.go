@@ -1,0 +1,121 @@
+package maintenance
+
+import (
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+// minAgeDue bounds how often the due row of a stream is written anew.
+const minAgeDue = int64(time.Second)
+
+// WatchAge keeps the timer of max_age on the oldest message, and a due row behind
+// it so that the next leader comes back to a stream that nobody touches.
+func (t *Tasks) WatchAge() {
+	age := int64(t.st.Config().MaxAge)
+	s := t.st.Plan()
+	if s == nil || age <= 0 {
+		t.g.Timers.Set(t, 0)
+		return
+	}
+	if state := s.Applied(); state.Messages == 0 {
+		t.g.Timers.Set(t, 0)
+	} else if !t.expiring {
+		t.g.Timers.Set(t, jsapi.After(state.FirstTime, age))
+	}
+	// What is planned counts here: its envelope has no due row if there was one at that time.
+	if due := t.nextAge(s, t.g.Term.Now()); due != 0 && (t.ageDue == 0 || due < t.ageDue) && t.g.Planner.Planning() {
+		t.ageDue = due // earlier: max_age was lowered
+		t.st.WriteDue(leader.DueAge, t.ageDue, 0)
+	}
+}
+
+// AgeRowDue is called when the due row for max_age of this time has come due.
+func (t *Tasks) AgeRowDue(bucket int64) {
+	if t.ageDue == bucket {
+		t.ageDue = 0
+	}
+	t.WatchAge()
+}
+
+// nextAge is for when the due row of the planned messages is, 0 if they need none.
+func (t *Tasks) nextAge(s *plan.Stream, now int64) int64 {
+	age, state := int64(t.st.Config().MaxAge), s.State()
+	if age <= 0 || state.Messages == 0 {
+		return 0
+	}
+	return max(jsapi.After(state.FirstTime, age), now+minAgeDue)
+}
+
+// Age implements publish.Ages: a message comes with the due row that brings the next leader back to it.
+func (t *Tasks) Age(s *plan.Stream, due int64) int64 {
+	if due == 0 && t.ageDue == 0 {
+		due = t.nextAge(s, t.g.Term.Now())
+		t.ageDue = due
+	}
+	if due != 0 {
+		s.Due(leader.DueAge, due, 0)
+	}
+	return due
+}
+
+// Due implements leader.Timer: the oldest message may have expired.
+func (t *Tasks) Due(now int64) {
+	switch {
+	case t.st.Gone, t.expiring:
+	case !t.runner.agesTrusted():
+		t.g.Timers.Set(t, now+untrustedWait)
+	default:
+		t.expiring = true
+		t.g.Submit(&expireOp{t: t})
+	}
+}
+
+// untrustedWait is the pause between two looks at messages past max_age while the
+// clock is not believed.
+const untrustedWait = int64(time.Second)
+
+// expireStep bounds the messages that one step of expiry removes.
+const expireStep = 1024
+
+// expireOp removes messages past max_age, a bounded step at a time.
+type expireOp struct {
+	plan.OpBase
+	t    *Tasks
+	more bool
+}
+
+// Plan implements plan.Op.
+func (o *expireOp) Plan(p *plan.Planner) uint64 {
+	s, age := o.t.st.Plan(), int64(o.t.st.Config().MaxAge)
+	if s == nil || o.t.st.Gone || age <= 0 || !o.t.runner.agesTrusted() {
+		return 0
+	}
+	n, now := 0, p.Now()
+	for ; n < expireStep; n++ {
+		st := s.State()
+		if st.Messages == 0 || jsapi.After(st.FirstTime, age) > now || !s.Remove(st.FirstSeq) {
+			break
+		}
+	}
+	o.more = n == expireStep
+	if n == 0 {
+		return s.Rests() // what would have gone is on its way out
+	}
+	return p.Tick()
+}
+
+// Done implements plan.Op.
+func (o *expireOp) Done(*plan.Planner) {
+	if o.more {
+		o.t.g.Submit(&expireOp{t: o.t})
+		return
+	}
+	o.t.expiring = false
+	o.t.WatchAge()
+}
+
+// Fail implements plan.Op.
+func (o *expireOp) Fail(bool) {}

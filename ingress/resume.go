@@ -1,0 +1,61 @@
+package ingress
+
+import (
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// resume goes on with the long work of a stream that earlier leaders left.
+func (e *engine) resume(st *stream) {
+	if !e.runner.HasUnfinished(st.Row.ID) || !e.load(st) {
+		return
+	}
+	rows := e.runner.TakeUnfinished(st.Row.ID)
+	for i := range rows {
+		if err := e.resumeWork(st, &rows[i]); err != nil {
+			e.Log.Error("long work that can not be read is left", zap.String("stream", st.Row.Name),
+				zap.Uint8("kind", rows[i].Kind), zap.Error(err))
+		}
+	}
+}
+
+func (e *engine) resumeWork(st *stream, r *SweepRow) error {
+	if r.Kind >= plan.SweepPurge && int(r.Kind) < int(plan.SweepPurge)+plan.SweepPurges {
+		c, err := plan.ParsePurgeCursor(r.Cursor)
+		if err != nil {
+			return err
+		}
+		from := &record.Request{Reply: c.Reply, Deadline: c.Deadline}
+		ac := e.srv.lateCall(st.acct, st.Row.Name, jsapi.VerbStreamPurge, from)
+		e.Submit(api.ResumePurge(ac, st.purgeEnv(), r.Kind, &c))
+		return nil
+	}
+	return st.tasks.Resume(r)
+}
+
+// look does what a due row is for.
+func (e *engine) look(r *DueRow) {
+	st := e.streams[r.Stream]
+	if st == nil || !e.load(st) {
+		return
+	}
+	switch r.Kind {
+	case leader.DueAge:
+		st.tasks.AgeRowDue(r.Bucket)
+	case leader.DueConsumer:
+		for _, c := range st.consumers {
+			if uint64(c.id) != r.Ticket {
+				continue
+			}
+			if c.dueAt == r.Bucket {
+				c.dueAt = 0
+			}
+			c.watchInactive(e)
+		}
+	}
+}
