@@ -19,15 +19,15 @@ type account struct {
 	used usageCache
 }
 
-// send sends what stays true, whoever leads when it arrives: a committed fact, or that
+// Send sends what stays true, whoever leads when it arrives: a committed fact, or that
 // something is not known. What can not be sent is logged: its receiver times out.
-func (a *account) send(subject string, header, body []byte) {
+func (a *account) Send(subject string, header, body []byte) {
 	a.post(&Outgoing{Subject: subject, Header: header, Body: body})
 }
 
-// sendFenced sends what only a leader may say. The caller has just checked that this
+// SendFenced sends what only a leader may say. The caller has just checked that this
 // node leads; the message leaves now or never.
-func (a *account) sendFenced(subject string, header, body []byte) {
+func (a *account) SendFenced(subject string, header, body []byte) {
 	a.post(&Outgoing{Subject: subject, Header: header, Body: body, Fenced: true})
 }
 
@@ -43,11 +43,21 @@ func (a *account) post(m *Outgoing) bool {
 	return err == nil
 }
 
-// noResponders tells a requester that nobody serves its subject, as a server does. The
+// NoResponders tells a requester that nobody serves its subject, as a server does. The
 // caller has just checked that this node leads.
-func (a *account) noResponders(m *Msg) {
+func (a *account) NoResponders(subject, reply string) {
 	h := jsapi.AppendStatusLine(nil, jsapi.StatusNoResponders)
-	a.sendFenced(m.Reply, jsapi.EndHeader(jsapi.AppendHeader(h, jsapi.HdrSubject, m.Subject)), nil)
+	a.SendFenced(reply, jsapi.EndHeader(jsapi.AppendHeader(h, jsapi.HdrSubject, subject)), nil)
+}
+
+// Deliver implements consumer.Sender.
+func (a *account) Deliver(inbox string, ack []byte, subject string, header, body []byte) error {
+	return a.link.Deliver(inbox, ack, subject, header, body)
+}
+
+// Interest implements consumer.Sender.
+func (a *account) Interest(subject string, since time.Time) bool {
+	return a.link.Interest(subject, since)
 }
 
 // controlSubjects are the API subjects that every node listens on, without the
@@ -122,6 +132,6 @@ func (a *account) closeLink() {
 
 // apiError answers an API request with an error.
 func (a *account) apiError(req *jsapi.Request, m *Msg, e *jsapi.Error) {
-	ac := api.Call{Req: *req, Reply: func(body []byte) { a.send(m.Reply, nil, body) }}
+	ac := api.Call{Req: *req, Reply: func(body []byte) { a.Send(m.Reply, nil, body) }}
 	ac.Error(e)
 }

@@ -55,7 +55,21 @@ func (e *engine) api(c *call) {
 	case jsapi.VerbStreamPurge:
 		e.purge(st, c, ac)
 	default:
-		e.consumerCall(st, ac)
+		e.otherCall(st, ac)
+	}
+}
+
+// otherCall answers the calls about the consumers and the leader of a stream.
+func (e *engine) otherCall(st *stream, ac *api.Call) {
+	if st.consumers.Call(ac) {
+		return
+	}
+	switch ac.Req.Verb {
+	case jsapi.VerbStreamLeaderStepdown, jsapi.VerbConsumerLeaderStepdown:
+		e.stepDown(st, ac)
+	case jsapi.VerbConsumerReset, jsapi.VerbConsumerUnpin, jsapi.VerbStreamSnapshot, jsapi.VerbStreamRestore:
+		ac.Error(jsapi.WithText(jsapi.CodeBadRequest, "this call is not supported by this version of Holdfast"))
+	default:
 	}
 }
 
@@ -90,12 +104,12 @@ func (st *stream) lookup() (*plan.Stream, *jsapi.StreamConfig) {
 
 // purgeEnv is what the purges of the stream share.
 func (st *stream) purgeEnv() api.PurgeEnv {
-	return api.PurgeEnv{Find: st.lookup, Again: st.e.Yield, Hear: st, Slots: &st.purges}
+	return api.PurgeEnv{Find: st.lookup, Again: st.e.Yield, Hear: st.consumers, Slots: &st.purges}
 }
 
 func (e *engine) view(st *stream) *api.View {
 	v := &api.View{
-		Config: st.shown.Config, Created: st.Created, State: st.Plan().Applied(), Consumers: st.shownConsumers(),
+		Config: st.shown.Config, Created: st.Created, State: st.Plan().Applied(), Consumers: st.consumers.Count(),
 		Domain: e.srv.cfg.Domain, Version: e.srv.cfg.Version, Cluster: e.srv.cluster(e.group),
 	}
 	return v
@@ -107,6 +121,15 @@ func (s *Server) cluster(group uint32) *jsapi.ClusterInfo {
 		return s.cfg.Cluster(group)
 	}
 	return &jsapi.ClusterInfo{Leader: s.cfg.Node}
+}
+
+// consumerCluster describes a consumer's group; a node alone shows none, as a
+// single JetStream server does.
+func (s *Server) consumerCluster(group uint32) *jsapi.ClusterInfo {
+	if s.cfg.Cluster == nil {
+		return nil
+	}
+	return s.cfg.Cluster(group)
 }
 
 func (e *engine) streamInfo(st *stream, ac *api.Call) {

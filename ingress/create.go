@@ -89,7 +89,7 @@ func (e *engine) goLive(st *stream) {
 		srv.rowCall(acct, &row, jsapi.VerbStreamCreate).Answer(jsapi.StreamCreateResponse{
 			Response: jsapi.NewResponse(jsapi.VerbStreamCreate), StreamInfo: info, DidCreate: true,
 		})
-		srv.advise(acct, jsapi.SubjectStreamCreated+row.Name, &jsapi.StreamActionAdvisory{
+		acct.Advise(jsapi.SubjectStreamCreated+row.Name, &jsapi.StreamActionAdvisory{
 			Event: leader.Event(jsapi.AdvisoryStreamAction), Stream: row.Name, Action: jsapi.ActionCreated,
 		})
 		e.q.push(event{kind: evRun, fn: func(e *engine) { e.settled(st) }})

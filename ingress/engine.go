@@ -9,14 +9,13 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
-	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
-	"github.com/holdfast-mq/holdfast/replication/command"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -57,31 +56,22 @@ type engine struct {
 	cancel  context.CancelFunc
 	serving chan struct{} // closed when the hub has the subscriptions of the term
 
-	// Leader changes: see handoff.go and wake.go. Only the last three belong to the goroutine of run.
+	// Leader changes: see handoff.go and wake.go. Only the last two belong to the goroutine of run.
 	woken        atomic.Bool   // no worker still counts on a pull of an earlier leader
 	transferring chan struct{} // held by the Transfer in progress
 	stepDowns    chan struct{} // one slot per step-down in progress
 	released     chan struct{} // closed when the subscriptions have ended and the workers are told
 	handoff      *handoff      // nil unless a transfer is in progress
 	lastChange   time.Time     // of the last request that must not be executed twice
-	crashed      bool          // the previous leader did not hand off
 
 	expired   time.Time     // when waiting operations were last checked for their timeout
-	blocked   bool          // something is ready, and the lease is not valid
 	muted     bool          // publishes are not taken in any more
 	quiet     chan struct{} // closed when no operation is open; nil while nobody waits
 	directory int           // where to go on with the changes of the directory
+	consumers *consumer.Scheduler
 	runner    *maintenance.Runner
 	streams   map[record.StreamID]*stream
 	byName    map[directory.Key]*stream
-	dirty     []*consumer
-	// gathered: the consumers with changes in each envelope in flight, by tick.
-	gathered map[uint64][]*consumer
-	ready    []*consumer // have something to deliver
-	// Scratch space of the calls into consumers.
-	actions []deliver.Action
-	change  command.ConsumerChange
-	ackBuf  []byte
 }
 
 // checkEvery is how often waiting operations are checked for their timeout.
@@ -93,10 +83,13 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 		Group: leader.NewGroup(srv.log.With(zap.Uint32("group", group), zap.Uint64("term", term.Number())), term, store),
 		srv:   srv, cancel: cancel, serving: make(chan struct{}), group: group, ctx: ctx, q: newQueue(srv.cfg.QueueBytes),
 		streams: make(map[record.StreamID]*stream), byName: make(map[directory.Key]*stream),
-		gathered: make(map[uint64][]*consumer),
 		released: make(chan struct{}), transferring: make(chan struct{}, 1), stepDowns: make(chan struct{}, maxStepDowns),
 	}
 	e.runner = maintenance.NewRunner(e.Group, func() bool { return srv.agesTrusted(group) })
+	e.consumers = consumer.NewScheduler(e.Group, consumer.Config{
+		Version: srv.cfg.Version, Closing: srv.closing.Load, Deliveries: &srv.counts.deliveries,
+		Cluster: func() *jsapi.ClusterInfo { return srv.consumerCluster(group) },
+	})
 	e.Post = func(f func()) { e.q.push(event{kind: evRun, fn: func(*engine) { f() }}) }
 	e.Planner = plan.New(srv.cfg.Plan, e.Clock, store, e, plan.Notify{
 		Ended:   func(r plan.Result) { e.q.push(event{kind: evEnded, result: r}) },
@@ -142,7 +135,7 @@ func (e *engine) run() error {
 		e.expire(time.Now())
 		if e.handoff == nil {
 			e.Tick()
-			e.wakeReady()
+			e.consumers.WakeReady()
 		}
 		e.Planner.Flush()
 		e.lookQuiet()
@@ -213,7 +206,7 @@ func (e *engine) refuse(st *stream, reply string) {
 	if e.Planner.Err() != nil {
 		err = jsapi.WithText(jsapi.CodeClusterNotAvail, publish.TextNotStored)
 	}
-	st.acct.send(reply, nil, jsapi.AppendPubError(nil, st.Row.Name, err))
+	st.acct.Send(reply, nil, jsapi.AppendPubError(nil, st.Row.Name, err))
 }
 
 // expire answers what has waited for too long, now and then.
@@ -244,9 +237,9 @@ func (e *engine) callTask(ac *api.Call, f func()) bool {
 // sleep is how long the loop may wait for an event.
 func (e *engine) sleep() time.Duration {
 	switch {
-	case e.blocked, e.handoff != nil:
+	case e.consumers.Blocked(), e.handoff != nil:
 		return blockedWait
-	case len(e.ready) > 0:
+	case e.consumers.Ready():
 		return 0
 	}
 	d := time.Hour
@@ -287,58 +280,31 @@ func (e *engine) stop() {
 		default: // for a term that is over
 		}
 	}
-	e.eachConsumer(func(c *consumer) { c.leave(e) })
+	for _, st := range e.streams {
+		st.consumers.Leave()
+	}
 	e.Planner.Stop()
 	e.cancel()
 	e.tasks.Wait()
 }
 
-// eachConsumer calls f for every loaded consumer, including those that are being replaced.
-func (e *engine) eachConsumer(f func(*consumer)) {
-	for _, st := range e.streams {
-		for _, c := range st.consumers {
-			for ; c != nil; c = c.before {
-				f(c)
-			}
-		}
-	}
-}
-
 // Gather implements plan.Listener.
-func (e *engine) Gather(tick uint64) {
-	n := 0
-	for ; n < len(e.dirty) && !e.Planner.Full(); n++ {
-		c := e.dirty[n]
-		e.dirty[n] = nil
-		c.dirty = false
-		if c.gather(e, tick) {
-			e.gathered[tick] = append(e.gathered[tick], c)
-		}
-	}
-	e.dirty = e.dirty[n:]
-}
+func (e *engine) Gather(tick uint64) { e.consumers.Gather(tick) }
 
 // Applied implements plan.Listener.
-func (e *engine) Applied(tick uint64) { e.eachGathered(tick, (*consumer).applied) }
+func (e *engine) Applied(tick uint64) { e.consumers.Applied(tick) }
 
 // Failed implements plan.Listener.
-func (e *engine) Failed(tick uint64) { e.eachGathered(tick, (*consumer).failed) }
-
-func (e *engine) eachGathered(tick uint64, f func(*consumer, *engine, uint64)) {
-	consumers := e.gathered[tick]
-	delete(e.gathered, tick)
-	for _, c := range consumers {
-		f(c, e, tick)
-	}
-}
+func (e *engine) Failed(tick uint64) { e.consumers.Failed(tick) }
 
 // Rebuilt implements plan.Listener.
 func (e *engine) Rebuilt() {
 	for _, st := range e.streams {
-		clear(st.hushed)
+		st.consumers.Unhush()
 		if st.loaded && st.ChangedAt > e.Planner.AppliedTick() {
 			st.ChangedAt = 0
-			st.restore()
+			st.use(st.shown)
+			st.consumers.Restore()
 		}
 	}
 }
@@ -346,13 +312,13 @@ func (e *engine) Rebuilt() {
 // Stored implements plan.Listener.
 func (e *engine) Stored(s *plan.Stream) {
 	if st := e.streams[s.ID]; st != nil {
-		st.stored(e, s)
+		st.stored(s)
 	}
 }
 
 // Removed implements plan.Listener.
 func (e *engine) Removed(s *plan.Stream, seq uint64, subject string) {
 	if st := e.streams[s.ID]; st != nil {
-		st.removed(e, seq, subject)
+		st.consumers.Removed(seq, subject)
 	}
 }

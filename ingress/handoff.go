@@ -117,7 +117,7 @@ func (e *engine) checkDrained() {
 	if h == nil || h.drained == nil || time.Since(e.lastChange) < routeGrace {
 		return
 	}
-	if e.Planner.Held() == 0 && len(e.dirty) == 0 && len(e.gathered) == 0 {
+	if e.Planner.Held() == 0 && e.consumers.Committed() {
 		close(h.drained)
 		h.drained = nil
 	}
@@ -144,15 +144,14 @@ func (o openPulls) add(a *account, reply string, q *jsapi.NextRequest) {
 // takePulls ends the consumers of the term without telling their workers yet.
 func (e *engine) takePulls() openPulls {
 	pulls := make(openPulls)
-	e.eachConsumer(func(c *consumer) {
-		a := c.st.acct
-		c.m.EachWaiting(func(reply string, left jsapi.NextRequest) { pulls.add(a, reply, &left) })
-		for _, act := range c.m.LeadershipChange(nil) { // includes requests whose deliveries were never sent
-			if _, listed := pulls[inboxes.Inbox{Account: a.Name, Subject: act.To}]; !listed {
-				pulls.add(a, act.To, &jsapi.NextRequest{Heartbeat: time.Second})
+	for _, st := range e.streams {
+		a := st.acct
+		st.consumers.TakePulls(func(reply string, left jsapi.NextRequest) { pulls.add(a, reply, &left) }, func(reply string) {
+			if _, listed := pulls[inboxes.Inbox{Account: a.Name, Subject: reply}]; !listed {
+				pulls.add(a, reply, &jsapi.NextRequest{Heartbeat: time.Second})
 			}
-		}
-	})
+		})
+	}
 	return pulls
 }
 

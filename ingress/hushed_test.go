@@ -25,8 +25,8 @@ func TestRollupsInOneEnvelopeLeaveNothing(t *testing.T) {
 			t.Fatalf("%d messages up to %d, want the last of 100", st.Msgs, st.LastSeq)
 		}
 		defer n.stall()()
-		if st := n.srv.engine(1).byName[directory.Key{Account: "A", Name: "S"}]; len(st.hushed) != 0 {
-			t.Errorf("%d notes are left", len(st.hushed))
+		if st := n.srv.engine(1).byName[directory.Key{Account: "A", Name: "S"}]; st.consumers.Hushed() != 0 {
+			t.Errorf("%d notes are left", st.consumers.Hushed())
 		}
 	})
 }

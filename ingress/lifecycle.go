@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -48,7 +49,7 @@ func (s *Server) absent(ac *api.Call) {
 	case jsapi.VerbConsumerReset:
 		return // like the real server: no answer about a consumer that is not there
 	case jsapi.VerbConsumerCreate, jsapi.VerbConsumerDurableCreate:
-		if _, bad := decodeConsumer(ac); bad != nil {
+		if _, bad := consumer.DecodeCreate(ac); bad != nil {
 			ac.Error(bad)
 			return
 		}
@@ -61,7 +62,7 @@ func (s *Server) absent(ac *api.Call) {
 func (s *Server) apiCall(c *call) *api.Call {
 	return &api.Call{Req: c.req, Header: c.msg.Header, Body: c.msg.Data, Reply: func(body []byte) {
 		s.stats.total.Add(1)
-		c.acct.send(c.msg.Reply, nil, body)
+		c.acct.Send(c.msg.Reply, nil, body)
 	}, Failed: func() { s.stats.errors.Add(1) }}
 }
 
@@ -73,9 +74,9 @@ func (s *Server) fencedCall(c *call, leads func() error) *api.Call {
 	ac.Reply = func(body []byte) {
 		s.stats.total.Add(1)
 		if ac.Fence != nil {
-			c.acct.sendFenced(c.msg.Reply, nil, body)
+			c.acct.SendFenced(c.msg.Reply, nil, body)
 		} else {
-			c.acct.send(c.msg.Reply, nil, body)
+			c.acct.Send(c.msg.Reply, nil, body)
 		}
 	}
 	return ac

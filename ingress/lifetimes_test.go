@@ -502,9 +502,9 @@ func (l *lifetimes) end() {
 		l.t.Errorf("%d bytes are held for nothing", held)
 	}
 	// The timers are those of the scan of due rows, of the consumer, and of the stream's.
-	if len(e.streams) != 1 || len(e.byName) != 1 || len(e.gathered) != 0 || e.Timers.Len() > 3 {
-		l.t.Errorf("%d streams, %d names, %d envelopes and %d timers are kept",
-			len(e.streams), len(e.byName), len(e.gathered), e.Timers.Len())
+	if len(e.streams) != 1 || len(e.byName) != 1 || !e.consumers.Committed() || e.Timers.Len() > 3 {
+		l.t.Errorf("%d streams, %d names and %d timers are kept; all committed: %v",
+			len(e.streams), len(e.byName), e.Timers.Len(), e.consumers.Committed())
 	}
 	for inbox, what := range l.calls {
 		if got := n.hub.link.to(inbox); len(got) > 1 {

@@ -62,8 +62,8 @@ func (e *engine) finishDelete(st *stream) {
 	}
 	st.busy = true
 	st.unsubscribe()
-	st.lastNames = st.consumerNames()
-	st.end()
+	st.lastNames = st.consumers.Names()
+	st.consumers.End()
 	e.Submit(&deleteOp{st: st})
 }
 
@@ -116,12 +116,12 @@ func (e *engine) removeRow(st *stream) {
 			ac.Answer(jsapi.SuccessResponse{Response: jsapi.NewResponse(jsapi.VerbStreamDelete), Success: true})
 		}
 		for _, name := range names {
-			srv.advise(st.acct, jsapi.SubjectConsumerDeleted+row.Name+"."+name, &jsapi.ConsumerActionAdvisory{
+			st.acct.Advise(jsapi.SubjectConsumerDeleted+row.Name+"."+name, &jsapi.ConsumerActionAdvisory{
 				Event: leader.Event(jsapi.AdvisoryConsumerAction), Stream: row.Name, Consumer: name,
 				Action: jsapi.ActionDeleted,
 			})
 		}
-		srv.advise(st.acct, jsapi.SubjectStreamDeleted+row.Name, &jsapi.StreamActionAdvisory{
+		st.acct.Advise(jsapi.SubjectStreamDeleted+row.Name, &jsapi.StreamActionAdvisory{
 			Event: leader.Event(jsapi.AdvisoryStreamAction), Stream: row.Name, Action: jsapi.ActionDeleted,
 		})
 	})

@@ -48,14 +48,6 @@ func (e *engine) look(r *DueRow) {
 	case leader.DueAge:
 		st.tasks.AgeRowDue(r.Bucket)
 	case leader.DueConsumer:
-		for _, c := range st.consumers {
-			if uint64(c.id) != r.Ticket {
-				continue
-			}
-			if c.dueAt == r.Bucket {
-				c.dueAt = 0
-			}
-			c.watchInactive(e)
-		}
+		st.consumers.InactiveRowDue(r)
 	}
 }

@@ -298,7 +298,7 @@ func (s *Server) unplanned(ev *event) {
 
 func (s *Server) tellLost(p *lost) {
 	e := jsapi.WithText(jsapi.CodeClusterNotAvail, publish.TextUnknown)
-	p.acct.send(p.reply, nil, jsapi.AppendPubError(nil, p.stream, e))
+	p.acct.Send(p.reply, nil, jsapi.AppendPubError(nil, p.stream, e))
 }
 
 // overloaded answers a publish that found the group's queue full. Without a valid lease
@@ -311,5 +311,5 @@ func (s *Server) overloaded(term Term, ev *event) {
 	}
 	st := ev.stream
 	e := jsapi.NewError(jsapi.CodeStreamTooManyRequests)
-	st.acct.send(ev.msg.Reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), jsapi.AppendPubError(nil, st.name, e))
+	st.acct.Send(ev.msg.Reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), jsapi.AppendPubError(nil, st.name, e))
 }

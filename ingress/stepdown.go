@@ -25,7 +25,7 @@ func (e *engine) stepDown(st *stream, ac *api.Call) {
 		ac.Error(bad)
 		return
 	}
-	if c := st.consumers[ac.Req.Consumer]; ac.Req.Consumer != "" && (c == nil || c.shown == nil) {
+	if ac.Req.Consumer != "" && !st.consumers.Has(ac.Req.Consumer) {
 		ac.Error(jsapi.NewError(jsapi.CodeConsumerNotFound))
 		return
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
-	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -35,14 +35,9 @@ type stream struct {
 	loaded bool
 	// shown is the description that is applied.
 	shown     *plan.StreamDescription
-	consumers map[string]*consumer
-	match     matcher
-	seenLast  uint64 // messages up to it were shown to the consumers
+	consumers *consumer.Set
 	tasks     *maintenance.Tasks
 	purges    api.Slots // the purges that are under way
-	// hushed are messages that a purge or rollup removes: no advisory tells of those that
-	// were delivered.
-	hushed map[uint64]struct{}
 }
 
 // load reads description and consumers; false if the stream can not be served.
@@ -68,8 +63,7 @@ func (e *engine) load(st *stream) bool {
 	}
 	st.use(d)
 	st.shown = d
-	st.seenLast = s.Applied().LastSeq
-	if err := e.loadConsumers(st); err != nil {
+	if err := st.consumers.Load(); err != nil {
 		e.Planner.Fatal(err)
 		return false
 	}
@@ -84,7 +78,7 @@ func (st *stream) use(d *plan.StreamDescription) {
 	levels, _ := jsapi.StreamAckLevels(d.Config) // judged when the stream was created
 	st.Target = publish.Target{
 		ID: st.Row.ID, Config: d.Config, Levels: levels,
-		Domain: st.e.srv.cfg.Domain, Floor: st.e.srv.cfg.MinAck, Full: st.e.srv.cfg.Full, Hear: st, Ages: st.tasks,
+		Domain: st.e.srv.cfg.Domain, Floor: st.e.srv.cfg.MinAck, Full: st.e.srv.cfg.Full, Hear: st.consumers, Ages: st.tasks,
 	}
 }
 
@@ -99,7 +93,7 @@ type replier struct {
 // Reply implements publish.Replier.
 func (r replier) Reply(subject string, header, body []byte) {
 	r.e.srv.counts.answers.Add(1)
-	r.acct.send(subject, header, body)
+	r.acct.Send(subject, header, body)
 }
 
 // Provisional implements publish.Replier.
@@ -190,42 +184,13 @@ func (st *stream) unsubscribe() {
 }
 
 // stored tells the consumers of new applied messages, or of a first sequence that moved.
-func (st *stream) stored(e *engine, s *plan.Stream) {
+func (st *stream) stored(s *plan.Stream) {
 	if !st.loaded {
 		return
 	}
-	st.show(e, s)
+	st.consumers.Show(s)
 	st.tasks.Watch(s)
 	if s.TakeDead() {
 		st.tasks.Sweep(plan.SweepCursor{})
 	}
-}
-
-// show tells the consumers of the applied messages that they were not told of.
-func (st *stream) show(e *engine, s *plan.Stream) {
-	last := s.Applied().LastSeq
-	if len(st.consumers) == 0 {
-		st.seenLast = last
-	}
-	for seq := st.seenLast + 1; seq <= last; seq++ {
-		m := s.Get(seq)
-		if m == nil {
-			continue
-		}
-		st.match.each(m.Subject, func(c *consumer) { c.stored(e, seq) })
-	}
-	st.seenLast = max(st.seenLast, last)
-}
-
-func (st *stream) removed(e *engine, seq uint64, subject string) {
-	_, hushed := st.hushed[seq]
-	delete(st.hushed, seq)
-	if !st.loaded || seq > st.seenLast {
-		return
-	}
-	reason := deliver.ReasonDeleted
-	if hushed {
-		reason = ""
-	}
-	st.match.each(subject, func(c *consumer) { c.removed(e, seq, subject, reason) })
 }

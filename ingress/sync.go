@@ -51,9 +51,9 @@ func (e *engine) takeRow(key directory.Key, row *record.StreamRow, there bool) {
 	if st == nil {
 		st = &stream{
 			Stream: leader.Stream{Group: e.Group, Row: *row}, e: e, name: row.Name, acct: e.srv.account(row.Account),
-			subs: make(map[string]func()), consumers: make(map[string]*consumer),
+			subs: make(map[string]func()),
 		}
-		st.tasks = e.runner.NewTasks(&st.Stream)
+		st.consumers, st.tasks = e.consumers.NewSet(&st.Stream, st.acct), e.runner.NewTasks(&st.Stream)
 		e.streams[row.ID] = st
 		e.byName[key] = st
 	}
@@ -67,7 +67,7 @@ func (e *engine) drop(st *stream) {
 	st.Gone = true
 	st.unsubscribe()
 	st.tasks.Stop()
-	st.end()
+	st.consumers.End()
 	delete(e.streams, st.Row.ID)
 	if e.byName[directory.Key{Account: st.Row.Account, Name: st.Row.Name}] == st {
 		delete(e.byName, directory.Key{Account: st.Row.Account, Name: st.Row.Name})

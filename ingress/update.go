@@ -21,7 +21,7 @@ import (
 func (e *engine) updateStream(st *stream, c *call, ac *api.Call) {
 	cfg, bad := api.PrepareUpdate(ac, st.Config(), e.srv.streamEnv(e.group))
 	if bad == nil {
-		bad = jsapi.CheckConsumerLimits(st.Config(), cfg, st.configs(nil))
+		bad = jsapi.CheckConsumerLimits(st.Config(), cfg, st.consumers.Configs())
 	}
 	switch {
 	case bad != nil:
@@ -224,7 +224,7 @@ func (e *engine) releaseUpdate(st *stream, row record.StreamRow, ac *api.Call, i
 func (s *Server) updated(a *account, ac *api.Call, info *jsapi.StreamInfo) {
 	ac.Answer(jsapi.StreamUpdateResponse{Response: jsapi.NewResponse(ac.Req.Verb), StreamInfo: info})
 	name := info.Config.Name
-	s.advise(a, jsapi.SubjectStreamUpdated+name, &jsapi.StreamActionAdvisory{
+	a.Advise(jsapi.SubjectStreamUpdated+name, &jsapi.StreamActionAdvisory{
 		Event: leader.Event(jsapi.AdvisoryStreamAction), Stream: name, Action: jsapi.ActionModified,
 	})
 }

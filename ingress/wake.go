@@ -25,11 +25,11 @@ const (
 // endPulls tells a worker that the requests it counts on are gone, so that it pulls again.
 func (s *Server) endPulls(in inboxes.Inbox, p inboxes.Pull) {
 	a := s.account(in.Account)
-	a.send(in.Subject, jsapi.AppendPendingStatus(nil, jsapi.StatusLeadershipChange, p.Batch, p.Bytes), nil)
+	a.Send(in.Subject, jsapi.AppendPendingStatus(nil, jsapi.StatusLeadershipChange, p.Batch, p.Bytes), nil)
 	if p.Heartbeat {
 		// nats.js subtracts the pending counts of a 409 but pulls again only at the next other status. A timeout
 		// without counts changes nothing for clients that have pulled already.
-		a.send(in.Subject, jsapi.AppendStatus(nil, jsapi.StatusRequestTimeout), nil)
+		a.Send(in.Subject, jsapi.AppendStatus(nil, jsapi.StatusRequestTimeout), nil)
 	}
 }
 
@@ -123,30 +123,10 @@ func (e *engine) wakeReachable(workers []inboxes.Worker, woken *sync.Map) []inbo
 	})
 }
 
-// extendWindows applies extendWindow to the consumers loaded so far; later ones get it when they are loaded.
+// extendWindows extends max_ack_pending of the consumers loaded so far; later ones get it when they are loaded.
 func (e *engine) extendWindows() {
-	e.crashed = e.srv.streamEnv(e.group).MaxVoters > 1
+	e.consumers.Crashed = e.srv.streamEnv(e.group).MaxVoters > 1
 	for _, st := range e.streams {
-		for _, c := range st.consumers {
-			c.extendWindow(e)
-		}
+		st.consumers.ExtendWindows()
 	}
-}
-
-// extendWindow keeps busy workers running after a leader crash. Acks sent while the group had no leader are lost, and
-// their messages would fill max_ack_pending until the ack wait is over. So the messages inherited from the crashed
-// leader do not count for that long. A limit below the default was chosen to bound concurrency and stays strict.
-func (c *consumer) extendWindow(e *engine) {
-	left := c.cfg.AckWait - time.Since(e.Began)
-	if !e.crashed || c.inherited == 0 || c.gone || c.cfg.MaxAckPending < jsapi.DefaultMaxAckPending || left <= 0 {
-		return
-	}
-	resize := func(extra int) {
-		c.extraWindow = extra
-		if !c.gone && !c.st.Gone {
-			c.use(e.Planner, c.cfg)
-		}
-	}
-	resize(c.inherited)
-	e.Later(left, func() { resize(0) })
 }

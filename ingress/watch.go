@@ -67,13 +67,13 @@ func (s *Server) watchPull(a *account, prefix string, m *Msg) {
 	}
 	stream, consumer, _ := strings.Cut(strings.TrimPrefix(m.Subject, prefix+nextPrefix), ".")
 	if consumer == "" || strings.Contains(consumer, ".") {
-		a.noResponders(m)
+		a.NoResponders(m.Subject, m.Reply)
 		return
 	}
 	lost := !s.leaderSubscribes(directory.Key{Account: a.Name, Name: stream})
 	known := s.notePull(a, stream, m, lost)
 	if lost {
-		a.noResponders(m)
+		a.NoResponders(m.Subject, m.Reply)
 		return
 	}
 	if known || s.cfg.ReadIndex == nil {

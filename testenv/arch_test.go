@@ -61,6 +61,13 @@ var ourImports = []importRow{
 	{pkg: "ingress/publish", may: ingressPart},
 	{pkg: "ingress/deliver", may: ingressPart},
 	{pkg: "ingress/api", may: ingressPart},
+	{pkg: "ingress/internal/subjecttree"},
+	{pkg: "ingress/internal/directory", may: []string{"ingress/internal/subjecttree", "ingress/jsapi", "storage/record"}},
+	{pkg: "ingress/internal/leader", may: engineShared},
+	{pkg: "ingress/internal/maintenance", may: append([]string{"ingress/internal/leader"}, engineShared...)},
+	{pkg: "ingress/internal/consumer", may: append([]string{
+		"ingress/internal/leader", "ingress/internal/subjecttree", "ingress/deliver", "ingress/link",
+	}, engineShared...)},
 	{pkg: "ingress", may: []string{"ingress/...", "storage/record", "replication/command"}},
 	{pkg: "cmd/node/internal/secret"},
 	{pkg: "cmd/node", may: []string{"cmd/node/internal/...", "ingress/...", "replication/...", "discovery", "storage/..."}},
@@ -71,6 +78,12 @@ var ourImports = []importRow{
 
 // transportParts is what the transport may import: words, formats and what it must ask before it sends.
 var transportParts = []string{"storage/record", "replication/command", "replication/clock", "replication/lease"}
+
+// engineShared is what all parts of an engine may import. The consumer and maintenance packages never import each other.
+var engineShared = []string{
+	"ingress/jsapi", "ingress/plan", "ingress/api", "ingress/publish", "ingress/internal/quota",
+	"storage/record", "replication/command",
+}
 
 // ingressPart is what publish, deliver and api may import: never each other, they meet in ingress.
 var ingressPart = []string{

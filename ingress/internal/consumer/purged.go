@@ -1,4 +1,4 @@
-package ingress
+package consumer
 
 import (
 	"slices"
@@ -7,7 +7,7 @@ import (
 )
 
 // Hush implements api.Purged and publish.Purged.
-func (st *stream) Hush(seq uint64) {
+func (st *Set) Hush(seq uint64) {
 	if st.hushed == nil {
 		st.hushed = make(map[uint64]struct{})
 	}
@@ -16,7 +16,7 @@ func (st *stream) Hush(seq uint64) {
 
 // Purged implements api.Purged and publish.Purged. A consumer that can want nothing
 // but what was purged goes on behind it, one that wants more where the stream begins.
-func (st *stream) Purged(subject string) {
+func (st *Set) Purged(subject string) {
 	s := st.Plan()
 	if s == nil {
 		return
@@ -68,3 +68,9 @@ func (c *consumer) purgedTo(first uint64) {
 	}
 	c.after(c.st.e, nil)
 }
+
+// Hushed returns the number of messages whose removal is planned and hushed.
+func (st *Set) Hushed() int { return len(st.hushed) }
+
+// Unhush forgets them, when the plan is rebuilt.
+func (st *Set) Unhush() { clear(st.hushed) }

@@ -1,4 +1,4 @@
-package ingress
+package consumer
 
 import (
 	"time"
@@ -13,35 +13,8 @@ import (
 	"github.com/holdfast-mq/holdfast/replication/command"
 )
 
-// consumerCall answers the calls about the consumers of a stream.
-func (e *engine) consumerCall(st *stream, ac *api.Call) {
-	switch ac.Req.Verb {
-	case jsapi.VerbConsumerCreate, jsapi.VerbConsumerDurableCreate:
-		e.createConsumer(st, ac)
-	case jsapi.VerbConsumerInfo:
-		e.consumerInfo(st, ac)
-	case jsapi.VerbConsumerNames:
-		e.consumerNames(st, ac)
-	case jsapi.VerbConsumerList:
-		e.consumerList(st, ac)
-	case jsapi.VerbConsumerDelete:
-		if bad := ac.Empty(); bad != nil {
-			ac.Error(bad)
-			return
-		}
-		e.SubmitCall(&deleteConsumerOp{st: st, ac: ac}, ac)
-	case jsapi.VerbConsumerPause:
-		e.pauseConsumer(st, ac)
-	case jsapi.VerbStreamLeaderStepdown, jsapi.VerbConsumerLeaderStepdown:
-		e.stepDown(st, ac)
-	case jsapi.VerbConsumerReset, jsapi.VerbConsumerUnpin, jsapi.VerbStreamSnapshot, jsapi.VerbStreamRestore:
-		ac.Error(jsapi.WithText(jsapi.CodeBadRequest, "this call is not supported by this version of Holdfast"))
-	default:
-	}
-}
-
-// decodeConsumer reads a consumer create call and judges its form.
-func decodeConsumer(ac *api.Call) (*jsapi.CreateConsumerRequest, *jsapi.Error) {
+// DecodeCreate reads a consumer create call and judges its form.
+func DecodeCreate(ac *api.Call) (*jsapi.CreateConsumerRequest, *jsapi.Error) {
 	req := new(jsapi.CreateConsumerRequest)
 	if bad := jsapi.DecodeStrict(ac.Body, req); bad != nil {
 		return nil, bad
@@ -73,8 +46,8 @@ func unsupportedConsumer(cfg *jsapi.ConsumerConfig) *jsapi.Error {
 	return nil
 }
 
-func (e *engine) createConsumer(st *stream, ac *api.Call) {
-	req, bad := decodeConsumer(ac)
+func (e *Scheduler) createConsumer(st *Set, ac *api.Call) {
+	req, bad := DecodeCreate(ac)
 	if bad != nil {
 		ac.Error(bad)
 		return
@@ -89,7 +62,7 @@ func (e *engine) createConsumer(st *stream, ac *api.Call) {
 // createConsumerOp is CONSUMER.CREATE in all its forms.
 type createConsumerOp struct {
 	plan.OpBase
-	st        *stream
+	st        *Set
 	ac        *api.Call
 	req       *jsapi.CreateConsumerRequest
 	created   time.Time
@@ -214,7 +187,7 @@ func (o *createConsumerOp) Done(*plan.Planner) {
 		o.is.before = nil
 		o.is.after(e, nil) // it may deliver from now on
 		name := o.cfg.Name
-		e.srv.advise(st.acct, jsapi.SubjectConsumerCreated+st.Row.Name+"."+name, &jsapi.ConsumerActionAdvisory{
+		st.out.Advise(jsapi.SubjectConsumerCreated+st.Row.Name+"."+name, &jsapi.ConsumerActionAdvisory{
 			Event: leader.Event(jsapi.AdvisoryConsumerAction), Stream: st.Row.Name, Consumer: name,
 			Action: jsapi.ActionCreated,
 		})

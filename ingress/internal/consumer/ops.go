@@ -1,4 +1,4 @@
-package ingress
+package consumer
 
 import (
 	"time"
@@ -12,7 +12,7 @@ import (
 // deleteConsumerOp is CONSUMER.DELETE, or the end of an inactive consumer (no call).
 type deleteConsumerOp struct {
 	plan.OpBase
-	st *stream
+	st *Set
 	ac *api.Call
 	// idle is the consumer that nobody used for its threshold.
 	idle *consumer
@@ -49,7 +49,7 @@ func (o *deleteConsumerOp) Done(*plan.Planner) {
 	if o.c != nil {
 		e, st, name := o.st.e, o.st, o.c.cfg.Name
 		o.c.deleted(e)
-		e.srv.advise(st.acct, jsapi.SubjectConsumerDeleted+st.Row.Name+"."+name, &jsapi.ConsumerActionAdvisory{
+		st.out.Advise(jsapi.SubjectConsumerDeleted+st.Row.Name+"."+name, &jsapi.ConsumerActionAdvisory{
 			Event: leader.Event(jsapi.AdvisoryConsumerAction), Stream: st.Row.Name, Consumer: name,
 			Action: jsapi.ActionDeleted,
 		})
@@ -71,7 +71,7 @@ func (o *deleteConsumerOp) Fail(bool) {
 }
 
 // pauseConsumer is CONSUMER.PAUSE.
-func (e *engine) pauseConsumer(st *stream, ac *api.Call) {
+func (e *Scheduler) pauseConsumer(st *Set, ac *api.Call) {
 	var req jsapi.PauseRequest
 	if bad := jsapi.DecodeOptional(ac.Body, &req); bad != nil {
 		ac.Error(bad)
@@ -82,7 +82,7 @@ func (e *engine) pauseConsumer(st *stream, ac *api.Call) {
 
 type pauseOp struct {
 	plan.OpBase
-	st    *stream
+	st    *Set
 	ac    *api.Call
 	until time.Time
 	// What Plan decided; c is nil if there is no such consumer.
@@ -135,8 +135,8 @@ func (o *pauseOp) Done(*plan.Planner) {
 
 // advisePause tells that the consumer was paused or goes on.
 func (c *consumer) advisePause(until time.Time, paused bool) {
-	srv, st := c.st.e.srv, c.st
-	srv.advise(st.acct, jsapi.SubjectConsumerPause+st.Row.Name+"."+c.cfg.Name, &jsapi.ConsumerPauseAdvisory{
+	st := c.st
+	st.out.Advise(jsapi.SubjectConsumerPause+st.Row.Name+"."+c.cfg.Name, &jsapi.ConsumerPauseAdvisory{
 		Event: leader.Event(jsapi.AdvisoryConsumerPause), Stream: st.Row.Name, Consumer: c.cfg.Name,
 		Paused: paused, PauseUntil: until,
 	})

@@ -1,16 +1,12 @@
-package ingress
+package consumer
 
 import (
 	"errors"
-	"maps"
 	"math"
-	"slices"
-	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -21,7 +17,7 @@ import (
 
 // consumer binds a state machine of package deliver to its engine.
 type consumer struct {
-	st *stream
+	st *Set
 	id record.ConsumerID
 	// cfg is the configuration as planned; shown the one that is applied, nil until
 	// the consumer itself is: before that it delivers nothing and no answer shows it.
@@ -32,8 +28,8 @@ type consumer struct {
 	before   *consumer
 	m        *deliver.Consumer
 	settling []uint64 // to be removed from the stream with the next change
-	dirty    bool     // in engine.dirty
-	queued   bool     // in engine.ready
+	dirty    bool     // in Scheduler.dirty
+	queued   bool     // in Scheduler.ready
 	gone     bool     // its removal is planned, or done
 	used     bool     // since it was found inactive
 	dueAt    int64    // time of a due row that this engine wrote
@@ -70,18 +66,12 @@ func (c *consumer) inactive() time.Duration {
 	return c.cfg.InactiveThreshold
 }
 
-// interest implements deliver.Interest.
-func (st *stream) interest(reply string, since int64) bool {
-	age := time.Duration(st.e.Clock.Now() - since)
-	return st.acct.link.Interest(reply, time.Now().Add(-age))
-}
-
 // minInactiveDue bounds how often a consumer's due row is written anew.
 const minInactiveDue = int64(time.Minute)
 
 // watchInactive keeps a due row behind the inactivity of a consumer, so that the
 // next leader comes back to one that nobody touches.
-func (c *consumer) watchInactive(e *engine) {
+func (c *consumer) watchInactive(e *Scheduler) {
 	d := c.inactive()
 	due := jsapi.After(e.Clock.Now(), max(int64(d), minInactiveDue))
 	if d <= 0 || c.gone || c.dueAt != 0 && c.dueAt <= due { // later: the threshold was lowered
@@ -101,7 +91,7 @@ func (c *consumer) Due(now int64) {
 // sync tells the machine of the stream's first sequence, if that moved. It is told
 // when the consumer has something to do, not when the sequence moves: that would
 // cost a step for every consumer of the stream.
-func (c *consumer) sync(e *engine) {
+func (c *consumer) sync(e *Scheduler) {
 	s := c.st.Plan()
 	if s != nil && c.unsure {
 		c.unsure = false
@@ -119,8 +109,8 @@ func (c *consumer) sync(e *engine) {
 }
 
 // recount counts what the consumer has still to deliver.
-func (c *consumer) recount(e *engine) {
-	c.st.show(e, c.st.Plan())
+func (c *consumer) recount(e *Scheduler) {
+	c.st.Show(c.st.Plan())
 	cur := c.m.Info(e.Clock.Now()).State
 	c.m.SetNumPending(c.st.numPending(&cur, c.cfg.Filters()))
 }
@@ -135,25 +125,6 @@ func (c *consumer) use(p *plan.Planner, cfg *jsapi.ConsumerConfig) {
 		c.recount(st.e)
 	}
 	c.after(st.e, nil)
-}
-
-// restore takes back what was planned and not applied: everything is planned again.
-func (st *stream) restore() {
-	e := st.e
-	st.use(st.shown)
-	for _, c := range slices.Collect(maps.Values(st.consumers)) {
-		for c != nil && c.shown == nil {
-			c = c.forget()
-		}
-		if c == nil {
-			continue
-		}
-		c.gone = false
-		if c.cfg != c.shown {
-			c.use(e.Planner, c.shown)
-		}
-		c.after(e, nil)
-	}
 }
 
 // forget takes a consumer that was never applied out of its stream. It returns the one
@@ -172,7 +143,7 @@ func (c *consumer) forget() *consumer {
 }
 
 // after carries out the actions of a call and notes what the machine wants next.
-func (c *consumer) after(e *engine, actions []deliver.Action) {
+func (c *consumer) after(e *Scheduler, actions []deliver.Action) {
 	if actions != nil {
 		e.actions = nil // an action may lead to others; these are still being read
 		c.act(e, actions)
@@ -195,34 +166,15 @@ func (c *consumer) after(e *engine, actions []deliver.Action) {
 }
 
 // enqueue lines the consumer up for a turn if it has something to deliver, and may.
-func (c *consumer) enqueue(e *engine) {
+func (c *consumer) enqueue(e *Scheduler) {
 	if c.m.Ready() && !c.queued && c.shown != nil {
 		c.queued = true
 		e.ready = append(e.ready, c)
 	}
 }
 
-// wakeReady gives every consumer that is ready one turn. Without a valid lease
-// nothing may be delivered, so nothing is booked as delivered.
-func (e *engine) wakeReady() {
-	e.blocked = len(e.ready) > 0 && e.Term.Check() != nil
-	if e.blocked {
-		return
-	}
-	turn := e.ready
-	e.ready = nil
-	for _, c := range turn {
-		c.queued = false
-		if c.gone || c.st.Gone {
-			continue
-		}
-		c.sync(e)
-		c.after(e, c.m.Wake(e.actions[:0], e.Clock.Now()))
-	}
-}
-
-func (c *consumer) act(e *engine, actions []deliver.Action) {
-	a := c.st.acct
+func (c *consumer) act(e *Scheduler, actions []deliver.Action) {
+	a := c.st.out
 	for i := range actions {
 		act := &actions[i]
 		switch act.Kind {
@@ -230,22 +182,22 @@ func (c *consumer) act(e *engine, actions []deliver.Action) {
 			c.deliver(e, act)
 		case deliver.ActStatus:
 			if e.Term.Check() == nil {
-				a.sendFenced(act.To, act.Header, nil)
+				a.SendFenced(act.To, act.Header, nil)
 			}
 		case deliver.ActReply:
-			a.send(act.To, nil, nil)
+			a.Send(act.To, nil, nil)
 		case deliver.ActSettle:
 			c.settling = append(c.settling, act.Seq)
 		case deliver.ActExpire:
 			c.used = false
 			e.Submit(&deleteConsumerOp{st: c.st, idle: c})
 		default:
-			c.advise(e, act)
+			c.advise(act)
 		}
 	}
 }
 
-func (c *consumer) deliver(e *engine, act *deliver.Action) {
+func (c *consumer) deliver(e *Scheduler, act *deliver.Action) {
 	if e.Term.Check() != nil { // the lease may be valid again before the term is over
 		c.m.Unsent(act, e.Clock.Now())
 		return
@@ -257,8 +209,8 @@ func (c *consumer) deliver(e *engine, act *deliver.Action) {
 	if c.cfg.HeadersOnly {
 		header, body = deliver.AppendHeadersOnly(nil, m), nil
 	}
-	e.srv.counts.deliveries.Add(1)
-	if err := c.st.acct.link.Deliver(act.To, e.ackBuf, m.Subject, header, body); err != nil {
+	e.cfg.Deliveries.Add(1)
+	if err := c.st.out.Deliver(act.To, e.ackBuf, m.Subject, header, body); err != nil {
 		if errors.Is(err, link.ErrDown) || errors.Is(err, link.ErrOverflow) { // which the link tells of
 			c.m.Unsent(act, e.Clock.Now())
 			return
@@ -269,7 +221,7 @@ func (c *consumer) deliver(e *engine, act *deliver.Action) {
 }
 
 // take writes what changed into the envelope of tick and has its fate told.
-func (c *consumer) take(e *engine, tick uint64) {
+func (c *consumer) take(e *Scheduler, tick uint64) {
 	if c.gather(e, tick) {
 		e.gathered[tick] = append(e.gathered[tick], c)
 	}
@@ -277,7 +229,7 @@ func (c *consumer) take(e *engine, tick uint64) {
 
 // gather writes what changed into the envelope of tick; false if nothing did. Nothing is
 // written behind the removal of the consumer or of its stream: nobody would remove it.
-func (c *consumer) gather(e *engine, tick uint64) bool {
+func (c *consumer) gather(e *Scheduler, tick uint64) bool {
 	if c.gone || c.st.Gone {
 		return false
 	}
@@ -296,85 +248,24 @@ func (c *consumer) gather(e *engine, tick uint64) bool {
 	return true
 }
 
-func (c *consumer) applied(e *engine, tick uint64) {
+func (c *consumer) applied(e *Scheduler, tick uint64) {
 	if c.st.Gone {
 		return // its messages can not be read any more
 	}
 	c.after(e, c.m.Applied(e.actions[:0], tick, e.Clock.Now()))
 }
 
-func (c *consumer) failed(e *engine, tick uint64) { c.after(e, c.m.Failed(e.actions[:0], tick)) }
+func (c *consumer) failed(e *Scheduler, tick uint64) { c.after(e, c.m.Failed(e.actions[:0], tick)) }
 
-func (c *consumer) stored(e *engine, seq uint64) {
+func (c *consumer) stored(e *Scheduler, seq uint64) {
 	c.m.Stored(seq, true)
 	c.enqueue(e)
 }
 
-func (c *consumer) removed(e *engine, seq uint64, subject, reason string) {
+func (c *consumer) removed(e *Scheduler, seq uint64, subject, reason string) {
 	if c.st.Gone {
 		return // its messages can not be read any more
 	}
 	c.unsure = c.unsure || c.m.InHistory(seq)
 	c.after(e, c.m.Removed(e.actions[:0], seq, subject, reason, e.Clock.Now()))
-}
-
-// next handles a pull request.
-func (e *engine) next(ev *event) {
-	st, m := ev.stream, ev.msg
-	e.srv.counts.pulls.Add(1)
-	// Without a lease, too: it waits, and is told of the end of the term.
-	if m.Reply == "" || st.Gone || !e.load(st) {
-		return
-	}
-	q, err := jsapi.ParseNextRequest(m.Data)
-	e.received(st.acct, m.Reply, &q)
-	name := m.Subject[strings.LastIndexByte(m.Subject, '.')+1:]
-	c := st.consumers[name]
-	if c == nil || c.gone {
-		if e.Term.Check() == nil {
-			st.acct.noResponders(m)
-		}
-		return
-	}
-	if v, _ := jsapi.HeaderGet(m.Header, jsapi.HdrRequiredLevel); !jsapi.APILevelSupported(v, api.Level) {
-		st.acct.send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusRequiredLevel), nil) // whoever leads says so
-		return
-	}
-	c.used = true
-	c.sync(e)
-	c.after(e, c.m.Pull(e.actions[:0], &q, err, m.Reply, e.Clock.Now()))
-}
-
-// older says that a delivery is of an earlier stream of the same name: its sequence is that
-// of another message here, which the worker that now acknowledges it has never seen. If that
-// stream was in another group, whose clock was ahead, its last deliveries pass for ones of this.
-func (st *stream) older(tok *jsapi.AckReply) bool {
-	return tok.Timestamp != 0 && tok.Timestamp < st.Created.UnixNano()
-}
-
-// ack handles an acknowledgement.
-func (e *engine) ack(ev *event) {
-	st, m := ev.stream, ev.msg
-	e.srv.counts.acks.Add(1)
-	// Without a lease, too: an ack is a fact, and its answer waits for the commit.
-	if st.Gone || !e.load(st) {
-		return // not acknowledged: the client asks again, or the message comes again
-	}
-	tok, ok := jsapi.ParseAckReply(m.Subject)
-	if !ok {
-		if e.Term.Check() == nil {
-			st.acct.noResponders(m)
-		}
-		return
-	}
-	c := st.consumers[tok.Consumer]
-	if c == nil || c.gone || c.cfg.AckPolicy == jsapi.AckNone || st.older(&tok) {
-		if e.Term.Check() == nil {
-			st.acct.noResponders(m)
-		}
-		return
-	}
-	c.used = true
-	c.sync(e)
-	c.after(e, c.m.Ack(e.actions[:0], &tok, m.Data, m.Reply, e.Clock.Now()))
 }

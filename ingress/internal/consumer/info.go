@@ -1,4 +1,4 @@
-package ingress
+package consumer
 
 import (
 	"cmp"
@@ -10,17 +10,17 @@ import (
 )
 
 // info builds ConsumerInfo.
-func (c *consumer) info(e *engine) *jsapi.ConsumerInfo {
+func (c *consumer) info(e *Scheduler) *jsapi.ConsumerInfo {
 	c.sync(e)
 	in := c.m.Info(e.Term.Now())
 	out := &jsapi.ConsumerInfo{
 		Stream: c.st.Row.Name, Name: c.cfg.Name, Created: c.created,
-		Config:        c.public().WithDynamicMetadata(e.srv.cfg.Version, api.Level),
+		Config:        c.public().WithDynamicMetadata(e.cfg.Version, api.Level),
 		Delivered:     sequence(in.State.DeliveredConsumer, in.State.DeliveredStream, in.State.DeliveredTime),
 		AckFloor:      sequence(in.State.AckFloorConsumer, in.State.AckFloorStream, in.State.AckTime),
 		NumAckPending: in.NumAckPending, NumRedelivered: in.NumRedelivered, NumWaiting: in.NumWaiting,
 		NumPending: in.NumPending, Paused: in.Paused, PauseRemaining: in.PauseRemaining,
-		Cluster: e.srv.consumerCluster(e.group), TimeStamp: e.Wall(),
+		Cluster: e.cfg.Cluster(), TimeStamp: e.Wall(),
 	}
 	return out
 }
@@ -35,15 +35,6 @@ func (c *consumer) public() *jsapi.ConsumerConfig {
 	return &cfg
 }
 
-// consumerCluster describes a consumer's group; a node alone shows none, as a
-// single JetStream server does.
-func (s *Server) consumerCluster(group uint32) *jsapi.ClusterInfo {
-	if s.cfg.Cluster == nil {
-		return nil
-	}
-	return s.cfg.Cluster(group)
-}
-
 func sequence(consumer, stream uint64, at int64) jsapi.SequenceInfo {
 	out := jsapi.SequenceInfo{Consumer: consumer, Stream: stream}
 	if at != 0 {
@@ -54,7 +45,7 @@ func sequence(consumer, stream uint64, at int64) jsapi.SequenceInfo {
 }
 
 // lookupConsumer returns the consumer that a call names, or answers 10014.
-func (st *stream) lookupConsumer(ac *api.Call) *consumer {
+func (st *Set) lookupConsumer(ac *api.Call) *consumer {
 	c := st.consumers[ac.Req.Consumer]
 	if c == nil || c.shown == nil {
 		ac.Error(jsapi.NewError(jsapi.CodeConsumerNotFound))
@@ -63,7 +54,7 @@ func (st *stream) lookupConsumer(ac *api.Call) *consumer {
 	return c
 }
 
-func (e *engine) consumerInfo(st *stream, ac *api.Call) {
+func (e *Scheduler) consumerInfo(st *Set, ac *api.Call) {
 	if bad := ac.Empty(); bad != nil {
 		ac.Error(bad)
 		return
@@ -74,7 +65,7 @@ func (e *engine) consumerInfo(st *stream, ac *api.Call) {
 }
 
 // sorted returns the consumers that lists show, by name.
-func (st *stream) sorted() []*consumer {
+func (st *Set) sorted() []*consumer {
 	var out []*consumer
 	for _, c := range st.consumers {
 		if c.shown != nil && !c.shown.Direct {
@@ -85,7 +76,7 @@ func (st *stream) sorted() []*consumer {
 	return out
 }
 
-func (e *engine) consumerNames(st *stream, ac *api.Call) {
+func (e *Scheduler) consumerNames(st *Set, ac *api.Call) {
 	var req jsapi.PagedRequest
 	if bad := jsapi.DecodeOptional(ac.Body, &req); bad != nil {
 		ac.Error(bad)
@@ -100,7 +91,7 @@ func (e *engine) consumerNames(st *stream, ac *api.Call) {
 	ac.Answer(jsapi.ConsumerNamesResponse{Response: jsapi.NewResponse(ac.Req.Verb), Paged: page, Consumers: names})
 }
 
-func (e *engine) consumerList(st *stream, ac *api.Call) {
+func (e *Scheduler) consumerList(st *Set, ac *api.Call) {
 	var req jsapi.PagedRequest
 	if bad := jsapi.DecodeOptional(ac.Body, &req); bad != nil {
 		ac.Error(bad)

@@ -1,0 +1,63 @@
+package consumer
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// leave ends the consumer with the term.
+func (c *consumer) leave(e *Scheduler) {
+	status := c.m.LeadershipChange
+	if e.cfg.Closing() {
+		status = c.m.Shutdown
+	}
+	for _, act := range status(nil) {
+		if act.Kind == deliver.ActStatus {
+			c.st.out.Send(act.To, act.Header, nil)
+		}
+	}
+}
+
+// deleted ends the consumer for good.
+func (c *consumer) deleted(e *Scheduler) {
+	if c.m == nil {
+		return
+	}
+	c.gone = true
+	c.after(e, c.m.Deleted(e.actions[:0]))
+	e.Timers.Set(c, 0)
+	if c.st.consumers[c.cfg.Name] == c {
+		delete(c.st.consumers, c.cfg.Name)
+	}
+	for next := c.st.consumers[c.cfg.Name]; next != nil; next = next.before {
+		if next.before == c {
+			next.before = nil // it does not come back if the next one is forgotten
+		}
+	}
+	c.st.match.remove(c)
+}
+
+// End ends all consumers, those too whose place others are to take.
+func (st *Set) End() {
+	for _, c := range st.consumers {
+		for c != nil {
+			before := c.before
+			c.deleted(st.e)
+			c = before
+		}
+	}
+}
+
+// Leave ends the consumers with the term, and tells the waiting pulls.
+func (st *Set) Leave() { st.each(func(c *consumer) { c.leave(st.e) }) }
+
+// TakePulls ends the consumers with the term without telling their workers. It calls waiting for each open request,
+// and ended for each inbox that is owed a status, which includes requests whose deliveries were never sent.
+func (st *Set) TakePulls(waiting func(reply string, left jsapi.NextRequest), ended func(reply string)) {
+	st.each(func(c *consumer) {
+		c.m.EachWaiting(waiting)
+		for _, act := range c.m.LeadershipChange(nil) {
+			ended(act.To)
+		}
+	})
+}

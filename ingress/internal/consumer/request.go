@@ -1,0 +1,91 @@
+package consumer
+
+import (
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// Call answers an API request about the consumers of the stream. It returns false if the verb is another one.
+func (st *Set) Call(ac *api.Call) bool {
+	e := st.e
+	switch ac.Req.Verb {
+	case jsapi.VerbConsumerCreate, jsapi.VerbConsumerDurableCreate:
+		e.createConsumer(st, ac)
+	case jsapi.VerbConsumerInfo:
+		e.consumerInfo(st, ac)
+	case jsapi.VerbConsumerNames:
+		e.consumerNames(st, ac)
+	case jsapi.VerbConsumerList:
+		e.consumerList(st, ac)
+	case jsapi.VerbConsumerDelete:
+		if bad := ac.Empty(); bad != nil {
+			ac.Error(bad)
+			return true
+		}
+		e.SubmitCall(&deleteConsumerOp{st: st, ac: ac}, ac)
+	case jsapi.VerbConsumerPause:
+		e.pauseConsumer(st, ac)
+	default:
+		return false
+	}
+	return true
+}
+
+// Pull is a pull request. Err is why Request could not be parsed.
+type Pull struct {
+	Subject, Reply string
+	Header         []byte
+	Request        jsapi.NextRequest
+	Err            error
+}
+
+// Pull handles a pull request.
+func (st *Set) Pull(m *Pull) {
+	e := st.e
+	name := m.Subject[strings.LastIndexByte(m.Subject, '.')+1:]
+	c := st.consumers[name]
+	if c == nil || c.gone {
+		if e.Term.Check() == nil {
+			st.out.NoResponders(m.Subject, m.Reply)
+		}
+		return
+	}
+	if v, _ := jsapi.HeaderGet(m.Header, jsapi.HdrRequiredLevel); !jsapi.APILevelSupported(v, api.Level) {
+		st.out.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusRequiredLevel), nil) // whoever leads says so
+		return
+	}
+	c.used = true
+	c.sync(e)
+	c.after(e, c.m.Pull(e.actions[:0], &m.Request, m.Err, m.Reply, e.Clock.Now()))
+}
+
+// older says that a delivery is of an earlier stream of the same name: its sequence is that
+// of another message here, which the worker that now acknowledges it has never seen. If that
+// stream was in another group, whose clock was ahead, its last deliveries pass for ones of this.
+func (st *Set) older(tok *jsapi.AckReply) bool {
+	return tok.Timestamp != 0 && tok.Timestamp < st.Created.UnixNano()
+}
+
+// Ack handles an acknowledgement.
+func (st *Set) Ack(subject, reply string, body []byte) {
+	e := st.e
+	tok, ok := jsapi.ParseAckReply(subject)
+	if !ok {
+		if e.Term.Check() == nil {
+			st.out.NoResponders(subject, reply)
+		}
+		return
+	}
+	c := st.consumers[tok.Consumer]
+	if c == nil || c.gone || c.cfg.AckPolicy == jsapi.AckNone || st.older(&tok) {
+		if e.Term.Check() == nil {
+			st.out.NoResponders(subject, reply)
+		}
+		return
+	}
+	c.used = true
+	c.sync(e)
+	c.after(e, c.m.Ack(e.actions[:0], &tok, body, reply, e.Clock.Now()))
+}

@@ -1,0 +1,102 @@
+package consumer
+
+import (
+	"sync/atomic"
+
+	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/replication/command"
+)
+
+// Config is what consumers need to know about their node.
+type Config struct {
+	// Version is shown as _nats.ver.
+	Version string
+	// Cluster describes the group in infos; it returns nil on a single node.
+	Cluster func() *jsapi.ClusterInfo
+	// Closing reports whether the node is shutting down.
+	Closing func() bool
+	// Deliveries counts the messages sent.
+	Deliveries *atomic.Uint64
+}
+
+// Scheduler gives the consumers of one group their turns and collects their changes.
+type Scheduler struct {
+	*leader.Group
+
+	// Crashed is set when the previous leader did not hand off. See extendWindow.
+	Crashed bool
+
+	cfg     Config
+	blocked bool // something is ready, and the lease is not valid
+	dirty   []*consumer
+	// gathered: the consumers with changes in each envelope in flight, by tick.
+	gathered map[uint64][]*consumer
+	ready    []*consumer // have something to deliver
+	// Scratch space of the calls into consumers.
+	actions []deliver.Action
+	change  command.ConsumerChange
+	ackBuf  []byte
+}
+
+// NewScheduler returns the scheduler of a term.
+func NewScheduler(g *leader.Group, cfg Config) *Scheduler {
+	return &Scheduler{Group: g, cfg: cfg, gathered: make(map[uint64][]*consumer)}
+}
+
+// Ready reports whether a consumer has something to deliver.
+func (e *Scheduler) Ready() bool { return len(e.ready) > 0 }
+
+// Blocked reports whether the last WakeReady could not deliver because the lease was not valid.
+func (e *Scheduler) Blocked() bool { return e.blocked }
+
+// Committed reports whether every delivery and ack so far is committed.
+func (e *Scheduler) Committed() bool { return len(e.dirty) == 0 && len(e.gathered) == 0 }
+
+// WakeReady gives every consumer that is ready one turn. Without a valid lease
+// nothing may be delivered, so nothing is booked as delivered.
+func (e *Scheduler) WakeReady() {
+	e.blocked = len(e.ready) > 0 && e.Term.Check() != nil
+	if e.blocked {
+		return
+	}
+	turn := e.ready
+	e.ready = nil
+	for _, c := range turn {
+		c.queued = false
+		if c.gone || c.st.Gone {
+			continue
+		}
+		c.sync(e)
+		c.after(e, c.m.Wake(e.actions[:0], e.Clock.Now()))
+	}
+}
+
+// Gather implements plan.Listener.
+func (e *Scheduler) Gather(tick uint64) {
+	n := 0
+	for ; n < len(e.dirty) && !e.Planner.Full(); n++ {
+		c := e.dirty[n]
+		e.dirty[n] = nil
+		c.dirty = false
+		if c.gather(e, tick) {
+			e.gathered[tick] = append(e.gathered[tick], c)
+		}
+	}
+	e.dirty = e.dirty[n:]
+}
+
+// Applied implements plan.Listener.
+func (e *Scheduler) Applied(tick uint64) { e.eachGathered(tick, (*consumer).applied) }
+
+// Failed implements plan.Listener.
+func (e *Scheduler) Failed(tick uint64) { e.eachGathered(tick, (*consumer).failed) }
+
+func (e *Scheduler) eachGathered(tick uint64, f func(*consumer, *Scheduler, uint64)) {
+	consumers := e.gathered[tick]
+	delete(e.gathered, tick)
+	for _, c := range consumers {
+		f(c, e, tick)
+	}
+}

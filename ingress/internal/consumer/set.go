@@ -1,0 +1,176 @@
+package consumer
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+// Sender sends messages in the account of a stream. Its calls do not block.
+type Sender interface {
+	// Send sends a message that stays true whoever leads when it arrives.
+	Send(subject string, header, body []byte)
+	// SendFenced sends a message that only a leader may send. The caller has just checked the lease.
+	SendFenced(subject string, header, body []byte)
+	// NoResponders tells a requester that nobody serves subject. The caller has just checked the lease.
+	NoResponders(subject, reply string)
+	// Deliver sends a stored message to an inbox. See ingress.Link.
+	Deliver(inbox string, ack []byte, subject string, header, body []byte) error
+	// Interest reports whether anybody may listen on subject. See ingress.Link.
+	Interest(subject string, since time.Time) bool
+	// Advise publishes an advisory, if anybody may listen.
+	Advise(subject string, v any)
+}
+
+// Set holds the consumers of one stream.
+type Set struct {
+	*leader.Stream
+
+	e         *Scheduler
+	out       Sender
+	consumers map[string]*consumer
+	match     matcher
+	seenLast  uint64 // messages up to it were shown to the consumers
+	// hushed are messages that a purge or rollup removes: no advisory tells of those that
+	// were delivered.
+	hushed map[uint64]struct{}
+}
+
+// NewSet returns the set of a stream. It is empty until Load.
+func (e *Scheduler) NewSet(st *leader.Stream, out Sender) *Set {
+	return &Set{Stream: st, e: e, out: out, consumers: make(map[string]*consumer)}
+}
+
+// each calls f for every consumer, including those that are being replaced.
+func (st *Set) each(f func(*consumer)) {
+	for _, c := range st.consumers {
+		for ; c != nil; c = c.before {
+			f(c)
+		}
+	}
+}
+
+// Has reports whether a consumer of this name is applied.
+func (st *Set) Has(name string) bool {
+	c := st.consumers[name]
+	return c != nil && c.shown != nil
+}
+
+// InactiveRowDue is called when the due row of a consumer has come due.
+func (st *Set) InactiveRowDue(r *leader.DueRow) {
+	for _, c := range st.consumers {
+		if uint64(c.id) != r.Ticket {
+			continue
+		}
+		if c.dueAt == r.Bucket {
+			c.dueAt = 0
+		}
+		c.watchInactive(st.e)
+	}
+}
+
+// Restore takes back what was planned and not applied: everything is planned again.
+func (st *Set) Restore() {
+	e := st.e
+	for _, c := range slices.Collect(maps.Values(st.consumers)) {
+		for c != nil && c.shown == nil {
+			c = c.forget()
+		}
+		if c == nil {
+			continue
+		}
+		c.gone = false
+		if c.cfg != c.shown {
+			c.use(e.Planner, c.shown)
+		}
+		c.after(e, nil)
+	}
+}
+
+// interest implements deliver.Interest.
+func (st *Set) interest(reply string, since int64) bool {
+	age := time.Duration(st.e.Clock.Now() - since)
+	return st.out.Interest(reply, time.Now().Add(-age))
+}
+
+// Show tells the consumers of the applied messages that they were not told of.
+func (st *Set) Show(s *plan.Stream) {
+	last := s.Applied().LastSeq
+	if len(st.consumers) == 0 {
+		st.seenLast = last
+	}
+	for seq := st.seenLast + 1; seq <= last; seq++ {
+		m := s.Get(seq)
+		if m == nil {
+			continue
+		}
+		st.match.each(m.Subject, func(c *consumer) { c.stored(st.e, seq) })
+	}
+	st.seenLast = max(st.seenLast, last)
+}
+
+// Removed tells the consumers that a message has left the stream.
+func (st *Set) Removed(seq uint64, subject string) {
+	_, hushed := st.hushed[seq]
+	delete(st.hushed, seq)
+	if seq > st.seenLast {
+		return
+	}
+	reason := deliver.ReasonDeleted
+	if hushed {
+		reason = ""
+	}
+	st.match.each(subject, func(c *consumer) { c.removed(st.e, seq, subject, reason) })
+}
+
+// Count is how many consumers infos count.
+func (st *Set) Count() int {
+	n := 0
+	for _, c := range st.consumers {
+		if c.shown != nil && !c.shown.Direct {
+			n++
+		}
+	}
+	return n
+}
+
+// plannedConsumers is how many consumers count for max_consumers.
+func (st *Set) plannedConsumers() int {
+	n := 0
+	for _, c := range st.consumers {
+		if !c.cfg.Direct && !c.gone {
+			n++
+		}
+	}
+	return n
+}
+
+// Names returns the names of the consumers.
+func (st *Set) Names() []string {
+	var names []string
+	for name, c := range st.consumers {
+		if !c.cfg.Direct {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// configs iterates over the consumers' configurations, but for one.
+func (st *Set) configs(except *consumer) func(func(*jsapi.ConsumerConfig) bool) {
+	return func(yield func(*jsapi.ConsumerConfig) bool) {
+		for _, c := range st.consumers {
+			if c != except && !c.gone && !c.cfg.Direct && !yield(c.cfg) {
+				return
+			}
+		}
+	}
+}
+
+// Configs iterates over the consumers' configurations.
+func (st *Set) Configs() func(func(*jsapi.ConsumerConfig) bool) { return st.configs(nil) }

@@ -1,0 +1,35 @@
+package ingress
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// next handles a pull request.
+func (e *engine) next(ev *event) {
+	st, m := ev.stream, ev.msg
+	e.srv.counts.pulls.Add(1)
+	// Without a lease, too: it waits, and is told of the end of the term.
+	if m.Reply == "" || st.Gone || !e.load(st) {
+		return
+	}
+	q, err := jsapi.ParseNextRequest(m.Data)
+	e.received(st.acct, m.Reply, &q)
+	st.consumers.Pull(&consumer.Pull{Subject: m.Subject, Reply: m.Reply, Header: m.Header, Request: q, Err: err})
+}
+
+// ack handles an acknowledgement.
+func (e *engine) ack(ev *event) {
+	st, m := ev.stream, ev.msg
+	e.srv.counts.acks.Add(1)
+	// Without a lease, too: an ack is a fact, and its answer waits for the commit.
+	if st.Gone || !e.load(st) {
+		return // not acknowledged: the client asks again, or the message comes again
+	}
+	st.consumers.Ack(m.Subject, m.Reply, m.Data)
+}
+
+// turnAway tells a pull request that came after the end of the term that it has ended.
+func (st *stream) turnAway(m *Msg) {
+	st.acct.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusLeadershipChange), nil)
+}
