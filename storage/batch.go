@@ -231,6 +231,7 @@ func (b *Batch) Commit() error {
 	if err := h.db.Apply(pb, pebble.NoSync); err != nil {
 		return h.wrap(fmt.Errorf("apply entry %d: %w", b.index, err))
 	}
+	s.changes.note(b)
 	s.mu.Lock()
 	// Covered is written by another goroutine.
 	next.Covered = s.applied.Covered

@@ -141,6 +141,7 @@ func (s *Store) Activate() error {
 	s.mu.Lock()
 	s.h, s.applied = h, applied
 	s.mu.Unlock()
+	s.changes.forget()
 	s.log.Info("installed state in use", zap.String("db", h.name), zap.Uint64("applied", applied.Index))
 	return s.retire(old, true)
 }

@@ -59,6 +59,7 @@ type Store struct {
 	broken  chan struct{} // closed with the first failure
 	// handles counts databases that are not closed yet.
 	handles sync.WaitGroup
+	changes streamChanges
 
 	in struct {
 		mu   sync.Mutex
