@@ -55,6 +55,7 @@ var ourImports = []importRow{
 	{pkg: "replication", may: []string{"storage", "storage/seglog", "storage/record", "replication/..."}},
 	{pkg: "ingress/jsapi"},
 	{pkg: "ingress/plan", may: []string{"ingress/jsapi", "storage/record", "replication/command"}},
+	{pkg: "ingress/internal/quota", may: []string{"ingress/jsapi", "ingress/plan", "storage/record"}},
 	{pkg: "ingress/link", may: []string{"ingress/jsapi", "storage/record"}},
 	{pkg: "ingress/conn", may: []string{"ingress/jsapi", "storage/record"}},
 	{pkg: "ingress/hub", may: []string{"ingress/jsapi", "storage/record"}},

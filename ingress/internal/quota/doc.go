@@ -1,0 +1,22 @@
+// Package quota enforces the account and server limits of a nats-server configuration, with JetStream's errors.
+//
+// # What counts
+//
+// A stream counts against the memory or the file limits, by its storage setting, although both kinds are on disk.
+// Its account is charged num_replicas times its bytes, as in JetStream. The server is charged once for every stream
+// of the cluster, because every node stores all of them.
+//
+// # Usage
+//
+// Nothing is stored for quotas. While a byte limit is set, each node's Ledger follows its own replicas of all groups,
+// reading only the streams that changed. For a stream that this node leads, the planned size replaces the stored one,
+// so the limits are exact among the groups that one node leads. Groups led elsewhere are seen late, by the lag of the
+// local replica plus one poll.
+//
+// # Reservations
+//
+// Stream counts and max_bytes reservations are exact. Every create, and every update while a byte limit is set,
+// first writes its configuration into the stream's directory row, and those writes exclude each other. The request
+// leaves the row only after the group has applied it. A Tally therefore misses nothing if its caller lists the
+// requests in the directory first, and then brings the local replicas and the Ledger up to date.
+package quota

@@ -1,0 +1,82 @@
+package quota
+
+import (
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Meter is the leader's access to the ledger for one stream. The zero value is off.
+type Meter struct {
+	ledger  *Ledger
+	account string
+	group   uint32
+	id      record.StreamID
+}
+
+// Meter returns the meter of a stream.
+func (l *Ledger) Meter(row *record.StreamRow) Meter {
+	return Meter{ledger: l, account: row.Account, group: row.Group, id: row.ID}
+}
+
+// On reports whether a byte limit is set. The other methods may be called only if it was.
+func (m *Meter) On() bool { return m.ledger != nil && m.ledger.metering.Load() }
+
+// Admit checks a message of size bytes for a stream that holds the planned bytes. It charges an admitted message at
+// once, so that no other group takes the same space. The caller then calls Set, whether it stores the message or not.
+//
+// As in JetStream, the server rejects once it is above its limit, and the account rejects the message that would
+// take it there, even if storing it would remove others.
+func (m *Meter) Admit(cfg *jsapi.StreamConfig, planned, size uint64) *jsapi.Error {
+	l := m.ledger
+	limits := l.limits.Load()
+	if limits == nil {
+		return nil
+	}
+	k := kindOf(cfg)
+	limit := limits.bytes(m.account, k)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	e := l.entry(m.account, m.group, m.id, cfg)
+	l.plan(e, planned)
+	switch {
+	case limit.server >= 0 && l.server.of[k].used > limit.server:
+		m.warn(&l.server, [kinds]string{"max_file_store", "max_memory_store"}[k], limit.server)
+		return jsapi.NewError(jsapi.CodeInsufficientResources)
+	case limit.account >= 0 && e.account.of[k].used+chargeOf(int64(size), e.replicas).account > limit.account:
+		m.warn(e.account, [kinds]string{"max_file", "max_mem"}[k], limit.account)
+		return jsapi.NewError(jsapi.CodeAccountResourcesExceeded)
+	}
+	l.plan(e, planned+size)
+	return nil
+}
+
+// Set records the planned size of the stream.
+func (m *Meter) Set(planned uint64) {
+	l := m.ledger
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if e := l.streams[m.id]; e != nil {
+		l.plan(e, planned)
+	}
+}
+
+func (l *Ledger) plan(e *entry, bytes uint64) {
+	if !e.led || e.planned != int64(bytes) {
+		l.change(e, func() { e.led, e.planned = true, int64(bytes) })
+	}
+}
+
+// warnEvery is how often an account or the server logs that it is full.
+const warnEvery = time.Minute
+
+func (m *Meter) warn(b *books, setting string, limit int64) {
+	if now := time.Now(); now.Sub(b.warned) >= warnEvery {
+		b.warned = now
+		m.ledger.log.Warn("storage quota reached; rejecting publishes until messages are removed or the limit is raised",
+			zap.String("account", m.account), zap.String("setting", setting), zap.Int64("limit", limit))
+	}
+}
