@@ -188,6 +188,8 @@ func (h natsHub) Conn(account string) (ingress.Conn, error) { //nolint:ireturn /
 	c, err := conn.Open(ctx, conn.Config{
 		Dial: access.Dial, User: access.User, Password: access.Password,
 		Name: "holdfast/" + h.node + "/" + account, Logger: h.log,
+		Connected: h.exempt(account, access.Exempt), CheckSubject: h.hub.CheckSubscription,
+		MaxLine: readSlack * h.hub.MaxControlLine(), MaxMessage: readSlack * h.hub.MaxPayload(),
 	})
 	if err != nil {
 		return nil, err

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -21,7 +23,7 @@ var (
 	ErrClosed = errors.New("client connection is closed")
 	// ErrTooLarge: the message is larger than the server's max_payload; sending it would cost the connection.
 	ErrTooLarge = errors.New("message exceeds max_payload")
-	// ErrSubject: the subject is empty or has white space.
+	// ErrSubject: the subject is empty, has a space, tab, CR or LF, or fails Config.CheckSubject.
 	ErrSubject = errors.New("invalid subject")
 )
 
@@ -33,13 +35,21 @@ type Config struct {
 	User, Password, Token string
 	// Name is shown in the server's monitoring.
 	Name string
-	// Wait is the pause between two tries to connect. Default 100 ms.
+	// Wait is the pause between two tries to connect. Default 100 ms. There is none after a stable connection.
 	Wait time.Duration
 	// Timeout bounds dialing and the handshake. Default 5 s.
 	Timeout time.Duration
 	// MaxPending bounds what is queued for writing, in bytes. Default 64 MiB.
 	MaxPending int
-	Logger     *zap.Logger
+	// MaxLine and MaxMessage bound a protocol line and a message from the server, in bytes. Values below the constants
+	// of the same names have no effect.
+	MaxLine, MaxMessage int
+	// Connected, if set, is called after each handshake and before the subscriptions are sent, with the server's ID
+	// of the connection.
+	Connected func(id uint64)
+	// CheckSubject, if set, rejects subscriptions that the server would not accept.
+	CheckSubject func(subject string) error
+	Logger       *zap.Logger
 }
 
 // Defaults of Config.
@@ -76,6 +86,8 @@ type Conn struct {
 		nextSID uint64
 		max     int // max_payload
 		down    time.Time
+		id      uint64 // client_id of the server's INFO
+		history history
 	}
 }
 
@@ -154,7 +166,7 @@ func (c *Conn) run(ctx context.Context, first chan<- error) {
 			}
 		}
 		c.cfg.Logger.Warn("client connection lost", zap.String("name", c.cfg.Name), zap.Error(err))
-		t := time.NewTimer(c.cfg.Wait)
+		t := time.NewTimer(c.pause())
 		select {
 		case <-t.C:
 		case <-ctx.Done():
@@ -177,12 +189,15 @@ func (c *Conn) session(ctx context.Context, first chan<- error) error {
 	if err := nc.SetDeadline(time.Now().Add(c.cfg.Timeout)); err != nil {
 		return err
 	}
-	r := bufio.NewReaderSize(nc, 64<<10)
+	r := bufio.NewReaderSize(nc, MaxLine)
 	if err := c.handshake(nc, r); err != nil {
 		return err
 	}
 	if err := nc.SetDeadline(time.Time{}); err != nil {
 		return err
+	}
+	if c.cfg.Connected != nil {
+		c.cfg.Connected(c.st.id) // only this goroutine writes it
 	}
 	c.begin()
 	select {
@@ -216,6 +231,7 @@ func (c *Conn) begin() {
 	c.mu.Lock()
 	c.st.out = append(c.st.out[:0], out...)
 	c.st.up = true
+	c.st.history.connected(time.Now())
 	c.mu.Unlock()
 	c.subsMu.RUnlock()
 	c.signal()
@@ -224,6 +240,9 @@ func (c *Conn) begin() {
 func (c *Conn) end(err error) {
 	c.mu.Lock()
 	c.st.up, c.st.down = false, time.Now()
+	if !c.st.closed {
+		c.st.history.lost(c.st.down, err)
+	}
 	pongs := c.st.pongs
 	c.st.pongs = nil
 	c.mu.Unlock()
@@ -262,8 +281,13 @@ func (c *Conn) write(nc net.Conn, over <-chan struct{}) error {
 	}
 }
 
-// queue appends to what is written next; false if there is no connection.
-func (c *Conn) queue(f func(out []byte) []byte) error {
+// queue appends to what is written next, unless there is no connection or too much is queued.
+func (c *Conn) queue(f func(out []byte) []byte) error { return c.queueUpTo(c.cfg.MaxPending, f) }
+
+// queueControl is queue without the bound, for lines whose loss would leave the server's subscriptions different from ours.
+func (c *Conn) queueControl(f func(out []byte) []byte) error { return c.queueUpTo(math.MaxInt, f) }
+
+func (c *Conn) queueUpTo(limit int, f func(out []byte) []byte) error {
 	c.mu.Lock()
 	defer c.signal()
 	defer c.mu.Unlock()
@@ -272,7 +296,7 @@ func (c *Conn) queue(f func(out []byte) []byte) error {
 		return ErrClosed
 	case !c.st.up:
 		return ErrDown
-	case len(c.st.out) > c.cfg.MaxPending:
+	case len(c.st.out) > limit:
 		return fmt.Errorf("%w: %d bytes wait to be written", ErrDown, len(c.st.out))
 	}
 	c.st.out = f(c.st.out)
@@ -333,11 +357,5 @@ func (c *Conn) Publish(subject, reply string, header, body []byte) error {
 	})
 }
 
-func valid(subject string) bool {
-	for i := range len(subject) {
-		if subject[i] <= ' ' {
-			return false
-		}
-	}
-	return subject != ""
-}
+// valid reports whether the server reads subject as one token.
+func valid(subject string) bool { return subject != "" && !strings.ContainsAny(subject, " \t\r\n") }

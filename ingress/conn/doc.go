@@ -18,5 +18,8 @@
 //
 // A cancelled subscription gets what the server had sent for it, until the PONG that
 // follows its UNSUB. Nothing is ever dropped for a slow reader: back-pressure is the handler's (it
-// answers "too many requests"), and behind that TCP's.
+// answers "too many requests"), and behind that the hub's, which pauses publishers.
+//
+// The server rejects a subscription with an error line that does not identify it, and keeps the connection. Status
+// counts these errors and the lost connections.
 package conn

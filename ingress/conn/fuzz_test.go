@@ -20,12 +20,12 @@ func FuzzParseArgs(f *testing.F) {
 		f.Add([]byte(s), true)
 	}
 	f.Fuzz(func(t *testing.T, b []byte, headers bool) {
-		b = bytes.TrimSpace(b) // as split does
+		b = bytes.Trim(b, " ") // as split does
 		m, err := parseArgs(b, headers)
 		if err != nil {
 			return
 		}
-		if m.header > m.total || m.total > MaxMessage || !headers && m.header != 0 || m.header < 0 {
+		if m.header > m.total || !headers && m.header != 0 || m.header < 0 {
 			t.Fatalf("accepted %q as %+v", b, m)
 		}
 		line := m.subject + " " + fmt.Sprint(m.sid)

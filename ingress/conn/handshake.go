@@ -13,7 +13,8 @@ type refusedError struct{ text string }
 func (e *refusedError) Error() string { return "server refused the connection: " + e.text }
 
 type serverInfo struct {
-	MaxPayload int `json:"max_payload"`
+	MaxPayload int    `json:"max_payload"`
+	ClientID   uint64 `json:"client_id"`
 }
 
 type connectInfo struct {
@@ -32,7 +33,7 @@ type connectInfo struct {
 }
 
 func (c *Conn) handshake(nc net.Conn, r *bufio.Reader) error {
-	line, err := readLine(r)
+	line, err := c.readLine(r)
 	if err != nil {
 		return err
 	}
@@ -56,7 +57,7 @@ func (c *Conn) handshake(nc net.Conn, r *bufio.Reader) error {
 		return err
 	}
 	for {
-		line, err := readLine(r)
+		line, err := c.readLine(r)
 		if err != nil {
 			return err
 		}
@@ -85,6 +86,9 @@ func (c *Conn) info(args []byte) error {
 	c.mu.Lock()
 	if in.MaxPayload > 0 {
 		c.st.max = in.MaxPayload
+	}
+	if in.ClientID != 0 {
+		c.st.id = in.ClientID
 	}
 	c.mu.Unlock()
 	return nil

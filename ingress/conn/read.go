@@ -10,47 +10,60 @@ import (
 	"go.uber.org/zap"
 )
 
-// MaxLine is the longest protocol line that is read, in bytes.
+// MaxLine is the longest protocol line that is read, in bytes, unless Config.MaxLine is larger.
 const MaxLine = 64 << 10
 
-// MaxMessage is the largest message that is read, in bytes: nats-server's own
-// ceiling for max_payload.
+// MaxMessage is the largest message that is read, in bytes, unless Config.MaxMessage is larger.
 const MaxMessage = 64 << 20
 
 var errProtocol = errors.New("protocol error")
 
 // readLine returns the next line without its end. The result is valid until the next read.
-func readLine(r *bufio.Reader) ([]byte, error) {
+func (c *Conn) readLine(r *bufio.Reader) ([]byte, error) {
 	line, err := r.ReadSlice('\n')
-	if errors.Is(err, bufio.ErrBufferFull) {
-		return nil, fmt.Errorf("%w: line longer than %d bytes", errProtocol, MaxLine)
+	var start []byte // of a line that is longer than the buffer
+	for errors.Is(err, bufio.ErrBufferFull) {
+		start = append(start, line...)
+		if limit := max(c.cfg.MaxLine, MaxLine); len(start) >= limit {
+			return nil, fmt.Errorf("%w: line longer than %d bytes", errProtocol, limit)
+		}
+		line, err = r.ReadSlice('\n')
 	}
 	if err != nil {
 		return nil, err
 	}
+	if start != nil {
+		start = append(start, line...)
+		line = start
+	}
 	return bytes.TrimRight(line, "\r\n"), nil
 }
 
-// split cuts a line into its operation and the rest.
+// split cuts a line into its operation and the rest. A subject may start with any other white space than the blank.
 func split(line []byte) (op, args []byte) {
 	op, args, _ = bytes.Cut(line, []byte{' '})
-	return op, bytes.TrimSpace(args)
+	return op, bytes.Trim(args, " ")
 }
 
 // read handles what the server sends until the connection ends.
 func (c *Conn) read(r *bufio.Reader) error {
+	var reported string // the server's last line, if it was an error
 	for {
-		line, err := readLine(r)
+		line, err := c.readLine(r)
+		if err != nil && reported != "" {
+			return fmt.Errorf("%w, after the server reported %s", err, reported)
+		}
 		if err != nil {
 			return err
 		}
+		reported = ""
 		switch op, args := split(line); string(op) {
 		case "MSG", "HMSG":
 			if err := c.message(r, len(op) == len("HMSG"), args); err != nil {
 				return err
 			}
 		case "PING":
-			_ = c.queue(func(out []byte) []byte { return append(out, "PONG\r\n"...) })
+			_ = c.queueControl(func(out []byte) []byte { return append(out, "PONG\r\n"...) })
 		case "PONG":
 			c.pong()
 		case "INFO":
@@ -59,6 +72,8 @@ func (c *Conn) read(r *bufio.Reader) error {
 			}
 		case "-ERR":
 			c.cfg.Logger.Warn("server reports", zap.String("name", c.cfg.Name), zap.ByteString("error", args))
+			reported = string(args)
+			c.serverError(reported)
 		case "+OK", "":
 		default:
 			return fmt.Errorf("%w: unknown operation %.40q", errProtocol, line)
@@ -119,7 +134,7 @@ func parseArgs(args []byte, headers bool) (m msgArgs, err error) {
 	if headers {
 		m.header, ok3 = number(f[n-2]) //nolint:gosec // n was judged above
 	}
-	if !ok || !ok2 || !ok3 || m.header > m.total || m.total > MaxMessage {
+	if !ok || !ok2 || !ok3 || m.header > m.total {
 		return m, fmt.Errorf("%w: message head %.80q", errProtocol, args)
 	}
 	return m, nil
@@ -144,6 +159,9 @@ func (c *Conn) message(r *bufio.Reader, headers bool, args []byte) error {
 	m, err := parseArgs(args, headers)
 	if err != nil {
 		return err
+	}
+	if limit := max(c.cfg.MaxMessage, MaxMessage); m.total > limit {
+		return fmt.Errorf("%w: message of %d bytes, at most %d", errProtocol, m.total, limit)
 	}
 	body := make([]byte, m.total)
 	if _, err := io.ReadFull(r, body); err != nil {

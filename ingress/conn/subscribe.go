@@ -20,6 +20,11 @@ func (c *Conn) Subscribe(subject string, h Handler) (cancel func(), err error) {
 	if !valid(subject) {
 		return nil, fmt.Errorf("%w: %q", ErrSubject, subject)
 	}
+	if c.cfg.CheckSubject != nil {
+		if err := c.cfg.CheckSubject(subject); err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrSubject, err)
+		}
+	}
 	c.subsMu.Lock()
 	defer c.subsMu.Unlock()
 	c.mu.Lock()
@@ -31,7 +36,7 @@ func (c *Conn) Subscribe(subject string, h Handler) (cancel func(), err error) {
 	}
 	c.subs[sid] = &subscription{subject: subject, h: h}
 	// While it is down, begin subscribes.
-	_ = c.queue(func(out []byte) []byte { return appendSub(out, subject, sid) })
+	_ = c.queueControl(func(out []byte) []byte { return appendSub(out, subject, sid) })
 	return func() { c.unsubscribe(sid) }, nil
 }
 
@@ -43,7 +48,7 @@ func (c *Conn) unsubscribe(sid uint64) {
 		return
 	}
 	s.gone = true
-	err := c.queue(func(out []byte) []byte {
+	err := c.queueControl(func(out []byte) []byte {
 		out = append(out, "UNSUB "...)
 		out = strconv.AppendUint(out, sid, 10)
 		return append(out, "\r\n"...)

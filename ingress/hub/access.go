@@ -33,6 +33,8 @@ type LeafAccess struct {
 	MaxPayload int
 	// MaxControlLine is the longest protocol line the listener takes, in bytes.
 	MaxControlLine int
+	// Exempt is like ClientAccess.Exempt.
+	Exempt func(id uint64) error
 }
 
 // ConnectClient returns the URL and the options with which our service connects as a client in the account.
@@ -60,6 +62,9 @@ type ClientAccess struct {
 	Dial func(ctx context.Context) (net.Conn, error)
 	// User and Password are for the CONNECT; empty where no credentials are needed.
 	User, Password string
+	// Exempt lifts the limits meant for clients from a connection. Call it after each handshake, with the client_id
+	// of the server's INFO.
+	Exempt func(id uint64) error
 }
 
 // Client returns how our own client connection connects in the account, for a speaker of the client protocol.
@@ -79,7 +84,11 @@ func (h *Hub) Client(account string) (ClientAccess, error) {
 		}
 		return conn, err
 	}
-	return ClientAccess{Dial: dial, User: l.user, Password: l.password}, nil
+	return ClientAccess{
+		Dial: func(ctx context.Context) (net.Conn, error) { return h.enter(ctx, account, dial) },
+		User: l.user, Password: l.password,
+		Exempt: func(id uint64) error { return h.exemptClient(account, id) },
+	}, nil
 }
 
 // Leaf returns how a link connects in the account.
@@ -97,6 +106,7 @@ func (h *Hub) Leaf(account string) (LeafAccess, error) {
 	return LeafAccess{
 		Dial: h.dialLeaf, User: l.user, Password: l.password,
 		MaxPayload: limit, MaxControlLine: h.MaxControlLine(),
+		Exempt: func(id uint64) error { return h.exemptLink(account, id) },
 	}, nil
 }
 

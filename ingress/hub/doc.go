@@ -19,7 +19,9 @@
 //	setting                          what happens
 //	jetstream                        read (Hub.JetStream), removed
 //	accounts.X.jetstream             read (Account.JetStream, Account.Limits), removed
-//	accounts.X.limits                max_connections and max_leafnodes grow by one: our own connections
+//	accounts.X.limits                max_connections and max_leafnodes grow by every node's own connections
+//	max_connections                  grows by our client connections
+//	max_sub_tokens                   refused if pull requests do not fit
 //	accounts.X.users                 one service user is added, if authorization is on
 //	authorization                    one service user for $G is added, if authorization is on
 //	authorization.auth_callout       our users join auth_users
@@ -36,6 +38,16 @@
 //
 // Authorization is never turned on by this package: where everybody may connect, so do we, without
 // credentials.
+//
+// # Limits meant for clients
+//
+// JetStream is an internal client of its server, bound by none of these. Our connections are ordinary ones, so
+// ClientAccess.Exempt lifts max_subscriptions, max_payload, max_pending, max_control_line, write_deadline and the ping
+// check from each of them (exempt.go). nats-server has no API for that: private.go sets the connection's own copies of
+// the limits. Publishers are paused while a client connection or a route has a backlog (throttle.go).
+//
+// A reload restores the limits for a moment. It closes a client connection that has max_subscriptions or more, which
+// then reconnects.
 //
 // # Leafnode listener
 //
@@ -57,8 +69,9 @@
 //
 // # Log lines as events
 //
-// nats-server has no hook for a new connection or a failed route handshake, so Config.HoldClients and
-// Config.OnRouteRejected are driven by its log calls (serverlog.go). Their tests fail if an upgrade rewords
+// nats-server has no hook for a new connection or a failed route handshake, so Config.HoldClients,
+// Config.OnRouteRejected and the pause of publishers
+// are driven by its log calls (serverlog.go). Their tests fail if an upgrade rewords
 // these lines. No access control depends on them.
 //
 // # Failure

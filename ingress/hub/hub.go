@@ -34,6 +34,10 @@ type Hub struct {
 	quotas atomic.Pointer[Quotas]         // likewise
 	gate   *gate
 
+	own      ownConns
+	room     room
+	throttle throttle
+
 	ctx    context.Context //nolint:containedctx // the scope of the goroutines in wg; ended by Stop
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -64,10 +68,12 @@ func Start(ctx context.Context, cfg Config) (*Hub, error) {
 	if h.opts, err = p.options(urls); err != nil {
 		return nil, err
 	}
+	limits := h.prepareRoom(h.opts)
 	if h.srv, err = server.NewServer(h.opts); err != nil {
 		return nil, fileError(cfg.ConfigFile, err)
 	}
 	h.live.Store(h.opts)
+	h.useRoom(limits)
 	h.quotas.Store(p.quotas())
 	h.ctx, h.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	if err := h.run(ctx); err != nil {

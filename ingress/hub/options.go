@@ -56,7 +56,7 @@ func newPlan(cfg Config) (*plan, error) {
 	if err := p.mergeAddresses(); err != nil {
 		return nil, err
 	}
-	if err := p.checkRouteSecurity(); err != nil {
+	if err := cmp.Or(p.checkRouteSecurity(), f.checkSubTokens()); err != nil {
 		return nil, err
 	}
 	if p.text, err = render(f.raw); err != nil {

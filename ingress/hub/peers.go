@@ -67,6 +67,7 @@ func (h *Hub) SetPeers(peers map[string]string) error {
 			h.wg.Go(func() { h.keepRoute(ctx, name, addr) })
 		}
 	}
+	h.setPeerCount(len(h.peers))
 	return nil
 }
 

@@ -65,6 +65,7 @@ func (h *Hub) applyPlan(next *plan) error {
 // apply gives nats-server new options. The caller holds h.mu.
 func (h *Hub) apply(opts *server.Options) error {
 	path := h.plan.file.path
+	defer h.keepExempt(opts)()
 	switch err := h.srv.ReloadOptions(opts); {
 	case errors.Is(err, server.ErrServerNotRunning):
 		return ErrStopped
@@ -135,12 +136,12 @@ func accountChange(old, next []Account) string {
 // checkConnectionLimits rejects a limit below the number of open connections: nats-server would close random
 // ones to meet it, and might pick ours.
 func (h *Hub) checkConnectionLimits(next *plan) error {
-	if limit := next.file.opts.MaxConn; limit != 0 && limit < h.srv.NumClients() {
+	if limit := next.file.opts.MaxConn; limit != 0 && max(limit, 0) < h.foreignClients() {
 		return restartError(next.file.path, "max_connections is below the number of open connections")
 	}
 	for name, facts := range next.file.accs {
 		acc, err := h.srv.LookupAccount(name)
-		if err == nil && facts.maxConns > 0 && facts.maxConns < acc.NumConnections() {
+		if err == nil && facts.maxConns > 0 && facts.maxConns+len(h.peers) < acc.NumConnections() {
 			return restartError(next.file.path,
 				fmt.Sprintf("max_connections of account %q is below the number of its open connections", name))
 		}

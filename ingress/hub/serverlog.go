@@ -16,9 +16,9 @@ type serverLog struct {
 	debug bool // the configuration file asks for debug lines
 }
 
-// setLogLevel applies the debug and trace settings of opts.
+// setLogLevel applies the debug and trace settings of opts. nats-server always reports debug lines, for Debugf.
 func (h *Hub) setLogLevel(opts *server.Options) {
-	h.srv.SetLoggerV2(serverLog{h.out, h, opts.Debug}, opts.Debug || h.HoldsClients(), opts.Trace, opts.TraceVerbose)
+	h.srv.SetLoggerV2(serverLog{h.out, h, opts.Debug}, true, opts.Trace, opts.TraceVerbose)
 }
 
 // Debugf implements nats-server's Logger. nats-server logs a new client from that client's goroutine, before it
@@ -28,6 +28,9 @@ func (l serverLog) Debugf(format string, v ...any) {
 		if addr := source(format); addr != "" { // an in-process connection has none
 			l.hub.gate.hold(addr)
 		}
+	}
+	if isStallTimeout(format) {
+		l.hub.pausePublisher()
 	}
 	if l.debug {
 		l.logger.Debugf(format, v...)

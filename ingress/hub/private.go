@@ -1,0 +1,88 @@
+package hub
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"sync"
+	"time"
+	"unsafe"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// nats-server copies its limits into every connection and account, and has no call that changes one copy. This file
+// is the only place that reaches those unexported fields. Each is looked up by name and type, so a release that
+// changes one yields errLayout and a failing test, never a stray write. Callers hold the object's own lock.
+
+// errLayout means that a field was not found.
+var errLayout = errors.New("this nats-server release stores its limits differently")
+
+// fields looks up the fields of one struct.
+type fields struct {
+	of  reflect.Value
+	err error
+}
+
+func fieldsOf(pointer any) *fields { return &fields{of: reflect.ValueOf(pointer).Elem()} }
+
+// field returns the address of a nested field, or nil after setting f.err.
+func field[T any](f *fields, path ...string) *T {
+	v := f.of
+	for _, name := range path {
+		if v.Kind() == reflect.Struct {
+			v = v.FieldByName(name)
+		} else {
+			v = reflect.Value{}
+		}
+	}
+	if !v.IsValid() || v.Type() != reflect.TypeFor[T]() {
+		f.err = fmt.Errorf("%w: no field %v of type %v", errLayout, path, reflect.TypeFor[T]())
+		return nil
+	}
+	return (*T)(unsafe.Pointer(v.UnsafeAddr())) //nolint:gosec // the type was checked above
+}
+
+// connState is the part of a server-side connection that holds its limits and its backlog.
+type connState struct {
+	mu                           *sync.RWMutex
+	maxPayload, maxSubs, maxLine *int32
+	maxPending, pending          *int64
+	writeDeadline                *time.Duration
+	pingTimer                    **time.Timer
+	stall                        *chan struct{} // publishers wait while it is set; a completed write closes it
+}
+
+// stateOf takes the non-nil result of Server.GetClient or Server.GetLeafNode.
+func stateOf(connection any) (*connState, error) {
+	f := fieldsOf(connection)
+	s := &connState{
+		mu:         field[sync.RWMutex](f, "mu"),
+		maxPayload: field[int32](f, "mpay"), maxSubs: field[int32](f, "msubs"), maxLine: field[int32](f, "mcl"),
+		maxPending: field[int64](f, "out", "mp"), pending: field[int64](f, "out", "pb"),
+		writeDeadline: field[time.Duration](f, "out", "wdl"), pingTimer: field[*time.Timer](f, "ping", "tmr"),
+		stall: field[chan struct{}](f, "out", "stc"),
+	}
+	return s, f.err
+}
+
+// accountLimits are an account's max_connections and max_leafnodes; noLimit means none.
+type accountLimits struct{ conns, leafs int }
+
+const noLimit = -1
+
+func limitsOf(a *server.Account) accountLimits {
+	return accountLimits{a.MaxActiveConnections(), a.MaxActiveLeafNodes()}
+}
+
+func setLimits(a *server.Account, limits accountLimits) error {
+	f := fieldsOf(a)
+	mu, conns, leafs := field[sync.RWMutex](f, "mu"), field[int32](f, "mconns"), field[int32](f, "mleafs")
+	if f.err != nil {
+		return f.err
+	}
+	mu.Lock()
+	defer mu.Unlock()
+	*conns, *leafs = int32(limits.conns), int32(limits.leafs)
+	return nil
+}
