@@ -99,6 +99,14 @@
 //	n  clock, as package clock persists it
 //	…  marks, as package marks writes them
 //
+// # Unconfirmed tails
+//
+// Corruption of a log's last, unsealed batch looks like a torn write, and a voter that was down has no
+// marks to expose it. So a replica that finds its log unsealed restricts its votes (see the transport's
+// "Unconfirmed tail") until it has caught up with a leader, or has committed an entry as the leader.
+// Until then its log is not sealed, which carries the doubt across restarts. After Config.RecoveryWait
+// without a leader it votes as usual, and reports the result in Group.ForcedElection.
+//
 // # Terms of leadership
 //
 // Raft's notification starts a term: a Barrier, then Handler.Lead, under a context

@@ -50,6 +50,7 @@ type Group struct {
 	routines sync.WaitGroup
 	cancel   context.CancelFunc
 
+	forced   atomic.Pointer[ForcedElection]
 	watchers notifier
 }
 
@@ -241,6 +242,7 @@ func (g *Group) look() {
 		g.fatal(fmt.Errorf("group %d: a write of the log hangs for more than %v", g.id, stuckWrite))
 	}
 	in.setVoters(in.raft.GetConfiguration().Configuration())
+	in.logRecoveryWait()
 	if g.id != Metadata && in.leads() && !g.host.directory() {
 		in.yield()
 	}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -38,6 +39,9 @@ type Config struct {
 	Groups int
 	// Timeouts, default LAN. The same on all nodes.
 	Timeouts Timeouts
+	// RecoveryWait is how long a replica that found its log unsealed waits for all voters before it helps elect a
+	// leader without them. The default is DefaultRecoveryWait.
+	RecoveryWait time.Duration
 	// Retention of event groups and of the metadata group.
 	Retention, MetaRetention Retention
 	// Log and Store are templates: directory, file system and logger are filled in.
@@ -88,6 +92,9 @@ func (c *Config) defaults() error {
 			c.Timeouts.Commit = idleCommit
 		}
 	}
+	if c.RecoveryWait == 0 {
+		c.RecoveryWait = DefaultRecoveryWait
+	}
 	if c.Retention == (Retention{}) {
 		c.Retention = DefaultRetention()
 	}
@@ -114,6 +121,8 @@ func (c *Config) validate() error {
 		return fmt.Errorf("%w: Dir is empty", errConfig)
 	case c.Fatal == nil:
 		return fmt.Errorf("%w: Fatal is missing", errConfig)
+	case c.RecoveryWait < 0:
+		return fmt.Errorf("%w: RecoveryWait is negative", errConfig)
 	case c.Groups < 1 || c.Groups > MaxGroups:
 		return fmt.Errorf("%w: %d groups, want 1 to %d", errConfig, c.Groups, MaxGroups)
 	}
@@ -340,6 +349,7 @@ func (h *Host) open(g *Group, r *replica) (*transport.GroupTransport, error) {
 		Holder:   r.snaps,
 		Stall:    r.logs.log.InFlightSince,
 		Boottime: h.cfg.Clock.Boottime,
+		Tail:     g.unconfirmedTail(r),
 	})
 }
 

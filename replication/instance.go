@@ -34,6 +34,8 @@ type instance struct {
 	routines sync.WaitGroup
 	cancel   context.CancelFunc
 
+	waitLogged bool // used only by logRecoveryWait
+
 	// Proposals hold it for reading, so that closing waits for them.
 	mu           sync.RWMutex // guards what follows
 	closed       bool

@@ -111,6 +111,7 @@ func (in *instance) runTerm(ctx context.Context, t *Term) {
 		}
 		return
 	}
+	in.trans.ConfirmTail(t.number)
 	a := in.rep.store.Applied()
 	in.rep.clock.Stored(a.Time)
 	in.rep.clock.Lead(a.Time == 0)

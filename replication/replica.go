@@ -61,6 +61,7 @@ func (g *Group) openFiles(r *replica) error {
 		return err
 	}
 	lc.Logger, sc.Logger = g.log, g.log
+	lc.AwaitConfirm = true
 	sc.Fatal, sc.Damaged = g.fatal, g.damaged
 	log, err := seglog.Open(lc)
 	if err != nil {

@@ -216,7 +216,9 @@ func (s *sim) endings() {
 // as it can then, whoever is behind.
 func (s *sim) shortDisks() {
 	const each = 2 * time.Second
+	tune := s.tune
 	s.tune = func(c *Config) {
+		tune(c)
 		turn := time.Duration(c.NodeID[0]) * each
 		c.Short = func() bool { return (time.Since(s.start)+turn)%(3*each) < each }
 	}

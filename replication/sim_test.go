@@ -25,6 +25,8 @@ const (
 	simLength5 = 6 * time.Second // of five nodes, whose seconds cost more
 	simClients = 6
 	simWait    = 5 * time.Second // of a client for its answer
+	// simRecoveryWait is shorter than the longest outages of a plan, so that some waits run out.
+	simRecoveryWait = 2 * time.Second
 	// simClockError is how far the cluster clock may be off what it has been set to.
 	simClockError = 2 * time.Second
 	counterKey    = "counter"
@@ -109,6 +111,7 @@ func simulate(t *testing.T, seed uint64) {
 		s.end()
 		s.work.Wait()
 	}()
+	s.tune = func(c *Config) { c.RecoveryWait = simRecoveryWait }
 	s.faultyDisks()
 	s.movableWalls()
 	if seed%3 == 0 {

@@ -246,6 +246,8 @@ type GroupConfig struct {
 	Stall func() (since time.Time, inFlight bool)
 	// Boottime reads CLOCK_BOOTTIME; nil means clock.Boottime.
 	Boottime func() time.Duration
+	// Tail is set, with both its callbacks, if the log may have lost acknowledged entries at its end.
+	Tail *UnconfirmedTail
 }
 
 func (c GroupConfig) withDefaults() GroupConfig {

@@ -44,6 +44,11 @@
 //     votes and pre-votes, nor accepts TimeoutNow, until one heartbeat timeout of
 //     CLOCK_BOOTTIME has passed and hellos were exchanged with the current leader or
 //     a majority; see embargo.
+//   - Unconfirmed tail. A replica that may have lost the end of its log (GroupConfig.Tail) asks
+//     for and gives votes and pre-votes only for a log that is not behind the hello of any voter,
+//     once all were heard, or not behind that of a leader. This ends when its own log has caught
+//     up with a leader's, and is suspended after a wait without a leader; see tailGuard. It needs
+//     nothing new from the peers: they get the embargo's status.
 //   - Lease. For each group it keeps who acknowledged what and when it had been sent;
 //     package lease says what follows. The lease is void from before TimeoutNow is
 //     queued until the target has acknowledged an append that was queued after it on

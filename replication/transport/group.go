@@ -31,6 +31,7 @@ type GroupTransport struct {
 	st struct { // guarded by mu
 		closing bool
 		embargo *embargo
+		tail    *tailGuard // nil once the end of the log is confirmed
 		lease   *lease.Lease
 		// written holds, for each transfer whose request was queued, the serial of its connection.
 		written map[lease.Token]uint64
@@ -79,7 +80,13 @@ func (t *Transport) Group(cfg GroupConfig) (*GroupTransport, error) {
 	g.st.lease = lease.New(t.cfg.HeartbeatTimeout)
 	g.st.written = map[lease.Token]uint64{}
 	g.st.peers = map[raft.ServerAddress]*peerState{}
-	g.SetVoters(cfg.Voters)
+	if cfg.Tail != nil {
+		g.st.tail = newTailGuard(cfg.Tail.Wait, string(cfg.Local))
+	}
+	if len(cfg.Voters) > 0 {
+		g.SetVoters(cfg.Voters)
+	}
+	g.publish()
 	t.mu.Lock()
 	reason, quarantined := t.st.quarantine[cfg.ID]
 	_, exists := t.st.groups[cfg.ID]
@@ -182,6 +189,9 @@ func (g *GroupTransport) SetVoters(voters []raft.ServerAddress) {
 	}
 	g.mu.Lock()
 	g.st.embargo.setVoters(names)
+	if g.st.tail != nil {
+		g.st.tail.setVoters(g.cfg.Boottime(), names)
+	}
 	g.st.lease.SetVoters(string(g.cfg.Local), names)
 	g.publish()
 	g.mu.Unlock()
@@ -229,6 +239,7 @@ func (g *GroupTransport) Embargoed() bool { return !g.mayVote() }
 // judge lets the source judge a peer's hello and keeps the outcome.
 func (g *GroupTransport) judge(peer raft.ServerAddress, h Hello) error {
 	err := g.cfg.Source.CheckHello(peer, h)
+	g.recordOutOfService(peer, err)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if err != nil {
@@ -237,6 +248,9 @@ func (g *GroupTransport) judge(peer raft.ServerAddress, h Hello) error {
 		return fmt.Errorf("%w: %s: %w", ErrHello, peer, err)
 	}
 	g.st.embargo.hello(string(peer))
+	if g.st.tail != nil {
+		g.st.tail.hello(g.cfg.Boottime(), string(peer), endOf(h))
+	}
 	return nil
 }
 
@@ -298,7 +312,7 @@ func (g *GroupTransport) peer(addr raft.ServerAddress) *peerState {
 	return p
 }
 
-// exchangeHellos keeps asking the voters for hellos until the embargo is over:
+// exchangeHellos keeps asking the voters for hellos until the embargo is over and the tail is confirmed:
 // when no leader is there, nobody else would.
 func (g *GroupTransport) exchangeHellos(ctx context.Context) {
 	every := time.NewTicker(g.t.cfg.HeartbeatTimeout / 4)
@@ -306,7 +320,7 @@ func (g *GroupTransport) exchangeHellos(ctx context.Context) {
 	busy := make(chan string, maxVoters)
 	asking := map[string]bool{}
 	for {
-		for _, v := range g.missing() {
+		for _, v := range append(g.missing(), g.awaited()...) {
 			if asking[v] || len(asking) == maxVoters {
 				continue
 			}
@@ -333,7 +347,7 @@ func (g *GroupTransport) exchangeHellos(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if g.mayVote() {
+		if g.mayVote() && !g.unconfirmed() {
 			return
 		}
 	}
@@ -362,5 +376,11 @@ func (g *GroupTransport) askHello(peer raft.ServerAddress) {
 	defer g.leave()
 	w, stop := newWait(g.t.cfg.HeartbeatTimeout, g.closed)
 	defer stop()
-	_, _ = g.greet(peer, w) // what matters is whether judge saw the hello
+	if node, err := NodeOf(peer); err == nil && g.unconfirmed() {
+		if c := g.t.link(node).current(); c != nil {
+			c.unhello(g, peer) // see awaited
+		}
+	}
+	_, err := g.greet(peer, w) // judge records a hello that arrives
+	g.recordOutOfService(peer, err)
 }

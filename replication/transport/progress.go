@@ -82,13 +82,18 @@ func (g *GroupTransport) transfersBefore(addr raft.ServerAddress, c *conn) []lea
 // refused keeps the books of an append that failed. Whoever is asked what a group can do without must know at once, and
 // not when the last answer of the replica is long ago, that there will be none any more.
 func (g *GroupTransport) refused(addr raft.ServerAddress, err error) {
-	var r *refusal
-	if !errors.As(err, &r) || r.status != statusQuarantine && r.status != statusReceiver {
+	if !outOfService(err) {
 		return
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.peer(addr).outOfService = true
+}
+
+// outOfService reports whether err says that the peer's node does not serve the replica that was addressed.
+func outOfService(err error) bool {
+	r, ok := errors.AsType[*refusal](err)
+	return ok && (r.status == statusQuarantine || r.status == statusReceiver)
 }
 
 // answered keeps the time; g.mu is held.

@@ -256,7 +256,7 @@ func (g *GroupTransport) RequestVote(
 	id raft.ServerID, addr raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
 ) error {
 	r := g.route(args.RPCHeader, addr)
-	b, err := g.ballot(id, call{
+	b, err := g.ballot(id, args.Term, logEnd{term: args.LastLogTerm, index: args.LastLogIndex}, call{
 		typ: frameVote, target: addr, size: frameSlack / 64,
 		fill: func(dst []byte) []byte { return appendVote(dst, r, args) },
 	})
@@ -274,7 +274,7 @@ func (g *GroupTransport) RequestPreVote(
 	args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
 	r := g.route(args.RPCHeader, addr)
-	b, err := g.ballot(id, call{
+	b, err := g.ballot(id, args.Term, logEnd{term: args.LastLogTerm, index: args.LastLogIndex}, call{
 		typ: framePreVote, target: addr, size: frameSlack / 64,
 		fill: func(dst []byte) []byte { return appendPreVote(dst, r, args) },
 	})
@@ -298,7 +298,7 @@ func notGranted(err error) error {
 	return err
 }
 
-func (g *GroupTransport) ballot(id raft.ServerID, q call) (ballot, error) {
+func (g *GroupTransport) ballot(id raft.ServerID, term uint64, own logEnd, q call) (ballot, error) {
 	if err := g.target(id, q.target); err != nil {
 		return ballot{}, err
 	}
@@ -307,9 +307,12 @@ func (g *GroupTransport) ballot(id raft.ServerID, q call) (ballot, error) {
 	}
 	defer g.leave()
 	g.campaign()
-	if !g.mayVote() {
-		g.t.count.VotesEmbargoed.Add(1)
+	ok, skipped := g.maySupport(own)
+	if !ok {
 		return ballot{}, fmt.Errorf("%w: this replica asks nobody yet", ErrEmbargo)
+	}
+	if q.typ == frameVote {
+		g.recordVote(term, skipped)
 	}
 	w, stop := newWait(g.t.cfg.HeartbeatTimeout, g.closed)
 	defer stop()

@@ -147,6 +147,7 @@ func (c *conn) serveAppend(g *GroupTransport, f frame, a *raft.AppendEntriesRequ
 	if resp.Term == a.Term {
 		g.accepted(c, leader, a.Term)
 		g.cfg.Source.ObserveBeat(leader, true, b)
+		g.followTail(leader, a.Term)
 	}
 	if resp.Success && g.fenced(a.Term) {
 		// This replica was told to take over from that term's leader and may still do
@@ -168,7 +169,7 @@ func answerText(err error) string {
 	return "Raft answered: " + err.Error()
 }
 
-// embargoed answers a request for a vote that may not be answered yet.
+// embargoed answers a request to take over that may not be followed yet.
 func (c *conn) embargoed(g *GroupTransport, f frame) bool {
 	if g.mayVote() {
 		return false
@@ -179,7 +180,12 @@ func (c *conn) embargoed(g *GroupTransport, f frame) bool {
 }
 
 func (c *conn) serveVote(g *GroupTransport, f frame, v *raft.RequestVoteRequest) {
-	if c.embargoed(g, f) || !g.lock(c.done) {
+	ok, skipped := g.maySupport(logEnd{term: v.LastLogTerm, index: v.LastLogIndex})
+	if !ok {
+		c.answer(f, statusEmbargo, "")
+		return
+	}
+	if !g.lock(c.done) {
 		return
 	}
 	defer g.unlock()
@@ -190,12 +196,19 @@ func (c *conn) serveVote(g *GroupTransport, f frame, v *raft.RequestVoteRequest)
 		c.answer(f, statusRemote, answerText(err))
 		return
 	}
+	if resp.Granted {
+		g.recordVote(v.Term, skipped)
+	}
 	b := ballot{version: resp.ProtocolVersion, term: resp.Term, granted: resp.Granted}
 	c.reply(f, frameSlack/64, func(dst []byte) []byte { return appendBallot(dst, b) })
 }
 
 func (c *conn) servePreVote(g *GroupTransport, f frame, v *raft.RequestPreVoteRequest) {
-	if c.embargoed(g, f) || !g.lock(c.done) {
+	if ok, _ := g.maySupport(logEnd{term: v.LastLogTerm, index: v.LastLogIndex}); !ok {
+		c.answer(f, statusEmbargo, "")
+		return
+	}
+	if !g.lock(c.done) {
 		return
 	}
 	defer g.unlock()

@@ -46,6 +46,9 @@ type Config struct {
 	// SealAfter is how long after the last write the idle sealer seals; 0 starts no sealer and leaves
 	// sealing to the caller. A server sets DefaultSealAfter.
 	SealAfter time.Duration
+	// AwaitConfirm keeps a log that Open found unsealed from being sealed until Confirm is called, so that
+	// the next Open finds it unsealed too.
+	AwaitConfirm bool
 	// Recycle is the number of dropped segments kept for re-use; 0 means DefaultRecycle, negative none.
 	Recycle int
 	// SyncPrepare prepares the next segment inside the call that needs it, instead of ahead of it on a

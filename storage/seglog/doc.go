@@ -138,6 +138,10 @@
 // torn write; nor can damage that takes the last batch and all that follows it, nor an older copy of the
 // last segment alone. Marks held by other replicas are for these.
 //
+// The first two leave the log unsealed. With Config.AwaitConfirm it stays so, also through Close, until the
+// caller has checked its end against other replicas and calls Confirm. The missing seal is thus the durable
+// record of the doubt, and needs neither a write nor space.
+//
 // Sectors that hold the end of one batch and the start of the next are written twice. Like every log that
 // does not pad to sectors, this one needs a disk that never loses the first half of a sector while it
 // rewrites it with the same bytes.

@@ -48,6 +48,8 @@ type Log struct {
 	}
 
 	failed atomic.Pointer[error]
+	// unconfirmed suppresses seals; see Config.AwaitConfirm.
+	unconfirmed atomic.Bool
 	// inFlight is when the running write began, as ns since opened plus 1; 0 when none runs.
 	inFlight atomic.Int64
 	// written is when the last batch became durable, as ns since opened.
@@ -205,6 +207,8 @@ func (l *Log) adopt(ld *loaded) {
 		}
 	}
 	active := ld.st.active()
+	blank := len(ld.st.segs) == 1 && active.end == segmentHeaderSize && !ld.end.torn
+	l.unconfirmed.Store(l.cfg.AwaitConfirm && !ld.end.sealed && !blank)
 	r := &l.recovery
 	r.Segments, r.Bytes, r.Sealed = len(ld.st.segs), ld.st.bytes(), ld.end.sealed
 	if ld.st.last > 0 {

@@ -37,6 +37,19 @@ func (l *Log) Seal() error {
 	return l.seal()
 }
 
+// Unconfirmed reports whether the log awaits Confirm: Open found it unsealed, so batches that were acknowledged
+// may be missing from its end. It is always false without Config.AwaitConfirm.
+func (l *Log) Unconfirmed() bool { return l.unconfirmed.Load() }
+
+// Confirm declares that nothing is missing from the end of the log, and resumes sealing. It does not block.
+func (l *Log) Confirm() {
+	l.unconfirmed.Store(false)
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+}
+
 func (l *Log) seal() error {
 	if err := l.begin(); err != nil {
 		return err
@@ -50,7 +63,7 @@ func (l *Log) writeSeal() error {
 	l.view.mu.RLock()
 	payload, version := l.view.st.payload, l.view.version
 	l.view.mu.RUnlock()
-	if seg.end == segmentHeaderSize || l.w.sealed && l.w.inSeal == version {
+	if l.unconfirmed.Load() || seg.end == segmentHeaderSize || l.w.sealed && l.w.inSeal == version {
 		return nil
 	}
 	b := &l.w.enc
