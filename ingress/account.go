@@ -6,17 +6,17 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // account is one account of the hub on this node: its two connections.
 type account struct {
 	Account
-	srv  *Server
-	conn Conn
-	link Link
-	used usageCache
+	srv      *Server
+	conn     Conn
+	link     Link
+	used     usageCache
+	requests apiStats
 }
 
 // Send sends what stays true, whoever leads when it arrives: a committed fact, or that
@@ -87,9 +87,6 @@ func (a *account) open(hub Hub) error {
 	}
 	for _, prefix := range a.srv.prefixes {
 		for _, s := range controlSubjects() {
-			if !a.JetStream && s != "INFO" {
-				continue
-			}
 			if _, err := a.conn.Subscribe(prefix+"."+s, func(m *Msg) { a.srv.onAPI(a, prefix, m, time.Now()) }); err != nil {
 				return err
 			}
@@ -128,10 +125,4 @@ func (a *account) closeLink() {
 	if a.link != nil {
 		a.link.Close()
 	}
-}
-
-// apiError answers an API request with an error.
-func (a *account) apiError(req *jsapi.Request, m *Msg, e *jsapi.Error) {
-	ac := api.Call{Req: *req, Reply: func(body []byte) { a.Send(m.Reply, nil, body) }}
-	ac.Error(e)
 }

@@ -39,7 +39,7 @@ func (e *engine) api(c *call) {
 	}
 	switch c.req.Verb {
 	case jsapi.VerbStreamCreate:
-		e.srv.answerCreate(ac, e.view(st), e.group, e.Wall())
+		e.srv.answerCreate(ac, e.view(st), &st.Row, e.Wall())
 	case jsapi.VerbStreamUpdate:
 		e.updateStream(st, c, ac)
 	case jsapi.VerbStreamDelete:

@@ -91,6 +91,7 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 		Cluster: func() *jsapi.ClusterInfo { return srv.consumerCluster(group) },
 	})
 	e.Post = func(f func()) { e.q.push(event{kind: evRun, fn: func(*engine) { f() }}) }
+	e.Quota = srv.quota
 	e.Planner = plan.New(srv.cfg.Plan, e.Clock, store, e, plan.Notify{
 		Ended:   func(r plan.Result) { e.q.push(event{kind: evEnded, result: r}) },
 		Durable: func(tick uint64) { e.q.push(event{kind: evDurable, result: plan.Result{Tick: tick}}) },
@@ -301,6 +302,9 @@ func (e *engine) Failed(tick uint64) { e.consumers.Failed(tick) }
 func (e *engine) Rebuilt() {
 	for _, st := range e.streams {
 		st.consumers.Unhush()
+		if st.loaded {
+			st.meter(st.Plan())
+		}
 		if st.loaded && st.ChangedAt > e.Planner.AppliedTick() {
 			st.ChangedAt = 0
 			st.use(st.shown)
@@ -312,6 +316,7 @@ func (e *engine) Rebuilt() {
 // Stored implements plan.Listener.
 func (e *engine) Stored(s *plan.Stream) {
 	if st := e.streams[s.ID]; st != nil {
+		st.meter(s)
 		st.stored(s)
 	}
 }

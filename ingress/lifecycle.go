@@ -21,6 +21,10 @@ func (s *Server) metaCall(c *call) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.HoldFor)
 	defer cancel()
 	ac := s.fencedCall(c, s.leadsMeta)
+	if !c.acct.JetStream {
+		ac.Error(jsapi.NewError(jsapi.CodeNotEnabledForAccount))
+		return
+	}
 	if bad := s.precheck(ac, 0); bad != nil {
 		ac.Error(bad)
 		return
@@ -35,7 +39,7 @@ func (s *Server) metaCall(c *call) {
 	case jsapi.VerbStreamCreate:
 		s.createStream(ctx, c, ac)
 	case jsapi.VerbStreamUpdate:
-		if _, e := api.PrepareUpdate(ac, nil, s.streamEnv(0)); e != nil {
+		if _, e := api.PrepareUpdate(ac, nil, s.accountEnv(c.acct.Name, 0)); e != nil {
 			ac.Error(e)
 		}
 	default:
@@ -61,9 +65,9 @@ func (s *Server) absent(ac *api.Call) {
 // apiCall wraps a call so that its answer is counted and sent.
 func (s *Server) apiCall(c *call) *api.Call {
 	return &api.Call{Req: c.req, Header: c.msg.Header, Body: c.msg.Data, Reply: func(body []byte) {
-		s.stats.total.Add(1)
+		c.acct.requests.total.Add(1)
 		c.acct.Send(c.msg.Reply, nil, body)
-	}, Failed: func() { s.stats.errors.Add(1) }}
+	}, Failed: func() { c.acct.requests.errors.Add(1) }}
 }
 
 // fencedCall is apiCall for what is answered from the state as it is: only while this
@@ -72,7 +76,7 @@ func (s *Server) fencedCall(c *call, leads func() error) *api.Call {
 	ac := s.apiCall(c)
 	ac.Fence, ac.Lost = leads, func() { s.lose(c) }
 	ac.Reply = func(body []byte) {
-		s.stats.total.Add(1)
+		c.acct.requests.total.Add(1)
 		if ac.Fence != nil {
 			c.acct.SendFenced(c.msg.Reply, nil, body)
 		} else {
@@ -101,7 +105,7 @@ func (s *Server) streamEnv(group uint32) *jsapi.StreamEnv {
 // stream and answers. A stream that lives by then is answered by its group.
 func (s *Server) createStream(ctx context.Context, c *call, ac *api.Call) {
 	group := s.dir.Emptiest(s.cfg.Groups)
-	cfg, e := api.PrepareCreate(ac, s.streamEnv(group))
+	cfg, e := api.PrepareCreate(ac, s.createEnv(c.acct.Name, group))
 	if e != nil {
 		ac.Error(e)
 		return
@@ -125,7 +129,7 @@ func (s *Server) createStream(ctx context.Context, c *call, ac *api.Call) {
 			Deadline: s.deadline(time.Now()),
 		},
 	}
-	err := s.dir.Reserve(ctx, row)
+	err := retryAdmission(ctx, func() error { return s.dir.Reserve(ctx, row) })
 	switch {
 	case err == nil:
 		return // the group's leader answers
@@ -186,13 +190,13 @@ func (s *Server) createdBefore(ctx context.Context, ac *api.Call, row record.Str
 		ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 		return
 	}
-	s.answerCreate(ac, v, row.Group, time.Now().UTC())
+	s.answerCreate(ac, v, &row, time.Now().UTC())
 }
 
 // answerCreate answers a STREAM.CREATE of a name that lives: the same configuration
 // is a success, another one is not.
-func (s *Server) answerCreate(ac *api.Call, v *api.View, group uint32, now time.Time) {
-	cfg, bad := api.PrepareCreate(ac, s.streamEnv(group))
+func (s *Server) answerCreate(ac *api.Call, v *api.View, row *record.StreamRow, now time.Time) {
+	cfg, bad := api.PrepareCreate(ac, s.accountEnv(row.Account, row.Group))
 	if bad == nil && !jsapi.StreamConfigEqual(cfg, v.Config) {
 		bad = jsapi.NewError(jsapi.CodeStreamNameExist)
 	}

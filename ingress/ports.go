@@ -69,7 +69,7 @@ type Hub interface {
 // Account is an account of the hub.
 type Account struct {
 	Name string
-	// JetStream: the API is served; otherwise INFO is answered 10039.
+	// JetStream: the API is served; otherwise every request is answered 10039.
 	JetStream bool
 	// Silent: another account answers the API for this one.
 	Silent bool

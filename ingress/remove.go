@@ -94,6 +94,7 @@ func (o *deleteOp) Fail(bool) {} // the next leader finds the row
 func (e *engine) removeRow(st *stream) {
 	row, srv, ctx := st.Row, e.srv, e.ctx
 	calls, names := slices.Clone(st.deleting), st.lastNames
+	st.meter(nil)
 	e.Planner.Forget(row.ID)
 	e.Planner.Release(st.held)
 	st.held = 0

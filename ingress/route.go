@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// apiStats counts API requests answered by this node.
+// apiStats counts the API requests of an account answered by this node.
 type apiStats struct{ total, errors atomic.Uint64 }
 
 // call is an API request on its way to whoever answers it.
@@ -44,13 +44,7 @@ func (s *Server) onAPI(a *account, prefix string, m *Msg, at time.Time) {
 // dispatch hands a call to the one that answers it, or does nothing if that is
 // another node.
 func (s *Server) dispatch(c *call) {
-	if !c.acct.JetStream {
-		if s.meta.Leading() {
-			c.acct.apiError(&c.req, c.msg, jsapi.NewError(jsapi.CodeNotEnabledForAccount))
-		}
-		return
-	}
-	if c.req.Stream == "" {
+	if c.req.Stream == "" || !c.acct.JetStream {
 		s.toMeta(c)
 		return
 	}

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -48,6 +49,10 @@ type Config struct {
 	// Full says whether this node has no room for new data: publishes and creates of streams are refused
 	// with 10023 then; acks, deletes, reads and consumers go on. nil = never.
 	Full func() bool
+	// Quotas are the limits at the start; see SetQuotas. nil = none.
+	Quotas *Quotas
+	// PeerAPIStats returns the sum of APIStats on the other nodes. nil = account info counts this node alone.
+	PeerAPIStats func(ctx context.Context, account string) jsapi.APIStats
 	// Voters is how many voters a group has; more replicas than that are refused. nil = 1.
 	Voters func(group uint32) int
 	// Resign asks that this node gives up the leadership of a group.
@@ -121,6 +126,7 @@ type Server struct {
 	meta     Meta
 	dir      *directory.Directory
 	facts    *facts
+	quota    *quota.Ledger
 	read     Reader
 	prefixes []string
 	accounts map[string]*account
@@ -141,7 +147,6 @@ type Server struct {
 		sync.RWMutex
 		engines map[uint32]*engine
 	}
-	stats  apiStats
 	counts counters
 }
 
@@ -162,6 +167,7 @@ func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
 	s.watcher = newPullWatcher(cfg.Groups, meta)
 	s.limbo = newLimbo(time.Duration(cfg.Plan.Timeout), DefaultLimboMax, s.tellLost)
 	s.mu.engines = make(map[uint32]*engine)
+	s.openQuotas()
 	for _, acc := range hub.Accounts() {
 		a := &account{Account: acc, srv: s}
 		s.accounts[acc.Name] = a
@@ -187,11 +193,13 @@ func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
 // it is served anew.
 func (s *Server) Lead(ctx context.Context, group uint32, term Term, store Store) {
 	for again := true; again; {
+		s.quota.BeginTerm()
 		e := newEngine(ctx, s, group, term, store)
 		s.mu.Lock()
 		s.mu.engines[group] = e
 		s.mu.Unlock()
 		err := e.run()
+		s.quota.EndTerm(group)
 		s.mu.Lock()
 		if s.mu.engines[group] == e {
 			delete(s.mu.engines, group)

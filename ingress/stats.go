@@ -29,7 +29,11 @@ func (s *Server) Stats() Stats {
 	out := Stats{
 		Publishes: c.publishes.Load(), Answers: c.answers.Load(), Deliveries: c.deliveries.Load(),
 		Acks: c.acks.Load(), Pulls: c.pulls.Load(),
-		Requests: s.stats.total.Load(), Errors: s.stats.errors.Load(), Refused: s.dropped.Load(),
+		Refused: s.dropped.Load(),
+	}
+	for _, a := range s.accounts {
+		out.Requests += a.requests.total.Load()
+		out.Errors += a.requests.errors.Load()
 	}
 	s.held.mu.Lock()
 	out.Held = len(s.held.calls)

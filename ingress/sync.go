@@ -35,7 +35,8 @@ func (e *engine) syncDirectory() {
 
 // mine says that a row is of a stream of this group that this node can serve.
 func (e *engine) mine(row *record.StreamRow) bool {
-	return row.Group == e.group && row.ID != 0 && e.srv.account(row.Account) != nil
+	a := e.srv.account(row.Account)
+	return row.Group == e.group && row.ID != 0 && a != nil && a.JetStream
 }
 
 // takeRow takes over the row of a name; there says that a stream of this group has it.

@@ -17,16 +17,21 @@ import (
 // updateStream is STREAM.UPDATE of a live stream. A change of the subjects goes
 // through the directory: the row takes the old and the new ones and carries the
 // request, the group's leader applies it, then the row gives up the old ones. Whoever
-// leads the group finishes what a crash left in between.
+// leads the group finishes what a crash left in between. Under a byte quota every update
+// takes that path, because the directory checks reservations.
 func (e *engine) updateStream(st *stream, c *call, ac *api.Call) {
-	cfg, bad := api.PrepareUpdate(ac, st.Config(), e.srv.streamEnv(e.group))
+	limits, account := e.srv.quota.Limits(), st.Row.Account
+	cfg, bad := api.PrepareUpdate(ac, st.Config(), e.srv.accountEnv(account, e.group))
+	if bad == nil {
+		bad = limits.CheckMaxConsumers(account, cfg)
+	}
 	if bad == nil {
 		bad = jsapi.CheckConsumerLimits(st.Config(), cfg, st.consumers.Configs())
 	}
 	switch {
 	case bad != nil:
 		e.SubmitCall(&refuseOp{st: st, ac: ac, err: bad}, ac)
-	case st.Row.Request == nil && slices.Equal(st.Row.Subjects, cfg.Subjects):
+	case st.Row.Request == nil && slices.Equal(st.Row.Subjects, cfg.Subjects) && !limits.BoundsBytes(account):
 		e.SubmitCall(&updateOp{st: st, cfg: cfg, ac: ac}, ac)
 	default:
 		row := st.Row
@@ -68,7 +73,7 @@ func (s *Server) reserveUpdate(
 	}
 	for {
 		changed := s.meta.Changed()
-		err := s.dir.ChangeAlone(ctx, row, reserve)
+		err := retryAdmission(ctx, func() error { return s.dir.ChangeAlone(ctx, row, reserve) })
 		var je *jsapi.Error
 		switch {
 		case err == nil:

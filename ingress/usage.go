@@ -32,8 +32,13 @@ func (s *Server) accountInfo(ctx context.Context, c *call, ac *api.Call) {
 		return
 	}
 	info := &jsapi.AccountInfo{Domain: s.cfg.Domain}
-	info.Limits = jsapi.Unlimited()
-	info.API = jsapi.APIStats{Level: api.Level, Total: s.stats.total.Load(), Errors: s.stats.errors.Load()}
+	info.Limits = s.quota.Limits().Account(c.acct.Name)
+	info.API = s.APIStats(c.acct.Name)
+	if s.cfg.PeerAPIStats != nil {
+		peers := s.cfg.PeerAPIStats(ctx, c.acct.Name)
+		info.API.Total += peers.Total
+		info.API.Errors += peers.Errors
+	}
 	var u usage
 	if len(rows) <= manyStreams {
 		u = s.usageOfEach(rows)
@@ -47,7 +52,16 @@ func (s *Server) accountInfo(ctx context.Context, c *call, ac *api.Call) {
 	ac.Answer(jsapi.AccountInfoResponse{Response: jsapi.NewResponse(ac.Req.Verb), AccountInfo: info})
 }
 
-// usage is what streams use.
+// APIStats counts the API requests of an account that this node has answered since it started.
+func (s *Server) APIStats(account string) jsapi.APIStats {
+	stats := jsapi.APIStats{Level: api.Level}
+	if a := s.account(account); a != nil {
+		stats.Total, stats.Errors = a.requests.total.Load(), a.requests.errors.Load()
+	}
+	return stats
+}
+
+// usage is what streams use. As in JetStream, bytes count once per replica, and reservations once.
 type usage struct {
 	streams, consumers            int
 	memory, store                 uint64
@@ -56,11 +70,12 @@ type usage struct {
 
 func (u *usage) add(f fact, st *record.StreamState) {
 	u.streams++
+	charged := st.Bytes * uint64(max(f.replicas, 1))
 	if f.memory {
-		u.memory += st.Bytes
+		u.memory += charged
 		u.reservedMemory += f.reserved
 	} else {
-		u.store += st.Bytes
+		u.store += charged
 		u.reservedStore += f.reserved
 	}
 }
@@ -158,6 +173,7 @@ type fact struct {
 	sum      uint64 // of the description
 	reserved uint64 // bytes
 	memory   bool   // it is kept in memory
+	replicas uint8
 }
 
 func newFacts() *facts {
@@ -179,6 +195,7 @@ func (f *facts) of(id record.StreamID, description []byte) (fact, error) {
 	}
 	out := fact{
 		sum: sum, reserved: uint64(max(d.Config.MaxBytes, 0)), memory: d.Config.Storage == jsapi.MemoryStorage,
+		replicas: uint8(d.Config.Replicas),
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()

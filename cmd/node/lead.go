@@ -50,6 +50,7 @@ func (n *Node) startIngress(context.Context) error {
 		Voters: n.voters, Resign: n.resign, Cluster: n.cluster, ReadIndex: n.readIndex,
 		AwaitSuccessor: n.awaitSuccessor, StepDown: n.stepDown, CollectWorkers: n.collectWorkers,
 		Subscribed: n.hub.Subscribed, PassWorkers: n.passWorkers,
+		Quotas: n.quotas(), PeerAPIStats: n.peerAPIStats,
 		Open:        n.open,
 		Full:        n.disk.Refusing,
 		AgesTrusted: n.agesTrusted, Now: n.clusterTime,
@@ -63,6 +64,7 @@ func (n *Node) startIngress(context.Context) error {
 	n.host.Transport().Handle(callClaim, n.onClaim)
 	n.host.Transport().Handle(callWorkers, n.onWorkers)
 	n.host.Transport().Handle(callWake, n.onWake)
+	n.host.Transport().Handle(callAPIStats, n.onAPIStats)
 	close(n.ready)
 	return nil
 }

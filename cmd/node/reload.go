@@ -14,7 +14,9 @@ func (n *Node) Reload() error {
 		return errors.New("the node has stopped")
 	}
 	// The secret comes first, so that the hub closes the routes of a removed one.
-	return errors.Join(n.reloadSecrets(), n.reloadToken(), n.hub.Reload())
+	err := errors.Join(n.reloadSecrets(), n.reloadToken(), n.hub.Reload())
+	n.server.SetQuotas(n.quotas())
+	return err
 }
 
 func (n *Node) reloadSecrets() error {

@@ -128,7 +128,7 @@ func (o *Op) checkPlan(s *plan.Stream) (rests uint64, stop bool) {
 		o.err = jsapi.NewError(jsapi.CodeInsufficientResources)
 		return 0, true
 	}
-	if o.err = o.checkLimits(s); o.err != nil {
+	if o.err = o.checkRoom(s); o.err != nil {
 		return s.Rests(), true
 	}
 	return 0, false

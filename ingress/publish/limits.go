@@ -13,6 +13,30 @@ func digest(id []byte) string {
 	return "sha256:" + hex.EncodeToString(sum[:])
 }
 
+// checkRoom checks the quotas, then the stream's own limits. A message that is planned again has passed the quotas,
+// and may have been acknowledged.
+func (o *Op) checkRoom(s *plan.Stream) *jsapi.Error {
+	if !o.target.Quota.On() || o.planned {
+		return o.checkLimits(s)
+	}
+	size := plan.StoredSize(o.subject, o.header, o.payload)
+	if err := o.target.Quota.Admit(o.target.Config, s.State().Bytes, size); err != nil {
+		return err
+	}
+	err := o.checkLimits(s)
+	if err != nil {
+		o.meter(s)
+	}
+	return err
+}
+
+// meter replaces what checkRoom charged with the stream's planned size.
+func (o *Op) meter(s *plan.Stream) {
+	if o.target.Quota.On() {
+		o.target.Quota.Set(s.State().Bytes)
+	}
+}
+
 // checkLimits refuses what a stream with discard new has no room for. A message
 // that replaces one of its subject needs no room but for what it is larger.
 func (o *Op) checkLimits(s *plan.Stream) *jsapi.Error {

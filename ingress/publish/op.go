@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -36,6 +37,8 @@ type Target struct {
 	Hear Purged
 	// Ages sees to it that messages expire. May be nil.
 	Ages Ages
+	// Quota charges messages to the account and the server. The zero value charges nothing.
+	Quota quota.Meter
 }
 
 // Ages plans, with a message, what makes it expire under the next leader, too.
@@ -114,6 +117,7 @@ func (o *Op) Plan(p *plan.Planner) uint64 {
 		return rests
 	}
 	o.store(s)
+	o.meter(s)
 	if o.target.Ages != nil {
 		o.due = o.target.Ages.Age(s, o.due)
 	}

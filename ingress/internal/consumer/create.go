@@ -83,7 +83,9 @@ func (o *createConsumerOp) Plan(p *plan.Planner) uint64 {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
 	}
-	cfg, bad := jsapi.CheckConsumerConfig(&o.req.Config, &jsapi.ConsumerEnv{Stream: st.Config(), Pedantic: o.req.Pedantic})
+	env := st.Group.Quota.Limits().ConsumerEnv(st.Row.Account, st.Config())
+	env.Pedantic = o.req.Pedantic
+	cfg, bad := jsapi.CheckConsumerConfig(&o.req.Config, env)
 	if bad == nil {
 		bad = unsupportedConsumer(cfg)
 	}
@@ -128,7 +130,7 @@ func (o *createConsumerOp) checkNew(cfg *jsapi.ConsumerConfig) *jsapi.Error {
 	if o.req.Action == jsapi.ActionUpdate {
 		return jsapi.NewError(jsapi.CodeConsumerDoesNotExist)
 	}
-	if n := st.Config().MaxConsumers; n > 0 && st.plannedConsumers() >= n {
+	if n := st.Group.Quota.Limits().MaxConsumers(st.Row.Account, st.Config()); n > 0 && st.plannedConsumers() >= n {
 		return jsapi.NewError(jsapi.CodeMaximumConsumersLimit)
 	}
 	if st.Config().Retention == jsapi.WorkQueuePolicy {

@@ -42,13 +42,15 @@ type Key struct{ Account, Name string }
 // in memory: the journals tell what changed since, so that a change costs what it
 // changes and not a scan of all streams. Safe for concurrent use.
 type Directory struct {
-	meta  Meta
-	edits editQueue
+	meta      Meta
+	edits     editQueue
+	admission Admission
 
 	mu struct {
 		sync.Mutex
 		accounts map[string]*accountRows
-		groups   map[uint32]int // streams by group
+		groups   map[uint32]int   // streams by group
+		pending  map[Key]struct{} // rows that carry a request
 		// changes are the streams that changed, oldest first; forgotten those before them.
 		changes   []Key
 		forgotten int
@@ -79,6 +81,7 @@ func New(meta Meta) *Directory {
 	d := &Directory{meta: meta}
 	d.mu.accounts = make(map[string]*accountRows)
 	d.mu.groups = make(map[uint32]int)
+	d.mu.pending = make(map[Key]struct{})
 	return d
 }
 
@@ -227,6 +230,7 @@ func (d *Directory) note(key Key, a *accountRows, m record.MetaRow, ok bool) {
 		d.mu.groups[old.row.Group]--
 		a.unborn -= unborn(&old.row)
 		delete(a.rows, key.Name)
+		delete(d.mu.pending, key)
 	}
 	if ok {
 		row := decodeRow(m)
@@ -234,6 +238,9 @@ func (d *Directory) note(key Key, a *accountRows, m record.MetaRow, ok bool) {
 		a.subjects.Add(key.Name, row.Subjects)
 		d.mu.groups[row.Group]++
 		a.unborn += unborn(&row)
+		if row.Request != nil {
+			d.mu.pending[key] = struct{}{}
+		}
 		if !had {
 			a.fresh = append(a.fresh, key.Name)
 		}

@@ -11,4 +11,6 @@
 // instead of every row. A row in phase creating or deleting, or a live one with a
 // request (an update of its subjects), is finished and answered by whoever leads the
 // stream's group.
+//
+// Creates and updates also rewrite ids/stream. That orders them across accounts, which the server's quotas need.
 package directory

@@ -48,7 +48,7 @@ type edit struct {
 }
 
 // Reserve creates a row in phase creating, giving it an id. It returns
-// ErrNameTaken, or 10065 when subjects overlap another stream's.
+// ErrNameTaken, the Gate's error, or 10065 when subjects overlap another stream's.
 func (d *Directory) Reserve(ctx context.Context, row record.StreamRow) error {
 	return d.edit(ctx, &edit{row: row})
 }
@@ -62,6 +62,7 @@ func (d *Directory) Change(
 }
 
 // ChangeAlone is change for an f that looks at other rows: nothing else changes with it.
+// The result must pass the Gate.
 func (d *Directory) ChangeAlone(
 	ctx context.Context, row record.StreamRow, f func(*record.StreamRow) (*record.StreamRow, error),
 ) error {
@@ -157,7 +158,7 @@ func (d *Directory) write(ctx context.Context, batch []*edit) {
 	})
 	defer stop()
 	for len(batch) > 0 {
-		entry, left, err := d.plan(batch)
+		entry, left, err := d.plan(write, batch)
 		batch = left
 		if err == nil && len(left) > 0 {
 			err = d.meta.Write(write, entry.conds, entry.writes)
@@ -185,7 +186,7 @@ func (e *metaEntry) put(key string, version uint64, value []byte) {
 
 // plan judges edits on the rows as they are, answers those that fail, and returns what
 // writes the rest.
-func (d *Directory) plan(batch []*edit) (entry metaEntry, left []*edit, err error) {
+func (d *Directory) plan(ctx context.Context, batch []*edit) (entry metaEntry, left []*edit, err error) {
 	account := batch[0].row.Account
 	lock, _ := d.meta.Get(accountKey(account))
 	ids, _ := d.meta.Get(idKey)
@@ -197,9 +198,9 @@ func (d *Directory) plan(batch []*edit) (entry metaEntry, left []*edit, err erro
 	}
 	var made subjecttree.Tree[string] // subjects of the rows that are made here
 	var names []string
-	first := last
+	first, gate := last, d.gate(ctx, account)
 	for _, e := range batch {
-		version, fail := d.judge(e, &made, last+1)
+		version, fail := d.judge(e, &made, gate, last+1)
 		if fail != nil {
 			e.done <- fail
 			continue
@@ -216,7 +217,7 @@ func (d *Directory) plan(batch []*edit) (entry metaEntry, left []*edit, err erro
 		names, left = append(names, e.row.Name), append(left, e)
 	}
 	entry.put(accountKey(account), lock.Version, encodeJSON(readJournal(lock).with(names...)))
-	if last != first {
+	if last != first || batch[0].alone {
 		entry.put(idKey, ids.Version, strconv.AppendUint(nil, last, 10))
 	}
 	return entry, left, nil
@@ -224,17 +225,26 @@ func (d *Directory) plan(batch []*edit) (entry metaEntry, left []*edit, err erro
 
 // judge says what becomes of the row of an edit, which is at the version returned. made
 // are the subjects of the rows that are made with it, id the one that a new row gets.
-func (d *Directory) judge(e *edit, made *subjecttree.Tree[string], id uint64) (version uint64, err error) {
+func (d *Directory) judge(
+	e *edit, made *subjecttree.Tree[string], gate *lazyGate, id uint64,
+) (version uint64, err error) {
 	now, version := d.Row(e.row.Account, e.row.Name)
 	if e.change != nil {
 		if version == 0 || now.ID != e.row.ID {
 			return 0, fmt.Errorf("stream %s: %w", e.row.Name, record.ErrNotFound)
 		}
-		e.next, err = e.change(&now)
+		if e.next, err = e.change(&now); err == nil && e.alone && e.next != nil {
+			err = gate.check(e.next)
+		}
 		return version, err
 	}
 	if version != 0 {
 		return 0, ErrNameTaken
+	}
+	row := e.row
+	row.ID, row.Phase = record.StreamID(id), record.StreamCreating
+	if err := gate.check(&row); err != nil {
+		return 0, err
 	}
 	overlaps := d.Overlap(e.row.Account, e.row.Name, e.row.Subjects) != ""
 	for _, s := range e.row.Subjects {
@@ -244,8 +254,7 @@ func (d *Directory) judge(e *edit, made *subjecttree.Tree[string], id uint64) (v
 	if overlaps {
 		return 0, jsapi.NewError(jsapi.CodeStreamSubjectOverlap)
 	}
-	row := e.row
-	row.ID, row.Phase = record.StreamID(id), record.StreamCreating
+	gate.add(&row)
 	e.next = &row
 	return 0, nil
 }

@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
@@ -22,6 +23,7 @@ type Group struct {
 	Store   Store
 	Planner *plan.Planner
 	Timers  *Timers
+	Quota   *quota.Ledger
 	Began   time.Time // see Arrived
 	// Post runs a function on the engine's goroutine, after the events that wait now. Any goroutine may call it.
 	Post func(func())
