@@ -67,6 +67,7 @@ func newParser(c *cli, env *environment, host string, exit func(int)) (*kong.Kon
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
 		kong.ValueMapper(&c.Serve.Node.DiskMinFree, kong.MapperFunc(decodeSize)),
 		kong.ValueMapper(&c.Serve.Node.DiskBallast, kong.MapperFunc(decodeSize)),
+		kong.ValueMapper(&c.Serve.Node.RecoveryWait, kong.MapperFunc(decodeWait)),
 	)
 	if err != nil {
 		return nil, err

@@ -155,7 +155,7 @@ func (n *Node) raftStatus() []replication.Status {
 
 // Health says what is broken here, as opposed to what is not there yet.
 func (n *Node) Health() Health {
-	h := Health{Status: "ok", Notes: append(n.clockNotes(), n.voterNotes()...)}
+	h := Health{Status: "ok", Notes: slices.Concat(n.recoveryNotes(), n.clockNotes(), n.voterNotes())}
 	degraded := func(reason string) {
 		h.Status, h.Reasons = "degraded", append(h.Reasons, reason)
 	}

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"net/netip"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -31,6 +32,8 @@ type Config struct {
 	// Profile chooses the Raft timeouts: lan, fast (disks whose fsync never takes 100 ms) or local (virtual
 	// time). The same on all nodes.
 	Profile string `name:"profile" env:"HOLDFAST_PROFILE" default:"lan" help:"Raft timeouts: lan, fast (if fsync never takes 100 ms) or local (for tests). Must be the same on all nodes." group:"Node"`
+	// RecoveryWait is replication.Config.RecoveryWait; zero means its default. The flag's 0 sets one nanosecond.
+	RecoveryWait time.Duration `name:"recovery-wait" env:"HOLDFAST_RECOVERY_WAIT" placeholder:"DURATION" help:"After a crash, how long to wait for all voters before electing a leader without them (default 30s). 0 means no wait." group:"Node"`
 
 	// Listen is for NATS clients. Empty: what NATSConfig says, else hub.DefaultListen.
 	Listen string `name:"listen" env:"HOLDFAST_LISTEN" placeholder:"HOST:PORT" help:"Address for NATS clients. Default: the one in --nats-config, else port 4222 on --bind." group:"NATS"`

@@ -32,6 +32,8 @@ func (*holdfast) args(c *Cluster, n *Node) ([]string, error) {
 		"--route-listen", n.route, "--route-advertise", n.routeAdv,
 		"--bootstrap-expect", strconv.Itoa(len(c.Nodes)), "--join", strings.Join(seeds, ","),
 		"--max-voters", strconv.Itoa(len(c.Nodes) + grownBy),
+		// part-kill and pause-kill restart a crashed node while a voter is away, and must still get to publish.
+		"--recovery-wait", "3s",
 	}, nil
 }
 

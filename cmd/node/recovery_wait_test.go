@@ -1,0 +1,72 @@
+package node_test
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/storage"
+	"github.com/holdfast-mq/holdfast/storage/seglog"
+	"github.com/holdfast-mq/holdfast/testenv"
+)
+
+// unseal removes the seal from a stopped node's log, as if the node had crashed.
+func unseal(t *testing.T, dir string) {
+	t.Helper()
+	report, err := seglog.Check(storage.DefaultFS(), dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	last := report.Segments[len(report.Segments)-1]
+	f, err := os.OpenFile(last.File, os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = f.WriteAt(make([]byte, 8), last.End)
+	if err := errors.Join(err, f.Close()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestHealthShowsTheRecoveryWaitAndAnElectionAfterIt(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	waits := map[string]time.Duration{"n1": time.Hour, "n2": time.Millisecond}
+	c, err := testenv.StartCluster(t.Context(), 3, dir, &testenv.Ports{}, func(c *node.Config) {
+		c.RecoveryWait = waits[c.NodeID]
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = c.Stop(context.Background()) }()
+	if err := c.Stop(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	unseal(t, filepath.Join(dir, "n1", "groups", "0", "log"))
+	unseal(t, filepath.Join(dir, "n2", "groups", "1", "log"))
+	for _, n := range c.Nodes[:2] {
+		if err := n.Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i, want := range []struct{ group, text string }{
+		{"group 0: ", "waiting to hear from n3, for at most 59m"},
+		{"group 1: ", "without n3, after --recovery-wait ran out"},
+	} {
+		n, err := c.Nodes[i].Running()
+		if err != nil {
+			t.Fatal(err)
+		}
+		within(t, "the note "+want.text, time.Minute, func() bool {
+			return slices.ContainsFunc(n.Health().Notes, func(note string) bool {
+				return strings.HasPrefix(note, want.group) && strings.Contains(note, want.text)
+			})
+		})
+	}
+}
