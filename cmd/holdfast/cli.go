@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"reflect"
+	"time"
 
 	"github.com/alecthomas/kong"
 
@@ -65,9 +67,11 @@ func newParser(c *cli, env *environment, host string, exit func(int)) (*kong.Kon
 		kong.Writers(env.stdout, env.stderr),
 		kong.Exit(exit),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
-		kong.ValueMapper(&c.Serve.Node.DiskMinFree, kong.MapperFunc(decodeSize)),
-		kong.ValueMapper(&c.Serve.Node.DiskBallast, kong.MapperFunc(decodeSize)),
-		kong.ValueMapper(&c.Serve.Node.RecoveryWait, kong.MapperFunc(decodeWait)),
+		kong.ValueMapper(&c.Serve.Node.DiskMinFree, numberMapper(parseSize)),
+		kong.ValueMapper(&c.Serve.Node.DiskBallast, numberMapper(parseSize)),
+		kong.ValueMapper(&c.Serve.Node.RecoveryWait, numberMapper(parseWait)),
+		kong.KindMapper(reflect.Int, numberMapper(parseInt)),
+		kong.TypeMapper(reflect.TypeFor[time.Duration](), numberMapper(parseTimeout)),
 	)
 	if err != nil {
 		return nil, err

@@ -23,14 +23,16 @@ type cli struct {
 type settings node.Config
 
 type serveCmd struct {
-	File string   `name:"config" short:"c" env:"HOLDFAST_CONFIG" placeholder:"FILE" help:"YAML file of settings, named like the flags. Flags and environment variables override it." group:"Node"`
-	Node settings `embed:""`
+	Check bool     `name:"check-config" short:"t" env:"HOLDFAST_CHECK_CONFIG" help:"Validate the settings, print the effective ones, and exit. Writes nothing and opens no port." group:"Node"`
+	File  string   `name:"config" short:"c" env:"HOLDFAST_CONFIG" placeholder:"FILE" help:"YAML file of settings, named like the flags. Flags and environment variables override it." group:"Node"`
+	Node  settings `embed:""`
 
 	LogLevel  string `name:"log-level" env:"HOLDFAST_LOG_LEVEL" default:"info" help:"Minimum log level: debug, info, warn or error." group:"Log"`
 	LogFormat string `name:"log-format" env:"HOLDFAST_LOG_FORMAT" default:"auto" help:"console, json, or auto: console on a terminal, else json." group:"Log"`
 
 	// Set by AfterApply.
 	nodeIDGiven bool
+	warnings    []string // about the settings; logged at the start
 	variables   []string // the names of all known environment variables
 }
 
@@ -54,7 +56,7 @@ type clusterCmd struct {
 
 // operatorFlags say which node is asked.
 type operatorFlags struct {
-	Admin     string        `env:"HOLDFAST_ADMIN" default:"127.0.0.1:8222" help:"Admin address of the node to ask."`
+	Admin     string        `env:"HOLDFAST_ADMIN" default:"127.0.0.1:8222" help:"Admin address of the node to ask: HOST:PORT, a host, a port or a URL."`
 	TokenFile string        `name:"admin-token-file" env:"HOLDFAST_ADMIN_TOKEN_FILE" placeholder:"FILE" help:"Bearer token that the node wants."`
 	Timeout   time.Duration `default:"60s" help:"How long to wait for the answer."`
 	JSON      bool          `name:"json" help:"Print the answer as it came."`

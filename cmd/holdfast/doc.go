@@ -24,7 +24,7 @@
 //
 // A setting of serve is taken from the flag, else from the environment, else from the file of --config, else
 // it is the default of node.Config. The file is YAML, its keys are the names of the flags; a key it does not
-// know is refused.
+// know is refused. With --check-config, serve validates the settings, prints the effective ones and exits.
 //
 // # Signals and exit codes
 //

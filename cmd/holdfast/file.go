@@ -1,11 +1,14 @@
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -13,33 +16,62 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
+const maxSettingsFile = 1 << 20
+
+// outerBlanks matches the blanks at either end of a line. YAML forbids tabs there, but in a file this flat they are
+// never ambiguous.
+var outerBlanks = regexp.MustCompile(`(?m)^[ \t-]+|[ \t]+\r?$`)
+
 // readSettings reads a configuration file: a mapping from the names of settings, which must be among known,
 // to a value or a list of values. It returns them as they would be given on the command line.
 func readSettings(path string, known []string) (map[string]string, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w; give the path of a readable YAML file", err)
 	}
 	out, err := parseSettings(f, known)
-	if err != nil {
+	switch {
+	case err != nil && filepath.Ext(path) == ".conf":
+		err = fmt.Errorf("%s: %w (pass a nats-server file with --nats-config)", path, err)
+	case err != nil:
 		err = fmt.Errorf("%s: %w", path, err)
 	}
 	return out, errors.Join(err, f.Close())
 }
 
-func parseSettings(r io.Reader, known []string) (map[string]string, error) {
-	dec := yaml.NewDecoder(r)
-	var doc yaml.Node
-	if err := dec.Decode(&doc); errors.Is(err, io.EOF) {
-		return map[string]string{}, nil // empty, or comments only
-	} else if err != nil {
+// decodeDocument returns the only YAML document of r that is not empty, or nil if there is none.
+func decodeDocument(r io.Reader) (*yaml.Node, error) {
+	text, err := io.ReadAll(io.LimitReader(r, maxSettingsFile+1))
+	if err != nil {
 		return nil, err
 	}
-	if err := dec.Decode(&yaml.Node{}); !errors.Is(err, io.EOF) {
-		return nil, errors.New("more than one YAML document; give one")
+	if len(text) > maxSettingsFile {
+		return nil, fmt.Errorf("larger than %d bytes; give a YAML file of settings", maxSettingsFile)
 	}
-	root := doc.Content[0]
-	if isNull(root) { // only "---" and comments
+	text = outerBlanks.ReplaceAllFunc(text, func(b []byte) []byte { return bytes.ReplaceAll(b, []byte("\t"), []byte("  ")) })
+	var root *yaml.Node
+	for dec := yaml.NewDecoder(bytes.NewReader(text)); ; {
+		var doc yaml.Node
+		switch err := dec.Decode(&doc); {
+		case errors.Is(err, io.EOF):
+			return root, nil
+		case err != nil:
+			return nil, fmt.Errorf("%w; give YAML in UTF-8, and quote a value that begins with a bracket or a symbol", err)
+		case isNull(doc.Content[0]): // only "---" and comments
+		case root != nil:
+			return nil, errors.New("more than one YAML document; give one")
+		default:
+			root = doc.Content[0]
+		}
+	}
+}
+
+func parseSettings(r io.Reader, known []string) (map[string]string, error) {
+	root, err := decodeDocument(r)
+	if err != nil {
+		return nil, err
+	}
+	if root == nil {
 		return map[string]string{}, nil
 	}
 	if root.Kind != yaml.MappingNode {
@@ -47,7 +79,7 @@ func parseSettings(r io.Reader, known []string) (map[string]string, error) {
 	}
 	out, seen := make(map[string]string), make(map[string]bool)
 	for i := 0; i+1 < len(root.Content); i += 2 {
-		key, value := root.Content[i], root.Content[i+1]
+		key, value := root.Content[i], cmp.Or(root.Content[i+1].Alias, root.Content[i+1])
 		if !slices.Contains(known, key.Value) {
 			return nil, fmt.Errorf("line %d: unknown setting %q; accepted are %s; did you mean %s?",
 				key.Line, key.Value, strings.Join(known, ", "), nearest(key.Value, known))
@@ -77,8 +109,11 @@ func settingText(key string, value *yaml.Node) (string, error) {
 	switch {
 	case value.Kind == yaml.ScalarNode:
 		return value.Value, nil
+	case value.Kind == yaml.SequenceNode && len(value.Content) > 1 && key != "join" && key != "peers":
+		return "", fmt.Errorf("line %d: %q is a list; give one value", value.Line, key)
 	case value.Kind == yaml.SequenceNode:
-		for _, v := range value.Content {
+		for _, v := range slices.DeleteFunc(slices.Clone(value.Content), isNull) {
+			v = cmp.Or(v.Alias, v)
 			if v.Kind != yaml.ScalarNode {
 				return "", fmt.Errorf("line %d: %q holds something else than values; give a list of values",
 					v.Line, key)
@@ -88,7 +123,7 @@ func settingText(key string, value *yaml.Node) (string, error) {
 		return strings.Join(parts, ","), nil
 	case value.Kind == yaml.MappingNode && key == "peers":
 		for i := 0; i+1 < len(value.Content); i += 2 {
-			id, addr := value.Content[i], value.Content[i+1]
+			id, addr := value.Content[i], cmp.Or(value.Content[i+1].Alias, value.Content[i+1])
 			if addr.Kind != yaml.ScalarNode {
 				return "", fmt.Errorf("line %d: peers: give id: host:port for each node", addr.Line)
 			}
@@ -99,42 +134,30 @@ func settingText(key string, value *yaml.Node) (string, error) {
 	return "", fmt.Errorf("line %d: %q is neither a value nor a list of values", value.Line, key)
 }
 
-// fileResolver makes kong take settings from a file, where neither flag nor environment gives them.
-func fileResolver(path string, flags []*kong.Flag) (kong.ResolverFunc, error) {
+// useFile makes the parser take settings from a file, where neither flag nor environment gives them.
+func (c *serveCmd) useFile(ctx *kong.Context, path string) error {
 	var known []string
-	for _, f := range flags {
-		if f.Name != "help" && f.Name != "config" {
+	for _, f := range ctx.Flags() {
+		if !slices.Contains([]string{"help", "config", "check-config"}, f.Name) {
 			known = append(known, f.Name)
 		}
 	}
 	slices.Sort(known)
 	settings, err := readSettings(path, known)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return func(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
+	ctx.AddResolver(kong.ResolverFunc(func(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
 		text, given := settings[flag.Name]
 		switch {
 		case !given || setByVariable(flag):
 			return nil, nil //nolint:nilnil // kong's word for no opinion
-		case slices.Contains([]string{"nats-config", "cluster-secret-file", "admin-token-file"}, flag.Name):
+		case flag.PlaceHolder == "FILE":
 			return locate(flag.Name, text, filepath.Dir(path))
+		case flag.Name == "data-dir" && strings.EqualFold(text, "null"):
+			c.warnings = append(c.warnings, "data-dir: using the directory "+absolute(text)+", although null means not set")
 		}
 		return text, nil
-	}, nil
-}
-
-// locate finds the file that a setting names: from the working directory, else from dir.
-func locate(setting, path, dir string) (string, error) {
-	if path == "" || filepath.IsAbs(path) || exists(path) || strings.ContainsAny(path, "~$") {
-		return path, nil
-	}
-	beside := filepath.Join(dir, path)
-	switch {
-	case exists(beside):
-		return beside, nil
-	case setting == "nats-config" && dir != ".": // the other values could be credentials given by mistake
-		return "", fmt.Errorf("%s is neither in the working directory nor at %s; give its full path", path, beside)
-	}
-	return path, nil
+	}))
+	return nil
 }

@@ -104,6 +104,9 @@ func newLocalCluster(dir, profile string, each []ports) (*localCluster, error) {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return nil, err
 	}
+	if err := node.CheckWritable(dir); err != nil {
+		return nil, usage(fmt.Errorf("--dir: %w; give a directory that this user can create and write", err))
+	}
 	c := &localCluster{program: program, ask: operatorFlags{Timeout: localAnswer}}
 	for i, p := range each {
 		id := "n" + strconv.Itoa(i+1)
@@ -236,7 +239,7 @@ func (c *localCmd) Run(env *environment) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, cluster.stop(env.ctx)) }()
-	env.say("Starting three nodes below %s …", c.Dir)
+	env.say("Starting three nodes below %s …", absolute(c.Dir))
 	if err := cluster.start(ctx); err != nil {
 		if ctx.Err() != nil {
 			return nil

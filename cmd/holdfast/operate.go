@@ -1,12 +1,15 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"os"
 	"strconv"
@@ -21,6 +24,8 @@ import (
 // maxAnswer bounds what is read of an admin answer, in bytes.
 const maxAnswer = 16 << 20
 
+const defaultAdminPort = "8222"
+
 // misdirected says that another node is to be asked.
 type misdirected struct{ node.Problem }
 
@@ -31,8 +36,11 @@ func (e *misdirected) Error() string { return e.Problem.Error }
 func (f *operatorFlags) call(ctx context.Context, method, admin, path string, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, f.Timeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+strings.TrimPrefix(admin, "http://")+path,
-		http.NoBody)
+	base, err := adminURL(admin)
+	if err != nil {
+		return usage(err)
+	}
+	req, err := http.NewRequestWithContext(ctx, method, base+path, http.NoBody)
 	if err != nil {
 		return usage(fmt.Errorf("--admin: %w", err))
 	}
@@ -52,6 +60,35 @@ func (f *operatorFlags) call(ctx context.Context, method, admin, path string, ou
 		return fmt.Errorf("answer of %s: %w", admin, err)
 	}
 	return decode(resp, body, out)
+}
+
+// adminURL returns the base URL for an admin address: a URL, host:port, a bare host or a bare port.
+func adminURL(admin string) (string, error) {
+	text, hasScheme := admin, strings.Contains(admin, "://")
+	if _, err := strconv.Atoi(text); err == nil {
+		text = ":" + text
+	} else if _, err := netip.ParseAddr(text); err == nil {
+		text = net.JoinHostPort(text, defaultAdminPort)
+	}
+	if !hasScheme {
+		text = "http://" + text
+	}
+	u, err := url.Parse(text)
+	if err == nil && u.Port() != "" {
+		_, err = strconv.ParseUint(u.Port(), 10, 16)
+	}
+	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+		return "", fmt.Errorf("--admin: %q is not the address of an admin listener; give one such as 127.0.0.1:%s",
+			admin, defaultAdminPort)
+	}
+	host, port := u.Hostname(), u.Port()
+	if host == "" || net.ParseIP(host).IsUnspecified() { // as copied from --admin-listen
+		host = "127.0.0.1"
+	}
+	if port != "" || !hasScheme {
+		u.Host = net.JoinHostPort(host, cmp.Or(port, defaultAdminPort))
+	}
+	return strings.TrimSuffix(u.String(), "/"), nil
 }
 
 // token reads the token file as a node does, but leaves it to the receiver to reject a short token: the receiver may
@@ -257,7 +294,11 @@ func (c *acceptClockCmd) Run(env *environment) error {
 // Run takes a node out.
 func (c *removeCmd) Run(env *environment) error {
 	path := "/remove?" + url.Values{"node": {c.Node}}.Encode()
-	if err := c.Ask.call(env.ctx, http.MethodPost, c.Ask.Admin, path, &node.Health{}); err != nil {
+	var done node.Health
+	if err := c.Ask.call(env.ctx, http.MethodPost, c.Ask.Admin, path, &done); err != nil {
+		return err
+	}
+	if printed, err := c.Ask.print(env, done); printed {
 		return err
 	}
 	env.say("Node %s is to leave; see cluster members for when it is out of every group.", c.Node)
@@ -266,7 +307,11 @@ func (c *removeCmd) Run(env *environment) error {
 
 // Run takes the asked node out of its cluster.
 func (c *leaveCmd) Run(env *environment) error {
-	if err := c.Ask.call(env.ctx, http.MethodPost, c.Ask.Admin, "/leave", &node.Health{}); err != nil {
+	var done node.Health
+	if err := c.Ask.call(env.ctx, http.MethodPost, c.Ask.Admin, "/leave", &done); err != nil {
+		return err
+	}
+	if printed, err := c.Ask.print(env, done); printed {
 		return err
 	}
 	env.say("The node at %s has left its cluster and stops.", c.Ask.Admin)

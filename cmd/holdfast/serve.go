@@ -37,24 +37,22 @@ func (c *serveCmd) BeforeResolve(ctx *kong.Context) error {
 	flags := ctx.Flags()
 	i := slices.IndexFunc(flags, func(f *kong.Flag) bool { return f.Name == "config" })
 	path, _ := ctx.FlagValue(flags[i]).(string)
-	if path == "" {
-		return nil
+	path, _, err := resolvePath(path)
+	if err == nil && path != "" {
+		err = c.useFile(ctx, path)
 	}
-	r, err := fileResolver(path, flags)
 	if err != nil {
 		return fmt.Errorf("--config: %w", err)
 	}
-	ctx.AddResolver(r)
 	return nil
 }
 
 // config returns the configuration of the node as given.
 func (c *serveCmd) config() node.Config {
 	cfg := node.Config(c.Node)
-	cfg.ClusterSecret = os.Getenv(secretVariable)
-	empty := func(s string) bool { return strings.TrimSpace(s) == "" }
-	cfg.Join = slices.DeleteFunc(cfg.Join, empty) // a variable of a script may be empty
-	cfg.Peers = slices.DeleteFunc(cfg.Peers, empty)
+	if secret := os.Getenv(secretVariable); trimValue(secret) != "" {
+		cfg.ClusterSecret = secret
+	}
 	return cfg
 }
 
@@ -65,8 +63,8 @@ func (c *serveCmd) Run(env *environment) error {
 		return usage(err)
 	}
 	cfg := c.nodeConfig(log)
-	if err := cfg.Validate(); err != nil {
-		return usage(err)
+	if c.Check {
+		return c.checkConfig(env, cfg)
 	}
 	if cfg.FS, err = fileSystem(cfg.DataDir); err != nil {
 		return err

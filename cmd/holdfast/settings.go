@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
-	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -13,31 +13,94 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
-// AfterApply completes the settings once flags, variables and the file have been read.
+// AfterApply normalizes the values of the chosen command once flags, variables and the file have been read.
+func (c *cli) AfterApply(ctx *kong.Context) error {
+	command := ctx.Selected()
+	if command == nil {
+		return nil
+	}
+	values, readsVariables := slices.Clone(command.Positional), false
+	for _, flag := range command.Flags {
+		values, readsVariables = append(values, flag.Value), readsVariables || len(flag.Envs) > 0
+	}
+	var warnings []string
+	for _, v := range values {
+		warning, err := normalize(v)
+		if err != nil {
+			return fmt.Errorf("%s: %w", v.ShortSummary(), err)
+		}
+		if warning != "" {
+			warnings = append(warnings, v.ShortSummary()+": "+warning)
+		}
+	}
+	known := knownVariables(ctx.Model.Node)
+	if command.Name == "serve" { // it has a log
+		c.Serve.warnings, c.Serve.variables = append(c.Serve.warnings, warnings...), known
+		return nil
+	}
+	for _, name := range unknownVariables(os.Environ(), known) {
+		if readsVariables {
+			warnings = append(warnings, fmt.Sprintf("ignoring the unknown variable %s; did you mean %s?",
+				name, nearest(name, known)))
+		}
+	}
+	for _, warning := range warnings {
+		_, _ = fmt.Fprintln(ctx.Stderr, "holdfast: warning:", warning)
+	}
+	return nil
+}
+
+// normalize rewrites a parsed value into the form that the commands expect.
+func normalize(v *kong.Value) (warning string, err error) {
+	switch {
+	case isPath(v):
+		path, literal, err := resolvePath(v.Target.String())
+		v.Target.SetString(path)
+		if literal {
+			warning = fmt.Sprintf("%q exists as written, so it is not expanded; using %s", path, absolute(path))
+		}
+		return warning, err
+	case slices.Contains([]string{"min-ack", "profile", "log-level", "log-format"}, v.Name):
+		v.Target.SetString(strings.ToLower(trimValue(v.Target.String())))
+	case v.Target.Kind() == reflect.String:
+		v.Target.SetString(trimValue(v.Target.String()))
+	case v.Target.Type() == reflect.TypeFor[[]string]():
+		list, _ := reflect.TypeAssert[[]string](v.Target)
+		v.Target.Set(reflect.ValueOf(splitList(strings.Join(list, ","))))
+	}
+	return "", nil
+}
+
+// AfterApply notes which settings were given.
 func (c *serveCmd) AfterApply(ctx *kong.Context) error {
 	for _, flag := range []string{"raft-listen", "serf-listen", "route-listen"} {
-		if c.Node.Bind != "" && given(ctx, flag) {
+		if (c.Node.Bind != "" || c.Node.NATSConfig != "") && given(ctx, flag) {
 			c.Node.ExplicitListeners = append(c.Node.ExplicitListeners, flag)
 		}
 	}
-	for _, setting := range []struct {
-		flag string
-		path *string
-	}{
-		{"--data-dir", &c.Node.DataDir},
-		{"--nats-config", &c.Node.NATSConfig},
-		{"--cluster-secret-file", &c.Node.ClusterSecretFile},
-		{"--admin-token-file", &c.Node.AdminTokenFile},
-	} {
-		path, err := expandPath(*setting.path)
-		if err != nil {
-			return fmt.Errorf("%s: %w", setting.flag, err)
-		}
-		*setting.path = path
-	}
-	c.LogFormat = strings.ToLower(c.LogFormat)
-	c.nodeIDGiven, c.variables = given(ctx, "node-id"), knownVariables(ctx.Model.Node)
+	c.nodeIDGiven = given(ctx, "node-id")
+	c.disableListeners(ctx)
 	return nil
+}
+
+// disableListeners keeps the released meaning of an empty listener variable: it turns the listener off, unless another
+// setting gives an address or needs the listener.
+func (c *serveCmd) disableListeners(ctx *kong.Context) {
+	clustered := len(c.Node.Join)+len(c.Node.Peers) > 0 || c.Node.BootstrapExpect > 1
+	for _, l := range []struct {
+		flag, variable string
+		address        *string
+		needed         bool
+	}{
+		{"admin-listen", "HOLDFAST_ADMIN_LISTEN", &c.Node.AdminListen, false},
+		{"serf-listen", "HOLDFAST_SERF_LISTEN", &c.Node.SerfListen, clustered},
+		{"route-listen", "HOLDFAST_ROUTE_LISTEN", &c.Node.RouteListen, clustered},
+	} {
+		if value, set := os.LookupEnv(l.variable); set && value == "" && !l.needed && !given(ctx, l.flag) {
+			*l.address = ""
+			c.warnings = append(c.warnings, l.variable+" is empty, which turns the listener off; unset it for the default")
+		}
+	}
 }
 
 // given reports whether the command line, the environment or the configuration file sets a flag.
@@ -46,16 +109,19 @@ func given(ctx *kong.Context, name string) bool {
 		slices.ContainsFunc(ctx.Flags(), func(f *kong.Flag) bool { return f.Name == name && setByVariable(f) })
 }
 
-// nodeConfig returns the configuration that the node starts with.
+// nodeConfig returns the configuration that the node starts with, and logs the warnings about the settings.
 func (c *serveCmd) nodeConfig(log *zap.Logger) node.Config {
 	warnOfUnknownVariables(log, os.Environ(), c.variables)
+	for _, warning := range c.warnings {
+		log.Warn(warning)
+	}
 	cfg := c.config()
-	cfg.Logger = log
+	cfg.Logger, cfg.DataDir = log, absolute(cfg.DataDir)
 	if !c.nodeIDGiven {
 		cfg.NodeID = cfg.DefaultNodeID()
-	}
-	if dir, err := filepath.Abs(cfg.DataDir); err == nil && cfg.DataDir != "" {
-		cfg.DataDir = dir
+		if strings.EqualFold(cfg.NodeID, "null") { // earlier versions took YAML's null for a name
+			log.Warn("keeping the node id that the data directory holds", zap.String("node", cfg.NodeID))
+		}
 	}
 	return cfg
 }

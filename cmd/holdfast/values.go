@@ -1,20 +1,21 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"math"
-	"os"
-	"path/filepath"
 	"reflect"
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
+	"unicode"
 
 	"github.com/alecthomas/kong"
 )
 
 // sizePattern matches a size with a unit, in lower case.
-var sizePattern = regexp.MustCompile(`^(\d+) ?([kmgt])(b|i|ib)?$`)
+var sizePattern = regexp.MustCompile(`^(\d+)\s*(?:b|([kmgt])(b|i|ib)?)$`)
 
 // parseSize reads a number of bytes. Units are those of a nats-server file: 1K is 1000; 1KB and 1KiB are 1024.
 func parseSize(text string) (int, error) {
@@ -30,54 +31,91 @@ func parseSize(text string) (int, error) {
 		base = 1000
 	}
 	n, err := strconv.Atoi(m[1])
-	for range strings.Index("kmgt", m[2]) + 1 {
-		if err != nil || n > math.MaxInt/base {
-			return 0, fmt.Errorf("%q is too large; give a size that fits on the disk", text)
-		}
-		n *= base
+	unit := 1
+	for range strings.Index(" kmgt", m[2]) {
+		unit *= base
 	}
-	return n, nil
+	if err != nil || n > math.MaxInt/unit {
+		return 0, fmt.Errorf("%q is too large; give a size that fits on the disk", text)
+	}
+	return n * unit, nil
 }
 
-// decodeSize is the parser's hook for parseSize.
-func decodeSize(ctx *kong.DecodeContext, target reflect.Value) error {
-	var text string
-	if err := ctx.Scan.PopValueInto("size", &text); err != nil {
+// durationUnits rewrites spelled-out units into those of time.ParseDuration.
+var durationUnits = strings.NewReplacer(
+	" ", "", "seconds", "s", "second", "s", "secs", "s", "sec", "s",
+	"minutes", "m", "minute", "m", "mins", "m", "min", "m", "hours", "h", "hour", "h",
+)
+
+// parseDuration reads a duration. A bare number is seconds.
+func parseDuration(text string) (time.Duration, error) {
+	units := durationUnits.Replace(strings.ToLower(text))
+	if _, err := strconv.ParseFloat(units, 64); err == nil {
+		units += "s"
+	}
+	d, err := time.ParseDuration(units)
+	if err != nil || d < 0 {
+		return 0, fmt.Errorf("%q is not a duration; give one such as 30s or 2m", text)
+	}
+	return d, nil
+}
+
+// parseTimeout reads a duration that cannot be zero.
+func parseTimeout(text string) (time.Duration, error) {
+	d, err := parseDuration(text)
+	if err == nil && d == 0 {
+		err = errors.New("is zero; give a duration such as 30s or 2m")
+	}
+	return d, err
+}
+
+// parseWait reads a duration for a field whose zero value means its default. An explicit 0 means no wait, and becomes
+// the shortest duration.
+func parseWait(text string) (time.Duration, error) {
+	d, err := parseDuration(text)
+	return max(d, time.Nanosecond), err
+}
+
+func parseInt(text string) (int, error) {
+	n, err := strconv.ParseInt(text, 0, strconv.IntSize)
+	if err != nil {
+		return 0, fmt.Errorf("%q is not a whole number; give one such as 3", text)
+	}
+	return int(n), nil
+}
+
+// numberMapper makes the parser read a number with parse.
+func numberMapper[T int | time.Duration](parse func(string) (T, error)) kong.MapperFunc {
+	return func(ctx *kong.DecodeContext, target reflect.Value) error {
+		var text string
+		if err := ctx.Scan.PopValueInto("number", &text); err != nil {
+			return err
+		}
+		n, err := parse(trimValue(text))
+		target.SetInt(int64(n))
 		return err
 	}
-	n, err := parseSize(text)
-	target.SetInt(int64(n))
-	return err
 }
 
-// variableReference matches $NAME and ${NAME}.
-var variableReference = regexp.MustCompile(`\$(?:[A-Za-z_]\w*|\{\w+\})`)
-
-// expandPath replaces a leading ~ and variables, which no shell has done for a value from a file or after "=".
-// A path that exists as written is left alone: it may hold a node's data.
-func expandPath(path string) (string, error) {
-	if exists(path) {
-		return path, nil
+// trimValue removes the blanks, carriage return and quotes that environment files leave around a value.
+func trimValue(text string) string {
+	text = strings.TrimSpace(text)
+	if last := len(text) - 1; last > 0 && text[0] == text[last] && (text[0] == '"' || text[0] == '\'') {
+		return strings.TrimSpace(text[1:last])
 	}
-	var err error
-	path = variableReference.ReplaceAllStringFunc(path, func(reference string) string {
-		value := os.Getenv(strings.Trim(reference, "${}"))
-		if value == "" {
-			err = fmt.Errorf("the variable %s is not set; set it, or give the path in full", reference)
-		}
-		return value
+	return text
+}
+
+// blanksAroundEquals matches the separator in "id = address".
+var blanksAroundEquals = regexp.MustCompile(`\s*=\s*`)
+
+// splitList splits a list at commas, semicolons and white space, and drops quotes and empty elements.
+func splitList(text string) []string {
+	list := strings.FieldsFunc(blanksAroundEquals.ReplaceAllString(text, "="), func(r rune) bool {
+		return unicode.IsSpace(r) || strings.ContainsRune(`,;"'`, r)
 	})
-	if rest, ok := strings.CutPrefix(path, "~"); ok && err == nil && (rest == "" || rest[0] == '/') {
-		home, homeErr := os.UserHomeDir()
-		if homeErr != nil {
-			return "", fmt.Errorf("cannot expand ~: %w; give the path in full", homeErr)
-		}
-		return filepath.Join(home, rest), nil
+	if len(list) == 0 {
+		return nil
 	}
-	return path, err
-}
-
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
+	return list
 }

@@ -14,14 +14,12 @@ import (
 var injectedVariable = regexp.MustCompile(`_(PORT|PORT_\d+_\w+|SERVICE_HOST|SERVICE_PORT_\w+)$`)
 
 // ignoreEmptyVariables makes the parser treat an empty variable as not set, since templates often leave them so.
-// The listeners that an empty value turns off are exempt.
 func ignoreEmptyVariables(parser *kong.Kong) error {
 	return kong.Visit(parser.Model, func(v kong.Visitable, next kong.Next) error {
-		flag, ok := v.(*kong.Flag)
-		if ok && !slices.Contains([]string{"admin-listen", "serf-listen", "route-listen"}, flag.Name) {
+		if flag, ok := v.(*kong.Flag); ok {
 			flag.Tag.Envs = slices.DeleteFunc(slices.Clone(flag.Tag.Envs), func(name string) bool {
 				value, set := os.LookupEnv(name)
-				return set && value == ""
+				return set && trimValue(value) == ""
 			})
 		}
 		return next(nil)
@@ -48,21 +46,34 @@ func knownVariables(command *kong.Node) []string {
 	return known
 }
 
-// warnOfUnknownVariables logs the HOLDFAST_ variables of environ that are no setting. It never logs a value.
-func warnOfUnknownVariables(log *zap.Logger, environ, known []string) {
+// unknownVariables returns the names of the HOLDFAST_ variables in environ that are no setting.
+func unknownVariables(environ, known []string) []string {
+	var unknown []string
 	for _, entry := range environ {
 		name, _, _ := strings.Cut(entry, "=")
-		if strings.HasPrefix(name, "HOLDFAST_") && !slices.Contains(known, name) && !injectedVariable.MatchString(name) {
-			log.Warn("ignoring an unknown environment variable",
-				zap.String("variable", name), zap.String("nearest", nearest(name, known)))
+		// An environment file may leave a byte order mark before its first name.
+		ours := strings.HasPrefix(strings.ToUpper(strings.TrimLeft(name, "\ufeff \t")), "HOLDFAST_")
+		if ours && !slices.Contains(known, name) && !injectedVariable.MatchString(name) {
+			unknown = append(unknown, name)
 		}
+	}
+	return unknown
+}
+
+// warnOfUnknownVariables logs the names of the unknown variables, never their values.
+func warnOfUnknownVariables(log *zap.Logger, environ, known []string) {
+	for _, name := range unknownVariables(environ, known) {
+		log.Warn("ignoring an unknown environment variable",
+			zap.String("variable", name), zap.String("nearest", nearest(name, known)))
 	}
 }
 
 // nearest returns the candidate with the smallest edit distance from name.
 func nearest(name string, candidates []string) string {
-	name = name[:min(len(name), 64)]
-	return slices.MinFunc(candidates, func(a, b string) int { return editDistance(name, a) - editDistance(name, b) })
+	name = strings.ToLower(name[:min(len(name), 64)])
+	return slices.MinFunc(candidates, func(a, b string) int {
+		return editDistance(name, strings.ToLower(a)) - editDistance(name, strings.ToLower(b))
+	})
 }
 
 func editDistance(a, b string) int {

@@ -15,7 +15,7 @@ func TestRecoveryWaitTakesADuration(t *testing.T) {
 			}
 		}
 	}
-	for _, text := range []string{"30", "-1s", "soon"} {
+	for _, text := range []string{"-1s", "soon"} {
 		t.Setenv("HOLDFAST_RECOVERY_WAIT", text)
 		if _, err := parsed(t); err == nil || !strings.Contains(err.Error(), "such as 30s") {
 			t.Errorf("%s: got %v, want an error with an example", text, err)

@@ -19,7 +19,7 @@ type address struct {
 // parseAddress reads host:port. An empty host means every interface; port 0 an ephemeral one.
 func parseAddress(s string) (address, error) {
 	host, text, err := net.SplitHostPort(s)
-	if err != nil {
+	if err != nil || strings.Contains(s, "://") {
 		return address{}, fmt.Errorf("%q is not host:port", s)
 	}
 	port, err := strconv.ParseUint(text, 10, 16)
@@ -29,6 +29,8 @@ func parseAddress(s string) (address, error) {
 	a := address{host: strings.ToLower(host), port: int(port)}
 	if ip, err := netip.ParseAddr(host); err == nil {
 		a.host = ip.Unmap().String()
+	} else if host != "" && !validHost(host) {
+		return address{}, fmt.Errorf("%q is not an IP address or a host name", host)
 	}
 	if a.host == "localhost" {
 		a.host = "127.0.0.1"
@@ -65,11 +67,11 @@ func canonical(s string) string {
 }
 
 // dialable reads the address of another node, and says what is wrong with it.
-func dialable(v *verdict, setting, s string) (address, bool) {
+func dialable(v *verdict, setting, s, port string) (address, bool) {
 	a, err := parseAddress(s)
 	switch {
 	case err != nil:
-		v.add(setting, err.Error(), "give host:port")
+		v.add(setting, err.Error(), "give host:port, such as 10.0.0.1:"+port)
 	case a.unspecified():
 		v.add(setting, s+" means every interface, which nobody can dial", "give the address of the node")
 	case a.port == 0:
@@ -83,12 +85,21 @@ func dialable(v *verdict, setting, s string) (address, bool) {
 // listener is an address that the node listens on.
 type listener struct {
 	setting   string
+	key       string // in the nats-server file, if the address comes from there
 	value     string
 	advertise string // setting of the address that others dial; empty: nobody is told one
 	dialed    string // its value
 	udp       bool   // beside TCP
 	port      string // the default port
 	bound     bool   // the host is that of --bind
+}
+
+// name returns the flag or the key that sets the address.
+func (l *listener) name() string {
+	if l.key != "" {
+		return strconv.Quote(l.key)
+	}
+	return l.setting
 }
 
 // listeners returns what the node listens on; client and admin first, where it is
@@ -165,7 +176,7 @@ func (c *Config) checkPlane(v *verdict, l listener, a address) {
 	}
 	switch {
 	case l.dialed != "":
-		dialable(v, l.advertise, l.dialed)
+		dialable(v, l.advertise, l.dialed, l.port)
 	case c.Advertise != "" && (!validHost(c.Advertise) || hostAddress(c.Advertise).unspecified()):
 		// checkHosts reports it.
 	case c.Advertise != "" && a.port == 0:

@@ -38,49 +38,57 @@ func (c *Config) expand() {
 	if validHost(c.Bind) {
 		host = c.Bind
 	}
-	c.Listen = expandListen(c.Listen, host, "nats")
+	c.Listen = expandAddress(c.Listen, host, defaultClientPort, "nats")
 	if c.Listen == "" && c.NATSConfig == "" && c.Bind != "" { // otherwise the hub reads the file first
 		c.Listen = net.JoinHostPort(host, defaultClientPort)
 	}
-	c.AdminListen = expandListen(c.AdminListen, loopbackHost, "http")
+	c.AdminListen = expandAddress(c.AdminListen, loopbackHost, defaultAdminPort, "http")
 	for _, l := range []struct {
-		flag, port, scheme string
-		listen, advertise  *string
+		flag, port        string
+		schemes           []string
+		listen, advertise *string
 	}{
-		{"raft-listen", defaultRaftPort, "tcp", &c.RaftListen, &c.RaftAdvertise},
-		{"serf-listen", defaultGossipPort, "tcp", &c.SerfListen, &c.SerfAdvertise},
-		{"route-listen", defaultRoutePort, "nats-route", &c.RouteListen, &c.RouteAdvertise},
+		{"raft-listen", defaultRaftPort, nil, &c.RaftListen, &c.RaftAdvertise},
+		{"serf-listen", defaultGossipPort, nil, &c.SerfListen, &c.SerfAdvertise},
+		{"route-listen", defaultRoutePort, []string{"nats-route", "nats"}, &c.RouteListen, &c.RouteAdvertise},
 	} {
 		if *l.listen == net.JoinHostPort(loopbackHost, l.port) && !slices.Contains(c.ExplicitListeners, l.flag) {
 			*l.listen = l.port
 		}
-		*l.listen = expandListen(*l.listen, host, l.scheme)
-		if a, err := parseAddress(*l.listen); err == nil && *l.advertise == "" && c.advertises(a) {
-			*l.advertise = net.JoinHostPort(c.Advertise, strconv.Itoa(a.port))
+		*l.listen = expandAddress(*l.listen, host, l.port, l.schemes...)
+		a, err := parseAddress(*l.listen)
+		if err != nil {
+			continue
 		}
+		if *l.advertise == "" && c.advertises(a) {
+			*l.advertise = c.Advertise
+		}
+		*l.advertise = expandAddress(*l.advertise, cmp.Or(c.Advertise, a.host), strconv.Itoa(a.port), l.schemes...)
 	}
 	c.Join, c.Peers = slices.Clone(c.Join), slices.Clone(c.Peers)
 	for i, seed := range c.Join {
-		c.Join[i] = strings.TrimSpace(seed)
-		if host := trimHost(seed); validHost(host) {
-			c.Join[i] = net.JoinHostPort(host, defaultGossipPort)
-		}
+		c.Join[i] = expandAddress(seed, "", defaultGossipPort)
 	}
 	for i, peer := range c.Peers {
 		if id, addr, ok := strings.Cut(peer, "="); ok {
-			c.Peers[i] = strings.TrimSpace(id) + "=" + strings.TrimSpace(addr)
+			c.Peers[i] = strings.TrimSpace(id) + "=" + expandAddress(addr, "", defaultRaftPort)
 		}
 	}
 }
 
-// expandListen removes the listener's own URL scheme and puts a bare port on host.
-func expandListen(value, host, scheme string) string {
+// expandAddress removes tcp:// or one of schemes, adds port to a bare host, and adds host, if any, to a bare port.
+func expandAddress(value, host, port string, schemes ...string) string {
 	value = strings.TrimSpace(value)
-	if rest, ok := strings.CutPrefix(value, scheme+"://"); ok && rest != "" {
-		value = strings.TrimSuffix(rest, "/")
+	if scheme, rest, _ := strings.Cut(value, "://"); strings.TrimSuffix(rest, "/") != "" {
+		if scheme = strings.ToLower(scheme); scheme == "tcp" || slices.Contains(schemes, scheme) {
+			value = strings.TrimSuffix(rest, "/")
+		}
 	}
-	if _, err := strconv.ParseUint(value, 10, 64); err == nil {
+	if _, err := strconv.ParseUint(value, 10, 64); err == nil && host != "" {
 		return net.JoinHostPort(host, value)
+	}
+	if bare := trimHost(value); validHost(bare) {
+		return net.JoinHostPort(bare, port)
 	}
 	return value
 }
@@ -126,7 +134,7 @@ func (c *Config) checkHosts(v *verdict) {
 				"give one without a port; ports are set with "+s.ports)
 		}
 	}
-	if c.Advertise != "" && hostAddress(c.Advertise).unspecified() {
+	if validHost(c.Advertise) && hostAddress(c.Advertise).unspecified() {
 		v.add("--advertise", c.Advertise+" means every interface, which nobody can dial",
 			"give the address at which other nodes and clients reach this node")
 	}

@@ -152,7 +152,7 @@ func (n *Node) missesNodes() bool {
 // awaitAdvertisedName waits until the advertised gossip address resolves. Gossip can only announce an IP address.
 func (n *Node) awaitAdvertisedName(ctx context.Context) error {
 	host, _, _ := net.SplitHostPort(n.cfg.SerfAdvertise)
-	if host == "" {
+	if host == "" || len(n.cfg.Peers) > 0 || n.cfg.SerfListen == "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, advertiseWait)

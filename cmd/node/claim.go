@@ -76,18 +76,36 @@ func (l *DirLock) Release() error {
 
 // claim is the first step of a start.
 func (n *Node) claim(ctx context.Context) (err error) {
-	n.lock, err = n.cfg.claim(ctx)
+	n.lock, err = n.cfg.claim(ctx, n.fileListeners...)
 	return err
 }
 
-// claim makes the data directory, takes its lock, and waits until every address can be listened on. Both may
-// still be held by a predecessor that was just killed, so it tries for claimWait.
-func (c *Config) claim(ctx context.Context) (*DirLock, error) {
+// claim takes the lock of the data directory and waits until every address can be listened on. Both may still be
+// held by a predecessor that was just killed, so it tries for claimWait. It creates nothing if an address is in use.
+func (c *Config) claim(ctx context.Context, others ...listener) (lock *DirLock, err error) {
+	ctx, cancel := context.WithTimeout(ctx, claimWait)
+	defer cancel()
+	// The lock comes first if it exists, because its error names the process that also holds the addresses.
+	if _, err := os.Stat(filepath.Join(c.DataDir, LockFile)); err == nil {
+		if lock, err = c.lockDataDir(ctx); err != nil {
+			return nil, err
+		}
+	}
+	for _, l := range append(c.listeners(), others...) {
+		if err := l.await(ctx); err != nil {
+			return nil, errors.Join(err, lock.Release())
+		}
+	}
+	if lock != nil {
+		return lock, nil
+	}
 	if err := makeDataDir(c.DataDir); err != nil {
 		return nil, &ConfigError{"--data-dir", err.Error(), "give a directory that can be made and written"}
 	}
-	ctx, cancel := context.WithTimeout(ctx, claimWait)
-	defer cancel()
+	return c.lockDataDir(ctx)
+}
+
+func (c *Config) lockDataDir(ctx context.Context) (*DirLock, error) {
 	var lock *DirLock
 	err := retry(ctx, func() (again bool, err error) {
 		lock, err = LockDir(c.DataDir)
@@ -101,11 +119,6 @@ func (c *Config) claim(ctx context.Context) (*DirLock, error) {
 		}
 	case err != nil:
 		return nil, &ConfigError{"--data-dir", err.Error(), "give a directory that can be written"}
-	}
-	for _, l := range c.listeners() {
-		if err := l.await(ctx); err != nil {
-			return nil, errors.Join(err, lock.Release())
-		}
 	}
 	return lock, nil
 }
@@ -148,31 +161,29 @@ func retry(ctx context.Context, f func() (again bool, err error)) error {
 
 // await returns once the address can be listened on.
 func (l *listener) await(ctx context.Context) error {
-	if a, err := parseAddress(l.value); err != nil || a.port == 0 {
-		return nil //nolint:nilerr // Validate has judged it, or nothing can be in use
-	}
 	err := retry(ctx, func() (bool, error) {
 		err := l.probe(context.WithoutCancel(ctx)) // once at least, however long the lock took
 		return errors.Is(err, syscall.EADDRINUSE), err
 	})
-	switch {
-	case errors.Is(err, syscall.EADDRINUSE):
-		return &ConfigError{
-			l.setting, l.value + " is in use by another process",
-			"stop it, or give another address",
-		}
-	case err != nil && l.bound && !errors.Is(err, syscall.EACCES):
-		return &ConfigError{
-			"--bind", err.Error(),
-			"give an address of this machine; behind NAT, give the outside address to --advertise",
-		}
-	case err != nil:
-		return &ConfigError{
-			l.setting, err.Error(),
-			"give an address of this machine that this user may listen on",
-		}
+	if err != nil {
+		return l.unusable(err)
 	}
 	return nil
+}
+
+// unusable explains why the address cannot be listened on.
+func (l *listener) unusable(err error) *ConfigError {
+	e := &ConfigError{l.setting, err.Error(), "give an address of this machine that this user may listen on"}
+	switch {
+	case errors.Is(err, syscall.EADDRINUSE):
+		e.Problem, e.Cure = l.value+" is in use by another process", "stop it, or give another address"
+	case l.bound && !errors.Is(err, syscall.EACCES):
+		e.Setting, e.Cure = "--bind", "give an address of this machine; behind NAT, give the outside address to --advertise"
+	}
+	if l.key != "" {
+		e.Problem = l.name() + ": " + e.Problem
+	}
+	return e
 }
 
 // probe listens for a moment.
@@ -182,7 +193,7 @@ func (l *listener) probe(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !l.udp {
+	if a, _ := parseAddress(l.value); !l.udp || a.port == 0 {
 		return tcp.Close()
 	}
 	udp, err := lc.ListenPacket(ctx, "udp", l.value)

@@ -141,13 +141,8 @@ func TestClaimNamesTheAddress(t *testing.T) {
 			!strings.Contains(got.Cure, "give") {
 			t.Errorf("%s %s: %+v", tt.setting, tt.addr, got)
 		}
-		lock, err := LockDir(c.DataDir)
-		if err != nil {
-			t.Errorf("%s: the directory is still held: %v", tt.setting, err)
-			continue
-		}
-		if err := lock.Release(); err != nil {
-			t.Error(err)
+		if _, err := os.Stat(filepath.Dir(c.DataDir)); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("%s: the rejected start created a directory: %v", tt.setting, err)
 		}
 	}
 }

@@ -75,10 +75,10 @@ const nodeIDRule = "give 1 to 127 letters, digits, '-' and '.', beginning with a
 // Validate says everything that is wrong, as ConfigErrors joined into one error; nil if nothing is.
 func (c *Config) Validate() error {
 	expanded := c.expanded()
-	return expanded.validate()
+	return errors.Join(expanded.validate()...)
 }
 
-func (c *Config) validate() error {
+func (c *Config) validate() []error {
 	v := &verdict{}
 	switch {
 	case c.NodeID == "":
@@ -108,7 +108,7 @@ func (c *Config) validate() error {
 	c.checkListeners(v)
 	c.checkJoin(v)
 	c.checkPeers(v)
-	return errors.Join(v.errs...)
+	return v.errs
 }
 
 // verdict gathers what is wrong.
@@ -197,7 +197,7 @@ func (c *Config) checkJoin(v *verdict) {
 	}
 	seen := make(map[string]bool)
 	for _, seed := range c.Join {
-		a, ok := dialable(v, "--join", seed)
+		a, ok := dialable(v, "--join", seed, defaultGossipPort)
 		switch {
 		case !ok:
 		case seen[a.String()]:
@@ -233,7 +233,7 @@ func (c *Config) checkPeers(v *verdict) {
 			v.add("--peers", fmt.Sprintf("%q is no peer", peer), "give id=host:port for each node")
 			continue
 		}
-		a, ok := dialable(v, "--peers", addr)
+		a, ok := dialable(v, "--peers", addr, defaultRaftPort)
 		if !ok {
 			continue
 		}

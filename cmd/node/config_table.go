@@ -49,8 +49,8 @@ type Config struct {
 	Bind string `name:"bind" env:"HOLDFAST_BIND" placeholder:"HOST" help:"Address or host name to listen on for clients (4222), routes (6222), Raft (7222) and gossip (7223); default 127.0.0.1. Needs a cluster secret unless it is loopback." group:"Cluster"`
 	// Advertise is the host at which other nodes and clients reach those listeners, on the same ports.
 	Advertise string `name:"advertise" env:"HOLDFAST_ADVERTISE" placeholder:"HOST" help:"Address or host name at which other nodes and clients reach this node; needed behind NAT and with --bind 0.0.0.0." group:"Cluster"`
-	// ExplicitListeners names the listeners, as flags without dashes, that Bind leaves alone even though they have
-	// their default value.
+	// ExplicitListeners names the listeners, as flags without dashes, that keep their default value in spite
+	// of Bind and NATSConfig.
 	ExplicitListeners []string `kong:"-"`
 	// RaftListen is the port of all groups; RaftAdvertise is where other nodes dial it, default RaftListen.
 	RaftListen    string `name:"raft-listen" env:"HOLDFAST_RAFT_LISTEN" default:"127.0.0.1:7222" help:"Address for Raft replication. The default host follows --bind." group:"Cluster"`

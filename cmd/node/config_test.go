@@ -280,9 +280,9 @@ func TestValidateRefuses(t *testing.T) {
 			[]want{{"--peers", `"127.0.0.1:1" is no peer`, "id=host:port"}},
 		},
 		{
-			"peer without port",
-			func(c *Config) { c.Peers = slices.Concat(peers, []string{"n4=host"}) },
-			[]want{{"--peers", `"host" is not host:port`, "host:port"}},
+			"peer without host",
+			func(c *Config) { c.Peers = slices.Concat(peers, []string{"n4=7222"}) },
+			[]want{{"--peers", `"7222" is not host:port`, "host:port"}},
 		},
 		{"too many peers", func(c *Config) {
 			c.Peers = append([]string{peers[0]}, many(MaxPeers,

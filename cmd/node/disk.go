@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/disk"
 )
 
@@ -22,12 +21,8 @@ func (c *Config) checkDisk(v *verdict) {
 // watchDisk puts a guard between the data directory and everything that writes to
 // it. It comes before the files are opened: that may need the ballast, too.
 func (n *Node) watchDisk(context.Context) error {
-	fs := n.cfg.FS
-	if fs == nil {
-		fs = storage.DefaultFS()
-	}
 	guard, err := disk.New(disk.Config{
-		FS: fs, Dir: n.cfg.DataDir, MinFree: int64(n.cfg.DiskMinFree), Ballast: int64(n.cfg.DiskBallast),
+		FS: n.cfg.fileSystem(), Dir: n.cfg.DataDir, MinFree: int64(n.cfg.DiskMinFree), Ballast: int64(n.cfg.DiskBallast),
 		Logger: n.log.Named("disk"),
 	})
 	if err != nil {

@@ -13,10 +13,12 @@
 //
 // Config is all of it; the command line, the environment and files only fill it
 // in. Validate names everything that is wrong at once, each as a ConfigError: the
-// setting, the problem, the cure. A start then claims the data directory (an flock
-// on the file LOCK, which holds the process id) and looks that every address can
-// be listened on; both may still be held by a predecessor that was just killed, so
-// it tries for five seconds.
+// setting, the problem, the cure. The preflight, which Start shares with Check, also
+// reads the files that the settings name and compares the settings with the data
+// directory; it writes nothing. A start then waits until every address can be listened
+// on and claims the data directory (an flock on the file LOCK, which holds the process
+// id); both may still be held by a predecessor that was just killed, so it tries for
+// five seconds.
 //
 // # Admin listener
 //

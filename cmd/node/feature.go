@@ -40,8 +40,7 @@ func (n *Node) clusterRow() replication.ClusterRow {
 
 // checkGroups refuses a cluster that has another number of event groups than this node: with fewer it would be a
 // member that lacks some of them, and with more it would wait for ever for those that nobody has.
-func (n *Node) checkGroups() error {
-	groups := n.clusterRow().Groups
+func (n *Node) checkGroups(groups int) error {
 	if groups == 0 || groups == n.cfg.Groups {
 		return nil
 	}
@@ -82,7 +81,7 @@ func (n *Node) watchLevel(ctx context.Context) {
 				level = max(level, m.Tags.Level)
 			}
 		}
-		if err := cmp.Or(n.checkLevel(level), n.checkGroups()); err != nil {
+		if err := cmp.Or(n.checkLevel(level), n.checkGroups(n.clusterRow().Groups)); err != nil {
 			n.onFatal(err)
 			return false
 		}

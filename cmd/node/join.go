@@ -36,9 +36,6 @@ func (n *Node) join(ctx context.Context) error {
 		return []byte(n.host.ClusterID()), nil
 	})
 	if len(n.cfg.Peers) == 0 && n.cfg.SerfListen != "" {
-		if err := n.awaitAdvertisedName(ctx); err != nil {
-			return err
-		}
 		if err := n.startGossip(); err != nil {
 			return err
 		}

@@ -28,20 +28,23 @@ type MemberStatus struct {
 	Leads   []uint32 `json:"leads"`
 }
 
-// voterNotes warns of a cluster whose nodes outnumber its voters although no voter may fail.
+// voterNotes warns of a cluster in which no voter may fail, or whose last node adds no fault tolerance.
 func (n *Node) voterNotes() []string {
 	nodes, voters := len(n.host.Group(replication.Metadata).Status().Members), n.voters(replication.Metadata)
-	if nodes < 2 || voters > 2 {
-		return nil
+	switch {
+	case nodes >= 2 && voters <= 2:
+		return []string{fmt.Sprintf("voters: %d of %d nodes; no voter may fail until there are three", voters, nodes)}
+	case nodes == voters+1 && nodes%2 == 0 && nodes < n.cfg.MaxVoters:
+		return []string{fmt.Sprintf("voters: %d of %d nodes; %d may fail", voters, nodes, (voters-1)/2)}
 	}
-	return []string{fmt.Sprintf("voters: %d of %d nodes; no voter may fail until there are three", voters, nodes)}
+	return nil
 }
 
-// warnOfEvenSize says at the start what an even --bootstrap-expect amounts to.
+// warnOfEvenSize says at the start what an even --bootstrap-expect or number of --peers amounts to.
 func (n *Node) warnOfEvenSize() {
-	if nodes := n.cfg.BootstrapExpect; nodes > 0 && nodes%2 == 0 {
+	if nodes := max(n.cfg.BootstrapExpect, len(n.cfg.Peers)); nodes > 0 && nodes%2 == 0 {
 		voters := n.founderCount(nodes)
-		n.log.Warn("--bootstrap-expect is even, but the number of voters is always odd; the other nodes are non-voters",
+		n.log.Warn("the number of nodes is even, but the number of voters is always odd; the other nodes are non-voters",
 			zap.Int("nodes", nodes), zap.Int("voters", voters), zap.Int("voters_that_may_fail", (voters-1)/2))
 	}
 }

@@ -44,6 +44,8 @@ type Node struct {
 	once   sync.Once
 	failed error
 
+	fileListeners []listener // those that the nats-server file decides
+
 	keyring    *secret.Keyring // nil without a cluster secret
 	rejections *secret.Rejections
 	security   security
@@ -74,20 +76,17 @@ type Node struct {
 // Start builds and starts a node. ctx bounds the start only. What was started is
 // stopped again if it fails.
 func Start(ctx context.Context, cfg Config) (*Node, error) {
-	if err := cfg.Validate(); err != nil {
-		return nil, err
-	}
-	cfg = cfg.expanded()
-	run, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	n := &Node{
-		cfg: cfg, log: cfg.Logger, fatal: make(chan error, 1), ctx: run, cancel: cancel, ready: make(chan struct{}),
-		fixed: parsePeers(cfg.Peers), started: time.Now(),
+		cfg: cfg, log: cfg.Logger, fatal: make(chan error, 1), ready: make(chan struct{}), started: time.Now(),
 		sightings: make(map[string]*sighting), reasons: make(map[uint32]string),
 		balance: newBalance(),
 	}
+	if err := n.preflight(zap.NewNop()); err != nil { // the hub logs its warnings when it starts
+		return nil, err
+	}
+	n.ctx, n.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	for _, step := range []func(context.Context) error{
-		n.loadSecrets, n.checkNATSConfig, n.claim, n.checkNodeID, n.watchDisk,
-		n.startGroups, n.startHub, n.startIngress, n.join, n.startAdmin,
+		n.awaitAdvertisedName, n.claim, n.watchDisk, n.startGroups, n.startHub, n.startIngress, n.join, n.startAdmin,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, errors.Join(err, n.Stop(ctx))
@@ -119,7 +118,7 @@ func (n *Node) startGroups(context.Context) error {
 		return fmt.Errorf("data directory %s: %w", n.cfg.DataDir, err)
 	}
 	n.host = host
-	if err := cmp.Or(n.checkLevel(n.level()), n.checkGroups()); err != nil {
+	if err := cmp.Or(n.checkLevel(n.level()), n.checkGroups(n.clusterRow().Groups)); err != nil {
 		return err
 	}
 	n.meta = newMeta(n.ctx, &n.wg, host, n.log)

@@ -3,75 +3,107 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/hub"
-	"github.com/holdfast-mq/holdfast/replication"
-	"github.com/holdfast-mq/holdfast/storage"
+	"github.com/holdfast-mq/holdfast/storage/disk"
 )
+
+// lookupTimeout bounds the name lookups of Check.
+const lookupTimeout = 5 * time.Second
+
+// preflight validates the settings, the files that they name and the data directory, and logs the warnings about
+// them. It writes nothing and opens no port. Start and Check share it; the hub's warnings go to hubLog.
+func (n *Node) preflight(hubLog *zap.Logger) error {
+	file, fileErr := n.cfg.inspectNATSConfig()
+	if err := errors.Join(n.cfg.complete(&file), fileErr); err != nil {
+		return err
+	}
+	n.fixed = parsePeers(n.cfg.Peers)
+	n.warnOfEvenSize()
+	err := n.loadSecrets()
+	if err == nil { // the hub's configuration depends on the secret
+		err = n.checkNATSConfig(&file, hubLog)
+	}
+	return errors.Join(err, n.checkDataDir())
+}
+
+// Check validates cfg as Start does and logs the same warnings, but writes nothing and opens no port. A node may be
+// running on the data directory and the addresses. It returns the effective configuration.
+func Check(ctx context.Context, cfg Config) (Config, error) {
+	n := &Node{cfg: cfg, log: cfg.Logger}
+	if err := n.preflight(cfg.Logger); err != nil {
+		return Config{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	v := &verdict{}
+	for _, l := range slices.Concat(n.cfg.listeners(), n.fileListeners) {
+		if err := l.checkLocal(ctx); err != nil {
+			e := l.unusable(err)
+			v.add(e.Setting, e.Problem, e.Cure)
+		}
+	}
+	if err := errors.Join(v.errs...); err != nil {
+		return Config{}, err
+	}
+	if host, _, _ := net.SplitHostPort(n.cfg.SerfAdvertise); host != "" {
+		if _, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host); err != nil {
+			n.log.Warn("the advertised name does not resolve; a start would wait for it", zap.Error(err))
+		}
+	}
+	clients, anonymous, err := hub.ClientListener(n.cfg.hubConfig(zap.NewNop(), n.keyring))
+	if err != nil {
+		return Config{}, err
+	}
+	if a, _ := parseAddress(clients); anonymous && !a.loopback() {
+		n.log.Warn("anybody who can reach the client port may connect; configure users with --nats-config",
+			zap.String("listen", clients))
+	}
+	n.cfg.Listen = clients
+	_, err = disk.New(disk.Config{ // warns of low disk space
+		FS: n.cfg.fileSystem(), Dir: existingAncestor(n.cfg.DataDir), Logger: n.log.Named("disk"),
+		MinFree: int64(n.cfg.DiskMinFree), Ballast: int64(n.cfg.DiskBallast),
+	})
+	return n.cfg, err
+}
+
+// checkLocal reports a host that does not belong to this machine, without listening on it.
+func (l *listener) checkLocal(ctx context.Context) error {
+	a, _ := parseAddress(l.value)
+	if a.unspecified() || a.loopback() {
+		return nil
+	}
+	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", a.host)
+	if err != nil {
+		return err
+	}
+	local, err := net.InterfaceAddrs()
+	if err != nil {
+		return nil //nolint:nilerr // a sandbox may hide the interfaces
+	}
+	for _, ip := range ips {
+		if ip.IsLoopback() || slices.ContainsFunc(local, func(own net.Addr) bool {
+			prefix, _ := netip.ParsePrefix(own.String())
+			return prefix.Addr() == ip.Unmap().WithZone("")
+		}) {
+			return nil
+		}
+	}
+	return fmt.Errorf("%s is not an address of this machine", a.host)
+}
 
 // DefaultNodeID returns the id for a node whose operator gave none: the one stored in DataDir, else server_name of
 // NATSConfig, else NodeID. Files that cannot be read are left for Start to report.
 func (c *Config) DefaultNodeID() string {
-	file, _ := hub.Inspect(c.NATSConfig)
-	return cmp.Or(c.storedNodeID(), file.ServerName, c.NodeID)
+	stored, _ := c.storedIdentity()
+	file, _ := c.inspectNATSConfig()
+	return cmp.Or(stored.Node, file.ServerName, c.NodeID)
 }
-
-// storedNodeID returns the id in the data directory, or "" if there is none or it cannot be read.
-func (c *Config) storedNodeID() string {
-	fsys := c.FS
-	if fsys == nil {
-		fsys = storage.DefaultFS()
-	}
-	identity, ok, err := replication.ReadIdentity(fsys, c.DataDir)
-	if err != nil || !ok {
-		return ""
-	}
-	return identity.Node
-}
-
-// checkNodeID rejects the data directory of another node.
-func (n *Node) checkNodeID(context.Context) error {
-	stored := n.cfg.storedNodeID()
-	if stored == "" || stored == n.cfg.NodeID {
-		return nil
-	}
-	return &ConfigError{
-		"--node-id", fmt.Sprintf("%s belongs to node %q, this one is %q", n.cfg.DataDir, stored, n.cfg.NodeID),
-		"give --node-id " + stored + ", or an empty --data-dir for a new node",
-	}
-}
-
-// checkNATSConfig validates the embedded server's file before anything is written, so that a rejected start does
-// not leave a data directory with the wrong node id behind.
-func (n *Node) checkNATSConfig(context.Context) error {
-	c := &n.cfg
-	file, err := hub.Inspect(c.NATSConfig)
-	if err != nil {
-		return &hubConfigError{&ConfigError{"--nats-config", err.Error(), "give a valid nats-server configuration file"}}
-	}
-	conflict := func(key, value, problem, remedy string) error {
-		problem = fmt.Sprintf("%q is %s in %s, %s", key, value, c.NATSConfig, problem)
-		return &hubConfigError{&ConfigError{"--nats-config", problem, remedy}}
-	}
-	monitor, monitorErr := parseAddress(file.Monitor)
-	admin, adminErr := parseAddress(c.AdminListen)
-	switch {
-	case file.ServerName != "" && file.ServerName != c.NodeID:
-		return conflict("server_name", file.ServerName, "but the node id is "+c.NodeID,
-			"remove it from the file, or make the two equal")
-	case file.ClusterName != "" && c.RouteListen != "" && file.ClusterName != "holdfast":
-		return conflict("cluster.name", file.ClusterName, "but Holdfast names the cluster of its servers itself",
-			"remove it from the file")
-	case monitorErr == nil && adminErr == nil && monitor.clash(admin):
-		return conflict("http", file.Monitor, "which --admin-listen uses too",
-			"change the port in the file, or give --admin-listen another one")
-	}
-	return nil
-}
-
-// hubConfigError is a ConfigError that also matches hub.ErrConfig, as all errors in the server's file do.
-type hubConfigError struct{ *ConfigError }
-
-// Unwrap implements errors.Unwrap.
-func (e *hubConfigError) Unwrap() []error { return []error{e.ConfigError, hub.ErrConfig} }

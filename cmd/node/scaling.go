@@ -142,7 +142,6 @@ func (n *Node) votesAreFixed() bool {
 
 // arrive keeps the node from reporting ready until it has caught up in every group and has the vote that is due to it.
 func (n *Node) arrive(ctx context.Context) {
-	n.warnOfEvenSize()
 	mayVote := time.Now().Add(n.cfg.timeouts().Heartbeat)
 	// The second pass covers what was written during the first, which may have been a long snapshot transfer.
 	for range 2 {

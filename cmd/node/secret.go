@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"crypto/sha256"
 	"errors"
 	"os"
@@ -90,7 +89,7 @@ func (c *Config) checkCredentials(v *verdict) {
 }
 
 // loadSecrets reads the cluster secret and the admin token. It runs before the node writes anything.
-func (n *Node) loadSecrets(context.Context) error {
+func (n *Node) loadSecrets() error {
 	n.rejections = secret.NewRejections(n.log.Named("security"))
 	secrets, err := n.cfg.readSecrets()
 	if err != nil {

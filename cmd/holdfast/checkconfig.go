@@ -1,0 +1,44 @@
+package main
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+
+	"gopkg.in/yaml.v3"
+
+	"github.com/holdfast-mq/holdfast/cmd/node"
+)
+
+// checkConfig validates the settings, and prints the effective ones in the form of a configuration file.
+func (c *serveCmd) checkConfig(env *environment, cfg node.Config) error {
+	cfg, err := node.Check(env.ctx, cfg)
+	if err != nil {
+		return usage(err)
+	}
+	for _, path := range []*string{&cfg.NATSConfig, &cfg.ClusterSecretFile, &cfg.AdminTokenFile} {
+		*path = absolute(*path)
+	}
+	var out strings.Builder
+	out.WriteString("# The configuration is valid. Effective settings:\n")
+	// Only flags are printed, and no secret is a flag.
+	for _, settings := range []any{cfg, serveCmd{LogLevel: c.LogLevel, LogFormat: c.LogFormat}} {
+		for field, value := range reflect.ValueOf(settings).Fields() {
+			name := field.Tag.Get("name")
+			empty := value.IsZero() || value.Kind() == reflect.Slice && value.Len() == 0
+			if name == "" || empty && field.Tag.Get("default") == "" {
+				continue
+			}
+			line, err := yaml.Marshal(map[string]any{name: value.Interface()})
+			if err != nil {
+				return err
+			}
+			out.Write(line)
+		}
+	}
+	if cfg.ClusterSecret != "" {
+		out.WriteString("# The cluster secret comes from " + secretVariable + ".\n")
+	}
+	_, err = fmt.Fprint(env.stdout, out.String())
+	return err
+}

@@ -1,0 +1,95 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/holdfast-mq/holdfast/cmd/node"
+)
+
+// variableReference matches $NAME and ${NAME}, and the start of other shell substitutions.
+var variableReference = regexp.MustCompile(`\$(?:[A-Za-z_]\w*|\{\w+\}|[{(])`)
+
+// isPath reports whether a flag or an argument names a file or a directory.
+func isPath(v *kong.Value) bool {
+	return v.Tag.PlaceHolder == "FILE" || slices.Contains([]string{"data-dir", "dir", "out"}, v.Name)
+}
+
+// resolvePath expands a path unless it exists as written: earlier versions expanded nothing, so it may hold a node's
+// data. literal is true if that rule decided.
+func resolvePath(written string) (path string, literal bool, err error) {
+	path, err = expandPath(trimValue(written))
+	if path != written && exists(written) {
+		return written, true, nil
+	}
+	return path, false, err
+}
+
+// expandPath replaces a leading ~ and variables, which no shell has done for a value from a file or after "=".
+func expandPath(path string) (string, error) {
+	var err error
+	path = variableReference.ReplaceAllStringFunc(path, func(reference string) string {
+		name := strings.Trim(reference, "${}(")
+		value := os.Getenv(name)
+		switch {
+		case name == "":
+			err = errors.New("only $NAME and ${NAME} are expanded; use one of them, or give the path in full")
+		case value == "":
+			err = fmt.Errorf("the variable %s is not set; set it, or give the path in full", reference)
+		}
+		return value
+	})
+	rest, ok := strings.CutPrefix(path, "~")
+	switch {
+	case err != nil:
+		return "", err
+	case !ok:
+		return path, nil
+	case rest != "" && rest[0] != '/':
+		return "", errors.New("~name is not expanded; begin with ~/, or give the path in full")
+	}
+	home, err := os.UserHomeDir()
+	if err != nil {
+		return "", fmt.Errorf("cannot expand ~: %w; give the path in full", err)
+	}
+	return filepath.Join(home, rest), nil
+}
+
+// locate finds a file that the configuration file names: from the working directory, else from dir.
+func locate(setting, written, dir string) (string, error) {
+	path, _, err := resolvePath(written)
+	if err != nil || path == "" || filepath.IsAbs(path) || exists(path) {
+		return written, nil //nolint:nilerr // normalize reports it
+	}
+	here, beside := absolute(path), absolute(filepath.Join(dir, path))
+	switch {
+	case exists(beside):
+		return beside, nil
+	case here == beside:
+		return path, nil
+	case setting != "nats-config" && len(path) >= node.MinAdminToken && !strings.Contains(path, "."):
+		// It could be the credential itself, given by mistake.
+		return "", fmt.Errorf("the file is neither in %s nor in %s; give its full path", absolute("."), absolute(dir))
+	}
+	return "", fmt.Errorf("neither %s nor %s exists; give the full path", here, beside)
+}
+
+// absolute returns the absolute form of path if there is one. An empty path stays empty.
+func absolute(path string) string {
+	if abs, err := filepath.Abs(path); err == nil && path != "" {
+		return abs
+	}
+	return path
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}

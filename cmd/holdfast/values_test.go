@@ -1,0 +1,189 @@
+package main
+
+import (
+	"bytes"
+	"encoding/binary"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf16"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-mq/holdfast/cmd/node"
+)
+
+// parsedCommand parses a command line, and returns the result and the warnings.
+func parsedCommand(t *testing.T, args ...string) (c *cli, warnings string) {
+	t.Helper()
+	c, stderr := &cli{}, &bytes.Buffer{}
+	p, err := newParser(c, &environment{stderr: stderr}, "host", func(int) {})
+	if err == nil {
+		_, err = p.Parse(args)
+	}
+	if err != nil {
+		t.Fatalf("%q: %v", args, err)
+	}
+	return c, stderr.String() + strings.Join(c.Serve.warnings, "\n")
+}
+
+// savedForms returns text as editors and shells save it.
+func savedForms(text string) map[string]string {
+	crlf := "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n")
+	var wide []byte
+	for _, unit := range utf16.Encode([]rune(crlf)) {
+		wide = binary.LittleEndian.AppendUint16(wide, unit)
+	}
+	return map[string]string{
+		"BOM and CRLF": crlf, "UTF-16": string(wide), "trailing blanks": strings.ReplaceAll(text, "\n", " \t\n") + "\n",
+	}
+}
+
+func TestFilesAreReadAsPeopleSaveThem(t *testing.T) {
+	t.Parallel()
+	const settings = "groups: 2\nbind: &host a\njoin:\n  - *host\n  -\n  - b\n---\n"
+	forms := savedForms(settings)
+	forms["tabs"] = strings.NewReplacer("  - ", "\t-\t", "  ", "\t", ": ", ":\t").Replace(settings)
+	for form, text := range forms {
+		got, err := parsed(t, "-c", writeSettings(t, t.TempDir(), "holdfast.yaml", text))
+		if err != nil || got.Groups != 2 || !cmp.Equal(got.Join, []string{"a", "b"}) {
+			t.Errorf("settings with %s: %+v, %v", form, got, err)
+		}
+	}
+	const token = "0123456789abcdef"
+	for form, text := range savedForms(token + "\n") {
+		if got, err := node.ReadAdminToken(writeSettings(t, t.TempDir(), "token", text)); got != token {
+			t.Errorf("token with %s: %q, %v", form, got, err)
+		}
+	}
+}
+
+func TestVariablesMayHaveAnyCaseBlanksAndQuotes(t *testing.T) {
+	for name, value := range map[string]string{
+		"MIN_ACK": "Quorum\r", "PROFILE": `"LAN"`, "LOG_FORMAT": "JSON ", "LOG_LEVEL": " Warn", "GROUPS": "2\r",
+		"NODE_ID": "'N1'", "DATA_DIR": "\"/var/lib/q\"\r", "DISK_MIN_FREE": " 1 gib ", "DISK_BALLAST": "512B",
+		"JOIN": `"a:1 b:2, c:3,"`, "PEERS": "n1 = a:1;\nn2=b:2", "MAX_VOTERS": "\r", "CLUSTER_SECRET": `""`,
+	} {
+		t.Setenv("HOLDFAST_"+name, value)
+	}
+	c, _ := parsedCommand(t, "serve")
+	want := node.DefaultConfig()
+	want.MinAck, want.Groups, want.NodeID, want.DataDir = "quorum", 2, "N1", "/var/lib/q"
+	want.DiskMinFree, want.DiskBallast = 1<<30, 512
+	want.Join, want.Peers = []string{"a:1", "b:2", "c:3"}, []string{"n1=a:1", "n2=b:2"}
+	if diff := cmp.Diff(want, c.Serve.config()); diff != "" || c.Serve.LogFormat != "json" || c.Serve.LogLevel != "warn" {
+		t.Errorf("log %q, %q; (-want +got):\n%s", c.Serve.LogFormat, c.Serve.LogLevel, diff)
+	}
+}
+
+func TestAnEmptyListenerVariableYieldsToOtherSettings(t *testing.T) {
+	for _, name := range []string{"ADMIN", "SERF", "ROUTE"} {
+		t.Setenv("HOLDFAST_"+name+"_LISTEN", "")
+	}
+	c, warnings := parsedCommand(t, "serve", "-c", writeSettings(t, t.TempDir(), "f", "admin-listen: 9\njoin: a"))
+	if n := c.Serve.Node; n.AdminListen != "9" || n.SerfListen == "" || n.RouteListen == "" || warnings != "" {
+		t.Errorf("%+v, %q", n, warnings)
+	}
+	if _, warnings := parsedCommand(t, "serve"); strings.Count(warnings, "turns the listener off") != 3 {
+		t.Errorf("warnings: %q", warnings)
+	}
+}
+
+func TestEveryCommandExpandsItsPaths(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	want := writeSettings(t, home, "x", "")
+	for args, get := range map[string]func(*cli) string{
+		"serve --config=~/x":                func(c *cli) string { return c.Serve.File },
+		"serve --nats-config=~/x":           func(c *cli) string { return c.Serve.Node.NATSConfig },
+		"serve --cluster-secret-file=~/x":   func(c *cli) string { return c.Serve.Node.ClusterSecretFile },
+		"leave --admin-token-file=$HOME/x":  func(c *cli) string { return c.Leave.Ask.TokenFile },
+		"cluster local --dir=~/x":           func(c *cli) string { return c.Cluster.Local.Dir },
+		"cluster recover ~/x --survivor=n1": func(c *cli) string { return c.Cluster.Recover.Dir },
+		"demo --dir=~/x":                    func(c *cli) string { return c.Demo.Dir },
+		"check ~/x":                         func(c *cli) string { return c.Check.Dir },
+		"dump ${HOME}/x":                    func(c *cli) string { return c.Dump.Dir },
+		"salvage data ~/x":                  func(c *cli) string { return c.Salvage.Out },
+	} {
+		if c, _ := parsedCommand(t, strings.Fields(args)...); get(c) != want {
+			t.Errorf("%s: %q, want %q", args, get(c), want)
+		}
+	}
+	for _, path := range []string{"~root/x", "${HOME:-/tmp}/x", "$(pwd)/x"} {
+		if code, _, stderr := try(t, "dump", path); code != exitUsage || !strings.Contains(stderr, "path in full") {
+			t.Errorf("%s: code %d, %q", path, code, stderr)
+		}
+	}
+}
+
+func TestAnExistingDirectoryWinsWithAWarning(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, name := range []string{"~", "null", "$HOME/data"} {
+		if err := os.MkdirAll(name, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		c, warnings := parsedCommand(t, "serve", "-c", writeSettings(t, ".", "holdfast.yaml", "data-dir: "+name))
+		if c.Serve.Node.DataDir != name || !strings.Contains(warnings, absolute(name)) {
+			t.Errorf("%s: directory %q, warnings %q", name, c.Serve.Node.DataDir, warnings)
+		}
+	}
+}
+
+func TestAMissingFileIsReportedWithBothPlaces(t *testing.T) {
+	t.Parallel()
+	for _, key := range []string{"nats-config", "admin-token-file", "cluster-secret-file"} {
+		dir := t.TempDir()
+		_, _, stderr := try(t, "serve", "-c", writeSettings(t, dir, "holdfast.yaml", key+": missing"))
+		if !strings.Contains(stderr, absolute("missing")) || !strings.Contains(stderr, filepath.Join(dir, "missing")) {
+			t.Errorf("%s: %q", key, stderr)
+		}
+	}
+}
+
+func TestOperatorCommandsWarnOfUnknownVariables(t *testing.T) {
+	t.Setenv("holdfast_admin", "127.0.0.1:8223")
+	if _, warnings := parsedCommand(t, "leave"); !strings.Contains(warnings, "did you mean HOLDFAST_ADMIN?") {
+		t.Errorf("warnings: %q", warnings)
+	}
+}
+
+func TestDurationsTakeBareSecondsAndSpelledOutUnits(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{"90", "90S", "1m30s", "1.5 min", "90 seconds", "90000ms"} {
+		if c, _ := parsedCommand(t, "leave", "--timeout", text); c.Leave.Ask.Timeout != 90*time.Second {
+			t.Errorf("%q: %v", text, c.Leave.Ask.Timeout)
+		}
+	}
+	for _, text := range []string{"0", "-1s", "soon", "inf"} {
+		if _, err := parseTimeout(text); err == nil {
+			t.Errorf("%q is accepted", text)
+		}
+	}
+}
+
+func TestAdminAddressTakesHostsPortsAndURLs(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		"8223": "http://127.0.0.1:8223", ":8223": "http://127.0.0.1:8223", "0.0.0.0:8223": "http://127.0.0.1:8223",
+		"n1": "http://n1:8222", "::1": "http://[::1]:8222", "[::1]": "http://[::1]:8222", "HTTP://n1:1/": "http://n1:1",
+		"https://proxy/queue": "https://proxy/queue", "nats://n1:4222": "", "n1:99999": "", "": "",
+	} {
+		if got, err := adminURL(text); got != want || (err != nil) != (want == "") {
+			t.Errorf("%q: %q, %v; want %q", text, got, err, want)
+		}
+	}
+}
+
+func TestChangesToTheClusterPrintJSONWhenAsked(t *testing.T) {
+	t.Parallel()
+	ok := node.Health{OK: true}
+	addr, _ := fakeAdmin(t, map[string]any{"/transfer": ok, "/remove": ok, "/leave": ok})
+	for _, command := range []string{"cluster transfer --group 1", "cluster remove n2", "leave"} {
+		code, stdout, stderr := try(t, append(strings.Fields(command), "--json", "--admin", addr)...)
+		if code != exitOK || !strings.HasPrefix(stdout, "{\n  \"ok\": true") {
+			t.Errorf("%s: code %d, %q, %q", command, code, stdout, stderr)
+		}
+	}
+}

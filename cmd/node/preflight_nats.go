@@ -1,0 +1,114 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/hub"
+)
+
+const natsConfigFlag = "--nats-config"
+
+// hubConfigError is a ConfigError that also matches hub.ErrConfig, as all errors in the server's file do.
+type hubConfigError struct{ *ConfigError }
+
+// Unwrap implements errors.Unwrap.
+func (e *hubConfigError) Unwrap() []error { return []error{e.ConfigError, hub.ErrConfig} }
+
+// natsConfigError attributes an error of the hub to the flag that names its file.
+func natsConfigError(err error) error {
+	if err == nil {
+		return nil
+	}
+	problem := strings.TrimSpace(strings.TrimPrefix(err.Error(), hub.ErrConfig.Error()+": "))
+	remedy := "give a valid nats-server configuration file"
+	if i := strings.LastIndex(problem, "; "); i >= 0 { // the hub names its own remedy
+		problem, remedy = problem[:i], problem[i+2:]
+	}
+	return &hubConfigError{&ConfigError{natsConfigFlag, problem, remedy}}
+}
+
+func (c *Config) inspectNATSConfig() (hub.FileSettings, error) {
+	if isPipe(c.NATSConfig) { // a second read would find it empty, and so without users
+		return hub.FileSettings{}, &hubConfigError{&ConfigError{
+			natsConfigFlag, c.NATSConfig + " is a pipe, which can be read only once", "give a regular file",
+		}}
+	}
+	file, err := hub.Inspect(c.NATSConfig)
+	return file, natsConfigError(err)
+}
+
+// complete expands and validates the configuration. The cluster block of the nats-server file is the default of
+// RouteListen.
+func (c *Config) complete(file *hub.FileSettings) error {
+	fromFile := file.Cluster != "" && c.RouteListen == net.JoinHostPort(loopbackHost, defaultRoutePort) &&
+		!slices.Contains(c.ExplicitListeners, "route-listen")
+	if fromFile {
+		c.RouteListen = strings.TrimPrefix(file.Cluster, ":") // a bare port follows Bind
+		c.ExplicitListeners = slices.Concat(c.ExplicitListeners, []string{"route-listen"})
+	}
+	c.expand()
+	errs := c.validate()
+	for _, err := range errs {
+		if e, ok := errors.AsType[*ConfigError](err); ok && fromFile && e.Setting == "--route-listen" {
+			e.Setting, e.Problem = natsConfigFlag, fmt.Sprintf(`"cluster.listen" in %s: %s`, c.NATSConfig, e.Problem)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// checkNATSConfig validates the embedded server's file against the other settings, and notes the listeners it adds.
+func (n *Node) checkNATSConfig(file *hub.FileSettings, log *zap.Logger) error {
+	c := &n.cfg
+	conflict := func(key, value, problem, remedy string) error {
+		problem = fmt.Sprintf("%q is %s in %s, %s", key, value, c.NATSConfig, problem)
+		return &hubConfigError{&ConfigError{natsConfigFlag, problem, remedy}}
+	}
+	switch {
+	case file.ServerName != "" && file.ServerName != c.NodeID:
+		return conflict("server_name", file.ServerName, "but the node id is "+c.NodeID,
+			"remove it from the file, or make the two equal")
+	case file.ClusterName != "" && c.RouteListen != "" && file.ClusterName != "holdfast":
+		return conflict("cluster.name", file.ClusterName, "but Holdfast names the cluster of its servers itself",
+			"remove it from the file")
+	}
+	clients, _, err := hub.ClientListener(c.hubConfig(zap.NewNop(), n.keyring))
+	if err != nil {
+		return natsConfigError(err)
+	}
+	if c.Listen != "" || c.NATSConfig == "" {
+		clients = "" // Config.listeners has it
+	}
+	for _, l := range []listener{
+		{key: "listen", value: clients},
+		{key: file.MonitorKey, value: file.Monitor},
+		{key: "leafnodes", value: file.Leafnodes},
+		{key: "websocket", value: file.Websocket},
+		{key: "gateway", value: file.Gateway},
+	} {
+		a, err := parseAddress(l.value)
+		if err != nil {
+			continue // the file has no such listener
+		}
+		for _, other := range slices.Concat(c.listeners(), n.fileListeners) {
+			if b, _ := parseAddress(other.value); a.clash(b) {
+				return conflict(l.key, l.value, "which "+other.name()+" uses too",
+					"change the port in the file, or give "+other.name()+" another one")
+			}
+		}
+		l.setting = natsConfigFlag
+		if l.key == "listen" && file.Listen == "" {
+			l.setting, l.key = "--listen", "" // the default address
+		}
+		n.fileListeners = append(n.fileListeners, l)
+	}
+	if c.NATSConfig == "" {
+		return nil
+	}
+	return natsConfigError(hub.Check(c.hubConfig(log, n.keyring)))
+}

@@ -1,0 +1,58 @@
+package replication
+
+import (
+	"io"
+	"strconv"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/holdfast-mq/holdfast/replication/command"
+	"github.com/holdfast-mq/holdfast/storage"
+	"github.com/holdfast-mq/holdfast/storage/record"
+	"github.com/holdfast-mq/holdfast/storage/seglog"
+)
+
+// ReadCluster returns the row of the cluster with the given id from a data directory, or a zero row if it cannot be
+// read. It writes nothing and takes no lock, so a node may be running on the directory. Feature may be out of date.
+func ReadCluster(fsys storage.FS, dir, id string) ClusterRow {
+	var found ClusterRow
+	take := func(value []byte) {
+		if row, err := decodeRow[ClusterRow](record.MetaRow{Key: ClusterKey, Value: value}); err == nil && row.ID == id {
+			found = row
+		}
+	}
+	dir = fsys.PathJoin(dir, groupsDir, strconv.Itoa(Metadata))
+	ignore := func(error) {} // the read that finds corruption also returns it
+	s, err := storage.Open(storage.Config{
+		FS: unlockedFS{fsys}, Dir: fsys.PathJoin(dir, stateDir), ReadOnly: true, Damaged: ignore, Fatal: ignore,
+	})
+	if err == nil {
+		if row, err := s.Meta(ClusterKey); err == nil {
+			take(row.Value)
+		}
+		_ = s.Close() // read only
+	}
+	if found.ID != "" {
+		return found
+	}
+	// The state has not been flushed since the bootstrap. An entry with the id that the node has stored is committed.
+	_, _, _ = seglog.Salvage(fsys, fsys.PathJoin(dir, logDir), func(e *seglog.Entry, _ int) error {
+		if raft.LogType(e.Type) != raft.LogCommand {
+			return nil
+		}
+		batch, _ := command.ParseMetaBatch(e.Data) // other entries have no writes
+		for _, w := range batch.Writes {
+			if w.Key == ClusterKey && found.ID == "" {
+				take(w.Value)
+			}
+		}
+		return nil
+	})
+	return found
+}
+
+// unlockedFS keeps Pebble from creating and locking its LOCK file, which it does even to read.
+type unlockedFS struct{ storage.FS }
+
+// Lock implements storage.FS.
+func (unlockedFS) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
