@@ -27,6 +27,10 @@ type holder struct {
 	calls []*call // by arrival
 	// trying are those that are being dispatched again.
 	trying []*call
+	bytes  int // of calls
+
+	overflow      []overflowed // by arrival
+	overflowBytes int
 }
 
 // sureAfter is how long after a request its leader has to have been heard of, so that
@@ -113,23 +117,32 @@ func (s *Server) successorHas(c *call) bool {
 	return true
 }
 
-// hold keeps a request. When there is no room the oldest spare goes.
+// hold keeps a request. When there is no room the oldest spares overflow, or else the request itself.
 func (s *Server) hold(c *call) {
-	h := &s.held
+	for _, o := range s.held.add(c) {
+		s.overflow(o)
+	}
+}
+
+// add returns the calls for which there is no room.
+func (h *holder) add(c *call) (out []*call) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if c.void {
-		return
+		return nil
 	}
-	if len(h.calls) >= h.limit {
+	for len(h.calls) >= h.limit || h.bytes >= maxHeldBytes {
 		i := slices.IndexFunc(h.calls, func(o *call) bool { return o.spare })
 		if i < 0 {
-			s.dropped.Add(1)
-			return
+			return append(out, c)
 		}
+		out = append(out, h.calls[i])
+		h.bytes -= h.calls[i].msg.size()
 		h.calls = slices.Delete(h.calls, i, i+1)
 	}
 	h.calls = append(h.calls, c)
+	h.bytes += c.msg.size()
+	return out
 }
 
 // voidSpares makes the spare creates void whose work a request changes that has come.
@@ -168,6 +181,7 @@ func (s *Server) retryHeld() {
 		case <-t.C:
 		}
 		s.retry()
+		s.sweepOverflow()
 	}
 }
 
@@ -175,20 +189,23 @@ func (s *Server) retry() {
 	h := &s.held
 	h.mu.Lock()
 	calls := h.calls
-	h.calls, h.trying = nil, calls
+	h.calls, h.trying, h.bytes = nil, calls, 0
 	h.mu.Unlock()
+	var expired []*call
+	wait := max(keepFor, s.cfg.HoldFor)
 	for _, c := range calls {
 		h.mu.Lock()
 		void := c.void
 		h.mu.Unlock()
 		switch {
 		case void:
-		case time.Since(c.at) < max(keepFor, s.cfg.HoldFor):
+		case time.Since(c.at) < wait:
 			s.again(c)
-		default: // a leader that this node cannot reach may have answered it
-			s.dropped.Add(1)
+		default:
+			expired = append(expired, c)
 		}
 	}
+	s.rejectLeaderless(expired, "no leader was reachable for "+wait.String())
 	h.mu.Lock()
 	h.trying = nil
 	h.mu.Unlock()

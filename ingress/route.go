@@ -69,8 +69,11 @@ func (s *Server) dispatch(c *call) {
 	s.leave(c)
 }
 
-// maxMetaCalls bounds the calls that the leader of group 0 works on at a time.
-const maxMetaCalls = 4096
+// Bounds of the calls that the leader of group 0 works on at a time. A single call may be larger.
+const (
+	maxMetaCalls = 4096
+	maxMetaBytes = 32 << 20
+)
 
 // toMeta answers what the leader of group 0 answers.
 func (s *Server) toMeta(c *call) {
@@ -85,14 +88,21 @@ func (s *Server) toMeta(c *call) {
 
 // metaTask works on a call of group 0 on its own goroutine: it waits for commits.
 func (s *Server) metaTask(c *call) {
-	if s.metaCalls.Add(1) > maxMetaCalls {
+	size := int64(c.msg.size())
+	release := func() {
 		s.metaCalls.Add(-1)
+		s.metaBytes.Add(-size)
+	}
+	// Small calls are admitted whatever the large ones take.
+	if calls, bytes := s.metaCalls.Add(1), s.metaBytes.Add(size); calls > maxMetaCalls ||
+		bytes-size > maxMetaBytes && size > maxMetaBytes/maxMetaCalls {
+		release()
 		s.dropped.Add(1)
 		s.apiCall(c).Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		return
 	}
 	s.tasks.Go(func() {
-		defer s.metaCalls.Add(-1)
+		defer release()
 		s.metaCall(c)
 	})
 }

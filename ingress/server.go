@@ -67,6 +67,11 @@ type Config struct {
 	CollectWorkers func(ctx context.Context, group uint32, page func([]byte))
 	// Subscribed reports whether this node's hub knows a subscriber of a subject. CollectWorkers requires it.
 	Subscribed func(account, subject string) bool
+	// CheckSubject returns an error that names the limit if the hub would not accept a subscription. nil = it accepts all.
+	CheckSubject func(subject string) error
+	// RepliesWithoutLeader reports whether this node is the one that rejects the API requests which no leader takes.
+	// nil = such requests get no reply.
+	RepliesWithoutLeader func() bool
 	// StepDown moves the leadership of a group to a node, or to the best one if to is empty, for the step-down API.
 	// nil = step-downs are rejected.
 	StepDown func(ctx context.Context, group uint32, to string) error
@@ -137,6 +142,8 @@ type Server struct {
 	held     holder
 	// metaCalls are the calls of group 0 that are worked on now.
 	metaCalls atomic.Int32
+	metaBytes atomic.Int64 // their size
+	unserved  sync.Map     // *stream to a description; see UnservedSubjects
 	limbo     *limbo
 	watcher   *pullWatcher
 	closing   atomic.Bool

@@ -1,0 +1,80 @@
+package ingress
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// askAll sends one request to every node, as the routes do.
+func askAll(body []byte, nodes ...*node) string {
+	inbox := nodes[0].w.newInbox()
+	for _, n := range nodes {
+		n.hub.conn.inject(Msg{Subject: "$JS.API.STREAM.INFO.S", Reply: inbox, Data: body})
+	}
+	return inbox
+}
+
+func TestOneNodeRejectsRequestsThatNoLeaderTakes(t *testing.T) {
+	t.Parallel()
+	for _, named := range []bool{true, false} {
+		t.Run(fmt.Sprint("dead leader still named: ", named), func(t *testing.T) {
+			t.Parallel()
+			inWorld(t, Config{}, func(_ *testing.T, n1 *node) {
+				n1.stream(nil)
+				n2 := n1.w.node("n2", Config{HoldMax: 1, RepliesWithoutLeader: func() bool { return true }})
+				n3 := n1.w.node("n3", Config{HoldMax: 1, RepliesWithoutLeader: func() bool { return false }})
+				n1.die()
+				if !named {
+					n1.w.meta.set(func() { delete(n1.w.meta.leaders, 1) })
+				}
+				held, surplus := askAll(nil, n2, n3), askAll(nil, n2, n3)
+				if named { // the oldest spare makes room
+					held, surplus = surplus, held
+				}
+				pass(overflowWait + retryEvery)
+				n2.wantError(surplus, jsapi.CodeClusterNotAvail, "more than 1 requests")
+				n2.silent(held, "it still waits")
+				pass(keepFor)
+				n2.wantError(held, jsapi.CodeClusterNotAvail, "no leader was reachable for 30s")
+				n3.silent(held, "n2 replies")
+				n3.silent(surplus, "n2 replies")
+			})
+		})
+	}
+}
+
+func TestOverflowIsSilentWhileTheLeaderLives(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
+		n1.stream(nil)
+		n2 := n1.w.node("n2", Config{HoldMax: 1, RepliesWithoutLeader: func() bool { return true }})
+		inboxes := []string{askAll(nil, n1, n2), askAll(nil, n1, n2)}
+		pass(time.Minute)
+		for _, inbox := range inboxes {
+			n1.answer(inbox)
+			n2.silent(inbox, "n1 has replied")
+		}
+		n2.srv.held.mu.Lock()
+		defer n2.srv.held.mu.Unlock()
+		if h := &n2.srv.held; h.bytes != 0 || h.overflowBytes != 0 {
+			t.Errorf("%d bytes held, %d overflowed", h.bytes, h.overflowBytes)
+		}
+	})
+}
+
+func TestHeldRequestsAreBoundedByBytes(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
+		n1.stream(nil)
+		n2 := n1.w.node("n2", Config{})
+		for range 4 {
+			askAll(make([]byte, maxHeldBytes/2), n2)
+		}
+		if got := n2.srv.Stats().Held; got != 2 {
+			t.Errorf("%d requests are held", got)
+		}
+	})
+}
