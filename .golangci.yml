@@ -144,7 +144,7 @@ linters:
         jsapi:
           files: ["**/ingress/jsapi/**", "!$test"]
           list-mode: strict
-          allow: [$gostd]
+          allow: [$gostd, github.com/holdfast-mq/holdfast/ingress/internal/subjecttree]
         nats-only-in-ingress:
           files: ["!**/ingress/**", "!**/testenv/**", "!**/cmd/jsbench/**", "!**/cmd/holdfast/**", "!$test"]
           deny:

@@ -65,6 +65,11 @@ func (o *createOp) Fail(bool) {} // the next leader finds the reservation
 // goLive subscribes a stored stream, makes its row live and answers its creation.
 func (e *engine) goLive(st *stream) {
 	row := st.Row
+	if err := e.srv.checkSubjects(row.Subjects...); err != nil { // reserved by an earlier release, or under other limits
+		e.tasks.Go(func() { e.abortCreate(st, row, jsapi.ErrInvalidConfig(err.Error())) })
+		return
+	}
+	before, _ := st.acct.connStatus()
 	if err := st.subscribe(); err != nil {
 		e.failed(st, "subscribing a new stream", err)
 		return
@@ -75,6 +80,11 @@ func (e *engine) goLive(st *stream) {
 	e.tasks.Go(func() {
 		if err := acct.conn.Flush(ctx); err != nil {
 			e.failed(st, "flushing the subscriptions of a new stream", err)
+			return
+		}
+		if now, _ := acct.connStatus(); now.Rejections != before.Rejections {
+			e.abortCreate(st, row, jsapi.WithText(jsapi.CodeInsufficientResources,
+				"the server rejected a subscription of the stream: "+now.Rejection))
 			return
 		}
 		err := srv.dir.Change(ctx, row, func(r *record.StreamRow) (*record.StreamRow, error) {
@@ -94,6 +104,34 @@ func (e *engine) goLive(st *stream) {
 		})
 		e.q.push(event{kind: evRun, fn: func(e *engine) { e.settled(st) }})
 	})
+}
+
+// abortCreate deletes a stream that cannot go live, and replies when its name and subjects are free again. It waits, so
+// it must not run on the engine goroutine.
+func (e *engine) abortCreate(st *stream, row record.StreamRow, why *jsapi.Error) {
+	srv := e.srv
+	err := srv.dir.Change(e.ctx, row, func(r *record.StreamRow) (*record.StreamRow, error) {
+		next := *r
+		next.Phase, next.Request = record.StreamDeleting, nil
+		return &next, nil
+	})
+	if err != nil {
+		e.failed(st, "cancelling the creation of a stream", err)
+		return
+	}
+	e.Log.Warn("cannot create a stream; releasing its name and subjects", zap.String("stream", row.Name), zap.Error(why))
+	e.q.push(event{kind: evRun, fn: func(e *engine) { e.settled(st) }})
+	for e.ctx.Err() == nil {
+		changed := srv.meta.Changed()
+		if now, _ := srv.dir.Row(row.Account, row.Name); now.ID != row.ID {
+			break
+		}
+		select {
+		case <-changed:
+		case <-e.ctx.Done(): // the next leader finishes the deletion
+		}
+	}
+	srv.rowCall(st.acct, &row, jsapi.VerbStreamCreate).Error(why)
 }
 
 // lateAnswer is how long after its deadline the request of a row is still answered: a late

@@ -94,7 +94,7 @@ func (s *Server) leadsMeta() error {
 }
 
 func (s *Server) streamEnv(group uint32) *jsapi.StreamEnv {
-	env := &jsapi.StreamEnv{MaxVoters: 1}
+	env := &jsapi.StreamEnv{MaxVoters: 1, CheckSubject: s.cfg.CheckSubject}
 	if s.cfg.Voters != nil {
 		env.MaxVoters = max(s.cfg.Voters(group), 1)
 	}

@@ -29,7 +29,7 @@ func (s *Server) openQuotas() {
 // accountEnv is streamEnv with the limits that apply to an account's streams.
 func (s *Server) accountEnv(account string, group uint32) *jsapi.StreamEnv {
 	env := s.quota.Limits().StreamEnv(account)
-	env.MaxVoters = s.streamEnv(group).MaxVoters
+	env.MaxVoters, env.CheckSubject = s.streamEnv(group).MaxVoters, s.cfg.CheckSubject
 	return env
 }
 

@@ -138,7 +138,7 @@ func (st *stream) subscribe() error {
 		want[prefix+".CONSUMER.MSG.NEXT."+st.Row.Name+".*"] = of(evNext)
 	}
 	if !st.e.muted {
-		for _, subject := range st.served() {
+		for _, subject := range st.subscribable(st.served()) {
 			want[subject] = onPublish
 		}
 	}
@@ -182,6 +182,7 @@ func (st *stream) unsubscribe() {
 		cancel()
 	}
 	clear(st.subs)
+	st.e.srv.unserved.Delete(st)
 }
 
 // stored tells the consumers of new applied messages, or of a first sequence that moved.

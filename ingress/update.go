@@ -64,8 +64,9 @@ func (s *Server) reserveUpdate(
 		next := *r
 		next.Request = row.Request
 		next.Subjects = slices.Clone(r.Subjects)
+		old := slices.Sorted(slices.Values(r.Subjects))
 		for _, subject := range cfg.Subjects {
-			if !slices.Contains(next.Subjects, subject) {
+			if _, found := slices.BinarySearch(old, subject); !found {
 				next.Subjects = append(next.Subjects, subject)
 			}
 		}

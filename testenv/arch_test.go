@@ -53,7 +53,7 @@ var ourImports = []importRow{
 	{pkg: "replication/transport", may: transportParts},
 	{pkg: "replication/transport/memnet"},
 	{pkg: "replication", may: []string{"storage", "storage/seglog", "storage/record", "replication/..."}},
-	{pkg: "ingress/jsapi"},
+	{pkg: "ingress/jsapi", may: []string{"ingress/internal/subjecttree"}},
 	{pkg: "ingress/plan", may: []string{"ingress/jsapi", "storage/record", "replication/command"}},
 	{pkg: "ingress/internal/quota", may: []string{"ingress/jsapi", "ingress/plan", "storage/record"}},
 	{pkg: "ingress/link", may: []string{"ingress/jsapi", "storage/record"}},

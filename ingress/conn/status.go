@@ -16,6 +16,8 @@ type Status struct {
 	// Up reports whether there is a connection; Since is when that last changed.
 	Up    bool
 	Since time.Time
+	// ID is the server's ID of the current or last connection: its cid in the monitoring endpoints.
+	ID uint64
 	// Unstable reports that the connection keeps being lost, even if it is up now.
 	Unstable bool
 	// Losses counts the established connections that ended before Close. Err is why the last one did.
@@ -56,7 +58,7 @@ func (c *Conn) Status() Status {
 	defer c.mu.Unlock()
 	h := &c.st.history
 	s := Status{
-		Up: c.st.up, Since: c.st.down, Unstable: h.unstable(time.Now()), Losses: h.losses, Err: h.err,
+		ID: c.st.id, Up: c.st.up, Since: c.st.down, Unstable: h.unstable(time.Now()), Losses: h.losses, Err: h.err,
 		Rejections: h.rejections, Rejection: h.rejection,
 	}
 	if s.Up {

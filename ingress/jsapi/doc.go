@@ -1,6 +1,7 @@
 // Package jsapi is JetStream on the wire as pure values: it parses what clients send, judges it,
 // and formats what they get back. It has no goroutines, no I/O, no clock and no state; it imports
-// the standard library only. Its measure is nats-server v2.15 as a stock client sees it, and its
+// the standard library and subjecttree only.
+// Its measure is nats-server v2.15 as a stock client sees it, and its
 // tests ask a real one.
 //
 // # What is here

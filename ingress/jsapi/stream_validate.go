@@ -21,6 +21,8 @@ type StreamEnv struct {
 	MaxStreamBytesMemory int64
 	// Lookup returns another stream of the account, nil when there is none; it may be nil.
 	Lookup func(name string) *StreamConfig
+	// CheckSubject, if set, rejects a subject that the server cannot subscribe to.
+	CheckSubject func(subject string) error
 	// Pedantic turns silent adjustments into errors.
 	Pedantic bool
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/subjecttree"
 )
 
 func (c *streamCheck) mirror() *Error {
@@ -300,15 +302,24 @@ func (c *streamCheck) subjects() *Error {
 		}
 		return nil
 	}
+	var index subjecttree.Tree[int] // comparing every pair would take minutes for a large configuration
+	for i, s := range cfg.Subjects {
+		if c.env.CheckSubject != nil {
+			if err := c.env.CheckSubject(s); err != nil {
+				return ErrInvalidConfig(err.Error())
+			}
+		}
+		index.Add(i, cfg.Subjects[i:i+1])
+	}
 	for i, s := range cfg.Subjects {
 		if !ValidSubject(s) {
 			return ErrInvalidConfig("invalid subject")
 		}
-		if slices.Contains(cfg.Subjects[:i], s) {
-			return ErrInvalidConfig("duplicate subjects detected")
-		}
 		if err := c.checkReserved(s); err != nil {
 			return err
+		}
+		if _, found := index.Overlap(s, i); !found {
+			continue
 		}
 		for _, t := range cfg.Subjects[i+1:] {
 			if SubjectsOverlap(t, s) {

@@ -13,12 +13,18 @@ import (
 // MaxRecord is the largest message a stream stores, headers and subject included.
 const MaxRecord = 32 << 20
 
+// traceDest is the header that asks the server to trace a message.
+const traceDest = "Nats-Trace-Dest"
+
 // checkMessage judges what the message and the configuration alone decide, and
 // takes out what is never stored.
 func (o *Op) checkMessage() *jsapi.Error {
 	cfg := o.target.Config
 	if plan.StoredSize(o.subject, o.header, o.payload) > MaxRecord || len(o.subject) > record.MaxSubject {
 		return jsapi.ErrStoreFailed(jsapi.TextMsgTooLarge)
+	}
+	if strings.IndexByte(o.subject, '\r') >= 0 { // the server lets it through, but it would end a token of a delivery
+		return jsapi.ErrStoreFailed("subject contains a carriage return")
 	}
 	if cfg.Sealed {
 		return jsapi.NewError(jsapi.CodeStreamSealed)
@@ -30,6 +36,9 @@ func (o *Op) checkMessage() *jsapi.Error {
 	if o.h.Status {
 		o.header = jsapi.StripStatus(o.header)
 		o.h.Status = false
+	}
+	if dest, _ := jsapi.HeaderGet(o.header, traceDest); len(dest) > 0 { // or every delivery would be traced too
+		o.header = jsapi.HeaderSet(o.header, traceDest, "trace disabled")
 	}
 	if n := int(cfg.MaxMsgSize); n >= 0 && len(o.header)+len(o.payload) > n {
 		return jsapi.NewError(jsapi.CodeStreamMessageExceedsMaximum)

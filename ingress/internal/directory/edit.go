@@ -23,8 +23,12 @@ import (
 const (
 	maxEdits     = 64
 	maxEditNames = journalBytes / 4
+	maxEditBytes = 256 << 10
 	editTimeout  = 5 * time.Second
 )
+
+// MaxRowBytes bounds the row of a stream while it carries a configuration. A write of group 0 takes 1 MiB.
+const MaxRowBytes = 1000 << 10
 
 // editQueue lines up changes. The first one that waits writes, with itself as many others
 // as go together, and then hands over to the next.
@@ -41,6 +45,7 @@ type edit struct {
 	change func(*record.StreamRow) (*record.StreamRow, error)
 	// alone: change looks at other rows, too.
 	alone bool
+	bytes int // size of row, as an estimate of what is written
 
 	next *record.StreamRow // what it came to, in the batch being written
 	turn chan struct{}     // closed when it has to write
@@ -71,6 +76,7 @@ func (d *Directory) ChangeAlone(
 
 func (d *Directory) edit(ctx context.Context, e *edit) error {
 	e.turn, e.done = make(chan struct{}), make(chan error, 1)
+	e.bytes = len(encodeJSON(&e.row))
 	q := &d.edits
 	q.mu.Lock()
 	q.waiting = append(q.waiting, e)
@@ -130,16 +136,17 @@ func together(waiting []*edit) (batch, rest []*edit) {
 	if first.alone {
 		return waiting[:1:1], waiting[1:]
 	}
-	names, size := make(map[string]bool), 0
+	names, size, bytes := make(map[string]bool), 0, 0
 	for _, e := range waiting {
-		fits := len(batch) < maxEdits && size+len(e.row.Name) <= maxEditNames || len(batch) == 0
+		fits := len(batch) < maxEdits && size+len(e.row.Name) <= maxEditNames && bytes+e.bytes <= maxEditBytes ||
+			len(batch) == 0
 		if !fits || e.alone || names[e.row.Name] || e.row.Account != first.row.Account {
 			rest = append(rest, e)
 			names[e.row.Name] = names[e.row.Name] || e.row.Account == first.row.Account // later ones stay behind it
 			continue
 		}
 		names[e.row.Name] = true
-		size += len(e.row.Name)
+		size, bytes = size+len(e.row.Name), bytes+e.bytes
 		batch = append(batch, e)
 	}
 	return batch, rest
@@ -201,6 +208,10 @@ func (d *Directory) plan(ctx context.Context, batch []*edit) (entry metaEntry, l
 	first, gate := last, d.gate(ctx, account)
 	for _, e := range batch {
 		version, fail := d.judge(e, &made, gate, last+1)
+		var value []byte
+		if fail == nil && e.next != nil {
+			value, fail = encodeRow(e.next)
+		}
 		if fail != nil {
 			e.done <- fail
 			continue
@@ -208,10 +219,6 @@ func (d *Directory) plan(ctx context.Context, batch []*edit) (entry metaEntry, l
 		if e.change == nil {
 			last++
 			made.Add(e.row.Name, e.row.Subjects)
-		}
-		var value []byte
-		if e.next != nil {
-			value = encodeJSON(e.next)
 		}
 		entry.put(streamKey(account, e.row.Name), version, value)
 		names, left = append(names, e.row.Name), append(left, e)
@@ -221,6 +228,16 @@ func (d *Directory) plan(ctx context.Context, batch []*edit) (entry metaEntry, l
 		entry.put(idKey, ids.Version, strconv.AppendUint(nil, last, 10))
 	}
 	return entry, left, nil
+}
+
+// encodeRow rejects a create or update whose row would not fit into a write.
+func encodeRow(row *record.StreamRow) ([]byte, error) {
+	value := encodeJSON(row)
+	if len(value) > MaxRowBytes && row.Request != nil && len(row.Request.Body) > 0 {
+		return nil, jsapi.ErrInvalidConfig(fmt.Sprintf("stream configuration and subjects take %d bytes in the stream "+
+			"directory, more than the limit of %d; use wildcards or less metadata", len(value), MaxRowBytes))
+	}
+	return value, nil
 }
 
 // judge says what becomes of the row of an edit, which is at the version returned. made

@@ -1,0 +1,70 @@
+package ingress
+
+import (
+	"fmt"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/conn"
+)
+
+// checkSubjects returns the first reason why one of the subjects cannot be subscribed.
+func (s *Server) checkSubjects(subjects ...string) error {
+	if s.cfg.CheckSubject == nil {
+		return nil
+	}
+	for _, subject := range subjects {
+		if err := s.cfg.CheckSubject(subject); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// subscribable returns the subjects that can be subscribed, and records the others for UnservedSubjects. A stream has
+// such subjects if it was created under higher limits or by an earlier release.
+func (st *stream) subscribable(subjects []string) []string {
+	srv := st.e.srv
+	err := srv.checkSubjects(subjects...)
+	if err == nil {
+		srv.unserved.Delete(st)
+		return subjects
+	}
+	text := fmt.Sprintf("stream %q of account %q does not receive on all its subjects: %v; update or delete the stream",
+		st.name, st.acct.Name, err)
+	if _, known := srv.unserved.Swap(st, text); !known {
+		st.e.Log.Warn("skipping a stream subject that cannot be subscribed", zap.String("stream", st.name), zap.Error(err))
+	}
+	return slices.DeleteFunc(slices.Clone(subjects), func(s string) bool { return srv.checkSubjects(s) != nil })
+}
+
+// UnservedSubjects describes each stream led by this node that has a subject which cannot be subscribed.
+func (s *Server) UnservedSubjects() []string {
+	var out []string
+	s.unserved.Range(func(_, text any) bool {
+		out = append(out, fmt.Sprint(text))
+		return true
+	})
+	slices.Sort(out)
+	return out
+}
+
+// ConnStatus returns the state of each account's client connection. It omits a Conn without conn.Conn's Status method.
+func (s *Server) ConnStatus() map[string]conn.Status {
+	out := make(map[string]conn.Status, len(s.accounts))
+	for name, a := range s.accounts {
+		if status, ok := a.connStatus(); ok {
+			out[name] = status
+		}
+	}
+	return out
+}
+
+func (a *account) connStatus() (conn.Status, bool) {
+	c, ok := a.conn.(interface{ Status() conn.Status })
+	if !ok {
+		return conn.Status{}, false
+	}
+	return c.Status(), true
+}
