@@ -85,6 +85,7 @@ func start(env *environment, cfg node.Config) (*node.Node, error) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
+		node.LimitMemory(cfg)
 		n, err = node.Start(ctx, cfg)
 	}()
 	select {

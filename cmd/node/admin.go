@@ -170,6 +170,7 @@ func (n *Node) Health() Health {
 			degraded(fmt.Sprintf("group %d is stopped", st.Group))
 		}
 	}
+	h.Notes = append(h.Notes, n.connectionNotes()...)
 	if text := n.discordant(); text != "" {
 		h.Notes = append(h.Notes, text)
 	}

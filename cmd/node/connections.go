@@ -1,6 +1,14 @@
 package node
 
-import "go.uber.org/zap"
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"go.uber.org/zap"
+)
 
 // readSlack is the factor between the hub's limits and what our client connections read: subject mappings and service
 // imports lengthen a message after the hub has checked it.
@@ -14,4 +22,67 @@ func (h natsHub) exempt(account string, lift func(id uint64) error) func(id uint
 				zap.String("account", account), zap.Error(err))
 		}
 	}
+}
+
+// connectionProblems lists the client connections that are down or keep being lost. The node is not ready meanwhile.
+func (n *Node) connectionProblems() []string {
+	var why []string
+	for account, s := range n.server.ConnStatus() {
+		switch {
+		case !s.Up:
+			why = append(why, fmt.Sprintf("client connection of account %q to the hub is down for %v: %v",
+				account, time.Since(s.Since).Round(time.Millisecond), s.Err))
+		case s.Unstable:
+			why = append(why, fmt.Sprintf("client connection of account %q to the hub keeps being lost: %v", account, s.Err))
+		}
+	}
+	slices.Sort(why)
+	return why
+}
+
+// maxStreamNotes bounds the streams that /healthz names.
+const maxStreamNotes = 10
+
+// connectionNotes lists what is wrong between the node's clients and the leaders, for /healthz.
+func (n *Node) connectionNotes() []string {
+	notes := n.hubReadiness()
+	if _, down := n.server.LinkDown(); down {
+		notes = append(notes, "hub link is down")
+	}
+	conns := n.server.ConnStatus()
+	for _, account := range slices.Sorted(maps.Keys(conns)) {
+		if text := conns[account].Rejection; text != "" {
+			notes = append(notes, fmt.Sprintf("the hub rejected a subscription of account %q: %s", account, text))
+		}
+	}
+	streams := n.server.UnservedSubjects()
+	return append(notes, streams[:min(len(streams), maxStreamNotes)]...)
+}
+
+func (n *Node) collectConnections(e emitter) {
+	up, losses, rejections := true, uint64(0), uint64(0)
+	for _, s := range n.server.ConnStatus() {
+		up, losses, rejections = up && s.Up && !s.Unstable, losses+s.Losses, rejections+s.Rejections
+	}
+	e.gauge("hub_client_up", "Whether every account's client connection to the hub is up and stable.", truth(up))
+	e.counter("hub_client_losses_total", "Client connections to the hub that were lost.", float64(losses))
+	e.counter("hub_subscriptions_rejected_total", "Subscriptions of this node that the hub rejected.", float64(rejections))
+	e.counter("hub_publisher_pauses_total", "Times that publishers were paused because of a backlog in the hub.",
+		float64(n.hub.PublisherPauses()))
+	e.gauge("streams_with_unserved_subjects", "Streams led here that have a subject which cannot be subscribed.",
+		float64(len(n.server.UnservedSubjects())))
+	for _, g := range n.host.Groups() {
+		leader := g.Status().Leader
+		routed, _ := n.hub.Route(leader)
+		e.of("group", strconv.FormatUint(uint64(g.ID()), 10)).gauge("leader_route_up",
+			"Whether this node leads the group or has a route to its leader.", truth(routed || leader == n.cfg.NodeID))
+	}
+}
+
+// repliesWithoutLeader implements ingress.Config.RepliesWithoutLeader: of the nodes that share a request through their
+// routes, the one with the lowest ID replies.
+func (n *Node) repliesWithoutLeader() bool {
+	routes, _ := n.hub.RouteNames() // without them, this node replies
+	peers := n.routePeers()
+	return !slices.ContainsFunc(routes, func(name string) bool { return name < n.cfg.NodeID && peers[name] != "" })
 }

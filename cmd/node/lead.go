@@ -49,6 +49,7 @@ func (n *Node) startIngress(context.Context) error {
 		Node: n.cfg.NodeID, Domain: n.hub.Domain(), Version: Version, MinAck: minAck, Groups: uint32(n.cfg.Groups),
 		Voters: n.voters, Resign: n.resign, Cluster: n.cluster, ReadIndex: n.readIndex,
 		AwaitSuccessor: n.awaitSuccessor, StepDown: n.stepDown, CollectWorkers: n.collectWorkers,
+		CheckSubject: n.hub.CheckSubscription, RepliesWithoutLeader: n.repliesWithoutLeader,
 		Subscribed: n.hub.Subscribed, PassWorkers: n.passWorkers,
 		Quotas: n.quotas(), PeerAPIStats: n.peerAPIStats,
 		Open:        n.open,
