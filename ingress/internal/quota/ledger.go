@@ -152,7 +152,7 @@ func (l *Ledger) SetLimits(limits *Limits) {
 const (
 	// pollEvery is the shortest pause between two reads of the replicas.
 	pollEvery = 10 * time.Millisecond
-	// pollShare lengthens the pause to that multiple of the last read, which bounds polling to a tenth of a core.
+	// pollShare lengthens the pause to that multiple of the last read, up to a second, to bound the cost of polling.
 	pollShare = 9
 )
 
@@ -175,7 +175,7 @@ func (l *Ledger) Run(ctx context.Context) {
 	}
 }
 
-// BeginTerm must be called before this node plans publishes in a group.
+// BeginTerm reads the replicas, so that the first publishes of a term count what earlier terms stored.
 func (l *Ledger) BeginTerm() {
 	if l.metering.Load() {
 		_ = l.Sync() // as in Run
