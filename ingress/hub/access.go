@@ -1,25 +1,12 @@
 package hub
 
 import (
-	"bytes"
 	"context"
-	"crypto/tls"
-	"errors"
 	"fmt"
-	"io"
 	"net"
-	"slices"
-	"time"
 
 	"github.com/nats-io/nats.go"
 )
-
-// maxInfoLine bounds the first line of a leafnode listener.
-const maxInfoLine = 64 << 10
-
-// leafHandshakeTimeout bounds the INFO line and the TLS handshake of a link, if the dialer's context has no
-// deadline.
-const leafHandshakeTimeout = 5 * time.Second
 
 // LeafAccess is how a link connects in one account.
 type LeafAccess struct {
@@ -50,7 +37,9 @@ func (h *Hub) ConnectClient(account string) (string, []nats.Option, error) {
 		opts = append(opts, nats.UserInfo(l.user, l.password))
 	}
 	if h.opts.TLSConfig != nil {
-		opts = append(opts, nats.InProcessServer(h.srv))
+		opts = append(opts, nats.InProcessServer(inProcess(func() (net.Conn, error) {
+			return h.dialInProcess(h.ctx, l.user)
+		})))
 	}
 	return "nats://" + h.ClientAddr(), opts, nil
 }
@@ -75,7 +64,7 @@ func (h *Hub) Client(account string) (ClientAccess, error) {
 	}
 	dial := func(ctx context.Context) (net.Conn, error) {
 		if h.opts.TLSConfig != nil {
-			return h.srv.InProcessConn()
+			return h.dialInProcess(ctx, l.user)
 		}
 		var d net.Dialer
 		conn, err := d.DialContext(ctx, "tcp", h.ClientAddr())
@@ -104,13 +93,14 @@ func (h *Hub) Leaf(account string) (LeafAccess, error) {
 		}
 	}
 	return LeafAccess{
-		Dial: h.dialLeaf, User: l.user, Password: l.password,
+		Dial: func(ctx context.Context) (net.Conn, error) { return h.dialLeaf(ctx, l.user) },
+		User: l.user, Password: l.password,
 		MaxPayload: limit, MaxControlLine: h.MaxControlLine(),
 		Exempt: func(id uint64) error { return h.exemptLink(account, id) },
 	}, nil
 }
 
-func (h *Hub) dialLeaf(ctx context.Context) (net.Conn, error) {
+func (h *Hub) dialLeaf(ctx context.Context, user string) (net.Conn, error) {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "tcp", h.leafAddr())
 	if err != nil {
@@ -120,90 +110,21 @@ func (h *Hub) dialLeaf(ctx context.Context) (net.Conn, error) {
 	if listener.TLSConfig == nil {
 		return conn, nil
 	}
-	secure, err := leafTLS(ctx, conn, listener.TLSConfig, listener.TLSHandshakeFirst)
-	if err != nil {
-		_ = conn.Close()
-		return nil, fmt.Errorf("hub: TLS to leafnode listener: %w", err)
-	}
-	return secure, nil
+	return h.plan.key.secure(ctx, conn, user, listener.TLSHandshakeFirst)
 }
 
-// leafTLS does the TLS handshake of a leafnode connection, which comes after the INFO line unless the
-// listener says otherwise. The line is read here and given again to the reader of the result.
-//
-//nolint:revive // first is a setting of the listener, not a choice of the caller.
-func leafTLS(ctx context.Context, conn net.Conn, listener *tls.Config, first bool) (net.Conn, error) {
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		deadline = time.Now().Add(leafHandshakeTimeout)
+// dialInProcess connects to a server whose client listener has TLS. nats-server exempts such a connection from TLS,
+// but not from the checks of a client's certificate.
+func (h *Hub) dialInProcess(ctx context.Context, user string) (net.Conn, error) {
+	conn, err := h.srv.InProcessConn()
+	if o := h.live.Load(); err != nil || !o.TLSMap && o.TLSPinnedCerts == nil {
+		return conn, err
 	}
-	if err := conn.SetDeadline(deadline); err != nil {
-		return nil, err
-	}
-	var line []byte
-	if !first {
-		var err error
-		if line, err = readLine(conn); err != nil {
-			return nil, err
-		}
-	}
-	tc := tls.Client(conn, ownServer(listener))
-	if err := tc.HandshakeContext(ctx); err != nil {
-		return nil, err
-	}
-	if err := conn.SetDeadline(time.Time{}); err != nil {
-		return nil, err
-	}
-	return &replayConn{Conn: tc, first: bytes.NewReader(line)}, nil
+	return h.plan.key.secure(ctx, conn, user, false) // in-process, even handshake_first falls back to INFO
 }
 
-// ownServer is a client configuration that trusts nothing but the certificates of the listener's own
-// configuration, and presents them, in case the listener wants a certificate from everybody.
-func ownServer(listener *tls.Config) *tls.Config {
-	certs := slices.Clone(listener.Certificates)
-	return &tls.Config{
-		MinVersion:   tls.VersionTLS12,
-		Certificates: certs,
-		//nolint:gosec // VerifyConnection below is stricter: this very certificate and no other.
-		InsecureSkipVerify: true,
-		VerifyConnection: func(cs tls.ConnectionState) error {
-			for _, c := range certs {
-				if len(cs.PeerCertificates) > 0 && len(c.Certificate) > 0 &&
-					bytes.Equal(c.Certificate[0], cs.PeerCertificates[0].Raw) {
-					return nil
-				}
-			}
-			return errors.New("the certificate is not the one of our own leafnode listener")
-		},
-	}
-}
+// inProcess implements nats.InProcessConnProvider.
+type inProcess func() (net.Conn, error)
 
-// readLine reads byte by byte up to a newline: what follows belongs to the TLS handshake.
-func readLine(r io.Reader) ([]byte, error) {
-	var line []byte
-	var b [1]byte
-	for len(line) < maxInfoLine {
-		if _, err := io.ReadFull(r, b[:]); err != nil {
-			return nil, err
-		}
-		line = append(line, b[0])
-		if b[0] == '\n' {
-			return line, nil
-		}
-	}
-	return nil, fmt.Errorf("INFO line is longer than %d bytes", maxInfoLine)
-}
-
-// replayConn gives the bytes read before the handshake to the first reader.
-type replayConn struct {
-	net.Conn
-	first *bytes.Reader
-}
-
-// Read implements net.Conn.
-func (c *replayConn) Read(p []byte) (int, error) {
-	if c.first.Len() > 0 {
-		return c.first.Read(p)
-	}
-	return c.Conn.Read(p)
-}
+// InProcessConn implements nats.InProcessConnProvider.
+func (f inProcess) InProcessConn() (net.Conn, error) { return f() }

@@ -81,38 +81,38 @@ func TestConfigErrors(t *testing.T) {
 		{
 			"listen twice", `listen: "0.0.0.0:4222"`,
 			Config{Log: log, Listen: "127.0.0.1:4222"},
-			`hub: configuration: "listen" is 0.0.0.0:4222 in FILE, but the listen address is given as ` +
-				`127.0.0.1:4222; remove one of them`,
+			`hub: configuration: "listen" is 0.0.0.0:4222 in FILE, but --listen is 127.0.0.1:4222; ` +
+				`make them equal, or remove it from the file`,
 		},
 		{
 			"port twice", `port: 4333`,
 			Config{Log: log, Listen: "127.0.0.1:4222"},
-			`hub: configuration: "listen" is 0.0.0.0:4333 in FILE, but the listen address is given as ` +
-				`127.0.0.1:4222; remove one of them`,
+			`hub: configuration: "port" is 4333 in FILE, but --listen is 127.0.0.1:4222; ` +
+				`make them equal, or remove it from the file`,
 		},
 		{
 			"server name twice", `server_name: x`,
 			Config{Log: log, ServerName: "y"},
-			`hub: configuration: "server_name" is x in FILE, but the server name (node id) is given as y; ` +
-				`remove one of them`,
+			`hub: configuration: "server_name" is x in FILE, but --node-id is y; ` +
+				`make them equal, or remove it from the file`,
 		},
 		{
 			"cluster name twice", `cluster { name: x }`,
 			Config{Log: log, ClusterName: "y"},
-			`hub: configuration: "cluster.name" is x in FILE, but the cluster name is given as y; ` +
-				`remove one of them`,
+			`hub: configuration: "cluster.name" is x in FILE, but the cluster name is y; ` +
+				`make them equal, or remove it from the file`,
 		},
 		{
 			"route listen twice", `cluster { listen: "127.0.0.1:7000" }`,
 			Config{Log: log, ClusterName: "y", RouteListen: "127.0.0.1:7001"},
-			`hub: configuration: "cluster.listen" is 127.0.0.1:7000 in FILE, but the route listen ` +
-				`address is given as 127.0.0.1:7001; remove one of them`,
+			`hub: configuration: "cluster.listen" is 127.0.0.1:7000 in FILE, but --route-listen is 127.0.0.1:7001; ` +
+				`make them equal, or remove it from the file`,
 		},
 		{
 			"route advertise twice", `cluster { listen: "127.0.0.1:7000", advertise: "a:1" }`,
 			Config{Log: log, RouteAdvertise: "b:1"},
-			`hub: configuration: "cluster.advertise" is a:1 in FILE, but the route advertise address is ` +
-				`given as b:1; remove one of them`,
+			`hub: configuration: "cluster.advertise" is a:1 in FILE, but --route-advertise is b:1; ` +
+				`make them equal, or remove it from the file`,
 		},
 		{"syntax", `accounts {`, Config{Log: log}, "hub: configuration: FILE: "},
 		{
@@ -128,7 +128,7 @@ func TestConfigErrors(t *testing.T) {
 		{
 			"nats's own check", `no_auth_user: nobody`,
 			Config{Log: log},
-			`hub: configuration: no_auth_user: "nobody" present, but users/nkeys are not defined`,
+			`hub: configuration: FILE: no_auth_user: "nobody" present, but users/nkeys are not defined`,
 		},
 		{
 			"mqtt", `server_name: x, mqtt { port: -1 }`,

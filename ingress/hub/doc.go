@@ -17,8 +17,10 @@
 // that its mistakes are reported with file and line. Then:
 //
 //	setting                          what happens
-//	jetstream                        read (Hub.JetStream), removed
-//	accounts.X.jetstream             read (Account.JetStream, Account.Limits), removed
+//	jetstream                        read (Hub.JetStream, Hub.Quotas), set to false; jetstream.go has each key
+//	jetstream.domain                 each account gets JetStream's mappings to $JS.API (api.go)
+//	accounts.X.jetstream             read (Account.JetStream, Hub.Quotas), set to false
+//	tls, leafnodes.tls               also accept the hub's own key, for our connections (owntls.go)
 //	accounts.X.limits                max_connections and max_leafnodes grow by every node's own connections
 //	max_connections                  grows by our client connections
 //	max_sub_tokens                   refused if pull requests do not fit
@@ -32,9 +34,9 @@
 //	operator, resolver, trusted_keys refused: service users cannot be added to a JWT configuration
 //	mqtt                             refused: needs nats-server's own JetStream
 //
-// Everything else is kept. jetstream keys must go, and not only be switched off: a server without JetStream
-// that finds one on an account imports $JS.API.> from its system account into that account, and so does one
-// that has routes and no accounts at all (the latter is prevented by registering one unused account).
+// support.go has the other rejections and warnings. Everything else is kept. JetStream must be off in each account
+// too: a server without JetStream that finds it on imports $JS.API.> from its system account into that account,
+// and so does one that has routes and no accounts at all (the latter is prevented by registering one unused account).
 //
 // Authorization is never turned on by this package: where everybody may connect, so do we, without
 // credentials.

@@ -15,5 +15,8 @@ func (h *Hub) AcceptsAnonymous() bool {
 	if o.TLSConfig != nil && o.TLSConfig.ClientAuth == tls.RequireAndVerifyClientCert && !o.AllowNonTLS {
 		return false
 	}
-	return !h.plan.auth || o.NoAuthUser != ""
+	// If only the system account has users, nats-server lets everybody else into $G.
+	onlySystem := !has(h.plan.file.raw, "authorization") &&
+		len(h.plan.accounts) == 1 && h.plan.accounts[0].Name == globalAccount
+	return !h.plan.auth || o.NoAuthUser != "" || onlySystem
 }

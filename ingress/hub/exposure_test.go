@@ -11,8 +11,10 @@ func TestSecurityAnonymousClientsAreReported(t *testing.T) {
 	for text, want := range map[string]bool{
 		"debug: false":                         true,
 		"authorization {user: a, password: p}": false,
-		"authorization {token: t}":             false,
-		"authorization {users: [{user: a, password: p}]}, no_auth_user: a": true,
+		"accounts {S {users: [{user: a, password: p}]}}, system_account: S": true,
+		"accounts {S {users: [{user: a, password: p}]}}":                    false,
+		"authorization {token: t}":                                          false,
+		"authorization {users: [{user: a, password: p}]}, no_auth_user: a":  true,
 	} {
 		path := filepath.Join(t.TempDir(), "nats.conf")
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {

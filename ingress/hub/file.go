@@ -1,7 +1,10 @@
 package hub
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -46,6 +49,8 @@ type file struct {
 	opts *server.Options // nats-server's own reading of the untouched file; never given to a server
 	js   JetStream
 	accs map[string]accountFacts
+
+	warnings []string
 }
 
 // accountFacts is what is read from the account's block and not from server.Options.
@@ -63,57 +68,53 @@ func readFile(path string) (*file, error) {
 	if path == "" {
 		return f, nil
 	}
-	opts, err := server.ProcessConfigFile(path)
-	if err != nil {
-		return nil, fileError(path, err)
+	if err := checkReadable(path); err != nil {
+		return nil, err
 	}
-	f.opts = opts
+	var err error
 	if f.raw, err = conf.ParseFileWithChecks(path); err != nil {
 		return nil, fileError(path, err)
 	}
-	if err := f.refuse(); err != nil {
+	if err := cmp.Or(f.rejectJWT(), f.checkJetStreamKeys()); err != nil {
 		return nil, err
 	}
+	warnings, err := splitWarnings(f.opts.ProcessConfigFile(path))
+	if err != nil {
+		return nil, fileError(path, err)
+	}
+	for _, w := range warnings {
+		f.warnings = append(f.warnings, w.Error())
+	}
+	f.noteIgnored()
 	f.strip()
-	return f, nil
+	return f, f.rejectUnsupported()
+}
+
+// splitWarnings separates the warnings in the result of nats-server's parser from its errors.
+func splitWarnings(result error) ([]error, error) {
+	var list interface {
+		Errors() []error
+		Warnings() []error
+	}
+	if errors.As(result, &list) {
+		return list.Warnings(), errors.Join(list.Errors()...)
+	}
+	return nil, result
 }
 
 // fileError names the file, if nats-server's error does not do so itself.
 func fileError(path string, err error) error {
+	if text := err.Error(); strings.Contains(text, utf8BOM) || strings.Contains(text, `\ufeff`) {
+		err = fmt.Errorf("%w; save included files as UTF-8 without a byte order mark", err)
+	}
 	if strings.Contains(err.Error(), path) { // also without a file
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	return fmt.Errorf("%w: %s: %w", ErrConfig, path, err)
 }
 
-// refuse names a setting that cannot be supported.
-func (f *file) refuse() error {
-	o := f.opts
-	var reason string
-	switch {
-	case len(o.TrustedOperators) > 0 || len(o.TrustedKeys) > 0:
-		reason = `"operator": JWT mode cannot be used, because service users cannot be added to it; ` +
-			`list accounts and users in the file`
-	case o.AccountResolver != nil:
-		reason = `"resolver": JWT mode cannot be used; list accounts and users in the file`
-	case o.MQTT.Port != 0:
-		reason = `"mqtt": needs nats-server's own JetStream, which is off`
-	case o.LeafNode.Nkey != "":
-		reason = `"leafnodes.authorization.nkey": cannot be combined with the user of our own link; use users`
-	case o.LeafNode.Port != 0 && o.LeafNode.TLSMap:
-		reason = `"leafnodes.tls.verify_and_map": our own link has no certificate to be mapped; use users`
-	case o.LeafNode.Account != "" && o.LeafNode.Username == "" && len(o.LeafNode.Users) == 0:
-		reason = `"leafnodes.authorization.account": without a user it would bind our own link ` +
-			`to that account; use users`
-	case o.Gateway.Name != "" && o.SystemAccount == "":
-		reason = `"gateway": the leafnode listener of our own link needs a system_account beside it`
-	default:
-		return nil
-	}
-	return fmt.Errorf("%w: %s: %s", ErrConfig, f.path, reason)
-}
-
-// strip reads and removes the jetstream keys, reads the account facts and makes room for our connections.
+// strip reads and disables the jetstream keys, reads the account facts and makes room for our connections. The keys
+// stay, so that render has a place for the references to variables that only they used.
 func (f *file) strip() {
 	if k, v, ok := lookup(f.raw, "jetstream"); ok {
 		f.js.Configured = true
@@ -121,20 +122,23 @@ func (f *file) strip() {
 		if _, d, ok := lookup(f.js.Settings, "domain"); ok {
 			f.js.Domain, _ = d.(string)
 		}
-		delete(f.raw, k)
+		f.raw[k] = false
 	}
-	for name, v := range lookupMap(f.raw, "accounts") {
+	accounts := ownBlock(f.raw, "accounts")
+	for name, v := range accounts {
 		acc, ok := plain(v).(map[string]any)
-		if !ok {
+		if !ok || isVariable(v) {
 			continue
 		}
+		acc = maps.Clone(acc) // see ownBlock
+		accounts[name] = acc
 		var facts accountFacts
 		if k, v, ok := lookup(acc, "jetstream"); ok {
 			facts.jetStream, facts.limits = enabled(v)
-			delete(acc, k)
+			acc[k] = false
 		}
 		facts.imports = f.apiImports(acc)
-		if limits := lookupMap(acc, "limits"); limits != nil {
+		if limits := ownBlock(acc, "limits"); limits != nil {
 			if _, v, ok := lookup(limits, "max_payload", "max_pay"); ok {
 				n, _ := v.(int64)
 				facts.maxPayload = int(n)
@@ -148,6 +152,18 @@ func (f *file) strip() {
 		}
 		f.accs[name] = facts
 	}
+}
+
+// ownBlock replaces a block by a copy and returns that, or nil. Through a variable, several keys may share one block.
+func ownBlock(m map[string]any, name string) map[string]any {
+	key, v, _ := lookup(m, name)
+	block, ok := v.(map[string]any)
+	if !ok {
+		return nil
+	}
+	block = maps.Clone(block)
+	m[key] = block
+	return block
 }
 
 // addOne raises a limit, if there is one, by one: our own connection.

@@ -32,7 +32,9 @@ type Hub struct {
 
 	live   atomic.Pointer[server.Options] // as of the last reload; read only
 	quotas atomic.Pointer[Quotas]         // likewise
-	gate   *gate
+	// imports are Account.Imports by account, as of the last reload.
+	imports atomic.Pointer[map[string][]string]
+	gate    *gate
 
 	own      ownConns
 	room     room
@@ -59,7 +61,7 @@ func Start(ctx context.Context, cfg Config) (*Hub, error) {
 	}
 	p.warn()
 	h := &Hub{
-		plan: p, current: p, log: cfg.Log, out: newLogger(cfg.Log, cfg.OnFatal), gate: newGate(),
+		plan: p, log: cfg.Log, out: newLogger(cfg.Log, cfg.OnFatal), gate: newGate(),
 		routes: urls, peers: map[string]peer{},
 	}
 	if !cfg.HoldClients {
@@ -74,7 +76,7 @@ func Start(ctx context.Context, cfg Config) (*Hub, error) {
 	}
 	h.live.Store(h.opts)
 	h.useRoom(limits)
-	h.quotas.Store(p.quotas())
+	h.usePlan(p)
 	h.ctx, h.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	if err := h.run(ctx); err != nil {
 		h.Stop()

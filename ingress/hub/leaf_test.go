@@ -199,15 +199,12 @@ func TestTLS(t *testing.T) {
 
 func TestLeafTLSPinsOurOwnCertificate(t *testing.T) {
 	t.Parallel()
-	load := func() *tls.Config {
-		cert, err := tls.LoadX509KeyPair(certFiles(t, x509.ExtKeyUsageServerAuth))
+	ours, theirs := newOwnKey(), newOwnKey()
+	serve := func(key ownKey, info string) net.Conn {
+		conf, err := key.config("")
 		if err != nil {
 			t.Fatal(err)
 		}
-		return &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS12}
-	}
-	ours, theirs := load(), load()
-	serve := func(conf *tls.Config, info string) net.Conn {
 		ln, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
@@ -231,7 +228,7 @@ func TestLeafTLSPinsOurOwnCertificate(t *testing.T) {
 		t.Cleanup(func() { conn.Close() })
 		return conn
 	}
-	conn, err := leafTLS(t.Context(), serve(ours, "INFO {}\r\n"), ours, false)
+	conn, err := ours.secure(t.Context(), serve(ours, "INFO {}\r\n"), "", false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -239,18 +236,18 @@ func TestLeafTLSPinsOurOwnCertificate(t *testing.T) {
 	if _, err := conn.Read(line[:]); err != nil || string(line[:]) != "INFO {}\r\n" {
 		t.Errorf("first line %q, %v", line, err)
 	}
-	if _, err := leafTLS(t.Context(), serve(theirs, "INFO {}\r\n"), ours, false); err == nil ||
+	if _, err := ours.secure(t.Context(), serve(theirs, "INFO {}\r\n"), "", false); err == nil ||
 		!strings.Contains(err.Error(), "not the one of our own") {
 		t.Errorf("foreign certificate: %v", err)
 	}
 	long := strings.Repeat("x", maxInfoLine+1)
-	if _, err := leafTLS(t.Context(), serve(ours, long), ours, false); err == nil ||
+	if _, err := ours.secure(t.Context(), serve(ours, long), "", false); err == nil ||
 		!strings.Contains(err.Error(), "longer than 65536") {
 		t.Errorf("endless line: %v", err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
-	if _, err := leafTLS(ctx, serve(ours, "INFO"), ours, false); !errors.Is(err, os.ErrDeadlineExceeded) &&
+	if _, err := ours.secure(ctx, serve(ours, "INFO"), "", false); !errors.Is(err, os.ErrDeadlineExceeded) &&
 		!errors.Is(err, context.DeadlineExceeded) && err == nil {
 		t.Errorf("silent server: %v", err)
 	}

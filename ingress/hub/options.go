@@ -5,18 +5,20 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"go.uber.org/zap"
 )
 
 // globalAccount is the account of clients for which the configuration names none.
 const globalAccount = "$G"
+
+// ownUserPrefix starts the names of our users.
+const ownUserPrefix = "holdfast-"
 
 // login is a user of our own; empty where no credentials are needed.
 type login struct{ user, password string }
@@ -43,6 +45,7 @@ type plan struct {
 	accounts []Account
 	clients  map[string]login // by account
 	leafs    map[string]login // by account
+	key      ownKey
 	leaf     leafListener
 	skipped  []string // accounts nobody can be in
 }
@@ -52,7 +55,7 @@ func newPlan(cfg Config) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &plan{cfg: cfg, file: f, clients: map[string]login{}, leafs: map[string]login{}}
+	p := &plan{cfg: cfg, file: f, clients: map[string]login{}, leafs: map[string]login{}, key: newOwnKey()}
 	if err := p.mergeAddresses(); err != nil {
 		return nil, err
 	}
@@ -68,76 +71,67 @@ func newPlan(cfg Config) (*plan, error) {
 	return p, nil
 }
 
-// warn logs the settings of the file that have no effect.
-func (p *plan) warn() {
-	log, o := p.cfg.Log, p.file.opts
-	for _, name := range p.skipped {
-		log.Warn("account has no users and authorization is off: nobody can be in it, it is not served",
-			zap.String("account", name))
+// mergeAddresses decides the listen address and finds settings given differently in Config and file.
+func (p *plan) mergeAddresses() error {
+	f, c, o := p.file, p.cfg, p.file.opts
+	p.routing = c.RouteListen != "" || o.Cluster.Port != 0
+	listen, routes := addr{o.Host, o.Port}, addr{o.Cluster.Host, o.Cluster.Port}
+	for _, s := range []struct {
+		key, fromFile, setting, given string
+		agree                         bool
+	}{
+		{addrKey(f.raw), listen.asWritten(), "--listen", c.Listen, listen.allows(c.Listen)},
+		{"server_name", o.ServerName, "--node-id", c.ServerName, o.ServerName == c.ServerName},
+		{"cluster.name", o.Cluster.Name, "the cluster name", c.ClusterName, o.Cluster.Name == c.ClusterName},
+		{
+			"cluster." + addrKey(lookupMap(f.raw, "cluster")), routes.asWritten(),
+			"--route-listen", c.RouteListen, routes.allows(c.RouteListen),
+		},
+		{
+			"cluster.advertise", o.Cluster.Advertise,
+			"--route-advertise", c.RouteAdvertise, o.Cluster.Advertise == c.RouteAdvertise,
+		},
+		{"gateway.name", o.Gateway.Name, "the cluster name", c.ClusterName, o.Gateway.Name == c.ClusterName},
+	} {
+		if s.fromFile != "" && s.given != "" && !s.agree {
+			return fmt.Errorf("%w: %q is %s in %s, but %s is %s; make them equal, or remove it from the file",
+				ErrConfig, s.key, s.fromFile, f.path, s.setting, s.given)
+		}
 	}
-	if o.LogFile != "" || o.Syslog || o.RemoteSyslog != "" {
-		log.Warn("log_file and syslog of the configuration file have no effect: the server logs here")
+	if p.listen = fileAddr(o.Host, o.Port, server.DEFAULT_PORT); c.Listen != "" || listen == (addr{}) {
+		p.listen, _ = parseAddr("listen", cmp.Or(c.Listen, DefaultListen)) // validated with Config
 	}
-	if p.auth && p.openRoutes() {
-		log.Warn("clients must authenticate but routes need not: any local user can read and change every account " +
-			"through the route port; set a cluster secret (--cluster-secret-file)")
+	p.defaultHost()
+	return nil
+}
+
+// addrKey returns the key with which a block sets its listen address.
+func addrKey(block map[string]any) string {
+	for _, name := range []string{"listen", "port", "host", "net"} {
+		if has(block, name) {
+			return name
+		}
 	}
-	if has(p.file.raw, "lame_duck_duration", "lame_duck_grace_period") {
-		log.Warn("lame_duck_duration and lame_duck_grace_period of the configuration file have no effect")
+	return ""
+}
+
+// asWritten formats an address of a configuration file, which may lack the host, the port or both.
+func (a addr) asWritten() string {
+	switch {
+	case a.port == 0:
+		return a.host
+	case a.host == "":
+		return strconv.Itoa(a.port)
+	default:
+		return a.String()
 	}
 }
 
-// mergeAddresses decides the listen address and finds settings given differently in Config and file.
-func (p *plan) mergeAddresses() error {
-	f, c := p.file, p.cfg
-	cluster := lookupMap(f.raw, "cluster")
-	inFile := addr{host: f.opts.Host, port: f.opts.Port}
-	listens := has(f.raw, "listen", "port", "host", "net")
-	if listens {
-		inFile = fileAddr(inFile.host, inFile.port, server.DEFAULT_PORT)
-	}
-	p.routing = c.RouteListen != "" || f.opts.Cluster.Port != 0
-	routes := fileAddr(f.opts.Cluster.Host, f.opts.Cluster.Port, 0)
-
-	for _, s := range []struct {
-		key, setting   string
-		fileHas        bool
-		fromFile, flag string
-		same           func(a, b string) bool
-	}{
-		{"listen", "listen address", listens, inFile.String(), c.Listen, sameAddr},
-		{
-			"server_name", "server name (node id)", f.opts.ServerName != "",
-			f.opts.ServerName, c.ServerName, sameText,
-		},
-		{
-			"cluster.name", "cluster name", f.opts.Cluster.Name != "",
-			f.opts.Cluster.Name, c.ClusterName, sameText,
-		},
-		{
-			"cluster.listen", "route listen address", has(cluster, "listen", "port", "host", "net"),
-			routes.String(), c.RouteListen, sameAddr,
-		},
-		{
-			"cluster.advertise", "route advertise address", f.opts.Cluster.Advertise != "",
-			f.opts.Cluster.Advertise, c.RouteAdvertise, sameText,
-		},
-	} {
-		if !s.fileHas || s.flag == "" || s.same(s.fromFile, s.flag) {
-			continue
-		}
-		return fmt.Errorf("%w: %q is %s in %s, but the %s is given as %s; remove one of them",
-			ErrConfig, s.key, s.fromFile, f.path, s.setting, s.flag)
-	}
-	switch {
-	case c.Listen != "":
-		inFile, _ = parseAddr("listen", c.Listen) // validated with Config
-	case !listens:
-		inFile, _ = parseAddr("listen", DefaultListen)
-	}
-	p.listen = inFile
-	p.defaultHost()
-	return nil
+// allows reports whether hostPort agrees with the parts of a configuration file's address that are set.
+func (a addr) allows(hostPort string) bool {
+	b, err := parseAddr("", hostPort)
+	return err == nil && (a.port == 0 || a.port == b.natsPort()) &&
+		(a.host == "" || strings.Trim(a.host, "[]") == cmp.Or(b.host, server.DEFAULT_HOST))
 }
 
 // fileAddr translates an address of a configuration file, where an absent host means all interfaces, -1 an
@@ -155,17 +149,6 @@ func fileAddr(host string, port, defaultPort int) addr {
 	return addr{host: host, port: port}
 }
 
-func sameText(a, b string) bool { return a == b }
-
-func sameAddr(a, b string) bool {
-	x, errX := parseAddr("", a)
-	y, errY := parseAddr("", b)
-	if y.host == "" {
-		y.host = server.DEFAULT_HOST
-	}
-	return errX == nil && errY == nil && x == y
-}
-
 // findAccounts lists the accounts that clients can be in.
 func (p *plan) findAccounts() {
 	f := p.file
@@ -173,7 +156,8 @@ func (p *plan) findAccounts() {
 	p.auth = len(o.Users)+len(o.Nkeys) > 0 || o.Username != "" || o.Authorization != ""
 	var declared []string
 	for _, a := range o.Accounts {
-		if a.Name != o.SystemAccount && a.Name != server.DEFAULT_SYSTEM_ACCOUNT {
+		// The parser lists $G if the file has top-level mappings.
+		if a.Name != o.SystemAccount && a.Name != server.DEFAULT_SYSTEM_ACCOUNT && a.Name != globalAccount {
 			declared = append(declared, a.Name)
 		}
 	}
@@ -232,8 +216,9 @@ func (p *plan) makeLogins() {
 func newLogin(kind, account string) login {
 	var b [32]byte
 	rand.Read(b[:])
+	account = strings.Trim(strconv.QuoteToASCII(account), `"`) // the name must fit into a certificate
 	return login{
-		user:     "holdfast-" + kind + "." + account + "." + hex.EncodeToString(b[:8]),
+		user:     ownUserPrefix + kind + "." + account + "." + hex.EncodeToString(b[:8]),
 		password: hex.EncodeToString(b[8:]),
 	}
 }
@@ -242,7 +227,7 @@ func newLogin(kind, account string) login {
 func (p *plan) options(routes []*url.URL) (*server.Options, error) {
 	o := &server.Options{}
 	if p.text != "" {
-		if err := onlyErrors(o.ProcessConfigString(p.text)); err != nil {
+		if _, err := splitWarnings(o.ProcessConfigString(p.text)); err != nil {
 			return nil, fmt.Errorf("%w: %s without its jetstream keys: %w", ErrConfig, p.file.path, err)
 		}
 	}
@@ -258,18 +243,24 @@ func (p *plan) options(routes []*url.URL) (*server.Options, error) {
 	}
 	p.advertise(o)
 	p.cluster(o, routes)
+	keepCertificatesUnmapped(o)
 	p.users(o)
 	p.leafUsers(o)
-	return o, nil
+	return o, cmp.Or(
+		p.mapDomain(o),
+		p.key.admit(o.TLSConfig, o.TLSPinnedCerts), p.key.admit(o.LeafNode.TLSConfig, o.LeafNode.TLSPinnedCerts),
+	)
 }
 
-// onlyErrors drops an error that consists of warnings only.
-func onlyErrors(err error) error {
-	var list interface{ Errors() []error }
-	if errors.As(err, &list) && len(list.Errors()) == 0 {
-		return nil
+// keepCertificatesUnmapped turns verify_and_map off where it has no effect in nats-server, which maps certificates only
+// to a list of users. Adding our users would put it into effect.
+func keepCertificatesUnmapped(o *server.Options) {
+	if len(o.Users) == 0 {
+		o.TLSMap, o.Websocket.TLSMap = false, false
 	}
-	return err
+	if ln := &o.LeafNode; ln.Username != "" || len(ln.Users)+len(o.Users) == 0 {
+		ln.TLSMap = false
+	}
 }
 
 func (p *plan) cluster(o *server.Options, routes []*url.URL) {
@@ -349,6 +340,10 @@ func (p *plan) leafUsers(o *server.Options) {
 		})
 		ln.Username, ln.Password, ln.Account = "", "", ""
 	}
+	for _, u := range ln.Users { // our links use no proxy
+		u.ProxyRequired = u.ProxyRequired || ln.ProxyRequired
+	}
+	ln.ProxyRequired = false
 	for _, a := range p.accounts {
 		l := p.leafs[a.Name]
 		ln.Users = append(ln.Users, &server.User{

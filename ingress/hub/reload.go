@@ -29,7 +29,7 @@ func (h *Hub) reloadFile() error {
 	if err != nil {
 		return err
 	}
-	next.clients, next.leafs = h.plan.clients, h.plan.leafs
+	next.clients, next.leafs, next.key = h.plan.clients, h.plan.leafs, h.plan.key
 
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -44,10 +44,16 @@ func (h *Hub) reloadFile() error {
 			return err
 		}
 	}
-	h.current = next
-	h.quotas.Store(next.quotas()) // the digest does not cover the jetstream keys
+	h.usePlan(next) // the digest does not cover the jetstream keys
 	next.warn()
 	return nil
+}
+
+// usePlan records the plan that is in force. The caller holds h.mu, or is Start.
+func (h *Hub) usePlan(p *plan) {
+	h.current = p
+	h.quotas.Store(p.quotas())
+	h.imports.Store(p.apiImports())
 }
 
 // applyPlan gives nats-server the options of next. The caller holds h.mu.
@@ -92,7 +98,7 @@ func (p *plan) restartChange(next *plan) string {
 	if p.auth != next.auth {
 		return "authorization was turned on or off"
 	}
-	if change := accountChange(p.accounts, next.accounts); change != "" {
+	if change := p.accountChange(next); change != "" {
 		return change
 	}
 	a, b := p.file.opts, next.file.opts
@@ -105,6 +111,7 @@ func (p *plan) restartChange(next *plan) string {
 		{"max_payload", a.MaxPayload == b.MaxPayload},
 		{"max_control_line", a.MaxControlLine == b.MaxControlLine},
 		{"tls (on or off)", (a.TLSConfig == nil) == (b.TLSConfig == nil)},
+		{"tls.verify_and_map", a.TLSMap == b.TLSMap},
 		{"cluster", p.needsExplicitRoutes() == next.needsExplicitRoutes()},
 		{"leafnodes", p.leaf == next.leaf},
 	} {
@@ -115,14 +122,16 @@ func (p *plan) restartChange(next *plan) string {
 	return ""
 }
 
-func accountChange(old, next []Account) string {
+func (p *plan) accountChange(to *plan) string {
+	old, next := p.accounts, to.accounts
 	for _, a := range next {
 		i := slices.IndexFunc(old, func(o Account) bool { return o.Name == a.Name })
 		if i < 0 {
 			return fmt.Sprintf("account %q was added", a.Name)
 		}
-		if o := old[i]; a.JetStream != o.JetStream || a.MaxPayload != o.MaxPayload || !slices.Equal(a.Imports, o.Imports) {
-			return fmt.Sprintf("jetstream (on or off), max_payload or a JetStream API import of account %q changed", a.Name)
+		if o := old[i]; a.JetStream != o.JetStream || a.MaxPayload != o.MaxPayload ||
+			p.delegates(a.Name) != to.delegates(a.Name) {
+			return fmt.Sprintf("jetstream (on or off), max_payload or the import of $JS.API.INFO of account %q changed", a.Name)
 		}
 	}
 	for _, o := range old {

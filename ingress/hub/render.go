@@ -23,6 +23,12 @@ func plain(v any) any {
 	return v
 }
 
+// isVariable reports whether a $reference used the key that has this value.
+func isVariable(v any) bool {
+	t, ok := v.(token)
+	return ok && t.IsUsedVariable()
+}
+
 // lookup finds the first of names in m, ignoring case as nats-server does. It returns the key as written.
 func lookup(m map[string]any, names ...string) (key string, value any, ok bool) {
 	for k, v := range m {
@@ -78,7 +84,7 @@ func render(m map[string]any) (string, error) {
 func renderKeys(b *strings.Builder, m map[string]any) error {
 	var vars, rest []string
 	for _, k := range slices.Sorted(maps.Keys(m)) {
-		if t, ok := m[k].(token); ok && t.IsUsedVariable() {
+		if isVariable(m[k]) {
 			vars = append(vars, k)
 		} else {
 			rest = append(rest, k)

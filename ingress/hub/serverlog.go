@@ -2,6 +2,7 @@ package hub
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"strings"
 
@@ -52,6 +53,9 @@ func (l serverLog) Warnf(format string, v ...any) {
 	cfg := l.hub.plan.cfg.RouteTLS
 	if cfg != nil && cfg.VerifyConnection != nil && strings.Contains(format, "solicited routes will not be verified") {
 		return // VerifyConnection verifies them
+	}
+	if strings.Contains(format, "but user required from cert") && strings.HasPrefix(fmt.Sprint(v...), ownUserPrefix) {
+		return // our connections send both
 	}
 	l.logger.Warnf(format, v...)
 }
