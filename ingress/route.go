@@ -32,7 +32,7 @@ type call struct {
 // that this node has to, and holds those that nobody can answer yet.
 func (s *Server) onAPI(a *account, prefix string, m *Msg, at time.Time) {
 	req, ok := jsapi.ParseRequest(prefix, m.Subject)
-	if !ok {
+	if !ok || s.imported(a, m) {
 		return // like the real server: an unknown subject has no answer
 	}
 	if changes(req.Verb) {

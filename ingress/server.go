@@ -72,6 +72,8 @@ type Config struct {
 	// RepliesWithoutLeader reports whether this node is the one that rejects the API requests which no leader takes.
 	// nil = such requests get no reply.
 	RepliesWithoutLeader func() bool
+	// Imported reports whether an account imports an API subject from another one, which replies to it. nil = never.
+	Imported func(account, subject string) bool
 	// StepDown moves the leadership of a group to a node, or to the best one if to is empty, for the step-down API.
 	// nil = step-downs are rejected.
 	StepDown func(ctx context.Context, group uint32, to string) error

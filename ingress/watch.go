@@ -62,7 +62,7 @@ func describePull(q *jsapi.NextRequest) inboxes.Pull {
 // watchPull handles a pull request as the node of its client. The server counts the watcher as a responder, so "no
 // responders" is sent from here when no leader subscribes.
 func (s *Server) watchPull(a *account, prefix string, m *Msg) {
-	if m.Reply == "" {
+	if m.Reply == "" || s.imported(a, m) {
 		return
 	}
 	stream, consumer, _ := strings.Cut(strings.TrimPrefix(m.Subject, prefix+nextPrefix), ".")

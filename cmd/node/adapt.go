@@ -169,7 +169,7 @@ type natsHub struct {
 func (h natsHub) Accounts() []ingress.Account {
 	var out []ingress.Account
 	for _, a := range h.hub.Accounts() {
-		out = append(out, ingress.Account{Name: a.Name, JetStream: a.JetStream, Silent: len(a.Imports) > 0})
+		out = append(out, ingress.Account{Name: a.Name, JetStream: a.JetStream, Silent: h.hub.Delegates(a.Name)})
 	}
 	return out
 }

@@ -50,7 +50,7 @@ func (n *Node) startIngress(context.Context) error {
 		Voters: n.voters, Resign: n.resign, Cluster: n.cluster, ReadIndex: n.readIndex,
 		AwaitSuccessor: n.awaitSuccessor, StepDown: n.stepDown, CollectWorkers: n.collectWorkers,
 		CheckSubject: n.hub.CheckSubscription, RepliesWithoutLeader: n.repliesWithoutLeader,
-		Subscribed: n.hub.Subscribed, PassWorkers: n.passWorkers,
+		Subscribed: n.hub.Subscribed, Imported: n.hub.Imported, PassWorkers: n.passWorkers,
 		Quotas: n.quotas(), PeerAPIStats: n.peerAPIStats,
 		Open:        n.open,
 		Full:        n.disk.Refusing,
