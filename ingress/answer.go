@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/publish"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -107,6 +108,14 @@ func (st *stream) purgeEnv() api.PurgeEnv {
 	return api.PurgeEnv{Find: st.lookup, Again: st.e.Yield, Hear: st.consumers, Slots: &st.purges}
 }
 
+// rollup implements publish.Target.Rollup.
+func (st *stream) rollup(subject string, seq uint64, done func()) publish.Rollup { //nolint:ireturn // as the port wants it
+	if op := api.NewRollup(st.purgeEnv(), subject, seq, done); op != nil {
+		return op
+	}
+	return nil
+}
+
 func (e *engine) view(st *stream) *api.View {
 	v := &api.View{
 		Config: st.shown.Config, Created: st.Created, State: st.Plan().Applied(), Consumers: st.consumers.Count(),
@@ -139,8 +148,11 @@ func (e *engine) streamInfo(st *stream, ac *api.Call) {
 		return
 	}
 	info := e.view(st).Info(e.Wall())
-	page := api.Details(st.Plan(), &req, &info.State)
-	ac.Answer(jsapi.StreamInfoResponse{Response: jsapi.NewResponse(ac.Req.Verb), Paged: page, StreamInfo: info})
+	ac.AnswerFrom(st.Plan(), func(s *plan.Stream) any {
+		info.State = api.State(s.Applied(), info.State.Consumers)
+		page := api.Details(s, &req, &info.State)
+		return jsapi.StreamInfoResponse{Response: jsapi.NewResponse(ac.Req.Verb), Paged: page, StreamInfo: info}
+	})
 }
 
 // streamNames answers STREAM.NAMES from the directory.

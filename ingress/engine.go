@@ -95,6 +95,12 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 	e.Planner = plan.New(srv.cfg.Plan, e.Clock, store, e, plan.Notify{
 		Ended:   func(r plan.Result) { e.q.push(event{kind: evEnded, result: r}) },
 		Durable: func(tick uint64) { e.q.push(event{kind: evDurable, result: plan.Result{Tick: tick}}) },
+		Background: func(work, done func()) {
+			e.tasks.Go(func() {
+				work()
+				e.Post(done)
+			})
+		},
 		Barrier: func() {
 			e.tasks.Go(func() {
 				err := term.Barrier(ctx)

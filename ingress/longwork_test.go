@@ -50,8 +50,8 @@ func TestPurgeGoesOnUnderTheNextLeader(t *testing.T) {
 	}{
 		"filter":          {`{"filter":"s.a"}`, total / 2, total / 2},
 		"wildcard filter": {`{"filter":"*.a"}`, total / 2, total / 2},
-		"up to":           {fmt.Sprintf(`{"seq":%d}`, total-10), total - 11, 11},
-		"keep":            {`{"keep":10}`, total - 10, 10},
+		"up to":           {fmt.Sprintf(`{"seq":%d}`, 4000), 3999, total - 3999},
+		"keep":            {`{"keep":5000}`, total - 5000, 5000},
 		"filter and keep": {`{"filter":"s.b","keep":10}`, total/2 - 10, total/2 + 10},
 	} {
 		for _, steps := range []int{1, 2} {

@@ -79,7 +79,8 @@ func (st *stream) use(d *plan.StreamDescription) {
 	st.Target = publish.Target{
 		ID: st.Row.ID, Config: d.Config, Levels: levels,
 		Domain: st.e.srv.cfg.Domain, Floor: st.e.srv.cfg.MinAck, Full: st.e.srv.cfg.Full, Hear: st.consumers, Ages: st.tasks,
-		Quota: st.e.srv.quota.Meter(&st.Row),
+		Rollup: st.rollup,
+		Quota:  st.e.srv.quota.Meter(&st.Row),
 	}
 }
 

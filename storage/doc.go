@@ -35,6 +35,9 @@
 // remove the dead in steps. No reader starts at a prefix: skipping what was
 // deleted there costs time that grows with it. A sweep does, once.
 //
+// A caller that must not block reads through a view. ReadLimited stops after a number of rows,
+// tombstones included, and reports where to continue. ReadSnapshot is for a long read on another goroutine.
+//
 // # Batches
 //
 // All changes of an apply and the index they reach are one Batch, committed as

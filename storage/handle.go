@@ -249,7 +249,11 @@ func (h *handle) badRow(key []byte, err error) error {
 
 // get calls f with the value of a key, valid during the call; ok says that there is one.
 func (h *handle) get(key []byte, f func(val []byte) error) (ok bool, err error) {
-	val, closer, err := h.db.Get(key)
+	return h.getFrom(h.db, key, f)
+}
+
+func (h *handle) getFrom(rows pebble.Reader, key []byte, f func(val []byte) error) (ok bool, err error) {
+	val, closer, err := rows.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return false, nil
 	}

@@ -42,10 +42,25 @@ func (s *Store) view(f func(h *handle) error) error {
 }
 
 func (s *Store) scan(lower, upper []byte, f func(it *pebble.Iterator) (bool, error)) error {
-	return s.view(func(h *handle) error { return h.scan(lower, upper, f) })
+	return s.iterate(lower, upper, func(c walker) error {
+		at := c.seek(lower)
+		for ; at == pebble.IterValid; at = c.next() {
+			more, err := f(c.it)
+			if err != nil {
+				return c.h.badRow(c.it.Key(), err)
+			}
+			if !more {
+				break
+			}
+		}
+		return c.end(at)
+	})
 }
 
 func (s *Store) get(key []byte, f func(val []byte) error) (ok bool, err error) {
+	if s.meter != nil {
+		return s.meter.get(key, f)
+	}
 	h, err := s.acquire()
 	if err != nil {
 		return false, err

@@ -3,7 +3,6 @@ package storage
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math"
 
@@ -74,29 +73,26 @@ func (s *Store) SubjectRows(
 ) error {
 	lower := subjectKey(nil, stream, subject, from)
 	upper := appendSuccessor(nil, appendStream(nil, prefixSubject, stream))
-	return s.view(func(h *handle) error {
-		it, err := h.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
-		if err != nil {
-			return h.wrap(err)
-		}
+	return s.iterate(lower, upper, func(c walker) error {
 		var behind []byte
-		for ok := it.First(); ok; {
-			key := it.Key()
+		at := c.seek(lower)
+		for at == pebble.IterValid {
+			key := c.it.Key()
 			name, seq, err := parseSubjectKey(key)
 			if err != nil {
-				return errors.Join(h.badRow(key, err), it.Close())
+				return c.h.badRow(key, err)
 			}
 			if !f(string(name), seq) {
 				break
 			}
 			if seq < below {
-				ok = it.Next()
+				at = c.next()
 				continue
 			}
 			behind = appendSuccessor(behind[:0], key[:len(key)-8])
-			ok = it.SeekGE(behind)
+			at = c.seek(behind)
 		}
-		return h.wrap(errors.Join(it.Error(), it.Close()))
+		return c.end(at)
 	})
 }
 
@@ -125,15 +121,12 @@ func (s *Store) PrevBySubject(
 	if upTo < math.MaxUint64 {
 		upper = subjectKey(nil, stream, subject, upTo+1)
 	}
-	err = s.view(func(h *handle) error {
-		it, err := h.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
-		if err != nil {
-			return h.wrap(err)
+	err = s.iterate(lower, upper, func(c walker) error {
+		at := c.seekBelow(upper)
+		if ok = at == pebble.IterValid; ok {
+			seq = lastWord(c.it.Key())
 		}
-		if ok = it.Last(); ok {
-			seq = lastWord(it.Key())
-		}
-		return h.wrap(errors.Join(it.Error(), it.Close()))
+		return c.end(at)
 	})
 	return seq, ok && err == nil, err
 }

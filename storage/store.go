@@ -49,6 +49,8 @@ type Store struct {
 	cfg Config
 	fs  FS
 	log *zap.Logger
+	// meter is set, and nothing else, in the Store behind a view: see ReadLimited.
+	meter *meter
 
 	// commitMu makes Commit and Activate exclude each other.
 	commitMu sync.Mutex

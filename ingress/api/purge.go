@@ -81,8 +81,12 @@ type Purge struct {
 	next    uint64
 	upTo    uint64 // last sequence to look at; fixed by the first step
 	begun   bool   // a step is applied, so upTo is fixed
-	looked  int    // messages that did not match, in the step that is planned
+	fixed   bool   // a long read has fixed upTo
+	unfixed bool   // the step that is planned needs that read first
+	finder  plan.Finder
+	parked  bool // the next step waits for a long read
 	more    bool
+	rollup  bool // see NewRollup
 	slot    uint8
 	marked  bool // the step that is planned wrote the row
 	kept    bool // the applied state holds the row
@@ -103,22 +107,34 @@ func NewPurge(c *Call, env PurgeEnv) *Purge {
 	if req.Subject == ">" {
 		req.Subject = ""
 	}
-	return &Purge{op: op{call: c}, env: env, subject: req.Subject, keep: req.Keep, before: req.Sequence}
+	o := &Purge{op: op{call: c}, env: env, subject: req.Subject, keep: req.Keep, before: req.Sequence}
+	o.setFilter()
+	return o
+}
+
+func (o *Purge) setFilter() {
+	o.finder.Wake = o.resume
+	if o.subject != "" {
+		o.finder.Filter([]string{o.subject}, 0)
+	}
 }
 
 // ResumePurge returns the operation that goes on where the row of a sweep says.
 func ResumePurge(c *Call, env PurgeEnv, slot uint8, at *plan.PurgeCursor) *Purge {
 	env.Slots.use(slot)
 	env.Reply, env.Deadline = at.Reply, at.Deadline
-	return &Purge{
+	o := &Purge{
 		op: op{call: c}, env: env, subject: at.Filter, purged: at.Purged, from: at.From, upTo: at.UpTo,
 		begun: true, slot: slot, kept: true,
 	}
+	o.setFilter()
+	return o
 }
 
 // Plan implements plan.Op.
 func (o *Purge) Plan(p *plan.Planner) uint64 {
-	o.err, o.step, o.more, o.next, o.looked, o.marked = nil, 0, false, o.from, 0, false
+	o.err, o.step, o.more, o.next, o.marked, o.unfixed = nil, 0, false, o.from, false, false
+	o.parked = false
 	s, cfg := o.env.Find()
 	switch {
 	case s == nil:
@@ -137,23 +153,46 @@ func (o *Purge) Plan(p *plan.Planner) uint64 {
 			return o.refuse(nil, jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		}
 	}
-	if !o.begun { // after a rebuild on other messages than before
-		o.upTo = o.end(s)
+	if !o.begun && !o.fixed { // after a rebuild on other messages than before
+		if o.unfixed = !s.TryRead(func(s *plan.Stream) { o.upTo = o.end(s) }); o.unfixed {
+			return 0
+		}
 	}
-	for o.step < PurgeStep {
-		m := o.match(s)
-		if m == nil {
+	if !o.cut(s) {
+		o.remove(s)
+	}
+	return o.mark(p, s)
+}
+
+// cut removes a long prefix at once if little stays.
+func (o *Purge) cut(s *plan.Stream) (done bool) {
+	if o.subject == "" && o.upTo > s.State().FirstSeq+PurgeStep {
+		o.step, done = s.PurgeBelow(o.upTo + 1)
+	}
+	return done
+}
+
+// remove plans the removals of one step.
+func (o *Purge) remove(s *plan.Stream) {
+	o.finder.Step()
+	before := s.State().Bytes
+	for looked := 0; o.step < PurgeStep && looked < PurgeLook && before-s.State().Bytes < plan.StepBytes; {
+		o.next = max(o.next, s.State().FirstSeq)
+		if o.next > o.upTo {
 			break
 		}
-		o.next = m.Seq + 1
-		if !s.Remove(m.Seq) {
-			return o.refuse(s, jsapi.NewError(jsapi.CodeStreamPurgeFailed, "purge failed"))
+		seq, ok := o.match(s)
+		if !ok {
+			break
 		}
-		o.env.Hear.Hush(m.Seq)
-		o.step++
+		if seq != 0 && seq <= o.upTo && s.Remove(seq) {
+			o.env.Hear.Hush(seq)
+			o.step++
+		} else {
+			looked++
+		}
 	}
-	o.more = o.step == PurgeStep || o.looked == PurgeLook
-	return o.mark(p, s)
+	o.more = o.next <= o.upTo
 }
 
 // mark plans the sweep row of what is left to do. A step that only looked writes none.
@@ -174,25 +213,22 @@ func (o *Purge) mark(p *plan.Planner, s *plan.Stream) uint64 {
 	return p.Tick()
 }
 
-// match returns the next message to remove, nil when none is left.
-func (o *Purge) match(s *plan.Stream) *record.Message {
-	if o.subject != "" && !jsapi.HasWildcards(o.subject) {
-		seq := s.FirstOf(o.subject, o.next)
-		if seq == 0 || seq > o.upTo {
-			return nil
+// match moves the cursor and returns the match that it has passed, 0 for none. ok is false if the search has used up
+// this step.
+func (o *Purge) match(s *plan.Stream) (seq uint64, ok bool) {
+	var m *record.Message
+	if last := s.Applied().LastSeq; o.next <= last {
+		if m, o.next = o.finder.Next(s, o.next); m == nil {
+			return 0, o.next > last
 		}
-		return s.Planned(seq)
+		return m.Seq, true
 	}
-	for m := s.Next(o.next); m != nil && m.Seq <= o.upTo; m = s.Next(m.Seq + 1) {
-		if o.subject == "" || jsapi.SubjectMatches(o.subject, m.Subject) {
-			return m
-		}
-		if o.looked++; o.looked == PurgeLook {
-			o.next = m.Seq + 1
-			return nil
-		}
+	m = s.Planned(o.next)
+	o.next++
+	if m == nil || o.subject != "" && !jsapi.SubjectMatches(o.subject, m.Subject) {
+		return 0, true
 	}
-	return nil
+	return m.Seq, true
 }
 
 // end returns the last sequence that may go: 0 means none.
@@ -213,11 +249,17 @@ func (o *Purge) Done(*plan.Planner) {
 		o.call.Error(o.err)
 		return
 	}
+	if o.unfixed {
+		o.fix()
+		return
+	}
 	o.purged += o.step
 	o.kept = o.kept || o.marked
 	o.step, o.from, o.begun = 0, o.next, true
 	if o.more {
-		o.env.Again(o)
+		if o.parked = o.finder.Waiting(); !o.parked {
+			o.env.Again(o)
+		}
 		return
 	}
 	o.env.Slots.free(o.slot)
@@ -227,10 +269,40 @@ func (o *Purge) Done(*plan.Planner) {
 	})
 }
 
+// fix finds where the messages to keep begin, by a long read.
+func (o *Purge) fix() {
+	s, _ := o.env.Find()
+	if s == nil {
+		o.env.Again(o) // which reports it
+		return
+	}
+	var upTo uint64
+	o.parked = true
+	s.Read(&plan.Read{
+		Run: func(s *plan.Stream) { upTo = s.AppliedNthFromEnd(o.subject, o.keep) },
+		Done: func(err error) {
+			o.upTo, o.fixed = upTo, true
+			o.resume(err)
+		},
+	})
+}
+
+// resume continues after a long read, unless the last step is still in flight.
+func (o *Purge) resume(err error) {
+	switch {
+	case !o.parked:
+	case err != nil:
+		o.Fail(true)
+	default:
+		o.parked = false
+		o.env.Again(o)
+	}
+}
+
 // Fail implements plan.Op. A purge whose row is there, or may be, is answered by
 // whoever finishes it.
 func (o *Purge) Fail(certain bool) { //nolint:revive // the flag is what is known, not a choice
-	if !o.kept && (certain || !o.marked) {
+	if o.rollup || !o.kept && (certain || !o.marked) {
 		o.call.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 	}
 }

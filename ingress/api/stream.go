@@ -135,15 +135,15 @@ func Details(s *plan.Stream, req *jsapi.StreamInfoRequest, st *jsapi.StreamState
 	if req.SubjectsFilter == "" {
 		return jsapi.Paged{}
 	}
-	subjects := s.AppliedSubjects(req.SubjectsFilter)
-	page, from, to := jsapi.Page(len(subjects), req.Offset, jsapi.SubjectsLimit)
-	if len(subjects) == 0 {
+	subjects, total := s.AppliedSubjectsPage(req.SubjectsFilter, req.Offset, jsapi.SubjectsLimit)
+	page, _, _ := jsapi.Page(total, req.Offset, jsapi.SubjectsLimit)
+	if total == 0 {
 		return jsapi.Paged{}
 	}
 	page.Offset = max(req.Offset, 0) // JetStream repeats what was asked, beyond the end, too
-	st.Subjects = make(map[string]uint64, to-from)
+	st.Subjects = make(map[string]uint64)
 	size := 0
-	for i, row := range subjects[from:to] {
+	for i, row := range subjects {
 		if size += len(row.Subject) + subjectCost; size > MaxSubjectsBytes && i > 0 {
 			break
 		}
@@ -173,7 +173,11 @@ func Get(c *Call, s *plan.Stream) {
 		c.Error(jsapi.NewError(jsapi.CodeBadRequest))
 		return
 	}
-	m := find(s, &req)
+	var m *record.Message
+	c.Read(s, func(s *plan.Stream) { m = find(s, &req) }, func() { answerGet(c, &req, m) })
+}
+
+func answerGet(c *Call, req *jsapi.MsgGetRequest, m *record.Message) {
 	if m == nil {
 		c.Error(jsapi.NewError(jsapi.CodeNoMessageFound))
 		return

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -139,13 +138,13 @@ func (s *Stream) searchStore(from uint64, filters []string, limit int) (m *recor
 		return nil, s.tail.Base(), false
 	}
 	r := &stretch{s: s, filters: slices.Clone(filters), low: from, size: size}
-	if len(filters) == 1 && !jsapi.HasWildcards(filters[0]) {
-		r.high = s.readSubject(r, filters[0])
+	if literal(filters) {
+		r.high, more = s.readSubject(r, filters[0], limit)
 	} else {
 		r.high, more = s.read(r, limit)
 	}
 	if len(r.msgs) == 0 {
-		return nil, r.high, more
+		return nil, r.high, more || r.high < s.tail.Base()
 	}
 	s.p.keepAhead(r)
 	return r.msgs[0], r.msgs[0].Seq + 1, false
@@ -156,7 +155,7 @@ func (s *Stream) searchStore(from uint64, filters []string, limit int) (m *recor
 func (s *Stream) read(r *stretch, limit int) (high uint64, more bool) {
 	high = s.tail.Base()
 	looked := 0
-	err := s.p.store.Scan(s.ID, r.low, func(seq uint64, b []byte) bool {
+	visit := func(seq uint64, b []byte) bool {
 		if seq >= s.tail.Base() {
 			return false
 		}
@@ -181,28 +180,28 @@ func (s *Stream) read(r *stretch, limit int) (high uint64, more bool) {
 			return false
 		}
 		return true
-	})
-	if err != nil {
-		s.p.Fatal(err)
+	}
+	if at := s.step(limit, func(store Store) error { return store.Scan(s.ID, r.low, visit) }); at != nil && at.Seq < high {
+		return at.Seq + 1, true
 	}
 	return high, more
 }
 
 // readSubject fills a stretch with the messages of one subject, by its index, and returns where it ends.
-func (s *Stream) readSubject(r *stretch, subject string) (high uint64) {
+func (s *Stream) readSubject(r *stretch, subject string, limit int) (high uint64, more bool) {
 	high = s.tail.Base()
 	var seqs []uint64
-	err := s.p.store.ScanSubject(s.ID, subject, r.low, func(seq uint64) bool {
+	visit := func(seq uint64) bool {
 		if seq >= s.tail.Base() || len(seqs) == r.size {
 			high = min(high, seq)
 			return false
 		}
 		seqs = append(seqs, seq)
 		return true
-	})
-	if err != nil {
-		s.p.Fatal(err)
-		return high
+	}
+	at := s.step(limit, func(store Store) error { return store.ScanSubject(s.ID, subject, r.low, visit) })
+	if at != nil && at.Seq < high {
+		high, more = at.Seq+1, true
 	}
 	for _, seq := range seqs {
 		m, err := s.p.store.Message(s.ID, seq)
@@ -210,10 +209,10 @@ func (s *Stream) readSubject(r *stretch, subject string) (high uint64) {
 		case errors.Is(err, record.ErrNotFound):
 		case err != nil:
 			s.p.Fatal(err)
-			return high
+			return high, false
 		case r.add(&m) && seq < seqs[len(seqs)-1]:
-			return seq + 1
+			return seq + 1, false
 		}
 	}
-	return high
+	return high, more
 }

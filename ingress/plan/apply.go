@@ -18,10 +18,8 @@ func (s *Stream) seal(p *Planner) {
 		d.Ranges = []command.Range{{Stream: s.ID, First: s.cutFrom, Last: s.state.FirstSeq - 1}}
 		s.cutFrom = s.state.FirstSeq
 	}
+	s.deleteRows(&d)
 	for _, r := range s.removed {
-		if r.seq >= s.state.FirstSeq {
-			d.Keys = append(d.Keys, command.Key{Stream: s.ID, Seq: r.seq})
-		}
 		d.Index = append(d.Index, command.IndexEntry{
 			Kind: command.IndexSubject, Stream: s.ID, Name: r.subject, Seq: r.seq,
 		})
@@ -42,6 +40,29 @@ func (s *Stream) seal(p *Planner) {
 	s.puts, s.drops = s.puts[:0], s.drops[:0]
 }
 
+// minRun is how many consecutive removals become one range: readers skip a range at once, and single rows one by one.
+const minRun = 256
+
+// deleteRows adds the rows of the removed messages that are not below the first sequence.
+func (s *Stream) deleteRows(d *command.Deletes) {
+	for left := s.removed; len(left) > 0; {
+		first, n := left[0].seq, 1
+		for n < len(left) && left[n].seq == first+uint64(n) {
+			n++
+		}
+		switch {
+		case first < s.state.FirstSeq: // then the whole run is: the first sequence is not a removed one
+		case n >= minRun:
+			d.Ranges = append(d.Ranges, command.Range{Stream: s.ID, First: first, Last: left[n-1].seq})
+		default:
+			for _, r := range left[:n] {
+				d.Keys = append(d.Keys, command.Key{Stream: s.ID, Seq: r.seq})
+			}
+		}
+		left = left[n:]
+	}
+}
+
 func (s *Stream) apply(p *Planner, tick uint64, st *record.StreamState) {
 	s.applied = *st
 	if s.deadTick != 0 && s.deadTick <= tick {
@@ -52,8 +73,10 @@ func (s *Stream) apply(p *Planner, tick uint64, st *record.StreamState) {
 	s.deleted.Applied(tick, func(seq uint64, subject string) {
 		s.tail.Drop(seq)
 		s.aheadRemoved(seq)
+		s.untold.telling = seq
 		p.hear.Removed(s, seq, subject)
 	})
+	s.untold = untold{}
 }
 
 // evict bounds the tail, after the listener was shown what is new: the store may be
@@ -82,7 +105,7 @@ func (s *Stream) rebuild(p *Planner) bool {
 	s.tail.Cut(st.LastSeq)
 	s.changed, s.removed, s.puts, s.drops = nil, nil, nil, nil
 	s.touchedAt, s.trimmed, s.gone, s.ids, s.looked = 0, 0, false, true, idLookup{}
-	s.counted, s.passed = countMemo{}, gap{}
+	s.counted, s.passed, s.untold = countMemo{}, gap{}, untold{}
 	p.keepTail(s)
 	return true
 }

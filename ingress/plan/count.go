@@ -1,9 +1,6 @@
 package plan
 
-import (
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/storage/record"
-)
+import "github.com/holdfast-mq/holdfast/storage/record"
 
 // AppliedCount counts the applied messages at or above from that match one of the
 // filters (none = all). Where counters tell, nothing else is read; otherwise it reads
@@ -84,33 +81,12 @@ func (s *Stream) countRange(low, high uint64) uint64 {
 	return n
 }
 
-// countMatches counts the planned messages by the rows of their subjects, then takes
-// back what is in flight.
-func (s *Stream) countMatches(from uint64, filters []string) uint64 {
-	n, seen := uint64(0), map[string]bool{}
-	count := func(subject string, st record.SubjectStat) bool {
-		if !seen[subject] {
-			seen[subject] = true
-			n += s.countSubject(subject, st, from)
-		}
-		return true
-	}
-	for _, f := range filters {
-		if !jsapi.HasWildcards(f) {
-			count(f, s.SubjectStat(f))
-			continue
-		}
-		s.SubjectRows(LiteralPrefix(f), func(subject string, st record.SubjectStat) bool {
-			return !jsapi.SubjectMatches(f, subject) || count(subject, st)
-		})
-	}
-	for seq := max(s.applied.LastSeq+1, s.state.FirstSeq); seq <= s.state.LastSeq; seq++ {
-		if _, gone := s.deleted.Get(seq); gone {
-			continue
-		}
-		if m, _ := s.tail.Get(seq); m != nil && matches(filters, m.Subject) {
-			n--
-		}
+// countMatches counts by the subject index, or by the messages if they are few.
+func (s *Stream) countMatches(from uint64, filters []string) (n uint64) {
+	if !literal(filters) && s.preferScan(from) {
+		n = s.countByScan(from, filters)
+	} else {
+		n = s.countByIndex(from, filters)
 	}
 	s.deleted.All(func(seq uint64, subject string) bool {
 		if seq >= from && seq <= s.applied.LastSeq && matches(filters, subject) {
@@ -121,35 +97,63 @@ func (s *Stream) countMatches(from uint64, filters []string) uint64 {
 	return n
 }
 
-// countSubject counts the planned messages of a subject at or above from.
-func (s *Stream) countSubject(subject string, st record.SubjectStat, from uint64) uint64 {
-	switch {
-	case st.Count == 0 || st.Last < from:
+// countByScan counts the applied matches whose removal is not in flight.
+func (s *Stream) countByScan(from uint64, filters []string) (n uint64) {
+	s.failed(s.p.store.Scan(s.ID, from, func(seq uint64, b []byte) bool {
+		subject, err := record.MessageSubject(b)
+		if s.failed(err) || seq > s.applied.LastSeq {
+			return false
+		}
+		if matches(filters, string(subject)) && !s.removing(seq) {
+			n++
+		}
+		return true
+	}))
+	return n
+}
+
+// countByIndex is countByScan by the counters of the subjects. It reads the sequences only of a subject that has
+// messages on both sides of from.
+func (s *Stream) countByIndex(from uint64, filters []string) (n uint64) {
+	unapplied := make(map[string]uint64)
+	for seq := max(s.applied.LastSeq+1, s.state.FirstSeq); seq <= s.state.LastSeq; seq++ {
+		if m := s.Planned(seq); m != nil && matches(filters, m.Subject) {
+			unapplied[m.Subject]++
+		}
+	}
+	from = max(from, s.state.FirstSeq)
+	s.plannedMatches(filters, func(subject string, st record.SubjectStat) {
+		switch {
+		case st.Count == 0 || st.Last < from:
+		case st.First >= from || from == s.state.FirstSeq:
+			n += st.Count - unapplied[subject]
+		default:
+			s.failed(s.p.store.ScanSubject(s.ID, subject, from, func(seq uint64) bool {
+				if seq <= s.applied.LastSeq && !s.removing(seq) {
+					n++
+				}
+				return seq < s.applied.LastSeq
+			}))
+		}
+	})
+	return n
+}
+
+// AppliedCountLasts counts the subjects that match one of the filters (none = all) and whose last applied message up
+// to upTo is at or above from: the history of a last_per_subject consumer.
+func (s *Stream) AppliedCountLasts(from, upTo uint64, filters []string) (n uint64) {
+	from = max(from, s.applied.FirstSeq)
+	if from > upTo {
 		return 0
-	case st.First >= from:
-		return st.Count
 	}
-	n, low := uint64(0), max(from, s.state.FirstSeq)
-	if low < s.tail.Base() {
-		err := s.p.store.ScanSubject(s.ID, subject, low, func(seq uint64) bool {
-			if seq >= s.tail.Base() {
-				return false
-			}
-			if _, gone := s.deleted.Get(seq); !gone {
-				n++
-			}
-			return true
-		})
-		if err != nil {
-			s.p.Fatal(err)
+	s.plannedMatches(filters, func(subject string, st record.SubjectStat) {
+		_, planned := s.subjects.Get(subject)
+		if planned || st.Last > upTo && st.First <= upTo {
+			st.Last, _ = s.AppliedLastOf(subject, upTo)
 		}
-	}
-	for seq := max(low, s.tail.Base()); seq <= s.state.LastSeq; seq++ {
-		if m, _ := s.tail.Get(seq); m != nil && m.Subject == subject {
-			if _, gone := s.deleted.Get(seq); !gone {
-				n++
-			}
+		if st.Last >= from && st.Last <= upTo {
+			n++
 		}
-	}
+	})
 	return n
 }

@@ -30,6 +30,13 @@
 // facts (deliveries sent, acks received) are proposed again by whoever holds
 // them: Listener.Failed tells.
 //
+// # Bounded work
+//
+// All streams of a group share the goroutine, so no call on it may grow with a stream. Search, Sweep and SubjectsAbove
+// take one bounded step. A Finder searches in such steps and switches to the subject index where matches are rare.
+// The counts, lists and searches that cannot stop halfway (AppliedCount, AppliedNext, NthFromEnd and the like) are
+// called inside a Read, which moves to a snapshot on another goroutine if it needs more than a few thousand rows.
+//
 // # End of a term
 //
 // Stop answers every operation that is still open: certain (its envelope was

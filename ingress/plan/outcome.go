@@ -197,4 +197,5 @@ func (p *Planner) Stop() {
 	}
 	p.inflight, p.failed, p.backlog = nil, nil, nil
 	p.Fatal(record.ErrClosed)
+	p.cancelReads()
 }

@@ -72,6 +72,9 @@ type Notify struct {
 	Durable func(tick uint64)
 	// Barrier asks the owner to run Term.Barrier and to feed its result to BarrierDone.
 	Barrier func()
+	// Background runs work on another goroutine and then done on the owner's, unless the term has ended by then.
+	// If it is nil, every Read runs on the owner's goroutine.
+	Background func(work, done func())
 }
 
 type phase uint8
@@ -133,13 +136,17 @@ type Planner struct {
 
 	ahead      list.List // of *stretch, the one used last at the back
 	aheadBytes int
+
+	inlineRows int                  // read by Reads on this goroutine since the last Flush
+	reading    map[*Stream]struct{} // streams with queued Reads
+	stopped    chan struct{}        // closed by Stop
 }
 
 // New returns a Planner for a term that has just begun (its Barrier is behind it).
 func New(cfg Config, term Term, store Store, hear Listener, notify Notify) *Planner {
 	p := &Planner{
 		cfg: cfg.withDefaults(), term: term, store: store, hear: hear, notify: notify,
-		streams: make(map[record.StreamID]*Stream),
+		streams: make(map[record.StreamID]*Stream), reading: make(map[*Stream]struct{}), stopped: make(chan struct{}),
 	}
 	p.nextEpoch()
 	p.form()
@@ -259,6 +266,7 @@ func (p *Planner) finish(op Op) {
 // Flush proposes what has formed, as far as the window allows, and plans what
 // waited for room. The owner calls it when it has no event left to feed.
 func (p *Planner) Flush() {
+	p.inlineRows = 0
 	for p.phase == planning && p.seal() {
 		n := 0
 		for n < len(p.backlog) && p.phase == planning && !p.full() {

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"math"
 	"slices"
 	"strings"
 
@@ -35,17 +36,49 @@ type SubjectCount struct {
 
 // AppliedSubjects returns the subjects of the applied state that match a filter, in order.
 func (s *Stream) AppliedSubjects(filter string) []SubjectCount {
-	var out []SubjectCount
-	err := s.p.store.Subjects(s.ID, LiteralPrefix(filter), "", func(subject string, st record.SubjectStat) bool {
-		if st.Count > 0 && st.Last >= s.applied.FirstSeq && jsapi.SubjectMatches(filter, subject) {
-			out = append(out, SubjectCount{subject, st.Count})
-		}
-		return true
-	})
-	if err != nil {
-		s.p.Fatal(err)
+	page, _ := s.AppliedSubjectsPage(filter, 0, math.MaxInt)
+	return page
+}
+
+// listMemo lets the pages of a subject list start near their offset, as long as the stream does not change.
+type listMemo struct {
+	filter string
+	state  record.StreamState
+	total  int
+	marks  []string // the subject before each multiple of markEvery
+}
+
+const markEvery = 4096
+
+// AppliedSubjectsPage returns at most limit of the AppliedSubjects from an offset on, and how many there are in all.
+func (s *Stream) AppliedSubjectsPage(filter string, offset, limit int) (page []SubjectCount, total int) {
+	memo, after := s.listed, ""
+	known := memo.marks != nil && memo.filter == filter && memo.state == s.applied
+	if known {
+		mark := min(max(offset, 0)/markEvery, len(memo.marks)-1)
+		total, after = mark*markEvery, memo.marks[mark]
+	} else {
+		memo = listMemo{filter: filter, state: s.applied, marks: []string{""}}
 	}
-	return out
+	s.storedSubjects(filter, after, func(subject string, st record.SubjectStat) bool {
+		if st.Count == 0 || st.Last < s.applied.FirstSeq {
+			return true
+		}
+		if total >= offset && len(page) < limit {
+			page = append(page, SubjectCount{subject, st.Count})
+		}
+		if total++; !known && total%markEvery == 0 {
+			memo.marks = append(memo.marks, subject)
+		}
+		return !known || len(page) < limit
+	})
+	if known {
+		return page, memo.total
+	}
+	if memo.total = total; len(memo.marks) > 1 {
+		s.listed = memo
+	}
+	return page, total
 }
 
 // MaxGaps bounds the deleted sequences that AppliedGaps returns.
@@ -55,62 +88,78 @@ const MaxGaps = 1 << 20
 // the applied state that have none, at most MaxGaps.
 func (s *Stream) AppliedGaps() []uint64 {
 	var out []uint64
-	want := s.applied.FirstSeq
-	err := s.p.store.ScanKeys(s.ID, want, func(seq uint64) bool {
-		for ; want < seq && len(out) < MaxGaps; want++ {
-			out = append(out, want)
+	st := &s.applied
+	want, gaps := st.FirstSeq, int(min(st.LastSeq+1-st.FirstSeq-st.Messages, MaxGaps))
+	found := func(seq uint64) bool {
+		for ; want < min(seq, st.LastSeq+1) && len(out) < gaps; want++ {
+			if !s.removing(want) {
+				out = append(out, want)
+			}
 		}
 		want = seq + 1
-		return len(out) < MaxGaps
-	})
-	if err != nil {
-		s.p.Fatal(err)
+		return len(out) < gaps
 	}
-	for ; want <= s.applied.LastSeq && len(out) < MaxGaps; want++ {
-		out = append(out, want)
+	if !s.failed(s.p.store.ScanKeys(s.ID, want, found)) {
+		found(st.LastSeq + 1)
 	}
 	return out
 }
 
+// lastProbe is how many of the newest sequences AppliedLast tries before it asks the subject index.
+const lastProbe = 16
+
 // AppliedLast returns the sequence of the last message whose subject matches.
 func (s *Stream) AppliedLast(filter string) (uint64, bool) {
+	if jsapi.HasWildcards(filter) {
+		seq := s.applied.LastSeq
+		for ; seq >= max(s.applied.FirstSeq, 1) && s.applied.LastSeq-seq < lastProbe; seq-- {
+			if m := s.Get(seq); m != nil && jsapi.SubjectMatches(filter, m.Subject) {
+				return seq, true
+			}
+		}
+		if seq < s.applied.FirstSeq {
+			return 0, false
+		}
+	}
 	last := uint64(0)
-	look := func(subject string, st record.SubjectStat) {
+	s.storedSubjects(filter, "", func(subject string, st record.SubjectStat) bool {
 		if st.Count == 0 || st.Last < s.applied.FirstSeq {
-			return
+			return true
 		}
 		if st.Last > s.applied.LastSeq { // the store is ahead of what was told
 			st.Last, _ = s.AppliedLastOf(subject, s.applied.LastSeq)
 		}
 		last = max(last, st.Last)
-	}
-	if !jsapi.HasWildcards(filter) {
-		st, ok, err := s.p.store.SubjectStat(s.ID, filter)
-		if err != nil {
-			s.p.Fatal(err)
-		}
-		if ok {
-			look(filter, st)
-		}
-		return last, last != 0
-	}
-	err := s.p.store.Subjects(s.ID, LiteralPrefix(filter), "", func(subject string, st record.SubjectStat) bool {
-		if jsapi.SubjectMatches(filter, subject) {
-			look(subject, st)
-		}
 		return true
 	})
-	if err != nil {
-		s.p.Fatal(err)
-	}
 	return last, last != 0
 }
 
 // AppliedNext returns the first applied message at or above from whose subject matches.
 func (s *Stream) AppliedNext(from uint64, filter string) *record.Message {
+	filters := []string{filter}
+	m, from := s.Search(from, filters, probeRows)
+	if m != nil || from > s.applied.LastSeq {
+		return m
+	}
+	if literal(filters) || s.preferScan(from) {
+		return s.searchAll(from, filters)
+	}
+	for m == nil && from <= s.applied.LastSeq {
+		found := s.lowestMatches(filters, from, 1)
+		if len(found.seqs) == 0 {
+			return nil
+		}
+		m, from = s.Get(found.seqs[0]), found.seqs[0]+1
+	}
+	return m
+}
+
+// searchAll is Search without a limit.
+func (s *Stream) searchAll(from uint64, filters []string) *record.Message {
 	for {
-		m, next := s.Search(from, []string{filter}, 1<<20)
-		if m != nil || next > s.applied.LastSeq {
+		m, next := s.Search(from, filters, stepRows)
+		if m != nil || next > s.applied.LastSeq || s.p.err != nil {
 			return m
 		}
 		from = next
@@ -123,7 +172,7 @@ func (s *Stream) AppliedAt(at int64) (uint64, bool) {
 	low, high := s.applied.FirstSeq, s.applied.LastSeq+1
 	for low < high {
 		mid := low + (high-low)/2
-		m, _ := s.Search(mid, nil, 1<<20)
+		m := s.searchAll(mid, nil)
 		switch {
 		case m == nil || m.Seq >= high:
 			high = mid
@@ -133,12 +182,15 @@ func (s *Stream) AppliedAt(at int64) (uint64, bool) {
 			low = m.Seq + 1
 		}
 	}
-	m, _ := s.Search(low, nil, 1<<20)
+	m := s.searchAll(low, nil)
 	if m == nil {
 		return 0, false
 	}
 	return m.Seq, true
 }
+
+// tailRowsPerRow is how many entries of the tail cost as much as a row of the store.
+const tailRowsPerRow = 4
 
 // Search returns the first message at or above from in the applied state that
 // matches one of the filters (none = every message). After looking at limit
@@ -162,6 +214,9 @@ func (s *Stream) Search(from uint64, filters []string, limit int) (*record.Messa
 		if !known {
 			break
 		}
+		if (seq-from)/tailRowsPerRow > uint64(limit) {
+			return nil, seq
+		}
 		if m != nil && matches(filters, m.Subject) {
 			return m, seq + 1
 		}
@@ -181,58 +236,32 @@ func matches(filters []string, subject string) bool {
 	return false
 }
 
-// NthFromEnd returns the sequence below the newest keep messages that match the
-// filter ("" = all), in the planned state; 0 if there are not more than that.
-func (s *Stream) NthFromEnd(filter string, keep uint64) uint64 {
-	count := s.state.Messages
-	if filter != "" {
-		count = 0
-		s.SubjectRows(LiteralPrefix(filter), func(subject string, st record.SubjectStat) bool {
-			if jsapi.SubjectMatches(filter, subject) {
-				count += st.Count
-			}
-			return true
-		})
-	}
-	if count <= keep {
-		return 0
-	}
-	drop, seq := count-keep, uint64(0)
-	if filter == "" && count == s.state.LastSeq-s.state.FirstSeq+1 {
-		return s.state.FirstSeq + drop - 1 // no gaps
-	}
-	for m := s.Next(1); m != nil && drop > 0; m = s.Next(m.Seq + 1) {
-		if filter == "" || jsapi.SubjectMatches(filter, m.Subject) {
-			drop--
-			seq = m.Seq
-		}
-	}
-	return seq
-}
-
 // SubjectsAbove returns subjects after a cursor with more than n planned messages,
 // looking at up to rows of them; next is the cursor to go on from, and end says that
 // there is nothing beyond it.
 func (s *Stream) SubjectsAbove(n uint64, after string, rows int) (over []string, next string, end bool) {
 	next, end = after, true
-	err := s.p.store.Subjects(s.ID, "", after, func(subject string, _ record.SubjectStat) bool {
-		if rows == 0 {
-			end = false
+	above := func(st record.SubjectStat) bool { return st.Count > n && st.Last >= s.state.FirstSeq }
+	visit := func(subject string, st record.SubjectStat) bool {
+		if end = rows > 0; !end {
 			return false
 		}
 		rows--
 		next = subject
-		if s.SubjectStat(subject).Count > n {
+		if planned, ok := s.subjects.Get(subject); ok {
+			st = planned
+		}
+		if above(st) {
 			over = append(over, subject)
 		}
 		return true
-	})
-	if err != nil {
-		s.p.Fatal(err)
 	}
-	if end { // those that are not stored yet
+	if at := s.step(sweepRows, func(store Store) error { return store.Subjects(s.ID, "", after, visit) }); at != nil {
+		return over, at.Subject, false
+	}
+	if stored := over; end { // those that are not stored yet
 		s.subjects.All(func(subject string, st record.SubjectStat) bool {
-			if st.Count > n && st.Last >= s.state.FirstSeq && !slices.Contains(over, subject) {
+			if _, listed := slices.BinarySearch(stored, subject); !listed && above(st) {
 				over = append(over, subject)
 			}
 			return true
@@ -242,41 +271,67 @@ func (s *Stream) SubjectsAbove(n uint64, after string, rows int) (over []string,
 }
 
 // AppliedLastOf returns the last applied sequence at or below upTo that holds a
-// message of exactly this subject.
+// message of exactly this subject. A message counts until the Listener is told of its removal.
 func (s *Stream) AppliedLastOf(subject string, upTo uint64) (uint64, bool) {
 	upTo = min(upTo, s.applied.LastSeq)
-	for seq := upTo; seq >= max(s.tail.Base(), s.applied.FirstSeq, 1); seq-- {
-		if m, _ := s.tail.Get(seq); m != nil && m.Subject == subject {
-			return seq, true
+	last := max(s.lastStored(subject, upTo), s.lastUntold(subject, upTo))
+	return last, last != 0
+}
+
+func (s *Stream) lastStored(subject string, upTo uint64) uint64 {
+	for end := upTo - min(upTo, tailProbe); upTo > end && upTo >= max(s.tail.Base(), s.applied.FirstSeq); upTo-- {
+		if m, _ := s.tail.Get(upTo); m != nil && m.Subject == subject {
+			return upTo
 		}
 	}
-	upTo = min(upTo, s.tail.Base()-1)
 	if upTo < s.applied.FirstSeq {
-		return 0, false
+		return 0
 	}
 	seq, ok, err := s.p.store.PrevBySubject(s.ID, subject, s.applied.FirstSeq, upTo)
-	if err != nil {
-		s.p.Fatal(err)
+	if s.failed(err) || !ok {
+		return 0
 	}
-	return seq, ok
+	return seq
+}
+
+// untold indexes the removals in flight by subject. It is built on demand and lasts until the next envelope is applied.
+type untold struct {
+	bySubject map[string][]uint64
+	telling   uint64 // the removal that the Listener is being told of
+}
+
+func (u *untold) add(subject string, seq uint64) {
+	if u.bySubject != nil {
+		u.bySubject[subject] = append(u.bySubject[subject], seq)
+	}
+}
+
+func (s *Stream) lastUntold(subject string, upTo uint64) (last uint64) {
+	if s.deleted.Len() == 0 {
+		return 0
+	}
+	if s.untold.bySubject == nil {
+		s.untold.bySubject = make(map[string][]uint64)
+		s.deleted.All(func(seq uint64, subject string) bool {
+			s.untold.add(subject, seq)
+			return true
+		})
+	}
+	for _, seq := range s.untold.bySubject[subject] {
+		if seq > last && seq <= upTo && seq != s.untold.telling && s.removing(seq) {
+			last = seq
+		}
+	}
+	return last
 }
 
 // AppliedLowestLast returns, of the last messages of all subjects that match one
 // of the filters (none = all), the lowest sequence.
 func (s *Stream) AppliedLowestLast(filters []string) (low uint64, ok bool) {
-	if len(filters) == 0 {
-		filters = []string{">"}
-	}
-	for _, f := range filters {
-		err := s.p.store.Subjects(s.ID, LiteralPrefix(f), "", func(subject string, st record.SubjectStat) bool {
-			if st.Count > 0 && st.Last >= s.applied.FirstSeq && jsapi.SubjectMatches(f, subject) && (!ok || st.Last < low) {
-				low, ok = st.Last, true
-			}
-			return true
-		})
-		if err != nil {
-			s.p.Fatal(err)
+	s.storedMatches(filters, func(_ string, st record.SubjectStat) {
+		if st.Count > 0 && st.Last >= s.applied.FirstSeq && (!ok || st.Last < low) {
+			low, ok = st.Last, true
 		}
-	}
+	})
 	return low, ok
 }

@@ -1,10 +1,15 @@
 package plan
 
-import (
-	"slices"
+import "github.com/holdfast-mq/holdfast/storage/record"
 
-	"github.com/holdfast-mq/holdfast/storage/record"
-)
+// tailProbe is how many entries of the tail cost about as much as a lookup in the subject index.
+const tailProbe = 256
+
+// removing reports whether the removal of seq is in flight.
+func (s *Stream) removing(seq uint64) bool {
+	_, ok := s.deleted.Get(seq)
+	return ok
+}
 
 // Next returns the first message at or above from in the planned state, nil if none.
 func (s *Stream) Next(from uint64) *record.Message {
@@ -13,21 +18,11 @@ func (s *Stream) Next(from uint64) *record.Message {
 
 func (s *Stream) next(from, last uint64) *record.Message {
 	var found *record.Message
-	if from < s.tail.Base() {
-		err := s.p.store.Scan(s.ID, from, func(seq uint64, b []byte) bool {
-			if seq >= s.tail.Base() || seq > last {
-				return false
-			}
-			if _, ok := s.deleted.Get(seq); ok {
-				return true
-			}
-			found = s.parse(seq, slices.Clone(b))
-			return false
-		})
-		if err != nil {
-			s.p.Fatal(err)
+	for found == nil && from < s.tail.Base() && from <= last && s.p.err == nil {
+		found, from, _ = s.searchStore(from, nil, stepRows)
+		if found != nil && s.removing(found.Seq) {
+			found = nil
 		}
-		from = s.tail.Base()
 	}
 	for seq := from; found == nil && seq <= last; seq++ {
 		if _, ok := s.deleted.Get(seq); ok {
@@ -61,27 +56,31 @@ func (s *Stream) prev(subject string, upTo, low uint64) uint64 {
 // subject at or above from, 0 if none.
 func (s *Stream) FirstOf(subject string, from uint64) uint64 {
 	from = max(from, s.state.FirstSeq)
-	for from < s.tail.Base() {
+	if from >= s.tail.Base() {
+		if seq := s.firstInTail(subject, from, min(from+tailProbe-1, s.state.LastSeq)); seq != 0 {
+			return seq
+		}
+		from += tailProbe
+	}
+	for from <= s.applied.LastSeq {
 		seq, ok, err := s.p.store.NextBySubject(s.ID, subject, from)
-		if err != nil {
-			s.p.Fatal(err)
+		if s.failed(err) {
 			return 0
 		}
-		if !ok || seq >= s.tail.Base() {
-			from = s.tail.Base()
+		if !ok || seq > s.applied.LastSeq {
 			break
 		}
-		if _, gone := s.deleted.Get(seq); !gone {
+		if !s.removing(seq) {
 			return seq
 		}
 		from = seq + 1
 	}
-	for seq := from; seq <= s.state.LastSeq; seq++ {
-		m, known := s.tail.Get(seq)
-		if !known {
-			return 0
-		}
-		if _, gone := s.deleted.Get(seq); m != nil && !gone && m.Subject == subject {
+	return s.firstInTail(subject, max(from, s.applied.LastSeq+1), s.state.LastSeq)
+}
+
+func (s *Stream) firstInTail(subject string, from, last uint64) uint64 {
+	for seq := from; seq <= last; seq++ {
+		if m, _ := s.tail.Get(seq); m != nil && m.Subject == subject && !s.removing(seq) {
 			return seq
 		}
 	}

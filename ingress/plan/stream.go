@@ -31,6 +31,7 @@ type Stream struct {
 	puts      []command.IndexEntry
 	drops     []command.IndexEntry
 	gone      bool
+	frozen    bool // a copy that a Read uses on another goroutine
 
 	ids      bool  // it may have message ids
 	trimmed  int64 // no message id older than this is left
@@ -38,6 +39,11 @@ type Stream struct {
 	deadTick uint64 // of the last purge of everything in flight
 	dead     bool   // such a purge is applied, its rows are not swept
 
+	cutTo uint64 // see CutBelow
+
+	reads   []*Read // the first one is running
+	untold  untold
+	listed  listMemo
 	counted countMemo
 	passed  gap // of the last search of the index
 
@@ -267,6 +273,7 @@ func (s *Stream) Remove(seq uint64) bool {
 	s.p.touch(s)
 	s.deleted.Put(seq, m.Subject, s.p.tick)
 	s.removed = append(s.removed, removal{seq, m.Subject})
+	s.untold.add(m.Subject, seq)
 	s.p.cur.messages++
 	s.state.Messages--
 	s.state.Bytes -= min(s.state.Bytes, StoredSize(m.Subject, m.Header, m.Payload))
@@ -282,6 +289,9 @@ func (s *Stream) Remove(seq uint64) bool {
 		}
 		if st.First == seq {
 			st.First++
+		}
+		if st.Count == 1 {
+			st.First = st.Last
 		}
 	}
 	s.putStat(m.Subject, st)
@@ -311,8 +321,7 @@ func (s *Stream) PurgeAll() uint64 {
 	n := s.state.Messages
 	s.p.touch(s)
 	if n > 0 {
-		s.PutSweep(SweepDead, nil)
-		s.deadTick = s.p.tick
+		s.cut(s.state.LastSeq + 1)
 	}
 	s.state.FirstSeq, s.state.FirstTime = s.state.LastSeq+1, 0
 	s.state.Messages, s.state.Bytes, s.state.Subjects = 0, 0, 0

@@ -21,6 +21,9 @@ const (
 	SweepPurges int   = 128
 )
 
+// sweepRows bounds the rows, deleted ones included, that one step of a sweep passes.
+const sweepRows = 4 * stepRows
+
 // maxCursor is what a Sweep command holds.
 const maxCursor = 1<<16 - 1
 
@@ -184,7 +187,7 @@ func (s *Stream) Sweep(at SweepCursor, limit SweepLimit) (next SweepCursor, more
 func (s *Stream) sweepRows(at SweepCursor, left *SweepLimit) (next SweepCursor, more bool) {
 	first := s.state.FirstSeq
 	next = SweepCursor{After: at.After, Seq: 1}
-	err := s.p.store.SubjectRows(s.ID, at.Subject, at.Seq, first, func(subject string, seq uint64) bool {
+	visit := func(subject string, seq uint64) bool {
 		switch {
 		case left.spent():
 			next.Subject, next.Seq, more = subject, seq, true
@@ -198,16 +201,17 @@ func (s *Stream) sweepRows(at SweepCursor, left *SweepLimit) (next SweepCursor, 
 			})
 		}
 		return true
-	})
-	if err != nil {
-		s.p.Fatal(err)
+	}
+	end := s.step(sweepRows, func(store Store) error { return store.SubjectRows(s.ID, at.Subject, at.Seq, first, visit) })
+	if end != nil {
+		next.Subject, next.Seq, more = end.Subject, end.Seq+1, true
 	}
 	return next, more
 }
 
 func (s *Stream) sweepCounters(after string, left *SweepLimit) (next string, more bool) {
 	next = after
-	err := s.p.store.Subjects(s.ID, "", after, func(subject string, st record.SubjectStat) bool {
+	visit := func(subject string, st record.SubjectStat) bool {
 		if more = left.spent(); more {
 			return false
 		}
@@ -219,9 +223,9 @@ func (s *Stream) sweepCounters(after string, left *SweepLimit) (next string, mor
 		}
 		next = subject
 		return true
-	})
-	if err != nil {
-		s.p.Fatal(err)
+	}
+	if end := s.step(sweepRows, func(store Store) error { return store.Subjects(s.ID, "", after, visit) }); end != nil {
+		return end.Subject, true
 	}
 	return next, more
 }

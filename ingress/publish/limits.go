@@ -75,7 +75,7 @@ func (o *Op) replaces(s *plan.Stream) (room uint64, ok bool) {
 }
 
 // store plans the message and what its rollup and the stream's limits remove.
-func (o *Op) store(s *plan.Stream) {
+func (o *Op) store(p *plan.Planner, s *plan.Stream) {
 	kind := ""
 	if len(o.h.Rollup) > 0 {
 		kind, _ = o.h.RollupKind()
@@ -87,29 +87,63 @@ func (o *Op) store(s *plan.Stream) {
 	if len(o.h.MsgID) > 0 && o.target.Config.Duplicates > 0 {
 		id = DedupKey(o.h.MsgID)
 	}
+	before := s.State()
 	m := s.Store(o.subject, o.header, o.payload, id)
 	o.ack.Seq = m.Seq
 	if kind == jsapi.RollupSubject {
-		keepOf(s, o.subject, 1, o.target.Hear)
+		o.rollUp(p, s, m.Seq)
 	}
-	Enforce(s, o.target.Config, o.subject)
+	// Limits that an update has lowered are applied in steps. Meanwhile a publish makes room for itself only.
+	cfg := o.target.Config
+	l := limits{discard: cfg.Discard, msgs: atLeast(cfg.MaxMsgs, before.Messages), bytes: atLeast(cfg.MaxBytes, before.Bytes)}
+	if cfg.MaxMsgsPer > 0 {
+		count := s.SubjectStat(o.subject).Count
+		l.perSubject = atLeast(cfg.MaxMsgsPer, count-min(count, maxInline))
+	}
+	l.enforce(s, o.subject)
+}
+
+// maxInline bounds the messages of its subject that a publish removes one by one.
+const maxInline = 16
+
+func (o *Op) rollUp(p *plan.Planner, s *plan.Stream, seq uint64) {
+	if o.target.Rollup != nil && s.SubjectStat(o.subject).Count > maxInline && !jsapi.HasWildcards(o.subject) {
+		o.rollup = o.target.Rollup(o.subject, seq, o.answer)
+	}
+	if o.rollup == nil {
+		keepOf(s, o.subject, 1, o.target.Hear)
+		return
+	}
+	o.rollup.Plan(p)
+}
+
+// limits are those of a stream; 0 means none.
+type limits struct {
+	discard                 jsapi.Discard
+	msgs, bytes, perSubject uint64
+}
+
+func atLeast(limit int64, floor uint64) uint64 {
+	if limit <= 0 {
+		return 0
+	}
+	return max(uint64(limit), floor)
 }
 
 // Enforce plans the removals that a stream's limits demand after a change;
 // subject names the subject whose own limit is looked at, "" for none.
 func Enforce(s *plan.Stream, cfg *jsapi.StreamConfig, subject string) {
-	if n := cfg.MaxMsgsPer; n > 0 && subject != "" {
-		keepOf(s, subject, uint64(n), nil)
+	limits{cfg.Discard, atLeast(cfg.MaxMsgs, 0), atLeast(cfg.MaxBytes, 0), atLeast(cfg.MaxMsgsPer, 0)}.enforce(s, subject)
+}
+
+func (l limits) enforce(s *plan.Stream, subject string) {
+	if l.perSubject > 0 && subject != "" {
+		keepOf(s, subject, l.perSubject, nil)
 	}
-	if cfg.Discard != jsapi.DiscardOld {
+	if l.discard != jsapi.DiscardOld {
 		return
 	}
-	for n := cfg.MaxMsgs; n > 0 && s.State().Messages > uint64(n); {
-		if !s.Remove(s.State().FirstSeq) {
-			return
-		}
-	}
-	for n := cfg.MaxBytes; n > 0 && s.State().Bytes > uint64(n) && s.State().Messages > 0; {
+	for l.msgs > 0 && s.State().Messages > l.msgs || l.bytes > 0 && s.State().Bytes > l.bytes {
 		if !s.Remove(s.State().FirstSeq) {
 			return
 		}

@@ -37,8 +37,18 @@ type Target struct {
 	Hear Purged
 	// Ages sees to it that messages expire. May be nil.
 	Ages Ages
+	// Rollup returns the removal of a subject's messages below seq, which calls done when it has ended. If it is nil or
+	// returns nil, they are removed at once.
+	Rollup func(subject string, seq uint64, done func()) Rollup
 	// Quota charges messages to the account and the server. The zero value charges nothing.
 	Quota quota.Meter
+}
+
+// Rollup removes many messages in steps. The first step is planned, and is done, with the publish.
+type Rollup interface {
+	plan.Op
+	// Cancel is called instead of Done if the publish is planned again.
+	Cancel()
 }
 
 // Ages plans, with a message, what makes it expire under the next leader, too.
@@ -71,6 +81,7 @@ type Op struct {
 	replied bool
 	planned bool // stored once: when it is planned again, it has to be stored
 	due     int64
+	rollup  Rollup
 	err     *jsapi.Error
 	ack     jsapi.PubAck
 }
@@ -104,6 +115,10 @@ func (o *Op) Refuse(e *jsapi.Error) {
 // Plan implements plan.Op.
 func (o *Op) Plan(p *plan.Planner) uint64 {
 	o.err, o.ack = nil, jsapi.PubAck{Stream: o.target.Config.Name, Domain: o.target.Domain}
+	if o.rollup != nil {
+		o.rollup.Cancel()
+		o.rollup = nil
+	}
 	s, err := p.Open(o.target.ID)
 	if err != nil {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
@@ -116,7 +131,7 @@ func (o *Op) Plan(p *plan.Planner) uint64 {
 	if stop {
 		return rests
 	}
-	o.store(s)
+	o.store(p, s)
 	o.meter(s)
 	if o.target.Ages != nil {
 		o.due = o.target.Ages.Age(s, o.due)
@@ -148,9 +163,13 @@ func (o *Op) provisional() {
 }
 
 // Done implements plan.Op.
-func (o *Op) Done(*plan.Planner) {
+func (o *Op) Done(p *plan.Planner) {
 	if o.level == jsapi.LevelLeader && !o.ack.Duplicate {
 		o.level = jsapi.LevelQuorum // the ack says what was reached
+	}
+	if o.rollup != nil {
+		o.rollup.Done(p) // the ack follows its last step
+		return
 	}
 	if len(o.h.Rollup) > 0 && o.err == nil && !o.ack.Duplicate && o.target.Hear != nil {
 		subject := o.subject

@@ -35,9 +35,11 @@ type consumer struct {
 	dueAt    int64    // time of a due row that this engine wrote
 	first    uint64   // first sequence of the stream as the machine knows it
 	found    uint64   // round of the matcher that found it last
-	// unsure: messages left the history of a last_per_subject consumer. The store may lack, by then,
-	// others whose removal is told next, so what takes their place is counted when all are told.
-	unsure bool
+	finder   plan.Finder
+	skipTo   uint64 // where the history of a last_per_subject consumer ends
+	waking   bool   // the machine is delivering
+	counts   uint64 // calls of recount; only the last one counts
+	purges   int    // searches that will move the cursor behind a purge
 	// inherited is how many messages awaited an ack when the consumer was loaded; extraWindow is what
 	// extendWindow adds to max_ack_pending.
 	inherited, extraWindow int
@@ -93,26 +95,16 @@ func (c *consumer) Due(now int64) {
 // cost a step for every consumer of the stream.
 func (c *consumer) sync(e *Scheduler) {
 	s := c.st.Plan()
-	if s != nil && c.unsure {
-		c.unsure = false
-		c.recount(e)
-	}
 	if s == nil || s.Applied().FirstSeq <= c.first {
 		return
 	}
+	untold := c.first < s.CutBelow() // other removals were counted one by one
 	c.first = s.Applied().FirstSeq
 	out, recount := c.m.RemovedBelow(e.actions[:0], c.first, "", e.Clock.Now())
-	if recount {
+	if recount && untold {
 		c.recount(e)
 	}
 	c.after(e, out)
-}
-
-// recount counts what the consumer has still to deliver.
-func (c *consumer) recount(e *Scheduler) {
-	c.st.Show(c.st.Plan())
-	cur := c.m.Info(e.Clock.Now()).State
-	c.m.SetNumPending(c.st.numPending(&cur, c.cfg.Filters()))
 }
 
 // use puts a configuration in force.
@@ -122,6 +114,7 @@ func (c *consumer) use(p *plan.Planner, cfg *jsapi.ConsumerConfig) {
 	c.cfg = cfg
 	st.match.add(c)
 	if c.m.Update(c.config(), p.Now()) {
+		c.finder.Filter(cfg.Filters(), c.skipTo)
 		c.recount(st.e)
 	}
 	c.after(st.e, nil)
@@ -167,7 +160,7 @@ func (c *consumer) after(e *Scheduler, actions []deliver.Action) {
 
 // enqueue lines the consumer up for a turn if it has something to deliver, and may.
 func (c *consumer) enqueue(e *Scheduler) {
-	if c.m.Ready() && !c.queued && c.shown != nil {
+	if c.m.Ready() && !c.queued && c.shown != nil && !c.reading() {
 		c.queued = true
 		e.ready = append(e.ready, c)
 	}
@@ -266,6 +259,10 @@ func (c *consumer) removed(e *Scheduler, seq uint64, subject, reason string) {
 	if c.st.Gone {
 		return // its messages can not be read any more
 	}
-	c.unsure = c.unsure || c.m.InHistory(seq)
+	if c.m.InHistory(seq) {
+		if last, ok := (source{c}).LastOf(subject, c.skipTo); ok && last < seq { // an older message takes its place
+			c.finder.Filter(c.cfg.Filters(), c.skipTo)
+		}
+	}
 	c.after(e, c.m.Removed(e.actions[:0], seq, subject, reason, e.Clock.Now()))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/replication/command"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // DecodeCreate reads a consumer create call and judges its form.
@@ -56,7 +57,7 @@ func (e *Scheduler) createConsumer(st *Set, ac *api.Call) {
 	if o.generated {
 		o.req.Config.Name = nuid.Next()[14:]
 	}
-	e.SubmitCall(o, ac)
+	o.submit()
 }
 
 // createConsumerOp is CONSUMER.CREATE in all its forms.
@@ -66,7 +67,8 @@ type createConsumerOp struct {
 	ac        *api.Call
 	req       *jsapi.CreateConsumerRequest
 	created   time.Time
-	generated bool // the server made the name
+	generated bool                  // the server made the name
+	found     *record.ConsumerState // the start, if submit searched for it
 	// What Plan decided: the consumer, whether it is new, its configuration if that changes.
 	is   *consumer
 	made bool
@@ -100,14 +102,12 @@ func (o *createConsumerOp) Plan(p *plan.Planner) uint64 {
 	if o.err = o.checkNew(cfg); o.err != nil {
 		return st.DependsOn()
 	}
-	cur := deliver.Begin(source{st}, start(cfg, st.Config()))
+	cur := o.cursor(s, cfg)
 	d := &plan.ConsumerDescription{Config: cfg, Created: o.created, Nameless: o.generated}
 	id := s.NewConsumer()
 	p.Builder().PutConsumer(st.Row.ID, id, d.Encode())
 	p.Builder().Consumer(&command.ConsumerChange{Stream: st.Row.ID, Consumer: id, State: cur})
-	c := st.newConsumer(id, d, &deliver.Loaded{
-		Cursor: cur, Now: p.Now(), NumPending: st.numPending(&cur, cfg.Filters()),
-	})
+	c := st.newConsumer(id, d, &deliver.Loaded{Cursor: cur, Now: p.Now()})
 	c.before = old
 	o.made, o.is, o.cfg = true, c, cfg
 	c.after(st.e, nil)
@@ -194,7 +194,11 @@ func (o *createConsumerOp) Done(*plan.Planner) {
 			Action: jsapi.ActionCreated,
 		})
 	}
-	info := o.is.info(e)
+	st.whenCounted(o.ac, []*consumer{o.is}, o.reply)
+}
+
+func (o *createConsumerOp) reply() {
+	info := o.is.info(o.st.e)
 	if until := info.Config.PauseUntil; until != nil && info.Paused { // JetStream repeats it after every such request
 		o.is.advisePause(*until, true)
 	}

@@ -13,6 +13,9 @@ import (
 func (c *consumer) info(e *Scheduler) *jsapi.ConsumerInfo {
 	c.sync(e)
 	in := c.m.Info(e.Term.Now())
+	if c.m.Counting() { // it was deleted before its count ended
+		in.NumPending = 0
+	}
 	out := &jsapi.ConsumerInfo{
 		Stream: c.st.Row.Name, Name: c.cfg.Name, Created: c.created,
 		Config:        c.public().WithDynamicMetadata(e.cfg.Version, api.Level),
@@ -60,7 +63,9 @@ func (e *Scheduler) consumerInfo(st *Set, ac *api.Call) {
 		return
 	}
 	if c := st.lookupConsumer(ac); c != nil {
-		ac.Answer(jsapi.ConsumerResponse{Response: jsapi.NewResponse(ac.Req.Verb), ConsumerInfo: c.info(e)})
+		st.whenCounted(ac, []*consumer{c}, func() {
+			ac.Answer(jsapi.ConsumerResponse{Response: jsapi.NewResponse(ac.Req.Verb), ConsumerInfo: c.info(e)})
+		})
 	}
 }
 
@@ -99,8 +104,12 @@ func (e *Scheduler) consumerList(st *Set, ac *api.Call) {
 	}
 	all := st.sorted()
 	page, from, to := jsapi.Page(len(all), req.Offset, jsapi.ListLimit)
+	st.whenCounted(ac, all[from:to], func() { e.replyList(ac, page, all[from:to]) })
+}
+
+func (e *Scheduler) replyList(ac *api.Call, page jsapi.Paged, consumers []*consumer) {
 	infos := []*jsapi.ConsumerInfo{}
-	for _, c := range all[from:to] {
+	for _, c := range consumers {
 		info := c.info(e)
 		info.Config = c.public() // lists show no dynamic metadata
 		infos = append(infos, info)

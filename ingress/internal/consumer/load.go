@@ -50,7 +50,6 @@ func (st *Set) Load() error {
 		if err != nil {
 			return err
 		}
-		from.NumPending = st.numPending(&r.state, r.d.Config.Filters())
 		c := st.newConsumer(r.id, r.d, from)
 		c.shown, c.inherited = c.cfg, unacked
 		c.extendWindow(e)
@@ -65,8 +64,11 @@ func (st *Set) newConsumer(id record.ConsumerID, d *plan.ConsumerDescription, fr
 	c := &consumer{
 		st: st, id: id, cfg: d.Config, nameless: d.Nameless, created: d.Created, first: st.Plan().Applied().FirstSeq,
 	}
-	c.m = deliver.New(c.config(), source{st}, st.interest, from)
+	c.m = deliver.New(c.config(), source{c}, st.interest, from)
+	c.skipTo, c.finder.Wake = from.Cursor.SkipTo, func(error) { c.enqueue(st.e) }
+	c.finder.Filter(c.cfg.Filters(), c.skipTo)
 	st.consumers[d.Config.Name] = c
 	st.match.add(c)
+	c.recount(st.e)
 	return c
 }

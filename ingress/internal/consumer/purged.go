@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
 // Hush implements api.Purged and publish.Purged.
@@ -21,26 +22,43 @@ func (st *Set) Purged(subject string) {
 	if s == nil {
 		return
 	}
-	first := s.Applied().FirstSeq
-	next := first
-	if subject != "" {
-		next = s.Applied().LastSeq + 1
-		if m := s.AppliedNext(first, subject); m != nil {
-			next = m.Seq
-		}
-	}
+	var within []*consumer
 	for _, c := range st.consumers {
 		if c.shown == nil {
 			continue
 		}
-		all, some := c.wants(subject)
-		switch {
-		case all:
-			c.purgedTo(next)
+		switch all, some := c.wants(subject); {
+		case all && subject != "":
+			c.purges++
+			within = append(within, c)
 		case some:
-			c.purgedTo(first)
+			c.purgedTo(s.Applied().FirstSeq)
 		}
 	}
+	if len(within) > 0 {
+		skipPurged(s, subject, within)
+	}
+}
+
+// skipPurged moves consumers that want nothing but subject to the first message of it that is left.
+func skipPurged(s *plan.Stream, subject string, consumers []*consumer) {
+	var next uint64
+	s.Read(&plan.Read{
+		Run: func(s *plan.Stream) {
+			next = s.Applied().LastSeq + 1
+			if m := s.AppliedNext(1, subject); m != nil {
+				next = m.Seq
+			}
+		},
+		Done: func(err error) {
+			for _, c := range consumers {
+				c.purges--
+				if all, _ := c.wants(subject); all && err == nil && !c.st.Gone {
+					c.purgedTo(next)
+				}
+			}
+		},
+	})
 }
 
 // wants reports whether all that a consumer's filters match lies within subject, and

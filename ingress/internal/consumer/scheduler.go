@@ -68,8 +68,7 @@ func (e *Scheduler) WakeReady() {
 		if c.gone || c.st.Gone {
 			continue
 		}
-		c.sync(e)
-		c.after(e, c.m.Wake(e.actions[:0], e.Clock.Now()))
+		c.wake(e)
 	}
 }
 

@@ -1,19 +1,16 @@
 package consumer
 
-import (
-	"github.com/holdfast-mq/holdfast/ingress/deliver"
-	"github.com/holdfast-mq/holdfast/storage/record"
-)
+import "github.com/holdfast-mq/holdfast/storage/record"
 
-// source is the stream as its consumers read it.
-type source struct{ st *Set }
+// source is the stream as one consumer reads it.
+type source struct{ *consumer }
 
-// scanLimit bounds the messages looked at by one search.
-const scanLimit = 4096
-
-// Next implements deliver.Source.
-func (s source) Next(from uint64, filters []string) (*record.Message, uint64) {
-	return s.st.Plan().Search(from, filters, scanLimit)
+// Next implements deliver.Source. The finder has the consumer's filters.
+func (s source) Next(from uint64, _ []string) (*record.Message, uint64) {
+	if !s.waking { // an ack ahead of the cursor, which cannot wait for another step
+		s.finder.Step()
+	}
+	return s.finder.Next(s.st.Plan(), from)
 }
 
 // Message implements deliver.Source.
@@ -33,41 +30,14 @@ func (s source) First() uint64 { return s.st.Plan().Applied().FirstSeq }
 // Last implements deliver.Source.
 func (s source) Last() uint64 { return s.st.Plan().Applied().LastSeq }
 
-// LastMatch implements deliver.Positions.
-func (s source) LastMatch(filters []string) (last uint64, ok bool) {
-	if len(filters) == 0 {
-		filters = []string{">"}
+// wake gives the consumer a turn, with one step of searching.
+func (c *consumer) wake(e *Scheduler) {
+	if c.sync(e); c.reading() {
+		return
 	}
-	for _, f := range filters {
-		if seq, found := s.st.Plan().AppliedLast(f); found && seq >= last {
-			last, ok = seq, true
-		}
-	}
-	return last, ok
-}
-
-// FirstMatch implements deliver.Positions.
-func (s source) FirstMatch(filters []string) (first uint64, ok bool) {
-	for _, f := range filters {
-		if m := s.st.Plan().AppliedNext(s.First(), f); m != nil && (!ok || m.Seq < first) {
-			first, ok = m.Seq, true
-		}
-	}
-	return first, ok
-}
-
-// LowestLast implements deliver.Positions.
-func (s source) LowestLast(filters []string) (uint64, bool) {
-	return s.st.Plan().AppliedLowestLast(filters)
-}
-
-// AtTime implements deliver.Positions.
-func (s source) AtTime(t int64) (uint64, bool) { return s.st.Plan().AppliedAt(t) }
-
-// numPending counts what a consumer with this cursor has still to deliver.
-func (st *Set) numPending(cur *record.ConsumerState, filters []string) uint64 {
-	if cur.SkipTo >= cur.Next {
-		return deliver.CountPending(source{st}, cur, filters)
-	}
-	return st.Plan().AppliedCount(cur.Next, filters)
+	c.finder.Step()
+	c.waking = true
+	actions := c.m.Wake(e.actions[:0], e.Clock.Now())
+	c.waking = false
+	c.after(e, actions)
 }

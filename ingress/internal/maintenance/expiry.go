@@ -90,18 +90,17 @@ type expireOp struct {
 // Plan implements plan.Op.
 func (o *expireOp) Plan(p *plan.Planner) uint64 {
 	s, age := o.t.st.Plan(), int64(o.t.st.Config().MaxAge)
+	o.more = false
 	if s == nil || o.t.st.Gone || age <= 0 || !o.t.runner.agesTrusted() {
 		return 0
 	}
-	n, now := 0, p.Now()
-	for ; n < expireStep; n++ {
-		st := s.State()
-		if st.Messages == 0 || jsapi.After(st.FirstTime, age) > now || !s.Remove(st.FirstSeq) {
+	now, step := p.Now(), newStep(s, expireStep)
+	for st := s.State(); st.Messages > 0 && jsapi.After(st.FirstTime, age) <= now; st = s.State() {
+		if o.more = step.spent(); o.more || !s.Remove(st.FirstSeq) {
 			break
 		}
 	}
-	o.more = n == expireStep
-	if n == 0 {
+	if step.removed() == 0 {
 		return s.Rests() // what would have gone is on its way out
 	}
 	return p.Tick()
@@ -110,7 +109,7 @@ func (o *expireOp) Plan(p *plan.Planner) uint64 {
 // Done implements plan.Op.
 func (o *expireOp) Done(*plan.Planner) {
 	if o.more {
-		o.t.g.Submit(&expireOp{t: o.t})
+		o.t.g.Yield(&expireOp{t: o.t})
 		return
 	}
 	o.t.expiring = false

@@ -21,9 +21,9 @@ type limitCursor struct {
 // shrink plans the removal of what a stream's limits do not allow, at most a step;
 // more says that there may be more to do from next on.
 func shrink(s *plan.Stream, cfg *jsapi.StreamConfig, at limitCursor) (next limitCursor, more bool) {
-	left := LimitStep
+	step := newStep(s, LimitStep)
 	if n := cfg.MaxMsgsPer; n > 0 && !at.subjects {
-		if at, more = shrinkSubjects(s, uint64(n), at, &left); more {
+		if at, more = shrinkSubjects(s, uint64(n), at, step); more {
 			return at, true
 		}
 	}
@@ -36,8 +36,8 @@ func shrink(s *plan.Stream, cfg *jsapi.StreamConfig, at limitCursor) (next limit
 		return st.Messages > 0 && (cfg.MaxMsgs > 0 && st.Messages > uint64(cfg.MaxMsgs) ||
 			cfg.MaxBytes > 0 && st.Bytes > uint64(cfg.MaxBytes))
 	}
-	for ; above(); left-- {
-		if left == 0 {
+	for above() {
+		if step.spent() {
 			return at, true
 		}
 		if !s.Remove(s.State().FirstSeq) {
@@ -48,17 +48,16 @@ func shrink(s *plan.Stream, cfg *jsapi.StreamConfig, at limitCursor) (next limit
 }
 
 // shrinkSubjects is shrink for the limit of each subject.
-func shrinkSubjects(s *plan.Stream, n uint64, at limitCursor, left *int) (next limitCursor, more bool) {
+func shrinkSubjects(s *plan.Stream, n uint64, at limitCursor, step step) (next limitCursor, more bool) {
 	over, after, end := s.SubjectsAbove(n, at.after, limitRows)
 	for _, subject := range over {
 		for st := s.SubjectStat(subject); st.Count > n; st = s.SubjectStat(subject) {
-			if *left == 0 {
+			if step.spent() {
 				return at, true
 			}
 			if !s.Remove(s.FirstOf(subject, st.First)) {
 				break
 			}
-			*left--
 		}
 		at.after = subject
 	}

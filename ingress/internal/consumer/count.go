@@ -1,0 +1,58 @@
+package consumer
+
+import (
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+// recount counts what the consumer has still to deliver. A long count runs on another goroutine; the consumer's
+// deliveries and infos wait for it.
+func (c *consumer) recount(e *Scheduler) {
+	s := c.st.Plan()
+	if s == nil {
+		return
+	}
+	c.counts++
+	run, filters := c.counts, c.cfg.Filters()
+	var next, skipTo, n uint64
+	s.Read(&plan.Read{
+		Prepare: func() bool {
+			if run != c.counts || c.st.consumers[c.cfg.Name] == nil {
+				return false
+			}
+			c.st.Show(s)
+			cur := c.m.Info(e.Clock.Now()).State
+			next, skipTo = cur.Next, cur.SkipTo
+			c.m.BeginCount()
+			return true
+		},
+		Run: func(s *plan.Stream) {
+			n = s.AppliedCountLasts(next, skipTo, filters) + s.AppliedCount(max(next, skipTo+1), filters)
+		},
+		Done: func(err error) {
+			if err == nil && run == c.counts {
+				c.m.EndCount(n)
+				c.enqueue(e)
+			}
+		},
+	})
+}
+
+// reading reports whether the consumer waits for a read on another goroutine before it can deliver.
+func (c *consumer) reading() bool { return c.m.Counting() || c.finder.Waiting() }
+
+// whenCounted calls reply once the infos of the consumers are exact, which is at once unless a long read is running.
+func (st *Set) whenCounted(ac *api.Call, consumers []*consumer, reply func()) {
+	s := st.Plan()
+	counting := func(c *consumer) bool {
+		c.sync(st.e)
+		return !c.gone && (c.m.Counting() || c.purges > 0)
+	}
+	if s == nil || !slices.ContainsFunc(consumers, counting) {
+		reply()
+		return
+	}
+	ac.AfterReads(s, func() { st.whenCounted(ac, consumers, reply) })
+}

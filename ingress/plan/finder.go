@@ -1,0 +1,152 @@
+package plan
+
+import (
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+const (
+	// missesPerMatch is how many messages a scan may pass for each match and still be worth continuing.
+	missesPerMatch = 16
+	// One pass over the index yields one candidate for every subjectsPerCandidate subjects, within these bounds. So the
+	// passes that a whole stream takes together grow linearly.
+	subjectsPerCandidate = 32
+	minCandidates        = 512
+	maxCandidates        = 1 << 20
+)
+
+// A Finder goes through the applied messages that match some filters, in bounded steps. It scans the messages while
+// matches are frequent, and otherwise takes their sequences from the subject index. The zero Finder is ready; it
+// belongs to one stream and to the Planner's goroutine.
+type Finder struct {
+	// Wake is called when the Finder stops Waiting. If err is not nil, the term is ending.
+	Wake func(err error)
+
+	filters []string
+	lastsTo uint64
+	low     uint64 // the candidates are all matches from low to found.high
+	found   lowest
+	scanTo  uint64 // the index was judged more expensive than a scan up to here
+	misses  uint64 // sequences passed, less missesPerMatch for each match
+	spent   uint64 // rows of this step
+	lookup  *Read  // queued or running
+}
+
+// Filter sets the filters (none = every message). Up to the sequence lastsTo only the last message of each subject
+// matches. Call it again when an older message becomes such a last one.
+func (f *Finder) Filter(filters []string, lastsTo uint64) {
+	*f = Finder{Wake: f.Wake, filters: filters, lastsTo: lastsTo}
+}
+
+// Step allows the calls of Next another bounded amount of work.
+func (f *Finder) Step() { f.spent = 0 }
+
+// Waiting reports whether the Finder cannot continue before Wake is called.
+func (f *Finder) Waiting() bool { return f.lookup != nil }
+
+// Next returns the first match at or above from. Otherwise it returns nil and the sequence to continue from, which is
+// above the last applied one if there is no match, and may equal from if the step is used up or the Finder is Waiting.
+func (f *Finder) Next(s *Stream, from uint64) (m *record.Message, next uint64) {
+	next = max(from, s.applied.FirstSeq)
+	for m == nil && next <= s.applied.LastSeq && f.spent < stepRows && !f.Waiting() && s.p.err == nil {
+		switch {
+		case f.low <= next && next <= f.found.high:
+			m, next = f.candidate(s, next)
+		case f.misses > probeRows && next > f.scanTo:
+			f.useIndex(s, next)
+		default:
+			m, next = f.scan(s, next)
+		}
+	}
+	if next > f.found.high {
+		f.found = lowest{}
+	}
+	return m, next
+}
+
+func (f *Finder) candidate(s *Stream, from uint64) (m *record.Message, next uint64) {
+	i, _ := slices.BinarySearch(f.found.seqs, from)
+	if i == len(f.found.seqs) {
+		return nil, f.found.high + 1
+	}
+	seq := f.found.seqs[i]
+	if m = s.Get(seq); m == nil {
+		f.spent += missesPerMatch
+	}
+	return m, seq + 1
+}
+
+func (f *Finder) scan(s *Stream, from uint64) (m *record.Message, next uint64) {
+	// Search does not scan for a single subject, and without a filter there is nothing to pass.
+	passes := len(f.filters) > 0 && !literal(f.filters)
+	rows := stepRows
+	if passes && from > f.scanTo {
+		rows = 2 * probeRows
+	}
+	m, next = s.Search(from, f.filters, rows)
+	var missed uint64
+	switch {
+	case m == nil && next <= s.applied.LastSeq && !passes:
+		f.spent = stepRows
+	case m == nil && next <= s.applied.LastSeq:
+		missed = uint64(rows)
+	case passes:
+		missed = next - from
+	}
+	if m != nil && m.Seq <= f.lastsTo {
+		if last, _ := s.AppliedLastOf(m.Subject, f.lastsTo); last != m.Seq {
+			m, missed = nil, missed+missesPerMatch
+		}
+	}
+	f.misses += missed
+	if m != nil {
+		f.misses -= min(f.misses, missesPerMatch)
+		missed -= min(missed, 1)
+	}
+	f.spent += missed
+	return m, next
+}
+
+// useIndex looks up the next candidates, or decides to continue the scan.
+func (f *Finder) useIndex(s *Stream, from uint64) {
+	f.misses = 0
+	span := s.span(from)
+	if span <= probeRows || from >= s.tail.Base() && span <= stepRows {
+		f.scanTo = s.applied.LastSeq
+		return
+	}
+	var found lowest
+	filters, lastsTo := f.filters, f.lastsTo
+	n := int(min(max(s.applied.Subjects/subjectsPerCandidate, minCandidates), maxCandidates))
+	run := func(s *Stream) {
+		if from <= lastsTo {
+			found = s.lowestLasts(filters, from, lastsTo, n)
+		} else {
+			found = s.lowestMatches(filters, from, n)
+		}
+	}
+	f.spent += stepRows / 2
+	switch {
+	case s.TryRead(run):
+		f.low, f.found = from, found
+	case span*subjectsPerMessage <= s.applied.Subjects:
+		f.scanTo = s.applied.LastSeq
+	default:
+		r := &Read{Run: run}
+		r.Prepare = func() bool { return f.lookup == r }
+		r.Done = func(err error) {
+			if f.lookup != r {
+				return
+			}
+			if f.lookup = nil; err == nil {
+				f.low, f.found = from, found
+			}
+			if f.Wake != nil {
+				f.Wake(err)
+			}
+		}
+		f.lookup = r
+		s.queueRead(r)
+	}
+}
