@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/replication/marks"
 	"github.com/holdfast-mq/holdfast/storage/record"
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
@@ -157,6 +158,21 @@ func (o *outage) majorityLate() {
 	o.holdersLate()
 }
 
+// holderHasMarks lets the holder expose the victim's loss, after the lagging node has heard the victim's hello.
+func (o *outage) holderHasMarks() {
+	startAll(o.victim)
+	startAll(o.lagging...)
+	o.pause(time.Second)
+	holder := o.holders[0]
+	o.fabric.Isolate(holder.name, o.others(holder)...)
+	holder.up()
+	r := holder.group().rep.Load()
+	p := r.position()
+	r.marks.raise(o.victim.group().Server(), marks.Mark{Term: p.LastTerm, Index: p.LastIndex})
+	o.fabric.Rejoin(holder.name, o.others(holder)...)
+	o.eventually("the victim to find the loss", func() bool { return o.victim.group().Damage() != nil })
+}
+
 func (o *outage) holderCrashesAgain() {
 	startAll(o.victim, o.holders[0])
 	o.pause(Local().Heartbeat / 2) // enough for hellos, too short for an election
@@ -181,6 +197,7 @@ func TestCorruptTailLosesNothing(t *testing.T) {
 		{"victim restarts", 3, 1, leader, flipBit, (*outage).victimRestarts},
 		{"victim alone at first", 3, 1, leader, flipBit, (*outage).majorityLate},
 		{"holder crashes again", 3, 1, leader, flipBit, (*outage).holderCrashesAgain},
+		{"marks expose the loss", 3, 1, follower, flipBit, (*outage).holderHasMarks},
 		{"five voters", 5, 1, follower, zeroPage, (*outage).holdersLate},
 		{"several groups", 3, 3, leader, flipBit, (*outage).holdersLate},
 	} {
@@ -251,6 +268,15 @@ func TestElectionsThatNeedNoRecoveryWait(t *testing.T) {
 		{"all crash and one returns empty", 3, func(w *world, leader, _ *node) {
 			w.powerCut(nil, 0, w.nodes...)
 			diskEdit{w, leader.mu.fs}.remove("data")
+			startAll(w.nodes...)
+		}},
+		{"all crash and one returns with an old disk", 3, func(w *world, _, follower *node) {
+			old := follower.mu.fs.CrashClone(crashAll)
+			w.put("missed")
+			w.pause(time.Second)
+			w.put("marks ride on this")
+			w.powerCut(nil, 0, w.nodes...)
+			follower.lost(old)
 			startAll(w.nodes...)
 		}},
 		{"a majority returns from a clean stop after a crash", 3, func(w *world, _, _ *node) {

@@ -239,7 +239,6 @@ func (g *GroupTransport) Embargoed() bool { return !g.mayVote() }
 // judge lets the source judge a peer's hello and keeps the outcome.
 func (g *GroupTransport) judge(peer raft.ServerAddress, h Hello) error {
 	err := g.cfg.Source.CheckHello(peer, h)
-	g.recordOutOfService(peer, err)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if err != nil {

@@ -2,7 +2,6 @@ package transport
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"time"
 
@@ -196,7 +195,7 @@ func (g *GroupTransport) recordVote(term uint64, skipped []string) {
 
 // recordOutOfService stops waiting for a peer if err says that its replica is corrupt or was replaced.
 func (g *GroupTransport) recordOutOfService(peer raft.ServerAddress, err error) {
-	if outOfService(err) || errors.Is(err, ErrBelow) {
+	if outOfService(err) {
 		g.withTail(func(t *tailGuard, now time.Duration) { t.hello(now, string(peer), logEnd{}) })
 	}
 }
