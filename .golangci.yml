@@ -135,6 +135,7 @@ linters:
           list-mode: lax
           allow:
             - github.com/holdfast-mq/holdfast/ingress/jsapi
+            - github.com/holdfast-mq/holdfast/ingress/internal/fair
           deny:
             - {pkg: github.com/holdfast-mq/holdfast/ingress, desc: a leaf of ingress imports ingress/jsapi at most}
         cmd-is-the-top:

@@ -51,7 +51,7 @@ func (e *engine) api(c *call) {
 		api.Get(ac, st.Plan())
 	case jsapi.VerbStreamMsgDelete:
 		if op := api.NewMsgDelete(ac, st.lookup); op != nil {
-			e.SubmitCall(op, ac)
+			st.SubmitCall(op, ac)
 		}
 	case jsapi.VerbStreamPurge:
 		e.purge(st, c, ac)
@@ -78,7 +78,7 @@ func (e *engine) purge(st *stream, c *call, ac *api.Call) {
 	env := st.purgeEnv()
 	env.Reply, env.Deadline = c.msg.Reply, e.srv.deadline(c.at)
 	if op := api.NewPurge(ac, env); op != nil {
-		e.SubmitCall(op, ac)
+		st.SubmitCall(op, ac)
 	}
 }
 

@@ -24,7 +24,7 @@ func (e *engine) finishCreate(st *stream) {
 	var cfg jsapi.StreamConfig
 	if st.Row.Request == nil || json.Unmarshal(st.Row.Request.Body, &cfg) != nil {
 		e.Log.Error("reservation without a configuration", zap.String("stream", st.Row.Name))
-		e.Submit(&deleteOp{st: st})
+		st.Submit(&deleteOp{st: st})
 		return
 	}
 	if e.load(st) { // a leader before this one stored it

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/fair"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -70,6 +71,7 @@ type engine struct {
 	directory int           // where to go on with the changes of the directory
 	consumers *consumer.Scheduler
 	runner    *maintenance.Runner
+	reads     fair.Queue[directory.Key, *call] // see request
 	streams   map[record.StreamID]*stream
 	byName    map[directory.Key]*stream
 }
@@ -108,6 +110,7 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 			})
 		},
 	})
+	e.Planner.SetTimeLimit(e.Overtime)
 	return e
 }
 
@@ -115,6 +118,7 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 // ended when it returns, and has been answered.
 func (e *engine) run() error {
 	defer e.stop()
+	e.BeginSlice()
 	e.runner.Start(e.look)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -137,20 +141,35 @@ func (e *engine) run() error {
 		case <-timer.C:
 		}
 		evs = e.q.take(evs)
-		e.Clock.Turn()
-		e.handle(evs)
-		e.expire(time.Now())
-		if e.handoff == nil {
-			e.Tick()
-			e.consumers.WakeReady()
-		}
-		e.Planner.Flush()
-		e.lookQuiet()
-		e.checkDrained()
+		e.turn(evs)
 		if err := e.Planner.Err(); err != nil {
 			return err
 		}
 		timer.Reset(e.sleep())
+	}
+}
+
+// turn handles the events that have come and continues what waits. Each phase gets a slice of time, in which streams
+// take turns.
+func (e *engine) turn(evs []event) {
+	began := time.Now()
+	e.Clock.Turn()
+	e.BeginSlice()
+	e.handle(evs)
+	e.expire(began)
+	e.answerReads()
+	if e.handoff == nil {
+		e.BeginSlice()
+		e.Tick()
+		e.BeginSlice()
+		e.consumers.WakeReady()
+	}
+	e.BeginSlice()
+	e.Planner.Flush()
+	e.lookQuiet()
+	e.checkDrained()
+	if observe := e.srv.cfg.ObserveTurn; observe != nil {
+		observe(time.Since(began))
 	}
 }
 
@@ -169,7 +188,7 @@ func (e *engine) handle(evs []event) {
 		case evNext:
 			e.next(ev)
 		case evAPI:
-			e.api(ev.call)
+			e.request(ev.call)
 		case evRun:
 			ev.fn(e)
 		case evEnded:
@@ -199,8 +218,9 @@ func (e *engine) publish(ev *event, leading bool) { //nolint:revive // flag-para
 	op := publish.New(&st.Target, st.out(e), &record.Message{
 		Subject: m.Subject, Header: m.Header, Payload: m.Data,
 	}, m.Reply)
-	op.Arrived = e.Arrived(ev.at)
-	if !e.Planner.Admit(op.Size) {
+	op.Arrived, op.Lane = e.Arrived(ev.at), st.Row.ID
+	if !e.Planner.AdmitOp(op.Base(), m.Reply) {
+		e.srv.dropped.Add(1)
 		op.Refuse(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		return
 	}
@@ -244,6 +264,8 @@ func (e *engine) callTask(ac *api.Call, f func()) bool {
 // sleep is how long the loop may wait for an event.
 func (e *engine) sleep() time.Duration {
 	switch {
+	case e.Planner.Runnable(), e.reads.Len() > 0:
+		return 0
 	case e.consumers.Blocked(), e.handoff != nil:
 		return blockedWait
 	case e.consumers.Ready():
@@ -266,6 +288,9 @@ const blockedWait = 10 * time.Millisecond
 // an engine that can not answer, then the answers that are still owed.
 // During a handoff the subscriptions outlive the term: see release.
 func (e *engine) stop() {
+	for c := range e.reads.All() {
+		e.srv.hold(c)
+	}
 	if e.handoff != nil {
 		e.stopForHandoff()
 		return

@@ -85,12 +85,8 @@ func (e *engine) park(ev *event) bool {
 	if ev.kind != evPublish && ev.kind != evAck && ev.kind != evNext {
 		return false
 	}
-	switch {
-	case e.handoff.parked.offer(*ev, ev.msg.size()) == taken:
-	case ev.kind == evPublish:
+	if e.handoff.parked.offer(*ev, ev.msg.size()) != taken {
 		e.srv.overloaded(e.Term, ev)
-	default:
-		e.srv.dropped.Add(1)
 	}
 	return true
 }

@@ -1,6 +1,10 @@
 package ingress
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
 
 // queue hands events from many goroutines to one, in order. Offers are bounded by
 // bytes; what must not be lost (outcomes of proposals) is pushed regardless.
@@ -30,13 +34,18 @@ func newQueue(limit int) *queue {
 }
 
 // offer adds an event of a size, if there is room.
+// Publishes leave a quarter more room for everything else, so that workers can drain a flooded stream.
 func (q *queue) offer(ev event, size int) offered {
+	limit := q.limit
+	if ev.kind != evPublish {
+		limit += limit / 4
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
 	case q.mu.closed:
 		return closed
-	case q.mu.bytes+size > q.limit:
+	case q.mu.bytes+size > limit:
 		return full
 	}
 	q.mu.events = append(q.mu.events, ev)
@@ -88,4 +97,23 @@ func (q *queue) close() []event {
 	evs := q.mu.events
 	q.mu.events, q.mu.bytes = nil, 0
 	return evs
+}
+
+// overloaded answers a publish, pull or ack that found the group's queue full.
+func (s *Server) overloaded(term Term, ev *event) {
+	s.dropped.Add(1)
+	st, m := ev.stream, ev.msg
+	leading := term.Check() == nil
+	switch {
+	case ev.kind == evNext:
+		st.acct.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), nil)
+	case ev.kind == evAck && leading: // clients take any other reply for a confirmation
+		st.acct.NoResponders(m.Subject, m.Reply)
+	case ev.kind == evAck:
+	case leading:
+		e := jsapi.NewError(jsapi.CodeStreamTooManyRequests)
+		st.acct.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), jsapi.AppendPubError(nil, st.name, e))
+	default: // another leader may have stored it
+		s.unplanned(ev)
+	}
 }

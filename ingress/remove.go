@@ -64,7 +64,7 @@ func (e *engine) finishDelete(st *stream) {
 	st.unsubscribe()
 	st.lastNames = st.consumers.Names()
 	st.consumers.End()
-	e.Submit(&deleteOp{st: st})
+	st.Submit(&deleteOp{st: st})
 }
 
 // deleteOp removes a stream from its group.

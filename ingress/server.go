@@ -82,7 +82,9 @@ type Config struct {
 	// ReadIndex returns when this replica of a group has applied what its leader had, under its
 	// lease, at the time of the call; nil = at once.
 	ReadIndex func(ctx context.Context, group uint32) error
-	Logger    *zap.Logger
+	// ObserveTurn is called with the duration of each turn of an engine, during which its group does nothing else.
+	ObserveTurn func(time.Duration)
+	Logger      *zap.Logger
 }
 
 // Defaults of Config.
@@ -316,17 +318,4 @@ func (s *Server) unplanned(ev *event) {
 func (s *Server) tellLost(p *lost) {
 	e := jsapi.WithText(jsapi.CodeClusterNotAvail, publish.TextUnknown)
 	p.acct.Send(p.reply, nil, jsapi.AppendPubError(nil, p.stream, e))
-}
-
-// overloaded answers a publish that found the group's queue full. Without a valid lease
-// another leader may have stored it.
-func (s *Server) overloaded(term Term, ev *event) {
-	s.dropped.Add(1)
-	if term.Check() != nil {
-		s.unplanned(ev)
-		return
-	}
-	st := ev.stream
-	e := jsapi.NewError(jsapi.CodeStreamTooManyRequests)
-	st.acct.Send(ev.msg.Reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), jsapi.AppendPubError(nil, st.name, e))
 }

@@ -123,9 +123,10 @@ func (st *stream) subscribe() error {
 	}
 	of := func(kind eventKind) func(*Msg) {
 		return func(m *Msg) {
-			switch q.offer(event{kind: kind, stream: st, msg: m, at: time.Now()}, len(m.Data)+leader.EventOverhead) {
+			ev := event{kind: kind, stream: st, msg: m, at: time.Now()}
+			switch q.offer(ev, m.size()) {
 			case full:
-				srv.dropped.Add(1)
+				srv.overloaded(st.e.Term, &ev)
 			case closed:
 				if kind == evNext {
 					st.turnAway(m)

@@ -30,9 +30,9 @@ func (e *engine) updateStream(st *stream, c *call, ac *api.Call) {
 	}
 	switch {
 	case bad != nil:
-		e.SubmitCall(&refuseOp{st: st, ac: ac, err: bad}, ac)
+		st.SubmitCall(&refuseOp{st: st, ac: ac, err: bad}, ac)
 	case st.Row.Request == nil && slices.Equal(st.Row.Subjects, cfg.Subjects) && !limits.BoundsBytes(account):
-		e.SubmitCall(&updateOp{st: st, cfg: cfg, ac: ac}, ac)
+		st.SubmitCall(&updateOp{st: st, cfg: cfg, ac: ac}, ac)
 	default:
 		row := st.Row
 		e.callTask(ac, func() { e.srv.reserveUpdate(e.ctx, row, cfg, c, ac) })
@@ -126,7 +126,7 @@ func (e *engine) finishUpdate(st *stream) {
 		return
 	}
 	ac := e.srv.rowCall(st.acct, &st.Row, jsapi.VerbStreamUpdate)
-	e.Submit(&updateOp{st: st, cfg: &cfg, ac: ac, reserved: true})
+	st.Submit(&updateOp{st: st, cfg: &cfg, ac: ac, reserved: true})
 }
 
 // updateOp stores a new configuration and begins to apply what it lowers.

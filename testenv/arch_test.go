@@ -54,7 +54,7 @@ var ourImports = []importRow{
 	{pkg: "replication/transport/memnet"},
 	{pkg: "replication", may: []string{"storage", "storage/seglog", "storage/record", "replication/..."}},
 	{pkg: "ingress/jsapi", may: []string{"ingress/internal/subjecttree"}},
-	{pkg: "ingress/plan", may: []string{"ingress/jsapi", "storage/record", "replication/command"}},
+	{pkg: "ingress/plan", may: []string{"ingress/jsapi", "ingress/internal/fair", "storage/record", "replication/command"}},
 	{pkg: "ingress/internal/quota", may: []string{"ingress/jsapi", "ingress/plan", "storage/record"}},
 	{pkg: "ingress/link", may: []string{"ingress/jsapi", "storage/record"}},
 	{pkg: "ingress/conn", may: []string{"ingress/jsapi", "storage/record"}},
@@ -82,7 +82,7 @@ var transportParts = []string{"storage/record", "replication/command", "replicat
 
 // engineShared is what all parts of an engine may import. The consumer and maintenance packages never import each other.
 var engineShared = []string{
-	"ingress/jsapi", "ingress/plan", "ingress/api", "ingress/publish", "ingress/internal/quota",
+	"ingress/jsapi", "ingress/plan", "ingress/api", "ingress/publish", "ingress/internal/quota", "ingress/internal/fair",
 	"storage/record", "replication/command",
 }
 

@@ -45,6 +45,7 @@ func (n *Node) startIngress(context.Context) error {
 	if err != nil {
 		return fmt.Errorf("min-ack: %w", err)
 	}
+	n.turns = newTurnHistogram()
 	n.server, err = ingress.New(ingress.Config{
 		Node: n.cfg.NodeID, Domain: n.hub.Domain(), Version: Version, MinAck: minAck, Groups: uint32(n.cfg.Groups),
 		Voters: n.voters, Resign: n.resign, Cluster: n.cluster, ReadIndex: n.readIndex,
@@ -55,7 +56,8 @@ func (n *Node) startIngress(context.Context) error {
 		Open:        n.open,
 		Full:        n.disk.Refusing,
 		AgesTrusted: n.agesTrusted, Now: n.clusterTime,
-		Logger: n.log.Named("ingress"),
+		ObserveTurn: func(d time.Duration) { n.turns.Observe(d.Seconds()) },
+		Logger:      n.log.Named("ingress"),
 	}, natsHub{n.hub, n.cfg.NodeID, n.log}, n.meta, func(group uint32) ingress.Store {
 		return rows{n.host.Group(group).Reader()}
 	})

@@ -147,7 +147,16 @@ func collectStore(e emitter, g *replication.Group) {
 	e.counter("store_compactions_total", "Compactions.", float64(s.Compactions))
 }
 
+func newTurnHistogram() prometheus.Histogram {
+	return prometheus.NewHistogram(prometheus.HistogramOpts{
+		Name:    "holdfast_engine_turn_seconds",
+		Help:    "Duration of one turn of a group's leader. Requests for every stream of the group wait that long.",
+		Buckets: []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5},
+	})
+}
+
 func (c collector) collectIngress(e emitter) {
+	c.n.turns.Collect(e.out)
 	s := c.n.server.Stats()
 	e.gauge("clients", "Connections of the hub, our own included.", float64(c.n.hub.NumClients()))
 	e.counter("publishes_total", "Publishes that came to a leader here.", float64(s.Publishes))

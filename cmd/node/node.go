@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/secret"
@@ -33,6 +34,7 @@ type Node struct {
 	disk   *disk.Guard
 	hub    *hub.Hub
 	server *ingress.Server
+	turns  prometheus.Histogram // of the server's engines
 	meta   *meta
 	admin  *admin
 	lock   *DirLock

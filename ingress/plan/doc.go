@@ -8,7 +8,8 @@
 // state and writes its consequences into the envelope that is forming. The
 // envelope is proposed when the owner calls Flush and fewer than
 // Config.InFlight are on their way: an envelope forms while earlier ones are in
-// flight, nobody waits for a timer.
+// flight, nobody waits for a timer. When the window is full or the owner's time is up,
+// operations wait in one lane per stream, and the lanes take turns by bytes and count.
 //
 // Plan state = applied state + overlay of changes in flight. An overlay entry
 // leaves when the envelope that made it is applied here (Overlay), and nothing

@@ -3,6 +3,7 @@ package plan
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -113,7 +114,9 @@ func (p *Planner) BarrierDone(err error) {
 	ops := slices.Concat(p.failed, p.cur.ops)
 	slices.SortStableFunc(ops, func(a, b Op) int { return int(int64(a.Base().n) - int64(b.Base().n)) })
 	p.failed = nil
-	p.backlog = append(ops, p.backlog...)
+	for _, op := range append(ops, p.takeBacklog()...) {
+		p.postpone(op)
+	}
 	for id, s := range p.streams {
 		if s.touchedAt > p.applied && !s.rebuild(p) {
 			p.Forget(id)
@@ -140,31 +143,19 @@ func (p *Planner) nextEpoch() {
 	p.epoch++
 }
 
-func (p *Planner) drainBacklog() {
-	todo := p.backlog
-	p.backlog = nil
-	for i, op := range todo {
-		if p.phase != planning || (p.full() && !p.seal()) {
-			p.backlog = append(p.backlog, todo[i:]...)
-			return
-		}
-		p.plan(op)
-	}
-}
-
 // Expire answers the operations that arrived before the given time and still
 // wait: their outcome is unknown. They stay planned; a later Done gives no second reply.
 func (p *Planner) Expire(before int64) {
 	for _, e := range p.inflight {
-		p.expire(e.ops, before)
+		p.expire(slices.Values(e.ops), before)
 	}
-	p.expire(p.cur.ops, before)
-	p.expire(p.failed, before)
-	p.expire(p.backlog, before)
+	p.expire(slices.Values(p.cur.ops), before)
+	p.expire(slices.Values(p.failed), before)
+	p.expire(p.backlog.All(), before)
 }
 
-func (p *Planner) expire(ops []Op, before int64) {
-	for _, op := range ops {
+func (p *Planner) expire(ops iter.Seq[Op], before int64) {
+	for op := range ops {
 		if b := op.Base(); b.Arrived < before && !b.late {
 			b.late = true
 			op.Fail(false)
@@ -173,8 +164,7 @@ func (p *Planner) expire(ops []Op, before int64) {
 }
 
 func (p *Planner) fail(op Op, certain bool) {
-	p.held -= op.Base().Size
-	op.Base().Size = 0
+	p.release(op.Base())
 	if !op.Base().late {
 		op.Base().late = true
 		op.Fail(certain)
@@ -190,12 +180,12 @@ func (p *Planner) Stop() {
 			p.fail(op, certain)
 		}
 	}
-	for _, ops := range [][]Op{p.failed, p.cur.ops, p.backlog} {
+	for _, ops := range [][]Op{p.failed, p.cur.ops, p.takeBacklog()} {
 		for _, op := range ops {
 			p.fail(op, true)
 		}
 	}
-	p.inflight, p.failed, p.backlog = nil, nil, nil
+	p.inflight, p.failed = nil, nil
 	p.Fatal(record.ErrClosed)
 	p.cancelReads()
 }

@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"slices"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/fair"
 	"github.com/holdfast-mq/holdfast/replication/command"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -16,6 +17,7 @@ type Config struct {
 	// message above MaxBytes makes an envelope of its own.
 	MaxBytes, MaxMessages int
 	// Budget is the sum of Size of all operations that are not done. Default 64 MiB.
+	// AdmitOp may exceed it by a quarter.
 	Budget int
 	// Timeout is how long an operation may wait for its answer. Default 5 s, in nanoseconds.
 	Timeout int64
@@ -122,13 +124,15 @@ type Planner struct {
 	applied  uint64 // highest tick applied here
 	arrivals uint64
 	held     int
+	reserve  map[sender]bool // who has an operation that was admitted past the budget
+	overtime func() bool
 
 	cur      *envelope
 	b        *command.Builder
 	lastSize int
 	inflight []*envelope // oldest first; from ended ones on, nothing after is applied
 	failed   []Op
-	backlog  []Op
+	backlog  fair.Queue[record.StreamID, Op] // by OpBase.Lane
 	streams  map[record.StreamID]*Stream
 
 	tails     list.List // of *Stream with messages in their tail, the one used last at the back
@@ -147,6 +151,7 @@ func New(cfg Config, term Term, store Store, hear Listener, notify Notify) *Plan
 	p := &Planner{
 		cfg: cfg.withDefaults(), term: term, store: store, hear: hear, notify: notify,
 		streams: make(map[record.StreamID]*Stream), reading: make(map[*Stream]struct{}), stopped: make(chan struct{}),
+		reserve: make(map[sender]bool), overtime: func() bool { return false },
 	}
 	p.nextEpoch()
 	p.form()
@@ -178,24 +183,8 @@ func (p *Planner) Planning() bool { return p.phase == planning }
 
 // Idle says that nothing is forming, in flight or waiting.
 func (p *Planner) Idle() bool {
-	return p.phase == planning && len(p.inflight) == 0 && len(p.backlog) == 0 && p.b.Empty()
+	return p.phase == planning && len(p.inflight) == 0 && p.backlog.Len() == 0 && p.b.Empty()
 }
-
-// Admit counts size against the budget; false means overload: the request is
-// refused with "too many requests", never dropped.
-func (p *Planner) Admit(size int) bool {
-	if p.held+size > p.cfg.Budget {
-		return false
-	}
-	p.held += size
-	return true
-}
-
-// Release gives back what Admit counted for something that is not an operation.
-func (p *Planner) Release(size int) { p.held -= size }
-
-// Held is the sum of the sizes of admitted operations that are not done.
-func (p *Planner) Held() int { return p.held }
 
 // Fatal records that a read of the applied state failed: nothing more is
 // planned in this term.
@@ -210,18 +199,6 @@ func (p *Planner) form() {
 	p.tick++
 	p.cur = &envelope{tick: p.tick}
 	p.b = command.NewBuilder(max(p.lastSize, 512))
-}
-
-// Submit takes an operation that Admit has counted. It is planned now, or when
-// there is room, in arrival order.
-func (p *Planner) Submit(op Op) {
-	p.arrivals++
-	op.Base().n = p.arrivals
-	if p.phase != planning || len(p.backlog) > 0 || (p.full() && !p.seal()) {
-		p.backlog = append(p.backlog, op)
-		return
-	}
-	p.plan(op)
 }
 
 func (p *Planner) full() bool {
@@ -258,25 +235,8 @@ func (p *Planner) find(tick uint64) *envelope {
 }
 
 func (p *Planner) finish(op Op) {
-	p.held -= op.Base().Size
-	op.Base().Size = 0
+	p.release(op.Base())
 	op.Done(p)
-}
-
-// Flush proposes what has formed, as far as the window allows, and plans what
-// waited for room. The owner calls it when it has no event left to feed.
-func (p *Planner) Flush() {
-	p.inlineRows = 0
-	for p.phase == planning && p.seal() {
-		n := 0
-		for n < len(p.backlog) && p.phase == planning && !p.full() {
-			op := p.backlog[n]
-			p.backlog[n] = nil
-			n++
-			p.plan(op)
-		}
-		p.backlog = p.backlog[n:]
-	}
 }
 
 // seal proposes the forming envelope; false if the window is full or there is nothing in it.

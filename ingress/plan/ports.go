@@ -103,8 +103,13 @@ type OpBase struct {
 	Arrived int64
 	// Size counts against the admission budget, in bytes.
 	Size int
-	n    uint64
-	late bool
+	// Lane is the stream whose clients sent the operation, 0 for background work. Operations that have to wait are
+	// planned in order within a lane.
+	Lane record.StreamID
+
+	reserved *sender // see AdmitOp
+	n        uint64
+	late     bool
 }
 
 // Base implements Op for every operation that embeds OpBase.

@@ -77,7 +77,7 @@ func (e *Scheduler) pauseConsumer(st *Set, ac *api.Call) {
 		ac.Error(bad)
 		return
 	}
-	e.SubmitCall(&pauseOp{st: st, ac: ac, until: req.PauseUntil}, ac)
+	st.SubmitCall(&pauseOp{st: st, ac: ac, until: req.PauseUntil}, ac)
 }
 
 type pauseOp struct {

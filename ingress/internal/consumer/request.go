@@ -24,7 +24,7 @@ func (st *Set) Call(ac *api.Call) bool {
 			ac.Error(bad)
 			return true
 		}
-		e.SubmitCall(&deleteConsumerOp{st: st, ac: ac}, ac)
+		st.SubmitCall(&deleteConsumerOp{st: st, ac: ac}, ac)
 	case jsapi.VerbConsumerPause:
 		e.pauseConsumer(st, ac)
 	default:

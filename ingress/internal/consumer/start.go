@@ -13,14 +13,14 @@ func (o *createConsumerOp) submit() {
 	searches := cfg.DeliverPolicy == jsapi.DeliverLast || cfg.DeliverPolicy == jsapi.DeliverLastPerSubject ||
 		cfg.DeliverPolicy == jsapi.DeliverByStartTime
 	if old := st.consumers[cfg.Name]; !searches || old != nil && !old.gone {
-		st.e.SubmitCall(o, o.ac)
+		st.SubmitCall(o, o.ac)
 		return
 	}
 	var cur record.ConsumerState
 	from := start(cfg, st.Config())
 	o.ac.Read(st.Plan(), func(s *plan.Stream) { cur = deliver.Begin(positions{s}, from) }, func() {
 		o.found = &cur
-		st.e.SubmitCall(o, o.ac)
+		st.SubmitCall(o, o.ac)
 	})
 }
 

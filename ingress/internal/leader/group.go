@@ -6,7 +6,6 @@ import (
 	"github.com/nats-io/nuid"
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -28,7 +27,8 @@ type Group struct {
 	// Post runs a function on the engine's goroutine, after the events that wait now. Any goroutine may call it.
 	Post func(func())
 
-	due []Timer // scratch space of Tick
+	due        []Timer // scratch space of Tick
+	sliceBegan time.Time
 }
 
 // NewGroup returns a group whose term begins now. The caller sets Planner and Post.
@@ -48,23 +48,10 @@ func Event(kind string) jsapi.Event { return jsapi.NewEvent(kind, nuid.Next(), t
 // that is set makes nobody wait shorter or longer.
 func (g *Group) Arrived(at time.Time) int64 { return int64(at.Sub(g.Began)) }
 
-// Submit plans an operation of the engine's own.
+// Submit plans an operation of the engine's own. Unless its Lane is set, it shares one lane with all background work.
 func (g *Group) Submit(op plan.Op) {
 	op.Base().Arrived = g.Arrived(time.Now())
 	g.Planner.Submit(op)
-}
-
-// SubmitCall plans the operation of an API call. It counts in the group's budget
-// until it is done: what waits for a commit is bounded.
-func (g *Group) SubmitCall(op plan.Op, ac *api.Call) {
-	size := len(ac.Body) + EventOverhead
-	if !g.Planner.Admit(size) {
-		ac.Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
-		return
-	}
-	op.Base().Size = size
-	ac.Fence = nil // the answer rests on what is applied, and stays true
-	g.Submit(op)
 }
 
 // Yield plans an operation after the events that wait now, so that long work in
@@ -73,12 +60,24 @@ func (g *Group) Yield(op plan.Op) {
 	g.Post(func() { g.Submit(op) })
 }
 
+// slice is how long one phase of a turn may start new work.
+const slice = 2 * time.Millisecond
+
+// BeginSlice begins a phase of a turn.
+func (g *Group) BeginSlice() { g.sliceBegan = time.Now() }
+
+// Overtime reports whether the phase has used its time. What is left must wait for the next turn.
+func (g *Group) Overtime() bool { return time.Since(g.sliceBegan) >= slice }
+
+// maxDue bounds the timers that one turn runs.
+const maxDue = 64
+
 // Tick runs what fell due: each thing once, so that one that falls due again at
 // once lets others in between.
 func (g *Group) Tick() {
 	now := g.Term.Now()
 	due := g.due[:0]
-	for {
+	for len(due) < maxDue {
 		item, ok := g.Timers.Pop(now)
 		if !ok {
 			break

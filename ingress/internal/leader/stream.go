@@ -3,6 +3,7 @@ package leader
 import (
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -46,3 +47,25 @@ func (st *Stream) Changed(p *plan.Planner) uint64 {
 	st.ChangedAt = p.Tick()
 	return st.ChangedAt
 }
+
+// Submit plans an operation behind those that the stream's clients have sent.
+func (st *Stream) Submit(op plan.Op) {
+	op.Base().Lane = st.Row.ID
+	st.Group.Submit(op)
+}
+
+// SubmitCall plans the operation of an API call. It counts in the group's budget
+// until it is done: what waits for a commit is bounded.
+func (st *Stream) SubmitCall(op plan.Op, ac *api.Call) {
+	b := op.Base()
+	b.Lane, b.Size = st.Row.ID, len(ac.Body)+EventOverhead
+	if !st.Group.Planner.AdmitOp(b, apiClient) {
+		ac.Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
+		return
+	}
+	ac.Fence = nil // the answer rests on what is applied, and stays true
+	st.Submit(op)
+}
+
+// apiClient stands for the reply subject of every API call in Planner.AdmitOp.
+const apiClient = jsapi.DefaultPrefix
