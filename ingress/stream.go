@@ -77,7 +77,7 @@ func (st *stream) use(d *plan.StreamDescription) {
 	st.Created = d.Created
 	levels, _ := jsapi.StreamAckLevels(d.Config) // judged when the stream was created
 	st.Target = publish.Target{
-		ID: st.Row.ID, Config: d.Config, Levels: levels,
+		ID: st.Row.ID, Config: d.Config, Levels: levels, IDsExpired: d.IDsExpired,
 		Domain: st.e.srv.cfg.Domain, Floor: st.e.srv.cfg.MinAck, Full: st.e.srv.cfg.Full, Hear: st.consumers, Ages: st.tasks,
 		Rollup: st.rollup,
 		Quota:  st.e.srv.quota.Meter(&st.Row),

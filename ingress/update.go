@@ -143,7 +143,7 @@ type updateOp struct {
 }
 
 // Plan implements plan.Op.
-func (o *updateOp) Plan(*plan.Planner) uint64 {
+func (o *updateOp) Plan(p *plan.Planner) uint64 {
 	st := o.st
 	s := st.Plan()
 	o.err, o.rest = nil, nil
@@ -151,7 +151,10 @@ func (o *updateOp) Plan(*plan.Planner) uint64 {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
 	}
-	o.d = &plan.StreamDescription{Account: st.Row.Account, Config: o.cfg, Created: st.Created}
+	o.d = &plan.StreamDescription{Account: st.Row.Account, Config: o.cfg, Created: st.Created, IDsExpired: st.Target.IDsExpired}
+	if old := st.Config().Duplicates; o.cfg.Duplicates > old {
+		o.d.IDsExpired = max(o.d.IDsExpired, p.Now()-int64(old))
+	}
 	st.use(o.d)
 	s.Describe(o.d.Encode())
 	o.rest = st.tasks.ApplyLimits(s)
@@ -166,7 +169,7 @@ func (o *updateOp) Done(*plan.Planner) {
 		return
 	}
 	st.shown = o.d
-	st.tasks.WatchAge()
+	st.tasks.Updated()
 	if o.rest != nil {
 		o.rest()
 	}

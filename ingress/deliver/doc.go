@@ -77,7 +77,7 @@
 //
 // The ack floor is the position just before the lowest pending message, or of the last
 // delivery when there is none; under all it is the ack's own position. A message given
-// up was not acked: it holds the floor until an ack leaves nothing pending.
+// up was not acked: it holds the floor until it leaves the stream, or an ack leaves nothing pending.
 //
 // # Interest retention
 //

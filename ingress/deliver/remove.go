@@ -27,6 +27,7 @@ func (c *Consumer) Removed(out []Action, seq uint64, subject, reason string, now
 		return c.lose(out, i, reason, now)
 	case c.isExhausted(seq):
 		c.unexhaust(seq)
+		c.passRemoved()
 	case seq >= c.state.Next && c.cfg.matches(subject):
 		c.uncount(seq, subject)
 	}
@@ -104,8 +105,28 @@ func (c *Consumer) below(out []Action, first uint64, reason string, now int64) [
 		c.state.Redelivered = uint64(len(r.exhausted))
 		c.mark()
 		c.log.cut = first
+		n++
+	}
+	if n > 0 {
+		c.passRemoved()
 	}
 	return out
+}
+
+// passRemoved moves the ack floor when exhausted messages, which held it, have left the stream.
+func (c *Consumer) passRemoved() {
+	if c.rare.forgotten > 0 {
+		return // the lowest exhausted message is not known
+	}
+	cseq, seq := c.state.DeliveredConsumer, c.state.DeliveredStream
+	if c.t != nil && c.t.n > 0 {
+		s := c.t.at(c.t.lowest())
+		cseq, seq = s.cseq-1, s.seq-1
+	}
+	if left := c.rare.exhausted; len(left) > 0 && left[0] <= seq {
+		cseq, seq = 0, left[0]-1 // its consumer sequence is only in its row
+	}
+	c.raise(cseq, seq)
 }
 
 // Purged tells that messages have left the stream that nobody names one by one:
@@ -136,6 +157,7 @@ func (c *Consumer) Purged(now int64) {
 	for _, seq := range slices.Clone(c.rare.exhausted) {
 		if _, ok := c.src.Message(seq); !ok {
 			c.unexhaust(seq)
+			c.passRemoved()
 		}
 	}
 }

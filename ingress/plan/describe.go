@@ -14,6 +14,9 @@ type StreamDescription struct {
 	Account string              `json:"account"`
 	Config  *jsapi.StreamConfig `json:"config"`
 	Created time.Time           `json:"created"`
+	// IDsExpired is the time up to which message ids had left an earlier duplicate window, in nanoseconds. A longer
+	// window does not bring them back. Releases that do not know the field ignore it.
+	IDsExpired int64 `json:"ids_expired,omitempty"`
 }
 
 // Encode returns the stored form.

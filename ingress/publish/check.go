@@ -191,7 +191,7 @@ func (o *Op) duplicate(s *plan.Stream) bool {
 		return false
 	}
 	seq, at, ok := s.Dedup(DedupKey(o.h.MsgID))
-	if !ok || jsapi.After(at, window) <= s.NextTime() {
+	if !ok || at <= o.target.IDsExpired || jsapi.After(at, window) <= s.NextTime() {
 		return false
 	}
 	o.ack.Seq, o.ack.Duplicate = seq, true

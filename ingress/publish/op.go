@@ -29,6 +29,8 @@ type Target struct {
 	Config *jsapi.StreamConfig
 	Levels jsapi.AckLevels
 	Domain string
+	// IDsExpired is that of plan.StreamDescription.
+	IDsExpired int64
 	// Floor is the weakest level that the server accepts.
 	Floor jsapi.AckLevel
 	// Full says that there is no room for new messages. May be nil.

@@ -11,9 +11,9 @@ import (
 // minAgeDue bounds how often the due row of a stream is written anew.
 const minAgeDue = int64(time.Second)
 
-// WatchAge keeps the timer of max_age on the oldest message, and a due row behind
+// watchAge keeps the timer of max_age on the oldest message, and a due row behind
 // it so that the next leader comes back to a stream that nobody touches.
-func (t *Tasks) WatchAge() {
+func (t *Tasks) watchAge() {
 	age := int64(t.st.Config().MaxAge)
 	s := t.st.Plan()
 	if s == nil || age <= 0 {
@@ -37,7 +37,7 @@ func (t *Tasks) AgeRowDue(bucket int64) {
 	if t.ageDue == bucket {
 		t.ageDue = 0
 	}
-	t.WatchAge()
+	t.watchAge()
 }
 
 // nextAge is for when the due row of the planned messages is, 0 if they need none.
@@ -113,7 +113,7 @@ func (o *expireOp) Done(*plan.Planner) {
 		return
 	}
 	o.t.expiring = false
-	o.t.WatchAge()
+	o.t.watchAge()
 }
 
 // Fail implements plan.Op.

@@ -30,8 +30,16 @@ func (r *Runner) NewTasks(st *leader.Stream) *Tasks {
 
 // Watch sets the timers that the stream's messages and message ids need.
 func (t *Tasks) Watch(s *plan.Stream) {
-	t.WatchAge()
+	t.watchAge()
 	t.watchIDs(s)
+}
+
+// Updated sets the timers again after the stream's time limits may have changed.
+func (t *Tasks) Updated() {
+	t.watchAge()
+	if t.ids.active {
+		t.g.Timers.Set(&t.ids, t.g.Term.Now())
+	}
 }
 
 // Stop removes the timers of a stream that is gone.
