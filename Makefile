@@ -231,6 +231,12 @@ bench-failover: ## how long clients pause during transfers, restarts and kills, 
 	go build -o bin/bench-compare ./testenv/bench
 	bin/bench-compare failover $(ARGS)
 
+.PHONY: bench-noisy
+bench-noisy: ## how operations on a large stream delay another stream, beside JetStream (ARGS="--messages=300000")
+	@mkdir -p bin
+	go build -o bin/bench-compare ./testenv/bench
+	bin/bench-compare noisy $(ARGS)
+
 bench-smoke: ## that the comparison works: every system, measurements of milliseconds
 	BENCH_SMOKE=1 go test -count=1 -run 'Smoke|Leader' -timeout 10m ./testenv/bench
 

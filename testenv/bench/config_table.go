@@ -26,6 +26,22 @@ type failoverConfig struct {
 	Kills     uint   `default:"10" help:"Kills of the leader."`
 	Systems   []kind `default:"holdfast,default" enum:"holdfast,default,always" help:"Systems: holdfast, default (JetStream), always (JetStream with sync_interval always)."`
 
+	reportConfig
+}
+
+// noisyConfig is the command line of the noisy-neighbour benchmark.
+type noisyConfig struct {
+	Messages []int    `default:"300000,3000000" help:"Sizes of the large stream."`
+	Shapes   []layout `default:"few,each" enum:"few,each" help:"Subjects of the large stream: few, each (one per message)."`
+	Nodes    int      `default:"3" enum:"1,3" help:"Size of the systems."`
+	Only     string   `placeholder:"REGEXP" help:"Only the operations whose title matches."`
+	Systems  []kind   `default:"holdfast,default" enum:"holdfast,default,always" help:"Systems: holdfast, default (JetStream), always (JetStream with sync_interval always)."`
+
+	reportConfig
+}
+
+// reportConfig holds the flags that those two share.
+type reportConfig struct {
 	Update string `placeholder:"FILE" help:"Replace the report between the markers of this document."`
 	Root   string `default:"." type:"existingdir" help:"Directory of the module."`
 	Dir    string `placeholder:"DIR" help:"Where servers keep their files, for the time of the run (default: bin of the module)."`

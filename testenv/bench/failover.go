@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -41,36 +40,19 @@ func (c *failoverConfig) scenarios() []scenario {
 }
 
 // failover runs the failover benchmark and writes the report to out, progress to log.
-func failover(ctx context.Context, c *failoverConfig, out, log io.Writer) (err error) {
-	root, err := filepath.Abs(c.Root)
-	if err != nil {
-		return err
-	}
-	if c.Update != "" {
-		if err := failoverSection().update(c.Update, nil); err != nil {
-			return err
-		}
-	}
-	dir, err := workDir(c.Dir, root)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	h, err := describe(ctx, root, dir)
-	if err != nil {
-		return err
-	}
-	bin, err := build(ctx, root, dir)
-	if err != nil {
-		return err
-	}
-	began := time.Now()
+func failover(ctx context.Context, c *failoverConfig, out, log io.Writer) error {
+	return runReport(ctx, &c.reportConfig, failoverSection(), out, func(l *launcher, dir string) (string, error) {
+		return failoverTable(ctx, c, l, dir, log)
+	})
+}
+
+func failoverTable(ctx context.Context, c *failoverConfig, l *launcher, dir string, log io.Writer) (string, error) {
 	results := table{head: []string{
 		"Event", "System", "Count", "Publisher pause", "Worker pause", "Workers resume after publishers",
 	}}
 	var failed error
 	for i, k := range c.Systems {
-		s, err := (&launcher{bin: bin}).launch(ctx, k, failoverNodes, filepath.Join(dir, strconv.Itoa(i)))
+		s, err := l.launch(ctx, k, failoverNodes, filepath.Join(dir, strconv.Itoa(i)))
 		if err == nil {
 			if err = runScenarios(ctx, &trial{kind: k, system: s}, c.scenarios(), &results, log); err != nil {
 				err = fmt.Errorf("%s: %w\n%s", k.title(), err, s.logs())
@@ -83,12 +65,7 @@ func failover(ctx context.Context, c *failoverConfig, out, log io.Writer) (err e
 		return slices.IndexFunc(c.scenarios(), func(s scenario) bool { return s.title == row[0] })
 	}
 	slices.SortStableFunc(results.rows, func(a, b []string) int { return rank(a) - rank(b) })
-	text := fmt.Sprintf("Holdfast %s against nats-server %s, %s. %s. The run took %v.\n\n%s",
-		h.holdfast, h.natsServer, h.goVersion, h.machine, time.Since(began).Round(time.Second), results.String())
-	if _, err := io.WriteString(out, text); err != nil || failed != nil || c.Update == "" {
-		return errors.Join(failed, err)
-	}
-	return failoverSection().update(c.Update, []byte(text))
+	return results.String(), failed
 }
 
 // runScenarios adds a row to results for each scenario that it completes.

@@ -40,7 +40,10 @@ func TestDocumentHasFailoverMarkers(t *testing.T) {
 
 func TestSmokeFailover(t *testing.T) {
 	smoke(t)
-	c := &failoverConfig{Transfers: 1, Restarts: 1, Kills: 1, Systems: []kind{holdfast, streamDefault}, Root: "../..", Dir: t.TempDir()}
+	c := &failoverConfig{
+		Transfers: 1, Restarts: 1, Kills: 1, Systems: []kind{holdfast, streamDefault},
+		reportConfig: reportConfig{Root: "../..", Dir: t.TempDir()},
+	}
 	var out, log bytes.Buffer
 	if err := failover(t.Context(), c, &out, &log); err != nil {
 		t.Fatalf("%v\n%s", err, log.String())

@@ -14,15 +14,19 @@ func main() {
 	var cli struct {
 		Compare  Config         `cmd:"" default:"withargs" help:"Measure throughput and CPU (the default)."`
 		Failover failoverConfig `cmd:"" help:"Measure how long clients pause when a leader changes."`
+		Noisy    noisyConfig    `cmd:"" help:"Measure how operations on a large stream delay a publisher on another."`
 	}
 	parsed := kong.Parse(&cli, kong.Name("bench"), kong.UsageOnError(),
 		kong.Description("Compares Holdfast with JetStream on this machine."))
 	base := context.Background() //nolint:forbidigo // main has no caller
 	ctx, stop := signal.NotifyContext(base, os.Interrupt, syscall.SIGTERM)
 	var err error
-	if parsed.Command() == "failover" {
+	switch parsed.Command() {
+	case "failover":
 		err = failover(ctx, &cli.Failover, os.Stdout, os.Stderr)
-	} else {
+	case "noisy":
+		err = measureNoisy(ctx, &cli.Noisy, os.Stdout, os.Stderr)
+	default:
 		err = compare(ctx, &cli.Compare, os.Stdout, os.Stderr)
 	}
 	stop()

@@ -43,8 +43,9 @@ type system struct {
 	urls    string // of all nodes, comma-separated
 	pids    []int
 	members []member
-	logs    func() string // the ends of the logs, for errors
-	stop    func() error  // ends the processes and waits for them
+	logs    func() string                // the ends of the logs, for errors
+	metrics func(context.Context) string // of all nodes; nil for JetStream
+	stop    func() error                 // ends the processes and waits for them
 }
 
 // A member is one process of a system, which can be ended and started again on the same addresses and files.
@@ -151,6 +152,14 @@ func startHoldfast(ctx context.Context, cfg process.Config) (*system, error) {
 		var b strings.Builder
 		for _, n := range c.Nodes {
 			fmt.Fprintf(&b, "log of %s ends:\n%s\n", n.ID, n.Log(logTail))
+		}
+		return b.String()
+	}
+	s.metrics = func(ctx context.Context) string {
+		var b strings.Builder
+		for _, n := range c.Nodes {
+			text, _ := n.Get(ctx, "/metrics") // only the progress log shows them
+			b.Write(text)
 		}
 		return b.String()
 	}

@@ -1,0 +1,48 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+)
+
+// runReport builds the systems and calls measure with a directory for their files. It writes the result, under a
+// description of the machine, to out, and to the section of a document if nothing failed.
+func runReport(
+	ctx context.Context, c *reportConfig, to section, out io.Writer, measure func(*launcher, string) (string, error),
+) (err error) {
+	root, err := filepath.Abs(c.Root)
+	if err != nil {
+		return err
+	}
+	if c.Update != "" {
+		if err := to.update(c.Update, nil); err != nil {
+			return err
+		}
+	}
+	dir, err := workDir(c.Dir, root)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	h, err := describe(ctx, root, dir)
+	if err != nil {
+		return err
+	}
+	bin, err := build(ctx, root, dir)
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	results, failed := measure(&launcher{bin: bin}, dir)
+	text := fmt.Sprintf("Holdfast %s against nats-server %s, %s. %s. The run took %v.\n\n%s",
+		h.holdfast, h.natsServer, h.goVersion, h.machine, time.Since(began).Round(time.Second), results)
+	if _, err := io.WriteString(out, text); err != nil || failed != nil || c.Update == "" {
+		return errors.Join(failed, err)
+	}
+	return to.update(c.Update, []byte(text))
+}
