@@ -60,6 +60,7 @@ func TestStartAndCheckRejectTheSameSettingsAndWriteNothing(t *testing.T) {
 		{"--nats-config", "port: 4999\nhttp_port: 4999", `"http_port" is :4999`},
 		{"--nats-config", "websocket { port: 7222, no_tls: true }", "which --raft-listen uses too"},
 		{"--nats-config", "cluster { listen: 0.0.0.0:6333 }", `"cluster.listen" in`},
+		{"--nats-config", `listen: "a b:4222"`, "not an IP address or a host name"},
 		{"--admin-token-file", "", "no such file"},
 		{"--admin-token-file", "short", "holds 5 characters"},
 		{"--admin-token-file", "# the token\n0123456789abcdef\n", "holds 2 lines"},

@@ -18,9 +18,13 @@ import (
 
 const maxSettingsFile = 1 << 20
 
-// outerBlanks matches the blanks at either end of a line. YAML forbids tabs there, but in a file this flat they are
-// never ambiguous.
-var outerBlanks = regexp.MustCompile(`(?m)^[ \t-]+|[ \t]+\r?$`)
+// layoutBlanks matches the blanks at either end of a line and after a key. YAML rejects some tabs there, and the
+// non-breaking spaces of text copied from a web page, but in a file this flat they are never ambiguous.
+var layoutBlanks = regexp.MustCompile(`(?m)^[ \t\x{a0}-]+|:\x{a0}+|[ \t\x{a0}]+\r?$`)
+
+func toSpaces(blanks []byte) []byte {
+	return []byte(strings.NewReplacer("\t", "  ", "\u00a0", " ").Replace(string(blanks)))
+}
 
 // readSettings reads a configuration file: a mapping from the names of settings, which must be among known,
 // to a value or a list of values. It returns them as they would be given on the command line.
@@ -48,7 +52,7 @@ func decodeDocument(r io.Reader) (*yaml.Node, error) {
 	if len(text) > maxSettingsFile {
 		return nil, fmt.Errorf("larger than %d bytes; give a YAML file of settings", maxSettingsFile)
 	}
-	text = outerBlanks.ReplaceAllFunc(text, func(b []byte) []byte { return bytes.ReplaceAll(b, []byte("\t"), []byte("  ")) })
+	text = layoutBlanks.ReplaceAllFunc(text, toSpaces)
 	var root *yaml.Node
 	for dec := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		var doc yaml.Node

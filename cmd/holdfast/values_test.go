@@ -46,6 +46,7 @@ func TestFilesAreReadAsPeopleSaveThem(t *testing.T) {
 	const settings = "groups: 2\nbind: &host a\njoin:\n  - *host\n  -\n  - b\n---\n"
 	forms := savedForms(settings)
 	forms["tabs"] = strings.NewReplacer("  - ", "\t-\t", "  ", "\t", ": ", ":\t").Replace(settings)
+	forms["non-breaking spaces"] = strings.ReplaceAll(strings.ReplaceAll(settings, " ", "\u00a0"), "host\u00a0", "host ")
 	for form, text := range forms {
 		got, err := parsed(t, "-c", writeSettings(t, t.TempDir(), "holdfast.yaml", text))
 		if err != nil || got.Groups != 2 || !cmp.Equal(got.Join, []string{"a", "b"}) {

@@ -91,9 +91,12 @@ func (n *Node) checkNATSConfig(file *hub.FileSettings, log *zap.Logger) error {
 		{key: "websocket", value: file.Websocket},
 		{key: "gateway", value: file.Gateway},
 	} {
+		if l.value == "" {
+			continue
+		}
 		a, err := parseAddress(l.value)
 		if err != nil {
-			continue // the file has no such listener
+			return conflict(l.key, l.value, "and "+err.Error(), "give host:port")
 		}
 		for _, other := range slices.Concat(c.listeners(), n.fileListeners) {
 			if b, _ := parseAddress(other.value); a.clash(b) {
