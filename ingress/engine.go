@@ -218,6 +218,9 @@ func (e *engine) publish(ev *event, leading bool) { //nolint:revive // flag-para
 	op := publish.New(&st.Target, st.out(e), &record.Message{
 		Subject: m.Subject, Header: m.Header, Payload: m.Data,
 	}, m.Reply)
+	if op.HasUnknownHeader() {
+		e.noteUnknownHeader(st, m.Header)
+	}
 	op.Arrived, op.Lane = e.Arrived(ev.at), st.Row.ID
 	if !e.Planner.AdmitOp(op.Base(), m.Reply) {
 		e.srv.dropped.Add(1)

@@ -196,7 +196,9 @@ func (s *Server) createdBefore(ctx context.Context, ac *api.Call, row record.Str
 // answerCreate answers a STREAM.CREATE of a name that lives: the same configuration
 // is a success, another one is not.
 func (s *Server) answerCreate(ac *api.Call, v *api.View, row *record.StreamRow, now time.Time) {
-	cfg, bad := api.PrepareCreate(ac, s.accountEnv(row.Account, row.Group))
+	env := s.accountEnv(row.Account, row.Group)
+	env.StoredMetadata = v.Config.Metadata
+	cfg, bad := api.PrepareCreate(ac, env)
 	if bad == nil && !jsapi.StreamConfigEqual(cfg, v.Config) {
 		bad = jsapi.NewError(jsapi.CodeStreamNameExist)
 	}

@@ -5,6 +5,7 @@ import "sync/atomic"
 // counters are counted where the event happens.
 type counters struct {
 	publishes, answers, deliveries, acks, pulls atomic.Uint64
+	unknownHeaders                              atomic.Uint64
 }
 
 // Stats are counts since New, and what waits now. They are of this node only.
@@ -17,6 +18,8 @@ type Stats struct {
 	Requests, Errors uint64
 	// Refused because the queue of a group was full.
 	Refused uint64
+	// UnknownHeaders counts publishes with a Holdfast header that has no effect.
+	UnknownHeaders uint64
 	// Held API requests wait for a leader.
 	Held int
 	// QueuedBytes wait for the engines of the groups led here.
@@ -29,7 +32,7 @@ func (s *Server) Stats() Stats {
 	out := Stats{
 		Publishes: c.publishes.Load(), Answers: c.answers.Load(), Deliveries: c.deliveries.Load(),
 		Acks: c.acks.Load(), Pulls: c.pulls.Load(),
-		Refused: s.dropped.Load(),
+		Refused: s.dropped.Load(), UnknownHeaders: c.unknownHeaders.Load(),
 	}
 	for _, a := range s.accounts {
 		out.Requests += a.requests.total.Load()

@@ -32,6 +32,8 @@ type stream struct {
 	deleting []*call
 	held     int
 
+	warnedOfHeader bool // see noteUnknownHeader
+
 	loaded bool
 	// shown is the description that is applied.
 	shown     *plan.StreamDescription

@@ -161,6 +161,8 @@ func (c collector) collectIngress(e emitter) {
 	e.gauge("clients", "Connections of the hub, our own included.", float64(c.n.hub.NumClients()))
 	e.counter("publishes_total", "Publishes that came to a leader here.", float64(s.Publishes))
 	e.counter("publish_answers_total", "PubAcks and errors sent.", float64(s.Answers))
+	e.counter("publish_unknown_headers_total", "Publishes with a Holdfast- header that has no effect.",
+		float64(s.UnknownHeaders))
 	e.counter("deliveries_total", "Messages sent to consumers.", float64(s.Deliveries))
 	e.counter("acks_total", "Acknowledgements of consumers.", float64(s.Acks))
 	e.counter("pulls_total", "Pull requests of consumers.", float64(s.Pulls))

@@ -40,6 +40,9 @@ func PrepareUpdate(c *Call, old *jsapi.StreamConfig, env *jsapi.StreamEnv) (*jsa
 		return nil, e
 	}
 	env.Pedantic = req.Pedantic
+	if old != nil {
+		env.StoredMetadata = old.Metadata
+	}
 	cfg, e := jsapi.CheckStreamConfig(&req.StreamConfig, env)
 	if e != nil {
 		return nil, e

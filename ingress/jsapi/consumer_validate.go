@@ -16,6 +16,8 @@ type ConsumerEnv struct {
 	AccountMaxAckPending int
 	// MaxRequestBatch bounds max_batch; 0 is no bound.
 	MaxRequestBatch int
+	// StoredMetadata is the metadata that the consumer has now, if it exists.
+	StoredMetadata map[string]string
 	// Pedantic turns silent adjustments into errors.
 	Pedantic bool
 }
@@ -393,5 +395,5 @@ func (c *consumerCheck) priority() *Error {
 }
 
 func (c *consumerCheck) holdfast() *Error {
-	return checkConsumerMetadata(c.cfg.Metadata)
+	return checkConsumerMetadata(c.cfg.Metadata, c.env.StoredMetadata)
 }

@@ -10,7 +10,8 @@ import (
 
 // PublishHeaders are the headers of a publish that mean something to a stream. The byte slices
 // share the memory of the parsed block. A header that is absent or empty is an empty slice: to
-// JetStream these are the same. Of several headers with one key the first counts.
+// JetStream these are the same. Of several headers with one key the first counts. Holdfast-Ack
+// is the exception: its name is matched in any case, and the strongest level counts.
 type PublishHeaders struct {
 	MsgID               []byte
 	ExpectedStream      []byte
@@ -42,6 +43,8 @@ type PublishHeaders struct {
 	RequestInfo bool
 	// Status is set when the first line has a status, which is never stored.
 	Status bool
+	// UnknownHoldfast is set when a header has Holdfast's prefix but no effect.
+	UnknownHoldfast bool
 }
 
 // Parse reads a header block in one pass, forgetting what h held. It does not allocate. An empty
@@ -52,7 +55,10 @@ func (h *PublishHeaders) Parse(hdr []byte) {
 	h.Status = len(line) > versionLen && string(line[:versionLen]) == HeaderVersion[:versionLen]
 	for len(rest) > 0 {
 		line, rest = cutLine(rest)
-		if len(line) == 0 || line[0] != 'N' && line[0] != 'H' {
+		if len(line) == 0 || line[0] != 'N' {
+			if isHoldfastHeader(line) {
+				h.parseHoldfast(line)
+			}
 			continue
 		}
 		colon := bytes.IndexByte(line, ':')
@@ -77,8 +83,6 @@ func (h *PublishHeaders) field(key []byte) *[]byte {
 		return &h.Rollup
 	case HdrIncr:
 		return &h.Incr
-	case HdrHoldfastAck:
-		return &h.HoldfastAck
 	case HdrRequiredLevel:
 		return &h.RequiredLevel
 	case HdrStreamSource:

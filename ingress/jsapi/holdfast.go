@@ -1,6 +1,7 @@
 package jsapi
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -46,21 +47,36 @@ func (e *UnknownLevelError) Error() string {
 	return fmt.Sprintf("unknown ack level %q, accepted are %s", e.Value, knownLevels)
 }
 
-// ParseAckLevel parses the name of a level, in lower case as String writes it. Any other value,
-// the empty one included, is an *UnknownLevelError.
+// ParseAckLevel parses the name of a level, in any case. Any other value, the empty one included,
+// is an *UnknownLevelError.
 func ParseAckLevel[T string | []byte](s T) (AckLevel, error) {
-	switch string(s) {
-	case "quorum":
-		return LevelQuorum, nil
-	case "leader":
-		return LevelLeader, nil
-	case "none":
-		return LevelNone, nil
+	if level := lookupAckLevel(s); level != LevelUnset {
+		return level, nil
 	}
 	return LevelUnset, &UnknownLevelError{Value: string(s)}
 }
 
-// Stream metadata that Holdfast reads. Other keys that start with MetaHoldfast are refused.
+// lookupAckLevel returns the level that s names, or LevelUnset. It does not allocate.
+func lookupAckLevel[T string | []byte](s T) AckLevel {
+	var lower [len("quorum")]byte
+	if len(s) > len(lower) {
+		return LevelUnset
+	}
+	for i := range len(s) {
+		lower[i] = s[i] | 0x20 // only a letter becomes a letter
+	}
+	switch string(lower[:len(s)]) {
+	case "quorum":
+		return LevelQuorum
+	case "leader":
+		return LevelLeader
+	case "none":
+		return LevelNone
+	}
+	return LevelUnset
+}
+
+// Stream metadata that Holdfast reads, in any case. Other keys that start with MetaHoldfast are refused.
 const (
 	// MetaHoldfast starts every key of ours.
 	MetaHoldfast = "holdfast."
@@ -80,31 +96,66 @@ type AckLevels struct {
 	QuorumOnly bool
 }
 
-// StreamAckLevels reads a stream's levels. Unknown holdfast.* keys, unknown values, and settings
-// that no publish could satisfy are 10052, with what is accepted in the text.
-func StreamAckLevels(cfg *StreamConfig) (AckLevels, *Error) {
-	levels := AckLevels{
-		Default:    LevelQuorum,
-		Floor:      LevelNone,
-		QuorumOnly: cfg.AllowRollup || cfg.AllowMsgCounter,
+// StreamAckLevels reads the levels of a stored stream. Unknown holdfast.* keys, unknown values, and
+// settings that no publish could satisfy are 10052, with what is accepted in the text.
+func StreamAckLevels(cfg *StreamConfig) (AckLevels, *Error) { return ackLevels(cfg, cfg.Metadata) }
+
+func isHoldfastKey(key string) bool {
+	return len(key) >= len(MetaHoldfast) && strings.EqualFold(key[:len(MetaHoldfast)], MetaHoldfast)
+}
+
+// inherited reports whether stored has an entry that version 0.1.0 accepted unchecked, because it
+// knew the prefix only in lower case. Such an entry never makes a configuration invalid.
+func inherited(stored map[string]string, key, value string) bool {
+	old, ok := stored[key]
+	return ok && old == value && !strings.HasPrefix(key, MetaHoldfast)
+}
+
+// ackLevels reads the levels of cfg, which replaces a configuration with the metadata stored.
+// Inherited entries take effect unless they are invalid or contradict the others.
+func ackLevels(cfg *StreamConfig, stored map[string]string) (AckLevels, *Error) {
+	levels, err := readAckLevels(cfg, func(key, value string) bool {
+		known := strings.EqualFold(key, MetaAck) || strings.EqualFold(key, MetaMinAck)
+		return inherited(stored, key, value) && (!known || lookupAckLevel(value) == LevelUnset)
+	})
+	if err != nil {
+		return readAckLevels(cfg, func(key, value string) bool { return inherited(stored, key, value) })
 	}
+	return levels, nil
+}
+
+// lowerHoldfastMetadata rewrites the new holdfast.* entries of a valid configuration in lower case,
+// the only form that a leader of version 0.1.0 enforces.
+func lowerHoldfastMetadata(metadata, stored map[string]string) {
+	for _, key := range slices.Collect(maps.Keys(metadata)) {
+		if value := metadata[key]; isHoldfastKey(key) && !inherited(stored, key, value) {
+			delete(metadata, key)
+			metadata[strings.ToLower(key)] = strings.ToLower(value)
+		}
+	}
+}
+
+func readAckLevels(cfg *StreamConfig, skip func(key, value string) bool) (AckLevels, *Error) {
+	levels := AckLevels{QuorumOnly: cfg.AllowRollup || cfg.AllowMsgCounter}
+	fields := map[string]*AckLevel{MetaAck: &levels.Default, MetaMinAck: &levels.Floor}
 	for _, key := range slices.Sorted(maps.Keys(cfg.Metadata)) {
-		if !strings.HasPrefix(key, MetaHoldfast) {
+		if !isHoldfastKey(key) || skip(key, cfg.Metadata[key]) {
 			continue
 		}
-		var err error
-		switch key {
-		case MetaAck:
-			levels.Default, err = ParseAckLevel(cfg.Metadata[key])
-		case MetaMinAck:
-			levels.Floor, err = ParseAckLevel(cfg.Metadata[key])
-		default:
+		level, err := ParseAckLevel(cfg.Metadata[key])
+		switch field := fields[strings.ToLower(key)]; {
+		case field == nil:
 			err = fmt.Errorf("unknown key, known are %s, %s", MetaAck, MetaMinAck)
+		case err == nil && *field != LevelUnset && *field != level:
+			err = fmt.Errorf("the same key in another case says %q, keep one of them", *field)
+		default:
+			*field = level
 		}
 		if err != nil {
 			return AckLevels{}, ErrInvalidConfig(fmt.Sprintf("stream metadata %q: %v", key, err))
 		}
 	}
+	levels.Default, levels.Floor = cmp.Or(levels.Default, LevelQuorum), cmp.Or(levels.Floor, LevelNone)
 	if levels.Default < levels.Floor {
 		return AckLevels{}, ErrInvalidConfig(fmt.Sprintf("stream metadata: %s %q is weaker than %s %q",
 			MetaAck, levels.Default, MetaMinAck, levels.Floor))
@@ -144,9 +195,9 @@ func (l AckLevels) Resolve(asked []byte, floor AckLevel, needQuorum bool) (AckLe
 }
 
 // checkConsumerMetadata refuses holdfast.* keys on consumers, where none is known yet.
-func checkConsumerMetadata(metadata map[string]string) *Error {
+func checkConsumerMetadata(metadata, stored map[string]string) *Error {
 	for _, key := range slices.Sorted(maps.Keys(metadata)) {
-		if strings.HasPrefix(key, MetaHoldfast) {
+		if isHoldfastKey(key) && !inherited(stored, key, metadata[key]) {
 			return ErrInvalidConfig(fmt.Sprintf(
 				"consumer metadata %q: unknown key, consumers have no %s* keys", key, MetaHoldfast))
 		}

@@ -21,7 +21,7 @@ func TestAckLevel(t *testing.T) {
 			t.Errorf("%s: %v %v", l, got, err)
 		}
 	}
-	for _, s := range []string{"", "Quorum", "quorum ", "all", "unset"} {
+	for _, s := range []string{"", "quorum ", "all", "unset"} {
 		got, err := ParseAckLevel(s)
 		unknown, ok := errors.AsType[*UnknownLevelError](err)
 		if got != LevelUnset || !ok || unknown.Value != s {

@@ -12,7 +12,9 @@ import (
 // what is to be stored. Limits against the consumers are CheckConsumerLimits' part, the overlap
 // with other streams is SubjectListsOverlap's.
 func CheckStreamUpdate(old, cfg *StreamConfig, env *StreamEnv) (*StreamConfig, *Error) {
-	n, err := CheckStreamConfig(cfg, env)
+	replacing := *env
+	replacing.StoredMetadata = old.Metadata
+	n, err := CheckStreamConfig(cfg, &replacing)
 	if err != nil {
 		return nil, err
 	}

@@ -23,6 +23,8 @@ type StreamEnv struct {
 	Lookup func(name string) *StreamConfig
 	// CheckSubject, if set, rejects a subject that the server cannot subscribe to.
 	CheckSubject func(subject string) error
+	// StoredMetadata is the metadata that the stream has now, if it exists.
+	StoredMetadata map[string]string
 	// Pedantic turns silent adjustments into errors.
 	Pedantic bool
 }
@@ -385,6 +387,9 @@ func (c *streamCheck) voters() *Error {
 }
 
 func (c *streamCheck) holdfast() *Error {
-	_, err := StreamAckLevels(c.cfg)
-	return err
+	if _, err := ackLevels(c.cfg, c.env.StoredMetadata); err != nil {
+		return err
+	}
+	lowerHoldfastMetadata(c.cfg.Metadata, c.env.StoredMetadata)
+	return nil
 }

@@ -87,6 +87,10 @@ func (o *createConsumerOp) Plan(p *plan.Planner) uint64 {
 	}
 	env := st.Group.Quota.Limits().ConsumerEnv(st.Row.Account, st.Config())
 	env.Pedantic = o.req.Pedantic
+	old := st.consumers[o.req.Config.Name]
+	if old != nil && !old.gone {
+		env.StoredMetadata = old.cfg.Metadata
+	}
 	cfg, bad := jsapi.CheckConsumerConfig(&o.req.Config, env)
 	if bad == nil {
 		bad = unsupportedConsumer(cfg)
@@ -95,7 +99,6 @@ func (o *createConsumerOp) Plan(p *plan.Planner) uint64 {
 		o.err = bad
 		return st.DependsOn()
 	}
-	old := st.consumers[cfg.Name]
 	if old != nil && !old.gone {
 		return o.update(p, old, cfg)
 	}

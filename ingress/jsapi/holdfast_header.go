@@ -1,0 +1,56 @@
+package jsapi
+
+import (
+	"bytes"
+	"strings"
+)
+
+// isHoldfastHeader reports whether a header line or name begins with "Holdfast-" in any case, or with "Holdfast_" or
+// "Holdfast.", which are slips for it.
+func isHoldfastHeader(line []byte) bool {
+	const n = len("holdfast")
+	return len(line) > n && (line[n] == '-' || line[n] == '_' || line[n] == '.') &&
+		bytes.EqualFold(line[:n], []byte("holdfast"))
+}
+
+// parseHoldfast reads a line for which isHoldfastHeader holds. Of several ack levels the strongest counts, because a
+// client's map of headers decides the order of two spellings. An invalid level outranks all and is rejected later.
+func (h *PublishHeaders) parseHoldfast(line []byte) {
+	name, value, ok := bytes.Cut(line, []byte(":"))
+	if !ok {
+		return
+	}
+	if !bytes.EqualFold(name, []byte(HdrHoldfastAck)) {
+		h.UnknownHoldfast = true
+		return
+	}
+	value = trimSpaces(value)
+	if len(h.HoldfastAck) == 0 || len(value) > 0 && rankAck(value) > rankAck(h.HoldfastAck) {
+		h.HoldfastAck = value[:len(value):len(value)]
+	}
+}
+
+func rankAck(value []byte) AckLevel {
+	if level := lookupAckLevel(value); level != LevelUnset {
+		return level
+	}
+	return LevelQuorum + 1
+}
+
+// UnknownHoldfastHeader returns the name of the first header in hdr that has Holdfast's prefix but no effect, and a
+// hint for its sender. Both are empty if there is none.
+func UnknownHoldfastHeader(hdr []byte) (name, hint string) {
+	for line, rest := cutLine(hdr); len(rest) > 0; {
+		line, rest = cutLine(rest)
+		key, _, ok := bytes.Cut(line, []byte(":"))
+		if !ok || !isHoldfastHeader(key) || bytes.EqualFold(key, []byte(HdrHoldfastAck)) {
+			continue
+		}
+		switch strings.ToLower(string(key[len("holdfast-"):])) {
+		case "delay", "deliver-at", "priority", "key", "unique", "tenant":
+			return string(key), "it is reserved for streams with holdfast.jobs, which this version does not support"
+		}
+		return string(key), "the header that selects an ack level is " + HdrHoldfastAck
+	}
+	return "", ""
+}
