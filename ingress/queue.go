@@ -17,6 +17,7 @@ type queue struct {
 		events []event
 		bytes  int
 		closed bool
+		spare  publishReserve
 	}
 }
 
@@ -45,7 +46,7 @@ func (q *queue) offer(ev event, size int) offered {
 	switch {
 	case q.mu.closed:
 		return closed
-	case q.mu.bytes+size > limit:
+	case q.mu.bytes+size > limit && (ev.kind != evPublish || !q.mu.spare.admit(&ev, size, limit)):
 		return full
 	}
 	q.mu.events = append(q.mu.events, ev)
@@ -85,7 +86,7 @@ func (q *queue) take(buf []event) []event {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	evs := q.mu.events
-	q.mu.events, q.mu.bytes = buf[:0], 0
+	q.mu.events, q.mu.bytes, q.mu.spare = buf[:0], 0, publishReserve{}
 	return evs
 }
 

@@ -41,7 +41,7 @@ func (p *Planner) AdmitOp(op *OpBase, reply string) bool {
 	}
 	if p.backlog.Bytes(op.Lane) > free {
 		from := sender{op.Lane, reply[:max(strings.LastIndexByte(reply, '.'), 0)]}
-		if p.reserve[from] {
+		if p.reserve[from] || free < 3*op.Size { // large messages leave room for small ones
 			return false
 		}
 		p.reserve[from], op.reserved = true, new(from)
