@@ -50,7 +50,7 @@ func containerMemory() int64 {
 	return int64(limit)
 }
 
-// availableMemory returns the lower of the container's limit and the machine's memory, in bytes.
+// availableMemory returns the lowest of the container's limit, the machine's memory and GOMEMLIMIT, in bytes.
 func availableMemory() int64 {
 	memory := int64(math.MaxInt64)
 	if total, err := memlimit.FromSystem(); err == nil {
@@ -59,7 +59,7 @@ func availableMemory() int64 {
 	if limit := containerMemory(); limit > 0 {
 		memory = min(memory, limit)
 	}
-	return memory
+	return min(memory, goMemoryLimit())
 }
 
 // openCaches creates the caches that all groups share and returns the configuration of their stores.
