@@ -2,17 +2,10 @@ package differential
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
-	"net/url"
-	"path/filepath"
 	"time"
-
-	"github.com/nats-io/nats-server/v2/server"
-
-	"github.com/holdfast-mq/holdfast/cmd/node"
-	"github.com/holdfast-mq/holdfast/testenv"
 )
 
 // errSkipped says that an operation has nothing to refer to, as after shrinking.
@@ -23,8 +16,8 @@ const startTimeout = time.Minute
 
 // Pair is a JetStream server and a Holdfast node, in this process, with a client connection to each.
 type Pair struct {
-	srv *server.Server
-	own *testenv.Node
+	servers servers
+	profile profile
 
 	want, got *client
 	scripts   int // run so far
@@ -32,7 +25,15 @@ type Pair struct {
 
 // Start starts both in folders of dir. Stop must be called.
 func Start(ctx context.Context, dir string) (*Pair, error) {
-	p := &Pair{}
+	return startProfile(ctx, dir, PlainProfile)
+}
+
+func startProfile(ctx context.Context, dir, name string) (*Pair, error) {
+	profile, err := findProfile(name)
+	if err != nil {
+		return nil, err
+	}
+	p := &Pair{profile: profile}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if err := p.start(ctx, dir); err != nil {
@@ -42,43 +43,25 @@ func Start(ctx context.Context, dir string) (*Pair, error) {
 }
 
 func (p *Pair) start(ctx context.Context, dir string) error {
-	srv, err := server.NewServer(&server.Options{
-		DontListen: true, JetStream: true, StoreDir: filepath.Join(dir, "jetstream"), NoLog: true, NoSigs: true,
-		JetStreamMaxMemory: 1 << 28, JetStreamMaxStore: 1 << 30,
-	})
+	err := p.servers.start(ctx, dir, p.profile.config)
 	if err != nil {
 		return err
 	}
-	p.srv = srv
-	srv.Start()
-	if !srv.ReadyForConnections(startTimeout) {
-		return errors.New("the JetStream server does not get ready")
-	}
-	p.want, err = newClient(ctx, "jetstream", func(context.Context) (net.Conn, error) { return srv.InProcessConn() })
-	if err != nil {
+	want, got := p.servers.addresses()
+	if p.want, err = newClient(ctx, "jetstream", &p.profile, p.dialer(want)); err != nil {
 		return err
 	}
-	p.own, err = testenv.NewNode(node.Config{NodeID: "n1", DataDir: filepath.Join(dir, "holdfast")}, &testenv.Ports{})
-	if err != nil {
-		return err
-	}
-	if err := p.own.Start(ctx); err != nil {
-		return err
-	}
-	if err := p.own.WaitReady(ctx); err != nil {
-		return err
-	}
-	p.got, err = newClient(ctx, "holdfast", p.dialOwn)
+	p.got, err = newClient(ctx, "holdfast", &p.profile, p.dialer(got))
 	return err
 }
 
-func (p *Pair) dialOwn(ctx context.Context) (net.Conn, error) {
-	u, err := url.Parse(p.own.URL())
-	if err != nil {
-		return nil, fmt.Errorf("URL of the node: %w", err)
+func (p *Pair) dialer(addr string) dialer {
+	return func(ctx context.Context) (net.Conn, error) {
+		if p.profile.tls {
+			return (&tls.Dialer{Config: p.servers.tls}).DialContext(ctx, "tcp", addr)
+		}
+		return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 	}
-	var d net.Dialer
-	return d.DialContext(ctx, "tcp", u.Host)
 }
 
 // Stop stops both.
@@ -88,13 +71,5 @@ func (p *Pair) Stop(ctx context.Context) error {
 			c.c.Close()
 		}
 	}
-	var err error
-	if p.own != nil {
-		err = p.own.Kill(ctx)
-	}
-	if p.srv != nil {
-		p.srv.Shutdown()
-		p.srv.WaitForShutdown()
-	}
-	return err
+	return p.servers.stop(ctx)
 }

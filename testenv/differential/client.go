@@ -26,8 +26,9 @@ type message struct {
 // client is a connection to one backend and everything that arrived on it, by box: one box for each inbox and
 // one for each advisory subject. ingress/conn is used because nats.go sorts header blocks and folds their lines.
 type client struct {
-	name string
-	c    *conn.Conn
+	name    string
+	profile *profile
+	c       *conn.Conn
 
 	mu struct {
 		sync.Mutex
@@ -46,12 +47,16 @@ type client struct {
 // dialer opens connections to one server.
 type dialer func(ctx context.Context) (net.Conn, error)
 
-func newClient(ctx context.Context, name string, dial dialer) (*client, error) {
-	c, err := conn.Open(ctx, conn.Config{Dial: dial, Name: "differential", Logger: zap.NewNop()})
+func newClient(ctx context.Context, name string, p *profile, dial dialer) (*client, error) {
+	cfg := conn.Config{Dial: dial, Name: "differential", Logger: zap.NewNop()}
+	if p.user != "" {
+		cfg.User, cfg.Password = p.user, password
+	}
+	c, err := conn.Open(ctx, cfg)
 	if err != nil {
 		return nil, fmt.Errorf("connecting to %s: %w", name, err)
 	}
-	cl := &client{name: name, c: c}
+	cl := &client{name: name, profile: p, c: c}
 	cl.mu.changed = make(chan struct{})
 	return cl, nil
 }
@@ -231,7 +236,7 @@ func (c *client) send(op *Op, box string, now time.Time) error {
 		box = "one." + box
 		reply = c.prefix + box
 	}
-	return c.c.Publish(subject, reply, []byte(c.expand(op.Header, now)), []byte(c.expand(op.Body, now)))
+	return c.c.Publish(c.profile.subject(subject), reply, []byte(c.expand(op.Header, now)), []byte(c.expand(op.Body, now)))
 }
 
 // boxOf is the box that send uses.
@@ -248,7 +253,7 @@ func (c *client) request(ctx context.Context, subject, header, body string) ([]b
 	id := strconv.Itoa(len(c.mu.boxes)) + "r" + strconv.FormatInt(time.Now().UnixNano(), 36)
 	c.mu.Unlock()
 	box := "one." + id
-	if err := c.c.Publish(subject, c.prefix+box, []byte(header), []byte(body)); err != nil {
+	if err := c.c.Publish(c.profile.subject(subject), c.prefix+box, []byte(header), []byte(body)); err != nil {
 		return nil, err
 	}
 	for {

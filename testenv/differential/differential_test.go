@@ -139,7 +139,7 @@ func TestScriptLines(t *testing.T) {
 func TestGeneratorIsDeterministic(t *testing.T) {
 	t.Parallel()
 	run := func() Script {
-		next := generate(7, 100)
+		next := new(profile).generate(7, 100)
 		var s Script
 		for {
 			op, ok := next(newWorld())

@@ -13,7 +13,9 @@
 //
 //	op.go           what an operation is
 //	gen_*.go        the generator
-//	backend.go      the two servers
+//	profile.go      the configuration files that scripts run under
+//	servers.go      the two servers, started from one file
+//	backend.go      the servers with a client each
 //	client.go       one connection and what arrived on it
 //	run.go          a script on both
 //	normal.go       what is not compared: times, ids, generated names
@@ -21,6 +23,12 @@
 //	explained*.go   differences that are meant, each with its reason
 //	apart.go        meant differences that stay: the stream is deleted on both sides
 //	shrink.go       the shortest script with the same difference
+//
+// # Configuration files
+//
+// Both servers read the same nats-server file. A profile is such a file with a way to connect: through a domain,
+// through imports, with a client certificate and mappings, under quotas, or with large payloads. config_test.go has
+// fixed scenarios for what a script cannot reach: denied requests, several users and reloads.
 //
 // # Timing
 //

@@ -17,15 +17,17 @@ var (
 	consumerCluster = regexp.MustCompile(`^consumers\[\d+\]\.cluster$`)
 	listedConsumer  = regexp.MustCompile(`^consumers\[(\d+)\]\.`)
 	listedStream    = regexp.MustCompile(`^streams\[(\d+)\]\.`)
+	overQuota       = regexp.MustCompile(`"err_code":1002[67]`) // too many consumers or streams
 	numReplicas     = regexp.MustCompile(`"num_replicas":([2-9]|\d\d)`)
 )
 
 // An explanation is a difference that is meant.
 type explanation struct {
-	name   string
-	reason string
-	match  matcher
-	apart  bool // the sides differ for good: see part
+	name       string
+	reason     string
+	match      matcher
+	apart      bool // the sides differ for good: see part
+	configured bool // the plain profile does not see it
 }
 
 // A matcher reports whether a difference, which op made, is what an explanation is about.
@@ -97,6 +99,19 @@ func refused(_ *runner, d *Diff, op *Op) bool {
 		}
 	}
 	return false
+}
+
+// overQuotaAndInvalid matches the two errors of a request that both sides reject.
+func overQuotaAndInvalid(_ *runner, d *Diff, _ *Op) bool {
+	return d.Path == "error" && overQuota.MatchString(d.Want) && strings.HasPrefix(d.Got, `{"code":`) &&
+		!overQuota.MatchString(d.Got)
+}
+
+// importedSubject matches the subject in "no responders" to a pull that came through an import.
+func importedSubject(_ *runner, d *Diff, _ *Op) bool {
+	const status = `"NATS/1.0 503\r\nNats-Subject: `
+	rest, ok := strings.CutPrefix(d.Want, status+importPrefix)
+	return ok && d.Got == status+apiPrefix+rest
 }
 
 // tooManyReplicas matches the errors of a request for more than one replica.

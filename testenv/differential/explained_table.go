@@ -173,4 +173,16 @@ var explanations = []explanation{
 		reason: "JetStream is silent about API subjects it does not know; ours are not subscribed, so the answer is 503",
 		match:  unknownSubject,
 	},
+	{
+		name:       "over quota and invalid",
+		reason:     "JetStream counts streams and consumers before it validates the request, Holdfast afterwards",
+		match:      overQuotaAndInvalid,
+		configured: true,
+	},
+	{
+		name:       "subject of no responders",
+		reason:     "Holdfast sends this status itself, and does not see the subject that the importing account used",
+		match:      importedSubject,
+		configured: true,
+	},
 }

@@ -48,6 +48,11 @@ func TestExplained(t *testing.T) {
 		{Diff{Path: "error", Want: "no error: {}", Got: refusal("this call")}, Op{Subject: api("STREAM.PURGE", "F")}, ""},
 		{Diff{Path: "error", Want: `{"code":1}`, Got: refusal("mirror")}, Op{Body: `{"mirror":{"name":"X"}}`}, ""},
 
+		{Diff{Path: "error", Want: `{"err_code":10027}`, Got: `{"code":500}`}, Op{}, "over quota and invalid"},
+		{Diff{Path: "error", Want: `{"err_code":10027}`, Got: "no error: {}"}, Op{}, ""},
+		{Diff{Path: "header", Want: none(importPrefix + "X")[9:], Got: none("$JS.API.X")[9:]}, Op{}, "subject of no responders"},
+		{Diff{Path: "header", Want: none(importPrefix + "X")[9:], Got: none("$JS.API.Y")[9:]}, Op{}, ""},
+
 		{Diff{Path: "error", Want: "type server.JSApiStreamNamesRequest.x", Got: "type jsapi.StreamNamesRequest.x"}, Op{}, "names of types"},
 		{Diff{Path: "error", Want: "type server.JSApiStreamNamesRequest.x", Got: "type jsapi.StreamNamesRequest.y"}, Op{}, ""},
 		{Diff{Path: "error", Want: "x of type []*server.StreamSource", Got: "x of type []*jsapi.StreamSource"}, Op{}, "names of types"},

@@ -17,11 +17,13 @@ type generator struct {
 	w     *world
 	queue Script // the rest of what belongs together
 	steps int    // left
+
+	profile *profile
 }
 
 // Generate returns the script of a seed as a source: so many steps, each chosen when the one before is over.
-func generate(seed uint64, steps int) source {
-	g := &generator{Rand: rand.New(rand.NewPCG(seed, 1)), steps: steps}
+func (p *profile) generate(seed uint64, steps int) source {
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, 1)), steps: steps, profile: p}
 	return g.next
 }
 

@@ -17,7 +17,7 @@ func (g *generator) publish() Script {
 	}
 	switch {
 	case g.chance(45):
-	case g.chance(12):
+	case g.chance(12) && !g.profile.imports: // an import rewrites the block, and garbles a malformed one
 		op.Header = g.oddHeader()
 	default:
 		op.Header = block(g.headers(op.Subject)...)
@@ -29,6 +29,9 @@ func (g *generator) publish() Script {
 }
 
 func (g *generator) payload() string {
+	if g.profile.large && g.chance(60) { // the largest leaves room for every header block, and exceeds max_payload in base64
+		return strings.Repeat("L", pick(g, 70_000, 300_000, 950_000)+g.IntN(1000))
+	}
 	return pick(g, "", "x", "hello", "{}", `{"a":1}`, strings.Repeat("p", 10+g.IntN(60)), "\x00\xff",
 		strconv.Itoa(g.IntN(100)),
 		strings.Repeat("q", 200))

@@ -1,6 +1,7 @@
 package differential
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,8 @@ type Suite struct {
 	ShrinkFor time.Duration
 	// Verbose tells every step.
 	Verbose bool
+	// Profile is one of Profiles. Default PlainProfile.
+	Profile string
 }
 
 // DefaultSteps is the number of operations of a script, and FullRun the number of seeds from which on every entry
@@ -48,8 +51,8 @@ func (s *Suite) Run(ctx context.Context) (failures int, err error) {
 	err = s.with(ctx, func(p *Pair) error {
 		seen := make(map[string]int)
 		steps := 0
-		seeds := s.Seeds
-		if len(seeds) >= FullRun {
+		seeds, full := s.Seeds, len(s.Seeds) >= FullRun && p.profile.name == PlainProfile
+		if full {
 			seeds = append([]uint64{meantSeed}, seeds...)
 		}
 		for _, seed := range seeds {
@@ -69,7 +72,7 @@ func (s *Suite) Run(ctx context.Context) (failures int, err error) {
 		for _, name := range slices.Sorted(maps.Keys(seen)) {
 			out.printf("  explained %d times: %s\n", seen[name], name)
 		}
-		if len(s.Seeds) >= FullRun {
+		if full {
 			failures += unseen(seen, out)
 		}
 		return nil
@@ -105,7 +108,7 @@ func (s *Suite) Replay(ctx context.Context, path string) (failures int, err erro
 
 // with runs f on a pair of servers, which it starts and stops.
 func (s *Suite) with(ctx context.Context, f func(*Pair) error) error {
-	p, err := Start(ctx, s.Dir)
+	p, err := startProfile(ctx, s.Dir, cmp.Or(s.Profile, PlainProfile))
 	if err != nil {
 		return err
 	}
@@ -124,7 +127,7 @@ func (s *Suite) options(out *teller) Options {
 // seed runs the script of one seed and tells how it went.
 func (s *Suite) seed(ctx context.Context, p *Pair, seed uint64, out *teller) (*Result, error) {
 	begin := time.Now()
-	script := generate(seed, s.Steps)
+	script := p.profile.generate(seed, s.Steps)
 	if seed == meantSeed {
 		script = meant().source()
 	}
@@ -143,7 +146,7 @@ func (s *Suite) seed(ctx context.Context, p *Pair, seed uint64, out *teller) (*R
 func unseen(seen map[string]int, out *teller) int {
 	n := 0
 	for _, e := range explanations {
-		if seen[e.name] == 0 {
+		if seen[e.name] == 0 && !e.configured {
 			out.printf("never seen, remove it from explained_table.go: %s\n", e.name)
 			n++
 		}
@@ -168,7 +171,7 @@ func (s *Suite) report(ctx context.Context, p *Pair, seed uint64, res *Result, o
 		return err
 	}
 	path := filepath.Join(s.Dir, fmt.Sprintf("seed-%d.jsonl", seed))
-	out.printf(" script: %s (run it with -replay)\n", path)
+	out.printf(" script: %s (run it with -profile %s -replay)\n", path, p.profile.name)
 	return os.WriteFile(path, lines, 0o600)
 }
 

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/testenv/differential"
@@ -28,6 +30,7 @@ func run() int {
 	shrink := flag.Duration("shrink", 30*time.Second, "how long to shrink a difference")
 	replay := flag.String("replay", "", "run the script of this `file` instead")
 	dir := flag.String("dir", "", "folder for data and scripts (default: a temporary one)")
+	profile := flag.String("profile", "", "run only under this configuration: "+strings.Join(differential.Profiles(), ", "))
 	verbose := flag.Bool("v", false, "tell every step")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -43,13 +46,18 @@ func run() int {
 		}
 		*dir = d
 	}
-	s := &differential.Suite{Steps: *steps, Dir: *dir, Out: os.Stdout, ShrinkFor: *shrink, Verbose: *verbose}
+	s := &differential.Suite{
+		Steps: *steps, Dir: *dir, Out: os.Stdout, ShrinkFor: *shrink, Verbose: *verbose, Profile: *profile,
+	}
 	for i := range *seeds {
 		s.Seeds = append(s.Seeds, *first+i)
 	}
 	do := s.Run
-	if *replay != "" {
+	switch {
+	case *replay != "":
 		do = func(ctx context.Context) (int, error) { return s.Replay(ctx, *replay) }
+	case *profile == "":
+		do = func(ctx context.Context) (int, error) { return runAll(ctx, s) }
 	}
 	failures, err := do(ctx)
 	if err != nil {
@@ -64,6 +72,35 @@ func run() int {
 		}
 	}
 	return exitSame
+}
+
+// The profiles other than the plain one get a share of the seeds, and short scripts unless the run is a full one.
+const (
+	seedsPerProfileSeed = 10
+	shortSteps          = 40
+)
+
+// runAll runs the suite under every profile.
+func runAll(ctx context.Context, all *differential.Suite) (int, error) {
+	total := 0
+	for _, name := range differential.Profiles() {
+		s := *all
+		s.Profile, s.Dir = name, filepath.Join(all.Dir, name)
+		if name != differential.PlainProfile {
+			s.Seeds = all.Seeds[:max(1, len(all.Seeds)/seedsPerProfileSeed)]
+			if len(all.Seeds) < differential.FullRun {
+				s.Steps = min(s.Steps, shortSteps)
+			}
+		}
+		if _, err := fmt.Fprintf(s.Out, "profile %s\n", name); err != nil {
+			return total, err
+		}
+		failures, err := s.Run(ctx)
+		if total += failures; err != nil {
+			return total, fmt.Errorf("profile %s: %w", name, err)
+		}
+	}
+	return total, nil
 }
 
 func failed(err error) int {
