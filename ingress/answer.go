@@ -27,6 +27,8 @@ func (e *engine) api(c *call) {
 	}
 	st := e.live(c)
 	switch {
+	case st != nil && e.await(st, &event{kind: evAPI, call: c}):
+		return
 	case st != nil:
 	case e.Planner.Err() != nil: // it can not be read here; the next leader can
 		e.srv.hold(c)
@@ -82,12 +84,12 @@ func (e *engine) purge(st *stream, c *call, ac *api.Call) {
 	}
 }
 
-// live returns the stream that a call names, nil if it does not live. The directory
+// live returns the stream that a call names, loaded or loading, nil if it does not live. The directory
 // may know it before this engine has looked.
 func (e *engine) live(c *call) *stream {
 	for range 2 {
 		st := e.byName[directory.Key{Account: c.acct.Name, Name: c.req.Stream}]
-		if st != nil && !st.Gone && st.Row.Phase == record.StreamLive && e.load(st) {
+		if st != nil && !st.Gone && st.Row.Phase == record.StreamLive && (e.load(st) || st.loading != nil) {
 			return st
 		}
 		e.syncDirectory()

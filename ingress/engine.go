@@ -41,6 +41,15 @@ type event struct {
 	call   *call
 	fn     func(*engine)
 	result plan.Result
+	noted  bool // a pull that engine.received has seen
+}
+
+// size is what a client's request counts in a queue.
+func (ev *event) size() int {
+	if ev.kind == evAPI {
+		return ev.call.msg.size()
+	}
+	return ev.msg.size()
 }
 
 // engine is one leadership term of one group on this node, or a part of it: see Server.Lead. All fields but the
@@ -72,6 +81,7 @@ type engine struct {
 	consumers *consumer.Scheduler
 	runner    *maintenance.Runner
 	reads     fair.Queue[directory.Key, *call] // see request
+	loader    loader
 	streams   map[record.StreamID]*stream
 	byName    map[directory.Key]*stream
 }
@@ -110,6 +120,7 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 			})
 		},
 	})
+	e.loader.all = make(map[*stream]struct{})
 	e.Planner.SetTimeLimit(e.Overtime)
 	return e
 }
@@ -157,6 +168,7 @@ func (e *engine) turn(evs []event) {
 	e.BeginSlice()
 	e.handle(evs)
 	e.expire(began)
+	e.continueLoads()
 	e.answerReads()
 	if e.handoff == nil {
 		e.BeginSlice()
@@ -177,7 +189,7 @@ func (e *engine) handle(evs []event) {
 	leading := e.Term.Check() == nil
 	for i := range evs {
 		ev := &evs[i]
-		if e.handoff != nil && e.park(ev) {
+		if ev.kind == evPublish && e.await(ev.stream, ev) || e.handoff != nil && e.park(ev) {
 			continue
 		}
 		switch ev.kind {
@@ -267,7 +279,7 @@ func (e *engine) callTask(ac *api.Call, f func()) bool {
 // sleep is how long the loop may wait for an event.
 func (e *engine) sleep() time.Duration {
 	switch {
-	case e.Planner.Runnable(), e.reads.Len() > 0:
+	case e.Planner.Runnable(), e.reads.Len() > 0, len(e.loader.next) > 0:
 		return 0
 	case e.consumers.Blocked(), e.handoff != nil:
 		return blockedWait
@@ -302,7 +314,7 @@ func (e *engine) stop() {
 	for _, st := range e.streams {
 		st.unsubscribe()
 	}
-	for _, ev := range e.q.close() {
+	for _, ev := range append(e.takeWaiting(), e.q.close()...) {
 		switch ev.kind {
 		case evEnded:
 			e.Planner.Ended(ev.result) // what is known is told
@@ -339,7 +351,7 @@ func (e *engine) Rebuilt() {
 		if st.loaded {
 			st.meter(st.Plan())
 		}
-		if st.loaded && st.ChangedAt > e.Planner.AppliedTick() {
+		if st.ChangedAt > e.Planner.AppliedTick() {
 			st.ChangedAt = 0
 			st.use(st.shown)
 			st.consumers.Restore()

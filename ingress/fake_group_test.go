@@ -412,7 +412,12 @@ func (v storeView) DedupUntil(id record.StreamID, from, until int64, f func(int6
 func (v storeView) Consumers(
 	id record.StreamID, f func(record.ConsumerID, []byte, record.ConsumerState) bool,
 ) error {
-	return v.Store.Consumers(id, func(c storage.ConsumerRow) bool { return f(c.ID, c.Description, c.State) })
+	rows := 0
+	return v.Store.Consumers(id, func(r storage.ConsumerRow) bool {
+		rows++
+		readSlowly(rows, r.Description)
+		return f(r.ID, r.Description, r.State)
+	})
 }
 
 func (v storeView) Pendings(id record.StreamID, c record.ConsumerID, f func(record.Pending) bool) error {

@@ -113,7 +113,7 @@ func (e *engine) checkDrained() {
 	if h == nil || h.drained == nil || time.Since(e.lastChange) < routeGrace {
 		return
 	}
-	if e.Planner.Held() == 0 && e.consumers.Committed() {
+	if e.idle() && e.consumers.Committed() {
 		close(h.drained)
 		h.drained = nil
 	}
@@ -153,7 +153,7 @@ func (e *engine) takePulls() openPulls {
 
 // stopForHandoff ends the term's own work and leaves the subscriptions to release.
 func (e *engine) stopForHandoff() {
-	for _, ev := range e.q.take(nil) {
+	for _, ev := range append(e.takeWaiting(), e.q.take(nil)...) {
 		switch {
 		case e.park(&ev):
 		case ev.kind == evEnded:

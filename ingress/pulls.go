@@ -8,19 +8,28 @@ import (
 // next handles a pull request.
 func (e *engine) next(ev *event) {
 	st, m := ev.stream, ev.msg
-	e.srv.counts.pulls.Add(1)
+	q, err := jsapi.ParseNextRequest(m.Data)
+	if !ev.noted {
+		ev.noted = true
+		e.srv.counts.pulls.Add(1)
+		if m.Reply == "" || st.Gone {
+			return
+		}
+		e.received(st.acct, m.Reply, &q)
+	}
 	// Without a lease, too: it waits, and is told of the end of the term.
-	if m.Reply == "" || st.Gone || !e.load(st) {
+	if e.await(st, ev) || st.Gone || !e.load(st) {
 		return
 	}
-	q, err := jsapi.ParseNextRequest(m.Data)
-	e.received(st.acct, m.Reply, &q)
 	st.consumers.Pull(&consumer.Pull{Subject: m.Subject, Reply: m.Reply, Header: m.Header, Request: q, Err: err})
 }
 
 // ack handles an acknowledgement.
 func (e *engine) ack(ev *event) {
 	st, m := ev.stream, ev.msg
+	if e.await(st, ev) {
+		return
+	}
 	e.srv.counts.acks.Add(1)
 	// Without a lease, too: an ack is a fact, and its answer waits for the commit.
 	if st.Gone || !e.load(st) {

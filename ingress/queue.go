@@ -100,12 +100,14 @@ func (q *queue) close() []event {
 	return evs
 }
 
-// overloaded answers a publish, pull or ack that found the group's queue full.
+// overloaded answers a request that found the group's queue full.
 func (s *Server) overloaded(term Term, ev *event) {
 	s.dropped.Add(1)
 	st, m := ev.stream, ev.msg
 	leading := term.Check() == nil
 	switch {
+	case ev.kind == evAPI:
+		s.apiCall(ev.call).Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 	case ev.kind == evNext:
 		st.acct.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), nil)
 	case ev.kind == evAck && leading: // clients take any other reply for a confirmation

@@ -38,11 +38,11 @@ func (e *engine) resumeWork(st *stream, r *SweepRow) error {
 	return st.tasks.Resume(r)
 }
 
-// look does what a due row is for.
-func (e *engine) look(r *DueRow) {
+// look does what a due row is for. It returns false while the row's stream is loading.
+func (e *engine) look(r *DueRow) bool {
 	st := e.streams[r.Stream]
 	if st == nil || !e.load(st) {
-		return
+		return st == nil || st.loading == nil
 	}
 	switch r.Kind {
 	case leader.DueAge:
@@ -50,4 +50,5 @@ func (e *engine) look(r *DueRow) {
 	case leader.DueConsumer:
 		st.consumers.InactiveRowDue(r)
 	}
+	return true
 }

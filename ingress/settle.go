@@ -54,8 +54,11 @@ func (e *engine) settle(ctx context.Context) {
 
 // lookQuiet tells who waits for it that no operation is open any more.
 func (e *engine) lookQuiet() {
-	if e.quiet != nil && e.Planner.Held() == 0 {
+	if e.quiet != nil && e.idle() {
 		close(e.quiet)
 		e.quiet = nil
 	}
 }
+
+// idle reports whether no request waits for a commit or for its stream to load.
+func (e *engine) idle() bool { return e.Planner.Held() == 0 && e.loader.bytes == 0 }

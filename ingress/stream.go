@@ -1,7 +1,6 @@
 package ingress
 
 import (
-	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -34,44 +33,14 @@ type stream struct {
 
 	warnedOfHeader bool // see noteUnknownHeader
 
-	loaded bool
+	loaded   bool
+	deferred bool     // a load was put off for lack of time, which happens once
+	loading  *loading // nil unless a load is in progress
 	// shown is the description that is applied.
 	shown     *plan.StreamDescription
 	consumers *consumer.Set
 	tasks     *maintenance.Tasks
 	purges    api.Slots // the purges that are under way
-}
-
-// load reads description and consumers; false if the stream can not be served.
-func (e *engine) load(st *stream) bool {
-	if st.loaded {
-		return true
-	}
-	b, _, err := e.Store.Stream(st.Row.ID)
-	if err != nil {
-		if !errors.Is(err, record.ErrNotFound) {
-			e.Planner.Fatal(err)
-		}
-		return false
-	}
-	d, err := plan.ParseStreamDescription(b)
-	if err != nil {
-		e.Planner.Fatal(err)
-		return false
-	}
-	s := st.Plan()
-	if s == nil {
-		return false
-	}
-	st.use(d)
-	st.shown = d
-	if err := st.consumers.Load(); err != nil {
-		e.Planner.Fatal(err)
-		return false
-	}
-	st.loaded = true
-	st.tasks.Watch(s)
-	return true
 }
 
 // use puts a description in force.

@@ -175,8 +175,8 @@ func (o *Purge) cut(s *plan.Stream) (done bool) {
 // remove plans the removals of one step.
 func (o *Purge) remove(s *plan.Stream) {
 	o.finder.Step()
-	before := s.State().Bytes
-	for looked := 0; o.step < PurgeStep && looked < PurgeLook && before-s.State().Bytes < plan.StepBytes; {
+	before, limit := s.State().Bytes, s.StepLimit(PurgeStep)
+	for looked := 0; o.step < limit && looked < PurgeLook && before-s.State().Bytes < plan.StepBytes; {
 		o.next = max(o.next, s.State().FirstSeq)
 		if o.next > o.upTo {
 			break

@@ -31,6 +31,7 @@ type Stream struct {
 	puts      []command.IndexEntry
 	drops     []command.IndexEntry
 	gone      bool
+	fanout    int  // see SetFanout
 	frozen    bool // a copy that a Read uses on another goroutine
 
 	ids      bool  // it may have message ids
@@ -189,7 +190,7 @@ func (s *Stream) Store(subject string, header, payload []byte, id string) *recor
 		s.useID(id, m)
 	}
 	s.p.b.Store(s.ID, &it, m)
-	s.p.cur.messages++
+	s.p.cur.messages += s.weight()
 	s.state.LastSeq, s.state.LastTime = m.Seq, m.Time
 	if s.state.Messages == 0 {
 		s.state.FirstSeq, s.state.FirstTime = m.Seq, m.Time
@@ -274,7 +275,7 @@ func (s *Stream) Remove(seq uint64) bool {
 	s.deleted.Put(seq, m.Subject, s.p.tick)
 	s.removed = append(s.removed, removal{seq, m.Subject})
 	s.untold.add(m.Subject, seq)
-	s.p.cur.messages++
+	s.p.cur.messages += s.weight()
 	s.state.Messages--
 	s.state.Bytes -= min(s.state.Bytes, StoredSize(m.Subject, m.Header, m.Payload))
 	st := s.SubjectStat(m.Subject)

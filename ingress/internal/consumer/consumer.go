@@ -127,7 +127,7 @@ func (c *consumer) forget() *consumer {
 	c.after(e, c.m.LeadershipChange(e.actions[:0])) // its requests come again
 	c.gone = true
 	e.Timers.Set(c, 0)
-	c.st.match.remove(c)
+	c.unlist()
 	delete(c.st.consumers, c.cfg.Name)
 	if c.before != nil {
 		c.st.consumers[c.cfg.Name] = c.before

@@ -34,11 +34,21 @@ func (c *consumer) deleted(e *Scheduler) {
 			next.before = nil // it does not come back if the next one is forgotten
 		}
 	}
+	c.unlist()
+}
+
+// unlist takes a consumer that has ended out of the indexes of its set.
+func (c *consumer) unlist() {
 	c.st.match.remove(c)
+	c.st.byName = nil
+	if c.st.byID[c.id] == c {
+		delete(c.st.byID, c.id)
+	}
 }
 
 // End ends all consumers, those too whose place others are to take.
 func (st *Set) End() {
+	st.match = matcher{} // removing them one by one would take quadratic time
 	for _, c := range st.consumers {
 		for c != nil {
 			before := c.before

@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -71,14 +72,12 @@ func (e *Scheduler) consumerInfo(st *Set, ac *api.Call) {
 
 // sorted returns the consumers that lists show, by name.
 func (st *Set) sorted() []*consumer {
-	var out []*consumer
-	for _, c := range st.consumers {
-		if c.shown != nil && !c.shown.Direct {
-			out = append(out, c)
-		}
+	if st.byName == nil {
+		st.byName = slices.SortedFunc(maps.Values(st.consumers), func(a, b *consumer) int {
+			return cmp.Compare(a.cfg.Name, b.cfg.Name)
+		})
 	}
-	slices.SortFunc(out, func(a, b *consumer) int { return cmp.Compare(a.cfg.Name, b.cfg.Name) })
-	return out
+	return slices.DeleteFunc(slices.Clone(st.byName), func(c *consumer) bool { return c.shown == nil || c.shown.Direct })
 }
 
 func (e *Scheduler) consumerNames(st *Set, ac *api.Call) {

@@ -2,61 +2,77 @@ package consumer
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Load reads the consumers from the store.
-func (st *Set) Load() error {
-	e := st.e
-	st.seenLast = st.Plan().Applied().LastSeq
-	type row struct {
-		id    record.ConsumerID
-		d     *plan.ConsumerDescription
-		state record.ConsumerState
-	}
-	var rows []row
+// Row is a consumer as the store holds it.
+type Row struct {
+	id      record.ConsumerID
+	d       *plan.ConsumerDescription
+	state   record.ConsumerState
+	pending []record.Pending
+}
+
+// ErrTooManyRows is returned by ReadRows when its budget is spent.
+var ErrTooManyRows = errors.New("too many consumer rows for one step")
+
+// descriptionCost is how many pending rows take as long to load as one consumer.
+const descriptionCost = 64
+
+// ReadRows reads the consumers of a stream, within a budget of pending rows. It may run on any goroutine: the rows do
+// not change before the stream is loaded.
+func ReadRows(store leader.Store, stream record.StreamID, budget int) ([]Row, error) {
+	var rows []Row
 	var bad error
-	err := e.Store.Consumers(st.Row.ID, func(id record.ConsumerID, b []byte, state record.ConsumerState) bool {
-		d, err := plan.ParseConsumerDescription(b)
-		if err != nil {
-			bad = err
-			return false
-		}
-		rows = append(rows, row{id, d, state})
-		return true
+	err := store.Consumers(stream, func(id record.ConsumerID, b []byte, state record.ConsumerState) bool {
+		row := Row{id: id, state: state}
+		row.d, bad = plan.ParseConsumerDescription(b)
+		rows, budget = append(rows, row), budget-descriptionCost
+		return bad == nil && budget >= 0
 	})
-	if err == nil {
-		err = bad
+	err = cmp.Or(err, bad)
+	for i := 0; i < len(rows) && err == nil && budget >= 0; i++ {
+		r := &rows[i]
+		err = store.Pendings(stream, r.id, func(p record.Pending) bool {
+			r.pending, budget = append(r.pending, p), budget-1
+			return budget >= 0
+		})
 	}
-	if err != nil {
-		return err
+	if err == nil && budget < 0 {
+		err = ErrTooManyRows
 	}
 	// In the order of their cursors, one count goes on where the one before ended.
-	slices.SortFunc(rows, func(a, b row) int { return cmp.Compare(a.state.Next, b.state.Next) })
-	for _, r := range rows {
-		from := &deliver.Loaded{Cursor: r.state, Now: e.Term.Now()}
-		unacked := 0
-		err := e.Store.Pendings(st.Row.ID, r.id, func(p record.Pending) bool {
-			from.Pending = append(from.Pending, p)
-			if p.Kind == record.PendingAck {
-				unacked++
+	slices.SortFunc(rows, func(a, b Row) int { return cmp.Compare(a.state.Next, b.state.Next) })
+	return rows, err
+}
+
+// Load starts the consumers of rows until the engine's time is up, and returns the rest.
+func (st *Set) Load(rows []Row) (rest []Row) {
+	e := st.e
+	st.seenLast = st.Plan().Applied().LastSeq
+	for len(rows) > 0 {
+		r := &rows[0]
+		c := st.newConsumer(r.id, r.d, &deliver.Loaded{Cursor: r.state, Pending: r.pending, Now: e.Term.Now()})
+		c.shown = c.cfg
+		for i := range r.pending {
+			if r.pending[i].Kind == record.PendingAck {
+				c.inherited++
 			}
-			return true
-		})
-		if err != nil {
-			return err
 		}
-		c := st.newConsumer(r.id, r.d, from)
-		c.shown, c.inherited = c.cfg, unacked
 		c.extendWindow(e)
 		c.watchInactive(e)
 		c.after(e, nil)
+		if rows = rows[1:]; e.Overtime() {
+			break
+		}
 	}
-	return nil
+	return rows
 }
 
 // newConsumer makes a consumer and puts it into its stream.
@@ -67,8 +83,9 @@ func (st *Set) newConsumer(id record.ConsumerID, d *plan.ConsumerDescription, fr
 	c.m = deliver.New(c.config(), source{c}, st.interest, from)
 	c.skipTo, c.finder.Wake = from.Cursor.SkipTo, func(error) { c.enqueue(st.e) }
 	c.finder.Filter(c.cfg.Filters(), c.skipTo)
-	st.consumers[d.Config.Name] = c
+	st.consumers[d.Config.Name], st.byID[id], st.byName = c, c, nil
 	st.match.add(c)
+	st.Plan().SetFanout(st.match.fanout())
 	c.recount(st.e)
 	return c
 }

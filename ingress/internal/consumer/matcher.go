@@ -17,6 +17,7 @@ type matcher struct {
 	// consumer covers another one, but a.* and *.b overlap.
 	several map[*consumer]struct{}
 	round   uint64 // of looking for them
+	matched int    // consumers with filters that the last subject was for
 }
 
 // plain says that the filters are one subject.
@@ -62,10 +63,21 @@ func (m *matcher) remove(c *consumer) {
 	}
 }
 
+// fanout estimates how many consumers the next message is for.
+func (m *matcher) fanout() int { return len(m.all) + m.matched }
+
 func (m *matcher) each(subject string, f func(*consumer)) {
 	for _, c := range m.all {
 		f(c)
 	}
+	m.matched = 0
+	m.eachFiltered(subject, func(c *consumer) {
+		m.matched++
+		f(c)
+	})
+}
+
+func (m *matcher) eachFiltered(subject string, f func(*consumer)) {
 	for _, c := range m.literal[subject] {
 		f(c)
 	}

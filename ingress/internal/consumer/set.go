@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // Sender sends messages in the account of a stream. Its calls do not block.
@@ -34,6 +35,8 @@ type Set struct {
 	e         *Scheduler
 	out       Sender
 	consumers map[string]*consumer
+	byID      map[record.ConsumerID]*consumer
+	byName    []*consumer // the values of consumers, sorted; nil after a change
 	match     matcher
 	seenLast  uint64 // messages up to it were shown to the consumers
 	// hushed are messages that a purge or rollup removes: no advisory tells of those that
@@ -43,7 +46,9 @@ type Set struct {
 
 // NewSet returns the set of a stream. It is empty until Load.
 func (e *Scheduler) NewSet(st *leader.Stream, out Sender) *Set {
-	return &Set{Stream: st, e: e, out: out, consumers: make(map[string]*consumer)}
+	return &Set{
+		Stream: st, e: e, out: out, consumers: make(map[string]*consumer), byID: make(map[record.ConsumerID]*consumer),
+	}
 }
 
 // each calls f for every consumer, including those that are being replaced.
@@ -63,15 +68,14 @@ func (st *Set) Has(name string) bool {
 
 // InactiveRowDue is called when the due row of a consumer has come due.
 func (st *Set) InactiveRowDue(r *leader.DueRow) {
-	for _, c := range st.consumers {
-		if uint64(c.id) != r.Ticket {
-			continue
-		}
-		if c.dueAt == r.Bucket {
-			c.dueAt = 0
-		}
-		c.watchInactive(st.e)
+	c := st.byID[record.ConsumerID(r.Ticket)]
+	if c == nil {
+		return
 	}
+	if c.dueAt == r.Bucket {
+		c.dueAt = 0
+	}
+	c.watchInactive(st.e)
 }
 
 // Restore takes back what was planned and not applied: everything is planned again.
@@ -112,6 +116,7 @@ func (st *Set) Show(s *plan.Stream) {
 		st.match.each(m.Subject, func(c *consumer) { c.stored(st.e, seq) })
 	}
 	st.seenLast = max(st.seenLast, last)
+	s.SetFanout(st.match.fanout())
 }
 
 // Removed tells the consumers that a message has left the stream.

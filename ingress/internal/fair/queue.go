@@ -12,8 +12,8 @@ const (
 // Queue keeps items in order within each lane and takes the lanes in turn. The zero Queue is empty and ready.
 // It is not safe for concurrent use.
 type Queue[K comparable, T any] struct {
-	lanes map[K]*lane[K, T]
-	ring  []*lane[K, T] // the lanes that hold items; the first one is being served
+	lanes    map[K]*lane[K, T]
+	ring     []*lane[K, T] // the lanes that hold items; the first one is being served
 	n, bytes int
 }
 

@@ -24,7 +24,8 @@ func NewRunner(g *leader.Group, agesTrusted func() bool) *Runner {
 }
 
 // Start reads the work that earlier leaders did not finish, and from now on calls look for each row that falls due.
-func (r *Runner) Start(look func(*leader.DueRow)) {
+// If look returns false, the row stays and is looked at again soon.
+func (r *Runner) Start(look func(*leader.DueRow) bool) {
 	r.g.Timers.Set(&dueScan{g: r.g, look: look}, r.g.Term.Now())
 	err := r.g.Store.Sweeps(func(row leader.SweepRow) bool {
 		r.unfinished[row.Stream] = append(r.unfinished[row.Stream], row)
@@ -49,7 +50,7 @@ func (r *Runner) TakeUnfinished(id record.StreamID) []leader.SweepRow {
 // ahead, after a minute at the latest.
 type dueScan struct {
 	g    *leader.Group
-	look func(*leader.DueRow)
+	look func(*leader.DueRow) bool
 	open int // rows of the last look whose removal is not applied
 }
 
@@ -78,12 +79,15 @@ func (d *dueScan) Due(now int64) {
 		g.Planner.Fatal(err)
 		return
 	}
-	g.Timers.Set(d, next)
-	d.open = len(rows)
 	for _, r := range rows {
-		d.look(&r) // first: the row that is to follow must be there when this one goes
+		if !d.look(&r) { // first: the row that is to follow must be there when this one goes
+			next = now + dueScanPause
+			continue
+		}
+		d.open++
 		g.Submit(&dropDueOp{scan: d, row: r})
 	}
+	g.Timers.Set(d, next)
 }
 
 // dropDueOp removes a due row whose time has come.

@@ -12,7 +12,9 @@ type step struct {
 	limit  uint64
 }
 
-func newStep(s *plan.Stream, limit uint64) step { return step{s: s, before: s.State(), limit: limit} }
+func newStep(s *plan.Stream, limit uint64) step {
+	return step{s: s, before: s.State(), limit: s.StepLimit(limit)}
+}
 
 func (t step) removed() uint64 { return t.before.Messages - t.s.State().Messages }
 

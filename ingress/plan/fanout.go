@@ -1,0 +1,16 @@
+package plan
+
+// consumersPerMessage is how many consumers can be told of a message in the time it takes to plan one.
+const consumersPerMessage = 32
+
+// SetFanout tells the plan how many consumers hear of each message that is stored or removed. Envelopes and steps then
+// hold fewer messages, so that applying one takes no longer than without consumers.
+func (s *Stream) SetFanout(consumers int) { s.fanout = consumers }
+
+// weight is what one message counts against Config.MaxMessages.
+func (s *Stream) weight() int { return 1 + s.fanout/consumersPerMessage }
+
+// StepLimit returns how many messages one step of a background task may remove, at most limit.
+func (s *Stream) StepLimit(limit uint64) uint64 {
+	return min(limit, uint64(max(DefaultMaxMessages/s.weight(), 1)))
+}
