@@ -49,10 +49,23 @@ type Config struct {
 	MaxPayload int
 	// MaxControlLine is the longest protocol line the hub takes, in bytes. Zero: DefaultMaxControlLine.
 	MaxControlLine int
-	// PendingLimit bounds the bytes that wait to be written. A message is taken if it is not yet reached.
+	// PendingLimit bounds the bytes that wait to be written. A message is taken if it is not yet reached. Deliveries
+	// stop at half of it, and messages of up to 4 KiB have as much again to themselves.
 	PendingLimit int
 	// MaxInterest bounds the interest table, in subscriptions.
 	MaxInterest int
+
+	// QueueGroups makes a message that names no queue group go to every group that listens to its subject.
+	QueueGroups bool
+
+	// Exempt, if set, is called after each handshake with the hub's id of the connection. If it returns true the hub
+	// takes messages of any size, and MaxExempt, if larger, replaces MaxPayload.
+	Exempt func(id uint64) bool
+	// MaxExempt is derived from the hub's max_pending, above which it disconnects a receiver.
+	MaxExempt int
+	// KeepExempt, if set, is called before a message above MaxPayload is written, and its result when the hub has read
+	// the message. The exemption must hold in between.
+	KeepExempt func() (release func())
 
 	// HoldFor is how long after the link went down Send keeps messages for the next connection.
 	HoldFor time.Duration
@@ -84,6 +97,8 @@ type Status struct {
 	Hub string
 	// Err is why the link is down, or why the last attempt to connect failed; nil while it is up.
 	Err error
+	// Losses counts the accepted connections that have ended.
+	Losses uint64
 }
 
 func (c Config) withDefaults() Config {

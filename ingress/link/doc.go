@@ -23,7 +23,9 @@
 // after the eighth dot, so ack must have at least eight, and must start with $JS.ACK.
 //
 // A subscriber in a queue group gets a message only if the message names its group; plain subscribers get
-// either form. The hub reports nothing about a message that nobody listens to.
+// either form. With Config.QueueGroups a message names every group that the interest table has for its subject. If
+// the table has no subscriber at all, the message waits for one PING round trip, because the subscription may be on
+// its way. The hub reports nothing about a message that nobody listens to.
 //
 // A hub without JetStream denies the routing subjects under $JS.API, $KV and $OBJ on leafnode connections
 // (visible ones are free). Version 2.15.3 enforces it for interest only, which never shows them; messages to
@@ -32,10 +34,11 @@
 // # Sending
 //
 // Send, Deliver and DeliverQueue never wait for the network. They copy the message into a buffer; one
-// goroutine writes whatever has gathered, so the number of writes falls as the load rises. Order is the
-// order of the calls. The buffer is bounded (Config.PendingLimit): beyond it messages are refused with
-// ErrOverflow and counted. Subjects, replies and queue names are checked for bytes that end a token, sizes
-// against the hub's limits, because the hub answers a violation of either by closing the connection.
+// goroutine writes whatever has gathered, so the number of writes falls as the load rises. Messages to
+// one subject keep the order of the calls. The buffer is bounded (Config.PendingLimit): beyond it messages are
+// refused with ErrOverflow and counted. Deliveries are refused first, then large replies; neither can take the room
+// of small replies. Subjects, replies and queue names are checked for bytes that end a token (space, tab, CR, LF),
+// sizes against the hub's limits, because the hub answers a violation of either by closing the connection.
 //
 // While the link is down, messages given to Send are kept for Config.HoldFor, counted from when it went
 // down, and sent after a reconnect within that time. Deliveries are refused with ErrDown, because the right

@@ -14,7 +14,7 @@ var (
 	ErrDown = errors.New("link: not connected")
 
 	// ErrBadSubject refuses a message whose subject, reply or queue name is empty where it may not be, or
-	// contains white space or a control character.
+	// contains a space, tab, CR or LF.
 	ErrBadSubject = errors.New("link: subject, reply or queue name is not one token")
 
 	// ErrBadHeader refuses a header block that does not start with NATS/1.0 or does not end with an empty

@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"time"
 )
@@ -20,6 +21,8 @@ type Link struct {
 
 	mu     sync.Mutex
 	status Status
+
+	id uint64 // of the current connection on the hub; belongs to the goroutine of Run
 }
 
 // Msg is a message as Send takes it.
@@ -32,7 +35,8 @@ type Msg struct {
 	Header []byte
 	// Body is the payload.
 	Body []byte
-	// Queue names the queue group that gets the message, beside plain subscribers; empty for none.
+	// Queue names the queue group that gets the message, beside plain subscribers; if it is empty, see
+	// Config.QueueGroups.
 	Queue string
 	// Fenced says that the right to send was checked before the call and does not last, as with a status or
 	// an answer under a lease: while the link is down the message is refused instead of kept.
@@ -60,12 +64,16 @@ func New(cfg Config) (*Link, error) {
 		return nil, err
 	}
 	now := time.Now()
-	return &Link{
+	l := &Link{
 		cfg:      cfg,
 		out:      newOutbox(cfg, now),
 		interest: table{grace: cfg.Grace, limit: cfg.MaxInterest},
 		status:   Status{Since: now},
-	}, nil
+	}
+	if cfg.QueueGroups {
+		l.out.groups = &l.interest
+	}
+	return l, nil
 }
 
 // Send queues a message. It does not block and keeps nothing of m. While the link is down the message waits
@@ -94,6 +102,15 @@ func (l *Link) DeliverQueue(d Delivery) error {
 // Flush waits until the hub has processed everything sent before. It fails with ErrDown if the link is or
 // goes down, or with ctx's error.
 func (l *Link) Flush(ctx context.Context) error {
+	if l.out.deferring() { // these are written after the next PONG
+		if err := l.roundTrip(ctx); err != nil {
+			return err
+		}
+	}
+	return l.roundTrip(ctx)
+}
+
+func (l *Link) roundTrip(ctx context.Context) error {
 	done := make(chan error, 1)
 	if err := l.out.ping(time.Now(), done); err != nil {
 		return err
@@ -120,6 +137,14 @@ func (l *Link) InterestYoung(subject string, since time.Time) bool {
 // QueueInterest reports whether the queue group has a member that listens to subject, or whether that is
 // unknown.
 func (l *Link) QueueInterest(subject, queue string) bool { return l.interest.hasQueue(subject, queue) }
+
+// Limit returns the largest header and body together that the link takes now, and a clause that names the setting
+// behind it.
+func (l *Link) Limit() (bytes int, text string) {
+	l.out.mu.Lock()
+	defer l.out.mu.Unlock()
+	return max(l.out.maxMsg, l.out.maxExempt), l.out.limitText()
+}
 
 // Status returns the link's state.
 func (l *Link) Status() Status {
@@ -175,8 +200,14 @@ func (l *Link) session(ctx context.Context) (accepted bool, err error) {
 	l.interest.reset()
 	defer l.interest.doubt()
 	p := newParser(conn)
+	p.maxLine = max(maxInfo, 2*l.cfg.MaxControlLine) // imports lengthen a subject after the hub has checked it
 	if err := l.handshake(conn, p); err != nil {
 		return false, err
+	}
+	if l.cfg.Exempt != nil && l.cfg.Exempt(l.id) {
+		l.out.exempt(l.cfg.MaxExempt)
+	} else {
+		l.out.exempt(0)
 	}
 	now := time.Now()
 	l.interest.completed(now)
@@ -226,6 +257,7 @@ func (l *Link) handshake(conn net.Conn, p *parser) error {
 		return fmt.Errorf("%w: the hub did not begin with INFO", ErrProtocol)
 	}
 	l.learn(e.info)
+	l.id = e.info.ClientID
 	line, err := hello(l.cfg)
 	if err != nil {
 		return err
@@ -321,7 +353,7 @@ func (l *Link) write(conn net.Conn, stop <-chan struct{}) error {
 				return err
 			}
 		case <-l.out.wake:
-			if err := l.drain(conn); err != nil {
+			if err := l.drain(conn, stop); err != nil {
 				return fmt.Errorf("link: write: %w", err)
 			}
 		}
@@ -329,25 +361,56 @@ func (l *Link) write(conn net.Conn, stop <-chan struct{}) error {
 }
 
 // drain writes until the outbox is empty.
-func (l *Link) drain(conn net.Conn) error {
+func (l *Link) drain(conn net.Conn, stop <-chan struct{}) error {
 	for {
 		b := l.out.take()
 		if len(b) == 0 {
 			l.out.recycle(b)
 			return nil
 		}
-		for rest := b; len(rest) > 0; {
-			part := rest[:min(len(rest), maxWrite)]
-			if err := conn.SetWriteDeadline(time.Now().Add(l.cfg.WriteTimeout)); err != nil {
-				return err
-			}
-			if _, err := conn.Write(part); err != nil {
-				return err
-			}
-			l.out.wrote(len(part))
-			rest = rest[len(part):]
+		var err error
+		if l.out.confirm != nil && l.cfg.KeepExempt != nil {
+			err = l.writeOversize(conn, b, stop)
+		} else {
+			err = l.writeAll(conn, b)
+		}
+		if err != nil {
+			return err
 		}
 		l.out.recycle(b)
+	}
+}
+
+func (l *Link) writeAll(conn net.Conn, b []byte) error {
+	for part := range slices.Chunk(b, maxWrite) {
+		if err := conn.SetWriteDeadline(time.Now().Add(l.cfg.WriteTimeout)); err != nil {
+			return err
+		}
+		if _, err := conn.Write(part); err != nil {
+			return err
+		}
+		l.out.wrote(len(part))
+	}
+	return nil
+}
+
+// writeOversize writes a buffer with a message above the hub's limit, and keeps the link exempt until the hub has
+// read it.
+func (l *Link) writeOversize(conn net.Conn, b []byte, stop <-chan struct{}) error {
+	release := l.cfg.KeepExempt()
+	defer release()
+	if err := l.writeAll(conn, b); err != nil {
+		return err
+	}
+	timeout := time.NewTimer(l.cfg.WriteTimeout)
+	defer timeout.Stop()
+	select {
+	case err := <-l.out.confirm:
+		return err
+	case <-stop:
+		return net.ErrClosed
+	case <-timeout.C:
+		return ErrStale
 	}
 }
 
@@ -360,6 +423,7 @@ func (l *Link) setDown(err error) {
 	l.change(func(s *Status) {
 		if s.Up {
 			s.Up, s.Since = false, time.Now()
+			s.Losses++
 		}
 		s.Err = err
 	})

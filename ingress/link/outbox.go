@@ -2,6 +2,7 @@ package link
 
 import (
 	"bytes"
+	"fmt"
 	"strconv"
 	"sync"
 	"time"
@@ -14,6 +15,8 @@ const (
 	keepBuffer = 4 << 20
 	// lineSlack covers what a protocol line holds beside its subject, reply and queue: separators and sizes.
 	lineSlack = 48
+	// smallMessage is the largest message that counts in the reserve for replies.
+	smallMessage = 4 << 10
 )
 
 // headerStart and headerEnd enclose every header block.
@@ -39,6 +42,8 @@ type Stats struct {
 	Connects uint64
 	// Unexpected counts messages the hub sent, which are skipped.
 	Unexpected uint64
+	// GroupsOmitted counts queue groups that did not fit into the protocol line of a message.
+	GroupsOmitted uint64
 	// Pending is the number of bytes that wait to be written now.
 	Pending int
 	// Subscriptions is the size of the interest table now.
@@ -57,10 +62,22 @@ type frame struct {
 	hold    bool // keep it while the link is down
 }
 
+func (f *frame) size() int { return len(f.header) + len(f.body) }
+
+// lineLen is at least the length of the protocol line.
+func (f *frame) lineLen() int {
+	return len(f.subject) + len(f.reply) + len(f.ack) + len(f.visible) + len(f.queue) + lineSlack
+}
+
+// isSmall reports whether the message counts in the reserve for replies.
+func (f *frame) isSmall() bool { return f.ack == nil && f.size() <= smallMessage }
+
 // waiter is a PING whose PONG is outstanding.
 type waiter struct {
 	sent time.Time
 	done chan error // nil for a keepalive; capacity one otherwise
+	// deferred is how many frames had been deferred when it was sent.
+	deferred uint64
 }
 
 // outbox is the buffer between senders and the writer of the current connection.
@@ -69,6 +86,7 @@ type outbox struct {
 	limit   int
 	holdFor time.Duration
 	wake    chan struct{} // capacity one: something is in buf
+	groups  *table        // where to look up queue groups; nil: nowhere
 
 	mu        sync.Mutex
 	buf       []byte // not yet taken by the writer
@@ -82,6 +100,15 @@ type outbox struct {
 	headers   bool      // the hub takes headers
 	pings     []waiter  // oldest first
 	stats     Stats
+
+	smallBuf, smallTaken int      // bytes of small messages in buf, and in what the writer has taken
+	maxExempt            int      // largest message while the link is exempt from maxMsg; else 0
+	oversizeBuf          bool     // buf holds a message above maxMsg
+	later                deferred // see route
+	names                []string // scratch space of nameGroups
+	// confirm is set by take, for the writer alone, if the buffer holds a message above maxMsg. It receives when the
+	// hub has processed the buffer.
+	confirm chan error
 }
 
 func newOutbox(c Config, now time.Time) *outbox {
@@ -102,8 +129,8 @@ func (o *outbox) put(f *frame) error {
 	defer o.mu.Unlock()
 	switch {
 	case err != nil:
-	case len(f.header)+len(f.body) > o.maxMsg:
-		err = ErrTooLarge
+	case f.size() > max(o.maxMsg, o.maxExempt):
+		err = fmt.Errorf("%w: %d bytes, and %s", ErrTooLarge, f.size(), o.limitText())
 	case len(f.header) > 0 && !o.headers:
 		err = ErrNoHeaders
 	}
@@ -115,17 +142,52 @@ func (o *outbox) put(f *frame) error {
 		o.stats.Down++
 		return ErrDown
 	}
-	if len(o.buf)+o.writing >= o.limit {
+	if o.full(f) {
 		o.stats.Overflow++
 		return ErrOverflow
 	}
+	o.stats.Sent++
+	if o.route(f) {
+		o.append(f)
+	} else {
+		o.deferFrame(f)
+	}
+	return nil
+}
+
+// full reports whether there is no room for a message of f's kind. The lock is held.
+func (o *outbox) full(f *frame) bool {
+	switch {
+	case f.isSmall():
+		return o.smallBuf+min(o.smallTaken, o.writing)+o.later.small >= o.limit
+	case f.ack != nil:
+		return o.pending() >= (o.limit+1)/2
+	default:
+		return o.pending() >= o.limit
+	}
+}
+
+func (o *outbox) pending() int { return len(o.buf) + o.writing + o.later.bytes }
+
+// append adds a message to the buffer. The lock is held.
+func (o *outbox) append(f *frame) {
 	before := len(o.buf)
 	o.buf = f.appendTo(o.buf)
 	o.bufCount++
-	o.stats.Sent++
 	o.stats.SentBytes += uint64(len(o.buf) - before)
+	if f.isSmall() {
+		o.smallBuf += len(o.buf) - before
+	}
+	o.oversizeBuf = o.oversizeBuf || f.size() > o.maxMsg
 	o.signal()
-	return nil
+}
+
+// limitText names the setting that bounds a message. The lock is held.
+func (o *outbox) limitText() string {
+	if o.maxExempt > o.maxMsg {
+		return fmt.Sprintf("max_pending allows %d", o.maxExempt)
+	}
+	return fmt.Sprintf("max_payload is %d", o.maxMsg)
 }
 
 func (o *outbox) signal() {
@@ -141,9 +203,8 @@ func (f *frame) check(maxLine int) error {
 		!isToken(f.visible) || !isToken(f.ack) {
 		return ErrBadSubject
 	}
-	line := len(f.subject) + len(f.reply) + len(f.ack) + len(f.visible) + len(f.queue) + lineSlack
-	if line > maxLine {
-		return ErrTooLarge
+	if line := f.lineLen(); line > maxLine {
+		return fmt.Errorf("%w: a protocol line of %d bytes, and max_control_line allows %d", ErrTooLarge, line, maxLine)
 	}
 	// A delivered block is the publisher's, and nobody's to judge.
 	if len(f.header) > 0 && f.ack == nil && !isHeader(f.header) {
@@ -161,7 +222,7 @@ func isHeader(h []byte) bool {
 // isToken reports whether s has no byte that ends a token of a protocol line.
 func isToken[T string | []byte](s T) bool {
 	for i := range len(s) {
-		if s[i] <= ' ' || s[i] == 0x7f {
+		if c := s[i]; c <= ' ' && (c == ' ' || c == '\t' || c == '\r' || c == '\n') {
 			return false
 		}
 	}
@@ -216,10 +277,15 @@ func (o *outbox) ping(now time.Time, done chan error) error {
 	if !o.up {
 		return ErrDown
 	}
-	o.buf = append(o.buf, "PING\r\n"...)
-	o.pings = append(o.pings, waiter{sent: now, done: done})
-	o.signal()
+	o.appendPing(now, done)
 	return nil
+}
+
+// appendPing is ping with the lock held.
+func (o *outbox) appendPing(now time.Time, done chan error) {
+	o.buf = append(o.buf, "PING\r\n"...)
+	o.pings = append(o.pings, waiter{sent: now, done: done, deferred: o.later.total})
+	o.signal()
 }
 
 // keepAlive pings if no ping is outstanding, and fails if the oldest is older than patience.
@@ -257,6 +323,7 @@ func (o *outbox) ponged() bool {
 	if o.pings = o.pings[1:]; len(o.pings) == 0 {
 		o.pings = nil
 	}
+	o.resume(w.deferred)
 	if w.done != nil {
 		w.done <- nil
 	}
@@ -272,6 +339,7 @@ func (o *outbox) open(now time.Time) {
 	}
 	o.up = true
 	o.stats.Connects++
+	o.resume(o.later.total) // the interest table is complete
 	o.signal()
 }
 
@@ -280,6 +348,13 @@ func (o *outbox) limits(maxMsg int, headers bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.maxMsg, o.headers = maxMsg, headers
+}
+
+// exempt sets the largest message of a link that is exempt from the hub's limit; 0 if it is not.
+func (o *outbox) exempt(maxMsg int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.maxExempt = maxMsg
 }
 
 // shut ends the use by a connection: what is in the buffer is lost, outstanding pings fail.
@@ -305,17 +380,23 @@ func (o *outbox) shut(now time.Time) {
 
 // discard drops the buffer's messages. The lock is held.
 func (o *outbox) discard() {
-	o.stats.Lost += uint64(o.bufCount)
-	o.buf, o.bufCount = o.buf[:0], 0
+	o.stats.Lost += uint64(o.bufCount + len(o.later.frames))
+	o.buf, o.bufCount, o.smallBuf, o.oversizeBuf = o.buf[:0], 0, 0, false
+	o.later = deferred{total: o.later.total}
 }
 
 // take hands the buffer to the writer; wrote must be called for each write of it.
 func (o *outbox) take() []byte {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.confirm = nil
+	if o.oversizeBuf {
+		o.confirm = make(chan error, 1)
+		o.appendPing(time.Now(), o.confirm)
+	}
 	b := o.buf
-	o.writing, o.taken = len(b), o.bufCount
-	o.buf, o.bufCount, o.spare = o.spare[:0], 0, nil
+	o.writing, o.taken, o.smallTaken = len(b), o.bufCount, o.smallBuf
+	o.buf, o.bufCount, o.spare, o.smallBuf, o.oversizeBuf = o.spare[:0], 0, nil, 0, false
 	return b
 }
 
@@ -347,6 +428,6 @@ func (o *outbox) snapshot() Stats {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	s := o.stats
-	s.Pending = len(o.buf) + o.writing
+	s.Pending = o.pending()
 	return s
 }

@@ -11,8 +11,7 @@ import (
 )
 
 const (
-	// readBuffer is the size of the read buffer, and the longest line taken, INFO excepted. A subject
-	// cannot be longer than the hub's own max_control_line, 4 KiB by default.
+	// readBuffer is the size of the read buffer, and the longest line taken that holds no subject and is no INFO.
 	readBuffer = 64 << 10
 	// maxInfo is the longest INFO line taken; it holds permission and URL lists.
 	maxInfo = 1 << 20
@@ -54,6 +53,7 @@ type info struct {
 	ServerName string `json:"server_name"`
 	MaxPayload int    `json:"max_payload"`
 	Headers    bool   `json:"headers"`
+	ClientID   uint64 `json:"client_id"`
 }
 
 // connect is the CONNECT line's content.
@@ -80,10 +80,15 @@ func hello(c Config) ([]byte, error) {
 	return fmt.Appendf(nil, "CONNECT %s\r\nPING\r\n", j), nil
 }
 
-// parser reads protocol elements. Whatever comes, it holds at most readBuffer and maxInfo bytes.
-type parser struct{ r *bufio.Reader }
+// parser reads protocol elements. Whatever comes, it holds at most readBuffer and one line.
+type parser struct {
+	r       *bufio.Reader
+	maxLine int // of a line with a subject
+}
 
-func newParser(r io.Reader) *parser { return &parser{r: bufio.NewReaderSize(r, readBuffer)} }
+func newParser(r io.Reader) *parser {
+	return &parser{r: bufio.NewReaderSize(r, readBuffer), maxLine: readBuffer}
+}
 
 // next returns the next element. An error of the reader comes as it is, anything else is ErrProtocol.
 func (p *parser) next() (element, error) {
@@ -120,10 +125,14 @@ func (p *parser) next() (element, error) {
 func (p *parser) line() ([]byte, error) {
 	line, err := p.r.ReadSlice('\n')
 	if errors.Is(err, bufio.ErrBufferFull) {
-		if !bytes.HasPrefix(line, []byte("INFO ")) {
+		switch name, _, _ := bytes.Cut(line, []byte(" ")); string(name) {
+		case "INFO":
+			line, err = p.long(line, "INFO", maxInfo)
+		case "LS+", "LS-", "LMSG", "HMSG":
+			line, err = p.long(line, "line", p.maxLine)
+		default:
 			return nil, fmt.Errorf("%w: line longer than %d bytes: %.32q…", ErrProtocol, readBuffer, line)
 		}
-		line, err = p.longInfo(line)
 	}
 	if err != nil {
 		return nil, err
@@ -131,12 +140,13 @@ func (p *parser) line() ([]byte, error) {
 	return bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r")), nil
 }
 
-func (p *parser) longInfo(start []byte) ([]byte, error) {
+// long reads the rest of a line that is longer than the buffer.
+func (p *parser) long(start []byte, kind string, limit int) ([]byte, error) {
 	long := bytes.Clone(start)
 	for {
 		part, err := p.r.ReadSlice('\n')
-		if len(long)+len(part) > maxInfo {
-			return nil, fmt.Errorf("%w: INFO longer than %d bytes", ErrProtocol, maxInfo)
+		if len(long)+len(part) > limit {
+			return nil, fmt.Errorf("%w: %s longer than %d bytes", ErrProtocol, kind, limit)
 		}
 		long = append(long, part...)
 		if !errors.Is(err, bufio.ErrBufferFull) {

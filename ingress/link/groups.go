@@ -1,0 +1,129 @@
+package link
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"time"
+)
+
+// appendGroups appends the queue groups that listen to subject, each once. found is false if nobody listens.
+func (t *table) appendGroups(groups []string, subject string) (_ []string, found bool) {
+	if strings.HasPrefix(subject, serviceReply) {
+		return groups, true // the hub picks the groups in the importing account
+	}
+	collect := func(l listeners) {
+		found = found || !l.empty()
+		for _, q := range l.queues {
+			groups = append(groups, q.name)
+		}
+	}
+	t.mu.RLock()
+	collect(t.subs.literal[subject])
+	t.subs.wild.each(subject, collect)
+	t.mu.RUnlock()
+	slices.Sort(groups)
+	return slices.Compact(groups), found
+}
+
+// each calls f for the subscriptions that match subject, a literal one.
+func (l *level) each(subject string, f func(listeners)) {
+	if l.rest != nil {
+		f(l.rest.subs)
+	}
+	token, rest, more := strings.Cut(subject, ".")
+	for _, n := range [...]*node{l.star, l.tokens[token]} {
+		switch {
+		case n == nil:
+		case more:
+			n.next.each(rest, f)
+		default:
+			f(n.subs)
+		}
+	}
+}
+
+// deferred holds messages whose subject had no known subscriber. A request and the subscription of its reply reach us
+// on different connections, so a queue group may be on its way. The hub sends it before its next PONG.
+type deferred struct {
+	frames   []*frame       // oldest first
+	subjects map[string]int // frames by subject; later messages queue behind them
+	bytes    int
+	small    int    // the part of bytes that counts in the reserve
+	total    uint64 // frames ever deferred
+}
+
+// route names the queue groups of f's subject in f. It returns false if f has to be deferred. The lock is held.
+func (o *outbox) route(f *frame) bool {
+	if o.groups == nil || f.queue != "" {
+		return true
+	}
+	return o.up && o.later.subjects[f.subject] == 0 && o.nameGroups(f)
+}
+
+// nameGroups reports whether the subject has a subscriber. The lock is held.
+func (o *outbox) nameGroups(f *frame) bool {
+	groups, found := o.groups.appendGroups(o.names[:0], f.subject)
+	o.names = groups
+	// Half of the line is left to the hub, which adds account and origin on a route.
+	room := o.maxLine/2 - f.lineLen()
+	for i, name := range groups {
+		if room -= len(name) + 1; room < 0 {
+			o.stats.GroupsOmitted += uint64(len(groups) - i)
+			groups = groups[:i]
+			break
+		}
+	}
+	f.queue = strings.Join(groups, " ")
+	return found
+}
+
+// deferFrame keeps a copy of f until the next PONG. The lock is held.
+func (o *outbox) deferFrame(f *frame) {
+	d := &o.later
+	if d.subjects == nil {
+		d.subjects = make(map[string]int)
+	}
+	kept := *f
+	kept.ack, kept.header, kept.body = bytes.Clone(f.ack), bytes.Clone(f.header), bytes.Clone(f.body)
+	d.frames = append(d.frames, &kept)
+	d.total++
+	d.count(&kept, 1)
+	if len(d.frames) == 1 && o.up {
+		o.appendPing(time.Now(), nil)
+	}
+}
+
+func (d *deferred) count(f *frame, delta int) {
+	size := delta * (f.lineLen() + f.size())
+	d.bytes += size
+	if f.isSmall() {
+		d.small += size
+	}
+	if d.subjects[f.subject] += delta; d.subjects[f.subject] == 0 {
+		delete(d.subjects, f.subject)
+	}
+}
+
+// resume sends the frames among the first upTo that were ever deferred. The lock is held.
+func (o *outbox) resume(upTo uint64) {
+	d := &o.later
+	n := len(d.frames) - int(d.total-upTo)
+	if n <= 0 {
+		return
+	}
+	for _, f := range d.frames[:n] {
+		d.count(f, -1)
+		o.nameGroups(f)
+		o.append(f)
+	}
+	if d.frames = slices.Delete(d.frames, 0, n); len(d.frames) > 0 {
+		o.appendPing(time.Now(), nil)
+	}
+}
+
+func (o *outbox) deferring() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.later.frames) > 0
+}
