@@ -15,6 +15,7 @@ type account struct {
 	srv      *Server
 	conn     Conn
 	link     Link
+	longAcks ackScope
 	used     usageCache
 	requests apiStats
 }

@@ -73,6 +73,8 @@ type Account struct {
 	JetStream bool
 	// Silent: another account answers the API for this one.
 	Silent bool
+	// LongAcks: ack subjects name the domain and the account, because a leafnode link may lead to another JetStream.
+	LongAcks bool
 }
 
 // Term is one leadership term of a group on this node.

@@ -32,7 +32,10 @@ func (p *leaderProbe) offer(stream directory.Key) {
 // leaderSubscribes reports whether this node's hub knows a leader's subscriptions for a stream. It asks about acks,
 // which a leader subscribes together with pulls, because every pull subject also matches the watcher.
 func (s *Server) leaderSubscribes(stream directory.Key) bool {
-	return s.cfg.Subscribed(stream.Account, "$JS.ACK."+stream.Name+".probe")
+	a := s.account(stream.Account)
+	// The leader may use the other form during an upgrade or a change of the configuration.
+	return s.cfg.Subscribed(a.Name, ackScope{}.prefix(stream.Name)+"probe") ||
+		s.cfg.Subscribed(a.Name, a.longAcks.prefix(stream.Name)+"probe")
 }
 
 // watchLeaders probes every group until the server closes.

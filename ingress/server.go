@@ -180,7 +180,7 @@ func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
 	s.mu.engines = make(map[uint32]*engine)
 	s.openQuotas()
 	for _, acc := range hub.Accounts() {
-		a := &account{Account: acc, srv: s}
+		a := &account{Account: acc, srv: s, longAcks: newAckScope(cfg.Domain, acc.Name)}
 		s.accounts[acc.Name] = a
 	}
 	for _, a := range s.accounts {

@@ -169,7 +169,9 @@ type natsHub struct {
 func (h natsHub) Accounts() []ingress.Account {
 	var out []ingress.Account
 	for _, a := range h.hub.Accounts() {
-		out = append(out, ingress.Account{Name: a.Name, JetStream: a.JetStream, Silent: h.hub.Delegates(a.Name)})
+		out = append(out, ingress.Account{
+			Name: a.Name, JetStream: a.JetStream, Silent: h.hub.Delegates(a.Name), LongAcks: h.hub.LongAcks(a.Name),
+		})
 	}
 	return out
 }

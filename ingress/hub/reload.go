@@ -113,7 +113,7 @@ func (p *plan) restartChange(next *plan) string {
 		{"tls (on or off)", (a.TLSConfig == nil) == (b.TLSConfig == nil)},
 		{"tls.verify_and_map", a.TLSMap == b.TLSMap},
 		{"cluster", p.needsExplicitRoutes() == next.needsExplicitRoutes()},
-		{"leafnodes", p.leaf == next.leaf},
+		{"leafnodes", p.leaf == next.leaf && p.sameUplinks(next)},
 	} {
 		if !s.same {
 			return s.key + " changed"

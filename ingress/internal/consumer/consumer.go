@@ -48,6 +48,7 @@ type consumer struct {
 func (c *consumer) config() deliver.Config {
 	cfg := deliver.ConfigOf(c.cfg)
 	cfg.StreamID, cfg.ID, cfg.Stream = c.st.Row.ID, c.id, c.st.Row.Name
+	cfg.Domain, cfg.Account = c.st.out.AckScope()
 	cfg.Settles = c.st.Config().Retention == jsapi.WorkQueuePolicy
 	cfg.InactiveThreshold = c.inactive()
 	cfg.AckAnyDelivery = true

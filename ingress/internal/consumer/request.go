@@ -78,6 +78,9 @@ func (st *Set) Ack(subject, reply string, body []byte) {
 		}
 		return
 	}
+	if tok.Stream != st.Row.Name {
+		return // the long form, for a domain that is named like this stream
+	}
 	c := st.consumers[tok.Consumer]
 	if c == nil || c.gone || c.cfg.AckPolicy == jsapi.AckNone || st.older(&tok) {
 		if e.Term.Check() == nil {

@@ -24,6 +24,8 @@ type Sender interface {
 	Deliver(inbox string, ack []byte, subject string, header, body []byte) error
 	// Interest reports whether anybody may listen on subject. See ingress.Link.
 	Interest(subject string, since time.Time) bool
+	// AckScope returns the domain and the account hash of ack subjects. Both are empty for the short form.
+	AckScope() (domain, hash string)
 	// Advise publishes an advisory, if anybody may listen.
 	Advise(subject string, v any)
 }

@@ -1,0 +1,47 @@
+package ingress
+
+import (
+	"cmp"
+	"crypto/sha256"
+)
+
+// ackScope is what the ack subjects of an account hold before the stream name: a domain and an account hash, which
+// keep them apart from those of a JetStream server behind a leafnode link. The zero value is the short form.
+type ackScope struct{ domain, hash string }
+
+// newAckScope returns the long form. With a domain it is JetStream's own, so permissions written for that fit. Without
+// one, a JetStream account of the same name would listen on the same subjects, so the hash is a different one.
+func newAckScope(domain, account string) ackScope {
+	const digits, length = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz", 8
+	if domain == "" {
+		account = "holdfast/" + account
+	}
+	sum := sha256.Sum256([]byte(account))
+	hash := sum[:length]
+	for i, b := range hash {
+		hash[i] = digits[int(b)%len(digits)]
+	}
+	return ackScope{domain, string(hash)}
+}
+
+// prefix returns the start of a stream's ack subjects, up to the consumer name.
+func (s ackScope) prefix(stream string) string {
+	if s.hash == "" {
+		return "$JS.ACK." + stream + "."
+	}
+	return "$JS.ACK." + cmp.Or(s.domain, "_") + "." + s.hash + "." + stream + "."
+}
+
+// acks returns the form of ack subject that this node sends and subscribes to.
+func (a *account) acks() ackScope {
+	if a.LongAcks {
+		return a.longAcks
+	}
+	return ackScope{}
+}
+
+// AckScope implements consumer.Sender.
+func (a *account) AckScope() (domain, hash string) {
+	s := a.acks()
+	return s.domain, s.hash
+}
