@@ -2,22 +2,29 @@ package ingress
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/link"
 )
 
 // account is one account of the hub on this node: its two connections.
 type account struct {
 	Account
-	srv      *Server
-	conn     Conn
-	link     Link
-	longAcks ackScope
-	used     usageCache
-	requests apiStats
+	srv  *Server
+	conn Conn
+	link Link
+	// delivered is set if the link has taken a delivery since measureBacklog flushed it.
+	delivered atomic.Bool
+	longAcks  ackScope
+	used      usageCache
+	requests  apiStats
 }
 
 // Send sends what stays true, whoever leads when it arrives: a committed fact, or that
@@ -38,10 +45,38 @@ func (a *account) post(m *Outgoing) bool {
 		return true
 	}
 	err := a.link.Send(m)
+	a.logUnsent(err)
+	return err == nil
+}
+
+// reply sends the reply to an API call, or 10167 if too many large replies wait already.
+func (a *account) reply(ac *api.Call, subject string, body []byte) {
+	a.requests.total.Add(1)
+	if subject == "" {
+		return
+	}
+	m := &Outgoing{Subject: subject, Body: body, Fenced: ac.Fence != nil}
+	err := a.link.Send(m)
+	if errors.Is(err, link.ErrOverflow) {
+		a.srv.dropped.Add(1)
+		m.Body = ac.ErrorBody(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
+		err = a.link.Send(m)
+	}
+	a.logUnsent(err)
+}
+
+func (a *account) logUnsent(err error) {
 	if err != nil {
 		a.srv.log.Warn("reply not sent", zap.String("account", a.Name), zap.Error(err))
 	}
-	return err == nil
+}
+
+// replyLimit implements api.Call.Limit. A Link may offer more than MaxPayload.
+func (a *account) replyLimit() (bytes int, text string) {
+	if l, ok := a.link.(interface{ Limit() (int, string) }); ok {
+		return l.Limit()
+	}
+	return a.link.MaxPayload(), fmt.Sprintf("max_payload is %d", a.link.MaxPayload())
 }
 
 // NoResponders tells a requester that nobody serves its subject, as a server does. The
@@ -53,7 +88,15 @@ func (a *account) NoResponders(subject, reply string) {
 
 // Deliver implements consumer.Sender.
 func (a *account) Deliver(inbox string, ack []byte, subject string, header, body []byte) error {
-	return a.link.Deliver(inbox, ack, subject, header, body)
+	err := a.link.Deliver(inbox, ack, subject, header, body)
+	a.delivered.Store(true)
+	return err
+}
+
+// InterestIn implements consumer.Sender.
+func (a *account) InterestIn(name, subject string, since time.Time) bool {
+	other := a.srv.account(name)
+	return other == nil || other.Interest(subject, since)
 }
 
 // Interest implements consumer.Sender.

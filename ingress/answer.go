@@ -219,23 +219,16 @@ func (s *Server) streamList(ctx context.Context, c *call, ac *api.Call) {
 	resp := jsapi.StreamListResponse{
 		Response: jsapi.NewResponse(ac.Req.Verb), Paged: page, Streams: []*jsapi.StreamInfo{},
 	}
-	size := 0
 	for _, r := range rows {
 		v, err := s.stored(r)
 		if err != nil {
 			resp.Missing = append(resp.Missing, r.Name)
 			continue
 		}
-		info := v.Info(time.Now().UTC())
-		if size += len(encodeConfig(&info.Config)) + listCost; size > api.MaxSubjectsBytes && len(resp.Streams) > 0 {
-			break // the rest is asked for with an offset
-		}
-		resp.Streams = append(resp.Streams, info)
+		resp.Streams = append(resp.Streams, v.Info(time.Now().UTC()))
 	}
 	ac.Answer(resp)
 }
-
-const listCost = 512
 
 // stored is a stream as this node's replica of its group has it.
 func (s *Server) stored(r record.StreamRow) (*api.View, error) {

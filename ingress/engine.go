@@ -99,6 +99,7 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 	}
 	e.runner = maintenance.NewRunner(e.Group, func() bool { return srv.agesTrusted(group) })
 	e.consumers = consumer.NewScheduler(e.Group, consumer.Config{
+		Pacer:   srv.pacer,
 		Version: srv.cfg.Version, Closing: srv.closing.Load, Deliveries: &srv.counts.deliveries,
 		Cluster: func() *jsapi.ClusterInfo { return srv.consumerCluster(group) },
 	})

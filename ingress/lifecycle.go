@@ -64,10 +64,10 @@ func (s *Server) absent(ac *api.Call) {
 
 // apiCall wraps a call so that its answer is counted and sent.
 func (s *Server) apiCall(c *call) *api.Call {
-	return &api.Call{Req: c.req, Header: c.msg.Header, Body: c.msg.Data, Reply: func(body []byte) {
-		c.acct.requests.total.Add(1)
-		c.acct.Send(c.msg.Reply, nil, body)
-	}, Failed: func() { c.acct.requests.errors.Add(1) }}
+	ac := &api.Call{Req: c.req, Header: c.msg.Header, Body: c.msg.Data, Limit: c.acct.replyLimit}
+	ac.Reply = func(body []byte) { c.acct.reply(ac, c.msg.Reply, body) }
+	ac.Failed = func() { c.acct.requests.errors.Add(1) }
+	return ac
 }
 
 // fencedCall is apiCall for what is answered from the state as it is: only while this
@@ -75,14 +75,6 @@ func (s *Server) apiCall(c *call) *api.Call {
 func (s *Server) fencedCall(c *call, leads func() error) *api.Call {
 	ac := s.apiCall(c)
 	ac.Fence, ac.Lost = leads, func() { s.lose(c) }
-	ac.Reply = func(body []byte) {
-		c.acct.requests.total.Add(1)
-		if ac.Fence != nil {
-			c.acct.SendFenced(c.msg.Reply, nil, body)
-		} else {
-			c.acct.Send(c.msg.Reply, nil, body)
-		}
-	}
 	return ac
 }
 

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/pace"
 	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -74,6 +75,9 @@ type Config struct {
 	RepliesWithoutLeader func() bool
 	// Imported reports whether an account imports an API subject from another one, which replies to it. nil = never.
 	Imported func(account, subject string) bool
+	// Backlog returns how many bytes of deliveries may be sent until the next call, and the subscriptions that must get
+	// none because their connection is behind, by account; the empty name means any. nil = receivers are not measured.
+	Backlog func(ctx context.Context) (window int, slow map[string][]string)
 	// StepDown moves the leadership of a group to a node, or to the best one if to is empty, for the step-down API.
 	// nil = step-downs are rejected.
 	StepDown func(ctx context.Context, group uint32, to string) error
@@ -149,6 +153,7 @@ type Server struct {
 	metaBytes atomic.Int64 // their size
 	unserved  sync.Map     // *stream to a description; see UnservedSubjects
 	limbo     *limbo
+	pacer     *pace.Pacer
 	watcher   *pullWatcher
 	closing   atomic.Bool
 	claims    sync.Map       // group to the term whose leader ends its own pulls; see Claim
@@ -174,6 +179,7 @@ func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
 	if cfg.Domain != "" {
 		s.prefixes = append(s.prefixes, jsapi.DomainPrefix(cfg.Domain))
 	}
+	s.pacer = pace.New(s.measureBacklog)
 	s.held.limit = cfg.HoldMax
 	s.watcher = newPullWatcher(cfg.Groups, meta)
 	s.limbo = newLimbo(time.Duration(cfg.Plan.Timeout), DefaultLimboMax, s.tellLost)
@@ -190,6 +196,7 @@ func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
 		}
 	}
 	s.tasks.Go(s.retryHeld)
+	s.tasks.Go(func() { s.pacer.Run(ctx) })
 	if cfg.CollectWorkers != nil {
 		s.tasks.Go(s.sweepInboxes)
 		s.tasks.Go(s.watchLeaders)

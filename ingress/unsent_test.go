@@ -1,10 +1,13 @@
 package ingress
 
 import (
+	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/link"
 )
 
@@ -77,21 +80,41 @@ func TestGivenUpOnlyAfterItWasSent(t *testing.T) {
 	})
 }
 
-// TestNeverSendableIsDelivered: what the link never takes is not tried for ever.
-func TestNeverSendableIsDelivered(t *testing.T) {
+// TestUnsentMessageIsNotBooked: under every ack policy, a message that the link does not take stays undelivered and
+// comes when it does. If the link never takes it, the pull is told why.
+func TestUnsentMessageIsNotBooked(t *testing.T) {
 	t.Parallel()
-	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.consumer("C", m{"max_deliver": 1})
-		n.hub.link.refuse(link.ErrTooLarge)
-		in := n.pull("C", `{"batch":10,"expires":300000000000}`)
-		n.publish("s.a", "", "x")
-		pass(time.Minute)
-		n.hub.link.refuse(nil)
-		pass(time.Minute)
-		wantSeqs(t, n, in)
-		if ci := n.consumerInfo("C"); ci.NumAckPending != 0 {
-			t.Errorf("%d unacked, want none: it is given up", ci.NumAckPending)
+	for name, settings := range map[string]m{
+		"none": {"ack_policy": "none"}, "all": {"ack_policy": "all"}, "explicit": {}, "once": {"max_deliver": 1},
+	} {
+		for _, err := range []error{link.ErrOverflow, link.ErrDown, link.ErrTooLarge} {
+			t.Run(name+"/"+err.Error(), func(t *testing.T) {
+				t.Parallel()
+				inWorld(t, Config{}, func(t *testing.T, n *node) {
+					n.stream(nil)
+					n.consumer("C", settings)
+					n.publish("s.a", "", "x")
+					n.hub.link.refuse(err)
+					in := n.pull("C", `{"batch":10,"expires":1000000000}`)
+					pass(2 * time.Second)
+					want := "408"
+					if errors.Is(err, link.ErrTooLarge) {
+						want = "409 Message Cannot Be Delivered - sequence 1: " + err.Error()
+					}
+					if got := n.hub.link.to(in); len(got) == 0 || !strings.Contains(got[0].header, want) {
+						t.Errorf("the pull got %+v, want the status %s", got, want)
+					}
+					if ci := n.consumerInfo("C"); name != "once" && (ci.NumPending != 1 || ci.Delivered.Consumer != 0) {
+						t.Errorf("%d pending and %d delivered, want 1 and 0", ci.NumPending, ci.Delivered.Consumer)
+					}
+					n.hub.link.refuse(nil)
+					in = n.pull("C", `{"batch":10,"expires":300000000000}`)
+					pass(10 * time.Second)
+					if tok, _ := jsapi.ParseAckReply(wantSeqs(t, n, in, 1)[0].reply); tok.Delivered != 1 {
+						t.Errorf("it came as delivery %d, want 1", tok.Delivered)
+					}
+				})
+			})
 		}
-	})
+	}
 }

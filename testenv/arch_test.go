@@ -67,7 +67,7 @@ var ourImports = []importRow{
 	{pkg: "ingress/internal/leader", may: engineShared},
 	{pkg: "ingress/internal/maintenance", may: append([]string{"ingress/internal/leader"}, engineShared...)},
 	{pkg: "ingress/internal/consumer", may: append([]string{
-		"ingress/internal/leader", "ingress/internal/subjecttree", "ingress/deliver", "ingress/link",
+		"ingress/internal/leader", "ingress/internal/subjecttree", "ingress/internal/pace", "ingress/deliver", "ingress/link",
 	}, engineShared...)},
 	{pkg: "ingress", may: []string{"ingress/...", "storage/record", "replication/command"}},
 	{pkg: "cmd/node/internal/secret"},

@@ -216,7 +216,9 @@ func (h natsHub) Link(account string) (ingress.Link, error) { //nolint:ireturn /
 	}
 	l, err := link.New(link.Config{
 		Dial: access.Dial, Name: "holdfast-" + h.node + "-" + account, User: access.User, Password: access.Password,
-		MaxPayload: access.MaxPayload, MaxControlLine: access.MaxControlLine,
+		MaxPayload: access.MaxPayload, MaxControlLine: access.MaxControlLine, QueueGroups: true,
+		Exempt:    func(id uint64) bool { return access.Exempt(id) == nil }, // if not, replies name max_payload
+		MaxExempt: h.hub.MaxExempt(account), KeepExempt: h.hub.KeepExempt,
 	})
 	if err != nil {
 		return nil, err

@@ -53,6 +53,7 @@ func (n *Node) startIngress(context.Context) error {
 		CheckSubject: n.hub.CheckSubscription, RepliesWithoutLeader: n.repliesWithoutLeader,
 		Subscribed: n.hub.Subscribed, Imported: n.hub.Imported, PassWorkers: n.passWorkers,
 		Quotas: n.quotas(), PeerAPIStats: n.peerAPIStats,
+		Backlog:     n.newBacklogMeter().measure,
 		Open:        n.open,
 		Full:        n.disk.Refusing,
 		AgesTrusted: n.agesTrusted, Now: n.clusterTime,
@@ -68,6 +69,7 @@ func (n *Node) startIngress(context.Context) error {
 	n.host.Transport().Handle(callWorkers, n.onWorkers)
 	n.host.Transport().Handle(callWake, n.onWake)
 	n.host.Transport().Handle(callAPIStats, n.onAPIStats)
+	n.host.Transport().Handle(callBacklog, n.onBacklog)
 	close(n.ready)
 	return nil
 }

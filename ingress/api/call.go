@@ -1,8 +1,6 @@
 package api
 
 import (
-	"encoding/json"
-	"fmt"
 	"sync/atomic"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -28,13 +26,17 @@ type Call struct {
 	// Resubmit, if set, is asked before Abandon answers; true means that somebody else
 	// answers, or this node later.
 	Resubmit func() bool
+	// Limit, if set, returns the largest reply in bytes, and a clause that names the setting behind it.
+	Limit func() (bytes int, text string)
 
 	answered atomic.Bool
 }
 
 // Error answers with an error.
-func (c *Call) Error(e *jsapi.Error) {
-	if c.reply(failure(jsapi.NewErrorResponse(c.Req.Verb, e), c.Req.Verb)) && c.Failed != nil {
+func (c *Call) Error(e *jsapi.Error) { c.fail(c.ErrorBody(e)) }
+
+func (c *Call) fail(body []byte) {
+	if c.reply(body) && c.Failed != nil {
 		c.Failed()
 	}
 }
@@ -71,14 +73,16 @@ func failure(r jsapi.Response, v jsapi.Verb) any {
 }
 
 // Answer answers with a response.
-func (c *Call) Answer(v any) { c.reply(v) }
+func (c *Call) Answer(v any) {
+	if body, fits := c.encode(v); fits {
+		c.reply(body)
+	} else {
+		c.fail(body)
+	}
+}
 
 // reply says whether it was the first answer, and could be given.
-func (c *Call) reply(v any) bool {
-	b, err := json.Marshal(v)
-	if err != nil {
-		panic(fmt.Sprintf("api response of plain values: %v", err))
-	}
+func (c *Call) reply(b []byte) bool {
 	if c.answered.Swap(true) {
 		return false
 	}

@@ -148,6 +148,7 @@ func Details(s *plan.Stream, req *jsapi.StreamInfoRequest, st *jsapi.StreamState
 	size := 0
 	for i, row := range subjects {
 		if size += len(row.Subject) + subjectCost; size > MaxSubjectsBytes && i > 0 {
+			page.Limit = i
 			break
 		}
 		st.Subjects[row.Subject] = row.Count
@@ -155,9 +156,9 @@ func Details(s *plan.Stream, req *jsapi.StreamInfoRequest, st *jsapi.StreamState
 	return page
 }
 
-// MaxSubjectsBytes bounds the subjects of one STREAM.INFO answer, so that it fits
-// into a message; clients ask for the rest with an offset.
-const MaxSubjectsBytes = 640 << 10
+// MaxSubjectsBytes bounds the subjects of one STREAM.INFO answer, so that long subjects
+// do not make it huge; clients ask for the rest with an offset.
+const MaxSubjectsBytes = 8 << 20
 
 const subjectCost = 24
 

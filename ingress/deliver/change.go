@@ -26,7 +26,9 @@ type changes struct {
 
 	held   []answer
 	outbox []letter
-	lost   uint64 // answers not given: too many, or too late
+	// unreleased is the size of the deliveries in outbox.
+	unreleased int
+	lost       uint64 // answers not given: too many, or too late
 }
 
 // batch is what one envelope carries.
@@ -50,6 +52,8 @@ type letter struct {
 	seq, cseq, count, pending uint64
 	msg                       *record.Message
 	to                        string
+	origin                    *Origin
+	size                      int
 	since                     int64 // when its request came
 	tag                       uint64
 	status                    []byte // not a delivery but a status
@@ -325,6 +329,7 @@ func (c *Consumer) release(out []Action, tag uint64, now int64) []Action {
 	n := 0
 	for ; n < len(g.outbox) && g.outbox[n].tag != 0 && g.outbox[n].tag <= tag; n++ {
 		l := &g.outbox[n]
+		g.unreleased -= l.size
 		if l.status != nil {
 			out = append(out, Action{Kind: ActStatus, To: l.to, Header: l.status})
 			continue
@@ -341,17 +346,15 @@ func (c *Consumer) release(out []Action, tag uint64, now int64) []Action {
 			continue
 		}
 		s.due = jsapi.After(now, c.cfg.wait(s.count)) // not worth another record
-		if !c.interest(l.to, l.since) {
+		if !c.listening(l.to, l.origin, l.since) {
 			c.takeBack(s, now) // for the next who asks
 			c.t.requeue(i)
 			c.ready = true
 			continue
 		}
 		c.t.arm(i)
-		out = append(out, Action{
-			Kind: ActDeliver, To: l.to, Message: m,
-			Seq: l.seq, ConsumerSeq: l.cseq, Delivered: l.count, Pending: l.pending,
-		})
+		l.msg = m
+		out = append(out, l.action(l.to))
 	}
 	g.outbox = slices.Delete(g.outbox, 0, n)
 	return out

@@ -12,6 +12,8 @@ import (
 const (
 	// MaxTurn is how many messages one Wake delivers.
 	MaxTurn = 256
+	// maxTurnBytes ends a Wake once it has read that many bytes of messages to deliver.
+	maxTurnBytes = 512 << 10
 	// MaxScan is how many calls of Source.Next one Wake makes beyond those that deliver.
 	MaxScan = 256
 	// MaxDue is how many ack waits one Tick ends.

@@ -16,6 +16,7 @@ type Consumer struct {
 	lim      *Limits
 	src      Source
 	interest Interest
+	outlet   Outlet // nil: Wake returns its deliveries
 
 	state      record.ConsumerState
 	numPending uint64
@@ -32,9 +33,12 @@ type Consumer struct {
 	pauseDue int64 // when the pause ends
 	outage   outage
 
+	turnBytes int // read by this Wake
+
 	epoch   uint16 // counts changes of the filters
 	sampled int
 	ready   bool
+	paused  bool
 	fenced  bool // a delivery is recorded before it is sent
 	closed  bool
 }
@@ -238,7 +242,7 @@ func (c *Consumer) Info(now int64) Info {
 	}
 	if c.reqs != nil {
 		for i := range c.reqs.n {
-			if r := c.reqs.at(i); now < r.expires && c.interest(r.reply, r.received) {
+			if r := c.reqs.at(i); now < r.expires && c.listening(r.reply, r.origin, r.received) {
 				in.NumWaiting++
 			}
 		}

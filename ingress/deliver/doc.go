@@ -54,6 +54,11 @@
 // tail. A request whose client is gone, that expired, or whose byte budget is too
 // small ends on the way; a budget is charged only with what was sent to it.
 //
+// # Back-pressure
+//
+// With an Outlet a message is sent first and booked only if that worked, under every ack policy. A request whose
+// receiver has no room keeps waiting while the others are served. If none has room the consumer is Paused.
+//
 // # Acks
 //
 // Explicit: an ack settles a message if it is of the last delivery, or of one that
@@ -96,7 +101,7 @@
 //	settled ahead        max_ack_pending, else Limits.MaxAhead; 8 bytes each
 //	given up             Limits.MaxExhausted; 8 bytes each; above it known by their rows only
 //	held answers         Limits.MaxHeld
-//	one Wake             MaxTurn deliveries, MaxScan further reads
+//	one Wake             MaxTurn deliveries or 512 KiB and one message, MaxScan further reads
 //	one Tick             MaxDue ack waits, every waiting request
 //
 // A consumer at rest is its Consumer value, about half a kilobyte, after Trim.

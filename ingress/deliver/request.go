@@ -9,9 +9,10 @@ import (
 // request is a waiting pull request.
 type request struct {
 	reply     string
-	batch     int   // messages left
-	bytes     int   // budget left; 0 = none was given
-	expires   int64 // Never = for ever
+	origin    *Origin // nil unless the request came through a service import
+	batch     int     // messages left
+	bytes     int     // budget left; 0 = none was given
+	expires   int64   // Never = for ever
 	received  int64
 	heartbeat int64 // 0 = none
 	beat      int64 // when the next heartbeat is due
@@ -96,6 +97,13 @@ func (w *waiting) wanted() uint64 {
 // Pull takes a pull request. err is that of jsapi.ParseNextRequest; a required
 // API level (412) is the caller's to judge. A request that waits is served by Wake.
 func (c *Consumer) Pull(out []Action, q *jsapi.NextRequest, err error, reply string, now int64) []Action {
+	return c.PullFrom(out, q, err, reply, nil, now)
+}
+
+// PullFrom is Pull for a request whose origin may be known.
+func (c *Consumer) PullFrom(
+	out []Action, q *jsapi.NextRequest, err error, reply string, origin *Origin, now int64,
+) []Action {
 	if c.closed || reply == "" {
 		return out
 	}
@@ -127,7 +135,7 @@ func (c *Consumer) Pull(out []Action, q *jsapi.NextRequest, err error, reply str
 		return append(out, status(reply, jsapi.StatusMaxWaiting))
 	}
 	r := request{
-		reply: reply, batch: q.Batch, bytes: max(q.MaxBytes, 0), expires: Never,
+		reply: reply, origin: origin, batch: q.Batch, bytes: max(q.MaxBytes, 0), expires: Never,
 		received: now, noWait: q.NoWait,
 	}
 	if q.Expires != 0 {
@@ -187,7 +195,7 @@ func (c *Consumer) sweep(out []Action, now int64) []Action {
 			out = c.timeout(out, r)
 			return false
 		}
-		if !c.interest(r.reply, r.received) {
+		if !c.listening(r.reply, r.origin, r.received) {
 			return false
 		}
 		if r.heartbeat > 0 {
@@ -239,25 +247,27 @@ func (c *Consumer) noMore(out []Action, now int64) []Action {
 	return out
 }
 
-// take returns the request that a delivery goes to, nil if none
-// waits. Requests that can not take it end on the way; only the one that gets
+// take moves the request that a delivery goes to to the head, whose receiver
+// has room. Requests that can not take it end on the way; only the one that gets
 // the message pays for it.
-func (c *Consumer) take(out []Action, l *letter, now int64) ([]Action, *request) {
+func (c *Consumer) take(out []Action, l *letter, now int64) ([]Action, outcome) {
 	w := c.reqs
 	for w.n > 0 {
 		r := w.at(0)
 		switch {
 		case now >= r.expires:
 			out = c.timeout(out, r)
-		case !c.interest(r.reply, r.received):
+		case !c.listening(r.reply, r.origin, r.received):
 		case r.bytes > 0 && c.size(l) > r.bytes:
 			out = c.end(out, r, jsapi.StatusMaxBytes)
 		default:
-			return out, r
+			return out, delivered
 		}
-		w.pop()
+		if w.pop(); w.n > 0 && !c.turnToRoom() {
+			return out, noRoom
+		}
 	}
-	return out, nil
+	return out, noRequest
 }
 
 // charge books a delivery to the head request, which moves to the tail or ends.

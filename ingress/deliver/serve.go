@@ -17,6 +17,7 @@ const (
 	noMessage          // the end of the stream
 	windowFull         // max_ack_pending
 	unfinished         // the search for the next message goes on another time
+	noRoom             // the outlet takes nothing for the requests that wait
 )
 
 // Stored tells that a message was stored and applied. The owner calls Matches,
@@ -53,9 +54,9 @@ func (c *Consumer) counts(m *record.Message) bool {
 }
 
 // Wake delivers what there is to the requests that wait, at most MaxTurn
-// messages; Ready then says whether to go on.
+// messages or maxTurnBytes; Ready then says whether to go on.
 func (c *Consumer) Wake(out []Action, now int64) []Action {
-	c.ready = false
+	c.ready, c.paused, c.turnBytes = false, false, 0
 	w := c.reqs
 	if c.closed || w == nil || w.n == 0 {
 		return out
@@ -64,9 +65,11 @@ func (c *Consumer) Wake(out []Action, now int64) []Action {
 		return c.noMore(out, now)
 	}
 	scans := MaxScan
-	var res outcome
-	for range MaxTurn {
-		out, res = c.again(out, now)
+	for n := 0; n < MaxTurn && c.turnBytes < maxTurnBytes; n++ {
+		res := noRoom
+		if c.turnToRoom() {
+			out, res = c.again(out, now)
+		}
 		if res == noMessage {
 			out, res = c.fresh(out, now, &scans)
 		}
@@ -79,6 +82,10 @@ func (c *Consumer) Wake(out []Action, now int64) []Action {
 			return c.noMore(out, now)
 		case unfinished:
 			c.ready = true
+			return out
+		case noRoom:
+			// A consumer that has had its turn lines up again, behind those that have not.
+			c.ready, c.paused = n > 0, n == 0
 			return out
 		default:
 			return out
@@ -107,12 +114,12 @@ func (c *Consumer) again(out []Action, now int64) ([]Action, outcome) {
 			seq: s.seq, cseq: c.state.DeliveredConsumer + 1, count: uint64(s.count) + 1,
 			pending: c.numPending, msg: m,
 		}
-		var r *request
-		if out, r = c.take(out, &l, now); r == nil {
-			return out, noRequest
+		var res outcome
+		if out, res = c.offer(out, &l, now); res != delivered {
+			return out, res
 		}
 		c.track(i, &l, now)
-		out = c.send(out, &l, r)
+		out = c.send(out, &l)
 		return c.charge(out, &l, now), delivered
 	}
 	return out, noMessage
@@ -129,9 +136,8 @@ func (c *Consumer) fresh(out []Action, now int64, scans *int) ([]Action, outcome
 	}
 	left := c.numPending - min(c.numPending, 1)
 	l := letter{seq: m.Seq, cseq: c.state.DeliveredConsumer + 1, count: 1, pending: left, msg: m}
-	var r *request
-	if out, r = c.take(out, &l, now); r == nil {
-		return out, noRequest
+	if out, res = c.offer(out, &l, now); res != delivered {
+		return out, res
 	}
 	c.numPending = left
 	c.advance(m.Seq + 1)
@@ -142,7 +148,7 @@ func (c *Consumer) fresh(out []Action, now int64, scans *int) ([]Action, outcome
 	} else {
 		c.track(c.table().add(l.seq), &l, now)
 	}
-	out = c.send(out, &l, r)
+	out = c.send(out, &l)
 	return c.charge(out, &l, now), delivered
 }
 
@@ -241,18 +247,18 @@ func (c *Consumer) track(i int32, l *letter, now int64) {
 	c.touch(s)
 }
 
-// send gives a delivery to the owner, or keeps it until its record is applied.
-func (c *Consumer) send(out []Action, l *letter, r *request) []Action {
-	if c.fenced {
-		kept := *l
-		kept.to, kept.since, kept.msg = r.reply, r.received, nil
-		c.changes().outbox = append(c.changes().outbox, kept)
-		return out
+// send keeps a booked delivery until its record is applied, or gives it to the owner unless offer has sent it.
+func (c *Consumer) send(out []Action, l *letter) []Action {
+	switch r := c.reqs.at(0); {
+	case c.fenced:
+		kept, g := *l, c.changes()
+		kept.to, kept.origin, kept.since, kept.size, kept.msg = r.reply, r.origin, r.received, c.size(l), nil
+		g.outbox = append(g.outbox, kept)
+		g.unreleased += kept.size
+	case c.outlet == nil:
+		out = append(out, l.action(r.reply))
 	}
-	return append(out, Action{
-		Kind: ActDeliver, To: r.reply, Message: l.msg,
-		Seq: l.seq, ConsumerSeq: l.cseq, Delivered: l.count, Pending: l.pending,
-	})
+	return out
 }
 
 // Tick does what is due: ack waits, delays, expiries, heartbeats, inactivity.

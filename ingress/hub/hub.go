@@ -36,9 +36,10 @@ type Hub struct {
 	imports atomic.Pointer[map[string][]string]
 	gate    *gate
 
-	own      ownConns
-	room     room
-	throttle throttle
+	reloading sync.RWMutex // see KeepExempt
+	own       ownConns
+	room      room
+	throttle  throttle
 
 	ctx    context.Context //nolint:containedctx // the scope of the goroutines in wg; ended by Stop
 	cancel context.CancelFunc

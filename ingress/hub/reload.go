@@ -71,6 +71,8 @@ func (h *Hub) applyPlan(next *plan) error {
 // apply gives nats-server new options. The caller holds h.mu.
 func (h *Hub) apply(opts *server.Options) error {
 	path := h.plan.file.path
+	h.reloading.Lock()
+	defer h.reloading.Unlock()
 	defer h.keepExempt(opts)()
 	switch err := h.srv.ReloadOptions(opts); {
 	case errors.Is(err, server.ErrServerNotRunning):

@@ -1,16 +1,12 @@
 package consumer
 
 import (
-	"errors"
 	"math"
 	"time"
-
-	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/link"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -30,6 +26,7 @@ type consumer struct {
 	settling []uint64 // to be removed from the stream with the next change
 	dirty    bool     // in Scheduler.dirty
 	queued   bool     // in Scheduler.ready
+	paused   bool     // in Scheduler.paused
 	gone     bool     // its removal is planned, or done
 	used     bool     // since it was found inactive
 	dueAt    int64    // time of a due row that this engine wrote
@@ -43,6 +40,8 @@ type consumer struct {
 	// inherited is how many messages awaited an ack when the consumer was loaded; extraWindow is what
 	// extendWindow adds to max_ack_pending.
 	inherited, extraWindow int
+	unreleased             int    // its share of Scheduler.unreleased
+	warned                 uint64 // the last message that was logged as undeliverable
 }
 
 func (c *consumer) config() deliver.Config {
@@ -144,6 +143,7 @@ func (c *consumer) after(e *Scheduler, actions []deliver.Action) {
 		clear(actions)
 		e.actions = actions[:0]
 	}
+	c.countUnreleased()
 	if c.gone {
 		return
 	}
@@ -161,7 +161,8 @@ func (c *consumer) after(e *Scheduler, actions []deliver.Action) {
 
 // enqueue lines the consumer up for a turn if it has something to deliver, and may.
 func (c *consumer) enqueue(e *Scheduler) {
-	if c.m.Ready() && !c.queued && c.shown != nil && !c.reading() {
+	resumed := c.m.Paused() && !c.paused
+	if (c.m.Ready() || resumed) && !c.queued && c.shown != nil && !c.reading() {
 		c.queued = true
 		e.ready = append(e.ready, c)
 	}
@@ -173,7 +174,7 @@ func (c *consumer) act(e *Scheduler, actions []deliver.Action) {
 		act := &actions[i]
 		switch act.Kind {
 		case deliver.ActDeliver:
-			c.deliver(e, act)
+			c.sendRecorded(act)
 		case deliver.ActStatus:
 			if e.Term.Check() == nil {
 				a.SendFenced(act.To, act.Header, nil)
@@ -188,29 +189,6 @@ func (c *consumer) act(e *Scheduler, actions []deliver.Action) {
 		default:
 			c.advise(act)
 		}
-	}
-}
-
-func (c *consumer) deliver(e *Scheduler, act *deliver.Action) {
-	if e.Term.Check() != nil { // the lease may be valid again before the term is over
-		c.m.Unsent(act, e.Clock.Now())
-		return
-	}
-	m := act.Message
-	reply := c.m.AckReply(act)
-	e.ackBuf = jsapi.AppendAckReply(e.ackBuf[:0], &reply)
-	header, body := m.Header, m.Payload
-	if c.cfg.HeadersOnly {
-		header, body = deliver.AppendHeadersOnly(nil, m), nil
-	}
-	e.cfg.Deliveries.Add(1)
-	if err := c.st.out.Deliver(act.To, e.ackBuf, m.Subject, header, body); err != nil {
-		if errors.Is(err, link.ErrDown) || errors.Is(err, link.ErrOverflow) { // which the link tells of
-			c.m.Unsent(act, e.Clock.Now())
-			return
-		}
-		e.Log.Warn("message not delivered", zap.String("stream", c.st.Row.Name),
-			zap.Uint64("seq", m.Seq), zap.Error(err))
 	}
 }
 

@@ -1,4 +1,7 @@
 // Package consumer runs the consumers of a led group: it drives the state machines of package deliver, writes their
 // changes into envelopes, sends their messages and answers the CONSUMER API. A Scheduler serves a group and a Set
 // holds the consumers of one stream. Everything runs on the engine's goroutine.
+//
+// A consumer whose receivers have no room (package pace) leaves the ready list and returns to its front when there may
+// be some.
 package consumer

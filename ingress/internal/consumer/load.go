@@ -81,6 +81,7 @@ func (st *Set) newConsumer(id record.ConsumerID, d *plan.ConsumerDescription, fr
 		st: st, id: id, cfg: d.Config, nameless: d.Nameless, created: d.Created, first: st.Plan().Applied().FirstSeq,
 	}
 	c.m = deliver.New(c.config(), source{c}, st.interest, from)
+	c.m.SetOutlet(c)
 	c.skipTo, c.finder.Wake = from.Cursor.SkipTo, func(error) { c.enqueue(st.e) }
 	c.finder.Filter(c.cfg.Filters(), c.skipTo)
 	st.consumers[d.Config.Name], st.byID[id], st.byName = c, c, nil

@@ -58,7 +58,7 @@ func (st *Set) Pull(m *Pull) {
 	}
 	c.used = true
 	c.sync(e)
-	c.after(e, c.m.Pull(e.actions[:0], &m.Request, m.Err, m.Reply, e.Clock.Now()))
+	c.after(e, c.m.PullFrom(e.actions[:0], &m.Request, m.Err, m.Reply, originOf(m), e.Clock.Now()))
 }
 
 // older says that a delivery is of an earlier stream of the same name: its sequence is that

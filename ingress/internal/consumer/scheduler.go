@@ -5,6 +5,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/pace"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/replication/command"
 )
@@ -19,6 +20,8 @@ type Config struct {
 	Closing func() bool
 	// Deliveries counts the messages sent.
 	Deliveries *atomic.Uint64
+	// Pacer pauses deliveries while their receivers are behind.
+	Pacer *pace.Pacer
 }
 
 // Scheduler gives the consumers of one group their turns and collects their changes.
@@ -34,6 +37,10 @@ type Scheduler struct {
 	// gathered: the consumers with changes in each envelope in flight, by tick.
 	gathered map[uint64][]*consumer
 	ready    []*consumer // have something to deliver
+	paused   []*consumer // have something to deliver and no room for it
+	pace     *pace.Sender
+	// unreleased is the size of the deliveries that wait for their record.
+	unreleased int
 	// Scratch space of the calls into consumers.
 	actions []deliver.Action
 	change  command.ConsumerChange
@@ -42,7 +49,9 @@ type Scheduler struct {
 
 // NewScheduler returns the scheduler of a term.
 func NewScheduler(g *leader.Group, cfg Config) *Scheduler {
-	return &Scheduler{Group: g, cfg: cfg, gathered: make(map[uint64][]*consumer)}
+	e := &Scheduler{Group: g, cfg: cfg, gathered: make(map[uint64][]*consumer)}
+	e.pace = cfg.Pacer.NewSender(func() { g.Post(e.resume) })
+	return e
 }
 
 // Ready reports whether a consumer has something to deliver.

@@ -26,6 +26,8 @@ type Sender interface {
 	Interest(subject string, since time.Time) bool
 	// AckScope returns the domain and the account hash of ack subjects. Both are empty for the short form.
 	AckScope() (domain, hash string)
+	// InterestIn is Interest for a subject of another account.
+	InterestIn(account, subject string, since time.Time) bool
 	// Advise publishes an advisory, if anybody may listen.
 	Advise(subject string, v any)
 }

@@ -39,5 +39,6 @@ func (c *consumer) wake(e *Scheduler) {
 	c.waking = true
 	actions := c.m.Wake(e.actions[:0], e.Clock.Now())
 	c.waking = false
+	c.pauseIfFull()
 	c.after(e, actions)
 }

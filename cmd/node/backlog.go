@@ -1,0 +1,98 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"encoding/gob"
+	"sync"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/hub"
+	"github.com/holdfast-mq/holdfast/replication"
+)
+
+// callBacklog asks a node for the backlog of its clients. The reply is a hub.Backlog.
+const callBacklog = replication.FirstFreeKind + 60
+
+const (
+	// backlogTimeout bounds how long a node that does not reply delays deliveries.
+	backlogTimeout = 250 * time.Millisecond
+	// askAfter is how many bytes must have gone to a node before it is asked again.
+	askAfter = 64 << 10
+	// maxBacklogReply bounds the subjects in one reply, in bytes.
+	maxBacklogReply = 512 << 10
+)
+
+// backlogMeter measures where this node's deliveries wait: at its clients, on its routes, and at the clients of the
+// nodes behind them.
+type backlogMeter struct {
+	n      *Node
+	routes *hub.RouteMeter
+	// settled holds the bytes sent to each node when it last reported no slow client.
+	settled map[string]int64
+}
+
+func (n *Node) newBacklogMeter() *backlogMeter {
+	return &backlogMeter{n: n, routes: n.hub.NewRouteMeter(), settled: make(map[string]int64)}
+}
+
+// measure implements ingress.Config.Backlog.
+func (m *backlogMeter) measure(ctx context.Context) (window int, slow map[string][]string) {
+	routed, sent := m.routes.Measure()
+	remote := make(map[string]*hub.Backlog)
+	var wg sync.WaitGroup
+	for id, total := range sent {
+		if grown := total - m.settled[id]; grown < 0 || grown >= askAfter { // below 0: a new route
+			b := new(hub.Backlog)
+			remote[id] = b
+			wg.Go(func() { *b = m.ask(ctx, id) })
+		}
+	}
+	all := m.n.hub.ClientBacklog()
+	all.Slow[""] = routed
+	wg.Wait()
+	for id, b := range remote {
+		if len(b.Slow) == 0 {
+			m.settled[id] = sent[id]
+		}
+		if b.Window > 0 {
+			all.Window, all.Delay = min(all.Window, b.Window), max(all.Delay, b.Delay)
+		}
+		for account, subjects := range b.Slow {
+			all.Slow[account] = append(all.Slow[account], subjects...)
+		}
+	}
+	select {
+	case <-time.After(all.Delay):
+	case <-ctx.Done():
+	}
+	return all.Window, all.Slow
+}
+
+// ask returns the zero value if the node does not reply, as earlier releases do not. Its max_pending applies then.
+func (m *backlogMeter) ask(ctx context.Context, id string) hub.Backlog {
+	ctx, cancel := context.WithTimeout(ctx, backlogTimeout)
+	defer cancel()
+	var b hub.Backlog
+	reply, err := m.n.host.Transport().Call(ctx, id, replication.Metadata, callBacklog, nil)
+	if err != nil || gob.NewDecoder(bytes.NewReader(reply)).Decode(&b) != nil {
+		return hub.Backlog{}
+	}
+	return b
+}
+
+// onBacklog answers callBacklog.
+func (n *Node) onBacklog(context.Context, string, uint32, []byte) ([]byte, error) {
+	b, room := n.hub.ClientBacklog(), maxBacklogReply
+	for account, subjects := range b.Slow {
+		for i, subject := range subjects {
+			if room -= len(subject) + 1; room < 0 {
+				b.Slow[account] = subjects[:i]
+				break
+			}
+		}
+	}
+	var reply bytes.Buffer
+	err := gob.NewEncoder(&reply).Encode(b) // subjects need not be UTF-8, which JSON requires
+	return reply.Bytes(), err
+}

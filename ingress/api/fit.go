@@ -1,0 +1,83 @@
+package api
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// encode returns the reply as JSON. A page that exceeds the call's limit is shortened; any other reply that does is
+// replaced by an error, and fits is false.
+func (c *Call) encode(v any) (body []byte, fits bool) {
+	body = marshal(v)
+	if c.Limit == nil {
+		return body, true
+	}
+	limit, text := c.Limit()
+	for len(body) > limit {
+		shorter, ok := shorten(v, float64(limit)/float64(len(body)))
+		if !ok {
+			return c.ErrorBody(jsapi.WithText(jsapi.CodeStreamGeneral,
+				fmt.Sprintf("the reply is too large: %d bytes, and the server's %s", len(body), text))), false
+		}
+		v, body = shorter, marshal(shorter)
+	}
+	return body, true
+}
+
+// ErrorBody returns the reply that Error would send.
+func (c *Call) ErrorBody(e *jsapi.Error) []byte {
+	return marshal(failure(jsapi.NewErrorResponse(c.Req.Verb, e), c.Req.Verb))
+}
+
+func marshal(v any) []byte {
+	b, err := json.Marshal(v)
+	if err != nil {
+		panic(fmt.Sprintf("api response of plain values: %v", err))
+	}
+	return b
+}
+
+// shorten returns a page with about the given share of its items, or false if v is no page of several items.
+func shorten(v any, share float64) (_ any, ok bool) {
+	switch r := v.(type) {
+	case jsapi.StreamNamesResponse:
+		r.Streams, ok = cut(r.Streams, share, &r.Paged)
+		return r, ok
+	case jsapi.StreamListResponse:
+		r.Streams, ok = cut(r.Streams, share, &r.Paged)
+		return r, ok
+	case jsapi.ConsumerNamesResponse:
+		r.Consumers, ok = cut(r.Consumers, share, &r.Paged)
+		return r, ok
+	case jsapi.ConsumerListResponse:
+		r.Consumers, ok = cut(r.Consumers, share, &r.Paged)
+		return r, ok
+	case jsapi.StreamInfoResponse:
+		if r.StreamInfo == nil {
+			return nil, false
+		}
+		info, all := *r.StreamInfo, r.State.Subjects
+		var kept []string
+		kept, ok = cut(slices.Sorted(maps.Keys(all)), share, &r.Paged)
+		info.State.Subjects = make(map[string]uint64, len(kept))
+		for _, subject := range kept {
+			info.State.Subjects[subject] = all[subject]
+		}
+		r.StreamInfo = &info
+		return r, ok
+	}
+	return nil, false
+}
+
+// cut keeps the first items and makes their number the page's limit: some clients step by that, not by what they got.
+func cut[T any](items []T, share float64, page *jsapi.Paged) ([]T, bool) {
+	if len(items) < 2 {
+		return items, false
+	}
+	page.Limit = max(int(float64(len(items))*share*0.95), 1)
+	return items[:page.Limit], true
+}

@@ -1,0 +1,99 @@
+package deliver
+
+import (
+	"errors"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// ErrNoRoom is returned by an Outlet that cannot send now but may later.
+var ErrNoRoom = errors.New("deliver: no room for the message")
+
+// Origin is the subscription behind a reply subject that a service import has replaced.
+type Origin struct{ Account, Inbox string }
+
+// Outlet sends a consumer's messages before they are booked, and pauses it. Its methods must not call the consumer's
+// event methods.
+type Outlet interface {
+	// Room reports whether a receiver can take a delivery now. origin may be nil.
+	Room(to string, origin *Origin) bool
+	// Listening is Interest for an origin.
+	Listening(origin *Origin, since int64) bool
+	// Send carries out the earlier actions and then sends an ActDeliver. Any error means that it was not sent. One
+	// other than ErrNoRoom ends the request with its text.
+	Send(earlier []Action, a Action) error
+}
+
+// SetOutlet makes Wake send through o instead of returning ActDeliver. Deliveries that are recorded before they are
+// sent still come from Applied.
+func (c *Consumer) SetOutlet(o Outlet) { c.outlet = o }
+
+// Paused reports whether the last Wake delivered nothing for lack of room. The owner calls Wake again when there may
+// be some.
+func (c *Consumer) Paused() bool { return c.paused }
+
+// Unreleased is the size in bytes of the deliveries that wait for their record.
+func (c *Consumer) Unreleased() int {
+	if c.log == nil {
+		return 0
+	}
+	return c.log.unreleased
+}
+
+// AppendUndeliverable appends the status that tells a requester why a message cannot be sent to it.
+func AppendUndeliverable(dst []byte, err error) []byte {
+	return jsapi.AppendStatus(dst, undeliverable(err))
+}
+
+func undeliverable(err error) string { return "409 Message Cannot Be Delivered - " + err.Error() }
+
+func (c *Consumer) listening(to string, origin *Origin, since int64) bool {
+	if origin != nil && c.outlet != nil {
+		return c.outlet.Listening(origin, since)
+	}
+	return c.interest(to, since)
+}
+
+// turnToRoom moves the first request whose receiver has room to the head. It returns false if there is none.
+func (c *Consumer) turnToRoom() bool {
+	if c.outlet == nil {
+		return true
+	}
+	w := c.reqs
+	for range w.n {
+		if r := w.at(0); c.outlet.Room(r.reply, r.origin) {
+			return true
+		}
+		w.turn()
+	}
+	return false
+}
+
+// offer finds the request that a delivery goes to, and sends it if the outlet can do that now. The result is delivered
+// if the delivery is to be booked; its request is then at the head.
+func (c *Consumer) offer(out []Action, l *letter, now int64) ([]Action, outcome) {
+	c.turnBytes += len(l.msg.Subject) + len(l.msg.Header) + len(l.msg.Payload)
+	out, res := c.take(out, l, now)
+	if res != delivered || c.outlet == nil || c.fenced {
+		return out, res
+	}
+	r := c.reqs.at(0)
+	err := c.outlet.Send(out, l.action(r.reply))
+	clear(out)
+	switch out = out[:0]; {
+	case err == nil:
+		return out, delivered
+	case errors.Is(err, ErrNoRoom):
+		return out, noRoom
+	}
+	out = c.end(out, r, undeliverable(err))
+	c.reqs.pop()
+	return out, unfinished
+}
+
+func (l *letter) action(to string) Action {
+	return Action{
+		Kind: ActDeliver, To: to, Message: l.msg,
+		Seq: l.seq, ConsumerSeq: l.cseq, Delivered: l.count, Pending: l.pending,
+	}
+}

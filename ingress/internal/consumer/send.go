@@ -1,0 +1,135 @@
+package consumer
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/link"
+)
+
+// maxUnreleased bounds the bytes of a group's deliveries that wait for their record (max_deliver 1). They are sent
+// when it is applied, whether or not there is room.
+const maxUnreleased = 4 << 20
+
+// originOf returns the requester of a pull that came through a service import, or nil. The server sets the header and
+// does not let clients use such a reply subject.
+func originOf(m *Pull) *deliver.Origin {
+	if !strings.HasPrefix(m.Reply, "_R_.") {
+		return nil
+	}
+	var info struct {
+		Account string `json:"acc"`
+		Reply   string `json:"reply"`
+	}
+	value, _ := jsapi.HeaderGet(m.Header, jsapi.HdrRequestInfo)
+	if json.Unmarshal(value, &info) != nil || info.Account == "" || info.Reply == "" {
+		return nil
+	}
+	return &deliver.Origin{Account: info.Account, Inbox: info.Reply}
+}
+
+// Listening implements deliver.Outlet.
+func (c *consumer) Listening(origin *deliver.Origin, since int64) bool {
+	age := time.Duration(c.st.e.Clock.Now() - since)
+	return c.st.out.InterestIn(origin.Account, origin.Inbox, time.Now().Add(-age))
+}
+
+// Room implements deliver.Outlet.
+func (c *consumer) Room(to string, origin *deliver.Origin) bool {
+	e := c.st.e
+	switch {
+	case c.cfg.MaxDeliver == 1 && e.unreleased >= maxUnreleased:
+		return false
+	case origin != nil:
+		return e.pace.Room(origin.Account, origin.Inbox)
+	}
+	return e.pace.Room(c.st.Row.Account, to)
+}
+
+// Send implements deliver.Outlet.
+func (c *consumer) Send(earlier []deliver.Action, act deliver.Action) error { //nolint:gocritic // a pointer would escape
+	c.act(c.st.e, earlier)
+	return c.send(&act)
+}
+
+// send returns deliver.ErrNoRoom if a later try may succeed.
+func (c *consumer) send(act *deliver.Action) error {
+	e, m := c.st.e, act.Message
+	if e.Term.Check() != nil { // the lease may be valid again before the term is over
+		return deliver.ErrNoRoom
+	}
+	reply := c.m.AckReply(act)
+	e.ackBuf = jsapi.AppendAckReply(e.ackBuf[:0], &reply)
+	header, body := m.Header, m.Payload
+	if c.cfg.HeadersOnly {
+		header, body = deliver.AppendHeadersOnly(nil, m), nil
+	}
+	switch err := c.st.out.Deliver(act.To, e.ackBuf, m.Subject, header, body); {
+	case err == nil:
+		e.cfg.Deliveries.Add(1)
+		e.pace.Sent(len(act.To) + len(e.ackBuf) + len(m.Subject) + len(header) + len(body))
+		return nil
+	case errors.Is(err, link.ErrDown), errors.Is(err, link.ErrOverflow):
+		return deliver.ErrNoRoom
+	default:
+		if c.warned != m.Seq {
+			c.warned = m.Seq
+			e.Log.Warn("cannot deliver a message; its consumer waits until the limit is raised or the message is deleted",
+				zap.String("stream", c.st.Row.Name), zap.String("consumer", c.cfg.Name), zap.Uint64("seq", m.Seq),
+				zap.Error(err))
+		}
+		return fmt.Errorf("sequence %d: %w", m.Seq, err)
+	}
+}
+
+// sendRecorded sends a delivery that is recorded already, and takes the record back if that fails.
+func (c *consumer) sendRecorded(act *deliver.Action) {
+	err := c.send(act)
+	if err == nil {
+		return
+	}
+	c.m.Unsent(act, c.st.e.Clock.Now())
+	if !errors.Is(err, deliver.ErrNoRoom) {
+		c.st.out.SendFenced(act.To, deliver.AppendUndeliverable(nil, err), nil)
+	}
+}
+
+// countUnreleased updates the consumer's share of Scheduler.unreleased.
+func (c *consumer) countUnreleased() {
+	e, now := c.st.e, c.m.Unreleased()
+	wasFull := e.unreleased >= maxUnreleased
+	e.unreleased += now - c.unreleased
+	c.unreleased = now
+	if wasFull && e.unreleased < maxUnreleased {
+		e.resume()
+	}
+}
+
+// pauseIfFull sets the consumer aside if its turn found no room.
+func (c *consumer) pauseIfFull() {
+	if e := c.st.e; c.m.Paused() && !c.paused {
+		if len(e.paused) == 0 {
+			e.pace.Wait()
+		}
+		c.paused = true
+		e.paused = append(e.paused, c)
+	}
+}
+
+// resume lines the paused consumers up, ahead of those that have had a turn since.
+func (e *Scheduler) resume() {
+	front := slices.DeleteFunc(e.paused, func(c *consumer) bool {
+		queued := c.queued
+		c.paused, c.queued = false, true
+		return queued
+	})
+	e.ready, e.paused = append(front, e.ready...), nil
+}
