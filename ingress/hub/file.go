@@ -80,14 +80,14 @@ func readFile(path string) (*file, error) {
 	}
 	warnings, err := splitWarnings(f.opts.ProcessConfigFile(path))
 	if err != nil {
-		return nil, fileError(path, err)
+		return nil, fileError(path, f.nameKeys(err))
 	}
 	for _, w := range warnings {
 		f.warnings = append(f.warnings, w.Error())
 	}
 	f.noteIgnored()
 	f.strip()
-	return f, f.rejectUnsupported()
+	return f, cmp.Or(f.rejectUnsupported(), f.rejectLateFailures(), f.rejectAccounts())
 }
 
 // splitWarnings separates the warnings in the result of nats-server's parser from its errors.

@@ -13,6 +13,9 @@ import (
 type token interface {
 	Value() any
 	IsUsedVariable() bool
+	SourceFile() string
+	Line() int
+	Position() int
 }
 
 // plain removes the token around a value; the values inside a map or list keep theirs.

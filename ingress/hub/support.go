@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -55,10 +56,7 @@ func (f *file) rejectJWT() error {
 func (f *file) rejectUnsupported() error {
 	o := f.opts
 	leaf, singleLogin := &o.LeafNode, o.Username != "" || o.Authorization != ""
-	for _, s := range []struct {
-		set         bool
-		key, reason string
-	}{
+	return f.rejectFirst([]rule{
 		{o.MQTT.Port != 0, "mqtt", "needs nats-server's own JetStream, which is off"},
 		{o.NoHeaderSupport, "no_header_support", "the JetStream API needs headers; remove it"},
 		{leaf.Nkey != "", "leafnodes.authorization.nkey", "cannot be combined with the user of our own link; use users"},
@@ -79,12 +77,48 @@ func (f *file) rejectUnsupported() error {
 			"websocket.authorization",
 			"cannot be combined with our own users; list users with allowed_connection_types in authorization",
 		},
-	} {
-		if s.set {
-			return f.reject(s.key, s.reason)
+	})
+}
+
+// rejectLateFailures names a setting that passes nats-server's validation, but would fail once the node starts.
+func (f *file) rejectLateFailures() error {
+	o := f.opts
+	pidDir, pidErr := os.Stat(filepath.Dir(o.PidFile))
+	return f.rejectFirst([]rule{
+		{o.HTTPPort != 0 && o.HTTPSPort != 0, "https", `cannot be combined with "http"; remove one of them`},
+		{o.HTTPSPort != 0 && o.TLSConfig == nil, "https", `needs a "tls" block with a certificate`},
+		{o.PidFile != "" && (pidErr != nil || !pidDir.IsDir()), "pid_file", "its directory does not exist; create it"},
+		{
+			o.AuthCallout != nil && len(o.Users)+len(o.Nkeys) == 0 && o.Username == "" && o.Authorization == "",
+			"authorization.auth_callout", "none of its auth_users is defined; add them as users",
+		},
+		{
+			slices.Compare(versionNumbers(o.LeafNode.MinVersion), versionNumbers(server.VERSION)) > 0,
+			"leafnodes.min_version", "would lock out our own link; set it to " + server.VERSION + " or lower",
+		},
+	})
+}
+
+// versionNumbers returns the numbers of a version such as v2.10.3.
+func versionNumbers(version string) []int {
+	v := make([]int, 3)
+	_, _ = fmt.Sscanf(strings.TrimPrefix(version, "v"), "%d.%d.%d", &v[0], &v[1], &v[2]) // nats-server validates it
+	return v
+}
+
+// rule rejects a key if its condition holds.
+type rule struct {
+	broken      bool
+	key, reason string
+}
+
+func (f *file) rejectFirst(rules []rule) error {
+	for _, r := range rules {
+		if r.broken {
+			return f.reject(r.key, r.reason)
 		}
 	}
-	return f.rejectAccounts()
+	return nil
 }
 
 // rejectAccounts makes the checks that nats-server cannot make, because it does not see the jetstream keys.
