@@ -203,6 +203,26 @@ func TestWildcardsCostWhatTheyMatch(t *testing.T) {
 	}
 }
 
+func TestRareMatchesAmongUniqueSubjectsAreSearchedOnce(t *testing.T) {
+	t.Parallel()
+	withBacklog(t, backlogSize, uniqueSubject, func(t *testing.T, b *backlog) {
+		for i := range 6 {
+			b.add(fmt.Sprintf("s.%d.rare", i))
+			b.add("s.other.job")
+			if i == 3 {
+				b.remove(b.matches("s.*.rare")[1])
+			}
+			name := fmt.Sprint("C", i)
+			b.consumer(name, m{"filter_subject": "s.*.rare"})
+			b.wantPending(name, b.matches("s.*.rare"))
+		}
+		b.purge(m{"filter": "s.*.rare"}, b.matches("s.*.rare"))
+		if rows := b.snapshot.Load(); rows > 2*backlogSize {
+			t.Errorf("%d rows of %d subjects were read", rows, backlogSize)
+		}
+	})
+}
+
 func TestQueriesOfALargeStreamMatchAModel(t *testing.T) {
 	t.Parallel()
 	for _, width := range []int{7, backlogSize * 2} {

@@ -132,7 +132,7 @@ func (s *Stream) copyOn(view record.View) *Stream {
 	return &Stream{
 		ID: s.ID, p: &Planner{cfg: s.p.cfg, store: viewStore{view, unviewed{s.p.store}}, applied: s.p.applied},
 		applied: s.applied, state: s.state, tail: s.tail, subjects: s.subjects, deleted: s.deleted,
-		untold: untold{telling: s.untold.telling}, listed: s.listed, counted: s.counted,
+		untold: untold{telling: s.untold.telling}, rare: s.rare, listed: s.listed, counted: s.counted,
 	}
 }
 
@@ -150,7 +150,7 @@ func (s *Stream) freeze(view record.View) *Stream {
 // adopt takes over the error or the memos of a copy.
 func (s *Stream) adopt(c *Stream) {
 	if !s.failed(c.p.err) {
-		s.listed, s.counted = c.listed, c.counted
+		s.rare, s.listed, s.counted = c.rare, c.listed, c.counted
 	}
 }
 

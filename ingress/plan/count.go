@@ -85,6 +85,8 @@ func (s *Stream) countRange(low, high uint64) uint64 {
 func (s *Stream) countMatches(from uint64, filters []string) (n uint64) {
 	if !literal(filters) && s.preferScan(from) {
 		n = s.countByScan(from, filters)
+	} else if seqs, ok := s.rareMatches(filters); ok {
+		n = s.countListed(from, seqs)
 	} else {
 		n = s.countByIndex(from, filters)
 	}
@@ -99,16 +101,22 @@ func (s *Stream) countMatches(from uint64, filters []string) (n uint64) {
 
 // countByScan counts the applied matches whose removal is not in flight.
 func (s *Stream) countByScan(from uint64, filters []string) (n uint64) {
-	s.failed(s.p.store.Scan(s.ID, from, func(seq uint64, b []byte) bool {
-		subject, err := record.MessageSubject(b)
-		if s.failed(err) || seq > s.applied.LastSeq {
-			return false
-		}
-		if matches(filters, string(subject)) && !s.removing(seq) {
+	s.scanMatches(from, filters, func(seq uint64) bool {
+		if !s.removing(seq) {
 			n++
 		}
 		return true
-	}))
+	})
+	return n
+}
+
+// countListed is countByScan for the messages of a list.
+func (s *Stream) countListed(from uint64, seqs []uint64) (n uint64) {
+	for _, seq := range seqs {
+		if seq >= from && !s.removing(seq) && s.Get(seq) != nil {
+			n++
+		}
+	}
 	return n
 }
 

@@ -150,9 +150,14 @@ func (l *lowest) trim() {
 	}
 }
 
-// lowestMatches returns the n lowest applied sequences at or above from whose subject matches one of the filters.
+// lowestMatches returns at least the n lowest applied sequences at or above from whose subject matches one of the filters.
 func (s *Stream) lowestMatches(filters []string, from uint64, n int) lowest {
 	found := lowest{n: n, high: s.applied.LastSeq}
+	if seqs, ok := s.rareMatches(filters); ok {
+		i, _ := slices.BinarySearch(seqs, from)
+		found.seqs = seqs[i:]
+		return found
+	}
 	add := found.add
 	s.storedMatches(filters, func(subject string, st record.SubjectStat) {
 		if st.First <= found.high {

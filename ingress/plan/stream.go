@@ -44,6 +44,7 @@ type Stream struct {
 
 	reads   []*Read // the first one is running
 	untold  untold
+	rare    []rareMemo
 	listed  listMemo
 	counted countMemo
 	passed  gap // of the last search of the index
@@ -278,7 +279,10 @@ func (s *Stream) Remove(seq uint64) bool {
 	s.p.cur.messages += s.weight()
 	s.state.Messages--
 	s.state.Bytes -= min(s.state.Bytes, StoredSize(m.Subject, m.Header, m.Payload))
-	st := s.SubjectStat(m.Subject)
+	var st record.SubjectStat
+	if s.state.Subjects != s.state.Messages+1 { // otherwise each subject had one message, and no row needs to be read
+		st = s.SubjectStat(m.Subject)
+	}
 	switch {
 	case st.Count <= 1:
 		st = record.SubjectStat{}
