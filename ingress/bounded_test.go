@@ -18,6 +18,7 @@ import (
 // readProbe counts the rows that an engine scans in a store.
 type readProbe struct {
 	direct   atomic.Int64 // without a limit, on the engine's goroutine
+	passed   atomic.Int64 // sequences that searches for the next message of a subject went over
 	limited  atomic.Int64
 	snapshot atomic.Int64
 	gate     atomic.Pointer[chan struct{}] // if set, a snapshot read ends only when it is closed
@@ -50,6 +51,14 @@ func (v storeView) ScanSubject(id record.StreamID, subject string, from uint64, 
 func (v storeView) Subjects(id record.StreamID, prefix, after string, f func(string, record.SubjectStat) bool) error {
 	p := v.probe()
 	return v.Store.Subjects(id, prefix, after, func(s string, st record.SubjectStat) bool { p.direct.Add(1); return f(s, st) })
+}
+
+func (v storeView) NextBySubject(id record.StreamID, subject string, from uint64) (uint64, bool, error) {
+	seq, ok, err := v.Store.NextBySubject(id, subject, from)
+	if ok {
+		v.probe().passed.Add(int64(seq - from))
+	}
+	return seq, ok, err
 }
 
 type probedView struct {
@@ -404,4 +413,20 @@ func TestPublishDoesNotApplyLoweredLimitsAtOnce(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSubjectLimitDoesNotPassDeletedRowsAgain(t *testing.T) {
+	t.Parallel()
+	const size, subjects = 3000, 3
+	withBacklog(t, size, func(i int) string { return fmt.Sprint("s.", i%subjects) }, func(t *testing.T, b *backlog) {
+		must[jsapi.StreamUpdateResponse](b.node, "STREAM.UPDATE.S",
+			m{"name": "S", "subjects": []string{"s.>"}, "allow_rollup_hdrs": true, "max_msgs_per_subject": 100})
+		for range 200 {
+			b.add("s.2")
+		}
+		wait()
+		if got, passed := b.state().Msgs, b.passed.Load(); got != subjects*100 || passed > 2*subjects*size {
+			t.Errorf("%d messages are left, %d sequences were passed", got, passed)
+		}
+	})
 }

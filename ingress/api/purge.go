@@ -185,7 +185,7 @@ func (o *Purge) remove(s *plan.Stream) {
 		if !ok {
 			break
 		}
-		if seq != 0 && seq <= o.upTo && s.Remove(seq) {
+		if seq != 0 && seq <= o.upTo && s.RemoveOldest(seq) {
 			o.env.Hear.Hush(seq)
 			o.step++
 		} else {

@@ -306,6 +306,20 @@ func (s *Stream) Remove(seq uint64) bool {
 	return true
 }
 
+// RemoveOldest is Remove for the oldest planned message of its subject. The next search for that subject then starts
+// behind it, and does not pass the deleted rows again.
+func (s *Stream) RemoveOldest(seq uint64) bool {
+	if !s.Remove(seq) {
+		return false
+	}
+	subject := s.removed[len(s.removed)-1].subject
+	if st := s.SubjectStat(subject); st.Count > 0 && st.First <= seq {
+		st.First = seq + 1
+		s.putStat(subject, st)
+	}
+	return true
+}
+
 // advance moves the first sequence to the first message at or above from.
 func (s *Stream) advance(from uint64) {
 	if s.state.Messages == 0 {

@@ -157,7 +157,7 @@ func keepOf(s *plan.Stream, subject string, keep uint64, hear Purged) {
 			return
 		}
 		seq := s.FirstOf(subject, st.First)
-		if !s.Remove(seq) {
+		if !s.RemoveOldest(seq) {
 			return
 		}
 		if hear != nil {

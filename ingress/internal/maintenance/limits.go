@@ -55,7 +55,7 @@ func shrinkSubjects(s *plan.Stream, n uint64, at limitCursor, step step) (next l
 			if step.spent() {
 				return at, true
 			}
-			if !s.Remove(s.FirstOf(subject, st.First)) {
+			if !s.RemoveOldest(s.FirstOf(subject, st.First)) {
 				break
 			}
 		}
