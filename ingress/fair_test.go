@@ -136,3 +136,33 @@ func TestPullsAndAcksOutlastAFullQueueAndAreNeverDroppedSilently(t *testing.T) {
 		}
 	})
 }
+
+func TestManyBusyConsumersDelayOnlyTheirOwnStream(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.stream(nil)
+		n.otherStream()
+		const consumers, each = 50, time.Millisecond
+		for i := range consumers {
+			n.consumer(fmt.Sprint("C", i), nil)
+		}
+		must[jsapi.ConsumerResponse](n, "CONSUMER.CREATE.T.C", m{"stream_name": "T", "config": m{"durable_name": "C"}})
+		n.publish("s.a", "", "x")
+		n.publish("t", "", "x")
+		resume := n.stall()
+		n.hub.link.count = func() int { <-time.After(each); return 0 }
+		for i := range consumers {
+			n.hub.conn.inject(Msg{Subject: fmt.Sprint("$JS.API.CONSUMER.MSG.NEXT.S.C", i), Reply: "busy"})
+		}
+		n.hub.conn.inject(Msg{Subject: "$JS.API.CONSUMER.MSG.NEXT.T.C", Reply: "other"})
+		began := time.Now()
+		resume()
+		pass(time.Second)
+		if waited := n.answer("other").at.Sub(began); waited > 3*each {
+			t.Errorf("the other stream's worker waited %v", waited)
+		}
+		if got := len(n.deliveries("busy")); got != consumers {
+			t.Errorf("%d deliveries, want %d", got, consumers)
+		}
+	})
+}

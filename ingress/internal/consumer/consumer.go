@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/fair"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -164,7 +165,7 @@ func (c *consumer) enqueue(e *Scheduler) {
 	resumed := c.m.Paused() && !c.paused
 	if (c.m.Ready() || resumed) && !c.queued && c.shown != nil && !c.reading() {
 		c.queued = true
-		e.ready = append(e.ready, c)
+		e.ready.Push(c.st, c, fair.Quantum)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/fair"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/pace"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -36,9 +37,11 @@ type Scheduler struct {
 	dirty   []*consumer
 	// gathered: the consumers with changes in each envelope in flight, by tick.
 	gathered map[uint64][]*consumer
-	ready    []*consumer // have something to deliver
-	paused   []*consumer // have something to deliver and no room for it
-	pace     *pace.Sender
+	// ready have something to deliver, by stream; resumed too, and they go first.
+	ready   fair.Queue[*Set, *consumer]
+	resumed []*consumer
+	paused  []*consumer // have something to deliver and no room for it
+	pace    *pace.Sender
 	// unreleased is the size of the deliveries that wait for their record.
 	unreleased int
 	// Scratch space of the calls into consumers.
@@ -55,7 +58,7 @@ func NewScheduler(g *leader.Group, cfg Config) *Scheduler {
 }
 
 // Ready reports whether a consumer has something to deliver.
-func (e *Scheduler) Ready() bool { return len(e.ready) > 0 }
+func (e *Scheduler) Ready() bool { return e.ready.Len()+len(e.resumed) > 0 }
 
 // Blocked reports whether the last WakeReady could not deliver because the lease was not valid.
 func (e *Scheduler) Blocked() bool { return e.blocked }
@@ -63,21 +66,27 @@ func (e *Scheduler) Blocked() bool { return e.blocked }
 // Committed reports whether every delivery and ack so far is committed.
 func (e *Scheduler) Committed() bool { return len(e.dirty) == 0 && len(e.gathered) == 0 }
 
-// WakeReady gives every consumer that is ready one turn. Without a valid lease
-// nothing may be delivered, so nothing is booked as delivered.
+// WakeReady gives the consumers that are ready one turn each, stream by stream, until the engine's time is up.
+// Without a valid lease nothing may be delivered, so nothing is booked as delivered.
 func (e *Scheduler) WakeReady() {
-	e.blocked = len(e.ready) > 0 && e.Term.Check() != nil
+	e.blocked = e.Ready() && e.Term.Check() != nil
 	if e.blocked {
 		return
 	}
-	turn := e.ready
-	e.ready = nil
-	for _, c := range turn {
-		c.queued = false
-		if c.gone || c.st.Gone {
-			continue
+	for range e.ready.Len() + len(e.resumed) {
+		var c *consumer
+		if len(e.resumed) > 0 {
+			c, e.resumed = e.resumed[0], e.resumed[1:]
+		} else {
+			c = e.ready.Pop()
 		}
-		c.wake(e)
+		c.queued = false
+		if !c.gone && !c.st.Gone {
+			c.wake(e)
+		}
+		if e.Overtime() {
+			return
+		}
 	}
 }
 

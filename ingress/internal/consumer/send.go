@@ -131,5 +131,5 @@ func (e *Scheduler) resume() {
 		c.paused, c.queued = false, true
 		return queued
 	})
-	e.ready, e.paused = append(front, e.ready...), nil
+	e.resumed, e.paused = append(e.resumed, front...), nil
 }
