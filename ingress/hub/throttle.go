@@ -2,6 +2,7 @@ package hub
 
 import (
 	"net"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -28,50 +29,55 @@ const (
 type throttle struct {
 	pauses atomic.Uint64
 
-	mu      sync.Mutex
-	drained chan struct{} // closed when the backlog is gone; nil while no publisher waits
+	mu     sync.Mutex
+	paused []chan struct{} // oldest first; closing one resumes its publisher
 }
 
 func isStallTimeout(format string) bool {
 	return strings.HasSuffix(format, " - Timed out of fast producer stall (%v)")
 }
 
-// PublisherPauses counts how often a client was paused because of a backlog.
+// PublisherPauses counts how often publishers were paused because of a backlog.
 func (h *Hub) PublisherPauses() uint64 { return h.throttle.pauses.Load() }
 
 // pausePublisher blocks while there is a backlog. Another goroutine checks that, because the check takes locks whose
 // holders may be waiting for the logger.
 func (h *Hub) pausePublisher() {
 	t := &h.throttle
+	resume := make(chan struct{})
 	t.mu.Lock()
-	if t.drained == nil {
-		t.drained = make(chan struct{})
-		go h.awaitDrained()
+	t.paused = append(t.paused, resume)
+	if len(t.paused) == 1 {
+		go h.resumePublishers()
 	}
-	drained := t.drained
 	t.mu.Unlock()
 	limit := time.NewTimer(maxPause)
 	defer limit.Stop()
 	select {
-	case <-drained:
+	case <-resume:
 	case <-limit.C:
 	}
 }
 
-func (h *Hub) awaitDrained() {
+// resumePublishers runs until no publisher is paused. They resume one by one, because each adds a message at once.
+func (h *Hub) resumePublishers() {
 	t := &h.throttle
-	if h.backlogged() {
-		t.pauses.Add(1)
-		tick := time.NewTicker(throttlePoll)
-		defer tick.Stop()
-		for h.ctx.Err() == nil && h.backlogged() {
-			<-tick.C
+	tick := time.NewTicker(throttlePoll)
+	defer tick.Stop()
+	for more := true; more; {
+		if h.backlogged() {
+			t.pauses.Add(1)
+			for h.ctx.Err() == nil && h.backlogged() {
+				<-tick.C
+			}
 		}
+		t.mu.Lock()
+		close(t.paused[0])
+		t.paused = t.paused[1:]
+		more = len(t.paused) > 0
+		t.mu.Unlock()
+		runtime.Gosched() // so that the next check sees this publisher's message
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	close(t.drained)
-	t.drained = nil
 }
 
 // backlogged reports whether one of our client connections or a route stalls its publishers.

@@ -145,7 +145,9 @@ func (p *Planner) nextEpoch() {
 
 // Expire answers the operations that arrived before the given time and still
 // wait: their outcome is unknown. They stay planned; a later Done gives no second reply.
+// While envelopes are being applied, the wait is due to overload, and operations that can be are shed instead.
 func (p *Planner) Expire(before int64) {
+	p.shed(before)
 	for _, e := range p.inflight {
 		p.expire(slices.Values(e.ops), before)
 	}

@@ -126,6 +126,7 @@ type Planner struct {
 	held     int
 	reserve  map[sender]bool // who has an operation that was admitted past the budget
 	overtime func() bool
+	progress progress
 
 	cur      *envelope
 	b        *command.Builder

@@ -81,6 +81,7 @@ type Op struct {
 	level   jsapi.AckLevel
 
 	replied bool
+	shed    bool // rejected while it waited: it is never stored
 	planned bool // stored once: when it is planned again, it has to be stored
 	due     int64
 	rollup  Rollup
@@ -114,8 +115,19 @@ func (o *Op) Refuse(e *jsapi.Error) {
 	o.answer()
 }
 
+// Shed rejects a publish that has waited too long because of overload, unless it was planned before.
+func (o *Op) Shed() {
+	if !o.planned && !o.replied {
+		o.shed = true
+		o.Refuse(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
+	}
+}
+
 // Plan implements plan.Op.
 func (o *Op) Plan(p *plan.Planner) uint64 {
+	if o.shed {
+		return 0
+	}
 	o.err, o.ack = nil, jsapi.PubAck{Stream: o.target.Config.Name, Domain: o.target.Domain}
 	if o.rollup != nil {
 		o.rollup.Cancel()
