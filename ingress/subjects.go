@@ -5,8 +5,6 @@ import (
 	"slices"
 
 	"go.uber.org/zap"
-
-	"github.com/holdfast-mq/holdfast/ingress/conn"
 )
 
 // checkSubjects returns the first reason why one of the subjects cannot be subscribed.
@@ -48,23 +46,4 @@ func (s *Server) UnservedSubjects() []string {
 	})
 	slices.Sort(out)
 	return out
-}
-
-// ConnStatus returns the state of each account's client connection. It omits a Conn without conn.Conn's Status method.
-func (s *Server) ConnStatus() map[string]conn.Status {
-	out := make(map[string]conn.Status, len(s.accounts))
-	for name, a := range s.accounts {
-		if status, ok := a.connStatus(); ok {
-			out[name] = status
-		}
-	}
-	return out
-}
-
-func (a *account) connStatus() (conn.Status, bool) {
-	c, ok := a.conn.(interface{ Status() conn.Status })
-	if !ok {
-		return conn.Status{}, false
-	}
-	return c.Status(), true
 }

@@ -24,7 +24,7 @@ func (h natsHub) exempt(account string, lift func(id uint64) error) func(id uint
 	}
 }
 
-// connectionProblems lists the client connections that are down or keep being lost. The node is not ready meanwhile.
+// connectionProblems lists connections to the hub that are down or keep being lost. The node is not ready meanwhile.
 func (n *Node) connectionProblems() []string {
 	var why []string
 	for account, s := range n.server.ConnStatus() {
@@ -37,6 +37,9 @@ func (n *Node) connectionProblems() []string {
 		}
 	}
 	slices.Sort(why)
+	if n.linkUnstable.Load() {
+		why = append(why, "hub link keeps being lost")
+	}
 	return why
 }
 
@@ -66,6 +69,7 @@ func (n *Node) collectConnections(e emitter) {
 	}
 	e.gauge("hub_client_up", "Whether every account's client connection to the hub is up and stable.", truth(up))
 	e.counter("hub_client_losses_total", "Client connections to the hub that were lost.", float64(losses))
+	e.counter("hub_link_losses_total", "Links to the hub that were lost.", float64(n.server.LinkLosses()))
 	e.counter("hub_subscriptions_rejected_total", "Subscriptions of this node that the hub rejected.", float64(rejections))
 	e.counter("hub_publisher_pauses_total", "Times that publishers were paused because of a backlog in the hub.",
 		float64(n.hub.PublisherPauses()))

@@ -46,7 +46,7 @@ func (n *Node) startIngress(context.Context) error {
 		return fmt.Errorf("min-ack: %w", err)
 	}
 	n.turns = newTurnHistogram()
-	n.server, err = ingress.New(ingress.Config{
+	n.server, err = ingress.New(n.sizeBuffers(ingress.Config{
 		Node: n.cfg.NodeID, Domain: n.hub.Domain(), Version: Version, MinAck: minAck, Groups: uint32(n.cfg.Groups),
 		Voters: n.voters, Resign: n.resign, Cluster: n.cluster, ReadIndex: n.readIndex,
 		AwaitSuccessor: n.awaitSuccessor, StepDown: n.stepDown, CollectWorkers: n.collectWorkers,
@@ -59,7 +59,7 @@ func (n *Node) startIngress(context.Context) error {
 		AgesTrusted: n.agesTrusted, Now: n.clusterTime,
 		ObserveTurn: func(d time.Duration) { n.turns.Observe(d.Seconds()) },
 		Logger:      n.log.Named("ingress"),
-	}, natsHub{n.hub, n.cfg.NodeID, n.log}, n.meta, func(group uint32) ingress.Store {
+	}), natsHub{n.hub, n.cfg.NodeID, n.log}, n.meta, func(group uint32) ingress.Store {
 		return rows{n.host.Group(group).Reader()}
 	})
 	if err != nil {
@@ -70,6 +70,7 @@ func (n *Node) startIngress(context.Context) error {
 	n.host.Transport().Handle(callWake, n.onWake)
 	n.host.Transport().Handle(callAPIStats, n.onAPIStats)
 	n.host.Transport().Handle(callBacklog, n.onBacklog)
+	n.wg.Go(func() { n.watchLinks(n.ctx) })
 	close(n.ready)
 	return nil
 }

@@ -20,9 +20,9 @@ func LimitMemory(cfg Config) {
 	debug.SetMemoryLimit(heapLimit(memory, sizeCaches(memory, max(cfg.Groups, 1)).total))
 }
 
-// heapLimit leaves room for the storage caches, which cgo builds keep outside the Go heap, and a fifth of the memory
+// heapLimit leaves room for the storage caches, which cgo builds keep outside the Go heap, and a quarter of the memory
 // for the binary, socket buffers and unwritten file pages.
-func heapLimit(memory, caches int64) int64 { return max(memory-memory/5-caches, memory/3) }
+func heapLimit(memory, caches int64) int64 { return max(memory-memory/4-caches, memory/3) }
 
 // goMemoryLimit returns the value of GOMEMLIMIT in bytes, or math.MaxInt64.
 func goMemoryLimit() int64 {
@@ -33,7 +33,7 @@ func goMemoryLimit() int64 {
 }
 
 // bufferShare is the ratio of the memory to one kind of buffer in all groups together.
-const bufferShare = 16
+const bufferShare = 32
 
 // bufferBytes is the size of each of a group's large buffers: its queue, its uncommitted publishes and its recent
 // messages. Each takes at least four messages of the largest size.

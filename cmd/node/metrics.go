@@ -50,6 +50,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	c.collectIngress(e)
 	c.collectTransport(e)
 	c.n.collectRejections(e)
+	c.n.collectConnections(e)
 }
 
 // emitter sends series whose labels are pairs of name and value.

@@ -60,6 +60,8 @@ type Node struct {
 	fixed   map[string]string // Raft addresses of a fixed membership
 	started time.Time
 
+	linkUnstable atomic.Bool // see watchLinks
+
 	bootstrap bootstrapState
 	scaling   scaling
 
