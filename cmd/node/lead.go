@@ -71,6 +71,7 @@ func (n *Node) startIngress(context.Context) error {
 	n.host.Transport().Handle(callAPIStats, n.onAPIStats)
 	n.host.Transport().Handle(callBacklog, n.onBacklog)
 	n.wg.Go(func() { n.watchLinks(n.ctx) })
+	n.handleSendCommit()
 	close(n.ready)
 	return nil
 }
@@ -106,7 +107,7 @@ func (n *Node) readIndex(ctx context.Context, group uint32) error {
 	if err != nil {
 		return err
 	}
-	return n.host.Group(group).WaitApplied(ctx, index)
+	return n.awaitApplied(ctx, n.host.Group(group), index)
 }
 
 // handOver gives a group to another node, to the best one if to is empty, if it can take it.

@@ -50,7 +50,8 @@ func (n *Node) peerAPIStats(ctx context.Context, account string) jsapi.APIStats 
 		stats := new(jsapi.APIStats)
 		peers[m.Node] = stats
 		calls.Go(func() {
-			if b, err := n.host.Transport().Call(ctx, m.Node, replication.Metadata, callAPIStats, []byte(account)); err == nil {
+			b, err := n.host.Transport().Call(ctx, m.Node, replication.Metadata, callAPIStats, []byte(account))
+			if err == nil {
 				_ = json.Unmarshal(b, stats) // an unreadable reply counts nothing
 			}
 		})
