@@ -73,7 +73,11 @@ func (c pausedConn) Read(b []byte) (int, error) {
 func TestSlowReceiverPausesOnlyItself(t *testing.T) {
 	t.Parallel()
 	const messages = 32
-	for _, size := range []int{1, 3} {
+	sizes := []int{1}
+	if fullSize {
+		sizes = append(sizes, 3)
+	}
+	for _, size := range sizes {
 		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
 			t.Parallel()
 			c := startWithFile(t, size, "max_pending: 16MB\nwrite_deadline: \"5m\"")

@@ -73,6 +73,8 @@ func (n *Node) collectConnections(e emitter) {
 	e.counter("hub_subscriptions_rejected_total", "Subscriptions of this node that the hub rejected.", float64(rejections))
 	e.counter("hub_publisher_pauses_total", "Times that publishers were paused because of a backlog in the hub.",
 		float64(n.hub.PublisherPauses()))
+	e.counter("delivery_pauses_total", "Times that a group's deliveries waited for their receivers.",
+		float64(n.server.DeliveryPauses()))
 	e.gauge("streams_with_unserved_subjects", "Streams led here that have a subject which cannot be subscribed.",
 		float64(len(n.server.UnservedSubjects())))
 	for _, g := range n.host.Groups() {
