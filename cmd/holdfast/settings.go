@@ -72,7 +72,7 @@ func normalize(v *kong.Value) (warning string, err error) {
 }
 
 // AfterApply notes which settings were given.
-func (c *serveCmd) AfterApply(ctx *kong.Context) error {
+func (c *serveCmd) AfterApply(ctx *kong.Context) error { //nolint:unparam // the parser requires it
 	for _, flag := range []string{"raft-listen", "serf-listen", "route-listen"} {
 		if (c.Node.Bind != "" || c.Node.NATSConfig != "") && given(ctx, flag) {
 			c.Node.ExplicitListeners = append(c.Node.ExplicitListeners, flag)

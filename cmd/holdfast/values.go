@@ -41,15 +41,12 @@ func parseSize(text string) (int, error) {
 	return n * unit, nil
 }
 
-// durationUnits rewrites spelled-out units into those of time.ParseDuration.
-var durationUnits = strings.NewReplacer(
-	" ", "", "seconds", "s", "second", "s", "secs", "s", "sec", "s",
-	"minutes", "m", "minute", "m", "mins", "m", "min", "m", "hours", "h", "hour", "h",
-)
-
-// parseDuration reads a duration. A bare number is seconds.
+// parseDuration reads a duration, whose units may be spelled out. A bare number is seconds.
 func parseDuration(text string) (time.Duration, error) {
-	units := durationUnits.Replace(strings.ToLower(text))
+	units := strings.NewReplacer(
+		" ", "", "seconds", "s", "second", "s", "secs", "s", "sec", "s",
+		"minutes", "m", "minute", "m", "mins", "m", "min", "m", "hours", "h", "hour", "h",
+	).Replace(strings.ToLower(text))
 	if _, err := strconv.ParseFloat(units, 64); err == nil {
 		units += "s"
 	}

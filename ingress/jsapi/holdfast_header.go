@@ -2,6 +2,7 @@ package jsapi
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 )
 
@@ -26,7 +27,7 @@ func (h *PublishHeaders) parseHoldfast(line []byte) {
 	}
 	value = trimSpaces(value)
 	if len(h.HoldfastAck) == 0 || len(value) > 0 && rankAck(value) > rankAck(h.HoldfastAck) {
-		h.HoldfastAck = value[:len(value):len(value)]
+		h.HoldfastAck = slices.Clip(value)
 	}
 }
 
@@ -40,7 +41,8 @@ func rankAck(value []byte) AckLevel {
 // UnknownHoldfastHeader returns the name of the first header in hdr that has Holdfast's prefix but no effect, and a
 // hint for its sender. Both are empty if there is none.
 func UnknownHoldfastHeader(hdr []byte) (name, hint string) {
-	for line, rest := cutLine(hdr); len(rest) > 0; {
+	for _, rest := cutLine(hdr); len(rest) > 0; {
+		var line []byte
 		line, rest = cutLine(rest)
 		key, _, ok := bytes.Cut(line, []byte(":"))
 		if !ok || !isHoldfastHeader(key) || bytes.EqualFold(key, []byte(HdrHoldfastAck)) {
