@@ -100,6 +100,7 @@ type Ledger struct {
 	seed     maphash.Seed
 	limits   atomic.Pointer[Limits]
 	metering atomic.Bool
+	rowsRead atomic.Int64 // since the last poll
 	wake     chan struct{}
 	setting  sync.Mutex
 	groups   []groupSync // group 1 first
@@ -152,8 +153,9 @@ func (l *Ledger) SetLimits(limits *Limits) {
 const (
 	// pollEvery is the shortest pause between two reads of the replicas.
 	pollEvery = 10 * time.Millisecond
-	// pollShare lengthens the pause to that multiple of the last read, up to a second, to bound the cost of polling.
-	pollShare = 9
+	// pausePerRow lengthens the pause, up to a second, when many streams are changing. It is not derived from the time
+	// that a read took, because a busy machine would then poll least when usage grows fastest.
+	pausePerRow = 50 * time.Microsecond
 )
 
 // Run keeps the ledger current until ctx ends. It is idle while no limit bounds bytes.
@@ -168,9 +170,8 @@ func (l *Ledger) Run(ctx context.Context) {
 		case <-timer.C:
 		}
 		if l.metering.Load() {
-			began := time.Now()
 			_ = l.Sync() // the node reports a replica that it cannot read; its streams keep their last sizes
-			timer.Reset(min(max(pollEvery, pollShare*time.Since(began)), time.Second))
+			timer.Reset(min(max(pollEvery, pausePerRow*time.Duration(l.rowsRead.Swap(0))), time.Second))
 		}
 	}
 }
@@ -268,6 +269,7 @@ func (l *Ledger) readAll(group uint32, replica Replica) error {
 
 // store records a stream as the replica has it.
 func (l *Ledger) store(group uint32, id record.StreamID, description []byte, bytes uint64) {
+	l.rowsRead.Add(1)
 	hash := maphash.Bytes(l.seed, description)
 	l.mu.Lock()
 	if e := l.streams[id]; e != nil && e.hash == hash {
