@@ -56,8 +56,15 @@ func (p *plan) mapDomain(o *server.Options) error {
 		}
 		own := p.file.mappings(a.Name)
 		for _, m := range []struct{ prefix, subject string }{
-			{"$JS.API.", "INFO"}, {"$JS.API.", "STREAM.>"}, {"$JS.API.", "CONSUMER.>"}, {"$JS.API.", "DIRECT.>"},
-			{"$JS.API.", "META.>"}, {"$JS.API.", "SERVER.>"}, {"$JS.API.", "ACCOUNT.>"}, {"", "$KV.>"}, {"", "$OBJ.>"},
+			{"$JS.API.", "INFO"},
+			{"$JS.API.", "STREAM.>"},
+			{"$JS.API.", "CONSUMER.>"},
+			{"$JS.API.", "DIRECT.>"},
+			{"$JS.API.", "META.>"},
+			{"$JS.API.", "SERVER.>"},
+			{"$JS.API.", "ACCOUNT.>"},
+			{"", "$KV.>"},
+			{"", "$OBJ.>"},
 		} {
 			from := "$JS." + domain + ".API." + m.subject
 			if _, taken := own[from]; taken {

@@ -189,3 +189,15 @@ func TestAFlagMayCompleteAnAddressOfTheFile(t *testing.T) {
 		}
 	}
 }
+
+func TestOurPasswordsCauseNoPlaintextWarning(t *testing.T) {
+	t.Parallel()
+	for password, want := range map[string]int{"secret": 1, bcryptOfSecret: 0} {
+		core, logs := observer.New(zap.WarnLevel)
+		path := write(t, "nats.conf", `authorization { user: a, password: "`+password+`" }`)
+		start(t, Config{ConfigFile: path, Log: zap.New(core)})
+		if got := logs.FilterMessageSnippet("Plaintext passwords").Len(); got != want {
+			t.Errorf("password %s: %d warnings, want %d", password, got, want)
+		}
+	}
+}

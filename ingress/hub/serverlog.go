@@ -57,6 +57,9 @@ func (l serverLog) Warnf(format string, v ...any) {
 	if strings.Contains(format, "but user required from cert") && strings.HasPrefix(fmt.Sprint(v...), ownUserPrefix) {
 		return // our connections send both
 	}
+	if strings.HasPrefix(format, "Plaintext passwords detected") && !l.hub.plan.file.hasPlainPassword() {
+		return // ours exist only in memory
+	}
 	l.logger.Warnf(format, v...)
 }
 

@@ -148,6 +148,12 @@ func (f *file) systemAccount() string {
 	return server.DEFAULT_SYSTEM_ACCOUNT
 }
 
+// hasPlainPassword reports whether a user of the file has a password that is not hashed.
+func (f *file) hasPlainPassword() bool {
+	plain := func(password string) bool { return password != "" && !isBcrypt(password) }
+	return plain(f.opts.Password) || slices.ContainsFunc(f.opts.Users, func(u *server.User) bool { return plain(u.Password) })
+}
+
 // noteIgnored records a warning for each top-level key that has no effect.
 func (f *file) noteIgnored() {
 	for _, s := range []struct{ names, reason string }{

@@ -326,9 +326,18 @@ READ_ONLY: { publish: "$JS.API.STREAM.INFO.*", subscribe: "_INBOX.>" }
 no_auth_user: guest
 accounts { A {
 	jetstream: enabled, default_permissions: $READ_ONLY
-	users: [{user: guest}, {nkey: `+public+`, permissions { publish: ">" }}]
+	users: [
+		{user: guest}, {nkey: `+public+`, permissions { publish: ">" }}
+		{user: replier, password: secret, permissions {
+			publish: "$JS.API.CONSUMER.MSG.NEXT.S.W", subscribe { deny: "s.>" }, allow_responses: true
+		}}
+	]
 } }`)
-	f.connect(nats.Nkey(public, key.Sign)).roundTrip(apiPrefix)
+	owner, replier := f.connect(nats.Nkey(public, key.Sign)), f.as("replier")
+	owner.roundTrip(apiPrefix)
+	owner.expect("s.more", "", "stored in S")
+	replier.expect(apiPrefix+"CONSUMER.MSG.NEXT.S.W", "", "message s.more")
+	replier.expect(lastDelivery, "+ACK", success)
 	guest := f.connect()
 	guest.expect(apiPrefix+"STREAM.INFO.S", "", success)
 	guest.expect("s.job", "", denied)
