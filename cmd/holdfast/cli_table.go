@@ -56,7 +56,7 @@ type clusterCmd struct {
 
 // operatorFlags say which node is asked.
 type operatorFlags struct {
-	Admin     string        `env:"HOLDFAST_ADMIN" default:"127.0.0.1:8222" help:"Admin address of the node to ask: HOST:PORT, a host, a port or a URL."`
+	Admin     string        `env:"HOLDFAST_ADMIN" default:"127.0.0.1:8222" help:"Admin address of the node to ask: HOST:PORT, a port or a URL."`
 	TokenFile string        `name:"admin-token-file" env:"HOLDFAST_ADMIN_TOKEN_FILE" placeholder:"FILE" help:"Bearer token that the node wants."`
 	Timeout   time.Duration `default:"60s" help:"How long to wait for the answer."`
 	JSON      bool          `name:"json" help:"Print the answer as it came."`

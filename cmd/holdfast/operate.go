@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -53,6 +52,9 @@ func (f *operatorFlags) call(ctx context.Context, method, admin, path string, ou
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
+		if req.URL.Port() == "" {
+			err = fmt.Errorf("%w; the address has no port, and admin listeners use %s by default", err, defaultAdminPort)
+		}
 		return fmt.Errorf("no answer from the admin listener at %s (--admin): %w", admin, err)
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
@@ -62,13 +64,14 @@ func (f *operatorFlags) call(ctx context.Context, method, admin, path string, ou
 	return decode(resp, body, out)
 }
 
-// adminURL returns the base URL for an admin address: a URL, host:port, a bare host or a bare port.
+// adminURL returns the base URL for an admin address: a URL, host:port or a bare port. A bare host
+// means port 80, as in every release.
 func adminURL(admin string) (string, error) {
 	text, hasScheme := admin, strings.Contains(admin, "://")
 	if _, err := strconv.Atoi(text); err == nil {
 		text = ":" + text
-	} else if _, err := netip.ParseAddr(text); err == nil {
-		text = net.JoinHostPort(text, defaultAdminPort)
+	} else if ip, err := netip.ParseAddr(text); err == nil && ip.Is6() {
+		text = "[" + text + "]"
 	}
 	if !hasScheme {
 		text = "http://" + text
@@ -85,8 +88,8 @@ func adminURL(admin string) (string, error) {
 	if host == "" || net.ParseIP(host).IsUnspecified() { // as copied from --admin-listen
 		host = "127.0.0.1"
 	}
-	if port != "" || !hasScheme {
-		u.Host = net.JoinHostPort(host, cmp.Or(port, defaultAdminPort))
+	if port != "" {
+		u.Host = net.JoinHostPort(host, port)
 	}
 	return strings.TrimSuffix(u.String(), "/"), nil
 }

@@ -168,7 +168,7 @@ func TestAdminAddressTakesHostsPortsAndURLs(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"8223": "http://127.0.0.1:8223", ":8223": "http://127.0.0.1:8223", "0.0.0.0:8223": "http://127.0.0.1:8223",
-		"n1": "http://n1:8222", "::1": "http://[::1]:8222", "[::1]": "http://[::1]:8222", "HTTP://n1:1/": "http://n1:1",
+		"n1": "http://n1", "::1": "http://[::1]", "[::1]:2": "http://[::1]:2", "HTTP://n1:1/": "http://n1:1",
 		"https://proxy/queue": "https://proxy/queue", "nats://n1:4222": "", "n1:99999": "", "": "",
 	} {
 		if got, err := adminURL(text); got != want || (err != nil) != (want == "") {
