@@ -24,7 +24,10 @@
 // An engine is one leadership term of one group. Its goroutine owns the plan
 // (package plan), the consumers (package deliver) and their timers; everything
 // else talks to it through a bounded queue that is never blocked on: a full
-// queue is answered 10167. Events of one connection are handled in their order.
+// queue is answered 10167. Publishes and changing requests that one connection sends to
+// one stream are planned in their order. Each phase of a turn has a slice of time, and
+// streams take turns in it (see engine.turn). The consumers run in internal/consumer, the
+// background tasks in internal/maintenance, and both share the state of internal/leader.
 //
 // # Effects
 //
