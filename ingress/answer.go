@@ -20,6 +20,7 @@ func (e *engine) api(c *call) {
 		return
 	}
 	ac := e.srv.fencedCall(c, e.Term.Check)
+	e.reads.meter(c, ac)
 	ac.Resubmit = func() bool { return e.ctx.Err() != nil && e.srv.successorHas(c) }
 	if bad := e.srv.precheck(ac, e.group); bad != nil {
 		ac.Error(bad)

@@ -11,7 +11,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
-	"github.com/holdfast-mq/holdfast/ingress/internal/fair"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -80,7 +79,7 @@ type engine struct {
 	directory int           // where to go on with the changes of the directory
 	consumers *consumer.Scheduler
 	runner    *maintenance.Runner
-	reads     fair.Queue[directory.Key, *call] // see request
+	reads     readQueue
 	loader    loader
 	streams   map[record.StreamID]*stream
 	byName    map[directory.Key]*stream
@@ -122,6 +121,7 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 		},
 	})
 	e.loader.all = make(map[*stream]struct{})
+	e.reads.pace = srv.pacer.NewSender(func() { e.Post(e.reads.resume) })
 	e.Planner.SetTimeLimit(e.Overtime)
 	return e
 }
@@ -280,7 +280,7 @@ func (e *engine) callTask(ac *api.Call, f func()) bool {
 // sleep is how long the loop may wait for an event.
 func (e *engine) sleep() time.Duration {
 	switch {
-	case e.Planner.Runnable(), e.reads.Len() > 0, len(e.loader.next) > 0:
+	case e.Planner.Runnable(), e.reads.lanes.Len() > 0, len(e.loader.next) > 0:
 		return 0
 	case e.consumers.Blocked(), e.handoff != nil:
 		return blockedWait
@@ -304,7 +304,8 @@ const blockedWait = 10 * time.Millisecond
 // an engine that can not answer, then the answers that are still owed.
 // During a handoff the subscriptions outlive the term: see release.
 func (e *engine) stop() {
-	for c := range e.reads.All() {
+	e.reads.resume()
+	for c := range e.reads.lanes.All() {
 		e.srv.hold(c)
 	}
 	if e.handoff != nil {

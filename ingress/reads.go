@@ -1,41 +1,97 @@
 package ingress
 
 import (
+	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/internal/fair"
+	"github.com/holdfast-mq/holdfast/ingress/internal/pace"
 )
 
-// maxReads bounds the read requests of one stream that wait for their turn, in bytes.
-const maxReads = 4 << 20
+const (
+	// maxReads bounds the read requests of one stream that wait for their turn, and those of a group that wait for
+	// their clients, in bytes.
+	maxReads = 4 << 20
+	// largeReply is the size above which a reply counts against the window of the pacer.
+	largeReply = 4 << 10
+)
+
+// readQueue holds the read requests that cannot be answered at once.
+type readQueue struct {
+	lanes fair.Queue[directory.Key, *call]
+	pace  *pace.Sender
+	// paused wait until their clients have received earlier replies.
+	paused      []*call
+	pausedBytes int
+}
+
+func (c *call) reads() bool { return holdable(c.req.Verb) && !creates(c.req.Verb) }
+
+func (c *call) stream() directory.Key { return directory.Key{Account: c.acct.Name, Name: c.req.Stream} }
 
 // request handles an API request. Requests that only read wait for a later turn once this one has used its time, so a
 // client that sends many at once delays its own stream's reads and nothing else.
 func (e *engine) request(c *call) {
-	reads := holdable(c.req.Verb) && !creates(c.req.Verb)
-	if !reads || e.reads.Len() == 0 && !e.Overtime() {
+	q := &e.reads.lanes
+	switch {
+	case !c.reads():
 		e.api(c)
-		return
+	case q.Len() == 0 && !e.Overtime():
+		e.read(c)
+	case q.Bytes(c.stream()) < maxReads && q.Total() < e.srv.cfg.QueueBytes:
+		q.Push(c.stream(), c, c.msg.size())
+	default:
+		e.srv.overloaded(e.Term, &event{kind: evAPI, call: c})
 	}
-	key, size := c.stream(), c.msg.size()
-	if e.reads.Bytes(key) >= maxReads || e.reads.Total() >= e.srv.cfg.QueueBytes {
-		e.srv.dropped.Add(1)
-		e.srv.apiCall(c).Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
-		return
-	}
-	e.reads.Push(key, c, size)
 }
 
 // answerReads answers waiting read requests for one slice of time.
 func (e *engine) answerReads() {
 	e.BeginSlice()
-	for e.reads.Len() > 0 {
-		c := e.reads.Pop()
-		e.api(c)
+	for q := &e.reads.lanes; q.Len() > 0; {
+		c := q.Pop()
+		e.read(c)
 		if e.Overtime() {
-			e.reads.Yield(c.stream())
+			q.Yield(c.stream())
 			return
 		}
 	}
 }
 
-func (c *call) stream() directory.Key { return directory.Key{Account: c.acct.Name, Name: c.req.Stream} }
+// read answers a read request, unless its reply might overrun the client.
+func (e *engine) read(c *call) {
+	r := &e.reads
+	switch {
+	case r.pace.Room(c.acct.Name, c.msg.Reply):
+		e.api(c)
+	case r.pausedBytes < maxReads:
+		if len(r.paused) == 0 {
+			r.pace.Wait()
+		}
+		r.paused, r.pausedBytes = append(r.paused, c), r.pausedBytes+c.msg.size()
+	default:
+		e.srv.overloaded(e.Term, &event{kind: evAPI, call: c})
+	}
+}
+
+// meter makes a large reply to a read request count against the window of the pacer.
+func (r *readQueue) meter(c *call, ac *api.Call) {
+	if !c.reads() {
+		return
+	}
+	reply := ac.Reply
+	ac.Reply = func(body []byte) {
+		reply(body)
+		if len(body) > largeReply {
+			c.acct.delivered.Store(true)
+			r.pace.Sent(len(body))
+		}
+	}
+}
+
+// resume lines the paused requests up again.
+func (r *readQueue) resume() {
+	for _, c := range r.paused {
+		r.lanes.Push(c.stream(), c, c.msg.size())
+	}
+	r.paused, r.pausedBytes = nil, 0
+}

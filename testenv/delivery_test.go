@@ -128,6 +128,39 @@ func TestSlowReceiverPausesOnlyItself(t *testing.T) {
 	}
 }
 
+func TestLargeRepliesWaitForASlowClient(t *testing.T) {
+	t.Parallel()
+	const gets = 24 // twice max_pending
+	url := startWithFile(t, 1, "max_pending: 16MB\nwrite_deadline: \"5m\"").Nodes[0].URL()
+	js := dialJetStream(t, url)
+	s := newStream(t, js, jetstream.StreamConfig{Name: "S"})
+	mustPublish(t, js, &nats.Msg{Subject: "S.a", Data: make([]byte, 1_000_000)})
+	var gate pausable
+	nc := dialJetStream(t, url, nats.SetCustomDialer(&gate), nats.NoReconnect()).Conn()
+	replies, err := nc.SubscribeSync(nats.NewInbox())
+	noError(t, err)
+	requests, err := js.Conn().SubscribeSync("$JS.API.STREAM.MSG.GET.S")
+	noError(t, err)
+	noError(t, js.Conn().Flush())
+	gate.Lock()
+	read := sync.OnceFunc(gate.Unlock)
+	defer read()
+	for range gets {
+		noError(t, nc.PublishRequest(requests.Subject, replies.Subject, []byte(`{"seq":1}`)))
+	}
+	for range gets {
+		nextMsg(t, requests)
+	}
+	_, err = s.GetMsg(bounded(t), 1) // behind those requests, and answered although they wait
+	noError(t, err)
+	read()
+	for range gets {
+		if m := nextMsg(t, replies); len(m.Data) < 1_000_000 {
+			t.Fatalf("got %s", m.Data)
+		}
+	}
+}
+
 func TestQueueGroupsReceiveWhatIsSent(t *testing.T) {
 	t.Parallel()
 	js := dialJetStream(t, startWithFile(t, 1, "").Nodes[0].URL())
