@@ -127,7 +127,7 @@ func TestManySubjects(t *testing.T) {
 		if got := len(n.hub.conn.subjects()); got != len(subjects) {
 			t.Errorf("%d subscriptions", got)
 		}
-		inbox := n.send("$JS.API.STREAM.UPDATE.M", "", streamBody("M", append(subjects, "many.1999.x")...))
+		inbox := n.send("$JS.API.STREAM.UPDATE.M", "", streamBody("M", slices.Concat(subjects, []string{"many.1999.x"})...))
 		n.wantError(inbox, jsapi.CodeStreamInvalidConfig, `"many.1999.*" overlaps with "many.1999.x"`)
 		for i := range subjects {
 			subjects[i] = fmt.Sprintf("wide.%0300d", i)

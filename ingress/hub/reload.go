@@ -73,7 +73,8 @@ func (h *Hub) apply(opts *server.Options) error {
 	path := h.plan.file.path
 	h.reloading.Lock()
 	defer h.reloading.Unlock()
-	defer h.keepExempt(opts)()
+	exemptAgain := h.keepExempt(opts)
+	defer exemptAgain()
 	switch err := h.srv.ReloadOptions(opts); {
 	case errors.Is(err, server.ErrServerNotRunning):
 		return ErrStopped

@@ -57,7 +57,7 @@ func (h *Hub) setPeerCount(n int) { h.changeRoom(func(r *room) { r.peers = n }) 
 
 // setEntering suspends the account's max_connections for our handshake. If clients took our place meanwhile,
 // nats-server later disconnects the newest ones.
-func (h *Hub) setEntering(account string, entering bool) {
+func (h *Hub) setEntering(account string, entering bool) { //nolint:revive // flag-parameter: it is the value
 	h.changeRoom(func(r *room) {
 		if r.entering == nil {
 			r.entering = make(map[string]bool)
@@ -83,7 +83,8 @@ func (h *Hub) changeRoom(change func(*room)) {
 
 func (h *Hub) setLimits(a *server.Account, l accountLimits) {
 	if err := setLimits(a, l); err != nil {
-		h.log.Warn("Holdfast's connections count against the account's limits", zap.String("account", a.Name), zap.Error(err))
+		h.log.Warn("Holdfast's connections count against the account's limits",
+			zap.String("account", a.Name), zap.Error(err))
 	}
 }
 

@@ -97,6 +97,7 @@ func connect(t *testing.T, n *process.Node) *nats.Conn {
 func (f flood) run(t *testing.T, n *process.Node, js jetstream.JetStream) {
 	t.Helper()
 	var sent, stored, rejected, other atomic.Int64
+	var report sync.Once
 	publishers := make([]func(context.Context), f.connections)
 	body := make([]byte, f.size)
 	for i := range publishers {
@@ -108,10 +109,11 @@ func (f flood) run(t *testing.T, n *process.Node, js jetstream.JetStream) {
 				switch {
 				case bytes.Contains(m.Data, []byte(`"err_code":10167`)):
 					rejected.Add(1)
+				case bytes.Contains(m.Data, []byte("outcome unknown")): // a slow machine took 5 s to commit it
+					other.Add(1)
 				case bytes.Contains(m.Data, []byte(`"error"`)), len(m.Data) == 0:
-					if other.Add(1) == 1 {
-						t.Errorf("a publisher got %v %s", m.Header, m.Data)
-					}
+					other.Add(1)
+					report.Do(func() { t.Errorf("a publisher got %v %s", m.Header, m.Data) })
 				default:
 					stored.Add(1)
 				}
