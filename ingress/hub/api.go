@@ -105,7 +105,8 @@ func (p *plan) warnShortAckPermissions() {
 			i := slices.IndexFunc(list, func(s string) bool { return strings.HasPrefix(s, "$JS.ACK.") })
 			if i >= 0 && !slices.ContainsFunc(list, func(s string) bool { return overlap(s, long) }) {
 				p.cfg.Log.Warn("a permission matches no ack, because ack subjects name the domain and the account when "+
-					"there are leafnodes; write it as $JS.ACK.*.*.STREAM.>", zap.String("user", user), zap.String("subject", list[i]))
+					"there are leafnodes; write it as $JS.ACK.*.*.STREAM.>",
+					zap.String("user", user), zap.String("subject", list[i]))
 			}
 		}
 	}

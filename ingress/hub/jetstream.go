@@ -76,7 +76,8 @@ func (f *file) checkJetStreamKeys() error {
 	accounts := lookupMap(f.raw, "accounts")
 	for _, name := range slices.Sorted(maps.Keys(accounts)) {
 		account, _ := plain(accounts[name]).(map[string]any)
-		if err := f.checkKeys(accountKeys(), "accounts."+name+".jetstream.", "", lookupMap(account, "jetstream")); err != nil {
+		block := lookupMap(account, "jetstream")
+		if err := f.checkKeys(accountKeys(), "accounts."+name+".jetstream.", "", block); err != nil {
 			return err
 		}
 	}

@@ -134,7 +134,8 @@ func (p *plan) accountChange(to *plan) string {
 		}
 		if o := old[i]; a.JetStream != o.JetStream || a.MaxPayload != o.MaxPayload ||
 			p.delegates(a.Name) != to.delegates(a.Name) {
-			return fmt.Sprintf("jetstream (on or off), max_payload or the import of $JS.API.INFO of account %q changed", a.Name)
+			return fmt.Sprintf("jetstream (on or off), max_payload or the import of $JS.API.INFO of account %q changed",
+				a.Name)
 		}
 	}
 	for _, o := range old {

@@ -151,7 +151,8 @@ func (f *file) systemAccount() string {
 // hasPlainPassword reports whether a user of the file has a password that is not hashed.
 func (f *file) hasPlainPassword() bool {
 	plain := func(password string) bool { return password != "" && !isBcrypt(password) }
-	return plain(f.opts.Password) || slices.ContainsFunc(f.opts.Users, func(u *server.User) bool { return plain(u.Password) })
+	return plain(f.opts.Password) ||
+		slices.ContainsFunc(f.opts.Users, func(u *server.User) bool { return plain(u.Password) })
 }
 
 // noteIgnored records a warning for each top-level key that has no effect.

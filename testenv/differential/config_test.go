@@ -306,7 +306,7 @@ func TestSystemAccountAloneLeavesTheGlobalAccountOpen(t *testing.T) {
 	f.as("sys").expect("$SYS.REQ.SERVER.PING", "", success)
 }
 
-func newKey(t *testing.T, prefix nkeys.PrefixByte) (nkeys.KeyPair, string) { //nolint:ireturn // as nkeys does
+func newKey(t *testing.T, prefix nkeys.PrefixByte) (nkeys.KeyPair, string) {
 	t.Helper()
 	key, err := nkeys.CreatePair(prefix)
 	if err != nil {

@@ -23,11 +23,11 @@ var (
 
 // An explanation is a difference that is meant.
 type explanation struct {
-	name       string
-	reason     string
-	match      matcher
-	apart      bool // the sides differ for good: see part
-	configured bool // the plain profile does not see it
+	name     string
+	reason   string
+	match    matcher
+	apart    bool // the sides differ for good: see part
+	optional bool // a full run of the plain profile need not see it
 }
 
 // A matcher reports whether a difference, which op made, is what an explanation is about.
@@ -105,6 +105,23 @@ func refused(_ *runner, d *Diff, op *Op) bool {
 func overQuotaAndInvalid(_ *runner, d *Diff, _ *Op) bool {
 	return d.Path == "error" && overQuota.MatchString(d.Want) && strings.HasPrefix(d.Got, `{"code":`) &&
 		!overQuota.MatchString(d.Got)
+}
+
+// sampledLaterDelivery matches the numbers in the ack metric of a delivery that a later one has replaced.
+func sampledLaterDelivery(r *runner, d *Diff, op *Op) bool {
+	if op.Ack == nil || !strings.HasPrefix(d.What, "advisory METRIC.CONSUMER.ACK.") ||
+		d.Path != "consumer_seq" && d.Path != "deliveries" {
+		return false
+	}
+	return !(&generator{w: r.w}).last(*op.Ack)
+}
+
+// dueAtOnce matches the results of a pull from a consumer whose first backoff is zero.
+func dueAtOnce(r *runner, _ *Diff, op *Op) bool {
+	consumer, ok := strings.CutPrefix(op.Subject, apiPrefix+"CONSUMER.MSG.NEXT.")
+	return ok && r.res != nil && slices.ContainsFunc(r.res.Script, func(create Op) bool {
+		return create.Subject == apiPrefix+"CONSUMER.CREATE."+consumer && strings.Contains(create.Body, `"backoff":[0,`)
+	})
 }
 
 // importedSubject matches the subject in "no responders" to a pull that came through an import.

@@ -102,7 +102,8 @@ func findProfile(name string) (profile, error) {
 // does not map them.
 func (p *profile) subject(subject string) string {
 	rest, ok := strings.CutPrefix(subject, apiPrefix)
-	if ok && p.prefix != "" && (rest == "INFO" || strings.HasPrefix(rest, "STREAM.") || strings.HasPrefix(rest, "CONSUMER.")) {
+	if ok && p.prefix != "" &&
+		(rest == "INFO" || strings.HasPrefix(rest, "STREAM.") || strings.HasPrefix(rest, "CONSUMER.")) {
 		return p.prefix + rest
 	}
 	return subject

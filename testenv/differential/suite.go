@@ -146,7 +146,7 @@ func (s *Suite) seed(ctx context.Context, p *Pair, seed uint64, out *teller) (*R
 func unseen(seen map[string]int, out *teller) int {
 	n := 0
 	for _, e := range explanations {
-		if seen[e.name] == 0 && !e.configured {
+		if seen[e.name] == 0 && !e.optional {
 			out.printf("never seen, remove it from explained_table.go: %s\n", e.name)
 			n++
 		}
