@@ -79,12 +79,12 @@ func (v probedView) Close() error {
 	return v.View.Close()
 }
 
-func (v storeView) ReadLimited(rows int) (record.View, error) { //nolint:ireturn // as the store has it
+func (v storeView) ReadLimited(rows int) (record.View, error) {
 	view, err := v.Store.ReadLimited(rows)
 	return probedView{View: view, rows: &v.probe().limited}, err
 }
 
-func (v storeView) ReadSnapshot(cancel <-chan struct{}) (record.View, error) { //nolint:ireturn // as the store has it
+func (v storeView) ReadSnapshot(cancel <-chan struct{}) (record.View, error) {
 	view, err := v.Store.ReadSnapshot(cancel)
 	p := v.probe()
 	return probedView{view, &p.snapshot, p.gate.Load(), cancel}, err

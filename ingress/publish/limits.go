@@ -95,7 +95,8 @@ func (o *Op) store(p *plan.Planner, s *plan.Stream) {
 	}
 	// Limits that an update has lowered are applied in steps. Meanwhile a publish makes room for itself only.
 	cfg := o.target.Config
-	l := limits{discard: cfg.Discard, msgs: atLeast(cfg.MaxMsgs, before.Messages), bytes: atLeast(cfg.MaxBytes, before.Bytes)}
+	l := limits{discard: cfg.Discard}
+	l.msgs, l.bytes = atLeast(cfg.MaxMsgs, before.Messages), atLeast(cfg.MaxBytes, before.Bytes)
 	if cfg.MaxMsgsPer > 0 {
 		count := s.SubjectStat(o.subject).Count
 		l.perSubject = atLeast(cfg.MaxMsgsPer, count-min(count, maxInline))
