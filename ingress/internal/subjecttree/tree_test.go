@@ -1,4 +1,4 @@
-package subjecttree
+package subjecttree_test
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/subjecttree"
 	"github.com/holdfast-mq/holdfast/ingress/internal/testseed"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -28,7 +29,7 @@ func TestSubjectTreeAgainstPairs(t *testing.T) {
 		}
 		return strings.Join(tokens, ".")
 	}
-	var tree Tree[string]
+	var tree subjecttree.Tree[string]
 	have := map[string][]string{}
 	for step := range 4000 {
 		name := fmt.Sprint(rng.IntN(12))
@@ -59,12 +60,12 @@ func TestSubjectTreeAgainstPairs(t *testing.T) {
 		tree.Remove(name, subjects)
 	}
 	if !tree.Empty() {
-		t.Fatalf("%d tokens are left in an empty tree", len(tree.root.next))
+		t.Fatal("tokens are left in an empty tree")
 	}
 }
 
 // checkMatches compares the values that a subject matches with a look at all of them.
-func checkMatches(t *testing.T, tree *Tree[string], have map[string][]string, subject string) {
+func checkMatches(t *testing.T, tree *subjecttree.Tree[string], have map[string][]string, subject string) {
 	t.Helper()
 	got, want := map[string]int{}, map[string]int{}
 	tree.Each(subject, func(name string) { got[name]++ })
