@@ -28,19 +28,21 @@ func (e *engine) api(c *call) {
 	}
 	st := e.live(c)
 	switch {
-	case st != nil && e.await(st, &event{kind: evAPI, call: c}):
-		return
 	case st != nil:
+		if !e.await(st, &event{kind: evAPI, call: c}) {
+			e.streamCall(st, c, ac)
+		}
 	case e.Planner.Err() != nil: // it can not be read here; the next leader can
 		e.srv.hold(c)
-		return
 	case c.req.Verb == jsapi.VerbStreamCreate:
 		e.srv.metaTask(c) // it is being deleted, and the leader of group 0 took it for live, too
-		return
 	default:
 		e.srv.absent(ac)
-		return
 	}
+}
+
+// streamCall answers an API request about a loaded stream.
+func (e *engine) streamCall(st *stream, c *call, ac *api.Call) {
 	switch c.req.Verb {
 	case jsapi.VerbStreamCreate:
 		e.srv.answerCreate(ac, e.view(st), &st.Row, e.Wall())

@@ -142,7 +142,8 @@ func (e *engine) takePulls() openPulls {
 	pulls := make(openPulls)
 	for _, st := range e.streams {
 		a := st.acct
-		st.consumers.TakePulls(func(reply string, left jsapi.NextRequest) { pulls.add(a, reply, &left) }, func(reply string) {
+		waiting := func(reply string, left jsapi.NextRequest) { pulls.add(a, reply, &left) }
+		st.consumers.TakePulls(waiting, func(reply string) {
 			if _, listed := pulls[inboxes.Inbox{Account: a.Name, Subject: reply}]; !listed {
 				pulls.add(a, reply, &jsapi.NextRequest{Heartbeat: time.Second})
 			}

@@ -151,7 +151,9 @@ func (o *updateOp) Plan(p *plan.Planner) uint64 {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
 	}
-	o.d = &plan.StreamDescription{Account: st.Row.Account, Config: o.cfg, Created: st.Created, IDsExpired: st.Target.IDsExpired}
+	o.d = &plan.StreamDescription{
+		Account: st.Row.Account, Config: o.cfg, Created: st.Created, IDsExpired: st.Target.IDsExpired,
+	}
 	if old := st.Config().Duplicates; o.cfg.Duplicates > old {
 		o.d.IDsExpired = max(o.d.IDsExpired, p.Now()-int64(old))
 	}

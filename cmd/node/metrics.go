@@ -148,7 +148,7 @@ func collectStore(e emitter, g *replication.Group) {
 	e.counter("store_compactions_total", "Compactions.", float64(s.Compactions))
 }
 
-func newTurnHistogram() prometheus.Histogram {
+func newTurnHistogram() prometheus.Histogram { //nolint:ireturn // as the library returns it
 	return prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name:    "holdfast_engine_turn_seconds",
 		Help:    "Duration of one turn of a group's leader. Requests for every stream of the group wait that long.",

@@ -101,6 +101,8 @@ func (c *Consumer) Pull(out []Action, q *jsapi.NextRequest, err error, reply str
 }
 
 // PullFrom is Pull for a request whose origin may be known.
+//
+//nolint:revive // argument-limit: the arguments of Pull and one more.
 func (c *Consumer) PullFrom(
 	out []Action, q *jsapi.NextRequest, err error, reply string, origin *Origin, now int64,
 ) []Action {

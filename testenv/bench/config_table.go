@@ -21,23 +21,23 @@ type Config struct {
 
 // failoverConfig is the command line of the failover benchmark.
 type failoverConfig struct {
+	reportConfig
+
 	Transfers uint   `default:"20" help:"Planned leadership transfers."`
 	Restarts  uint   `default:"5" help:"Rolling restarts; each restarts all three nodes in turn."`
 	Kills     uint   `default:"10" help:"Kills of the leader."`
 	Systems   []kind `default:"holdfast,default" enum:"holdfast,default,always" help:"Systems: holdfast, default (JetStream), always (JetStream with sync_interval always)."`
-
-	reportConfig
 }
 
 // noisyConfig is the command line of the noisy-neighbour benchmark.
 type noisyConfig struct {
+	reportConfig
+
 	Messages []int    `default:"300000,3000000" help:"Sizes of the large stream."`
 	Shapes   []layout `default:"few,each" enum:"few,each" help:"Subjects of the large stream: few, each (one per message)."`
 	Nodes    int      `default:"3" enum:"1,3" help:"Size of the systems."`
 	Only     string   `placeholder:"REGEXP" help:"Only the operations whose title matches."`
 	Systems  []kind   `default:"holdfast,default" enum:"holdfast,default,always" help:"Systems: holdfast, default (JetStream), always (JetStream with sync_interval always)."`
-
-	reportConfig
 }
 
 // reportConfig holds the flags that those two share.

@@ -43,8 +43,8 @@ func startNeighbour(ctx context.Context, s *system, replicas int) (*neighbour, e
 
 func (n *neighbour) close() { n.js.Conn().Close() }
 
-// observe publishes while operation runs, and for aftermath longer.
-func (n *neighbour) observe(ctx context.Context, aftermath time.Duration, operation func(context.Context) error) disturbance {
+// observe publishes during a call of run, and for aftermath longer.
+func (n *neighbour) observe(ctx context.Context, aftermath time.Duration, run func(context.Context) error) disturbance {
 	var d disturbance
 	before := n.turns(ctx)
 	watching, stop := context.WithCancel(ctx)
@@ -55,7 +55,7 @@ func (n *neighbour) observe(ctx context.Context, aftermath time.Duration, operat
 		limited, cancel := context.WithTimeout(ctx, operationTimeout)
 		defer cancel()
 		began := time.Now()
-		d.err = operation(limited)
+		d.err = run(limited)
 		d.took = time.Since(began)
 		time.AfterFunc(aftermath, stop)
 	}()

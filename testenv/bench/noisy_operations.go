@@ -31,7 +31,9 @@ func (o *operation) aftermath() time.Duration {
 func operations() []operation {
 	type config = jetstream.ConsumerConfig
 	consume := func(title string, cfg config) operation {
-		return operation{title: "consumer, " + title, run: func(b *backlog, ctx context.Context) error { return b.consume(ctx, &cfg) }}
+		return operation{title: "consumer, " + title, run: func(b *backlog, ctx context.Context) error {
+			return b.consume(ctx, &cfg)
+		}}
 	}
 	purge := func(title string, opt func(*backlog) jetstream.StreamPurgeOpt) operation {
 		return operation{title: "purge " + title, removes: true, run: func(b *backlog, ctx context.Context) error {
@@ -94,7 +96,8 @@ func (b *backlog) request(ctx context.Context, call, body string, out any) error
 
 func (b *backlog) infos(ctx context.Context) error {
 	for _, call := range []string{
-		"INFO", "STREAM.NAMES", "STREAM.LIST", "STREAM.INFO.BIG", "CONSUMER.NAMES.BIG", "CONSUMER.LIST.BIG", "CONSUMER.INFO.BIG.worker",
+		"INFO", "STREAM.NAMES", "STREAM.LIST", "STREAM.INFO.BIG",
+		"CONSUMER.NAMES.BIG", "CONSUMER.LIST.BIG", "CONSUMER.INFO.BIG.worker",
 	} {
 		if err := b.request(ctx, call, "", nil); err != nil {
 			return err
@@ -163,7 +166,9 @@ func (b *backlog) consumeFromMiddle(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
-	return b.consume(ctx, &jetstream.ConsumerConfig{DeliverPolicy: jetstream.DeliverByStartTimePolicy, OptStartTime: &m.Time})
+	return b.consume(ctx, &jetstream.ConsumerConfig{
+		DeliverPolicy: jetstream.DeliverByStartTimePolicy, OptStartTime: &m.Time,
+	})
 }
 
 func (b *backlog) changeFilter(ctx context.Context) error {

@@ -55,7 +55,7 @@ func (c *consumer) Room(to string, origin *deliver.Origin) bool {
 }
 
 // Send implements deliver.Outlet.
-func (c *consumer) Send(earlier []deliver.Action, act deliver.Action) error { //nolint:gocritic // a pointer would escape
+func (c *consumer) Send(earlier []deliver.Action, act deliver.Action) error {
 	c.act(c.st.e, earlier)
 	return c.send(&act)
 }

@@ -12,8 +12,20 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// Audience describes who receives the messages of a stream's account.
+type Audience interface {
+	// Interest reports whether anybody may listen on subject. See ingress.Link.
+	Interest(subject string, since time.Time) bool
+	// InterestIn is Interest for a subject of another account.
+	InterestIn(account, subject string, since time.Time) bool
+	// AckScope returns the domain and the account hash of ack subjects. Both are empty for the short form.
+	AckScope() (domain, hash string)
+}
+
 // Sender sends messages in the account of a stream. Its calls do not block.
 type Sender interface {
+	Audience
+
 	// Send sends a message that stays true whoever leads when it arrives.
 	Send(subject string, header, body []byte)
 	// SendFenced sends a message that only a leader may send. The caller has just checked the lease.
@@ -22,12 +34,6 @@ type Sender interface {
 	NoResponders(subject, reply string)
 	// Deliver sends a stored message to an inbox. See ingress.Link.
 	Deliver(inbox string, ack []byte, subject string, header, body []byte) error
-	// Interest reports whether anybody may listen on subject. See ingress.Link.
-	Interest(subject string, since time.Time) bool
-	// AckScope returns the domain and the account hash of ack subjects. Both are empty for the short form.
-	AckScope() (domain, hash string)
-	// InterestIn is Interest for a subject of another account.
-	InterestIn(account, subject string, since time.Time) bool
 	// Advise publishes an advisory, if anybody may listen.
 	Advise(subject string, v any)
 }

@@ -34,7 +34,8 @@ type Group struct {
 // NewGroup returns a group whose term begins now. The caller sets Planner and Post.
 func NewGroup(log *zap.Logger, term Term, store Store) *Group {
 	return &Group{
-		Log: log, Term: term, Clock: &Clock{Term: term}, Store: store, Timers: &Timers{at: make(map[Timer]int)}, Began: time.Now(),
+		Log: log, Term: term, Clock: &Clock{Term: term}, Store: store,
+		Timers: &Timers{at: make(map[Timer]int)}, Began: time.Now(),
 	}
 }
 

@@ -44,7 +44,7 @@ func (d *Timers) Next() int64 {
 }
 
 // Pop removes and returns the earliest item due up to now.
-func (d *Timers) Pop(now int64) (item Timer, ok bool) {
+func (d *Timers) Pop(now int64) (item Timer, ok bool) { //nolint:ireturn // timers are of many types
 	if len(d.heap) == 0 || d.heap[0].due > now {
 		return item, false
 	}
