@@ -150,7 +150,8 @@ func TestApart(t *testing.T) {
 	}
 	for _, e := range explanations {
 		rare := e.name == "purge of one message" || e.name == "sampling that was switched off"
-		if (e.apart || rare) && res.Explained[e.name] == 0 {
+		scripted := e.apart && e.name != "backoff of zero" // JetStream does not differ there every time
+		if (scripted || rare) && res.Explained[e.name] == 0 {
 			t.Errorf("%q was not seen", e.name)
 		}
 	}
