@@ -140,7 +140,7 @@ func (b *nodes) Provision(ctx context.Context, plan *backend.InstancePlan) ([]ba
 	if err != nil {
 		b.halt(in)
 		b.log.Error("instance not provisioned", "instance", plan.ID, "test", plan.Description, "err", err)
-		if errors.Is(err, syscall.EADDRINUSE) || strings.Contains(err.Error(), syscall.EADDRINUSE.Error()) {
+		if errors.Is(err, syscall.EADDRINUSE) || strings.Contains(err.Error(), " in use") { // the node words it differently
 			err = fmt.Errorf("%w: %w", backend.ErrListen, err)
 		}
 		return nil, err
