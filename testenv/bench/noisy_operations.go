@@ -1,12 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+	"github.com/nats-io/nuid"
 
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
@@ -140,9 +142,10 @@ func (b *backlog) gets(ctx context.Context) error {
 	return nil
 }
 
-// consume creates a consumer, fetches its first message and deletes it.
+// consume creates a consumer, fetches its first message and deletes it. Each has a new name unless cfg gives one, so
+// that a failure does not carry over to the next operation.
 func (b *backlog) consume(ctx context.Context, cfg *jetstream.ConsumerConfig) error {
-	cfg.Durable = "probe"
+	cfg.Durable = cmp.Or(cfg.Durable, nuid.Next())
 	c, err := b.stream.CreateOrUpdateConsumer(ctx, *cfg)
 	if err != nil {
 		return err
@@ -175,7 +178,7 @@ func (b *backlog) changeFilter(ctx context.Context) error {
 	if _, err := b.stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "probe"}); err != nil {
 		return err
 	}
-	return b.consume(ctx, &jetstream.ConsumerConfig{FilterSubject: oddFilter})
+	return b.consume(ctx, &jetstream.ConsumerConfig{Durable: "probe", FilterSubject: oddFilter})
 }
 
 // shrink calls change, and waits until the stream holds at most the number of messages that it returns. With 0 it
