@@ -187,3 +187,19 @@ func TestReplacedReceiver(t *testing.T) {
 		}
 	}
 }
+
+func TestDifferenceIsTracedToItsConsumerBesideAGeneratedName(t *testing.T) {
+	t.Parallel()
+	was := &jsapi.ConsumerInfo{NumAckPending: 2, Config: &jsapi.ConsumerConfig{AckPolicy: jsapi.AckAll}}
+	r := apartRunner(was, Op{Subject: "f.a"}, deliver.ReasonDeleted, "")
+	generated := genPrefix + "0"
+	r.w.streams["F"].consumers[generated] = &jsapi.ConsumerInfo{Stream: "F", Name: generated, Config: &jsapi.ConsumerConfig{}}
+	list := func(floor string) string {
+		return `{"consumers":[{"ack_floor":{"stream_seq":` + floor + `},"name":"c"},` +
+			`{"ack_floor":{"stream_seq":5},"name":"` + generated + `"}]}`
+	}
+	diffs := r.explain(compareText(stateOf+"F", list("6"), list("4")))
+	if len(diffs) != 1 || diffs[0].Explained != "removed under ack all" {
+		t.Errorf("got %+v, want one difference that the removal explains", diffs)
+	}
+}

@@ -182,8 +182,6 @@ const genPrefix = "GEN"
 
 func genName(n int) string { return genPrefix + strconv.Itoa(n) }
 
-func isGenName(s string) bool { return strings.HasPrefix(s, genPrefix) }
-
 // expand replaces placeholders by what they are on this side: GEN<n> is the n-th generated consumer name,
 // {{now+5s}} a time.
 func (c *client) expand(s string, now time.Time) string {

@@ -146,14 +146,23 @@ func compareLists(what, path string, w, g []any) []Diff {
 	}
 	// Generated names differ, and so does the order that they are listed in.
 	if strings.Contains(text(w), genPrefix) {
-		byText := func(a, b any) int { return cmp.Compare(text(a), text(b)) }
-		w, g = slices.SortedFunc(slices.Values(w), byText), slices.SortedFunc(slices.Values(g), byText)
+		byName := func(a, b any) int { return cmp.Compare(sortKey(a), sortKey(b)) }
+		w, g = slices.SortedFunc(slices.Values(w), byName), slices.SortedFunc(slices.Values(g), byName)
 	}
 	var out []Diff
 	for i := range w {
 		out = append(out, compareTree(what, path+"["+strconv.Itoa(i)+"].", w[i], g[i])...)
 	}
 	return out
+}
+
+// sortKey is the name of a consumer, so that its place in a list identifies it. For other values it is their text.
+func sortKey(v any) string {
+	fields, _ := v.(map[string]any)
+	if name, ok := fields["name"].(string); ok {
+		return name
+	}
+	return text(v)
 }
 
 func text(v any) string {

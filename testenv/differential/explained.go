@@ -296,7 +296,7 @@ func (r *runner) consumersOf(d *Diff, op *Op) []*jsapi.ConsumerInfo {
 	}
 	names := slices.Sorted(maps.Keys(s.consumers))
 	switch {
-	case state && listed != nil && !slices.ContainsFunc(names, isGenName): // lists with these are sorted anew
+	case state && listed != nil:
 		if i, err := strconv.Atoi(listed[1]); err == nil && i < len(names) {
 			return []*jsapi.ConsumerInfo{s.consumers[names[i]]}
 		}
