@@ -76,7 +76,7 @@ func neverDecides(t *testing.T, worse func(w *world, before, now *vfs.MemFS) *vf
 		w.powerCut(nil, 0, leader, old)
 		old.mu.fs = worse(w, disk, old.mu.fs)
 		old.up()
-		w.pause(20 * time.Second)
+		w.pause(DefaultRecoveryWait + 20*time.Second) // until only the mark prevents an election
 		for _, n := range []*node{lagging, old} {
 			if term := n.group().Term(); term == nil || term.Check() != nil {
 				continue
