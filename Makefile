@@ -40,7 +40,8 @@ SOAK_STAGES := soak-test race planted fuzz soak-sim
 SOAK_STAGES += soak-kills soak-full-disks soak-chaos upgrade soak-differential
 
 # Most tests wait for timers, so more of them run at once than there are cores, and the slowest packages start first.
-TEST_FLAGS := -count=1 -shuffle=$(SHUFFLE) -timeout 20m -p 4 -parallel 6
+PACKAGES_AT_ONCE ?= 4
+TEST_FLAGS := -count=1 -shuffle=$(SHUFFLE) -timeout 20m -p $(PACKAGES_AT_ONCE) -parallel 6
 SLOWEST := ./testenv ./replication ./cmd/node ./cmd/holdfast
 # Packages that CI runs under the race detector.
 CONCURRENT := ./cmd/node/... ./discovery ./ingress ./ingress/conn ./ingress/hub ./ingress/link
@@ -169,6 +170,11 @@ hosts: ## nodes in network namespaces: scaled, replaced, cut off and killed unde
 	@mkdir -p bin
 	HOSTS=1 go test -count=1 -v -timeout 15m -artifacts -outputdir $(CURDIR)/bin ./testenv/hosts
 
+SOAK_STAGES += floods
+.PHONY: floods
+floods: ## real processes under floods of publishes: they stay up, within 1 GiB, and serve others (Linux)
+	FLOODS=1 go test -count=1 -v -timeout 15m ./testenv/flood
+
 console-test: ## the console in a real browser engine
 	$(call unbuilt,the console)
 
@@ -197,7 +203,7 @@ ci-conformance:
 # Runs for `make soak`.
 .PHONY: soak-test soak-kills soak-full-disks soak-chaos soak-sim soak-differential ci-full-disks ci-chaos
 soak-test:
-	$(MAKE) test SOAK=1 SHUFFLE=on
+	$(MAKE) test SOAK=1 SHUFFLE=on PACKAGES_AT_ONCE=2
 soak-kills:
 	$(MAKE) kills KILLS=$(SOAK_KILLS) ALL=$(SOAK_ALL)
 soak-full-disks ci-full-disks:

@@ -40,8 +40,8 @@ func must(t *testing.T, err error) {
 }
 
 func TestFloodsLeaveEveryNodeUpAndOthersServed(t *testing.T) {
-	if os.Getenv("SOAK") != "1" {
-		t.Skip("set SOAK=1")
+	if os.Getenv("FLOODS") != "1" {
+		t.Skip("run make floods")
 	}
 	bin := os.Getenv("FLOOD_BIN")
 	if bin == "" {
