@@ -51,10 +51,10 @@ func newBench(t *testing.T) *bench {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.addr = freeAddress(t)
-	if err := b.net.Proxy(t.Context(), "b", b.addr, l.Addr().String()); err != nil {
+	if err := b.net.Proxy(t.Context(), "b", "127.0.0.1:0", l.Addr().String()); err != nil {
 		t.Fatal(err)
 	}
+	b.addr = newestProxy(t, b.net)
 	b.net.Process("a", os.Getpid())
 	done := make(chan struct{})
 	go func() {
@@ -77,14 +77,20 @@ func newBench(t *testing.T) *bench {
 	return b
 }
 
-func freeAddress(t *testing.T) string {
+// newestProxy returns the address of the proxy that was started last.
+func newestProxy(t *testing.T, n *Net) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	switch socket := n.closers[len(n.closers)-1].(type) {
+	case net.Listener:
+		return socket.Addr().String()
+	case net.PacketConn:
+		return socket.LocalAddr().String()
+	default:
+		t.Fatalf("%T is not a socket", socket)
+		return ""
 	}
-	defer func() { _ = l.Close() }()
-	return l.Addr().String()
 }
 
 func (b *bench) set(from, to string, s State) {
@@ -316,11 +322,10 @@ func TestDatagrams(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = pc.Close() })
-		listen := freeAddress(t)
-		if err := n.ProxyUDP(t.Context(), node, listen, pc.LocalAddr().String()); err != nil {
+		if err := n.ProxyUDP(t.Context(), node, "127.0.0.1:0", pc.LocalAddr().String()); err != nil {
 			t.Fatal(err)
 		}
-		to, err := net.ResolveUDPAddr("udp", listen)
+		to, err := net.ResolveUDPAddr("udp", newestProxy(t, n))
 		if err != nil {
 			t.Fatal(err)
 		}
