@@ -96,6 +96,7 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 		streams: make(map[record.StreamID]*stream), byName: make(map[directory.Key]*stream),
 		released: make(chan struct{}), transferring: make(chan struct{}, 1), stepDowns: make(chan struct{}, maxStepDowns),
 	}
+	e.Features = srv.features()
 	e.runner = maintenance.NewRunner(e.Group, func() bool { return srv.agesTrusted(group) })
 	e.consumers = consumer.NewScheduler(e.Group, consumer.Config{
 		Pacer:   srv.pacer,

@@ -70,7 +70,7 @@ func (g *gang) spread(voters ...string) {
 // that cannot is refused, a member as well as one that wants to join.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	g := newGang(t, nil)
+	g := newGang(t, func(cfg *node.Config) { cfg.Feature = 1 })
 	g.found("n1", "n2", "n3")
 	l := g.load(3, "n1", "n2", "n3")
 	level := func(id string) int {
@@ -101,7 +101,7 @@ func TestRollingUpgrade(t *testing.T) {
 	g.refused(g.nodes["n4"], "--data-dir", "its cluster is at feature level 2, and version "+node.Version+" can do 1 at most")
 	stop(t, g.nodes["n3"].Stop)
 	cfg := g.nodes["n3"].cfg
-	cfg.Feature = 0
+	cfg.Feature = 1
 	g.startRefused(&cfg, "--data-dir", "feature level 2")
 	g.members("n1 n2 n3", "n1", "n2")
 	l.end(t)

@@ -151,6 +151,9 @@ func (n *Node) register(ctx context.Context) {
 			n.log.Debug("not registered yet", zap.Error(err))
 			return true
 		}
+		if !n.scaling.registered.Load() {
+			n.raiseNow(ctx)
+		}
 		n.scaling.registered.Store(true)
 		if !named {
 			named = !n.host.Lost() && (n.gossip == nil ||

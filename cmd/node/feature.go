@@ -103,20 +103,67 @@ func (n *Node) admissible(nodes []membership.Node, in membership.Desired) []memb
 	return nodes
 }
 
-// raise raises the cluster's level to what every member can do.
-func (n *Node) raise(ctx context.Context, in membership.Desired) error {
+// supportedLevel returns the highest level that every member supports, or 0 if a member's level is not known, and
+// the versions of the rows that this depends on.
+func (n *Node) supportedLevel() (int, []record.MetaCond) {
+	in, version := n.desired()
+	if len(in.Voters) == 0 {
+		return 0, nil
+	}
+	lowest, conds := n.feature(), []record.MetaCond{{Key: membershipKey, Version: version}}
+	for _, id := range slices.Concat(in.Voters, in.Followers) {
+		if id == n.cfg.NodeID {
+			continue
+		}
+		node, found, err := replication.Row[replication.NodeRow](n.host.Meta(), replication.NodeKey(id))
+		switch {
+		case err != nil:
+			return 0, nil
+		case found.Version == 0:
+			lowest = min(lowest, n.gossipedLevel(id))
+		default:
+			lowest = min(lowest, max(1, node.Feature))
+			conds = append(conds, record.MetaCond{Key: replication.NodeKey(id), Version: found.Version})
+		}
+	}
+	return lowest, conds
+}
+
+// gossipedLevel returns the level that a live node announces in gossip, or 0.
+func (n *Node) gossipedLevel(id string) int {
+	for _, m := range n.peers() {
+		if m.NodeID == id && m.Status == discovery.Alive {
+			return canDo(&m)
+		}
+	}
+	return 0
+}
+
+// awaitsLevel reports whether this node is starting and the cluster's level is about to rise. The node is not ready
+// until it has risen, so that a first request can use every feature. A later rise does not affect readiness.
+func (n *Node) awaitsLevel() bool {
+	if n.scaling.wasReady.Load() {
+		return false
+	}
+	supported, _ := n.supportedLevel()
+	level := n.level()
+	return level != 0 && supported > level
+}
+
+// raiseNow is raise for the events that may allow a higher level. If it fails, the leader of group 0 tries again.
+func (n *Node) raiseNow(ctx context.Context) {
+	if err := n.raise(ctx); err != nil {
+		n.log.Debug("feature level not raised yet", zap.Error(err))
+	}
+}
+
+// raise raises the cluster's level to what every member can do. Any node may call it.
+func (n *Node) raise(ctx context.Context) error {
 	row, at, err := replication.Row[replication.ClusterRow](n.host.Meta(), replication.ClusterKey)
 	if err != nil || at.Version == 0 {
 		return err
 	}
-	lowest := n.feature()
-	for _, id := range slices.Concat(in.Voters, in.Followers) {
-		node, found, err := replication.Row[replication.NodeRow](n.host.Meta(), replication.NodeKey(id))
-		if err != nil || found.Version == 0 {
-			return err // it has not said what it can do
-		}
-		lowest = min(lowest, max(1, node.Feature))
-	}
+	lowest, conds := n.supportedLevel()
 	if lowest <= row.Feature {
 		return nil
 	}
@@ -127,7 +174,7 @@ func (n *Node) raise(ctx context.Context, in membership.Desired) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	err = n.meta.Write(ctx, []record.MetaCond{{Key: replication.ClusterKey, Version: at.Version}},
+	err = n.meta.Write(ctx, append(conds, record.MetaCond{Key: replication.ClusterKey, Version: at.Version}),
 		[]record.MetaWrite{{Key: replication.ClusterKey, Value: value}})
 	if err == nil {
 		n.log.Info("the cluster's feature level rises: every member can do it", zap.Int("level", lowest))

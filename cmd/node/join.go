@@ -297,7 +297,11 @@ func (n *Node) establish(ctx context.Context, founders []replication.Founder) er
 	if err := n.formed(ctx); err != nil {
 		return err
 	}
-	return n.host.MintCluster(ctx)
+	if err := n.host.MintCluster(ctx); err != nil {
+		return err
+	}
+	n.raiseNow(ctx)
+	return nil
 }
 
 // formWait is how long formed waits before the bootstrap is tried again.

@@ -47,9 +47,10 @@ func (n *Node) decide(ctx context.Context, nodes []membership.Node) error {
 	if len(before.Voters) == 0 {
 		return nil
 	}
+	cluster, _ := n.meta.Get(replication.ClusterKey) // admissible depends on its level
 	after := membership.Plan(n.settings(), before, n.admissible(nodes, before))
 	if version != 0 && after.Equal(before) {
-		return errors.Join(n.raise(ctx, before), n.forget(ctx, nodes))
+		return errors.Join(n.raise(ctx), n.forget(ctx, nodes))
 	}
 	value, err := json.Marshal(after)
 	if err != nil {
@@ -57,8 +58,8 @@ func (n *Node) decide(ctx context.Context, nodes []membership.Node) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	err = n.meta.Write(ctx, []record.MetaCond{{Key: membershipKey, Version: version}},
-		[]record.MetaWrite{{Key: membershipKey, Value: value}})
+	conds := []record.MetaCond{{Key: membershipKey, Version: version}, {Key: replication.ClusterKey, Version: cluster.Version}}
+	err = n.meta.Write(ctx, conds, []record.MetaWrite{{Key: membershipKey, Value: value}})
 	if err == nil {
 		n.log.Info("membership", zap.Strings("voters", after.Voters), zap.Strings("followers", after.Followers))
 	}

@@ -151,12 +151,20 @@ func (n *Node) readiness() []string {
 	if text := n.transition(); text != "" && (len(why) == 0 || n.scaling.stopping.Load()) {
 		why = append(why, text)
 	}
+	if len(why) == 0 && n.awaitsLevel() {
+		why = append(why, "the cluster's feature level is being raised")
+	}
+	if len(why) == 0 {
+		n.scaling.wasReady.Store(true)
+	}
 	return why
 }
 
 // open says whether streams may be created: the cluster is founded, and every founder
 // holds the first configuration. The list of founders is older than the cluster's id.
-func (n *Node) open() bool { return n.host.ClusterID() != "" && len(n.missingFounders()) == 0 }
+func (n *Node) open() bool {
+	return n.host.ClusterID() != "" && len(n.missingFounders()) == 0 && !n.awaitsLevel()
+}
 
 // missingFounders are the founders that have not registered yet. One that died before it did is waited for until
 // another one is desired in its place, or an operator says that it leaves: it will be no voter then.

@@ -39,6 +39,7 @@ type scaling struct {
 	stopping atomic.Bool
 	// registered is set once the registry names this process's replicas.
 	registered atomic.Bool
+	wasReady   atomic.Bool // readiness has found nothing to wait for, at least once
 	// fatal is set when the node cannot continue. It may be a duplicate, which must not move the real node's vote.
 	fatal atomic.Bool
 	// known are the nodes that the cluster has a record of; nil while this node's records may be stale.

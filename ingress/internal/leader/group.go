@@ -16,14 +16,15 @@ const EventOverhead = 256
 
 // Group is one leadership term of one group on this node.
 type Group struct {
-	Log     *zap.Logger
-	Term    Term
-	Clock   *Clock // Term, for what happens in a turn
-	Store   Store
-	Planner *plan.Planner
-	Timers  *Timers
-	Quota   *quota.Ledger
-	Began   time.Time // see Arrived
+	Log      *zap.Logger
+	Term     Term
+	Clock    *Clock // Term, for what happens in a turn
+	Store    Store
+	Planner  *plan.Planner
+	Timers   *Timers
+	Quota    *quota.Ledger
+	Features Features
+	Began    time.Time // see Arrived
 	// Post runs a function on the engine's goroutine, after the events that wait now. Any goroutine may call it.
 	Post func(func())
 
