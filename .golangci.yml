@@ -125,7 +125,8 @@ linters:
             - {pkg: github.com/holdfast-mq/holdfast/ingress/api, desc: siblings meet in ingress/session.go and share ingress/plan}
             - {pkg: github.com/holdfast-mq/holdfast/ingress/hub, desc: siblings know no server}
         engine-parts:
-          files: ["**/ingress/internal/leader/**", "**/ingress/internal/consumer/**", "**/ingress/internal/maintenance/**"]
+          files: ["**/ingress/internal/leader/**", "**/ingress/internal/consumer/**", "**/ingress/internal/maintenance/**",
+            "**/ingress/internal/direct/**"]
           deny:
             - {pkg: github.com/holdfast-mq/holdfast/ingress$, desc: parts do not import the whole}
             - {pkg: github.com/holdfast-mq/holdfast/ingress/internal/consumer, desc: parts share only internal/leader}

@@ -105,11 +105,11 @@ func (a *account) Interest(subject string, since time.Time) bool {
 }
 
 // controlSubjects are the API subjects that every node listens on, without the
-// prefix: all but MSG.NEXT and DIRECT.GET, which only a leader may attract.
+// prefix: all but MSG.NEXT, which only a leader may attract.
 func controlSubjects() []string {
 	return []string{
 		"INFO",
-		"STREAM.>",
+		"STREAM.>", "DIRECT.GET.>",
 		"CONSUMER.CREATE.>", "CONSUMER.DURABLE.CREATE.>", "CONSUMER.NAMES.>", "CONSUMER.LIST.>",
 		"CONSUMER.INFO.>", "CONSUMER.DELETE.>", "CONSUMER.PAUSE.>", "CONSUMER.RESET.>", "CONSUMER.UNPIN.>",
 		"CONSUMER.LEADER.>", "CONSUMER.PEER.>",

@@ -15,6 +15,10 @@ import (
 
 // api answers an API request about a live stream of this group.
 func (e *engine) api(c *call) {
+	if c.req.Verb == jsapi.VerbDirectGet {
+		e.directGet(c)
+		return
+	}
 	if !e.mayExecute(c) {
 		e.srv.hold(c)
 		return

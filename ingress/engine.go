@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
+	"github.com/holdfast-mq/holdfast/ingress/internal/direct"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
@@ -78,6 +79,7 @@ type engine struct {
 	quiet     chan struct{} // closed when no operation is open; nil while nobody waits
 	directory int           // where to go on with the changes of the directory
 	consumers *consumer.Scheduler
+	gets      *direct.Scheduler
 	runner    *maintenance.Runner
 	reads     readQueue
 	loader    loader
@@ -103,6 +105,7 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 		Version: srv.cfg.Version, Closing: srv.closing.Load, Deliveries: &srv.counts.deliveries,
 		Cluster: func() *jsapi.ClusterInfo { return srv.consumerCluster(group) },
 	})
+	e.gets = direct.NewScheduler(e.Group, srv.pacer)
 	e.Post = func(f func()) { e.q.push(event{kind: evRun, fn: func(*engine) { f() }}) }
 	e.Quota = srv.quota
 	e.Planner = plan.New(srv.cfg.Plan, e.Clock, store, e, plan.Notify{
@@ -172,6 +175,7 @@ func (e *engine) turn(evs []event) {
 	e.expire(began)
 	e.continueLoads()
 	e.answerReads()
+	e.gets.Continue()
 	if e.handoff == nil {
 		e.BeginSlice()
 		e.Tick()
@@ -281,7 +285,7 @@ func (e *engine) callTask(ac *api.Call, f func()) bool {
 // sleep is how long the loop may wait for an event.
 func (e *engine) sleep() time.Duration {
 	switch {
-	case e.Planner.Runnable(), e.reads.lanes.Len() > 0, len(e.loader.next) > 0:
+	case e.Planner.Runnable(), e.reads.lanes.Len() > 0, e.gets.Ready(), len(e.loader.next) > 0:
 		return 0
 	case e.consumers.Blocked(), e.handoff != nil:
 		return blockedWait
@@ -309,6 +313,7 @@ func (e *engine) stop() {
 	for c := range e.reads.lanes.All() {
 		e.srv.hold(c)
 	}
+	e.gets.Stop()
 	if e.handoff != nil {
 		e.stopForHandoff()
 		return

@@ -46,7 +46,7 @@ const keepFor = 30 * time.Second
 func holdable(v jsapi.Verb) bool {
 	switch v {
 	case jsapi.VerbInfo, jsapi.VerbStreamNames, jsapi.VerbStreamList, jsapi.VerbStreamInfo, jsapi.VerbStreamMsgGet,
-		jsapi.VerbConsumerInfo, jsapi.VerbConsumerNames, jsapi.VerbConsumerList:
+		jsapi.VerbConsumerInfo, jsapi.VerbConsumerNames, jsapi.VerbConsumerList, jsapi.VerbDirectGet:
 		return true
 	default:
 		return creates(v)
@@ -119,6 +119,12 @@ func (s *Server) successorHas(c *call) bool {
 
 // hold keeps a request. When there is no room the oldest spares overflow, or else the request itself.
 func (s *Server) hold(c *call) {
+	if c.req.Verb == jsapi.VerbDirectGet && c.group != 0 {
+		if !s.gets.add(c) {
+			s.overflow(c)
+		}
+		return
+	}
 	for _, o := range s.held.add(c) {
 		s.overflow(o)
 	}
@@ -181,6 +187,7 @@ func (s *Server) retryHeld() {
 		case <-t.C:
 		}
 		s.retry()
+		s.retryGets()
 		s.sweepOverflow()
 	}
 }

@@ -65,6 +65,10 @@ func (s *Server) absent(ac *api.Call) {
 // apiCall wraps a call so that its answer is counted and sent.
 func (s *Server) apiCall(c *call) *api.Call {
 	ac := &api.Call{Req: c.req, Header: c.msg.Header, Body: c.msg.Data, Limit: c.acct.replyLimit}
+	if c.req.Verb == jsapi.VerbDirectGet { // not counted, and only errors come this way
+		ac.Reply = c.directError
+		return ac
+	}
 	ac.Reply = func(body []byte) { c.acct.reply(ac, c.msg.Reply, body) }
 	ac.Failed = func() { c.acct.requests.errors.Add(1) }
 	return ac

@@ -26,13 +26,15 @@ type call struct {
 	mine bool
 	// void: something that came later makes the answer of a spare one harmful.
 	void bool
+	// origin is the requester of a direct get that came through a service import, once it was looked up.
+	origin *requester
 }
 
 // onAPI receives every API request of an account, on every node; it answers those
 // that this node has to, and holds those that nobody can answer yet.
 func (s *Server) onAPI(a *account, prefix string, m *Msg, at time.Time) {
 	req, ok := jsapi.ParseRequest(prefix, m.Subject)
-	if !ok || s.imported(a, m) {
+	if !ok || req.Verb == jsapi.VerbDirectGet && m.Reply == "" || s.imported(a, m) {
 		return // like the real server: an unknown subject has no answer
 	}
 	if changes(req.Verb) {

@@ -150,6 +150,7 @@ type Server struct {
 	tasks    sync.WaitGroup
 	dropped  atomic.Uint64
 	held     holder
+	gets     getHolder
 	// metaCalls are the calls of group 0 that are worked on now.
 	metaCalls atomic.Int32
 	metaBytes atomic.Int64 // their size

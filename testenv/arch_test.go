@@ -66,6 +66,9 @@ var ourImports = []importRow{
 	{pkg: "ingress/internal/directory", may: []string{"ingress/internal/subjecttree", "ingress/jsapi", "storage/record"}},
 	{pkg: "ingress/internal/leader", may: engineShared},
 	{pkg: "ingress/internal/maintenance", may: append([]string{"ingress/internal/leader"}, engineShared...)},
+	{pkg: "ingress/internal/direct", may: append([]string{
+		"ingress/internal/leader", "ingress/internal/pace", "ingress/link",
+	}, engineShared...)},
 	{pkg: "ingress/internal/consumer", may: append([]string{
 		"ingress/internal/leader", "ingress/internal/subjecttree", "ingress/internal/pace", "ingress/deliver", "ingress/link",
 	}, engineShared...)},

@@ -7,7 +7,8 @@ import "github.com/holdfast-mq/holdfast/ingress/jsapi"
 // The create and update calls have checks of their own.
 func Precheck(c *Call) *jsapi.Error {
 	switch c.Req.Verb {
-	case jsapi.VerbStreamCreate, jsapi.VerbStreamUpdate, jsapi.VerbConsumerCreate, jsapi.VerbConsumerDurableCreate:
+	case jsapi.VerbStreamCreate, jsapi.VerbStreamUpdate, jsapi.VerbConsumerCreate, jsapi.VerbConsumerDurableCreate,
+		jsapi.VerbDirectGet:
 		return nil
 	case jsapi.VerbConsumerInfo:
 		return first(c.Empty, c.CheckLevel)

@@ -178,7 +178,7 @@ func Get(c *Call, s *plan.Stream) {
 		return
 	}
 	var m *record.Message
-	c.Read(s, func(s *plan.Stream) { m = find(s, &req) }, func() { answerGet(c, &req, m) })
+	c.Read(s, func(s *plan.Stream) { m = Find(s, &req) }, func() { answerGet(c, &req, m) })
 }
 
 func answerGet(c *Call, req *jsapi.MsgGetRequest, m *record.Message) {
@@ -204,15 +204,16 @@ func validGet(r *jsapi.MsgGetRequest) bool {
 	return true
 }
 
-func find(s *plan.Stream, r *jsapi.MsgGetRequest) *record.Message {
+// Find returns the message that a request for a single one selects, or nil. It must run in a plan.Read.
+func Find(s *plan.Stream, r *jsapi.MsgGetRequest) *record.Message {
 	from := r.Seq
 	switch {
 	case r.LastFor != "":
-		seq, ok := s.AppliedLast(r.LastFor)
-		if !ok {
-			return nil
+		seq, _ := s.AppliedLast(r.LastFor)
+		if m := s.Get(seq); m != nil || jsapi.HasWildcards(r.LastFor) {
+			return m
 		}
-		return s.Get(seq)
+		return s.CommittedLast(r.LastFor) // it may have been replaced a moment ago
 	case r.StartTime != nil:
 		seq, ok := s.AppliedAt(jsapi.UnixNano(*r.StartTime))
 		if !ok {
