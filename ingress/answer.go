@@ -33,7 +33,7 @@ func (e *engine) api(c *call) {
 	st := e.live(c)
 	switch {
 	case st != nil:
-		if !e.await(st, &event{kind: evAPI, call: c}) {
+		if !e.await(st, &event{kind: evAPI, call: c}) && !e.awaitInterest(st, c) {
 			e.streamCall(st, c, ac)
 		}
 	case e.Planner.Err() != nil: // it can not be read here; the next leader can

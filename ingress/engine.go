@@ -85,6 +85,11 @@ type engine struct {
 	loader    loader
 	streams   map[record.StreamID]*stream
 	byName    map[directory.Key]*stream
+
+	// Push consumers: see push.go.
+	pushing       map[record.StreamID]struct{} // streams that have some and are still to be loaded
+	interestWaits atomic.Int32
+	rows          Rows
 }
 
 // checkEvery is how often waiting operations are checked for their timeout.
@@ -107,7 +112,7 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 	})
 	e.gets = direct.NewScheduler(e.Group, srv.pacer)
 	e.Post = func(f func()) { e.q.push(event{kind: evRun, fn: func(*engine) { f() }}) }
-	e.Quota = srv.quota
+	e.Quota, e.rows = srv.quota, store
 	e.Planner = plan.New(srv.cfg.Plan, e.Clock, store, e, plan.Notify{
 		Ended:   func(r plan.Result) { e.q.push(event{kind: evEnded, result: r}) },
 		Durable: func(tick uint64) { e.q.push(event{kind: evDurable, result: plan.Result{Tick: tick}}) },
@@ -134,12 +139,14 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 // ended when it returns, and has been answered.
 func (e *engine) run() error {
 	defer e.stop()
+	defer e.consumers.Stop()
 	e.BeginSlice()
 	e.runner.Start(e.look)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	changed := e.srv.meta.Changed()
 	e.syncDirectory()
+	e.tasks.Go(e.resumePush)
 	e.tasks.Go(func() {
 		if e.confirmSubscriptions() {
 			e.wakeWorkers()

@@ -140,7 +140,8 @@ func (c *fakeConn) subjects() []string {
 	defer c.mu.Unlock()
 	var out []string
 	for _, s := range c.subs {
-		if !strings.HasPrefix(s.subject, jsapi.DefaultPrefix) && !strings.HasPrefix(s.subject, "$JS.ACK.") {
+		if !strings.HasPrefix(s.subject, jsapi.DefaultPrefix) && !strings.HasPrefix(s.subject, "$JS.ACK.") &&
+			!strings.HasPrefix(s.subject, "$JS.FC.") {
 			out = append(out, s.subject)
 		}
 	}

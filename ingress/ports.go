@@ -36,6 +36,8 @@ type Outgoing struct {
 	// Fenced: the right to send was checked right before and does not last, so the
 	// message is refused, not kept, while the link is down.
 	Fenced bool
+	// Reply is empty for none.
+	Reply string
 }
 
 // Link is the LEAF link of an account on this node. Its calls do not block.

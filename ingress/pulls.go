@@ -24,7 +24,7 @@ func (e *engine) next(ev *event) {
 	st.consumers.Pull(&consumer.Pull{Subject: m.Subject, Reply: m.Reply, Header: m.Header, Request: q, Err: err})
 }
 
-// ack handles an acknowledgement.
+// ack handles an acknowledgement or the reply to a flow control request.
 func (e *engine) ack(ev *event) {
 	st, m := ev.stream, ev.msg
 	if e.await(st, ev) {
@@ -35,7 +35,9 @@ func (e *engine) ack(ev *event) {
 	if st.Gone || !e.load(st) {
 		return // not acknowledged: the client asks again, or the message comes again
 	}
-	st.consumers.Ack(m.Subject, m.Reply, m.Data)
+	if !st.consumers.FlowReply(m.Subject, m.Reply, m.Header) {
+		st.consumers.Ack(m.Subject, m.Reply, m.Data)
+	}
 }
 
 // turnAway tells a pull request that came after the end of the term that it has ended.

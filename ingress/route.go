@@ -28,6 +28,8 @@ type call struct {
 	void bool
 	// origin is the requester of a direct get that came through a service import, once it was looked up.
 	origin *requester
+	// interestKnown: it has been through awaitInterest.
+	interestKnown bool
 }
 
 // onAPI receives every API request of an account, on every node; it answers those

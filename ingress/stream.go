@@ -107,6 +107,7 @@ func (st *stream) subscribe() error {
 		}
 	}
 	want := map[string]func(*Msg){st.acct.acks().prefix(st.Row.Name) + ">": of(evAck)}
+	want[st.acct.acks().flowPrefix(st.Row.Name)+">"] = of(evAck)
 	for _, prefix := range srv.prefixes {
 		want[prefix+".CONSUMER.MSG.NEXT."+st.Row.Name+".*"] = of(evNext)
 	}

@@ -61,6 +61,7 @@ func (e *engine) takeRow(key directory.Key, row *record.StreamRow, there bool) {
 	st.Row = *row
 	e.advance(st)
 	e.resume(st)
+	e.loadForPush(st)
 }
 
 // drop forgets a stream that is gone.

@@ -28,6 +28,9 @@ func (e *engine) updateStream(st *stream, c *call, ac *api.Call) {
 	if bad == nil {
 		bad = jsapi.CheckConsumerLimits(st.Config(), cfg, st.consumers.Configs())
 	}
+	if bad == nil {
+		bad = st.consumers.CheckSubjects(cfg.Subjects)
+	}
 	switch {
 	case bad != nil:
 		st.SubmitCall(&refuseOp{st: st, ac: ac, err: bad}, ac)

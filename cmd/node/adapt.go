@@ -242,7 +242,7 @@ type leafLink struct {
 
 // Send implements ingress.Link.
 func (l *leafLink) Send(m *ingress.Outgoing) error {
-	return l.Link.Send(link.Msg{Subject: m.Subject, Header: m.Header, Body: m.Body, Fenced: m.Fenced})
+	return l.Link.Send(link.Msg{Subject: m.Subject, Reply: m.Reply, Header: m.Header, Body: m.Body, Fenced: m.Fenced})
 }
 
 // Interest implements ingress.Link.

@@ -40,6 +40,7 @@ type Action struct {
 	Kind    ActionKind
 	To      string
 	Header  []byte // ActStatus
+	Reply   string // ActStatus: set on a flow control request
 	Message *record.Message
 	// Seq is the stream sequence, ConsumerSeq that of the delivery meant,
 	// Delivered how often the message was delivered, Pending how many messages

@@ -57,6 +57,7 @@ type letter struct {
 	since                     int64 // when its request came
 	tag                       uint64
 	status                    []byte // not a delivery but a status
+	reply                     string // of the status
 }
 
 func (g *changes) idle() bool {
@@ -129,7 +130,7 @@ func (c *Consumer) TakeChange(dst *command.ConsumerChange, tag uint64) bool {
 	g.dirty = false
 	c.recorded = c.state.Next
 
-	dst.Stream, dst.Consumer, dst.State = c.cfg.StreamID, c.cfg.ID, c.state
+	dst.Stream, dst.Consumer, dst.State = c.cfg.StreamID, c.cfg.ID, c.cursorRow()
 	dst.Puts, dst.Deletes, dst.Ranges = dst.Puts[:0], dst.Deletes[:0], dst.Ranges[:0]
 	for _, seq := range b.puts {
 		if _, s := c.find(seq); s != nil {
@@ -319,7 +320,7 @@ func (c *Consumer) behind(out []Action, a Action) []Action {
 		return append(out, a)
 	}
 	g := c.log
-	g.outbox = append(g.outbox, letter{to: a.To, status: a.Header, tag: g.outbox[len(g.outbox)-1].tag})
+	g.outbox = append(g.outbox, letter{to: a.To, status: a.Header, reply: a.Reply, tag: g.outbox[len(g.outbox)-1].tag})
 	return out
 }
 
@@ -331,7 +332,7 @@ func (c *Consumer) release(out []Action, tag uint64, now int64) []Action {
 		l := &g.outbox[n]
 		g.unreleased -= l.size
 		if l.status != nil {
-			out = append(out, Action{Kind: ActStatus, To: l.to, Header: l.status})
+			out = append(out, Action{Kind: ActStatus, To: l.to, Header: l.status, Reply: l.reply})
 			continue
 		}
 		i, s := c.find(l.seq)

@@ -109,6 +109,17 @@ type Config struct {
 	HeadersOnly bool
 	// Push: messages go to a deliver subject; pull requests are refused.
 	Push bool
+	// DeliverSubject is that subject. Messages go there between Bind and Unbind.
+	DeliverSubject string
+	// Heartbeat is the longest silence of a push consumer.
+	Heartbeat time.Duration
+	// FlowControl makes a push consumer wait for its subscriber to confirm what was sent.
+	FlowControl bool
+	// ReplayOriginal spaces the stored messages as they were published.
+	ReplayOriginal bool
+	// RateLimit is in bits per second. RateBurst is how many bytes may be sent at once under it.
+	RateLimit uint64
+	RateBurst int
 	// Settles: the stream's retention wants to hear of settled messages (interest, workqueue).
 	Settles bool
 	// Volatile: the cursor lives in the leader's memory only (ack none, mem_storage). It has no
@@ -130,6 +141,8 @@ func ConfigOf(c *jsapi.ConsumerConfig) Config {
 		MaxBatch: c.MaxRequestBatch, MaxExpires: c.MaxRequestExpires, MaxBytes: c.MaxRequestMaxBytes,
 		Filters: c.Filters(), InactiveThreshold: c.InactiveThreshold, HeadersOnly: c.HeadersOnly,
 		Push: c.IsPush(), Volatile: c.MemoryStorage && c.AckPolicy == jsapi.AckNone,
+		DeliverSubject: c.DeliverSubject, Heartbeat: c.Heartbeat, FlowControl: c.FlowControl,
+		RateLimit: c.RateLimit, ReplayOriginal: c.ReplayPolicy == jsapi.ReplayOriginal,
 	}
 	if c.PauseUntil != nil && !c.PauseUntil.IsZero() {
 		cfg.PauseUntil = jsapi.UnixNano(*c.PauseUntil)
@@ -163,6 +176,9 @@ func (c *Config) Validate() error {
 // tell again what was settled, so under such a retention it is recorded.
 func (c *Config) fill() {
 	c.Volatile = c.Volatile && !c.Settles
+	if c.AckWait == 0 && c.Ack == jsapi.AckFlowControl && c.Push {
+		c.AckWait = time.Duration(Never)
+	}
 	if c.AckWait == 0 {
 		c.AckWait = jsapi.DefaultAckWait
 	}

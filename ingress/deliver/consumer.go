@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Consumer is the state machine of one pull consumer. Not safe for concurrent
+// Consumer is the state machine of one consumer. Not safe for concurrent
 // use. Methods that take out append their actions to it and return it; what the
 // actions hold is valid until the owner is done with them.
 type Consumer struct {
@@ -28,9 +28,13 @@ type Consumer struct {
 	log  *changes
 	rare *rare
 
+	push     *pushTarget // nil for a pull consumer
+	throttle *throttle   // nil without a rate limit or replay
+
 	lastUsed int64
 	idleDue  int64 // when to look whether the consumer is still used
 	pauseDue int64 // when the pause ends
+	retryDue int64 // when a delayed delivery is tried again
 	outage   outage
 
 	turnBytes int // read by this Wake
@@ -60,6 +64,8 @@ type Loaded struct {
 	NumPending uint64
 	// Now is the cluster time in nanoseconds.
 	Now int64
+	// Resumed is set if an earlier leader served the consumer.
+	Resumed bool
 }
 
 // New makes a consumer of a valid Config.
@@ -67,11 +73,12 @@ func New(cfg Config, src Source, interest Interest, from *Loaded) *Consumer {
 	c := &Consumer{
 		cfg: cfg, src: src, interest: interest,
 		state: from.Cursor, recorded: from.Cursor.Next,
-		lastUsed: from.Now, idleDue: Never, pauseDue: Never,
+		lastUsed: from.Now, idleDue: Never, pauseDue: Never, retryDue: Never,
 	}
 	c.cfg.fill()
 	c.state.Next = max(c.state.Next, 1)
 	c.configure(from.Now)
+	c.startPush(from)
 	for i := range from.Pending {
 		c.load(&from.Pending[i])
 	}
@@ -91,6 +98,7 @@ func (c *Consumer) configure(now int64) {
 		c.lim = Limits{}.WithDefaults()
 	}
 	c.fenced = c.cfg.MaxDeliver == 1 && c.cfg.Ack != jsapi.AckNone && !c.cfg.Volatile
+	c.configureThrottle(now)
 	c.pauseDue = Never
 	if c.cfg.PauseUntil > now {
 		c.pauseDue = c.cfg.PauseUntil
@@ -180,7 +188,7 @@ func (c *Consumer) NextDue() int64 {
 	if c.closed {
 		return Never
 	}
-	due := min(c.idleDue, c.pauseDue)
+	due := min(c.idleDue, c.pauseDue, c.retryDue, c.heartbeatDue())
 	if c.t != nil {
 		if i := c.t.due(); i != 0 {
 			due = min(due, c.t.at(i).due)

@@ -192,7 +192,7 @@ func TestConfigOf(t *testing.T) {
 	want := Config{
 		Name: "C", AckWait: 1, Backoff: []time.Duration{2}, MaxDeliver: 3, MaxAckPending: 4, MaxWaiting: 5,
 		MaxBatch: 6, MaxExpires: 7, MaxBytes: 8, Filters: []string{"f"}, InactiveThreshold: 9,
-		HeadersOnly: true, Push: true,
+		HeadersOnly: true, Push: true, DeliverSubject: "d",
 		Volatile: true, PauseUntil: 77,
 	}
 	if diff := cmp.Diff(want, ConfigOf(&in)); diff != "" {

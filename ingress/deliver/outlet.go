@@ -48,6 +48,9 @@ func AppendUndeliverable(dst []byte, err error) []byte {
 func undeliverable(err error) string { return "409 Message Cannot Be Delivered - " + err.Error() }
 
 func (c *Consumer) listening(to string, origin *Origin, since int64) bool {
+	if c.push != nil {
+		return c.push.bound && to == c.cfg.DeliverSubject
+	}
 	if origin != nil && c.outlet != nil {
 		return c.outlet.Listening(origin, since)
 	}
@@ -58,6 +61,9 @@ func (c *Consumer) listening(to string, origin *Origin, since int64) bool {
 func (c *Consumer) turnToRoom() bool {
 	if c.outlet == nil {
 		return true
+	}
+	if c.push != nil {
+		return c.outlet.Room(c.cfg.DeliverSubject, nil)
 	}
 	w := c.reqs
 	for range w.n {
@@ -73,20 +79,26 @@ func (c *Consumer) turnToRoom() bool {
 // if the delivery is to be booked; its request is then at the head.
 func (c *Consumer) offer(out []Action, l *letter, now int64) ([]Action, outcome) {
 	c.turnBytes += len(l.msg.Subject) + len(l.msg.Header) + len(l.msg.Payload)
+	if c.delay(l, now) {
+		return out, delayed
+	}
 	out, res := c.take(out, l, now)
 	if res != delivered || c.outlet == nil || c.fenced {
 		return out, res
 	}
-	r := c.reqs.at(0)
-	err := c.outlet.Send(out, l.action(r.reply))
+	to, _, _ := c.destination()
+	err := c.outlet.Send(out, l.action(to))
 	clear(out)
 	switch out = out[:0]; {
 	case err == nil:
 		return out, delivered
 	case errors.Is(err, ErrNoRoom):
 		return out, noRoom
+	case c.push != nil:
+		c.retryDue = jsapi.After(now, undeliverablePause)
+		return out, delayed
 	}
-	out = c.end(out, r, undeliverable(err))
+	out = c.end(out, c.reqs.at(0), undeliverable(err))
 	c.reqs.pop()
 	return out, unfinished
 }

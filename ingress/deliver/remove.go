@@ -188,6 +188,7 @@ func (c *Consumer) Update(cfg Config, now int64) (recount bool) {
 	c.cfg = cfg
 	c.cfg.fill()
 	c.configure(now)
+	c.retarget(&old, now)
 	recount = !slices.Equal(old.Filters, c.cfg.Filters)
 	if recount {
 		c.epoch++
@@ -259,7 +260,7 @@ func (c *Consumer) close(out []Action, text string) []Action {
 
 // unsend tells those whose request was served in full, but by deliveries that wait for their record.
 func (c *Consumer) unsend(out []Action, text string) []Action {
-	if c.log == nil {
+	if c.log == nil || c.push != nil {
 		return out
 	}
 	for i := range c.log.outbox {

@@ -232,7 +232,7 @@ func (c *Consumer) end(out []Action, r *request, text string) []Action {
 
 // noMore ends the one-shot requests: there are no more messages.
 func (c *Consumer) noMore(out []Action, now int64) []Action {
-	if c.reqs.shots == 0 {
+	if c.reqs == nil || c.reqs.shots == 0 {
 		return out
 	}
 	c.reqs.keep(func(r *request) bool {
@@ -253,6 +253,9 @@ func (c *Consumer) noMore(out []Action, now int64) []Action {
 // has room. Requests that can not take it end on the way; only the one that gets
 // the message pays for it.
 func (c *Consumer) take(out []Action, l *letter, now int64) ([]Action, outcome) {
+	if c.push != nil {
+		return out, delivered
+	}
 	w := c.reqs
 	for w.n > 0 {
 		r := w.at(0)
@@ -274,6 +277,10 @@ func (c *Consumer) take(out []Action, l *letter, now int64) ([]Action, outcome) 
 
 // charge books a delivery to the head request, which moves to the tail or ends.
 func (c *Consumer) charge(out []Action, l *letter, now int64) []Action {
+	c.spend(l, now)
+	if c.push != nil {
+		return c.pushed(out, l, now)
+	}
 	w := c.reqs
 	r := w.at(0)
 	if r.bytes > 0 {

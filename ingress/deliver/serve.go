@@ -18,6 +18,7 @@ const (
 	windowFull         // max_ack_pending
 	unfinished         // the search for the next message goes on another time
 	noRoom             // the outlet takes nothing for the requests that wait
+	delayed            // the next message waits until retryDue
 )
 
 // Stored tells that a message was stored and applied. The owner calls Matches,
@@ -32,8 +33,8 @@ func (c *Consumer) Stored(seq uint64, matches bool) {
 	c.rouse()
 }
 
-// rouse makes the consumer ready if a request waits.
-func (c *Consumer) rouse() { c.ready = c.ready || c.reqs != nil && c.reqs.n > 0 }
+// rouse makes the consumer ready if a message could go anywhere.
+func (c *Consumer) rouse() { c.ready = c.ready || c.receiving() }
 
 // SetNumPending sets the number of messages still to deliver, after a call that
 // asked for a recount. n is as in Loaded.
@@ -57,8 +58,7 @@ func (c *Consumer) counts(m *record.Message) bool {
 // messages or maxTurnBytes; Ready then says whether to go on.
 func (c *Consumer) Wake(out []Action, now int64) []Action {
 	c.ready, c.paused, c.turnBytes = false, false, 0
-	w := c.reqs
-	if c.closed || w == nil || w.n == 0 {
+	if c.closed || !c.receiving() {
 		return out
 	}
 	if c.cfg.PauseUntil > now {
@@ -75,7 +75,7 @@ func (c *Consumer) Wake(out []Action, now int64) []Action {
 		}
 		switch res {
 		case delivered:
-			if w.n == 0 {
+			if !c.receiving() {
 				return out
 			}
 		case noMessage:
@@ -91,7 +91,7 @@ func (c *Consumer) Wake(out []Action, now int64) []Action {
 			return out
 		}
 	}
-	c.ready = w.n > 0
+	c.ready = c.receiving()
 	return out
 }
 
@@ -249,14 +249,14 @@ func (c *Consumer) track(i int32, l *letter, now int64) {
 
 // send keeps a booked delivery until its record is applied, or gives it to the owner unless offer has sent it.
 func (c *Consumer) send(out []Action, l *letter) []Action {
-	switch r := c.reqs.at(0); {
+	switch to, origin, since := c.destination(); {
 	case c.fenced:
 		kept, g := *l, c.changes()
-		kept.to, kept.origin, kept.since, kept.size, kept.msg = r.reply, r.origin, r.received, c.size(l), nil
+		kept.to, kept.origin, kept.since, kept.size, kept.msg = to, origin, since, c.size(l), nil
 		g.outbox = append(g.outbox, kept)
 		g.unreleased += kept.size
 	case c.outlet == nil:
-		out = append(out, l.action(r.reply))
+		out = append(out, l.action(to))
 	}
 	return out
 }
@@ -275,6 +275,11 @@ func (c *Consumer) Tick(out []Action, now int64) []Action {
 		c.ready = true
 		out = append(out, Action{Kind: ActResumed})
 	}
+	if c.retryDue <= now {
+		c.retryDue = Never
+		c.rouse()
+	}
+	out = c.pushHeartbeat(out, now)
 	out = c.overdue(out, now)
 	return c.inactive(out, now)
 }
@@ -318,9 +323,13 @@ func (c *Consumer) spent(s *slot) bool {
 }
 
 // inactive expires the consumer if nobody used it for its threshold: no request
-// waits, and none of its messages is being worked on.
+// waits, and none of its messages is being worked on; or a push consumer had no subscriber.
 func (c *Consumer) inactive(out []Action, now int64) []Action {
 	if now < c.idleDue {
+		return out
+	}
+	if c.Bound() {
+		c.idleDue = Never // until Unbind
 		return out
 	}
 	limit := int64(c.cfg.InactiveThreshold)
@@ -330,7 +339,7 @@ func (c *Consumer) inactive(out []Action, now int64) []Action {
 		return out
 	}
 	last := c.lastUsed
-	if c.t != nil {
+	if c.t != nil && c.push == nil {
 		for at := c.t.head; at < len(c.t.order); at++ {
 			if i := c.t.order[at].slot; i != 0 {
 				last = max(last, c.t.at(i).due)

@@ -57,6 +57,9 @@
 // the request came: a client that unsubscribed is gone at once. If the table would outgrow
 // Config.MaxInterest everything has interest until the next reconnect.
 //
+// Push consumers ask Subscribed instead, which counts only subscriptions to exactly their subject and has no grace.
+// WatchSubscribers reports its changes.
+//
 // # Goroutines
 //
 // Run is the reader and, between connections, the dialer; it starts one writer for each connection and

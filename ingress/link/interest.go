@@ -17,10 +17,11 @@ type table struct {
 	mu       sync.RWMutex
 	subs     sublist
 	gone     withdrawn
-	complete bool      // the hub has sent everything it had when the link came up
-	believe  time.Time // from when on the table is believed, once complete
-	settled  bool      // that time has passed
-	overflow bool      // something was left out
+	complete bool                             // the hub has sent everything it had when the link came up
+	believe  time.Time                        // from when on the table is believed, once complete
+	settled  bool                             // that time has passed
+	overflow bool                             // something was left out
+	watchers map[string]map[*watcher]struct{} // by subject
 }
 
 // reset forgets everything: a new connection gets a new table.
@@ -37,6 +38,9 @@ func (t *table) completed(now time.Time) {
 	defer t.mu.Unlock()
 	t.complete = true
 	t.believe = now.Add(t.grace)
+	for subject := range t.watchers { // subscriptions may have ended while the link was down
+		t.notify(subject)
+	}
 }
 
 // doubt makes interest unknown until the next completed table.
@@ -54,6 +58,7 @@ func (t *table) add(subject, queue string, weight int) {
 		t.subs.remove(subject, queue)
 		t.overflow = true
 	}
+	t.notify(subject)
 }
 
 func (t *table) remove(subject, queue string) {
@@ -62,6 +67,7 @@ func (t *table) remove(subject, queue string) {
 	t.subs.remove(subject, queue)
 	now := time.Now()
 	t.gone.add(subject, now, now.Add(-t.grace))
+	t.notify(subject)
 }
 
 func (t *table) size() int {

@@ -52,6 +52,9 @@ func (c *consumer) config() deliver.Config {
 	cfg.Settles = c.st.Config().Retention == jsapi.WorkQueuePolicy
 	cfg.InactiveThreshold = c.inactive()
 	cfg.AckAnyDelivery = true
+	if cfg.RateLimit > 0 {
+		cfg.RateBurst = c.st.rateBurst()
+	}
 	if cfg.MaxAckPending >= jsapi.DefaultMaxAckPending {
 		cfg.MaxAckPending += min(c.extraWindow, math.MaxInt-cfg.MaxAckPending)
 	}
@@ -73,11 +76,11 @@ func (c *consumer) inactive() time.Duration {
 const minInactiveDue = int64(time.Minute)
 
 // watchInactive keeps a due row behind the inactivity of a consumer, so that the
-// next leader comes back to one that nobody touches.
+// next leader comes back to one that nobody touches. It loads push consumers anyway.
 func (c *consumer) watchInactive(e *Scheduler) {
 	d := c.inactive()
 	due := jsapi.After(e.Clock.Now(), max(int64(d), minInactiveDue))
-	if d <= 0 || c.gone || c.dueAt != 0 && c.dueAt <= due { // later: the threshold was lowered
+	if d <= 0 || c.gone || c.cfg.IsPush() || c.dueAt != 0 && c.dueAt <= due { // later: the threshold was lowered
 		return
 	}
 	c.dueAt = due
@@ -118,6 +121,7 @@ func (c *consumer) use(p *plan.Planner, cfg *jsapi.ConsumerConfig) {
 		c.finder.Filter(cfg.Filters(), c.skipTo)
 		c.recount(st.e)
 	}
+	c.watchSubscribers()
 	c.after(st.e, nil)
 }
 
@@ -177,9 +181,7 @@ func (c *consumer) act(e *Scheduler, actions []deliver.Action) {
 		case deliver.ActDeliver:
 			c.sendRecorded(act)
 		case deliver.ActStatus:
-			if e.Term.Check() == nil {
-				a.SendFenced(act.To, act.Header, nil)
-			}
+			c.sendStatus(act)
 		case deliver.ActReply:
 			a.Send(act.To, nil, nil)
 		case deliver.ActSettle:

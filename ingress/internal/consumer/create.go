@@ -35,9 +35,7 @@ func unsupportedConsumer(cfg *jsapi.ConsumerConfig) *jsapi.Error {
 		used bool
 		name string
 	}{
-		{cfg.IsPush(), "deliver_subject (push consumer)"},
 		{cfg.PriorityPolicy != jsapi.PriorityNone, "priority_policy"},
-		{cfg.ReplayPolicy == jsapi.ReplayOriginal, "replay_policy original"},
 		{cfg.Direct || cfg.Sourcing, "direct"},
 	} {
 		if f.used {
@@ -156,7 +154,7 @@ func (o *createConsumerOp) update(p *plan.Planner, old *consumer, cfg *jsapi.Con
 	case o.req.Action == jsapi.ActionCreate && !same:
 		o.err = jsapi.NewError(jsapi.CodeConsumerAlreadyExists)
 	case !same:
-		o.err = jsapi.CheckConsumerUpdate(old.cfg, cfg, false)
+		o.err = jsapi.CheckConsumerUpdate(old.cfg, cfg, old.listened())
 		if o.err == nil && o.st.Config().Retention == jsapi.WorkQueuePolicy {
 			o.err = jsapi.CheckWorkQueue(cfg, o.st.configs(old), true)
 		}

@@ -39,6 +39,7 @@ func (c *consumer) deleted(e *Scheduler) {
 
 // unlist takes a consumer that has ended out of the indexes of its set.
 func (c *consumer) unlist() {
+	c.unwatchSubscribers()
 	c.st.match.remove(c)
 	c.st.byName = nil
 	if c.st.byID[c.id] == c {

@@ -58,7 +58,7 @@ func (st *Set) Load(rows []Row) (rest []Row) {
 	st.seenLast = st.Plan().Applied().LastSeq
 	for len(rows) > 0 {
 		r := &rows[0]
-		c := st.newConsumer(r.id, r.d, &deliver.Loaded{Cursor: r.state, Pending: r.pending, Now: e.Term.Now()})
+		c := st.newConsumer(r.id, r.d, &deliver.Loaded{Cursor: r.state, Pending: r.pending, Now: e.Term.Now(), Resumed: true})
 		c.shown = c.cfg
 		for i := range r.pending {
 			if r.pending[i].Kind == record.PendingAck {
@@ -88,5 +88,6 @@ func (st *Set) newConsumer(id record.ConsumerID, d *plan.ConsumerDescription, fr
 	st.match.add(c)
 	st.Plan().SetFanout(st.match.fanout())
 	c.recount(st.e)
+	c.watchSubscribers()
 	return c
 }

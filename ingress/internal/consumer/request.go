@@ -82,7 +82,7 @@ func (st *Set) Ack(subject, reply string, body []byte) {
 		return // the long form, for a domain that is named like this stream
 	}
 	c := st.consumers[tok.Consumer]
-	if c == nil || c.gone || c.cfg.AckPolicy == jsapi.AckNone || st.older(&tok) {
+	if c == nil || c.gone || c.cfg.AckPolicy == jsapi.AckNone || c.cfg.AckPolicy == jsapi.AckFlowControl || st.older(&tok) {
 		if e.Term.Check() == nil {
 			st.out.NoResponders(subject, reply)
 		}

@@ -42,6 +42,7 @@ type Scheduler struct {
 	resumed []*consumer
 	paused  []*consumer // have something to deliver and no room for it
 	pace    *pace.Sender
+	watches map[*consumer]func() // ends the watch of each push consumer
 	// unreleased is the size of the deliveries that wait for their record.
 	unreleased int
 	// Scratch space of the calls into consumers.
@@ -52,7 +53,7 @@ type Scheduler struct {
 
 // NewScheduler returns the scheduler of a term.
 func NewScheduler(g *leader.Group, cfg Config) *Scheduler {
-	e := &Scheduler{Group: g, cfg: cfg, gathered: make(map[uint64][]*consumer)}
+	e := &Scheduler{Group: g, cfg: cfg, gathered: make(map[uint64][]*consumer), watches: make(map[*consumer]func())}
 	e.pace = cfg.Pacer.NewSender(func() { g.Post(e.resume) })
 	return e
 }

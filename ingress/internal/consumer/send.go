@@ -46,7 +46,7 @@ func (c *consumer) Listening(origin *deliver.Origin, since int64) bool {
 func (c *consumer) Room(to string, origin *deliver.Origin) bool {
 	e := c.st.e
 	switch {
-	case c.cfg.MaxDeliver == 1 && e.unreleased >= maxUnreleased:
+	case c.cfg.MaxDeliver == 1 && c.cfg.AckPolicy != jsapi.AckNone && e.unreleased >= maxUnreleased:
 		return false
 	case origin != nil:
 		return e.pace.Room(origin.Account, origin.Inbox)
@@ -97,8 +97,19 @@ func (c *consumer) sendRecorded(act *deliver.Action) {
 		return
 	}
 	c.m.Unsent(act, c.st.e.Clock.Now())
-	if !errors.Is(err, deliver.ErrNoRoom) {
+	if !errors.Is(err, deliver.ErrNoRoom) && !c.cfg.IsPush() {
 		c.st.out.SendFenced(act.To, deliver.AppendUndeliverable(nil, err), nil)
+	}
+}
+
+// sendStatus sends a status if the lease is valid.
+func (c *consumer) sendStatus(act *deliver.Action) {
+	switch {
+	case c.st.e.Term.Check() != nil:
+	case act.Reply != "":
+		c.st.out.RequestFenced(act.To, act.Reply, act.Header)
+	default:
+		c.st.out.SendFenced(act.To, act.Header, nil)
 	}
 }
 

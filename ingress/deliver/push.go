@@ -1,0 +1,235 @@
+package deliver
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+const (
+	// The flow control window, in bytes of deliveries. It doubles with each reply.
+	firstFlowWindow, maxFlowWindow = 2 << 20, 32 << 20
+	// resumeHeartbeat bounds the wait for the first heartbeat of a new leader: the subscriber has waited already.
+	resumeHeartbeat = int64(100 * time.Millisecond)
+	// undeliverablePause is the time between two tries of a message that the outlet rejects.
+	undeliverablePause = int64(time.Second)
+	// restartedSeq is the consumer sequence from which a new leader continues an ordered consumer. See cursorRow.
+	restartedSeq = 1 << 40
+)
+
+// pushTarget is where a push consumer delivers, and how much it may send there.
+type pushTarget struct {
+	bound   bool  // the deliver subject has a subscriber
+	resumed bool  // an earlier leader served the consumer, and this one has not been bound yet
+	beat    int64 // when the next heartbeat is due, while bound
+	start   record.ConsumerState
+
+	window      int    // 0 without flow control
+	outstanding int    // bytes sent and not confirmed
+	requested   int    // the part of outstanding that the open request covers
+	request     string // reply subject of the open flow control request, or empty
+	requests    int64  // source of request ids; it starts at the time, so that terms do not share ids
+}
+
+func (c *Consumer) startPush(from *Loaded) {
+	if c.cfg.DeliverSubject == "" {
+		return
+	}
+	c.push = &pushTarget{start: c.state, resumed: from.Resumed, requests: from.Now}
+	c.resetFlow()
+}
+
+func (c *Consumer) resetFlow() {
+	p := c.push
+	p.outstanding, p.requested, p.request = 0, 0, ""
+	if c.cfg.FlowControl {
+		p.window = firstFlowWindow
+	}
+}
+
+// Bound reports whether this is a push consumer whose deliver subject has a subscriber.
+func (c *Consumer) Bound() bool { return c.push != nil && c.push.bound }
+
+// Bind tells a push consumer that its deliver subject has a subscriber.
+func (c *Consumer) Bind(now int64) {
+	p := c.push
+	if p == nil || p.bound || c.closed {
+		return
+	}
+	p.bound, c.ready = true, true
+	c.postponeHeartbeat(now)
+	if p.resumed && p.beat != Never {
+		p.beat = min(p.beat, now+resumeHeartbeat)
+	}
+	p.resumed = false
+	if c.cfg.Ack == jsapi.AckFlowControl { // it has no ack wait, and its next ack would cover what was lost
+		c.requeuePending()
+	}
+}
+
+// Unbind tells a push consumer that the last subscriber has left. The inactive threshold counts from now.
+func (c *Consumer) Unbind(now int64) {
+	if !c.Bound() {
+		return
+	}
+	c.push.bound = false
+	c.resetFlow() // the next subscriber has not seen the open request
+	c.used(now)
+	if d := int64(c.cfg.InactiveThreshold); d > 0 {
+		c.idleDue = jsapi.After(now, d)
+	}
+}
+
+// retarget follows a change of the deliver subject: unacknowledged messages go to the new one at once.
+func (c *Consumer) retarget(old *Config, now int64) {
+	if c.push != nil && old.DeliverSubject != c.cfg.DeliverSubject {
+		c.Unbind(now)
+		c.requeuePending()
+	}
+}
+
+// requeuePending ends every ack wait.
+func (c *Consumer) requeuePending() {
+	if c.t == nil {
+		return
+	}
+	for _, r := range c.t.order[c.t.head:] {
+		if r.slot == 0 {
+			continue
+		}
+		if home := c.t.at(r.slot).home; home == homeWait || home == homeHeap {
+			c.t.requeue(r.slot)
+		}
+	}
+}
+
+// receiving reports whether a message could go anywhere: to a waiting request, or to a subscriber within its window.
+func (c *Consumer) receiving() bool {
+	if p := c.push; p != nil {
+		return p.bound && p.outstanding <= p.window
+	}
+	return c.reqs != nil && c.reqs.n > 0
+}
+
+// destination returns where the delivery that offer has accepted goes, and when it was asked for.
+func (c *Consumer) destination() (to string, origin *Origin, since int64) {
+	if c.push != nil {
+		return c.cfg.DeliverSubject, nil, 0
+	}
+	r := c.reqs.at(0)
+	return r.reply, r.origin, r.received
+}
+
+// pushed is charge for a push consumer.
+func (c *Consumer) pushed(out []Action, l *letter, now int64) []Action {
+	p := c.push
+	c.postponeHeartbeat(now)
+	if l.cseq == 1 && c.ordered() {
+		c.changes().dirty = true
+	}
+	if p.window == 0 {
+		return out
+	}
+	p.outstanding += c.size(l) - len(l.msg.Subject) + len(c.cfg.DeliverSubject)
+	if p.outstanding > p.window/2 || c.cfg.Ack == jsapi.AckFlowControl && c.full() {
+		return c.requestFlow(out)
+	}
+	return out
+}
+
+// ordered reports whether this is the kind of consumer that client libraries create for ordered delivery.
+func (c *Consumer) ordered() bool { return c.push != nil && c.cfg.Volatile && c.cfg.FlowControl }
+
+// cursorRow returns the cursor to record.
+//
+// The position of an ordered consumer is not recorded, so the next leader starts over. Its client must notice that and
+// recreate the consumer. Counting from 1 again could hide a gap: if messages were removed meanwhile and deliveries are
+// lost, a later message arrives with the very number that the client expects. So the first delivery records a consumer
+// sequence that no client expects. A consumer that has delivered nothing continues unnoticed.
+func (c *Consumer) cursorRow() record.ConsumerState {
+	if !c.ordered() {
+		return c.state
+	}
+	row := c.push.start
+	row.DeliveredConsumer, row.AckFloorConsumer = restartedSeq, restartedSeq
+	return row
+}
+
+// requestFlow sends a flow control request, unless one is open.
+func (c *Consumer) requestFlow(out []Action) []Action {
+	p := c.push
+	if p.request != "" {
+		return out
+	}
+	p.requests++
+	p.requested = p.outstanding
+	p.request = string(jsapi.AppendFlowControl(nil, &jsapi.FlowControl{
+		Domain: c.cfg.Domain, Account: c.cfg.Account, Stream: c.cfg.Stream, Consumer: c.cfg.Name,
+		ID: strconv.FormatInt(p.requests, 36),
+	}))
+	a := status(c.cfg.DeliverSubject, jsapi.StatusFlowControl)
+	a.Reply = p.request
+	return c.behind(out, a)
+}
+
+// FlowReply takes a message to a flow control subject. Only the reply to the open request counts. Under the ack policy
+// flow_control its header acknowledges messages.
+func (c *Consumer) FlowReply(out []Action, subject string, header []byte, now int64) []Action {
+	p := c.push
+	if c.closed || p == nil || p.request == "" || subject != p.request {
+		return out
+	}
+	p.window = min(2*p.window, maxFlowWindow)
+	p.outstanding -= p.requested
+	p.requested, p.request = 0, ""
+	if seq := headerUint(header, jsapi.HdrLastStream); seq > 0 && c.cfg.Ack == jsapi.AckFlowControl {
+		out, _ = c.ackedUpTo(out, min(seq, c.state.Next-1), headerUint(header, jsapi.HdrLastConsumer), now)
+	}
+	if p.outstanding > p.window { // no delivery will follow that could ask
+		out = c.requestFlow(out)
+	}
+	c.rouse()
+	return out
+}
+
+// headerUint returns 0 if the header is missing or not a number.
+func headerUint(header []byte, key string) uint64 {
+	value, _ := jsapi.HeaderGet(header, key)
+	n, err := strconv.ParseUint(string(value), 10, 64)
+	if err != nil {
+		return 0
+	}
+	return n
+}
+
+func (c *Consumer) postponeHeartbeat(now int64) {
+	c.push.beat = Never
+	if d := int64(c.cfg.Heartbeat); d > 0 {
+		c.push.beat = jsapi.After(now, d)
+	}
+}
+
+// heartbeatDue is when a push consumer sends its next heartbeat.
+func (c *Consumer) heartbeatDue() int64 {
+	if !c.Bound() {
+		return Never
+	}
+	return c.push.beat
+}
+
+// pushHeartbeat sends the heartbeat of a push consumer if it is due. It names the open flow control request, so a lost
+// request or reply stalls the consumer for one interval only.
+func (c *Consumer) pushHeartbeat(out []Action, now int64) []Action {
+	if now < c.heartbeatDue() {
+		return out
+	}
+	c.postponeHeartbeat(now)
+	header := jsapi.AppendHeartbeat(nil, c.state.DeliveredConsumer, c.state.Next-1, c.push.request)
+	out = c.behind(out, Action{Kind: ActStatus, To: c.cfg.DeliverSubject, Header: header})
+	if c.cfg.Ack == jsapi.AckFlowControl && c.t != nil && c.t.n > 0 {
+		out = c.requestFlow(out)
+	}
+	return out
+}

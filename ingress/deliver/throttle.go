@@ -1,0 +1,67 @@
+package deliver
+
+import (
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// minDelay is the shortest wait of a throttled consumer. A replay ignores shorter gaps between messages.
+const minDelay = int64(time.Millisecond)
+
+// throttle delays deliveries for a rate limit or a replay at the original pace.
+type throttle struct {
+	// tokens is how many bytes the rate limit allowed at the time filled. A message above the burst makes it negative.
+	tokens float64
+	filled int64
+	// replaying lasts until the consumer has caught up with the stream. stored and sent are the times of the last first
+	// delivery, 0 before there is one.
+	replaying    bool
+	stored, sent int64
+}
+
+// configureThrottle creates the throttle when it is first needed.
+func (c *Consumer) configureThrottle(now int64) {
+	if c.throttle == nil && (c.cfg.RateLimit > 0 || c.cfg.ReplayOriginal) {
+		replaying := c.cfg.ReplayOriginal && c.state.Next <= c.src.Last()
+		c.throttle = &throttle{tokens: float64(c.cfg.RateBurst), filled: now, replaying: replaying}
+	}
+}
+
+// delay reports whether a delivery has to wait, and then sets the time of the next try.
+func (c *Consumer) delay(l *letter, now int64) bool {
+	t := c.throttle
+	if t == nil {
+		return false
+	}
+	due := now
+	if gap := l.msg.Time - t.stored; t.replaying && t.sent != 0 && l.count == 1 && gap > minDelay {
+		due = jsapi.After(t.sent, gap)
+	}
+	if c.cfg.RateLimit > 0 {
+		perNano, burst := float64(c.cfg.RateLimit)/8/float64(time.Second), float64(c.cfg.RateBurst)
+		t.tokens, t.filled = min(t.tokens+float64(max(now-t.filled, 0))*perNano, burst), max(now, t.filled)
+		if missing := min(float64(c.size(l)), burst) - t.tokens; missing > 0 {
+			due = max(due, now+max(int64(min(missing/perNano, float64(time.Hour))), minDelay))
+		}
+	}
+	if due <= now {
+		return false
+	}
+	c.retryDue = due
+	return true
+}
+
+// spend books a delivery in the throttle.
+func (c *Consumer) spend(l *letter, now int64) {
+	t := c.throttle
+	if t == nil {
+		return
+	}
+	if c.cfg.RateLimit > 0 {
+		t.tokens -= float64(c.size(l))
+	}
+	if l.count == 1 {
+		t.replaying, t.stored, t.sent = t.replaying && l.pending > 0, l.msg.Time, now
+	}
+}

@@ -1,0 +1,121 @@
+package consumer
+
+import (
+	"sync/atomic"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// PushSender is the part of Sender that push consumers need.
+type PushSender interface {
+	// RequestFenced is SendFenced for a status that asks for a reply.
+	RequestFenced(subject, reply string, header []byte)
+	// Subscribed, HasSubscriber and WatchSubscribers are those of link.Link.
+	Subscribed(subject, queue string) bool
+	HasSubscriber(subject string) bool
+	WatchSubscribers(subject string, changed func()) (cancel func())
+	// MaxPayload is the largest message of the account, in bytes.
+	MaxPayload() int
+}
+
+// rateBurst is how many bytes a consumer with a rate limit may send at once: the largest message.
+func (st *Set) rateBurst() int {
+	if size := st.Config().MaxMsgSize; size > 0 {
+		return int(size)
+	}
+	return st.out.MaxPayload()
+}
+
+// watchSubscribers makes a push consumer follow the subscriptions of its present deliver subject.
+func (c *consumer) watchSubscribers() {
+	if !c.cfg.IsPush() {
+		return
+	}
+	e := c.st.e
+	c.unwatchSubscribers()
+	var posted atomic.Bool // a client that subscribes in a loop must not fill the engine's queue
+	e.watches[c] = c.st.out.WatchSubscribers(c.cfg.DeliverSubject, func() {
+		if posted.Swap(true) {
+			return
+		}
+		e.Post(func() {
+			if posted.Store(false); e.watches[c] != nil {
+				c.rebind()
+				c.after(e, nil)
+			}
+		})
+	})
+	c.rebind()
+}
+
+func (c *consumer) unwatchSubscribers() {
+	if cancel := c.st.e.watches[c]; cancel != nil {
+		cancel()
+		delete(c.st.e.watches, c)
+	}
+}
+
+// rebind tells the machine whether the deliver subject has a subscriber now.
+func (c *consumer) rebind() {
+	now := c.st.e.Clock.Now()
+	if c.subscribed() {
+		c.used = true
+		c.m.Bind(now)
+	} else {
+		c.m.Unbind(now)
+	}
+}
+
+// subscribed is push_bound.
+func (c *consumer) subscribed() bool {
+	return c.cfg.IsPush() && c.st.out.Subscribed(c.cfg.DeliverSubject, c.cfg.DeliverGroup)
+}
+
+// listened reports whether anybody listens on the deliver subject, which then cannot be changed.
+func (c *consumer) listened() bool {
+	return c.cfg.IsPush() && c.st.out.HasSubscriber(c.cfg.DeliverSubject)
+}
+
+// Stop ends the watches of the term.
+func (e *Scheduler) Stop() {
+	for c := range e.watches {
+		c.unwatchSubscribers()
+	}
+}
+
+// IsPush reports whether the stream has a push consumer of this name.
+func (st *Set) IsPush(name string) bool {
+	c := st.consumers[name]
+	return c != nil && c.cfg.IsPush()
+}
+
+// FlowReply handles a message to a flow control subject. It returns false for any other subject.
+func (st *Set) FlowReply(subject, reply string, header []byte) bool {
+	fc, ok := jsapi.ParseFlowControl(subject)
+	if !ok {
+		return false
+	}
+	e := st.e
+	switch c := st.consumers[fc.Consumer]; {
+	case fc.Stream != st.Row.Name: // the long form, for a domain that is named like this stream
+	case c != nil && !c.gone && c.cfg.FlowControl:
+		c.sync(e)
+		c.after(e, c.m.FlowReply(e.actions[:0], subject, header, e.Clock.Now()))
+	case e.Term.Check() == nil:
+		st.out.NoResponders(subject, reply)
+	}
+	return true
+}
+
+// CheckSubjects rejects new subjects of the stream that would capture the deliveries of one of its push consumers.
+func (st *Set) CheckSubjects(subjects []string) *jsapi.Error {
+	for cfg := range st.Configs() {
+		for _, subject := range subjects {
+			if cfg.IsPush() && jsapi.SubjectIsSubset(cfg.DeliverSubject, subject) {
+				return jsapi.WithText(jsapi.CodeConsumerDeliverCycle, "subject "+subject+" forms a cycle with the deliver "+
+					"subject of consumer "+cfg.Name+"; change or delete the consumer first")
+			}
+		}
+	}
+	return nil
+}

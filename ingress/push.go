@@ -1,0 +1,130 @@
+package ingress
+
+import (
+	"bytes"
+	"context"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// subscriberTable is a Link that knows the subscriptions of its account; see link.Link. Without it, a push consumer
+// checks Link.Interest only when it is loaded or updated.
+type subscriberTable interface {
+	Subscribed(subject, queue string) bool
+	HasSubscriber(subject string) bool
+	WatchSubscribers(subject string, changed func()) (cancel func())
+}
+
+// RequestFenced implements consumer.PushSender.
+func (a *account) RequestFenced(subject, reply string, header []byte) {
+	a.post(&Outgoing{Subject: subject, Reply: reply, Header: header, Fenced: true})
+}
+
+// Subscribed implements consumer.PushSender.
+func (a *account) Subscribed(subject, queue string) bool {
+	if t, ok := a.link.(subscriberTable); ok {
+		return t.Subscribed(subject, queue)
+	}
+	return a.link.Interest(subject, time.Time{})
+}
+
+// HasSubscriber implements consumer.PushSender.
+func (a *account) HasSubscriber(subject string) bool {
+	if t, ok := a.link.(subscriberTable); ok {
+		return t.HasSubscriber(subject)
+	}
+	return a.link.Interest(subject, time.Time{})
+}
+
+// WatchSubscribers implements consumer.PushSender.
+func (a *account) WatchSubscribers(subject string, changed func()) (cancel func()) {
+	if t, ok := a.link.(subscriberTable); ok {
+		return t.WatchSubscribers(subject, changed)
+	}
+	return func() {}
+}
+
+// MaxPayload implements consumer.PushSender.
+func (a *account) MaxPayload() int { return a.link.MaxPayload() }
+
+// flowPrefix returns the start of a stream's flow control subjects, up to the consumer name.
+func (s ackScope) flowPrefix(stream string) string {
+	return "$JS.FC." + s.prefix(stream)[len("$JS.ACK."):]
+}
+
+// resumePush loads the streams that have push consumers at the start of a term: no request would. It waits until the
+// hub has the subscriptions for their acks. It does not run on the engine's goroutine.
+func (e *engine) resumePush() {
+	found := make(map[record.StreamID]struct{})
+	err := e.rows.All(func(record.StreamID, []byte, *record.StreamState) {}, func(id record.StreamID, description []byte) {
+		if bytes.Contains(description, []byte(`"deliver_subject":`)) { // a false match only loads a stream early
+			found[id] = struct{}{}
+		}
+	})
+	if err != nil {
+		e.Post(func() { e.Planner.Fatal(err) })
+		return
+	}
+	if len(found) == 0 {
+		return
+	}
+	select {
+	case <-e.serving:
+	case <-e.ctx.Done():
+		return
+	}
+	e.Post(func() {
+		e.pushing = found
+		for id := range found {
+			if st := e.streams[id]; st != nil {
+				e.loadForPush(st)
+			}
+		}
+	})
+}
+
+// loadForPush loads a stream that resumePush has found, once its directory row is known.
+func (e *engine) loadForPush(st *stream) {
+	if _, found := e.pushing[st.Row.ID]; found && st.Row.Phase == record.StreamLive {
+		delete(e.pushing, st.Row.ID)
+		e.load(st)
+	}
+}
+
+const (
+	// maxInterestWaits bounds the requests of a group in awaitInterest, and interestWait the time that each spends there.
+	// Beyond either, a request is answered from what the link knows.
+	maxInterestWaits = 256
+	interestWait     = 250 * time.Millisecond
+)
+
+// awaitInterest puts off a request whose reply depends on the subscribers of a push consumer, for one round trip of the
+// link. Subscriptions and requests arrive on different connections, and a client that unsubscribes and binds again must
+// not be told that the consumer is still bound. It returns false if the request is to be handled now.
+func (e *engine) awaitInterest(st *stream, c *call) bool {
+	l, ok := st.acct.link.(flusher)
+	asks := c.req.Verb == jsapi.VerbConsumerInfo || c.req.Verb == jsapi.VerbConsumerCreate ||
+		c.req.Verb == jsapi.VerbConsumerDurableCreate
+	if !ok || !asks || c.interestKnown || !st.consumers.IsPush(c.req.Consumer) || e.interestWaits.Load() >= maxInterestWaits {
+		return false
+	}
+	c.interestKnown = true
+	e.interestWaits.Add(1)
+	e.tasks.Go(func() {
+		defer e.interestWaits.Add(-1)
+		ctx, cancel := context.WithTimeout(e.ctx, interestWait)
+		defer cancel()
+		_ = l.Flush(ctx) // a link that is down or slow has no better answer
+		ev := event{kind: evAPI, call: c}
+		switch e.q.offer(ev, ev.size()) {
+		case full:
+			e.srv.overloaded(e.Term, &ev)
+		case closed:
+			e.srv.hold(c)
+		case taken:
+		}
+	})
+	return true
+}
