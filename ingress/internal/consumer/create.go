@@ -131,6 +131,9 @@ func (o *createConsumerOp) checkNew(cfg *jsapi.ConsumerConfig) *jsapi.Error {
 	if o.req.Action == jsapi.ActionUpdate {
 		return jsapi.NewError(jsapi.CodeConsumerDoesNotExist)
 	}
+	if bad := st.e.requirePushLevel(cfg); bad != nil {
+		return bad
+	}
 	if n := st.Group.Quota.Limits().MaxConsumers(st.Row.Account, st.Config()); n > 0 && st.plannedConsumers() >= n {
 		return jsapi.NewError(jsapi.CodeMaximumConsumersLimit)
 	}

@@ -119,3 +119,14 @@ func (st *Set) CheckSubjects(subjects []string) *jsapi.Error {
 	}
 	return nil
 }
+
+// requirePushLevel rejects a push or replaying consumer while a node that could become leader would not serve it.
+func (e *Scheduler) requirePushLevel(cfg *jsapi.ConsumerConfig) *jsapi.Error {
+	switch {
+	case cfg.IsPush():
+		return e.Features.Require(2, "deliver_subject (push consumer)")
+	case cfg.ReplayPolicy == jsapi.ReplayOriginal:
+		return e.Features.Require(2, "replay_policy original")
+	}
+	return nil
+}
