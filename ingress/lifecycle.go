@@ -110,6 +110,10 @@ func (s *Server) createStream(ctx context.Context, c *call, ac *api.Call) {
 		ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 		return
 	}
+	if e := s.checkFeatures(cfg); e != nil {
+		ac.Error(e)
+		return
+	}
 	if s.cfg.Full != nil && s.cfg.Full() {
 		ac.Error(jsapi.NewError(jsapi.CodeInsufficientResources))
 		return

@@ -23,6 +23,9 @@ func (e *engine) updateStream(st *stream, c *call, ac *api.Call) {
 	limits, account := e.srv.quota.Limits(), st.Row.Account
 	cfg, bad := api.PrepareUpdate(ac, st.Config(), e.srv.accountEnv(account, e.group))
 	if bad == nil {
+		bad = e.srv.checkFeatures(cfg)
+	}
+	if bad == nil {
 		bad = limits.CheckMaxConsumers(account, cfg)
 	}
 	if bad == nil {
