@@ -135,6 +135,11 @@ func (a *account) open(hub Hub) error {
 				return err
 			}
 		}
+		for _, s := range otherSubjects() {
+			if _, err := a.conn.Subscribe(prefix+"."+s, func(m *Msg) { a.srv.onOther(a, prefix, m) }); err != nil {
+				return err
+			}
+		}
 		if a.JetStream && a.srv.cfg.CollectWorkers != nil {
 			watch := func(m *Msg) { a.srv.watchPull(a, prefix, m) }
 			if _, err := a.conn.Subscribe(prefix+nextPrefix+">", watch); err != nil {

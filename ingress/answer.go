@@ -77,7 +77,7 @@ func (e *engine) otherCall(st *stream, ac *api.Call) {
 	switch ac.Req.Verb {
 	case jsapi.VerbStreamLeaderStepdown, jsapi.VerbConsumerLeaderStepdown:
 		e.stepDown(st, ac)
-	case jsapi.VerbConsumerReset, jsapi.VerbConsumerUnpin, jsapi.VerbStreamSnapshot, jsapi.VerbStreamRestore:
+	case jsapi.VerbConsumerReset, jsapi.VerbConsumerUnpin:
 		ac.Error(jsapi.WithText(jsapi.CodeBadRequest, "this call is not supported by this version of Holdfast"))
 	default:
 	}
@@ -226,12 +226,14 @@ func (s *Server) streamList(ctx context.Context, c *call, ac *api.Call) {
 	resp := jsapi.StreamListResponse{
 		Response: jsapi.NewResponse(ac.Req.Verb), Paged: page, Streams: []*jsapi.StreamInfo{},
 	}
+	clusters := s.clusters(ctx, rows...)
 	for _, r := range rows {
 		v, err := s.stored(r)
 		if err != nil {
 			resp.Missing = append(resp.Missing, r.Name)
 			continue
 		}
+		v.Cluster = clusters[r.Group]
 		resp.Streams = append(resp.Streams, v.Info(time.Now().UTC()))
 	}
 	ac.Answer(resp)

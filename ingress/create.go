@@ -76,7 +76,7 @@ func (e *engine) goLive(st *stream) {
 	}
 	srv, acct, ctx := e.srv, st.acct, e.ctx
 	info := e.view(st).Info(e.Wall())
-	info.Domain, info.Cluster = "", nil
+	info.Domain, info.Cluster = "", clustered(info.Cluster)
 	e.tasks.Go(func() {
 		if err := acct.conn.Flush(ctx); err != nil {
 			e.failed(st, "flushing the subscriptions of a new stream", err)

@@ -37,13 +37,13 @@ func inPair(t *testing.T, prepare func(old *node), f func(t *testing.T, p *pair)
 	})
 }
 
-// send injects the same message into both hubs; it must reach one subscription in each.
+// send injects the same message into both hubs; it must reach a subscription in each.
 func (p *pair) send(subject, header, body string) (inbox string) {
 	p.w.t.Helper()
 	inbox = p.w.newInbox()
 	for _, n := range []*node{p.old, p.now} {
-		if got := n.hub.conn.inject(Msg{Subject: subject, Reply: inbox, Header: []byte(header), Data: []byte(body)}); got != 1 {
-			p.w.t.Fatalf("%s reached %d subscriptions of %s, want 1", subject, got, n.name)
+		if got := n.hub.conn.inject(Msg{Subject: subject, Reply: inbox, Header: []byte(header), Data: []byte(body)}); got == 0 {
+			p.w.t.Fatalf("%s reached no subscription of %s", subject, n.name)
 		}
 	}
 	wait()
@@ -208,7 +208,7 @@ func TestReadReachesADeposedLeaderToo(t *testing.T) {
 	t.Parallel()
 	inPair(t, func(old *node) { old.fill(1) }, func(t *testing.T, p *pair) {
 		p.now.wantAck(p.now.publish("s.a", "", "newer"), `{"stream":"S","seq":2}`)
-		for _, call := range []string{"STREAM.INFO.S", "CONSUMER.INFO.S.C", "CONSUMER.NAMES.S", "STREAM.MSG.GET.S"} {
+		for _, call := range []string{"STREAM.INFO.S", "CONSUMER.INFO.S.C", "CONSUMER.NAMES.S", "STREAM.MSG.GET.S", "NOPE"} {
 			body := ""
 			if call == "STREAM.MSG.GET.S" {
 				body = `{"last_by_subj":"s.a"}`

@@ -21,7 +21,7 @@ func (s *Server) metaCall(c *call) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.HoldFor)
 	defer cancel()
 	ac := s.fencedCall(c, s.leadsMeta)
-	if !c.acct.JetStream {
+	if !c.acct.JetStream && c.req.Verb != jsapi.VerbUnknown {
 		ac.Error(jsapi.NewError(jsapi.CodeNotEnabledForAccount))
 		return
 	}
@@ -50,8 +50,6 @@ func (s *Server) metaCall(c *call) {
 // absent answers a call about a stream that is not there.
 func (s *Server) absent(ac *api.Call) {
 	switch ac.Req.Verb {
-	case jsapi.VerbConsumerReset:
-		return // like the real server: no answer about a consumer that is not there
 	case jsapi.VerbConsumerCreate, jsapi.VerbConsumerDurableCreate:
 		if _, bad := consumer.DecodeCreate(ac); bad != nil {
 			ac.Error(bad)
@@ -118,8 +116,8 @@ func (s *Server) createStream(ctx context.Context, c *call, ac *api.Call) {
 		ac.Error(jsapi.NewError(jsapi.CodeInsufficientResources))
 		return
 	}
-	if _, known := s.dir.Row(c.acct.Name, cfg.Name); known == 0 && cfg.FirstSeq > jsapi.MaxFirstSeq {
-		ac.Error(jsapi.ErrInvalidConfig(fmt.Sprintf("first sequence can not be larger than %d", uint64(jsapi.MaxFirstSeq))))
+	if e := s.checkNew(c.acct.Name, group, cfg); e != nil {
+		ac.Error(e)
 		return
 	}
 	row := record.StreamRow{
@@ -147,6 +145,17 @@ func (s *Server) createStream(ctx context.Context, c *call, ac *api.Call) {
 		}
 		ac.Error(je)
 	}
+}
+
+// checkNew rejects what only a stream of an earlier release may have.
+func (s *Server) checkNew(account string, group uint32, cfg *jsapi.StreamConfig) *jsapi.Error {
+	if _, known := s.dir.Row(account, cfg.Name); known != 0 {
+		return nil
+	}
+	if cfg.FirstSeq > jsapi.MaxFirstSeq {
+		return jsapi.ErrInvalidConfig(fmt.Sprintf("first sequence can not be larger than %d", uint64(jsapi.MaxFirstSeq)))
+	}
+	return s.checkPlacement(group, nil, cfg.Placement)
 }
 
 // reserved says that a row holds the request of want: whoever leads its group answers.
@@ -190,6 +199,7 @@ func (s *Server) createdBefore(ctx context.Context, ac *api.Call, row record.Str
 		ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 		return
 	}
+	v.Cluster = s.clusters(ctx, row)[row.Group]
 	s.answerCreate(ac, v, &row, time.Now().UTC())
 }
 
@@ -207,7 +217,7 @@ func (s *Server) answerCreate(ac *api.Call, v *api.View, row *record.StreamRow, 
 		return
 	}
 	info := v.Info(now)
-	info.Domain, info.Cluster = "", nil
+	info.Domain, info.Cluster = "", clustered(info.Cluster)
 	ac.Answer(jsapi.StreamCreateResponse{
 		Response: jsapi.NewResponse(ac.Req.Verb), StreamInfo: info, DidCreate: true,
 	})

@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -36,8 +37,11 @@ type call struct {
 // that this node has to, and holds those that nobody can answer yet.
 func (s *Server) onAPI(a *account, prefix string, m *Msg, at time.Time) {
 	req, ok := jsapi.ParseRequest(prefix, m.Subject)
-	if !ok || req.Verb == jsapi.VerbDirectGet && m.Reply == "" || s.imported(a, m) {
-		return // like the real server: an unknown subject has no answer
+	if m.Reply == "" && (!ok || req.Verb == jsapi.VerbDirectGet) || s.imported(a, m) {
+		return
+	}
+	if !ok {
+		req = jsapi.Request{Rest: strings.TrimPrefix(m.Subject, prefix+".")} // for the error
 	}
 	if changes(req.Verb) {
 		s.voidSpares(a, &req)

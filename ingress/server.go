@@ -56,6 +56,8 @@ type Config struct {
 	Quotas *Quotas
 	// PeerAPIStats returns the sum of APIStats on the other nodes. nil = account info counts this node alone.
 	PeerAPIStats func(ctx context.Context, account string) jsapi.APIStats
+	// LeaderCluster is Cluster as the leader of the group sees it, on any node. nil = stream lists show no cluster.
+	LeaderCluster func(ctx context.Context, group uint32) *jsapi.ClusterInfo
 	// Voters is how many voters a group has; more replicas than that are refused. nil = 1.
 	Voters func(group uint32) int
 	// Resign asks that this node gives up the leadership of a group.

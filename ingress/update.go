@@ -26,6 +26,9 @@ func (e *engine) updateStream(st *stream, c *call, ac *api.Call) {
 		bad = e.srv.checkFeatures(cfg)
 	}
 	if bad == nil {
+		bad = e.srv.checkPlacement(e.group, st.Config().Placement, cfg.Placement)
+	}
+	if bad == nil {
 		bad = limits.CheckMaxConsumers(account, cfg)
 	}
 	if bad == nil {
@@ -186,7 +189,7 @@ func (o *updateOp) Done(*plan.Planner) {
 		return
 	}
 	info := e.view(st).Info(e.Wall())
-	info.Cluster = nil
+	info.Cluster = clustered(info.Cluster)
 	if !o.reserved {
 		e.srv.updated(st.acct, o.ac, info)
 		return

@@ -52,7 +52,7 @@ func (n *Node) startIngress(context.Context) error {
 		AwaitSuccessor: n.awaitSuccessor, StepDown: n.stepDown, CollectWorkers: n.collectWorkers,
 		CheckSubject: n.hub.CheckSubscription, RepliesWithoutLeader: n.repliesWithoutLeader,
 		Subscribed: n.hub.Subscribed, Imported: n.hub.Imported, PassWorkers: n.passWorkers,
-		Quotas: n.quotas(), PeerAPIStats: n.peerAPIStats,
+		Quotas: n.quotas(), PeerAPIStats: n.peerAPIStats, LeaderCluster: n.leaderCluster,
 		Backlog: n.newBacklogMeter().measure,
 		Open:    n.open, FeatureLevel: n.level,
 		Full:        n.disk.Refusing,
@@ -69,6 +69,7 @@ func (n *Node) startIngress(context.Context) error {
 	n.host.Transport().Handle(callWorkers, n.onWorkers)
 	n.host.Transport().Handle(callWake, n.onWake)
 	n.host.Transport().Handle(callAPIStats, n.onAPIStats)
+	n.host.Transport().Handle(callClusterInfo, n.onClusterInfo)
 	n.host.Transport().Handle(callBacklog, n.onBacklog)
 	n.wg.Go(func() { n.watchLinks(n.ctx) })
 	n.handleSendCommit()

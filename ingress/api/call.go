@@ -6,9 +6,9 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// Level is the JetStream API level that is served: the features of 2.11 and later
-// come with later levels.
-const Level = 0
+// Level is the JetStream API level that is reported. It is the highest that requests can express, so that clients
+// offer every supported feature, and a request for any other one reaches the check that names it.
+const Level = jsapi.MaxAPILevel
 
 // Call is one request. Reply is called at most once: the first answer counts, and
 // what comes after it (a late success behind a timeout) is dropped. Failed, if set,

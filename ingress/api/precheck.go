@@ -6,7 +6,12 @@ import "github.com/holdfast-mq/holdfast/ingress/jsapi"
 // demands and its body, in JetStream's order, which is not the same for all verbs.
 // The create and update calls have checks of their own.
 func Precheck(c *Call) *jsapi.Error {
+	if e := unsupportedCall(c.Req.Verb); e != nil {
+		return e
+	}
 	switch c.Req.Verb {
+	case jsapi.VerbUnknown:
+		return unknownCall(c.Req.Rest)
 	case jsapi.VerbStreamCreate, jsapi.VerbStreamUpdate, jsapi.VerbConsumerCreate, jsapi.VerbConsumerDurableCreate,
 		jsapi.VerbDirectGet:
 		return nil
@@ -14,9 +19,7 @@ func Precheck(c *Call) *jsapi.Error {
 		return first(c.Empty, c.CheckLevel)
 	case jsapi.VerbConsumerPause:
 		return first(func() *jsapi.Error { return jsapi.DecodeOptional(c.Body, new(jsapi.PauseRequest)) }, c.CheckLevel)
-	case jsapi.VerbStreamLeaderStepdown, jsapi.VerbConsumerLeaderStepdown, jsapi.VerbStreamPeerRemove,
-		jsapi.VerbStreamPeerEvacuate, jsapi.VerbConsumerPeerRemove, jsapi.VerbConsumerPeerEvacuate,
-		jsapi.VerbStreamCancelMove:
+	case jsapi.VerbStreamLeaderStepdown, jsapi.VerbConsumerLeaderStepdown:
 		return jsapi.NewError(jsapi.CodeClusterRequired)
 	default:
 		return first(c.CheckLevel, c.checkBody)
@@ -58,20 +61,15 @@ func (c *Call) checkBody() *jsapi.Error {
 		return jsapi.NewError(jsapi.CodeBadRequest)
 	case jsapi.VerbStreamMsgDelete:
 		return c.required(new(jsapi.MsgDeleteRequest))
-	case jsapi.VerbStreamSnapshot, jsapi.VerbStreamRestore:
-		return c.required(nil)
 	default:
 		return nil
 	}
 }
 
-// required decodes a body that must say something; v may be nil.
+// required decodes a body that must say something.
 func (c *Call) required(v any) *jsapi.Error {
 	if jsapi.IsEmptyRequest(c.Body) {
 		return jsapi.NewError(jsapi.CodeBadRequest)
-	}
-	if v == nil {
-		return nil
 	}
 	return jsapi.DecodeStrict(c.Body, v)
 }

@@ -22,6 +22,7 @@ func PrepareCreate(c *Call, env *jsapi.StreamEnv) (*jsapi.StreamConfig, *jsapi.E
 		return nil, e
 	}
 	env.Pedantic = req.Pedantic
+	dropBatchFlags(&req)
 	cfg, e := jsapi.CheckStreamConfig(&req.StreamConfig, env)
 	if e != nil {
 		return nil, e
@@ -40,6 +41,7 @@ func PrepareUpdate(c *Call, old *jsapi.StreamConfig, env *jsapi.StreamEnv) (*jsa
 		return nil, e
 	}
 	env.Pedantic = req.Pedantic
+	dropBatchFlags(&req)
 	if old != nil {
 		env.StoredMetadata = old.Metadata
 	}

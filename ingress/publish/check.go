@@ -29,6 +29,9 @@ func (o *Op) checkMessage() *jsapi.Error {
 	if cfg.Sealed {
 		return jsapi.NewError(jsapi.CodeStreamSealed)
 	}
+	if o.inFastBatch() {
+		return jsapi.NewError(jsapi.CodeBatchPublishDisabled)
+	}
 	if o.h.RequestInfo {
 		o.header = jsapi.HeaderRemove(o.header, jsapi.HdrRequestInfo)
 		o.h.RequestInfo = false

@@ -45,16 +45,6 @@ var explanations = []explanation{
 		match:  value("config.metadata._nats.ver", `"`+server.VERSION+`"`, `"`+node.Version+`"`),
 	},
 	{
-		name:   "API level in metadata",
-		reason: "_nats.level is what this version serves of the API",
-		match:  value("config.metadata._nats.level", `"5"`, `"0"`),
-	},
-	{
-		name:   "API level",
-		reason: "clients choose features by it",
-		match:  value("api.level", "5", "0"),
-	},
-	{
 		name:   "names of types",
 		reason: "texts of the JSON decoder name Go types: JetStream's are not ours",
 		match:  sameButTypes,
@@ -167,8 +157,13 @@ var explanations = []explanation{
 		match:  bytesInMemory,
 	},
 	{
+		name:   "call not supported",
+		reason: "Holdfast names a call that it does not have; JetStream serves it, rejects it for another reason, or is silent",
+		match:  namedCall,
+	},
+	{
 		name:   "API subject without a server",
-		reason: "JetStream is silent about API subjects it does not know; ours are not subscribed, so the answer is 503",
+		reason: "JetStream is silent about a pull or a direct get that nothing serves; Holdfast replies 503",
 		match:  unknownSubject,
 	},
 	{

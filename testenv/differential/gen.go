@@ -61,6 +61,7 @@ func (g *generator) choose() Script {
 		{5, g.readStreams},
 		{4, g.purge},
 		{4, g.getMessage},
+		{4, g.directGet},
 		{4, g.deleteMessage},
 		{4, g.badRequest},
 		{2, g.strange},

@@ -33,6 +33,7 @@ func (n *normaliser) message(m *message) view {
 		Header: ackTime.ReplaceAllString(n.text(string(m.header)), "${1}<time>."),
 		Body:   n.body(m.data),
 	}
+	v.Header = storedTime.ReplaceAllString(v.Header, "${1}<time>")
 	if strings.HasPrefix(m.subject, n.prefix) {
 		v.Subject = "<inbox>"
 	}

@@ -36,7 +36,9 @@ func unsupportedConsumer(cfg *jsapi.ConsumerConfig) *jsapi.Error {
 		name string
 	}{
 		{cfg.PriorityPolicy != jsapi.PriorityNone, "priority_policy"},
-		{cfg.Direct || cfg.Sourcing, "direct"},
+		{cfg.Direct, "direct"},
+		{cfg.Sourcing, "sourcing"},
+		{cfg.AckPolicy == jsapi.AckFlowControl, "ack_policy flow_control"},
 	} {
 		if f.used {
 			return jsapi.ErrInvalidConfig(f.name + " is not supported by this version of Holdfast")
