@@ -146,6 +146,8 @@ func writeCommand(b *storage.Batch, t command.Type, body []byte) error {
 		return err
 	case command.Counters:
 		return writeState(b, body)
+	case command.Timers:
+		return writeTimers(b, body)
 	case command.Index:
 		puts, deletes, err := command.ParseIndex(body)
 		for _, p := range puts {

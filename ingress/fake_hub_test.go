@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/metatest"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/link"
 )
 
 // sent is a message that left over a link.
@@ -154,6 +155,7 @@ type fakeLink struct {
 	mu    sync.Mutex
 	sent  []sent
 	gone  map[string]bool // subjects that nobody listens on
+	full  string          // Send overflows for this subject
 	down  bool            // for what is fenced: the rest is kept
 	bad   error           // what Deliver returns, if not nil
 	count func() int      // of checks; may be nil
@@ -170,6 +172,9 @@ func (l *fakeLink) add(m *sent) {
 func (l *fakeLink) Send(m *Outgoing) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.full == m.Subject {
+		return link.ErrOverflow
+	}
 	if l.down && m.Fenced {
 		return errors.New("the link is down")
 	}

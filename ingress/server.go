@@ -159,6 +159,7 @@ type Server struct {
 	unserved  sync.Map     // *stream to a description; see UnservedSubjects
 	limbo     *limbo
 	pacer     *pace.Pacer
+	copies    *republisher
 	watcher   *pullWatcher
 	closing   atomic.Bool
 	claims    sync.Map       // group to the term whose leader ends its own pulls; see Claim
@@ -185,6 +186,7 @@ func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
 		s.prefixes = append(s.prefixes, jsapi.DomainPrefix(cfg.Domain))
 	}
 	s.pacer = pace.New(s.measureBacklog)
+	s.copies = newRepublisher(s)
 	s.held.limit = cfg.HoldMax
 	s.watcher = newPullWatcher(cfg.Groups, meta)
 	s.limbo = newLimbo(time.Duration(cfg.Plan.Timeout), DefaultLimboMax, s.tellLost)
@@ -201,6 +203,7 @@ func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
 		}
 	}
 	s.tasks.Go(s.retryHeld)
+	s.tasks.Go(s.copies.run)
 	s.tasks.Go(func() { s.pacer.Run(ctx) })
 	if cfg.CollectWorkers != nil {
 		s.tasks.Go(s.sweepInboxes)

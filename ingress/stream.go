@@ -53,6 +53,10 @@ func (st *stream) use(d *plan.StreamDescription) {
 		Rollup: st.rollup,
 		Quota:  st.e.srv.quota.Meter(&st.Row),
 	}
+	st.Target.UseTransforms(st)
+	if s := st.Plan(); s != nil {
+		s.SetTimerRule(publish.TimerRule(d.Config))
+	}
 }
 
 // out answers publishes of this stream.

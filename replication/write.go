@@ -43,6 +43,8 @@ func write(b *storage.Batch, t command.Type, body []byte) error {
 		return writeCounters(b, body)
 	case command.Index:
 		return writeIndex(b, body)
+	case command.Timers:
+		return writeTimers(b, body)
 	default:
 		return fmt.Errorf("%w: unknown command type %d", record.ErrFormat, uint8(t))
 	}
@@ -119,6 +121,23 @@ func writeIndex(b *storage.Batch, body []byte) error {
 		}
 	}
 	return deleteIndex(b, deletes)
+}
+
+func writeTimers(b *storage.Batch, body []byte) error {
+	c, err := command.ParseTimers(body)
+	if err != nil {
+		return err
+	}
+	if c.Clear {
+		b.DeleteTimers(c.Stream)
+	}
+	for _, t := range c.Puts {
+		b.PutTimer(c.Stream, t)
+	}
+	for _, t := range c.Deletes {
+		b.DeleteTimer(c.Stream, t)
+	}
+	return nil
 }
 
 func writeConsumer(b *storage.Batch, t command.Type, body []byte) error {

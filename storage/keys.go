@@ -20,19 +20,20 @@ const (
 	prefixPending   = 'P'
 	prefixRow       = 'R'
 	prefixStream    = 'S'
+	prefixTimer     = 'T'
 	prefixSweep     = 'W'
 )
 
 // prefixOrder lists every prefix in byte order.
 const prefixOrder = string(prefixMeta) + string(prefixDue) + string(prefixConsumer) + string(prefixDedup) +
 	string(prefixDedupTime) + string(prefixSubject) + string(prefixMessage) + string(prefixStat) +
-	string(prefixPending) + string(prefixRow) + string(prefixStream) + string(prefixSweep)
+	string(prefixPending) + string(prefixRow) + string(prefixStream) + string(prefixTimer) + string(prefixSweep)
 
 // streamPrefixes are the prefixes whose keys start with a stream id: all that
 // DeleteStream removes.
 const streamPrefixes = string(prefixConsumer) + string(prefixDedup) + string(prefixDedupTime) +
 	string(prefixSubject) + string(prefixMessage) + string(prefixStat) + string(prefixPending) +
-	string(prefixStream) + string(prefixSweep)
+	string(prefixStream) + string(prefixTimer) + string(prefixSweep)
 
 // Parts of a stream's or consumer's rows.
 const (

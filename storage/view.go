@@ -114,6 +114,8 @@ func limitAt(key []byte) error {
 	switch {
 	case len(key) == messageKeySize && key[0] == prefixMessage:
 		return &record.LimitError{Seq: lastWord(key)}
+	case len(key) == timerKeySize && key[0] == prefixTimer:
+		return &record.LimitError{Timer: parseTimerKey(key)}
 	case len(key) > 5 && key[0] == prefixStat:
 		return &record.LimitError{Subject: string(key[5:])}
 	case len(key) > 5 && key[0] == prefixSubject:

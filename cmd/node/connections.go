@@ -75,6 +75,9 @@ func (n *Node) collectConnections(e emitter) {
 		float64(n.hub.PublisherPauses()))
 	e.counter("delivery_pauses_total", "Times that a group's deliveries waited for their receivers.",
 		float64(n.server.DeliveryPauses()))
+	republished, dropped := n.server.Republished()
+	e.counter("republished_total", "Stored messages that were republished.", float64(republished))
+	e.counter("republish_dropped_total", "Stored messages that could not be republished.", float64(dropped))
 	e.gauge("streams_with_unserved_subjects", "Streams led here that have a subject which cannot be subscribed.",
 		float64(len(n.server.UnservedSubjects())))
 	for _, g := range n.host.Groups() {

@@ -137,8 +137,6 @@ func TestUnsupportedFeaturesAreNamed(t *testing.T) {
 		{`"retention":"interest"`, "interest retention"},
 		{`"mirror":{"name":"M"},"subjects":null`, "mirror"},
 		{`"sources":[{"name":"M"}]`, "sources"},
-		{`"republish":{"src":"s.>","dest":"d.>"}`, "republish"},
-		{`"allow_msg_ttl":true`, "allow_msg_ttl"},
 		{`"allow_atomic":true`, "allow_atomic"},
 	} {
 		a := ask(jsapi.VerbStreamCreate, `{"name":"S","subjects":["s.>"],"storage":"file","num_replicas":1,`+tc[0]+`}`)

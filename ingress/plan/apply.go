@@ -30,6 +30,7 @@ func (s *Stream) seal(p *Planner) {
 	if len(s.puts)+len(s.drops) > 0 {
 		p.b.Index(s.puts, s.drops)
 	}
+	s.sealTimers()
 	rows := make([]command.SubjectRow, 0, len(s.changed))
 	for _, subject := range s.changed {
 		st, _ := s.subjects.Get(subject)
@@ -105,7 +106,7 @@ func (s *Stream) rebuild(p *Planner) bool {
 	s.tail.Cut(st.LastSeq)
 	s.changed, s.removed, s.puts, s.drops = nil, nil, nil, nil
 	s.touchedAt, s.trimmed, s.gone, s.ids, s.looked = 0, 0, false, true, idLookup{}
-	s.counted, s.passed, s.untold = countMemo{}, gap{}, untold{}
+	s.counted, s.passed, s.untold, s.timers = countMemo{}, gap{}, untold{}, timers{}
 	p.keepTail(s)
 	return true
 }

@@ -29,7 +29,9 @@ func (s *Stream) PurgeBelow(first uint64) (n uint64, ok bool) {
 	left := s.state
 	left.FirstSeq, left.FirstTime, left.Messages, left.Bytes = left.LastSeq+1, 0, 0, 0
 	stats := make(map[string]record.SubjectStat)
+	var kept []*record.Message
 	for m := s.Next(first); m != nil; m = s.Next(m.Seq + 1) {
+		kept = append(kept, m)
 		if left.Messages == 0 {
 			left.FirstSeq, left.FirstTime = m.Seq, m.Time
 		}
@@ -47,6 +49,7 @@ func (s *Stream) PurgeBelow(first uint64) (n uint64, ok bool) {
 		return 0, false
 	}
 	s.cut(left.FirstSeq)
+	s.resetTimers(kept)
 	for _, subject := range slices.Sorted(maps.Keys(stats)) {
 		s.putStat(subject, stats[subject])
 	}

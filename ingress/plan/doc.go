@@ -38,6 +38,13 @@
 // The counts, lists and searches that cannot stop halfway (AppliedCount, AppliedNext, NthFromEnd and the like) are
 // called inside a Read, which moves to a snapshot on another goroutine if it needs more than a few thousand rows.
 //
+// # Timers of messages
+//
+// A stream's timer rule names at most one timer for each message. Its row is written and deleted in the envelopes that
+// store and remove the message, and a purge deletes the stream's rows as one range, so no row outlives its message. In
+// memory a stream has only a floor, below which it has no timer. Scans start there, and its sweep row tells the next
+// leader when to load the stream.
+//
 // # End of a term
 //
 // Stop answers every operation that is still open: certain (its envelope was
@@ -49,5 +56,6 @@
 //	1        dead rows of a purge       after string, subject string, seq uvarint; empty = the begin,
 //	                                    a seq without a subject = the index of subjects is done
 //	2        lowered limits             the same; seq 1 = the limits of subjects are applied
+//	3        timers of messages         time uvarint: no timer of the stream is earlier
 //	64..191  purge of a part, one each  filter string, from, up to, purged uvarint, reply string, deadline uvarint
 package plan

@@ -42,6 +42,9 @@ type Stream struct {
 
 	cutTo uint64 // see CutBelow
 
+	timerOf func(*record.Message) record.Timer // see SetTimerRule
+	timers  timers
+
 	reads   []*Read // the first one is running
 	untold  untold
 	rare    []rareMemo
@@ -207,6 +210,9 @@ func (s *Stream) Store(subject string, header, payload []byte, id string) *recor
 	st.Last = m.Seq
 	s.putStat(subject, st)
 	s.tail.Append(m)
+	if s.timerOf != nil {
+		s.putTimer(m)
+	}
 	return m
 }
 
@@ -276,6 +282,9 @@ func (s *Stream) Remove(seq uint64) bool {
 	s.deleted.Put(seq, m.Subject, s.p.tick)
 	s.removed = append(s.removed, removal{seq, m.Subject})
 	s.untold.add(m.Subject, seq)
+	if s.timerOf != nil {
+		s.dropTimer(s.timerOf(m))
+	}
 	s.p.cur.messages += s.weight()
 	s.state.Messages--
 	s.state.Bytes -= min(s.state.Bytes, StoredSize(m.Subject, m.Header, m.Payload))
@@ -341,6 +350,7 @@ func (s *Stream) PurgeAll() uint64 {
 	s.p.touch(s)
 	if n > 0 {
 		s.cut(s.state.LastSeq + 1)
+		s.resetTimers(nil)
 	}
 	s.state.FirstSeq, s.state.FirstTime = s.state.LastSeq+1, 0
 	s.state.Messages, s.state.Bytes, s.state.Subjects = 0, 0, 0

@@ -15,6 +15,8 @@ const (
 	// SweepLimits removes the messages that lowered limits do not allow; its cursor is
 	// a SweepCursor, Seq 1 when the limits of all subjects are applied.
 	SweepLimits uint8 = 2
+	// SweepTimers stands for a stream's timer rows; its cursor is a time that none of them is earlier than.
+	SweepTimers uint8 = 3
 	// SweepPurge and the SweepPurges-1 kinds after it are purges of a part of a stream,
 	// one each; their cursor is a PurgeCursor.
 	SweepPurge  uint8 = 64

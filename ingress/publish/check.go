@@ -19,6 +19,15 @@ const traceDest = "Nats-Trace-Dest"
 // checkMessage judges what the message and the configuration alone decide, and
 // takes out what is never stored.
 func (o *Op) checkMessage() *jsapi.Error {
+	if o.target.transform != nil {
+		if e := o.transformSubject(); e != nil {
+			return e
+		}
+	}
+	return o.checkForm()
+}
+
+func (o *Op) checkForm() *jsapi.Error {
 	cfg := o.target.Config
 	if plan.StoredSize(o.subject, o.header, o.payload) > MaxRecord || len(o.subject) > record.MaxSubject {
 		return jsapi.ErrStoreFailed(jsapi.TextMsgTooLarge)
@@ -217,9 +226,11 @@ func (o *Op) checkLate(s *plan.Stream) *jsapi.Error {
 			return jsapi.NewError(jsapi.CodeStreamRollupFailed, fmt.Sprintf("rollup value invalid: %q", value))
 		}
 	}
-	if _, err := jsapi.ParseTTL(o.h.TTL); err != nil {
-		return jsapi.NewError(jsapi.CodeMessageTTLInvalid)
+	ttl, err := jsapi.ParseTTL(o.h.TTL)
+	if err != nil {
+		return err
 	}
+	o.raiseTTL(ttl)
 	return nil
 }
 

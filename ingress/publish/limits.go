@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 func digest(id []byte) string {
@@ -75,7 +76,7 @@ func (o *Op) replaces(s *plan.Stream) (room uint64, ok bool) {
 }
 
 // store plans the message and what its rollup and the stream's limits remove.
-func (o *Op) store(p *plan.Planner, s *plan.Stream) {
+func (o *Op) store(p *plan.Planner, s *plan.Stream) *record.Message {
 	kind := ""
 	if len(o.h.Rollup) > 0 {
 		kind, _ = o.h.RollupKind()
@@ -102,6 +103,7 @@ func (o *Op) store(p *plan.Planner, s *plan.Stream) {
 		l.perSubject = atLeast(cfg.MaxMsgsPer, count-min(count, maxInline))
 	}
 	l.enforce(s, o.subject)
+	return m
 }
 
 // maxInline bounds the messages of its subject that a publish removes one by one.

@@ -44,6 +44,10 @@ type Target struct {
 	Rollup func(subject string, seq uint64, done func()) Rollup
 	// Quota charges messages to the account and the server. The zero value charges nothing.
 	Quota quota.Meter
+
+	// See UseTransforms.
+	transform *jsapi.Transform
+	republish *republishRule
 }
 
 // Rollup removes many messages in steps. The first step is planned, and is done, with the publish.
@@ -80,13 +84,15 @@ type Op struct {
 	h       jsapi.PublishHeaders
 	level   jsapi.AckLevel
 
-	replied bool
-	shed    bool // rejected while it waited: it is never stored
-	planned bool // stored once: when it is planned again, it has to be stored
-	due     int64
-	rollup  Rollup
-	err     *jsapi.Error
-	ack     jsapi.PubAck
+	replied     bool
+	shed        bool // rejected while it waited: it is never stored
+	planned     bool // stored once: when it is planned again, it has to be stored
+	transformed bool
+	due         int64
+	copy        *pendingCopy
+	rollup      Rollup
+	err         *jsapi.Error
+	ack         jsapi.PubAck
 }
 
 // overhead is what an operation costs beside its bytes.
@@ -128,7 +134,7 @@ func (o *Op) Plan(p *plan.Planner) uint64 {
 	if o.shed {
 		return 0
 	}
-	o.err, o.ack = nil, jsapi.PubAck{Stream: o.target.Config.Name, Domain: o.target.Domain}
+	o.err, o.copy, o.ack = nil, nil, jsapi.PubAck{Stream: o.target.Config.Name, Domain: o.target.Domain}
 	if o.rollup != nil {
 		o.rollup.Cancel()
 		o.rollup = nil
@@ -145,16 +151,26 @@ func (o *Op) Plan(p *plan.Planner) uint64 {
 	if stop {
 		return rests
 	}
-	o.store(p, s)
+	o.commit(p, s)
+	if o.level == jsapi.LevelNone {
+		o.provisional()
+	}
+	return p.Tick()
+}
+
+// commit plans a message that has passed its checks.
+func (o *Op) commit(p *plan.Planner, s *plan.Stream) {
+	if rule := o.target.republish; rule != nil {
+		o.copy = &pendingCopy{rule: rule, last: s.SubjectStat(o.subject).Last}
+	}
+	if m := o.store(p, s); o.copy != nil {
+		o.copy.message = m
+	}
 	o.meter(s)
 	if o.target.Ages != nil {
 		o.due = o.target.Ages.Age(s, o.due)
 	}
 	o.planned = true
-	if o.level == jsapi.LevelNone {
-		o.provisional()
-	}
-	return p.Tick()
 }
 
 // Durable sends the leader ack, if that is what was asked for: the leader has
@@ -178,6 +194,7 @@ func (o *Op) provisional() {
 
 // Done implements plan.Op.
 func (o *Op) Done(p *plan.Planner) {
+	o.republish()
 	if o.level == jsapi.LevelLeader && !o.ack.Duplicate {
 		o.level = jsapi.LevelQuorum // the ack says what was reached
 	}

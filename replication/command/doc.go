@@ -34,6 +34,7 @@
 //	7     Sweep          stream u32, kind u8, done u8, cursor length u16, cursor
 //	8     Counters       stream u32, state 64 B, subjects u32, rows
 //	9     Index          puts u32, entries, then an index section of deletes
+//	10    Timers         stream u32, u8 (1 = first delete all), puts u32, timers, deletes u32, timers; feature level 2
 //
 // StoreBatch item: sequence u64, bucket u64 (0, or when it falls due), subject
 // hash u64, flags u8 (1 = body absent: the sequence is consumed, nothing is
@@ -53,6 +54,7 @@
 //
 // Counters row: subject length u16, subject, count u64 (0 deletes the row), first u64, last u64.
 // Index puts: kind 3 followed by a value of u8 kind; kind 4.
+// Timer: time u64, sequence u64, kind u8.
 //
 // # MetaBatch (entry type 2, group 0)
 //

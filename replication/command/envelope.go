@@ -34,6 +34,7 @@ const (
 	Sweep
 	Counters
 	Index
+	Timers
 	typeCount
 )
 
@@ -41,7 +42,7 @@ const (
 func (t Type) String() string {
 	names := [typeCount]string{
 		"StoreBatch", "DeleteBatch", "PutStream", "DeleteStream", "PutConsumer",
-		"DeleteConsumer", "ConsumerBatch", "Sweep", "Counters", "Index",
+		"DeleteConsumer", "ConsumerBatch", "Sweep", "Counters", "Index", "Timers",
 	}
 	if t >= typeCount {
 		return fmt.Sprintf("command %d", uint8(t))

@@ -35,6 +35,7 @@ type SubjectView interface {
 type LimitError struct {
 	Subject string
 	Seq     uint64
+	Timer   Timer // set instead of the others for a timer row
 }
 
 // Error implements error.

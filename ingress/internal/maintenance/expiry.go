@@ -6,6 +6,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/publish"
 )
 
 // minAgeDue bounds how often the due row of a stream is written anew.
@@ -20,10 +21,10 @@ func (t *Tasks) watchAge() {
 		t.g.Timers.Set(t, 0)
 		return
 	}
-	if state := s.Applied(); state.Messages == 0 {
+	if oldest := t.aged.oldest(s.Applied()); oldest == 0 {
 		t.g.Timers.Set(t, 0)
 	} else if !t.expiring {
-		t.g.Timers.Set(t, jsapi.After(state.FirstTime, age))
+		t.g.Timers.Set(t, jsapi.After(oldest, age))
 	}
 	// What is planned counts here: its envelope has no due row if there was one at that time.
 	if due := t.nextAge(s, t.g.Term.Now()); due != 0 && (t.ageDue == 0 || due < t.ageDue) && t.g.Planner.Planning() {
@@ -42,11 +43,15 @@ func (t *Tasks) AgeRowDue(bucket int64) {
 
 // nextAge is for when the due row of the planned messages is, 0 if they need none.
 func (t *Tasks) nextAge(s *plan.Stream, now int64) int64 {
-	age, state := int64(t.st.Config().MaxAge), s.State()
-	if age <= 0 || state.Messages == 0 {
+	age := int64(t.st.Config().MaxAge)
+	if age <= 0 {
 		return 0
 	}
-	return max(jsapi.After(state.FirstTime, age), now+minAgeDue)
+	oldest := t.aged.oldest(s.State())
+	if oldest == 0 {
+		return 0
+	}
+	return max(jsapi.After(oldest, age), now+minAgeDue)
 }
 
 // Age implements publish.Ages: a message comes with the due row that brings the next leader back to it.
@@ -85,14 +90,22 @@ type expireOp struct {
 	plan.OpBase
 	t    *Tasks
 	more bool
+	// For a stream that allows TTLs.
+	cursor ageCursor
+	out    publish.Appender
 }
 
 // Plan implements plan.Op.
 func (o *expireOp) Plan(p *plan.Planner) uint64 {
 	s, age := o.t.st.Plan(), int64(o.t.st.Config().MaxAge)
-	o.more = false
+	o.more, o.cursor = false, o.t.aged
+	o.out.Begin(p, &o.t.st.Target)
 	if s == nil || o.t.st.Gone || age <= 0 || !o.t.runner.agesTrusted() {
 		return 0
+	}
+	if o.t.st.Config().AllowMsgTTL {
+		o.expireAround(s, p.Now()-age)
+		return s.Rests()
 	}
 	now, step := p.Now(), newStep(s, expireStep)
 	for st := s.State(); st.Messages > 0 && jsapi.After(st.FirstTime, age) <= now; st = s.State() {
@@ -100,14 +113,13 @@ func (o *expireOp) Plan(p *plan.Planner) uint64 {
 			break
 		}
 	}
-	if step.removed() == 0 {
-		return s.Rests() // what would have gone is on its way out
-	}
-	return p.Tick()
+	return s.Rests() // if nothing went here, what would have gone is on its way out
 }
 
 // Done implements plan.Op.
-func (o *expireOp) Done(*plan.Planner) {
+func (o *expireOp) Done(p *plan.Planner) {
+	o.out.Done(p)
+	o.t.aged = o.cursor
 	if o.more {
 		o.t.g.Yield(&expireOp{t: o.t})
 		return

@@ -48,7 +48,7 @@ func shrink(s *plan.Stream, cfg *jsapi.StreamConfig, at limitCursor) (next limit
 }
 
 // shrinkSubjects is shrink for the limit of each subject.
-func shrinkSubjects(s *plan.Stream, n uint64, at limitCursor, step step) (next limitCursor, more bool) {
+func shrinkSubjects(s *plan.Stream, n uint64, at limitCursor, step *step) (next limitCursor, more bool) {
 	over, after, end := s.SubjectsAbove(n, at.after, limitRows)
 	for _, subject := range over {
 		for st := s.SubjectStat(subject); st.Count > n; st = s.SubjectStat(subject) {

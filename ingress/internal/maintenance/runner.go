@@ -16,19 +16,31 @@ type Runner struct {
 	agesTrusted func() bool
 	// unfinished is the work that earlier leaders left, of streams not seen yet.
 	unfinished map[record.StreamID][]leader.SweepRow
+	// firstTimers says when the streams that have timers of messages, and were not seen yet, must be loaded.
+	firstTimers map[record.StreamID]int64
+	look        func(*leader.DueRow) bool // see Start
 }
 
 // NewRunner returns the runner of a term.
 func NewRunner(g *leader.Group, agesTrusted func() bool) *Runner {
-	return &Runner{g: g, agesTrusted: agesTrusted, unfinished: make(map[record.StreamID][]leader.SweepRow)}
+	return &Runner{
+		g: g, agesTrusted: agesTrusted, unfinished: make(map[record.StreamID][]leader.SweepRow),
+		firstTimers: make(map[record.StreamID]int64),
+	}
 }
 
 // Start reads the work that earlier leaders did not finish, and from now on calls look for each row that falls due.
 // If look returns false, the row stays and is looked at again soon.
 func (r *Runner) Start(look func(*leader.DueRow) bool) {
+	r.look = look
 	r.g.Timers.Set(&dueScan{g: r.g, look: look}, r.g.Term.Now())
 	err := r.g.Store.Sweeps(func(row leader.SweepRow) bool {
-		r.unfinished[row.Stream] = append(r.unfinished[row.Stream], row)
+		if row.Kind == plan.SweepTimers {
+			at, _ := plan.ParseTimerCursor(row.Cursor) // loading the stream reports an error
+			r.firstTimers[row.Stream] = max(at, 1)
+		} else {
+			r.unfinished[row.Stream] = append(r.unfinished[row.Stream], row)
+		}
 		return true
 	})
 	if err != nil {

@@ -14,9 +14,13 @@ type Tasks struct {
 	g      *leader.Group
 	st     *leader.Stream
 
-	ageDue   int64 // time of a due row that this engine wrote, 0 if it knows none
-	expiring bool  // an operation removes what is past max_age
-	ids      trimmer
+	ageDue         int64 // time of a due row that this engine wrote, 0 if it knows none
+	expiring       bool  // an operation removes what is past max_age
+	aged           ageCursor
+	ids            trimmer
+	timers         messageTimers
+	loaded         bool // Watch has been called
+	warnedOfMarker bool
 	// How often a sweep of dead rows, and lowered limits, were begun.
 	sweeping, limiting uint64
 }
@@ -24,7 +28,9 @@ type Tasks struct {
 // NewTasks returns the tasks of a stream.
 func (r *Runner) NewTasks(st *leader.Stream) *Tasks {
 	t := &Tasks{runner: r, g: r.g, st: st}
-	t.ids.tasks = t
+	t.ids.tasks, t.timers.tasks = t, t
+	t.timers.set(r.firstTimers[st.Row.ID])
+	delete(r.firstTimers, st.Row.ID)
 	return t
 }
 
@@ -32,6 +38,8 @@ func (r *Runner) NewTasks(st *leader.Stream) *Tasks {
 func (t *Tasks) Watch(s *plan.Stream) {
 	t.watchAge()
 	t.watchIDs(s)
+	t.timers.watch(s)
+	t.loaded = true
 }
 
 // Updated sets the timers again after the stream's time limits may have changed.
@@ -46,6 +54,7 @@ func (t *Tasks) Updated() {
 func (t *Tasks) Stop() {
 	t.g.Timers.Set(t, 0)
 	t.g.Timers.Set(&t.ids, 0)
+	t.timers.set(0)
 }
 
 // Resume continues a sweep, or lowered limits, that an earlier leader left.

@@ -1,0 +1,111 @@
+package maintenance
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/publish"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+const (
+	// timerStep bounds the timers that one step fires.
+	timerStep = 512
+	// timerPause is the least time between two steps of a stream that has no backlog, so that timers which fall due
+	// close together share an envelope.
+	timerPause = int64(50 * time.Millisecond)
+)
+
+// messageTimers fires the per-message timers of a stream. It waits for the earliest one only.
+type messageTimers struct {
+	tasks     *Tasks
+	at        int64 // as set in the group's timers
+	running   bool  // a step is on its way
+	notBefore int64
+}
+
+func (m *messageTimers) set(at int64) {
+	if at != m.at {
+		m.at = at
+		m.tasks.g.Timers.Set(m, at)
+	}
+}
+
+// watch waits for the earliest planned timer.
+func (m *messageTimers) watch(s *plan.Stream) {
+	if m.running || s == nil {
+		return
+	}
+	at := s.NextTimer()
+	if at != 0 {
+		at = max(at, m.notBefore)
+	}
+	m.set(at)
+}
+
+// Due implements leader.Timer.
+func (m *messageTimers) Due(now int64) {
+	t := m.tasks
+	m.at = 0
+	switch {
+	case t.st.Gone:
+	case !t.loaded:
+		t.runner.look(&leader.DueRow{Stream: t.st.Row.ID}) // loading the stream ends in Watch
+	case !t.runner.agesTrusted():
+		m.notBefore = now + untrustedWait
+		m.set(m.notBefore)
+	default:
+		m.running = true
+		t.g.Submit(&timerOp{t: t})
+	}
+}
+
+// timerOp fires a bounded number of timers.
+type timerOp struct {
+	plan.OpBase
+	t     *Tasks
+	out   publish.Appender
+	now   int64
+	moved bool
+}
+
+// Plan implements plan.Op.
+func (o *timerOp) Plan(p *plan.Planner) uint64 {
+	t := o.t
+	o.out.Begin(p, &t.st.Target)
+	o.now, o.moved = p.Now(), false
+	s := t.st.Plan()
+	if s == nil || t.st.Gone || !t.runner.agesTrusted() {
+		return 0
+	}
+	before, step := s.NextTimer(), newStep(s, timerStep)
+	s.FireTimers(o.now, step.spent, func(timer record.Timer, m *record.Message) {
+		step.count(m)
+		switch timer.Kind {
+		case publish.TimerTTL:
+			t.expire(s, m, &o.out)
+		default:
+			p.Fatal(fmt.Errorf("%w: timer of kind %d", record.ErrFormat, timer.Kind))
+		}
+	})
+	o.moved = step.messages > 0 || s.NextTimer() != before
+	return s.Rests()
+}
+
+// Done implements plan.Op.
+func (o *timerOp) Done(p *plan.Planner) {
+	t := o.t
+	o.out.Done(p)
+	s := t.st.Plan()
+	if s != nil && o.moved && s.NextTimer() != 0 && s.NextTimer() <= o.now {
+		t.g.Yield(&timerOp{t: t})
+		return
+	}
+	t.timers.running, t.timers.notBefore = false, o.now+timerPause
+	t.timers.watch(s)
+}
+
+// Fail implements plan.Op.
+func (o *timerOp) Fail(bool) {}

@@ -1,0 +1,181 @@
+package plan
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/replication/command"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// timerStore is a Store that holds timers, as storage.Store does.
+type timerStore interface {
+	Timers(stream record.StreamID, from record.Timer, rows int, f func(record.Timer) bool) (*record.Timer, error)
+	SweepCursor(stream record.StreamID, kind uint8) (cursor []byte, ok bool, err error)
+}
+
+// noTimer is the floor of a stream without timers.
+func noTimer() record.Timer { return record.Timer{At: math.MaxInt64, Seq: math.MaxUint64} }
+
+func earlier(a, b record.Timer) record.Timer {
+	if b.Compare(a) < 0 {
+		return b
+	}
+	return a
+}
+
+// timers is the plan of a stream's timer rows. Its size does not depend on their number.
+type timers struct {
+	// No planned timer is below floor. It is read from the sweep row on first use, and written when it has moved.
+	floor         record.Timer
+	loaded, moved bool
+	forming       command.TimerChange
+	// unapplied holds the earliest put of each envelope in flight, which a scan of the store may miss.
+	unapplied []earliestPut
+}
+
+type earliestPut struct {
+	tick  uint64
+	timer record.Timer
+}
+
+// SetTimerRule sets the function that returns the timer of a message, with an At of 0 for none. The timer is then
+// stored and removed with its message, so the result for a stored message must never change. nil means no timers.
+func (s *Stream) SetTimerRule(rule func(*record.Message) record.Timer) { s.timerOf = rule }
+
+// NextTimer returns a time before which no planned timer is due, or 0 if the stream has none.
+func (s *Stream) NextTimer() int64 {
+	if s.timerOf == nil || s.timerFloor() == noTimer() {
+		return 0
+	}
+	return s.timers.floor.At
+}
+
+// ParseTimerCursor returns the time in a sweep row of kind SweepTimers. Errors wrap record.ErrFormat.
+func ParseTimerCursor(cursor []byte) (at int64, err error) {
+	r := cursorReader{b: cursor}
+	at = int64(r.number())
+	return at, r.end("timer cursor")
+}
+
+func (s *Stream) timerFloor() record.Timer {
+	t := &s.timers
+	if t.loaded {
+		return t.floor
+	}
+	t.loaded, t.floor = true, noTimer()
+	store, ok := s.p.store.(timerStore)
+	if !ok {
+		s.failed(errors.New("the store cannot hold the timers of messages"))
+		return t.floor
+	}
+	cursor, ok, err := store.SweepCursor(s.ID, SweepTimers)
+	if ok {
+		t.floor = record.Timer{}
+		t.floor.At, err = ParseTimerCursor(cursor)
+	}
+	s.failed(err)
+	return t.floor
+}
+
+func (s *Stream) moveTimerFloor(to record.Timer) {
+	if to != s.timerFloor() {
+		s.p.touch(s)
+		s.timers.floor, s.timers.moved = to, true
+	}
+}
+
+// putTimer plans the timer of a message, if it has one. The stream has a timer rule.
+func (s *Stream) putTimer(m *record.Message) {
+	timer := s.timerOf(m)
+	if timer.At == 0 {
+		return
+	}
+	t := &s.timers
+	t.forming.Puts = append(t.forming.Puts, timer)
+	s.moveTimerFloor(earlier(s.timerFloor(), timer))
+	if n := len(t.unapplied); n > 0 && t.unapplied[n-1].tick == s.p.tick {
+		t.unapplied[n-1].timer = earlier(t.unapplied[n-1].timer, timer)
+		return
+	}
+	t.unapplied = slices.DeleteFunc(t.unapplied, func(e earliestPut) bool { return e.tick <= s.p.applied })
+	t.unapplied = append(t.unapplied, earliestPut{s.p.tick, timer})
+}
+
+// dropTimer plans the removal of a timer, unless that was the last thing planned: a handler that removes the message
+// names the row a second time.
+func (s *Stream) dropTimer(timer record.Timer) {
+	c := &s.timers.forming
+	if n := len(c.Deletes); timer.At != 0 && (n == 0 || c.Deletes[n-1] != timer) {
+		s.p.touch(s)
+		c.Deletes = append(c.Deletes, timer)
+	}
+}
+
+// resetTimers replaces all timers of the stream with those of the given messages.
+func (s *Stream) resetTimers(keep []*record.Message) {
+	if s.NextTimer() == 0 {
+		return
+	}
+	s.timers.forming, s.timers.unapplied = command.TimerChange{Clear: true}, nil
+	s.moveTimerFloor(noTimer())
+	for _, m := range keep {
+		s.putTimer(m)
+	}
+}
+
+// FireTimers takes the timers that are due at now, in order, and plans the removal of each in the same envelope as
+// whatever fire plans for it. It stops when spent returns true, and after a bounded number of rows; NextTimer tells
+// what is left. The envelope of one call must be applied before the next call.
+func (s *Stream) FireTimers(now int64, spent func() bool, fire func(record.Timer, *record.Message)) {
+	store, ok := s.p.store.(timerStore)
+	if next := s.NextTimer(); !ok || next == 0 || next > now {
+		return
+	}
+	next := noTimer()
+	resume, err := store.Timers(s.ID, s.timers.floor, stepRows, func(timer record.Timer) bool {
+		if timer.At > now || spent() {
+			next = timer
+			return false
+		}
+		s.dropTimer(timer)
+		if m := s.Planned(timer.Seq); m != nil {
+			fire(timer, m)
+		}
+		return s.p.err == nil
+	})
+	if err != nil {
+		s.failed(fmt.Errorf("reading the timers of stream %d: %w", s.ID, err))
+		return
+	}
+	if resume != nil {
+		next = *resume
+	}
+	for _, e := range s.timers.unapplied {
+		if e.tick > s.p.applied {
+			next = earlier(next, e.timer)
+		}
+	}
+	s.moveTimerFloor(next)
+}
+
+// sealTimers writes what the forming envelope changes of the timers.
+func (s *Stream) sealTimers() {
+	t, b := &s.timers, s.p.b
+	if c := &t.forming; c.Clear || len(c.Puts)+len(c.Deletes) > 0 {
+		c.Stream = s.ID
+		b.Timers(c)
+		*c = command.TimerChange{}
+	}
+	switch {
+	case !t.moved:
+	case t.floor == noTimer():
+		b.Sweep(&command.SweepStep{Stream: s.ID, Kind: SweepTimers, Done: true})
+	default:
+		b.Sweep(&command.SweepStep{Stream: s.ID, Kind: SweepTimers, Cursor: binary.AppendUvarint(nil, uint64(t.floor.At))})
+	}
+	t.moved = false
+}

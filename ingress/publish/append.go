@@ -1,0 +1,69 @@
+package publish
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Appender stores messages that the server writes, in the envelope of the operation that holds it. They are subject to
+// deduplication, quotas, limits, rollups, expiry and republishing like a client's. Their subject is not transformed,
+// and their other headers are not checked. The zero value is ready.
+type Appender struct {
+	p      *plan.Planner
+	target *Target
+	due    int64 // see Ages
+	open   []*Op // those that have work left for Done
+}
+
+// Begin forgets what an earlier attempt planned. The operation calls it first thing in Plan.
+func (a *Appender) Begin(p *plan.Planner, target *Target) {
+	for _, o := range a.open {
+		if o.rollup != nil {
+			o.rollup.Cancel()
+		}
+	}
+	a.p, a.target, a.open = p, target, nil
+}
+
+// Append plans a message of the target's stream and returns its sequence, or that of the message it duplicates.
+// header and payload are kept.
+func (a *Appender) Append(s *plan.Stream, subject string, header, payload []byte) (uint64, *jsapi.Error) {
+	o := &Op{target: a.target, subject: subject, header: header, payload: payload, replied: true, due: a.due}
+	o.h.Parse(header)
+	switch {
+	case a.target.Config.Sealed:
+		return 0, jsapi.NewError(jsapi.CodeStreamSealed)
+	case o.duplicate(s):
+		return o.ack.Seq, nil
+	}
+	if err := o.checkRoom(s); err != nil {
+		return 0, err
+	}
+	o.commit(a.p, s)
+	if a.due = o.due; o.rollup != nil || o.copy != nil {
+		a.open = append(a.open, o)
+	}
+	return o.ack.Seq, nil
+}
+
+// Replace is Append for a message that takes the place of the last one of its subject, which the caller has removed.
+func (a *Appender) Replace(s *plan.Stream, old *record.Message, header []byte) *jsapi.Error {
+	open := len(a.open)
+	_, err := a.Append(s, old.Subject, header, nil)
+	if len(a.open) > open && a.open[open].copy != nil {
+		a.open[open].copy.last = old.Seq // subscribers detect gaps by it
+	}
+	return err
+}
+
+// Done finishes the messages once their envelope is applied. The operation calls it from its own Done.
+func (a *Appender) Done(p *plan.Planner) {
+	for _, o := range a.open {
+		o.republish()
+		if o.rollup != nil {
+			o.rollup.Done(p)
+		}
+	}
+	a.open = nil
+}

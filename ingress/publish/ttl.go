@@ -1,0 +1,46 @@
+package publish
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// TimerTTL is the kind of the timer that removes a message when its Nats-TTL has passed. It is stored.
+const TimerTTL uint8 = 1
+
+// TimerRule returns the argument of plan.Stream.SetTimerRule for a configuration.
+func TimerRule(cfg *jsapi.StreamConfig) func(*record.Message) record.Timer {
+	if !cfg.AllowMsgTTL {
+		return nil
+	}
+	return func(m *record.Message) record.Timer {
+		if ttl := ttlOf(m); ttl > 0 {
+			return record.Timer{At: jsapi.After(m.Time, int64(ttl)), Seq: m.Seq, Kind: TimerTTL}
+		}
+		return record.Timer{}
+	}
+}
+
+// NeverExpires reports whether a stored message is exempt from max_age.
+func NeverExpires(m *record.Message) bool { return ttlOf(m) == jsapi.TTLNever }
+
+func ttlOf(m *record.Message) time.Duration {
+	v, _ := jsapi.HeaderGet(m.Header, jsapi.HdrTTL)
+	ttl, _ := jsapi.ParseTTL(v) // checked before the message was stored
+	return ttl
+}
+
+// raiseTTL keeps a message at least as long as a marker, as JetStream does. Otherwise it could expire while an older
+// marker of its subject is still there, and leave no marker of its own.
+func (o *Op) raiseTTL(ttl time.Duration) {
+	cfg := o.target.Config
+	if least := cfg.DeleteMarkerTTL.Truncate(time.Second); ttl > 0 && ttl < least && cfg.MaxMsgsPer != 1 {
+		seconds := strconv.FormatInt(int64(least/time.Second), 10)
+		header := jsapi.BeginHeader(nil, jsapi.HeaderRemove(o.header, jsapi.HdrTTL))
+		o.header = jsapi.EndHeader(jsapi.AppendHeader(header, jsapi.HdrTTL, seconds))
+		o.h.TTL = []byte(seconds)
+	}
+}

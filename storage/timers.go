@@ -1,0 +1,77 @@
+package storage
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+const timerKeySize = 1 + 4 + 8 + 8 + 1
+
+func timerKey(dst []byte, stream record.StreamID, t record.Timer) []byte {
+	dst = binary.BigEndian.AppendUint64(appendStream(dst, prefixTimer, stream), uint64(t.At))
+	return append(binary.BigEndian.AppendUint64(dst, t.Seq), t.Kind)
+}
+
+// parseTimerKey reads a key of timerKeySize bytes.
+func parseTimerKey(key []byte) record.Timer {
+	return record.Timer{At: int64(binary.BigEndian.Uint64(key[5:])), Seq: binary.BigEndian.Uint64(key[13:]), Kind: key[21]}
+}
+
+// PutTimer stores a timer of a message.
+func (b *Batch) PutTimer(stream record.StreamID, t record.Timer) {
+	at := len(b.arena)
+	b.arena = timerKey(b.arena, stream, t)
+	b.put(at, len(b.arena), nil)
+}
+
+// DeleteTimer removes a timer.
+func (b *Batch) DeleteTimer(stream record.StreamID, t record.Timer) {
+	at := len(b.arena)
+	b.arena = timerKey(b.arena, stream, t)
+	b.del(at)
+}
+
+// DeleteTimers removes all timers of a stream.
+func (b *Batch) DeleteTimers(stream record.StreamID) {
+	at := len(b.arena)
+	b.arena = appendStream(b.arena, prefixTimer, stream)
+	b.delPrefix(at)
+}
+
+// Timers calls f for the timers of a stream from one on, in order, until f returns false. It passes at most about this
+// many rows, deleted ones included. If that ends the scan, resume is where to continue; f may have seen that timer.
+func (s *Store) Timers(
+	stream record.StreamID, from record.Timer, rows int, f func(record.Timer) bool,
+) (resume *record.Timer, err error) {
+	h, err := s.acquire()
+	if err != nil {
+		return nil, err
+	}
+	view := newView(&meter{owner: s, h: h, rows: h.db, limit: seekCost + rows})
+	upper := appendSuccessor(nil, appendStream(nil, prefixTimer, stream))
+	err = view.scan(timerKey(nil, stream, from), upper, func(it *pebble.Iterator) (bool, error) {
+		if len(it.Key()) != timerKeySize {
+			return false, fmt.Errorf("%w: timer row with a key of %d bytes", record.ErrFormat, len(it.Key()))
+		}
+		return f(parseTimerKey(it.Key())), nil
+	})
+	if limit := (*record.LimitError)(nil); errors.As(err, &limit) {
+		resume, err = &limit.Timer, nil
+	}
+	return resume, errors.Join(err, view.Close())
+}
+
+// SweepCursor returns the cursor of one kind of unfinished long work; ok says that there is one.
+func (s *Store) SweepCursor(stream record.StreamID, kind uint8) (cursor []byte, ok bool, err error) {
+	ok, err = s.get(sweepKey(nil, stream, kind), func(v []byte) error {
+		cursor = bytes.Clone(v)
+		return nil
+	})
+	return cursor, ok, err
+}
