@@ -157,6 +157,11 @@ var explanations = []explanation{
 		match:  bytesInMemory,
 	},
 	{
+		name:   "header block without an end",
+		reason: "JetStream drops the last two bytes of such a block and joins its own first header to it; Holdfast ends the line",
+		match:  unendedHeader,
+	},
+	{
 		name:   "call not supported",
 		reason: "Holdfast names a call that it does not have; JetStream serves it, rejects it for another reason, or is silent",
 		match:  namedCall,

@@ -112,3 +112,12 @@ func namedCall(_ *runner, d *Diff, op *Op) bool {
 	return (d.Path == "error" || d.Path == "message 1" && d.Want == absent) &&
 		strings.Contains(d.Got, name) && strings.Contains(d.Got, " is not supported by this version of Holdfast")
 }
+
+// unendedHeader matches a direct get of a message whose publisher did not end the header block.
+func unendedHeader(_ *runner, d *Diff, op *Op) bool {
+	const added = jsapi.HdrStream + ": "
+	wantStored, wantAdded, _ := strings.Cut(d.Want, added)
+	gotStored, gotAdded, found := strings.Cut(d.Got, added)
+	return d.Path == "header" && strings.HasPrefix(op.Subject, apiPrefix+"DIRECT.GET.") && found && wantAdded == gotAdded &&
+		len(wantStored) < len(gotStored) && strings.HasPrefix(gotStored, wantStored) && !strings.HasSuffix(wantStored, `\r\n`)
+}
