@@ -77,8 +77,6 @@ func (e *engine) otherCall(st *stream, ac *api.Call) {
 	switch ac.Req.Verb {
 	case jsapi.VerbStreamLeaderStepdown, jsapi.VerbConsumerLeaderStepdown:
 		e.stepDown(st, ac)
-	case jsapi.VerbConsumerReset, jsapi.VerbConsumerUnpin:
-		ac.Error(jsapi.WithText(jsapi.CodeBadRequest, "this call is not supported by this version of Holdfast"))
 	default:
 	}
 }

@@ -66,7 +66,8 @@ func creates(v jsapi.Verb) bool {
 // consumer, made.
 func changes(v jsapi.Verb) bool {
 	switch v {
-	case jsapi.VerbStreamDelete, jsapi.VerbStreamUpdate, jsapi.VerbConsumerDelete, jsapi.VerbConsumerPause:
+	case jsapi.VerbStreamDelete, jsapi.VerbStreamUpdate, jsapi.VerbConsumerDelete, jsapi.VerbConsumerPause,
+		jsapi.VerbConsumerReset:
 		return true
 	default:
 		return false

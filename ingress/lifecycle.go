@@ -50,6 +50,11 @@ func (s *Server) metaCall(c *call) {
 // absent answers a call about a stream that is not there.
 func (s *Server) absent(ac *api.Call) {
 	switch ac.Req.Verb {
+	case jsapi.VerbConsumerUnpin:
+		if _, bad := consumer.DecodeUnpin(ac); bad != nil {
+			ac.Error(bad)
+			return
+		}
 	case jsapi.VerbConsumerCreate, jsapi.VerbConsumerDurableCreate:
 		if _, bad := consumer.DecodeCreate(ac); bad != nil {
 			ac.Error(bad)

@@ -166,8 +166,12 @@ func (o *updateOp) Plan(p *plan.Planner) uint64 {
 	if old := st.Config().Duplicates; o.cfg.Duplicates > old {
 		o.d.IDsExpired = max(o.d.IDsExpired, p.Now()-int64(old))
 	}
+	retention := st.Config().Retention
 	st.use(o.d)
 	s.Describe(o.d.Encode())
+	if o.cfg.Retention != retention {
+		st.consumers.RetentionChanged()
+	}
 	o.rest = st.tasks.ApplyLimits(s)
 	return st.Changed(st.e.Planner)
 }

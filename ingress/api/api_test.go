@@ -134,7 +134,6 @@ func TestPrecheck(t *testing.T) {
 func TestUnsupportedFeaturesAreNamed(t *testing.T) {
 	t.Parallel()
 	for _, tc := range [][2]string{
-		{`"retention":"interest"`, "interest retention"},
 		{`"mirror":{"name":"M"},"subjects":null`, "mirror"},
 		{`"sources":[{"name":"M"}]`, "sources"},
 		{`"allow_atomic":true`, "allow_atomic"},

@@ -68,7 +68,6 @@ func unsupported(cfg *jsapi.StreamConfig) *jsapi.Error {
 		used bool
 		name string
 	}{
-		{cfg.Retention == jsapi.InterestPolicy, "interest retention"},
 		{cfg.Mirror != nil, "mirror"},
 		{len(cfg.Sources) > 0, "sources"},
 		{cfg.AllowMsgCounter, "allow_msg_counter"},

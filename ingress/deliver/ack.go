@@ -64,6 +64,9 @@ func (c *Consumer) term(
 // acked settles what an ack names and answers it. It says whether the ack had an effect.
 func (c *Consumer) acked(out []Action, tok *jsapi.AckReply, reply string, now int64) ([]Action, bool) {
 	seq := tok.StreamSeq
+	if seq >= c.state.Next && c.wasReset {
+		return out, false
+	}
 	if seq >= c.state.Next {
 		return c.ackedAhead(out, seq, reply, now)
 	}

@@ -33,6 +33,9 @@ const (
 	ActResumed
 	// ActExpire: nobody used the consumer for its inactive threshold; it should be deleted.
 	ActExpire
+	// ActPinned and ActUnpinned are advisories: Pin has begun, or has timed out.
+	ActPinned
+	ActUnpinned
 )
 
 // Action is one thing for the owner to do. Which fields are set depends on Kind.
@@ -48,6 +51,7 @@ type Action struct {
 	Seq, ConsumerSeq, Delivered, Pending uint64
 	Elapsed                              int64  // ActSampled
 	Reason                               string // ActTerminated
+	Pin                                  *Pin   // ActDeliver to a pinned client, ActPinned, ActUnpinned
 }
 
 // AckReply is the reply subject of a delivery.

@@ -53,6 +53,7 @@ type letter struct {
 	msg                       *record.Message
 	to                        string
 	origin                    *Origin
+	pin                       *Pin
 	size                      int
 	since                     int64 // when its request came
 	tag                       uint64

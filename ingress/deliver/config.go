@@ -120,6 +120,11 @@ type Config struct {
 	// RateLimit is in bits per second. RateBurst is how many bytes may be sent at once under it.
 	RateLimit uint64
 	RateBurst int
+	// Priority chooses among the waiting requests, each of which names one of Groups. PinTimeout is how long a pinned
+	// client may go without a pull.
+	Priority   jsapi.PriorityPolicy
+	Groups     []string
+	PinTimeout time.Duration
 	// Settles: the stream's retention wants to hear of settled messages (interest, workqueue).
 	Settles bool
 	// Volatile: the cursor lives in the leader's memory only (ack none, mem_storage). It has no
@@ -143,6 +148,7 @@ func ConfigOf(c *jsapi.ConsumerConfig) Config {
 		Push: c.IsPush(), Volatile: c.MemoryStorage && c.AckPolicy == jsapi.AckNone,
 		DeliverSubject: c.DeliverSubject, Heartbeat: c.Heartbeat, FlowControl: c.FlowControl,
 		RateLimit: c.RateLimit, ReplayOriginal: c.ReplayPolicy == jsapi.ReplayOriginal,
+		Priority: c.PriorityPolicy, Groups: c.PriorityGroups, PinTimeout: c.PinnedTTL,
 	}
 	if c.PauseUntil != nil && !c.PauseUntil.IsZero() {
 		cfg.PauseUntil = jsapi.UnixNano(*c.PauseUntil)

@@ -27,6 +27,7 @@ type Consumer struct {
 	reqs *waiting
 	log  *changes
 	rare *rare
+	pin  *Pin
 
 	push     *pushTarget // nil for a pull consumer
 	throttle *throttle   // nil without a rate limit or replay
@@ -45,6 +46,8 @@ type Consumer struct {
 	paused  bool
 	fenced  bool // a delivery is recorded before it is sent
 	closed  bool
+	// wasReset: an ack at or above the cursor is of a delivery before the reset, not of one that was never recorded.
+	wasReset bool
 }
 
 // rare holds sequences that are few or none in most consumers, in ascending order.
@@ -99,6 +102,9 @@ func (c *Consumer) configure(now int64) {
 	}
 	c.fenced = c.cfg.MaxDeliver == 1 && c.cfg.Ack != jsapi.AckNone && !c.cfg.Volatile
 	c.configureThrottle(now)
+	if c.cfg.Priority != jsapi.PriorityPinnedClient {
+		c.pin = nil
+	}
 	c.pauseDue = Never
 	if c.cfg.PauseUntil > now {
 		c.pauseDue = c.cfg.PauseUntil
@@ -188,7 +194,7 @@ func (c *Consumer) NextDue() int64 {
 	if c.closed {
 		return Never
 	}
-	due := min(c.idleDue, c.pauseDue, c.retryDue, c.heartbeatDue())
+	due := min(c.idleDue, c.pauseDue, c.retryDue, c.heartbeatDue(), c.pinDue())
 	if c.t != nil {
 		if i := c.t.due(); i != 0 {
 			due = min(due, c.t.at(i).due)

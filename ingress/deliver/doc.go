@@ -88,11 +88,16 @@
 //
 // ActSettle says that this consumer does not need a message any more. The owner
 // then asks every other consumer of the stream (Needs) and removes the message
-// when none does: the cost of an ack is a binary search in each consumer of the
-// stream, over its pending messages. Under workqueue retention there is one
+// when none does. Each answer costs a binary search over that consumer's
+// pending messages. Under workqueue retention there is one
 // consumer per message and nobody to ask. A message given up after max_deliver is
 // still needed. Needs reads the stream in one case only: a last_per_subject
 // consumer that is still in its history.
+//
+// # Priority groups
+//
+// With Config.Priority the next message goes to the first waiting request that the policy allows, at a cost linear in
+// the number of requests. A pin is kept in memory only: the next leader ends requests that carry its id with 423.
 //
 // # Bounds
 //

@@ -105,7 +105,7 @@ func (c *Consumer) offer(out []Action, l *letter, now int64) ([]Action, outcome)
 
 func (l *letter) action(to string) Action {
 	return Action{
-		Kind: ActDeliver, To: to, Message: l.msg,
+		Kind: ActDeliver, To: to, Message: l.msg, Pin: l.pin,
 		Seq: l.seq, ConsumerSeq: l.cseq, Delivered: l.count, Pending: l.pending,
 	}
 }

@@ -9,10 +9,11 @@ import (
 // request is a waiting pull request.
 type request struct {
 	reply     string
-	origin    *Origin // nil unless the request came through a service import
-	batch     int     // messages left
-	bytes     int     // budget left; 0 = none was given
-	expires   int64   // Never = for ever
+	origin    *Origin              // nil unless the request came through a service import
+	group     *jsapi.PriorityGroup // nil without priority fields
+	batch     int                  // messages left
+	bytes     int                  // budget left; 0 = none was given
+	expires   int64                // Never = for ever
 	received  int64
 	heartbeat int64 // 0 = none
 	beat      int64 // when the next heartbeat is due
@@ -113,6 +114,7 @@ func (c *Consumer) PullFrom(
 		return append(out, status(reply, text))
 	}
 	c.used(now)
+	group := c.joinGroup(q, now)
 	w := c.waiting()
 	if w.n >= c.cfg.MaxWaiting && now-w.swept > SweepEvery {
 		out = c.sweep(out, now)
@@ -138,7 +140,7 @@ func (c *Consumer) PullFrom(
 	}
 	r := request{
 		reply: reply, origin: origin, batch: q.Batch, bytes: max(q.MaxBytes, 0), expires: Never,
-		received: now, noWait: q.NoWait,
+		received: now, noWait: q.NoWait, group: group,
 	}
 	if q.Expires != 0 {
 		r.expires = jsapi.After(now, int64(q.Expires))
@@ -162,7 +164,7 @@ const MinHeartbeat = 10 * time.Millisecond
 // order of the checks, or "".
 func (c *Consumer) refuse(q *jsapi.NextRequest, err error) string {
 	cfg := &c.cfg
-	switch p := &q.Priority; {
+	switch {
 	case cfg.Push:
 		return jsapi.StatusPushBased
 	case err != nil:
@@ -173,13 +175,8 @@ func (c *Consumer) refuse(q *jsapi.NextRequest, err error) string {
 		return jsapi.StatusMaxRequestExpires(cfg.MaxExpires)
 	case cfg.MaxBytes > 0 && q.MaxBytes > cfg.MaxBytes:
 		return jsapi.StatusMaxRequestMaxBytes(cfg.MaxBytes)
-	case !q.HasPriority:
-	case p.MinPending != 0 || p.MinAckPending != 0:
-		return jsapi.StatusBadRequest(jsapi.TextNotOverflow)
-	case p.ID != "":
-		return jsapi.StatusBadRequest(jsapi.TextNotPinned)
-	case p.Priority < 0 || p.Priority > jsapi.MaxRequestPriority:
-		return jsapi.StatusBadRequest(jsapi.TextPriorityRange)
+	case q.HasPriority:
+		return c.checkGroup(&q.Priority)
 	}
 	return ""
 }
@@ -256,6 +253,9 @@ func (c *Consumer) take(out []Action, l *letter, now int64) ([]Action, outcome) 
 	if c.push != nil {
 		return out, delivered
 	}
+	if c.cfg.Priority != jsapi.PriorityNone {
+		return c.takeByPolicy(out, l, now)
+	}
 	w := c.reqs
 	for w.n > 0 {
 		r := w.at(0)
@@ -280,6 +280,9 @@ func (c *Consumer) charge(out []Action, l *letter, now int64) []Action {
 	c.spend(l, now)
 	if c.push != nil {
 		return c.pushed(out, l, now)
+	}
+	if l.pin != c.pin {
+		out = c.keepPin(out, l.pin)
 	}
 	w := c.reqs
 	r := w.at(0)

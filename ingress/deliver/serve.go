@@ -280,6 +280,7 @@ func (c *Consumer) Tick(out []Action, now int64) []Action {
 		c.rouse()
 	}
 	out = c.pushHeartbeat(out, now)
+	out = c.expirePin(out, now)
 	out = c.overdue(out, now)
 	return c.inactive(out, now)
 }

@@ -57,5 +57,6 @@
 //	                                    a seq without a subject = the index of subjects is done
 //	2        lowered limits             the same; seq 1 = the limits of subjects are applied
 //	3        timers of messages         time uvarint: no timer of the stream is earlier
+//	4        messages without interest  as 1; seq = the lowest sequence left to look at
 //	64..191  purge of a part, one each  filter string, from, up to, purged uvarint, reply string, deadline uvarint
 package plan

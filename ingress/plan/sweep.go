@@ -17,6 +17,9 @@ const (
 	SweepLimits uint8 = 2
 	// SweepTimers stands for a stream's timer rows; its cursor is a time that none of them is earlier than.
 	SweepTimers uint8 = 3
+	// SweepInterest removes the messages of an interest stream that no consumer needs; its cursor is a SweepCursor
+	// whose Seq is the lowest sequence left to look at.
+	SweepInterest uint8 = 4
 	// SweepPurge and the SweepPurges-1 kinds after it are purges of a part of a stream,
 	// one each; their cursor is a PurgeCursor.
 	SweepPurge  uint8 = 64

@@ -17,6 +17,9 @@ func digest(id []byte) string {
 // checkRoom checks the quotas, then the stream's own limits. A message that is planned again has passed the quotas,
 // and may have been acknowledged.
 func (o *Op) checkRoom(s *plan.Stream) *jsapi.Error {
+	if o.unwanted(s) {
+		return nil
+	}
 	if !o.target.Quota.On() || o.planned {
 		return o.checkLimits(s)
 	}
@@ -75,7 +78,7 @@ func (o *Op) replaces(s *plan.Stream) (room uint64, ok bool) {
 	return room, true
 }
 
-// store plans the message and what its rollup and the stream's limits remove.
+// store plans the message and what its rollup and the stream's limits remove. It returns nil for an unwanted one.
 func (o *Op) store(p *plan.Planner, s *plan.Stream) *record.Message {
 	kind := ""
 	if len(o.h.Rollup) > 0 {
@@ -89,10 +92,18 @@ func (o *Op) store(p *plan.Planner, s *plan.Stream) *record.Message {
 		id = DedupKey(o.h.MsgID)
 	}
 	before := s.State()
-	m := s.Store(o.subject, o.header, o.payload, id)
+	header, payload, unwanted := o.header, o.payload, o.unwanted(s)
+	if unwanted {
+		header, payload = nil, nil
+	}
+	m := s.Store(o.subject, header, payload, id)
 	o.ack.Seq = m.Seq
 	if kind == jsapi.RollupSubject {
 		o.rollUp(p, s, m.Seq)
+	}
+	if unwanted {
+		s.Remove(m.Seq)
+		return nil
 	}
 	// Limits that an update has lowered are applied in steps. Meanwhile a publish makes room for itself only.
 	cfg := o.target.Config

@@ -44,6 +44,8 @@ type Target struct {
 	Rollup func(subject string, seq uint64, done func()) Rollup
 	// Quota charges messages to the account and the server. The zero value charges nothing.
 	Quota quota.Meter
+	// Needed reports whether a consumer needs a message, under interest retention. May be nil.
+	Needed func(seq uint64, subject string) bool
 
 	// See UseTransforms.
 	transform *jsapi.Transform
@@ -163,7 +165,9 @@ func (o *Op) commit(p *plan.Planner, s *plan.Stream) {
 	if rule := o.target.republish; rule != nil {
 		o.copy = &pendingCopy{rule: rule, last: s.SubjectStat(o.subject).Last}
 	}
-	if m := o.store(p, s); o.copy != nil {
+	if m := o.store(p, s); m == nil {
+		o.copy = nil
+	} else if o.copy != nil {
 		o.copy.message = m
 	}
 	o.meter(s)

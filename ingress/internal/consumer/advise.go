@@ -35,6 +35,10 @@ func (c *consumer) advise(act *deliver.Action) {
 		if until := c.cfg.PauseUntil; until != nil {
 			c.advisePause(*until, false)
 		}
+	case deliver.ActPinned:
+		c.advisePinned(act.Pin)
+	case deliver.ActUnpinned:
+		c.adviseUnpinned(act.Pin.Group, jsapi.UnpinTimeout)
 	default:
 	}
 }

@@ -38,6 +38,8 @@ type consumer struct {
 	waking   bool   // the machine is delivering
 	counts   uint64 // calls of recount; only the last one counts
 	purges   int    // searches that will move the cursor behind a purge
+	// reset is the cursor of the last planned reset, until that is applied.
+	reset *record.ConsumerState
 	// inherited is how many messages awaited an ack when the consumer was loaded; extraWindow is what
 	// extendWindow adds to max_ack_pending.
 	inherited, extraWindow int
@@ -49,7 +51,7 @@ func (c *consumer) config() deliver.Config {
 	cfg := deliver.ConfigOf(c.cfg)
 	cfg.StreamID, cfg.ID, cfg.Stream = c.st.Row.ID, c.id, c.st.Row.Name
 	cfg.Domain, cfg.Account = c.st.out.AckScope()
-	cfg.Settles = c.st.Config().Retention == jsapi.WorkQueuePolicy
+	cfg.Settles = c.st.settles()
 	cfg.InactiveThreshold = c.inactive()
 	cfg.AckAnyDelivery = true
 	if cfg.RateLimit > 0 {
@@ -98,6 +100,9 @@ func (c *consumer) Due(now int64) {
 // when the consumer has something to do, not when the sequence moves: that would
 // cost a step for every consumer of the stream.
 func (c *consumer) sync(e *Scheduler) {
+	if !c.m.Config().Settles && c.st.settles() { // the retention was changed
+		c.m.Update(c.config(), e.Clock.Now())
+	}
 	s := c.st.Plan()
 	if s == nil || s.Applied().FirstSeq <= c.first {
 		return
@@ -205,15 +210,12 @@ func (c *consumer) take(e *Scheduler, tick uint64) {
 // gather writes what changed into the envelope of tick; false if nothing did. Nothing is
 // written behind the removal of the consumer or of its stream: nobody would remove it.
 func (c *consumer) gather(e *Scheduler, tick uint64) bool {
-	if c.gone || c.st.Gone {
+	if c.gone || c.st.Gone || c.reset != nil {
 		return false
 	}
 	settled := len(c.settling) > 0
 	if settled {
-		s := c.st.Plan()
-		for _, seq := range c.settling {
-			s.Remove(seq)
-		}
+		c.st.removeSettled(c.settling)
 		c.settling = c.settling[:0]
 	}
 	if !c.m.TakeChange(&e.change, tick) {

@@ -40,8 +40,8 @@ func (c *consumer) recount(e *Scheduler) {
 	})
 }
 
-// reading reports whether the consumer waits for a read on another goroutine before it can deliver.
-func (c *consumer) reading() bool { return c.m.Counting() || c.finder.Waiting() }
+// reading reports whether the consumer waits for a read on another goroutine, or for its reset, before it can deliver.
+func (c *consumer) reading() bool { return c.m.Counting() || c.finder.Waiting() || c.reset != nil }
 
 // whenCounted calls reply once the infos of the consumers are exact, which is at once unless a long read is running.
 func (st *Set) whenCounted(ac *api.Call, consumers []*consumer, reply func()) {

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"slices"
 	"time"
 
 	"github.com/nats-io/nuid"
@@ -35,7 +36,6 @@ func unsupportedConsumer(cfg *jsapi.ConsumerConfig) *jsapi.Error {
 		used bool
 		name string
 	}{
-		{cfg.PriorityPolicy != jsapi.PriorityNone, "priority_policy"},
 		{cfg.Direct, "direct"},
 		{cfg.Sourcing, "sourcing"},
 		{cfg.AckPolicy == jsapi.AckFlowControl, "ack_policy flow_control"},
@@ -94,6 +94,9 @@ func (o *createConsumerOp) Plan(p *plan.Planner) uint64 {
 	cfg, bad := jsapi.CheckConsumerConfig(&o.req.Config, env)
 	if bad == nil {
 		bad = unsupportedConsumer(cfg)
+	}
+	if bad == nil && cfg.PriorityPolicy != jsapi.PriorityNone {
+		bad = st.e.Features.Require(2, "priority_policy")
 	}
 	if bad != nil {
 		o.err = bad
@@ -175,7 +178,11 @@ func (o *createConsumerOp) update(p *plan.Planner, old *consumer, cfg *jsapi.Con
 // describe plans a changed description of c.
 func (c *consumer) describe(p *plan.Planner, d *plan.ConsumerDescription) uint64 {
 	p.Builder().PutConsumer(c.st.Row.ID, c.id, d.Encode())
+	refiltered := !slices.Equal(c.cfg.Filters(), d.Config.Filters())
 	c.use(p, d.Config)
+	if refiltered {
+		c.st.releaseFrom(c.lowestNeeded())
+	}
 	return c.st.Changed(p)
 }
 

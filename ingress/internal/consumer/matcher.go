@@ -18,6 +18,7 @@ type matcher struct {
 	several map[*consumer]struct{}
 	round   uint64 // of looking for them
 	matched int    // consumers with filters that the last subject was for
+	lastHit uint64 // see probe
 }
 
 // plain says that the filters are one subject.
@@ -95,4 +96,27 @@ func (m *matcher) eachFiltered(subject string, f func(*consumer)) {
 			}
 		})
 	}
+}
+
+// any reports whether f is true for a consumer that a subject is for.
+func (m *matcher) any(subject string, f func(*consumer) bool) bool {
+	probe := func(list []*consumer) bool { return m.probe(list, f) }
+	return probe(m.all) || probe(m.literal[subject]) || m.other.Any(subject, probe)
+}
+
+// probeStride is a prime above any number of consumers, so that steps of it visit each position of a list once.
+const probeStride = 2654435761
+
+// probe is slices.ContainsFunc in a scattered order that begins at the last hit. With k hits among n consumers it
+// takes about n/k calls, wherever they are in the list. Searching from the front would take n/2 calls for every ack when
+// consumers ack in the order of their creation.
+func (m *matcher) probe(list []*consumer, f func(*consumer) bool) bool {
+	n := uint64(len(list))
+	for i := range n {
+		if at := (m.lastHit + i*probeStride) % n; f(list[at]) {
+			m.lastHit = at
+			return true
+		}
+	}
+	return false
 }

@@ -27,6 +27,10 @@ func (st *Set) Call(ac *api.Call) bool {
 		st.SubmitCall(&deleteConsumerOp{st: st, ac: ac}, ac)
 	case jsapi.VerbConsumerPause:
 		e.pauseConsumer(st, ac)
+	case jsapi.VerbConsumerReset:
+		st.resetConsumer(ac)
+	case jsapi.VerbConsumerUnpin:
+		st.unpin(ac)
 	default:
 		return false
 	}

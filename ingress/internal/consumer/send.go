@@ -72,6 +72,9 @@ func (c *consumer) send(act *deliver.Action) error {
 	if c.cfg.HeadersOnly {
 		header, body = deliver.AppendHeadersOnly(nil, m), nil
 	}
+	if act.Pin != nil {
+		header = withPin(header, act.Pin)
+	}
 	switch err := c.st.out.Deliver(act.To, e.ackBuf, m.Subject, header, body); {
 	case err == nil:
 		e.cfg.Deliveries.Add(1)

@@ -52,7 +52,9 @@ type Set struct {
 	seenLast  uint64 // messages up to it were shown to the consumers
 	// hushed are messages that a purge or rollup removes: no advisory tells of those that
 	// were delivered.
-	hushed map[uint64]struct{}
+	hushed  map[uint64]struct{}
+	settled bool // see settles
+	sweep   sweep
 }
 
 // NewSet returns the set of a stream. It is empty until Load.
@@ -99,7 +101,7 @@ func (st *Set) Restore() {
 		if c == nil {
 			continue
 		}
-		c.gone = false
+		c.gone, c.reset = false, nil
 		if c.cfg != c.shown {
 			c.use(e.Planner, c.shown)
 		}

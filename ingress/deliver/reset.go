@@ -1,0 +1,28 @@
+package deliver
+
+import "github.com/holdfast-mq/holdfast/storage/record"
+
+// Reset moves the cursor and forgets every delivery. Waiting requests stay. The owner has stored the cursor and deleted
+// all pending rows, has taken no change since it planned that, and calls SetNumPending afterwards.
+func (c *Consumer) Reset(cursor *record.ConsumerState, now int64) {
+	if c.closed {
+		return
+	}
+	c.state, c.recorded = *cursor, cursor.Next
+	c.t, c.rare, c.wasReset = nil, nil, true
+	if g := c.log; g != nil { // it stays dirty: the next change releases the replies that are held
+		g.puts, g.dels, g.rows, g.cut = nil, nil, nil, 0
+	}
+	c.advance(c.src.First())
+	if c.push != nil {
+		c.push.start = c.state
+	}
+	if c.throttle != nil {
+		c.throttle.stored, c.throttle.sent = 0, 0 // the next message does not follow the last one
+	}
+	c.used(now)
+	c.ready = true
+}
+
+// LowestNeeded returns a sequence below which Needs is always NeedNo.
+func (c *Consumer) LowestNeeded() uint64 { return c.lowestRow() }

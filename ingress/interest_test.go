@@ -1,0 +1,246 @@
+package ingress
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+func (n *node) wantMessages(want uint64, when string) {
+	n.w.t.Helper()
+	if got := n.state().Msgs; got != want {
+		n.w.t.Fatalf("%d messages %s, want %d", got, when, want)
+	}
+}
+
+func (n *node) setRetention(retention string) {
+	n.w.t.Helper()
+	must[jsapi.StreamUpdateResponse](n, "STREAM.UPDATE.S", m{"name": "S", "subjects": []string{"s.>"}, "retention": retention})
+}
+
+func (n *node) failOver() {
+	n.endTerm()
+	n.lead()
+}
+
+func TestPublishWithoutInterestTakesOnlyASequence(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.stream(m{"retention": "interest", "max_msgs": 1, "discard": "new"})
+		n.consumer("C", m{"filter_subject": "s.a"})
+		n.fill(1)
+		id := header("Nats-Msg-Id", "x")
+		n.wantAck(n.publish("s.b", id, "x"), `{"stream":"S","seq":2}`)
+		n.failOver()
+		if got := n.answer(n.publish("s.b", id, "x")).body; got != `{"stream":"S","seq":2,"duplicate": true}` {
+			t.Fatalf("the repeat got %s", got)
+		}
+		if st := n.state(); st.Msgs != 1 || st.FirstSeq != 1 || st.LastSeq != 2 {
+			t.Fatalf("state %+v, want message 1 alone and last sequence 2", st)
+		}
+	})
+}
+
+func TestInterestFollowsEveryAckPolicyAndTheRetention(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.stream(nil)
+		n.consumer("ALL", m{"ack_policy": "all"})
+		n.consumer("NONE", m{"ack_policy": "none", "mem_storage": true})
+		n.fill(5)
+		all := wantSeqs(t, n, n.pull("ALL", pullMany(5)), 1, 2, 3, 4, 5)
+		n.pull("NONE", pullMany(2))
+		n.ack(all[0].reply, "+ACK")
+		n.setRetention("interest")
+		n.wantMessages(4, "after the update")
+		n.ack(all[3].reply, "+ACK")
+		n.wantMessages(3, "after the ack of all up to 4")
+		n.pull("NONE", pullMany(3))
+		n.wantMessages(1, "after the deliveries without ack")
+		n.setRetention("limits")
+		n.ack(all[4].reply, "+ACK")
+		n.wantMessages(1, "under limits")
+	})
+}
+
+func TestExpiredConsumerReleasesItsMessages(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.stream(m{"retention": "interest"})
+		n.consumer("C", m{"inactive_threshold": time.Second, "max_deliver": 1, "ack_wait": time.Millisecond})
+		n.fill(2)
+		n.pull("C", pullOne)
+		pass(100 * time.Millisecond)
+		n.wantMessages(2, "with one exhausted")
+		pass(2 * time.Second)
+		n.wantMessages(0, "after the consumer expired")
+	})
+}
+
+func TestNextLeaderContinuesInterestSweep(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.stream(m{"retention": "interest"})
+		n.consumer("A", nil)
+		n.consumer("B", m{"filter_subject": "s.b"})
+		n.fill(2*consumer.SweepStep + 1)
+		n.publish("s.b", "", "")
+		n.term.hold()
+		deleted := n.send(jsapi.DefaultPrefix+".CONSUMER.DELETE.S.A", "", "")
+		n.term.commit()
+		n.answer(deleted)
+		n.wantMessages(consumer.SweepStep+2, "after the first step")
+		n.failOver()
+		n.wantMessages(1, "under the next leader")
+		err := storeView{n.w.group.store}.Sweeps(func(r SweepRow) bool {
+			t.Errorf("sweep row %+v is left", r)
+			return true
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+// interestModel knows which messages each consumer has yet to ack.
+type interestModel struct {
+	n         *node
+	rnd       *rand.Rand
+	subjects  map[uint64]string // of the stored messages
+	last      uint64
+	consumers map[string]*modelConsumer
+}
+
+type modelConsumer struct {
+	filter string
+	floor  uint64 // it needs nothing below
+	acked  map[uint64]bool
+}
+
+// prune drops the messages that no consumer needs.
+func (im *interestModel) prune() {
+	for seq, subject := range im.subjects {
+		needed := false
+		for _, c := range im.consumers {
+			needed = needed || seq >= c.floor && !c.acked[seq] && jsapi.SubjectMatches(c.filter, subject)
+		}
+		if !needed {
+			delete(im.subjects, seq)
+		}
+	}
+}
+
+// step sends one request and applies it to the model. It never widens a filter, whose effect depends on the cursor.
+func (im *interestModel) step(acks map[string][]sent) {
+	n, name := im.n, fmt.Sprint("C", im.rnd.IntN(3))
+	call := func(verb, body string) { n.send(jsapi.DefaultPrefix+".CONSUMER."+verb+".S."+name, "", body) }
+	put := func(filter string) {
+		call("CREATE", fmt.Sprintf(
+			`{"stream_name":"S","config":{"durable_name":%q,"ack_policy":"explicit","filter_subject":%q}}`, name, filter))
+	}
+	switch c, dice := im.consumers[name], im.rnd.IntN(12); {
+	case dice < 5:
+		im.last++
+		im.subjects[im.last] = []string{"s.a", "s.b"}[im.rnd.IntN(2)]
+		n.publish(im.subjects[im.last], "", "")
+	case c == nil:
+		c = &modelConsumer{filter: []string{"s.a", "s.b", "s.*", "s.>"}[im.rnd.IntN(4)], acked: map[uint64]bool{}}
+		im.consumers[name] = c
+		put(c.filter)
+	case dice == 5:
+		delete(im.consumers, name)
+		delete(acks, name)
+		call("DELETE", "")
+	case dice == 6:
+		c.floor, c.acked = 1+im.rnd.Uint64N(im.last+2), map[uint64]bool{}
+		delete(acks, name)
+		call("RESET", fmt.Sprintf(`{"seq":%d}`, c.floor))
+	case dice == 7 && jsapi.HasWildcards(c.filter):
+		c.filter = "s.a"
+		put(c.filter)
+	}
+	im.prune()
+}
+
+// round acks some deliveries and sends requests while envelopes commit, fail or stay in flight.
+func (im *interestModel) round() {
+	n, acks := im.n, map[string][]sent{}
+	names := []string{"C0", "C1", "C2"}
+	for _, name := range names {
+		acks[name] = n.deliveries(n.pull(name, `{"batch":3,"no_wait":true}`))
+	}
+	n.term.hold()
+	for range 6 {
+		im.step(acks)
+		if name := names[im.rnd.IntN(3)]; len(acks[name]) > 0 {
+			at := im.rnd.IntN(len(acks[name]))
+			im.consumers[name].acked[n.seqs(acks[name])[at]] = true
+			n.ack(acks[name][at].reply, "+ACK")
+			acks[name] = slices.Delete(acks[name], at, at+1)
+			im.prune()
+		}
+		// An ack takes effect at once, so it would overtake requests that wait for room in the window.
+		for n.term.pending() > 1 {
+			n.term.commit()
+		}
+	}
+	if n.term.pending() > 0 && im.rnd.IntN(2) == 0 {
+		im.rebuild()
+	}
+	n.term.release()
+	if im.rnd.IntN(4) == 0 {
+		n.failOver()
+	}
+}
+
+// rebuild fails every envelope in flight.
+func (im *interestModel) rebuild() {
+	for range im.n.term.pending() {
+		im.n.term.refuse(record.ErrRefused)
+	}
+}
+
+// check fails if a needed message is missing or an unneeded one is stored. An ack that is planned again may be
+// recorded after a consumer's creation or reset that came later; the message then stays for that consumer.
+func (im *interestModel) check(t *testing.T) {
+	t.Helper()
+	for seq := uint64(1); seq <= im.last; seq++ {
+		got := ask[jsapi.MsgGetResponse](im.n, "STREAM.MSG.GET.S", m{"seq": seq})
+		_, needed := im.subjects[seq]
+		switch {
+		case needed && got.Error != nil:
+			t.Fatalf("message %d is needed, but: %v", seq, got.Error)
+		case !needed && got.Error == nil:
+			im.subjects[seq] = got.Message.Subject
+			if im.prune(); im.subjects[seq] == "" {
+				t.Fatalf("message %d is stored, but no consumer needs it", seq)
+			}
+		}
+	}
+}
+
+func TestInterestStreamHoldsExactlyWhatIsNeeded(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(4) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			inWorld(t, Config{}, func(t *testing.T, n *node) {
+				n.stream(m{"retention": "interest"})
+				im := &interestModel{
+					n: n, rnd: rand.New(rand.NewPCG(seed, 1)),
+					subjects: map[uint64]string{}, consumers: map[string]*modelConsumer{},
+				}
+				for range 20 {
+					im.round()
+					im.check(t)
+				}
+			})
+		})
+	}
+}

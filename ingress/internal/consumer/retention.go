@@ -1,0 +1,74 @@
+package consumer
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+// settles reports whether the state machines must report settled messages. Once true it stays so for the term: an
+// update to limits retention may be taken back, and the acks in between must still be known then.
+func (st *Set) settles() bool {
+	st.settled = st.settled || st.Config().Retention != jsapi.LimitsPolicy
+	return st.settled
+}
+
+// removeSettled plans the removal of the messages that a consumer has settled, as far as the retention says so.
+func (st *Set) removeSettled(seqs []uint64) {
+	s, retention := st.Plan(), st.Config().Retention
+	for _, seq := range seqs {
+		switch retention {
+		case jsapi.WorkQueuePolicy:
+			s.Remove(seq)
+		case jsapi.InterestPolicy:
+			if m := s.Planned(seq); m != nil && !st.Needed(seq, m.Subject) {
+				s.Remove(seq)
+			}
+		case jsapi.LimitsPolicy:
+		}
+	}
+}
+
+// Needed reports whether any consumer needs a message in the planned state. A removal that follows from it is safe: it
+// is applied only if the earlier envelopes are, which create, change, reset and delete those consumers.
+func (st *Set) Needed(seq uint64, subject string) bool {
+	return st.match.any(subject, func(c *consumer) bool { return c.needs(seq, subject) })
+}
+
+// needs is Needed for one consumer whose filters match the subject.
+func (c *consumer) needs(seq uint64, subject string) bool {
+	switch cursor := c.reset; {
+	case c.gone:
+		return false
+	case cursor == nil:
+		return c.m.Needs(seq, subject) != deliver.NeedNo
+	case seq < cursor.Next:
+		return false
+	case seq > cursor.SkipTo:
+		return true
+	}
+	last, _ := source{c}.LastOf(subject, c.reset.SkipTo)
+	return last == seq
+}
+
+// lowestNeeded returns a sequence below which the consumer needs no message.
+func (c *consumer) lowestNeeded() uint64 {
+	if c.reset != nil {
+		return c.reset.Next
+	}
+	return c.m.LowestNeeded()
+}
+
+// RetentionChanged is called when an update has planned another retention.
+func (st *Set) RetentionChanged() { st.releaseFrom(1) }
+
+// purgeUnwatched plans the removal of all messages if the stream has no consumer, and reports whether it did.
+func (st *Set) purgeUnwatched(s *plan.Stream) bool {
+	for _, c := range st.consumers {
+		if !c.gone {
+			return false
+		}
+	}
+	s.PurgeAll()
+	return true
+}
