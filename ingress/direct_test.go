@@ -66,6 +66,10 @@ func TestDirectGetForms(t *testing.T) {
 		n.wantDirect(n.send("$JS.API.DIRECT.GET.none.s.a", "", ""), "503")
 		n.call("STREAM.UPDATE.S", `{"name":"S","subjects":["s.>"]}`)
 		n.wantDirect(n.send(directS+".s.a", "", ""), "503")
+		n.call("STREAM.DELETE.S", "")
+		n.wantDirect(n.send(directS+".s.a", "", ""), "503")
+		n.stream(m{"allow_direct": true})
+		n.wantDirect(n.send(directS+".s.a", "", ""), "404 Message Not Found")
 	})
 }
 

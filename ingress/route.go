@@ -2,9 +2,11 @@ package ingress
 
 import (
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -56,13 +58,13 @@ func (s *Server) dispatch(c *call) {
 		s.toMeta(c)
 		return
 	}
-	row, version := s.dir.Row(c.acct.Name, c.req.Stream)
-	if version == 0 || row.Phase != record.StreamLive {
+	group, live := s.liveGroup(c)
+	if !live {
 		s.toMeta(c)
 		return
 	}
-	c.group = row.Group
-	if e := s.engine(row.Group); e != nil {
+	c.group = group
+	if e := s.engine(group); e != nil {
 		c.mine = true
 		switch e.q.offer(event{kind: evAPI, call: c}, len(c.msg.Data)+leader.EventOverhead) {
 		case full:
@@ -75,6 +77,40 @@ func (s *Server) dispatch(c *call) {
 		return
 	}
 	s.leave(c)
+}
+
+// liveGroups caches the groups of live streams until group 0 changes.
+type liveGroups struct {
+	mu      sync.Mutex
+	groups  map[directory.Key]uint32
+	changed <-chan struct{}
+}
+
+// liveGroup returns the group of the stream that a call names, if the stream is live. Every node asks for every direct
+// get, so those use the cache; the engine notices a stream that has gone since.
+func (s *Server) liveGroup(c *call) (uint32, bool) {
+	l, cached := &s.live, c.req.Verb == jsapi.VerbDirectGet
+	if cached {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		select {
+		case <-l.changed:
+			l.groups = nil
+		default:
+		}
+		if group, ok := l.groups[c.stream()]; ok {
+			return group, true
+		}
+		if l.groups == nil {
+			l.changed, l.groups = s.meta.Changed(), make(map[directory.Key]uint32)
+		}
+	}
+	row, version := s.dir.Row(c.acct.Name, c.req.Stream)
+	live := version != 0 && row.Phase == record.StreamLive
+	if cached && live {
+		l.groups[directory.Key{Account: c.acct.Name, Name: row.Name}] = row.Group
+	}
+	return row.Group, live
 }
 
 // Bounds of the calls that the leader of group 0 works on at a time. A single call may be larger.

@@ -153,6 +153,7 @@ type Server struct {
 	dropped  atomic.Uint64
 	held     holder
 	gets     getHolder
+	live     liveGroups
 	// metaCalls are the calls of group 0 that are worked on now.
 	metaCalls atomic.Int32
 	metaBytes atomic.Int64 // their size
