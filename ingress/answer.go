@@ -17,8 +17,13 @@ import (
 func (e *engine) api(c *call) {
 	if c.req.Verb == jsapi.VerbDirectGet {
 		e.directGet(c)
-		return
+	} else {
+		e.jsonCall(c)
 	}
+}
+
+// jsonCall is api for the requests whose reply is JSON.
+func (e *engine) jsonCall(c *call) {
 	if !e.mayExecute(c) {
 		e.srv.hold(c)
 		return

@@ -63,6 +63,10 @@ func TestDirectGetForms(t *testing.T) {
 		}
 		n.wantDirect(n.send(directS+".s.a", "", ""), "3")
 		n.wantDirect(n.send(directS+".s.a", header(jsapi.HdrRequiredLevel, "99"), ""), "412 Required Api Level")
+		n.publish("s.odd", "FOO\r\nX: y", "x")
+		if h := n.answer(n.send(directS+".s.odd", "", "")).header; !strings.HasPrefix(h, "NATS/1.0\r\nX: y\r\nNats-Stream") {
+			n.w.t.Errorf("header %q, want a block that clients can parse", h)
+		}
 		n.wantDirect(n.send("$JS.API.DIRECT.GET.none.s.a", "", ""), "503")
 		n.call("STREAM.UPDATE.S", `{"name":"S","subjects":["s.>"]}`)
 		n.wantDirect(n.send(directS+".s.a", "", ""), "503")
@@ -97,7 +101,9 @@ func TestDirectBatchWaitsForItsReceiver(t *testing.T) {
 	t.Parallel()
 	var slow atomic.Pointer[[]string]
 	slow.Store(new([]string))
-	backlog := func(context.Context) (int, map[string][]string) { return 1 << 10, map[string][]string{"A": *slow.Load()} }
+	backlog := func(context.Context) (int, map[string][]string) {
+		return 1 << 10, map[string][]string{"A": *slow.Load()}
+	}
 	inWorld(t, Config{Backlog: backlog}, func(t *testing.T, n *node) {
 		n.stream(m{"allow_direct": true})
 		for i := range 6 {

@@ -157,9 +157,14 @@ var explanations = []explanation{
 		match:  bytesInMemory,
 	},
 	{
-		name:   "header block without an end",
-		reason: "JetStream drops the last two bytes of such a block and joins its own first header to it; Holdfast ends the line",
-		match:  unendedHeader,
+		name:   "malformed header block",
+		reason: "a direct get of Holdfast repairs the block, so that clients can parse it; JetStream passes it on",
+		match:  malformedHeader,
+	},
+	{
+		name:   "reset without a stream",
+		reason: "JetStream is silent; Holdfast replies that the stream was not found",
+		match:  resetWithoutStream,
 	},
 	{
 		name:   "call not supported",

@@ -28,7 +28,10 @@ func (g *generator) directGet() Script {
 	if cfg.AllowDirect && !g.chance(5) {
 		var ops Script
 		for range 6 {
-			op := pick(g, g.directOne, g.directOne, g.directBatch, g.directBatch, g.directLasts, g.directLasts, g.directBad)(name)
+			op := pick(g, g.directOne, g.directBatch, g.directLasts)(name)
+			if g.chance(15) {
+				op = g.directBad(name)
+			}
 			op.Header = g.level()
 			ops = append(ops, op)
 		}
@@ -63,7 +66,8 @@ func (g *generator) directOne(name string) Op {
 func (g *generator) directStart(name string) fields {
 	seq, filter, at := json.Number(g.sequence(name)), g.filter(name), pick(g, longAgo, longAgo, farOff)
 	return pick(g, fields{"seq": seq}, fields{"seq": seq}, fields{"next_by_subj": filter},
-		fields{"seq": seq, "next_by_subj": filter}, fields{"start_time": at}, fields{"start_time": at, "next_by_subj": filter})
+		fields{"seq": seq, "next_by_subj": filter},
+		fields{"start_time": at}, fields{"start_time": at, "next_by_subj": filter})
 }
 
 // sometimes adds each of the options to one request in five.
@@ -113,11 +117,17 @@ func namedCall(_ *runner, d *Diff, op *Op) bool {
 		strings.Contains(d.Got, name) && strings.Contains(d.Got, " is not supported by this version of Holdfast")
 }
 
-// unendedHeader matches a direct get of a message whose publisher did not end the header block.
-func unendedHeader(_ *runner, d *Diff, op *Op) bool {
+// malformedHeader matches a direct get of a message whose header block lacks the version or the end.
+func malformedHeader(_ *runner, d *Diff, op *Op) bool {
 	const added = jsapi.HdrStream + ": "
-	wantStored, wantAdded, _ := strings.Cut(d.Want, added)
-	gotStored, gotAdded, found := strings.Cut(d.Got, added)
-	return d.Path == "header" && strings.HasPrefix(op.Subject, apiPrefix+"DIRECT.GET.") && found && wantAdded == gotAdded &&
-		len(wantStored) < len(gotStored) && strings.HasPrefix(gotStored, wantStored) && !strings.HasSuffix(wantStored, `\r\n`)
+	stored, want, _ := strings.Cut(d.Want, added)
+	_, got, found := strings.Cut(d.Got, added)
+	return d.Path == "header" && strings.HasPrefix(op.Subject, apiPrefix+"DIRECT.GET.") && found && want == got &&
+		(!strings.HasPrefix(stored, `"NATS/1.0`) || !strings.HasSuffix(stored, `\r\n`))
+}
+
+// resetWithoutStream matches the error for a consumer reset in a stream that does not exist.
+func resetWithoutStream(_ *runner, d *Diff, op *Op) bool {
+	return d.Path == "message 1" && d.Want == absent && strings.HasPrefix(op.Subject, apiPrefix+"CONSUMER.RESET.") &&
+		strings.Contains(d.Got, `"err_code":10059`)
 }

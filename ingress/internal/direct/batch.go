@@ -168,7 +168,9 @@ func (g *get) stepSnapshot(s *plan.Stream) outcome {
 }
 
 // readLasts reads the messages of a multi_last batch. It returns the status that rejects the request, or "".
-func (b *batch) readLasts(s *plan.Stream, q *jsapi.MsgGetRequest, memory bool) string { //nolint:revive // flag-parameter: a fact
+//
+//nolint:revive // flag-parameter: a fact about the stream
+func (b *batch) readLasts(s *plan.Stream, q *jsapi.MsgGetRequest, memory bool) string {
 	st := s.Applied()
 	b.upTo = cmp.Or(q.UpToSeq, st.LastSeq)
 	if q.UpToTime != nil {

@@ -80,7 +80,9 @@ func (g *get) fail(status string) outcome {
 	return proceed
 }
 
-func (g *get) stepStatus(*plan.Stream) outcome { return g.finish(jsapi.AppendStatusLine(g.e.header[:0], g.status)) }
+func (g *get) stepStatus(*plan.Stream) outcome {
+	return g.finish(jsapi.AppendStatusLine(g.e.header[:0], g.status))
+}
 
 // finish closes the header block of a status and sends it. It is small, so it does not wait for the pacer.
 func (g *get) finish(header []byte) outcome {

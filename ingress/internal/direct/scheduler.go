@@ -97,7 +97,7 @@ func (e *Scheduler) abandon(g *get) {
 		g.client.Hold()
 		return
 	}
-	_ = g.client.Send(jsapi.AppendStatus(nil, jsapi.StatusLeadershipChange), nil) // a link that is down loses the batch anyway
+	_ = g.client.Send(jsapi.AppendStatus(nil, jsapi.StatusLeadershipChange), nil) // no link, no batch either
 }
 
 // advance takes the steps of one turn.

@@ -1,6 +1,7 @@
 package direct
 
 import (
+	"bytes"
 	"encoding/json"
 	"time"
 
@@ -44,7 +45,12 @@ func conflicts(q *jsapi.MsgGetRequest) bool {
 
 // appendHeader appends the stored headers of m and those that describe it, and leaves the block open.
 func appendHeader(dst []byte, stream string, m *record.Message) []byte {
-	dst = jsapi.BeginHeader(dst, m.Header)
+	stored := m.Header
+	if len(stored) > 0 && !bytes.HasPrefix(stored, []byte("NATS/1.0")) { // no client could parse it
+		_, lines, _ := bytes.Cut(stored, []byte("\r\n"))
+		stored = append([]byte(jsapi.HeaderVersion), lines...)
+	}
+	dst = jsapi.BeginHeader(dst, stored)
 	dst = jsapi.AppendHeader(dst, jsapi.HdrStream, stream)
 	dst = jsapi.AppendHeader(dst, jsapi.HdrSubject, m.Subject)
 	dst = jsapi.AppendHeaderUint(dst, jsapi.HdrSequence, m.Seq)
