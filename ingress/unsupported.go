@@ -15,6 +15,9 @@ func otherSubjects() []string { return []string{"*", "*.*", "*.*.*", "*.*.*.*", 
 // onOther handles a request on one of otherSubjects, unless another subscription receives it too.
 func (s *Server) onOther(a *account, prefix string, m *Msg) {
 	verb := strings.TrimPrefix(m.Subject, prefix+".")
+	if strings.HasPrefix(verb, "$") {
+		return // PREFIX.$KV.> matches an import of the whole API as well as its own, and the stream replies
+	}
 	if slices.ContainsFunc(controlSubjects(), func(filter string) bool { return jsapi.SubjectMatches(filter, verb) }) ||
 		a.JetStream && s.cfg.CollectWorkers != nil && strings.HasPrefix(m.Subject, prefix+nextPrefix) {
 		return
