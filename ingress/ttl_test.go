@@ -176,7 +176,9 @@ func TestATTLIsRaisedToThatOfMarkers(t *testing.T) {
 
 func TestTimersAreRemovedWithTheirMessages(t *testing.T) {
 	t.Parallel()
-	call := func(verb, body string) func(*node) { return func(n *node) { n.send("$JS.API.STREAM."+verb+".S", "", body) } }
+	call := func(verb, body string) func(*node) {
+		return func(n *node) { n.send("$JS.API.STREAM."+verb+".S", "", body) }
+	}
 	for name, tc := range map[string]struct {
 		remove func(*node)
 		left   []uint64

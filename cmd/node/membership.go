@@ -58,7 +58,9 @@ func (n *Node) decide(ctx context.Context, nodes []membership.Node) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	conds := []record.MetaCond{{Key: membershipKey, Version: version}, {Key: replication.ClusterKey, Version: cluster.Version}}
+	conds := []record.MetaCond{
+		{Key: membershipKey, Version: version}, {Key: replication.ClusterKey, Version: cluster.Version},
+	}
 	err = n.meta.Write(ctx, conds, []record.MetaWrite{{Key: membershipKey, Value: value}})
 	if err == nil {
 		n.log.Info("membership", zap.Strings("voters", after.Voters), zap.Strings("followers", after.Followers))

@@ -137,6 +137,8 @@ func parts(t Type, body []byte) (out []any, err error) {
 			return nil
 		})
 		out, err = append(out, stream, state), perr
+	case Timers:
+		_, err = ParseTimers(body)
 	case Index:
 		puts, deletes, perr := ParseIndex(body)
 		out, err = append(out, puts, deletes), perr

@@ -21,7 +21,7 @@ func TestTimersRoundTripAndRejectTruncation(t *testing.T) {
 	if got, err := ParseTimers(body); err != nil || !reflect.DeepEqual(got, want) {
 		t.Fatalf("%+v, %v", got, err)
 	}
-	for n := range len(body) {
+	for n := range body {
 		if _, err := ParseTimers(body[:n]); !errors.Is(err, record.ErrFormat) {
 			t.Errorf("%d of %d bytes: %v", n, len(body), err)
 		}

@@ -72,6 +72,7 @@ func TestThreeNodes(t *testing.T) {
 		{"deleting what is not there is an error and nothing more", deleteOfNothing},
 		{"a purge below a message leaves it", purgeLeavesWhatIsNotBelow},
 		{"deep subjects do not mix", deepSubjectsDoNotMix},
+		{"copies reach queue groups and streams, and timers outlast a leader", copiesAndTimers},
 	} {
 		//nolint:paralleltest // they move leaders
 		t.Run(c.name, func(t *testing.T) { c.f(t, e) })

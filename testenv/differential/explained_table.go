@@ -12,19 +12,15 @@ const notSupported = "not supported"
 
 // unsupportedFields are the features that this version refuses, with what a request for one contains.
 var unsupportedFields = map[string]string{
-	"interest retention":        `"retention":"interest"`,
-	"mirror":                    `"mirror":{`,
-	"sources":                   `"sources":[`,
-	"subject_transform":         `"subject_transform":{`,
-	"republish":                 `"republish":{`,
-	"allow_msg_ttl":             `"allow_msg_ttl":true`,
-	"subject_delete_marker_ttl": `"subject_delete_marker_ttl":`,
-	"allow_msg_counter":         `"allow_msg_counter":true`,
-	"allow_atomic":              `"allow_atomic":true`,
-	"allow_msg_schedules":       `"allow_msg_schedules":true`,
-	"allow_batched":             `"allow_batched":true`,
-	"priority_policy":           `"priority_policy":"`,
-	"direct":                    `"direct":true`,
+	"interest retention":  `"retention":"interest"`,
+	"mirror":              `"mirror":{`,
+	"sources":             `"sources":[`,
+	"allow_msg_counter":   `"allow_msg_counter":true`,
+	"allow_atomic":        `"allow_atomic":true`,
+	"allow_msg_schedules": `"allow_msg_schedules":true`,
+	"allow_batched":       `"allow_batched":true`,
+	"priority_policy":     `"priority_policy":"`,
+	"direct":              `"direct":true`,
 }
 
 // unsupportedCalls are the calls that this version refuses.

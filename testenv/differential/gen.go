@@ -77,6 +77,7 @@ func (g *generator) choose() Script {
 		{16, g.ack},
 		{2, g.ackBad},
 		{1, g.timed},
+		{1, g.storing},
 		{1, g.unsupported},
 	}
 	if len(g.w.streams) < 2 {

@@ -13,14 +13,11 @@ import (
 
 // expire removes a message whose TTL or max_age has passed. The last message of a subject is replaced with a delete
 // marker if the stream asks for those.
-func (t *Tasks) expire(s *plan.Stream, m *record.Message, out *publish.Appender) bool {
+func (t *Tasks) expire(s *plan.Stream, m *record.Message, out *publish.Appender) {
 	cfg := t.st.Config()
 	mark := cfg.DeleteMarkerTTL > 0 && !cfg.Sealed && !isMarker(m.Header) && s.SubjectStat(m.Subject).Count == 1
-	if !s.Remove(m.Seq) {
-		return false
-	}
-	if !mark {
-		return true
+	if !s.Remove(m.Seq) || !mark {
+		return
 	}
 	t.st.Target.Hear.Hush(m.Seq) // to consumers it is the marker's rollup that removes the message
 	if err := out.Replace(s, m, markerHeader(cfg.DeleteMarkerTTL)); err != nil && !t.warnedOfMarker {
@@ -28,7 +25,6 @@ func (t *Tasks) expire(s *plan.Stream, m *record.Message, out *publish.Appender)
 		t.g.Log.Warn("no room for a delete marker; messages expire without one while the stream or its account is full",
 			zap.String("stream", t.st.Row.Name), zap.Error(err))
 	}
-	return true
 }
 
 // isMarker reports whether a message already says that its subject was deleted.

@@ -52,6 +52,9 @@ func TestRollingUpgradeLosesNothing(t *testing.T) {
 		if i == len(c.Nodes)-1 {
 			break
 		}
+		if release() == firstRelease {
+			clients[i].checkGated(t)
+		}
 		checkService(c.Nodes[i+1], state) // an old leader, and the next node to stop
 		for _, upgraded := range c.Nodes[:i+1] {
 			if got := featureLevel(t, upgraded); got != releaseLevel || release() == firstRelease && got != 1 {
@@ -69,6 +72,7 @@ func TestRollingUpgradeLosesNothing(t *testing.T) {
 		}))
 	}
 	checkService(c.Nodes[0], fmt.Sprint("feature level ", replication.FeatureLevel))
+	clients[0].checkUngated(t)
 	for _, cl := range clients {
 		cl.stopPublishing()
 	}
