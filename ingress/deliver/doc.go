@@ -110,9 +110,4 @@
 //	one Tick             MaxDue ack waits, every waiting request
 //
 // A consumer at rest is its Consumer value, about half a kilobyte, after Trim.
-//
-// # Not here
-//
-// Push delivery with flow control, priority groups, replay at the original pace
-// and the reset of a consumer (the owner makes a new one from a new cursor).
 package deliver

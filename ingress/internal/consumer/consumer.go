@@ -243,6 +243,9 @@ func (c *consumer) removed(e *Scheduler, seq uint64, subject, reason string) {
 	if c.st.Gone {
 		return // its messages can not be read any more
 	}
+	if c.gone || c.reset != nil { // it has given up its deliveries, which may be why the message left
+		reason = ""
+	}
 	if c.m.InHistory(seq) {
 		if last, ok := (source{c}).LastOf(subject, c.skipTo); ok && last < seq { // an older message takes its place
 			c.finder.Filter(c.cfg.Filters(), c.skipTo)
