@@ -178,6 +178,8 @@ func format(c *Consumer, a *Action) string {
 		return "advise resumed"
 	case ActExpire:
 		return "expire"
+	case ActPinned, ActUnpinned:
+		return "advise pin of " + a.Pin.Group
 	}
 	return "unknown action"
 }
