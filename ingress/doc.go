@@ -69,6 +69,8 @@
 // which watches the pulls of its own clients (watch.go). A node also wakes its own workers when it can reach a
 // leader again after it could reach none (probe.go).
 //
+// Push consumers have no request that would load their stream, so a new leader looks for them (push.go).
+//
 // # Graceful shutdown without a successor
 //
 // Settle comes before the end of a term that no other node takes over. Each engine closes the subjects of

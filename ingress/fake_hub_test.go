@@ -178,7 +178,7 @@ func (l *fakeLink) Send(m *Outgoing) error {
 	if l.down && m.Fenced {
 		return errors.New("the link is down")
 	}
-	l.add(&sent{to: m.Subject, header: string(m.Header), body: string(m.Body), fenced: m.Fenced})
+	l.add(&sent{to: m.Subject, reply: m.Reply, header: string(m.Header), body: string(m.Body), fenced: m.Fenced})
 	return nil
 }
 

@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"testing"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -67,6 +68,7 @@ func TestResetRestartsPushConsumer(t *testing.T) {
 		n.stream(nil)
 		n.fill(2)
 		n.consumer("C", m{"deliver_subject": "out"})
+		pass(10 * time.Millisecond) // the reply to the create has a head start
 		wantSeqs(t, n, "out", 1, 2)
 		must[jsapi.ResetResponse](n, "CONSUMER.RESET.S.C", m{"seq": 2})
 		wantSeqs(t, n, "out", 1, 2, 2)

@@ -59,6 +59,12 @@
 // With an Outlet a message is sent first and booked only if that worked, under every ack policy. A request whose
 // receiver has no room keeps waiting while the others are served. If none has room the consumer is Paused.
 //
+// # Push
+//
+// A push consumer has no requests. It delivers to its deliver subject between Bind and Unbind, within its flow control
+// window; Tick sends its heartbeats and FlowReply opens the window. A rate limit, or a replay at the original pace,
+// delays the next delivery of either kind of consumer until a later Tick.
+//
 // # Acks
 //
 // Explicit: an ack settles a message if it is of the last delivery, or of one that

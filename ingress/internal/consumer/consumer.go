@@ -35,6 +35,7 @@ type consumer struct {
 	found    uint64   // round of the matcher that found it last
 	finder   plan.Finder
 	skipTo   uint64 // where the history of a last_per_subject consumer ends
+	starting bool   // see delayStart
 	waking   bool   // the machine is delivering
 	counts   uint64 // calls of recount; only the last one counts
 	purges   int    // searches that will move the cursor behind a purge
@@ -172,7 +173,7 @@ func (c *consumer) after(e *Scheduler, actions []deliver.Action) {
 // enqueue lines the consumer up for a turn if it has something to deliver, and may.
 func (c *consumer) enqueue(e *Scheduler) {
 	resumed := c.m.Paused() && !c.paused
-	if (c.m.Ready() || resumed) && !c.queued && c.shown != nil && !c.reading() {
+	if (c.m.Ready() || resumed) && !c.queued && c.shown != nil && !c.starting && !c.reading() {
 		c.queued = true
 		e.ready.Push(c.st, c, fair.Quantum)
 	}

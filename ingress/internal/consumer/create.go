@@ -38,7 +38,6 @@ func unsupportedConsumer(cfg *jsapi.ConsumerConfig) *jsapi.Error {
 	}{
 		{cfg.Direct, "direct"},
 		{cfg.Sourcing, "sourcing"},
-		{cfg.AckPolicy == jsapi.AckFlowControl, "ack_policy flow_control"},
 	} {
 		if f.used {
 			return jsapi.ErrInvalidConfig(f.name + " is not supported by this version of Holdfast")
@@ -200,6 +199,7 @@ func (o *createConsumerOp) Done(*plan.Planner) {
 	}
 	if o.made {
 		o.is.before = nil
+		o.is.delayStart()
 		o.is.after(e, nil) // it may deliver from now on
 		name := o.cfg.Name
 		st.out.Advise(jsapi.SubjectConsumerCreated+st.Row.Name+"."+name, &jsapi.ConsumerActionAdvisory{

@@ -24,7 +24,7 @@ func (c *consumer) info(e *Scheduler) *jsapi.ConsumerInfo {
 		AckFloor:      sequence(in.State.AckFloorConsumer, in.State.AckFloorStream, in.State.AckTime),
 		NumAckPending: in.NumAckPending, NumRedelivered: in.NumRedelivered, NumWaiting: in.NumWaiting,
 		NumPending: in.NumPending, Paused: in.Paused, PauseRemaining: in.PauseRemaining,
-		PushBound: c.subscribed(), Cluster: e.cfg.Cluster(), TimeStamp: e.Wall(), PriorityGroups: c.groupStates(),
+		PushBound: c.subscribed(), Cluster: c.cluster(), TimeStamp: e.Wall(), PriorityGroups: c.groupStates(),
 	}
 	return out
 }

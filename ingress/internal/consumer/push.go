@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -129,4 +130,31 @@ func (e *Scheduler) requirePushLevel(cfg *jsapi.ConsumerConfig) *jsapi.Error {
 		return e.Features.Require(2, "replay_policy original")
 	}
 	return nil
+}
+
+// cluster describes the consumer's group. A consumer that asks for one replica and keeps its position in the leader's
+// memory, as ordered ones do, has no other replicas.
+func (c *consumer) cluster() *jsapi.ClusterInfo {
+	group := c.st.e.cfg.Cluster()
+	if group == nil || c.cfg.Replicas != 1 || !c.m.Config().Volatile {
+		return group
+	}
+	alone := *group
+	alone.Replicas = nil
+	return &alone
+}
+
+// startDelay is the head start of the reply to a create over the first deliveries. Clients handle the two on different
+// threads, and a message handler that runs before Subscribe has returned surprises its author.
+const startDelay = 2 * time.Millisecond
+
+// delayStart holds a new push consumer back for startDelay.
+func (c *consumer) delayStart() {
+	if e := c.st.e; c.cfg.IsPush() {
+		c.starting = true
+		e.Later(startDelay, func() {
+			c.starting = false
+			c.enqueue(e)
+		})
+	}
 }
