@@ -192,7 +192,9 @@ func (o *Purge) remove(s *plan.Stream) {
 			looked++
 		}
 	}
-	o.more = o.next <= o.upTo
+	if o.more = o.next <= o.upTo; o.more && o.step > 0 {
+		o.finder.Prefetch(s, o.next, o.step)
+	}
 }
 
 // mark plans the sweep row of what is left to do. A step that only looked writes none.

@@ -208,3 +208,30 @@ func (w *world) search(from uint64, filters []string) uint64 {
 	}
 	return 0
 }
+
+func TestPrefetchReadsTheNextStepAndNoMore(t *testing.T) {
+	t.Parallel()
+	const step = 600
+	w, s, count := belowTail(t, 3000, Config{})
+	var f Finder
+	f.Filter([]string{"a", "c"}, 0)
+	f.Prefetch(s, 1, step)
+	if count.scans != 0 {
+		t.Fatal("the store was read before the Flush")
+	}
+	w.p.Flush()
+	scans, from := count.scans, uint64(1)
+	w.p.Flush()
+	for range step {
+		var m *record.Message
+		if m, from = f.Next(s, from); m == nil || m.Subject == "b" {
+			t.Fatalf("found %v below %d", m, from)
+		}
+	}
+	if count.scans != scans || count.gets != 0 {
+		t.Errorf("%d scans and %d gets after the prefetch, want none", count.scans-scans, count.gets)
+	}
+	if s.aheadGet(2001) != nil {
+		t.Error("the prefetch went far beyond its step")
+	}
+}

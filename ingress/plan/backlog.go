@@ -40,6 +40,10 @@ func (p *Planner) Flush() {
 	for sealed := true; sealed; {
 		sealed = p.seal()
 	}
+	if p.prefetch != nil && p.phase == planning {
+		p.prefetch()
+	}
+	p.prefetch = nil
 }
 
 func (p *Planner) drainBacklog() {

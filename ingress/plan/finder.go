@@ -65,6 +65,24 @@ func (f *Finder) Next(s *Stream, from uint64) (m *record.Message, next uint64) {
 	return m, next
 }
 
+// Prefetch reads up to n matches from a sequence on at the end of the next Flush, so that a step is read while the one
+// before it is being replicated. It is only a hint: a Flush follows the last one, and only while the Finder scans.
+func (f *Finder) Prefetch(s *Stream, from, n uint64) {
+	if f.Waiting() || from <= f.found.high || f.misses > probeRows {
+		return
+	}
+	filters, end := f.filters, from+n+stepRows
+	s.p.prefetch = func() {
+		for bytes := 0; n > 0 && bytes < StepBytes && from < min(end, s.tail.Base()) && !s.gone; n-- {
+			m, next := s.Search(from, filters, 2*probeRows)
+			if m == nil {
+				return
+			}
+			from, bytes = next, bytes+tailSize(m)
+		}
+	}
+}
+
 func (f *Finder) candidate(s *Stream, from uint64) (m *record.Message, next uint64) {
 	i, _ := slices.BinarySearch(f.found.seqs, from)
 	if i == len(f.found.seqs) {

@@ -141,6 +141,7 @@ type Planner struct {
 
 	ahead      list.List // of *stretch, the one used last at the back
 	aheadBytes int
+	prefetch   func() // see Finder.Prefetch
 
 	inlineRows int                  // read by Reads on this goroutine since the last Flush
 	reading    map[*Stream]struct{} // streams with queued Reads
