@@ -212,6 +212,9 @@ func (s *Store) options(h *handle, mode openMode) *pebble.Options {
 		CacheSize:                   privateCacheBytes,
 	}
 	o.Experimental.CompactionScheduler = h.compactions
+	// In a queue every flush is dense with tombstones. Compacting for that reason alone rewrites the live rows around them
+	// again and again; the ordinary compactions already weigh the space that tombstones free.
+	o.Experimental.TombstoneDenseCompactionThreshold = -1
 	if s.cfg.Shared != nil && mode != modeVerify {
 		o.Cache, o.FileCache = s.cfg.Shared.cache, s.cfg.Shared.files
 	}
