@@ -256,12 +256,17 @@ func (c *localCmd) Run(env *environment) (err error) {
 	}
 	env.say("  holdfast cluster status --admin %s", cluster.nodes[0].admin)
 	env.say("\nCtrl-C stops all three.")
-	ended := make(chan *process, len(cluster.nodes))
-	for _, n := range cluster.nodes {
+	return cluster.watch(ctx, env)
+}
+
+// watch reports each node that exits. It returns when ctx ends, or with an error when no node is left.
+func (c *localCluster) watch(ctx context.Context, env *environment) error {
+	ended := make(chan *process, len(c.nodes))
+	for _, n := range c.nodes {
 		exited := n.now.Load().exited
 		go func() { <-exited; ended <- n }()
 	}
-	for range cluster.nodes {
+	for range c.nodes {
 		select {
 		case <-ctx.Done():
 			env.say("Stopping …")

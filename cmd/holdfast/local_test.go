@@ -142,3 +142,23 @@ func checkStopped(t *testing.T, data string) {
 		t.Errorf("check of damage: %d %s %s", code, out, errs)
 	}
 }
+
+func TestLocalClusterFailsWhenNoNodeIsLeft(t *testing.T) {
+	t.Parallel()
+	c, err := newLocalCluster(t.TempDir(), "lan", make([]ports, localNodes))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range c.nodes {
+		run := &running{exited: make(chan struct{}), err: errors.New("exit status 1")}
+		close(run.exited)
+		n.now.Store(run)
+	}
+	var out strings.Builder
+	if err := c.watch(t.Context(), &environment{stdout: &out}); err == nil {
+		t.Error("no error, although every node has exited")
+	}
+	if got := strings.Count(out.String(), "exit status 1"); got != localNodes {
+		t.Errorf("%d exits reported, want %d:\n%s", got, localNodes, &out)
+	}
+}
