@@ -106,8 +106,8 @@ func (b *backlog) measureAll(ctx context.Context, ops []operation, log io.Writer
 	defer b.js.Conn().Close()
 	var failed error
 	for _, op := range ops {
-		if b.stream == nil {
-			if err := b.fill(ctx); err != nil {
+		if b.stream == nil || b.config.Retention != op.retention {
+			if err := b.fill(ctx, op.retention); err != nil {
 				return all, fmt.Errorf("filling the stream of %s: %w\n%s", b.kind.title(), err, b.system.logs())
 			}
 		}

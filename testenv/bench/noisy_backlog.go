@@ -75,13 +75,15 @@ func (b *backlog) subject(seq int) string {
 }
 
 // fill creates the stream again, with one consumer and all messages, and lets it come to rest.
-func (b *backlog) fill(ctx context.Context) (err error) {
+func (b *backlog) fill(ctx context.Context, retention jetstream.RetentionPolicy) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*operationTimeout)
 	defer cancel()
 	if err := b.js.DeleteStream(ctx, backlogStream); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
 		return err
 	}
-	b.config = jetstream.StreamConfig{Name: backlogStream, Subjects: []string{"big.>"}, Replicas: b.nodes}
+	b.config = jetstream.StreamConfig{
+		Name: backlogStream, Subjects: []string{"big.>"}, Replicas: b.nodes, Retention: retention,
+	}
 	if b.stream, err = b.js.CreateStream(ctx, b.config); err != nil {
 		return err
 	}

@@ -19,10 +19,16 @@ type operation struct {
 	run   func(*backlog, context.Context) error
 	// removes: background work may follow the reply. empties: the stream must be filled again.
 	removes, empties bool
+	retention        jetstream.RetentionPolicy // of the stream that it needs
+}
+
+func (o operation) onWorkQueue() operation {
+	o.title, o.retention = "work queue: "+o.title, jetstream.WorkQueuePolicy
+	return o
 }
 
 // aftermath is how long the neighbour is watched after the operation.
-func (o *operation) aftermath() time.Duration {
+func (o operation) aftermath() time.Duration {
 	if o.removes || o.empties {
 		return 2 * time.Second
 	}
@@ -66,13 +72,13 @@ func operations() []operation {
 		{title: "lower max_msgs by a tenth", run: (*backlog).lowerMaxMsgs, removes: true},
 		{title: "lower max_msgs_per_subject", run: (*backlog).lowerPerSubject, removes: true},
 		{title: "expire all by max_age", run: (*backlog).expire, empties: true},
-		bySubject("half by wildcard", evenFilter),
-		{title: "info with deleted details", run: (*backlog).deleted},
-		{title: "purge, keep ten", empties: true, run: func(b *backlog, ctx context.Context) error {
+		bySubject("half by wildcard", evenFilter).onWorkQueue(),
+		operation{title: "info with deleted details", run: (*backlog).deleted}.onWorkQueue(),
+		operation{title: "purge, keep ten", empties: true, run: func(b *backlog, ctx context.Context) error {
 			return b.shrink(ctx, func(*jetstream.StreamState) (uint64, error) {
 				return 10, b.stream.Purge(ctx, jetstream.WithPurgeKeep(10))
 			})
-		}},
+		}}.onWorkQueue(),
 		{title: "purge all", empties: true, run: func(b *backlog, ctx context.Context) error { return b.stream.Purge(ctx) }},
 		{title: "delete the stream", empties: true, run: func(b *backlog, ctx context.Context) error {
 			return b.js.DeleteStream(ctx, backlogStream)
