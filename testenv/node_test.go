@@ -9,8 +9,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"go.uber.org/goleak"
-
-	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
 func TestMain(m *testing.M) {
@@ -34,15 +32,7 @@ func bounded(t *testing.T) context.Context {
 // single starts a node alone, stopped with the test.
 func single(t *testing.T) *Node {
 	t.Helper()
-	n, err := NewNode(node.Config{DataDir: t.TempDir()}, &Ports{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { stop(t, n.Kill) })
-	if err := errors.Join(n.Start(bounded(t)), n.WaitReady(bounded(t))); err != nil {
-		t.Fatal(err)
-	}
-	return n
+	return Start(t)
 }
 
 func stop(t *testing.T, f func(context.Context) error) {

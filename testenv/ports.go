@@ -83,6 +83,16 @@ func (p *Ports) Release(ports ...int) {
 	}
 }
 
+// releaseBlocks frees the blocks for other Ports now, instead of at the next garbage collection.
+func (p *Ports) releaseBlocks() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, own := range p.blocks {
+		_ = own.Close() // nothing was written to it
+	}
+	p.used, p.blocks = nil, nil
+}
+
 // Address reserves a port and returns it as an address on loopback.
 func (p *Ports) Address() (string, error) {
 	port, err := p.Reserve()
