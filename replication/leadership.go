@@ -115,6 +115,10 @@ func (in *instance) runTerm(ctx context.Context, t *Term) {
 	a := in.rep.store.Applied()
 	in.rep.clock.Stored(a.Time)
 	in.rep.clock.Lead(a.Time == 0)
+	// Before the first write: a restart that finds messages but no clock suspends expiry.
+	if err := in.rep.clock.persist(); err != nil {
+		log.Warn("cannot persist the cluster clock", zap.Error(err))
+	}
 	t.ready.Store(true)
 	in.term.Store(t)
 	defer in.term.CompareAndSwap(t, nil)
