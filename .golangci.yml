@@ -148,7 +148,7 @@ linters:
           list-mode: strict
           allow: [$gostd, github.com/holdfast-mq/holdfast/ingress/internal/subjecttree]
         nats-only-in-ingress:
-          files: ["!**/ingress/**", "!**/testenv/**", "!**/cmd/jsbench/**", "!**/cmd/holdfast/**", "!$test"]
+          files: ["!**/ingress/**", "!**/testenv/**", "!**/cmd/jsbench/**", "!**/cmd/holdfast/**", "!**/docs/examples/**", "!$test"]
           deny:
             - {pkg: github.com/nats-io, desc: only ingress speaks NATS}
         pebble-only-in-storage:
@@ -270,7 +270,7 @@ linters:
       # The harness starts processes and files of its own.
       - path: ^testenv/
         linters: [gosec]
-      - path: cmd/.*/main\.go
+      - path: cmd/.*/main\.go|^docs/examples/
         linters: [forbidigo]
       - path: ^cmd/
         text: zap\.

@@ -153,6 +153,19 @@ conformance: ## nats.go's suites against Holdfast, by testenv/conformance/expect
 	cd testenv/conformance && go vet ./... && go test -count=1 ./... && \
 	  go run ./cmd/conformance $(if $(CORE),-core) $(ARGS)
 
+CI_STAGES += clients
+SOAK_STAGES += soak-clients
+.PHONY: clients soak-clients
+clients: bin/holdfast testenv/clients/node_modules/.package-lock.json ## the nats CLI, nats.js and docs/examples against the binary (needs Node; ARGS="-run CLI")
+	go build -C testenv/clients -o $(CURDIR)/bin/nats github.com/nats-io/natscli/nats
+	rm -rf testenv/clients/_examples && cp -R docs/examples testenv/clients/_examples
+	cd testenv/clients && npm run --silent check && go vet . && go test -count=1 -parallel $(if $(SOAK),1,4) -timeout 20m $(ARGS) .
+soak-clients:
+	$(MAKE) clients SOAK=1
+
+testenv/clients/node_modules/.package-lock.json: testenv/clients/package.json testenv/clients/package-lock.json
+	cd testenv/clients && npm ci --prefer-offline --include=dev
+
 differential: ## the same calls to Holdfast and to JetStream, answers compared (SEEDS=20, ARGS="-first 7 -v")
 	go run ./testenv/differential/cmd/differential -seeds $(SEEDS) $(ARGS)
 
@@ -247,4 +260,4 @@ bench-smoke: ## that the comparison works: every system, measurements of millise
 	BENCH_SMOKE=1 go test -count=1 -run 'Smoke|Leader' -timeout 10m ./testenv/bench
 
 clean: ## remove what the targets above made
-	rm -rf bin data .cache
+	rm -rf bin data .cache testenv/clients/node_modules testenv/clients/_examples

@@ -77,6 +77,7 @@ var ourImports = []importRow{
 	{pkg: "cmd/node", may: []string{"cmd/node/internal/...", "ingress/...", "replication/...", "discovery", "storage/..."}},
 	{pkg: "cmd/holdfast", may: []string{"cmd/node", "ingress/jsapi", "replication/...", "storage/..."}},
 	{pkg: "cmd/jsbench"},
+	{pkg: "docs/examples/..."},
 	{pkg: "testenv/...", may: []string{"..."}},
 }
 
@@ -107,7 +108,7 @@ var thirdParty = []thirdPartyRow{
 	{library: "github.com/nats-io/nats-server", only: []string{"ingress/hub", "testenv/..."}},
 	{
 		library: "github.com/nats-io",
-		only:    []string{"ingress/...", "testenv/...", "cmd/jsbench", "cmd/holdfast"},
+		only:    []string{"ingress/...", "testenv/...", "cmd/jsbench", "cmd/holdfast", "docs/examples/..."},
 	},
 	{
 		library: "github.com/cockroachdb/pebble",
@@ -657,5 +658,5 @@ func sourceFiles(t *testing.T, root string) []string {
 
 // textFiles are the extensions of files that people write; Makefile, LICENSE and .ci/run have none.
 var textFiles = []string{
-	"", ".go", ".md", ".mod", ".yml", ".yaml", ".sh", ".tsv", ".txt", ".conf", ".html", ".js", ".css",
+	"", ".go", ".md", ".mod", ".yml", ".yaml", ".sh", ".tsv", ".txt", ".conf", ".html", ".js", ".mjs", ".css",
 }

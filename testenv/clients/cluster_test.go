@@ -1,0 +1,126 @@
+package clients
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv/process"
+)
+
+// binDir is where `make clients` builds holdfast and nats.
+const binDir = "../../bin"
+
+// streamGroup is the Raft group that holds every stream with the default settings.
+const streamGroup = 1
+
+// objectBytes is the size of the test objects. The default is several flow control windows.
+func objectBytes() int {
+	if os.Getenv("SOAK") == "1" {
+		return 300 << 20
+	}
+	return 5 << 20
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// bounded returns a context that ends a test that hangs.
+func bounded(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+type cluster struct {
+	*process.Cluster
+	bin string
+	url string // of a node that does not lead the streams, if there is one
+}
+
+func startCluster(t *testing.T, size int) cluster {
+	t.Helper()
+	bin, err := filepath.Abs(binDir)
+	check(t, err)
+	nodes, err := process.New(process.Config{Bin: filepath.Join(bin, "holdfast"), Dir: t.TempDir(), Nodes: size})
+	check(t, err)
+	t.Cleanup(func() {
+		nodes.Close()
+		for _, n := range nodes.Nodes {
+			if t.Failed() {
+				t.Logf("log of %s:\n%s", n.ID, n.Events(10))
+			}
+		}
+	})
+	check(t, nodes.StartAll())
+	check(t, nodes.WaitReady(bounded(t)))
+	leader, err := nodes.Leader(bounded(t), streamGroup)
+	check(t, err)
+	next := nodes.Nodes[(slices.Index(nodes.Nodes, leader)+1)%size]
+	return cluster{Cluster: nodes, bin: bin, url: "nats://" + next.Client}
+}
+
+// onOneAndThreeNodes runs a test on a new cluster of each size.
+func onOneAndThreeNodes(t *testing.T, test func(*testing.T, cluster)) {
+	t.Parallel()
+	for _, size := range []int{1, 3} {
+		t.Run(fmt.Sprintf("nodes=%d", size), func(t *testing.T) {
+			t.Parallel()
+			test(t, startCluster(t, size))
+		})
+	}
+}
+
+// run runs a client program against the cluster and returns its output. The user's own NATS settings do not reach it.
+func (c cluster) run(t *testing.T, program string, args ...string) string {
+	t.Helper()
+	home := t.TempDir()
+	cmd := exec.CommandContext(bounded(t), program, args...)
+	cmd.WaitDelay = time.Second
+	cmd.Env = []string{
+		"PATH=" + c.bin + string(os.PathListSeparator) + os.Getenv("PATH"), "HOME=" + home, "TMPDIR=" + home,
+		"NATS_URL=" + c.url, "NODES=" + strconv.Itoa(len(c.Nodes)), "OBJECT_BYTES=" + strconv.Itoa(objectBytes()),
+	}
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", cmd, err, out)
+	}
+	return string(out)
+}
+
+func connect(t *testing.T, url string) jetstream.JetStream {
+	t.Helper()
+	nc, err := nats.Connect(url)
+	check(t, err)
+	t.Cleanup(nc.Close)
+	js, err := jetstream.New(nc)
+	check(t, err)
+	return js
+}
+
+func receive[T any](t *testing.T, from <-chan T) T {
+	t.Helper()
+	select {
+	case v, ok := <-from:
+		if !ok {
+			t.Fatal("the channel was closed")
+		}
+		return v
+	case <-bounded(t).Done():
+		t.Fatal("nothing was received")
+		panic("unreachable")
+	}
+}

@@ -1,0 +1,15 @@
+// Package clients tests stock clients, with their default options, against the built binary with its default settings,
+// on one node and on three. Run it with `make clients`.
+//
+// It is a separate module. That keeps the nats command (a tool in go.mod) and Watermill out of the product's
+// dependencies, and it uses [testenv.Start] as a user's module does.
+//
+//	cli.sh        commands of the nats CLI
+//	natsjs.mjs    nats.js; package-lock.json pins its version
+//	*_test.go     the runner of both scripts and of docs/examples, and Go clients
+//
+// The Go tests add only what the nats.go suites in testenv/conformance do not cover. With SOAK=1 the objects are large.
+//
+// Node resolves packages from the directory of a script, so `make clients` copies docs/examples to _examples. There the
+// JavaScript examples are type-checked, linted and run with the packages of this directory.
+package clients

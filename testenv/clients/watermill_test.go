@@ -1,0 +1,38 @@
+package clients
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/ThreeDotsLabs/watermill-nats/v2/pkg/nats"
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/holdfast-mq/holdfast/testenv"
+)
+
+// Watermill subscribes through push consumers. The node comes from testenv.Start, as in a user's own module.
+func TestWatermillRetriesARejectedMessage(t *testing.T) {
+	t.Parallel()
+	url := testenv.Start(t).URL()
+	js := nats.JetStreamConfig{AutoProvision: true, DurablePrefix: "workers", TrackMsgId: true}
+	sub, err := nats.NewSubscriber(nats.SubscriberConfig{URL: url, QueueGroupPrefix: "workers", JetStream: js}, nil)
+	check(t, err)
+	defer sub.Close()
+	messages, err := sub.Subscribe(t.Context(), "orders")
+	check(t, err)
+	pub, err := nats.NewPublisher(nats.PublisherConfig{URL: url, JetStream: js}, nil)
+	check(t, err)
+	defer pub.Close()
+	check(t, pub.Publish("orders", message.NewMessage("1", []byte("tea")), message.NewMessage("2", []byte("coffee"))))
+
+	receive(t, messages).Nack()
+	var got []string
+	for range 2 {
+		m := receive(t, messages)
+		got = append(got, string(m.Payload))
+		m.Ack()
+	}
+	if slices.Sort(got); !slices.Equal(got, []string{"coffee", "tea"}) {
+		t.Errorf("received %q, want both messages", got)
+	}
+}
