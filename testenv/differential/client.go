@@ -40,8 +40,9 @@ type client struct {
 		names   map[string]string // generated consumer names → placeholder
 		changed chan struct{}
 	}
-	cancels []func()
-	prefix  string // of the inboxes of this script
+	cancels   []func()
+	listening map[string]int // deliver subjects, with their place in cancels
+	prefix    string         // of the inboxes of this script
 }
 
 // dialer opens connections to one server.
@@ -90,7 +91,7 @@ func (c *client) end() {
 	for _, cancel := range c.cancels {
 		cancel()
 	}
-	c.cancels = nil
+	c.cancels, c.listening = nil, make(map[string]int)
 }
 
 func (c *client) subscribe(subject string, box func(subject string) string) error {

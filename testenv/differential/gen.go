@@ -78,6 +78,7 @@ func (g *generator) choose() Script {
 		{2, g.ackBad},
 		{1, g.timed},
 		{1, g.storing},
+		{1, g.push},
 		{1, g.unsupported},
 	}
 	if len(g.w.streams) < 2 {

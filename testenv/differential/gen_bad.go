@@ -147,9 +147,7 @@ func (g *generator) unsupportedConsumer() Script {
 	}
 	f := fields{"name": unbuilt, "inactive_threshold": hour}
 	maps.Copy(f, pick(g,
-		fields{"deliver_subject": "deliver.here"},
 		fields{"ack_policy": "explicit", "priority_policy": "overflow", "priority_groups": []string{"g"}},
-		fields{"ack_policy": "explicit", "replay_policy": "original"},
 		fields{"deliver_subject": "deliver.here", "direct": true},
 	))
 	return one(Op{

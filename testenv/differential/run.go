@@ -161,6 +161,9 @@ func (r *runner) run(ctx context.Context) error {
 	if r.op.Kind == Await {
 		return r.await(ctx)
 	}
+	if r.op.Kind == subscribeKind || r.op.Kind == unsubscribeKind {
+		return r.listen(ctx)
+	}
 	advised, _ := r.p.want.box(r.op.Advised)
 	box, sent, err := r.send(r.op, strconv.Itoa(r.step))
 	if err != nil || !sent {
@@ -289,6 +292,7 @@ func (r *runner) await(ctx context.Context) error {
 			return err
 		}
 		r.found([]Diff{{What: "await", Want: fmt.Sprint(errs[0]), Got: fmt.Sprint(errs[1])}})
+		return nil // no time is left to compare more
 	}
 	return r.settle(ctx)
 }
