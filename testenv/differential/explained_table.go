@@ -12,20 +12,18 @@ const notSupported = "not supported"
 
 // unsupportedFields are the features that this version refuses, with what a request for one contains.
 var unsupportedFields = map[string]string{
-	"interest retention":  `"retention":"interest"`,
 	"mirror":              `"mirror":{`,
 	"sources":             `"sources":[`,
 	"allow_msg_counter":   `"allow_msg_counter":true`,
 	"allow_atomic":        `"allow_atomic":true`,
 	"allow_msg_schedules": `"allow_msg_schedules":true`,
 	"allow_batched":       `"allow_batched":true`,
-	"priority_policy":     `"priority_policy":"`,
 	"direct":              `"direct":true`,
 }
 
 // unsupportedCalls are the calls that this version refuses.
 var unsupportedCalls = []jsapi.Verb{
-	jsapi.VerbConsumerReset, jsapi.VerbConsumerUnpin, jsapi.VerbStreamSnapshot, jsapi.VerbStreamRestore,
+	jsapi.VerbStreamSnapshot, jsapi.VerbStreamRestore,
 }
 
 // explanations is the list of differences that are meant.

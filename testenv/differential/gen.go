@@ -65,6 +65,7 @@ func (g *generator) choose() Script {
 		{4, g.deleteMessage},
 		{4, g.badRequest},
 		{2, g.strange},
+		{1, g.sharedWork},
 		{30, g.publish},
 		{8, g.createConsumer},
 		{3, g.createConsumerBad},

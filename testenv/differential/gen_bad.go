@@ -124,7 +124,6 @@ func (g *generator) unsupported() Script {
 func (g *generator) unsupportedStream() Script {
 	f := fields{"name": unbuilt, "subjects": []string{"u.>"}}
 	maps.Copy(f, pick(g,
-		fields{"retention": "interest"},
 		fields{"mirror": fields{"name": "X"}},
 		fields{"sources": []fields{{"name": "X"}}},
 		fields{"allow_msg_counter": true},
@@ -145,11 +144,7 @@ func (g *generator) unsupportedConsumer() Script {
 	if s == "" || g.w.streams[s].info.Config.Retention != jsapi.LimitsPolicy {
 		return nil
 	}
-	f := fields{"name": unbuilt, "inactive_threshold": hour}
-	maps.Copy(f, pick(g,
-		fields{"ack_policy": "explicit", "priority_policy": "overflow", "priority_groups": []string{"g"}},
-		fields{"deliver_subject": "deliver.here", "direct": true},
-	))
+	f := fields{"name": unbuilt, "inactive_threshold": hour, "deliver_subject": "deliver.here", "direct": true}
 	return one(Op{
 		Kind: Call, Subject: api("CONSUMER.CREATE", s, unbuilt),
 		Body: fields{"stream_name": s, "config": f}.json(), Undo: api("CONSUMER.DELETE", s, unbuilt),

@@ -34,6 +34,7 @@ func (n *normaliser) message(m *message) view {
 		Body:   n.body(m.data),
 	}
 	v.Header = storedTime.ReplaceAllString(v.Header, "${1}<time>")
+	v.Header = pinID.ReplaceAllString(v.Header, "${1}<id>")
 	if strings.HasPrefix(m.subject, n.prefix) {
 		v.Subject = "<inbox>"
 	}
@@ -77,6 +78,9 @@ func (n *normaliser) body(b []byte) string {
 // ackTime is the timestamp of an ack subject that stands in a header.
 var ackTime = regexp.MustCompile(`(\$JS\.ACK(?:\.[^.\s]+){5}\.)[0-9]{19}\.`)
 
+// pinID is the id of a pinned client in a header.
+var pinID = regexp.MustCompile(`(Nats-Pin-Id: )[A-Za-z0-9]{22}`)
+
 // violators are the consumers that a change of a stream would break: JetStream names them in the order of a map.
 var violators = regexp.MustCompile(violates + `[^"]+`)
 
@@ -87,8 +91,8 @@ func given(t time.Time) bool { return t.Year() < 2020 || t.Year() > 2090 }
 
 var (
 	timePattern = regexp.MustCompile(
-		`("(?:created|ts|first_ts|last_ts|last_active|timestamp|time|pause_until|opt_start_time)":)"([0-9TZ:.+-]+)"`)
-	scalarPattern = regexp.MustCompile(`("(pause_remaining|ack_time|id)":)(?:[0-9]+|"[A-Za-z0-9]{22}")`)
+		`("(?:created|ts|first_ts|last_ts|last_active|pinned_ts|timestamp|time|pause_until|opt_start_time)":)"([0-9TZ:.+-]+)"`)
+	scalarPattern = regexp.MustCompile(`("(pause_remaining|ack_time|id|pinned_id|pinned_client_id)":)(?:[0-9]+|"[A-Za-z0-9]{22}")`)
 	apiPattern    = regexp.MustCompile(`("api":{"level":[0-9]+,)"total":[0-9]+,"errors":[0-9]+(?:,"inflight":[0-9]+)?`)
 )
 
