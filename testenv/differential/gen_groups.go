@@ -80,7 +80,8 @@ func (g *generator) interest() Script {
 	)
 	for _, name := range []string{"a", "b"} {
 		ack := sharedCall("", "+ACK")
-		ack.Ack = &AckRef{Stream: timedStream, Consumer: name, N: g.IntN(2)}
+		ack.Ack = &AckRef{Stream: timedStream, Consumer: name}
+		ack.Ack.N = g.w.deliveries[*ack.Ack] + g.IntN(2)
 		ops = append(ops, sharedPull(Pull, name, 2, fields{}), ack)
 	}
 	for _, name := range pick(g, []string{"a", "b"}, []string{"b", "a"}) {
