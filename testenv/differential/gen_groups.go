@@ -36,7 +36,9 @@ func (g *generator) priorityGroup() Script {
 	policy := pick(g, "overflow", "prioritized", "pinned_client")
 	ops := Script{
 		sharedStream("STREAM.CREATE", "limits"),
-		sharedConsumer("p", fields{"ack_policy": "explicit", "priority_policy": policy, "priority_groups": []string{"g", "h"}}),
+		sharedConsumer("p", fields{
+			"ack_policy": "explicit", "priority_policy": policy, "priority_groups": []string{"g", "h"},
+		}),
 	}
 	for range 12 {
 		switch n := g.IntN(10); {
@@ -106,7 +108,8 @@ func (g *generator) reset() Script {
 	}
 	ops = append(ops, sharedConsumer("r", f))
 	for range 3 {
-		body := pick(g, "", "{}", `{"seq":`+strconv.Itoa(g.IntN(7))+`}`, `{"seq":`+strconv.Itoa(g.IntN(7))+`}`, `{"seq":"x"}`)
+		seq := `{"seq":` + strconv.Itoa(g.IntN(7)) + `}`
+		body := pick(g, "", "{}", seq, seq, `{"seq":"x"}`)
 		ops = append(ops,
 			sharedPull(Pull, "r", 2, fields{"no_wait": true}),
 			sharedCall(api("CONSUMER.RESET", timedStream, "r"), body))

@@ -91,9 +91,11 @@ func given(t time.Time) bool { return t.Year() < 2020 || t.Year() > 2090 }
 
 var (
 	timePattern = regexp.MustCompile(
-		`("(?:created|ts|first_ts|last_ts|last_active|pinned_ts|timestamp|time|pause_until|opt_start_time)":)"([0-9TZ:.+-]+)"`)
-	scalarPattern = regexp.MustCompile(`("(pause_remaining|ack_time|id|pinned_id|pinned_client_id)":)(?:[0-9]+|"[A-Za-z0-9]{22}")`)
-	apiPattern    = regexp.MustCompile(`("api":{"level":[0-9]+,)"total":[0-9]+,"errors":[0-9]+(?:,"inflight":[0-9]+)?`)
+		`("(?:created|ts|first_ts|last_ts|last_active|pinned_ts|timestamp|time|` +
+			`pause_until|opt_start_time)":)"([0-9TZ:.+-]+)"`)
+	scalarPattern = regexp.MustCompile(
+		`("(pause_remaining|ack_time|id|pinned_id|pinned_client_id)":)(?:[0-9]+|"[A-Za-z0-9]{22}")`)
+	apiPattern = regexp.MustCompile(`("api":{"level":[0-9]+,)"total":[0-9]+,"errors":[0-9]+(?:,"inflight":[0-9]+)?`)
 )
 
 // heartbeat reports whether a message is an idle heartbeat.

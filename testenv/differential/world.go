@@ -72,6 +72,7 @@ func (w *world) setConsumers(stream, body string) error {
 				Durable        string          `json:"durable_name"`
 				FilterSubject  string          `json:"filter_subject"`
 				FilterSubjects []string        `json:"filter_subjects"`
+				PriorityGroups []string        `json:"priority_groups"`
 			} `json:"config"`
 			Delivered struct {
 				Consumer uint64 `json:"consumer_seq"`
@@ -107,8 +108,8 @@ func (w *world) setConsumers(stream, body string) error {
 				Name: c.Name, Durable: c.Config.Durable, AckPolicy: c.Config.AckPolicy,
 				MaxAckPending: c.Config.MaxAckPending, MaxDeliver: c.Config.MaxDeliver,
 				MaxWaiting: c.Config.MaxWaiting, MemoryStorage: c.Config.MemoryStorage,
-				SampleFrequency: c.Config.SampleFreq,
-				FilterSubject:   c.Config.FilterSubject, FilterSubjects: c.Config.FilterSubjects,
+				SampleFrequency: c.Config.SampleFreq, PriorityGroups: c.Config.PriorityGroups,
+				FilterSubject: c.Config.FilterSubject, FilterSubjects: c.Config.FilterSubjects,
 			},
 		}
 	}
@@ -129,7 +130,8 @@ func (w *world) pending() bool {
 	for _, s := range w.streams {
 		for _, c := range s.consumers {
 			full := c.Config.MaxAckPending > 0 && c.NumAckPending >= c.Config.MaxAckPending
-			if c.NumWaiting > 0 && c.NumPending > 0 && !full && !c.Paused {
+			standby := len(c.Config.PriorityGroups) > 0 // its requests may wait although there are messages
+			if c.NumWaiting > 0 && c.NumPending > 0 && !full && !c.Paused && !standby {
 				return true
 			}
 		}
