@@ -156,7 +156,7 @@ func (r *result) last() string {
 	return strings.Join(strings.Fields(lines[len(lines)-1]), " ")
 }
 
-// counts prints how many tests of each class passed.
+// counts prints how many tests of each class passed. Tests that skip themselves do not count.
 func counts(w io.Writer, results []result) {
 	type count struct{ pass, all int }
 	byFeature := make(map[string]count)
@@ -170,6 +170,9 @@ func counts(w io.Writer, results []result) {
 	}
 	for i := range results {
 		r := &results[i]
+		if r.outcome == skip {
+			continue
+		}
 		total = add(total, r)
 		for _, f := range slices.Concat([]string{"needs " + r.needs}, r.features) {
 			byFeature[f] = add(byFeature[f], r)
