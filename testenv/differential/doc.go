@@ -17,6 +17,7 @@
 //	servers.go      the two servers, started from one file
 //	backend.go      the servers with a client each
 //	client.go       one connection and what arrived on it
+//	jobs.go         several seeds at a time, each on servers of its own
 //	run.go          a script on both
 //	normal.go       what is not compared: times, ids, generated names
 //	compare.go      differences

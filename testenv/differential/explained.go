@@ -80,7 +80,7 @@ func sameButTypes(_ *runner, d *Diff, _ *Op) bool {
 	return d.Path == "error" && d.Want != d.Got && untyped(d.Want) == untyped(d.Got)
 }
 
-// refused matches the refusal of a feature that the request names and JetStream takes, or of any request of a call.
+// refused matches the refusal of a feature that the request names and JetStream takes.
 func refused(_ *runner, d *Diff, op *Op) bool {
 	if d.Path == "header" { // of the answer to a consumer of a mirror
 		return strings.Contains(op.Body, unsupportedFields["direct"]) && d.Got == quoted("") &&
@@ -88,10 +88,6 @@ func refused(_ *runner, d *Diff, op *Op) bool {
 	}
 	if d.Path != "error" {
 		return false
-	}
-	req, _ := jsapi.ParseRequest(jsapi.DefaultPrefix, op.Subject)
-	if slices.Contains(unsupportedCalls, req.Verb) {
-		return strings.Contains(d.Got, `"this call is not supported by this version of Holdfast"`)
 	}
 	for feature, field := range unsupportedFields {
 		if strings.Contains(d.Got, `"`+feature+` is not supported by this version of Holdfast"`) {

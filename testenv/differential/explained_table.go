@@ -4,7 +4,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // notSupported is the entry for features that this version refuses.
@@ -19,11 +18,6 @@ var unsupportedFields = map[string]string{
 	"allow_msg_schedules": `"allow_msg_schedules":true`,
 	"allow_batched":       `"allow_batched":true`,
 	"direct":              `"direct":true`,
-}
-
-// unsupportedCalls are the calls that this version refuses.
-var unsupportedCalls = []jsapi.Verb{
-	jsapi.VerbStreamSnapshot, jsapi.VerbStreamRestore,
 }
 
 // explanations is the list of differences that are meant.

@@ -44,8 +44,9 @@ func TestExplained(t *testing.T) {
 	}{
 		{Diff{Path: "error", Want: "no error: {}", Got: refusal("mirror")}, Op{Body: `{"mirror":{"name":"X"}}`}, notSupported},
 		{Diff{Path: "error", Want: "no error: {}", Got: refusal("mirror")}, Op{Body: `{"name":"X"}`}, ""},
-		{Diff{Path: "error", Want: "no error: {}", Got: refusal("this call")}, Op{Subject: api("STREAM.SNAPSHOT", "F")}, notSupported},
-		{Diff{Path: "error", Want: "no error: {}", Got: refusal("this call")}, Op{Subject: api("STREAM.PURGE", "F")}, ""},
+		{Diff{Path: "error", Want: "no error: {}", Got: refusal("STREAM.SNAPSHOT")}, Op{Subject: api("STREAM.SNAPSHOT", "F")}, "call not supported"},
+		{Diff{Path: "error", Want: "no error: {}", Got: refusal("this call")}, Op{Subject: api("STREAM.SNAPSHOT", "F")}, ""},
+		{Diff{Path: "error", Want: "no error: {}", Got: refusal("STREAM.PURGE")}, Op{Subject: api("STREAM.PURGE", "F")}, ""},
 		{Diff{Path: "error", Want: `{"code":1}`, Got: refusal("mirror")}, Op{Body: `{"mirror":{"name":"X"}}`}, ""},
 
 		{Diff{Path: "error", Want: `{"err_code":10027}`, Got: `{"code":500}`}, Op{}, "over quota and invalid"},

@@ -105,7 +105,10 @@ func (g *generator) directBad(name string) Op {
 
 // namedCall matches the error that names an API call which Holdfast does not have, whatever JetStream replies.
 func namedCall(_ *runner, d *Diff, op *Op) bool {
-	name, _ := strings.CutPrefix(op.Subject, apiPrefix)
+	name, ok := strings.CutPrefix(op.Subject, apiPrefix)
+	if !ok {
+		return false
+	}
 	switch req, known := jsapi.ParseRequest(jsapi.DefaultPrefix, op.Subject); {
 	case !known:
 	case req.Verb == jsapi.VerbStreamSnapshot, req.Verb == jsapi.VerbStreamRestore, req.Verb >= jsapi.VerbStreamPeerRemove:

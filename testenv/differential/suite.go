@@ -6,16 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
-	"path/filepath"
-	"slices"
 	"time"
 )
 
 // Suite runs the scripts of several seeds.
 type Suite struct {
-	// Seeds are run in order.
+	// Seeds are reported in order. Each runs on servers of its own, so its result does not depend on the others.
 	Seeds []uint64
 	// Steps of each. Default DefaultSteps.
 	Steps int
@@ -29,6 +26,8 @@ type Suite struct {
 	Verbose bool
 	// Profile is one of Profiles. Default PlainProfile.
 	Profile string
+	// Jobs is how many seeds run at a time. Default DefaultJobs.
+	Jobs int
 }
 
 // DefaultSteps is the number of operations of a script, and FullRun the number of seeds from which on every entry
@@ -38,46 +37,36 @@ const (
 	FullRun      = 20
 )
 
+// DefaultJobs is more than most machines have cores, because a script mostly waits.
+const DefaultJobs = 8
+
 // meantSeed stands for the script that full runs begin with: what is meant to differ and rare.
 const meantSeed = 0
 
 // Run runs them and returns how many ended with a difference that nothing explains, or with an entry of the list
 // that a full run did not see.
 func (s *Suite) Run(ctx context.Context) (failures int, err error) {
-	if s.Steps == 0 {
-		s.Steps = DefaultSteps
+	return s.runJobs(ctx, newJobs(cmp.Or(s.Profile, PlainProfile), s.Seeds, cmp.Or(s.Steps, DefaultSteps)))
+}
+
+// The profiles other than the plain one get a share of the seeds, and short scripts unless the run is a full one.
+const (
+	seedsPerProfileSeed = 10
+	shortSteps          = 40
+)
+
+// RunProfiles is Run under every profile. It ignores Profile.
+func (s *Suite) RunProfiles(ctx context.Context) (failures int, err error) {
+	steps := cmp.Or(s.Steps, DefaultSteps)
+	jobs := newJobs(PlainProfile, s.Seeds, steps)
+	if len(s.Seeds) < FullRun {
+		steps = min(steps, shortSteps)
 	}
-	out := &teller{w: s.Out}
-	err = s.with(ctx, func(p *Pair) error {
-		seen := make(map[string]int)
-		steps := 0
-		seeds, full := s.Seeds, len(s.Seeds) >= FullRun && p.profile.name == PlainProfile
-		if full {
-			seeds = append([]uint64{meantSeed}, seeds...)
-		}
-		for _, seed := range seeds {
-			res, err := s.seed(ctx, p, seed, out)
-			if err != nil {
-				return fmt.Errorf("seed %d: %w", seed, err)
-			}
-			steps += len(res.Script)
-			for name, n := range res.Explained {
-				seen[name] += n
-			}
-			if len(res.Diffs) > 0 {
-				failures++
-			}
-		}
-		out.printf("%d seeds, %d steps, %d with unexplained differences\n", len(s.Seeds), steps, failures)
-		for _, name := range slices.Sorted(maps.Keys(seen)) {
-			out.printf("  explained %d times: %s\n", seen[name], name)
-		}
-		if full {
-			failures += unseen(seen, out)
-		}
-		return nil
-	})
-	return failures, errors.Join(err, out.err)
+	share := s.Seeds[:min(len(s.Seeds), max(1, len(s.Seeds)/seedsPerProfileSeed))]
+	for _, name := range Profiles()[1:] {
+		jobs = append(jobs, newJobs(name, share, steps)...)
+	}
+	return s.runJobs(ctx, jobs)
 }
 
 // Replay runs a script from a file and returns how many differences nothing explains.
@@ -91,7 +80,7 @@ func (s *Suite) Replay(ctx context.Context, path string) (failures int, err erro
 		return 0, err
 	}
 	out := &teller{w: s.Out}
-	err = s.with(ctx, func(p *Pair) error {
+	err = withPair(ctx, s.Dir, cmp.Or(s.Profile, PlainProfile), func(p *Pair) error {
 		res, err := p.Replay(ctx, script, s.options(out))
 		if err != nil {
 			return err
@@ -106,9 +95,9 @@ func (s *Suite) Replay(ctx context.Context, path string) (failures int, err erro
 	return failures, errors.Join(err, out.err)
 }
 
-// with runs f on a pair of servers, which it starts and stops.
-func (s *Suite) with(ctx context.Context, f func(*Pair) error) error {
-	p, err := startProfile(ctx, s.Dir, cmp.Or(s.Profile, PlainProfile))
+// withPair runs f on a pair of servers, which it starts and stops.
+func withPair(ctx context.Context, dir, profile string, f func(*Pair) error) error {
+	p, err := startProfile(ctx, dir, profile)
 	if err != nil {
 		return err
 	}
@@ -125,10 +114,10 @@ func (s *Suite) options(out *teller) Options {
 }
 
 // seed runs the script of one seed and tells how it went.
-func (s *Suite) seed(ctx context.Context, p *Pair, seed uint64, out *teller) (*Result, error) {
+func (s *Suite) seed(ctx context.Context, p *Pair, j *job, out *teller) (*Result, error) {
 	begin := time.Now()
-	script := p.profile.generate(seed, s.Steps)
-	if seed == meantSeed {
+	script := p.profile.generate(j.seed, j.steps)
+	if j.seed == meantSeed {
 		script = meant().source()
 	}
 	res, err := p.run(ctx, script, s.options(out))
@@ -136,9 +125,9 @@ func (s *Suite) seed(ctx context.Context, p *Pair, seed uint64, out *teller) (*R
 		return nil, err
 	}
 	if len(res.Diffs) > 0 {
-		return res, s.report(ctx, p, seed, res, out)
+		return res, s.report(ctx, p, j, res, out)
 	}
-	out.printf("seed %d: %d steps, %.1f s, same\n", seed, len(res.Script), time.Since(begin).Seconds())
+	out.printf("%s: %d steps, %.1f s, same\n", j, len(res.Script), time.Since(begin).Seconds())
 	return res, nil
 }
 
@@ -155,8 +144,8 @@ func unseen(seen map[string]int, out *teller) int {
 }
 
 // report tells of a difference, shrunk, and keeps the script.
-func (s *Suite) report(ctx context.Context, p *Pair, seed uint64, res *Result, out *teller) error {
-	out.printf("seed %d: DIFFERENT at step %d: %s\n", seed, len(res.Script), res.Script[len(res.Script)-1])
+func (s *Suite) report(ctx context.Context, p *Pair, j *job, res *Result, out *teller) error {
+	out.printf("%s: DIFFERENT at step %d: %s\n", j, len(res.Script), res.Script[len(res.Script)-1])
 	out.diffs(res.Diffs)
 	if s.ShrinkFor > 0 {
 		res = p.Shrink(ctx, res, s.options(out), s.ShrinkFor)
@@ -170,7 +159,7 @@ func (s *Suite) report(ctx context.Context, p *Pair, seed uint64, res *Result, o
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(s.Dir, fmt.Sprintf("seed-%d.jsonl", seed))
+	path := j.path(s.Dir) + ".jsonl"
 	out.printf(" script: %s (run it with -profile %s -replay)\n", path, p.profile.name)
 	return os.WriteFile(path, lines, 0o600)
 }

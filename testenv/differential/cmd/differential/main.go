@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -31,12 +30,16 @@ func run() int {
 	replay := flag.String("replay", "", "run the script of this `file` instead")
 	dir := flag.String("dir", "", "folder for data and scripts (default: a temporary one)")
 	profile := flag.String("profile", "", "run only under this configuration: "+strings.Join(differential.Profiles(), ", "))
+	jobs := flag.Int("jobs", differential.DefaultJobs, "seeds at a time")
 	verbose := flag.Bool("v", false, "tell every step")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	if *seeds == 0 {
 		return failed(errors.New("-seeds 0: nothing would be compared; give 1 or more"))
+	}
+	if *jobs < 1 {
+		return failed(fmt.Errorf("-jobs is %d; give 1 or more", *jobs))
 	}
 	temporary := *dir == ""
 	if temporary {
@@ -47,7 +50,7 @@ func run() int {
 		*dir = d
 	}
 	s := &differential.Suite{
-		Steps: *steps, Dir: *dir, Out: os.Stdout, ShrinkFor: *shrink, Verbose: *verbose, Profile: *profile,
+		Steps: *steps, Dir: *dir, Out: os.Stdout, ShrinkFor: *shrink, Verbose: *verbose, Profile: *profile, Jobs: *jobs,
 	}
 	for i := range *seeds {
 		s.Seeds = append(s.Seeds, *first+i)
@@ -57,7 +60,7 @@ func run() int {
 	case *replay != "":
 		do = func(ctx context.Context) (int, error) { return s.Replay(ctx, *replay) }
 	case *profile == "":
-		do = func(ctx context.Context) (int, error) { return runAll(ctx, s) }
+		do = s.RunProfiles
 	}
 	failures, err := do(ctx)
 	if err != nil {
@@ -72,35 +75,6 @@ func run() int {
 		}
 	}
 	return exitSame
-}
-
-// The profiles other than the plain one get a share of the seeds, and short scripts unless the run is a full one.
-const (
-	seedsPerProfileSeed = 10
-	shortSteps          = 40
-)
-
-// runAll runs the suite under every profile.
-func runAll(ctx context.Context, all *differential.Suite) (int, error) {
-	total := 0
-	for _, name := range differential.Profiles() {
-		s := *all
-		s.Profile, s.Dir = name, filepath.Join(all.Dir, name)
-		if name != differential.PlainProfile {
-			s.Seeds = all.Seeds[:max(1, len(all.Seeds)/seedsPerProfileSeed)]
-			if len(all.Seeds) < differential.FullRun {
-				s.Steps = min(s.Steps, shortSteps)
-			}
-		}
-		if _, err := fmt.Fprintf(s.Out, "profile %s\n", name); err != nil {
-			return total, err
-		}
-		failures, err := s.Run(ctx)
-		if total += failures; err != nil {
-			return total, fmt.Errorf("profile %s: %w", name, err)
-		}
-	}
-	return total, nil
 }
 
 func failed(err error) int {
