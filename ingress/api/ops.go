@@ -65,7 +65,8 @@ func (o *MsgDelete) Plan(p *plan.Planner) uint64 {
 		return o.refuse(nil, jsapi.NewError(jsapi.CodeStreamMsgDeleteFailed, "message delete not permitted"))
 	case s.Remove(o.req.Seq):
 		return p.Tick()
-	case cfg.Storage == jsapi.MemoryStorage:
+	case cfg.Storage == jsapi.MemoryStorage,
+		s.State().Messages > 0 && o.req.Seq >= s.State().FirstSeq && o.req.Seq <= s.State().LastSeq:
 		return o.refuse(s, jsapi.NewError(jsapi.CodeSequenceNotFound, o.req.Seq))
 	case o.req.Seq > s.State().LastSeq:
 		return o.refuse(s, jsapi.NewError(jsapi.CodeStreamMsgDeleteFailed, "stream store EOF"))

@@ -96,12 +96,16 @@ func deleteOfNothing(t *testing.T, e *env) {
 	e.replicasAgree(t)
 	before := states()
 	for _, seq := range []uint64{2, 4, 1 << 62, 2} {
+		code := "10057"
+		if seq == 2 { // a gap between stored messages
+			code = "10043"
+		}
 		for _, f := range []func(uint64) error{
 			func(seq uint64) error { return s.DeleteMsg(bounded(t), seq) },
 			func(seq uint64) error { return s.SecureDeleteMsg(bounded(t), seq) },
 		} {
-			if err := f(seq); !errors.Is(err, jetstream.ErrMsgDeleteUnsuccessful) || !strings.Contains(err.Error(), "10057") {
-				t.Fatalf("message %d: %v, want error 10057", seq, err)
+			if err := f(seq); !errors.Is(err, jetstream.ErrMsgDeleteUnsuccessful) || !strings.Contains(err.Error(), code) {
+				t.Fatalf("message %d: %v, want error %s", seq, err, code)
 			}
 		}
 	}
