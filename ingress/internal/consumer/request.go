@@ -56,7 +56,7 @@ func (st *Set) Pull(m *Pull) {
 		}
 		return
 	}
-	if v, _ := jsapi.HeaderGet(m.Header, jsapi.HdrRequiredLevel); !jsapi.APILevelSupported(v, api.Level) {
+	if v, _ := jsapi.HeaderGet(m.Header, jsapi.HdrRequiredLevel); !c.cfg.IsPush() && !jsapi.APILevelSupported(v, api.Level) {
 		st.out.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusRequiredLevel), nil) // whoever leads says so
 		return
 	}
