@@ -59,6 +59,10 @@ const stateOf = "consumers of "
 // removedUnderAckAll matches the state of a consumer with ack all of which a message was removed that was not the
 // only one to wait for an ack.
 func removedUnderAckAll(r *runner, d *Diff, op *Op) bool {
+	if s := r.interestStream(d, op); s != nil { // JetStream removes what it takes for acked
+		return !pathEnds(d, "state.last_seq") && (!pathEnds(d, "state.messages") || above(d.Got, d.Want)) &&
+			r.lostUnderAckAll(s.info.Config.Name)
+	}
 	c, path := r.shownOf(d, op)
 	if c == nil || c.Config.AckPolicy != jsapi.AckAll || c.NumAckPending < 2 {
 		return false
@@ -69,6 +73,16 @@ func removedUnderAckAll(r *runner, d *Diff, op *Op) bool {
 	default:
 		return false
 	}
+}
+
+// lostUnderAckAll reports whether a stream has such a consumer.
+func (r *runner) lostUnderAckAll(stream string) bool {
+	for at, c := range r.before.consumers {
+		if at.Stream == stream && c.Config.AckPolicy == jsapi.AckAll && c.NumAckPending > 1 && r.terminated(stream, c.Name) {
+			return true
+		}
+	}
+	return false
 }
 
 // earlierStream matches what comes of the ack of a delivery that was made before the stream was created.
@@ -108,13 +122,18 @@ func purgedFull(r *runner, d *Diff, op *Op) bool {
 	if d.Want != absent || !strings.HasPrefix(d.What, lateInbox) {
 		return false
 	}
-	c := r.before.consumers[op.pulls()]
-	return c != nil && r.waitsForRoom(c) && strings.Contains(d.Got, " reply $JS.ACK."+c.Stream+"."+c.Name+".")
+	c := r.consumerOf(d, op)
+	if c == nil {
+		return false
+	}
+	c = r.before.consumers[AckRef{Stream: c.Stream, Consumer: c.Name}]
+	return c != nil && r.waitsForRoom(c) &&
+		(strings.Contains(d.Got, " reply $JS.ACK."+c.Stream+"."+c.Name+".") || strings.Contains(d.Got, "404 No Messages"))
 }
 
 func (r *runner) waitsForRoom(c *jsapi.ConsumerInfo) bool {
 	return "STREAM.PURGE."+c.Stream == strings.TrimPrefix(r.op.Subject, apiPrefix) &&
-		c.NumWaiting > 0 && c.Config.MaxAckPending > 0 && c.NumAckPending >= c.Config.MaxAckPending
+		(c.NumWaiting > 0 || c.PushBound) && c.Config.MaxAckPending > 0 && c.NumAckPending >= c.Config.MaxAckPending
 }
 
 // purgedOne matches the advisory of a pending message that was the only one that a purge of a part, or a rollup,
@@ -185,8 +204,11 @@ func (o Op) pulls() AckRef {
 func (r *runner) part(ctx context.Context, diffs []Diff) error {
 	parted := make(map[string]bool)
 	for i := range diffs {
-		stream, ok := strings.CutPrefix(diffs[i].What, stateOf)
-		if !ok || !isApart(diffs[i].Explained) || parted[stream] {
+		if !isApart(diffs[i].Explained) {
+			continue
+		}
+		stream := r.streamOf(&diffs[i])
+		if stream == "" || parted[stream] {
 			continue
 		}
 		parted[stream] = true
@@ -208,7 +230,23 @@ func (r *runner) part(ctx context.Context, diffs []Diff) error {
 		r.p.want.recount(r.p.got, stream)
 	}
 	r.doneW, r.doneG = r.p.want.counts(), r.p.got.counts()
-	return nil
+	_, _, err := r.compareState(ctx) // the generator must not choose from them
+	return err
+}
+
+// streamOf returns the name of the stream that a difference is about, or "".
+func (r *runner) streamOf(d *Diff) string {
+	op := r.opOf(d)
+	if stream, ok := strings.CutPrefix(d.What, stateOf); ok {
+		return stream
+	}
+	if streams := r.streamsOf(d, op); d.What == "streams" && len(streams) == 1 {
+		return streams[0].info.Config.Name
+	}
+	if c := r.consumerOf(d, op); c != nil {
+		return c.Stream
+	}
+	return ""
 }
 
 // recount lets the consumers of a stream count their deliveries alike on both sides from now on. What only one side

@@ -150,7 +150,7 @@ func TestApart(t *testing.T) {
 	}
 	for _, e := range explanations {
 		rare := e.name == "purge of one message" || e.name == "sampling that was switched off"
-		scripted := e.apart && e.name != "backoff of zero" // JetStream does not differ there every time
+		scripted := e.apart && !e.optional && e.name != "removed last of a subject" // it takes the whole patience
 		if (scripted || rare) && res.Explained[e.name] == 0 {
 			t.Errorf("%q was not seen", e.name)
 		}

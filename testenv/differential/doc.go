@@ -13,6 +13,7 @@
 //
 //	op.go           what an operation is
 //	gen_*.go        the generator
+//	gen_rare.go     the script that shows rare explained differences in every full run
 //	profile.go      the configuration files that scripts run under
 //	servers.go      the two servers, started from one file
 //	backend.go      the servers with a client each

@@ -49,6 +49,7 @@ func (r *runner) explain(diffs []Diff) []Diff {
 // opOf is the operation that a difference is about: an inbox may hear of it later.
 func (r *runner) opOf(d *Diff) *Op {
 	box, late := strings.CutPrefix(d.What, lateInbox)
+	box, _, _ = strings.Cut(box, ",")
 	if n, err := strconv.Atoi(strings.TrimRight(box, "b")); late && err == nil && n >= 1 && n <= len(r.res.Script) {
 		return &r.res.Script[n-1]
 	}
@@ -112,14 +113,6 @@ func sampledLaterDelivery(r *runner, d *Diff, op *Op) bool {
 	return !(&generator{w: r.w}).last(*op.Ack)
 }
 
-// dueAtOnce matches the results of a pull from a consumer whose first backoff is zero.
-func dueAtOnce(r *runner, _ *Diff, op *Op) bool {
-	consumer, ok := strings.CutPrefix(op.Subject, apiPrefix+"CONSUMER.MSG.NEXT.")
-	return ok && r.res != nil && slices.ContainsFunc(r.res.Script, func(create Op) bool {
-		return create.Subject == apiPrefix+"CONSUMER.CREATE."+consumer && strings.Contains(create.Body, `"backoff":[0,`)
-	})
-}
-
 // importedSubject matches the subject in "no responders" to a pull that came through an import.
 func importedSubject(_ *runner, d *Diff, _ *Op) bool {
 	const status = `"NATS/1.0 503\r\nNats-Subject: `
@@ -129,6 +122,9 @@ func importedSubject(_ *runner, d *Diff, _ *Op) bool {
 
 // tooManyReplicas matches the errors of a request for more than one replica.
 func tooManyReplicas(_ *runner, d *Diff, op *Op) bool {
+	if strings.HasPrefix(op.Subject, apiPrefix+"STREAM.UPDATE.") && strings.Contains(d.Want, `"err_code":10059`) {
+		return d.Path == "error" && strings.Contains(d.Got, `"err_code":10074`) && numReplicas.MatchString(op.Body)
+	}
 	code := `"err_code":10005` // no suitable peers for placement
 	if strings.HasPrefix(op.Subject, apiPrefix+"CONSUMER.") {
 		code = `"err_code":10126` // more replicas than the stream has
@@ -227,26 +223,6 @@ func bytesInMemory(r *runner, d *Diff, op *Op) bool {
 	return pathEnds(d, "state.bytes") && slices.ContainsFunc(r.streamsOf(d, op), func(s *worldStream) bool {
 		return r.inMemory(s.info.Config.Name) && more(s.info.State.Msgs)
 	})
-}
-
-// unknownSubject matches the 503 of an API subject that is no call of the API, or that only a consumer or stream
-// has that does not exist.
-func unknownSubject(r *runner, d *Diff, op *Op) bool {
-	if d.Path != "message 1" || d.Want != absent || !strings.HasPrefix(op.Subject, jsapi.DefaultPrefix) ||
-		!strings.Contains(d.Got, `NATS/1.0 503\r\nNats-Subject: `+op.Subject+`\r\n`) {
-		return false
-	}
-	req, ok := jsapi.ParseRequest(jsapi.DefaultPrefix, op.Subject)
-	switch s := r.w.streams[req.Stream]; {
-	case !ok:
-		return true
-	case req.Verb == jsapi.VerbConsumerNext:
-		return s == nil || s.consumers[req.Consumer] == nil
-	case req.Verb == jsapi.VerbDirectGet:
-		return s == nil || !s.info.Config.AllowDirect
-	default:
-		return false
-	}
 }
 
 // inMemory reports whether a stream has memory storage.

@@ -112,8 +112,6 @@ func TestExplained(t *testing.T) {
 		{Diff{Path: "memory", Want: "60", Got: "96"}, Op{Subject: api("INFO")}, "bytes in memory"},
 		{Diff{Path: "memory", Want: "60", Got: "0"}, Op{Subject: api("INFO")}, ""},
 
-		{Diff{Path: "message 1", Want: absent, Got: none("$JS.API.NOPE")}, Op{Subject: "$JS.API.NOPE"}, "API subject without a server"},
-		{Diff{Path: "message 1", Want: absent, Got: none(next + "F.x")}, Op{Subject: next + "F.x"}, "API subject without a server"},
 		{Diff{Path: "message 1", Want: absent, Got: none(next + "F.c")}, Op{Subject: next + "F.c"}, ""},
 		{Diff{Path: "message 1", Want: absent, Got: none(api("INFO"))}, Op{Subject: api("INFO")}, ""},
 

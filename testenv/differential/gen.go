@@ -23,8 +23,11 @@ type generator struct {
 
 // Generate returns the script of a seed as a source: so many steps, each chosen when the one before is over.
 func (p *profile) generate(seed uint64, steps int) source {
-	g := &generator{Rand: rand.New(rand.NewPCG(seed, 1)), steps: steps, profile: p}
-	return g.next
+	return p.newGenerator(seed, steps).next
+}
+
+func (p *profile) newGenerator(seed uint64, steps int) *generator {
+	return &generator{Rand: rand.New(rand.NewPCG(seed, 1)), steps: steps, profile: p}
 }
 
 func (g *generator) next(w *world) (Op, bool) {
@@ -73,6 +76,8 @@ func (g *generator) choose() Script {
 		{2, g.deleteConsumer},
 		{4, g.readConsumers},
 		{1, g.pauseConsumer},
+		{2, g.resetConsumer},
+		{4, g.listen},
 		{16, g.pull},
 		{3, g.pullBad},
 		{16, g.ack},

@@ -46,6 +46,7 @@ func (g *generator) consumerConfig(stream, name string) fields {
 			f[o.field] = pick(g, o.values...)
 		}
 	}
+	g.pushFields(stream, name, f)
 	return f
 }
 
@@ -192,7 +193,7 @@ func badConsumerFields(stream string) []fields {
 		{"ack_wait": -1, "backoff": []int{-1}},
 		{"backoff": []int{hour, hour}, "max_deliver": 1},
 		{"backoff": []int{hour, hour}, "max_deliver": 2},
-		{"backoff": []int{0, hour}},
+		{"backoff": []int{0, hour}, "deliver_subject": ""},
 		{"filter_subject": p + ".a", "filter_subjects": []string{p + ".b"}},
 		{"filter_subjects": []string{""}},
 		{"filter_subjects": []string{p + ".a", ""}},
@@ -254,7 +255,7 @@ func (g *generator) updateConsumer() Script {
 		for _, k := range []string{"deliver_policy", "opt_start_seq", "opt_start_time", "max_waiting", "replay_policy"} {
 			delete(f, k)
 		}
-		if c.MaxWaiting != jsapi.DefaultMaxWaiting {
+		if c.MaxWaiting != jsapi.DefaultMaxWaiting && !c.IsPush() {
 			f["max_waiting"] = c.MaxWaiting
 		}
 	}
@@ -275,7 +276,7 @@ func (g *generator) keepFilters(stream, name string, f fields) {
 	}
 	info := s.consumers[name]
 	had := len(info.Config.Filters()) > 0
-	if has := f["filter_subject"] != nil || f["filter_subjects"] != nil; info.NumWaiting == 0 &&
+	if has := f["filter_subject"] != nil || f["filter_subjects"] != nil; info.NumWaiting == 0 && !info.PushBound &&
 		info.NumAckPending == 0 && (has || !had) {
 		return
 	}

@@ -17,6 +17,9 @@ func (g *generator) pull() Script {
 	}
 	c := g.w.streams[s].consumers[name]
 	op := Op{Kind: Pull, Subject: api("CONSUMER.MSG.NEXT", s, name), Streams: []string{s}, Batch: 1 + g.IntN(4)}
+	if c.Config.IsPush() && g.chance(80) {
+		return g.listen()
+	}
 	batch := strconv.Itoa(op.Batch)
 	// A request without a deadline ends by itself if enough messages may go.
 	if g.ready(c) < op.Batch {

@@ -92,6 +92,16 @@ func (g *generator) interest() Script {
 	return ops
 }
 
+// resetConsumer resets any consumer, in whatever state it is.
+func (g *generator) resetConsumer() Script {
+	s, c := g.consumer()
+	if s == "" {
+		return nil
+	}
+	body := pick(g, "", `{"seq":`+strconv.FormatUint(g.Uint64N(min(g.w.streams[s].info.State.LastSeq, 1<<60)+2), 10)+`}`)
+	return one(Op{Kind: Call, Subject: api("CONSUMER.RESET", s, c), Body: body, Streams: []string{s}})
+}
+
 // reset moves a consumer that has deliveries outstanding.
 func (g *generator) reset() Script {
 	f := fields{"ack_policy": pick(g, "explicit", "all", "none")}

@@ -15,6 +15,7 @@ const (
 // listen runs one of them on both sides.
 func (r *runner) listen(ctx context.Context) error {
 	subject := r.op.Subject
+	r.w.listening[subject] = r.op.Kind == subscribeKind
 	for _, c := range []*client{r.p.want, r.p.got} {
 		if at, ok := c.listening[subject]; ok {
 			c.cancels[at]()
@@ -34,9 +35,52 @@ func (r *runner) listen(ctx context.Context) error {
 	return r.settle(ctx)
 }
 
+// pushFields makes one configuration in five that of a push consumer. An existing consumer mostly keeps its kind.
+func (g *generator) pushFields(stream, name string, f fields) {
+	push := g.chance(20)
+	if s := g.w.streams[stream]; s != nil && s.consumers[name] != nil {
+		old := s.consumers[name].Config
+		if g.chance(90) {
+			push = old.IsPush()
+		}
+		if old.IsPush() { // after a change JetStream would keep watching the subscribers of the old group
+			f["deliver_group"] = old.DeliverGroup
+		}
+	}
+	if !push || g.profile.imports {
+		return
+	}
+	f["deliver_subject"] = "push." + stream + "." + name
+	delete(f, "rate_limit_bps") // deliveries would depend on timing
+	if g.chance(90) {
+		delete(f, "max_waiting")
+	}
+}
+
+// listen subscribes to the deliver subject of a push consumer, or unsubscribes.
+func (g *generator) listen() Script {
+	var ops Script
+	for _, stream := range g.w.names() {
+		consumers := g.w.streams[stream].consumers
+		for _, name := range slices.Sorted(maps.Keys(consumers)) {
+			switch subject := consumers[name].Config.DeliverSubject; {
+			case subject == "":
+			case !g.w.listening[subject]:
+				ops = append(ops, Op{Kind: subscribeKind, Subject: subject, Streams: []string{stream}})
+			case g.chance(30):
+				ops = append(ops, Op{Kind: unsubscribeKind, Subject: subject, Streams: []string{stream}})
+			}
+		}
+	}
+	if len(ops) == 0 {
+		return nil
+	}
+	return one(pick(g, ops...))
+}
+
 // push takes a push consumer through its life: no subscriber, deliveries and acks, and a change of its deliver subject.
 func (g *generator) push() Script {
-	if g.profile.name != PlainProfile {
+	if g.profile.imports {
 		return nil // the deliver subjects are not exported
 	}
 	const first, second = "push.first", "push.second"

@@ -30,8 +30,8 @@ func (g *generator) streamConfig(name string) fields {
 	}
 	if g.chance(40) {
 		f["retention"] = "workqueue"
-	} else if g.chance(50) {
-		f["retention"] = "limits"
+	} else if g.chance(65) {
+		f["retention"] = pick(g, "limits", "interest")
 	}
 	for _, o := range streamOptions() {
 		if g.chance(o.percent) {
@@ -192,7 +192,7 @@ func badStreamFields() []fields {
 		{"max_msg_size": -7},
 		{"consumer_limits": fields{"max_ack_pending": -1}},
 		{"consumer_limits": fields{"inactive_threshold": -1}},
-		{"first_seq": uint64(1<<64 - 1)},
+		{"first_seq": -1},
 		{"subjects": []string{}},
 		{"template_owner": "x"},
 	}
@@ -222,7 +222,7 @@ func (g *generator) updateStream() Script {
 		f["sealed"] = true
 	}
 	if g.chance(4) {
-		f["retention"] = pick(g, "limits", "workqueue")
+		f["retention"] = pick(g, "limits", "workqueue", "interest")
 	}
 	if g.chance(3) {
 		f["name"] = "other"

@@ -110,7 +110,8 @@ func (g *generator) earlier(delivery int) Script {
 // meant is what is meant to differ and too rare to wait for in the scripts of seeds.
 func meant() Script {
 	g := &generator{w: newWorld()}
-	return slices.Concat(g.sampled(), g.earlier(1), g.purgedFullWindow(), g.noWaitFullWindow(), g.purgedUnderAckAll())
+	return slices.Concat(g.sampled(), g.earlier(1), g.purgedFullWindow(), g.noWaitFullWindow(), g.purgedUnderAckAll(),
+		nakOfLastDelivery(), skipBeforePurge(), overlappingFilters(), resetOfLasts(), unreadTTL())
 }
 
 func timedPurge(body string) Op {

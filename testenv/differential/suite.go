@@ -108,7 +108,8 @@ func withPair(ctx context.Context, dir, profile string, f func(*Pair) error) err
 func (s *Suite) options(out *teller) Options {
 	var opts Options
 	if s.Verbose {
-		opts.Trace = func(step int, op Op) { out.printf("  %3d %s\n", step, op) }
+		begin := time.Now()
+		opts.Trace = func(step int, op Op) { out.printf("  %3d %5.1f s %s\n", step, time.Since(begin).Seconds(), op) }
 	}
 	return opts
 }
@@ -118,7 +119,7 @@ func (s *Suite) seed(ctx context.Context, p *Pair, j *job, out *teller) (*Result
 	begin := time.Now()
 	script := p.profile.generate(j.seed, j.steps)
 	if j.seed == meantSeed {
-		script = meant().source()
+		script = rare()
 	}
 	res, err := p.run(ctx, script, s.options(out))
 	if err != nil {

@@ -11,9 +11,10 @@ import (
 // world is the state of the JetStream side, as the lists tell it: what the generator chooses from.
 type world struct {
 	streams    map[string]*worldStream
-	deliveries map[AckRef]int // deliveries by stream and consumer so far
-	last       map[AckRef]int // the last delivery of a message: N of the key is its sequence
-	acks       int            // messages that wait for an ack, of all consumers
+	deliveries map[AckRef]int  // deliveries by stream and consumer so far
+	last       map[AckRef]int  // the last delivery of a message: N of the key is its sequence
+	acks       int             // messages that wait for an ack, of all consumers
+	listening  map[string]bool // deliver subjects with a subscriber
 }
 
 type worldStream struct {
@@ -22,7 +23,9 @@ type worldStream struct {
 	consumers map[string]*jsapi.ConsumerInfo
 }
 
-func newWorld() *world { return &world{streams: make(map[string]*worldStream)} }
+func newWorld() *world {
+	return &world{streams: make(map[string]*worldStream), listening: make(map[string]bool)}
+}
 
 // names are the streams in order.
 func (w *world) names() []string { return slices.Sorted(maps.Keys(w.streams)) }
@@ -63,16 +66,20 @@ func (w *world) setConsumers(stream, body string) error {
 		Consumers []struct {
 			Name   string `json:"name"`
 			Config struct {
-				AckPolicy      jsapi.AckPolicy `json:"ack_policy"`
-				MaxAckPending  int             `json:"max_ack_pending"`
-				MaxDeliver     int             `json:"max_deliver"`
-				MaxWaiting     int             `json:"max_waiting"`
-				MemoryStorage  bool            `json:"mem_storage"`
-				SampleFreq     string          `json:"sample_freq"`
-				Durable        string          `json:"durable_name"`
-				FilterSubject  string          `json:"filter_subject"`
-				FilterSubjects []string        `json:"filter_subjects"`
-				PriorityGroups []string        `json:"priority_groups"`
+				AckPolicy      jsapi.AckPolicy     `json:"ack_policy"`
+				MaxAckPending  int                 `json:"max_ack_pending"`
+				MaxDeliver     int                 `json:"max_deliver"`
+				MaxWaiting     int                 `json:"max_waiting"`
+				MemoryStorage  bool                `json:"mem_storage"`
+				SampleFreq     string              `json:"sample_freq"`
+				Durable        string              `json:"durable_name"`
+				FilterSubject  string              `json:"filter_subject"`
+				FilterSubjects []string            `json:"filter_subjects"`
+				PriorityGroups []string            `json:"priority_groups"`
+				DeliverSubject string              `json:"deliver_subject"`
+				DeliverGroup   string              `json:"deliver_group"`
+				DeliverPolicy  jsapi.DeliverPolicy `json:"deliver_policy"`
+				BackOff        []time.Duration     `json:"backoff"`
 			} `json:"config"`
 			Delivered struct {
 				Consumer uint64 `json:"consumer_seq"`
@@ -86,6 +93,7 @@ func (w *world) setConsumers(stream, body string) error {
 			NumWaiting     int    `json:"num_waiting"`
 			NumPending     uint64 `json:"num_pending"`
 			Paused         bool   `json:"paused"`
+			PushBound      bool   `json:"push_bound"`
 		} `json:"consumers"`
 	}
 	if err := decode([]byte(body), &list); err != nil {
@@ -103,13 +111,15 @@ func (w *world) setConsumers(stream, body string) error {
 			Stream: stream, Name: c.Name, AckFloor: jsapi.SequenceInfo{Consumer: c.AckFloor.Consumer},
 			Delivered:     jsapi.SequenceInfo{Consumer: c.Delivered.Consumer, Stream: c.Delivered.Stream},
 			NumAckPending: c.NumAckPending, NumRedelivered: c.NumRedelivered,
-			NumWaiting: c.NumWaiting, NumPending: c.NumPending, Paused: c.Paused,
+			NumWaiting: c.NumWaiting, NumPending: c.NumPending, Paused: c.Paused, PushBound: c.PushBound,
 			Config: &jsapi.ConsumerConfig{
 				Name: c.Name, Durable: c.Config.Durable, AckPolicy: c.Config.AckPolicy,
 				MaxAckPending: c.Config.MaxAckPending, MaxDeliver: c.Config.MaxDeliver,
 				MaxWaiting: c.Config.MaxWaiting, MemoryStorage: c.Config.MemoryStorage,
 				SampleFrequency: c.Config.SampleFreq, PriorityGroups: c.Config.PriorityGroups,
 				FilterSubject: c.Config.FilterSubject, FilterSubjects: c.Config.FilterSubjects,
+				DeliverSubject: c.Config.DeliverSubject, DeliverGroup: c.Config.DeliverGroup,
+				DeliverPolicy: c.Config.DeliverPolicy, BackOff: c.Config.BackOff,
 			},
 		}
 	}
@@ -125,18 +135,23 @@ func (w *world) count() {
 	}
 }
 
-// pending reports whether a consumer is about to deliver: a request waits and a message may go.
+// pending reports whether a consumer is about to deliver, or has yet to notice a change of its subscribers.
 func (w *world) pending() bool {
 	for _, s := range w.streams {
 		for _, c := range s.consumers {
-			full := c.Config.MaxAckPending > 0 && c.NumAckPending >= c.Config.MaxAckPending
-			standby := len(c.Config.PriorityGroups) > 0 // its requests may wait although there are messages
-			if c.NumWaiting > 0 && c.NumPending > 0 && !full && !c.Paused && !standby {
+			if aboutToDeliver(c) || c.PushBound != (w.listening[c.Config.DeliverSubject] && c.Config.DeliverGroup == "") {
 				return true
 			}
 		}
 	}
 	return false
+}
+
+// aboutToDeliver reports whether a consumer has a receiver and a message that may go.
+func aboutToDeliver(c *jsapi.ConsumerInfo) bool {
+	full := c.Config.MaxAckPending > 0 && c.NumAckPending >= c.Config.MaxAckPending
+	standby := len(c.Config.PriorityGroups) > 0 // its requests may wait although there are messages
+	return (c.NumWaiting > 0 || c.PushBound) && c.NumPending > 0 && !full && !c.Paused && !standby
 }
 
 // firstDeliveries counts the messages that were delivered for the first time.
