@@ -37,7 +37,7 @@ func (g *generator) pull() Script {
 	case 5:
 		op.Body = `{"batch":` + batch + `,"expires":` + strconv.Itoa(4*shortExpiry) +
 			`,"idle_heartbeat":` + strconv.Itoa(shortExpiry) + `}`
-		op.Kind = Pull
+		op.Kind = heartbeatKind(c)
 	case 6:
 		op.Body = `{"batch":` + batch + `,"no_wait":true,"expires":` + strconv.Itoa(shortExpiry) + `}`
 		op.Kind = Pull
@@ -61,6 +61,14 @@ func (g *generator) pull() Script {
 		op.Body = `{"batch":` + batch + `}`
 	}
 	return one(op)
+}
+
+// heartbeatKind is the kind of a pull with heartbeats. One above max_waiting is dropped without a status.
+func heartbeatKind(c *jsapi.ConsumerInfo) Kind {
+	if c.Config.MaxWaiting > 0 && c.NumWaiting >= c.Config.MaxWaiting {
+		return Open
+	}
+	return Pull
 }
 
 // ready is how many messages a request is sure to get.
