@@ -11,6 +11,7 @@
 //	make conformance            every test in scope
 //	make conformance CORE=1     the tests that must never fail
 //	make conformance ARGS="-run KeyValue -jobs 2 -v"
+//	make conformance ARGS="-run OrderedConsumer -count 20 -jobs 1 -servers inprocess"
 //
 // # Scope
 //

@@ -11,6 +11,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"syscall"
 	"time"
 )
@@ -19,7 +20,7 @@ import (
 type options struct {
 	core, update bool
 	run          *regexp.Regexp
-	jobs         int
+	jobs, count  int
 	timeout      time.Duration
 	cache, state string
 	servers      string
@@ -41,6 +42,7 @@ func parseFlags() (*options, error) {
 	flag.BoolVar(&o.update, "update", false, "write the results into expected.tsv")
 	pattern := flag.String("run", "", "only the tests whose package.name matches, as 'test.TestPull'")
 	flag.IntVar(&o.jobs, "jobs", 3, "tests at a time")
+	flag.IntVar(&o.count, "count", 1, "how often to run each test")
 	flag.DurationVar(&o.timeout, "timeout", 3*time.Minute, "time for one test")
 	flag.StringVar(&o.cache, "cache", filepath.Join("..", "..", ".cache", "conformance"),
 		"directory of what is built, and of the output of tests that fail")
@@ -59,6 +61,8 @@ func parseFlags() (*options, error) {
 		return nil, fmt.Errorf("unexpected argument %q; give flags only", flag.Arg(0))
 	case o.jobs < 1:
 		return nil, fmt.Errorf("-jobs is %d; give 1 or more", o.jobs)
+	case o.count < 1:
+		return nil, fmt.Errorf("-count is %d; give 1 or more", o.count)
 	case o.timeout < time.Second:
 		return nil, fmt.Errorf("-timeout is %v; give 1s or more", o.timeout)
 	}
@@ -108,7 +112,7 @@ func run(ctx context.Context) error {
 			return fmt.Errorf("the servers under test are not ours: %w", err)
 		}
 	}
-	results, err := runAll(ctx, o, bins, t, list.selected(o))
+	results, err := runAll(ctx, o, bins, t, slices.Repeat(list.selected(o), o.count))
 	if err != nil {
 		return err
 	}
