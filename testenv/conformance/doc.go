@@ -26,6 +26,11 @@
 // protocol trace on. Two words in them are ours: a test with the feature "core" must pass, and cannot be
 // listed as failing; one that needs "quiet" measures time so closely that it runs alone, after the others.
 //
+// Two quiet tests are not in the core, because a busy machine can fail them against any server.
+// TestJetStreamSubscribeContextCancel cancels the context of Subscribe from its message handler, so it fails if the
+// client runs 50 handlers before it has read the reply to the create. TestJetStreamOrderedConsumer drops one delivery
+// in nine, and must recreate its consumer about 150 times in 5 s.
+//
 // A result that expected.tsv does not expect is an error, be it a failure or a pass: the list only gets
 // better, and says at any time what is missing. After a change for the better, correct the line, or run
 // with -update.
