@@ -107,7 +107,8 @@ func (e *engine) awaitInterest(st *stream, c *call) bool {
 	l, ok := st.acct.link.(flusher)
 	asks := c.req.Verb == jsapi.VerbConsumerInfo || c.req.Verb == jsapi.VerbConsumerCreate ||
 		c.req.Verb == jsapi.VerbConsumerDurableCreate
-	if !ok || !asks || c.interestKnown || !st.consumers.IsPush(c.req.Consumer) || e.interestWaits.Load() >= maxInterestWaits {
+	if !ok || !asks || c.interestKnown || !st.consumers.IsPush(c.req.Consumer) ||
+		e.interestWaits.Load() >= maxInterestWaits {
 		return false
 	}
 	c.interestKnown = true

@@ -126,8 +126,8 @@ func TestListingALargeBucketWhileItIsWritten(t *testing.T) {
 		wg.Go(func() {
 			for i := 0; ctx.Err() == nil; i++ {
 				began := time.Now()
-				_, errKV := writer.Publish(t.Context(), fmt.Sprint("$KV.", bucket, ".k", i*7919%keys), []byte("w"))
-				_, errS := writer.Publish(t.Context(), "S.a", nil)
+				_, errKV := writer.Publish(context.WithoutCancel(ctx), fmt.Sprint("$KV.", bucket, ".k", i*7919%keys), []byte("w"))
+				_, errS := writer.Publish(context.WithoutCancel(ctx), "S.a", nil)
 				if longest = max(longest, time.Since(began)); errKV != nil || errS != nil {
 					t.Error(errKV, errS)
 					return

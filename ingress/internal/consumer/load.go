@@ -58,7 +58,8 @@ func (st *Set) Load(rows []Row) (rest []Row) {
 	st.seenLast = st.Plan().Applied().LastSeq
 	for len(rows) > 0 {
 		r := &rows[0]
-		c := st.newConsumer(r.id, r.d, &deliver.Loaded{Cursor: r.state, Pending: r.pending, Now: e.Term.Now(), Resumed: true})
+		from := &deliver.Loaded{Cursor: r.state, Pending: r.pending, Now: e.Term.Now(), Resumed: true}
+		c := st.newConsumer(r.id, r.d, from)
 		c.shown = c.cfg
 		for i := range r.pending {
 			if r.pending[i].Kind == record.PendingAck {

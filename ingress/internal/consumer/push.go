@@ -9,6 +9,8 @@ import (
 
 // PushSender is the part of Sender that push consumers need.
 type PushSender interface {
+	Audience
+
 	// RequestFenced is SendFenced for a status that asks for a reply.
 	RequestFenced(subject, reply string, header []byte)
 	// Subscribed, HasSubscriber and WatchSubscribers are those of link.Link.

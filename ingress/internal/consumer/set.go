@@ -24,7 +24,6 @@ type Audience interface {
 
 // Sender sends messages in the account of a stream. Its calls do not block.
 type Sender interface {
-	Audience
 	PushSender
 
 	// Send sends a message that stays true whoever leads when it arrives.
