@@ -212,7 +212,7 @@ var explanations = []explanation{
 	},
 	{
 		name:   "malformed header block",
-		reason: "a direct get of Holdfast repairs the block, so that clients can parse it; JetStream passes it on",
+		reason: "Holdfast repairs the block before it adds a header, so that clients can parse it; JetStream does not",
 		match:  malformedHeader,
 	},
 	{

@@ -115,6 +115,9 @@ func TestExplained(t *testing.T) {
 		{Diff{Path: "message 1", Want: absent, Got: none(next + "F.c")}, Op{Subject: next + "F.c"}, ""},
 		{Diff{Path: "message 1", Want: absent, Got: none(api("INFO"))}, Op{Subject: api("INFO")}, ""},
 
+		{Diff{Path: "header", Want: `"NATS/1.0\r\nX:Nats-Msg-Size: 1"`, Got: `"Nats-Msg-Size: 1"`}, Op{}, "malformed header block"},
+		{Diff{Path: "header", Want: `"NATS/1.0\r\nX: y\r\nNats-Msg-Size: 1"`, Got: `"Nats-Msg-Size: 1"`}, Op{}, ""},
+
 		{Diff{Path: "state.first_seq", Want: "1000", Got: "3"}, Op{Note: beyondTheEnd}, "purge beyond the end"},
 		{Diff{Path: "state.messages", Want: "0", Got: "3"}, Op{Note: beyondTheEnd}, ""},
 	} {

@@ -120,12 +120,16 @@ func namedCall(_ *runner, d *Diff, op *Op) bool {
 		strings.Contains(d.Got, name) && strings.Contains(d.Got, " is not supported by this version of Holdfast")
 }
 
-// malformedHeader matches a direct get of a message whose header block lacks the version or the end.
+// malformedHeader matches a direct get or a headers_only delivery of a message whose header block lacks the version or
+// the end.
 func malformedHeader(_ *runner, d *Diff, op *Op) bool {
-	const added = jsapi.HdrStream + ": "
+	added := jsapi.HdrMsgSize + ": "
+	if strings.HasPrefix(op.Subject, apiPrefix+"DIRECT.GET.") {
+		added = jsapi.HdrStream + ": "
+	}
 	stored, want, _ := strings.Cut(d.Want, added)
 	_, got, found := strings.Cut(d.Got, added)
-	return d.Path == "header" && strings.HasPrefix(op.Subject, apiPrefix+"DIRECT.GET.") && found && want == got &&
+	return d.Path == "header" && found && want == got &&
 		(!strings.HasPrefix(stored, `"NATS/1.0`) || !strings.HasSuffix(stored, `\r\n`))
 }
 

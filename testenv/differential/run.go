@@ -277,7 +277,7 @@ func (r *runner) wait(ctx context.Context, box string, ended func([]message) boo
 	}
 }
 
-// await repeats the request on each side until its answer has the text.
+// await repeats the request on each side until its answer has the text, or is an error.
 func (r *runner) await(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
 	defer cancel()
@@ -302,7 +302,8 @@ func (r *runner) awaitOn(ctx context.Context, c *client) error {
 	defer t.Stop()
 	for {
 		body, err := c.request(ctx, c.expand(r.op.Subject, time.Now()), r.op.Header, r.op.Body)
-		if err != nil || strings.Contains(string(body), r.op.Until) {
+		rejected := len(body) == 0 || strings.Contains(string(body), `"error":{`) // a quota may have stopped the set-up
+		if err != nil || rejected || strings.Contains(string(body), r.op.Until) {
 			return err
 		}
 		select {
