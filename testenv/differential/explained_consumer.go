@@ -30,7 +30,8 @@ func nakedLastDelivery(r *runner, d *Diff, op *Op) bool {
 		return false
 	}
 	if shown, path := r.shownOf(d, op); shown == c {
-		return path == "num_ack_pending" && d.Want == strconv.Itoa(c.NumAckPending) && d.Got == strconv.Itoa(c.NumAckPending-1)
+		return path == "num_ack_pending" && d.Want == strconv.Itoa(c.NumAckPending) &&
+			d.Got == strconv.Itoa(c.NumAckPending-1)
 	}
 	return strings.HasPrefix(d.What, "advisory ADVISORY.CONSUMER.MAX_DELIVERIES."+c.Stream+"."+c.Name) && d.Want == absent
 }
@@ -152,8 +153,8 @@ func deliveredBeforeReply(r *runner, d *Diff, op *Op) bool {
 // releasedBeforeReply matches the state in the reply to an update to interest retention. The stream's state is compared
 // afterwards.
 func releasedBeforeReply(_ *runner, d *Diff, op *Op) bool {
-	return strings.HasPrefix(op.Subject, apiPrefix+"STREAM.UPDATE.") && strings.Contains(op.Body, `"retention":"interest"`) &&
-		d.What == "answer, message 1" && strings.HasPrefix(d.Path, "state.")
+	return strings.HasPrefix(op.Subject, apiPrefix+"STREAM.UPDATE.") && d.What == "answer, message 1" &&
+		strings.Contains(op.Body, `"retention":"interest"`) && strings.HasPrefix(d.Path, "state.")
 }
 
 // interestStream returns the stream with interest retention whose state a difference is about, or nil.
@@ -174,8 +175,9 @@ func neverToBeDelivered(r *runner, d *Diff, op *Op) bool {
 		pathEnds(d, "state.messages") && !above(d.Want, d.Got) {
 		return false
 	}
+	releases := op.Ack != nil || strings.HasPrefix(op.Subject, apiPrefix)
 	for _, c := range s.consumers {
-		if c.Config.DeliverPolicy == jsapi.DeliverLastPerSubject && (op.Ack != nil || strings.HasPrefix(op.Subject, apiPrefix)) {
+		if releases && c.Config.DeliverPolicy == jsapi.DeliverLastPerSubject {
 			return true
 		}
 	}

@@ -24,8 +24,8 @@ func nakOfLastDelivery() Script {
 
 // skipBeforePurge updates a consumer whose request waits: only Holdfast then looks at the messages of other subjects.
 func skipBeforePurge() Script {
-	consumer := func(description string) Op {
-		return sharedConsumer("f", fields{"ack_policy": "explicit", "filter_subject": "timed.a.*", "description": description})
+	consumer := func(text string) Op {
+		return sharedConsumer("f", fields{"ack_policy": "explicit", "filter_subject": "timed.a.*", "description": text})
 	}
 	return Script{
 		sharedStream("STREAM.CREATE", "limits"), consumer("old"), sharedPull(Open, "f", 1, fields{}),
@@ -42,11 +42,16 @@ func overlappingFilters() Script {
 	}
 }
 
+func lastsConsumer() Op {
+	return sharedConsumer("l",
+		fields{"ack_policy": "explicit", "deliver_policy": "last_per_subject", "filter_subject": "timed.*"})
+}
+
 // resetOfLasts resets a last_per_subject consumer of an interest stream, which then passes over the first message.
 func resetOfLasts() Script {
 	return Script{
 		sharedStream("STREAM.CREATE", "interest"),
-		sharedConsumer("l", fields{"ack_policy": "explicit", "deliver_policy": "last_per_subject", "filter_subject": "timed.*"}),
+		lastsConsumer(),
 		sharedCall("timed.a", "x"), sharedCall("timed.a", "x"), sharedCall(api("CONSUMER.RESET", timedStream, "l"), ""),
 		timedEnd(),
 	}
@@ -56,7 +61,7 @@ func resetOfLasts() Script {
 func removedLast() Script {
 	return Script{
 		sharedStream("STREAM.CREATE", "limits"), sharedCall("timed.a", "x"),
-		sharedConsumer("l", fields{"ack_policy": "explicit", "deliver_policy": "last_per_subject", "filter_subject": "timed.*"}),
+		lastsConsumer(),
 		sharedCall("timed.b", "x"), sharedCall(api("STREAM.MSG.DELETE", timedStream), `{"seq":1}`),
 		sharedPull(Open, "l", 1, fields{}), timedEnd(),
 	}
