@@ -37,8 +37,8 @@ func TestTablesOfTheTree(t *testing.T) {
 		t.Error(err)
 	}
 	o := &options{core: true, run: regexp.MustCompile("")}
-	if n := len(list.selected(o)); n != 86 {
-		t.Errorf("%d core tests, want 86", n)
+	if n := len(list.selected(o)); n != 98 {
+		t.Errorf("%d core tests, want 98", n)
 	}
 	o.run = regexp.MustCompile(`^test\.TestPullSubscribeFetchDrain$`)
 	if n := len(list.selected(o)); n != 1 {
