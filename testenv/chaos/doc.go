@@ -8,6 +8,10 @@
 // same message id. Workers fetch from the work queue, double ack, and note when an
 // ack was confirmed.
 //
+// A durable and an ordered push consumer follow the stream that keeps everything, and
+// nobody restarts their subscribers. Key-Value clients get shared keys and update them
+// by compare-and-set.
+//
 // # Verdict
 //
 // At the end an independent reader reads everything back.
@@ -17,6 +21,8 @@
 //	changed      a sequence acked for one message that holds another: must be 0
 //	after ack    a delivery that came more than Grace after its message's ack was confirmed: must be 0
 //	duplicates   the same id stored twice inside its window: must be 0
+//	push         each subscriber got every stored message and nothing else; the ordered one once, in order
+//	Key-Value    each key's gets and updates are linearizable, and each revision has the value written to it
 //
 // # Faults
 //

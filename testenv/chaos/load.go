@@ -45,6 +45,9 @@ type Load struct {
 		afterAck  []string
 		errors    int
 	}
+	pushed []*pushReader
+	kv     kvHistory
+
 	wg     sync.WaitGroup
 	cancel context.CancelFunc
 }
@@ -66,6 +69,9 @@ func NewLoad(ctx context.Context, urls string) (*Load, error) {
 			return nil, fmt.Errorf("creating stream %s: %w", cfg.Name, err)
 		}
 	}
+	if err := errors.Join(createPushConsumer(ctx, js), createBucket(ctx, js)); err != nil {
+		return nil, err
+	}
 	_, err = js.CreateConsumer(ctx, streamWork, jetstream.ConsumerConfig{
 		Durable: durable, AckPolicy: jetstream.AckExplicitPolicy, AckWait: 30 * time.Second, MaxAckPending: 500,
 	})
@@ -84,7 +90,11 @@ func (l *Load) connect(name string) (*nats.Conn, jetstream.JetStream, error) {
 
 // Start begins to publish and work until Stop.
 func (l *Load) Start(ctx context.Context) error {
+	pushErr := l.startPush(ctx) // the subscribers continue after Stop, until they have caught up
 	ctx, l.cancel = context.WithCancel(ctx)
+	if err := errors.Join(pushErr, l.startKV(ctx)); err != nil {
+		return err
+	}
 	for i, level := range []string{"quorum", "quorum", "quorum", "leader", "none"} {
 		nc, js, err := l.connect(fmt.Sprint("publisher-", i))
 		if err != nil {

@@ -24,6 +24,9 @@ type Verdict struct {
 	Duplicates []string
 	AfterAck   []string
 	Errors     int
+
+	push []pushResult
+	kv   kvResult
 }
 
 // Failed names what must not be; empty = the run is good.
@@ -43,7 +46,10 @@ func (v *Verdict) Failed() string {
 			bad = append(bad, fmt.Sprintf("%s: %d, first %s", what, len(list), list[0]))
 		}
 	}
-	return strings.Join(bad, "; ")
+	for _, p := range v.push {
+		bad = append(bad, p.problems...)
+	}
+	return strings.Join(append(bad, v.kv.problems...), "; ")
 }
 
 // String is a table.
@@ -62,6 +68,10 @@ func (v *Verdict) String() string {
 	}
 	fmt.Fprintf(&b, "reordered %d, changed %d, duplicates %d, delivered after a confirmed ack %d, failed tries %d\n",
 		len(v.Reordered), len(v.Changed), len(v.Duplicates), len(v.AfterAck), v.Errors)
+	for _, p := range v.push {
+		fmt.Fprintln(&b, p.summary)
+	}
+	fmt.Fprintln(&b, v.kv.summary)
 	return b.String()
 }
 
@@ -80,6 +90,12 @@ func (l *Load) Judge(ctx context.Context) (*Verdict, error) {
 	read, err := l.readAll(ctx, js, v)
 	if err != nil {
 		return nil, fmt.Errorf("reading everything back: %w", err)
+	}
+	if v.kv, err = l.kv.finish(ctx, js); err != nil {
+		return nil, fmt.Errorf("reading the bucket: %w", err)
+	}
+	for _, r := range l.pushed {
+		v.push = append(v.push, r.finish(ctx, read))
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -70,7 +71,7 @@ func createStreams(ctx context.Context, c *Cluster, age time.Duration) error {
 	for _, cfg := range []jetstream.StreamConfig{
 		{Name: streamLog, Subjects: []string{"jepsen.*"}, MaxAge: age},
 		{Name: streamWork, Subjects: []string{"work.*"}, Retention: jetstream.WorkQueuePolicy, MaxAge: age},
-		{Name: streamReg, Subjects: []string{"reg.*.*"}, MaxAge: age},
+		{Name: streamReg, Subjects: []string{"reg.*.*"}, MaxAge: age, AllowDirect: true},
 	} {
 		cfg.Replicas, cfg.Storage, cfg.Discard = len(c.Nodes), jetstream.FileStorage, jetstream.DiscardNew
 		err := process.Until(ctx, func() error {
@@ -121,6 +122,15 @@ func lastOf(ctx context.Context, nc *nats.Conn, subject string) (uint64, error) 
 		return 0, err
 	}
 	return lastIn(m.Data)
+}
+
+// lastDirect is lastOf by a direct get, as Key-Value clients read.
+func lastDirect(ctx context.Context, nc *nats.Conn, subject string) (uint64, error) {
+	m, err := nc.RequestWithContext(ctx, "$JS.API.DIRECT.GET."+streamReg+"."+subject, nil)
+	if err != nil || m.Header.Get("Status") == "404" {
+		return 0, err
+	}
+	return strconv.ParseUint(m.Header.Get(jetstream.SequenceHeader), 10, 64)
 }
 
 // lastIn is the sequence that an answer tells, 0 if it says that there is no message.

@@ -21,14 +21,14 @@
 // to a stream that keeps everything, the fourth to a work queue. A worker per node
 // fetches from the queue and double acks. A client per node reads and writes registers:
 // subjects of a third stream, written with the last sequence of the subject as their
-// expectation.
+// expectation. Of Holdfast, half of the reads are direct gets, as in a Key-Value bucket.
 //
 // A patient client per node stays where these give up, on a connection that no ping ends: its
 // pulls of the work queue live for a minute, and for a minute it takes every answer to its reads
 // of registers and to its publishes. So it hears what a leader does that was paused for longer than 5 s.
 //
 // A subscription per node is made once, and left alone: Consume of the stock client, of an ordered
-// consumer or of a durable one. In the end it must have had all of the first stream.
+// consumer, a durable one or a push consumer. In the end it must have had all of the first stream.
 //
 // # Faults
 //

@@ -27,31 +27,46 @@ type follower struct {
 	said string // the last error that the client told of
 }
 
-// follow subscribes to the log through one node: by a durable consumer whose messages are acked, or, with AckNonePolicy,
-// by an ordered one.
-func (l *load) follow(ctx context.Context, js jetstream.JetStream, n *Node, acks jetstream.AckPolicy) error {
-	f := &follower{name: "the durable consumer of " + n.Slot}
-	var c jetstream.Consumer
+// Kinds of consumers that a follower uses.
+const (
+	followOrdered = "ordered"
+	followDurable = "durable"
+	followPush    = "durable push"
+)
+
+// follow subscribes to the log through one node. The messages of the durable consumers are acked.
+func (l *load) follow(ctx context.Context, js jetstream.JetStream, n *Node, kind string) error {
+	f := &follower{name: "the " + kind + " consumer of " + n.Slot}
+	handle := func(m jetstream.Msg) {
+		if meta, err := m.Metadata(); err == nil {
+			f.saw(meta.Sequence.Stream)
+		}
+		if kind != followOrdered {
+			_ = m.Ack() // one that is lost is sent again
+		}
+	}
+	onError := jetstream.ConsumeErrHandler(func(_ jetstream.ConsumeContext, err error) { f.failed(err) })
+	cfg := jetstream.ConsumerConfig{Durable: "FOLLOW-" + n.Slot, AckPolicy: jetstream.AckExplicitPolicy, AckWait: ackWait}
+	var pull jetstream.Consumer
+	var push jetstream.PushConsumer
 	var err error
-	if acks == jetstream.AckNonePolicy {
-		f.name = "the ordered consumer of " + n.Slot
-		c, err = js.OrderedConsumer(ctx, streamLog, jetstream.OrderedConsumerConfig{})
-	} else {
-		c, err = js.CreateConsumer(ctx, streamLog, jetstream.ConsumerConfig{
-			Durable: "FOLLOW-" + n.Slot, AckPolicy: acks, AckWait: ackWait,
-		})
+	switch kind {
+	case followOrdered:
+		pull, err = js.OrderedConsumer(ctx, streamLog, jetstream.OrderedConsumerConfig{})
+	case followDurable:
+		pull, err = js.CreateConsumer(ctx, streamLog, cfg)
+	default:
+		cfg.DeliverSubject = "follow." + n.Slot
+		push, err = js.CreatePushConsumer(ctx, streamLog, cfg)
 	}
 	if err != nil {
 		return fmt.Errorf("create %s: %w", f.name, err)
 	}
-	f.sub, err = c.Consume(func(m jetstream.Msg) {
-		if meta, err := m.Metadata(); err == nil {
-			f.saw(meta.Sequence.Stream)
-		}
-		if acks != jetstream.AckNonePolicy {
-			_ = m.Ack() // one that is lost is sent again
-		}
-	}, jetstream.ConsumeErrHandler(func(_ jetstream.ConsumeContext, err error) { f.failed(err) }))
+	if kind == followPush {
+		f.sub, err = push.Consume(handle, onError)
+	} else {
+		f.sub, err = pull.Consume(handle, onError)
+	}
 	if err != nil {
 		return fmt.Errorf("subscribe to %s: %w", f.name, err)
 	}

@@ -118,6 +118,14 @@ func (h *History) landed() (map[string]uint64, bool) {
 	return landed, readable
 }
 
+// CheckRegisters checks operations that were recorded outside a run of this package. landed must list every write of
+// unknown outcome that took effect.
+func CheckRegisters(ops []RegisterOp, landed []Entry) RegisterVerdict {
+	var v RegisterVerdict
+	checkRegisters(&History{Registers: ops, Reads: []Reads{{Stream: streamReg, Entries: landed}}}, &v)
+	return v
+}
+
 // checkRegisters looks for an order of operations, subject by subject. Writes of
 // unknown outcome have one where the stream says so: what is not in it did not happen.
 // If nobody could read it, nothing is said of subjects with such writes.

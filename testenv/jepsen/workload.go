@@ -74,8 +74,7 @@ func startLoad(ctx context.Context, c *Cluster, h *History, rate int, seed uint6
 		if _, js, err = l.connect(n, fmt.Sprint("follower-", i)); err != nil {
 			return l, err
 		}
-		acks := []jetstream.AckPolicy{jetstream.AckNonePolicy, jetstream.AckExplicitPolicy}[i%2]
-		if err := l.follow(ctx, js, n, acks); err != nil {
+		if err := l.follow(ctx, js, n, []string{followOrdered, followDurable, followPush}[i%3]); err != nil {
 			return l, err
 		}
 		if nc, _, err = l.connect(n, fmt.Sprint("patient-", i), nats.PingInterval(patience)); err != nil {
@@ -175,7 +174,11 @@ func (l *load) useRegisters(ctx context.Context, nc *nats.Conn, js jetstream.Jet
 		}
 		subject := fmt.Sprintf("reg.%d.%d", l.h.now()/registerWindow, rng.IntN(registers))
 		if rng.IntN(2) == 0 {
-			l.readRegister(ctx, nc, subject, known)
+			read := lastOf
+			if l.kind.Ours() && counter%2 == 0 { // JetStream does not promise that direct gets are current
+				read = lastDirect
+			}
+			l.readRegister(ctx, func(ctx context.Context) (uint64, error) { return read(ctx, nc, subject) }, subject, known)
 			continue
 		}
 		expected := known[subject]
@@ -221,11 +224,13 @@ func wrongLast(text string) (uint64, bool) {
 	return seq, err == nil
 }
 
-func (l *load) readRegister(ctx context.Context, nc *nats.Conn, subject string, known map[string]uint64) {
+func (l *load) readRegister(
+	ctx context.Context, read func(context.Context) (uint64, error), subject string, known map[string]uint64,
+) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	op := RegisterOp{Subject: subject, Invoke: l.h.now(), Outcome: Acked}
-	seq, err := lastOf(ctx, nc, subject)
+	seq, err := read(ctx)
 	op.Return, op.Seq = l.h.now(), seq
 	if err != nil {
 		return // a read that failed says nothing
