@@ -40,7 +40,20 @@ type noisyConfig struct {
 	Systems  []kind   `default:"holdfast,default" enum:"holdfast,default,always" help:"Systems: holdfast, default (JetStream), always (JetStream with sync_interval always)."`
 }
 
-// reportConfig holds the flags that those two share.
+// kvConfig is the command line of the Key-Value benchmark.
+type kvConfig struct {
+	reportConfig
+
+	Keys     int           `default:"200000" help:"Keys in the bucket, and messages in the stream of the push consumers."`
+	History  uint8         `default:"1" help:"Values that the bucket keeps per key."`
+	Expiries int           `default:"1000000" help:"Message TTLs that are due at once; 0 skips that measurement."`
+	Rounds   int           `default:"3" help:"Rounds; every value is a median over them."`
+	Duration time.Duration `default:"2s" help:"Length of one measurement of a rate."`
+	Nodes    int           `default:"3" enum:"1,3" help:"Size of the systems."`
+	Only     string        `placeholder:"REGEXP" help:"Only the rows whose title matches."`
+}
+
+// reportConfig holds the flags that those commands share.
 type reportConfig struct {
 	Update string `placeholder:"FILE" help:"Replace the report between the markers of this document."`
 	Root   string `default:"." type:"existingdir" help:"Directory of the module."`

@@ -31,9 +31,9 @@
 // A value is the median over the rounds, with minimum and maximum. A ratio is the median, minimum and maximum
 // of the ratios within each round. CPU is user and system time of all server processes of the system.
 //
-// # Failover and noisy neighbours
+// # Other benchmarks
 //
 // `bench failover` measures how long publishers and workers pause during leadership transfers, rolling restarts and
-// leader kills. `bench noisy` measures how operations on a large stream delay a publisher on another stream. The
-// methods are in docs/benchmarks.md.
+// leader kills. `bench noisy` measures how operations on a large stream delay a publisher on another stream.
+// `bench kv` measures Key-Value buckets, push delivery and message TTLs. The methods are in docs/benchmarks.md.
 package main

@@ -20,6 +20,7 @@ func failoverSection() section {
 // An outcome is what the clients of the running nodes saw during one event.
 type outcome struct {
 	publishers, workers time.Duration // the longest pause of any one
+	pushWorkers         time.Duration
 	lag                 time.Duration // from the first publisher's resumption to the last worker's
 }
 
@@ -48,7 +49,7 @@ func failover(ctx context.Context, c *failoverConfig, out, log io.Writer) error 
 
 func failoverTable(ctx context.Context, c *failoverConfig, l *launcher, dir string, log io.Writer) (string, error) {
 	results := table{head: []string{
-		"Event", "System", "Count", "Publisher pause", "Worker pause", "Workers resume after publishers",
+		"Event", "System", "Count", "Publisher pause", "Worker pause", "Push worker pause", "Workers resume after publishers",
 	}}
 	var failed error
 	for i, k := range c.Systems {
@@ -75,7 +76,7 @@ func runScenarios(ctx context.Context, t *trial, scenarios []scenario, results *
 		return err
 	}
 	for _, s := range scenarios {
-		var publishers, workers, lags []float64
+		var publishers, workers, pushWorkers, lags []float64
 		for i := range int(s.count) {
 			event, cancel := context.WithTimeout(ctx, eventTimeout)
 			o, err := s.run(t, event, i)
@@ -83,10 +84,10 @@ func runScenarios(ctx context.Context, t *trial, scenarios []scenario, results *
 			if err != nil {
 				return fmt.Errorf("%s %d: %w", s.title, i+1, err)
 			}
-			_, _ = fmt.Fprintf(log, "%s, %s %d/%d: publishers paused %.2f s, workers %.2f s\n",
-				t.kind.title(), s.title, i+1, s.count, o.publishers.Seconds(), o.workers.Seconds())
+			_, _ = fmt.Fprintf(log, "%s, %s %d/%d: publishers paused %.2f s, workers %.2f s, push workers %.2f s\n",
+				t.kind.title(), s.title, i+1, s.count, o.publishers.Seconds(), o.workers.Seconds(), o.pushWorkers.Seconds())
 			publishers, workers = append(publishers, o.publishers.Seconds()), append(workers, o.workers.Seconds())
-			lags = append(lags, o.lag.Seconds())
+			pushWorkers, lags = append(pushWorkers, o.pushWorkers.Seconds()), append(lags, o.lag.Seconds())
 		}
 		if s.count == 0 {
 			continue
@@ -95,7 +96,8 @@ func runScenarios(ctx context.Context, t *trial, scenarios []scenario, results *
 		if s.showLag {
 			lag = longest(lags)
 		}
-		results.add(s.title, t.kind.title(), strconv.Itoa(len(lags)), longest(publishers), longest(workers), lag)
+		results.add(s.title, t.kind.title(), strconv.Itoa(len(lags)),
+			longest(publishers), longest(workers), longest(pushWorkers), lag)
 	}
 	return nil
 }

@@ -51,18 +51,18 @@ func (p *progress) longestPause(since time.Time) (pause time.Duration, end time.
 	return pause, end
 }
 
-// clients are the publisher and the worker of one node, each with its own connection to that node only.
+// clients are the publisher and the two workers of one node, each with its own connection to that node only.
 type clients struct {
-	published, received progress
+	published, received, pushed progress
 
 	cleanup []func()
 	wg      sync.WaitGroup
 }
 
-// startClients starts both. ctx bounds the start only.
+// startClients starts them. ctx bounds the start only.
 func startClients(ctx context.Context, url string) (*clients, error) {
 	c := &clients{}
-	if err := errors.Join(c.startWorker(ctx, url), c.startPublisher(ctx, url)); err != nil {
+	if err := errors.Join(c.startWorker(ctx, url), c.startPushWorker(ctx, url), c.startPublisher(ctx, url)); err != nil {
 		c.close()
 		return nil, err
 	}
@@ -99,6 +99,22 @@ func (c *clients) startWorker(ctx context.Context, url string) error {
 	return err
 }
 
+// startPushWorker joins the deliver group. It subscribes directly, which is all that a client library does for a
+// consumer without flow control.
+func (c *clients) startPushWorker(ctx context.Context, url string) error {
+	js, err := c.dial(url)
+	if err != nil {
+		return err
+	}
+	_, err = js.Conn().QueueSubscribe(failoverDeliver, failoverPush, func(m *nats.Msg) {
+		c.pushed.note()
+		_ = m.Ack() // a lost ack means a redelivery
+	})
+	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
+	defer cancel()
+	return errors.Join(err, js.Conn().FlushWithContext(ctx))
+}
+
 func (c *clients) startPublisher(ctx context.Context, url string) error {
 	js, err := c.dial(url)
 	if err != nil {
@@ -110,13 +126,15 @@ func (c *clients) startPublisher(ctx context.Context, url string) error {
 		tick := time.NewTicker(publishEvery)
 		defer tick.Stop()
 		id, payload := nuid.Next(), make([]byte, payloadSize)
-		for ; ctx.Err() == nil; <-tick.C {
+		for sent := 0; ctx.Err() == nil; <-tick.C {
 			attempt, cancel := context.WithTimeout(ctx, publishTimeout)
-			_, err := js.Publish(attempt, failoverStream, payload, jetstream.WithMsgID(id))
+			subject := [...]string{failoverPullSubject, failoverPushSubject}[sent%2]
+			_, err := js.Publish(attempt, subject, payload, jetstream.WithMsgID(id))
 			cancel()
 			if err == nil {
 				c.published.note()
 				id = nuid.Next()
+				sent++
 			}
 		}
 	})

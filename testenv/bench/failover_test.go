@@ -25,7 +25,11 @@ func TestMeasureFindsPausesOfRunningNodesOnly(t *testing.T) {
 		node(at(-5, 5, 2505), at(-10, 2100)),
 		node(at(-10, 8000), at(-10, 8000)),
 	}}
-	want := outcome{publishers: 2500 * time.Millisecond, workers: 2320 * time.Millisecond, lag: 300 * time.Millisecond}
+	tr.clients[1].pushed.times, tr.clients[2].pushed.times = at(-10, 2200), at(-10, 8000)
+	want := outcome{
+		publishers: 2500 * time.Millisecond, workers: 2320 * time.Millisecond, pushWorkers: 2210 * time.Millisecond,
+		lag: 300 * time.Millisecond,
+	}
 	if got := tr.measure(zero, 2); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

@@ -18,6 +18,11 @@ const (
 	failoverNodes    = 3
 	failoverStream   = "JOBS"
 	failoverConsumer = "workers"
+	// failoverPush names the push consumer and its deliver group. Each consumer gets every other message.
+	failoverPush        = "pushed"
+	failoverDeliver     = "deliver"
+	failoverPullSubject = "jobs.pull"
+	failoverPushSubject = "jobs.push"
 
 	// eventTimeout bounds one event with its recovery. A worker that misses a leader change pauses for 30 s.
 	eventTimeout = 2 * time.Minute
@@ -27,7 +32,7 @@ const (
 	controlTimeout = time.Second
 )
 
-// A trial is one running system with a publisher and a worker on each node.
+// A trial is one running system with a publisher, a pull worker and a push worker on each node.
 type trial struct {
 	kind    kind
 	system  *system
@@ -48,12 +53,16 @@ func (t *trial) begin(ctx context.Context) error {
 		return err
 	}
 	s, err := t.control.CreateStream(ctx, jetstream.StreamConfig{
-		Name: failoverStream, Replicas: failoverNodes, Retention: jetstream.WorkQueuePolicy,
+		Name: failoverStream, Subjects: []string{"jobs.*"}, Replicas: failoverNodes, Retention: jetstream.WorkQueuePolicy,
 	})
 	if err != nil {
 		return err
 	}
-	if _, err := s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: failoverConsumer}); err != nil {
+	_, pullErr := s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: failoverConsumer, FilterSubject: failoverPullSubject})
+	_, pushErr := s.CreatePushConsumer(ctx, jetstream.ConsumerConfig{
+		Durable: failoverPush, FilterSubject: failoverPushSubject, DeliverSubject: failoverDeliver, DeliverGroup: failoverPush,
+	})
+	if err := errors.Join(pullErr, pushErr); err != nil {
 		return err
 	}
 	for i := range t.clients {
@@ -82,7 +91,8 @@ func (t *trial) transfer(ctx context.Context, _ int) (outcome, error) {
 	began := time.Now()
 	subjects := []string{"$JS.API.STREAM.LEADER.STEPDOWN." + failoverStream}
 	if t.kind != holdfast { // in Holdfast a consumer moves with its stream
-		subjects = append(subjects, "$JS.API.CONSUMER.LEADER.STEPDOWN."+failoverStream+"."+failoverConsumer)
+		const stepDown = "$JS.API.CONSUMER.LEADER.STEPDOWN." + failoverStream + "."
+		subjects = append(subjects, stepDown+failoverConsumer, stepDown+failoverPush)
 	}
 	for _, subject := range subjects {
 		m, err := t.control.Conn().RequestWithContext(ctx, subject, nil)
@@ -155,7 +165,7 @@ func (t *trial) connect(ctx context.Context, node int) error {
 	})
 }
 
-// leader returns the node that leads the stream, once all replicas of the stream and the consumer are current
+// leader returns the node that leads the stream, once all replicas of the stream and the consumers are current
 // and were heard from after since.
 func (t *trial) leader(ctx context.Context, since time.Time) (node int, err error) {
 	err = process.Until(ctx, func() error {
@@ -170,8 +180,14 @@ func (t *trial) leader(ctx context.Context, since time.Time) (node int, err erro
 		if err != nil {
 			return err
 		}
+		push, err := s.PushConsumer(ctx, failoverPush)
+		if err != nil {
+			return err
+		}
 		behind := func(p *jetstream.PeerInfo) bool { return !p.Current || p.Offline || p.Active > elapsed }
-		for _, group := range []*jetstream.ClusterInfo{s.CachedInfo().Cluster, c.CachedInfo().Cluster} {
+		for _, group := range []*jetstream.ClusterInfo{
+			s.CachedInfo().Cluster, c.CachedInfo().Cluster, push.CachedInfo().Cluster,
+		} {
 			if group == nil || len(group.Replicas) != failoverNodes-1 || slices.ContainsFunc(group.Replicas, behind) {
 				return errors.New("not all replicas are current")
 			}
@@ -190,7 +206,7 @@ func (t *trial) waitCalm(ctx context.Context) error {
 	after := time.Now().Add(calmAfter)
 	return process.Until(ctx, func() error {
 		for i, c := range t.clients {
-			if c != nil && (!c.published.reached(after) || !c.received.reached(after)) {
+			if c != nil && (!c.published.reached(after) || !c.received.reached(after) || !c.pushed.reached(after)) {
 				return fmt.Errorf("the clients of %s have not resumed", t.system.members[i].name)
 			}
 		}
@@ -210,6 +226,8 @@ func (t *trial) measure(began time.Time, except int) outcome {
 		o.publishers, publishersBack = max(o.publishers, pause), append(publishersBack, end)
 		pause, end = c.received.longestPause(began)
 		o.workers, workersBack = max(o.workers, pause), append(workersBack, end)
+		pause, _ = c.pushed.longestPause(began)
+		o.pushWorkers = max(o.pushWorkers, pause)
 	}
 	o.lag = slices.MaxFunc(workersBack, time.Time.Compare).Sub(slices.MinFunc(publishersBack, time.Time.Compare))
 	return o

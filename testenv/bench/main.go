@@ -15,6 +15,7 @@ func main() {
 		Compare  Config         `cmd:"" default:"withargs" help:"Measure throughput and CPU (the default)."`
 		Failover failoverConfig `cmd:"" help:"Measure how long clients pause when a leader changes."`
 		Noisy    noisyConfig    `cmd:"" help:"Measure how operations on a large stream delay a publisher on another."`
+		KV       kvConfig       `cmd:"" name:"kv" help:"Measure Key-Value buckets, push delivery and message TTLs."`
 	}
 	parsed := kong.Parse(&cli, kong.Name("bench"), kong.UsageOnError(),
 		kong.Description("Compares Holdfast with JetStream on this machine."))
@@ -26,6 +27,8 @@ func main() {
 		err = failover(ctx, &cli.Failover, os.Stdout, os.Stderr)
 	case "noisy":
 		err = measureNoisy(ctx, &cli.Noisy, os.Stdout, os.Stderr)
+	case "kv":
+		err = measureKV(ctx, &cli.KV, os.Stdout, os.Stderr)
 	default:
 		err = compare(ctx, &cli.Compare, os.Stdout, os.Stderr)
 	}
