@@ -72,10 +72,18 @@ func (o *Op) replaces(s *plan.Stream) (room uint64, ok bool) {
 	if st.Count < uint64(n) {
 		return 0, false
 	}
-	if m := s.Planned(s.FirstOf(o.subject, st.First)); m != nil {
+	if m := s.Planned(oldestOf(s, o.subject, st)); m != nil {
 		room = plan.StoredSize(m.Subject, m.Header, m.Payload)
 	}
 	return room, true
+}
+
+// oldestOf returns the sequence of a subject's oldest planned message. A subject with one message needs no search.
+func oldestOf(s *plan.Stream, subject string, st record.SubjectStat) uint64 {
+	if st.Count == 1 {
+		return st.Last
+	}
+	return s.FirstOf(subject, st.First)
 }
 
 // store plans the message and what its rollup and the stream's limits remove. It returns nil for an unwanted one.
