@@ -109,7 +109,7 @@ func (a *account) Interest(subject string, since time.Time) bool {
 func controlSubjects() []string {
 	return []string{
 		"INFO",
-		"STREAM.>", "DIRECT.GET.>",
+		"STREAM.>", localGets,
 		"CONSUMER.CREATE.>", "CONSUMER.DURABLE.CREATE.>", "CONSUMER.NAMES.>", "CONSUMER.LIST.>",
 		"CONSUMER.INFO.>", "CONSUMER.DELETE.>", "CONSUMER.PAUSE.>", "CONSUMER.RESET.>", "CONSUMER.UNPIN.>",
 		"CONSUMER.LEADER.>", "CONSUMER.PEER.>",
@@ -130,7 +130,7 @@ func (a *account) open(hub Hub) error {
 		return nil
 	}
 	for _, prefix := range a.srv.prefixes {
-		for _, s := range controlSubjects() {
+		for _, s := range a.apiSubjects() {
 			if _, err := a.conn.Subscribe(prefix+"."+s, func(m *Msg) { a.srv.onAPI(a, prefix, m, time.Now()) }); err != nil {
 				return err
 			}

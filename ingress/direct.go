@@ -13,6 +13,9 @@ import (
 
 // directGet serves a direct get of a live stream of this group.
 func (e *engine) directGet(c *call) {
+	if e.seenGets.isCopy(c) {
+		return
+	}
 	st := e.live(c)
 	switch {
 	case st != nil && e.await(st, &event{kind: evAPI, call: c}):
@@ -24,6 +27,8 @@ func (e *engine) directGet(c *call) {
 		}
 	case e.Term.Check() != nil || e.Planner.Err() != nil:
 		e.srv.hold(c)
+	case st == nil && !c.confirmed && e.srv.routesGets() && e.srv.cfg.ReadIndex != nil:
+		e.srv.metaTask(c)
 	default:
 		c.acct.NoResponders(c.msg.Subject, c.msg.Reply) // JetStream has no subscription for it
 	}
@@ -79,7 +84,7 @@ func (c *directClient) NoResponders() { c.acct.NoResponders(c.msg.Subject, c.msg
 // Hold implements direct.Client.
 func (c *directClient) Hold() { c.acct.srv.hold((*call)(c)) }
 
-// getHolder is the holder of the direct gets of live streams. They follow the same rules, but come by the hundred
+// getHolder is the holder of the direct gets of event groups. They follow the same rules, but come by the hundred
 // thousand, so they have their own budget and cost one append and one comparison per sweep.
 type getHolder struct {
 	mu     sync.Mutex
@@ -106,15 +111,35 @@ func (h *getHolder) add(c *call) bool {
 	return true
 }
 
-// take removes and returns the gets of a group that pick selects. pick is also told how many came after each.
-func (h *getHolder) take(group uint32, pick func(c *call, later int) bool) (picked []*call) {
+// takeNewest is take for at most replayGets gets.
+func (h *getHolder) takeNewest(group uint32, pick func(*call) bool) []*call {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	calls := h.groups[group]
-	later := len(calls)
-	calls = slices.DeleteFunc(calls, func(c *call) bool {
-		later--
-		if !pick(c, later) {
+	older := -replayGets
+	for _, c := range h.groups[group] {
+		if pick(c) {
+			older++
+		}
+	}
+	return h.takeLocked(group, func(c *call) bool {
+		if !pick(c) {
+			return false
+		}
+		older--
+		return older < 0
+	})
+}
+
+// take removes and returns the gets of a group that pick selects.
+func (h *getHolder) take(group uint32, pick func(*call) bool) []*call {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.takeLocked(group, pick)
+}
+
+func (h *getHolder) takeLocked(group uint32, pick func(*call) bool) (picked []*call) {
+	calls := slices.DeleteFunc(h.groups[group], func(c *call) bool {
+		if !pick(c) {
 			return false
 		}
 		picked = append(picked, c)
@@ -138,28 +163,41 @@ func (h *getHolder) heldGroups() (groups []uint32) {
 	return groups
 }
 
-// retryGets serves the held gets of the groups that this node leads, and forgets those that another leader received.
+// retryGets serves or relays the held gets, and forgets those that another leader received.
 func (s *Server) retryGets() {
+	if s.routesGets() {
+		s.attractGets()
+		s.retryGroupGets(relayGroup) // also without gets, to follow the leader
+		return
+	}
+	for _, group := range s.gets.heldGroups() {
+		s.retryGroupGets(group)
+	}
+}
+
+func (s *Server) retryGroupGets(group uint32) {
+	if e := s.engine(group); e != nil && e.Term.Check() == nil {
+		for _, c := range s.gets.takeNewest(group, func(*call) bool { return true }) {
+			s.dispatch(c)
+		}
+	}
+	leader, heard := s.meta.GroupLeader(group)
+	elsewhere, received := leader != "" && leader != s.cfg.Node, heard.Add(-sureAfter)
+	var since time.Time // earlier gets did not reach this leader
+	if s.routesGets() {
+		since, elsewhere = s.relayHeld(leader)
+	}
+	reached := func(c *call) bool { return elsewhere && !c.at.Before(since) && (c.mine || !c.at.After(received)) }
 	wait := max(keepFor, s.cfg.HoldFor)
 	oldest := time.Now().Add(-wait)
-	for _, group := range s.gets.heldGroups() {
-		leader, heard := s.meta.GroupLeader(group)
-		elsewhere, received := leader != "" && leader != s.cfg.Node, heard.Add(-sureAfter)
-		e := s.engine(group)
-		serving := e != nil && e.Term.Check() == nil
-		var expired []*call
-		for _, c := range s.gets.take(group, func(c *call, later int) bool {
-			return serving && later < replayGets || elsewhere && (c.mine || !c.at.After(received)) || c.at.Before(oldest)
-		}) {
-			switch {
-			case serving:
-				s.dispatch(c)
-			case elsewhere && c.mine:
-				s.leave(c)
-			case !elsewhere || c.at.After(received):
-				expired = append(expired, c)
-			}
+	var expired []*call
+	for _, c := range s.gets.take(group, func(c *call) bool { return reached(c) || c.at.Before(oldest) }) {
+		switch {
+		case !reached(c):
+			expired = append(expired, c)
+		case c.mine:
+			s.leave(c)
 		}
-		s.rejectLeaderless(expired, "no leader was reachable for "+wait.String())
 	}
+	s.rejectLeaderless(expired, "no leader was reachable for "+wait.String())
 }

@@ -9,8 +9,9 @@
 // exactly one answers, by the stream's row in the directory (group 0): absent,
 // creating or deleting → the leader of group 0; live → the leader of the
 // stream's group. Stream subjects, $JS.ACK and MSG.NEXT are subscribed by the
-// group's leader only, so NATS interest is the forwarding to the leader. Direct gets reach
-// every node like control verbs (direct.go), and the leader serves them with package internal/direct.
+// group's leader only, so NATS interest is the forwarding to the leader. A direct get reaches the leader,
+// which serves it with package internal/direct, and the node of its client, which holds it for the next leader
+// (direct.go, relay.go).
 //
 // INFO, LIST, NAMES and creates that find no leader are held by every node and
 // answered by the one that leads then. A leader that has died is still named as one

@@ -80,6 +80,7 @@ type engine struct {
 	directory int           // where to go on with the changes of the directory
 	consumers *consumer.Scheduler
 	gets      *direct.Scheduler
+	seenGets  seenGets
 	runner    *maintenance.Runner
 	reads     readQueue
 	loader    loader
@@ -111,6 +112,7 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 		Cluster: func() *jsapi.ClusterInfo { return srv.consumerCluster(group) },
 	})
 	e.gets = direct.NewScheduler(e.Group, srv.pacer)
+	e.seenGets.extend()
 	e.Post = func(f func()) { e.q.push(event{kind: evRun, fn: func(*engine) { f() }}) }
 	e.Quota, e.rows = srv.quota, store
 	e.Planner = plan.New(srv.cfg.Plan, e.Clock, store, e, plan.Notify{

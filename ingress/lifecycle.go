@@ -20,6 +20,10 @@ import (
 func (s *Server) metaCall(c *call) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.HoldFor)
 	defer cancel()
+	if c.req.Verb == jsapi.VerbDirectGet && c.group != 0 {
+		s.confirmAbsent(ctx, c)
+		return
+	}
 	ac := s.fencedCall(c, s.leadsMeta)
 	if !c.acct.JetStream && c.req.Verb != jsapi.VerbUnknown {
 		ac.Error(jsapi.NewError(jsapi.CodeNotEnabledForAccount))

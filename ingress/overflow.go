@@ -85,7 +85,8 @@ func (s *Server) rejectOverflowed(calls []*call) {
 	}
 }
 
-// rejectLeaderless gives up on requests that no leader was seen to take. Every node has them, so only one replies.
+// rejectLeaderless gives up on requests that no leader was seen to take. Every node has them, so only one replies;
+// but a direct get may be held by the node of its client alone.
 func (s *Server) rejectLeaderless(calls []*call, reason string) {
 	if len(calls) == 0 {
 		return
@@ -98,7 +99,7 @@ func (s *Server) rejectLeaderless(calls []*call, reason string) {
 	e := jsapi.WithText(jsapi.CodeClusterNotAvail,
 		reason+"; the request may or may not have been executed, check the result and retry")
 	for _, c := range calls {
-		if replies || c.mine {
+		if replies || c.mine || c.req.Verb == jsapi.VerbDirectGet && c.acct.routesGets() {
 			s.apiCall(c).Error(e)
 		}
 	}

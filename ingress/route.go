@@ -33,6 +33,8 @@ type call struct {
 	origin *requester
 	// interestKnown: it has been through awaitInterest.
 	interestKnown bool
+	// relayed: another node held this direct get. confirmed: it has been through confirmAbsent.
+	relayed, confirmed bool
 }
 
 // onAPI receives every API request of an account, on every node; it answers those
@@ -59,7 +61,11 @@ func (s *Server) dispatch(c *call) {
 		return
 	}
 	group, live := s.liveGroup(c)
-	if !live {
+	switch {
+	case live:
+	case c.req.Verb == jsapi.VerbDirectGet && s.routesGets(): // the leader of group 0 does not receive it
+		group = relayGroup
+	default:
 		s.toMeta(c)
 		return
 	}
@@ -86,8 +92,8 @@ type liveGroups struct {
 	changed <-chan struct{}
 }
 
-// liveGroup returns the group of the stream that a call names, if the stream is live. Every node asks for every direct
-// get, so those use the cache; the engine notices a stream that has gone since.
+// liveGroup returns the group of the stream that a call names, if the stream is live. Direct gets are frequent,
+// so they use the cache; the engine notices a stream that has gone since.
 func (s *Server) liveGroup(c *call) (uint32, bool) {
 	l, cached := &s.live, c.req.Verb == jsapi.VerbDirectGet
 	if cached {

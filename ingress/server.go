@@ -67,6 +67,8 @@ type Config struct {
 	AwaitSuccessor func(ctx context.Context, group uint32, term uint64, pulls bool) error
 	// PassWorkers calls WakeWorkers on the leader of a group. nil = the predecessor ends its pulls itself.
 	PassWorkers func(ctx context.Context, group uint32, page []byte) error
+	// RelayGets calls ServeGets on a node. nil = every node receives every direct get.
+	RelayGets func(ctx context.Context, node string, group uint32, page []byte) error
 	// CollectWorkers calls page, possibly concurrently, with everything that Workers returns on each node of a group,
 	// this one included. It keeps trying an unreachable node until ctx ends. nil = workers are not watched or woken.
 	CollectWorkers func(ctx context.Context, group uint32, page func([]byte))
@@ -153,6 +155,7 @@ type Server struct {
 	dropped  atomic.Uint64
 	held     holder
 	gets     getHolder
+	router   getRouter
 	live     liveGroups
 	// metaCalls are the calls of group 0 that are worked on now.
 	metaCalls atomic.Int32
@@ -225,6 +228,7 @@ func (s *Server) Lead(ctx context.Context, group uint32, term Term, store Store)
 		s.mu.Lock()
 		s.mu.engines[group] = e
 		s.mu.Unlock()
+		s.attractGets()
 		err := e.run()
 		s.quota.EndTerm(group)
 		s.mu.Lock()

@@ -51,7 +51,7 @@ func (n *Node) startIngress(context.Context) error {
 		Voters: n.voters, Resign: n.resign, Cluster: n.cluster, ReadIndex: n.readIndex,
 		AwaitSuccessor: n.awaitSuccessor, StepDown: n.stepDown, CollectWorkers: n.collectWorkers,
 		CheckSubject: n.hub.CheckSubscription, RepliesWithoutLeader: n.repliesWithoutLeader,
-		Subscribed: n.hub.Subscribed, Imported: n.hub.Imported, PassWorkers: n.passWorkers,
+		Subscribed: n.hub.Subscribed, Imported: n.hub.Imported, PassWorkers: n.passWorkers, RelayGets: n.relayGets,
 		Quotas: n.quotas(), PeerAPIStats: n.peerAPIStats, LeaderCluster: n.leaderCluster,
 		Backlog: n.newBacklogMeter().measure,
 		Open:    n.open, FeatureLevel: n.level,
@@ -68,6 +68,7 @@ func (n *Node) startIngress(context.Context) error {
 	n.host.Transport().Handle(callClaim, n.onClaim)
 	n.host.Transport().Handle(callWorkers, n.onWorkers)
 	n.host.Transport().Handle(callWake, n.onWake)
+	n.host.Transport().Handle(callGets, n.onGets)
 	n.host.Transport().Handle(callAPIStats, n.onAPIStats)
 	n.host.Transport().Handle(callClusterInfo, n.onClusterInfo)
 	n.host.Transport().Handle(callBacklog, n.onBacklog)

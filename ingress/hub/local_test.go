@@ -25,3 +25,26 @@ func TestPullWatcherStaysOffTheRoutes(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyALeaderAttractsDirectGets(t *testing.T) {
+	t.Parallel()
+	a, b := routed(t, "a", Config{}), routed(t, "b", Config{})
+	setRoutes(t, b, a.RouteAddr())
+	waitRoutes(t, a, b)
+	node := connect(t, a.ClientURL())
+	subscribe := func(subjects ...string) {
+		for _, subject := range subjects {
+			if _, err := node.SubscribeSync(subject); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	subscribe("$JS.API.DIRECT.GET.>", "later")
+	eventually(t, "a later subscription on the other node", func() bool { return b.Subscribed("$G", "later") })
+	const get = "$JS.API.DIRECT.GET.KV_b.$KV.b.key"
+	if b.Subscribed("$G", get) {
+		t.Error("a follower's subscription reached the other node")
+	}
+	subscribe("$JS.API.DIRECT.GET.*.*.>")
+	eventually(t, "the leader's subscription on the other node", func() bool { return b.Subscribed("$G", get) })
+}

@@ -1,0 +1,212 @@
+package ingress
+
+import (
+	"bytes"
+	"context"
+	"encoding/gob"
+	"hash/maphash"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+const (
+	// relayGroup is the only event group of a cluster whose gets go to the leader alone.
+	relayGroup = 1
+	// The hub keeps localGets off the routes, but not routedGets. That matches the gets of Key-Value and Object Store
+	// clients. Gets with a shorter subject reach every node, because they match otherSubjects.
+	localGets, routedGets = "DIRECT.GET.>", "DIRECT.GET.*.*.>"
+	// relayMargin lets the subscription of a leader that serves reach this node's hub.
+	relayMargin = 250 * time.Millisecond
+	// attractAfter is how long a former leader keeps its subscription. If it is elected again within that time, the
+	// other nodes may not have noticed a change.
+	attractAfter = 5 * time.Second
+	// rememberFor and maxRemembered bound what a leader remembers to recognise a relayed get that it has received itself.
+	rememberFor, maxRemembered = 2 * time.Second, 1 << 18
+)
+
+// getRouter keeps direct gets away from the nodes that have no use for them. A get reaches the node of its client,
+// which holds it, and the leader. When the leader changes, each node relays the gets that it holds to the new one.
+//
+// With several groups most nodes lead one, so every node receives every get, as with other requests.
+type getRouter struct {
+	mu      sync.Mutex
+	cancels []func()  // of the subscriptions to routedGets
+	led     time.Time // when this node was last seen to lead
+
+	// leader and since belong to the goroutine of retryGets, or to the relay in progress while busy is set.
+	busy   atomic.Bool
+	leader string
+	since  time.Time // gets that arrive later reach the leader directly; zero until it serves
+}
+
+func (s *Server) routesGets() bool { return s.cfg.RelayGets != nil && s.cfg.Groups == 1 }
+
+// routesGets is false for an account without JetStream, whose requests the leader of group 0 rejects.
+func (a *account) routesGets() bool { return a.JetStream && a.srv.routesGets() }
+
+// apiSubjects are controlSubjects, with subjects that the routes carry if every node must receive the direct gets.
+func (a *account) apiSubjects() []string {
+	if a.routesGets() {
+		return controlSubjects()
+	}
+	subjects := slices.DeleteFunc(controlSubjects(), func(s string) bool { return s == localGets })
+	return append(subjects, "DIRECT.GET.*", "DIRECT.GET.*.*", routedGets)
+}
+
+// attractGets subscribes to the gets of the other nodes while this node leads. They are handled by the subscription
+// to localGets, which receives whatever reaches this hub.
+func (s *Server) attractGets() {
+	r := &s.router
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if s.engine(relayGroup) == nil {
+		if time.Since(r.led) >= attractAfter {
+			for _, cancel := range r.cancels {
+				cancel()
+			}
+			r.cancels = nil
+		}
+		return
+	}
+	if r.led = time.Now(); r.cancels != nil {
+		return
+	}
+	for _, a := range s.accounts {
+		if a.Silent || !a.routesGets() {
+			continue
+		}
+		for _, prefix := range s.prefixes {
+			cancel, err := a.conn.Subscribe(prefix+"."+routedGets, func(*Msg) {})
+			if err != nil {
+				s.log.Warn("cannot subscribe to the direct gets of other nodes", zap.String("account", a.Name), zap.Error(err))
+				continue
+			}
+			r.cancels = append(r.cancels, cancel)
+		}
+	}
+}
+
+// relayedGet is a get on its way to a new leader.
+type relayedGet struct {
+	Account, Prefix string
+	Msg             *Msg
+}
+
+// relayHeld sends the next page of the held gets that the leader may have missed. It returns the time since which gets
+// have reached the leader directly, and false while that is not known.
+func (s *Server) relayHeld(leader string) (since time.Time, known bool) {
+	r := &s.router
+	if r.busy.Load() {
+		return time.Time{}, false
+	}
+	if leader != r.leader {
+		r.leader, r.since = leader, time.Time{}
+	}
+	if leader == "" || leader == s.cfg.Node {
+		return time.Time{}, false
+	}
+	since, known = r.since, !r.since.IsZero()
+	calls := s.gets.takeNewest(relayGroup, func(c *call) bool { return !known || c.at.Before(since) })
+	if known && len(calls) == 0 {
+		return since, true
+	}
+	r.busy.Store(true)
+	s.tasks.Go(func() {
+		defer r.busy.Store(false)
+		if err := s.relay(leader, calls); err != nil {
+			for _, c := range calls {
+				s.hold(c)
+			}
+		} else if !known {
+			r.since = time.Now().Add(relayMargin)
+		}
+	})
+	return since, known
+}
+
+func (s *Server) relay(leader string, calls []*call) error {
+	gets := make([]relayedGet, len(calls))
+	for i, c := range calls {
+		prefix, _, _ := strings.Cut(c.msg.Subject, ".DIRECT.GET.")
+		gets[i] = relayedGet{Account: c.acct.Name, Prefix: prefix, Msg: c.msg}
+	}
+	var page bytes.Buffer
+	if err := gob.NewEncoder(&page).Encode(gets); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, 2*sureAfter)
+	defer cancel()
+	return s.cfg.RelayGets(ctx, leader, relayGroup, page.Bytes())
+}
+
+// ServeGets is called on a new leader with a page of the direct gets that another node held. It returns
+// record.ErrNotLeader until this node serves the group.
+func (s *Server) ServeGets(group uint32, page []byte) error {
+	var gets []relayedGet
+	if err := gob.NewDecoder(bytes.NewReader(page)).Decode(&gets); err != nil {
+		return err
+	}
+	e := s.engine(group)
+	if e == nil || !s.Serving(group) {
+		return record.ErrNotLeader
+	}
+	e.Post(e.seenGets.extend)
+	for _, g := range gets {
+		a := s.account(g.Account)
+		if a == nil || g.Msg == nil {
+			continue
+		}
+		if req, ok := jsapi.ParseRequest(g.Prefix, g.Msg.Subject); ok && req.Verb == jsapi.VerbDirectGet {
+			s.dispatch(&call{acct: a, req: req, msg: g.Msg, at: time.Now(), relayed: true})
+		}
+	}
+	return nil
+}
+
+// seenGets remembers the gets of a term for as long as other nodes may relay copies of them. It belongs to the engine's
+// goroutine.
+type seenGets struct {
+	until  time.Time
+	seed   maphash.Seed
+	hashes map[uint64]struct{} // nil after until
+}
+
+func (g *seenGets) extend() {
+	if g.until = time.Now().Add(rememberFor); g.hashes == nil {
+		g.seed, g.hashes = maphash.MakeSeed(), make(map[uint64]struct{})
+	}
+}
+
+// isCopy notes a get, and reports whether it is a relayed copy of one that was noted before.
+func (g *seenGets) isCopy(c *call) bool {
+	relayed := c.relayed
+	c.relayed = false // it may come by again, after waiting
+	if g.hashes == nil || c.at.After(g.until) {
+		g.hashes = nil
+		return false
+	}
+	hash := maphash.Comparable(g.seed, [...]string{c.acct.Name, c.msg.Subject, c.msg.Reply, string(c.msg.Data)})
+	_, seen := g.hashes[hash]
+	if len(g.hashes) < maxRemembered {
+		g.hashes[hash] = struct{}{}
+	}
+	return seen && relayed
+}
+
+// confirmAbsent dispatches a get again once this node's directory is current: a stream that it lacks may be new.
+func (s *Server) confirmAbsent(ctx context.Context, c *call) {
+	if s.cfg.ReadIndex(ctx, 0) != nil {
+		s.hold(c)
+		return
+	}
+	c.confirmed = true
+	s.dispatch(c)
+}
