@@ -250,6 +250,12 @@ bench-failover: ## how long clients pause during transfers, restarts and kills, 
 	go build -o bin/bench-compare ./testenv/bench
 	bin/bench-compare failover $(ARGS)
 
+.PHONY: bench-kv
+bench-kv: ## Key-Value, push delivery and message TTLs, beside JetStream (ARGS="--keys=10000 --expiries=0")
+	@mkdir -p bin
+	go build -o bin/bench-compare ./testenv/bench
+	bin/bench-compare kv $(ARGS)
+
 .PHONY: bench-noisy
 bench-noisy: ## how operations on a large stream delay another stream, beside JetStream (ARGS="--messages=300000")
 	@mkdir -p bin
