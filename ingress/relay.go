@@ -86,7 +86,7 @@ func (s *Server) attractGets() {
 		for _, prefix := range s.prefixes {
 			cancel, err := a.conn.Subscribe(prefix+"."+routedGets, func(*Msg) {})
 			if err != nil {
-				s.log.Warn("cannot subscribe to the direct gets of other nodes", zap.String("account", a.Name), zap.Error(err))
+				s.log.Warn("cannot subscribe to direct gets", zap.String("account", a.Name), zap.Error(err))
 				continue
 			}
 			r.cancels = append(r.cancels, cancel)
@@ -208,5 +208,5 @@ func (s *Server) confirmAbsent(ctx context.Context, c *call) {
 		return
 	}
 	c.confirmed = true
-	s.dispatch(c)
+	s.dispatch(c) //nolint:contextcheck // the call outlives this task
 }

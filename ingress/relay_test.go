@@ -26,7 +26,7 @@ func inRelayCluster(t *testing.T, f func(*relayCluster)) {
 	cfg.RelayGets = func(_ context.Context, to string, group uint32, page []byte) error {
 		for i := 0; ready.Load() && !c.down.Load() && i < len(c.nodes); i++ {
 			if c.nodes[i].name == to {
-				return c.nodes[i].srv.ServeGets(group, page)
+				return c.nodes[i].srv.ServeGets(group, page) //nolint:contextcheck // the gets outlive the call
 			}
 		}
 		return record.ErrNotLeader

@@ -49,7 +49,8 @@ func failover(ctx context.Context, c *failoverConfig, out, log io.Writer) error 
 
 func failoverTable(ctx context.Context, c *failoverConfig, l *launcher, dir string, log io.Writer) (string, error) {
 	results := table{head: []string{
-		"Event", "System", "Count", "Publisher pause", "Worker pause", "Push worker pause", "Workers resume after publishers",
+		"Event", "System", "Count", "Publisher pause", "Worker pause", "Push worker pause",
+		"Workers resume after publishers",
 	}}
 	var failed error
 	for i, k := range c.Systems {

@@ -58,9 +58,12 @@ func (t *trial) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_, pullErr := s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: failoverConsumer, FilterSubject: failoverPullSubject})
+	_, pullErr := s.CreateConsumer(ctx, jetstream.ConsumerConfig{
+		Durable: failoverConsumer, FilterSubject: failoverPullSubject,
+	})
 	_, pushErr := s.CreatePushConsumer(ctx, jetstream.ConsumerConfig{
-		Durable: failoverPush, FilterSubject: failoverPushSubject, DeliverSubject: failoverDeliver, DeliverGroup: failoverPush,
+		Durable: failoverPush, FilterSubject: failoverPushSubject,
+		DeliverSubject: failoverDeliver, DeliverGroup: failoverPush,
 	})
 	if err := errors.Join(pullErr, pushErr); err != nil {
 		return err

@@ -29,10 +29,9 @@ func kvWorks() []kvWork {
 			return s.repeat(ctx, callers, via, s.get)
 		}}
 	}
+	put := func(s *kvSystem, ctx context.Context) (throughput, error) { return s.repeat(ctx, 64, viaAll, s.put) }
 	return []kvWork{
-		{title: "put, 64 callers on all nodes", aim: "≥ 1", rate: func(s *kvSystem, ctx context.Context) (throughput, error) {
-			return s.repeat(ctx, 64, viaAll, s.put)
-		}},
+		{title: "put, 64 callers on all nodes", aim: "≥ 1", rate: put},
 		get("get, 64 callers on all nodes", 64, viaAll),
 		get("get, 64 callers on the leader", 64, viaLeader),
 		get("get, 64 callers on a follower", 64, viaFollower),
@@ -137,8 +136,9 @@ func compareKV(ctx context.Context, r *kvRun, works []kvWork) (text string, err 
 		for i := range works {
 			for turn := range systems {
 				j := (turn + round + i) % len(systems)
-				if err := errors.Join(rest(ctx, pids), r.measure(ctx, systems[j], &works[i], round, &results[i][j])); err != nil {
-					return "", fmt.Errorf("%s, %s: %w\n%s", systems[j].kind.title(), works[i].title, err, systems[j].system.logs())
+				s := systems[j]
+				if err := errors.Join(rest(ctx, pids), r.measure(ctx, s, &works[i], round, &results[i][j])); err != nil {
+					return "", fmt.Errorf("%s, %s: %w\n%s", s.kind.title(), works[i].title, err, s.system.logs())
 				}
 			}
 		}

@@ -70,7 +70,8 @@ func (s *kvSystem) fillExpiring(ctx context.Context) (stream jetstream.Stream, d
 	message := func(i int) *nats.Msg {
 		ttl := max(time.Until(due), 0).Truncate(time.Second) + time.Second
 		return &nats.Msg{
-			Subject: "expiry." + strconv.Itoa(i), Data: s.payload, Header: nats.Header{jetstream.MsgTTLHeader: {ttl.String()}},
+			Subject: "expiry." + strconv.Itoa(i), Data: s.payload,
+			Header: nats.Header{jetstream.MsgTTLHeader: {ttl.String()}},
 		}
 	}
 	began := time.Now()

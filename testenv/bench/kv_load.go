@@ -127,7 +127,8 @@ func (s *kvSystem) metered(run func() (int64, error)) (throughput, error) {
 	n, runErr := run()
 	took := time.Since(began)
 	after, err := serversCPU(s.system.pids)
-	return throughput{float64(n) / took.Seconds(), (after - before).Seconds() * 1e6 / float64(max(n, 1))}, errors.Join(runErr, err)
+	cpu := (after - before).Seconds() * 1e6 / float64(max(n, 1))
+	return throughput{float64(n) / took.Seconds(), cpu}, errors.Join(runErr, err)
 }
 
 // repeat has each caller run op in a loop, for the configured duration.
@@ -225,7 +226,7 @@ func (s *kvSystem) watch(ctx context.Context) error {
 		n++
 	}
 	err = errors.Join(w.Stop(), s.checkListed(n))
-	for range w.Updates() { //nolint:revive // empty-block: the client blocks on a full channel until it is drained
+	for range w.Updates() { // the client blocks on a full channel until it is drained
 	}
 	return err
 }
