@@ -84,6 +84,7 @@ type engine struct {
 	runner    *maintenance.Runner
 	reads     readQueue
 	loader    loader
+	uploads   uploads
 	streams   map[record.StreamID]*stream
 	byName    map[directory.Key]*stream
 
@@ -193,6 +194,7 @@ func (e *engine) turn(evs []event) {
 	}
 	e.BeginSlice()
 	e.Planner.Flush()
+	e.resumeUploads(began)
 	e.lookQuiet()
 	e.checkDrained()
 	if observe := e.srv.cfg.ObserveTurn; observe != nil {
@@ -254,6 +256,7 @@ func (e *engine) publish(ev *event, leading bool) { //nolint:revive // flag-para
 		op.Refuse(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		return
 	}
+	e.countUpload(st.acct.Name, m.Reply, op.Size)
 	e.Planner.Submit(op)
 }
 

@@ -84,6 +84,9 @@ type Config struct {
 	// Backlog returns how many bytes of deliveries may be sent until the next call, and the subscriptions that must get
 	// none because their connection is behind, by account; the empty name means any. nil = receivers are not measured.
 	Backlog func(ctx context.Context) (window int, slow map[string][]string)
+	// PauseClient stops reading, for the given time, from the client that subscribes to inbox+".*" on any node; 0 resumes
+	// it. Calls may overtake each other, and the one issued last counts. nil = clients are not paused.
+	PauseClient func(ctx context.Context, account, inbox string, issued time.Time, d time.Duration)
 	// StepDown moves the leadership of a group to a node, or to the best one if to is empty, for the step-down API.
 	// nil = step-downs are rejected.
 	StepDown func(ctx context.Context, group uint32, to string) error

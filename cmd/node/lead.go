@@ -53,8 +53,8 @@ func (n *Node) startIngress(context.Context) error {
 		CheckSubject: n.hub.CheckSubscription, RepliesWithoutLeader: n.repliesWithoutLeader,
 		Subscribed: n.hub.Subscribed, Imported: n.hub.Imported, PassWorkers: n.passWorkers, RelayGets: n.relayGets,
 		Quotas: n.quotas(), PeerAPIStats: n.peerAPIStats, LeaderCluster: n.leaderCluster,
-		Backlog: n.newBacklogMeter().measure,
-		Open:    n.open, FeatureLevel: n.level,
+		Backlog: n.newBacklogMeter().measure, PauseClient: n.pauseClient,
+		Open: n.open, FeatureLevel: n.level,
 		Full:        n.disk.Refusing,
 		AgesTrusted: n.agesTrusted, Now: n.clusterTime,
 		ObserveTurn: func(d time.Duration) { n.turns.Observe(d.Seconds()) },
@@ -72,6 +72,7 @@ func (n *Node) startIngress(context.Context) error {
 	n.host.Transport().Handle(callAPIStats, n.onAPIStats)
 	n.host.Transport().Handle(callClusterInfo, n.onClusterInfo)
 	n.host.Transport().Handle(callBacklog, n.onBacklog)
+	n.host.Transport().Handle(callPauseClient, n.onPauseClient)
 	n.wg.Go(func() { n.watchLinks(n.ctx) })
 	n.handleSendCommit()
 	close(n.ready)

@@ -40,6 +40,8 @@ type Hub struct {
 	own       ownConns
 	room      room
 	throttle  throttle
+	listener  clientListener
+	pauses    clientPauses
 
 	ctx    context.Context //nolint:containedctx // the scope of the goroutines in wg; ended by Stop
 	cancel context.CancelFunc
@@ -63,7 +65,7 @@ func Start(ctx context.Context, cfg Config) (*Hub, error) {
 	p.warn()
 	h := &Hub{
 		plan: p, log: cfg.Log, out: newLogger(cfg.Log, cfg.OnFatal), gate: newGate(),
-		routes: urls, peers: map[string]peer{},
+		routes: urls, peers: map[string]peer{}, pauses: clientPauses{targets: map[pauseKey]*pauseTarget{}},
 	}
 	if !cfg.HoldClients {
 		h.gate.open()
@@ -80,7 +82,7 @@ func Start(ctx context.Context, cfg Config) (*Hub, error) {
 	h.usePlan(p)
 	h.ctx, h.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	if err := h.run(ctx); err != nil {
-		h.Stop()
+		h.abortStart()
 		return nil, err
 	}
 	return h, nil
@@ -113,6 +115,9 @@ func (h *Hub) run(ctx context.Context) error {
 		return fmt.Errorf("%w: account %s: %w", ErrConfig, placeholderAccount, err)
 	}
 	if err := ctx.Err(); err != nil {
+		return fmt.Errorf("%w: %w", ErrStart, err)
+	}
+	if err := h.listenForClients(ctx); err != nil {
 		return fmt.Errorf("%w: %w", ErrStart, err)
 	}
 	h.srv.Start()

@@ -3,6 +3,7 @@ package hub
 import (
 	"errors"
 	"fmt"
+	"net"
 	"reflect"
 	"sync"
 	"time"
@@ -84,5 +85,18 @@ func setLimits(a *server.Account, limits accountLimits) error {
 	mu.Lock()
 	defer mu.Unlock()
 	*conns, *leafs = int32(limits.conns), int32(limits.leafs)
+	return nil
+}
+
+// setListener sets the server's listener for clients. Start uses it in place of opening its own.
+func setListener(s *server.Server, l net.Listener) error {
+	f := fieldsOf(s)
+	mu, listener := field[sync.RWMutex](f, "mu"), field[net.Listener](f, "listener")
+	if f.err != nil {
+		return f.err
+	}
+	mu.Lock()
+	defer mu.Unlock()
+	*listener = l
 	return nil
 }

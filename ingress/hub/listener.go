@@ -1,0 +1,95 @@
+package hub
+
+import (
+	"context"
+	"net"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// clientListener replaces nats-server's listener for clients, so that the hub can stop reading from a single one.
+type clientListener struct {
+	net.Listener
+
+	conns sync.Map // remote address to *pausableConn
+}
+
+// listenForClients opens the client port and hands it to the server, which must not have started. If the port cannot be
+// opened, it leaves the server to try again and report the error.
+func (h *Hub) listenForClients(ctx context.Context) error {
+	config := net.ListenConfig{KeepAlive: -1} // as in nats-server, which sends pings instead
+	l, err := config.Listen(ctx, "tcp", net.JoinHostPort(h.opts.Host, strconv.Itoa(h.opts.Port)))
+	if err != nil {
+		return nil //nolint:nilerr // see above
+	}
+	h.listener.Listener = l
+	return setListener(h.srv, &h.listener)
+}
+
+// abortStart stops a server that failed to start. Its accept loop may never have run, and Shutdown would wait for that
+// loop to end if the server still had the listener.
+func (h *Hub) abortStart() {
+	if h.listener.Listener != nil {
+		_ = setListener(h.srv, nil) // if this fails, the listener was never set
+		defer func() { _ = h.listener.Close() }()
+	}
+	h.Stop()
+}
+
+// Accept implements net.Listener.
+func (l *clientListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	tcp, ok := conn.(*net.TCPConn)
+	if !ok {
+		return conn, err
+	}
+	c := &pausableConn{TCPConn: tcp, listener: l, changed: make(chan struct{}, 1)}
+	l.conns.Store(c.RemoteAddr().String(), c)
+	return c, nil
+}
+
+// find returns the connection from a remote address, or nil.
+func (l *clientListener) find(addr string) *pausableConn {
+	v, _ := l.conns.Load(addr)
+	c, _ := v.(*pausableConn)
+	return c
+}
+
+// pausableConn embeds the concrete type, which keeps the server's vectored writes.
+type pausableConn struct {
+	*net.TCPConn
+
+	listener *clientListener
+	until    atomic.Pointer[time.Time] // the end of the pause; nil if there is none
+	changed  chan struct{}
+}
+
+// pause makes reads wait for d from now, in place of any earlier pause. A read in progress still completes.
+func (c *pausableConn) pause(d time.Duration) {
+	c.until.Store(new(time.Now().Add(d)))
+	select {
+	case c.changed <- struct{}{}:
+	default:
+	}
+}
+
+// Read implements net.Conn.
+func (c *pausableConn) Read(p []byte) (int, error) {
+	for until := c.until.Load(); until != nil; until = c.until.Load() {
+		select {
+		case <-c.changed:
+		case <-time.After(time.Until(*until)):
+			c.until.CompareAndSwap(until, nil)
+		}
+	}
+	return c.TCPConn.Read(p)
+}
+
+// Close implements net.Conn.
+func (c *pausableConn) Close() error {
+	c.listener.conns.CompareAndDelete(c.RemoteAddr().String(), c)
+	c.pause(0)
+	return c.TCPConn.Close()
+}
