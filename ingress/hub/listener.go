@@ -13,6 +13,7 @@ import (
 type clientListener struct {
 	net.Listener
 
+	hub   *Hub
 	conns sync.Map // remote address to *pausableConn
 }
 
@@ -24,7 +25,7 @@ func (h *Hub) listenForClients(ctx context.Context) error {
 	if err != nil {
 		return nil //nolint:nilerr // see above
 	}
-	h.listener.Listener = l
+	h.listener.Listener, h.listener.hub = l, h
 	return setListener(h.srv, &h.listener)
 }
 
@@ -64,6 +65,9 @@ type pausableConn struct {
 	listener *clientListener
 	until    atomic.Pointer[time.Time] // the end of the pause; nil if there is none
 	changed  chan struct{}
+	// uploading is the time until which the client counts as an uploader, or nil.
+	uploading atomic.Pointer[time.Time]
+	unchecked int // bytes read since the last call of awaitRoom
 }
 
 // pause makes reads wait for d from now, in place of any earlier pause. A read in progress still completes.
@@ -84,7 +88,15 @@ func (c *pausableConn) Read(p []byte) (int, error) {
 			c.until.CompareAndSwap(until, nil)
 		}
 	}
-	return c.TCPConn.Read(p)
+	if c.unchecked >= uploadStep {
+		c.unchecked = 0
+		if until := c.uploading.Load(); until != nil && time.Now().Before(*until) {
+			c.listener.hub.awaitRoom()
+		}
+	}
+	n, err := c.TCPConn.Read(p)
+	c.unchecked += n
+	return n, err
 }
 
 // Close implements net.Conn.

@@ -12,6 +12,14 @@ import (
 // rememberClient is how long the result of a search for a client is kept. A search visits every subscription.
 const rememberClient = 10 * time.Second
 
+// A leader does not see the bytes that are still on their way to it. So that they stay few, a client that was paused
+// recently also waits, after each uploadStep bytes, while more than uploadBacklog bytes are queued in its own hub. That
+// wait is short, because the backlog may be on a route that the upload does not use.
+const (
+	uploadStep, uploadBacklog = 1 << 20, 1 << 20
+	maxUploadWait             = 100 * time.Millisecond
+)
+
 // ClientPause asks a hub to stop reading from one client. The client still receives messages.
 type ClientPause struct {
 	// Account and Inbox identify the client: it subscribes to Inbox followed by ".*".
@@ -57,7 +65,17 @@ func (h *Hub) PauseClient(p ClientPause) {
 	target.issued = p.Issued
 	target.conn.pause(min(p.For, maxPause))
 	if p.For > 0 {
+		target.conn.uploading.Store(new(time.Now().Add(rememberClient)))
 		h.throttle.pauses.Add(1)
+	}
+}
+
+// awaitRoom is called from an uploader's read loop, which holds no lock of the server then.
+func (h *Hub) awaitRoom() {
+	tick := time.NewTicker(throttlePoll)
+	defer tick.Stop()
+	for began := time.Now(); time.Since(began) < maxUploadWait && h.backlogAbove(uploadBacklog, uploadBacklog); {
+		<-tick.C
 	}
 }
 

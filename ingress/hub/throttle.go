@@ -82,10 +82,15 @@ func (h *Hub) resumePublishers() {
 
 // backlogged reports whether one of our client connections or a route stalls its publishers.
 func (h *Hub) backlogged() bool {
+	return h.backlogAbove(clientBacklog, h.opts.MaxPending/4*3) // where nats-server starts to stall for a route
+}
+
+// backlogAbove reports whether more bytes than these wait for one of our client connections, or for a route.
+func (h *Hub) backlogAbove(client, route int64) bool {
 	h.own.mu.Lock()
 	defer h.own.mu.Unlock()
 	for _, c := range h.own.clients {
-		if h.srv.GetClient(c.id) != nil && c.backlog() > clientBacklog {
+		if h.srv.GetClient(c.id) != nil && c.backlog() > client {
 			return true
 		}
 	}
@@ -94,7 +99,7 @@ func (h *Hub) backlogged() bool {
 		return false
 	}
 	for _, r := range routes.Routes {
-		if int64(r.Pending) > h.opts.MaxPending/4*3 { // where nats-server starts to stall
+		if int64(r.Pending) > route {
 			return true
 		}
 	}
