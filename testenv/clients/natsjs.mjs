@@ -1,6 +1,6 @@
 // Tests nats.js against the new cluster of NODES nodes at NATS_URL. OBJECT_BYTES is the size of the test object.
 import assert from "node:assert/strict";
-import { randomBytes } from "node:crypto";
+import { randomBytes, webcrypto } from "node:crypto";
 import { test } from "node:test";
 import { setTimeout } from "node:timers/promises";
 
@@ -8,6 +8,9 @@ import { AckPolicy, jetstream, jetstreamManager, RetentionPolicy } from "@nats-i
 import { Kvm } from "@nats-io/kv";
 import { Objm } from "@nats-io/obj";
 import { connect } from "@nats-io/transport-node";
+
+// The object store needs this global, which Node 18 lacks.
+if (!("crypto" in globalThis)) Object.assign(globalThis, { crypto: webcrypto });
 
 const replicas = Number(process.env.NODES);
 const objectBytes = Number(process.env.OBJECT_BYTES);
