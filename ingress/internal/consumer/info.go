@@ -12,6 +12,9 @@ import (
 
 // info builds ConsumerInfo.
 func (c *consumer) info(e *Scheduler) *jsapi.ConsumerInfo {
+	if s := c.st.Plan(); s != nil {
+		c.st.Show(s) // an operation replies before the new messages of its envelope are shown
+	}
 	c.sync(e)
 	in := c.m.Info(e.Term.Now())
 	if c.m.Counting() { // it was deleted before its count ended
