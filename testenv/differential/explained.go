@@ -120,6 +120,12 @@ func importedSubject(_ *runner, d *Diff, _ *Op) bool {
 	return ok && d.Got == status+apiPrefix+rest
 }
 
+// importedBatch matches the two errors for a batch publish that came through an import.
+func importedBatch(r *runner, d *Diff, op *Op) bool {
+	return r.p.profile.imports && d.Path == "error" && strings.Contains(op.Header, "Nats-Batch-Id: ") &&
+		strings.Contains(d.Want, `"err_code":10054`) && strings.Contains(d.Got, `"err_code":10174`)
+}
+
 // tooManyReplicas matches the errors of a request for more than one replica.
 func tooManyReplicas(_ *runner, d *Diff, op *Op) bool {
 	if strings.HasPrefix(op.Subject, apiPrefix+"STREAM.UPDATE.") && strings.Contains(d.Want, `"err_code":10059`) {

@@ -94,3 +94,15 @@ func TestExplanationsOfConsumersAreNarrow(t *testing.T) {
 		}
 	}
 }
+
+func TestSizeOfABatchIsExplainedOnlyBehindAnImport(t *testing.T) {
+	t.Parallel()
+	diff := Diff{What: "answer, message 1", Path: "error", Want: `{"err_code":10054}`, Got: `{"err_code":10174}`}
+	r := consumerRunner(&jsapi.ConsumerInfo{Config: &jsapi.ConsumerConfig{}}, Op{Header: block("Nats-Batch-Id: b")})
+	for imports, want := range map[bool]string{true: "batch through an import", false: ""} {
+		r.p.profile.imports = imports
+		if got := r.explain([]Diff{diff})[0].Explained; got != want {
+			t.Errorf("imports %v: explained by %q, want %q", imports, got, want)
+		}
+	}
+}

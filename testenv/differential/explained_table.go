@@ -245,6 +245,12 @@ var explanations = []explanation{
 		optional: true,
 	},
 	{
+		name:     "batch through an import",
+		reason:   "both reject it; JetStream counts the header that the import adds towards max_msg_size",
+		match:    importedBatch,
+		optional: true,
+	},
+	{
 		name:     "subject of no responders",
 		reason:   "Holdfast sends this status itself, and does not see the subject that the importing account used",
 		match:    importedSubject,

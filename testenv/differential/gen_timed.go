@@ -174,13 +174,19 @@ func (g *generator) ackWait() Script {
 	ops = append(ops, timedPull(n, `,"no_wait":true`))
 	again := timedPull(n, `,"expires":5000000000`)
 	again.Loose = true
-	ops = append(ops, again)
 	if g.chance(50) {
+		cfg = fields{"durable_name": timedConsumer, "ack_policy": cfg["ack_policy"], "max_deliver": 2}
+		cfg["backoff"] = []int{200_000_000, hour} // the ack must not race with the second ack wait
+		ops[1].Body = fields{"stream_name": timedStream, "config": cfg}.json()
 		ref := g.timedDelivery(n)
-		ops = append(ops, Op{Kind: Call, Ack: &ref, Body: "+ACK", Streams: []string{timedStream}})
+		return append(ops, again, Op{Kind: Call, Ack: &ref, Body: "+ACK", Streams: []string{timedStream}}, timedEnd())
 	}
-	last := timedPull(1, `,"expires":700000000`)
-	return append(ops, last, timedEnd())
+	// The request stays open, because JetStream exhausts a message only when it could deliver it again.
+	again = timedPull(n+1, "")
+	again.Kind, again.Loose = Open, true
+	exhausted := sharedCall(api("CONSUMER.INFO", timedStream, timedConsumer), "")
+	exhausted.Kind, exhausted.Until = Await, `"num_ack_pending":0,`
+	return append(ops, again, exhausted, timedEnd())
 }
 
 // age lets messages expire, some of them delivered and not acked.
