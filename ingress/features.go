@@ -10,17 +10,21 @@ func (s *Server) features() leader.Features { return s.cfg.FeatureLevel }
 // checkFeatures rejects a stream configuration that a node of an earlier release would not honor as leader.
 func (s *Server) checkFeatures(cfg *jsapi.StreamConfig) *jsapi.Error {
 	for _, gated := range []struct {
-		used bool
-		name string
+		used  bool
+		level int
+		name  string
 	}{
-		{cfg.Retention == jsapi.InterestPolicy, "interest retention"},
-		{cfg.SubjectTransform != nil, "subject_transform"},
-		{cfg.RePublish != nil, "republish"},
-		{cfg.DeleteMarkerTTL > 0, "subject_delete_marker_ttl"}, // which turns allow_msg_ttl on
-		{cfg.AllowMsgTTL, "allow_msg_ttl"},
+		{cfg.IsJobQueue(), 3, "a job queue (" + jsapi.MetaJobs + ")"},
+		{cfg.DeadLetterFor() != "", 3, "a dead-letter stream (" + jsapi.MetaDeadLetterFor + ")"},
+		{cfg.AllowSchedules, 3, "allow_msg_schedules"},
+		{cfg.Retention == jsapi.InterestPolicy, 2, "interest retention"},
+		{cfg.SubjectTransform != nil, 2, "subject_transform"},
+		{cfg.RePublish != nil, 2, "republish"},
+		{cfg.DeleteMarkerTTL > 0, 2, "subject_delete_marker_ttl"}, // which turns allow_msg_ttl on
+		{cfg.AllowMsgTTL, 2, "allow_msg_ttl"},
 	} {
 		if gated.used {
-			return s.features().Require(2, gated.name)
+			return s.features().Require(gated.level, gated.name)
 		}
 	}
 	return nil

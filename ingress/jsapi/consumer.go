@@ -122,6 +122,8 @@ type ConsumerInfo struct {
 	PauseRemaining time.Duration        `json:"pause_remaining,omitempty"`
 	TimeStamp      time.Time            `json:"ts"`
 	PriorityGroups []PriorityGroupState `json:"priority_groups,omitempty"`
+	// Holdfast is set for the consumers of a job queue.
+	Holdfast *JobCounts `json:"holdfast,omitempty"`
 }
 
 // CreateConsumerRequest is the body of the consumer create calls; as for the name see

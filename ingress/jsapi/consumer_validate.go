@@ -393,7 +393,3 @@ func (c *consumerCheck) priority() *Error {
 	}
 	return nil
 }
-
-func (c *consumerCheck) holdfast() *Error {
-	return checkConsumerMetadata(c.cfg.Metadata, c.env.StoredMetadata)
-}

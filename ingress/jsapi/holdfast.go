@@ -2,6 +2,7 @@ package jsapi
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -104,6 +105,10 @@ func isHoldfastKey(key string) bool {
 	return len(key) >= len(MetaHoldfast) && strings.EqualFold(key[:len(MetaHoldfast)], MetaHoldfast)
 }
 
+func isAckKey(key string) bool {
+	return strings.EqualFold(key, MetaAck) || strings.EqualFold(key, MetaMinAck)
+}
+
 // inherited reports whether stored has an entry that version 0.1.0 accepted unchecked, because it
 // knew the prefix only in lower case. Such an entry never makes a configuration invalid.
 func inherited(stored map[string]string, key, value string) bool {
@@ -115,8 +120,7 @@ func inherited(stored map[string]string, key, value string) bool {
 // Inherited entries take effect unless they are invalid or contradict the others.
 func ackLevels(cfg *StreamConfig, stored map[string]string) (AckLevels, *Error) {
 	levels, err := readAckLevels(cfg, func(key, value string) bool {
-		known := strings.EqualFold(key, MetaAck) || strings.EqualFold(key, MetaMinAck)
-		return inherited(stored, key, value) && (!known || lookupAckLevel(value) == LevelUnset)
+		return inherited(stored, key, value) && (!isAckKey(key) || lookupAckLevel(value) == LevelUnset)
 	})
 	if err != nil {
 		return readAckLevels(cfg, func(key, value string) bool { return inherited(stored, key, value) })
@@ -124,11 +128,11 @@ func ackLevels(cfg *StreamConfig, stored map[string]string) (AckLevels, *Error) 
 	return levels, nil
 }
 
-// lowerHoldfastMetadata rewrites the new holdfast.* entries of a valid configuration in lower case,
+// lowerHoldfastMetadata rewrites the new ack levels of a valid configuration in lower case,
 // the only form that a leader of version 0.1.0 enforces.
 func lowerHoldfastMetadata(metadata, stored map[string]string) {
 	for _, key := range slices.Collect(maps.Keys(metadata)) {
-		if value := metadata[key]; isHoldfastKey(key) && !inherited(stored, key, value) {
+		if value := metadata[key]; isAckKey(key) && !inherited(stored, key, value) {
 			delete(metadata, key)
 			metadata[strings.ToLower(key)] = strings.ToLower(value)
 		}
@@ -136,16 +140,18 @@ func lowerHoldfastMetadata(metadata, stored map[string]string) {
 }
 
 func readAckLevels(cfg *StreamConfig, skip func(key, value string) bool) (AckLevels, *Error) {
-	levels := AckLevels{QuorumOnly: cfg.AllowRollup || cfg.AllowMsgCounter}
+	levels := AckLevels{QuorumOnly: cfg.AllowRollup || cfg.AllowMsgCounter || cfg.IsJobQueue()}
 	fields := map[string]*AckLevel{MetaAck: &levels.Default, MetaMinAck: &levels.Floor}
 	for _, key := range slices.Sorted(maps.Keys(cfg.Metadata)) {
-		if !isHoldfastKey(key) || skip(key, cfg.Metadata[key]) {
+		if !isHoldfastKey(key) || slices.Contains(jobStreamKeys(), key) || skip(key, cfg.Metadata[key]) {
 			continue
 		}
 		level, err := ParseAckLevel(cfg.Metadata[key])
 		switch field := fields[strings.ToLower(key)]; {
+		case slices.Contains(jobConsumerKeys(), strings.ToLower(key)):
+			err = errors.New("accepted only on a consumer of a job queue")
 		case field == nil:
-			err = fmt.Errorf("unknown key, known are %s, %s", MetaAck, MetaMinAck)
+			err = fmt.Errorf("unknown key, known are %s, %s, %s", MetaAck, MetaMinAck, strings.Join(jobStreamKeys(), ", "))
 		case err == nil && *field != LevelUnset && *field != level:
 			err = fmt.Errorf("the same key in another case says %q, keep one of them", *field)
 		default:
@@ -161,10 +167,12 @@ func readAckLevels(cfg *StreamConfig, skip func(key, value string) bool) (AckLev
 			MetaAck, levels.Default, MetaMinAck, levels.Floor))
 	}
 	if levels.QuorumOnly && levels.Default != LevelQuorum {
+		kind := "stream with roll-ups or counters"
+		if cfg.IsJobQueue() {
+			kind = "job queue"
+		}
 		return AckLevels{}, ErrInvalidConfig(fmt.Sprintf(
-			"stream metadata: %s %q is not possible on a stream with roll-ups or counters, "+
-				"accepted is quorum",
-			MetaAck, levels.Default))
+			"stream metadata: %s %q is not possible on a %s, accepted is quorum", MetaAck, levels.Default, kind))
 	}
 	return levels, nil
 }
@@ -192,15 +200,4 @@ func (l AckLevels) Resolve(asked []byte, floor AckLevel, needQuorum bool) (AckLe
 			"%s: level %q is weaker than the %q that this message needs", HdrHoldfastAck, level, least))
 	}
 	return level, nil
-}
-
-// checkConsumerMetadata refuses holdfast.* keys on consumers, where none is known yet.
-func checkConsumerMetadata(metadata, stored map[string]string) *Error {
-	for _, key := range slices.Sorted(maps.Keys(metadata)) {
-		if isHoldfastKey(key) && !inherited(stored, key, metadata[key]) {
-			return ErrInvalidConfig(fmt.Sprintf(
-				"consumer metadata %q: unknown key, consumers have no %s* keys", key, MetaHoldfast))
-		}
-	}
-	return nil
 }

@@ -67,7 +67,8 @@ func TestStreamAckLevels(t *testing.T) {
 		},
 		{
 			name: "unknown key", cfg: StreamConfig{Metadata: meta{"holdfast.foo": "x"}},
-			text: `stream metadata "holdfast.foo": unknown key, known are holdfast.ack, holdfast.min_ack`,
+			text: `stream metadata "holdfast.foo": unknown key, known are holdfast.ack, holdfast.min_ack, ` +
+				strings.Join(jobStreamKeys(), ", "),
 		},
 		{
 			name: "unknown value", cfg: StreamConfig{Metadata: meta{MetaAck: "all"}},
@@ -179,7 +180,7 @@ func TestConsumerMetadata(t *testing.T) {
 	cfg := &ConsumerConfig{Metadata: map[string]string{"holdfast.ack": "quorum"}}
 	_, err := CheckConsumerConfig(cfg, env)
 	want := ErrInvalidConfig(
-		`consumer metadata "holdfast.ack": unknown key, consumers have no holdfast.* keys`)
+		`consumer metadata "holdfast.ack": unknown key, known on a job queue are ` + strings.Join(jobConsumerKeys(), ", "))
 	if diff := cmp.Diff(want, err); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}

@@ -66,7 +66,7 @@ func checkFeatures(old, n *StreamConfig) *Error {
 	case old.PersistMode != n.PersistMode:
 		return ErrInvalidConfig(update + "change persist mode")
 	}
-	return nil
+	return checkFixedJobKeys(old, n)
 }
 
 // CheckConsumerLimits judges new consumer_limits against the stream's consumers: 10069 naming

@@ -63,7 +63,7 @@ func CheckStreamRequest(stream string, cfg *StreamConfig) *Error {
 func CheckStreamConfig(cfg *StreamConfig, env *StreamEnv) (*StreamConfig, *Error) {
 	c := streamCheck{cfg: cfg.Clone(), env: env}
 	steps := [...]func() *Error{
-		c.names, c.enums, c.replicas, c.limits, c.age, c.window, c.denied, c.counter, c.discardPer,
+		c.names, c.enums, c.replicas, c.limits, c.jobs, c.age, c.window, c.denied, c.counter, c.discardPer,
 		c.markers, c.schedules, c.persist, c.mirror, c.sources, c.externals, c.cycles, c.subjects,
 		c.maxBytes, c.transform, c.republish, c.placement, c.voters, c.holdfast,
 	}
@@ -268,7 +268,7 @@ func (c *streamCheck) schedules() *Error {
 	if !c.cfg.AllowSchedules {
 		return nil
 	}
-	if c.cfg.Discard == DiscardNew {
+	if c.cfg.Discard == DiscardNew && !c.cfg.IsJobQueue() {
 		return ErrInvalidConfig("message scheduling cannot use discard new")
 	}
 	return c.forceRollup("message scheduling cannot be set if roll-ups are disabled")

@@ -162,6 +162,9 @@ func (o *createConsumerOp) update(p *plan.Planner, old *consumer, cfg *jsapi.Con
 		o.err = jsapi.NewError(jsapi.CodeConsumerAlreadyExists)
 	case !same:
 		o.err = jsapi.CheckConsumerUpdate(old.cfg, cfg, old.listened())
+		if o.err == nil {
+			o.err = jsapi.CheckJobConsumerUpdate(o.st.Config(), old.cfg, cfg)
+		}
 		if o.err == nil && o.st.Config().Retention == jsapi.WorkQueuePolicy {
 			o.err = jsapi.CheckWorkQueue(cfg, o.st.configs(old), true)
 		}
