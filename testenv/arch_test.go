@@ -63,6 +63,7 @@ var ourImports = []importRow{
 	{pkg: "ingress/deliver", may: ingressPart},
 	{pkg: "ingress/api", may: ingressPart},
 	{pkg: "ingress/internal/subjecttree"},
+	{pkg: "ingress/internal/jobs", may: []string{"ingress/jsapi", "storage/record"}},
 	{pkg: "ingress/internal/directory", may: []string{"ingress/internal/subjecttree", "ingress/jsapi", "storage/record"}},
 	{pkg: "ingress/internal/leader", may: engineShared},
 	{pkg: "ingress/internal/maintenance", may: append([]string{"ingress/internal/leader"}, engineShared...)},

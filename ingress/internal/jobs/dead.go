@@ -1,0 +1,78 @@
+package jobs
+
+import (
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Reason says why a job is dead.
+type Reason uint8
+
+// The reasons. Their numbers are stored.
+const (
+	ReasonNak Reason = iota
+	ReasonAckWait
+	ReasonTerm
+)
+
+// String returns the value of the dead letter's reason header.
+func (r Reason) String() string { return [...]string{"nak", "ack_wait", "term"}[r] }
+
+// maxDetail is how many bytes of a term's text are kept.
+const maxDetail = 256
+
+// DeadJob is a job that waits to be moved to the dead-letter stream. It holds no key, lease or unique name.
+type DeadJob struct {
+	Seq    uint64
+	Reason Reason
+	// Detail is the text of the term, made safe for a header: valid UTF-8 of at most 256 bytes, without control
+	// characters.
+	Detail     string
+	Deliveries uint64
+}
+
+// Dead returns up to limit dead jobs, but at most MaxStep, in the order in which they died. They stay until Remove.
+func (s *Scheduler) Dead(limit int) []DeadJob {
+	var dead []DeadJob
+	p, ok := s.dead.head, true
+	for i := range min(uint64(max(limit, 0)), MaxStep, s.dead.count) {
+		if i > 0 {
+			if p, ok = s.after(&s.dead, p); !ok {
+				break
+			}
+		}
+		value, _ := s.get(&s.dead, p)
+		d := decoder{rest: value}
+		job := DeadJob{Seq: p.id, Reason: Reason(d.upTo(uint64(ReasonTerm))), Deliveries: d.number()}
+		if job.Detail = string(d.rest); d.bad {
+			s.corrupt("dead")
+			break
+		}
+		dead = append(dead, job)
+	}
+	return dead
+}
+
+// kill makes a job dead after its lease has ended.
+func (s *Scheduler) kill(e entry, reason Reason, detail string) {
+	s.releaseKey(&e)
+	s.unique.Release(e.unique, e.seq)
+	e.dead, e.at, e.key, e.unique = true, s.clock, Name{}, Name{}
+	s.putJobRow(&e)
+	s.insert(&s.dead, e.pos(), append(appendUints(s.valueBuf[:0], uint64(reason), e.deliveries), cleanDetail(detail)...))
+}
+
+func cleanDetail(text string) string {
+	var b strings.Builder
+	for _, r := range text {
+		if unicode.IsControl(r) {
+			r = ' '
+		}
+		if b.Len()+utf8.RuneLen(r) > maxDetail {
+			break
+		}
+		b.WriteRune(r)
+	}
+	return b.String()
+}

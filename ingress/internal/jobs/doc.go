@@ -1,0 +1,40 @@
+// Package jobs schedules the jobs of a job queue. It is a pure state machine over ordered rows: it has no goroutine,
+// clock or I/O, and its owner supplies the time and the randomness.
+//
+// # Use
+//
+//	Rules.Check, Rules.Read    validate a publish; read the attributes of a stored job
+//	Unique                     the unique names of a queue
+//	Create, Load               a Scheduler for one consumer
+//	Backlog, Index, Indexed    index the jobs that were stored before the consumer was created
+//	Add, Remove, Purge         the stream changed
+//	Peek, Take, Return         deliver a job
+//	Ack, Nak, Term, Extend     a worker replied
+//	Deadline, Tick, ReadyAt    timers
+//	Flush                      write the buffered rows, before every envelope is sealed
+//
+// A Scheduler follows the planned state. After Flush its rows are complete, so the owner handles a plan rebuild by
+// dropping it and calling Load again. A change of the stream and the call that reports it belong in the same envelope.
+//
+// # Index
+//
+// The jobs of one priority and tenant form a lane, with one list of new jobs and one of resumed jobs. Each priority has
+// a list of turns, one for each lane that has entries. All lists are sorted by time, so a delay or a retry is a position
+// in the future and nothing moves when it falls due. Only the owner of a key is in a lane; the other jobs of that key
+// wait in its chain. The position of a new job follows from its message, so it needs no row besides its entry.
+//
+// A lane that is served becomes resident: it gives up its turn row and is ranked in memory, until its tenant holds no
+// lease. So does a lane whose turn comes while its tenant is at the cap. Memory therefore follows the leases.
+//
+// Buckets only serve the counts. Each holds the number of delayed entries that fall due in one second.
+//
+// # Cost
+//
+// A call does a constant number of row operations, with these exceptions: Peek, Tick and Dead do up to MaxStep steps,
+// Flush writes the lanes that changed, and Load reads the leases and the lanes of their tenants.
+//
+// Seeking across deleted rows is slow. A list therefore stores its first position, so that consumed rows are never
+// visited again, and the gaps that it has already crossed, so that cancelled rows are not.
+//
+// The rows are described in docs/formats.md.
+package jobs

@@ -1,0 +1,190 @@
+package jobs
+
+import "time"
+
+// Add indexes a job that was just stored. While the backlog is being indexed it does nothing, because the job is then
+// part of the backlog.
+func (s *Scheduler) Add(job *Job, now int64) {
+	if s.backlog == 0 {
+		s.add(job, now)
+	}
+}
+
+// Backlog returns the sequence from which the owner passes the consumer's stored jobs to Index, or false if all are
+// indexed.
+func (s *Scheduler) Backlog() (from uint64, ok bool) { return s.backlog, s.backlog != 0 }
+
+// Index indexes the next job of the backlog. Jobs must come in the order of their sequences.
+func (s *Scheduler) Index(job *Job, now int64) {
+	if s.backlog == 0 || job.Seq < s.backlog {
+		return
+	}
+	s.backlog = job.Seq + 1
+	if _, taken := s.unique.Holder(job.Unique); !taken { // it was dead under an earlier consumer
+		s.unique.Claim(job.Unique, job.Seq)
+	}
+	s.add(job, now)
+}
+
+// Indexed ends a step of indexing that covered the sequences below next. last is the stream's last planned sequence.
+func (s *Scheduler) Indexed(next, last uint64) {
+	if s.backlog == 0 {
+		return
+	}
+	if s.backlog, s.dirty = max(s.backlog, next), true; s.backlog > last {
+		s.backlog = 0
+	}
+}
+
+func (s *Scheduler) add(job *Job, now int64) {
+	s.advance(max(now, job.Time))
+	s.dirty = true
+	if e := newEntry(job); s.acquireKey(&e) {
+		s.enqueue(&e)
+	}
+}
+
+// Remove takes a job out of the index, in whatever state it is. The owner calls it for every job of this consumer that
+// leaves the stream. A lease on the job continues and keeps its key. A job that is not indexed is ignored.
+func (s *Scheduler) Remove(job *Job, now int64) {
+	if job.Seq == s.finished || s.backlog != 0 && job.Seq >= s.backlog {
+		return
+	}
+	s.advance(now)
+	if l := s.leases[job.Seq]; l != nil {
+		s.orphan(l)
+		return
+	}
+	e, ok := s.jobRow(job.Seq)
+	if !ok {
+		if e = newEntry(job); s.unchain(&e) {
+			return
+		}
+		fresh := &s.lane(e.lane).fresh
+		if ok = fresh.count > 0 && fresh.head == e.pos(); !ok {
+			_, ok = s.get(fresh, e.pos())
+		}
+	}
+	if ok {
+		s.discard(&e)
+	}
+}
+
+// discard removes a job that is in a lane or dead.
+func (s *Scheduler) discard(e *entry) {
+	s.dirty = true
+	s.uncountRedelivered(e)
+	if e.dead {
+		s.remove(&s.dead, e.pos())
+		s.rows.Delete(s.numberKey(kindJob, e.seq))
+		return
+	}
+	s.place(s.dequeue(e))
+	s.releaseKey(e)
+}
+
+func (s *Scheduler) uncountRedelivered(e *entry) {
+	if e.deliveries > 1 {
+		s.redelivered--
+	}
+}
+
+// Purge forgets all jobs, with a constant number of row operations. next is the sequence of the stream's next message.
+// Leases continue and keep their keys. The owner purges the unique names.
+func (s *Scheduler) Purge(next uint64) {
+	s.rows.DeleteRange([]byte{kindJob}, []byte{kindDead + 1})
+	s.dirty, s.purged, s.backlog = true, next, 0
+	s.entries, s.delayed, s.blocked, s.redelivered = 0, 0, 0, 0
+	s.buckets.clear()
+	s.dead.clear()
+	for p := range s.turns {
+		s.turns[p].clear()
+	}
+	for _, l := range s.lanes {
+		l.fresh.clear()
+		l.resumed.clear()
+		l.turn, l.resumedNext, l.listed, l.stored = pos{}, false, false, false
+		s.rank(l)
+	}
+	for _, l := range s.leases {
+		l.gone = true
+	}
+}
+
+// enqueue puts a job into its lane.
+func (s *Scheduler) enqueue(e *entry) {
+	l := s.lane(e.lane)
+	s.insert(l.listOf(e), e.pos(), nil)
+	if e.resumed {
+		s.putJobRow(e)
+	}
+	s.entries++
+	s.countDelayed(e, 1)
+	s.place(l)
+}
+
+// resume puts a job into the resumed list of its lane, at the later of due and now.
+func (s *Scheduler) resume(e entry, due int64) {
+	e.resumed, e.delayed, e.at = true, due > s.clock, max(due, s.clock)
+	s.enqueue(&e)
+}
+
+// dequeue takes a job out of its lane. The caller places that lane.
+func (s *Scheduler) dequeue(e *entry) *lane {
+	l := s.lane(e.lane)
+	s.remove(l.listOf(e), e.pos())
+	if e.resumed {
+		s.rows.Delete(s.numberKey(kindJob, e.seq))
+	}
+	s.entries--
+	s.countDelayed(e, -1)
+	return l
+}
+
+// bucketOf returns the bucket that counts an entry as delayed, if there is one. A bucket's time is the end of its second.
+func (s *Scheduler) bucketOf(e *entry) (pos, bool) {
+	const second = int64(time.Second)
+	end := (min(e.at, Never-2*second) + second - 1) / second * second
+	return pos{at: end}, e.delayed && end > s.counted
+}
+
+func (s *Scheduler) bucketSize(p pos) uint64 {
+	value, ok := s.get(&s.buckets, p)
+	if !ok {
+		return 0
+	}
+	d := decoder{rest: value}
+	n := d.number()
+	s.decoded(&d, "bucket")
+	return n
+}
+
+func (s *Scheduler) countDelayed(e *entry, delta int64) {
+	p, ok := s.bucketOf(e)
+	if !ok {
+		return
+	}
+	s.delayed += uint64(delta)
+	old := s.bucketSize(p)
+	n := old + uint64(delta)
+	switch value := appendUints(s.valueBuf[:0], n); {
+	case old == 0 && delta < 0:
+		s.corrupt("bucket")
+	case old == 0:
+		s.insert(&s.buckets, p, value)
+	case n == 0:
+		s.remove(&s.buckets, p)
+	default:
+		s.rows.Put(s.buckets.key(s.keyBuf[:0], p), value)
+	}
+}
+
+// countDue counts the jobs of the buckets that have passed as ready.
+func (s *Scheduler) countDue() {
+	for n := 0; n < MaxStep && s.buckets.due() <= s.clock; n++ {
+		s.delayed -= s.bucketSize(s.buckets.head)
+		s.remove(&s.buckets, s.buckets.head)
+		s.dirty = true
+	}
+	s.advance(s.clock)
+}

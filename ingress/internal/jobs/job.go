@@ -1,0 +1,282 @@
+package jobs
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// The publish headers of a job. Their names match in any case.
+const (
+	HdrDelay     = "Holdfast-Delay"
+	HdrDeliverAt = "Holdfast-Deliver-At"
+	HdrPriority  = "Holdfast-Priority"
+	HdrKey       = "Holdfast-Key"
+	HdrUnique    = "Holdfast-Unique"
+	HdrTenant    = "Holdfast-Tenant"
+)
+
+const (
+	maxNameLen = 255
+	priorities = jsapi.MaxJobPriority + 1
+)
+
+// Name is the hash of a tenant, key or unique name. The zero Name means none.
+type Name [16]byte
+
+func hashName(tenant Name, scope string, name []byte) Name {
+	var buf [256]byte
+	b := append(buf[:0], tenant[:]...)
+	b = binary.AppendUvarint(b, uint64(len(scope)))
+	sum := sha256.Sum256(append(append(b, scope...), name...))
+	return Name(sum[:len(Name{})])
+}
+
+// Job holds the attributes of a stored job that decide when it runs.
+type Job struct {
+	Seq uint64
+	// Time is when the job was stored, and Due when it may run. Due is never before Time.
+	Time, Due int64
+	Priority  uint8
+	// Key covers the tenant, and Unique the tenant and the subject.
+	Tenant, Key, Unique Name
+}
+
+// Rules are the settings of a queue that apply to a publish.
+type Rules struct {
+	KeyFromSubject bool
+	// TenantToken counts from 1. It is 0 if the tenant comes from a header.
+	TenantToken int
+	// MaxPriority and MaxAge are only used by Check. A MaxAge of 0 means no limit.
+	MaxPriority int
+	MaxAge      time.Duration
+}
+
+// Read returns the attributes of a stored message, or false if it is a schedule. The result depends only on the
+// message and on settings that cannot change.
+func (r Rules) Read(m *record.Message) (Job, bool) {
+	var h headers
+	h.parse(m.Header)
+	if len(h.schedule) > 0 {
+		return Job{}, false
+	}
+	job := r.job(m.Subject, &h, m.Time)
+	job.Seq = m.Seq
+	return job, true
+}
+
+// Check validates the Holdfast- headers of a publish, except for the value of the ack level. subject is the one that
+// will be stored. It returns the job's unique name, which is zero for a schedule.
+func (r Rules) Check(subject string, header []byte, now int64) (Name, *jsapi.Error) {
+	var h headers
+	h.parse(header)
+	if len(h.schedule) > 0 && len(h.target) > 0 {
+		subject = string(h.target)
+	}
+	for _, problem := range [...]string{h.problem, r.checkDelay(&h, now), r.checkPriority(&h), r.checkNames(subject, &h)} {
+		if problem != "" {
+			return Name{}, jsapi.WithText(jsapi.CodeBadRequest, problem)
+		}
+	}
+	if len(h.schedule) > 0 || h.unique == nil {
+		return Name{}, nil
+	}
+	return r.job(subject, &h, now).Unique, nil
+}
+
+func (r Rules) job(subject string, h *headers, now int64) Job {
+	job := Job{Time: now, Due: now, Priority: jsapi.DefaultJobPriority}
+	if d, ok := h.wait(now); ok && d > 0 {
+		job.Due = jsapi.After(now, int64(d))
+	}
+	if p, ok := h.level(); ok {
+		job.Priority = p
+	}
+	tenant, key := h.tenant, h.key
+	if r.TenantToken > 0 {
+		tenant = []byte(token(subject, r.TenantToken))
+	}
+	if r.KeyFromSubject {
+		key = []byte(subject)
+	}
+	if len(tenant) > 0 {
+		job.Tenant = hashName(Name{}, "", tenant)
+	}
+	if len(key) > 0 {
+		job.Key = hashName(job.Tenant, "", key)
+	}
+	if len(h.unique) > 0 {
+		job.Unique = hashName(job.Tenant, subject, h.unique)
+	}
+	return job
+}
+
+// token returns the nth token of a subject, or "" if it has fewer.
+func token(subject string, n int) string {
+	for t := range strings.SplitSeq(subject, ".") {
+		if n--; n == 0 {
+			return t
+		}
+	}
+	return ""
+}
+
+func (r Rules) checkDelay(h *headers, now int64) string {
+	if h.delay == nil && h.deliverAt == nil {
+		return ""
+	}
+	name := HdrDelay
+	if h.delay == nil {
+		name = HdrDeliverAt
+	}
+	d, ok := h.wait(now)
+	switch {
+	case h.delay != nil && h.deliverAt != nil:
+		return HdrDelay + " and " + HdrDeliverAt + " cannot be combined: send only one of them"
+	case len(h.schedule) > 0:
+		return name + " cannot be combined with " + jsapi.HdrSchedule + ": the schedule decides when its jobs run"
+	case h.delay != nil && (!ok || d < 0 || d > jsapi.MaxJobDelay):
+		return fmt.Sprintf("invalid %s %.64q: use a duration from 0s to 8784h, such as 90s", name, h.delay)
+	case !ok || d > jsapi.MaxJobDelay:
+		return fmt.Sprintf("invalid %s %.64q: use an RFC 3339 time at most 366 days ahead, such as %s",
+			name, h.deliverAt, time.Unix(0, now).UTC().Add(time.Hour).Format(time.RFC3339))
+	case r.MaxAge > 0 && d >= r.MaxAge:
+		return fmt.Sprintf("%s delays the job by %v, so it would expire first: use a delay below the queue's max_age of %v",
+			name, d.Round(time.Millisecond), r.MaxAge)
+	}
+	return ""
+}
+
+func (r Rules) checkPriority(h *headers) string {
+	switch p, ok := h.level(); {
+	case h.priority == nil:
+	case !ok:
+		return fmt.Sprintf("invalid %s %.64q: use a number from 0 to %d", HdrPriority, h.priority, r.MaxPriority)
+	case int(p) > r.MaxPriority:
+		return fmt.Sprintf("%s %d exceeds the queue's holdfast.max_priority: use a number from 0 to %d",
+			HdrPriority, p, r.MaxPriority)
+	}
+	return ""
+}
+
+func (r Rules) checkNames(subject string, h *headers) string {
+	switch {
+	case len(h.key) > maxNameLen:
+		return tooLong(HdrKey, h.key)
+	case len(h.unique) > maxNameLen:
+		return tooLong(HdrUnique, h.unique)
+	case len(h.tenant) > maxNameLen:
+		return tooLong(HdrTenant, h.tenant)
+	case r.KeyFromSubject && h.key != nil:
+		return HdrKey + " is not accepted because holdfast.key_from makes the subject the key: remove the header"
+	case r.TenantToken > 0 && h.tenant != nil:
+		return HdrTenant + " is not accepted because holdfast.tenant_token takes the tenant from the subject: " +
+			"remove the header"
+	case r.TenantToken > 0 && token(subject, r.TenantToken) == "":
+		return fmt.Sprintf("the subject has no tenant: holdfast.tenant_token requires at least %d tokens", r.TenantToken)
+	}
+	return ""
+}
+
+func tooLong(header string, name []byte) string {
+	return fmt.Sprintf("%s has %d bytes: use a name of 1 to %d bytes", header, len(name), maxNameLen)
+}
+
+// headers holds the values of the headers that concern a job. An absent header is nil.
+type headers struct {
+	delay, deliverAt, priority, key, unique, tenant, ack []byte
+	schedule, target                                     []byte
+	// problem describes the first header that is unknown, empty or repeated.
+	problem string
+}
+
+func (h *headers) parse(block []byte) {
+	_, rest, _ := bytes.Cut(block, []byte("\r\n"))
+	for len(rest) > 0 {
+		var line []byte
+		line, rest, _ = bytes.Cut(rest, []byte("\r\n"))
+		name, value, ok := bytes.Cut(line, []byte(":"))
+		switch {
+		case hasPrefix(name):
+			h.set(name, bytes.Trim(value, " \t"))
+		case !ok:
+		case string(name) == jsapi.HdrSchedule && h.schedule == nil:
+			h.schedule = trimLeft(value)
+		case string(name) == jsapi.HdrScheduleTarget && h.target == nil:
+			h.target = trimLeft(value)
+		}
+	}
+}
+
+// trimLeft removes leading spaces, as jsapi.PublishHeaders does. Unlike bytes.TrimLeft, it never returns nil.
+func trimLeft(value []byte) []byte { return value[len(value)-len(bytes.TrimLeft(value, " ")):] }
+
+// hasPrefix also accepts "Holdfast_" and "Holdfast.", so that these typos are rejected instead of ignored.
+func hasPrefix(name []byte) bool {
+	const n = len("holdfast")
+	return len(name) > n && strings.IndexByte("-_.", name[n]) >= 0 && bytes.EqualFold(name[:n], []byte("holdfast"))
+}
+
+func (h *headers) set(name, value []byte) {
+	switch field, accepted := h.field(name); {
+	case field != nil && *field == nil && len(value) > 0:
+		*field = value
+	case h.problem != "":
+	case field == nil:
+		h.problem = fmt.Sprintf("unknown header %.64q: a job queue accepts %s, %s, %s, %s, %s, %s and %s", name,
+			HdrDelay, HdrDeliverAt, HdrPriority, HdrKey, HdrUnique, HdrTenant, jsapi.HdrHoldfastAck)
+	case *field != nil:
+		h.problem = fmt.Sprintf("%s is repeated: send it once", name)
+	default:
+		h.problem = fmt.Sprintf("%s is empty: use %s, or remove the header", name, accepted)
+	}
+}
+
+// field returns where the value of a header goes and what it accepts, or nil for an unknown header.
+func (h *headers) field(name []byte) (value *[]byte, accepted string) {
+	const anyName = "a name of 1 to 255 bytes"
+	is := func(header string) bool { return len(name) == len(header) && bytes.EqualFold(name, []byte(header)) }
+	switch {
+	case is(HdrDelay):
+		return &h.delay, "a duration from 0s to 8784h"
+	case is(HdrDeliverAt):
+		return &h.deliverAt, "an RFC 3339 time at most 366 days ahead"
+	case is(HdrPriority):
+		return &h.priority, "a number from 0 to 9"
+	case is(HdrKey):
+		return &h.key, anyName
+	case is(HdrUnique):
+		return &h.unique, anyName
+	case is(HdrTenant):
+		return &h.tenant, anyName
+	case is(jsapi.HdrHoldfastAck):
+		return &h.ack, "quorum"
+	}
+	return nil, ""
+}
+
+// wait returns the delay that the headers ask for, or false if there is none or it cannot be parsed.
+func (h *headers) wait(now int64) (time.Duration, bool) {
+	switch {
+	case h.delay != nil:
+		d, err := time.ParseDuration(string(h.delay))
+		return d, err == nil
+	case h.deliverAt != nil:
+		at, err := time.Parse(time.RFC3339, string(bytes.ToUpper(h.deliverAt))) // RFC 3339 allows "t" and "z"
+		return at.Sub(time.Unix(0, now)), err == nil
+	}
+	return 0, false
+}
+
+func (h *headers) level() (uint8, bool) {
+	if len(h.priority) != 1 || h.priority[0]-'0' >= priorities {
+		return 0, false
+	}
+	return h.priority[0] - '0', true
+}

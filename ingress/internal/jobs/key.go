@@ -1,0 +1,85 @@
+package jobs
+
+import "math"
+
+// keyRow is the value of a key row.
+type keyRow struct {
+	// owner is the job that is in a lane or has the lease. All jobs in the chain have higher sequences.
+	owner   uint64
+	waiting uint64 // the length of the chain
+}
+
+// keyRow reads the row of a key. A purge deletes that row even if a lease still holds the key.
+func (s *Scheduler) keyRow(key Name) (keyRow, bool) {
+	value, ok := s.rows.Get(s.nameKey(kindKey, key))
+	if !ok {
+		if l := s.heldKeys[key]; l != nil {
+			return keyRow{owner: l.seq}, true
+		}
+		return keyRow{}, false
+	}
+	d := decoder{rest: value}
+	row := keyRow{d.number(), d.number()}
+	return row, s.decoded(&d, "key")
+}
+
+func (s *Scheduler) putKeyRow(key Name, row keyRow) {
+	s.rows.Put(s.nameKey(kindKey, key), appendUints(s.valueBuf[:0], row.owner, row.waiting))
+}
+
+// acquireKey reports whether a new job may enter its lane. Otherwise it appends the job to the chain of its key.
+func (s *Scheduler) acquireKey(e *entry) bool {
+	if e.key == (Name{}) {
+		return true
+	}
+	row, held := s.keyRow(e.key)
+	if !held {
+		s.putKeyRow(e.key, keyRow{owner: e.seq})
+		return true
+	}
+	row.waiting++
+	s.blocked++
+	s.putKeyRow(e.key, row)
+	s.rows.Put(s.chainKey(e.key, e.seq), e.append(s.valueBuf[:0]))
+	return false
+}
+
+// releaseKey passes the key that a job owns to the first job in its chain.
+func (s *Scheduler) releaseKey(e *entry) {
+	if e.key == (Name{}) {
+		return
+	}
+	row, _ := s.keyRow(e.key)
+	if row.waiting == 0 {
+		s.rows.Delete(s.nameKey(kindKey, e.key))
+		return
+	}
+	end := append(s.endBuf[:0], s.chainKey(e.key, math.MaxUint64)...)
+	_, value, _ := s.rows.Seek(s.chainKey(e.key, row.owner+1), end)
+	d := decoder{rest: value}
+	next := d.entry()
+	if !s.decoded(&d, "chain") {
+		return
+	}
+	s.rows.Delete(s.chainKey(e.key, next.seq))
+	s.blocked--
+	s.putKeyRow(e.key, keyRow{next.seq, row.waiting - 1})
+	s.resume(next, next.at)
+}
+
+// unchain removes a job from the chain of its key, and reports whether it was there.
+func (s *Scheduler) unchain(e *entry) bool {
+	if e.key == (Name{}) {
+		return false
+	}
+	if _, ok := s.rows.Get(s.chainKey(e.key, e.seq)); !ok {
+		return false
+	}
+	row, _ := s.keyRow(e.key)
+	row.waiting--
+	s.blocked--
+	s.dirty = true
+	s.putKeyRow(e.key, row)
+	s.rows.Delete(s.chainKey(e.key, e.seq))
+	return true
+}

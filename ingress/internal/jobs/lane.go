@@ -1,0 +1,241 @@
+package jobs
+
+type laneID struct {
+	tenant   Name
+	priority uint8
+}
+
+// lane holds the jobs of one priority and tenant. It is in memory while it is resident, and otherwise from its first
+// use until the next Flush.
+type lane struct {
+	id             laneID
+	fresh, resumed list
+	resumedNext    bool
+	// turn is when the lane began to wait, or when its first job falls due. It is zero for an empty lane.
+	turn   pos
+	listed bool // turn is a row in the list of its priority
+
+	owner   *tenant // set while the lane is resident
+	running int
+	ranking *ranking[*lane] // the one that it is in, if any
+	index   int
+	asleep  bool // that ranking is Scheduler.sleeping
+	touched bool // in Scheduler.touched
+	dirty   bool
+	stored  bool // it has a row
+}
+
+// tenant is a tenant that holds leases.
+type tenant struct {
+	running int
+	lanes   []*lane // the resident ones
+}
+
+// The flags of a lane row.
+const (
+	flagResumedNext = 1 << iota
+	flagListed
+)
+
+// waiting marks the id of a turn that was due when it was made. The rest of such an id is an ordinal, which orders the
+// turns of one instant. A turn in the future has the sequence of its job instead, so that a lane that keeps returning
+// to it reuses one key.
+const waiting = 1 << 63
+
+// before ranks lanes whose turn has come by their running jobs. Sleeping lanes have their own ranking, by time alone.
+func (l *lane) before(other *lane) bool {
+	if l.running != other.running && !l.asleep {
+		return l.running < other.running
+	}
+	return l.turn.before(other.turn)
+}
+
+func (l *lane) setIndex(i int) { l.index = i }
+
+func (l *lane) empty() bool { return l.fresh.count+l.resumed.count == 0 }
+
+func (l *lane) listOf(e *entry) *list {
+	if e.resumed {
+		return &l.resumed
+	}
+	return &l.fresh
+}
+
+// next returns the list that supplies the next job of a lane that is ready.
+func (l *lane) next(now int64) *list {
+	if l.resumed.due() <= now && (l.resumedNext || l.fresh.due() > now) {
+		return &l.resumed
+	}
+	return &l.fresh
+}
+
+func newLane(id laneID) *lane {
+	const n = 1 + len(Name{}) + 2
+	l, prefixes := &lane{id: id}, make([]byte, 0, 2*n)
+	for which := range byte(2) {
+		prefixes = append(append(append(prefixes, kindEntry), id.tenant[:]...), id.priority, which)
+	}
+	l.fresh.prefix, l.resumed.prefix = prefixes[:n], prefixes[n:]
+	return l
+}
+
+// lane returns a lane, which it reads or creates if necessary.
+func (s *Scheduler) lane(id laneID) *lane {
+	if l := s.lanes[id]; l != nil {
+		return l
+	}
+	l := newLane(id)
+	if value, ok := s.rows.Get(s.laneKey(id)); ok {
+		s.decodeLane(l, value)
+	}
+	s.lanes[id] = l
+	s.touch(l)
+	return l
+}
+
+func (s *Scheduler) decodeLane(l *lane, value []byte) {
+	d := decoder{rest: value}
+	flags := d.number()
+	l.resumedNext, l.listed, l.stored, l.turn = flags&flagResumedNext != 0, flags&flagListed != 0, true, d.pos()
+	d.list(&l.fresh)
+	d.list(&l.resumed)
+	s.decoded(&d, "lane")
+}
+
+func (s *Scheduler) touch(l *lane) {
+	if !l.touched {
+		l.touched = true
+		s.touched = append(s.touched, l)
+	}
+}
+
+// flushLanes writes the lanes that changed, and forgets those that are not resident.
+func (s *Scheduler) flushLanes() {
+	for _, l := range s.touched {
+		switch {
+		case !l.dirty:
+		case !l.empty():
+			flags := bit(l.resumedNext, flagResumedNext) | bit(l.listed, flagListed)
+			value := appendUints(s.valueBuf[:0], flags, uint64(l.turn.at), l.turn.id)
+			s.rows.Put(s.laneKey(l.id), l.resumed.append(l.fresh.append(value)))
+			l.stored = true
+		case l.stored:
+			s.rows.Delete(s.laneKey(l.id))
+			l.stored = false
+		}
+		l.touched, l.dirty = false, false
+		if l.owner == nil {
+			delete(s.lanes, l.id)
+		}
+	}
+	clear(s.touched)
+	s.touched = s.touched[:0]
+}
+
+// nextTurn returns the turn that a lane should have. A turn that has come is kept while the lane has a ready job.
+func (s *Scheduler) nextTurn(l *lane) pos {
+	first := l.fresh.head
+	if l.resumed.due() < l.fresh.due() {
+		first = l.resumed.head
+	}
+	switch {
+	case l.empty():
+		return pos{}
+	case first.at > s.clock:
+		return first
+	case l.turn != pos{} && l.turn.at <= s.clock:
+		return l.turn
+	}
+	s.ordinal++
+	return pos{s.clock, waiting | s.ordinal}
+}
+
+// place updates the turn of a lane that changed.
+func (s *Scheduler) place(l *lane) {
+	s.touch(l)
+	l.dirty, s.dirty = true, true
+	l.resumedNext = l.resumedNext && !l.empty()
+	turn := s.nextTurn(l)
+	if l.listed && (l.owner != nil || turn != l.turn) {
+		s.remove(&s.turns[l.id.priority], l.turn)
+		l.listed = false
+	}
+	l.turn = turn
+	if l.owner == nil && !l.listed && !l.empty() {
+		s.insert(&s.turns[l.id.priority], turn, l.id.tenant[:])
+		l.listed = true
+	}
+	s.rank(l)
+}
+
+// rank moves a lane to the ranking that it belongs in.
+func (s *Scheduler) rank(l *lane) {
+	var to *ranking[*lane]
+	switch {
+	case l.owner == nil || l.empty() || s.capped(l.owner):
+	case l.turn.at <= s.clock:
+		to = &s.ready[l.id.priority]
+	default:
+		to = &s.sleeping
+	}
+	if l.ranking != nil && l.ranking == to {
+		to.fix(l.index)
+		return
+	}
+	if l.ranking != nil {
+		l.ranking.remove(l.index)
+	}
+	l.ranking, l.asleep = to, to == &s.sleeping
+	if to != nil {
+		to.add(l)
+	}
+}
+
+func (s *Scheduler) capped(t *tenant) bool {
+	return s.cfg.TenantMaxRunning > 0 && t.running >= s.cfg.TenantMaxRunning
+}
+
+func (t *tenant) adopt(l *lane) {
+	if l.owner == nil {
+		l.owner = t
+		t.lanes = append(t.lanes, l)
+	}
+}
+
+// countLease adds a lease to a lane and its tenant, and makes the lane resident.
+func (s *Scheduler) countLease(l *lane) *tenant {
+	t := s.tenants[l.id.tenant]
+	if t == nil {
+		t = &tenant{}
+		s.tenants[l.id.tenant] = t
+	}
+	t.adopt(l)
+	t.running++
+	l.running++
+	return t
+}
+
+// uncountLease reverses countLease. With a tenant's last lease, its lanes go to the end of their lists of turns.
+func (s *Scheduler) uncountLease(l *lane) {
+	t := l.owner
+	wasCapped := s.capped(t)
+	t.running--
+	l.running--
+	s.rank(l)
+	switch {
+	case t.running == 0:
+		delete(s.tenants, l.id.tenant)
+		for _, idle := range t.lanes {
+			idle.owner, idle.turn = nil, pos{}
+			s.place(idle)
+		}
+	case wasCapped:
+		s.rankTenant(t)
+	}
+}
+
+func (s *Scheduler) rankTenant(t *tenant) {
+	for _, l := range t.lanes {
+		s.rank(l)
+	}
+}

@@ -1,0 +1,245 @@
+package jobs
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// lease is a delivery whose worker has not replied yet.
+type lease struct {
+	entry // as it was in the lane, with this delivery counted
+
+	consumerSeq uint64
+	start, end  int64
+	gone        bool // the job has left the stream
+
+	index        int
+	older, newer *lease
+}
+
+func (l *lease) before(other *lease) bool {
+	return l.end < other.end || l.end == other.end && l.consumerSeq < other.consumerSeq
+}
+
+func (l *lease) setIndex(i int) { l.index = i }
+
+func (s *Scheduler) putLease(l *lease) {
+	value := appendUints(s.valueBuf[:0], bit(l.gone, 1), uint64(l.start), uint64(l.end-l.start))
+	s.rows.Put(s.numberKey(kindLease, l.consumerSeq), l.append(value))
+	s.dirty = true
+}
+
+func (d *decoder) lease(consumerSeq uint64) *lease {
+	l := &lease{consumerSeq: consumerSeq, gone: d.upTo(1) == 1, start: d.time()}
+	l.end = l.start + d.time()
+	l.entry = d.entry()
+	return l
+}
+
+// track adds a lease to memory. Leases come in the order of their consumer sequences.
+func (s *Scheduler) track(l *lease) *tenant {
+	s.leases[l.seq] = l
+	if l.key != (Name{}) {
+		s.heldKeys[l.key] = l
+	}
+	s.expiries.add(l)
+	if l.older = s.newest; l.older == nil {
+		s.oldest = l
+	} else {
+		l.older.newer = l
+	}
+	s.newest = l
+	return s.countLease(s.lane(l.lane))
+}
+
+// endLease deletes a lease. If its job is gone, it also releases the key.
+func (s *Scheduler) endLease(l *lease) {
+	s.rows.Delete(s.numberKey(kindLease, l.consumerSeq))
+	s.dirty = true
+	delete(s.leases, l.seq)
+	if l.key != (Name{}) {
+		delete(s.heldKeys, l.key)
+	}
+	s.expiries.remove(l.index)
+	if l.older == nil {
+		s.oldest = l.newer
+	} else {
+		l.older.newer = l.newer
+	}
+	if l.newer == nil {
+		s.newest = l.older
+	} else {
+		l.newer.older = l.older
+	}
+	s.uncountLease(s.lane(l.lane))
+	if l.gone {
+		s.releaseKey(&l.entry)
+	}
+}
+
+// orphan records that the job of a lease has left the stream.
+func (s *Scheduler) orphan(l *lease) {
+	if !l.gone {
+		l.gone = true
+		s.uncountRedelivered(&l.entry)
+		s.putLease(l)
+	}
+}
+
+// leaseOf advances the clock and returns the lease of a delivery, or nil if it has ended.
+func (s *Scheduler) leaseOf(seq, consumerSeq uint64, now int64) *lease {
+	s.advance(now)
+	if l := s.leases[seq]; l != nil && l.consumerSeq == consumerSeq {
+		return l
+	}
+	return nil
+}
+
+// Outcome is the effect of a worker's reply.
+type Outcome uint8
+
+// The outcomes.
+const (
+	// Unknown is the outcome of an ack for a job that is not stored, or that this consumer never delivered. The owner
+	// replies only in the first case.
+	Unknown Outcome = iota
+	// LeaseLost means that the delivery does not hold the lease. Nothing changed.
+	LeaseLost
+	// Finished means that the owner must remove the job from the stream, in the same envelope.
+	Finished
+	// Gone means that the job had left the stream already. If the delivery held the lease, that has ended.
+	Gone
+	// Retrying means that the job will be delivered again.
+	Retrying
+	// Died means that the job is dead.
+	Died
+)
+
+// Result describes the effect of a worker's reply.
+type Result struct {
+	Outcome Outcome
+	// Deliveries is how often the job was delivered.
+	Deliveries uint64
+	// Elapsed is the age of the lease that ended, if one did.
+	Elapsed time.Duration
+}
+
+func (s *Scheduler) result(l *lease, outcome Outcome) Result {
+	return Result{Outcome: outcome, Deliveries: l.deliveries, Elapsed: time.Duration(s.clock - l.start)}
+}
+
+// Ack finishes a job. The ack of any delivery counts, but only that of the current one ends the lease.
+func (s *Scheduler) Ack(seq, consumerSeq uint64, now int64) Result {
+	if l := s.leaseOf(seq, consumerSeq, now); l != nil {
+		return s.finish(l)
+	}
+	r := Result{Outcome: Finished}
+	if l := s.leases[seq]; l != nil {
+		if r.Deliveries = l.deliveries; l.gone {
+			r.Outcome = Gone
+			return r
+		}
+		s.orphan(l)
+	} else {
+		e, ok := s.jobRow(seq)
+		if !ok || e.deliveries == 0 {
+			return Result{Outcome: Unknown}
+		}
+		r.Deliveries = e.deliveries
+		s.discard(&e)
+	}
+	s.finished, s.ackTime = seq, s.clock
+	return r
+}
+
+func (s *Scheduler) finish(l *lease) Result {
+	outcome := Gone
+	if !l.gone {
+		outcome, l.gone, s.finished = Finished, true, l.seq
+		s.uncountRedelivered(&l.entry)
+	}
+	s.ackTime = s.clock
+	s.endLease(l)
+	return s.result(l, outcome)
+}
+
+// Backoff is the delay of a plain nak. The job then waits for a random time that grows with its deliveries.
+const Backoff time.Duration = -1
+
+// Nak ends a lease in failure. The job is retried after the delay, or dies if it has reached max_deliver.
+func (s *Scheduler) Nak(seq, consumerSeq uint64, delay time.Duration, now int64) Result {
+	l := s.leaseOf(seq, consumerSeq, now)
+	if l == nil {
+		return Result{Outcome: LeaseLost}
+	}
+	return s.fail(l, ReasonNak, delay)
+}
+
+func (s *Scheduler) fail(l *lease, reason Reason, delay time.Duration) Result {
+	s.endLease(l)
+	switch {
+	case l.gone:
+		return s.result(l, Gone)
+	case s.cfg.MaxDeliver > 0 && l.deliveries >= uint64(s.cfg.MaxDeliver):
+		s.kill(l.entry, reason, "")
+		return s.result(l, Died)
+	case delay == Backoff:
+		delay = s.backoff(l.deliveries)
+	}
+	s.resume(l.entry, jsapi.After(s.clock, int64(max(delay, 0))))
+	return s.result(l, Retrying)
+}
+
+// backoff returns a random time from d/2 to d, where d doubles with each delivery up to RetryMax.
+func (s *Scheduler) backoff(deliveries uint64) time.Duration {
+	d, doublings := s.cfg.RetryMax, deliveries-1
+	if s.cfg.RetryBase <= d>>doublings {
+		d = s.cfg.RetryBase << doublings
+	}
+	return d - time.Duration(s.random(int64(d/2)+1))
+}
+
+// Term ends a lease and gives up on its job, which dies if Config.DeadLetter is set and is finished otherwise.
+func (s *Scheduler) Term(seq, consumerSeq uint64, detail string, now int64) Result {
+	l := s.leaseOf(seq, consumerSeq, now)
+	switch {
+	case l == nil:
+		return Result{Outcome: LeaseLost}
+	case l.gone || !s.cfg.DeadLetter:
+		return s.finish(l)
+	}
+	s.endLease(l)
+	s.kill(l.entry, ReasonTerm, detail)
+	return s.result(l, Died)
+}
+
+// Extend makes a lease end after d. If d is 0 it restarts ack_wait, unless that would shorten the lease. It returns
+// false if the delivery does not hold the lease.
+func (s *Scheduler) Extend(seq, consumerSeq uint64, d time.Duration, now int64) bool {
+	l := s.leaseOf(seq, consumerSeq, now)
+	if l == nil {
+		return false
+	}
+	end := jsapi.After(s.clock, int64(d))
+	if d == 0 {
+		end = max(l.end, jsapi.After(s.clock, int64(s.cfg.AckWait)))
+	}
+	if end != l.end {
+		l.end = end
+		s.expiries.fix(l.index)
+		s.putLease(l)
+	}
+	return true
+}
+
+// ParseExtension returns the argument of Extend for the text that follows "+WPI". It returns false unless that is
+// empty or a duration from 1s to 24h.
+func ParseExtension(arg []byte) (time.Duration, bool) {
+	if arg = bytes.TrimSpace(arg); len(arg) == 0 {
+		return 0, true
+	}
+	d, err := time.ParseDuration(string(arg))
+	return d, err == nil && d >= time.Second && d <= 24*time.Hour
+}

@@ -1,0 +1,168 @@
+package jobs
+
+import (
+	"encoding/binary"
+	"math"
+	"slices"
+	"time"
+)
+
+// pos is a position in a list. Times are never negative.
+type pos struct {
+	at int64
+	id uint64
+}
+
+const posLen = 16
+
+func (p pos) before(q pos) bool { return p.at < q.at || p.at == q.at && p.id < q.id }
+
+func (p pos) next() pos { return pos{p.at, p.id + 1} }
+
+// gap is a range of a list that has no rows, from inclusive and to exclusive.
+type gap struct{ from, to pos }
+
+// worth estimates how often seeks would cross the gap. One that is wide and near is crossed whenever the rows before
+// it run out.
+func (g gap) worth(now int64) float64 {
+	return float64(g.to.at-max(g.from.at, now)) / float64(max(g.from.at-now, 0)+int64(time.Second))
+}
+
+const maxGaps = 3
+
+// list is a sorted set of rows with a common key prefix. Its fields are stored in a lane row or in the state row.
+//
+// The head moves past a deleted row once. It can come back to that row only if a row is inserted before the head, and
+// the range between the two is then known to be empty and is kept as a gap.
+type list struct {
+	prefix []byte
+	count  uint64
+	head   pos
+	gaps   []gap // sorted, and behind the head
+}
+
+func (l *list) key(b []byte, p pos) []byte {
+	b = binary.BigEndian.AppendUint64(append(b, l.prefix...), uint64(p.at))
+	return binary.BigEndian.AppendUint64(b, p.id)
+}
+
+// due returns the time of the first row, or Never.
+func (l *list) due() int64 {
+	if l.count == 0 {
+		return Never
+	}
+	return l.head.at
+}
+
+func (l *list) append(b []byte) []byte {
+	if b = appendUints(b, l.count); l.count == 0 {
+		return b
+	}
+	b = appendUints(b, uint64(l.head.at), l.head.id, uint64(len(l.gaps)))
+	for _, g := range l.gaps {
+		b = appendUints(b, uint64(g.from.at), g.from.id, uint64(g.to.at), g.to.id)
+	}
+	return b
+}
+
+func (d *decoder) pos() pos { return pos{d.time(), d.number()} }
+
+func (d *decoder) list(l *list) {
+	if l.count = d.number(); l.count == 0 {
+		return
+	}
+	l.head = d.pos()
+	for range d.upTo(maxGaps) {
+		l.gaps = append(l.gaps, gap{d.pos(), d.pos()})
+	}
+}
+
+func (l *list) clear() { l.count, l.head, l.gaps = 0, pos{}, nil }
+
+// insert adds a row at a position that is free.
+func (s *Scheduler) insert(l *list, p pos, value []byte) {
+	s.rows.Put(l.key(s.keyBuf[:0], p), value)
+	l.count++
+	switch {
+	case l.count == 1:
+		l.head = p
+	case p.before(l.head):
+		l.gaps = slices.Insert(l.gaps, 0, gap{p.next(), l.head})
+		l.head = p
+		l.pruneGaps(s.clock)
+	default:
+		for i, g := range l.gaps {
+			if !p.before(g.from) && p.before(g.to) {
+				l.gaps[i].from = p.next()
+				l.gaps = slices.Insert(l.gaps, i, gap{g.from, p})
+				l.pruneGaps(s.clock)
+				break
+			}
+		}
+	}
+}
+
+func (l *list) pruneGaps(now int64) {
+	l.gaps = slices.DeleteFunc(l.gaps, func(g gap) bool { return g.to.at <= now || !g.from.before(g.to) })
+	if len(l.gaps) <= maxGaps {
+		return
+	}
+	least := 0
+	for i, g := range l.gaps {
+		if g.worth(now) < l.gaps[least].worth(now) {
+			least = i
+		}
+	}
+	l.gaps = slices.Delete(l.gaps, least, least+1)
+}
+
+// remove deletes a row that exists.
+func (s *Scheduler) remove(l *list, p pos) {
+	s.rows.Delete(l.key(s.keyBuf[:0], p))
+	if l.count <= 1 {
+		l.clear()
+		return
+	}
+	l.count--
+	if p != l.head {
+		return
+	}
+	head, ok := s.after(l, p)
+	if !ok {
+		l.clear()
+		return
+	}
+	l.head = head
+	l.gaps = slices.DeleteFunc(l.gaps, func(g gap) bool { return g.from.before(head) })
+}
+
+// after returns the position that follows p. There must be one.
+func (s *Scheduler) after(l *list, p pos) (pos, bool) {
+	from := p.next()
+	for _, g := range l.gaps {
+		if from.before(g.from) {
+			if found, ok := s.seek(l, from, g.from); ok {
+				return found, true
+			}
+		}
+		if from.before(g.to) {
+			from = g.to
+		}
+	}
+	found, ok := s.seek(l, from, pos{math.MaxInt64, math.MaxUint64})
+	if !ok {
+		s.corrupt("list")
+	}
+	return found, ok
+}
+
+func (s *Scheduler) seek(l *list, from, to pos) (pos, bool) {
+	key, _, ok := s.rows.Seek(l.key(s.keyBuf[:0], from), l.key(s.endBuf[:0], to))
+	if !ok || len(key) != len(l.prefix)+posLen {
+		return pos{}, false
+	}
+	key = key[len(l.prefix):]
+	return pos{int64(binary.BigEndian.Uint64(key)), binary.BigEndian.Uint64(key[8:])}, true
+}
+
+func (s *Scheduler) get(l *list, p pos) ([]byte, bool) { return s.rows.Get(l.key(s.keyBuf[:0], p)) }

@@ -1,0 +1,284 @@
+package jobs
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+type jobState uint8
+
+const (
+	unindexed jobState = iota
+	blocked
+	queued
+	running
+	dead
+)
+
+type modelJob struct {
+	Job
+	state      jobState
+	at         int64
+	resumed    bool
+	deliveries uint64
+	reason     Reason
+}
+
+func (j *modelJob) lane() laneID { return laneID{j.Tenant, j.Priority} }
+
+type modelLease struct {
+	Job
+	consumerSeq, deliveries uint64
+	end                     int64
+}
+
+// modelLane bounds since when a lane has waited. It may go to the end of the line when its tenant becomes idle or one
+// of its jobs is removed, which is recorded in requeued.
+type modelLane struct {
+	since, requeued int64
+	resumedNext     bool
+}
+
+// model is the specification of a Scheduler. It searches all jobs for every decision.
+type model struct {
+	cfg                            Config
+	jobs                           []modelJob // by sequence
+	leases                         []modelLease
+	lanes                          map[laneID]modelLane
+	holders                        map[Name]uint64
+	indexing                       bool
+	last                           uint64
+	deliveredConsumer, deliveredTo uint64
+	paced                          int64
+}
+
+func (m *model) clone() *model {
+	c := *m
+	c.jobs, c.leases, c.lanes, c.holders = slices.Clone(m.jobs), slices.Clone(m.leases), maps.Clone(m.lanes), maps.Clone(m.holders)
+	return &c
+}
+
+func (m *model) job(seq uint64) *modelJob {
+	if i := slices.IndexFunc(m.jobs, func(j modelJob) bool { return j.Seq == seq }); i >= 0 {
+		return &m.jobs[i]
+	}
+	return nil
+}
+
+func (m *model) lease(seq, consumerSeq uint64) *modelLease {
+	if i := slices.IndexFunc(m.leases, func(l modelLease) bool { return l.Seq == seq && l.consumerSeq == consumerSeq }); i >= 0 {
+		return &m.leases[i]
+	}
+	return nil
+}
+
+func (m *model) keyHeld(j *modelJob) bool {
+	return j.Key != Name{} && (slices.ContainsFunc(m.leases, func(l modelLease) bool { return l.Key == j.Key }) ||
+		slices.ContainsFunc(m.jobs, func(o modelJob) bool { return o.Key == j.Key && o.Seq < j.Seq && o.state != dead }))
+}
+
+func (m *model) index(j *modelJob) {
+	if j.state, j.at = queued, j.Due; m.keyHeld(j) {
+		j.state = blocked
+	}
+	if j.Unique != (Name{}) && m.holders[j.Unique] == 0 {
+		m.holders[j.Unique] = j.Seq
+	}
+}
+
+func (m *model) freeName(j *modelJob) {
+	if m.holders[j.Unique] == j.Seq {
+		delete(m.holders, j.Unique)
+	}
+}
+
+func (m *model) remove(seq uint64, now int64) {
+	j := m.job(seq)
+	m.freeName(j)
+	if l, ok := m.lanes[j.lane()]; ok && j.state == queued {
+		l.requeued = now
+		m.lanes[j.lane()] = l
+	}
+	m.jobs = slices.DeleteFunc(m.jobs, func(j modelJob) bool { return j.Seq == seq })
+}
+
+func (m *model) running(id laneID) (inLane, ofTenant int) {
+	for _, l := range m.leases {
+		if l.Tenant == id.tenant {
+			if ofTenant++; l.Priority == id.priority {
+				inLane++
+			}
+		}
+	}
+	return inLane, ofTenant
+}
+
+func (m *model) endLease(l modelLease, now int64) {
+	m.leases = slices.DeleteFunc(m.leases, func(o modelLease) bool { return o.Seq == l.Seq })
+	if _, n := m.running(laneID{tenant: l.Tenant}); n > 0 {
+		return
+	}
+	for id, lane := range m.lanes {
+		if id.tenant == l.Tenant {
+			lane.requeued = now
+			m.lanes[id] = lane
+		}
+	}
+}
+
+func (m *model) kill(j *modelJob, reason Reason, now int64) {
+	j.state, j.reason, j.at = dead, reason, now
+	m.freeName(j)
+}
+
+func (m *model) fail(l modelLease, reason Reason, delay time.Duration, jitter, now int64) Outcome {
+	m.endLease(l, now)
+	j := m.job(l.Seq)
+	switch {
+	case j == nil:
+		return Gone
+	case m.cfg.MaxDeliver > 0 && int(j.deliveries) >= m.cfg.MaxDeliver:
+		m.kill(j, reason, now)
+		return Died
+	case delay == Backoff:
+		d := m.cfg.RetryBase
+		for range j.deliveries - 1 {
+			d = min(2*d, m.cfg.RetryMax)
+		}
+		delay = d - d/2*time.Duration(jitter)/4
+	}
+	j.state, j.resumed, j.at = queued, true, now+int64(delay)
+	return Retrying
+}
+
+// update releases the jobs whose key is free, and notes which lanes wait.
+func (m *model) update(now int64) {
+	firsts := func() map[laneID]int64 {
+		first := map[laneID]int64{}
+		for _, j := range m.jobs {
+			if at, ok := first[j.lane()]; j.state == queued && (!ok || j.at < at) {
+				first[j.lane()] = j.at
+			}
+		}
+		return first
+	}
+	first := firsts()
+	maps.DeleteFunc(m.lanes, func(id laneID, _ modelLane) bool { return first[id] == 0 })
+	for i := range m.jobs {
+		if j := &m.jobs[i]; j.state == blocked && !m.keyHeld(j) {
+			j.state, j.resumed, j.at = queued, true, max(j.Due, now)
+		}
+	}
+	for id, at := range firsts() {
+		l := m.lanes[id]
+		if at > now || l.since == 0 || l.since > now {
+			l.since = max(at, now)
+		}
+		m.lanes[id] = l
+	}
+}
+
+// head returns the next job of a lane, or nil if none is ready.
+func (m *model) head(id laneID, now int64) *modelJob {
+	var fresh, resumed *modelJob
+	for i := range m.jobs {
+		j, best := &m.jobs[i], &fresh
+		if j.resumed {
+			best = &resumed
+		}
+		if j.state == queued && j.lane() == id && j.at <= now && (*best == nil || j.at < (*best).at) {
+			*best = j
+		}
+	}
+	if fresh == nil || resumed != nil && m.lanes[id].resumedNext {
+		return resumed
+	}
+	return fresh
+}
+
+// candidates returns the jobs that may be delivered next. There are several if lanes have waited equally long.
+func (m *model) candidates(now int64) ([]uint64, Status) {
+	switch {
+	case m.indexing:
+		return nil, Indexing
+	case m.cfg.MaxAckPending > 0 && len(m.leases) >= m.cfg.MaxAckPending:
+		return nil, WindowFull
+	}
+	var ready []laneID
+	for id := range m.lanes {
+		if _, n := m.running(id); m.head(id, now) != nil && (m.cfg.TenantMaxRunning == 0 || n < m.cfg.TenantMaxRunning) {
+			ready = append(ready, id)
+		}
+	}
+	var seqs []uint64
+	for _, id := range ready {
+		mine, _ := m.running(id)
+		if !slices.ContainsFunc(ready, func(o laneID) bool {
+			theirs, _ := m.running(o)
+			switch {
+			case o.priority != id.priority:
+				return o.priority > id.priority
+			case theirs != mine:
+				return theirs < mine
+			}
+			return max(m.lanes[o].since, m.lanes[o].requeued) < m.lanes[id].since
+		}) {
+			seqs = append(seqs, m.head(id, now).Seq)
+		}
+	}
+	switch {
+	case len(ready) == 0:
+		return nil, Empty
+	case m.interval() > 0 && now < m.paced+m.interval():
+		return nil, RateLimited
+	}
+	return seqs, Found
+}
+
+func (m *model) interval() int64 {
+	if m.cfg.RateCount == 0 {
+		return 0
+	}
+	return int64(m.cfg.RatePeriod) / int64(m.cfg.RateCount)
+}
+
+func (m *model) take(j *modelJob, now int64) {
+	j.state = running
+	j.deliveries++
+	m.deliveredConsumer++
+	m.deliveredTo = max(m.deliveredTo, j.Seq)
+	m.leases = append(m.leases, modelLease{j.Job, m.deliveredConsumer, j.deliveries, now + int64(m.cfg.AckWait)})
+	m.lanes[j.lane()] = modelLane{resumedNext: !j.resumed}
+	if step := m.interval(); step > 0 {
+		m.paced = max(m.paced+step, now+step-max(step, int64(100*time.Millisecond)))
+	}
+}
+
+// info counts as ready the jobs that were due at the given time.
+func (m *model) info(dueAt int64) Info {
+	in := Info{
+		Running: uint64(len(m.leases)), DeliveredConsumer: m.deliveredConsumer, DeliveredStream: m.deliveredTo,
+		AckFloorConsumer: m.deliveredConsumer,
+	}
+	if len(m.leases) > 0 {
+		in.AckFloorConsumer = m.leases[0].consumerSeq - 1
+	}
+	for _, j := range m.jobs {
+		switch {
+		case j.state == blocked:
+			in.Blocked++
+		case j.state == dead:
+			in.Dead++
+		case j.state != queued:
+		case j.at > dueAt:
+			in.Delayed++
+		default:
+			in.Ready++
+		}
+		if j.deliveries > 1 {
+			in.Redelivered++
+		}
+	}
+	return in
+}

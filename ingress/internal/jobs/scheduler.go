@@ -1,0 +1,259 @@
+package jobs
+
+import (
+	"encoding/binary"
+	"math"
+	"time"
+)
+
+const (
+	// Never is later than every other time.
+	Never int64 = math.MaxInt64
+	// MaxStep bounds the leases, buckets, turns or dead jobs that one call handles.
+	MaxStep = 128
+)
+
+// Config holds the settings of a consumer. A limit below 1 means no limit.
+type Config struct {
+	AckWait             time.Duration
+	MaxDeliver          int
+	MaxAckPending       int
+	RetryBase, RetryMax time.Duration
+	TenantMaxRunning    int
+	RateCount           int
+	RatePeriod          time.Duration
+	// DeadLetter makes a term leave the job dead instead of removing it.
+	DeadLetter bool
+}
+
+// Env connects a Scheduler to its owner.
+type Env struct {
+	// Rows holds the rows of this consumer alone. To delete the consumer, the owner deletes all of them.
+	Rows   Rows
+	Unique Unique
+	// Rand returns a random number in [0, n), like rand.Int64N.
+	Rand func(n int64) int64
+}
+
+// state is the value of the state row.
+type state struct {
+	// clock is the latest time seen, including the times of jobs. Those can be nanoseconds ahead of the cluster clock.
+	clock   int64
+	backlog uint64 // the next sequence to index, or 0 when the backlog is indexed
+	purged  uint64 // all jobs below this sequence are gone
+	ordinal uint64 // of the last turn
+	counted int64  // the buckets up to this time are counted as ready
+	paced   int64  // when the rate allowed the last delivery
+
+	entries, delayed, blocked, redelivered uint64
+
+	deliveredConsumer, deliveredStream uint64
+	deliveredTime, ackTime             int64
+
+	buckets, dead list
+	turns         [priorities]list
+}
+
+// Scheduler decides which job a consumer delivers next. It is not safe for concurrent use.
+type Scheduler struct {
+	state
+
+	cfg    Config
+	rows   Rows
+	unique Unique
+	random func(int64) int64
+	err    error
+	dirty  bool
+
+	lanes    map[laneID]*lane
+	touched  []*lane
+	tenants  map[Name]*tenant
+	ready    [priorities]ranking[*lane] // resident lanes that may deliver now
+	sleeping ranking[*lane]             // resident lanes whose first job is not due
+
+	leases         map[uint64]*lease // by stream sequence
+	heldKeys       map[Name]*lease
+	expiries       ranking[*lease]
+	oldest, newest *lease
+	finished       uint64 // the last job that the owner was asked to remove
+
+	keyBuf, endBuf [40]byte
+	valueBuf       [384]byte
+}
+
+func newScheduler(env Env, cfg Config) *Scheduler {
+	s := &Scheduler{
+		cfg: cfg, rows: env.Rows, unique: env.Unique, random: env.Rand,
+		lanes: map[laneID]*lane{}, tenants: map[Name]*tenant{}, leases: map[uint64]*lease{}, heldKeys: map[Name]*lease{},
+	}
+	s.buckets.prefix, s.dead.prefix = []byte{kindBucket}, []byte{kindDead}
+	for p := range s.turns {
+		s.turns[p].prefix = []byte{kindTurn, byte(p)}
+	}
+	return s
+}
+
+// Create returns the Scheduler of a new consumer. Its backlog begins at the sequence first, and it delivers nothing
+// until Indexed reports the end of that backlog. If first is 0, there is no backlog.
+func Create(env Env, cfg Config, first uint64) *Scheduler {
+	s := newScheduler(env, cfg)
+	s.backlog, s.dirty = first, true
+	return s
+}
+
+// Load returns the Scheduler of an existing consumer.
+func Load(env Env, cfg Config) (*Scheduler, error) {
+	s := newScheduler(env, cfg)
+	value, _ := s.rows.Get([]byte{kindState})
+	d := decoder{rest: value}
+	s.clock, s.backlog, s.purged, s.ordinal = d.time(), d.number(), d.number(), d.number()
+	s.counted, s.paced = d.time(), d.time()
+	s.entries, s.delayed, s.blocked, s.redelivered = d.number(), d.number(), d.number(), d.number()
+	s.deliveredConsumer, s.deliveredStream, s.deliveredTime, s.ackTime = d.number(), d.number(), d.time(), d.time()
+	leases, floor := d.number(), d.number()
+	d.list(&s.buckets)
+	d.list(&s.dead)
+	for p := range s.turns {
+		d.list(&s.turns[p])
+	}
+	if s.decoded(&d, "state") {
+		s.loadLeases(leases, floor)
+	}
+	if s.err != nil {
+		return nil, s.err
+	}
+	for name, t := range s.tenants {
+		s.loadResident(name, t)
+	}
+	s.flushLanes()
+	return s, s.err
+}
+
+func (s *Scheduler) loadLeases(count, floor uint64) {
+	for range count {
+		key, value, ok := s.rows.Seek(s.numberKey(kindLease, floor+1), []byte{kindLease + 1})
+		if !ok || len(key) != 1+8 {
+			s.corrupt("lease")
+			return
+		}
+		floor = binary.BigEndian.Uint64(key[1:])
+		d := decoder{rest: value}
+		l := d.lease(floor)
+		if !s.decoded(&d, "lease") {
+			return
+		}
+		l.gone = l.gone || l.seq < s.purged
+		s.track(l)
+	}
+}
+
+// loadResident finds the lanes of a tenant that are resident without a lease of their own.
+func (s *Scheduler) loadResident(name Name, t *tenant) {
+	for p := uint8(0); p < priorities; p++ {
+		end := append(append(append(s.endBuf[:0], kindLane), name[:]...), priorities)
+		key, _, ok := s.rows.Seek(s.laneKey(laneID{name, p}), end)
+		if !ok {
+			break
+		}
+		p = min(max(p, key[len(key)-1]), priorities-1)
+		if l := s.lane(laneID{name, p}); !l.listed {
+			t.adopt(l)
+		}
+	}
+	s.rankTenant(t)
+}
+
+// Configure puts new settings in force. Leases keep their end, and waiting retries their time.
+func (s *Scheduler) Configure(cfg Config) {
+	changed := cfg.TenantMaxRunning != s.cfg.TenantMaxRunning
+	if s.cfg = cfg; changed {
+		for _, t := range s.tenants {
+			s.rankTenant(t)
+		}
+	}
+}
+
+// Err returns an error that wraps ErrCorrupt once a row was missing or invalid. The owner must then not commit the
+// changes.
+func (s *Scheduler) Err() error { return s.err }
+
+// Dirty reports whether Flush has rows to write.
+func (s *Scheduler) Dirty() bool { return s.dirty }
+
+// Flush writes the state row and the lane rows that changed. All other rows are written at once.
+func (s *Scheduler) Flush() {
+	s.flushLanes()
+	if !s.dirty {
+		return
+	}
+	s.dirty = false
+	b := appendUints(s.valueBuf[:0], uint64(s.clock), s.backlog, s.purged, s.ordinal, uint64(s.counted), uint64(s.paced),
+		s.entries, s.delayed, s.blocked, s.redelivered,
+		s.deliveredConsumer, s.deliveredStream, uint64(s.deliveredTime), uint64(s.ackTime),
+		uint64(len(s.leases)), s.ackFloor())
+	b = s.dead.append(s.buckets.append(b))
+	for p := range s.turns {
+		b = s.turns[p].append(b)
+	}
+	s.rows.Put(append(s.keyBuf[:0], kindState), b)
+}
+
+func (s *Scheduler) advance(now int64) {
+	s.clock = max(s.clock, now)
+	s.counted = max(s.counted, min(s.clock, s.buckets.due()-1))
+}
+
+func (s *Scheduler) ackFloor() uint64 {
+	if s.oldest == nil {
+		return s.deliveredConsumer
+	}
+	return s.oldest.consumerSeq - 1
+}
+
+// Info is the state of a consumer.
+type Info struct {
+	// The jobs in each state. Running counts leases, including those whose job is gone. A job that is due counts as
+	// delayed until a Tick in the next second.
+	Blocked, Delayed, Ready, Running, Dead uint64
+	// Redelivered counts the stored jobs that were delivered more than once.
+	Redelivered uint64
+	// DeliveredStream is the highest sequence delivered. AckFloorConsumer lies just below the oldest lease.
+	DeliveredConsumer, DeliveredStream, AckFloorConsumer uint64
+	// The times of the last delivery and the last ack, or 0.
+	DeliveredTime, AckTime int64
+}
+
+// Info returns the counts. They leave out the part of the backlog that is not indexed yet.
+func (s *Scheduler) Info() Info {
+	return Info{
+		Blocked: s.blocked, Delayed: s.delayed, Ready: s.entries - s.delayed, Running: uint64(len(s.leases)),
+		Dead: s.dead.count, Redelivered: s.redelivered,
+		DeliveredConsumer: s.deliveredConsumer, DeliveredStream: s.deliveredStream, AckFloorConsumer: s.ackFloor(),
+		DeliveredTime: s.deliveredTime, AckTime: s.ackTime,
+	}
+}
+
+// Deadline returns when Tick has work to do, or Never.
+func (s *Scheduler) Deadline() int64 {
+	if l := s.expiries.first(); l != nil {
+		return min(l.end, s.buckets.due())
+	}
+	return s.buckets.due()
+}
+
+// Tick ends expired leases and counts the delayed jobs that fell due, up to MaxStep leases and buckets. It appends the
+// jobs that died to died.
+func (s *Scheduler) Tick(died []DeadJob, now int64) []DeadJob {
+	s.advance(now)
+	for range MaxStep {
+		l := s.expiries.first()
+		if l == nil || l.end > s.clock {
+			break
+		}
+		if r := s.fail(l, ReasonAckWait, Backoff); r.Outcome == Died {
+			died = append(died, DeadJob{Seq: l.seq, Reason: ReasonAckWait, Deliveries: r.Deliveries})
+		}
+	}
+	s.countDue()
+	return died
+}

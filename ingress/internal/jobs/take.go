@@ -1,0 +1,209 @@
+package jobs
+
+import (
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// Status is the result of Peek.
+type Status uint8
+
+// The results of Peek.
+const (
+	// Found means that there is a job to deliver.
+	Found Status = iota
+	// Empty means that no job is ready, or that only tenants at their cap have one.
+	Empty
+	// WindowFull means that the consumer holds max_ack_pending leases.
+	WindowFull
+	// RateLimited means that a job is ready, but the rate delays it until ReadyAt.
+	RateLimited
+	// Indexing means that the backlog is not indexed yet.
+	Indexing
+	// Unfinished means that the search used up its steps. The owner calls Peek again in its next turn.
+	Unfinished
+)
+
+// Delivery holds the numbers in the reply subject of a delivery.
+type Delivery struct {
+	Seq, ConsumerSeq uint64
+	// Deliveries includes this one.
+	Deliveries uint64
+	// Pending counts the ready and blocked jobs that remain.
+	Pending uint64
+}
+
+// rateBurst is how much unused allowance accumulates.
+const rateBurst = int64(100 * time.Millisecond)
+
+// Peek returns the next delivery without making it. It may reorganize the index, so the Scheduler can be Dirty
+// afterwards. The Pending of the result can be one higher than that of Take.
+func (s *Scheduler) Peek(now int64) (Delivery, Status) {
+	s.advance(now)
+	switch {
+	case s.backlog != 0:
+		return Delivery{}, Indexing
+	case s.windowFull():
+		return Delivery{}, WindowFull
+	}
+	l, status := s.pick()
+	if status != Found {
+		return Delivery{}, status
+	}
+	if s.allowedAt() > s.clock {
+		return Delivery{}, RateLimited
+	}
+	from := l.next(s.clock)
+	d := Delivery{Seq: from.head.id, ConsumerSeq: s.deliveredConsumer + 1, Deliveries: 1, Pending: s.pending()}
+	if from == &l.resumed {
+		e, ok := s.jobRow(d.Seq)
+		if !ok {
+			s.corrupt("job")
+			return Delivery{}, Empty
+		}
+		d.Deliveries += e.deliveries
+	}
+	return d, Found
+}
+
+func (s *Scheduler) windowFull() bool {
+	return s.cfg.MaxAckPending > 0 && len(s.leases) >= s.cfg.MaxAckPending
+}
+
+func (s *Scheduler) pending() uint64 { return s.entries - s.delayed + s.blocked }
+
+// pick returns the lane that delivers next.
+func (s *Scheduler) pick() (*lane, Status) {
+	for l := s.sleeping.first(); l != nil && l.turn.at <= s.clock; l = s.sleeping.first() {
+		s.rank(l)
+	}
+	steps := 0
+	for p := priorities - 1; p >= 0 && s.err == nil; p-- {
+		best, turns := s.ready[p].first(), &s.turns[p]
+		for turns.due() <= s.clock && (best == nil || best.running > 0 || turns.head.before(best.turn)) {
+			l := s.firstListed(uint8(p))
+			if l == nil {
+				return nil, Empty
+			}
+			t := s.tenants[l.id.tenant]
+			if t == nil || !s.capped(t) {
+				return l, Found
+			}
+			if steps++; steps > MaxStep {
+				return nil, Unfinished
+			}
+			t.adopt(l)
+			s.place(l)
+		}
+		if best != nil {
+			return best, Found
+		}
+	}
+	return nil, Empty
+}
+
+// firstListed returns the lane of the first turn row of a priority, or nil if the index is corrupt.
+func (s *Scheduler) firstListed(priority uint8) *lane {
+	turns := &s.turns[priority]
+	if value, _ := s.get(turns, turns.head); len(value) == len(Name{}) {
+		if l := s.lane(laneID{Name(value), priority}); l.listed && l.turn == turns.head {
+			return l
+		}
+	}
+	s.corrupt("turn")
+	return nil
+}
+
+// Take leases the job that Peek has just returned. No other call may come between the two.
+func (s *Scheduler) Take(job *Job, now int64) Delivery {
+	s.advance(now)
+	e := newEntry(job)
+	ln := s.lane(e.lane)
+	if ln.fresh.count == 0 || ln.fresh.head != e.pos() {
+		var ok bool
+		if e, ok = s.jobRow(job.Seq); !ok || e.dead {
+			s.corrupt("job")
+			return Delivery{}
+		}
+	}
+	s.dequeue(&e)
+	if e.deliveries++; e.deliveries == 2 {
+		s.redelivered++
+	}
+	s.deliveredConsumer++
+	s.deliveredStream, s.deliveredTime = max(s.deliveredStream, e.seq), s.clock
+	if interval := s.interval(); interval > 0 {
+		s.paced = max(s.paced+interval, s.clock-max(rateBurst-interval, 0))
+	}
+	l := &lease{
+		entry: e, consumerSeq: s.deliveredConsumer, start: s.clock, end: jsapi.After(s.clock, int64(s.cfg.AckWait)),
+	}
+	t := s.track(l)
+	s.putLease(l)
+	if ln.listed {
+		s.remove(&s.turns[ln.id.priority], ln.turn)
+	}
+	ln.listed, ln.turn, ln.resumedNext = false, pos{}, !e.resumed
+	s.place(ln)
+	if s.capped(t) {
+		s.rankTenant(t)
+	}
+	return Delivery{Seq: e.seq, ConsumerSeq: l.consumerSeq, Deliveries: e.deliveries, Pending: s.pending()}
+}
+
+// Return takes back a delivery that could not be sent. The attempt is not counted, and the job regains its position.
+// It does nothing if the lease has ended.
+func (s *Scheduler) Return(seq, consumerSeq uint64, now int64) {
+	l := s.leaseOf(seq, consumerSeq, now)
+	if l == nil {
+		return
+	}
+	s.paced = max(s.paced-s.interval(), 0)
+	if s.endLease(l); l.gone {
+		return
+	}
+	e := l.entry
+	if e.deliveries--; e.deliveries == 1 {
+		s.redelivered--
+	}
+	s.lane(e.lane).resumedNext = e.resumed
+	s.enqueue(&e)
+}
+
+// interval returns the time between deliveries, or 0 without a rate limit.
+func (s *Scheduler) interval() int64 {
+	if s.cfg.RateCount <= 0 {
+		return 0
+	}
+	count := int64(s.cfg.RateCount)
+	return (int64(s.cfg.RatePeriod) + count - 1) / count
+}
+
+func (s *Scheduler) allowedAt() int64 {
+	if interval := s.interval(); interval > 0 && s.paced > 0 {
+		return s.paced + interval
+	}
+	return 0
+}
+
+// ReadyAt returns the earliest time at which Peek can find a job, or Never if another call has to change something
+// first. A time that has passed is returned as 1, so that it is due on any clock. It reads no rows.
+func (s *Scheduler) ReadyAt() int64 {
+	if s.backlog != 0 || s.windowFull() || s.err != nil {
+		return Never
+	}
+	at := Never
+	if l := s.sleeping.first(); l != nil {
+		at = l.turn.at
+	}
+	for p := range s.turns {
+		if at = min(at, s.turns[p].due()); s.ready[p].Len() > 0 {
+			at = 0
+		}
+	}
+	if at = max(at, s.allowedAt()); at <= s.clock {
+		return 1
+	}
+	return at
+}

@@ -1,0 +1,36 @@
+package jobs
+
+import "encoding/binary"
+
+// Unique maps the unique names of a queue to the jobs that hold them. All consumers of the queue share it. Its methods
+// do nothing for the zero Name.
+type Unique struct{ Rows Rows }
+
+func uniqueKey(name Name) []byte { return append([]byte{kindUnique}, name[:]...) }
+
+// Holder returns the sequence of the job that holds a name.
+func (u Unique) Holder(name Name) (seq uint64, ok bool) {
+	if name == (Name{}) {
+		return 0, false
+	}
+	value, _ := u.Rows.Get(uniqueKey(name))
+	seq, n := binary.Uvarint(value)
+	return seq, n > 0
+}
+
+// Claim gives a free name to a job that was just stored.
+func (u Unique) Claim(name Name, seq uint64) {
+	if name != (Name{}) {
+		u.Rows.Put(uniqueKey(name), binary.AppendUvarint(nil, seq))
+	}
+}
+
+// Release frees a name if this job holds it. The owner calls it for every job that leaves the stream.
+func (u Unique) Release(name Name, seq uint64) {
+	if holder, ok := u.Holder(name); ok && holder == seq {
+		u.Rows.Delete(uniqueKey(name))
+	}
+}
+
+// Purge frees all names.
+func (u Unique) Purge() { u.Rows.DeleteRange([]byte{kindUnique}, []byte{kindUnique + 1}) }
