@@ -106,7 +106,7 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 		released: make(chan struct{}), transferring: make(chan struct{}, 1), stepDowns: make(chan struct{}, maxStepDowns),
 	}
 	e.Features = srv.features()
-	e.runner = maintenance.NewRunner(e.Group, func() bool { return srv.agesTrusted(group) })
+	e.runner = maintenance.NewRunner(e.Group, func() bool { return srv.agesTrusted(group) }, &srv.counts.firings)
 	e.consumers = consumer.NewScheduler(e.Group, consumer.Config{
 		Pacer:   srv.pacer,
 		Version: srv.cfg.Version, Closing: srv.closing.Load, Deliveries: &srv.counts.deliveries,

@@ -1,11 +1,16 @@
 package ingress
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
+)
 
 // counters are counted where the event happens.
 type counters struct {
 	publishes, answers, deliveries, acks, pulls atomic.Uint64
 	unknownHeaders                              atomic.Uint64
+	firings                                     maintenance.Firings
 }
 
 // Stats are counts since New, and what waits now. They are of this node only.

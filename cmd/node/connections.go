@@ -78,6 +78,11 @@ func (n *Node) collectConnections(e emitter) {
 	republished, dropped := n.server.Republished()
 	e.counter("republished_total", "Stored messages that were republished.", float64(republished))
 	e.counter("republish_dropped_total", "Stored messages that could not be republished.", float64(dropped))
+	fired, duplicate, rejected := n.server.Firings()
+	e.counter("schedule_firings_total", "Firings of schedules that stored a message.", float64(fired))
+	const skipped = "Firings of schedules that stored nothing: a unique job was still stored, or a limit rejected the message."
+	e.of("reason", "unique").counter("schedule_firings_skipped_total", skipped, float64(duplicate))
+	e.of("reason", "limit").counter("schedule_firings_skipped_total", skipped, float64(rejected))
 	e.gauge("streams_with_unserved_subjects", "Streams led here that have a subject which cannot be subscribed.",
 		float64(len(n.server.UnservedSubjects())))
 	for _, g := range n.host.Groups() {

@@ -72,7 +72,6 @@ func unsupported(cfg *jsapi.StreamConfig) *jsapi.Error {
 		{len(cfg.Sources) > 0, "sources"},
 		{cfg.AllowMsgCounter, "allow_msg_counter"},
 		{cfg.AllowAtomic, "allow_atomic"},
-		{cfg.AllowSchedules, "allow_msg_schedules"},
 		{cfg.AllowBatched, "allow_batched"},
 	} {
 		if f.used {

@@ -169,7 +169,7 @@ func (h *PublishHeaders) HasSchedule() bool {
 // NeedsQuorum reports whether a header demands AckQuorum: those whose verdict or effect rests on
 // what the stream holds.
 func (h *PublishHeaders) NeedsQuorum() bool {
-	return h.HasExpectation() || len(h.Rollup)+len(h.Incr)+len(h.BatchID) > 0
+	return h.HasExpectation() || len(h.Rollup)+len(h.Incr)+len(h.BatchID)+len(h.Schedule)+len(h.ScheduleNext) > 0
 }
 
 // RollupKind returns RollupSubject or RollupAll for a valid Nats-Rollup, "" when there is none;

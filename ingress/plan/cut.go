@@ -21,7 +21,7 @@ func (s *Stream) cut(first uint64) {
 func (s *Stream) CutBelow() uint64 { return s.cutTo }
 
 // PurgeBelow plans the removal of all messages below first as PurgeAll does, at the cost of reading those that stay.
-// It returns how many go. If too much stays for one step, it plans nothing and ok is false.
+// It returns how many go. If too much stays for one step, or a movable timer, it plans nothing and ok is false.
 func (s *Stream) PurgeBelow(first uint64) (n uint64, ok bool) {
 	if first <= s.state.FirstSeq || first+stepRows <= s.state.LastSeq {
 		return 0, false
@@ -36,7 +36,7 @@ func (s *Stream) PurgeBelow(first uint64) (n uint64, ok bool) {
 			left.FirstSeq, left.FirstTime = m.Seq, m.Time
 		}
 		left.Messages++
-		if left.Bytes += StoredSize(m.Subject, m.Header, m.Payload); left.Bytes > StepBytes {
+		if left.Bytes += StoredSize(m.Subject, m.Header, m.Payload); left.Bytes > StepBytes || s.timerMayHaveMoved(m) {
 			return 0, false
 		}
 		st := stats[m.Subject]

@@ -43,7 +43,8 @@
 // A stream's timer rule names at most one timer for each message. Its row is written and deleted in the envelopes that
 // store and remove the message, and a purge deletes the stream's rows as one range, so no row outlives its message. In
 // memory a stream has only a floor, below which it has no timer. Scans start there, and its sweep row tells the next
-// leader when to load the stream.
+// leader when to load the stream. The exception is a timer that its handler has moved (MoveTimer): if its message is removed
+// first, the row stays until it falls due.
 //
 // # End of a term
 //

@@ -89,12 +89,24 @@ func (s *Stream) moveTimerFloor(to record.Timer) {
 }
 
 // putTimer plans the timer of a message, if it has one. The stream has a timer rule.
-func (s *Stream) putTimer(m *record.Message) {
-	timer := s.timerOf(m)
+func (s *Stream) putTimer(m *record.Message) { s.MoveTimer(s.timerOf(m)) }
+
+// MovableTimer is set in the kinds of timers whose handler calls MoveTimer.
+const MovableTimer uint8 = 0x80
+
+// timerMayHaveMoved reports whether the timer rule may no longer name the row of a message.
+func (s *Stream) timerMayHaveMoved(m *record.Message) bool {
+	return s.timerOf != nil && s.timerOf(m).Kind&MovableTimer != 0
+}
+
+// MoveTimer plans the next timer of the message that FireTimers is handling; an At of 0 means none. The timer rule does
+// not name that row, so it stays if the message is removed alone, and is dropped when it falls due.
+func (s *Stream) MoveTimer(timer record.Timer) {
 	if timer.At == 0 {
 		return
 	}
 	t := &s.timers
+	s.p.touch(s)
 	t.forming.Puts = append(t.forming.Puts, timer)
 	s.moveTimerFloor(earlier(s.timerFloor(), timer))
 	if n := len(t.unapplied); n > 0 && t.unapplied[n-1].tick == s.p.tick {

@@ -107,21 +107,6 @@ func integer(v []byte) bool {
 	return len(v) > 0
 }
 
-// checkSchedule judges the headers of message schedules on a stream without them.
-func (o *Op) checkSchedule() *jsapi.Error {
-	scheduler := string(o.h.Scheduler)
-	switch {
-	case len(o.h.Schedule) > 0:
-		return jsapi.NewError(jsapi.CodeMessageSchedulesDisabled)
-	case len(o.h.ScheduleNext) == 0 && scheduler == "":
-		return nil
-	case string(o.h.ScheduleNext) != jsapi.ScheduleNextPurge, scheduler == o.subject,
-		!jsapi.ValidSubject(scheduler) || jsapi.HasWildcards(scheduler):
-		return jsapi.NewError(jsapi.CodeMessageSchedulesSchedulerInvalid)
-	}
-	return jsapi.NewError(jsapi.CodeMessageSchedulesDisabled)
-}
-
 // checkPlan judges on the plan state. stop: o.err or a duplicate is the verdict,
 // which rests on the tick returned.
 func (o *Op) checkPlan(s *plan.Stream) (rests uint64, stop bool) {
@@ -129,8 +114,8 @@ func (o *Op) checkPlan(s *plan.Stream) (rests uint64, stop bool) {
 		if o.err = o.checkExpected(s); o.err != nil {
 			return s.Rests(), true
 		}
-		if o.err = o.checkSchedule(); o.err != nil {
-			return 0, true
+		if o.err = o.checkSchedule(s); o.err != nil {
+			return s.Rests(), true
 		}
 		if o.h.StreamSource != nil {
 			o.err = jsapi.NewError(jsapi.CodeMessageSourceHdrNotAllowed)

@@ -154,6 +154,7 @@ func (o *Op) Plan(p *plan.Planner) uint64 {
 		return rests
 	}
 	o.commit(p, s)
+	o.cancelSchedule(s)
 	if o.level == jsapi.LevelNone {
 		o.provisional()
 	}

@@ -13,15 +13,20 @@ const TimerTTL uint8 = 1
 
 // TimerRule returns the argument of plan.Stream.SetTimerRule for a configuration.
 func TimerRule(cfg *jsapi.StreamConfig) func(*record.Message) record.Timer {
-	if !cfg.AllowMsgTTL {
-		return nil
+	switch {
+	case cfg.AllowSchedules:
+		return firstTimer
+	case cfg.AllowMsgTTL:
+		return ttlTimer
 	}
-	return func(m *record.Message) record.Timer {
-		if ttl := ttlOf(m); ttl > 0 {
-			return record.Timer{At: jsapi.After(m.Time, int64(ttl)), Seq: m.Seq, Kind: TimerTTL}
-		}
-		return record.Timer{}
+	return nil
+}
+
+func ttlTimer(m *record.Message) record.Timer {
+	if ttl := ttlOf(m); ttl > 0 {
+		return record.Timer{At: jsapi.After(m.Time, int64(ttl)), Seq: m.Seq, Kind: TimerTTL}
 	}
+	return record.Timer{}
 }
 
 // NeverExpires reports whether a stored message is exempt from max_age.

@@ -128,7 +128,6 @@ func (g *generator) unsupportedStream() Script {
 		fields{"sources": []fields{{"name": "X"}}},
 		fields{"allow_msg_counter": true},
 		fields{"allow_atomic": true},
-		fields{"allow_msg_schedules": true},
 		fields{"allow_batched": true},
 	))
 	if f["mirror"] != nil {

@@ -19,13 +19,14 @@ type Runner struct {
 	// firstTimers says when the streams that have timers of messages, and were not seen yet, must be loaded.
 	firstTimers map[record.StreamID]int64
 	look        func(*leader.DueRow) bool // see Start
+	firings     *Firings
 }
 
 // NewRunner returns the runner of a term.
-func NewRunner(g *leader.Group, agesTrusted func() bool) *Runner {
+func NewRunner(g *leader.Group, agesTrusted func() bool, firings *Firings) *Runner {
 	return &Runner{
 		g: g, agesTrusted: agesTrusted, unfinished: make(map[record.StreamID][]leader.SweepRow),
-		firstTimers: make(map[record.StreamID]int64),
+		firstTimers: make(map[record.StreamID]int64), firings: firings,
 	}
 }
 

@@ -21,6 +21,7 @@ type Tasks struct {
 	timers         messageTimers
 	loaded         bool // Watch has been called
 	warnedOfMarker bool
+	warnedOfFiring bool
 	// How often a sweep of dead rows, and lowered limits, were begun.
 	sweeping, limiting uint64
 }

@@ -69,13 +69,14 @@ type timerOp struct {
 	out   publish.Appender
 	now   int64
 	moved bool
+	fired [outcomes]uint64
 }
 
 // Plan implements plan.Op.
 func (o *timerOp) Plan(p *plan.Planner) uint64 {
 	t := o.t
 	o.out.Begin(p, &t.st.Target)
-	o.now, o.moved = p.Now(), false
+	o.now, o.moved, o.fired = p.Now(), false, [outcomes]uint64{}
 	s := t.st.Plan()
 	if s == nil || t.st.Gone || !t.runner.agesTrusted() {
 		return 0
@@ -86,6 +87,8 @@ func (o *timerOp) Plan(p *plan.Planner) uint64 {
 		switch timer.Kind {
 		case publish.TimerTTL:
 			t.expire(s, m, &o.out)
+		case publish.TimerSchedule:
+			o.fire(s, m, timer.At, step)
 		default:
 			p.Fatal(fmt.Errorf("%w: timer of kind %d", record.ErrFormat, timer.Kind))
 		}
@@ -98,6 +101,7 @@ func (o *timerOp) Plan(p *plan.Planner) uint64 {
 func (o *timerOp) Done(p *plan.Planner) {
 	t := o.t
 	o.out.Done(p)
+	o.countFirings()
 	s := t.st.Plan()
 	if s != nil && o.moved && s.NextTimer() != 0 && s.NextTimer() <= o.now {
 		t.g.Yield(&timerOp{t: t})

@@ -1,0 +1,102 @@
+package schedule
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+func at(t *testing.T, text string) int64 {
+	t.Helper()
+	parsed, err := time.Parse(time.RFC3339Nano, text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return parsed.UnixNano()
+}
+
+func parse(text, zoneName string) (Pattern, *jsapi.Error) {
+	var name []byte
+	if zoneName != "" {
+		name = []byte(zoneName)
+	}
+	zone, err := Zone(name)
+	if err != nil {
+		return Pattern{}, err
+	}
+	return Parse(text, zone)
+}
+
+func TestFiringTimes(t *testing.T) {
+	t.Parallel()
+	const stored = "2030-03-29T10:00:00.6Z" // a Friday; Berlin's clocks go forward on the 31st
+	for _, tc := range []struct{ pattern, zone, first, second string }{
+		{"@at 2030-04-01T12:00:00.25+02:00", "", "2030-04-01T10:00:00.25Z", ""},
+		{"@at 1600-01-01T00:00:00Z", "", stored, ""},
+		{"@every 2s", "", "2030-03-29T10:00:03Z", "2030-03-29T10:00:05Z"},
+		{"@every 1.5s", "", "2030-03-29T10:00:02.5Z", "2030-03-29T10:00:04.5Z"},
+		{"* * * * * *", "", "2030-03-29T10:00:01Z", "2030-03-29T10:00:02Z"},
+		{"0 */15 9-17 ? * MON-FRI", "", "2030-03-29T10:15:00Z", "2030-03-29T10:30:00Z"},
+		{"0 0 0 1 * sat", "", "2030-03-30T00:00:00Z", "2030-04-01T00:00:00Z"},
+		{"0 0 0 29 2 *", "", "2032-02-29T00:00:00Z", "2036-02-29T00:00:00Z"},
+		{"@weekly", "", "2030-03-31T00:00:00Z", "2030-04-07T00:00:00Z"},
+		{"@daily", "Asia/Kolkata", "2030-03-29T18:30:00Z", "2030-03-30T18:30:00Z"},
+		{"0 0 9 * * *", "Europe/Berlin", "2030-03-30T08:00:00Z", "2030-03-31T07:00:00Z"},
+		{"0 30 2 * * *", "Europe/Berlin", "2030-03-30T01:30:00Z", "2030-04-01T00:30:00Z"},
+	} {
+		p, err := parse(tc.pattern, tc.zone)
+		if err != nil {
+			t.Fatalf("%s: %v", tc.pattern, err)
+		}
+		first, want := p.First(at(t, stored)), int64(0)
+		if tc.second != "" {
+			want = at(t, tc.second)
+		}
+		if second := p.Next(first, first+1); first != at(t, tc.first) || second != want {
+			t.Errorf("%s %s fires at %v and %v, want %s and %q", tc.pattern, tc.zone,
+				time.Unix(0, first).UTC(), time.Unix(0, second).UTC(), tc.first, tc.second)
+		}
+	}
+}
+
+func TestTimesBeyondTheClockNeverFire(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{"@at 9999-01-01T00:00:00Z", "@every 2562047h"} {
+		p, err := parse(text, "")
+		if first := p.First(at(t, "2030-01-01T00:00:00Z")); err != nil || first != never {
+			t.Errorf("%s fires at %d (%v)", text, first, err)
+		}
+	}
+}
+
+func TestInvalidPatternsAreRejected(t *testing.T) {
+	t.Parallel()
+	for _, tc := range [][2]string{
+		{"* * * * *"},
+		{"* * * * * * *"},
+		{"60 * * * * *"},
+		{"* * * * * 7"},
+		{"*/0 * * * * *"},
+		{", * * * * *"},
+		{"TZ=UTC"},
+		{"CRON_TZ=UTC * * * * * *"},
+		{"@every 999ms"},
+		{"@every"},
+		{"@at tomorrow"},
+		{"@reboot"},
+		{strings.Repeat("1,", maxPattern) + "1 * * * * *"},
+		{"@every 1s", "UTC"},
+		{"@at 2030-01-01T00:00:00Z", "UTC"},
+	} {
+		if _, err := parse(tc[0], tc[1]); err == nil || err.ErrCode != jsapi.CodeMessageSchedulesPatternInvalid {
+			t.Errorf("%.40q: %v", tc, err)
+		}
+	}
+	for _, name := range []string{"", "Mars/Olympus", "+02:00", "../zoneinfo/UTC"} {
+		if _, err := Zone([]byte(name)); err == nil || err.ErrCode != jsapi.CodeMessageSchedulesTimeZoneInvalid {
+			t.Errorf("zone %q: %v", name, err)
+		}
+	}
+}

@@ -1,0 +1,27 @@
+package jsapi
+
+import "bytes"
+
+// FiredHeader returns what a schedule's firing keeps of the header block that it copies.
+func FiredHeader(hdr []byte) []byte {
+	return removeLines(hdr, func(line []byte) bool {
+		for _, prefix := range [...]string{HdrSchedule, "Nats-Expected-", HdrMsgID + ":", HdrTTL + ":", HdrRollup + ":"} {
+			if bytes.HasPrefix(line, []byte(prefix)) {
+				return true
+			}
+		}
+		return false
+	})
+}
+
+// ReplaceHoldfastHeaders returns a new block with the Holdfast headers of from in place of those of hdr.
+func ReplaceHoldfastHeaders(hdr, from []byte) []byte {
+	out := BeginHeader(nil, removeLines(hdr, isHoldfastHeader))
+	for _, rest := cutLine(from); len(rest) > 0; {
+		var line []byte
+		if line, rest = cutLine(rest); isHoldfastHeader(line) {
+			out = append(append(out, line...), crlf...)
+		}
+	}
+	return EndHeader(out)
+}

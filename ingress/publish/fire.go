@@ -1,0 +1,168 @@
+package publish
+
+import (
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/schedule"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// TimerSchedule is the kind of the timer that fires a schedule. It is stored, and needs feature level 3.
+const TimerSchedule = 2 | plan.MovableTimer
+
+// retryFiring is the wait before a firing that has no successor is tried again.
+const retryFiring = int64(time.Minute)
+
+// Firing is the outcome of a schedule's timer.
+type Firing uint8
+
+// The outcomes of Fire.
+const (
+	FiringStopped   Firing = iota // the schedule is no longer active
+	FiringStored                  // a message was appended
+	FiringDuplicate               // a stored job has the schedule's Holdfast-Unique
+	FiringRejected                // see the error
+)
+
+// firstTimer is the timer rule of a stream with schedules.
+func firstTimer(m *record.Message) record.Timer {
+	first := int64(0)
+	if isSchedule(m) {
+		if pattern, err := patternOf(m); err == nil {
+			first = pattern.First(m.Time)
+		}
+	}
+	return nextTimer(m, first)
+}
+
+// nextTimer returns the timer of a firing (0 for none) or that of the message's TTL, whichever is earlier.
+func nextTimer(m *record.Message, firing int64) record.Timer {
+	if expiry := ttlTimer(m); firing == 0 || expiry.At != 0 && expiry.At <= firing {
+		return expiry
+	}
+	return record.Timer{At: firing, Seq: m.Seq, Kind: TimerSchedule}
+}
+
+func patternOf(m *record.Message) (schedule.Pattern, *jsapi.Error) {
+	name, _ := jsapi.HeaderGet(m.Header, jsapi.HdrScheduleTimeZone)
+	zone, err := schedule.Zone(name)
+	if err != nil {
+		return schedule.Pattern{}, err
+	}
+	text, _ := jsapi.HeaderGet(m.Header, jsapi.HdrSchedule)
+	return schedule.Parse(string(text), zone)
+}
+
+// Fire plans the firing of the schedule m that fell due, and in the same envelope its next timer or its removal. read
+// is told of any other message that it reads.
+func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(*record.Message)) (Firing, *jsapi.Error) {
+	now := a.p.Now()
+	if !a.active(s, m, now) {
+		s.MoveTimer(nextTimer(m, 0))
+		return FiringStopped, nil
+	}
+	pattern, err := patternOf(m)
+	if err != nil { // an earlier leader knew a time zone that this node does not
+		s.MoveTimer(nextTimer(m, now+retryFiring))
+		return FiringRejected, err
+	}
+	next := pattern.Next(due, now)
+	o := a.compose(s, m, next, read)
+	queue := a.target.Config.IsJobQueue()
+	if next == 0 && queue {
+		a.target.removeSchedule(s, m.Seq) // first, so that a full queue has room for the job
+	}
+	outcome, err := a.appendFiring(s, o)
+	switch {
+	case next != 0:
+		s.MoveTimer(nextTimer(m, next))
+	case queue:
+	case err != nil: // JetStream keeps such a schedule too
+		s.MoveTimer(nextTimer(m, now+retryFiring))
+	default:
+		a.target.removeSchedule(s, m.Seq)
+	}
+	return outcome, err
+}
+
+// active reports whether a stored schedule still fires. On a plain stream, a later message that a client published on
+// its subject ends it, as in JetStream.
+func (a *Appender) active(s *plan.Stream, m *record.Message, now int64) bool {
+	cfg := a.target.Config
+	if expiry := ttlTimer(m).At; cfg.Sealed || expiry != 0 && expiry <= now {
+		return false
+	}
+	if cfg.IsJobQueue() || s.SubjectStat(m.Subject).Last == m.Seq {
+		return true
+	}
+	last := lastMessage(s, m.Subject)
+	if last == nil {
+		return false
+	}
+	scheduler, _ := jsapi.HeaderGet(last.Header, jsapi.HdrScheduler)
+	return len(scheduler) > 0 && !isSchedule(last)
+}
+
+// compose returns the message that a schedule produces. next is the time of its following firing, or 0.
+func (a *Appender) compose(s *plan.Stream, m *record.Message, next int64, read func(*record.Message)) *Op {
+	var h jsapi.PublishHeaders
+	h.Parse(m.Header)
+	header, payload := m.Header, m.Payload
+	if len(h.ScheduleSource) > 0 {
+		if source := lastMessage(s, string(h.ScheduleSource)); source != nil {
+			read(source)
+			header, payload = source.Header, source.Payload
+			if a.target.Config.IsJobQueue() {
+				header = jsapi.ReplaceHoldfastHeaders(header, m.Header)
+			}
+		}
+	}
+	following := jsapi.ScheduleNextPurge
+	if next != 0 {
+		following = time.Unix(0, next).In(zoneOf(&h)).Format(time.RFC3339Nano)
+	}
+	header = jsapi.BeginHeader(make([]byte, 0, len(header)+len(m.Subject)+64), jsapi.FiredHeader(header))
+	header = jsapi.AppendHeader(header, jsapi.HdrScheduler, m.Subject)
+	header = jsapi.AppendHeader(header, jsapi.HdrScheduleNext, following)
+	if len(h.ScheduleTTL) > 0 {
+		header = jsapi.AppendHeader(header, jsapi.HdrTTL, string(h.ScheduleTTL))
+	}
+	if len(h.ScheduleRollup) > 0 {
+		header = jsapi.AppendHeader(header, jsapi.HdrRollup, jsapi.RollupSubject)
+	}
+	o := &Op{target: a.target, subject: string(h.ScheduleTarget), header: jsapi.EndHeader(header), payload: payload}
+	ttl, _ := jsapi.ParseTTL(h.ScheduleTTL) // checked before the schedule was stored
+	o.raiseTTL(ttl)
+	return o
+}
+
+func zoneOf(h *jsapi.PublishHeaders) *time.Location {
+	if zone, _ := schedule.Zone(h.ScheduleTimeZone); zone != nil {
+		return zone
+	}
+	return time.UTC
+}
+
+func (a *Appender) appendFiring(s *plan.Stream, o *Op) (Firing, *jsapi.Error) {
+	if a.target.transform != nil {
+		if err := o.transformSubject(); err != nil {
+			return FiringRejected, err
+		}
+	}
+	if err := o.checkSize(); err != nil {
+		return FiringRejected, err
+	}
+	if a.target.Full != nil && a.target.Full() {
+		return FiringRejected, jsapi.NewError(jsapi.CodeInsufficientResources)
+	}
+	last := s.State().LastSeq
+	switch seq, err := a.Append(s, o.subject, o.header, o.payload); {
+	case err != nil:
+		return FiringRejected, err
+	case seq <= last:
+		return FiringDuplicate, nil
+	}
+	return FiringStored, nil
+}
