@@ -148,6 +148,8 @@ func writeCommand(b *storage.Batch, t command.Type, body []byte) error {
 		return writeState(b, body)
 	case command.Timers:
 		return writeTimers(b, body)
+	case command.JobRows:
+		return writeJobRows(b, body)
 	case command.Index:
 		puts, deletes, err := command.ParseIndex(body)
 		for _, p := range puts {
@@ -156,6 +158,19 @@ func writeCommand(b *storage.Batch, t command.Type, body []byte) error {
 		return errors.Join(err, deleteEntries(b, deletes))
 	}
 	return fmt.Errorf("command of type %d", t)
+}
+
+func writeJobRows(b *storage.Batch, body []byte) error {
+	return command.EachJobRow(body, func(stream record.StreamID, row command.JobRow) {
+		switch row.Op {
+		case command.JobPut:
+			b.PutJobRow(stream, row.Key, row.Value)
+		case command.JobDelete:
+			b.DeleteJobRow(stream, row.Key)
+		case command.JobDeleteRange:
+			b.DeleteJobRows(stream, row.Key, row.Value)
+		}
+	})
 }
 
 func writeChange(b *storage.Batch, body []byte) error {

@@ -45,6 +45,8 @@ func write(b *storage.Batch, t command.Type, body []byte) error {
 		return writeIndex(b, body)
 	case command.Timers:
 		return writeTimers(b, body)
+	case command.JobRows:
+		return writeJobRows(b, body)
 	default:
 		return fmt.Errorf("%w: unknown command type %d", record.ErrFormat, uint8(t))
 	}
@@ -138,6 +140,19 @@ func writeTimers(b *storage.Batch, body []byte) error {
 		b.DeleteTimer(c.Stream, t)
 	}
 	return nil
+}
+
+func writeJobRows(b *storage.Batch, body []byte) error {
+	return command.EachJobRow(body, func(stream record.StreamID, row command.JobRow) {
+		switch row.Op {
+		case command.JobPut:
+			b.PutJobRow(stream, row.Key, row.Value)
+		case command.JobDelete:
+			b.DeleteJobRow(stream, row.Key)
+		case command.JobDeleteRange:
+			b.DeleteJobRows(stream, row.Key, row.Value)
+		}
+	})
 }
 
 func writeConsumer(b *storage.Batch, t command.Type, body []byte) error {

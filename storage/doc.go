@@ -27,6 +27,7 @@
 //	C       stream u32, consumer u32, 0             description of the consumer (opaque)
 //	C       stream u32, consumer u32, 1             record.ConsumerState
 //	P       stream u32, consumer u32, sequence u64  record.Pending
+//	Q       stream u32, key (opaque)                row of the index of a job queue (opaque; feature level 3)
 //	T       stream u32, time u64, seq u64, kind u8  – (a timer of a message; feature level 2)
 //	W       stream u32, kind u8                     cursor of an unfinished sweep
 //	R       key of a row of group 0                 u64 version, author (16 B), value

@@ -18,6 +18,7 @@ const (
 	prefixMessage   = 'M'
 	prefixStat      = 'N'
 	prefixPending   = 'P'
+	prefixJob       = 'Q'
 	prefixRow       = 'R'
 	prefixStream    = 'S'
 	prefixTimer     = 'T'
@@ -27,13 +28,14 @@ const (
 // prefixOrder lists every prefix in byte order.
 const prefixOrder = string(prefixMeta) + string(prefixDue) + string(prefixConsumer) + string(prefixDedup) +
 	string(prefixDedupTime) + string(prefixSubject) + string(prefixMessage) + string(prefixStat) +
-	string(prefixPending) + string(prefixRow) + string(prefixStream) + string(prefixTimer) + string(prefixSweep)
+	string(prefixPending) + string(prefixJob) + string(prefixRow) + string(prefixStream) + string(prefixTimer) +
+	string(prefixSweep)
 
 // streamPrefixes are the prefixes whose keys start with a stream id: all that
 // DeleteStream removes.
 const streamPrefixes = string(prefixConsumer) + string(prefixDedup) + string(prefixDedupTime) +
 	string(prefixSubject) + string(prefixMessage) + string(prefixStat) + string(prefixPending) +
-	string(prefixStream) + string(prefixTimer) + string(prefixSweep)
+	string(prefixJob) + string(prefixStream) + string(prefixTimer) + string(prefixSweep)
 
 // Parts of a stream's or consumer's rows.
 const (

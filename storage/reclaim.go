@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"math"
 
@@ -17,6 +18,8 @@ const (
 	// reclaimMostTables: a span with more memtables of live messages is not compacted as a whole. They are written anew
 	// before any room comes back, on a disk that has little.
 	reclaimMostTables = 2
+	// jobRowBytes estimates what the index of a job queue takes for each stored job.
+	jobRowBytes = 128
 )
 
 // Reclaim gives the room of deleted messages back to the disk. Pebble does that by itself only when much more is written,
@@ -29,7 +32,11 @@ func (s *Store) Reclaim(ctx context.Context) error {
 	if err := s.writable(); err != nil {
 		return err
 	}
-	edges, err := s.edges()
+	messages, err := s.edges(prefixMessage)
+	if err != nil {
+		return err
+	}
+	jobs, err := s.edges(prefixJob)
 	if err != nil {
 		return err
 	}
@@ -40,29 +47,35 @@ func (s *Store) Reclaim(ctx context.Context) error {
 	defer s.release(h)
 	table := uint64(s.cfg.MemTableSize)
 	r := reclaim{db: h.db, least: table / reclaimLeastPart, most: table * reclaimMostTables}
-	return h.wrap(r.between(ctx, edges))
+	return h.wrap(errors.Join(r.between(ctx, messages), r.between(ctx, jobs)))
 }
 
-// edge is a place among the message rows where those of a stream begin or end.
+// edge is a place among the message rows, or the rows of job indexes, where those of a stream begin or end.
 type edge struct {
+	prefix byte
 	stream record.StreamID
 	seq    uint64
 	live   uint64 // bytes of the messages before it, of all streams
 }
 
-func (e edge) key() []byte { return messageKey(nil, e.stream, e.seq) }
+func (e edge) key() []byte {
+	return binary.BigEndian.AppendUint64(appendStream(nil, e.prefix, e.stream), e.seq)
+}
 
 // edges returns all of them in the order of keys, between the lowest and the highest place there can be.
-func (s *Store) edges() ([]edge, error) {
-	edges, live := []edge{{}}, uint64(0)
+func (s *Store) edges(prefix byte) ([]edge, error) {
+	edges, live := []edge{{prefix: prefix}}, uint64(0)
 	err := s.Streams(func(r StreamRow) bool {
 		if st := &r.State; st.Messages > 0 {
-			edges = append(edges, edge{r.ID, st.FirstSeq, live}, edge{r.ID, st.LastSeq + 1, live + st.Bytes})
-			live += st.Bytes
+			from, to := edge{prefix, r.ID, st.FirstSeq, live}, edge{prefix, r.ID, st.LastSeq + 1, live + st.Bytes}
+			if prefix == prefixJob {
+				from.seq, to.seq, to.live = 0, math.MaxUint64, live+st.Messages*jobRowBytes
+			}
+			edges, live = append(edges, from, to), to.live
 		}
 		return true
 	})
-	return append(edges, edge{math.MaxUint32, math.MaxUint64, live}), err
+	return append(edges, edge{prefix, math.MaxUint32, math.MaxUint64, live}), err
 }
 
 // reclaim looks for spans that are worth a compaction.

@@ -116,6 +116,8 @@ func limitAt(key []byte) error {
 		return &record.LimitError{Seq: lastWord(key)}
 	case len(key) == timerKeySize && key[0] == prefixTimer:
 		return &record.LimitError{Timer: parseTimerKey(key)}
+	case len(key) >= jobPrefixSize && key[0] == prefixJob:
+		return &record.LimitError{JobKey: string(key[jobPrefixSize:])}
 	case len(key) > 5 && key[0] == prefixStat:
 		return &record.LimitError{Subject: string(key[5:])}
 	case len(key) > 5 && key[0] == prefixSubject:

@@ -139,6 +139,8 @@ func parts(t Type, body []byte) (out []any, err error) {
 		out, err = append(out, stream, state), perr
 	case Timers:
 		_, err = ParseTimers(body)
+	case JobRows:
+		err = EachJobRow(body, func(record.StreamID, JobRow) {})
 	case Index:
 		puts, deletes, perr := ParseIndex(body)
 		out, err = append(out, puts, deletes), perr
@@ -235,7 +237,7 @@ func TestRejects(t *testing.T) {
 	if _, _, err := decode(skipped); !errors.Is(err, record.ErrFormat) {
 		t.Errorf("a delete of kind 4: %v", err)
 	}
-	if got := fmt.Sprint(Counters, typeCount); got != "Counters command 11" {
+	if got := fmt.Sprint(Counters, typeCount); got != "Counters command 12" {
 		t.Errorf("names %q", got)
 	}
 }

@@ -35,6 +35,7 @@
 //	8     Counters       stream u32, state 64 B, subjects u32, rows
 //	9     Index          puts u32, entries, then an index section of deletes
 //	10    Timers         stream u32, u8 (1 = first delete all), puts u32, timers, deletes u32, timers; feature level 2
+//	11    JobRows        stream u32, changes up to the end of the body; feature level 3
 //
 // StoreBatch item: sequence u64, bucket u64 (0, or when it falls due), subject
 // hash u64, flags u8 (1 = body absent: the sequence is consumed, nothing is
@@ -55,6 +56,8 @@
 // Counters row: subject length u16, subject, count u64 (0 deletes the row), first u64, last u64.
 // Index puts: kind 3 followed by a value of u8 kind; kind 4.
 // Timer: time u64, sequence u64, kind u8.
+// JobRows change: u8 (0 delete, 1 put, 2 delete from the key to before the value), key length u16, key,
+// value length u16, value. Changes apply in order.
 //
 // # MetaBatch (entry type 2, group 0)
 //

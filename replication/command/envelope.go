@@ -35,6 +35,7 @@ const (
 	Counters
 	Index
 	Timers
+	JobRows
 	typeCount
 )
 
@@ -42,7 +43,7 @@ const (
 func (t Type) String() string {
 	names := [typeCount]string{
 		"StoreBatch", "DeleteBatch", "PutStream", "DeleteStream", "PutConsumer",
-		"DeleteConsumer", "ConsumerBatch", "Sweep", "Counters", "Index", "Timers",
+		"DeleteConsumer", "ConsumerBatch", "Sweep", "Counters", "Index", "Timers", "JobRows",
 	}
 	if t >= typeCount {
 		return fmt.Sprintf("command %d", uint8(t))

@@ -35,7 +35,8 @@ type SubjectView interface {
 type LimitError struct {
 	Subject string
 	Seq     uint64
-	Timer   Timer // set instead of the others for a timer row
+	Timer   Timer  // set instead of the others for a timer row
+	JobKey  string // likewise for a row of a job index
 }
 
 // Error implements error.
