@@ -13,6 +13,10 @@ func (s *Stream) seal(p *Planner) {
 	if s.gone {
 		return
 	}
+	if s.indexer != nil {
+		s.indexer.Seal()
+		s.jobIndex.seal()
+	}
 	var d command.Deletes
 	if s.state.FirstSeq > s.cutFrom {
 		d.Ranges = []command.Range{{Stream: s.ID, First: s.cutFrom, Last: s.state.FirstSeq - 1}}
@@ -71,6 +75,9 @@ func (s *Stream) apply(p *Planner, tick uint64, st *record.StreamState) {
 	}
 	s.subjects.Applied(tick, nil)
 	s.dedup.Applied(tick, nil)
+	if s.jobIndex != nil {
+		s.jobIndex.apply(tick)
+	}
 	s.deleted.Applied(tick, func(seq uint64, subject string) {
 		s.tail.Drop(seq)
 		s.aheadRemoved(seq)
@@ -102,6 +109,9 @@ func (s *Stream) rebuild(p *Planner) bool {
 	s.subjects.Reset()
 	s.dedup.Reset()
 	s.deleted.Reset()
+	if s.jobIndex != nil {
+		*s.jobIndex, s.links = *newJobIndex(s), links{}
+	}
 	s.forgetAhead()
 	s.tail.Cut(st.LastSeq)
 	s.changed, s.removed, s.puts, s.drops = nil, nil, nil, nil

@@ -23,7 +23,7 @@ func (s *Stream) CutBelow() uint64 { return s.cutTo }
 // PurgeBelow plans the removal of all messages below first as PurgeAll does, at the cost of reading those that stay.
 // It returns how many go. If too much stays for one step, or a movable timer, it plans nothing and ok is false.
 func (s *Stream) PurgeBelow(first uint64) (n uint64, ok bool) {
-	if first <= s.state.FirstSeq || first+stepRows <= s.state.LastSeq {
+	if first <= s.state.FirstSeq || first+stepRows <= s.state.LastSeq || s.indexer != nil { // which needs each removal
 		return 0, false
 	}
 	left := s.state

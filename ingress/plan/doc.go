@@ -46,6 +46,11 @@
 // leader when to load the stream. The exception is a timer that its handler has moved (MoveTimer): if its message is removed
 // first, the row stays until it falls due.
 //
+// # Job queues
+//
+// A stream with an Indexer tells it of every message that is stored or removed, and it changes the stream's JobRows in
+// the same envelope. JobRows is an ordered overlay with range deletes, and reads ahead into a bounded cache.
+//
 // # End of a term
 //
 // Stop answers every operation that is still open: certain (its envelope was

@@ -27,6 +27,9 @@ type world struct {
 	sweeps map[uint8][]byte // cursors of long work
 	due    map[[3]uint64]uint8
 
+	jobRows  map[string][]byte // of one job queue
+	jobScans int
+
 	p        *Planner
 	ended    []Result
 	barriers int
@@ -191,6 +194,8 @@ func (w *world) apply(e *command.Envelope) {
 				}
 			}
 			return err
+		case command.JobRows:
+			return command.EachJobRow(body, w.applyJobRow)
 		case command.Index:
 			puts, dels, err := command.ParseIndex(body)
 			for _, p := range puts {

@@ -96,6 +96,7 @@ type envelope struct {
 	ops      []Op
 	streams  []touched
 	messages int
+	unsealed int  // bytes of job rows, which are written when it is sealed
 	durable  bool // fsynced by the leader
 	told     bool // by Durable
 	ended    bool
@@ -204,7 +205,7 @@ func (p *Planner) form() {
 }
 
 func (p *Planner) full() bool {
-	return p.b.Size() >= p.cfg.MaxBytes || p.cur.messages >= p.cfg.MaxMessages
+	return p.b.Size()+p.cur.unsealed >= p.cfg.MaxBytes || p.cur.messages >= p.cfg.MaxMessages
 }
 
 // Full says that the envelope that is forming takes no more than what is being

@@ -45,6 +45,11 @@ type Stream struct {
 	timerOf func(*record.Message) record.Timer // see SetTimerRule
 	timers  timers
 
+	// Of a job queue: see SetIndexer.
+	indexer  Indexer
+	jobIndex *jobIndex
+	links    links
+
 	reads   []*Read // the first one is running
 	untold  untold
 	rare    []rareMemo
@@ -206,12 +211,17 @@ func (s *Stream) Store(subject string, header, payload []byte, id string) *recor
 		st.First = m.Seq
 		s.state.Subjects++
 	}
+	before := st.Last
 	st.Count++
 	st.Last = m.Seq
 	s.putStat(subject, st)
 	s.tail.Append(m)
 	if s.timerOf != nil {
 		s.putTimer(m)
+	}
+	if s.indexer != nil {
+		s.links.add(m.Seq, before, s.state.FirstSeq)
+		s.indexer.Stored(m)
 	}
 	return m
 }
@@ -299,7 +309,7 @@ func (s *Stream) Remove(seq uint64) bool {
 	default:
 		st.Count--
 		if st.Last == seq {
-			st.Last = s.prev(m.Subject, seq-1, st.First)
+			st.Last = s.before(m.Subject, seq, st.First)
 		}
 		if st.First == seq {
 			st.First++
@@ -311,6 +321,9 @@ func (s *Stream) Remove(seq uint64) bool {
 	s.putStat(m.Subject, st)
 	if seq == s.state.FirstSeq {
 		s.advance(seq + 1)
+	}
+	if s.indexer != nil {
+		s.indexer.Removed(m)
 	}
 	return true
 }
@@ -354,6 +367,9 @@ func (s *Stream) PurgeAll() uint64 {
 	}
 	s.state.FirstSeq, s.state.FirstTime = s.state.LastSeq+1, 0
 	s.state.Messages, s.state.Bytes, s.state.Subjects = 0, 0, 0
+	if n > 0 && s.indexer != nil {
+		s.indexer.Purged()
+	}
 	return n // the rows of subjects stay, dead: the sweep finds by them what else is dead
 }
 

@@ -1,0 +1,253 @@
+package plan
+
+import (
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	"github.com/google/btree"
+
+	"github.com/holdfast-mq/holdfast/replication/command"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// An Indexer keeps the index of a job queue in step with its messages. It is called while their envelope forms, and
+// must not submit operations.
+type Indexer interface {
+	// Stored and Removed are called for each message, after the stream's planned state has changed.
+	Stored(m *record.Message)
+	Removed(m *record.Message)
+	// Purged is called instead of Removed when all messages are removed at once.
+	Purged()
+	// Seal is the last chance to change JobRows in an envelope that changes the stream.
+	Seal()
+}
+
+// SetIndexer makes the stream a job queue.
+func (s *Stream) SetIndexer(x Indexer) {
+	s.indexer = x
+	if s.jobIndex == nil {
+		s.jobIndex = newJobIndex(s)
+	}
+}
+
+// JobRows returns the rows of one consumer, or with 0 those of the queue itself. The stream has an Indexer.
+func (s *Stream) JobRows(consumer record.ConsumerID) *JobRows {
+	return &JobRows{s.jobIndex, string(binary.BigEndian.AppendUint32(nil, uint32(consumer)))}
+}
+
+// Touch makes the forming envelope one that changes the stream: it calls Indexer.Seal, and if it fails, the stream is
+// rebuilt.
+func (s *Stream) Touch() { s.p.touch(s) }
+
+// jobStore is a Store that holds the indexes of job queues, as storage.Store does.
+type jobStore interface {
+	JobRow(stream record.StreamID, key []byte) (value []byte, ok bool, err error)
+	JobRows(stream record.StreamID, from, to []byte, rows int, f func(key, value []byte) bool) (resume []byte, err error)
+}
+
+var errNoJobStore = errors.New("the store cannot hold the index of a job queue")
+
+// JobRows is a part of the index of a job queue as planned: an ordered map. It copies what it is given, and what it
+// returns must not be changed. A failed read ends the term.
+type JobRows struct {
+	index  *jobIndex
+	prefix string
+}
+
+// Get returns the value of a key.
+func (r *JobRows) Get(key []byte) (value []byte, ok bool) { return r.index.get(r.prefix + string(key)) }
+
+// Seek returns the first row from one key to before another.
+func (r *JobRows) Seek(from, to []byte) (key, value []byte, ok bool) {
+	row, ok := r.index.seek(r.prefix+string(from), r.prefix+string(to))
+	if !ok {
+		return nil, nil, false
+	}
+	return []byte(row.key[len(r.prefix):]), row.value, true
+}
+
+// Put sets the value of a key.
+func (r *JobRows) Put(key, value []byte) {
+	r.index.set(r.prefix+string(key), append([]byte{}, value...))
+}
+
+// Delete removes a key.
+func (r *JobRows) Delete(key []byte) { r.index.set(r.prefix+string(key), nil) }
+
+// DeleteRange removes the keys from one to before another. Its cost does not depend on the applied rows.
+func (r *JobRows) DeleteRange(from, to []byte) {
+	r.index.deleteRange(r.prefix+string(from), r.prefix+string(to))
+}
+
+// jobIndex is the whole index of a job queue: the applied rows under the changes in flight.
+type jobIndex struct {
+	s       *Stream
+	points  Overlay[string, []byte] // nil for a deleted row
+	puts    *btree.BTreeG[string]   // the keys of points that have a row
+	ranges  []deletedRange          // in flight; a key in points was changed later
+	changed []string                // by the forming envelope
+	cache   rowCache
+}
+
+type deletedRange struct {
+	from, to string
+	tick     uint64
+}
+
+// putsDegree is that of the tree of keys.
+const putsDegree = 16
+
+func newJobIndex(s *Stream) *jobIndex {
+	return &jobIndex{s: s, puts: btree.NewOrderedG[string](putsDegree)}
+}
+
+func (r *jobIndex) get(key string) (value []byte, ok bool) {
+	if value, planned := r.points.Get(key); planned {
+		return value, value != nil
+	}
+	if w := r.cache.covering(key); w != nil {
+		return w.get(key)
+	}
+	if slices.ContainsFunc(r.ranges, func(d deletedRange) bool { return d.from <= key && key < d.to }) {
+		return nil, false
+	}
+	store, ok := r.s.p.store.(jobStore)
+	if !ok {
+		r.s.failed(errNoJobStore)
+		return nil, false
+	}
+	value, ok, err := store.JobRow(r.s.ID, []byte(key))
+	return value, !r.s.failed(err) && ok
+}
+
+// set changes a row, or with a nil value deletes it.
+func (r *jobIndex) set(key string, value []byte) {
+	r.s.Touch()
+	switch old, _ := r.points.Get(key); {
+	case old == nil && value != nil:
+		r.puts.ReplaceOrInsert(key)
+	case old != nil && value == nil:
+		r.puts.Delete(key)
+	}
+	if r.points.Put(key, value, r.s.p.tick) {
+		r.changed = append(r.changed, key)
+		r.s.p.cur.unsealed += len(key) + len(value)
+	}
+	r.cache.set(key, value)
+}
+
+func (r *jobIndex) deleteRange(from, to string) {
+	if from >= to {
+		return
+	}
+	r.s.Touch()
+	r.cache = rowCache{}
+	var planned []string
+	r.puts.AscendRange(from, to, func(key string) bool {
+		planned = append(planned, key)
+		return true
+	})
+	for _, key := range planned {
+		r.set(key, nil)
+	}
+	r.ranges = append(r.ranges, deletedRange{from, to, r.s.p.tick})
+}
+
+func (r *jobIndex) seek(from, to string) (row jobRow, ok bool) {
+	for from < to && r.s.p.err == nil {
+		w := r.cache.covering(from)
+		if w == nil {
+			w = r.readAhead(from, to)
+		}
+		if i, _ := w.search(from); i < len(w.rows) {
+			return w.rows[i], w.rows[i].key < to
+		}
+		from = w.to
+	}
+	return jobRow{}, false
+}
+
+// readAhead caches planned rows from a key on that no window covers, and returns their window.
+func (r *jobIndex) readAhead(from, to string) *rowWindow {
+	w, to := r.cache.open(from, to)
+	rows, to := r.readApplied(from, to, w.size)
+	applied := len(rows)
+	r.puts.AscendRange(from, to, func(key string) bool {
+		if len(rows)-applied == w.size {
+			to = key
+			return false
+		}
+		value, _ := r.points.Get(key)
+		rows = append(rows, jobRow{key, value})
+		return true
+	})
+	if len(rows) > applied {
+		slices.SortFunc(rows, func(a, b jobRow) int { return compareRow(a, b.key) })
+	}
+	n, _ := slices.BinarySearchFunc(rows, to, compareRow)
+	r.cache.extend(w, rows[:n], to)
+	return w
+}
+
+// readApplied returns the applied rows without a change in flight from a key to before end, which is at most to. It
+// stops after limit rows, or after many deleted ones.
+func (r *jobIndex) readApplied(from, to string, limit int) (rows []jobRow, end string) {
+	for _, d := range r.ranges {
+		switch {
+		case d.to <= from:
+		case d.from <= from:
+			return nil, min(to, d.to)
+		default:
+			to = min(to, d.from)
+		}
+	}
+	store, ok := r.s.p.store.(jobStore)
+	if !ok {
+		r.s.failed(errNoJobStore)
+		return nil, to
+	}
+	end = to
+	resume, err := store.JobRows(r.s.ID, []byte(from), []byte(to), limit+minRows, func(key, value []byte) bool {
+		if len(rows) == limit { // a seek from anywhere behind the last row then continues this window
+			end = string(key)
+			return false
+		}
+		if _, planned := r.points.m[string(key)]; !planned {
+			rows = append(rows, jobRow{string(key), append([]byte{}, value...)})
+		}
+		return true
+	})
+	if !r.s.failed(err) && resume != nil {
+		end = string(resume)
+	}
+	return rows, end
+}
+
+// seal writes the changes of the forming envelope: its ranges, then each key once.
+func (r *jobIndex) seal() {
+	p, id := r.s.p, r.s.ID
+	for _, d := range r.ranges {
+		if d.tick == p.tick {
+			p.b.JobRow(id, command.JobDeleteRange, d.from, []byte(d.to))
+		}
+	}
+	for _, key := range r.changed {
+		if value, _ := r.points.Get(key); value != nil {
+			p.b.JobRow(id, command.JobPut, key, value)
+		} else {
+			p.b.JobRow(id, command.JobDelete, key, nil)
+		}
+	}
+	clear(r.changed)
+	r.changed = r.changed[:0]
+}
+
+func (r *jobIndex) apply(tick uint64) {
+	r.points.Applied(tick, func(key string, value []byte) {
+		if value != nil {
+			r.puts.Delete(key)
+		}
+	})
+	r.ranges = slices.DeleteFunc(r.ranges, func(d deletedRange) bool { return d.tick <= tick })
+}

@@ -1,0 +1,37 @@
+package plan
+
+// maxLinks bounds the newest messages of a job queue whose predecessors are known.
+const maxLinks = 1 << 16
+
+// links lead from each of the newest messages of a job queue to the one that was the last of its subject before it.
+// Jobs finish in any order, and behind a delayed one the last message of a subject is removed again and again. Without
+// links, each such removal would search across all that were removed before it.
+type links struct {
+	base uint64   // sequence of prev[0]
+	prev []uint64 // 0 for none
+}
+
+// add notes the predecessor of the next message, and forgets those of the messages below first.
+func (l *links) add(seq, prev, first uint64) {
+	if seq != l.base+uint64(len(l.prev)) {
+		*l = links{base: seq}
+	}
+	l.prev = append(l.prev, prev)
+	if keep := min(max(first, seq-min(seq, maxLinks), l.base), seq); keep > l.base {
+		l.prev, l.base = l.prev[keep-l.base:], keep
+	}
+}
+
+// before returns the sequence of the last planned message of subject from low to before seq, 0 if none. seq is, or
+// was, a message of the subject.
+func (s *Stream) before(subject string, seq, low uint64) uint64 {
+	for l := &s.links; seq >= l.base && seq-l.base < uint64(len(l.prev)); {
+		if seq = l.prev[seq-l.base]; seq < max(low, s.state.FirstSeq, 1) {
+			return 0
+		}
+		if s.Planned(seq) != nil {
+			return seq
+		}
+	}
+	return s.prev(subject, seq-1, low)
+}
