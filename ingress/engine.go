@@ -376,6 +376,7 @@ func (e *engine) Rebuilt() {
 			st.use(st.shown)
 			st.consumers.Restore()
 		}
+		st.consumers.ReloadJobs()
 	}
 }
 

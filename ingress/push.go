@@ -54,11 +54,16 @@ func (s ackScope) flowPrefix(stream string) string {
 	return "$JS.FC." + s.prefix(stream)[len("$JS.ACK."):]
 }
 
-// resumePush loads the streams that have push consumers at the start of a term: no request would. It waits until the
-// hub has the subscriptions for their acks. It does not run on the engine's goroutine.
+// resumePush loads the streams that have push consumers at the start of a term: no request would. So it does with
+// job queues, whose leases expire. It waits until the hub has the subscriptions for their acks.
+// It does not run on the engine's goroutine.
 func (e *engine) resumePush() {
 	found := make(map[record.StreamID]struct{})
-	err := e.rows.All(func(record.StreamID, []byte, *record.StreamState) {}, func(id record.StreamID, description []byte) {
+	err := e.rows.All(func(id record.StreamID, description []byte, _ *record.StreamState) {
+		if bytes.Contains(description, []byte(`"`+jsapi.MetaJobs+`":`)) {
+			found[id] = struct{}{}
+		}
+	}, func(id record.StreamID, description []byte) {
 		if bytes.Contains(description, []byte(`"deliver_subject":`)) { // a false match only loads a stream early
 			found[id] = struct{}{}
 		}

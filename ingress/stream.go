@@ -55,6 +55,8 @@ func (st *stream) use(d *plan.StreamDescription) {
 		Quota:  st.e.srv.quota.Meter(&st.Row),
 	}
 	st.Target.UseTransforms(st)
+	st.Target.UseJobs(st.acct.MaxPayload)
+	st.consumers.UseJobs()
 	if s := st.Plan(); s != nil {
 		s.SetTimerRule(publish.TimerRule(d.Config))
 	}

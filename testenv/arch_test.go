@@ -73,6 +73,7 @@ var ourImports = []importRow{
 	}, engineShared...)},
 	{pkg: "ingress/internal/consumer", may: append([]string{
 		"ingress/internal/leader", "ingress/internal/subjecttree", "ingress/internal/pace", "ingress/deliver", "ingress/link",
+		"ingress/internal/jobs",
 	}, engineShared...)},
 	{pkg: "ingress", may: []string{"ingress/...", "storage/record", "replication/command"}},
 	{pkg: "cmd/node/internal/secret"},

@@ -48,6 +48,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	collectDisk(e, c.n.disk.Status())
 	c.n.collectCache(e)
 	c.collectIngress(e)
+	c.collectJobs(e)
 	c.collectTransport(e)
 	c.n.collectRejections(e)
 	c.n.collectConnections(e)

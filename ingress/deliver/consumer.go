@@ -30,6 +30,7 @@ type Consumer struct {
 	pin  *Pin
 
 	push     *pushTarget // nil for a pull consumer
+	jobs     *dispatcher // nil unless the stream is a job queue
 	throttle *throttle   // nil without a rate limit or replay
 
 	lastUsed int64

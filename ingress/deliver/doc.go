@@ -105,6 +105,12 @@
 // With Config.Priority the next message goes to the first waiting request that the policy allows, at a cost linear in
 // the number of requests. A pin is kept in memory only: the next leader ends requests that carry its id with 423.
 //
+// # Job queues
+//
+// After ServeJobs a consumer keeps only its requests. Dispatch takes deliveries from a JobSource and holds them until
+// their record is applied. Each is held with its request as it was before, so that the request waits again if the
+// envelope fails or the delivery cannot be sent.
+//
 // # Bounds
 //
 //	pending messages     max_ack_pending, else Limits.MaxUnacked; 100 bytes each

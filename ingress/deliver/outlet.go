@@ -34,6 +34,9 @@ func (c *Consumer) Paused() bool { return c.paused }
 
 // Unreleased is the size in bytes of the deliveries that wait for their record.
 func (c *Consumer) Unreleased() int {
+	if c.jobs != nil {
+		return c.jobs.unreleased
+	}
 	if c.log == nil {
 		return 0
 	}

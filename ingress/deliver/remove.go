@@ -241,6 +241,9 @@ func (c *Consumer) close(out []Action, text string) []Action {
 	if c.closed {
 		return out
 	}
+	if c.jobs != nil {
+		c.UndoJobs()
+	}
 	c.closed, c.ready = true, false
 	if c.reqs != nil {
 		for i := range c.reqs.n {

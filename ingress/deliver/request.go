@@ -8,6 +8,7 @@ import (
 
 // request is a waiting pull request.
 type request struct {
+	id        uint64 // unique within its consumer
 	reply     string
 	origin    *Origin              // nil unless the request came through a service import
 	group     *jsapi.PriorityGroup // nil without priority fields
@@ -26,9 +27,10 @@ type waiting struct {
 	ring  []request
 	head  int
 	n     int
-	due   int64 // nothing falls due before
-	swept int64 // when dead requests were last looked for
-	shots int   // requests that do not wait
+	due   int64  // nothing falls due before
+	swept int64  // when dead requests were last looked for
+	ids   uint64 // see request.id
+	shots int    // requests that do not wait
 }
 
 func (w *waiting) at(i int) *request { return &w.ring[(w.head+i)&(len(w.ring)-1)] }
@@ -119,7 +121,7 @@ func (c *Consumer) PullFrom(
 	if w.n >= c.cfg.MaxWaiting && now-w.swept > SweepEvery {
 		out = c.sweep(out, now)
 	}
-	if q.NoWait {
+	if q.NoWait && c.jobs == nil { // only the index knows whether a job is ready
 		left := c.numPending + c.queued()
 		if left == 0 && q.Expires == 0 {
 			return append(out, status(reply, jsapi.StatusNoMessages))
@@ -138,8 +140,9 @@ func (c *Consumer) PullFrom(
 		}
 		return append(out, status(reply, jsapi.StatusMaxWaiting))
 	}
+	w.ids++
 	r := request{
-		reply: reply, origin: origin, batch: q.Batch, bytes: max(q.MaxBytes, 0), expires: Never,
+		id: w.ids, reply: reply, origin: origin, batch: q.Batch, bytes: max(q.MaxBytes, 0), expires: Never,
 		received: now, noWait: q.NoWait, group: group,
 	}
 	if q.Expires != 0 {
@@ -224,7 +227,7 @@ func (c *Consumer) timeout(out []Action, r *request) []Action {
 // end sends the status that ends a request, with what is left of it.
 func (c *Consumer) end(out []Action, r *request, text string) []Action {
 	hdr := jsapi.AppendPendingStatus(nil, text, r.batch, r.bytes)
-	return c.behind(out, Action{Kind: ActStatus, To: r.reply, Header: hdr})
+	return c.finish(out, r, Action{Kind: ActStatus, To: r.reply, Header: hdr})
 }
 
 // noMore ends the one-shot requests: there are no more messages.
@@ -240,7 +243,7 @@ func (c *Consumer) noMore(out []Action, now int64) []Action {
 			out = c.timeout(out, r)
 			return false
 		}
-		out = c.behind(out, status(r.reply, jsapi.StatusNoMessages))
+		out = c.finish(out, r, status(r.reply, jsapi.StatusNoMessages))
 		return false
 	})
 	return out

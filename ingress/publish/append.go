@@ -8,7 +8,7 @@ import (
 
 // Appender stores messages that the server writes, in the envelope of the operation that holds it. They are subject to
 // deduplication, quotas, limits, rollups, expiry and republishing like a client's. Their subject is not transformed,
-// and their other headers are not checked. The zero value is ready.
+// and their other headers are not checked, except those of a job. The zero value is ready.
 type Appender struct {
 	p      *plan.Planner
 	target *Target
@@ -34,8 +34,8 @@ func (a *Appender) Append(s *plan.Stream, subject string, header, payload []byte
 	switch {
 	case a.target.Config.Sealed:
 		return 0, jsapi.NewError(jsapi.CodeStreamSealed)
-	case o.duplicate(s):
-		return o.ack.Seq, nil
+	case o.duplicate(s), o.checkJob(s):
+		return o.ack.Seq, o.err
 	}
 	if err := o.checkRoom(s); err != nil {
 		return 0, err

@@ -130,6 +130,9 @@ func (o *Op) checkPlan(s *plan.Stream) (rests uint64, stop bool) {
 			return s.Rests(), true
 		}
 	}
+	if o.target.jobs != nil && o.checkJob(s) {
+		return s.Rests(), true
+	}
 	if o.target.Full != nil && !o.planned && o.target.Full() {
 		o.err = jsapi.NewError(jsapi.CodeInsufficientResources)
 		return 0, true

@@ -50,6 +50,7 @@ type Target struct {
 	// See UseTransforms.
 	transform *jsapi.Transform
 	republish *republishRule
+	jobs      *jobTarget // see UseJobs
 }
 
 // Rollup removes many messages in steps. The first step is planned, and is done, with the publish.

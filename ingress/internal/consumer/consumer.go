@@ -24,15 +24,16 @@ type consumer struct {
 	// before is the consumer of the same name whose removal is planned, until this one is applied.
 	before   *consumer
 	m        *deliver.Consumer
-	settling []uint64 // to be removed from the stream with the next change
-	dirty    bool     // in Scheduler.dirty
-	queued   bool     // in Scheduler.ready
-	paused   bool     // in Scheduler.paused
-	gone     bool     // its removal is planned, or done
-	used     bool     // since it was found inactive
-	dueAt    int64    // time of a due row that this engine wrote
-	first    uint64   // first sequence of the stream as the machine knows it
-	found    uint64   // round of the matcher that found it last
+	jobs     *jobConsumer // nil unless the stream is a job queue
+	settling []uint64     // to be removed from the stream with the next change
+	dirty    bool         // in Scheduler.dirty
+	queued   bool         // in Scheduler.ready
+	paused   bool         // in Scheduler.paused
+	gone     bool         // its removal is planned, or done
+	used     bool         // since it was found inactive
+	dueAt    int64        // time of a due row that this engine wrote
+	first    uint64       // first sequence of the stream as the machine knows it
+	found    uint64       // round of the matcher that found it last
 	finder   plan.Finder
 	skipTo   uint64 // where the history of a last_per_subject consumer ends
 	starting bool   // see delayStart
@@ -101,6 +102,9 @@ func (c *consumer) Due(now int64) {
 // when the consumer has something to do, not when the sequence moves: that would
 // cost a step for every consumer of the stream.
 func (c *consumer) sync(e *Scheduler) {
+	if c.jobs != nil {
+		return
+	}
 	if !c.m.Config().Settles && c.st.settles() { // the retention was changed
 		c.m.Update(c.config(), e.Clock.Now())
 	}
@@ -126,6 +130,9 @@ func (c *consumer) use(p *plan.Planner, cfg *jsapi.ConsumerConfig) {
 	if c.m.Update(c.config(), p.Now()) {
 		c.finder.Filter(cfg.Filters(), c.skipTo)
 		c.recount(st.e)
+	}
+	if c.jobs != nil {
+		c.jobs.configure()
 	}
 	c.watchSubscribers()
 	c.after(st.e, nil)
@@ -163,7 +170,9 @@ func (c *consumer) after(e *Scheduler, actions []deliver.Action) {
 		due = 0
 	}
 	e.Timers.Set(c, due)
-	if !c.dirty {
+	if c.jobs != nil {
+		c.jobs.arm()
+	} else if !c.dirty {
 		c.dirty = true
 		e.dirty = append(e.dirty, c)
 	}
@@ -193,6 +202,9 @@ func (c *consumer) act(e *Scheduler, actions []deliver.Action) {
 		case deliver.ActSettle:
 			c.settling = append(c.settling, act.Seq)
 		case deliver.ActExpire:
+			if c.jobs != nil && c.jobs.sched.Info().Running > 0 {
+				continue
+			}
 			c.used = false
 			e.Submit(&deleteConsumerOp{st: c.st, idle: c})
 		default:

@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"slices"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -11,7 +12,7 @@ import (
 // deliveries and infos wait for it.
 func (c *consumer) recount(e *Scheduler) {
 	s := c.st.Plan()
-	if s == nil {
+	if s == nil || c.st.queue != nil {
 		return
 	}
 	c.counts++
@@ -40,11 +41,18 @@ func (c *consumer) recount(e *Scheduler) {
 	})
 }
 
-// reading reports whether the consumer waits for a read on another goroutine, or for its reset, before it can deliver.
-func (c *consumer) reading() bool { return c.m.Counting() || c.finder.Waiting() || c.reset != nil }
+// reading reports whether the consumer waits for a read on another goroutine, for its reset or for the planner,
+// before it can deliver.
+func (c *consumer) reading() bool {
+	return c.m.Counting() || c.finder.Waiting() || c.reset != nil || c.jobs != nil && c.jobs.dispatching
+}
 
 // whenCounted calls reply once the infos of the consumers are exact, which is at once unless a long read is running.
 func (st *Set) whenCounted(ac *api.Call, consumers []*consumer, reply func()) {
+	if st.queue != nil {
+		st.queue.whenCounted(ac, consumers, time.Now().Add(indexWait), reply)
+		return
+	}
 	s := st.Plan()
 	counting := func(c *consumer) bool {
 		c.sync(st.e)

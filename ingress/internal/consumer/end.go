@@ -39,6 +39,9 @@ func (c *consumer) deleted(e *Scheduler) {
 
 // unlist takes a consumer that has ended out of the indexes of its set.
 func (c *consumer) unlist() {
+	if c.jobs != nil {
+		c.jobs.arm()
+	}
 	c.unwatchSubscribers()
 	c.st.match.remove(c)
 	c.st.byName = nil

@@ -29,6 +29,9 @@ func (c *consumer) info(e *Scheduler) *jsapi.ConsumerInfo {
 		NumPending: in.NumPending, Paused: in.Paused, PauseRemaining: in.PauseRemaining,
 		PushBound: c.subscribed(), Cluster: c.cluster(), TimeStamp: e.Wall(), PriorityGroups: c.groupStates(),
 	}
+	if c.jobs != nil {
+		c.jobs.describe(out)
+	}
 	return out
 }
 

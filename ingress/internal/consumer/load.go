@@ -66,12 +66,18 @@ func (st *Set) Load(rows []Row) (rest []Row) {
 				c.inherited++
 			}
 		}
+		if c.jobs != nil {
+			c.inherited = int(c.jobs.sched.Info().Running)
+		}
 		c.extendWindow(e)
 		c.watchInactive(e)
 		c.after(e, nil)
 		if rows = rows[1:]; e.Overtime() {
 			break
 		}
+	}
+	if len(rows) == 0 && st.queue != nil {
+		e.Post(st.notifyDead)
 	}
 	return rows
 }
@@ -87,6 +93,13 @@ func (st *Set) newConsumer(id record.ConsumerID, d *plan.ConsumerDescription, fr
 	c.finder.Filter(c.cfg.Filters(), c.skipTo)
 	st.consumers[d.Config.Name], st.byID[id], st.byName = c, c, nil
 	st.match.add(c)
+	if st.queue != nil {
+		if c.jobs = newJobConsumer(c); from.Resumed {
+			c.jobs.load()
+		} else {
+			c.jobs.create()
+		}
+	}
 	st.Plan().SetFanout(st.match.fanout())
 	c.recount(st.e)
 	c.watchSubscribers()

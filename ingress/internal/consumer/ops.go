@@ -41,6 +41,9 @@ func (o *deleteConsumerOp) Plan(p *plan.Planner) uint64 {
 	c.take(o.st.e, p.Tick()) // what it acked is a fact
 	o.c, c.gone = c, true    // nothing of it is written any more
 	p.Builder().DeleteConsumer(o.st.Row.ID, c.id)
+	if c.jobs != nil {
+		c.jobs.drop()
+	}
 	o.st.releaseFrom(c.lowestNeeded())
 	return o.st.Changed(p)
 }

@@ -93,6 +93,10 @@ func (st *Set) Ack(subject, reply string, body []byte) {
 		return
 	}
 	c.used = true
+	if c.jobs != nil {
+		c.jobs.ack(&tok, body, reply)
+		return
+	}
 	c.sync(e)
 	c.after(e, c.m.Ack(e.actions[:0], &tok, body, reply, e.Clock.Now()))
 }

@@ -82,6 +82,8 @@ func (o *resetOp) check() *jsapi.Error {
 	}
 	reason := ""
 	switch policy := c.cfg.DeliverPolicy; {
+	case c.jobs != nil:
+		reason = "not supported on a job queue; to forget leases and attempts, delete and recreate the consumer"
 	case o.seq == 0, policy == jsapi.DeliverAll:
 	case policy == jsapi.DeliverByStartSequence:
 		if o.seq < c.cfg.OptStartSeq {

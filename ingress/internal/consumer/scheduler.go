@@ -45,6 +45,7 @@ type Scheduler struct {
 	watches map[*consumer]func() // ends the watch of each push consumer
 	// unreleased is the size of the deliveries that wait for their record.
 	unreleased int
+	ackBytes   int // see maxAckBytes
 	// Scratch space of the calls into consumers.
 	actions []deliver.Action
 	change  command.ConsumerChange

@@ -15,8 +15,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/link"
 )
 
-// maxUnreleased bounds the bytes of a group's deliveries that wait for their record (max_deliver 1). They are sent
-// when it is applied, whether or not there is room.
+// maxUnreleased bounds the bytes of a group's deliveries that wait for their record (jobs, and max_deliver 1).
+// They are sent when it is applied, whether or not there is room.
 const maxUnreleased = 4 << 20
 
 // originOf returns the requester of a pull that came through a service import, or nil. The server sets the header and
@@ -46,7 +46,7 @@ func (c *consumer) Listening(origin *deliver.Origin, since int64) bool {
 func (c *consumer) Room(to string, origin *deliver.Origin) bool {
 	e := c.st.e
 	switch {
-	case c.cfg.MaxDeliver == 1 && c.cfg.AckPolicy != jsapi.AckNone && e.unreleased >= maxUnreleased:
+	case e.unreleased >= maxUnreleased && (c.jobs != nil || c.cfg.MaxDeliver == 1 && c.cfg.AckPolicy != jsapi.AckNone):
 		return false
 	case origin != nil:
 		return e.pace.Room(origin.Account, origin.Inbox)

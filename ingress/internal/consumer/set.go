@@ -42,6 +42,12 @@ type Sender interface {
 type Set struct {
 	*leader.Stream
 
+	// OnDead, if set, is called when a job queue has dead jobs: after it is loaded, and after a death is applied. It may
+	// submit operations.
+	OnDead func()
+	// DeadWaitingFor is why dead jobs are not moved, for the infos of their consumers.
+	DeadWaitingFor string
+
 	e         *Scheduler
 	out       Sender
 	consumers map[string]*consumer
@@ -54,6 +60,7 @@ type Set struct {
 	hushed  map[uint64]struct{}
 	settled bool // see settles
 	sweep   sweep
+	queue   *queue // nil unless the stream is a job queue
 }
 
 // NewSet returns the set of a stream. It is empty until Load.
@@ -117,7 +124,7 @@ func (st *Set) interest(reply string, since int64) bool {
 // Show tells the consumers of the applied messages that they were not told of.
 func (st *Set) Show(s *plan.Stream) {
 	last := s.Applied().LastSeq
-	if len(st.consumers) == 0 {
+	if len(st.consumers) == 0 || st.queue != nil {
 		st.seenLast = last
 	}
 	for seq := st.seenLast + 1; seq <= last; seq++ {
@@ -135,7 +142,7 @@ func (st *Set) Show(s *plan.Stream) {
 func (st *Set) Removed(seq uint64, subject string) {
 	_, hushed := st.hushed[seq]
 	delete(st.hushed, seq)
-	if seq > st.seenLast {
+	if seq > st.seenLast || st.queue != nil {
 		return
 	}
 	reason := deliver.ReasonDeleted

@@ -35,6 +35,10 @@ func (c *consumer) wake(e *Scheduler) {
 	if c.sync(e); c.reading() {
 		return
 	}
+	if c.jobs != nil {
+		c.jobs.wake()
+		return
+	}
 	c.finder.Step()
 	c.waking = true
 	actions := c.m.Wake(e.actions[:0], e.Clock.Now())

@@ -1,0 +1,172 @@
+package consumer
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+// The bodies of the replies that reject a nak, a term or an extension.
+const (
+	replyLeaseLost   = "-ERR lease lost"
+	replyBadDuration = "-ERR bad duration"
+)
+
+// maxAckBytes bounds the acks of jobs that wait for their commit in one group. They do not share the budget of
+// publishes, which a flood can use up.
+const maxAckBytes = 64 << 20
+
+// ack handles a message to the ack subject of a job.
+func (j *jobConsumer) ack(tok *jsapi.AckReply, body []byte, reply string) {
+	c, e := j.c, j.q.st.e
+	c.m.Used(e.Clock.Now())
+	o := &ackOp{j: j, seq: tok.StreamSeq, consumerSeq: tok.ConsumerSeq, ack: jsapi.ParseAck(body), reply: reply}
+	if arg, ok := bytes.CutPrefix(body, []byte("+WPI")); ok {
+		o.ack.Kind = jsapi.AckProgress
+		if o.ack.Delay, ok = jobs.ParseExtension(arg); !ok {
+			o.answer([]byte(replyBadDuration))
+			return
+		}
+	}
+	o.size = leader.EventOverhead + len(reply) + len(body)
+	switch {
+	case o.ack.Kind == jsapi.AckUnknown:
+		o.answer(nil)
+		return
+	case e.ackBytes+o.size > maxAckBytes:
+		if reply != "" {
+			c.st.out.Send(reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), nil)
+		}
+		return
+	case o.ack.Kind == jsapi.AckNext: // the reply subject receives the next job
+		o.reply = ""
+		q, err := jsapi.ParseNextRequest(o.ack.Next)
+		c.after(e, c.m.Pull(e.actions[:0], &q, err, reply, e.Clock.Now()))
+	}
+	e.ackBytes += o.size
+	j.q.unplanned++
+	j.q.submit(o)
+}
+
+// ackOp is a worker's reply to a delivery. It is answered, and its advisories are sent, once it is applied.
+type ackOp struct {
+	plan.OpBase
+	j                *jobConsumer
+	seq, consumerSeq uint64
+	ack              jsapi.Ack // the Delay of AckProgress is the argument of jobs.Scheduler.Extend
+	reply            string
+	size             int // in Scheduler.ackBytes
+	planned          bool
+	// What Plan decided.
+	result jobs.Result
+	silent bool
+}
+
+// Plan implements plan.Op.
+func (o *ackOp) Plan(p *plan.Planner) uint64 {
+	j, s := o.j, o.j.q.s
+	if !o.planned {
+		o.planned = true
+		j.q.unplanned--
+	}
+	if o.result, o.silent = (jobs.Result{}), !j.live(); o.silent {
+		return j.q.st.DependsOn()
+	}
+	switch o.result = o.apply(p.Now()); o.result.Outcome {
+	case jobs.Finished:
+		s.Remove(o.seq)
+	case jobs.Died:
+		j.q.withDead[j] = struct{}{}
+	case jobs.Unknown: // a reply would confirm an ack that had no effect
+		o.silent = o.seq > s.State().LastSeq || s.Planned(o.seq) != nil
+	default:
+	}
+	j.changed()
+	return j.q.st.DependsOn()
+}
+
+func (o *ackOp) apply(now int64) jobs.Result {
+	sched := o.j.sched
+	switch o.ack.Kind {
+	case jsapi.AckNak:
+		delay := jobs.Backoff
+		if o.ack.HasDelay {
+			delay = max(o.ack.Delay, time.Duration(0))
+		}
+		return sched.Nak(o.seq, o.consumerSeq, delay, now)
+	case jsapi.AckTerm:
+		return sched.Term(o.seq, o.consumerSeq, o.ack.Reason, now)
+	case jsapi.AckProgress:
+		if sched.Extend(o.seq, o.consumerSeq, o.ack.Delay, now) {
+			return jobs.Result{Outcome: jobs.Retrying} // the job stays, and nothing else follows from it
+		}
+		return jobs.Result{Outcome: jobs.LeaseLost}
+	default:
+		return sched.Ack(o.seq, o.consumerSeq, now)
+	}
+}
+
+// Done implements plan.Op.
+func (o *ackOp) Done(*plan.Planner) {
+	st := o.j.q.st
+	st.e.ackBytes -= o.size
+	switch {
+	case o.silent:
+	case o.result.Outcome == jobs.LeaseLost:
+		o.answer([]byte(replyLeaseLost))
+	default:
+		o.answer(nil)
+		o.advise()
+	}
+	if o.result.Outcome == jobs.Died {
+		st.notifyDead()
+	}
+}
+
+// Fail implements plan.Op. The outcome is unknown, so the worker gets no reply and asks again.
+func (o *ackOp) Fail(bool) {}
+
+func (o *ackOp) answer(body []byte) {
+	if o.reply != "" {
+		o.j.q.st.out.Send(o.reply, nil, body)
+	}
+}
+
+func (o *ackOp) advise() {
+	r := &o.result
+	if r.Outcome == jobs.Unknown || r.Outcome == jobs.Gone {
+		return
+	}
+	advise := func(kind deliver.ActionKind) {
+		o.j.c.advise(&deliver.Action{
+			Kind: kind, Seq: o.seq, ConsumerSeq: o.consumerSeq, Delivered: r.Deliveries,
+			Reason: o.ack.Reason, Elapsed: int64(r.Elapsed),
+		})
+	}
+	switch o.ack.Kind {
+	case jsapi.AckNak:
+		if advise(deliver.ActNaked); r.Outcome == jobs.Died {
+			advise(deliver.ActMaxDeliver)
+		}
+	case jsapi.AckTerm:
+		advise(deliver.ActTerminated)
+	case jsapi.AckAck, jsapi.AckNext:
+		if o.j.sample() {
+			advise(deliver.ActSampled)
+		}
+	default:
+	}
+}
+
+// sample picks sample_freq of every hundred acks.
+func (j *jobConsumer) sample() bool {
+	j.sampled += j.c.m.Config().SampleFreq
+	picked := j.sampled >= 100
+	j.sampled %= 100
+	return picked
+}

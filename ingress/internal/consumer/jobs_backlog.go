@@ -1,0 +1,84 @@
+package consumer
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// One step through the backlog of a new consumer covers IndexStep messages and as many as were published since the last
+// step, so that it outpaces publishes, but at most maxIndexStep.
+const (
+	IndexStep    = 1024
+	maxIndexStep = 16 * IndexStep
+)
+
+// indexStep plans the indexing of the next part of the backlog, if there is one.
+func (j *jobConsumer) indexStep() {
+	from, ok := j.sched.Backlog()
+	if !ok {
+		return
+	}
+	s, now := j.q.s, j.q.st.e.Clock.Now()
+	last, left := s.State().LastSeq, IndexStep
+	if j.scanned != 0 && last > j.scanned {
+		left += int(min(last-j.scanned, maxIndexStep-IndexStep))
+	}
+	j.scanned = last
+	for bytes := 0; left > 0 && from <= last && bytes < plan.StepBytes; left-- {
+		var m *record.Message
+		if m, from = j.nextStored(from); m == nil {
+			if from <= s.Applied().LastSeq {
+				left -= IndexStep / 2 // the search has passed many rows
+			}
+			continue
+		}
+		bytes += len(m.Header) + len(m.Payload)
+		if job, ok := j.q.rules.Read(m); ok && s.Planned(m.Seq) != nil {
+			j.sched.Index(&job, now)
+		}
+	}
+	j.sched.Indexed(from, last)
+	j.changed()
+	j.continueIndexing()
+}
+
+// nextStored returns the consumer's next message, or nil after a bounded search, and the sequence to continue from.
+// The removal of the message may be planned.
+func (j *jobConsumer) nextStored(from uint64) (m *record.Message, next uint64) {
+	s := j.q.s
+	if from = max(from, s.State().FirstSeq); from <= s.Applied().LastSeq {
+		return s.Search(from, j.c.m.Config().Filters, IndexStep)
+	}
+	if m = s.Planned(from); m != nil && j.c.m.Matches(m.Subject) {
+		return m, from + 1
+	}
+	return nil, from + 1
+}
+
+// continueIndexing plans the next step in a later turn.
+func (j *jobConsumer) continueIndexing() {
+	if _, ok := j.sched.Backlog(); ok && !j.indexing {
+		j.indexing = true
+		j.q.st.e.Post(func() { j.q.submit(&indexOp{j: j}) })
+	}
+}
+
+// indexOp is one step through a backlog.
+type indexOp struct {
+	plan.OpBase
+	j *jobConsumer
+}
+
+// Plan implements plan.Op.
+func (o *indexOp) Plan(*plan.Planner) uint64 {
+	if o.j.indexing = false; o.j.live() {
+		o.j.indexStep()
+	}
+	return o.j.q.st.DependsOn()
+}
+
+// Done implements plan.Op.
+func (o *indexOp) Done(*plan.Planner) {}
+
+// Fail implements plan.Op.
+func (o *indexOp) Fail(bool) {}

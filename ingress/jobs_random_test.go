@@ -1,0 +1,160 @@
+package ingress
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// jobWorkers are the publishers and workers of a queue whose subjects are s.<tenant>.<key>.
+type jobWorkers struct {
+	t       *testing.T
+	n       *node
+	rng     *rand.Rand
+	seen    int                 // of what the link has sent
+	asked   map[string]string   // the subject of each publish, by inbox
+	open    map[string][]uint64 // the stored jobs that were not acked or deleted, by subject
+	done    map[uint64]bool
+	last    map[string]uint64 // the job delivered last, by subject
+	running []sent
+	fence   uint64 // the last consumer sequence
+}
+
+// observe checks what the node has sent since the last call.
+func (w *jobWorkers) observe() {
+	link := w.n.hub.link
+	link.mu.Lock()
+	news := slices.Clone(link.sent[w.seen:])
+	link.mu.Unlock()
+	w.seen += len(news)
+	for _, s := range news {
+		var ack jsapi.PubAck
+		if subject := w.asked[s.to]; subject != "" && json.Unmarshal([]byte(s.body), &ack) == nil && ack.Seq != 0 {
+			w.open[subject] = append(w.open[subject], ack.Seq)
+		}
+		if s.subject != "" {
+			w.receive(s)
+		}
+	}
+}
+
+func (w *jobWorkers) receive(job sent) {
+	tok, _ := jsapi.ParseAckReply(job.reply)
+	tenant := 0
+	for _, other := range w.running {
+		if other.subject == job.subject {
+			w.t.Fatalf("%s and %s hold the key %s", other.reply, job.reply, job.subject)
+		}
+		if other.subject[:3] == job.subject[:3] {
+			tenant++
+		}
+	}
+	overtaken := slices.ContainsFunc(w.open[job.subject], func(seq uint64) bool { return seq < tok.StreamSeq && !w.done[seq] })
+	if tenant >= 2 || overtaken || tok.StreamSeq < w.last[job.subject] || tok.ConsumerSeq <= w.fence {
+		w.t.Fatalf("%s on %s: its tenant runs %d, the key has %v and ran %d, the last delivery was %d",
+			job.reply, job.subject, tenant, w.open[job.subject], w.last[job.subject], w.fence)
+	}
+	w.running, w.last[job.subject], w.fence = append(w.running, job), tok.StreamSeq, tok.ConsumerSeq
+}
+
+func (w *jobWorkers) finish(payload string) {
+	i := w.rng.IntN(len(w.running))
+	job := w.running[i]
+	w.running = slices.Delete(w.running, i, i+1)
+	if tok, _ := jsapi.ParseAckReply(job.reply); payload == "+ACK" {
+		w.done[tok.StreamSeq] = true
+	}
+	w.n.ack(job.reply, payload)
+}
+
+func (w *jobWorkers) step() {
+	n := w.n
+	switch op := w.rng.IntN(100); {
+	case op < 20:
+		subject := fmt.Sprintf("s.%d.%d", w.rng.IntN(3), w.rng.IntN(4))
+		h := header(jobs.HdrPriority, strconv.Itoa(w.rng.IntN(3)), jobs.HdrDelay, fmt.Sprint(w.rng.IntN(3)*20, "ms"))
+		w.asked[n.publish(subject, h, "x")] = subject
+	case op < 35:
+		n.pull("W", fmt.Sprintf(`{"batch":%d,"expires":100000000,"no_wait":%v}`, 1+w.rng.IntN(3), op < 25))
+	case op < 55 && len(w.running) > 0:
+		w.finish("+ACK")
+	case op < 60 && len(w.running) > 0:
+		w.finish("-NAK")
+	case op < 62 && len(w.running) > 0:
+		seq := n.seqs(w.running)[0]
+		w.done[seq] = true
+		n.send("$JS.API.STREAM.MSG.DELETE.S", "", fmt.Sprintf(`{"seq":%d}`, seq))
+	case op < 70:
+		pass(10 * time.Millisecond)
+	case n.term.pending() == 0:
+	case op < 95:
+		n.term.commit()
+	case op < 99:
+		n.term.refuse(record.ErrRefused)
+	default:
+		if w.rng.IntN(2) == 0 {
+			n.term.lose()
+		}
+		n.failOver()
+		n.term.hold()
+	}
+}
+
+func TestKeysAndCapsHoldThroughRebuildsAndFailovers(t *testing.T) {
+	t.Parallel()
+	seeds := uint64(3)
+	if os.Getenv("SOAK") != "" {
+		seeds = 100
+	}
+	for seed := range seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			inWorld(t, Config{}, func(t *testing.T, n *node) {
+				n.jobQueue(nil, m{jsapi.MetaKeyFrom: "subject", jsapi.MetaTenantToken: "2"})
+				n.consumer("W", m{"ack_wait": time.Minute, "metadata": m{jsapi.MetaTenantMaxRunning: "2", jsapi.MetaRetryMax: "20ms"}})
+				w := &jobWorkers{
+					t: t, n: n, rng: rand.New(rand.NewPCG(seed, 0)),
+					asked: map[string]string{}, open: map[string][]uint64{}, done: map[uint64]bool{}, last: map[string]uint64{},
+				}
+				drain := func() {
+					n.term.release()
+					for range 1000 {
+						for w.observe(); len(w.running) > 0; w.observe() {
+							w.finish("+ACK")
+						}
+						if n.state().Msgs == 0 && n.consumerInfo("W").NumAckPending == 0 {
+							return
+						}
+						pass(5 * time.Second) // the leases of lost deliveries and lost acks expire
+						n.pull("W", `{"batch":100,"expires":1000000}`)
+					}
+					t.Fatalf("the queue does not drain: %+v", n.consumerInfo("W").Holdfast)
+				}
+				for range 4 {
+					n.term.hold()
+					for range 300 {
+						w.step()
+						w.observe()
+					}
+					drain()
+				}
+				for subject, seqs := range w.open {
+					if i := slices.IndexFunc(seqs, func(seq uint64) bool { return !w.done[seq] }); i >= 0 {
+						t.Errorf("job %d on %s was lost", seqs[i], subject)
+					}
+				}
+				n.wantCounts(jsapi.JobCounts{})
+				n.wantJobRows(1)
+			})
+		})
+	}
+}

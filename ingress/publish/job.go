@@ -1,0 +1,61 @@
+package publish
+
+import (
+	"fmt"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+// deadLetterRoom is how many bytes a job leaves for the headers that it gets as a dead letter.
+const deadLetterRoom = 1 << 10
+
+// jobTarget is what a publish to a job queue is checked against.
+type jobTarget struct {
+	rules      jobs.Rules
+	maxPayload func() int
+}
+
+// UseJobs prepares the checks of a job queue, if t.Config describes one. Its plan.Stream must have an Indexer.
+// maxPayload returns the account's largest message in bytes.
+func (t *Target) UseJobs(maxPayload func() int) {
+	if q := t.Config.JobQueue(); q != nil {
+		t.jobs = &jobTarget{maxPayload: maxPayload, rules: jobs.Rules{
+			KeyFromSubject: q.KeyFromSubject, TenantToken: q.TenantToken, MaxPriority: q.MaxPriority, MaxAge: t.Config.MaxAge,
+		}}
+	}
+}
+
+// CheckJob validates the headers and the size of a job, and returns the sequence of the planned job that has its unique
+// name, or 0. It accepts every message of a stream that is not a job queue.
+func (t *Target) CheckJob(s *plan.Stream, subject string, header, payload []byte) (duplicateOf uint64, err *jsapi.Error) {
+	if t.jobs == nil {
+		return 0, nil
+	}
+	name, err := t.jobs.rules.Check(subject, header, s.NextTime())
+	if err != nil {
+		return 0, err
+	}
+	if len(header)+deadLetterRoom > jsapi.MaxHeaderLen {
+		return 0, jsapi.WithText(jsapi.CodeStreamHeaderExceedsMaximum, fmt.Sprintf(
+			"header size exceeds the maximum of %d bytes for a job, which leaves room for dead-letter headers",
+			jsapi.MaxHeaderLen-deadLetterRoom))
+	}
+	if limit := t.jobs.maxPayload(); limit > 0 && len(header)+len(payload)+deadLetterRoom > limit {
+		return 0, jsapi.WithText(jsapi.CodeStreamMessageExceedsMaximum, fmt.Sprintf(
+			"message size exceeds the maximum of %d bytes for a job, which is max_payload less %d for dead-letter headers",
+			max(limit-deadLetterRoom, 0), deadLetterRoom))
+	}
+	if name != (jobs.Name{}) {
+		duplicateOf, _ = jobs.Unique{Rows: s.JobRows(0)}.Holder(name)
+	}
+	return duplicateOf, nil
+}
+
+// checkJob reports whether the message is an invalid or a duplicate job. o.err or o.ack then holds the result.
+func (o *Op) checkJob(s *plan.Stream) (stop bool) {
+	o.ack.Seq, o.err = o.target.CheckJob(s, o.subject, o.header, o.payload)
+	o.ack.Duplicate = o.ack.Seq != 0
+	return o.ack.Duplicate || o.err != nil
+}
