@@ -59,3 +59,15 @@ type reportConfig struct {
 	Root   string `default:"." type:"existingdir" help:"Directory of the module."`
 	Dir    string `placeholder:"DIR" help:"Where servers keep their files, for the time of the run (default: bin of the module)."`
 }
+
+// jobsConfig is the command line of the job queue benchmark.
+type jobsConfig struct {
+	reportConfig
+
+	Only     string   `placeholder:"REGEXP" help:"Only the matching tables: throughput, timing, backlog."`
+	Jobs     int      `default:"100000" help:"Jobs in one measurement of throughput. A tenth as many run beside a backlog."`
+	Backlog  int      `default:"1000000" help:"Jobs in a backlog."`
+	Backlogs []string `default:"blocked,delayed,cancelled" enum:"blocked,delayed,cancelled" help:"Kinds of backlog."`
+	Rounds   int      `default:"3" help:"Rounds; throughput, CPU and failover are medians over them."`
+	Scale    float64  `default:"1" help:"Factor on the length of the timing measurements."`
+}

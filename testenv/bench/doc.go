@@ -1,5 +1,6 @@
 // Command bench compares Holdfast with nats-server's JetStream on one machine, in one interleaved run, and
 // prints a markdown table. `make bench-compare` runs it; docs/benchmarks.md says how to read what it prints.
+// `bench jobs` measures job queues instead: their throughput and timing, and what a large backlog costs other jobs.
 //
 // # Systems
 //

@@ -13,6 +13,7 @@ import (
 func main() {
 	var cli struct {
 		Compare  Config         `cmd:"" default:"withargs" help:"Measure throughput and CPU (the default)."`
+		Jobs     jobsConfig     `cmd:"" help:"Measure job queues: throughput, timing and the cost of a backlog."`
 		Failover failoverConfig `cmd:"" help:"Measure how long clients pause when a leader changes."`
 		Noisy    noisyConfig    `cmd:"" help:"Measure how operations on a large stream delay a publisher on another."`
 		KV       kvConfig       `cmd:"" name:"kv" help:"Measure Key-Value buckets, push delivery and message TTLs."`
@@ -23,6 +24,8 @@ func main() {
 	ctx, stop := signal.NotifyContext(base, os.Interrupt, syscall.SIGTERM)
 	var err error
 	switch parsed.Command() {
+	case "jobs":
+		err = measureJobs(ctx, &cli.Jobs, os.Stdout, os.Stderr)
 	case "failover":
 		err = failover(ctx, &cli.Failover, os.Stdout, os.Stderr)
 	case "noisy":
