@@ -137,6 +137,10 @@ planted: ## builds with a planted fault must be caught
 chaos: ## real processes under every kind of fault, histories judged (SEED= MINUTES= ARGS="--nemesis kill,part")
 	go run ./testenv/jepsen/cmd/jepsen --system holdfast --seed $(SEED) --minutes $(MINUTES) $(ARGS)
 
+.PHONY: chaos-jobs
+chaos-jobs: ## the same with a job queue, under kills, power cuts and partitions (SEED= MINUTES=)
+	$(MAKE) chaos ARGS="--jobs --nemesis kill,kill-all,power,power-all,part,part-kill $(ARGS)"
+
 kills: ## the same, kills only: KILLS of the leader, ALL of everybody
 	KILLS=$(KILLS) ALL=$(ALL) go test -count=1 -v -timeout 80m -run '^TestNothingAckedIsLostByKills$$' ./testenv/chaos
 
@@ -244,6 +248,12 @@ bench-compare: ## Holdfast against JetStream on this machine, interleaved (ROUND
 	@mkdir -p bin
 	go build -o bin/bench-compare ./testenv/bench
 	bin/bench-compare --rounds $(ROUNDS) --scale $(SCALE) --out $(OUT) $(ARGS)
+
+.PHONY: bench-jobs
+bench-jobs: ## job queues: throughput beside JetStream, timing, and the cost of a backlog (ARGS="--only=throughput")
+	@mkdir -p bin
+	go build -o bin/bench-compare ./testenv/bench
+	bin/bench-compare jobs $(ARGS)
 
 bench-failover: ## how long clients pause during transfers, restarts and kills, beside JetStream (ARGS="--kills=3")
 	@mkdir -p bin

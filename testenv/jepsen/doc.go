@@ -47,6 +47,10 @@
 // with the block of its seed: short runs under so many seeds in a row, from a multiple of
 // Blocks on, come to every fault, and a run of 30 minutes does, whatever its seed is.
 //
+// # Job queue
+//
+// With Config.Jobs, the workload of testenv/internal/jobload runs too, and its findings are problems of the run.
+//
 // # Clocks
 //
 // The system is built with Overlay, if the set has the nemesis clock: time.Now of the

@@ -24,6 +24,9 @@ func (r *Report) Text() string {
 	fmt.Fprintf(&b, "work queue: %d deliveries (%d again, %d with a count too low), %d acks confirmed, %d not; "+
 		"after a confirmed ack: %d, and %d around pauses and cuts\n", v.Work.Deliveries, v.Work.Redelivered,
 		v.Work.LowCount.Count, v.Work.Confirmed, v.Work.Unconfirmed, v.Work.AfterAck.Count, v.Work.Excused.Count)
+	if r.Jobs != nil {
+		fmt.Fprintln(&b, r.Jobs)
+	}
 	fmt.Fprintf(&b, "registers: %d operations on %d subjects, %d not linearizable, %d undetermined\n",
 		v.Registers.Operations, v.Registers.Subjects, v.Registers.Nonlinear.Count, v.Registers.Undetermined)
 	fmt.Fprintf(&b, "patient reads: %d answers, %d of them after more than %v; %d stale, %d of nothing written\n",

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/testenv/internal/jobload"
 )
 
 const (
@@ -35,6 +37,8 @@ type Config struct {
 	Nemeses []string
 	Rate    int // publishes per second of all writers together
 	Args    []string
+	// Jobs adds the workload of a job queue, at the same rate.
+	Jobs bool
 	// Skewed: Bin was built with Overlay, so that its wall clock can be moved.
 	Skewed bool
 	// AcceptAfter is for how long the wall clocks must be ahead until Bin follows them, if it
@@ -118,6 +122,8 @@ type Report struct {
 	Crashed   []string `json:"crashed,omitempty"`
 	Strangers uint64   `json:"strangers"`
 	Verdict   *Verdict `json:"verdict"`
+	// Jobs is the result of the job workload, if the run had one.
+	Jobs *jobload.Result `json:"jobs,omitempty"`
 }
 
 // size is the number of nodes; reports of before it was noted are of clusters of the usual size.
@@ -125,7 +131,7 @@ func (r *Report) size() int { return cmp.Or(r.Nodes, sizes()[0]) }
 
 // Problems are those of the verdict and of the run itself.
 func (r *Report) Problems() []Problem {
-	out := r.Verdict.Problems(r.Kind)
+	out := append(r.Verdict.Problems(r.Kind), r.jobProblems()...)
 	if len(r.Nemeses) > 0 && len(r.Steps) == 0 {
 		out = append(out, Problem{"no fault was carried out, so nothing was tested", Finding{Count: 1}})
 	}
@@ -153,7 +159,7 @@ func (r *Report) Problems() []Problem {
 // error means that there is nothing to judge.
 func Run(ctx context.Context, cfg Config) (*Report, error) {
 	cfg.Nodes = cmp.Or(cfg.Nodes, sizes()[0])
-	if err := cfg.validate(); err != nil {
+	if err := errors.Join(cfg.validate(), cfg.validateJobs()); err != nil {
 		return nil, err
 	}
 	r := &Report{
@@ -246,6 +252,9 @@ func (r *Report) run(ctx context.Context, c *Cluster, cfg Config, plan []Step) e
 		return err
 	}
 	defer l.close()
+	if err := l.startJobs(ctx, c, cfg); err != nil {
+		return err
+	}
 	w := &world{c: c, h: h, acceptAfter: cmp.Or(cfg.AcceptAfter, acceptAfter), say: func(format string, args ...any) {
 		cfg.Log("%8v  %s", h.now().Round(time.Millisecond), fmt.Sprintf(format, args...))
 	}}
@@ -359,6 +368,7 @@ func (r *Report) finish(ctx context.Context, w *world, l *load) error {
 	l.stopWriting()
 	_, after := w.h.counts()
 	r.AckedAfterHeal = after - before
+	r.finishJobs(ctx, w, l)
 	w.say("draining the work queue")
 	if err := w.patiently(ctx, drainTimeout, func(ctx context.Context) error { return drain(ctx, w.c) }); err != nil {
 		w.say("draining: %v", err)

@@ -12,6 +12,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv/internal/jobload"
 )
 
 const (
@@ -43,6 +45,7 @@ type load struct {
 	workers       sync.WaitGroup
 	cancelWorkers context.CancelFunc
 	followers     []*follower
+	jobs          *jobload.Load // nil without Config.Jobs
 }
 
 // startLoad connects the clients and lets them work until stop.
@@ -112,6 +115,9 @@ func (l *load) close() {
 	l.stopWriting()
 	l.cancelWorkers()
 	l.workers.Wait()
+	if l.jobs != nil {
+		l.jobs.Close()
+	}
 	for _, f := range l.followers {
 		f.sub.Stop()
 	}

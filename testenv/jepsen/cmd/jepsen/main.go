@@ -32,6 +32,7 @@ type cli struct {
 	Nemesis string   `default:"" help:"Faults, with :VARIANT or not; empty: the common ones; all; none; help lists them."`
 	MustRun string   `placeholder:"FAULTS" help:"Fail if one of these faults was in no run of Holdfast; all: of the set."`
 	Rate    int      `default:"300" help:"Publishes per second of all writers together."`
+	Jobs    bool     `help:"Also run the workload of a job queue (Holdfast only)."`
 	Disk    string   `default:"lazy" help:"Disk of a node: lazy (testenv/lazyfs), lazy-names, loop (ext4, root) or none."`
 
 	From   []string      `placeholder:"FILE" help:"Run nothing: merge reports; the later counts of two of one plan."`
@@ -174,6 +175,7 @@ func (c *cli) one(ctx context.Context, out io.Writer, what run) (*jepsen.Report,
 		strings.Join(what.names, ","))
 	cfg := jepsen.Config{
 		Kind: what.kind, Dir: dir, Seed: what.seed, Length: time.Duration(c.Minutes * float64(time.Minute)), Nodes: c.Nodes,
+		Jobs:    c.Jobs,
 		Nemeses: what.names, Steps: c.Steps, Rate: c.Rate, Disk: jepsen.DiskKind(c.Disk), AcceptAfter: c.Accept,
 		OneVictim: slices.ContainsFunc(c.System, func(s string) bool { return !jepsen.Kind(s).Ours() }),
 		Log:       func(format string, args ...any) { say(out, format, args...) },

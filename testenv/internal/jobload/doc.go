@@ -1,0 +1,26 @@
+// Package jobload is a workload for a job queue under faults, and the check of what its clients saw. The caller injects
+// the faults.
+//
+// # Workload
+//
+// Publishers on every node send jobs of 20 tenants with random priorities, and retry each with its message ID until it
+// is acknowledged. Most jobs have one of 100 keys. Some are delayed, some are cancelled after their PubAck, and some are
+// delayed beyond the end of the run. Workers fetch one job at a time. They nak 5% of the deliveries, delete a few running
+// jobs, abandon a few, and fail or term the jobs that are marked for it. A tenant may hold two leases.
+//
+// # Check
+//
+// At the end the workers drain the queue, and the remaining jobs and the dead letters are read.
+//
+//	lost         an acknowledged job is neither done, cancelled, stored nor dead-lettered
+//	duplicated   a job has two sequences or two dead letters, or is both stored and dead-lettered
+//	returned     a job is stored, or was delivered to a later pull, after its ack or cancellation was confirmed
+//	early        a job or a retry arrived before its time
+//	miscounted   a consumer sequence or an attempt was used twice, or max_deliver was not kept
+//	reordered    in the order of consumer sequences, a job of a key follows a later job of that key
+//	overlapping  two leases of a key, or three of a tenant, were held at once
+//	stuck        the queue did not drain, or its counts do not match the stored jobs
+//
+// A lease is certainly held from the arrival of its job until the worker replies, or until ack_wait after the pull was
+// sent. Only these intervals are compared, so a slow network or worker cannot cause a false report.
+package jobload

@@ -1,0 +1,104 @@
+package jobload
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// drainTimeout is how long the queue may take to drain.
+const drainTimeout = 2 * time.Minute
+
+// Finish stops the publishers, lets the workers drain the queue, and checks the history. The faults must have ended.
+func (l *Load) Finish(ctx context.Context) (*Result, error) {
+	l.stopPublishers()
+	l.publishers.Wait()
+	js, err := l.dial(strings.Join(l.urls, ","))
+	if err != nil {
+		return nil, err
+	}
+	drain, cancel := context.WithTimeout(ctx, drainTimeout)
+	defer cancel()
+	stuck := retry(drain, func(ctx context.Context) error { return drained(ctx, js) })
+	l.stopWorks()
+	l.workers.Wait()
+	if l.saw.stored, err = readAll(ctx, js, queueName); err != nil {
+		return nil, err
+	}
+	if l.saw.dead, err = readAll(ctx, js, deadName); err != nil {
+		return nil, err
+	}
+	r := l.saw.check()
+	if stuck != nil {
+		r.add("stuck", "%v", stuck)
+	}
+	return r, nil
+}
+
+// drained returns an error unless the queue holds only parked jobs, and the consumer counts exactly those.
+func drained(ctx context.Context, js jetstream.JetStream) error {
+	queue, err := js.Stream(ctx, queueName)
+	if err != nil {
+		return err
+	}
+	info, err := queue.Info(ctx, jetstream.WithSubjectFilter(allSubjects))
+	if err != nil {
+		return err
+	}
+	m, err := js.Conn().RequestWithContext(ctx, "$JS.API.CONSUMER.INFO."+queueName+"."+consumerName, nil)
+	if err != nil {
+		return err
+	}
+	type counts struct{ Blocked, Delayed, Ready, Running, Dead uint64 }
+	var reply struct{ Holdfast *counts }
+	if json.Unmarshal(m.Data, &reply) != nil || reply.Holdfast == nil {
+		return fmt.Errorf("consumer info has no job counts: %s", m.Data)
+	}
+	stored := info.State.Subjects
+	if stored[runSubject] > 0 || *reply.Holdfast != (counts{Delayed: stored[parkedSubject]}) {
+		return fmt.Errorf("the queue holds %v, and its consumer counts %+v", stored, *reply.Holdfast)
+	}
+	return nil
+}
+
+func readAll(ctx context.Context, js jetstream.JetStream, name string) ([]message, error) {
+	var stream jetstream.Stream
+	err := retry(ctx, func(ctx context.Context) (err error) {
+		stream, err = js.Stream(ctx, name)
+		return err
+	})
+	var all []message
+	for from, more := uint64(1), true; more && err == nil; {
+		err = retry(ctx, func(ctx context.Context) error {
+			m, err := stream.GetMsg(ctx, from, jetstream.WithGetMsgSubject(allSubjects))
+			if errors.Is(err, jetstream.ErrMsgNotFound) {
+				more = false
+				return nil
+			}
+			if err == nil {
+				from, all = m.Sequence+1, append(all, messageOf(m))
+			}
+			return err
+		})
+	}
+	if err != nil {
+		return nil, fmt.Errorf("reading stream %s: %w", name, err)
+	}
+	return all, nil
+}
+
+// messageOf reads a missing number as 0, which the check reports.
+func messageOf(m *jetstream.RawStreamMsg) message {
+	out := message{id: idOf(m.Data), seq: m.Sequence, reason: m.Header.Get("Holdfast-Dead-Reason")}
+	if out.reason != "" {
+		out.seq, _ = strconv.ParseUint(m.Header.Get("Holdfast-Dead-Sequence"), 10, 64)
+		out.deliveries, _ = strconv.ParseUint(m.Header.Get("Holdfast-Dead-Deliveries"), 10, 64)
+	}
+	return out
+}
