@@ -35,9 +35,10 @@ type DeadJob struct {
 // Dead returns up to limit dead jobs, but at most MaxStep, in the order in which they died. They stay until Remove.
 func (s *Scheduler) Dead(limit int) []DeadJob {
 	var dead []DeadJob
-	p, ok := s.dead.head, true
+	p := s.dead.head
 	for i := range min(uint64(max(limit, 0)), MaxStep, s.dead.count) {
 		if i > 0 {
+			var ok bool
 			if p, ok = s.after(&s.dead, p); !ok {
 				break
 			}

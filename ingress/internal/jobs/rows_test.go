@@ -10,10 +10,10 @@ import (
 
 // memRows keeps a tombstone for every deleted key, as an LSM tree does, and counts its work.
 type memRows struct {
+	cost
 	keys   []string // sorted, including tombstones
 	values map[string][]byte
 	lent   []byte
-	cost
 }
 
 type cost struct{ gets, seeks, writes, tombstones int }
