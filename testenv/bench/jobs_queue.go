@@ -48,7 +48,7 @@ func (r *jobsRun) with(ctx context.Context, k kind, f func(*queue) error) (err e
 		q.disconnect()
 		err = errors.Join(err, q.system.stop(), os.RemoveAll(dir))
 	}()
-	if err := errors.Join(q.connect(q.system.urls), ctx.Err()); err != nil {
+	if err := q.connect(q.system.urls); err != nil {
 		return err
 	}
 	if err := f(q); err != nil {
@@ -133,7 +133,8 @@ func (q *queue) leader(ctx context.Context, since time.Time) (leader member, err
 
 // newJob returns a job for one of the subjects. Its payload holds a time, and headers are pairs of name and value.
 func newJob(i int, at time.Time, headers ...string) *nats.Msg {
-	m := &nats.Msg{Subject: "jobs." + strconv.Itoa(i%jobSubjects), Data: fmt.Appendf(nil, "%0*d", payloadSize, at.UnixNano())}
+	m := &nats.Msg{Subject: "jobs." + strconv.Itoa(i%jobSubjects)}
+	m.Data = fmt.Appendf(nil, "%0*d", payloadSize, at.UnixNano())
 	for pair := range slices.Chunk(headers, 2) {
 		if m.Header == nil {
 			m.Header = nats.Header{}
@@ -142,6 +143,8 @@ func newJob(i int, at time.Time, headers ...string) *nats.Msg {
 	}
 	return m
 }
+
+func plainJob(i int) *nats.Msg { return newJob(i, time.Now()) }
 
 // lateness returns how long after the time in its payload a job arrived.
 func lateness(m jetstream.Msg) time.Duration {
@@ -212,7 +215,8 @@ func (q *queue) cost(jobs int, f func() error) (rate, cpu float64, err error) {
 	err = f()
 	took := time.Since(began)
 	after, afterErr := serversCPU(q.system.pids)
-	return float64(jobs) / took.Seconds(), (after - before).Seconds() * 1e6 / float64(jobs), errors.Join(err, beforeErr, afterErr)
+	cpu = (after - before).Seconds() * 1e6 / float64(jobs)
+	return float64(jobs) / took.Seconds(), cpu, errors.Join(err, beforeErr, afterErr)
 }
 
 func delay(ctx context.Context, d time.Duration) error {

@@ -111,7 +111,7 @@ func (r *jobsRun) rateLimit(ctx context.Context, q *queue) (string, error) {
 		return "", err
 	}
 	window := r.scaled(10 * time.Second)
-	if err := q.publish(ctx, 200+int(200*window.Seconds()), func(i int) *nats.Msg { return newJob(i, time.Now()) }); err != nil {
+	if err := q.publish(ctx, 200+int(200*window.Seconds()), plainJob); err != nil {
 		return "", err
 	}
 	var arrivals durations
@@ -170,7 +170,7 @@ func (r *jobsRun) extendedLease(ctx context.Context, q *queue) (string, error) {
 		return "", err
 	}
 	leader, err := q.leader(ctx, time.Time{})
-	if err := errors.Join(err, q.publish(ctx, 1, func(i int) *nats.Msg { return newJob(i, time.Now()) })); err != nil {
+	if err := errors.Join(err, q.publish(ctx, 1, plainJob)); err != nil {
 		return "", err
 	}
 	m, err := q.consumer.Next()
@@ -178,9 +178,11 @@ func (r *jobsRun) extendedLease(ctx context.Context, q *queue) (string, error) {
 		return "", err
 	}
 	by, began := max(r.scaled(20*time.Second), 5*time.Second), time.Now()
-	if reply, err := q.workers.Conn().RequestWithContext(ctx, m.Reply(), []byte("+WPI "+by.String())); err != nil {
+	reply, err := q.workers.Conn().RequestWithContext(ctx, m.Reply(), []byte("+WPI "+by.String()))
+	if err != nil {
 		return "", err
-	} else if len(reply.Data) > 0 {
+	}
+	if len(reply.Data) > 0 {
 		return "", fmt.Errorf("the extension was rejected: %s", reply.Data)
 	}
 	if err := leader.kill(); err != nil {

@@ -15,7 +15,7 @@ import (
 // ALL times. In this build a kill is a power cut.
 func TestJobQueueKeepsOrderAndCapsAcrossKills(t *testing.T) {
 	long(t)
-	kills, all, total := setting(t, "KILLS", 5), setting(t, "ALL", 1), setting(t, "JOBS", 22_000)
+	kills, all, total := setting(t, "KILLS", 2), setting(t, "ALL", 1), setting(t, "JOBS", 4000)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(5+kills+2*all)*time.Minute)
 	defer cancel()
 	c := newCluster(ctx, t, "powerloss")

@@ -109,7 +109,8 @@ func (h *history) check() *Result {
 		}
 	}
 	byID := func(m message) string { return m.id }
-	runs, stored, dead := groupBy(all, func(d *delivery) string { return d.id }), groupBy(h.stored, byID), groupBy(h.dead, byID)
+	runs := groupBy(all, func(d *delivery) string { return d.id })
+	stored, dead := groupBy(h.stored, byID), groupBy(h.dead, byID)
 	for id, j := range h.jobs {
 		r.checkRuns(j, runs[id])
 		r.checkCopies(j, runs[id], stored[id], dead[id])

@@ -88,8 +88,9 @@ func Start(ctx context.Context, cfg Config) (*Load, error) {
 		clients = append(clients, c)
 	}
 	publishers := publishersPerNode * len(clients)
+	every := time.Duration(publishers) * time.Second / time.Duration(cfg.Rate)
 	for i := range publishers {
-		rng, every := rand.New(rand.NewPCG(cfg.Seed, uint64(i))), time.Duration(publishers)*time.Second/time.Duration(cfg.Rate)
+		rng := rand.New(rand.NewPCG(cfg.Seed, uint64(i)))
 		l.publishers.Go(func() { l.publish(publishCtx, clients[i%len(clients)], i, rng, every) })
 	}
 	for i := range workers {
@@ -150,13 +151,10 @@ func retry(ctx context.Context, f func(context.Context) error) error {
 	return process.Until(ctx, func() error { return call(ctx, f) })
 }
 
-// pause returns false if ctx ended first.
-func pause(ctx context.Context, d time.Duration) bool {
+func pause(ctx context.Context, d time.Duration) {
 	select {
 	case <-time.After(d):
-		return true
 	case <-ctx.Done():
-		return false
 	}
 }
 
