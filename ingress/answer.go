@@ -69,6 +69,8 @@ func (e *engine) streamCall(st *stream, c *call, ac *api.Call) {
 		}
 	case jsapi.VerbStreamPurge:
 		e.purge(st, c, ac)
+	case jsapi.VerbStreamRedrive:
+		e.redrive(st, c, ac)
 	default:
 		e.otherCall(st, ac)
 	}

@@ -247,6 +247,10 @@ func (e *engine) publish(ev *event, leading bool) { //nolint:revive // flag-para
 	op := publish.New(&st.Target, st.out(e), &record.Message{
 		Subject: m.Subject, Header: m.Header, Payload: m.Data,
 	}, m.Reply)
+	if st.closed != nil {
+		op.Refuse(st.closed)
+		return
+	}
 	if op.HasUnknownHeader() {
 		e.noteUnknownHeader(st, m.Header)
 	}

@@ -136,7 +136,7 @@ func (s *Server) createStream(ctx context.Context, c *call, ac *api.Call) {
 			Deadline: s.deadline(time.Now()),
 		},
 	}
-	err := retryAdmission(ctx, func() error { return s.dir.Reserve(ctx, row) })
+	err := retryAdmission(ctx, func() error { return s.dir.Reserve(ctx, row, partnerOf(cfg)) })
 	switch {
 	case err == nil:
 		return // the group's leader answers

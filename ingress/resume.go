@@ -35,6 +35,9 @@ func (e *engine) resumeWork(st *stream, r *SweepRow) error {
 		e.Submit(api.ResumePurge(ac, st.purgeEnv(), r.Kind, &c))
 		return nil
 	}
+	if r.Kind == plan.SweepRedrive {
+		return e.resumeRedrive(st, r.Cursor)
+	}
 	if r.Kind == plan.SweepInterest {
 		return st.consumers.ResumeSweep(r)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
+	"github.com/holdfast-mq/holdfast/ingress/internal/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -40,12 +41,14 @@ type stream struct {
 	shown     *plan.StreamDescription
 	consumers *consumer.Set
 	tasks     *maintenance.Tasks
-	purges    api.Slots // the purges that are under way
+	dead      *deadletter.Queue // see deadLetters
+	closed    *jsapi.Error      // the reply to every publish, if the stream accepts none
+	purges    api.Slots         // the purges that are under way
 }
 
 // use puts a description in force.
 func (st *stream) use(d *plan.StreamDescription) {
-	st.Created = d.Created
+	st.Created, st.closed = d.Created, rejectPublishes(d.Config)
 	levels, _ := jsapi.StreamAckLevels(d.Config) // judged when the stream was created
 	st.Target = publish.Target{
 		ID: st.Row.ID, Config: d.Config, Levels: levels, IDsExpired: d.IDsExpired,

@@ -55,6 +55,7 @@ func (e *engine) takeRow(key directory.Key, row *record.StreamRow, there bool) {
 			subs: make(map[string]func()),
 		}
 		st.consumers, st.tasks = e.consumers.NewSet(&st.Stream, st.acct), e.runner.NewTasks(&st.Stream)
+		st.consumers.OnDead = func() { st.deadLetters().Wake() }
 		e.streams[row.ID] = st
 		e.byName[key] = st
 	}

@@ -29,6 +29,9 @@ func (e *engine) updateStream(st *stream, c *call, ac *api.Call) {
 		bad = e.srv.checkPlacement(e.group, st.Config().Placement, cfg.Placement)
 	}
 	if bad == nil {
+		bad = e.srv.checkPartner(&st.Row, st.Config(), cfg)
+	}
+	if bad == nil {
 		bad = limits.CheckMaxConsumers(account, cfg)
 	}
 	if bad == nil {

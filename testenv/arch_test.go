@@ -68,6 +68,7 @@ var ourImports = []importRow{
 	{pkg: "ingress/internal/directory", may: []string{"ingress/internal/subjecttree", "ingress/jsapi", "storage/record"}},
 	{pkg: "ingress/internal/leader", may: engineShared},
 	{pkg: "ingress/internal/maintenance", may: append([]string{"ingress/internal/leader"}, engineShared...)},
+	{pkg: "ingress/internal/deadletter", may: append([]string{"ingress/internal/leader", "ingress/internal/jobs"}, engineShared...)},
 	{pkg: "ingress/internal/direct", may: append([]string{
 		"ingress/internal/leader", "ingress/internal/pace", "ingress/link",
 	}, engineShared...)},
@@ -78,7 +79,8 @@ var ourImports = []importRow{
 	{pkg: "ingress", may: []string{"ingress/...", "storage/record", "replication/command"}},
 	{pkg: "cmd/node/internal/secret"},
 	{pkg: "cmd/node", may: []string{"cmd/node/internal/...", "ingress/...", "replication/...", "discovery", "storage/..."}},
-	{pkg: "cmd/holdfast", may: []string{"cmd/node", "ingress/jsapi", "replication/...", "storage/..."}},
+	{pkg: "cmd/holdfast/internal/queue", may: []string{"ingress/jsapi"}},
+	{pkg: "cmd/holdfast", may: []string{"cmd/holdfast/internal/...", "cmd/node", "ingress/jsapi", "replication/...", "storage/..."}},
 	{pkg: "cmd/jsbench"},
 	{pkg: "docs/examples/..."},
 	{pkg: "testenv/...", may: []string{"..."}},
@@ -111,7 +113,7 @@ var thirdParty = []thirdPartyRow{
 	{library: "github.com/nats-io/nats-server", only: []string{"ingress/hub", "testenv/..."}},
 	{
 		library: "github.com/nats-io",
-		only:    []string{"ingress/...", "testenv/...", "cmd/jsbench", "cmd/holdfast", "docs/examples/..."},
+		only:    []string{"ingress/...", "testenv/...", "cmd/jsbench", "cmd/holdfast/...", "docs/examples/..."},
 	},
 	{
 		library: "github.com/cockroachdb/pebble",

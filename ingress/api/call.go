@@ -59,6 +59,8 @@ func failure(r jsapi.Response, v jsapi.Verb) any {
 		return jsapi.StreamListResponse{Response: r, Streams: []*jsapi.StreamInfo{}}
 	case jsapi.VerbStreamPurge:
 		return jsapi.PurgeResponse{Response: r}
+	case jsapi.VerbStreamRedrive:
+		return jsapi.RedriveResponse{Response: r}
 	case jsapi.VerbConsumerNames:
 		return jsapi.ConsumerNamesResponse{Response: r, Consumers: []string{}}
 	case jsapi.VerbConsumerList:

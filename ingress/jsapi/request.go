@@ -52,6 +52,7 @@ const (
 	VerbConsumerPeerRemove
 	VerbConsumerPeerEvacuate
 	VerbStreamCancelMove
+	VerbStreamRedrive // Holdfast's own
 )
 
 // verbArgs says which tokens follow a verb.
@@ -107,6 +108,7 @@ var verbRows = [...]verbRow{
 	{VerbConsumerPeerRemove, argsStreamConsumer, "CONSUMER.PEER.REMOVE", "consumer_remove_peer"},
 	{VerbConsumerPeerEvacuate, argsStreamConsumer, "CONSUMER.PEER.EVACUATE", "consumer_evacuate_peer"},
 	{VerbStreamCancelMove, argsStream, "STREAM.CANCEL_MOVE", "stream_cancel_move"},
+	{VerbStreamRedrive, argsStream, "STREAM.REDRIVE", "stream_redrive"},
 }
 
 func (v Verb) row() *verbRow {

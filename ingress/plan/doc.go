@@ -64,5 +64,6 @@
 //	2        lowered limits             the same; seq 1 = the limits of subjects are applied
 //	3        timers of messages         time uvarint: no timer of the stream is earlier
 //	4        messages without interest  as 1; seq = the lowest sequence left to look at
+//	5        redrive of a job queue     see package deadletter
 //	64..191  purge of a part, one each  filter string, from, up to, purged uvarint, reply string, deadline uvarint
 package plan

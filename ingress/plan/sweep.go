@@ -20,6 +20,8 @@ const (
 	// SweepInterest removes the messages of an interest stream that no consumer needs; its cursor is a SweepCursor
 	// whose Seq is the lowest sequence left to look at.
 	SweepInterest uint8 = 4
+	// SweepRedrive moves dead letters back into a job queue; package deadletter defines its cursor.
+	SweepRedrive uint8 = 5
 	// SweepPurge and the SweepPurges-1 kinds after it are purges of a part of a stream,
 	// one each; their cursor is a PurgeCursor.
 	SweepPurge  uint8 = 64

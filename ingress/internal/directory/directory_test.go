@@ -22,7 +22,7 @@ func TestDirectoryReservations(t *testing.T) {
 	t.Parallel()
 	d := New(metatest.New())
 	reserve := func(account, name string, subjects ...string) error {
-		return d.Reserve(t.Context(), record.StreamRow{Account: account, Name: name, Subjects: subjects, Group: 1})
+		return d.Reserve(t.Context(), record.StreamRow{Account: account, Name: name, Subjects: subjects, Group: 1}, "")
 	}
 	for _, step := range []struct {
 		account, name, subjects string
@@ -62,7 +62,7 @@ func TestDirectoryFollows(t *testing.T) {
 	create := func(name string) record.StreamRow {
 		t.Helper()
 		row := record.StreamRow{Account: "A", Name: name, Subjects: []string{name}, Group: 1}
-		if err := writer.Reserve(t.Context(), row); err != nil {
+		if err := writer.Reserve(t.Context(), row, ""); err != nil {
 			t.Fatal(err)
 		}
 		row, _ = writer.Row("A", name)
@@ -178,7 +178,7 @@ func manyReservations(t *testing.T) {
 				} else if k == 2 {
 					row.Subjects = []string{fmt.Sprint("*.", i)}
 				}
-				errs[3*i+k] = d.Reserve(t.Context(), row)
+				errs[3*i+k] = d.Reserve(t.Context(), row, "")
 			})
 		}
 	}
@@ -231,7 +231,7 @@ func editsThatEndEarly(t *testing.T) {
 		cancels = append(cancels, cancel)
 		wg.Go(func() {
 			row := record.StreamRow{Account: fmt.Sprint("A", i%3), Name: fmt.Sprint("s", i), Group: 1}
-			errs[i] = d.Reserve(ctx, row)
+			errs[i] = d.Reserve(ctx, row, "")
 		})
 	}
 	synctest.Wait()
@@ -251,7 +251,7 @@ func editsThatEndEarly(t *testing.T) {
 		}
 	}
 	fake.Gate = nil
-	if err := d.Reserve(t.Context(), record.StreamRow{Account: "A0", Name: "last", Group: 1}); err != nil {
+	if err := d.Reserve(t.Context(), record.StreamRow{Account: "A0", Name: "last", Group: 1}, ""); err != nil {
 		t.Errorf("after all: %v", err)
 	}
 }
@@ -311,7 +311,7 @@ func TestPages(t *testing.T) {
 	create := func(name string) {
 		t.Helper()
 		row := record.StreamRow{Account: "A", Name: name, Subjects: []string{name}, Group: 1}
-		if err := d.Reserve(t.Context(), row); err != nil {
+		if err := d.Reserve(t.Context(), row, ""); err != nil {
 			t.Fatal(err)
 		}
 		d.Page("A", nil, 0, 1)
@@ -389,7 +389,7 @@ func TestDirectoryAgainstTheRows(t *testing.T) {
 	for step := range 600 {
 		account, name := string(rune('A'+rng.IntN(2))), fmt.Sprint("s", rng.IntN(30))
 		if row, v := writer.Row(account, name); v == 0 {
-			_ = writer.Reserve(context.Background(), record.StreamRow{Account: account, Name: name, Group: uint32(1 + rng.IntN(3))})
+			_ = writer.Reserve(context.Background(), record.StreamRow{Account: account, Name: name, Group: uint32(1 + rng.IntN(3))}, "")
 		} else {
 			_ = writer.Change(context.Background(), row, func(r *record.StreamRow) (*record.StreamRow, error) {
 				if rng.IntN(2) == 0 {
@@ -428,6 +428,28 @@ func TestDirectoryAgainstTheRows(t *testing.T) {
 		least := slices.Min([]int{groups[1], groups[2], groups[3]})
 		if g := reader.Emptiest(3); groups[g] != least {
 			t.Fatalf("seed %d step %d: group %d has %d streams, the fewest is %d", seed, step, g, groups[g], least)
+		}
+	}
+}
+
+func TestPartnersReservedAtOnceShareAGroup(t *testing.T) {
+	t.Parallel()
+	d := New(metatest.New())
+	var wg sync.WaitGroup
+	for i := range 16 {
+		name, partner := fmt.Sprint("S", i), fmt.Sprint("S", i^1)
+		wg.Go(func() {
+			if err := d.Reserve(t.Context(), record.StreamRow{Account: "A", Name: name, Group: uint32(i + 1)}, partner); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	wg.Wait()
+	for i := 0; i < 16; i += 2 {
+		a, _ := d.Row("A", fmt.Sprint("S", i))
+		b, _ := d.Row("A", fmt.Sprint("S", i+1))
+		if a.Group != b.Group || int(a.Group-1)/2 != i/2 {
+			t.Errorf("%s is in group %d, and %s in %d", a.Name, a.Group, b.Name, b.Group)
 		}
 	}
 }

@@ -45,7 +45,9 @@ type edit struct {
 	change func(*record.StreamRow) (*record.StreamRow, error)
 	// alone: change looks at other rows, too.
 	alone bool
-	bytes int // size of row, as an estimate of what is written
+	// partner is the name of a stream whose group a new row takes, if it exists.
+	partner string
+	bytes   int // size of row, as an estimate of what is written
 
 	next *record.StreamRow // what it came to, in the batch being written
 	turn chan struct{}     // closed when it has to write
@@ -54,8 +56,10 @@ type edit struct {
 
 // Reserve creates a row in phase creating, giving it an id. It returns
 // ErrNameTaken, the Gate's error, or 10065 when subjects overlap another stream's.
-func (d *Directory) Reserve(ctx context.Context, row record.StreamRow) error {
-	return d.edit(ctx, &edit{row: row})
+// If partner names a stream of the account, the row takes that stream's group. Of two streams that are reserved at once
+// and name each other, one sees the other.
+func (d *Directory) Reserve(ctx context.Context, row record.StreamRow, partner string) error {
+	return d.edit(ctx, &edit{row: row, partner: partner, alone: partner != ""})
 }
 
 // Change rewrites the row of a stream, as long as it is the row of this id. A nil
@@ -260,6 +264,7 @@ func (d *Directory) judge(
 	}
 	row := e.row
 	row.ID, row.Phase = record.StreamID(id), record.StreamCreating
+	row.Group = d.groupOf(e)
 	if err := gate.check(&row); err != nil {
 		return 0, err
 	}
@@ -274,4 +279,14 @@ func (d *Directory) judge(
 	gate.add(&row)
 	e.next = &row
 	return 0, nil
+}
+
+// groupOf returns the group of the row that an edit makes.
+func (d *Directory) groupOf(e *edit) uint32 {
+	if e.partner != "" {
+		if partner, _ := d.Row(e.row.Account, e.partner); partner.Group != 0 {
+			return partner.Group
+		}
+	}
+	return e.row.Group
 }

@@ -1,0 +1,104 @@
+package ingress
+
+import (
+	"fmt"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/deadletter"
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// partnerOf returns the name of the stream that a job queue or a dead-letter stream must share a group with.
+func partnerOf(cfg *jsapi.StreamConfig) string {
+	if q := cfg.JobQueue(); q != nil {
+		return q.DeadLetter
+	}
+	return cfg.DeadLetterFor()
+}
+
+// checkPartner rejects an update that names a dead-letter stream in another group.
+func (s *Server) checkPartner(row *record.StreamRow, old, cfg *jsapi.StreamConfig) *jsapi.Error {
+	name := partnerOf(cfg)
+	if name == "" || name == partnerOf(old) {
+		return nil
+	}
+	if partner, version := s.dir.Row(row.Account, name); version == 0 || partner.Group == row.Group {
+		return nil
+	}
+	return jsapi.ErrInvalidConfig(fmt.Sprintf("stream metadata %q: stream %q is in another Raft group, accepted is a "+
+		"stream that was created after the queue with the metadata %s=%s",
+		jsapi.MetaDeadLetter, name, jsapi.MetaDeadLetterFor, row.Name))
+}
+
+// rejectPublishes returns the error that every publish to a stream gets, or nil if the stream accepts publishes.
+func rejectPublishes(cfg *jsapi.StreamConfig) *jsapi.Error {
+	if cfg.DeadLetterFor() == "" {
+		return nil
+	}
+	return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(
+		"a dead-letter stream (%s) accepts no publishes; publish to its job queue %q",
+		jsapi.MetaDeadLetterFor, cfg.DeadLetterFor()))
+}
+
+// deadLetters returns the dead-letter handling of a stream whose description is loaded.
+func (st *stream) deadLetters() *deadletter.Queue {
+	if st.dead == nil {
+		st.dead = deadletter.New(&st.Stream, deadLetterEngine{st})
+	}
+	return st.dead
+}
+
+func (e *engine) redrive(st *stream, c *call, ac *api.Call) {
+	e.syncDirectory() // the dead-letter stream may have just been created
+	q := st.deadLetters()
+	if target := e.sibling(st, q.TargetName()); target != nil && e.await(target, &event{kind: evAPI, call: c}) {
+		return
+	}
+	q.Redrive(ac, c.msg.Reply, e.srv.deadline(c.at))
+}
+
+func (e *engine) resumeRedrive(st *stream, cursor []byte) error {
+	return st.deadLetters().Resume(cursor, func(r *record.Request) *api.Call {
+		return e.srv.lateCall(st.acct, st.Row.Name, jsapi.VerbStreamRedrive, r)
+	})
+}
+
+// sibling returns a live stream of this group and of st's account, or nil. It may not have loaded.
+func (e *engine) sibling(st *stream, name string) *stream {
+	other := e.byName[directory.Key{Account: st.Row.Account, Name: name}]
+	if other == nil || other.Gone || other.Row.Phase != record.StreamLive {
+		return nil
+	}
+	return other
+}
+
+// deadLetterEngine implements deadletter.Engine for one job queue.
+type deadLetterEngine struct{ st *stream }
+
+func (d deadLetterEngine) DeadJobs(limit int) (dead []deadletter.Job) {
+	for _, j := range d.st.consumers.DeadJobs(limit) {
+		dead = append(dead, deadletter.Job{
+			Consumer: j.Consumer, Seq: j.Seq, Deliveries: j.Deliveries, Reason: j.Reason, Detail: j.Detail,
+		})
+	}
+	return dead
+}
+
+func (d deadLetterEngine) SetWaiting(reason string) { d.st.consumers.DeadWaitingFor = reason }
+
+func (d deadLetterEngine) Load(name string) (loading bool) {
+	other := d.st.e.sibling(d.st, name)
+	return other != nil && !d.st.e.load(other) && other.loading != nil
+}
+
+func (d deadLetterEngine) Find(name string) (st *leader.Stream, exists bool) {
+	e := d.st.e
+	if other := e.sibling(d.st, name); other != nil && other.loaded && other.Plan() != nil {
+		return &other.Stream, true
+	}
+	row, version := e.srv.dir.Row(d.st.Row.Account, name)
+	return nil, version != 0 && row.Group != e.group
+}

@@ -1,0 +1,39 @@
+package deadletter
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// cursor is a redrive and how far it has come. Purged counts the letters that were moved.
+type cursor struct {
+	plan.PurgeCursor
+	source  uint64 // id of the dead-letter stream
+	limit   uint64
+	skipped uint64
+}
+
+func (c *cursor) finished() bool { return c.From > c.UpTo || c.limit > 0 && c.Purged >= c.limit }
+
+func (c *cursor) encode() []byte {
+	var b []byte
+	for _, n := range []uint64{c.source, c.limit, c.skipped} {
+		b = binary.AppendUvarint(b, n)
+	}
+	return append(b, c.Encode()...)
+}
+
+func parseCursor(b []byte) (c cursor, err error) {
+	for _, field := range []*uint64{&c.source, &c.limit, &c.skipped} {
+		n, size := binary.Uvarint(b)
+		if size <= 0 {
+			return c, fmt.Errorf("%w: redrive cursor", record.ErrFormat)
+		}
+		*field, b = n, b[size:]
+	}
+	c.PurgeCursor, err = plan.ParsePurgeCursor(b)
+	return c, err
+}

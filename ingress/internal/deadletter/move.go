@@ -1,0 +1,99 @@
+package deadletter
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/publish"
+)
+
+// retryEvery is the pause between two attempts to move dead jobs that the dead-letter stream cannot take.
+const retryEvery = time.Second
+
+// Wake starts to move the queue's dead jobs, and continues until none is left.
+func (q *Queue) Wake() {
+	q.woken = true
+	if !q.moving {
+		q.moving = true
+		q.nextMove()
+	}
+}
+
+func (q *Queue) nextMove() { q.submit(&moveOp{q: q}) }
+
+// moveOp is one step of the move.
+type moveOp struct {
+	plan.OpBase
+	q   *Queue
+	out publish.Appender
+
+	// What Plan decided.
+	more    bool   // it made progress, and the next step can follow at once
+	left    bool   // some dead jobs stay
+	waiting string // why
+}
+
+// Plan implements plan.Op.
+func (o *moveOp) Plan(p *plan.Planner) uint64 {
+	q := o.q
+	o.more, o.left, o.waiting, q.woken = false, false, "", false
+	if q.st.Gone || q.st.Plan() == nil {
+		return 0
+	}
+	to, reason := q.target()
+	if to != nil && to.Config().Sealed {
+		reason = fmt.Sprintf("dead-letter stream %q is sealed", to.Row.Name)
+	}
+	if reason != "" {
+		o.left, o.waiting = len(q.engine.DeadJobs(1)) > 0, reason
+		return q.st.DependsOn()
+	}
+	s, dead := newStep(p, q.st, to, &o.out), q.engine.DeadJobs(stepMessages)
+	full := o.moveJobs(s, dead)
+	o.left = s.moved < uint64(len(dead))
+	o.more = !full && s.moved > 0
+	return s.dependsOn()
+}
+
+// moveJobs moves jobs in order until the step is spent or the dead-letter stream is full. It passes over a job that the
+// stream could never hold, which would otherwise block the rest or, with discard old, evict everything.
+func (o *moveOp) moveJobs(s *step, dead []Job) (full bool) {
+	target := s.to.Config()
+	for i := 0; i < len(dead) && !s.spent(); i++ {
+		job := &dead[i]
+		m := s.get(job.Seq)
+		if m == nil {
+			continue
+		}
+		header := letterHeader(job, m)
+		if size := plan.StoredSize(m.Subject, header, m.Payload); exceeds(size, target.MaxBytes) {
+			o.waiting = fmt.Sprintf("job %d needs %d bytes, more than max_bytes of dead-letter stream %q",
+				m.Seq, size, target.Name)
+		} else if err := s.move(m, header); err != nil {
+			o.waiting = fmt.Sprintf("dead-letter stream %q has no room: %s", target.Name, err.Description)
+			return true
+		}
+	}
+	return false
+}
+
+// Done implements plan.Op.
+func (o *moveOp) Done(*plan.Planner) {
+	q := o.q
+	if !o.left {
+		o.waiting = ""
+	}
+	q.engine.SetWaiting(o.waiting)
+	switch {
+	case o.more, q.woken && !o.left:
+		q.nextMove()
+	case o.left:
+		q.st.Group.Later(retryEvery, q.nextMove)
+	default:
+		q.moving = false
+	}
+}
+
+// Fail implements plan.Op. The next leader finds the dead jobs.
+func (o *moveOp) Fail(bool) {}

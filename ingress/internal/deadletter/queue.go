@@ -1,0 +1,132 @@
+package deadletter
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/publish"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Engine gives a Queue access to its consumers and to the other streams of its account.
+type Engine interface {
+	// DeadJobs returns up to limit dead jobs in the planned state, oldest first.
+	DeadJobs(limit int) []Job
+	// SetWaiting sets the reason why dead jobs stay in the queue, "" for none.
+	SetWaiting(reason string)
+	// Load starts to load a stream, and reports whether that is still in progress. It is not called during Op.Plan.
+	Load(name string) (loading bool)
+	// Find returns a stream if it is live and loaded in this group, and whether the account has it in any group.
+	Find(name string) (st *leader.Stream, exists bool)
+}
+
+// Queue is the dead-letter handling of one loaded stream for one leadership term.
+type Queue struct {
+	st     *leader.Stream
+	engine Engine
+
+	moving  bool // a step of the move is in flight or scheduled
+	woken   bool // a job has died since the last step was planned
+	redrive *redriveOp
+}
+
+// New returns the Queue of a stream.
+func New(st *leader.Stream, engine Engine) *Queue { return &Queue{st: st, engine: engine} }
+
+const (
+	// stepMessages bounds the messages that one step reads.
+	stepMessages = 128
+	// loadPoll is the pause between two checks whether the dead-letter stream has loaded.
+	loadPoll = 10 * time.Millisecond
+)
+
+// TargetName returns the name of the dead-letter stream, or "" if the stream names none.
+func (q *Queue) TargetName() string {
+	if settings := q.st.Config().JobQueue(); settings != nil {
+		return settings.DeadLetter
+	}
+	return ""
+}
+
+// submit plans op after the events that wait now, once the dead-letter stream has loaded.
+func (q *Queue) submit(op plan.Op) {
+	g := q.st.Group
+	g.Post(func() {
+		if name := q.TargetName(); name != "" && q.engine.Load(name) {
+			g.Later(loadPoll, func() { q.submit(op) })
+			return
+		}
+		g.Submit(op)
+	})
+}
+
+// target returns the dead-letter stream, or the reason why the queue has none.
+func (q *Queue) target() (st *leader.Stream, reason string) {
+	name, queue := q.TargetName(), q.st.Row.Name
+	if name == "" {
+		return nil, fmt.Sprintf("job queue %q has no dead-letter stream; set its metadata %s", queue, jsapi.MetaDeadLetter)
+	}
+	st, exists := q.engine.Find(name)
+	switch {
+	case !exists:
+		return nil, fmt.Sprintf("dead-letter stream %q does not exist; create it with the metadata %s=%s",
+			name, jsapi.MetaDeadLetterFor, queue)
+	case st == nil || st.Config().DeadLetterFor() != queue:
+		return nil, fmt.Sprintf("stream %q is not paired with this queue; a dead-letter stream must be created with "+
+			"the metadata %s=%s", name, jsapi.MetaDeadLetterFor, queue)
+	}
+	return st, ""
+}
+
+// step is one bounded step that moves messages from one stream to another.
+type step struct {
+	p        *plan.Planner
+	from, to *leader.Stream
+	out      *publish.Appender
+
+	read, bytes uint64
+	moved       uint64
+}
+
+func newStep(p *plan.Planner, from, to *leader.Stream, out *publish.Appender) *step {
+	out.Begin(p, &to.Target)
+	return &step{p: p, from: from, to: to, out: out}
+}
+
+// spent reports whether the rest of the work must wait for the next step.
+func (s *step) spent() bool { return s.read >= stepMessages || s.bytes >= plan.StepBytes || s.p.Full() }
+
+// get returns a message of the source, or nil if it is removed in the planned state.
+func (s *step) get(seq uint64) *record.Message {
+	s.read++
+	m := s.from.Plan().Planned(seq)
+	if m != nil {
+		s.bytes += plan.StoredSize(m.Subject, m.Header, m.Payload)
+	}
+	return m
+}
+
+// move plans the storing of m with a new header block, and the removal of the original. Quotas are checked as if the
+// original had gone already, so that a full account can still move messages.
+func (s *step) move(m *record.Message, header []byte) *jsapi.Error {
+	source := s.from.Plan()
+	if quota := &s.from.Target.Quota; quota.On() {
+		quota.Set(source.State().Bytes - plan.StoredSize(m.Subject, m.Header, m.Payload))
+		defer func() { quota.Set(source.State().Bytes) }()
+	}
+	if err := s.out.Move(s.to.Plan(), m.Subject, header, m.Payload); err != nil {
+		return err
+	}
+	source.Remove(m.Seq)
+	s.moved++
+	return nil
+}
+
+// dependsOn returns the envelope that the result of the step depends on.
+func (s *step) dependsOn() uint64 { return max(s.from.DependsOn(), s.to.DependsOn()) }
+
+// exceeds reports whether n is above a stream limit, where 0 and -1 mean none.
+func exceeds(n uint64, limit int64) bool { return limit > 0 && n > uint64(limit) }

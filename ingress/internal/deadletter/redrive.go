@@ -1,0 +1,237 @@
+package deadletter
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/publish"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// maxFilter bounds the filter of a redrive, in bytes, so that it fits into a sweep row.
+const maxFilter = 16 << 10
+
+// Redrive serves STREAM.REDRIVE. The dead-letter stream must have loaded. reply and deadline tell another leader where
+// and until when to reply.
+func (q *Queue) Redrive(call *api.Call, reply string, deadline int64) {
+	var req jsapi.RedriveRequest
+	if err := jsapi.DecodeOptional(call.Body, &req); err != nil {
+		call.Error(err)
+		return
+	}
+	if req.Filter != "" && (len(req.Filter) > maxFilter || !jsapi.ValidSubject(req.Filter)) {
+		call.Error(badRequest("invalid filter %.64q, accepted is a subject of up to %d bytes, which may have wildcards",
+			req.Filter, maxFilter))
+		return
+	}
+	at := cursor{limit: req.Limit, PurgeCursor: plan.PurgeCursor{
+		Filter: req.Filter, From: req.Seq, UpTo: cmp.Or(req.Seq, math.MaxUint64), Reply: reply, Deadline: deadline,
+	}}
+	q.st.SubmitCall(q.newRedrive(call, at), call)
+}
+
+// Resume continues the redrive that an earlier leader left in a sweep row. call returns the request to reply to.
+func (q *Queue) Resume(row []byte, call func(*record.Request) *api.Call) error {
+	at, err := parseCursor(row)
+	if err != nil {
+		return err
+	}
+	q.redrive = q.newRedrive(call(&record.Request{Reply: at.Reply, Deadline: at.Deadline}), at)
+	q.redrive.stored = true
+	q.submit(q.redrive)
+	return nil
+}
+
+func badRequest(format string, args ...any) *jsapi.Error {
+	return jsapi.WithText(jsapi.CodeBadRequest, "cannot redrive: "+fmt.Sprintf(format, args...))
+}
+
+// redriveOp is a redrive. It is submitted once for each step.
+type redriveOp struct {
+	plan.OpBase
+	q       *Queue
+	call    *api.Call
+	finder  plan.Finder
+	out     publish.Appender
+	applied cursor
+	stored  bool // the applied state has the sweep row
+	parked  bool // the next step waits for the finder
+
+	// What Plan decided.
+	planned cursor
+	more    bool
+	err     *jsapi.Error
+}
+
+func (q *Queue) newRedrive(call *api.Call, at cursor) *redriveOp {
+	o := &redriveOp{q: q, call: call, applied: at}
+	o.finder.Wake = func(err error) {
+		if o.parked && err == nil { // after an error, the next leader continues
+			o.parked = false
+			q.submit(o)
+		}
+	}
+	if at.Filter != "" {
+		o.finder.Filter([]string{at.Filter}, 0)
+	}
+	return o
+}
+
+// Plan implements plan.Op.
+func (o *redriveOp) Plan(p *plan.Planner) uint64 {
+	q := o.q
+	o.planned, o.more = o.applied, false
+	queue := q.st.Plan()
+	if queue == nil || q.st.Gone {
+		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
+		return 0
+	}
+	var from *leader.Stream
+	if from, o.err = o.source(); o.err == nil {
+		q.redrive = o
+		o.planned.source = uint64(from.Row.ID)
+		o.planned.UpTo = min(o.planned.UpTo, from.Plan().Applied().LastSeq)
+		o.err = o.moveLetters(newStep(p, from, q.st, &o.out))
+		o.more = o.err == nil && !o.planned.finished()
+	}
+	switch {
+	case o.more && (!o.stored || o.planned.Purged > o.applied.Purged):
+		queue.PutSweep(plan.SweepRedrive, o.planned.encode())
+	case !o.more && o.stored:
+		queue.EndSweep(plan.SweepRedrive)
+	}
+	if from == nil {
+		return q.st.DependsOn()
+	}
+	return max(q.st.DependsOn(), from.DependsOn())
+}
+
+// source returns the dead-letter stream, if there is one, and why the redrive cannot go on.
+func (o *redriveOp) source() (*leader.Stream, *jsapi.Error) {
+	q := o.q
+	switch cfg := q.st.Config(); {
+	case cfg.DeadLetterFor() != "":
+		return nil, badRequest("%q is a dead-letter stream; redrive its job queue %q", cfg.Name, cfg.DeadLetterFor())
+	case !cfg.IsJobQueue():
+		return nil, badRequest("stream %q is not a job queue (%s)", cfg.Name, jsapi.MetaJobs)
+	case cfg.Sealed:
+		return nil, jsapi.NewError(jsapi.CodeStreamSealed)
+	case q.redrive != nil && q.redrive != o:
+		return nil, badRequest("another redrive of %q is running; retry when it has finished", cfg.Name)
+	}
+	from, reason := q.target()
+	switch {
+	case from == nil:
+		return nil, badRequest("%s", reason)
+	case o.stored && uint64(from.Row.ID) != o.applied.source:
+		return from, badRequest("the dead-letter stream was replaced during the redrive")
+	case from.Config().DenyDelete:
+		return from, badRequest("dead-letter stream %q has deny_delete, so its messages cannot be removed", from.Row.Name)
+	}
+	return from, nil
+}
+
+// moveLetters plans one step and advances o.planned.
+func (o *redriveOp) moveLetters(s *step) *jsapi.Error {
+	at := &o.planned
+	o.finder.Step()
+	for !at.finished() && !s.spent() {
+		found, next := o.finder.Next(s.from.Plan(), at.From)
+		if at.From = next; found == nil || found.Seq > at.UpTo {
+			break
+		}
+		m := s.get(found.Seq)
+		if m == nil {
+			continue
+		}
+		header := jobHeader(m.Header)
+		if !accepts(s.to, m, header) {
+			at.skipped++
+			continue
+		}
+		if err := checkRoom(s.to, m, header); err != nil {
+			return err
+		}
+		if err := s.move(m, header); err != nil {
+			return err
+		}
+		at.Purged++
+	}
+	return nil
+}
+
+// accepts reports whether the queue, given enough room, would store a letter as a new job with this header block.
+func accepts(queue *leader.Stream, m *record.Message, header []byte) bool {
+	cfg := queue.Config()
+	if !storesSubject(cfg, m.Subject) || exceeds(uint64(len(header)+len(m.Payload)), int64(cfg.MaxMsgSize)) ||
+		exceeds(plan.StoredSize(m.Subject, header, m.Payload), cfg.MaxBytes) {
+		return false
+	}
+	duplicateOf, err := queue.Target.CheckJob(queue.Plan(), m.Subject, header, m.Payload)
+	return duplicateOf == 0 && err == nil
+}
+
+// storesSubject reports whether a subject is one of the stream's, or starts like the results of its transform.
+func storesSubject(cfg *jsapi.StreamConfig, subject string) bool {
+	if slices.ContainsFunc(cfg.Subjects, func(filter string) bool { return jsapi.SubjectMatches(filter, subject) }) {
+		return true
+	}
+	t := cfg.SubjectTransform
+	if t == nil || t.Destination == "" {
+		return false
+	}
+	if i := strings.IndexAny(t.Destination, "{$>"); i >= 0 {
+		return strings.HasPrefix(subject, t.Destination[:i])
+	}
+	return subject == t.Destination
+}
+
+// checkRoom rejects a job that would exceed a limit of the queue, whatever its discard policy: a redrive evicts nothing.
+func checkRoom(queue *leader.Stream, m *record.Message, header []byte) *jsapi.Error {
+	cfg, s := queue.Config(), queue.Plan()
+	switch {
+	case exceeds(s.State().Messages+1, cfg.MaxMsgs):
+		return jsapi.ErrStoreFailed(jsapi.TextMaxMsgs)
+	case exceeds(s.State().Bytes+plan.StoredSize(m.Subject, header, m.Payload), cfg.MaxBytes):
+		return jsapi.ErrStoreFailed(jsapi.TextMaxBytes)
+	case cfg.MaxMsgsPer > 0 && exceeds(s.SubjectStat(m.Subject).Count+1, cfg.MaxMsgsPer):
+		return jsapi.ErrStoreFailed(jsapi.TextMaxMsgsPerSubject)
+	}
+	return nil
+}
+
+// Done implements plan.Op.
+func (o *redriveOp) Done(*plan.Planner) {
+	o.applied = o.planned
+	if o.more {
+		o.stored, o.out = true, publish.Appender{}
+		if o.parked = o.finder.Waiting(); !o.parked {
+			o.q.submit(o)
+		}
+		return
+	}
+	if o.q.redrive == o {
+		o.q.redrive = nil
+	}
+	reply := jsapi.RedriveResponse{
+		Response: jsapi.NewResponse(jsapi.VerbStreamRedrive), Redriven: o.applied.Purged, Skipped: o.applied.skipped,
+	}
+	if reply.Error = o.err; o.err != nil {
+		o.call.Failed()
+	}
+	o.call.Answer(reply)
+}
+
+// Fail implements plan.Op. If the sweep row is stored, or may be, the leader that finishes the redrive replies.
+func (o *redriveOp) Fail(certain bool) { //nolint:revive // flag-parameter: as plan.Op requires
+	if !o.stored && (certain || !o.more) {
+		o.call.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
+	}
+}

@@ -1,0 +1,29 @@
+package jsapi
+
+// Headers that the server adds to a dead letter.
+const (
+	HdrDeadPrefix     = "Holdfast-Dead-"
+	HdrDeadReason     = HdrDeadPrefix + "Reason"
+	HdrDeadDetail     = HdrDeadPrefix + "Detail"
+	HdrDeadSequence   = HdrDeadPrefix + "Sequence"
+	HdrDeadConsumer   = HdrDeadPrefix + "Consumer"
+	HdrDeadDeliveries = HdrDeadPrefix + "Deliveries"
+	HdrDeadPublished  = HdrDeadPrefix + "Published"
+)
+
+// RedriveRequest is the optional body of STREAM.REDRIVE. A dead letter must meet every condition that is set.
+type RedriveRequest struct {
+	// Filter is a subject, which may have wildcards.
+	Filter string `json:"filter,omitempty"`
+	// Seq is a sequence of the dead-letter stream.
+	Seq uint64 `json:"seq,omitempty"`
+	// Limit bounds the letters that are moved. Skipped ones do not count.
+	Limit uint64 `json:"limit,omitempty"`
+}
+
+// RedriveResponse answers STREAM.REDRIVE. If an error ended the run, the counts are those reached until then.
+type RedriveResponse struct {
+	Response
+	Redriven uint64 `json:"redriven"`
+	Skipped  uint64 `json:"skipped"`
+}

@@ -1,0 +1,21 @@
+package publish
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+// Move is Append for a message that comes from another stream. Disk space, quotas, limits and expiry apply to it. It is
+// not deduplicated or republished, and rolls nothing up, so Done need not be called for it.
+func (a *Appender) Move(s *plan.Stream, subject string, header, payload []byte) *jsapi.Error {
+	if a.target.Full != nil && a.target.Full() {
+		return jsapi.NewError(jsapi.CodeInsufficientResources)
+	}
+	o := &Op{target: a.target, subject: subject, header: header, payload: payload, replied: true, due: a.due}
+	if err := o.checkRoom(s); err != nil {
+		return err
+	}
+	o.commit(a.p, s)
+	a.due = o.due
+	return nil
+}
