@@ -11,6 +11,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/queue"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
@@ -70,6 +71,8 @@ func newParser(c *cli, env *environment, host string, exit func(int)) (*kong.Kon
 		kong.ValueMapper(&c.Serve.Node.DiskMinFree, numberMapper(parseSize)),
 		kong.ValueMapper(&c.Serve.Node.DiskBallast, numberMapper(parseSize)),
 		kong.ValueMapper(&c.Serve.Node.RecoveryWait, numberMapper(parseWait)),
+		kong.NamedMapper("size", numberMapper(parseSize)),
+		kong.NamedMapper("wait", numberMapper(parseDuration)),
 		kong.KindMapper(reflect.Int, numberMapper(parseInt)),
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), numberMapper(parseTimeout)),
 	)
@@ -107,7 +110,8 @@ func run(env *environment) (code int) {
 		_, _ = fmt.Fprintf(env.stderr, "holdfast: %v\nSee holdfast --help.\n", err)
 		return exitUsage
 	}
-	return exitCode(env, ctx.Run(env))
+	client := &queue.Process{Context: env.ctx, Signals: env.signals, Stdout: env.stdout, Stderr: env.stderr}
+	return exitCode(env, ctx.Run(env, client))
 }
 
 // exitCode reports an error and says which exit code it means.

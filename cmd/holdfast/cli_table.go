@@ -3,20 +3,22 @@ package main
 import (
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/queue"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
 // cli is the command line.
 type cli struct {
-	Serve   serveCmd   `cmd:"" help:"Run a node."`
-	Demo    demoCmd    `cmd:"" help:"Run three nodes, publish and consume, kill leaders, and count what was lost."`
-	Cluster clusterCmd `cmd:"" help:"Look at a cluster and change it."`
-	Leave   leaveCmd   `cmd:"" help:"Take a node out of its cluster for good, and stop it."`
-	Check   checkCmd   `cmd:"" help:"Verify the files of a stopped node, changing nothing."`
-	Dump    dumpCmd    `cmd:"" help:"List what the files of a stopped node hold."`
-	Salvage salvageCmd `cmd:"" help:"Copy out of a stopped node's files the messages that verify, and list what does not."`
-	Secret  secretCmd  `cmd:"" help:"Create cluster secrets."`
-	Version versionCmd `cmd:"" help:"Print the version."`
+	Serve   serveCmd      `cmd:"" help:"Run a node."`
+	Queue   queue.Command `cmd:"" help:"Create and inspect job queues, and redrive their dead letters."`
+	Demo    demoCmd       `cmd:"" help:"Run three nodes, publish and consume, kill leaders, and count what was lost."`
+	Cluster clusterCmd    `cmd:"" help:"Look at a cluster and change it."`
+	Leave   leaveCmd      `cmd:"" help:"Take a node out of its cluster for good, and stop it."`
+	Check   checkCmd      `cmd:"" help:"Verify the files of a stopped node, changing nothing."`
+	Dump    dumpCmd       `cmd:"" help:"List what the files of a stopped node hold."`
+	Salvage salvageCmd    `cmd:"" help:"Copy out of a stopped node's files the messages that verify, and list what does not."`
+	Secret  secretCmd     `cmd:"" help:"Create cluster secrets."`
+	Version versionCmd    `cmd:"" help:"Print the version."`
 }
 
 // settings are those of a node without their Validate, which the parser would call before they are complete.

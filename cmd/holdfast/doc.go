@@ -3,6 +3,12 @@
 // # Commands
 //
 //	serve            a node, until a signal
+//	queue add        create a job queue with its dead-letter stream and a consumer
+//	queue ls         list the job queues
+//	queue info       show a queue's settings, and its jobs by state
+//	queue peek       show stored jobs without taking them
+//	queue dead       show dead letters
+//	queue redrive    move dead letters back into their queue
 //	demo             three nodes, clients, kill -9, and a count of what was lost
 //	cluster local    three nodes on this machine, until a signal
 //	cluster status   how the groups stand, as one node sees them

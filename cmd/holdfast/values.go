@@ -89,7 +89,7 @@ func numberMapper[T int | time.Duration](parse func(string) (T, error)) kong.Map
 			return err
 		}
 		n, err := parse(trimValue(text))
-		target.SetInt(int64(n))
+		reflect.Indirect(target).SetInt(int64(n))
 		return err
 	}
 }

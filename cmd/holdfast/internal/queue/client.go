@@ -1,0 +1,223 @@
+package queue
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// Process is what a command has from its process.
+type Process struct {
+	Context        context.Context  //nolint:containedctx // the process's own
+	Signals        <-chan os.Signal // any of them ends the command
+	Stdout, Stderr io.Writer
+}
+
+var errInterrupted = errors.New("interrupted")
+
+// client is the connection and the output of one command.
+type client struct {
+	*Process
+	flags *clientFlags
+	nc    *nats.Conn
+}
+
+// run connects and calls command. Its context ends with a signal or an error that the server reports on its own, such
+// as a permissions violation, which is then the context's cause.
+func (p *Process) run(flags *clientFlags, command func(context.Context, *client) error) error {
+	ctx, cancel := context.WithCancelCause(p.Context)
+	defer cancel(nil)
+	go func() {
+		select {
+		case <-p.Signals:
+			cancel(errInterrupted)
+		case <-ctx.Done():
+		}
+	}()
+	nc, err := flags.connect(cancel)
+	if err == nil {
+		defer nc.Close()
+		err = command(ctx, &client{Process: p, flags: flags, nc: nc})
+	}
+	if err != nil {
+		return errors.New(printable(err.Error()))
+	}
+	return nil
+}
+
+func (f *clientFlags) connect(onError func(error)) (*nats.Conn, error) {
+	options := []nats.Option{
+		nats.Name("holdfast queue"), nats.Timeout(f.Timeout), nats.UserInfo(f.User, f.Password), nats.Token(f.Token),
+		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { onError(err) }),
+	}
+	if f.Creds != "" {
+		options = append(options, nats.UserCredentials(f.Creds))
+	}
+	if f.NKey != "" {
+		option, err := nats.NkeyOptionFromSeed(f.NKey)
+		if err != nil {
+			return nil, fmt.Errorf("--nkey: %w", err)
+		}
+		options = append(options, option)
+	}
+	if f.TLSCA != "" {
+		options = append(options, nats.RootCAs(f.TLSCA))
+	}
+	if f.TLSCert != "" {
+		options = append(options, nats.ClientCert(f.TLSCert, f.TLSKey))
+	}
+	if f.TLSFirst {
+		options = append(options, nats.TLSHandshakeFirst())
+	}
+	nc, err := nats.Connect(f.Server, options...)
+	if err == nil {
+		return nc, nil
+	}
+	remedy := ""
+	switch {
+	case errors.Is(err, nats.ErrNoServers):
+		remedy = `; start a node with "holdfast serve", or set --server or NATS_URL`
+	case errors.Is(err, nats.ErrAuthorization):
+		remedy = "; check --user and --password, --token, --creds or --nkey"
+	}
+	// An error about a malformed URL repeats it.
+	return nil, fmt.Errorf("cannot connect to %s: %s%s", withoutSecrets(f.Server), withoutSecrets(err.Error()), remedy)
+}
+
+var userInfo = regexp.MustCompile(`([a-z]+://)?[^\s,"]+@`)
+
+// withoutSecrets removes the user, password or token from the URLs in a text.
+func withoutSecrets(text string) string { return userInfo.ReplaceAllString(text, "$1") }
+
+func (c *client) subject(verb jsapi.Verb, names ...string) string {
+	subject := jsapi.DomainPrefix(c.flags.Domain) + "." + verb.String()
+	for _, name := range names {
+		subject += "." + name
+	}
+	return subject
+}
+
+// request calls the API and decodes the reply into a T. The error of a reply is returned as a *jsapi.Error.
+func request[T any](ctx context.Context, c *client, subject string, body any) (reply T, err error) {
+	var data []byte
+	if body != nil {
+		if data, err = json.Marshal(body); err != nil {
+			return reply, err
+		}
+	}
+	bounded, cancel := context.WithTimeout(ctx, c.flags.Timeout)
+	defer cancel()
+	m, err := c.nc.RequestWithContext(bounded, subject, data)
+	if err != nil {
+		return reply, c.explain(ctx, subject, err)
+	}
+	err = decode(m.Data, &reply)
+	return reply, err
+}
+
+// explain turns the error of a request that got no reply into one with a remedy.
+func (c *client) explain(ctx context.Context, subject string, err error) error {
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case errors.Is(err, nats.ErrNoResponders):
+		return fmt.Errorf("nothing serves %s; check that --server is a Holdfast node, and --js-domain", subject)
+	case errors.Is(err, context.DeadlineExceeded):
+		return fmt.Errorf(`no reply to %s within %s (--timeout); check "holdfast cluster status"`, subject, c.flags.Timeout)
+	}
+	return err
+}
+
+func decode(data []byte, reply any) error {
+	var status jsapi.Response
+	if err := errors.Join(json.Unmarshal(data, &status), json.Unmarshal(data, reply)); err != nil {
+		return fmt.Errorf("the reply %.100q is not one of the JetStream API: %w", data, err)
+	}
+	if status.Error != nil {
+		return status.Error
+	}
+	return nil
+}
+
+func hasCode(err error, code jsapi.ErrCode) bool {
+	e, ok := errors.AsType[*jsapi.Error](err)
+	return ok && e.ErrCode == code
+}
+
+// stream returns the info of a stream, or nil if it does not exist.
+func (c *client) stream(ctx context.Context, name string) (*jsapi.StreamInfo, error) {
+	info, err := request[*jsapi.StreamInfo](ctx, c, c.subject(jsapi.VerbStreamInfo, name), nil)
+	if hasCode(err, jsapi.CodeStreamNotFound) {
+		return nil, nil
+	}
+	return info, err
+}
+
+// queue returns the info of a job queue.
+func (c *client) queue(ctx context.Context, name string) (*jsapi.StreamInfo, error) {
+	if err := checkQueueName(name); err != nil {
+		return nil, err
+	}
+	info, err := c.stream(ctx, name)
+	switch {
+	case err != nil:
+		return nil, err
+	case info == nil:
+		return nil, fmt.Errorf(`there is no queue %q; "holdfast queue ls" lists the queues`, name)
+	}
+	return info, checkIsQueue(&info.Config)
+}
+
+func checkIsQueue(cfg *jsapi.StreamConfig) error {
+	switch {
+	case cfg.DeadLetterFor() != "":
+		return fmt.Errorf("%q is a dead-letter stream; give the name of its queue, %q", cfg.Name, cfg.DeadLetterFor())
+	case !cfg.IsJobQueue():
+		return fmt.Errorf("stream %q is not a job queue, and an existing stream cannot become one", cfg.Name)
+	}
+	return nil
+}
+
+// deadLetters returns the info of a queue's dead-letter stream, or nil if it is not paired with one.
+func (c *client) deadLetters(ctx context.Context, queue *jsapi.StreamConfig) (*jsapi.StreamInfo, error) {
+	name := queue.JobQueue().DeadLetter
+	if name == "" {
+		return nil, nil
+	}
+	info, err := c.stream(ctx, name)
+	if err != nil || info == nil || info.Config.DeadLetterFor() != queue.Name {
+		return nil, err
+	}
+	return info, nil
+}
+
+func (c *client) consumers(ctx context.Context, stream string) ([]*jsapi.ConsumerInfo, error) {
+	var all []*jsapi.ConsumerInfo
+	for {
+		page, err := request[jsapi.ConsumerListResponse](ctx, c, c.subject(jsapi.VerbConsumerList, stream),
+			jsapi.PagedRequest{Offset: len(all)})
+		if all = append(all, page.Consumers...); err != nil || len(page.Consumers) == 0 || len(all) >= page.Total {
+			return all, err
+		}
+	}
+}
+
+func (c *client) streams(ctx context.Context) ([]*jsapi.StreamInfo, error) {
+	var all []*jsapi.StreamInfo
+	for offset := 0; ; {
+		page, err := request[jsapi.StreamListResponse](ctx, c, c.subject(jsapi.VerbStreamList),
+			jsapi.PagedRequest{Offset: offset})
+		n := len(page.Streams) + len(page.Missing)
+		if all, offset = append(all, page.Streams...), offset+n; err != nil || n == 0 || offset >= page.Total {
+			return all, err
+		}
+	}
+}

@@ -1,0 +1,192 @@
+package queue
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// summary is a queue as ls and info show it.
+type summary struct {
+	Name     string   `json:"name"`
+	Subjects []string `json:"subjects"`
+	Stored   uint64   `json:"stored"`
+	Bytes    uint64   `json:"bytes"`
+	// Jobs adds up the consumers. Its dead jobs are those that wait in the queue.
+	Jobs        jsapi.JobCounts `json:"jobs"`
+	DeadLetter  string          `json:"dead_letter,omitempty"` // empty unless the streams are paired
+	DeadLetters uint64          `json:"dead_letters"`
+
+	Config    *jsapi.StreamConfig   `json:"config,omitempty"`
+	Consumers []*jsapi.ConsumerInfo `json:"consumers,omitempty"`
+}
+
+// summarize asks for the consumers of a queue. letters is its dead-letter stream, or nil.
+func (c *client) summarize(ctx context.Context, queue, letters *jsapi.StreamInfo) (*summary, error) {
+	consumers, err := c.consumers(ctx, queue.Config.Name)
+	s := &summary{
+		Name: queue.Config.Name, Subjects: queue.Config.Subjects, Stored: queue.State.Msgs, Bytes: queue.State.Bytes,
+		Config: &queue.Config, Consumers: consumers,
+	}
+	if letters != nil {
+		s.DeadLetter, s.DeadLetters = letters.Config.Name, letters.State.Msgs
+	}
+	for _, consumer := range consumers {
+		n := orZero(consumer.Holdfast)
+		s.Jobs = jsapi.JobCounts{
+			Blocked: s.Jobs.Blocked + n.Blocked, Delayed: s.Jobs.Delayed + n.Delayed, Ready: s.Jobs.Ready + n.Ready,
+			Running: s.Jobs.Running + n.Running, Dead: s.Jobs.Dead + n.Dead,
+			DeadWaitingFor: cmp.Or(s.Jobs.DeadWaitingFor, n.DeadWaitingFor),
+		}
+	}
+	return s, err
+}
+
+// summary returns the summary of the queue that a command names.
+func (c *client) summary(ctx context.Context, name string) (*summary, error) {
+	queue, err := c.queue(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	letters, err := c.deadLetters(ctx, &queue.Config)
+	if err != nil {
+		return nil, err
+	}
+	return c.summarize(ctx, queue, letters)
+}
+
+// Run lists the job queues of the account.
+func (l *lsCmd) Run(p *Process) error {
+	return p.run(&l.Client, func(ctx context.Context, c *client) error {
+		queues, err := c.summaries(ctx)
+		if err != nil {
+			return err
+		}
+		return c.print(queues, func(w io.Writer) {
+			if len(queues) == 0 {
+				line(w, "There are no job queues. Create one with: %s", c.commandLine("holdfast", "queue", "add", "EMAILS"))
+				return
+			}
+			line(w, "QUEUE\tSTORED\tREADY\tDELAYED\tBLOCKED\tRUNNING\tDEAD\tSUBJECTS")
+			for _, q := range queues {
+				line(w, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%s", q.Name, q.Stored, q.Jobs.Ready, q.Jobs.Delayed, q.Jobs.Blocked,
+					q.Jobs.Running, q.Jobs.Dead+q.DeadLetters, strings.Join(q.Subjects, ", "))
+			}
+		})
+	})
+}
+
+func (c *client) summaries(ctx context.Context) ([]*summary, error) {
+	streams, err := c.streams(ctx)
+	if err != nil {
+		return nil, err
+	}
+	type pair struct{ queue, letters string }
+	letters := make(map[pair]*jsapi.StreamInfo)
+	for _, s := range streams {
+		letters[pair{s.Config.DeadLetterFor(), s.Config.Name}] = s
+	}
+	queues := []*summary{}
+	for _, s := range streams {
+		if !s.Config.IsJobQueue() {
+			continue
+		}
+		q, err := c.summarize(ctx, s, letters[pair{s.Config.Name, s.Config.JobQueue().DeadLetter}])
+		if hasCode(err, jsapi.CodeStreamNotFound) { // deleted since it was listed
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		q.Config, q.Consumers = nil, nil
+		queues = append(queues, q)
+	}
+	return queues, nil
+}
+
+// Run shows one queue.
+func (i *infoCmd) Run(p *Process) error {
+	return p.run(&i.Client, func(ctx context.Context, c *client) error {
+		s, err := c.summary(ctx, i.Name)
+		if err != nil {
+			return err
+		}
+		return c.print(s, func(w io.Writer) {
+			s.describe(w)
+			for _, consumer := range s.Consumers {
+				describeConsumer(w, consumer)
+			}
+			if len(s.Consumers) == 0 {
+				line(w, "\nThe queue has no consumer. Create one with: %s", c.commandLine("holdfast", "queue", "add", s.Name))
+			}
+		})
+	})
+}
+
+func (s *summary) describe(w io.Writer) {
+	cfg, settings := s.Config, s.Config.JobQueue()
+	line(w, "Queue\t%s", s.Name)
+	line(w, "Subjects\t%s", strings.Join(s.Subjects, ", "))
+	line(w, "Stored\t%s, %s", count(s.Stored, "message"), count(s.Bytes, "byte"))
+	line(w, "Limits\tmessages %s, bytes %s, discard %s", limit(cfg.MaxMsgs), limit(cfg.MaxBytes), cfg.Discard)
+	if cfg.MaxAge > 0 {
+		line(w, "Max age\t%s", cfg.MaxAge)
+	}
+	if settings.KeyFromSubject {
+		line(w, "Key\tthe subject")
+	}
+	if settings.TenantToken > 0 {
+		line(w, "Tenant\tsubject token %d", settings.TenantToken)
+	}
+	if settings.MaxPriority < jsapi.MaxJobPriority {
+		line(w, "Max priority\t%d", settings.MaxPriority)
+	}
+	if cfg.AllowSchedules {
+		line(w, "Schedules\tallowed")
+	}
+	if s.DeadLetter == "" {
+		line(w, "Dead letters\t%s", unpaired(cfg))
+	} else {
+		line(w, "Dead letters\t%d in %s", s.DeadLetters, s.DeadLetter)
+	}
+}
+
+// unpaired says why a queue has no dead-letter stream.
+func unpaired(queue *jsapi.StreamConfig) string {
+	if name := queue.JobQueue().DeadLetter; name != "" {
+		return fmt.Sprintf("stream %q is missing, or lacks the metadata %s=%s", name, jsapi.MetaDeadLetterFor, queue.Name)
+	}
+	return "the queue's metadata " + jsapi.MetaDeadLetter + " is not set"
+}
+
+func describeConsumer(w io.Writer, info *jsapi.ConsumerInfo) {
+	cfg, n := orZero(info.Config), orZero(info.Holdfast)
+	settings := cfg.JobConsumer()
+	line(w, "\nConsumer\t%s", info.Name)
+	if filters := cfg.Filters(); len(filters) > 0 {
+		line(w, "Subjects\t%s", strings.Join(filters, ", "))
+	}
+	line(w, "Jobs\t%d ready, %d delayed, %d blocked, %d running", n.Ready, n.Delayed, n.Blocked, n.Running)
+	if n.Dead > 0 {
+		line(w, "Dead\t%d still in the queue: %s", n.Dead, cmp.Or(n.DeadWaitingFor, "being moved"))
+	}
+	if info.Paused {
+		line(w, "Paused\tfor %s", info.PauseRemaining)
+	}
+	line(w, "Waiting pulls\t%d", info.NumWaiting)
+	line(w, "Attempts\t%s, ack wait %s, retry waits from %s to %s",
+		limit(cfg.MaxDeliver), cfg.AckWait, settings.RetryBase, settings.RetryMax)
+	line(w, "Limits\trunning %s, per tenant %s, rate %s",
+		limit(cfg.MaxAckPending), limit(settings.TenantMaxRunning), rate(settings))
+}
+
+func rate(j jsapi.JobConsumer) string {
+	if j.RateCount == 0 {
+		return limit(0)
+	}
+	return fmt.Sprint(j.RateCount, "/", j.RatePeriod)
+}

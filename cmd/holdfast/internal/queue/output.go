@@ -1,0 +1,112 @@
+package queue
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"regexp"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// printable replaces invalid bytes and characters that are not visible text with Go escapes.
+func printable(s string) string {
+	var b strings.Builder
+	for s != "" {
+		r, size := utf8.DecodeRuneInString(s)
+		if char := s[:size]; strconv.IsGraphic(r) && utf8.ValidString(char) {
+			b.WriteString(char)
+		} else {
+			b.WriteString(strings.Trim(strconv.Quote(char), `"`))
+		}
+		s = s[size:]
+	}
+	return b.String()
+}
+
+// line writes one line of text. Only the format may contain tabs and line breaks.
+func line(w io.Writer, format string, args ...any) {
+	for i, arg := range args {
+		if s, ok := arg.(string); ok {
+			args[i] = printable(s)
+		}
+	}
+	_, _ = fmt.Fprintf(w, format+"\n", args...) // nobody may be reading
+}
+
+// print writes a result: as JSON, or by calling text with a writer that aligns columns separated by tabs.
+func (c *client) print(result any, text func(io.Writer)) error {
+	if c.flags.JSON {
+		return writeJSON(c.Stdout, result)
+	}
+	w := tabwriter.NewWriter(c.Stdout, 0, 0, 2, ' ', 0)
+	text(w)
+	return w.Flush()
+}
+
+// writeJSON also escapes the invisible characters above U+001F, which encoding/json leaves as they are.
+func writeJSON(w io.Writer, v any) error {
+	var plain bytes.Buffer
+	encoder := json.NewEncoder(&plain)
+	encoder.SetIndent("", "  ")
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(v); err != nil {
+		return err
+	}
+	var out []byte
+	for _, r := range plain.String() {
+		if r == '\n' || strconv.IsGraphic(r) {
+			out = utf8.AppendRune(out, r)
+			continue
+		}
+		for _, unit := range utf16.AppendRune(nil, r) {
+			out = fmt.Appendf(out, `\u%04x`, unit)
+		}
+	}
+	_, err := w.Write(out)
+	return err
+}
+
+var plainWord = regexp.MustCompile(`^[\w./:,=+-]+$`)
+
+// shellWord quotes an argument of a command that the user may copy.
+func shellWord(s string) string {
+	if plainWord.MatchString(s) {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
+// commandLine returns a command for the same server and domain as this one. It has no credentials.
+func (c *client) commandLine(words ...string) string {
+	if server := withoutSecrets(c.flags.Server); server != "nats://127.0.0.1:4222" {
+		words = append(words, "--server", server)
+	}
+	if c.flags.Domain != "" {
+		words = append(words, "--js-domain", c.flags.Domain)
+	}
+	for i, word := range words {
+		words[i] = shellWord(word)
+	}
+	return strings.Join(words, " ")
+}
+
+// count returns a number with its noun.
+func count(n uint64, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}
+
+// limit returns a limit of a stream or consumer as text.
+func limit[T int | int64](n T) string {
+	if n <= 0 {
+		return "unlimited"
+	}
+	return fmt.Sprint(n)
+}

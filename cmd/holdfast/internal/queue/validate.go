@@ -1,0 +1,93 @@
+package queue
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// The parser calls the Validate methods, and reports their errors as wrong usage. It does so before it checks for
+// missing arguments, so an empty name passes here.
+
+// Validate checks the flags of every command.
+func (f *clientFlags) Validate() error {
+	switch {
+	case f.Password != "" && f.User == "":
+		return errors.New("--password needs --user")
+	case f.Creds != "" && f.NKey != "":
+		return errors.New("--creds and --nkey exclude each other")
+	case (f.TLSCert == "") != (f.TLSKey == ""):
+		return errors.New("--tlscert and --tlskey must be given together")
+	}
+	return checkName("--js-domain", f.Domain)
+}
+
+// Validate checks everything that does not depend on the server, so that a bad flag leaves nothing half created.
+func (a *addCmd) Validate() error {
+	err := cmp.Or(checkName("queue name", a.Name), checkName("--consumer", a.Consumer),
+		checkName("--dead-letter", a.DeadLetter), positive("--max-msgs", a.MaxMsgs), positive("--max-bytes", a.MaxBytes),
+		positive("--max-ack-pending", a.MaxAckPending))
+	if a.MaxDeliver != nil && *a.MaxDeliver != -1 {
+		err = cmp.Or(err, positive("--max-deliver", a.MaxDeliver))
+	}
+	if err != nil || a.Name == "" {
+		return err
+	}
+	queue, bad := jsapi.CheckStreamConfig(a.queueConfig(), &jsapi.StreamEnv{})
+	if bad == nil {
+		_, bad = jsapi.CheckConsumerConfig(a.consumerConfig(), &jsapi.ConsumerEnv{Stream: queue})
+	}
+	if bad != nil {
+		return errors.New(printable(bad.Description))
+	}
+	return nil
+}
+
+// Validate checks the flags of peek and dead.
+func (s *selection) Validate() error {
+	return cmp.Or(checkFilter(s.Filter), positive("--seq", s.Seq), positive("--from", s.From), positive("--limit", &s.Limit))
+}
+
+// Validate rejects a zero, which the server would read as "all".
+func (r *redriveCmd) Validate() error {
+	return cmp.Or(checkFilter(r.Filter), positive("--seq", r.Seq), positive("--limit", r.Limit))
+}
+
+func checkName(what, name string) error {
+	if name == "" || jsapi.ValidName(name) && len(name) <= jsapi.MaxNameLen {
+		return nil
+	}
+	return fmt.Errorf(`%s: %.300q is not a name; give up to %d bytes without spaces or any of . * > / \`,
+		what, name, jsapi.MaxNameLen)
+}
+
+func checkQueueName(name string) error {
+	if name == "" {
+		return errors.New("the queue name is empty; give one such as EMAILS")
+	}
+	return checkName("queue name", name)
+}
+
+func checkFilter(filter string) error {
+	if filter == "" || jsapi.ValidSubject(filter) {
+		return nil
+	}
+	return fmt.Errorf("--filter: %.300q is not a subject; give one such as 'emails.>'", filter)
+}
+
+func positive(flag string, n *int) error {
+	if n != nil && *n < 1 {
+		return fmt.Errorf("%s: %d is too small; give at least 1", flag, *n)
+	}
+	return nil
+}
+
+// orZero returns the value of an optional flag.
+func orZero[T any](p *T) (v T) {
+	if p != nil {
+		v = *p
+	}
+	return v
+}
