@@ -47,7 +47,8 @@ func measureJobs(ctx context.Context, c *jobsConfig, out, log io.Writer) error {
 	}
 	return runReport(ctx, &c.reportConfig, jobsSection(), out, func(l *launcher, dir string) (string, error) {
 		r := &jobsRun{c: c, launcher: l, dir: dir, log: log}
-		text := []string{fmt.Sprintf("Jobs: %d, backlog: %d, rounds: %d, scale: %v.\n", c.Jobs, c.Backlog, c.Rounds, c.Scale)}
+		sizes := fmt.Sprintf("Jobs: %d, backlog: %d, rounds: %d, scale: %v.\n", c.Jobs, c.Backlog, c.Rounds, c.Scale)
+		text := []string{sizes}
 		for _, p := range parts {
 			results, err := p.measure(r, ctx)
 			if err != nil {

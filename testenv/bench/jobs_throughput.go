@@ -76,10 +76,11 @@ func (r *jobsRun) compareMix(ctx context.Context, mix jobMix, ours, theirs *queu
 		}
 	}
 	jobs, plain, js := &sides[0], &sides[1], &sides[2]
+	cpu := func(s series) string { return number(s.spread().median) }
 	return []string{
 		mix.title, value(jobs.rate.spread()), value(plain.rate.spread()), value(js.rate.spread()),
 		ratio(jobs.rate.ratioTo(plain.rate), noiseLow, noiseHigh), ratio(jobs.rate.ratioTo(js.rate), noiseLow, noiseHigh),
-		number(jobs.cpu.spread().median) + " / " + number(plain.cpu.spread().median) + " / " + number(js.cpu.spread().median),
+		cpu(jobs.cpu) + " / " + cpu(plain.cpu) + " / " + cpu(js.cpu),
 	}, nil
 }
 
