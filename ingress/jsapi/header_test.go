@@ -245,7 +245,7 @@ func TestPublishHeaders(t *testing.T) {
 func TestNeedsQuorum(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]bool{
-		"Nats-Msg-Id: 1": false, "Nats-TTL: 1": false, "Nats-Schedule: @daily": false,
+		"Nats-Msg-Id: 1": false, "Nats-TTL: 1": false, "Nats-Schedule: @daily": true,
 		"Holdfast-Ack: none":      false,
 		"Nats-Expected-Stream: S": true, "Nats-Expected-Last-Sequence: 1": true, "Nats-Rollup: all": true,
 		"Nats-Expected-Last-Subject-Sequence: 1": true, "Nats-Expected-Last-Msg-Id: 1": true,
