@@ -74,3 +74,24 @@ func TestReclaimFreesTheRowsOfFinishedJobs(t *testing.T) {
 		t.Errorf("%d bytes of tables are left", got)
 	}
 }
+
+func TestReclaimFreesTheMiddleOfALargeQueue(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, Config{FS: vfs.NewMem(), Dir: testDir, MemTableSize: 16 << 20})
+	const stored, live = 400, 100 * reclaimMessage
+	putNoise(t, s, 1, stored)
+	must(t, s.Flush())
+	commit(t, s, func(b *Batch) {
+		b.PutStreamState(1, &record.StreamState{FirstSeq: 1, LastSeq: stored, Messages: 100, Bytes: live})
+		for seq := uint64(51); seq <= stored-50; seq++ {
+			b.DeleteMessage(1, seq)
+		}
+	})
+	flushAmongOthers(t, s)
+	edges, err := s.edges(prefixMessage)
+	must(t, err)
+	must(t, reclaim{db: s.h.db, least: reclaimMessage, most: live / 2}.between(t.Context(), edges))
+	if got := tableBytes(s); got > live+10*reclaimMessage {
+		t.Errorf("%d bytes of tables for messages of %d", got, live)
+	}
+}

@@ -101,9 +101,30 @@ func (r reclaim) between(ctx context.Context, edges []edge) error {
 	if r.worth(used, to.live-from.live) {
 		return r.db.Compact(ctx, from.key(), to.key(), false)
 	}
+	if len(edges) == 2 && from.prefix == prefixMessage && from.stream == to.stream && used >= 2*(to.live-from.live)+r.least {
+		return r.inParts(ctx, from, to)
+	}
 	if used < r.least || len(edges) == 2 {
 		return nil
 	}
 	mid := len(edges) / 2
 	return errors.Join(r.between(ctx, edges[:mid+1]), r.between(ctx, edges[mid:]))
+}
+
+// inParts compacts the messages of a large stream in parts that fit the disk. Its dead messages lie between live ones, as
+// they do behind a delayed job.
+func (r reclaim) inParts(ctx context.Context, from, to edge) error {
+	used, err := r.db.EstimateDiskUsage(from.key(), to.key())
+	if err = errors.Join(err, ctx.Err()); err != nil || used == 0 {
+		return err
+	}
+	if used <= r.most || to.seq-from.seq < 2 {
+		return r.db.Compact(ctx, from.key(), to.key(), false)
+	}
+	mid := from
+	mid.seq += (to.seq - from.seq) / 2
+	if err := r.inParts(ctx, from, mid); err != nil {
+		return err
+	}
+	return r.inParts(ctx, mid, to)
 }
