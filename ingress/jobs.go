@@ -8,8 +8,8 @@ import (
 
 // JobCounts are the jobs of one consumer of a job queue.
 type JobCounts struct {
-	Account, Stream, Consumer string
 	jsapi.JobCounts
+	Account, Stream, Consumer string
 }
 
 // jobCountsWait bounds the wait of Server.JobCounts for the engines.
@@ -39,7 +39,7 @@ func (s *Server) JobCounts() (all []JobCounts) {
 func (e *engine) jobCounts() (all []JobCounts) {
 	for _, st := range e.streams {
 		st.consumers.EachJobCount(func(consumer string, counts *jsapi.JobCounts) {
-			all = append(all, JobCounts{Account: st.Row.Account, Stream: st.Row.Name, Consumer: consumer, JobCounts: *counts})
+			all = append(all, JobCounts{Account: st.Row.Account, Stream: st.name, Consumer: consumer, JobCounts: *counts})
 		})
 	}
 	return all

@@ -93,6 +93,10 @@ func (w *jobWorkers) step() {
 		seq := n.seqs(w.running)[0]
 		w.done[seq] = true
 		n.send("$JS.API.STREAM.MSG.DELETE.S", "", fmt.Sprintf(`{"seq":%d}`, seq))
+	case op == 62 && w.rng.IntN(3) == 0:
+		clear(w.asked)
+		clear(w.open)
+		n.send("$JS.API.STREAM.PURGE.S", "", "")
 	case op < 70:
 		pass(10 * time.Millisecond)
 	case n.term.pending() == 0:

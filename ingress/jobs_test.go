@@ -257,6 +257,9 @@ func TestLeaseIsExtendedOnlyByItsDelivery(t *testing.T) {
 		for _, payload := range []string{"+WPI", "+WPI 1m", "-NAK", "+TERM"} {
 			n.confirm(old, payload, "-ERR lease lost")
 		}
+		n.term.set(func() { n.term.lease = false })
+		n.silent(n.send(old.reply, "", "+WPI"), "only the leader knows which leases are lost")
+		n.term.set(func() { n.term.lease = true })
 		n.silent(n.send(strings.Replace(current.reply, ".2.1.2.", ".1.2.3.", 1), "", "+ACK"), "job 2 was never delivered")
 		n.confirm(old, "+ACK", "")
 		n.wantStored(2)

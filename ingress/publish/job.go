@@ -22,7 +22,8 @@ type jobTarget struct {
 func (t *Target) UseJobs(maxPayload func() int) {
 	if q := t.Config.JobQueue(); q != nil {
 		t.jobs = &jobTarget{maxPayload: maxPayload, rules: jobs.Rules{
-			KeyFromSubject: q.KeyFromSubject, TenantToken: q.TenantToken, MaxPriority: q.MaxPriority, MaxAge: t.Config.MaxAge,
+			KeyFromSubject: q.KeyFromSubject, TenantToken: q.TenantToken, MaxPriority: q.MaxPriority,
+			MaxAge: t.Config.MaxAge,
 		}}
 	}
 }

@@ -230,8 +230,8 @@ func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 		if m == nil {
 			j.fail(fmt.Errorf("%w: job %d is not in the stream", jobs.ErrCorrupt, d.Seq))
 		}
-		return deliver.Action{Message: m, Seq: d.Seq, ConsumerSeq: d.ConsumerSeq, Delivered: d.Deliveries, Pending: d.Pending},
-			false
+		a = deliver.Action{Message: m, Seq: d.Seq, ConsumerSeq: d.ConsumerSeq, Delivered: d.Deliveries, Pending: d.Pending}
+		return a, false
 	case jobs.Unfinished:
 		j.c.m.JobsChanged()
 		return a, true

@@ -118,7 +118,9 @@ func (o *ackOp) Done(*plan.Planner) {
 	switch {
 	case o.silent:
 	case o.result.Outcome == jobs.LeaseLost:
-		o.answer([]byte(replyLeaseLost))
+		if o.reply != "" && st.e.Term.Check() == nil { // a later leader may have made the delivery, and replies itself
+			st.out.SendFenced(o.reply, nil, []byte(replyLeaseLost))
+		}
 	default:
 		o.answer(nil)
 		o.advise()
