@@ -38,12 +38,12 @@ func TestAOneTimeScheduleIsReplacedByItsMessage(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
 		n.stream(m{"allow_msg_schedules": true, "allow_msg_ttl": true})
-		h := scheduled("@at 2000-01-01T01:00:00Z", "A", "b", jsapi.HdrMsgID, "id", jsapi.HdrExpectedStream, "S",
+		h := scheduled("@at 2000-01-01T00:01:00Z", "A", "b", jsapi.HdrMsgID, "id", jsapi.HdrExpectedStream, "S",
 			jsapi.HdrTTL, "never", jsapi.HdrScheduleTTL, "1m")
 		n.publish("s.plan", h, "x")
 		n.wantStoredAt(1, "s.plan", strings.TrimSuffix(h, "\r\n")+"Nats-Rollup: sub\r\n\r\n", "x")
 		n.failOver()
-		pass(time.Until(time.Date(2000, 1, 1, 1, 0, 0, 0, time.UTC)) - time.Millisecond)
+		pass(time.Until(time.Date(2000, 1, 1, 0, 1, 0, 0, time.UTC)) - time.Millisecond)
 		n.wantStored(1)
 		pass(2 * time.Millisecond)
 		n.wantStored(2)
@@ -85,15 +85,15 @@ func TestAScheduleSamplesItsSource(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
 		n.stream(m{"allow_msg_schedules": true, "subject_transform": m{"src": "s.out", "dest": "s.moved"}})
-		n.publish("s.plan", scheduled("@hourly", jsapi.HdrScheduleSource, "s.in", jsapi.HdrScheduleRollup, "sub"), "default")
-		pass(time.Hour + time.Second)
-		added := func(hour int) []string {
-			return []string{jsapi.HdrScheduler, "s.plan", jsapi.HdrScheduleNext, fmt.Sprintf("2000-01-01T%02d:00:00Z", hour), jsapi.HdrRollup, "sub"}
+		n.publish("s.plan", scheduled("0 * * * * *", jsapi.HdrScheduleSource, "s.in", jsapi.HdrScheduleRollup, "sub"), "default")
+		pass(time.Minute + time.Second)
+		added := func(minute int) []string {
+			return []string{jsapi.HdrScheduler, "s.plan", jsapi.HdrScheduleNext, fmt.Sprintf("2000-01-01T00:%02d:00Z", minute), jsapi.HdrRollup, "sub"}
 		}
 		n.wantStoredAt(2, "s.moved", header(added(2)...), "default")
 		n.publish("s.in", "", "old")
 		n.publish("s.in", header("A", "b", jsapi.HdrMsgID, "id"), "new")
-		pass(time.Hour)
+		pass(time.Minute)
 		n.wantStored(1, 3, 4, 5)
 		n.wantStoredAt(5, "s.moved", header(append([]string{"A", "b"}, added(3)...)...), "new")
 	})
@@ -113,7 +113,7 @@ func TestAScheduleEnds(t *testing.T) {
 		"cancelled":                {"never", func(n *node) { n.publish("s.other", cancelling("s.plan"), "") }, []uint64{2, 3}},
 		"replaced":                 {"never", func(n *node) { n.publish("s.plan", scheduled("@at 1999-01-01T00:00:00Z"), "") }, []uint64{2, 4}},
 		"superseded":               {"never", func(n *node) { n.publish("s.plan", "", "") }, []uint64{1, 2, 3}},
-		"superseded, then expired": {"1h", func(n *node) { n.publish("s.plan", "", "") }, []uint64{2, 3}},
+		"superseded, then expired": {"50", func(n *node) { n.publish("s.plan", "", "") }, []uint64{2, 3}},
 		"expired":                  {"25", func(*node) {}, []uint64{2, 3}},
 		"sealed": {
 			"never", call("UPDATE", `{"name":"S","subjects":["s.>"],"allow_msg_schedules":true,"allow_msg_ttl":true,"sealed":true}`),
@@ -127,7 +127,7 @@ func TestAScheduleEnds(t *testing.T) {
 				n.publish("s.plan", scheduled("@every 10s", jsapi.HdrTTL, tc.ttl), "x")
 				pass(15 * time.Second)
 				tc.end(n)
-				pass(time.Hour)
+				pass(time.Minute)
 				n.wantStored(tc.left...)
 				if left := n.timerSeqs(); len(left) > 0 {
 					t.Errorf("the timers of %v are left", left)
@@ -216,9 +216,9 @@ func TestPublishesPassABacklogOfFirings(t *testing.T) {
 		const total = 1500
 		n.stream(m{"allow_msg_schedules": true})
 		for i := range total {
-			n.hub.conn.inject(Msg{Subject: fmt.Sprint("s.", i), Header: []byte(scheduled("@hourly"))})
+			n.hub.conn.inject(Msg{Subject: fmt.Sprint("s.", i), Header: []byte(scheduled("0 1 * * * *"))})
 		}
-		pass(time.Hour - time.Second)
+		pass(time.Minute - time.Second)
 		n.term.hold()
 		pass(2 * time.Second)
 		inbox := n.publish("s.plain", "", "x")
