@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -70,6 +71,21 @@ func TestAFiringIsSkippedWhileItsJobIsStoredOrTheQueueIsFull(t *testing.T) {
 		n.ack(n.takeFired(4, 5)[0].reply, "")
 		pass(5 * time.Second)
 		n.takeFired(6)
+	})
+}
+
+func TestAOneTimeScheduleWaitsForDiskSpace(t *testing.T) {
+	t.Parallel()
+	var full atomic.Bool
+	inWorld(t, Config{Full: full.Load}, func(_ *testing.T, n *node) {
+		n.recurringQueue(-1, m{})
+		n.publish("s.once", scheduled("@at 2000-01-01T00:00:05Z"), "x")
+		full.Store(true)
+		pass(10 * time.Second)
+		n.wantStored(1)
+		full.Store(false)
+		pass(time.Minute)
+		n.takeFired(2)
 	})
 }
 

@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/schedule"
@@ -69,6 +70,10 @@ func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(
 		return FiringRejected, err
 	}
 	next := pattern.Next(due, now)
+	if a.target.Full != nil && a.target.Full() {
+		s.MoveTimer(nextTimer(m, cmp.Or(next, now+retryFiring)))
+		return FiringRejected, jsapi.NewError(jsapi.CodeInsufficientResources)
+	}
 	o := a.compose(s, m, next, read)
 	queue := a.target.Config.IsJobQueue()
 	if next == 0 && queue {
@@ -153,9 +158,6 @@ func (a *Appender) appendFiring(s *plan.Stream, o *Op) (Firing, *jsapi.Error) {
 	}
 	if err := o.checkSize(); err != nil {
 		return FiringRejected, err
-	}
-	if a.target.Full != nil && a.target.Full() {
-		return FiringRejected, jsapi.NewError(jsapi.CodeInsufficientResources)
 	}
 	last := s.State().LastSeq
 	switch seq, err := a.Append(s, o.subject, o.header, o.payload); {
