@@ -137,6 +137,16 @@ func TestAScheduleEnds(t *testing.T) {
 	}
 }
 
+func TestSchedulesFireWhileExpiryIsPaused(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{AgesTrusted: func(uint32) bool { return false }}, func(_ *testing.T, n *node) {
+		n.stream(m{"allow_msg_schedules": true})
+		n.publish("s.plan", scheduled("@every 2s"), "x")
+		pass(3 * time.Second)
+		n.wantStored(1, 2)
+	})
+}
+
 func TestALongPurgeDoesNotRepeatAFiring(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {

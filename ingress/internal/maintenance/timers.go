@@ -53,7 +53,7 @@ func (m *messageTimers) Due(now int64) {
 	case t.st.Gone:
 	case !t.loaded:
 		t.runner.look(&leader.DueRow{Stream: t.st.Row.ID}) // loading the stream ends in Watch
-	case !t.runner.agesTrusted():
+	case !t.timersMayFire():
 		m.notBefore = now + untrustedWait
 		m.set(m.notBefore)
 	default:
@@ -61,6 +61,9 @@ func (m *messageTimers) Due(now int64) {
 		t.g.Submit(&timerOp{t: t})
 	}
 }
+
+// timersMayFire is false while the clock is in doubt and a timer could delete a message. Schedules alone do not wait.
+func (t *Tasks) timersMayFire() bool { return !t.st.Config().AllowMsgTTL || t.runner.agesTrusted() }
 
 // timerOp fires a bounded number of timers.
 type timerOp struct {
@@ -78,7 +81,7 @@ func (o *timerOp) Plan(p *plan.Planner) uint64 {
 	o.out.Begin(p, &t.st.Target)
 	o.now, o.moved, o.fired = p.Now(), false, [outcomes]uint64{}
 	s := t.st.Plan()
-	if s == nil || t.st.Gone || !t.runner.agesTrusted() {
+	if s == nil || t.st.Gone || !t.timersMayFire() {
 		return 0
 	}
 	before, step := s.NextTimer(), newStep(s, timerStep)
