@@ -95,7 +95,7 @@ func TestAQueueAndItsDeadLettersShareAGroupInEitherOrder(t *testing.T) {
 // they move after the limit is raised, and during the redrive.
 func TestDeadLettersMoveOnceAcrossLeaderKills(t *testing.T) {
 	if os.Getenv("SOAK") == "" {
-		t.Skip("takes half a minute; set SOAK=1")
+		t.Skip("takes most of a minute; set SOAK=1")
 	}
 	t.Parallel()
 	const jobs = 1000

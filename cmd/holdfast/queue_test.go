@@ -175,4 +175,7 @@ func TestBadQueueFlagsAreRejectedBeforeConnecting(t *testing.T) {
 		q.want(exitUsage, command, text)
 	}
 	q.want(exitFailed, "ls", "cannot connect to "+address, "holdfast serve")
+	if _, _, stderr := try(t, "queue", "ls", "-s", "nats://user:two words@"+address); strings.Contains(stderr, "two") {
+		t.Errorf("the password is printed: %s", stderr)
+	}
 }

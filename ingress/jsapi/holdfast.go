@@ -167,14 +167,19 @@ func readAckLevels(cfg *StreamConfig, skip func(key, value string) bool) (AckLev
 			MetaAck, levels.Default, MetaMinAck, levels.Floor))
 	}
 	if levels.QuorumOnly && levels.Default != LevelQuorum {
-		kind := "stream with roll-ups or counters"
-		if cfg.IsJobQueue() {
-			kind = "job queue"
-		}
 		return AckLevels{}, ErrInvalidConfig(fmt.Sprintf(
-			"stream metadata: %s %q is not possible on a %s, accepted is quorum", MetaAck, levels.Default, kind))
+			"stream metadata: %s %q is not possible on a %s, accepted is quorum",
+			MetaAck, levels.Default, quorumOnlyKind(cfg)))
 	}
 	return levels, nil
+}
+
+// quorumOnlyKind describes a stream that has AckLevels.QuorumOnly.
+func quorumOnlyKind(cfg *StreamConfig) string {
+	if cfg.IsJobQueue() {
+		return "job queue"
+	}
+	return "stream with roll-ups or counters"
 }
 
 // Resolve returns the level of one publish. asked is the value of Holdfast-Ack, empty when it is

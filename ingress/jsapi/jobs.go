@@ -11,7 +11,7 @@ import (
 const (
 	MetaJobs          = "holdfast.jobs"
 	MetaKeyFrom       = "holdfast.key_from"
-	MetaTenantToken   = "holdfast.tenant_token" //nolint:gosec // a token of a subject
+	MetaTenantToken   = "holdfast.tenant_token"
 	MetaMaxPriority   = "holdfast.max_priority"
 	MetaDeadLetter    = "holdfast.dead_letter"
 	MetaDeadLetterFor = "holdfast.dead_letter_for"

@@ -156,9 +156,9 @@ func checkDeadLetterStream(cfg *StreamConfig) *Error {
 // checkFixedJobKeys rejects an update that adds, changes or drops a key that stored messages depend on.
 func checkFixedJobKeys(old, n *StreamConfig) *Error {
 	for _, key := range []string{MetaJobs, MetaKeyFrom, MetaTenantToken, MetaDeadLetterFor} {
-		switch was := old.Metadata[key]; {
-		case was == n.Metadata[key]:
-		case was == "":
+		switch was := old.Metadata[key]; was {
+		case n.Metadata[key]:
+		case "":
 			return ErrInvalidConfig(fmt.Sprintf(update+"add metadata %q, which is accepted only for a new stream", key))
 		default:
 			return ErrInvalidConfig(fmt.Sprintf(update+"change or remove metadata %q, accepted is %q", key, was))
@@ -209,7 +209,7 @@ func checkJobConsumer(cfg *ConsumerConfig) *Error {
 		{!cfg.IsDurable(), "must be durable; set durable_name"},
 		{len(cfg.BackOff) > 0, "can not have backoff; use the metadata " + MetaRetryBase + " and " + MetaRetryMax},
 		{cfg.PriorityPolicy != PriorityNone, "can not have priority_groups; publish with the header Holdfast-Priority"},
-		{cfg.ReplayPolicy != ReplayInstant, "needs replay_policy instant; use the metadata " + MetaRate + " to slow it down"},
+		{cfg.ReplayPolicy != ReplayInstant, "needs replay_policy instant; use the metadata " + MetaRate + " instead"},
 	})
 }
 

@@ -24,7 +24,9 @@ func (a *addCmd) queueConfig() *jsapi.StreamConfig {
 		Name: a.Name, Subjects: a.Subjects, Retention: jsapi.WorkQueuePolicy, Storage: jsapi.FileStorage,
 		Discard: jsapi.DiscardNew, MaxMsgs: int64(orZero(a.MaxMsgs)), MaxBytes: int64(orZero(a.MaxBytes)),
 		AllowSchedules: a.Schedules,
-		Metadata:       map[string]string{jsapi.MetaJobs: "true", jsapi.MetaDeadLetter: cmp.Or(a.DeadLetter, a.Name+"_DEAD")},
+		Metadata: map[string]string{
+			jsapi.MetaJobs: "true", jsapi.MetaDeadLetter: cmp.Or(a.DeadLetter, a.Name+"_DEAD"),
+		},
 	}
 	if len(cfg.Subjects) == 0 {
 		cfg.Subjects = []string{strings.ToLower(a.Name) + ".>"}

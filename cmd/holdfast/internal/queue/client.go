@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"strings"
 
 	"github.com/nats-io/nats.go"
 
@@ -87,22 +88,20 @@ func (f *clientFlags) connect(onError func(error)) (*nats.Conn, error) {
 		remedy = `; start a node with "holdfast serve", or set --server or NATS_URL`
 	case errors.Is(err, nats.ErrAuthorization):
 		remedy = "; check --user and --password, --token, --creds or --nkey"
+	case strings.Contains(err.Error(), "tls: "): // an alert from the server has no exported type
+		remedy = "; check --tlsca, --tlscert and --tlskey"
 	}
 	// An error about a malformed URL repeats it.
 	return nil, fmt.Errorf("cannot connect to %s: %s%s", withoutSecrets(f.Server), withoutSecrets(err.Error()), remedy)
 }
 
-var userInfo = regexp.MustCompile(`([a-z]+://)?[^\s,"]+@`)
+var userInfo = regexp.MustCompile(`( *[a-z]+://)?[^,"]+@`)
 
 // withoutSecrets removes the user, password or token from the URLs in a text.
 func withoutSecrets(text string) string { return userInfo.ReplaceAllString(text, "$1") }
 
 func (c *client) subject(verb jsapi.Verb, names ...string) string {
-	subject := jsapi.DomainPrefix(c.flags.Domain) + "." + verb.String()
-	for _, name := range names {
-		subject += "." + name
-	}
-	return subject
+	return strings.Join(append([]string{jsapi.DomainPrefix(c.flags.Domain), verb.String()}, names...), ".")
 }
 
 // request calls the API and decodes the reply into a T. The error of a reply is returned as a *jsapi.Error.

@@ -121,7 +121,8 @@ func (i *infoCmd) Run(p *Process) error {
 				describeConsumer(w, consumer)
 			}
 			if len(s.Consumers) == 0 {
-				line(w, "\nThe queue has no consumer. Create one with: %s", c.commandLine("holdfast", "queue", "add", s.Name))
+				line(w, "\nThe queue has no consumer. Create one with: %s",
+					c.commandLine("holdfast", "queue", "add", s.Name))
 			}
 		})
 	})

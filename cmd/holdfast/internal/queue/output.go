@@ -2,15 +2,19 @@ package queue
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
+	"os"
 	"regexp"
 	"strconv"
 	"strings"
 	"text/tabwriter"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/nats-io/nats.go"
 )
 
 // printable replaces invalid bytes and characters that are not visible text with Go escapes.
@@ -83,8 +87,8 @@ func shellWord(s string) string {
 
 // commandLine returns a command for the same server and domain as this one. It has no credentials.
 func (c *client) commandLine(words ...string) string {
-	if server := withoutSecrets(c.flags.Server); server != "nats://127.0.0.1:4222" {
-		words = append(words, "--server", server)
+	if c.flags.Server != cmp.Or(os.Getenv("NATS_URL"), nats.DefaultURL) {
+		words = append(words, "--server", withoutSecrets(c.flags.Server))
 	}
 	if c.flags.Domain != "" {
 		words = append(words, "--js-domain", c.flags.Domain)

@@ -120,6 +120,6 @@ func (p *progress) poll(ctx context.Context, c *client) {
 	removed := func(s *jsapi.StreamState) uint64 { return s.LastSeq - s.Msgs }
 	if before, after := removed(&p.before.State), removed(&now.State); after > before+p.moved {
 		p.moved, p.at = after-before, time.Now()
-		line(c.Stderr, "Moved %d of %d...", p.moved, p.before.State.Msgs)
+		line(c.Stderr, "Moved %d of %d...", p.moved, max(p.moved, p.before.State.Msgs))
 	}
 }
