@@ -107,7 +107,7 @@ func TestJobsRunInKeyOrderAcrossALeaderCrash(t *testing.T) {
 		noError(t, err)
 		consuming, err := worker.Consume(log.work, jetstream.PullMaxMessages(2))
 		noError(t, err)
-		defer consuming.Stop()
+		t.Cleanup(consuming.Stop)
 	}
 	waitUntil(t, "some jobs have run", func() bool { return len(log.inOrder()) > jobs/5 })
 	stop(t, leader.Kill)
