@@ -80,7 +80,7 @@ func (n *Node) collectConnections(e emitter) {
 	e.counter("republish_dropped_total", "Stored messages that could not be republished.", float64(dropped))
 	fired, duplicate, rejected := n.server.Firings()
 	e.counter("schedule_firings_total", "Firings of schedules that stored a message.", float64(fired))
-	const skipped = "Firings of schedules that stored nothing: a unique job was still stored, or a limit rejected the message."
+	const skipped = "Firings of schedules that were skipped because of a unique job or a limit."
 	e.of("reason", "unique").counter("schedule_firings_skipped_total", skipped, float64(duplicate))
 	e.of("reason", "limit").counter("schedule_firings_skipped_total", skipped, float64(rejected))
 	e.gauge("streams_with_unserved_subjects", "Streams led here that have a subject which cannot be subscribed.",

@@ -15,9 +15,11 @@ func (g *generator) scheduleHeaders() Script {
 	ops := g.timedSetUp(stream, fields{"ack_policy": "explicit"}, 1)
 	for i := range 6 {
 		lines := []string{
-			"Nats-Schedule: " + pick(g, "@at 2200-01-01T00:00:00Z", "@every 100h", "@every 100h", "0 0 0 29 feb ?", "0 0 0 29 2 *",
+			"Nats-Schedule: " + pick(g,
+				"@at 2200-01-01T00:00:00Z", "@every 100h", "@every 100h", "0 0 0 29 feb ?", "0 0 0 29 2 *",
 				"@every 10ms", "@at soon", "* * * * *", "0 0 0 31 2 *", "0 0 0 * * 7", "TZ=UTC 0 0 0 29 2 *", ""),
-			"Nats-Schedule-Target: " + pick(g, "timed.out", "timed.out", "timed.out", "timed.out", "timed.a", "timed.*", "other", ""),
+			"Nats-Schedule-Target: " + pick(g,
+				"timed.out", "timed.out", "timed.out", "timed.out", "timed.a", "timed.*", "other", ""),
 			pick(g, "Other: 1", "Other: 1", "Other: 1", "Nats-Rollup: SUB", "Nats-Rollup: all", "Nats-Msg-Id: id",
 				"Nats-Schedule-Time-Zone: "+pick(g, "Asia/Tokyo", "Nowhere", ""),
 				"Nats-Schedule-TTL: "+pick(g, "1m", "never", "0"),

@@ -19,6 +19,8 @@ func work(ctx context.Context, consumer jetstream.Consumer, concurrency int, han
 	ackWait := consumer.CachedInfo().Config.AckWait
 	var running sync.WaitGroup
 	defer running.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	for range concurrency {
 		// Consume calls its handler for one job at a time. A job that it prefetched would count as running, and its
 		// lease could expire while it waits.
@@ -28,7 +30,7 @@ func work(ctx context.Context, consumer jetstream.Consumer, concurrency int, han
 		}
 		closed := loop.Closed()
 		running.Go(func() { <-closed })
-		defer loop.Drain() //nolint:revive // all loops run until work returns
+		context.AfterFunc(ctx, loop.Drain)
 	}
 	<-ctx.Done()
 	return nil
