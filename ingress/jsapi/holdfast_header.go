@@ -50,7 +50,8 @@ func UnknownHoldfastHeader(hdr []byte) (name, hint string) {
 		}
 		switch strings.ToLower(string(key[len("holdfast-"):])) {
 		case "delay", "deliver-at", "priority", "key", "unique", "tenant":
-			return string(key), "it takes effect only on a job queue, which is a stream created with the metadata holdfast.jobs=true"
+			return string(key), "it takes effect only on a job queue, " +
+				"which is a stream created with the metadata holdfast.jobs=true"
 		}
 		return string(key), "the header that selects an ack level is " + HdrHoldfastAck
 	}
