@@ -13,5 +13,5 @@ func (n *Node) relayGets(ctx context.Context, leader string, group uint32, page 
 
 // onGets answers callGets.
 func (n *Node) onGets(_ context.Context, _ string, group uint32, page []byte) ([]byte, error) {
-	return nil, n.server.ServeGets(group, page)
+	return nil, n.server.ServeGets(group, page) //nolint:contextcheck // the gets outlive the call
 }

@@ -117,12 +117,13 @@ func (q *queue) otherJobs(ctx context.Context, n, stored int) (float64, error) {
 		return 0, err
 	}
 	running := make(chan struct{}, jobWorkers)
-	defer q.work(ctx, jobWorkers, func(jetstream.Msg) {
+	stop := q.work(ctx, jobWorkers, func(jetstream.Msg) {
 		select {
 		case <-running:
 		default: // a redelivery
 		}
-	})()
+	})
+	defer stop()
 	_, cpu, err := q.cost(n, func() error {
 		return errors.Join(q.publish(ctx, n, func(i int) *nats.Msg {
 			select {

@@ -111,7 +111,7 @@ func (q *queue) runMix(ctx context.Context, mix jobMix, metadata map[string]stri
 			if err != nil {
 				return err
 			}
-			defer worker.Stop() //nolint:gocritic,revive // both workers run until the function returns
+			defer worker.Stop() //nolint:gocritic // both workers run until the function returns
 		}
 		if err := q.publish(ctx, left, job); err != nil {
 			return err

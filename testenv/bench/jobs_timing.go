@@ -87,7 +87,8 @@ func (r *jobsRun) delayedJobs(ctx context.Context, q *queue) (string, error) {
 		return "", err
 	}
 	var late durations
-	defer q.work(ctx, jobWorkers, func(m jetstream.Msg) { late.add(lateness(m)) })()
+	stop := q.work(ctx, jobWorkers, func(m jetstream.Msg) { late.add(lateness(m)) })
+	defer stop()
 	n := 10 * max(int(1000*r.c.Scale), 1)
 	if err := errors.Join(q.publish(ctx, n, func(i int) *nats.Msg {
 		d := 5*time.Second + rand.N(r.scaled(10*time.Second))
@@ -138,14 +139,15 @@ func (r *jobsRun) smallTenant(ctx context.Context, q *queue) (string, error) {
 		return "", err
 	}
 	var waits durations
-	defer q.work(ctx, 10, func(m jetstream.Msg) {
+	stop := q.work(ctx, 10, func(m jetstream.Msg) {
 		takes := time.Second
 		if m.Headers().Get("Holdfast-Tenant") == "small" {
 			waits.add(lateness(m))
 			takes = 10 * time.Millisecond
 		}
 		_ = delay(ctx, takes) // the worker checks ctx
-	})()
+	})
+	defer stop()
 	const every = 20 * time.Millisecond
 	n, err := int((time.Second+r.scaled(10*time.Second))/every), delay(ctx, time.Until(due)-time.Second)
 	began := time.Now()
