@@ -203,3 +203,19 @@ func TestDifferenceIsTracedToItsConsumerBesideAGeneratedName(t *testing.T) {
 		t.Errorf("got %+v, want one difference that the removal explains", diffs)
 	}
 }
+
+func TestOnlyTheEarlierPositionIsExplainedAfterAReset(t *testing.T) {
+	t.Parallel()
+	reset := Op{Subject: api("CONSUMER.RESET", "F", "c")}
+	for _, tc := range []struct {
+		op        Op
+		want, got string
+		explained bool
+	}{{reset, "3", "0", true}, {reset, "2", "0", false}, {reset, "3", "1", false}, {Op{Subject: "f.a"}, "3", "0", false}} {
+		was := &jsapi.ConsumerInfo{Delivered: jsapi.SequenceInfo{Consumer: 3}, Config: &jsapi.ConsumerConfig{}}
+		d := Diff{What: stateOf + "F", Path: "consumers[0].delivered.consumer_seq", Want: tc.want, Got: tc.got}
+		if got := resetForgotten(apartRunner(was, tc.op, "", ""), &d, &tc.op); got != tc.explained {
+			t.Errorf("%s, %s: explained is %v", tc.op, &d, got)
+		}
+	}
+}

@@ -201,3 +201,13 @@ func invalidTTLSkipped(r *runner, d *Diff, op *Op) bool {
 	return d.Path == "error" && strings.Contains(d.Got, `"err_code":10165`) &&
 		slices.ContainsFunc(slices.Collect(maps.Values(r.w.streams)), skipped)
 }
+
+// resetForgotten matches a consumer that was reset to the start, and that JetStream still shows where it was before.
+func resetForgotten(r *runner, d *Diff, op *Op) bool {
+	c, path := r.shownOf(d, op)
+	if c == nil || d.Got != "0" || !strings.HasPrefix(op.Subject, apiPrefix+"CONSUMER.RESET.") {
+		return false
+	}
+	return path == "delivered.consumer_seq" && d.Want == strconv.FormatUint(c.Delivered.Consumer, 10) ||
+		path == "delivered.stream_seq" && d.Want == strconv.FormatUint(c.Delivered.Stream, 10)
+}

@@ -231,6 +231,13 @@ var explanations = []explanation{
 		optional: true,
 	},
 	{
+		name:     "reset to the start",
+		reason:   "JetStream reads a position of zero from disk again, where a slow write may have left the earlier one",
+		match:    resetForgotten,
+		apart:    true,
+		optional: true,
+	},
+	{
 		name:     "backoff of zero",
 		reason:   "an unacknowledged message is due at once: Holdfast redelivers it to the next pull, JetStream not always",
 		match:    dueAtOnce,
