@@ -223,6 +223,9 @@ func (s *Server) retry() {
 // answers. Another group that its stream has got to since does not: its leader can not
 // know that the first one has not.
 func (s *Server) again(c *call) {
+	if c.creating != 0 && !s.awaitCreation(c) {
+		return
+	}
 	switch leads := s.leads(c.group); {
 	case !leads:
 		s.leave(c)

@@ -35,6 +35,8 @@ type call struct {
 	interestKnown bool
 	// relayed: another node held this direct get. confirmed: it has been through confirmAbsent.
 	relayed, confirmed bool
+	// creating is the stream whose creation this copy of a request waits for; see holdForCreation.
+	creating record.StreamID
 }
 
 // onAPI receives every API request of an account, on every node; it answers those
@@ -66,6 +68,7 @@ func (s *Server) dispatch(c *call) {
 	case c.req.Verb == jsapi.VerbDirectGet && s.routesGets(): // the leader of group 0 does not receive it
 		group = relayGroup
 	default:
+		s.holdForCreation(c)
 		s.toMeta(c)
 		return
 	}

@@ -1,0 +1,49 @@
+package ingress
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// The leader of group 0 may see a new stream as live before the stream's own leader does. It does not reply then.
+func TestRequestJustAfterACreateIsAnsweredByALaggingLeader(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		lag     time.Duration
+		replies int
+	}{
+		"the stream goes live at once":        {10 * time.Millisecond, 1},
+		"group 0 has replied in the meantime": {2 * sureAfter, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inWorld(t, Config{}, func(t *testing.T, n1 *node) {
+				n1.term.hold()
+				created := n1.send("$JS.API.STREAM.CREATE.S", "", createS)
+				gate := make(chan struct{})
+				n1.w.meta.block(gate)
+				n1.w.meta.set(func() { n1.w.meta.leader = "n2" })
+				n1.term.release()
+				wait()
+				var inboxes []string
+				for _, call := range []string{"STREAM.INFO.S", "STREAM.CREATE.S", "CONSUMER.DURABLE.CREATE.S.D"} {
+					inboxes = append(inboxes, n1.send("$JS.API."+call, "", heldCalls[call]))
+				}
+				pass(tc.lag)
+				close(gate)
+				pass(2 * time.Second)
+				n1.answer(created)
+				for _, inbox := range inboxes {
+					got := n1.hub.link.to(inbox)
+					if len(got) != tc.replies || len(got) > 0 && strings.Contains(got[0].body, `"error"`) {
+						t.Errorf("replies %+v, want %d without an error", got, tc.replies)
+					}
+				}
+				if held := n1.srv.Stats().Held; held != 0 {
+					t.Errorf("%d requests are still held", held)
+				}
+			})
+		})
+	}
+}
