@@ -43,6 +43,8 @@ SOAK_STAGES += soak-kills soak-full-disks soak-chaos upgrade soak-differential
 PACKAGES_AT_ONCE ?= 4
 TEST_FLAGS := -count=1 -shuffle=$(SHUFFLE) -timeout 20m -p $(PACKAGES_AT_ONCE) -parallel 6
 SLOWEST := ./testenv ./replication ./cmd/node ./cmd/holdfast
+# Dozens of test nodes share one disk, and would elect new leaders whenever it stalls. They use memory if there is enough.
+IN_MEMORY := .ci/in-memory
 # Packages that CI runs under the race detector.
 CONCURRENT := ./cmd/node/... ./discovery ./ingress ./ingress/conn ./ingress/hub ./ingress/link
 CONCURRENT += ./replication ./replication/transport/... ./storage ./storage/disk ./storage/seglog
@@ -95,11 +97,11 @@ cross: ## compile for every release platform
 ## Test it.
 
 test: ## the fast tests, shuffled (PKG=./storage/...; SOAK=1 adds the long ones)
-	go test $(TEST_FLAGS) $(if $(filter ./...,$(PKG)),$(SLOWEST)) $(PKG)
+	$(IN_MEMORY) go test $(TEST_FLAGS) $(if $(filter ./...,$(PKG)),$(SLOWEST)) $(PKG)
 	$(if $(filter ./...,$(PKG)),cd testenv/lazyfs && go vet ./... && go test $(TEST_FLAGS) ./...)
 
 race: ## the tests under the race detector, but for those that only drive processes
-	SHUFFLE=$(SHUFFLE) .ci/race $$(go list $(PKG) | grep -vE '$(NORACE)')
+	SHUFFLE=$(SHUFFLE) $(IN_MEMORY) .ci/race $$(go list $(PKG) | grep -vE '$(NORACE)')
 
 vet: ## go vet
 	go vet $(PKG)
@@ -178,7 +180,7 @@ jepsen-compare: ## the same faults to Holdfast, JetStream and JetStream with syn
 
 CI_STAGES += security
 security: ## the cluster secret, rejected peers, reloads and the admin listener
-	go test $(TEST_FLAGS) -run '^TestSecurity' ./cmd/node/... ./cmd/holdfast ./ingress/hub
+	$(IN_MEMORY) go test $(TEST_FLAGS) -run '^TestSecurity' ./cmd/node/... ./cmd/holdfast ./ingress/hub
 
 SOAK_STAGES += hosts
 .PHONY: hosts
