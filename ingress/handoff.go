@@ -177,7 +177,7 @@ func (e *engine) release(pulls openPulls) {
 	s := e.srv
 	ctx, cancel := context.WithTimeout(s.ctx, time.Duration(s.cfg.Plan.Timeout)-unknownAfter)
 	defer cancel()
-	if err := s.cfg.AwaitSuccessor(ctx, e.group, e.Term.Number(), e.woken.Load()); err != nil {
+	if err := s.cfg.AwaitSuccessor(ctx, e.group, e.Term.Number(), e.woken.Load() && !s.anyDetached()); err != nil {
 		e.Log.Info("no successor serves after the leadership transfer", zap.Error(err))
 	} else {
 		sleep(ctx, routeGrace)

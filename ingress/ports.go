@@ -77,6 +77,8 @@ type Account struct {
 	Silent bool
 	// LongAcks: ack subjects name the domain and the account, because a leafnode link may lead to another JetStream.
 	LongAcks bool
+	// Uplink: the account is attached to other NATS servers, which may accept larger messages than Link.MaxPayload.
+	Uplink bool
 }
 
 // Term is one leadership term of a group on this node.

@@ -74,6 +74,11 @@ type Config struct {
 	CollectWorkers func(ctx context.Context, group uint32, page func([]byte))
 	// Subscribed reports whether this node's hub knows a subscriber of a subject. CollectWorkers requires it.
 	Subscribed func(account, subject string) bool
+	// BehindUplink reports whether a reply subject belongs to a client of the servers that an account is attached to.
+	// nil = never.
+	BehindUplink func(account, subject string) bool
+	// Detached reports whether the uplink of an account is down. nil = never.
+	Detached func(account string) bool
 	// CheckSubject returns an error that names the limit if the hub would not accept a subscription. nil = it accepts all.
 	CheckSubject func(subject string) error
 	// RepliesWithoutLeader reports whether this node is the one that rejects the API requests which no leader takes.

@@ -93,6 +93,9 @@ func (r replier) Provisional(subject string, header, body []byte) bool {
 func (st *stream) subscribe() error {
 	q, srv := st.e.q, st.e.srv
 	onPublish := func(m *Msg) {
+		if st.acct.Uplink && st.rejectOversized(m) {
+			return
+		}
 		ev := event{kind: evPublish, stream: st, msg: m, at: time.Now()}
 		switch q.offer(ev, m.size()) {
 		case full:

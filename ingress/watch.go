@@ -66,20 +66,23 @@ func (s *Server) watchPull(a *account, prefix string, m *Msg) {
 		return
 	}
 	stream, consumer, _ := strings.Cut(strings.TrimPrefix(m.Subject, prefix+nextPrefix), ".")
-	if consumer == "" || strings.Contains(consumer, ".") {
+	valid := consumer != "" && !strings.Contains(consumer, ".")
+	p := inboxes.Pull{Shared: s.behindUplink(a, m.Reply)}
+	p.Lost = valid && !p.Shared && !s.leaderSubscribes(directory.Key{Account: a.Name, Name: stream})
+	known := valid && s.notePull(a, stream, m, p)
+	// A pull from an uplink reaches the leader without this node's routes, so they say nothing about it. Of all the nodes
+	// that see it, the metadata leader reports a stream that does not exist.
+	if p.Shared && !known && s.meta.Leading() || !p.Shared && (p.Lost || !valid) {
 		a.NoResponders(m.Subject, m.Reply)
 		return
 	}
-	lost := !s.leaderSubscribes(directory.Key{Account: a.Name, Name: stream})
-	known := s.notePull(a, stream, m, lost)
-	if lost {
-		a.NoResponders(m.Subject, m.Reply)
-		return
+	if valid && !known && s.cfg.ReadIndex != nil {
+		s.noteLater(a, stream, m, p)
 	}
-	if known || s.cfg.ReadIndex == nil {
-		return
-	}
-	// The stream is newer than this node's replica of the directory.
+}
+
+// noteLater notes a pull whose stream is newer than this node's replica of the directory.
+func (s *Server) noteLater(a *account, stream string, m *Msg, origin inboxes.Pull) {
 	select {
 	case s.watcher.lookups <- struct{}{}:
 	default:
@@ -90,22 +93,23 @@ func (s *Server) watchPull(a *account, prefix string, m *Msg) {
 		ctx, cancel := context.WithTimeout(s.ctx, s.cfg.HoldFor)
 		defer cancel()
 		if s.cfg.ReadIndex(ctx, 0) == nil {
-			s.notePull(a, stream, m, false)
+			s.notePull(a, stream, m, origin)
 		}
 	})
 }
 
-// notePull remembers the inbox of a pull. It returns false if the stream does not exist.
-func (s *Server) notePull(a *account, stream string, m *Msg, lost bool) bool { //nolint:revive // flag-parameter: a fact
+// notePull remembers the inbox of a pull, with Lost and Shared as in origin. It returns false if the stream does not
+// exist.
+func (s *Server) notePull(a *account, stream string, m *Msg, origin inboxes.Pull) bool {
 	group, ok := s.groupOf(directory.Key{Account: a.Name, Name: stream})
 	if !ok {
 		return false
 	}
 	q, _ := jsapi.ParseNextRequest(m.Data) // the leader reports a bad request
 	p := describePull(&q)
-	p.Lost = lost
+	p.Lost, p.Shared = origin.Lost, origin.Shared
 	s.watcher.probes[group].offer(directory.Key{Account: a.Name, Name: stream})
-	if lost {
+	if p.Lost {
 		s.probeLeader(group) // an outage may be shorter than probeEvery
 	}
 	if !s.watcher.registries[group].Note(inboxes.Inbox{Account: a.Name, Subject: m.Reply}, p, time.Now()) {
@@ -148,7 +152,7 @@ func (s *Server) subscribed(in inboxes.Inbox) bool {
 func (s *Server) sweepInboxes() {
 	for sleep(s.ctx, inboxes.Grace) {
 		for i := range s.watcher.registries {
-			s.watcher.registries[i].Sweep(time.Now(), s.subscribed)
+			s.watcher.registries[i].Sweep(time.Now(), s.maySubscribe)
 		}
 	}
 }

@@ -16,12 +16,13 @@ func (c *serveCmd) checkConfig(env *environment, cfg node.Config) error {
 	if err != nil {
 		return usage(err)
 	}
-	for _, path := range []*string{&cfg.NATSConfig, &cfg.ClusterSecretFile, &cfg.AdminTokenFile} {
+	for _, path := range []*string{&cfg.NATSConfig, &cfg.NATSCreds, &cfg.ClusterSecretFile, &cfg.AdminTokenFile} {
 		*path = absolute(*path)
 	}
+	cfg.NATSLeafURL = redactURLs(cfg.NATSLeafURL)
 	var out strings.Builder
 	out.WriteString("# The configuration is valid. Effective settings:\n")
-	// Only flags are printed, and no secret is a flag.
+	// Only flags are printed, and no other secret is a flag.
 	for _, settings := range []any{cfg, serveCmd{LogLevel: c.LogLevel, LogFormat: c.LogFormat}} {
 		for field, value := range reflect.ValueOf(settings).Fields() {
 			name := field.Tag.Get("name")

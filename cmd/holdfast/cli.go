@@ -70,6 +70,7 @@ func newParser(c *cli, env *environment, host string, exit func(int)) (*kong.Kon
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
 		kong.ValueMapper(&c.Serve.Node.DiskMinFree, numberMapper(parseSize)),
 		kong.ValueMapper(&c.Serve.Node.DiskBallast, numberMapper(parseSize)),
+		kong.ValueMapper(&c.Serve.Node.NATSMaxPayload, numberMapper(parseSize)),
 		kong.ValueMapper(&c.Serve.Node.RecoveryWait, numberMapper(parseWait)),
 		kong.NamedMapper("size", numberMapper(parseSize)),
 		kong.NamedMapper("wait", numberMapper(parseDuration)),
@@ -107,7 +108,7 @@ func run(env *environment) (code int) {
 	}
 	ctx, err := parser.Parse(conventionalArgs(parser.Model.Node, env.args))
 	if err != nil {
-		_, _ = fmt.Fprintf(env.stderr, "holdfast: %v\nSee holdfast --help.\n", err)
+		_, _ = fmt.Fprintf(env.stderr, "holdfast: %s\nSee holdfast --help.\n", redactURLs(err.Error()))
 		return exitUsage
 	}
 	client := &queue.Process{Context: env.ctx, Signals: env.signals, Stdout: env.stdout, Stderr: env.stderr}

@@ -113,7 +113,8 @@ func settingText(key string, value *yaml.Node) (string, error) {
 	switch {
 	case value.Kind == yaml.ScalarNode:
 		return value.Value, nil
-	case value.Kind == yaml.SequenceNode && len(value.Content) > 1 && key != "join" && key != "peers":
+	case value.Kind == yaml.SequenceNode && len(value.Content) > 1 &&
+		!slices.Contains([]string{"join", "peers", "nats-leaf-url"}, key):
 		return "", fmt.Errorf("line %d: %q is a list; give one value", value.Line, key)
 	case value.Kind == yaml.SequenceNode:
 		for _, v := range slices.DeleteFunc(slices.Clone(value.Content), isNull) {

@@ -26,6 +26,9 @@ func TestReadmeFlags(t *testing.T) {
 			continue
 		}
 		for _, f := range command.Flags {
+			if f.Hidden {
+				continue
+			}
 			name, value := "--"+f.Name, f.Default
 			if f.PlaceHolder != "" {
 				name += " " + f.PlaceHolder

@@ -176,13 +176,23 @@ func atOnce(sig os.Signal) error {
 func announce(env *environment, n *node.Node, dir string) {
 	url := n.ClientURL()
 	env.say("\nHoldfast %s is ready.\n", node.BuildVersion())
-	announceClients(env, n.ClientListener())
+	steps := firstSteps(url)
+	attachment, attached := n.Attachment()
+	if attached {
+		env.say("  uplink   attached to your NATS servers, with the JetStream domain %s", attachment.Domain)
+	}
+	if attachment.Exclusive {
+		env.say("  clients  connect to those servers; to admit them here too, configure users with --nats-config")
+		steps = attachedSteps(attachment.Domain)
+	} else {
+		announceClients(env, n.ClientListener())
+	}
 	if n.AdminURL() != "" {
 		env.say("  admin    %s  (/readyz, /raft, /members, /metrics)", n.AdminURL())
 	}
 	env.say("  data     %s\n", dir)
 	env.say("Next, in another terminal, with the nats command line:\n")
-	for _, line := range firstSteps(url) {
+	for _, line := range steps {
 		env.say("  %s", line)
 	}
 	env.say("\nCtrl-C shuts the node down gracefully; a second Ctrl-C exits at once.")
@@ -209,4 +219,15 @@ func firstSteps(url string) []string {
 		"nats publish --jetstream orders.new 'one coffee'",
 		"nats consumer next ORDERS WORKERS",
 	}
+}
+
+// attachedSteps are firstSteps for a client of the servers that the node is attached to.
+func attachedSteps(domain string) []string {
+	steps := firstSteps("nats://YOUR-SERVER:4222")
+	for i, step := range steps {
+		if rest, ok := strings.CutPrefix(step, "nats "); ok {
+			steps[i] = "nats --js-domain " + domain + " " + rest
+		}
+	}
+	return steps
 }

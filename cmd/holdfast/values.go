@@ -116,3 +116,9 @@ func splitList(text string) []string {
 	}
 	return list
 }
+
+// urlCredentials matches the part of a URL before its host, up to the last @ because a password may contain one.
+var urlCredentials = regexp.MustCompile(`://[^\s/]*@`)
+
+// redactURLs hides the credentials of the URLs in a text. A user name without a password is a token.
+func redactURLs(text string) string { return urlCredentials.ReplaceAllString(text, "://REDACTED@") }

@@ -171,6 +171,7 @@ func (h natsHub) Accounts() []ingress.Account {
 	for _, a := range h.hub.Accounts() {
 		out = append(out, ingress.Account{
 			Name: a.Name, JetStream: a.JetStream, Silent: h.hub.Delegates(a.Name), LongAcks: h.hub.LongAcks(a.Name),
+			Uplink: h.hub.HasUplink(a.Name),
 		})
 	}
 	return out
@@ -218,13 +219,13 @@ func (h natsHub) Link(account string) (ingress.Link, error) { //nolint:ireturn /
 		Dial: access.Dial, Name: "holdfast-" + h.node + "-" + account, User: access.User, Password: access.Password,
 		MaxPayload: access.MaxPayload, MaxControlLine: access.MaxControlLine, QueueGroups: true,
 		Exempt:    func(id uint64) bool { return access.Exempt(id) == nil }, // if not, replies name max_payload
-		MaxExempt: h.hub.MaxExempt(account), KeepExempt: h.hub.KeepExempt,
+		MaxExempt: h.hub.MaxExempt(account), KeepExempt: h.hub.KeepExempt, CurrentMaxPayload: access.UplinkMaxPayload,
 	})
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:forbidigo // ended by Close
-	out := &leafLink{Link: l, cancel: cancel, max: access.MaxPayload}
+	out := &leafLink{Link: l, cancel: cancel, max: access.MaxPayload, uplinkMax: access.UplinkMaxPayload}
 	out.wg.Go(func() {
 		if err := l.Run(ctx); err != nil && !errors.Is(err, context.Canceled) {
 			h.log.Error("link ended", zap.String("account", account), zap.Error(err))
@@ -238,6 +239,8 @@ type leafLink struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 	max    int
+	// uplinkMax replaces max in an account with an uplink.
+	uplinkMax func() int
 }
 
 // Send implements ingress.Link.
@@ -257,7 +260,12 @@ func (l *leafLink) Down() (time.Time, bool) {
 }
 
 // MaxPayload implements ingress.Link.
-func (l *leafLink) MaxPayload() int { return l.max }
+func (l *leafLink) MaxPayload() int {
+	if l.uplinkMax != nil {
+		return l.uplinkMax()
+	}
+	return l.max
+}
 
 // lastWords bounds how long a link that ends waits until the hub has what was sent over it.
 const lastWords = 500 * time.Millisecond

@@ -284,6 +284,19 @@ func (n *Node) ClientListener() ClientListener {
 	return l
 }
 
+// Attachment describes a node that serves the clients of existing NATS servers.
+type Attachment struct {
+	// Domain is the JetStream domain under which those clients reach the node.
+	Domain string
+	// Exclusive is true if the node's own client listener rejects everybody.
+	Exclusive bool
+}
+
+// Attachment reports whether the node has an uplink and a domain, and describes them.
+func (n *Node) Attachment() (Attachment, bool) {
+	return Attachment{Domain: n.hub.Domain(), Exclusive: n.hub.RejectsClients()}, n.dependsOnUplinks()
+}
+
 // AdminURL is where operators connect; empty without an admin listener.
 func (n *Node) AdminURL() string {
 	if n.admin == nil {

@@ -95,7 +95,7 @@ func (n *Node) onServing(_ context.Context, _ string, group uint32, _ []byte) ([
 
 // hubReadiness lists why a client of this node would not be served, as far as the hub is the cause.
 func (n *Node) hubReadiness() []string {
-	why := n.connectionProblems()
+	why := append(n.connectionProblems(), describeDown(n.missingUplinks())...)
 	if n.hub.HoldsClients() {
 		why = append(why, "clients wait until the leader of every group is reachable")
 	}

@@ -23,8 +23,8 @@ const (
 	maxBacklogReply = 512 << 10
 )
 
-// backlogMeter measures where this node's deliveries wait: at its clients, on its routes, and at the clients of the
-// nodes behind them.
+// backlogMeter measures where this node's deliveries wait: at its clients, on its uplinks and routes, and at the clients
+// of the nodes behind those.
 type backlogMeter struct {
 	n      *Node
 	routes *hub.RouteMeter
@@ -51,16 +51,20 @@ func (m *backlogMeter) measure(ctx context.Context) (window int, slow map[string
 	all := m.n.hub.ClientBacklog()
 	all.Slow[""] = routed
 	wg.Wait()
-	for id, b := range remote {
-		if len(b.Slow) == 0 {
-			m.settled[id] = sent[id]
-		}
+	add := func(b hub.Backlog) {
 		if b.Window > 0 {
 			all.Window, all.Delay = min(all.Window, b.Window), max(all.Delay, b.Delay)
 		}
 		for account, subjects := range b.Slow {
 			all.Slow[account] = append(all.Slow[account], subjects...)
 		}
+	}
+	add(m.n.hub.UplinkBacklog())
+	for id, b := range remote {
+		if len(b.Slow) == 0 {
+			m.settled[id] = sent[id]
+		}
+		add(*b)
 	}
 	select {
 	case <-time.After(all.Delay):

@@ -71,6 +71,10 @@ func (n *Node) spread(ctx context.Context) {
 	if g.Term() == nil || now.Sub(n.balance.since[id]) < n.settings().Balance {
 		return // so that an election moves nothing, and each group moves once
 	}
+	if len(n.attachedAmong(ctx, []string{to})) == 0 {
+		n.balance.refuse[to] = now.Add(unwilling * n.settings().Balance)
+		return
+	}
 	ctx, cancel := context.WithTimeout(ctx, resignTimeout)
 	defer cancel()
 	n.balance.gifts[id] = gift{to, now}

@@ -101,7 +101,7 @@ func (c *Config) validate() []error {
 	if !slices.Contains([]string{"lan", "fast", "local"}, c.Profile) {
 		v.add("--profile", fmt.Sprintf("%q is unknown", c.Profile), "give lan, fast or local")
 	}
-	c.checkUnbuilt(v)
+	c.checkUplink(v)
 	c.checkCredentials(v)
 	c.checkTogether(v)
 	c.checkHosts(v)
@@ -140,19 +140,6 @@ func (c *Config) checkNumbers(v *verdict) {
 	}
 }
 
-// checkUnbuilt refuses what is planned and not there: to ignore it would be worse.
-func (c *Config) checkUnbuilt(v *verdict) {
-	for _, s := range []struct{ setting, value, cure string }{
-		{"--nats-url", c.NATSURL, "remove it: the embedded hub is used"},
-		{"--nats-leaf-url", c.NATSLeafURL, "remove it: the embedded hub is used"},
-		{"--nats-creds", c.NATSCreds, "remove it: the embedded hub needs none"},
-	} {
-		if s.value != "" {
-			v.add(s.setting, "is not supported by this version", s.cure)
-		}
-	}
-}
-
 // checkTogether refuses settings that contradict each other.
 func (c *Config) checkTogether(v *verdict) {
 	const one = "give one of them"
@@ -163,14 +150,6 @@ func (c *Config) checkTogether(v *verdict) {
 	}{
 		{join && peers, "--join", "is for gossip, --peers for a fixed membership without it", one},
 		{peers && found, "--bootstrap-expect", "is for gossip; with --peers, those are the founders", one},
-		{
-			c.NATSURL != "" && c.NATSConfig != "", "--nats-config",
-			"is for the embedded hub, --nats-url for a server of your own", one,
-		},
-		{
-			c.NATSURL != "" && c.Listen != "", "--listen",
-			"is for the embedded hub, --nats-url for a server of your own", one,
-		},
 		{
 			(join || peers || c.BootstrapExpect > 1) && c.RouteListen == "", "--route-listen",
 			"is empty, but the hub must reach those of other nodes", "give an address",

@@ -39,10 +39,14 @@ type Config struct {
 	Listen string `name:"listen" env:"HOLDFAST_LISTEN" placeholder:"HOST:PORT" help:"Address for NATS clients. Default: the one in --nats-config, else port 4222 on --bind." group:"NATS"`
 	// NATSConfig is a nats-server configuration file for the embedded hub: accounts, users, TLS, limits.
 	NATSConfig string `name:"nats-config" env:"HOLDFAST_NATS_CONFIG" placeholder:"FILE" help:"nats-server configuration file with accounts, users, TLS and limits for the embedded server." group:"NATS"`
-	// NATSURL, NATSLeafURL and NATSCreds are for a hub of your own. This version refuses them.
-	NATSURL     string `name:"nats-url" env:"HOLDFAST_NATS_URL" placeholder:"URL" help:"External NATS server to use instead of the embedded one (not supported by this version)." group:"NATS"`
-	NATSLeafURL string `name:"nats-leaf-url" env:"HOLDFAST_NATS_LEAF_URL" placeholder:"URL" help:"Leafnode listener of that server (not supported by this version)." group:"NATS"`
-	NATSCreds   string `name:"nats-creds" env:"HOLDFAST_NATS_CREDS" placeholder:"FILE" help:"Credentials for that server (not supported by this version)." group:"NATS"`
+	// NATSURL is rejected, with a pointer to NATSLeafURL.
+	NATSURL string `name:"nats-url" env:"HOLDFAST_NATS_URL" hidden:"" placeholder:"URL" help:"Use --nats-leaf-url." group:"NATS"`
+	// NATSLeafURL lists, separated by commas, the leafnode listeners of existing NATS servers. It may hold passwords.
+	NATSLeafURL string `name:"nats-leaf-url" env:"HOLDFAST_NATS_LEAF_URL" placeholder:"URL,…" help:"Serve the clients of existing NATS servers: their leafnode listeners, nats:// or tls://, with user:password@ if needed." group:"NATS"`
+	NATSCreds   string `name:"nats-creds" env:"HOLDFAST_NATS_CREDS" placeholder:"FILE" help:"The .creds file for --nats-leaf-url." group:"NATS"`
+	// NATSMaxPayload is hub.Config.UplinkMaxPayload, and JSDomain is hub.Config.Domain.
+	NATSMaxPayload int    `name:"nats-max-payload" env:"HOLDFAST_NATS_MAX_PAYLOAD" placeholder:"BYTES" help:"Largest message that the account on those servers accepts (default 1MiB)." group:"NATS"`
+	JSDomain       string `name:"js-domain" env:"HOLDFAST_JS_DOMAIN" placeholder:"NAME" help:"JetStream domain of this cluster. Must be the same on all nodes. Default with --nats-leaf-url: holdfast." group:"NATS"`
 
 	// Bind is the host of the client, Raft, gossip and route listeners; empty means loopback. It applies to each
 	// listener that has its default value or is a bare port. The admin listener does not follow it.

@@ -165,17 +165,31 @@ func TestValidateRefuses(t *testing.T) {
 		{
 			"own NATS",
 			func(c *Config) { c.NATSURL = "nats://x:1" },
-			[]want{{"--nats-url", "not supported by this version", "remove it"}},
+			[]want{{"--nats-url", "is not used", "--nats-leaf-url"}},
 		},
 		{
-			"own leaf",
-			func(c *Config) { c.NATSLeafURL = "nats://x:1" },
-			[]want{{"--nats-leaf-url", "not supported by this version", "remove it"}},
+			"leaf URL with a comma in its password",
+			func(c *Config) { c.NATSLeafURL = "nats://a:1,nats://user:12,34@b" },
+			[]want{{"--nats-leaf-url", "URL 3 is not valid", "percent-encode"}},
+		},
+		{
+			"leaf URLs with and without TLS",
+			func(c *Config) { c.NATSLeafURL = "tls://a, nats://b" },
+			[]want{{"--nats-leaf-url", "mixes", "one scheme"}},
+		},
+		{"domain", func(c *Config) { c.JSDomain = "a.b" }, []want{{"--js-domain", "not valid", "letters"}}},
+		{
+			"payload limit without an uplink", func(c *Config) { c.NATSMaxPayload = 1 << 20 },
+			[]want{{"--nats-max-payload", "there is none", "--nats-leaf-url"}},
+		},
+		{
+			"payload limit too high", func(c *Config) { c.NATSLeafURL, c.NATSMaxPayload = "nats://a", 64<<20+1 },
+			[]want{{"--nats-max-payload", "is 67108865", "64MiB"}},
 		},
 		{
 			"credentials",
 			func(c *Config) { c.NATSCreds = "f" },
-			[]want{{"--nats-creds", "not supported by this version", "remove it"}},
+			[]want{{"--nats-creds", "--nats-leaf-url", "set both"}},
 		},
 
 		{
@@ -187,15 +201,6 @@ func TestValidateRefuses(t *testing.T) {
 			"peers and expect",
 			func(c *Config) { c.Peers, c.BootstrapExpect = peers, 3 },
 			[]want{{"--bootstrap-expect", "--peers", "one of them"}},
-		},
-		{"hub file and own NATS", func(c *Config) { c.NATSConfig, c.NATSURL = "f", "nats://x:1" }, []want{
-			{"--nats-url", "not supported", "remove it"}, {"--nats-config", "--nats-url", "one of them"},
-		}},
-		{
-			"listen and own NATS", func(c *Config) { c.Listen, c.NATSURL = "127.0.0.1:4222", "nats://x:1" },
-			[]want{
-				{"--nats-url", "not supported", "remove it"}, {"--listen", "--nats-url", "one of them"},
-			},
 		},
 		{
 			"others without routes",

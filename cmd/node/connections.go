@@ -52,6 +52,9 @@ func (n *Node) connectionNotes() []string {
 	if _, down := n.server.LinkDown(); down {
 		notes = append(notes, "hub link is down")
 	}
+	if n.hub.Domain() == "" { // otherwise readiness covers them
+		notes = append(notes, describeDown(n.hub.Uplinks())...)
+	}
 	conns := n.server.ConnStatus()
 	for _, account := range slices.Sorted(maps.Keys(conns)) {
 		if text := conns[account].Rejection; text != "" {
@@ -75,6 +78,7 @@ func (n *Node) collectConnections(e emitter) {
 		float64(n.hub.PublisherPauses()))
 	e.counter("delivery_pauses_total", "Times that a group's deliveries waited for their receivers.",
 		float64(n.server.DeliveryPauses()))
+	n.collectUplinks(e)
 	republished, dropped := n.server.Republished()
 	e.counter("republished_total", "Stored messages that were republished.", float64(republished))
 	e.counter("republish_dropped_total", "Stored messages that could not be republished.", float64(dropped))

@@ -21,7 +21,9 @@ const (
 // hubConfig returns the part of the hub's configuration that follows from the settings alone. keyring is nil
 // without a cluster secret.
 func (c *Config) hubConfig(log *zap.Logger, keyring *secret.Keyring) hub.Config {
+	uplinks, _ := c.leafURLs() // validated
 	cfg := hub.Config{
+		UplinkURLs: uplinks, UplinkCredentials: c.NATSCreds, UplinkMaxPayload: c.NATSMaxPayload, Domain: c.JSDomain,
 		ServerName: c.NodeID, Listen: c.Listen, ConfigFile: c.NATSConfig,
 		DefaultHost: c.Bind, AdvertiseHost: c.Advertise,
 		RouteListen: c.RouteListen, RouteAdvertise: c.RouteAdvertise,

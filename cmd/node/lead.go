@@ -54,6 +54,7 @@ func (n *Node) startIngress(context.Context) error {
 		Subscribed: n.hub.Subscribed, Imported: n.hub.Imported, PassWorkers: n.passWorkers, RelayGets: n.relayGets,
 		Quotas: n.quotas(), PeerAPIStats: n.peerAPIStats, LeaderCluster: n.leaderCluster,
 		Backlog: n.newBacklogMeter().measure, PauseClient: n.pauseClient,
+		BehindUplink: n.hub.BehindUplink, Detached: n.detached,
 		Open: n.open, FeatureLevel: n.level,
 		Full:        n.disk.Refusing,
 		AgesTrusted: n.agesTrusted, Now: n.clusterTime,
@@ -74,6 +75,7 @@ func (n *Node) startIngress(context.Context) error {
 	n.host.Transport().Handle(callBacklog, n.onBacklog)
 	n.host.Transport().Handle(callPauseClient, n.onPauseClient)
 	n.wg.Go(func() { n.watchLinks(n.ctx) })
+	n.startUplinkWatch()
 	n.handleSendCommit()
 	close(n.ready)
 	return nil

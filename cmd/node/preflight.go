@@ -32,7 +32,7 @@ func (n *Node) preflight(hubLog *zap.Logger) error {
 	if err == nil { // the hub's configuration depends on the secret
 		err = n.checkNATSConfig(&file, hubLog)
 	}
-	return errors.Join(err, n.checkDataDir())
+	return errors.Join(err, n.cfg.checkUplinkCredentials(), n.checkDataDir())
 }
 
 // Check validates cfg as Start does and logs the same warnings, but writes nothing and opens no port. A node may be

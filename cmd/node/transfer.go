@@ -39,7 +39,7 @@ func (n *Node) transferGroup(ctx context.Context, g *replication.Group, to strin
 	transfer := func(ctx context.Context) error {
 		targets := []string{to}
 		if to == "" {
-			targets = append(n.preferredSuccessors(g), "")
+			targets = append(n.attachedFirst(ctx, n.preferredSuccessors(g)), "")
 		}
 		return transferToAny(ctx, targets, g.Transfer)
 	}

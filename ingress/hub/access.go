@@ -20,6 +20,8 @@ type LeafAccess struct {
 	MaxPayload int
 	// MaxControlLine is the longest protocol line the listener takes, in bytes.
 	MaxControlLine int
+	// UplinkMaxPayload returns the largest message that may be sent now, at most MaxPayload. It is nil without an uplink.
+	UplinkMaxPayload func() int
 	// Exempt is like ClientAccess.Exempt.
 	Exempt func(id uint64) error
 }
@@ -95,7 +97,7 @@ func (h *Hub) Leaf(account string) (LeafAccess, error) {
 	return LeafAccess{
 		Dial: func(ctx context.Context) (net.Conn, error) { return h.dialLeaf(ctx, l.user) },
 		User: l.user, Password: l.password,
-		MaxPayload: limit, MaxControlLine: h.MaxControlLine(),
+		MaxPayload: limit, MaxControlLine: h.MaxControlLine(), UplinkMaxPayload: h.uplinkLimit(account, limit),
 		Exempt: func(id uint64) error { return h.exemptLink(account, id) },
 	}, nil
 }

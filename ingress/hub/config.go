@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -62,6 +63,17 @@ type Config struct {
 
 	// ConfigFile is the path of a nats-server configuration file; see the package comment. Empty: none.
 	ConfigFile string
+
+	// UplinkURLs are leafnode listeners of other servers, nats:// or tls://, with a port. The hub attaches its only
+	// account with JetStream to one of them.
+	UplinkURLs []*url.URL
+	// UplinkCredentials is the path of a .creds file for UplinkURLs. Empty: none.
+	UplinkCredentials string
+	// UplinkMaxPayload is the largest message sent in an account with an uplink. Zero: 1 MiB with UplinkURLs or Domain,
+	// else max_payload.
+	UplinkMaxPayload int
+	// Domain is the JetStream domain. Empty: the file's, else DefaultDomain with UplinkURLs, else none.
+	Domain string
 
 	// StartTimeout bounds Start. Zero: DefaultStartTimeout.
 	StartTimeout time.Duration

@@ -38,7 +38,7 @@
 // too: a server without JetStream that finds it on imports $JS.API.> from its system account into that account,
 // and so does one that has routes and no accounts at all (the latter is prevented by registering one unused account).
 //
-// Authorization is never turned on by this package: where everybody may connect, so do we, without
+// Authorization is turned on only for an uplink; elsewhere, where everybody may connect, so do we, without
 // credentials.
 //
 // # Limits meant for clients
@@ -70,10 +70,20 @@
 // With cluster.tls, a hashed cluster password, a negative cluster.pool_size or no_system_account in the file,
 // SetPeers falls back to Hub.SetRoutes, which reloads.
 //
+// # Uplinks
+//
+// An uplink is a leafnode remote of a served account, from Config.UplinkURLs or from the file. The hub pings each one,
+// closes it if the other server stays silent, and measures its backlog and speed (uplinkmeter.go). It accepts messages
+// up to MaxUplinkPayload from it, whatever max_payload says. Hub.Uplinks reports the state and the last errors.
+//
+// With Config.UplinkURLs, or Config.Domain and a remote, the hub also rejects anonymous clients unless the file has a
+// no_auth_user, limits messages to Config.UplinkMaxPayload and to the other server's max_payload, and appends any domain
+// but DefaultDomain to the cluster name (attach.go). A file alone gets none of this, so that it works as it always did.
+//
 // # Log lines as events
 //
 // nats-server has no hook for a new connection or a failed route handshake, so Config.HoldClients,
-// Config.OnRouteRejected and the pause of publishers
+// Config.OnRouteRejected, the state of uplinks and the pause of publishers
 // are driven by its log calls (serverlog.go). Their tests fail if an upgrade rewords
 // these lines. No access control depends on them.
 //

@@ -168,5 +168,6 @@ func (h *Hub) keepExempt(opts *server.Options) func() {
 			h.useRoom(limits)
 		}
 		h.own.liftAgain()
+		h.uplinks.acceptLargeAgain()
 	}
 }

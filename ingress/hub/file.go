@@ -18,7 +18,7 @@ type JetStream struct {
 	Configured bool
 	// Enabled is that setting; false without one.
 	Enabled bool
-	// Domain is jetstream.domain, or empty.
+	// Domain is jetstream.domain, else the domain that follows from Config, or empty.
 	Domain string
 	// Settings is the jetstream block as parsed (values: string, bool, int64, float64, list, block); nil if
 	// it is not a block. It may hold keys that mean nothing here, store_dir for example.
@@ -62,9 +62,11 @@ type accountFacts struct {
 	maxConns   int // with our own connection; 0 without a limit
 }
 
-// readFile parses the file at path; without one it returns an empty configuration.
-func readFile(path string) (*file, error) {
+// readFile parses the file at path; without one it returns an empty configuration. domain applies unless the file
+// names one.
+func readFile(path, domain string) (*file, error) {
 	f := &file{path: path, raw: map[string]any{}, opts: &server.Options{}, accs: map[string]accountFacts{}}
+	f.js.Domain = domain
 	if path == "" {
 		return f, nil
 	}
@@ -120,7 +122,8 @@ func (f *file) strip() {
 		f.js.Configured = true
 		f.js.Enabled, f.js.Settings = enabled(v)
 		if _, d, ok := lookup(f.js.Settings, "domain"); ok {
-			f.js.Domain, _ = d.(string)
+			domain, _ := d.(string)
+			f.js.Domain = cmp.Or(domain, f.js.Domain)
 		}
 		f.raw[k] = false
 	}

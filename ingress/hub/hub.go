@@ -42,6 +42,7 @@ type Hub struct {
 	throttle  throttle
 	listener  clientListener
 	pauses    clientPauses
+	uplinks   uplinks
 
 	ctx    context.Context //nolint:containedctx // the scope of the goroutines in wg; ended by Stop
 	cancel context.CancelFunc
@@ -79,11 +80,15 @@ func Start(ctx context.Context, cfg Config) (*Hub, error) {
 	}
 	h.live.Store(h.opts)
 	h.useRoom(limits)
+	h.uplinks.init(p)
 	h.usePlan(p)
 	h.ctx, h.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	if err := h.run(ctx); err != nil {
 		h.abortStart()
 		return nil, err
+	}
+	if p.hasUplinks() {
+		h.wg.Go(h.watchUplinks)
 	}
 	return h, nil
 }
@@ -193,7 +198,7 @@ func (h *Hub) Accounts() []Account { return slices.Clone(h.plan.accounts) }
 // JetStream is what the configuration file said about JetStream.
 func (h *Hub) JetStream() JetStream { return h.plan.file.js }
 
-// Domain is the JetStream domain of the configuration file, or empty.
+// Domain is the JetStream domain, or empty.
 func (h *Hub) Domain() string { return h.plan.file.js.Domain }
 
 // ServerName is the server's name: the node id, unless the configuration file or nats-server chose it.

@@ -37,7 +37,7 @@ type FileSettings struct {
 
 // Inspect reads and validates a configuration file without starting a server. An error wraps ErrConfig.
 func Inspect(path string) (FileSettings, error) {
-	f, err := readFile(path)
+	f, err := readFile(path, "")
 	if err != nil {
 		return FileSettings{}, err
 	}

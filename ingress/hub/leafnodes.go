@@ -10,9 +10,11 @@ import (
 // hasUplink reports whether the account is connected to other servers by a leafnode remote.
 func (f *file) hasUplink(account string) bool {
 	return slices.ContainsFunc(f.opts.LeafNode.Remotes, func(r *server.RemoteLeafOpts) bool {
-		return cmp.Or(r.LocalAccount, globalAccount) == account
+		return localAccount(r) == account
 	})
 }
+
+func localAccount(r *server.RemoteLeafOpts) string { return cmp.Or(r.LocalAccount, globalAccount) }
 
 // longAcks reports whether the account's ack subjects must differ from those of a JetStream server behind a leafnode
 // link. A listener alone does not decide that: its leaves often run no JetStream, and permissions may name the short
@@ -22,6 +24,9 @@ func (f *file) longAcks(account string) bool {
 }
 
 func (f *file) acceptsLeafnodes() bool { return f.opts.LeafNode.Port != 0 }
+
+// HasUplink reports whether the account has a leafnode remote, enabled or not.
+func (h *Hub) HasUplink(account string) bool { return h.plan.file.hasUplink(account) }
 
 // LongAcks reports whether ack subjects in the account must name the domain and the account.
 func (h *Hub) LongAcks(account string) bool { return h.plan.file.longAcks(account) }

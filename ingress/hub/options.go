@@ -48,10 +48,16 @@ type plan struct {
 	key      ownKey
 	leaf     leafListener
 	skipped  []string // accounts nobody can be in
+
+	uplinked      []string // accounts with JetStream and an enabled remote
+	uplinkAccount string   // the one that Config.UplinkURLs attach
+	// attached is set if Config asks for an uplink. A file of an earlier release cannot, so it keeps its behavior.
+	attached bool
+	closed   bool // authorization is on only to keep anonymous clients from the uplink
 }
 
 func newPlan(cfg Config) (*plan, error) {
-	f, err := readFile(cfg.ConfigFile)
+	f, err := readFile(cfg.ConfigFile, cfg.defaultDomain())
 	if err != nil {
 		return nil, err
 	}
@@ -62,11 +68,14 @@ func newPlan(cfg Config) (*plan, error) {
 	if err := cmp.Or(p.checkRouteSecurity(), f.checkSubTokens()); err != nil {
 		return nil, err
 	}
+	p.findAccounts()
+	if err := p.planUplinks(); err != nil {
+		return nil, err
+	}
 	if p.text, err = render(f.raw); err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrConfig, f.path, err)
 	}
 	p.digest = digest(p.text, f.raw)
-	p.findAccounts()
 	p.makeLogins()
 	return p, nil
 }
@@ -243,6 +252,7 @@ func (p *plan) options(routes []*url.URL) (*server.Options, error) {
 	}
 	p.advertise(o)
 	p.cluster(o, routes)
+	p.uplinkOptions(o)
 	keepCertificatesUnmapped(o)
 	p.users(o)
 	p.leafUsers(o)

@@ -1,6 +1,7 @@
 package hub
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -65,6 +66,34 @@ func stateOf(connection any) (*connState, error) {
 		stall: field[chan struct{}](f, "out", "stc"),
 	}
 	return s, f.err
+}
+
+// uplinkState is the part of a dialed leafnode connection that the hub measures. Its methods take the lock themselves.
+type uplinkState struct {
+	*connState
+
+	conn                      *net.Conn
+	pingsOut                  *int
+	pingSent                  *time.Time
+	rtt                       *time.Duration
+	inMsgs, outMsgs, outBytes *int64
+	subs                      reflect.Value // a map whose keys are the subjects of the other side's subscriptions
+}
+
+// uplinkStateOf takes the non-nil result of Server.GetLeafNode.
+func uplinkStateOf(connection any) (*uplinkState, error) {
+	base, err := stateOf(connection)
+	f := fieldsOf(connection)
+	s := &uplinkState{
+		connState: base, conn: field[net.Conn](f, "nc"), subs: f.of.FieldByName("subs"),
+		pingsOut: field[int](f, "ping", "out"), pingSent: field[time.Time](f, "rttStart"),
+		rtt: field[time.Duration](f, "rtt"), inMsgs: field[int64](f, "inMsgs"),
+		outMsgs: field[int64](f, "outMsgs"), outBytes: field[int64](f, "outBytes"),
+	}
+	if s.subs.Kind() != reflect.Map || s.subs.Type().Key() != reflect.TypeFor[string]() {
+		f.err = fmt.Errorf("%w: no map of subscriptions", errLayout)
+	}
+	return s, cmp.Or(err, f.err)
 }
 
 // accountLimits are an account's max_connections and max_leafnodes; noLimit means none.

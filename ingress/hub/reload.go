@@ -54,6 +54,7 @@ func (h *Hub) usePlan(p *plan) {
 	h.current = p
 	h.quotas.Store(p.quotas())
 	h.imports.Store(p.apiImports())
+	h.uplinks.enabled.Store(&p.uplinked)
 }
 
 // applyPlan gives nats-server the options of next. The caller holds h.mu.

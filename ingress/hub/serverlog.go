@@ -30,6 +30,10 @@ func (l serverLog) Debugf(format string, v ...any) {
 			l.hub.gate.hold(addr)
 		}
 	}
+	// nats-server demotes a repeated dial error, and some TLS errors.
+	if strings.HasPrefix(format, "Error trying to connect as leafnode") || strings.Contains(format, "handshake error") {
+		l.hub.uplinkFailure(format, v)
+	}
 	if isStallTimeout(format) {
 		l.hub.pausePublisher()
 	}
@@ -43,6 +47,10 @@ func (l serverLog) Noticef(format string, v ...any) {
 	if aboutRoute(format) &&
 		(strings.Contains(format, "Route connection created") || strings.Contains(format, "connection closed: ")) {
 		l.logger.Debugf(format, v...) // several per route; keepRoute logs one line
+		return
+	}
+	if l.hub.uplinkNotice(format, v) {
+		l.logger.Debugf(format, v...) // several per attempt; the hub logs changes
 		return
 	}
 	l.logger.Noticef(format, v...)
@@ -67,6 +75,10 @@ func (l serverLog) Warnf(format string, v ...any) {
 func (l serverLog) Errorf(format string, v ...any) {
 	if strings.HasPrefix(format, "Error trying to connect to route") && len(l.hub.live.Load().Routes) == 0 {
 		l.logger.Debugf(format, v...) // one per connection of the route; keepRoute logs one line
+		return
+	}
+	if l.hub.uplinkFailure(format, v) {
+		l.logger.Debugf(format, v...)
 		return
 	}
 	cfg := &l.hub.plan.cfg

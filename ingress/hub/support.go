@@ -181,6 +181,7 @@ func (f *file) noteIgnored() {
 // warn logs the settings of the file that have no effect, or probably not the intended one.
 func (p *plan) warn() {
 	p.warnSharedAcks()
+	p.warnUplinks()
 	p.warnShortAckPermissions()
 	log, o := p.cfg.Log, p.file.opts
 	for _, text := range p.file.warnings {

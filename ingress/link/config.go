@@ -47,6 +47,8 @@ type Config struct {
 	// MaxPayload bounds a message, header included, in bytes, if it is lower than the hub's own limit.
 	// Zero: the hub's.
 	MaxPayload int
+	// CurrentMaxPayload, if set, is a further bound that may change at any time. It must be cheap.
+	CurrentMaxPayload func() int
 	// MaxControlLine is the longest protocol line the hub takes, in bytes. Zero: DefaultMaxControlLine.
 	MaxControlLine int
 	// PendingLimit bounds the bytes that wait to be written. A message is taken if it is not yet reached. Deliveries

@@ -143,7 +143,7 @@ func (l *Link) QueueInterest(subject, queue string) bool { return l.interest.has
 func (l *Link) Limit() (bytes int, text string) {
 	l.out.mu.Lock()
 	defer l.out.mu.Unlock()
-	return max(l.out.maxMsg, l.out.maxExempt), l.out.limitText()
+	return l.out.largest(), l.out.limitText()
 }
 
 // Status returns the link's state.

@@ -85,6 +85,7 @@ type outbox struct {
 	maxLine int
 	limit   int
 	holdFor time.Duration
+	current func() int    // Config.CurrentMaxPayload
 	wake    chan struct{} // capacity one: something is in buf
 	groups  *table        // where to look up queue groups; nil: nowhere
 
@@ -117,7 +118,7 @@ func newOutbox(c Config, now time.Time) *outbox {
 		maxMsg = int(^uint(0) >> 1)
 	}
 	return &outbox{
-		maxLine: c.MaxControlLine, limit: c.PendingLimit, holdFor: c.HoldFor,
+		maxLine: c.MaxControlLine, limit: c.PendingLimit, holdFor: c.HoldFor, current: c.CurrentMaxPayload,
 		wake: make(chan struct{}, 1), downSince: now, maxMsg: maxMsg, headers: true,
 	}
 }
@@ -129,7 +130,7 @@ func (o *outbox) put(f *frame) error {
 	defer o.mu.Unlock()
 	switch {
 	case err != nil:
-	case f.size() > max(o.maxMsg, o.maxExempt):
+	case f.size() > o.largest():
 		err = fmt.Errorf("%w: %d bytes, and %s", ErrTooLarge, f.size(), o.limitText())
 	case len(f.header) > 0 && !o.headers:
 		err = ErrNoHeaders
@@ -182,12 +183,20 @@ func (o *outbox) append(f *frame) {
 	o.signal()
 }
 
+// largest returns the size of the largest message. The lock is held.
+func (o *outbox) largest() int {
+	if o.current != nil {
+		return min(o.maxMsg, o.current())
+	}
+	return max(o.maxMsg, o.maxExempt)
+}
+
 // limitText names the setting that bounds a message. The lock is held.
 func (o *outbox) limitText() string {
-	if o.maxExempt > o.maxMsg {
+	if o.largest() > o.maxMsg {
 		return fmt.Sprintf("max_pending allows %d", o.maxExempt)
 	}
-	return fmt.Sprintf("max_payload is %d", o.maxMsg)
+	return fmt.Sprintf("max_payload is %d", o.largest())
 }
 
 func (o *outbox) signal() {

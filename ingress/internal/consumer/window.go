@@ -17,8 +17,28 @@ func (st *Set) ExtendWindows() {
 // their messages would fill max_ack_pending until the ack wait is over. So the messages inherited from the crashed
 // leader do not count for that long. A limit below the default was chosen to bound concurrency and stays strict.
 func (c *consumer) extendWindow(e *Scheduler) {
-	left := c.cfg.AckWait - time.Since(e.Began)
-	if !e.Crashed || c.inherited == 0 || c.gone || c.cfg.MaxAckPending < jsapi.DefaultMaxAckPending || left <= 0 {
+	if e.Crashed {
+		c.discount(e, c.inherited, c.cfg.AckWait-time.Since(e.Began))
+	}
+}
+
+// ExtendWindowsAfterOutage does the same for the messages that await an ack now, after an uplink was lost.
+func (st *Set) ExtendWindowsAfterOutage() {
+	for _, c := range st.consumers {
+		if c.m == nil || c.gone {
+			continue
+		}
+		unacked := c.m.Info(st.e.Term.Now()).NumAckPending
+		if c.jobs != nil {
+			unacked = int(c.jobs.sched.Info().Running)
+		}
+		c.discount(st.e, unacked, c.cfg.AckWait)
+	}
+}
+
+// discount raises max_ack_pending by a number of messages for a while.
+func (c *consumer) discount(e *Scheduler, messages int, left time.Duration) {
+	if messages == 0 || c.gone || c.cfg.MaxAckPending < jsapi.DefaultMaxAckPending || left <= 0 {
 		return
 	}
 	resize := func(extra int) {
@@ -27,6 +47,10 @@ func (c *consumer) extendWindow(e *Scheduler) {
 			c.use(e.Planner, c.cfg)
 		}
 	}
-	resize(c.inherited)
-	e.Later(left, func() { resize(0) })
+	resize(messages)
+	e.Later(left, func() {
+		if c.extraWindow == messages { // otherwise a later outage has replaced this extension
+			resize(0)
+		}
+	})
 }

@@ -5,7 +5,7 @@
 // client such as nats.go's Consume sends no new request until it has missed two heartbeats, 30 s by default. The
 // worker's own node sees each of its requests, even one that no leader received. A worker whose node dies reconnects
 // and pulls again through another node. So the nodes that are alive know all waiting workers between them, and nothing
-// has to be replicated or stored.
+// has to be replicated or stored. The requests of a worker behind an uplink reach every attached node.
 //
 // An inbox is forgotten when its subscriber is gone, or when no request has named it for Pull.Keep. A Registry holds
 // at most Max inboxes. It has no clock and no goroutine of its own.

@@ -34,6 +34,8 @@ type Pull struct {
 	Keep time.Duration
 	// Lost is set if the request reached no leader.
 	Lost bool
+	// Shared is set if the request came over an uplink. Every attached node has seen it, so only a leader wakes its worker.
+	Shared bool
 }
 
 // Worker is an inbox and its first request, which for a continuous consumer has the full size of its buffer.
@@ -67,7 +69,8 @@ type entry struct {
 	sent, received size
 	// reported and taken are when Report and TakeStale returned the inbox, unless it has pulled since.
 	reported, taken time.Time
-	round           uint64 // of the last Report
+	round           uint64    // of the last Report
+	refilled        time.Time // when this node last received a request of full size as the leader
 }
 
 // Registry holds the inboxes of one group. The zero value is empty. It is safe for concurrent use.
@@ -103,7 +106,7 @@ func (r *Registry) Note(in Inbox, p Pull, now time.Time) bool {
 	if e == nil {
 		return false
 	}
-	e.reported, e.taken = time.Time{}, time.Time{}
+	e.reported, e.taken, e.first.Shared = time.Time{}, time.Time{}, p.Shared
 	if p.Lost {
 		e.sent = size{}
 	} else {
@@ -118,6 +121,20 @@ func (r *Registry) Receive(term uint64, w Worker, now time.Time) {
 	defer r.mu.Unlock()
 	if e := r.touch(w.Inbox, w.Pull, now); e != nil {
 		e.received.add(term, w.Pull)
+		if w.Pull.Batch >= e.first.Batch && w.Pull.Bytes >= e.first.Bytes {
+			e.refilled = now
+		}
+	}
+}
+
+// LoseShared marks the requests that this node received over an account's uplink before a time as lost.
+func (r *Registry) LoseShared(account string, before time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for in, e := range r.entries {
+		if in.Account == account && e.first.Shared && e.refilled.Before(before) {
+			e.received = size{}
+		}
 	}
 }
 
@@ -161,7 +178,7 @@ func (r *Registry) TakeStale(now time.Time) []Worker {
 	defer r.mu.Unlock()
 	var out []Worker
 	for in, e := range r.entries {
-		if now.Sub(e.reported) > sameOutage && !e.sent.covers(r.resets, e.first) {
+		if !e.first.Shared && now.Sub(e.reported) > sameOutage && !e.sent.covers(r.resets, e.first) {
 			e.taken = now
 			out = append(out, Worker{in, e.first})
 		}

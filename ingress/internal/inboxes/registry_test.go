@@ -85,3 +85,27 @@ func TestContinuousConsumersKeepHalfOfTheRoom(t *testing.T) {
 		t.Fatal("an inbox past the limit was remembered")
 	}
 }
+
+// Every attached node sees a pull from an uplink, so a node that wakes such a worker by itself would repeat the leader.
+func TestOnlyTheLeaderWakesWorkersBehindALostUplink(t *testing.T) {
+	t.Parallel()
+	var r Registry
+	dialed := time.Now()
+	workers := []Worker{{inbox(0), Pull{Batch: 500}}, {inbox(1), Pull{Batch: 500, Shared: true}}, {inbox(2), Pull{Batch: 500, Shared: true}}}
+	for _, w := range workers {
+		r.Receive(1, w, dialed.Add(-time.Second))
+		r.Note(w.Inbox, w.Pull, dialed.Add(-time.Second))
+	}
+	r.Receive(1, Worker{inbox(1), Pull{Batch: 250}}, dialed.Add(time.Millisecond)) // still counts on the lost request
+	r.Receive(1, workers[2], dialed.Add(time.Millisecond))
+	r.LoseShared("A", dialed)
+	for i, want := range []bool{true, false, true} {
+		if got := r.Refilled(1, workers[i]); got != want {
+			t.Errorf("worker %d: refilled is %v, want %v", i, got, want)
+		}
+	}
+	r.Reset()
+	if stale := r.TakeStale(dialed.Add(time.Minute)); len(stale) != 1 || stale[0].Inbox != inbox(0) {
+		t.Errorf("this node would wake %v, want only its own client", stale)
+	}
+}

@@ -1,0 +1,90 @@
+package ingress
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// behindUplink reports whether a pull came over an uplink, which only the API of a domain crosses.
+func (s *Server) behindUplink(a *account, subject string) bool {
+	return a.Uplink && s.cfg.Domain != "" && s.cfg.BehindUplink != nil && s.cfg.BehindUplink(a.Name, subject)
+}
+
+func (s *Server) detached(account string) bool {
+	return s.cfg.Detached != nil && s.cfg.Detached(account)
+}
+
+// anyDetached reports whether some uplink is down. This node then cannot account for the pulls of its workers.
+func (s *Server) anyDetached() bool {
+	for name, a := range s.accounts {
+		if a.Uplink && s.detached(name) {
+			return true
+		}
+	}
+	return false
+}
+
+// maySubscribe is subscribed, except that the subscribers behind an uplink are unknown while it is down.
+func (s *Server) maySubscribe(in inboxes.Inbox) bool {
+	return s.subscribed(in) || s.detached(in.Account)
+}
+
+// rejectOversized rejects a publish that could never be delivered over the account's uplink.
+func (st *stream) rejectOversized(m *Msg) bool {
+	size, limit := len(m.Header)+len(m.Data), st.acct.link.MaxPayload()
+	if size <= limit {
+		return false
+	}
+	st.acct.Send(m.Reply, nil, jsapi.AppendPubError(nil, st.name, jsapi.WithText(jsapi.CodeStreamMessageExceedsMaximum,
+		fmt.Sprintf("message size exceeds maximum allowed: %d bytes, but the uplink carries at most %d; "+
+			"see --nats-max-payload", size, limit))))
+	return true
+}
+
+// Reattached is called when an account has a new uplink, which was dialed at the given time. Pulls, deliveries and acks
+// were lost with the old one, but workers on other servers noticed nothing, so each group that this node leads wakes them.
+func (s *Server) Reattached(account string, dialed time.Time) {
+	if s.cfg.CollectWorkers == nil {
+		return
+	}
+	for group := range s.cfg.Groups {
+		if e := s.engine(group + 1); e != nil {
+			e.Post(func() { e.reattach(account, dialed) })
+		}
+	}
+}
+
+func (e *engine) reattach(account string, dialed time.Time) {
+	s := e.srv
+	for _, st := range e.streams {
+		if st.acct.Name == account {
+			st.consumers.ExtendWindowsAfterOutage()
+		}
+	}
+	e.woken.Store(false)
+	e.tasks.Go(func() { e.woken.Store(sleep(e.ctx, collectFor)) })
+	e.tasks.Go(func() {
+		select {
+		case <-e.serving:
+		case <-e.ctx.Done():
+			return
+		}
+		s.watcher.registries[e.group].LoseShared(account, dialed)
+		ctx, cancel := context.WithTimeout(e.ctx, wakeFor)
+		defer cancel()
+		var woken sync.Map
+		s.cfg.CollectWorkers(ctx, e.group, func(page []byte) {
+			workers, _ := decodeWorkers(page) // every attached node reports the same ones
+			workers = slices.DeleteFunc(workers, func(w inboxes.Worker) bool {
+				return w.Inbox.Account != account || !w.Pull.Shared
+			})
+			e.tasks.Go(func() { e.wake(workers, &woken) })
+		})
+	})
+}
