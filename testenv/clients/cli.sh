@@ -151,4 +151,20 @@ objects() {
   eventually 'not found' nats object info SCRATCH small
 }
 
+# NATS_URL names a server with its own JetStream, to which Holdfast is attached.
+attached() {
+  local domain=(--js-domain holdfast)
+  output=$(holdfast queue add ORDERS "${domain[@]}" --max-deliver 2 --retry-base 10ms 2>&1) || die 'holdfast queue add'
+  fails 'not found|could not' stream info ORDERS
+  ok 'Sequence: 1' "${domain[@]}" publish --jetstream orders.new flaky
+  ok 'tries: 1.*flaky' "${domain[@]}" consumer next ORDERS workers --nak
+  ok 'tries: 2.*flaky.*Acknowledged' "${domain[@]}" consumer next ORDERS workers
+  ok 'Sequence: 2' "${domain[@]}" publish --jetstream orders.new poison
+  ok 'tries: 1.*poison' "${domain[@]}" consumer next ORDERS workers --nak
+  ok 'tries: 2.*poison' "${domain[@]}" consumer next ORDERS workers --nak
+  eventually 'poison' holdfast queue dead ORDERS "${domain[@]}"
+  ok 'Holdfast-Dead-Reason: nak.*poison' "${domain[@]}" stream get ORDERS_DEAD 1
+  ok '"messages": 0' "${domain[@]}" stream info ORDERS --json
+}
+
 "$1"

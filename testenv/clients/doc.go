@@ -6,7 +6,8 @@
 //
 //	cli.sh        commands of the nats CLI
 //	natsjs.mjs    nats.js; package-lock.json pins its version
-//	*_test.go     the runner of both scripts and of docs/examples, and Go clients
+//	attached.mjs  nats.js through an external server
+//	*_test.go     the runner of the scripts and of docs/examples, and Go clients
 //
 // The Go tests add only what the nats.go suites in testenv/conformance do not cover. With SOAK=1 the objects are large.
 //

@@ -1,0 +1,260 @@
+//go:debug x509usefallbackroots=1
+
+package attach
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/external"
+)
+
+var (
+	soak = os.Getenv("SOAK") == "1"
+	// trusted stands in for a certificate from one of the system's authorities.
+	trusted external.Certificate
+)
+
+// beforeHeartbeatCheck is less than the 30 s after which a default worker recovers without help.
+const beforeHeartbeatCheck = 20 * time.Second
+
+func TestMain(m *testing.M) {
+	var err error
+	if trusted, err = external.NewCertificate(); err != nil {
+		panic(err)
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(trusted.Cert)
+	x509.SetFallbackRoots(roots)
+	m.Run()
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func bounded(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// until polls f until it succeeds.
+func until(t *testing.T, f func() error) {
+	t.Helper()
+	ctx, tick := bounded(t), time.NewTicker(10*time.Millisecond)
+	defer tick.Stop()
+	for err := f(); err != nil; err = f() {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			t.Fatal(err)
+		}
+	}
+}
+
+func writeFile(t *testing.T, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "file")
+	check(t, os.WriteFile(path, []byte(text), 0o600))
+	return path
+}
+
+func startServers(t *testing.T, kind external.Kind, size int, edit func(string) string) *external.Cluster {
+	t.Helper()
+	return external.Start(t, external.Config{Kind: kind, Size: size, Certificate: trusted, Edit: edit})
+}
+
+// launch starts nodes without waiting for them.
+func launch(t *testing.T, size int, configure func(*node.Config)) *testenv.Cluster {
+	t.Helper()
+	c, err := testenv.NewCluster(size, t.TempDir(), &testenv.Ports{}, func(cfg *node.Config) {
+		cfg.Listen, cfg.SegmentSize = "127.0.0.1:0", 4<<20
+		configure(cfg)
+	})
+	check(t, err)
+	t.Cleanup(func() { check(t, c.Stop(context.Background())) })
+	for _, n := range c.Nodes {
+		check(t, n.Start(bounded(t)))
+	}
+	return c
+}
+
+// attach starts nodes that dial the servers in turn, and waits until they are ready.
+func attach(t *testing.T, theirs *external.Cluster, size int, configure func(*node.Config)) *testenv.Cluster {
+	t.Helper()
+	i := 0
+	c := launch(t, size, func(cfg *node.Config) {
+		cfg.NATSLeafURL, cfg.NATSCreds = theirs.LeafURL(theirs.Servers[i%len(theirs.Servers)].Leaf), theirs.LeafCreds
+		if i++; configure != nil {
+			configure(cfg)
+		}
+	})
+	check(t, c.WaitReady(bounded(t)))
+	return c
+}
+
+// awaitNotReady waits until a node gives a reason that contains a text.
+func awaitNotReady(t *testing.T, n *testenv.Node, text string) {
+	t.Helper()
+	running, err := n.Running()
+	check(t, err)
+	until(t, func() error {
+		if why := strings.Join(running.Readiness(), "; "); !strings.Contains(why, text) {
+			return fmt.Errorf("the reasons are %q, want %q among them", why, text)
+		}
+		return nil
+	})
+}
+
+// open returns the JetStream API of a domain, once it replies.
+func open(t *testing.T, nc *nats.Conn, domain string) jetstream.JetStream {
+	t.Helper()
+	js, err := jetstream.New(nc)
+	if domain != "" {
+		js, err = jetstream.NewWithDomain(nc, domain)
+	}
+	check(t, err)
+	until(t, func() error {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := js.AccountInfo(ctx)
+		return err
+	})
+	return js
+}
+
+// workQueue creates a work queue with the consumer C.
+func workQueue(t *testing.T, js jetstream.JetStream, name, subject string) (jetstream.Stream, jetstream.Consumer) {
+	t.Helper()
+	s, err := js.CreateStream(bounded(t), jetstream.StreamConfig{
+		Name: name, Subjects: []string{subject}, Retention: jetstream.WorkQueuePolicy,
+	})
+	check(t, err)
+	c, err := s.CreateConsumer(bounded(t), jetstream.ConsumerConfig{Durable: "C"})
+	check(t, err)
+	return s, c
+}
+
+// publish stores a message once, however many attempts that takes.
+func publish(t *testing.T, js jetstream.JetStream, subject, text string) {
+	t.Helper()
+	until(t, func() error {
+		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+		defer cancel()
+		_, err := js.Publish(ctx, subject, []byte(text), jetstream.WithMsgID(text))
+		return err
+	})
+}
+
+// consume starts a worker with default options, and returns a function that waits until it gets a text.
+func consume(t *testing.T, c jetstream.Consumer) (await func(text string)) {
+	t.Helper()
+	got := make(chan string, 100)
+	worker, err := c.Consume(func(m jetstream.Msg) {
+		_ = m.Ack() // a lost ack only causes a redelivery
+		got <- string(m.Data())
+	})
+	check(t, err)
+	t.Cleanup(worker.Stop)
+	return func(text string) {
+		t.Helper()
+		for late := time.After(beforeHeartbeatCheck); ; {
+			select {
+			case have := <-got:
+				if have == text {
+					return
+				}
+			case <-late:
+				t.Fatalf("the worker did not get %q", text)
+			}
+		}
+	}
+}
+
+// proxy is a network path to a listener that can be slow, frozen or closed.
+type proxy struct {
+	addr           string
+	bytesPerSecond atomic.Int64 // towards the listener; 0 means no limit
+	frozen         atomic.Bool  // bytes are dropped, and connections stay open
+	accepted       atomic.Int64
+	listener       net.Listener
+	conns          sync.Map
+}
+
+func startProxy(t *testing.T, to string) *proxy {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	check(t, err)
+	p := &proxy{addr: l.Addr().String(), listener: l}
+	t.Cleanup(p.close)
+	go func() {
+		for front, err := l.Accept(); err == nil; front, err = l.Accept() {
+			back, err := net.Dial("tcp", to)
+			if err != nil {
+				front.Close()
+				continue
+			}
+			p.accepted.Add(1)
+			p.conns.Store(front, back)
+			go p.pump(back, front, &p.bytesPerSecond)
+			go p.pump(front, back, new(atomic.Int64))
+		}
+	}()
+	return p
+}
+
+func (p *proxy) pump(to io.WriteCloser, from io.Reader, rate *atomic.Int64) {
+	defer to.Close()
+	for buf := make([]byte, 32<<10); ; {
+		n, err := from.Read(buf)
+		if r := rate.Load(); r > 0 {
+			<-time.After(time.Duration(n) * time.Second / time.Duration(r))
+		}
+		if !p.frozen.Load() {
+			_, werr := to.Write(buf[:n])
+			err = errors.Join(err, werr)
+		}
+		if err != nil {
+			return
+		}
+	}
+}
+
+// reset closes the present connections.
+func (p *proxy) reset() {
+	for front := range p.conns.Range {
+		if c, ok := front.(net.Conn); ok {
+			c.Close()
+		}
+	}
+}
+
+func (p *proxy) close() {
+	p.listener.Close()
+	p.reset()
+}
+
+// unadvertised keeps nodes from learning the address behind a proxy.
+func unadvertised(text string) string {
+	return strings.Replace(text, "leafnodes {", "leafnodes {\nno_advertise: true", 1)
+}
