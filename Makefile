@@ -257,6 +257,12 @@ bench-jobs: ## job queues: throughput beside JetStream, timing, and the cost of 
 	go build -o bin/bench-compare ./testenv/bench
 	bin/bench-compare jobs $(ARGS)
 
+.PHONY: bench-uplink
+bench-uplink: ## the work queue through an external NATS server, beside a direct connection (ARGS="--rounds=3")
+	@mkdir -p bin
+	go build -o bin/bench-compare ./testenv/bench
+	bin/bench-compare uplink $(ARGS)
+
 bench-failover: ## how long clients pause during transfers, restarts and kills, beside JetStream (ARGS="--kills=3")
 	@mkdir -p bin
 	go build -o bin/bench-compare ./testenv/bench

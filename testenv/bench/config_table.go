@@ -71,3 +71,11 @@ type jobsConfig struct {
 	Rounds   int      `default:"3" help:"Rounds; throughput, CPU and failover are medians over them."`
 	Scale    float64  `default:"1" help:"Factor on the length of the timing measurements."`
 }
+
+// uplinkConfig is the command line of the uplink benchmark.
+type uplinkConfig struct {
+	reportConfig
+
+	Rounds   int           `default:"5" help:"Rounds; every value is a median over them."`
+	Duration time.Duration `default:"2500ms" help:"Length of a measurement."`
+}

@@ -1,6 +1,7 @@
 // Command bench compares Holdfast with nats-server's JetStream on one machine, in one interleaved run, and
 // prints a markdown table. `make bench-compare` runs it; docs/benchmarks.md says how to read what it prints.
 // `bench jobs` measures job queues instead: their throughput and timing, and what a large backlog costs other jobs.
+// `bench uplink` measures the work queue through an external NATS server, beside a direct connection.
 //
 // # Systems
 //
