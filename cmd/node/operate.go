@@ -68,12 +68,10 @@ func (n *Node) leave(ctx context.Context) (err error) {
 		leader := n.host.Group(replication.Metadata).Status().Leader
 		if leader == "" || leader == n.cfg.NodeID {
 			n.handOverAll(ctx)
-			return true
 		}
-		call, cancel := context.WithTimeout(ctx, changeTimeout)
-		defer cancel()
-		b, err := n.host.Transport().Call(call, leader, replication.Metadata, callMember, []byte(self))
-		out = err == nil && string(b) != isIn
+		// Once removed, this node gets no heartbeats and forgets the leader, so it asks every node.
+		reply := n.askStanding(ctx, self)
+		out = reply != "" && reply != isIn
 		return !out
 	})
 	if !out {

@@ -92,7 +92,7 @@ func (n *Node) refuseRemoved(ctx context.Context) {
 		if n.host.ClusterID() == "" || st.Replicating && holds(st, g.Server()) || n.parting.Load() {
 			return true
 		}
-		if !n.removed(ctx, g.Server()) || n.parting.Load() {
+		if n.askStanding(ctx, g.Server()) != isRemoved || n.parting.Load() {
 			return true
 		}
 		n.onFatal(&ConfigError{
@@ -104,8 +104,8 @@ func (n *Node) refuseRemoved(ctx context.Context) {
 	})
 }
 
-// removed asks the other nodes, of which the leader of group 0 answers.
-func (n *Node) removed(ctx context.Context, server string) bool {
+// askStanding sends callMember to the other nodes until the leader of group 0 replies. It returns "" if none does.
+func (n *Node) askStanding(ctx context.Context, server string) string {
 	for _, id := range n.known() {
 		if id == n.cfg.NodeID {
 			continue
@@ -114,8 +114,8 @@ func (n *Node) removed(ctx context.Context, server string) bool {
 		b, err := n.host.Transport().Call(call, id, replication.Metadata, callMember, []byte(server))
 		cancel()
 		if err == nil {
-			return string(b) == isRemoved
+			return string(b)
 		}
 	}
-	return false
+	return ""
 }
