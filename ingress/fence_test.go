@@ -230,3 +230,26 @@ func TestCallsInGroupZeroCountInTheBudget(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyDeliveriesWithoutAcksShareALeaseCheck(t *testing.T) {
+	t.Parallel()
+	const messages = 100
+	for policy, wantChecks := range map[string]int{"explicit": messages, "none": 4} {
+		inWorld(t, Config{}, func(t *testing.T, n *node) {
+			n.stream(nil)
+			n.consumer("C", m{"ack_policy": policy})
+			n.fill(messages)
+			n.hub.link.count = n.term.checksSoFar
+			checks := map[int]bool{}
+			for _, delivery := range n.hub.link.to(n.pull("C", `{"batch":100}`)) {
+				checks[delivery.checks] = true
+			}
+			if len(checks) != wantChecks {
+				t.Errorf("ack policy %s: %d lease checks, want %d", policy, len(checks), wantChecks)
+			}
+			n.fill(1)
+			n.term.set(func() { n.term.lease = false })
+			n.silent(n.pull("C", pullOne), "a check does not outlast its turn")
+		})
+	}
+}

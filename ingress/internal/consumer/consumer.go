@@ -38,6 +38,7 @@ type consumer struct {
 	skipTo   uint64 // where the history of a last_per_subject consumer ends
 	starting bool   // see delayStart
 	waking   bool   // the machine is delivering
+	covered  int    // deliveries that the last lease check still covers; see mayDeliver
 	counts   uint64 // calls of recount; only the last one counts
 	purges   int    // searches that will move the cursor behind a purge
 	// reset is the cursor of the last planned reset, until that is applied.

@@ -63,7 +63,7 @@ func (c *consumer) Send(earlier []deliver.Action, act deliver.Action) error {
 // send returns deliver.ErrNoRoom if a later try may succeed.
 func (c *consumer) send(act *deliver.Action) error {
 	e, m := c.st.e, act.Message
-	if e.Term.Check() != nil { // the lease may be valid again before the term is over
+	if !c.mayDeliver() { // the lease may be valid again before the term is over
 		return deliver.ErrNoRoom
 	}
 	reply := c.m.AckReply(act)
@@ -91,6 +91,25 @@ func (c *consumer) send(act *deliver.Action) error {
 		}
 		return fmt.Errorf("sequence %d: %w", m.Seq, err)
 	}
+}
+
+// deliveriesPerCheck is how many deliveries without acks share a lease check, which costs a system call.
+const deliveriesPerCheck = 32
+
+// mayDeliver checks the leader's lease. The check keeps a deposed leader from delivering a message whose ack its
+// successor has confirmed, so a consumer without acks need not repeat it for every message of one turn.
+func (c *consumer) mayDeliver() bool {
+	if c.covered > 0 {
+		c.covered--
+		return true
+	}
+	if c.st.e.Term.Check() != nil {
+		return false
+	}
+	if c.waking && c.cfg.AckPolicy == jsapi.AckNone {
+		c.covered = deliveriesPerCheck - 1
+	}
+	return true
 }
 
 // sendRecorded sends a delivery that is recorded already, and takes the record back if that fails.

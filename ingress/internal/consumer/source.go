@@ -42,7 +42,7 @@ func (c *consumer) wake(e *Scheduler) {
 	c.finder.Step()
 	c.waking = true
 	actions := c.m.Wake(e.actions[:0], e.Clock.Now())
-	c.waking = false
+	c.waking, c.covered = false, 0
 	c.pauseIfFull()
 	c.after(e, actions)
 }
