@@ -57,7 +57,7 @@ func (t *Tasks) nextAge(s *plan.Stream, now int64) int64 {
 // Age implements publish.Ages: a message comes with the due row that brings the next leader back to it.
 func (t *Tasks) Age(s *plan.Stream, due int64) int64 {
 	if due == 0 && t.ageDue == 0 {
-		due = t.nextAge(s, t.g.Term.Now())
+		due = t.nextAge(s, t.g.Clock.Now())
 		t.ageDue = due
 	}
 	if due != 0 {
