@@ -14,17 +14,19 @@ import (
 
 // A jobMix is one row of the throughput table.
 type jobMix struct {
-	title   string
-	stored  bool // the jobs are published before the measurement
-	headers func(i int) []string
+	title    string
+	subjects int
+	stored   bool // the jobs are published before the measurement
+	headers  func(i int) []string
 }
 
 func jobMixes() []jobMix {
 	none := func(int) []string { return nil }
 	return []jobMix{
-		{"publish + consume + ack", false, none},
-		{"consume + ack of stored jobs", true, none},
-		{"publish + consume + ack with 10 priorities, 100 tenants and 1,000 keys", false, func(i int) []string {
+		{"publish + consume + ack", jobSubjects, false, none},
+		{"publish + consume + ack on one subject", 1, false, none},
+		{"consume + ack of stored jobs", jobSubjects, true, none},
+		{"publish + consume + ack with 10 priorities, 100 tenants and 1,000 keys", jobSubjects, false, func(i int) []string {
 			return []string{
 				"Holdfast-Priority", strconv.Itoa(i / 7 % 10), "Holdfast-Tenant", strconv.Itoa(i % 100),
 				"Holdfast-Key", strconv.Itoa(i % 1000),
@@ -91,7 +93,7 @@ func (q *queue) runMix(ctx context.Context, mix jobMix, metadata map[string]stri
 	if err := q.create(ctx, metadata, jetstream.ConsumerConfig{}); err != nil {
 		return 0, 0, err
 	}
-	job := func(i int) *nats.Msg { return newJob(i, time.Now(), mix.headers(i)...) }
+	job := func(i int) *nats.Msg { return newJob(i%mix.subjects, time.Now(), mix.headers(i)...) }
 	left := n
 	if mix.stored {
 		if err := errors.Join(q.publish(ctx, n, job), rest(ctx, q.system.pids)); err != nil {
