@@ -393,3 +393,15 @@ func TestPullWhileItsEndWaits(t *testing.T) {
 		n.consumerInfo("E")
 	})
 }
+
+func TestEphemeralConsumerExpiresDespiteANegativeStreamLimit(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.stream(m{"consumer_limits": m{"inactive_threshold": -1}})
+		created := must[jsapi.ConsumerResponse](n, "CONSUMER.CREATE.S", m{"stream_name": "S", "config": m{}})
+		pass(2 * jsapi.DefaultInactiveThreshold)
+		if got, left := created.Config.InactiveThreshold, n.state().Consumers; got != jsapi.DefaultInactiveThreshold || left != 0 {
+			t.Errorf("the threshold is %v, and %d consumers are left", got, left)
+		}
+	})
+}

@@ -41,7 +41,7 @@ func CheckConsumerConfig(cfg *ConsumerConfig, env *ConsumerEnv) (*ConsumerConfig
 			return nil, err
 		}
 	}
-	if !c.cfg.IsDurable() && c.cfg.InactiveThreshold == 0 {
+	if !c.cfg.IsDurable() && c.cfg.InactiveThreshold <= 0 { // a negative one comes from the stream's limits
 		c.cfg.InactiveThreshold = DefaultInactiveThreshold
 	}
 	// The level is the request's: JetStream takes it before it adjusts negative values.

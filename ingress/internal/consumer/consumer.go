@@ -71,7 +71,7 @@ func (c *consumer) config() deliver.Config {
 
 // inactive is how long a consumer may be unused: an ephemeral one always has a bound.
 func (c *consumer) inactive() time.Duration {
-	if c.cfg.InactiveThreshold == 0 && !c.cfg.IsDurable() {
+	if c.cfg.InactiveThreshold <= 0 && !c.cfg.IsDurable() {
 		return jsapi.DefaultInactiveThreshold
 	}
 	return c.cfg.InactiveThreshold

@@ -153,7 +153,7 @@ func (o *createConsumerOp) checkNew(cfg *jsapi.ConsumerConfig) *jsapi.Error {
 func (o *createConsumerOp) update(p *plan.Planner, old *consumer, cfg *jsapi.ConsumerConfig) uint64 {
 	cfg.PauseUntil = old.cfg.PauseUntil
 	cfg = cfg.WithStaticMetadata()
-	if !old.cfg.IsDurable() && cfg.InactiveThreshold == 0 {
+	if !old.cfg.IsDurable() && cfg.InactiveThreshold <= 0 {
 		cfg.InactiveThreshold = jsapi.DefaultInactiveThreshold // an update does not make it live for ever
 	}
 	same := jsapi.ConsumerConfigEqual(old.cfg, cfg)
