@@ -219,3 +219,57 @@ func TestOnlyTheEarlierPositionIsExplainedAfterAReset(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAHigherFloorIsExplainedAfterAPurgeBySubject(t *testing.T) {
+	t.Parallel()
+	purge := Op{Subject: api("STREAM.PURGE", "F"), Body: `{"filter":"f.a"}`}
+	for _, tc := range []struct {
+		op        Op
+		unacked   int
+		want      string
+		explained bool
+	}{{purge, 2, "2", true}, {purge, 1, "2", false}, {purge, 2, "0", false}, {Op{Subject: purge.Subject}, 2, "2", false}} {
+		was := &jsapi.ConsumerInfo{NumAckPending: tc.unacked, Config: &jsapi.ConsumerConfig{}}
+		d := Diff{What: stateOf + "F", Path: "consumers[0].ack_floor.consumer_seq", Want: tc.want, Got: "1"}
+		if got := floorAtPurged(apartRunner(was, tc.op, "", ""), &d, &tc.op); got != tc.explained {
+			t.Errorf("%s, %s, %d unacked: explained is %v", tc.op, &d, tc.unacked, got)
+		}
+	}
+}
+
+func TestUpdateToInterestIsExplainedOnlyOutsideAllFilters(t *testing.T) {
+	t.Parallel()
+	update := Op{Subject: api("STREAM.UPDATE", "F")}
+	for _, tc := range []struct {
+		op           Op
+		filter, want string
+		explained    bool
+	}{{update, "f.a", "2", true}, {update, "", "2", false}, {update, "f.a", "0", false}, {Op{Subject: "f.a"}, "f.a", "2", false}} {
+		r := apartRunner(&jsapi.ConsumerInfo{Config: &jsapi.ConsumerConfig{FilterSubject: tc.filter}}, tc.op, "", "")
+		s := r.w.streams["F"]
+		s.info.Config.Name, s.info.Config.Retention = "F", jsapi.InterestPolicy
+		r.w.streams = map[string]*worldStream{"F": s}
+		d := Diff{What: "streams", Path: "streams[0].state.messages", Want: tc.want, Got: "1"}
+		if got := outsideAllFilters(r, &d, &tc.op); got != tc.explained {
+			t.Errorf("%s, %s, filter %q: explained is %v", tc.op, &d, tc.filter, got)
+		}
+	}
+}
+
+func TestOnlyFewerMessagesAreExplainedBeforeAStartSequence(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		start     jsapi.DeliverPolicy
+		want      string
+		explained bool
+	}{{jsapi.DeliverByStartSequence, "2", true}, {jsapi.DeliverAll, "2", false}, {jsapi.DeliverByStartSequence, "0", false}} {
+		op := Op{Subject: "f.a"}
+		r := apartRunner(&jsapi.ConsumerInfo{Config: &jsapi.ConsumerConfig{DeliverPolicy: tc.start}}, op, "", "")
+		r.w.streams = map[string]*worldStream{"F": r.w.streams["F"]}
+		r.w.streams["F"].info.Config.Retention = jsapi.InterestPolicy
+		d := Diff{What: "streams", Path: "streams[0].state.messages", Want: tc.want, Got: "1"}
+		if got := beforeTheStart(r, &d, &op); got != tc.explained {
+			t.Errorf("%s, start %v: explained is %v", &d, tc.start, got)
+		}
+	}
+}

@@ -171,8 +171,7 @@ func (r *runner) interestStream(d *Diff, op *Op) *worldStream {
 // consumer passes over the older messages of each subject.
 func neverToBeDelivered(r *runner, d *Diff, op *Op) bool {
 	s := r.interestStream(d, op)
-	if s == nil || pathEnds(d, "state.last_seq") || pathEnds(d, "state.consumer_count") ||
-		pathEnds(d, "state.messages") && !above(d.Want, d.Got) {
+	if s == nil || !keepsFewer(d) {
 		return false
 	}
 	releases := op.Ack != nil || strings.HasPrefix(op.Subject, apiPrefix)
@@ -210,4 +209,80 @@ func resetForgotten(r *runner, d *Diff, op *Op) bool {
 	}
 	return path == "delivered.consumer_seq" && d.Want == strconv.FormatUint(c.Delivered.Consumer, 10) ||
 		path == "delivered.stream_seq" && d.Want == strconv.FormatUint(c.Delivered.Stream, 10)
+}
+
+// floorAtPurged matches the ack floor of a consumer with several unacked messages after a purge by subject.
+func floorAtPurged(r *runner, d *Diff, op *Op) bool {
+	c, path := r.shownOf(d, op)
+	return c != nil && op.Subject == api("STREAM.PURGE", c.Stream) && strings.Contains(op.Body, `"filter"`) &&
+		c.NumAckPending > 1 && path == "ack_floor.consumer_seq" && above(d.Want, d.Got)
+}
+
+// outsideAllFilters matches a stream that keeps fewer messages after its update to interest retention, while all its
+// consumers have filters. If a consumer lost a message too, its own state differs.
+func outsideAllFilters(r *runner, d *Diff, op *Op) bool {
+	s := r.interestStream(d, op)
+	if s == nil || op.Subject != api("STREAM.UPDATE", s.info.Config.Name) || !keepsFewer(d) {
+		return false
+	}
+	for _, c := range s.consumers {
+		if len(c.Config.Filters()) == 0 {
+			return false
+		}
+	}
+	return len(s.consumers) > 0
+}
+
+// beforeTheStart matches an interest stream that keeps fewer messages while a consumer has a start sequence of its own.
+// If a consumer lost a message too, its own state differs.
+func beforeTheStart(r *runner, d *Diff, op *Op) bool {
+	if op.Subject == api("STREAM.LIST") { // the removal may follow the comparison of the step that caused it
+		d = &Diff{What: "streams", Path: d.Path, Want: d.Want, Got: d.Got}
+	}
+	s := r.interestStream(d, op)
+	if s == nil || !keepsFewer(d) {
+		return false
+	}
+	for _, c := range s.consumers {
+		if c.Config.DeliverPolicy == jsapi.DeliverByStartSequence {
+			return true
+		}
+	}
+	return false
+}
+
+// keepsFewer reports whether a difference in a stream's state can come from messages that only Holdfast has removed.
+func keepsFewer(d *Diff) bool {
+	return !pathEnds(d, "state.last_seq") && !pathEnds(d, "state.consumer_count") &&
+		(!pathEnds(d, "state.messages") || above(d.Want, d.Got))
+}
+
+// ackedBehindReset matches a stream that keeps a message after the ack of a delivery that a reset has skipped.
+func ackedBehindReset(r *runner, d *Diff, op *Op) bool {
+	c := r.before.consumers[op.pulls()]
+	if op.Ack == nil || c == nil || d.What != "streams" || !strings.Contains(d.Path, "].state.") ||
+		!keepsFewer(&Diff{Path: d.Path, Want: d.Got, Got: d.Want}) {
+		return false
+	}
+	reset := func(o Op) bool { return o.Subject == api("CONSUMER.RESET", c.Stream, c.Name) }
+	tok, ok := jsapi.ParseAckReply(r.p.want.ackSubject(*op.Ack))
+	return ok && tok.StreamSeq <= c.Delivered.Stream && slices.ContainsFunc(r.res.Script, reset)
+}
+
+// evictedAll matches a consumer with unacked messages after a publish that exceeds max_bytes by itself.
+func evictedAll(r *runner, d *Diff, op *Op) bool {
+	for at, c := range r.before.consumers {
+		s := r.w.streams[at.Stream]
+		if s == nil || c.NumAckPending == 0 || s.info.Config.MaxBytes <= 0 || int64(len(op.Body)) <= s.info.Config.MaxBytes ||
+			s.info.State.Msgs > 0 || s.info.State.LastSeq <= r.before.last[at.Stream] {
+			continue
+		}
+		if shown, path := r.shownOf(d, op); shown == c {
+			return strings.HasPrefix(path, "ack_floor.") || path == "num_ack_pending" && d.Got == "0"
+		}
+		if strings.HasPrefix(d.What, "advisory ADVISORY.CONSUMER.MSG_TERMINATED."+at.Stream+"."+at.Consumer) {
+			return d.Want == absent
+		}
+	}
+	return false
 }
