@@ -92,19 +92,6 @@ func (r replier) Provisional(subject string, header, body []byte) bool {
 // closes subjects that are not the stream's any more.
 func (st *stream) subscribe() error {
 	q, srv := st.e.q, st.e.srv
-	onPublish := func(m *Msg) {
-		if st.acct.Uplink && st.rejectOversized(m) {
-			return
-		}
-		ev := event{kind: evPublish, stream: st, msg: m, at: time.Now()}
-		switch q.offer(ev, m.size()) {
-		case full:
-			srv.overloaded(st.e.Term, &ev)
-		case closed:
-			srv.unplanned(&ev)
-		case taken:
-		}
-	}
 	of := func(kind eventKind) func(*Msg) {
 		return func(m *Msg) {
 			ev := event{kind: kind, stream: st, msg: m, at: time.Now()}
@@ -126,7 +113,7 @@ func (st *stream) subscribe() error {
 	}
 	if !st.e.muted {
 		for _, subject := range st.subscribable(st.served()) {
-			want[subject] = onPublish
+			want[subject] = st.onPublish
 		}
 	}
 	// What goes, goes first: two subscriptions that overlap would store a message twice.
@@ -148,6 +135,21 @@ func (st *stream) subscribe() error {
 		st.subs[subject] = cancel
 	}
 	return nil
+}
+
+// onPublish passes a client's publish to the engine. It runs on the connection's goroutine.
+func (st *stream) onPublish(m *Msg) {
+	if st.acct.Uplink && st.rejectOversized(m) {
+		return
+	}
+	ev := event{kind: evPublish, stream: st, msg: m, at: time.Now()}
+	switch st.e.q.offer(ev, m.size()) {
+	case full:
+		st.e.srv.overloaded(st.e.Term, &ev)
+	case closed:
+		st.e.srv.unplanned(&ev)
+	case taken:
+	}
 }
 
 // served are the subjects whose messages are the stream's: while an update of them

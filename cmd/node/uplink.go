@@ -50,7 +50,7 @@ func (n *Node) detached(account string) bool {
 // watchUplinks tells ingress of each new uplink, until ctx ends.
 func (n *Node) watchUplinks(ctx context.Context) {
 	dialed := make(map[string]time.Time)
-	n.every(ctx, uplinkTick, func() bool {
+	n.every(ctx, uplinkTick, func() bool { //nolint:contextcheck // waking runs under each term's context
 		for _, u := range n.hub.Uplinks() {
 			if u.Up && !u.Since.Equal(dialed[u.Account]) {
 				dialed[u.Account] = u.Since

@@ -72,7 +72,7 @@ func (h *Hub) uplinkNotice(format string, v []any) bool {
 func (h *Hub) uplinkDialed(id uint64, suffix string) bool {
 	u := &h.uplinks
 	m := leafDialed.FindStringSubmatch(suffix)
-	if m == nil || !slices.Contains(*u.enabled.Load(), m[1]) {
+	if len(m) == 0 || !slices.Contains(*u.enabled.Load(), m[1]) {
 		return false
 	}
 	u.mu.Lock()

@@ -273,8 +273,8 @@ func ackedBehindReset(r *runner, d *Diff, op *Op) bool {
 func evictedAll(r *runner, d *Diff, op *Op) bool {
 	for at, c := range r.before.consumers {
 		s := r.w.streams[at.Stream]
-		if s == nil || c.NumAckPending == 0 || s.info.Config.MaxBytes <= 0 || int64(len(op.Body)) <= s.info.Config.MaxBytes ||
-			s.info.State.Msgs > 0 || s.info.State.LastSeq <= r.before.last[at.Stream] {
+		if s == nil || c.NumAckPending == 0 || s.info.State.Msgs > 0 || s.info.State.LastSeq <= r.before.last[at.Stream] ||
+			s.info.Config.MaxBytes <= 0 || int64(len(op.Body)) <= s.info.Config.MaxBytes {
 			continue
 		}
 		if shown, path := r.shownOf(d, op); shown == c {
