@@ -61,10 +61,13 @@ func metricsOf(t *testing.T, n *Node) string {
 	return string(body)
 }
 
-func TestJobsRunInKeyOrderAcrossALeaderCrash(t *testing.T) {
-	t.Parallel()
+// The crash must be the only leader change. So leaders are not balanced, and the test does not run in parallel with
+// others, whose nodes can starve its heartbeats.
+func TestJobsRunInKeyOrderAcrossALeaderCrash(t *testing.T) { //nolint:paralleltest // see above
 	const keys, jobs = 5, 100
-	c, err := StartCluster(bounded(t), 3, t.TempDir(), &Ports{}, func(cfg *node.Config) { cfg.Groups, cfg.AdminListen = 1, "127.0.0.1:0" })
+	c, err := StartCluster(bounded(t), 3, t.TempDir(), &Ports{}, func(cfg *node.Config) {
+		cfg.Groups, cfg.AdminListen, cfg.Membership.Balance = 1, "127.0.0.1:0", time.Hour
+	})
 	noError(t, err)
 	t.Cleanup(func() { stop(t, c.Stop) })
 	conns := clients(t, c)
