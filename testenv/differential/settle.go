@@ -119,8 +119,10 @@ func (r *runner) compareBoxes() []Diff {
 		if strings.HasPrefix(key, "$JS.EVENT.") && strings.HasSuffix(key, "."+unbuilt) {
 			continue // of what JetStream made and Holdfast refused
 		}
-		if strings.Contains(key, ".DELETED.") && len(mw[key]) == 0 && len(mg[key]) == 1 && r.op.deletesStream() {
-			continue // JetStream puts these into a queue that it closes: some get lost
+		if strings.Contains(key, ".DELETED.") && r.lostOrLate(len(mw[key]), len(mg[key]), func() bool {
+			return len(merged(r.p.want, nw, nil)[key]) <= len(merged(r.p.got, ng, nil)[key])
+		}) {
+			continue
 		}
 		w, g := nw.views(mw[key]), ng.views(mg[key])
 		if strings.HasPrefix(key, jsapi.SubjectMsgTerminated) { // JetStream tells in any order of those that leave together
@@ -130,6 +132,13 @@ func (r *runner) compareBoxes() []Diff {
 		out = append(out, compareBox(r.title(key), w, g, r.loose[key])...)
 	}
 	return out
+}
+
+// lostOrLate reports whether the new advisories of one deletion differ only because JetStream puts them into a queue that
+// it closes: some get lost, and one that was taken for lost may still arrive. catchesUp reports whether JetStream has sent
+// no more of them in all than Holdfast.
+func (r *runner) lostOrLate(want, got int, catchesUp func() bool) bool {
+	return want == 0 && got == 1 && r.op.deletesStream() || want == 1 && got == 0 && catchesUp()
 }
 
 // title says what a box is.
