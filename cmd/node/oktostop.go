@@ -44,15 +44,7 @@ func (n *Node) stopObstacles(ctx context.Context, id string) []string {
 		return []string{fmt.Sprintf("there is no node %q in the cluster (nodes: %s)", id, strings.Join(ids, ", "))}
 	}
 	s := n.survey(ctx, ids)
-	unavailable := make(map[string]string)
-	for _, other := range ids {
-		switch {
-		case s.unreachable[other]:
-			unavailable[other] = "it is unreachable"
-		case s.stopping[other]:
-			unavailable[other] = "it is stopping"
-		}
-	}
+	unavailable := s.unavailable()
 	var obstacles []string
 	for _, g := range n.host.Groups() {
 		if why := n.groupObstacle(g, id, s, unavailable); why != "" {
