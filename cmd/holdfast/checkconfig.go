@@ -16,7 +16,9 @@ func (c *serveCmd) checkConfig(env *environment, cfg node.Config) error {
 	if err != nil {
 		return usage(err)
 	}
-	for _, path := range []*string{&cfg.NATSConfig, &cfg.NATSCreds, &cfg.ClusterSecretFile, &cfg.AdminTokenFile} {
+	for _, path := range []*string{
+		&cfg.NATSConfig, &cfg.NATSCreds, &cfg.ClusterSecretFile, &cfg.AdminTokenFile, &cfg.AdminTLSCert, &cfg.AdminTLSKey,
+	} {
 		*path = absolute(*path)
 	}
 	cfg.NATSLeafURL = redactURLs(cfg.NATSLeafURL)

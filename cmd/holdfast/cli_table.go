@@ -60,6 +60,7 @@ type clusterCmd struct {
 type operatorFlags struct {
 	Admin     string        `env:"HOLDFAST_ADMIN" default:"127.0.0.1:8222" help:"Admin address of the node to ask: HOST:PORT, a port or a URL."`
 	TokenFile string        `name:"admin-token-file" env:"HOLDFAST_ADMIN_TOKEN_FILE" placeholder:"FILE" help:"Bearer token that the node wants."`
+	TLSCA     string        `name:"admin-tls-ca" env:"HOLDFAST_ADMIN_TLS_CA" placeholder:"FILE" help:"PEM certificates to trust for the admin listener. Implies https."`
 	Timeout   time.Duration `default:"60s" help:"How long to wait for the answer."`
 	JSON      bool          `name:"json" help:"Print the answer as it came."`
 }

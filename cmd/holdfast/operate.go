@@ -35,7 +35,11 @@ func (e *misdirected) Error() string { return e.Problem.Error }
 func (f *operatorFlags) call(ctx context.Context, method, admin, path string, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, f.Timeout)
 	defer cancel()
-	base, err := adminURL(admin)
+	base, err := f.baseURL(admin)
+	if err != nil {
+		return usage(err)
+	}
+	client, err := f.httpClient()
 	if err != nil {
 		return usage(err)
 	}
@@ -50,12 +54,12 @@ func (f *operatorFlags) call(ctx context.Context, method, admin, path string, ou
 		}
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := client.Do(req)
 	if err != nil {
 		if req.URL.Port() == "" {
 			err = fmt.Errorf("%w; the address has no port, and admin listeners use %s by default", err, defaultAdminPort)
 		}
-		return fmt.Errorf("no answer from the admin listener at %s (--admin): %w", admin, err)
+		return fmt.Errorf("no answer from the admin listener at %s (--admin): %w", admin, withTLSRemedy(err))
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
 	if err := errors.Join(err, resp.Body.Close()); err != nil {
@@ -121,6 +125,9 @@ func decode(resp *http.Response, body []byte, out any) error {
 			return fmt.Errorf("answer of %s: %w", resp.Request.URL, err)
 		}
 		return nil
+	}
+	if wantsTLS(resp, body) {
+		return fmt.Errorf("%s serves TLS; use an https:// address in --admin, or --admin-tls-ca", resp.Request.URL.Host)
 	}
 	var p node.Problem
 	if json.Unmarshal(body, &p) != nil || p.Error == "" {

@@ -64,7 +64,7 @@ func (n *Node) startAdmin(ctx context.Context) error {
 	n.admin = a
 	go func() {
 		defer close(a.done)
-		if err := a.srv.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+		if err := a.srv.Serve(n.secureAdmin(l)); !errors.Is(err, http.ErrServerClosed) {
 			n.log.Error("admin listener ended", zap.Error(err))
 		}
 	}()
@@ -302,5 +302,5 @@ func (n *Node) AdminURL() string {
 	if n.admin == nil {
 		return ""
 	}
-	return "http://" + n.admin.addr.String()
+	return n.adminScheme() + "://" + n.admin.addr.String()
 }

@@ -83,6 +83,9 @@ type Config struct {
 	AdminListen string `name:"admin-listen" env:"HOLDFAST_ADMIN_LISTEN" default:"127.0.0.1:8222" help:"Address for health checks, metrics and admin commands. Does not follow --bind." group:"Admin"`
 	// AdminTokenFile holds the token that every request to AdminListen must bear. Needed off loopback.
 	AdminTokenFile string `name:"admin-token-file" env:"HOLDFAST_ADMIN_TOKEN_FILE" placeholder:"FILE" help:"File with the bearer token for admin requests. Required unless --admin-listen is loopback." group:"Admin"`
+	// AdminTLSCert and AdminTLSKey, given together, make AdminListen serve HTTPS only.
+	AdminTLSCert string `name:"admin-tls-cert" env:"HOLDFAST_ADMIN_TLS_CERT" placeholder:"FILE" help:"PEM certificate chain with which the admin listener serves HTTPS." group:"Admin"`
+	AdminTLSKey  string `name:"admin-tls-key" env:"HOLDFAST_ADMIN_TLS_KEY" placeholder:"FILE" help:"PEM private key for --admin-tls-cert." group:"Admin"`
 
 	// SegmentSize is the size of the files of the event groups' logs, in bytes; 0: seglog.DefaultSegmentSize. It
 	// bounds a message, and it is written in full at the first start: tests that start many nodes make it small.

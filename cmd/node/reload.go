@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// Reload reads the cluster secret file, the admin token file and the NATS configuration file again. Each is
+// Reload reads the cluster secret file, the admin token and certificate, and the NATS configuration file again. Each is
 // applied on its own: an invalid one keeps its previous settings and is named in the error.
 func (n *Node) Reload() error {
 	n.security.reloading.Lock()
@@ -14,7 +14,7 @@ func (n *Node) Reload() error {
 		return errors.New("the node has stopped")
 	}
 	// The secret comes first, so that the hub closes the routes of a removed one.
-	err := errors.Join(n.reloadSecrets(), n.reloadToken(), n.hub.Reload())
+	err := errors.Join(n.reloadSecrets(), n.reloadToken(), n.loadCertificate(), n.hub.Reload())
 	n.server.SetQuotas(n.quotas())
 	return err
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"crypto/sha256"
+	"crypto/tls"
 	"errors"
 	"os"
 	"strings"
@@ -22,6 +23,7 @@ const (
 type security struct {
 	raft, gossip *secret.Guard
 	token        atomic.Pointer[[sha256.Size]byte] // digest of the admin token; nil without one
+	certificate  atomic.Pointer[tls.Certificate]   // of the admin listener; nil without TLS
 	reloading    sync.Mutex
 }
 
@@ -88,7 +90,7 @@ func (c *Config) checkCredentials(v *verdict) {
 	}
 }
 
-// loadSecrets reads the cluster secret and the admin token. It runs before the node writes anything.
+// loadSecrets reads the cluster secret, and the admin token and certificate. It runs before the node writes anything.
 func (n *Node) loadSecrets() error {
 	n.rejections = secret.NewRejections(n.log.Named("security"))
 	secrets, err := n.cfg.readSecrets()
@@ -103,7 +105,7 @@ func (n *Node) loadSecrets() error {
 	}
 	n.security.raft = secret.NewGuard(secret.Raft, n.keyring, n.rejections)
 	n.security.gossip = secret.NewGuard(secret.Gossip, n.keyring, n.rejections)
-	return n.loadToken()
+	return errors.Join(n.loadToken(), n.loadCertificate())
 }
 
 func (n *Node) secretsLoaded(secrets []string) {
