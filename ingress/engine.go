@@ -85,6 +85,7 @@ type engine struct {
 	reads     readQueue
 	loader    loader
 	uploads   uploads
+	reporter  reporter
 	streams   map[record.StreamID]*stream
 	byName    map[directory.Key]*stream
 
@@ -105,7 +106,7 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 		streams: make(map[record.StreamID]*stream), byName: make(map[directory.Key]*stream),
 		released: make(chan struct{}), transferring: make(chan struct{}, 1), stepDowns: make(chan struct{}, maxStepDowns),
 	}
-	e.Features = srv.features()
+	e.Features, e.reporter = srv.features(), newReporter()
 	e.runner = maintenance.NewRunner(e.Group, func() bool { return srv.agesTrusted(group) }, &srv.counts.firings)
 	e.consumers = consumer.NewScheduler(e.Group, consumer.Config{
 		Pacer:   srv.pacer,

@@ -37,6 +37,7 @@ type stream struct {
 	loaded   bool
 	deferred bool     // a load was put off for lack of time, which happens once
 	loading  *loading // nil unless a load is in progress
+	idle     storedReport
 	// shown is the description that is applied.
 	shown     *plan.StreamDescription
 	consumers *consumer.Set

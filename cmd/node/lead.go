@@ -74,6 +74,7 @@ func (n *Node) startIngress(context.Context) error {
 	n.host.Transport().Handle(callClusterInfo, n.onClusterInfo)
 	n.host.Transport().Handle(callBacklog, n.onBacklog)
 	n.host.Transport().Handle(callPauseClient, n.onPauseClient)
+	n.reports = serveReports(n)
 	n.wg.Go(func() { n.watchLinks(n.ctx) })
 	n.startUplinkWatch()
 	n.handleSendCommit()

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/monitor"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/secret"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/ingress"
@@ -45,6 +46,8 @@ type Node struct {
 	ready  chan struct{} // closed when server is set
 	once   sync.Once
 	failed error
+
+	reports *monitor.Source // of the streams of the whole cluster
 
 	fileListeners []listener // those that the nats-server file decides
 

@@ -1,0 +1,161 @@
+package monitor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+const (
+	// reportTimeout bounds a report.
+	reportTimeout = 5 * time.Second
+	// electionWait is how long a group that fails is asked again, so that a leader change goes unnoticed.
+	electionWait = time.Second
+	// pollEvery is the pause between two attempts, and between two checks that the leader is still the same.
+	pollEvery = 50 * time.Millisecond
+)
+
+// ErrUnsupported is what Source.Call returns if the other node rejects the call.
+var ErrUnsupported = errors.New("it rejected the request; if it runs an older release, upgrade it")
+
+// Local is the node's own ingress.Server.
+type Local interface {
+	Report(ctx context.Context, group uint32, q ingress.ReportQuery) (*ingress.GroupReport, error)
+	StreamNames(group uint32, q ingress.ReportQuery) []ingress.StreamName
+}
+
+// Source collects reports. It is safe for concurrent use.
+type Source struct {
+	// Node is the ID of this node.
+	Node string
+	// Groups is the number of stream groups.
+	Groups uint32
+	Local  Local
+	// Now returns the cluster time.
+	Now func() time.Time
+	// Leader returns the leader of a group, or "" if none is known.
+	Leader func(group uint32) string
+	// Call runs Serve on another node.
+	Call func(ctx context.Context, node string, group uint32, request []byte) ([]byte, error)
+}
+
+// Report is the state of the selected streams of a cluster.
+type Report struct {
+	// Now is the cluster time.
+	Now time.Time
+	// Groups are the stream groups, in order.
+	Groups []Group
+	// Streams are those of the groups without an error, sorted by account and name.
+	Streams []ingress.StreamReport
+}
+
+// Group is a stream group in a Report.
+type Group struct {
+	ID uint32
+	// Leader is empty if none is known.
+	Leader string
+	// Cluster describes the replicas as the leader sees them. It is nil if Err is not.
+	Cluster *jsapi.ClusterInfo
+	// Err says why the group's streams are not in the report. Missing names them, from this node's directory.
+	Err     error
+	Missing []ingress.StreamName
+}
+
+// Group returns the group of a stream in the report.
+func (r *Report) Group(id uint32) *Group { return &r.Groups[id-1] }
+
+// Err returns nil if the report is complete.
+func (r *Report) Err() error {
+	var errs []error
+	for i := range r.Groups {
+		errs = append(errs, r.Groups[i].Err)
+	}
+	return errors.Join(errs...)
+}
+
+// Report asks the leader of every group for the streams that q.Account and q.Stream select.
+func (s *Source) Report(ctx context.Context, q ingress.ReportQuery) *Report {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	q = ingress.ReportQuery{Account: q.Account, Stream: q.Stream}
+	out, streams := &Report{Groups: make([]Group, s.Groups)}, make([][]ingress.StreamReport, s.Groups)
+	var wg sync.WaitGroup
+	for i := range s.Groups {
+		wg.Go(func() { out.Groups[i], streams[i] = s.group(ctx, i+1, q) })
+	}
+	wg.Wait()
+	out.Now, out.Streams = s.Now(), merge(streams)
+	return out
+}
+
+func merge(groups [][]ingress.StreamReport) []ingress.StreamReport {
+	if len(groups) == 1 {
+		return groups[0]
+	}
+	all := slices.Concat(groups...)
+	slices.SortFunc(all, func(a, b ingress.StreamReport) int { return a.Compare(b.StreamName) })
+	return all
+}
+
+func (s *Source) group(ctx context.Context, id uint32, q ingress.ReportQuery) (Group, []ingress.StreamReport) {
+	for began := time.Now(); ; {
+		g := Group{ID: id, Leader: s.Leader(id), Err: fmt.Errorf("group %d has no leader", id)}
+		if g.Leader != "" {
+			report, err := s.ask(ctx, g.Leader, id, q)
+			if err == nil {
+				return Group{ID: id, Leader: g.Leader, Cluster: report.Cluster}, report.Streams
+			}
+			g.Err = fmt.Errorf("no report from %s, the leader of group %d: %w", g.Leader, id, err)
+		}
+		replaced := s.Leader(id) != g.Leader
+		if !pause(ctx) || time.Since(began) > electionWait && !replaced {
+			g.Missing = s.Local.StreamNames(id, q)
+			return g, nil
+		}
+	}
+}
+
+// ask returns all pages of a leader's report. It gives up when the group has another leader.
+func (s *Source) ask(ctx context.Context, leader string, group uint32, q ingress.ReportQuery) (*ingress.GroupReport, error) {
+	if leader == s.Node {
+		return s.Local.Report(ctx, group, q)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		defer cancel()
+		for pause(ctx) {
+			if s.Leader(group) != leader {
+				return
+			}
+		}
+	}()
+	var streams []ingress.StreamReport
+	for {
+		page, err := s.fetchPage(ctx, leader, group, q)
+		if err != nil {
+			return nil, err
+		}
+		streams = append(streams, page.Streams...)
+		if q.After = page.Next; q.After == (ingress.StreamName{}) {
+			page.Streams = streams
+			return page, nil
+		}
+	}
+}
+
+// pause waits for pollEvery. It returns false if ctx ends first.
+func pause(ctx context.Context) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(pollEvery):
+		return true
+	}
+}

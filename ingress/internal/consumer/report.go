@@ -1,0 +1,116 @@
+package consumer
+
+import (
+	"math"
+
+	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// A Probe reads the counts of one loaded consumer, possibly in a later turn than the one that returned it.
+type Probe struct {
+	c      *consumer
+	synced bool
+}
+
+// Probes returns a Probe for each consumer that lists show.
+func (st *Set) Probes() []Probe {
+	probes := make([]Probe, 0, len(st.consumers))
+	for _, c := range st.consumers {
+		if c.shown != nil && !c.shown.Direct {
+			probes = append(probes, Probe{c: c})
+		}
+	}
+	return probes
+}
+
+// Gone reports whether the consumer or its stream is being deleted. Read must not be called then.
+func (p *Probe) Gone() bool { return p.c.gone || p.c.st.Gone || p.c.st.Plan() == nil }
+
+// Read returns the consumer's info, without cluster and dynamic metadata. While counting is true, NumPending is 0.
+func (p *Probe) Read(now int64) (info jsapi.ConsumerInfo, counting bool) {
+	c := p.c
+	if !p.synced { // only once, because it can start another count
+		p.synced = true
+		c.sync(c.st.e)
+	}
+	in := c.m.Info(now)
+	if counting = c.m.Counting() || c.purges > 0; counting {
+		in.NumPending = 0
+	}
+	info = summarize(&in)
+	info.Stream, info.Name, info.Created, info.Config = c.st.Row.Name, c.cfg.Name, c.created, c.public()
+	info.PushBound = c.subscribed()
+	if c.jobs != nil {
+		c.jobs.describe(&info)
+	}
+	return info, counting
+}
+
+func summarize(in *deliver.Info) jsapi.ConsumerInfo {
+	return jsapi.ConsumerInfo{
+		Delivered:     sequence(in.State.DeliveredConsumer, in.State.DeliveredStream, in.State.DeliveredTime),
+		AckFloor:      sequence(in.State.AckFloorConsumer, in.State.AckFloorStream, in.State.AckTime),
+		NumAckPending: in.NumAckPending, NumRedelivered: in.NumRedelivered, NumWaiting: in.NumWaiting,
+		NumPending: in.NumPending,
+	}
+}
+
+// StoredInfos returns what Probe.Read would for the consumers of a stream that is not loaded, except for the stream's
+// name and the counts of jobs. It may run on any goroutine.
+func StoredInfos(
+	store leader.Store, id record.StreamID, state record.StreamState, cancel <-chan struct{},
+) (infos []jsapi.ConsumerInfo, err error) {
+	rows, err := ReadRows(store, id, math.MaxInt)
+	if err != nil || len(rows) == 0 {
+		return nil, err
+	}
+	err = plan.Inspect(store, id, state, cancel, func(s *plan.Stream) {
+		for i := range rows {
+			if !rows[i].d.Config.Direct {
+				infos = append(infos, rows[i].info(s))
+			}
+		}
+	})
+	return infos, err
+}
+
+func (r *Row) info(s *plan.Stream) jsapi.ConsumerInfo {
+	cfg := r.d.Config
+	next, skipTo, filters := max(r.state.Next, 1), r.state.SkipTo, cfg.Filters()
+	from := &deliver.Loaded{
+		Cursor: r.state, Pending: r.pending, Resumed: true,
+		NumPending: s.AppliedCountLasts(next, skipTo, filters) + s.AppliedCount(max(next, skipTo+1), filters),
+	}
+	in := deliver.New(deliver.ConfigOf(cfg), storedSource{s}, nil, from).Info(0)
+	info := summarize(&in)
+	info.Name, info.Created = cfg.Name, r.d.Created
+	info.Config = (&consumer{shown: cfg, nameless: r.d.Nameless}).public()
+	return info
+}
+
+// storedSource is the stream of a consumer that is only inspected, and delivers nothing.
+type storedSource struct{ s *plan.Stream }
+
+// Next implements deliver.Source.
+func (s storedSource) Next(uint64, []string) (*record.Message, uint64) { return nil, s.Last() + 1 }
+
+// Message implements deliver.Source.
+func (s storedSource) Message(seq uint64) (*record.Message, bool) {
+	m := s.s.Get(seq)
+	return m, m != nil
+}
+
+// LastOf implements deliver.Source.
+func (s storedSource) LastOf(subject string, upTo uint64) (uint64, bool) {
+	return s.s.AppliedLastOf(subject, upTo)
+}
+
+// First implements deliver.Source.
+func (s storedSource) First() uint64 { return s.s.Applied().FirstSeq }
+
+// Last implements deliver.Source.
+func (s storedSource) Last() uint64 { return s.s.Applied().LastSeq }

@@ -1,0 +1,26 @@
+package plan
+
+import (
+	"errors"
+
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Inspect calls read with a read-only view of a stream that has no changes in flight and whose counters are state. It
+// needs no Planner and may run on any goroutine. Long reads fail once cancel is closed.
+func Inspect(store Store, id record.StreamID, state record.StreamState, cancel <-chan struct{}, read func(*Stream)) error {
+	s := &Stream{ID: id, p: &Planner{store: store}, applied: state, state: state, frozen: true}
+	s.tail.Start(state.LastSeq + 1)
+	snapshots, ok := store.(viewer)
+	if !ok {
+		read(s)
+		return s.p.err
+	}
+	view, err := snapshots.ReadSnapshot(cancel)
+	if err != nil {
+		return err
+	}
+	s.p.store = viewStore{view, unviewed{store}}
+	read(s)
+	return errors.Join(s.p.err, view.Close())
+}
