@@ -34,6 +34,8 @@ type bench struct {
 	js     jetstream.JetStream
 	stream jetstream.Stream
 	before uint64 // messages in the stream when the run began
+
+	consumer jetstream.Consumer // nil in the publish modes
 }
 
 // runAll makes all runs and prints each; it stops at the first that cannot be believed, after printing it.
@@ -66,6 +68,11 @@ func runOnce(ctx context.Context, c *Config) (r Result, err error) {
 		}
 		if _, err := b.verifyStored(ctx); err != nil {
 			return Result{}, fmt.Errorf("prefill: %w", err)
+		}
+	}
+	if c.consumes() { // before the clock starts: JetStream first elects a leader for it
+		if b.consumer, err = b.createConsumer(ctx); err != nil {
+			return Result{}, err
 		}
 	}
 	return b.measure(ctx)
@@ -108,10 +115,6 @@ func (b *bench) load(ctx context.Context) (time.Duration, error) {
 		err := b.publishAll(ctx, measured)
 		return time.Duration(b.t.progress.Load()), err
 	}
-	cons, err := b.createConsumer(ctx)
-	if err != nil {
-		return b.t.now(), err
-	}
 	published := make(chan struct{})
 	var end time.Duration
 	g, both := errgroup.WithContext(ctx)
@@ -130,7 +133,7 @@ func (b *bench) load(ctx context.Context) (time.Duration, error) {
 	if err := g.Wait(); err != nil {
 		return end, err
 	}
-	return end, b.awaitDrained(ctx, cons)
+	return end, b.awaitDrained(ctx, b.consumer)
 }
 
 // judge decides whether the run may be believed. It returns how many acknowledged messages are missing.
@@ -145,7 +148,7 @@ func (b *bench) judge(ctx context.Context, runErr error) (lost int, err error) {
 	switch {
 	case runErr != nil:
 		return lost, errors.Join(problems...)
-	case b.c.Mode == modeWorkq:
+	case b.c.Mode == modeWorkq || b.c.WorkQueue:
 		problems = append(problems, b.verifyEmpty(ctx))
 	case !b.c.consumes():
 		lost, err = b.verifyStored(ctx)
@@ -205,7 +208,7 @@ func (b *bench) open(ctx context.Context) error {
 	if err := b.openStream(ctx); err != nil {
 		return err
 	}
-	if b.c.ToLeader {
+	if b.c.ToLeader || b.c.ToFollower {
 		if err := b.narrowToLeader(ctx); err != nil {
 			return err
 		}
@@ -241,7 +244,7 @@ func (b *bench) openStream(ctx context.Context) error {
 	if b.c.Storage == "memory" {
 		cfg.Storage = jetstream.MemoryStorage
 	}
-	if b.c.Mode == modeWorkq {
+	if b.c.Mode == modeWorkq || b.c.WorkQueue {
 		cfg.Retention = jetstream.WorkQueuePolicy
 	}
 	s, err := b.js.CreateStream(ctx, cfg)
@@ -272,7 +275,7 @@ func (b *bench) deleteStream(ctx context.Context) error {
 }
 
 // narrowToLeader keeps the server that leads the stream, if it is one of --url: its best case, and the same
-// for every system. It waits for a leader, which a new stream may not have yet.
+// for every system. With --to-follower it keeps another one. It waits for a leader, which a new stream may not have yet.
 func (b *bench) narrowToLeader(ctx context.Context) error {
 	leader := ""
 	err := b.await(ctx, func() (string, error) {
@@ -288,7 +291,7 @@ func (b *bench) narrowToLeader(ctx context.Context) error {
 		leader = info.Cluster.Leader
 		return "", nil
 	})
-	if err != nil || leader == "" {
+	if err != nil {
 		return err
 	}
 	for url := range strings.SplitSeq(b.c.URL, ",") {
@@ -299,9 +302,12 @@ func (b *bench) narrowToLeader(ctx context.Context) error {
 		}
 		name := nc.ConnectedServerName()
 		nc.Close()
-		if name == leader {
+		if leader != "" && (name == leader) != b.c.ToFollower {
 			return nil
 		}
+	}
+	if b.c.ToFollower {
+		return errors.New("--to-follower: --url names no server other than the stream's leader")
 	}
 	b.url = b.c.URL
 	return nil

@@ -108,6 +108,9 @@ func TestModes(t *testing.T) {
 		{"consume, double ack", []string{"consume", "--double-ack"}, true},
 		{"fetch", []string{"fetch", "--batch=100", "--consumers=2"}, true},
 		{"workq", []string{"workq", "--consumers=2", "--publishers=2", "--window=50"}, true},
+		{"random ids and subjects", []string{"pub-async", "--light", "--random-ids", "--random-subjects"}, true},
+		{"stuck", []string{"consume", "--stuck", "--work-queue", "--max-pending=200"}, false},
+		{"fixed rate", []string{"workq", "--rate=20000"}, true},
 		{"workq, light", []string{"workq", "--light", "--double-ack"}, true},
 	}
 	addr := startServer(t)
@@ -126,6 +129,9 @@ func TestModes(t *testing.T) {
 			}
 			if r.Rate <= 0 || r.Seconds <= 0 || r.ClientCPU <= 0 {
 				t.Errorf("rate %v, %v s, client CPU %v; want more than 0", r.Rate, r.Seconds, r.ClientCPU)
+			}
+			if c.Rate > 0 && r.Rate > 1.01*float64(c.Rate) {
+				t.Errorf("rate %v, want at most %d", r.Rate, c.Rate)
 			}
 			if got := r.P50 > 0 && r.P99 >= r.P50 && r.Max >= r.P99; got != tt.hasLatency {
 				t.Errorf("latencies %v %v %v; want some: %t", r.P50, r.P99, r.Max, tt.hasLatency)

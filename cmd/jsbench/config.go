@@ -26,17 +26,19 @@ const (
 type Config struct {
 	Mode string `arg:"" enum:"pub-sync,pub-async,consume,fetch,workq" help:"One of ${enum}."`
 
-	URL      string `default:"nats://127.0.0.1:4222" help:"Servers, comma-separated."`
-	Creds    string `type:"existingfile" help:"Credentials file."`
-	CA       string `name:"tls-ca" type:"existingfile" help:"Certificates of authorities to trust."`
-	ToLeader bool   `default:"true" negatable:"" help:"Connect to the server that leads the stream."`
+	URL        string `default:"nats://127.0.0.1:4222" help:"Servers, comma-separated."`
+	Creds      string `type:"existingfile" help:"Credentials file."`
+	CA         string `name:"tls-ca" type:"existingfile" help:"Certificates of authorities to trust."`
+	ToLeader   bool   `default:"true" negatable:"" help:"Connect to the server that leads the stream."`
+	ToFollower bool   `help:"Connect to a server that does not lead the stream."`
 
-	Stream   string `default:"JSBENCH" help:"Stream, deleted and created anew unless --keep."`
-	Subject  string `default:"jsbench" help:"Subject; with --subjects the root of them."`
-	Subjects int    `default:"1" help:"Spread messages over this many subjects (SUBJECT.0, SUBJECT.1, …)."`
-	Replicas int    `default:"1" help:"Replicas of the stream."`
-	Storage  string `default:"file" enum:"file,memory" help:"Storage of the stream."`
-	Keep     bool   `help:"Use the stream as it is; leave it afterwards."`
+	Stream    string `default:"JSBENCH" help:"Stream, deleted and created anew unless --keep."`
+	Subject   string `default:"jsbench" help:"Subject; with --subjects the root of them."`
+	Subjects  int    `default:"1" help:"Spread messages over this many subjects (SUBJECT.0, SUBJECT.1, …)."`
+	Replicas  int    `default:"1" help:"Replicas of the stream."`
+	Storage   string `default:"file" enum:"file,memory" help:"Storage of the stream."`
+	Keep      bool   `help:"Use the stream as it is; leave it afterwards."`
+	WorkQueue bool   `help:"consume and fetch: use work-queue retention, as workq does."`
 
 	Msgs       int           `default:"100000" help:"Messages in all."`
 	Size       int           `default:"128" help:"Payload bytes, at least 16."`
@@ -52,6 +54,11 @@ type Config struct {
 	MaxPending int           `default:"20000" help:"The consumer's max_ack_pending."`
 	AckWait    time.Duration `default:"60s" help:"The consumer's ack_wait."`
 	DoubleAck  bool          `help:"Wait for the confirmation of each ack."`
+
+	RandomIDs      bool `name:"random-ids" help:"Give every message a random Nats-Msg-Id."`
+	RandomSubjects bool `help:"Give every message a random subject below --subject."`
+	Rate           int  `help:"Publish this many messages per second in all (default: as fast as possible)."`
+	Stuck          bool `help:"consume and workq: ack in random order, and each client's first message last."`
 
 	MaxDuration    time.Duration `help:"Stop publishing after this long."`
 	Timeout        time.Duration `default:"20s" help:"Longest wait for a PubAck or a confirmed ack."`
@@ -79,6 +86,7 @@ func (c *Config) Validate() error {
 		{"--window", c.Window, 1, 1 << 20},
 		{"--consumers", c.Consumers, 1, 1 << 12},
 		{"--batch", c.Batch, 1, 1 << 16},
+		{"--rate", c.Rate, 0, 1 << 30},
 		{"--runs", c.Runs, 1, 1 << 16},
 	} {
 		if n.value < n.lo || n.value > n.hi {
@@ -98,6 +106,27 @@ func (c *Config) Validate() error {
 	}
 	if c.Timeout <= 0 || c.Stall <= 0 || c.AckWait <= 0 {
 		return errors.New("--timeout, --stall and --ack-wait must be positive")
+	}
+	return c.validateShape()
+}
+
+// validateShape rejects options of the load that exclude each other.
+func (c *Config) validateShape() error {
+	switch {
+	case c.RandomSubjects && c.Subjects > 1:
+		return errors.New("use either --subjects or --random-subjects")
+	case c.RandomIDs && c.MsgID:
+		return errors.New("use either --msg-id or --random-ids")
+	case c.WorkQueue && !c.consumes():
+		return errors.New("--work-queue is for consume and fetch")
+	case c.Rate > 0 && (c.Mode == modeConsume || c.Mode == modeFetch):
+		return errors.New("--rate is for pub-sync, pub-async and workq")
+	case !c.Stuck:
+		return nil
+	case c.DoubleAck || (c.Mode != modeConsume && c.Mode != modeWorkq):
+		return errors.New("--stuck is for consume and workq, without --double-ack")
+	case c.MaxPending <= c.Consumers*shuffleGroup:
+		return fmt.Errorf("--stuck needs --max-pending above %d per consumer", shuffleGroup)
 	}
 	return nil
 }

@@ -96,7 +96,15 @@ func (b *bench) consumeLoop(ctx context.Context) error {
 		return fmt.Errorf("consumer: %w", err)
 	}
 	failed := make(chan error, 1)
-	cc, err := cons.Consume(func(m jetstream.Msg) { b.receive(ctx, m) },
+	acks := &shuffler{t: b.t}
+	handle := func(m jetstream.Msg) { b.receive(ctx, m) }
+	if b.c.Stuck {
+		handle = func(m jetstream.Msg) {
+			acks.add(m) // first: the last count ends the run
+			b.count(m)
+		}
+	}
+	cc, err := cons.Consume(handle,
 		jetstream.PullMaxMessages(b.c.Batch),
 		jetstream.ConsumeErrHandler(func(_ jetstream.ConsumeContext, err error) {
 			if errors.Is(err, jetstream.ErrConsumerDeleted) {
@@ -109,16 +117,17 @@ func (b *bench) consumeLoop(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("consume: %w", err)
 	}
-	defer func() {
-		cc.Stop()
-		<-cc.Closed()
-	}()
 	select {
 	case <-ctx.Done():
-		return nc.Flush() // acks on their way
-	case err := <-failed:
+	case err = <-failed:
+	}
+	cc.Stop()
+	<-cc.Closed()
+	if err != nil {
 		return fmt.Errorf("consume: %w", err)
 	}
+	acks.finish()
+	return nc.Flush() // acks on their way
 }
 
 // fetchLoop is one client that fetches batch after batch until ctx ends.
@@ -157,8 +166,8 @@ func (b *bench) fetchLoop(ctx context.Context) error {
 // takes to end, so it is short.
 const fetchWait = 500 * time.Millisecond
 
-// receive counts a delivery and acknowledges it. Messages of other runs are acknowledged only.
-func (b *bench) receive(ctx context.Context, m jetstream.Msg) {
+// count counts a delivery, unless it is a message of another run.
+func (b *bench) count(m jetstream.Msg) {
 	t := b.t
 	s, ok := readStamp(m.Data())
 	ours := ok && s.run == t.run
@@ -171,6 +180,12 @@ func (b *bench) receive(ctx context.Context, m jetstream.Msg) {
 	} else if ours {
 		t.repeats.Add(1)
 	}
+}
+
+// receive counts a delivery and acknowledges it.
+func (b *bench) receive(ctx context.Context, m jetstream.Msg) {
+	t := b.t
+	b.count(m)
 	began := time.Now()
 	var err error
 	if b.c.DoubleAck {

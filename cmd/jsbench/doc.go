@@ -13,6 +13,9 @@
 //	workq      a work-queue stream is published to (as pub-async) and consumed (as consume) at the same
 //	           time; latency is publish to delivery
 //
+// --rate publishes on a fixed schedule, to measure latency below saturation. --stuck acks in random order within
+// groups of 100 deliveries, and leaves each client's first message unacknowledged until the end.
+//
 // # What counts
 //
 // Every message carries 16 bytes that tell it apart, big-endian: run u32, number u32, time of publishing

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -24,6 +25,7 @@ type publisher struct {
 	b           *bench
 	nc          *nats.Conn
 	first, last int
+	began       time.Time
 	until       time.Time // stop then; zero: never
 	why         purpose
 }
@@ -47,7 +49,7 @@ func (b *bench) publishAll(ctx context.Context, why purpose) error {
 	per := b.c.perPublisher()
 	for i := range b.c.Publishers {
 		p := &publisher{
-			b: b, nc: b.conns[i%len(b.conns)], until: until, why: why,
+			b: b, nc: b.conns[i%len(b.conns)], began: time.Now(), until: until, why: why,
 			first: i * per, last: min((i+1)*per, b.c.Msgs),
 		}
 		if p.first < p.last {
@@ -71,8 +73,31 @@ func (p *publisher) run(ctx context.Context) error {
 // over says whether publishing number n should not begin. Looking at the clock each time would cost too much
 // where nothing waits for an answer; where something does, 64 messages may take long.
 func (p *publisher) over(n int) bool {
-	look := n%64 == 0 || p.b.c.Mode == modePubSync
+	look := n%64 == 0 || p.b.c.Mode == modePubSync || p.b.c.Rate > 0
 	return look && !p.until.IsZero() && time.Now().After(p.until)
+}
+
+// next waits until message n is due under --rate, and reports whether to publish it. The schedule is fixed: a
+// publisher that fell behind catches up.
+func (p *publisher) next(ctx context.Context, n int) bool {
+	if n >= p.last || p.over(n) {
+		return false
+	}
+	if c := p.b.c; c.Rate > 0 {
+		due := float64((n-p.first)*c.Publishers) / float64(c.Rate) * float64(time.Second)
+		select {
+		case <-time.After(time.Until(p.began.Add(time.Duration(due)))):
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
+}
+
+// randomToken returns 128 random bits as text, like a UUID.
+func randomToken() string {
+	//nolint:gosec // It must be unique, not secret.
+	return strconv.FormatUint(rand.Uint64(), 36) + strconv.FormatUint(rand.Uint64(), 36)
 }
 
 // message builds message n, stamped with the present time.
@@ -83,7 +108,10 @@ func (p *publisher) message(n int) *nats.Msg {
 	if c.Subjects > 1 {
 		m.Subject += "." + strconv.Itoa(n%c.Subjects)
 	}
-	if len(c.Header) > 0 || c.MsgID {
+	if c.RandomSubjects {
+		m.Subject += "." + randomToken()
+	}
+	if len(c.Header) > 0 || c.MsgID || c.RandomIDs {
 		m.Header = make(nats.Header, len(c.Header)+1)
 	}
 	for _, h := range c.Header {
@@ -92,6 +120,9 @@ func (p *publisher) message(n int) *nats.Msg {
 	}
 	if c.MsgID {
 		m.Header.Set(nats.MsgIdHdr, strconv.FormatUint(uint64(s.run), 16)+"-"+strconv.Itoa(n))
+	}
+	if c.RandomIDs {
+		m.Header.Set(nats.MsgIdHdr, randomToken())
 	}
 	return m
 }
@@ -119,7 +150,7 @@ func (p *publisher) sync(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for n := p.first; n < p.last && !p.over(n); n++ {
+	for n := p.first; p.next(ctx, n); n++ {
 		m := p.message(n)
 		one, cancel := context.WithTimeout(ctx, p.b.c.Timeout)
 		_, err := js.PublishMsg(one, m)
@@ -130,7 +161,7 @@ func (p *publisher) sync(ctx context.Context) error {
 		s, _ := readStamp(m.Data)
 		p.done(s, err)
 	}
-	return nil
+	return ctx.Err()
 }
 
 // A window counts publishes that wait for their acknowledgement.
@@ -191,7 +222,7 @@ func (p *publisher) async(ctx context.Context) error {
 		return err
 	}
 	defer js.CleanupPublisher()
-	for n := p.first; n < p.last && !p.over(n); n++ {
+	for n := p.first; p.next(ctx, n); n++ {
 		if err := w.enter(ctx); err != nil {
 			return err
 		}
@@ -236,7 +267,7 @@ func (p *publisher) light(ctx context.Context) error {
 	if err := sub.SetPendingLimits(-1, -1); err != nil {
 		return err
 	}
-	for n := p.first; n < p.last && !p.over(n); n++ {
+	for n := p.first; p.next(ctx, n); n++ {
 		if err := w.enter(ctx); err != nil {
 			return err
 		}
