@@ -53,14 +53,18 @@ func compare(ctx context.Context, c *Config, out, log io.Writer) (err error) {
 		return err
 	}
 	h.command = command(c)
+	if err := c.findRabbit(); err != nil {
+		return err
+	}
 	r := &runner{c: c, dir: dir, log: log}
 	r.say("building\n")
-	bin, err := build(ctx, root, dir)
+	bin, err := buildForCompare(ctx, c, root)
 	if err != nil {
 		return err
 	}
 	l := &launcher{bin: bin, holdfastArgs: c.HoldfastArgs}
-	r.launch, r.load = l.launch, jsbench(bin.jsbench)
+	secure := &launcher{bin: bin, holdfastArgs: c.HoldfastArgs, secure: true}
+	r.launch, r.launchSecure, r.load = l.launch, secure.launch, jsbench(bin.jsbench)
 	began := time.Now()
 	runErr := r.run(ctx)
 	h.took = time.Since(began)
@@ -71,6 +75,16 @@ func compare(ctx context.Context, c *Config, out, log io.Writer) (err error) {
 		c.Update = "" // a document should hold whole runs
 	}
 	return errors.Join(runErr, publish(c, report(c, h, r.done), r.done, out), judge(r.done))
+}
+
+// buildForCompare keeps the binaries between runs, so that a short run does not wait for the linker.
+func buildForCompare(ctx context.Context, c *Config, root string) (binaries, error) {
+	dir := filepath.Join(root, "bin", "compared")
+	bin, err := build(ctx, root, dir)
+	if err == nil && slices.Contains(c.kindsFor(c.works(), clusterNodes), rabbitMQ) {
+		bin.amqpbench, err = buildAMQPBench(ctx, root, dir)
+	}
+	return bin, err
 }
 
 // judge is an error if a measurement failed.
@@ -126,11 +140,14 @@ func revision(ctx context.Context, root string) string {
 // command is what repeats the run.
 func command(c *Config) string {
 	var args []string
-	if !slices.Equal(c.Nodes, sizes()) {
+	if !slices.Equal(c.Nodes, []int{clusterNodes}) {
 		args = append(args, "--nodes="+strings.Trim(strings.ReplaceAll(fmt.Sprint(c.Nodes), " ", ","), "[]"))
 	}
 	if len(c.Work) > 0 {
 		args = append(args, "--work="+strings.Join(c.Work, ","))
+	}
+	if len(c.Systems) > 0 {
+		args = append(args, "--systems="+strings.Trim(strings.ReplaceAll(fmt.Sprint(c.Systems), " ", ","), "[]"))
 	}
 	for _, a := range c.HoldfastArgs {
 		args = append(args, "--holdfast-arg="+a)
@@ -157,7 +174,16 @@ func publish(c *Config, text string, done []measurement, out io.Writer) error {
 		}
 		errs = append(errs, os.WriteFile(c.JSON, b.Bytes(), 0o600))
 	}
+	ratios := bars(c.works(), done)
+	if c.Chart != "" {
+		errs = append(errs, os.WriteFile(c.Chart, []byte(chart(ratios)), 0o600))
+	}
 	if c.Update != "" {
+		if len(ratios) > 0 {
+			file := strings.TrimSuffix(c.Update, filepath.Ext(c.Update)) + ".svg"
+			errs = append(errs, os.WriteFile(file, []byte(chart(ratios)), 0o644))
+			text = "![Holdfast's ratio to JetStream always on each workload](" + filepath.Base(file) + ")\n\n" + text
+		}
 		errs = append(errs, compareSection().update(c.Update, []byte(text)))
 	}
 	return errors.Join(errs...)

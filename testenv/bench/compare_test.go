@@ -62,7 +62,8 @@ func TestPublish(t *testing.T) {
 	if err != nil || out.String() != "text\n" || string(written) != "text\n" {
 		t.Errorf("printed %q, wrote %q, %v", out.String(), written, err)
 	}
-	if text, err := os.ReadFile(doc); err != nil || string(text) != beginMarker+"\n\ntext\n\n"+endMarker {
+	const image = "![Holdfast's ratio to JetStream always on each workload](doc.svg)"
+	if text, err := os.ReadFile(doc); err != nil || string(text) != beginMarker+"\n\n"+image+"\n\ntext\n\n"+endMarker {
 		t.Errorf("the document is %q, %v", text, err)
 	}
 	lines, err := os.ReadFile(c.JSON)

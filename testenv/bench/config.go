@@ -1,7 +1,9 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"os/exec"
 	"slices"
 	"strings"
 	"time"
@@ -39,11 +41,37 @@ func (c *Config) Validate() error {
 			return fmt.Errorf("--work %q is unknown: want of %s", name, strings.Join(names, ", "))
 		}
 	}
+	if !slices.ContainsFunc(c.Nodes, func(n int) bool { return len(c.kindsFor(c.works(), n)) > 0 }) {
+		return errors.New("none of these works runs on these systems: widen --work, --systems or --nodes")
+	}
 	return nil
 }
 
-// sizes are the sizes of systems that can be compared, in nodes: the default of Nodes.
-func sizes() []int { return []int{1, 3} }
+// kindsFor returns the chosen systems that run any of the works.
+func (c *Config) kindsFor(ws []work, nodes int) []kind {
+	return slices.DeleteFunc(append(kinds(), rabbitMQ), func(k kind) bool {
+		chosen := slices.Contains(c.Systems, k) || (len(c.Systems) == 0 && k != rabbitMQ)
+		return !chosen || !slices.ContainsFunc(ws, func(w work) bool { return w.runsOn(k, nodes) })
+	})
+}
+
+// findRabbit adds RabbitMQ to the default systems if it is installed, and fails if it is chosen but missing.
+func (c *Config) findRabbit() error {
+	_, err := exec.LookPath(rabbitServer)
+	switch {
+	case err == nil && len(c.Systems) == 0:
+		c.Systems = append(kinds(), rabbitMQ)
+	case err != nil && slices.Contains(c.Systems, rabbitMQ):
+		return fmt.Errorf("--systems has rabbitmq: install it and add its bin directory to PATH: %w", err)
+	}
+	return nil
+}
+
+// clusterNodes is the size of the systems that the required ratios are for.
+const clusterNodes = 3
+
+// sizes are the sizes of systems that can be compared, in nodes.
+func sizes() []int { return []int{1, clusterNodes} }
 
 // target is how long a measurement should take.
 func (c *Config) target() time.Duration {
@@ -55,7 +83,7 @@ func (c *Config) works() []work {
 	var out []work
 	for _, w := range works() {
 		if len(c.Work) == 0 || slices.Contains(c.Work, w.name) {
-			out = append(out, w)
+			out = append(out, w.scaled(c.Scale))
 		}
 	}
 	return out

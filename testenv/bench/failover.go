@@ -110,8 +110,12 @@ func longest(seconds []float64) string {
 }
 
 func (k kind) title() string {
-	if k == holdfast {
+	switch k {
+	case holdfast:
 		return "Holdfast"
+	case rabbitMQ:
+		return "RabbitMQ"
+	default:
+		return "JetStream " + string(k)
 	}
-	return "JetStream " + string(k)
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -28,6 +29,10 @@ const (
 	restShare = 0.2
 	// warmUpShare is the length of a warm-up as a share of a measurement.
 	warmUpShare = 0.4
+	// maxWarmUp bounds a warm-up at any scale.
+	maxWarmUp = time.Second
+	// slowestRate, in messages a second, gives a work with a number of messages its time limit.
+	slowestRate = 500
 )
 
 // A result is what jsbench prints for a run.
@@ -45,14 +50,18 @@ type result struct {
 
 // A measurement is one result and where it belongs.
 type measurement struct {
-	Round  int     `json:"round"`
-	Nodes  int     `json:"nodes"`
-	System kind    `json:"system"`
-	Work   string  `json:"work"`
-	Result result  `json:"result"`
-	Others float64 `json:"others"` // share of the machine that others used meanwhile
-	Err    string  `json:"error,omitempty"`
+	Round   int     `json:"round"`
+	Nodes   int     `json:"nodes"`
+	System  kind    `json:"system"`
+	Work    string  `json:"work"`
+	Result  result  `json:"result"`
+	Others  float64 `json:"others"`      // share of the machine that others used meanwhile
+	PeakRSS float64 `json:"peak_rss_mb"` // of the largest node, since it started
+	Err     string  `json:"error,omitempty"`
 }
+
+// A loader runs a load generator once.
+type loader func(ctx context.Context, args ...string) (result, error)
 
 // A runner makes the rounds.
 type runner struct {
@@ -60,8 +69,8 @@ type runner struct {
 	dir string
 	log io.Writer // progress
 
-	launch func(ctx context.Context, k kind, nodes int, dir string) (*system, error)
-	load   func(ctx context.Context, args ...string) (result, error)
+	launch, launchSecure func(ctx context.Context, k kind, nodes int, dir string) (*system, error)
+	load                 loader
 
 	launched int
 	paces    map[place]pace
@@ -79,32 +88,36 @@ func (r *runner) run(ctx context.Context) error {
 	r.paces = make(map[place]pace)
 	for round := range r.c.Rounds {
 		for _, nodes := range r.c.Nodes {
-			f := &fleet{r: r, round: round + 1, nodes: nodes, running: make(map[kind]*system)}
-			if err := errors.Join(f.measure(ctx), f.stop()); err != nil {
-				return err
+			for _, secure := range []bool{false, true} {
+				f := &fleet{r: r, round: round + 1, nodes: nodes, secure: secure, running: make(map[kind]*system)}
+				if err := errors.Join(f.measure(ctx), f.stop()); err != nil {
+					return err
+				}
 			}
 		}
 	}
 	return nil
 }
 
-// A fleet is the systems of one size in one round.
+// A fleet is the systems of one size in one round, with or without encryption.
 type fleet struct {
 	r       *runner
 	round   int
 	nodes   int
+	secure  bool
 	running map[kind]*system
 }
 
 // measure starts the systems and measures every work on each.
 func (f *fleet) measure(ctx context.Context) error {
-	for _, k := range kinds() {
+	ws := slices.DeleteFunc(f.r.c.works(), func(w work) bool { return w.secure != f.secure })
+	for _, k := range f.r.c.kindsFor(ws, f.nodes) {
 		if err := f.start(ctx, k); err != nil {
 			return err
 		}
 	}
-	for i, w := range f.r.c.works() {
-		order := kinds()
+	for i, w := range ws {
+		order := f.r.c.kindsFor(ws[i:i+1], f.nodes)
 		for j := range order {
 			k := order[(j+i+f.round)%len(order)]
 			m := f.one(ctx, k, w)
@@ -129,15 +142,22 @@ func (f *fleet) start(ctx context.Context, k kind) error {
 	f.r.launched++
 	dir := filepath.Join(f.r.dir, fmt.Sprintf("%03d-%s-%d", f.r.launched, k, f.nodes))
 	began := time.Now()
-	s, err := f.r.launch(ctx, k, f.nodes, dir)
+	launch := f.r.launch
+	if f.secure {
+		launch = f.r.launchSecure
+	}
+	s, err := launch(ctx, k, f.nodes, dir)
 	if err != nil {
 		return err
 	}
 	f.running[k] = s
+	if s.load == nil {
+		s.load = f.r.load
+	}
 	f.r.say("started %s with %d node(s) in %.1f s\n", k, f.nodes, time.Since(began).Seconds())
 	warmUp := works()[0]
-	target := time.Duration(float64(f.r.c.target()) * warmUpShare)
-	res, err := f.r.load(ctx, f.args(s, &warmUp, target, pace{})...)
+	target := min(time.Duration(float64(f.r.c.target())*warmUpShare), maxWarmUp)
+	res, err := s.load(ctx, f.args(s, &warmUp, target, pace{})...)
 	if err != nil {
 		return fmt.Errorf("warming up %s with %d nodes: %w\n%s", k, f.nodes, err, s.logs())
 	}
@@ -177,15 +197,19 @@ func (f *fleet) one(ctx context.Context, k kind, w work) measurement {
 		return fail(err)
 	}
 	where, s := place{f.nodes, k}, f.running[k]
-	ctx, cancel := context.WithTimeout(ctx, f.r.c.target()*(2+fillTime)+measureTimeout)
+	limit := f.r.c.target()*(2+fillTime) + time.Duration(w.msgs/slowestRate)*time.Second + measureTimeout
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	if m.Result, err = f.r.load(ctx, f.args(s, &w, f.r.c.target(), f.r.paces[where])...); err != nil {
+	if m.Result, err = s.load(ctx, f.args(s, &w, f.r.c.target(), f.r.paces[where])...); err != nil {
 		return fail(err)
 	}
 	if m.Others, err = meter.others(); err != nil {
 		return fail(err)
 	}
-	if w.mode == modeConsume {
+	if m.PeakRSS, err = largestRSS(s.pids, peakRSS); err != nil {
+		return fail(err)
+	}
+	if w.mode == modeConsume && w.msgs == 0 {
 		p := f.r.paces[where]
 		p.consume = m.Result.Rate
 		f.r.paces[where] = p
@@ -238,8 +262,8 @@ func (r *runner) note(m measurement, title string) {
 		r.say("FAILED: %s\n", m.Err)
 		return
 	}
-	r.say("%s msg/s, %s CPU s/1M (others: %.0f %% of the machine)\n",
-		number(m.Result.Rate), number(m.Result.ServerCPU), m.Others*100)
+	r.say("%s msg/s, %s µs CPU/msg, p50 %s ms, peak RSS %.0f MB (others: %.0f %% of the machine)\n",
+		number(m.Result.Rate), number(m.Result.ServerCPU), number(m.Result.P50/1e3), m.PeakRSS, m.Others*100)
 }
 
 // say tells of progress; that nobody can hear it is no reason to stop.

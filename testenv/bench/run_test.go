@@ -99,16 +99,16 @@ func TestRounds(t *testing.T) {
 	for _, step := range [][]string{
 		warm("holdfast-1", "always-1", "default-1"),
 		{"pub-sync always-1 r1", "pub-sync default-1 r1", "pub-sync holdfast-1 r1"},
-		consume("8000", "default-1 r1", "holdfast-1 r1", "always-1 r1"),
+		consume("4000", "default-1 r1", "holdfast-1 r1", "always-1 r1"),
 		warm("holdfast-3", "always-3", "default-3"),
 		{"pub-sync always-3 r3", "pub-sync default-3 r3", "pub-sync holdfast-3 r3"},
-		consume("8000", "default-3 r3", "holdfast-3 r3", "always-3 r3"),
+		consume("4000", "default-3 r3", "holdfast-3 r3", "always-3 r3"),
 		warm("holdfast-1", "always-1", "default-1"),
 		{"pub-sync default-1 r1", "pub-sync holdfast-1 r1", "pub-sync always-1 r1"},
-		consume("5000", "holdfast-1 r1", "always-1 r1", "default-1 r1"),
+		consume("2500", "holdfast-1 r1", "always-1 r1", "default-1 r1"),
 		warm("holdfast-3", "always-3", "default-3"),
 		{"pub-sync default-3 r3", "pub-sync holdfast-3 r3", "pub-sync always-3 r3"},
-		consume("5000", "holdfast-3 r3", "always-3 r3", "default-3 r3"),
+		consume("2500", "holdfast-3 r3", "always-3 r3", "default-3 r3"),
 	} {
 		want = append(want, step...)
 	}
@@ -129,6 +129,25 @@ func TestRounds(t *testing.T) {
 	}
 	if left, err := filepath.Glob(filepath.Join(r.dir, "*")); err != nil || len(left) > 0 {
 		t.Errorf("%v, %v are left", left, err)
+	}
+}
+
+func TestOnlyNeededSystemsStart(t *testing.T) {
+	t.Parallel()
+	l, r := newLab(t, &Config{
+		Rounds: 1, Nodes: []int{1, 3}, Work: []string{"follower", "tls-async"}, Systems: []kind{holdfast, rabbitMQ},
+	})
+	r.launchSecure = func(ctx context.Context, k kind, nodes int, dir string) (*system, error) {
+		return l.launch(ctx, "secure-"+k, nodes, dir)
+	}
+	if err := r.run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	want := slices.Concat(
+		warm("holdfast-3"), []string{"workq holdfast-3 r3", "stop holdfast-3"},
+		warm("secure-holdfast-3"), []string{"pub-async secure-holdfast-3 r3", "stop secure-holdfast-3"})
+	if diff := cmp.Diff(want, l.events); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -34,6 +35,7 @@ const (
 	holdfast      kind = "holdfast"
 	streamAlways  kind = "always"
 	streamDefault kind = "default"
+	rabbitMQ      kind = "rabbitmq"
 )
 
 func kinds() []kind { return []kind{holdfast, streamAlways, streamDefault} }
@@ -46,16 +48,18 @@ type system struct {
 	logs    func() string                // the ends of the logs, for errors
 	metrics func(context.Context) string // of all nodes; nil for JetStream
 	stop    func() error                 // ends the processes and waits for them
+	load    loader                       // nil: jsbench
 }
 
 // A member is one process of a system, which can be ended and started again on the same addresses and files.
 type member struct {
 	name, url         string
 	start, stop, kill func() error // stop sends SIGTERM; stop and kill wait for the exit
+	pid               func() int   // since the last start
 }
 
 // binaries are the programs that the comparison runs.
-type binaries struct{ holdfast, natsserver, jsbench string }
+type binaries struct{ holdfast, natsserver, jsbench, amqpbench string }
 
 // build compiles them from the module in root into dir.
 func build(ctx context.Context, root, dir string) (binaries, error) {
@@ -79,6 +83,7 @@ func build(ctx context.Context, root, dir string) (binaries, error) {
 type launcher struct {
 	bin          binaries
 	holdfastArgs []string
+	secure       bool // a cluster secret for Holdfast, route TLS for JetStream
 }
 
 // launch starts a system with its files in dir, which it makes, and returns when it stores messages.
@@ -88,16 +93,8 @@ func (l *launcher) launch(ctx context.Context, k kind, nodes int, dir string) (*
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	var s *system
-	var err error
-	if k == holdfast {
-		s, err = startHoldfast(ctx, process.Config{
-			Bin: l.bin.holdfast, Dir: dir, Nodes: nodes, Args: l.holdfastArgs,
-		})
-	} else {
-		s, err = startStreams(l.bin.natsserver, k, nodes, dir)
-	}
-	if err == nil {
+	s, err := l.start(ctx, k, nodes, dir)
+	if err == nil && k != rabbitMQ {
 		err = process.Until(ctx, func() error { return probe(ctx, s.urls, nodes) })
 	}
 	if err != nil {
@@ -111,6 +108,31 @@ func (l *launcher) launch(ctx context.Context, k kind, nodes int, dir string) (*
 		return nil, err
 	}
 	return s, nil
+}
+
+// start starts the processes of a system. It returns what was started with an error, too.
+func (l *launcher) start(ctx context.Context, k kind, nodes int, dir string) (_ *system, err error) {
+	switch k {
+	case rabbitMQ:
+		return startRabbit(ctx, dir, l.bin.amqpbench)
+	case holdfast:
+		var secret []string
+		if l.secure {
+			if secret, err = secretArgs(dir); err != nil {
+				return nil, err
+			}
+		}
+		args := slices.Concat(l.holdfastArgs, secret)
+		return startHoldfast(ctx, process.Config{Bin: l.bin.holdfast, Dir: dir, Nodes: nodes, Args: args})
+	default:
+		var routeTLS string
+		if l.secure {
+			if routeTLS, err = routeCertificate(dir); err != nil {
+				return nil, err
+			}
+		}
+		return startStreams(l.bin.natsserver, k, nodes, dir, routeTLS)
+	}
 }
 
 // probe stores a message in a stream on all nodes, and deletes the stream.
@@ -168,13 +190,13 @@ func startHoldfast(ctx context.Context, cfg process.Config) (*system, error) {
 	}
 	for _, n := range c.Nodes {
 		s.pids = append(s.pids, n.PID())
-		s.members = append(s.members, member{n.ID, "nats://" + n.Client, n.Start, n.Stop, n.Kill})
+		s.members = append(s.members, member{n.ID, "nats://" + n.Client, n.Start, n.Stop, n.Kill, n.PID})
 	}
 	return s, c.WaitReady(ctx)
 }
 
 // startStreams starts nats-server processes with JetStream. It returns what was started with an error, too.
-func startStreams(bin string, k kind, nodes int, dir string) (*system, error) {
+func startStreams(bin string, k kind, nodes int, dir, routeTLS string) (*system, error) {
 	var ports testenv.Ports
 	var clients, routes []string
 	for range nodes {
@@ -200,7 +222,7 @@ func startStreams(bin string, k kind, nodes int, dir string) (*system, error) {
 			Name: name, Client: client, Always: k == streamAlways, Store: filepath.Join(dir, name), Cluster: "bench",
 		}
 		if nodes > 1 {
-			cfg.Route, cfg.Routes = routes[i], routes
+			cfg.Route, cfg.Routes, cfg.RouteTLS = routes[i], routes, routeTLS
 		}
 		file := filepath.Join(dir, name+".conf")
 		if err := os.WriteFile(file, []byte(cfg.Text()), 0o600); err != nil {
@@ -225,6 +247,7 @@ func startStreams(bin string, k kind, nodes int, dir string) (*system, error) {
 			},
 			stop: func() error { return terminate(children[i]) },
 			kill: func() error { return children[i].Kill() },
+			pid:  func() int { return children[i].PID() },
 		})
 	}
 	return s, nil

@@ -24,7 +24,7 @@ func smoke(t *testing.T) {
 func TestSmoke(t *testing.T) {
 	smoke(t)
 	dir := t.TempDir()
-	c, err := parse(t, "--rounds=1", "--scale=0.005", "--root=../..", "--dir="+dir,
+	c, err := parse(t, "--rounds=1", "--scale=0.005", "--nodes=1,3", "--root=../..", "--dir="+dir,
 		"--out="+filepath.Join(dir, "out.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -33,9 +33,9 @@ func TestSmoke(t *testing.T) {
 	if err := compare(t.Context(), c, &out, &log); err != nil {
 		t.Fatalf("%v\n%s", err, log.String())
 	}
-	for _, w := range works() {
-		if got := strings.Count(out.String(), "| "+w.title+" | "); got != 4 {
-			t.Errorf("%d rows of %q, want 4\n%s", got, w.title, out.String())
+	for _, w := range c.works() {
+		if _, cluster, _ := strings.Cut(out.String(), "### 3 nodes"); !strings.Contains(cluster, "| "+w.title+" | ") {
+			t.Errorf("no row %q in\n%s", w.title, out.String())
 		}
 	}
 	left, err := filepath.Glob(filepath.Join(dir, "*"))

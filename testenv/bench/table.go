@@ -51,8 +51,14 @@ func report(c *Config, h header, done []measurement) string {
 		if nodes > 1 {
 			title = strconv.Itoa(nodes) + " nodes, " + strconv.Itoa(nodes) + " replicas"
 		}
-		fmt.Fprintf(&b, "\n### %s\n\n%s\n%s", title,
-			rateTable(c.works(), nodes, done), costTable(c.works(), nodes, done))
+		fmt.Fprintf(&b, "\n### %s\n", title)
+		rows := measuredRows(c.works(), nodes, done)
+		for _, t := range []*table{alwaysTable(rows), defaultTable(rows), rabbitTable(rows), latencyTable(rows)} {
+			if len(t.rows) > 0 {
+				b.WriteString("\n" + t.String())
+			}
+		}
+		b.WriteString(memoryLine(nodes, done))
 	}
 	if failed := failures(done); failed != "" {
 		b.WriteString("\nFailed, and not in the tables:\n\n" + failed)
@@ -80,51 +86,6 @@ func othersOf(done []measurement) spread {
 		}
 	}
 	return spreadOf(v)
-}
-
-func rateTable(ws []work, nodes int, done []measurement) string {
-	t := table{head: []string{
-		"messages/s", "Holdfast", "JetStream always", "JetStream default", "to always", "to default", "aim",
-	}}
-	for _, w := range ws {
-		of := func(k kind) series {
-			return pick(done, nodes, k, w.name, func(r *result) float64 { return r.Rate })
-		}
-		ours, always, def := of(holdfast), of(streamAlways), of(streamDefault)
-		a := w.aims[nodes]
-		t.add(w.title, value(ours.spread()), value(always.spread()), value(def.spread()),
-			ratio(ours.ratioTo(always), noiseLow, noiseHigh), ratio(ours.ratioTo(def), noiseLow, noiseHigh),
-			aims("≥", a.rateAlways, a.rateDefault))
-	}
-	return t.String()
-}
-
-func costTable(ws []work, nodes int, done []measurement) string {
-	t := table{head: []string{
-		"CPU s per million", "Holdfast", "JetStream always", "JetStream default",
-		"to always", "to default", "aim", "p50 / p99 ms: Holdfast", "always", "default",
-	}}
-	for _, w := range ws {
-		cpu := func(k kind) series {
-			return pick(done, nodes, k, w.name, func(r *result) float64 { return r.ServerCPU })
-		}
-		latency := func(k kind) string {
-			p50 := pick(done, nodes, k, w.name, func(r *result) float64 { return r.P50 / 1e3 }).spread()
-			p99 := pick(done, nodes, k, w.name, func(r *result) float64 { return r.P99 / 1e3 }).spread()
-			if p99.n == 0 || p99.median == 0 {
-				return none
-			}
-			return number(p50.median) + " / " + number(p99.median)
-		}
-		ours, always, def := cpu(holdfast), cpu(streamAlways), cpu(streamDefault)
-		a := w.aims[nodes]
-		t.add(w.title, value(ours.spread()), value(always.spread()), value(def.spread()),
-			ratio(ours.ratioTo(always), cpuNoiseLow, cpuNoiseHigh),
-			ratio(ours.ratioTo(def), cpuNoiseLow, cpuNoiseHigh),
-			aims("≤", a.cpuAlways, a.cpuDefault),
-			latency(holdfast), latency(streamAlways), latency(streamDefault))
-	}
-	return t.String()
 }
 
 // failures lists the measurements that have no numbers.
@@ -185,20 +146,6 @@ func ratio(s spread, low, high float64) string {
 		out += noisy
 	}
 	return out
-}
-
-// aims is the cell of what the project asks of itself.
-func aims(sign string, always, def float64) string {
-	one := func(x float64) string {
-		if x == 0 {
-			return none
-		}
-		return sign + " " + strconv.FormatFloat(x, 'g', -1, 64)
-	}
-	if always == 0 && def == 0 {
-		return none
-	}
-	return one(always) + " / " + one(def)
 }
 
 // A table is markdown.

@@ -34,10 +34,6 @@ func TestCells(t *testing.T) {
 		{ratio(spread{1, 0.7, 0.7, 0.7}, 0.7, 1.3), "**0.70** ≈"},
 		{ratio(spread{1, 1.3, 1.3, 1.3}, 0.7, 1.3), "**1.30** ≈"},
 		{ratio(spread{1, 1.31, 1.31, 1.31}, 0.7, 1.3), "**1.31**"},
-		{aims("≥", 0, 0), "–"},
-		{aims("≥", 2.5, 1.4), "≥ 2.5 / ≥ 1.4"},
-		{aims("≤", 50, 0), "≤ 50 / –"},
-		{aims("≤", 0, 0.8), "– / ≤ 0.8"},
 	}
 	for _, tt := range tests {
 		if tt.got != tt.want {
@@ -46,13 +42,13 @@ func TestCells(t *testing.T) {
 	}
 }
 
-// someDone are two rounds of one work; JetStream's second run with the default failed.
+// someDone are two rounds of one work, in which JetStream's second run with the default failed, and a lost latency row.
 func someDone() []measurement {
 	var out []measurement
 	add := func(round int, k kind, rate, cpu float64) {
 		out = append(out, measurement{
 			Round: round, Nodes: 3, System: k, Work: "async-128", Others: 0.04 * float64(round),
-			Result: result{Msgs: 1, Rate: rate, ServerCPU: cpu, P50: 1500, P99: 20_000},
+			Result: result{Msgs: 1, Rate: rate, ServerCPU: cpu, P50: 1500, P99: 20_000}, PeakRSS: 100 * float64(round),
 		})
 	}
 	add(1, holdfast, 90_000, 10)
@@ -60,6 +56,13 @@ func someDone() []measurement {
 	add(1, streamDefault, 80_000, 20)
 	add(2, holdfast, 100_000, 12)
 	add(2, streamAlways, 50_000, 24)
+	add(2, rabbitMQ, 20_000, 70)
+	for i, k := range []kind{holdfast, streamAlways} {
+		out = append(out, measurement{
+			Round: 1, Nodes: 3, System: k, Work: "latency", Others: 0.04,
+			Result: result{Msgs: 1, Rate: 1000, ServerCPU: 500, P50: 4000 / float64(i+1), P99: 9000},
+		})
+	}
 	return append(out, measurement{
 		Round: 2, Nodes: 3, System: streamDefault, Work: "async-128", Err: "jsbench: lost\nmore of it",
 		Result: result{Rate: 1e9, ServerCPU: 1e9},
@@ -70,7 +73,7 @@ func TestReport(t *testing.T) {
 	t.Parallel()
 	c := &Config{
 		Rounds: 2, Scale: 1, Duration: 3 * time.Second, Nodes: []int{3},
-		Work: []string{"async-128", "consume"},
+		Work: []string{"async-128", "consume", "latency"},
 	}
 	h := header{
 		holdfast: "abc123", natsServer: "2.15.3", goVersion: "Go 1.26.8", machine: "2 CPUs, an ext4 disk",

@@ -2,6 +2,7 @@ package main
 
 import (
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -19,55 +20,40 @@ type work struct {
 	name  string // for --work
 	title string
 	mode  string // of jsbench
+	flags string // of jsbench, without the amount and the servers
 
-	size       int
-	publishers int
-	window     int // 0: none
-	light      bool
+	// The amount is one of these two, at scale 1.
+	length float64 // as a share of --duration
+	msgs   int     // the title may show it with %s
 
-	aims map[int]aim // by number of nodes
+	required   float64 // ratio to JetStream always on three nodes
+	rabbitGoal float64 // ratio to RabbitMQ, which runs only the works that have one
+
+	latency   bool // the median latency is compared instead of the rate
+	clustered bool // not on a single node
+	secure    bool // on clusters that encrypt the traffic between nodes
+	noDefault bool // not on JetStream default, to save time
 }
 
-// An aim is what the project asks of itself: ratios of Holdfast to the others. 0 is none.
-type aim struct{ rateAlways, rateDefault, cpuAlways, cpuDefault float64 }
-
-// works are all rows, in the order of the table.
-func works() []work {
-	return []work{
-		{
-			name: "async-128", title: "async publish, window 2000, 128 B", mode: "pub-async",
-			size: 128, publishers: 1, window: 2000, light: true,
-			aims: map[int]aim{1: {50, 0.8, 0, 0}, 3: {2.5, 1.4, 0.4, 0.6}},
-		},
-		{
-			name: "async-1k", title: "async publish, window 2000, 1 KiB", mode: "pub-async",
-			size: 1 << 10, publishers: 1, window: 2000, light: true,
-			aims: map[int]aim{3: {2.5, 1.1, 0, 0}},
-		},
-		{
-			name: "async-16k", title: "async publish, window 500, 16 KiB", mode: "pub-async",
-			size: 16 << 10, publishers: 1, window: 500, light: true,
-			aims: map[int]aim{3: {1.4, 1, 0, 0}},
-		},
-		{
-			name: "sync-64", title: "64 sync publishers, 128 B", mode: "pub-sync", size: 128, publishers: 64,
-			aims: map[int]aim{3: {1.5, 0, 0, 0}},
-		},
-		{
-			name: "sync-1", title: "1 sync publisher, 128 B", mode: "pub-sync", size: 128, publishers: 1,
-			aims: map[int]aim{3: {1, 0, 0, 0}},
-		},
-		{
-			name: "workq", title: "work queue: publish + consume + ack, 128 B", mode: "workq",
-			size: 128, publishers: 1, window: 1000, light: true,
-			aims: map[int]aim{3: {3, 2, 0, 0}},
-		},
-		{
-			name: "consume", title: "consume with explicit acks, 128 B", mode: modeConsume,
-			size: 128, publishers: 1, window: 2000,
-			aims: map[int]aim{3: {2, 1.3, 0, 0}},
-		},
+// scaled returns the work with its number of messages multiplied.
+func (w *work) scaled(scale float64) work {
+	out := *w
+	if w.msgs > 0 {
+		out.msgs = max(int(float64(w.msgs)*scale), 1)
+		out.title = strings.Replace(w.title, "%s", count(out.msgs), 1)
 	}
+	return out
+}
+
+// runsOn says whether the work is measured on a system.
+func (w *work) runsOn(k kind, nodes int) bool {
+	switch {
+	case nodes == 1 && (w.clustered || k == rabbitMQ):
+		return false
+	case k == rabbitMQ:
+		return w.rabbitGoal > 0
+	}
+	return k != streamDefault || !w.noDefault
 }
 
 // modeConsume is the mode of jsbench whose messages are filled in before the clock starts.
@@ -76,15 +62,13 @@ const modeConsume = "consume"
 // A pace is what is known of how fast a system is, in messages a second; 0 is unknown.
 type pace struct{ publish, consume float64 }
 
-// args are the arguments of jsbench for a measurement of about that length, without those that say where.
+// args are the arguments of jsbench, without those that say where. target is how long a work of length 1 takes.
 func (w *work) args(target time.Duration, p pace) []string {
-	out := []string{w.mode, "--size", strconv.Itoa(w.size), "--publishers", strconv.Itoa(w.publishers)}
-	if w.window > 0 {
-		out = append(out, "--window", strconv.Itoa(w.window))
+	out := append([]string{w.mode}, strings.Fields(w.flags)...)
+	if w.msgs > 0 {
+		return append(out, "--msgs", strconv.Itoa(w.msgs))
 	}
-	if w.light {
-		out = append(out, "--light")
-	}
+	target = time.Duration(float64(target) * w.length)
 	if w.mode == modeConsume {
 		return append(out, "--msgs", strconv.Itoa(fill(target, p)))
 	}

@@ -11,19 +11,16 @@ import (
 
 func TestArgs(t *testing.T) {
 	t.Parallel()
-	const timed = " --msgs 6000000 --max-duration 3s"
+	c := &Config{Scale: 10, Duration: 300 * time.Millisecond, Work: []string{"async-128", "sync-64", "consume", "ids"}}
 	want := map[string]string{
-		"async-128": "pub-async --size 128 --publishers 1 --window 2000 --light" + timed,
-		"async-1k":  "pub-async --size 1024 --publishers 1 --window 2000 --light" + timed,
-		"async-16k": "pub-async --size 16384 --publishers 1 --window 500 --light" + timed,
-		"sync-64":   "pub-sync --size 128 --publishers 64" + timed,
-		"sync-1":    "pub-sync --size 128 --publishers 1" + timed,
-		"workq":     "workq --size 128 --publishers 1 --window 1000 --light" + timed,
-		"consume":   "consume --size 128 --publishers 1 --window 2000 --msgs 30000",
+		"async publish, window 2000, 128 B":                  "pub-async --size 128 --window 2000 --light --msgs 6000000 --max-duration 3s",
+		"64 sync publishers, 128 B":                          "pub-sync --size 128 --publishers 64 --msgs 3000000 --max-duration 1.5s",
+		"consume with explicit acks, 128 B":                  "consume --size 128 --window 2000 --msgs 15000",
+		"1,000,000 publishes with random Nats-Msg-Id, 256 B": "pub-async --size 256 --window 2000 --light --random-ids --msgs 1000000",
 	}
 	got := map[string]string{}
-	for _, w := range works() {
-		got[w.name] = strings.Join(w.args(3*time.Second, pace{publish: 50_000, consume: 10_000}), " ")
+	for _, w := range c.works() {
+		got[w.title] = strings.Join(w.args(c.target(), pace{publish: 50_000, consume: 10_000}), " ")
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
@@ -81,8 +78,8 @@ func TestConfig(t *testing.T) {
 	if diff := cmp.Diff([]string{"sync-1", "workq"}, names); diff != "" {
 		t.Errorf("works (-want +got):\n%s", diff)
 	}
-	if c.target() != 1250*time.Millisecond || c.Rounds != 3 || !cmp.Equal(c.Nodes, []int{1, 3}) {
-		t.Errorf("target %v, rounds %d, nodes %v; want 1.25s, 3, [1 3]", c.target(), c.Rounds, c.Nodes)
+	if c.target() != 2*time.Second || c.Rounds != 3 || !cmp.Equal(c.Nodes, []int{3}) {
+		t.Errorf("target %v, rounds %d, nodes %v; want 2s, 3, [3]", c.target(), c.Rounds, c.Nodes)
 	}
 	const want = `make bench-compare ROUNDS=3 SCALE=0.5 ` +
 		`ARGS="--work=workq,sync-1 --holdfast-arg=--profile=fast --holdfast-arg=--groups=2"`
@@ -91,6 +88,7 @@ func TestConfig(t *testing.T) {
 	}
 	for _, tt := range []struct{ args, want string }{
 		{"", "make bench-compare ROUNDS=3 SCALE=1"},
+		{"--systems=holdfast,always", `make bench-compare ROUNDS=3 SCALE=1 ARGS="--systems=holdfast,always"`},
 		{"--scale=100", "make bench-compare ROUNDS=3 SCALE=100"},
 		{"--rounds=100 --scale=9 --nodes=3,1", `make bench-compare ROUNDS=100 SCALE=9 ARGS="--nodes=3,1"`},
 	} {
@@ -108,9 +106,11 @@ func TestConfig(t *testing.T) {
 		"--nodes=2":     "--nodes has 2: want 1, 3 or both, each once",
 		"--nodes=3,3":   "--nodes has 3: want 1, 3 or both, each once",
 		"--work=x": `--work "x" is unknown: ` +
-			`want of async-128, async-1k, async-16k, sync-64, sync-1, workq, consume`,
+			`want of async-128, async-1k, async-16k, sync-64, sync-1, workq, workq-1k, consume, ids, subjects, workers, stuck, ` +
+			`latency, follower, ids-1m, tls-async, tls-workq`,
+		"--work=follower --nodes=1": "none of these works runs on these systems: widen --work, --systems or --nodes",
 	} {
-		if _, err := parse(t, arg); err == nil || err.Error() != want {
+		if _, err := parse(t, strings.Fields(arg)...); err == nil || err.Error() != want {
 			t.Errorf("%s: %v; want %s", arg, err, want)
 		}
 	}

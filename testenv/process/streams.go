@@ -16,6 +16,8 @@ type StreamServer struct {
 	// the nodes.
 	Cluster, Route, Advertise string
 	Routes                    []string
+	// RouteTLS is a PEM file with the key and self-signed certificate of all routes; empty: no TLS.
+	RouteTLS string
 	// Monitor is the monitoring port; empty: none.
 	Monitor string
 	// SystemUser and SystemPassword make a user of the system account; clients without
@@ -45,6 +47,9 @@ func (c *StreamServer) Text() string {
 	fmt.Fprintf(&b, "cluster {\n  name: %q\n  listen: %q\n", c.Cluster, c.Route)
 	if c.Advertise != "" {
 		fmt.Fprintf(&b, "  cluster_advertise: %q\n", c.Advertise)
+	}
+	if c.RouteTLS != "" {
+		fmt.Fprintf(&b, "  tls { cert_file: %[1]q, key_file: %[1]q, ca_file: %[1]q }\n", c.RouteTLS)
 	}
 	b.WriteString("  routes: [\n")
 	for _, r := range c.Routes {
