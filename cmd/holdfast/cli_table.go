@@ -66,7 +66,8 @@ type operatorFlags struct {
 }
 
 type statusCmd struct {
-	Ask operatorFlags `embed:""`
+	Ask   operatorFlags `embed:""`
+	Check bool          `help:"Exit with code 1 if the node does not serve."`
 }
 
 type membersCmd struct {

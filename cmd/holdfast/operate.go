@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
-	"github.com/holdfast-mq/holdfast/replication"
 )
 
 // maxAnswer bounds what is read of an admin answer, in bytes.
@@ -30,6 +29,21 @@ type misdirected struct{ node.Problem }
 
 // Error implements error.
 func (e *misdirected) Error() string { return e.Problem.Error }
+
+// statusError is an HTTP error without a Problem in its body.
+type statusError struct {
+	url, status string
+	code        int
+}
+
+// Error implements error.
+func (e *statusError) Error() string { return e.url + ": " + e.status }
+
+// isUnknownRoute reports whether the node runs a version without the route that was requested.
+func isUnknownRoute(err error) bool {
+	e, ok := errors.AsType[*statusError](err)
+	return ok && e.code == http.StatusNotFound
+}
 
 // call sends one request to an admin listener and decodes its answer into out.
 func (f *operatorFlags) call(ctx context.Context, method, admin, path string, out any) error {
@@ -131,7 +145,7 @@ func decode(resp *http.Response, body []byte, out any) error {
 	}
 	var p node.Problem
 	if json.Unmarshal(body, &p) != nil || p.Error == "" {
-		return fmt.Errorf("%s: %s", resp.Request.URL, resp.Status)
+		return &statusError{resp.Request.URL.String(), resp.Status, resp.StatusCode}
 	}
 	if resp.StatusCode == http.StatusMisdirectedRequest {
 		return &misdirected{p}
@@ -158,47 +172,6 @@ func (e *environment) table(rows [][]string) error {
 		}
 	}
 	return w.Flush()
-}
-
-// Run prints how the groups stand.
-func (c *statusCmd) Run(env *environment) error {
-	var groups []replication.Status
-	var ready node.Health
-	if err := c.Ask.get(env.ctx, "/raft", &groups); err != nil {
-		return err
-	}
-	if err := c.Ask.get(env.ctx, "/readyz", &ready); err != nil {
-		return err
-	}
-	if printed, err := c.Ask.print(env, map[string]any{"ready": ready, "groups": groups}); printed {
-		return err
-	}
-	rows := [][]string{{"GROUP", "HERE", "LEADER", "TERM", "COMMIT", "APPLIED", "LAST", "MEMBERS"}}
-	for i := range groups {
-		g := &groups[i]
-		var members []string
-		for _, m := range g.Members {
-			name := m.Node
-			if !m.Voter {
-				name += "(no vote)"
-			}
-			members = append(members, name)
-		}
-		rows = append(rows, []string{
-			strconv.FormatUint(uint64(g.Group),
-				10), string(g.Role), dash(g.Leader), number(g.Term), number(g.Commit),
-			number(g.Applied), number(g.LastLog), dash(strings.Join(members, " ")),
-		})
-	}
-	if err := env.table(rows); err != nil {
-		return err
-	}
-	if ready.OK {
-		env.say("\nThe node at %s serves.", c.Ask.Admin)
-		return nil
-	}
-	env.say("\nThe node at %s does not serve: %s.", c.Ask.Admin, strings.Join(ready.Reasons, "; "))
-	return nil
 }
 
 func number(n uint64) string { return strconv.FormatUint(n, 10) }

@@ -58,9 +58,10 @@ func TestStatus(t *testing.T) {
 	code, out, errs := try(t, "cluster", "status", "--admin", addr)
 	want := "" +
 		"GROUP  HERE       LEADER  TERM  COMMIT  APPLIED  LAST  MEMBERS\n" +
-		"0      follower   n2      3     10      9        11    n1 n2 n3(no vote)\n" +
+		"0      follower   n2      3     10      9        11    n1 n2 n3(non-voter)\n" +
 		"1      candidate  -       7     0       0        0     -\n" +
-		"\nThe node at " + addr + " does not serve: group 1 has no leader.\n"
+		"\nThis node's version does not report which nodes are reachable.\n" +
+		"The node at " + addr + " does not serve: group 1 has no leader.\n"
 	if diff := cmp.Diff(want, out); diff != "" || code != exitOK {
 		t.Errorf("code %d, %s (-want +got):\n%s", code, errs, diff)
 	}

@@ -99,6 +99,9 @@ func (n *Node) adminHandler(a *admin) http.Handler {
 		answerHealth(w, Health{OK: len(why) == 0, Reasons: why})
 	})
 	mux.Handle("GET /metrics", promhttp.HandlerFor(n.metrics(), promhttp.HandlerOpts{}))
+	mux.HandleFunc("GET /availability", func(w http.ResponseWriter, r *http.Request) {
+		answer(w, http.StatusOK, n.Availability(r.Context()))
+	})
 	mux.HandleFunc("GET /ok-to-stop", n.onOKToStop)
 	mux.HandleFunc("GET /hash", n.onHash)
 	mux.HandleFunc("POST /transfer", n.onTransfer)

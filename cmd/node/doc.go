@@ -28,6 +28,7 @@
 //	                              founders with different numbers of groups)
 //	GET  /readyz                  200 if this node serves, else 503 and the reasons
 //	GET  /ok-to-stop?node=ID      200 if every group keeps a majority without the node, else 503 and the reasons
+//	GET  /availability            which nodes reply, and how many more may fail: Availability
 //	GET  /raft                    replication.Status of every group, the metadata group first
 //	GET  /members                 the nodes that registry, gossip and groups know: MemberStatus
 //	GET  /metrics                 Prometheus; every number is read when it is asked for

@@ -1,0 +1,136 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/replication"
+)
+
+// clusterStatus is the result of cluster status, and its output with --json.
+type clusterStatus struct {
+	// Availability is nil if the node runs a version without /availability.
+	Availability *node.Availability   `json:"availability,omitempty"`
+	Groups       []replication.Status `json:"groups"`
+	Ready        node.Health          `json:"ready"`
+}
+
+// Run prints the state of the groups, how many more nodes may fail, and whether the node serves.
+func (c *statusCmd) Run(env *environment) error {
+	var s clusterStatus
+	if err := c.Ask.get(env.ctx, "/raft", &s.Groups); err != nil {
+		return err
+	}
+	if err := c.Ask.get(env.ctx, "/readyz", &s.Ready); err != nil {
+		return err
+	}
+	if err := c.Ask.get(env.ctx, "/availability", &s.Availability); err != nil && !isUnknownRoute(err) {
+		return err
+	}
+	printed, err := c.Ask.print(env, s)
+	if !printed {
+		err = s.print(env, c.Ask.Admin)
+	}
+	if err == nil && c.Check && !s.Ready.OK {
+		return fmt.Errorf("the node at %s does not serve", c.Ask.Admin)
+	}
+	return err
+}
+
+func (s *clusterStatus) print(env *environment, admin string) error {
+	rows := [][]string{{"GROUP", "HERE", "LEADER", "TERM", "COMMIT", "APPLIED", "LAST", "MEMBERS"}}
+	for i := range s.Groups {
+		g := &s.Groups[i]
+		var members []string
+		for _, m := range g.Members {
+			members = append(members, s.describeMember(m))
+		}
+		rows = append(rows, []string{
+			number(uint64(g.Group)), string(g.Role), dash(g.Leader), number(g.Term), number(g.Commit),
+			number(g.Applied), number(g.LastLog), dash(strings.Join(members, " ")),
+		})
+	}
+	if err := env.table(rows); err != nil {
+		return err
+	}
+	env.say("")
+	s.printAvailability(env)
+	if s.Ready.OK {
+		env.say("The node at %s serves.", admin)
+	} else {
+		env.say("The node at %s does not serve: %s.", admin, strings.Join(s.Ready.Reasons, "; "))
+	}
+	return nil
+}
+
+// describeMember returns a node's ID, followed in parentheses by anything unusual about it.
+func (s *clusterStatus) describeMember(m replication.Member) string {
+	var marks []string
+	if !m.Voter {
+		marks = append(marks, "non-voter")
+	}
+	if s.Availability != nil {
+		for _, n := range s.Availability.Nodes {
+			switch {
+			case n.ID != m.Node:
+			case !n.Reachable:
+				marks = append(marks, "unreachable")
+			case n.Stopping:
+				marks = append(marks, "stopping")
+			}
+		}
+	}
+	if len(marks) == 0 {
+		return m.Node
+	}
+	return m.Node + "(" + strings.Join(marks, ",") + ")"
+}
+
+func (s *clusterStatus) printAvailability(env *environment) {
+	a := s.Availability
+	if a == nil {
+		env.say("This node's version does not report which nodes are reachable.")
+		return
+	}
+	var unreachable []string
+	for _, n := range a.Nodes {
+		if !n.Reachable {
+			unreachable = append(unreachable, n.ID)
+		}
+	}
+	reachable := fmt.Sprintf("Reachable nodes: %d of %d", len(a.Nodes)-len(unreachable), len(a.Nodes))
+	if len(unreachable) > 0 {
+		reachable += " (unreachable: " + strings.Join(unreachable, ", ") + ")"
+	}
+	env.say("%s.", reachable)
+	env.say("%s", faultTolerance(a))
+}
+
+// faultTolerance states how many more nodes may fail, and names the group that sets that limit if it has lost a voter.
+func faultTolerance(a *node.Availability) string {
+	var weakest node.GroupAvailability
+	for i, g := range a.Groups {
+		if i == 0 || g.Healthy-g.Needed < weakest.Healthy-weakest.Needed {
+			weakest = g
+		}
+	}
+	var text string
+	switch {
+	case !a.Majority && weakest.Healthy+len(weakest.Problems) == 0:
+		return fmt.Sprintf("Group %d has no voters yet.", weakest.Group)
+	case !a.Majority:
+		text = "There is no majority."
+	case a.MayFail == 0:
+		text = "No more nodes may fail."
+	case a.MayFail == 1:
+		text = "1 more node may fail."
+	default:
+		text = fmt.Sprintf("%d more nodes may fail.", a.MayFail)
+	}
+	if len(weakest.Problems) > 0 {
+		text += fmt.Sprintf(" Group %d needs %d healthy voters and has %d (%s).",
+			weakest.Group, weakest.Needed, weakest.Healthy, strings.Join(weakest.Problems, "; "))
+	}
+	return text
+}

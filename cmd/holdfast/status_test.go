@@ -1,0 +1,62 @@
+package main
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/replication"
+)
+
+func TestStatusMarksNodesAndCountsThoseThatMayFail(t *testing.T) {
+	t.Parallel()
+	groups := []replication.Status{{Members: []replication.Member{
+		{Node: "n1", Voter: true}, {Node: "n2", Voter: true}, {Node: "n3", Voter: true}, {Node: "n4"},
+	}}}
+	up := func(id string) node.NodeAvailability { return node.NodeAvailability{ID: id, Reachable: true} }
+	down := []string{"n2: it is stopping", "n3: it is unreachable"}
+	for want, availability := range map[string]node.Availability{
+		"n1 n2 n3 n4(non-voter)\n\nReachable nodes: 4 of 4.\n1 more node may fail.\n": {
+			Majority: true, MayFail: 1, Nodes: []node.NodeAvailability{up("n1"), up("n2"), up("n3"), up("n4")},
+			Groups: []node.GroupAvailability{{Healthy: 3, Needed: 2}},
+		},
+		"n1 n2 n3(unreachable) n4(non-voter,unreachable)\n\nReachable nodes: 2 of 4 (unreachable: n3, n4).\n" +
+			"No more nodes may fail. Group 0 needs 2 healthy voters and has 2 (n3: it is unreachable).\n": {
+			Majority: true, Nodes: []node.NodeAvailability{up("n1"), up("n2"), {ID: "n3"}, {ID: "n4"}},
+			Groups: []node.GroupAvailability{{Healthy: 2, Needed: 2, Problems: down[1:]}},
+		},
+		"n1 n2(stopping) n3(unreachable) n4(non-voter)\n\nReachable nodes: 3 of 4 (unreachable: n3).\n" +
+			"There is no majority. Group 1 needs 2 healthy voters and has 1 (n2: it is stopping; n3: it is unreachable).\n": {
+			Nodes:  []node.NodeAvailability{up("n1"), {ID: "n2", Reachable: true, Stopping: true}, {ID: "n3"}, up("n4")},
+			Groups: []node.GroupAvailability{{Healthy: 2, Needed: 2}, {Group: 1, Healthy: 1, Needed: 2, Problems: down}},
+		},
+		"Group 0 has no voters yet.\n": {
+			Nodes: []node.NodeAvailability{up("n1")}, Groups: []node.GroupAvailability{{Needed: 1}},
+		},
+	} {
+		addr, _ := fakeAdmin(t, map[string]any{"/raft": groups, "/readyz": node.Health{OK: true}, "/availability": availability})
+		if code, out, errs := try(t, "cluster", "status", "--admin", addr); code != exitOK || !strings.Contains(out, want) {
+			t.Errorf("code %d, %s\n%s\nwant:\n%s", code, errs, out, want)
+		}
+		_, out, _ := try(t, "cluster", "status", "--admin", addr, "--json")
+		var got struct{ Availability node.Availability }
+		if err := json.Unmarshal([]byte(out), &got); err != nil || !cmp.Equal(got.Availability, availability) {
+			t.Errorf("--json: %v\n%s", err, out)
+		}
+	}
+}
+
+func TestStatusCheckFailsIfTheNodeDoesNotServe(t *testing.T) {
+	t.Parallel()
+	for serves, want := range map[bool]int{true: exitOK, false: exitFailed} {
+		addr, _ := fakeAdmin(t, map[string]any{"/raft": []replication.Status{}, "/readyz": node.Health{OK: serves}})
+		for _, flags := range [][]string{{"--check"}, {"--check", "--json"}} {
+			if code, out, errs := try(t, append([]string{"cluster", "status", "--admin", addr}, flags...)...); code != want || out == "" {
+				t.Errorf("serves=%t %v: code %d, want %d: %q %q", serves, flags, code, want, out, errs)
+			}
+		}
+	}
+}
