@@ -114,7 +114,7 @@ func checkStopped(t *testing.T, data string) {
 		t.Errorf("check: %d %s %s", code, out, errs)
 	}
 	if code, out, errs := try(t, "dump", "--log", data); code != exitOK ||
-		!strings.Contains(out, "entry 1 term 1") {
+		!strings.Contains(out, "entry 1 term 1") || !strings.Contains(out, "entries waiting in the log: ") {
 		t.Errorf("dump: %d %s %s", code, out, errs)
 	}
 	if code, _, errs := try(t, "dump", "--group", "2", data); code != exitUsage ||

@@ -211,5 +211,25 @@ func (s *stopped) dumpState(env *environment, group int) error {
 			return true
 		}))
 	}
+	s.reportUnapplied(env, group, a.Index)
 	return errors.Join(err, store.Close())
+}
+
+// reportUnapplied prints how many changes are only in the log. The state is written to disk in large steps, and not
+// at shutdown, so it may lack even the streams of a node that stopped gracefully.
+func (s *stopped) reportUnapplied(env *environment, group int, applied uint64) {
+	waiting := 0
+	_, gaps, err := seglog.Salvage(storage.DefaultFS(), s.logDir(group), func(e *seglog.Entry, _ int) error {
+		if e.Index > applied && e.Type == logCommand {
+			waiting++
+		}
+		return nil
+	})
+	if waiting > 0 {
+		env.say("entries waiting in the log: %d. This listing lacks their changes; the node replays them when it starts, "+
+			"and holdfast salvage extracts their messages.", waiting)
+	}
+	if err != nil || len(gaps) > 0 {
+		env.say("the log cannot be read completely; run holdfast check")
+	}
 }
