@@ -246,10 +246,16 @@ bench: ## Go benchmarks, COUNT runs, into bin/bench.txt (BENCH=regexp BENCHTIME=
 benchcmp: ## compare two runs: make benchcmp OLD=a.txt NEW=b.txt
 	$(TOOL) benchstat $(OLD) $(NEW)
 
-bench-compare: ## Holdfast against JetStream on this machine, interleaved (ROUNDS= SCALE= OUT=)
+bench-compare: ## Holdfast against JetStream on this machine, interleaved (ROUNDS= SCALE= OUT= ARGS="--work=ids --systems=holdfast")
 	@mkdir -p bin
 	go build -o bin/bench-compare ./testenv/bench
 	bin/bench-compare --rounds $(ROUNDS) --scale $(SCALE) --out $(OUT) $(ARGS)
+
+.PHONY: bench-scale
+bench-scale: ## 100,000 queues, 10,000,000 messages, a drained queue, ephemeral consumers (ARGS="--work=queues --sizes=0.1")
+	@mkdir -p bin
+	go build -o bin/bench-compare ./testenv/bench
+	bin/bench-compare scale $(ARGS)
 
 .PHONY: bench-jobs
 bench-jobs: ## job queues: throughput beside JetStream, timing, and the cost of a backlog (ARGS="--only=throughput")
@@ -281,6 +287,7 @@ bench-noisy: ## how operations on a large stream delay another stream, beside Je
 	bin/bench-compare noisy $(ARGS)
 
 bench-smoke: ## that the comparison works: every system, measurements of milliseconds
+	cd testenv/bench/amqpbench && go vet .
 	BENCH_SMOKE=1 go test -count=1 -run 'Smoke|Leader' -timeout 10m ./testenv/bench
 
 clean: ## remove what the targets above made

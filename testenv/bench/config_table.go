@@ -55,6 +55,17 @@ type kvConfig struct {
 	Only     string        `placeholder:"REGEXP" help:"Only the rows whose title matches."`
 }
 
+// scaleConfig is the command line of the scale benchmark.
+type scaleConfig struct {
+	reportConfig
+
+	Work         []string      `default:"queues,backlog,drained,ephemeral" enum:"queues,backlog,drained,ephemeral" help:"What to measure."`
+	Sizes        []float64     `default:"0.1,1" help:"Factors on the full sizes; each runs on a new cluster."`
+	Settle       time.Duration `default:"2m" help:"How long a cluster is idle before its disk use counts."`
+	JetStream    bool          `name:"jetstream" default:"true" negatable:"" help:"Measure the backlog on JetStream too."`
+	HoldfastArgs []string      `name:"holdfast-arg" sep:"none" placeholder:"FLAG" help:"Flag of holdfast serve, repeatable."`
+}
+
 // reportConfig holds the flags that those commands share.
 type reportConfig struct {
 	Update string `placeholder:"FILE" help:"Replace the report between the markers of this document."`

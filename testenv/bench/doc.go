@@ -8,22 +8,24 @@
 //	holdfast  Holdfast as it comes: every PubAck after an fsync on a majority
 //	always    JetStream, sync_interval always: the same promise
 //	default   JetStream as it comes: fsync every two minutes
+//	rabbitmq  RabbitMQ quorum queues, if installed: the same promise, on three of the works
 //
-// each with one node (streams with one replica) and with three (three replicas). Every node is a process of
+// each with three nodes (streams with three replicas), or with one if --nodes says so. Every node is a process of
 // its own on loopback, with its files in one directory tree, so that all share the same disk.
 //
 // # Order
 //
-// A round starts the systems with one node, fresh, measures every work on each, ends them and removes their
-// files; then the same with three nodes. Within a work the systems follow each other, in an order that
+// A round starts new systems, measures every work on each, ends them and removes their files; then the same for
+// the works with TLS between nodes. Within a work the systems follow each other, in an order that
 // rotates with work and round, so that what the machine does meanwhile hits them alike. Each measurement has
 // a stream of its own, made before and deleted after it, and begins when the servers have come to rest. A
 // system is warmed up once after it started.
 //
 // # One measurement
 //
-// The load comes from cmd/jsbench, in a process of its own, connected to the leader of the stream. It
-// publishes for --duration × --scale; what is consumed is filled in before, so many messages as last about
+// The load comes from cmd/jsbench (amqpbench for RabbitMQ), in a process of its own. A work in work_table.go has
+// either a number of messages or a share of --duration, and --scale multiplies both. For a timed work that
+// consumes, the stream is filled before, with so many messages as last about
 // that long, or as can be filled in within three times that. jsbench verifies that nothing is lost; a run in
 // which something is missing or refused has no numbers here, is listed below the table, makes the exit status
 // 1, and its system is started afresh.
@@ -37,5 +39,6 @@
 //
 // `bench failover` measures how long publishers and workers pause during leadership transfers, rolling restarts and
 // leader kills. `bench noisy` measures how operations on a large stream delay a publisher on another stream.
+// `bench scale` measures memory, disk use and outages with many queues or messages.
 // `bench kv` measures Key-Value buckets, push delivery and message TTLs. The methods are in docs/benchmarks.md.
 package main

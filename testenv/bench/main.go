@@ -18,6 +18,7 @@ func main() {
 		Uplink   uplinkConfig   `cmd:"" help:"Measure the work queue through an external NATS server."`
 		Noisy    noisyConfig    `cmd:"" help:"Measure how operations on a large stream delay a publisher on another."`
 		KV       kvConfig       `cmd:"" name:"kv" help:"Measure Key-Value buckets, push delivery and message TTLs."`
+		Scale    scaleConfig    `cmd:"" help:"Measure many queues, a large backlog, a drained queue and ephemeral consumers."`
 	}
 	parsed := kong.Parse(&cli, kong.Name("bench"), kong.UsageOnError(),
 		kong.Description("Compares Holdfast with JetStream on this machine."))
@@ -35,6 +36,8 @@ func main() {
 		err = measureNoisy(ctx, &cli.Noisy, os.Stdout, os.Stderr)
 	case "kv":
 		err = measureKV(ctx, &cli.KV, os.Stdout, os.Stderr)
+	case "scale":
+		err = measureScale(ctx, &cli.Scale, os.Stdout, os.Stderr)
 	default:
 		err = compare(ctx, &cli.Compare, os.Stdout, os.Stderr)
 	}
