@@ -23,9 +23,6 @@ const rabbitConfig = `listeners.tcp.1 = 127.0.0.1:%d
 distribution.listener.interface = 127.0.0.1
 quorum_queue.commands_soft_limit = 1024
 cluster_formation.peer_discovery_backend = classic_config
-cluster_formation.classic_config.nodes.1 = rabbit1@localhost
-cluster_formation.classic_config.nodes.2 = rabbit2@localhost
-cluster_formation.classic_config.nodes.3 = rabbit3@localhost
 `
 
 // buildAMQPBench compiles RabbitMQ's load generator, which is a module of its own, into dir.
@@ -45,6 +42,7 @@ type rabbitCluster struct {
 	ports    testenv.Ports
 	env      []string // of every Erlang process
 	children []*process.Child
+	peers    string // configuration lines that name the nodes started so far
 }
 
 // startRabbit starts the RabbitMQ that is on PATH. It returns what was started with an error, too.
@@ -96,7 +94,10 @@ func (c *rabbitCluster) startNode(ctx context.Context, name string) (string, err
 	amqp, amqpErr := c.ports.Reserve()
 	dist, distErr := c.ports.Reserve()
 	base := filepath.Join(c.dir, name)
-	if err := errors.Join(amqpErr, distErr, os.WriteFile(base+".conf", fmt.Appendf(nil, rabbitConfig, amqp), 0o600)); err != nil {
+	// Later nodes are not listed, or this one would wait for them.
+	c.peers += fmt.Sprintf("cluster_formation.classic_config.nodes.%s = %[1]s@localhost\n", name)
+	config := fmt.Sprintf(rabbitConfig, amqp) + c.peers
+	if err := errors.Join(amqpErr, distErr, os.WriteFile(base+".conf", []byte(config), 0o600)); err != nil {
 		return "", err
 	}
 	return c.start(ctx, name, rabbitServer, amqp,
