@@ -86,6 +86,7 @@ type engine struct {
 	loader    loader
 	uploads   uploads
 	reporter  reporter
+	acked     []sentAck // see observeAcks
 	streams   map[record.StreamID]*stream
 	byName    map[directory.Key]*stream
 
@@ -183,6 +184,7 @@ func (e *engine) turn(evs []event) {
 	e.Clock.Turn()
 	e.BeginSlice()
 	e.handle(evs)
+	e.observeAcks()
 	e.expire(began)
 	e.continueLoads()
 	e.answerReads()
@@ -195,6 +197,7 @@ func (e *engine) turn(evs []event) {
 	}
 	e.BeginSlice()
 	e.Planner.Flush()
+	e.observeAcks()
 	e.resumeUploads(began)
 	e.lookQuiet()
 	e.checkDrained()

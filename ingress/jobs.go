@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"context"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -12,35 +13,25 @@ type JobCounts struct {
 	Account, Stream, Consumer string
 }
 
-// jobCountsWait bounds the wait of Server.JobCounts for the engines.
+// jobCountsWait bounds the wait of Server.JobCounts for each engine.
 const jobCountsWait = time.Second
 
 // JobCounts returns the counts of the job queues that this node leads. It leaves out a group that is too busy to reply.
 func (s *Server) JobCounts() (all []JobCounts) {
-	s.mu.RLock()
-	engines := len(s.mu.engines)
-	results := make(chan []JobCounts, engines)
-	for _, e := range s.mu.engines {
-		e.Post(func() { results <- e.jobCounts() })
-	}
-	s.mu.RUnlock()
-	timeout := time.After(jobCountsWait)
-	for range engines {
-		select {
-		case counts := <-results:
-			all = append(all, counts...)
-		case <-timeout:
-			return all
+	for group := range s.cfg.Groups {
+		ctx, cancel := context.WithTimeout(s.ctx, jobCountsWait)
+		report, err := s.Report(ctx, group+1, ReportQuery{})
+		cancel()
+		if err != nil {
+			continue
 		}
-	}
-	return all
-}
-
-func (e *engine) jobCounts() (all []JobCounts) {
-	for _, st := range e.streams {
-		st.consumers.EachJobCount(func(consumer string, counts *jsapi.JobCounts) {
-			all = append(all, JobCounts{Account: st.Row.Account, Stream: st.name, Consumer: consumer, JobCounts: *counts})
-		})
+		for _, st := range report.Streams {
+			for i := range st.Consumers {
+				if c := &st.Consumers[i]; c.Holdfast != nil {
+					all = append(all, JobCounts{*c.Holdfast, st.Account, st.Name, c.Name})
+				}
+			}
+		}
 	}
 	return all
 }

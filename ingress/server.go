@@ -102,7 +102,10 @@ type Config struct {
 	ReadIndex func(ctx context.Context, group uint32) error
 	// ObserveTurn is called with the duration of each turn of an engine, during which its group does nothing else.
 	ObserveTurn func(time.Duration)
-	Logger      *zap.Logger
+	// ObservePublish is called on an engine's goroutine for each successful PubAck, with the level that was reached and
+	// the time since the publish arrived.
+	ObservePublish func(jsapi.AckLevel, time.Duration)
+	Logger         *zap.Logger
 }
 
 // Defaults of Config.

@@ -55,6 +55,7 @@ func (st *stream) use(d *plan.StreamDescription) {
 		ID: st.Row.ID, Config: d.Config, Levels: levels, IDsExpired: d.IDsExpired,
 		Domain: st.e.srv.cfg.Domain, Floor: st.e.srv.cfg.MinAck, Full: st.e.srv.cfg.Full, Hear: st.consumers, Ages: st.tasks,
 		Rollup: st.rollup,
+		Acked:  st.e.noteAck,
 		Needed: st.consumers.Needed,
 		Quota:  st.e.srv.quota.Meter(&st.Row),
 	}

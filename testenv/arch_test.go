@@ -78,7 +78,7 @@ var ourImports = []importRow{
 	}, engineShared...)},
 	{pkg: "ingress", may: []string{"ingress/...", "storage/record", "replication/command"}},
 	{pkg: "cmd/node/internal/secret"},
-	{pkg: "cmd/node/internal/monitor", may: []string{"ingress", "ingress/jsapi"}},
+	{pkg: "cmd/node/internal/monitor", may: []string{"ingress", "ingress/jsapi", "storage/record"}},
 	{pkg: "cmd/node", may: []string{"cmd/node/internal/...", "ingress/...", "replication/...", "discovery", "storage/..."}},
 	{pkg: "cmd/holdfast/internal/queue", may: []string{"ingress/jsapi"}},
 	{pkg: "cmd/holdfast", may: []string{"cmd/holdfast/internal/...", "cmd/node", "ingress/jsapi", "replication/...", "storage/..."}},

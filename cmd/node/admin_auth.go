@@ -58,6 +58,10 @@ func (n *Node) loadToken() error {
 // authorize requires the token if there is one, and a loopback Host header otherwise. A probe without credentials
 // gets the status of /healthz or /readyz, without the reasons.
 func (n *Node) authorize(next http.Handler) http.Handler {
+	routes := http.NewServeMux()
+	handleMonitoring(routes, n)
+	routes.Handle("/", next)
+	next = routes
 	probes := http.NewServeMux()
 	probes.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
 		answerHealth(w, Health{OK: n.Health().OK})
@@ -69,13 +73,18 @@ func (n *Node) authorize(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		want, header := n.security.token.Load(), r.Header.Get("Authorization")
 		switch {
+		case want == nil && !isLocalHostHeader(r.Host) && isNATSMonitoring(r):
+			http.Error(w, "the Host header must be localhost or a loopback address", http.StatusForbidden)
 		case want == nil && !isLocalHostHeader(r.Host):
 			// A web page whose DNS name resolves to 127.0.0.1 passes the cross-origin check.
 			answer(w, http.StatusForbidden, Problem{
 				Error: "without " + tokenFlag + ", the Host header must be localhost or a loopback address",
 			})
-		case want == nil, bearsToken(header, want):
+		case want == nil, bearsToken(header, want), n.cfg.isOpenMonitoring(r):
 			next.ServeHTTP(w, r)
+		case isNATSMonitoring(r):
+			w.Header().Set("WWW-Authenticate", "Bearer")
+			http.Error(w, "send the admin token, or start the node with --monitoring-auth none", http.StatusUnauthorized)
 		case header == "":
 			probes.ServeHTTP(w, r)
 		default:

@@ -94,6 +94,7 @@ func (c *Config) validate() []error {
 	}
 	c.checkNumbers(v)
 	c.checkDisk(v)
+	c.checkMonitoring(v)
 	c.checkRecoveryWait(v)
 	if _, err := jsapi.ParseAckLevel(c.MinAck); err != nil {
 		v.add("--min-ack", fmt.Sprintf("%q is no ack level", c.MinAck), "give none, leader or quorum")

@@ -86,6 +86,10 @@ type Config struct {
 	// AdminTLSCert and AdminTLSKey, given together, make AdminListen serve HTTPS only.
 	AdminTLSCert string `name:"admin-tls-cert" env:"HOLDFAST_ADMIN_TLS_CERT" placeholder:"FILE" help:"PEM certificate chain with which the admin listener serves HTTPS." group:"Admin"`
 	AdminTLSKey  string `name:"admin-tls-key" env:"HOLDFAST_ADMIN_TLS_KEY" placeholder:"FILE" help:"PEM private key for --admin-tls-cert." group:"Admin"`
+	// MonitoringAuth is "token" or "none"; empty means "token".
+	MonitoringAuth string `name:"monitoring-auth" env:"HOLDFAST_MONITORING_AUTH" default:"token" help:"Whether /metrics, /jsz and /varz require the admin token: token or none. KEDA and prometheus-nats-exporter need none." group:"Admin"`
+	// MetricsLimit bounds the series of streams and consumers in /metrics. 0 means DefaultMetricsLimit, and -1 none.
+	MetricsLimit int `name:"metrics-limit" env:"HOLDFAST_METRICS_LIMIT" default:"200000" placeholder:"N" help:"Maximum number of stream and consumer series in /metrics (default 200000, also for 0); -1 exports none." group:"Admin"`
 
 	// SegmentSize is the size of the files of the event groups' logs, in bytes; 0: seglog.DefaultSegmentSize. It
 	// bounds a message, and it is written in full at the first start: tests that start many nodes make it small.

@@ -31,7 +31,9 @@
 //	GET  /availability            which nodes reply, and how many more may fail: Availability
 //	GET  /raft                    replication.Status of every group, the metadata group first
 //	GET  /members                 the nodes that registry, gossip and groups know: MemberStatus
-//	GET  /metrics                 Prometheus; every number is read when it is asked for
+//	GET  /metrics                 Prometheus: this node, and the streams and consumers that it leads
+//	GET  /jsz, /varz              as on the monitoring port of nats-server; /jsz covers the whole cluster
+//	GET  /debug/pprof/            Go profiles
 //	POST /transfer?group=N&to=ID  hands a group over, to the best node without to; 421 if another node leads it,
 //	                              unless both have the same admin address: then the request is forwarded
 //	POST /accept-clock            tells the leaders of all groups that the wall clocks are right: []AcceptedClock

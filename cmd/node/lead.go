@@ -58,8 +58,9 @@ func (n *Node) startIngress(context.Context) error {
 		Open: n.open, FeatureLevel: n.level,
 		Full:        n.disk.Refusing,
 		AgesTrusted: n.agesTrusted, Now: n.clusterTime,
-		ObserveTurn: func(d time.Duration) { n.turns.Observe(d.Seconds()) },
-		Logger:      n.log.Named("ingress"),
+		ObserveTurn:    func(d time.Duration) { n.turns.Observe(d.Seconds()) },
+		ObservePublish: n.latencies.observePublish,
+		Logger:         n.log.Named("ingress"),
 	}), natsHub{n.hub, n.cfg.NodeID, n.log}, n.meta, func(group uint32) ingress.Store {
 		return rows{n.host.Group(group).Reader()}
 	})

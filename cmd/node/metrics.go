@@ -12,13 +12,13 @@ import (
 	"github.com/holdfast-mq/holdfast/replication"
 )
 
-// metrics returns the registry behind /metrics.
+// metrics returns the registry of the node's own metrics. monitor.MetricsHandler adds those of the streams.
 func (n *Node) metrics() *prometheus.Registry {
 	r := prometheus.NewRegistry()
 	r.MustRegister(
 		promcollectors.NewGoCollector(),
 		promcollectors.NewProcessCollector(promcollectors.ProcessCollectorOpts{}),
-		collector{n},
+		collector{n}, n.latencies.fsync, n.latencies.publish,
 	)
 	return r
 }
@@ -48,7 +48,6 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	collectDisk(e, c.n.disk.Status())
 	c.n.collectCache(e)
 	c.collectIngress(e)
-	c.collectJobs(e)
 	c.collectTransport(e)
 	c.n.collectRejections(e)
 	c.n.collectConnections(e)

@@ -47,7 +47,8 @@ type Node struct {
 	once   sync.Once
 	failed error
 
-	reports *monitor.Source // of the streams of the whole cluster
+	reports   *monitor.Source // of the streams of the whole cluster
+	latencies *latencies
 
 	fileListeners []listener // those that the nats-server file decides
 
@@ -86,7 +87,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n := &Node{
 		cfg: cfg, log: cfg.Logger, fatal: make(chan error, 1), ready: make(chan struct{}), started: time.Now(),
 		sightings: make(map[string]*sighting), reasons: make(map[uint32]string),
-		balance: newBalance(),
+		balance: newBalance(), latencies: newLatencies(),
 	}
 	if err := n.preflight(zap.NewNop()); err != nil { // the hub logs its warnings when it starts
 		return nil, err
@@ -117,7 +118,9 @@ func (n *Node) startGroups(context.Context) error {
 	host, err := replication.Open(n.ctx, replication.Config{
 		NodeID: n.cfg.NodeID, Dir: n.cfg.DataDir, FS: n.disk.FS(), Groups: n.cfg.Groups, Timeouts: n.cfg.timeouts(),
 		Transport: n.secureRaft(transport.Config{Listen: n.cfg.RaftListen, Resolve: n.resolve}), LastAddress: n.lastHeard,
-		Log:       seglog.Config{SegmentSize: n.cfg.SegmentSize, SealAfter: seglog.DefaultSealAfter},
+		Log: seglog.Config{
+			SegmentSize: n.cfg.SegmentSize, SealAfter: seglog.DefaultSealAfter, ObserveSync: n.latencies.observeFsync,
+		},
 		Retention: n.cfg.Retention, Short: n.disk.Short, RecoveryWait: n.cfg.RecoveryWait, Store: n.openCaches(),
 		Handler: n.handler, Nodes: n.known, Others: n.cfg.others(), Logger: n.log.Named("raft"), Fatal: n.onFatal,
 	})

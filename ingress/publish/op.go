@@ -46,6 +46,8 @@ type Target struct {
 	Quota quota.Meter
 	// Needed reports whether a consumer needs a message, under interest retention. May be nil.
 	Needed func(seq uint64, subject string) bool
+	// Acked is called with the level and OpBase.Arrived of each successful PubAck. May be nil.
+	Acked func(level jsapi.AckLevel, arrived int64)
 
 	// See UseTransforms.
 	transform *jsapi.Transform
@@ -195,7 +197,15 @@ func (o *Op) provisional() {
 	}
 	var buf [192]byte
 	header, body := o.puback(buf[:0])
-	o.replied = o.out.Provisional(o.reply, header, body)
+	if o.replied = o.out.Provisional(o.reply, header, body); o.replied {
+		o.noteAck()
+	}
+}
+
+func (o *Op) noteAck() {
+	if o.target.Acked != nil {
+		o.target.Acked(o.level, o.Arrived)
+	}
 }
 
 // Done implements plan.Op.
@@ -245,6 +255,7 @@ func (o *Op) answer() {
 	}
 	header, body := o.puback(buf[:0])
 	o.out.Reply(o.reply, header, body)
+	o.noteAck()
 }
 
 // puback returns the ack of what was reached; it is appended to buf.

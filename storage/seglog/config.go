@@ -54,6 +54,8 @@ type Config struct {
 	// SyncPrepare prepares the next segment inside the call that needs it, instead of ahead of it on a
 	// goroutine. With SealAfter 0 the log then starts no goroutine at all, as virtual-time tests need it.
 	SyncPrepare bool
+	// ObserveSync, if set, is called with the duration of each data sync. It must not block.
+	ObserveSync func(time.Duration)
 	// Logger receives what an operator should know; nil discards it.
 	Logger *zap.Logger
 }

@@ -296,7 +296,11 @@ func (l *Log) sync(seg *segment) error {
 		// The kernel may have dropped the pages: a later sync that succeeds would prove nothing.
 		return l.fail(fmt.Errorf("sync %s: %w", seg.name, err))
 	}
-	l.counters.synced(time.Since(start))
+	took := time.Since(start)
+	l.counters.synced(took)
+	if l.cfg.ObserveSync != nil {
+		l.cfg.ObserveSync(took)
+	}
 	return nil
 }
 

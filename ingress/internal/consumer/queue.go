@@ -2,7 +2,6 @@ package consumer
 
 import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -159,17 +158,5 @@ func (st *Set) DeadJobs(limit int) (dead []DeadJob) {
 func (st *Set) notifyDead() {
 	if st.OnDead != nil && !st.Gone && len(st.queue.withDead) > 0 {
 		st.OnDead()
-	}
-}
-
-// EachJobCount calls f for each consumer of a job queue.
-func (st *Set) EachJobCount(f func(consumer string, counts *jsapi.JobCounts)) {
-	if st.queue == nil {
-		return
-	}
-	for name, c := range st.consumers {
-		if c.shown != nil {
-			f(name, c.jobs.counts())
-		}
 	}
 }

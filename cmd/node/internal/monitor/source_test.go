@@ -39,7 +39,8 @@ func (f fakeLocal) StreamNames(group uint32, _ ingress.ReportQuery) (names []ing
 func fakeStream(account, name string, group uint32) ingress.StreamReport {
 	return ingress.StreamReport{
 		StreamName: ingress.StreamName{Account: account, Name: name}, Group: group,
-		Config: &jsapi.StreamConfig{Name: name, Replicas: 1}, State: jsapi.StreamState{Msgs: 7, Bytes: 70, Consumers: 1},
+		Config: &jsapi.StreamConfig{Name: name, Replicas: 1, Storage: jsapi.FileStorage},
+		State:  jsapi.StreamState{Msgs: 7, Bytes: 70, Consumers: 1},
 		Consumers: []ingress.ConsumerReport{{ConsumerInfo: jsapi.ConsumerInfo{
 			Stream: name, Name: "W", Config: &jsapi.ConsumerConfig{Durable: "W", AckPolicy: jsapi.AckExplicit},
 			NumPending: 7, Holdfast: &jsapi.JobCounts{},

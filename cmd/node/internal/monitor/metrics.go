@@ -1,0 +1,90 @@
+package monitor
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
+
+	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// scrapeTimeout bounds how long a scrape waits for a group, so that a stuck one does not hide the node's other metrics.
+const scrapeTimeout = 3 * time.Second
+
+// MetricsHandler serves the metrics of node, followed by at most limit series of the streams and consumers that the
+// node leads.
+func MetricsHandler(node prometheus.Gatherer, s *Source, limit int) http.Handler {
+	admit := newSlots()
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var queues []*dto.MetricFamily
+		if !admit.run(w, r, func() { queues = s.gather(r.Context(), limit) }) {
+			return
+		}
+		promhttp.HandlerFor(prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+			families, err := node.Gather()
+			return append(families, queues...), err
+		}), promhttp.HandlerOpts{}).ServeHTTP(w, r)
+	})
+}
+
+// led returns the streams of the groups that this node leads, and how many of those groups failed to report.
+func (s *Source) led(ctx context.Context) (streams []ingress.StreamReport, failed int) {
+	ctx, cancel := context.WithTimeout(ctx, scrapeTimeout)
+	defer cancel()
+	groups, errs := make([][]ingress.StreamReport, s.Groups), make([]error, s.Groups)
+	var wg sync.WaitGroup
+	for i := range s.Groups {
+		wg.Go(func() {
+			var report *ingress.GroupReport
+			if report, errs[i] = s.Local.Report(ctx, i+1, ingress.ReportQuery{}); errs[i] == nil {
+				groups[i] = report.Streams
+			}
+		})
+	}
+	wg.Wait()
+	for _, err := range errs {
+		if err != nil && !errors.Is(err, record.ErrNotLeader) {
+			failed++
+		}
+	}
+	return merge(groups), failed
+}
+
+// gather builds the series without a registry, whose checks and sorting would take most of a large scrape's time.
+// Streams come before consumers, so that one stream's consumers cannot displace other streams.
+func (s *Source) gather(ctx context.Context, limit int) []*dto.MetricFamily {
+	streams, failed := s.led(ctx)
+	b, now := &seriesBuilder{left: limit}, s.Now()
+	for i := range streams {
+		b.addStream(&streams[i], now, deadLetters(streams, &streams[i]))
+	}
+	for i := range streams {
+		b.addConsumers(&streams[i])
+	}
+	b.put(seriesOmitted, nil, float64(b.omitted))
+	b.put(groupsOmitted, nil, float64(failed))
+	return b.families()
+}
+
+// deadLetters returns the dead-letter stream of a job queue, or nil. It is always in the queue's group.
+func deadLetters(sorted []ingress.StreamReport, queue *ingress.StreamReport) *ingress.StreamReport {
+	name := queue.Config.Metadata[jsapi.MetaDeadLetter]
+	if name == "" || !queue.Config.IsJobQueue() {
+		return nil
+	}
+	i, ok := slices.BinarySearchFunc(sorted, ingress.StreamName{Account: queue.Account, Name: name},
+		func(s ingress.StreamReport, name ingress.StreamName) int { return s.Compare(name) })
+	if !ok || sorted[i].Config.DeadLetterFor() != queue.Name {
+		return nil
+	}
+	return &sorted[i]
+}

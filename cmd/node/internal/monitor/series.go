@@ -1,0 +1,152 @@
+package monitor
+
+import (
+	"strings"
+	"time"
+
+	dto "github.com/prometheus/client_model/go"
+
+	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// gauge is an index of gaugeTable.
+type gauge int
+
+const (
+	streamMessages gauge = iota
+	streamBytes
+	streamAge
+	streamLastSequence
+	streamDeadLetters
+	consumerPending
+	consumerRunning
+	consumerRedelivered
+	consumerWaiting
+	consumerDelayed
+	consumerDead
+	jobsByState
+	seriesOmitted
+	groupsOmitted
+	gauges
+)
+
+type sample struct {
+	gauge gauge
+	value float64
+	state string // a further label, if not empty
+}
+
+// seriesBuilder collects series up to a limit. It keeps or omits those of one stream or consumer together.
+type seriesBuilder struct {
+	left, omitted int
+	series        [gauges][]*dto.Metric
+	states        map[string]*dto.LabelPair
+}
+
+func (b *seriesBuilder) addStream(s *ingress.StreamReport, now time.Time, dead *ingress.StreamReport) {
+	samples := append(make([]sample, 0, streamDeadLetters+1),
+		sample{gauge: streamMessages, value: float64(s.State.Msgs)},
+		sample{gauge: streamBytes, value: float64(s.State.Bytes)},
+		sample{gauge: streamAge, value: s.Age(now).Seconds()},
+		sample{gauge: streamLastSequence, value: float64(s.State.LastSeq)})
+	if dead != nil {
+		samples = append(samples, sample{gauge: streamDeadLetters, value: float64(dead.State.Msgs)})
+	}
+	if b.admit(len(samples)) {
+		b.add(samples, label("account", s.Account), label("stream", s.Name))
+	}
+}
+
+func (b *seriesBuilder) addConsumers(s *ingress.StreamReport) {
+	account, stream := label("account", s.Account), label("stream", s.Name)
+	samples := make([]sample, 0, gauges)
+	for i := range s.Consumers {
+		c := &s.Consumers[i]
+		// Ordered consumers and KV watchers get a new name each time, and each name would be a new series.
+		if !c.Config.IsDurable() && c.Config.AckPolicy == jsapi.AckNone {
+			continue
+		}
+		if samples = appendConsumer(samples[:0], c); b.admit(len(samples)) {
+			b.add(samples, account, label("consumer", c.Name), stream)
+		}
+	}
+}
+
+func appendConsumer(samples []sample, c *ingress.ConsumerReport) []sample {
+	if !c.Counting {
+		samples = append(samples, sample{gauge: consumerPending, value: float64(c.NumPending)})
+	}
+	samples = append(samples,
+		sample{gauge: consumerRunning, value: float64(c.NumAckPending)},
+		sample{gauge: consumerRedelivered, value: float64(c.NumRedelivered)},
+		sample{gauge: consumerWaiting, value: float64(c.NumWaiting)})
+	j := c.Holdfast
+	if j == nil {
+		return samples
+	}
+	return append(samples,
+		sample{gauge: consumerDelayed, value: float64(j.Delayed)},
+		sample{gauge: consumerDead, value: float64(j.Dead)},
+		sample{jobsByState, float64(j.Blocked), "blocked"},
+		sample{jobsByState, float64(j.Dead), "dead"},
+		sample{jobsByState, float64(j.Delayed), "delayed"},
+		sample{jobsByState, float64(j.Ready), "ready"},
+		sample{jobsByState, float64(j.Running), "running"})
+}
+
+func (b *seriesBuilder) admit(n int) bool {
+	if n > b.left {
+		b.left, b.omitted = 0, b.omitted+n
+		return false
+	}
+	b.left -= n
+	return true
+}
+
+// add takes labels in the order of their names. "stream" is the last.
+func (b *seriesBuilder) add(samples []sample, labels ...*dto.LabelPair) {
+	for _, s := range samples {
+		if s.state == "" {
+			b.put(s.gauge, labels, s.value)
+		} else {
+			b.put(s.gauge, []*dto.LabelPair{labels[0], labels[1], b.state(s.state), labels[2]}, s.value)
+		}
+	}
+}
+
+func (b *seriesBuilder) state(name string) *dto.LabelPair {
+	if b.states == nil {
+		b.states = make(map[string]*dto.LabelPair)
+	}
+	if b.states[name] == nil {
+		b.states[name] = label("state", name)
+	}
+	return b.states[name]
+}
+
+func (b *seriesBuilder) put(g gauge, labels []*dto.LabelPair, value float64) {
+	s := &struct { // one allocation instead of three
+		metric dto.Metric
+		gauge  dto.Gauge
+		value  float64
+	}{value: value}
+	s.metric.Label, s.metric.Gauge, s.gauge.Value = labels, &s.gauge, &s.value
+	b.series[g] = append(b.series[g], &s.metric)
+}
+
+func (b *seriesBuilder) families() (out []*dto.MetricFamily) {
+	for g, series := range &b.series {
+		if len(series) > 0 {
+			d := gaugeTable[g]
+			out = append(out, &dto.MetricFamily{
+				Name: &d.name, Help: &d.help, Type: dto.MetricType_GAUGE.Enum(), Metric: series,
+			})
+		}
+	}
+	return out
+}
+
+func label(name, value string) *dto.LabelPair {
+	return &dto.LabelPair{Name: &name, Value: new(strings.ToValidUTF8(value, "\uFFFD"))}
+}

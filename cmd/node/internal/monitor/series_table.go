@@ -1,0 +1,18 @@
+package monitor
+
+var gaugeTable = [gauges]struct{ name, help string }{
+	streamMessages:      {"holdfast_stream_messages", "Messages stored in a stream."},
+	streamBytes:         {"holdfast_stream_bytes", "Size of the messages stored in a stream, counted once."},
+	streamAge:           {"holdfast_stream_oldest_message_age_seconds", "Time since the oldest message of a stream was stored; 0 if it is empty."},
+	streamLastSequence:  {"holdfast_stream_last_sequence", "Last sequence of a stream. It rises by one with every stored message."},
+	streamDeadLetters:   {"holdfast_stream_dead_letters", "Messages in the dead-letter stream of a job queue."},
+	consumerPending:     {"holdfast_consumer_pending", "Messages that wait to be delivered to a consumer, delayed jobs excluded."},
+	consumerRunning:     {"holdfast_consumer_running", "Messages that were delivered to a consumer and are not acknowledged."},
+	consumerRedelivered: {"holdfast_consumer_redelivered", "Unacknowledged messages that were delivered more than once."},
+	consumerWaiting:     {"holdfast_consumer_waiting_pulls", "Pull requests that wait for messages."},
+	consumerDelayed:     {"holdfast_consumer_delayed", "Jobs that wait for their delay or retry time."},
+	consumerDead:        {"holdfast_consumer_dead", "Jobs that have failed permanently and are still in the queue."},
+	jobsByState:         {"holdfast_jobs", "Jobs of a consumer by state, for the job queues led here."},
+	seriesOmitted:       {"holdfast_metrics_omitted_series", "Stream and consumer series left out of this scrape because of --metrics-limit."},
+	groupsOmitted:       {"holdfast_metrics_omitted_groups", "Groups led here whose streams are missing from this scrape because they did not report in time."},
+}

@@ -1,0 +1,40 @@
+package node
+
+import (
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// latencies are the histograms of the write path.
+type latencies struct {
+	fsync   prometheus.Histogram
+	publish *prometheus.HistogramVec
+	byLevel [jsapi.LevelQuorum + 1]prometheus.Observer // of publish
+}
+
+func newLatencies() *latencies {
+	buckets := []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5}
+	l := &latencies{
+		fsync: prometheus.NewHistogram(prometheus.HistogramOpts{
+			Name: "holdfast_log_fsync_duration_seconds", Help: "Duration of an fsync of a Raft log.", Buckets: buckets,
+		}),
+		publish: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name: "holdfast_publish_duration_seconds", Buckets: buckets,
+			Help: "Time from a publish's arrival at its leader to a successful PubAck, by the ack level reached.",
+		}, []string{"level"}),
+	}
+	for level := jsapi.LevelNone; level <= jsapi.LevelQuorum; level++ {
+		l.byLevel[level] = l.publish.WithLabelValues(level.String())
+	}
+	l.byLevel[jsapi.LevelUnset] = l.byLevel[jsapi.LevelQuorum]
+	return l
+}
+
+func (l *latencies) observeFsync(d time.Duration) { l.fsync.Observe(d.Seconds()) }
+
+func (l *latencies) observePublish(level jsapi.AckLevel, d time.Duration) {
+	l.byLevel[level].Observe(d.Seconds())
+}

@@ -1,0 +1,81 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/pprof"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/monitor"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/replication"
+)
+
+const (
+	// DefaultMetricsLimit is what a Config.MetricsLimit of 0 means.
+	DefaultMetricsLimit = 200_000
+
+	monitoringAuthToken = "token"
+	monitoringAuthNone  = "none"
+)
+
+func (c *Config) checkMonitoring(v *verdict) {
+	if c.MetricsLimit < -1 {
+		v.add("--metrics-limit", fmt.Sprintf("is %d", c.MetricsLimit), "use a positive number of series, or -1 for none")
+	}
+	if auth := cmp.Or(c.MonitoringAuth, monitoringAuthToken); auth != monitoringAuthToken && auth != monitoringAuthNone {
+		v.add("--monitoring-auth", fmt.Sprintf("%q is unknown", auth), "use token or none")
+	}
+}
+
+// isNATSMonitoring reports whether a request is for a route that imitates the monitoring port of nats-server. Its
+// errors must not be JSON; see monitor.JszHandler.
+func isNATSMonitoring(r *http.Request) bool { return r.URL.Path == "/jsz" || r.URL.Path == "/varz" }
+
+// isOpenMonitoring reports whether --monitoring-auth exempts a request from the admin token.
+func (c *Config) isOpenMonitoring(r *http.Request) bool {
+	return c.MonitoringAuth == monitoringAuthNone && (isNATSMonitoring(r) || r.URL.Path == "/metrics")
+}
+
+// handleMonitoring adds the routes for monitoring systems and profilers.
+func handleMonitoring(mux *http.ServeMux, n *Node) {
+	limit := max(cmp.Or(n.cfg.MetricsLimit, DefaultMetricsLimit), 0)
+	mux.Handle("GET /metrics", monitor.MetricsHandler(n.metrics(), n.reports, limit))
+	mux.Handle("GET /jsz", monitor.JszHandler(n.reports, func(ctx context.Context) *monitor.Server {
+		return describeServer(ctx, n)
+	}))
+	mux.HandleFunc("GET /varz", func(w http.ResponseWriter, _ *http.Request) {
+		body, err := n.hub.Varz()
+		if err != nil {
+			http.Error(w, "cannot describe the NATS server: "+err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write(body) // the client has gone
+	})
+	// There is no /debug/pprof/cmdline, because flags may hold credentials.
+	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
+	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
+	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
+}
+
+// describeServer returns what /jsz shows besides the streams.
+func describeServer(ctx context.Context, n *Node) *monitor.Server {
+	quotas := n.quotas()
+	s := &monitor.Server{
+		ID: n.hub.ServerID(), Domain: n.hub.Domain(), MaxMemory: quotas.MaxMemory, MaxStore: quotas.MaxStore,
+		Meta: n.leaderCluster(ctx, replication.Metadata), Voters: n.voters(replication.Metadata),
+	}
+	if s.Meta == nil {
+		s.Meta = &jsapi.ClusterInfo{}
+	}
+	for _, a := range n.hub.Accounts() {
+		if a.JetStream {
+			s.Accounts = append(s.Accounts, monitor.Account{
+				Name: a.Name, Limits: quotas.Account(a.Name), API: n.server.APIStats(a.Name),
+			})
+		}
+	}
+	return s
+}

@@ -1,0 +1,89 @@
+# Alert rules for Prometheus. They assume one scrape job per cluster, with a name that starts with "holdfast".
+# The queue rules aggregate away the instance label, so that an alert survives a leader change.
+groups:
+  - name: holdfast-cluster
+    rules:
+      - alert: HoldfastNodeDown
+        expr: up{job=~"holdfast.*"} == 0 or holdfast_ready == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is down or not ready. Run holdfast cluster status."
+      - alert: HoldfastNoLeader
+        expr: max by (job, group) (holdfast_raft_leader) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Group {{ $labels.group }} has no leader. Restore a majority of the nodes."
+      - alert: HoldfastReplicaLagging
+        expr: max by (job, group, replica) (holdfast_raft_peer_lag_entries) > 512
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Replica {{ $labels.replica }} of group {{ $labels.group }} is {{ $value }} log entries behind."
+      - alert: HoldfastReplicaCorrupt
+        expr: holdfast_group_damaged == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Group {{ $labels.group }} is corrupt on {{ $labels.instance }} and has not been repaired. See /healthz."
+      - alert: HoldfastDiskLow
+        expr: holdfast_disk_free_bytes < 4 * holdfast_disk_min_free_bytes or predict_linear(holdfast_disk_free_bytes[1h], 4 * 3600) < 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is nearly full, or will be within four hours."
+      - alert: HoldfastDiskFull
+        expr: holdfast_disk_refusing == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} rejects publishes because its disk is full."
+      - alert: HoldfastOverloaded
+        expr: rate(holdfast_refused_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} rejects requests because it is overloaded."
+      - alert: HoldfastSlowFsync
+        expr: histogram_quantile(0.99, rate(holdfast_log_fsync_duration_seconds_bucket[5m])) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The p99 fsync latency of {{ $labels.instance }} is {{ $value | humanizeDuration }}."
+      - alert: HoldfastSlowPublishes
+        expr: histogram_quantile(0.99, sum by (job, le) (rate(holdfast_publish_duration_seconds_bucket[5m]))) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The p99 publish latency is {{ $value | humanizeDuration }}."
+      - alert: HoldfastMetricsIncomplete
+        expr: holdfast_metrics_omitted_series > 0 or holdfast_metrics_omitted_groups > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} omits queues from its metrics, so their alerts cannot fire. Check --metrics-limit."
+
+  - name: holdfast-queues
+    rules:
+      - alert: HoldfastQueueHasNoWorkers
+        expr: >-
+          max without (instance, pod) (holdfast_consumer_pending) > 0
+          and max without (instance, pod) (holdfast_consumer_running + holdfast_consumer_waiting_pulls) == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} messages wait for {{ $labels.stream }}/{{ $labels.consumer }}, and no worker is pulling."
+      - alert: HoldfastQueueBacklog
+        expr: max without (instance, pod) (holdfast_consumer_pending) > 10000
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} messages wait for {{ $labels.stream }}/{{ $labels.consumer }}."
+      - alert: HoldfastDeadJobs
+        expr: >-
+          max without (instance, pod) (holdfast_stream_dead_letters) > 0
+          or max without (instance, pod) (holdfast_consumer_dead) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} jobs of {{ $labels.stream }} have failed permanently. Fix the cause, then redrive or remove them."
