@@ -19,6 +19,8 @@ func main() {
 		Noisy    noisyConfig    `cmd:"" help:"Measure how operations on a large stream delay a publisher on another."`
 		KV       kvConfig       `cmd:"" name:"kv" help:"Measure Key-Value buckets, push delivery and message TTLs."`
 		Scale    scaleConfig    `cmd:"" help:"Measure many queues, a large backlog, a drained queue and ephemeral consumers."`
+
+		Monitoring monitoringConfig `cmd:"" help:"Measure scrapes and queue lists with many queues."`
 	}
 	parsed := kong.Parse(&cli, kong.Name("bench"), kong.UsageOnError(),
 		kong.Description("Compares Holdfast with JetStream on this machine."))
@@ -38,6 +40,8 @@ func main() {
 		err = measureKV(ctx, &cli.KV, os.Stdout, os.Stderr)
 	case "scale":
 		err = measureScale(ctx, &cli.Scale, os.Stdout, os.Stderr)
+	case "monitoring":
+		err = measureMonitoring(ctx, &cli.Monitoring, os.Stdout, os.Stderr)
 	default:
 		err = compare(ctx, &cli.Compare, os.Stdout, os.Stderr)
 	}
