@@ -58,7 +58,7 @@ func (s *Server) onAPI(a *account, prefix string, m *Msg, at time.Time) {
 // dispatch hands a call to the one that answers it, or does nothing if that is
 // another node.
 func (s *Server) dispatch(c *call) {
-	if c.req.Stream == "" || !c.acct.JetStream {
+	if c.req.Stream == "" || !c.acct.JetStream || s.checkImportLevel(c.req.Verb) != nil {
 		s.toMeta(c)
 		return
 	}

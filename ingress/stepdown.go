@@ -15,6 +15,9 @@ func (s *Server) precheck(ac *api.Call, group uint32) *jsapi.Error {
 	if stepsDown(ac.Req.Verb) && s.cfg.StepDown != nil && s.streamEnv(group).MaxVoters > 1 {
 		return ac.CheckLevel()
 	}
+	if bad := s.checkImportLevel(ac.Req.Verb); bad != nil {
+		return bad
+	}
 	return api.Precheck(ac)
 }
 

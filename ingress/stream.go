@@ -45,6 +45,7 @@ type stream struct {
 	dead      *deadletter.Queue // see deadLetters
 	closed    *jsapi.Error      // the reply to every publish, if the stream accepts none
 	purges    api.Slots         // the purges that are under way
+	parts     *importParts      // see usePart
 }
 
 // use puts a description in force.
@@ -52,7 +53,7 @@ func (st *stream) use(d *plan.StreamDescription) {
 	st.Created, st.closed = d.Created, rejectPublishes(d.Config)
 	levels, _ := jsapi.StreamAckLevels(d.Config) // judged when the stream was created
 	st.Target = publish.Target{
-		ID: st.Row.ID, Config: d.Config, Levels: levels, IDsExpired: d.IDsExpired,
+		ID: st.Row.ID, Config: d.Config, Levels: levels, IDsExpired: d.IDsExpired, Import: d.Import,
 		Domain: st.e.srv.cfg.Domain, Floor: st.e.srv.cfg.MinAck, Full: st.e.srv.cfg.Full, Hear: st.consumers, Ages: st.tasks,
 		Rollup: st.rollup,
 		Acked:  st.e.noteAck,

@@ -53,6 +53,7 @@ const (
 	VerbConsumerPeerEvacuate
 	VerbStreamCancelMove
 	VerbStreamRedrive // Holdfast's own
+	VerbStreamImport  // Holdfast's own
 )
 
 // verbArgs says which tokens follow a verb.
@@ -109,6 +110,7 @@ var verbRows = [...]verbRow{
 	{VerbConsumerPeerEvacuate, argsStreamConsumer, "CONSUMER.PEER.EVACUATE", "consumer_evacuate_peer"},
 	{VerbStreamCancelMove, argsStream, "STREAM.CANCEL_MOVE", "stream_cancel_move"},
 	{VerbStreamRedrive, argsStream, "STREAM.REDRIVE", "stream_redrive"},
+	{VerbStreamImport, argsStream, "STREAM.IMPORT", "stream_import"},
 }
 
 func (v Verb) row() *verbRow {

@@ -26,6 +26,7 @@ func TestParseRequest(t *testing.T) {
 		"STREAM.PEER.REMOVE.S":         {Verb: VerbStreamPeerRemove, Stream: "S"},
 		"STREAM.PEER.EVACUATE.S":       {Verb: VerbStreamPeerEvacuate, Stream: "S"},
 		"STREAM.REDRIVE.S":             {Verb: VerbStreamRedrive, Stream: "S"},
+		"STREAM.IMPORT.S":              {Verb: VerbStreamImport, Stream: "S"},
 		"STREAM.CANCEL_MOVE.S":         {Verb: VerbStreamCancelMove, Stream: "S"},
 		"DIRECT.GET.S":                 {Verb: VerbDirectGet, Stream: "S"},
 		"DIRECT.GET.S.$KV.b.k":         {Verb: VerbDirectGet, Stream: "S", Rest: "$KV.b.k"},

@@ -124,7 +124,7 @@ func (s *Stream) countListed(from uint64, seqs []uint64) (n uint64) {
 // messages on both sides of from.
 func (s *Stream) countByIndex(from uint64, filters []string) (n uint64) {
 	unapplied := make(map[string]uint64)
-	for seq := max(s.applied.LastSeq+1, s.state.FirstSeq); seq <= s.state.LastSeq; seq++ {
+	for seq := max(s.applied.LastSeq+1, s.state.FirstSeq, s.tail.Base()); seq <= s.state.LastSeq; seq++ {
 		if m := s.Planned(seq); m != nil && matches(filters, m.Subject) {
 			unapplied[m.Subject]++
 		}

@@ -17,6 +17,8 @@ type StreamDescription struct {
 	// IDsExpired is the time up to which message ids had left an earlier duplicate window, in nanoseconds. A longer
 	// window does not bring them back. Releases that do not know the field ignore it.
 	IDsExpired int64 `json:"ids_expired,omitempty"`
+	// Import is set if the stream was or is being imported. It needs feature level 4.
+	Import *jsapi.ImportState `json:"import,omitempty"`
 }
 
 // Encode returns the stored form.

@@ -79,7 +79,7 @@ func (s *Stream) FirstOf(subject string, from uint64) uint64 {
 }
 
 func (s *Stream) firstInTail(subject string, from, last uint64) uint64 {
-	for seq := from; seq <= last; seq++ {
+	for seq := max(from, s.tail.Base()); seq <= last; seq++ {
 		if m, _ := s.tail.Get(seq); m != nil && m.Subject == subject && !s.removing(seq) {
 			return seq
 		}

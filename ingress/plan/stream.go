@@ -193,6 +193,13 @@ func (s *Stream) Store(subject string, header, payload []byte, id string) *recor
 	m := &record.Message{
 		Seq: s.state.LastSeq + 1, Time: s.NextTime(), Subject: subject, Header: header, Payload: payload,
 	}
+	s.storeMessage(m, id)
+	return m
+}
+
+// storeMessage plans a message that has the next sequence.
+func (s *Stream) storeMessage(m *record.Message, id string) {
+	subject, header, payload := m.Subject, m.Header, m.Payload
 	it := command.Item{Seq: m.Seq, Hash: record.SubjectHash(subject), MsgID: id}
 	s.p.touch(s)
 	if id != "" {
@@ -223,7 +230,6 @@ func (s *Stream) Store(subject string, header, payload []byte, id string) *recor
 		s.links.add(m.Seq, before, s.state.FirstSeq)
 		s.indexer.Stored(m)
 	}
-	return m
 }
 
 // StoredSize is what a message counts in max_bytes and in the stream's bytes:

@@ -19,6 +19,9 @@ const traceDest = "Nats-Trace-Dest"
 // checkMessage judges what the message and the configuration alone decide, and
 // takes out what is never stored.
 func (o *Op) checkMessage() *jsapi.Error {
+	if o.target.Import.Open() {
+		return jsapi.ErrImporting()
+	}
 	if o.target.transform != nil {
 		if e := o.transformSubject(); e != nil {
 			return e

@@ -31,6 +31,8 @@ type Target struct {
 	Domain string
 	// IDsExpired is that of plan.StreamDescription.
 	IDsExpired int64
+	// Import is that of plan.StreamDescription. Publishes are rejected while it is open.
+	Import *jsapi.ImportState
 	// Floor is the weakest level that the server accepts.
 	Floor jsapi.AckLevel
 	// Full says that there is no room for new messages. May be nil.

@@ -68,6 +68,7 @@ type createConsumerOp struct {
 	created   time.Time
 	generated bool                  // the server made the name
 	found     *record.ConsumerState // the start, if submit searched for it
+	source    string                // of the import that creates it
 	// What Plan decided: the consumer, whether it is new, its configuration if that changes.
 	is   *consumer
 	made bool
@@ -83,6 +84,9 @@ func (o *createConsumerOp) Plan(p *plan.Planner) uint64 {
 	if s == nil || st.Gone {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
+	}
+	if o.err = o.checkImport(); o.err != nil {
+		return st.DependsOn()
 	}
 	env := st.Group.Quota.Limits().ConsumerEnv(st.Row.Account, st.Config())
 	env.Pedantic = o.req.Pedantic

@@ -69,7 +69,7 @@ func (st *Set) Pull(m *Pull) {
 // of another message here, which the worker that now acknowledges it has never seen. If that
 // stream was in another group, whose clock was ahead, its last deliveries pass for ones of this.
 func (st *Set) older(tok *jsapi.AckReply) bool {
-	return tok.Timestamp != 0 && tok.Timestamp < st.Created.UnixNano()
+	return tok.Timestamp != 0 && tok.Timestamp < st.Created.UnixNano() && !st.importedHere(tok)
 }
 
 // Ack handles an acknowledgement.

@@ -91,6 +91,9 @@ func (st *Set) recordSweep(s *plan.Stream, rest span) {
 
 // sweepStep plans a bounded part of the removals in r and returns the rest.
 func (st *Set) sweepStep(s *plan.Stream, r span) (rest span) {
+	if st.Target.Import.Open() { // its consumers are still to come
+		return span{}
+	}
 	if r.empty() || st.Config().Retention != jsapi.InterestPolicy || s.State().Messages == 0 || st.purgeUnwatched(s) {
 		return span{}
 	}

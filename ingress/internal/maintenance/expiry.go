@@ -12,10 +12,24 @@ import (
 // minAgeDue bounds how often the due row of a stream is written anew.
 const minAgeDue = int64(time.Second)
 
+// maxAge returns the stream's max_age, or 0 while it is being imported: the import must be able to count its messages.
+func (t *Tasks) maxAge() int64 {
+	if t.st.Target.Import.Open() {
+		return 0
+	}
+	return int64(t.st.Config().MaxAge)
+}
+
+// ResumeAge plans the due row for max_age in the envelope that ends an import.
+func (t *Tasks) ResumeAge(s *plan.Stream) {
+	t.ageDue = 0
+	t.Age(s, 0)
+}
+
 // watchAge keeps the timer of max_age on the oldest message, and a due row behind
 // it so that the next leader comes back to a stream that nobody touches.
 func (t *Tasks) watchAge() {
-	age := int64(t.st.Config().MaxAge)
+	age := t.maxAge()
 	s := t.st.Plan()
 	if s == nil || age <= 0 {
 		t.g.Timers.Set(t, 0)
@@ -43,7 +57,7 @@ func (t *Tasks) AgeRowDue(bucket int64) {
 
 // nextAge is for when the due row of the planned messages is, 0 if they need none.
 func (t *Tasks) nextAge(s *plan.Stream, now int64) int64 {
-	age := int64(t.st.Config().MaxAge)
+	age := t.maxAge()
 	if age <= 0 {
 		return 0
 	}
@@ -97,7 +111,7 @@ type expireOp struct {
 
 // Plan implements plan.Op.
 func (o *expireOp) Plan(p *plan.Planner) uint64 {
-	s, age := o.t.st.Plan(), int64(o.t.st.Config().MaxAge)
+	s, age := o.t.st.Plan(), o.t.maxAge()
 	o.more, o.cursor = false, o.t.aged
 	o.out.Begin(p, &o.t.st.Target)
 	if s == nil || o.t.st.Gone || age <= 0 || !o.t.runner.agesTrusted() {

@@ -63,7 +63,10 @@ func (m *messageTimers) Due(now int64) {
 }
 
 // timersMayFire is false while the clock is in doubt and a timer could delete a message. Schedules alone do not wait.
-func (t *Tasks) timersMayFire() bool { return !t.st.Config().AllowMsgTTL || t.runner.agesTrusted() }
+// No timer fires during an import, because a marker or a firing would take a sequence.
+func (t *Tasks) timersMayFire() bool {
+	return !t.st.Target.Import.Open() && (!t.st.Config().AllowMsgTTL || t.runner.agesTrusted())
+}
 
 // timerOp fires a bounded number of timers.
 type timerOp struct {

@@ -1,0 +1,47 @@
+package consumer
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Import creates a consumer for the open import from source, and answers the call.
+func (st *Set) Import(ac *api.Call, source string, c *jsapi.ImportConsumer) {
+	req := &jsapi.CreateConsumerRequest{Stream: st.Row.Name, Config: c.Config, Action: jsapi.ActionCreate}
+	as := jsapi.Request{Verb: jsapi.VerbConsumerCreate, Stream: st.Row.Name, Consumer: c.Config.Name}
+	if bad := jsapi.CheckConsumerRequest(as, req); bad != nil {
+		ac.Error(bad)
+		return
+	}
+	st.SubmitCall(&createConsumerOp{
+		st: st, ac: ac, req: req, created: st.e.Wall(), found: &record.ConsumerState{Next: c.NextSeq}, source: source,
+	}, ac)
+}
+
+// Empty reports whether the stream has no consumer, neither planned nor applied.
+func (st *Set) Empty() bool { return len(st.consumers) == 0 }
+
+// checkImport admits only the import's own consumers while it is open, and none of them at another time.
+func (o *createConsumerOp) checkImport() *jsapi.Error {
+	state, s := o.st.Target.Import, o.st.Plan()
+	switch {
+	case o.source == "" && state.Open():
+		return jsapi.ErrImporting()
+	case o.source == "":
+	case !state.Open() || state.Source != o.source:
+		return jsapi.WithText(jsapi.CodeBadRequest, "the stream has no open import from this source")
+	case s.State().LastSeq != s.Applied().LastSeq:
+		return jsapi.NewError(jsapi.CodeStreamTooManyRequests)
+	}
+	return nil
+}
+
+// importedHere reports whether a delivery is of an imported message, which is older than its stream.
+func (st *Set) importedHere(tok *jsapi.AckReply) bool {
+	if state := st.Target.Import; state == nil || tok.StreamSeq > state.LastSeq {
+		return false
+	}
+	m := st.Plan().Get(tok.StreamSeq)
+	return m == nil || m.Time == tok.Timestamp // nil: a repeated ack is confirmed, too
+}

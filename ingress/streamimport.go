@@ -1,0 +1,151 @@
+package ingress
+
+import (
+	"fmt"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// importLevel is the feature level of STREAM.IMPORT. An older leader would ignore the acks of imported messages, and
+// accept publishes in the middle of an import.
+const importLevel = 4
+
+// checkImportLevel rejects an import in a cluster with older nodes. The metadata leader replies, because that is who
+// replies on a node that does not know the call.
+func (s *Server) checkImportLevel(verb jsapi.Verb) *jsapi.Error {
+	if verb != jsapi.VerbStreamImport {
+		return nil
+	}
+	return s.features().Require(importLevel, "importing a stream")
+}
+
+// importStream serves STREAM.IMPORT.
+func (e *engine) importStream(st *stream, ac *api.Call) {
+	req, bad := api.DecodeImport(ac, e.Wall(), st.acct.MaxPayload())
+	if bad == nil && (req.Part != nil || req.PartBytes > 0) {
+		bad = st.usePart(req)
+	}
+	switch {
+	case bad != nil:
+		ac.Error(bad)
+	case req.Consumer != nil:
+		st.consumers.Import(ac, req.Source, req.Consumer)
+	default:
+		st.SubmitCall(&importOp{st: st, ac: ac, req: req}, ac)
+	}
+}
+
+// importOp is one request of an import. It stores the import's state in the stream's description, in the envelope of
+// its messages.
+type importOp struct {
+	plan.OpBase
+	st  *stream
+	ac  *api.Call
+	req *jsapi.ImportRequest
+	// What Plan decided.
+	state *jsapi.ImportState
+	d     *plan.StreamDescription // nil if the state has not changed
+	err   *jsapi.Error
+}
+
+// Plan implements plan.Op.
+func (o *importOp) Plan(p *plan.Planner) uint64 {
+	st, s := o.st, o.st.Plan()
+	o.state, o.d = st.Target.Import, nil
+	if s == nil || st.Gone {
+		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
+		return 0
+	}
+	if o.err = o.check(s); o.err != nil || o.req.Source == "" || o.state != nil && o.state.Done {
+		return st.DependsOn()
+	}
+	before := s.State().LastSeq
+	o.err = o.append(s, p.Now())
+	next := &jsapi.ImportState{Source: o.req.Source, LastSeq: s.State().LastSeq, Done: o.req.Done}
+	if o.err != nil && next.LastSeq == before || o.state != nil && *next == *o.state {
+		return st.DependsOn()
+	}
+	o.state, o.d = next, &plan.StreamDescription{
+		Account: st.Row.Account, Config: st.Config(), Created: st.Created, IDsExpired: st.Target.IDsExpired, Import: next,
+	}
+	st.use(o.d)
+	s.Describe(o.d.Encode())
+	if next.Done {
+		st.tasks.ResumeAge(s)
+	}
+	return st.Changed(p)
+}
+
+// check decides whether the stream accepts this import.
+func (o *importOp) check(s *plan.Stream) *jsapi.Error {
+	cfg, text := o.st.Config(), ""
+	switch state := o.state; {
+	case state != nil && o.req.Source == "":
+	case state != nil && state.Source != o.req.Source:
+		text = fmt.Sprintf("the stream was imported from another source, %q", state.Source)
+	case state != nil && state.Done && !o.req.Done:
+		text = "the import of this stream is done; to import it again, delete the stream"
+	case state != nil:
+	case s.State().LastTime != 0:
+		text = "the stream has had a publish, and an import is accepted only before the first one"
+	case cfg.IsJobQueue() || cfg.DeadLetterFor() != "":
+		text = "a job queue or dead-letter stream accepts no import"
+	case !o.st.consumers.Empty():
+		text = "the stream has consumers; delete them before the import"
+	}
+	if text != "" {
+		return jsapi.WithText(jsapi.CodeBadRequest, text)
+	}
+	return nil
+}
+
+// append plans the messages and the gap of the request that the stream lacks, up to the first that fails.
+func (o *importOp) append(s *plan.Stream, now int64) *jsapi.Error {
+	req, last := o.req, s.State().LastSeq
+	messages := req.Messages
+	for ; len(messages) > 0 && messages[0].Sequence <= last; messages = messages[1:] {
+		if m := s.Planned(messages[0].Sequence); m == nil || m.Time != messages[0].Time.UnixNano() {
+			return jsapi.ErrWrongLastSequence(last) // not a repetition
+		}
+	}
+	switch {
+	case len(messages) == 0 && req.LastSeq <= last:
+		return nil
+	case req.After > last:
+		return jsapi.ErrWrongLastSequence(last)
+	case o.st.Config().Sealed:
+		return jsapi.NewError(jsapi.CodeStreamSealed)
+	case !o.st.consumers.Empty():
+		return jsapi.WithText(jsapi.CodeBadRequest, "the stream has consumers; an import stores its messages first")
+	case last != s.Applied().LastSeq: // only then does a gap cost nothing
+		return jsapi.WithText(jsapi.CodeStreamTooManyRequests, "the last batch of the import is not committed yet; retry")
+	}
+	s.SkipTo(req.LastSeq, max(jsapi.UnixNano(req.LastTime), 0))
+	for _, m := range messages {
+		err := o.st.Target.StoreImported(s, &record.Message{
+			Seq: m.Sequence, Time: m.Time.UnixNano(), Subject: m.Subject, Header: m.Header, Payload: m.Data,
+		}, now)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Done implements plan.Op.
+func (o *importOp) Done(*plan.Planner) {
+	if o.d != nil {
+		o.st.shown = o.d
+	}
+	reply := jsapi.ImportResponse{Response: jsapi.NewResponse(jsapi.VerbStreamImport), Import: o.state}
+	if reply.Error = o.err; o.err != nil {
+		o.ac.Failed()
+	}
+	o.ac.Answer(reply)
+}
+
+// Fail implements plan.Op.
+func (o *importOp) Fail(bool) { o.ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail)) }
