@@ -58,11 +58,6 @@ NORACE := /testenv/(bench|chaos|jepsen|process)(/|$$)
 # others: a power cut of `make chaos` at the same time waits for it.
 OWN_MOUNTS := unshare --map-root-user --mount
 
-# unbuilt fails plainly: a target that does nothing must not look like one that passed.
-unbuilt = @echo "make $@: not built yet: $(1)" >&2; exit 2
-# need is for a target whose code is a package of this tree.
-need = @test -d $(1) || { echo "make $@: not built yet: $(1) does not exist" >&2; exit 2; }
-
 .PHONY: help run cluster demo test race lint fmt vet arch ci soak fuzz bench benchcmp bench-compare bench-failover bench-smoke \
 	conformance differential chaos kills chaos-power full-disks upgrade crash sim planted jepsen-compare security console-test vuln clean
 
@@ -194,8 +189,12 @@ SOAK_STAGES += floods
 floods: ## real processes under floods of publishes: they stay up, within 1 GiB, and serve others (Linux)
 	FLOODS=1 go test -count=1 -v -timeout 15m ./testenv/flood
 
-console-test: ## the console in a real browser engine
-	$(call unbuilt,the console)
+CI_STAGES += console-test
+console-test: bin/holdfast testenv/clients/node_modules/.package-lock.json ## the web console in Chromium; screenshots in bin/console (needs Node)
+	rm -rf bin/console testenv/clients/console/_web && cp -R cmd/node/internal/console/web testenv/clients/console/_web
+	cp testenv/clients/node_modules/uplot/dist/uPlot.d.ts testenv/clients/console/_web/uplot/uPlot.esm.d.ts
+	cd testenv/clients && npm run --silent check-console && go vet ./console
+	$(IN_MEMORY) go test -C testenv/clients -count=1 $(ARGS) ./console
 
 vuln: ## known vulnerabilities (needs the vulnerability database; not part of ci)
 	$(TOOL) govulncheck ./...
@@ -291,4 +290,4 @@ bench-smoke: ## that the comparison works: every system, measurements of millise
 	BENCH_SMOKE=1 go test -count=1 -run 'Smoke|Leader' -timeout 10m ./testenv/bench
 
 clean: ## remove what the targets above made
-	rm -rf bin data .cache testenv/clients/node_modules testenv/clients/_examples
+	rm -rf bin data .cache testenv/clients/node_modules testenv/clients/_examples testenv/clients/console/_web

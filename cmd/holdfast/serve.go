@@ -188,6 +188,7 @@ func announce(env *environment, n *node.Node, dir string) {
 		announceClients(env, n.ClientListener())
 	}
 	if n.AdminURL() != "" {
+		env.say("  console  %s/", n.AdminURL())
 		env.say("  admin    %s  (/readyz, /raft, /members, /metrics)", n.AdminURL())
 	}
 	env.say("  data     %s\n", dir)

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/console"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -108,8 +109,9 @@ func (n *Node) adminHandler(a *admin) http.Handler {
 	mux.HandleFunc("POST /remove", n.onRemove)
 	mux.HandleFunc("POST /accept-clock", n.onAccept)
 	mux.HandleFunc("POST /leave", func(w http.ResponseWriter, r *http.Request) { n.onLeave(w, r, a) })
+	mux.Handle(console.APIPrefix, console.NewAPI(consoleBackend{n}, n.log.Named("console")))
 	// A page in a browser on this machine must not be able to remove nodes.
-	return n.authorize(http.NewCrossOriginProtection().Handler(mux))
+	return n.withConsolePage(n.authorize(http.NewCrossOriginProtection().Handler(mux)))
 }
 
 func answer(w http.ResponseWriter, status int, v any) {

@@ -1,4 +1,11 @@
 import js from "@eslint/js";
 import globals from "globals";
 
-export default [js.configs.recommended, { languageOptions: { globals: globals.nodeBuiltin } }];
+const page = "console/_web/**";
+
+export default [
+  { ignores: ["console/_web/uplot"] },
+  js.configs.recommended,
+  { ignores: [page], languageOptions: { globals: globals.nodeBuiltin } },
+  { files: [page], languageOptions: { globals: globals.browser } },
+];

@@ -1,0 +1,13 @@
+package node
+
+import "errors"
+
+// adminMayUseData returns an error if the admin listener must not expose payloads or change queues. Where NATS clients
+// authenticate, a listener without a token would let every local user bypass that.
+func (n *Node) adminMayUseData() error {
+	if n.security.token.Load() != nil || !n.hub.AuthenticatesClients() {
+		return nil
+	}
+	return errors.New("NATS clients of this node must authenticate, so this request needs an admin token; " +
+		"restart the node with " + tokenFlag + ", and send that token")
+}

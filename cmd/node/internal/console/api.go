@@ -1,0 +1,192 @@
+package console
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// APIPrefix is the path under which NewAPI expects requests.
+const APIPrefix = "/console/api/"
+
+const (
+	// readTimeout bounds a request that reads, and actionTimeout the wait for the result of an action.
+	readTimeout   = 10 * time.Second
+	actionTimeout = 30 * time.Second
+	// maxReaders is how many requests read streams at once, which bounds their memory.
+	maxReaders = 4
+)
+
+type api struct {
+	backend Backend
+	log     *zap.Logger
+	readers chan struct{}
+}
+
+// An endpoint returns the body of a response: a download, or a value for JSON.
+type endpoint func(r *http.Request) (any, error)
+
+// NewAPI returns the handler of the API. It logs every action.
+func NewAPI(backend Backend, log *zap.Logger) http.Handler {
+	a := &api{backend: backend, log: log, readers: make(chan struct{}, maxReaders)}
+	mux := http.NewServeMux()
+	handle := func(method, name string, e endpoint) {
+		mux.HandleFunc(method+" "+APIPrefix+name, func(w http.ResponseWriter, r *http.Request) {
+			body, err := e(r)
+			respond(w, body, err)
+		})
+	}
+	handle(http.MethodGet, "session", func(*http.Request) (any, error) { return backend.Session(), nil })
+	handle(http.MethodGet, "cluster", func(r *http.Request) (any, error) { return backend.Cluster(r.Context()), nil })
+	handle(http.MethodGet, "queues", a.reading(a.queues))
+	handle(http.MethodGet, "queue", a.reading(a.queue))
+	handle(http.MethodGet, "messages", a.unlocked(a.reading(a.messages)))
+	handle(http.MethodGet, "payload", a.unlocked(a.reading(a.payload)))
+	handle(http.MethodPost, "{action}", a.unlocked(a.act))
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		protect(w.Header())
+		// This also keeps other sites from timing reads. Browsers without the header cannot send an action's
+		// Content-Type to another origin.
+		if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
+			respond(w, nil, fail(http.StatusForbidden, "requests from other sites are not allowed"))
+			return
+		}
+		mux.ServeHTTP(w, r)
+	})
+}
+
+func (a *api) unlocked(next endpoint) endpoint {
+	return func(r *http.Request) (any, error) {
+		if why := a.backend.Session().Locked; why != "" {
+			return nil, fail(http.StatusForbidden, "%s", why)
+		}
+		return next(r)
+	}
+}
+
+func (a *api) reading(next func(context.Context, url.Values) (any, error)) endpoint {
+	return func(r *http.Request) (any, error) {
+		ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
+		defer cancel()
+		select {
+		case a.readers <- struct{}{}:
+			defer func() { <-a.readers }()
+			return next(ctx, r.URL.Query())
+		case <-ctx.Done():
+			return nil, fail(http.StatusServiceUnavailable, "the console is busy with other requests; try again")
+		}
+	}
+}
+
+// statusError is an error with its HTTP status.
+type statusError struct {
+	status int
+	text   string
+}
+
+func (e *statusError) Error() string { return e.text }
+
+func fail(status int, format string, args ...any) error {
+	return &statusError{status, fmt.Sprintf(format, args...)}
+}
+
+func statusOf(err error) int {
+	if e, ok := errors.AsType[*statusError](err); ok {
+		return e.status
+	}
+	if e, ok := errors.AsType[*jsapi.Error](err); ok && e.Code != http.StatusServiceUnavailable {
+		if e.Code == http.StatusNotFound {
+			return e.Code
+		}
+		return http.StatusConflict
+	}
+	return http.StatusServiceUnavailable
+}
+
+// download is a response that a browser saves and never displays.
+type download []byte
+
+func respond(w http.ResponseWriter, body any, err error) {
+	if b, ok := body.(download); ok {
+		w.Header().Set("Content-Type", "application/octet-stream")
+		w.Header().Set("Content-Disposition", "attachment")
+		_, _ = w.Write(b) //nolint:gosec // never rendered
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	if err != nil {
+		w.WriteHeader(statusOf(err))
+		body = map[string]string{"error": err.Error()}
+	}
+	_ = json.NewEncoder(w).Encode(body) // the client has gone
+}
+
+// target names a stream.
+type target struct {
+	Account string `json:"account"`
+	Stream  string `json:"stream"`
+}
+
+func targetOf(q url.Values) (target, error) {
+	t := target{q.Get("account"), q.Get("stream")}
+	return t, t.check()
+}
+
+func (t target) check() error {
+	if t.Account == "" {
+		return fail(http.StatusBadRequest, "the account is missing")
+	}
+	return checkName("stream", t.Stream)
+}
+
+// checkName keeps a name from adding tokens to the subject of a request.
+func checkName(kind, name string) error {
+	if !jsapi.ValidName(name) || len(name) > jsapi.MaxNameLen {
+		return fail(http.StatusBadRequest, "%.64q is not a valid %s name", name, kind)
+	}
+	return nil
+}
+
+// number returns a parameter, or 0 if it is absent.
+func number(q url.Values, name string) (uint64, error) {
+	if q.Get(name) == "" {
+		return 0, nil
+	}
+	n, err := strconv.ParseUint(q.Get(name), 10, 64)
+	if err != nil {
+		return 0, fail(http.StatusBadRequest, "%s must be a whole number, not %.32q", name, q.Get(name))
+	}
+	return n, nil
+}
+
+// call sends a request to the JetStream API. The error of a reply is a *jsapi.Error, and reply is filled in even then.
+func (a *api) call(ctx context.Context, account, subject string, request, reply any) error {
+	body, err := json.Marshal(request)
+	if err != nil {
+		return err
+	}
+	data, err := a.backend.Request(ctx, account, subject, body)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fail(http.StatusGatewayTimeout, "the stream's leader did not reply in time")
+	}
+	if err != nil {
+		return err
+	}
+	var status jsapi.Response
+	if err := errors.Join(json.Unmarshal(data, &status), json.Unmarshal(data, reply)); err != nil {
+		return fmt.Errorf("invalid reply to %s: %w", subject, err)
+	}
+	if status.Error != nil {
+		return status.Error
+	}
+	return nil
+}

@@ -1,0 +1,22 @@
+// Package console is the web console: a static page, and the JSON API that it calls.
+//
+// The page (web) is plain ES modules, embedded as they are. It holds no data, so ServePage needs no authorization. The
+// caller must authorize requests to NewAPI, and check their Host header if it has no token.
+//
+// The API serves only the page of the same build and may change between releases. Under APIPrefix:
+//
+//	GET  session, cluster    this node; all nodes and groups
+//	GET  queues              a page of the streams, with totals: search, sort, offset
+//	GET  queue               one stream and a page of its consumers: account, stream, offset
+//	GET  messages            a page of previews: account, stream, from, filter
+//	GET  payload             one whole payload, as a download: account, stream, seq
+//	POST redrive, cancel, purge, pause, resume    see action
+//
+// Counts come from the groups' leaders. Messages and actions go through the JetStream API of the stream's account, so
+// they work from any node and obey the stream's settings. They are rejected while Session.Locked is set.
+//
+// Sequences are JSON strings, because JavaScript would round large ones to those of other messages.
+//
+// Text from users reaches the page only as text nodes. The Content-Security-Policy enforces that: it allows no inline
+// script or style, and no HTML sink. `make console-test` checks the types of the page, and runs it in Chromium.
+package console

@@ -1,0 +1,178 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+const (
+	// A page of messages ends after pageMessages, or once pageBytes have been read.
+	pageMessages = 20
+	pageBytes    = 8 << 20
+	// A preview shows this much of a text payload, of a binary one, and of a subject or header.
+	textBytes   = 4 << 10
+	binaryBytes = 256
+	fieldBytes  = 1 << 10
+	maxHeaders  = 50
+)
+
+type messagePage struct {
+	Messages []preview `json:"messages"`
+	// Next is where the next page begins.
+	Next uint64 `json:"next,string,omitempty"`
+}
+
+// preview is a bounded description of a message.
+type preview struct {
+	Seq     uint64      `json:"seq,string"`
+	Subject string      `json:"subject"`
+	Time    time.Time   `json:"time"`
+	Headers [][2]string `json:"headers"`
+	// MoreHeaders counts those beyond maxHeaders.
+	MoreHeaders int `json:"more_headers"`
+	// Text shows the first Shown of the payload's Size bytes; as a hex dump if it is Binary.
+	Text     string `json:"text"`
+	Binary   bool   `json:"binary"`
+	Shown    int    `json:"shown"`
+	Size     int    `json:"size"`
+	Schedule bool   `json:"schedule"`
+	Dead     *death `json:"dead,omitempty"`
+}
+
+// death is what the headers of a dead letter say.
+type death struct {
+	Reason     string `json:"reason"`
+	Detail     string `json:"detail"`
+	Job        string `json:"job"`
+	Consumer   string `json:"consumer"`
+	Deliveries string `json:"deliveries"`
+}
+
+func hasCode(err error, code jsapi.ErrCode) bool {
+	e, ok := errors.AsType[*jsapi.Error](err)
+	return ok && e.ErrCode == code
+}
+
+// get returns a message without consuming it, or nil if there is none.
+func (a *api) get(ctx context.Context, t target, request jsapi.MsgGetRequest) (*jsapi.StoredMsg, error) {
+	var reply jsapi.MsgGetResponse
+	err := a.call(ctx, t.Account, jsapi.VerbStreamMsgGet.String()+"."+t.Stream, request, &reply)
+	if hasCode(err, jsapi.CodeNoMessageFound) {
+		err = nil
+	}
+	return reply.Message, err
+}
+
+func (a *api) messages(ctx context.Context, q url.Values) (any, error) {
+	t, targetErr := targetOf(q)
+	from, fromErr := number(q, "from")
+	if err := cmp.Or(targetErr, fromErr); err != nil {
+		return nil, err
+	}
+	filter := cmp.Or(q.Get("filter"), ">")
+	if !jsapi.ValidSubject(filter) || len(filter) > fieldBytes {
+		return nil, fail(http.StatusBadRequest, "%.64q is not a subject filter; give one such as emails.send or emails.*", filter)
+	}
+	page := messagePage{Messages: []preview{}}
+	for seq, read := max(from, 1), 0; ; {
+		m, err := a.get(ctx, t, jsapi.MsgGetRequest{Seq: seq, NextFor: filter})
+		switch {
+		case err != nil && len(page.Messages) == 0:
+			return nil, err
+		case err != nil: // the next page begins with the error
+			page.Next = seq
+		case m == nil:
+		case len(page.Messages) == pageMessages || read >= pageBytes:
+			page.Next = m.Sequence
+		default:
+			page.Messages = append(page.Messages, newPreview(m))
+			seq, read = m.Sequence+1, read+len(m.Header)+len(m.Data)
+			continue
+		}
+		return page, nil
+	}
+}
+
+func (a *api) payload(ctx context.Context, q url.Values) (any, error) {
+	t, targetErr := targetOf(q)
+	seq, seqErr := number(q, "seq")
+	if err := cmp.Or(targetErr, seqErr); err != nil {
+		return nil, err
+	}
+	m, err := a.get(ctx, t, jsapi.MsgGetRequest{Seq: seq})
+	if err != nil {
+		return nil, err
+	}
+	if m == nil {
+		return nil, fail(http.StatusNotFound, "message %d is no longer in %s", seq, t.Stream)
+	}
+	return download(m.Data), nil
+}
+
+func newPreview(m *jsapi.StoredMsg) preview {
+	header := func(name string) string {
+		value, _ := jsapi.HeaderGet(m.Header, name)
+		return clip(string(value))
+	}
+	p := preview{
+		Seq: m.Sequence, Subject: clip(m.Subject), Time: m.Time, Headers: [][2]string{}, Size: len(m.Data),
+		Schedule: header(jsapi.HdrSchedule) != "",
+	}
+	if reason := header(jsapi.HdrDeadReason); reason != "" {
+		p.Dead = &death{
+			Reason: reason, Detail: header(jsapi.HdrDeadDetail), Job: header(jsapi.HdrDeadSequence),
+			Consumer: header(jsapi.HdrDeadConsumer), Deliveries: header(jsapi.HdrDeadDeliveries),
+		}
+	}
+	_, fields, _ := strings.Cut(string(m.Header), "\r\n")
+	for field := range strings.SplitSeq(fields, "\r\n") {
+		switch name, value, _ := strings.Cut(field, ":"); {
+		case field == "":
+		case len(p.Headers) == maxHeaders:
+			p.MoreHeaders++
+		default:
+			p.Headers = append(p.Headers, [2]string{clip(name), clip(strings.TrimSpace(value))})
+		}
+	}
+	p.Text = prefix(string(m.Data[:min(len(m.Data), textBytes+1)]), textBytes)
+	p.Shown = len(p.Text)
+	if p.Binary = !isText(p.Text); p.Binary {
+		p.Shown = min(len(m.Data), binaryBytes)
+		p.Text = hex.Dump(m.Data[:p.Shown])
+	}
+	return p
+}
+
+func isText(s string) bool {
+	return utf8.ValidString(s) &&
+		!strings.ContainsFunc(s, func(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\r' && r != '\t' })
+}
+
+// prefix returns at most n bytes of s, without splitting a character.
+func prefix(s string, n int) string {
+	if len(s) <= n {
+		return s
+	}
+	for back := 1; back < utf8.UTFMax && !utf8.RuneStart(s[n]); back++ {
+		n--
+	}
+	return s[:n]
+}
+
+// clip shortens a field for display. It copies, so that a preview does not keep its whole message in memory.
+func clip(s string) string {
+	if len(s) <= fieldBytes {
+		return strings.Clone(s)
+	}
+	return prefix(s, fieldBytes) + "…"
+}

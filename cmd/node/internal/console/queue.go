@@ -1,0 +1,110 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress"
+)
+
+// queueDetail is one stream with a page of its consumers.
+type queueDetail struct {
+	row
+	paging
+	Now      time.Time  `json:"now"`
+	Subjects []string   `json:"subjects"`
+	Leader   string     `json:"leader"`
+	Store    store      `json:"store"`
+	Letters  *store     `json:"letters,omitempty"` // the dead-letter stream
+	Page     []consumer `json:"page"`
+}
+
+// store is what the page needs to list and remove the messages of a stream.
+type store struct {
+	Stream    string `json:"stream"`
+	Messages  uint64 `json:"messages"`
+	LastSeq   uint64 `json:"last_seq,string"`
+	MayDelete bool   `json:"may_delete"`
+	MayPurge  bool   `json:"may_purge"`
+}
+
+func newStore(s *ingress.StreamReport) store {
+	return store{
+		Stream: s.Name, Messages: s.State.Msgs, LastSeq: s.State.LastSeq,
+		MayDelete: !s.Config.DenyDelete && !s.Config.Sealed, MayPurge: !s.Config.DenyPurge && !s.Config.Sealed,
+	}
+}
+
+type consumer struct {
+	counts
+	Name    string   `json:"name"`
+	Filters []string `json:"filters,omitempty"`
+	// Counting is true while Waiting is not known yet.
+	Counting    bool `json:"counting"`
+	Redelivered int  `json:"redelivered"`
+	Pulls       int  `json:"pulls"`
+	// PausedFor is the rest of a pause, in seconds.
+	PausedFor float64 `json:"paused_for"`
+	// DeadWaitingFor says why dead jobs are still in the queue.
+	DeadWaitingFor string `json:"dead_waiting_for,omitempty"`
+}
+
+func newConsumer(c *ingress.ConsumerReport) consumer {
+	out := consumer{
+		counts: consumerCounts(c), Name: c.Name, Counting: c.Counting, Redelivered: c.NumRedelivered, Pulls: c.NumWaiting,
+		PausedFor: c.PauseRemaining.Seconds(),
+	}
+	if c.Config != nil {
+		out.Filters = c.Config.Filters()
+	}
+	if c.Holdfast != nil {
+		out.DeadWaitingFor = c.Holdfast.DeadWaitingFor
+	}
+	return out
+}
+
+func (a *api) queue(ctx context.Context, q url.Values) (any, error) {
+	t, targetErr := targetOf(q)
+	offset, offsetErr := number(q, "offset")
+	if err := cmp.Or(targetErr, offsetErr); err != nil {
+		return nil, err
+	}
+	report := a.backend.Report(ctx, ingress.ReportQuery{Account: t.Account, Stream: t.Stream})
+	if len(report.Streams) == 0 {
+		return nil, cmp.Or(report.Err(), fail(http.StatusNotFound, "there is no queue or stream named %s", t.Stream))
+	}
+	s := &report.Streams[0]
+	d := queueDetail{
+		Now: report.Now, Subjects: s.Config.Subjects, Leader: report.Group(s.Group).Leader, Store: newStore(s),
+		Page: []consumer{},
+	}
+	letters, err := a.deadLetters(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	if d.row = newRow(s, letters, report.Now); letters != nil {
+		d.Letters = new(newStore(letters))
+	}
+	page, paging := pageOf(s.Consumers, offset)
+	d.paging = paging
+	for i := range page {
+		d.Page = append(d.Page, newConsumer(&page[i]))
+	}
+	return d, nil
+}
+
+// deadLetters returns the dead-letter stream of a queue, or nil if it has none.
+func (a *api) deadLetters(ctx context.Context, queue *ingress.StreamReport) (*ingress.StreamReport, error) {
+	name := deadLetterName(queue)
+	if name == "" {
+		return nil, nil
+	}
+	report := a.backend.Report(ctx, ingress.ReportQuery{Account: queue.Account, Stream: name})
+	if len(report.Streams) == 1 && paired(queue, &report.Streams[0]) {
+		return &report.Streams[0], nil
+	}
+	return nil, report.Group(queue.Group).Err // the two share a group
+}

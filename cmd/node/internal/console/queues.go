@@ -1,0 +1,196 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// pageRows is the length of a page of queues or consumers.
+const pageRows = 25
+
+// counts describe a queue, or the sum of several.
+type counts struct {
+	Messages uint64 `json:"messages"`
+	Bytes    uint64 `json:"bytes"`
+	// Age is that of the oldest message, in seconds.
+	Age float64 `json:"age"`
+	// Waiting counts ready and blocked messages. Dead counts dead letters, and dead jobs that are still in the queue.
+	Waiting uint64 `json:"waiting"`
+	Delayed uint64 `json:"delayed"`
+	Running uint64 `json:"running"`
+	Dead    uint64 `json:"dead"`
+	// Published and Delivered are counters, from which the page derives rates.
+	Published uint64 `json:"published"`
+	Delivered uint64 `json:"delivered"`
+}
+
+func (c *counts) add(o *counts) {
+	*c = counts{
+		Messages: c.Messages + o.Messages, Bytes: c.Bytes + o.Bytes, Age: max(c.Age, o.Age),
+		Waiting: c.Waiting + o.Waiting, Delayed: c.Delayed + o.Delayed, Running: c.Running + o.Running, Dead: c.Dead + o.Dead,
+		Published: c.Published + o.Published, Delivered: c.Delivered + o.Delivered,
+	}
+}
+
+// row is a stream in the list.
+type row struct {
+	target
+	counts
+	Kind      string `json:"kind"`
+	Consumers int    `json:"consumers"`
+	Paused    int    `json:"paused"` // of the consumers
+}
+
+// paging locates a page in a list.
+type paging struct {
+	Offset int `json:"offset"`
+	Limit  int `json:"limit"`
+	Total  int `json:"total"`
+}
+
+// pageOf returns the page at offset, or the last one if the list has shrunk.
+func pageOf[T any](all []T, offset uint64) ([]T, paging) {
+	last := max(len(all)-1, 0) / pageRows * pageRows
+	p := paging{Offset: int(min(offset, uint64(last))), Limit: pageRows, Total: len(all)}
+	return all[p.Offset:min(p.Offset+pageRows, len(all))], p
+}
+
+type queueList struct {
+	paging
+	Now    time.Time `json:"now"`
+	Queues []row     `json:"queues"`
+	// Sum covers all pages.
+	Sum counts `json:"sum"`
+	// Missing counts the streams whose leader did not report, and Problem says why.
+	Missing int    `json:"missing"`
+	Problem string `json:"problem,omitempty"`
+}
+
+func (a *api) queues(ctx context.Context, q url.Values) (any, error) {
+	offset, offsetErr := number(q, "offset")
+	order, orderErr := ordering(q.Get("sort"))
+	if err := cmp.Or(offsetErr, orderErr); err != nil {
+		return nil, err
+	}
+	report := a.backend.Report(ctx, ingress.ReportQuery{})
+	list := queueList{Now: report.Now}
+	if err := report.Err(); err != nil {
+		list.Problem = err.Error()
+	}
+	for i := range report.Groups {
+		list.Missing += len(report.Groups[i].Missing)
+	}
+	rows := matchingRows(report.Streams, strings.ToLower(strings.TrimSpace(q.Get("search"))), report.Now)
+	for i := range rows {
+		list.Sum.add(&rows[i].counts)
+	}
+	slices.SortFunc(rows, func(a, b row) int {
+		if c := order(&a, &b); c != 0 {
+			return c
+		}
+		return cmp.Or(strings.Compare(a.Stream, b.Stream), strings.Compare(a.Account, b.Account))
+	})
+	list.Queues, list.paging = pageOf(rows, offset)
+	return list, nil
+}
+
+// ordering returns a comparison that puts the largest first. Ties go by name.
+func ordering(name string) (func(a, b *row) int, error) {
+	switch name {
+	case "", "name":
+		return func(_, _ *row) int { return 0 }, nil
+	case "depth":
+		return func(a, b *row) int { return cmp.Compare(b.Messages, a.Messages) }, nil
+	case "age":
+		return func(a, b *row) int { return cmp.Compare(b.Age, a.Age) }, nil
+	case "dead":
+		return func(a, b *row) int { return cmp.Compare(b.Dead, a.Dead) }, nil
+	}
+	return nil, fail(http.StatusBadRequest, "cannot sort by %.32q; give name, depth, age or dead", name)
+}
+
+// matchingRows lists the streams whose name, account or subjects contain search. A dead-letter stream is part of its
+// queue's row.
+func matchingRows(streams []ingress.StreamReport, search string, now time.Time) []row {
+	byName := make(map[target]*ingress.StreamReport, len(streams))
+	for i := range streams {
+		byName[target{streams[i].Account, streams[i].Name}] = &streams[i]
+	}
+	contains := func(s string) bool { return strings.Contains(strings.ToLower(s), search) }
+	rows := []row{}
+	for i := range streams {
+		s := &streams[i]
+		if paired(byName[target{s.Account, s.Config.DeadLetterFor()}], s) {
+			continue
+		}
+		if search == "" || contains(s.Name) || s.Account != globalAccount && contains(s.Account) ||
+			slices.ContainsFunc(s.Config.Subjects, contains) {
+			rows = append(rows, newRow(s, byName[target{s.Account, deadLetterName(s)}], now))
+		}
+	}
+	return rows
+}
+
+// globalAccount is the account of a server without accounts. The page does not show it.
+const globalAccount = "$G"
+
+func deadLetterName(s *ingress.StreamReport) string {
+	if !s.Config.IsJobQueue() {
+		return ""
+	}
+	return s.Config.JobQueue().DeadLetter
+}
+
+// paired reports whether a queue and a dead-letter stream exist and name each other.
+func paired(queue, letters *ingress.StreamReport) bool {
+	return queue != nil && letters != nil && deadLetterName(queue) == letters.Name &&
+		letters.Config.DeadLetterFor() == queue.Name
+}
+
+func newRow(s, letters *ingress.StreamReport, now time.Time) row {
+	r := row{target: target{s.Account, s.Name}, Kind: kindOf(s.Config), Consumers: len(s.Consumers)}
+	r.counts = counts{Messages: s.State.Msgs, Bytes: s.State.Bytes, Age: s.Age(now).Seconds(), Published: s.State.LastSeq}
+	if paired(s, letters) {
+		r.Dead = letters.State.Msgs
+	}
+	for i := range s.Consumers {
+		c := &s.Consumers[i]
+		r.add(new(consumerCounts(c)))
+		if c.Paused {
+			r.Paused++
+		}
+	}
+	return r
+}
+
+func consumerCounts(c *ingress.ConsumerReport) counts {
+	n := counts{Waiting: c.NumPending, Running: uint64(c.NumAckPending), Delivered: c.Delivered.Consumer}
+	if c.Holdfast != nil {
+		n.Delayed, n.Dead = c.Holdfast.Delayed, c.Holdfast.Dead
+	}
+	return n
+}
+
+func kindOf(cfg *jsapi.StreamConfig) string {
+	switch {
+	case cfg.IsJobQueue():
+		return "job queue"
+	case cfg.DeadLetterFor() != "":
+		return "dead letters"
+	case cfg.Retention == jsapi.WorkQueuePolicy:
+		return "work queue"
+	case strings.HasPrefix(cfg.Name, "KV_"):
+		return "key-value"
+	case strings.HasPrefix(cfg.Name, "OBJ_"):
+		return "object store"
+	}
+	return "stream"
+}

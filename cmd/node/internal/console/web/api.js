@@ -1,0 +1,68 @@
+// Calls to the node. The admin token lasts as long as the tab, and is sent only as a header.
+
+/** @import { Action, Outcome, Responses, Target } from "./types.js" */
+
+const tokenKey = "holdfast.token";
+
+/** Milliseconds to wait for a response; longer than the node waits for a leader. */
+const timeouts = { GET: 15_000, POST: 40_000 };
+
+export const token = {
+  get: () => sessionStorage.getItem(tokenKey),
+  /** @param {string} value */
+  set: (value) => sessionStorage.setItem(tokenKey, value),
+  clear: () => sessionStorage.removeItem(tokenKey),
+};
+
+/** The node wants a token, or another one. The window also gets an "unauthorized" event. */
+export class Unauthorized extends Error {}
+
+/**
+ * @param {string} path
+ * @param {Action} [action]
+ */
+async function send(path, action) {
+  const method = action ? "POST" : "GET";
+  const headers = new Headers(action && { "Content-Type": "application/json" });
+  const secret = token.get();
+  // A header is a string of bytes.
+  if (secret) headers.set("Authorization", `Bearer ${String.fromCharCode(...new TextEncoder().encode(secret))}`);
+  const signal = AbortSignal.timeout(timeouts[method]);
+  const response = await fetch(`console/api/${path}`, { method, headers, signal, body: JSON.stringify(action) }).catch(() => {
+    throw new Error(action ? "no reply from the node; the action may have taken effect" : "cannot reach the node");
+  });
+  if (response.ok) return response;
+  if (response.status === 401) {
+    dispatchEvent(new Event("unauthorized"));
+    throw new Unauthorized("the node rejected the admin token");
+  }
+  const problem = await response.json().catch(() => ({}));
+  throw new Error(problem.error ?? `the node replied with status ${response.status}`);
+}
+
+/**
+ * @template {keyof Responses} K
+ * @param {K} route
+ * @param {Record<string, string>} [query]
+ * @returns {Promise<Responses[K]>}
+ */
+export async function get(route, query) {
+  return (await send(`${route}?${new URLSearchParams(query)}`)).json();
+}
+
+/**
+ * @param {"redrive" | "cancel" | "purge" | "pause" | "resume"} route
+ * @param {Action} action
+ * @returns {Promise<Outcome>}
+ */
+export async function post(route, action) {
+  return (await send(route, action)).json();
+}
+
+/**
+ * @param {Target} target
+ * @param {string} seq
+ */
+export async function payload(target, seq) {
+  return (await send(`payload?${new URLSearchParams({ ...target, seq })}`)).blob();
+}

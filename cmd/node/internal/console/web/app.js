@@ -1,0 +1,105 @@
+// The frame of the console: signing in, the header, and which view the address selects.
+
+import { get, token, Unauthorized } from "./api.js";
+import { clusterView, verdict } from "./cluster.js";
+import { closeDialog } from "./dialog.js";
+import { h, patch } from "./dom.js";
+import { sentence } from "./format.js";
+import { poll } from "./poll.js";
+import { queueView } from "./queue.js";
+import { queuesView } from "./queues.js";
+import { badge, button, notice } from "./widgets.js";
+
+/** @import { Session } from "./types.js" */
+
+const header = /** @type {HTMLElement} */ (document.querySelector("header"));
+const main = /** @type {HTMLElement} */ (document.querySelector("main"));
+const views = new Map([["#/cluster", clusterView], ["#/queue", queueView]]);
+
+/** Ends when the user is signed out. */
+let signedIn = new AbortController();
+/** Ends when the user leaves the current view. */
+let visit = new AbortController();
+
+const brand = () => h("span", { class: "brand" }, h("img", { src: "console/web/icon.svg", alt: "" }), h("span", {}, "Holdfast"));
+
+/** @param {...HTMLElement} content */
+function leave(...content) {
+  signedIn.abort();
+  visit.abort();
+  closeDialog();
+  header.replaceChildren(brand());
+  main.replaceChildren(...content);
+}
+
+function askForToken() {
+  const rejected = token.get() !== null;
+  token.clear();
+  const input = h("input", { type: "password", required: true, autocomplete: "current-password" });
+  /** @param {Event} event */
+  function onsubmit(event) {
+    event.preventDefault();
+    token.set(input.value.trim());
+    void start();
+  }
+  const exposed = !isSecureContext;
+  leave(h("form", { class: "card sign-in", onsubmit },
+    h("h1", {}, "Sign in"),
+    h("p", {}, "Enter the token from this node's ", h("code", {}, "--admin-token-file"), ". It is kept until you close this tab."),
+    exposed && notice("warn", "This connection is not encrypted. Start the node with --admin-tls-cert to protect the token."),
+    rejected && notice("bad", "The node rejected the token."),
+    h("label", {}, "Admin token", input),
+    h("button", { class: "primary" }, "Sign in")));
+  input.focus();
+}
+
+/**
+ * @param {Session} session
+ * @param {HTMLElement} nav
+ */
+function route(session, nav) {
+  visit.abort();
+  visit = new AbortController();
+  closeDialog();
+  const [path] = location.hash.split("?");
+  const view = views.get(path) ?? queuesView;
+  main.replaceChildren(...view({ session, params: new URLSearchParams(location.hash.slice(path.length)), signal: visit.signal }));
+  patch(nav,
+    h("a", { href: "#/", "aria-current": view !== clusterView && "page" }, "Queues"),
+    h("a", { href: "#/cluster", "aria-current": view === clusterView && "page" }, "Cluster"));
+  const heading = /** @type {HTMLElement} */ (main.querySelector("h1"));
+  document.title = `${heading.textContent} · Holdfast`;
+  heading.tabIndex = -1;
+  heading.focus();
+}
+
+/** @param {Session} session */
+function enter(session) {
+  leave();
+  signedIn = new AbortController();
+  const { signal } = signedIn;
+  const nav = h("nav", { "aria-label": "Main" });
+  const health = h("a", { href: "#/cluster", class: "health" });
+  const signOut = button("Sign out", () => {
+    token.clear();
+    askForToken();
+  }, { class: "link" });
+  header.append(nav, h("span", { class: "node muted", title: `Holdfast ${session.version}` }, session.node), health);
+  if (token.get() !== null) header.append(signOut);
+  poll(signal, () => get("cluster").then(verdict), ({ label, tone }) => patch(health, badge(label, tone)),
+    () => patch(health, badge("Disconnected", "bad")));
+  addEventListener("hashchange", () => route(session, nav), { signal });
+  addEventListener("unauthorized", askForToken, { signal });
+  route(session, nav);
+}
+
+async function start() {
+  try {
+    enter(await get("session"));
+  } catch (error) {
+    if (error instanceof Unauthorized) askForToken();
+    else leave(notice("bad", sentence(error), " ", button("Try again", start)));
+  }
+}
+
+void start();

@@ -1,0 +1,143 @@
+// The charts of depth, age, rate and dead letters.
+
+import { h, patch } from "./dom.js";
+import { compact, duration, integer, rate } from "./format.js";
+import uPlot from "./uplot/uPlot.esm.js";
+
+/** @import { Sample } from "./history.js" */
+/** @typedef {{ field: keyof Sample, color: string, label?: string }} Line */
+/** @typedef {{ title: string, lines: Line[], value: (n: number) => string, tick: (n: number) => string, steps?: number[] }} Spec */
+
+const wholeSteps = [...Array(13).keys()].flatMap((power) => [1, 2, 5].map((n) => n * 10 ** power));
+const timeSteps = [1, 60, 3600, 86400].flatMap((unit) => [1, 2, 5, 10, 20].map((n) => n * unit)).concat(8640000, 86400000);
+
+/** @type {Spec[]} */
+const specs = [
+  { title: "Depth", lines: [{ field: "messages", color: "accent" }], value: integer, tick: compact, steps: wholeSteps },
+  { title: "Oldest message", lines: [{ field: "age", color: "warn" }], value: duration, tick: duration, steps: timeSteps },
+  {
+    title: "Rate",
+    lines: [{ field: "publishRate", color: "accent", label: "in" }, { field: "deliveryRate", color: "second", label: "out" }],
+    value: rate,
+    tick: compact,
+  },
+  { title: "Dead letters", lines: [{ field: "dead", color: "bad" }], value: integer, tick: compact, steps: wholeSteps },
+];
+
+const height = 104;
+
+/** Seconds that a chart spans at least. */
+const minSpan = 30;
+
+/** @param {string} name a variable of the style sheet */
+const color = (name) => getComputedStyle(document.documentElement).getPropertyValue(`--${name}`).trim();
+
+/** @param {number} time */
+const clock = (time) => new Date(time * 1000).toLocaleTimeString("en-GB");
+
+/**
+ * @param {Spec} spec
+ * @param {(index: number | null | undefined) => void} onHover
+ * @returns {uPlot.Options}
+ */
+function options(spec, onHover) {
+  const axis = { stroke: () => color("muted"), font: "11px system-ui, sans-serif", ticks: { show: false } };
+  return {
+    width: 200,
+    height,
+    padding: [8, 4, 0, 0],
+    legend: { show: false },
+    cursor: { y: false, drag: { x: false, y: false } },
+    hooks: { setCursor: [(plot) => onHover(plot.cursor.idx)] },
+    scales: {
+      x: { range: ({ data: [times] }) => [Math.min(times[0], times[times.length - 1] - minSpan), times[times.length - 1]] },
+      y: { range: (_plot, _min, max) => [0, Math.max((max ?? 0) * 1.1, 1)] },
+    },
+    axes: [
+      { ...axis, size: 22, space: 90, grid: { show: false }, values: (_plot, ticks) => ticks.map(clock) },
+      {
+        ...axis, size: 48, space: 24, ...(spec.steps && { incrs: spec.steps }),
+        grid: { stroke: () => color("line"), width: 1 },
+        values: (_plot, ticks) => ticks.map(spec.tick),
+      },
+    ],
+    series: [
+      {},
+      ...spec.lines.map((line) => ({
+        width: 2,
+        stroke: () => color(line.color),
+        fill: () => `${color(line.color)}1a`,
+        points: { show: false },
+      })),
+    ],
+  };
+}
+
+/**
+ * A chart under its latest value, or the value under the pointer.
+ * @param {Spec} spec
+ * @param {AbortSignal} signal
+ */
+function chart(spec, signal) {
+  /** @type {Sample[]} */
+  let samples = [];
+  /** @type {uPlot | undefined} */
+  let plot;
+  const caption = h("figcaption");
+  const area = h("div", { class: "plot", "aria-hidden": "true" });
+  /** @param {number | null} [index] */
+  function describe(index) {
+    const sample = samples.at(index ?? -1);
+    const values = spec.lines.map((line) => {
+      const n = sample?.[line.field] ?? null;
+      return h("span", {}, n === null ? "–" : spec.value(n), line.label && h("small", { class: line.color }, ` ${line.label} `));
+    });
+    const when = sample && typeof index === "number" && ` at ${clock(sample.time)}`;
+    patch(caption, h("span", { class: "muted" }, spec.title, when), h("strong", {}, ...values));
+  }
+  const resize = () => plot?.setSize({ width: area.clientWidth, height });
+  const observer = new ResizeObserver(resize);
+  observer.observe(area);
+  signal.addEventListener("abort", () => {
+    observer.disconnect();
+    plot?.destroy();
+  });
+  describe();
+  return {
+    element: h("figure", { class: "card" }, caption, area),
+    /** @param {Sample[]} latest */
+    show(latest) {
+      samples = latest;
+      /** @type {uPlot.AlignedData} */
+      const data = [samples.map((s) => s.time), ...spec.lines.map((line) => samples.map((s) => s[line.field]))];
+      if (plot) plot.setData(data);
+      else plot = new uPlot({ ...options(spec, describe), width: area.clientWidth }, data, area);
+      describe(plot.cursor.idx);
+    },
+  };
+}
+
+/** @param {AbortSignal} signal */
+export function charts(signal) {
+  const all = specs.map((spec) => chart(spec, signal));
+  return {
+    element: h("section", { class: "charts", "aria-label": "Charts" }, ...all.map((c) => c.element)),
+    /** @param {Sample[]} samples */
+    show: (samples) => all.forEach((c) => c.show(samples)),
+  };
+}
+
+/**
+ * The recent depth of a queue, small enough for a table row.
+ * @param {Sample[]} samples
+ */
+export function sparkline(samples) {
+  const depths = samples.slice(-30).map((s) => s.messages);
+  const top = Math.max(...depths, 1);
+  const svg = document.createElementNS("http://www.w3.org/2000/svg", "svg");
+  const line = svg.appendChild(document.createElementNS("http://www.w3.org/2000/svg", "polyline"));
+  svg.setAttribute("class", "sparkline");
+  svg.setAttribute("aria-hidden", "true");
+  line.setAttribute("points", depths.map((n, i) => `${(i * 60) / Math.max(depths.length - 1, 1)},${17 - (16 * n) / top}`).join(" "));
+  return svg;
+}

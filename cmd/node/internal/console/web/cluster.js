@@ -1,0 +1,84 @@
+// The nodes and the Raft groups.
+
+import { get } from "./api.js";
+import { h, patch } from "./dom.js";
+import { integer, plural, sentence } from "./format.js";
+import { poll } from "./poll.js";
+import { badge, notice, table } from "./widgets.js";
+
+/** @import { Cluster, Group, Member, Visit } from "./types.js" */
+/** @import { Tone } from "./widgets.js" */
+
+/**
+ * Sums up the state of the cluster.
+ * @param {Cluster} cluster
+ * @returns {{ tone: Tone, label: string, text: string }}
+ */
+export function verdict({ majority, may_fail: mayFail, nodes, groups, problems }) {
+  if (!majority) return { tone: "bad", label: "No majority", text: "A group has too few healthy voters" };
+  const text = mayFail > 0 ? `${plural(mayFail, "more node")} may fail` : "No more nodes may fail";
+  if (problems || nodes.some((n) => !n.reachable || n.stopping) || groups.some((g) => g.problems || !g.leader)) {
+    return { tone: "warn", label: "Degraded", text };
+  }
+  return { tone: "good", label: "Healthy", text: nodes.length === 1 ? "A single node, which may not fail" : text };
+}
+
+/**
+ * @param {Member} node
+ * @param {Group[]} groups
+ * @param {string} self
+ */
+function nodeRow(node, groups, self) {
+  const replicas = groups.flatMap((g) => g.replicas ?? []).filter((r) => r.name === node.id);
+  const lag = Math.max(0, ...replicas.map((r) => r.lag ?? 0));
+  const leads = groups.filter((g) => g.leader === node.id).map((g) => g.id);
+  return {
+    key: node.id,
+    cells: [
+      h("div", { class: "inline" }, node.id, node.id === self && badge("this node")),
+      !node.reachable ? badge("unreachable", "bad") : node.stopping ? badge("stopping", "warn") : badge("up", "good"),
+      node.voter ? "voter" : "non-voter",
+      leads.join(", ") || "–",
+      node.reachable ? integer(lag) : "–",
+      node.clients || "–",
+      node.version || "–",
+    ],
+  };
+}
+
+/** @param {Group} group */
+const groupRow = ({ id, leader, healthy, needed, replicas = [], problems = [] }) => ({
+  key: String(id),
+  cells: [
+    h("div", { class: "inline" }, `Group ${id}`, badge(id === 0 ? "metadata" : "streams"), ...problems.map((p) => badge(p, "warn"))),
+    leader || badge("none", "bad"),
+    `${healthy} (needs ${needed})`,
+    !leader || replicas.length === 0 ? "–" : h("div", { class: "inline" }, ...replicas.map((r) =>
+      badge(`${r.name}: ${r.offline ? "offline" : integer(r.lag ?? 0)}`, r.offline ? "bad" : r.current ? "plain" : "warn"))),
+  ],
+});
+
+/** @param {Visit} visit */
+export function clusterView({ session, signal }) {
+  const problem = h("div");
+  const content = h("div", { class: "stack" });
+  /** @param {Cluster} cluster */
+  function show(cluster) {
+    const { tone, label, text } = verdict(cluster);
+    const { nodes, groups, problems = [], notes = [] } = cluster;
+    const up = `${nodes.filter((n) => n.reachable).length} of ${plural(nodes.length, "node")} reachable`;
+    patch(problem);
+    patch(content,
+      h("section", { class: `card verdict ${tone}` }, h("strong", {}, text), h("span", {}, `${label}: ${up}`)),
+      ...problems.map((p) => notice("bad", sentence(p))),
+      ...notes.map((n) => notice("warn", sentence(n))),
+      h("section", { class: "card" }, h("h2", {}, "Nodes"),
+        table("Nodes", ["Node", "State", "Role", "Leads groups", "Lag (entries)", "Client address", "Version"],
+          nodes.map((n) => nodeRow(n, groups, session.node)))),
+      h("section", { class: "card" }, h("h2", {}, "Raft groups"),
+        table("Raft groups", ["Group", "Leader", "Healthy voters", "Follower lag (entries)"], groups.map(groupRow))));
+  }
+  poll(signal, () => get("cluster"), show,
+    (error) => patch(problem, notice("bad", sentence(error), " The state below may be out of date.")));
+  return [h("div", { class: "title" }, h("h1", {}, "Cluster")), problem, content];
+}

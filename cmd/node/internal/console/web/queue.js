@@ -1,0 +1,117 @@
+// One queue: its charts, consumers, messages and dead letters.
+
+import { pause, resume } from "./actions.js";
+import { get } from "./api.js";
+import { charts } from "./charts.js";
+import { h, patch } from "./dom.js";
+import { bytes, duration, integer, sentence } from "./format.js";
+import { record } from "./history.js";
+import { messagePanel } from "./messages.js";
+import { poll } from "./poll.js";
+import { tags } from "./queues.js";
+import { badge, button, count, empty, name, notice, pager, table } from "./widgets.js";
+
+/** @import { Consumer, QueueDetail, Visit } from "./types.js" */
+
+/** A pause of more seconds than this is shown without an end. */
+const endless = 10 * 365 * 86400;
+
+const columns = ["Consumer", "Waiting", "Delayed", "Running", "Redelivered", "Open pulls", ""];
+
+/**
+ * @param {Consumer} c
+ * @param {HTMLElement} toggle
+ */
+const consumerRow = (c, toggle) => ({
+  key: c.name,
+  cells: [
+    h("div", { class: "inline" }, name(c.name), ...(c.filters ?? []).map((f) => h("code", {}, name(f))),
+      c.paused_for > 0 && badge(c.paused_for > endless ? "paused" : `paused for ${duration(c.paused_for)}`, "warn"),
+      c.dead > 0 && badge(`${integer(c.dead)} dead in the queue: ${c.dead_waiting_for ?? "being moved"}`, "bad")),
+    c.counting ? "counting…" : count(c.waiting),
+    count(c.delayed), count(c.running), count(c.redelivered), count(c.pulls), toggle,
+  ],
+});
+
+/** @param {QueueDetail} queue */
+const facts = (queue) => [
+  h("span", { class: "inline" }, ...(queue.subjects ?? []).map((s) => h("code", {}, name(s)))),
+  h("span", {}, `${bytes(queue.bytes)} stored`),
+  h("span", {}, `Led by ${queue.leader}`),
+];
+
+/** @param {Visit} visit */
+export function queueView({ session, params, signal }) {
+  const target = { account: params.get("account") ?? "$G", stream: params.get("stream") ?? "" };
+  let offset = 0;
+  const labels = h("div", { class: "inline" });
+  const summary = h("p", { class: "facts" });
+  const problem = h("div");
+  const figures = charts(signal);
+  const consumers = h("div");
+  const tabs = h("div", { class: "tabs" });
+  const panels = h("div");
+  const body = h("div", { class: "stack", hidden: true }, figures.element,
+    h("section", { class: "card" }, h("h2", {}, "Consumers"), consumers),
+    h("section", { class: "card", "aria-label": "Messages" }, tabs, panels));
+  /** @type {{ tab: string, update: (queue: QueueDetail) => void } | undefined} */
+  let panel;
+
+  /** @param {Consumer} c */
+  function toggle(c) {
+    const [text, action] = c.paused_for > 0 ? ["Resume", resume] : ["Pause", pause];
+    return button(text, !session.locked && (() => action(target, c.name).then(refresh)), { "aria-label": `${text} ${c.name}` });
+  }
+
+  /** @param {QueueDetail} queue */
+  function showMessages(queue) {
+    const current = queue.letters && params.get("tab") === "dead" ? "dead" : "stored";
+    /** @type {(id: string, text: string, n: number) => HTMLElement} */
+    const tab = (id, text, n) => h("button", {
+      type: "button", "aria-pressed": String(id === current),
+      onclick() {
+        params.set("tab", id);
+        history.replaceState(null, "", `#/queue?${params}`);
+        showMessages(queue);
+      },
+    }, text, " ", badge(integer(n), id === "dead" && n > 0 ? "bad" : "plain"));
+    patch(tabs, tab("stored", queue.kind === "job queue" ? "Jobs" : "Messages", queue.messages),
+      queue.letters && tab("dead", "Dead letters", queue.letters.messages));
+    if (session.locked) {
+      patch(panels, empty("Messages are locked", "This node has no admin token."));
+      return;
+    }
+    if (panel?.tab !== current) {
+      const { element, update } = messagePanel(queue, current === "dead", refresh);
+      panels.replaceChildren(element);
+      panel = { tab: current, update };
+    }
+    panel.update(queue);
+  }
+
+  /** @param {QueueDetail} queue */
+  function show(queue) {
+    body.hidden = false;
+    patch(labels, ...tags(queue));
+    patch(summary, ...facts(queue));
+    patch(problem, session.locked && notice("warn", sentence(session.locked)));
+    figures.show(record([queue.account, queue.stream], queue.now, queue, queue.consumers));
+    patch(consumers,
+      queue.total === 0
+        ? empty("No consumers", "Messages wait here until one is created.")
+        : table("Consumers", columns, queue.page.map((c) => consumerRow(c, toggle(c)))),
+      pager(queue, (to) => {
+        offset = to;
+        void refresh();
+      }));
+    showMessages(queue);
+  }
+  const refresh = poll(signal, () => get("queue", { ...target, offset: String(offset) }), show,
+    (error) => patch(problem, notice("bad", sentence(error), !body.hidden && " The figures below may be out of date.")));
+  return [
+    h("div", {},
+      h("a", { href: "#/", class: "back" }, "All queues"),
+      h("div", { class: "title" }, h("h1", {}, name(target.stream)), labels), summary),
+    problem, body,
+  ];
+}

@@ -1,0 +1,104 @@
+// The list of queues.
+
+import { get } from "./api.js";
+import { charts, sparkline } from "./charts.js";
+import { h, patch } from "./dom.js";
+import { duration, plural, rate, sentence } from "./format.js";
+import { record } from "./history.js";
+import { poll } from "./poll.js";
+import { badge, count, empty, name, notice, pager, table } from "./widgets.js";
+
+/** @import { QueueList, Row, Visit } from "./types.js" */
+
+/** Milliseconds between a key press and the search. */
+const searchDelay = 200;
+
+const orders = { name: "Sort by name", depth: "Deepest first", age: "Oldest first", dead: "Most dead first" };
+const columns = ["Queue", "Depth", "Waiting", "Delayed", "Running", "Dead", "Oldest", "In", "Out"];
+
+/** @param {Row} queue */
+export const tags = (queue) => [
+  badge(queue.kind),
+  queue.account !== "$G" && badge(`account ${queue.account}`),
+  queue.paused > 0 && badge(queue.paused === queue.consumers ? "paused" : "partly paused", "warn"),
+];
+
+/**
+ * @param {Row} queue
+ * @param {string} now
+ */
+function row(queue, now) {
+  const { account, stream } = queue;
+  const samples = record([account, stream], now, queue, queue.consumers);
+  const { publishRate, deliveryRate } = samples[samples.length - 1];
+  const href = `#/queue?${new URLSearchParams({ account, stream })}`;
+  return {
+    key: href,
+    cells: [
+      h("div", { class: "inline" }, h("a", { href }, name(stream)), ...tags(queue)),
+      h("span", { class: "depth" }, sparkline(samples), count(queue.messages)),
+      count(queue.waiting), count(queue.delayed), count(queue.running), count(queue.dead, "bad"),
+      queue.messages > 0 ? duration(queue.age) : h("span", { class: "muted" }, "–"),
+      ...[publishRate, deliveryRate].map((n) => h("span", { class: n ? undefined : "muted" }, rate(n))),
+    ],
+  };
+}
+
+/**
+ * @param {QueueList} list
+ * @param {string} search
+ */
+function nothing(list, search) {
+  if (list.problem) return empty("No queues to show", "They return when the cluster does.");
+  if (search) return empty("No queue matches", "The search covers names, subjects and accounts.");
+  return empty("No queues yet", "Create one, and it appears here:", h("code", {}, "holdfast queue add EMAILS --subjects 'emails.>'"));
+}
+
+/** @param {Visit} visit */
+export function queuesView({ params, signal }) {
+  const query = { search: "", sort: "name", offset: "0", ...Object.fromEntries(params) };
+  /** @param {Partial<typeof query>} change */
+  function go(change) {
+    if (signal.aborted) return;
+    Object.assign(query, { offset: "0" }, change);
+    history.replaceState(null, "", `#/?${new URLSearchParams(query)}`);
+    void refresh();
+  }
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  let typing;
+  const search = h("input", {
+    type: "search", value: query.search, placeholder: "Search queues", "aria-label": "Search queues", "aria-keyshortcuts": "/",
+    oninput() {
+      clearTimeout(typing);
+      typing = setTimeout(() => go({ search: search.value }), searchDelay);
+    },
+  });
+  /** @type {HTMLSelectElement} */
+  const sort = h("select", { "aria-label": "Order", onchange: () => go({ sort: sort.value }) },
+    ...Object.entries(orders).map(([value, text]) => h("option", { value, selected: value === query.sort }, text)));
+  addEventListener("keydown", (event) => {
+    if (event.key !== "/" || event.target === search || event.ctrlKey || event.metaKey) return;
+    event.preventDefault();
+    search.focus();
+  }, { signal });
+
+  const total = h("span", { class: "muted" });
+  const problem = h("div");
+  const sums = charts(signal);
+  const content = h("div", {}, empty("Loading…"));
+  /** @param {QueueList} list */
+  function show(list) {
+    patch(total, `${plural(list.total, "queue")}${query.search ? " found" : ""}`);
+    patch(problem, list.problem && notice("bad", `Not shown: ${plural(list.missing, "stream")}. ${sentence(list.problem)}`));
+    if (!list.problem) sums.show(record([query.search], list.now, list.sum, list.total));
+    patch(content,
+      list.total === 0 ? nothing(list, query.search) : table("Queues", columns, list.queues.map((q) => row(q, list.now))),
+      pager(list, (offset) => go({ offset: String(offset) })));
+  }
+  const refresh = poll(signal, () => get("queues", query), show,
+    (error) => patch(problem, notice("bad", sentence(error), " The figures below may be out of date.")));
+  return [
+    h("div", { class: "title" }, h("h1", {}, "Queues"), total), problem, sums.element,
+    h("section", { class: "card" }, h("div", { class: "toolbar" }, search, sort), content),
+  ];
+}

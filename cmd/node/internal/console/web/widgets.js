@@ -1,0 +1,83 @@
+// Small elements that several views share.
+
+import { h } from "./dom.js";
+import { integer } from "./format.js";
+
+/** @import { Child } from "./dom.js" */
+/** @import { Paging } from "./types.js" */
+/** @typedef {"good" | "warn" | "bad" | "plain"} Tone */
+
+/**
+ * Text from a user. It cannot change the writing direction of the text around it.
+ * @param {string} text
+ */
+export const name = (text) => h("bdi", {}, text);
+
+/**
+ * @param {string} text
+ * @param {Tone} [tone]
+ */
+export const badge = (text, tone = "plain") => h("span", { class: `badge ${tone}` }, text);
+
+/**
+ * @param {Tone} tone
+ * @param {...Child} content
+ */
+export const notice = (tone, ...content) =>
+  h("p", { class: `notice ${tone}`, role: tone === "bad" ? "alert" : undefined }, ...content);
+
+/**
+ * @param {string} title
+ * @param {...Child} content
+ */
+export const empty = (title, ...content) => h("div", { class: "empty" }, h("strong", {}, title), ...content);
+
+/**
+ * A button, which is disabled without onclick. It stays focusable then, so that the keyboard does not lose its place.
+ * @param {string} text
+ * @param {(() => unknown) | false | undefined} onclick
+ * @param {{ class?: string, title?: string, "aria-label"?: string }} [attributes]
+ */
+export const button = (text, onclick, attributes) =>
+  h("button", { type: "button", onclick, "aria-disabled": !onclick && "true", ...attributes }, text);
+
+/**
+ * A count that fades at zero.
+ * @param {number} n
+ * @param {Tone} [tone]
+ */
+export const count = (n, tone = "plain") => h("span", { class: n === 0 ? "muted" : `count ${tone}` }, integer(n));
+
+/**
+ * A table whose first column names the row. On a narrow screen each row becomes a block of labelled cells.
+ * @param {string} label
+ * @param {string[]} columns
+ * @param {{ key: string, cells: Child[] }[]} rows
+ */
+export function table(label, columns, rows) {
+  const body = rows.map(({ key, cells: [first, ...others] }) =>
+    h("tr", { "data-key": key },
+      h("th", { scope: "row" }, first),
+      ...others.map((cell, i) => h("td", { "data-label": columns[i + 1] }, cell))));
+  return h("table", { "aria-label": label },
+    h("thead", {}, h("tr", {}, ...columns.map((column) => h("th", { scope: "col" }, column)))),
+    h("tbody", {}, ...body));
+}
+
+/**
+ * @param {string} text
+ * @param {(() => unknown) | false} previous
+ * @param {(() => unknown) | false} next
+ */
+export const steps = (text, previous, next) =>
+  (previous || next) &&
+  h("div", { class: "pager", "data-key": "pager" }, h("span", {}, text), button("Previous", previous), button("Next", next));
+
+/**
+ * @param {Paging} page
+ * @param {(offset: number) => unknown} go
+ */
+export const pager = ({ offset, limit, total }, go) =>
+  steps(`${integer(offset + 1)}–${integer(Math.min(offset + limit, total))} of ${integer(total)}`,
+    offset > 0 && (() => go(Math.max(offset - limit, 0))),
+    offset + limit < total && (() => go(offset + limit)));

@@ -1,0 +1,91 @@
+package console
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/testenv/process"
+)
+
+const (
+	binDir = "../../../bin"
+	webDir = "../../../cmd/node/internal/console/web"
+	token  = "a-token-of-the-tëst-✓"
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestVendoredChartLibraryEqualsItsPackage(t *testing.T) {
+	t.Parallel()
+	for _, file := range []string{"LICENSE", "dist/uPlot.esm.js", "dist/uPlot.min.css"} {
+		want, err := os.ReadFile(filepath.Join("../node_modules/uplot", file))
+		check(t, err)
+		got, err := os.ReadFile(filepath.Join(webDir, "uplot", filepath.Base(file)))
+		if check(t, err); !bytes.Equal(got, want) {
+			t.Errorf("%s differs from the package that package.json pins; copy it to %s/uplot", file, webDir)
+		}
+	}
+}
+
+func start(t *testing.T, nodes int, args ...string) *process.Cluster {
+	t.Helper()
+	c, err := process.New(process.Config{Bin: filepath.Join(binDir, "holdfast"), Dir: t.TempDir(), Nodes: nodes, Args: args})
+	check(t, err)
+	t.Cleanup(func() {
+		c.Close()
+		for _, n := range c.Nodes {
+			if t.Failed() {
+				t.Logf("log of %s:\n%s", n.ID, n.Events(10))
+			}
+		}
+	})
+	check(t, c.StartAll())
+	return c
+}
+
+func TestBrowser(t *testing.T) {
+	t.Parallel()
+	chromium, err := exec.LookPath("chromium")
+	if err != nil {
+		t.Fatal("chromium is not on PATH; install the Debian package chromium, or link a Chrome to that name")
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
+	defer cancel()
+	users, tokenFile := filepath.Join(t.TempDir(), "nats.conf"), filepath.Join(t.TempDir(), "token")
+	check(t, os.WriteFile(users, []byte("accounts { SHOP { jetstream: enabled, users: [{user: u, password: p}] } }"), 0o600))
+	check(t, os.WriteFile(tokenFile, []byte(token), 0o600))
+
+	open := start(t, 3)
+	locked := start(t, 1, "--nats-config", users)
+	guarded := start(t, 1, "--nats-config", users, "--admin-token-file", tokenFile)
+	for _, c := range []*process.Cluster{open, locked, guarded} {
+		check(t, c.WaitReady(ctx))
+	}
+	leader, err := open.Leader(ctx, 1)
+	check(t, err)
+	i := slices.Index(open.Nodes, leader)
+	follower, other := open.Nodes[(i+1)%3], open.Nodes[(i+2)%3]
+
+	cmd := exec.CommandContext(ctx, "node", "--test-reporter=spec", "browser.mjs")
+	cmd.WaitDelay = time.Second
+	cmd.Env = append(os.Environ(), "CHROMIUM="+chromium, "BIN="+binDir, "TOKEN="+token,
+		"OPEN="+follower.Admin+","+follower.Client,
+		"LOCKED="+locked.Nodes[0].Admin+","+locked.Nodes[0].Client,
+		"GUARDED="+guarded.Nodes[0].Admin+","+guarded.Nodes[0].Client,
+		"PIDS="+strconv.Itoa(other.PID())+","+strconv.Itoa(leader.PID())+","+strconv.Itoa(follower.PID()))
+	out, err := cmd.CombinedOutput()
+	t.Logf("\n%s", out)
+	check(t, err)
+}

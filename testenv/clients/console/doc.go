@@ -1,0 +1,6 @@
+// Package console tests the web console of the built binary in Chromium. Run it with `make console-test`.
+//
+// The Go test starts the nodes, and browser.mjs uses the page. Screenshots go to bin/console.
+//
+// The make target also copies the page to _web, where tsc and ESLint find the packages of the parent directory.
+package console
