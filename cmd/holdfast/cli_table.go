@@ -11,6 +11,7 @@ import (
 type cli struct {
 	Serve   serveCmd      `cmd:"" help:"Run a node."`
 	Queue   queue.Command `cmd:"" help:"Create and inspect job queues, and redrive their dead letters."`
+	Import  importCmd     `cmd:"" help:"Copy streams and their consumers from a JetStream server. Safe to repeat."`
 	Demo    demoCmd       `cmd:"" help:"Run three nodes, publish and consume, kill leaders, and count what was lost."`
 	Cluster clusterCmd    `cmd:"" help:"Look at a cluster and change it."`
 	Leave   leaveCmd      `cmd:"" help:"Take a node out of its cluster for good, and stop it."`

@@ -9,6 +9,7 @@
 //	queue peek       show stored jobs without taking them
 //	queue dead       show dead letters
 //	queue redrive    move dead letters back into their queue
+//	import           copy streams and their consumers from a JetStream server
 //	demo             three nodes, clients, kill -9, and a count of what was lost
 //	cluster local    three nodes on this machine, until a signal
 //	cluster status   how the groups stand, as one node sees them

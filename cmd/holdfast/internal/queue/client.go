@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"strings"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -21,8 +21,6 @@ type Process struct {
 	Signals        <-chan os.Signal // any of them ends the command
 	Stdout, Stderr io.Writer
 }
-
-var errInterrupted = errors.New("interrupted")
 
 // client is the connection and the output of one command.
 type client struct {
@@ -34,71 +32,21 @@ type client struct {
 // run connects and calls command. Its context ends with a signal or an error that the server reports on its own, such
 // as a permissions violation, which is then the context's cause.
 func (p *Process) run(flags *clientFlags, command func(context.Context, *client) error) error {
-	ctx, cancel := context.WithCancelCause(p.Context)
+	ctx, cancel := natsclient.UntilSignal(p.Context, p.Signals)
 	defer cancel(nil)
-	go func() {
-		select {
-		case <-p.Signals:
-			cancel(errInterrupted)
-		case <-ctx.Done():
-		}
-	}()
-	nc, err := flags.connect(cancel)
+	nc, err := flags.Connect(&natsclient.Dial{
+		URL: flags.Server, Name: "holdfast queue", Timeout: flags.Timeout, Prefix: "--", OnError: cancel,
+		IfDown: `start a node with "holdfast serve", or set --server or NATS_URL`,
+	})
 	if err == nil {
 		defer nc.Close()
 		err = command(ctx, &client{Process: p, flags: flags, nc: nc})
 	}
 	if err != nil {
-		return errors.New(printable(err.Error()))
+		return errors.New(natsclient.Printable(err.Error()))
 	}
 	return nil
 }
-
-func (f *clientFlags) connect(onError func(error)) (*nats.Conn, error) {
-	options := []nats.Option{
-		nats.Name("holdfast queue"), nats.Timeout(f.Timeout), nats.UserInfo(f.User, f.Password), nats.Token(f.Token),
-		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { onError(err) }),
-	}
-	if f.Creds != "" {
-		options = append(options, nats.UserCredentials(f.Creds))
-	}
-	if f.NKey != "" {
-		option, err := nats.NkeyOptionFromSeed(f.NKey)
-		if err != nil {
-			return nil, fmt.Errorf("--nkey: %w", err)
-		}
-		options = append(options, option)
-	}
-	if f.TLSCA != "" {
-		options = append(options, nats.RootCAs(f.TLSCA))
-	}
-	if f.TLSCert != "" {
-		options = append(options, nats.ClientCert(f.TLSCert, f.TLSKey))
-	}
-	if f.TLSFirst {
-		options = append(options, nats.TLSHandshakeFirst())
-	}
-	nc, err := nats.Connect(f.Server, options...)
-	if err == nil {
-		return nc, nil
-	}
-	remedy := ""
-	switch {
-	case errors.Is(err, nats.ErrNoServers):
-		remedy = `; start a node with "holdfast serve", or set --server or NATS_URL`
-	case errors.Is(err, nats.ErrAuthorization):
-		remedy = "; check --user and --password, --token, --creds or --nkey"
-	case strings.Contains(err.Error(), "tls: "): // an alert from the server has no exported type
-		remedy = "; check --tlsca, --tlscert and --tlskey"
-	}
-	// An error about a malformed URL repeats it.
-	return nil, fmt.Errorf("cannot connect to %s: %s%s", withoutSecrets(f.Server), withoutSecrets(err.Error()), remedy)
-}
-
-var userInfo = regexp.MustCompile(`( *[a-z]+://)?[^,"]+@`)
-
-// withoutSecrets removes the user, password or token from the URLs in a text.
-func withoutSecrets(text string) string { return userInfo.ReplaceAllString(text, "$1") }
 
 func (c *client) subject(verb jsapi.Verb, names ...string) string {
 	return strings.Join(append([]string{jsapi.DomainPrefix(c.flags.Domain), verb.String()}, names...), ".")
@@ -118,7 +66,7 @@ func request[T any](ctx context.Context, c *client, subject string, body any) (r
 	if err != nil {
 		return reply, c.explain(ctx, subject, err)
 	}
-	err = decode(m.Data, &reply)
+	err = natsclient.Decode(m.Data, &reply)
 	return reply, err
 }
 
@@ -135,26 +83,10 @@ func (c *client) explain(ctx context.Context, subject string, err error) error {
 	return err
 }
 
-func decode(data []byte, reply any) error {
-	var status jsapi.Response
-	if err := errors.Join(json.Unmarshal(data, &status), json.Unmarshal(data, reply)); err != nil {
-		return fmt.Errorf("the reply %.100q is not one of the JetStream API: %w", data, err)
-	}
-	if status.Error != nil {
-		return status.Error
-	}
-	return nil
-}
-
-func hasCode(err error, code jsapi.ErrCode) bool {
-	e, ok := errors.AsType[*jsapi.Error](err)
-	return ok && e.ErrCode == code
-}
-
 // stream returns the info of a stream, or nil if it does not exist.
 func (c *client) stream(ctx context.Context, name string) (*jsapi.StreamInfo, error) {
 	info, err := request[*jsapi.StreamInfo](ctx, c, c.subject(jsapi.VerbStreamInfo, name), nil)
-	if hasCode(err, jsapi.CodeStreamNotFound) {
+	if natsclient.HasCode(err, jsapi.CodeStreamNotFound) {
 		return nil, nil
 	}
 	return info, err

@@ -1,6 +1,10 @@
 package queue
 
-import "time"
+import (
+	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+)
 
 // Command is the command line below "holdfast queue". Each command has a method Run(*Process) error. The parser must
 // provide the mappers "size" and "wait".
@@ -15,19 +19,10 @@ type Command struct {
 
 // clientFlags are the flags of every command. The variables are those of the nats CLI.
 type clientFlags struct {
-	Server   string        `short:"s" env:"NATS_URL" default:"nats://127.0.0.1:4222" placeholder:"URL" help:"Server to connect to, or several separated by commas (default: nats://127.0.0.1:4222)." group:"Connection"`
-	User     string        `env:"NATS_USER" placeholder:"NAME" help:"User name." group:"Connection"`
-	Password string        `env:"NATS_PASSWORD" placeholder:"TEXT" help:"Password of the user." group:"Connection"`
-	Token    string        `env:"NATS_TOKEN" placeholder:"TEXT" help:"Authentication token." group:"Connection"`
-	Creds    string        `env:"NATS_CREDS" placeholder:"FILE" help:"Credentials file with a user JWT and seed." group:"Connection"`
-	NKey     string        `name:"nkey" env:"NATS_NKEY" placeholder:"FILE" help:"File with an NKey seed." group:"Connection"`
-	TLSCA    string        `name:"tlsca" env:"NATS_CA" placeholder:"FILE" help:"Certificate authority that signed the server's certificate." group:"Connection"`
-	TLSCert  string        `name:"tlscert" env:"NATS_CERT" placeholder:"FILE" help:"Client certificate." group:"Connection"`
-	TLSKey   string        `name:"tlskey" env:"NATS_KEY" placeholder:"FILE" help:"Private key of the client certificate." group:"Connection"`
-	TLSFirst bool          `name:"tlsfirst" help:"Start with the TLS handshake, for a server with handshake_first." group:"Connection"`
-	Domain   string        `name:"js-domain" placeholder:"NAME" help:"JetStream domain." group:"Connection"`
-	Timeout  time.Duration `default:"10s" help:"How long to wait for the connection and for each reply." group:"Connection"`
-	JSON     bool          `name:"json" help:"Print the result as JSON."`
+	Server           string `short:"s" env:"NATS_URL" default:"nats://127.0.0.1:4222" placeholder:"URL" help:"Server to connect to, or several separated by commas (default: nats://127.0.0.1:4222)." group:"Connection"`
+	natsclient.Flags `embed:"" group:"Connection"`
+	Timeout          time.Duration `default:"10s" help:"How long to wait for the connection and for each reply." group:"Connection"`
+	JSON             bool          `name:"json" help:"Print the result as JSON."`
 }
 
 // addCmd holds nil or "" for a flag that was not given, so that a repeated command compares only the others.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -96,7 +97,7 @@ func (c *client) summaries(ctx context.Context) ([]*summary, error) {
 			continue
 		}
 		q, err := c.summarize(ctx, s, letters[pair{s.Config.Name, s.Config.JobQueue().DeadLetter}])
-		if hasCode(err, jsapi.CodeStreamNotFound) { // deleted since it was listed
+		if natsclient.HasCode(err, jsapi.CodeStreamNotFound) { // deleted since it was listed
 			continue
 		}
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -61,7 +62,7 @@ func (s *selection) read(ctx context.Context, c *client, stream string) (found [
 	get := jsapi.MsgGetRequest{Seq: uint64(cmp.Or(orZero(s.Seq), orZero(s.From), 1)), NextFor: cmp.Or(s.Filter, ">")}
 	for {
 		reply, err := request[jsapi.MsgGetResponse](ctx, c, c.subject(jsapi.VerbStreamMsgGet, stream), get)
-		if err != nil && !hasCode(err, jsapi.CodeNoMessageFound) {
+		if err != nil && !natsclient.HasCode(err, jsapi.CodeNoMessageFound) {
 			return nil, 0, fmt.Errorf("reading stream %q from sequence %d: %w", stream, get.Seq, err)
 		}
 		m := reply.Message

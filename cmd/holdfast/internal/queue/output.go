@@ -15,32 +15,15 @@ import (
 	"unicode/utf8"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 )
 
-// printable replaces invalid bytes and characters that are not visible text with Go escapes.
-func printable(s string) string {
-	var b strings.Builder
-	for s != "" {
-		r, size := utf8.DecodeRuneInString(s)
-		if char := s[:size]; strconv.IsGraphic(r) && utf8.ValidString(char) {
-			b.WriteString(char)
-		} else {
-			b.WriteString(strings.Trim(strconv.Quote(char), `"`))
-		}
-		s = s[size:]
-	}
-	return b.String()
-}
-
 // line writes one line of text. Only the format may contain tabs and line breaks.
-func line(w io.Writer, format string, args ...any) {
-	for i, arg := range args {
-		if s, ok := arg.(string); ok {
-			args[i] = printable(s)
-		}
-	}
-	_, _ = fmt.Fprintf(w, format+"\n", args...) // nobody may be reading
-}
+func line(w io.Writer, format string, args ...any) { natsclient.Line(w, format, args...) }
+
+// count returns a number with its noun.
+func count(n uint64, noun string) string { return natsclient.Count(n, noun) }
 
 // print writes a result: as JSON, or by calling text with a writer that aligns columns separated by tabs.
 func (c *client) print(result any, text func(io.Writer)) error {
@@ -88,7 +71,7 @@ func shellWord(s string) string {
 // commandLine returns a command for the same server and domain as this one. It has no credentials.
 func (c *client) commandLine(words ...string) string {
 	if c.flags.Server != cmp.Or(os.Getenv("NATS_URL"), nats.DefaultURL) {
-		words = append(words, "--server", withoutSecrets(c.flags.Server))
+		words = append(words, "--server", natsclient.WithoutSecrets(c.flags.Server))
 	}
 	if c.flags.Domain != "" {
 		words = append(words, "--js-domain", c.flags.Domain)
@@ -97,14 +80,6 @@ func (c *client) commandLine(words ...string) string {
 		words[i] = shellWord(word)
 	}
 	return strings.Join(words, " ")
-}
-
-// count returns a number with its noun.
-func count(n uint64, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprint(n, " ", noun)
 }
 
 // limit returns a limit of a stream or consumer as text.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -74,11 +75,11 @@ func (r *redriveCmd) send(ctx context.Context, c *client, letters *jsapi.StreamI
 	silence := c.explain(ctx, subject, context.DeadlineExceeded)
 	for progress := newProgress(letters); ; progress.poll(ctx, c) {
 		switch result, err = nextResult(ctx, replies); {
-		case errors.Is(context.Cause(ctx), errInterrupted):
+		case errors.Is(context.Cause(ctx), natsclient.ErrInterrupted):
 			return result, errors.New("interrupted; the server continues the redrive")
-		case hasCode(err, jsapi.CodeClusterNotAvail):
+		case natsclient.HasCode(err, jsapi.CodeClusterNotAvail):
 			silence = err
-		case hasCode(err, jsapi.CodeStreamStoreFailed):
+		case natsclient.HasCode(err, jsapi.CodeStreamStoreFailed):
 			return result, fmt.Errorf("queue %q is full: %w; redrive the rest when workers have made room", r.Name, err)
 		case !errors.Is(err, context.DeadlineExceeded):
 			if err != nil {
@@ -96,7 +97,7 @@ func nextResult(ctx context.Context, replies *nats.Subscription) (result redrive
 	defer cancel()
 	m, err := replies.NextMsgWithContext(ctx)
 	if err == nil {
-		err = decode(m.Data, &result)
+		err = natsclient.Decode(m.Data, &result)
 	}
 	return result, err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -12,22 +13,12 @@ import (
 // missing arguments, so an empty name passes here.
 
 // Validate checks the flags of every command.
-func (f *clientFlags) Validate() error {
-	switch {
-	case f.Password != "" && f.User == "":
-		return errors.New("--password needs --user")
-	case f.Creds != "" && f.NKey != "":
-		return errors.New("--creds and --nkey exclude each other")
-	case (f.TLSCert == "") != (f.TLSKey == ""):
-		return errors.New("--tlscert and --tlskey must be given together")
-	}
-	return checkName("--js-domain", f.Domain)
-}
+func (f *clientFlags) Validate() error { return f.Check("--") }
 
 // Validate checks everything that does not depend on the server, so that a bad flag leaves nothing half created.
 func (a *addCmd) Validate() error {
-	err := cmp.Or(checkName("queue name", a.Name), checkName("--consumer", a.Consumer),
-		checkName("--dead-letter", a.DeadLetter), positive("--max-msgs", a.MaxMsgs), positive("--max-bytes", a.MaxBytes),
+	err := cmp.Or(natsclient.CheckName("queue name", a.Name), natsclient.CheckName("--consumer", a.Consumer),
+		natsclient.CheckName("--dead-letter", a.DeadLetter), positive("--max-msgs", a.MaxMsgs), positive("--max-bytes", a.MaxBytes),
 		positive("--max-ack-pending", a.MaxAckPending))
 	if a.MaxDeliver != nil && *a.MaxDeliver != -1 {
 		err = cmp.Or(err, positive("--max-deliver", a.MaxDeliver))
@@ -40,7 +31,7 @@ func (a *addCmd) Validate() error {
 		_, bad = jsapi.CheckConsumerConfig(a.consumerConfig(), &jsapi.ConsumerEnv{Stream: queue})
 	}
 	if bad != nil {
-		return errors.New(printable(bad.Description))
+		return errors.New(natsclient.Printable(bad.Description))
 	}
 	return nil
 }
@@ -55,19 +46,11 @@ func (r *redriveCmd) Validate() error {
 	return cmp.Or(checkFilter(r.Filter), positive("--seq", r.Seq), positive("--limit", r.Limit))
 }
 
-func checkName(what, name string) error {
-	if name == "" || jsapi.ValidName(name) && len(name) <= jsapi.MaxNameLen {
-		return nil
-	}
-	return fmt.Errorf(`%s: %.300q is not a name; give up to %d bytes without spaces or any of . * > / \`,
-		what, name, jsapi.MaxNameLen)
-}
-
 func checkQueueName(name string) error {
 	if name == "" {
 		return errors.New("the queue name is empty; give one such as EMAILS")
 	}
-	return checkName("queue name", name)
+	return natsclient.CheckName("queue name", name)
 }
 
 func checkFilter(filter string) error {

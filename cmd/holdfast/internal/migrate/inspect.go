@@ -1,0 +1,220 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// stream is what a run knows of one stream.
+type stream struct {
+	name   string
+	source string // identifies the stream on the source, also against a later one of the same name
+	// state and consumers are the source's, before the copy.
+	state     jsapi.StreamState
+	consumers []*jsapi.ConsumerInfo
+	config    *jsapi.StreamConfig // for the target
+	sealed    bool
+
+	exists  bool               // on the target
+	earlier *jsapi.ImportState // of an earlier run, or nil
+
+	notes    []string // differences that the copy will have
+	problems []string // why it cannot be copied
+}
+
+func (s *stream) note(format string, args ...any) {
+	s.notes = append(s.notes, fmt.Sprintf(format, args...))
+}
+
+func (s *stream) problem(format string, args ...any) {
+	s.problems = append(s.problems, fmt.Sprintf(format, args...))
+}
+
+func (s *stream) done() bool { return s.earlier != nil && s.earlier.Done }
+
+func sourceOf(info *jsapi.StreamInfo) string {
+	return "stream created " + info.Created.UTC().Format(time.RFC3339Nano)
+}
+
+// checkServers fails early unless the source is a JetStream server and the target accepts imports.
+func (r *run) checkServers(ctx context.Context) error {
+	if _, err := once[jsapi.Response](ctx, r.from, r.from.subject(jsapi.VerbStreamNames), nil); err != nil {
+		return fmt.Errorf("cannot list the streams of --from: %w", err)
+	}
+	_, err := once[jsapi.Response](ctx, r.to, r.to.subject(jsapi.VerbStreamImport, "holdfast-import-probe"), nil)
+	switch {
+	case err == nil, natsclient.HasCode(err, jsapi.CodeStreamNotFound):
+		return nil
+	case errors.Is(err, errNoReply), natsclient.HasCode(err, jsapi.CodeBadRequest):
+		return fmt.Errorf("--to accepts no import; it must be a Holdfast cluster with every node upgraded: %w", err)
+	}
+	return fmt.Errorf("--to accepts no import: %w", err)
+}
+
+// selected returns the names of the streams to copy, sorted.
+func (r *run) selected(ctx context.Context) ([]string, error) {
+	names, err := r.from.streamNames(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range slices.Concat(r.Stream, r.Exclude) {
+		if !slices.Contains(names, name) {
+			return nil, fmt.Errorf("--from has no stream %.300q; --dry-run without --stream lists its streams", name)
+		}
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(names, func(name string) bool {
+		return len(r.Stream) > 0 && !slices.Contains(r.Stream, name) || slices.Contains(r.Exclude, name)
+	}), nil
+}
+
+// inspect reads a stream's settings on both sides and changes nothing.
+func (r *run) inspect(ctx context.Context, name string) (*stream, error) {
+	source, err := r.from.streamInfo(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	info := &source.info
+	s := &stream{name: name, source: sourceOf(info), state: info.State, config: info.Config.Clone()}
+	if bad := jsapi.DecodeStrict(source.config, new(jsapi.StreamConfig)); bad != nil {
+		s.note("a setting is not copied: %s", bad.Description)
+	}
+	s.adaptConfig()
+	if err := r.inspectTarget(ctx, s); err != nil {
+		return nil, err
+	}
+	if s.done() {
+		return s, nil
+	}
+	s.checkConfig()
+	consumers, err := r.from.consumers(ctx, name)
+	for _, c := range consumers {
+		r.inspectConsumer(s, c)
+	}
+	return s, err
+}
+
+// adaptConfig removes the settings that Holdfast rejects and that do not affect the stored messages.
+func (s *stream) adaptConfig() {
+	cfg := s.config
+	s.sealed, cfg.Sealed = cfg.Sealed, false
+	if cfg.FirstSeq > max(s.state.FirstSeq, 1) { // set by an update, which has no effect
+		cfg.FirstSeq = 0
+	}
+	if cfg.Placement != nil {
+		cfg.Placement = nil
+		s.note("placement is not copied, because every node stores every stream")
+	}
+	if cfg.AllowAtomic || cfg.AllowBatched {
+		cfg.AllowAtomic, cfg.AllowBatched = false, false
+		s.note("allow_atomic and allow_batched are turned off; batch publishes will be rejected")
+	}
+}
+
+// fileOverMemory is the most that a message counts more in a file stream than in a memory stream of JetStream.
+const fileOverMemory = 18
+
+func (s *stream) checkConfig() {
+	cfg := s.config
+	switch {
+	case cfg.Mirror != nil:
+		s.problem("mirrors are not supported; import its origin")
+	case len(cfg.Sources) > 0:
+		s.problem("sources are not supported")
+	case cfg.AllowMsgCounter:
+		s.problem("counters (allow_msg_counter) are not supported")
+	case cfg.IsJobQueue() || cfg.DeadLetterFor() != "":
+		s.problem(`job queues and dead-letter streams are not imported; use "holdfast backup"`)
+	default:
+		if _, bad := jsapi.CheckStreamConfig(cfg, &jsapi.StreamEnv{}); bad != nil {
+			s.problem("%s", bad.Description)
+		}
+	}
+	need := s.state.Bytes + fileOverMemory*s.state.Msgs
+	if cfg.Storage == jsapi.MemoryStorage && cfg.MaxBytes > 0 && need > uint64(cfg.MaxBytes) && !s.exists {
+		s.problem("its messages count as up to %d bytes in Holdfast; first create it there with that max_bytes", need)
+	}
+	if cfg.AllowSchedules {
+		s.note("its schedules will fire on both sides until you delete it from the source")
+	}
+}
+
+func (r *run) inspectTarget(ctx context.Context, s *stream) error {
+	status, err := call[jsapi.ImportResponse](ctx, r.to, r.to.subject(jsapi.VerbStreamImport, s.name), nil)
+	switch {
+	case natsclient.HasCode(err, jsapi.CodeStreamNotFound):
+		return nil
+	case natsclient.HasCode(err, jsapi.CodeBadRequest):
+		s.problem("it exists on the target, where %s", status.Error.Description)
+		return nil
+	case err != nil:
+		return err
+	}
+	s.exists, s.earlier = true, status.Import
+	switch earlier := s.earlier; {
+	case earlier == nil, earlier.Open() && r.Restart:
+	case earlier.Source != s.source && earlier.Open():
+		s.problem("the target has an unfinished copy of another stream of this name; --restart deletes it")
+	case earlier.Source != s.source:
+		s.problem("the target has a copy of another stream of this name; delete it there")
+	case earlier.Done && earlier.LastSeq != s.state.LastSeq:
+		s.problem("it was imported up to sequence %d, but the source is now at %d; "+
+			"delete it on the target to import it again", earlier.LastSeq, s.state.LastSeq)
+	}
+	if s.done() {
+		return nil
+	}
+	return r.compareConfig(ctx, s)
+}
+
+// compareConfig checks the settings of a stream that exists on the target. They are kept, also by --restart.
+func (r *run) compareConfig(ctx context.Context, s *stream) error {
+	target, err := r.to.streamInfo(ctx, s.name)
+	if err != nil {
+		return err
+	}
+	has := &target.info.Config
+	has.Sealed = false
+	want, bad := jsapi.CheckStreamConfig(s.config, &jsapi.StreamEnv{})
+	switch {
+	case bad != nil: // checkConfig reports it
+	case has.Retention != want.Retention:
+		s.problem("it exists on the target with another retention; delete it there")
+	case !jsapi.StreamConfigEqual(has, want):
+		s.note("it exists on the target with other settings, which are kept")
+		s.config = has
+	}
+	return nil
+}
+
+// describe prints what the run will do with a stream.
+func (r *run) describe(s *stream) {
+	action := ""
+	switch {
+	case len(s.problems) > 0:
+		action = "; cannot be imported"
+	case s.done():
+		r.say("%s: already imported", s.name)
+		return
+	case s.earlier != nil && r.Restart:
+		action = "; starts again"
+	case s.earlier != nil:
+		action = fmt.Sprintf("; resumes after sequence %d", s.earlier.LastSeq)
+	}
+	r.say("%s: %s, %s, %s%s", s.name, natsclient.Count(s.state.Msgs, "message"), mebibytes(s.state.Bytes),
+		natsclient.Count(uint64(len(s.consumers)), "consumer"), action)
+	for _, text := range s.problems {
+		r.say("  unsupported: %s", text)
+	}
+	for _, text := range s.notes {
+		r.say("  note: %s", text)
+	}
+}
+
+func mebibytes(n uint64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }

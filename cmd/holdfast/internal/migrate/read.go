@@ -1,0 +1,129 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"sync"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// Gets are pipelined in two ways. The sequences are cut into ranges, of which several are read at once; that serves
+// sparse streams. Within a range, consecutive sequences are requested at once for as long as most of them exist.
+const (
+	maxRanges = 8
+	maxWindow = 16
+	// A range is expected to hold at most rangeMessages and readBytes. A window and a block hold about readBytes.
+	rangeMessages = 512
+	readBytes     = 1 << 20
+	// rangeBlocks is how many blocks of a range may wait for the writer.
+	rangeBlocks = 4
+)
+
+// getFunc returns the first message at or above a sequence, or nil.
+type getFunc func(ctx context.Context, seq uint64) (*jsapi.StoredMsg, error)
+
+// block is some messages of a range, in order, or the error that ended it.
+type block struct {
+	messages []*jsapi.StoredMsg
+	err      error
+}
+
+func size(m *jsapi.StoredMsg) int { return len(m.Subject) + len(m.Header) + len(m.Data) }
+
+// read yields the messages above after and up to the last sequence of state, in order. The number of requests depends
+// on the number of messages, not on the gaps between them.
+func read(ctx context.Context, get getFunc, after uint64, state *jsapi.StreamState) iter.Seq2[*jsapi.StoredMsg, error] {
+	return func(yield func(*jsapi.StoredMsg, error) bool) {
+		if state.Msgs == 0 {
+			return
+		}
+		var readers sync.WaitGroup
+		defer readers.Wait()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		var ranges []chan block
+		from, width := max(after+1, state.FirstSeq), rangeWidth(state)
+		for from <= state.LastSeq || len(ranges) > 0 {
+			for from <= state.LastSeq && len(ranges) < maxRanges {
+				first, last, out := from, from+min(width-1, state.LastSeq-from), make(chan block, rangeBlocks)
+				readers.Go(func() { readRange(ctx, get, first, last, out) })
+				ranges, from = append(ranges, out), last+1
+			}
+			if !drain(ctx, ranges[0], yield) {
+				return
+			}
+			ranges = ranges[1:]
+		}
+	}
+}
+
+func rangeWidth(state *jsapi.StreamState) uint64 {
+	messages := min(readBytes/max(state.Bytes/state.Msgs, 1)+1, rangeMessages, state.Msgs)
+	return max((state.LastSeq-state.FirstSeq+1)/state.Msgs, 1) * messages
+}
+
+// drain yields the messages of one range, and reports whether to go on.
+func drain(ctx context.Context, blocks <-chan block, yield func(*jsapi.StoredMsg, error) bool) bool {
+	for b := range blocks {
+		if b.err != nil {
+			yield(nil, b.err)
+			return false
+		}
+		for _, m := range b.messages {
+			if !yield(m, nil) {
+				return false
+			}
+		}
+	}
+	if ctx.Err() != nil { // the range may be incomplete
+		yield(nil, context.Cause(ctx))
+		return false
+	}
+	return true
+}
+
+// readRange sends the messages from one sequence to another, and closes out.
+func readRange(ctx context.Context, get getFunc, from, last uint64, out chan<- block) {
+	defer close(out)
+	var b block
+	for window, bytes := 1, 0; from <= last && b.err == nil; {
+		var replies []*jsapi.StoredMsg
+		replies, b.err = getAll(ctx, get, from, min(uint64(window), last-from+1))
+		found, largest := 0, 1
+		for _, m := range replies {
+			if m == nil || m.Sequence > last {
+				from = last + 1
+				break
+			}
+			if m.Sequence >= from { // the gets into a gap all return the message behind it
+				b.messages, from = append(b.messages, m), m.Sequence+1
+				found, largest, bytes = found+1, max(largest, size(m)), bytes+size(m)
+			}
+		}
+		window = max(min(found+found/2+1, maxWindow, readBytes/largest), 1)
+		if from > last || b.err != nil || bytes >= readBytes || len(b.messages) >= rangeMessages {
+			select {
+			case out <- b:
+				b.messages, bytes = nil, 0
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
+}
+
+// getAll gets n consecutive sequences at once.
+func getAll(ctx context.Context, get getFunc, from, n uint64) ([]*jsapi.StoredMsg, error) {
+	replies, errs := make([]*jsapi.StoredMsg, n), make([]error, n)
+	var gets sync.WaitGroup
+	for i := range n {
+		gets.Go(func() { replies[i], errs[i] = get(ctx, from+i) })
+	}
+	gets.Wait()
+	if err := cmp.Or(errs...); err != nil {
+		return nil, err
+	}
+	return replies, nil
+}

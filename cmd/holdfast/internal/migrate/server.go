@@ -1,0 +1,165 @@
+package migrate
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// server is the connection to one side.
+type server struct {
+	nc      *nats.Conn
+	flag    string // --from or --to
+	prefix  string // of the API
+	timeout time.Duration
+}
+
+func (s *server) subject(verb jsapi.Verb, names ...string) string {
+	return strings.Join(append([]string{s.prefix, verb.String()}, names...), ".")
+}
+
+// errNoReply marks a request that may succeed if it is sent again.
+var errNoReply = errors.New("no reply")
+
+// exchange sends one request and returns the reply.
+func (s *server) exchange(ctx context.Context, subject string, body any) ([]byte, error) {
+	var data []byte
+	if body != nil {
+		var err error
+		if data, err = json.Marshal(body); err != nil {
+			return nil, err
+		}
+	}
+	bounded, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	m, err := s.nc.RequestWithContext(bounded, subject, data)
+	switch {
+	case err == nil:
+		return m.Data, nil
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	case errors.Is(err, nats.ErrNoResponders):
+		return nil, fmt.Errorf("%w: nothing serves %s; check %s and %[3]s-js-domain", errNoReply, subject, s.flag)
+	case errors.Is(err, context.DeadlineExceeded):
+		return nil, fmt.Errorf("%w from %s to %s within %s (--timeout)", errNoReply, s.flag, subject, s.timeout)
+	}
+	return nil, fmt.Errorf("%s: %w", s.flag, err)
+}
+
+// once calls the API and decodes the reply into a T. The error of a reply is returned as a *jsapi.Error.
+func once[T any](ctx context.Context, s *server, subject string, body any) (reply T, err error) {
+	data, err := s.exchange(ctx, subject, body)
+	if err == nil {
+		err = natsclient.Decode(data, &reply)
+	}
+	return reply, err
+}
+
+// call is once with retries.
+func call[T any](ctx context.Context, s *server, subject string, body any) (reply T, err error) {
+	err = s.retry(ctx, func() (err error) {
+		reply, err = once[T](ctx, s, subject, body)
+		return err
+	})
+	return reply, err
+}
+
+// patience is for how many timeouts a request is repeated, which outlasts an election or a restart.
+const patience = 6
+
+// retry calls f until it succeeds or fails for a reason other than a leader change or overload.
+func (s *server) retry(ctx context.Context, f func() error) error {
+	began := time.Now()
+	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+		err := f()
+		transient := errors.Is(err, errNoReply) || natsclient.HasCode(err, jsapi.CodeClusterNotAvail) ||
+			natsclient.HasCode(err, jsapi.CodeStreamTooManyRequests)
+		if !transient || time.Since(began)/patience > s.timeout {
+			return err
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func (s *server) streamNames(ctx context.Context) (names []string, err error) {
+	for {
+		page, err := call[jsapi.StreamNamesResponse](ctx, s, s.subject(jsapi.VerbStreamNames),
+			jsapi.PagedRequest{Offset: len(names)})
+		if names = append(names, page.Streams...); err != nil || len(page.Streams) == 0 || len(names) >= page.Total {
+			return names, err
+		}
+	}
+}
+
+func (s *server) streamInfo(ctx context.Context, name string) (*described[jsapi.StreamInfo], error) {
+	return call[*described[jsapi.StreamInfo]](ctx, s, s.subject(jsapi.VerbStreamInfo, name), nil)
+}
+
+func (s *server) consumers(ctx context.Context, stream string) (all []*described[jsapi.ConsumerInfo], err error) {
+	type list struct {
+		Total     int                              `json:"total"`
+		Consumers []*described[jsapi.ConsumerInfo] `json:"consumers"`
+		Missing   []string                         `json:"missing"`
+	}
+	for {
+		page, err := call[list](ctx, s, s.subject(jsapi.VerbConsumerList, stream), jsapi.PagedRequest{Offset: len(all)})
+		if err == nil && len(page.Missing) > 0 {
+			err = fmt.Errorf("the consumers %s on %s are offline; repair or delete them", page.Missing, s.flag)
+		}
+		if all = append(all, page.Consumers...); err != nil || len(page.Consumers) == 0 || len(all) >= page.Total {
+			return all, err
+		}
+	}
+}
+
+// described is the info of a stream or consumer with its configuration as it came, which may have unknown settings.
+type described[T any] struct {
+	info   T
+	config json.RawMessage
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (d *described[T]) UnmarshalJSON(b []byte) error {
+	var raw struct {
+		Config json.RawMessage `json:"config"`
+	}
+	err := errors.Join(json.Unmarshal(b, &raw), json.Unmarshal(b, &d.info))
+	d.config = raw.Config
+	return err
+}
+
+// next returns the first message that a get selects, or nil.
+func (s *server) next(ctx context.Context, stream string, req jsapi.MsgGetRequest) (*jsapi.StoredMsg, error) {
+	req.NextFor = ">"
+	var reply jsapi.MsgGetResponse
+	err := s.retry(ctx, func() error {
+		data, err := s.exchange(ctx, s.subject(jsapi.VerbStreamMsgGet, stream), req)
+		if err != nil {
+			return err
+		}
+		reply = jsapi.MsgGetResponse{}
+		if json.Unmarshal(data, &reply) == nil && reply.Message != nil && reply.Message.Sequence >= req.Seq {
+			return nil
+		}
+		if reply.Error != nil {
+			return reply.Error
+		}
+		return fmt.Errorf("%s replied %.100q to a get of message %d", s.flag, data, req.Seq)
+	})
+	if natsclient.HasCode(err, jsapi.CodeNoMessageFound) {
+		return nil, nil
+	}
+	return reply.Message, err
+}

@@ -1,0 +1,15 @@
+package natsclient
+
+// Flags are the credentials, TLS settings and domain of one connection. The variables are those of the nats CLI.
+type Flags struct {
+	User     string `env:"NATS_USER" placeholder:"NAME" help:"User name."`
+	Password string `env:"NATS_PASSWORD" placeholder:"TEXT" help:"Password of the user."`
+	Token    string `env:"NATS_TOKEN" placeholder:"TEXT" help:"Authentication token."`
+	Creds    string `env:"NATS_CREDS" placeholder:"FILE" help:"Credentials file with a user JWT and seed."`
+	NKey     string `name:"nkey" env:"NATS_NKEY" placeholder:"FILE" help:"File with an NKey seed."`
+	TLSCA    string `name:"tlsca" env:"NATS_CA" placeholder:"FILE" help:"Certificate authority that signed the server's certificate."`
+	TLSCert  string `name:"tlscert" env:"NATS_CERT" placeholder:"FILE" help:"Client certificate."`
+	TLSKey   string `name:"tlskey" env:"NATS_KEY" placeholder:"FILE" help:"Private key of the client certificate."`
+	TLSFirst bool   `name:"tlsfirst" help:"Start with the TLS handshake, for a server with handshake_first."`
+	Domain   string `name:"js-domain" placeholder:"NAME" help:"JetStream domain."`
+}
