@@ -57,6 +57,9 @@ type Config struct {
 	// Forgotten reports whether the owner has no record of a node. Such a member is dropped soon after it fails or
 	// leaves, instead of after a day. Nil means never. It must not block.
 	Forgotten func(nodeID string) bool
+	// Restarting reports whether a node, which may be this one, is known to be starting or shutting down gracefully.
+	// Failures to reach such a node are logged below warn. Nil means never. It must not block.
+	Restarting func(nodeID string) bool
 	// Tags is what this node says about itself at first. Its NodeID may be empty or equal to NodeID.
 	Tags Tags
 	// SnapshotPath is a file that remembers members over restarts; empty: none.

@@ -192,6 +192,10 @@ func (d *Discovery) reportJoin(failures int) {
 	if failures&(failures-1) != 0 {
 		return
 	}
-	d.log.Warn("no seed lets this node in yet, trying on",
+	level := zap.WarnLevel
+	if d.library.isRestarting(d.library.self) { // nodes that start together, or stop together, miss each other
+		level = zap.InfoLevel
+	}
+	d.log.Log(level, "cannot join any other node yet; retrying",
 		zap.Int("attempts", failures), zap.Strings("reasons", d.Unreached()))
 }

@@ -15,6 +15,9 @@ type libraryLog struct {
 	log      *zap.Logger
 	rejected func(addr string, cause error) // Config.Rejected; may be nil
 
+	self       string            // this node's ID
+	restarting func(string) bool // Config.Restarting
+
 	mu     sync.RWMutex
 	silent bool // guarded by mu
 }
@@ -50,6 +53,8 @@ func (l *libraryLog) Write(line []byte) (int, error) {
 	case cause != nil && l.rejected != nil:
 		l.reject(addr, cause)
 	case l.rejected != nil && strings.Contains(text, ErrOtherCluster.Error()): // the gate has reported it
+	case level >= zapcore.WarnLevel && l.routine(text):
+		l.entry(zapcore.InfoLevel, text)
 	default:
 		l.entry(level, text)
 	}

@@ -15,6 +15,9 @@ type raftLogger struct {
 	z       *zap.Logger
 	implied []any
 	name    string
+
+	self       string            // this node's ID
+	restarting func(string) bool // Config.Restarting
 }
 
 // newRaftLogger adapts z; z's level decides what is written.
@@ -73,7 +76,11 @@ func (l raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	if level == hclog.Off {
 		return
 	}
-	if e := l.z.Check(zapLevel(level), msg); e != nil {
+	at := zapLevel(level)
+	if at >= zapcore.WarnLevel {
+		at, msg = l.adjust(at, msg, args)
+	}
+	if e := l.z.Check(at, msg); e != nil {
 		e.Write(fields(args)...)
 	}
 }
@@ -115,8 +122,9 @@ func (l raftLogger) ImpliedArgs() []any { return l.implied }
 
 // With implements hclog.Logger.
 func (l raftLogger) With(args ...any) hclog.Logger { //nolint:ireturn // the interface says so
-	implied := append(append([]any(nil), l.implied...), args...)
-	return raftLogger{z: l.z.With(fields(args)...), implied: implied, name: l.name}
+	l.implied = append(append([]any(nil), l.implied...), args...)
+	l.z = l.z.With(fields(args)...)
+	return l
 }
 
 // Name implements hclog.Logger.
@@ -132,7 +140,8 @@ func (l raftLogger) Named(name string) hclog.Logger { //nolint:ireturn // the in
 
 // ResetNamed implements hclog.Logger.
 func (l raftLogger) ResetNamed(name string) hclog.Logger { //nolint:ireturn // the interface says so
-	return raftLogger{z: l.z, implied: l.implied, name: name}
+	l.name = name
+	return l
 }
 
 // SetLevel implements hclog.Logger; the level is the zap.Logger's.

@@ -69,6 +69,9 @@ type Config struct {
 	Short func() bool
 	// Clock of every group; Boottime, Wall and BootID default to the system's.
 	Clock clock.Config
+	// Restarting reports whether a node, which may be this one, is known to be starting or shutting down gracefully.
+	// Failures to reach such a node are logged below warn. It must not block; nil means never.
+	Restarting func(nodeID string) bool
 	// Logger, default silent.
 	Logger *zap.Logger
 	// Fatal is told of failures after which the process must not go on; called from any

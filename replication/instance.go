@@ -55,7 +55,9 @@ func (g *Group) start(ctx context.Context, r *replica) (*instance, error) {
 	}
 	r.store.Resume()
 	conf := raftConfig(raft.ServerID(r.server), g.cfg.Timeouts, g.cfg.Retention, g.log)
-	conf.NotifyCh = in.notify
+	logger := newRaftLogger(g.log)
+	logger.self, logger.restarting = g.host.cfg.NodeID, g.host.cfg.Restarting
+	conf.Logger, conf.NotifyCh = logger, in.notify
 	in.raft, err = raft.NewRaft(conf, r.fsm, r.logs, haltingStore{r.logs}, r.snaps, trans)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("group %d: start Raft: %w", g.id, err), trans.Close())

@@ -30,6 +30,7 @@ func (n *Node) join(ctx context.Context) error {
 	n.host.Transport().Handle(callReport, n.onReport)
 	n.host.Transport().Handle(callPending, n.onPending)
 	n.host.Transport().Handle(callTransfer, n.onForwardedTransfer)
+	n.host.Transport().Handle(callPhase, n.onPhase)
 	n.host.Transport().Handle(callMoved, n.onMoved)
 	n.host.Transport().Handle(callAcceptClock, n.onAcceptClock)
 	n.host.Transport().Handle(callCluster, func(context.Context, string, uint32, []byte) ([]byte, error) {
@@ -91,7 +92,7 @@ func (n *Node) startGossip() error {
 			ClientAddr: n.hub.AdvertisedClientAddr(), Version: BuildVersion(), Incarnations: n.host.Incarnation(),
 			Feature: n.feature(), Level: n.level(),
 		},
-		LookupHost: n.cfg.LookupHost, Incomplete: n.missesNodes, Forgotten: n.forgotten,
+		LookupHost: n.cfg.LookupHost, Incomplete: n.missesNodes, Forgotten: n.forgotten, Restarting: n.restarting,
 		Logger: n.log.Named("gossip"),
 	}))
 	if err != nil {

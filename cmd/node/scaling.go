@@ -45,6 +45,8 @@ type scaling struct {
 	// known are the nodes that the cluster has a record of; nil while this node's records may be stale.
 	known atomic.Pointer[map[string]bool]
 
+	restarts restarts
+
 	mu      sync.Mutex
 	queries []pendingQuery // guarded by mu
 }
@@ -171,6 +173,7 @@ func (n *Node) arrive(ctx context.Context) {
 	})
 	if ctx.Err() == nil {
 		n.scaling.joining.Store(new(string))
+		n.announcePhase(ctx)
 	}
 }
 

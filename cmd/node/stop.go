@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 )
 
@@ -22,7 +23,9 @@ const (
 func (n *Node) stop(ctx context.Context) error {
 	var errs []error
 	n.retire(ctx)
+	var announced sync.WaitGroup
 	if n.host != nil {
+		announced.Go(func() { n.announcePhase(ctx) })
 		over, cancel := context.WithTimeout(ctx, handOverTimeout)
 		n.handOverAll(over) // a planned change of leader takes milliseconds, an unplanned one seconds
 		cancel()
@@ -34,6 +37,7 @@ func (n *Node) stop(ctx context.Context) error {
 		cancel()
 	}
 	if n.host != nil {
+		announced.Wait()
 		errs = append(errs, n.host.Shutdown()) // ends the terms: every publish is answered
 	}
 	n.cancel()

@@ -1,0 +1,132 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/replication/transport"
+)
+
+// Nodes notify each other when they begin a graceful shutdown and when they are ready again. Failures to reach a node
+// in between are expected, and are not logged as warnings. Nothing but log levels depends on these notices.
+
+// callPhase carries the caller's phase, and is answered with the receiver's.
+const callPhase = replication.FirstFreeKind + 104
+
+// The phases of a process.
+const (
+	phaseStarting = "starting"
+	phaseRunning  = "running"
+	phaseStopping = "stopping"
+)
+
+const (
+	// startGrace is how long after its own start a node expects that it, or another node, is not ready yet.
+	startGrace = 30 * time.Second
+	// restartGrace is how long a node may stay away after a graceful shutdown before that counts as a fault.
+	restartGrace = 5 * time.Minute
+	// returnGrace covers requests and gossip probes that were sent before a node was ready and fail afterwards.
+	returnGrace = 3 * time.Second
+	// phaseTimeout bounds the delivery of a notice.
+	phaseTimeout = time.Second
+)
+
+// restarts records until when each node may be unreachable without that being a fault.
+type restarts struct {
+	sending sync.Mutex // orders this node's notices
+
+	mu    sync.Mutex
+	until map[string]time.Time // guarded by mu; nodes that have reported no phase are missing
+}
+
+// record notes the phase that a node has reported.
+func (r *restarts) record(id, phase string, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.set(id, phase, now)
+}
+
+// recordFirst is record for a reply, which a later notice from the same node may have overtaken.
+func (r *restarts) recordFirst(id, phase string, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, known := r.until[id]; !known {
+		r.set(id, phase, now)
+	}
+}
+
+func (r *restarts) set(id, phase string, now time.Time) {
+	if r.until == nil {
+		r.until = make(map[string]time.Time)
+	}
+	// Once startGrace is over, a missing entry means the same as an expired one.
+	maps.DeleteFunc(r.until, func(_ string, until time.Time) bool { return now.Sub(until) > startGrace })
+	switch phase {
+	case phaseRunning:
+		r.until[id] = now.Add(returnGrace)
+	case phaseStopping:
+		r.until[id] = now.Add(restartGrace)
+	}
+}
+
+// expected reports whether a node may be unreachable at the time now, for a process that began at the time started.
+func (r *restarts) expected(id string, started, now time.Time) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	until, known := r.until[id]
+	if !known {
+		until = started.Add(startGrace)
+	}
+	return now.Before(until)
+}
+
+// restarting reports whether a failure to reach a node is explained by a start or a graceful shutdown.
+func (n *Node) restarting(id string) bool {
+	return n.scaling.stopping.Load() || n.scaling.restarts.expected(id, n.started, time.Now())
+}
+
+func (n *Node) phase() string {
+	switch {
+	case n.scaling.stopping.Load():
+		return phaseStopping
+	case n.transition() == "":
+		return phaseRunning
+	}
+	return phaseStarting
+}
+
+func (n *Node) onPhase(_ context.Context, from string, _ uint32, phase []byte) ([]byte, error) {
+	n.scaling.restarts.record(from, string(phase), time.Now())
+	return []byte(n.phase()), nil
+}
+
+// announcePhase sends this node's phase to the other nodes, and records theirs. A node that has failed sends
+// nothing: its stop is a fault.
+func (n *Node) announcePhase(ctx context.Context) {
+	if ctx.Err() != nil || n.scaling.fatal.Load() {
+		return
+	}
+	r := &n.scaling.restarts
+	r.sending.Lock()
+	defer r.sending.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, phaseTimeout)
+	defer cancel()
+	phase, ids := n.phase(), n.configured()
+	r.record(n.cfg.NodeID, phase, time.Now())
+	delete(ids, n.cfg.NodeID)
+	var calls sync.WaitGroup
+	for id := range ids {
+		calls.Go(func() {
+			reply, err := n.host.Transport().Call(ctx, id, replication.Metadata, callPhase, []byte(phase))
+			if errors.Is(err, transport.ErrRefused) { // an older version, which is up
+				reply = []byte(phaseRunning)
+			}
+			r.recordFirst(id, string(reply), time.Now())
+		})
+	}
+	calls.Wait()
+}
