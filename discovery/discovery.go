@@ -320,7 +320,7 @@ func (d *Discovery) SetTags(change func(*Tags)) error {
 	d.tags = tags
 	d.gate.setCluster(tags.ClusterID)
 	if err := d.serf.SetTags(encoded); err != nil {
-		return fmt.Errorf("discovery: tags are set but not yet spread: %w", err)
+		return fmt.Errorf("discovery: tags are set but not yet broadcast: %w", err)
 	}
 	return nil
 }

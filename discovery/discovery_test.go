@@ -326,7 +326,7 @@ func TestTwoLiveNodesWithOneID(t *testing.T) {
 	// A join is rejected only once the conflict is verified, which the first attempt may not achieve under load.
 	eventually(t, "a rejected join", func() bool {
 		_, err := second.Join([]string{a.Addr().String()})
-		return err != nil && strings.Contains(err.Error(), `two live nodes call themselves "b"`)
+		return err != nil && strings.Contains(err.Error(), `two live nodes have the node id "b"`)
 	})
 	for _, d := range []*Discovery{a, second} {
 		eventually(t, "conflict", func() bool { return len(d.Conflicts()) == 1 })

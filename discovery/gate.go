@@ -193,14 +193,14 @@ func (g *gate) checkName(at nodeAt, live map[string]liveNode) error {
 	if !g.verify(at) {
 		return nil
 	}
-	return fmt.Errorf("%w: two live nodes call themselves %q, at %s and at %s: give one another node id",
+	return fmt.Errorf("%w: two live nodes have the node id %q, at %s and at %s: change one of them",
 		ErrNodeIDInUse, at.name, holder, at.addr)
 }
 
 // checkIdentity checks what memberlist itself does not.
 func checkIdentity(n *memberlist.Node, addr netip.AddrPort) error {
 	if !nodeIDPattern.MatchString(n.Name) || len(n.Name) > MaxNodeID || !addr.IsValid() {
-		return fmt.Errorf("%w: %q at %s is no node id and address", ErrOtherCluster, n.Name, addr)
+		return fmt.Errorf("%w: %q at %s is not a valid node id and address", ErrOtherCluster, n.Name, addr)
 	}
 	return nil
 }
@@ -273,7 +273,7 @@ func (g *gate) verify(at nodeAt) bool {
 	}
 	g.mu.Unlock()
 	if news && both {
-		g.log.entry(zap.ErrorLevel, "two live nodes have one node id", zap.String("node", at.name),
+		g.log.entry(zap.ErrorLevel, "two live nodes have the same node id", zap.String("node", at.name),
 			zap.Stringer("addr", holder), zap.Stringer("other", at.addr))
 	}
 	if news {
@@ -332,7 +332,7 @@ func (g *gate) conflicts() []Conflict {
 		if d.verified {
 			out = append(out, Conflict{
 				NodeID: at.name, Addr: d.holder, Other: at.addr, First: d.first, Last: d.last,
-				Reason: fmt.Sprintf("two live nodes call themselves %q", at.name),
+				Reason: fmt.Sprintf("two live nodes have the node id %q", at.name),
 			})
 		}
 	}

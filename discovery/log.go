@@ -64,7 +64,7 @@ func (l *libraryLog) Write(line []byte) (int, error) {
 // reject reports invalid input to Config.Rejected, or logs it if there is no such function.
 func (l *libraryLog) reject(addr string, cause error) {
 	if l.rejected == nil {
-		l.entry(zap.WarnLevel, "gossip rejected", zap.String("addr", addr), zap.Error(cause))
+		l.entry(zap.WarnLevel, "rejected a gossip message", zap.String("addr", addr), zap.Error(cause))
 		return
 	}
 	l.mu.RLock()

@@ -22,14 +22,15 @@ type Founder struct {
 // has state already it does nothing for that group, and one that is Lost refuses. Only one of them calls MintCluster.
 func (h *Host) Bootstrap(founders []Founder) error {
 	if h.Lost() {
-		return fmt.Errorf("%w: %s was damaged: this node is of a cluster already", record.ErrRefused, h.identity.path)
+		return fmt.Errorf("%w: %s was corrupt, so this node already belongs to a cluster",
+			record.ErrRefused, h.identity.path)
 	}
 	conf := raft.Configuration{}
 	for _, f := range founders {
 		addr := transport.Address(f.Node, f.Incarnation)
 		if node, err := transport.NodeOf(addr); err != nil || node != f.Node {
 			return fmt.Errorf(
-				"%w: founder %q with incarnation %q makes the server %q, not \"nodeID/incarnation\"",
+				"%w: initial voter %q with incarnation %q has the server ID %q, which is not \"nodeID/incarnation\"",
 				errConfig,
 				f.Node,
 				f.Incarnation,

@@ -19,7 +19,7 @@ func check(log *seglog.Log, store *storage.Store, logger *zap.Logger) error {
 	a, p := store.Applied(), store.Pointer()
 	snap := p.Snapshot
 	if a.Reach() < snap.Index {
-		return damaged("the state reaches entry %d, its snapshot stands for %d", a.Reach(), snap.Index)
+		return damaged("the state ends at entry %d, but its snapshot is at entry %d", a.Reach(), snap.Index)
 	}
 	first, last := log.FirstIndex(), log.LastIndex()
 	differs, err := disagrees(log, snap.Index, snap.Term)
@@ -29,7 +29,7 @@ func check(log *seglog.Log, store *storage.Store, logger *zap.Logger) error {
 	if last < snap.Index || differs {
 		if !p.Installed {
 			return damaged(
-				"the log ends at %d, or disagrees with the snapshot at entry %d of term %d taken here",
+				"the log ends at %d, or disagrees with the local snapshot at entry %d of term %d",
 				last,
 				snap.Index,
 				snap.Term,
@@ -40,7 +40,7 @@ func check(log *seglog.Log, store *storage.Store, logger *zap.Logger) error {
 				zap.Uint64("last", last), zap.Uint64("snapshot", snap.Index))
 		}
 		if a.Index > snap.Index {
-			return damaged("the state reaches entry %d, the log ends at %d", a.Index, last)
+			return damaged("the state ends at entry %d, but the log ends at %d", a.Index, last)
 		}
 		if last == 0 {
 			return nil
@@ -48,23 +48,23 @@ func check(log *seglog.Log, store *storage.Store, logger *zap.Logger) error {
 		return log.Reset()
 	}
 	if last < a.Index {
-		return damaged("the log ends at %d, the state has applied %d", last, a.Index)
+		return damaged("the log ends at %d, but the state has applied %d", last, a.Index)
 	}
 	if first > snap.Index+1 {
-		return damaged("the log starts at %d, the snapshot before it stands for %d", first, snap.Index)
+		return damaged("the log starts at %d, but the snapshot before it is at entry %d", first, snap.Index)
 	}
 	if differs, err = disagrees(log, a.Index, a.Term); err != nil {
 		return err
 	}
 	if differs {
 		return damaged(
-			"the state has applied entry %d of term %d, the log holds another one there",
+			"the state has applied entry %d of term %d, but the log has a different entry at that index",
 			a.Index,
 			a.Term,
 		)
 	}
 	if term, _, _ := log.Vote(); term < log.LastTerm() {
-		return damaged("the last entry is of term %d, the current term is %d", log.LastTerm(), term)
+		return damaged("the last entry has term %d, but the current term is %d", log.LastTerm(), term)
 	}
 	return nil
 }

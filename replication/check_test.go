@@ -105,9 +105,9 @@ func TestCheck(t *testing.T) {
 		{"state at the end of the log", func(f *files) { f.logged(1, 9, 1).applied(9, 1) }, "", 1, 9},
 		{
 			"log lost its tail", func(f *files) { f.logged(1, 8, 1).applied(9, 1) },
-			"log ends at 8, the state has applied 9", 1, 8,
+			"log ends at 8, but the state has applied 9", 1, 8,
 		},
-		{"log lost", func(f *files) { f.applied(9, 1) }, "log ends at 0, the state has applied 9", 0, 0},
+		{"log lost", func(f *files) { f.applied(9, 1) }, "log ends at 0, but the state has applied 9", 0, 0},
 		{
 			"snapshot within the log",
 			func(f *files) { f.logged(1, 9, 1).applied(7, 1).snapshot(8, 1) }, "", 1, 9,
@@ -124,7 +124,7 @@ func TestCheck(t *testing.T) {
 		{
 			"log disagrees with a snapshot of its own",
 			func(f *files) { f.logged(1, 9, 2).applied(7, 2).snapshot(8, 1) },
-			"disagrees with the snapshot", 1, 9,
+			"disagrees with the local snapshot", 1, 9,
 		},
 		{
 			"log starts behind the snapshot",
@@ -152,7 +152,7 @@ func TestCheck(t *testing.T) {
 		},
 		{
 			"log lost behind an install", func(f *files) { f.installed(9, 2).applied(11, 2) },
-			"reaches entry 11", 0, 0,
+			"state ends at entry 11", 0, 0,
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

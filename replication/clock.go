@@ -119,10 +119,10 @@ func (g *Group) tendClock(off *time.Duration) {
 		return
 	}
 	if by := g.leaderTick(in); by != 0 {
-		g.log.Warn("cluster clock corrected", zap.Duration("by", by))
+		g.log.Warn("the cluster clock was behind the wall clocks and has been moved forward", zap.Duration("by", by))
 	}
 	if err := in.rep.clock.persist(); err != nil {
-		g.log.Warn("cluster clock not kept", zap.Error(err))
+		g.log.Warn("cannot persist the cluster clock", zap.Error(err))
 	}
 	if in.term.Load() == nil || !in.rep.clock.Health().WallOff {
 		*off = 0
@@ -133,7 +133,7 @@ func (g *Group) tendClock(off *time.Duration) {
 	}
 	// Again and again until the term is over: a successor must have caught up at that very moment.
 	if (*off-clockYield)%clockYieldAgain == 0 {
-		g.log.Warn("the wall clock is off the median of the voters: handing the leadership over")
+		g.log.Warn("this node's wall clock differs from the median of the voters; transferring leadership")
 		in.yield()
 	}
 }

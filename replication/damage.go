@@ -115,7 +115,7 @@ func setAside(fsys storage.FS, dir string, now time.Time) (string, error) {
 	}
 	move := func(name string) error {
 		if err := fsys.Rename(fsys.PathJoin(dir, name), fsys.PathJoin(aside, name)); err != nil {
-			return fmt.Errorf("set %s aside: %w", fsys.PathJoin(dir, name), err)
+			return fmt.Errorf("quarantine %s: %w", fsys.PathJoin(dir, name), err)
 		}
 		return nil
 	}
@@ -201,7 +201,7 @@ func (g *Group) damaged(err error) {
 			break
 		}
 	}
-	g.log.Error("local data is damaged: the group is out of service on this node",
+	g.log.Error("local data is corrupt; the group is out of service on this node",
 		zap.String("file", d.File), zap.Error(err))
 	if in := g.inst.Load(); in != nil {
 		in.resign()
@@ -228,16 +228,16 @@ func (g *Group) retreat() error {
 		return nil // done, by mend
 	}
 	if err := d.mark(g.cfg.FS, g.cfg.Dir); err != nil {
-		return g.whenRoom(d, fmt.Errorf("group %d: mark it as damaged (%s): %w", g.id, d.Reason, err))
+		return g.whenRoom(d, fmt.Errorf("group %d: mark it as corrupt (%s): %w", g.id, d.Reason, err))
 	}
 	if in := g.inst.Swap(nil); in != nil {
 		if err := in.stop(); err != nil {
-			g.log.Warn("stop of the Raft instance", zap.Error(err))
+			g.log.Warn("the Raft instance did not stop cleanly", zap.Error(err))
 		}
 	}
 	old := g.rep.Swap(g.absent(d))
 	if err := old.close(); err != nil {
-		g.log.Warn("closing damaged files", zap.Error(err))
+		g.log.Warn("cannot close the corrupt files", zap.Error(err))
 	}
 	g.changed()
 	return nil

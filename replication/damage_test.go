@@ -256,7 +256,7 @@ func TestOldDirectoryPutBack(t *testing.T) {
 				victim.up()
 				w.eventually("the old directory to be noticed", func() bool {
 					d := victim.group().Damage()
-					return d != nil && strings.Contains(d.Reason, "once acknowledged")
+					return d != nil && strings.Contains(d.Reason, "acknowledged")
 				})
 				w.eventually("all to be sound", w.sound)
 				if victim.group().Server() == before {

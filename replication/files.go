@@ -136,7 +136,7 @@ func readIncarnation(fsys storage.FS, dir string) (id string, ok bool, err error
 	if isIncarnation(text) && len(b) == len(text)+1 { // of an older build, without a checksum
 		return text, true, nil
 	}
-	return "", false, record.Damaged(path, "holds %q, no incarnation", b[:min(len(b), incarnationShow)])
+	return "", false, record.Damaged(path, "contains %q, which is not an incarnation", b[:min(len(b), incarnationShow)])
 }
 
 // sealIncarnation is the content of the file. The checksum comes first: no part of such a

@@ -87,10 +87,10 @@ func (g *Group) open(ctx context.Context) error {
 			return err
 		}
 		if err := d.mark(g.cfg.FS, g.cfg.Dir); err != nil {
-			return fmt.Errorf("mark it as damaged (%s): %w", d.Reason, err)
+			return fmt.Errorf("mark it as corrupt (%s): %w", d.Reason, err)
 		}
 	}
-	g.log.Error("local data is damaged: the group is out of service on this node",
+	g.log.Error("local data is corrupt; the group is out of service on this node",
 		zap.String("file", d.File), zap.String("reason", d.Reason))
 	g.rep.Store(g.absent(d))
 	g.hurt.Store(d)
@@ -132,7 +132,7 @@ func (g *Group) there() error {
 	if gone, err := vanished(g.cfg.FS, g.cfg.Dir); err != nil || !gone {
 		return err
 	}
-	return record.Damaged(g.cfg.Dir, "holds no replica, and this node had one")
+	return record.Damaged(g.cfg.Dir, "has no replica, although this node had one")
 }
 
 // create checks log and state and starts a Raft instance on them.
@@ -177,9 +177,9 @@ func (g *Group) supervise(ctx context.Context) {
 		case <-mend.C:
 			err = g.mend(ctx)
 		case reason := <-g.recreats:
-			g.log.Warn("creating the Raft instance anew", zap.String("reason", reason))
+			g.log.Warn("restarting the Raft instance", zap.String("reason", reason))
 			if err = g.replace(ctx); err != nil {
-				err = fmt.Errorf("group %d: create the Raft instance anew: %w", g.id, err)
+				err = fmt.Errorf("group %d: restart the Raft instance: %w", g.id, err)
 			}
 		case <-tick.C:
 			g.look()
@@ -188,7 +188,7 @@ func (g *Group) supervise(ctx context.Context) {
 		case <-ctx.Done():
 			if in := g.inst.Swap(nil); in != nil {
 				if err := in.stop(); err != nil {
-					g.log.Warn("stop of the Raft instance", zap.Error(err))
+					g.log.Warn("the Raft instance did not stop cleanly", zap.Error(err))
 				}
 			}
 			g.markLate()
@@ -210,7 +210,7 @@ func (g *Group) markLate() {
 	select {
 	case <-g.harmed:
 		if err := g.hurt.Load().mark(g.cfg.FS, g.cfg.Dir); err != nil {
-			g.log.Error("damage is not marked", zap.Error(err))
+			g.log.Error("cannot mark the replica as corrupt", zap.Error(err))
 		}
 	default:
 	}
@@ -222,7 +222,7 @@ func (g *Group) replace(ctx context.Context) error {
 		return nil // damaged meanwhile
 	}
 	if err := in.stop(); err != nil {
-		g.log.Warn("stop of the Raft instance", zap.Error(err))
+		g.log.Warn("the Raft instance did not stop cleanly", zap.Error(err))
 	}
 	select { // asked for by the instance that is gone
 	case <-g.recreats:
@@ -239,7 +239,7 @@ func (g *Group) look() {
 		return
 	}
 	if since, writing := in.rep.logs.log.InFlightSince(); writing && g.stall.look(since, time.Now()) > stuckWrite {
-		g.fatal(fmt.Errorf("group %d: a write of the log hangs for more than %v", g.id, stuckWrite))
+		g.fatal(fmt.Errorf("group %d: a log write has been blocked for more than %v", g.id, stuckWrite))
 	}
 	in.setVoters(in.raft.GetConfiguration().Configuration())
 	in.logRecoveryWait()
@@ -319,7 +319,7 @@ func (in *instance) sealMarks() {
 	}
 	if _, writing := log.InFlightSince(); !writing {
 		if err := in.rep.logs.written(log.Seal()); err != nil {
-			in.g.log.Warn("marks not sealed", zap.Error(err))
+			in.g.log.Warn("cannot persist the acknowledged high-water marks", zap.Error(err))
 		}
 	}
 }

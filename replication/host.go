@@ -289,7 +289,7 @@ func (idleHandler) Lead(ctx context.Context, _ *Term) { <-ctx.Done() }
 
 func (h *Host) fatal(err error) {
 	if h.failed.CompareAndSwap(nil, &err) {
-		h.log.Error("replication failed, the process must stop", zap.Error(err))
+		h.log.Error("replication failed; the process must stop", zap.Error(err))
 	}
 	h.cfg.Fatal(err)
 }

@@ -88,7 +88,7 @@ func TestDiskThatHangs(t *testing.T) {
 		w.pause(2 * Local().Election)
 		select {
 		case err := <-old.fatal:
-			if !strings.Contains(err.Error(), "hangs") {
+			if !strings.Contains(err.Error(), "has been blocked") {
 				t.Errorf("fatal: %v", err)
 			}
 		default:

@@ -137,7 +137,7 @@ func openIdentity(c *Config) (identity, error) {
 }
 
 func otherNode(dir, owner, node string) error {
-	return fmt.Errorf("%w: %s belongs to node %q, this one is %q", errConfig, dir, owner, node)
+	return fmt.Errorf("%w: %s belongs to node %q, but this node is %q", errConfig, dir, owner, node)
 }
 
 // without says that a group never had a replica in the directory, as where the node was first given a smaller

@@ -164,7 +164,7 @@ func (in *instance) answered(err error) {
 	stuck := in.transferring.seen(err, time.Now(), in.g.cfg.Timeouts.Election)
 	in.watchMu.Unlock()
 	if stuck > stuckTransfer*in.g.cfg.Timeouts.Election {
-		in.g.recreate("a leadership transfer does not end")
+		in.g.recreate("a leadership transfer is stuck")
 	}
 }
 

@@ -101,7 +101,7 @@ func (in *instance) runTerm(ctx context.Context, t *Term) {
 		return
 	}
 	if !in.mayServe() {
-		log.Warn("this node's replica of the metadata group is damaged: the leadership is handed over")
+		log.Warn("this node's replica of the metadata group is corrupt; transferring leadership")
 		in.yield()
 		return
 	}
@@ -129,7 +129,7 @@ func (in *instance) runTerm(ctx context.Context, t *Term) {
 	in.g.changed()
 	in.g.handler.Lead(ctx, t)
 	if ctx.Err() == nil {
-		log.Error("the handler of this term returned before its end; the group has no planner")
+		log.Error("the leader's handler returned before its term ended; the group serves no requests")
 		<-ctx.Done()
 	}
 	log.Info("no longer leading")

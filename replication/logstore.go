@@ -138,7 +138,7 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	}
 	err := s.written(s.log.Append(entries))
 	if cut := s.cut.Swap(false); err != nil && (cut || errors.Is(err, seglog.ErrOutOfOrder)) {
-		s.astray(fmt.Sprintf("its log ends at %d, which it does not know: %v", s.log.LastIndex(), err))
+		s.astray(fmt.Sprintf("the log ends at %d, which differs from Raft's last index: %v", s.log.LastIndex(), err))
 	}
 	if err != nil {
 		return fmt.Errorf("%w: append %d entries: %w", record.ErrUnknownOutcome, len(entries), err)
@@ -213,7 +213,8 @@ func (s *logStore) DeleteRange(lo, hi uint64) error {
 // asks for: a clipped cut costs space, one that went too far costs the entries.
 func (s *logStore) cutPrefix(hi uint64) error {
 	if durable := s.durable(); hi > durable {
-		s.logger.Warn("log cut clipped", zap.Uint64("asked", hi), zap.Uint64("durable", durable))
+		s.logger.Warn("keeping log entries that Raft asked to delete, because the state has not flushed them",
+			zap.Uint64("asked", hi), zap.Uint64("durable", durable))
 		hi = durable
 	}
 	// The snapshot's own entry stays. A leader whose entries part from the tail of this log begins behind what is
@@ -268,7 +269,7 @@ func (s *logStore) cutSuffix(lo uint64) error {
 	s.tip.Store(0) // before: nobody may take it for what is still stored
 	if reach := s.reach(); lo <= reach {
 		err := fmt.Errorf(
-			"%w: told to cut the log from %d on, but %d is applied",
+			"%w: Raft asked to truncate the log from entry %d, but entry %d is applied",
 			record.ErrDamaged,
 			lo,
 			reach,
@@ -291,20 +292,20 @@ func (s *logStore) drop(first, last uint64) error {
 	if first > reach {
 		// Either a leader's entries take their place, or a snapshot came that the state was at already: then Raft
 		// remembers an end that is gone, and would be sent that snapshot again and again.
-		s.astray(fmt.Sprintf("its log, which went from %d to %d, was dropped whole", first, last))
+		s.astray(fmt.Sprintf("the whole log, entries %d to %d, was dropped", first, last))
 		return s.cutSuffix(first)
 	}
 	follows, err := s.follows(last)
 	if err != nil {
-		s.astray(fmt.Sprintf("whether its log, which ends at %d, follows a snapshot, cannot be told: %v", last, err))
+		s.astray(fmt.Sprintf("cannot determine whether the log, which ends at %d, follows a snapshot: %v", last, err))
 		return err
 	}
 	if index, _ := s.installed(); follows {
-		s.astray(fmt.Sprintf("a snapshot of entry %d was installed, and the log goes on to %d", index, last))
+		s.astray(fmt.Sprintf("a snapshot of entry %d was installed, and the log continues to %d", index, last))
 		return s.cutPrefix(index)
 	}
 	if err := s.reset(first, last); err != nil {
-		s.astray(fmt.Sprintf("its log, which ends at %d, was not dropped for a snapshot: %v", last, err))
+		s.astray(fmt.Sprintf("cannot drop the log, which ends at %d, for a snapshot: %v", last, err))
 		return err
 	}
 	if last >= reach {

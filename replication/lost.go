@@ -28,8 +28,8 @@ func (c *Config) lose(cause error) (identity, error) {
 		return identity{}, fmt.Errorf("%w (%w)", otherNode(c.Dir, owner, c.NodeID), cause)
 	}
 	if err := v.alone(c); err != nil {
-		return identity{}, fmt.Errorf("%w: %w; nothing was changed: \"holdfast cluster recover %s --survivor %s\" writes "+
-			"the file anew, \"holdfast salvage %s DIR\" copies out what verifies", cause, err, c.Dir, c.NodeID, c.Dir)
+		return identity{}, fmt.Errorf("%w: %w; nothing was changed: \"holdfast cluster recover %s --survivor %s\" rewrites "+
+			"the file, and \"holdfast salvage %s DIR\" extracts the intact messages", cause, err, c.Dir, c.NodeID, c.Dir)
 	}
 	id := identity{
 		Version: identityVersion, Node: c.NodeID, Cluster: v.cluster, Incarnation: newIncarnation(), Lost: true,
@@ -43,7 +43,7 @@ func (c *Config) lose(cause error) (identity, error) {
 	if aside != "" {
 		why = fmt.Errorf("%w; it is kept in %s", cause, aside)
 	}
-	c.Logger.Error("local data is damaged: all groups are out of service on this node",
+	c.Logger.Error("local data is corrupt; all groups are out of service on this node",
 		zap.String("file", id.path), zap.String("aside", aside), zap.Error(cause))
 	if err := c.markAll(why); err != nil {
 		return id, err
@@ -80,7 +80,7 @@ func (c *Config) markAll(why error) error {
 			server = string(transport.Address(c.NodeID, inc))
 		}
 		if err := newDamage(uint32(group), dir, server, why).mark(c.FS, dir); err != nil {
-			return fmt.Errorf("group %d: mark it as damaged (%w): %w", group, why, err)
+			return fmt.Errorf("group %d: mark it as corrupt (%w): %w", group, why, err)
 		}
 	}
 	return nil
@@ -106,7 +106,7 @@ func moveNode(fsys storage.FS, dir, path, aside string) error {
 		return err
 	}
 	if err := fsys.Rename(path, fsys.PathJoin(aside, identityFile)); err != nil {
-		return fmt.Errorf("set %s aside: %w", path, err)
+		return fmt.Errorf("quarantine %s: %w", path, err)
 	}
 	return errors.Join(syncDir(fsys, aside), syncDir(fsys, dir))
 }
@@ -221,7 +221,7 @@ func (h *Host) regain() error {
 	}
 	h.identity.Lost = false
 	h.lost.Store(false)
-	h.log.Info("every group has a new replica, the damaged file is replaced", zap.String("file", h.identity.path))
+	h.log.Info("every group has a new replica; the corrupt file has been replaced", zap.String("file", h.identity.path))
 	return nil
 }
 

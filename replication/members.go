@@ -180,13 +180,13 @@ func (in *instance) yield() {
 	in.routines.Go(func() {
 		target, err := in.successor("")
 		if err != nil {
-			in.g.log.Info("leadership not handed over", zap.Error(err))
+			in.g.log.Info("leadership was not transferred", zap.Error(err))
 			return
 		}
 		f := in.raft.LeadershipTransferToServer(raft.ServerID(target), target)
 		releaseOn(f, in.gone)
 		if err := f.Error(); err != nil {
-			in.g.log.Info("leadership not handed over", zap.Error(err))
+			in.g.log.Info("leadership was not transferred", zap.Error(err))
 		}
 	})
 }
@@ -208,9 +208,9 @@ func (in *instance) successor(node string) (raft.ServerAddress, error) {
 	})
 	switch {
 	case node == in.g.host.cfg.NodeID:
-		return "", fmt.Errorf("%w: node %q leads group %d already", record.ErrRefused, node, in.g.id)
+		return "", fmt.Errorf("%w: node %q already leads group %d", record.ErrRefused, node, in.g.id)
 	case node != "" && !slices.Contains(slices.Collect(maps.Values(voters)), node):
-		return "", fmt.Errorf("%w: node %q has no vote in group %d; besides the leader, %s have", record.ErrRefused, node,
+		return "", fmt.Errorf("%w: node %q is not a voter in group %d (eligible: %s)", record.ErrRefused, node,
 			in.g.id, strings.Join(slices.Sorted(maps.Values(voters)), ", "))
 	case len(fit) == 0:
 		return "", fmt.Errorf("%w: no voter %q that is caught up and answered within %v",

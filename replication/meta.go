@@ -224,7 +224,7 @@ func (r writeReply) encode() []byte {
 func parseWriteReply(b []byte) (writeReply, error) {
 	const fixed = 1 + 8 + 1
 	if len(b) < fixed || len(b) < fixed+int(b[9]) || verdict(b[0]) > verdictRetry {
-		return writeReply{}, fmt.Errorf("%w: answer of %d bytes to a write", record.ErrFormat, len(b))
+		return writeReply{}, fmt.Errorf("%w: reply of %d bytes to a write", record.ErrFormat, len(b))
 	}
 	n := fixed + int(b[9])
 	return writeReply{

@@ -170,7 +170,7 @@ func (o *offers) check(f *offer) {
 		f.users--
 		o.mu.Unlock()
 		if err := o.sweep(); err != nil {
-			o.logger.Warn("remove an offered snapshot", zap.Error(err))
+			o.logger.Warn("cannot remove a snapshot that was prepared for a follower", zap.Error(err))
 		}
 	})
 }
@@ -280,7 +280,7 @@ func (o *offers) floor() uint64 {
 		hold(b.index)
 	}
 	if low < math.MaxUint64 && o.log.log.Bytes() > limit {
-		o.logger.Warn("the log is too long to be kept for followers that get a snapshot",
+		o.logger.Warn("the log has grown too large to retain; followers that are receiving a snapshot may need another",
 			zap.Int64("bytes", o.log.log.Bytes()), zap.Int64("limit", limit))
 		clear(o.behind)
 		o.current = nil
@@ -306,7 +306,7 @@ func (o *offers) tend(progress []transport.Progress, last uint64) {
 		case b.installed && b.index+o.caughtUp >= last:
 			delete(o.behind, addr)
 		case time.Since(b.progress) > o.keep:
-			o.logger.Info("a follower that gets a snapshot makes no progress; nothing is kept for it any more",
+			o.logger.Info("a follower's snapshot transfer makes no progress; no longer retaining the log for it",
 				zap.String("follower", string(addr)), zap.Int64("bytes", b.reached))
 			delete(o.behind, addr)
 		}
@@ -317,7 +317,7 @@ func (o *offers) tend(progress []transport.Progress, last uint64) {
 		return
 	}
 	if err := errors.Join(o.sweep(), o.log.cutAgain()); err != nil {
-		o.logger.Warn("log and snapshot kept for a follower", zap.Error(err))
+		o.logger.Warn("cannot release the log and snapshot that were retained for a follower", zap.Error(err))
 	}
 }
 

@@ -68,7 +68,7 @@ func (h *Host) keepPlace(ctx context.Context, g *Group) error {
 	if _, err := h.ask(ctx, g.id, kindReseed, []byte(mine)); err != nil || g.Server() != mine {
 		return err
 	}
-	g.damaged(record.Damaged(g.cfg.Dir, "replica %s is not in the group any more: %s, of other files, has its place",
+	g.damaged(record.Damaged(g.cfg.Dir, "replica %s is no longer in the group: it was replaced by %s, which has other files",
 		mine, theirs))
 	return nil
 }
@@ -81,7 +81,7 @@ func (h *Host) servePlace(_ context.Context, from string, _ uint32, payload []by
 	var group uint32
 	var server string
 	if _, err := fmt.Sscanf(string(payload), "%d %s", &group, &server); err != nil {
-		return nil, fmt.Errorf("%w: %q is no group and replica: %w", record.ErrFormat, payload, err)
+		return nil, fmt.Errorf("%w: %q is not a group and a replica: %w", record.ErrFormat, payload, err)
 	}
 	members, _, err := Row[GroupRow](h.meta, GroupKey(group))
 	if err != nil {

@@ -40,7 +40,7 @@ func TestPlaceIsAnothers(t *testing.T) {
 		}
 		w.eventually("it to notice", func() bool {
 			d := n.group().Damage()
-			return d != nil && strings.Contains(d.Reason, second+", of other files, has its place")
+			return d != nil && strings.Contains(d.Reason, "it was replaced by "+second)
 		})
 		w.eventually("all to be sound", w.sound)
 		if now := n.group().Server(); now == before || now == second {

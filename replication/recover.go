@@ -154,7 +154,7 @@ func (h *Host) reinstate(all []*recovery) error {
 		}
 		dir := h.groupConfig(r.Group).Dir
 		if err := h.cfg.FS.Remove(h.cfg.FS.PathJoin(dir, damageFile)); err != nil {
-			return fmt.Errorf("group %d: remove its mark of damage: %w", r.Group, err)
+			return fmt.Errorf("group %d: remove its corruption marker: %w", r.Group, err)
 		}
 		if err := syncDir(h.cfg.FS, dir); err != nil {
 			return err
@@ -247,7 +247,7 @@ func (r *recovery) look() error {
 		}
 	}
 	if !member {
-		return fmt.Errorf("%w: this replica, %s, is no member; the voters are %v", errConfig, r.Server, r.Before)
+		return fmt.Errorf("%w: this replica, %s, is not a member; the voters are %v", errConfig, r.Server, r.Before)
 	}
 	r.Changed = len(conf.Servers) != 1
 	return nil

@@ -28,12 +28,12 @@ const (
 )
 
 // noHealthyMajority is why a damaged replica is not replaced.
-const noHealthyMajority = "no leader with a healthy majority of the voters answers; nothing is replaced by itself: " +
+const noHealthyMajority = "the replica cannot be replaced until a leader with a healthy majority replies: " +
 	"bring the other nodes back, or stop this node and use holdfast salvage"
 
 // noRoomToMend is why a damaged replica is not replaced yet.
-const noRoomToMend = "the disk is full: there is no room to note the damage, or for a new replica; " +
-	"it goes on by itself when there is"
+const noRoomToMend = "the disk is too full to record the corruption or to create a new replica; " +
+	"the repair continues automatically when space is free"
 
 // mend brings a damaged replica's successor into being, one step at a call: with
 // the word of a leader that a majority is healthy without it, the files are set aside
@@ -60,7 +60,7 @@ func (g *Group) mend(ctx context.Context) error {
 // setAside puts the files of a damaged replica aside, if the others can do without it, and another one in its place.
 func (g *Group) setAside(ctx context.Context, d *Damage) error {
 	if _, err := g.host.ask(ctx, g.id, kindReseed, nil); err != nil {
-		g.log.Info("the damaged replica stays as it is", zap.Error(err))
+		g.log.Info("the corrupt replica cannot be replaced yet", zap.Error(err))
 		g.waits(d, noHealthyMajority)
 		return nil
 	}
@@ -68,7 +68,7 @@ func (g *Group) setAside(ctx context.Context, d *Damage) error {
 	if err != nil {
 		return g.whenRoom(d, fmt.Errorf("group %d: %w", g.id, err))
 	}
-	g.log.Warn("damaged files set aside, an empty replica takes their place", zap.String("aside", aside))
+	g.log.Warn("quarantined the corrupt files; an empty replica replaces them", zap.String("aside", aside))
 	now := *d
 	now.Aside = aside
 	g.hurt.Store(&now)
@@ -85,7 +85,7 @@ func (g *Group) takePlace(ctx context.Context, d *Damage) error {
 		g.rep.Store(r)
 	}
 	g.emptied = time.Now()
-	g.waits(d, "the new replica is empty and waits to become a member")
+	g.waits(d, "the new replica is empty and is waiting to become a member")
 	g.host.trans.Unquarantine(g.id)
 	return g.create(ctx)
 }
@@ -97,7 +97,7 @@ func (g *Group) whenRoom(d *Damage, err error) error {
 		return err
 	}
 	if d.Waits != noRoomToMend {
-		g.log.Error("a damaged replica is not replaced: the disk has no room for that", zap.Error(err))
+		g.log.Error("cannot replace a corrupt replica: the disk is full", zap.Error(err))
 	}
 	g.waits(d, noRoomToMend)
 	return nil
@@ -136,13 +136,13 @@ func (g *Group) healed(d *Damage) {
 	case self == nil:
 		return
 	case self.Suffrage == raft.Voter && !old, !old && time.Since(g.emptied) > followAfter:
-		g.log.Info("the new replica has taken the place of the damaged one", zap.String("aside", d.Aside))
+		g.log.Info("the new replica has replaced the corrupt one", zap.String("aside", d.Aside))
 		g.hurt.CompareAndSwap(d, nil)
 		g.changed()
 	case self.Suffrage == raft.Voter:
-		g.waits(d, "the damaged replica is still in the configuration")
+		g.waits(d, "the corrupt replica is still in the configuration")
 	default:
-		g.waits(d, "the new replica has no vote yet")
+		g.waits(d, "the new replica is not a voter yet")
 	}
 }
 
@@ -286,7 +286,7 @@ func parseNewReplica(from string, payload []byte) (newReplica, error) {
 		return r, fmt.Errorf("%w: %w", record.ErrFormat, err)
 	}
 	if node, err := transport.NodeOf(raft.ServerAddress(r.Server)); err != nil || node != from {
-		return r, fmt.Errorf("%w: server %q is not of node %q", record.ErrFormat, r.Server, from)
+		return r, fmt.Errorf("%w: server %q does not belong to node %q", record.ErrFormat, r.Server, from)
 	}
 	return r, nil
 }

@@ -109,7 +109,7 @@ func (g *Group) keepLogShort(ctx context.Context) {
 		}
 		if short {
 			if err := in.rep.logs.giveBack(r, in.rep.store.Pointer().Snapshot.Index); err != nil {
-				g.log.Warn("log keeps room that the disk is short of", zap.Error(err))
+				g.log.Warn("disk space is low, and the log cannot be compacted", zap.Error(err))
 			}
 		}
 	}
@@ -130,7 +130,7 @@ func (g *Group) keepStateSmall(ctx context.Context) {
 			continue
 		}
 		if err := in.rep.store.Reclaim(ctx); err != nil && ctx.Err() == nil {
-			g.log.Warn("deleted messages keep room that the disk is short of", zap.Error(err))
+			g.log.Warn("disk space is low, and the space of deleted messages cannot be reclaimed", zap.Error(err))
 		}
 	}
 }

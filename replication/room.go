@@ -30,6 +30,6 @@ func (c *Config) noRoom(err error) error {
 	if u, err := c.FS.GetDiskUsage(c.Dir); err == nil {
 		free = fmt.Sprint(u.AvailBytes)
 	}
-	return fmt.Errorf("the disk of %s is full: %s bytes are free, a start wants up to %d: %w",
+	return fmt.Errorf("the disk of %s is full: %s bytes are free, and a start needs up to %d: %w",
 		c.Dir, free, c.startRoom(), err)
 }

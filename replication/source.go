@@ -31,7 +31,7 @@ func (s source) LocalHello() transport.Hello {
 // judges the same, since it is told this replica's marks.
 func (s source) CheckHello(peer raft.ServerAddress, h transport.Hello) error {
 	if slices.Contains(s.g.host.GivenUp(), string(peer)) {
-		return fmt.Errorf("%w: %s was given up when %s was recovered", record.ErrRefused, peer, s.r.server)
+		return fmt.Errorf("%w: %s was evicted when %s was recovered", record.ErrRefused, peer, s.r.server)
 	}
 	if err := s.r.marks.merge(h.Beat.Marks); err != nil {
 		return err
@@ -42,7 +42,7 @@ func (s source) CheckHello(peer raft.ServerAddress, h transport.Hello) error {
 	theirs := marks.Position{Term: h.Term, LastIndex: h.LastIndex, LastTerm: h.LastTerm, TruncTerm: h.TruncTerm}
 	if m := s.r.marks.of(string(peer)); !plantedBelowMark && theirs.Below(m) {
 		return fmt.Errorf(
-			"%w: %s holds entries up to %d of term %d in term %d, and once acknowledged %d in term %d",
+			"%w: the log of %s ends at entry %d of term %d (current term %d), but it had acknowledged entry %d in term %d",
 			transport.ErrBelow, peer, h.LastIndex, h.LastTerm, h.Term, m.Index, m.Term)
 	}
 	s.r.clock.hello(peer, h.Beat)

@@ -36,7 +36,7 @@ func (h *Host) MintCluster(ctx context.Context) error {
 	err = h.meta.Write(ctx,
 		[]record.MetaCond{{Key: ClusterKey}}, []record.MetaWrite{{Key: ClusterKey, Value: value}})
 	if err != nil && !errors.Is(err, record.ErrConflict) {
-		return fmt.Errorf("mint a cluster id: %w", err)
+		return fmt.Errorf("generate a cluster id: %w", err)
 	}
 	changes, stop := h.meta.Watch()
 	defer stop()

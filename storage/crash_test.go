@@ -365,7 +365,7 @@ func TestPlantedNoFlush(t *testing.T) {
 	}
 	x := explore(t, 0)
 	if !errors.Is(x.failed, record.ErrDamaged) ||
-		!strings.Contains(fmt.Sprint(x.failed), "its snapshot stands for") {
+		!strings.Contains(fmt.Sprint(x.failed), "its snapshot ") {
 		t.Errorf("the planted bug was not caught by the right check: %v", x.failed)
 	}
 }

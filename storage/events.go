@@ -30,7 +30,7 @@ func (s *Store) listener(h *handle, mode openMode) *pebble.EventListener {
 			s.cfg.Damaged(record.Damaged(info.Path, "%w", info.Details))
 		},
 		BackgroundError: func(err error) {
-			s.log.Error("background work failed", zap.Error(err))
+			s.log.Error("a background flush or compaction failed", zap.Error(err))
 			switch {
 			case errors.Is(err, syscall.ENOSPC):
 				h.flushed.ended(err)

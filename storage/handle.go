@@ -307,7 +307,7 @@ func (h *handle) load() (Applied, error) {
 	case err != nil:
 		return a, err
 	case !ok:
-		return a, record.Damaged(h.lists, "lists no table that has the format version")
+		return a, record.Damaged(h.lists, "lists no table that contains the format version")
 	}
 	for _, row := range []struct {
 		name  string

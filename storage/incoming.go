@@ -149,7 +149,7 @@ func (s *Store) ContinueInstall(id CheckpointID, meta SnapshotMeta) (*Install, e
 		s.in.mu.Lock()
 		s.in.held, s.in.busy = nil, false
 		s.in.mu.Unlock()
-		err = fmt.Errorf("go on with the install of snapshot %d at %d: %w", r.meta.Index, r.written, err)
+		err = fmt.Errorf("resume the install of snapshot %d at %d: %w", r.meta.Index, r.written, err)
 		return nil, errors.Join(err, s.removeInstall(r.db))
 	}
 	return i, nil
@@ -199,7 +199,7 @@ func (i *Install) reopen(f *heldFile) error {
 	i.file, i.sum, i.at = file, sha256.New(), int64(f.size-i.left)
 	n, err := io.Copy(i.sum, io.NewSectionReader(file, 0, i.at))
 	if err == nil && n != i.at {
-		err = record.Damaged(path, "has %d bytes, %d were there", n, i.at)
+		err = record.Damaged(path, "has %d bytes instead of %d", n, i.at)
 	}
 	if err != nil {
 		i.file = nil

@@ -94,7 +94,7 @@ func (c *cursor) u64() uint64 { return binary.BigEndian.Uint64(c.take(8)) }
 func parseIncoming(b []byte) (*incoming, error) {
 	if len(b) < 12 || string(b[:4]) != incomingMagic ||
 		castagnoliSum(b[:len(b)-4]) != binary.BigEndian.Uint32(b[len(b)-4:]) {
-		return nil, fmt.Errorf("%w: %d bytes are no record of an install", record.ErrDamaged, len(b))
+		return nil, fmt.Errorf("%w: %d bytes are not a snapshot install record", record.ErrDamaged, len(b))
 	}
 	c := &cursor{b: b[4 : len(b)-4]}
 	if v := c.u32(); v != incomingVersion {

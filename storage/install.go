@@ -306,7 +306,7 @@ func (i *Install) Commit() error {
 		err = errors.Join(err, removeTree(s.fs, s.cfg.Dir, ptr.DB))
 	}
 	if err != nil {
-		s.log.Warn("an install has left files", zap.Error(err))
+		s.log.Warn("cannot remove the files of a snapshot install", zap.Error(err))
 	}
 	return nil
 }

@@ -131,7 +131,7 @@ func subjectKey[T string | []byte](dst []byte, stream record.StreamID, subject T
 func parseSubjectKey(key []byte) (subject []byte, seq uint64, err error) {
 	subject, rest, err := cutEscaped(key[5:])
 	if err == nil && len(rest) != 8 {
-		err = fmt.Errorf("%w: subject row with %d bytes behind the subject", record.ErrFormat, len(rest))
+		err = fmt.Errorf("%w: subject row with %d bytes after the subject", record.ErrFormat, len(rest))
 	}
 	if err != nil {
 		return nil, 0, err

@@ -77,7 +77,7 @@ const pointerFixed = 4 + 4 + 4 + 3*8 + 4 + 2 + 4
 // record.ErrDamaged, a version of another build is record.ErrFormat.
 func parsePointer(b []byte) (Pointer, error) {
 	if len(b) < pointerFixed || string(b[:4]) != pointerMagic {
-		return Pointer{}, fmt.Errorf("%w: %d bytes are no pointer file", record.ErrDamaged, len(b))
+		return Pointer{}, fmt.Errorf("%w: %d bytes are not a pointer file", record.ErrDamaged, len(b))
 	}
 	body, sum := b[:len(b)-4], binary.BigEndian.Uint32(b[len(b)-4:])
 	if castagnoliSum(body) != sum {

@@ -174,7 +174,7 @@ func (t *looseTable) next() bool {
 		return true
 	}
 	for err := t.iter.Error(); err != nil; err = t.iter.Error() {
-		t.r.damaged(t.path, fmt.Errorf("behind row %q: %w", t.key, err))
+		t.r.damaged(t.path, fmt.Errorf("after row %q: %w", t.key, err))
 		if row, end := t.skip(); row || end {
 			return row
 		}

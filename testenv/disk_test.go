@@ -213,7 +213,7 @@ func TestFullDiskOfASingleNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	if status != http.StatusServiceUnavailable || len(health.Reasons) != 1 ||
-		!strings.Contains(health.Reasons[0], "publishes are refused") {
+		!strings.Contains(health.Reasons[0], "publishes are rejected") {
 		t.Errorf("health: %d %s", status, body)
 	}
 	_, metrics := d.get(0, "/metrics")

@@ -292,7 +292,7 @@ func TestOtherNodesDirectory(t *testing.T) {
 	c.NodeID = "n2"
 	_, err = Start(t.Context(), c)
 	if err == nil || !strings.Contains(err.Error(), c.DataDir) ||
-		!strings.Contains(err.Error(), `belongs to node "n1", this one is "n2"`) {
+		!strings.Contains(err.Error(), `belongs to node "n1", but this node is "n2"`) {
 		t.Errorf("started as another node: %v", err)
 	}
 	lock, err := LockDir(c.DataDir)

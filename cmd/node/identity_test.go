@@ -169,7 +169,7 @@ func TestAllIdentitiesDamaged(t *testing.T) {
 					t.Fatal(err)
 				}
 				within(t, "both groups to wait for the others", time.Minute, func() bool {
-					return strings.Count(strings.Join(r.Health().Reasons, "\n"), "no leader with a healthy majority") == 2
+					return strings.Count(strings.Join(r.Health().Reasons, "\n"), "a leader with a healthy majority") == 2
 				})
 			}
 			for _, n := range c.nodes {

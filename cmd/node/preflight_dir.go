@@ -34,7 +34,7 @@ func (n *Node) checkDataDir() error {
 		return fmt.Errorf("data directory %s: %w", c.DataDir, err)
 	case stored.Node != "" && stored.Node != c.NodeID:
 		return &ConfigError{
-			"--node-id", fmt.Sprintf("%s belongs to node %q, this one is %q", c.DataDir, stored.Node, c.NodeID),
+			"--node-id", fmt.Sprintf("%s belongs to node %q, but this node is %q", c.DataDir, stored.Node, c.NodeID),
 			"give --node-id " + stored.Node + ", or an empty --data-dir for a new node",
 		}
 	case stored.Cluster != "":

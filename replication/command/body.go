@@ -234,7 +234,7 @@ func (c *cursor) index() []IndexEntry {
 	for range n {
 		e := c.entry()
 		if e.Kind == IndexSkipped && c.err == nil {
-			c.err = fmt.Errorf("%w: index kind %d can not be deleted", record.ErrFormat, e.Kind)
+			c.err = fmt.Errorf("%w: index kind %d cannot be deleted", record.ErrFormat, e.Kind)
 		}
 		if c.err != nil {
 			return nil
@@ -279,7 +279,7 @@ func ParseIndex(body []byte) (puts, deletes []IndexEntry, err error) {
 			e.Value = c.u8()
 		}
 		if c.err == nil && e.Kind != IndexDue && e.Kind != IndexSkipped {
-			c.err = fmt.Errorf("%w: index kind %d can not be put", record.ErrFormat, uint8(e.Kind))
+			c.err = fmt.Errorf("%w: index kind %d cannot be put", record.ErrFormat, uint8(e.Kind))
 		}
 		if c.err != nil {
 			return nil, nil, c.err

@@ -100,7 +100,8 @@ func ParseEnvelope(entry []byte) (Envelope, error) {
 		return Envelope{}, err
 	}
 	if t != EntryEnvelope || len(entry) < HeaderSize {
-		return Envelope{}, fmt.Errorf("%w: entry of type %d, %d bytes is no envelope", record.ErrFormat, t, len(entry))
+		return Envelope{}, fmt.Errorf("%w: entry of type %d and %d bytes is not an envelope",
+			record.ErrFormat, t, len(entry))
 	}
 	var e Envelope
 	e.Fence, _ = record.ParseFence(entry[offFence:offBase])

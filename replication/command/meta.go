@@ -58,7 +58,8 @@ func ParseMetaBatch(entry []byte) (MetaBatch, error) {
 		return MetaBatch{}, err
 	}
 	if t != EntryMeta || len(entry) < metaFixed {
-		return MetaBatch{}, fmt.Errorf("%w: entry of type %d, %d bytes is no meta batch", record.ErrFormat, t, len(entry))
+		return MetaBatch{}, fmt.Errorf("%w: entry of type %d and %d bytes is not a metadata batch",
+			record.ErrFormat, t, len(entry))
 	}
 	var m MetaBatch
 	copy(m.Proposal[:], entry[4:])

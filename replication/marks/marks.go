@@ -114,7 +114,7 @@ func walk(b []byte, f func(server []byte, m Mark)) error {
 	var before []byte
 	for i := range n {
 		if len(b) == 0 || len(b) < fixedMark+int(b[0]) {
-			return fmt.Errorf("%w: mark %d is cut short", ErrFormat, i)
+			return fmt.Errorf("%w: mark %d is truncated", ErrFormat, i)
 		}
 		name := b[1 : 1+int(b[0])]
 		if i > 0 && slices.Compare(before, name) >= 0 {

@@ -264,7 +264,7 @@ func TestMetadataGroupIsLeftLast(t *testing.T) {
 	s := Settings{}.WithDefaults()
 	v := view("n1V n2V n3V n4V n5f", Desired{Voters: []string{"n1", "n2", "n3"}})
 	v.Elsewhere = map[string]uint32{"n1": 1, "n4": 2, "n5": 1}
-	if c := Step(s, v); c.Kind != None || c.Reason != "node n5 leaves; it is still in group 1" {
+	if c := Step(s, v); c.Kind != None || c.Reason != "node n5 is leaving, but is still in group 1" {
 		t.Errorf("both are in other groups: %v %s (%s)", c.Kind, c.Server, c.Reason)
 	}
 	delete(v.Elsewhere, "n5")

@@ -134,11 +134,11 @@ func behind(s Settings, m *Member) string {
 	case m.Installing:
 		return "it is receiving a snapshot"
 	case m.OutOfService:
-		return "its node does not serve it"
+		return "its replica is out of service"
 	case m.Contact < 0:
-		return "it never answered"
+		return "it has not replied yet"
 	case m.Contact > s.Contact:
-		return fmt.Sprintf("it last answered %v ago", m.Contact.Round(time.Millisecond))
+		return fmt.Sprintf("it last replied %v ago", m.Contact.Round(time.Millisecond))
 	case m.Behind > s.Lag:
 		return fmt.Sprintf("it is %d entries behind, at most %d are allowed", m.Behind, s.Lag)
 	}
@@ -161,7 +161,7 @@ func shrink(s Settings, v *View) Change {
 		if !v.member(c.Server).Voter || answer > voters/2 {
 			return c
 		}
-		kept = cmp.Or(kept, fmt.Sprintf("%s keeps its vote, though %s: of the %d other voters only %d answer",
+		kept = cmp.Or(kept, fmt.Sprintf("%s keeps its vote although %s: of the %d other voters only %d reply",
 			c.Server, c.Reason, voters, answer))
 	}
 	return Change{Reason: cmp.Or(kept, waiting)}
@@ -206,7 +206,7 @@ func demote(s Settings, v *View) (out []Change) {
 			continue
 		}
 		if m.Voter && slices.Contains(v.Desired.Followers, m.Node) && v.settled() && m.Node != v.Leader {
-			out = append(out, Change{Demote, m.Server, "node " + m.Node + " is to follow"})
+			out = append(out, Change{Demote, m.Server, "node " + m.Node + " is to become a non-voter"})
 		}
 	}
 	return out
@@ -238,14 +238,14 @@ func leave(s Settings, v *View) (out []Change, waiting string) {
 			leads = true
 		default:
 			if group, ok := v.Elsewhere[m.Node]; ok && !v.silent(s, m) {
-				waiting = fmt.Sprintf("node %s leaves; it is still in group %d", m.Node, group)
+				waiting = fmt.Sprintf("node %s is leaving, but is still in group %d", m.Node, group)
 				continue
 			}
-			out = append(out, Change{Remove, m.Server, "node " + m.Node + " is not in the cluster any more"})
+			out = append(out, Change{Remove, m.Server, "node " + m.Node + " is no longer in the cluster"})
 		}
 	}
 	if leads {
-		waiting = "the leader leaves; it hands over first"
+		waiting = "the leader is leaving and must transfer leadership first"
 	}
 	return out, waiting
 }

@@ -156,7 +156,7 @@ func (w *wait) timedOut(c *conn) error {
 }
 
 func (w *wait) canceled(c *conn) error {
-	return fmt.Errorf("%w: %s: caller gave up", ErrTimeout, c.peer)
+	return fmt.Errorf("%w: %s: the request was canceled", ErrTimeout, c.peer)
 }
 
 // writeLoop writes queued frames until the connection ends. On a dialled
@@ -253,7 +253,7 @@ func (w *watchdog) tick(now time.Duration) (ping bool, err error) {
 		return false, errors.New("cluster id became known")
 	}
 	if w.probe != 0 && heard < w.probe && now-w.probe > cfg.HeartbeatTimeout {
-		return false, fmt.Errorf("%w: no answer to a ping for %v", ErrTimeout, now-w.probe)
+		return false, fmt.Errorf("%w: no reply to a ping for %v", ErrTimeout, now-w.probe)
 	}
 	if w.probe != 0 && heard >= w.probe {
 		w.probe = 0

@@ -15,12 +15,12 @@ var (
 	// failed, or it was lost before the answer came.
 	ErrUnreachable = errors.New("peer unreachable")
 	// ErrTimeout: the peer did not answer in time; it may still act on the request.
-	ErrTimeout = errors.New("peer did not answer in time")
+	ErrTimeout = errors.New("peer did not reply in time")
 	// ErrRefused: the peer got the frame and refused it: an unknown or quarantined
 	// group, another incarnation, a hello below a mark, a full queue.
 	ErrRefused = errors.New("refused by peer")
 	// ErrEmbargo: this replica, or the peer, may not ask for or give votes yet.
-	ErrEmbargo = errors.New("vote embargo")
+	ErrEmbargo = errors.New("voting is suspended after a restart")
 	// ErrStalled: a log write of this leader has been in flight for too long.
 	ErrStalled = errors.New("log write stalled")
 	// ErrQuarantined: the group is quarantined on this node.
@@ -30,7 +30,7 @@ var (
 	// ErrTooLarge: a frame or payload beyond its limit.
 	ErrTooLarge = errors.New("too large")
 	// ErrBelow: a replica is below a mark of its own; see HelloSource.CheckHello.
-	ErrBelow = errors.New("below a mark")
+	ErrBelow = errors.New("acknowledged log entries are missing")
 	// ErrOtherCluster: the other side of a connection belongs to another cluster.
 	ErrOtherCluster = errors.New("another cluster")
 	// ErrWrongNode: the other side of a connection is not the node that was dialed, or Config.Admit rejected it.

@@ -101,7 +101,7 @@ func appendWelcome(dst []byte, w welcome) []byte {
 func parseWelcome(b []byte) (welcome, error) {
 	d := decoder{b: b}
 	if string(d.take(uint64(len(magic)))) != magic {
-		return welcome{}, fmt.Errorf("%w: not a peer: want an answer that starts with %q", ErrProtocol, magic)
+		return welcome{}, fmt.Errorf("%w: not a peer: want a reply that starts with %q", ErrProtocol, magic)
 	}
 	w := welcome{
 		version: d.u16(),
@@ -121,11 +121,11 @@ func cut(s string, n int) string { return s[:min(len(s), n)] }
 // conn.provisional makes it end when this side learns its own.
 func checkIdentity(ownCluster, theirCluster, meant, got string) error {
 	if ownCluster != "" && theirCluster != "" && ownCluster != theirCluster {
-		return fmt.Errorf("%w: other side is of cluster %q, this node of %q",
+		return fmt.Errorf("%w: the peer belongs to cluster %q, this node to %q",
 			ErrOtherCluster, theirCluster, ownCluster)
 	}
 	if meant != got {
-		return fmt.Errorf("%w: node %q answers where %q was meant", ErrWrongNode, got, meant)
+		return fmt.Errorf("%w: reached node %q instead of %q", ErrWrongNode, got, meant)
 	}
 	return nil
 }

@@ -103,9 +103,9 @@ func TestHandshakeIdentity(t *testing.T) {
 		{name: "neither knows", clusterA: "", clusterB: ""},
 		{name: "dialer does not know yet", clusterA: "", clusterB: "x"},
 		{name: "acceptor does not know yet", clusterA: "x", clusterB: ""},
-		{name: "another cluster", clusterA: "x", clusterB: "y", text: `cluster "x", this node of "y"`},
-		{name: "another node", resolveTo: "c:1", text: `"c" answers where "b" was meant`},
-		{name: "itself", resolveTo: "a:1", text: `"a" answers where "b" was meant`},
+		{name: "another cluster", clusterA: "x", clusterB: "y", text: `cluster "x", this node to "y"`},
+		{name: "another node", resolveTo: "c:1", text: `"c" instead of "b"`},
+		{name: "itself", resolveTo: "a:1", text: `"a" instead of "b"`},
 		{name: "nobody", resolveTo: "d:1", text: "refused"},
 		{name: "not admitted there", admitB: errors.New("unknown"), text: `node "a" not admitted: unknown`},
 		{name: "not admitted here", admitA: errors.New("bad key"), text: `node "b" not admitted: bad key`},
@@ -148,8 +148,8 @@ func TestDialerChecksTheAnswer(t *testing.T) {
 		w    welcome
 		text string
 	}{
-		{"node", welcome{version: Protocol, cluster: "x", node: "z"}, `"z" answers where "b" was meant`},
-		{"cluster", welcome{version: Protocol, cluster: "y", node: "b"}, `cluster "y", this node of "x"`},
+		{"node", welcome{version: Protocol, cluster: "x", node: "z"}, `"z" instead of "b"`},
+		{"cluster", welcome{version: Protocol, cluster: "y", node: "b"}, `cluster "y", this node to "x"`},
 		{"refusal", welcome{version: 2, cluster: "x", node: "b", refusal: "too new"}, "too new"},
 		{"another version", welcome{version: 2, cluster: "x", node: "b"}, "version 2"},
 	} {

@@ -42,7 +42,7 @@ func (l *link) acquire(w *wait) (*conn, error) {
 		if l.st.dialing == nil {
 			if tries > maxRedials {
 				l.mu.Unlock()
-				return nil, fmt.Errorf("%w: connections to %s end at once", ErrUnreachable, l.node)
+				return nil, fmt.Errorf("%w: connections to %s close immediately", ErrUnreachable, l.node)
 			}
 			if l.st.err != nil && (tries > 0 || l.t.uptime() < l.st.retry) {
 				err := l.st.err
@@ -72,7 +72,7 @@ func (l *link) acquire(w *wait) (*conn, error) {
 		case <-l.t.closed:
 			return nil, ErrClosed
 		case <-w.ctx:
-			return nil, fmt.Errorf("%w: dialling %s: caller gave up", ErrTimeout, l.node)
+			return nil, fmt.Errorf("%w: dialling %s: the request was canceled", ErrTimeout, l.node)
 		}
 	}
 }
@@ -193,7 +193,7 @@ func (t *Transport) shake(
 		return nil, fmt.Errorf("handshake: %w", err)
 	}
 	if f.typ != frameWelcome {
-		return nil, fmt.Errorf("%w: answer of type %d to a handshake", ErrProtocol, f.typ)
+		return nil, fmt.Errorf("%w: reply of type %d to a handshake", ErrProtocol, f.typ)
 	}
 	w, err := parseWelcome(f.payload)
 	if err != nil {
@@ -376,8 +376,8 @@ func (s status) describe(text string) string {
 	names := map[status]string{
 		statusNoGroup:    "unknown group",
 		statusQuarantine: "group quarantined",
-		statusReceiver:   "another incarnation is here",
-		statusSender:     "sender is not whom its hello named",
+		statusReceiver:   "the node has a different incarnation of the replica",
+		statusSender:     "the sender does not match its hello",
 		statusNeedHello:  "hello needed",
 		statusBusy:       "queue full",
 		statusNotLeader:  "not from the current leader",

@@ -29,13 +29,13 @@ type twinError struct{ node, at string }
 
 // Error names both.
 func (e *twinError) Error() string {
-	return fmt.Sprintf("%v: %s is heard at %s", ErrTwin, e.node, e.at)
+	return fmt.Sprintf("%v: %s is already connected at %s", ErrTwin, e.node, e.at)
 }
 
 // Unwrap makes it ErrTwin.
 func (*twinError) Unwrap() error { return ErrTwin }
 
-var errReplacedProcess = errors.New("another process of this node has taken its place")
+var errReplacedProcess = errors.New("another process with this node id has replaced this one")
 
 // heard returns when a whole frame last came on an open connection of the process, and where it is; false if none
 // is open.
@@ -116,7 +116,7 @@ func (t *Transport) claimed(c *conn) error {
 // replaced closes the connections of a process whose place another one took.
 func (t *Transport) replaced(old []*conn) {
 	for _, c := range old {
-		t.log.Warn("another process of a node takes the place of one that is silent",
+		t.log.Warn("a new process has replaced an unresponsive one with the same node id",
 			zap.String("peer", c.peer), zap.Stringer("silent", c.nc.RemoteAddr()))
 		c.close(errReplacedProcess)
 	}

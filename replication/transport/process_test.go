@@ -56,7 +56,7 @@ func (p *puppet) tries(to *puppet, limit time.Duration) time.Duration {
 
 func isTwin(t *testing.T, err error, where string) {
 	t.Helper()
-	if !errors.Is(err, ErrTwin) || !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "n is heard at "+where) {
+	if !errors.Is(err, ErrTwin) || !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "n is already connected at "+where) {
 		t.Fatalf("%v; want ErrTwin, of n, and %q", err, where)
 	}
 }

@@ -309,7 +309,7 @@ func (g *GroupTransport) ballot(id raft.ServerID, term uint64, own logEnd, q cal
 	g.campaign()
 	ok, skipped := g.maySupport(own)
 	if !ok {
-		return ballot{}, fmt.Errorf("%w: this replica asks nobody yet", ErrEmbargo)
+		return ballot{}, fmt.Errorf("%w: this replica does not request votes yet", ErrEmbargo)
 	}
 	if q.typ == frameVote {
 		g.recordVote(term, skipped)

@@ -164,9 +164,9 @@ func (c *conn) serveAppend(g *GroupTransport, f frame, a *raft.AppendEntriesRequ
 // as a granted pre-vote.
 func answerText(err error) string {
 	if err == nil {
-		return "no usable answer from Raft"
+		return "no usable reply from Raft"
 	}
-	return "Raft answered: " + err.Error()
+	return "Raft replied: " + err.Error()
 }
 
 // embargoed answers a request to take over that may not be followed yet.

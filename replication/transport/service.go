@@ -111,7 +111,7 @@ func (c *conn) serveCall(ctx context.Context, f frame, slots chan struct{}) {
 		case err != nil:
 			c.answer(f, statusRemote, err.Error())
 		case len(out)+frameSlack > c.t.cfg.MaxFrameBytes:
-			c.answer(f, statusRemote, fmt.Sprintf("answer of %d bytes is too large", len(out)))
+			c.answer(f, statusRemote, fmt.Sprintf("reply of %d bytes is too large", len(out)))
 		default:
 			c.reply(f, len(out), func(b []byte) []byte { return append(b, out...) })
 		}

@@ -120,7 +120,7 @@ func (c *conn) install(g *GroupTransport, f frame, req *raft.InstallSnapshotRequ
 	case <-c.done:
 		return
 	case <-in.idle.C:
-		c.close(fmt.Errorf("%w: Raft does not take the snapshot", ErrTimeout))
+		c.close(fmt.Errorf("%w: Raft does not accept the snapshot", ErrTimeout))
 		return
 	}
 	defer g.beat(req)
@@ -258,7 +258,7 @@ func (r *snapReader) fill() {
 			case <-r.begun:
 				got = r.consumed.Load()
 			default:
-				r.c.close(fmt.Errorf("%w: a chunk before it was asked for", ErrProtocol))
+				r.c.close(fmt.Errorf("%w: received a chunk that was not requested", ErrProtocol))
 				return
 			}
 		}

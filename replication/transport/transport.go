@@ -240,7 +240,8 @@ func (t *Transport) accept(ctx context.Context) {
 		if ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 			return
 		}
-		t.log.Warn("accept failed", zap.Error(err), zap.Duration("retry_in", backoff))
+		t.log.Warn("cannot accept a connection on the Raft port; retrying",
+			zap.Error(err), zap.Duration("retry_in", backoff))
 		select {
 		case <-ctx.Done():
 			return

@@ -150,7 +150,7 @@ func (g *Guard) Status() Status {
 	defer g.mu.Unlock()
 	s := Status{Free: g.free, MinFree: g.cfg.MinFree, Ballast: g.have, Refusing: g.refusing, Full: g.full}
 	if g.refusing {
-		s.Reason = fmt.Sprintf("disk of %s: %s free, publishes are refused until %s are", g.cfg.Dir,
+		s.Reason = fmt.Sprintf("low disk space in %s: %s free; publishes are rejected until %s are free", g.cfg.Dir,
 			mib(g.free), mib(g.cfg.MinFree+g.margin()+g.lacks()))
 	}
 	return s
@@ -190,7 +190,7 @@ func (g *Guard) Poll() {
 	defer g.mu.Unlock()
 	if err != nil {
 		if !g.blind {
-			g.log.Warn("the free space of the disk cannot be told", zap.String("dir", g.cfg.Dir), zap.Error(err))
+			g.log.Warn("cannot read the free disk space", zap.String("dir", g.cfg.Dir), zap.Error(err))
 		}
 		g.blind, g.free = true, -1
 		return // what was decided stays
@@ -214,9 +214,9 @@ func (g *Guard) tell() {
 		zap.Int64("ballast", g.have),
 	}
 	if g.refusing {
-		g.log.Warn("the disk is short of space: publishes are refused", fields...)
+		g.log.Warn("low disk space; rejecting publishes", fields...)
 	} else {
-		g.log.Info("the disk has space again: publishes are accepted", fields...)
+		g.log.Info("disk space has recovered; accepting publishes", fields...)
 	}
 }
 
@@ -230,10 +230,10 @@ func (g *Guard) onFull() {
 	defer g.file.Unlock()
 	gone, err := g.discard()
 	if err != nil {
-		g.log.Error("the ballast cannot be removed", zap.String("file", g.ballast()), zap.Error(err))
+		g.log.Error("cannot remove the ballast file", zap.String("file", g.ballast()), zap.Error(err))
 	}
 	if began || gone > 0 {
-		g.log.Error("the disk is full: publishes are refused, the ballast is given back",
+		g.log.Error("the disk is full; rejecting publishes and deleting the ballast file",
 			zap.String("dir", g.cfg.Dir), zap.Int64("ballast", gone))
 	}
 }
@@ -259,7 +259,7 @@ func (g *Guard) Restore(ctx context.Context) {
 	for first := true; ctx.Err() == nil; first = false {
 		more, err := g.grow(first)
 		if err != nil {
-			g.log.Warn("the ballast cannot be made", zap.String("file", g.ballast()), zap.Error(err))
+			g.log.Warn("cannot create the ballast file", zap.String("file", g.ballast()), zap.Error(err))
 		}
 		if !more || err != nil {
 			break

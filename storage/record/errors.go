@@ -21,7 +21,7 @@ var (
 	// ErrConflict: a group 0 row changed since its version was read.
 	ErrConflict = errors.New("row version conflict")
 	// ErrDamaged: local data fails its checks; the replica neither votes nor serves.
-	ErrDamaged = errors.New("damaged")
+	ErrDamaged = errors.New("corrupt data")
 	// ErrClosed: the component was closed.
 	ErrClosed = errors.New("closed")
 )

@@ -9,7 +9,7 @@ import (
 var (
 	// ErrDamaged marks every *DamageError: bytes that were durable once are missing or wrong. The log must
 	// not be used for votes, acknowledgements or service until its content came back from elsewhere.
-	ErrDamaged = errors.New("seglog: damaged")
+	ErrDamaged = errors.New("seglog: corrupt")
 
 	// ErrVersion is returned by Open when an intact file carries a format version this build does not know.
 	ErrVersion = errors.New("seglog: unknown format version")

@@ -216,7 +216,7 @@ func (l *Log) adopt(ld *loaded) {
 	}
 	if ld.end.torn {
 		r.Torn, r.TornFile, r.TornOffset, r.TornRecords = true, active.name, active.end, ld.end.tornRecords
-		l.cfg.Logger.Warn("cut an unfinished batch off the log", zap.String("file", r.TornFile),
+		l.cfg.Logger.Warn("truncated an incomplete batch at the end of the log", zap.String("file", r.TornFile),
 			zap.Int64("offset", r.TornOffset), zap.Int("records", r.TornRecords))
 	}
 }
@@ -243,7 +243,7 @@ func (l *Log) preparer() {
 		switch {
 		case err == nil:
 		case isNoSpace(err):
-			l.cfg.Logger.Warn("no space to prepare the next log segment", zap.String("dir", l.cfg.Dir),
+			l.cfg.Logger.Warn("no free space to prepare the next log segment", zap.String("dir", l.cfg.Dir),
 				zap.Error(err))
 		default:
 			_ = l.fail(err)
@@ -334,7 +334,7 @@ func (l *Log) MaxEntryBytes() int64 { return maxEntryBytes(l.cfg.SegmentSize) }
 func (l *Log) fail(cause error) error {
 	err := fmt.Errorf("%w: %w", ErrFailed, cause)
 	if l.failed.CompareAndSwap(nil, &err) {
-		l.cfg.Logger.Error("log failed, the process must stop", zap.String("dir", l.cfg.Dir),
+		l.cfg.Logger.Error("the log failed; the process must stop", zap.String("dir", l.cfg.Dir),
 			zap.Error(cause))
 	}
 	return *l.failed.Load()

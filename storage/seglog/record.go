@@ -80,12 +80,12 @@ func chainSeed(use uint64) uint32 {
 // Reasons why bytes are not a batch or record. They become the Reason of a DamageError.
 var (
 	errShort     = errors.New("ends before its length")
-	errUse       = errors.New("no batch of this use of the segment")
+	errUse       = errors.New("not a batch of this segment's current use")
 	errOffset    = errors.New("batch header belongs to another offset")
 	errHeaderCRC = errors.New("batch header checksum does not match")
 	errRecordCRC = errors.New("record checksum does not match")
 	errShape     = errors.New("batch does not hold the records its header announces")
-	errPadding   = errors.New("padding behind the batch is not zero")
+	errPadding   = errors.New("padding after the batch is not zero")
 	errBody      = errors.New("record body is malformed")
 )
 

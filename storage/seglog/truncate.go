@@ -93,7 +93,7 @@ func (l *Log) dropSegments() error {
 	err := l.replaceList(kept)
 	if err != nil && isNoSpace(err) && l.failed.Load() == nil {
 		// The truncation itself is durable. The segments go with the next one.
-		l.cfg.Logger.Warn("no space to give log segments back", zap.String("dir", l.cfg.Dir), zap.Error(err))
+		l.cfg.Logger.Warn("the disk is too full to release log segments", zap.String("dir", l.cfg.Dir), zap.Error(err))
 		return nil
 	}
 	if err != nil {

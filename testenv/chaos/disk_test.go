@@ -39,7 +39,7 @@ func TestNothingAckedIsLostByFailedDisks(t *testing.T) {
 	must(t, "starting the load", load.Start(ctx))
 	for _, v := range []struct{ what, log string }{
 		{faultfs.Fail, ".seg: input/output error"},
-		{faultfs.Hang, "hangs for more than"},
+		{faultfs.Hang, "has been blocked for more than"},
 	} {
 		must(t, "publishing goes on", progress(ctx, load, 100))
 		leader, err := c.Leader(ctx, 1)

@@ -143,7 +143,7 @@ func (h *harm) replaced(now map[uint32]string) bool {
 // named says whether a line of a log says of a file, or of what is in a directory, that it is damaged.
 func named(log, file string) bool {
 	return slices.ContainsFunc(strings.Split(log, "\n"), func(line string) bool {
-		return strings.Contains(line, "damaged") && strings.Contains(line, file)
+		return strings.Contains(line, "corrupt") && strings.Contains(line, file)
 	})
 }
 

@@ -22,21 +22,21 @@ func TestWhatDamageMustComeTo(t *testing.T) {
 		groups      []uint32
 		ok, harm    bool
 	}{
-		{name: "noticed", file: log, want: noticed, exact: true, seen: true, now: now, said: "damaged: %s", ok: true, harm: true},
-		{name: "noticed late", file: log, want: either, now: now, said: "damaged: %s", ok: true, harm: true},
+		{name: "noticed", file: log, want: noticed, exact: true, seen: true, now: now, said: "corrupt: %s", ok: true, harm: true},
+		{name: "noticed late", file: log, want: either, now: now, said: "corrupt: %s", ok: true, harm: true},
 		{name: "harmless", file: log, want: either, now: was, ok: true},
-		{name: "for nothing", file: log, want: harmless, seen: true, now: now, said: "damaged: %s"},
-		{name: "the same replica", file: log, want: noticed, exact: true, seen: true, now: was, said: "damaged: %s"},
-		{name: "another group's", file: log, want: noticed, seen: true, now: map[uint32]string{0: "n1/b", 1: "n1/a"}, said: "damaged: %s"},
-		{name: "no replica yet", file: log, want: noticed, seen: true, now: map[uint32]string{0: "n1/a"}, said: "damaged: %s"},
-		{name: "no name", file: log, want: noticed, exact: true, seen: true, now: now, said: "damaged: something"},
+		{name: "for nothing", file: log, want: harmless, seen: true, now: now, said: "corrupt: %s"},
+		{name: "the same replica", file: log, want: noticed, exact: true, seen: true, now: was, said: "corrupt: %s"},
+		{name: "another group's", file: log, want: noticed, seen: true, now: map[uint32]string{0: "n1/b", 1: "n1/a"}, said: "corrupt: %s"},
+		{name: "no replica yet", file: log, want: noticed, seen: true, now: map[uint32]string{0: "n1/a"}, said: "corrupt: %s"},
+		{name: "no name", file: log, want: noticed, exact: true, seen: true, now: now, said: "corrupt: something"},
 		{name: "no damage", file: log, want: noticed, exact: true, seen: true, now: now, said: "opened %s"},
-		{name: "of all", file: "NODE", want: noticed, exact: true, seen: true, now: now, said: "damaged: %s"},
+		{name: "of all", file: "NODE", want: noticed, exact: true, seen: true, now: now, said: "corrupt: %s"},
 		{
 			name: "of all, and all", file: "NODE", want: noticed, exact: true, seen: true,
-			now: map[uint32]string{0: "n1/b", 1: "n1/b"}, said: "damaged: %s", ok: true, harm: true,
+			now: map[uint32]string{0: "n1/b", 1: "n1/b"}, said: "corrupt: %s", ok: true, harm: true,
 		},
-		{name: "of some", file: "", want: noticed, seen: true, groups: []uint32{1}, now: now, said: "damaged: %s", ok: true, harm: true},
+		{name: "of some", file: "", want: noticed, seen: true, groups: []uint32{1}, now: now, said: "corrupt: %s", ok: true, harm: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
