@@ -67,7 +67,7 @@ func (a *account) reply(ac *api.Call, subject string, body []byte) {
 
 func (a *account) logUnsent(err error) {
 	if err != nil {
-		a.srv.log.Warn("reply not sent", zap.String("account", a.Name), zap.Error(err))
+		a.srv.log.Warn("cannot send a reply", zap.String("account", a.Name), zap.Error(err))
 	}
 }
 

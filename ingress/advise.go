@@ -21,7 +21,7 @@ func (a *account) Advise(subject string, v any) {
 	}
 	b, err := json.Marshal(v)
 	if err != nil {
-		a.srv.log.Error("encoding an advisory", zap.Error(err))
+		a.srv.log.Error("cannot encode an advisory; dropping it", zap.Error(err))
 		return
 	}
 	a.Send(subject, nil, b)

@@ -23,7 +23,7 @@ func (e *engine) finishCreate(st *stream) {
 	st.busy = true
 	var cfg jsapi.StreamConfig
 	if st.Row.Request == nil || json.Unmarshal(st.Row.Request.Body, &cfg) != nil {
-		e.Log.Error("reservation without a configuration", zap.String("stream", st.Row.Name))
+		e.Log.Error("a reserved stream has no configuration; deleting it", zap.String("stream", st.Row.Name))
 		st.Submit(&deleteOp{st: st})
 		return
 	}
@@ -71,7 +71,7 @@ func (e *engine) goLive(st *stream) {
 	}
 	before, _ := st.acct.connStatus()
 	if err := st.subscribe(); err != nil {
-		e.failed(st, "subscribing a new stream", err)
+		e.failed(st, "cannot subscribe to the subjects of a new stream", err)
 		return
 	}
 	srv, acct, ctx := e.srv, st.acct, e.ctx
@@ -79,7 +79,7 @@ func (e *engine) goLive(st *stream) {
 	info.Domain, info.Cluster = "", clustered(info.Cluster)
 	e.tasks.Go(func() {
 		if err := acct.conn.Flush(ctx); err != nil {
-			e.failed(st, "flushing the subscriptions of a new stream", err)
+			e.failed(st, "cannot flush the subscriptions of a new stream", err)
 			return
 		}
 		if now, _ := acct.connStatus(); now.Rejections != before.Rejections {
@@ -93,7 +93,7 @@ func (e *engine) goLive(st *stream) {
 			return &next, nil
 		})
 		if err != nil {
-			e.failed(st, "making a new stream live", err)
+			e.failed(st, "cannot activate a new stream", err)
 			return
 		}
 		srv.rowCall(acct, &row, jsapi.VerbStreamCreate).Answer(jsapi.StreamCreateResponse{
@@ -116,7 +116,7 @@ func (e *engine) abortCreate(st *stream, row record.StreamRow, why *jsapi.Error)
 		return &next, nil
 	})
 	if err != nil {
-		e.failed(st, "cancelling the creation of a stream", err)
+		e.failed(st, "cannot cancel the creation of a stream", err)
 		return
 	}
 	e.Log.Warn("cannot create a stream; releasing its name and subjects", zap.String("stream", row.Name), zap.Error(why))

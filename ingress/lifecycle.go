@@ -149,7 +149,8 @@ func (s *Server) createStream(ctx context.Context, c *call, ac *api.Call) {
 	default:
 		var je *jsapi.Error
 		if !errors.As(err, &je) {
-			s.log.Error("reserving a stream", zap.String("stream", cfg.Name), zap.Error(err))
+			s.log.Error("cannot reserve the name and subjects of a new stream",
+				zap.String("stream", cfg.Name), zap.Error(err))
 			je = jsapi.NewError(jsapi.CodeClusterNotAvail)
 		}
 		ac.Error(je)

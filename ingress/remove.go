@@ -45,7 +45,7 @@ func (e *engine) deleteStream(st *stream, c *call, ac *api.Call) {
 		if err == nil || errors.Is(err, record.ErrNotFound) {
 			return // answered when it is gone
 		}
-		e.Log.Warn("deleting a stream", zap.String("stream", row.Name), zap.Error(err))
+		e.Log.Warn("cannot delete a stream", zap.String("stream", row.Name), zap.Error(err))
 		ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 		e.q.push(event{kind: evRun, fn: func(e *engine) {
 			st.deleting = slices.DeleteFunc(st.deleting, func(o *call) bool { return o == c })
@@ -101,7 +101,7 @@ func (e *engine) removeRow(st *stream) {
 	e.tasks.Go(func() {
 		err := srv.dir.Change(ctx, row, func(*record.StreamRow) (*record.StreamRow, error) { return nil, nil })
 		if err != nil && !errors.Is(err, record.ErrNotFound) {
-			e.failed(st, "removing the row of a deleted stream", err)
+			e.failed(st, "cannot remove a deleted stream from the directory", err)
 			return
 		}
 		asked := []*api.Call{}

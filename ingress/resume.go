@@ -18,7 +18,7 @@ func (e *engine) resume(st *stream) {
 	rows := e.runner.TakeUnfinished(st.Row.ID)
 	for i := range rows {
 		if err := e.resumeWork(st, &rows[i]); err != nil {
-			e.Log.Error("long work that can not be read is left", zap.String("stream", st.Row.Name),
+			e.Log.Error("skipping background task: cannot decode its cursor", zap.String("stream", st.Row.Name),
 				zap.Uint8("kind", rows[i].Kind), zap.Error(err))
 		}
 	}

@@ -260,7 +260,7 @@ func (s *Server) giveAway(ctx context.Context, e *engine, why error) bool {
 	if errors.Is(why, record.ErrNotLeader) || errors.Is(why, record.ErrUnknownOutcome) {
 		e.Log.Info("term is ending", zap.Error(why))
 	} else {
-		e.Log.Error("group leader can not go on, giving leadership away", zap.Error(why))
+		e.Log.Error("the group's leader cannot continue; transferring leadership", zap.Error(why))
 	}
 	t := time.NewTicker(resignEvery)
 	defer t.Stop()
@@ -274,7 +274,7 @@ func (s *Server) giveAway(ctx context.Context, e *engine, why error) bool {
 		case <-t.C:
 		}
 		if e.Term.Check() == nil && e.Term.Barrier(ctx) == nil {
-			e.Log.Warn("nobody else leads the group: going on")
+			e.Log.Warn("leadership was not transferred; resuming as leader")
 			return true
 		}
 	}

@@ -34,7 +34,7 @@ func (e *engine) settle(ctx context.Context) {
 				continue
 			}
 			if err := st.subscribe(); err != nil { // closes the subjects that a muted engine does not serve
-				e.failed(st, "closing the subjects of a stream", err)
+				e.failed(st, "cannot unsubscribe from the subjects of a stream", err)
 			}
 		}
 		e.tasks.Go(func() {

@@ -89,7 +89,7 @@ func (e *engine) advance(st *stream) {
 			return // the group can not be read, the term is ending
 		}
 		if err := st.subscribe(); err != nil {
-			e.failed(st, "subscribing a stream's subjects", err)
+			e.failed(st, "cannot subscribe to the subjects of a stream", err)
 			return
 		}
 		if st.Row.Request != nil {

@@ -134,7 +134,7 @@ func (e *engine) finishUpdate(st *stream) {
 	st.busy = true
 	var cfg jsapi.StreamConfig
 	if err := json.Unmarshal(st.Row.Request.Body, &cfg); err != nil {
-		e.failed(st, "reading an update from the directory", err)
+		e.failed(st, "cannot read a stream update from the directory", err)
 		return
 	}
 	ac := e.srv.rowCall(st.acct, &st.Row, jsapi.VerbStreamUpdate)
@@ -203,7 +203,7 @@ func (o *updateOp) Done(*plan.Planner) {
 		return
 	}
 	if err := e.resubscribe(st); err != nil {
-		e.failed(st, "subscribing an updated stream's subjects", err)
+		e.failed(st, "cannot subscribe to the subjects of an updated stream", err)
 		return
 	}
 	row := st.Row
@@ -231,7 +231,7 @@ func (e *engine) resubscribe(st *stream) error {
 func (e *engine) releaseUpdate(st *stream, row record.StreamRow, ac *api.Call, info *jsapi.StreamInfo) {
 	srv, ctx := e.srv, e.ctx
 	if err := st.acct.conn.Flush(ctx); err != nil {
-		e.failed(st, "flushing the subscriptions of an updated stream", err)
+		e.failed(st, "cannot flush the subscriptions of an updated stream", err)
 		return
 	}
 	err := srv.dir.Change(ctx, row, func(r *record.StreamRow) (*record.StreamRow, error) {
@@ -242,7 +242,7 @@ func (e *engine) releaseUpdate(st *stream, row record.StreamRow, ac *api.Call, i
 		return &next, nil
 	})
 	if err != nil {
-		e.failed(st, "releasing the subjects of an updated stream", err)
+		e.failed(st, "cannot release the old subjects of an updated stream", err)
 		return
 	}
 	e.q.push(event{kind: evRun, fn: func(e *engine) { e.settled(st) }})

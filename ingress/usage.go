@@ -126,7 +126,7 @@ func (s *Server) usageOfAll(rows []record.StreamRow) usage {
 			}
 		})
 		if err != nil {
-			s.log.Warn("reading what an account uses", zap.Uint32("group", group), zap.Error(err))
+			s.log.Warn("cannot read an account's usage", zap.Uint32("group", group), zap.Error(err))
 		}
 	}
 	return u

@@ -213,8 +213,8 @@ func (in *instance) successor(node string) (raft.ServerAddress, error) {
 		return "", fmt.Errorf("%w: node %q is not a voter in group %d (eligible: %s)", record.ErrRefused, node,
 			in.g.id, strings.Join(slices.Sorted(maps.Values(voters)), ", "))
 	case len(fit) == 0:
-		return "", fmt.Errorf("%w: no voter %q that is caught up and answered within %v",
-			record.ErrRefused, node, transferFresh)
+		return "", fmt.Errorf("%w: %s is lagging, or has not replied within %v",
+			record.ErrRefused, cmp.Or(node, "every other voter"), transferFresh)
 	}
 	best := slices.MaxFunc(fit, func(a, b transport.Progress) int { return cmp.Compare(a.Match, b.Match) })
 	return best.Address, nil

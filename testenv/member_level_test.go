@@ -98,7 +98,7 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 	old := g.config("n4", 0)
 	g.must(g.add(&old).Start(bounded(t)))
-	g.refused(g.nodes["n4"], "--data-dir", "its cluster is at feature level 2, and version "+node.Version+" can do 1 at most")
+	g.refused(g.nodes["n4"], "--data-dir", "its cluster is at feature level 2, but version "+node.Version+" supports at most 1")
 	stop(t, g.nodes["n3"].Stop)
 	cfg := g.nodes["n3"].cfg
 	cfg.Feature = 1
@@ -124,7 +124,7 @@ func TestAnotherNumberOfGroups(t *testing.T) {
 		cfg := g.config(c.id, 0)
 		cfg.Groups = c.wrong
 		g.must(g.add(&cfg).Start(bounded(t)))
-		g.refused(g.nodes[c.id], "--groups", fmt.Sprintf("is %d, and the cluster of %s has 2", c.wrong, cfg.DataDir))
+		g.refused(g.nodes[c.id], "--groups", fmt.Sprintf("is %d, but the cluster of %s has 2", c.wrong, cfg.DataDir))
 		cfg.Groups = 2
 		g.must(g.add(&cfg).Start(bounded(t)))
 		g.members(c.want, "n1", c.id)
@@ -134,7 +134,7 @@ func TestAnotherNumberOfGroups(t *testing.T) {
 	stop(t, g.nodes["n3"].Stop)
 	cfg := g.nodes["n3"].cfg
 	cfg.Groups = 3
-	g.startRefused(&cfg, "--groups", "is 3, and the cluster of "+cfg.DataDir+" has 2")
+	g.startRefused(&cfg, "--groups", "is 3, but the cluster of "+cfg.DataDir+" has 2")
 	cfg.Groups = 2
 	g.must(g.add(&cfg).Start(bounded(t)))
 	g.ready("n3")

@@ -55,7 +55,7 @@ func TestGivenUpNodesComeBack(t *testing.T) {
 				g.must(g.nodes["n1"].Start(bounded(t)))
 			}
 			for _, id := range []string{"n2", "n3"} {
-				g.refused(g.nodes[id], "--data-dir", "was given up when its cluster was recovered by n1")
+				g.refused(g.nodes[id], "--data-dir", "was evicted when its cluster was recovered by n1")
 			}
 			g.ready("n1")
 			want = append(want, g.publishes("n1", "after", 20)...)

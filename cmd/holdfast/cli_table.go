@@ -13,11 +13,11 @@ type cli struct {
 	Queue   queue.Command `cmd:"" help:"Create and inspect job queues, and redrive their dead letters."`
 	Import  importCmd     `cmd:"" help:"Copy streams and their consumers from a JetStream server. Safe to repeat."`
 	Demo    demoCmd       `cmd:"" help:"Run three nodes, publish and consume, kill leaders, and count what was lost."`
-	Cluster clusterCmd    `cmd:"" help:"Look at a cluster and change it."`
-	Leave   leaveCmd      `cmd:"" help:"Take a node out of its cluster for good, and stop it."`
-	Check   checkCmd      `cmd:"" help:"Verify the files of a stopped node, changing nothing."`
-	Dump    dumpCmd       `cmd:"" help:"List what the files of a stopped node hold."`
-	Salvage salvageCmd    `cmd:"" help:"Copy out of a stopped node's files the messages that verify, and list what does not."`
+	Cluster clusterCmd    `cmd:"" help:"Inspect and manage a cluster."`
+	Leave   leaveCmd      `cmd:"" help:"Remove a node from its cluster permanently, and stop it."`
+	Check   checkCmd      `cmd:"" help:"Check the files of a stopped node for corruption, without changing them."`
+	Dump    dumpCmd       `cmd:"" help:"List the contents of a stopped node's data directory."`
+	Salvage salvageCmd    `cmd:"" help:"Extract the intact messages from a stopped node's files, and report the corrupt parts."`
 	Secret  secretCmd     `cmd:"" help:"Create cluster secrets."`
 	Version versionCmd    `cmd:"" help:"Print the version."`
 }
@@ -47,23 +47,23 @@ type demoCmd struct {
 }
 
 type clusterCmd struct {
-	Status      statusCmd      `cmd:"" help:"Show how the groups stand, as one node sees them."`
-	Members     membersCmd     `cmd:"" help:"Show the nodes and what they are in the groups."`
+	Status      statusCmd      `cmd:"" help:"Show the groups, the unreachable nodes, and how many more nodes may fail."`
+	Members     membersCmd     `cmd:"" help:"List the nodes with their addresses and their roles in each group."`
 	OkToStop    okToStopCmd    `cmd:"" help:"Exit 0 only if every group keeps a majority of healthy voters without a node."`
-	Transfer    transferCmd    `cmd:"" help:"Hand the leadership of a group to another node."`
-	AcceptClock acceptClockCmd `cmd:"" help:"Say that the wall clocks are right: clocks that are behind are corrected at once, and a wait before messages are deleted by age ends."`
-	Remove      removeCmd      `cmd:"" help:"Take a node out of the cluster for good."`
-	Recover     recoverCmd     `cmd:"" help:"Go on with one stopped node after the majority was lost for good, giving up the others."`
+	Transfer    transferCmd    `cmd:"" help:"Transfer the leadership of a group to another node."`
+	AcceptClock acceptClockCmd `cmd:"" help:"Confirm that the wall clocks are correct. Cluster clocks that are behind catch up immediately, and expiry by age resumes."`
+	Remove      removeCmd      `cmd:"" help:"Remove a node from the cluster permanently."`
+	Recover     recoverCmd     `cmd:"" help:"Make one stopped node the only voter after a permanent loss of the majority. Evicts all other nodes."`
 	Local       localCmd       `cmd:"" help:"Run three nodes on this machine that find each other by gossip, until Ctrl-C."`
 }
 
 // operatorFlags say which node is asked.
 type operatorFlags struct {
 	Admin     string        `env:"HOLDFAST_ADMIN" default:"127.0.0.1:8222" help:"Admin address of the node to ask: HOST:PORT, a port or a URL."`
-	TokenFile string        `name:"admin-token-file" env:"HOLDFAST_ADMIN_TOKEN_FILE" placeholder:"FILE" help:"Bearer token that the node wants."`
+	TokenFile string        `name:"admin-token-file" env:"HOLDFAST_ADMIN_TOKEN_FILE" placeholder:"FILE" help:"File with the node's admin token."`
 	TLSCA     string        `name:"admin-tls-ca" env:"HOLDFAST_ADMIN_TLS_CA" placeholder:"FILE" help:"PEM certificates to trust for the admin listener. Implies https."`
-	Timeout   time.Duration `default:"60s" help:"How long to wait for the answer."`
-	JSON      bool          `name:"json" help:"Print the answer as it came."`
+	Timeout   time.Duration `default:"60s" help:"How long to wait for the reply."`
+	JSON      bool          `name:"json" help:"Print the result as JSON."`
 }
 
 type statusCmd struct {
@@ -77,13 +77,13 @@ type membersCmd struct {
 
 type okToStopCmd struct {
 	Ask  operatorFlags `embed:""`
-	Node string        `arg:"" optional:"" help:"Id of the node (default: the node that is asked)."`
+	Node string        `arg:"" optional:"" help:"ID of the node (default: the node at --admin)."`
 }
 
 type transferCmd struct {
 	Ask   operatorFlags `embed:""`
-	Group uint32        `required:"" help:"Group to hand over; 0 is the metadata group."`
-	To    string        `placeholder:"NODE" help:"Node to hand it to (default: the best one)."`
+	Group uint32        `required:"" help:"Group to transfer; 0 is the metadata group."`
+	To    string        `placeholder:"NODE" help:"New leader (default: a voter that has caught up)."`
 }
 
 type acceptClockCmd struct {
@@ -92,7 +92,7 @@ type acceptClockCmd struct {
 
 type removeCmd struct {
 	Ask  operatorFlags `embed:""`
-	Node string        `arg:"" help:"Id of the node."`
+	Node string        `arg:"" help:"ID of the node."`
 }
 
 type leaveCmd struct {
@@ -101,8 +101,8 @@ type leaveCmd struct {
 
 // recoverCmd is for a cluster that lost the majority of its voters for good.
 type recoverCmd struct {
-	Dir      string `arg:"" help:"Data directory of the node that survives; it must be stopped."`
-	Survivor string `required:"" placeholder:"NODE" help:"Id of that node, to say that it is meant. Every other node of the cluster is given up and must never start again with its old data."`
+	Dir      string `arg:"" help:"Data directory of the surviving node, which must be stopped."`
+	Survivor string `required:"" placeholder:"NODE" help:"ID of that node, as a confirmation. Every other node of the cluster is evicted and must never start again with its old data."`
 }
 
 type localCmd struct {
@@ -110,18 +110,18 @@ type localCmd struct {
 }
 
 type checkCmd struct {
-	Dir string `arg:"" help:"Data directory of a node that is stopped."`
+	Dir string `arg:"" help:"Data directory of a stopped node."`
 }
 
 type dumpCmd struct {
-	Dir   string `arg:"" help:"Data directory of a node that is stopped."`
+	Dir   string `arg:"" help:"Data directory of a stopped node."`
 	Group int    `default:"-1" placeholder:"N" help:"Only this group (default: all)."`
-	Log   bool   `help:"List every record of the logs, too."`
+	Log   bool   `help:"Also list every record of the Raft logs."`
 }
 
 type salvageCmd struct {
-	Dir string `arg:"" help:"Data directory of a node that is stopped; nothing in it is changed."`
-	Out string `arg:"" help:"Directory to write to: a new or an empty one."`
+	Dir string `arg:"" help:"Data directory of a stopped node; it is not changed."`
+	Out string `arg:"" help:"Output directory; it must be new or empty."`
 }
 
 type secretCmd struct {

@@ -50,7 +50,7 @@ func TestExitCodes(t *testing.T) {
 		{"version", []string{"version"}, exitOK, "holdfast " + node.Version, ""},
 		{"unknown command", []string{"run"}, exitUsage, "", "unexpected argument run"},
 		{"unknown flag", []string{"serve", "--port", "1"}, exitUsage, "", "unknown flag --port"},
-		{"salvage of nothing", []string{"salvage", empty, empty}, exitUsage, "", "is no data directory of a node"},
+		{"salvage of nothing", []string{"salvage", empty, empty}, exitUsage, "", "is not the data directory of a node"},
 		{"no number", []string{"serve", "--groups", "x"}, exitUsage, "", "--groups"},
 		{
 			"bad configuration",
@@ -72,8 +72,8 @@ func TestExitCodes(t *testing.T) {
 			exitUsage, "",
 			"--config: open",
 		},
-		{"check of nothing", []string{"check", empty}, exitUsage, "", "is no data directory of a node"},
-		{"dump of nothing", []string{"dump", empty}, exitUsage, "", "is no data directory of a node"},
+		{"check of nothing", []string{"check", empty}, exitUsage, "", "is not the data directory of a node"},
+		{"dump of nothing", []string{"dump", empty}, exitUsage, "", "is not the data directory of a node"},
 		{
 			"nobody to ask",
 			[]string{"cluster", "status", "--admin", "127.0.0.1:1"},
@@ -184,7 +184,7 @@ func TestParseSettings(t *testing.T) {
 		{"no mapping", "- groups\n", nil, "line 1: give settings as name: value"},
 		{"two documents", "groups: 1\n---\ngroups: 2\n", nil, "more than one YAML document"},
 		{"nested", "groups:\n  a: 1\n", nil, `line 2: "groups" is neither a value nor a list`},
-		{"nested list", "join: [[a]]\n", nil, `"join" holds something else than values`},
+		{"nested list", "join: [[a]]\n", nil, `"join" contains an item that is not a value`},
 		{"nested peer", "peers: {n1: [a]}\n", nil, "give id: host:port"},
 		{"no YAML", "a: b: c\n", nil, "mapping values are not allowed"},
 	} {

@@ -222,7 +222,7 @@ func (s *script) step(ctx context.Context, passed time.Duration) (done bool, err
 		return false, nil
 	}
 	if passed > s.length+2*localReady {
-		return false, errors.New("the script of the demo could not be carried out in time")
+		return false, errors.New("the demo did not finish its steps in time")
 	}
 	if s.returning != nil {
 		return false, nil

@@ -49,7 +49,7 @@ func parseID(payload []byte) (pub int, n int64, err error) {
 	pub, errPub := strconv.Atoi(a)
 	n, errN := strconv.ParseInt(b, 10, 64)
 	if !ok || errPub != nil || errN != nil {
-		return 0, 0, fmt.Errorf("a message of the demo reads %q", payload)
+		return 0, 0, fmt.Errorf("unexpected message in the demo: %q", payload)
 	}
 	return pub, n, nil
 }

@@ -120,7 +120,7 @@ func settingText(key string, value *yaml.Node) (string, error) {
 		for _, v := range slices.DeleteFunc(slices.Clone(value.Content), isNull) {
 			v = cmp.Or(v.Alias, v)
 			if v.Kind != yaml.ScalarNode {
-				return "", fmt.Errorf("line %d: %q holds something else than values; give a list of values",
+				return "", fmt.Errorf("line %d: %q contains an item that is not a value; give a list of values",
 					v.Line, key)
 			}
 			parts = append(parts, v.Value)

@@ -161,7 +161,7 @@ func (c *localCluster) awaitReady(ctx context.Context, n *process) error {
 		select {
 		case <-tick.C:
 		case <-run.exited:
-			return fmt.Errorf("%s ended (%w); its log is %s", n.id, run.err, n.logFile())
+			return fmt.Errorf("%s exited (%w); its log is %s", n.id, run.err, n.logFile())
 		case <-ctx.Done():
 			return fmt.Errorf("%s does not serve (%s): %w; its log is %s", n.id, why, ctx.Err(), n.logFile())
 		}
@@ -272,11 +272,11 @@ func (c *localCluster) watch(ctx context.Context, env *environment) error {
 			env.say("Stopping …")
 			return nil
 		case n := <-ended:
-			how := "stopped in order"
+			how := "graceful shutdown"
 			if err := n.now.Load().err; err != nil {
 				how = err.Error()
 			}
-			env.say("%s has ended: %s; its log is %s", n.id, how, n.logFile())
+			env.say("%s has exited: %s; its log is %s", n.id, how, n.logFile())
 		}
 	}
 	return errors.New("all three nodes have exited")

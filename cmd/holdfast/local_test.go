@@ -44,7 +44,7 @@ func TestLocalCluster(t *testing.T) {
 	if err := leader.kill(); err != nil {
 		t.Fatal(err)
 	}
-	if err := leader.kill(); err == nil || !strings.Contains(err.Error(), "does not run") {
+	if err := leader.kill(); err == nil || !strings.Contains(err.Error(), "is not running") {
 		t.Errorf("a second kill: %v", err)
 	}
 	for next := leader; next == leader || next == nil; next = c.leader(ctx) {
@@ -136,9 +136,9 @@ func checkStopped(t *testing.T, data string) {
 		t.Fatal(err)
 	}
 	code, out, errs = try(t, "check", data)
-	if code != exitDamaged || !strings.Contains(out, "group 1: DAMAGED") ||
+	if code != exitDamaged || !strings.Contains(out, "group 1: CORRUPT") ||
 		!strings.Contains(out, segments[0]) ||
-		!strings.Contains(out, "group 0: ok") || !strings.Contains(errs, "1 damaged") {
+		!strings.Contains(out, "group 0: ok") || !strings.Contains(errs, "1 corrupt") {
 		t.Errorf("check of damage: %d %s %s", code, out, errs)
 	}
 }

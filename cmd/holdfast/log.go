@@ -13,7 +13,7 @@ import (
 func newLogger(level, format string, out io.Writer) (*zap.Logger, error) {
 	l, err := zapcore.ParseLevel(level)
 	if err != nil || l > zapcore.ErrorLevel {
-		return nil, fmt.Errorf("--log-level: %q is no level; give debug, info, warn or error", level)
+		return nil, fmt.Errorf("--log-level: %q is not a level; give debug, info, warn or error", level)
 	}
 	var enc zapcore.Encoder
 	switch {

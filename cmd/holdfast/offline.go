@@ -28,7 +28,7 @@ type stopped struct {
 func openStopped(dir string) (*stopped, error) {
 	entries, err := os.ReadDir(filepath.Join(dir, "groups"))
 	if err != nil {
-		return nil, usage(fmt.Errorf("%s is no data directory of a node: %w", dir, err))
+		return nil, usage(fmt.Errorf("%s is not the data directory of a node: %w", dir, err))
 	}
 	s := &stopped{dir: dir}
 	for _, e := range entries {
@@ -68,7 +68,7 @@ func (s *stopped) store(group int, damaged func(error)) (*storage.Store, error) 
 // identity prints whose directory it is; false if the file that says so is damaged.
 func (s *stopped) identity(env *environment) bool {
 	if s.lost != nil {
-		env.say("NODE: DAMAGED: %v", s.lost)
+		env.say("NODE: CORRUPT: %v", s.lost)
 		return false
 	}
 	env.say("node %s, cluster %s, incarnation %s", s.who.Node, dash(s.who.Cluster), s.who.Incarnation)
@@ -88,7 +88,7 @@ func (c *checkCmd) Run(env *environment) error {
 	marked, err := filepath.Glob(filepath.Join(s.dir, "groups", "*", "DAMAGED"))
 	for _, path := range marked {
 		bad++
-		env.say("marked as damaged when it ran: %s", path)
+		env.say("marked as corrupt by the running node: %s", path)
 	}
 	if err != nil {
 		return errors.Join(err, s.lock.Release())
@@ -97,7 +97,7 @@ func (c *checkCmd) Run(env *environment) error {
 		summary, err := s.check(env, group)
 		if err != nil {
 			bad++
-			env.say("group %d: DAMAGED: %v", group, err)
+			env.say("group %d: CORRUPT: %v", group, err)
 			continue
 		}
 		env.say("group %d: ok: %s", group, summary)
@@ -106,15 +106,15 @@ func (c *checkCmd) Run(env *environment) error {
 	nodes, also := filepath.Glob(filepath.Join(s.dir, "damaged-*"))
 	aside, err = append(nodes, aside...), errors.Join(err, also)
 	for _, path := range aside {
-		env.say("set aside earlier: %s", path)
+		env.say("quarantined earlier: %s", path)
 	}
 	if err := errors.Join(err, s.lock.Release()); err != nil {
 		return err
 	}
 	if bad > 0 {
-		return &exitError{exitDamaged, fmt.Errorf("%d damaged; nothing was changed", bad)}
+		return &exitError{exitDamaged, fmt.Errorf("%d corrupt; nothing was changed", bad)}
 	}
-	env.say("Everything that can be verified, was.")
+	env.say("No corruption was found.")
 	return nil
 }
 
@@ -137,13 +137,13 @@ func (s *stopped) check(env *environment, group int) (summary string, err error)
 		return "", fmt.Errorf("state: %w", err)
 	}
 	if applied.Index > log.LastIndex && (!ptr.Installed || ptr.Snapshot.Index < applied.Index) {
-		return "", record.Damaged(s.logDir(group), "the log ends at %d, the state has applied entry %d",
+		return "", record.Damaged(s.logDir(group), "the log ends at %d, but the state has applied entry %d",
 			log.LastIndex, applied.Index)
 	}
 	tail := "sealed"
 	switch {
 	case log.Torn:
-		tail = "a torn write at the end, which the next start cuts off"
+		tail = "a torn write at the end, which the next start truncates"
 	case !log.Sealed:
 		tail = "not sealed"
 	}

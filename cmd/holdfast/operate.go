@@ -77,7 +77,7 @@ func (f *operatorFlags) call(ctx context.Context, method, admin, path string, ou
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
 	if err := errors.Join(err, resp.Body.Close()); err != nil {
-		return fmt.Errorf("answer of %s: %w", admin, err)
+		return fmt.Errorf("reply from %s: %w", admin, err)
 	}
 	return decode(resp, body, out)
 }
@@ -136,7 +136,7 @@ func decode(resp *http.Response, body []byte, out any) error {
 	_, check := out.(*node.StopCheck)
 	if resp.StatusCode == http.StatusOK || (health || check) && resp.StatusCode == http.StatusServiceUnavailable {
 		if err := json.Unmarshal(body, out); err != nil {
-			return fmt.Errorf("answer of %s: %w", resp.Request.URL, err)
+			return fmt.Errorf("reply from %s: %w", resp.Request.URL, err)
 		}
 		return nil
 	}
@@ -192,7 +192,7 @@ func (c *membersCmd) Run(env *environment) error {
 	if printed, err := c.Ask.print(env, members); printed {
 		return err
 	}
-	rows := [][]string{{"NODE", "GOSSIP", "LEADS", "VOTES IN", "FOLLOWS", "CLIENTS", "ADMIN", "VERSION"}}
+	rows := [][]string{{"NODE", "GOSSIP", "LEADS", "VOTES IN", "NON-VOTER IN", "CLIENTS", "ADMIN", "VERSION"}}
 	for i := range members {
 		m := &members[i]
 		rows = append(rows, []string{
@@ -249,7 +249,7 @@ func (c *transferCmd) Run(env *environment) error {
 		return err
 	}
 	if done.Leader == "" { // an older node, or the election is not over
-		env.say("Group %d was handed over.", c.Group)
+		env.say("The leadership of group %d was transferred.", c.Group)
 		return nil
 	}
 	env.say("Group %d is now led by %s.", c.Group, done.Leader)
@@ -284,7 +284,7 @@ func (c *removeCmd) Run(env *environment) error {
 	if printed, err := c.Ask.print(env, done); printed {
 		return err
 	}
-	env.say("Node %s is to leave; see cluster members for when it is out of every group.", c.Node)
+	env.say("Node %s is being removed; holdfast cluster members shows when it has left every group.", c.Node)
 	return nil
 }
 
@@ -297,6 +297,6 @@ func (c *leaveCmd) Run(env *environment) error {
 	if printed, err := c.Ask.print(env, done); printed {
 		return err
 	}
-	env.say("The node at %s has left its cluster and stops.", c.Ask.Admin)
+	env.say("The node at %s has left its cluster and is shutting down.", c.Ask.Admin)
 	return nil
 }

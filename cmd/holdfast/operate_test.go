@@ -57,7 +57,7 @@ func TestStatus(t *testing.T) {
 	})
 	code, out, errs := try(t, "cluster", "status", "--admin", addr)
 	want := "" +
-		"GROUP  HERE       LEADER  TERM  COMMIT  APPLIED  LAST  MEMBERS\n" +
+		"GROUP  ROLE       LEADER  TERM  COMMIT  APPLIED  LAST  MEMBERS\n" +
 		"0      follower   n2      3     10      9        11    n1 n2 n3(non-voter)\n" +
 		"1      candidate  -       7     0       0        0     -\n" +
 		"\nThis node's version does not report which nodes are reachable.\n" +
@@ -79,9 +79,9 @@ func TestMembers(t *testing.T) {
 	addr, _ := fakeAdmin(t, map[string]any{"/members": members})
 	_, out, _ := try(t, "cluster", "members", "--admin", addr)
 	want := "" +
-		"NODE  GOSSIP  LEADS  VOTES IN  FOLLOWS  CLIENTS         ADMIN           VERSION\n" +
-		"n1    alive   1      0,1       -        127.0.0.1:4222  127.0.0.1:8222  1\n" +
-		"n2    -       -      -         0        -               -               -\n"
+		"NODE  GOSSIP  LEADS  VOTES IN  NON-VOTER IN  CLIENTS         ADMIN           VERSION\n" +
+		"n1    alive   1      0,1       -             127.0.0.1:4222  127.0.0.1:8222  1\n" +
+		"n2    -       -      -         0             -               -               -\n"
 	if diff := cmp.Diff(want, out); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
@@ -106,7 +106,7 @@ func TestTransferFollowsTheLeader(t *testing.T) {
 	}
 	code, out, errs := try(t, "cluster", "transfer", "--group", "1", "--to", "n 3", "--admin", addr,
 		"--admin-token-file", token)
-	if code != exitOK || out != "Group 1 was handed over.\n" {
+	if code != exitOK || out != "The leadership of group 1 was transferred.\n" {
 		t.Errorf("code %d, %q %q", code, out, errs)
 	}
 	want := []string{"POST /transfer?group=1&to=n+3 Bearer sesame"}

@@ -86,7 +86,7 @@ func (p *process) alive() *running {
 func (p *process) kill() error {
 	r := p.alive()
 	if r == nil {
-		return fmt.Errorf("%s does not run", p.id)
+		return fmt.Errorf("%s is not running", p.id)
 	}
 	if err := r.cmd.Process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("kill %s: %w", p.id, err)

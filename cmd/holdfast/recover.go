@@ -18,7 +18,7 @@ func (c *recoverCmd) Run(env *environment) error {
 		return err
 	}
 	if s.lock == nil {
-		return usage(fmt.Errorf("%s: no node ever ran here", c.Dir))
+		return usage(fmt.Errorf("%s: no node has ever run in this directory", c.Dir))
 	}
 	err = s.recover(env, c.Survivor)
 	return errors.Join(err, s.lock.Release())
@@ -26,10 +26,10 @@ func (c *recoverCmd) Run(env *environment) error {
 
 func (s *stopped) recover(env *environment, survivor string) error {
 	if s.lost == nil && s.who.Node != survivor {
-		return usage(fmt.Errorf("--survivor is %q, %s is the data directory of %q", survivor, s.dir, s.who.Node))
+		return usage(fmt.Errorf("--survivor is %q, but %s is the data directory of %q", survivor, s.dir, s.who.Node))
 	}
 	if s.lost != nil {
-		env.say("%v; it is written anew.", s.lost)
+		env.say("%v; rewriting the file.", s.lost)
 	}
 	groups, err := replication.Recover(replication.Config{NodeID: survivor, Dir: s.dir, Logger: zap.NewNop()})
 	rows := [][]string{{"GROUP", "VOTERS BEFORE", "VOTER NOW", "LAST ENTRY"}}

@@ -105,7 +105,7 @@ func (c *salvageCmd) Run(env *environment) error {
 	}
 	r := &salvageReport{Version: salvageVersion, Dir: c.Dir, Problems: []string{}}
 	if !s.identity(env) {
-		r.Problems = append(r.Problems, filepath.Join(c.Dir, "NODE")+" does not verify")
+		r.Problems = append(r.Problems, filepath.Join(c.Dir, "NODE")+" is corrupt")
 	}
 	names := s.directory(env, r, c.Out)
 	for _, group := range s.groups {
@@ -128,7 +128,7 @@ func (c *salvageCmd) Run(env *environment) error {
 	}
 	r.tell(env)
 	if len(r.Problems) > 0 {
-		return &exitError{exitDamaged, fmt.Errorf("%d things do not verify; %s has them", len(r.Problems),
+		return &exitError{exitDamaged, fmt.Errorf("problems found: %d; see %s", len(r.Problems),
 			filepath.Join(c.Out, "report.json"))}
 	}
 	return nil
@@ -143,7 +143,7 @@ func (r *salvageReport) tell(env *environment) {
 		}
 	}
 	for _, p := range r.Problems {
-		env.say("does not verify: %s", p)
+		env.say("problem: %s", p)
 	}
 }
 
@@ -156,7 +156,7 @@ func emptyDir(dir string) error {
 	case err != nil:
 		return err
 	case len(entries) > 0:
-		return fmt.Errorf("%s is not empty; give a directory that is, or a new one", dir)
+		return fmt.Errorf("%s is not empty; give an empty or new directory", dir)
 	}
 	return nil
 }

@@ -72,7 +72,7 @@ func TestSalvageOfTables(t *testing.T) {
 	before := contents(t, dir)
 	out := t.TempDir()
 	code, stdout, stderr := try(t, "salvage", dir, out)
-	if code != exitDamaged || !strings.Contains(stdout, "MANIFEST") || !strings.Contains(stdout, "put together") {
+	if code != exitDamaged || !strings.Contains(stdout, "MANIFEST") || !strings.Contains(stdout, "rebuilt from its tables") {
 		t.Errorf("%d %s %s", code, stdout, stderr)
 	}
 	if diff := cmp.Diff(before, contents(t, dir)); diff != "" {

@@ -48,7 +48,7 @@ func openState(ctx context.Context, dir, scratch string) (*storage.Store, []erro
 		s, lost, err := storage.Rebuild(ctx, storage.DefaultFS(), filepath.Join(c.Dir, db), to)
 		found = append(append(found, lost...), errOrNil(err)...)
 		if err == nil {
-			return s, append(found, fmt.Errorf("%w: %s is put together from its tables: deleted messages may be back",
+			return s, append(found, fmt.Errorf("%w: %s was rebuilt from its tables, so deleted messages may reappear",
 				record.ErrDamaged, filepath.Join(c.Dir, db)))
 		}
 	}

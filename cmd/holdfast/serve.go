@@ -113,13 +113,13 @@ func attend(env *environment, n *node.Node, log *zap.Logger, dir string) error {
 	for {
 		select {
 		case sig := <-env.signals:
-			log.Info("stopping", zap.String("signal", sig.String()))
+			log.Info("stopping after a fatal error", zap.String("signal", sig.String()))
 			return stop(env, n, stopTimeout)
 		case <-env.reloads:
 			reload(n, log)
 		case err := <-n.Failed():
-			err = fmt.Errorf("the node cannot go on: %w", err)
-			log.Error("stopping", zap.Error(err))
+			err = fmt.Errorf("the node cannot continue: %w", err)
+			log.Error("stopping after a fatal error", zap.Error(err))
 			return &exitError{exitStopped, errors.Join(err, stop(env, n, failedTimeout))}
 		case <-n.Left():
 			env.say("This node has left its cluster.")
@@ -169,7 +169,7 @@ func atOnce(sig os.Signal) error {
 	if s, ok := sig.(syscall.Signal); ok {
 		code = exitSignal + int(s)
 	}
-	return &exitError{code, fmt.Errorf("second signal (%v): ended at once", sig)}
+	return &exitError{code, fmt.Errorf("second signal (%v): exiting immediately", sig)}
 }
 
 // announce says where the node is and what to type next.

@@ -39,7 +39,7 @@ func (c *statusCmd) Run(env *environment) error {
 }
 
 func (s *clusterStatus) print(env *environment, admin string) error {
-	rows := [][]string{{"GROUP", "HERE", "LEADER", "TERM", "COMMIT", "APPLIED", "LAST", "MEMBERS"}}
+	rows := [][]string{{"GROUP", "ROLE", "LEADER", "TERM", "COMMIT", "APPLIED", "LAST", "MEMBERS"}}
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		var members []string

@@ -134,7 +134,7 @@ func (m *meta) Scan(prefix string, f func(record.MetaRow) bool) {
 // unread tells of rows that could not be read; that group 0 is damaged was told already.
 func (m *meta) unread(key string, err error) {
 	if err != nil && !errors.Is(err, record.ErrDamaged) && !errors.Is(err, record.ErrClosed) {
-		m.log.Error("reading group 0", zap.String("key", key), zap.Error(err))
+		m.log.Error("cannot read the metadata group", zap.String("key", key), zap.Error(err))
 	}
 }
 
@@ -228,7 +228,7 @@ func (h natsHub) Link(account string) (ingress.Link, error) { //nolint:ireturn /
 	out := &leafLink{Link: l, cancel: cancel, max: access.MaxPayload, uplinkMax: access.UplinkMaxPayload}
 	out.wg.Go(func() {
 		if err := l.Run(ctx); err != nil && !errors.Is(err, context.Canceled) {
-			h.log.Error("link ended", zap.String("account", account), zap.Error(err))
+			h.log.Error("the link to the embedded NATS server has failed", zap.String("account", account), zap.Error(err))
 		}
 	})
 	return out, nil

@@ -73,9 +73,9 @@ func dialable(v *verdict, setting, s, port string) (address, bool) {
 	case err != nil:
 		v.add(setting, err.Error(), "give host:port, such as 10.0.0.1:"+port)
 	case a.unspecified():
-		v.add(setting, s+" means every interface, which nobody can dial", "give the address of the node")
+		v.add(setting, s+" means every interface and cannot be dialed", "give the address of the node")
 	case a.port == 0:
-		v.add(setting, s+" has port 0, which nobody can dial", "give the port of the node")
+		v.add(setting, s+" has port 0 and cannot be dialed", "give the port of the node")
 	default:
 		return a, true
 	}

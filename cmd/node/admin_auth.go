@@ -95,7 +95,7 @@ func (n *Node) authorize(next http.Handler) http.Handler {
 
 func answerUnauthorized(w http.ResponseWriter) {
 	w.Header().Set("WWW-Authenticate", "Bearer")
-	answer(w, http.StatusUnauthorized, Problem{Error: "the request bears no valid token (Authorization: Bearer …)"})
+	answer(w, http.StatusUnauthorized, Problem{Error: "the request has no valid token (Authorization: Bearer …)"})
 }
 
 func bearsToken(header string, want *[sha256.Size]byte) bool {

@@ -18,7 +18,7 @@ import (
 func (n *Node) agree(groups map[string]int) bool {
 	text := discord(groups)
 	if before := n.discord.Swap(&text); text != "" && (before == nil || *before != text) {
-		n.log.Warn("bootstrap waits", zap.String("reason", text))
+		n.log.Warn("bootstrap is waiting", zap.String("reason", text))
 	}
 	return text == ""
 }
@@ -67,8 +67,8 @@ func discord(groups map[string]int) string {
 		return ""
 	}
 	slices.Sort(each)
-	return "the founders differ in their number of groups: " + strings.Join(each, ", ") +
-		"; start all of them with the same --groups, nothing is founded before"
+	return "the initial nodes have different numbers of groups: " + strings.Join(each, ", ") +
+		"; bootstrap waits until all of them have the same --groups"
 }
 
 // discordant is what discord said last, while this node belongs to no cluster.

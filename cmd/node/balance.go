@@ -81,11 +81,12 @@ func (n *Node) spread(ctx context.Context) {
 	if err := n.transferGroup(ctx, g, to); err != nil {
 		delete(n.balance.gifts, id)
 		if !errors.Is(err, record.ErrNotLeader) {
-			n.log.Info("group not given away", zap.Uint32("group", id), zap.String("to", to), zap.Error(err))
+			n.log.Info("leadership was not transferred for balance",
+				zap.Uint32("group", id), zap.String("to", to), zap.Error(err))
 		}
 		return
 	}
-	n.log.Info("group given to a node that leads fewer", zap.Uint32("group", id), zap.String("to", to))
+	n.log.Info("transferred leadership to a node that leads fewer groups", zap.Uint32("group", id), zap.String("to", to))
 }
 
 // mayLead are the voters that may be given a group.

@@ -135,7 +135,7 @@ func (c *Config) checkHosts(v *verdict) {
 		}
 	}
 	if validHost(c.Advertise) && hostAddress(c.Advertise).unspecified() {
-		v.add("--advertise", c.Advertise+" means every interface, which nobody can dial",
+		v.add("--advertise", c.Advertise+" means every interface and cannot be dialed",
 			"give the address at which other nodes and clients reach this node")
 	}
 }

@@ -100,7 +100,7 @@ func (c *Config) claim(ctx context.Context, others ...listener) (lock *DirLock, 
 		return lock, nil
 	}
 	if err := makeDataDir(c.DataDir); err != nil {
-		return nil, &ConfigError{"--data-dir", err.Error(), "give a directory that can be made and written"}
+		return nil, &ConfigError{"--data-dir", err.Error(), "give a directory that this user can create and write"}
 	}
 	return c.lockDataDir(ctx)
 }
@@ -118,7 +118,7 @@ func (c *Config) lockDataDir(ctx context.Context) (*DirLock, error) {
 			"stop it, or give another directory",
 		}
 	case err != nil:
-		return nil, &ConfigError{"--data-dir", err.Error(), "give a directory that can be written"}
+		return nil, &ConfigError{"--data-dir", err.Error(), "give a directory that this user can write"}
 	}
 	return lock, nil
 }

@@ -52,14 +52,14 @@ func (n *Node) acceptClock(ctx context.Context) ([]AcceptedClock, error) {
 		var err error
 		switch leader := g.Status().Leader; leader {
 		case "":
-			err = fmt.Errorf("%w: there is none at the moment", record.ErrNotLeader)
+			err = fmt.Errorf("%w: the group has no leader at the moment", record.ErrNotLeader)
 		case n.cfg.NodeID:
 			b, err = n.onAcceptClock(ctx, leader, g.ID(), nil)
 		default:
 			b, err = n.host.Transport().Call(ctx, leader, g.ID(), callAcceptClock, nil)
 		}
 		if err == nil && len(b) != 8 {
-			err = fmt.Errorf("%w: an answer of %d bytes", record.ErrFormat, len(b))
+			err = fmt.Errorf("%w: a reply of %d bytes", record.ErrFormat, len(b))
 		}
 		if err != nil {
 			return out, fmt.Errorf("leader of group %d: %w", g.ID(), err)
@@ -99,17 +99,18 @@ func (n *Node) clockNotes() []string {
 		lag := time.Duration(h.Median - h.Now)
 		switch {
 		case h.Behind:
-			note("its clock is %v behind the wall clocks; it is corrected in %v, or by cluster accept-clock",
+			note("its clock is %v behind the wall clocks; it will be corrected in %v, "+
+				"or now by holdfast cluster accept-clock",
 				round(lag), round(h.AcceptIn))
 		case h.Ahead:
-			note("its clock is %v ahead of the wall clocks, and stays so until they are there", round(lag))
+			note("its clock is %v ahead of the wall clocks; it is never set back", round(lag))
 		}
 		if h.AgeWait > 0 {
-			note("nothing is deleted by age for %v, or until cluster accept-clock says that the wall clocks are right",
+			note("expiry by age is paused for %v, or until holdfast cluster accept-clock confirms the wall clocks",
 				round(h.AgeWait))
 		}
 		if h.WallOff && g.ID() == replication.Metadata {
-			notes = append(notes, "the wall clock of this node is off those of the others")
+			notes = append(notes, "the wall clock of this node differs from those of the other nodes")
 		}
 	}
 	return notes
@@ -119,8 +120,8 @@ func (n *Node) clockNotes() []string {
 func collectClock(e emitter, g *replication.Group) {
 	h := g.Clock().Health()
 	if h.Running {
-		e.gauge("clock_behind_seconds", "By how much the median of the wall clocks is ahead of the group's clock.",
+		e.gauge("clock_behind_seconds", "How far the median of the wall clocks is ahead of the group's clock.",
 			time.Duration(h.Median-h.Now).Seconds())
 	}
-	e.gauge("clock_age_wait_seconds", "For how much longer nothing is deleted by age.", h.AgeWait.Seconds())
+	e.gauge("clock_age_wait_seconds", "Time until expiry by age resumes.", h.AgeWait.Seconds())
 }

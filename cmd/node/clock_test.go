@@ -85,8 +85,8 @@ func TestAcceptClock(t *testing.T) {
 	now, _ := n.clock(1).Now()
 	n.clock(1).Observe(now-int64(2*time.Hour), time.Hour) // what a restored clock that is behind looks like
 	want := []string{
-		"group 1: its clock is … behind the wall clocks; it is corrected in …, or by cluster accept-clock",
-		"group 1: nothing is deleted by age for …, or until cluster accept-clock says that the wall clocks are right",
+		"group 1: its clock is … behind the wall clocks; it will be corrected in …, or now by holdfast cluster accept-clock",
+		"group 1: expiry by age is paused for …, or until holdfast cluster accept-clock confirms the wall clocks",
 	}
 	var notes []string
 	var left []time.Duration // the last two go on while the test does

@@ -84,7 +84,7 @@ func (c *Config) validate() []error {
 	case c.NodeID == "":
 		v.add("--node-id", "is empty", nodeIDRule)
 	case !nodeIDPattern.MatchString(c.NodeID) || len(c.NodeID) > MaxNodeID:
-		v.add("--node-id", fmt.Sprintf("%q is no node id", c.NodeID), nodeIDRule)
+		v.add("--node-id", fmt.Sprintf("%q is not a valid node id", c.NodeID), nodeIDRule)
 	}
 	if c.DataDir == "" {
 		v.add("--data-dir", "is empty", "give a directory")
@@ -97,7 +97,7 @@ func (c *Config) validate() []error {
 	c.checkMonitoring(v)
 	c.checkRecoveryWait(v)
 	if _, err := jsapi.ParseAckLevel(c.MinAck); err != nil {
-		v.add("--min-ack", fmt.Sprintf("%q is no ack level", c.MinAck), "give none, leader or quorum")
+		v.add("--min-ack", fmt.Sprintf("%q is not an ack level", c.MinAck), "give none, leader or quorum")
 	}
 	if !slices.Contains([]string{"lan", "fast", "local"}, c.Profile) {
 		v.add("--profile", fmt.Sprintf("%q is unknown", c.Profile), "give lan, fast or local")
@@ -131,7 +131,7 @@ func (c *Config) checkNumbers(v *verdict) {
 	case c.MaxVoters < 1 || c.MaxVoters > MaxMaxVoters:
 		v.add("--max-voters", fmt.Sprintf("is %d", c.MaxVoters), odd)
 	case c.MaxVoters%2 == 0:
-		v.add("--max-voters", fmt.Sprintf("is %d, an even number, which survives no more than %d",
+		v.add("--max-voters", fmt.Sprintf("is %d, an even number, which tolerates no more failures than %d",
 			c.MaxVoters,
 			c.MaxVoters-1), odd)
 	}
@@ -143,17 +143,17 @@ func (c *Config) checkNumbers(v *verdict) {
 
 // checkTogether refuses settings that contradict each other.
 func (c *Config) checkTogether(v *verdict) {
-	const one = "give one of them"
+	const one = "give only one of them"
 	join, peers, found := len(c.Join) > 0, len(c.Peers) > 0, c.BootstrapExpect != 0
 	for _, s := range []struct {
 		wrong                  bool
 		setting, problem, cure string
 	}{
-		{join && peers, "--join", "is for gossip, --peers for a fixed membership without it", one},
-		{peers && found, "--bootstrap-expect", "is for gossip; with --peers, those are the founders", one},
+		{join && peers, "--join", "uses gossip, but --peers sets a fixed membership without gossip", one},
+		{peers && found, "--bootstrap-expect", "uses gossip, but --peers already names the initial nodes", one},
 		{
 			(join || peers || c.BootstrapExpect > 1) && c.RouteListen == "", "--route-listen",
-			"is empty, but the hub must reach those of other nodes", "give an address",
+			"is empty, but the nodes of a cluster need NATS routes to each other", "give an address",
 		},
 		{
 			(join || c.BootstrapExpect > 1) && !peers && c.SerfListen == "", "--serf-listen",
@@ -210,7 +210,7 @@ func (c *Config) checkPeers(v *verdict) {
 	for _, peer := range c.Peers {
 		id, addr, found := strings.Cut(peer, "=")
 		if !found || !nodeIDPattern.MatchString(id) || len(id) > MaxNodeID {
-			v.add("--peers", fmt.Sprintf("%q is no peer", peer), "give id=host:port for each node")
+			v.add("--peers", fmt.Sprintf("%q is not a valid peer", peer), "give id=host:port for each node")
 			continue
 		}
 		a, ok := dialable(v, "--peers", addr, defaultRaftPort)

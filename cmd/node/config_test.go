@@ -113,7 +113,7 @@ func TestValidateRefuses(t *testing.T) {
 		},
 		{
 			"node id too long", func(c *Config) { c.NodeID = strings.Repeat("a", MaxNodeID+1) },
-			[]want{{"--node-id", "no node id", "1 to 127"}},
+			[]want{{"--node-id", "not a valid node id", "1 to 127"}},
 		},
 		{
 			"no data directory",
@@ -282,7 +282,7 @@ func TestValidateRefuses(t *testing.T) {
 		{
 			"no peer",
 			func(c *Config) { c.Peers = slices.Concat(peers, []string{"127.0.0.1:1"}) },
-			[]want{{"--peers", `"127.0.0.1:1" is no peer`, "id=host:port"}},
+			[]want{{"--peers", `"127.0.0.1:1" is not a valid peer`, "id=host:port"}},
 		},
 		{
 			"peer without host",

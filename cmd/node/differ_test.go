@@ -62,7 +62,7 @@ func TestFoundersWithDifferentGroups(t *testing.T) {
 }
 
 func says(texts []string) bool {
-	const reason = "n1 has 2, n2 has 1, n3 has 3; start all of them with the same --groups"
+	const reason = "n1 has 2, n2 has 1, n3 has 3; bootstrap waits until all of them have the same --groups"
 	return strings.Contains(strings.Join(texts, "\n"), reason)
 }
 

@@ -45,8 +45,8 @@ func (n *Node) checkGroups(groups int) error {
 		return nil
 	}
 	return &ConfigError{
-		"--groups", fmt.Sprintf("is %d, and the cluster of %s has %d", n.cfg.Groups, n.cfg.DataDir, groups),
-		fmt.Sprintf("give %d: it is the same on all nodes, and never changes", groups),
+		"--groups", fmt.Sprintf("is %d, but the cluster of %s has %d", n.cfg.Groups, n.cfg.DataDir, groups),
+		fmt.Sprintf("give %d: it must be the same on all nodes, and cannot be changed", groups),
 	}
 }
 
@@ -56,7 +56,7 @@ func (n *Node) checkLevel(level int) error {
 		return nil
 	}
 	return &ConfigError{
-		"--data-dir", fmt.Sprintf("%s: its cluster is at feature level %d, and version %s can do %d at most",
+		"--data-dir", fmt.Sprintf("%s: its cluster is at feature level %d, but version %s supports at most %d",
 			n.cfg.DataDir, level, BuildVersion(), n.feature()),
 		"start the version that the other nodes run, or a newer one",
 	}
@@ -96,7 +96,7 @@ func (n *Node) admissible(nodes []membership.Node, in membership.Desired) []memb
 		if m.Status != discovery.Alive || canDo(&m) >= level || in.Has(m.NodeID) {
 			continue
 		}
-		n.log.Warn("a node is not taken in: it cannot do the cluster's feature level",
+		n.log.Warn("not adding a node: it does not support the cluster's feature level",
 			zap.String("node", m.NodeID), zap.Int("can", canDo(&m)), zap.Int("level", level))
 		nodes = slices.DeleteFunc(nodes, func(o membership.Node) bool { return o.ID == m.NodeID })
 	}
@@ -177,7 +177,7 @@ func (n *Node) raise(ctx context.Context) error {
 	err = n.meta.Write(ctx, append(conds, record.MetaCond{Key: replication.ClusterKey, Version: at.Version}),
 		[]record.MetaWrite{{Key: replication.ClusterKey, Value: value}})
 	if err == nil {
-		n.log.Info("the cluster's feature level rises: every member can do it", zap.Int("level", lowest))
+		n.log.Info("raising the cluster's feature level: every member supports it", zap.Int("level", lowest))
 	}
 	if errors.Is(err, record.ErrConflict) {
 		return nil // somebody else did

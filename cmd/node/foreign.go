@@ -44,9 +44,9 @@ func (n *Node) refuseForeign(ctx context.Context) {
 		}
 		n.onFatal(&ConfigError{
 			"--data-dir",
-			fmt.Sprintf("%s is of cluster %q, the other nodes are of another one: %s",
+			fmt.Sprintf("%s belongs to cluster %q, but the other nodes belong to a different one: %s",
 				n.cfg.DataDir, n.host.ClusterID(), foreign),
-			"give the directory of this node in that cluster, an empty one to join it anew, or other addresses",
+			"use this node's directory from that cluster, an empty --data-dir to join it as a new node, or other addresses",
 		})
 		return false
 	})

@@ -100,9 +100,9 @@ func (n *Node) onGivenUp(_ context.Context, by string, _ uint32, payload []byte)
 		if g.Server() == string(payload) {
 			n.onFatal(&ConfigError{
 				"--data-dir",
-				fmt.Sprintf("%s is of node %s, which was given up when its cluster was recovered by %s",
+				fmt.Sprintf("%s belongs to node %s, which was evicted when its cluster was recovered by %s",
 					n.cfg.DataDir, n.cfg.NodeID, by),
-				"give an empty directory, and the node joins anew; the old one is not touched",
+				"restart with an empty --data-dir to rejoin; the old directory is left unchanged",
 			})
 		}
 	}

@@ -44,7 +44,7 @@ func (n *Node) join(ctx context.Context) error {
 	switch {
 	case n.host.ClusterID() != "":
 	case n.host.Lost(): // the others say to which cluster it belongs
-		n.log.Warn("the file that says who this node is was damaged: it waits for the other nodes, and founds nothing")
+		n.log.Warn("NODE file is corrupt; skipping bootstrap and waiting for peers")
 	case len(n.cfg.Peers) > 0:
 		n.wg.Go(func() { n.found(n.ctx, n.fixedFounders) })
 	case n.cfg.BootstrapExpect > 1 || n.cfg.BootstrapExpect == 1 && len(n.cfg.Join) > 0:
@@ -115,7 +115,7 @@ func (n *Node) expect() int {
 // onIdentity answers callIdentity. One whose replicas have other ids than its directory founds nothing.
 func (n *Node) onIdentity(context.Context, string, uint32, []byte) ([]byte, error) {
 	if n.host.Lost() {
-		return nil, fmt.Errorf("%w: the file that says who node %s is", record.ErrDamaged, n.cfg.NodeID)
+		return nil, fmt.Errorf("%w: the NODE file of node %s", record.ErrDamaged, n.cfg.NodeID)
 	}
 	return []byte(n.host.Incarnation()), nil
 }
@@ -182,7 +182,7 @@ func (n *Node) found(ctx context.Context, founders func(context.Context) []repli
 			return true
 		}
 		if err := n.establish(ctx, list); err != nil && ctx.Err() == nil {
-			n.log.Warn("bootstrap", zap.Error(err))
+			n.log.Warn("bootstrap failed; retrying", zap.Error(err))
 			return true
 		}
 		return false
@@ -203,7 +203,7 @@ func (n *Node) comesBack(ctx context.Context) bool {
 			continue
 		}
 		if err := n.host.Announce(ctx); err != nil && ctx.Err() == nil {
-			n.log.Info("a member without its old data is not known to the cluster yet", zap.Error(err))
+			n.log.Info("this node has lost its data, and the cluster does not know its new replicas yet", zap.Error(err))
 		}
 		return true
 	}
@@ -252,7 +252,7 @@ func (n *Node) othersBegan(ctx context.Context, founders []replication.Founder) 
 			continue
 		}
 		if n.bootstrap.waitFor(reason) {
-			n.log.Info("bootstrap waits", zap.String("reason", reason), zap.Error(err))
+			n.log.Info("bootstrap is waiting", zap.String("reason", reason), zap.Error(err))
 		}
 		return true
 	}
@@ -371,7 +371,7 @@ func (n *Node) fixedFounders(ctx context.Context) []replication.Founder {
 	for _, id := range ids {
 		b, err := n.host.Transport().Call(ctx, id, replication.Metadata, callIdentity, nil)
 		if err != nil {
-			n.log.Info("bootstrap waits for a peer", zap.String("node", id), zap.Error(err))
+			n.log.Info("bootstrap is waiting for a peer", zap.String("node", id), zap.Error(err))
 			return nil
 		}
 		out = append(out, replication.Founder{Node: id, Incarnation: string(b)})

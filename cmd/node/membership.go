@@ -27,7 +27,7 @@ func (n *Node) govern(ctx context.Context, nodes []membership.Node, queries []pe
 		}
 		s = n.assess(ctx, nodes)
 		if err = n.decide(ctx, nodes); err != nil && ctx.Err() == nil {
-			n.log.Warn("deciding the membership", zap.Error(err))
+			n.log.Warn("cannot update the desired membership; retrying", zap.Error(err))
 		}
 	} else {
 		n.leadingSince = time.Time{}
@@ -100,7 +100,7 @@ func (n *Node) step(ctx context.Context, g *replication.Group) {
 		}
 		var err error
 		if v.Elsewhere, err = n.inEventGroups(); err != nil {
-			n.log.Warn("membership waits: the groups' rows are not read", zap.Error(err))
+			n.log.Warn("membership change is waiting: cannot read the members of the groups", zap.Error(err))
 			return
 		}
 	}
@@ -108,7 +108,7 @@ func (n *Node) step(ctx context.Context, g *replication.Group) {
 	if c.Kind == membership.None {
 		why := withoutDigits(c.Reason)
 		if why != n.reasons[g.ID()] && why != "" {
-			n.log.Info("membership waits", zap.Uint32("group", g.ID()), zap.String("reason", c.Reason))
+			n.log.Info("membership change is waiting", zap.Uint32("group", g.ID()), zap.String("reason", c.Reason))
 		}
 		n.reasons[g.ID()] = why
 		if to := membership.Successor(n.settings(), v); to != "" {
@@ -124,7 +124,7 @@ func (n *Node) step(ctx context.Context, g *replication.Group) {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	if err := g.Configure(ctx, change(c.Kind), c.Server, st.Configured); err != nil {
-		n.log.Warn("membership change not made", zap.Uint32("group", g.ID()),
+		n.log.Warn("membership change failed; retrying", zap.Uint32("group", g.ID()),
 			zap.String("replica", c.Server), zap.Error(err))
 	}
 }

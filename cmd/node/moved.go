@@ -30,7 +30,7 @@ func (n *Node) tellAddress(ctx context.Context) {
 // a second node with the id of a live one cannot take its place.
 func (n *Node) onMoved(_ context.Context, from string, _ uint32, payload []byte) ([]byte, error) {
 	if a, err := parseAddress(string(payload)); err != nil || a.port == 0 {
-		return nil, &ConfigError{"--raft-advertise", "is no address: " + string(payload), "give host:port"}
+		return nil, &ConfigError{"--raft-advertise", "is not an address: " + string(payload), "give host:port"}
 	}
 	if _, ok := n.meta.Get(replication.NodeKey(from)); ok {
 		n.told.Store(from, string(payload))

@@ -123,6 +123,7 @@ func (n *Node) startGroups(context.Context) error {
 		},
 		Retention: n.cfg.Retention, Short: n.disk.Short, RecoveryWait: n.cfg.RecoveryWait, Store: n.openCaches(),
 		Handler: n.handler, Nodes: n.known, Others: n.cfg.others(), Logger: n.log.Named("raft"), Fatal: n.onFatal,
+		Restarting: n.restarting,
 	})
 	if err != nil {
 		return fmt.Errorf("data directory %s: %w", n.cfg.DataDir, err)

@@ -109,7 +109,7 @@ func (n *Node) departure(id string) (conds []record.MetaCond, writes []record.Me
 		return v != id && !n.leaving(v)
 	}
 	if slices.Contains(desired.Voters, id) && !slices.ContainsFunc(desired.Voters, stays) {
-		return conds, nil, fmt.Errorf("node %s is the only voter, or the last one that does not leave; it can not leave", id)
+		return conds, nil, fmt.Errorf("node %s cannot leave: it is the only voter, or the last one that is not leaving", id)
 	}
 	server := n.replica(id, replication.Metadata)
 	if server == "" {
@@ -134,11 +134,11 @@ func (n *Node) readiness() []string {
 			continue
 		}
 		if !st.Replicating {
-			why = append(why, fmt.Sprintf("group %d has no leader that replicates", g.ID()))
+			why = append(why, fmt.Sprintf("group %d has no active leader", g.ID()))
 		}
 	}
 	for _, id := range n.missingFounders() {
-		why = append(why, "founder "+id+" does not hold the first configuration yet")
+		why = append(why, "initial voter "+id+" has not received the initial configuration yet")
 	}
 	if n.server != nil {
 		if since, down := n.server.LinkDown(); down {

@@ -35,7 +35,7 @@ func (n *Node) refuseTwin(ctx context.Context) {
 		problem := n.twin()
 		if problem != "" {
 			n.onFatal(&ConfigError{
-				"--node-id", problem, "give this node an id of its own, or stop the other one",
+				"--node-id", problem, "give this node a unique id, or stop the other one",
 			})
 		}
 		return problem == ""
@@ -53,7 +53,7 @@ func (n *Node) twin() string {
 	if !ok || n.heardByLeader() {
 		return ""
 	}
-	return fmt.Sprintf("%s is in use by another live node, which %s hears at %s", n.cfg.NodeID, t.Peer, t.Other)
+	return fmt.Sprintf("%s is in use by another live node, which %s is connected to at %s", n.cfg.NodeID, t.Peer, t.Other)
 }
 
 // heardByLeader says that the leader of the metadata group is in contact with this process: of two processes that
@@ -97,8 +97,8 @@ func (n *Node) refuseRemoved(ctx context.Context) {
 		}
 		n.onFatal(&ConfigError{
 			"--data-dir",
-			fmt.Sprintf("%s is of node %s, which was removed from its cluster", n.cfg.DataDir, n.cfg.NodeID),
-			"give an empty directory, and the node joins anew; the old one is not touched",
+			fmt.Sprintf("%s belongs to node %s, which was removed from its cluster", n.cfg.DataDir, n.cfg.NodeID),
+			"restart with an empty --data-dir to rejoin; the old directory is left unchanged",
 		})
 		return false
 	})

@@ -165,7 +165,8 @@ func (c *Conn) run(ctx context.Context, first chan<- error) {
 			default:
 			}
 		}
-		c.cfg.Logger.Warn("client connection lost", zap.String("name", c.cfg.Name), zap.Error(err))
+		c.cfg.Logger.Warn("lost the client connection to the embedded NATS server; reconnecting",
+			zap.String("name", c.cfg.Name), zap.Error(err))
 		t := time.NewTimer(c.pause())
 		select {
 		case <-t.C:

@@ -71,7 +71,8 @@ func (c *Conn) read(r *bufio.Reader) error {
 				return err
 			}
 		case "-ERR":
-			c.cfg.Logger.Warn("server reports", zap.String("name", c.cfg.Name), zap.ByteString("error", args))
+			c.cfg.Logger.Warn("the embedded NATS server reported an error",
+				zap.String("name", c.cfg.Name), zap.ByteString("error", args))
 			reported = string(args)
 			c.serverError(reported)
 		case "+OK", "":

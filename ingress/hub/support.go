@@ -188,7 +188,7 @@ func (p *plan) warn() {
 		log.Warn(text)
 	}
 	for _, name := range p.skipped {
-		log.Warn("account has no users and authorization is off: nobody can be in it, it is not served",
+		log.Warn("skipping an account that no client can reach: it has no users, and authorization is off",
 			zap.String("account", name))
 	}
 	switch js := p.file.js; {

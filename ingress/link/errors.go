@@ -4,10 +4,10 @@ import "errors"
 
 var (
 	// ErrTooLarge refuses a message that exceeds the hub's max_payload or its longest protocol line.
-	ErrTooLarge = errors.New("link: message is larger than the hub takes")
+	ErrTooLarge = errors.New("link: message exceeds the hub's size limit")
 
 	// ErrOverflow refuses a message because Config.PendingLimit bytes already wait to be written.
-	ErrOverflow = errors.New("link: too many bytes wait for the hub")
+	ErrOverflow = errors.New("link: the send buffer is full")
 
 	// ErrDown refuses a message because the link is down: a delivery at once, another message after
 	// Config.HoldFor. Flush returns it if the connection breaks before the answer.
@@ -22,7 +22,7 @@ var (
 	ErrBadHeader = errors.New("link: header block is malformed")
 
 	// ErrNoHeaders refuses a message with headers because the hub has them switched off.
-	ErrNoHeaders = errors.New("link: the hub does not take headers")
+	ErrNoHeaders = errors.New("link: the hub does not support headers")
 
 	// ErrConfig marks an error in Config.
 	ErrConfig = errors.New("link: configuration")
@@ -32,8 +32,8 @@ var (
 	ErrProtocol = errors.New("link: protocol")
 
 	// ErrStale means the hub did not answer pings. The connection is closed.
-	ErrStale = errors.New("link: the hub does not answer")
+	ErrStale = errors.New("link: the hub does not reply")
 
 	// ErrHub carries the text of an -ERR line.
-	ErrHub = errors.New("link: hub says")
+	ErrHub = errors.New("link: error from the hub")
 )

@@ -136,7 +136,7 @@ func (l *Log) undo(before uint64, cause error) error {
 		st.truncateSuffix(from, term)
 		l.cutFrom(from)
 	}); err != nil {
-		return l.fail(fmt.Errorf("take back a half-written append (%w): %w", cause, err))
+		return l.fail(fmt.Errorf("roll back a partial append (%w): %w", cause, err))
 	}
 	return cause
 }
