@@ -33,7 +33,7 @@ func (s *shuffler) add(m jetstream.Msg) {
 }
 
 func (s *shuffler) ackWaiting() {
-	for _, i := range rand.Perm(len(s.waiting)) {
+	for _, i := range rand.Perm(len(s.waiting)) { //nolint:gosec // The order need not be secret.
 		s.ack(s.waiting[i])
 	}
 	s.waiting = s.waiting[:0]

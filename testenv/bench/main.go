@@ -18,7 +18,7 @@ func main() {
 		Uplink   uplinkConfig   `cmd:"" help:"Measure the work queue through an external NATS server."`
 		Noisy    noisyConfig    `cmd:"" help:"Measure how operations on a large stream delay a publisher on another."`
 		KV       kvConfig       `cmd:"" name:"kv" help:"Measure Key-Value buckets, push delivery and message TTLs."`
-		Scale    scaleConfig    `cmd:"" help:"Measure many queues, a large backlog, a drained queue and ephemeral consumers."`
+		Scale    scaleConfig    `cmd:"" help:"Measure memory, disk use and outages with many queues or messages."`
 
 		Monitoring monitoringConfig `cmd:"" help:"Measure scrapes and queue lists with many queues."`
 	}

@@ -105,6 +105,8 @@ func (c *rabbitCluster) startNode(ctx context.Context, name string) (string, err
 		"RABBITMQ_CONFIG_FILE="+base+".conf", "RABBITMQ_MNESIA_BASE="+base, "RABBITMQ_LOG_BASE="+base, "RABBITMQ_LOGS=-",
 		// The nodes share their CPUs, so schedulers are not bound to one and do not busy-wait.
 		"RABBITMQ_SCHEDULER_BIND_TYPE=u", "RABBITMQ_SCHEDULER_BUSY_WAIT_THRESHOLD=none",
+		// The unused syslog client opens a socket during the start, on all interfaces by default.
+		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-syslog protocol {rfc3164,udp,[{ip,{127,0,0,1}}]}",
 		// The start script then execs the VM instead of forking it, so the child is the process to measure and to kill.
 		"RUNNING_UNDER_SYSTEMD=true")
 }

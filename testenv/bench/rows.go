@@ -88,7 +88,9 @@ func alwaysTable(rows []row) *table {
 }
 
 func defaultTable(rows []row) *table {
-	t := &table{head: []string{"messages/s", "JetStream default", "Holdfast's ratio", "CPU µs per message", "Holdfast's ratio"}}
+	t := &table{head: []string{
+		"messages/s", "JetStream default", "Holdfast's ratio", "CPU µs per message", "Holdfast's ratio",
+	}}
 	for _, r := range rows {
 		if len(r.rate(streamDefault)) > 0 {
 			speed := []string{r.w.title, r.speed(streamDefault), ratio(r.ratioTo(streamDefault), noiseLow, noiseHigh)}
@@ -104,7 +106,8 @@ func rabbitTable(rows []row) *table {
 	}}
 	for _, r := range rows {
 		if len(r.rate(rabbitMQ)) > 0 {
-			t.add(slices.Concat([]string{r.w.title, r.speed(rabbitMQ)}, r.against(rabbitMQ, r.w.rabbitGoal), r.cost(rabbitMQ))...)
+			speed := []string{r.w.title, r.speed(rabbitMQ)}
+			t.add(slices.Concat(speed, r.against(rabbitMQ, r.w.rabbitGoal), r.cost(rabbitMQ))...)
 		}
 	}
 	return t

@@ -1,6 +1,8 @@
 package main
 
 // works are all rows, in the order of the table.
+//
+//nolint:funlen // a table
 func works() []work {
 	const async, sync, queue = "pub-async", "pub-sync", "workq"
 	return []work{
