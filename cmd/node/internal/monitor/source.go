@@ -111,6 +111,9 @@ func (s *Source) group(ctx context.Context, id uint32, q ingress.ReportQuery) (G
 			if err == nil {
 				return Group{ID: id, Leader: g.Leader, Cluster: report.Cluster}, report.Streams
 			}
+			if errors.Is(err, context.DeadlineExceeded) {
+				err = errors.New("it did not reply in time")
+			}
 			g.Err = fmt.Errorf("no report from %s, the leader of group %d: %w", g.Leader, id, err)
 		}
 		replaced := s.Leader(id) != g.Leader
