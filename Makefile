@@ -159,6 +159,7 @@ SOAK_STAGES += soak-clients
 .PHONY: clients soak-clients
 clients: bin/holdfast testenv/clients/node_modules/.package-lock.json ## the nats CLI, nats.js and docs/examples against the binary (needs Node; ARGS="-run CLI")
 	go build -C testenv/clients -o $(CURDIR)/bin/nats github.com/nats-io/natscli/nats
+	go build -C testenv/clients -o $(CURDIR)/bin/prometheus-nats-exporter github.com/nats-io/prometheus-nats-exporter
 	rm -rf testenv/clients/_examples && cp -R docs/examples testenv/clients/_examples
 	cd testenv/clients && npm run --silent check && go vet . && go test -count=1 -parallel $(if $(SOAK),1,4) -timeout 20m $(ARGS) .
 soak-clients:
@@ -284,6 +285,12 @@ bench-noisy: ## how operations on a large stream delay another stream, beside Je
 	@mkdir -p bin
 	go build -o bin/bench-compare ./testenv/bench
 	bin/bench-compare noisy $(ARGS)
+
+.PHONY: bench-monitoring
+bench-monitoring: ## a scrape, /jsz and the console's queue list with 10,000 queues (ARGS="--queues=1000")
+	@mkdir -p bin
+	go build -o bin/bench-compare ./testenv/bench
+	bin/bench-compare monitoring $(ARGS)
 
 bench-smoke: ## that the comparison works: every system, measurements of milliseconds
 	cd testenv/bench/amqpbench && go vet .

@@ -1,8 +1,8 @@
 // Package clients tests stock clients, with their default options, against the built binary with its default settings,
 // on one node and on three. Run it with `make clients`.
 //
-// It is a separate module. That keeps the nats command (a tool in go.mod) and Watermill out of the product's
-// dependencies, and it uses [testenv.Start] as a user's module does.
+// It is a separate module. That keeps the nats command, prometheus-nats-exporter (tools in go.mod) and Watermill out of
+// the product's dependencies, and it uses [testenv.Start] as a user's module does.
 //
 //	cli.sh        commands of the nats CLI
 //	natsjs.mjs    nats.js; package-lock.json pins its version
