@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"net/http"
+	"slices"
 	"sync"
 
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/console"
@@ -55,19 +56,27 @@ func (b consoleBackend) Cluster(ctx context.Context) console.Cluster {
 	c := console.Cluster{
 		Majority: availability.Majority, MayFail: availability.MayFail, Problems: health.Reasons, Notes: health.Notes,
 	}
+	for _, why := range b.n.Readiness() {
+		if !slices.Contains(c.Problems, why) {
+			c.Problems = append(c.Problems, why)
+		}
+	}
+	reachable := make(map[string]bool)
 	members := make(map[string]MemberStatus)
 	for _, m := range b.n.memberStatus() {
 		members[m.ID] = m
 	}
 	for _, a := range availability.Nodes {
 		m := members[a.ID]
+		reachable[a.ID] = a.Reachable
 		c.Nodes = append(c.Nodes, console.Node{
-			ID: a.ID, Reachable: a.Reachable, Stopping: a.Stopping, Voter: len(m.Votes) > 0, Clients: m.NATS, Version: m.Version,
+			ID: a.ID, Reachable: a.Reachable, Stopping: a.Stopping, Voter: len(m.Votes) > 0,
+			Clients: m.NATS, Version: m.Version,
 		})
 	}
 	for _, a := range availability.Groups {
 		g := console.Group{ID: a.Group, Healthy: a.Healthy, Needed: a.Needed, Problems: a.Problems}
-		if view := views[a.Group]; view != nil {
+		if view := views[a.Group]; view != nil && reachable[view.Leader] {
 			g.Leader, g.Replicas = view.Leader, view.Replicas
 		}
 		c.Groups = append(c.Groups, g)

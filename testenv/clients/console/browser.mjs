@@ -139,9 +139,8 @@ async function operate(t, browser) {
     await page.keyboard.type("events_39");
     await sees(page, "1 queue found");
     await page.getByRole("link", { name: "EVENTS_39" }).focus();
-    await js.publish("events.29", "one more");
+    await Promise.all([sees(page.locator("[data-label=In]"), /[1-9].*\/s/), js.publish("events.29", "one more")]);
     await sees(page.locator("[data-label=Depth]"), "26");
-    await sees(page.locator("[data-label=In]"), /[1-9].*\/s/);
     assert.equal(await page.locator("canvas").count(), 4);
     await page.keyboard.press("Enter");
     await sees(message(20), "event");

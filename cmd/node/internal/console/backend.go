@@ -33,7 +33,7 @@ type Cluster struct {
 	MayFail  int     `json:"may_fail"`
 	Nodes    []Node  `json:"nodes"`
 	Groups   []Group `json:"groups"`
-	// Problems and Notes come from the health check of this node.
+	// Problems and Notes come from the health and readiness checks of this node.
 	Problems []string `json:"problems,omitempty"`
 	Notes    []string `json:"notes,omitempty"`
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -88,7 +89,7 @@ func (a *api) messages(ctx context.Context, q url.Values) (any, error) {
 		m, err := a.get(ctx, t, jsapi.MsgGetRequest{Seq: seq, NextFor: filter})
 		switch {
 		case err != nil && len(page.Messages) == 0:
-			return nil, err
+			return nil, fmt.Errorf("reading from sequence %d: %w", seq, err)
 		case err != nil: // the next page begins with the error
 			page.Next = seq
 		case m == nil:

@@ -69,6 +69,7 @@ export function purge(account, { stream, messages, last_seq: seq }, noun) {
     body: [
       h("p", {}, "Everything in ", strong(stream), ` up to sequence ${seq} is permanently removed`,
         noun === "job" ? ", including delayed jobs and schedules. No dead letters are made." : "."),
+      h("p", {}, "A subject filter does not limit the purge."),
       h("label", {}, "Type the name to confirm", typed),
     ],
     verb: "Purge",

@@ -45,7 +45,7 @@ function options(spec, onHover) {
   return {
     width: 200,
     height,
-    padding: [8, 4, 0, 0],
+    padding: [8, 12, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false, y: false } },
     hooks: { setCursor: [(plot) => onHover(plot.cursor.idx)] },
@@ -54,9 +54,13 @@ function options(spec, onHover) {
       y: { range: (_plot, _min, max) => [0, Math.max((max ?? 0) * 1.1, 1)] },
     },
     axes: [
-      { ...axis, size: 22, space: 90, grid: { show: false }, values: (_plot, ticks) => ticks.map(clock) },
       {
-        ...axis, size: 48, space: 24, ...(spec.steps && { incrs: spec.steps }),
+        ...axis, size: 22, grid: { show: false },
+        splits: (_plot, _axis, min, max) => [min, max],
+        values: (_plot, [min, max]) => [`${duration(max - min)} ago`, "now"],
+      },
+      {
+        ...axis, size: 56, space: 24, ...(spec.steps && { incrs: spec.steps }),
         grid: { stroke: () => color("line"), width: 1 },
         values: (_plot, ticks) => ticks.map(spec.tick),
       },
@@ -90,7 +94,7 @@ function chart(spec, signal) {
     const sample = samples.at(index ?? -1);
     const values = spec.lines.map((line) => {
       const n = sample?.[line.field] ?? null;
-      return h("span", {}, n === null ? "–" : spec.value(n), line.label && h("small", { class: line.color }, ` ${line.label} `));
+      return h("span", {}, n === null ? "–" : spec.value(n), line.label && h("small", { class: line.color }, ` ${line.label}`));
     });
     const when = sample && typeof index === "number" && ` at ${clock(sample.time)}`;
     patch(caption, h("span", { class: "muted" }, spec.title, when), h("strong", {}, ...values));

@@ -20,7 +20,7 @@ export function verdict({ majority, may_fail: mayFail, nodes, groups, problems }
   if (problems || nodes.some((n) => !n.reachable || n.stopping) || groups.some((g) => g.problems || !g.leader)) {
     return { tone: "warn", label: "Degraded", text };
   }
-  return { tone: "good", label: "Healthy", text: nodes.length === 1 ? "A single node, which may not fail" : text };
+  return { tone: "good", label: "Healthy", text: nodes.length === 1 ? "A single node: no failure is tolerated" : text };
 }
 
 /**

@@ -13,7 +13,8 @@ const toasts = document.body.appendChild(h("div", { class: "toasts", role: "stat
 
 /** @param {string} text */
 export function toast(text) {
-  const element = toasts.appendChild(h("p", {}, text));
+  const element = h("p", {}, text);
+  toasts.replaceChildren(element);
   setTimeout(() => element.remove(), toastTime);
 }
 
@@ -54,6 +55,7 @@ export function confirm({ title, body, verb, destructive, run }) {
     h("form", { onsubmit },
       h("h2", { id: "question" }, title), ...body, problem,
       h("div", { class: "buttons" }, button("Close", () => dialog.close()), submit)));
+  toasts.replaceChildren();
   document.body.appendChild(dialog).showModal();
   return new Promise((resolve) => dialog.addEventListener("close", () => resolve(dialog.remove())));
 }

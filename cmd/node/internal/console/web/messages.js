@@ -78,7 +78,7 @@ export function messagePanel(queue, dead, refreshQueue) {
 
   const filter = h("input", { placeholder: "Subject filter", "aria-label": "Subject filter", autocapitalize: "off" });
   const from = h("input", {
-    placeholder: "From sequence", "aria-label": "From sequence", inputmode: "numeric", pattern: "[0-9]*", class: "narrow",
+    placeholder: "From #", "aria-label": "From sequence", inputmode: "numeric", pattern: "[0-9]*", class: "narrow",
   });
   /** @param {Event} event */
   function onsubmit(event) {

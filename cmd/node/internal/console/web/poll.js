@@ -5,6 +5,7 @@ const interval = 2000;
 
 /** After a slow response the pause is this many times as long, so that an open console costs a large cluster little. */
 const backoff = 5;
+const maxInterval = 10_000;
 
 /**
  * Calls load and then show or fail, repeatedly, while the tab is visible and until signal ends. It returns a function that
@@ -28,7 +29,7 @@ export function poll(signal, load, show, fail) {
     const [result] = await Promise.allSettled([load()]);
     if (signal.aborted || request !== latest) return;
     const pause = result.status === "fulfilled" ? (performance.now() - began) * backoff : 0;
-    timer = setTimeout(refreshIfVisible, Math.max(interval, pause));
+    timer = setTimeout(refreshIfVisible, Math.min(Math.max(interval, pause), maxInterval));
     if (result.status === "fulfilled") show(result.value);
     else fail(result.reason);
   }

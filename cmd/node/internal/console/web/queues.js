@@ -88,8 +88,9 @@ export function queuesView({ params, signal }) {
   const content = h("div", {}, empty("Loading…"));
   /** @param {QueueList} list */
   function show(list) {
-    patch(total, `${plural(list.total, "queue")}${query.search ? " found" : ""}`);
+    patch(total, !list.problem && `${plural(list.total, "queue")}${query.search ? " found" : ""}`);
     patch(problem, list.problem && notice("bad", `Not shown: ${plural(list.missing, "stream")}. ${sentence(list.problem)}`));
+    sums.element.hidden = Boolean(list.problem); // the sums are incomplete
     if (!list.problem) sums.show(record([query.search], list.now, list.sum, list.total));
     patch(content,
       list.total === 0 ? nothing(list, query.search) : table("Queues", columns, list.queues.map((q) => row(q, list.now))),
