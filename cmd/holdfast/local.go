@@ -250,6 +250,7 @@ func (c *localCmd) Run(env *environment) (err error) {
 	for _, n := range cluster.nodes {
 		env.say("  %s  clients nats://%s  admin http://%s  log %s", n.id, n.client, n.admin, n.logFile())
 	}
+	env.say("\nThe web console is at http://%s/, and on the admin address of each other node.", cluster.nodes[0].admin)
 	env.say("\nNext, in another terminal:\n")
 	for _, line := range firstSteps(strings.Join(cluster.urls(), ",")) {
 		env.say("  %s", line)

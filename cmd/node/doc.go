@@ -22,6 +22,7 @@
 //
 // # Admin listener
 //
+//	GET  /                        the web console, with its files and API under /console/; see internal/console
 //	GET  /healthz                 200 if nothing here is broken, else 503 and the reasons; status says
 //	                              whether the node goes on ("degraded": a group is damaged here) or not;
 //	                              notes say what breaks nothing (clocks that are off or not believed yet,
