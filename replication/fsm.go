@@ -32,6 +32,8 @@ type fsm struct {
 	// applied, wrote that rows of group 0 changed. Both run on Raft's goroutine and must not block.
 	configured func(raft.Configuration)
 	wrote      func()
+	// follows reports that the state is rarely read, as on a follower of a stream group.
+	follows func() bool
 
 	batch *storage.Batch
 	now   position // as of the open batch
@@ -52,7 +54,7 @@ type position struct {
 func newFSM(store *storage.Store, snaps *snapshots, log *zap.Logger, fatal func(error)) *fsm {
 	f := &fsm{
 		store: store, snaps: snaps, log: log, fatal: fatal, batch: store.NewBatch(),
-		configured: func(raft.Configuration) {}, wrote: func() {}, damaged: fatal,
+		configured: func(raft.Configuration) {}, wrote: func() {}, damaged: fatal, follows: func() bool { return false },
 	}
 	f.reload()
 	return f
@@ -192,7 +194,11 @@ func (f *fsm) apply(logs []*raft.Log, out []any) error {
 		return nil
 	}
 	f.batch.SetApplied(f.now.index, f.now.term, f.now.fence, clock)
-	if err := f.batch.Commit(); err != nil {
+	commit := f.batch.Commit
+	if f.follows() {
+		commit = f.batch.CommitDeferred
+	}
+	if err := commit(); err != nil {
 		return f.fail(fmt.Errorf("commit of entry %d: %w", f.now.index, err))
 	}
 	f.publish()

@@ -81,6 +81,10 @@ func (g *Group) openFiles(r *replica) error {
 	r.fsm.damaged = g.damaged
 	r.fsm.configured = func(raft.Configuration) { g.changed() }
 	r.fsm.wrote = g.changed
+	r.fsm.follows = func() bool {
+		in := g.inst.Load()
+		return g.id != Metadata && (in == nil || !in.leads())
+	}
 	r.logs.reach = func() uint64 { a := r.store.Applied(); return a.Reach() }
 	r.logs.durable = r.store.DurableApplied
 	r.logs.installed = func() (index, term uint64) {

@@ -2,11 +2,8 @@ package storage
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math"
-
-	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -30,9 +27,12 @@ type Batch struct {
 	ops    [len(prefixOrder)][]op
 	ranges []rangeOp
 	order  uint32  // changes so far
+	values int     // bytes of the caller's slices
 	places []place // reused by inOrder
 	rows   map[string]record.MetaRow
 	err    error // the first misuse; Commit returns it
+
+	newMessages bool // no message was stored before; see CommitDeferred
 
 	index, term uint64
 	fence       record.Fence
@@ -79,6 +79,7 @@ func (b *Batch) add(start, val int, ext []byte, del bool) {
 	}
 	i := prefixIndex(b.arena[start])
 	b.order++
+	b.values += len(ext)
 	b.ops[i] = append(b.ops[i], op{
 		key: uint32(start), val: uint32(val), end: uint32(len(b.arena)), order: b.order, del: del, ext: ext,
 	})
@@ -193,52 +194,6 @@ func (b *Batch) Reset() {
 
 // keepArena is up to which size a batch keeps its memory for the next use.
 const keepArena = 4 << 20
-
-// Commit writes the batch as one, to memory: a power cut after it may lose it
-// and every later one, never one before it. An error means that the state is
-// unknown until the store is opened again, except for a batch that was misused
-// (nothing is written then).
-func (b *Batch) Commit() error {
-	defer b.Reset()
-	s := b.s
-	s.commitMu.Lock()
-	defer s.commitMu.Unlock()
-	if err := s.writable(); err != nil {
-		return err
-	}
-	h, err := s.acquire()
-	if err != nil {
-		return err
-	}
-	defer s.release(h)
-	next := s.Applied()
-	switch {
-	case b.err != nil:
-		return b.err
-	case b.index <= next.Index:
-		return fmt.Errorf("storage: commit of entry %d after %d", b.index, next.Index)
-	}
-	next.Index, next.Term, next.Fence, next.Time = b.index, b.term, b.fence, max(next.Time, b.time)
-	if b.conf != nil {
-		next.ConfIndex, next.Conf = b.confIndex, append([]byte(nil), b.conf...)
-	}
-	b.putApplied(&next)
-	pb := h.db.NewBatchWithSize(b.size())
-	if err := b.write(pb); err != nil {
-		return errors.Join(err, pb.Close())
-	}
-	s.room(h, pb.Len())
-	if err := h.db.Apply(pb, pebble.NoSync); err != nil {
-		return h.wrap(fmt.Errorf("apply entry %d: %w", b.index, err))
-	}
-	s.changes.note(b)
-	s.mu.Lock()
-	// Covered is written by another goroutine.
-	next.Covered = s.applied.Covered
-	s.applied = next
-	s.mu.Unlock()
-	return pb.Close()
-}
 
 func (b *Batch) putApplied(a *Applied) {
 	at := len(b.arena)

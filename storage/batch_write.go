@@ -2,9 +2,7 @@ package storage
 
 import (
 	"bytes"
-	"cmp"
 	"container/heap"
-	"encoding/binary"
 	"slices"
 	"strings"
 
@@ -29,15 +27,17 @@ func (b *Batch) write(pb *pebble.Batch) error {
 	for i := range b.ops {
 		ops := b.ops[i]
 		order := b.inOrder(ops)
-		for j, at := range order {
-			o := &ops[at.op]
-			key := b.key(o)
-			if j+1 < len(order) && bytes.Equal(key, b.key(&ops[order[j+1].op])) {
-				continue
+		for len(order) > 0 {
+			first, n := &ops[order[0].op], 1
+			key := b.key(first)
+			for n < len(order) && bytes.Equal(key, b.key(&ops[order[n].op])) {
+				n++
 			}
+			o := &ops[order[n-1].op]
+			order = order[n:]
 			last, covered := cover.at(key)
-			// A delete within a range that is deleted anyway needs no tombstone of its own.
-			if covered && (o.del || o.order < last) {
+			// A delete needs no tombstone within a range that is deleted anyway, or if the row never reached the database.
+			if covered && (o.del || o.order < last) || o.del && !first.del && b.createsRow(key) {
 				continue
 			}
 			if err := b.writeOp(pb, o); err != nil {
@@ -48,70 +48,12 @@ func (b *Batch) write(pb *pebble.Batch) error {
 	return nil
 }
 
+// createsRow reports whether a put of this key always creates its row.
+func (b *Batch) createsRow(key []byte) bool {
+	return b.newMessages && (key[0] == prefixMessage || key[0] == prefixSubject)
+}
+
 func (b *Batch) key(o *op) []byte { return b.arena[o.key:o.val] }
-
-// place is where an op comes in key order. head is some bytes of its key.
-type place struct {
-	head uint64
-	op   uint32
-}
-
-// inOrder returns the order of ops by key, those of one row as they were made.
-//
-// First by eight bytes of each key, those after what all keys have in common,
-// and by when they were made: sequences are given out in order, so this is mostly
-// the order of the keys already and needs no comparison of whole keys. Otherwise
-// it is sorted again by them.
-func (b *Batch) inOrder(ops []op) []place {
-	b.places = b.places[:0]
-	if len(ops) == 0 {
-		return nil
-	}
-	skip := b.commonPrefix(ops)
-	for i := range ops {
-		b.places = append(b.places, place{head: head(b.key(&ops[i])[skip:]), op: uint32(i)})
-	}
-	byHead := func(x, y place) int { return cmp.Or(cmp.Compare(x.head, y.head), cmp.Compare(x.op, y.op)) }
-	byKey := func(x, y place) int {
-		return cmp.Or(bytes.Compare(b.key(&ops[x.op]), b.key(&ops[y.op])), cmp.Compare(x.op, y.op))
-	}
-	if !slices.IsSortedFunc(b.places, byHead) {
-		slices.SortFunc(b.places, byHead)
-	}
-	if !slices.IsSortedFunc(b.places, byKey) {
-		slices.SortFunc(b.places, byKey)
-	}
-	return b.places
-}
-
-// commonPrefix returns how many bytes all keys start with.
-func (b *Batch) commonPrefix(ops []op) int {
-	common := b.key(&ops[0])
-	for i := 1; i < len(ops) && len(common) > 1; i++ {
-		key := b.key(&ops[i])
-		n := min(len(common), len(key))
-		for k := range n {
-			if common[k] != key[k] {
-				n = k
-				break
-			}
-		}
-		common = common[:n]
-	}
-	return len(common)
-}
-
-// head returns the first eight bytes as a word that sorts as they do, padded with zeros.
-func head(b []byte) uint64 {
-	if len(b) >= 8 {
-		return binary.BigEndian.Uint64(b)
-	}
-	var h uint64
-	for i := range b {
-		h |= uint64(b[i]) << (56 - 8*i)
-	}
-	return h
-}
 
 func (b *Batch) writeOp(pb *pebble.Batch, o *op) error {
 	switch {
@@ -148,14 +90,7 @@ func (b *Batch) writeRanges(pb *pebble.Batch) error {
 // size estimates the batch's serialized form, so that it is allocated once.
 func (b *Batch) size() int {
 	const perOp = 12
-	n := len(b.arena) + perOp*len(b.ranges)
-	for i := range b.ops {
-		n += perOp * len(b.ops[i])
-		for j := range b.ops[i] {
-			n += len(b.ops[i][j].ext)
-		}
-	}
-	return n + batchHeader
+	return batchHeader + len(b.arena) + b.values + perOp*int(b.order)
 }
 
 const batchHeader = 64

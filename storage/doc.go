@@ -49,6 +49,14 @@
 // DurableApplied is the index that cannot be lost any more, and the log is never
 // cut beyond it.
 //
+// CommitDeferred merges consecutive batches in memory, until they are large or the state is read. In a queue most rows
+// are overwritten or deleted within that time, and never reach Pebble.
+//
+// # Tables
+//
+// Tables are split where the messages of a busy stream begin and end. Messages are appended, so their tables then
+// overlap no older ones, and compactions of the other rows leave them alone.
+//
 // # Files
 //
 //	<Dir>/POINTER       the only commit point: database directory, snapshot, installed flag

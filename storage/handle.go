@@ -32,6 +32,9 @@ type handle struct {
 	refs   int  // guarded by Store.mu; the store itself holds one
 	remove bool // guarded by Store.mu; the files go when it is closed
 
+	deferred deferredBatch
+	busy     busyStreams
+
 	unseen  int           // bytes committed since room looked; guarded by Store.commitMu
 	eased   chan struct{} // a flush or a compaction has ended; cap 1
 	flushed flushes
@@ -212,6 +215,7 @@ func (s *Store) options(h *handle, mode openMode) *pebble.Options {
 		CacheSize:                   privateCacheBytes,
 	}
 	o.Experimental.CompactionScheduler = h.compactions
+	o.Experimental.SpanPolicyFunc = h.busy.span
 	// In a queue every flush is dense with tombstones. Compacting for that reason alone rewrites the live rows around them
 	// again and again; the ordinary compactions already weigh the space that tombstones free.
 	o.Experimental.TombstoneDenseCompactionThreshold = -1
@@ -271,6 +275,9 @@ func (h *handle) getFrom(rows pebble.Reader, key []byte, f func(val []byte) erro
 
 // putMeta writes one of the store's own rows outside of a batch.
 func (h *handle) putMeta(name string, val []byte) error {
+	if err := h.writeDeferred(); err != nil { // the row may vouch for earlier commits
+		return err
+	}
 	return h.wrap(h.db.Set(metaKey(nil, name), val, pebble.NoSync))
 }
 

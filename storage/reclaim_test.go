@@ -128,7 +128,7 @@ func TestReclaimBesideALargeQueue(t *testing.T) {
 		t.Errorf("%d compactions with nothing deleted", got)
 	}
 	from(done + 1)
-	if got := tableBytes(s); got > (n-done+10)*reclaimMessage {
+	if got := tableBytes(s); got > (n-done+15)*reclaimMessage { // the other rows take some, too
 		t.Errorf("%d bytes of tables for %d messages of %d", got, n-done, reclaimMessage)
 	}
 }

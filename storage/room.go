@@ -80,6 +80,9 @@ func (f *flushes) why() error {
 // flush makes everything committed so far durable. It fails on a full disk, and after a fatal error, since what Pebble
 // then calls done may not be.
 func (s *Store) flush(h *handle) error {
+	if err := h.writeDeferred(); err != nil {
+		return err
+	}
 	err := h.flushed.waits()
 	failure := h.flushed.failure()
 	var done <-chan struct{}

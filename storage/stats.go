@@ -13,7 +13,7 @@ type Stats struct {
 
 // Stats reads the numbers; zeros once the store is closed.
 func (s *Store) Stats() Stats {
-	h, err := s.acquire()
+	h, err := s.hold()
 	if err != nil {
 		return Stats{}
 	}

@@ -268,7 +268,7 @@ func (s *Store) Applied() Applied {
 // the reach of what the last completed flush wrote. The log is never cut beyond
 // it. It is 0, which cuts nothing, if that cannot be read.
 func (s *Store) DurableApplied() uint64 {
-	h, err := s.acquire()
+	h, err := s.hold()
 	if err != nil {
 		return 0
 	}
@@ -330,8 +330,21 @@ func (s *Store) failed() error {
 	return nil
 }
 
-// acquire returns the database in force and keeps it open until release.
+// acquire returns the database in force, with everything that was committed, and keeps it open until release.
 func (s *Store) acquire() (*handle, error) {
+	h, err := s.hold()
+	if err != nil {
+		return nil, err
+	}
+	if err := h.writeDeferred(); err != nil {
+		s.release(h)
+		return nil, err
+	}
+	return h, nil
+}
+
+// hold is acquire for callers that do not need deferred commits.
+func (s *Store) hold() (*handle, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.gone != nil {

@@ -1,0 +1,69 @@
+package storage
+
+import (
+	"bytes"
+	"slices"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+const (
+	// A stream is busy once its messages have taken this share of one memtable's worth of messages.
+	busyShare = 8
+	// maxBusyStreams bounds the additional tables of a flush.
+	maxBusyStreams = 2 * busyShare
+)
+
+// busyStreams decides where tables are split. A table that holds a stream's newest messages together with rows of a lower
+// key spans all its older messages, and every compaction of that table would rewrite them.
+type busyStreams struct {
+	// Of the current round, which lasts for one memtable of messages; guarded by Store.commitMu.
+	written map[record.StreamID]int
+	total   int
+
+	mu  sync.Mutex
+	ids []record.StreamID // guarded by mu; the most recently busy one last
+}
+
+// note counts the messages of a batch.
+func (s *busyStreams) note(b *Batch, memTable int) {
+	if s.written == nil || s.total > memTable {
+		s.written, s.total = make(map[record.StreamID]int), 0
+	}
+	for ops := b.ops[prefixIndex(prefixMessage)]; len(ops) > 0; {
+		stream, size := keyStream(b.key(&ops[0])), 0
+		for ; len(ops) > 0 && keyStream(b.key(&ops[0])) == stream; ops = ops[1:] {
+			size += messageKeySize + len(ops[0].ext)
+		}
+		s.total += size
+		if s.written[stream] += size; s.written[stream] >= memTable/busyShare {
+			delete(s.written, stream)
+			s.add(stream)
+		}
+	}
+}
+
+func (s *busyStreams) add(stream record.StreamID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ids = append(slices.DeleteFunc(s.ids, func(id record.StreamID) bool { return id == stream }), stream)
+	s.ids = s.ids[max(len(s.ids)-maxBusyStreams, 0):]
+}
+
+// span implements pebble.SpanPolicyFunc: a table that begins at start ends at the next edge of a busy stream's messages.
+func (s *busyStreams) span(start []byte) (policy pebble.SpanPolicy, end []byte, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, id := range s.ids {
+		first := appendStream(nil, prefixMessage, id)
+		for _, edge := range [][]byte{first, appendSuccessor(nil, first)} {
+			if bytes.Compare(start, edge) < 0 && (end == nil || bytes.Compare(edge, end) < 0) {
+				end = edge
+			}
+		}
+	}
+	return policy, end, nil
+}
