@@ -25,15 +25,9 @@ func (s *Stream) Dedup(id string) (seq uint64, at int64, ok bool) {
 	if e, ok := s.dedup.Get(id); ok {
 		return e.seq, e.at, e.seq != 0
 	}
-	seq, at, ok, err := s.p.store.Dedup(s.ID, id)
-	if err != nil {
-		s.p.Fatal(err)
-	}
-	s.looked = idLookup{id: id}
-	if ok {
-		s.looked.row = dedupEntry{seq, at}
-	}
-	return seq, at, ok
+	e := s.storedID(id)
+	s.looked = idLookup{id: id, row: e}
+	return e.seq, e.at, e.seq != 0
 }
 
 // LastID returns the id of the last message that was stored, also when that message has
@@ -78,6 +72,7 @@ func (s *Stream) useID(id string, m *record.Message) {
 	}
 	s.looked = idLookup{}
 	s.dedup.Put(id, dedupEntry{m.Seq, m.Time}, s.p.tick)
+	s.filters.ids.add(s.p, id)
 	s.ids = true
 }
 

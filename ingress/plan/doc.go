@@ -38,6 +38,11 @@
 // The counts, lists and searches that cannot stop halfway (AppliedCount, AppliedNext, NthFromEnd and the like) are
 // called inside a Read, which moves to a snapshot on another goroutine if it needs more than a few thousand rows.
 //
+// # Lookups
+//
+// A lookup in the store costs as much as the rest of a publish. Recently read subject rows and job rows are therefore
+// remembered (memo), and a stream that gets many new message IDs or subjects has a Bloom filter of them (keyFilter).
+//
 // # Timers of messages
 //
 // A stream's timer rule names at most one timer for each message. Its row is written and deleted in the envelopes that

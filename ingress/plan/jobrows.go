@@ -112,13 +112,23 @@ func (r *jobIndex) get(key string) (value []byte, ok bool) {
 	if slices.ContainsFunc(r.ranges, func(d deletedRange) bool { return d.from <= key && key < d.to }) {
 		return nil, false
 	}
+	if value, known := r.s.p.jobRows.get(memoKey{r.s.ID, key}); known {
+		return value, value != nil
+	}
 	store, ok := r.s.p.store.(jobStore)
 	if !ok {
 		r.s.failed(errNoJobStore)
 		return nil, false
 	}
 	value, ok, err := store.JobRow(r.s.ID, []byte(key))
-	return value, !r.s.failed(err) && ok
+	if r.s.failed(err) {
+		return nil, false
+	}
+	if ok && value == nil {
+		value = []byte{}
+	}
+	r.s.p.jobRows.add(memoKey{r.s.ID, key}, value)
+	return value, ok
 }
 
 // set changes a row, or with a nil value deletes it.
@@ -135,6 +145,7 @@ func (r *jobIndex) set(key string, value []byte) {
 		r.s.p.cur.unsealed += len(key) + len(value)
 	}
 	r.cache.set(key, value)
+	r.s.p.jobRows.changed(memoKey{r.s.ID, key}, value)
 }
 
 func (r *jobIndex) deleteRange(from, to string) {
@@ -142,7 +153,7 @@ func (r *jobIndex) deleteRange(from, to string) {
 		return
 	}
 	r.s.Touch()
-	r.cache = rowCache{}
+	r.cache, r.s.p.jobRows = rowCache{}, memo[[]byte]{}
 	var planned []string
 	r.puts.AscendRange(from, to, func(key string) bool {
 		planned = append(planned, key)

@@ -113,7 +113,7 @@ func (p *Planner) BarrierDone(err error) {
 	p.hear.Failed(p.tick) // what the forming envelope had gathered goes with it
 	ops := slices.Concat(p.failed, p.cur.ops)
 	slices.SortStableFunc(ops, func(a, b Op) int { return int(int64(a.Base().n) - int64(b.Base().n)) })
-	p.failed = nil
+	p.failed, p.stats, p.jobRows = nil, memo[record.SubjectStat]{}, memo[[]byte]{}
 	for _, op := range append(ops, p.takeBacklog()...) {
 		p.postpone(op)
 	}

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"container/list"
+	"hash/maphash"
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/fair"
@@ -144,6 +145,12 @@ type Planner struct {
 	aheadBytes int
 	prefetch   func() // see Finder.Prefetch
 
+	stats       memo[record.SubjectStat]
+	jobRows     memo[[]byte] // nil for a row that does not exist
+	seed        maphash.Seed
+	filters     []*keyFilter // those that are loaded, oldest first
+	filterWords int
+
 	inlineRows int                  // read by Reads on this goroutine since the last Flush
 	reading    map[*Stream]struct{} // streams with queued Reads
 	stopped    chan struct{}        // closed by Stop
@@ -154,7 +161,7 @@ func New(cfg Config, term Term, store Store, hear Listener, notify Notify) *Plan
 	p := &Planner{
 		cfg: cfg.withDefaults(), term: term, store: store, hear: hear, notify: notify,
 		streams: make(map[record.StreamID]*Stream), reading: make(map[*Stream]struct{}), stopped: make(chan struct{}),
-		reserve: make(map[sender]bool), overtime: func() bool { return false },
+		reserve: make(map[sender]bool), overtime: func() bool { return false }, seed: maphash.MakeSeed(),
 	}
 	p.nextEpoch()
 	p.form()

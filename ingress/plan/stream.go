@@ -23,6 +23,7 @@ type Stream struct {
 	subjects Overlay[string, record.SubjectStat]
 	dedup    Overlay[string, dedupEntry]
 	deleted  Overlay[uint64, string] // sequence → subject
+	filters  keyFilters
 
 	touchedAt uint64 // tick of the last envelope with a change
 	cutFrom   uint64 // first sequence that may still have a row below state.FirstSeq
@@ -117,6 +118,8 @@ func (p *Planner) Forget(id record.StreamID) {
 	if s := p.streams[id]; s != nil {
 		p.dropTail(s)
 		s.forgetAhead()
+		p.dropFilter(&s.filters.ids)
+		p.dropFilter(&s.filters.subjects)
 		delete(p.streams, id)
 	}
 }
@@ -141,12 +144,9 @@ func (s *Stream) NewConsumer() record.ConsumerID {
 func (s *Stream) SubjectStat(subject string) record.SubjectStat {
 	st, ok := s.subjects.Get(subject)
 	if !ok {
-		var err error
-		if st, ok, err = s.p.store.SubjectStat(s.ID, subject); err != nil {
-			s.p.Fatal(err)
-		}
+		st = s.storedStat(subject)
 	}
-	if !ok || st.Last < s.state.FirstSeq {
+	if st.Count == 0 || st.Last < s.state.FirstSeq {
 		return record.SubjectStat{} // absent, or dead: its messages went with a prefix
 	}
 	return st
@@ -181,6 +181,10 @@ func (s *Stream) SubjectRows(prefix string, f func(string, record.SubjectStat) b
 func (s *Stream) putStat(subject string, st record.SubjectStat) {
 	if s.subjects.Put(subject, st, s.p.tick) {
 		s.changed = append(s.changed, subject)
+	}
+	s.p.stats.changed(memoKey{s.ID, subject}, st)
+	if st.Count > 0 {
+		s.filters.subjects.add(s.p, subject)
 	}
 }
 

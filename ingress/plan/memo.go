@@ -1,0 +1,54 @@
+package plan
+
+import "github.com/holdfast-mq/holdfast/storage/record"
+
+const (
+	// memoBytes bounds one generation of a memo, in which a row counts as its key and memoRowBytes.
+	memoBytes    = 1 << 20
+	memoRowBytes = 128
+)
+
+type memoKey struct {
+	stream record.StreamID
+	key    string
+}
+
+// A memo holds the planned values of recently read rows, of all streams. Every change is written through, so it is valid
+// until the plan is rebuilt. The zero memo is ready.
+type memo[V any] struct {
+	recent, older map[memoKey]V
+	bytes         int // of recent
+}
+
+func (m *memo[V]) get(k memoKey) (v V, ok bool) {
+	if v, ok = m.recent[k]; ok {
+		return v, true
+	}
+	if v, ok = m.older[k]; ok {
+		delete(m.older, k)
+		m.add(k, v)
+	}
+	return v, ok
+}
+
+// add remembers a row that get did not find.
+func (m *memo[V]) add(k memoKey, v V) {
+	if m.bytes >= memoBytes {
+		clear(m.older)
+		m.recent, m.older, m.bytes = m.older, m.recent, 0
+	}
+	if m.recent == nil {
+		m.recent = make(map[memoKey]V)
+	}
+	m.recent[k] = v
+	m.bytes += memoRowBytes + len(k.key)
+}
+
+// changed records the new value of a row, if the memo has that row.
+func (m *memo[V]) changed(k memoKey, v V) {
+	if _, ok := m.recent[k]; ok {
+		m.recent[k] = v
+	} else {
+		delete(m.older, k)
+	}
+}
