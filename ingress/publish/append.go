@@ -30,7 +30,7 @@ func (a *Appender) Begin(p *plan.Planner, target *Target) {
 // header and payload are kept.
 func (a *Appender) Append(s *plan.Stream, subject string, header, payload []byte) (uint64, *jsapi.Error) {
 	o := &Op{target: a.target, subject: subject, header: header, payload: payload, replied: true, due: a.due}
-	o.h.Parse(header)
+	o.h = parseHeaders(header)
 	switch {
 	case a.target.Config.Sealed:
 		return 0, jsapi.NewError(jsapi.CodeStreamSealed)

@@ -138,6 +138,7 @@ func (a *Appender) compose(s *plan.Stream, m *record.Message, next int64, read f
 		header = jsapi.AppendHeader(header, jsapi.HdrRollup, jsapi.RollupSubject)
 	}
 	o := &Op{target: a.target, subject: string(h.ScheduleTarget), header: jsapi.EndHeader(header), payload: payload}
+	o.h = new(jsapi.PublishHeaders)
 	ttl, _ := jsapi.ParseTTL(h.ScheduleTTL) // checked before the schedule was stored
 	o.raiseTTL(ttl)
 	return o

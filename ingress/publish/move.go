@@ -12,6 +12,7 @@ func (a *Appender) Move(s *plan.Stream, subject string, header, payload []byte) 
 		return jsapi.NewError(jsapi.CodeInsufficientResources)
 	}
 	o := &Op{target: a.target, subject: subject, header: header, payload: payload, replied: true, due: a.due}
+	o.h = &noHeaders // the headers of a moved message have no effect
 	if err := o.checkRoom(s); err != nil {
 		return err
 	}

@@ -88,7 +88,7 @@ type Op struct {
 	reply   string
 	header  []byte
 	payload []byte
-	h       jsapi.PublishHeaders
+	h       *jsapi.PublishHeaders // changed only if the message has headers
 	level   jsapi.AckLevel
 
 	replied     bool
@@ -102,6 +102,18 @@ type Op struct {
 	ack         jsapi.PubAck
 }
 
+// noHeaders is shared by all messages without headers, whose operations would otherwise be three times as large.
+var noHeaders jsapi.PublishHeaders //nolint:gochecknoglobals // never changed
+
+func parseHeaders(header []byte) *jsapi.PublishHeaders {
+	if len(header) == 0 {
+		return &noHeaders
+	}
+	h := new(jsapi.PublishHeaders)
+	h.Parse(header)
+	return h
+}
+
 // overhead is what an operation costs beside its bytes.
 const overhead = 512
 
@@ -109,10 +121,7 @@ const overhead = 512
 func New(target *Target, out Replier, m *record.Message, reply string) *Op {
 	o := &Op{
 		target: target, out: out, subject: m.Subject, reply: reply,
-		header: m.Header, payload: m.Payload, level: jsapi.LevelQuorum,
-	}
-	if len(m.Header) > 0 {
-		o.h.Parse(m.Header)
+		header: m.Header, payload: m.Payload, level: jsapi.LevelQuorum, h: parseHeaders(m.Header),
 	}
 	o.Size = overhead + len(m.Subject) + len(reply) + len(m.Header) + len(m.Payload)
 	o.replied = reply == "" || target.Config.NoAck
@@ -197,8 +206,7 @@ func (o *Op) provisional() {
 	if o.replied {
 		return
 	}
-	var buf [192]byte
-	header, body := o.puback(buf[:0])
+	header, body := o.puback()
 	if o.replied = o.out.Provisional(o.reply, header, body); o.replied {
 		o.noteAck()
 	}
@@ -245,9 +253,8 @@ func (o *Op) answer() {
 		return
 	}
 	o.replied = true
-	var buf [192]byte
 	if o.err != nil {
-		body := jsapi.AppendPubError(buf[:0], o.target.Config.Name, o.err)
+		body := jsapi.AppendPubError(nil, o.target.Config.Name, o.err)
 		var header []byte
 		if o.err.ErrCode == jsapi.CodeStreamTooManyRequests {
 			header = jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests)
@@ -255,14 +262,15 @@ func (o *Op) answer() {
 		o.out.Reply(o.reply, header, body)
 		return
 	}
-	header, body := o.puback(buf[:0])
+	header, body := o.puback()
 	o.out.Reply(o.reply, header, body)
 	o.noteAck()
 }
 
-// puback returns the ack of what was reached; it is appended to buf.
-func (o *Op) puback(buf []byte) (header, body []byte) {
-	ack := o.ack
+// puback returns the ack of what was reached.
+func (o *Op) puback() (header, body []byte) {
+	const typical = len(`{"stream":"","seq":1234567890}`)
+	ack, buf := o.ack, make([]byte, 0, typical+len(o.ack.Stream))
 	switch o.level {
 	case jsapi.LevelNone:
 		ack.Seq = 0

@@ -2,6 +2,7 @@ package command
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -77,6 +78,9 @@ func (b *Builder) Store(stream record.StreamID, it *Item, m *record.Message) {
 		b.buf = append(b.buf, 0, 0, 0, 0)
 	}
 	b.count++
+	if need := itemFixed + len(it.MsgID) + len(m.Subject) + len(m.Header) + len(m.Payload); cap(b.buf)-len(b.buf) < need {
+		b.buf = slices.Grow(b.buf, max(need, len(b.buf))) // append grows a large buffer by only a quarter
+	}
 	flags := byte(0)
 	if it.Absent {
 		flags = flagAbsent
