@@ -25,8 +25,9 @@ const (
 	// TrailingBytes is what stays in the log behind a snapshot, so that a replica
 	// that was away for a moment needs no snapshot.
 	TrailingBytes = 256 << 20
-	// LogMaxBytes is the size of a log at which the group is snapshotted.
-	LogMaxBytes = 1 << 30
+	// LogMaxBytes is the size of a log at which the group is snapshotted. It is two segments more than what stays,
+	// so that the log can reuse all that a snapshot frees, instead of zero-filling new ones.
+	LogMaxBytes = TrailingBytes + 128<<20
 	// MetaLogMaxBytes is LogMaxBytes of the metadata group.
 	MetaLogMaxBytes = 16 << 20
 	// SnapshotAge is the age of the oldest entry a restart must replay at which the group is snapshotted.

@@ -44,6 +44,7 @@ type Group struct {
 	recreats chan string               // why; cap 1
 	created  atomic.Uint64             // instances so far
 	snapped  atomic.Pointer[time.Time] // when the last snapshot was taken
+	drained  atomic.Bool               // the group is quiet and its state is small; see keepStateSmall
 	emptied  time.Time                 // when an empty replica took a damaged one's place; mend's
 	place    place                     // keepPlaces'
 	stall    stall                     // look's
@@ -70,9 +71,7 @@ func openGroup(ctx context.Context, h *Host, id uint32, cfg groupConfig, handler
 	}
 	g.routines.Go(func() { g.supervise(ctx) })
 	g.routines.Go(func() { g.keepLogShort(ctx) })
-	if g.host.cfg.Short != nil {
-		g.routines.Go(func() { g.keepStateSmall(ctx) })
-	}
+	g.routines.Go(func() { g.keepStateSmall(ctx) })
 	return g, nil
 }
 

@@ -107,30 +107,16 @@ func (g *Group) keepLogShort(ctx context.Context) {
 			g.snappedNow()
 			behind = in.rep.logs.log.Bytes()
 		}
+		if g.drained.Swap(false) {
+			if err := in.shrinkLog(g.cfg.Retention); err != nil {
+				g.log.Debug("cannot shrink the log", zap.Error(err))
+			}
+			behind = min(behind, in.rep.logs.log.Bytes())
+		}
 		if short {
 			if err := in.rep.logs.giveBack(r, in.rep.store.Pointer().Snapshot.Index); err != nil {
 				g.log.Warn("disk space is low, and the log cannot be compacted", zap.Error(err))
 			}
-		}
-	}
-}
-
-// keepStateSmall has deleted rows give their room back while the disk is short of it.
-func (g *Group) keepStateSmall(ctx context.Context) {
-	tick := time.NewTicker(g.cfg.Retention.short().SnapshotAge)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		in := g.inst.Load()
-		if _, short := g.retention(); !short || in == nil {
-			continue
-		}
-		if err := in.rep.store.Reclaim(ctx); err != nil && ctx.Err() == nil {
-			g.log.Warn("disk space is low, and the space of deleted messages cannot be reclaimed", zap.Error(err))
 		}
 	}
 }

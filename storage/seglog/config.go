@@ -21,7 +21,7 @@ const (
 	// DefaultSealAfter is how long a server's log is idle before its last batch is sealed.
 	DefaultSealAfter = 50 * time.Millisecond
 	// DefaultRecycle is the default number of spare segments.
-	DefaultRecycle = 2
+	DefaultRecycle = 3
 
 	// MaxCandidate bounds the candidate of a vote, in bytes.
 	MaxCandidate = 512
