@@ -197,7 +197,7 @@ func (h *handle) checkFormat(fsys FS) error {
 
 func (s *Store) options(h *handle, mode openMode) *pebble.Options {
 	o := &pebble.Options{
-		FS:                          stopFS{FS: markerFS{s.fs}, stopped: s.failed, fatal: s.fatal, moving: &sync.Map{}},
+		FS:                          &stopFS{FS: markerFS{s.fs}, stopped: s.failed, fatal: s.fatal, moving: &sync.Map{}},
 		DisableWAL:                  true,
 		ErrorIfNotExists:            mode != modeCreate,
 		ErrorIfExists:               mode == modeCreate,

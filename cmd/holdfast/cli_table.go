@@ -15,6 +15,8 @@ type cli struct {
 	Demo    demoCmd       `cmd:"" help:"Run three nodes, publish and consume, kill leaders, and count what was lost."`
 	Cluster clusterCmd    `cmd:"" help:"Inspect and manage a cluster."`
 	Leave   leaveCmd      `cmd:"" help:"Remove a node from its cluster permanently, and stop it."`
+	Backup  backupCmd     `cmd:"" help:"Write a backup of a running cluster to a file."`
+	Restore restoreCmd    `cmd:"" help:"Build the first node of a new cluster from a backup."`
 	Check   checkCmd      `cmd:"" help:"Check the files of a stopped node for corruption, without changing them."`
 	Dump    dumpCmd       `cmd:"" help:"List the contents of a stopped node's data directory."`
 	Salvage salvageCmd    `cmd:"" help:"Extract the intact messages from a stopped node's files, and report the corrupt parts."`
@@ -107,6 +109,18 @@ type recoverCmd struct {
 
 type localCmd struct {
 	Dir string `default:"./data/cluster" help:"Where the nodes keep their data and logs."`
+}
+
+type backupCmd struct {
+	Ask  operatorFlags `embed:""`
+	File string        `arg:"" placeholder:"FILE" help:"File to create. It appears only when the backup is complete."`
+}
+
+type restoreCmd struct {
+	File       string `arg:"" placeholder:"FILE" help:"File that holdfast backup wrote."`
+	DataDir    string `name:"data-dir" env:"HOLDFAST_DATA_DIR" default:"./data" help:"Data directory of the new node; it must be new or empty."`
+	NodeID     string `name:"node-id" env:"HOLDFAST_NODE_ID" default:"${hostname}" help:"Permanent name of the new node (default: the host name)."`
+	VerifyOnly bool   `name:"verify-only" help:"Check that the backup is intact and that this release can restore it. Writes nothing."`
 }
 
 type checkCmd struct {

@@ -22,6 +22,8 @@
 //	cluster remove   take a node out
 //	cluster recover  go on with one stopped node after the majority was lost for good
 //	leave            take the asked node out, and stop it
+//	backup           write a backup of a running cluster
+//	restore          build the first node of a new cluster from a backup
 //	check, dump      the files of a node that is stopped
 //	salvage          copies out of them what verifies
 //	secret new       print a new cluster secret
@@ -41,7 +43,7 @@
 //	0    done, or stopped in order
 //	1    failed
 //	2    wrong usage or configuration, or the cluster rejected the node
-//	3    check, dump or salvage found damage
+//	3    check, dump, salvage, backup or restore found corruption
 //	4    a node that ran could not go on, because its disk failed, was full or hung; the last line of the log
 //	     names the file. What it acknowledged is safe on the others: start it again, on a disk that works
 //	130  ended at once by SIGINT, 143 by SIGTERM

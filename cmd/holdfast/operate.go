@@ -49,22 +49,35 @@ func isUnknownRoute(err error) bool {
 func (f *operatorFlags) call(ctx context.Context, method, admin, path string, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, f.Timeout)
 	defer cancel()
+	resp, err := f.send(ctx, method, admin, path)
+	if err != nil {
+		return err
+	}
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	if err := errors.Join(err, resp.Body.Close()); err != nil {
+		return fmt.Errorf("reply from %s: %w", admin, err)
+	}
+	return decode(resp, body, out)
+}
+
+// send sends one request to an admin listener. The caller closes the body of the response.
+func (f *operatorFlags) send(ctx context.Context, method, admin, path string) (*http.Response, error) {
 	base, err := f.baseURL(admin)
 	if err != nil {
-		return usage(err)
+		return nil, usage(err)
 	}
 	client, err := f.httpClient()
 	if err != nil {
-		return usage(err)
+		return nil, usage(err)
 	}
 	req, err := http.NewRequestWithContext(ctx, method, base+path, http.NoBody)
 	if err != nil {
-		return usage(fmt.Errorf("--admin: %w", err))
+		return nil, usage(fmt.Errorf("--admin: %w", err))
 	}
 	if f.TokenFile != "" {
 		token, err := f.token()
 		if err != nil {
-			return usage(err)
+			return nil, usage(err)
 		}
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
@@ -73,13 +86,9 @@ func (f *operatorFlags) call(ctx context.Context, method, admin, path string, ou
 		if req.URL.Port() == "" {
 			err = fmt.Errorf("%w; the address has no port, and admin listeners use %s by default", err, defaultAdminPort)
 		}
-		return fmt.Errorf("no answer from the admin listener at %s (--admin): %w", admin, withTLSRemedy(err))
+		return nil, fmt.Errorf("no answer from the admin listener at %s (--admin): %w", admin, withTLSRemedy(err))
 	}
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
-	if err := errors.Join(err, resp.Body.Close()); err != nil {
-		return fmt.Errorf("reply from %s: %w", admin, err)
-	}
-	return decode(resp, body, out)
+	return resp, nil
 }
 
 // adminURL returns the base URL for an admin address: a URL, host:port or a bare port. A bare host

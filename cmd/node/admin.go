@@ -105,6 +105,7 @@ func (n *Node) adminHandler(a *admin) http.Handler {
 	})
 	mux.HandleFunc("GET /ok-to-stop", n.onOKToStop)
 	mux.HandleFunc("GET /hash", n.onHash)
+	mux.HandleFunc("POST /backup", n.backupHandler())
 	mux.HandleFunc("POST /transfer", n.onTransfer)
 	mux.HandleFunc("POST /remove", n.onRemove)
 	mux.HandleFunc("POST /accept-clock", n.onAccept)

@@ -27,6 +27,9 @@ const (
 // reconnects sends its buffered publishes and its pulls at once, and NATS drops those that nobody subscribes to.
 func (n *Node) admitClients(ctx context.Context) {
 	defer n.hub.AdmitClients()
+	if n.restoring() && n.fewestVoters() < n.expectedVoters() {
+		return // no leader serves before the other nodes have joined
+	}
 	wait, cancel := context.WithTimeout(ctx, holdClientsFor)
 	defer cancel()
 	known, served := -1, false

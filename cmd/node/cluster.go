@@ -210,6 +210,7 @@ func (n *Node) control(ctx context.Context) {
 		for _, g := range n.host.Groups() {
 			n.step(ctx, g)
 		}
+		n.finishRestore(ctx)
 		n.spread(ctx)
 		n.prune()
 		return true

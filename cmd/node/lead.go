@@ -37,6 +37,9 @@ func (l leader) Lead(ctx context.Context, t *replication.Term) {
 	case <-ctx.Done():
 		return
 	}
+	if l.n.every(ctx, scalingPoll, l.n.restoring); ctx.Err() != nil {
+		return
+	}
 	l.n.server.Lead(ctx, l.group, t, rows{l.n.host.Group(l.group).Reader()})
 }
 
@@ -78,6 +81,7 @@ func (n *Node) startIngress(context.Context) error {
 	n.reports = serveReports(n)
 	n.wg.Go(func() { n.watchLinks(n.ctx) })
 	n.startUplinkWatch()
+	n.host.Transport().Handle(callBarrier, n.onBarrier)
 	n.handleSendCommit()
 	close(n.ready)
 	return nil

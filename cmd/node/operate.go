@@ -120,7 +120,7 @@ func (n *Node) departure(id string) (conds []record.MetaCond, writes []record.Me
 
 // readiness says why this node does not serve; nothing if it does.
 func (n *Node) readiness() []string {
-	why := n.waitingFor()
+	why := append(n.waitingFor(), n.restoreReadiness()...)
 	if n.host.ClusterID() == "" {
 		why = append(why, "not a member of a cluster yet")
 	}
@@ -161,7 +161,7 @@ func (n *Node) readiness() []string {
 // open says whether streams may be created: the cluster is founded, and every founder
 // holds the first configuration. The list of founders is older than the cluster's id.
 func (n *Node) open() bool {
-	return n.host.ClusterID() != "" && len(n.missingFounders()) == 0 && !n.awaitsLevel()
+	return n.host.ClusterID() != "" && len(n.missingFounders()) == 0 && !n.awaitsLevel() && !n.restoring()
 }
 
 // missingFounders are the founders that have not registered yet. One that died before it did is waited for until

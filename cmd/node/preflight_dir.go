@@ -22,6 +22,9 @@ func (n *Node) checkDataDir() error {
 	if err := CheckWritable(c.DataDir); err != nil {
 		return &ConfigError{"--data-dir", err.Error(), "give a directory that this user can create and write"}
 	}
+	if err := checkNotRestoring(c.DataDir); err != nil {
+		return err
+	}
 	stored, err := c.storedIdentity()
 	switch {
 	case errors.Is(err, record.ErrDamaged):

@@ -1,0 +1,155 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/internal/archive"
+	"github.com/holdfast-mq/holdfast/storage"
+)
+
+// backupResult is the output of backup --json.
+type backupResult struct {
+	archive.Manifest
+
+	File  string `json:"file"`
+	Bytes int64  `json:"bytes"`
+}
+
+// Run downloads a backup. The file gets its name only once it is complete, verified and fsynced.
+func (c *backupCmd) Run(env *environment) error {
+	if c.File == "-" || c.File == "" {
+		return usage(errors.New("a backup cannot go to standard output; give the name of a new file"))
+	}
+	if _, err := os.Lstat(c.File); err == nil {
+		return usage(fmt.Errorf("%s exists; give the name of a new file", c.File))
+	}
+	partial, err := os.CreateTemp(filepath.Dir(c.File), "."+filepath.Base(c.File)+".partial-*")
+	if err != nil {
+		return usage(fmt.Errorf("cannot create %s: %w; give a file in a writable directory", c.File, errors.Unwrap(err)))
+	}
+	ctx, cancel := untilSignal(env)
+	defer cancel()
+	result, err := c.download(ctx, env, partial)
+	if err == nil {
+		err = partial.Sync()
+	}
+	if err = errors.Join(err, partial.Close()); err == nil {
+		err = publishFile(partial.Name(), c.File)
+	}
+	if err != nil {
+		if ctx.Err() != nil {
+			err = errors.New("interrupted")
+		}
+		return errors.Join(fmt.Errorf("no backup was written: %w", err), os.RemoveAll(partial.Name()))
+	}
+	if printed, err := c.Ask.print(env, result); printed {
+		return err
+	}
+	env.say("Wrote %s (%s): %s.", c.File, byteCount(result.Bytes), describeBackup(&result.Manifest))
+	return nil
+}
+
+// download copies the node's archive to w, and verifies it on the way. --timeout limits each wait for data.
+func (c *backupCmd) download(ctx context.Context, env *environment, w io.Writer) (*backupResult, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	idle := time.AfterFunc(c.Ask.Timeout, func() {
+		cancel(fmt.Errorf("the node at %s sent nothing for %v (--timeout)", c.Ask.Admin, c.Ask.Timeout))
+	})
+	defer idle.Stop()
+	resp, err := c.Ask.send(ctx, http.MethodPost, c.Ask.Admin, "/backup")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = resp.Body.Close() }() // the archive's own checksums decide whether it is complete
+	if resp.StatusCode != http.StatusOK {
+		return nil, backupRejected(resp)
+	}
+	var messages, total uint64
+	report := newProgress(env.stderr, "Backing up")
+	body := &meteredReader{r: io.TeeReader(resp.Body, w)}
+	body.check = func() error {
+		idle.Reset(c.Ask.Timeout)
+		report.update(messages, total, body.bytes)
+		return nil
+	}
+	r, err := archive.NewReader(body)
+	if err == nil {
+		total = r.Manifest.Messages
+		err = r.ReadAll(func(key, _ []byte) error {
+			if storage.IsMessageRow(key) {
+				messages++
+			}
+			return nil
+		})
+	}
+	report.end(body.bytes, err)
+	switch {
+	case errors.Is(err, archive.ErrTruncated):
+		return nil, fmt.Errorf("the connection to %s ended after %s; see that node's log", c.Ask.Admin, byteCount(body.bytes))
+	case err != nil:
+		return nil, archiveError(err)
+	}
+	return &backupResult{Manifest: r.Manifest, File: c.File, Bytes: body.bytes}, nil
+}
+
+func backupRejected(resp *http.Response) error {
+	if resp.StatusCode == http.StatusNotFound || resp.StatusCode == http.StatusMethodNotAllowed {
+		return fmt.Errorf("%s does not offer backups; check --admin, or upgrade that node", resp.Request.URL.Host)
+	}
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	return errors.Join(decode(resp, body, nil), err)
+}
+
+// publishFile durably gives a finished file its name, unless that name is taken.
+func publishFile(from, to string) error {
+	err := os.Link(from, to)
+	switch {
+	case err == nil:
+		err = os.Remove(from)
+	case errors.Is(err, fs.ErrExist) || exists(to):
+		err = fmt.Errorf("another process has created %s", to)
+	default: // a file system without hard links
+		err = os.Rename(from, to)
+	}
+	if err != nil {
+		return err
+	}
+	dir, err := os.Open(filepath.Dir(to))
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
+
+func describeBackup(m *archive.Manifest) string {
+	plural := func(n uint64, noun string) string {
+		if n != 1 {
+			noun += "s"
+		}
+		return number(n) + " " + noun
+	}
+	return fmt.Sprintf("%s with %s, as of %s", plural(m.Streams, "stream"), plural(m.Messages, "message"),
+		m.Created.Format(time.RFC3339))
+}
+
+// archiveError adds the remedy and the exit code to an error of reading an archive.
+func archiveError(err error) error {
+	switch {
+	case errors.Is(err, archive.ErrNewer):
+		return usage(fmt.Errorf("%w; use the release that the backed-up cluster runs, or a later one", err))
+	case errors.Is(err, archive.ErrNotArchive):
+		return usage(fmt.Errorf("%w; it must come from \"holdfast backup\", and be decompressed", err))
+	case errors.Is(err, archive.ErrTruncated), errors.Is(err, archive.ErrCorrupt):
+		return &exitError{exitDamaged, fmt.Errorf("%w; use another copy or another backup", err)}
+	}
+	return err
+}

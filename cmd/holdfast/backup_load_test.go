@@ -1,0 +1,221 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	testprocess "github.com/holdfast-mq/holdfast/testenv/process"
+)
+
+// backupClient fills a cluster before a backup, and checks a restored one.
+type backupClient struct {
+	t   *testing.T
+	ctx context.Context //nolint:containedctx // the test's
+	url string
+	js  jetstream.JetStream
+}
+
+func newBackupClient(ctx context.Context, t *testing.T, url string) *backupClient {
+	t.Helper()
+	c := &backupClient{t: t, ctx: ctx, url: url}
+	nc, err := nats.Connect(url, nats.NoReconnect())
+	c.must(err)
+	t.Cleanup(nc.Close)
+	c.js, err = jetstream.New(nc)
+	c.must(err)
+	return c
+}
+
+func (c *backupClient) must(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *backupClient) stream(name string) jetstream.Stream {
+	c.t.Helper()
+	s, err := c.js.Stream(c.ctx, name)
+	c.must(err)
+	return s
+}
+
+// takeJob takes the next job of the queue JOBS, which must have this payload and be this attempt.
+func (c *backupClient) takeJob(payload string, attempt uint64) jetstream.Msg {
+	c.t.Helper()
+	workers, err := c.js.Consumer(c.ctx, "JOBS", "workers")
+	c.must(err)
+	job, err := workers.Next(jetstream.FetchMaxWait(30 * time.Second))
+	c.must(err)
+	meta, err := job.Metadata()
+	c.must(err)
+	if string(job.Data()) != payload || meta.NumDelivered != attempt {
+		c.t.Fatalf("got attempt %d of %q, want attempt %d of %q", meta.NumDelivered, job.Data(), attempt, payload)
+	}
+	return job
+}
+
+// addJobs leaves a job in each state, and a key-value bucket.
+func (c *backupClient) addJobs() {
+	c.t.Helper()
+	queueTest{c.t, c.url}.want(exitOK, "add JOBS --subjects jobs.> --ack-wait 1h")
+	publish := func(payload string, header nats.Header) {
+		_, err := c.js.PublishMsg(c.ctx, &nats.Msg{Subject: "jobs.a", Data: []byte(payload), Header: header})
+		c.must(err)
+	}
+	settle := func(job jetstream.Msg, reply string) {
+		_, err := c.js.Conn().RequestWithContext(c.ctx, job.Reply(), []byte(reply))
+		c.must(err)
+	}
+	publish("delayed", nats.Header{"Holdfast-Delay": {"24h"}, "Nats-Msg-Id": {"once"}})
+	for payload, reply := range map[string]string{"done": "+ACK", "dead": "+TERM", "running": "+WPI"} {
+		publish(payload, nil)
+		settle(c.takeJob(payload, 1), reply)
+	}
+	publish("retried", nil)
+	for attempt := range uint64(2) {
+		settle(c.takeJob("retried", attempt+1), `-NAK {"delay":1}`)
+	}
+	kv, err := c.js.CreateKeyValue(c.ctx, jetstream.KeyValueConfig{Bucket: "B"})
+	c.must(err)
+	_, err = kv.PutString(c.ctx, "key", "value")
+	c.must(err)
+}
+
+// checkJobs checks what addJobs has left.
+func (c *backupClient) checkJobs() {
+	c.t.Helper()
+	c.must(testprocess.Until(c.ctx, func() error {
+		reply, err := c.js.Conn().Request("$JS.API.CONSUMER.INFO.JOBS.workers", nil, 5*time.Second)
+		if err != nil {
+			return err
+		}
+		var info struct{ Holdfast jsapi.JobCounts }
+		err = json.Unmarshal(reply.Data, &info)
+		if want := (jsapi.JobCounts{Delayed: 1, Ready: 1, Running: 1}); err != nil || info.Holdfast != want {
+			return fmt.Errorf("want the jobs %+v, got %s", want, reply.Data)
+		}
+		return nil
+	}))
+	c.must(c.takeJob("retried", 3).DoubleAck(c.ctx))
+	if letter, err := c.stream("JOBS_DEAD").GetMsg(c.ctx, 1); err != nil || string(letter.Data) != "dead" {
+		c.t.Errorf("the dead letter: %+v, %v", letter, err)
+	}
+	if ack, err := c.js.Publish(c.ctx, "jobs.a", []byte("new")); err != nil || ack.Sequence != 6 {
+		c.t.Errorf("a new job: %+v, %v", ack, err)
+	}
+	c.takeJob("new", 1)
+	kv, err := c.js.KeyValue(c.ctx, "B")
+	c.must(err)
+	if entry, err := kv.Get(c.ctx, "key"); err != nil || string(entry.Value()) != "value" {
+		c.t.Errorf("the key: %+v, %v", entry, err)
+	}
+}
+
+// numbered returns the incompressible payload with a number.
+func numbered(n uint64, size int) []byte {
+	var seed [32]byte
+	copy(seed[:], strconv.FormatUint(n, 10))
+	payload := make([]byte, size)
+	_, _ = rand.NewChaCha8(seed).Read(payload)
+	return payload
+}
+
+// checkNumbered reads a whole stream, which must have at least so many messages, each the payload with its sequence.
+func (c *backupClient) checkNumbered(name string, atLeast uint64, size int) {
+	c.t.Helper()
+	s := c.stream(name)
+	state := s.CachedInfo().State
+	if state.Msgs < atLeast || state.Msgs != state.LastSeq {
+		c.t.Fatalf("%s: %+v, want at least %d messages", name, state, atLeast)
+	}
+	reader, err := s.OrderedConsumer(c.ctx, jetstream.OrderedConsumerConfig{})
+	c.must(err)
+	messages, err := reader.Messages()
+	c.must(err)
+	defer messages.Stop()
+	for seq := uint64(1); seq <= state.LastSeq; seq++ {
+		m, err := messages.Next(jetstream.NextContext(c.ctx))
+		c.must(err)
+		if !bytes.Equal(m.Data(), numbered(seq, size)) {
+			c.t.Fatalf("%s: message %d has another payload", name, seq)
+		}
+	}
+}
+
+const loadPayload = 100
+
+// startLoad publishes to the stream LOAD at the level "leader", and keeps creating, changing and deleting streams. It
+// returns the highest acknowledged sequence, once that is not 0.
+func (c *backupClient) startLoad() (acked *atomic.Uint64, stop func()) {
+	c.t.Helper()
+	_, err := c.js.CreateStream(c.ctx, jetstream.StreamConfig{Name: "LOAD", Metadata: map[string]string{"holdfast.ack": "leader"}})
+	c.must(err)
+	acked = new(atomic.Uint64)
+	ctx, cancel := context.WithCancel(c.ctx)
+	var wg sync.WaitGroup
+	repeat := func(step func(n uint64) error) {
+		wg.Go(func() {
+			for n := uint64(1); ctx.Err() == nil; n++ {
+				if err := step(n); err != nil && ctx.Err() == nil {
+					c.t.Errorf("load: %v", err)
+					return
+				}
+			}
+		})
+	}
+	repeat(func(n uint64) error {
+		ack, err := c.js.Publish(ctx, "LOAD", numbered(n, loadPayload))
+		if err == nil {
+			acked.Store(ack.Sequence)
+		}
+		return err
+	})
+	for _, name := range []string{"CHURN1", "CHURN2"} {
+		repeat(func(uint64) error {
+			_, created := c.js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".old"}})
+			_, updated := c.js.UpdateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".new"}})
+			return errors.Join(created, updated, c.js.DeleteStream(ctx, name))
+		})
+	}
+	stop = func() { cancel(); wg.Wait() }
+	c.t.Cleanup(stop)
+	c.must(testprocess.Until(c.ctx, func() error {
+		if acked.Load() < 20 {
+			return errors.New("the load has not begun")
+		}
+		return nil
+	}))
+	return acked, stop
+}
+
+// checkLoad checks what startLoad has left: each of its changing streams either works or can be created.
+func (c *backupClient) checkLoad(acked uint64) {
+	c.t.Helper()
+	c.checkNumbered("LOAD", acked, loadPayload)
+	for _, name := range []string{"CHURN1", "CHURN2"} {
+		s, err := c.js.Stream(c.ctx, name)
+		if errors.Is(err, jetstream.ErrStreamNotFound) {
+			s, err = c.js.CreateStream(c.ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".old"}})
+		}
+		c.must(err)
+		_, err = c.js.Publish(c.ctx, s.CachedInfo().Config.Subjects[0], nil, jetstream.WithExpectStream(name))
+		c.must(errors.Join(err, c.js.DeleteStream(c.ctx, name)))
+	}
+	if s, err := c.js.CreateStream(c.ctx, jetstream.StreamConfig{Name: "AFTER"}); err != nil || s.CachedInfo().State.LastSeq != 0 {
+		c.t.Errorf("a new stream is not empty, or: %v", err)
+	}
+}

@@ -1,0 +1,263 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/cmd/internal/archive"
+	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/storage"
+	"github.com/holdfast-mq/holdfast/testenv"
+	testprocess "github.com/holdfast-mq/holdfast/testenv/process"
+)
+
+// wantRun runs a command line and checks its exit code, and that its output has the texts.
+func wantRun(t *testing.T, code int, args []string, texts ...string) (stdout string) {
+	t.Helper()
+	got, stdout, stderr := try(t, args...)
+	if got != code || slices.ContainsFunc(texts, func(s string) bool { return !strings.Contains(stdout+stderr, s) }) {
+		t.Fatalf("%v: exit code %d, want %d and %q:\n%s%s", args, got, code, texts, stdout, stderr)
+	}
+	return stdout
+}
+
+// backupCluster describes nodes with two stream groups. Several find each other by --peers, unless change turns on gossip.
+func backupCluster(t *testing.T, dir string, ids []string, change func(all []node.Config, c *node.Config)) *testenv.Cluster {
+	t.Helper()
+	q, ports := queueTest{t: t}, &testenv.Ports{}
+	configs, peers := make([]node.Config, len(ids)), []string{}
+	for i, id := range ids {
+		c := &configs[i]
+		*c = node.Config{NodeID: id, DataDir: filepath.Join(dir, id), Groups: 2, SegmentSize: 1 << 20}
+		c.Membership.Stable = 100 * time.Millisecond
+		for _, addr := range []*string{&c.RaftListen, &c.RouteListen, &c.SerfListen, &c.AdminListen} {
+			var err error
+			*addr, err = ports.Address()
+			q.must(err)
+		}
+		peers = append(peers, id+"="+c.RaftListen)
+	}
+	cluster := &testenv.Cluster{}
+	for _, c := range configs {
+		if change != nil {
+			change(configs, &c)
+		} else if len(ids) > 1 {
+			c.Peers = peers
+		}
+		n, err := testenv.NewNode(c, ports)
+		q.must(err)
+		cluster.Nodes = append(cluster.Nodes, n)
+	}
+	t.Cleanup(func() { q.must(cluster.Stop(context.WithoutCancel(t.Context()))) })
+	return cluster
+}
+
+func byGossip(all []node.Config, c *node.Config) {
+	c.BootstrapExpect = len(all)
+	for i := range all {
+		c.Join = append(c.Join, all[i].SerfListen)
+	}
+}
+
+// followerOf returns the admin address of a node that leads no stream group; three nodes with two groups have one.
+func followerOf(t *testing.T, c *testenv.Cluster) string {
+	t.Helper()
+	for _, n := range c.Nodes {
+		running, err := n.Running()
+		queueTest{t: t}.must(err)
+		var groups []replication.Status
+		queueTest{t: t}.must((&operatorFlags{Admin: running.AdminURL(), Timeout: time.Minute}).get(t.Context(), "/raft", &groups))
+		if !slices.ContainsFunc(groups[1:], func(g replication.Status) bool { return g.Role == replication.RoleLeader }) {
+			return running.AdminURL()
+		}
+	}
+	t.Fatal("every node leads a stream group")
+	return ""
+}
+
+func TestBackupUnderLoadRestoresIntoNewClusters(t *testing.T) {
+	t.Parallel()
+	t.Cleanup(http.DefaultClient.CloseIdleConnections)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	q, file := queueTest{t: t}, filepath.Join(t.TempDir(), "jobs.backup")
+	source := backupCluster(t, t.TempDir(), []string{"n1", "n2", "n3"}, nil)
+	q.must(source.Start(ctx))
+	client := newBackupClient(ctx, t, source.Nodes[0].URL())
+	client.addJobs()
+	load, stopLoad := client.startLoad()
+	args := []string{"backup", file, "--json", "--admin", followerOf(t, source)}
+	acked := load.Load()
+	var result backupResult
+	q.must(json.Unmarshal([]byte(wantRun(t, exitOK, args, "Backing up: 100%")), &result))
+	stopLoad()
+	if info, err := os.Stat(file); err != nil || info.Size() != result.Bytes || info.Mode().Perm() != 0o600 {
+		t.Fatalf("the file: %v, %v; the result: %+v", info, err, result)
+	}
+	wantRun(t, exitUsage, args, "exists")
+	q.must(source.Stop(ctx))
+
+	for name, c := range map[string]struct {
+		ids    []string
+		change func([]node.Config, *node.Config)
+	}{"one node": {[]string{"c"}, nil}, "peers": {[]string{"a", "b", "c"}, nil}, "gossip": {[]string{"a", "b", "c"}, byGossip}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+			defer cancel()
+			q, dir := queueTest{t: t}, t.TempDir()
+			// The restored node has the highest ID, so that an empty one is in charge of any bootstrap.
+			data := filepath.Join(dir, "c")
+			wantRun(t, exitOK, []string{"restore", file, "--data-dir", data, "--node-id", "c"}, "Restoring: 100%", "--groups 2")
+			wantRun(t, exitOK, []string{"check", data})
+			cluster := backupCluster(t, dir, c.ids, c.change)
+			restored := cluster.Nodes[len(c.ids)-1]
+			if name == "gossip" { // with --peers, the empty nodes start first
+				q.must(restored.Start(ctx))
+				checkWaitsForVoters(ctx, t, restored)
+			}
+			q.must(cluster.Start(ctx))
+			for _, id := range c.ids {
+				who, _, err := replication.ReadIdentity(storage.DefaultFS(), filepath.Join(dir, id))
+				if first, _, _ := replication.ReadIdentity(storage.DefaultFS(), data); err != nil ||
+					who.Cluster != first.Cluster || who.Cluster == result.Cluster {
+					t.Errorf("%s is of cluster %s (%v); restored as %s from %s", id, who.Cluster, err, first.Cluster, result.Cluster)
+				}
+			}
+			q.must(restored.Stop(ctx)) // the others must have the data and the votes
+			if len(c.ids) == 1 {
+				q.must(restored.Start(ctx))
+			}
+			q.must(cluster.WaitReady(ctx))
+			client := newBackupClient(ctx, t, cluster.Nodes[0].URL())
+			client.checkJobs()
+			client.checkLoad(acked)
+		})
+	}
+}
+
+// checkWaitsForVoters checks that the only running node of a restored cluster of three stores nothing.
+func checkWaitsForVoters(ctx context.Context, t *testing.T, n *testenv.Node) {
+	t.Helper()
+	q := queueTest{t: t}
+	running, err := n.Running()
+	q.must(err)
+	q.must(testprocess.Until(ctx, func() error {
+		why := strings.Join(running.Readiness(), "; ")
+		if !strings.Contains(why, "1 of 3 voters") || strings.Contains(why, "no leader") || strings.Contains(why, "clients wait") {
+			return errors.New("readiness: " + why)
+		}
+		return nil
+	}))
+	if _, err := newBackupClient(ctx, t, n.URL()).js.Conn().RequestWithContext(ctx, "jobs.a", nil); !errors.Is(err, nats.ErrNoResponders) {
+		t.Errorf("a publish before the other voters have joined: %v", err)
+	}
+}
+
+// smallArchive returns an archive with one stream group, whose rows have these keys.
+func smallArchive(t *testing.T, level int, keys ...string) []byte {
+	t.Helper()
+	var out bytes.Buffer
+	w, err := archive.NewWriter(&out, &archive.Manifest{
+		FeatureLevel: level, RowFormat: storage.FormatVersion, Groups: make([]archive.Position, 2),
+	})
+	err = errors.Join(err, w.EndGroup())
+	for _, key := range keys {
+		err = errors.Join(err, w.Row([]byte(key), []byte("value")))
+	}
+	queueTest{t: t}.must(errors.Join(err, w.EndGroup(), w.Close()))
+	return out.Bytes()
+}
+
+func TestRestoreRejectsBadInputAndChangesNothing(t *testing.T) {
+	t.Parallel()
+	good := smallArchive(t, 1, "M1", "M2")
+	flipped, newer := slices.Clone(good), slices.Clone(good)
+	flipped[len(good)-16] ^= 1
+	newer[7]++
+	for name, c := range map[string]struct {
+		file []byte
+		code int
+		text string
+	}{
+		"empty":         {nil, exitDamaged, "truncated"},
+		"truncated":     {good[:len(good)-1], exitDamaged, "truncated"},
+		"corrupt":       {flipped, exitDamaged, "checksum mismatch"},
+		"another file":  {[]byte("hello, world"), exitUsage, "not a Holdfast backup"},
+		"newer format":  {newer, exitUsage, "format version 2"},
+		"newer level":   {smallArchive(t, replication.FeatureLevel+1), exitUsage, "feature level"},
+		"unsorted rows": {smallArchive(t, 1, "M2", "M1"), exitFailed, "nothing was restored"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			file, parent := writeSettings(t, t.TempDir(), "backup", string(c.file)), t.TempDir()
+			for _, dir := range []string{parent, filepath.Join(parent, "new")} {
+				wantRun(t, c.code, []string{"restore", file, "--node-id", "a", "--data-dir", dir}, c.text)
+				if entries, err := os.ReadDir(parent); err != nil || len(entries) > 0 {
+					t.Errorf("left behind: %v, %v", entries, err)
+				}
+			}
+		})
+	}
+	dir := t.TempDir()
+	file := writeSettings(t, dir, "backup", string(good))
+	args := []string{"restore", file, "--node-id", "a", "--data-dir", dir}
+	wantRun(t, exitUsage, args, "is not empty")
+	wantRun(t, exitUsage, append(args, "--node-id", "a/b"), "not a valid node ID")
+	wantRun(t, exitOK, append(args, "--verify-only"), "is intact")
+	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 1 {
+		t.Errorf("the directory has changed: %v, %v", entries, err)
+	}
+	writeSettings(t, dir, "RESTORING", "")
+	wantRun(t, exitUsage, args, "interrupted")
+	n, err := testenv.NewNode(node.Config{DataDir: dir}, &testenv.Ports{})
+	queueTest{t: t}.must(err)
+	if err := errors.Join(n.Start(t.Context()), n.Stop(t.Context())); err == nil || !strings.Contains(err.Error(), "interrupted") {
+		t.Errorf("a node on an unfinished restore: %v", err)
+	}
+}
+
+func TestAFailedBackupLeavesNoFile(t *testing.T) {
+	t.Parallel()
+	good := smallArchive(t, 1, "M1")
+	for text, reply := range map[string]http.HandlerFunc{
+		"does not offer backups": http.NotFound,
+		"ended after":            func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(good[:len(good)-8]) },
+		"checksum mismatch": func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = w.Write(bytes.Replace(good, []byte("value"), []byte("other"), 1))
+		},
+		"there is no leader": func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			_, _ = io.WriteString(w, `{"error":"there is no leader"}`)
+		},
+		"sent nothing": func(w http.ResponseWriter, r *http.Request) {
+			_, _ = w.Write(good[:20])
+			_ = http.NewResponseController(w).Flush()
+			<-r.Context().Done()
+		},
+	} {
+		server, dir, timeout := httptest.NewServer(reply), t.TempDir(), "1m"
+		if text == "sent nothing" {
+			timeout = "100ms"
+		}
+		code, _, stderr := try(t, "backup", filepath.Join(dir, "backup"), "--admin", server.URL, "--timeout", timeout)
+		server.Close()
+		if entries, _ := os.ReadDir(dir); code == exitOK || !strings.Contains(stderr, text) || len(entries) > 0 {
+			t.Errorf("%s: exit code %d, files %v: %s", text, code, entries, stderr)
+		}
+	}
+}

@@ -1,0 +1,148 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/cmd/internal/archive"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+func TestSecurityBackupNeedsATokenWhereClientsAuthenticate(t *testing.T) {
+	t.Parallel()
+	for name, text := range map[string]string{
+		"users":        "authorization { user: a, password: b }",
+		"no_auth_user": "accounts { A { users: [{user: a, password: b}] }, B { users: [{user: c, password: d}] } }\nno_auth_user: a",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			file := filepath.Join(t.TempDir(), "nats.conf")
+			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			open := startNode(t, func(c *Config) { c.NATSConfig, c.AdminTokenFile = file, "" })
+			if status, body := ask(t, open, "POST", "/backup"); status != http.StatusForbidden || !strings.Contains(body, tokenFlag) {
+				t.Errorf("a node without a token: %d %q", status, body)
+			}
+			guarded := startNode(t, func(c *Config) { c.NATSConfig = file })
+			if status, _ := ask(t, guarded, "POST", "/backup", "Authorization", ""); status != http.StatusUnauthorized {
+				t.Errorf("a request without the token: %d", status)
+			}
+			if status, body := ask(t, guarded, "POST", "/backup"); status != http.StatusOK || CheckBackup(strings.NewReader(body)) != nil {
+				t.Errorf("a request with the token: %d %q", status, body)
+			}
+		})
+	}
+}
+
+// shrinkingDisk reports a settable amount of free space.
+type shrinkingDisk struct {
+	vfs.FS
+	free atomic.Uint64
+}
+
+func (d *shrinkingDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: d.free.Load(), TotalBytes: 1 << 40}, nil
+}
+
+func TestAStalledBackupDoesNotHarmTheNode(t *testing.T) {
+	t.Parallel()
+	disk := &shrinkingDisk{FS: vfs.Default}
+	disk.free.Store(1 << 40)
+	n := startNode(t, func(c *Config) { c.FS, c.DiskMinFree, c.DiskBallast = disk, 1<<30, 0 })
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	nc, err := nats.Connect(n.ClientURL())
+	must(err)
+	defer nc.Close()
+	js, err := jetstream.New(nc)
+	must(err)
+	_, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "S"})
+	must(err)
+	publish := func() {
+		_, err := js.Publish(ctx, "S", make([]byte, 256<<10))
+		must(err)
+	}
+	for range 128 { // more than the sockets buffer
+		publish()
+	}
+	checkpoints := func() int {
+		found, _ := filepath.Glob(filepath.Join(n.cfg.DataDir, "groups", "*", "state", "out-*"))
+		return len(found)
+	}
+	stall := func() (body io.ReadCloser) {
+		wait(t, func() bool { // until the previous backup has ended
+			req, err := http.NewRequestWithContext(ctx, "POST", n.AdminURL()+"/backup", http.NoBody)
+			must(err)
+			req.Header.Set("Authorization", "Bearer "+testToken)
+			resp, err := http.DefaultClient.Do(req)
+			must(err)
+			body = resp.Body
+			t.Cleanup(func() { resp.Body.Close() })
+			return resp.StatusCode == http.StatusOK
+		})
+		if checkpoints() == 0 {
+			t.Fatal("the backup holds no checkpoint")
+		}
+		return body
+	}
+
+	body := stall()
+	publish()
+	if status, text := ask(t, n, "POST", "/backup"); status != http.StatusConflict {
+		t.Errorf("a second backup: %d %.100q", status, text)
+	}
+	must(body.Close())
+	wait(t, func() bool { return checkpoints() == 0 })
+
+	body = stall()
+	disk.free.Store(3 << 29)
+	wait(t, func() bool { return diskPressure(n.disk.Status()) == 1 })
+	if err := CheckBackup(body); !errors.Is(err, archive.ErrAborted) || !strings.Contains(err.Error(), "out of space") {
+		t.Errorf("a backup while the disk fills: %v", err)
+	}
+	wait(t, func() bool { return checkpoints() == 0 })
+
+	body = stall()
+	must(n.Stop(ctx))
+	if err := CheckBackup(body); err == nil || checkpoints() != 0 {
+		t.Errorf("after a shutdown: %v, and %d checkpoints", err, checkpoints())
+	}
+}
+
+func TestBackupDetectsAClaimThatMovedBetweenGroups(t *testing.T) {
+	t.Parallel()
+	old := record.StreamRow{ID: 1, Group: 1, Account: "A", Name: "OLD", Subjects: []string{"a.*"}}
+	for name, c := range map[string]struct {
+		account, stream, subject string
+		conflict                 bool
+	}{
+		"unrelated": {"A", "NEW", "b", false}, "same name": {"A", "OLD", "b", true},
+		"same subject": {"A", "NEW", "a.b", true}, "other account": {"B", "OLD", "a.b", false},
+	} {
+		next := record.StreamRow{ID: 2, Group: 2, Account: c.account, Name: c.stream, Subjects: []string{c.subject}}
+		for _, listed := range []map[record.StreamID][]string{{2: next.Subjects}, {1: {"updated"}, 2: next.Subjects}} {
+			if err := checkClaims([]record.StreamRow{old, next}, listed); (err != nil) != c.conflict {
+				t.Errorf("%s, directory %v: %v", name, listed, err)
+			}
+		}
+	}
+}

@@ -1,0 +1,157 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/cmd/internal/archive"
+	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/storage"
+)
+
+// restoreMarker is in a data directory from before a restore writes anything until all of it is durable.
+const restoreMarker = "RESTORING"
+
+// CheckRestore returns a *ConfigError unless Restore accepts this directory and node ID. It writes nothing.
+func CheckRestore(dir, nodeID string) error {
+	if !nodeIDPattern.MatchString(nodeID) || len(nodeID) > MaxNodeID {
+		return &ConfigError{
+			"--node-id", fmt.Sprintf("%q is not a valid node ID", nodeID),
+			fmt.Sprintf("use up to %d letters, digits, '-' and '.', beginning with a letter or digit", MaxNodeID),
+		}
+	}
+	if err := CheckWritable(dir); err != nil {
+		return &ConfigError{"--data-dir", err.Error(), "give a directory that this user can create and write"}
+	}
+	if err := checkNotRestoring(dir); err != nil {
+		return err
+	}
+	names, err := dataFiles(dir)
+	if err == nil && len(names) > 0 {
+		return &ConfigError{"--data-dir", dir + " is not empty", "restore into a new or empty directory"}
+	}
+	return err
+}
+
+// checkNotRestoring rejects a data directory that holds part of a backup.
+func checkNotRestoring(dir string) error {
+	if _, err := os.Stat(filepath.Join(dir, restoreMarker)); err != nil {
+		return nil //nolint:nilerr // other checks report an unreadable directory
+	}
+	return &ConfigError{
+		"--data-dir", "a restore into " + dir + " is running or was interrupted",
+		"wait for it, or empty the directory and restore again",
+	}
+}
+
+// dataFiles lists a directory, without the entry that a new file system has.
+func dataFiles(dir string) ([]string, error) {
+	names, err := storage.DefaultFS().List(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return name == "lost+found" }), err
+}
+
+// CheckBackup reads a whole backup, and returns an error unless it is intact and this release can restore it.
+func CheckBackup(backup io.Reader) error {
+	r, err := openBackup(backup)
+	if err != nil {
+		return err
+	}
+	return r.ReadAll(func(_, _ []byte) error { return nil })
+}
+
+func openBackup(backup io.Reader) (*archive.Reader, error) {
+	r, err := archive.NewReader(backup)
+	if err != nil {
+		return nil, err
+	}
+	switch m := &r.Manifest; {
+	case m.FeatureLevel > replication.FeatureLevel:
+		return nil, fmt.Errorf("%w, %s: it has feature level %d, and this release supports %d",
+			archive.ErrNewer, m.Version, m.FeatureLevel, replication.FeatureLevel)
+	case m.RowFormat > storage.FormatVersion:
+		return nil, fmt.Errorf("%w, %s: its rows have format %d, and this release reads %d",
+			archive.ErrNewer, m.Version, m.RowFormat, storage.FormatVersion)
+	}
+	return r, nil
+}
+
+// Restore builds the data directory of the first node of a new cluster from a backup, and returns the cluster's ID. If it
+// fails, it removes what it has written.
+func Restore(ctx context.Context, backup io.Reader, dir, nodeID string) (cluster string, err error) {
+	if err := CheckRestore(dir, nodeID); err != nil {
+		return "", err
+	}
+	r, err := openBackup(backup)
+	if err != nil {
+		return "", err
+	}
+	existed := existingAncestor(dir) == dir
+	if err := makeDataDir(dir); err != nil {
+		return "", err
+	}
+	lock, err := LockDir(dir)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", dir, err)
+	}
+	defer func() { err = errors.Join(err, lock.Release()) }()
+	if names, err := dataFiles(dir); err != nil || len(names) != 1 {
+		return "", errors.Join(fmt.Errorf("another process has written to %s", dir), err)
+	}
+	if cluster, err = seedDataDir(ctx, r, dir, nodeID); err == nil {
+		return cluster, nil
+	}
+	if err = errors.Join(err, emptyDataDir(dir)); !existed {
+		err = errors.Join(err, os.Remove(dir))
+	}
+	return "", err
+}
+
+func seedDataDir(ctx context.Context, r *archive.Reader, dir, nodeID string) (string, error) {
+	marker := filepath.Join(dir, restoreMarker)
+	if err := errors.Join(os.WriteFile(marker, nil, 0o600), syncDirectory(dir)); err != nil {
+		return "", err
+	}
+	groups := make([]replication.SeedGroup, len(r.Manifest.Groups))
+	for i, at := range r.Manifest.Groups {
+		groups[i] = replication.SeedGroup{Index: at.Index, Term: at.Term, Time: at.Time, Rows: r.ReadGroup}
+	}
+	groups[replication.Metadata].Rows = func(put func(key, value []byte) error) error {
+		return errors.Join(r.ReadGroup(put), put([]byte(restoredKey), []byte(r.Manifest.Cluster)))
+	}
+	cluster, err := replication.Seed(ctx, replication.Config{NodeID: nodeID, Dir: dir}, r.Manifest.FeatureLevel, groups)
+	if err != nil {
+		return "", err
+	}
+	return cluster, errors.Join(os.Remove(marker), syncDirectory(dir))
+}
+
+// emptyDataDir removes what a failed restore has written, the marker last.
+func emptyDataDir(dir string) error {
+	names, err := dataFiles(dir)
+	for _, name := range names {
+		if name != restoreMarker {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, name)))
+		}
+	}
+	if err := errors.Join(err, syncDirectory(dir)); err != nil {
+		return err
+	}
+	return os.RemoveAll(filepath.Join(dir, restoreMarker))
+}
+
+func syncDirectory(dir string) error {
+	d, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.Sync(), d.Close())
+}

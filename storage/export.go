@@ -1,0 +1,113 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
+	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// importFile is the table that ImportRows is writing, in the group's directory.
+const importFile = "import.sst"
+
+// Open opens the checkpoint for reading, with small caches of its own. The result does not depend on the store that the
+// checkpoint was taken of. It must be closed before the checkpoint.
+func (c *Checkpoint) Open() (*Store, error) {
+	ignore := func(error) {} // the read that finds corruption also returns it
+	return Open(Config{FS: c.s.fs, Dir: c.s.cfg.Dir, DB: c.name, ReadOnly: true, Damaged: ignore, Fatal: ignore})
+}
+
+// IsMessageRow reports whether a key of ExportRows is that of a message.
+func IsMessageRow(key []byte) bool { return len(key) == messageKeySize && key[0] == prefixMessage }
+
+// ExportRows calls f for every row in key order, except those that describe the replica itself: its format, position and
+// configuration. Key and value are valid during the call. An error of f ends the export and is returned unchanged.
+func (s *Store) ExportRows(f func(key, value []byte) error) error {
+	var failed error
+	err := s.view(func(h *handle) error {
+		return h.scan([]byte{prefixMeta + 1}, []byte{0xff}, func(it *pebble.Iterator) (bool, error) {
+			value, err := it.ValueAndErr()
+			if err != nil {
+				return false, err
+			}
+			failed = f(it.Key(), value)
+			return failed == nil, nil
+		})
+	})
+	if failed != nil {
+		return failed
+	}
+	return err
+}
+
+// ImportRows fills an empty store with the rows of an ExportRows, which rows passes to put in the same order. It writes
+// finished tables, so it needs neither a memtable nor compactions. The rows are durable when it returns.
+func (s *Store) ImportRows(ctx context.Context, rows func(put func(key, value []byte) error) error) error {
+	if err := s.writable(); err != nil {
+		return err
+	}
+	return s.view(func(h *handle) error {
+		options := s.options(h, modeOpen)
+		options.EnsureDefaults()
+		t := &tableImport{
+			fs: s.fs, db: h.db, path: s.fs.PathJoin(s.cfg.Dir, importFile), limit: s.cfg.MemTableSize,
+			options: options.MakeWriterOptions(len(options.Levels)-1, h.db.TableFormat()),
+		}
+		err := rows(func(key, value []byte) error { return t.put(ctx, key, value) })
+		if err == nil {
+			return t.ingest(ctx)
+		}
+		if t.w != nil {
+			_ = t.w.Close() // the import has failed already
+		}
+		return err
+	})
+}
+
+// tableImport writes sorted rows to one table after another, and moves each into a database.
+type tableImport struct {
+	fs          FS
+	db          *pebble.DB
+	path        string
+	options     sstable.WriterOptions
+	w           *sstable.Writer // nil between tables
+	size, limit int
+}
+
+func (t *tableImport) put(ctx context.Context, key, value []byte) error {
+	if len(key) == 0 || key[0] <= prefixMeta {
+		return fmt.Errorf("%w: cannot import the row %q", record.ErrFormat, key)
+	}
+	if t.w == nil {
+		f, err := t.fs.Create(t.path, vfs.WriteCategoryUnspecified)
+		if err != nil {
+			return err
+		}
+		t.w, t.size = sstable.NewWriter(objstorageprovider.NewFileWritable(f), t.options), 0
+	}
+	if err := t.w.Set(key, value); err != nil {
+		return err
+	}
+	if t.size += len(key) + len(value); t.size >= t.limit {
+		return t.ingest(ctx)
+	}
+	return nil
+}
+
+func (t *tableImport) ingest(ctx context.Context) error {
+	if t.w == nil {
+		return nil
+	}
+	err := t.w.Close() // it syncs the file
+	t.w = nil
+	if err != nil {
+		return errors.Join(fmt.Errorf("write %s: %w", t.path, err), t.fs.Remove(t.path))
+	}
+	return t.db.Ingest(ctx, []string{t.path})
+}
