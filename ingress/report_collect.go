@@ -58,7 +58,8 @@ type probe struct {
 
 func newCollection(e *engine, rows []record.StreamRow) *collection {
 	c := &collection{
-		e: e, rows: rows, streams: make([]StreamReport, len(rows)), todo: make([]int, len(rows)), failed: make(chan error, 1),
+		e: e, rows: rows, streams: make([]StreamReport, len(rows)), todo: make([]int, len(rows)),
+		failed: make(chan error, 1),
 	}
 	for i := range c.todo {
 		c.todo[i] = i

@@ -30,8 +30,8 @@ func serveReports(n *Node) *monitor.Source {
 			return reply, err
 		},
 	}
-	n.host.Transport().Handle(callStreams, func(ctx context.Context, _ string, group uint32, request []byte) ([]byte, error) {
-		return source.Serve(ctx, group, request)
+	n.host.Transport().Handle(callStreams, func(ctx context.Context, _ string, group uint32, query []byte) ([]byte, error) {
+		return source.Serve(ctx, group, query)
 	})
 	return source
 }

@@ -35,7 +35,8 @@ type monitoringConfig struct {
 
 func monitoringSection() section {
 	return section{
-		"<!-- bench-monitoring: begin (replaced by make bench-monitoring; do not edit) -->", "<!-- bench-monitoring: end -->",
+		"<!-- bench-monitoring: begin (replaced by make bench-monitoring; do not edit) -->",
+		"<!-- bench-monitoring: end -->",
 	}
 }
 
@@ -53,7 +54,7 @@ func monitoringRequests() []monitoringRequest {
 	return []monitoringRequest{
 		{title: "No request, for one second"},
 		{title: "`/metrics` on the leader", path: "/metrics", toLeader: true, each: series},
-		{title: "`/jsz` with all details, on another node", path: "/jsz?consumers=true&config=true", each: `"num_pending":1,`},
+		{title: "`/jsz` with details, on another node", path: "/jsz?consumers=true&config=true", each: `"num_pending":1,`},
 		{title: "The console's queue list, on another node", path: "/console/api/queues"},
 		{title: "The first `/metrics` on a new leader", path: "/metrics", toLeader: true, cold: true, each: series},
 	}

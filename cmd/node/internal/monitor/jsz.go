@@ -96,7 +96,7 @@ func JszHandler(s *Source, describe func(context.Context) *Server) http.Handler 
 		}
 		var body []byte
 		switch {
-		case !admit.run(w, r, func() { body, err = s.jsz(r.Context(), describe(r.Context()), o) }):
+		case !admit.run(w, r, func(ctx context.Context) { body, err = s.jsz(ctx, describe(ctx), o) }):
 		case errors.Is(err, errNotMetaLeader):
 			http.Error(w, err.Error(), http.StatusBadRequest)
 		case err != nil:

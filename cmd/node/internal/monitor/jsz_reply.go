@@ -173,7 +173,7 @@ func (b *jszBuilder) stream(s *ingress.StreamReport) (jszStream, error) {
 	for i := range s.Consumers {
 		c := &s.Consumers[i]
 		if c.Counting {
-			return out, fmt.Errorf("the pending messages of consumer %q of stream %q are still being counted", c.Name, s.Name)
+			return out, fmt.Errorf("the messages of consumer %q of stream %q are still being counted", c.Name, s.Name)
 		}
 		c.Cluster, c.TimeStamp = cluster, b.report.Now
 		if !o.config {

@@ -26,7 +26,7 @@ func MetricsHandler(node prometheus.Gatherer, s *Source, limit int) http.Handler
 	admit := newSlots()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var queues []*dto.MetricFamily
-		if !admit.run(w, r, func() { queues = s.gather(r.Context(), limit) }) {
+		if !admit.run(w, r, func(ctx context.Context) { queues = s.gather(ctx, limit) }) {
 			return
 		}
 		promhttp.HandlerFor(prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {

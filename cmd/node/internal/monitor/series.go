@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -110,7 +111,7 @@ func (b *seriesBuilder) add(samples []sample, labels ...*dto.LabelPair) {
 		if s.state == "" {
 			b.put(s.gauge, labels, s.value)
 		} else {
-			b.put(s.gauge, []*dto.LabelPair{labels[0], labels[1], b.state(s.state), labels[2]}, s.value)
+			b.put(s.gauge, slices.Insert(slices.Clip(labels), len(labels)-1, b.state(s.state)), s.value)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func newSlots() slots { return make(slots, maxBuilding) }
 
 // run calls build once a slot is free, and then starts the write timeout. If no slot becomes free in time, it replies
 // with 503 and returns false.
-func (s slots) run(w http.ResponseWriter, r *http.Request, build func()) bool {
+func (s slots) run(w http.ResponseWriter, r *http.Request, build func(context.Context)) bool {
 	ctx, cancel := context.WithTimeout(r.Context(), reportTimeout)
 	defer cancel()
 	select {
@@ -30,7 +30,7 @@ func (s slots) run(w http.ResponseWriter, r *http.Request, build func()) bool {
 		return false
 	}
 	defer func() { <-s }()
-	build()
+	build(r.Context())
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout)) // not every writer has one
 	return true
 }
