@@ -115,7 +115,7 @@ func (f *fsm) fail(err error) error {
 	}
 	f.mu.Unlock()
 	if first {
-		f.log.Error("the state machine stops", zap.Error(err))
+		f.log.Error("cannot apply the log; stopping the state machine", zap.Error(err))
 		if isDamage(err) {
 			f.damaged(err)
 		} else {

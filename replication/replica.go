@@ -99,14 +99,14 @@ func (g *Group) openFiles(r *replica) error {
 	r.logs.astray = g.recreate
 	kept, vector, err := splitSealed(log.SealPayload())
 	if err != nil {
-		return record.Damaged(lc.Dir, "what its seals keep: %w", err)
+		return record.Damaged(lc.Dir, "cannot decode the log's seal: %w", err)
 	}
 	s := &sealed{log: log, clock: kept, marks: vector}
 	if r.clock, err = newGroupClock(g.host.cfg.Clock, s, r.store.Applied().Time); err != nil {
 		return err
 	}
 	if r.marks, err = newMarkBook(string(r.server), s, vector); err != nil {
-		return record.Damaged(lc.Dir, "what its seals keep: %w", err)
+		return record.Damaged(lc.Dir, "cannot decode the log's seal: %w", err)
 	}
 	g.snappedNow()
 	return nil
@@ -153,7 +153,8 @@ func (r *replica) below() error {
 	if !p.Below(m) {
 		return nil
 	}
-	return damaged("this replica holds entries up to %d of term %d in term %d, and once acknowledged %d in term %d",
+	return damaged("writes were lost: the log ends at entry %d of term %d (current term %d), "+
+		"but this replica had acknowledged entry %d in term %d",
 		p.LastIndex, p.LastTerm, p.Term, m.Index, m.Term)
 }
 

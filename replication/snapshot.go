@@ -149,7 +149,7 @@ func (k *sink) begin() error {
 		return err
 	}
 	if in.Written() != stream.from {
-		return errors.Join(fmt.Errorf("the install goes on at %d, the stream at %d", in.Written(), stream.from),
+		return errors.Join(fmt.Errorf("the install resumes at %d, but the stream is at %d", in.Written(), stream.from),
 			in.Abort())
 	}
 	k.install = in

@@ -183,7 +183,8 @@ func (s *Store) finish(h *handle) error {
 	}
 	err = removeTree(s.fs, s.cfg.Dir, h.name)
 	if errors.Is(err, syscall.ENOSPC) { // what is left of it goes at the next open
-		s.log.Warn("no room to remove a state that was replaced", zap.String("db", h.name), zap.Error(err))
+		s.log.Warn("the disk is too full to remove a replaced database; the next start removes it",
+			zap.String("db", h.name), zap.Error(err))
 		return nil
 	}
 	return err

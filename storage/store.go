@@ -227,7 +227,7 @@ func (s *Store) openChecked(ptr *Pointer) (*handle, Applied, error) {
 	}
 	applied, err := h.load()
 	if err == nil && applied.Reach() < ptr.Snapshot.Index {
-		err = record.Damaged(h.lists, "leads to entry %d, its snapshot stands for %d",
+		err = record.Damaged(h.lists, "leads to entry %d, but its snapshot is at entry %d",
 			applied.Reach(), ptr.Snapshot.Index)
 	}
 	if err != nil {
@@ -278,7 +278,7 @@ func (s *Store) DurableApplied() uint64 {
 	}
 	reach, err := h.durableReach()
 	if err != nil {
-		s.log.Error("durable index", zap.Error(err))
+		s.log.Error("cannot read the last flushed index; the log is not compacted", zap.Error(err))
 		return 0
 	}
 	return reach

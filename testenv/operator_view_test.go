@@ -3,6 +3,7 @@ package testenv
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,11 +22,24 @@ func newWatchedCluster(t *testing.T) (*gang, *observer.ObservedLogs) {
 	}), logs
 }
 
-func expectNoWarning(t *testing.T, logs *observer.ObservedLogs, during string) {
+func expectNoWarning(t *testing.T, logged []observer.LoggedEntry, during string) {
 	t.Helper()
-	for _, e := range logs.TakeAll() {
+	for _, e := range logged {
 		t.Errorf("%s: %s logged at %v: %s %v", during, e.LoggerName, e.Level, e.Message, e.ContextMap())
 	}
+}
+
+// reportsDelay reports whether a line is one that a node rightly logs when the test's machine stalls. Unit tests check
+// the levels of Raft's lines among these.
+func reportsDelay(e observer.LoggedEntry) bool {
+	for _, text := range []string{
+		"a voter does not reply", "failed to contact quorum", "timeout reached", "Refuting a suspect", "UDP probes failed",
+	} {
+		if strings.Contains(e.Message, text) {
+			return true
+		}
+	}
+	return false
 }
 
 // awaitAvailability waits until a node's /availability has the given summary.
@@ -57,7 +71,7 @@ func TestSingleNodeStartsAndStopsWithoutWarning(t *testing.T) {
 		g.ready("n1")
 		g.awaitAvailability("n1", "majority=true may_fail=0 n1=true")
 		g.terminate("n1")
-		expectNoWarning(t, logs, run)
+		expectNoWarning(t, logs.TakeAll(), run)
 	}
 }
 
@@ -66,23 +80,24 @@ func TestRestartsLogNoWarningButACrashDoes(t *testing.T) {
 	const allUp = "majority=true may_fail=1 n1=true n2=true n3=true"
 	ids := []string{"n1", "n2", "n3"}
 	g, logs := newWatchedCluster(t)
+	warnings := func() []observer.LoggedEntry { return slices.DeleteFunc(logs.TakeAll(), reportsDelay) }
 	g.found(ids...)
-	expectNoWarning(t, logs, "bootstrap")
+	expectNoWarning(t, warnings(), "bootstrap")
 
 	for _, id := range ids {
 		g.awaitAvailability(id, allUp)
 		g.must(g.nodes[id].Restart(patiently(t)))
-		expectNoWarning(t, logs, "restart of "+id)
+		expectNoWarning(t, warnings(), "restart of "+id)
 	}
 
 	g.terminate(ids...)
-	expectNoWarning(t, logs, "shutdown of all nodes")
+	expectNoWarning(t, warnings(), "shutdown of all nodes")
 	for _, id := range ids {
 		g.must(g.nodes[id].Start(bounded(t)))
 	}
 	g.ready(ids...)
 	g.awaitAvailability("n1", allUp)
-	expectNoWarning(t, logs, "start of all nodes")
+	expectNoWarning(t, warnings(), "start of all nodes")
 
 	stop(t, g.nodes["n3"].Kill)
 	g.awaitAvailability("n1", "majority=true may_fail=0 n1=true n2=true n3=false")

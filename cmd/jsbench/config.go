@@ -32,7 +32,7 @@ type Config struct {
 	ToLeader   bool   `default:"true" negatable:"" help:"Connect to the server that leads the stream."`
 	ToFollower bool   `help:"Connect to a server that does not lead the stream."`
 
-	Stream    string `default:"JSBENCH" help:"Stream, deleted and created anew unless --keep."`
+	Stream    string `default:"JSBENCH" help:"Stream, deleted and recreated unless --keep."`
 	Subject   string `default:"jsbench" help:"Subject; with --subjects the root of them."`
 	Subjects  int    `default:"1" help:"Spread messages over this many subjects (SUBJECT.0, SUBJECT.1, …)."`
 	Replicas  int    `default:"1" help:"Replicas of the stream."`
@@ -63,7 +63,7 @@ type Config struct {
 	MaxDuration    time.Duration `help:"Stop publishing after this long."`
 	Timeout        time.Duration `default:"20s" help:"Longest wait for a PubAck or a confirmed ack."`
 	Stall          time.Duration `default:"30s" help:"Give up after this long without progress."`
-	TolerateErrors bool          `help:"Refused publishes do not fail the run. Lost messages always do."`
+	TolerateErrors bool          `help:"Rejected publishes do not fail the run. Lost messages always do."`
 
 	Runs  int    `default:"1" help:"Repeat, for benchstat."`
 	PIDs  []int  `name:"pids" placeholder:"PID,…" help:"Server processes whose CPU time is counted."`

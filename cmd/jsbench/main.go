@@ -13,7 +13,7 @@ import (
 func main() {
 	var c Config
 	kong.Parse(&c, kong.Name("jsbench"), kong.UsageOnError(),
-		kong.Description("Loads a JetStream API and says how fast it was."))
+		kong.Description("Generates load on a JetStream server and reports its throughput and latency."))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := runAll(ctx, &c, os.Stdout)
 	stop()

@@ -66,7 +66,7 @@ func (n *Node) startAdmin(ctx context.Context) error {
 	go func() {
 		defer close(a.done)
 		if err := a.srv.Serve(n.secureAdmin(l)); !errors.Is(err, http.ErrServerClosed) {
-			n.log.Error("admin listener ended", zap.Error(err))
+			n.log.Error("the admin listener has failed", zap.Error(err))
 		}
 	}()
 	return nil
@@ -189,9 +189,9 @@ func (n *Node) Health() Health {
 
 // describe says what is wrong with a replica, which file it is, and what happens next.
 func describe(d *replication.Damage) string {
-	text := fmt.Sprintf("group %d is damaged on this node, file %s: %s", d.Group, d.File, d.Reason)
+	text := fmt.Sprintf("group %d is corrupt on this node, file %s: %s", d.Group, d.File, d.Reason)
 	if d.Aside != "" {
-		text += "; the damaged files are kept in " + d.Aside + ", a new replica is being filled"
+		text += "; the corrupt files are quarantined in " + d.Aside + ", and a new replica is being filled"
 	}
 	if d.Waits != "" {
 		text += "; " + d.Waits

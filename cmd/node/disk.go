@@ -37,7 +37,7 @@ func collectDisk(e emitter, s disk.Status) {
 	if s.Free >= 0 {
 		e.gauge("disk_free_bytes", "Free bytes of the data directory's disk.", float64(s.Free))
 	}
-	e.gauge("disk_min_free_bytes", "Free bytes below which publishes are refused.", float64(s.MinFree))
+	e.gauge("disk_min_free_bytes", "Free bytes below which publishes are rejected.", float64(s.MinFree))
 	e.gauge("disk_ballast_bytes", "Size of the ballast at present.", float64(s.Ballast))
 	e.gauge("disk_refusing", "Whether publishes are rejected because of low disk space.", truth(s.Refusing))
 	e.counter("disk_full_total", "Writes that found the disk full and used the ballast.", float64(s.Full))

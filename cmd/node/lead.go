@@ -108,7 +108,7 @@ func (n *Node) resign(group uint32) {
 		ctx, cancel := context.WithTimeout(n.ctx, resignTimeout)
 		defer cancel()
 		if err := n.transferGroup(ctx, n.host.Group(group), ""); err != nil {
-			n.log.Warn("handing a group over", zap.Uint32("group", group), zap.Error(err))
+			n.log.Warn("cannot transfer leadership", zap.Uint32("group", group), zap.Error(err))
 		}
 	})
 }
@@ -126,7 +126,7 @@ func (n *Node) handOver(ctx context.Context, g *replication.Group, to string) {
 	ctx, cancel := context.WithTimeout(ctx, resignTimeout)
 	defer cancel()
 	if err := n.transferGroup(ctx, g, to); err != nil && !errors.Is(err, record.ErrNotLeader) {
-		n.log.Info("group not handed over", zap.Uint32("group", g.ID()), zap.Error(err))
+		n.log.Info("leadership was not transferred", zap.Uint32("group", g.ID()), zap.Error(err))
 	}
 }
 

@@ -91,9 +91,9 @@ func truth(b bool) float64 { //nolint:revive // flag-parameter: it is the value
 
 func collectDamage(e emitter, g *replication.Group) {
 	d := g.Damage()
-	e.gauge("group_damaged", "Whether the group's local data is damaged and not replaced yet.", truth(d != nil))
+	e.gauge("group_damaged", "Whether the group's local data is corrupt and not replaced yet.", truth(d != nil))
 	if d != nil {
-		e.of("file", d.File).gauge("damage_info", "Always 1, for a damaged group.", 1)
+		e.of("file", d.File).gauge("damage_info", "Always 1, for a corrupt group.", 1)
 	}
 }
 
@@ -112,14 +112,14 @@ func collectGroup(e emitter, g *replication.Group) {
 	e.gauge("raft_applied_index", "Last index applied here.", float64(st.Applied))
 	e.gauge("raft_last_log_index", "Last index in the log here.", float64(st.LastLog))
 	e.gauge("raft_members", "Replicas of the group.", float64(len(st.Members)))
-	e.gauge("raft_voters", "Those with a vote.", float64(voters))
+	e.gauge("raft_voters", "Voters of the group.", float64(voters))
 	e.counter("raft_instances_total", "Raft instances created for the replica.", float64(st.Instances))
 	for _, p := range g.Progress() {
 		e := e.of("replica", p.Server)
 		e.gauge("raft_peer_lag_entries", "Entries another replica has not acknowledged, seen by the leader.",
 			float64(st.LastLog-min(p.Match, st.LastLog)))
 		if p.Contact >= 0 {
-			e.gauge("raft_peer_contact_seconds", "Time since another replica answered the leader.",
+			e.gauge("raft_peer_contact_seconds", "Time since another replica replied to the leader.",
 				p.Contact.Seconds())
 		}
 	}
@@ -128,9 +128,9 @@ func collectGroup(e emitter, g *replication.Group) {
 func collectLog(e emitter, g *replication.Group) {
 	s := g.LogStats()
 	e.counter("log_fsyncs_total", "Data syncs of log segments.", float64(s.Syncs))
-	e.counter("log_fsync_seconds_total", "Time spent in them.", s.SyncTime.Seconds())
-	e.gauge("log_fsync_last_seconds", "Duration of the last one.", s.LastSync.Seconds())
-	e.gauge("log_fsync_max_seconds", "Duration of the longest one.", s.MaxSync.Seconds())
+	e.counter("log_fsync_seconds_total", "Time spent in log syncs.", s.SyncTime.Seconds())
+	e.gauge("log_fsync_last_seconds", "Duration of the last log sync.", s.LastSync.Seconds())
+	e.gauge("log_fsync_max_seconds", "Duration of the longest log sync.", s.MaxSync.Seconds())
 	e.counter("log_entries_total", "Entries written.", float64(s.Entries))
 	e.counter("log_batches_total", "Batches written, one fsync each.", float64(s.Batches))
 	e.counter("log_written_bytes_total", "Bytes of batches.", float64(s.BatchBytes))
@@ -168,8 +168,8 @@ func (c collector) collectIngress(e emitter) {
 	e.counter("acks_total", "Acknowledgements of consumers.", float64(s.Acks))
 	e.counter("pulls_total", "Pull requests of consumers.", float64(s.Pulls))
 	e.counter("api_requests_total", "API requests answered.", float64(s.Requests))
-	e.counter("api_errors_total", "Those answered with an error.", float64(s.Errors))
-	e.counter("refused_total", "Requests refused because a queue was full.", float64(s.Refused))
+	e.counter("api_errors_total", "API requests answered with an error.", float64(s.Errors))
+	e.counter("refused_total", "Requests rejected because a queue was full.", float64(s.Refused))
 	e.gauge("held_requests", "API requests that wait for a leader.", float64(s.Held))
 	e.gauge("held_bytes", "Requests that wait for the groups led here.", float64(s.QueuedBytes))
 	_, down := c.n.server.LinkDown()
@@ -185,14 +185,14 @@ func (c collector) collectTransport(e emitter) {
 	received.count("transport_bytes_total", "Bytes between nodes.", &k.BytesReceived)
 	sent.count("transport_snapshots_total", "Snapshots between nodes.", &k.SnapshotsSent)
 	received.count("transport_snapshots_total", "Snapshots between nodes.", &k.SnapshotsReceived)
-	e.count("transport_snapshots_resumed_total", "Transfers of snapshots that went on where they were cut.",
+	e.count("transport_snapshots_resumed_total", "Snapshot transfers that resumed after an interruption.",
 		&k.SnapshotsResumed)
 	e.count("transport_dial_errors_total", "Connections to nodes that failed.", &k.DialErrors)
-	e.count("transport_handshakes_refused_total", "Connections refused by this node.", &k.HandshakeRefused)
-	e.count("transport_twins_refused_total", "Connections of a second process of a node's id, refused here.",
+	e.count("transport_handshakes_refused_total", "Connections rejected by this node.", &k.HandshakeRefused)
+	e.count("transport_twins_refused_total", "Connections rejected because of a duplicate node ID.",
 		&k.TwinsRefused)
 	e.count("transport_protocol_errors_total", "Connections closed for malformed frames.", &k.ProtocolErrors)
-	e.count("transport_timeouts_total", "Requests to nodes without an answer in time.", &k.Timeouts)
+	e.count("transport_timeouts_total", "Requests to nodes that timed out.", &k.Timeouts)
 	e.count("transport_stalled_total", "Appends not sent because a log write hangs.", &k.Stalled)
 	e.count("transport_votes_embargoed_total", "Votes not sent or answered.", &k.VotesEmbargoed)
 }

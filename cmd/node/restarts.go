@@ -104,10 +104,10 @@ func (n *Node) onPhase(_ context.Context, from string, _ uint32, phase []byte) (
 	return []byte(n.phase()), nil
 }
 
-// announcePhase sends this node's phase to the other nodes, and records theirs. A node that has failed sends
-// nothing: its stop is a fault.
+// announcePhase sends this node's phase to the other nodes, and records theirs. A node that has failed, or that
+// stops before it was ready, sends nothing: otherwise a crash loop would keep the others from warning.
 func (n *Node) announcePhase(ctx context.Context) {
-	if ctx.Err() != nil || n.scaling.fatal.Load() {
+	if joining := n.scaling.joining.Load(); joining == nil || *joining != "" || n.scaling.fatal.Load() || ctx.Err() != nil {
 		return
 	}
 	r := &n.scaling.restarts
