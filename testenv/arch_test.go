@@ -79,6 +79,7 @@ var ourImports = []importRow{
 	{pkg: "ingress", may: []string{"ingress/...", "storage/record", "replication/command"}},
 	{pkg: "cmd/internal/archive"},
 	{pkg: "cmd/node/internal/secret"},
+	{pkg: "cmd/node/internal/console", may: []string{"cmd/node/internal/monitor", "ingress", "ingress/jsapi"}},
 	{pkg: "cmd/node/internal/monitor", may: []string{"ingress", "ingress/jsapi", "storage/record"}},
 	{pkg: "cmd/node", may: []string{"cmd/node/internal/...", "cmd/internal/archive", "ingress/...", "replication/...", "discovery", "storage/..."}},
 	{pkg: "cmd/holdfast/internal/queue", may: []string{"ingress/jsapi"}},

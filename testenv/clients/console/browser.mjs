@@ -117,7 +117,8 @@ async function inspectBoth(page, name) {
 async function operate(t, browser) {
   const { page, js, jsm, addQueue, close } = await open(t, browser, "OPEN");
   const stored = async (stream = queue) => (await jsm.streams.info(stream)).state.messages;
-  const message = (/** @type {number} */ seq) => page.getByRole("listitem").filter({ has: page.getByText(`#${seq}`, { exact: true }) });
+  const message = (/** @type {number} */ seq) =>
+    page.getByRole("listitem").filter({ has: page.getByText(`#${seq}`, { exact: true }) });
   const nextJob = async () => (await (await js.consumers.get(queue, "workers")).next()) ?? assert.fail("no job");
   const paused = async () => (await jsm.consumers.info(queue, "workers")).paused;
 

@@ -119,7 +119,7 @@ func respond(w http.ResponseWriter, body any, err error) {
 	if b, ok := body.(download); ok {
 		w.Header().Set("Content-Type", "application/octet-stream")
 		w.Header().Set("Content-Disposition", "attachment")
-		_, _ = w.Write(b) //nolint:gosec // never rendered
+		_, _ = w.Write(b) // the client has gone
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

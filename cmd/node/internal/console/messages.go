@@ -82,7 +82,7 @@ func (a *api) messages(ctx context.Context, q url.Values) (any, error) {
 	}
 	filter := cmp.Or(q.Get("filter"), ">")
 	if !jsapi.ValidSubject(filter) || len(filter) > fieldBytes {
-		return nil, fail(http.StatusBadRequest, "%.64q is not a subject filter; give one such as emails.send or emails.*", filter)
+		return nil, fail(http.StatusBadRequest, "%.64q is not a subject filter; give one such as emails.*", filter)
 	}
 	page := messagePage{Messages: []preview{}}
 	for seq, read := max(from, 1), 0; ; {

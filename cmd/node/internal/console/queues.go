@@ -35,8 +35,8 @@ type counts struct {
 func (c *counts) add(o *counts) {
 	*c = counts{
 		Messages: c.Messages + o.Messages, Bytes: c.Bytes + o.Bytes, Age: max(c.Age, o.Age),
-		Waiting: c.Waiting + o.Waiting, Delayed: c.Delayed + o.Delayed, Running: c.Running + o.Running, Dead: c.Dead + o.Dead,
-		Published: c.Published + o.Published, Delivered: c.Delivered + o.Delivered,
+		Waiting: c.Waiting + o.Waiting, Delayed: c.Delayed + o.Delayed, Running: c.Running + o.Running,
+		Dead: c.Dead + o.Dead, Published: c.Published + o.Published, Delivered: c.Delivered + o.Delivered,
 	}
 }
 

@@ -20,7 +20,8 @@ export const redrive = (queue, { seq, filter }) =>
   confirm({
     title: seq ? `Redrive dead letter ${seq}?` : "Redrive all dead letters?",
     body: [
-      h("p", {}, seq ? "It returns to " : "They return to ", strong(queue.stream), seq ? " as a new job." : " as new jobs, oldest first."),
+      h("p", {}, seq ? "It returns to " : "They return to ", strong(queue.stream),
+        seq ? " as a new job." : " as new jobs, oldest first."),
       filter && h("p", {}, "Only those on ", strong(filter), " are moved."),
     ],
     verb: "Redrive",
