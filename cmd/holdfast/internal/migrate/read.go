@@ -91,7 +91,7 @@ func readRange(ctx context.Context, get getFunc, from, last uint64, out chan<- b
 	for window, bytes := 1, 0; from <= last && b.err == nil; {
 		var replies []*jsapi.StoredMsg
 		replies, b.err = getAll(ctx, get, from, min(uint64(window), last-from+1))
-		found, largest := 0, 1
+		found, largest, began := 0, 1, from
 		for _, m := range replies {
 			if m == nil || m.Sequence > last {
 				from = last + 1
@@ -102,7 +102,7 @@ func readRange(ctx context.Context, get getFunc, from, last uint64, out chan<- b
 				found, largest, bytes = found+1, max(largest, size(m)), bytes+size(m)
 			}
 		}
-		window = max(min(found+found/2+1, maxWindow, readBytes/largest), 1)
+		window = min(nextWindow(found, from-began), max(readBytes/largest, 1))
 		if from > last || b.err != nil || bytes >= readBytes || len(b.messages) >= rangeMessages {
 			select {
 			case out <- b:
@@ -112,6 +112,14 @@ func readRange(ctx context.Context, get getFunc, from, last uint64, out chan<- b
 			}
 		}
 	}
+}
+
+// nextWindow returns how many sequences to request at once, after the last gets found so many messages in span sequences.
+func nextWindow(found int, span uint64) int {
+	if uint64(found) < span/2 {
+		return max(found/2, 1)
+	}
+	return min(found+found/2+1, maxWindow)
 }
 
 // getAll gets n consecutive sequences at once.
