@@ -53,6 +53,8 @@ type op struct {
 type rangeOp struct {
 	start, mid, end uint32 // arena[start:mid] and arena[mid:end]
 	order           uint32
+	// whole marks the removal of a consumer, a stream or an index, which often has few rows or none.
+	whole bool
 }
 
 // NewBatch returns an empty batch.
@@ -100,7 +102,13 @@ func (b *Batch) delRange(start, mid int) {
 func (b *Batch) delPrefix(start int) {
 	mid := len(b.arena)
 	b.arena = appendSuccessor(b.arena, b.arena[start:mid])
-	b.delRange(start, mid)
+	b.delWhole(start, mid)
+}
+
+func (b *Batch) delWhole(start, mid int) {
+	if b.delRange(start, mid); b.err == nil {
+		b.ranges[len(b.ranges)-1].whole = true
+	}
 }
 
 // delSeqs deletes the rows whose keys are arena[start:] followed by a sequence of first to last.

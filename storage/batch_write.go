@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"container/heap"
+	"errors"
 	"slices"
 	"strings"
 
@@ -16,11 +17,11 @@ import (
 // what its last change says, and a range delete is the last change of the rows
 // it covers that have no later one. Sorted keys cost a third in the memtable,
 // and rows that every envelope of an apply rewrites are written once.
-func (b *Batch) write(pb *pebble.Batch) error {
+func (b *Batch) write(pb *pebble.Batch, h *handle) error {
 	slices.SortFunc(b.ranges, func(x, y rangeOp) int {
 		return bytes.Compare(b.arena[x.start:x.mid], b.arena[y.start:y.mid])
 	})
-	if err := b.writeRanges(pb); err != nil {
+	if err := b.writeRanges(pb, h); err != nil {
 		return err
 	}
 	cover := coverage{b: b}
@@ -67,10 +68,11 @@ func (b *Batch) writeOp(pb *pebble.Batch, o *op) error {
 }
 
 // writeRanges writes the ranges, those that overlap or meet as one.
-func (b *Batch) writeRanges(pb *pebble.Batch) error {
+func (b *Batch) writeRanges(pb *pebble.Batch, h *handle) error {
 	for i := 0; i < len(b.ranges); {
 		start := b.arena[b.ranges[i].start:b.ranges[i].mid]
 		end := b.arena[b.ranges[i].mid:b.ranges[i].end]
+		whole := b.ranges[i].whole
 		for i++; i < len(b.ranges); i++ {
 			r := &b.ranges[i]
 			if bytes.Compare(b.arena[r.start:r.mid], end) > 0 {
@@ -80,11 +82,32 @@ func (b *Batch) writeRanges(pb *pebble.Batch) error {
 				end = e
 			}
 		}
+		if whole && h.deleteByPoints(pb, start, end) {
+			continue
+		}
 		if err := pb.DeleteRange(start, end, nil); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// fewRows bounds the rows, deleted ones included, of a range that deleteByPoints handles.
+const fewRows = 64
+
+// deleteByPoints deletes the rows of a range one by one if it has few, and reports whether it did. After each new range
+// tombstone, the next read has to sort all those of the memtable.
+func (h *handle) deleteByPoints(pb *pebble.Batch, start, end []byte) bool {
+	m := &meter{h: h, rows: h.db, limit: seekCost + fewRows}
+	var keys [][]byte
+	err := newView(m).scan(start, end, func(it *pebble.Iterator) (bool, error) {
+		keys = append(keys, bytes.Clone(it.Key()))
+		return true, nil
+	})
+	if errors.Join(err, m.closeIterators()) != nil {
+		return false // a range tombstone needs no read
+	}
+	return !slices.ContainsFunc(keys, func(key []byte) bool { return pb.Delete(key, nil) != nil })
 }
 
 // size estimates the batch's serialized form, so that it is allocated once.

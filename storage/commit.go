@@ -84,7 +84,7 @@ const maxKeptBatch = 2 * DefaultMemTableSize / deferredShare
 // write applies a batch to the database.
 func (h *handle) write(b *Batch) error {
 	pb := h.db.NewBatchWithSize(b.size(), pebble.WithMaxRetainedSizeBytes(maxKeptBatch))
-	if err := b.write(pb); err != nil {
+	if err := b.write(pb, h); err != nil {
 		return errors.Join(err, pb.Close())
 	}
 	if err := h.db.Apply(pb, pebble.NoSync); err != nil {
@@ -117,7 +117,8 @@ func (d *deferredBatch) add(b *Batch) (changes, size int) {
 		}
 	}
 	for _, r := range b.ranges {
-		all.ranges = append(all.ranges, rangeOp{r.start + offset, r.mid + offset, r.end + offset, r.order + order})
+		r.start, r.mid, r.end, r.order = r.start+offset, r.mid+offset, r.end+offset, r.order+order
+		all.ranges = append(all.ranges, r)
 	}
 	all.order, all.values, all.index, all.newMessages = order+b.order, all.values+b.values, b.index, true
 	return all.Len(), all.size()

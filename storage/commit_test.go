@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -156,5 +157,34 @@ func TestMessagesOfABusyStreamGetTablesOfTheirOwn(t *testing.T) {
 	}
 	if own == 0 {
 		t.Error("the stream has no table")
+	}
+}
+
+func TestSmallConsumersLeaveNoRangeTombstones(t *testing.T) {
+	t.Parallel()
+	for pending, want := range map[uint64]uint64{0: 0, 3: 0, 2 * fewRows: 1} {
+		s := openStore(t, testConfig(vfs.NewMem()))
+		commit(t, s, func(b *Batch) {
+			for seq := range pending {
+				b.PutPending(1, 1, &record.Pending{Seq: seq})
+			}
+		})
+		must(t, s.Flush())
+		snapshot := s.h.db.NewSnapshot() // keeps compactions from dropping the tombstone
+		commit(t, s, func(b *Batch) { b.DeleteConsumer(1, 1) })
+		must(t, s.Flush())
+		levels, err := s.h.db.SSTables(pebble.WithProperties())
+		must(t, errors.Join(err, snapshot.Close()))
+		var ranges uint64
+		for _, table := range slices.Concat(levels...) {
+			ranges += table.Properties.NumRangeDeletions
+		}
+		if ranges != want {
+			t.Errorf("%d pending rows: %d range tombstones, want %d", pending, ranges, want)
+		}
+		must(t, s.Pendings(1, 1, 0, func(p record.Pending) bool {
+			t.Errorf("%d pending rows: %d is left", pending, p.Seq)
+			return false
+		}))
 	}
 }

@@ -59,10 +59,7 @@ func (v meteredView) Used() int { return v.meter.used }
 // Close implements record.View.
 func (v meteredView) Close() error {
 	m := v.meter
-	var err error
-	for _, it := range m.idle {
-		err = errors.Join(err, it.Close())
-	}
+	err := m.closeIterators()
 	if m.snap != nil {
 		err = errors.Join(err, m.snap.Close())
 	}
@@ -86,6 +83,13 @@ type meter struct {
 	used, limit, yielded int
 	forward, backward    [1]byte
 	stopped              error
+}
+
+func (m *meter) closeIterators() (err error) {
+	for _, it := range m.idle {
+		err = errors.Join(err, it.Close())
+	}
+	return err
 }
 
 // charge counts rows; key is the row that was passed, nil for none.
