@@ -70,6 +70,7 @@ func newParser(c *cli, env *environment, host string, exit func(int)) (*kong.Kon
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
 		kong.ValueMapper(&c.Serve.Node.DiskMinFree, numberMapper(parseSize)),
 		kong.ValueMapper(&c.Serve.Node.DiskBallast, numberMapper(parseSize)),
+		kong.ValueMapper(&c.Serve.Node.Memory, numberMapper(parseSize)),
 		kong.ValueMapper(&c.Serve.Node.NATSMaxPayload, numberMapper(parseSize)),
 		kong.ValueMapper(&c.Serve.Node.RecoveryWait, numberMapper(parseWait)),
 		kong.NamedMapper("size", numberMapper(parseSize)),

@@ -36,7 +36,7 @@ func parseSize(text string) (int, error) {
 		unit *= base
 	}
 	if err != nil || n > math.MaxInt/unit {
-		return 0, fmt.Errorf("%q is too large; give a size that fits on the disk", text)
+		return 0, fmt.Errorf("%q is too large; give a size that fits the machine", text)
 	}
 	return n * unit, nil
 }

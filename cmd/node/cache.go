@@ -1,9 +1,6 @@
 package node
 
 import (
-	"math"
-
-	"github.com/KimMachineGun/automemlimit/memlimit"
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/storage"
@@ -22,6 +19,7 @@ const (
 
 // cacheSizes divides memory between the stores of a node. Sizes are in bytes.
 type cacheSizes struct {
+	budget   int64 // of the whole node
 	memTable int64 // one memtable
 	blocks   int64 // left for blocks when every group is busy
 	total    int64 // blocks and memtables: Pebble charges both to the cache
@@ -33,6 +31,7 @@ func sizeCaches(memory int64, groups int) cacheSizes {
 	// awaits reuse. One store at a time may fall behind with its flushes without taking space from the blocks.
 	memTables := int64(2*(groups+1) + storage.DefaultMemTables - 2)
 	c := cacheSizes{
+		budget:   memory,
 		memTable: min(memory/memTableShare, maxMemTableTotal) / memTables,
 		blocks:   min(max(memory/blockShare, minBlockBytes), maxBlockBytes),
 	}
@@ -41,30 +40,14 @@ func sizeCaches(memory int64, groups int) cacheSizes {
 	return c
 }
 
-// containerMemory returns the memory limit of the process's cgroup in bytes, 0 if there is none.
-func containerMemory() int64 {
-	limit, err := memlimit.FromCgroup()
-	if err != nil || limit > math.MaxInt64 {
-		return 0
-	}
-	return int64(limit)
-}
-
-// availableMemory returns the lowest of the container's limit, the machine's memory and GOMEMLIMIT, in bytes.
-func availableMemory() int64 {
-	memory := int64(math.MaxInt64)
-	if total, err := memlimit.FromSystem(); err == nil {
-		memory = int64(total)
-	}
-	if limit := containerMemory(); limit > 0 {
-		memory = min(memory, limit)
-	}
-	return min(memory, goMemoryLimit())
-}
-
 // openCaches creates the caches that all groups share and returns the configuration of their stores.
 func (n *Node) openCaches() storage.Config {
-	n.caches = sizeCaches(availableMemory(), n.cfg.Groups)
+	budget := n.cfg.memoryBudget()
+	if limit := physicalMemory(); budget > limit {
+		n.log.Warn("--memory is more than the container or machine has; the node may be killed under load",
+			zap.Int64("memory_bytes", budget), zap.Int64("available_bytes", limit))
+	}
+	n.caches = sizeCaches(budget, n.cfg.Groups)
 	n.shared = storage.NewShared(n.caches.total, 0)
 	n.log.Debug("sized the storage caches", zap.Int64("block_bytes", n.caches.blocks),
 		zap.Int64("memtable_bytes", n.caches.memTable), zap.Int64("total_bytes", n.caches.total))
@@ -75,6 +58,7 @@ func (n *Node) collectCache(e emitter) {
 	s := n.shared.Stats()
 	e.counter("block_cache_hits_total", "Reads of table blocks served from the cache.", float64(s.Hits))
 	e.counter("block_cache_misses_total", "Reads of table blocks that went to a file.", float64(s.Misses))
+	e.gauge("memory_budget_bytes", "The value of --memory, or its default.", float64(n.caches.budget))
 	e.gauge("block_cache_bytes", "Size of the cached blocks.", float64(s.Bytes))
 	e.gauge("block_cache_capacity_bytes", "Limit on cached blocks and memtables together.", float64(n.caches.total))
 }

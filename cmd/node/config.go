@@ -94,6 +94,7 @@ func (c *Config) validate() []error {
 	}
 	c.checkNumbers(v)
 	c.checkDisk(v)
+	c.checkMemory(v)
 	c.checkMonitoring(v)
 	c.checkRecoveryWait(v)
 	if _, err := jsapi.ParseAckLevel(c.MinAck); err != nil {

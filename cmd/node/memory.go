@@ -1,28 +1,54 @@
 package node
 
 import (
+	"fmt"
 	"math"
 	"os"
 	"runtime/debug"
+	"slices"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
 
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
-// LimitMemory sets the Go runtime's soft memory limit from the container's limit or the machine's memory, unless
-// GOMEMLIMIT is set. Otherwise the heap grows to twice its live size between collections, which a flood of publishes
-// can push past a container's limit. The limit applies to the whole process, so Start leaves this call to the program.
-func LimitMemory(cfg Config) {
-	if os.Getenv("GOMEMLIMIT") != "" {
-		return
+// minMemory is the smallest value of --memory.
+const minMemory = 256 << 20
+
+func (c *Config) checkMemory(v *verdict) {
+	if c.Memory != 0 && c.Memory < minMemory {
+		v.add("--memory", fmt.Sprintf("is %d bytes", c.Memory), "give at least 256MiB, or 0 for the default")
 	}
-	memory := availableMemory()
-	debug.SetMemoryLimit(heapLimit(memory, sizeCaches(memory, max(cfg.Groups, 1)).total))
 }
 
-// heapLimit leaves room for the storage caches, which cgo builds keep outside the Go heap, and a quarter of the memory
-// for the binary, socket buffers and unwritten file pages.
-func heapLimit(memory, caches int64) int64 { return max(memory-memory/4-caches, memory/3) }
+// memoryBudget returns the bytes that the whole process should stay within.
+func (c *Config) memoryBudget() int64 {
+	if c.Memory > 0 {
+		return int64(c.Memory)
+	}
+	return defaultBudget(systemMemory(memlimit.FromCgroup), systemMemory(memlimit.FromSystem), goMemoryLimit())
+}
+
+// defaultBudget leaves a tenth of a container to the kernel's buffers, and half of a machine to other programs.
+func defaultBudget(container, machine, goLimit int64) int64 {
+	return min(container-container/10, machine/2, goLimit)
+}
+
+// physicalMemory returns the lower of the container's limit and the machine's memory.
+func physicalMemory() int64 {
+	return min(systemMemory(memlimit.FromCgroup), systemMemory(memlimit.FromSystem))
+}
+
+// systemMemory returns a limit in bytes, or math.MaxInt64 if there is none.
+func systemMemory(read memlimit.Provider) int64 {
+	limit, err := read()
+	if err != nil || limit == 0 || limit > math.MaxInt64 {
+		return math.MaxInt64
+	}
+	return int64(limit)
+}
 
 // goMemoryLimit returns the value of GOMEMLIMIT in bytes, or math.MaxInt64.
 func goMemoryLimit() int64 {
@@ -30,6 +56,29 @@ func goMemoryLimit() int64 {
 		return math.MaxInt64
 	}
 	return debug.SetMemoryLimit(-1)
+}
+
+// LimitMemory sets the Go runtime's soft memory limit from Config.Memory, unless GOMEMLIMIT is set. Otherwise the heap
+// grows to twice its live size between collections, which a flood of publishes can push past a container's limit. The
+// limit applies to the whole process, so Start leaves this call to the program.
+func LimitMemory(cfg Config) {
+	if os.Getenv("GOMEMLIMIT") != "" {
+		return
+	}
+	budget, outside := cfg.memoryBudget(), int64(0)
+	if build, ok := debug.ReadBuildInfo(); !ok || !slices.Contains(build.Settings, withoutCgo()) {
+		outside = sizeCaches(budget, max(cfg.Groups, 1)).total
+	}
+	debug.SetMemoryLimit(heapLimit(budget, outside))
+}
+
+func withoutCgo() debug.BuildSetting { return debug.BuildSetting{Key: "CGO_ENABLED", Value: "0"} }
+
+// heapLimit leaves room for the storage caches that cgo builds keep outside the Go heap, and for the binary, the
+// allocator's overhead and the collector's lag.
+func heapLimit(budget, caches int64) int64 {
+	const minReserve = 64 << 20
+	return max(budget-max(budget/6, minReserve)-caches, budget/3)
 }
 
 // bufferShare is the ratio of the memory to one kind of buffer in all groups together.
@@ -41,9 +90,15 @@ func bufferBytes(memory int64, groups, maxPayload int) int {
 	return int(min(max(memory/bufferShare/int64(groups), 4*int64(maxPayload)), ingress.DefaultQueueBytes))
 }
 
+// logTailBytes is how much of each Raft log stays in memory. Older entries are read from the file.
+func (c *Config) logTailBytes() int64 {
+	const least = 1 << 20
+	return min(max(c.memoryBudget()/bufferShare/int64(c.Groups), least), seglog.DefaultTailBytes)
+}
+
 // sizeBuffers scales the buffers of cfg down for a node with little memory or many groups.
 func (n *Node) sizeBuffers(cfg ingress.Config) ingress.Config {
-	size := bufferBytes(availableMemory(), n.cfg.Groups, n.hub.MaxPayload())
+	size := bufferBytes(n.cfg.memoryBudget(), n.cfg.Groups, n.hub.MaxPayload())
 	cfg.QueueBytes = size
 	cfg.Plan.Budget, cfg.Plan.TailsBytes = size, size
 	cfg.Plan.TailBytes, cfg.Plan.AheadBytes = min(size, plan.DefaultTailBytes), min(size, plan.DefaultAheadBytes)

@@ -120,6 +120,7 @@ func (n *Node) startGroups(context.Context) error {
 		Transport: n.secureRaft(transport.Config{Listen: n.cfg.RaftListen, Resolve: n.resolve}), LastAddress: n.lastHeard,
 		Log: seglog.Config{
 			SegmentSize: n.cfg.SegmentSize, SealAfter: seglog.DefaultSealAfter, ObserveSync: n.latencies.observeFsync,
+			TailBytes: n.cfg.logTailBytes(),
 		},
 		Retention: n.cfg.Retention, Short: n.disk.Short, RecoveryWait: n.cfg.RecoveryWait, Store: n.openCaches(),
 		Handler: n.handler, Nodes: n.known, Others: n.cfg.others(), Logger: n.log.Named("raft"), Fatal: n.onFatal,

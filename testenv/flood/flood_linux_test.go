@@ -19,13 +19,7 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
-const (
-	// A test cannot count on a cgroup of its own. The nodes get the heap limit that they choose in a container of 1 GiB.
-	// Their caches are then 84 MiB smaller than in that container, and so is the bound on their resident memory.
-	heapLimit = "GOMEMLIMIT=576MiB"
-	memoryCap = (1024 - 84) << 20
-	floodFor  = 3 * time.Second
-)
+const floodFor = 3 * time.Second
 
 type flood struct {
 	size, connections int
@@ -49,32 +43,37 @@ func TestFloodsLeaveEveryNodeUpAndOthersServed(t *testing.T) {
 		bin, err = process.Build(t.Context(), "../..", t.TempDir())
 		must(t, err)
 	}
-	for name, nodes := range map[string]int{"leader": 1, "follower": 3} {
+	few := []flood{{128, 1, true}, {128, 32, true}, {128, 32, false}, {1e6, 1, true}}
+	all := append(slices.Clone(few), flood{1e6, 100, true}, flood{1e6, 100, false})
+	// A test cannot count on a cgroup of its own. 921 MiB is the budget that a node chooses in a container of 1 GiB.
+	for name, c := range map[string]struct {
+		nodes, budget, limit int // MiB
+		floods               []flood
+	}{"leader": {1, 921, 1024, all}, "follower": {3, 921, 1024, all}, "small": {3, 256, 256, few}} {
 		t.Run(name, func(t *testing.T) {
-			cluster, err := process.New(process.Config{Bin: bin, Dir: t.TempDir(), Nodes: nodes})
+			cluster, err := process.New(process.Config{Bin: bin, Dir: t.TempDir(), Nodes: c.nodes, Args: []string{
+				fmt.Sprintf("--memory=%dMiB", c.budget),
+			}})
 			must(t, err)
 			t.Cleanup(cluster.Close)
-			for _, n := range cluster.Nodes {
-				n.Env = append(n.Env, heapLimit)
-			}
 			must(t, cluster.StartAll())
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			must(t, cluster.WaitReady(ctx))
 			leader, err := cluster.Leader(ctx, 1)
 			must(t, err)
-			entry := cluster.Nodes[(slices.Index(cluster.Nodes, leader)+1)%nodes]
+			entry := cluster.Nodes[(slices.Index(cluster.Nodes, leader)+1)%c.nodes]
 			js, err := jetstream.New(connect(t, entry))
 			must(t, err)
 			for _, name := range []string{"flood", "quiet"} {
 				_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: name, MaxBytes: 256 << 20})
 				must(t, err)
 			}
-			for _, f := range []flood{{128, 1, true}, {128, 32, true}, {128, 32, false}, {1e6, 1, true}, {1e6, 100, true}, {1e6, 100, false}} {
+			for _, f := range c.floods {
 				t.Run(fmt.Sprintf("%d bytes, %d connections, reply %v", f.size, f.connections, f.reply), func(t *testing.T) {
 					f.run(t, entry, js)
 					for _, n := range cluster.Nodes {
-						checkNode(t, n)
+						checkNode(t, n, c.limit)
 						if t.Failed() {
 							t.Logf("%s logged:\n%s", n.ID, n.Log(3000))
 						}
@@ -169,7 +168,7 @@ func publishQuietly(ctx context.Context, t *testing.T, js jetstream.JetStream) (
 	return served, longest
 }
 
-func checkNode(t *testing.T, n *process.Node) {
+func checkNode(t *testing.T, n *process.Node, limitMiB int) {
 	t.Helper()
 	if !n.Running() {
 		t.Fatalf("%s has exited:\n%s", n.ID, n.Log(4000))
@@ -179,8 +178,8 @@ func checkNode(t *testing.T, n *process.Node) {
 	kib, err := strconv.Atoi(string(regexp.MustCompile(`VmHWM:\s*(\d+)`).FindSubmatch(status)[1]))
 	must(t, err)
 	t.Logf("%s: peak resident memory %d MiB", n.ID, kib>>10)
-	if kib<<10 > memoryCap {
-		t.Errorf("%s used more than %d MiB", n.ID, memoryCap>>20)
+	if kib>>10 > limitMiB {
+		t.Errorf("%s used more than %d MiB", n.ID, limitMiB)
 	}
 	metrics, err := n.Get(t.Context(), "/metrics")
 	must(t, err)
