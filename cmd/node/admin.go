@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/console"
@@ -99,7 +98,7 @@ func (n *Node) adminHandler(a *admin) http.Handler {
 		why := n.Readiness()
 		answerHealth(w, Health{OK: len(why) == 0, Reasons: why})
 	})
-	mux.Handle("GET /metrics", promhttp.HandlerFor(n.metrics(), promhttp.HandlerOpts{}))
+	handleMonitoring(mux, n)
 	mux.HandleFunc("GET /availability", func(w http.ResponseWriter, r *http.Request) {
 		answer(w, http.StatusOK, n.Availability(r.Context()))
 	})

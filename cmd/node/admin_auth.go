@@ -58,10 +58,6 @@ func (n *Node) loadToken() error {
 // authorize requires the token if there is one, and a loopback Host header otherwise. A probe without credentials
 // gets the status of /healthz or /readyz, without the reasons.
 func (n *Node) authorize(next http.Handler) http.Handler {
-	routes := http.NewServeMux()
-	handleMonitoring(routes, n)
-	routes.Handle("/", next)
-	next = routes
 	probes := http.NewServeMux()
 	probes.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
 		answerHealth(w, Health{OK: n.Health().OK})
