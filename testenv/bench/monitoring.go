@@ -23,6 +23,8 @@ const (
 	monitoringNodes = 3
 	// monitoringCreators is how many queues are created at the same time.
 	monitoringCreators = 32
+	// transferRests is how often rest is called after a transfer: moving all subscriptions can outlast maxRest.
+	transferRests = 20
 )
 
 // monitoringConfig is the command line of the monitoring benchmark.
@@ -205,7 +207,13 @@ func (m *monitoringRun) transfer(ctx context.Context) error {
 	for _, n := range m.cluster.Nodes {
 		pids = append(pids, n.PID())
 	}
-	return errors.Join(m.cluster.WaitReady(ctx), rest(ctx, pids))
+	err = m.cluster.WaitReady(ctx)
+	began := time.Now()
+	for i := 0; i < transferRests && err == nil; i++ {
+		err = rest(ctx, pids)
+	}
+	_, _ = fmt.Fprintf(m.log, "waited %v after the transfer\n", time.Since(began).Round(time.Millisecond))
+	return err
 }
 
 func (r monitoringRequest) send(ctx context.Context, node *process.Node) ([]byte, error) {
