@@ -97,7 +97,7 @@ func (x *importTest) tap(after int64, f func() bool) string {
 		}
 		defer client.Close()
 		go io.Copy(client, node) //nolint:errcheck // ends with the connection
-		var rest io.Writer = io.Discard
+		rest := io.Discard
 		if _, err := io.CopyN(node, client, after); err == nil && f() {
 			rest = node
 		}

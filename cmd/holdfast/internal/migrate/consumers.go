@@ -54,8 +54,15 @@ func targetConfig(c *jsapi.ConsumerInfo) *jsapi.ConsumerConfig {
 // mayHaveExhausted reports whether unacknowledged messages may lie below the ack floor. JetStream moves the floor past
 // a message that has reached max_deliver and only counts it as redelivered, and with a max_deliver of 1 not even that.
 func mayHaveExhausted(c *jsapi.ConsumerInfo) bool {
-	limit := c.Config.MaxDeliver
-	return c.Config.AckPolicy != jsapi.AckNone && (limit > 1 && c.NumRedelivered > 0 || limit == 1 && c.Delivered.Consumer > 0)
+	switch limit := c.Config.MaxDeliver; {
+	case c.Config.AckPolicy == jsapi.AckNone:
+		return false
+	case limit == 1:
+		return c.Delivered.Consumer > 0
+	case limit > 1:
+		return c.NumRedelivered > 0
+	}
+	return c.NumRedelivered > c.NumAckPending // it had a limit before
 }
 
 // nextSeq returns a sequence below which the consumer has no unacknowledged message.

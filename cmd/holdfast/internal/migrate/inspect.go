@@ -170,16 +170,15 @@ func (r *run) inspectTarget(ctx context.Context, s *stream) error {
 	if s.done() {
 		return nil
 	}
-	return r.compareConfig(ctx, s)
+	target, err := r.to.streamInfo(ctx, s.name)
+	if err == nil {
+		s.compareConfig(&target.info.Config)
+	}
+	return err
 }
 
 // compareConfig checks the settings of a stream that exists on the target. They are kept, also by --restart.
-func (r *run) compareConfig(ctx context.Context, s *stream) error {
-	target, err := r.to.streamInfo(ctx, s.name)
-	if err != nil {
-		return err
-	}
-	has := &target.info.Config
+func (s *stream) compareConfig(has *jsapi.StreamConfig) {
 	has.Sealed = false
 	want, bad := jsapi.CheckStreamConfig(s.config, &jsapi.StreamEnv{})
 	switch {
@@ -190,7 +189,6 @@ func (r *run) compareConfig(ctx context.Context, s *stream) error {
 		s.note("it exists on the target with other settings, which are kept")
 		s.config = has
 	}
-	return nil
 }
 
 // describe prints what the run will do with a stream.

@@ -34,7 +34,7 @@ type client struct {
 func (p *Process) run(flags *clientFlags, command func(context.Context, *client) error) error {
 	ctx, cancel := natsclient.UntilSignal(p.Context, p.Signals)
 	defer cancel(nil)
-	nc, err := flags.Connect(&natsclient.Dial{
+	nc, err := flags.Access.Connect(&natsclient.Dial{
 		URL: flags.Server, Name: "holdfast queue", Timeout: flags.Timeout, Prefix: "--", OnError: cancel,
 		IfDown: `start a node with "holdfast serve", or set --server or NATS_URL`,
 	})
@@ -49,7 +49,7 @@ func (p *Process) run(flags *clientFlags, command func(context.Context, *client)
 }
 
 func (c *client) subject(verb jsapi.Verb, names ...string) string {
-	return strings.Join(append([]string{jsapi.DomainPrefix(c.flags.Domain), verb.String()}, names...), ".")
+	return strings.Join(append([]string{jsapi.DomainPrefix(c.flags.Access.Domain), verb.String()}, names...), ".")
 }
 
 // request calls the API and decodes the reply into a T. The error of a reply is returned as a *jsapi.Error.

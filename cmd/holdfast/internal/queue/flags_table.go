@@ -19,10 +19,10 @@ type Command struct {
 
 // clientFlags are the flags of every command. The variables are those of the nats CLI.
 type clientFlags struct {
-	Server           string `short:"s" env:"NATS_URL" default:"nats://127.0.0.1:4222" placeholder:"URL" help:"Server to connect to, or several separated by commas (default: nats://127.0.0.1:4222)." group:"Connection"`
-	natsclient.Flags `embed:"" group:"Connection"`
-	Timeout          time.Duration `default:"10s" help:"How long to wait for the connection and for each reply." group:"Connection"`
-	JSON             bool          `name:"json" help:"Print the result as JSON."`
+	Server  string           `short:"s" env:"NATS_URL" default:"nats://127.0.0.1:4222" placeholder:"URL" help:"Server to connect to, or several separated by commas (default: nats://127.0.0.1:4222)." group:"Connection"`
+	Access  natsclient.Flags `embed:"" group:"Connection"`
+	Timeout time.Duration    `default:"10s" help:"How long to wait for the connection and for each reply." group:"Connection"`
+	JSON    bool             `name:"json" help:"Print the result as JSON."`
 }
 
 // addCmd holds nil or "" for a flag that was not given, so that a repeated command compares only the others.

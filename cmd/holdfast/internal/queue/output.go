@@ -73,8 +73,8 @@ func (c *client) commandLine(words ...string) string {
 	if c.flags.Server != cmp.Or(os.Getenv("NATS_URL"), nats.DefaultURL) {
 		words = append(words, "--server", natsclient.WithoutSecrets(c.flags.Server))
 	}
-	if c.flags.Domain != "" {
-		words = append(words, "--js-domain", c.flags.Domain)
+	if c.flags.Access.Domain != "" {
+		words = append(words, "--js-domain", c.flags.Access.Domain)
 	}
 	for i, word := range words {
 		words[i] = shellWord(word)

@@ -13,13 +13,13 @@ import (
 // missing arguments, so an empty name passes here.
 
 // Validate checks the flags of every command.
-func (f *clientFlags) Validate() error { return f.Check("--") }
+func (f *clientFlags) Validate() error { return f.Access.Check("--") }
 
 // Validate checks everything that does not depend on the server, so that a bad flag leaves nothing half created.
 func (a *addCmd) Validate() error {
 	err := cmp.Or(natsclient.CheckName("queue name", a.Name), natsclient.CheckName("--consumer", a.Consumer),
-		natsclient.CheckName("--dead-letter", a.DeadLetter), positive("--max-msgs", a.MaxMsgs), positive("--max-bytes", a.MaxBytes),
-		positive("--max-ack-pending", a.MaxAckPending))
+		natsclient.CheckName("--dead-letter", a.DeadLetter), positive("--max-msgs", a.MaxMsgs),
+		positive("--max-bytes", a.MaxBytes), positive("--max-ack-pending", a.MaxAckPending))
 	if a.MaxDeliver != nil && *a.MaxDeliver != -1 {
 		err = cmp.Or(err, positive("--max-deliver", a.MaxDeliver))
 	}
