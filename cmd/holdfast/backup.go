@@ -37,7 +37,7 @@ func (c *backupCmd) Run(env *environment) error {
 	}
 	ctx, cancel := untilSignal(env)
 	defer cancel()
-	result, err := c.download(ctx, env, partial)
+	result, err := c.download(ctx, env, &syncingWriter{f: partial})
 	if err == nil {
 		err = partial.Sync()
 	}
@@ -55,6 +55,25 @@ func (c *backupCmd) Run(env *environment) error {
 	}
 	env.say("Wrote %s (%s): %s.", c.File, byteCount(result.Bytes), describeBackup(&result.Manifest))
 	return nil
+}
+
+// syncEvery bounds the unsynced part of a backup. One large fsync could stall the log of a node on the same disk for long
+// enough to cause an election.
+const syncEvery = 4 << 20
+
+// syncingWriter fsyncs its file after every syncEvery bytes.
+type syncingWriter struct {
+	f        *os.File
+	unsynced int
+}
+
+// Write implements io.Writer.
+func (w *syncingWriter) Write(p []byte) (int, error) {
+	n, err := w.f.Write(p)
+	if w.unsynced += n; err == nil && w.unsynced >= syncEvery {
+		w.unsynced, err = 0, w.f.Sync()
+	}
+	return n, err
 }
 
 // download copies the node's archive to w, and verifies it on the way. --timeout limits each wait for data.
@@ -94,7 +113,7 @@ func (c *backupCmd) download(ctx context.Context, env *environment, w io.Writer)
 	report.end(body.bytes, err)
 	switch {
 	case errors.Is(err, archive.ErrTruncated):
-		return nil, fmt.Errorf("the connection to %s ended after %s; see that node's log", c.Ask.Admin, byteCount(body.bytes))
+		return nil, fmt.Errorf("the connection to %s ended after %s; see its log", c.Ask.Admin, byteCount(body.bytes))
 	case err != nil:
 		return nil, archiveError(err)
 	}

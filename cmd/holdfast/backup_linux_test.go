@@ -101,6 +101,9 @@ func TestBackupOfAGigabyteSurvivesTheCluster(t *testing.T) {
 	runMeasured(ctx, t, bin, "backup", file, "--admin", follower.Admin)
 	t.Logf("meanwhile: %d publishes; the node's peak RSS went from %s to %s", load.Load()-acked, before, peakMemory(follower.PID()))
 	stopLoad()
+	if now, err := source.Leader(ctx, streamsGroup); err != nil || now != leader {
+		t.Logf("the leader changed during the backup (%v):\n%s", err, leader.Events(30))
+	}
 	q.must(errors.Join(source.KillAll(), os.RemoveAll(source.Dir)))
 
 	target := newCluster()

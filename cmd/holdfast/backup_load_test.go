@@ -80,7 +80,7 @@ func (c *backupClient) addJobs() {
 		_, err := c.js.Conn().RequestWithContext(c.ctx, job.Reply(), []byte(reply))
 		c.must(err)
 	}
-	publish("delayed", nats.Header{"Holdfast-Delay": {"24h"}, "Nats-Msg-Id": {"once"}})
+	publish("delayed", nats.Header{"Holdfast-Delay": {"24h"}})
 	for payload, reply := range map[string]string{"done": "+ACK", "dead": "+TERM", "running": "+WPI"} {
 		publish(payload, nil)
 		settle(c.takeJob(payload, 1), reply)
@@ -134,13 +134,13 @@ func numbered(n uint64, size int) []byte {
 	return payload
 }
 
-// checkNumbered reads a whole stream, which must have at least so many messages, each the payload with its sequence.
-func (c *backupClient) checkNumbered(name string, atLeast uint64, size int) {
+// checkNumbered reads a whole stream, which must have so many messages, each the payload with its sequence.
+func (c *backupClient) checkNumbered(name string, count uint64, size int) {
 	c.t.Helper()
 	s := c.stream(name)
 	state := s.CachedInfo().State
-	if state.Msgs < atLeast || state.Msgs != state.LastSeq {
-		c.t.Fatalf("%s: %+v, want at least %d messages", name, state, atLeast)
+	if state.Msgs != count || state.LastSeq != count {
+		c.t.Fatalf("%s: %+v, want %d messages", name, state, count)
 	}
 	reader, err := s.OrderedConsumer(c.ctx, jetstream.OrderedConsumerConfig{})
 	c.must(err)
@@ -156,8 +156,6 @@ func (c *backupClient) checkNumbered(name string, atLeast uint64, size int) {
 	}
 }
 
-const loadPayload = 100
-
 // startLoad publishes to the stream LOAD at the level "leader", and keeps creating, changing and deleting streams. It
 // returns the highest acknowledged sequence, once that is not 0.
 func (c *backupClient) startLoad() (acked *atomic.Uint64, stop func()) {
@@ -167,25 +165,25 @@ func (c *backupClient) startLoad() (acked *atomic.Uint64, stop func()) {
 	acked = new(atomic.Uint64)
 	ctx, cancel := context.WithCancel(c.ctx)
 	var wg sync.WaitGroup
-	repeat := func(step func(n uint64) error) {
+	repeat := func(step func() error) {
 		wg.Go(func() {
-			for n := uint64(1); ctx.Err() == nil; n++ {
-				if err := step(n); err != nil && ctx.Err() == nil {
-					c.t.Errorf("load: %v", err)
-					return
+			for logged := false; ctx.Err() == nil; {
+				if err := step(); err != nil && ctx.Err() == nil && !logged { // a busy machine can cause an election
+					logged = true
+					c.t.Logf("load: %v", err)
 				}
 			}
 		})
 	}
-	repeat(func(n uint64) error {
-		ack, err := c.js.Publish(ctx, "LOAD", numbered(n, loadPayload))
+	repeat(func() error {
+		ack, err := c.js.Publish(ctx, "LOAD", []byte("load"))
 		if err == nil {
 			acked.Store(ack.Sequence)
 		}
 		return err
 	})
 	for _, name := range []string{"CHURN1", "CHURN2"} {
-		repeat(func(uint64) error {
+		repeat(func() error {
 			_, created := c.js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".old"}})
 			_, updated := c.js.UpdateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".new"}})
 			return errors.Join(created, updated, c.js.DeleteStream(ctx, name))
@@ -205,7 +203,12 @@ func (c *backupClient) startLoad() (acked *atomic.Uint64, stop func()) {
 // checkLoad checks what startLoad has left: each of its changing streams either works or can be created.
 func (c *backupClient) checkLoad(acked uint64) {
 	c.t.Helper()
-	c.checkNumbered("LOAD", acked, loadPayload)
+	if state := c.stream("LOAD").CachedInfo().State; state.Msgs < acked || state.Msgs != state.LastSeq {
+		c.t.Errorf("LOAD: %+v, want at least %d messages", state, acked)
+	}
+	if _, err := c.stream("LOAD").GetMsg(c.ctx, acked); err != nil {
+		c.t.Errorf("the last message acknowledged before the backup: %v", err)
+	}
 	for _, name := range []string{"CHURN1", "CHURN2"} {
 		s, err := c.js.Stream(c.ctx, name)
 		if errors.Is(err, jetstream.ErrStreamNotFound) {

@@ -52,7 +52,8 @@ func backupCluster(t *testing.T, dir string, ids []string, change func(all []nod
 		peers = append(peers, id+"="+c.RaftListen)
 	}
 	cluster := &testenv.Cluster{}
-	for _, c := range configs {
+	for i := range configs {
+		c := configs[i]
 		if change != nil {
 			change(configs, &c)
 		} else if len(ids) > 1 {

@@ -47,7 +47,8 @@ func (n *Node) backupHandler() http.HandlerFunc {
 		}
 		ctx, cancel := context.WithCancel(r.Context())
 		defer cancel()
-		defer context.AfterFunc(n.ctx, cancel)() //nolint:contextcheck // the node's scope ends the request too
+		stop := context.AfterFunc(n.ctx, cancel) //nolint:contextcheck // the node's scope ends the request too
+		defer stop()
 		began := time.Now()
 		if err := n.sendBackup(ctx, w); err != nil {
 			n.log.Warn("backup failed", zap.String("client", r.RemoteAddr), zap.Error(err))

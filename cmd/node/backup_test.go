@@ -90,7 +90,7 @@ func TestAStalledBackupDoesNotHarmTheNode(t *testing.T) {
 	}
 	stall := func() (body io.ReadCloser) {
 		wait(t, func() bool { // until the previous backup has ended
-			req, err := http.NewRequestWithContext(ctx, "POST", n.AdminURL()+"/backup", http.NoBody)
+			req, err := http.NewRequestWithContext(ctx, http.MethodPost, n.AdminURL()+"/backup", http.NoBody)
 			must(err)
 			req.Header.Set("Authorization", "Bearer "+testToken)
 			resp, err := http.DefaultClient.Do(req)
