@@ -16,25 +16,25 @@ func TestStatusMarksNodesAndCountsThoseThatMayFail(t *testing.T) {
 	groups := []replication.Status{{Members: []replication.Member{
 		{Node: "n1", Voter: true}, {Node: "n2", Voter: true}, {Node: "n3", Voter: true}, {Node: "n4"},
 	}}}
-	up := func(id string) node.NodeAvailability { return node.NodeAvailability{ID: id, Reachable: true} }
+	up := func(id string) node.Reachability { return node.Reachability{ID: id, Reachable: true} }
 	down := []string{"n2: it is stopping", "n3: it is unreachable"}
 	for want, availability := range map[string]node.Availability{
 		"n1 n2 n3 n4(non-voter)\n\nReachable nodes: 4 of 4.\n1 more node may fail.\n": {
-			Majority: true, MayFail: 1, Nodes: []node.NodeAvailability{up("n1"), up("n2"), up("n3"), up("n4")},
+			Majority: true, MayFail: 1, Nodes: []node.Reachability{up("n1"), up("n2"), up("n3"), up("n4")},
 			Groups: []node.GroupAvailability{{Healthy: 3, Needed: 2}},
 		},
 		"n1 n2 n3(unreachable) n4(non-voter,unreachable)\n\nReachable nodes: 2 of 4 (unreachable: n3, n4).\n" +
 			"No more nodes may fail. Group 0 needs 2 healthy voters and has 2 (n3: it is unreachable).\n": {
-			Majority: true, Nodes: []node.NodeAvailability{up("n1"), up("n2"), {ID: "n3"}, {ID: "n4"}},
+			Majority: true, Nodes: []node.Reachability{up("n1"), up("n2"), {ID: "n3"}, {ID: "n4"}},
 			Groups: []node.GroupAvailability{{Healthy: 2, Needed: 2, Problems: down[1:]}},
 		},
 		"n1 n2(stopping) n3(unreachable) n4(non-voter)\n\nReachable nodes: 3 of 4 (unreachable: n3).\n" +
 			"There is no majority. Group 1 needs 2 healthy voters and has 1 (n2: it is stopping; n3: it is unreachable).\n": {
-			Nodes:  []node.NodeAvailability{up("n1"), {ID: "n2", Reachable: true, Stopping: true}, {ID: "n3"}, up("n4")},
+			Nodes:  []node.Reachability{up("n1"), {ID: "n2", Reachable: true, Stopping: true}, {ID: "n3"}, up("n4")},
 			Groups: []node.GroupAvailability{{Healthy: 2, Needed: 2}, {Group: 1, Healthy: 1, Needed: 2, Problems: down}},
 		},
 		"Group 0 has no voters yet.\n": {
-			Nodes: []node.NodeAvailability{up("n1")}, Groups: []node.GroupAvailability{{Needed: 1}},
+			Nodes: []node.Reachability{up("n1")}, Groups: []node.GroupAvailability{{Needed: 1}},
 		},
 	} {
 		addr, _ := fakeAdmin(t, map[string]any{"/raft": groups, "/readyz": node.Health{OK: true}, "/availability": availability})

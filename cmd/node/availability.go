@@ -14,12 +14,12 @@ type Availability struct {
 	Majority bool `json:"majority"`
 	// MayFail is how many more nodes may fail, whichever they are, before a group loses its majority.
 	MayFail int                 `json:"may_fail"`
-	Nodes   []NodeAvailability  `json:"nodes"`  // ordered by ID
+	Nodes   []Reachability      `json:"nodes"`  // ordered by ID
 	Groups  []GroupAvailability `json:"groups"` // the metadata group first
 }
 
-// NodeAvailability is the state of one node, as seen from the node that was asked.
-type NodeAvailability struct {
+// Reachability is the state of one node, as seen from the node that was asked.
+type Reachability struct {
 	ID string `json:"id"`
 	// Reachable is true if the node replied on its Raft port within a second.
 	Reachable bool `json:"reachable"`
@@ -55,7 +55,7 @@ func (n *Node) Availability(ctx context.Context) Availability {
 	s := n.survey(ctx, ids)
 	var a Availability
 	for _, id := range ids {
-		a.Nodes = append(a.Nodes, NodeAvailability{ID: id, Reachable: !s.unreachable[id], Stopping: s.stopping[id]})
+		a.Nodes = append(a.Nodes, Reachability{ID: id, Reachable: !s.unreachable[id], Stopping: s.stopping[id]})
 	}
 	var spare []int
 	for _, g := range n.host.Groups() {

@@ -107,7 +107,7 @@ func lateFounder(t *testing.T, n *Node, settle func(*testing.T, *Node)) {
 	if body := create(); !strings.Contains(body, `"err_code":10008`) {
 		t.Fatalf("created before all founders are there: %s", body)
 	}
-	if why := n.Readiness(); !slices.ContainsFunc(why, func(s string) bool { return strings.Contains(s, "founder late") }) {
+	if why := n.Readiness(); !slices.ContainsFunc(why, func(s string) bool { return strings.Contains(s, "initial voter late") }) {
 		t.Fatalf("ready, or for another reason not: %q", why)
 	}
 	settle(t, n)
