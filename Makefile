@@ -127,6 +127,7 @@ planted: ## builds with a planted fault must be caught
 	go test -count=1 -tags planted_belowmark -run '^TestPlanted' ./replication
 	go test -count=1 -tags planted_earlycut -run '^TestPlanted' ./replication
 	go test -count=1 -tags planted_earlyack -run '^TestPlanted' ./replication ./ingress/plan
+	go test -count=1 -tags planted_sentisstored -run '^TestPlanted' ./replication
 	go test -count=1 -tags planted_nolease -run '^TestPlanted' ./replication
 	go test -count=1 -tags planted_trusttail -run '^TestPlanted' ./replication
 	go test -count=1 -tags planted_nosync -timeout 5m -run '^TestPlanted' ./testenv/chaos

@@ -45,6 +45,8 @@ type logStore struct {
 
 	// stored is told a configuration before the entry that holds it is stored.
 	stored func(raft.Configuration)
+	// storing is told the entries that are about to be written.
+	storing func([]*raft.Log)
 	// astray is told why what Raft remembers of the log's end is not so any more. It reads the log when it is created,
 	// and follows it from then on in its memory, which a cut that succeeds before an append that fails leaves behind:
 	// see StoreLogs and drop.
@@ -66,7 +68,7 @@ type logStore struct {
 func newLogStore(log *seglog.Log, boot uint64, logger *zap.Logger, fatal func(error)) *logStore {
 	s := &logStore{
 		log: log, boot: boot, fatal: fatal, damaged: fatal, logger: logger,
-		stored: func(raft.Configuration) {}, astray: func(string) {},
+		stored: func(raft.Configuration) {}, astray: func(string) {}, storing: func([]*raft.Log) {},
 		floor: func() uint64 { return math.MaxUint64 },
 	}
 	s.waiters = make(map[record.ProposalID]func())
@@ -136,6 +138,8 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 			s.stored(raft.DecodeConfiguration(l.Data))
 		}
 	}
+	s.storing(logs)
+	plantSentIsStored(s, logs)
 	err := s.written(s.log.Append(entries))
 	if cut := s.cut.Swap(false); err != nil && (cut || errors.Is(err, seglog.ErrOutOfOrder)) {
 		s.astray(fmt.Sprintf("the log ends at %d, which differs from Raft's last index: %v", s.log.LastIndex(), err))

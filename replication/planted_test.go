@@ -1,4 +1,4 @@
-//go:build planted_nofence || planted_belowmark || planted_earlycut || planted_earlyack || planted_nolease || planted_trusttail
+//go:build planted_nofence || planted_belowmark || planted_earlycut || planted_earlyack || planted_nolease || planted_trusttail || planted_sentisstored
 
 package replication
 

@@ -96,6 +96,11 @@ func (g *Group) openFiles(r *replica) error {
 			in.setVoters(c)
 		}
 	}
+	r.logs.storing = func(logs []*raft.Log) {
+		if in := g.inst.Load(); in != nil && in.leads() {
+			in.trans.SendEarly(logs, in.raft.CommitIndex())
+		}
+	}
 	r.logs.astray = g.recreate
 	kept, vector, err := splitSealed(log.SealPayload())
 	if err != nil {

@@ -28,6 +28,8 @@
 //     handled beside the main loop they let replicas diverge), and are not
 //     pipelined (issue 612: one refusal can leave a follower without entries for ever).
 //     Per peer and group one append with a log position and one heartbeat are in flight.
+//   - Early appends. SendEarly sends entries to idle followers while the leader is still writing them. Nothing counts
+//     their answer until Raft asks for the same append, which it does after its own fsync.
 //   - Commit index. Raft is told of no more than the append at hand vouches for: it would commit
 //     entries of the follower's own that the leader never had, and replicas would differ (see commitOf).
 //   - Snapshots are followed by a heartbeat of their sender, at the receiver: a candidate

@@ -43,6 +43,7 @@ func (g *GroupTransport) Progress() []Progress {
 // peerState is what this leader knows of one replica in the current term.
 type peerState struct {
 	append, heartbeat chan struct{} // one request of each at a time
+	early             earlyAppend   // guarded by the slot of append
 	match             uint64
 	sent              time.Duration // send time (BOOTTIME) of the newest acknowledged append
 	acked             bool

@@ -195,46 +195,72 @@ func (g *GroupTransport) AppendEntries(
 	case <-g.closed:
 		return ErrClosed
 	}
-	return g.append(addr, args, resp, w)
+	if isHeartbeat(args) {
+		x, err := g.append(addr, args, w)
+		return g.conclude(addr, args, resp, x, err)
+	}
+	var err error
+	x := p.early.claim(args)
+	if x == nil {
+		x, err = g.append(addr, args, w)
+	}
+	p.early.follow(args, x)
+	return g.conclude(addr, args, resp, x, err)
 }
 
-func (g *GroupTransport) append(
-	addr raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, w *wait,
+// exchange is an append that a follower has answered.
+type exchange struct {
+	answer raft.AppendEntriesResponse
+	conn   *conn
+	sent   time.Duration
+	after  []lease.Token // the transfers that were queued before it
+}
+
+// conclude gives Raft the result of an append, and counts it for the lease, the progress and the marks.
+func (g *GroupTransport) conclude(
+	addr raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, x *exchange, err error,
 ) error {
+	if err != nil {
+		return err
+	}
+	*resp = x.answer
+	if g.acknowledged(addr, args, resp, x.sent, x.after) && !isHeartbeat(args) {
+		g.cfg.Source.ObserveMatch(addr, args.Term, lastOf(args))
+	}
+	return nil
+}
+
+func (g *GroupTransport) append(addr raft.ServerAddress, args *raft.AppendEntriesRequest, w *wait) (*exchange, error) {
 	n, size := trimEntries(args.Entries, g.t.cfg.AppendBytes)
 	args.Entries = args.Entries[:n]
 	beat := g.cfg.Source.LocalBeat()
 	size += frameSlack/64 + beatSize(beat)
 	if size > g.t.cfg.MaxFrameBytes {
-		return fmt.Errorf("%w: append of %d bytes, the limit is %d", ErrTooLarge, size, g.t.cfg.MaxFrameBytes)
+		return nil, fmt.Errorf("%w: append of %d bytes, the limit is %d", ErrTooLarge, size, g.t.cfg.MaxFrameBytes)
 	}
 	r := g.route(args.RPCHeader, addr)
-	var sent time.Duration
-	var after []lease.Token
+	x := &exchange{}
 	body, c, err := g.send(call{
 		typ: frameAppend, target: addr, size: size,
 		fill: func(b []byte) []byte { return appendAppend(b, r, args, beat) },
 		before: func(c *conn) {
-			sent = g.cfg.Boottime()
-			after = g.transfersBefore(addr, c)
+			x.sent = g.cfg.Boottime()
+			x.after = g.transfersBefore(addr, c)
 		},
 	}, w)
 	if err != nil {
 		g.refused(addr, err)
-		return err
+		return nil, err
 	}
 	d := decoder{b: body}
 	answer, theirs := d.appendAnswer(addr)
 	if err := d.end(); err != nil {
 		c.close(err)
-		return err
+		return nil, err
 	}
-	*resp = answer
-	if g.acknowledged(addr, args, resp, sent, after) && !isHeartbeat(args) {
-		g.cfg.Source.ObserveMatch(addr, args.Term, lastOf(args))
-	}
+	x.answer, x.conn = answer, c
 	g.cfg.Source.ObserveBeat(addr, false, theirs)
-	return nil
+	return x, nil
 }
 
 // stalled is the dead-man switch: a leader whose log does not get written must not

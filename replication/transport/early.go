@@ -1,0 +1,85 @@
+package transport
+
+import (
+	"slices"
+
+	"github.com/hashicorp/raft"
+)
+
+// earlyAppend is what SendEarly knows of one follower.
+type earlyAppend struct {
+	// next is the head of the append that continues the follower's log. Its Term is 0 unless Raft's last append succeeded.
+	next raft.AppendEntriesRequest
+
+	// An append that continues from next, and that Raft has not asked for yet.
+	entries  int
+	accepted *exchange
+}
+
+// SendEarly sends entries that the leader is about to store to each follower that has all earlier ones and is idle, so
+// that the fsyncs overlap. It does not block. commit is the leader's commit index.
+//
+// Raft learns of the answer only when it makes the same append, after its own write. If that write fails or is lost,
+// followers hold entries that their leader does not. That is safe, because the term ends in both cases, so no other entry
+// gets the same term and index.
+func (g *GroupTransport) SendEarly(entries []*raft.Log, commit uint64) {
+	if n, _ := trimEntries(entries, g.t.cfg.AppendBytes); n == 0 || n < len(entries) ||
+		slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type != raft.LogCommand }) {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for addr, p := range g.st.peers {
+		select {
+		case p.append <- struct{}{}:
+		default:
+			continue
+		}
+		args := p.early.next
+		if g.st.closing || p.early.accepted != nil || args.Term != entries[0].Term || args.PrevLogEntry+1 != entries[0].Index {
+			<-p.append
+			continue
+		}
+		args.Entries, args.LeaderCommitIndex = entries, commit
+		g.users.Go(func() {
+			defer func() { <-p.append }()
+			w, stop := newWait(g.t.cfg.AppendTimeout, g.closed)
+			defer stop()
+			if x, err := g.append(addr, &args, w); err == nil && x.answer.Success {
+				p.early.entries, p.early.accepted = len(entries), x
+			}
+		})
+	}
+}
+
+// claim returns the early append that args begins with, and shortens args to it. It returns nil if there is none.
+func (e *earlyAppend) claim(args *raft.AppendEntriesRequest) *exchange {
+	x := e.accepted
+	if x == nil || args.Term != e.next.Term || args.PrevLogEntry != e.next.PrevLogEntry || len(args.Entries) < e.entries {
+		return nil
+	}
+	select {
+	case <-x.conn.done:
+		// The follower may have restarted, and checked the end of its log against a hello without these entries.
+		return nil
+	default:
+	}
+	args.Entries = args.Entries[:e.entries]
+	return x
+}
+
+// follow records the result of one of Raft's appends; x is nil if it failed.
+func (e *earlyAppend) follow(args *raft.AppendEntriesRequest, x *exchange) {
+	if x == nil || !x.answer.Success {
+		*e = earlyAppend{}
+		return
+	}
+	if args.Term == e.next.Term && lastOf(args) == e.next.PrevLogEntry {
+		return // only the commit index was sent
+	}
+	*e = earlyAppend{next: *args}
+	e.next.PrevLogEntry, e.next.Entries = lastOf(args), nil
+	if n := len(args.Entries); n > 0 {
+		e.next.PrevLogTerm = args.Entries[n-1].Term
+	}
+}
