@@ -111,6 +111,7 @@ func withBacklog(t *testing.T, size int, subject func(i int) string, f func(t *t
 			b.add(subject(i))
 		}
 		wait()
+		b.snapshot.Store(0) // the publishes may have loaded a filter of the subjects
 		f(t, b)
 		if rows := b.direct.Load(); rows > 0 {
 			t.Errorf("the engine scanned %d rows without a limit", rows)
