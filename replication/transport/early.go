@@ -36,7 +36,8 @@ func (g *GroupTransport) SendEarly(entries []*raft.Log, commit uint64) {
 			continue
 		}
 		args := p.early.next
-		if g.st.closing || p.early.accepted != nil || args.Term != entries[0].Term || args.PrevLogEntry+1 != entries[0].Index {
+		continues := args.Term == entries[0].Term && args.PrevLogEntry+1 == entries[0].Index
+		if !continues || p.early.accepted != nil || g.st.closing {
 			<-p.append
 			continue
 		}
