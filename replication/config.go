@@ -22,6 +22,8 @@ const (
 	MinTrailing   = 1024
 	MaxTrailing   = 65536
 	leastTrailing = 4
+	// minEnvelopes is MinTrailing of a stream group, which has few entries in flight. That many full ones are TrailingBytes.
+	minEnvelopes = 256
 	// TrailingBytes is what stays in the log behind a snapshot, so that a replica
 	// that was away for a moment needs no snapshot.
 	TrailingBytes = 256 << 20
@@ -34,8 +36,9 @@ const (
 	SnapshotAge = 5 * time.Minute
 	// ShortAge is SnapshotAge while the disk is short of space, and shortPart how many times less log stays behind a
 	// snapshot then: what was deleted gives its room back only behind one.
-	ShortAge  = 10 * time.Second
-	shortPart = 16
+	ShortAge     = 10 * time.Second
+	shortPart    = 16
+	shortMinPart = 4 // for the minimum, which must still hold twice what is in flight
 	// InstallKeep is for how long a leader keeps a snapshot, and the log behind it, for a
 	// follower whose install was cut, or that has it and does not come on.
 	InstallKeep = 2 * time.Minute
