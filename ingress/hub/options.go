@@ -234,7 +234,8 @@ func newLogin(kind, account string) login {
 
 // options makes fresh server options with the given explicit routes.
 func (p *plan) options(routes []*url.URL) (*server.Options, error) {
-	o := &server.Options{}
+	// Every reply and ack has a new subject, so the cache of matches would only be filled and evicted. A file can enable it.
+	o := &server.Options{NoSublistCache: true}
 	if p.text != "" {
 		if _, err := splitWarnings(o.ProcessConfigString(p.text)); err != nil {
 			return nil, fmt.Errorf("%w: %s without its jetstream keys: %w", ErrConfig, p.file.path, err)
