@@ -22,8 +22,6 @@ const (
 	MinTrailing   = 1024
 	MaxTrailing   = 65536
 	leastTrailing = 4
-	// minEnvelopes is MinTrailing of a stream group, which has few entries in flight. That many full ones are TrailingBytes.
-	minEnvelopes = 256
 	// TrailingBytes is what stays in the log behind a snapshot, so that a replica
 	// that was away for a moment needs no snapshot.
 	TrailingBytes = 256 << 20

@@ -22,7 +22,7 @@ type Retention struct {
 // DefaultRetention is that of an event group.
 func DefaultRetention() Retention {
 	return Retention{
-		MinTrailing: minEnvelopes, MaxTrailing: MaxTrailing, TrailingBytes: TrailingBytes,
+		MinTrailing: MinTrailing, MaxTrailing: MaxTrailing, TrailingBytes: TrailingBytes,
 		LogMaxBytes: LogMaxBytes, SnapshotAge: SnapshotAge, SnapshotCheck: SnapshotCheck,
 		InstallKeep: InstallKeep, InstallLogBytes: InstallLogBytes,
 	}
@@ -31,7 +31,7 @@ func DefaultRetention() Retention {
 // MetaRetention is that of the metadata group: tiny, snapshotted often.
 func MetaRetention() Retention {
 	r := DefaultRetention()
-	r.MinTrailing, r.LogMaxBytes, r.TrailingBytes = MinTrailing, MetaLogMaxBytes, MetaLogMaxBytes/4
+	r.LogMaxBytes, r.TrailingBytes = MetaLogMaxBytes, MetaLogMaxBytes/4
 	return r
 }
 

@@ -1,9 +1,12 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage/disk"
 )
 
@@ -16,6 +19,14 @@ func (c *Config) checkDisk(v *verdict) {
 	if c.DiskBallast < 0 {
 		v.add("--disk-ballast", fmt.Sprintf("is %d", c.DiskBallast), cure)
 	}
+}
+
+// retention is that of the stream groups. They have only a few envelopes in flight, and the default minimum of full
+// envelopes would be four times replication.TrailingBytes.
+func (c *Config) retention() replication.Retention {
+	r := replication.DefaultRetention()
+	r.MinTrailing = replication.TrailingBytes / plan.DefaultMaxBytes
+	return cmp.Or(c.Retention, r)
 }
 
 // watchDisk puts a guard between the data directory and everything that writes to

@@ -122,7 +122,7 @@ func (n *Node) startGroups(context.Context) error {
 			SegmentSize: n.cfg.SegmentSize, SealAfter: seglog.DefaultSealAfter, ObserveSync: n.latencies.observeFsync,
 			TailBytes: n.cfg.logTailBytes(),
 		},
-		Retention: n.cfg.Retention, Short: n.disk.Short, RecoveryWait: n.cfg.RecoveryWait, Store: n.openCaches(),
+		Retention: n.cfg.retention(), Short: n.disk.Short, RecoveryWait: n.cfg.RecoveryWait, Store: n.openCaches(),
 		Handler: n.handler, Nodes: n.known, Others: n.cfg.others(), Logger: n.log.Named("raft"), Fatal: n.onFatal,
 		Restarting: n.restarting,
 	})
