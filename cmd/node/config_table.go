@@ -96,7 +96,7 @@ type Config struct {
 	// SegmentSize is the size of the files of the event groups' logs, in bytes; 0: seglog.DefaultSegmentSize. It
 	// bounds a message, and it is written in full at the first start: tests that start many nodes make it small.
 	SegmentSize int64 `kong:"-"`
-	// Retention says how much log the event groups keep behind snapshots; zero: replication.DefaultRetention. For
+	// Retention says how much log the event groups keep behind snapshots; zero: the default. For
 	// tests in which a node that was away must need a snapshot.
 	Retention replication.Retention `kong:"-"`
 
