@@ -53,7 +53,7 @@ type op struct {
 type rangeOp struct {
 	start, mid, end uint32 // arena[start:mid] and arena[mid:end]
 	order           uint32
-	// whole marks the removal of a consumer, a stream or an index, which often has few rows or none.
+	// whole marks the removal of a consumer or a stream, which often has few rows or none.
 	whole bool
 }
 

@@ -39,7 +39,7 @@ func (b *Batch) DeleteJobRows(stream record.StreamID, from, to []byte) {
 	b.arena = jobKey(b.arena, stream, from)
 	mid := len(b.arena)
 	b.arena = jobKey(b.arena, stream, to)
-	b.delWhole(at, mid)
+	b.delRange(at, mid)
 }
 
 // JobRow returns a copy of a row of the index of a job queue; ok says that there is one.

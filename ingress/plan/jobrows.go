@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"slices"
@@ -80,6 +81,15 @@ func (r *JobRows) DeleteRange(from, to []byte) {
 	r.index.deleteRange(r.prefix+string(from), r.prefix+string(to))
 }
 
+// Emptied declares that no key from one to before another is left. It is valid only within Indexer.Seal. The envelope
+// then deletes one range instead of each of the keys that it removed there.
+func (r *JobRows) Emptied(from, to []byte) {
+	r.index.emptied = append(r.index.emptied, emptiedRange{from: r.prefix + string(from), to: r.prefix + string(to)})
+}
+
+// emptiedRange is a range without rows, and the lowest and highest key that the forming envelope deletes in it.
+type emptiedRange struct{ from, to, lowest, highest string }
+
 // jobIndex is the whole index of a job queue: the applied rows under the changes in flight.
 type jobIndex struct {
 	s       *Stream
@@ -87,6 +97,7 @@ type jobIndex struct {
 	puts    *btree.BTreeG[string]   // the keys of points that have a row
 	ranges  []deletedRange          // in flight; a key in points was changed later
 	changed []string                // by the forming envelope
+	emptied []emptiedRange          // by the forming envelope
 	cache   rowCache
 }
 
@@ -246,12 +257,28 @@ func (r *jobIndex) seal() {
 	for _, key := range r.changed {
 		if value, _ := r.points.Get(key); value != nil {
 			p.b.JobRow(id, command.JobPut, key, value)
-		} else {
+		} else if !r.inEmptied(key) {
 			p.b.JobRow(id, command.JobDelete, key, nil)
 		}
 	}
+	for _, e := range r.emptied {
+		if e.lowest != "" {
+			p.b.JobRow(id, command.JobDeleteRange, e.lowest, append([]byte(e.highest), 0))
+		}
+	}
 	clear(r.changed)
-	r.changed = r.changed[:0]
+	r.changed, r.emptied = r.changed[:0], nil
+}
+
+// inEmptied reports whether an emptied range has a deleted key, and if so records it there.
+func (r *jobIndex) inEmptied(key string) bool {
+	for i := range r.emptied {
+		if e := &r.emptied[i]; e.from <= key && key < e.to {
+			e.lowest, e.highest = min(cmp.Or(e.lowest, key), key), max(e.highest, key)
+			return true
+		}
+	}
+	return false
 }
 
 func (r *jobIndex) apply(tick uint64) {

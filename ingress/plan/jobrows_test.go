@@ -166,3 +166,38 @@ func TestRemovingTheNewestJobOfASubjectDoesNotSearch(t *testing.T) {
 		t.Errorf("searches passed %d sequences", w.passed)
 	}
 }
+
+// emptier declares a range empty when an envelope is sealed.
+type emptier struct {
+	noIndexer
+
+	rows     *JobRows
+	from, to int
+}
+
+func (e emptier) Seal() { e.rows.Emptied(rowKey(e.from), rowKey(e.to)) }
+
+func TestEmptiedRangeReplacesItsDeletes(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, Config{})
+	s := w.jobQueue()
+	rows := s.JobRows(1)
+	for n := range 100 {
+		rows.Put(rowKey(n), []byte("v"))
+	}
+	w.p.Flush()
+	w.commitAll()
+	for n := 10; n < 60; n++ {
+		rows.Delete(rowKey(n))
+	}
+	rows.Delete(rowKey(80))
+	s.SetIndexer(emptier{rows: rows, from: 10, to: 60})
+	w.p.Flush()
+	w.commitAll()
+	for n := range 100 {
+		value, listed := w.jobRows[rows.prefix+string(rowKey(n))] // a single delete leaves nil
+		if inRange := n >= 10 && n < 60; listed == inRange || (value != nil) != (!inRange && n != 80) {
+			t.Errorf("row %d is %q, listed %v", n, value, listed)
+		}
+	}
+}

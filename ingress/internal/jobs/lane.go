@@ -112,6 +112,8 @@ func (s *Scheduler) touch(l *lane) {
 // flushLanes writes the lanes that changed, and forgets those that are not resident.
 func (s *Scheduler) flushLanes() {
 	for _, l := range s.touched {
+		s.hintPassed(&l.fresh)
+		s.hintPassed(&l.resumed)
 		switch {
 		case !l.dirty:
 		case !l.empty():

@@ -57,7 +57,7 @@ func (s *Scheduler) track(l *lease) *tenant {
 // endLease deletes a lease. If its job is gone, it also releases the key.
 func (s *Scheduler) endLease(l *lease) {
 	s.rows.Delete(s.numberKey(kindLease, l.consumerSeq))
-	s.dirty = true
+	s.dirty, s.ended = true, append(s.ended, l.consumerSeq)
 	delete(s.leases, l.seq)
 	if l.key != (Name{}) {
 		delete(s.heldKeys, l.key)

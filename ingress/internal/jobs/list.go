@@ -39,6 +39,7 @@ type list struct {
 	count  uint64
 	head   pos
 	gaps   []gap // sorted, and behind the head
+	passed int   // heads removed since the last Flush; not stored
 }
 
 func (l *list) key(b []byte, p pos) []byte {
@@ -119,6 +120,9 @@ func (l *list) pruneGaps(now int64) {
 // remove deletes a row that exists.
 func (s *Scheduler) remove(l *list, p pos) {
 	s.rows.Delete(l.key(s.keyBuf[:0], p))
+	if p == l.head {
+		l.passed++
+	}
 	if l.count <= 1 {
 		l.clear()
 		return

@@ -17,6 +17,8 @@ type Rows interface {
 	Delete(key []byte)
 	// DeleteRange deletes the rows with from <= key < to.
 	DeleteRange(from, to []byte)
+	// Emptied is a hint from Flush: no row with from <= key < to is left, and many were deleted since the last Flush.
+	Emptied(from, to []byte)
 }
 
 // ErrCorrupt reports a row that is missing or cannot be decoded.

@@ -14,6 +14,8 @@ type memRows struct {
 	keys   []string // sorted, including tombstones
 	values map[string][]byte
 	lent   []byte
+	// Of Emptied: the tombstones in its ranges, and the rows that were still there.
+	hinted, misjudged int
 }
 
 type cost struct{ gets, seeks, writes, tombstones int }
@@ -75,6 +77,17 @@ func (m *memRows) DeleteRange(from, to []byte) {
 		}
 		return inside
 	})
+}
+
+func (m *memRows) Emptied(from, to []byte) {
+	for _, key := range m.keys {
+		if _, live := m.values[key]; key < string(from) || key >= string(to) {
+			continue
+		} else if live {
+			m.misjudged++
+		}
+		m.hinted++
+	}
 }
 
 // start is not on a whole second, so that buckets do not line up with delays.

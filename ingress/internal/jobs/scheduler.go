@@ -75,7 +75,8 @@ type Scheduler struct {
 	heldKeys       map[Name]*lease
 	expiries       ranking[*lease]
 	oldest, newest *lease
-	finished       uint64 // the last job that the owner was asked to remove
+	ended          []uint64 // consumer sequences of the leases that ended since the last Flush
+	finished       uint64   // the last job that the owner was asked to remove
 
 	keyBuf, endBuf [40]byte
 	valueBuf       [384]byte
@@ -183,6 +184,7 @@ func (s *Scheduler) Dirty() bool { return s.dirty }
 // Flush writes the state row and the lane rows that changed. All other rows are written at once.
 func (s *Scheduler) Flush() {
 	s.flushLanes()
+	s.hintEnded()
 	if !s.dirty {
 		return
 	}

@@ -1,0 +1,39 @@
+package jobs
+
+import (
+	"math"
+	"slices"
+)
+
+// minRun is how many adjacent rows must have been deleted for Rows.Emptied to be called. One range is then cheaper
+// for the store than their tombstones.
+const minRun = 64
+
+// hintPassed reports the rows that the head of a list has passed.
+func (s *Scheduler) hintPassed(l *list) {
+	if l.passed >= minRun {
+		end := l.head
+		if l.count == 0 {
+			end = pos{math.MaxInt64, math.MaxUint64}
+		}
+		s.rows.Emptied(l.prefix, l.key(s.keyBuf[:0], end))
+	}
+	l.passed = 0
+}
+
+// hintEnded reports the runs of consecutive leases that have ended.
+func (s *Scheduler) hintEnded() {
+	slices.Sort(s.ended)
+	for left := s.ended; len(left) >= minRun; {
+		n := 1
+		for n < len(left) && left[n] == left[0]+uint64(n) {
+			n++
+		}
+		if n >= minRun {
+			from := append(s.endBuf[:0], s.numberKey(kindLease, left[0])...)
+			s.rows.Emptied(from, s.numberKey(kindLease, left[n-1]+1))
+		}
+		left = left[n:]
+	}
+	s.ended = s.ended[:0]
+}

@@ -1,0 +1,65 @@
+package jobs
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/testseed"
+)
+
+func TestBatchIsHintedAsTwoRanges(t *testing.T) {
+	t.Parallel()
+	for n, want := range map[int]int{minRun - 1: 0, minRun: 2 * minRun} {
+		q := newQueue(t, Config{})
+		q.measure(func() {
+			for range n + 1 {
+				q.publish(Job{}, 0)
+			}
+			for range n {
+				q.ack(q.fetch())
+			}
+			q.fetch() // its lease stays
+			q.publish(Job{}, 0)
+		})
+		if got := q.rows.hinted; got < want || got > want+minRun || q.rows.misjudged > 0 {
+			t.Errorf("%d jobs: %d rows hinted, %d of them live, want %d", n, got, q.rows.misjudged, want)
+		}
+	}
+}
+
+func TestHintsNeverCoverALiveRow(t *testing.T) {
+	t.Parallel()
+	rng := rand.New(rand.NewPCG(testseed.Pick(t), 3))
+	q := newQueue(t, Config{})
+	var held []Delivery
+	for range 40 {
+		for range rng.IntN(6 * minRun) {
+			q.publish(Job{}, time.Duration(rng.IntN(50)/49*rng.IntN(20))*time.Millisecond)
+		}
+		q.wait(time.Millisecond)
+		for range rng.IntN(6 * minRun) {
+			if d := q.fetch(); d.Seq != 0 {
+				held = append(held, d)
+			}
+		}
+		var kept []Delivery
+		for _, d := range held {
+			switch rng.IntN(200) {
+			case 0:
+				kept = append(kept, d)
+			case 1:
+				q.Return(d.Seq, d.ConsumerSeq, q.now) // back to before the head
+			case 2:
+				q.Nak(d.Seq, d.ConsumerSeq, 0, q.now)
+			default:
+				q.ack(d)
+			}
+		}
+		held = kept
+		q.Flush()
+	}
+	if q.rows.hinted == 0 || q.rows.misjudged > 0 {
+		t.Errorf("%d rows were hinted, and %d of them were live", q.rows.hinted, q.rows.misjudged)
+	}
+}
