@@ -24,12 +24,12 @@ func newAckScope(domain, account string) ackScope {
 	return ackScope{domain, string(hash)}
 }
 
-// prefix returns the start of a stream's ack subjects, up to the consumer name.
-func (s ackScope) prefix(stream string) string {
+// prefix returns the start of ack subjects, up to the stream name.
+func (s ackScope) prefix() string {
 	if s.hash == "" {
-		return "$JS.ACK." + stream + "."
+		return "$JS.ACK."
 	}
-	return "$JS.ACK." + cmp.Or(s.domain, "_") + "." + s.hash + "." + stream + "."
+	return "$JS.ACK." + cmp.Or(s.domain, "_") + "." + s.hash + "."
 }
 
 // acks returns the form of ack subject that this node sends and subscribes to.

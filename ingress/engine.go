@@ -89,6 +89,8 @@ type engine struct {
 	acked     []sentAck // see observeAcks
 	streams   map[record.StreamID]*stream
 	byName    map[directory.Key]*stream
+	byNameMu  sync.RWMutex // held to write byName, and to read it on another goroutine
+	wildcards []func()     // cancel the subscriptions of subscribeWildcards
 
 	// Push consumers: see push.go.
 	pushing       map[record.StreamID]struct{} // streams that have some and are still to be loaded
@@ -151,6 +153,7 @@ func (e *engine) run() error {
 	defer timer.Stop()
 	changed := e.srv.meta.Changed()
 	e.syncDirectory()
+	e.subscribeWildcards()
 	e.tasks.Go(e.resumePush)
 	e.tasks.Go(func() {
 		if e.confirmSubscriptions() {
@@ -339,9 +342,7 @@ func (e *engine) stop() {
 		return
 	}
 	defer close(e.released)
-	for _, st := range e.streams {
-		st.unsubscribe()
-	}
+	e.unsubscribe()
 	for _, ev := range append(e.takeWaiting(), e.q.close()...) {
 		switch ev.kind {
 		case evEnded:

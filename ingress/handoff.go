@@ -182,9 +182,7 @@ func (e *engine) release(pulls openPulls) {
 	} else {
 		sleep(ctx, routeGrace)
 	}
-	for _, st := range e.streams {
-		st.unsubscribe()
-	}
+	e.unsubscribe()
 	for _, a := range s.accounts {
 		a.flush() // what the hub had sent is in the queue afterwards
 	}

@@ -79,6 +79,8 @@ type Account struct {
 	LongAcks bool
 	// Uplink: the account is attached to other NATS servers, which may accept larger messages than Link.MaxPayload.
 	Uplink bool
+	// Isolated: no leafnode link or gateway can carry the account's messages.
+	Isolated bool
 }
 
 // Term is one leadership term of a group on this node.

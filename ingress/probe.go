@@ -34,8 +34,8 @@ func (p *leaderProbe) offer(stream directory.Key) {
 func (s *Server) leaderSubscribes(stream directory.Key) bool {
 	a := s.account(stream.Account)
 	// The leader may use the other form during an upgrade or a change of the configuration.
-	return s.cfg.Subscribed(a.Name, ackScope{}.prefix(stream.Name)+"probe") ||
-		s.cfg.Subscribed(a.Name, a.longAcks.prefix(stream.Name)+"probe")
+	return s.cfg.Subscribed(a.Name, ackScope{}.prefix()+stream.Name+".probe") ||
+		s.cfg.Subscribed(a.Name, a.longAcks.prefix()+stream.Name+".probe")
 }
 
 // watchLeaders probes every group until the server closes.

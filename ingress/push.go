@@ -49,11 +49,6 @@ func (a *account) WatchSubscribers(subject string, changed func()) (cancel func(
 // MaxPayload implements consumer.PushSender.
 func (a *account) MaxPayload() int { return a.link.MaxPayload() }
 
-// flowPrefix returns the start of a stream's flow control subjects, up to the consumer name.
-func (s ackScope) flowPrefix(stream string) string {
-	return "$JS.FC." + s.prefix(stream)[len("$JS.ACK."):]
-}
-
 // resumePush loads the streams that have push consumers at the start of a term: no request would. So it does with
 // job queues, whose leases expire. It waits until the hub has the subscriptions for their acks.
 // It does not run on the engine's goroutine.

@@ -30,7 +30,7 @@ func (e *engine) settle(ctx context.Context) {
 	e.q.push(event{kind: evRun, fn: func(e *engine) {
 		e.muted = true
 		for _, st := range e.streams {
-			if len(st.subs) == 0 {
+			if !st.subscribed.Load() {
 				continue
 			}
 			if err := st.subscribe(); err != nil { // closes the subjects that a muted engine does not serve

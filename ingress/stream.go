@@ -1,8 +1,7 @@
 package ingress
 
 import (
-	"maps"
-	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
@@ -24,13 +23,16 @@ type stream struct {
 	e         *engine
 	name      string // as row has it; never written again, for other goroutines
 	acct      *account
-	subs      map[string]func() // open subscriptions by subject
-	busy      bool              // a step of creation, update or deletion is under way
-	lastNames []string          // of the consumers, when it was deleted
+	subs      []subscription
+	busy      bool     // a step of creation, update or deletion is under way
+	lastNames []string // of the consumers, when it was deleted
 	// deleting are the delete calls to answer when the stream is gone; held is what they
 	// count in the group's budget.
 	deleting []*call
 	held     int
+
+	// subscribed is set from subscribe until the deletion of the stream begins.
+	subscribed atomic.Bool
 
 	warnedOfHeader bool // see noteUnknownHeader
 
@@ -91,55 +93,6 @@ func (r replier) Provisional(subject string, header, body []byte) bool {
 	return true
 }
 
-// subscribe opens the stream's subjects, its acks and its pulls on this node, and
-// closes subjects that are not the stream's any more.
-func (st *stream) subscribe() error {
-	q, srv := st.e.q, st.e.srv
-	of := func(kind eventKind) func(*Msg) {
-		return func(m *Msg) {
-			ev := event{kind: kind, stream: st, msg: m, at: time.Now()}
-			switch q.offer(ev, m.size()) {
-			case full:
-				srv.overloaded(st.e.Term, &ev)
-			case closed:
-				if kind == evNext {
-					st.turnAway(m)
-				}
-			case taken:
-			}
-		}
-	}
-	want := map[string]func(*Msg){st.acct.acks().prefix(st.Row.Name) + ">": of(evAck)}
-	want[st.acct.acks().flowPrefix(st.Row.Name)+">"] = of(evAck)
-	for _, prefix := range srv.prefixes {
-		want[prefix+".CONSUMER.MSG.NEXT."+st.Row.Name+".*"] = of(evNext)
-	}
-	if !st.e.muted {
-		for _, subject := range st.subscribable(st.served()) {
-			want[subject] = st.onPublish
-		}
-	}
-	// What goes, goes first: two subscriptions that overlap would store a message twice.
-	for subject, cancel := range st.subs {
-		if want[subject] == nil {
-			cancel()
-			delete(st.subs, subject)
-		}
-	}
-	// Sorted, acks come before pulls, so that a pull that is served never gets "no responders" from watchPull.
-	for _, subject := range slices.Sorted(maps.Keys(want)) {
-		if st.subs[subject] != nil {
-			continue
-		}
-		cancel, err := st.acct.conn.Subscribe(subject, want[subject])
-		if err != nil {
-			return err
-		}
-		st.subs[subject] = cancel
-	}
-	return nil
-}
-
 // onPublish passes a client's publish to the engine. It runs on the connection's goroutine.
 func (st *stream) onPublish(m *Msg) {
 	if st.acct.Uplink && st.rejectOversized(m) {
@@ -167,14 +120,6 @@ func (st *stream) served() []string {
 // size is what a message counts in a queue.
 func (m *Msg) size() int {
 	return len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Data) + leader.EventOverhead
-}
-
-func (st *stream) unsubscribe() {
-	for _, cancel := range st.subs {
-		cancel()
-	}
-	clear(st.subs)
-	st.e.srv.unserved.Delete(st)
 }
 
 // stored tells the consumers of new applied messages, or of a first sequence that moved.

@@ -52,12 +52,13 @@ func (e *engine) takeRow(key directory.Key, row *record.StreamRow, there bool) {
 	if st == nil {
 		st = &stream{
 			Stream: leader.Stream{Group: e.Group, Row: *row}, e: e, name: row.Name, acct: e.srv.account(row.Account),
-			subs: make(map[string]func()),
 		}
 		st.consumers, st.tasks = e.consumers.NewSet(&st.Stream, st.acct), e.runner.NewTasks(&st.Stream)
 		st.consumers.OnDead = func() { st.deadLetters().Wake() }
 		e.streams[row.ID] = st
+		e.byNameMu.Lock()
 		e.byName[key] = st
+		e.byNameMu.Unlock()
 	}
 	st.Row = *row
 	e.advance(st)
@@ -72,8 +73,10 @@ func (e *engine) drop(st *stream) {
 	st.tasks.Stop()
 	st.consumers.End()
 	delete(e.streams, st.Row.ID)
-	if e.byName[directory.Key{Account: st.Row.Account, Name: st.Row.Name}] == st {
-		delete(e.byName, directory.Key{Account: st.Row.Account, Name: st.Row.Name})
+	if key := (directory.Key{Account: st.Row.Account, Name: st.Row.Name}); e.byName[key] == st {
+		e.byNameMu.Lock()
+		delete(e.byName, key)
+		e.byNameMu.Unlock()
 	}
 	e.Planner.Forget(st.Row.ID)
 }

@@ -171,7 +171,7 @@ func (h natsHub) Accounts() []ingress.Account {
 	for _, a := range h.hub.Accounts() {
 		out = append(out, ingress.Account{
 			Name: a.Name, JetStream: a.JetStream, Silent: h.hub.Delegates(a.Name), LongAcks: h.hub.LongAcks(a.Name),
-			Uplink: h.hub.HasUplink(a.Name),
+			Uplink: h.hub.HasUplink(a.Name), Isolated: h.hub.Isolated(a.Name),
 		})
 	}
 	return out

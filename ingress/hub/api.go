@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// Imported reports whether a service import of the account, as of the last reload, takes a JetStream API subject to
+// Imported reports whether a service import of the account, as of the last reload, takes a JetStream API or ack subject to
 // another account. That account replies, so this one must not.
 func (h *Hub) Imported(account, subject string) bool {
 	return matchesAny((*h.imports.Load())[account], subject)
@@ -33,11 +33,11 @@ func matchesAny(filters []string, subject string) bool {
 	return slices.ContainsFunc(filters, func(f string) bool { return server.SubjectMatchesFilter(subject, f) })
 }
 
-// apiImports returns Account.Imports by account.
+// apiImports returns Account.Imports, and the imports of ack and flow control subjects, by account.
 func (p *plan) apiImports() *map[string][]string {
 	imports := make(map[string][]string)
 	for _, a := range p.accounts {
-		imports[a.Name] = a.Imports
+		imports[a.Name] = slices.Concat(a.Imports, p.file.accs[a.Name].ackImports)
 	}
 	return &imports
 }

@@ -58,6 +58,7 @@ type accountFacts struct {
 	jetStream  bool
 	limits     map[string]any
 	imports    []string
+	ackImports []string
 	maxPayload int
 	maxConns   int // with our own connection; 0 without a limit
 }
@@ -140,7 +141,7 @@ func (f *file) strip() {
 			facts.jetStream, facts.limits = enabled(v)
 			acc[k] = false
 		}
-		facts.imports = f.apiImports(acc)
+		facts.imports, facts.ackImports = f.apiImports(acc), serviceImports(acc, "$JS.ACK.>", "$JS.FC.>")
 		if limits := ownBlock(acc, "limits"); limits != nil {
 			if _, v, ok := lookup(limits, "max_payload", "max_pay"); ok {
 				n, _ := v.(int64)
@@ -199,6 +200,14 @@ func enabled(v any) (bool, map[string]any) {
 
 // apiImports lists the local subjects of the account's service imports that overlap with the JetStream API.
 func (f *file) apiImports(acc map[string]any) []string {
+	if f.js.Domain == "" {
+		return serviceImports(acc, "$JS.API.>")
+	}
+	return serviceImports(acc, "$JS.API.>", "$JS."+f.js.Domain+".API.>")
+}
+
+// serviceImports lists the local subjects of the account's service imports that overlap with one of the patterns.
+func serviceImports(acc map[string]any, patterns ...string) []string {
 	_, v, _ := lookup(acc, "imports")
 	list, _ := v.([]any)
 	var out []string
@@ -216,7 +225,7 @@ func (f *file) apiImports(acc map[string]any) []string {
 		if !ok {
 			continue
 		}
-		if overlap(s, "$JS.API.>") || f.js.Domain != "" && overlap(s, "$JS."+f.js.Domain+".API.>") {
+		if slices.ContainsFunc(patterns, func(pattern string) bool { return overlap(s, pattern) }) {
 			out = append(out, s)
 		}
 	}

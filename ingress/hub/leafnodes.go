@@ -31,6 +31,12 @@ func (h *Hub) HasUplink(account string) bool { return h.plan.file.hasUplink(acco
 // LongAcks reports whether ack subjects in the account must name the domain and the account.
 func (h *Hub) LongAcks(account string) bool { return h.plan.file.longAcks(account) }
 
+// Isolated reports whether no leafnode link or gateway can carry the account's messages.
+func (h *Hub) Isolated(account string) bool {
+	f := h.plan.file
+	return !f.hasUplink(account) && !f.acceptsLeafnodes() && f.opts.Gateway.Port == 0
+}
+
 // sameUplinks reports whether the same accounts have a leafnode remote in both plans.
 func (p *plan) sameUplinks(next *plan) bool {
 	return !slices.ContainsFunc(p.accounts, func(a Account) bool {

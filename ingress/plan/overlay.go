@@ -53,9 +53,12 @@ func (o *Overlay[K, V]) Applied(tick uint64, f func(K, V)) {
 		}
 		o.h++
 	}
-	if o.h == len(o.q) {
+	switch {
+	case o.h == len(o.q) && cap(o.q) == 1: // a stream with one message at a time is mostly idle
+		o.Reset()
+	case o.h == len(o.q):
 		o.q, o.h = o.q[:0], 0
-	} else if o.h > len(o.q)/2 {
+	case o.h > len(o.q)/2:
 		n := copy(o.q, o.q[o.h:])
 		clear(o.q[n:])
 		o.q, o.h = o.q[:n], 0

@@ -1,0 +1,73 @@
+package ingress
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// workerRequests returns a pull, an ack and a flow control reply for consumer C of a stream.
+func workerRequests(stream string) []string {
+	return []string{
+		"$JS.API.CONSUMER.MSG.NEXT." + stream + ".C", "$JS.ACK." + stream + ".C.1.1.1.0.0", "$JS.FC." + stream + ".C.abcd",
+	}
+}
+
+func (c *fakeConn) count() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.subs)
+}
+
+func TestSubscriptionsPerStream(t *testing.T) {
+	t.Parallel()
+	for groups, want := range map[uint32]int{1: 1, 2: 4} {
+		inWorld(t, Config{Groups: groups}, func(t *testing.T, n *node) {
+			before := n.hub.conn.count()
+			n.stream(nil)
+			if got := n.hub.conn.count() - before; got != want {
+				t.Errorf("%d groups: the stream has %d subscriptions, want %d", groups, got, want)
+			}
+			n.consumer("C", nil)
+			n.publish("s.a", "", "job")
+			got := n.deliveries(n.pull("C", pullOne))
+			if len(got) != 1 {
+				t.Fatalf("%d groups: deliveries: %+v", groups, got)
+			}
+			n.answer(n.send(got[0].reply, "", "+ACK"))
+			if info := n.consumerInfo("C"); info.AckFloor.Stream != 1 {
+				t.Errorf("%d groups: after the ack: %+v", groups, info)
+			}
+			n.endTerm()
+			for _, subject := range workerRequests("S") {
+				if n.hub.conn.inject(Msg{Subject: subject}) != 0 {
+					t.Errorf("%d groups: %s is subscribed after the term", groups, subject)
+				}
+			}
+		})
+	}
+}
+
+func TestWorkerOfAMissingStreamGetsNoResponders(t *testing.T) {
+	t.Parallel()
+	imported := func(_, subject string) bool { return strings.Contains(subject, ".IMPORTED.") }
+	inWorld(t, Config{Imported: imported}, func(t *testing.T, n *node) {
+		n.stream(nil)
+		must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
+		for _, subject := range append(workerRequests("S"), workerRequests("NEVER")...) {
+			want := fmt.Sprintf("NATS/1.0 503\r\nNats-Subject: %s\r\n\r\n", subject)
+			if got := n.answer(n.send(subject, "", "")); got.header != want {
+				t.Errorf("%s: %+v", subject, got)
+			}
+		}
+		for _, subject := range workerRequests("IMPORTED") {
+			n.silent(n.send(subject, "", ""), "another account replies")
+		}
+		n.term.set(func() { n.term.lease = false })
+		for _, subject := range workerRequests("NEVER") {
+			n.silent(n.send(subject, "", ""), "the next leader may have the stream")
+		}
+	})
+}
