@@ -26,7 +26,7 @@ const (
 
 func (c *Config) clockDefaults() error {
 	if c.Clock.Boottime == nil {
-		c.Clock.Boottime = clock.Boottime
+		c.Clock.Boottime, c.bootCeiling = clock.Boottime, clock.Ceiling(clock.Boottime, time.Now)
 	}
 	if c.Clock.Wall == nil {
 		c.Clock.Wall = time.Now

@@ -74,6 +74,8 @@ type Config struct {
 	Restarting func(nodeID string) bool
 	// Logger, default silent.
 	Logger *zap.Logger
+
+	bootCeiling func() time.Duration // set only for the system's clock
 	// Fatal is told of failures after which the process must not go on; called from any
 	// goroutine, perhaps more than once; it must not call the Host. Required.
 	Fatal func(error)
@@ -353,6 +355,8 @@ func (h *Host) open(g *Group, r *replica) (*transport.GroupTransport, error) {
 		Stall:    r.logs.log.InFlightSince,
 		Boottime: h.cfg.Clock.Boottime,
 		Tail:     g.unconfirmedTail(r),
+
+		BoottimeCeiling: h.cfg.bootCeiling,
 	})
 }
 

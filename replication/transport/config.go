@@ -246,6 +246,8 @@ type GroupConfig struct {
 	Stall func() (since time.Time, inFlight bool)
 	// Boottime reads CLOCK_BOOTTIME; nil means clock.Boottime.
 	Boottime func() time.Duration
+	// BoottimeCeiling is a cheaper Boottime for lease checks, whose result may be too high; nil means Boottime.
+	BoottimeCeiling func() time.Duration
 	// Tail is set, with both its callbacks, if the log may have lost acknowledged entries at its end.
 	Tail *UnconfirmedTail
 }
@@ -262,6 +264,9 @@ func (c GroupConfig) withDefaults() GroupConfig {
 	}
 	if c.Boottime == nil {
 		c.Boottime = clock.Boottime
+	}
+	if c.BoottimeCeiling == nil {
+		c.BoottimeCeiling = c.Boottime
 	}
 	return c
 }

@@ -215,7 +215,7 @@ func (g *GroupTransport) LeaseValid(term uint64) bool {
 	if !v.ok || (v.until != lease.Always && v.term != term) {
 		return false
 	}
-	return g.cfg.Boottime() < v.until
+	return g.cfg.BoottimeCeiling() < v.until
 }
 
 // Lease returns how the lease stands. An owner that sees it void for longer than
