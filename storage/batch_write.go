@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"container/heap"
+	"encoding/binary"
 	"errors"
 	"slices"
 	"strings"
@@ -24,7 +25,7 @@ func (b *Batch) write(pb *pebble.Batch, h *handle) error {
 	if err := b.writeRanges(pb, h); err != nil {
 		return err
 	}
-	cover := coverage{b: b}
+	cover, run := coverage{b: b}, subjectRun{}
 	for i := range b.ops {
 		ops := b.ops[i]
 		order := b.inOrder(ops)
@@ -41,12 +42,12 @@ func (b *Batch) write(pb *pebble.Batch, h *handle) error {
 			if covered && (o.del || o.order < last) || o.del && !first.del && b.createsRow(key) {
 				continue
 			}
-			if err := b.writeOp(pb, o); err != nil {
+			if err := b.writeOp(pb, o, &run); err != nil {
 				return err
 			}
 		}
 	}
-	return nil
+	return run.write(pb)
 }
 
 // createsRow reports whether a put of this key always creates its row.
@@ -56,7 +57,13 @@ func (b *Batch) createsRow(key []byte) bool {
 
 func (b *Batch) key(o *op) []byte { return b.arena[o.key:o.val] }
 
-func (b *Batch) writeOp(pb *pebble.Batch, o *op) error {
+func (b *Batch) writeOp(pb *pebble.Batch, o *op, run *subjectRun) error {
+	if o.del && b.arena[o.key] == prefixSubject {
+		return run.add(pb, b.key(o))
+	}
+	if err := run.write(pb); err != nil {
+		return err
+	}
 	switch {
 	case o.del:
 		return pb.Delete(b.key(o), nil)
@@ -65,6 +72,46 @@ func (b *Batch) writeOp(pb *pebble.Batch, o *op) error {
 	default:
 		return pb.Set(b.key(o), b.arena[o.val:o.end], nil)
 	}
+}
+
+// minSubjectRun is from how many rows on a subjectRun is deleted as a range.
+const minSubjectRun = 1024
+
+// A subjectRun collects deletes of the rows of one subject that have consecutive sequences, and so no row between them.
+type subjectRun struct {
+	first []byte
+	rows  uint64
+}
+
+// add takes the keys in ascending order.
+func (r *subjectRun) add(pb *pebble.Batch, key []byte) error {
+	if r.rows > 0 && lastWord(key) == lastWord(r.first)+r.rows && bytes.Equal(key[:len(key)-8], r.first[:len(r.first)-8]) {
+		r.rows++
+		return nil
+	}
+	err := r.write(pb)
+	r.first, r.rows = append(r.first[:0], key...), 1
+	return err
+}
+
+// write deletes the rows and empties the run.
+func (r *subjectRun) write(pb *pebble.Batch) error {
+	rows := r.rows
+	if rows == 0 {
+		return nil
+	}
+	r.rows = 0
+	subject, seq := r.first[:len(r.first)-8], lastWord(r.first)
+	if rows >= minSubjectRun {
+		last := binary.BigEndian.AppendUint64(bytes.Clone(subject), seq+rows-1)
+		return pb.DeleteRange(r.first, append(last, 0), nil)
+	}
+	for i := range rows {
+		if err := pb.Delete(binary.BigEndian.AppendUint64(subject, seq+i), nil); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // writeRanges writes the ranges, those that overlap or meet as one.

@@ -3,7 +3,6 @@ package storage
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -173,12 +172,8 @@ func TestSmallConsumersLeaveNoRangeTombstones(t *testing.T) {
 		snapshot := s.h.db.NewSnapshot() // keeps compactions from dropping the tombstone
 		commit(t, s, func(b *Batch) { b.DeleteConsumer(1, 1) })
 		must(t, s.Flush())
-		levels, err := s.h.db.SSTables(pebble.WithProperties())
-		must(t, errors.Join(err, snapshot.Close()))
-		var ranges uint64
-		for _, table := range slices.Concat(levels...) {
-			ranges += table.Properties.NumRangeDeletions
-		}
+		ranges := rangeTombstones(t, s)
+		must(t, snapshot.Close())
 		if ranges != want {
 			t.Errorf("%d pending rows: %d range tombstones, want %d", pending, ranges, want)
 		}
@@ -187,4 +182,56 @@ func TestSmallConsumersLeaveNoRangeTombstones(t *testing.T) {
 			return false
 		}))
 	}
+}
+
+func TestLongRunOfSubjectRowsIsDeletedAsARange(t *testing.T) {
+	t.Parallel()
+	// Message 1 and the last one stay. So does a message in the middle, if there is one, and any of the other subject.
+	for _, c := range []struct{ deleted, middle, ranges uint64 }{
+		{minSubjectRun - 1, 0, 0}, {minSubjectRun, 0, 1}, {minSubjectRun + 20, 10, 1}, {minSubjectRun + 20, 500, 0},
+	} {
+		s := openStore(t, testConfig(vfs.NewMem()))
+		last := c.deleted + 2
+		commit(t, s, func(b *Batch) {
+			for seq := range last {
+				must(t, b.PutMessage(1, seq+1, serialized("a", 1)))
+			}
+			must(t, b.PutMessage(1, last+1, serialized("b", 1)))
+		})
+		must(t, s.Flush())
+		snapshot := s.h.db.NewSnapshot() // keeps compactions from dropping the tombstone
+		commit(t, s, func(b *Batch) {
+			for seq := uint64(2); seq < last; seq++ {
+				if seq != c.middle {
+					b.DeleteSubject(1, "a", seq)
+				}
+			}
+		})
+		must(t, s.Flush())
+		if got := rangeTombstones(t, s); min(got, 1) != c.ranges {
+			t.Errorf("%+v: %d range tombstones", c, got)
+		}
+		must(t, snapshot.Close())
+		var left []uint64
+		for _, subject := range []string{"a", "b"} {
+			must(t, s.ScanSubject(1, subject, 0, func(seq uint64) bool {
+				left = append(left, seq)
+				return true
+			}))
+		}
+		want := slices.DeleteFunc([]uint64{1, c.middle, last, last + 1}, func(seq uint64) bool { return seq == 0 })
+		if !slices.Equal(left, want) {
+			t.Errorf("%+v: rows %v are left, want %v", c, left, want)
+		}
+	}
+}
+
+func rangeTombstones(t *testing.T, s *Store) (n uint64) {
+	t.Helper()
+	levels, err := s.h.db.SSTables(pebble.WithProperties())
+	must(t, err)
+	for _, table := range slices.Concat(levels...) {
+		n += table.Properties.NumRangeDeletions
+	}
+	return n
 }

@@ -69,7 +69,7 @@ const (
 	bloomBitsPerKey       = 10
 	blockSize             = 16 << 10
 	indexBlockSize        = 64 << 10
-	l0CompactionThreshold = 8
+	l0CompactionThreshold = 16
 	l0StopWrites          = 64
 )
 

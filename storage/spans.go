@@ -53,15 +53,21 @@ func (s *busyStreams) add(stream record.StreamID) {
 	s.ids = s.ids[max(len(s.ids)-maxBusyStreams, 0):]
 }
 
-// span implements pebble.SpanPolicyFunc: a table that begins at start ends at the next edge of a busy stream's messages.
+// growingPrefixes are the rows that a stream mostly adds in key order; subject rows do while it has one subject.
+const growingPrefixes = string(prefixDedupTime) + string(prefixSubject) + string(prefixMessage)
+
+// span implements pebble.SpanPolicyFunc: a table that begins at start ends at the next edge of a busy stream's
+// growingPrefixes.
 func (s *busyStreams) span(start []byte) (policy pebble.SpanPolicy, end []byte, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, id := range s.ids {
-		first := appendStream(nil, prefixMessage, id)
-		for _, edge := range [][]byte{first, appendSuccessor(nil, first)} {
-			if bytes.Compare(start, edge) < 0 && (end == nil || bytes.Compare(edge, end) < 0) {
-				end = edge
+		for _, prefix := range []byte(growingPrefixes) {
+			first := appendStream(nil, prefix, id)
+			for _, edge := range [][]byte{first, appendSuccessor(nil, first)} {
+				if bytes.Compare(start, edge) < 0 && (end == nil || bytes.Compare(edge, end) < 0) {
+					end = edge
+				}
 			}
 		}
 	}
