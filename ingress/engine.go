@@ -251,7 +251,7 @@ func (e *engine) publish(ev *event, leading bool) { //nolint:revive // flag-para
 		e.refuse(st, m.Reply)
 		return
 	}
-	op := publish.New(&st.Target, st.out(e), &record.Message{
+	op := publish.New(&st.Target, replier{st}, &record.Message{
 		Subject: m.Subject, Header: m.Header, Payload: m.Data,
 	}, m.Reply)
 	if st.closed != nil {

@@ -70,13 +70,8 @@ func (st *stream) use(d *plan.StreamDescription) {
 	}
 }
 
-// out answers publishes of this stream.
-func (st *stream) out(e *engine) replier { return replier{e, st.acct} }
-
-type replier struct {
-	e    *engine
-	acct *account
-}
+// replier answers the publishes of a stream. As a single pointer it becomes an interface without an allocation.
+type replier struct{ *stream }
 
 // Reply implements publish.Replier.
 func (r replier) Reply(subject string, header, body []byte) {

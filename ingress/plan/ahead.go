@@ -11,7 +11,7 @@ import (
 
 const (
 	// maxStretch and maxStretchBytes bound what one read ahead brings into memory.
-	maxStretch      = 256
+	maxStretch      = 1024
 	maxStretchBytes = 256 << 10
 	// maxStretches bounds the stretches of one stream: so many consumers read it
 	// at different places without disturbing each other.
@@ -50,7 +50,7 @@ func (r *stretch) first(from uint64) *record.Message {
 func (r *stretch) add(m *record.Message) (full bool) {
 	r.msgs = append(r.msgs, m)
 	r.bytes += tailSize(m)
-	return len(r.msgs) >= r.size || r.bytes >= maxStretchBytes
+	return len(r.msgs) >= r.size || r.bytes >= min(maxStretchBytes, r.s.p.cfg.AheadBytes/4)
 }
 
 // keepAhead keeps a stretch as the one used last, and drops those that were not
@@ -112,7 +112,8 @@ func (s *Stream) aheadRemoved(seq uint64) {
 			if i, ok := r.search(seq); ok {
 				r.bytes -= tailSize(r.msgs[i])
 				s.p.aheadBytes -= tailSize(r.msgs[i])
-				r.msgs = slices.Delete(r.msgs, i, i+1)
+				copy(r.msgs[1:], r.msgs[:i]) // the oldest messages go first
+				r.msgs[0], r.msgs = nil, r.msgs[1:]
 			}
 		}
 	}

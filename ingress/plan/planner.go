@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"bytes"
 	"container/list"
 	"hash/maphash"
 	"slices"
@@ -132,7 +133,6 @@ type Planner struct {
 
 	cur      *envelope
 	b        *command.Builder
-	lastSize int
 	inflight []*envelope // oldest first; from ended ones on, nothing after is applied
 	failed   []Op
 	backlog  fair.Queue[record.StreamID, Op] // by OpBase.Lane
@@ -208,7 +208,10 @@ func (p *Planner) Fatal(err error) {
 func (p *Planner) form() {
 	p.tick++
 	p.cur = &envelope{tick: p.tick}
-	p.b = command.NewBuilder(max(p.lastSize, 512))
+	if p.b == nil || p.b.Size() > 2*p.cfg.MaxBytes { // the buffer of a huge message is not kept
+		p.b = command.NewBuilder(0)
+	}
+	p.b.Reset()
 }
 
 func (p *Planner) full() bool {
@@ -271,7 +274,7 @@ func (p *Planner) seal() bool {
 	}
 	e.id = p.term.NextID()
 	entry := p.b.Finish(&command.Header{Fence: e.fence, Base: e.base, Proposal: e.id, Time: p.term.Now()})
-	p.lastSize = len(entry) + len(entry)/8
+	entry = bytes.Clone(entry) // the log keeps it
 	p.inflight = append(p.inflight, e)
 	p.form()
 	tick, notify := e.tick, p.notify

@@ -25,6 +25,12 @@ func NewBuilder(size int) *Builder {
 	return &Builder{buf: make([]byte, HeaderSize, max(size, HeaderSize))}
 }
 
+// Reset empties the Builder. It keeps its buffer, and so overwrites the result of Finish.
+func (b *Builder) Reset() {
+	*b = Builder{buf: b.buf[:HeaderSize]}
+	clear(b.buf)
+}
+
 // Size returns the bytes laid out so far.
 func (b *Builder) Size() int { return len(b.buf) }
 
