@@ -46,8 +46,9 @@
 // JetStream is an internal client of its server, bound by none of these. Our connections are ordinary ones, so
 // ClientAccess.Exempt lifts max_subscriptions, max_payload, max_pending, max_control_line, write_deadline and the ping
 // check from each of them (exempt.go). nats-server has no API for that: private.go sets the connection's own copies of
-// the limits. Publishers are paused while a client connection or a route has a backlog (throttle.go). The hub also
-// opens the client port itself (listener.go), so that PauseClient can stop reading from a single client.
+// the limits. Publishers are paused while a client connection or a route has a backlog (throttle.go), and so are
+// the routes that feed it (routehold.go). The hub also opens the client port itself (listener.go), so that PauseClient
+// can stop reading from a single client.
 //
 // A reload restores the limits for a moment. It closes a client connection that has max_subscriptions or more, which
 // then reconnects.

@@ -29,10 +29,11 @@ type ownConn struct {
 	id uint64
 }
 
-func (o *ownConns) client(account string) *connState {
+func (o *ownConns) client(account string) (ownConn, bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.clients[account].connState
+	c, ok := o.clients[account]
+	return c, ok
 }
 
 // isClient reports whether a connection ID is that of one of our client connections.

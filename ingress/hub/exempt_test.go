@@ -105,7 +105,7 @@ func TestBacklogPausesPublishersAndKeepsOurConnection(t *testing.T) {
 	t.Parallel()
 	h := start(t, Config{ConfigFile: write(t, "hub.conf", "max_pending: 4MB")})
 	c := ownClient(t, h, globalAccount)
-	state := h.own.client(globalAccount)
+	state, _ := h.own.client(globalAccount)
 	release := make(chan struct{})
 	got := count(t, c, "x", release)
 	user := connect(t, h.ClientURL())
@@ -142,7 +142,7 @@ func TestTimeoutsDoNotBindOurConnection(t *testing.T) {
 	t.Parallel()
 	h := start(t, Config{ConfigFile: write(t, "hub.conf", `write_deadline: "5s", ping_interval: "1m"`)})
 	ownClient(t, h, globalAccount)
-	state := h.own.client(globalAccount)
+	state, _ := h.own.client(globalAccount)
 	state.mu.Lock()
 	defer state.mu.Unlock()
 	if *state.writeDeadline != never || *state.pingTimer != nil {

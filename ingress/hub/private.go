@@ -7,6 +7,7 @@ import (
 	"net"
 	"reflect"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unsafe"
 
@@ -94,6 +95,46 @@ func uplinkStateOf(connection any) (*uplinkState, error) {
 		f.err = fmt.Errorf("%w: no map of subscriptions", errLayout)
 	}
 	return s, cmp.Or(err, f.err)
+}
+
+// routeState is the part of a route that holdRoutes needs.
+type routeState struct {
+	mu      *sync.RWMutex
+	inBytes *int64
+	heldAt  int64 // inBytes at the last hold, or at the start
+}
+
+// routeStatesOf returns the server's routes: those of the pools, and those of single accounts. It takes the server's lock.
+func routeStatesOf(s *server.Server) ([]*routeState, error) {
+	f := fieldsOf(s)
+	mu := field[sync.RWMutex](f, "mu")
+	if f.err != nil {
+		return nil, f.err
+	}
+	mu.RLock()
+	defer mu.RUnlock()
+	var routes []*routeState
+	for _, name := range []string{"routes", "accRoutes"} {
+		lists := f.of.FieldByName(name)
+		if lists.Kind() != reflect.Map || !lists.Type().Elem().CanSeq2() {
+			return nil, fmt.Errorf("%w: no map %s", errLayout, name)
+		}
+		for _, list := range lists.Seq2() {
+			for _, c := range list.Seq2() {
+				if c.Kind() == reflect.Pointer && c.IsNil() { // a free slot of a pool
+					continue
+				}
+				route := &fields{of: reflect.Indirect(c)}
+				r := &routeState{mu: field[sync.RWMutex](route, "mu"), inBytes: field[int64](route, "inBytes")}
+				if route.err != nil {
+					return nil, route.err
+				}
+				r.heldAt = atomic.LoadInt64(r.inBytes)
+				routes = append(routes, r)
+			}
+		}
+	}
+	return routes, nil
 }
 
 // accountLimits are an account's max_connections and max_leafnodes; noLimit means none.

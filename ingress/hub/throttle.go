@@ -27,7 +27,8 @@ const (
 // the publisher's read loop, without a connection's lock. The hub blocks that call until our client connections and
 // the routes have caught up. The publisher's socket is not read meanwhile, and TCP slows the client down.
 type throttle struct {
-	pauses atomic.Uint64
+	pauses  atomic.Uint64
+	holding atomic.Bool // holdRoutes is running
 
 	mu     sync.Mutex
 	paused []chan struct{} // oldest first; closing one resumes its publisher
@@ -145,8 +146,9 @@ func (c *meteredConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if c.read += n; c.read >= checkBacklogEvery {
 		c.read = 0
-		if state := c.hub.own.client(c.account); state != nil {
-			state.stallIfBehind(c.hub.stallAbove())
+		if own, ok := c.hub.own.client(c.account); ok {
+			own.stallIfBehind(c.hub.stallAbove())
+			c.hub.holdRoutes(own)
 		}
 	}
 	return n, err
