@@ -126,7 +126,7 @@ func TestHeapLimitLeavesRoomForTheCaches(t *testing.T) {
 	t.Parallel()
 	for _, memory := range []int64{256 << 20, 1 << 30, 64 << 30} {
 		caches := sizeCaches(memory, 1).total
-		if limit := heapLimit(memory, caches); limit < memory/2 || limit+caches > memory/10*9 {
+		if limit := heapLimit(memory, withFragmentation(caches)); limit < memory/2 || limit+caches > memory/10*9 {
 			t.Errorf("%d MiB: heap %d MiB, caches %d MiB", memory>>20, limit>>20, caches>>20)
 		}
 	}

@@ -62,22 +62,28 @@ func goMemoryLimit() int64 {
 // grows to twice its live size between collections, which a flood of publishes can push past a container's limit. The
 // limit applies to the whole process, so Start leaves this call to the program.
 func LimitMemory(cfg Config) {
+	tuneMalloc()
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
 	budget, outside := cfg.memoryBudget(), int64(0)
 	if build, ok := debug.ReadBuildInfo(); !ok || !slices.Contains(build.Settings, withoutCgo()) {
-		outside = sizeCaches(budget, max(cfg.Groups, 1)).total
+		outside = withFragmentation(sizeCaches(budget, max(cfg.Groups, 1)).total)
 	}
 	debug.SetMemoryLimit(heapLimit(budget, outside))
 }
 
 func withoutCgo() debug.BuildSetting { return debug.BuildSetting{Key: "CGO_ENABLED", Value: "0"} }
 
+// withFragmentation estimates what the C allocator takes for the caches. When large blocks replace small ones, it keeps the
+// memory of the small ones as well. The reserve of heapLimit covers the first part of that.
+func withFragmentation(caches int64) int64 { return caches + max(caches-minReserve, 0) }
+
+const minReserve = 64 << 20
+
 // heapLimit leaves room for the storage caches that cgo builds keep outside the Go heap, and for the binary, the
 // allocator's overhead and the collector's lag.
 func heapLimit(budget, caches int64) int64 {
-	const minReserve = 64 << 20
 	return max(budget-max(budget/6, minReserve)-caches, budget/3)
 }
 
