@@ -41,7 +41,7 @@ func (c *Config) hubConfig(log *zap.Logger, keyring *secret.Keyring) hub.Config 
 
 func (n *Node) startHub(ctx context.Context) error {
 	cfg := n.cfg.hubConfig(n.log, n.keyring)
-	cfg.OnFatal = n.onFatal
+	cfg.OnFatal, cfg.RouteBacklog = n.onFatal, n.cfg.memoryBudget()/routeBacklogShare
 	cfg.HoldClients = n.host.ClusterID() != "" // only a restarted node has clients that are waiting to reconnect
 	if n.keyring != nil {
 		cfg.ClusterID, cfg.OnRouteRejected = n.host.ClusterID, n.routeRejected

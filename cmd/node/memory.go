@@ -87,6 +87,9 @@ func heapLimit(budget, caches int64) int64 {
 	return max(budget-max(budget/6, minReserve)-caches, budget/3)
 }
 
+// routeBacklogShare is the ratio of the memory to the requests from other nodes that may wait in the hub.
+const routeBacklogShare = 10
+
 // bufferShare is the ratio of the memory to one kind of buffer in all groups together.
 const bufferShare = 32
 

@@ -61,6 +61,10 @@ type Config struct {
 	// from Hub.Client, leafnodes and routes do not wait. Reload and SetRoutes do.
 	HoldClients bool
 
+	// RouteBacklog is how many bytes may wait for a connection from Hub.Client before the routes that feed it are slowed
+	// down, in both directions. Values below 16 MiB mean 16 MiB.
+	RouteBacklog int64
+
 	// ConfigFile is the path of a nats-server configuration file; see the package comment. Empty: none.
 	ConfigFile string
 

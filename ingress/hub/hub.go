@@ -90,6 +90,9 @@ func Start(ctx context.Context, cfg Config) (*Hub, error) {
 	if p.hasUplinks() {
 		h.wg.Go(h.watchUplinks)
 	}
+	if h.opts.Cluster.Port != 0 {
+		h.wg.Go(h.keepBusyRoutes)
+	}
 	return h, nil
 }
 

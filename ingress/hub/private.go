@@ -97,11 +97,13 @@ func uplinkStateOf(connection any) (*uplinkState, error) {
 	return s, cmp.Or(err, f.err)
 }
 
-// routeState is the part of a route that holdRoutes needs.
+// routeState is the part of a route that holdRoutes and keepBusyRoutes need.
 type routeState struct {
-	mu      *sync.RWMutex
-	inBytes *int64
-	heldAt  int64 // inBytes at the last hold, or at the start
+	mu       *sync.RWMutex
+	pingsOut *int
+	heard    *time.Time
+	inBytes  *int64
+	heldAt   int64 // inBytes at the last hold, or at the start
 }
 
 // routeStatesOf returns the server's routes: those of the pools, and those of single accounts. It takes the server's lock.
@@ -125,7 +127,10 @@ func routeStatesOf(s *server.Server) ([]*routeState, error) {
 					continue
 				}
 				route := &fields{of: reflect.Indirect(c)}
-				r := &routeState{mu: field[sync.RWMutex](route, "mu"), inBytes: field[int64](route, "inBytes")}
+				r := &routeState{
+					mu: field[sync.RWMutex](route, "mu"), inBytes: field[int64](route, "inBytes"),
+					pingsOut: field[int](route, "ping", "out"), heard: field[time.Time](route, "lastIn"),
+				}
 				if route.err != nil {
 					return nil, route.err
 				}

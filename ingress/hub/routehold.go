@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// routeBacklog is how many bytes may wait for one of our client connections before routes are held.
-	routeBacklog = 2 * clientBacklog
+	// minRouteBacklog is the least value of Config.RouteBacklog that has an effect.
+	minRouteBacklog = 2 * clientBacklog
 	// routeStep is how many bytes a route may add to such a backlog between two holds.
 	routeStep = 1 << 20
 	// maxRouteHold bounds one hold, during which nothing is sent on the route either.
@@ -22,7 +22,8 @@ const (
 // keeps bringing data. Its read loop waits for that lock, and the backlog moves to the other node, which pauses its
 // publishers.
 func (h *Hub) holdRoutes(behind ownConn) {
-	if behind.backlog() <= routeBacklog || h.throttle.holding.Swap(true) {
+	limit := max(h.plan.cfg.RouteBacklog, minRouteBacklog)
+	if behind.backlog() <= limit || h.throttle.holding.Swap(true) {
 		return
 	}
 	go func() {
@@ -35,7 +36,7 @@ func (h *Hub) holdRoutes(behind ownConn) {
 		if err != nil {
 			h.log.Warn("cannot slow down the routes", zap.Error(err))
 		}
-		for ; h.ctx.Err() == nil && h.srv.GetClient(behind.id) != nil && behind.backlog() > clientBacklog; <-tick.C {
+		for ; h.ctx.Err() == nil && h.srv.GetClient(behind.id) != nil && behind.backlog() > limit/2; <-tick.C {
 			for _, r := range routes {
 				if received := atomic.LoadInt64(r.inBytes); received-r.heldAt >= routeStep {
 					r.heldAt = received

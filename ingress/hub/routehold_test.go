@@ -57,7 +57,7 @@ func TestBacklogHoldsTheRouteThatFeedsIt(t *testing.T) {
 	h, publish, got := remoteFlood(t, release)
 	own, _ := h.own.client(globalAccount)
 	var sent int64
-	for ; own.backlog() <= routeBacklog; sent++ {
+	for ; own.backlog() <= minRouteBacklog; sent++ {
 		publish(1)
 	}
 	h.holdRoutes(own) // as the reader does, which this test blocks
