@@ -47,6 +47,7 @@ type Hub struct {
 	ctx    context.Context //nolint:containedctx // the scope of the goroutines in wg; ended by Stop
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
+	pings  sync.WaitGroup // keepBusyRoutes, which runs with or without peers
 
 	mu      sync.Mutex
 	current *plan      // as of the last reload
@@ -91,7 +92,7 @@ func Start(ctx context.Context, cfg Config) (*Hub, error) {
 		h.wg.Go(h.watchUplinks)
 	}
 	if h.opts.Cluster.Port != 0 {
-		h.wg.Go(h.keepBusyRoutes)
+		h.pings.Go(h.keepBusyRoutes)
 	}
 	return h, nil
 }
@@ -162,6 +163,7 @@ func (h *Hub) beginStop() {
 	h.stopped = true
 	h.mu.Unlock()
 	h.wg.Wait()
+	h.pings.Wait()
 }
 
 // SetRoutes replaces the explicit routes, host:port or nats-route URLs; those of the configuration file
