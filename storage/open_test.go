@@ -407,7 +407,8 @@ func TestCompacts(t *testing.T) {
 		fill(t, s, 1)
 		must(t, s.Flush())
 	}
-	if st := s.Stats(); st.Flushes < l0CompactionThreshold || st.DiskBytes == 0 || st.ReadAmp > l0StopWrites {
+	// Pebble starts to compact at half as many sublevels as the threshold, and may then run several compactions.
+	if st := s.Stats(); st.Flushes < l0CompactionThreshold/2 || st.DiskBytes == 0 || st.ReadAmp > l0StopWrites {
 		t.Errorf("%+v", st)
 	}
 	want := hashOf(t, s)
