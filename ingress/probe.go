@@ -38,6 +38,21 @@ func (s *Server) leaderSubscribes(stream directory.Key) bool {
 		s.cfg.Subscribed(a.Name, a.longAcks.prefix()+stream.Name+".probe")
 }
 
+// LeadersSubscribe reports whether this node's hub knows a leader's subscriptions for the first stream of each account.
+// A new route announces the accounts one by one, on several connections.
+func (s *Server) LeadersSubscribe() bool {
+	for name, a := range s.accounts {
+		if !a.JetStream || s.cfg.Subscribed == nil {
+			continue
+		}
+		rows, _ := s.dir.Page(name, nil, 0, 1)
+		if len(rows) > 0 && !s.leaderSubscribes(directory.Key{Account: name, Name: rows[0].Name}) {
+			return false
+		}
+	}
+	return true
+}
+
 // watchLeaders probes every group until the server closes.
 func (s *Server) watchLeaders() {
 	for sleep(s.ctx, probeEvery) {

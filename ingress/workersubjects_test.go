@@ -3,6 +3,7 @@ package ingress
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -68,6 +69,23 @@ func TestWorkerOfAMissingStreamGetsNoResponders(t *testing.T) {
 		n.term.set(func() { n.term.lease = false })
 		for _, subject := range workerRequests("NEVER") {
 			n.silent(n.send(subject, "", ""), "the next leader may have the stream")
+		}
+	})
+}
+
+func TestLeadersSubscribeOnceTheHubKnowsAStreamsAcks(t *testing.T) {
+	t.Parallel()
+	var announced atomic.Bool
+	subscribed := func(_, subject string) bool { return announced.Load() && strings.HasPrefix(subject, "$JS.ACK.S.") }
+	inWorld(t, Config{Subscribed: subscribed}, func(t *testing.T, n *node) {
+		if !n.srv.LeadersSubscribe() {
+			t.Error("waits although there is no stream")
+		}
+		n.stream(nil)
+		for _, want := range []bool{false, true} {
+			if announced.Store(want); n.srv.LeadersSubscribe() != want {
+				t.Errorf("announced %v, but LeadersSubscribe says otherwise", want)
+			}
 		}
 	})
 }

@@ -76,7 +76,7 @@ func (n *Node) leadersServe(ctx context.Context) (subscriptions int, ok bool) {
 		}
 		subscriptions += count
 	}
-	return subscriptions, true
+	return subscriptions, n.server.LeadersSubscribe()
 }
 
 // serves reports whether this node leads a group and receives its requests.
