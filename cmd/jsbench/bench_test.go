@@ -227,7 +227,8 @@ func TestClusterLeaderIsFound(t *testing.T) {
 	if err := b.close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	c.Mode = modeWorkq
+	// Another name: the replicas may still be deleting the first stream.
+	c.Mode, c.Stream, c.Subject = modeWorkq, "QUEUE", "queue"
 	if r, err := runOnce(t.Context(), c); err != nil || r.Msgs != 500 {
 		t.Errorf("%d messages, %v; want 500", r.Msgs, err)
 	}

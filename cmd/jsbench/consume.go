@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 )
@@ -33,7 +34,25 @@ func (b *bench) createConsumer(ctx context.Context) (jetstream.Consumer, error) 
 	if err != nil {
 		return nil, fmt.Errorf("create consumer: %w", err)
 	}
-	return cons, nil
+	return cons, b.awaitPulls(ctx)
+}
+
+// awaitPulls waits until pulls reach the consumer. In a JetStream cluster the reply to its creation can arrive before its
+// subscription does, and a client whose first pull finds no responder waits for 30 s.
+func (b *bench) awaitPulls(ctx context.Context) error {
+	subject := "$JS.API.CONSUMER.MSG.NEXT." + b.c.Stream + "." + durable
+	return b.await(ctx, func() (string, error) {
+		one, cancel := context.WithTimeout(ctx, adminTimeout)
+		defer cancel()
+		_, err := b.conns[0].RequestWithContext(one, subject, []byte("{")) // rejected, so it takes no message
+		switch {
+		case errors.Is(err, nats.ErrNoResponders):
+			return "no server takes pulls for the consumer", nil
+		case err != nil:
+			return "", fmt.Errorf("first pull: %w", err)
+		}
+		return "", nil
+	})
 }
 
 // consumeAll receives until every message is there that was acknowledged by the time that published is
