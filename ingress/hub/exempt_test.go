@@ -111,21 +111,24 @@ func TestBacklogPausesPublishersAndKeepsOurConnection(t *testing.T) {
 	user := connect(t, h.ClientURL())
 	body := make([]byte, 1<<20)
 	var sent int64
-	publish := func() {
+	publish := func(body []byte) {
 		if err := user.Publish("x", body); err != nil {
 			t.Fatal(err)
 		}
 		sent++
 	}
-	for state.backlog() <= clientBacklog {
-		publish()
-		if err := user.Flush(); err != nil {
-			t.Fatal(err)
+	// The backlog shrinks once more, and the stall ends, when the reader takes the message on which it blocks.
+	eventually(t, "the publisher is paused", func() bool {
+		for state.backlog() <= clientBacklog {
+			publish(body)
+			if err := user.Flush(); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	state.stallIfBehind(clientBacklog) // as the reader does, which this test blocks
-	publish()
-	eventually(t, "the publisher is paused", func() bool { return h.PublisherPauses() > 0 })
+		state.stallIfBehind(clientBacklog) // as the reader does, which this test blocks
+		publish(nil)
+		return h.PublisherPauses() > 0
+	})
 	other := connect(t, h.ClientURL())
 	answer(t, other, "other", "served")
 	if reply := request(other, "other"); reply != "served" {
