@@ -19,7 +19,10 @@ import (
 
 func TestMain(m *testing.M) {
 	// A probe that runs as memberlist is shut down ends by itself, up to some seconds later.
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).triggerFunc"))
+	goleak.VerifyTestMain(m,
+		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).triggerFunc"),
+		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).handleIndirectPing.func2"),
+	)
 }
 
 // patience bounds every wait; a condition that holds ends it at once.

@@ -13,7 +13,7 @@ import (
 
 func TestMain(m *testing.M) {
 	var late []goleak.Option // memberlist's own end a moment after its shutdown
-	for _, f := range []string{"streamListen", "packetListen", "packetHandler", "triggerFunc", "pushPullTrigger"} {
+	for _, f := range []string{"streamListen", "packetListen", "packetHandler", "triggerFunc", "handleIndirectPing.func2", "pushPullTrigger"} {
 		late = append(late, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist)."+f))
 	}
 	goleak.VerifyTestMain(m, late...)
