@@ -369,7 +369,21 @@ func (d *Directory) Emptiest(n uint32) uint32 {
 func (d *Directory) Overlap(account, except string, subjects []string) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	a := d.refreshed(account)
+	return d.refreshed(account).overlap(except, subjects)
+}
+
+// overlapAt is Overlap for a caller that has just read the account's row, which is large. The result is at least as new.
+func (d *Directory) overlapAt(lock *record.MetaRow, row *record.StreamRow) string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	a := d.mu.accounts[row.Account]
+	if a == nil || a.version != lock.Version {
+		a = d.refreshed(row.Account)
+	}
+	return a.overlap(row.Name, row.Subjects)
+}
+
+func (a *accountRows) overlap(except string, subjects []string) string {
 	if a == nil {
 		return ""
 	}

@@ -211,7 +211,7 @@ func (d *Directory) plan(ctx context.Context, batch []*edit) (entry metaEntry, l
 	var names []string
 	first, gate := last, d.gate(ctx, account)
 	for _, e := range batch {
-		version, fail := d.judge(e, &made, gate, last+1)
+		version, fail := d.judge(e, &lock, &made, gate, last+1)
 		var value []byte
 		if fail == nil && e.next != nil {
 			value, fail = encodeRow(e.next)
@@ -247,7 +247,7 @@ func encodeRow(row *record.StreamRow) ([]byte, error) {
 // judge says what becomes of the row of an edit, which is at the version returned. made
 // are the subjects of the rows that are made with it, id the one that a new row gets.
 func (d *Directory) judge(
-	e *edit, made *subjecttree.Tree[string], gate *lazyGate, id uint64,
+	e *edit, lock *record.MetaRow, made *subjecttree.Tree[string], gate *lazyGate, id uint64,
 ) (version uint64, err error) {
 	now, version := d.Row(e.row.Account, e.row.Name)
 	if e.change != nil {
@@ -268,7 +268,7 @@ func (d *Directory) judge(
 	if err := gate.check(&row); err != nil {
 		return 0, err
 	}
-	overlaps := d.Overlap(e.row.Account, e.row.Name, e.row.Subjects) != ""
+	overlaps := d.overlapAt(lock, &e.row) != ""
 	for _, s := range e.row.Subjects {
 		_, found := made.Overlap(s, e.row.Name)
 		overlaps = overlaps || found
