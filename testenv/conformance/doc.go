@@ -1,5 +1,6 @@
-// Package conformance runs the suites of nats.go, unmodified, against Holdfast. It is a module of its own, so
-// that what the suites and their tester need stays out of the product's go.mod.
+// Package conformance runs the suites of nats.go against Holdfast, unmodified except for one stopwatch (see
+// cmd/conformance/patch.go). It is a module of its own, so that what the suites and their tester need stays out of
+// the product's go.mod.
 //
 // # How it works
 //

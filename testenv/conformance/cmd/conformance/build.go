@@ -47,16 +47,23 @@ func build(ctx context.Context, dir string) (*binaries, error) {
 	}
 	for _, s := range suites {
 		out := filepath.Join(dir, strings.ReplaceAll(s.pkg, "/", "-")+".test")
-		// The tag adds the tests that look inside the client.
-		args := []string{"test", "-c", "-vet=off", "-tags=internal_testing", "-o", out, natsGo + s.pkg}
-		if _, err := goTool(ctx, args...); err != nil {
-			return nil, err
-		}
 		src, err := goTool(ctx, "list", "-f", "{{.Dir}}", natsGo+s.pkg)
 		if err != nil {
 			return nil, err
 		}
-		b.suites[s.pkg] = suite{out, strings.TrimSpace(src)}
+		src = strings.TrimSpace(src)
+		target := []string{natsGo + s.pkg}
+		if s.pkg == patchedSuite {
+			if target, err = patch(src, dir); err != nil {
+				return nil, err
+			}
+		}
+		// The tag adds the tests that look inside the client.
+		args := []string{"test", "-c", "-vet=off", "-tags=internal_testing", "-o", out}
+		if _, err := goTool(ctx, append(args, target...)...); err != nil {
+			return nil, err
+		}
+		b.suites[s.pkg] = suite{out, src}
 	}
 	fmt.Printf("built in %v\n", time.Since(began).Round(time.Second))
 	return b, nil
