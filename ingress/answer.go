@@ -121,7 +121,7 @@ func (st *stream) lookup() (*plan.Stream, *jsapi.StreamConfig) {
 
 // purgeEnv is what the purges of the stream share.
 func (st *stream) purgeEnv() api.PurgeEnv {
-	return api.PurgeEnv{Find: st.lookup, Again: st.e.Yield, Hear: st.consumers, Slots: &st.purges}
+	return api.PurgeEnv{Find: st.lookup, Again: st.Yield, Hear: st.consumers, Slots: &st.purges}
 }
 
 // rollup implements publish.Target.Rollup.

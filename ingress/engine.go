@@ -84,6 +84,7 @@ type engine struct {
 	runner    *maintenance.Runner
 	reads     readQueue
 	loader    loader
+	unloader  unloader
 	uploads   uploads
 	reporter  reporter
 	acked     []sentAck // see observeAcks
@@ -91,6 +92,9 @@ type engine struct {
 	byName    map[directory.Key]*stream
 	byNameMu  sync.RWMutex // held to write byName, and to read it on another goroutine
 	wildcards []func()     // cancel the subscriptions of subscribeWildcards
+
+	syncedInTurn bool          // see settled
+	noConsumers  *consumer.Set // always empty; the streams that are not loaded share it
 
 	// Push consumers: see push.go.
 	pushing       map[record.StreamID]struct{} // streams that have some and are still to be loaded
@@ -116,6 +120,7 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 		Version: srv.cfg.Version, Closing: srv.closing.Load, Deliveries: &srv.counts.deliveries,
 		Cluster: func() *jsapi.ClusterInfo { return srv.consumerCluster(group) },
 	})
+	e.noConsumers = e.consumers.NewSet(nil, nil)
 	e.gets = direct.NewScheduler(e.Group, srv.pacer)
 	e.seenGets.extend()
 	e.Post = func(f func()) { e.q.push(event{kind: evRun, fn: func(*engine) { f() }}) }
@@ -185,6 +190,7 @@ func (e *engine) run() error {
 func (e *engine) turn(evs []event) {
 	began := time.Now()
 	e.Clock.Turn()
+	e.unloader.turn, e.syncedInTurn = e.Arrived(began), false
 	e.BeginSlice()
 	e.handle(evs)
 	e.observeAcks()
@@ -201,6 +207,7 @@ func (e *engine) turn(evs []event) {
 	e.BeginSlice()
 	e.Planner.Flush()
 	e.observeAcks()
+	e.unloadIdle()
 	e.resumeUploads(began)
 	e.lookQuiet()
 	e.checkDrained()
@@ -251,7 +258,7 @@ func (e *engine) publish(ev *event, leading bool) { //nolint:revive // flag-para
 		e.refuse(st, m.Reply)
 		return
 	}
-	op := publish.New(&st.Target, replier{st}, &record.Message{
+	op := publish.New(st.Target, replier{st}, &record.Message{
 		Subject: m.Subject, Header: m.Header, Payload: m.Data,
 	}, m.Reply)
 	if st.closed != nil {
@@ -318,6 +325,9 @@ func (e *engine) sleep() time.Duration {
 	d := time.Hour
 	if e.Planner.Held() > 0 || !e.Planner.Idle() {
 		d = checkEvery
+	}
+	if e.tooManyLoaded() {
+		d = min(d, e.untilUnload())
 	}
 	if next := e.Timers.Next(); next != 0 {
 		d = min(d, max(time.Duration(next-e.Term.Now()), 0))

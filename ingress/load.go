@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/publish"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -30,6 +31,7 @@ type loader struct {
 // st.loading is set, and the stream's directory row and unfinished work are looked at again when it has loaded.
 func (e *engine) load(st *stream) bool {
 	if st.loaded || st.loading != nil {
+		st.usedAt = e.unloader.turn
 		return st.loaded
 	}
 	st.loading = &loading{}
@@ -64,7 +66,8 @@ func (e *engine) loadStep(st *stream) bool {
 		e.loader.next = append(e.loader.next, st)
 		return false
 	}
-	st.loaded = true
+	st.loaded, st.idle = true, nil
+	e.track(st)
 	st.tasks.Watch(st.Plan())
 	return true
 }
@@ -85,6 +88,8 @@ func (e *engine) loadDescription(st *stream) bool {
 	if st.Plan() == nil {
 		return false
 	}
+	st.Target, st.consumers = new(publish.Target), e.consumers.NewSet(&st.Stream, st.acct)
+	st.consumers.OnDead = func() { st.deadLetters().Wake() }
 	st.use(d)
 	st.shown = d
 	return true

@@ -38,6 +38,9 @@ func TestQueueUnderFaults(t *testing.T) {
 				n.term.hold()
 				for range 500 {
 					c.step()
+					if seed%2 == 1 {
+						c.leader().unloadS()
+					}
 				}
 				c.finish()
 			})

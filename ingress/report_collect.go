@@ -30,8 +30,11 @@ type reporter struct {
 
 func newReporter() reporter { return reporter{make(chan struct{}, 1), make(chan struct{}, 1)} }
 
-// storedReport caches the report of a stream that is not loaded. Such a stream cannot change.
+// storedReport caches the report of a stream that is not loaded. Such a stream cannot change, and a load discards
+// the cache.
 type storedReport struct {
+	id        record.StreamID
+	name      string
 	report    atomic.Pointer[StreamReport]
 	requested atomic.Bool // a task is about to read it
 }
@@ -45,7 +48,7 @@ type collection struct {
 	todo, later []int // indexes of rows, for this pass and for the next
 	probes      []probe
 	counting    []probe
-	unread      []*stream
+	unread      []*storedReport
 	impatient   bool // counts are no longer waited for
 	failed      chan error
 }
@@ -128,11 +131,7 @@ func (c *collection) step() {
 	}
 	if unread := c.unread; len(unread) > 0 {
 		c.unread = nil
-		ids := make([]record.StreamID, len(unread))
-		for i, st := range unread {
-			ids[i] = st.Row.ID
-		}
-		c.e.tasks.Go(func() { c.readStored(unread, ids) })
+		c.e.tasks.Go(func() { c.readStored(unread) })
 	}
 }
 
@@ -146,15 +145,17 @@ func (c *collection) readStream(i int) {
 		if s == nil {
 			return
 		}
-		st.idle.report.Store(nil)
 		*out = StreamReport{Config: st.shown.Config, Created: st.Created, State: api.State(s.Applied(), 0)}
 		for _, p := range st.consumers.Probes() {
 			c.probes = append(c.probes, probe{p, i})
 		}
 	default:
+		if st.idle == nil {
+			st.idle = &storedReport{id: st.Row.ID, name: st.name}
+		}
 		stored := st.idle.report.Load()
 		if stored == nil && !st.idle.requested.Swap(true) {
-			c.unread = append(c.unread, st)
+			c.unread = append(c.unread, st.idle)
 		}
 		// The rows lack the counts of jobs, but every term begins by loading the job queues.
 		if stored == nil || len(stored.Consumers) > 0 && stored.Config.IsJobQueue() {
@@ -182,20 +183,20 @@ func (c *collection) readConsumer(p *probe, now int64) {
 
 // readStored fills the caches of streams that are not loaded. It runs off the engine and outlives an impatient caller,
 // so that the next report finds the results.
-func (c *collection) readStored(streams []*stream, ids []record.StreamID) {
+func (c *collection) readStored(caches []*storedReport) {
 	e := c.e
 	e.reporter.reading <- struct{}{}
 	defer func() { <-e.reporter.reading }()
-	for i, st := range streams {
+	for _, cache := range caches {
 		if e.ctx.Err() != nil {
 			return
 		}
-		report, err := e.storedReport(ids[i], st.name)
+		report, err := e.storedReport(cache.id, cache.name)
 		if err == nil {
-			st.idle.report.Store(report)
+			cache.report.Store(report)
 			continue
 		}
-		st.idle.requested.Store(false)
+		cache.requested.Store(false)
 		select {
 		case c.failed <- err:
 		default:

@@ -32,7 +32,7 @@ func (e *engine) resumeWork(st *stream, r *SweepRow) error {
 		}
 		from := &record.Request{Reply: c.Reply, Deadline: c.Deadline}
 		ac := e.srv.lateCall(st.acct, st.Row.Name, jsapi.VerbStreamPurge, from)
-		e.Submit(api.ResumePurge(ac, st.purgeEnv(), r.Kind, &c))
+		st.SubmitBackground(api.ResumePurge(ac, st.purgeEnv(), r.Kind, &c))
 		return nil
 	}
 	if r.Kind == plan.SweepRedrive {

@@ -38,6 +38,9 @@ type Config struct {
 	HoldMax int
 	// Groups is the number of event groups that new streams are spread over. Default 1.
 	Groups uint32
+	// MaxLoadedStreams is how many streams of a group stay in memory. Beyond it, idle ones are unloaded until their next
+	// use. 0 = no limit.
+	MaxLoadedStreams int
 	// Plan bounds the planners.
 	Plan plan.Config
 	// AgesTrusted says whether messages of a group may be deleted by age now; nil = always.

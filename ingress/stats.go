@@ -9,7 +9,7 @@ import (
 // counters are counted where the event happens.
 type counters struct {
 	publishes, answers, deliveries, acks, pulls atomic.Uint64
-	unknownHeaders                              atomic.Uint64
+	unknownHeaders, unloads                     atomic.Uint64
 	firings                                     maintenance.Firings
 }
 
@@ -25,6 +25,8 @@ type Stats struct {
 	Refused uint64
 	// UnknownHeaders counts publishes with a Holdfast header that has no effect.
 	UnknownHeaders uint64
+	// Unloads counts idle streams that were dropped from memory; see Config.MaxLoadedStreams.
+	Unloads uint64
 	// Held API requests wait for a leader.
 	Held int
 	// QueuedBytes wait for the engines of the groups led here.
@@ -37,7 +39,7 @@ func (s *Server) Stats() Stats {
 	out := Stats{
 		Publishes: c.publishes.Load(), Answers: c.answers.Load(), Deliveries: c.deliveries.Load(),
 		Acks: c.acks.Load(), Pulls: c.pulls.Load(),
-		Refused: s.dropped.Load(), UnknownHeaders: c.unknownHeaders.Load(),
+		Refused: s.dropped.Load(), UnknownHeaders: c.unknownHeaders.Load(), Unloads: c.unloads.Load(),
 	}
 	for _, a := range s.accounts {
 		out.Requests += a.requests.total.Load()

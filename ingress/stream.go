@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"container/list"
 	"sync/atomic"
 	"time"
 
@@ -15,8 +16,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// stream is a stream that an engine leads. It is loaded on first touch: until
-// then only its directory row and subscriptions are here.
+// stream is a stream that an engine leads. It is loaded on first touch, and may be unloaded when it is idle:
+// then only its directory row, subscriptions and timers are here.
 type stream struct {
 	leader.Stream
 
@@ -37,12 +38,14 @@ type stream struct {
 	warnedOfHeader bool // see noteUnknownHeader
 
 	loaded   bool
-	deferred bool     // a load was put off for lack of time, which happens once
-	loading  *loading // nil unless a load is in progress
-	idle     storedReport
+	deferred bool          // a load was put off for lack of time, which happens once per load
+	loading  *loading      // nil unless a load is in progress
+	tracked  *list.Element // in unloader.loaded
+	usedAt   int64         // see leader.Group.Arrived
+	idle     *storedReport // nil while it is loaded, and until a report asks for it
 	// shown is the description that is applied.
 	shown     *plan.StreamDescription
-	consumers *consumer.Set
+	consumers *consumer.Set // engine.noConsumers until the description is loaded
 	tasks     *maintenance.Tasks
 	dead      *deadletter.Queue // see deadLetters
 	closed    *jsapi.Error      // the reply to every publish, if the stream accepts none
@@ -54,7 +57,7 @@ type stream struct {
 func (st *stream) use(d *plan.StreamDescription) {
 	st.Created, st.closed = d.Created, rejectPublishes(d.Config)
 	levels, _ := jsapi.StreamAckLevels(d.Config) // judged when the stream was created
-	st.Target = publish.Target{
+	*st.Target = publish.Target{
 		ID: st.Row.ID, Config: d.Config, Levels: levels, IDsExpired: d.IDsExpired, Import: d.Import,
 		Domain: st.e.srv.cfg.Domain, Floor: st.e.srv.cfg.MinAck, Full: st.e.srv.cfg.Full, Hear: st.consumers, Ages: st.tasks,
 		Rollup: st.rollup,

@@ -53,8 +53,7 @@ func (e *engine) takeRow(key directory.Key, row *record.StreamRow, there bool) {
 		st = &stream{
 			Stream: leader.Stream{Group: e.Group, Row: *row}, e: e, name: row.Name, acct: e.srv.account(row.Account),
 		}
-		st.consumers, st.tasks = e.consumers.NewSet(&st.Stream, st.acct), e.runner.NewTasks(&st.Stream)
-		st.consumers.OnDead = func() { st.deadLetters().Wake() }
+		st.consumers, st.tasks = e.noConsumers, e.runner.NewTasks(&st.Stream)
 		e.streams[row.ID] = st
 		e.byNameMu.Lock()
 		e.byName[key] = st
@@ -70,6 +69,7 @@ func (e *engine) takeRow(key directory.Key, row *record.StreamRow, there bool) {
 func (e *engine) drop(st *stream) {
 	st.Gone = true
 	st.unsubscribe()
+	e.untrack(st)
 	st.tasks.Stop()
 	st.consumers.End()
 	delete(e.streams, st.Row.ID)
@@ -108,7 +108,10 @@ func (e *engine) advance(st *stream) {
 // settled ends a step of a stream's life; the row may ask for the next one.
 func (e *engine) settled(st *stream) {
 	st.busy = false
-	e.syncDirectory()
+	if !e.syncedInTurn { // the step was over before the turn began, so one look serves all
+		e.syncDirectory()
+		e.syncedInTurn = true
+	}
 	e.advance(st)
 }
 

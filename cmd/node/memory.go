@@ -105,10 +105,19 @@ func (c *Config) logTailBytes() int64 {
 	return min(max(c.memoryBudget()/bufferShare/int64(c.Groups), least), seglog.DefaultTailBytes)
 }
 
+// loadedStreams is how many streams of each group stay in memory when they are idle.
+func loadedStreams(memory int64, groups int) int {
+	const (
+		streamBytes = 4 << 10 // about what unloading a stream with one consumer frees
+		least       = 64
+	)
+	return int(min(max(memory/bufferShare/int64(groups)/streamBytes, least), math.MaxInt32))
+}
+
 // sizeBuffers scales the buffers of cfg down for a node with little memory or many groups.
 func (n *Node) sizeBuffers(cfg ingress.Config) ingress.Config {
 	size := bufferBytes(n.cfg.memoryBudget(), n.cfg.Groups, n.hub.MaxPayload())
-	cfg.QueueBytes = size
+	cfg.QueueBytes, cfg.MaxLoadedStreams = size, loadedStreams(n.cfg.memoryBudget(), n.cfg.Groups)
 	cfg.Plan.Budget, cfg.Plan.TailsBytes = size, size
 	cfg.Plan.TailBytes, cfg.Plan.AheadBytes = min(size, plan.DefaultTailBytes), min(size, plan.DefaultAheadBytes)
 	return cfg

@@ -80,6 +80,9 @@ func (s *Stream) useID(id string, m *record.Message) {
 // at some time.
 func (s *Stream) HasIDs() bool { return s.ids }
 
+// AssumeNoIDs is for a stream that is opened again, and whose HasIDs was false when it was forgotten.
+func (s *Stream) AssumeNoIDs() { s.ids = false }
+
 // TrimDedup plans the removal of up to limit message ids that are not newer than
 // the time. It returns how many, and the time of the oldest that is left, 0 if
 // none is known. The id of the last message does not count: it stays for LastID.

@@ -196,6 +196,14 @@ func (p *Planner) Idle() bool {
 	return p.phase == planning && len(p.inflight) == 0 && p.backlog.Len() == 0 && p.b.Empty()
 }
 
+// Settled reports whether a stream may be forgotten: its changes are applied, and no Read and no operation of its lane
+// is open.
+func (p *Planner) Settled(id record.StreamID) bool {
+	s := p.streams[id]
+	return p.phase == planning && !p.backlog.Has(id) &&
+		(s == nil || max(s.touchedAt, s.awaited) <= p.applied && len(s.reads) == 0 && !s.dead)
+}
+
 // Fatal records that a read of the applied state failed: nothing more is
 // planned in this term.
 func (p *Planner) Fatal(err error) {
@@ -224,6 +232,9 @@ func (p *Planner) Full() bool { return p.full() }
 
 func (p *Planner) plan(op Op) {
 	rests := op.Plan(p)
+	if s := p.streams[op.Base().Lane]; s != nil {
+		s.awaited = max(s.awaited, rests)
+	}
 	switch {
 	case p.phase == suspended:
 		p.failed = append(p.failed, op)

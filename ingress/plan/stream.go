@@ -26,6 +26,7 @@ type Stream struct {
 	filters  keyFilters
 
 	touchedAt uint64 // tick of the last envelope with a change
+	awaited   uint64 // tick of the last envelope that an operation of its lane waits for
 	cutFrom   uint64 // first sequence that may still have a row below state.FirstSeq
 	changed   []string
 	removed   []removal

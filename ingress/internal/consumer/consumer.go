@@ -30,6 +30,7 @@ type consumer struct {
 	queued   bool         // in Scheduler.ready
 	paused   bool         // in Scheduler.paused
 	gone     bool         // its removal is planned, or done
+	unloaded bool         // gone from memory only; see Set.Unload
 	used     bool         // since it was found inactive
 	dueAt    int64        // time of a due row that this engine wrote
 	first    uint64       // first sequence of the stream as the machine knows it

@@ -28,12 +28,14 @@ func (st *Set) Probes() []Probe {
 }
 
 // Gone reports whether the consumer or its stream is being deleted. Read must not be called then.
-func (p *Probe) Gone() bool { return p.c.gone || p.c.st.Gone || p.c.st.Plan() == nil }
+func (p *Probe) Gone() bool {
+	return p.c.st.Gone || !p.c.unloaded && (p.c.gone || p.c.st.Plan() == nil)
+}
 
 // Read returns the consumer's info, without cluster and dynamic metadata. While counting is true, NumPending is 0.
 func (p *Probe) Read(now int64) (info jsapi.ConsumerInfo, counting bool) {
 	c := p.c
-	if !p.synced { // only once, because it can start another count
+	if !p.synced && !c.unloaded { // only once, because it can start another count
 		p.synced = true
 		c.sync(c.st.e)
 	}

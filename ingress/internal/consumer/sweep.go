@@ -76,7 +76,7 @@ func (st *Set) continueSweep(rest span) {
 		rest, st.sweep.queued = st.sweep.queued, span{}
 	}
 	if st.sweep.pass = rest; !rest.empty() {
-		st.e.Yield(&sweepOp{st: st})
+		st.Yield(&sweepOp{st: st})
 	}
 }
 

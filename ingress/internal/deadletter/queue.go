@@ -92,7 +92,7 @@ type step struct {
 }
 
 func newStep(p *plan.Planner, from, to *leader.Stream, out *publish.Appender) *step {
-	out.Begin(p, &to.Target)
+	out.Begin(p, to.Target)
 	return &step{p: p, from: from, to: to, out: out}
 }
 

@@ -64,6 +64,9 @@ func (e *Scheduler) Serve(st *leader.Stream, r *Request) bool {
 	return true
 }
 
+// Serving reports whether a stream has unfinished requests.
+func (e *Scheduler) Serving(st *leader.Stream) bool { return e.waiting[st] > 0 }
+
 // Ready reports whether a request can continue.
 func (e *Scheduler) Ready() bool { return e.ready.Len() > 0 }
 

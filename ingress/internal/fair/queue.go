@@ -43,6 +43,9 @@ func (q *Queue[K, T]) Bytes(key K) int {
 	return 0
 }
 
+// Has reports whether a lane holds an item.
+func (q *Queue[K, T]) Has(key K) bool { return q.lanes[key] != nil }
+
 // Push appends an item of a size in bytes to a lane.
 func (q *Queue[K, T]) Push(key K, value T, size int) {
 	l := q.lanes[key]

@@ -13,7 +13,7 @@ const (
 
 // WriteDue plans a due row of the stream.
 func (st *Stream) WriteDue(kind uint8, bucket int64, ticket uint64) {
-	st.Group.Submit(&dueOp{st: st, kind: kind, bucket: bucket, ticket: ticket})
+	st.SubmitBackground(&dueOp{st: st, kind: kind, bucket: bucket, ticket: ticket})
 }
 
 // dueOp writes a due row.

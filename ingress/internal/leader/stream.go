@@ -15,11 +15,13 @@ type Stream struct {
 	Group *Group
 	Row   record.StreamRow
 	Gone  bool
-	// Target is what publishes are checked against, as planned. It is set when the stream is loaded.
-	Target  publish.Target
+	// Target is what publishes are checked against, as planned. It is nil unless the stream is loaded.
+	Target  *publish.Target
 	Created time.Time
 	// ChangedAt is the tick of the last planned change of a description of the stream or a consumer.
 	ChangedAt uint64
+
+	background int // open operations; see SubmitBackground
 }
 
 // Config returns the configuration as planned.

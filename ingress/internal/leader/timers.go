@@ -35,6 +35,14 @@ func (d *Timers) Set(item Timer, due int64) {
 	}
 }
 
+// At returns when item falls due, 0 if it is not set.
+func (d *Timers) At(item Timer) int64 {
+	if i, ok := d.at[item]; ok {
+		return d.heap[i].due
+	}
+	return 0
+}
+
 // Next returns the earliest time, 0 if there is none.
 func (d *Timers) Next() int64 {
 	if len(d.heap) == 0 {

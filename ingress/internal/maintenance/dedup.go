@@ -33,12 +33,21 @@ func (t *Tasks) watchIDs(s *plan.Stream) {
 // Due implements leader.Timer.
 func (m *trimmer) Due(now int64) {
 	t := m.tasks
-	window := int64(t.st.Config().Duplicates)
-	if t.st.Gone || window <= 0 {
+	if !t.loaded && !t.st.Gone {
+		t.g.Timers.Set(m, now+dueScanPause)
+		t.load()
+		return
+	}
+	if t.st.Gone {
 		m.active = false
 		return
 	}
-	t.g.Submit(&trimOp{t: t, until: now - window})
+	window := int64(t.st.Config().Duplicates)
+	if window <= 0 {
+		m.active = false
+		return
+	}
+	t.st.SubmitBackground(&trimOp{t: t, until: now - window})
 }
 
 type trimOp struct {
@@ -70,7 +79,7 @@ func (o *trimOp) Done(*plan.Planner) {
 	case s == nil || t.st.Gone || !s.HasIDs():
 		t.ids.active = false
 	case o.n == TrimStep:
-		t.g.Submit(&trimOp{t: t, until: o.until})
+		t.st.SubmitBackground(&trimOp{t: t, until: o.until})
 	default:
 		t.g.Timers.Set(&t.ids, max(jsapi.After(o.next, int64(t.st.Config().Duplicates)), t.g.Term.Now()+TrimEvery))
 	}

@@ -84,11 +84,13 @@ func (t *Tasks) Age(s *plan.Stream, due int64) int64 {
 func (t *Tasks) Due(now int64) {
 	switch {
 	case t.st.Gone, t.expiring:
+	case !t.loaded:
+		t.load()
 	case !t.runner.agesTrusted():
 		t.g.Timers.Set(t, now+untrustedWait)
 	default:
 		t.expiring = true
-		t.g.Submit(&expireOp{t: t})
+		t.st.SubmitBackground(&expireOp{t: t})
 	}
 }
 
@@ -113,7 +115,7 @@ type expireOp struct {
 func (o *expireOp) Plan(p *plan.Planner) uint64 {
 	s, age := o.t.st.Plan(), o.t.maxAge()
 	o.more, o.cursor = false, o.t.aged
-	o.out.Begin(p, &o.t.st.Target)
+	o.out.Begin(p, o.t.st.Target)
 	if s == nil || o.t.st.Gone || age <= 0 || !o.t.runner.agesTrusted() {
 		return 0
 	}
@@ -135,7 +137,7 @@ func (o *expireOp) Done(p *plan.Planner) {
 	o.out.Done(p)
 	o.t.aged = o.cursor
 	if o.more {
-		o.t.g.Yield(&expireOp{t: o.t})
+		o.t.st.Yield(&expireOp{t: o.t})
 		return
 	}
 	o.t.expiring = false

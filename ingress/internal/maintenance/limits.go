@@ -94,7 +94,7 @@ func (t *Tasks) ApplyLimits(s *plan.Stream) (rest func()) {
 	}
 	op := &limitOp{t: t, run: t.beginLimits(), at: next}
 	s.PutSweep(plan.SweepLimits, next.encode())
-	return func() { t.g.Yield(op) }
+	return func() { t.st.Yield(op) }
 }
 
 // beginLimits makes the limits that are applied from now on the ones that count.
@@ -121,7 +121,7 @@ func (o *limitOp) Plan(p *plan.Planner) uint64 {
 // Done implements plan.Op.
 func (o *limitOp) Done(*plan.Planner) {
 	if o.more {
-		o.t.g.Yield(&limitOp{t: o.t, run: o.run, at: o.next})
+		o.t.st.Yield(&limitOp{t: o.t, run: o.run, at: o.next})
 	}
 }
 

@@ -24,7 +24,7 @@ type sweepOp struct {
 // Sweep begins to remove dead rows from a cursor on.
 func (t *Tasks) Sweep(at plan.SweepCursor) {
 	t.sweeping++
-	t.g.Submit(&sweepOp{t: t, run: t.sweeping, at: at})
+	t.st.SubmitBackground(&sweepOp{t: t, run: t.sweeping, at: at})
 }
 
 // Plan implements plan.Op.
@@ -41,7 +41,7 @@ func (o *sweepOp) Plan(*plan.Planner) uint64 {
 // Done implements plan.Op.
 func (o *sweepOp) Done(*plan.Planner) {
 	if o.more {
-		o.t.g.Yield(&sweepOp{t: o.t, run: o.run, at: o.next})
+		o.t.st.Yield(&sweepOp{t: o.t, run: o.run, at: o.next})
 	}
 }
 

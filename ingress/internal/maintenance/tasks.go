@@ -2,13 +2,14 @@ package maintenance
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Tasks are the background tasks of one stream. Except for Stop, its methods require a loaded stream.
+// Tasks are the background tasks of one stream. Except for Stop and Due, its methods require a loaded stream.
 type Tasks struct {
 	runner *Runner
 	g      *leader.Group
@@ -19,7 +20,8 @@ type Tasks struct {
 	aged           ageCursor
 	ids            trimmer
 	timers         messageTimers
-	loaded         bool // Watch has been called
+	loaded         bool // Watch has been called, and Unload has not since
+	withoutIDs     bool // it had no message IDs when it was unloaded
 	warnedOfMarker bool
 	warnedOfFiring bool
 	// How often a sweep of dead rows, and lowered limits, were begun.
@@ -37,6 +39,9 @@ func (r *Runner) NewTasks(st *leader.Stream) *Tasks {
 
 // Watch sets the timers that the stream's messages and message ids need.
 func (t *Tasks) Watch(s *plan.Stream) {
+	if !t.loaded && t.withoutIDs {
+		s.AssumeNoIDs() // otherwise it would be loaded once more, only to find none
+	}
 	t.watchAge()
 	t.watchIDs(s)
 	t.timers.watch(s)
@@ -50,6 +55,26 @@ func (t *Tasks) Updated() {
 		t.g.Timers.Set(&t.ids, t.g.Term.Now())
 	}
 }
+
+// dueSoon is how far ahead a timer keeps its stream loaded.
+const dueSoon = int64(time.Second)
+
+// Idle reports whether no timer is about to need the stream.
+func (t *Tasks) Idle() bool {
+	soon := t.g.Clock.Now() + dueSoon
+	for _, timer := range [...]leader.Timer{t, &t.ids, &t.timers} {
+		if at := t.g.Timers.At(timer); at != 0 && at <= soon {
+			return false
+		}
+	}
+	return true
+}
+
+// Unload is called when the stream is unloaded. The timers stay set, and load it again.
+func (t *Tasks) Unload() { t.loaded, t.withoutIDs = false, !t.st.Plan().HasIDs() }
+
+// load starts to load the stream, which ends in Watch.
+func (t *Tasks) load() { t.runner.look(&leader.DueRow{Stream: t.st.Row.ID}) }
 
 // Stop removes the timers of a stream that is gone.
 func (t *Tasks) Stop() {
@@ -67,7 +92,7 @@ func (t *Tasks) Resume(r *leader.SweepRow) error {
 	case r.Kind == plan.SweepDead:
 		t.Sweep(at)
 	case r.Kind == plan.SweepLimits:
-		t.g.Submit(&limitOp{t: t, run: t.beginLimits(), at: limitCursor{after: at.After, subjects: at.Seq == 1}})
+		t.st.SubmitBackground(&limitOp{t: t, run: t.beginLimits(), at: limitCursor{after: at.After, subjects: at.Seq == 1}})
 	default:
 		return fmt.Errorf("%w: sweep of kind %d", record.ErrFormat, r.Kind)
 	}

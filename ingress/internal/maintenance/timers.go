@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -52,13 +51,13 @@ func (m *messageTimers) Due(now int64) {
 	switch {
 	case t.st.Gone:
 	case !t.loaded:
-		t.runner.look(&leader.DueRow{Stream: t.st.Row.ID}) // loading the stream ends in Watch
+		t.load()
 	case !t.timersMayFire():
 		m.notBefore = now + untrustedWait
 		m.set(m.notBefore)
 	default:
 		m.running = true
-		t.g.Submit(&timerOp{t: t})
+		t.st.SubmitBackground(&timerOp{t: t})
 	}
 }
 
@@ -81,7 +80,7 @@ type timerOp struct {
 // Plan implements plan.Op.
 func (o *timerOp) Plan(p *plan.Planner) uint64 {
 	t := o.t
-	o.out.Begin(p, &t.st.Target)
+	o.out.Begin(p, t.st.Target)
 	o.now, o.moved, o.fired = p.Now(), false, [outcomes]uint64{}
 	s := t.st.Plan()
 	if s == nil || t.st.Gone || !t.timersMayFire() {
@@ -110,7 +109,7 @@ func (o *timerOp) Done(p *plan.Planner) {
 	o.countFirings()
 	s := t.st.Plan()
 	if s != nil && o.moved && s.NextTimer() != 0 && s.NextTimer() <= o.now {
-		t.g.Yield(&timerOp{t: t})
+		t.st.Yield(&timerOp{t: t})
 		return
 	}
 	t.timers.running, t.timers.notBefore = false, o.now+timerPause

@@ -1,0 +1,253 @@
+package ingress
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// withS runs f on the engine with stream S.
+func (n *node) withS(f func(*stream)) {
+	e := n.srv.engine(1)
+	e.Post(func() { f(e.byName[directory.Key{Account: "A", Name: "S"}]) })
+	wait()
+}
+
+// unloadS unloads S if that is safe, however recently it was used, and reports whether S is unloaded.
+func (n *node) unloadS() (unloaded bool) {
+	for range 2 { // the first attempt may record a cursor
+		n.withS(func(st *stream) {
+			if st.loaded && st.quiesce() {
+				st.unload()
+			}
+			unloaded = !st.loaded && st.loading == nil
+		})
+	}
+	return unloaded
+}
+
+func (n *node) mustUnloadS() {
+	n.w.t.Helper()
+	if !n.unloadS() {
+		n.w.t.Fatal("S stays loaded")
+	}
+}
+
+func (n *node) loadedStreams() (count int) {
+	e := n.srv.engine(1)
+	e.Post(func() {
+		for _, st := range e.streams {
+			if st.loaded {
+				count++
+			}
+		}
+	})
+	wait()
+	return count
+}
+
+func TestIdleStreamsAreUnloadedDownToTheLimit(t *testing.T) {
+	t.Parallel()
+	const streams, limit = 20, 5
+	inWorld(t, Config{MaxLoadedStreams: limit}, func(t *testing.T, n *node) {
+		for i := range streams {
+			name := fmt.Sprint("Q", i)
+			must[jsapi.StreamCreateResponse](n, "STREAM.CREATE."+name, m{"name": name})
+			n.publish(name, "", "x")
+		}
+		if got := n.loadedStreams(); got != streams {
+			t.Fatalf("%d streams are loaded right after their use, want %d", got, streams)
+		}
+		for range 6 {
+			pass(unloadAfter / 2)
+			n.publish("Q0", "", "x")
+		}
+		if got, unloads := n.loadedStreams(), n.srv.Stats().Unloads; got != limit || unloads != streams-limit {
+			t.Fatalf("%d streams are loaded after %d unloads, want %d and %d", got, unloads, limit, streams-limit)
+		}
+		for i := 1; i < streams; i++ {
+			n.wantAck(n.publish(fmt.Sprint("Q", i), "", "x"), fmt.Sprintf(`{"stream":"Q%d","seq":2}`, i))
+			must[jsapi.SuccessResponse](n, fmt.Sprint("STREAM.DELETE.Q", i), nil)
+		}
+		pass(2 * unloadAfter)
+		if got := n.loadedStreams(); got != 1 {
+			t.Errorf("%d streams are loaded, want the one that is left", got)
+		}
+	})
+}
+
+func TestAStreamStaysLoadedWhileItIsNeeded(t *testing.T) {
+	t.Parallel()
+	inFlight := func(subject, body string) func(*node) func() {
+		return func(n *node) func() {
+			n.term.hold()
+			n.send(subject, "", body)
+			return n.term.release
+		}
+	}
+	configured := func(settings m) func(*node) func() {
+		return func(n *node) func() {
+			n.consumer("D", settings)
+			return func() { must[jsapi.SuccessResponse](n, "CONSUMER.DELETE.S.D", nil) }
+		}
+	}
+	for name, begin := range map[string]func(*node) (end func()){
+		"uncommitted publish": inFlight("s.a", "x"),
+		"uncommitted purge":   inFlight("$JS.API.STREAM.PURGE.S", `{"filter":"s.a"}`),
+		"uncommitted pause":   inFlight("$JS.API.CONSUMER.PAUSE.S.C", `{"pause_until":"1999-01-01T00:00:00Z"}`),
+		"uncommitted removal": inFlight("$JS.API.CONSUMER.DELETE.S.C", ""),
+		"sweep after a purge": func(n *node) func() {
+			end := inFlight("$JS.API.STREAM.PURGE.S", "")(n)
+			n.term.commit()
+			return end
+		},
+		"uncommitted ack": func(n *node) func() {
+			return inFlight(n.deliveries(n.pull("C", pullMany(1)))[0].reply, "+ACK")(n)
+		},
+		"unacknowledged delivery": func(n *node) func() {
+			reply := n.deliveries(n.pull("C", pullMany(1)))[0].reply
+			return func() { n.ack(reply, "+ACK") }
+		},
+		"pull without expiry": func(n *node) func() {
+			n.consumer("D", m{"filter_subject": "s.b", "ack_policy": "none"})
+			n.pull("D", `{"batch":1}`)
+			return func() { n.publish("s.b", "", "x") }
+		},
+		"push consumer":      configured(m{"deliver_subject": "out"}),
+		"inactive threshold": configured(m{"inactive_threshold": time.Hour}),
+		"cursor in memory":   configured(m{"mem_storage": true, "ack_policy": "none"}),
+		"paused consumer":    configured(m{"pause_until": "2100-01-01T00:00:00Z"}),
+		"original pace":      configured(m{"replay_policy": "original"}),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inWorld(t, Config{}, func(t *testing.T, n *node) {
+				n.stream(nil)
+				n.consumer("C", nil)
+				n.publish("s.a", "", "x")
+				n.mustUnloadS()
+				end := begin(n)
+				if n.unloadS() {
+					t.Fatal("S was unloaded")
+				}
+				end()
+				wait()
+				n.mustUnloadS()
+			})
+		})
+	}
+}
+
+func TestAJobQueueStaysLoaded(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.stream(m{"retention": "workqueue", "metadata": m{jsapi.MetaJobs: "true"}})
+		if n.unloadS() {
+			t.Error("S was unloaded")
+		}
+	})
+}
+
+func TestMessagesOfAnUnloadedStreamExpireOnTime(t *testing.T) {
+	t.Parallel()
+	const life = 20 * time.Second
+	for name, c := range map[string]struct {
+		settings m
+		header   string
+	}{
+		"max_age": {m{"max_age": life}, ""},
+		"TTL":     {m{"allow_msg_ttl": true}, header("Nats-TTL", life.String())},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inWorld(t, Config{}, func(t *testing.T, n *node) {
+				n.stream(c.settings)
+				n.publish("s.a", c.header, "x")
+				n.mustUnloadS()
+				pass(life - time.Millisecond)
+				if got := n.storedMessages(); got != 1 {
+					t.Fatalf("%d messages just before the end, want 1", got)
+				}
+				pass(2 * time.Millisecond)
+				if got := n.storedMessages(); got != 0 {
+					t.Errorf("%d messages just after the end, want 0", got)
+				}
+			})
+		})
+	}
+}
+
+// storedMessages counts the messages of S without loading it.
+func (n *node) storedMessages() uint64 {
+	n.w.t.Helper()
+	state, err := storeView{n.w.group.store}.StreamState(1)
+	if err != nil {
+		n.w.t.Fatal(err)
+	}
+	return state.Messages
+}
+
+func TestMessageIDsOfAnUnloadedStreamLastForTheirWindow(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.stream(m{"duplicate_window": time.Minute})
+		n.publish("s.a", header("Nats-Msg-Id", "a"), "x")
+		n.publish("s.a", "", "x")
+		n.mustUnloadS()
+		n.wantAck(n.publish("s.a", header("Nats-Msg-Id", "a"), "x"), `{"stream":"S","seq":1,"duplicate": true}`)
+		n.mustUnloadS()
+		pass(time.Minute + time.Second)
+		var left []string
+		err := storeView{n.w.group.store}.DedupUntil(1, 0, time.Now().UnixNano(), func(_ int64, id string) bool {
+			left = append(left, id)
+			return true
+		})
+		if err != nil || len(left) > 0 {
+			t.Errorf("IDs after their window: %q, %v", left, err)
+		}
+	})
+}
+
+func TestReportsFollowAStreamThroughUnloads(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.stream(nil)
+		n.consumer("C", nil)
+		for want := uint64(1); want <= 3; want++ {
+			n.publish("s.a", "", "x")
+			n.mustUnloadS()
+			report, err := n.srv.Report(t.Context(), 1, ReportQuery{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if s := report.Streams[0]; s.State.Msgs != want || s.Consumers[0].NumPending != want || n.loadedStreams() != 0 {
+				t.Fatalf("report %+v with %d streams loaded, want %d messages and none", s, n.loadedStreams(), want)
+			}
+		}
+		n.state()
+		n.withS(func(st *stream) { // an unload between two steps of a report
+			probe := st.consumers.Probes()[0]
+			st.unload()
+			if info, _ := probe.Read(0); probe.Gone() || info.NumPending != 3 {
+				t.Errorf("gone: %v, pending: %d; want false and 3", probe.Gone(), info.NumPending)
+			}
+		})
+	})
+}
+
+func TestDeletingAnUnloadedStreamAdvisesOfItsConsumers(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.stream(nil)
+		n.consumer("C", nil)
+		n.mustUnloadS()
+		must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
+		if got := n.answer(jsapi.SubjectConsumerDeleted + "S.C").body; !strings.Contains(got, `"action":"delete"`) {
+			t.Errorf("advisory: %s", got)
+		}
+	})
+}
