@@ -59,7 +59,7 @@ type kvConfig struct {
 type scaleConfig struct {
 	reportConfig
 
-	Work         []string      `default:"queues,backlog,drained,ephemeral" enum:"queues,backlog,drained,ephemeral" help:"What to measure."`
+	Work         []string      `default:"queues,budget,backlog,drained,ephemeral" enum:"queues,budget,backlog,drained,ephemeral" help:"What to measure."`
 	Sizes        []float64     `default:"0.1,1" help:"Factors on the full sizes; each runs on a new cluster."`
 	Settle       time.Duration `default:"2m" help:"How long a cluster is idle before its disk use counts."`
 	JetStream    bool          `name:"jetstream" default:"true" negatable:"" help:"Measure the backlog on JetStream too."`

@@ -26,6 +26,7 @@ type scaleWork struct {
 func scaleWorks() []scaleWork {
 	return []scaleWork{
 		{"queues", "Queues with a consumer each", 100_000, "queues", (*scaleTrial).queues},
+		{"budget", "The same with `" + queuesBudget() + "`", 100_000, "queues", (*scaleTrial).queuesInBudget},
 		{"backlog", "Queued messages of 128 B", 10_000_000, "messages", (*scaleTrial).backlog},
 		{"drained", "A drained queue", 900, "MB", (*scaleTrial).drained},
 		{"ephemeral", "Rounds of ephemeral consumers", 12_000, "per round", (*scaleTrial).ephemeral},

@@ -49,6 +49,16 @@ func (t *scaleTrial) queues(ctx context.Context) error {
 	})
 }
 
+func queuesBudget() string { return fmt.Sprintf("--memory=%dMB", requiredQueuesRSS) }
+
+// queuesInBudget is queues on nodes whose memory budget is the required RSS.
+func (t *scaleTrial) queuesInBudget(ctx context.Context) error {
+	l := *t.launcher
+	l.holdfastArgs = append([]string{queuesBudget()}, l.holdfastArgs...)
+	t.launcher = &l
+	return t.queues(ctx)
+}
+
 func (t *scaleTrial) recordRSS(c *scaleCluster, field string, r reading) (err error) {
 	if r.value, err = c.rss(field); err == nil {
 		t.record(r)

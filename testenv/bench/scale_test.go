@@ -59,7 +59,7 @@ func TestDiskUseCountsHardLinksOnce(t *testing.T) {
 func TestSmokeScale(t *testing.T) {
 	smoke(t)
 	c := &scaleConfig{
-		Work: []string{"queues", "backlog", "drained", "ephemeral"}, Sizes: []float64{0.001}, JetStream: true,
+		Work: []string{"queues", "budget", "backlog", "drained", "ephemeral"}, Sizes: []float64{0.001}, JetStream: true,
 		Settle: 100 * time.Millisecond, reportConfig: reportConfig{Root: "../..", Dir: t.TempDir()},
 	}
 	var out, log bytes.Buffer
