@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -50,8 +51,10 @@ func runScript(t *testing.T, settings m, seed uint64, between func(*node)) (repl
 			pass(time.Duration(1+s.rng.IntN(500)) * time.Millisecond)
 			between(n)
 		}
+		// When a removal moves the ack floor, its time is that of the consumer's next look at the stream.
+		floorTime := regexp.MustCompile(`("ack_floor":\{[^}]*),"last_active":"[^"]*"`)
 		for i, inbox := range inboxes {
-			replies[fmt.Sprintf("step %03d", i)] = fmt.Sprintf("%+v", n.hub.link.to(inbox))
+			replies[fmt.Sprintf("step %03d", i)] = floorTime.ReplaceAllString(fmt.Sprintf("%+v", n.hub.link.to(inbox)), "$1")
 		}
 		unloads = n.srv.Stats().Unloads
 	})

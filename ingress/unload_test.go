@@ -106,7 +106,10 @@ func TestAStreamStaysLoadedWhileItIsNeeded(t *testing.T) {
 			return end
 		},
 		"uncommitted ack": func(n *node) func() {
-			return inFlight(n.deliveries(n.pull("C", pullMany(1)))[0].reply, "+ACK")(n)
+			reply := n.deliveries(n.pull("C", pullMany(1)))[0].reply
+			n.term.hold()
+			n.ack(reply, "+ACK")
+			return n.term.release
 		},
 		"unacknowledged delivery": func(n *node) func() {
 			reply := n.deliveries(n.pull("C", pullMany(1)))[0].reply
