@@ -74,7 +74,7 @@ func (e *engine) unloadIdle() {
 func (st *stream) quiesce() bool {
 	changing := st.Gone || st.busy || len(st.deleting) > 0 || st.Row.Phase != record.StreamLive || st.Row.Request != nil
 	// Dead jobs are moved and redriven between two loaded streams. The parts of an import exist only in memory.
-	pinned := st.Config().IsJobQueue() || st.Config().DeadLetterFor() != "" || st.dead != nil || st.Target.Import.Open()
+	pinned := st.Config().IsJobQueue() || st.Config().DeadLetterFor() != "" || st.Target.Import.Open()
 	return !changing && !pinned && st.Settled() && !st.e.gets.Serving(&st.Stream) && st.tasks.Idle() &&
 		st.consumers.Quiesce()
 }
@@ -85,6 +85,6 @@ func (st *stream) unload() {
 	st.consumers = st.e.noConsumers
 	st.tasks.Unload()
 	st.e.Planner.Forget(st.Row.ID)
-	st.loaded, st.deferred, st.shown, st.Target = false, false, nil, nil
+	st.loaded, st.deferred, st.shown, st.Target, st.dead = false, false, nil, nil, nil
 	st.e.srv.counts.unloads.Add(1)
 }

@@ -155,6 +155,15 @@ func TestAJobQueueStaysLoaded(t *testing.T) {
 	})
 }
 
+func TestARejectedRedriveDoesNotKeepAStreamLoaded(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(_ *testing.T, n *node) {
+		n.stream(nil)
+		n.wantError(n.send(redriveS, "", ""), jsapi.CodeBadRequest, "job queue")
+		n.mustUnloadS()
+	})
+}
+
 func TestMessagesOfAnUnloadedStreamExpireOnTime(t *testing.T) {
 	t.Parallel()
 	const life = 20 * time.Second
