@@ -178,7 +178,8 @@ func TestParseSettings(t *testing.T) {
 		},
 		{
 			"unknown", "node-id: n1\nnode_id: n2\n", nil,
-			`line 2: unknown setting "node_id"; accepted are groups, join, node-id, peers`,
+			`line 2: unknown setting "node_id"; did you mean node-id? Settings of nats-server, such as max_payload, ` +
+				`belong in the nats-config file. This file accepts groups, join, node-id, peers`,
 		},
 		{"twice", "groups: 1\ngroups: 2\n", nil, `"groups"`},
 		{"no mapping", "- groups\n", nil, "line 1: give settings as name: value"},

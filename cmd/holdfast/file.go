@@ -85,8 +85,9 @@ func parseSettings(r io.Reader, known []string) (map[string]string, error) {
 	for i := 0; i+1 < len(root.Content); i += 2 {
 		key, value := root.Content[i], cmp.Or(root.Content[i+1].Alias, root.Content[i+1])
 		if !slices.Contains(known, key.Value) {
-			return nil, fmt.Errorf("line %d: unknown setting %q; accepted are %s; did you mean %s?",
-				key.Line, key.Value, strings.Join(known, ", "), nearest(key.Value, known))
+			return nil, fmt.Errorf("line %d: unknown setting %q; did you mean %s? Settings of nats-server, such as "+
+				"max_payload, belong in the nats-config file. This file accepts %s",
+				key.Line, key.Value, nearest(key.Value, known), strings.Join(known, ", "))
 		}
 		if seen[key.Value] {
 			return nil, fmt.Errorf("line %d: %q is given twice; give it once", key.Line, key.Value)

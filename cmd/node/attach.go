@@ -76,7 +76,8 @@ func (c *Config) checkUplink(v *verdict) {
 	case n < minUplinkPayload || n > hub.MaxUplinkPayload:
 		v.add("--nats-max-payload", fmt.Sprintf("is %d", n), "give 4KiB to 64MiB")
 	case c.NATSLeafURL == "" && c.NATSConfig == "":
-		v.add("--nats-max-payload", "applies to an uplink, but there is none", "set "+leafURLFlag+", or remove it")
+		v.add("--nats-max-payload", "applies to an uplink, but there is none",
+			"set "+leafURLFlag+", or for this node's own clients set max_payload in the file of --nats-config instead")
 	}
 }
 

@@ -26,7 +26,7 @@ type Config struct {
 	DiskMinFree int `name:"disk-min-free" env:"HOLDFAST_DISK_MIN_FREE" default:"268435456" placeholder:"BYTES" help:"Reject publishes when the data disk has less free space than this (default 256MiB)." group:"Node"`
 	DiskBallast int `name:"disk-ballast" env:"HOLDFAST_DISK_BALLAST" default:"67108864" placeholder:"BYTES" help:"Size of a reserve file that is deleted if the disk fills up anyway (default 64MiB)." group:"Node"`
 	// Memory is the budget in bytes that sizes caches, memtables and queues, and for LimitMemory the heap; 0 = the default.
-	Memory int `name:"memory" env:"HOLDFAST_MEMORY" placeholder:"BYTES" help:"Memory budget of the node, at least 256MiB. Default: 90% of the container's limit or half the machine's memory, whichever is less." group:"Node"`
+	Memory int `name:"memory" env:"HOLDFAST_MEMORY" placeholder:"BYTES" help:"Memory budget of the node, at least 256MiB. Default: the lowest of 90% of the container's limit, half the machine's memory and GOMEMLIMIT." group:"Node"`
 	// Groups is the number of event groups, 1 to replication.MaxGroups. The same on all nodes, never changed.
 	Groups int `name:"groups" env:"HOLDFAST_GROUPS" default:"1" help:"Number of Raft groups that streams are spread over, 1 to 64. Must be the same on all nodes, and cannot be changed." group:"Node"`
 	// MinAck is the weakest acknowledgement level that any publish may ask for: none, leader or quorum.

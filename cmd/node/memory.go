@@ -19,7 +19,8 @@ const minMemory = 256 << 20
 
 func (c *Config) checkMemory(v *verdict) {
 	if c.Memory != 0 && c.Memory < minMemory {
-		v.add("--memory", fmt.Sprintf("is %d bytes", c.Memory), "give at least 256MiB, or 0 for the default")
+		v.add("--memory", fmt.Sprintf("is %d bytes", c.Memory),
+			fmt.Sprintf("give at least 256MiB (%d bytes), or 0 for the default", minMemory))
 	}
 }
 
