@@ -112,7 +112,9 @@ func loadedStreams(memory int64, groups int) int {
 		streamBytes = 4 << 10 // about what unloading a stream with one consumer frees
 		least       = 64
 	)
-	return int(min(max(memory/bufferShare/int64(groups)/streamBytes, least), math.MaxInt32))
+	// In a small budget, the streams that are not loaded need most of the heap.
+	room := max(memory/bufferShare, (memory-1<<30)/8)
+	return int(min(max(room/int64(groups)/streamBytes, least), math.MaxInt32))
 }
 
 // sizeBuffers scales the buffers of cfg down for a node with little memory or many groups.

@@ -19,7 +19,7 @@ func TestLoadedStreamsFollowTheMemoryBudget(t *testing.T) {
 	for _, c := range []struct {
 		memory       int64
 		groups, want int
-	}{{minMemory, 1, 2048}, {minMemory, 64, 64}, {16 << 30, 4, 32768}} {
+	}{{minMemory, 1, 2048}, {minMemory, 64, 64}, {1 << 30, 1, 8192}, {9 << 30, 4, 65536}} {
 		if got := loadedStreams(c.memory, c.groups); got != c.want {
 			t.Errorf("%+v: %d", c, got)
 		}
