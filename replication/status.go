@@ -39,6 +39,8 @@ type Status struct {
 	// Commit is the highest index known to be committed, LastLog the last one in the log.
 	Commit  uint64 `json:"commit"`
 	LastLog uint64 `json:"last_log"`
+	// FirstLog is the oldest entry in the log, 0 if it is empty. A follower that lacks an earlier one needs a snapshot.
+	FirstLog uint64 `json:"first_log"`
 	// Applied is the last command or configuration applied; no-ops and barriers do not
 	// move it, so it may stay below Commit.
 	Applied uint64 `json:"applied"`
@@ -62,6 +64,9 @@ func (g *Group) Status() Status {
 	s := Status{
 		Group: g.id, Server: string(r.server), Role: RoleStopped, Applied: p.index, Configured: p.confIndex,
 		LastLog: r.position().LastIndex, Instances: g.created.Load(), Damage: g.hurt.Load(), Members: []Member{},
+	}
+	if r.logs != nil {
+		s.FirstLog = r.logs.log.FirstIndex()
 	}
 	in := g.inst.Load()
 	if in == nil {

@@ -161,19 +161,28 @@ func TestRecreatedStreamOfANodeThatWasAway(t *testing.T) {
 	for i := range 20 {
 		publishOnce(t, js, "old.x", "old "+strconv.Itoa(i))
 	}
+	g := &gang{t: t, nodes: make(map[string]*Node)}
+	for _, n := range c.Nodes {
+		g.nodes[n.ID()] = n
+	}
 	stop(t, c.Nodes[2].Kill)
 	drop(t, js, "S")
+	dropped := max(g.streamGroup("n1").LastLog, g.streamGroup("n2").LastLog)
 	create("new.>", "c")
 	for i := range recreateRows {
 		publishOnce(t, js, "new.x", "new "+strconv.Itoa(i))
 	}
+	for _, id := range []string{"n1", "n2"} {
+		g.until("compaction on "+id, func() string {
+			if first := g.streamGroup(id).FirstLog; first <= dropped+1 {
+				return fmt.Sprintf("the log begins at %d, and the stream was deleted by %d", first, dropped)
+			}
+			return ""
+		})
+	}
 	before := logs.FilterMessage("installed a snapshot").Len()
 	if err := errors.Join(c.Nodes[2].Start(bounded(t)), c.WaitReady(bounded(t))); err != nil {
 		t.Fatal(err)
-	}
-	g := &gang{t: t, nodes: make(map[string]*Node)}
-	for _, n := range c.Nodes {
-		g.nodes[n.ID()] = n
 	}
 	g.leads("n3")
 	if logs.FilterMessage("installed a snapshot").Len() == before {
@@ -196,6 +205,16 @@ func TestRecreatedStreamOfANodeThatWasAway(t *testing.T) {
 		}
 		return err
 	})
+}
+
+// streamGroup returns the status of group 1 on a node.
+func (g *gang) streamGroup(id string) replication.Status {
+	g.t.Helper()
+	groups, err := g.groups(id)
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	return groups[1]
 }
 
 // leads hands group 1 to a node and waits until it leads.

@@ -94,7 +94,7 @@ func TestAdmin(t *testing.T) {
 			}
 		}
 		for _, key := range []string{
-			"group", "role", "term", "leader", "commit", "applied", "last_log", "members", "replicating",
+			"group", "role", "term", "leader", "commit", "applied", "last_log", "first_log", "members", "replicating",
 		} {
 			if !strings.Contains(body, `"`+key+`":`) {
 				t.Errorf("no %q in %s", key, body)
