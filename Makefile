@@ -258,6 +258,12 @@ bench-scale: ## 100,000 queues, 10,000,000 messages, a drained queue, ephemeral 
 	go build -o bin/bench-compare ./testenv/bench
 	bin/bench-compare scale $(ARGS)
 
+.PHONY: bench-growth
+bench-growth: ## the rate of each workload at ten times its size (ARGS="--work=ids --rounds=1")
+	@mkdir -p bin
+	go build -o bin/bench-compare ./testenv/bench
+	bin/bench-compare growth $(ARGS)
+
 .PHONY: bench-jobs
 bench-jobs: ## job queues: throughput beside JetStream, timing, and the cost of a backlog (ARGS="--only=throughput")
 	@mkdir -p bin

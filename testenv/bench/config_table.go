@@ -66,6 +66,16 @@ type scaleConfig struct {
 	HoldfastArgs []string      `name:"holdfast-arg" sep:"none" placeholder:"FLAG" help:"Flag of holdfast serve, repeatable."`
 }
 
+// growthConfig is the command line of the growth benchmark.
+type growthConfig struct {
+	reportConfig
+
+	Rounds   int           `default:"3" help:"Rounds; every value is a median over them."`
+	Scale    float64       `default:"1" help:"Factor on the size of the small runs; the large ones are ten times that."`
+	Duration time.Duration `default:"4s" help:"Length of a timed small run at scale 1; some works take half of it."`
+	Work     []string      `placeholder:"NAME,…" help:"Only these works (default: all but latency)."`
+}
+
 // reportConfig holds the flags that those commands share.
 type reportConfig struct {
 	Update string `placeholder:"FILE" help:"Replace the report between the markers of this document."`

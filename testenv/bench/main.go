@@ -19,6 +19,7 @@ func main() {
 		Noisy    noisyConfig    `cmd:"" help:"Measure how operations on a large stream delay a publisher on another."`
 		KV       kvConfig       `cmd:"" name:"kv" help:"Measure Key-Value buckets, push delivery and message TTLs."`
 		Scale    scaleConfig    `cmd:"" help:"Measure memory, disk use and outages with many queues or messages."`
+		Growth   growthConfig   `cmd:"" help:"Measure how much of its rate each work keeps at ten times its size."`
 
 		Monitoring monitoringConfig `cmd:"" help:"Measure scrapes and queue lists with many queues."`
 	}
@@ -40,6 +41,8 @@ func main() {
 		err = measureKV(ctx, &cli.KV, os.Stdout, os.Stderr)
 	case "scale":
 		err = measureScale(ctx, &cli.Scale, os.Stdout, os.Stderr)
+	case "growth":
+		err = measureGrowth(ctx, &cli.Growth, os.Stdout, os.Stderr)
 	case "monitoring":
 		err = measureMonitoring(ctx, &cli.Monitoring, os.Stdout, os.Stderr)
 	default:
