@@ -12,13 +12,16 @@ import (
 // them. Unlike Pebble's own scheduler it has no goroutine that looks every 100 ms:
 // what is allowed changes only with a flush or a compaction, and both tell. After a
 // failure of the store there are none, since Pebble would try each again and again.
+// Nor are there any during a pause.
 //
 // It implements pebble.CompactionScheduler and the grant that goes with it. Its
 // lock is never held over a call that takes the database's.
 type compactions struct {
 	stopped func() error           // says whether the store has failed
 	db      pebble.DBForCompaction // set before any other call
+	metrics func() *pebble.Metrics // set by start
 	waiting sync.WaitGroup         // grants on their way
+	pause   pause                  // its lock is taken after mu
 
 	mu           sync.Mutex
 	open, closed bool // guarded by mu
@@ -28,9 +31,9 @@ type compactions struct {
 }
 
 // start allows compactions, those that were held back first.
-func (c *compactions) start() {
+func (c *compactions) start(db *pebble.DB) {
 	c.mu.Lock()
-	c.open = true
+	c.open, c.metrics, c.pause.resume = true, db.Metrics, c.grantSoon
 	c.mu.Unlock()
 	c.grantSoon()
 }
@@ -44,6 +47,7 @@ func (c *compactions) Unregister() {
 	c.closed = true
 	c.mu.Unlock()
 	c.waiting.Wait()
+	c.pause.end()
 }
 
 // TrySchedule allows a compaction if there is room. Pebble holds its lock.
@@ -60,7 +64,10 @@ func (c *compactions) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 }
 
 // UpdateGetAllowedWithoutPermission comes after each flush. Pebble holds its lock.
-func (c *compactions) UpdateGetAllowedWithoutPermission() { c.grantSoon() }
+func (c *compactions) UpdateGetAllowedWithoutPermission() {
+	c.pause.flushed()
+	c.grantSoon()
+}
 
 // Started is part of a grant.
 func (c *compactions) Started() {}
@@ -80,7 +87,8 @@ func (c *compactions) Done() {
 }
 
 func (c *compactions) roomLocked() bool {
-	return c.open && !c.closed && c.stopped() == nil && c.running < c.db.GetAllowedWithoutPermission()
+	return c.open && !c.closed && c.stopped() == nil && !c.pause.active() &&
+		c.running < c.db.GetAllowedWithoutPermission()
 }
 
 // grantSoon has what is waiting scheduled, by a goroutine that ends before
@@ -101,6 +109,12 @@ func (c *compactions) grant() {
 	defer c.mu.Unlock()
 	for c.roomLocked() {
 		c.again = false
+		c.mu.Unlock()
+		level0 := &c.metrics().Levels[0]
+		c.pause.observe(level0.TablesCount, level0.Sublevels)
+		if c.mu.Lock(); !c.roomLocked() {
+			break
+		}
 		c.running++ // taken first, or two could take the same room
 		c.mu.Unlock()
 		accepted := c.db.Schedule(c)

@@ -55,7 +55,8 @@
 // # Tables
 //
 // Tables are split where the messages of a busy stream begin and end. Messages are appended, so their tables then
-// overlap no older ones, and compactions of the other rows leave them alone.
+// overlap no older ones, and compactions of the other rows leave them alone. Such tables keep level 0 at its limit, so
+// compactions pause between rounds (pause.go).
 //
 // # Files
 //

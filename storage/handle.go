@@ -101,7 +101,7 @@ func (s *Store) openDB(name string, mode openMode) (*handle, error) {
 	if err != nil {
 		return nil, errors.Join(openError(s.fs, h, err), h.lock.Close())
 	}
-	h.compactions.start()
+	h.compactions.start(h.db)
 	s.handles.Add(1)
 	return h, nil
 }
@@ -207,6 +207,7 @@ func (s *Store) options(h *handle, mode openMode) *pebble.Options {
 		MemTableSize:                uint64(s.cfg.MemTableSize),
 		MemTableStopWritesThreshold: neverMemTables,
 		L0CompactionThreshold:       l0CompactionThreshold,
+		L0CompactionFileThreshold:   l0Tables,
 		L0StopWritesThreshold:       neverL0,
 		FlushDelayDeleteRange:       s.cfg.FlushDelay,
 		CompactionConcurrencyRange:  func() (int, int) { return 1, 2 },

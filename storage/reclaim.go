@@ -45,6 +45,8 @@ func (s *Store) Reclaim(ctx context.Context) error {
 		return err
 	}
 	defer s.release(h)
+	unblock := h.compactions.pause.block()
+	defer unblock()
 	table := uint64(s.cfg.MemTableSize)
 	r := reclaim{db: h.db, least: table / reclaimLeastPart, most: table * reclaimMostTables}
 	return h.wrap(errors.Join(r.between(ctx, messages), r.between(ctx, jobs)))

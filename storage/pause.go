@@ -1,0 +1,86 @@
+package storage
+
+import (
+	"sync"
+	"time"
+)
+
+const (
+	// l0Tables is the number of tables at which Pebble compacts level 0, however few of them overlap.
+	l0Tables = 500
+	// A pause ends after as many flushes as would start a compaction in a level 0 with few tables, or after maxPause.
+	pauseFlushes = l0CompactionThreshold / 2
+	maxPause     = 30 * time.Second
+)
+
+// A pause holds compactions back for some flushes each time they have brought level 0 below l0Tables.
+//
+// Tables of appended rows overlap nothing, so they collect in level 0 and keep it at that limit. Pebble then compacts
+// after every flush, and starts with the tables that overlap most. Without the pause it would rewrite the rows in
+// random order, such as message IDs, once per flush instead of once per pauseFlushes.
+type pause struct {
+	resume func() // called without mu when a pause ends
+
+	mu      sync.Mutex
+	full    bool // level 0 has reached l0Tables since the last pause
+	left    int  // flushes until the pause ends; 0 outside of one
+	blocked int  // callers that allow no pause
+	timer   *time.Timer
+}
+
+func (p *pause) active() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.left > 0
+}
+
+// observe is given the shape of level 0 after flushes and compactions.
+func (p *pause) observe(tables int64, sublevels int32) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case tables >= l0Tables:
+		p.full = true
+	case p.full && sublevels < pauseFlushes/2 && p.blocked == 0 && p.left == 0:
+		p.full, p.left = false, pauseFlushes
+		p.timer = time.AfterFunc(maxPause, p.end)
+	}
+}
+
+// flushed counts a flush.
+func (p *pause) flushed() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.left > 0 {
+		if p.left--; p.left == 0 {
+			p.timer.Stop()
+		}
+	}
+}
+
+// end ends the current pause, if there is one.
+func (p *pause) end() {
+	p.mu.Lock()
+	was := p.left > 0
+	if was {
+		p.left = 0
+		p.timer.Stop()
+	}
+	p.mu.Unlock()
+	if was {
+		p.resume()
+	}
+}
+
+// block ends the current pause and allows no other until unblock is called.
+func (p *pause) block() (unblock func()) {
+	p.mu.Lock()
+	p.blocked++
+	p.mu.Unlock()
+	p.end()
+	return func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.blocked--
+	}
+}
