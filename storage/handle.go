@@ -71,6 +71,9 @@ const (
 	indexBlockSize        = 64 << 10
 	l0CompactionThreshold = 16
 	l0StopWrites          = 64
+	// Each table leaves level 0 in a compaction of its own. With larger tables than Pebble's 2 MiB, a round of those ends
+	// before the next flush.
+	l0TableSize = 8 << 20
 )
 
 // openDB opens or makes a database. The caller closes it by retire, release or closeHandle.
@@ -215,6 +218,7 @@ func (s *Store) options(h *handle, mode openMode) *pebble.Options {
 		EventListener:               s.listener(h, mode),
 		CacheSize:                   privateCacheBytes,
 	}
+	o.TargetFileSizes[0], o.TargetFileSizes[1] = l0TableSize, l0TableSize/2 // Pebble doubles it for each further level
 	o.Experimental.CompactionScheduler = h.compactions
 	o.Experimental.SpanPolicyFunc = h.busy.span
 	// In a queue every flush is dense with tombstones. Compacting for that reason alone rewrites the live rows around them

@@ -7,7 +7,8 @@ import (
 
 const (
 	// l0Tables is the number of tables at which Pebble compacts level 0, however few of them overlap.
-	l0Tables = 500
+	// With l0TableSize it bounds the deleted messages that level 0 holds to about 1 GiB.
+	l0Tables = 128
 	// A pause ends after as many flushes as would start a compaction in a level 0 with few tables, or after maxPause.
 	pauseFlushes = l0CompactionThreshold / 2
 	maxPause     = 30 * time.Second
