@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -103,6 +104,8 @@ func TestPushConsumersOutlastLeaderChanges(t *testing.T) {
 }
 
 // A listing of a bucket that is being written sees every key, and another stream of the group keeps taking publishes.
+// With a history of 1 it can miss a key that is replaced meanwhile, as on JetStream: the key moves to the end of the
+// stream, and nats.go stops after as many messages as were pending at the start.
 func TestListingALargeBucketWhileItIsWritten(t *testing.T) {
 	if os.Getenv("SOAK") == "" {
 		t.Skip("writes 400,000 keys; set SOAK=1")
@@ -123,10 +126,12 @@ func TestListingALargeBucketWhileItIsWritten(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		var longest time.Duration
+		replaced := make(map[string]bool)
 		wg.Go(func() {
 			for i := 0; ctx.Err() == nil; i++ {
-				began := time.Now()
-				_, errKV := writer.Publish(context.WithoutCancel(ctx), fmt.Sprint("$KV.", bucket, ".k", i*7919%keys), []byte("w"))
+				began, key := time.Now(), fmt.Sprint("k", i*7919%keys)
+				replaced[key] = history == 1
+				_, errKV := writer.Publish(context.WithoutCancel(ctx), "$KV."+bucket+"."+key, []byte("w"))
 				_, errS := writer.Publish(context.WithoutCancel(ctx), "S.a", nil)
 				if longest = max(longest, time.Since(began)); errKV != nil || errS != nil {
 					t.Error(errKV, errS)
@@ -139,8 +144,12 @@ func TestListingALargeBucketWhileItIsWritten(t *testing.T) {
 		took := time.Since(began)
 		cancel()
 		wg.Wait()
-		if err != nil || len(listed) != keys {
-			t.Errorf("history %d: listed %d of %d keys: %v", history, len(listed), keys, err)
+		noError(t, err)
+		for i := range keys {
+			key := fmt.Sprint("k", i)
+			if _, found := slices.BinarySearch(listed, key); !found && !replaced[key] {
+				t.Fatalf("history %d: %s is not among the %d listed keys", history, key, len(listed))
+			}
 		}
 		t.Logf("history %d: listed in %v; the slowest pair of publishes took %v", history, took, longest)
 	}
