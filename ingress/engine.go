@@ -269,12 +269,11 @@ func (e *engine) publish(ev *event, leading bool) { //nolint:revive // flag-para
 		e.noteUnknownHeader(st, m.Header)
 	}
 	op.Arrived, op.Lane = e.Arrived(ev.at), st.Row.ID
-	if !e.Planner.AdmitOp(op.Base(), m.Reply) {
+	if !e.admitPublish(st.acct.Name, m.Reply, op.Base()) {
 		e.srv.dropped.Add(1)
 		op.Refuse(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		return
 	}
-	e.countUpload(st.acct.Name, m.Reply, op.Size)
 	e.Planner.Submit(op)
 }
 

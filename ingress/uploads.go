@@ -3,6 +3,8 @@ package ingress
 import (
 	"strings"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
 // Clients upload an object as thousands of large publishes that do not wait for their PubAcks, and give up at the first
@@ -29,15 +31,27 @@ type uploads struct {
 	since time.Time
 }
 
-// countUpload is called for every admitted publish.
-func (e *engine) countUpload(account, reply string, size int) {
-	if size < uploadMessage || e.srv.cfg.PauseClient == nil || e.Planner.Held() <= e.Planner.Config().Budget/pauseShare {
-		return
+// admitPublish reports whether there is room for a publish.
+func (e *engine) admitPublish(account, reply string, op *plan.OpBase) bool {
+	if op.Size < uploadMessage || e.srv.cfg.PauseClient == nil || strings.Count(reply, ".") < 2 {
+		return e.Planner.AdmitOp(op, reply) // all clients share the rest of so short a subject
 	}
-	if strings.Count(reply, ".") < 2 {
-		return // all clients share the rest of such a subject
+	client := uploader{account, reply[:strings.LastIndexByte(reply, '.')]}
+	if e.uploads.bytes[client] >= uploadBytes && e.Planner.AdmitInTransit(op) {
+		return true
 	}
-	u, client := &e.uploads, uploader{account, reply[:strings.LastIndexByte(reply, '.')]}
+	if !e.Planner.AdmitOp(op, reply) {
+		return false
+	}
+	if e.Planner.Held() > e.Planner.Config().Budget/pauseShare {
+		e.countUpload(client, op.Size)
+	}
+	return true
+}
+
+// countUpload pauses a client that has added uploadBytes to a high backlog.
+func (e *engine) countUpload(client uploader, size int) {
+	u := &e.uploads
 	if u.bytes == nil {
 		u.bytes, u.since = make(map[uploader]int), time.Now()
 	}

@@ -46,3 +46,33 @@ func TestAnUploadIsPausedUntilItsBacklogIsCommitted(t *testing.T) {
 		}
 	})
 }
+
+func TestBytesInTransitOfAPausedUploadAreAdmitted(t *testing.T) {
+	t.Parallel()
+	const chunk, chunks = 128 << 10, 48
+	cfg := Config{PauseClient: func(context.Context, string, string, time.Time, time.Duration) {}}
+	cfg.Plan.Budget = chunks * chunk
+	inWorld(t, cfg, func(t *testing.T, n *node) {
+		n.stream(nil)
+		var before uint64
+		stored := func(flood, other int) uint64 {
+			n.term.hold()
+			n.flood(flood, chunk)
+			for range other {
+				n.hub.conn.inject(Msg{Subject: "s.a", Reply: "_INBOX.other.1", Data: make([]byte, chunk)})
+			}
+			wait()
+			n.term.release()
+			wait()
+			added := n.state().Msgs - before
+			before += added
+			return added
+		}
+		if got := stored(2*chunks, 4); got != 2*chunks+4 {
+			t.Errorf("%d messages were stored, want all %d of the upload and 4 of another client", got, 2*chunks)
+		}
+		if got := stored(5*chunks, 0); got < 2*chunks || got > 13*chunks/4 {
+			t.Errorf("%d messages of a client that ignores the pause were stored, want about %d", got, 3*chunks)
+		}
+	})
+}

@@ -20,7 +20,7 @@ func (p *Planner) Admit(size int) bool {
 func (p *Planner) Release(size int) { p.held -= size }
 
 // Held is the sum of the sizes of admitted operations that are not done.
-func (p *Planner) Held() int { return p.held }
+func (p *Planner) Held() int { return p.held + p.inTransit }
 
 // sender is a client of one stream.
 type sender struct {
@@ -50,9 +50,24 @@ func (p *Planner) AdmitOp(op *OpBase, reply string) bool {
 	return true
 }
 
+// AdmitInTransit admits an operation that was already on its way when its client was paused. Such operations have twice
+// the budget to themselves, because they are in the node's memory anyway and no more of them follow.
+func (p *Planner) AdmitInTransit(op *OpBase) bool {
+	if p.inTransit+op.Size > 2*p.cfg.Budget {
+		return false
+	}
+	p.inTransit += op.Size
+	op.inTransit = true
+	return true
+}
+
 // release takes an operation that has ended out of the budget.
 func (p *Planner) release(op *OpBase) {
-	p.held -= op.Size
+	if op.inTransit {
+		p.inTransit -= op.Size
+	} else {
+		p.held -= op.Size
+	}
 	op.Size = 0
 	if op.reserved != nil {
 		delete(p.reserve, *op.reserved)

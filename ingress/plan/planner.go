@@ -118,18 +118,19 @@ type Planner struct {
 	hear   Listener
 	notify Notify
 
-	phase    phase
-	err      error
-	epoch    uint64
-	ordinal  uint64
-	base     record.Fence
-	tick     uint64 // of the envelope that is forming
-	applied  uint64 // highest tick applied here
-	arrivals uint64
-	held     int
-	reserve  map[sender]bool // who has an operation that was admitted past the budget
-	overtime func() bool
-	progress progress
+	phase     phase
+	err       error
+	epoch     uint64
+	ordinal   uint64
+	base      record.Fence
+	tick      uint64 // of the envelope that is forming
+	applied   uint64 // highest tick applied here
+	arrivals  uint64
+	held      int
+	inTransit int             // see AdmitInTransit
+	reserve   map[sender]bool // who has an operation that was admitted past the budget
+	overtime  func() bool
+	progress  progress
 
 	cur      *envelope
 	b        *command.Builder

@@ -107,9 +107,10 @@ type OpBase struct {
 	// planned in order within a lane.
 	Lane record.StreamID
 
-	reserved *sender // see AdmitOp
-	n        uint64
-	late     bool
+	reserved  *sender // see AdmitOp
+	n         uint64
+	late      bool
+	inTransit bool // see AdmitInTransit
 }
 
 // Base implements Op for every operation that embeds OpBase.
