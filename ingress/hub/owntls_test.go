@@ -40,7 +40,7 @@ func TestOurConnectionsPassEveryTLSOption(t *testing.T) {
 			path := write(t, "nats.conf", text)
 			h := start(t, Config{ConfigFile: path})
 			ours := service(t, h, c.account)
-			rewrite(t, path, strings.Replace(text, "0123", "3210", 1)+"ping_max: 3")
+			rewrite(t, path, strings.Replace(text, `["0123`, `["3210`, 1)+"ping_max: 3")
 			reload(t, h)
 			if got := leafAccount(t, h, c.account); got != c.account {
 				t.Errorf("our link is in %q", got)
