@@ -144,6 +144,7 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 	e.loader.all = make(map[*stream]struct{})
 	e.reads.pace = srv.pacer.NewSender(func() { e.Post(e.reads.resume) })
 	e.Planner.SetTimeLimit(e.Overtime)
+	e.Planner.AllowIDGenerations(srv.allowsIDGenerations)
 	return e
 }
 

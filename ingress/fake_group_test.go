@@ -150,6 +150,8 @@ func writeCommand(b *storage.Batch, t command.Type, body []byte) error {
 		return writeTimers(b, body)
 	case command.JobRows:
 		return writeJobRows(b, body)
+	case command.MessageIDs:
+		return writeMessageIDs(b, body)
 	case command.Index:
 		puts, deletes, err := command.ParseIndex(body)
 		for _, p := range puts {
@@ -171,6 +173,18 @@ func writeJobRows(b *storage.Batch, body []byte) error {
 			b.DeleteJobRows(stream, row.Key, row.Value)
 		}
 	})
+}
+
+func writeMessageIDs(b *storage.Batch, body []byte) error {
+	c, err := command.ParseMessageIDs(body)
+	for _, generation := range c.Deletes {
+		b.DeleteIDs(c.Stream, generation)
+	}
+	for _, use := range c.Puts {
+		b.PutID(c.Stream, c.Generation, storage.DedupRow(use))
+	}
+	b.PutIDIndex(c.Stream, c.Index)
+	return err
 }
 
 func writeChange(b *storage.Batch, body []byte) error {

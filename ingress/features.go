@@ -7,6 +7,12 @@ import (
 
 func (s *Server) features() leader.Features { return s.cfg.FeatureLevel }
 
+// allowsIDGenerations reports whether every node can apply the MessageIDs command. Unlike a feature that a client asks for,
+// it is off without Config.FeatureLevel.
+func (s *Server) allowsIDGenerations() bool {
+	return s.cfg.FeatureLevel != nil && s.cfg.FeatureLevel() >= 5
+}
+
 // checkFeatures rejects a stream configuration that a node of an earlier release would not honor as leader.
 func (s *Server) checkFeatures(cfg *jsapi.StreamConfig) *jsapi.Error {
 	for _, gated := range []struct {

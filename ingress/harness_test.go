@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -52,6 +53,9 @@ func inWorld(t *testing.T, cfg Config, f func(t *testing.T, n *node)) {
 func (w *world) node(name string, cfg Config) *node {
 	w.t.Helper()
 	cfg.Node, cfg.Logger, cfg.Version = name, zap.NewNop(), "2.15.2"
+	if cfg.FeatureLevel == nil {
+		cfg.FeatureLevel = func() int { return math.MaxInt }
+	}
 	hub := newFakeHub()
 	srv, err := New(cfg, hub, metaView{w.meta, name}, func(uint32) Store { return storeView{w.group.store} })
 	if err != nil {

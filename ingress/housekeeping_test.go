@@ -25,6 +25,7 @@ func (g *fakeGroup) rows(t *testing.T) (messages, ids, subjects, subjectRows, sw
 	}
 	check(g.store.ScanKeys(1, 0, func(uint64) bool { messages++; return true }))
 	check(g.store.DedupUntil(1, 0, 1<<62, func(storage.DedupRow) bool { ids++; return true }))
+	check(g.store.IDs(1, func(string) bool { ids++; return true }))
 	check(g.store.Subjects(1, "", "", func(s string, _ record.SubjectStat) bool {
 		subjects++
 		return true
@@ -39,7 +40,7 @@ func (g *fakeGroup) rows(t *testing.T) (messages, ids, subjects, subjectRows, sw
 
 func TestMessageIDsLeaveWithTheirWindow(t *testing.T) {
 	t.Parallel()
-	inWorld(t, Config{}, func(t *testing.T, n *node) {
+	inWorld(t, Config{FeatureLevel: func() int { return 4 }}, func(t *testing.T, n *node) {
 		n.stream(m{"duplicate_window": time.Minute})
 		id := func(id string) string { return n.publish("s.a", header("Nats-Msg-Id", id), "x") }
 		id("1")
@@ -115,7 +116,7 @@ func TestIDUsedAgainBeforeTheTrim(t *testing.T) {
 
 func TestManyIDsAreTrimmed(t *testing.T) {
 	t.Parallel()
-	inWorld(t, Config{}, func(t *testing.T, n *node) {
+	inWorld(t, Config{FeatureLevel: func() int { return 4 }}, func(t *testing.T, n *node) {
 		n.stream(m{"duplicate_window": time.Second})
 		for i := range 2*maintenance.TrimStep + 10 {
 			n.hub.conn.inject(Msg{Subject: "s.a", Header: []byte(header("Nats-Msg-Id", fmt.Sprint(i)))})

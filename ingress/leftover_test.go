@@ -63,6 +63,13 @@ func (g *fakeGroup) census(t *testing.T) map[string]int {
 			count("id", 2)
 			return true
 		}))
+		check(g.store.IDs(r.ID, func(string) bool {
+			count("id", 1)
+			return true
+		}))
+		index, err := g.store.IDIndex(r.ID)
+		check(err)
+		count("id index", min(len(index), 1))
 		return true
 	}))
 	check(g.store.AllConsumers(func(r storage.ConsumerRow) bool {
@@ -207,7 +214,7 @@ func TestNothingIsLeft(t *testing.T) {
 					want := map[string]int{
 						"applied": 1, "stream": 2 * min(1, consumers), "message": messages, "subject row": messages,
 						"subject": got["subject"], "consumer": 2 * consumers, "pending": got["pending"],
-						"id": min(got["id"], 2*min(1, consumers)), // of the last message
+						"id index": min(1, consumers), // holds the ID of the last message
 					}
 					maps.DeleteFunc(want, func(_ string, n int) bool { return n == 0 })
 					maps.DeleteFunc(got, func(_ string, n int) bool { return n == 0 })

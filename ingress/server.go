@@ -50,7 +50,8 @@ type Config struct {
 	// Open says whether streams may be created now; nil = always. A cluster that is
 	// still being founded answers 10008, so that nothing is acked on one disk of three.
 	Open func() bool
-	// FeatureLevel returns the feature level of the cluster. nil = every feature may be used.
+	// FeatureLevel returns the feature level of the cluster. nil = clients may use every feature, and message IDs keep
+	// the format of level 1.
 	FeatureLevel func() int
 	// Full says whether this node has no room for new data: publishes and creates of streams are refused
 	// with 10023 then; acks, deletes, reads and consumers go on. nil = never.

@@ -62,8 +62,8 @@ func TestAnUpdatedDuplicateWindowTakesEffectAtOnce(t *testing.T) {
 		publish("z")
 		window(time.Second)
 		pass(3 * time.Second)
-		if _, ids, _, _, _, _ := n.w.group.rows(t); ids != 1 {
-			t.Errorf("%d ids are stored, want only that of the last message", ids)
+		if _, ids, _, _, _, _ := n.w.group.rows(t); ids != 0 {
+			t.Errorf("%d ids are stored after their window", ids)
 		}
 		window(time.Hour)
 		window(2 * time.Hour)

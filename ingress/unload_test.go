@@ -213,13 +213,8 @@ func TestMessageIDsOfAnUnloadedStreamLastForTheirWindow(t *testing.T) {
 		n.wantAck(n.publish("s.a", header("Nats-Msg-Id", "a"), "x"), `{"stream":"S","seq":1,"duplicate": true}`)
 		n.mustUnloadS()
 		pass(time.Minute + time.Second)
-		var left []string
-		err := storeView{n.w.group.store}.DedupUntil(1, 0, time.Now().UnixNano(), func(_ int64, id string) bool {
-			left = append(left, id)
-			return true
-		})
-		if err != nil || len(left) > 0 {
-			t.Errorf("IDs after their window: %q, %v", left, err)
+		if _, ids, _, _, _, _ := n.w.group.rows(t); ids > 0 {
+			t.Errorf("%d IDs after their window", ids)
 		}
 	})
 }

@@ -47,6 +47,8 @@ func write(b *storage.Batch, t command.Type, body []byte) error {
 		return writeTimers(b, body)
 	case command.JobRows:
 		return writeJobRows(b, body)
+	case command.MessageIDs:
+		return writeMessageIDs(b, body)
 	default:
 		return fmt.Errorf("%w: unknown command type %d", record.ErrFormat, uint8(t))
 	}
@@ -153,6 +155,21 @@ func writeJobRows(b *storage.Batch, body []byte) error {
 			b.DeleteJobRows(stream, row.Key, row.Value)
 		}
 	})
+}
+
+func writeMessageIDs(b *storage.Batch, body []byte) error {
+	c, err := command.ParseMessageIDs(body)
+	if err != nil {
+		return err
+	}
+	for _, generation := range c.Deletes {
+		b.DeleteIDs(c.Stream, generation)
+	}
+	for _, use := range c.Puts {
+		b.PutID(c.Stream, c.Generation, storage.DedupRow(use))
+	}
+	b.PutIDIndex(c.Stream, c.Index)
+	return nil
 }
 
 func writeConsumer(b *storage.Batch, t command.Type, body []byte) error {

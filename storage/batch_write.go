@@ -139,13 +139,20 @@ func (b *Batch) writeRanges(pb *pebble.Batch, h *handle) error {
 	return nil
 }
 
-// fewRows bounds the rows, deleted ones included, of a range that deleteByPoints handles.
-const fewRows = 64
+// fewRows bounds the rows, deleted ones included, of a range that deleteByPoints handles. The bound for message IDs is
+// higher, because every stream that has them deletes a generation in each duplicate window.
+const (
+	fewRows = 64
+	fewIDs  = 1024
+)
 
 // deleteByPoints deletes the rows of a range one by one if it has few, and reports whether it did. After each new range
 // tombstone, the next read has to sort all those of the memtable.
 func (h *handle) deleteByPoints(pb *pebble.Batch, start, end []byte) bool {
 	m := &meter{h: h, rows: h.db, limit: seekCost + fewRows}
+	if start[0] == prefixID {
+		m.limit = seekCost + fewIDs
+	}
 	var keys [][]byte
 	err := newView(m).scan(start, end, func(it *pebble.Iterator) (bool, error) {
 		keys = append(keys, bytes.Clone(it.Key()))

@@ -24,6 +24,8 @@
 //	B       bucket u64, stream u32, ticket u64      u8 kind of what falls due
 //	D       stream u32, message id                  u64 sequence, u64 time
 //	E       stream u32, time u64, message id        u64 sequence (time-ordered twin of D; sign bit flipped)
+//	F       stream u32                              list of the generations in G (opaque; feature level 5)
+//	G       stream u32, generation u64, message id  u64 sequence, u64 time (replaces D and E; feature level 5)
 //	C       stream u32, consumer u32, 0             description of the consumer (opaque)
 //	C       stream u32, consumer u32, 1             record.ConsumerState
 //	P       stream u32, consumer u32, sequence u64  record.Pending
@@ -32,7 +34,7 @@
 //	W       stream u32, kind u8                     cursor of an unfinished sweep
 //	R       key of a row of group 0                 u64 version, author (16 B), value
 //
-// J, N, B, D and E are derived: never authoritative, rows below the first
+// J, N, B and D to G are derived: never authoritative, rows below the first
 // sequence of their stream are dead, readers are told where to start and sweeps
 // remove the dead in steps. No reader starts at a prefix: skipping what was
 // deleted there costs time that grows with it. A sweep does, once.

@@ -230,10 +230,7 @@ func (s *Store) options(h *handle, mode openMode) *pebble.Options {
 	for i := range o.Levels {
 		o.Levels[i].BlockSize = blockSize
 		o.Levels[i].IndexBlockSize = indexBlockSize
-		// Point reads do not use the filters of the last level: there the block itself is as near.
-		if i < len(o.Levels)-1 {
-			o.Levels[i].FilterPolicy = bloom.FilterPolicy(bloomBitsPerKey)
-		}
+		o.Levels[i].FilterPolicy = bloom.FilterPolicy(bloomBitsPerKey) // in the last level, only FindID uses it
 	}
 	return o
 }

@@ -14,6 +14,8 @@ const (
 	prefixConsumer  = 'C'
 	prefixDedup     = 'D'
 	prefixDedupTime = 'E'
+	prefixIDIndex   = 'F'
+	prefixID        = 'G'
 	prefixSubject   = 'J'
 	prefixMessage   = 'M'
 	prefixStat      = 'N'
@@ -27,15 +29,15 @@ const (
 
 // prefixOrder lists every prefix in byte order.
 const prefixOrder = string(prefixMeta) + string(prefixDue) + string(prefixConsumer) + string(prefixDedup) +
-	string(prefixDedupTime) + string(prefixSubject) + string(prefixMessage) + string(prefixStat) +
-	string(prefixPending) + string(prefixJob) + string(prefixRow) + string(prefixStream) + string(prefixTimer) +
-	string(prefixSweep)
+	string(prefixDedupTime) + string(prefixIDIndex) + string(prefixID) + string(prefixSubject) + string(prefixMessage) +
+	string(prefixStat) + string(prefixPending) + string(prefixJob) + string(prefixRow) + string(prefixStream) +
+	string(prefixTimer) + string(prefixSweep)
 
 // streamPrefixes are the prefixes whose keys start with a stream id: all that
 // DeleteStream removes.
 const streamPrefixes = string(prefixConsumer) + string(prefixDedup) + string(prefixDedupTime) +
-	string(prefixSubject) + string(prefixMessage) + string(prefixStat) + string(prefixPending) +
-	string(prefixJob) + string(prefixStream) + string(prefixTimer) + string(prefixSweep)
+	string(prefixIDIndex) + string(prefixID) + string(prefixSubject) + string(prefixMessage) + string(prefixStat) +
+	string(prefixPending) + string(prefixJob) + string(prefixStream) + string(prefixTimer) + string(prefixSweep)
 
 // Parts of a stream's or consumer's rows.
 const (

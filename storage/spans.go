@@ -53,8 +53,9 @@ func (s *busyStreams) add(stream record.StreamID) {
 	s.ids = s.ids[max(len(s.ids)-maxBusyStreams, 0):]
 }
 
-// growingPrefixes are the rows that a stream mostly adds in key order; subject rows do while it has one subject.
-const growingPrefixes = string(prefixDedupTime) + string(prefixSubject) + string(prefixMessage)
+// growingPrefixes are the rows that a stream mostly adds in key order; subject rows do while it has one subject,
+// and message IDs do from one generation to the next.
+const growingPrefixes = string(prefixID) + string(prefixSubject) + string(prefixMessage)
 
 // span implements pebble.SpanPolicyFunc: a table that begins at start ends at the next edge of a busy stream's
 // growingPrefixes.

@@ -35,6 +35,7 @@ func (s *Stream) seal(p *Planner) {
 		p.b.Index(s.puts, s.drops)
 	}
 	s.sealTimers()
+	s.sealGenerations()
 	rows := make([]command.SubjectRow, 0, len(s.changed))
 	for _, subject := range s.changed {
 		st, _ := s.subjects.Get(subject)
@@ -75,6 +76,9 @@ func (s *Stream) apply(p *Planner, tick uint64, st *record.StreamState) {
 	}
 	s.subjects.Applied(tick, nil)
 	s.dedup.Applied(tick, nil)
+	if s.generations != nil {
+		s.generations.planned.Applied(tick, nil)
+	}
 	if s.jobIndex != nil {
 		s.jobIndex.apply(tick)
 	}
@@ -108,6 +112,7 @@ func (s *Stream) rebuild(p *Planner) bool {
 	s.dead, s.deadTick = s.dead || s.deadTick != 0, 0
 	s.subjects.Reset()
 	s.dedup.Reset()
+	s.generations = nil
 	s.deleted.Reset()
 	if s.jobIndex != nil {
 		*s.jobIndex, s.links = *newJobIndex(s), links{}

@@ -22,17 +22,34 @@ type idLookup struct {
 // false when the id is not known. That its time is within the window is the
 // caller's to judge.
 func (s *Stream) Dedup(id string) (seq uint64, at int64, ok bool) {
-	if e, ok := s.dedup.Get(id); ok {
-		return e.seq, e.at, e.seq != 0
+	if e, ok := s.idGenerations().planned.Get(id); ok {
+		return e.seq, e.at, true
 	}
 	e := s.storedID(id)
 	s.looked = idLookup{id: id, row: e}
 	return e.seq, e.at, e.seq != 0
 }
 
+// findID returns the newest use of a message ID that is in no generation in flight; a seq of 0 means none.
+func (s *Stream) findID(id string) dedupEntry {
+	if e := s.findInGenerations(id); e.seq != 0 {
+		return e
+	}
+	if e, ok := s.dedup.Get(id); ok {
+		return e
+	}
+	if seq, at, ok, err := s.p.store.Dedup(s.ID, id); !s.failed(err) && ok {
+		return dedupEntry{seq, at}
+	}
+	return dedupEntry{}
+}
+
 // LastID returns the id of the last message that was stored, also when that message has
 // left the stream; "" if it had none.
 func (s *Stream) LastID() (last string) {
+	if g := s.idGenerations(); g.lastSeq == s.state.LastSeq {
+		return g.lastID
+	}
 	s.dedup.All(func(id string, e dedupEntry) bool {
 		if e.seq == s.state.LastSeq {
 			last = id
@@ -55,9 +72,22 @@ func (s *Stream) LastID() (last string) {
 	return last
 }
 
-// useID plans the row of the id of m. A row that is there, expired and not trimmed
+// useID plans the row of the ID of m, and returns the ID for the StoreBatch item: none if it went into a generation.
+func (s *Stream) useID(id string, m *record.Message) (itemID string) {
+	if s.usesGenerations() {
+		s.addToGeneration(id, m)
+	} else {
+		s.addDedupRow(id, m)
+		itemID = id
+	}
+	s.filters.ids.add(s.p, id)
+	s.ids = true
+	return itemID
+}
+
+// addDedupRow is useID below feature level 5. A row that is there, expired and not trimmed
 // yet, goes first: its twin in the order of time would take the new one with it.
-func (s *Stream) useID(id string, m *record.Message) {
+func (s *Stream) addDedupRow(id string, m *record.Message) {
 	old, planned := s.dedup.Get(id)
 	if !planned {
 		if s.looked.id != id {
@@ -72,8 +102,6 @@ func (s *Stream) useID(id string, m *record.Message) {
 	}
 	s.looked = idLookup{}
 	s.dedup.Put(id, dedupEntry{m.Seq, m.Time}, s.p.tick)
-	s.filters.ids.add(s.p, id)
-	s.ids = true
 }
 
 // HasIDs says that the stream may hold message ids: TrimDedup has something to do
@@ -86,7 +114,19 @@ func (s *Stream) AssumeNoIDs() { s.ids = false }
 // TrimDedup plans the removal of up to limit message ids that are not newer than
 // the time. It returns how many, and the time of the oldest that is left, 0 if
 // none is known. The id of the last message does not count: it stays for LastID.
+// A generation of IDs counts as one, and may exceed the limit. It stays until its newest ID is not newer than the time.
 func (s *Stream) TrimDedup(until int64, limit int) (n int, next int64) {
+	n, next = s.trimDedupRows(until, limit)
+	changes, due := s.trimGenerations(until)
+	if due != 0 && (next == 0 || due < next) {
+		next = due
+	}
+	s.ids = next != 0 || s.dedup.Len() > n
+	return n + changes, next
+}
+
+// trimDedupRows is TrimDedup for the IDs that were stored below feature level 5.
+func (s *Stream) trimDedupRows(until int64, limit int) (n int, next int64) {
 	var drops []command.IndexEntry
 	err := s.p.store.DedupUntil(s.ID, s.trimmed, math.MaxInt64, func(at int64, id string) bool {
 		if e, ok := s.dedup.Get(id); ok && e.at != at {
@@ -114,6 +154,5 @@ func (s *Stream) TrimDedup(until int64, limit int) (n int, next int64) {
 		s.p.touch(s)
 		s.p.b.Index(nil, drops) // now: the same id may be used again in this envelope
 	}
-	s.ids = next != 0 || s.dedup.Len() > n
 	return n, next
 }

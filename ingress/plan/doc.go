@@ -43,6 +43,13 @@
 // A lookup in the store costs as much as the rest of a publish. Recently read subject rows and job rows are therefore
 // remembered (memo), and a stream that gets many new message IDs or subjects has a Bloom filter of them (keyFilter).
 //
+// # Message IDs
+//
+// From feature level 5 on, a stream stores its message IDs in generations. One takes new IDs until it is full or its oldest
+// ID leaves the duplicate window, and is deleted as a whole when its newest ID has left. Compactions therefore rewrite
+// only the current generation, and there is no delete per ID. A lookup searches the generations from newest to oldest, and
+// then the rows of earlier levels, which are trimmed one by one.
+//
 // # Timers of messages
 //
 // A stream's timer rule names at most one timer for each message. Its row is written and deleted in the envelopes that

@@ -13,6 +13,8 @@ import (
 // world is a group with one replica in memory: it applies envelopes as the state
 // machine does, when the test says so.
 type world struct {
+	fakeIDs
+
 	t      *testing.T
 	term   uint64
 	fence  record.Fence
@@ -45,7 +47,7 @@ type world struct {
 func newWorld(t *testing.T, cfg Config) *world {
 	t.Helper()
 	w := &world{
-		t: t, term: 3, now: 1_000_000_000,
+		t: t, term: 3, now: 1_000_000_000, fakeIDs: fakeIDs{generations: map[uint64]map[string]dedupEntry{}},
 		states: map[record.StreamID]record.StreamState{}, msgs: map[record.StreamID]map[uint64][]byte{},
 		stats: map[record.StreamID]map[string]record.SubjectStat{},
 		ids2:  map[record.StreamID]map[string]dedupEntry{}, due: map[[3]uint64]uint8{},
@@ -194,6 +196,8 @@ func (w *world) apply(e *command.Envelope) {
 				}
 			}
 			return err
+		case command.MessageIDs:
+			return w.applyIDs(body)
 		case command.JobRows:
 			return command.EachJobRow(body, w.applyJobRow)
 		case command.Index:

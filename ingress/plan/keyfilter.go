@@ -13,6 +13,8 @@ import (
 const (
 	// filterAfter is how many lookups must have found nothing before a filter is loaded.
 	filterAfter = 4096
+	// rowsPerLookup is how many rows a load reads in about the time of one lookup.
+	rowsPerLookup = 128
 	// minFilterKeys is the fewest keys between two loads, each of which also passes the deleted rows.
 	minFilterKeys = 1 << 16
 	// A filter is sized for bitsPerKey, and abandoned if the load leaves it fewer than minBitsPerKey.
@@ -36,6 +38,7 @@ type keyFilter struct {
 
 // keySource lists keys until the callback returns false.
 type keySource struct {
+	count   int // keys that are known to exist
 	planned func(each func(key string) bool)
 	stored  func(store Store, each func(key string) bool) error // called on another goroutine
 }
@@ -81,13 +84,13 @@ func (f *keyFilter) add(p *Planner, key string) {
 	}
 }
 
-// missed counts a lookup that found nothing, and reports whether the filter should now be loaded.
-func (f *keyFilter) missed() bool {
+// missed counts a lookup that found nothing, and reports whether the filter should now be loaded with about this many keys.
+func (f *keyFilter) missed(keys int) bool {
 	if f.words != nil {
 		return f.keys >= f.reloadAt && !f.loading
 	}
 	f.misses++
-	return f.misses >= max(f.loadAfter, filterAfter) && !f.loading
+	return f.misses >= max(f.loadAfter, filterAfter, keys/rowsPerLookup) && !f.loading
 }
 
 // loadFilter fills a filter in the background. The rows that it reads are bounded by the lookups that it would have saved.
@@ -101,7 +104,7 @@ func (s *Stream) loadFilter(f *keyFilter, source keySource) {
 		f.planned = append(f.planned, maphash.String(p.seed, key))
 		return true
 	})
-	size := min(2*max(f.keys, 4*f.misses, minFilterKeys)*bitsPerKey/64, p.filterBudget())
+	size := min(2*max(f.keys, source.count, 4*f.misses, minFilterKeys)*bitsPerKey/64, p.filterBudget())
 	store, release := s.snapshot()
 	seed, stopped := p.seed, p.stopped
 	var words bloom
@@ -115,7 +118,7 @@ func (s *Stream) loadFilter(f *keyFilter, source keySource) {
 			case <-stopped:
 				complete = false
 			default:
-				complete = keys <= size*64/minBitsPerKey
+				complete = complete && keys <= size*64/minBitsPerKey
 			}
 			return complete
 		})
@@ -171,16 +174,26 @@ func (p *Planner) dropFilter(f *keyFilter) {
 type keyFilters struct{ ids, subjects keyFilter }
 
 func (s *Stream) idKeys() keySource {
+	g := s.idGenerations()
 	return keySource{
-		planned: func(each func(string) bool) { s.dedup.All(func(id string, _ dedupEntry) bool { return each(id) }) },
+		count: int(g.count()),
+		planned: func(each func(string) bool) {
+			g.planned.All(func(id string, _ dedupEntry) bool { return each(id) })
+			s.dedup.All(func(id string, _ dedupEntry) bool { return each(id) })
+		},
 		stored: func(store Store, each func(string) bool) error {
-			return store.DedupUntil(s.ID, math.MinInt64, math.MaxInt64, func(_ int64, id string) bool { return each(id) })
+			err := store.DedupUntil(s.ID, math.MinInt64, math.MaxInt64, func(_ int64, id string) bool { return each(id) })
+			if err != nil || g.store == nil {
+				return err
+			}
+			return g.store.IDs(s.ID, each)
 		},
 	}
 }
 
 func (s *Stream) subjectKeys() keySource {
 	return keySource{
+		count: int(s.state.Subjects),
 		planned: func(each func(string) bool) {
 			s.subjects.All(func(subject string, _ record.SubjectStat) bool { return each(subject) })
 		},
@@ -204,21 +217,21 @@ func (s *Stream) storedStat(subject string) record.SubjectStat {
 		}
 		p.stats.add(key, st)
 	}
-	if !ok && filter.missed() {
+	if !ok && filter.missed(int(s.state.Subjects)) {
 		s.loadFilter(filter, s.subjectKeys())
 	}
 	return st
 }
 
-// storedID returns the row of a message ID that has no change in flight; a seq of 0 means none.
+// storedID is findID behind the filter.
 func (s *Stream) storedID(id string) dedupEntry {
 	filter := &s.filters.ids
 	if !filter.excludes(s.p, id) {
-		if seq, at, ok, err := s.p.store.Dedup(s.ID, id); !s.failed(err) && ok {
-			return dedupEntry{seq, at}
+		if e := s.findID(id); e.seq != 0 {
+			return e
 		}
 	}
-	if filter.missed() {
+	if filter.missed(int(s.generations.count())) {
 		s.loadFilter(filter, s.idKeys())
 	}
 	return dedupEntry{}

@@ -98,7 +98,7 @@ type envelope struct {
 	ops      []Op
 	streams  []touched
 	messages int
-	unsealed int  // bytes of job rows, which are written when it is sealed
+	unsealed int  // bytes of job rows and message IDs, which are written when it is sealed
 	durable  bool // fsynced by the leader
 	told     bool // by Durable
 	ended    bool
@@ -152,6 +152,9 @@ type Planner struct {
 	filters     []*keyFilter // those that are loaded, oldest first
 	filterWords int
 
+	idLevel          idLevel
+	minGenerationIDs uint64
+
 	inlineRows int                  // read by Reads on this goroutine since the last Flush
 	reading    map[*Stream]struct{} // streams with queued Reads
 	stopped    chan struct{}        // closed by Stop
@@ -163,6 +166,7 @@ func New(cfg Config, term Term, store Store, hear Listener, notify Notify) *Plan
 		cfg: cfg.withDefaults(), term: term, store: store, hear: hear, notify: notify,
 		streams: make(map[record.StreamID]*Stream), reading: make(map[*Stream]struct{}), stopped: make(chan struct{}),
 		reserve: make(map[sender]bool), overtime: func() bool { return false }, seed: maphash.MakeSeed(),
+		minGenerationIDs: minGenerationIDs,
 	}
 	p.nextEpoch()
 	p.form()

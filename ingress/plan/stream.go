@@ -42,6 +42,8 @@ type Stream struct {
 	deadTick uint64 // of the last purge of everything in flight
 	dead     bool   // such a purge is applied, its rows are not swept
 
+	generations *generations // see idGenerations
+
 	cutTo uint64 // see CutBelow
 
 	timerOf func(*record.Message) record.Timer // see SetTimerRule
@@ -205,10 +207,10 @@ func (s *Stream) Store(subject string, header, payload []byte, id string) *recor
 // storeMessage plans a message that has the next sequence.
 func (s *Stream) storeMessage(m *record.Message, id string) {
 	subject, header, payload := m.Subject, m.Header, m.Payload
-	it := command.Item{Seq: m.Seq, Hash: record.SubjectHash(subject), MsgID: id}
+	it := command.Item{Seq: m.Seq, Hash: record.SubjectHash(subject)}
 	s.p.touch(s)
 	if id != "" {
-		s.useID(id, m)
+		it.MsgID = s.useID(id, m)
 	}
 	s.p.b.Store(s.ID, &it, m)
 	s.p.cur.messages += s.weight()

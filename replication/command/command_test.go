@@ -49,6 +49,11 @@ func everything() ([]byte, Header, []any) {
 		{Kind: IndexSkipped, Stream: 1, Name: "id", Seq: 2, Time: 3},
 	}
 
+	ids := IDChange{
+		Stream: 1, Deletes: []uint64{2, 3}, Generation: 4, Index: []byte("index"),
+		Puts: []IDUse{{"id", 5, -6}, {strings.Repeat("m", MaxMsgID), 7, 8}},
+	}
+
 	b := NewBuilder(16)
 	for i := range items {
 		b.Store(1, &items[i], &msg)
@@ -62,6 +67,7 @@ func everything() ([]byte, Header, []any) {
 	b.Consumer(&consumer)
 	b.Sweep(&sweep)
 	b.Counters(1, &state, rows)
+	b.MessageIDs(&ids)
 	b.Index(puts, deletes.Index)
 
 	body := record.AppendMessage(nil, &msg)
@@ -83,6 +89,7 @@ func everything() ([]byte, Header, []any) {
 		ConsumerBatch, consumer,
 		Sweep, sweep,
 		Counters, rows[0], rows[1], record.StreamID(1), state,
+		MessageIDs, ids,
 		Index, puts, deletes.Index,
 	}
 	entry := b.Finish(&h)
@@ -141,6 +148,10 @@ func parts(t Type, body []byte) (out []any, err error) {
 		_, err = ParseTimers(body)
 	case JobRows:
 		err = EachJobRow(body, func(record.StreamID, JobRow) {})
+	case MessageIDs:
+		var c IDChange
+		c, err = ParseMessageIDs(body)
+		out = append(out, c)
 	case Index:
 		puts, deletes, perr := ParseIndex(body)
 		out, err = append(out, puts, deletes), perr
@@ -237,7 +248,7 @@ func TestRejects(t *testing.T) {
 	if _, _, err := decode(skipped); !errors.Is(err, record.ErrFormat) {
 		t.Errorf("a delete of kind 4: %v", err)
 	}
-	if got := fmt.Sprint(Counters, typeCount); got != "Counters command 12" {
+	if got := fmt.Sprint(Counters, typeCount); got != "Counters command 13" {
 		t.Errorf("names %q", got)
 	}
 }

@@ -36,12 +36,15 @@
 //	9     Index          puts u32, entries, then an index section of deletes
 //	10    Timers         stream u32, u8 (1 = first delete all), puts u32, timers, deletes u32, timers; feature level 2
 //	11    JobRows        stream u32, changes up to the end of the body; feature level 3
+//	12    MessageIDs     stream u32, deletes u32, generations of u64, generation u64, puts u32, IDs,
+//	                     u32 length of the index, index (opaque to this layer); feature level 5
 //
 // StoreBatch item: sequence u64, bucket u64 (0, or when it falls due), subject
 // hash u64, flags u8 (1 = body absent: the sequence is consumed, nothing is
 // stored), message-id length u8, u32 length of the message, message id,
 // serialized message (storage/record). A message id makes a dedup row in the
-// same envelope as its message.
+// same envelope as its message. From feature level 5 on, leaders leave the id
+// empty and add a MessageIDs command to the envelope instead.
 //
 // DeleteBatch key: stream u32, flags u32 (zero), bucket u64, sequence u64.
 // Range: stream u32, flags u32 (zero), first u64, last u64 (inclusive).
@@ -58,6 +61,7 @@
 // Timer: time u64, sequence u64, kind u8.
 // JobRows change: u8 (0 delete, 1 put, 2 delete from the key to before the value), key length u16, key,
 // value length u16, value. Changes apply in order.
+// MessageIDs ID: sequence u64, time u64, id length u8, id.
 //
 // # MetaBatch (entry type 2, group 0)
 //

@@ -36,6 +36,7 @@ const (
 	Index
 	Timers
 	JobRows
+	MessageIDs
 	typeCount
 )
 
@@ -43,7 +44,7 @@ const (
 func (t Type) String() string {
 	names := [typeCount]string{
 		"StoreBatch", "DeleteBatch", "PutStream", "DeleteStream", "PutConsumer",
-		"DeleteConsumer", "ConsumerBatch", "Sweep", "Counters", "Index", "Timers", "JobRows",
+		"DeleteConsumer", "ConsumerBatch", "Sweep", "Counters", "Index", "Timers", "JobRows", "MessageIDs",
 	}
 	if t >= typeCount {
 		return fmt.Sprintf("command %d", uint8(t))

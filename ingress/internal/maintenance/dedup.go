@@ -78,7 +78,7 @@ func (o *trimOp) Done(*plan.Planner) {
 	switch {
 	case s == nil || t.st.Gone || !s.HasIDs():
 		t.ids.active = false
-	case o.n == TrimStep:
+	case o.n >= TrimStep:
 		t.st.SubmitBackground(&trimOp{t: t, until: o.until})
 	default:
 		t.g.Timers.Set(&t.ids, max(jsapi.After(o.next, int64(t.st.Config().Duplicates)), t.g.Term.Now()+TrimEvery))

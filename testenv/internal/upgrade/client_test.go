@@ -144,6 +144,21 @@ func (c *client) checkWorker(t *testing.T) {
 	t.Logf("%s: %d messages acknowledged and processed", c.name, len(want))
 }
 
+// checkDuplicates publishes the acknowledged IDs again. They were stored in the formats of both releases.
+func (c *client) checkDuplicates(t *testing.T) {
+	t.Helper()
+	for id, seq := range c.acked.clone() {
+		var ack *jetstream.PubAck
+		c.retry(t, "publishing again", func(ctx context.Context) (err error) {
+			ack, err = c.js.Publish(ctx, c.name, []byte(id), jetstream.WithMsgID(id))
+			return err
+		})
+		if !ack.Duplicate || ack.Sequence != seq {
+			t.Fatalf("publishing %s again: %+v, want a duplicate of sequence %d", id, ack, seq)
+		}
+	}
+}
+
 func (c *client) checkAckFloor(t *testing.T, durable string, want int) {
 	t.Helper()
 	c.retry(t, "waiting for acks", func(ctx context.Context) error {

@@ -78,6 +78,7 @@ func TestRollingUpgradeLosesNothing(t *testing.T) {
 	}
 	for _, cl := range clients {
 		cl.checkWorker(t)
+		cl.checkDuplicates(t)
 	}
 }
 

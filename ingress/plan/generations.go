@@ -1,0 +1,144 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/replication/command"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// A generation is full when it has minGenerationIDs and a share of the IDs of all others. Smaller ones are cheaper to
+// compact, but a lookup has to search each of them.
+const (
+	minGenerationIDs = 1 << 19
+	generationShare  = 3
+)
+
+// idStore is a Store that holds generations of message IDs, as storage.Store does.
+type idStore interface {
+	IDIndex(stream record.StreamID) ([]byte, error)
+	FindID(stream record.StreamID, generations []uint64, id string) (seq uint64, at int64, err error)
+	IDs(stream record.StreamID, f func(id string) bool) error
+}
+
+// generations is the plan of the message IDs that a stream stores from feature level 5 on.
+type generations struct {
+	idIndex
+
+	store   idStore // nil if the store cannot hold them
+	planned Overlay[string, dedupEntry]
+	forming command.IDChange
+	changed bool // by the forming envelope
+}
+
+// AllowIDGenerations makes streams store their message IDs in generations once allowed returns true. It is asked at most
+// once per envelope.
+func (p *Planner) AllowIDGenerations(allowed func() bool) { p.idLevel = idLevel{ask: allowed} }
+
+// idLevel remembers whether generations are allowed.
+type idLevel struct {
+	ask     func() bool
+	askedAt uint64 // tick
+	allowed bool
+}
+
+func (l *idLevel) allows(tick uint64) bool {
+	if !l.allowed && l.ask != nil && l.askedAt != tick {
+		l.allowed, l.askedAt = l.ask(), tick
+	}
+	return l.allowed
+}
+
+// idGenerations returns the plan of the generations, and loads it on first use.
+func (s *Stream) idGenerations() *generations {
+	if s.generations != nil {
+		return s.generations
+	}
+	s.generations = &generations{}
+	if store, ok := s.p.store.(idStore); ok {
+		s.generations.store = store
+		if row, err := store.IDIndex(s.ID); !s.failed(err) && row != nil {
+			if s.generations.idIndex, err = parseIDIndex(row); err != nil {
+				s.p.Fatal(fmt.Errorf("stream %d: %w", s.ID, err))
+			}
+		}
+	}
+	return s.generations
+}
+
+// usesGenerations reports whether the next ID goes into a generation. A stream that has had one never goes back, because
+// lookups prefer generations, and a new leader may not have heard yet that the feature level has risen.
+func (s *Stream) usesGenerations() bool {
+	g := s.idGenerations()
+	return g.store != nil && (g.lastSeq != 0 || s.p.idLevel.allows(s.p.tick))
+}
+
+// addToGeneration plans the row of the ID of m.
+func (s *Stream) addToGeneration(id string, m *record.Message) {
+	g := s.generations
+	if len(g.forming.Puts) == 0 && g.needsGeneration(s.p.minGenerationIDs) { // a command adds to one generation
+		g.list, g.closed = append(g.list, generation{number: m.Seq, oldest: m.Time, newest: m.Time}), false
+	}
+	last := &g.list[len(g.list)-1]
+	last.ids++
+	last.oldest, last.newest = min(last.oldest, m.Time), max(last.newest, m.Time) // imported times need not rise
+	g.lastSeq, g.lastID = m.Seq, id
+	g.forming.Generation = last.number
+	g.forming.Puts = append(g.forming.Puts, command.IDUse{ID: id, Seq: m.Seq, Time: m.Time})
+	g.planned.Put(id, dedupEntry{m.Seq, m.Time}, s.p.tick)
+	g.changed = true
+	s.p.cur.unsealed += command.IDUseSize + len(id)
+}
+
+// findInGenerations returns the newest stored use of an ID; a seq of 0 means none.
+func (s *Stream) findInGenerations(id string) dedupEntry {
+	g := s.idGenerations()
+	if len(g.list) == 0 {
+		return dedupEntry{}
+	}
+	numbers := make([]uint64, 0, len(g.list))
+	for _, gen := range slices.Backward(g.list) {
+		numbers = append(numbers, gen.number)
+	}
+	seq, at, err := g.store.FindID(s.ID, numbers, id)
+	s.failed(err)
+	return dedupEntry{seq, at}
+}
+
+// trimGenerations plans the removal of the generations whose IDs are all not newer than until. If the one that takes new
+// IDs has such an ID, it is closed, so that it ends within another window. It returns the number of changes, and the time
+// that until must reach for the next one, 0 for never.
+func (s *Stream) trimGenerations(until int64) (changes int, next int64) {
+	g := s.idGenerations()
+	for ; len(g.list) > 0 && g.list[0].newest <= until; changes++ {
+		g.forming.Deletes, g.list = append(g.forming.Deletes, g.list[0].number), g.list[1:]
+	}
+	switch {
+	case len(g.list) == 0:
+		g.list, g.forming.Puts = nil, nil
+	case len(g.list) > 1 || g.closed:
+		next = g.list[0].newest
+	case g.list[0].oldest > until:
+		next = g.list[0].oldest
+	default:
+		g.closed, next = true, g.list[0].newest
+		changes++
+	}
+	if changes > 0 {
+		g.changed = true
+		s.p.touch(s)
+	}
+	return changes, next
+}
+
+// sealGenerations writes the changes of the forming envelope.
+func (s *Stream) sealGenerations() {
+	g := s.generations
+	if g == nil || !g.changed {
+		return
+	}
+	g.forming.Stream, g.forming.Index = s.ID, g.encode()
+	s.p.b.MessageIDs(&g.forming)
+	g.forming, g.changed = command.IDChange{}, false
+}
