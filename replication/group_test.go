@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-mq/holdfast/replication/command"
+	"github.com/holdfast-mq/holdfast/replication/transport"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -272,6 +273,9 @@ func TestTransfer(t *testing.T) {
 	bubble(t, 3, func(w *world) {
 		t := w.t
 		w.found()
+		// Connections from before the cluster had its ID are replaced at their next ping, and a new one rejects a transfer
+		// until it has carried an append.
+		w.pause(transport.DefaultIdleTimeout / 4)
 		w.put("something")
 		from := w.leader()
 		var to, third *node
