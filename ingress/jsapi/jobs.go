@@ -120,7 +120,7 @@ func parseCount(s string, lowest, highest int) (int, bool) {
 }
 
 func parseSpan(s string, shortest, longest time.Duration) (time.Duration, bool) {
-	d, err := time.ParseDuration(s)
+	d, err := ParseDuration(s)
 	if err != nil || d < shortest || d > longest {
 		return 0, false
 	}
@@ -131,7 +131,7 @@ func parseSpan(s string, shortest, longest time.Duration) (time.Duration, bool) 
 func parseRate(s string) (int, time.Duration) {
 	before, after, _ := strings.Cut(s, "/")
 	count, countOK := parseCount(before, 1, maxJobCount)
-	period, periodOK := parseSpan(after, time.Second, maxRatePeriod)
+	period, periodOK := parsePeriod(after)
 	if !countOK || !periodOK {
 		return 0, 0
 	}

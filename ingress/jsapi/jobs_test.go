@@ -207,7 +207,7 @@ func TestBadJobConsumersAreRejectedByName(t *testing.T) {
 		"holdfast.retry_base=-1s": "0s to 8784h", "holdfast.retry_base=5": "such as 90s", "holdfast.retry_base=2h": "1h0m0s",
 		"holdfast.retry_max=8785h": "0s to 8784h", "holdfast.retry_max=": "0s to 8784h",
 		"holdfast.tenant_max_running=0": "1 to 1000000", "holdfast.tenant_max_running=1000001": "1 to 1000000",
-		"holdfast.rate=100": "100/1s", "holdfast.rate=100/s": "100/1s", "holdfast.rate=0/1s": "100/1s",
+		"holdfast.rate=100": "100/1s", "holdfast.rate=100/x": "100/1s", "holdfast.rate=0/1s": "100/1s",
 		"holdfast.rate=1000001/1s": "100/1s", "holdfast.rate=1/999ms": "1s to 24h", "holdfast.rate=1/25h": "1s to 24h",
 		"holdfast.retries=3": MetaRetryBase, "holdfast.dead_letter=D": "only on a stream",
 	} {

@@ -199,6 +199,7 @@ func checkJobConsumer(cfg *ConsumerConfig) *Error {
 	if err := checkJobValues("consumer", cfg.Metadata, jobConsumerKeys()); err != nil {
 		return err
 	}
+	normalizeDurations(cfg.Metadata)
 	base, _ := parseSpan(cfg.Metadata[MetaRetryBase], 0, MaxJobDelay)
 	if longest := cfg.JobConsumer().RetryMax; base > longest {
 		return ErrInvalidConfig(fmt.Sprintf("consumer metadata %q: invalid value %.64q, accepted is 0s to %s, which is %s",

@@ -240,6 +240,6 @@ func ParseExtension(arg []byte) (time.Duration, bool) {
 	if arg = bytes.TrimSpace(arg); len(arg) == 0 {
 		return 0, true
 	}
-	d, err := time.ParseDuration(string(arg))
+	d, err := jsapi.ParseDuration(string(arg))
 	return d, err == nil && d >= time.Second && d <= 24*time.Hour
 }
