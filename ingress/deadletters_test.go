@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -131,7 +132,7 @@ func (n deadPair) wantWaiting(dead uint64, reason string) {
 func (n deadPair) wantRedriven(inbox string, redriven, skipped int, code jsapi.ErrCode) {
 	n.w.t.Helper()
 	got := n.answer(inbox).body
-	if !strings.HasSuffix(got, fmt.Sprintf(`"redriven":%d,"skipped":%d}`, redriven, skipped)) ||
+	if !regexp.MustCompile(fmt.Sprintf(`"redriven":%d,"skipped":%d[,}]`, redriven, skipped)).MatchString(got) ||
 		strings.Contains(got, `"error"`) != (code != 0) {
 		n.w.t.Fatalf("replied %s, want %d redriven, %d skipped, error %d", got, redriven, skipped, code)
 	}
@@ -387,6 +388,23 @@ func TestARedriveSelectsLetters(t *testing.T) {
 			n.wantPayloads("D", step.left)
 		}
 		n.wantPayloads("S", "2 1 3 0 4 6 5")
+	})
+}
+
+func TestARedriveReportsTheSequencesOfItsJobs(t *testing.T) {
+	t.Parallel()
+	withDeadPair(t, Config{}, func(t *testing.T, n deadPair) {
+		n.setTarget("CREATE", nil)
+		n.fail(300)
+		for _, step := range []struct {
+			body        string
+			first, last uint64
+		}{{`{"seq":3}`, 301, 301}, {`{"seq":3}`, 0, 0}, {`{}`, 302, 600}} {
+			got := must[jsapi.RedriveResponse](n.node, "STREAM.REDRIVE.S", step.body)
+			if got.FirstSeq != step.first || got.LastSeq != step.last {
+				t.Errorf("%s: replied %+v, want the jobs %d to %d", step.body, got, step.first, step.last)
+			}
+		}
 	})
 }
 

@@ -26,4 +26,8 @@ type RedriveResponse struct {
 	Response
 	Redriven uint64 `json:"redriven"`
 	Skipped  uint64 `json:"skipped"`
+	// FirstSeq and LastSeq are the sequences of the first and the last new job in the queue. Other publishes can lie
+	// between them. Both are absent if no letter was moved, or if the leader changed during the run.
+	FirstSeq uint64 `json:"first_seq,omitempty"`
+	LastSeq  uint64 `json:"last_seq,omitempty"`
 }

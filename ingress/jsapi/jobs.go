@@ -109,6 +109,8 @@ type JobCounts struct {
 	Dead    uint64 `json:"dead"`
 	// DeadWaitingFor says why the dead jobs are still in the queue.
 	DeadWaitingFor string `json:"dead_waiting_for,omitempty"`
+	// Warnings describe problems that the consumer has had recently, each with its remedy.
+	Warnings Warnings `json:"warnings,omitempty"`
 }
 
 func parseCount(s string, lowest, highest int) (int, bool) {

@@ -14,6 +14,20 @@ type cursor struct {
 	source  uint64 // id of the dead-letter stream
 	limit   uint64
 	skipped uint64
+
+	// The sequences of the first and the last new job. They are not stored, so they stay 0 if an earlier leader has
+	// moved letters.
+	firstJob, lastJob uint64
+}
+
+// countMoved counts a letter that became the job seq.
+func (c *cursor) countMoved(seq uint64) {
+	if c.Purged++; c.Purged == 1 {
+		c.firstJob = seq
+	}
+	if c.firstJob != 0 {
+		c.lastJob = seq
+	}
 }
 
 func (c *cursor) finished() bool { return c.From > c.UpTo || c.limit > 0 && c.Purged >= c.limit }

@@ -162,7 +162,7 @@ func (o *redriveOp) moveLetters(s *step) *jsapi.Error {
 		if err := s.move(m, header); err != nil {
 			return err
 		}
-		at.Purged++
+		at.countMoved(s.to.Plan().State().LastSeq)
 	}
 	return nil
 }
@@ -222,6 +222,7 @@ func (o *redriveOp) Done(*plan.Planner) {
 	}
 	reply := jsapi.RedriveResponse{
 		Response: jsapi.NewResponse(jsapi.VerbStreamRedrive), Redriven: o.applied.Purged, Skipped: o.applied.skipped,
+		FirstSeq: o.applied.firstJob, LastSeq: o.applied.lastJob,
 	}
 	if reply.Error = o.err; o.err != nil {
 		o.call.Failed()
