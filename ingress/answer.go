@@ -164,6 +164,7 @@ func (e *engine) streamInfo(st *stream, ac *api.Call) {
 		return
 	}
 	info := e.view(st).Info(e.Wall())
+	info.Holdfast = st.ignored.notes()
 	ac.AnswerFrom(st.Plan(), func(s *plan.Stream) any {
 		info.State = api.State(s.Applied(), info.State.Consumers)
 		page := api.Details(s, &req, &info.State)

@@ -51,6 +51,8 @@ type StreamReport struct {
 	Config  *jsapi.StreamConfig
 	Created time.Time
 	State   jsapi.StreamState
+	// Notes are nil if there are none.
+	Notes *jsapi.StreamNotes
 	// Consumers are sorted by name.
 	Consumers []ConsumerReport
 }

@@ -165,7 +165,7 @@ func (c *collection) readStream(i int) {
 		*out = *stored
 		out.Consumers = slices.Clone(stored.Consumers)
 	}
-	out.StreamName, out.Group = nameOf(&c.rows[i]), c.e.group
+	out.StreamName, out.Group, out.Notes = nameOf(&c.rows[i]), c.e.group, st.ignored.notes()
 }
 
 func (c *collection) readConsumer(p *probe, now int64) {

@@ -35,7 +35,7 @@ type stream struct {
 	// subscribed is set from subscribe until the deletion of the stream begins.
 	subscribed atomic.Bool
 
-	warnedOfHeader bool // see noteUnknownHeader
+	ignored *ignoredHeaders // nil until a publish has one
 
 	loaded   bool
 	deferred bool          // a load was put off for lack of time, which happens once per load

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -47,5 +48,9 @@ func TestUnknownHoldfastHeadersAreStoredCountedAndLoggedOnce(t *testing.T) {
 	const metric = "holdfast_publish_unknown_headers_total 2\n"
 	if _, body := ask(t, n, http.MethodGet, "/metrics"); !strings.Contains(body, metric) {
 		t.Errorf("/metrics lacks %q", metric)
+	}
+	const warning = "Ignored Holdfast-Acks, Holdfast-Delay on 2 publishes"
+	if info, err := nc.Request("$JS.API.STREAM.INFO.S", nil, time.Minute); err != nil || !strings.Contains(string(info.Data), warning) {
+		t.Errorf("stream info lacks %q: %v, %v", warning, info, err)
 	}
 }

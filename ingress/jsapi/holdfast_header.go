@@ -2,6 +2,7 @@ package jsapi
 
 import (
 	"bytes"
+	"iter"
 	"slices"
 	"strings"
 )
@@ -38,16 +39,25 @@ func rankAck(value []byte) AckLevel {
 	return LevelQuorum + 1
 }
 
+// UnknownHoldfastHeaders yields the names of the headers in hdr that have Holdfast's prefix but no effect on a plain
+// stream.
+func UnknownHoldfastHeaders(hdr []byte) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for _, rest := cutLine(hdr); len(rest) > 0; {
+			var line []byte
+			line, rest = cutLine(rest)
+			key, _, ok := bytes.Cut(line, []byte(":"))
+			if ok && isHoldfastHeader(key) && !bytes.EqualFold(key, []byte(HdrHoldfastAck)) && !yield(key) {
+				return
+			}
+		}
+	}
+}
+
 // UnknownHoldfastHeader returns the name of the first header in hdr that has Holdfast's prefix but no effect, and a
 // hint for its sender. Both are empty if there is none.
 func UnknownHoldfastHeader(hdr []byte) (name, hint string) {
-	for _, rest := cutLine(hdr); len(rest) > 0; {
-		var line []byte
-		line, rest = cutLine(rest)
-		key, _, ok := bytes.Cut(line, []byte(":"))
-		if !ok || !isHoldfastHeader(key) || bytes.EqualFold(key, []byte(HdrHoldfastAck)) {
-			continue
-		}
+	for key := range UnknownHoldfastHeaders(hdr) {
 		switch strings.ToLower(string(key[len("holdfast-"):])) {
 		case "delay", "deliver-at", "priority", "key", "unique", "tenant":
 			return string(key), "it takes effect only on a job queue, " +

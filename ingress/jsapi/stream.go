@@ -189,6 +189,18 @@ type StreamInfo struct {
 	Sources    []StreamSourceInfo `json:"sources,omitempty"`
 	Alternates []StreamAlternate  `json:"alternates,omitempty"`
 	TimeStamp  time.Time          `json:"ts"`
+	// Holdfast is set only in the reply to STREAM.INFO, and only if there is something to report.
+	Holdfast *StreamNotes `json:"holdfast,omitempty"`
+}
+
+// StreamNotes are the problems that a stream's current leader has noticed.
+type StreamNotes struct {
+	// IgnoredPublishes counts the publishes with a Holdfast header that has no effect on this stream.
+	IgnoredPublishes uint64 `json:"ignored_header_publishes"`
+	// IgnoredHeaders are the first few names of such headers.
+	IgnoredHeaders []string `json:"ignored_headers"`
+	// Warnings describe the problems, each with its remedy.
+	Warnings []string `json:"warnings"`
 }
 
 // StreamSourceInfo is the state of one source. Active is the time since the last contact, -1

@@ -165,7 +165,11 @@ func (o *createConsumerOp) update(p *plan.Planner, old *consumer, cfg *jsapi.Con
 	case o.req.Action == jsapi.ActionCreate && !same:
 		o.err = jsapi.NewError(jsapi.CodeConsumerAlreadyExists)
 	case !same:
-		o.err = jsapi.CheckConsumerUpdate(old.cfg, cfg, old.listened())
+		from := *old.cfg
+		if o.st.Config().IsJobQueue() {
+			from.MaxWaiting = cfg.MaxWaiting // JetStream forbids the change, but a new consumer would run leased jobs again
+		}
+		o.err = jsapi.CheckConsumerUpdate(&from, cfg, old.listened())
 		if o.err == nil {
 			o.err = jsapi.CheckJobConsumerUpdate(o.st.Config(), old.cfg, cfg)
 		}
