@@ -276,7 +276,7 @@ bench-uplink: ## the work queue through an external NATS server, beside a direct
 	go build -o bin/bench-compare ./testenv/bench
 	bin/bench-compare uplink $(ARGS)
 
-bench-failover: ## how long clients pause during transfers, restarts and kills, beside JetStream (ARGS="--kills=3")
+bench-failover: ## how long clients pause during transfers, restarts, kills and disk stalls, beside JetStream (ARGS="--events=kill")
 	@mkdir -p bin
 	go build -o bin/bench-compare ./testenv/bench
 	bin/bench-compare failover $(ARGS)

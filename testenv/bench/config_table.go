@@ -25,10 +25,12 @@ type Config struct {
 type failoverConfig struct {
 	reportConfig
 
-	Transfers uint   `default:"20" help:"Planned leadership transfers."`
-	Restarts  uint   `default:"5" help:"Rolling restarts; each restarts all three nodes in turn."`
-	Kills     uint   `default:"10" help:"Kills of the leader."`
-	Systems   []kind `default:"holdfast,default" enum:"holdfast,default,always" help:"Systems: holdfast, default (JetStream), always (JetStream with sync_interval always)."`
+	Transfers uint     `default:"20" help:"Planned leadership transfers."`
+	Restarts  uint     `default:"5" help:"Rolling restarts; each restarts all three nodes in turn."`
+	Kills     uint     `default:"10" help:"Kills of the leader."`
+	Stalls    uint     `default:"3" help:"Disk stalls of each kind. They need root."`
+	Events    []string `enum:"transfer,restart,kill,leader-1.5s,all-1.5s,leader-5s,all-5s,leader-hang" placeholder:"NAME,…" help:"Only these of ${enum} (default: all)."`
+	Systems   []kind   `default:"holdfast,default" enum:"holdfast,default,always" help:"Systems: holdfast, default (JetStream), always (JetStream with sync_interval always). Disk stalls use always in place of default."`
 }
 
 // noisyConfig is the command line of the noisy-neighbour benchmark.

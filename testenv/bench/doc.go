@@ -37,8 +37,8 @@
 //
 // # Other benchmarks
 //
-// `bench failover` measures how long publishers and workers pause during leadership transfers, rolling restarts and
-// leader kills. `bench noisy` measures how operations on a large stream delay a publisher on another stream.
+// `bench failover` measures how long publishers and workers pause during leadership transfers, rolling restarts,
+// leader kills and disk stalls. `bench noisy` measures how operations on a large stream delay a publisher on another.
 // `bench scale` measures memory, disk use and outages with many queues or messages.
 // `bench growth` measures how much of its rate each work keeps at ten times its size.
 // `bench kv` measures Key-Value buckets, push delivery and message TTLs. `bench monitoring` measures scrapes and

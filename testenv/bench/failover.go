@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -26,28 +27,39 @@ type outcome struct {
 
 // A scenario is one kind of event and how often it happens.
 type scenario struct {
-	title   string
-	count   uint
-	showLag bool
-	run     func(t *trial, ctx context.Context, i int) (outcome, error)
+	name, title string
+	count       uint
+	showLag     bool
+	run         func(t *trial, ctx context.Context, i int) (outcome, error)
 }
 
+// chosen reports whether --events selects the event.
+func (c *failoverConfig) chosen(event string) bool {
+	return len(c.Events) == 0 || slices.Contains(c.Events, event)
+}
+
+// scenarios returns the chosen ones.
 func (c *failoverConfig) scenarios() []scenario {
-	return []scenario{
-		{"planned transfer", c.Transfers, false, (*trial).transfer},
-		{"node restart", c.Restarts * failoverNodes, false, (*trial).restart},
-		{"leader kill", c.Kills, true, (*trial).kill},
-	}
+	return slices.DeleteFunc([]scenario{
+		{"transfer", "planned transfer", c.Transfers, false, (*trial).transfer},
+		{"restart", "node restart", c.Restarts * failoverNodes, false, (*trial).restart},
+		{"kill", "leader kill", c.Kills, true, (*trial).kill},
+	}, func(s scenario) bool { return s.count == 0 || !c.chosen(s.name) })
 }
 
 // failover runs the failover benchmark and writes the report to out, progress to log.
 func failover(ctx context.Context, c *failoverConfig, out, log io.Writer) error {
 	return runReport(ctx, &c.reportConfig, failoverSection(), out, func(l *launcher, dir string) (string, error) {
-		return failoverTable(ctx, c, l, dir, log)
+		changes, changesErr := failoverTable(ctx, c, l, dir, log)
+		stalls, stallsErr := stallTable(ctx, c, l, dir, log)
+		return strings.TrimSpace(changes+"\n"+stalls) + "\n", errors.Join(changesErr, stallsErr)
 	})
 }
 
 func failoverTable(ctx context.Context, c *failoverConfig, l *launcher, dir string, log io.Writer) (string, error) {
+	if len(c.scenarios()) == 0 {
+		return "", nil
+	}
 	results := table{head: []string{
 		"Event", "System", "Count", "Publisher pause", "Worker pause", "Push worker pause",
 		"Workers resume after publishers",
@@ -89,9 +101,6 @@ func runScenarios(ctx context.Context, t *trial, scenarios []scenario, results *
 				t.kind.title(), s.title, i+1, s.count, o.publishers.Seconds(), o.workers.Seconds(), o.pushWorkers.Seconds())
 			publishers, workers = append(publishers, o.publishers.Seconds()), append(workers, o.workers.Seconds())
 			pushWorkers, lags = append(pushWorkers, o.pushWorkers.Seconds()), append(lags, o.lag.Seconds())
-		}
-		if s.count == 0 {
-			continue
 		}
 		lag := none
 		if s.showLag {

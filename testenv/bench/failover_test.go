@@ -2,7 +2,9 @@ package main
 
 import (
 	"bytes"
+	"math"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -32,6 +34,35 @@ func TestMeasureFindsPausesOfRunningNodesOnly(t *testing.T) {
 	}
 	if got := tr.measure(zero, 2); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func TestEventsSelectRows(t *testing.T) {
+	t.Parallel()
+	c := &failoverConfig{
+		Transfers: 1, Kills: 1, Stalls: 1, Events: []string{"restart", "kill", "all-5s"},
+		Systems: []kind{holdfast, streamDefault, streamAlways},
+	}
+	if got := c.scenarios(); len(got) != 1 || got[0].name != "kill" {
+		t.Errorf("scenarios %v, want the kill", got)
+	}
+	if got := c.stalls(); len(got) != 1 || !got[0].allDisks || got[0].length != 5*time.Second {
+		t.Errorf("stalls %v, want all disks for 5 s", got)
+	}
+	if got := c.stallSystems(); !slices.Equal(got, []kind{holdfast, streamAlways}) {
+		t.Errorf("stalls run on %v, want Holdfast and JetStream always", got)
+	}
+}
+
+func TestStallRowShowsALeaderThatWasNotReplaced(t *testing.T) {
+	t.Parallel()
+	got := stall{title: "hang"}.row(holdfast, []stallOutcome{
+		{pause: 4 * time.Second, failures: map[string]int{"timeout": 3, "no responders": 7}, newLeader: true, replaced: 4},
+		{pause: 30 * time.Second, replaced: math.Inf(1)},
+	})
+	want := []string{"hang", "Holdfast", "2", "**30.00 s** (17.00)", "**10** (5)", "1", "**not within 30 s**"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

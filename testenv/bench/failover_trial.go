@@ -44,6 +44,21 @@ type trial struct {
 func (t *trial) begin(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, eventTimeout)
 	defer cancel()
+	if err := t.createQueue(ctx); err != nil {
+		return err
+	}
+	for i := range t.clients {
+		if err := t.connect(ctx, i); err != nil {
+			return err
+		}
+	}
+	return t.waitCalm(ctx)
+}
+
+// createQueue opens the control connection and creates the stream and its consumers.
+func (t *trial) createQueue(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, eventTimeout)
+	defer cancel()
 	nc, err := nats.Connect(t.system.urls, nats.MaxReconnects(-1), nats.ReconnectWait(calmAfter))
 	if err != nil {
 		return err
@@ -65,15 +80,7 @@ func (t *trial) begin(ctx context.Context) error {
 		Durable: failoverPush, FilterSubject: failoverPushSubject,
 		DeliverSubject: failoverDeliver, DeliverGroup: failoverPush,
 	})
-	if err := errors.Join(pullErr, pushErr); err != nil {
-		return err
-	}
-	for i := range t.clients {
-		if err := t.connect(ctx, i); err != nil {
-			return err
-		}
-	}
-	return t.waitCalm(ctx)
+	return errors.Join(pullErr, pushErr)
 }
 
 func (t *trial) close() {

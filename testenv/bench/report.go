@@ -33,7 +33,7 @@ func runReport(
 	if err != nil {
 		return err
 	}
-	bin, err := build(ctx, root, dir)
+	bin, err := build(ctx, root, filepath.Join(root, "bin", "compared")) // kept, so that a short run skips the linker
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/loopdisk"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
@@ -48,6 +49,7 @@ type system struct {
 	logs    func() string                // the ends of the logs, for errors
 	metrics func(context.Context) string // of all nodes; nil for JetStream
 	stop    func() error                 // ends the processes and waits for them
+	disks   []*loopdisk.Disk             // of each node, after launchOnDisks
 	load    loader                       // nil: jsbench
 }
 
@@ -217,7 +219,7 @@ func startStreams(bin string, k kind, nodes int, dir, routeTLS string) (*system,
 		stop: func() error { return killAll(children) },
 	}
 	for i, client := range clients {
-		name := fmt.Sprintf("js%d", i+1)
+		name := k.nodeName(i)
 		cfg := process.StreamServer{
 			Name: name, Client: client, Always: k == streamAlways, Store: filepath.Join(dir, name), Cluster: "bench",
 		}
