@@ -113,7 +113,7 @@ func attend(env *environment, n *node.Node, log *zap.Logger, dir string) error {
 	for {
 		select {
 		case sig := <-env.signals:
-			log.Info("stopping after a fatal error", zap.String("signal", sig.String()))
+			log.Info("received a signal; shutting down gracefully", zap.String("signal", sig.String()))
 			return stop(env, n, stopTimeout)
 		case <-env.reloads:
 			reload(n, log)
