@@ -18,8 +18,8 @@ func TestFullNodeRefuses(t *testing.T) {
 		id := "NATS/1.0\r\nNats-Msg-Id: a\r\n\r\n"
 		n.wantAck(n.publish("s.a", id, "x"), `{"stream":"S","seq":1}`)
 		full.Store(true)
-		n.wantError(n.publish("s.a", "", "y"), jsapi.CodeInsufficientResources, "insufficient resources")
-		n.wantError(n.publish("s.a", withAck("none"), "y"), jsapi.CodeInsufficientResources, "insufficient resources")
+		n.wantError(n.publish("s.a", "", "y"), jsapi.CodeInsufficientResources, "low on disk space")
+		n.wantError(n.publish("s.a", withAck("none"), "y"), jsapi.CodeInsufficientResources, "low on disk space")
 		n.wantAck(n.publish("s.a", id, "x"), `{"stream":"S","seq":1,"duplicate": true}`)
 		n.consumer("C", m{"ack_policy": "explicit"})
 		if got := n.deliveries(n.pull("C", `{"batch":1,"no_wait":true}`)); len(got) == 0 {

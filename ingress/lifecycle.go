@@ -122,7 +122,7 @@ func (s *Server) createStream(ctx context.Context, c *call, ac *api.Call) {
 		return
 	}
 	if s.cfg.Full != nil && s.cfg.Full() {
-		ac.Error(jsapi.NewError(jsapi.CodeInsufficientResources))
+		ac.Error(jsapi.ErrLowDiskSpace())
 		return
 	}
 	if e := s.checkNew(c.acct.Name, group, cfg); e != nil {

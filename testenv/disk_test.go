@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/testenv/faultfs"
 )
 
@@ -106,7 +107,7 @@ func (d *fullDisks) mustPublish(n, size int) {
 func refused(err error) bool {
 	var api *jetstream.APIError
 	return errors.As(err, &api) && api.ErrorCode == 10023 && api.Code == 503 &&
-		api.Description == "insufficient resources"
+		api.Description == jsapi.ErrLowDiskSpace().Description
 }
 
 // eventually tries f until it succeeds.

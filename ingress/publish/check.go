@@ -137,7 +137,7 @@ func (o *Op) checkPlan(s *plan.Stream) (rests uint64, stop bool) {
 		return s.Rests(), true
 	}
 	if o.target.Full != nil && !o.planned && o.target.Full() {
-		o.err = jsapi.NewError(jsapi.CodeInsufficientResources)
+		o.err = jsapi.ErrLowDiskSpace()
 		return 0, true
 	}
 	if o.err = o.checkRoom(s); o.err != nil {

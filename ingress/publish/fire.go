@@ -72,7 +72,7 @@ func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(
 	next := pattern.Next(due, now)
 	if a.target.Full != nil && a.target.Full() {
 		s.MoveTimer(nextTimer(m, cmp.Or(next, now+retryFiring)))
-		return FiringRejected, jsapi.NewError(jsapi.CodeInsufficientResources)
+		return FiringRejected, jsapi.ErrLowDiskSpace()
 	}
 	o := a.compose(s, m, next, read)
 	queue := a.target.Config.IsJobQueue()

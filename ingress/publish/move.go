@@ -9,7 +9,7 @@ import (
 // not deduplicated or republished, and rolls nothing up, so Done need not be called for it.
 func (a *Appender) Move(s *plan.Stream, subject string, header, payload []byte) *jsapi.Error {
 	if a.target.Full != nil && a.target.Full() {
-		return jsapi.NewError(jsapi.CodeInsufficientResources)
+		return jsapi.ErrLowDiskSpace()
 	}
 	o := &Op{target: a.target, subject: subject, header: header, payload: payload, replied: true, due: a.due}
 	o.h = &noHeaders // the headers of a moved message have no effect
