@@ -34,8 +34,10 @@
 //     entries of the follower's own that the leader never had, and replicas would differ (see commitOf).
 //   - Snapshots are followed by a heartbeat of their sender, at the receiver: a candidate
 //     that got one would else know that leader for ever (see GroupTransport.beat).
-//   - Dead-man switch. While the leader's log write has been in flight for more than
-//     half a heartbeat timeout, its appends fail, so that followers elect another
+//   - Slow disks. A log write may take 5.5 heartbeat timeouts without costing the leader its term or
+//     its lease. While a follower's Raft works on an append, the transport acknowledges that leader's
+//     heartbeats without Raft, and for one heartbeat timeout after each it blocks votes for any other
+//     candidate. A leader whose write takes longer stops sending, so that followers elect another
 //     (issue 503: otherwise they never would).
 //   - Hello. On each connection, before any other frame of a group, both replicas say
 //     their term, last entry, newest truncation term, marks and clocks, and judge the

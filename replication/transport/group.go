@@ -40,6 +40,7 @@ type GroupTransport struct {
 		leader  leaderState
 		fence   uint64 // appends of this term and older are not acknowledged; see serveAppend
 		fenced  bool
+		promise promise
 	}
 }
 

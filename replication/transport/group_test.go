@@ -485,7 +485,7 @@ func TestStall(t *testing.T) {
 			)
 		}
 		since, inFlight = time.Now(), true
-		wait1(DefaultHeartbeatTimeout / 2)
+		wait1(5500 * time.Millisecond)
 		if err := send(); err != nil {
 			t.Errorf("at the edge: %v", err)
 		}

@@ -161,6 +161,8 @@ func (t *Transport) unregister(key inboundKey, c *conn) {
 // worker handles the frames of one group on one inbound connection, in order.
 type worker struct {
 	frames chan frame
+	// next is a frame that was taken from frames and is handled before the others.
+	next *frame
 	// bound is whom the hello on this connection named; nil group = none yet.
 	group *GroupTransport
 	from  string
@@ -212,15 +214,20 @@ func (c *conn) serveControl(ctx context.Context) {
 
 func (c *conn) work(w *worker) {
 	for {
-		select {
-		case <-c.done:
-			return
-		case f := <-w.frames:
-			if !c.alive() {
-				return // a replaced connection's frames are dropped
+		var f frame
+		if w.next != nil {
+			f, w.next = *w.next, nil
+		} else {
+			select {
+			case <-c.done:
+				return
+			case f = <-w.frames:
 			}
-			c.handle(w, f)
 		}
+		if !c.alive() {
+			return // a replaced connection's frames are dropped
+		}
+		c.handle(w, f)
 	}
 }
 

@@ -110,6 +110,8 @@ type call struct {
 	fill   func([]byte) []byte
 	// before is called with the connection, right before the frame is queued.
 	before func(*conn)
+	// transfer marks a vote that the leader asked for with TimeoutNow.
+	transfer bool
 }
 
 // send greets the peer, sends the request and returns its answer's payload, with
@@ -263,27 +265,13 @@ func (g *GroupTransport) append(addr raft.ServerAddress, args *raft.AppendEntrie
 	return x, nil
 }
 
-// stalled is the dead-man switch: a leader whose log does not get written must not
-// keep its followers from electing another.
-func (g *GroupTransport) stalled() error {
-	since, inFlight := g.cfg.Stall()
-	if !inFlight {
-		return nil
-	}
-	if d := time.Since(since); d > g.t.cfg.HeartbeatTimeout/2 {
-		g.t.count.Stalled.Add(1)
-		return fmt.Errorf("%w: for %v", ErrStalled, d)
-	}
-	return nil
-}
-
 // RequestVote asks for a vote, unless the embargo forbids it (ErrEmbargo).
 func (g *GroupTransport) RequestVote(
 	id raft.ServerID, addr raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
 ) error {
 	r := g.route(args.RPCHeader, addr)
 	b, err := g.ballot(id, args.Term, logEnd{term: args.LastLogTerm, index: args.LastLogIndex}, call{
-		typ: frameVote, target: addr, size: frameSlack / 64,
+		typ: frameVote, target: addr, size: frameSlack / 64, transfer: args.LeadershipTransfer,
 		fill: func(dst []byte) []byte { return appendVote(dst, r, args) },
 	})
 	if err != nil {
@@ -334,7 +322,7 @@ func (g *GroupTransport) ballot(id raft.ServerID, term uint64, own logEnd, q cal
 	defer g.leave()
 	g.campaign()
 	ok, skipped := g.maySupport(own)
-	if !ok {
+	if !ok || !q.transfer && g.promisedAgainst(g.cfg.Local) {
 		return ballot{}, fmt.Errorf("%w: this replica does not request votes yet", ErrEmbargo)
 	}
 	if q.typ == frameVote {

@@ -31,7 +31,7 @@ func (c *conn) handle(w *worker, f frame) {
 	case frameAppend:
 		r, a, b := d.appendEntries()
 		if c.routed(w, g, f, &d, r) {
-			c.serveAppend(g, f, a, b)
+			c.serveAppend(w, f, a, b)
 		}
 	case frameVote:
 		r, v := d.vote()
@@ -112,13 +112,9 @@ func (c *conn) serveHello(g *GroupTransport, f frame) (string, bool) {
 // hand gives an RPC to Raft and waits for its answer. It must be called with the
 // group's gate held.
 func (c *conn) hand(g *GroupTransport, cmd any) (any, error) {
-	ch := make(chan raft.RPCResponse, 1)
-	select {
-	case g.consumer <- raft.RPC{Command: cmd, RespChan: ch}:
-	case <-g.closed:
-		return nil, ErrClosed
-	case <-c.done:
-		return nil, c.lost()
+	ch, err := c.submit(g, cmd)
+	if err != nil {
+		return nil, err
 	}
 	select {
 	case r := <-ch:
@@ -130,7 +126,21 @@ func (c *conn) hand(g *GroupTransport, cmd any) (any, error) {
 	}
 }
 
-func (c *conn) serveAppend(g *GroupTransport, f frame, a *raft.AppendEntriesRequest, b Beat) {
+// submit returns once Raft has taken an RPC, with the channel of its reply.
+func (c *conn) submit(g *GroupTransport, cmd any) (<-chan raft.RPCResponse, error) {
+	ch := make(chan raft.RPCResponse, 1)
+	select {
+	case g.consumer <- raft.RPC{Command: cmd, RespChan: ch}:
+		return ch, nil
+	case <-g.closed:
+		return nil, ErrClosed
+	case <-c.done:
+		return nil, c.lost()
+	}
+}
+
+func (c *conn) serveAppend(w *worker, f frame, a *raft.AppendEntriesRequest, b Beat) {
+	g := w.group
 	if !g.lock(c.done) {
 		return
 	}
@@ -138,7 +148,7 @@ func (c *conn) serveAppend(g *GroupTransport, f frame, a *raft.AppendEntriesRequ
 	leader := raft.ServerAddress(a.Addr)
 	g.newerTerm(a.Term)
 	a.LeaderCommitIndex = commitOf(a)
-	out, err := c.hand(g, a)
+	out, err := c.handAppend(w, a)
 	resp, ok := out.(*raft.AppendEntriesResponse)
 	if err != nil || !ok {
 		c.answer(f, statusRemote, answerText(err))
@@ -155,6 +165,10 @@ func (c *conn) serveAppend(g *GroupTransport, f frame, a *raft.AppendEntriesRequ
 		c.answer(f, statusRemote, "taking over the leadership")
 		return
 	}
+	c.replyToAppend(g, f, resp)
+}
+
+func (c *conn) replyToAppend(g *GroupTransport, f frame, resp *raft.AppendEntriesResponse) {
 	own := Beat{Wall: g.cfg.Source.LocalBeat().Wall}
 	c.reply(f, frameSlack/64, func(b []byte) []byte { return appendAppendAnswer(b, resp, own) })
 }
@@ -189,6 +203,10 @@ func (c *conn) serveVote(g *GroupTransport, f frame, v *raft.RequestVoteRequest)
 		return
 	}
 	defer g.unlock()
+	if !v.LeadershipTransfer && g.promisedAgainst(raft.ServerAddress(v.Addr)) {
+		c.answer(f, statusEmbargo, "")
+		return
+	}
 	g.newerTerm(v.Term)
 	out, err := c.hand(g, v)
 	resp, ok := out.(*raft.RequestVoteResponse)
@@ -212,6 +230,10 @@ func (c *conn) servePreVote(g *GroupTransport, f frame, v *raft.RequestPreVoteRe
 		return
 	}
 	defer g.unlock()
+	if g.promisedAgainst(raft.ServerAddress(v.Addr)) {
+		c.answer(f, statusEmbargo, "")
+		return
+	}
 	out, err := c.hand(g, v)
 	resp, ok := out.(*raft.RequestPreVoteResponse)
 	if err != nil || !ok {
