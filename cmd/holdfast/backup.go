@@ -25,8 +25,11 @@ type backupResult struct {
 
 // Run downloads a backup. The file gets its name only once it is complete, verified and fsynced.
 func (c *backupCmd) Run(env *environment) error {
-	if c.File == "-" || c.File == "" {
-		return usage(errors.New("a backup cannot go to standard output; give the name of a new file"))
+	switch c.File {
+	case standardStream:
+		return c.stream(env)
+	case "":
+		return usage(errors.New("the file name is empty; give the name of a new file, or - for standard output"))
 	}
 	if _, err := os.Lstat(c.File); err == nil {
 		return usage(fmt.Errorf("%s exists; give the name of a new file", c.File))
@@ -46,7 +49,7 @@ func (c *backupCmd) Run(env *environment) error {
 	}
 	if err != nil {
 		if ctx.Err() != nil {
-			err = errors.New("interrupted")
+			err = errInterrupted
 		}
 		return errors.Join(fmt.Errorf("no backup was written: %w", err), os.RemoveAll(partial.Name()))
 	}
@@ -54,6 +57,35 @@ func (c *backupCmd) Run(env *environment) error {
 		return err
 	}
 	env.say("Wrote %s (%s): %s.", c.File, byteCount(result.Bytes), describeBackup(&result.Manifest))
+	return nil
+}
+
+// stream writes the backup to standard output, and everything else to standard error.
+func (c *backupCmd) stream(env *environment) error {
+	switch {
+	case isTerminal(env.stdout):
+		return usage(errors.New("standard output is a terminal; pipe the backup to a command, or give the name of a new file"))
+	case c.Ask.JSON:
+		return usage(errors.New("--json and the backup cannot both use standard output; drop --json, or give a file name"))
+	}
+	ctx, cancel := untilSignal(env)
+	defer cancel()
+	out, sync := interruptibleWriter(ctx, env.stdout), func() error { return nil }
+	if f, ok := regularFile(env.stdout); ok {
+		out, sync = &syncingWriter{f: f}, f.Sync
+	}
+	result, err := c.download(ctx, env, out)
+	if err == nil {
+		err = sync()
+	}
+	if err != nil {
+		if ctx.Err() != nil {
+			err = errInterrupted
+		}
+		return fmt.Errorf("the backup failed; discard its output: %w", err)
+	}
+	_, _ = fmt.Fprintf(env.stderr, "Wrote %s to standard output: %s.\n", // nobody may be reading
+		byteCount(result.Bytes), describeBackup(&result.Manifest))
 	return nil
 }
 
@@ -94,7 +126,10 @@ func (c *backupCmd) download(ctx context.Context, env *environment, w io.Writer)
 	}
 	var messages, total uint64
 	report := newProgress(env.stderr, "Backing up")
-	body := &meteredReader{r: io.TeeReader(resp.Body, w)}
+	body := &meteredReader{r: io.TeeReader(resp.Body, writerFunc(func(p []byte) (int, error) {
+		idle.Stop() // a slow destination is not the node's fault
+		return w.Write(p)
+	}))}
 	body.check = func() error {
 		idle.Reset(c.Ask.Timeout)
 		report.update(messages, total, body.bytes)

@@ -30,6 +30,7 @@ type environment struct {
 	ctx     context.Context //nolint:containedctx // the process's own
 	signals <-chan os.Signal
 	reloads <-chan os.Signal // SIGHUP
+	stdin   io.Reader
 	stdout  io.Writer
 	stderr  io.Writer
 	args    []string

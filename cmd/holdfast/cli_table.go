@@ -113,11 +113,11 @@ type localCmd struct {
 
 type backupCmd struct {
 	Ask  operatorFlags `embed:""`
-	File string        `arg:"" placeholder:"FILE" help:"File to create. It appears only when the backup is complete."`
+	File string        `arg:"" placeholder:"FILE" help:"File to create, or - for standard output. A file appears only when the backup is complete."`
 }
 
 type restoreCmd struct {
-	File       string `arg:"" placeholder:"FILE" help:"File that holdfast backup wrote."`
+	File       string `arg:"" placeholder:"FILE" help:"File that holdfast backup wrote, or - for standard input."`
 	DataDir    string `name:"data-dir" env:"HOLDFAST_DATA_DIR" default:"./data" help:"Data directory of the new node; it must be new or empty."`
 	NodeID     string `name:"node-id" env:"HOLDFAST_NODE_ID" default:"${hostname}" help:"Permanent name of the new node (default: the host name)."`
 	VerifyOnly bool   `name:"verify-only" help:"Check that the backup is intact and that this release can restore it. Writes nothing."`

@@ -17,6 +17,6 @@ func main() {
 	}
 	os.Exit(run(&environment{
 		ctx: context.Background(), signals: signals, reloads: reloads,
-		stdout: os.Stdout, stderr: os.Stderr, args: os.Args[1:],
+		stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, args: os.Args[1:],
 	}))
 }

@@ -18,6 +18,7 @@ type progress struct {
 	w        io.Writer
 	step     string
 	terminal bool
+	unsized  bool // the total is unknown, so no percentage is shown
 	next     time.Time
 }
 
@@ -51,11 +52,14 @@ func (p *progress) end(bytes int64, err error) {
 }
 
 func (p *progress) print(percent uint64, bytes int64) {
-	form := "%s: %d%% (%s)\n"
+	form, amount := "%s: %s\n", byteCount(bytes)
 	if p.terminal {
-		form = "\r%s: %d%% (%s)\x1b[K"
+		form = "\r%s: %s\x1b[K"
 	}
-	_, _ = fmt.Fprintf(p.w, form, p.step, percent, byteCount(bytes)) // nobody may be reading
+	if !p.unsized {
+		amount = fmt.Sprintf("%d%% (%s)", percent, amount)
+	}
+	_, _ = fmt.Fprintf(p.w, form, p.step, amount) // nobody may be reading
 }
 
 func byteCount(n int64) string {

@@ -1,29 +1,35 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"regexp"
+	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/internal/archive"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
-// Run builds the first node of a new cluster from a backup. It verifies the whole backup before it writes anything.
+// Run builds the first node of a new cluster from a backup. It verifies a whole file before it writes anything.
 func (c *restoreCmd) Run(env *environment) error {
 	if !c.VerifyOnly {
 		if err := node.CheckRestore(c.DataDir, c.NodeID); err != nil {
 			return err
 		}
 	}
+	if c.File == standardStream {
+		return c.stream(env)
+	}
 	info, err := os.Stat(c.File)
 	if err == nil && !info.Mode().IsRegular() {
 		err = fmt.Errorf("%s is not a regular file", c.File)
 	}
 	if err != nil {
-		return usage(fmt.Errorf("%w; give a file that \"holdfast backup\" wrote", err))
+		return usage(fmt.Errorf("%w; give a file that \"holdfast backup\" wrote, or - for standard input", err))
 	}
 	f, err := os.Open(c.File)
 	if err != nil {
@@ -56,11 +62,51 @@ func (c *restoreCmd) Run(env *environment) error {
 	return nil
 }
 
+// stream restores from standard input in one pass. Each block is verified before it is used, and node.Restore removes
+// what it wrote if a later block is bad or missing.
+func (c *restoreCmd) stream(env *environment) error {
+	if isTerminal(env.stdin) {
+		return usage(errors.New("standard input is a terminal; pipe a backup to this command, or give a file"))
+	}
+	ctx, cancel := untilSignal(env)
+	defer cancel()
+	var cluster string
+	step, failure, read := "Restoring", "nothing was restored", func(backup io.Reader) (err error) {
+		cluster, err = node.Restore(ctx, backup, c.DataDir, c.NodeID)
+		return err
+	}
+	if c.VerifyOnly {
+		step, failure, read = "Verifying", "standard input", node.CheckBackup
+	}
+	report := newProgress(env.stderr, step)
+	report.unsized = true
+	in := &meteredReader{r: interruptibleReader(ctx, env.stdin)}
+	in.check = func() error {
+		report.update(0, 0, in.bytes)
+		return nil
+	}
+	var head bytes.Buffer // the blocks that hold the manifest
+	r, err := archive.NewReader(io.TeeReader(in, &head))
+	if err == nil {
+		err = read(io.MultiReader(&head, in))
+	}
+	report.end(in.bytes, err)
+	switch {
+	case err != nil:
+		return fmt.Errorf("%s: %w", failure, archiveError(err))
+	case c.VerifyOnly:
+		env.say("The backup is intact: %s.", describeBackup(&r.Manifest))
+	default:
+		c.printNextSteps(env, &r.Manifest, cluster)
+	}
+	return nil
+}
+
 func readWithProgress(ctx context.Context, report *progress, file *io.SectionReader, read func(io.Reader) error) error {
 	m := &meteredReader{r: file}
 	m.check = func() error {
 		if ctx.Err() != nil {
-			return errors.New("interrupted")
+			return errInterrupted
 		}
 		report.update(uint64(m.bytes), uint64(file.Size()), m.bytes)
 		return nil
@@ -77,7 +123,16 @@ func (c *restoreCmd) printNextSteps(env *environment, m *archive.Manifest, clust
 	}
 	env.say("Restored %s.", describeBackup(m))
 	env.say("%s now holds node %s of the new cluster %s. Start it first:\n", c.DataDir, c.NodeID, cluster)
-	env.say("  holdfast serve --data-dir %s%s\n", c.DataDir, groups)
+	env.say("  holdfast serve --data-dir %s --node-id %s%s\n", quoteForShell(c.DataDir), c.NodeID, groups)
 	env.say("For more than one node, add your usual cluster flags (--bootstrap-expect and --join, or --peers).")
 	env.say("Then start the others with empty data directories; they copy the data. Do not restore on them too.")
+}
+
+var needsQuotes = regexp.MustCompile(`[^\w./:,=+-]`)
+
+func quoteForShell(s string) string {
+	if !needsQuotes.MatchString(s) {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }

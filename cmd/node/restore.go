@@ -94,7 +94,8 @@ func Restore(ctx context.Context, backup io.Reader, dir, nodeID string) (cluster
 	if err != nil {
 		return "", err
 	}
-	existed := existingAncestor(dir) == dir
+	dir = filepath.Clean(dir)
+	existing := existingAncestor(dir)
 	if err := makeDataDir(dir); err != nil {
 		return "", err
 	}
@@ -109,7 +110,8 @@ func Restore(ctx context.Context, backup io.Reader, dir, nodeID string) (cluster
 	if cluster, err = seedDataDir(ctx, r, dir, nodeID); err == nil {
 		return cluster, nil
 	}
-	if err = errors.Join(err, emptyDataDir(dir)); !existed {
+	err = errors.Join(err, emptyDataDir(dir))
+	for ; dir != existing; dir = filepath.Dir(dir) {
 		err = errors.Join(err, os.Remove(dir))
 	}
 	return "", err
