@@ -97,16 +97,23 @@ func clusterMember(members []discovery.Member) *discovery.Member {
 // leader.
 func (n *Node) waitingFor() []string {
 	gossip := n.bootstrap.gossip.Load()
+	var why []string
+	if n.host.ClusterID() != "" {
+		status := n.host.Group(replication.Metadata).Status()
+		if status.Replicating {
+			return nil
+		}
+		if ids := n.unconnectedVoters(status.Members); len(ids) > 0 {
+			why = append(why, "cannot reach "+strings.Join(ids, ", "))
+		}
+		if gossip != nil {
+			why = append(why, gossip.Unreached()...)
+		}
+		return why
+	}
 	if gossip == nil {
 		return nil
 	}
-	if n.host.ClusterID() != "" {
-		if n.host.Group(replication.Metadata).Status().Replicating {
-			return nil
-		}
-		return gossip.Unreached()
-	}
-	var why []string
 	if clusterMember(n.peers()) == nil {
 		why = append(why, n.headCount())
 	}
@@ -118,6 +125,22 @@ func (n *Node) waitingFor() []string {
 		why = append(why, *objection)
 	}
 	return why
+}
+
+// unconnectedVoters returns the IDs of the other voters to whose Raft port this node has no connection.
+func (n *Node) unconnectedVoters(members []replication.Member) []string {
+	connected := map[string]bool{n.cfg.NodeID: true}
+	for _, p := range n.host.Transport().Peers() {
+		connected[p.NodeID] = connected[p.NodeID] || p.Connected
+	}
+	var ids []string
+	for _, m := range members {
+		if m.Voter && !connected[m.Node] {
+			ids = append(ids, m.Node)
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
 }
 
 // headCount says how many of the expected nodes are present.

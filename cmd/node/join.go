@@ -74,18 +74,10 @@ func (n *Node) startGossip() error {
 	if n.cfg.Profile == "local" {
 		profile = discovery.Local
 	}
-	seeds := slices.Clone(n.cfg.Join)
-	n.meta.Scan(replication.NodePrefix, func(r record.MetaRow) bool {
-		var row replication.NodeRow
-		if json.Unmarshal(r.Value, &row) == nil && row.ID != n.cfg.NodeID && row.Serf != "" && len(seeds) < maxSeeds {
-			seeds = append(seeds, row.Serf)
-		}
-		return true
-	})
-	slices.Sort(seeds)
+	book := openAddressBook(n.cfg.fileSystem(), n.cfg.DataDir, n.cfg.NodeID, n.log)
 	g, err := discovery.Start(n.ctx, n.secureGossip(discovery.Config{
 		NodeID: n.cfg.NodeID, BindAddr: n.cfg.SerfListen, AdvertiseAddr: n.cfg.SerfAdvertise,
-		Join: slices.Compact(seeds), SnapshotPath: filepath.Join(n.cfg.DataDir, "gossip"), Profile: profile,
+		Join: n.seeds(book), SnapshotPath: filepath.Join(n.cfg.DataDir, serfSnapshotFile), Profile: profile,
 		Tags: discovery.Tags{
 			ClusterID: n.host.ClusterID(), NodeID: n.cfg.NodeID, Expect: n.expect(),
 			RaftAddr: n.raftAddr(), RouteAddr: n.hub.RouteAddr(), AdminAddr: n.cfg.adminAddr(),
@@ -101,7 +93,42 @@ func (n *Node) startGossip() error {
 	n.gossip = g
 	n.bootstrap.gossip.Store(g)
 	n.wg.Go(n.observe)
+	n.wg.Go(func() { // apart from observe, which must not wait for the disk
+		n.every(n.ctx, hurriedTick, func() bool {
+			book.update(n.peers(), n.forgotten)
+			return true
+		})
+	})
 	return nil
+}
+
+// seeds returns the gossip addresses to try: those of --join, then the stored ones, those of the voters first.
+func (n *Node) seeds(book *addressBook) []string {
+	seeds := slices.Clone(n.cfg.Join)
+	add := func(addr string) {
+		if len(seeds) < discovery.MaxSeeds && !slices.Contains(seeds, addr) {
+			seeds = append(seeds, addr)
+		}
+	}
+	if n.host.ClusterID() != "" || n.host.Lost() { // an old address that never replies would hold up a bootstrap
+		for _, m := range n.host.Group(replication.Metadata).Status().Members {
+			if addr, ok := book.addrs[m.Node]; ok && m.Voter {
+				add(addr.String())
+			}
+		}
+		for _, addr := range book.addrs {
+			add(addr.String())
+		}
+	}
+	n.meta.Scan(replication.NodePrefix, func(r record.MetaRow) bool {
+		var row replication.NodeRow
+		if json.Unmarshal(r.Value, &row) == nil && row.ID != n.cfg.NodeID && row.Serf != "" {
+			add(row.Serf)
+		}
+		return true
+	})
+	slices.Sort(seeds)
+	return slices.Compact(seeds)
 }
 
 // expect is how many founders this node waits for: none if it is of a cluster, whichever that is.
@@ -122,9 +149,6 @@ func (n *Node) onIdentity(context.Context, string, uint32, []byte) ([]byte, erro
 
 // others says whether the settings name other nodes, or expect some.
 func (c *Config) others() bool { return len(c.Peers) > 1 || len(c.Join) > 0 || c.BootstrapExpect > 1 }
-
-// maxSeeds bounds the gossip addresses that are tried.
-const maxSeeds = 16
 
 // raftAddr is where other nodes reach this node's replicas.
 func (n *Node) raftAddr() string {

@@ -150,7 +150,7 @@ func effectOf(file string, before, after []byte) effect {
 	switch {
 	case bytes.Equal(before, after) && (before == nil) == (after == nil):
 		return harmless
-	case name == gossipFile, strings.HasSuffix(name, ".tmp"):
+	case name == gossipFile, name == peersFile, strings.HasSuffix(name, ".tmp"):
 		return harmless
 	case strings.HasPrefix(filepath.Base(dir), dbPrefix):
 		return tableEffect(filepath.Clean(dir), name, after == nil)
@@ -169,6 +169,7 @@ const (
 	dbPrefix    = "db-"
 	pointerFile = "POINTER"
 	gossipFile  = "gossip"
+	peersFile   = "peers"
 	crcSize     = 4
 )
 
