@@ -24,9 +24,6 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
-// Version is the release that this source belongs to. BuildVersion identifies the build.
-const Version = "0.1.0"
-
 // Node is a running node.
 type Node struct {
 	cfg    Config
@@ -94,7 +91,8 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	}
 	n.ctx, n.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	for _, step := range []func(context.Context) error{
-		n.awaitAdvertisedName, n.claim, n.watchDisk, n.startGroups, n.startHub, n.startIngress, n.join, n.startAdmin,
+		n.awaitAdvertisedName, n.claim, n.adoptDataDir, n.watchDisk,
+		n.startGroups, n.startHub, n.startIngress, n.join, n.startAdmin,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, errors.Join(err, n.Stop(ctx))

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/hub"
+	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage/disk"
 )
 
@@ -100,10 +101,13 @@ func (l *listener) checkLocal(ctx context.Context) error {
 	return fmt.Errorf("%s is not an address of this machine", a.host)
 }
 
-// DefaultNodeID returns the id for a node whose operator gave none: the one stored in DataDir, else server_name of
-// NATSConfig, else NodeID. Files that cannot be read are left for Start to report.
+// DefaultNodeID returns the id for a node whose operator gave none: the one under which DataDir joined a cluster, else
+// server_name of NATSConfig, else NodeID. Files that cannot be read are left for Start to report.
 func (c *Config) DefaultNodeID() string {
 	stored, _ := c.storedIdentity()
+	if replication.NeverJoined(c.fileSystem(), c.DataDir) { // the host may have been renamed to resolve a duplicate ID
+		stored.Node = ""
+	}
 	file, _ := c.inspectNATSConfig()
 	return cmp.Or(stored.Node, file.ServerName, c.NodeID)
 }

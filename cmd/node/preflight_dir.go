@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -35,7 +36,7 @@ func (n *Node) checkDataDir() error {
 		return &ConfigError{"--data-dir", err.Error(), "start the node as the user who owns the files"}
 	case err != nil:
 		return fmt.Errorf("data directory %s: %w", c.DataDir, err)
-	case stored.Node != "" && stored.Node != c.NodeID:
+	case stored.Node != "" && stored.Node != c.NodeID && !replication.NeverJoined(c.fileSystem(), c.DataDir):
 		return &ConfigError{
 			"--node-id", fmt.Sprintf("%s belongs to node %q, but this node is %q", c.DataDir, stored.Node, c.NodeID),
 			"give --node-id " + stored.Node + ", or an empty --data-dir for a new node",
@@ -44,6 +45,21 @@ func (n *Node) checkDataDir() error {
 		cluster := replication.ReadCluster(c.fileSystem(), c.DataDir, stored.Cluster)
 		return cmp.Or(n.checkLevel(cluster.Feature), n.checkGroups(cluster.Groups))
 	}
+	return nil
+}
+
+// adoptDataDir renames a data directory that an earlier start left under another ID without joining a cluster, as
+// after a duplicate node ID. checkDataDir has rejected all other directories of another ID.
+func (n *Node) adoptDataDir(context.Context) error {
+	c := &n.cfg
+	stored, _ := c.storedIdentity() // startGroups handles an unreadable one
+	if stored.Node == "" || stored.Node == c.NodeID {
+		return nil
+	}
+	if err := replication.Rename(c.fileSystem(), c.DataDir, c.NodeID); err != nil {
+		return fmt.Errorf("data directory %s: %w", c.DataDir, err)
+	}
+	n.log.Info("the node ID has changed; the node had not joined a cluster", zap.String("previous", stored.Node))
 	return nil
 }
 

@@ -1,9 +1,28 @@
 package node
 
 import (
+	"os"
+	"regexp"
 	"runtime/debug"
+	"strings"
 	"testing"
 )
+
+func TestVersionAgreesWithTheChangelog(t *testing.T) {
+	t.Parallel()
+	text, err := os.ReadFile("../../CHANGELOG.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	newest := regexp.MustCompile(`(?m)^## (\S+)`).FindStringSubmatch(string(text))[1]
+	next, unreleased := strings.CutSuffix(Version, "-dev")
+	switch {
+	case unreleased != (newest == "Unreleased"), !unreleased && newest != Version:
+		t.Errorf("Version is %s, but the changelog begins with %s", Version, newest)
+	case unreleased && regexp.MustCompile(`(?m)^## `+regexp.QuoteMeta(next)+`\s`).Match(text):
+		t.Errorf("Version is %s, but %s has been released", Version, next)
+	}
+}
 
 func TestVersionComesFromBuildInfo(t *testing.T) {
 	t.Parallel()
