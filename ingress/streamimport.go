@@ -13,6 +13,9 @@ import (
 // accept publishes in the middle of an import.
 const importLevel = 4
 
+// jobImportLevel is the feature level of an import into a job queue. An older leader would not validate the jobs.
+const jobImportLevel = 6
+
 // checkImportLevel rejects an import in a cluster with older nodes. The metadata leader replies, because that is who
 // replies on a node that does not know the call.
 func (s *Server) checkImportLevel(verb jsapi.Verb) *jsapi.Error {
@@ -91,10 +94,12 @@ func (o *importOp) check(s *plan.Stream) *jsapi.Error {
 	case state != nil:
 	case s.State().LastTime != 0:
 		text = "the stream has had a publish, and an import is accepted only before the first one"
-	case cfg.IsJobQueue() || cfg.DeadLetterFor() != "":
-		text = "a job queue or dead-letter stream accepts no import"
+	case cfg.DeadLetterFor() != "":
+		text = "a dead-letter stream accepts no import"
 	case !o.st.consumers.Empty():
-		text = "the stream has consumers; delete them before the import"
+		text = `the stream has consumers; delete them before the import with "nats consumer rm"`
+	case cfg.IsJobQueue():
+		return o.st.e.srv.features().Require(jobImportLevel, "importing into a job queue")
 	}
 	if text != "" {
 		return jsapi.WithText(jsapi.CodeBadRequest, text)

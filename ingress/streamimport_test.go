@@ -117,7 +117,51 @@ func TestImportIsRejectedAfterAPublishAndBelowItsLevel(t *testing.T) {
 		must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
 		n.wantError(n.sendImport(m{}), jsapi.CodeStreamNotFound, "")
 		n.jobQueue(nil, nil)
-		n.wantError(n.sendImport(m{}), jsapi.CodeBadRequest, "job queue")
+		n.wantError(n.sendImport(m{}), jsapi.CodeStreamInvalidConfig, "job queue needs cluster feature level 6")
+		must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
+		n.stream(m{"metadata": m{jsapi.MetaDeadLetterFor: "Q"}})
+		n.wantError(n.sendImport(m{}), jsapi.CodeBadRequest, "dead-letter stream")
+	})
+}
+
+func TestImportedMessagesBecomeJobs(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		const far = 1 << 50
+		n.jobQueue(nil, nil)
+		n.mustImport(importBatch(0,
+			oldMessage(3, time.Hour, "Holdfast-Key", "k"), oldMessage(4, 2*time.Hour, "Holdfast-Key", "k"),
+			oldMessage(9, time.Hour, "Holdfast-Delay", "61m"), oldMessage(10, time.Hour, "Holdfast-Delay", "59m")))
+		n.failOver()
+		n.wantError(n.sendImport(importBatch(10, oldMessage(11, 0, "Holdfast-Delay", "soon"))),
+			jsapi.CodeBadRequest, "message 11 cannot become a job: invalid Holdfast-Delay")
+		n.wantError(n.send("$JS.API.STREAM.REDRIVE.S", "", ""), jsapi.CodeBadRequest, "being imported")
+		n.rebuild(func() {
+			n.sendImport(importBatch(10, oldMessage(far, time.Minute, "Holdfast-Unique", "u", "Holdfast-Priority", "9"),
+				oldMessage(far+1, 0, "Holdfast-Unique", "u")))
+		})
+		n.mustImport(m{"after": far + 1, "last_seq": 2 * far}, importConsumer("C", 1), m{"done": true})
+		n.failOver()
+		if ack := n.job("s.a", "Holdfast-Unique", "u"); !ack.Duplicate {
+			t.Fatalf("a job with an imported unique name: %+v", ack)
+		}
+		run := func(want ...uint64) {
+			t.Helper()
+			got := n.deliveries(n.pull("C", `{"batch":9,"no_wait":true}`))
+			if !slices.Equal(n.seqs(got), want) {
+				t.Fatalf("delivered %v, want %v", n.seqs(got), want)
+			}
+			for _, d := range got {
+				n.ack(d.reply, "+ACK")
+			}
+		}
+		run(far, 3, 10, far+1)
+		run(4)
+		pass(time.Minute)
+		run(9)
+		n.job("s.a")
+		run(2*far + 1)
+		n.wantMessages(0, "after all acks")
 	})
 }
 

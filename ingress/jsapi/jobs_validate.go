@@ -159,7 +159,11 @@ func checkFixedJobKeys(old, n *StreamConfig) *Error {
 		switch was := old.Metadata[key]; was {
 		case n.Metadata[key]:
 		case "":
-			return ErrInvalidConfig(fmt.Sprintf(update+"add metadata %q, which is accepted only for a new stream", key))
+			text := fmt.Sprintf(update+"add metadata %q, which is accepted only for a new stream", key)
+			if key == MetaJobs {
+				text += `; "holdfast import --job-queue" copies a JetStream work queue into a new job queue`
+			}
+			return ErrInvalidConfig(text)
 		default:
 			return ErrInvalidConfig(fmt.Sprintf(update+"change or remove metadata %q, accepted is %q", key, was))
 		}

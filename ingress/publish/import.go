@@ -16,6 +16,9 @@ func (t *Target) StoreImported(s *plan.Stream, m *record.Message, now int64) *js
 	if err := t.checkImported(s, m, size); err != nil {
 		return err
 	}
+	if _, err := t.CheckJob(s, m.Subject, m.Header, m.Payload); err != nil { // a repeated unique name is kept
+		return jsapi.WithText(err.ErrCode, fmt.Sprintf("message %d cannot become a job: %s", m.Seq, err.Description))
+	}
 	metered := t.Quota.On()
 	if metered {
 		if err := t.Quota.Admit(t.Config, s.State().Bytes, size); err != nil {
@@ -49,7 +52,7 @@ func (t *Target) checkImported(s *plan.Stream, m *record.Message, size uint64) *
 	case cfg.MaxMsgsPer > 0 && s.SubjectStat(m.Subject).Count >= uint64(cfg.MaxMsgsPer):
 		return exceeds("max_msgs_per_subject", cfg.MaxMsgsPer)
 	case t.Full != nil && t.Full():
-		return jsapi.NewError(jsapi.CodeInsufficientResources)
+		return jsapi.ErrLowDiskSpace()
 	case cfg.AllowSchedules && isSchedule(m):
 		if target, _ := jsapi.HeaderGet(m.Header, jsapi.HdrScheduleTarget); !jsapi.ValidLiteral(string(target)) {
 			return jsapi.NewError(jsapi.CodeMessageSchedulesTargetInvalid)

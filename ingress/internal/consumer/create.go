@@ -222,6 +222,10 @@ func (o *createConsumerOp) Done(*plan.Planner) {
 }
 
 func (o *createConsumerOp) reply() {
+	if bad := o.checkIndexed(); bad != nil {
+		o.ac.Error(bad)
+		return
+	}
 	info := o.is.info(o.st.e)
 	if until := info.Config.PauseUntil; until != nil && info.Paused { // JetStream repeats it after every such request
 		o.is.advisePause(*until, true)

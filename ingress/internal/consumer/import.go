@@ -37,6 +37,17 @@ func (o *createConsumerOp) checkImport() *jsapi.Error {
 	return nil
 }
 
+// checkIndexed makes an import repeat its request until the job counts of the reply are complete, because it verifies them.
+func (o *createConsumerOp) checkIndexed() *jsapi.Error {
+	if o.source == "" || o.is.jobs == nil {
+		return nil
+	}
+	if _, indexing := o.is.jobs.sched.Backlog(); indexing {
+		return jsapi.WithText(jsapi.CodeStreamTooManyRequests, "its jobs are still being indexed; retry, or raise --timeout")
+	}
+	return nil
+}
+
 // importedHere reports whether a delivery is of an imported message, which is older than its stream.
 func (st *Set) importedHere(tok *jsapi.AckReply) bool {
 	if state := st.Target.Import; state == nil || tok.StreamSeq > state.LastSeq {

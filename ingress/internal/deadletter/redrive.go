@@ -123,6 +123,8 @@ func (o *redriveOp) source() (*leader.Stream, *jsapi.Error) {
 		return nil, badRequest("stream %q is not a job queue (%s)", cfg.Name, jsapi.MetaJobs)
 	case cfg.Sealed:
 		return nil, jsapi.NewError(jsapi.CodeStreamSealed)
+	case q.st.Target.Import.Open():
+		return nil, jsapi.ErrImporting()
 	case q.redrive != nil && q.redrive != o:
 		return nil, badRequest("another redrive of %q is running; retry when it has finished", cfg.Name)
 	}
