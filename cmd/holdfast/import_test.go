@@ -18,7 +18,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// importTest has a nats-server and a node, each with its own password and domain.
+// importTest has a JetStream source and a node, each with its own password and domain.
 type importTest struct {
 	queueTest
 	ctx      context.Context //nolint:containedctx // the test's
@@ -28,27 +28,40 @@ type importTest struct {
 
 func startImportTest(t *testing.T) *importTest {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	t.Cleanup(cancel)
-	x := &importTest{ctx: ctx, queueTest: startQueueTest(t, `jetstream { domain: new }, authorization { token: t0ken }, max_payload: 262144`)}
+	return startImportFrom(t, startSource(t, sourceOptions(t)))
+}
+
+func sourceOptions(t *testing.T) *server.Options {
 	reads := []string{"STREAM.NAMES", "STREAM.INFO.*", "STREAM.MSG.GET.*", "CONSUMER.LIST.*"}
 	for i := range reads {
 		reads[i] = "$JS.API." + reads[i]
 	}
-	source, err := server.NewServer(&server.Options{
+	return &server.Options{
 		Host: "127.0.0.1", Port: server.RANDOM_PORT, NoSigs: true, NoLog: true,
 		JetStream: true, JetStreamDomain: "old", StoreDir: t.TempDir(), MaxPayload: 1 << 18,
 		Users: []*server.User{
 			{Username: "app", Password: "s3cret"},
 			{Username: "reader", Password: "s3cret", Permissions: &server.Permissions{Publish: &server.SubjectPermission{Allow: reads}}},
 		},
-	})
-	x.must(err)
+	}
+}
+
+func startSource(t *testing.T, options *server.Options) *server.Server {
+	t.Helper()
+	source := value(server.NewServer(options))
 	source.Start()
 	t.Cleanup(func() { source.Shutdown(); source.WaitForShutdown() })
 	if !source.ReadyForConnections(time.Minute) {
 		t.Fatal("the source did not start")
 	}
+	return source
+}
+
+func startImportFrom(t *testing.T, source *server.Server) *importTest {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	t.Cleanup(cancel)
+	x := &importTest{ctx: ctx, queueTest: startQueueTest(t, `jetstream { domain: new }, authorization { token: t0ken }, max_payload: 262144`)}
 	x.from = source.ClientURL()
 	connect := func(url string, option nats.Option) jetstream.JetStream {
 		nc := value(nats.Connect(url, option))
@@ -57,6 +70,18 @@ func startImportTest(t *testing.T) *importTest {
 	}
 	x.old, x.new = connect(x.from, nats.UserInfo("app", "s3cret")), connect(x.url, nats.Token("t0ken"))
 	return x
+}
+
+// until waits for a condition.
+func (x *importTest) until(what string, holds func() bool) {
+	x.t.Helper()
+	for !holds() {
+		select {
+		case <-time.After(10 * time.Millisecond):
+		case <-x.ctx.Done():
+			x.t.Fatalf("timed out waiting until %s", what)
+		}
+	}
 }
 
 // value is for steps that are not under test.

@@ -2,7 +2,6 @@ package migrate
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
@@ -26,8 +25,11 @@ func (r *run) inspectConsumer(s *stream, d *described[jsapi.ConsumerInfo]) {
 	if bad := jsapi.DecodeStrict(d.config, new(jsapi.ConsumerConfig)); bad != nil {
 		s.note("a setting of consumer %s is not copied: %s", c.Name, bad.Description)
 	}
-	if _, bad := jsapi.CheckConsumerConfig(targetConfig(c), &jsapi.ConsumerEnv{Stream: s.config}); bad != nil {
+	if _, bad := jsapi.CheckConsumerConfig(s.targetConfig(c), &jsapi.ConsumerEnv{Stream: s.config}); bad != nil {
 		s.problem("consumer %s: %s", c.Name, bad.Description)
+	}
+	if s.config.IsJobQueue() {
+		s.noteJobConsumer(c)
 	}
 	if c.NumWaiting > 0 || c.PushBound {
 		s.note("consumer %s has connected workers; stop them first", c.Name)
@@ -35,83 +37,51 @@ func (r *run) inspectConsumer(s *stream, d *described[jsapi.ConsumerInfo]) {
 	if limit := c.Config.InactiveThreshold; limit > 0 {
 		s.note("consumer %s is deleted unless it is used within %s of the import", c.Name, limit)
 	}
+	if s.config.Retention != jsapi.WorkQueuePolicy {
+		r.notePosition(s, c)
+	}
+}
+
+// notePosition warns of a consumer that may start below its oldest unacknowledged message.
+func (r *run) notePosition(s *stream, c *jsapi.ConsumerInfo) {
 	switch {
-	case !mayHaveExhausted(c) || s.config.Retention == jsapi.WorkQueuePolicy:
+	case !mayHaveExhausted(c):
 	case r.SkipExhausted:
 		s.note("consumer %s may have given up messages after max_deliver; they are skipped", c.Name)
 	default:
 		s.note("consumer %s may have given up messages after max_deliver, so it starts from its beginning; "+
 			"see --skip-exhausted", c.Name)
 	}
+	policy := c.Config.DeliverPolicy
+	estimated := policy == jsapi.DeliverNew || policy == jsapi.DeliverLast || policy == jsapi.DeliverLastPerSubject
+	if lacksFloor(c) && estimated || mayHideLastValue(c) {
+		s.note("the source does not report the oldest unacknowledged message of consumer %s, so the copy may deliver older "+
+			"ones; to avoid that, let its workers finish the %s awaiting an ack", c.Name,
+			natsclient.Count(uint64(c.NumAckPending), "message"))
+	}
 }
 
-func targetConfig(c *jsapi.ConsumerInfo) *jsapi.ConsumerConfig {
+func (s *stream) targetConfig(c *jsapi.ConsumerInfo) *jsapi.ConsumerConfig {
 	cfg := c.Config.Clone()
 	cfg.Name, cfg.Replicas = c.Name, 0
+	if s.config.IsJobQueue() {
+		makeJobConsumer(cfg)
+	}
 	return cfg
 }
 
-// mayHaveExhausted reports whether unacknowledged messages may lie below the ack floor. JetStream moves the floor past
-// a message that has reached max_deliver and only counts it as redelivered, and with a max_deliver of 1 not even that.
-func mayHaveExhausted(c *jsapi.ConsumerInfo) bool {
-	switch limit := c.Config.MaxDeliver; {
-	case c.Config.AckPolicy == jsapi.AckNone:
-		return false
-	case limit == 1:
-		return c.Delivered.Consumer > 0
-	case limit > 1:
-		return c.NumRedelivered > 0
-	}
-	return c.NumRedelivered > c.NumAckPending // it had a limit before
-}
-
-// nextSeq returns a sequence below which the consumer has no unacknowledged message.
-func (r *run) nextSeq(ctx context.Context, s *stream, c *jsapi.ConsumerInfo) (uint64, error) {
-	if s.config.Retention == jsapi.WorkQueuePolicy {
-		return 1, nil // it holds no acknowledged message
-	}
-	next := c.AckFloor.Stream + 1
-	if c.NumAckPending == 0 {
-		next = c.Delivered.Stream + 1
-	}
-	if c.Delivered.Consumer == 0 { // older servers may report no position before the first delivery
-		next = max(next, c.Config.OptStartSeq)
-	}
-	if !mayHaveExhausted(c) || r.SkipExhausted {
-		return next, nil
-	}
-	first, err := r.beginning(ctx, s, c)
-	return min(first, next), err
-}
-
-// beginning returns a sequence below which the consumer has never delivered.
-func (r *run) beginning(ctx context.Context, s *stream, c *jsapi.ConsumerInfo) (uint64, error) {
-	since := c.Config.OptStartTime
-	if c.Config.DeliverPolicy == jsapi.DeliverNew {
-		since = new(c.Created.Add(-time.Minute)) // the clocks of the source's servers may differ
-	}
-	if since == nil {
-		return max(c.Config.OptStartSeq, 1), nil
-	}
-	m, err := r.to.next(ctx, s.name, jsapi.MsgGetRequest{StartTime: since})
-	if m == nil {
-		return s.state.LastSeq + 1, err
-	}
-	return m.Sequence, err
-}
-
-func (r *run) copyConsumer(ctx context.Context, s *stream, c *jsapi.ConsumerInfo) (summary string, err error) {
+// copyConsumer creates a consumer on the target, and returns how many messages it has to deliver.
+func (r *run) copyConsumer(ctx context.Context, s *stream, c *jsapi.ConsumerInfo) (uint64, error) {
 	next, err := r.nextSeq(ctx, s, c)
 	if err != nil {
-		return "", err
+		return 0, err
 	}
 	made, err := call[jsapi.ConsumerInfo](ctx, r.to, r.to.subject(jsapi.VerbStreamImport, s.name),
-		jsapi.ImportRequest{Source: s.source, Consumer: &jsapi.ImportConsumer{Config: *targetConfig(c), NextSeq: next}})
-	if err != nil {
-		return "", fmt.Errorf("consumer %s: %w", c.Name, err)
+		jsapi.ImportRequest{Source: s.source, Consumer: &jsapi.ImportConsumer{Config: *s.targetConfig(c), NextSeq: next}})
+	if jobs := made.Holdfast; jobs != nil {
+		return jobs.Ready + jobs.Blocked + jobs.Delayed, err
 	}
-	return fmt.Sprintf("consumer %s: %s to deliver; the source has %d pending and %d awaiting an ack", c.Name,
-		natsclient.Count(made.NumPending, "message"), c.NumPending, c.NumAckPending), nil
+	return made.NumPending, err
 }
 
 // deleteConsumers removes those that an interrupted run has created, because their positions may be out of date.

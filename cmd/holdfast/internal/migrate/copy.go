@@ -3,7 +3,9 @@ package migrate
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -16,17 +18,23 @@ func (r *run) prepare(ctx context.Context, s *stream) (uint64, error) {
 	case s.earlier != nil && r.Restart:
 		_, err = call[jsapi.Response](ctx, r.to, r.to.subject(jsapi.VerbStreamDelete, s.name), nil)
 		if err == nil || natsclient.HasCode(err, jsapi.CodeStreamNotFound) {
-			err = r.create(ctx, s)
+			err = r.create(ctx, s.config)
 		}
 	case s.earlier != nil:
 		err = r.deleteConsumers(ctx, s)
 	case !s.exists:
-		err = r.create(ctx, s)
+		err = r.create(ctx, s.config)
+	}
+	if err == nil {
+		err = r.createDeadLetters(ctx, s)
 	}
 	if err != nil {
 		return 0, err
 	}
 	state, err := r.step(ctx, s, jsapi.ImportRequest{})
+	if err != nil && strings.Contains(err.Error(), "a job queue or dead-letter stream accepts no import") { // release 0.2.0
+		err = fmt.Errorf("%w; upgrade every node of the target", err)
+	}
 	return state.LastSeq, err
 }
 
@@ -40,20 +48,33 @@ func (r *run) step(ctx context.Context, s *stream, req jsapi.ImportRequest) (jsa
 	return *reply.Import, err
 }
 
-func (r *run) create(ctx context.Context, s *stream) error {
-	for wanted := s.config.Replicas; ; s.config.Replicas-- {
-		_, err := call[jsapi.Response](ctx, r.to, r.to.subject(jsapi.VerbStreamCreate, s.name), s.config)
+// create creates a stream, and lowers the replicas of cfg if the target has too few voters.
+func (r *run) create(ctx context.Context, cfg *jsapi.StreamConfig) error {
+	for wanted := cfg.Replicas; ; cfg.Replicas-- {
+		_, err := call[jsapi.Response](ctx, r.to, r.to.subject(jsapi.VerbStreamCreate, cfg.Name), cfg)
 		tooMany := natsclient.HasCode(err, jsapi.CodeStreamReplicasNotSupported) ||
 			natsclient.HasCode(err, jsapi.CodeClusterNoPeers)
-		if tooMany && s.config.Replicas > 1 {
+		if tooMany && cfg.Replicas > 1 {
 			continue
 		}
-		if err == nil && s.config.Replicas < wanted {
-			r.say("%s: num_replicas is %d instead of %d, because the target has no more voters",
-				s.name, s.config.Replicas, wanted)
+		if err == nil && cfg.Replicas < wanted {
+			r.say("%s: num_replicas is %d instead of %d, because the target has no more voters", cfg.Name, cfg.Replicas, wanted)
 		}
 		return err
 	}
+}
+
+// checkSubject rejects a message whose subject the source's JSON has changed, by replacing bytes that are not UTF-8.
+func (r *run) checkSubject(ctx context.Context, s *stream, m *jsapi.StoredMsg) error {
+	if !strings.ContainsRune(m.Subject, utf8.RuneError) {
+		return nil
+	}
+	same, err := r.from.getter(s.name, m.Subject)(ctx, m.Sequence)
+	if err != nil || same != nil && same.Sequence == m.Sequence {
+		return err
+	}
+	return fmt.Errorf("the subject of message %d is not valid UTF-8, so the source reports it as %+.200q; "+
+		"publish the message again on a valid subject and delete it, or --exclude the stream", m.Sequence, m.Subject)
 }
 
 // copyMessages copies what the source had when it was inspected and the target lacks.
@@ -67,11 +88,11 @@ func (r *run) copyMessages(ctx context.Context, s *stream) error {
 		return err
 	}
 	w := &writer{to: r.to, subject: r.to.subject(jsapi.VerbStreamImport, s.name), source: s.source, after: after}
-	get := func(ctx context.Context, seq uint64) (*jsapi.StoredMsg, error) {
-		return r.from.next(ctx, s.name, jsapi.MsgGetRequest{Seq: seq})
-	}
 	p := progress{stream: s, had: target.info.State.Msgs, began: time.Now()}
-	for m, err := range read(ctx, get, after, &s.state) {
+	for m, err := range read(ctx, r.from.getter(s.name, ">"), after, &s.state) {
+		if err == nil {
+			err = r.checkSubject(ctx, s, m)
+		}
 		if err == nil {
 			err = w.add(ctx, m)
 		}
@@ -93,6 +114,9 @@ func (r *run) copyMessages(ctx context.Context, s *stream) error {
 // explain adds the remedy to the error of a limit.
 func (s *stream) explain(err error) error {
 	switch {
+	case s.config.IsJobQueue() && natsclient.HasCode(err, jsapi.CodeBadRequest),
+		s.config.IsJobQueue() && natsclient.HasCode(err, jsapi.CodeStreamHeaderExceedsMaximum):
+		return fmt.Errorf("%w; replace or delete such messages on the source", err)
 	case !natsclient.HasCode(err, jsapi.CodeStreamStoreFailed):
 		return err
 	case s.earlier != nil:
@@ -101,16 +125,8 @@ func (s *stream) explain(err error) error {
 	return fmt.Errorf("%w; raise the limit on the target", err)
 }
 
-// finish creates the consumers and opens the stream to clients.
+// finish opens the stream to clients.
 func (r *run) finish(ctx context.Context, s *stream) error {
-	var summaries []string
-	for _, c := range s.consumers {
-		summary, err := r.copyConsumer(ctx, s, c)
-		if err != nil {
-			return err
-		}
-		summaries = append(summaries, summary)
-	}
 	target, err := r.to.streamInfo(ctx, s.name)
 	if err == nil && s.sealed && !target.info.Config.Sealed {
 		target.info.Config.Sealed = true
@@ -124,7 +140,7 @@ func (r *run) finish(ctx context.Context, s *stream) error {
 	}
 	state := &target.info.State
 	r.say("%s: imported %s, last sequence %d", s.name, natsclient.Count(state.Msgs, "message"), state.LastSeq)
-	for _, summary := range summaries {
+	for _, summary := range s.summaries {
 		r.say("  %s", summary)
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
@@ -24,8 +25,9 @@ type stream struct {
 	exists  bool               // on the target
 	earlier *jsapi.ImportState // of an earlier run, or nil
 
-	notes    []string // differences that the copy will have
-	problems []string // why it cannot be copied
+	notes     []string // differences that the copy will have
+	problems  []string // why it cannot be copied
+	summaries []string // of the copied consumers
 }
 
 func (s *stream) note(format string, args ...any) {
@@ -63,7 +65,8 @@ func (r *run) selected(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range slices.Concat(r.Stream, r.Exclude) {
+	r.sourceStreams = slices.Clone(names)
+	for _, name := range slices.Concat(r.Stream, r.Exclude, r.JobQueue) {
 		if !slices.Contains(names, name) {
 			return nil, fmt.Errorf("--from has no stream %.300q; --dry-run without --stream lists its streams", name)
 		}
@@ -86,16 +89,30 @@ func (r *run) inspect(ctx context.Context, name string) (*stream, error) {
 		s.note("a setting is not copied: %s", bad.Description)
 	}
 	s.adaptConfig()
+	switch {
+	case s.config.IsJobQueue() || s.config.DeadLetterFor() != "":
+		s.problem(`job queues and dead-letter streams are not imported; use "holdfast backup"`)
+		return s, nil
+	case slices.Contains(r.JobQueue, name):
+		s.makeJobQueue()
+	case s.config.Retention == jsapi.WorkQueuePolicy:
+		s.note("it stays a plain work queue, without delays and dead letters; --job-queue %s makes it a job queue", name)
+	}
 	if err := r.inspectTarget(ctx, s); err != nil {
 		return nil, err
 	}
 	if s.done() {
+		s.notes = nil
 		return s, nil
 	}
+	r.checkLeafnode(s)
 	s.checkConfig()
 	consumers, err := r.from.consumers(ctx, name)
 	for _, c := range consumers {
 		r.inspectConsumer(s, c)
+	}
+	if err == nil && s.config.IsJobQueue() {
+		err = r.inspectJobQueue(ctx, s)
 	}
 	return s, err
 }
@@ -129,8 +146,6 @@ func (s *stream) checkConfig() {
 		s.problem("sources are not supported")
 	case cfg.AllowMsgCounter:
 		s.problem("counters (allow_msg_counter) are not supported")
-	case cfg.IsJobQueue() || cfg.DeadLetterFor() != "":
-		s.problem(`job queues and dead-letter streams are not imported; use "holdfast backup"`)
 	default:
 		if _, bad := jsapi.CheckStreamConfig(cfg, &jsapi.StreamEnv{}); bad != nil {
 			s.problem("%s", bad.Description)
@@ -150,9 +165,8 @@ func (r *run) inspectTarget(ctx context.Context, s *stream) error {
 	switch {
 	case natsclient.HasCode(err, jsapi.CodeStreamNotFound):
 		return nil
-	case natsclient.HasCode(err, jsapi.CodeBadRequest):
+	case natsclient.HasCode(err, jsapi.CodeBadRequest), natsclient.HasCode(err, jsapi.CodeStreamInvalidConfig):
 		s.problem("it exists on the target, where %s", status.Error.Description)
-		return nil
 	case err != nil:
 		return err
 	}
@@ -167,14 +181,20 @@ func (r *run) inspectTarget(ctx context.Context, s *stream) error {
 		s.problem("it was imported up to sequence %d, but the source is now at %d; "+
 			"delete it on the target to import it again", earlier.LastSeq, s.state.LastSeq)
 	}
-	if s.done() {
-		return nil
-	}
 	target, err := r.to.streamInfo(ctx, s.name)
-	if err == nil {
-		s.compareConfig(&target.info.Config)
+	if err != nil {
+		return err
 	}
-	return err
+	switch has := &target.info.Config; {
+	case s.config.IsJobQueue() && !has.IsJobQueue():
+		s.problem("it exists on the target as a plain stream, which cannot become a job queue; delete it there")
+	case s.done():
+	case has.IsJobQueue() && !s.config.IsJobQueue():
+		s.problem("it exists on the target as a job queue; add --job-queue %s, or delete it there", s.name)
+	default:
+		s.compareConfig(has)
+	}
+	return nil
 }
 
 // compareConfig checks the settings of a stream that exists on the target. They are kept, also by --restart.
@@ -187,6 +207,10 @@ func (s *stream) compareConfig(has *jsapi.StreamConfig) {
 		s.problem("it exists on the target with another retention; delete it there")
 	case !jsapi.StreamConfigEqual(has, want):
 		s.note("it exists on the target with other settings, which are kept")
+		if !slices.Equal(has.Subjects, want.Subjects) {
+			s.note("its subjects are %s on the target and %s on the source",
+				strings.Join(has.Subjects, ", "), strings.Join(want.Subjects, ", "))
+		}
 		s.config = has
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // Validate checks the flags. The parser calls it, and reports its error as wrong usage.
@@ -24,7 +23,8 @@ type run struct {
 	*Options
 	from, to       *server
 	stdout, stderr io.Writer
-	copied         uint64 // messages
+	sourceStreams  []string // all of the account, selected or not
+	copied         uint64   // messages
 }
 
 // Import runs the command until it is done or ctx ends. Results go to stdout and progress to stderr.
@@ -49,6 +49,7 @@ func (r *run) connectAndRun(ctx context.Context) (err error) {
 		return err
 	}
 	defer r.to.nc.Close()
+	r.to.fitsReplies = true
 	streams, err := r.inspectAll(ctx)
 	if err != nil {
 		return err
@@ -71,7 +72,7 @@ func (r *run) connect(flag, url string, flags *natsclient.Flags, fail func(error
 	if err != nil {
 		return nil, err
 	}
-	return &server{nc: nc, flag: flag, prefix: jsapi.DomainPrefix(flags.Domain), timeout: r.Timeout}, nil
+	return &server{nc: nc, flag: flag, domain: flags.Domain, timeout: r.Timeout}, nil
 }
 
 // inspectAll describes the selected streams, and fails if one of them cannot be imported.
@@ -88,6 +89,11 @@ func (r *run) inspectAll(ctx context.Context) (streams []*stream, err error) {
 	}
 	if from, to := r.from.nc.MaxPayload(), r.to.nc.MaxPayload(); from > to {
 		r.say("note: max_payload is %d on the source and %d on the target; a larger message stops the import", from, to)
+	}
+	for _, name := range r.JobQueue {
+		if !slices.Contains(names, name) {
+			r.say("note: --job-queue %s has no effect, because --stream or --exclude leaves that stream out", name)
+		}
 	}
 	var rejected []string
 	for _, name := range names {
@@ -108,30 +114,33 @@ func (r *run) inspectAll(ctx context.Context) (streams []*stream, err error) {
 }
 
 func (r *run) importAll(ctx context.Context, streams []*stream) error {
-	began, differing := time.Now(), uint64(0)
-	verify := func(ctx context.Context, s *stream) error {
-		difference, err := r.verify(ctx, s)
-		if difference != "" {
-			differing++
-			r.say("%s: %s", s.name, difference)
-		}
-		return err
-	}
+	began, differing := time.Now(), make(map[string]bool)
 	if err := each(ctx, streams, r.copyMessages); err != nil {
 		return err
 	}
-	if err := each(ctx, streams, verify); err != nil {
-		return err
-	}
-	if differing > 0 && !r.AllowChanges {
-		return fmt.Errorf("the verification of %s failed, so no import was finished", natsclient.Count(differing, "stream"))
+	for _, check := range []func(context.Context, *stream) (string, error){r.verify, r.copyAndVerifyConsumers} {
+		err := each(ctx, streams, func(ctx context.Context, s *stream) error {
+			difference, err := check(ctx, s)
+			if difference != "" && !differing[s.name] {
+				differing[s.name] = true
+				r.say("%s: %s", s.name, difference)
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		if len(differing) > 0 && !r.AllowChanges {
+			return fmt.Errorf("the verification of %s failed, so no import was finished",
+				natsclient.Count(uint64(len(differing)), "stream"))
+		}
 	}
 	if err := each(ctx, streams, r.finish); err != nil {
 		return err
 	}
 	verdict := "the counts are verified"
-	if differing > 0 {
-		verdict = "the source has changed, so the copy is not complete (--allow-changes)"
+	if len(differing) > 0 {
+		verdict = "the verification failed, so the copy is not complete (--allow-changes)"
 	}
 	r.say("Imported %s; %s. This run copied %s in %s.", natsclient.Count(uint64(len(streams)), "stream"), verdict,
 		natsclient.Count(r.copied, "message"), time.Since(began).Round(100*time.Millisecond))

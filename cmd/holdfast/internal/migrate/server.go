@@ -18,12 +18,14 @@ import (
 type server struct {
 	nc      *nats.Conn
 	flag    string // --from or --to
-	prefix  string // of the API
+	domain  string
 	timeout time.Duration
+	// fitsReplies is set for Holdfast, which sends no reply that would close a leafnode connection.
+	fitsReplies bool
 }
 
 func (s *server) subject(verb jsapi.Verb, names ...string) string {
-	return strings.Join(append([]string{s.prefix, verb.String()}, names...), ".")
+	return strings.Join(append([]string{jsapi.DomainPrefix(s.domain), verb.String()}, names...), ".")
 }
 
 // errNoReply marks a request that may succeed if it is sent again.
@@ -140,18 +142,30 @@ func (d *described[T]) UnmarshalJSON(b []byte) error {
 	return err
 }
 
+// getter returns the getFunc for the messages of a stream that match a filter.
+func (s *server) getter(stream, filter string) getFunc {
+	return func(ctx context.Context, seq uint64) (*jsapi.StoredMsg, error) {
+		return s.next(ctx, stream, jsapi.MsgGetRequest{Seq: seq, NextFor: filter})
+	}
+}
+
 // next returns the first message that a get selects, or nil.
 func (s *server) next(ctx context.Context, stream string, req jsapi.MsgGetRequest) (*jsapi.StoredMsg, error) {
-	req.NextFor = ">"
 	var reply jsapi.MsgGetResponse
 	err := s.retry(ctx, func() error {
 		data, err := s.exchange(ctx, s.subject(jsapi.VerbStreamMsgGet, stream), req)
+		if errors.Is(err, errNoReply) && !s.fitsReplies && s.mayBeBehindLeafnode() { // a retry could close the link again
+			return fmt.Errorf("no reply from %s to a get of message %d; %s", s.flag, req.Seq, s.leafnodeHazard())
+		}
 		if err != nil {
 			return err
 		}
 		reply = jsapi.MsgGetResponse{}
 		if json.Unmarshal(data, &reply) == nil && reply.Message != nil && reply.Message.Sequence >= req.Seq {
 			return nil
+		}
+		if reply.Error != nil && reply.Error.ErrCode == jsapi.CodeStreamGeneral && s.fitsReplies && s.inOtherDomain() {
+			return fmt.Errorf("%w; connect %s to a Holdfast node", reply.Error, s.flag)
 		}
 		if reply.Error != nil {
 			return reply.Error

@@ -4,12 +4,16 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
+	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // verify compares a copy with the source as it is now. It returns what differs, with the remedy, or "".
 func (r *run) verify(ctx context.Context, s *stream) (string, error) {
+	asked := time.Now()
 	source, err := r.from.streamInfo(ctx, s.name)
 	if err != nil {
 		return "", err
@@ -18,7 +22,7 @@ func (r *run) verify(ctx context.Context, s *stream) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	now, has, cfg := &source.info.State, &target.info.State, &source.info.Config
+	now, has := &source.info.State, &target.info.State
 	switch {
 	case sourceOf(&source.info) != s.source:
 		return "it was deleted and created again on the source; run again with --restart", nil
@@ -28,18 +32,24 @@ func (r *run) verify(ctx context.Context, s *stream) (string, error) {
 	case has.LastSeq != now.LastSeq:
 		return fmt.Sprintf("the last sequence is %d on the source and %d on the target; delete it there and run again",
 			now.LastSeq, has.LastSeq), nil
-	case has.Msgs < now.Msgs, has.Msgs > now.Msgs && cfg.MaxAge == 0 && !cfg.AllowMsgTTL:
-		return fmt.Sprintf("the source has %d messages and the target %d; "+
-			"stop the clients of the source and run again with --restart", now.Msgs, has.Msgs), nil
+	case has.Msgs == now.Msgs:
+		return r.verifyUnused(ctx, s)
 	case has.Msgs > now.Msgs:
-		r.say("%s: %d copied messages have since left the source, as its max_age or TTLs allow; "+
-			"expired ones will leave the target too", s.name, has.Msgs-now.Msgs)
+		ok, err := r.surplusExpired(ctx, &source.info, &target.info, asked)
+		if err != nil {
+			return "", err
+		}
+		if ok {
+			r.say("%s: %d copied messages have since expired on the source", s.name, has.Msgs-now.Msgs)
+			return r.verifyUnused(ctx, s)
+		}
 	}
-	return r.verifyConsumers(ctx, s)
+	return fmt.Sprintf("the source has %d messages and the target %d; "+
+		"stop the clients of the source and run again with --restart", now.Msgs, has.Msgs), nil
 }
 
-// verifyConsumers looks for deliveries since the inspection. Otherwise it takes the newer positions.
-func (r *run) verifyConsumers(ctx context.Context, s *stream) (string, error) {
+// verifyUnused looks for deliveries since the inspection. Otherwise it takes the newer positions.
+func (r *run) verifyUnused(ctx context.Context, s *stream) (string, error) {
 	all, err := r.from.consumers(ctx, s.name)
 	if err != nil {
 		return "", err
@@ -63,4 +73,34 @@ func (r *run) verifyConsumers(ctx context.Context, s *stream) (string, error) {
 	}
 	s.consumers = now
 	return "", nil
+}
+
+// copyAndVerifyConsumers creates the consumers, and compares each with the source's. It returns what differs, with the
+// remedy, or "".
+func (r *run) copyAndVerifyConsumers(ctx context.Context, s *stream) (string, error) {
+	var short []string
+	for _, c := range s.consumers {
+		n, err := r.copyConsumer(ctx, s, c)
+		want, schedules := c.NumPending+uint64(c.NumAckPending), uint64(0)
+		if err == nil && n < want && s.config.IsJobQueue() && s.config.AllowSchedules {
+			schedules, err = r.countSchedules(ctx, s, c)
+		}
+		if err != nil {
+			return "", fmt.Errorf("consumer %s: %w", c.Name, err)
+		}
+		has := natsclient.Count(n, "message") + " to deliver"
+		if schedules > 0 {
+			has += " and " + natsclient.Count(schedules, "schedule")
+		}
+		source := fmt.Sprintf("the source has %d pending and %d awaiting an ack", c.NumPending, c.NumAckPending)
+		s.summaries = append(s.summaries, fmt.Sprintf("consumer %s: %s; %s", c.Name, has, source))
+		if n+schedules < want {
+			short = append(short, fmt.Sprintf("consumer %s has %s, but %s", c.Name, has, source))
+		}
+	}
+	if len(short) == 0 {
+		return "", nil
+	}
+	return strings.Join(short, "; ") + "; let the workers finish the messages that await an ack and run again, " +
+		"or accept the difference with --allow-changes", nil
 }

@@ -1,0 +1,106 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+const targetFlags = " --token t0ken --js-domain new"
+
+func TestImportTurnsAWorkQueueIntoAJobQueue(t *testing.T) {
+	t.Parallel()
+	x := startClusterImportTest(t)
+	ctx := x.ctx
+	old := x.fill(jetstream.StreamConfig{Name: "OLD", Retention: jetstream.WorkQueuePolicy, Replicas: 3, AllowMsgSchedules: true}, 600)
+	value(x.old.PublishMsg(ctx, &nats.Msg{Subject: "OLD.0", Header: nats.Header{"Holdfast-Delay": {"1h"}}}))
+	value(x.old.PublishMsg(ctx, &nats.Msg{Subject: "OLD.cron", Header: nats.Header{
+		jsapi.HdrSchedule: {"@every 24h"}, jsapi.HdrScheduleTarget: {"OLD.0"},
+	}}))
+	x.consume(old, jetstream.ConsumerConfig{Durable: "a", FilterSubject: "OLD.0", AckWait: time.Hour}, 10, 4)
+	x.consume(old, jetstream.ConsumerConfig{
+		Name: "b", FilterSubjects: []string{"OLD.1", "OLD.2", "OLD.cron"}, InactiveThreshold: time.Hour,
+		MaxDeliver: 3, BackOff: []time.Duration{time.Minute, time.Hour},
+	}, 0)
+	x.until("the acknowledged jobs are removed", func() bool { return value(old.Info(ctx)).State.Msgs == 593 })
+
+	x.run(exitOK, x.url, nil, "--dry-run", "stays a plain work queue", "--job-queue OLD")
+	x.run(exitOK, x.url, nil, "--dry-run --job-queue OLD", "becomes a job queue", "dead-letter stream OLD_DEAD",
+		"consumer a has no max_deliver", "consumer b becomes durable", "an ack_wait of 1m0s and retry delays that double from 1m0s to 1h0m0s")
+	if n := value(x.new.AccountInfo(ctx)).Streams; n != 0 {
+		t.Fatalf("the target has %d streams", n)
+	}
+	signals := make(chan os.Signal, 1)
+	interrupt := func() bool { signals <- os.Interrupt; return false }
+	x.run(exitFailed, x.tap(400_000, interrupt), signals, "--job-queue OLD", "interrupted")
+	x.run(exitFailed, x.url, nil, "", "exists on the target as a job queue; add --job-queue OLD")
+	x.run(exitFailed, x.tap(400_000, interrupt), signals, "--job-queue OLD --restart", "starts again", "interrupted")
+	x.run(exitOK, x.url, nil, "--job-queue OLD", "resumes after sequence", "the counts are verified",
+		"consumer a: 192 messages to deliver", "consumer b: 400 messages to deliver and 1 schedule")
+	x.run(exitOK, x.url, nil, "--job-queue OLD", "OLD: already imported")
+	x.wantSame("OLD")
+
+	x.wantDeliveries("OLD", "a", 191, 4, 31) // without the delayed job
+	b := value(x.new.Consumer(ctx, "OLD", "b"))
+	if cfg := b.CachedInfo().Config; cfg.Metadata[jsapi.MetaRetryMax] != "1h0m0s" || cfg.MaxDeliver != 3 {
+		t.Errorf("consumer b has %+v", cfg)
+	}
+	x.must(value(b.Next(jetstream.FetchContext(ctx))).TermWithReason("no recipient"))
+	dead := value(x.new.Stream(ctx, "OLD_DEAD"))
+	x.until("the job is a dead letter", func() bool { return value(dead.Info(ctx)).State.Msgs == 1 })
+	x.want(exitOK, "dead OLD"+targetFlags, "no recipient")
+	x.want(exitOK, "redrive OLD"+targetFlags)
+	x.wantDeliveries("OLD", "b", 400, 3, 5)
+}
+
+func TestImportExplainsWhatCannotBecomeAJobQueue(t *testing.T) {
+	t.Parallel()
+	x := startImportTest(t)
+	ctx := x.ctx
+	work := func(name string) jetstream.Stream {
+		return x.fill(jetstream.StreamConfig{Name: name, Retention: jetstream.WorkQueuePolicy}, 3)
+	}
+	convert := func(code int, name string, texts ...string) {
+		t.Helper()
+		x.run(code, x.url, nil, fmt.Sprintf("--stream %s --job-queue %[1]s", name), texts...)
+	}
+
+	x.run(exitFailed, x.url, nil, "--job-queue NONE", `no stream "NONE"`)
+	x.fill(jetstream.StreamConfig{Name: "LOG"}, 1)
+	convert(exitFailed, "LOG", "only a work queue can become a job queue, and its retention is limits")
+	x.run(exitOK, x.url, nil, "--dry-run --stream LOG --job-queue "+work("OTHER").CachedInfo().Config.Name, "OTHER has no effect")
+	value(work("PUSH").CreatePushConsumer(ctx, jetstream.ConsumerConfig{Durable: "p", DeliverSubject: "to"}))
+	convert(exitFailed, "PUSH", "consumer p: a consumer of a job queue must be a pull consumer")
+
+	x.run(exitOK, x.url, nil, "--stream PUSH")
+	convert(exitFailed, "PUSH", "exists on the target as a plain stream")
+	cfg := value(x.new.Stream(ctx, "PUSH")).CachedInfo().Config
+	cfg.Metadata[jsapi.MetaJobs] = "true"
+	if _, err := x.new.UpdateStream(ctx, cfg); err == nil || !strings.Contains(err.Error(), "holdfast import --job-queue") {
+		t.Errorf("an update to a job queue: %v", err)
+	}
+
+	bad := work("BAD")
+	value(x.old.PublishMsg(ctx, &nats.Msg{Subject: "BAD.a", Header: nats.Header{"Holdfast-Dealy": {"1h"}}}))
+	convert(exitFailed, "BAD", "message 4 cannot become a job", "Holdfast-Dealy", "delete such messages")
+	x.must(bad.DeleteMsg(ctx, 4))
+	convert(exitOK, "BAD", "verified", "holdfast queue add BAD")
+	x.want(exitOK, "add BAD"+targetFlags)
+	x.wantDeliveries("BAD", "workers", 3, 1, 2, 3)
+
+	x.consume(work("OWN"), jetstream.ConsumerConfig{Durable: "w"}, 0)
+	x.fill(jetstream.StreamConfig{Name: "OWN_DEAD"}, 0)
+	convert(exitFailed, "OWN", "another stream has the name of its dead-letter stream", "--dead-letter")
+	x.want(exitOK, "add OWN --subjects OWN.> --dead-letter FAILED --key-from-subject"+targetFlags)
+	x.run(exitFailed, x.url, nil, "--stream OWN", "nats consumer rm", "add --job-queue OWN")
+	x.must(x.new.DeleteConsumer(ctx, "OWN", "workers"))
+	convert(exitOK, "OWN", "other settings, which are kept", "dead-letter stream FAILED", "verified")
+	x.wantDeliveries("OWN", "w", 3, 1, 2, 3)
+}
