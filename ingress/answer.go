@@ -151,10 +151,7 @@ func (s *Server) cluster(group uint32) *jsapi.ClusterInfo {
 // consumerCluster describes a consumer's group; a node alone shows none, as a
 // single JetStream server does.
 func (s *Server) consumerCluster(group uint32) *jsapi.ClusterInfo {
-	if s.cfg.Cluster == nil {
-		return nil
-	}
-	return s.cfg.Cluster(group)
+	return clustered(s.cluster(group))
 }
 
 func (e *engine) streamInfo(st *stream, ac *api.Call) {
