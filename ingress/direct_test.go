@@ -198,3 +198,24 @@ func TestClusterIsListedAndPlacementRejected(t *testing.T) {
 		}
 	})
 }
+
+func TestASingleNodeReportsNoClusterOfAConsumer(t *testing.T) {
+	t.Parallel()
+	alone := func(uint32) *jsapi.ClusterInfo { return &jsapi.ClusterInfo{Leader: "n1"} }
+	inWorld(t, Config{Cluster: alone}, func(t *testing.T, n *node) {
+		n.stream(nil)
+		n.consumer("C", nil)
+		if cluster := n.consumerInfo("C").Cluster; cluster != nil {
+			t.Errorf("consumer info has the cluster %+v", cluster)
+		}
+	})
+}
+
+func TestAnUpdateNamesTheStreamThatItOverlaps(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(_ *testing.T, n *node) {
+		n.stream(nil)
+		must[jsapi.StreamCreateResponse](n, "STREAM.CREATE.T", m{"name": "T"})
+		n.wantError(n.send("$JS.API.STREAM.UPDATE.T", "", `{"name":"T","subjects":["s.a"]}`), jsapi.CodeStreamSubjectOverlap, "existing stream: S")
+	})
+}

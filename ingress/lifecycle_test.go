@@ -136,7 +136,7 @@ func TestCreateAgain(t *testing.T) {
 		}
 		n.wantError(differs, jsapi.CodeStreamNameExist, "")
 		n.wantError(n.send("$JS.API.STREAM.CREATE.T", "", strings.ReplaceAll(createS, `"S"`, `"T"`)),
-			jsapi.CodeStreamSubjectOverlap, "")
+			jsapi.CodeStreamSubjectOverlap, "existing stream: S")
 	})
 }
 
@@ -191,7 +191,7 @@ func TestUpdateOfSubjects(t *testing.T) {
 			t.Fatalf("the row must hold old and new subjects meanwhile (-want +got):\n%s", diff)
 		}
 		n.wantError(n.send("$JS.API.STREAM.CREATE.T", "",
-			strings.ReplaceAll(strings.ReplaceAll(createS, `"S"`, `"T"`), "s.>", "new")), jsapi.CodeStreamSubjectOverlap, "")
+			strings.ReplaceAll(strings.ReplaceAll(createS, `"S"`, `"T"`), "s.>", "new")), jsapi.CodeStreamSubjectOverlap, "existing stream: S")
 		n.term.release()
 		wait()
 		n.answer(up)

@@ -70,8 +70,9 @@ func (s *Server) reserveUpdate(
 			return nil, jsapi.NewError(jsapi.CodeStreamNotFound)
 		case r.Request != nil:
 			return nil, errUpdating
-		case s.dir.Overlap(row.Account, row.Name, cfg.Subjects) != "":
-			return nil, jsapi.NewError(jsapi.CodeStreamSubjectOverlap)
+		}
+		if other := s.dir.Overlap(row.Account, row.Name, cfg.Subjects); other != "" {
+			return nil, jsapi.ErrSubjectOverlap(other)
 		}
 		next := *r
 		next.Request = row.Request

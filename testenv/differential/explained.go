@@ -13,12 +13,11 @@ import (
 var (
 	typeNames = regexp.MustCompile(
 		`(Go struct field |type )(?:server\.|jsapi\.)?[A-Za-z]*Request(?:\.[A-Za-z]*Request)*`)
-	ofType          = regexp.MustCompile(`( of type (?:\*|\[\]|map\[\w+\])*)(?:server|jsapi)\.\w+`)
-	consumerCluster = regexp.MustCompile(`^consumers\[\d+\]\.cluster$`)
-	listedConsumer  = regexp.MustCompile(`^consumers\[(\d+)\]\.`)
-	listedStream    = regexp.MustCompile(`^streams\[(\d+)\]\.`)
-	overQuota       = regexp.MustCompile(`"err_code":1002[67]`) // too many consumers or streams
-	numReplicas     = regexp.MustCompile(`"num_replicas":([2-9]|\d\d)`)
+	ofType         = regexp.MustCompile(`( of type (?:\*|\[\]|map\[\w+\])*)(?:server|jsapi)\.\w+`)
+	listedConsumer = regexp.MustCompile(`^consumers\[(\d+)\]\.`)
+	listedStream   = regexp.MustCompile(`^streams\[(\d+)\]\.`)
+	overQuota      = regexp.MustCompile(`"err_code":1002[67]`) // too many consumers or streams
+	numReplicas    = regexp.MustCompile(`"num_replicas":([2-9]|\d\d)`)
 )
 
 // An explanation is a difference that is meant.
@@ -178,9 +177,10 @@ func neverAcked(r *runner, d *Diff, op *Op) bool {
 		slices.ContainsFunc(r.consumersOf(d, op), func(c *jsapi.ConsumerInfo) bool { return c.AckFloor.Consumer == 0 })
 }
 
-// ofConsumers matches a cluster that consumers of ours have.
-func ofConsumers(_ *runner, d *Diff, _ *Op) bool {
-	return d.Want == absent && d.Got == `{"leader":"n1"}` && (d.Path == "cluster" || consumerCluster.MatchString(d.Path))
+// namedOverlap matches JetStream's text about overlapping subjects with more after it.
+func namedOverlap(_ *runner, d *Diff, _ *Op) bool {
+	const text = `"subjects overlap with an existing stream`
+	return pathEnds(d, "error.description") && d.Want == text+`"` && strings.HasPrefix(d.Got, text+": ")
 }
 
 // ofStreams matches the name of a leader.

@@ -186,9 +186,9 @@ var explanations = []explanation{
 		match:  purgedOne,
 	},
 	{
-		name:   "cluster of a consumer",
-		reason: "a node of ours is always a cluster, if only of one; JetStream alone has none",
-		match:  ofConsumers,
+		name:   "overlapping subjects",
+		reason: "the error names the stream that has the subjects",
+		match:  namedOverlap,
 	},
 	{
 		name:   "cluster of a stream",

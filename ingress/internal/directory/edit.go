@@ -268,13 +268,13 @@ func (d *Directory) judge(
 	if err := gate.check(&row); err != nil {
 		return 0, err
 	}
-	overlaps := d.overlapAt(lock, &e.row) != ""
-	for _, s := range e.row.Subjects {
-		_, found := made.Overlap(s, e.row.Name)
-		overlaps = overlaps || found
+	if other := d.overlapAt(lock, &e.row); other != "" {
+		return 0, jsapi.ErrSubjectOverlap(other)
 	}
-	if overlaps {
-		return 0, jsapi.NewError(jsapi.CodeStreamSubjectOverlap)
+	for _, s := range e.row.Subjects {
+		if other, found := made.Overlap(s, e.row.Name); found {
+			return 0, jsapi.ErrSubjectOverlap(other)
+		}
 	}
 	gate.add(&row)
 	e.next = &row
