@@ -79,6 +79,7 @@ type engine struct {
 	quiet     chan struct{} // closed when no operation is open; nil while nobody waits
 	directory int           // where to go on with the changes of the directory
 	consumers *consumer.Scheduler
+	gate      *pullGate
 	gets      *direct.Scheduler
 	seenGets  seenGets
 	runner    *maintenance.Runner
@@ -121,6 +122,7 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 		Cluster: func() *jsapi.ClusterInfo { return srv.consumerCluster(group) },
 	})
 	e.noConsumers = e.consumers.NewSet(nil, nil)
+	e.gate = newPullGate(e)
 	e.gets = direct.NewScheduler(e.Group, srv.pacer)
 	e.seenGets.extend()
 	e.Post = func(f func()) { e.q.push(event{kind: evRun, fn: func(*engine) { f() }}) }
@@ -161,9 +163,10 @@ func (e *engine) run() error {
 	e.syncDirectory()
 	e.subscribeWildcards()
 	e.tasks.Go(e.resumePush)
+	known := e.directory
 	e.tasks.Go(func() {
 		if e.confirmSubscriptions() {
-			e.wakeWorkers()
+			e.wakeWorkers(known)
 		}
 	})
 	var evs []event

@@ -154,8 +154,9 @@ func (e *engine) await(st *stream, ev *event) bool {
 	return true
 }
 
-// takeWaiting ends all loads with the term and returns the requests that waited for them.
-func (e *engine) takeWaiting() (all []event) {
+// takeWaiting ends all loads with the term. It returns the requests that waited for them, or in the pull gate.
+func (e *engine) takeWaiting() []event {
+	all := e.gate.held()
 	for st := range e.loader.all {
 		all = append(all, e.endLoad(st)...)
 	}

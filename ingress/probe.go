@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -73,9 +74,7 @@ func (s *Server) probeLeader(group uint32) {
 	if s.leaderSubscribes(p.stream) {
 		if p.lost {
 			p.lost = false
-			for _, w := range workers.TakeStale(time.Now()) {
-				s.endPulls(w.Inbox, w.Pull)
-			}
+			s.wakeOwn(group, workers.TakeStale(time.Now()))
 		}
 		return
 	}
@@ -86,5 +85,22 @@ func (s *Server) probeLeader(group uint32) {
 	if !p.lost {
 		p.lost = true
 		workers.Reset()
+	}
+}
+
+// wakeOwn wakes workers of this node whose pulls are lost. It has the leader wake the loops, because the leader must
+// expect their next pulls; see pullGate.
+func (s *Server) wakeOwn(group uint32, workers []inboxes.Worker) {
+	loops := make(openPulls)
+	viaLeader := s.cfg.FeatureLevel != nil && s.cfg.FeatureLevel() >= 6 // earlier leaders ignore Pull.Stale
+	for _, w := range workers {
+		if w.Pull.Stale = true; viaLeader && isLoop(w.Pull) {
+			loops[w.Inbox] = w.Pull
+		} else {
+			s.endPulls(w.Inbox, w.Pull)
+		}
+	}
+	if len(loops) > 0 {
+		s.tasks.Go(func() { s.endOpenPulls(s.ctx, group, loops) })
 	}
 }

@@ -16,6 +16,9 @@ func (e *engine) next(ev *event) {
 			return
 		}
 		e.received(st.acct, m.Reply, &q)
+		if e.gate.hold(ev, &q) {
+			return
+		}
 	}
 	// Without a lease, too: it waits, and is told of the end of the term.
 	if e.await(st, ev) || st.Gone || !e.load(st) {

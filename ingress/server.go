@@ -78,6 +78,8 @@ type Config struct {
 	CollectWorkers func(ctx context.Context, group uint32, page func([]byte))
 	// Subscribed reports whether this node's hub knows a subscriber of a subject. CollectWorkers requires it.
 	Subscribed func(account, subject string) bool
+	// Receivers finds the deliveries that reach nobody. nil = only Link.Interest is asked.
+	Receivers Receivers
 	// BehindUplink reports whether a reply subject belongs to a client of the servers that an account is attached to.
 	// nil = never.
 	BehindUplink func(account, subject string) bool

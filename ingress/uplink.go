@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
@@ -78,13 +77,13 @@ func (e *engine) reattach(account string, dialed time.Time) {
 		s.watcher.registries[e.group].LoseShared(account, dialed)
 		ctx, cancel := context.WithTimeout(e.ctx, wakeFor)
 		defer cancel()
-		var woken sync.Map
+		woken := make(wokenInboxes)
 		s.cfg.CollectWorkers(ctx, e.group, func(page []byte) {
 			workers, _ := decodeWorkers(page) // every attached node reports the same ones
 			workers = slices.DeleteFunc(workers, func(w inboxes.Worker) bool {
 				return w.Inbox.Account != account || !w.Pull.Shared
 			})
-			e.tasks.Go(func() { e.wake(workers, &woken) })
+			e.Post(func() { e.wake(workers, woken, time.Now()) })
 		})
 	})
 }

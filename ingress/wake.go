@@ -1,8 +1,8 @@
 package ingress
 
 import (
+	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -55,10 +55,7 @@ func (s *Server) WakeWorkers(group uint32, page []byte) error {
 	// Through the queue, so that the pulls which reached both leaders are received first.
 	done := make(chan struct{})
 	e.q.push(event{kind: evRun, fn: func(e *engine) {
-		var woken sync.Map
-		if rest := e.wakeReachable(workers, &woken); len(rest) > 0 {
-			e.tasks.Go(func() { e.wake(rest, &woken) })
-		}
+		e.wake(workers, make(wokenInboxes), time.Now())
 		close(done)
 	}})
 	select {
@@ -71,7 +68,8 @@ func (s *Server) WakeWorkers(group uint32, page []byte) error {
 
 // wakeWorkers ends the pulls that were lost with a crashed leader or sent while there was none. It runs once per
 // term, after the subscriptions are in place: the statuses follow them on each route, so the new pulls reach this node.
-func (e *engine) wakeWorkers() {
+// known is engine.directory as of those subscriptions.
+func (e *engine) wakeWorkers(known int) {
 	s := e.srv
 	if s.cfg.CollectWorkers == nil {
 		e.woken.Store(true)
@@ -80,47 +78,93 @@ func (e *engine) wakeWorkers() {
 	if !sleep(e.ctx, claimWait) {
 		return
 	}
-	if s.claimed(e.group, e.Term.Number()) {
-		e.woken.Store(true)
-		return
+	var collected time.Time
+	if !s.claimed(e.group, e.Term.Number()) {
+		e.q.push(event{kind: evRun, fn: (*engine).extendWindows})
+		collected = e.collectWorkers()
 	}
-	e.q.push(event{kind: evRun, fn: (*engine).extendWindows})
-	e.tasks.Go(func() { e.woken.Store(sleep(e.ctx, collectFor)) })
-	var woken sync.Map // several nodes may report the same inbox
-	s.cfg.CollectWorkers(e.ctx, e.group, func(page []byte) {
-		workers, err := decodeWorkers(page)
-		if err != nil {
-			e.Log.Warn("cannot decode a node's list of workers; they will resume late", zap.Error(err))
-			return
-		}
-		e.tasks.Go(func() { e.wake(workers, &woken) })
+	// A restarted node can lead a group before it has replayed the directory. Pulls of the streams that it did not know
+	// got "no responders", after which a worker waits.
+	if e.catchUpDirectory(known) && sleep(e.ctx, time.Until(collected)) {
+		collected = e.collectWorkers()
+	}
+	e.woken.Store(sleep(e.ctx, time.Until(collected)))
+}
+
+// collectWorkers starts to wake the workers of all nodes. It returns when those that are alive will have reported.
+func (e *engine) collectWorkers() time.Time {
+	woken := make(wokenInboxes)
+	e.tasks.Go(func() {
+		e.srv.cfg.CollectWorkers(e.ctx, e.group, func(page []byte) {
+			workers, err := decodeWorkers(page)
+			if err != nil {
+				e.Log.Warn("cannot decode a node's list of workers; they will resume late", zap.Error(err))
+				return
+			}
+			e.Post(func() { e.wake(workers, woken, time.Now()) })
+		})
 	})
+	return time.Now().Add(collectFor)
 }
 
-// wake ends the pulls of each worker as soon as this node has a route to it.
-func (e *engine) wake(workers []inboxes.Worker, woken *sync.Map) {
-	for began := time.Now(); time.Since(began) < wakeFor; {
-		if workers = e.wakeReachable(workers, woken); len(workers) == 0 || !sleep(e.ctx, wakeEvery) {
-			return
+// catchUpDirectory waits until the engine has subscribed to the streams of a current directory. It reports whether that
+// has changed since position known.
+func (e *engine) catchUpDirectory(known int) bool {
+	s := e.srv
+	if s.cfg.ReadIndex == nil {
+		return false
+	}
+	readIndex := func() error {
+		ctx, cancel := context.WithTimeout(e.ctx, s.cfg.HoldFor)
+		defer cancel()
+		return s.cfg.ReadIndex(ctx, 0)
+	}
+	for readIndex() != nil {
+		if !sleep(e.ctx, wakeEvery) {
+			return false
 		}
 	}
+	position := make(chan int, 1)
+	e.Post(func() {
+		e.syncDirectory()
+		position <- e.directory
+	})
+	select {
+	case now := <-position:
+		if now == known {
+			return false
+		}
+	case <-e.ctx.Done():
+		return false
+	}
+	for _, a := range s.accounts {
+		a.flush()
+	}
+	return true
 }
 
-// wakeReachable ends the pulls of the workers that need it, each once, and returns those without a route.
-func (e *engine) wakeReachable(workers []inboxes.Worker, woken *sync.Map) []inboxes.Worker {
+// wokenInboxes are the inboxes that were woken after one outage. Several nodes may report the same one.
+type wokenInboxes map[inboxes.Inbox]bool
+
+// wake ends the pulls of the workers that need it, each once, as soon as this node has a route to it.
+func (e *engine) wake(workers []inboxes.Worker, woken wokenInboxes, began time.Time) {
 	s := e.srv
-	return slices.DeleteFunc(workers, func(w inboxes.Worker) bool {
-		if s.watcher.registries[e.group].Refilled(e.Term.Number(), w) {
+	workers = slices.DeleteFunc(workers, func(w inboxes.Worker) bool {
+		if woken[w.Inbox] || !w.Pull.Stale && s.watcher.registries[e.group].Refilled(e.Term.Number(), w) {
 			return true
 		}
 		if !s.subscribed(w.Inbox) {
 			return false
 		}
-		if _, again := woken.LoadOrStore(w.Inbox, true); !again {
-			s.endPulls(w.Inbox, w.Pull)
+		if woken[w.Inbox] = true; isLoop(w.Pull) {
+			e.gate.expect(w.Inbox)
 		}
+		s.endPulls(w.Inbox, w.Pull)
 		return true
 	})
+	if len(workers) > 0 && time.Since(began) < wakeFor {
+		e.Later(wakeEvery, func() { e.wake(workers, woken, began) })
+	}
 }
 
 // extendWindows extends max_ack_pending of the consumers loaded so far; later ones get it when they are loaded.

@@ -101,22 +101,27 @@ func (s *Server) noteLater(a *account, stream string, m *Msg, origin inboxes.Pul
 // notePull remembers the inbox of a pull, with Lost and Shared as in origin. It returns false if the stream does not
 // exist.
 func (s *Server) notePull(a *account, stream string, m *Msg, origin inboxes.Pull) bool {
-	group, ok := s.groupOf(directory.Key{Account: a.Name, Name: stream})
+	key := directory.Key{Account: a.Name, Name: stream}
+	group, ok := s.groupOf(key)
 	if !ok {
 		return false
 	}
 	q, _ := jsapi.ParseNextRequest(m.Data) // the leader reports a bad request
 	p := describePull(&q)
 	p.Lost, p.Shared = origin.Lost, origin.Shared
-	s.watcher.probes[group].offer(directory.Key{Account: a.Name, Name: stream})
+	s.watcher.probes[group].offer(key)
 	if p.Lost {
 		s.probeLeader(group) // an outage may be shorter than probeEvery
 	}
-	if !s.watcher.registries[group].Note(inboxes.Inbox{Account: a.Name, Subject: m.Reply}, p, time.Now()) {
+	in := inboxes.Inbox{Account: a.Name, Subject: m.Reply}
+	if !s.watcher.registries[group].Note(in, p, time.Now()) {
 		s.watcher.warn.Do(func() {
 			s.log.Warn("too many workers, or a reply subject is too long; some will resume late after a leader crash",
 				zap.Int("max_workers", inboxes.Max), zap.Int("max_subject_bytes", inboxes.MaxSubject))
 		})
+	}
+	if p.Lost && s.leaderSubscribes(key) { // the probe may have woken the other workers already
+		s.wakeOwn(group, []inboxes.Worker{{Inbox: in, Pull: p}})
 	}
 	return true
 }

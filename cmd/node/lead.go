@@ -48,6 +48,10 @@ func (n *Node) startIngress(context.Context) error {
 	if err != nil {
 		return fmt.Errorf("min-ack: %w", err)
 	}
+	receivers, err := n.hub.NewReceivers()
+	if err != nil {
+		return err
+	}
 	n.turns = newTurnHistogram()
 	n.server, err = ingress.New(n.sizeBuffers(ingress.Config{
 		Node: n.cfg.NodeID, Domain: n.hub.Domain(), Version: Version, MinAck: minAck, Groups: uint32(n.cfg.Groups),
@@ -57,7 +61,7 @@ func (n *Node) startIngress(context.Context) error {
 		Subscribed: n.hub.Subscribed, Imported: n.hub.Imported, PassWorkers: n.passWorkers, RelayGets: n.relayGets,
 		Quotas: n.quotas(), PeerAPIStats: n.peerAPIStats, LeaderCluster: n.leaderCluster,
 		Backlog: n.newBacklogMeter().measure, PauseClient: n.pauseClient,
-		BehindUplink: n.hub.BehindUplink, Detached: n.detached,
+		BehindUplink: n.hub.BehindUplink, Detached: n.detached, Receivers: receivers,
 		Open: n.open, FeatureLevel: n.level,
 		Full:        n.disk.Refusing,
 		AgesTrusted: n.agesTrusted, Now: n.clusterTime,

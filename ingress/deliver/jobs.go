@@ -32,9 +32,6 @@ type jobLetter struct {
 	void   bool // an earlier delivery to the request failed, so this letter is not sent
 }
 
-// errNotListening is why a delivery is not sent to a client that has left.
-var errNotListening = errors.New("deliver: the receiver has left")
-
 // ServeJobs makes this a consumer of a job queue, which needs an Outlet. It then keeps only requests, the pause and the
 // inactive threshold. The owner calls Dispatch instead of Wake, and tells it nothing of acks or messages.
 func (c *Consumer) ServeJobs(source JobSource) { c.jobs = &dispatcher{source: source} }
@@ -122,7 +119,7 @@ func (c *Consumer) ReleaseJobs(out []Action, tag uint64, now int64) []Action {
 			continue
 		}
 		d.unreleased -= l.size
-		err := errNotListening
+		err := ErrNoReceiver
 		if !l.void && c.listening(l.to, l.origin, l.since) {
 			err, out = c.outlet.Send(out, l.action(l.to)), out[:0]
 		}
@@ -152,7 +149,7 @@ func (c *Consumer) unsentJob(out []Action, letters []jobLetter, err error, now i
 		return out
 	}
 	c.waiting().keep(func(r *request) bool { return r.id != l.before.id })
-	if errors.Is(err, errNotListening) {
+	if errors.Is(err, ErrNoReceiver) {
 		return out
 	}
 	header := jsapi.AppendPendingStatus(nil, undeliverable(err), l.before.batch, l.before.bytes)

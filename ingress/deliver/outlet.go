@@ -9,6 +9,9 @@ import (
 // ErrNoRoom is returned by an Outlet that cannot send now but may later.
 var ErrNoRoom = errors.New("deliver: no room for the message")
 
+// ErrNoReceiver is returned by an Outlet if nobody subscribes to the reply subject of a request.
+var ErrNoReceiver = errors.New("deliver: the receiver has left")
+
 // Origin is the subscription behind a reply subject that a service import has replaced.
 type Origin struct{ Account, Inbox string }
 
@@ -19,8 +22,8 @@ type Outlet interface {
 	Room(to string, origin *Origin) bool
 	// Listening is Interest for an origin.
 	Listening(origin *Origin, since int64) bool
-	// Send carries out the earlier actions and then sends an ActDeliver. Any error means that it was not sent. One
-	// other than ErrNoRoom ends the request with its text.
+	// Send carries out the earlier actions and then sends an ActDeliver. Any error means that it was not sent.
+	// ErrNoReceiver drops the request, and any other but ErrNoRoom ends it with its text.
 	Send(earlier []Action, a Action) error
 }
 
@@ -101,7 +104,9 @@ func (c *Consumer) offer(out []Action, l *letter, now int64) ([]Action, outcome)
 		c.retryDue = jsapi.After(now, undeliverablePause)
 		return out, delayed
 	}
-	out = c.end(out, c.reqs.at(0), undeliverable(err))
+	if !errors.Is(err, ErrNoReceiver) {
+		out = c.end(out, c.reqs.at(0), undeliverable(err))
+	}
 	c.reqs.pop()
 	return out, unfinished
 }

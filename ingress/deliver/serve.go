@@ -268,6 +268,9 @@ func (c *Consumer) Tick(out []Action, now int64) []Action {
 	}
 	c.dropHeld(now)
 	if c.reqs != nil && c.reqs.n > 0 && c.reqs.due <= now {
+		if c.full() { // as in JetStream, a one-shot request waits for acks only until a heartbeat is due
+			out = c.noMore(out, now)
+		}
 		out = c.sweep(out, now)
 	}
 	if c.pauseDue <= now {

@@ -51,6 +51,18 @@ func (c *Consumer) Unsent(a *Action, now int64) {
 	c.credit(a.To)
 }
 
+// Unreceived takes back a delivery that is known to have reached nobody. Its message is delivered again at once, with
+// the same count.
+func (c *Consumer) Unreceived(seq, consumerSeq uint64, now int64) {
+	i, s := c.find(seq)
+	if s == nil || s.last != consumerSeq || s.kind != record.PendingAck {
+		return
+	}
+	c.takeBack(s, now)
+	c.t.requeue(i)
+	c.rouse()
+}
+
 // credit gives a request back the message that it did not get after all, if it still waits.
 func (c *Consumer) credit(to string) {
 	if c.reqs == nil {

@@ -16,3 +16,10 @@ func (c *Consumer) EachWaiting(f func(reply string, left jsapi.NextRequest)) {
 		f(r.reply, jsapi.NextRequest{Batch: r.batch, MaxBytes: r.bytes, Heartbeat: time.Duration(r.heartbeat)})
 	}
 }
+
+// DropRequests silently ends the waiting pull requests with a reply subject.
+func (c *Consumer) DropRequests(reply string) {
+	if c.reqs != nil {
+		c.reqs.keep(func(r *request) bool { return r.reply != reply })
+	}
+}

@@ -66,7 +66,7 @@ func (t *table) remove(subject, queue string) {
 	defer t.mu.Unlock()
 	t.subs.remove(subject, queue)
 	now := time.Now()
-	t.gone.add(subject, now, now.Add(-t.grace))
+	t.gone.add(subject, now, now.Add(-max(t.grace, keepWithdrawn)))
 	t.notify(subject)
 }
 

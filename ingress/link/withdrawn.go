@@ -8,6 +8,22 @@ import (
 // maxWithdrawn bounds the subscriptions that are remembered after their end.
 const maxWithdrawn = 1 << 16
 
+// keepWithdrawn is how long they are remembered at least. Clients wait 2 s between attempts to reconnect.
+const keepWithdrawn = 10 * time.Second
+
+// TakeResubscribed reports whether a subscription to exactly this subject has ended lately, as when a client that
+// now uses it has reconnected. It reports each end once.
+func (l *Link) TakeResubscribed(subject string) bool {
+	t := &l.interest
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.gone.subs.literal[subject].plain {
+		return false
+	}
+	t.gone.subs.remove(subject, "")
+	return true
+}
+
 // withdrawn remembers, for a while, subscriptions that have ended. Of a subject that is in no table it
 // tells "was there, and left" from "may still be on its way". It forgets the oldest beyond its bound, and
 // two ends of one subject at the end of the first: what is forgotten is unknown, which is always right to

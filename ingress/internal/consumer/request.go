@@ -48,8 +48,7 @@ type Pull struct {
 // Pull handles a pull request.
 func (st *Set) Pull(m *Pull) {
 	e := st.e
-	name := m.Subject[strings.LastIndexByte(m.Subject, '.')+1:]
-	c := st.consumers[name]
+	c := st.pulled(m.Subject)
 	if c == nil || c.gone {
 		if e.Term.Check() == nil {
 			st.out.NoResponders(m.Subject, m.Reply)
@@ -63,6 +62,18 @@ func (st *Set) Pull(m *Pull) {
 	c.used = true
 	c.sync(e)
 	c.after(e, c.m.PullFrom(e.actions[:0], &m.Request, m.Err, m.Reply, originOf(m), e.Clock.Now()))
+}
+
+// pulled returns the consumer that the subject of a pull names, or nil.
+func (st *Set) pulled(subject string) *consumer {
+	return st.consumers[subject[strings.LastIndexByte(subject, '.')+1:]]
+}
+
+// DropPulls silently ends the waiting pulls that were sent to subject with a reply subject.
+func (st *Set) DropPulls(subject, reply string) {
+	if c := st.pulled(subject); c != nil && !c.gone {
+		c.m.DropRequests(reply)
+	}
 }
 
 // older says that a delivery is of an earlier stream of the same name: its sequence is that

@@ -43,6 +43,8 @@ type Scheduler struct {
 	paused  []*consumer // have something to deliver and no room for it
 	pace    *pace.Sender
 	watches map[*consumer]func() // ends the watch of each push consumer
+	// receipts follow the deliveries of each account to the hub.
+	receipts map[Audience]*receipts
 	// unreleased is the size of the deliveries that wait for their record.
 	unreleased int
 	ackBytes   int // see maxAckBytes
@@ -55,6 +57,7 @@ type Scheduler struct {
 // NewScheduler returns the scheduler of a term.
 func NewScheduler(g *leader.Group, cfg Config) *Scheduler {
 	e := &Scheduler{Group: g, cfg: cfg, gathered: make(map[uint64][]*consumer), watches: make(map[*consumer]func())}
+	e.receipts = make(map[Audience]*receipts)
 	e.pace = cfg.Pacer.NewSender(func() { g.Post(e.resume) })
 	return e
 }

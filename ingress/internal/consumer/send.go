@@ -66,6 +66,16 @@ func (c *consumer) send(act *deliver.Action) error {
 	if !c.mayDeliver() { // the lease may be valid again before the term is over
 		return deliver.ErrNoRoom
 	}
+	var expected *receipt
+	if !c.cfg.IsPush() {
+		subscription, reachable := c.st.out.FindReceiver(act.To)
+		if !reachable {
+			return deliver.ErrNoReceiver
+		}
+		if subscription != nil && c.cfg.AckPolicy != jsapi.AckNone {
+			expected = e.receiptsOf(c.st.out).expect(subscription, act.To)
+		}
+	}
 	reply := c.m.AckReply(act)
 	e.ackBuf = jsapi.AppendAckReply(e.ackBuf[:0], &reply)
 	header, body := m.Header, m.Payload
@@ -77,6 +87,9 @@ func (c *consumer) send(act *deliver.Action) error {
 	}
 	switch err := c.st.out.Deliver(act.To, e.ackBuf, m.Subject, header, body); {
 	case err == nil:
+		if expected != nil {
+			expected.sent = append(expected.sent, sentDelivery{c, act.Seq, act.ConsumerSeq})
+		}
 		e.cfg.Deliveries.Add(1)
 		e.pace.Sent(len(act.To) + len(e.ackBuf) + len(m.Subject) + len(header) + len(body))
 		return nil
@@ -116,6 +129,11 @@ func (c *consumer) mayDeliver() bool {
 func (c *consumer) sendRecorded(act *deliver.Action) {
 	err := c.send(act)
 	if err == nil {
+		return
+	}
+	if errors.Is(err, deliver.ErrNoReceiver) {
+		c.m.DropRequests(act.To)
+		c.m.Unreceived(act.Seq, act.ConsumerSeq, c.st.e.Clock.Now())
 		return
 	}
 	c.m.Unsent(act, c.st.e.Clock.Now())

@@ -36,6 +36,8 @@ type Pull struct {
 	Lost bool
 	// Shared is set if the request came over an uplink. Every attached node has seen it, so only a leader wakes its worker.
 	Shared bool
+	// Stale is set if the worker's node lost its leader after the request, so that it counts for nothing in any term.
+	Stale bool
 }
 
 // Worker is an inbox and its first request, which for a continuous consumer has the full size of its buffer.

@@ -1,0 +1,89 @@
+package hub
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+	"sync"
+	"unsafe"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// Receivers finds the subscription that a message would reach, and counts the messages that have reached it. The
+// server reports nothing to a leafnode about a message that nobody received, so this is the only way to know.
+//
+// It reads unexported fields of nats-server. Unlike private.go it looks them up once, because it is used for every
+// delivery. It is safe for concurrent use.
+type Receivers struct {
+	hub *Hub
+	// Offsets within an account, a match result, a subscription and a connection.
+	sublist, plain, queues, client, count, lock uintptr
+}
+
+// NewReceivers returns an error if this release of nats-server lacks one of the fields.
+func (h *Hub) NewReceivers() (*Receivers, error) {
+	var err error
+	offset := func(of reflect.Type, name, wantType string) (uintptr, reflect.Type) {
+		if err != nil {
+			return 0, of
+		}
+		f, ok := of.FieldByName(name)
+		if !ok || len(f.Index) != 1 || f.Type.String() != wantType {
+			err = fmt.Errorf("%w: no field %s of type %s in %v", errLayout, name, wantType, of)
+			return 0, of
+		}
+		inner := f.Type
+		for inner.Kind() == reflect.Pointer || inner.Kind() == reflect.Slice {
+			inner = inner.Elem()
+		}
+		return f.Offset, inner
+	}
+	r, result := &Receivers{hub: h}, reflect.TypeFor[server.SublistResult]()
+	var subscription, client reflect.Type
+	r.sublist, _ = offset(reflect.TypeFor[server.Account](), "sl", "*server.Sublist")
+	r.plain, subscription = offset(result, "psubs", "[]*server.subscription")
+	r.queues, _ = offset(result, "qsubs", "[][]*server.subscription")
+	r.count, _ = offset(subscription, "nm", "int64")
+	r.client, client = offset(subscription, "client", "*server.client")
+	r.lock, _ = offset(client, "mu", "sync.RWMutex")
+	return r, err
+}
+
+// at returns the field at an offset that NewReceivers has checked.
+func at[T any](object unsafe.Pointer, offset uintptr) *T {
+	return (*T)(unsafe.Add(object, offset)) //nolint:gosec // checked by NewReceivers
+}
+
+// Find reports whether a message to subject may reach anybody, on this server or behind its routes and leafnodes. If
+// exactly one subscription matches, it also returns a comparable handle for Received.
+//
+//nolint:gosec // the offsets were checked by NewReceivers
+func (r *Receivers) Find(account, subject string) (subscription any, reachable bool) {
+	// The interest of gateways and of service imports is in no subscription list.
+	if r.hub.opts.Gateway.Port != 0 || strings.HasPrefix(subject, "_R_.") {
+		return nil, true
+	}
+	a, err := r.hub.srv.LookupAccount(account)
+	if err != nil {
+		return nil, true
+	}
+	result := unsafe.Pointer((*at[*server.Sublist](unsafe.Pointer(a), r.sublist)).Match(subject))
+	plain, queues := *at[[]unsafe.Pointer](result, r.plain), *at[[][]unsafe.Pointer](result, r.queues)
+	switch {
+	case len(plain) == 1 && len(queues) == 0:
+		return plain[0], true
+	case len(plain) == 0 && len(queues) == 1 && len(queues[0]) == 1:
+		return queues[0][0], true
+	}
+	return nil, len(plain)+len(queues) > 0
+}
+
+// Received returns how many messages the server has passed to a subscription, which may have ended.
+func (r *Receivers) Received(subscription any) uint64 {
+	sub, _ := subscription.(unsafe.Pointer)
+	mu := at[sync.RWMutex](*at[unsafe.Pointer](sub, r.client), r.lock)
+	mu.RLock()
+	defer mu.RUnlock()
+	return uint64(*at[int64](sub, r.count))
+}

@@ -1,0 +1,45 @@
+package hub
+
+import "testing"
+
+func TestReceiversCountTheMessagesOfASubscription(t *testing.T) {
+	t.Parallel()
+	a, b := routed(t, "a", Config{}), routed(t, "b", Config{})
+	setRoutes(t, b, a.RouteAddr())
+	waitRoutes(t, a, b)
+	r, err := a.NewReceivers()
+	if err != nil {
+		t.Fatal(err)
+	}
+	sender := connect(t, a.ClientURL())
+	for _, tc := range []struct {
+		inbox, queue string
+		hub          *Hub
+	}{{"local", "", a}, {"queued", "q", a}, {"remote", "", b}} {
+		reachable := func() bool { _, ok := r.Find("$G", tc.inbox); return ok }
+		send := func() {
+			if err := sender.Publish(tc.inbox, nil); err != nil || sender.Flush() != nil {
+				t.Fatal("cannot publish", err)
+			}
+		}
+		if reachable() {
+			t.Fatalf("%s is reachable without a subscriber", tc.inbox)
+		}
+		sub, err := connect(t, tc.hub.ClientURL()).QueueSubscribeSync(tc.inbox, tc.queue)
+		if err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the subscription", reachable)
+		subscription, _ := r.Find("$G", tc.inbox)
+		send()
+		send()
+		if err := sub.Unsubscribe(); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the end of the subscription", func() bool { return !reachable() })
+		send()
+		if got := r.Received(subscription); got != 2 {
+			t.Errorf("%s received %d messages, want 2", tc.inbox, got)
+		}
+	}
+}

@@ -1,0 +1,122 @@
+package consumer
+
+import (
+	"slices"
+	"time"
+)
+
+// receiptDelay is how long after a delivery its subscription is checked. By then the hub has usually processed it, and
+// the link need not be flushed.
+const receiptDelay = 5 * time.Millisecond
+
+// receipts takes back the deliveries of one account whose subscription ended while they were on their way to the hub.
+//
+// The end of a subscription alone proves nothing, because a fetch unsubscribes while its messages are being worked on.
+// But the hub counts the messages of each subscription, and they arrive in order: if the count is short by n, the last
+// n reached nobody. Other messages to the inbox can only hide a loss.
+type receipts struct {
+	e     *Scheduler
+	out   Audience
+	open  map[any]*receipt // by subscription; a check is scheduled or running unless it is nil
+	since time.Time        // when open was created
+}
+
+// receipt holds the deliveries that a subscription is not yet known to have received.
+type receipt struct {
+	inbox   string
+	count   uint64 // of the subscription, before the first of sent
+	sent    []sentDelivery
+	flushed int // how many of sent precede the running flush
+}
+
+type sentDelivery struct {
+	c                *consumer
+	seq, consumerSeq uint64
+}
+
+// receiptsOf returns the receipts of an account.
+func (e *Scheduler) receiptsOf(out Audience) *receipts {
+	if e.receipts[out] == nil {
+		e.receipts[out] = &receipts{e: e, out: out}
+	}
+	return e.receipts[out]
+}
+
+// expect returns the receipt of a subscription. It is called before a delivery is sent.
+func (rs *receipts) expect(subscription any, inbox string) *receipt {
+	if rs.open == nil {
+		rs.open, rs.since = make(map[any]*receipt), time.Now()
+		rs.e.Later(receiptDelay, rs.check)
+	}
+	r := rs.open[subscription]
+	if r == nil {
+		r = &receipt{inbox: inbox, count: rs.out.Received(subscription)}
+		rs.open[subscription] = r
+	}
+	return r
+}
+
+// check forgets the deliveries that have arrived, and flushes the link if there are others.
+func (rs *receipts) check() {
+	if rs.confirm(); len(rs.open) == 0 {
+		rs.open = nil
+		return
+	}
+	for _, r := range rs.open {
+		r.flushed = len(r.sent)
+	}
+	rs.out.AfterFlush(rs.since, func(processed bool) {
+		rs.e.Post(func() {
+			if !processed { // the link has lost messages, so the counts do not say which
+				rs.open = nil
+				return
+			}
+			rs.takeBack()
+			rs.e.Later(receiptDelay, rs.check)
+		})
+	})
+}
+
+// confirm forgets the deliveries that have arrived.
+func (rs *receipts) confirm() {
+	for subscription, r := range rs.open {
+		arrived := int(min(rs.out.Received(subscription)-r.count, uint64(len(r.sent))))
+		r.count, r.flushed = r.count+uint64(arrived), max(r.flushed-arrived, 0)
+		if r.sent = slices.Delete(r.sent, 0, arrived); len(r.sent) == 0 {
+			delete(rs.open, subscription)
+		}
+	}
+}
+
+// takeBack returns the deliveries that the hub has processed without counting them.
+func (rs *receipts) takeBack() {
+	rs.confirm()
+	var lost []sentDelivery
+	for subscription, r := range rs.open {
+		if r.flushed == 0 {
+			continue
+		}
+		if _, reachable := rs.out.FindReceiver(r.inbox); reachable { // a new subscription may have received them
+			delete(rs.open, subscription)
+			continue
+		}
+		lost = append(lost, r.sent[:r.flushed]...)
+		r.sent, r.flushed = r.sent[r.flushed:], 0
+	}
+	for _, d := range lost {
+		d.c.takeBack(d.seq, d.consumerSeq)
+	}
+}
+
+// takeBack makes a delivery that reached nobody due again, without using an attempt.
+func (c *consumer) takeBack(seq, consumerSeq uint64) {
+	switch {
+	case c.gone || c.st.Gone:
+	case c.jobs != nil:
+		c.jobs.Return(seq, consumerSeq)
+		c.jobs.submitReturns()
+	default:
+		c.m.Unreceived(seq, consumerSeq, c.st.e.Clock.Now())
+		c.after(c.st.e, nil)
+	}
+}

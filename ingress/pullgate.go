@@ -1,0 +1,165 @@
+package ingress
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+const (
+	// mergeFor is how long the first pull of a woken loop waits for a second one, which replaces it.
+	mergeFor = 50 * time.Millisecond
+	// sweepLoopsEvery is how often woken loops without a subscriber are forgotten.
+	sweepLoopsEvery = time.Minute
+	// maxExpired is how many pulls in a row are ended early because their inbox was subscribed again.
+	maxExpired = 3
+	// subscriberEvery is how often a pull looks for the subscriber of its inbox, for up to inboxes.Grace.
+	subscriberEvery = 20 * time.Millisecond
+	// maxAwaitingBytes bounds the pulls that wait for a subscriber. Others go on to their consumer.
+	maxAwaitingBytes = 4 << 20
+)
+
+// resubscriptions is a Link that notices reconnecting clients; see link.Link.
+type resubscriptions interface {
+	TakeResubscribed(subject string) bool
+}
+
+// pullGate holds back the pulls that would get a message which nobody is ready to work on. It belongs to the engine's
+// goroutine.
+//
+// A pull whose inbox has no subscriber waits for one, because the subscription may be on its way, and is then dropped.
+//
+// A loop is a worker that pulls one message at a time, with heartbeats. Nobody knows after a crash whether a loop is
+// idle or busy, so each is woken. A busy one reads that status after its job, when it has just pulled, and pulls a second
+// time. From then on it would buffer a job whose lease it does not renew. The two pulls are therefore merged.
+//
+// A busy loop also pulls when it reconnects. That pull is ended at once, which wakes the loop in the same way.
+type pullGate struct {
+	e             *engine
+	woken         map[inboxes.Inbox]*wokenLoop
+	sweeping      bool
+	awaiting      map[*event]struct{}
+	awaitingBytes int
+}
+
+// wokenLoop is a loop that was sent a status and has not been served since.
+type wokenLoop struct {
+	pull    *event // waits for mergeFor
+	expired int    // see maxExpired
+}
+
+func newPullGate(e *engine) *pullGate {
+	return &pullGate{e: e, woken: make(map[inboxes.Inbox]*wokenLoop), awaiting: make(map[*event]struct{})}
+}
+
+func isLoop(p inboxes.Pull) bool { return p.Batch == 1 && p.Heartbeat }
+
+// hold reports whether the gate has taken a pull. If that is to be served, it is passed to engine.next later.
+func (g *pullGate) hold(ev *event, q *jsapi.NextRequest) bool {
+	a := ev.stream.acct
+	in := inboxes.Inbox{Account: a.Name, Subject: ev.msg.Reply}
+	if isLoop(describePull(q)) {
+		if g.expireAfterReconnect(ev.stream, in, ev.msg.Subject) {
+			return true
+		}
+		if loop := g.woken[in]; loop != nil {
+			g.merge(in, loop, *ev)
+			return true
+		}
+	} else if loop := g.woken[in]; loop != nil && loop.pull == nil {
+		delete(g.woken, in)
+	}
+	if _, reachable := a.FindReceiver(in.Subject); reachable || g.awaitingBytes >= maxAwaitingBytes {
+		return false
+	}
+	held := *ev
+	g.awaiting[&held] = struct{}{}
+	g.awaitingBytes += held.size()
+	g.awaitSubscriber(&held)
+	return true
+}
+
+// expect notes that a loop is about to get a status that makes it pull.
+func (g *pullGate) expect(in inboxes.Inbox) *wokenLoop {
+	if g.woken[in] == nil {
+		g.woken[in] = &wokenLoop{}
+	}
+	if !g.sweeping {
+		g.sweeping = true
+		g.e.Later(sweepLoopsEvery, g.sweep)
+	}
+	loop := g.woken[in]
+	loop.pull = nil // the status ends it
+	return loop
+}
+
+func (g *pullGate) merge(in inboxes.Inbox, loop *wokenLoop, pull event) {
+	loop.pull = &pull
+	g.e.Later(mergeFor, func() {
+		if loop.pull == &pull {
+			delete(g.woken, in)
+			g.e.next(&pull)
+		}
+	})
+}
+
+// expireAfterReconnect ends the pulls of a loop whose inbox was subscribed again, and reports whether it did.
+func (g *pullGate) expireAfterReconnect(st *stream, in inboxes.Inbox, subject string) bool {
+	l, ok := st.acct.link.(resubscriptions)
+	if !ok || !l.TakeResubscribed(in.Subject) {
+		return false
+	}
+	loop := g.expect(in)
+	if loop.expired++; loop.expired > maxExpired {
+		return false
+	}
+	st.consumers.DropPulls(subject, in.Subject)
+	st.acct.Send(in.Subject, jsapi.AppendPendingStatus(nil, jsapi.StatusRequestTimeout, 1, 0), nil)
+	return true
+}
+
+func (g *pullGate) awaitSubscriber(ev *event) {
+	g.e.Later(subscriberEvery, func() {
+		_, reachable := ev.stream.acct.FindReceiver(ev.msg.Reply)
+		if !reachable && time.Since(ev.at) < inboxes.Grace {
+			g.awaitSubscriber(ev)
+			return
+		}
+		delete(g.awaiting, ev)
+		if g.awaitingBytes -= ev.size(); reachable {
+			g.e.next(ev)
+		}
+	})
+}
+
+func (g *pullGate) sweep() {
+	maps.DeleteFunc(g.woken, func(in inboxes.Inbox, loop *wokenLoop) bool {
+		return loop.pull == nil && !g.e.srv.maySubscribe(in)
+	})
+	if g.sweeping = len(g.woken) > 0; g.sweeping {
+		g.e.Later(sweepLoopsEvery, g.sweep)
+	}
+}
+
+// held returns the pulls that wait, at the end of the term.
+func (g *pullGate) held() (pulls []event) {
+	for ev := range g.awaiting {
+		pulls = append(pulls, *ev)
+	}
+	for _, loop := range g.woken {
+		if loop.pull != nil {
+			pulls = append(pulls, *loop.pull)
+		}
+	}
+	return pulls
+}
+
+// busyLoops returns the woken loops that have not pulled yet. A successor has to merge their pulls, too.
+func (g *pullGate) busyLoops() []inboxes.Inbox {
+	return slices.DeleteFunc(slices.Collect(maps.Keys(g.woken)), func(in inboxes.Inbox) bool {
+		return g.woken[in].pull != nil || !g.e.srv.maySubscribe(in)
+	})
+}

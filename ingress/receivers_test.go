@@ -1,0 +1,216 @@
+package ingress
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+const loopPull = `{"batch":1,"expires":30000000000,"idle_heartbeat":15000000000}`
+
+// fakeReceivers has a subscription for every inbox until it is ended, with the count that the test sets.
+type fakeReceivers struct{ ended, counts sync.Map }
+
+func (r *fakeReceivers) Find(_, subject string) (any, bool) {
+	if _, ended := r.ended.Load(subject); ended {
+		return nil, false
+	}
+	return subject, true
+}
+
+func (r *fakeReceivers) Received(subscription any) uint64 {
+	stored, _ := r.counts.Load(subscription)
+	count, _ := stored.(uint64)
+	return count
+}
+
+func (r *fakeReceivers) end(inbox string, received uint64) {
+	r.counts.Store(inbox, received)
+	r.ended.Store(inbox, true)
+}
+
+// onEachKind runs a test with three messages for the consumer C, on each path that a delivery can take.
+func onEachKind(t *testing.T, f func(t *testing.T, n *node, r *fakeReceivers)) {
+	for name, tc := range map[string]struct {
+		jobs       bool
+		maxDeliver int
+	}{"stream": {false, -1}, "stream with one attempt": {false, 1}, "job queue with one attempt": {true, 1}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := &fakeReceivers{}
+			inWorld(t, Config{Receivers: r}, func(t *testing.T, n *node) {
+				if tc.jobs {
+					n.jobQueue(nil, nil)
+				} else {
+					n.stream(nil)
+				}
+				n.consumer("C", m{"max_deliver": tc.maxDeliver})
+				n.fill(3)
+				f(t, n, r)
+			})
+		})
+	}
+}
+
+// wantFirstAttempts checks what the next worker gets.
+func (n *node) wantFirstAttempts(want ...uint64) {
+	n.w.t.Helper()
+	got := n.deliveries(n.pull("C", consumePull))
+	seqs := n.seqs(got)
+	if slices.Sort(seqs); !slices.Equal(seqs, want) {
+		n.w.t.Fatalf("the next worker got %v, want %v", seqs, want)
+	}
+	for _, d := range got {
+		if ack, _ := jsapi.ParseAckReply(d.reply); ack.Delivered != 1 {
+			n.w.t.Errorf("message %d is delivered with count %d, want 1", ack.StreamSeq, ack.Delivered)
+		}
+	}
+}
+
+func TestPullWithoutSubscriberGetsNothing(t *testing.T) {
+	t.Parallel()
+	onEachKind(t, func(t *testing.T, n *node, r *fakeReceivers) {
+		r.end("gone", 0)
+		r.end("late", 0)
+		pullThrough("gone", consumePull, n)
+		pullThrough("late", `{"batch":1}`, n)
+		if info := n.consumerInfo("C"); info.NumPending != 3 || info.NumAckPending != 0 {
+			t.Fatalf("%d pending and %d ack pending, want 3 and 0", info.NumPending, info.NumAckPending)
+		}
+		r.ended.Delete("late")
+		pass(time.Second)
+		wantSeqs(t, n, "late", 1)
+		pass(5 * time.Second)
+		wantSeqs(t, n, "gone")
+		n.wantFirstAttempts(2, 3)
+	})
+}
+
+func TestWaitingPullLosesItsSubscriber(t *testing.T) {
+	t.Parallel()
+	onEachKind(t, func(t *testing.T, n *node, r *fakeReceivers) {
+		worker := n.pull("C", consumePull)
+		pass(time.Second)
+		r.end(worker, 3)
+		n.fill(1)
+		wantSeqs(t, n, worker, 1, 2, 3)
+		n.wantFirstAttempts(4)
+	})
+}
+
+func TestDeliveriesThatReachedNobodyAreTakenBack(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		received    uint64
+		resubscribe bool
+		want        []uint64
+	}{
+		"none arrived":                         {0, false, []uint64{1, 2, 3}},
+		"one arrived":                          {1, false, []uint64{2, 3}},
+		"a fetch got all and unsubscribed":     {3, false, nil},
+		"a new subscription may have got them": {0, true, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			onEachKind(t, func(t *testing.T, n *node, r *fakeReceivers) {
+				worker := n.pull("C", `{"batch":3}`)
+				wantSeqs(t, n, worker, 1, 2, 3)
+				if r.end(worker, tc.received); tc.resubscribe {
+					r.ended.Delete(worker)
+				}
+				pass(time.Second)
+				n.wantFirstAttempts(tc.want...)
+			})
+		})
+	}
+}
+
+func TestOneShotPullEndsAtItsHeartbeatWhileTheWindowIsFull(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.stream(nil)
+		n.consumer("C", m{"max_ack_pending": 5})
+		n.fill(30)
+		worker := n.pull("C", `{"batch":20,"no_wait":true,"expires":2000000000,"idle_heartbeat":100000000}`)
+		for _, wait := range []time.Duration{100 * time.Millisecond, 5 * time.Second} {
+			pass(wait)
+			wantSeqs(t, n, worker, 1, 2, 3, 4, 5)
+			n.wantStatuses(worker, "404 No Messages")
+		}
+	})
+}
+
+// A busy loop reads its wake-up after its job, when it has just pulled, and pulls a second time.
+func TestWokenLoopGetsOneMessageForTwoPulls(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
+		n1.stream(nil)
+		n1.consumer("C", nil)
+		n1.fill(1)
+		var alive []*node
+		n2 := n1.w.node("n2", watching(&alive))
+		alive = []*node{n2}
+		pullThrough("busy", loopPull, n1, n2)
+		pullThrough("idle", loopPull, n1, n2)
+		n1.die()
+		n2.succeed(n1)
+		n2.fill(5)
+		pass(2 * claimWait)
+		n2.wantStatuses("idle", leadershipChange("1"), "408 Request Timeout")
+		pullThrough("idle", loopPull, n2)
+		pass(mergeFor)
+		wantSeqs(t, n2, "idle", 2)
+		pass(12 * time.Second)
+		pullThrough("busy", loopPull, n2, n2)
+		pass(time.Second)
+		wantSeqs(t, n2, "busy", 3)
+		pullThrough("busy", loopPull, n2, n2) // later pulls are neither delayed nor merged
+		wantSeqs(t, n2, "busy", 3, 4, 5)
+	})
+}
+
+// A restarted node can win the election of a stream group before it has replayed the directory.
+func TestLeaderWithAStaleDirectoryWakesWorkersAgain(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
+		n1.stream(nil)
+		n1.consumer("C", nil)
+		alive := []*node{n1.w.node("n3", watching(nil))}
+		pullThrough("idle", consumePull, n1, alive[0])
+		n1.die()
+		n1.endTerm()
+		meta, replayed := n1.w.meta, make(chan struct{})
+		var rows map[string]record.MetaRow
+		meta.set(func() { rows, meta.All = meta.All, make(map[string]record.MetaRow) })
+		cfg := watching(&alive)
+		round := uint64(0)
+		cfg.CollectWorkers = func(_ context.Context, group uint32, each func([]byte)) {
+			round++
+			page, _ := alive[0].srv.Workers(group, round)
+			each(page)
+		}
+		cfg.ReadIndex = func(ctx context.Context, _ uint32) error {
+			select {
+			case <-replayed:
+				return nil
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+		n2 := n1.w.node("n2", cfg)
+		n2.succeed(n1)
+		pass(2 * claimWait)
+		pullThrough("idle", consumePull, n2)
+		pass(6 * time.Second)
+		before := n2.statuses("idle")
+		meta.set(func() { meta.All = rows; meta.Notify() })
+		close(replayed)
+		pass(claimWait)
+		n2.wantStatuses("idle", append(before, leadershipChange("10"), "408 Request Timeout")...)
+	})
+}
