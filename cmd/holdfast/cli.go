@@ -11,7 +11,6 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/queue"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
@@ -74,7 +73,8 @@ func newParser(c *cli, env *environment, host string, exit func(int)) (*kong.Kon
 		kong.ValueMapper(&c.Serve.Node.Memory, numberMapper(parseSize)),
 		kong.ValueMapper(&c.Serve.Node.NATSMaxPayload, numberMapper(parseSize)),
 		kong.ValueMapper(&c.Serve.Node.RecoveryWait, numberMapper(parseWait)),
-		kong.NamedMapper("size", numberMapper(parseSize)),
+		kong.NamedMapper("limit", numberMapper(orUnlimited(parseInt))),
+		kong.NamedMapper("size-limit", numberMapper(orUnlimited(parseSize))),
 		kong.NamedMapper("wait", numberMapper(parseDuration)),
 		kong.KindMapper(reflect.Int, numberMapper(parseInt)),
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), numberMapper(parseTimeout)),
@@ -108,13 +108,16 @@ func run(env *environment) (code int) {
 		_, _ = fmt.Fprintln(env.stderr, "holdfast:", err)
 		return exitFailed
 	}
+	if len(env.args) > 1 && env.args[0] == completeCommand {
+		printCompletions(env, parser.Model.Node, env.args[1:])
+		return exitOK
+	}
 	ctx, err := parser.Parse(conventionalArgs(parser.Model.Node, env.args))
 	if err != nil {
 		_, _ = fmt.Fprintf(env.stderr, "holdfast: %s\nSee holdfast --help.\n", redactURLs(err.Error()))
 		return exitUsage
 	}
-	client := &queue.Process{Context: env.ctx, Signals: env.signals, Stdout: env.stdout, Stderr: env.stderr}
-	return exitCode(env, ctx.Run(env, client))
+	return exitCode(env, ctx.Run(env, queueProcess(env)))
 }
 
 // exitCode reports an error and says which exit code it means.

@@ -10,7 +10,7 @@ import (
 // cli is the command line.
 type cli struct {
 	Serve   serveCmd      `cmd:"" help:"Run a node."`
-	Queue   queue.Command `cmd:"" help:"Create and inspect job queues, and redrive their dead letters."`
+	Queue   queue.Command `cmd:"" help:"Create, inspect, change and delete job queues, and redrive their dead letters."`
 	Import  importCmd     `cmd:"" help:"Copy streams and their consumers from a JetStream server. Safe to repeat."`
 	Demo    demoCmd       `cmd:"" help:"Run three nodes, publish and consume, kill leaders, and count what was lost."`
 	Cluster clusterCmd    `cmd:"" help:"Inspect and manage a cluster."`
@@ -22,6 +22,8 @@ type cli struct {
 	Salvage salvageCmd    `cmd:"" help:"Extract the intact messages from a stopped node's files, and report the corrupt parts."`
 	Secret  secretCmd     `cmd:"" help:"Create cluster secrets."`
 	Version versionCmd    `cmd:"" help:"Print the version."`
+
+	Completion completionCmd `cmd:"" help:"Print a script that completes commands and flags in bash, zsh or fish."`
 }
 
 // settings are those of a node without their Validate, which the parser would call before they are complete.
@@ -84,7 +86,7 @@ type okToStopCmd struct {
 
 type transferCmd struct {
 	Ask   operatorFlags `embed:""`
-	Group uint32        `required:"" help:"Group to transfer; 0 is the metadata group."`
+	Group uint32        `required:"" once:"" help:"Group to transfer; 0 is the metadata group."`
 	To    string        `placeholder:"NODE" help:"New leader (default: a voter that has caught up)."`
 }
 
@@ -145,3 +147,7 @@ type secretCmd struct {
 type secretNewCmd struct{}
 
 type versionCmd struct{}
+
+type completionCmd struct {
+	Shell string `arg:"" enum:"bash,zsh,fish" help:"bash, zsh or fish. The first lines of the script say how to load it."`
+}

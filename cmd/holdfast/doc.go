@@ -4,11 +4,17 @@
 //
 //	serve            a node, until a signal
 //	queue add        create a job queue with its dead-letter stream and a consumer
+//	queue edit       change the settings of a queue and its consumer
 //	queue ls         list the job queues
 //	queue info       show a queue's settings, and its jobs by state
 //	queue peek       show stored jobs without taking them
 //	queue dead       show dead letters
 //	queue redrive    move dead letters back into their queue
+//	queue pause      stop delivering jobs
+//	queue resume     deliver them again
+//	queue cancel     remove jobs by sequence or subject
+//	queue purge      remove all jobs, or all dead letters
+//	queue rm         delete a queue and its dead-letter stream
 //	import           copy streams and their consumers from a JetStream server
 //	demo             three nodes, clients, kill -9, and a count of what was lost
 //	cluster local    three nodes on this machine, until a signal
@@ -27,6 +33,7 @@
 //	check, dump      the files of a node that is stopped
 //	salvage          copies out of them what verifies
 //	secret new       print a new cluster secret
+//	completion       print a completion script for a shell
 //	version
 //
 // # Settings

@@ -35,6 +35,12 @@ func (q queueTest) must(err error) {
 
 func startQueueTest(t *testing.T, natsConfig string) queueTest {
 	t.Helper()
+	q, _ := startQueueNode(t, natsConfig)
+	return q
+}
+
+func startQueueNode(t *testing.T, natsConfig string) (queueTest, *node.Node) {
+	t.Helper()
 	q, dir := queueTest{t: t}, t.TempDir()
 	cfg := node.Config{DataDir: filepath.Join(dir, "data"), SegmentSize: 1 << 20, NATSConfig: filepath.Join(dir, "nats.conf")}
 	q.must(os.WriteFile(cfg.NATSConfig, []byte(natsConfig), 0o600))
@@ -42,13 +48,17 @@ func startQueueTest(t *testing.T, natsConfig string) queueTest {
 	var err error
 	cfg.Listen, err = ports.Address() // with a NATSConfig, NewNode leaves it to the file
 	q.must(err)
+	cfg.AdminListen, err = ports.Address()
+	q.must(err)
 	n, err := testenv.NewNode(cfg, ports)
 	q.must(err)
 	q.must(n.Start(t.Context()))
 	t.Cleanup(func() { q.must(n.Stop(context.WithoutCancel(t.Context()))) })
 	q.must(n.WaitReady(t.Context()))
 	q.url = n.URL()
-	return q
+	running, err := n.Running()
+	q.must(err)
+	return q, running
 }
 
 // want runs a command and checks its exit code, and that its output has the texts. It returns the standard output.
@@ -170,11 +180,16 @@ func TestBadQueueFlagsAreRejectedBeforeConnecting(t *testing.T) {
 		"add a.b": "not a name", "add Q --rate fast": "100/1s", "add Q --max-deliver 0": "--max-deliver",
 		"add Q --retry-base 2h": "retry_max", "add Q --subjects a..b": "subject", "add Q --max-bytes big": "not a size",
 		"redrive Q --limit 0": "--limit", "redrive Q --seq 0": "--seq", "dead Q --filter a..b": "--filter",
+		"redrive Q --seq=": "not a sequence", "redrive Q --seq 1,,2": "not a sequence", "edit Q": "give a setting",
+		"redrive Q --filter a --filter b": "--filter takes one value", "cancel Q -f": "--seq or --filter",
+		"purge Q -f --filter=": "--filter is empty", "cancel Q --seq 1 --filter a": "can't be used together",
+		"edit Q --max-msgs 0": "or unlimited", "pause Q --for 0": "is zero", "add Q --max-waiting 0": "--max-waiting",
 		"ls --password p": "--user", "ls --tlscert c": "--tlskey", "ls --js-domain a.b": "--js-domain",
 	} {
 		q.want(exitUsage, command, text)
 	}
-	q.want(exitFailed, "ls", "cannot connect to "+address, "holdfast serve")
+	q.want(exitFailed, "ls", "cannot connect to "+address, "--bind", "holdfast serve")
+	q.want(exitFailed, "ls --timeout 5s --timeout 6s", "warning: --timeout is repeated")
 	if _, _, stderr := try(t, "queue", "ls", "-s", "nats://user:two words@"+address); strings.Contains(stderr, "two") {
 		t.Errorf("the password is printed: %s", stderr)
 	}

@@ -215,10 +215,9 @@ func announceClients(env *environment, l node.ClientListener) {
 func firstSteps(url string) []string {
 	return []string{
 		"export NATS_URL=" + url,
-		"nats stream add ORDERS --subjects 'orders.>' --retention work --defaults",
-		"nats consumer add ORDERS WORKERS --pull --ack explicit --defaults",
+		"holdfast queue add ORDERS --subjects 'orders.>'",
 		"nats publish --jetstream orders.new 'one coffee'",
-		"nats consumer next ORDERS WORKERS",
+		"nats consumer next ORDERS workers",
 	}
 }
 
@@ -228,6 +227,8 @@ func attachedSteps(domain string) []string {
 	for i, step := range steps {
 		if rest, ok := strings.CutPrefix(step, "nats "); ok {
 			steps[i] = "nats --js-domain " + domain + " " + rest
+		} else if strings.HasPrefix(step, "holdfast ") {
+			steps[i] += " --js-domain " + domain
 		}
 	}
 	return steps

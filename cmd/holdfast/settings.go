@@ -23,7 +23,10 @@ func (c *cli) AfterApply(ctx *kong.Context) error {
 	for _, flag := range command.Flags {
 		values, readsVariables = append(values, flag.Value), readsVariables || len(flag.Envs) > 0
 	}
-	var warnings []string
+	warnings, err := checkRepeats(ctx)
+	if err != nil {
+		return err
+	}
 	for _, v := range values {
 		warning, err := normalize(v)
 		if err != nil {
@@ -48,6 +51,25 @@ func (c *cli) AfterApply(ctx *kong.Context) error {
 		_, _ = fmt.Fprintln(ctx.Stderr, "holdfast: warning:", warning)
 	}
 	return nil
+}
+
+// checkRepeats warns of each flag that takes one value and was given several. The last one counts, so that a wrapper
+// script can override a setting. A flag with the tag "once" selects what to act on, and its repeat is an error.
+func checkRepeats(ctx *kong.Context) (warnings []string, err error) {
+	seen := make(map[*kong.Flag]int)
+	for _, p := range ctx.Path {
+		if p.Flag == nil || p.Resolved || p.Flag.IsCumulative() || p.Flag.IsBool() {
+			continue
+		}
+		if seen[p.Flag]++; seen[p.Flag] != 2 {
+			continue
+		}
+		if p.Flag.Tag.Has("once") {
+			return nil, fmt.Errorf("--%s takes one value, but is repeated; run the command once for each", p.Flag.Name)
+		}
+		warnings = append(warnings, "--"+p.Flag.Name+" is repeated; only its last value is used")
+	}
+	return warnings, nil
 }
 
 // normalize rewrites a parsed value into the form that the commands expect.

@@ -12,6 +12,8 @@ import (
 	"unicode"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // sizePattern matches a size with a unit, in lower case.
@@ -46,13 +48,14 @@ func parseDuration(text string) (time.Duration, error) {
 	units := strings.NewReplacer(
 		" ", "", "seconds", "s", "second", "s", "secs", "s", "sec", "s",
 		"minutes", "m", "minute", "m", "mins", "m", "min", "m", "hours", "h", "hour", "h",
+		"days", "d", "day", "d",
 	).Replace(strings.ToLower(text))
 	if _, err := strconv.ParseFloat(units, 64); err == nil {
 		units += "s"
 	}
-	d, err := time.ParseDuration(units)
+	d, err := jsapi.ParseDuration(units)
 	if err != nil || d < 0 {
-		return 0, fmt.Errorf("%q is not a duration; give one such as 30s or 2m", text)
+		return 0, fmt.Errorf("%q is not a duration; give one such as 30s or 2m, or 1d for a day", text)
 	}
 	return d, nil
 }
@@ -81,11 +84,27 @@ func parseInt(text string) (int, error) {
 	return int(n), nil
 }
 
+// orUnlimited returns a parser of limits: a positive number that parse reads, or "unlimited", which becomes -1.
+func orUnlimited(parse func(string) (int, error)) func(string) (int, error) {
+	return func(text string) (int, error) {
+		if strings.EqualFold(text, "unlimited") {
+			return -1, nil
+		}
+		n, err := parse(text)
+		if err == nil && n < 1 && n != -1 {
+			err = fmt.Errorf("%d is too small; give at least 1, or unlimited", n)
+		}
+		return n, err
+	}
+}
+
 // numberMapper makes the parser read a number with parse.
 func numberMapper[T int | time.Duration](parse func(string) (T, error)) kong.MapperFunc {
 	return func(ctx *kong.DecodeContext, target reflect.Value) error {
-		var text string
-		if err := ctx.Scan.PopValueInto("number", &text); err != nil {
+		text := "-1"
+		if ctx.Scan.Peek().Value == text { // the scanner takes it for a short flag
+			ctx.Scan.Pop()
+		} else if err := ctx.Scan.PopValueInto("number", &text); err != nil {
 			return err
 		}
 		n, err := parse(trimValue(text))

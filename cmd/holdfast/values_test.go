@@ -157,7 +157,12 @@ func TestDurationsTakeBareSecondsAndSpelledOutUnits(t *testing.T) {
 			t.Errorf("%q: %v", text, c.Leave.Ask.Timeout)
 		}
 	}
-	for _, text := range []string{"0", "-1s", "soon", "inf"} {
+	for _, text := range []string{"1d12h", "1.5 days", "1 Day 12 hours"} {
+		if d, err := parseTimeout(text); d != 36*time.Hour || err != nil {
+			t.Errorf("%q: %v, %v", text, d, err)
+		}
+	}
+	for _, text := range []string{"0", "-1s", "-1d", "soon", "inf"} {
 		if _, err := parseTimeout(text); err == nil {
 			t.Errorf("%q is accepted", text)
 		}

@@ -50,7 +50,7 @@ type Dial struct {
 	OnError func(error)
 }
 
-// Connect opens a connection. Its errors hold no password.
+// Connect opens a connection. Its errors hold no password, and wrap nats.ErrNoServers if nothing listens.
 func (f *Flags) Connect(d *Dial) (*nats.Conn, error) {
 	options := []nats.Option{
 		nats.Name(d.Name), nats.Timeout(d.Timeout), nats.UserInfo(f.User, f.Password), nats.Token(f.Token),
@@ -82,7 +82,7 @@ func (f *Flags) Connect(d *Dial) (*nats.Conn, error) {
 	remedy := ""
 	switch {
 	case errors.Is(err, nats.ErrNoServers):
-		remedy = "; " + d.IfDown
+		return nil, fmt.Errorf("cannot connect to %s: %w; %s", WithoutSecrets(d.URL), nats.ErrNoServers, d.IfDown)
 	case errors.Is(err, nats.ErrAuthorization):
 		remedy = fmt.Sprintf("; check %suser and %[1]spassword, %[1]stoken, %[1]screds or %[1]snkey", d.Prefix)
 	case strings.Contains(err.Error(), "tls: "): // an alert from the server has no exported type

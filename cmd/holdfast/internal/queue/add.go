@@ -7,67 +7,38 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 const (
 	defaultConsumer   = "workers"
 	defaultMaxDeliver = 10
+	// defaultWorkers is how many workers of a new queue may wait for a job, and how many may run one.
+	defaultWorkers = 10_000
 )
 
 func (a *addCmd) queueConfig() *jsapi.StreamConfig {
-	cfg := &jsapi.StreamConfig{
-		Name: a.Name, Subjects: a.Subjects, Retention: jsapi.WorkQueuePolicy, Storage: jsapi.FileStorage,
-		Discard: jsapi.DiscardNew, MaxMsgs: int64(orZero(a.MaxMsgs)), MaxBytes: int64(orZero(a.MaxBytes)),
-		AllowSchedules: a.Schedules,
-		Metadata: map[string]string{
-			jsapi.MetaJobs: "true", jsapi.MetaDeadLetter: cmp.Or(a.DeadLetter, a.Name+"_DEAD"),
-		},
-	}
-	if len(cfg.Subjects) == 0 {
-		cfg.Subjects = []string{strings.ToLower(a.Name) + ".>"}
-	}
+	cfg := a.Queue.apply(&jsapi.StreamConfig{
+		Name: a.Name, Subjects: []string{strings.ToLower(a.Name) + ".>"}, Retention: jsapi.WorkQueuePolicy,
+		Storage: jsapi.FileStorage, Discard: jsapi.DiscardNew,
+		Metadata: map[string]string{jsapi.MetaJobs: "true", jsapi.MetaDeadLetter: a.Name + "_DEAD"},
+	})
 	if a.KeyFromSubject {
 		cfg.Metadata[jsapi.MetaKeyFrom] = "subject"
 	}
 	setNumber(cfg.Metadata, jsapi.MetaTenantToken, a.TenantToken)
-	setNumber(cfg.Metadata, jsapi.MetaMaxPriority, a.MaxPriority)
 	return cfg
 }
 
-func (a *addCmd) deadLetterConfig(name string) *jsapi.StreamConfig {
-	return &jsapi.StreamConfig{
-		Name: name, Retention: jsapi.LimitsPolicy, Storage: jsapi.FileStorage, Discard: jsapi.DiscardNew,
-		MaxBytes: int64(orZero(a.MaxBytes)), Metadata: map[string]string{jsapi.MetaDeadLetterFor: a.Name},
-	}
-}
-
+// consumerConfig leaves max_ack_pending unset unless it is given; see createConsumer.
 func (a *addCmd) consumerConfig() *jsapi.ConsumerConfig {
-	cfg := &jsapi.ConsumerConfig{
-		Durable: cmp.Or(a.Consumer, defaultConsumer), AckPolicy: jsapi.AckExplicit, AckWait: orZero(a.AckWait),
-		MaxDeliver: cmp.Or(orZero(a.MaxDeliver), defaultMaxDeliver), MaxAckPending: orZero(a.MaxAckPending),
-		Metadata: make(map[string]string),
-	}
-	for key, d := range map[string]*time.Duration{jsapi.MetaRetryBase: a.RetryBase, jsapi.MetaRetryMax: a.RetryMax} {
-		if d != nil {
-			cfg.Metadata[key] = d.String()
-		}
-	}
-	if a.Rate != "" {
-		cfg.Metadata[jsapi.MetaRate] = a.Rate
-	}
-	setNumber(cfg.Metadata, jsapi.MetaTenantMaxRunning, a.TenantMaxRunning)
-	return cfg
-}
-
-func setNumber(metadata map[string]string, key string, n *int) {
-	if n != nil {
-		metadata[key] = strconv.Itoa(*n)
-	}
+	return a.Workers.apply(&jsapi.ConsumerConfig{
+		Durable: cmp.Or(a.Consumer, defaultConsumer), AckPolicy: jsapi.AckExplicit, MaxDeliver: defaultMaxDeliver,
+		MaxWaiting: max(defaultWorkers, orZero(a.Workers.MaxAckPending)),
+	})
 }
 
 // parts are the streams and the consumer of a queue. Those that do not exist are nil.
@@ -89,7 +60,7 @@ func (a *addCmd) Run(p *Process) error {
 		if err != nil {
 			return err
 		}
-		if err := cmp.Or(a.compareQueue(have.Queue), a.compareConsumer(have.Consumer)); err != nil {
+		if err := cmp.Or(a.compareFixed(have.Queue), a.compare(c, have)); err != nil {
 			return err
 		}
 		if err := a.create(ctx, c, have); err != nil {
@@ -114,19 +85,24 @@ func (a *addCmd) find(ctx context.Context, c *client) (*parts, error) {
 			return nil, err
 		}
 	}
+	if info, err = c.findDeadLetters(ctx, queue); info != nil {
+		have.DeadLetters = &info.Config
+	}
+	return have, err
+}
+
+// findDeadLetters returns the dead-letter stream that a queue names, or nil if it can still be created.
+func (c *client) findDeadLetters(ctx context.Context, queue *jsapi.StreamConfig) (*jsapi.StreamInfo, error) {
 	name := queue.JobQueue().DeadLetter
 	if name == "" {
-		return have, nil
+		return nil, nil
 	}
-	if info, err = c.stream(ctx, name); err != nil || info == nil {
-		return have, err
-	}
-	if info.Config.DeadLetterFor() != a.Name {
+	info, err := c.stream(ctx, name)
+	if err == nil && info != nil && info.Config.DeadLetterFor() != queue.Name {
 		return nil, fmt.Errorf("stream %q exists and is not the dead-letter stream of %q; choose another name with "+
-			"--dead-letter", name, a.Name)
+			"--dead-letter", name, queue.Name)
 	}
-	have.DeadLetters = &info.Config
-	return have, nil
+	return info, err
 }
 
 // findConsumer returns the consumer that the flags name. Without --consumer, any that the queue has will do.
@@ -140,57 +116,47 @@ func (a *addCmd) findConsumer(ctx context.Context, c *client) (*jsapi.ConsumerCo
 	return all[max(i, 0)].Config, nil
 }
 
-// setting compares a flag with what exists.
-type setting struct {
-	flag       string
-	given      bool
-	want, have any
+// compareFixed rejects flags that differ from the settings that an existing queue cannot change.
+func (a *addCmd) compareFixed(have *jsapi.StreamConfig) error {
+	var differs string
+	switch {
+	case have == nil:
+		return nil
+	case a.KeyFromSubject && !have.JobQueue().KeyFromSubject:
+		differs = "--key-from-subject false, not true"
+	case a.TenantToken != nil && *a.TenantToken != have.JobQueue().TenantToken:
+		differs = fmt.Sprintf("--tenant-token %s, not %d", cmp.Or(have.Metadata[jsapi.MetaTenantToken], "unset"), *a.TenantToken)
+	default:
+		return nil
+	}
+	return fmt.Errorf("queue %s exists with %s; nothing was changed. The setting is fixed at creation: leave the flag out, "+
+		"or create another queue", a.Name, differs)
 }
 
-func compare(what, edit string, settings []setting) error {
-	for _, s := range settings {
-		if have, want := fmt.Sprint(s.have), fmt.Sprint(s.want); s.given && have != want {
-			return fmt.Errorf("%s exists with %s %s, not %s; nothing was changed. Leave the flag out, or use %q",
-				what, s.flag, cmp.Or(have, "unset"), want, edit)
+// compare rejects the other flags that differ from what exists, and says how to apply them.
+func (a *addCmd) compare(c *client, have *parts) error {
+	var changes []change
+	what, edit := "queue "+a.Name, []string{"holdfast", "queue", "edit", a.Name}
+	if have.Queue != nil {
+		changes = queueChanges(have.Queue, a.Queue.apply(have.Queue))
+	}
+	if have.Consumer != nil {
+		more := consumerChanges(have.Consumer, a.Workers.apply(have.Consumer))
+		if len(changes) == 0 {
+			what = "consumer " + have.Consumer.Durable
+		}
+		if changes = append(changes, more...); len(more) > 0 {
+			edit = append(edit, "--consumer", have.Consumer.Durable)
 		}
 	}
-	return nil
-}
-
-func (a *addCmd) compareQueue(have *jsapi.StreamConfig) error {
-	if have == nil {
+	if len(changes) == 0 {
 		return nil
 	}
-	sorted := func(subjects []string) string { return strings.Join(slices.Sorted(slices.Values(subjects)), ",") }
-	want := a.queueConfig()
-	wantJobs, haveJobs := want.JobQueue(), have.JobQueue()
-	return compare("queue "+a.Name, "nats stream edit", []setting{
-		{"--subjects", len(a.Subjects) > 0, sorted(want.Subjects), sorted(have.Subjects)},
-		{"--dead-letter", a.DeadLetter != "", wantJobs.DeadLetter, haveJobs.DeadLetter},
-		{"--max-msgs", a.MaxMsgs != nil, want.MaxMsgs, limit(have.MaxMsgs)},
-		{"--max-bytes", a.MaxBytes != nil, want.MaxBytes, limit(have.MaxBytes)},
-		{"--key-from-subject", a.KeyFromSubject, true, haveJobs.KeyFromSubject},
-		{"--tenant-token", a.TenantToken != nil, wantJobs.TenantToken, have.Metadata[jsapi.MetaTenantToken]},
-		{"--max-priority", a.MaxPriority != nil, wantJobs.MaxPriority, haveJobs.MaxPriority},
-		{"--schedules", a.Schedules, true, have.AllowSchedules},
-	})
-}
-
-func (a *addCmd) compareConsumer(have *jsapi.ConsumerConfig) error {
-	if have == nil {
-		return nil
+	for _, change := range changes {
+		edit = append(edit, change.words()...)
 	}
-	want := a.consumerConfig()
-	wantJobs, haveJobs := want.JobConsumer(), have.JobConsumer()
-	return compare("consumer "+have.Durable, "nats consumer edit", []setting{
-		{"--max-deliver", a.MaxDeliver != nil, limit(want.MaxDeliver), limit(have.MaxDeliver)},
-		{"--ack-wait", a.AckWait != nil, want.AckWait, have.AckWait},
-		{"--retry-base", a.RetryBase != nil, wantJobs.RetryBase, haveJobs.RetryBase},
-		{"--retry-max", a.RetryMax != nil, wantJobs.RetryMax, haveJobs.RetryMax},
-		{"--max-ack-pending", a.MaxAckPending != nil, want.MaxAckPending, limit(have.MaxAckPending)},
-		{"--tenant-max-running", a.TenantMaxRunning != nil, wantJobs.TenantMaxRunning, limit(haveJobs.TenantMaxRunning)},
-		{"--rate", a.Rate != "", rate(wantJobs), rate(haveJobs)},
-	})
+	return fmt.Errorf("%s exists with %s %s, not %s; nothing was changed. Leave the flag out, or run: %s",
+		what, changes[0].Flag, changes[0].From, changes[0].To, c.commandLine(edit...))
 }
 
 // create makes the queue first: if its subjects are taken, nothing is left behind.
@@ -203,17 +169,15 @@ func (a *addCmd) create(ctx context.Context, c *client, have *parts) (err error)
 	}
 	const repeat = "; the queue exists, and repeating the command creates the rest"
 	if name := have.Queue.JobQueue().DeadLetter; name != "" && have.DeadLetters == nil {
-		if have.DeadLetters, err = c.createStream(ctx, a.deadLetterConfig(name)); err != nil {
+		if have.DeadLetters, err = c.createStream(ctx, a.Queue.newDeadLetters(have.Queue)); err != nil {
 			return fmt.Errorf("creating dead-letter stream %q: %w"+repeat, name, err)
 		}
 		have.Created = append(have.Created, "dead_letter")
 	}
 	if have.Consumer == nil {
-		cfg := a.consumerConfig()
-		info, err := request[jsapi.ConsumerInfo](ctx, c, c.subject(jsapi.VerbConsumerCreate, a.Name, cfg.Durable),
-			jsapi.CreateConsumerRequest{Stream: a.Name, Config: *cfg, Action: jsapi.ActionCreate})
+		info, err := a.createConsumer(ctx, c)
 		if err != nil {
-			return fmt.Errorf("creating consumer %q: %w"+repeat, cfg.Durable, err)
+			return fmt.Errorf("creating consumer %q: %w"+repeat, cmp.Or(a.Consumer, defaultConsumer), err)
 		}
 		if info.Holdfast == nil {
 			return errors.New("the server is not Holdfast: it created plain streams, which ignore the settings of jobs")
@@ -221,6 +185,30 @@ func (a *addCmd) create(ctx context.Context, c *client, have *parts) (err error)
 		have.Consumer, have.Created = info.Config, append(have.Created, "consumer")
 	}
 	return nil
+}
+
+// createConsumer lets defaultWorkers jobs run at once, or as many as the account or the stream allows if that is less.
+func (a *addCmd) createConsumer(ctx context.Context, c *client) (*jsapi.ConsumerInfo, error) {
+	cfg, err := checkConfigs(a.queueConfig(), a.consumerConfig())
+	if err != nil {
+		return nil, err
+	}
+	if cfg.MaxAckPending == 0 {
+		generous := cfg.Clone()
+		generous.MaxAckPending = defaultWorkers
+		info, err := c.putConsumer(ctx, a.Name, generous, jsapi.ActionCreate)
+		if !natsclient.HasCode(err, jsapi.CodeConsumerMaxPendingAckExcess) {
+			return info, err
+		}
+	}
+	return c.putConsumer(ctx, a.Name, cfg, jsapi.ActionCreate)
+}
+
+func (c *client) putConsumer(
+	ctx context.Context, queue string, cfg *jsapi.ConsumerConfig, action jsapi.ConsumerAction,
+) (*jsapi.ConsumerInfo, error) {
+	return request[*jsapi.ConsumerInfo](ctx, c, c.subject(jsapi.VerbConsumerCreate, queue, cfg.Durable),
+		jsapi.CreateConsumerRequest{Stream: queue, Config: *cfg, Action: action})
 }
 
 func (c *client) createStream(ctx context.Context, cfg *jsapi.StreamConfig) (*jsapi.StreamConfig, error) {
@@ -243,8 +231,8 @@ func (p *parts) describe(w io.Writer, c *client) {
 	if p.DeadLetters != nil {
 		line(w, "Dead letters\t%s\t%s\tkeeps jobs that fail for good", p.DeadLetters.Name, state("dead_letter"))
 	}
-	line(w, "Consumer\t%s\t%s\tattempts %s, ack wait %s",
-		p.Consumer.Durable, state("consumer"), limit(p.Consumer.MaxDeliver), p.Consumer.AckWait)
+	line(w, "Consumer\t%s\t%s\tattempts %s, ack wait %s, running jobs %s", p.Consumer.Durable, state("consumer"),
+		limit(p.Consumer.MaxDeliver), duration(p.Consumer.AckWait), limit(p.Consumer.MaxAckPending))
 	line(w, "\nNext, publish a job, look at the queue, and take the job:")
 	subject := exampleSubject(p.Queue)
 	line(w, "  %s", c.commandLine("nats", "pub", "--jetstream", subject, "hello"))

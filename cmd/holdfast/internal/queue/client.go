@@ -1,12 +1,14 @@
 package queue
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/nats-io/nats.go"
@@ -20,12 +22,19 @@ type Process struct {
 	Context        context.Context  //nolint:containedctx // the process's own
 	Signals        <-chan os.Signal // any of them ends the command
 	Stdout, Stderr io.Writer
+	// Terminal is where a person answers questions, or nil.
+	Terminal io.Reader
+	// DefaultURL is the server if no flag or variable names one. If nothing listens there, FindNode is asked for the URL
+	// of the node on this host.
+	DefaultURL string
+	FindNode   func(context.Context) (url string, found bool)
 }
 
 // client is the connection and the output of one command.
 type client struct {
 	*Process
 	flags *clientFlags
+	url   string
 	nc    *nats.Conn
 }
 
@@ -34,18 +43,38 @@ type client struct {
 func (p *Process) run(flags *clientFlags, command func(context.Context, *client) error) error {
 	ctx, cancel := natsclient.UntilSignal(p.Context, p.Signals)
 	defer cancel(nil)
-	nc, err := flags.Access.Connect(&natsclient.Dial{
-		URL: flags.Server, Name: "holdfast queue", Timeout: flags.Timeout, Prefix: "--", OnError: cancel,
-		IfDown: `start a node with "holdfast serve", or set --server or NATS_URL`,
-	})
+	c := &client{Process: p, flags: flags}
+	err := c.connect(ctx, cancel)
 	if err == nil {
-		defer nc.Close()
-		err = command(ctx, &client{Process: p, flags: flags, nc: nc})
+		defer c.nc.Close()
+		err = command(ctx, c)
 	}
 	if err != nil {
 		return errors.New(natsclient.Printable(err.Error()))
 	}
 	return nil
+}
+
+func (c *client) connect(ctx context.Context, onError func(error)) error {
+	dial := func(url string) (err error) {
+		c.url = url
+		c.nc, err = c.flags.Access.Connect(&natsclient.Dial{
+			URL: url, Name: "holdfast queue", Timeout: c.flags.Timeout, Prefix: "--", OnError: onError,
+			IfDown: "give the node's address, as in its --bind or --listen, with --server or NATS_URL. " +
+				`If no node is running, start one with "holdfast serve"`,
+		})
+		return err
+	}
+	err := dial(cmp.Or(c.flags.Server, c.DefaultURL))
+	if c.flags.Server != "" || !errors.Is(err, nats.ErrNoServers) {
+		return err
+	}
+	url, found := c.FindNode(ctx)
+	if !found {
+		return err
+	}
+	line(c.Stderr, "Using the node on this host, at %s.", url)
+	return dial(url)
 }
 
 func (c *client) subject(verb jsapi.Verb, names ...string) string {
@@ -92,7 +121,7 @@ func (c *client) stream(ctx context.Context, name string) (*jsapi.StreamInfo, er
 	return info, err
 }
 
-// queue returns the info of a job queue.
+// queue returns the info of a job queue. For another kind of stream it returns the info and an error.
 func (c *client) queue(ctx context.Context, name string) (*jsapi.StreamInfo, error) {
 	if err := checkQueueName(name); err != nil {
 		return nil, err
@@ -102,9 +131,13 @@ func (c *client) queue(ctx context.Context, name string) (*jsapi.StreamInfo, err
 	case err != nil:
 		return nil, err
 	case info == nil:
-		return nil, fmt.Errorf(`there is no queue %q; "holdfast queue ls" lists the queues`, name)
+		return nil, errNoQueue(name)
 	}
 	return info, checkIsQueue(&info.Config)
+}
+
+func errNoQueue(name string) error {
+	return fmt.Errorf(`there is no queue %q; "holdfast queue ls" lists the queues`, name)
 }
 
 func checkIsQueue(cfg *jsapi.StreamConfig) error {
@@ -112,7 +145,8 @@ func checkIsQueue(cfg *jsapi.StreamConfig) error {
 	case cfg.DeadLetterFor() != "":
 		return fmt.Errorf("%q is a dead-letter stream; give the name of its queue, %q", cfg.Name, cfg.DeadLetterFor())
 	case !cfg.IsJobQueue():
-		return fmt.Errorf("stream %q is not a job queue, and an existing stream cannot become one", cfg.Name)
+		return fmt.Errorf(`stream %q is not a job queue, and an existing stream cannot become one; manage it with `+
+			`"nats stream" and "nats consumer"`, cfg.Name)
 	}
 	return nil
 }
@@ -139,6 +173,37 @@ func (c *client) consumers(ctx context.Context, stream string) ([]*jsapi.Consume
 			return all, err
 		}
 	}
+}
+
+// namedConsumers returns the consumers of a queue that have the names, or all if there are none. It returns at least one.
+func (c *client) namedConsumers(ctx context.Context, queue string, names []string) ([]*jsapi.ConsumerInfo, error) {
+	all, err := c.consumers(ctx, queue)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(all) == 0:
+		return nil, fmt.Errorf("queue %q has no consumer; create one with: %s", queue,
+			c.commandLine("holdfast", "queue", "add", queue))
+	case len(names) == 0:
+		return all, nil
+	}
+	var found []*jsapi.ConsumerInfo
+	for _, name := range names {
+		i := slices.IndexFunc(all, func(info *jsapi.ConsumerInfo) bool { return info.Name == name })
+		if i < 0 {
+			return nil, fmt.Errorf("queue %q has no consumer %q, only %s", queue, name, consumerNames(all))
+		}
+		found = append(found, all[i])
+	}
+	return found, nil
+}
+
+func consumerNames(consumers []*jsapi.ConsumerInfo) string {
+	names := make([]string, len(consumers))
+	for i, consumer := range consumers {
+		names[i] = consumer.Name
+	}
+	return strings.Join(names, ", ")
 }
 
 func (c *client) streams(ctx context.Context) ([]*jsapi.StreamInfo, error) {

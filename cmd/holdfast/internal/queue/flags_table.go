@@ -7,45 +7,74 @@ import (
 )
 
 // Command is the command line below "holdfast queue". Each command has a method Run(*Process) error. The parser must
-// provide the mappers "size" and "wait".
+// provide the mappers "wait", "limit" and "size-limit"; the last two read "unlimited" as -1. It must reject a repeat of a
+// flag with the tag "once".
 type Command struct {
 	Add     addCmd     `cmd:"" help:"Create a job queue with its dead-letter stream and a consumer. Safe to repeat."`
+	Edit    editCmd    `cmd:"" help:"Change the settings of a queue and its consumer. Those that no flag names stay."`
 	Ls      lsCmd      `cmd:"" help:"List the job queues."`
-	Info    infoCmd    `cmd:"" help:"Show the settings and the jobs of a queue by state."`
+	Info    infoCmd    `cmd:"" help:"Show the settings, the warnings and the jobs of a queue by state."`
 	Peek    peekCmd    `cmd:"" help:"Show stored jobs, oldest first, without taking them."`
 	Dead    deadCmd    `cmd:"" help:"Show dead letters, oldest first, and why they died."`
 	Redrive redriveCmd `cmd:"" help:"Move dead letters back into their queue."`
+	Pause   pauseCmd   `cmd:"" help:"Stop delivering jobs. Running jobs and publishing continue."`
+	Resume  resumeCmd  `cmd:"" help:"Deliver jobs again after a pause."`
+	Cancel  cancelCmd  `cmd:"" help:"Remove jobs or schedules by sequence or subject. A worker that is running one is not stopped."`
+	Purge   purgeCmd   `cmd:"" help:"Remove all jobs and schedules of a queue, or all its dead letters."`
+	Rm      rmCmd      `cmd:"" help:"Delete a queue with its jobs, consumers and dead letters."`
 }
 
 // clientFlags are the flags of every command. The variables are those of the nats CLI.
 type clientFlags struct {
-	Server  string           `short:"s" env:"NATS_URL" default:"nats://127.0.0.1:4222" placeholder:"URL" help:"Server to connect to, or several separated by commas (default: nats://127.0.0.1:4222)." group:"Connection"`
+	Server  string           `short:"s" env:"NATS_URL" placeholder:"URL" help:"Server to connect to, or several separated by commas (default: nats://127.0.0.1:4222, else the node on this host)." group:"Connection"`
 	Access  natsclient.Flags `embed:"" group:"Connection"`
 	Timeout time.Duration    `default:"10s" help:"How long to wait for the connection and for each reply." group:"Connection"`
 	JSON    bool             `name:"json" help:"Print the result as JSON."`
 }
 
-// addCmd holds nil or "" for a flag that was not given, so that a repeated command compares only the others.
+// queueSettings are the settings of a queue that can change. Like consumerSettings, they hold nil or "" for a flag that
+// was not given.
+type queueSettings struct {
+	Subjects    []string `placeholder:"SUBJECT" help:"Subjects that jobs are published to. A new queue has its name in lower case, followed by .>"`
+	DeadLetter  string   `placeholder:"NAME" help:"Name of the dead-letter stream. A new queue has its name, followed by _DEAD."`
+	MaxMsgs     *int     `type:"limit" placeholder:"N" help:"Reject publishes while this many jobs are stored. A new queue is unlimited."`
+	MaxBytes    *int     `type:"size-limit" placeholder:"SIZE" help:"Limit the queue and its dead-letter stream to this size each, such as 10GiB. A new queue is unlimited."`
+	MaxPriority *int     `placeholder:"N" help:"Highest priority that publishers may set, 4 to 9. A new queue has 9."`
+	Schedules   bool     `help:"Allow recurring jobs. This cannot be turned off again."`
+}
+
+type consumerSettings struct {
+	MaxDeliver       *int           `type:"limit" placeholder:"N" help:"Attempts before a job is dead, or unlimited. A new queue has 10."`
+	AckWait          *time.Duration `placeholder:"DURATION" help:"How long a worker may hold a job without reporting progress. A new queue has 30s."`
+	RetryBase        *time.Duration `type:"wait" placeholder:"DURATION" help:"Longest wait before the first retry; it doubles with each failure. A new queue has 1s."`
+	RetryMax         *time.Duration `type:"wait" placeholder:"DURATION" help:"Longest wait before any retry, such as 2d. A new queue has 1h."`
+	MaxAckPending    *int           `type:"limit" aliases:"max-running" placeholder:"N" help:"Most jobs that run at once, or unlimited; also --max-running. A new queue has 10000."`
+	MaxWaiting       *int           `placeholder:"N" help:"Most idle workers (waiting pulls). A new queue has 10000, or as many as may run if that is more."`
+	TenantMaxRunning *int           `type:"limit" placeholder:"N" help:"Most jobs of one tenant that run at once. A new queue is unlimited."`
+	Rate             string         `placeholder:"COUNT/PERIOD" help:"Most deliveries per period, such as 100/s or 5/10m. A new queue is unlimited."`
+}
+
 type addCmd struct {
 	Name string `arg:"" help:"Name of the queue, such as EMAILS."`
 
-	Subjects       []string `placeholder:"SUBJECT" help:"Subjects that jobs are published to (default: the name in lower case, followed by .>)." group:"Queue"`
-	DeadLetter     string   `placeholder:"NAME" help:"Name of the dead-letter stream (default: the queue's name, followed by _DEAD)." group:"Queue"`
-	MaxMsgs        *int     `placeholder:"N" help:"Reject publishes while this many jobs are stored (default: no limit)." group:"Queue"`
-	MaxBytes       *int     `type:"size" placeholder:"SIZE" help:"Limit the queue and its dead-letter stream to this size each, such as 10GiB (default: no limit)." group:"Queue"`
-	KeyFromSubject bool     `help:"Run the jobs of one subject one at a time, in order." group:"Queue"`
-	TenantToken    *int     `placeholder:"N" help:"Take the tenant from this subject token, counted from 1 (default: from the header Holdfast-Tenant)." group:"Queue"`
-	MaxPriority    *int     `placeholder:"N" help:"Highest priority that publishers may set, 4 to 9 (default: 9)." group:"Queue"`
-	Schedules      bool     `help:"Allow recurring jobs. As in JetStream, this also lets publishers remove jobs with Nats-Rollup." group:"Queue"`
+	Queue          queueSettings `embed:"" group:"Queue"`
+	KeyFromSubject bool          `help:"Run the jobs of one subject one at a time, in order. Fixed at creation." group:"Queue"`
+	TenantToken    *int          `placeholder:"N" help:"Take the tenant from this subject token, counted from 1, instead of the header Holdfast-Tenant. Fixed at creation." group:"Queue"`
 
-	Consumer         string         `placeholder:"NAME" help:"Name of the durable consumer that workers share (default: workers)." group:"Consumer"`
-	MaxDeliver       *int           `placeholder:"N" help:"Attempts before a job is dead, or -1 for no limit (default: 10)." group:"Consumer"`
-	AckWait          *time.Duration `placeholder:"DURATION" help:"How long a worker may hold a job without reporting progress (default: 30s)." group:"Consumer"`
-	RetryBase        *time.Duration `type:"wait" placeholder:"DURATION" help:"Longest wait before the first retry; it doubles with each failure (default: 1s)." group:"Consumer"`
-	RetryMax         *time.Duration `type:"wait" placeholder:"DURATION" help:"Longest wait before any retry (default: 1h)." group:"Consumer"`
-	MaxAckPending    *int           `placeholder:"N" help:"Most jobs that run at once (default: 1000)." group:"Consumer"`
-	TenantMaxRunning *int           `placeholder:"N" help:"Most jobs of one tenant that run at once (default: no limit)." group:"Consumer"`
-	Rate             string         `placeholder:"COUNT/PERIOD" help:"Most deliveries per period, such as 100/1s (default: no limit)." group:"Consumer"`
+	Consumer string           `once:"" placeholder:"NAME" help:"Name of the durable consumer that workers share (default: workers)." group:"Consumer"`
+	Workers  consumerSettings `embed:"" group:"Consumer"`
+
+	Client clientFlags `embed:""`
+}
+
+type editCmd struct {
+	Name  string `arg:"" help:"Name of the queue."`
+	Force bool   `short:"f" help:"Do not ask before a lower limit removes stored jobs or dead letters."`
+
+	Queue queueSettings `embed:"" group:"Queue"`
+
+	Consumer string           `once:"" placeholder:"NAME" help:"Consumer to change, if the queue has several." group:"Consumer"`
+	Workers  consumerSettings `embed:"" group:"Consumer"`
 
 	Client clientFlags `embed:""`
 }
@@ -61,10 +90,10 @@ type infoCmd struct {
 
 // selection says which messages peek and dead show.
 type selection struct {
-	Filter string `placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed."`
-	Seq    *int   `xor:"start" placeholder:"N" help:"Only this sequence, with its whole payload."`
-	From   *int   `xor:"start" placeholder:"N" help:"Start at this sequence."`
-	Limit  int    `default:"10" help:"Show at most this many."`
+	Filter string    `once:"" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed."`
+	Seq    sequences `xor:"start" placeholder:"N" help:"Only these sequences, with their whole payloads."`
+	From   *int      `xor:"start" placeholder:"N" help:"Start at this sequence."`
+	Limit  int       `default:"10" help:"Show at most this many, unless --seq is given."`
 }
 
 type peekCmd struct {
@@ -81,8 +110,45 @@ type deadCmd struct {
 
 type redriveCmd struct {
 	Name   string      `arg:"" help:"Name of the queue."`
-	Filter string      `placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed."`
-	Seq    *int        `placeholder:"N" help:"Only this dead letter, as numbered by holdfast queue dead."`
+	Filter string      `once:"" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed."`
+	Seq    sequences   `placeholder:"N" help:"Only these dead letters, as numbered by holdfast queue dead."`
 	Limit  *int        `placeholder:"N" help:"Move at most this many (default: all)."`
 	Client clientFlags `embed:""`
+}
+
+type pauseCmd struct {
+	Name     string         `arg:"" help:"Name of the queue."`
+	For      *time.Duration `placeholder:"DURATION" help:"Resume automatically after this long (default: never)."`
+	Consumer []string       `placeholder:"NAME" help:"Only these consumers (default: all)."`
+	Client   clientFlags    `embed:""`
+}
+
+type resumeCmd struct {
+	Name     string      `arg:"" help:"Name of the queue."`
+	Consumer []string    `placeholder:"NAME" help:"Only these consumers (default: all)."`
+	Client   clientFlags `embed:""`
+}
+
+type cancelCmd struct {
+	Name   string      `arg:"" help:"Name of the queue."`
+	Seq    sequences   `xor:"which" placeholder:"N" help:"The sequences to remove, as a publish returned them."`
+	Filter *string     `xor:"which" once:"" placeholder:"SUBJECT" help:"Remove everything on these subjects; wildcards are allowed."`
+	Dead   bool        `help:"Remove dead letters instead, as numbered by holdfast queue dead."`
+	Force  bool        `short:"f" help:"Do not ask for confirmation."`
+	Client clientFlags `embed:""`
+}
+
+type purgeCmd struct {
+	Name   string      `arg:"" help:"Name of the queue."`
+	Filter *string     `once:"" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed."`
+	Dead   bool        `help:"Remove the dead letters instead of the jobs."`
+	Force  bool        `short:"f" help:"Do not ask for confirmation."`
+	Client clientFlags `embed:""`
+}
+
+type rmCmd struct {
+	Name            string      `arg:"" help:"Name of the queue, or of a dead-letter stream whose queue is gone."`
+	KeepDeadLetters bool        `help:"Keep the dead-letter stream."`
+	Force           bool        `short:"f" help:"Do not ask for confirmation."`
+	Client          clientFlags `embed:""`
 }

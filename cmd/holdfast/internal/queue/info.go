@@ -21,6 +21,10 @@ type summary struct {
 	Jobs        jsapi.JobCounts `json:"jobs"`
 	DeadLetter  string          `json:"dead_letter,omitempty"` // empty unless the streams are paired
 	DeadLetters uint64          `json:"dead_letters"`
+	// Paused names the consumers that are paused.
+	Paused []string `json:"paused,omitempty"`
+	// Warnings are those of all consumers.
+	Warnings []string `json:"warnings,omitempty"`
 
 	Config    *jsapi.StreamConfig   `json:"config,omitempty"`
 	Consumers []*jsapi.ConsumerInfo `json:"consumers,omitempty"`
@@ -37,6 +41,10 @@ func (c *client) summarize(ctx context.Context, queue, letters *jsapi.StreamInfo
 		s.DeadLetter, s.DeadLetters = letters.Config.Name, letters.State.Msgs
 	}
 	for _, consumer := range consumers {
+		if consumer.Paused {
+			s.Paused = append(s.Paused, consumer.Name)
+		}
+		s.Warnings = append(s.Warnings, warnings(consumer)...)
 		n := orZero(consumer.Holdfast)
 		s.Jobs = jsapi.JobCounts{
 			Blocked: s.Jobs.Blocked + n.Blocked, Delayed: s.Jobs.Delayed + n.Delayed, Ready: s.Jobs.Ready + n.Ready,
@@ -47,45 +55,50 @@ func (c *client) summarize(ctx context.Context, queue, letters *jsapi.StreamInfo
 	return s, err
 }
 
-// summary returns the summary of the queue that a command names.
-func (c *client) summary(ctx context.Context, name string) (*summary, error) {
-	queue, err := c.queue(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	letters, err := c.deadLetters(ctx, &queue.Config)
-	if err != nil {
-		return nil, err
-	}
-	return c.summarize(ctx, queue, letters)
-}
-
-// Run lists the job queues of the account.
+// Run lists the job queues of the account, and the dead-letter streams that no queue uses.
 func (l *lsCmd) Run(p *Process) error {
 	return p.run(&l.Client, func(ctx context.Context, c *client) error {
-		queues, err := c.summaries(ctx)
+		streams, err := c.streams(ctx)
 		if err != nil {
 			return err
 		}
-		return c.print(queues, func(w io.Writer) {
-			if len(queues) == 0 {
-				line(w, "There are no job queues. Create one with: %s", c.commandLine("holdfast", "queue", "add", "EMAILS"))
-				return
-			}
-			line(w, "QUEUE\tSTORED\tREADY\tDELAYED\tBLOCKED\tRUNNING\tDEAD\tSUBJECTS")
-			for _, q := range queues {
-				line(w, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%s", q.Name, q.Stored, q.Jobs.Ready, q.Jobs.Delayed, q.Jobs.Blocked,
-					q.Jobs.Running, q.Jobs.Dead+q.DeadLetters, strings.Join(q.Subjects, ", "))
-			}
-		})
+		queues, err := c.summaries(ctx, streams)
+		if err != nil {
+			return err
+		}
+		if err := c.print(queues, func(w io.Writer) { c.describeList(w, queues) }); err != nil {
+			return err
+		}
+		notes := c.Stdout
+		if c.flags.JSON {
+			notes = c.Stderr
+		}
+		for _, s := range orphans(streams) {
+			line(notes, "\nNo queue uses %s, which holds %s of %s.\n  Read it with:   %s\n  Delete it with: %s",
+				s.Config.Name, contents(s), s.Config.DeadLetterFor(),
+				c.commandLine("holdfast", "queue", "dead", s.Config.Name), c.commandLine("holdfast", "queue", "rm", s.Config.Name))
+		}
+		return nil
 	})
 }
 
-func (c *client) summaries(ctx context.Context) ([]*summary, error) {
-	streams, err := c.streams(ctx)
-	if err != nil {
-		return nil, err
+func (c *client) describeList(w io.Writer, queues []*summary) {
+	if len(queues) == 0 {
+		line(w, "There are no job queues. Create one with: %s", c.commandLine("holdfast", "queue", "add", "EMAILS"))
+		return
 	}
+	line(w, "QUEUE\tSTORED\tREADY\tDELAYED\tBLOCKED\tRUNNING\tDEAD\tSUBJECTS")
+	for _, q := range queues {
+		subjects := strings.Join(q.Subjects, ", ")
+		if len(q.Paused) > 0 {
+			subjects += "  (paused: " + strings.Join(q.Paused, ", ") + ")"
+		}
+		line(w, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%s", q.Name, q.Stored, q.Jobs.Ready, q.Jobs.Delayed, q.Jobs.Blocked,
+			q.Jobs.Running, q.Jobs.Dead+q.DeadLetters, subjects)
+	}
+}
+
+func (c *client) summaries(ctx context.Context, streams []*jsapi.StreamInfo) ([]*summary, error) {
 	type pair struct{ queue, letters string }
 	letters := make(map[pair]*jsapi.StreamInfo)
 	for _, s := range streams {
@@ -109,10 +122,21 @@ func (c *client) summaries(ctx context.Context) ([]*summary, error) {
 	return queues, nil
 }
 
-// Run shows one queue.
+// Run shows one queue, or what a plain stream lacks.
 func (i *infoCmd) Run(p *Process) error {
 	return p.run(&i.Client, func(ctx context.Context, c *client) error {
-		s, err := c.summary(ctx, i.Name)
+		queue, err := c.queue(ctx, i.Name)
+		if queue != nil && !queue.Config.IsJobQueue() && queue.Config.DeadLetterFor() == "" {
+			return c.printPlainStream(queue)
+		}
+		if err != nil {
+			return err
+		}
+		letters, err := c.deadLetters(ctx, &queue.Config)
+		if err != nil {
+			return err
+		}
+		s, err := c.summarize(ctx, queue, letters)
 		if err != nil {
 			return err
 		}
@@ -133,10 +157,10 @@ func (s *summary) describe(w io.Writer) {
 	cfg, settings := s.Config, s.Config.JobQueue()
 	line(w, "Queue\t%s", s.Name)
 	line(w, "Subjects\t%s", strings.Join(s.Subjects, ", "))
-	line(w, "Stored\t%s, %s", count(s.Stored, "message"), count(s.Bytes, "byte"))
-	line(w, "Limits\tmessages %s, bytes %s, discard %s", limit(cfg.MaxMsgs), limit(cfg.MaxBytes), cfg.Discard)
+	line(w, "Stored\t%s, %s", count(s.Stored, "message"), size(s.Bytes))
+	line(w, "Limits\tmessages %s, bytes %s, discard %s", limit(cfg.MaxMsgs), sizeLimit(cfg.MaxBytes), cfg.Discard)
 	if cfg.MaxAge > 0 {
-		line(w, "Max age\t%s", cfg.MaxAge)
+		line(w, "Max age\t%s", duration(cfg.MaxAge))
 	}
 	if settings.KeyFromSubject {
 		line(w, "Key\tthe subject")
@@ -177,18 +201,28 @@ func describeConsumer(w io.Writer, info *jsapi.ConsumerInfo) {
 		line(w, "Dead\t%d still in the queue: %s", n.Dead, cmp.Or(n.DeadWaitingFor, "being moved"))
 	}
 	if info.Paused {
-		line(w, "Paused\tfor %s", info.PauseRemaining)
+		line(w, "Paused\t%s", pauseLength(info.PauseRemaining))
 	}
-	line(w, "Waiting pulls\t%d", info.NumWaiting)
+	line(w, "Waiting pulls\t%d of at most %d", info.NumWaiting, cfg.MaxWaiting)
 	line(w, "Attempts\t%s, ack wait %s, retry waits from %s to %s",
-		limit(cfg.MaxDeliver), cfg.AckWait, settings.RetryBase, settings.RetryMax)
+		limit(cfg.MaxDeliver), duration(cfg.AckWait), duration(settings.RetryBase), duration(settings.RetryMax))
 	line(w, "Limits\trunning %s, per tenant %s, rate %s",
 		limit(cfg.MaxAckPending), limit(settings.TenantMaxRunning), rate(settings))
+	for _, warning := range warnings(info) {
+		line(w, "Warning\t%s", warning)
+	}
 }
 
-func rate(j jsapi.JobConsumer) string {
-	if j.RateCount == 0 {
-		return limit(0)
+// warnings returns the server's warnings about a consumer, and one for each limit that keeps workers idle.
+func warnings(info *jsapi.ConsumerInfo) []string {
+	cfg, n := orZero(info.Config), orZero(info.Holdfast)
+	all := n.Warnings.List()
+	if cfg.MaxWaiting > 0 && info.NumWaiting >= cfg.MaxWaiting {
+		all = append(all, `No more workers can wait for a job; raise the limit with "holdfast queue edit --max-waiting".`)
 	}
-	return fmt.Sprint(j.RateCount, "/", j.RatePeriod)
+	if cfg.MaxAckPending > 0 && info.NumAckPending >= cfg.MaxAckPending && n.Ready > 0 && info.NumWaiting > 0 {
+		all = append(all, "Jobs are ready and workers are waiting, but the limit of running jobs is reached; "+
+			`"holdfast queue edit --max-running" raises it.`)
+	}
+	return all
 }

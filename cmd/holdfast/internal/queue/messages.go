@@ -3,6 +3,7 @@ package queue
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -56,31 +57,58 @@ func (m *message) header(name string) string {
 	return ""
 }
 
-// read returns the selected messages of a stream, and the sequence of the next one, or 0 if there is none.
-func (s *selection) read(ctx context.Context, c *client, stream string) (found []*message, next uint64, err error) {
-	found = []*message{}
-	get := jsapi.MsgGetRequest{Seq: uint64(cmp.Or(orZero(s.Seq), orZero(s.From), 1)), NextFor: cmp.Or(s.Filter, ">")}
-	for {
-		reply, err := request[jsapi.MsgGetResponse](ctx, c, c.subject(jsapi.VerbStreamMsgGet, stream), get)
-		if err != nil && !natsclient.HasCode(err, jsapi.CodeNoMessageFound) {
-			return nil, 0, fmt.Errorf("reading stream %q from sequence %d: %w", stream, get.Seq, err)
+// next returns the first message on a filter from a sequence on, or nil if there is none.
+func (c *client) next(ctx context.Context, stream, filter string, from uint64) (*jsapi.StoredMsg, error) {
+	reply, err := request[jsapi.MsgGetResponse](ctx, c, c.subject(jsapi.VerbStreamMsgGet, stream),
+		jsapi.MsgGetRequest{Seq: from, NextFor: cmp.Or(filter, ">")})
+	if err != nil && !natsclient.HasCode(err, jsapi.CodeNoMessageFound) {
+		return nil, fmt.Errorf("reading stream %q from sequence %d: %w", stream, from, err)
+	}
+	return reply.Message, nil
+}
+
+// show prints the selected messages of a stream.
+func (s *selection) show(ctx context.Context, c *client, stream, noun string) error {
+	if len(s.Seq) > 0 {
+		return s.showSequences(ctx, c, stream, noun)
+	}
+	found := []*message{}
+	for from := uint64(cmp.Or(orZero(s.From), 1)); ; {
+		m, err := c.next(ctx, stream, s.Filter, from)
+		if err != nil {
+			return err
 		}
-		m := reply.Message
-		switch {
-		case s.Seq != nil && (m == nil || m.Sequence != get.Seq):
-			return nil, 0, fmt.Errorf("stream %q has no message %d on %s", stream, get.Seq, cmp.Or(s.Filter, "any subject"))
-		case s.Seq != nil:
-			return append(found, newMessage(m)), 0, nil
-		case m == nil:
-			return found, 0, nil
-		case len(found) == s.Limit:
-			return found, m.Sequence, nil
+		if m == nil || len(found) == s.Limit {
+			return c.print(found, func(w io.Writer) { s.describe(w, noun, found, orZero(m).Sequence) })
 		}
-		found, get.Seq = append(found, newMessage(m)), m.Sequence+1
+		found, from = append(found, newMessage(m)), m.Sequence+1
 	}
 }
 
-// describe writes messages as text. next is the result of read.
+// showSequences prints those that exist, and returns an error for the others.
+func (s *selection) showSequences(ctx context.Context, c *client, stream, noun string) (err error) {
+	var found []*message
+	var missing []uint64
+	for _, seq := range s.Seq {
+		switch m, err := c.next(ctx, stream, s.Filter, seq); {
+		case err != nil:
+			return err
+		case m == nil || m.Sequence != seq:
+			missing = append(missing, seq)
+		default:
+			found = append(found, newMessage(m))
+		}
+	}
+	if len(missing) > 0 {
+		err = fmt.Errorf("stream %q has no %s on %s", stream, numbered("message", missing), cmp.Or(s.Filter, "any subject"))
+	}
+	if len(found) == 0 {
+		return err
+	}
+	return errors.Join(err, c.print(found, func(w io.Writer) { s.describe(w, noun, found, 0) }))
+}
+
+// describe writes messages as text. next is the sequence of the one that follows them, or 0.
 func (s *selection) describe(w io.Writer, noun string, messages []*message, next uint64) {
 	for i, m := range messages {
 		if i > 0 {
@@ -100,8 +128,8 @@ func (s *selection) describe(w io.Writer, noun string, messages []*message, next
 		switch {
 		case len(m.Data) == 0:
 			line(w, "  (no payload)")
-		case len(m.Data) > previewBytes && s.Seq == nil:
-			line(w, "  %s... (%d bytes; --seq %d shows all)", string(m.Data[:previewBytes]), len(m.Data), m.Seq)
+		case len(m.Data) > previewBytes && len(s.Seq) == 0:
+			line(w, "  %s... (%s; --seq %d shows all)", string(m.Data[:previewBytes]), size(uint64(len(m.Data))), m.Seq)
 		default:
 			line(w, "  %s", string(m.Data))
 		}
@@ -133,31 +161,26 @@ func (k *peekCmd) Run(p *Process) error {
 		if _, err := c.queue(ctx, k.Name); err != nil {
 			return err
 		}
-		jobs, next, err := k.Select.read(ctx, c, k.Name)
-		if err != nil {
-			return err
-		}
-		return c.print(jobs, func(w io.Writer) { k.Select.describe(w, "Job", jobs, next) })
+		return k.Select.show(ctx, c, k.Name, "Job")
 	})
 }
 
-// Run shows the dead letters of a queue.
+// Run shows the dead letters of a queue, also after the queue was deleted.
 func (d *deadCmd) Run(p *Process) error {
 	return p.run(&d.Client, func(ctx context.Context, c *client) error {
-		s, err := c.summary(ctx, d.Name)
-		if err != nil {
-			return err
+		queue, letters, missing := c.lettersOf(ctx, d.Name)
+		if queue != nil {
+			s, err := c.summarize(ctx, queue, letters)
+			if err != nil {
+				return err
+			}
+			if s.Jobs.Dead > 0 && s.Jobs.DeadWaitingFor != "" {
+				line(c.Stderr, "Not shown: %s still in the queue: %s", count(s.Jobs.Dead, "dead job"), s.Jobs.DeadWaitingFor)
+			}
 		}
-		if s.Jobs.Dead > 0 && s.Jobs.DeadWaitingFor != "" {
-			line(c.Stderr, "Not shown: %s still in the queue: %s", count(s.Jobs.Dead, "dead job"), s.Jobs.DeadWaitingFor)
+		if missing != nil {
+			return missing
 		}
-		if s.DeadLetter == "" {
-			return fmt.Errorf("queue %q has no dead-letter stream: %s", s.Name, unpaired(s.Config))
-		}
-		letters, next, err := d.Select.read(ctx, c, s.DeadLetter)
-		if err != nil {
-			return err
-		}
-		return c.print(letters, func(w io.Writer) { d.Select.describe(w, "Dead letter", letters, next) })
+		return d.Select.show(ctx, c, letters.Config.Name, "Dead letter")
 	})
 }

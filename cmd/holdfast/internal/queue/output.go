@@ -70,8 +70,8 @@ func shellWord(s string) string {
 
 // commandLine returns a command for the same server and domain as this one. It has no credentials.
 func (c *client) commandLine(words ...string) string {
-	if c.flags.Server != cmp.Or(os.Getenv("NATS_URL"), nats.DefaultURL) {
-		words = append(words, "--server", natsclient.WithoutSecrets(c.flags.Server))
+	if c.url != cmp.Or(os.Getenv("NATS_URL"), nats.DefaultURL) {
+		words = append(words, "--server", natsclient.WithoutSecrets(c.url))
 	}
 	if c.flags.Access.Domain != "" {
 		words = append(words, "--js-domain", c.flags.Access.Domain)
@@ -80,12 +80,4 @@ func (c *client) commandLine(words ...string) string {
 		words[i] = shellWord(word)
 	}
 	return strings.Join(words, " ")
-}
-
-// limit returns a limit of a stream or consumer as text.
-func limit[T int | int64](n T) string {
-	if n <= 0 {
-		return "unlimited"
-	}
-	return fmt.Sprint(n)
 }

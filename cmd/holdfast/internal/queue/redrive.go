@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -21,47 +22,96 @@ const progressEvery = 500 * time.Millisecond
 type redriven struct {
 	Redriven uint64 `json:"redriven"`
 	Skipped  uint64 `json:"skipped"`
+	// FirstSeq and LastSeq bound the sequences of the new jobs, if the server reported them.
+	FirstSeq uint64 `json:"first_seq,omitempty"`
+	LastSeq  uint64 `json:"last_seq,omitempty"`
+	// Letters are those of --seq that were moved or skipped.
+	Letters []redrivenLetter `json:"letters,omitempty"`
 }
 
-// Run moves dead letters back with one request, so that jobs which die again meanwhile are not moved again.
+type redrivenLetter struct {
+	Seq     uint64 `json:"seq"`
+	Job     uint64 `json:"job,omitempty"`
+	Skipped bool   `json:"skipped,omitempty"`
+}
+
+// Run moves dead letters back. Without --seq it sends one request, so that jobs which die again meanwhile stay dead.
 func (r *redriveCmd) Run(p *Process) error {
 	return p.run(&r.Client, func(ctx context.Context, c *client) error {
-		queue, err := c.queue(ctx, r.Name)
+		queue, letters, err := c.lettersOf(ctx, r.Name)
 		if err != nil {
 			return err
 		}
-		letters, err := c.deadLetters(ctx, &queue.Config)
-		if err != nil {
-			return err
-		}
-		if letters == nil {
-			return fmt.Errorf("queue %q has no dead-letter stream: %s", r.Name, unpaired(&queue.Config))
+		if name := letters.Config.Name; queue == nil {
+			return fmt.Errorf(`no queue uses the dead-letter stream %q; first run "holdfast queue add", or "edit" if the `+
+				"queue exists, with %s --dead-letter %s", name, shellWord(letters.Config.DeadLetterFor()), shellWord(name))
 		}
 		line(c.Stderr, "%s holds %s.", letters.Config.Name, count(letters.State.Msgs, "dead letter"))
-		result, err := r.send(ctx, c, letters)
-		if err != nil && result == (redriven{}) {
+		var result redriven
+		if len(r.Seq) > 0 {
+			result, err = r.sendEach(ctx, c, letters)
+		} else {
+			result, err = r.send(ctx, c, letters, 0)
+		}
+		if err != nil && result.Redriven+result.Skipped == 0 {
 			return err
 		}
-		if r.Seq != nil && result == (redriven{}) {
-			return fmt.Errorf(`dead letter %d was not found; "holdfast queue dead" shows their numbers`, *r.Seq)
-		}
-		return errors.Join(err, c.print(result, func(w io.Writer) {
-			line(w, "Moved %s back to %s.", count(result.Redriven, "dead letter"), r.Name)
-			if result.Skipped > 0 {
-				line(w, "Skipped and kept %d: a stored job has the same Holdfast-Unique, or the queue no longer accepts "+
-					"the subject, size or priority.", result.Skipped)
-			}
-		}))
+		return errors.Join(err, c.print(result, func(w io.Writer) { result.describe(w, r.Name) }))
 	})
+}
+
+func (r *redriven) describe(w io.Writer, queue string) {
+	line(w, "Moved %s back to %s.", count(r.Redriven, "dead letter"), queue)
+	for _, letter := range r.Letters {
+		if letter.Skipped {
+			line(w, "Dead letter %d was skipped.", letter.Seq)
+		} else if letter.Job != 0 {
+			line(w, "Dead letter %d is now job %d.", letter.Seq, letter.Job)
+		}
+	}
+	switch {
+	case len(r.Letters) > 0 || r.FirstSeq == 0:
+	case r.FirstSeq == r.LastSeq:
+		line(w, "It is now job %d.", r.FirstSeq)
+	default:
+		line(w, "The first is now job %d, and the last job %d.", r.FirstSeq, r.LastSeq)
+	}
+	if r.Skipped > 0 {
+		line(w, "Skipped and kept %d: a stored job has the same Holdfast-Unique, or the queue no longer accepts "+
+			"the subject, size or priority.", r.Skipped)
+	}
+}
+
+// sendEach redrives the letters of --seq, oldest first. It moves those that exist, and returns an error for the others.
+func (r *redriveCmd) sendEach(ctx context.Context, c *client, letters *jsapi.StreamInfo) (sum redriven, err error) {
+	var missing []uint64
+	for _, seq := range r.Seq {
+		if r.Limit != nil && sum.Redriven == uint64(*r.Limit) {
+			break
+		}
+		one, err := r.send(ctx, c, letters, seq)
+		if one.Redriven+one.Skipped > 0 {
+			sum.Redriven, sum.Skipped = sum.Redriven+one.Redriven, sum.Skipped+one.Skipped
+			sum.FirstSeq, sum.LastSeq = cmp.Or(sum.FirstSeq, one.FirstSeq), max(sum.LastSeq, one.LastSeq)
+			sum.Letters = append(sum.Letters, redrivenLetter{Seq: seq, Job: one.FirstSeq, Skipped: one.Skipped > 0})
+		} else {
+			missing = append(missing, seq)
+		}
+		if err != nil {
+			return sum, fmt.Errorf("stopped at dead letter %d: %w", seq, err)
+		}
+	}
+	if len(missing) > 0 {
+		err = fmt.Errorf(`%s; "holdfast queue dead" shows their numbers`, notFound("dead letter", missing))
+	}
+	return sum, err
 }
 
 // send requests the redrive, and waits for its result for as long as letters leave the dead-letter stream. After a
 // leader change the server may first reply 10008, and then with the result if the new leader continues the work.
-func (r *redriveCmd) send(ctx context.Context, c *client, letters *jsapi.StreamInfo) (result redriven, err error) {
+func (r *redriveCmd) send(ctx context.Context, c *client, letters *jsapi.StreamInfo, seq uint64) (result redriven, err error) {
 	subject := c.subject(jsapi.VerbStreamRedrive, r.Name)
-	body, err := json.Marshal(jsapi.RedriveRequest{
-		Filter: r.Filter, Seq: uint64(orZero(r.Seq)), Limit: uint64(orZero(r.Limit)),
-	})
+	body, err := json.Marshal(jsapi.RedriveRequest{Filter: r.Filter, Seq: seq, Limit: uint64(orZero(r.Limit))})
 	if err != nil {
 		return result, err
 	}
@@ -69,6 +119,7 @@ func (r *redriveCmd) send(ctx context.Context, c *client, letters *jsapi.StreamI
 	if err != nil {
 		return result, err
 	}
+	defer func() { _ = replies.Unsubscribe() }() // it fails only if the connection is closed
 	if err := c.nc.PublishRequest(subject, replies.Subject, body); err != nil {
 		return result, err
 	}

@@ -1,0 +1,153 @@
+package queue
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// edit is the updates that one command makes, in order.
+type edit struct {
+	Changed []changed `json:"changed"`
+	updates []update
+	// losses describe the stored messages that lower limits remove.
+	losses []string
+}
+
+// changed is a change of one stream or consumer.
+type changed struct {
+	Name string `json:"name"`
+	change
+}
+
+type update struct {
+	name    string
+	changes []change
+	send    func(context.Context) error
+}
+
+// Run changes the settings that the flags name. It validates all of them before it changes any.
+func (e *editCmd) Run(p *Process) error {
+	return p.run(&e.Client, func(ctx context.Context, c *client) error {
+		queue, err := c.queue(ctx, e.Name)
+		if err != nil {
+			return err
+		}
+		plan, want := &edit{Changed: []changed{}}, e.Queue.apply(&queue.Config)
+		if err := e.planStreams(ctx, c, plan, queue); err != nil {
+			return err
+		}
+		if err := e.planConsumer(ctx, c, plan, want); err != nil {
+			return err
+		}
+		if len(plan.losses) > 0 && !e.Force {
+			if err := c.confirm(ctx, "remove the oldest of "+strings.Join(plan.losses, " and of ")); err != nil {
+				return err
+			}
+		}
+		if err := plan.send(ctx); err != nil {
+			return err
+		}
+		return c.print(plan, plan.describe)
+	})
+}
+
+func (e *editCmd) planStreams(ctx context.Context, c *client, plan *edit, queue *jsapi.StreamInfo) error {
+	want := e.Queue.apply(&queue.Config)
+	if _, err := checkConfigs(want, nil); err != nil {
+		return err
+	}
+	if e.Queue.DeadLetter != "" || e.Queue.MaxBytes != nil {
+		letters, err := c.findDeadLetters(ctx, want)
+		if err != nil {
+			return err
+		}
+		if letters != nil {
+			cfg := e.Queue.applyToDeadLetters(&letters.Config)
+			plan.updateStream(c, letters, cfg,
+				differences([]change{{"--max-bytes", exactSize(letters.Config.MaxBytes), exactSize(cfg.MaxBytes)}}))
+		} else if e.Queue.DeadLetter != "" {
+			plan.add(e.Queue.DeadLetter, []change{{"--dead-letter", "missing", "created"}}, func(ctx context.Context) error {
+				_, err := c.createStream(ctx, e.Queue.newDeadLetters(want))
+				return err
+			})
+		}
+	}
+	plan.updateStream(c, queue, want, queueChanges(&queue.Config, want))
+	return nil
+}
+
+func (e *editCmd) planConsumer(ctx context.Context, c *client, plan *edit, queue *jsapi.StreamConfig) error {
+	if e.Workers == (consumerSettings{}) {
+		return nil
+	}
+	var names []string
+	if e.Consumer != "" {
+		names = append(names, e.Consumer)
+	}
+	found, err := c.namedConsumers(ctx, e.Name, names)
+	if err != nil {
+		return err
+	}
+	if len(found) > 1 {
+		return fmt.Errorf("queue %q has the consumers %s; choose one with --consumer", e.Name, consumerNames(found))
+	}
+	have := found[0].Config
+	want, err := checkConfigs(queue, e.Workers.apply(have))
+	if err != nil {
+		return err
+	}
+	plan.add(have.Durable, consumerChanges(have, want), func(ctx context.Context) error {
+		_, err := c.putConsumer(ctx, e.Name, want, jsapi.ActionUpdate)
+		return err
+	})
+	return nil
+}
+
+func (p *edit) add(name string, changes []change, send func(context.Context) error) {
+	if len(changes) > 0 {
+		p.updates = append(p.updates, update{name, changes, send})
+	}
+}
+
+func (p *edit) updateStream(c *client, have *jsapi.StreamInfo, want *jsapi.StreamConfig, changes []change) {
+	exceeds := func(stored uint64, old, limit int64) bool { return limit != old && limit > 0 && stored > uint64(limit) }
+	if exceeds(have.State.Msgs, have.Config.MaxMsgs, want.MaxMsgs) ||
+		exceeds(have.State.Bytes, have.Config.MaxBytes, want.MaxBytes) {
+		p.losses = append(p.losses, fmt.Sprintf("%s (%s) in %s, which exceed the new limit",
+			count(have.State.Msgs, noun(have)), size(have.State.Bytes), want.Name))
+	}
+	p.add(want.Name, changes, func(ctx context.Context) error {
+		_, err := request[jsapi.StreamInfo](ctx, c, c.subject(jsapi.VerbStreamUpdate, want.Name), want)
+		return err
+	})
+}
+
+func (p *edit) send(ctx context.Context) error {
+	var done []string
+	for _, u := range p.updates {
+		if err := u.send(ctx); err != nil {
+			if len(done) > 0 {
+				err = fmt.Errorf("%w; the changes to %s were made", err, strings.Join(done, " and "))
+			}
+			return fmt.Errorf("changing %s: %w", u.name, err)
+		}
+		done = append(done, u.name)
+		for _, c := range u.changes {
+			p.Changed = append(p.Changed, changed{u.name, c})
+		}
+	}
+	return nil
+}
+
+func (p *edit) describe(w io.Writer) {
+	if len(p.Changed) == 0 {
+		line(w, "The queue already has these settings.")
+	}
+	for _, c := range p.Changed {
+		line(w, "%s\t%s\t%s -> %s", c.Name, c.Flag, c.From, c.To)
+	}
+}

@@ -1,0 +1,71 @@
+package queue
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// An orphan is a dead-letter stream whose queue was deleted, or now names another one.
+
+// orphans returns those among all streams of an account.
+func orphans(streams []*jsapi.StreamInfo) []*jsapi.StreamInfo {
+	named := make(map[string]string)
+	for _, s := range streams {
+		if s.Config.IsJobQueue() {
+			named[s.Config.Name] = s.Config.JobQueue().DeadLetter
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(streams), func(s *jsapi.StreamInfo) bool {
+		return s.Config.DeadLetterFor() == "" || named[s.Config.DeadLetterFor()] == s.Config.Name
+	})
+}
+
+// queueOrOrphan returns a queue and its dead-letter stream, which may be nil. If name is an orphan, or the deleted queue
+// of one, it returns only the orphan.
+func (c *client) queueOrOrphan(ctx context.Context, name string) (queue, letters *jsapi.StreamInfo, err error) {
+	if err := checkQueueName(name); err != nil {
+		return nil, nil, err
+	}
+	info, err := c.stream(ctx, name)
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case info != nil && info.Config.IsJobQueue():
+		letters, err = c.deadLetters(ctx, &info.Config)
+		return info, letters, err
+	case info != nil && info.Config.DeadLetterFor() == "":
+		return nil, nil, checkIsQueue(&info.Config)
+	}
+	streams, err := c.streams(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	var names []string
+	for _, s := range orphans(streams) {
+		if s.Config.Name == name || info == nil && s.Config.DeadLetterFor() == name {
+			letters, names = s, append(names, s.Config.Name)
+		}
+	}
+	switch {
+	case len(names) == 1:
+		return nil, letters, nil
+	case len(names) > 1:
+		return nil, nil, fmt.Errorf("queue %q was deleted, and left the dead-letter streams %s; name one of them",
+			name, strings.Join(names, ", "))
+	case info != nil:
+		return nil, nil, checkIsQueue(&info.Config)
+	}
+	return nil, nil, errNoQueue(name)
+}
+
+// lettersOf is queueOrOrphan for commands that need the dead-letter stream.
+func (c *client) lettersOf(ctx context.Context, name string) (queue, letters *jsapi.StreamInfo, err error) {
+	if queue, letters, err = c.queueOrOrphan(ctx, name); err == nil && letters == nil {
+		err = fmt.Errorf("queue %q has no dead-letter stream: %s", name, unpaired(&queue.Config))
+	}
+	return queue, letters, err
+}

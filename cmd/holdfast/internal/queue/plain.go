@@ -1,0 +1,37 @@
+package queue
+
+import (
+	"io"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// plainStream is what info shows of a stream that is not a job queue.
+type plainStream struct {
+	Name     string   `json:"name"`
+	JobQueue bool     `json:"job_queue"` // always false
+	Subjects []string `json:"subjects"`
+	Stored   uint64   `json:"stored"`
+	Bytes    uint64   `json:"bytes"`
+	*jsapi.StreamNotes
+	Config *jsapi.StreamConfig `json:"config"`
+}
+
+func (c *client) printPlainStream(info *jsapi.StreamInfo) error {
+	s := plainStream{
+		Name: info.Config.Name, Subjects: info.Config.Subjects, Stored: info.State.Msgs, Bytes: info.State.Bytes,
+		StreamNotes: info.Holdfast, Config: &info.Config,
+	}
+	return c.print(s, func(w io.Writer) {
+		line(w, "Stream\t%s is not a job queue, and an existing stream cannot become one", s.Name)
+		line(w, "Subjects\t%s", strings.Join(s.Subjects, ", "))
+		line(w, "Stored\t%s, %s", count(s.Stored, "message"), size(s.Bytes))
+		line(w, "Job headers\tstored but ignored: no delays, priorities, keys, unique names or tenants")
+		line(w, "Dead letters\tnone are kept")
+		for _, warning := range orZero(info.Holdfast).Warnings {
+			line(w, "Warning\t%s", warning)
+		}
+		line(w, "\nShow the rest with: %s", c.commandLine("nats", "stream", "info", s.Name))
+	})
+}

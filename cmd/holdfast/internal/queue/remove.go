@@ -1,0 +1,188 @@
+package queue
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// removed is the result of cancel and purge.
+type removed struct {
+	Stream  string `json:"stream"`
+	Removed uint64 `json:"removed"`
+}
+
+// noun names the messages of a queue or a dead-letter stream.
+func noun(stream *jsapi.StreamInfo) string {
+	if stream.Config.IsJobQueue() {
+		return "job"
+	}
+	return "dead letter"
+}
+
+// contents counts the messages of a queue or a dead-letter stream.
+func contents(stream *jsapi.StreamInfo) string {
+	if stream.Config.AllowSchedules {
+		return count(stream.State.Msgs, noun(stream)) + ", schedules included"
+	}
+	return count(stream.State.Msgs, noun(stream))
+}
+
+// Run removes the selected jobs or dead letters.
+func (k *cancelCmd) Run(p *Process) error {
+	purge := &purgeCmd{Name: k.Name, Filter: k.Filter, Dead: k.Dead, Force: k.Force}
+	return p.run(&k.Client, func(ctx context.Context, c *client) error {
+		stream, err := purge.target(ctx, c)
+		if err != nil {
+			return err
+		}
+		if k.Filter == nil {
+			return k.removeSequences(ctx, c, stream)
+		}
+		n, err := purge.remove(ctx, c, stream)
+		if err != nil {
+			return err
+		}
+		if n == 0 {
+			return fmt.Errorf("%s has no %s on %s", stream.Config.Name, noun(stream), *k.Filter)
+		}
+		return c.printRemoved(stream, n)
+	})
+}
+
+func (k *cancelCmd) removeSequences(ctx context.Context, c *client, stream *jsapi.StreamInfo) error {
+	name := stream.Config.Name
+	if !k.Force {
+		if err := c.confirm(ctx, fmt.Sprintf("remove %s from %s", numbered(noun(stream), k.Seq), name)); err != nil {
+			return err
+		}
+	}
+	var (
+		n       uint64
+		missing []uint64
+		err     error
+	)
+	for _, seq := range k.Seq {
+		_, failed := request[jsapi.Response](ctx, c, c.subject(jsapi.VerbStreamMsgDelete, name),
+			jsapi.MsgDeleteRequest{Seq: seq, NoErase: true})
+		if failed == nil {
+			n++
+		} else if isMissingMessage(failed) {
+			missing = append(missing, seq)
+		} else {
+			err = fmt.Errorf("stopped at %s %d: %w", noun(stream), seq, failed)
+			break
+		}
+	}
+	if err == nil && len(missing) > 0 {
+		err = fmt.Errorf("%s in %s", notFound(noun(stream), missing), name)
+	}
+	if n == 0 {
+		return err
+	}
+	return errors.Join(err, c.printRemoved(stream, n))
+}
+
+// isMissingMessage recognizes the replies to the deletion of a sequence that is gone or was never assigned.
+func isMissingMessage(err error) bool {
+	return natsclient.HasCode(err, jsapi.CodeSequenceNotFound) || natsclient.HasCode(err, jsapi.CodeStreamMsgDeleteFailed) &&
+		(strings.Contains(err.Error(), "no message found") || strings.Contains(err.Error(), "stream store EOF"))
+}
+
+// Run removes the jobs or the dead letters of a queue.
+func (k *purgeCmd) Run(p *Process) error {
+	return p.run(&k.Client, func(ctx context.Context, c *client) error {
+		stream, err := k.target(ctx, c)
+		if err != nil {
+			return err
+		}
+		n, err := k.remove(ctx, c, stream)
+		if err != nil {
+			return err
+		}
+		return c.printRemoved(stream, n)
+	})
+}
+
+func (k *purgeCmd) target(ctx context.Context, c *client) (*jsapi.StreamInfo, error) {
+	if k.Dead {
+		_, letters, err := c.lettersOf(ctx, k.Name)
+		return letters, err
+	}
+	return c.queue(ctx, k.Name)
+}
+
+func (k *purgeCmd) remove(ctx context.Context, c *client, stream *jsapi.StreamInfo) (uint64, error) {
+	name, body := stream.Config.Name, jsapi.PurgeRequest{Subject: orZero(k.Filter)}
+	if !k.Force {
+		action := fmt.Sprintf("remove everything in %s (%s)", name, contents(stream))
+		if k.Filter != nil {
+			action = fmt.Sprintf("remove everything on %s from %s", *k.Filter, name)
+		}
+		if err := c.confirm(ctx, action); err != nil {
+			return 0, err
+		}
+		body.Sequence = stream.State.LastSeq + 1 // what was published during the question stays
+	}
+	reply, err := request[jsapi.PurgeResponse](ctx, c, c.subject(jsapi.VerbStreamPurge, name), body)
+	if _, replied := errors.AsType[*jsapi.Error](err); err != nil && !replied {
+		err = fmt.Errorf("%w; the removal may still take effect, so check the queue before you repeat it", err)
+	}
+	return reply.Purged, err
+}
+
+func (c *client) printRemoved(stream *jsapi.StreamInfo, n uint64) error {
+	return c.print(removed{stream.Config.Name, n}, func(w io.Writer) {
+		line(w, "Removed %s from %s.", count(n, noun(stream)), stream.Config.Name)
+	})
+}
+
+// Run deletes the queue first, so that no job dies without a dead-letter stream. A repeat deletes what is left.
+func (r *rmCmd) Run(p *Process) error {
+	return p.run(&r.Client, func(ctx context.Context, c *client) error {
+		streams, err := r.streams(ctx, c)
+		if err != nil {
+			return err
+		}
+		var names, what []string
+		for _, s := range streams {
+			names, what = append(names, s.Config.Name), append(what, fmt.Sprintf("%s (%s)", s.Config.Name, contents(s)))
+		}
+		if !r.Force {
+			if err := c.confirm(ctx, "delete "+strings.Join(what, " and ")); err != nil {
+				return err
+			}
+		}
+		for _, name := range names {
+			if _, err := request[jsapi.Response](ctx, c, c.subject(jsapi.VerbStreamDelete, name), nil); err != nil {
+				return fmt.Errorf("deleting %q: %w; repeating the command deletes what is left", name, err)
+			}
+		}
+		return c.print(map[string][]string{"deleted": names}, func(w io.Writer) {
+			line(w, "Deleted %s.", strings.Join(names, " and "))
+		})
+	})
+}
+
+func (r *rmCmd) streams(ctx context.Context, c *client) ([]*jsapi.StreamInfo, error) {
+	queue, letters, err := c.queueOrOrphan(ctx, r.Name)
+	if err != nil {
+		return nil, err
+	}
+	var streams []*jsapi.StreamInfo
+	if queue != nil {
+		streams = append(streams, queue)
+	}
+	if letters != nil && !r.KeepDeadLetters {
+		streams = append(streams, letters)
+	}
+	if len(streams) == 0 {
+		return nil, fmt.Errorf("only the dead-letter stream %q is left, and --keep-dead-letters keeps it", letters.Config.Name)
+	}
+	return streams, nil
+}

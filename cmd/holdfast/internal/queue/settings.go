@@ -1,0 +1,149 @@
+package queue
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// unlimited is how flags and output spell the absence of a limit.
+const unlimited = "unlimited"
+
+// apply returns a copy of a queue's configuration with the flags that were given.
+func (s *queueSettings) apply(old *jsapi.StreamConfig) *jsapi.StreamConfig {
+	cfg := s.applyToDeadLetters(old)
+	cfg.Metadata = maps.Clone(old.Metadata)
+	if len(s.Subjects) > 0 {
+		cfg.Subjects = s.Subjects
+	}
+	if s.DeadLetter != "" {
+		cfg.Metadata[jsapi.MetaDeadLetter] = s.DeadLetter
+	}
+	if s.MaxMsgs != nil {
+		cfg.MaxMsgs = int64(*s.MaxMsgs)
+	}
+	cfg.AllowSchedules = cfg.AllowSchedules || s.Schedules
+	setNumber(cfg.Metadata, jsapi.MetaMaxPriority, s.MaxPriority)
+	return cfg
+}
+
+func (s *queueSettings) applyToDeadLetters(old *jsapi.StreamConfig) *jsapi.StreamConfig {
+	cfg := *old
+	if s.MaxBytes != nil {
+		cfg.MaxBytes = int64(*s.MaxBytes)
+	}
+	return &cfg
+}
+
+// newDeadLetters returns the configuration of the dead-letter stream that a queue names.
+func (s *queueSettings) newDeadLetters(queue *jsapi.StreamConfig) *jsapi.StreamConfig {
+	return s.applyToDeadLetters(&jsapi.StreamConfig{
+		Name: queue.JobQueue().DeadLetter, Retention: jsapi.LimitsPolicy, Storage: jsapi.FileStorage,
+		Discard: jsapi.DiscardNew, Metadata: map[string]string{jsapi.MetaDeadLetterFor: queue.Name},
+	})
+}
+
+// apply returns a copy of a consumer's configuration with the flags that were given.
+func (s *consumerSettings) apply(old *jsapi.ConsumerConfig) *jsapi.ConsumerConfig {
+	cfg := old.Clone()
+	if cfg.Metadata == nil {
+		cfg.Metadata = make(map[string]string)
+	}
+	cfg.MaxDeliver = cmp.Or(orZero(s.MaxDeliver), cfg.MaxDeliver)
+	cfg.AckWait = cmp.Or(orZero(s.AckWait), cfg.AckWait)
+	cfg.MaxAckPending = cmp.Or(orZero(s.MaxAckPending), cfg.MaxAckPending)
+	cfg.MaxWaiting = cmp.Or(orZero(s.MaxWaiting), cfg.MaxWaiting)
+	for key, d := range map[string]*time.Duration{jsapi.MetaRetryBase: s.RetryBase, jsapi.MetaRetryMax: s.RetryMax} {
+		if d != nil {
+			cfg.Metadata[key] = d.String()
+		}
+	}
+	if s.Rate == unlimited {
+		delete(cfg.Metadata, jsapi.MetaRate)
+	} else if s.Rate != "" {
+		cfg.Metadata[jsapi.MetaRate] = s.Rate
+	}
+	if orZero(s.TenantMaxRunning) < 0 {
+		delete(cfg.Metadata, jsapi.MetaTenantMaxRunning)
+	} else {
+		setNumber(cfg.Metadata, jsapi.MetaTenantMaxRunning, s.TenantMaxRunning)
+	}
+	return cfg
+}
+
+func setNumber(metadata map[string]string, key string, n *int) {
+	if n != nil {
+		metadata[key] = strconv.Itoa(*n)
+	}
+}
+
+// change is a setting that differs between two configurations. Its values are as the flag takes them.
+type change struct {
+	Flag string `json:"flag"`
+	From string `json:"from"`
+	To   string `json:"to"`
+}
+
+func differences(all []change) []change {
+	return slices.DeleteFunc(all, func(c change) bool { return c.From == c.To })
+}
+
+func queueChanges(from, to *jsapi.StreamConfig) []change {
+	sorted := func(subjects []string) string { return strings.Join(slices.Sorted(slices.Values(subjects)), ",") }
+	a, b := from.JobQueue(), to.JobQueue()
+	return differences([]change{
+		{"--subjects", sorted(from.Subjects), sorted(to.Subjects)},
+		{"--dead-letter", cmp.Or(a.DeadLetter, "unset"), cmp.Or(b.DeadLetter, "unset")},
+		{"--max-msgs", limit(from.MaxMsgs), limit(to.MaxMsgs)},
+		{"--max-bytes", exactSize(from.MaxBytes), exactSize(to.MaxBytes)},
+		{"--max-priority", strconv.Itoa(a.MaxPriority), strconv.Itoa(b.MaxPriority)},
+		{"--schedules", strconv.FormatBool(from.AllowSchedules), strconv.FormatBool(to.AllowSchedules)},
+	})
+}
+
+func consumerChanges(from, to *jsapi.ConsumerConfig) []change {
+	a, b := from.JobConsumer(), to.JobConsumer()
+	return differences([]change{
+		{"--max-deliver", limit(from.MaxDeliver), limit(to.MaxDeliver)},
+		{"--ack-wait", duration(from.AckWait), duration(to.AckWait)},
+		{"--retry-max", duration(a.RetryMax), duration(b.RetryMax)},
+		{"--retry-base", duration(a.RetryBase), duration(b.RetryBase)},
+		{"--max-ack-pending", limit(from.MaxAckPending), limit(to.MaxAckPending)},
+		{"--max-waiting", limit(from.MaxWaiting), limit(to.MaxWaiting)},
+		{"--tenant-max-running", limit(a.TenantMaxRunning), limit(b.TenantMaxRunning)},
+		{"--rate", rate(a), rate(b)},
+	})
+}
+
+// words returns the arguments that make the change.
+func (c change) words() []string {
+	if c.To == "true" && c.Flag == "--schedules" {
+		return []string{c.Flag}
+	}
+	return []string{c.Flag, c.To}
+}
+
+// checkConfigs validates a queue and a consumer, which may be nil, as the server will. It returns the consumer in its
+// stored form, which every release reads.
+func checkConfigs(queue *jsapi.StreamConfig, consumer *jsapi.ConsumerConfig) (*jsapi.ConsumerConfig, error) {
+	checked, bad := jsapi.CheckStreamConfig(queue, &jsapi.StreamEnv{StoredMetadata: queue.Metadata})
+	if bad == nil && consumer != nil {
+		var stored *jsapi.ConsumerConfig
+		stored, bad = jsapi.CheckConsumerConfig(consumer, &jsapi.ConsumerEnv{Stream: checked, StoredMetadata: consumer.Metadata})
+		if bad == nil {
+			consumer = consumer.Clone()
+			consumer.Metadata = stored.Metadata
+		}
+	}
+	if bad != nil {
+		return nil, errors.New(natsclient.Printable(bad.Description))
+	}
+	return consumer, nil
+}
