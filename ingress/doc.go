@@ -64,7 +64,7 @@
 //
 // A planned transfer goes through Transfer (handoff.go). The engine parks new publishes, acks and pulls and lets what
 // is in flight commit. Its subscriptions outlive the term until the successor serves. Then acks are passed on, pulls
-// are ended with "409 Leadership Change", and publishes are answered "outcome unknown" 500 ms later.
+// are ended with "409 Leadership Change", and publishes go to the successor, which stores each once (handover.go).
 //
 // After any other change the new leader wakes the workers (wake.go). It learns of them from the other nodes, each of
 // which watches the pulls of its own clients (watch.go). A node also wakes its own workers when it can reach a

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
 	"github.com/holdfast-mq/holdfast/ingress/internal/direct"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -67,12 +68,13 @@ type engine struct {
 	serving chan struct{} // closed when the hub has the subscriptions of the term
 
 	// Leader changes: see handoff.go and wake.go. Only the last two belong to the goroutine of run.
-	woken        atomic.Bool   // no worker still counts on a pull of an earlier leader
-	transferring chan struct{} // held by the Transfer in progress
-	stepDowns    chan struct{} // one slot per step-down in progress
-	released     chan struct{} // closed when the subscriptions have ended and the workers are told
-	handoff      *handoff      // nil unless a transfer is in progress
-	lastChange   time.Time     // of the last request that must not be executed twice
+	handover     *handover.Gate // nil unless the term began with a planned transfer
+	woken        atomic.Bool    // no worker still counts on a pull of an earlier leader
+	transferring chan struct{}  // held by the Transfer in progress
+	stepDowns    chan struct{}  // one slot per step-down in progress
+	released     chan struct{}  // closed when the subscriptions have ended and the workers are told
+	handoff      *handoff       // nil unless a transfer is in progress
+	lastChange   time.Time      // of the last request that must not be executed twice
 
 	expired   time.Time     // when waiting operations were last checked for their timeout
 	muted     bool          // publishes are not taken in any more
@@ -114,7 +116,7 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 		streams: make(map[record.StreamID]*stream), byName: make(map[directory.Key]*stream),
 		released: make(chan struct{}), transferring: make(chan struct{}, 1), stepDowns: make(chan struct{}, maxStepDowns),
 	}
-	e.Features, e.reporter = srv.features(), newReporter()
+	e.Features, e.reporter, e.handover = srv.features(), newReporter(), newHandover(e)
 	e.runner = maintenance.NewRunner(e.Group, func() bool { return srv.agesTrusted(group) }, &srv.counts.firings)
 	e.consumers = consumer.NewScheduler(e.Group, consumer.Config{
 		Pacer:   srv.pacer,
@@ -164,6 +166,9 @@ func (e *engine) run() error {
 	e.subscribeWildcards()
 	e.tasks.Go(e.resumePush)
 	known := e.directory
+	if e.handover != nil {
+		e.tasks.Go(func() { e.handover.Run(e.ctx, e.serving) })
+	}
 	e.tasks.Go(func() {
 		if e.confirmSubscriptions() {
 			e.wakeWorkers(known)

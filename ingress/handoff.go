@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
 	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -17,7 +18,7 @@ const (
 	drainTimeout = 500 * time.Millisecond
 	// routeGrace lets the successor's subscriptions reach every server before the old ones end.
 	routeGrace = 50 * time.Millisecond
-	// unknownAfter is the head start of the successor's PubAck over this node's "outcome unknown".
+	// unknownAfter is the head start of the successor's PubAck over the "outcome unknown" of a publish that was not passed on.
 	unknownAfter = 500 * time.Millisecond
 )
 
@@ -42,6 +43,9 @@ func (s *Server) Transfer(ctx context.Context, group uint32, transfer func(conte
 		defer func() { <-e.transferring }()
 	case <-ctx.Done():
 		return ctx.Err()
+	}
+	if to := s.cfg.Successors; to != nil {
+		to.Announce(ctx, group, handover.Announcement(e.Term.Number()))
 	}
 	drained := make(chan struct{})
 	e.q.push(event{kind: evRun, fn: func(e *engine) {
@@ -171,8 +175,7 @@ func (e *engine) stopForHandoff() {
 }
 
 // release runs after a term that ended during a handoff. The subscriptions stay open until the successor serves;
-// then every message that arrived in between is answered or passed on. Publishes are never passed on, because the
-// successor may have received them too.
+// then every message that arrived in between is answered or passed on.
 func (e *engine) release(pulls openPulls) {
 	s := e.srv
 	ctx, cancel := context.WithTimeout(s.ctx, time.Duration(s.cfg.Plan.Timeout)-unknownAfter)
@@ -186,11 +189,11 @@ func (e *engine) release(pulls openPulls) {
 	for _, a := range s.accounts {
 		a.flush() // what the hub had sent is in the queue afterwards
 	}
-	var publishes []lost
+	var publishes []handover.Publish
 	for _, ev := range append(e.handoff.parked.close(), e.q.close()...) {
 		switch ev.kind {
 		case evPublish:
-			publishes = append(publishes, lost{acct: ev.stream.acct, reply: ev.msg.Reply, stream: ev.stream.name})
+			publishes = append(publishes, describePublish(ev.stream, ev.msg))
 		case evAck:
 			ev.stream.acct.forwardAck(ev.msg)
 		case evNext:
@@ -201,13 +204,14 @@ func (e *engine) release(pulls openPulls) {
 		default: // belongs to the term
 		}
 	}
+	publishes = passPublishes(ctx, e, publishes)
 	s.endOpenPulls(ctx, e.group, pulls)
 	close(e.released)
 	if len(publishes) > 0 {
 		sleep(s.ctx, unknownAfter)
 	}
-	for i := range publishes {
-		s.tellLost(&publishes[i])
+	for _, p := range publishes {
+		s.tellLost(&lost{acct: s.account(p.Account), reply: p.Reply, stream: p.Stream})
 	}
 }
 

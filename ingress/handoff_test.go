@@ -136,6 +136,76 @@ func TestTransferLeavesPullsThatReachedTheSuccessor(t *testing.T) {
 	})
 }
 
+// directSuccessor implements Successors for a group with one other voter.
+type directSuccessor struct {
+	srv  *Server
+	deaf bool // it misses the announcement
+}
+
+func (d directSuccessor) Announce(_ context.Context, group uint32, page []byte) {
+	if !d.deaf {
+		_ = d.srv.Handover(group, page) // an error shows in Pass
+	}
+}
+
+func (d directSuccessor) Pass(_ context.Context, group uint32, page []byte) error {
+	return d.srv.Handover(group, page)
+}
+
+func publishThrough(reply string, nodes ...*node) {
+	for _, n := range nodes {
+		n.hub.conn.inject(Msg{Subject: "s.a", Reply: reply, Data: []byte("x")})
+	}
+	wait()
+}
+
+func TestTransferPassesPublishesOnInOrderWithOneReplyEach(t *testing.T) {
+	t.Parallel()
+	inTransfer(t, func(t *testing.T, x *transferTest) {
+		x.old.srv.cfg.Successors = directSuccessor{srv: x.next.srv}
+		x.start()
+		publishThrough("during", x.old)
+		x.stepDown()
+		publishThrough("", x.old)
+		x.next.lead()
+		publishThrough("both", x.old, x.next)
+		publishThrough("slow", x.old)
+		pass(2 * routeGrace)
+		publishThrough("slow", x.next)
+		publishThrough("after", x.next)
+		for inbox, seq := range map[string]string{"during": "1", "both": "3", "slow": "4", "after": "5"} {
+			x.next.wantAck(inbox, `{"stream":"S","seq":`+seq+`}`)
+		}
+		pass(time.Minute)
+		for _, inbox := range []string{"during", "both", "slow", "after"} {
+			if n := len(x.old.hub.link.to(inbox)) + len(x.next.hub.link.to(inbox)); n != 1 {
+				t.Errorf("%d replies to %q, want 1", n, inbox)
+			}
+		}
+		if st := x.next.state(); st.Msgs != 5 {
+			t.Fatalf("%d messages, want 5", st.Msgs)
+		}
+	})
+}
+
+func TestSuccessorThatMissedTheAnnouncementStoresNothingTwice(t *testing.T) {
+	t.Parallel()
+	inTransfer(t, func(t *testing.T, x *transferTest) {
+		x.old.srv.cfg.Successors = directSuccessor{srv: x.next.srv, deaf: true}
+		x.start()
+		x.stepDown()
+		publishThrough("between", x.old)
+		x.next.lead()
+		publishThrough("both", x.old, x.next)
+		x.next.wantAck("both", `{"stream":"S","seq":1}`)
+		pass(time.Second)
+		x.old.wantError("between", jsapi.CodeClusterNotAvail, publish.TextUnknown)
+		if st := x.next.state(); st.Msgs != 1 {
+			t.Fatalf("%d messages, want 1", st.Msgs)
+		}
+	})
+}
+
 func TestTransferCommitsWhatIsInFlightAndNeverStoresLaterPublishes(t *testing.T) {
 	t.Parallel()
 	inTransfer(t, func(t *testing.T, x *transferTest) {

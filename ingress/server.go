@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
 	"github.com/holdfast-mq/holdfast/ingress/internal/pace"
 	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -71,6 +72,8 @@ type Config struct {
 	AwaitSuccessor func(ctx context.Context, group uint32, term uint64, pulls bool) error
 	// PassWorkers calls WakeWorkers on the leader of a group. nil = the predecessor ends its pulls itself.
 	PassWorkers func(ctx context.Context, group uint32, page []byte) error
+	// Successors passes the publishes of a transfer to the next leader. nil = they get "outcome unknown".
+	Successors Successors
 	// RelayGets calls ServeGets on a node. nil = every node receives every direct get.
 	RelayGets func(ctx context.Context, node string, group uint32, page []byte) error
 	// CollectWorkers calls page, possibly concurrently, with everything that Workers returns on each node of a group,
@@ -183,7 +186,8 @@ type Server struct {
 	copies    *republisher
 	watcher   *pullWatcher
 	closing   atomic.Bool
-	claims    sync.Map       // group to the term whose leader ends its own pulls; see Claim
+	claims    sync.Map // group to the term whose leader ends its own pulls; see Claim
+	expected  handover.Expected
 	releasing sync.WaitGroup // terms that ended in a handoff and still owe replies
 
 	mu struct {

@@ -96,6 +96,12 @@ func (st *stream) onPublish(m *Msg) {
 	if st.acct.Uplink && st.rejectOversized(m) {
 		return
 	}
+	if gate := st.e.handover; !gate.Active() || !gate.Intercept(describePublish(st, m)) {
+		st.enqueuePublish(m)
+	}
+}
+
+func (st *stream) enqueuePublish(m *Msg) {
 	ev := event{kind: evPublish, stream: st, msg: m, at: time.Now()}
 	switch st.e.q.offer(ev, m.size()) {
 	case full:

@@ -62,7 +62,7 @@ func (n *Node) startIngress(context.Context) error {
 		Quotas: n.quotas(), PeerAPIStats: n.peerAPIStats, LeaderCluster: n.leaderCluster,
 		Backlog: n.newBacklogMeter().measure, PauseClient: n.pauseClient,
 		BehindUplink: n.hub.BehindUplink, Detached: n.detached, Receivers: receivers,
-		Open: n.open, FeatureLevel: n.level,
+		Open: n.open, FeatureLevel: n.level, Successors: successors{n.host, n.cfg.NodeID},
 		Full:        n.disk.Refusing,
 		AgesTrusted: n.agesTrusted, Now: n.clusterTime,
 		ObserveTurn:    func(d time.Duration) { n.turns.Observe(d.Seconds()) },
@@ -76,6 +76,9 @@ func (n *Node) startIngress(context.Context) error {
 	}
 	n.host.Transport().Handle(callClaim, n.onClaim)
 	n.host.Transport().Handle(callWorkers, n.onWorkers)
+	n.host.Transport().Handle(callHandover, func(_ context.Context, _ string, group uint32, page []byte) ([]byte, error) {
+		return nil, n.server.Handover(group, page)
+	})
 	n.host.Transport().Handle(callWake, n.onWake)
 	n.host.Transport().Handle(callGets, n.onGets)
 	n.host.Transport().Handle(callAPIStats, n.onAPIStats)

@@ -61,14 +61,7 @@ func (n *Node) collectWorkers(ctx context.Context, group uint32, page func([]byt
 
 // passWorkers implements ingress.Config.PassWorkers.
 func (n *Node) passWorkers(ctx context.Context, group uint32, page []byte) error {
-	leader, _ := n.host.Group(group).Leader()
-	if leader == "" {
-		return errNoSuccessor
-	}
-	ctx, cancel := context.WithTimeout(ctx, successorTimeout)
-	defer cancel()
-	_, err := n.host.Transport().Call(ctx, leader, group, callWake, page)
-	return err
+	return callLeader(ctx, n.host, group, callWake, page)
 }
 
 // onWake answers callWake.

@@ -1,0 +1,142 @@
+package handover
+
+import (
+	"context"
+	"errors"
+	"hash/maphash"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// HoldFor is how long a successor that serves waits for the last page.
+	HoldFor = time.Second
+	// CopyWindow is how long the copy of a passed publish is expected. NATS closes a route that is blocked for 10 s.
+	CopyWindow = 30 * time.Second
+)
+
+// ErrTooLate means that the successor already stores its own publishes.
+var ErrTooLate = errors.New("the new leader is not waiting for publishes")
+
+// Gate orders the publishes of a new leader behind those of its predecessor, and drops the copies. It is safe for
+// concurrent use. A nil Gate intercepts nothing and accepts no page.
+type Gate struct {
+	limit    int
+	submit   func(Publish)
+	seed     maphash.Seed
+	released chan struct{} // closed when the gate stops holding
+	idle     atomic.Bool   // nothing is held and no copy is expected
+
+	mu        sync.Mutex
+	held      []Publish
+	heldBytes int
+	copies    map[uint64]int // how many copies of each fingerprint may still arrive
+}
+
+// NewGate returns a gate that holds up to limit bytes. It calls submit for each publish that it lets through, in order
+// and under its lock. The caller must call Run.
+func NewGate(limit int, submit func(Publish)) *Gate {
+	return &Gate{
+		limit: limit, submit: submit, seed: maphash.MakeSeed(), released: make(chan struct{}), copies: make(map[uint64]int),
+	}
+}
+
+// Run ends the hold HoldFor after serving is closed, or when ctx ends. It forgets the expected copies after CopyWindow,
+// but not when ctx ends: a leader that passes its publishes on in turn must still recognize them.
+func (g *Gate) Run(ctx context.Context, serving <-chan struct{}) {
+	select {
+	case <-serving:
+	case <-ctx.Done():
+	}
+	select {
+	case <-g.released:
+	case <-time.After(HoldFor):
+	case <-ctx.Done():
+	}
+	g.mu.Lock()
+	g.release()
+	g.mu.Unlock()
+	select {
+	case <-time.After(CopyWindow):
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.copies = nil
+		g.idle.Store(true)
+	case <-ctx.Done():
+	}
+}
+
+// Active reports whether Intercept may return true. It takes no lock.
+func (g *Gate) Active() bool { return g != nil && !g.idle.Load() }
+
+// Intercept takes a publish that a client sent to this node. If it returns false, the caller submits the publish.
+func (g *Gate) Intercept(p Publish) bool {
+	if !g.Active() {
+		return false
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.holding() {
+		return g.dropCopy(&p)
+	}
+	g.held = append(g.held, p)
+	if g.heldBytes += p.size(); g.heldBytes > g.limit {
+		g.release()
+	}
+	return true
+}
+
+// Accept submits the publishes of a page, or returns ErrTooLate and submits none.
+func (g *Gate) Accept(page Page) error {
+	if g == nil {
+		return ErrTooLate
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.holding() {
+		return ErrTooLate
+	}
+	for _, p := range page.Publishes {
+		g.copies[p.fingerprint(g.seed)]++
+		g.submit(p)
+	}
+	if page.Last {
+		g.release()
+	}
+	return nil
+}
+
+func (g *Gate) holding() bool {
+	select {
+	case <-g.released:
+		return false
+	default:
+		return true
+	}
+}
+
+func (g *Gate) release() {
+	if !g.holding() {
+		return
+	}
+	for _, p := range g.held {
+		if !g.dropCopy(&p) {
+			g.submit(p)
+		}
+	}
+	g.held = nil
+	close(g.released)
+	g.idle.Store(len(g.copies) == 0)
+}
+
+func (g *Gate) dropCopy(p *Publish) bool {
+	id := p.fingerprint(g.seed)
+	n := g.copies[id]
+	if n > 1 {
+		g.copies[id] = n - 1
+	} else {
+		delete(g.copies, id)
+	}
+	return n > 0
+}
