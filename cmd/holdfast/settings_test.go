@@ -116,10 +116,10 @@ func TestMisspelledNamesGetASuggestion(t *testing.T) {
 func TestABadNATSConfigIsRejectedBeforeAnythingIsWritten(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		"no_such_field: 1":                   "no_such_field",
-		"server_name: other":                 `"server_name" is other`,
-		"cluster { name: prod, port: 6222 }": `"cluster.name" is prod`,
-		"http: 127.0.0.1:8222":               `"http" is 127.0.0.1:8222`,
+		"no_such_field: 1":        "no_such_field",
+		"server_name: other":      `"server_name" is other`,
+		"server_name: other_name": "--node-id other-name",
+		"http: 127.0.0.1:8222":    `"http" is 127.0.0.1:8222`,
 	} {
 		dir := t.TempDir()
 		data := filepath.Join(dir, "data")
@@ -149,7 +149,7 @@ func TestNodeIDDefaultsToTheStoredOneThenToServerName(t *testing.T) {
 		}
 		return c.Serve.nodeConfig(zap.NewNop())
 	}
-	cfg := configure("--nats-config", writeSettings(t, dir, "nats.conf", "server_name: nats-1"))
+	cfg := configure("--nats-config", writeSettings(t, dir, "nats.conf", "server_name: nats_1"))
 	cfg.SegmentSize = 2 << 20
 	n, err := node.Start(t.Context(), cfg)
 	if err != nil {

@@ -147,6 +147,31 @@ func TestSecurityConsoleNeedsATokenWhereClientsAuthenticate(t *testing.T) {
 	}
 }
 
+func TestSecurityConsoleFollowsAReloadThatChangesAnonymousAccess(t *testing.T) {
+	t.Parallel()
+	const system = "accounts { SYS { users: [{user: s, password: s}] } }, system_account: SYS\n"
+	n := startForConsole(t, system, "")
+	fillStream(t, n, "", "private")
+	for _, step := range []struct {
+		more   string
+		status int
+	}{{"", 200}, {"authorization { users: [{user: a, password: a}] }", 403}, {"", 200}} {
+		writeLines(t, n.cfg.NATSConfig, system+step.more)
+		if err := n.Reload(); err != nil {
+			t.Fatal(err)
+		}
+		nc, err := nats.Connect(n.ClientURL())
+		if nc.Close(); (err == nil) != (step.status == 200) {
+			t.Fatalf("with %q, an anonymous client got %v", step.more, err)
+		}
+		consoleCall{path: "payload?account=$G&stream=Q&seq=1", status: step.status}.check(t, n, "")
+		if step.status == 403 {
+			consoleCall{path: "purge", post: `{"account":"$G","stream":"Q","seq":"1"}`, status: 403}.check(t, n, "")
+			consoleCall{path: "/backup", post: "{}", status: 403, contains: tokenFlag}.check(t, n, "")
+		}
+	}
+}
+
 func TestSecurityConsoleKeepsAccountsApart(t *testing.T) {
 	t.Parallel()
 	n := startForConsole(t, `jetstream { domain: hub }

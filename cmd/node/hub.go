@@ -24,14 +24,12 @@ func (c *Config) hubConfig(log *zap.Logger, keyring *secret.Keyring) hub.Config 
 	uplinks, _ := c.leafURLs() // validated
 	cfg := hub.Config{
 		UplinkURLs: uplinks, UplinkCredentials: c.NATSCreds, UplinkMaxPayload: c.NATSMaxPayload, Domain: c.JSDomain,
-		ServerName: c.NodeID, Listen: c.Listen, ConfigFile: c.NATSConfig,
+		ServerName: c.NodeID, NodeID: nodeIDOf, Listen: c.Listen, ConfigFile: c.NATSConfig,
 		DefaultHost: c.Bind, AdvertiseHost: c.Advertise,
 		RouteListen: c.RouteListen, RouteAdvertise: c.RouteAdvertise,
 		Log:      log.Named("nats"),
 		LameDuck: lameDuckGrace + lameDuckSpread, LameDuckGrace: lameDuckGrace,
-	}
-	if c.RouteListen != "" {
-		cfg.ClusterName = "holdfast"
+		DefaultClusterName: "holdfast",
 	}
 	if keyring != nil {
 		cfg.RouteTLS = keyring.TLS(secret.Routes)

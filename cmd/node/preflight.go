@@ -109,5 +109,5 @@ func (c *Config) DefaultNodeID() string {
 		stored.Node = ""
 	}
 	file, _ := c.inspectNATSConfig()
-	return cmp.Or(stored.Node, file.ServerName, c.NodeID)
+	return cmp.Or(stored.Node, nodeIDOf(file.ServerName), c.NodeID)
 }

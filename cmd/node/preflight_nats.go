@@ -69,13 +69,9 @@ func (n *Node) checkNATSConfig(file *hub.FileSettings, log *zap.Logger) error {
 		problem = fmt.Sprintf("%q is %s in %s, %s", key, value, c.NATSConfig, problem)
 		return &hubConfigError{&ConfigError{natsConfigFlag, problem, remedy}}
 	}
-	switch {
-	case file.ServerName != "" && file.ServerName != c.NodeID:
+	if id := nodeIDOf(file.ServerName); id != "" && id != c.NodeID {
 		return conflict("server_name", file.ServerName, "but the node id is "+c.NodeID,
-			"remove it from the file, or make the two equal")
-	case file.ClusterName != "" && c.RouteListen != "" && file.ClusterName != "holdfast":
-		return conflict("cluster.name", file.ClusterName, "but Holdfast names the cluster of its servers itself",
-			"remove it from the file")
+			"remove it from the file, or give a new node --node-id "+id)
 	}
 	clients, _, err := hub.ClientListener(c.hubConfig(zap.NewNop(), n.keyring))
 	if err != nil {

@@ -23,7 +23,7 @@ func (n *Node) cluster(group uint32) *jsapi.ClusterInfo {
 	if len(st.Members) < 2 {
 		return info
 	}
-	info.Name = "holdfast"
+	info.Name = n.hub.ClusterName()
 	settings := n.settings()
 	for _, m := range seen(g, st.Members, st.LastLog) {
 		if m.Node == st.Leader {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"time"
 
 	"github.com/nats-io/nats.go"
 )
@@ -119,11 +120,21 @@ func (h *Hub) dialLeaf(ctx context.Context, user string) (net.Conn, error) {
 // but not from the checks of a client's certificate.
 func (h *Hub) dialInProcess(ctx context.Context, user string) (net.Conn, error) {
 	conn, err := h.srv.InProcessConn()
-	if o := h.live.Load(); err != nil || !o.TLSMap && o.TLSPinnedCerts == nil {
-		return conn, err
+	if err != nil {
+		return nil, err
 	}
-	return h.plan.key.secure(ctx, conn, user, false) // in-process, even handshake_first falls back to INFO
+	switch o := h.live.Load(); {
+	case o.TLSHandshakeFirst && o.TLSHandshakeFirstFallback > maxGreetingDelay:
+		return h.plan.key.secureFirst(ctx, conn, user)
+	case o.TLSMap || o.TLSPinnedCerts != nil:
+		return h.plan.key.secure(ctx, conn, user, false)
+	}
+	return conn, nil
 }
+
+// maxGreetingDelay is the longest fallback of handshake_first that an in-process connection waits out. That spares it
+// the encryption, and a handshake could lose the race against a short fallback. Without one, nats-server uses 50 ms.
+const maxGreetingDelay = 250 * time.Millisecond
 
 // inProcess implements nats.InProcessConnProvider.
 type inProcess func() (net.Conn, error)

@@ -82,10 +82,6 @@ func (p *plan) planUplinks() error {
 			f.opts.MaxPayload > 0 && int(f.opts.MaxPayload) < c.UplinkMaxPayload, "max_payload",
 			"is below --nats-max-payload; raise it or remove it",
 		},
-		{
-			p.attached && f.js.Domain != DefaultDomain && f.opts.Cluster.Name != "", "cluster.name",
-			"with an uplink the name follows from the domain; remove it",
-		},
 	})
 }
 
@@ -134,7 +130,7 @@ func (p *plan) hasUplinks() bool {
 
 // anonymousByDefault reports whether anonymous clients get in although the file does not ask for that.
 func (p *plan) anonymousByDefault() bool {
-	return p.file.opts.NoAuthUser == "" && (&Hub{plan: p}).AcceptsAnonymous()
+	return p.file.opts.NoAuthUser == "" && p.acceptsAnonymous()
 }
 
 // uplinkMaxPayload returns the largest message that may be sent over an uplink, or 0 if max_payload decides.
@@ -155,7 +151,7 @@ func (p *plan) uplinkOptions(o *server.Options) {
 	}
 	o.LeafNode.ReconnectInterval = cmp.Or(o.LeafNode.ReconnectInterval, uplinkReconnect)
 	o.MaxPayload = cmp.Or(o.MaxPayload, int32(p.uplinkMaxPayload()))
-	if !p.attached {
+	if !p.attached || p.file.clusterName() != "" {
 		return
 	}
 	// The other side tells leafnodes apart by server and cluster name. Routes need equal names, so the default domain
@@ -191,4 +187,4 @@ func (p *plan) warnUplinks() {
 }
 
 // RejectsClients reports whether no client can connect, because the hub has an uplink and no users.
-func (h *Hub) RejectsClients() bool { return h.plan.closed }
+func (h *Hub) RejectsClients() bool { return h.currentPlan().closed }

@@ -24,8 +24,11 @@ func TestTheClusterNameHoldsOnlyARequestedDomain(t *testing.T) {
 		{Config{UplinkURLs: uplinkTo("127.0.0.1:1")}, "", "holdfast"},
 		{Config{UplinkURLs: uplinkTo("127.0.0.1:1"), Domain: "edge"}, "", "holdfast-edge"},
 		{Config{Domain: "edge"}, remote, "holdfast-edge"},
+		{Config{}, "cluster { name: east }", "east"},
+		{Config{}, "gateway { name: east, port: -1 }, accounts { S {} }, system_account: S", "east"},
+		{Config{UplinkURLs: uplinkTo("127.0.0.1:1"), Domain: "edge"}, "cluster { name: east }", "east"},
 	} {
-		c.cfg.ClusterName, c.cfg.RouteListen, c.cfg.ConfigFile = "holdfast", "127.0.0.1:0", write(t, "nats.conf", c.file)
+		c.cfg.DefaultClusterName, c.cfg.RouteListen, c.cfg.ConfigFile = "holdfast", "127.0.0.1:0", write(t, "nats.conf", c.file)
 		p, err := newPlan(c.cfg)
 		if err != nil {
 			t.Fatal(err)

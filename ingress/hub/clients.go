@@ -7,5 +7,5 @@ func ClientListener(cfg Config) (address string, anonymous bool, err error) {
 	if err != nil {
 		return "", false, err
 	}
-	return p.listen.String(), (&Hub{plan: p}).AcceptsAnonymous(), nil
+	return p.listen.String(), p.acceptsAnonymous(), nil
 }

@@ -29,6 +29,9 @@ const (
 type Config struct {
 	// ServerName is the node id. Empty: server_name of the file, else a random one.
 	ServerName string
+	// NodeID, if set, derives a node id from a server name, and returns a node id unchanged. The server then keeps a
+	// server_name that maps to ServerName, and SetPeers, Route and RouteNames use node ids in place of server names.
+	NodeID func(serverName string) string
 	// Listen is the client address, host:port; port 0 is an ephemeral one. Empty: the file's, else
 	// DefaultListen.
 	Listen string
@@ -38,8 +41,10 @@ type Config struct {
 	// client_advertise takes precedence.
 	AdvertiseHost string
 
-	// ClusterName is the name all nodes of the route cluster share. Needed with RouteListen.
+	// ClusterName is the name all nodes of the route cluster share. Empty: the file's, else DefaultClusterName.
 	ClusterName string
+	// DefaultClusterName applies if neither ClusterName nor the file gives one. RouteListen needs one of the two fields.
+	DefaultClusterName string
 	// RouteListen is the address for routes, host:port; port 0 is an ephemeral one. Empty: the file's cluster
 	// block, else no routes. It must be a loopback address unless RouteTLS is set.
 	RouteListen string
@@ -120,7 +125,7 @@ func (c Config) validate() error {
 	case c.ClusterID != nil &&
 		(c.RouteTLS == nil || c.RouteTLS.GetCertificate == nil || c.RouteTLS.GetClientCertificate == nil):
 		return fmt.Errorf("%w: ClusterID needs RouteTLS with GetCertificate and GetClientCertificate", ErrConfig)
-	case c.RouteListen != "" && c.ClusterName == "":
+	case c.RouteListen != "" && c.ClusterName == "" && c.DefaultClusterName == "":
 		return fmt.Errorf("%w: route listen %s needs a cluster name", ErrConfig, c.RouteListen)
 	}
 	return c.validateAddresses()

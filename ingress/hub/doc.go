@@ -79,7 +79,8 @@
 //
 // With Config.UplinkURLs, or Config.Domain and a remote, the hub also rejects anonymous clients unless the file has a
 // no_auth_user, limits messages to Config.UplinkMaxPayload and to the other server's max_payload, and appends any domain
-// but DefaultDomain to the cluster name (attach.go). A file alone gets none of this, so that it works as it always did.
+// but DefaultDomain to the cluster name, unless the file sets that (attach.go). A file alone gets none of this, so that it
+// works as it always did.
 //
 // # Log lines as events
 //

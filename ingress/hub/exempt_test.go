@@ -141,18 +141,6 @@ func TestBacklogPausesPublishersAndKeepsOurConnection(t *testing.T) {
 	}
 }
 
-func TestTimeoutsDoNotBindOurConnection(t *testing.T) {
-	t.Parallel()
-	h := start(t, Config{ConfigFile: write(t, "hub.conf", `write_deadline: "5s", ping_interval: "1m"`)})
-	ownClient(t, h, globalAccount)
-	state, _ := h.own.client(globalAccount)
-	state.mu.Lock()
-	defer state.mu.Unlock()
-	if *state.writeDeadline != never || *state.pingTimer != nil {
-		t.Errorf("write deadline %v, ping timer %v", *state.writeDeadline, *state.pingTimer)
-	}
-}
-
 func TestOurConnectionsDoNotCount(t *testing.T) {
 	t.Parallel()
 	const users = "users: [{user: a, password: p}]"

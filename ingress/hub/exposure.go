@@ -9,14 +9,26 @@ import (
 // ListenAddr is the address of the client listener, which may be unspecified (0.0.0.0), with the port in use.
 func (h *Hub) ListenAddr() string { return net.JoinHostPort(h.opts.Host, strconv.Itoa(h.opts.Port)) }
 
-// AcceptsAnonymous reports whether, as configured at start, a client needs neither credentials nor a certificate.
-func (h *Hub) AcceptsAnonymous() bool {
-	o := h.plan.file.opts
+// AcceptsAnonymous reports whether, as of the last reload, a client needs neither credentials nor a certificate.
+func (h *Hub) AcceptsAnonymous() bool { return h.currentPlan().acceptsAnonymous() }
+
+// AuthenticatesClients reports whether, as of the last reload, some streams may be out of an anonymous client's reach.
+// That includes a file with no_auth_user, whose user need not have access to everything.
+func (h *Hub) AuthenticatesClients() bool { return !h.currentPlan().anonymousByDefault() }
+
+// currentPlan returns the plan in force. It waits for a reload in progress, so it never lags behind nats-server.
+func (h *Hub) currentPlan() *plan {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.current
+}
+
+func (p *plan) acceptsAnonymous() bool {
+	o := p.file.opts
 	if o.TLSConfig != nil && o.TLSConfig.ClientAuth == tls.RequireAndVerifyClientCert && !o.AllowNonTLS {
 		return false
 	}
 	// If only the system account has users, nats-server lets everybody else into $G.
-	onlySystem := !has(h.plan.file.raw, "authorization") &&
-		len(h.plan.accounts) == 1 && h.plan.accounts[0].Name == globalAccount
-	return !h.plan.auth || o.NoAuthUser != "" || onlySystem
+	onlySystem := !has(p.file.raw, "authorization") && len(p.accounts) == 1 && p.accounts[0].Name == globalAccount
+	return !p.auth || o.NoAuthUser != "" || onlySystem
 }

@@ -24,7 +24,7 @@ func TestSecurityAnonymousClientsAreReported(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := (&Hub{plan: p}).AcceptsAnonymous(); got != want {
+		if got := p.acceptsAnonymous(); got != want {
 			t.Errorf("%s: %v, want %v", text, got, want)
 		}
 	}

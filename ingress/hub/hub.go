@@ -252,7 +252,7 @@ func (h *Hub) RouteAddr() string {
 // NumClients is the number of connected clients, our own connections included.
 func (h *Hub) NumClients() int { return h.srv.NumClients() }
 
-// RouteNames lists the names of the servers with an established route, ordered.
+// RouteNames lists the servers with an established route, ordered; see Config.NodeID.
 func (h *Hub) RouteNames() ([]string, error) {
 	rz, err := h.srv.Routez(nil)
 	if err != nil {
@@ -260,8 +260,8 @@ func (h *Hub) RouteNames() ([]string, error) {
 	}
 	var out []string
 	for _, r := range rz.Routes {
-		if r.RemoteName != introducerName && !slices.Contains(out, r.RemoteName) {
-			out = append(out, r.RemoteName)
+		if id := h.plan.cfg.nodeID(r.RemoteName); r.RemoteName != introducerName && !slices.Contains(out, id) {
+			out = append(out, id)
 		}
 	}
 	slices.Sort(out)

@@ -41,7 +41,7 @@ type routeConn struct {
 // probe checks that the server at addr is the named one and would accept a route from this hub.
 func (h *Hub) probe(ctx context.Context, name, addr string) error {
 	return h.withRouteConn(ctx, addr, func(c *routeConn) error {
-		if c.info.Name != name {
+		if h.plan.cfg.nodeID(c.info.Name) != name {
 			return fmt.Errorf("%w: %w: %q", errHandshake, ErrOtherNode, c.info.Name)
 		}
 		return c.exchange(h.srv.ClusterName())

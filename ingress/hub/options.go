@@ -90,7 +90,7 @@ func (p *plan) mergeAddresses() error {
 		agree                         bool
 	}{
 		{addrKey(f.raw), listen.asWritten(), "--listen", c.Listen, listen.allows(c.Listen)},
-		{"server_name", o.ServerName, "--node-id", c.ServerName, o.ServerName == c.ServerName},
+		{"server_name", o.ServerName, "--node-id", c.ServerName, c.nodeID(o.ServerName) == c.ServerName},
 		{"cluster.name", o.Cluster.Name, "the cluster name", c.ClusterName, o.Cluster.Name == c.ClusterName},
 		{
 			"cluster." + addrKey(lookupMap(f.raw, "cluster")), routes.asWritten(),
@@ -248,9 +248,7 @@ func (p *plan) options(routes []*url.URL) (*server.Options, error) {
 	o.Host, o.Port = p.listen.host, p.listen.natsPort()
 	o.LogFile, o.Syslog, o.RemoteSyslog = "", false, ""
 	o.LameDuckDuration, o.LameDuckGracePeriod = c.LameDuck, cmp.Or(c.LameDuckGrace, c.LameDuck/10)
-	if c.ServerName != "" {
-		o.ServerName = c.ServerName
-	}
+	o.ServerName = cmp.Or(o.ServerName, c.ServerName)
 	p.advertise(o)
 	p.cluster(o, routes)
 	p.uplinkOptions(o)
@@ -284,9 +282,7 @@ func (p *plan) cluster(o *server.Options, routes []*url.URL) {
 		return
 	}
 	keepPullWatcherLocal(&o.Cluster)
-	if c.ClusterName != "" {
-		o.Cluster.Name = c.ClusterName
-	}
+	o.Cluster.Name = cmp.Or(c.ClusterName, p.file.clusterName(), c.DefaultClusterName)
 	if c.RouteAdvertise != "" {
 		o.Cluster.Advertise = c.RouteAdvertise
 	}

@@ -2,6 +2,7 @@ package hub
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/rand"
@@ -126,6 +127,25 @@ func (k ownKey) secure(ctx context.Context, conn net.Conn, user string, first bo
 		return nil, err
 	}
 	return &replayConn{Conn: tc, first: bytes.NewReader(line)}, conn.SetDeadline(time.Time{})
+}
+
+// secureFirst does the TLS handshake before the INFO line. It takes the demand for TLS out of that line, because a
+// client would start a second handshake. On failure conn is closed.
+func (k ownKey) secureFirst(ctx context.Context, conn net.Conn, user string) (net.Conn, error) {
+	secured, err := k.secure(ctx, conn, user, true)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, ownHandshakeTimeout)
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	line, err := readLine(secured)
+	if !stop() || err != nil {
+		_ = conn.Close()
+		return nil, fmt.Errorf("hub: INFO line of the embedded server: %w", cmp.Or(ctx.Err(), err))
+	}
+	line = bytes.Replace(line, []byte(`"tls_required":true`), []byte(`"tls_required":false`), 1)
+	return &replayConn{Conn: secured, first: bytes.NewReader(line)}, nil
 }
 
 // readLine reads byte by byte up to a newline: what follows belongs to the TLS handshake.

@@ -23,6 +23,10 @@ func TestOurConnectionsPassEveryTLSOption(t *testing.T) {
 		"map to leaf users":  {"verify_and_map: true", "Ä 1", accounts, `authorization { users: [{user: "CN=l"}] }`},
 		"map without users":  {"verify_and_map: true", "$G", "authorization { token: t }", ""},
 		"map first":          {"verify_and_map: true, handshake_first: true", "Ä 1", accounts, ""},
+		"first":              {"handshake_first: true", "$G", "", ""},
+		"first or later":     {`handshake_first: "1h"`, "$G", "", ""},
+		"map first or later": {`verify_and_map: true, handshake_first: "1h"`, "Ä 1", accounts, ""},
+		"later with a proxy": {`handshake_first: "1h"`, "$G", "proxy_protocol: true", ""},
 		"map behind a proxy": {"verify_and_map: true", "Ä 1", accounts + ", proxy_protocol: true", ""},
 		"pinned":             {pinned, "$G", "", ""},
 		"ocsp peer":          {"verify_and_map: true, ocsp_peer: true", "Ä 1", accounts + ", ocsp_cache: false", ""},
@@ -40,6 +44,7 @@ func TestOurConnectionsPassEveryTLSOption(t *testing.T) {
 			path := write(t, "nats.conf", text)
 			h := start(t, Config{ConfigFile: path})
 			ours := service(t, h, c.account)
+			count(t, ownClient(t, h, c.account), "x", nil)
 			rewrite(t, path, strings.Replace(text, `["0123`, `["3210`, 1)+"ping_max: 3")
 			reload(t, h)
 			if got := leafAccount(t, h, c.account); got != c.account {

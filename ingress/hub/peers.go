@@ -61,7 +61,7 @@ func (h *Hub) SetPeers(peers map[string]string) error {
 		}
 	}
 	for name, addr := range peers {
-		if _, ok := h.peers[name]; !ok && name != h.ServerName() {
+		if _, ok := h.peers[name]; !ok && name != h.plan.cfg.nodeID(h.ServerName()) {
 			ctx, cancel := context.WithCancel(h.ctx)
 			h.peers[name] = peer{addr, cancel}
 			h.wg.Go(func() { h.keepRoute(ctx, name, addr) })
@@ -141,7 +141,7 @@ func (h *Hub) Route(name string) (up bool, subscriptions int) {
 	want := max(cluster.PoolSize, 1) + len(cluster.PinnedAccounts)
 	byID := map[string]int{} // the route to an earlier process of that name may not have timed out yet
 	for _, r := range rz.Routes {
-		if r.RemoteName == name {
+		if h.plan.cfg.nodeID(r.RemoteName) == name {
 			byID[r.RemoteID]++
 			up = up || byID[r.RemoteID] >= want
 			subscriptions += int(r.NumSubs)

@@ -116,6 +116,7 @@ func (p *plan) restartChange(next *plan) string {
 		{"max_control_line", a.MaxControlLine == b.MaxControlLine},
 		{"tls (on or off)", (a.TLSConfig == nil) == (b.TLSConfig == nil)},
 		{"tls.verify_and_map", a.TLSMap == b.TLSMap},
+		{"cluster.name", p.file.clusterName() == next.file.clusterName()},
 		{"cluster", p.needsExplicitRoutes() == next.needsExplicitRoutes()},
 		{"leafnodes", p.leaf == next.leaf && p.sameUplinks(next)},
 	} {

@@ -128,6 +128,7 @@ func TestReloadNamesWhatNeedsARestart(t *testing.T) {
 		"authorization":                  "",
 		"max_payload":                    ab + "max_payload: 4096",
 		"jetstream":                      ab + "jetstream { domain: d }",
+		"cluster.name":                   ab + "cluster { name: other }",
 		"HTTPPort":                       ab + "http_port: 8222",
 		"Websocket":                      ab + `websocket { authorization { token: hunter2 } }`,
 	} {

@@ -1,6 +1,8 @@
 package hub
 
 import (
+	"fmt"
+	"net"
 	"sync"
 	"testing"
 	"time"
@@ -21,25 +23,23 @@ func TestOnlyARouteThatIsHeardMayAnswerPingsLate(t *testing.T) {
 	}
 }
 
-func TestHubForgetsTheLatePingsOfABusyRoute(t *testing.T) {
+// The peer never replies to a ping. It sends a message instead, as if its replies were queued behind a flood.
+func TestABusyRouteOutlivesItsUnansweredPings(t *testing.T) {
 	t.Parallel()
-	conf := write(t, "hub.conf", `cluster { ping_interval: "1h", ping_max: 10 }`) // so that no reply clears them
-	a, b := routed(t, "a", Config{ConfigFile: conf}), routed(t, "b", Config{ConfigFile: conf})
-	setPeers(t, a, a, b)
-	setPeers(t, b, a, b)
-	waitUp(t, a, b)
-	routes, err := routeStatesOf(a.srv)
-	if err != nil || len(routes) == 0 {
-		t.Fatalf("%d routes: %v", len(routes), err)
-	}
-	r := routes[0]
-	r.mu.Lock()
-	*r.pingsOut = latePings
-	r.mu.Unlock()
-	eventually(t, "the pings are forgotten", func() bool {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		*r.heard = time.Now()
-		return *r.pingsOut == 0
+	const allowed = 20
+	h := routed(t, "a", Config{
+		ConfigFile: write(t, "hub.conf", fmt.Sprintf(`cluster { ping_interval: "100ms", ping_max: %d }`, allowed)),
 	})
+	conn, err := net.Dial("tcp", h.RouteAddr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	peer := newRawPeer(t, conn)
+	peer.send(`CONNECT {"name":"X","cluster":"c"}`, `INFO {"server_id":"X","server_name":"x","route_pool_size":3}`)
+	for i := range 2 * allowed {
+		if _, err := peer.await("PING"); err != nil {
+			t.Fatalf("the route was closed after %d pings: %v", i, err)
+		}
+		peer.send("RMSG $G x 0", "")
+	}
 }

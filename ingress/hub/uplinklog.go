@@ -157,7 +157,7 @@ func uplinkRemedy(text string) (remedy string, rejected bool) {
 		{"handshake error", "check that the listener has TLS; a private CA needs a remote in --nats-config", true},
 		{server.ErrConnectedToWrongPort.Error(), "give the port of the server's leafnodes block", true},
 		{"Maximum Payload Violation", "set --nats-max-payload to the limit of their account", false},
-		{"same cluster name", "choose another --js-domain", false},
+		{"same cluster name", "set another cluster.name in --nats-config, or choose another --js-domain", false},
 		{"Duplicate Remote LeafNode", "another Holdfast cluster has this node id; give each its own --js-domain", true},
 	} {
 		if strings.Contains(text, known.text) {
