@@ -217,6 +217,9 @@ func TestFullDiskOfASingleNode(t *testing.T) {
 		!strings.Contains(health.Reasons[0], "publishes are rejected") {
 		t.Errorf("health: %d %s", status, body)
 	}
+	if _, body := d.get(0, "/availability"); !strings.Contains(body, `"low_disk": true`) {
+		t.Errorf("availability: %s", body)
+	}
 	_, metrics := d.get(0, "/metrics")
 	for _, want := range []string{
 		fmt.Sprintf("holdfast_disk_free_bytes %g\n", float64(testMinFree-1)), "holdfast_disk_refusing 1\n",

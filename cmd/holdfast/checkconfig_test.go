@@ -147,6 +147,26 @@ func TestCheckConfigPrintsWarningsAndSettingsButNoSecret(t *testing.T) {
 	}
 }
 
+func TestCheckConfigWarnsOfAFileWithoutSettings(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		flag, text, warning string
+		want                bool
+	}{
+		{"--config", "", "has no settings", true},
+		{"--config", "# bind: 10.0.0.1\njoin:\n", "has no settings", true},
+		{"--config", "groups: 2", "has no settings", false},
+		{"--nats-config", "", "is empty", true},
+	} {
+		dir := t.TempDir()
+		code, _, stderr := try(t, "serve", "--check-config", "--node-id", "n1", "--data-dir", filepath.Join(dir, "data"),
+			c.flag, writeSettings(t, dir, "file", c.text))
+		if code != exitOK || strings.Contains(stderr, c.warning) != c.want {
+			t.Errorf("%+v: code %d, %q", c, code, stderr)
+		}
+	}
+}
+
 func TestLocalClusterRejectsADirectoryItCannotCreate(t *testing.T) {
 	t.Parallel()
 	_, err := newLocalCluster(filepath.Join(os.Args[0], "below"), "lan", nil)

@@ -153,6 +153,9 @@ func (c *serveCmd) useFile(ctx *kong.Context, path string) error {
 	if err != nil {
 		return err
 	}
+	if len(settings) == 0 {
+		c.warnings = append(c.warnings, "--config: "+path+" has no settings, so only flags, variables and defaults apply")
+	}
 	ctx.AddResolver(kong.ResolverFunc(func(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
 		text, given := settings[flag.Name]
 		switch {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
@@ -14,6 +15,7 @@ type clusterStatus struct {
 	Availability *node.Availability   `json:"availability,omitempty"`
 	Groups       []replication.Status `json:"groups"`
 	Ready        node.Health          `json:"ready"`
+	Health       node.Health          `json:"health"`
 }
 
 // Run prints the state of the groups, how many more nodes may fail, and whether the node serves.
@@ -26,6 +28,9 @@ func (c *statusCmd) Run(env *environment) error {
 		return err
 	}
 	if err := c.Ask.get(env.ctx, "/availability", &s.Availability); err != nil && !isUnknownRoute(err) {
+		return err
+	}
+	if err := c.Ask.get(env.ctx, "/healthz", &s.Health); err != nil && !isUnknownRoute(err) {
 		return err
 	}
 	printed, err := c.Ask.print(env, s)
@@ -56,12 +61,45 @@ func (s *clusterStatus) print(env *environment, admin string) error {
 	}
 	env.say("")
 	s.printAvailability(env)
-	if s.Ready.OK {
+	s.printLowDisks(env)
+	problems := slices.Clone(s.Ready.Reasons)
+	for _, reason := range s.Health.Reasons {
+		if !slices.Contains(problems, reason) {
+			problems = append(problems, reason)
+		}
+	}
+	switch {
+	case !s.Ready.OK:
+		env.say("The node at %s does not serve: %s.", admin, strings.Join(problems, "; "))
+	case len(problems) > 0:
+		env.say("The node at %s serves, but has a problem: %s.", admin, strings.Join(problems, "; "))
+	default:
 		env.say("The node at %s serves.", admin)
-	} else {
-		env.say("The node at %s does not serve: %s.", admin, strings.Join(s.Ready.Reasons, "; "))
 	}
 	return nil
+}
+
+// printLowDisks names the nodes that are low on disk space, and the groups that reject publishes as a result.
+func (s *clusterStatus) printLowDisks(env *environment) {
+	if s.Availability == nil {
+		return
+	}
+	for _, n := range s.Availability.Nodes {
+		if !n.LowDisk {
+			continue
+		}
+		var led []string
+		for i := range s.Groups {
+			if g := &s.Groups[i]; g.Leader == n.ID && g.Group != replication.Metadata {
+				led = append(led, number(uint64(g.Group)))
+			}
+		}
+		if len(led) == 0 {
+			env.say("%s is low on disk space, and would reject publishes as a leader.", n.ID)
+		} else {
+			env.say("%s is low on disk space, so these groups reject publishes: %s.", n.ID, strings.Join(led, ", "))
+		}
+	}
 }
 
 // describeMember returns a node's ID, followed in parentheses by anything unusual about it.

@@ -60,3 +60,21 @@ func TestStatusCheckFailsIfTheNodeDoesNotServe(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusNamesFullDisks(t *testing.T) {
+	t.Parallel()
+	addr, _ := fakeAdmin(t, map[string]any{
+		"/raft":    []replication.Status{{Leader: "n1"}, {Group: 1, Leader: "n1"}, {Group: 2, Leader: "n3"}},
+		"/readyz":  node.Health{OK: true},
+		"/healthz": node.Health{Reasons: []string{"low disk space in /data"}},
+		"/availability": node.Availability{Nodes: []node.Reachability{
+			{ID: "n1", LowDisk: true}, {ID: "n2", LowDisk: true}, {ID: "n3"},
+		}},
+	})
+	want := "\nn1 is low on disk space, so these groups reject publishes: 1.\n" +
+		"n2 is low on disk space, and would reject publishes as a leader.\n" +
+		"The node at " + addr + " serves, but has a problem: low disk space in /data.\n"
+	if code, out, errs := try(t, "cluster", "status", "--admin", addr); code != exitOK || !strings.HasSuffix(out, want) {
+		t.Errorf("code %d, %s\n%s\nwant:%s", code, errs, out, want)
+	}
+}

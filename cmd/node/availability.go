@@ -25,6 +25,8 @@ type Reachability struct {
 	Reachable bool `json:"reachable"`
 	// Stopping is true during a graceful shutdown.
 	Stopping bool `json:"stopping,omitempty"`
+	// LowDisk is true while the groups that the node leads reject publishes, because its disk is nearly full.
+	LowDisk bool `json:"low_disk,omitempty"`
 }
 
 // GroupAvailability compares a group's healthy voters with the majority that it needs.
@@ -55,7 +57,9 @@ func (n *Node) Availability(ctx context.Context) Availability {
 	s := n.survey(ctx, ids)
 	var a Availability
 	for _, id := range ids {
-		a.Nodes = append(a.Nodes, Reachability{ID: id, Reachable: !s.unreachable[id], Stopping: s.stopping[id]})
+		a.Nodes = append(a.Nodes, Reachability{
+			ID: id, Reachable: !s.unreachable[id], Stopping: s.stopping[id], LowDisk: s.lowDisk[id],
+		})
 	}
 	var spare []int
 	for _, g := range n.host.Groups() {

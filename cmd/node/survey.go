@@ -19,6 +19,7 @@ const surveyTimeout = time.Second
 // A report is a node's reply to callReport.
 type report struct {
 	Stopping bool `json:"stopping,omitempty"`
+	LowDisk  bool `json:"low_disk,omitempty"`
 	// Groups are the groups that the node leads with a valid lease.
 	Groups map[uint32]groupReport `json:"groups,omitempty"`
 }
@@ -34,13 +35,14 @@ type groupReport struct {
 type survey struct {
 	groups      map[uint32]groupReport
 	stopping    map[string]bool
+	lowDisk     map[string]bool
 	unreachable map[string]bool
 	// outdated are the nodes that run a version without callReport.
 	outdated map[string]bool
 }
 
 func (n *Node) onReport(context.Context, string, uint32, []byte) ([]byte, error) {
-	r := report{Stopping: n.scaling.stopping.Load(), Groups: make(map[uint32]groupReport)}
+	r := report{Stopping: n.scaling.stopping.Load(), LowDisk: n.disk.Refusing(), Groups: make(map[uint32]groupReport)}
 	for _, g := range n.host.Groups() {
 		if t := g.Term(); t != nil && t.Check() == nil {
 			st := g.Status()
@@ -66,11 +68,11 @@ func (n *Node) survey(ctx context.Context, ids []string) *survey {
 	}
 	calls.Wait()
 	s := &survey{
-		groups: make(map[uint32]groupReport), stopping: make(map[string]bool),
+		groups: make(map[uint32]groupReport), stopping: make(map[string]bool), lowDisk: make(map[string]bool),
 		unreachable: make(map[string]bool), outdated: make(map[string]bool),
 	}
 	for i, id := range ids {
-		s.stopping[id] = reports[i].Stopping
+		s.stopping[id], s.lowDisk[id] = reports[i].Stopping, reports[i].LowDisk
 		s.outdated[id] = errors.Is(errs[i], transport.ErrRefused)
 		s.unreachable[id] = errs[i] != nil && !s.outdated[id]
 		for group, r := range reports[i].Groups {

@@ -1,0 +1,35 @@
+package main
+
+import (
+	"bytes"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// stopWhenReady is a node's standard output. It sends SIGTERM when the banner appears.
+type stopWhenReady chan os.Signal
+
+func (s stopWhenReady) Write(p []byte) (int, error) {
+	if bytes.Contains(p, []byte("is ready")) {
+		s <- syscall.SIGTERM
+	}
+	return len(p), nil
+}
+
+func TestASignalIsLoggedAsAGracefulShutdown(t *testing.T) {
+	t.Parallel()
+	var log bytes.Buffer
+	signals := make(chan os.Signal, 1)
+	code := run(&environment{
+		ctx: t.Context(), signals: signals, stdout: stopWhenReady(signals), stderr: &log,
+		args: slices.Concat(strings.Fields("serve --node-id n1 --groups 1 --profile fast --disk-ballast 0"),
+			[]string{"--data-dir", t.TempDir()}, ephemeral),
+	})
+	if text := log.String(); code != exitOK || !strings.Contains(text, "shutting down gracefully") ||
+		strings.Contains(text, "fatal") || strings.Contains(text, `"level":"error"`) {
+		t.Errorf("code %d, log:\n%s", code, text)
+	}
+}
