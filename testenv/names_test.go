@@ -27,7 +27,7 @@ func TestAClusterKeepsTheNamesOfItsNATSFiles(t *testing.T) {
 	c, err := StartCluster(bounded(t), 3, t.TempDir(), &Ports{}, func(cfg *node.Config) {
 		cfg.NATSConfig = natsSettings(t, `server_name: %q, cluster { name: east }
 			accounts { SYS { users: [{user: s, password: s}] } }, system_account: SYS`, names[cfg.NodeID])
-		cfg.NodeID = cfg.DefaultNodeID()
+		cfg.NodeID, cfg.Listen = cfg.DefaultNodeID(), "127.0.0.1:0"
 	})
 	noError(t, err)
 	t.Cleanup(func() { stop(t, c.Stop) })
@@ -63,7 +63,7 @@ func TestOneHoldfastIsALeafnodeOfAnother(t *testing.T) {
 	start := func(configure func(*node.Config)) *Node {
 		routes, err := ports.Address()
 		noError(t, err)
-		cfg := node.Config{NodeID: "n1", DataDir: t.TempDir(), RouteListen: routes}
+		cfg := node.Config{NodeID: "n1", DataDir: t.TempDir(), Listen: "127.0.0.1:0", RouteListen: routes}
 		configure(&cfg)
 		n, err := NewNode(cfg, ports)
 		noError(t, err)
