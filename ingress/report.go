@@ -71,7 +71,17 @@ type ConsumerReport struct {
 
 	// Counting is true if NumPending is unknown, because a long count is still running.
 	Counting bool
+	// Due and Delayed are the parts of NumAckPending that no worker holds: messages that wait for redelivery after their
+	// ack wait or a nak, and those that wait for the delay of a nak. Both are 0 in a job queue, where NumAckPending counts
+	// only running jobs.
+	Due, Delayed int
 }
+
+// Running returns the number of messages that workers hold.
+func (c *ConsumerReport) Running() uint64 { return uint64(max(c.NumAckPending-c.Due-c.Delayed, 0)) }
+
+// Waiting returns the number of messages that wait for a delivery, whether it is their first or not.
+func (c *ConsumerReport) Waiting() uint64 { return c.NumPending + uint64(c.Due) }
 
 // Report returns the state of the selected streams of a group that this node leads, or an error that wraps
 // record.ErrNotLeader. It uses the engine in short steps and loads no stream.

@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/deliver"
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -35,8 +37,27 @@ func newReporter() reporter { return reporter{make(chan struct{}, 1), make(chan 
 type storedReport struct {
 	id        record.StreamID
 	name      string
-	report    atomic.Pointer[StreamReport]
+	report    atomic.Pointer[storedStream]
 	requested atomic.Bool // a task is about to read it
+}
+
+// storedStream is a report without its consumers, whose counts depend on the time.
+type storedStream struct {
+	StreamReport
+
+	consumers []consumer.Stored
+}
+
+func (s *storedStream) at(now int64) StreamReport {
+	out := s.StreamReport
+	for i := range s.consumers {
+		out.Consumers = append(out.Consumers, consumerReport(&s.consumers[i].Info, s.consumers[i].Unheld(now)))
+	}
+	return out
+}
+
+func consumerReport(info *jsapi.ConsumerInfo, u deliver.Unheld) ConsumerReport {
+	return ConsumerReport{ConsumerInfo: *info, Due: u.Due, Delayed: u.Delayed}
 }
 
 // collection gathers one report. During a step it belongs to the engine, and otherwise to the caller of run.
@@ -126,7 +147,7 @@ func (c *collection) step() {
 			c.probes = c.probes[1:]
 			continue
 		}
-		c.readStream(c.todo[0])
+		c.readStream(c.todo[0], now)
 		c.todo = c.todo[1:]
 	}
 	if unread := c.unread; len(unread) > 0 {
@@ -135,7 +156,7 @@ func (c *collection) step() {
 	}
 }
 
-func (c *collection) readStream(i int) {
+func (c *collection) readStream(i int, now int64) {
 	st, out := c.e.streams[c.rows[i].ID], &c.streams[i]
 	switch {
 	case st == nil || st.Gone:
@@ -158,12 +179,11 @@ func (c *collection) readStream(i int) {
 			c.unread = append(c.unread, st.idle)
 		}
 		// The rows lack the counts of jobs, but every term begins by loading the job queues.
-		if stored == nil || len(stored.Consumers) > 0 && stored.Config.IsJobQueue() {
+		if stored == nil || len(stored.consumers) > 0 && stored.Config.IsJobQueue() {
 			c.later = append(c.later, i)
 			return
 		}
-		*out = *stored
-		out.Consumers = slices.Clone(stored.Consumers)
+		*out = stored.at(now)
 	}
 	out.StreamName, out.Group, out.Notes = nameOf(&c.rows[i]), c.e.group, st.ignored.notes()
 }
@@ -177,8 +197,9 @@ func (c *collection) readConsumer(p *probe, now int64) {
 		c.counting = append(c.counting, *p)
 		return
 	}
-	out := &c.streams[p.index]
-	out.Consumers = append(out.Consumers, ConsumerReport{info, counting})
+	out, report := &c.streams[p.index], consumerReport(&info, p.Unheld())
+	report.Counting = counting
+	out.Consumers = append(out.Consumers, report)
 }
 
 // readStored fills the caches of streams that are not loaded. It runs off the engine and outlives an impatient caller,
@@ -205,10 +226,10 @@ func (c *collection) readStored(caches []*storedReport) {
 }
 
 // storedReport reads a stream from its rows. The report of one that is gone has no Config.
-func (e *engine) storedReport(id record.StreamID, name string) (*StreamReport, error) {
+func (e *engine) storedReport(id record.StreamID, name string) (*storedStream, error) {
 	b, state, err := e.Store.Stream(id)
 	if errors.Is(err, record.ErrNotFound) {
-		return &StreamReport{}, nil
+		return &storedStream{}, nil
 	}
 	if err != nil {
 		return nil, err
@@ -218,10 +239,8 @@ func (e *engine) storedReport(id record.StreamID, name string) (*StreamReport, e
 		return nil, err
 	}
 	infos, err := consumer.StoredInfos(e.Store, id, state, e.ctx.Done())
-	out := &StreamReport{Config: d.Config, Created: d.Created, State: api.State(state, 0)}
 	for i := range infos {
-		infos[i].Stream = name
-		out.Consumers = append(out.Consumers, ConsumerReport{ConsumerInfo: infos[i]})
+		infos[i].Info.Stream = name
 	}
-	return out, err
+	return &storedStream{StreamReport{Config: d.Config, Created: d.Created, State: api.State(state, 0)}, infos}, err
 }

@@ -83,6 +83,37 @@ func TestReportMatchesTheAPIWithoutLoadingAStream(t *testing.T) {
 	})
 }
 
+// The alert for a queue without workers depends on these counts.
+func TestReportCountsOnlyHeldMessagesAsRunning(t *testing.T) {
+	t.Parallel()
+	for _, newLeader := range []bool{false, true} { // a new leader reports from the rows, without loading the stream
+		inWorld(t, Config{}, func(t *testing.T, n *node) {
+			n.stream(nil)
+			for range 5 {
+				n.answer(n.publish("s.a", "", "x"))
+			}
+			n.consumer("C", m{"ack_wait": time.Minute})
+			got := n.deliveries(n.pull("C", `{"batch":3}`))
+			n.ack(got[0].reply, fmt.Sprintf(`-NAK {"delay":%d}`, time.Hour))
+			pass(time.Second)
+			if newLeader {
+				n.failOver()
+			}
+			for _, want := range []struct {
+				after            time.Duration
+				running, waiting uint64
+			}{{0, 2, 2}, {10 * time.Minute, 0, 4}, {time.Hour, 0, 5}} {
+				pass(want.after)
+				c := n.report(ReportQuery{}).Streams[0].Consumers[0]
+				if c.Running() != want.running || c.Waiting() != want.waiting || c.NumAckPending != 3 {
+					t.Errorf("new leader %t: %d running, %d waiting, %d unacknowledged; want %+v and 3",
+						newLeader, c.Running(), c.Waiting(), c.NumAckPending, want)
+				}
+			}
+		})
+	}
+}
+
 func TestReportCountsJobs(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {

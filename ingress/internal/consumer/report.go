@@ -52,6 +52,35 @@ func (p *Probe) Read(now int64) (info jsapi.ConsumerInfo, counting bool) {
 	return info, counting
 }
 
+// Unheld counts the consumer's unacknowledged messages that no worker holds. A job queue has none: it counts such jobs
+// as ready or delayed.
+func (p *Probe) Unheld() deliver.Unheld {
+	if p.c.jobs != nil {
+		return deliver.Unheld{}
+	}
+	return p.c.m.Unheld()
+}
+
+// Stored is a consumer of a stream that is not loaded.
+type Stored struct {
+	Info    jsapi.ConsumerInfo
+	pending []record.Pending
+}
+
+// Unheld is Probe.Unheld. No timer runs for a stream that is not loaded, so the result depends on the time.
+func (s *Stored) Unheld(now int64) (u deliver.Unheld) {
+	for i := range s.pending {
+		switch p := &s.pending[i]; {
+		case p.Kind != record.PendingAck && p.Kind != record.PendingNak:
+		case p.Due <= now:
+			u.Due++
+		case p.Kind == record.PendingNak:
+			u.Delayed++
+		}
+	}
+	return u
+}
+
 func summarize(in *deliver.Info) jsapi.ConsumerInfo {
 	return jsapi.ConsumerInfo{
 		Delivered:     sequence(in.State.DeliveredConsumer, in.State.DeliveredStream, in.State.DeliveredTime),
@@ -65,7 +94,7 @@ func summarize(in *deliver.Info) jsapi.ConsumerInfo {
 // name and the counts of jobs. It may run on any goroutine.
 func StoredInfos(
 	store leader.Store, id record.StreamID, state record.StreamState, cancel <-chan struct{},
-) (infos []jsapi.ConsumerInfo, err error) {
+) (infos []Stored, err error) {
 	rows, err := ReadRows(store, id, math.MaxInt)
 	if err != nil || len(rows) == 0 {
 		return nil, err
@@ -73,7 +102,7 @@ func StoredInfos(
 	err = plan.Inspect(store, id, state, cancel, func(s *plan.Stream) {
 		for i := range rows {
 			if !rows[i].d.Config.Direct {
-				infos = append(infos, rows[i].info(s))
+				infos = append(infos, Stored{rows[i].info(s), rows[i].pending})
 			}
 		}
 	})

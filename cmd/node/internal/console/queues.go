@@ -172,7 +172,7 @@ func newRow(s, letters *ingress.StreamReport, now time.Time) row {
 }
 
 func consumerCounts(c *ingress.ConsumerReport) counts {
-	n := counts{Waiting: c.NumPending, Running: uint64(c.NumAckPending), Delivered: c.Delivered.Consumer}
+	n := counts{Waiting: c.Waiting(), Running: c.Running(), Delayed: uint64(c.Delayed), Delivered: c.Delivered.Consumer}
 	if c.Holdfast != nil {
 		n.Delayed, n.Dead = c.Holdfast.Delayed, c.Holdfast.Dead
 	}

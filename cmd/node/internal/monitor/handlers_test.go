@@ -67,6 +67,16 @@ func TestMetricsEscapeNamesAndExportOnlyWhatIsKnown(t *testing.T) {
 	}
 }
 
+func TestMetricsCountExpiredDeliveriesAsPending(t *testing.T) {
+	t.Parallel()
+	s := fakeStream("A", "Q", 1)
+	c := &s.Consumers[0]
+	c.Holdfast, c.NumPending, c.NumAckPending, c.Due, c.Delayed = nil, 90, 10, 7, 2
+	_, body := get(MetricsHandler(prometheus.NewRegistry(), fakeSource(fakeLocal{1: {s}}), 100), "/metrics")
+	wantLines(t, body, `holdfast_consumer_pending{account="A",consumer="W",stream="Q"} 97`,
+		`holdfast_consumer_running{account="A",consumer="W",stream="Q"} 1`)
+}
+
 // failingLocal does not lead group 1, and cannot report group 2.
 type failingLocal struct{ fakeLocal }
 

@@ -76,10 +76,10 @@ func (b *seriesBuilder) addConsumers(s *ingress.StreamReport) {
 
 func appendConsumer(samples []sample, c *ingress.ConsumerReport) []sample {
 	if !c.Counting {
-		samples = append(samples, sample{gauge: consumerPending, value: float64(c.NumPending)})
+		samples = append(samples, sample{gauge: consumerPending, value: float64(c.Waiting())})
 	}
 	samples = append(samples,
-		sample{gauge: consumerRunning, value: float64(c.NumAckPending)},
+		sample{gauge: consumerRunning, value: float64(c.Running())},
 		sample{gauge: consumerRedelivered, value: float64(c.NumRedelivered)},
 		sample{gauge: consumerWaiting, value: float64(c.NumWaiting)})
 	j := c.Holdfast
