@@ -89,6 +89,14 @@ CI_STAGES += cross
 cross: ## compile for every release platform
 	@.ci/dist --check $(PLATFORMS)
 
+# The commits of all releases, oldest first: 0.1.0, 0.2.0.
+RELEASES := 712a4be 1cea2d1
+
+CI_STAGES += apidiff
+.PHONY: apidiff
+apidiff: ## the exported Go API is compatible with that of the last release
+	@.ci/apidiff $(lastword $(RELEASES))
+
 ## Test it.
 
 test: ## the fast tests, shuffled (PKG=./storage/...; SOAK=1 adds the long ones)

@@ -1,0 +1,83 @@
+// Command apidiff prints the incompatible API changes between two checkouts of a module, and exits with 1 if there are any.
+//
+// It uses the library behind golang.org/x/exp/cmd/apidiff. That command compiles both checkouts, which takes minutes;
+// this one only type-checks their declarations.
+package main
+
+import (
+	"errors"
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"os"
+	"regexp"
+	"strings"
+
+	"golang.org/x/exp/apidiff"
+	"golang.org/x/tools/go/packages"
+)
+
+// expected matches changes of the constants that are meant to differ between releases.
+var expected = regexp.MustCompile(`^\./(cmd/node\.Version|replication\.FeatureLevel): value changed `)
+
+func main() {
+	if len(os.Args) != 3 {
+		fmt.Fprintln(os.Stderr, "usage: apidiff OLD_DIR NEW_DIR")
+		os.Exit(2)
+	}
+	released, errReleased := load(os.Args[1])
+	current, errCurrent := load(os.Args[2])
+	if err := errors.Join(errReleased, errCurrent); err != nil {
+		fmt.Fprintln(os.Stderr, "apidiff:", err)
+		os.Exit(2)
+	}
+	code := 0
+	for _, change := range apidiff.ModuleChanges(released, current).Changes {
+		if !change.Compatible && !expected.MatchString(change.Message) {
+			fmt.Println("incompatible:", change.Message)
+			code = 1
+		}
+	}
+	os.Exit(code)
+}
+
+// load returns the importable packages of the module in dir.
+func load(dir string) (*apidiff.Module, error) {
+	loaded, err := packages.Load(&packages.Config{
+		Mode: packages.NeedName | packages.NeedTypes | packages.NeedImports | packages.NeedDeps | packages.NeedModule,
+		Dir:  dir, Env: append(os.Environ(), "CGO_ENABLED=0"), ParseFile: parseDeclarations,
+	}, "./...")
+	if err != nil {
+		return nil, err
+	}
+	module := &apidiff.Module{}
+	for _, pkg := range loaded {
+		for _, e := range pkg.Errors {
+			if !strings.HasSuffix(e.Msg, " and not used") { // an import that only function bodies need
+				return nil, e
+			}
+		}
+		if pkg.Name != "main" && !strings.Contains(pkg.PkgPath+"/", "/internal/") {
+			module.Path, module.Packages = pkg.Module.Path, append(module.Packages, pkg.Types)
+		}
+	}
+	if len(module.Packages) == 0 {
+		return nil, fmt.Errorf("%s has no importable packages", dir)
+	}
+	return module, nil
+}
+
+// parseDeclarations parses a file and replaces each function's body with an endless loop, which fits any signature.
+func parseDeclarations(fset *token.FileSet, name string, src []byte) (*ast.File, error) {
+	file, err := parser.ParseFile(fset, name, src, parser.SkipObjectResolution)
+	if err != nil {
+		return nil, err
+	}
+	for _, decl := range file.Decls {
+		if f, ok := decl.(*ast.FuncDecl); ok && f.Body != nil {
+			f.Body.List = []ast.Stmt{&ast.ForStmt{For: f.Body.Pos(), Body: &ast.BlockStmt{Lbrace: f.Body.Pos(), Rbrace: f.Body.Pos()}}}
+		}
+	}
+	return file, nil
+}
