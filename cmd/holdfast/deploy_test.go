@@ -124,6 +124,7 @@ func TestComposeFileStartsACluster(t *testing.T) {
 			Command     []string          `yaml:"command"`
 			Environment map[string]string `yaml:"environment"`
 			Grace       string            `yaml:"stop_grace_period"`
+			Memory      string            `yaml:"mem_limit"`
 		} `yaml:"services"`
 	}
 	if err := yaml.Unmarshal([]byte(deployFile(t, "compose.yaml")), &file); err != nil || len(file.Services) != 3 {
@@ -139,6 +140,9 @@ func TestComposeFileStartsACluster(t *testing.T) {
 			env[key] = value
 		}
 		cfg := deployment{args: service.Command, env: env, grace: service.Grace}.config(t)
+		if service.Memory == "" {
+			t.Errorf("%s has no memory limit, so it budgets half of the host", name)
+		}
 		if cfg.Advertise != name || !slices.Equal(cfg.Join, names) || cfg.BootstrapExpect != len(names) {
 			t.Errorf("%s advertises %s, joins %v and expects %d", name, cfg.Advertise, cfg.Join, cfg.BootstrapExpect)
 		}
@@ -150,15 +154,17 @@ type kubernetesObject struct {
 	Kind     string
 	Metadata struct{ Name string }
 	Spec     struct {
-		ClusterIP       string `yaml:"clusterIP"`
-		PublishNotReady bool   `yaml:"publishNotReadyAddresses"`
-		PodManagement   string `yaml:"podManagementPolicy"`
+		ClusterIP       string                `yaml:"clusterIP"`
+		PublishNotReady bool                  `yaml:"publishNotReadyAddresses"`
+		PodManagement   string                `yaml:"podManagementPolicy"`
+		Updates         struct{ Type string } `yaml:"updateStrategy"`
 		Template        struct {
 			Spec struct {
 				Grace      string `yaml:"terminationGracePeriodSeconds"`
 				Containers []struct {
-					Args []string
-					Env  []struct{ Name, Value string }
+					Args      []string
+					Env       []struct{ Name, Value string }
+					Resources struct{ Requests, Limits struct{ Memory string } }
 				}
 			}
 		}
@@ -180,7 +186,13 @@ func TestStatefulSetStartsACluster(t *testing.T) {
 	if set.PodManagement != "Parallel" || len(set.Template.Spec.Containers) != 1 {
 		t.Fatalf("StatefulSet: %+v", set)
 	}
+	if set.Updates.Type != "OnDelete" {
+		t.Errorf("the update strategy is %q, which stops a pod while another is down", set.Updates.Type)
+	}
 	container := set.Template.Spec.Containers[0]
+	if r := container.Resources; r.Limits.Memory == "" || r.Limits != r.Requests {
+		t.Errorf("memory %+v: the node may use more than it requests, and is then evicted first", r)
+	}
 	d := deployment{env: variables(deployFile(t, "Dockerfile")), grace: set.Template.Spec.Grace + "s"}
 	downward := map[string]string{"POD_NAME": "holdfast-0", "POD_IP": "192.0.2.1"}
 	d.args = container.Args

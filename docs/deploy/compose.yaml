@@ -8,6 +8,8 @@ x-node: &node
   restart: unless-stopped
   # A graceful shutdown takes at most 32 s.
   stop_grace_period: 45s
+  # A node budgets 90% of this limit. Without one, each of the three would take half of the host's memory.
+  mem_limit: 2g
   read_only: true
   environment:
     HOLDFAST_CLUSTER_SECRET: ${HOLDFAST_CLUSTER_SECRET:?set it to the output of holdfast secret new}

@@ -44,7 +44,9 @@ spec:
   replicas: 3
   # With the default policy the second pod would wait for the first to be ready, which needs the second.
   podManagementPolicy: Parallel
-  minReadySeconds: 10
+  # With Parallel, a rolling update stops a healthy pod even while another is down, and so loses the majority. Replace
+  # the pods as docs/install.md describes. The null removes the setting from a StatefulSet that already has it.
+  updateStrategy: {type: OnDelete, rollingUpdate: null}
   selector:
     matchLabels:
       app.kubernetes.io/name: holdfast
@@ -111,7 +113,10 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
           resources:
-            requests: {cpu: 500m, memory: 1Gi}
+            # The node budgets 90% of the limit, and without one half of the host. A pod that exceeds its request is
+            # evicted first, whatever the PodDisruptionBudget says, so keep the two equal.
+            requests: {cpu: 500m, memory: 2Gi}
+            limits: {memory: 2Gi}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -1,0 +1,94 @@
+# Tests of the alert rules: promtool test rules prometheus-alerts_test.yaml
+# A value such as 5x60 is 5 for an hour, and 0+2x60 rises by 2 each minute.
+rule_files: [prometheus-alerts.yaml]
+evaluation_interval: 1m
+
+tests:
+  - name: crashed workers fire an alert that survives a leader change
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_consumer_pending{instance="n1",stream="Q",consumer="W"}', values: 99 100x5 stale}
+      - {series: 'holdfast_consumer_running{instance="n1",stream="Q",consumer="W"}', values: 1 0x5 stale}
+      - {series: 'holdfast_consumer_waiting_pulls{instance="n1",stream="Q",consumer="W"}', values: 0x6 stale}
+      - {series: 'holdfast_consumer_pending{instance="n2",stream="Q",consumer="W"}', values: _x7 100x20}
+      - {series: 'holdfast_consumer_running{instance="n2",stream="Q",consumer="W"}', values: _x7 0x20}
+      - {series: 'holdfast_consumer_waiting_pulls{instance="n2",stream="Q",consumer="W"}', values: _x7 0x20}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: HoldfastQueueHasNoWorkers, exp_alerts: []}
+      - eval_time: 11m
+        alertname: HoldfastQueueHasNoWorkers
+        exp_alerts:
+          - exp_labels: {severity: warning, stream: Q, consumer: W}
+            exp_annotations: {summary: "100 messages wait for Q/W, and no worker is pulling."}
+
+  - name: a healthy cluster with an election, long jobs, a rate limit and an empty queue fires nothing
+    interval: 1m
+    input_series:
+      - {series: 'up{job="holdfast",instance="n1"}', values: 1x10 0 1x50}
+      - {series: 'up{job="other",instance="x"}', values: 0x60}
+      - {series: 'holdfast_ready{job="holdfast",instance="n1"}', values: 1x10 0 1x50}
+      - {series: 'holdfast_raft_leader{job="holdfast",instance="n1",group="1"}', values: 1x10 0x50}
+      - {series: 'holdfast_raft_leader{job="holdfast",instance="n2",group="1"}', values: 0x11 1x50}
+      - {series: 'holdfast_raft_peer_lag_entries{group="1",replica="n3"}', values: 512x60}
+      - {series: 'holdfast_group_damaged{instance="n1",group="1"}', values: 0x60}
+      - {series: 'holdfast_disk_free_bytes{instance="n1"}', values: 10000-1x60}
+      - {series: 'holdfast_disk_min_free_bytes{instance="n1"}', values: 256x60}
+      - {series: 'holdfast_disk_refusing{instance="n1"}', values: 0x60}
+      - {series: 'holdfast_refused_total{instance="n1"}', values: 0x10 7x50}
+      - {series: 'holdfast_log_fsync_duration_seconds_bucket{le="0.1"}', values: 0+100x60}
+      - {series: 'holdfast_log_fsync_duration_seconds_bucket{le="+Inf"}', values: 0+100x60}
+      - {series: 'holdfast_publish_duration_seconds_bucket{le="0.1"}', values: 0+100x60}
+      - {series: 'holdfast_publish_duration_seconds_bucket{le="+Inf"}', values: 0+100x60}
+      - {series: 'holdfast_metrics_omitted_series{instance="n1"}', values: 0x60}
+      - {series: 'holdfast_stream_dead_letters{stream="LONG"}', values: 0x60}
+      - {series: 'holdfast_consumer_pending{stream="LONG"}', values: 100x60}
+      - {series: 'holdfast_consumer_running{stream="LONG"}', values: 4x60}
+      - {series: 'holdfast_consumer_waiting_pulls{stream="LONG"}', values: 0x60}
+      - {series: 'holdfast_consumer_pending{stream="LIMITED"}', values: 100x60}
+      - {series: 'holdfast_consumer_running{stream="LIMITED"}', values: 0x60}
+      - {series: 'holdfast_consumer_waiting_pulls{stream="LIMITED"}', values: 4x60}
+      - {series: 'holdfast_consumer_pending{stream="EMPTY"}', values: 0x60}
+      - {series: 'holdfast_consumer_running{stream="EMPTY"}', values: 0x60}
+      - {series: 'holdfast_consumer_waiting_pulls{stream="EMPTY"}', values: 0x60}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])', eval_time: 1h, exp_samples: []}
+
+  - name: every other rule fires for each of its causes
+    interval: 1m
+    input_series:
+      - {series: 'up{job="holdfast",instance="n1"}', values: 0x60}
+      - {series: 'holdfast_ready{job="holdfast",instance="n2"}', values: 0x60}
+      - {series: 'holdfast_raft_leader{job="holdfast",instance="n2",group="1"}', values: 0x60}
+      - {series: 'holdfast_raft_peer_lag_entries{group="2",replica="n1"}', values: 513x60}
+      - {series: 'holdfast_group_damaged{instance="n2",group="1"}', values: 1x60}
+      - {series: 'holdfast_disk_free_bytes{instance="n2"}', values: 200x60}
+      - {series: 'holdfast_disk_min_free_bytes{instance="n2"}', values: 256x60}
+      - {series: 'holdfast_disk_free_bytes{instance="n3"}', values: 10000-100x60}
+      - {series: 'holdfast_disk_min_free_bytes{instance="n3"}', values: 256x60}
+      - {series: 'holdfast_disk_refusing{instance="n2"}', values: 1x60}
+      - {series: 'holdfast_refused_total{instance="n2"}', values: 0+1x60}
+      - {series: 'holdfast_log_fsync_duration_seconds_bucket{le="0.5"}', values: 0+90x60}
+      - {series: 'holdfast_log_fsync_duration_seconds_bucket{le="+Inf"}', values: 0+100x60}
+      - {series: 'holdfast_publish_duration_seconds_bucket{le="2"}', values: 0+90x60}
+      - {series: 'holdfast_publish_duration_seconds_bucket{le="+Inf"}', values: 0+100x60}
+      - {series: 'holdfast_metrics_omitted_series{instance="n2"}', values: 5x60}
+      - {series: 'holdfast_metrics_omitted_groups{instance="n3"}', values: 1x60}
+      - {series: 'holdfast_consumer_pending{stream="Q",consumer="W"}', values: 10001x60}
+      - {series: 'holdfast_stream_dead_letters{stream="Q"}', values: 1x60}
+      - {series: 'holdfast_consumer_dead{stream="R",consumer="W"}', values: 1x60}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="HoldfastNodeDown"}', value: 2}
+          - {labels: '{alertname="HoldfastNoLeader"}', value: 1}
+          - {labels: '{alertname="HoldfastReplicaLagging"}', value: 1}
+          - {labels: '{alertname="HoldfastReplicaCorrupt"}', value: 1}
+          - {labels: '{alertname="HoldfastDiskLow"}', value: 2}
+          - {labels: '{alertname="HoldfastDiskFull"}', value: 1}
+          - {labels: '{alertname="HoldfastOverloaded"}', value: 1}
+          - {labels: '{alertname="HoldfastSlowFsync"}', value: 1}
+          - {labels: '{alertname="HoldfastSlowPublishes"}', value: 1}
+          - {labels: '{alertname="HoldfastMetricsIncomplete"}', value: 2}
+          - {labels: '{alertname="HoldfastQueueBacklog"}', value: 1}
+          - {labels: '{alertname="HoldfastDeadJobs"}', value: 2}
