@@ -97,6 +97,11 @@ CI_STAGES += apidiff
 apidiff: ## the exported Go API is compatible with that of the last release
 	@.ci/apidiff $(lastword $(RELEASES))
 
+CI_STAGES += deploy-check
+.PHONY: deploy-check
+deploy-check: ## docs/deploy with the real tools (needs promtool, systemd-analyze and docker-compose)
+	@.ci/deploy
+
 ## Test it.
 
 test: ## the fast tests, shuffled (PKG=./storage/...; SOAK=1 adds the long ones)
