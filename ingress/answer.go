@@ -71,6 +71,8 @@ func (e *engine) streamCall(st *stream, c *call, ac *api.Call) {
 		e.purge(st, c, ac)
 	case jsapi.VerbStreamRedrive:
 		e.redrive(st, c, ac)
+	case jsapi.VerbStreamRelease:
+		st.consumers.Release(ac)
 	case jsapi.VerbStreamImport:
 		e.importStream(st, ac)
 	default:

@@ -6,6 +6,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -49,6 +50,10 @@ func (st *stream) deadLetters() *deadletter.Queue {
 		st.dead = deadletter.New(&st.Stream, deadLetterEngine{st})
 	}
 	return st.dead
+}
+
+func (st *stream) recall(ack *jsapi.AckReply, done func(jobs.Outcome)) {
+	st.deadLetters().Recall(ack, done)
 }
 
 func (e *engine) redrive(st *stream, c *call, ac *api.Call) {

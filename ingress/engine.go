@@ -128,7 +128,7 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 	e.gets = direct.NewScheduler(e.Group, srv.pacer)
 	e.seenGets.extend()
 	e.Post = func(f func()) { e.q.push(event{kind: evRun, fn: func(*engine) { f() }}) }
-	e.Quota, e.rows = srv.quota, store
+	e.Quota, e.rows, e.Outages.Detached = srv.quota, store, srv.cfg.Detached
 	e.Planner = plan.New(srv.cfg.Plan, e.Clock, store, e, plan.Notify{
 		Ended:   func(r plan.Result) { e.q.push(event{kind: evEnded, result: r}) },
 		Durable: func(tick uint64) { e.q.push(event{kind: evDurable, result: plan.Result{Tick: tick}}) },
@@ -227,6 +227,7 @@ func (e *engine) turn(evs []event) {
 
 func (e *engine) handle(evs []event) {
 	leading := e.Term.Check() == nil
+	e.observeOutages(leading)
 	for i := range evs {
 		ev := &evs[i]
 		if ev.kind == evPublish && e.await(ev.stream, ev) || e.handoff != nil && e.park(ev) {
@@ -331,7 +332,7 @@ func (e *engine) sleep() time.Duration {
 		return 0
 	}
 	d := time.Hour
-	if e.Planner.Held() > 0 || !e.Planner.Idle() {
+	if e.Planner.Held() > 0 || !e.Planner.Idle() || !e.Outages.Serving() {
 		d = checkEvery
 	}
 	if e.tooManyLoaded() {

@@ -90,6 +90,7 @@ func (e *engine) loadDescription(st *stream) bool {
 	}
 	st.Target, st.consumers = new(publish.Target), e.consumers.NewSet(&st.Stream, st.acct)
 	st.consumers.OnDead = func() { st.deadLetters().Wake() }
+	st.consumers.Recall = st.recall
 	st.use(d)
 	st.shown = d
 	return true

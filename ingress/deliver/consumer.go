@@ -17,6 +17,7 @@ type Consumer struct {
 	src      Source
 	interest Interest
 	outlet   Outlet // nil: Wake returns its deliveries
+	outages  Outages
 
 	state      record.ConsumerState
 	numPending uint64

@@ -301,6 +301,9 @@ func (c *Consumer) overdue(out []Action, now int64) []Action {
 		if i == 0 || t.at(i).due > now {
 			break
 		}
+		if c.prolong(i, now) {
+			continue
+		}
 		t.unlink(i)
 		c.rouse()
 		s := t.at(i)

@@ -25,6 +25,7 @@ type slot struct {
 	dirty           bool   // row differs from what was handed over
 	stored          bool   // a row may be in the store
 	late            bool   // an earlier delivery was acked after this one was sent
+	graces          uint8  // how often outages have prolonged this wait
 	epoch           uint16 // of the filters it was delivered under
 }
 
@@ -156,7 +157,7 @@ func (t *table) unlink(i int32) {
 		t.heapRemove(int(s.pos))
 	case homeNone:
 	}
-	s.home = homeNone
+	s.home, s.graces = homeNone, 0
 }
 
 func (t *table) cut(l *list, s *slot) {

@@ -20,7 +20,7 @@
 //	publishes   AppendPubAck, AppendPubError, ParseTTL
 //	advisories  Event and what embeds it
 //	Holdfast    AckLevel, StreamAckLevels, AckLevels.Resolve
-//	job queues  JobQueue, JobConsumer, JobCounts; CheckJobConsumerUpdate; RedriveRequest
+//	job queues  JobQueue, JobConsumer, JobCounts; CheckJobConsumerUpdate; RedriveRequest, ReleaseRequest
 //
 // # Subjects
 //

@@ -54,6 +54,7 @@ const (
 	VerbStreamCancelMove
 	VerbStreamRedrive // Holdfast's own
 	VerbStreamImport  // Holdfast's own
+	VerbStreamRelease // Holdfast's own
 )
 
 // verbArgs says which tokens follow a verb.
@@ -111,6 +112,7 @@ var verbRows = [...]verbRow{
 	{VerbStreamCancelMove, argsStream, "STREAM.CANCEL_MOVE", "stream_cancel_move"},
 	{VerbStreamRedrive, argsStream, "STREAM.REDRIVE", "stream_redrive"},
 	{VerbStreamImport, argsStream, "STREAM.IMPORT", "stream_import"},
+	{VerbStreamRelease, argsStream, "STREAM.RELEASE", "stream_release"},
 }
 
 func (v Verb) row() *verbRow {

@@ -25,6 +25,7 @@ func TestParseRequest(t *testing.T) {
 		"STREAM.LEADER.STEPDOWN.S":     {Verb: VerbStreamLeaderStepdown, Stream: "S"},
 		"STREAM.PEER.REMOVE.S":         {Verb: VerbStreamPeerRemove, Stream: "S"},
 		"STREAM.PEER.EVACUATE.S":       {Verb: VerbStreamPeerEvacuate, Stream: "S"},
+		"STREAM.RELEASE.S":             {Verb: VerbStreamRelease, Stream: "S"},
 		"STREAM.REDRIVE.S":             {Verb: VerbStreamRedrive, Stream: "S"},
 		"STREAM.IMPORT.S":              {Verb: VerbStreamImport, Stream: "S"},
 		"STREAM.CANCEL_MOVE.S":         {Verb: VerbStreamCancelMove, Stream: "S"},

@@ -24,7 +24,7 @@ type jobConsumer struct {
 	changedAt uint64 // tick of the last envelope that changes the scheduler
 	unflushed bool   // in queue.unflushed
 	// An operation of each kind waits for the planner.
-	dispatching, ticking, indexing bool
+	dispatching, ticking, indexing, reviewing bool
 
 	readyAt  int64           // when the waiting pulls may get a job, or jobs.Never
 	timer    int64           // as set in the group's timers
@@ -32,6 +32,7 @@ type jobConsumer struct {
 	scanned  uint64          // the stream's last sequence at the last step through the backlog
 	sampled  int             // see sample
 	unsent   []jobs.Delivery // see Return
+	late     lateAcks
 }
 
 func newJobConsumer(c *consumer) *jobConsumer {
@@ -42,7 +43,7 @@ func newJobConsumer(c *consumer) *jobConsumer {
 }
 
 func (j *jobConsumer) env() jobs.Env {
-	return jobs.Env{Rows: j.rows, Unique: j.q.unique, Rand: rand.Int64N}
+	return jobs.Env{Rows: j.rows, Unique: j.q.unique, Owner: j, Rand: rand.Int64N}
 }
 
 func (j *jobConsumer) config() jobs.Config {
@@ -58,7 +59,12 @@ func (j *jobConsumer) config() jobs.Config {
 	}
 }
 
-func (j *jobConsumer) configure() { j.sched.Configure(j.config()) }
+func (j *jobConsumer) configure() {
+	if j.sched.Configure(j.config()); j.sched.Reviewing() && j.q.st.e.Planner.Planning() && j.live() {
+		j.written() // the review is stored with the settings that started it
+	}
+	j.continueReview()
+}
 
 // create plans the scheduler of a new consumer, and the first step through its backlog.
 func (j *jobConsumer) create() {
@@ -81,7 +87,13 @@ func (j *jobConsumer) load() {
 	if j.sched = sched; sched.Info().Dead > 0 {
 		j.q.withDead[j] = struct{}{}
 	}
+	j.resume()
+}
+
+// resume starts the work that the rows call for.
+func (j *jobConsumer) resume() {
 	j.continueIndexing()
+	j.continueReview()
 	j.arm()
 }
 
@@ -89,10 +101,13 @@ func (j *jobConsumer) load() {
 func (j *jobConsumer) drop() {
 	j.changedAt, j.unflushed = j.q.st.e.Planner.Tick(), false
 	j.rows.DeleteRange(nil, []byte{math.MaxUint8})
+	j.reviewPeers()
 }
 
 // live reports whether operations may change the scheduler.
-func (j *jobConsumer) live() bool { return !j.c.gone && !j.q.st.Gone && j.q.st.Plan() != nil }
+func (j *jobConsumer) live() bool {
+	return !j.c.gone && !j.q.loading && !j.q.st.Gone && j.q.st.Plan() != nil
+}
 
 func (j *jobConsumer) fail(err error) {
 	j.q.st.e.Planner.Fatal(fmt.Errorf("consumer %s of job queue %s: %w", j.c.cfg.Name, j.q.st.Row.Name, err))
@@ -223,13 +238,9 @@ func (o *dispatchOp) Fail(bool) {}
 
 // Peek implements deliver.JobSource.
 func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
-	d, status := j.sched.Peek(now)
+	d, m, status := j.next(now)
 	switch status {
 	case jobs.Found:
-		m := j.message(d.Seq)
-		if m == nil {
-			j.fail(fmt.Errorf("%w: job %d is not in the stream", jobs.ErrCorrupt, d.Seq))
-		}
 		a = deliver.Action{Message: m, Seq: d.Seq, ConsumerSeq: d.ConsumerSeq, Delivered: d.Deliveries, Pending: d.Pending}
 		return a, false
 	case jobs.Unfinished:
@@ -243,6 +254,27 @@ func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 		j.readyAt = now + int64(time.Millisecond)
 	}
 	return a, false
+}
+
+// next returns the next delivery and its job. It parks the jobs whose keys another consumer holds.
+func (j *jobConsumer) next(now int64) (jobs.Delivery, *record.Message, jobs.Status) {
+	for range jobs.MaxStep {
+		d, status := j.sched.Peek(now)
+		if status != jobs.Found {
+			return d, nil, status
+		}
+		m := j.message(d.Seq)
+		if m == nil {
+			j.fail(fmt.Errorf("%w: job %d is not in the stream", jobs.ErrCorrupt, d.Seq))
+		}
+		if m == nil || !j.q.sharesKeys() {
+			return d, m, status
+		}
+		if job, _ := j.q.rules.Read(m); !j.sched.Park(&job) {
+			return d, m, status
+		}
+	}
+	return jobs.Delivery{}, nil, jobs.Unfinished
 }
 
 // nearby is up to how many sequences after the last delivered one a job counts as next in the stream.

@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-// The bodies of the replies that reject a nak, a term or an extension.
+// The bodies of the replies that reject the request of a worker.
 const (
 	replyLeaseLost   = "-ERR lease lost"
 	replyBadDuration = "-ERR bad duration"
@@ -26,6 +26,7 @@ func (j *jobConsumer) ack(tok *jsapi.AckReply, body []byte, reply string) {
 	c, e := j.c, j.q.st.e
 	c.m.Used(e.Clock.Now())
 	o := &ackOp{j: j, seq: tok.StreamSeq, consumerSeq: tok.ConsumerSeq, ack: jsapi.ParseAck(body), reply: reply}
+	o.deliveries, o.published = tok.Delivered, tok.Timestamp
 	if arg, ok := bytes.CutPrefix(body, []byte("+WPI")); ok {
 		o.ack.Kind = jsapi.AckProgress
 		if o.ack.Delay, ok = jobs.ParseExtension(arg); !ok {
@@ -58,6 +59,8 @@ type ackOp struct {
 	plan.OpBase
 	j                *jobConsumer
 	seq, consumerSeq uint64
+	deliveries       uint64
+	published        int64
 	ack              jsapi.Ack // the Delay of AckProgress is the argument of jobs.Scheduler.Extend
 	reply            string
 	size             int // in Scheduler.ackBytes
@@ -114,7 +117,14 @@ func (o *ackOp) apply(now int64) jobs.Result {
 // Done implements plan.Op.
 func (o *ackOp) Done(*plan.Planner) {
 	st := o.j.q.st
+	if !o.silent && o.result.Outcome == jobs.Unknown {
+		o.recall()
+		return
+	}
 	st.e.ackBytes -= o.size
+	if o.result.Late {
+		o.j.noteLateAck()
+	}
 	switch {
 	case o.silent:
 	case o.result.Outcome == jobs.LeaseLost:
@@ -128,6 +138,24 @@ func (o *ackOp) Done(*plan.Planner) {
 	if o.result.Outcome == jobs.Died {
 		st.notifyDead()
 	}
+}
+
+// recall completes the ack of a job that has left the queue, and may be a dead letter.
+func (o *ackOp) recall() {
+	st := o.j.q.st
+	ack := jsapi.AckReply{StreamSeq: o.seq, Delivered: o.deliveries, Timestamp: o.published}
+	st.Recall(&ack, func(outcome jobs.Outcome) {
+		st.e.ackBytes -= o.size
+		switch outcome {
+		case jobs.LeaseLost:
+			o.answer([]byte(replyLeaseLost))
+		case jobs.Finished:
+			o.j.noteLateAck()
+			o.answer(nil)
+		default:
+			o.answer(nil)
+		}
+	})
 }
 
 // Fail implements plan.Op. The outcome is unknown, so the worker gets no reply and asks again.

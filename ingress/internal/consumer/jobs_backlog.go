@@ -38,6 +38,9 @@ func (j *jobConsumer) indexStep() {
 		}
 	}
 	j.sched.Indexed(from, last)
+	if _, more := j.sched.Backlog(); !more {
+		j.reviewPeers()
+	}
 	j.changed()
 	j.continueIndexing()
 }

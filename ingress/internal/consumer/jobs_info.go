@@ -16,6 +16,7 @@ func (j *jobConsumer) counts() *jsapi.JobCounts {
 	if in.Dead > 0 {
 		counts.DeadWaitingFor = j.q.st.DeadWaitingFor
 	}
+	counts.Warnings = j.warnings()
 	return counts
 }
 

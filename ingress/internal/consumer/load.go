@@ -76,7 +76,11 @@ func (st *Set) Load(rows []Row) (rest []Row) {
 			break
 		}
 	}
-	if len(rows) == 0 && st.queue != nil {
+	if st.queue == nil {
+		return rows
+	}
+	if st.queue.loading = len(rows) > 0; !st.queue.loading {
+		st.each(func(c *consumer) { c.jobs.resume() })
 		e.Post(st.notifyDead)
 	}
 	return rows
@@ -89,6 +93,7 @@ func (st *Set) newConsumer(id record.ConsumerID, d *plan.ConsumerDescription, fr
 	}
 	c.m = deliver.New(c.config(), source{c}, st.interest, from)
 	c.m.SetOutlet(c)
+	c.m.SetOutages(st)
 	c.skipTo, c.finder.Wake = from.Cursor.SkipTo, func(error) { c.enqueue(st.e) }
 	c.finder.Filter(c.cfg.Filters(), c.skipTo)
 	st.consumers[d.Config.Name], st.byID[id], st.byName = c, c, nil

@@ -13,6 +13,7 @@ type queue struct {
 	rules      jobs.Rules
 	deadLetter bool // a dead-letter stream is set
 	unique     jobs.Unique
+	loading    bool // not all consumers are loaded, so none may change: they share keys
 
 	unflushed []*jobConsumer            // changed by the forming envelope
 	withDead  map[*jobConsumer]struct{} // may have dead jobs

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -50,6 +51,8 @@ type Set struct {
 	// OnDead, if set, is called when a job queue has dead jobs: after it is loaded, and after a death is applied. It may
 	// submit operations.
 	OnDead func()
+	// Recall handles the ack of a job that has left the queue. See deadletter.Queue.Recall.
+	Recall func(ack *jsapi.AckReply, done func(jobs.Outcome))
 	// DeadWaitingFor is why dead jobs are not moved, for the infos of their consumers.
 	DeadWaitingFor string
 

@@ -22,8 +22,10 @@ func (c *consumer) extendWindow(e *Scheduler) {
 	}
 }
 
-// ExtendWindowsAfterOutage does the same for the messages that await an ack now, after an uplink was lost.
+// ExtendWindowsAfterOutage does the same for the messages that await an ack now, after an uplink was lost. It
+// also prolongs their ack waits.
 func (st *Set) ExtendWindowsAfterOutage() {
+	st.e.Outages.Reattached()
 	for _, c := range st.consumers {
 		if c.m == nil || c.gone {
 			continue
@@ -53,4 +55,9 @@ func (c *consumer) discount(e *Scheduler, messages int, left time.Duration) {
 			resize(0)
 		}
 	})
+}
+
+// Grace implements deliver.Outages.
+func (st *Set) Grace(due, heard, wait int64) (until, began int64) {
+	return st.e.Outages.Grace(st.Row.Account, st.e.Term.Now(), due, heard, wait)
 }

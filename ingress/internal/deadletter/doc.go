@@ -6,4 +6,6 @@
 // The move stores no state of its own: a dead job stays in its queue until a step takes it, under any leader. A redrive
 // that needs more than one step keeps a sweep row on the queue, from which the next leader continues and replies. Its
 // cursor is the dead-letter stream's id, the limit and the number skipped as uvarints, followed by a plan.PurgeCursor.
+//
+// An ack that arrives after its job has moved removes the letter. An index in memory finds it among the newest ones.
 package deadletter

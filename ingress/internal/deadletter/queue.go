@@ -31,6 +31,7 @@ type Queue struct {
 	moving  bool // a step of the move is in flight or scheduled
 	woken   bool // a job has died since the last step was planned
 	redrive *redriveOp
+	letters letterIndex
 }
 
 // New returns the Queue of a stream.

@@ -8,7 +8,10 @@
 //	Create, Load               a Scheduler for one consumer
 //	Backlog, Index, Indexed    index the jobs that were stored before the consumer was created
 //	Add, Remove, Purge         the stream changed
-//	Peek, Take, Return         deliver a job
+//	Peek, Park, Take, Return   deliver a job
+//	Holds, Unpark              share keys with the other consumers of the queue
+//	Reviewing, Review          revisit the waiting jobs after a change that affects many
+//	Release, ReleaseAll        end the leases of removed jobs
 //	Ack, Nak, Term, Extend     a worker replied
 //	Deadline, Tick, ReadyAt    timers
 //	Flush                      write the buffered rows, before every envelope is sealed
@@ -23,6 +26,9 @@
 // in the future and nothing moves when it falls due. Only the owner of a key is in a lane; the other jobs of that key
 // wait in its chain. The position of a new job follows from its message, so it needs no row besides its entry.
 //
+// A key holds across the consumers of a queue. Its owner in one consumer is parked, outside of any lane, while another
+// consumer has a lease on the key or an earlier job of it. The Owner carries these questions between the Schedulers.
+//
 // A lane that is served becomes resident: it gives up its turn row and is ranked in memory, until its tenant holds no
 // lease. So does a lane whose turn comes while its tenant is at the cap. Memory therefore follows the leases.
 //
@@ -30,8 +36,9 @@
 //
 // # Cost
 //
-// A call does a constant number of row operations, with these exceptions: Peek, Tick and Dead do up to MaxStep steps,
-// Flush writes the lanes that changed, and Load reads the leases and the lanes of their tenants.
+// A call does a constant number of row operations, with these exceptions: Peek, Tick, Review and Dead do up to MaxStep
+// steps, Flush writes the lanes that changed, and Load reads the leases and the lanes of their tenants. A job with a key
+// also costs a few reads in each other consumer that has jobs.
 //
 // Seeking across deleted rows is slow. A list therefore stores its first position, so that consumed rows are never
 // visited again, and the gaps that it has already crossed, so that cancelled rows are not.

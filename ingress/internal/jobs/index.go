@@ -39,7 +39,11 @@ func (s *Scheduler) Indexed(next, last uint64) {
 func (s *Scheduler) add(job *Job, now int64) {
 	s.advance(max(now, job.Time))
 	s.dirty = true
-	if e := newEntry(job); s.acquireKey(&e) {
+	switch e := newEntry(job); {
+	case !s.acquireKey(&e):
+	case s.heldElsewhere(&e):
+		s.park(e)
+	default:
 		s.enqueue(&e)
 	}
 }
@@ -70,7 +74,7 @@ func (s *Scheduler) Remove(job *Job, now int64) {
 	}
 }
 
-// discard removes a job that is in a lane or dead.
+// discard removes a job that is in a lane, parked or dead.
 func (s *Scheduler) discard(e *entry) {
 	s.dirty = true
 	s.uncountRedelivered(e)
@@ -79,7 +83,12 @@ func (s *Scheduler) discard(e *entry) {
 		s.rows.Delete(s.numberKey(kindJob, e.seq))
 		return
 	}
-	s.place(s.dequeue(e))
+	if e.parked {
+		s.blocked--
+		s.rows.Delete(s.numberKey(kindJob, e.seq))
+	} else {
+		s.place(s.dequeue(e))
+	}
 	s.releaseKey(e)
 }
 

@@ -4,7 +4,7 @@ import "math"
 
 // keyRow is the value of a key row.
 type keyRow struct {
-	// owner is the job that is in a lane or has the lease. All jobs in the chain have higher sequences.
+	// owner is the job that is in a lane, is parked or has the lease. All jobs in the chain have higher sequences.
 	owner   uint64
 	waiting uint64 // the length of the chain
 }
@@ -52,6 +52,7 @@ func (s *Scheduler) releaseKey(e *entry) {
 	row, _ := s.keyRow(e.key)
 	if row.waiting == 0 {
 		s.rows.Delete(s.nameKey(kindKey, e.key))
+		s.owner.KeyReleased(e.key)
 		return
 	}
 	end := append(s.endBuf[:0], s.chainKey(e.key, math.MaxUint64)...)
@@ -64,7 +65,12 @@ func (s *Scheduler) releaseKey(e *entry) {
 	s.rows.Delete(s.chainKey(e.key, next.seq))
 	s.blocked--
 	s.putKeyRow(e.key, keyRow{next.seq, row.waiting - 1})
-	s.resume(next, next.at)
+	if s.heldElsewhere(&next) {
+		s.park(next)
+	} else {
+		s.resume(next, next.at)
+	}
+	s.owner.KeyReleased(e.key)
 }
 
 // unchain removes a job from the chain of its key, and reports whether it was there.

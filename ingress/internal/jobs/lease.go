@@ -13,7 +13,9 @@ type lease struct {
 
 	consumerSeq uint64
 	start, end  int64
-	gone        bool // the job has left the stream
+	gone        bool   // the job has left the stream
+	graces      uint64 // the outages that have prolonged it since it was last renewed
+	heard       int64  // when it was made, renewed or prolonged; 0 if that was before Load
 
 	index        int
 	older, newer *lease
@@ -26,13 +28,18 @@ func (l *lease) before(other *lease) bool {
 func (l *lease) setIndex(i int) { l.index = i }
 
 func (s *Scheduler) putLease(l *lease) {
-	value := appendUints(s.valueBuf[:0], bit(l.gone, 1), uint64(l.start), uint64(l.end-l.start))
+	flags := bit(l.gone, 1)
+	if l.graces > 0 && s.owner.Level6() {
+		flags |= l.graces << 1
+	}
+	value := appendUints(s.valueBuf[:0], flags, uint64(l.start), uint64(l.end-l.start))
 	s.rows.Put(s.numberKey(kindLease, l.consumerSeq), l.append(value))
 	s.dirty = true
 }
 
 func (d *decoder) lease(consumerSeq uint64) *lease {
-	l := &lease{consumerSeq: consumerSeq, gone: d.upTo(1) == 1, start: d.time()}
+	flags := d.upTo(maxGraces<<1 | 1)
+	l := &lease{consumerSeq: consumerSeq, gone: flags&1 != 0, graces: flags >> 1, start: d.time()}
 	l.end = l.start + d.time()
 	l.entry = d.entry()
 	return l
@@ -124,6 +131,8 @@ type Result struct {
 	Deliveries uint64
 	// Elapsed is the age of the lease that ended, if one did.
 	Elapsed time.Duration
+	// Late is set if an ack has finished a job after the lease of its delivery had ended.
+	Late bool
 }
 
 func (s *Scheduler) result(l *lease, outcome Outcome) Result {
@@ -135,10 +144,10 @@ func (s *Scheduler) Ack(seq, consumerSeq uint64, now int64) Result {
 	if l := s.leaseOf(seq, consumerSeq, now); l != nil {
 		return s.finish(l)
 	}
-	r := Result{Outcome: Finished}
+	r := Result{Outcome: Finished, Late: true}
 	if l := s.leases[seq]; l != nil {
 		if r.Deliveries = l.deliveries; l.gone {
-			r.Outcome = Gone
+			r.Outcome, r.Late = Gone, false
 			return r
 		}
 		s.orphan(l)
@@ -179,16 +188,17 @@ func (s *Scheduler) Nak(seq, consumerSeq uint64, delay time.Duration, now int64)
 
 func (s *Scheduler) fail(l *lease, reason Reason, delay time.Duration) Result {
 	s.endLease(l)
-	switch {
+	switch l.backoff = delay == Backoff; {
 	case l.gone:
 		return s.result(l, Gone)
 	case s.cfg.MaxDeliver > 0 && l.deliveries >= uint64(s.cfg.MaxDeliver):
 		s.kill(l.entry, reason, "")
 		return s.result(l, Died)
-	case delay == Backoff:
+	case l.backoff:
 		delay = s.backoff(l.deliveries)
 	}
 	s.resume(l.entry, jsapi.After(s.clock, int64(max(delay, 0))))
+	s.offerKey(l.key)
 	return s.result(l, Retrying)
 }
 
@@ -226,8 +236,8 @@ func (s *Scheduler) Extend(seq, consumerSeq uint64, d time.Duration, now int64) 
 	if d == 0 {
 		end = max(l.end, jsapi.After(s.clock, int64(s.cfg.AckWait)))
 	}
-	if end != l.end {
-		l.end = end
+	if l.heard = s.clock; end != l.end || l.graces > 0 {
+		l.end, l.graces = end, 0
 		s.expiries.fix(l.index)
 		s.putLease(l)
 	}

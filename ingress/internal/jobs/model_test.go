@@ -21,6 +21,7 @@ type modelJob struct {
 	state      jobState
 	at         int64
 	resumed    bool
+	backoff    bool
 	deliveries uint64
 	reason     Reason
 }
@@ -30,7 +31,8 @@ func (j *modelJob) lane() laneID { return laneID{j.Tenant, j.Priority} }
 type modelLease struct {
 	Job
 	consumerSeq, deliveries uint64
-	end                     int64
+	end, heard              int64
+	graces                  int
 }
 
 // modelLane bounds since when a lane has waited. It may go to the end of the line when its tenant becomes idle or one
@@ -47,6 +49,7 @@ type model struct {
 	leases                         []modelLease
 	lanes                          map[laneID]modelLane
 	holders                        map[Name]uint64
+	heldByPeer                     map[Name]bool
 	indexing                       bool
 	last                           uint64
 	deliveredConsumer, deliveredTo uint64
@@ -56,6 +59,7 @@ type model struct {
 func (m *model) clone() *model {
 	c := *m
 	c.jobs, c.leases, c.lanes, c.holders = slices.Clone(m.jobs), slices.Clone(m.leases), maps.Clone(m.lanes), maps.Clone(m.holders)
+	c.heldByPeer = maps.Clone(m.heldByPeer)
 	return &c
 }
 
@@ -74,7 +78,7 @@ func (m *model) lease(seq, consumerSeq uint64) *modelLease {
 }
 
 func (m *model) keyHeld(j *modelJob) bool {
-	return j.Key != Name{} && (slices.ContainsFunc(m.leases, func(l modelLease) bool { return l.Key == j.Key }) ||
+	return j.Key != Name{} && (m.heldByPeer[j.Key] || slices.ContainsFunc(m.leases, func(l modelLease) bool { return l.Key == j.Key }) ||
 		slices.ContainsFunc(m.jobs, func(o modelJob) bool { return o.Key == j.Key && o.Seq < j.Seq && o.state != dead }))
 }
 
@@ -141,15 +145,40 @@ func (m *model) fail(l modelLease, reason Reason, delay time.Duration, jitter, n
 	case m.cfg.MaxDeliver > 0 && int(j.deliveries) >= m.cfg.MaxDeliver:
 		m.kill(j, reason, now)
 		return Died
-	case delay == Backoff:
-		d := m.cfg.RetryBase
-		for range j.deliveries - 1 {
-			d = min(2*d, m.cfg.RetryMax)
-		}
-		delay = d - d/2*time.Duration(jitter)/4
+	}
+	if j.backoff = delay == Backoff; j.backoff {
+		delay = m.backoff(j, jitter)
 	}
 	j.state, j.resumed, j.at = queued, true, now+int64(delay)
 	return Retrying
+}
+
+func (m *model) backoff(j *modelJob, jitter int64) time.Duration {
+	d := m.cfg.RetryBase
+	for range j.deliveries - 1 {
+		d = min(2*d, m.cfg.RetryMax)
+	}
+	return d - d/2*time.Duration(jitter)/4
+}
+
+func (m *model) configure(cfg Config, jitter, now int64) {
+	m.cfg = cfg
+	for i := range m.jobs {
+		if j := &m.jobs[i]; j.state == queued && j.backoff && j.at > now+int64(cfg.RetryMax) {
+			j.at = now + int64(m.backoff(j, jitter))
+		}
+	}
+}
+
+// prolong gives an expired lease one more ack wait after an outage.
+func (m *model) prolong(l *modelLease, outage, now int64) bool {
+	end := outage + int64(m.cfg.AckWait)
+	if l.heard >= outage || end <= now || l.graces == maxGraces {
+		return false
+	}
+	l.end, l.heard = end, now
+	l.graces++
+	return true
 }
 
 // update releases the jobs whose key is free, and notes which lanes wait.
@@ -248,7 +277,7 @@ func (m *model) take(j *modelJob, now int64) {
 	j.deliveries++
 	m.deliveredConsumer++
 	m.deliveredTo = max(m.deliveredTo, j.Seq)
-	m.leases = append(m.leases, modelLease{j.Job, m.deliveredConsumer, j.deliveries, now + int64(m.cfg.AckWait)})
+	m.leases = append(m.leases, modelLease{j.Job, m.deliveredConsumer, j.deliveries, now + int64(m.cfg.AckWait), now, 0})
 	m.lanes[j.lane()] = modelLane{resumedNext: !j.resumed}
 	if step := m.interval(); step > 0 {
 		m.paced = max(m.paced+step, now+step-max(step, int64(100*time.Millisecond)))

@@ -37,7 +37,8 @@ func TestRandomOperationsMatchTheModel(t *testing.T) {
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := &trial{queue: newQueue(t, Config{}), rng: rand.New(rand.NewPCG(uint64(seed), 1))}
-			r.m = &model{lanes: map[laneID]modelLane{}, holders: map[Name]uint64{}}
+			r.m = &model{lanes: map[laneID]modelLane{}, holders: map[Name]uint64{}, heldByPeer: map[Name]bool{}}
+			r.heldByPeer = r.m.heldByPeer
 			r.tenants = pick(r.rng, 1, 3, 8)
 			r.configure()
 			r.seal()
@@ -57,9 +58,12 @@ func (r *trial) step() {
 		weight int
 		run    func()
 	}{
-		{230, r.publishJob},
-		{250, r.deliver},
-		{230, r.reply},
+		{220, r.publishJob},
+		{240, r.deliver},
+		{200, r.reply},
+		{20, r.movePeer},
+		{20, func() { r.outage = r.now }},
+		{10, r.releaseKeys},
 		{100, r.passTime},
 		{50, r.removeJob},
 		{35, r.indexStep},
@@ -84,8 +88,56 @@ func (r *trial) configure() {
 		RetryBase: pick(r.rng, 0, 300*time.Millisecond), RetryMax: pick(r.rng, time.Second, time.Hour),
 		RateCount: pick(r.rng, 0, 0, 0, 5, 50), RatePeriod: time.Second, DeadLetter: pick(r.rng, false, true),
 	}
-	r.m.cfg = r.settings
+	if r.settings.RetryMax == time.Hour && r.rng.IntN(2) == 0 {
+		r.settings.RetryBase = 20 * time.Second
+	}
+	r.m.configure(r.settings, r.jitter, r.now)
 	r.Configure(r.settings)
+	r.finishReview()
+}
+
+func (r *trial) finishReview() {
+	for r.Reviewing() {
+		r.Review(r.now)
+	}
+}
+
+// movePeer lets another consumer take or release a key, or be deleted.
+func (r *trial) movePeer() {
+	switch key := name(1 + r.rng.IntN(2*r.tenants)); {
+	case r.rng.IntN(5) == 0:
+		r.deletePeer()
+	case r.heldByPeer[key]:
+		delete(r.heldByPeer, key)
+		r.Unpark(key, r.now)
+	default:
+		r.heldByPeer[key] = true
+	}
+}
+
+func (r *trial) deletePeer() {
+	clear(r.heldByPeer)
+	r.ReviewParked()
+	r.finishReview()
+}
+
+func (r *trial) releaseKeys() {
+	key, all := name(1+r.rng.IntN(2*r.tenants)), r.rng.IntN(3) == 0
+	got, want := 0, 0
+	if all {
+		got = r.ReleaseAll(MaxStep, r.now)
+	} else if r.Release(key, r.now) {
+		got = 1
+	}
+	for _, l := range slices.Clone(r.m.leases) {
+		if r.m.job(l.Seq) == nil && (all || l.Key == key) {
+			r.m.endLease(l, r.now)
+			want++
+		}
+	}
+	if got != want {
+		r.t.Fatalf("released %d leases, want %d", got, want)
+	}
 }
 
 func (r *trial) publishJob() {
@@ -132,7 +184,16 @@ func (r *trial) deliver() {
 	if r.rng.IntN(10) == 0 {
 		return
 	}
-	d, j := r.Take(r.jobs[peeked.Seq], r.now), r.m.job(peeked.Seq)
+	j := r.m.job(peeked.Seq)
+	if parked := r.Park(&j.Job); parked != r.heldByPeer[j.Key] {
+		r.t.Fatalf("Park of job %d = %t", j.Seq, parked)
+	} else if parked {
+		lane := r.m.lanes[j.lane()]
+		j.state, lane.requeued = blocked, r.now
+		r.m.lanes[j.lane()] = lane
+		return
+	}
+	d := r.Take(r.jobs[peeked.Seq], r.now)
 	r.m.take(j, r.now)
 	in := r.Info()
 	peeked.Pending = d.Pending
@@ -205,9 +266,11 @@ func (r *trial) extend(d Delivery, l *modelLease) {
 	if held := r.Extend(d.Seq, d.ConsumerSeq, by, r.now); held != (l != nil) {
 		r.t.Fatalf("Extend of %+v = %t", d, held)
 	}
-	switch {
-	case l == nil:
-	case by == 0:
+	if l == nil {
+		return
+	}
+	switch l.heard, l.graces = r.now, 0; by {
+	case 0:
 		l.end = max(l.end, r.now+int64(r.m.cfg.AckWait))
 	default:
 		l.end = r.now + int64(by)
@@ -237,7 +300,8 @@ func (r *trial) expire(after time.Duration) {
 	var want []DeadJob
 	got := r.wait(after)
 	for _, l := range slices.Clone(r.m.leases) {
-		if l.end <= r.now && r.m.fail(l, ReasonAckWait, Backoff, r.jitter, r.now) == Died {
+		if l.end <= r.now && !r.m.prolong(r.m.lease(l.Seq, l.consumerSeq), r.outage, r.now) &&
+			r.m.fail(l, ReasonAckWait, Backoff, r.jitter, r.now) == Died {
 			want = append(want, DeadJob{Seq: l.Seq, Reason: ReasonAckWait, Deliveries: l.deliveries})
 		}
 	}
@@ -268,6 +332,7 @@ func (r *trial) replaceConsumer() {
 	r.rows = newMemRows()
 	r.Scheduler = Create(r.env(), r.settings, 1)
 	m := &model{cfg: r.settings, lanes: map[laneID]modelLane{}, holders: r.m.holders, last: r.last, indexing: true}
+	m.heldByPeer = r.heldByPeer
 	for _, j := range r.m.jobs {
 		m.jobs = append(m.jobs, modelJob{Job: j.Job})
 	}
@@ -306,7 +371,10 @@ func (r *trial) rebuild() {
 	r.checkpoints = r.checkpoints[:1+r.rng.IntN(len(r.checkpoints))]
 	c := r.checkpoints[len(r.checkpoints)-1]
 	r.rows, r.names, r.m = c.rows.clone(), c.names.clone(), c.model.clone()
-	r.settings, r.last = r.m.cfg, r.m.last
+	r.settings, r.last, r.heldByPeer = r.m.cfg, r.m.last, r.m.heldByPeer
+	for i := range r.m.leases {
+		r.m.leases[i].heard = 0
+	}
 	clear(r.jobs)
 	for _, j := range r.m.jobs {
 		r.jobs[j.Seq] = &j.Job
@@ -342,6 +410,8 @@ func (r *trial) check() {
 
 // drain runs every job that is left.
 func (r *trial) drain() {
+	r.deletePeer()
+	r.m.update(r.now)
 	for r.m.indexing {
 		r.indexStep()
 	}

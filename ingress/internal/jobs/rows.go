@@ -37,6 +37,7 @@ const (
 	kindBucket
 	kindDead
 	kindUnique
+	kindReview
 )
 
 // The key functions share one buffer, so a key is valid until the next one is built.
@@ -129,6 +130,8 @@ type entry struct {
 	resumed     bool
 	delayed     bool // at was in the future when the entry was made
 	dead        bool // at is its position in the dead list
+	backoff     bool // its last wait was chosen by the server, and not by a nak
+	parked      bool // it owns its key here, but another consumer holds it
 }
 
 // The flags of an encoded entry.
@@ -139,6 +142,8 @@ const (
 	flagTenant
 	flagKey
 	flagUnique
+	flagBackoff // release 0.2.0 ignores it
+	flagParked
 )
 
 func newEntry(job *Job) entry {
@@ -153,6 +158,7 @@ func (e *entry) pos() pos { return pos{e.at, e.seq} }
 func (e *entry) append(b []byte) []byte {
 	var none Name
 	flags := bit(e.resumed, flagResumed) | bit(e.delayed, flagDelayed) | bit(e.dead, flagDead) |
+		bit(e.backoff, flagBackoff) | bit(e.parked, flagParked) |
 		bit(e.lane.tenant != none, flagTenant) | bit(e.key != none, flagKey) | bit(e.unique != none, flagUnique)
 	b = appendUints(b, flags, uint64(e.lane.priority), e.seq, uint64(e.at), e.deliveries)
 	for _, name := range [...]Name{e.lane.tenant, e.key, e.unique} {
@@ -166,6 +172,7 @@ func (e *entry) append(b []byte) []byte {
 func (d *decoder) entry() (e entry) {
 	flags := d.number()
 	e.resumed, e.delayed, e.dead = flags&flagResumed != 0, flags&flagDelayed != 0, flags&flagDead != 0
+	e.backoff, e.parked = flags&flagBackoff != 0, flags&flagParked != 0
 	e.lane.priority, e.seq, e.at, e.deliveries = uint8(d.upTo(priorities-1)), d.number(), d.time(), d.number()
 	if flags&flagTenant != 0 {
 		e.lane.tenant = d.name()
@@ -179,7 +186,7 @@ func (d *decoder) entry() (e entry) {
 	return e
 }
 
-// jobRow returns the entry of a job that is resumed or dead. Other jobs have no job row.
+// jobRow returns the entry of a job that is resumed, parked or dead. Other jobs have no job row.
 func (s *Scheduler) jobRow(seq uint64) (entry, bool) {
 	value, ok := s.rows.Get(s.numberKey(kindJob, seq))
 	if !ok {

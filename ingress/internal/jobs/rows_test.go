@@ -108,6 +108,25 @@ type queue struct {
 	last        uint64
 	jobs        map[uint64]*Job
 	jitter      int64 // the result of Rand, in quarters of its range
+	*surroundings
+}
+
+// surroundings implements Owner.
+type surroundings struct {
+	heldByPeer map[Name]bool
+	outage     int64 // when the last one was
+	level5     bool
+}
+
+func (o *surroundings) KeyHeld(key Name, _ uint64) bool { return o.heldByPeer[key] }
+func (o *surroundings) KeyReleased(Name)                {}
+func (o *surroundings) Level6() bool                    { return !o.level5 }
+
+func (o *surroundings) Grace(due, heard, wait int64) (until, began int64) {
+	if heard < o.outage {
+		return o.outage + wait, o.outage
+	}
+	return due, o.outage
 }
 
 func newQueue(t *testing.T, cfg Config) *queue {
@@ -115,12 +134,13 @@ func newQueue(t *testing.T, cfg Config) *queue {
 		cfg.AckWait = 30 * time.Second
 	}
 	q := &queue{t: t, rows: newMemRows(), names: newMemRows(), settings: cfg, now: start, jobs: map[uint64]*Job{}}
+	q.surroundings = &surroundings{}
 	q.Scheduler = Create(q.env(), cfg, 0)
 	return q
 }
 
 func (q *queue) env() Env {
-	return Env{Rows: q.rows, Unique: Unique{q.names}, Rand: func(n int64) int64 { return (n - 1) * q.jitter / 4 }}
+	return Env{Rows: q.rows, Unique: Unique{q.names}, Owner: q.surroundings, Rand: func(n int64) int64 { return (n - 1) * q.jitter / 4 }}
 }
 
 func (q *queue) reload() {

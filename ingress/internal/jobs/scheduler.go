@@ -26,11 +26,25 @@ type Config struct {
 	DeadLetter bool
 }
 
+// Owner tells a Scheduler about its queue and its cluster.
+type Owner interface {
+	// KeyHeld reports whether another consumer of the queue Holds a key against the job seq.
+	KeyHeld(key Name, seq uint64) bool
+	// KeyReleased is called when this consumer may have stopped holding a key. The owner calls Unpark on the others.
+	KeyReleased(key Name)
+	// Grace returns until when a lease that has run out at due goes on because of outages, if its worker was last heard
+	// from at heard, and the start of the latest outage.
+	Grace(due, heard, wait int64) (until, began int64)
+	// Level6 reports whether every node can read the rows of feature level 6.
+	Level6() bool
+}
+
 // Env connects a Scheduler to its owner.
 type Env struct {
 	// Rows holds the rows of this consumer alone. To delete the consumer, the owner deletes all of them.
 	Rows   Rows
 	Unique Unique
+	Owner  Owner
 	// Rand returns a random number in [0, n), like rand.Int64N.
 	Rand func(n int64) int64
 }
@@ -61,6 +75,7 @@ type Scheduler struct {
 	cfg    Config
 	rows   Rows
 	unique Unique
+	owner  Owner
 	random func(int64) int64
 	err    error
 	dirty  bool
@@ -78,13 +93,15 @@ type Scheduler struct {
 	ended          []uint64 // consumer sequences of the leases that ended since the last Flush
 	finished       uint64   // the last job that the owner was asked to remove
 
+	review, storedReview uint64 // the next sequence that Review visits, or 0; and its value in the review row
+
 	keyBuf, endBuf [40]byte
 	valueBuf       [384]byte
 }
 
 func newScheduler(env Env, cfg Config) *Scheduler {
 	s := &Scheduler{
-		cfg: cfg, rows: env.Rows, unique: env.Unique, random: env.Rand,
+		cfg: cfg, rows: env.Rows, unique: env.Unique, owner: env.Owner, random: env.Rand,
 		lanes: map[laneID]*lane{}, tenants: map[Name]*tenant{}, leases: map[uint64]*lease{}, heldKeys: map[Name]*lease{},
 	}
 	s.buckets.prefix, s.dead.prefix = []byte{kindBucket}, []byte{kindDead}
@@ -119,6 +136,7 @@ func Load(env Env, cfg Config) (*Scheduler, error) {
 	}
 	if s.decoded(&d, "state") {
 		s.loadLeases(leases, floor)
+		s.loadReview()
 	}
 	if s.err != nil {
 		return nil, s.err
@@ -164,8 +182,11 @@ func (s *Scheduler) loadResident(name Name, t *tenant) {
 	s.rankTenant(t)
 }
 
-// Configure puts new settings in force. Leases keep their end, and waiting retries their time.
+// Configure puts new settings in force. Leases keep their end, and a lower RetryMax starts a review.
 func (s *Scheduler) Configure(cfg Config) {
+	if cfg.RetryMax < s.cfg.RetryMax && s.delayed > 0 {
+		s.startReview()
+	}
 	changed := cfg.TenantMaxRunning != s.cfg.TenantMaxRunning
 	if s.cfg = cfg; changed {
 		for _, t := range s.tenants {
@@ -189,6 +210,7 @@ func (s *Scheduler) Flush() {
 		return
 	}
 	s.dirty = false
+	s.flushReview()
 	b := appendUints(s.valueBuf[:0], uint64(s.clock), s.backlog, s.purged, s.ordinal, uint64(s.counted), uint64(s.paced),
 		s.entries, s.delayed, s.blocked, s.redelivered,
 		s.deliveredConsumer, s.deliveredStream, uint64(s.deliveredTime), uint64(s.ackTime),
@@ -243,14 +265,17 @@ func (s *Scheduler) Deadline() int64 {
 	return s.buckets.due()
 }
 
-// Tick ends expired leases and counts the delayed jobs that fell due, up to MaxStep leases and buckets. It appends the
-// jobs that died to died.
+// Tick ends or prolongs expired leases and counts the delayed jobs that fell due, up to MaxStep leases and buckets. It
+// appends the jobs that died to died.
 func (s *Scheduler) Tick(died []DeadJob, now int64) []DeadJob {
 	s.advance(now)
 	for range MaxStep {
 		l := s.expiries.first()
 		if l == nil || l.end > s.clock {
 			break
+		}
+		if s.prolong(l) {
+			continue
 		}
 		if r := s.fail(l, ReasonAckWait, Backoff); r.Outcome == Died {
 			died = append(died, DeadJob{Seq: l.seq, Reason: ReasonAckWait, Deliveries: r.Deliveries})

@@ -115,19 +115,28 @@ func (s *Scheduler) firstListed(priority uint8) *lane {
 	return nil
 }
 
-// Take leases the job that Peek has just returned. No other call may come between the two.
+// peeked returns the entry of the job that Peek has just returned.
+func (s *Scheduler) peeked(job *Job) (entry, bool) {
+	e := newEntry(job)
+	if fresh := &s.lane(e.lane).fresh; fresh.count > 0 && fresh.head == e.pos() {
+		return e, true
+	}
+	e, ok := s.jobRow(job.Seq)
+	if !ok || e.dead || e.parked {
+		s.corrupt("job")
+		return e, false
+	}
+	return e, true
+}
+
+// Take leases the job that Peek has just returned. Only a Park that fails may come between the two.
 func (s *Scheduler) Take(job *Job, now int64) Delivery {
 	s.advance(now)
-	e := newEntry(job)
-	ln := s.lane(e.lane)
-	if ln.fresh.count == 0 || ln.fresh.head != e.pos() {
-		var ok bool
-		if e, ok = s.jobRow(job.Seq); !ok || e.dead {
-			s.corrupt("job")
-			return Delivery{}
-		}
+	e, ok := s.peeked(job)
+	if !ok {
+		return Delivery{}
 	}
-	s.dequeue(&e)
+	ln := s.dequeue(&e)
 	if e.deliveries++; e.deliveries == 2 {
 		s.redelivered++
 	}
@@ -138,6 +147,7 @@ func (s *Scheduler) Take(job *Job, now int64) Delivery {
 	}
 	l := &lease{
 		entry: e, consumerSeq: s.deliveredConsumer, start: s.clock, end: jsapi.After(s.clock, int64(s.cfg.AckWait)),
+		heard: s.clock,
 	}
 	t := s.track(l)
 	s.putLease(l)
@@ -169,6 +179,7 @@ func (s *Scheduler) Return(seq, consumerSeq uint64, now int64) {
 	}
 	s.lane(e.lane).resumedNext = e.resumed
 	s.enqueue(&e)
+	s.offerKey(e.key)
 }
 
 // interval returns the time between deliveries, or 0 without a rate limit.

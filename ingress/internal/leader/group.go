@@ -24,6 +24,7 @@ type Group struct {
 	Timers   *Timers
 	Quota    *quota.Ledger
 	Features Features
+	Outages  Outages
 	Began    time.Time // see Arrived
 	// Post runs a function on the engine's goroutine, after the events that wait now. Any goroutine may call it.
 	Post func(func())

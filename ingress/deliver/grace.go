@@ -1,0 +1,43 @@
+package deliver
+
+import (
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Outages tells a Consumer when its clients could not reach it.
+type Outages interface {
+	// Grace returns until when an ack wait that has run out at due goes on, if its client was last heard from at heard,
+	// and the start of the latest outage.
+	Grace(due, heard, wait int64) (until, began int64)
+}
+
+// SetOutages makes ack waits outlast outages. Without it, they end on time.
+func (c *Consumer) SetOutages(o Outages) { c.outages = o }
+
+// Graces are not recorded. So that repeated outages cannot hold a message forever, one leader grants at most maxGraces,
+// and none to an ack wait that is overdue by more than its own length and maxOutage.
+const (
+	maxGraces = 8
+	maxOutage = int64(10 * time.Minute)
+)
+
+// prolong restarts an ack wait that has run out if an outage may have kept its client from replying, and reports whether
+// it did.
+func (c *Consumer) prolong(i int32, now int64) bool {
+	s := c.t.at(i)
+	wait, graces := c.cfg.wait(s.count), s.graces
+	if c.outages == nil || s.kind != record.PendingAck || graces == maxGraces || now > jsapi.After(s.due+maxOutage, wait) {
+		return false
+	}
+	until, _ := c.outages.Grace(s.due, s.due-wait, wait)
+	if until <= now {
+		return false
+	}
+	s.due = until
+	c.t.arm(i)
+	s.graces = graces + 1
+	return true
+}
