@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -105,9 +106,184 @@ func TestBadRecurringJobsAreRejected(t *testing.T) {
 			n.wantError(n.publish(tc.subject, tc.header, ""), jsapi.CodeBadRequest, tc.want)
 		}
 		n.wantStored(1)
-		for range 2 { // the second replaces the first, although both have the unique name
-			n.publish("s.out.plan", scheduled("@daily", "Holdfast-Unique", "report"), "")
+		for _, body := range []string{"a", "b"} { // the second replaces the first, although both have the unique name
+			n.publish("s.out.plan", scheduled("@daily", "Holdfast-Unique", "report"), body)
 		}
 		n.wantStored(1, 3)
+	})
+}
+
+func TestAScheduleThatIsDeclaredAgainKeepsFiring(t *testing.T) {
+	t.Parallel()
+	for name, declare := range map[string]func(n *node, i string){
+		"unchanged": func(n *node, i string) {
+			h := scheduled("@every 5s", jsapi.HdrMsgID, i, "traceparent", i)
+			want := `{"stream":"S","seq":1}`
+			if i != "0" {
+				h = header("traceparent", i, jsapi.HdrScheduleTarget, "s.out", jsapi.HdrSchedule, "@every 5s")
+				want = `{"stream":"S","seq":1,"duplicate": true}`
+			}
+			n.wantAck(n.publish("s.plan", h, "x"), want)
+		},
+		"new payload": func(n *node, i string) { n.publish("s.plan", scheduled("@every 5s"), i) },
+		"renewed TTL": func(n *node, _ string) { n.publish("s.plan", scheduled("@every 5s", jsapi.HdrTTL, "7s"), "x") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inWorld(t, Config{}, func(t *testing.T, n *node) {
+				n.stream(m{"retention": "workqueue", "allow_msg_schedules": true, "allow_msg_ttl": true, "metadata": m{jsapi.MetaJobs: "true"}})
+				for i := range 11 {
+					declare(n, fmt.Sprint(i))
+					pass(3 * time.Second)
+					n.wantFirings(uint64(3*(i+1)/5), 0, 0)
+				}
+				last := must[jsapi.MsgGetResponse](n, "STREAM.MSG.GET.S", m{"last_by_subj": "s.out"}).Message
+				if _, leaked := jsapi.HeaderGet(last.Header, "Nats-Schedule-First"); leaked {
+					t.Errorf("a job has the headers %q", last.Header)
+				}
+			})
+		})
+	}
+}
+
+func TestDeclaringAScheduleAgainKeepsAnOverdueFiring(t *testing.T) {
+	t.Parallel()
+	var trusted atomic.Bool
+	inWorld(t, Config{AgesTrusted: func(uint32) bool { return trusted.Load() }}, func(_ *testing.T, n *node) {
+		n.stream(m{"retention": "workqueue", "allow_msg_schedules": true, "allow_msg_ttl": true, "metadata": m{jsapi.MetaJobs: "true"}})
+		n.publish("s.plan", scheduled("@hourly"), "x")
+		pass(61 * time.Minute) // timers wait for the clock to be trusted
+		n.publish("s.plan", scheduled("@hourly"), "x")
+		n.wantFirings(0, 0, 0)
+		trusted.Store(true)
+		pass(time.Minute)
+		n.wantFirings(1, 0, 0)
+	})
+}
+
+func TestAChangedIntervalStartsAgain(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(_ *testing.T, n *node) {
+		n.recurringQueue(-1, m{})
+		n.publish("s.plan", scheduled("@every 5s"), "x")
+		pass(3 * time.Second)
+		n.publish("s.plan", scheduled("@every 10s"), "x")
+		pass(9 * time.Second)
+		n.wantFirings(0, 0, 0)
+		pass(2 * time.Second)
+		n.wantFirings(1, 0, 0)
+	})
+}
+
+func TestMaxAgeRemovesJobsButNotSchedules(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(_ *testing.T, n *node) {
+		n.stream(m{"retention": "workqueue", "allow_msg_schedules": true, "max_age": 10 * time.Minute, "metadata": m{jsapi.MetaJobs: "true"}})
+		n.publish("s.plan", scheduled("0 * * * *"), "x")
+		n.publish("s.a", "", "x")
+		pass(61 * time.Minute)
+		n.wantStored(1, 3)
+		n.failOver()
+		pass(time.Hour)
+		n.wantStored(1, 4)
+		pass(10 * time.Minute)
+		n.wantStored(1)
+	})
+}
+
+func TestWaitsBeyondExpiryAreRejected(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(_ *testing.T, n *node) {
+		n.stream(m{
+			"retention": "workqueue", "allow_msg_schedules": true, "allow_msg_ttl": true, "max_age": time.Hour,
+			"metadata": m{jsapi.MetaJobs: "true"},
+		})
+		for h, want := range map[string]string{
+			header("Holdfast-Delay", "4s", jsapi.HdrTTL, "2s"):        "Nats-TTL of 2s",
+			scheduled("@every 4s", jsapi.HdrTTL, "2s"):                "Nats-TTL of 2s",
+			scheduled("@at 2000-01-01T00:10:00Z", jsapi.HdrTTL, "5m"): "Nats-TTL of 5m0s",
+			scheduled("@every 1h"):                                    "max_age of 1h0m0s",
+			scheduled("@at 2000-01-02T00:00:00Z"):                     "max_age of 1h0m0s",
+		} {
+			n.wantError(n.publish("s.plan", h, ""), jsapi.CodeBadRequest, want)
+		}
+		n.publish("s.a", header("Holdfast-Delay", "4s", jsapi.HdrTTL, "5s"), "")
+		n.publish("s.b", scheduled("@every 59m"), "")
+		n.publish("s.c", scheduled("@every 2h", jsapi.HdrTTL, "never"), "")
+		n.wantStored(1, 2, 3)
+	})
+}
+
+func TestScheduleErrorsOfAJobQueueNameTheRemedy(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(_ *testing.T, n *node) {
+		config := m{"name": "S", "subjects": []string{"s.>"}, "retention": "workqueue", "metadata": m{jsapi.MetaJobs: "true"}}
+		n.stream(config)
+		n.wantError(n.publish("s.plan", scheduled("@daily"), ""), jsapi.CodeMessageSchedulesDisabled, "holdfast queue edit S --schedules")
+		config["allow_msg_schedules"] = true
+		must[jsapi.StreamUpdateResponse](n, "STREAM.UPDATE.S", config)
+		for _, tc := range []struct {
+			header string
+			code   jsapi.ErrCode
+			want   string
+		}{
+			{scheduled("0 0 8 L * *"), jsapi.CodeMessageSchedulesPatternInvalid, `bad day of month "L"`},
+			{scheduled("0 0 8 30 2 *"), jsapi.CodeMessageSchedulesPatternInvalid, "matches no date"},
+			{scheduled("@every 1h", jsapi.HdrScheduleTimeZone, "UTC"), jsapi.CodeMessageSchedulesPatternInvalid, "remove Nats-Schedule-Time-Zone"},
+			{scheduled("@daily", jsapi.HdrScheduleTimeZone, "Berlin"), jsapi.CodeMessageSchedulesTimeZoneInvalid, "exact case, such as Europe/Berlin"},
+			{header(jsapi.HdrSchedule, "@daily"), jsapi.CodeMessageSchedulesTargetInvalid, "Nats-Schedule-Target is missing"},
+			{header(jsapi.HdrSchedule, "@daily", jsapi.HdrScheduleTarget, "t.a"), jsapi.CodeMessageSchedulesTargetInvalid, "not in queue S: use a subject that matches s.>"},
+			{header(jsapi.HdrSchedule, "@daily", jsapi.HdrScheduleTarget, "s.plan"), jsapi.CodeMessageSchedulesTargetInvalid, "differs from the schedule's own"},
+			{scheduled("@daily", jsapi.HdrScheduleTTL, "1m"), jsapi.CodeMessageTTLDisabled, "allow_msg_ttl"},
+		} {
+			n.wantError(n.publish("s.plan", tc.header, ""), tc.code, tc.want)
+		}
+		n.wantStored()
+	})
+}
+
+func TestAJobQueueRejectsMisspeltNATSHeaders(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(_ *testing.T, n *node) {
+		n.recurringQueue(-1, m{})
+		for h, want := range map[string]string{
+			header("nats-schedule", "0 0 8 * * *", "nats-schedule-target", "s.out"): `"nats-schedule" would be ignored: spell it exactly Nats-Schedule`,
+			header("nats-msg-id", "a"):                                         "exactly Nats-Msg-Id",
+			header("NATS_MSGID", "a"):                                          "exactly Nats-Msg-Id",
+			header("Nats-Ttl", "1m"):                                           "exactly Nats-TTL",
+			scheduled("@daily", "Nats-Schedule-Timezone", "Asia/Tokyo"):        "exactly Nats-Schedule-Time-Zone",
+			scheduled("@daily", "Nats-Schedule-TZ", "Asia/Tokyo"):              `unknown header "Nats-Schedule-TZ"`,
+			header("Nats-Shedule", "@daily", jsapi.HdrScheduleTarget, "s.out"): "no effect without Nats-Schedule",
+		} {
+			n.wantError(n.publish("s.plan", h, ""), jsapi.CodeBadRequest, want)
+		}
+		n.publish("s.a", header("Nats-Other", "1", "nats-stream", "T", jsapi.HdrMsgID, "a", "nats-msg-id", "a"), "")
+		n.takeFired(1)
+	})
+}
+
+func TestNewJobSyntaxWaitsForTheFeatureLevel(t *testing.T) {
+	t.Parallel()
+	var level atomic.Int64
+	level.Store(5)
+	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(_ *testing.T, n *node) {
+		n.recurringQueue(-1, m{})
+		headers := []string{header("Holdfast-Delay", "1d"), scheduled("@every 1d"), scheduled("0 8 * * *"), scheduled("0 0 9 * * 7")}
+		for _, h := range headers {
+			n.wantError(n.publish("s.plan", h, ""), jsapi.CodeStreamInvalidConfig, "needs cluster feature level 6")
+		}
+		n.publish("s.old", scheduled("0 0 8 1 6 *", jsapi.HdrScheduleTimeZone, "Europe/Berlin"), "")
+		level.Store(6)
+		for i, h := range headers {
+			n.publish(fmt.Sprint("s.new", i), h, "")
+		}
+		n.failOver()
+		pass(23 * time.Hour)
+		n.takeFired(6)
+		pass(61 * time.Minute)
+		n.wantFirings(2, 0, 0)
+		if pending := n.consumerInfo("C").NumPending; pending < 2 {
+			t.Errorf("%d jobs are pending, want the delayed job and a firing", pending)
+		}
 	})
 }

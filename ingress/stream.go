@@ -64,6 +64,8 @@ func (st *stream) use(d *plan.StreamDescription) {
 		Acked:  st.e.noteAck,
 		Needed: st.consumers.Needed,
 		Quota:  st.e.srv.quota.Meter(&st.Row),
+
+		Require: st.e.Features.Require,
 	}
 	st.Target.UseTransforms(st)
 	st.Target.UseJobs(st.acct.MaxPayload)

@@ -94,6 +94,9 @@ func (o *Op) checkRare() *jsapi.Error {
 	if ttl, err := jsapi.ParseTTL(o.h.TTL); err == nil && ttl != 0 && !o.target.Config.AllowMsgTTL {
 		return jsapi.NewError(jsapi.CodeMessageTTLDisabled)
 	}
+	if o.target.jobs != nil {
+		return o.checkSpelling()
+	}
 	return nil
 }
 

@@ -28,14 +28,18 @@ const (
 )
 
 // firstTimer is the timer rule of a stream with schedules.
-func firstTimer(m *record.Message) record.Timer {
-	first := int64(0)
-	if isSchedule(m) {
-		if pattern, err := patternOf(m); err == nil {
-			first = pattern.First(m.Time)
-		}
+func firstTimer(d schedule.Dialect, m *record.Message) record.Timer {
+	if !isSchedule(m) {
+		return ttlTimer(m)
 	}
-	return nextTimer(m, first)
+	switch pattern, err := patternOf(d, m); {
+	case err != nil:
+		return ttlTimer(m)
+	case d == schedule.Jobs:
+		return nextTimer(m, firstFiring(pattern, m))
+	default:
+		return nextTimer(m, pattern.First(m.Time))
+	}
 }
 
 // nextTimer returns the timer of a firing (0 for none) or that of the message's TTL, whichever is earlier.
@@ -46,14 +50,14 @@ func nextTimer(m *record.Message, firing int64) record.Timer {
 	return record.Timer{At: firing, Seq: m.Seq, Kind: TimerSchedule}
 }
 
-func patternOf(m *record.Message) (schedule.Pattern, *jsapi.Error) {
+func patternOf(d schedule.Dialect, m *record.Message) (schedule.Pattern, *jsapi.Error) {
 	name, _ := jsapi.HeaderGet(m.Header, jsapi.HdrScheduleTimeZone)
 	zone, err := schedule.Zone(name)
 	if err != nil {
 		return schedule.Pattern{}, err
 	}
 	text, _ := jsapi.HeaderGet(m.Header, jsapi.HdrSchedule)
-	return schedule.Parse(string(text), zone)
+	return d.Parse(string(text), zone)
 }
 
 // Fire plans the firing of the schedule m that fell due, and in the same envelope its next timer or its removal. read
@@ -64,7 +68,7 @@ func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(
 		s.MoveTimer(nextTimer(m, 0))
 		return FiringStopped, nil
 	}
-	pattern, err := patternOf(m)
+	pattern, err := patternOf(dialectOf(a.target.Config), m)
 	if err != nil { // an earlier leader knew a time zone that this node does not
 		s.MoveTimer(nextTimer(m, now+retryFiring))
 		return FiringRejected, err

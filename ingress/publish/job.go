@@ -17,15 +17,26 @@ type jobTarget struct {
 	maxPayload func() int
 }
 
+// syntaxLevel is the feature level from which every node reads days in a delay, and the dialect schedule.Jobs.
+const syntaxLevel = 6
+
 // UseJobs prepares the checks of a job queue, if t.Config describes one. Its plan.Stream must have an Indexer.
 // maxPayload returns the account's largest message in bytes.
 func (t *Target) UseJobs(maxPayload func() int) {
 	if q := t.Config.JobQueue(); q != nil {
 		t.jobs = &jobTarget{maxPayload: maxPayload, rules: jobs.Rules{
 			KeyFromSubject: q.KeyFromSubject, TenantToken: q.TenantToken, MaxPriority: q.MaxPriority,
-			MaxAge: t.Config.MaxAge,
+			MaxAge: t.Config.MaxAge, Require: t.requireSyntax,
 		}}
 	}
+}
+
+// requireSyntax returns an error that names the syntax while the cluster is below syntaxLevel.
+func (t *Target) requireSyntax(syntax string) *jsapi.Error {
+	if t.Require == nil {
+		return nil
+	}
+	return t.Require(syntaxLevel, syntax)
 }
 
 // CheckJob validates the headers and the size of a job, and returns the sequence of the planned job that has its unique
@@ -54,9 +65,13 @@ func (t *Target) CheckJob(s *plan.Stream, subject string, header, payload []byte
 	return duplicateOf, nil
 }
 
-// checkJob reports whether the message is an invalid or a duplicate job. o.err or o.ack then holds the result.
+// checkJob reports whether the message is an invalid or a duplicate job or schedule.
+// o.err or o.ack then holds the result.
 func (o *Op) checkJob(s *plan.Stream) (stop bool) {
 	o.ack.Seq, o.err = o.target.CheckJob(s, o.subject, o.header, o.payload)
+	if o.err == nil && len(o.h.Schedule) > 0 {
+		o.ack.Seq = o.unchangedSchedule(s)
+	}
 	o.ack.Duplicate = o.ack.Seq != 0
 	return o.ack.Duplicate || o.err != nil
 }

@@ -50,6 +50,8 @@ type Target struct {
 	Needed func(seq uint64, subject string) bool
 	// Acked is called with the level and OpBase.Arrived of each successful PubAck. May be nil.
 	Acked func(level jsapi.AckLevel, arrived int64)
+	// Require returns an error that names the feature if the cluster is below a feature level. May be nil.
+	Require func(level int, feature string) *jsapi.Error
 
 	// See UseTransforms.
 	transform *jsapi.Transform
@@ -166,6 +168,9 @@ func (o *Op) Plan(p *plan.Planner) uint64 {
 	rests, stop := o.checkPlan(s)
 	if stop {
 		return rests
+	}
+	if len(o.h.Rollup) > 0 && !o.reserveRollup(s) {
+		return 0
 	}
 	o.commit(p, s)
 	o.cancelSchedule(s)

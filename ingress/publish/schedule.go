@@ -1,8 +1,8 @@
 package publish
 
 import (
-	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/schedule"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -24,106 +24,94 @@ func (o *Op) checkSchedule(s *plan.Stream) *jsapi.Error {
 }
 
 func (o *Op) checkNewSchedule(s *plan.Stream) *jsapi.Error {
+	dialect := dialectOf(o.target.Config)
 	zone, err := schedule.Zone(o.h.ScheduleTimeZone)
 	switch {
 	case err == nil && len(o.h.Schedule) == 0:
 		return nil
 	case !o.target.Config.AllowSchedules:
-		return jsapi.NewError(jsapi.CodeMessageSchedulesDisabled)
+		return o.schedulesDisabled()
 	case err != nil:
-		return err
+		return dialect.Error(err.ErrCode, "%.64q is unknown: use an IANA name in its exact case, such as Europe/Berlin",
+			o.h.ScheduleTimeZone)
 	}
-	pattern, err := schedule.Parse(string(o.h.Schedule), zone)
+	pattern, err := dialect.Parse(string(o.h.Schedule), zone)
 	if err != nil {
 		return err
 	}
 	if pattern.First(s.NextTime()) == 0 {
-		return jsapi.NewError(jsapi.CodeMessageSchedulesPatternInvalid)
+		return dialect.Error(jsapi.CodeMessageSchedulesPatternInvalid,
+			"%.64q matches no date within five years: use a day of month that the month has", o.h.Schedule)
 	}
-	if err := o.checkFiringOptions(); err != nil {
+	if err := o.checkFiringOptions(dialect); err != nil {
 		return err
 	}
-	if err := o.checkScheduleSubjects(); err != nil {
+	if err := o.checkScheduleSubjects(dialect); err != nil {
 		return err
 	}
-	if err := o.checkRecurringJob(s); err != nil {
-		return err
+	if dialect == schedule.Jobs {
+		if err := o.checkRecurringJob(s, pattern); err != nil {
+			return err
+		}
 	}
-	return o.addRollup()
+	return o.addRollup(dialect)
 }
 
-func (o *Op) checkFiringOptions() *jsapi.Error {
+func (o *Op) schedulesDisabled() *jsapi.Error {
+	cfg := o.target.Config
+	return dialectOf(cfg).Error(jsapi.CodeMessageSchedulesDisabled,
+		"allow them with `holdfast queue edit %s --schedules`", cfg.Name)
+}
+
+func (o *Op) checkFiringOptions(d schedule.Dialect) *jsapi.Error {
 	_, err := jsapi.ParseTTL(o.h.ScheduleTTL)
 	switch {
 	case err != nil:
-		return jsapi.NewError(jsapi.CodeMessageSchedulesTTLInvalid)
+		return d.Error(jsapi.CodeMessageSchedulesTTLInvalid,
+			"%s is %.64q: use at least 1s, such as 90s or 48h, or never", jsapi.HdrScheduleTTL, o.h.ScheduleTTL)
 	case len(o.h.ScheduleRollup) > 0 && string(o.h.ScheduleRollup) != jsapi.RollupSubject:
-		return jsapi.NewError(jsapi.CodeMessageSchedulesRollupInvalid)
+		return d.Error(jsapi.CodeMessageSchedulesRollupInvalid, "%s accepts only sub", jsapi.HdrScheduleRollup)
 	case len(o.h.ScheduleTTL) > 0 && !o.target.Config.AllowMsgTTL:
-		return jsapi.NewError(jsapi.CodeMessageTTLDisabled)
+		return d.Error(jsapi.CodeMessageTTLDisabled, "%s needs the queue setting allow_msg_ttl", jsapi.HdrScheduleTTL)
 	}
 	return nil
 }
 
-func (o *Op) checkScheduleSubjects() *jsapi.Error {
-	target, source := string(o.h.ScheduleTarget), string(o.h.ScheduleSource)
+func (o *Op) checkScheduleSubjects(d schedule.Dialect) *jsapi.Error {
+	const (
+		badTarget, badSource = jsapi.CodeMessageSchedulesTargetInvalid, jsapi.CodeMessageSchedulesSourceInvalid
+		notLiteral           = "%s is %.64q: use a subject without wildcards that differs from %s"
+		outside              = "%s %.64q is not in queue %s: use a subject that matches %.200s"
+	)
+	cfg, target, source := o.target.Config, string(o.h.ScheduleTarget), string(o.h.ScheduleSource)
 	inStream := func(subject string) bool {
-		return slices.ContainsFunc(o.target.Config.Subjects, func(f string) bool { return jsapi.SubjectMatches(f, subject) })
+		return slices.ContainsFunc(cfg.Subjects, func(f string) bool { return jsapi.SubjectMatches(f, subject) })
 	}
 	switch {
+	case target == "":
+		return d.Error(badTarget, "%s is missing: set it to the subject of the schedule's jobs", jsapi.HdrScheduleTarget)
 	case !jsapi.ValidLiteral(target) || target == o.subject || len(target) > record.MaxSubject:
-		return jsapi.NewError(jsapi.CodeMessageSchedulesTargetInvalid)
+		return d.Error(badTarget, notLiteral, jsapi.HdrScheduleTarget, target, "the schedule's own")
 	case source != "" && (!jsapi.ValidLiteral(source) || source == target || source == o.subject):
-		return jsapi.NewError(jsapi.CodeMessageSchedulesSourceInvalid)
+		return d.Error(badSource, notLiteral, jsapi.HdrScheduleSource, source, "the schedule's own and its target")
 	case !inStream(target):
-		return jsapi.NewError(jsapi.CodeMessageSchedulesTargetInvalid)
+		return d.Error(badTarget, outside, jsapi.HdrScheduleTarget, target, cfg.Name, strings.Join(cfg.Subjects, " or "))
 	case source != "" && !inStream(source):
-		return jsapi.NewError(jsapi.CodeMessageSchedulesSourceInvalid)
+		return d.Error(badSource, outside, jsapi.HdrScheduleSource, source, cfg.Name, strings.Join(cfg.Subjects, " or "))
 	}
 	return nil
-}
-
-// checkRecurringJob keeps a schedule on a job queue from reaching other tenants, and its rollup from removing jobs.
-func (o *Op) checkRecurringJob(s *plan.Stream) *jsapi.Error {
-	if !o.target.Config.IsJobQueue() {
-		return nil
-	}
-	if err := o.checkSameTenant(jsapi.HdrScheduleTarget, o.h.ScheduleTarget); err != nil {
-		return err
-	}
-	if err := o.checkSameTenant(jsapi.HdrScheduleSource, o.h.ScheduleSource); err != nil {
-		return err
-	}
-	if last := lastMessage(s, o.subject); last != nil && (!isSchedule(last) || s.SubjectStat(o.subject).Count > 1) {
-		return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(
-			"%s: subject %q holds jobs, which a schedule would replace; publish it on a subject of its own",
-			jsapi.HdrSchedule, o.subject))
-	}
-	return nil
-}
-
-// checkSameTenant rejects a header that names another tenant's subject: permissions cover only the published subject.
-func (o *Op) checkSameTenant(name string, subject []byte) *jsapi.Error {
-	queue := o.target.Config.JobQueue()
-	if queue == nil || queue.TenantToken == 0 || len(subject) == 0 ||
-		jsapi.Token(string(subject), queue.TenantToken-1) == jsapi.Token(o.subject, queue.TenantToken-1) {
-		return nil
-	}
-	return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(
-		"%s: %q must have the same tenant as the published subject %q (%s is %d)",
-		name, subject, o.subject, jsapi.MetaTenantToken, queue.TenantToken))
 }
 
 // addRollup makes a schedule replace the earlier messages of its subject.
-func (o *Op) addRollup() *jsapi.Error {
+func (o *Op) addRollup(d schedule.Dialect) *jsapi.Error {
 	switch kind, ok := o.h.RollupKind(); {
 	case kind == jsapi.RollupSubject:
-		return nil
 	case !ok || kind != "":
-		return jsapi.NewError(jsapi.CodeMessageSchedulesRollupInvalid)
+		return d.Error(jsapi.CodeMessageSchedulesRollupInvalid, "on a schedule, %s accepts only sub", jsapi.HdrRollup)
+	default:
+		o.header = jsapi.HeaderSet(o.header, jsapi.HdrRollup, jsapi.RollupSubject)
+		o.h.Rollup = []byte(jsapi.RollupSubject)
 	}
-	o.header = jsapi.HeaderSet(o.header, jsapi.HdrRollup, jsapi.RollupSubject)
-	o.h.Rollup = []byte(jsapi.RollupSubject)
 	return o.checkSize()
 }
 
@@ -141,18 +129,21 @@ func (o *Op) checkSize() *jsapi.Error {
 }
 
 func (o *Op) checkCancel(s *plan.Stream) *jsapi.Error {
-	scheduler := string(o.h.Scheduler)
+	scheduler, d := string(o.h.Scheduler), dialectOf(o.target.Config)
 	switch {
 	case string(o.h.ScheduleNext) != jsapi.ScheduleNextPurge, scheduler == o.subject, !jsapi.ValidLiteral(scheduler):
-		return jsapi.NewError(jsapi.CodeMessageSchedulesSchedulerInvalid)
+		return d.Error(jsapi.CodeMessageSchedulesSchedulerInvalid,
+			"to cancel a schedule, publish on another subject with its subject in %s and purge in %s; otherwise remove both",
+			jsapi.HdrScheduler, jsapi.HdrScheduleNext)
 	case !o.target.Config.AllowSchedules:
-		return jsapi.NewError(jsapi.CodeMessageSchedulesDisabled)
+		return o.schedulesDisabled()
 	}
 	if err := o.checkSameTenant(jsapi.HdrScheduler, o.h.Scheduler); err != nil {
 		return err
 	}
 	if last := lastMessage(s, scheduler); last != nil && !isSchedule(last) {
-		return jsapi.NewError(jsapi.CodeMessageSchedulesSchedulerInvalid)
+		return d.Error(jsapi.CodeMessageSchedulesSchedulerInvalid,
+			"the last message on %.64q is a job: set %s to the subject of a schedule", scheduler, jsapi.HdrScheduler)
 	}
 	return nil
 }

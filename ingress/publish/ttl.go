@@ -15,7 +15,8 @@ const TimerTTL uint8 = 1
 func TimerRule(cfg *jsapi.StreamConfig) func(*record.Message) record.Timer {
 	switch {
 	case cfg.AllowSchedules:
-		return firstTimer
+		dialect := dialectOf(cfg)
+		return func(m *record.Message) record.Timer { return firstTimer(dialect, m) }
 	case cfg.AllowMsgTTL:
 		return ttlTimer
 	}
@@ -31,6 +32,16 @@ func ttlTimer(m *record.Message) record.Timer {
 
 // NeverExpires reports whether a stored message is exempt from max_age.
 func NeverExpires(m *record.Message) bool { return ttlOf(m) == jsapi.TTLNever }
+
+// HasExemptMessages reports whether the stream may store messages that max_age does not remove.
+func (t *Target) HasExemptMessages() bool {
+	return t.Config.AllowMsgTTL || t.jobs != nil && t.Config.AllowSchedules
+}
+
+// Exempt reports whether max_age leaves a stored message alone: its TTL is "never", or it is a job queue's schedule.
+func (t *Target) Exempt(m *record.Message) bool {
+	return NeverExpires(m) || t.jobs != nil && isSchedule(m)
+}
 
 func ttlOf(m *record.Message) time.Duration {
 	v, _ := jsapi.HeaderGet(m.Header, jsapi.HdrTTL)

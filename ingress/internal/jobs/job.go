@@ -56,6 +56,8 @@ type Rules struct {
 	// MaxPriority and MaxAge are only used by Check. A MaxAge of 0 means no limit.
 	MaxPriority int
 	MaxAge      time.Duration
+	// Require returns an error while some node cannot read the named syntax. Only Check uses it, and it may be nil.
+	Require func(syntax string) *jsapi.Error
 }
 
 // Read returns the attributes of a stored message, or false if it is a schedule. The result depends only on the
@@ -82,6 +84,11 @@ func (r Rules) Check(subject string, header []byte, now int64) (Name, *jsapi.Err
 	for _, problem := range [...]string{h.problem, r.checkDelay(&h, now), r.checkPriority(&h), r.checkNames(subject, &h)} {
 		if problem != "" {
 			return Name{}, jsapi.WithText(jsapi.CodeBadRequest, problem)
+		}
+	}
+	if r.Require != nil && bytes.IndexByte(h.delay, 'd') >= 0 {
+		if err := r.Require(HdrDelay + " in days"); err != nil {
+			return Name{}, err
 		}
 	}
 	if len(h.schedule) > 0 || h.unique == nil {
@@ -142,13 +149,22 @@ func (r Rules) checkDelay(h *headers, now int64) string {
 	case len(h.schedule) > 0:
 		return name + " cannot be combined with " + jsapi.HdrSchedule + ": the schedule decides when its jobs run"
 	case h.delay != nil && (!ok || d < 0 || d > jsapi.MaxJobDelay):
-		return fmt.Sprintf("invalid %s %.64q: use a duration from 0s to 8784h, such as 90s", name, h.delay)
+		return fmt.Sprintf("invalid %s %.64q: use a duration from 0s to 8784h, such as 90s or 2d", name, h.delay)
 	case !ok || d > jsapi.MaxJobDelay:
 		return fmt.Sprintf("invalid %s %.64q: use an RFC 3339 time at most 366 days ahead, such as %s",
 			name, h.deliverAt, time.Unix(0, now).UTC().Add(time.Hour).Format(time.RFC3339))
-	case r.MaxAge > 0 && d >= r.MaxAge:
-		return fmt.Sprintf("%s delays the job by %v, so it would expire first: use a delay below the queue's max_age of %v",
-			name, d.Round(time.Millisecond), r.MaxAge)
+	}
+	return r.checkExpiry(name, d, h)
+}
+
+// checkExpiry rejects a delay that the job would not outlive. name is the header that asks for it.
+func (r Rules) checkExpiry(name string, delay time.Duration, h *headers) string {
+	const text = "%s delays the job by %v, so it would expire first: use a delay below %s of %v"
+	switch ttl, _ := jsapi.ParseTTL(h.ttl); {
+	case r.MaxAge > 0 && delay >= r.MaxAge:
+		return fmt.Sprintf(text, name, delay.Round(time.Millisecond), "the queue's max_age", r.MaxAge)
+	case ttl > 0 && delay >= ttl:
+		return fmt.Sprintf(text, name, delay.Round(time.Millisecond), "its "+jsapi.HdrTTL, ttl)
 	}
 	return ""
 }
@@ -191,7 +207,7 @@ func tooLong(header string, name []byte) string {
 // headers holds the values of the headers that concern a job. An absent header is nil.
 type headers struct {
 	delay, deliverAt, priority, key, unique, tenant, ack []byte
-	schedule, target                                     []byte
+	schedule, target, ttl                                []byte
 	// problem describes the first header that is unknown, empty or repeated.
 	problem string
 }
@@ -210,6 +226,8 @@ func (h *headers) parse(block []byte) {
 			h.schedule = trimLeft(value)
 		case string(name) == jsapi.HdrScheduleTarget && h.target == nil:
 			h.target = trimLeft(value)
+		case string(name) == jsapi.HdrTTL && h.ttl == nil:
+			h.ttl = trimLeft(value)
 		}
 	}
 }
@@ -265,7 +283,7 @@ func (h *headers) field(name []byte) (value *[]byte, accepted string) {
 func (h *headers) wait(now int64) (time.Duration, bool) {
 	switch {
 	case h.delay != nil:
-		d, err := time.ParseDuration(string(h.delay))
+		d, err := jsapi.ParseDuration(string(h.delay))
 		return d, err == nil
 	case h.deliverAt != nil:
 		at, err := time.Parse(time.RFC3339, string(bytes.ToUpper(h.deliverAt))) // RFC 3339 allows "t" and "z"

@@ -106,7 +106,7 @@ type expireOp struct {
 	plan.OpBase
 	t    *Tasks
 	more bool
-	// For a stream that allows TTLs.
+	// For a stream with messages that are exempt.
 	cursor ageCursor
 	out    publish.Appender
 }
@@ -119,7 +119,7 @@ func (o *expireOp) Plan(p *plan.Planner) uint64 {
 	if s == nil || o.t.st.Gone || age <= 0 || !o.t.runner.agesTrusted() {
 		return 0
 	}
-	if o.t.st.Config().AllowMsgTTL {
+	if o.t.st.Target.HasExemptMessages() {
 		o.expireAround(s, p.Now()-age)
 		return s.Rests()
 	}

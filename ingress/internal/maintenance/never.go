@@ -2,11 +2,10 @@ package maintenance
 
 import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/ingress/publish"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// ageCursor lets max_age pass over the messages whose TTL is "never", once per term. Every message below seq is one
+// ageCursor lets max_age pass over the messages that are exempt from it, once per term. Every message below seq is one
 // of those, and no message from seq on is older than time.
 type ageCursor struct {
 	seq  uint64
@@ -27,7 +26,7 @@ func (c ageCursor) oldest(st record.StreamState) int64 {
 // searchRows bounds one search for the next message across deleted ones.
 const searchRows = 1024
 
-// expireAround is one step of max_age on a stream that allows TTLs. It removes messages up to a time, and moves
+// expireAround is one step of max_age on a stream with exempt messages. It removes messages up to a time, and moves
 // o.cursor. It looks at applied messages only.
 func (o *expireOp) expireAround(s *plan.Stream, until int64) {
 	c, step := &o.cursor, newStep(s, timerStep)
@@ -41,7 +40,7 @@ func (o *expireOp) expireAround(s *plan.Stream, until int64) {
 			return
 		}
 		c.seq, c.time = m.Seq, m.Time
-		if !publish.NeverExpires(m) {
+		if !o.t.st.Target.Exempt(m) {
 			if m.Time > until {
 				return
 			}

@@ -1,12 +1,12 @@
 package schedule
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"strings"
 	"time"
-
-	"github.com/robfig/cron/v3"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -17,51 +17,77 @@ const maxPattern = 1024
 // never is the time of a firing beyond the range of the clock.
 const never = math.MaxInt64 - 1
 
+// Dialect selects the syntax of patterns and what they do when the clock changes. See the package comment.
+type Dialect uint8
+
+// The dialects of plain streams and of job queues.
+const (
+	JetStream Dialect = iota
+	Jobs
+)
+
 // Pattern is a parsed Nats-Schedule header. It has one of its fields set.
 type Pattern struct {
 	at    time.Time
 	every time.Duration
-	cron  *cron.SpecSchedule
+	cron  *cron
 }
 
 // Parse reads a pattern. zone is the result of Zone.
-func Parse(text string, zone *time.Location) (Pattern, *jsapi.Error) {
-	var p Pattern
-	var err error
-	valid := zone == nil
+func (d Dialect) Parse(text string, zone *time.Location) (Pattern, *jsapi.Error) {
 	if len(text) > maxPattern {
-		return p, jsapi.WithText(jsapi.CodeMessageSchedulesPatternInvalid,
+		return Pattern{}, jsapi.WithText(jsapi.CodeMessageSchedulesPatternInvalid,
 			fmt.Sprintf("message schedules pattern is invalid: it is longer than %d bytes", maxPattern))
 	}
+	var p Pattern
+	var err error
 	if at, ok := strings.CutPrefix(text, "@at "); ok {
-		p.at, err = time.Parse(time.RFC3339, at)
+		if p.at, err = time.Parse(time.RFC3339, at); err != nil {
+			err = fmt.Errorf("bad time %.64q: use RFC 3339, such as @at 2030-01-31T08:00:00Z", at)
+		}
 	} else if every, ok := strings.CutPrefix(text, "@every "); ok {
-		p.every, err = time.ParseDuration(every)
-		valid = valid && p.every >= time.Second
+		p.every, err = d.parseInterval(every)
 	} else {
-		p.cron, valid = parseCron(text, zone)
+		p.cron, err = d.parseCron(text, cmp.Or(zone, time.UTC))
 	}
-	if err != nil || !valid {
-		return p, jsapi.NewError(jsapi.CodeMessageSchedulesPatternInvalid)
+	if err == nil && p.cron == nil && zone != nil {
+		err = errors.New("@at and @every take no time zone: remove " + jsapi.HdrScheduleTimeZone + ", or use a cron pattern")
+	}
+	if err != nil {
+		return p, d.Error(jsapi.CodeMessageSchedulesPatternInvalid, "%v", err)
 	}
 	return p, nil
 }
 
-func parseCron(text string, zone *time.Location) (*cron.SpecSchedule, bool) {
-	if strings.Contains(text, "=") { // the library's TZ= prefix, which JetStream does not have
-		return nil, false
+func (d Dialect) parseInterval(text string) (time.Duration, error) {
+	parse := time.ParseDuration
+	if d == Jobs {
+		parse = jsapi.ParseDuration
 	}
-	parsed, err := cron.NewParser(
-		cron.Second | cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor).Parse(text)
-	spec, ok := parsed.(*cron.SpecSchedule)
-	if err != nil || !ok {
-		return nil, false
+	if every, err := parse(text); err == nil && every >= time.Second {
+		return every, nil
 	}
-	if spec.Location = zone; zone == nil {
-		spec.Location = time.UTC
+	return 0, fmt.Errorf("bad interval %.64q: use at least 1s, with a unit, such as @every 30s or @every 1d", text)
+}
+
+// Error returns JetStream's error for a code. In the dialect Jobs, the formatted cause and remedy follow its text.
+func (d Dialect) Error(code jsapi.ErrCode, format string, args ...any) *jsapi.Error {
+	err := jsapi.NewError(code)
+	if d == Jobs {
+		err.Description += ": " + fmt.Sprintf(format, args...)
 	}
-	// A field of commas alone matches nothing, and the library would try each second of five years to find that out.
-	return spec, min(spec.Second, spec.Minute, spec.Hour, spec.Dom, spec.Month, spec.Dow) != 0
+	return err
+}
+
+// Interval returns the duration of @every, or 0 for other patterns.
+func (p Pattern) Interval() time.Duration { return p.every }
+
+// Wait returns the interval of @every or the time from now until @at. It is 0 for a cron expression.
+func (p Pattern) Wait(now int64) time.Duration {
+	if p.every == 0 && p.cron == nil {
+		return time.Duration(p.First(now) - now)
+	}
+	return p.every
 }
 
 // First returns the first firing of a schedule that was stored at the given time, or 0 if it has none within five
@@ -88,7 +114,7 @@ func (p Pattern) after(t time.Time) int64 {
 	case p.every > 0:
 		return nanos(t.Round(time.Second).Add(p.every))
 	case p.cron != nil:
-		return nanos(p.cron.Next(t))
+		return nanos(p.cron.next(t))
 	}
 	return 0
 }
