@@ -133,7 +133,6 @@ var thirdParty = []thirdPartyRow{
 		library: "github.com/hashicorp/raft",
 		only:    []string{"replication", "replication/transport", "testenv/..."},
 	},
-	{library: "github.com/robfig/cron", only: []string{"ingress/internal/schedule"}},
 	{library: "github.com/hashicorp/serf", only: []string{"discovery"}},
 	{library: "github.com/hashicorp/memberlist", only: []string{"discovery"}},
 	{library: "github.com/prometheus", only: []string{"cmd/node", "testenv/..."}},
