@@ -1,7 +1,8 @@
 // Package upgrade tests the current build against earlier releases. It contains only tests.
 //
 // Each release has a fixture in testdata: a data directory that its binary wrote (NAME.tar.gz) and what a
-// stock client read from it just before the node was killed (NAME.json). `make test` opens every fixture.
-// `make upgrade` builds a release from git history and upgrades a running cluster of it.
+// stock client read from it just before the node was killed (NAME.json). From 0.2.0 on, it also has
+// a backup of the same state (NAME.backup). `make test` opens every fixture and restores every backup.
+// `make upgrade` builds each release from git history and upgrades a running cluster of it.
 // docs/testing.md explains how to add a fixture.
 package upgrade

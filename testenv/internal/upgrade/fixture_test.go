@@ -33,14 +33,35 @@ func TestDataOfEveryReleaseOpensWhole(t *testing.T) {
 	}
 }
 
-// checkFixture opens a fixture with the current build, compares it with its manifest, uses it, and restarts.
+// checkFixture checks the data directory of a fixture, and one that is restored from its backup.
 func checkFixture(t *testing.T, base string) {
 	text, err := os.ReadFile(base + ".json")
 	must(t, err)
 	var want manifest
 	must(t, json.Unmarshal(text, &want))
 
-	n := startNode(t, &want, unpack(t, base+".tar.gz"))
+	t.Run("directory", func(t *testing.T) {
+		t.Parallel()
+		checkDirectory(t, &want, unpack(t, base+".tar.gz"))
+	})
+	if !want.Backup {
+		return
+	}
+	t.Run("backup", func(t *testing.T) {
+		t.Parallel()
+		backup, err := os.Open(base + ".backup")
+		must(t, err)
+		defer backup.Close()
+		dir := t.TempDir()
+		_, err = node.Restore(bounded(t), backup, dir, want.NodeID)
+		must(t, err)
+		checkDirectory(t, &want, dir)
+	})
+}
+
+// checkDirectory opens a data directory with the current build, compares it with a manifest, uses it, and restarts.
+func checkDirectory(t *testing.T, want *manifest, dir string) {
+	n := startNode(t, want, dir)
 	js := connect(t, n.URL(), nats.NoReconnect())
 	compareStreams(t, "after opening", want.Streams, readStreams(t, js))
 	checkDuplicates(t, js, want.Streams)
@@ -49,6 +70,9 @@ func checkFixture(t *testing.T, base string) {
 		c, err := js.Consumer(bounded(t), streamName, name)
 		must(t, err)
 		drain(t, js, c, messages)
+	}
+	for _, set := range want.Jobs {
+		set.check(t, js)
 	}
 	checkWrites(t, js, want.Streams)
 
@@ -129,12 +153,15 @@ func drain(t *testing.T, js jetstream.JetStream, c jetstream.Consumer, messages 
 	}
 }
 
-// checkWrites appends to every stream and creates a new one, which must not inherit the data of a deleted stream.
+// checkWrites appends to every plain stream and creates a new one, which must not inherit the data of a deleted stream.
 func checkWrites(t *testing.T, js jetstream.JetStream, streams map[string]stream) {
 	ctx := bounded(t)
 	_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "NEW", Subjects: []string{"deleted"}})
 	must(t, err)
 	for name, s := range readStreams(t, js) {
+		if !isPlainStream(s.Config) {
+			continue
+		}
 		if s.Config.Retention == jetstream.WorkQueuePolicy && len(s.Messages) != 0 {
 			t.Errorf("work queue %s holds %d messages after all were acknowledged", name, len(s.Messages))
 		}

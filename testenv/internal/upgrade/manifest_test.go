@@ -19,6 +19,9 @@ type manifest struct {
 	Streams map[string]stream
 	// Unacked lists, by "stream/consumer", the messages that the consumer has yet to get acknowledged.
 	Unacked map[string][]unacked
+	// Jobs is empty, and Backup false, for the first release, which had neither.
+	Jobs   []jobSet `json:",omitempty"`
+	Backup bool     `json:",omitempty"`
 }
 
 // A stream is everything that a client can read about a stream without changing it.
@@ -96,6 +99,9 @@ func readConsumers(t *testing.T, s jetstream.Stream) map[string]consumer {
 	list := s.ListConsumers(bounded(t))
 	for c := range list.Info() {
 		dropServerMetadata(c.Config.Metadata)
+		if isJobQueue(&s.CachedInfo().Config) {
+			c.NumPending = 0 // it grows as delays end; jobSet.check compares the counts
+		}
 		consumers[c.Name] = consumer{
 			Config: c.Config, Created: c.Created,
 			Delivered:  [2]uint64{c.Delivered.Consumer, c.Delivered.Stream},

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -24,25 +25,27 @@ const century = 100 * 365 * 24 * time.Hour
 // groups is the number of stream groups in a new fixture.
 const groups = 2
 
-// TestFreshDirectoryOfReleaseOpens lets the release write a fixture now and checks it like a committed one.
+// TestFreshDirectoryOfReleaseOpens lets each release write a fixture now and checks it like a committed one.
 // With RECORD=1 it keeps the fixture in testdata.
 func TestFreshDirectoryOfReleaseOpens(t *testing.T) {
-	needRelease(t)
-	t.Parallel()
-	base := filepath.Join(t.TempDir(), "fixture")
-	if os.Getenv("RECORD") == "1" {
-		base = filepath.Join("testdata", release())
-		if _, err := os.Stat(base + ".json"); err == nil {
-			t.Fatalf("%s already has a fixture, which must never change; set RELEASE to a new release", release())
+	forEachRelease(t, func(t *testing.T, release string) {
+		base := filepath.Join(t.TempDir(), "fixture")
+		if os.Getenv("RECORD") == "1" {
+			base = filepath.Join("testdata", release)
+			if _, err := os.Stat(base + ".json"); err == nil {
+				t.Fatalf("%s already has a fixture, which must never change; set RELEASE to a new release", release)
+			}
 		}
-	}
-	record(t, buildRelease(t), base)
-	checkFixture(t, base)
+		record(t, release, base)
+		checkFixture(t, base)
+	})
 }
 
 // record runs the workload twice. A snapshot flushes the first round to Pebble. SIGKILL leaves the second in
 // the Raft log only.
-func record(t *testing.T, bin, base string) {
+func record(t *testing.T, release, base string) {
+	bin := buildRelease(t, release)
+	m := manifest{Groups: groups, Backup: release != firstRelease}
 	c := newCluster(t, bin, 1, "--groups", fmt.Sprint(groups))
 	n := c.Nodes[0]
 	dir := filepath.Join(c.Dir, n.ID)
@@ -52,16 +55,28 @@ func record(t *testing.T, bin, base string) {
 		must(t, c.WaitReady(bounded(t)))
 		w.js = connect(t, n.Client, nats.NoReconnect())
 		w.run(round)
+		if release != firstRelease {
+			w.writeTTLs()
+			m.Jobs = append(m.Jobs, writeJobs(t, w.js, fmt.Sprint(round)))
+		}
 		if round == 0 {
 			must(t, n.Stop())
 			snapshot(t, n, dir)
 		}
 	}
-	m := manifest{NodeID: n.ID, Groups: groups, Streams: readStreams(t, w.js)}
+	m.NodeID, m.Streams = n.ID, readStreams(t, w.js)
 	m.Unacked = w.unacked(m.Streams)
 	must(t, n.Kill())
 
 	pack(t, dir, base+".tar.gz")
+	if m.Backup { // only now, because a backup flushes the log to Pebble
+		must(t, n.Start())
+		must(t, c.WaitReady(bounded(t)))
+		if out, err := exec.Command(bin, "backup", base+".backup", "--admin", n.Admin).CombinedOutput(); err != nil {
+			t.Fatalf("backup: %v: %s", err, out)
+		}
+		must(t, n.Kill())
+	}
 	text, err := json.MarshalIndent(m, "", "\t")
 	must(t, err)
 	must(t, os.WriteFile(base+".json", append(text, '\n'), 0o644))
@@ -164,6 +179,12 @@ func (w *workload) run(round int) {
 	w.stream(jetstream.StreamConfig{Name: fmt.Sprint("EMPTY", round), Subjects: []string{fmt.Sprint("empty.", round)}})
 }
 
+// writeTTLs stores a message with a timer.
+func (w *workload) writeTTLs() {
+	w.stream(jetstream.StreamConfig{Name: "TTL", Subjects: []string{"ttl"}, AllowMsgTTL: true})
+	w.publish(&nats.Msg{Subject: "ttl", Header: nats.Header{jetstream.MsgTTLHeader: {century.String()}}})
+}
+
 func (w *workload) stream(cfg jetstream.StreamConfig) jetstream.Stream {
 	s, err := w.js.CreateOrUpdateStream(bounded(w.t), cfg)
 	must(w.t, err)
@@ -208,6 +229,9 @@ func (w *workload) work(s jetstream.Stream, cfg jetstream.ConsumerConfig, n int)
 func (w *workload) unacked(streams map[string]stream) map[string][]unacked {
 	out := map[string][]unacked{}
 	for streamName, s := range streams {
+		if isJobQueue(s.Config) {
+			continue
+		}
 		for name, c := range s.Consumers {
 			key := streamName + "/" + name
 			prefix := strings.TrimSuffix(c.Config.FilterSubject, ">")

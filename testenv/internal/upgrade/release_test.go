@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -22,36 +23,39 @@ const (
 	patience = 90 * time.Second
 )
 
-// release is the git revision to upgrade from.
-func release() string { return os.Getenv("RELEASE") }
-
-func needRelease(t *testing.T) {
+// forEachRelease runs a subtest for each git revision in RELEASE, one at a time.
+func forEachRelease(t *testing.T, test func(t *testing.T, release string)) {
 	t.Helper()
-	if os.Getenv("RELEASE") == "" {
-		t.Skip("builds a release from git history; run `make upgrade`")
+	releases := strings.Fields(os.Getenv("RELEASE"))
+	if len(releases) == 0 {
+		t.Skip("builds releases from git history; run `make upgrade`")
+	}
+	t.Parallel()
+	for _, release := range releases {
+		t.Run(release, func(t *testing.T) { test(t, release) })
 	}
 }
 
-// buildRelease builds the binary of release() from git history. The source is unpacked to the same place each
+// buildRelease builds the binary of a revision from git history. The source is unpacked to the same place each
 // time, so that the build cache applies.
-func buildRelease(t *testing.T) string {
+func buildRelease(t *testing.T, release string) string {
 	t.Helper()
 	buildMu.Lock()
 	defer buildMu.Unlock()
 	dir := t.TempDir()
 	archive := filepath.Join(dir, "source.tar")
-	out, err := exec.Command("git", "-C", moduleRoot, "archive", "-o", archive, release()).CombinedOutput()
+	out, err := exec.Command("git", "-C", moduleRoot, "archive", "-o", archive, release).CombinedOutput()
 	if err != nil {
 		t.Fatalf("cannot read revision %s from git: %v: %s\n"+
 			"This test needs a clone with full history; in a shallow clone, run `git fetch --unshallow`.",
-			release(), err, out)
+			release, err, out)
 	}
 	source := filepath.Join(moduleRoot, ".cache", "release")
 	must(t, os.RemoveAll(source))
 	must(t, os.MkdirAll(source, 0o750))
 	defer func() { must(t, os.RemoveAll(source)) }()
 	if out, err := exec.Command("tar", "-xf", archive, "-C", source).CombinedOutput(); err != nil {
-		t.Fatalf("unpacking %s: %v: %s", release(), err, out)
+		t.Fatalf("unpacking %s: %v: %s", release, err, out)
 	}
 	bin, err := process.Build(t.Context(), source, dir)
 	must(t, err)

@@ -14,11 +14,13 @@ import (
 
 // TestRollingUpgradeLosesNothing replaces the binary of three nodes one at a time, with clients on every node.
 func TestRollingUpgradeLosesNothing(t *testing.T) {
-	needRelease(t)
-	t.Parallel()
+	forEachRelease(t, upgradeFrom)
+}
+
+func upgradeFrom(t *testing.T, release string) {
 	current, err := process.Build(t.Context(), moduleRoot, t.TempDir())
 	must(t, err)
-	c := newCluster(t, buildRelease(t), 3)
+	c := newCluster(t, buildRelease(t, release), 3)
 	must(t, c.StartAll())
 	must(t, c.WaitReady(bounded(t)))
 	var clients []*client
@@ -34,6 +36,10 @@ func TestRollingUpgradeLosesNothing(t *testing.T) {
 		must(t, c.WaitReady(bounded(t)))
 	}
 	checkService(c.Nodes[0], "no node upgraded")
+	var jobs []jobSet
+	if release != firstRelease {
+		jobs = append(jobs, writeJobs(t, clients[0].js, ""))
+	}
 
 	releaseLevel := 0
 	for i, n := range c.Nodes {
@@ -52,12 +58,12 @@ func TestRollingUpgradeLosesNothing(t *testing.T) {
 		if i == len(c.Nodes)-1 {
 			break
 		}
-		if release() == firstRelease {
+		if release == firstRelease {
 			clients[i].checkGated(t)
 		}
 		checkService(c.Nodes[i+1], state) // an old leader, and the next node to stop
 		for _, upgraded := range c.Nodes[:i+1] {
-			if got := featureLevel(t, upgraded); got != releaseLevel || release() == firstRelease && got != 1 {
+			if got := featureLevel(t, upgraded); got != releaseLevel || release == firstRelease && got != 1 {
 				t.Fatalf("%s: %s reports feature level %d while old nodes run", state, upgraded.ID, got)
 			}
 		}
@@ -73,6 +79,9 @@ func TestRollingUpgradeLosesNothing(t *testing.T) {
 	}
 	checkService(c.Nodes[0], fmt.Sprint("feature level ", replication.FeatureLevel))
 	clients[0].checkUngated(t)
+	for _, set := range jobs {
+		set.check(t, clients[0].js)
+	}
 	for _, cl := range clients {
 		cl.stopPublishing()
 	}
