@@ -26,7 +26,7 @@ BENCHTIME ?= 100ms
 ROUNDS   ?= 3
 SCALE    ?= 1
 OUT      ?= bin/bench-compare.md
-RELEASE  ?= 712a4be
+RELEASE  ?= $(RELEASES)
 SHUFFLE  ?= 1
 SOAK_SEEDS ?= 20
 SOAK_KILLS ?= 3
@@ -161,8 +161,8 @@ chaos-power: ## the same to a build in which SIGKILL is a power cut: what was no
 full-disks: ## real processes with the default settings, each on a tmpfs that gets full (Linux; 4 GiB of memory)
 	TMPFS=1 go test -count=1 -v -timeout 20m -exec '$(OWN_MOUNTS)' -run '^TestTmpfs' ./testenv/chaos
 
-upgrade: ## build RELEASE from git history and upgrade a running cluster of it (RECORD=1 also keeps its fixture)
-	RELEASE=$(RELEASE) go test -count=1 -v -timeout 20m ./testenv/internal/upgrade
+upgrade: ## build each release from git history and upgrade a running cluster of it (RELEASE=commit; RECORD=1 keeps its fixture)
+	RELEASE="$(RELEASE)" go test -count=1 -v -timeout 20m ./testenv/internal/upgrade
 
 conformance: ## nats.go's suites against Holdfast, by testenv/conformance/expected.tsv (CORE=1, ARGS="-run X -jobs 4")
 	cd testenv/conformance && go vet ./... && go test -count=1 ./... && \
