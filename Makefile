@@ -199,6 +199,15 @@ hosts: ## nodes in network namespaces: scaled, replaced, cut off and killed unde
 	@mkdir -p bin
 	HOSTS=1 go test -count=1 -v -timeout 15m -artifacts -outputdir $(CURDIR)/bin ./testenv/hosts
 
+SOAK_STAGES += routine routine-short-leases
+.PHONY: routine routine-short-leases
+routine: ## running jobs through deploys, kills, restarts and disk stalls, beside JetStream (ARGS="--kills=1 --deploys=4 --stalls=2")
+	@mkdir -p bin
+	go build -o bin/bench-compare ./testenv/bench
+	bin/bench-compare routine $(ARGS)
+routine-short-leases:
+	$(MAKE) routine ARGS="--ack-wait=5s --deploys=10 --restarts=1 --stalls=2 $(ARGS)"
+
 SOAK_STAGES += floods
 .PHONY: floods
 floods: ## real processes under floods of publishes: they stay up, within 1 GiB, and serve others (Linux)

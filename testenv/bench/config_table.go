@@ -33,6 +33,21 @@ type failoverConfig struct {
 	Systems   []kind   `default:"holdfast,default" enum:"holdfast,default,always" help:"Systems: holdfast, default (JetStream), always (JetStream with sync_interval always). Disk stalls use always in place of default."`
 }
 
+// routineConfig is the command line of the check of running jobs.
+type routineConfig struct {
+	reportConfig
+
+	Deploys   uint          `default:"20" help:"Worker deploys; each drains and replaces every worker."`
+	Kills     uint          `default:"5" help:"Kills of the leader; each makes the run longer by one ack_wait."`
+	Restarts  uint          `default:"2" help:"Rolling restarts; each restarts all three nodes in turn."`
+	Stalls    uint          `default:"10" help:"Disk stalls of 1.5 s. They need root."`
+	Workers   uint          `default:"50" help:"Workers; the rate of jobs grows with them."`
+	AckWait   time.Duration `default:"30s" help:"The consumer's ack_wait."`
+	Seed      uint64        `default:"1" help:"Seed of the jobs' lengths."`
+	JetStream bool          `name:"jetstream" default:"true" negatable:"" help:"Run JetStream too. Without it, deploys may strand nothing."`
+	Holdfast  string        `type:"existingfile" placeholder:"FILE" help:"Test this binary instead of a new build."`
+}
+
 // noisyConfig is the command line of the noisy-neighbour benchmark.
 type noisyConfig struct {
 	reportConfig

@@ -39,6 +39,7 @@
 //
 // `bench failover` measures how long publishers and workers pause during leadership transfers, rolling restarts,
 // leader kills and disk stalls. `bench noisy` measures how operations on a large stream delay a publisher on another.
+// `bench routine` checks that running jobs survive deploys, kills, restarts and disk stalls.
 // `bench scale` measures memory, disk use and outages with many queues or messages.
 // `bench growth` measures how much of its rate each work keeps at ten times its size.
 // `bench kv` measures Key-Value buckets, push delivery and message TTLs. `bench monitoring` measures scrapes and

@@ -194,21 +194,27 @@ func (t *trial) leader(ctx context.Context, since time.Time) (node int, err erro
 		if err != nil {
 			return err
 		}
-		behind := func(p *jetstream.PeerInfo) bool { return !p.Current || p.Offline || p.Active > elapsed }
-		for _, group := range []*jetstream.ClusterInfo{
-			s.CachedInfo().Cluster, c.CachedInfo().Cluster, push.CachedInfo().Cluster,
-		} {
-			if group == nil || len(group.Replicas) != failoverNodes-1 || slices.ContainsFunc(group.Replicas, behind) {
-				return errors.New("not all replicas are current")
-			}
-		}
-		node = slices.IndexFunc(t.system.members, func(m member) bool { return m.name == s.CachedInfo().Cluster.Leader })
-		if node < 0 {
-			return errors.New("the stream has no leader")
-		}
-		return nil
+		groups := []*jetstream.ClusterInfo{s.CachedInfo().Cluster, c.CachedInfo().Cluster, push.CachedInfo().Cluster}
+		node, err = t.system.currentLeader(groups, elapsed)
+		return err
 	})
 	return node, err
+}
+
+// currentLeader returns the node that leads the first group, if all replicas of all groups are current and were heard from
+// within the given time.
+func (s *system) currentLeader(groups []*jetstream.ClusterInfo, within time.Duration) (int, error) {
+	behind := func(p *jetstream.PeerInfo) bool { return !p.Current || p.Offline || p.Active > within }
+	for _, group := range groups {
+		if group == nil || len(group.Replicas) != failoverNodes-1 || slices.ContainsFunc(group.Replicas, behind) {
+			return 0, errors.New("not all replicas are current")
+		}
+	}
+	node := slices.IndexFunc(s.members, func(m member) bool { return m.name == groups[0].Leader })
+	if node < 0 {
+		return 0, errors.New("there is no leader")
+	}
+	return node, nil
 }
 
 // waitCalm waits until every client has made progress calmAfter from now or later.

@@ -15,6 +15,7 @@ func main() {
 		Compare  Config         `cmd:"" default:"withargs" help:"Measure throughput and CPU (the default)."`
 		Jobs     jobsConfig     `cmd:"" help:"Measure job queues: throughput, timing and the cost of a backlog."`
 		Failover failoverConfig `cmd:"" help:"Measure how long clients pause when a leader changes."`
+		Routine  routineConfig  `cmd:"" help:"Check that running jobs survive deploys, kills, restarts and disk stalls."`
 		Uplink   uplinkConfig   `cmd:"" help:"Measure the work queue through an external NATS server."`
 		Noisy    noisyConfig    `cmd:"" help:"Measure how operations on a large stream delay a publisher on another."`
 		KV       kvConfig       `cmd:"" name:"kv" help:"Measure Key-Value buckets, push delivery and message TTLs."`
@@ -33,6 +34,8 @@ func main() {
 		err = measureJobs(ctx, &cli.Jobs, os.Stdout, os.Stderr)
 	case "failover":
 		err = failover(ctx, &cli.Failover, os.Stdout, os.Stderr)
+	case "routine":
+		err = checkRoutine(ctx, &cli.Routine, os.Stdout, os.Stderr)
 	case "uplink":
 		err = measureUplink(ctx, &cli.Uplink, os.Stdout, os.Stderr)
 	case "noisy":

@@ -1,0 +1,165 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/testenv/internal/loopdisk"
+	"github.com/holdfast-mq/holdfast/testenv/internal/routine"
+)
+
+// shownViolations is how many timelines of each kind of violation the log shows.
+const shownViolations = 3
+
+func routineSection() section {
+	return section{"<!-- routine: begin (replaced by make routine; do not edit) -->", "<!-- routine: end -->"}
+}
+
+// Validate checks what the flags alone cannot. kong calls it.
+func (c *routineConfig) Validate() error {
+	switch {
+	case c.Workers == 0:
+		return errors.New("--workers is 0: want at least 1")
+	case c.AckWait < time.Second:
+		return fmt.Errorf("--ack-wait is %v: want at least 1s", c.AckWait)
+	}
+	return nil
+}
+
+// A routineRun is the outcome on one system. history and result are nil if the run did not reach its end.
+type routineRun struct {
+	kind    kind
+	history *routine.History
+	result  *routine.Result
+	err     error
+}
+
+// checkRoutine runs jobs through routine events on Holdfast and JetStream at once. It writes the report to out, and
+// progress and violations to log. Only Holdfast can fail it.
+func checkRoutine(ctx context.Context, c *routineConfig, out, log io.Writer) error {
+	return runReport(ctx, &c.reportConfig, routineSection(), out, func(l *launcher, dir string) (string, error) {
+		var notes string
+		if c.Holdfast != "" {
+			l.bin.holdfast, notes = c.Holdfast, "\nThe Holdfast binary was "+c.Holdfast+", not a build of that commit.\n"
+		}
+		if c.Stalls > 0 {
+			if reason := loopdisk.Check(ctx, dir); reason != nil {
+				c.Stalls, notes = 0, notes+fmt.Sprintf("\nThe disk stalls did NOT RUN: %v.\n", reason)
+			}
+		}
+		runs := []*routineRun{{kind: holdfast}}
+		if c.JetStream {
+			runs = append(runs, &routineRun{kind: streamAlways})
+		}
+		var wg sync.WaitGroup
+		for _, r := range runs {
+			wg.Go(func() {
+				dir := filepath.Join(dir, string(r.kind))
+				if r.history, r.err = runRoutine(ctx, c, l, routineTarget{r.kind, dir}, log); r.history != nil {
+					r.result = routine.Check(r.history)
+				}
+				r.err = errors.Join(r.err, r.keep(dir, filepath.Join(c.Root, "bin", "routine", string(r.kind))))
+			})
+		}
+		wg.Wait()
+		allowed := 0
+		for _, r := range runs[1:] {
+			if r.err != nil {
+				_, _ = fmt.Fprintf(log, "%s: %v\n", r.kind.title(), r.err)
+				notes += "\nThe run on JetStream failed; the log has the cause.\n"
+			}
+			if r.result != nil {
+				allowed = r.result.Count(routine.Stranded, routine.Deploy)
+			}
+		}
+		return routineTable(c, runs) + notes, runs[0].verify(allowed, log)
+	})
+}
+
+// verify prints violations with their timelines, and returns an error if there are any.
+func (r *routineRun) verify(strandedByDeploys int, log io.Writer) error {
+	if r.result == nil {
+		return r.err
+	}
+	counts := map[routine.Kind]int{}
+	for _, f := range r.result.Violations(strandedByDeploys) {
+		if counts[f.Kind]++; counts[f.Kind] <= shownViolations {
+			_, _ = io.WriteString(log, r.describe(f))
+		}
+	}
+	if len(counts) == 0 {
+		return r.err
+	}
+	return errors.Join(r.err, fmt.Errorf("violations %v, where deploys may strand %d; see bin/routine for findings and logs",
+		counts, strandedByDeploys))
+}
+
+func (r *routineRun) describe(f routine.Finding) string {
+	if f.Job == 0 {
+		return fmt.Sprintf("%s: %s\n", f.Kind, f.Text)
+	}
+	return fmt.Sprintf("%s: job %d: %s\n%s", f.Kind, f.Job, f.Text, r.history.Timeline(f.Job))
+}
+
+// keep saves the nodes' logs from dir, and every finding with its timeline.
+func (r *routineRun) keep(dir, to string) error {
+	logs, err := filepath.Glob(filepath.Join(dir, "*.log"))
+	errs := []error{err, os.RemoveAll(to), os.MkdirAll(to, 0o750)}
+	for _, name := range logs {
+		text, err := os.ReadFile(name)
+		errs = append(errs, err, os.WriteFile(filepath.Join(to, filepath.Base(name)), text, 0o600))
+	}
+	if r.result != nil {
+		var b strings.Builder
+		fmt.Fprintf(&b, "Times are seconds from %s.\n", r.history.Began.UTC().Format(time.RFC3339Nano))
+		for _, f := range r.result.Findings {
+			b.WriteString("\n" + r.describe(f))
+		}
+		errs = append(errs, os.WriteFile(filepath.Join(to, "findings.txt"), []byte(b.String()), 0o600))
+	}
+	return errors.Join(errs...)
+}
+
+func routineTable(c *routineConfig, runs []*routineRun) string {
+	runs = slices.DeleteFunc(slices.Clone(runs), func(r *routineRun) bool { return r.result == nil })
+	t := table{head: []string{"Figure"}}
+	for _, r := range runs {
+		t.head = append(t.head, r.kind.title())
+	}
+	row := func(title string, cell func(*routineRun) string) {
+		cells := []string{title}
+		for _, r := range runs {
+			cells = append(cells, cell(r))
+		}
+		t.add(cells...)
+	}
+	count := func(title string, k routine.Kind, cause routine.EventKind) {
+		row(title, func(r *routineRun) string { return strconv.Itoa(r.result.Count(k, cause)) })
+	}
+	row("Jobs", func(r *routineRun) string { return strconv.Itoa(len(r.history.Jobs)) })
+	count("Lost", routine.Lost, "")
+	row("Left in the queue", func(r *routineRun) string { return strconv.FormatUint(r.history.Remaining, 10) })
+	count("Started while another worker was reporting", routine.Overlapping, "")
+	count("The same, because nats.go prefetched it after a reconnect", routine.Expired, "")
+	count("Other repeats", routine.Repeated, "")
+	count("Prefetched by a busy worker after a reconnect", routine.PulledAgain, "")
+	count("Prefetched by a busy worker otherwise", routine.Prefetched, "")
+	for _, cause := range []routine.EventKind{routine.Deploy, routine.Restart, routine.Stall, routine.Kill} {
+		count(fmt.Sprintf("Stranded by %ss", cause), routine.Stranded, cause)
+	}
+	count("Stranded by a kill beyond one `ack_wait`", routine.Overdue, "")
+	row("Longest stranding after a kill", func(r *routineRun) string {
+		return fmt.Sprintf("%.1f s", r.result.LongestAfterKill.Seconds())
+	})
+	return fmt.Sprintf("Workers: %d, `ack_wait`: %v, deploys: %d, leader kills: %d, rolling restarts: %d, disk stalls: %d.\n\n%s",
+		c.Workers, c.AckWait, c.Deploys, c.Kills, c.Restarts, c.Stalls, t.String())
+}

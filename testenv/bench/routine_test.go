@@ -1,0 +1,57 @@
+package main
+
+import (
+	"maps"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/testenv/internal/routine"
+)
+
+func TestRoutinePlanHasEveryEventAndWatchesEachKill(t *testing.T) {
+	t.Parallel()
+	for _, c := range []routineConfig{
+		{Deploys: 20, Kills: 5, Restarts: 2, Stalls: 10, AckWait: 30 * time.Second},
+		{Deploys: 1, Kills: 3, Restarts: 4, Stalls: 7, AckWait: 5 * time.Second},
+		{Deploys: 3, Restarts: 1, Stalls: 1, AckWait: 30 * time.Second},
+	} {
+		missing := map[routine.EventKind]uint{
+			routine.Deploy: c.Deploys, routine.Kill: c.Kills, routine.Restart: 3 * c.Restarts, routine.Stall: c.Stalls,
+		}
+		sinceKill := time.Hour
+		for _, e := range c.plan() {
+			missing[e.kind]--
+			if (e.kind == routine.Kill || e.kind == routine.Restart) && sinceKill <= c.AckWait {
+				t.Errorf("%+v: a %s follows a kill after %v", c, e.kind, sinceKill)
+			}
+			if e.kind == routine.Kill {
+				sinceKill = 0
+			}
+			sinceKill += e.gap
+		}
+		if maps.DeleteFunc(missing, func(_ routine.EventKind, n uint) bool { return n == 0 }); len(missing) > 0 {
+			t.Errorf("%+v: the plan lacks %v", c, missing)
+		}
+	}
+}
+
+func TestRoutineViolationFailsWithItsTimeline(t *testing.T) {
+	t.Parallel()
+	h := &routine.History{
+		AckWait: time.Minute, Jobs: []routine.Job{{ID: 7}}, Events: []routine.Event{{Kind: routine.Kill, Detail: "n2"}},
+	}
+	var log strings.Builder
+	err := (&routineRun{history: h, result: routine.Check(h)}).verify(0, &log)
+	if err == nil || !strings.Contains(log.String(), "lost: job 7") || !strings.Contains(log.String(), "kill of n2") {
+		t.Errorf("error %v, log:\n%s", err, log.String())
+	}
+}
+
+func TestDocumentHasRoutineMarkers(t *testing.T) {
+	t.Parallel()
+	if err := routineSection().update(filepath.Join("..", "..", "docs", "benchmarks.md"), nil); err != nil {
+		t.Error(err)
+	}
+}
