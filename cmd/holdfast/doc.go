@@ -14,6 +14,7 @@
 //	queue resume     deliver them again
 //	queue cancel     remove jobs by sequence or subject
 //	queue purge      remove all jobs, or all dead letters
+//	queue release    free the keys that removed jobs still hold
 //	queue rm         delete a queue and its dead-letter stream
 //	import           copy streams and their consumers from a JetStream server
 //	demo             three nodes, clients, kill -9, and a count of what was lost

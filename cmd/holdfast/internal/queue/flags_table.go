@@ -21,6 +21,7 @@ type Command struct {
 	Resume  resumeCmd  `cmd:"" help:"Deliver jobs again after a pause."`
 	Cancel  cancelCmd  `cmd:"" help:"Remove jobs or schedules by sequence or subject. A worker that is running one is not stopped."`
 	Purge   purgeCmd   `cmd:"" help:"Remove all jobs and schedules of a queue, or all its dead letters."`
+	Release releaseCmd `cmd:"" help:"Free the keys that cancelled or purged jobs still hold, once their workers are dead."`
 	Rm      rmCmd      `cmd:"" help:"Delete a queue with its jobs, consumers and dead letters."`
 }
 
