@@ -119,7 +119,7 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store 
 	e.Features, e.reporter, e.handover = srv.features(), newReporter(), newHandover(e)
 	e.runner = maintenance.NewRunner(e.Group, func() bool { return srv.agesTrusted(group) }, &srv.counts.firings)
 	e.consumers = consumer.NewScheduler(e.Group, consumer.Config{
-		Pacer:   srv.pacer,
+		Pacer: srv.pacer, AskReceived: e.askReceived,
 		Version: srv.cfg.Version, Closing: srv.closing.Load, Deliveries: &srv.counts.deliveries,
 		Cluster: func() *jsapi.ClusterInfo { return srv.consumerCluster(group) },
 	})

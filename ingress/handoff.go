@@ -153,6 +153,9 @@ func (e *engine) takePulls() openPulls {
 			}
 		})
 	}
+	for _, in := range e.gate.busyLoops() {
+		pulls[in] = inboxes.Pull{Batch: pulls[in].Batch, Heartbeat: true}
+	}
 	return pulls
 }
 

@@ -55,7 +55,7 @@ func newPullGate(e *engine) *pullGate {
 	return &pullGate{e: e, woken: make(map[inboxes.Inbox]*wokenLoop), awaiting: make(map[*event]struct{})}
 }
 
-func isLoop(p inboxes.Pull) bool { return p.Batch == 1 && p.Heartbeat }
+func isLoop(p inboxes.Pull) bool { return p.Batch <= 1 && p.Heartbeat }
 
 // hold reports whether the gate has taken a pull. If that is to be served, it is passed to engine.next later.
 func (g *pullGate) hold(ev *event, q *jsapi.NextRequest) bool {

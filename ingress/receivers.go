@@ -1,8 +1,17 @@
 package ingress
 
 import (
+	"bytes"
 	"context"
+	"encoding/gob"
+	"slices"
 	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
+	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // Receivers knows the subscriptions of this node's hub at this instant; see hub.Receivers. The interest table of a Link
@@ -13,9 +22,11 @@ type Receivers interface {
 	Find(account, subject string) (subscription any, reachable bool)
 	// Received returns how many messages the hub has passed to a subscription, which may have ended.
 	Received(subscription any) uint64
+	// Server returns the ID of the hub of a subscription's client, and whether that is behind a route.
+	Server(subscription any) (id string, routed bool)
 }
 
-// FindReceiver implements consumer.Audience.
+// FindReceiver implements consumer.Receivers.
 func (a *account) FindReceiver(inbox string) (subscription any, reachable bool) {
 	if a.srv.cfg.Receivers == nil {
 		return nil, true
@@ -23,10 +34,18 @@ func (a *account) FindReceiver(inbox string) (subscription any, reachable bool) 
 	return a.srv.cfg.Receivers.Find(a.Name, inbox)
 }
 
-// Received implements consumer.Audience.
-func (a *account) Received(subscription any) uint64 { return a.srv.cfg.Receivers.Received(subscription) }
+// Received implements consumer.Receivers.
+func (a *account) Received(subscription any) uint64 {
+	return a.srv.cfg.Receivers.Received(subscription)
+}
 
-// AfterFlush implements consumer.Audience.
+// Routed implements consumer.Receivers.
+func (a *account) Routed(subscription any) bool {
+	_, routed := a.srv.cfg.Receivers.Server(subscription)
+	return routed && a.srv.cfg.AskReceived != nil
+}
+
+// AfterFlush implements consumer.Receivers.
 func (a *account) AfterFlush(since time.Time, done func(processed bool)) {
 	a.srv.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(a.srv.ctx, flushFor)
@@ -36,4 +55,65 @@ func (a *account) AfterFlush(since time.Time, done func(processed bool)) {
 		changed, down := a.link.Down()
 		done(flushed && !down && changed.Before(since))
 	})
+}
+
+// receivedQuery asks the hub Server how many messages the ended subscription of an inbox received.
+type receivedQuery struct {
+	ID     int
+	Inbox  inboxes.Inbox
+	Server string
+}
+
+// askReceived implements consumer.Config.AskReceived.
+func (e *engine) askReceived(ended []consumer.EndedSubscription, done func(received map[int]uint64)) {
+	s := e.srv
+	var queries []receivedQuery
+	for i, sub := range ended {
+		// The other node knows the subscription of the last pull. Without a new pull, a later one is not the same.
+		in := inboxes.Inbox{Account: sub.Account, Subject: sub.Inbox}
+		if pulled, _ := s.watcher.registries[e.group].Tracked(in); pulled == sub.Subscription {
+			server, _ := s.cfg.Receivers.Server(sub.Subscription)
+			queries = append(queries, receivedQuery{i, in, server})
+		}
+	}
+	for some := range slices.Chunk(queries, workersPerPage) {
+		e.tasks.Go(func() {
+			var page bytes.Buffer
+			_ = gob.NewEncoder(&page).Encode(some) // plain values into memory
+			for _, reply := range s.cfg.AskReceived(e.ctx, e.group, page.Bytes()) {
+				var received map[int]uint64
+				if err := gob.NewDecoder(bytes.NewReader(reply)).Decode(&received); err != nil {
+					e.Log.Warn("cannot decode a node's delivery counts; lost deliveries wait for ack_wait", zap.Error(err))
+					continue
+				}
+				e.Post(func() { done(received) })
+			}
+		})
+	}
+}
+
+// CountReceived tells a group's leader how many messages the ended subscriptions of this node's workers received.
+func (s *Server) CountReceived(group uint32, page []byte) ([]byte, error) {
+	r := s.cfg.Receivers
+	if group > s.cfg.Groups || r == nil {
+		return nil, record.ErrNotFound
+	}
+	var queries []receivedQuery
+	if err := gob.NewDecoder(bytes.NewReader(page)).Decode(&queries); err != nil {
+		return nil, err
+	}
+	received := make(map[int]uint64)
+	for _, q := range queries {
+		subscription, replaced := s.watcher.registries[group].Tracked(q.Inbox)
+		if subscription == nil || replaced { // if the two overlapped, the leader has counted the messages of both
+			continue
+		}
+		_, alive := r.Find(q.Inbox.Account, q.Inbox.Subject)
+		if server, routed := r.Server(subscription); server == q.Server && !routed && !alive {
+			received[q.ID] = r.Received(subscription)
+		}
+	}
+	var reply bytes.Buffer
+	err := gob.NewEncoder(&reply).Encode(received)
+	return reply.Bytes(), err
 }

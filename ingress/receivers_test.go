@@ -14,7 +14,13 @@ import (
 const loopPull = `{"batch":1,"expires":30000000000,"idle_heartbeat":15000000000}`
 
 // fakeReceivers has a subscription for every inbox until it is ended, with the count that the test sets.
-type fakeReceivers struct{ ended, counts sync.Map }
+type fakeReceivers struct {
+	ended, counts sync.Map
+	server        string
+	routed        bool
+}
+
+func (r *fakeReceivers) Server(any) (string, bool) { return r.server, r.routed }
 
 func (r *fakeReceivers) Find(_, subject string) (any, bool) {
 	if _, ended := r.ended.Load(subject); ended {
@@ -128,6 +134,73 @@ func TestDeliveriesThatReachedNobodyAreTakenBack(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestDeliveriesThatReachedNobodyOnAnotherNodeAreTakenBack(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		server   string
+		received uint64
+		want     []uint64
+	}{
+		"one arrived":                     {"hub2", 1, []uint64{2, 3}},
+		"all arrived":                     {"hub2", 3, nil},
+		"the worker has moved to another": {"hub3", 0, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var n2 *node
+			route, client := &fakeReceivers{server: tc.server, routed: true}, &fakeReceivers{server: "hub2"}
+			cfg := watching(new([]*node))
+			cfg.Receivers, cfg.AskReceived = route, func(_ context.Context, group uint32, page []byte) [][]byte {
+				reply, _ := n2.srv.CountReceived(group, page)
+				return [][]byte{reply}
+			}
+			inWorld(t, cfg, func(t *testing.T, n1 *node) {
+				cfg.Receivers = client
+				n2 = n1.w.node("n2", cfg)
+				n1.jobQueue(nil, nil)
+				n1.consumer("C", m{"max_deliver": 1})
+				n1.fill(3)
+				pullThrough("worker", `{"batch":3}`, n1, n2)
+				route.end("worker", 3)
+				client.end("worker", tc.received)
+				pass(time.Second)
+				n1.wantFirstAttempts(tc.want...)
+			})
+		})
+	}
+}
+
+// resubscribingLink reports the inboxes in again as subscribed again, once.
+type resubscribingLink struct {
+	Link
+	again sync.Map
+}
+
+func (l *resubscribingLink) TakeResubscribed(subject string) bool {
+	_, ok := l.again.LoadAndDelete(subject)
+	return ok
+}
+
+// A loop pulls when it reconnects, although it may be busy or have a pull waiting.
+func TestReconnectedLoopKeepsOnePull(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.stream(nil)
+		n.consumer("C", nil)
+		l := &resubscribingLink{Link: n.hub.link}
+		n.srv.engine(1).Post(func() { n.srv.account("A").link = l })
+		pullThrough("loop", loopPull, n)
+		l.again.Store("loop", true)
+		pullThrough("loop", loopPull, n)
+		n.fill(3)
+		wantSeqs(t, n, "loop")
+		n.wantStatuses("loop", "408 Request Timeout Nats-Pending-Messages: 1 Nats-Pending-Bytes: 0")
+		pullThrough("loop", loopPull, n, n)
+		pass(time.Second)
+		wantSeqs(t, n, "loop", 1)
+	})
 }
 
 func TestOneShotPullEndsAtItsHeartbeatWhileTheWindowIsFull(t *testing.T) {

@@ -83,6 +83,9 @@ type Config struct {
 	Subscribed func(account, subject string) bool
 	// Receivers finds the deliveries that reach nobody. nil = only Link.Interest is asked.
 	Receivers Receivers
+	// AskReceived calls CountReceived on the other nodes of a group, and returns the replies that it got. nil = a delivery
+	// that reaches nobody on another node waits for its ack.
+	AskReceived func(ctx context.Context, group uint32, page []byte) [][]byte
 	// BehindUplink reports whether a reply subject belongs to a client of the servers that an account is attached to.
 	// nil = never.
 	BehindUplink func(account, subject string) bool

@@ -120,6 +120,9 @@ func (s *Server) notePull(a *account, stream string, m *Msg, origin inboxes.Pull
 				zap.Int("max_workers", inboxes.Max), zap.Int("max_subject_bytes", inboxes.MaxSubject))
 		})
 	}
+	if subscription, reachable := a.FindReceiver(m.Reply); reachable {
+		s.watcher.registries[group].Track(in, subscription)
+	}
 	if p.Lost && s.leaderSubscribes(key) { // the probe may have woken the other workers already
 		s.wakeOwn(group, []inboxes.Worker{{Inbox: in, Pull: p}})
 	}

@@ -61,7 +61,7 @@ func (n *Node) startIngress(context.Context) error {
 		Subscribed: n.hub.Subscribed, Imported: n.hub.Imported, PassWorkers: n.passWorkers, RelayGets: n.relayGets,
 		Quotas: n.quotas(), PeerAPIStats: n.peerAPIStats, LeaderCluster: n.leaderCluster,
 		Backlog: n.newBacklogMeter().measure, PauseClient: n.pauseClient,
-		BehindUplink: n.hub.BehindUplink, Detached: n.detached, Receivers: receivers,
+		BehindUplink: n.hub.BehindUplink, Detached: n.detached, Receivers: receivers, AskReceived: n.askReceived,
 		Open: n.open, FeatureLevel: n.level, Successors: successors{n.host, n.cfg.NodeID},
 		Full:        n.disk.Refusing,
 		AgesTrusted: n.agesTrusted, Now: n.clusterTime,
@@ -80,6 +80,7 @@ func (n *Node) startIngress(context.Context) error {
 		return nil, n.server.Handover(group, page)
 	})
 	n.host.Transport().Handle(callWake, n.onWake)
+	n.host.Transport().Handle(callReceived, n.onReceived)
 	n.host.Transport().Handle(callGets, n.onGets)
 	n.host.Transport().Handle(callAPIStats, n.onAPIStats)
 	n.host.Transport().Handle(callClusterInfo, n.onClusterInfo)

@@ -22,7 +22,12 @@ const callWorkers = callClaim + 1
 // callWake passes a page of workers to a group's new leader. See ingress.Server.WakeWorkers.
 const callWake = callClaim + 2
 
+// callReceived asks a node how many messages its ended subscriptions received. See ingress.Server.CountReceived.
+const callReceived = callClaim + 4
+
 const (
+	// receivedTimeout bounds callReceived, so that a node that is cut off does not hold up the replies of the others.
+	receivedTimeout = time.Second
 	// workersRetry is the pause before a node that could not be reached is asked again.
 	workersRetry = 250 * time.Millisecond
 	// workersTimeout bounds one call.
@@ -75,4 +80,26 @@ func (n *Node) onWorkers(_ context.Context, _ string, group uint32, payload []by
 		return nil, fmt.Errorf("%w: round of %d bytes", record.ErrFormat, len(payload))
 	}
 	return n.server.Workers(group, binary.BigEndian.Uint64(payload))
+}
+
+// askReceived implements ingress.Config.AskReceived.
+func (n *Node) askReceived(ctx context.Context, group uint32, page []byte) [][]byte {
+	ctx, cancel := context.WithTimeout(ctx, receivedTimeout)
+	defer cancel()
+	members := n.host.Group(group).Status().Members
+	replies := make([][]byte, len(members))
+	var wg sync.WaitGroup
+	for i, m := range members {
+		if m.Node != n.cfg.NodeID {
+			// Without a reply, as from an earlier release, the deliveries wait for their acks.
+			wg.Go(func() { replies[i], _ = n.host.Transport().Call(ctx, m.Node, group, callReceived, page) })
+		}
+	}
+	wg.Wait()
+	return slices.DeleteFunc(replies, func(reply []byte) bool { return len(reply) == 0 })
+}
+
+// onReceived answers callReceived.
+func (n *Node) onReceived(_ context.Context, _ string, group uint32, page []byte) ([]byte, error) {
+	return n.server.CountReceived(group, page)
 }

@@ -51,13 +51,19 @@ func (c *Consumer) Unsent(a *Action, now int64) {
 	c.credit(a.To)
 }
 
+// Awaits reports whether a delivery is the last one of its message, and has had no ack or nak.
+func (c *Consumer) Awaits(seq, consumerSeq uint64) bool {
+	_, s := c.find(seq)
+	return s != nil && s.last == consumerSeq && s.kind == record.PendingAck
+}
+
 // Unreceived takes back a delivery that is known to have reached nobody. Its message is delivered again at once, with
 // the same count.
 func (c *Consumer) Unreceived(seq, consumerSeq uint64, now int64) {
-	i, s := c.find(seq)
-	if s == nil || s.last != consumerSeq || s.kind != record.PendingAck {
+	if !c.Awaits(seq, consumerSeq) {
 		return
 	}
+	i, s := c.find(seq)
 	c.takeBack(s, now)
 	c.t.requeue(i)
 	c.rouse()

@@ -17,8 +17,8 @@ import (
 // delivery. It is safe for concurrent use.
 type Receivers struct {
 	hub *Hub
-	// Offsets within an account, a match result, a subscription and a connection.
-	sublist, plain, queues, client, count, lock uintptr
+	// Offsets within an account, a match result, a subscription, a connection and a route.
+	sublist, plain, queues, client, count, lock, kind, route, remote uintptr
 }
 
 // NewReceivers returns an error if this release of nats-server lacks one of the fields.
@@ -40,13 +40,16 @@ func (h *Hub) NewReceivers() (*Receivers, error) {
 		return f.Offset, inner
 	}
 	r, result := &Receivers{hub: h}, reflect.TypeFor[server.SublistResult]()
-	var subscription, client reflect.Type
+	var subscription, client, route reflect.Type
 	r.sublist, _ = offset(reflect.TypeFor[server.Account](), "sl", "*server.Sublist")
 	r.plain, subscription = offset(result, "psubs", "[]*server.subscription")
 	r.queues, _ = offset(result, "qsubs", "[][]*server.subscription")
 	r.count, _ = offset(subscription, "nm", "int64")
 	r.client, client = offset(subscription, "client", "*server.client")
 	r.lock, _ = offset(client, "mu", "sync.RWMutex")
+	r.kind, _ = offset(client, "kind", "int")
+	r.route, route = offset(client, "route", "*server.route")
+	r.remote, _ = offset(route, "remoteID", "string")
 	return r, err
 }
 
@@ -86,4 +89,21 @@ func (r *Receivers) Received(subscription any) uint64 {
 	mu.RLock()
 	defer mu.RUnlock()
 	return uint64(*at[int64](sub, r.count))
+}
+
+// Server returns the ID of the server that a subscription comes from: this one for a client's, or the other end of a
+// route. It is empty for any other subscription.
+func (r *Receivers) Server(subscription any) (id string, routed bool) {
+	sub, _ := subscription.(unsafe.Pointer)
+	client := *at[unsafe.Pointer](sub, r.client)
+	switch *at[int](client, r.kind) {
+	case server.CLIENT:
+		return r.hub.srv.ID(), false
+	case server.ROUTER:
+		mu := at[sync.RWMutex](client, r.lock)
+		mu.RLock()
+		defer mu.RUnlock()
+		return *at[string](*at[unsafe.Pointer](client, r.route), r.remote), true
+	}
+	return "", false
 }

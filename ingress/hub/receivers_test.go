@@ -31,6 +31,9 @@ func TestReceiversCountTheMessagesOfASubscription(t *testing.T) {
 		}
 		eventually(t, "the subscription", reachable)
 		subscription, _ := r.Find("$G", tc.inbox)
+		if id, routed := r.Server(subscription); id != tc.hub.srv.ID() || routed != (tc.hub == b) {
+			t.Errorf("%s comes from server %q, routed = %v", tc.inbox, id, routed)
+		}
 		send()
 		send()
 		if err := sub.Unsubscribe(); err != nil {

@@ -1,13 +1,22 @@
 package consumer
 
-import (
-	"slices"
-	"time"
-)
+import "time"
 
 // receiptDelay is how long after a delivery its subscription is checked. By then the hub has usually processed it, and
 // the link need not be flushed.
 const receiptDelay = 5 * time.Millisecond
+
+// Receivers knows the subscriptions of an account on this node's hub; see ingress.Receivers.
+type Receivers interface {
+	// FindReceiver reports whether a message may reach anybody. The subscription is nil if it cannot be counted.
+	FindReceiver(inbox string) (subscription any, reachable bool)
+	// Received returns how many messages the hub has passed to a subscription.
+	Received(subscription any) uint64
+	// Routed reports whether a subscription stands for one on another node, which Config.AskReceived can ask.
+	Routed(subscription any) bool
+	// AfterFlush calls done on another goroutine, with whether the hub has processed everything sent since a time.
+	AfterFlush(since time.Time, done func(processed bool))
+}
 
 // receipts takes back the deliveries of one account whose subscription ended while they were on their way to the hub.
 //
@@ -16,7 +25,7 @@ const receiptDelay = 5 * time.Millisecond
 // n reached nobody. Other messages to the inbox can only hide a loss.
 type receipts struct {
 	e     *Scheduler
-	out   Audience
+	out   Receivers
 	open  map[any]*receipt // by subscription; a check is scheduled or running unless it is nil
 	since time.Time        // when open was created
 }
@@ -35,7 +44,7 @@ type sentDelivery struct {
 }
 
 // receiptsOf returns the receipts of an account.
-func (e *Scheduler) receiptsOf(out Audience) *receipts {
+func (e *Scheduler) receiptsOf(out Receivers) *receipts {
 	if e.receipts[out] == nil {
 		e.receipts[out] = &receipts{e: e, out: out}
 	}
@@ -81,8 +90,11 @@ func (rs *receipts) check() {
 func (rs *receipts) confirm() {
 	for subscription, r := range rs.open {
 		arrived := int(min(rs.out.Received(subscription)-r.count, uint64(len(r.sent))))
+		if arrived > 0 && rs.out.Routed(subscription) {
+			rs.e.followRoute(subscription, receipt{inbox: r.inbox, count: r.count, sent: r.sent[:arrived]})
+		}
 		r.count, r.flushed = r.count+uint64(arrived), max(r.flushed-arrived, 0)
-		if r.sent = slices.Delete(r.sent, 0, arrived); len(r.sent) == 0 {
+		if r.sent = r.sent[arrived:]; len(r.sent) == 0 {
 			delete(rs.open, subscription)
 		}
 	}

@@ -23,6 +23,9 @@ type Config struct {
 	Deliveries *atomic.Uint64
 	// Pacer pauses deliveries while their receivers are behind.
 	Pacer *pace.Pacer
+	// AskReceived asks the nodes of subscriptions how many messages these received. It calls done on the engine's
+	// goroutine with each reply, whose keys are indexes of ended.
+	AskReceived func(ended []EndedSubscription, done func(received map[int]uint64))
 }
 
 // Scheduler gives the consumers of one group their turns and collects their changes.
@@ -44,7 +47,8 @@ type Scheduler struct {
 	pace    *pace.Sender
 	watches map[*consumer]func() // ends the watch of each push consumer
 	// receipts follow the deliveries of each account to the hub.
-	receipts map[Audience]*receipts
+	receipts map[Receivers]*receipts
+	routed   []routedReceipt // and from there to other nodes, oldest first
 	// unreleased is the size of the deliveries that wait for their record.
 	unreleased int
 	ackBytes   int // see maxAckBytes
@@ -57,7 +61,7 @@ type Scheduler struct {
 // NewScheduler returns the scheduler of a term.
 func NewScheduler(g *leader.Group, cfg Config) *Scheduler {
 	e := &Scheduler{Group: g, cfg: cfg, gathered: make(map[uint64][]*consumer), watches: make(map[*consumer]func())}
-	e.receipts = make(map[Audience]*receipts)
+	e.receipts = make(map[Receivers]*receipts)
 	e.pace = cfg.Pacer.NewSender(func() { g.Post(e.resume) })
 	return e
 }

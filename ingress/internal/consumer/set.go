@@ -15,15 +15,12 @@ import (
 
 // Audience describes who receives the messages of a stream's account.
 type Audience interface {
+	Receivers
+
 	// Interest reports whether anybody may listen on subject. See ingress.Link.
 	Interest(subject string, since time.Time) bool
 	// InterestIn is Interest for a subject of another account.
 	InterestIn(account, subject string, since time.Time) bool
-	// FindReceiver and Received are those of ingress.Receivers.
-	FindReceiver(inbox string) (subscription any, reachable bool)
-	Received(subscription any) uint64
-	// AfterFlush calls done on another goroutine, with whether the hub has processed everything sent since a time.
-	AfterFlush(since time.Time, done func(processed bool))
 	// AckScope returns the domain and the account hash of ack subjects. Both are empty for the short form.
 	AckScope() (domain, hash string)
 }

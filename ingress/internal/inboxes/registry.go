@@ -73,6 +73,8 @@ type entry struct {
 	reported, taken time.Time
 	round           uint64    // of the last Report
 	refilled        time.Time // when this node last received a request of full size as the leader
+	subscription    any       // see Track
+	replaced        bool      // subscription is not the first one
 }
 
 // Registry holds the inboxes of one group. The zero value is empty. It is safe for concurrent use.
@@ -127,6 +129,26 @@ func (r *Registry) Receive(term uint64, w Worker, now time.Time) {
 			e.refilled = now
 		}
 	}
+}
+
+// Track remembers the subscription that an inbox had on this node's hub at its last request.
+func (r *Registry) Track(in Inbox, subscription any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if e := r.entries[in]; e != nil {
+		e.replaced = e.replaced || e.subscription != nil && e.subscription != subscription
+		e.subscription = subscription
+	}
+}
+
+// Tracked returns what Track remembered, or nil, and whether the inbox had another subscription before.
+func (r *Registry) Tracked(in Inbox) (subscription any, replaced bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if e := r.entries[in]; e != nil {
+		return e.subscription, e.replaced
+	}
+	return nil, false
 }
 
 // LoseShared marks the requests that this node received over an account's uplink before a time as lost.

@@ -1,0 +1,63 @@
+package consumer
+
+import (
+	"slices"
+	"time"
+)
+
+// routedDelay is how long the end of a subscription may take to become known over a route.
+const routedDelay = 250 * time.Millisecond
+
+// EndedSubscription is a route's subscription that ended soon after a delivery.
+type EndedSubscription struct {
+	Account, Inbox string
+	Subscription   any
+}
+
+// routedReceipt holds deliveries that the hub has passed to a route. The subscription of the route began after the
+// worker's, so the worker's count is no lower unless messages were lost.
+type routedReceipt struct {
+	receipt
+
+	subscription any
+	at           time.Time
+}
+
+// followRoute checks later whether deliveries reached their worker on another node.
+func (e *Scheduler) followRoute(subscription any, r receipt) {
+	if len(e.routed) == 0 {
+		e.Later(routedDelay, e.checkRouted)
+	}
+	e.routed = append(e.routed, routedReceipt{r, subscription, time.Now()})
+}
+
+// checkRouted takes back the deliveries that a worker's node received after the worker had unsubscribed.
+func (e *Scheduler) checkRouted() {
+	var doubtful []routedReceipt
+	var ended []EndedSubscription
+	n := 0
+	for ; n < len(e.routed) && time.Since(e.routed[n].at) >= routedDelay; n++ {
+		r := e.routed[n]
+		last := r.sent[len(r.sent)-1]
+		if last.c.jobs == nil && !last.c.m.Awaits(last.seq, last.consumerSeq) {
+			continue
+		}
+		if _, reachable := last.c.st.out.FindReceiver(r.inbox); !reachable {
+			doubtful = append(doubtful, r)
+			ended = append(ended, EndedSubscription{last.c.st.Row.Account, r.inbox, r.subscription})
+		}
+	}
+	if e.routed = slices.Delete(e.routed, 0, n); len(e.routed) > 0 {
+		e.Later(routedDelay/5, e.checkRouted)
+	}
+	e.cfg.AskReceived(ended, func(received map[int]uint64) {
+		for i, r := range doubtful {
+			count, known := received[i]
+			for position, d := range r.sent {
+				if known && count <= r.count+uint64(position) {
+					d.c.takeBack(d.seq, d.consumerSeq)
+				}
+			}
+		}
+	})
+}
