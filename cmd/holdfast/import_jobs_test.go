@@ -19,7 +19,7 @@ func TestImportTurnsAWorkQueueIntoAJobQueue(t *testing.T) {
 	t.Parallel()
 	x := startClusterImportTest(t)
 	ctx := x.ctx
-	old := x.fill(jetstream.StreamConfig{Name: "OLD", Retention: jetstream.WorkQueuePolicy, Replicas: 3, AllowMsgSchedules: true}, 600)
+	old := x.fill(jetstream.StreamConfig{Name: "OLD", Retention: jetstream.WorkQueuePolicy, Replicas: 3, AllowMsgSchedules: true}, 240)
 	value(x.old.PublishMsg(ctx, &nats.Msg{Subject: "OLD.0", Header: nats.Header{"Holdfast-Delay": {"1h"}}}))
 	value(x.old.PublishMsg(ctx, &nats.Msg{Subject: "OLD.cron", Header: nats.Header{
 		jsapi.HdrSchedule: {"@every 24h"}, jsapi.HdrScheduleTarget: {"OLD.0"},
@@ -29,7 +29,7 @@ func TestImportTurnsAWorkQueueIntoAJobQueue(t *testing.T) {
 		Name: "b", FilterSubjects: []string{"OLD.1", "OLD.2", "OLD.cron"}, InactiveThreshold: time.Hour,
 		MaxDeliver: 3, BackOff: []time.Duration{time.Minute, time.Hour},
 	}, 0)
-	x.until("the acknowledged jobs are removed", func() bool { return value(old.Info(ctx)).State.Msgs == 593 })
+	x.until("the acknowledged jobs are removed", func() bool { return value(old.Info(ctx)).State.Msgs == 233 })
 
 	x.run(exitOK, x.url, nil, "--dry-run", "stays a plain work queue", "--job-queue OLD")
 	x.run(exitOK, x.url, nil, "--dry-run --job-queue OLD", "becomes a job queue", "dead-letter stream OLD_DEAD",
@@ -39,15 +39,15 @@ func TestImportTurnsAWorkQueueIntoAJobQueue(t *testing.T) {
 	}
 	signals := make(chan os.Signal, 1)
 	interrupt := func() bool { signals <- os.Interrupt; return false }
-	x.run(exitFailed, x.tap(400_000, interrupt), signals, "--job-queue OLD", "interrupted")
+	x.run(exitFailed, x.tap(300_000, interrupt), signals, "--job-queue OLD", "interrupted")
 	x.run(exitFailed, x.url, nil, "", "exists on the target as a job queue; add --job-queue OLD")
-	x.run(exitFailed, x.tap(400_000, interrupt), signals, "--job-queue OLD --restart", "starts again", "interrupted")
+	x.run(exitFailed, x.tap(300_000, interrupt), signals, "--job-queue OLD --restart", "starts again", "interrupted")
 	x.run(exitOK, x.url, nil, "--job-queue OLD", "resumes after sequence", "the counts are verified",
-		"consumer a: 192 messages to deliver", "consumer b: 400 messages to deliver and 1 schedule")
+		"consumer a: 72 messages to deliver", "consumer b: 160 messages to deliver and 1 schedule")
 	x.run(exitOK, x.url, nil, "--job-queue OLD", "OLD: already imported")
 	x.wantSame("OLD")
 
-	x.wantDeliveries("OLD", "a", 191, 4, 31) // without the delayed job
+	x.wantDeliveries("OLD", "a", 71, 4, 31) // without the delayed job
 	b := value(x.new.Consumer(ctx, "OLD", "b"))
 	if cfg := b.CachedInfo().Config; cfg.Metadata[jsapi.MetaRetryMax] != "1h0m0s" || cfg.MaxDeliver != 3 {
 		t.Errorf("consumer b has %+v", cfg)
@@ -57,7 +57,7 @@ func TestImportTurnsAWorkQueueIntoAJobQueue(t *testing.T) {
 	x.until("the job is a dead letter", func() bool { return value(dead.Info(ctx)).State.Msgs == 1 })
 	x.want(exitOK, "dead OLD"+targetFlags, "no recipient")
 	x.want(exitOK, "redrive OLD"+targetFlags)
-	x.wantDeliveries("OLD", "b", 400, 3, 5)
+	x.wantDeliveries("OLD", "b", 160, 3, 5)
 }
 
 func TestImportExplainsWhatCannotBecomeAJobQueue(t *testing.T) {

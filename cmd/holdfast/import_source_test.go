@@ -113,8 +113,14 @@ func TestImportKeepsThePositionsOfReplicatedConsumers(t *testing.T) {
 		n            int
 		first        uint64
 	}{
-		{"KEYS", "c", 3, 10}, {"WORK", "w", 6, 1}, {"LOG", "new", 10, 100}, {"LOG", "idle", 10, 100}, {"LOG", "last", 11, 99},
-		{"LOG", "filtered", 6, 98}, {"LOG", "time", 10, 100}, {"LOG", "seq", 10, 100},
+		{"KEYS", "c", 3, 10},
+		{"WORK", "w", 6, 1},
+		{"LOG", "new", 10, 100},
+		{"LOG", "idle", 10, 100},
+		{"LOG", "last", 11, 99},
+		{"LOG", "filtered", 6, 98},
+		{"LOG", "time", 10, 100},
+		{"LOG", "seq", 10, 100},
 	} {
 		t.Run(want.name, func(t *testing.T) {
 			sub := *x
@@ -162,6 +168,12 @@ func TestResumedImportAcceptsOnlyExpiredMessagesAsSurplus(t *testing.T) {
 	leaveOpen("ERASED")
 	x.must(erased.SecureDeleteMsg(ctx, 9))
 	x.run(exitFailed, x.url, nil, "--stream ERASED", "the source has 20 messages and the target 21", "--restart")
+
+	ttl := x.fill(jetstream.StreamConfig{Name: "TTL", AllowMsgTTL: true}, 20)
+	value(x.old.Publish(ctx, "TTL.short", nil, jetstream.WithMsgTTL(time.Second)))
+	leaveOpen("TTL")
+	x.until("the message has expired", func() bool { return value(ttl.Info(ctx)).State.Msgs == 21 })
+	x.run(exitOK, x.url, nil, "--stream TTL", "verified")
 
 	aged := x.fill(jetstream.StreamConfig{Name: "AGED", MaxAge: time.Hour}, 20)
 	leaveOpen("AGED")

@@ -58,7 +58,8 @@ func (r *run) create(ctx context.Context, cfg *jsapi.StreamConfig) error {
 			continue
 		}
 		if err == nil && cfg.Replicas < wanted {
-			r.say("%s: num_replicas is %d instead of %d, because the target has no more voters", cfg.Name, cfg.Replicas, wanted)
+			r.say("%s: num_replicas is %d instead of %d, because the target has no more voters",
+				cfg.Name, cfg.Replicas, wanted)
 		}
 		return err
 	}

@@ -42,7 +42,8 @@ func (r *run) surplusExpired(ctx context.Context, source, target *jsapi.StreamIn
 		}
 		now := cmp.Or(source.TimeStamp, asked).Add(time.Since(asked)) // by the source's clock
 		// It may have been acknowledged before it expired, so a target with other settings must not deliver it.
-		if !expired(&source.Config, m, now) || source.Config.Retention != jsapi.LimitsPolicy && !expired(&target.Config, m, now) {
+		mayBeAcked := source.Config.Retention != jsapi.LimitsPolicy
+		if !expired(&source.Config, m, now) || mayBeAcked && !expired(&target.Config, m, now) {
 			return false, nil
 		}
 		// Those above the first sequence do not count, because they may have expired since the source's info.

@@ -182,10 +182,15 @@ func (r *run) inspectTarget(ctx context.Context, s *stream) error {
 			"delete it on the target to import it again", earlier.LastSeq, s.state.LastSeq)
 	}
 	target, err := r.to.streamInfo(ctx, s.name)
-	if err != nil {
-		return err
+	if err == nil {
+		s.compareKind(&target.info.Config)
 	}
-	switch has := &target.info.Config; {
+	return err
+}
+
+// compareKind checks that a stream on the target is a job queue if and only if one is wanted, and then its settings.
+func (s *stream) compareKind(has *jsapi.StreamConfig) {
+	switch {
 	case s.config.IsJobQueue() && !has.IsJobQueue():
 		s.problem("it exists on the target as a plain stream, which cannot become a job queue; delete it there")
 	case s.done():
@@ -194,7 +199,6 @@ func (r *run) inspectTarget(ctx context.Context, s *stream) error {
 	default:
 		s.compareConfig(has)
 	}
-	return nil
 }
 
 // compareConfig checks the settings of a stream that exists on the target. They are kept, also by --restart.

@@ -22,11 +22,14 @@ func withEntries(metadata, entries map[string]string) map[string]string {
 func (s *stream) makeJobQueue() {
 	switch cfg := s.config; {
 	case cfg.Retention != jsapi.WorkQueuePolicy:
-		s.problem("only a work queue can become a job queue, and its retention is %s; leave it out of --job-queue", cfg.Retention)
+		s.problem("only a work queue can become a job queue, and its retention is %s; leave it out of --job-queue",
+			cfg.Retention)
 	case s.sealed:
 		s.problem("a sealed stream cannot become a job queue; leave it out of --job-queue")
 	default:
-		cfg.Metadata = withEntries(cfg.Metadata, map[string]string{jsapi.MetaJobs: "true", jsapi.MetaDeadLetter: s.name + "_DEAD"})
+		cfg.Metadata = withEntries(cfg.Metadata, map[string]string{
+			jsapi.MetaJobs: "true", jsapi.MetaDeadLetter: s.name + "_DEAD",
+		})
 	}
 }
 
@@ -41,7 +44,8 @@ func (s *stream) deadLetterName() string {
 func (s *stream) deadLetterConfig() *jsapi.StreamConfig {
 	return &jsapi.StreamConfig{
 		Name: s.deadLetterName(), Retention: jsapi.LimitsPolicy, Storage: jsapi.FileStorage, Discard: jsapi.DiscardNew,
-		MaxBytes: s.config.MaxBytes, Replicas: s.config.Replicas, Metadata: map[string]string{jsapi.MetaDeadLetterFor: s.name},
+		MaxBytes: s.config.MaxBytes, Replicas: s.config.Replicas,
+		Metadata: map[string]string{jsapi.MetaDeadLetterFor: s.name},
 	}
 }
 

@@ -27,8 +27,8 @@ func (s *server) leafnodeHazard() string {
 	if s.inOtherDomain() {
 		direct = "a server of the domain " + s.domain
 	}
-	return fmt.Sprintf("reading a message of over %d bytes through a leafnode closes that link (max_payload); connect %s to %s",
-		s.largestOverLeafnode(), s.flag, direct)
+	return fmt.Sprintf("reading a message of over %d bytes through a leafnode closes that link (max_payload); "+
+		"connect %s to %s", s.largestOverLeafnode(), s.flag, direct)
 }
 
 // checkLeafnode reports a stream whose messages may be too large to read. JetStream reports only their total size.
