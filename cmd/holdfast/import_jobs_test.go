@@ -81,6 +81,8 @@ func TestImportExplainsWhatCannotBecomeAJobQueue(t *testing.T) {
 
 	x.run(exitOK, x.url, nil, "--stream PUSH")
 	convert(exitFailed, "PUSH", "exists on the target as a plain stream")
+	x.want(exitOK, "info PUSH"+targetFlags, "holdfast import --job-queue")
+	x.want(exitFailed, "add PUSH"+targetFlags, "holdfast import --job-queue")
 	cfg := value(x.new.Stream(ctx, "PUSH")).CachedInfo().Config
 	cfg.Metadata[jsapi.MetaJobs] = "true"
 	if _, err := x.new.UpdateStream(ctx, cfg); err == nil || !strings.Contains(err.Error(), "holdfast import --job-queue") {

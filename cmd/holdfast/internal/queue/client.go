@@ -146,7 +146,8 @@ func checkIsQueue(cfg *jsapi.StreamConfig) error {
 		return fmt.Errorf("%q is a dead-letter stream; give the name of its queue, %q", cfg.Name, cfg.DeadLetterFor())
 	case !cfg.IsJobQueue():
 		return fmt.Errorf(`stream %q is not a job queue, and an existing stream cannot become one; manage it with `+
-			`"nats stream" and "nats consumer"`, cfg.Name)
+			`"nats stream" and "nats consumer". "holdfast import --job-queue" copies a JetStream work queue into a `+
+			`new job queue`, cfg.Name)
 	}
 	return nil
 }

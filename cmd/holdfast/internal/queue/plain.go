@@ -33,5 +33,8 @@ func (c *client) printPlainStream(info *jsapi.StreamInfo) error {
 			line(w, "Warning\t%s", warning)
 		}
 		line(w, "\nShow the rest with: %s", c.commandLine("nats", "stream", "info", s.Name))
+		if info.Config.Retention == jsapi.WorkQueuePolicy {
+			line(w, `"holdfast import --job-queue" copies a JetStream work queue into a new job queue.`)
+		}
 	})
 }
