@@ -15,9 +15,11 @@ import (
 
 // api answers an API request about a live stream of this group.
 func (e *engine) api(c *call) {
-	if c.req.Verb == jsapi.VerbDirectGet {
+	switch {
+	case e.awaitUnacked(c):
+	case c.req.Verb == jsapi.VerbDirectGet:
 		e.directGet(c)
-	} else {
+	default:
 		e.jsonCall(c)
 	}
 }

@@ -284,6 +284,9 @@ func (e *engine) publish(ev *event, leading bool) { //nolint:revive // flag-para
 		op.Refuse(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		return
 	}
+	if m.Reply == "" || st.Target.Config.NoAck {
+		st.unacked.submitted++
+	}
 	e.Planner.Submit(op)
 }
 

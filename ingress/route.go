@@ -33,6 +33,8 @@ type call struct {
 	origin *requester
 	// interestKnown: it has been through awaitInterest.
 	interestKnown bool
+	// passedBarrier: it has been through awaitUnacked.
+	passedBarrier bool
 	// relayed: another node held this direct get. confirmed: it has been through confirmAbsent.
 	relayed, confirmed bool
 	// creating is the stream whose creation this copy of a request waits for; see holdForCreation.

@@ -1,0 +1,75 @@
+package ingress
+
+import (
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+// maxBarrierWait bounds the wait of a read, so that a flooded stream can still be inspected.
+const maxBarrierWait = time.Second
+
+// unacked counts the publishes of a stream that get no PubAck. Their client cannot wait for them, so its reads do.
+type unacked struct {
+	submitted uint64
+	applied   uint64 // a lower bound, which a readBarrier raises
+}
+
+// readBarrier handles a read request again once the operations that its stream got before it are applied.
+type readBarrier struct {
+	plan.OpBase
+	st      *stream
+	c       *call // nil once it is released
+	awaited uint64
+}
+
+// awaitUnacked puts a read request aside if publishes without a PubAck may be in flight, and reports whether it did.
+func (e *engine) awaitUnacked(c *call) bool {
+	st := e.byName[c.stream()]
+	if st == nil || st.unacked.applied == st.unacked.submitted || c.passedBarrier || !c.reads() {
+		return false
+	}
+	b := &readBarrier{st: st, c: c, awaited: st.unacked.submitted}
+	b.Lane, b.Size = st.Row.ID, c.msg.size()+leader.EventOverhead
+	b.Arrived = e.Arrived(time.Now().Add(maxBarrierWait)) - e.Planner.Config().Timeout // the planner's timeout ends the wait
+	if !e.Planner.Admit(b.Size) {
+		return false
+	}
+	e.Planner.Submit(b)
+	return true
+}
+
+// Plan implements plan.Op.
+func (b *readBarrier) Plan(*plan.Planner) uint64 {
+	if s, _ := b.st.lookup(); s != nil {
+		return s.Rests()
+	}
+	return 0
+}
+
+// Done implements plan.Op.
+func (b *readBarrier) Done(*plan.Planner) {
+	b.st.unacked.applied = max(b.st.unacked.applied, b.awaited)
+	b.release()
+}
+
+// Fail implements plan.Op. The read is then answered from the applied state, or by the next leader.
+func (b *readBarrier) Fail(bool) { b.release() }
+
+// release queues the request instead of answering it, because consumers learn of applied messages after Done.
+func (b *readBarrier) release() {
+	c, e := b.c, b.st.e
+	if c == nil {
+		return
+	}
+	b.c, c.passedBarrier = nil, true
+	ev := event{kind: evAPI, call: c}
+	switch e.q.offer(ev, c.msg.size()) {
+	case full:
+		e.srv.overloaded(e.Term, &ev)
+	case closed:
+		e.srv.hold(c)
+	case taken:
+	}
+}
