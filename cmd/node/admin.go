@@ -109,7 +109,9 @@ func (n *Node) adminHandler(a *admin) http.Handler {
 	mux.HandleFunc("POST /remove", n.onRemove)
 	mux.HandleFunc("POST /accept-clock", n.onAccept)
 	mux.HandleFunc("POST /leave", func(w http.ResponseWriter, r *http.Request) { n.onLeave(w, r, a) })
-	mux.Handle(console.APIPrefix, console.NewAPI(consoleBackend{n}, n.log.Named("console")))
+	consoleAPI := console.NewAPI(consoleBackend{n}, n.log.Named("console"))
+	n.wg.Go(func() { consoleAPI.RecordHistory(n.ctx) })
+	mux.Handle(console.APIPrefix, consoleAPI)
 	// A page in a browser on this machine must not be able to remove nodes.
 	return n.withConsolePage(n.authorize(http.NewCrossOriginProtection().Handler(mux)))
 }

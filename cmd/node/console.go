@@ -39,6 +39,13 @@ func (b consoleBackend) Report(ctx context.Context, q ingress.ReportQuery) *moni
 	return b.n.reports.Report(ctx, q)
 }
 
+func (b consoleBackend) Streams() (n int) {
+	for i := range uint32(b.n.cfg.Groups) {
+		n += len(b.n.server.StreamNames(i+1, ingress.ReportQuery{}))
+	}
+	return n
+}
+
 func (b consoleBackend) Request(ctx context.Context, account, subject string, body []byte) ([]byte, error) {
 	return b.n.server.Request(ctx, account, subject, body)
 }

@@ -106,6 +106,9 @@ async function inspectBoth(page, name) {
   await page.setViewportSize({ width: 360, height: 740 });
   assert.notEqual(await background(), light);
   await inspect(page, `${name}-phone`);
+  for (const charts of await page.getByLabel("Charts").all()) {
+    assert.ok(((await charts.boundingBox())?.height ?? 0) < 740 / 4, "the charts take a quarter of a phone's screen");
+  }
   await page.emulateMedia({ colorScheme: "light" });
   if (size) await page.setViewportSize(size);
 }
@@ -225,6 +228,29 @@ async function operate(t, browser) {
     await page.getByLabel("Type the name").fill(queue);
     await confirm(page, "Purge", "Purged 2 jobs.");
     assert.equal((await nextJob()).string(), "later");
+  });
+
+  await t.test("a plain stream shows that it ignores a delay", async () => {
+    const h = headers();
+    h.set("Holdfast-Delay", "72h");
+    await js.publish("events.0", "too early", { headers: h });
+    await press(page, "Queues", "link");
+    await sees(page.getByRole("row").filter({ hasText: "EVENTS_10" }), "1 warning");
+    await press(page, "EVENTS_10", "link");
+    await sees(page, "Ignored Holdfast-Delay on 1 publish");
+    await sees(message(1), "Holdfast-Delay ignored");
+    await inspectBoth(page, "ignored-header");
+  });
+
+  await t.test("the charts of a new page begin with the node's history", async () => {
+    await press(page, "Queues", "link");
+    const url = new URL("console/api/queues?history=1&search=EVENTS_10", page.url()).href;
+    while (((await (await page.request.get(url)).json()).history?.length ?? 0) < 2) await page.waitForResponse(/api\/queues/);
+    await page.route(/api\/queues.*history=(&|$)/, (route) => route.abort()); // only the first response arrives
+    await page.reload();
+    const points = await page.getByRole("row").filter({ hasText: "EVENTS_10" }).locator("polyline").getAttribute("points");
+    assert.ok((points ?? "").split(" ").length >= 3, `the sparkline is ${points}`);
+    await page.unrouteAll();
   });
 
   await t.test("the cluster view follows the loss of nodes", async () => {

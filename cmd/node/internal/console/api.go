@@ -30,13 +30,23 @@ type api struct {
 	backend Backend
 	log     *zap.Logger
 	readers chan struct{}
+	history history
 }
+
+// API is the handler of the console's requests.
+type API struct {
+	http.Handler
+	api *api
+}
+
+// RecordHistory samples the queues for the charts until ctx ends.
+func (a API) RecordHistory(ctx context.Context) { a.api.history.run(ctx, a.api.backend) }
 
 // An endpoint returns the body of a response: a download, or a value for JSON.
 type endpoint func(r *http.Request) (any, error)
 
 // NewAPI returns the handler of the API. It logs every action.
-func NewAPI(backend Backend, log *zap.Logger) http.Handler {
+func NewAPI(backend Backend, log *zap.Logger) API {
 	a := &api{backend: backend, log: log, readers: make(chan struct{}, maxReaders)}
 	mux := http.NewServeMux()
 	handle := func(method, name string, e endpoint) {
@@ -52,7 +62,7 @@ func NewAPI(backend Backend, log *zap.Logger) http.Handler {
 	handle(http.MethodGet, "messages", a.unlocked(a.reading(a.messages)))
 	handle(http.MethodGet, "payload", a.unlocked(a.reading(a.payload)))
 	handle(http.MethodPost, "{action}", a.unlocked(a.act))
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	guarded := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		protect(w.Header())
 		// This also keeps other sites from timing reads. Browsers without the header cannot send an action's
 		// Content-Type to another origin.
@@ -62,6 +72,7 @@ func NewAPI(backend Backend, log *zap.Logger) http.Handler {
 		}
 		mux.ServeHTTP(w, r)
 	})
+	return API{Handler: guarded, api: a}
 }
 
 func (a *api) unlocked(next endpoint) endpoint {

@@ -14,6 +14,8 @@ type Backend interface {
 	Cluster(ctx context.Context) Cluster
 	// Report describes the selected streams of the whole cluster.
 	Report(ctx context.Context, q ingress.ReportQuery) *monitor.Report
+	// Streams counts the streams of the cluster, without a call to another node.
+	Streams() int
 	// Request calls the JetStream API of an account. subject follows the API's prefix.
 	Request(ctx context.Context, account, subject string, body []byte) ([]byte, error)
 }

@@ -6,14 +6,16 @@
 // The API serves only the page of the same build and may change between releases. Under APIPrefix:
 //
 //	GET  session, cluster    this node; all nodes and groups
-//	GET  queues              a page of the streams, with totals: search, sort, offset
-//	GET  queue               one stream and a page of its consumers: account, stream, offset
+//	GET  queues              a page of the streams, with totals: search, sort, offset, history
+//	GET  queue               one stream and a page of its consumers: account, stream, offset, history
 //	GET  messages            a page of previews: account, stream, from, filter
 //	GET  payload             one whole payload, as a download: account, stream, seq
 //	POST redrive, cancel, purge, pause, resume    see action
 //
 // Counts come from the groups' leaders. Messages and actions go through the JetStream API of the stream's account, so
 // they work from any node and obey the stream's settings. They are rejected while Session.Locked is set.
+//
+// With the parameter history, a response includes the samples that RecordHistory has taken.
 //
 // Sequences are JSON strings, because JavaScript would round large ones to those of other messages.
 //

@@ -88,6 +88,9 @@ func (a *api) queue(ctx context.Context, q url.Values) (any, error) {
 	if d.row = newRow(s, letters, report.Now); letters != nil {
 		d.Letters = new(newStore(letters))
 	}
+	if q.Get("history") != "" {
+		d.History = a.history.of(t)
+	}
 	page, paging := pageOf(s.Consumers, offset)
 	d.paging = paging
 	for i := range page {

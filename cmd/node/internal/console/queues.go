@@ -13,8 +13,12 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// pageRows is the length of a page of queues or consumers.
-const pageRows = 25
+const (
+	// pageRows is the length of a page of queues or consumers.
+	pageRows = 25
+	// maxWarnings is the number of warnings at which a row takes those of no further consumer.
+	maxWarnings = 10
+)
 
 // counts describe a queue, or the sum of several.
 type counts struct {
@@ -47,6 +51,9 @@ type row struct {
 	Kind      string `json:"kind"`
 	Consumers int    `json:"consumers"`
 	Paused    int    `json:"paused"` // of the consumers
+	// Warnings are those of the stream, and the first ones of its consumers.
+	Warnings []string `json:"warnings,omitempty"`
+	History  []sample `json:"history,omitempty"`
 }
 
 // paging locates a page in a list.
@@ -67,8 +74,9 @@ type queueList struct {
 	paging
 	Now    time.Time `json:"now"`
 	Queues []row     `json:"queues"`
-	// Sum covers all pages.
-	Sum counts `json:"sum"`
+	// Sum and History cover all pages.
+	Sum     counts   `json:"sum"`
+	History []sample `json:"history,omitempty"`
 	// Missing counts the streams whose leader did not report, and Problem says why.
 	Missing int    `json:"missing"`
 	Problem string `json:"problem,omitempty"`
@@ -99,6 +107,12 @@ func (a *api) queues(ctx context.Context, q url.Values) (any, error) {
 		return cmp.Or(strings.Compare(a.Stream, b.Stream), strings.Compare(a.Account, b.Account))
 	})
 	list.Queues, list.paging = pageOf(rows, offset)
+	if q.Get("history") != "" {
+		list.History = a.history.sum(rows)
+		for i := range list.Queues {
+			list.Queues[i].History = a.history.of(list.Queues[i].target)
+		}
+	}
 	return list, nil
 }
 
@@ -158,6 +172,9 @@ func paired(queue, letters *ingress.StreamReport) bool {
 func newRow(s, letters *ingress.StreamReport, now time.Time) row {
 	r := row{target: target{s.Account, s.Name}, Kind: kindOf(s.Config), Consumers: len(s.Consumers)}
 	r.counts = counts{Messages: s.State.Msgs, Bytes: s.State.Bytes, Age: s.Age(now).Seconds(), Published: s.State.LastSeq}
+	if s.Notes != nil {
+		r.Warnings = slices.Clone(s.Notes.Warnings)
+	}
 	if paired(s, letters) {
 		r.Dead = letters.State.Msgs
 	}
@@ -166,6 +183,11 @@ func newRow(s, letters *ingress.StreamReport, now time.Time) row {
 		r.add(new(consumerCounts(c)))
 		if c.Paused {
 			r.Paused++
+		}
+		if c.Holdfast != nil && len(r.Warnings) < maxWarnings {
+			for _, warning := range c.Holdfast.Warnings.List() {
+				r.Warnings = append(r.Warnings, "Consumer "+c.Name+": "+warning)
+			}
 		}
 	}
 	return r

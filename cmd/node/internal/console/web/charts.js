@@ -24,7 +24,8 @@ const specs = [
   { title: "Dead letters", lines: [{ field: "dead", color: "bad" }], value: integer, tick: compact, steps: wholeSteps },
 ];
 
-const height = 104;
+/** A chart of fewer pixels in height has no axes. The style sheet sets the height. */
+const minAxesHeight = 60;
 
 /** Seconds that a chart spans at least. */
 const minSpan = 30;
@@ -37,15 +38,17 @@ const clock = (time) => new Date(time * 1000).toLocaleTimeString("en-GB");
 
 /**
  * @param {Spec} spec
+ * @param {HTMLElement} area
  * @param {(index: number | null | undefined) => void} onHover
  * @returns {uPlot.Options}
  */
-function options(spec, onHover) {
-  const axis = { stroke: () => color("muted"), font: "11px system-ui, sans-serif", ticks: { show: false } };
+function options(spec, area, onHover) {
+  const show = area.clientHeight >= minAxesHeight;
+  const axis = { show, stroke: () => color("muted"), font: "11px system-ui, sans-serif", ticks: { show: false } };
   return {
-    width: 200,
-    height,
-    padding: [8, 12, 0, 0],
+    width: area.clientWidth,
+    height: area.clientHeight,
+    padding: show ? [8, 12, 0, 0] : [2, 6, 2, 12],
     legend: { show: false },
     cursor: { y: false, drag: { x: false, y: false } },
     hooks: { setCursor: [(plot) => onHover(plot.cursor.idx)] },
@@ -99,7 +102,22 @@ function chart(spec, signal) {
     const when = sample && typeof index === "number" && ` at ${clock(sample.time)}`;
     patch(caption, h("span", { class: "muted" }, spec.title, when), h("strong", {}, ...values));
   }
-  const resize = () => plot?.setSize({ width: area.clientWidth, height });
+  function draw() {
+    if (samples.length === 0 || area.clientHeight === 0) return;
+    /** @type {uPlot.AlignedData} */
+    const data = [samples.map((s) => s.time), ...spec.lines.map((line) => samples.map((s) => s[line.field]))];
+    if (plot) plot.setData(data);
+    else plot = new uPlot(options(spec, area, describe), data, area);
+  }
+  function resize() {
+    if (plot?.height === area.clientHeight) {
+      plot.setSize({ width: area.clientWidth, height: plot.height });
+      return;
+    }
+    plot?.destroy();
+    plot = undefined;
+    draw();
+  }
   const observer = new ResizeObserver(resize);
   observer.observe(area);
   signal.addEventListener("abort", () => {
@@ -112,11 +130,8 @@ function chart(spec, signal) {
     /** @param {Sample[]} latest */
     show(latest) {
       samples = latest;
-      /** @type {uPlot.AlignedData} */
-      const data = [samples.map((s) => s.time), ...spec.lines.map((line) => samples.map((s) => s[line.field]))];
-      if (plot) plot.setData(data);
-      else plot = new uPlot({ ...options(spec, describe), width: area.clientWidth }, data, area);
-      describe(plot.cursor.idx);
+      draw();
+      describe(plot?.cursor.idx);
     },
   };
 }

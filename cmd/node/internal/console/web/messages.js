@@ -12,6 +12,13 @@ import { badge, button, empty, name, notice, steps } from "./widgets.js";
 
 const reasons = new Map([["term", "Terminated by its worker"], ["nak", "Failed"], ["ack_wait", "Timed out"]]);
 
+/**
+ * The headers of a message that would have an effect only in a job queue.
+ * @param {Preview} m
+ */
+const jobHeaders = (m) =>
+  m.headers.map(([key]) => key).filter((key) => /^holdfast-(delay|deliver-at|priority|key|unique|tenant)$/i.test(key));
+
 /** @param {Death} death */
 const cause = ({ reason, detail, job, consumer, deliveries }) =>
   h("p", { class: "cause" },
@@ -36,14 +43,16 @@ async function download(target, seq) {
  * @param {Target} target
  * @param {Preview} m
  * @param {Child[]} buttons
+ * @param {string[]} ignored the headers without an effect
  */
-function item(target, m, buttons) {
+function item(target, m, buttons, ignored) {
   const snippet = m.size === 0 ? "No payload" : m.binary ? `Binary payload, ${bytes(m.size)}` : m.text.slice(0, 200);
   const size = m.shown < m.size ? `The first ${bytes(m.shown)} of ${bytes(m.size)}` : bytes(m.size);
   return h("li", { "data-key": m.seq },
     h("div", { class: "line" },
       h("div", { class: "inline" },
         h("span", { class: "muted" }, `#${m.seq}`), h("strong", {}, name(m.subject)), m.schedule && badge("schedule"),
+        ignored.length > 0 && badge(`${ignored.join(", ")} ignored: not a job queue`, "warn"),
         h("time", { class: "muted", datetime: m.time, title: m.time }, new Date(m.time).toLocaleString())),
       h("div", { class: "buttons" }, ...buttons)),
     m.dead && cause(m.dead),
@@ -70,6 +79,7 @@ export function messagePanel(queue, dead, refreshQueue) {
   const source = { account: queue.account, stream: queue.stream };
   const target = { account: queue.account, stream: store.stream };
   const noun = dead ? "dead letter" : queue.kind === "job queue" ? "job" : "message";
+  const plain = !["job queue", "dead letters"].includes(queue.kind);
   /** The applied filter, and the first sequence of each page up to the current one. */
   let selection = { filter: "", pages: [""] };
   /** The version of the stream that the list shows. */
@@ -137,7 +147,7 @@ export function messagePanel(queue, dead, refreshQueue) {
     patch(list,
       listed.empty
         ? empty(selection.filter || pages.at(-1) ? `No ${noun}s match` : `No ${noun}s`)
-        : h("ol", { class: "messages" }, ...messages.map((m) => item(target, m, buttons(m)))),
+        : h("ol", { class: "messages" }, ...messages.map((m) => item(target, m, buttons(m), plain ? jobHeaders(m) : []))),
       steps(`Page ${pages.length}`, pages.length > 1 && turn(pages.slice(0, -1)), next ? turn([...pages, next]) : false));
   }
 

@@ -5,7 +5,7 @@ import { get } from "./api.js";
 import { charts } from "./charts.js";
 import { h, patch } from "./dom.js";
 import { bytes, duration, integer, sentence } from "./format.js";
-import { record } from "./history.js";
+import { record, withHistory } from "./history.js";
 import { messagePanel } from "./messages.js";
 import { poll } from "./poll.js";
 import { tags } from "./queues.js";
@@ -46,7 +46,7 @@ export function queueView({ session, params, signal }) {
   let offset = 0;
   const labels = h("div", { class: "inline" });
   const summary = h("p", { class: "facts" });
-  const problem = h("div");
+  const problem = h("div", { class: "stack" });
   const figures = charts(signal);
   const consumers = h("div");
   const tabs = h("div", { class: "tabs" });
@@ -94,7 +94,8 @@ export function queueView({ session, params, signal }) {
     body.hidden = false;
     patch(labels, ...tags(queue));
     patch(summary, ...facts(queue));
-    patch(problem, session.locked && notice("warn", sentence(session.locked)));
+    patch(problem, session.locked && notice("warn", sentence(session.locked)),
+      ...(queue.warnings ?? []).map((warning) => notice("warn", warning)));
     figures.show(record([queue.account, queue.stream], queue.now, queue, queue.consumers));
     patch(consumers,
       queue.total === 0
@@ -106,7 +107,8 @@ export function queueView({ session, params, signal }) {
       }));
     showMessages(queue);
   }
-  const refresh = poll(signal, () => get("queue", { ...target, offset: String(offset) }), show,
+  const load = withHistory(() => ({ ...target, offset: String(offset) }), (query) => get("queue", query));
+  const refresh = poll(signal, load, show,
     (error) => patch(problem, notice("bad", sentence(error), !body.hidden && " The figures below may be out of date.")));
   return [
     h("div", {},

@@ -4,7 +4,7 @@ import { get } from "./api.js";
 import { charts, sparkline } from "./charts.js";
 import { h, patch } from "./dom.js";
 import { duration, plural, rate, sentence } from "./format.js";
-import { record } from "./history.js";
+import { record, withHistory } from "./history.js";
 import { poll } from "./poll.js";
 import { badge, count, empty, name, notice, pager, table } from "./widgets.js";
 
@@ -21,6 +21,7 @@ export const tags = (queue) => [
   badge(queue.kind),
   queue.account !== "$G" && badge(`account ${queue.account}`),
   queue.paused > 0 && badge(queue.paused === queue.consumers ? "paused" : "partly paused", "warn"),
+  queue.warnings && badge(plural(queue.warnings.length, "warning"), "warn"),
 ];
 
 /**
@@ -91,12 +92,12 @@ export function queuesView({ params, signal }) {
     patch(total, !list.problem && `${plural(list.total, "queue")}${query.search ? " found" : ""}`);
     patch(problem, list.problem && notice("bad", `Not shown: ${plural(list.missing, "stream")}. ${sentence(list.problem)}`));
     sums.element.hidden = Boolean(list.problem); // the sums are incomplete
-    if (!list.problem) sums.show(record([query.search], list.now, list.sum, list.total));
+    if (!list.problem) sums.show(record([query.search], list.now, { ...list.sum, history: list.history }, list.total));
     patch(content,
       list.total === 0 ? nothing(list, query.search) : table("Queues", columns, list.queues.map((q) => row(q, list.now))),
       pager(list, (offset) => go({ offset: String(offset) })));
   }
-  const refresh = poll(signal, () => get("queues", query), show,
+  const refresh = poll(signal, withHistory(() => query, (q) => get("queues", q)), show,
     (error) => patch(problem, notice("bad", sentence(error), " The figures below may be out of date.")));
   return [
     h("div", { class: "title" }, h("h1", {}, "Queues"), total), problem, sums.element,

@@ -15,8 +15,12 @@
  * @typedef {{ offset: number, limit: number, total: number }} Paging
  * @typedef {{ messages: number, bytes: number, age: number, waiting: number, delayed: number, running: number, dead: number,
  *   published: number, delivered: number }} Counts
- * @typedef {Target & Counts & { kind: string, consumers: number, paused: number }} Row
- * @typedef {Paging & { now: string, queues: Row[], sum: Counts, missing: number, problem?: string }} QueueList
+ * @typedef {{ time: number, scope: number, messages: number, age: number, dead: number, published: number,
+ *   delivered: number }} Point a sample
+ * @typedef {Target & Counts & { kind: string, consumers: number, paused: number, warnings?: string[],
+ *   history?: Point[] }} Row
+ * @typedef {Paging & { now: string, queues: Row[], sum: Counts, history?: Point[], missing: number,
+ *   problem?: string }} QueueList
  * @typedef {{ stream: string, messages: number, last_seq: string, may_delete: boolean, may_purge: boolean }} Store
  * @typedef {Counts & { name: string, filters?: string[], counting: boolean, redelivered: number, pulls: number,
  *   paused_for: number, dead_waiting_for?: string }} Consumer
