@@ -57,7 +57,8 @@
 // # Back-pressure
 //
 // With an Outlet a message is sent first and booked only if that worked, under every ack policy. A request whose
-// receiver has no room keeps waiting while the others are served. If none has room the consumer is Paused.
+// receiver has no room keeps waiting while the others are served. If none has room the consumer is Paused. The owner
+// calls Unreceived for a delivery that it later finds to have reached nobody.
 //
 // # Push
 //

@@ -15,7 +15,7 @@ import (
 )
 
 // nats-server copies its limits into every connection and account, and has no call that changes one copy. This file
-// is the only place that reaches those unexported fields. Each is looked up by name and type, so a release that
+// reaches those unexported fields; receivers.go reads others. Each is looked up by name and type, so a release that
 // changes one yields errLayout and a failing test, never a stray write. Callers hold the object's own lock.
 
 // errLayout means that a field was not found.

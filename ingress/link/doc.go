@@ -57,6 +57,8 @@
 // the request came: a client that unsubscribed is gone at once. If the table would outgrow
 // Config.MaxInterest everything has interest until the next reconnect.
 //
+// TakeResubscribed reports that the subscription of a subject has ended within the last 10 s.
+//
 // Push consumers ask Subscribed instead, which counts only subscriptions to exactly their subject and has no grace.
 // WatchSubscribers reports its changes.
 //

@@ -7,6 +7,8 @@
 // and pulls again through another node. So the nodes that are alive know all waiting workers between them, and nothing
 // has to be replicated or stored. The requests of a worker behind an uplink reach every attached node.
 //
+// The registry also keeps each inbox's subscription, whose message count shows whether a delivery arrived.
+//
 // An inbox is forgotten when its subscriber is gone, or when no request has named it for Pull.Keep. A Registry holds
 // at most Max inboxes. It has no clock and no goroutine of its own.
 package inboxes
