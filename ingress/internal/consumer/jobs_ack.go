@@ -34,6 +34,10 @@ func (j *jobConsumer) ack(tok *jsapi.AckReply, body []byte, reply string) {
 			return
 		}
 	}
+	if o.ack.Kind == jsapi.AckNak && !o.ack.HasDelay && len(body) > len("-NAK") { // JetStream's parser knows no days
+		delay, err := jsapi.ParseDuration(string(bytes.TrimSpace(body[len("-NAK"):])))
+		o.ack.Delay, o.ack.HasDelay = delay, err == nil
+	}
 	o.size = leader.EventOverhead + len(reply) + len(body)
 	switch {
 	case o.ack.Kind == jsapi.AckUnknown:
