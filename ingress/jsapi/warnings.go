@@ -7,7 +7,7 @@ import (
 
 // Warnings holds one warning per line, and is an array of strings in JSON. It is not a slice, so that the structs that
 // contain it stay comparable.
-type Warnings string //nolint:recvcheck // UnmarshalJSON needs a pointer
+type Warnings string
 
 // List returns the warnings, or nil if there are none.
 func (w Warnings) List() []string {

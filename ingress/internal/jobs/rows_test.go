@@ -101,6 +101,7 @@ func name(n int) (hash Name) {
 // queue drives a Scheduler as its owner does.
 type queue struct {
 	*Scheduler
+	*surroundings
 	t           *testing.T
 	rows, names *memRows
 	settings    Config
@@ -108,7 +109,6 @@ type queue struct {
 	last        uint64
 	jobs        map[uint64]*Job
 	jitter      int64 // the result of Rand, in quarters of its range
-	*surroundings
 }
 
 // surroundings implements Owner.

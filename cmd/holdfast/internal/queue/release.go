@@ -45,7 +45,8 @@ func (r *releaseCmd) Run(p *Process) error {
 			return err
 		case r.All || reply.Released > 0:
 		case reply.HeldBy != 0:
-			return fmt.Errorf("job %d holds the key %q and is still stored; to give it up, first run: %s", reply.HeldBy, r.Key,
+			return fmt.Errorf("job %d holds the key %q and is still stored; to give it up, first run: %s",
+				reply.HeldBy, r.Key,
 				c.commandLine("holdfast", "queue", "cancel", r.Name, "--seq", strconv.FormatUint(reply.HeldBy, 10)))
 		default:
 			return fmt.Errorf("nothing holds the key %q; if its jobs have a tenant, check --tenant", r.Key)
