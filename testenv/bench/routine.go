@@ -60,17 +60,7 @@ func checkRoutine(ctx context.Context, c *routineConfig, out, log io.Writer) err
 		if c.JetStream {
 			runs = append(runs, &routineRun{kind: streamAlways})
 		}
-		var wg sync.WaitGroup
-		for _, r := range runs {
-			wg.Go(func() {
-				dir := filepath.Join(dir, string(r.kind))
-				if r.history, r.err = runRoutine(ctx, c, l, routineTarget{r.kind, dir}, log); r.history != nil {
-					r.result = routine.Check(r.history)
-				}
-				r.err = errors.Join(r.err, r.keep(dir, filepath.Join(c.Root, "bin", "routine", string(r.kind))))
-			})
-		}
-		wg.Wait()
+		(&routineRunner{c, l, log}).runAll(ctx, dir, runs)
 		allowed := 0
 		for _, r := range runs[1:] {
 			if r.err != nil {
@@ -83,6 +73,44 @@ func checkRoutine(ctx context.Context, c *routineConfig, out, log io.Writer) err
 		}
 		return routineTable(c, runs) + notes, runs[0].verify(allowed, log)
 	})
+}
+
+// A routineRunner holds what the runs on all systems share.
+type routineRunner struct {
+	*routineConfig
+	launcher *launcher
+	log      io.Writer
+}
+
+// runAll fills in the runs. It starts the systems in turn, because a process that is being forked holds a copy of any socket
+// with which another start tries a port.
+func (c *routineRunner) runAll(ctx context.Context, dir string, runs []*routineRun) {
+	systems := make([]*system, len(runs))
+	for i, r := range runs {
+		if dir := filepath.Join(dir, string(r.kind)); c.Stalls > 0 {
+			systems[i], r.err = c.launcher.launchOnDisks(ctx, r.kind, dir)
+		} else {
+			systems[i], r.err = c.launcher.launch(ctx, r.kind, clusterNodes, dir)
+		}
+		if runs[0].err != nil {
+			return
+		}
+	}
+	var wg sync.WaitGroup
+	for i, r := range runs {
+		if r.err != nil {
+			continue
+		}
+		wg.Go(func() {
+			if r.history, r.err = c.run(ctx, r.kind, systems[i]); r.history != nil {
+				r.result = routine.Check(r.history)
+			}
+			name := string(r.kind)
+			r.err = errors.Join(r.err, systems[i].stop(),
+				r.keep(filepath.Join(dir, name), filepath.Join(c.Root, "bin", "routine", name)))
+		})
+	}
+	wg.Wait()
 }
 
 // verify prints violations with their timelines, and returns an error if there are any.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os/exec"
 	"slices"
 	"time"
@@ -61,12 +60,6 @@ func (c *routineConfig) plan() []plannedEvent {
 	return events
 }
 
-// A routineTarget is a system to start, and the directory for its files.
-type routineTarget struct {
-	kind kind
-	dir  string
-}
-
 // A routineTrial causes events on one running system.
 type routineTrial struct {
 	*system
@@ -75,27 +68,16 @@ type routineTrial struct {
 	restarts, stalls int // so far
 }
 
-// runRoutine starts a system, runs the load through the planned events, and returns its history.
-func runRoutine(
-	ctx context.Context, c *routineConfig, l *launcher, target routineTarget, log io.Writer,
-) (_ *routine.History, err error) {
-	t := &routineTrial{}
-	if c.Stalls > 0 {
-		t.system, err = l.launchOnDisks(ctx, target.kind, target.dir)
-	} else {
-		t.system, err = l.launch(ctx, target.kind, clusterNodes, target.dir)
-	}
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, t.stop()) }()
+// run takes a system and its load through the planned events, and returns the history.
+func (c *routineRunner) run(ctx context.Context, k kind, s *system) (*routine.History, error) {
+	t := &routineTrial{system: s}
 	nc, err := nats.Connect(t.urls, nats.MaxReconnects(-1), nats.IgnoreDiscoveredServers())
 	if err != nil {
 		return nil, err
 	}
 	defer nc.Close()
 	t.control, _ = jetstream.New(nc) // only options can fail
-	if err := t.createQueue(ctx, target.kind, l.bin.holdfast, c.AckWait); err != nil {
+	if err := t.createQueue(ctx, k, c.launcher.bin.holdfast, c.AckWait); err != nil {
 		return nil, err
 	}
 	plan := c.plan()
@@ -117,7 +99,7 @@ func runRoutine(
 		if err != nil {
 			return nil, fmt.Errorf("event %d (%s): %w", i+1, p.kind, err)
 		}
-		_, _ = fmt.Fprintf(log, "%s, %d/%d at %.3f: %v\n", target.kind.title(), i+1, len(plan), e.Begin.Seconds(), e)
+		_, _ = fmt.Fprintf(c.log, "%s, %d/%d at %.3f: %v\n", k.title(), i+1, len(plan), e.Begin.Seconds(), e)
 		next = max(e.End+shortestGap, e.Begin+p.gap)
 		if e.Kind == routine.Kill {
 			next = max(next, e.Serving+p.gap)

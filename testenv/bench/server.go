@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -216,7 +217,10 @@ func startStreams(bin string, k kind, nodes int, dir, routeTLS string) (*system,
 	s := &system{
 		urls: "nats://" + strings.Join(clients, ",nats://"),
 		logs: func() string { return tails(children) },
-		stop: func() error { return killAll(children) },
+		stop: func() error {
+			defer runtime.KeepAlive(&ports) // once collected, it no longer reserves the ports of a node that is down
+			return killAll(children)
+		},
 	}
 	for i, client := range clients {
 		name := k.nodeName(i)
