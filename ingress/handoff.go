@@ -153,9 +153,7 @@ func (e *engine) takePulls() openPulls {
 			}
 		})
 	}
-	for _, in := range e.gate.busyLoops() {
-		pulls[in] = inboxes.Pull{Batch: pulls[in].Batch, Heartbeat: true}
-	}
+	e.gate.addLoops(pulls)
 	return pulls
 }
 

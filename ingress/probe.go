@@ -92,8 +92,13 @@ func (s *Server) probeLeader(group uint32) {
 // expect their next pulls; see pullGate.
 func (s *Server) wakeOwn(group uint32, workers []inboxes.Worker) {
 	loops := make(openPulls)
-	viaLeader := s.cfg.FeatureLevel != nil && s.cfg.FeatureLevel() >= 6 // earlier leaders ignore Pull.Stale
+	viaLeader := s.leadersMergePulls()
 	for _, w := range workers {
+		if subscription, _ := s.watcher.registries[group].Tracked(w.Inbox); subscription != nil {
+			if _, routed := s.cfg.Receivers.Server(subscription); routed {
+				continue // seen while this node led; its own node wakes it
+			}
+		}
 		if w.Pull.Stale = true; viaLeader && isLoop(w.Pull) {
 			loops[w.Inbox] = w.Pull
 		} else {

@@ -2,7 +2,6 @@ package ingress
 
 import (
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
@@ -61,8 +60,9 @@ func isLoop(p inboxes.Pull) bool { return p.Batch <= 1 && p.Heartbeat }
 func (g *pullGate) hold(ev *event, q *jsapi.NextRequest) bool {
 	a := ev.stream.acct
 	in := inboxes.Inbox{Account: a.Name, Subject: ev.msg.Reply}
-	if isLoop(describePull(q)) {
-		if g.expireAfterReconnect(ev.stream, in, ev.msg.Subject) {
+	subscription, reachable := a.FindReceiver(in.Subject)
+	if p := describePull(q); isLoop(p) {
+		if g.reconnected(inboxes.Worker{Inbox: in, Pull: p}, subscription) && g.expire(ev.stream, in, ev.msg.Subject) {
 			return true
 		}
 		if loop := g.woken[in]; loop != nil {
@@ -72,7 +72,7 @@ func (g *pullGate) hold(ev *event, q *jsapi.NextRequest) bool {
 	} else if loop := g.woken[in]; loop != nil && loop.pull == nil {
 		delete(g.woken, in)
 	}
-	if _, reachable := a.FindReceiver(in.Subject); reachable || g.awaitingBytes >= maxAwaitingBytes {
+	if reachable || g.awaitingBytes >= maxAwaitingBytes {
 		return false
 	}
 	held := *ev
@@ -106,12 +106,26 @@ func (g *pullGate) merge(in inboxes.Inbox, loop *wokenLoop, pull event) {
 	})
 }
 
-// expireAfterReconnect ends the pulls of a loop whose inbox was subscribed again, and reports whether it did.
-func (g *pullGate) expireAfterReconnect(st *stream, in inboxes.Inbox, subject string) bool {
-	l, ok := st.acct.link.(resubscriptions)
-	if !ok || !l.TakeResubscribed(in.Subject) {
-		return false
+// reconnected reports whether the inbox of a loop was subscribed again. The link knows that for any inbox, but late, and
+// not if the two subscriptions overlapped.
+func (g *pullGate) reconnected(w inboxes.Worker, subscription any) bool {
+	s := g.e.srv
+	moved := s.watcher.registries[g.e.group].Moved(w, subscription, time.Now())
+	l, ok := s.account(w.Inbox.Account).link.(resubscriptions)
+	return ok && l.TakeResubscribed(w.Inbox.Subject) || moved
+}
+
+// remember notes the subscription of a loop that another node has reported.
+func (g *pullGate) remember(w inboxes.Worker) {
+	s := g.e.srv
+	if subscription, _ := s.account(w.Inbox.Account).FindReceiver(w.Inbox.Subject); subscription != nil {
+		w.Pull.Batch, w.Pull.Stale, w.Pull.Served, w.Pull.Keep = 1, false, false, keepInbox
+		s.watcher.registries[g.e.group].Moved(w, subscription, time.Now())
 	}
+}
+
+// expire ends the pulls of a loop at once, and reports whether it did.
+func (g *pullGate) expire(st *stream, in inboxes.Inbox, subject string) bool {
 	loop := g.expect(in)
 	if loop.expired++; loop.expired > maxExpired {
 		return false
@@ -157,9 +171,26 @@ func (g *pullGate) held() (pulls []event) {
 	return pulls
 }
 
-// busyLoops returns the woken loops that have not pulled yet. A successor has to merge their pulls, too.
-func (g *pullGate) busyLoops() []inboxes.Inbox {
-	return slices.DeleteFunc(slices.Collect(maps.Keys(g.woken)), func(in inboxes.Inbox) bool {
-		return g.woken[in].pull != nil || !g.e.srv.maySubscribe(in)
-	})
+// addLoops adds the loops without an open pull to what a successor is told. It has to notice when they reconnect, and
+// to merge the pulls of those that were woken.
+func (g *pullGate) addLoops(pulls openPulls) {
+	s := g.e.srv
+	for in, loop := range g.woken {
+		if _, open := pulls[in]; !open && loop.pull == nil && s.maySubscribe(in) {
+			pulls[in] = inboxes.Pull{Heartbeat: true}
+		}
+	}
+	if !s.leadersMergePulls() {
+		return
+	}
+	for _, w := range s.watcher.registries[g.e.group].Led() {
+		if _, open := pulls[w.Inbox]; !open && s.maySubscribe(w.Inbox) {
+			pulls[w.Inbox] = inboxes.Pull{Heartbeat: true, Served: true}
+		}
+	}
+}
+
+// leadersMergePulls reports whether every node has a pull gate. Earlier releases ignore Pull.Stale and Pull.Served.
+func (s *Server) leadersMergePulls() bool {
+	return s.cfg.CollectWorkers != nil && s.cfg.FeatureLevel != nil && s.cfg.FeatureLevel() >= 6
 }

@@ -16,6 +16,7 @@ const loopPull = `{"batch":1,"expires":30000000000,"idle_heartbeat":15000000000}
 // fakeReceivers has a subscription for every inbox until it is ended, with the count that the test sets.
 type fakeReceivers struct {
 	ended, counts sync.Map
+	moved         sync.Map // inboxes that have their second subscription
 	server        string
 	routed        bool
 }
@@ -25,6 +26,9 @@ func (r *fakeReceivers) Server(any) (string, bool) { return r.server, r.routed }
 func (r *fakeReceivers) Find(_, subject string) (any, bool) {
 	if _, ended := r.ended.Load(subject); ended {
 		return nil, false
+	}
+	if _, moved := r.moved.Load(subject); moved {
+		return "second " + subject, true
 	}
 	return subject, true
 }
@@ -200,6 +204,41 @@ func TestReconnectedLoopKeepsOnePull(t *testing.T) {
 		pullThrough("loop", loopPull, n, n)
 		pass(time.Second)
 		wantSeqs(t, n, "loop", 1)
+	})
+}
+
+// In a rolling restart the leader transfers its group, and then its busy workers reconnect.
+func TestSuccessorNoticesThatABusyLoopHasReconnected(t *testing.T) {
+	t.Parallel()
+	var next *node
+	r := &fakeReceivers{}
+	cfg := watching(new([]*node))
+	cfg.Receivers = r
+	cfg.AwaitSuccessor = func(ctx context.Context, group uint32, term uint64, pulls bool) error {
+		for !next.srv.Claim(group, term, pulls) && sleep(ctx, time.Millisecond) {
+		}
+		return ctx.Err()
+	}
+	cfg.PassWorkers = func(_ context.Context, group uint32, page []byte) error { return next.srv.WakeWorkers(group, page) }
+	inWorld(t, cfg, func(t *testing.T, old *node) {
+		old.stream(nil)
+		old.consumer("C", nil)
+		old.fill(3)
+		next = old.w.node("n2", cfg)
+		pullThrough("busy", loopPull, old)
+		r.counts.Store("busy", uint64(1))
+		pass(2 * collectFor)
+		x := &transferTest{old: old, next: next, begun: make(chan struct{}), result: make(chan error), done: make(chan error, 1)}
+		x.start()
+		x.stepDown()
+		next.lead()
+		pass(time.Second)
+		next.wantStatuses("busy")
+		r.moved.Store("busy", true)
+		pullThrough("busy", loopPull, next)
+		pass(time.Second)
+		wantSeqs(t, next, "busy")
+		next.wantStatuses("busy", "408 Request Timeout Nats-Pending-Messages: 1 Nats-Pending-Bytes: 0")
 	})
 }
 

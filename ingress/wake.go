@@ -24,6 +24,9 @@ const (
 
 // endPulls tells a worker that the requests it counts on are gone, so that it pulls again.
 func (s *Server) endPulls(in inboxes.Inbox, p inboxes.Pull) {
+	if p.Served {
+		return
+	}
 	a := s.account(in.Account)
 	a.Send(in.Subject, jsapi.AppendPendingStatus(nil, jsapi.StatusLeadershipChange, p.Batch, p.Bytes), nil)
 	if p.Heartbeat {
@@ -157,7 +160,9 @@ func (e *engine) wake(workers []inboxes.Worker, woken wokenInboxes, began time.T
 			return false
 		}
 		if woken[w.Inbox] = true; isLoop(w.Pull) {
-			e.gate.expect(w.Inbox)
+			if e.gate.remember(w); !w.Pull.Served {
+				e.gate.expect(w.Inbox)
+			}
 		}
 		s.endPulls(w.Inbox, w.Pull)
 		return true

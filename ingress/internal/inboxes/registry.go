@@ -38,6 +38,8 @@ type Pull struct {
 	Shared bool
 	// Stale is set if the worker's node lost its leader after the request, so that it counts for nothing in any term.
 	Stale bool
+	// Served is set if no request is open. The next leader only remembers the worker.
+	Served bool
 }
 
 // Worker is an inbox and its first request, which for a continuous consumer has the full size of its buffer.
@@ -75,6 +77,7 @@ type entry struct {
 	refilled        time.Time // when this node last received a request of full size as the leader
 	subscription    any       // see Track
 	replaced        bool      // subscription is not the first one
+	led             any       // see Moved
 }
 
 // Registry holds the inboxes of one group. The zero value is empty. It is safe for concurrent use.
@@ -149,6 +152,33 @@ func (r *Registry) Tracked(in Inbox) (subscription any, replaced bool) {
 		return e.subscription, e.replaced
 	}
 	return nil, false
+}
+
+// Moved remembers the subscription that a worker has for this node as the leader. It reports whether the worker had
+// another one before, as when it has reconnected.
+func (r *Registry) Moved(w Worker, subscription any, now time.Time) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	e := r.touch(w.Inbox, w.Pull, now)
+	if e == nil {
+		return false
+	}
+	before := e.led
+	e.led = subscription
+	return before != nil && before != subscription
+}
+
+// Led returns the workers whose subscription Moved has remembered.
+func (r *Registry) Led() []Worker {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var out []Worker
+	for in, e := range r.entries {
+		if e.led != nil {
+			out = append(out, Worker{in, e.first})
+		}
+	}
+	return out
 }
 
 // LoseShared marks the requests that this node received over an account's uplink before a time as lost.
