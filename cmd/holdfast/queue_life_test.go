@@ -164,6 +164,23 @@ func TestQueuePauseStopsDeliveries(t *testing.T) {
 	}
 }
 
+func TestQueueInfoWarnsOfJobsThatOutlastTheirLease(t *testing.T) {
+	t.Parallel()
+	q := startQueueTest(t, "")
+	q.want(exitOK, "add Q --ack-wait 100ms --retry-base 1h")
+	q.publish("q.a")
+	ctx, js := q.connect()
+	workers, err := js.Consumer(ctx, "Q", "workers")
+	q.must(err)
+	job, err := workers.Next()
+	q.must(err)
+	q.await(ctx, "Q", "1 delayed")
+	q.must(job.Ack())
+	q.await(ctx, "Q", "Warning")
+	q.want(exitOK, "info Q", "PullMaxMessages(1)")
+	q.want(exitOK, "ls --json", "PullMaxMessages(1)")
+}
+
 func TestQueueRedrivesSeveralSequences(t *testing.T) {
 	t.Parallel()
 	q := startQueueTest(t, "")
