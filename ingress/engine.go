@@ -284,9 +284,7 @@ func (e *engine) publish(ev *event, leading bool) { //nolint:revive // flag-para
 		op.Refuse(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		return
 	}
-	if m.Reply == "" || st.Target.Config.NoAck {
-		st.unacked.submitted++
-	}
+	op.CountUnacked(&st.unacked)
 	e.Planner.Submit(op)
 }
 

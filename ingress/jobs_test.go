@@ -359,7 +359,7 @@ func TestEveryRemovalUpdatesTheIndex(t *testing.T) {
 		"max_msgs":         {settings: m{"max_msgs": 4}, remove: fill, left: 4},
 		"per subject":      {settings: m{"max_msgs_per_subject": 4}, remove: fill, left: 4},
 		"max_age":          {settings: m{"max_age": 3 * time.Minute}, remove: func(*node) { pass(4 * time.Minute) }},
-		"ttl":              {settings: m{"allow_msg_ttl": true}, ttl: "5s", remove: func(*node) { pass(6 * time.Second) }},
+		"ttl":              {settings: m{"allow_msg_ttl": true}, ttl: "3m", remove: func(*node) { pass(4 * time.Minute) }},
 		"rollup":           {settings: m{"allow_rollup_hdrs": true}, remove: func(n *node) { n.job("s.a", jsapi.HdrRollup, "sub") }, left: 1},
 		"rollup of all":    {settings: m{"allow_rollup_hdrs": true}, remove: func(n *node) { n.job("s.a", jsapi.HdrRollup, "all") }, left: 1},
 	} {

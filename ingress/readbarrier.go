@@ -10,27 +10,21 @@ import (
 // maxBarrierWait bounds the wait of a read, so that a flooded stream can still be inspected.
 const maxBarrierWait = time.Second
 
-// unacked counts the publishes of a stream that get no PubAck. Their client cannot wait for them, so its reads do.
-type unacked struct {
-	submitted uint64
-	applied   uint64 // a lower bound, which a readBarrier raises
-}
-
 // readBarrier handles a read request again once the operations that its stream got before it are applied.
 type readBarrier struct {
 	plan.OpBase
-	st      *stream
-	c       *call // nil once it is released
-	awaited uint64
+	st *stream
+	c  *call // nil once it is released
 }
 
-// awaitUnacked puts a read request aside if publishes without a PubAck may be in flight, and reports whether it did.
+// awaitUnacked puts a read request aside if publishes without a PubAck are in flight, and reports whether it did.
+// Their client cannot wait for them in any other way.
 func (e *engine) awaitUnacked(c *call) bool {
 	st := e.byName[c.stream()]
-	if st == nil || st.unacked.applied == st.unacked.submitted || c.passedBarrier || !c.reads() {
+	if st == nil || st.unacked == 0 || c.passedBarrier || !c.reads() {
 		return false
 	}
-	b := &readBarrier{st: st, c: c, awaited: st.unacked.submitted}
+	b := &readBarrier{st: st, c: c}
 	b.Lane, b.Size = st.Row.ID, c.msg.size()+leader.EventOverhead
 	b.Arrived = e.Arrived(time.Now().Add(maxBarrierWait)) - e.Planner.Config().Timeout // the planner's timeout ends the wait
 	if !e.Planner.Admit(b.Size) {
@@ -49,10 +43,7 @@ func (b *readBarrier) Plan(*plan.Planner) uint64 {
 }
 
 // Done implements plan.Op.
-func (b *readBarrier) Done(*plan.Planner) {
-	b.st.unacked.applied = max(b.st.unacked.applied, b.awaited)
-	b.release()
-}
+func (b *readBarrier) Done(*plan.Planner) { b.release() }
 
 // Fail implements plan.Op. The read is then answered from the applied state, or by the next leader.
 func (b *readBarrier) Fail(bool) { b.release() }

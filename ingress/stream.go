@@ -36,7 +36,7 @@ type stream struct {
 	subscribed atomic.Bool
 
 	ignored *ignoredHeaders // nil until a publish has one
-	unacked unacked
+	unacked int             // publishes in flight that get no PubAck; see awaitUnacked
 
 	loaded   bool
 	deferred bool          // a load was put off for lack of time, which happens once per load

@@ -100,6 +100,7 @@ type Op struct {
 	due         int64
 	copy        *pendingCopy
 	rollup      Rollup
+	unacked     *int // see CountUnacked
 	err         *jsapi.Error
 	ack         jsapi.PubAck
 }
@@ -132,6 +133,14 @@ func New(target *Target, out Replier, m *record.Message, reply string) *Op {
 
 // Base implements plan.Op.
 func (o *Op) Base() *plan.OpBase { return &o.OpBase }
+
+// CountUnacked counts a publish that gets no PubAck in n until it is done. It is called before the publish is submitted.
+func (o *Op) CountUnacked(n *int) {
+	if o.replied {
+		o.unacked = n
+		*n++
+	}
+}
 
 // Refuse answers without planning.
 func (o *Op) Refuse(e *jsapi.Error) {
@@ -225,6 +234,9 @@ func (o *Op) noteAck() {
 
 // Done implements plan.Op.
 func (o *Op) Done(p *plan.Planner) {
+	if o.unacked != nil {
+		*o.unacked--
+	}
 	o.republish()
 	if o.level == jsapi.LevelLeader && !o.ack.Duplicate {
 		o.level = jsapi.LevelQuorum // the ack says what was reached
