@@ -2,10 +2,10 @@ package schedule
 
 import (
 	"archive/zip"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -117,30 +117,39 @@ func compareWithModels(t *testing.T, zone *time.Location, from, until time.Time)
 	}
 }
 
-// Without SOAK=1 it checks the two weeks around each distinct change of an offset. The years include the end of a leap
-// year, and one beyond the transitions that any database lists.
+// offsetChanges returns the instants at which a zone changes its offset, and a text that is the same for all zones whose
+// clocks agree throughout.
+func offsetChanges(zone *time.Location, from, until time.Time) (changes []time.Time, clock string) {
+	clock = fmt.Sprint(from, offsetAt(from.In(zone)))
+	for day := from; day.Before(until); day = day.AddDate(0, 0, 1) {
+		if after := offsetAt(day.AddDate(0, 0, 1).In(zone)); after != offsetAt(day.In(zone)) {
+			_, change := day.In(zone).ZoneBounds()
+			changes, clock = append(changes, change.UTC()), fmt.Sprint(clock, change.Unix(), after)
+		}
+	}
+	return changes, clock
+}
+
+// Of zones whose clocks agree, one is checked: for whole years with SOAK=1, otherwise around each change of its offset.
+// 2040 is a leap year, and beyond the changes that most zones list.
 func TestCronAgreesWithAMinuteByMinuteModelInEveryZone(t *testing.T) {
 	t.Parallel()
-	const week = 7 * 24 * time.Hour
-	seen := make(map[[3]int64]bool)
+	const margin = 3 * 24 * time.Hour
+	seen := make(map[string]bool)
 	for _, zone := range allZones(t) {
 		for _, year := range []int{2027, 2040} {
 			from := time.Date(year, 1, 8, 12, 0, 0, 0, time.UTC)
 			until := from.AddDate(1, 0, 0)
-			if os.Getenv("SOAK") != "" {
+			changes, clock := offsetChanges(zone, from, until)
+			if seen[clock] {
+				continue
+			}
+			if seen[clock] = true; os.Getenv("SOAK") != "" {
 				compareWithModels(t, zone, from, until)
 				continue
 			}
-			for day := from; day.Before(until); day = day.AddDate(0, 0, 1) {
-				before, after := offsetAt(day.In(zone)), offsetAt(day.AddDate(0, 0, 1).In(zone))
-				_, at := day.In(zone).ZoneBounds()
-				if change := [3]int64{at.Unix(), int64(before), int64(after)}; before != after && !seen[change] {
-					seen[change] = true
-					compareWithModels(t, zone, day.Add(-week), day.Add(week))
-				}
-			}
-			if slices.Contains([]string{"UTC", "Europe/Berlin", "Australia/Lord_Howe"}, zone.String()) {
-				compareWithModels(t, zone, until.Add(-2*week), until)
+			for _, change := range append(changes, time.Date(year+1, 1, 1, 0, 0, 0, 0, time.UTC)) {
+				compareWithModels(t, zone, change.Add(-margin), change.Add(margin))
 			}
 		}
 	}
