@@ -3,6 +3,7 @@ package replication
 import (
 	"io"
 	"strconv"
+	"strings"
 
 	"github.com/hashicorp/raft"
 
@@ -36,19 +37,41 @@ func ReadCluster(fsys storage.FS, dir, id string) ClusterRow {
 		return found
 	}
 	// The state has not been flushed since the bootstrap. An entry with the id that the node has stored is committed.
-	_, _, _ = seglog.Salvage(fsys, fsys.PathJoin(dir, logDir), func(e *seglog.Entry, _ int) error {
+	scanMetaLog(fsys, dir, func(w record.MetaWrite) {
+		if w.Key == ClusterKey && found.ID == "" {
+			take(w.Value)
+		}
+	})
+	return found
+}
+
+// LoggedNodes returns, by node ID, the last registry rows in the metadata log of a data directory. They need no leader,
+// but may be uncommitted or incomplete, so they are only hints. It changes nothing.
+func LoggedNodes(fsys storage.FS, dir string) map[string]NodeRow {
+	nodes := make(map[string]NodeRow)
+	scanMetaLog(fsys, fsys.PathJoin(dir, groupsDir, strconv.Itoa(Metadata)), func(w record.MetaWrite) {
+		if id, ok := strings.CutPrefix(w.Key, NodePrefix); ok {
+			delete(nodes, id)
+			if row, err := decodeRow[NodeRow](record.MetaRow{Key: w.Key, Value: w.Value}); err == nil && row.ID == id {
+				nodes[id] = row
+			}
+		}
+	})
+	return nodes
+}
+
+// scanMetaLog calls f for each write in the readable part of the metadata group's log.
+func scanMetaLog(fsys storage.FS, groupDir string, f func(record.MetaWrite)) {
+	_, _, _ = seglog.Salvage(fsys, fsys.PathJoin(groupDir, logDir), func(e *seglog.Entry, _ int) error {
 		if raft.LogType(e.Type) != raft.LogCommand {
 			return nil
 		}
 		batch, _ := command.ParseMetaBatch(e.Data) // other entries have no writes
 		for _, w := range batch.Writes {
-			if w.Key == ClusterKey && found.ID == "" {
-				take(w.Value)
-			}
+			f(w)
 		}
 		return nil
 	})
-	return found
 }
 
 // unlockedFS keeps Pebble from creating and locking its LOCK file, which it does even to read.

@@ -64,7 +64,7 @@ func (c *backupCmd) Run(env *environment) error {
 func (c *backupCmd) stream(env *environment) error {
 	switch {
 	case isTerminal(env.stdout):
-		return usage(errors.New("standard output is a terminal; pipe the backup to a command, or give the name of a new file"))
+		return usage(errors.New("standard output is a terminal; pipe the backup to a command, or give a file name"))
 	case c.Ask.JSON:
 		return usage(errors.New("--json and the backup cannot both use standard output; drop --json, or give a file name"))
 	}

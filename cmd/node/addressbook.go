@@ -1,31 +1,26 @@
 package node
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"io"
 	"io/fs"
 	"maps"
 	"net/netip"
-	"os"
 	"path/filepath"
-	"strings"
 
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/discovery"
+	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage"
 )
 
-// Files in the data directory.
-const (
-	addressBookFile  = "peers"
-	serfSnapshotFile = "gossip"
-)
+// addressBookFile is in the data directory.
+const addressBookFile = "peers"
 
 // An addressBook keeps the gossip addresses of the other nodes on disk, so that a cluster finds itself after a restart
-// without --join. Nothing else can: the node registry is not applied until there is a leader, and Serf's snapshot is
+// without --join. The node registry is not applied until there is a leader, and Serf's snapshot is
 // not synced, drops failed members and is tried only once. It is not safe for concurrent use.
 type addressBook struct {
 	fs    storage.FS
@@ -47,7 +42,6 @@ func openAddressBook(fsys storage.FS, dir, self string, log *zap.Logger) *addres
 				zap.String("file", filepath.Join(dir, addressBookFile)), zap.Error(err))
 		}
 		b.saved = nil
-		b.readSerfSnapshot()
 	}
 	maps.Copy(b.addrs, b.saved)
 	maps.DeleteFunc(b.addrs, func(id string, addr netip.AddrPort) bool { return id == self || addr.Port() == 0 })
@@ -66,14 +60,13 @@ func (b *addressBook) read() error {
 	return json.Unmarshal(text, &b.saved)
 }
 
-// readSerfSnapshot takes the addresses from Serf's file, which is all that release 0.2.0 and earlier kept.
-func (b *addressBook) readSerfSnapshot() {
-	text, _ := os.ReadFile(filepath.Join(b.dir, serfSnapshotFile)) // gossip reports a file that it cannot open
-	for line := range bytes.Lines(text) {
-		if words := strings.Fields(string(line)); len(words) == 3 && words[0] == "alive:" {
-			if addr, err := netip.ParseAddrPort(words[2]); err == nil {
-				b.addrs[words[1]] = addr
-			}
+// fillFromLog takes the addresses from the metadata log, for a node whose file is corrupt or was never written:
+// release 0.2.0 had none.
+func (b *addressBook) fillFromLog() {
+	nodes := replication.LoggedNodes(b.fs, b.dir)
+	for id := range nodes {
+		if addr, err := netip.ParseAddrPort(nodes[id].Serf); err == nil && id != b.self {
+			b.addrs[id] = addr
 		}
 	}
 }

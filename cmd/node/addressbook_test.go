@@ -30,12 +30,6 @@ func TestAddressBookKeepsPeersUntilTheyAreForgotten(t *testing.T) {
 		}
 		warnings.TakeAll()
 	}
-	write := func(name, text string) {
-		t.Helper()
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
 	alive := func(id, addr string) discovery.Member {
 		return discovery.Member{NodeID: id, Addr: netip.MustParseAddrPort(addr), Status: discovery.Alive}
 	}
@@ -56,11 +50,8 @@ func TestAddressBookKeepsPeersUntilTheyAreForgotten(t *testing.T) {
 	open().update(nil, func(id string) bool { return id == "n3" })
 	expect("after n3 was forgotten", 0, map[string]string{"n2": "127.0.0.1:22"})
 
-	write(serfSnapshotFile, "alive: n1 127.0.0.1:1\nalive: n4 127.0.0.1:4\nclock: 3\nnot-alive: n4\nalive: n5 127.")
-	write(addressBookFile, `{"n2":"127.0`)
-	expect("with a corrupt file", 1, map[string]string{"n4": "127.0.0.1:4"})
-	if err := os.Remove(filepath.Join(dir, addressBookFile)); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, addressBookFile), []byte(`{"n2":"127.0`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	expect("with the files of release 0.2.0", 0, map[string]string{"n4": "127.0.0.1:4"})
+	expect("with a corrupt file", 1, map[string]string{})
 }

@@ -75,9 +75,12 @@ func (n *Node) startGossip() error {
 		profile = discovery.Local
 	}
 	book := openAddressBook(n.cfg.fileSystem(), n.cfg.DataDir, n.cfg.NodeID, n.log)
+	if len(book.addrs) == 0 && len(n.configured()) > 1 {
+		book.fillFromLog()
+	}
 	g, err := discovery.Start(n.ctx, n.secureGossip(discovery.Config{
 		NodeID: n.cfg.NodeID, BindAddr: n.cfg.SerfListen, AdvertiseAddr: n.cfg.SerfAdvertise,
-		Join: n.seeds(book), SnapshotPath: filepath.Join(n.cfg.DataDir, serfSnapshotFile), Profile: profile,
+		Join: n.seeds(book), SnapshotPath: filepath.Join(n.cfg.DataDir, "gossip"), Profile: profile,
 		Tags: discovery.Tags{
 			ClusterID: n.host.ClusterID(), NodeID: n.cfg.NodeID, Expect: n.expect(),
 			RaftAddr: n.raftAddr(), RouteAddr: n.hub.RouteAddr(), AdminAddr: n.cfg.adminAddr(),

@@ -24,20 +24,33 @@ func (c *trio) running(t *testing.T, i int) *node.Node {
 
 func TestClusterRestartedWithoutJoinFindsItself(t *testing.T) {
 	t.Parallel()
+	// Serf does not sync its snapshot, so a power cut can lose it.
+	for name, lost := range map[string][]string{"power cut": {"gossip"}, "data of release 0.2.0": {"gossip", "peers"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			restartWithoutJoin(t, lost)
+		})
+	}
+}
+
+func restartWithoutJoin(t *testing.T, lostFiles []string) {
 	c := identityCluster(t, "gossip")
 	if _, err := stream(t, c.nodes[0].URL()).Publish("damage.x", []byte("stored")); err != nil {
 		t.Fatal(err)
 	}
-	for _, cfg := range c.configs {
+	for i := range c.configs {
 		within(t, "the addresses to be stored", time.Minute, func() bool {
-			text, _ := os.ReadFile(filepath.Join(cfg.DataDir, "peers"))
+			text, _ := os.ReadFile(filepath.Join(c.configs[i].DataDir, "peers"))
 			return strings.Count(string(text), "127.0.0.1:") == 2
 		})
 	}
 	for i, n := range c.nodes {
 		cfg := &c.configs[i]
-		// Serf does not sync its snapshot, so a power cut can lose it.
-		if err := errors.Join(n.Kill(t.Context()), os.Remove(filepath.Join(cfg.DataDir, "gossip"))); err != nil {
+		err := n.Kill(t.Context())
+		for _, name := range lostFiles {
+			err = errors.Join(err, os.Remove(filepath.Join(cfg.DataDir, name)))
+		}
+		if err != nil {
 			t.Fatal(err)
 		}
 		cfg.Join, cfg.BootstrapExpect = nil, 0
