@@ -11,6 +11,8 @@ import (
 const (
 	// mergeFor is how long the first pull of a woken loop waits for a second one, which replaces it.
 	mergeFor = 50 * time.Millisecond
+	// statusRoundTrip is how long after its status a loop is served at the earliest. The first pull may have crossed it.
+	statusRoundTrip = 250 * time.Millisecond
 	// sweepLoopsEvery is how often woken loops without a subscriber are forgotten.
 	sweepLoopsEvery = time.Minute
 	// maxExpired is how many pulls in a row are ended early because their inbox was subscribed again.
@@ -46,8 +48,9 @@ type pullGate struct {
 
 // wokenLoop is a loop that was sent a status and has not been served since.
 type wokenLoop struct {
-	pull    *event // waits for mergeFor
-	expired int    // see maxExpired
+	pull    *event    // waits for mergeFor
+	status  time.Time // when the last one was sent
+	expired int       // see maxExpired
 }
 
 func newPullGate(e *engine) *pullGate {
@@ -92,13 +95,13 @@ func (g *pullGate) expect(in inboxes.Inbox) *wokenLoop {
 		g.e.Later(sweepLoopsEvery, g.sweep)
 	}
 	loop := g.woken[in]
-	loop.pull = nil // the status ends it
+	loop.pull, loop.status = nil, time.Now() // the status ends the pull
 	return loop
 }
 
 func (g *pullGate) merge(in inboxes.Inbox, loop *wokenLoop, pull event) {
 	loop.pull = &pull
-	g.e.Later(mergeFor, func() {
+	g.e.Later(max(mergeFor, statusRoundTrip-time.Since(loop.status)), func() {
 		if loop.pull == &pull {
 			delete(g.woken, in)
 			g.e.next(&pull)
@@ -106,13 +109,13 @@ func (g *pullGate) merge(in inboxes.Inbox, loop *wokenLoop, pull event) {
 	})
 }
 
-// reconnected reports whether the inbox of a loop was subscribed again. The link knows that for any inbox, but late, and
-// not if the two subscriptions overlapped.
+// reconnected reports whether the inbox of a loop was subscribed again. The link is believed only about an inbox that is
+// new to this leader, because it is late, and misses subscriptions that overlap.
 func (g *pullGate) reconnected(w inboxes.Worker, subscription any) bool {
 	s := g.e.srv
-	moved := s.watcher.registries[g.e.group].Moved(w, subscription, time.Now())
+	moved, known := s.watcher.registries[g.e.group].Moved(w, subscription, time.Now())
 	l, ok := s.account(w.Inbox.Account).link.(resubscriptions)
-	return ok && l.TakeResubscribed(w.Inbox.Subject) || moved
+	return ok && l.TakeResubscribed(w.Inbox.Subject) && !known || moved
 }
 
 // remember notes the subscription of a loop that another node has reported.

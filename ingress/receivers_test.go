@@ -274,8 +274,10 @@ func TestWokenLoopGetsOneMessageForTwoPulls(t *testing.T) {
 		n2.fill(5)
 		pass(2 * claimWait)
 		n2.wantStatuses("idle", leadershipChange("1"), "408 Request Timeout")
+		pullThrough("idle", loopPull, n2) // may have crossed the status
+		pass(2 * mergeFor)
 		pullThrough("idle", loopPull, n2)
-		pass(mergeFor)
+		pass(statusRoundTrip)
 		wantSeqs(t, n2, "idle", 2)
 		pass(12 * time.Second)
 		pullThrough("busy", loopPull, n2, n2)

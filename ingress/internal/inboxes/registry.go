@@ -155,17 +155,17 @@ func (r *Registry) Tracked(in Inbox) (subscription any, replaced bool) {
 }
 
 // Moved remembers the subscription that a worker has for this node as the leader. It reports whether the worker had
-// another one before, as when it has reconnected.
-func (r *Registry) Moved(w Worker, subscription any, now time.Time) bool {
+// another one before, as when it has reconnected, and whether it had any.
+func (r *Registry) Moved(w Worker, subscription any, now time.Time) (moved, known bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e := r.touch(w.Inbox, w.Pull, now)
 	if e == nil {
-		return false
+		return false, false
 	}
 	before := e.led
 	e.led = subscription
-	return before != nil && before != subscription
+	return before != nil && before != subscription, before != nil
 }
 
 // Led returns the workers whose subscription Moved has remembered.
