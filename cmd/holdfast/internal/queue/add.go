@@ -125,7 +125,8 @@ func (a *addCmd) compareFixed(have *jsapi.StreamConfig) error {
 	case a.KeyFromSubject && !have.JobQueue().KeyFromSubject:
 		differs = "--key-from-subject false, not true"
 	case a.TenantToken != nil && *a.TenantToken != have.JobQueue().TenantToken:
-		differs = fmt.Sprintf("--tenant-token %s, not %d", cmp.Or(have.Metadata[jsapi.MetaTenantToken], "unset"), *a.TenantToken)
+		differs = fmt.Sprintf("--tenant-token %s, not %d",
+			cmp.Or(have.Metadata[jsapi.MetaTenantToken], "unset"), *a.TenantToken)
 	default:
 		return nil
 	}

@@ -109,7 +109,9 @@ func (r *redriveCmd) sendEach(ctx context.Context, c *client, letters *jsapi.Str
 
 // send requests the redrive, and waits for its result for as long as letters leave the dead-letter stream. After a
 // leader change the server may first reply 10008, and then with the result if the new leader continues the work.
-func (r *redriveCmd) send(ctx context.Context, c *client, letters *jsapi.StreamInfo, seq uint64) (result redriven, err error) {
+func (r *redriveCmd) send(
+	ctx context.Context, c *client, letters *jsapi.StreamInfo, seq uint64,
+) (result redriven, err error) {
 	subject := c.subject(jsapi.VerbStreamRedrive, r.Name)
 	body, err := json.Marshal(jsapi.RedriveRequest{Filter: r.Filter, Seq: seq, Limit: uint64(orZero(r.Limit))})
 	if err != nil {

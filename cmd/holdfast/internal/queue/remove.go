@@ -182,7 +182,8 @@ func (r *rmCmd) streams(ctx context.Context, c *client) ([]*jsapi.StreamInfo, er
 		streams = append(streams, letters)
 	}
 	if len(streams) == 0 {
-		return nil, fmt.Errorf("only the dead-letter stream %q is left, and --keep-dead-letters keeps it", letters.Config.Name)
+		return nil, fmt.Errorf("only the dead-letter stream %q is left, and --keep-dead-letters keeps it",
+			letters.Config.Name)
 	}
 	return streams, nil
 }

@@ -136,8 +136,8 @@ func checkConfigs(queue *jsapi.StreamConfig, consumer *jsapi.ConsumerConfig) (*j
 	checked, bad := jsapi.CheckStreamConfig(queue, &jsapi.StreamEnv{StoredMetadata: queue.Metadata})
 	if bad == nil && consumer != nil {
 		var stored *jsapi.ConsumerConfig
-		stored, bad = jsapi.CheckConsumerConfig(consumer, &jsapi.ConsumerEnv{Stream: checked, StoredMetadata: consumer.Metadata})
-		if bad == nil {
+		env := &jsapi.ConsumerEnv{Stream: checked, StoredMetadata: consumer.Metadata}
+		if stored, bad = jsapi.CheckConsumerConfig(consumer, env); bad == nil {
 			consumer = consumer.Clone()
 			consumer.Metadata = stored.Metadata
 		}
