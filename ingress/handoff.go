@@ -138,6 +138,9 @@ type openPulls map[inboxes.Inbox]inboxes.Pull
 func (o openPulls) add(a *account, reply string, q *jsapi.NextRequest) {
 	in, p := inboxes.Inbox{Account: a.Name, Subject: reply}, describePull(q)
 	sum := o[in]
+	if isLoop(sum) && isLoop(p) {
+		sum.Batch = 0 // see pullGate
+	}
 	o[in] = inboxes.Pull{Batch: sum.Batch + p.Batch, Bytes: sum.Bytes + p.Bytes, Heartbeat: sum.Heartbeat || p.Heartbeat}
 }
 

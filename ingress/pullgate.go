@@ -68,6 +68,9 @@ func (g *pullGate) hold(ev *event, q *jsapi.NextRequest) bool {
 		if g.reconnected(inboxes.Worker{Inbox: in, Pull: p}, subscription) && g.expire(ev.stream, in, ev.msg.Subject) {
 			return true
 		}
+		if g.woken[in] == nil && g.inherits() {
+			g.woken[in] = &wokenLoop{}
+		}
 		if loop := g.woken[in]; loop != nil {
 			g.merge(in, loop, *ev)
 			return true
@@ -83,6 +86,11 @@ func (g *pullGate) hold(ev *event, q *jsapi.NextRequest) bool {
 	g.awaitingBytes += held.size()
 	g.awaitSubscriber(&held)
 	return true
+}
+
+// inherits reports whether a predecessor may have woken loops that it has not yet reported.
+func (g *pullGate) inherits() bool {
+	return time.Since(g.e.Began) < collectFor && g.e.srv.streamEnv(g.e.group).MaxVoters > 1
 }
 
 // expect notes that a loop is about to get a status that makes it pull.
