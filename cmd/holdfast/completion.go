@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -42,8 +43,9 @@ complete -c holdfast -f -a '(__holdfast_complete)'`
 
 // Run prints the script of a shell.
 func (c *completionCmd) Run(env *environment) error {
-	env.say("%s", map[string]string{"bash": bashCompletion, "zsh": zshCompletion, "fish": fishCompletion}[c.Shell])
-	return nil
+	scripts := map[string]string{"bash": bashCompletion, "zsh": zshCompletion, "fish": fishCompletion}
+	_, err := fmt.Fprintln(env.stdout, scripts[c.Shell])
+	return err
 }
 
 // printCompletions prints the commands, flags or fixed values that begin with the last of the words.

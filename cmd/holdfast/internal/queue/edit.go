@@ -19,8 +19,8 @@ type edit struct {
 
 // changed is a change of one stream or consumer.
 type changed struct {
-	Name string `json:"name"`
 	change
+	Name string `json:"name"`
 }
 
 type update struct {
@@ -137,7 +137,7 @@ func (p *edit) send(ctx context.Context) error {
 		}
 		done = append(done, u.name)
 		for _, c := range u.changes {
-			p.Changed = append(p.Changed, changed{u.name, c})
+			p.Changed = append(p.Changed, changed{c, u.name})
 		}
 	}
 	return nil

@@ -75,7 +75,8 @@ func (l *lsCmd) Run(p *Process) error {
 		}
 		for _, s := range orphans(streams) {
 			line(notes, "\nNo queue uses %s, which holds %s of %s.\n  Read it with:   %s\n  Delete it with: %s",
-				s.Config.Name, contents(s), s.Config.DeadLetterFor(), c.commandLine("holdfast", "queue", "dead", s.Config.Name),
+				s.Config.Name, contents(s), s.Config.DeadLetterFor(),
+				c.commandLine("holdfast", "queue", "dead", s.Config.Name),
 				c.commandLine("holdfast", "queue", "rm", s.Config.Name))
 		}
 		return nil

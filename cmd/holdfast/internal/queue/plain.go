@@ -9,13 +9,13 @@ import (
 
 // plainStream is what info shows of a stream that is not a job queue.
 type plainStream struct {
-	Name     string   `json:"name"`
-	JobQueue bool     `json:"job_queue"` // always false
-	Subjects []string `json:"subjects"`
-	Stored   uint64   `json:"stored"`
-	Bytes    uint64   `json:"bytes"`
 	*jsapi.StreamNotes
-	Config *jsapi.StreamConfig `json:"config"`
+	Name     string              `json:"name"`
+	JobQueue bool                `json:"job_queue"` // always false
+	Subjects []string            `json:"subjects"`
+	Stored   uint64              `json:"stored"`
+	Bytes    uint64              `json:"bytes"`
+	Config   *jsapi.StreamConfig `json:"config"`
 }
 
 func (c *client) printPlainStream(info *jsapi.StreamInfo) error {

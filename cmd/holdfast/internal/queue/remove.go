@@ -70,14 +70,15 @@ func (k *cancelCmd) removeSequences(ctx context.Context, c *client, stream *jsap
 	for _, seq := range k.Seq {
 		_, failed := request[jsapi.Response](ctx, c, c.subject(jsapi.VerbStreamMsgDelete, name),
 			jsapi.MsgDeleteRequest{Seq: seq, NoErase: true})
-		if failed == nil {
-			n++
-		} else if isMissingMessage(failed) {
+		if isMissingMessage(failed) {
 			missing = append(missing, seq)
-		} else {
+			continue
+		}
+		if failed != nil {
 			err = fmt.Errorf("stopped at %s %d: %w", noun(stream), seq, failed)
 			break
 		}
+		n++
 	}
 	if err == nil && len(missing) > 0 {
 		err = fmt.Errorf("%s in %s", notFound(noun(stream), missing), name)
