@@ -55,7 +55,7 @@ func (h *Hub) NewReceivers() (*Receivers, error) {
 
 // at returns the field at an offset that NewReceivers has checked.
 func at[T any](object unsafe.Pointer, offset uintptr) *T {
-	return (*T)(unsafe.Add(object, offset)) //nolint:gosec // checked by NewReceivers
+	return (*T)(unsafe.Add(object, offset))
 }
 
 // Find reports whether a message to subject may reach anybody, on this server or behind its routes and leafnodes. If
