@@ -18,7 +18,7 @@ const (
 	drainTimeout = 500 * time.Millisecond
 	// routeGrace lets the successor's subscriptions reach every server before the old ones end.
 	routeGrace = 50 * time.Millisecond
-	// unknownAfter is the head start of the successor's PubAck over the "outcome unknown" of a publish that was not passed on.
+	// unknownAfter lets the PubAck of the successor precede "outcome unknown" for a publish that was not passed on.
 	unknownAfter = 500 * time.Millisecond
 )
 

@@ -39,7 +39,7 @@ func (p *pipelinedPublisher) run(ctx context.Context, js jetstream.JetStream) {
 		select {
 		case ack := <-f.Ok():
 			p.sequences = append(p.sequences, ack.Sequence)
-		case <-f.Err():
+		case <-f.Err(): //nolint:errcheck // a channel; failures are only counted
 			p.failed.Add(1)
 		}
 		p.answered.Add(1)
