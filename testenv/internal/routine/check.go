@@ -222,7 +222,7 @@ func (c *checker) strand(job Job, next *run, missing int, from, to time.Duration
 	if cause != Kill {
 		return
 	}
-	since := max(c.Events[i].Serving, from)
+	since := max(c.Events[i].Serving, min(to, from+c.AckWait)) // the lease may have begun later
 	c.result.LongestAfterKill = max(c.result.LongestAfterKill, next.received-since)
 	allowed := time.Duration(missing)*(c.AckWait+retryBase<<max(next.attempt-2, 0)) + slack
 	deadline := since + allowed

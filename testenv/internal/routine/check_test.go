@@ -150,6 +150,12 @@ func TestCheck(t *testing.T) {
 			"a kill strands a job for longer", func(s *script) { s.strandedByKill(18); s.other(3, 17) },
 			"stranded/kill overdue", "overdue",
 		},
+		{"a delivery after the new leader's start has a full lease", func(s *script) {
+			s.event(Kill, 1, 4, true)
+			s.other(2, 8)
+			s.other(3, 17)
+			s.run(19, 1, 1, 2)
+		}, "stranded/kill", ""},
 		{"busy workers delay the return", func(s *script) {
 			s.strandedByKill(18)
 			s.publish(3, 17)
