@@ -177,7 +177,6 @@ func routineTable(c *routineConfig, runs []*routineRun) string {
 	count("Lost", routine.Lost, "")
 	row("Left in the queue", func(r *routineRun) string { return strconv.FormatUint(r.history.Remaining, 10) })
 	count("Started while another worker was reporting", routine.Overlapping, "")
-	count("The same, because nats.go prefetched it after a reconnect", routine.Expired, "")
 	count("Other repeats", routine.Repeated, "")
 	count("Prefetched by a busy worker after a reconnect", routine.PulledAgain, "")
 	count("Prefetched by a busy worker otherwise", routine.Prefetched, "")

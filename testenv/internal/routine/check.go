@@ -27,7 +27,6 @@ const (
 	Repeated    Kind = "repeated"
 	Prefetched  Kind = "prefetched"
 	PulledAgain Kind = "pulled again"
-	Expired     Kind = "expired"
 	Stranded    Kind = "stranded"
 	Overdue     Kind = "overdue"
 )
@@ -64,7 +63,7 @@ func (r *Result) Violations(strandedByDeploys int) []Finding {
 		if f.Kind == Stranded {
 			return f.Cause != Deploy || !tooMany
 		}
-		return slices.Contains([]Kind{Repeated, Prefetched, PulledAgain, Expired}, f.Kind)
+		return slices.Contains([]Kind{Repeated, Prefetched, PulledAgain}, f.Kind)
 	})
 }
 
@@ -154,21 +153,11 @@ func (c *checker) checkStarts(job Job) {
 		k := slices.IndexFunc(runs[:i], func(o *run) bool { return o.reporting(r.started, c.AckWait) })
 		switch {
 		case k >= 0:
-			kind := Overlapping
-			if c.expiredInClient(r) || c.expiredInClient(runs[k]) {
-				kind = Expired
-			}
-			c.result.add(kind, job.ID, "worker %d started it while worker %d was reporting", r.worker, runs[k].worker)
+			c.result.add(Overlapping, job.ID, "worker %d started it while worker %d was reporting", r.worker, runs[k].worker)
 		case i > 0:
 			c.result.add(Repeated, job.ID, "worker %d started it again", r.worker)
 		}
 	}
-}
-
-// expiredInClient reports whether the client's own extra pull used up the lease before the first progress report. No server
-// can prevent that if one job outlasts ack_wait.
-func (c *checker) expiredInClient(r *run) bool {
-	return c.AckWait <= longestJob && r.prefetched && r.reconnected && r.started-r.received > c.AckWait/2
 }
 
 // checkDeliveries finds the deliveries of a job that no worker ran, and that the server did not take back in time.

@@ -113,13 +113,8 @@ func TestCheck(t *testing.T) {
 		{"a prefetched job outlasts its lease", func(s *script) { s.expireInBuffer() }, "prefetched overlapping", "overlapping"},
 		{
 			"the same after a reconnect", func(s *script) { s.step(0, 1, 0, 0, Disconnected); s.expireInBuffer() },
-			"pulled again expired", "",
+			"pulled again overlapping", "overlapping",
 		},
-		{"the same with a lease that outlasts any job", func(s *script) {
-			s.AckWait = 16 * time.Second
-			s.step(0, 1, 0, 0, Disconnected)
-			s.expireInBuffer()
-		}, "pulled again overlapping", "overlapping"},
 		{"an attempt is skipped", func(s *script) { s.other(2, 1); s.run(12, 1, 1, 2) }, "stranded/deploy", "stranded/deploy"},
 		{"an attempt is skipped at once", func(s *script) { s.other(2, 1); s.run(1.1, 1, 1, 2) }, "", ""},
 		{

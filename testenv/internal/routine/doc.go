@@ -18,7 +18,6 @@
 //	repeated      any other start after the first
 //	prefetched    a job that arrived while its worker was busy, and waited there
 //	pulled again  the same in a worker that had reconnected; nats.go then sends an extra pull, even during a job
-//	expired       an overlap because such an extra job waited past its lease; only if jobs can outlast ack_wait
 //	stranded      a delivery that no worker ran, and that the server did not take back within half an ack_wait
 //	overdue       a job that a kill stranded, and that did not return within one ack_wait of the new leader's service
 //
