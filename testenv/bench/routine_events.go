@@ -116,7 +116,7 @@ func (t *routineTrial) createQueue(ctx context.Context, k kind, bin string, ackW
 	ctx, cancel := context.WithTimeout(ctx, eventTimeout)
 	defer cancel()
 	if k == holdfast {
-		cmd := exec.CommandContext(ctx, bin, "queue", "add", routineQueue, "--server", t.urls, "--ack-wait", ackWait.String())
+		cmd := exec.CommandContext(ctx, bin, "queue", "add", routineQueue, "-s", t.urls, "--ack-wait", ackWait.String())
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("holdfast queue add: %w: %s", err, out)
 		}

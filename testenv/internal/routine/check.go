@@ -105,7 +105,8 @@ func runsByJob(steps []Step) map[int][]*run {
 			}
 			current[s.Worker] = &run{
 				worker: s.Worker, attempt: s.Attempt, received: at, started: s.At, confirmed: never,
-				reports: []time.Duration{s.At}, prefetched: r != nil && at < r.confirmed, reconnected: disconnected[s.Worker],
+				reports: []time.Duration{s.At}, prefetched: r != nil && at < r.confirmed,
+				reconnected: disconnected[s.Worker],
 			}
 			runs[s.Job] = append(runs[s.Job], current[s.Worker])
 		case r == nil:
@@ -225,6 +226,6 @@ func (c *checker) strand(job Job, next *run, missing int, from, to time.Duration
 		}
 	}
 	if c.firstDelivery(func(j Job) bool { return j.Sent > deadline }) < next.received {
-		c.result.add(Overdue, job.ID, "it returned at %.3f, and was due by %.3f", next.received.Seconds(), deadline.Seconds())
+		c.result.add(Overdue, job.ID, "it returned at %.3f, was due by %.3f", next.received.Seconds(), deadline.Seconds())
 	}
 }

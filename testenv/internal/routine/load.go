@@ -83,7 +83,7 @@ func Start(ctx context.Context, cfg Config) (*Load, error) {
 }
 
 func connect(urls string, options ...nats.Option) (jetstream.JetStream, error) {
-	quiet := nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}) // the default prints each write to a dead node
+	quiet := nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}) // the default prints each failed write
 	nc, err := nats.Connect(urls, append(options, quiet, nats.MaxReconnects(-1), nats.IgnoreDiscoveredServers())...)
 	if err != nil {
 		return nil, err
@@ -146,8 +146,11 @@ func (l *Load) addWorkers(ctx context.Context) error {
 		id := len(l.workers) + i + 1
 		wg.Go(func() {
 			workers[i], errs[i] = l.cfg.StartWorker(ctx, WorkerConfig{
-				URLs: l.cfg.URLs, Queue: l.cfg.Queue, Consumer: l.cfg.Consumer, ReportEvery: min(l.cfg.AckWait/3, reportEvery),
-				Record: func(a Action, job, attempt int) { l.record(Step{Action: a, Worker: id, Job: job, Attempt: attempt}) },
+				URLs: l.cfg.URLs, Queue: l.cfg.Queue, Consumer: l.cfg.Consumer,
+				ReportEvery: min(l.cfg.AckWait/3, reportEvery),
+				Record: func(a Action, job, attempt int) {
+					l.record(Step{Action: a, Worker: id, Job: job, Attempt: attempt})
+				},
 			})
 		})
 	}
