@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
@@ -27,6 +28,7 @@ func TestLeaderKeepsTermAndLeaseWhileDisksPause(t *testing.T) {
 					}
 				}
 				w.found()
+				w.pause(5 * time.Second) // connections from before the cluster had its ID are replaced at their next ping
 				w.same(w.put("before"))
 				leader := w.leader()
 				term := leader.group().Term()
