@@ -226,7 +226,7 @@ vuln: ## known vulnerabilities (needs the vulnerability database; not part of ci
 ci: ## everything a change must pass; fixed seeds (STAGES="lint test")
 	@MAKE='$(MAKE)' .ci/stages ci $(or $(STAGES),$(CI_STAGES))
 
-soak: ## the long and the random checks (STAGES="fuzz race"; sizes: docs/testing.md)
+soak: ## the long and the random checks (STAGES="fuzz race"; sizes: docs/contributing/testing.md)
 	@MAKE='$(MAKE)' .ci/stages soak $(or $(STAGES),$(SOAK_STAGES))
 
 # Short runs for CI. Their seeds are fixed.

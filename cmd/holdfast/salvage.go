@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// salvageReport is the file report.json; docs/formats.md describes it.
+// salvageReport is the file report.json; docs/contributing/formats.md describes it.
 type salvageReport struct {
 	Version int              `json:"version"`
 	Dir     string           `json:"dir"`

@@ -14,7 +14,7 @@ type generation struct {
 	oldest, newest int64 // times of its messages
 }
 
-// idIndex is the row that lists the generations of a stream. docs/formats.md gives its encoding.
+// idIndex is the row that lists the generations of a stream. docs/contributing/formats.md gives its encoding.
 type idIndex struct {
 	list    []generation // oldest first
 	closed  bool         // the last one takes no more IDs

@@ -43,5 +43,5 @@
 // Seeking across deleted rows is slow. A list therefore stores its first position, so that consumed rows are never
 // visited again, and the gaps that it has already crossed, so that cancelled rows are not.
 //
-// The rows are described in docs/formats.md.
+// The rows are described in docs/contributing/formats.md.
 package jobs

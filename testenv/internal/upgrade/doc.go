@@ -4,5 +4,5 @@
 // stock client read from it just before the node was killed (NAME.json). From 0.2.0 on, it also has
 // a backup of the same state (NAME.backup). `make test` opens every fixture and restores every backup.
 // `make upgrade` builds each release from git history and upgrades a running cluster of it.
-// docs/testing.md explains how to add a fixture.
+// docs/contributing/testing.md explains how to add a fixture.
 package upgrade
