@@ -2,15 +2,16 @@ package main
 
 import (
 	"os"
+	"slices"
 	"testing"
 
 	"go.uber.org/goleak"
 )
 
 // TestMain makes the test binary a node when it is started like one: the nodes of a local cluster are
-// processes of the running program.
+// processes of the running program. It also runs the client commands of the production recipe.
 func TestMain(m *testing.M) {
-	if len(os.Args) > 1 && os.Args[1] == "serve" {
+	if len(os.Args) > 1 && slices.Contains([]string{"serve", "queue", "cluster", "secret"}, os.Args[1]) {
 		main()
 	}
 	goleak.VerifyTestMain(m,
