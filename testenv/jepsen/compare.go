@@ -284,13 +284,13 @@ func (t *tally) notes() string {
 		for _, name := range slices.Sorted(maps.Keys(t.left)) {
 			texts = append(texts, fmt.Sprintf("%s %d", name, t.left[name]))
 		}
-		fmt.Fprintf(&b, "\nLeft out on %s, because not every node was well: %s.\n", t.head(), strings.Join(texts, ", "))
+		fmt.Fprintf(&b, "\nFaults skipped on %s while a node was unhealthy: %s.\n", t.head(), strings.Join(texts, ", "))
 	}
 	if t.failed > 0 {
-		fmt.Fprintf(&b, "\nOf the faults on %s, %d did not come to their end.\n", t.head(), t.failed)
+		fmt.Fprintf(&b, "\nOf the faults on %s, %d did not complete.\n", t.head(), t.failed)
 	}
 	if len(t.broken) > 0 {
-		fmt.Fprintf(&b, "\nPromises of %s broken during a fault: %s.\n", t.head(), strings.Join(t.broken, "; "))
+		fmt.Fprintf(&b, "\nChecks that %s failed during a fault: %s.\n", t.head(), strings.Join(t.broken, "; "))
 	}
 	return b.String()
 }

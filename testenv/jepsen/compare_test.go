@@ -56,9 +56,9 @@ func TestTableSumsOverSeeds(t *testing.T) {
 		"that differs): grow 0, kill 1/3, part 2/1.\n",
 		"Not run on JetStream (default): grow in 2 of 2 runs (no such thing).",
 		"Not run on JetStream (default): part in 1 of 2 runs (the time was over before its turn).",
-		"Left out on JetStream (default), because not every node was well: bitflip 2.",
-		"Of the faults on JetStream (default), 1 did not come to their end.",
-		"Promises of Holdfast (quorum) broken during a fault: n1 did not end.",
+		"Faults skipped on JetStream (default) while a node was unhealthy: bitflip 2.",
+		"Of the faults on JetStream (default), 1 did not complete.",
+		"Checks that Holdfast (quorum) failed during a fault: n1 did not end.",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the table lacks %q:\n%s", want, text)
