@@ -185,6 +185,9 @@ func TestQueueRedrivesSeveralSequences(t *testing.T) {
 	t.Parallel()
 	q := startQueueTest(t, "")
 	q.addDeadLetters(9)
+	if _, _, stderr := try(t, "queue", "dead", "Q", "--seq", "2", "--seq", "4", "--server", q.url); stderr != "" {
+		t.Errorf("a repeated --seq causes a warning: %s", stderr)
+	}
 	q.want(exitOK, "dead Q --seq 2 --seq 4,5", "Dead letter 2", "Dead letter 4", "Dead letter 5")
 	q.want(exitOK, "redrive Q --seq 3 --seq 1 --seq 2 --seq 1", "Moved 3 dead letters",
 		"Dead letter 1 is now job 10. Dead letter 2 is now job 11. Dead letter 3 is now job 12.")

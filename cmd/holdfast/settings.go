@@ -58,7 +58,7 @@ func (c *cli) AfterApply(ctx *kong.Context) error {
 func checkRepeats(ctx *kong.Context) (warnings []string, err error) {
 	seen := make(map[*kong.Flag]int)
 	for _, p := range ctx.Path {
-		if p.Flag == nil || p.Resolved || p.Flag.IsCumulative() || p.Flag.IsBool() {
+		if p.Flag == nil || p.Resolved || p.Flag.IsCumulative() || p.Flag.Target.Kind() == reflect.Slice || p.Flag.IsBool() {
 			continue
 		}
 		if seen[p.Flag]++; seen[p.Flag] != 2 {
