@@ -156,30 +156,6 @@ func purgedOne(r *runner, d *Diff, op *Op) bool {
 	return len(got) == 1 && strings.Contains(string(got[0].data), `"purged":1}`)
 }
 
-// endedNoWait matches the end of a request with no_wait that waits for room in a full window, when another request
-// of its consumer expires.
-func endedNoWait(r *runner, d *Diff, op *Op) bool {
-	full := func(at AckRef) bool {
-		s := r.w.streams[at.Stream]
-		if s == nil || s.consumers[at.Consumer] == nil || r.op.pulls() != at {
-			return false
-		}
-		c := s.consumers[at.Consumer]
-		return c.Config.MaxAckPending > 0 && c.NumAckPending >= c.Config.MaxAckPending && c.NumPending > 0
-	}
-	if r.op.Kind != Pull || !strings.Contains(r.op.Body, `"expires":`) {
-		return false
-	}
-	if c, path := r.shownOf(d, op); c != nil {
-		want, errW := strconv.Atoi(d.Want)
-		got, errG := strconv.Atoi(d.Got)
-		return path == "num_waiting" && errW == nil && errG == nil && want < got &&
-			full(AckRef{Stream: c.Stream, Consumer: c.Name})
-	}
-	return strings.HasPrefix(d.What, lateInbox) && d.Got == absent && strings.Contains(d.Want, "404 No Messages") &&
-		strings.Contains(op.Body, `"no_wait":true`) && full(op.pulls())
-}
-
 // stillSampled matches the metric about an ack of a consumer that has no sample_freq any more.
 func stillSampled(r *runner, d *Diff, _ *Op) bool {
 	of, ok := strings.CutPrefix(d.What, "advisory METRIC.CONSUMER.ACK.")

@@ -42,7 +42,6 @@ func TestExplainedApart(t *testing.T) {
 	const (
 		all, full, one = "removed under ack all", "purge of a full window", "purge of one message"
 		term           = "advisory ADVISORY.CONSUMER.MSG_TERMINATED.F.c"
-		noWait         = "no_wait at a full window"
 		sampled        = "sampling that was switched off"
 		metric         = "advisory METRIC.CONSUMER.ACK."
 		termM          = "advisory ADVISORY.CONSUMER.MSG_TERMINATED.M.c"
@@ -62,12 +61,6 @@ func TestExplainedApart(t *testing.T) {
 	other := Diff{What: late.What, Want: absent, Got: "f.a reply $JS.ACK.F.d.1.1.1.0.0 body x"}
 	publish, purge := Op{Subject: "f.a"}, Op{Subject: api("STREAM.PURGE", "F"), Body: `{"keep":2}`}
 	everything := Op{Subject: purge.Subject}
-	expires := Op{
-		Kind: Pull, Subject: api("CONSUMER.MSG.NEXT", "F", "c"), Body: `{"batch":1,"expires":150000000}`,
-	}
-	ended := Diff{
-		What: lateInbox + "1", Path: "message 1", Want: `m header "NATS/1.0 404 No Messages\r\n\r\n"`, Got: absent,
-	}
 	rollup := Op{Subject: "f.a", Header: block(jsapi.HdrRollup + ": sub")}
 	for _, tc := range []struct {
 		name   string
@@ -100,11 +93,6 @@ func TestExplainedApart(t *testing.T) {
 		{"", Diff{What: term, Want: advice, Got: absent}, publish, info(jsapi.AckAll, 1, 0, 0), "", `{"purged":1}`},
 		{"", Diff{What: term, Want: absent, Got: advice}, purge, info(jsapi.AckAll, 1, 0, 0), "", `{"purged":1}`},
 		{"", Diff{What: term, Want: advice, Got: absent}, everything, info(jsapi.AckAll, 1, 0, 0), "", `{"purged":1}`},
-		{noWait, shown("num_waiting", "1", "2"), expires, info(jsapi.AckExplicit, 1, 1, 2), "", ""},
-		{noWait, ended, expires, info(jsapi.AckExplicit, 1, 1, 2), "", ""},
-		{"", shown("num_waiting", "2", "1"), expires, info(jsapi.AckExplicit, 1, 1, 2), "", ""},
-		{"", ended, publish, info(jsapi.AckExplicit, 1, 1, 2), "", ""},
-		{"", ended, expires, info(jsapi.AckExplicit, 0, 1, 2), "", ""},
 
 		{sampled, Diff{What: metric + "F.c", Want: advice, Got: absent}, publish, info(jsapi.AckExplicit, 0, 0, 0), "", ""},
 		{"", Diff{What: metric + "F.c", Want: absent, Got: advice}, publish, info(jsapi.AckExplicit, 0, 0, 0), "", ""},

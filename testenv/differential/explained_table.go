@@ -103,13 +103,6 @@ var explanations = []explanation{
 		apart:  true,
 	},
 	{
-		name: "no_wait at a full window",
-		reason: "it waits for room; JetStream says that there are no messages, although there are, once another request " +
-			"of the consumer expires",
-		match: endedNoWait,
-		apart: true,
-	},
-	{
 		name:   "nak of the last delivery",
 		reason: "Holdfast exhausts the message and advises of it at once; JetStream waits for the next pull request",
 		match:  nakedLastDelivery,
