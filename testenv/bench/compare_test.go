@@ -41,7 +41,7 @@ func TestBetween(t *testing.T) {
 
 func TestDocumentHasMarkers(t *testing.T) {
 	t.Parallel()
-	if err := compareSection().update(filepath.Join("..", "..", "docs", "benchmarks.md"), nil); err != nil {
+	if err := compareSection().update(filepath.Join("..", "..", "docs", "contributing", "benchmarks.md"), nil); err != nil {
 		t.Error(err)
 	}
 }

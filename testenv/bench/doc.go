@@ -1,5 +1,5 @@
 // Command bench compares Holdfast with nats-server's JetStream on one machine, in one interleaved run, and
-// prints a markdown table. `make bench-compare` runs it; docs/benchmarks.md says how to read what it prints.
+// prints a markdown table. `make bench-compare` runs it; docs/contributing/benchmarks.md explains it.
 // `bench jobs` measures job queues instead: their throughput and timing, and what a large backlog costs other jobs.
 // `bench uplink` measures the work queue through an external NATS server, beside a direct connection.
 //
@@ -43,5 +43,5 @@
 // `bench scale` measures memory, disk use and outages with many queues or messages.
 // `bench growth` measures how much of its rate each work keeps at ten times its size.
 // `bench kv` measures Key-Value buckets, push delivery and message TTLs. `bench monitoring` measures scrapes and
-// queue lists with many queues. The methods are in docs/benchmarks.md.
+// queue lists with many queues. The methods are in docs/contributing/benchmarks.md.
 package main

@@ -9,7 +9,7 @@ import (
 
 func TestDocumentHasJobsMarkers(t *testing.T) {
 	t.Parallel()
-	if err := jobsSection().update(filepath.Join("..", "..", "docs", "benchmarks.md"), nil); err != nil {
+	if err := jobsSection().update(filepath.Join("..", "..", "docs", "contributing", "benchmarks.md"), nil); err != nil {
 		t.Error(err)
 	}
 }

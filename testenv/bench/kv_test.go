@@ -10,7 +10,7 @@ import (
 
 func TestDocumentHasKVMarkers(t *testing.T) {
 	t.Parallel()
-	if err := kvSection().update(filepath.Join("..", "..", "docs", "benchmarks.md"), nil); err != nil {
+	if err := kvSection().update(filepath.Join("..", "..", "docs", "contributing", "benchmarks.md"), nil); err != nil {
 		t.Error(err)
 	}
 }
