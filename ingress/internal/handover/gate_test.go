@@ -58,7 +58,7 @@ func TestEachPublishIsSubmittedOnceAndInOrder(t *testing.T) {
 	for seed := range uint64(200) {
 		synctest.Test(t, func(t *testing.T) {
 			const total = 12
-			rng := rand.New(rand.NewPCG(seed, 0)) //nolint:gosec // a seeded test
+			rng := rand.New(rand.NewPCG(seed, 0))
 			prefix := rng.IntN(total + 1)
 			suffix := rng.IntN(prefix + 1)
 			late := suffix + rng.IntN(total-suffix+1)
