@@ -120,7 +120,7 @@ func TestJobsRunInKeyOrderAcrossALeaderCrash(t *testing.T) { //nolint:parallelte
 		s, err := js.Stream(ctx, "Q")
 		return err == nil && s.CachedInfo().State.Msgs == 2
 	})
-	noError(t, long.DoubleAck(bounded(t)))
+	confirmAck(t, long)
 
 	last, ran := map[string]uint64{}, map[uint64]bool{}
 	for _, m := range log.inOrder() {

@@ -35,9 +35,7 @@ func TestClusterRestartedWithoutJoinFindsItself(t *testing.T) {
 
 func restartWithoutJoin(t *testing.T, lostFiles []string) {
 	c := identityCluster(t, "gossip")
-	if _, err := stream(t, c.nodes[0].URL()).Publish("damage.x", []byte("stored")); err != nil {
-		t.Fatal(err)
-	}
+	publishMore(t, stream(t, c.nodes[0].URL()), 0, 1)
 	for i := range c.configs {
 		within(t, "the addresses to be stored", time.Minute, func() bool {
 			text, _ := os.ReadFile(filepath.Join(c.configs[i].DataDir, "peers"))
@@ -70,7 +68,7 @@ func restartWithoutJoin(t *testing.T, lostFiles []string) {
 		t.Fatal(err)
 	}
 	c.ready(t)
-	if m, err := client(t, c.nodes[2].URL()).GetMsg("DAMAGE", 1); err != nil || string(m.Data) != "stored" {
+	if m, err := client(t, c.nodes[2].URL()).GetMsg("DAMAGE", 1); err != nil || string(m.Data) != "0" {
 		t.Errorf("the message after the restart: %v, %v", m, err)
 	}
 }
@@ -119,7 +117,5 @@ func TestUniqueIDsAreEnoughAfterDuplicateIDs(t *testing.T) {
 	}
 	c.start(t)
 	c.ready(t)
-	if _, err := stream(t, c.nodes[0].URL()).Publish("damage.x", nil); err != nil {
-		t.Error(err)
-	}
+	publishMore(t, stream(t, c.nodes[0].URL()), 0, 1)
 }
