@@ -16,6 +16,7 @@ var (
 	ofType         = regexp.MustCompile(`( of type (?:\*|\[\]|map\[\w+\])*)(?:server|jsapi)\.\w+`)
 	listedConsumer = regexp.MustCompile(`^consumers\[(\d+)\]\.`)
 	listedStream   = regexp.MustCompile(`^streams\[(\d+)\]\.`)
+	overlapName    = regexp.MustCompile(`("subjects overlap with an existing stream): [^"]+"`)
 	overQuota      = regexp.MustCompile(`"err_code":1002[67]`) // too many consumers or streams
 	numReplicas    = regexp.MustCompile(`"num_replicas":([2-9]|\d\d)`)
 )
@@ -179,8 +180,7 @@ func neverAcked(r *runner, d *Diff, op *Op) bool {
 
 // namedOverlap matches JetStream's text about overlapping subjects with more after it.
 func namedOverlap(_ *runner, d *Diff, _ *Op) bool {
-	const text = `"subjects overlap with an existing stream`
-	return pathEnds(d, "error.description") && d.Want == text+`"` && strings.HasPrefix(d.Got, text+": ")
+	return d.Path == "error" && d.Want != d.Got && overlapName.ReplaceAllString(d.Got, `$1"`) == d.Want
 }
 
 // ofStreams matches the name of a leader.
