@@ -56,6 +56,10 @@ func TestPublishesPassThroughTransfersOnceAndInOrder(t *testing.T) {
 	t.Cleanup(func() { stop(t, c.Stop) })
 	queue(t, c.Nodes[0], 3)
 	conns := clients(t, c)
+	for i := range conns { // a publish that meets an unplanned election may get no reply
+		conns[i], err = jetstream.New(conns[i].Conn(), jetstream.WithPublishAsyncTimeout(attempt))
+		noError(t, err)
+	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var wg sync.WaitGroup
