@@ -45,12 +45,12 @@ TEST_FLAGS := -count=1 -shuffle=$(SHUFFLE) -timeout 20m -p $(PACKAGES_AT_ONCE) -
 SLOWEST := ./testenv ./replication ./cmd/node ./cmd/holdfast
 # Dozens of test nodes share one disk, and would elect new leaders whenever it stalls. They use memory if there is enough.
 IN_MEMORY := .ci/in-memory
-# Packages that CI runs under the race detector.
+# Packages that CI runs under the race detector. ./replication takes minutes there, and is left to `make race`.
 CONCURRENT := ./cmd/node/... ./discovery ./ingress ./ingress/conn ./ingress/hub ./ingress/link
-CONCURRENT += ./replication ./replication/transport/... ./storage ./storage/disk ./storage/seglog
+CONCURRENT += ./replication/transport/... ./storage ./storage/disk ./storage/seglog
 # Sweeps in those packages that repeat one path with many inputs. Only `make race` runs them under the detector.
 SWEEPS := AtEach|AfterEvery|BitFlips|BitRot|BatchModel|StartCost|NothingIsLeft|NothingIsWrittenAfter|OldFilePutBack
-SWEEPS := $(SWEEPS)|RebuildBehindDamage|InstallGoesOnAfter|RefusingFollower|TailOfADeposed|IsReplaced|TestSim
+SWEEPS := $(SWEEPS)|RebuildBehindDamage|InstallGoesOnAfter|RefusingFollower|TailOfADeposed|IsReplaced|TestSim|Random|MatchAModel
 # Packages that only drive processes of their own: the race detector would watch nothing but the driver.
 NORACE := /testenv/(bench|chaos|jepsen|process)(/|$$)
 
