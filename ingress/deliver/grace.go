@@ -9,7 +9,7 @@ import (
 
 // Outages tells a Consumer when its clients could not reach it.
 type Outages interface {
-	// Grace returns until when an ack wait that has run out at due goes on, if its client was last heard from at heard,
+	// Grace returns until when an ack wait that expired at due continues, if its client was last heard from at heard,
 	// and the start of the latest outage.
 	Grace(due, heard, wait int64) (until, began int64)
 }

@@ -32,7 +32,7 @@ type Owner interface {
 	KeyHeld(key Name, seq uint64) bool
 	// KeyReleased is called when this consumer may have stopped holding a key. The owner calls Unpark on the others.
 	KeyReleased(key Name)
-	// Grace returns until when a lease that has run out at due goes on because of outages, if its worker was last heard
+	// Grace returns until when a lease that expired at due continues because of outages, if its worker was last heard
 	// from at heard, and the start of the latest outage.
 	Grace(due, heard, wait int64) (until, began int64)
 	// Level6 reports whether every node can read the rows of feature level 6.

@@ -81,7 +81,7 @@ func (o *Outages) Reattached() {
 	o.lostUntil = o.last.Now
 }
 
-// Grace returns the time until which an ack wait that has run out at due goes on, and the start of the latest outage.
+// Grace returns the time until which an ack wait that expired at due continues, and the start of the latest outage.
 // The worker was last heard from at heard. It gets a whole wait after its reports may have been lost, and the length
 // of a stall otherwise. The result is due if no outage has affected it.
 func (o *Outages) Grace(account string, now, due, heard, wait int64) (until, began int64) {
