@@ -7,6 +7,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/testport"
 )
 
 func uplinkTo(host string) []*url.URL { return []*url.URL{{Scheme: "nats", Host: host}} }
@@ -64,7 +66,7 @@ func TestAnUplinkAdmitsOnlyTheUsersOfTheFile(t *testing.T) {
 		`authorization { users: [{ user: u, password: p }] }`,
 		`accounts { SYS { users: [{ user: u, password: p }] } }, system_account: SYS`,
 	} {
-		h := start(t, Config{ConfigFile: write(t, "nats.conf", file), UplinkURLs: uplinkTo(fixedAddr(t))})
+		h := start(t, Config{ConfigFile: write(t, "nats.conf", file), UplinkURLs: uplinkTo(testport.Reserve(t))})
 		connect(t, h.ClientURL(), nats.UserInfo("u", "p"))
 		if nc, err := nats.Connect(h.ClientURL()); err == nil {
 			nc.Close()

@@ -11,6 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/nats-io/nats-server/v2/conf"
 	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/testport"
 )
 
 func TestConfigErrors(t *testing.T) {
@@ -196,7 +198,7 @@ func TestConfigErrors(t *testing.T) {
 
 func TestSameSettingTwiceIsFine(t *testing.T) {
 	t.Parallel()
-	listen := fixedAddr(t)
+	listen := testport.Reserve(t)
 	h := start(t, Config{
 		ServerName: "x", Listen: listen, ClusterName: "c", RouteListen: "127.0.0.1:0",
 		ConfigFile: write(t, "hub.conf", `server_name: x, listen: "`+listen+`"

@@ -17,6 +17,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/testport"
 )
 
 const noResponders = "nats: no responders available for request"
@@ -339,7 +341,7 @@ func TestAuthorization(t *testing.T) {
 func TestFixedPortsAreReused(t *testing.T) {
 	t.Parallel()
 	cfg := Config{
-		ServerName: "n", ClusterName: "c", Listen: fixedAddr(t), RouteListen: fixedAddr(t), Log: quietLog(t),
+		ServerName: "n", ClusterName: "c", Listen: testport.Reserve(t), RouteListen: testport.Reserve(t), Log: quietLog(t),
 	}
 	h := start(t, cfg)
 	down, up := make(chan struct{}, 10), make(chan struct{}, 10)

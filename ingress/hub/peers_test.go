@@ -13,6 +13,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/testport"
 )
 
 func setPeers(t *testing.T, h *Hub, peers ...*Hub) {
@@ -45,7 +47,7 @@ func TestPeersComeAndGoWithoutAReload(t *testing.T) {
 	conf := write(t, "hub.conf", `authorization { user: u, password: `+bcryptOfSecret+` }
 		cluster { authorization { user: r, password: p } }`)
 	a, b := routed(t, "a", Config{ConfigFile: conf}), routed(t, "b", Config{ConfigFile: conf})
-	cfg := Config{ConfigFile: conf, RouteListen: fixedAddr(t)}
+	cfg := Config{ConfigFile: conf, RouteListen: testport.Reserve(t)}
 	c := routed(t, "c", cfg)
 	loaded := a.srv.ConfigTime()
 	client := func(h *Hub) *nats.Conn {
@@ -79,7 +81,7 @@ func TestPeersWithSettingsThatNeedExplicitRoutes(t *testing.T) {
 		"no pool":           `cluster { pool_size: -1 }`,
 		"no system account": `no_system_account: true`,
 		"hashed password": `cluster { authorization { user: r, password: ` + bcryptOfSecret + ` }
-			routes: ["nats-route://r:secret@` + fixedAddr(t) + `"] }`,
+			routes: ["nats-route://r:secret@` + testport.Reserve(t) + `"] }`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

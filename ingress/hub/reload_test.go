@@ -14,6 +14,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/testport"
 )
 
 func rewrite(t *testing.T, path, text string) {
@@ -73,7 +75,7 @@ func TestReloadAppliesUsersAndKeepsOwnConnections(t *testing.T) {
 	if err := h.Reload(); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), path) {
 		t.Errorf("invalid file: %v", err)
 	}
-	setRoutes(t, h, fixedAddr(t))
+	setRoutes(t, h, testport.Reserve(t))
 	if !canConnect(h, "new", "p") || canConnect(h, "goes", "p") {
 		t.Error("an invalid file and a route change did not keep the last valid users")
 	}

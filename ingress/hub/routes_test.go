@@ -15,6 +15,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/testport"
 )
 
 func routed(t *testing.T, name string, cfg Config) *Hub {
@@ -89,7 +91,7 @@ func hear(t *testing.T, clients ...*nats.Conn) {
 
 func TestRoutesJoinOneAfterAnother(t *testing.T) {
 	t.Parallel()
-	cfg := Config{Listen: fixedAddr(t), RouteListen: fixedAddr(t)}
+	cfg := Config{Listen: testport.Reserve(t), RouteListen: testport.Reserve(t)}
 	a, b, c := routed(t, "a", Config{}), routed(t, "b", Config{}), routed(t, "c", cfg)
 	var clients []*nats.Conn
 	for _, h := range []*Hub{a, b, c} {

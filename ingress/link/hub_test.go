@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/hub"
+	"github.com/holdfast-mq/holdfast/ingress/internal/testport"
 	"github.com/holdfast-mq/holdfast/ingress/link"
 )
 
@@ -364,24 +365,10 @@ func TestMaxPayloadEdge(t *testing.T) {
 	}
 }
 
-// fixedAddr returns an address whose port nobody takes while nobody listens: it is not an ephemeral one.
-func fixedAddr(t *testing.T) string {
-	t.Helper()
-	for range 100 {
-		ln, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(20000+rand.IntN(12000))))
-		if err == nil {
-			ln.Close()
-			return ln.Addr().String()
-		}
-	}
-	t.Fatal("no free port")
-	return ""
-}
-
 func TestReconnectAfterRestart(t *testing.T) {
 	t.Parallel()
-	leaf := fixedAddr(t)
-	cfg := hub.Config{Listen: fixedAddr(t), ConfigFile: confFile(t, `leafnodes {
+	leaf := testport.Reserve(t)
+	cfg := hub.Config{Listen: testport.Reserve(t), ConfigFile: confFile(t, `leafnodes {
 		listen: "`+leaf+`", authorization { user: us, password: secret } }`)}
 	h := startHub(t, cfg)
 	states := make(chan link.Status, 10)
