@@ -124,6 +124,9 @@ type ConsumerInfo struct {
 	PriorityGroups []PriorityGroupState `json:"priority_groups,omitempty"`
 	// Holdfast is set for the consumers of a job queue.
 	Holdfast *JobCounts `json:"holdfast,omitempty"`
+	// ReadySince is the time since which the longest-waiting ready job of a job queue's consumer could have run. It is zero
+	// if no job is ready. It is not part of JobCounts, which programs compare with ==.
+	ReadySince time.Time `json:"holdfast_ready_since,omitzero"`
 }
 
 // CreateConsumerRequest is the body of the consumer create calls; as for the name see

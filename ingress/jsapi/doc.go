@@ -21,6 +21,7 @@
 //	advisories  Event and what embeds it
 //	Holdfast    AckLevel, StreamAckLevels, AckLevels.Resolve
 //	job queues  JobQueue, JobConsumer, JobCounts; CheckJobConsumerUpdate; RedriveRequest, ReleaseRequest
+//	job control JobSubject, JobInfoRequest, JobListRequest, JobRunRequest, JobInfo; the Reply words of workers
 //
 // # Subjects
 //

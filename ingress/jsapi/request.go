@@ -55,6 +55,10 @@ const (
 	VerbStreamRedrive // Holdfast's own
 	VerbStreamImport  // Holdfast's own
 	VerbStreamRelease // Holdfast's own
+	VerbJobInfo       // Holdfast's own
+	VerbJobList       // Holdfast's own
+	VerbJobCancel     // Holdfast's own
+	VerbJobRun        // Holdfast's own
 )
 
 // verbArgs says which tokens follow a verb.
@@ -113,6 +117,10 @@ var verbRows = [...]verbRow{
 	{VerbStreamRedrive, argsStream, "STREAM.REDRIVE", "stream_redrive"},
 	{VerbStreamImport, argsStream, "STREAM.IMPORT", "stream_import"},
 	{VerbStreamRelease, argsStream, "STREAM.RELEASE", "stream_release"},
+	{VerbJobInfo, argsStream, "JOB.INFO", "job_info"},
+	{VerbJobList, argsStream, "JOB.LIST", "job_list"},
+	{VerbJobCancel, argsStream, "JOB.CANCEL", "job_cancel"},
+	{VerbJobRun, argsStream, "JOB.RUN", "job_run"},
 }
 
 func (v Verb) row() *verbRow {

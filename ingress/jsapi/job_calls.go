@@ -1,0 +1,61 @@
+package jsapi
+
+import "time"
+
+// JobSubject returns the subject of a JOB request about a queue. prefix is DefaultPrefix or a DomainPrefix, and verb is
+// VerbJobInfo, VerbJobList, VerbJobCancel or VerbJobRun.
+func JobSubject(prefix string, verb Verb, queue string) string {
+	return prefix + "." + verb.String() + "." + queue
+}
+
+// JobRef names a job by Seq, or by ID and optionally Tenant. An ID needs history. JobRef is the body of JOB.CANCEL.
+type JobRef struct {
+	Seq    uint64 `json:"seq,omitempty"`
+	ID     string `json:"id,omitempty"`
+	Tenant string `json:"tenant,omitempty"`
+}
+
+// JobInfoRequest is the body of JOB.INFO.
+type JobInfoRequest struct {
+	JobRef
+	// Wait is a duration up to MaxJobWait, such as "30s". The reply comes when the job's state is final, or the time is up.
+	Wait string `json:"wait,omitempty"`
+}
+
+// JobRunRequest is the body of JOB.RUN. Without Delay or At, the job is due now.
+type JobRunRequest struct {
+	JobRef
+	// Delay is a duration up to MaxJobDelay, such as "90s".
+	Delay string    `json:"delay,omitempty"`
+	At    time.Time `json:"at,omitzero"`
+}
+
+// JobInfoResponse answers JOB.INFO, JOB.CANCEL and JOB.RUN. JobInfo is nil after an error.
+type JobInfoResponse struct {
+	Response
+	*JobInfo
+}
+
+// JobListRequest is the optional body of JOB.LIST. A job must meet every condition that is set.
+type JobListRequest struct {
+	// State is that of a stored job, so it cannot be JobDone or JobCancelled.
+	State JobState `json:"state,omitempty"`
+	// Filter is a subject, which may have wildcards.
+	Filter string `json:"filter,omitempty"`
+	Tenant string `json:"tenant,omitempty"`
+	// Key without Tenant selects that key in every tenant.
+	Key string `json:"key,omitempty"`
+	// From is the lowest sequence.
+	From uint64 `json:"from,omitempty"`
+	// Limit is at most MaxJobListLimit. 0 means DefaultJobListLimit.
+	Limit int `json:"limit,omitempty"`
+}
+
+// JobListResponse answers JOB.LIST.
+type JobListResponse struct {
+	Response
+	// Jobs are sorted by sequence and have no Data.
+	Jobs []JobInfo `json:"jobs"`
+	// Next is the From of the next page, or 0 after the last. A page may be short or empty although more jobs follow.
+	Next uint64 `json:"next,omitempty"`
+}

@@ -1,0 +1,109 @@
+package jsapi
+
+import "time"
+
+// JobState is the state of a stored job, or the outcome of one that has ended.
+type JobState string
+
+// The states and outcomes. A dead job stays in its queue until it can move to the dead-letter stream; JobInfo.Ended is
+// set from then on.
+const (
+	JobBlocked   JobState = "blocked"
+	JobDelayed   JobState = "delayed"
+	JobReady     JobState = "ready"
+	JobRunning   JobState = "running"
+	JobSchedule  JobState = "schedule"
+	JobDead      JobState = "dead"
+	JobDone      JobState = "done"
+	JobCancelled JobState = "cancelled"
+)
+
+// Final reports whether the state is an outcome: done, dead or cancelled.
+func (s JobState) Final() bool { return s == JobDone || s == JobDead || s == JobCancelled }
+
+// JobHold says why a job is not running.
+type JobHold string
+
+// The reasons. JobInfo.HeldBy is the first that applies.
+const (
+	HeldByNoConsumer       JobHold = "no_consumer"
+	HeldByKey              JobHold = "key"
+	HeldByTime             JobHold = "time"
+	HeldByPaused           JobHold = "paused"
+	HeldByMaxAckPending    JobHold = "max_ack_pending"
+	HeldByTenantMaxRunning JobHold = "tenant_max_running"
+	HeldByRate             JobHold = "rate"
+	HeldByNoWorker         JobHold = "no_worker" // the consumer has no pull and no lease
+	HeldByBacklog          JobHold = "backlog"
+)
+
+// The values of JobError.Reason, JobInfo.Reason and HdrDeadReason.
+const (
+	JobReasonNak     = "nak"
+	JobReasonAckWait = "ack_wait"
+	JobReasonTerm    = "term"
+	JobReasonTimeout = "timeout"
+)
+
+// JobError is one failed attempt.
+type JobError struct {
+	Time   time.Time `json:"time"`
+	Reason string    `json:"reason"`
+	Text   string    `json:"text,omitempty"`
+}
+
+// JobInfo describes a job or a schedule. It is also the body of a history record, whose subject is the outcome, a dot
+// and the job's subject.
+type JobInfo struct {
+	Seq uint64 `json:"seq"`
+	// ID is the value of HdrJobID, and MsgID that of HdrMsgID.
+	ID       string   `json:"id,omitempty"`
+	MsgID    string   `json:"msg_id,omitempty"`
+	Subject  string   `json:"subject"`
+	Tenant   string   `json:"tenant,omitempty"`
+	Key      string   `json:"key,omitempty"`
+	Priority int      `json:"priority"`
+	State    JobState `json:"state"`
+	// Consumer is the name of the consumer whose filters select the job.
+	Consumer string `json:"consumer,omitempty"`
+	// HeldBy is set for a blocked, delayed or ready job. With HeldByKey, Holder is the sequence of the job that has the
+	// key. That job may have been removed while its lease lasts.
+	HeldBy JobHold `json:"held_by,omitempty"`
+	Holder uint64  `json:"holder,omitempty"`
+
+	Published time.Time `json:"published"`
+	// Due is the time from which a waiting job may run, or the next firing of a schedule.
+	Due time.Time `json:"due,omitzero"`
+	// Started is the start of the current lease, or of the lease in which the job ended.
+	Started time.Time `json:"started,omitzero"`
+	// LeaseEnd is when the lease of a running job expires, unless it is extended.
+	LeaseEnd time.Time `json:"lease_end,omitzero"`
+	// Ended is when the job left the queue.
+	Ended time.Time `json:"ended,omitzero"`
+	// Worker is the connection name of the lease's holder, where known.
+	Worker string `json:"worker,omitempty"`
+
+	// Attempts counts the deliveries, including a running one, except those that ended in a snooze.
+	Attempts uint64 `json:"attempts"`
+	// MaxAttempts comes from HdrJobMaxAttempts or the consumer's max_deliver. 0 means no limit.
+	MaxAttempts int `json:"max_attempts,omitempty"`
+	// Errors are the last MaxJobErrors failures, oldest first. Without history, only a dead job has one.
+	Errors []JobError `json:"errors,omitempty"`
+	// Reason says why a dead job died.
+	Reason string `json:"reason,omitempty"`
+	// DeadSeq is the sequence of a dead job's letter in the dead-letter stream.
+	DeadSeq uint64 `json:"dead_seq,omitempty"`
+
+	Progress    string `json:"progress,omitempty"`
+	TraceParent string `json:"traceparent,omitempty"`
+	Result      []byte `json:"result,omitempty"`
+	// Data is the start of the payload, at most MaxJobData bytes. Size is the length of the whole payload.
+	Data []byte `json:"data,omitempty"`
+	Size int    `json:"size"`
+
+	// Pattern, TimeZone and Target are the headers of a schedule. LastFired is zero until it has fired.
+	Pattern   string    `json:"pattern,omitempty"`
+	TimeZone  string    `json:"time_zone,omitempty"`
+	Target    string    `json:"target,omitempty"`
+	LastFired time.Time `json:"last_fired,omitzero"`
+}

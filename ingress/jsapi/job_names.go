@@ -1,0 +1,91 @@
+package jsapi
+
+import "time"
+
+// JobControlLevel is the cluster feature level that the JOB requests, job history, and the headers and replies in this
+// file need.
+const JobControlLevel = 7
+
+// Stream metadata that pairs a job queue with its history stream.
+const (
+	// MetaHistory is set on the queue. It can be added, but not changed or removed.
+	MetaHistory = "holdfast.history"
+	// MetaHistoryFor is set on the history stream, when it is created.
+	MetaHistoryFor = "holdfast.history_for"
+)
+
+// Publish headers of a job. Their names match in any case.
+const (
+	// HdrJobID names a job within its tenant. It needs history.
+	HdrJobID = "Holdfast-Id"
+	// HdrJobMaxAttempts replaces the consumer's max_deliver.
+	HdrJobMaxAttempts = "Holdfast-Max-Attempts"
+	// HdrJobTimeout bounds each lease, despite extensions.
+	HdrJobTimeout = "Holdfast-Timeout"
+	// HdrTraceParent is the W3C trace context. It is stored and delivered unchanged, and shown in JobInfo.
+	HdrTraceParent = "traceparent"
+)
+
+// Headers of a worker's reply. They are ignored without history.
+const (
+	// HdrJobError is the error of a nak or term.
+	HdrJobError = "Holdfast-Error"
+	// HdrJobProgress may be on any reply. Later deliveries of the job carry it too.
+	HdrJobProgress = "Holdfast-Progress"
+)
+
+// HdrJobAttempt is on the deliveries of a job that has been snoozed. It is the number of this attempt, counted from 1.
+// Without it, that is the delivery count in the ack subject, which includes the deliveries that ended in a snooze.
+const HdrJobAttempt = "Holdfast-Attempt"
+
+// The first word of a worker's reply. An argument follows after one space.
+const (
+	ReplyAck      = "+ACK"    // optional: the result, which needs history
+	ReplyNak      = "-NAK"    // optional: a delay, or the text of the error
+	ReplyTerm     = "+TERM"   // optional: the reason
+	ReplyProgress = "+WPI"    // optional: how long the lease lasts from now
+	ReplySnooze   = "+SNOOZE" // the delay until the next run
+)
+
+// The server confirms a worker's reply that has a reply subject with an empty body, or rejects it with one of these.
+const (
+	// ReplyErrPrefix starts every rejection.
+	ReplyErrPrefix = "-ERR "
+	// ReplyErrLeaseLost means that the delivery no longer holds the job's lease.
+	ReplyErrLeaseLost = ReplyErrPrefix + "lease lost"
+	// ReplyErrBadDuration rejects the argument of ReplyProgress or ReplySnooze.
+	ReplyErrBadDuration = ReplyErrPrefix + "bad duration"
+	// ReplyErrNoHistory rejects a result on a queue without history. The job is not acknowledged.
+	ReplyErrNoHistory = ReplyErrPrefix + "no history"
+	// ReplyErrTooLarge rejects a reply whose result or progress exceeds its limit. The reply has no effect.
+	ReplyErrTooLarge = ReplyErrPrefix + "too large"
+	// ReplyErrCancelled tells the sender of ReplyProgress that the job has ended. The lease is still extended, so that
+	// the job's key is held until the worker stops and sends an ack, nak or term.
+	ReplyErrCancelled = ReplyErrPrefix + "cancelled"
+	// ReplyErrUnknown rejects any other body, and ReplySnooze below JobControlLevel.
+	ReplyErrUnknown = ReplyErrPrefix + "unknown reply"
+)
+
+// Limits of job control.
+const (
+	// MaxJobAttempts is the highest value of HdrJobMaxAttempts.
+	MaxJobAttempts = 10_000
+	// MinJobTimeout is the lowest value of HdrJobTimeout. The highest is MaxJobDelay.
+	MinJobTimeout = time.Second
+	// MaxJobResult and MaxJobProgress are the most bytes that are accepted.
+	MaxJobResult   = 64 << 10
+	MaxJobProgress = 512
+	// MaxJobErrorText is the number of bytes that an error is cut to, and MaxJobErrors how many errors a job keeps.
+	MaxJobErrorText = 1 << 10
+	MaxJobErrors    = 10
+	// MaxJobData is the number of payload bytes in JobInfo.Data.
+	MaxJobData = 4 << 10
+	// MaxJobWait is the longest JobInfoRequest.Wait, and MaxJobWaits the most such requests in one Raft group.
+	MaxJobWait  = 30 * time.Second
+	MaxJobWaits = 10_000
+	// DefaultJobListLimit and MaxJobListLimit apply to JobListRequest.Limit.
+	DefaultJobListLimit = 25
+	MaxJobListLimit     = 256
+	// MaxJobListScan is the most messages that one JOB.LIST reads.
+	MaxJobListScan = 1024
+)
