@@ -42,7 +42,7 @@ SOAK_STAGES += soak-kills soak-full-disks soak-chaos upgrade soak-differential
 # Most tests wait for timers, so more of them run at once than there are cores, and the slowest packages start first.
 PACKAGES_AT_ONCE ?= 4
 TEST_FLAGS := -count=1 -shuffle=$(SHUFFLE) -timeout 20m -p $(PACKAGES_AT_ONCE) -parallel 6
-SLOWEST := ./testenv ./replication ./cmd/node ./cmd/holdfast
+SLOWEST := ./testenv/internal/integration ./replication ./cmd/node ./cmd/holdfast
 # Dozens of test nodes share one disk, and would elect new leaders whenever it stalls. They use memory if there is enough.
 IN_MEMORY := .ci/in-memory
 # Packages that CI runs under the race detector. ./replication takes minutes there, and is left to `make race`.

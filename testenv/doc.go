@@ -1,7 +1,7 @@
-// Package testenv is what tests of the whole system stand on; nothing but tests imports it.
+// Package testenv starts nodes and clusters inside a test process. Only tests import it.
 //
 // Tests in other modules call [Start] to get a node of their own.
 //
-// The architecture itself is tested here too (arch_test.go): who may import what, what lies at the top level,
-// that every package states its contract, and that documents name things that exist.
+// arch_test.go checks the architecture: which package may import which, the top-level folders, that every package
+// states its contract, and that documents name things that exist.
 package testenv

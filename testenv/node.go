@@ -81,6 +81,9 @@ func NewNode(cfg node.Config, ports *Ports) (*Node, error) {
 // ID is the node id.
 func (n *Node) ID() string { return n.cfg.NodeID }
 
+// Config returns the configuration with which the node starts.
+func (n *Node) Config() node.Config { return n.cfg }
+
 // Start starts the node; it does not wait until it is ready. It returns ErrRunning if it runs.
 func (n *Node) Start(ctx context.Context) error {
 	n.mu.Lock()

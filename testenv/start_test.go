@@ -5,9 +5,8 @@ import (
 	"io/fs"
 	"os"
 	"testing"
-	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
+	"github.com/nats-io/nats.go"
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
@@ -18,10 +17,19 @@ func TestStartServesUntilTheTestEnds(t *testing.T) {
 	var dir string
 	t.Run("user", func(t *testing.T) {
 		n = Start(t, func(cfg *node.Config) { dir, cfg.NodeID = cfg.DataDir, "mine" })
-		js := dialJetStream(t, n.URL())
-		_, err := js.CreateStream(bounded(t), jetstream.StreamConfig{Name: "S"})
-		noError(t, err)
-		if got := js.Conn().ConnectedServerName(); got != "mine" {
+		nc, err := nats.Connect(n.URL())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer nc.Close()
+		js, err := nc.JetStream()
+		if err == nil {
+			_, err = js.AddStream(&nats.StreamConfig{Name: "S"})
+		}
+		if err != nil {
+			t.Error(err)
+		}
+		if got := nc.ConnectedServerName(); got != "mine" {
 			t.Errorf("the server is named %q, want the configured node ID", got)
 		}
 	})
@@ -36,19 +44,11 @@ func TestStartServesUntilTheTestEnds(t *testing.T) {
 	}
 }
 
-func TestMessagesExpireAfterARestartRightAfterTheFirstStart(t *testing.T) {
+func TestClusterStartFailsWhole(t *testing.T) {
 	t.Parallel()
-	n := Start(t)
-	cfg := jetstream.StreamConfig{Name: "S", MaxAge: 100 * time.Millisecond}
-	_, err := dialJetStream(t, n.URL()).CreateStream(bounded(t), cfg)
-	noError(t, err)
-	noError(t, n.Restart(bounded(t)))
-
-	js := dialJetStream(t, n.URL())
-	_, err = js.Publish(bounded(t), "S", nil)
-	noError(t, err)
-	waitUntil(t, "the message expires", func() bool {
-		s, err := js.Stream(bounded(t), "S")
-		return err == nil && s.CachedInfo().State.Msgs == 0
-	})
+	_, err := NewCluster(3, t.TempDir(), &Ports{}, func(cfg *node.Config) { cfg.NodeID = "same" })
+	var setting *node.ConfigError
+	if !errors.As(err, &setting) || setting.Setting != "--peers" {
+		t.Errorf("three nodes of one name: %v", err)
+	}
 }

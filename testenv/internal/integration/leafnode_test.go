@@ -1,0 +1,150 @@
+package integration
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/testenv"
+)
+
+// natsFile writes a nats-server configuration file.
+func natsFile(t *testing.T, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "nats.conf")
+	noError(t, os.WriteFile(path, []byte(text), 0o600))
+	return path
+}
+
+func noError(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// startWithFile starts nodes that share a nats-server configuration.
+func startWithFile(t *testing.T, size int, text string) *testenv.Cluster {
+	t.Helper()
+	c, err := testenv.StartCluster(bounded(t), size, t.TempDir(), &testenv.Ports{}, func(cfg *node.Config) {
+		cfg.Listen, cfg.NATSConfig, cfg.Groups = "127.0.0.1:0", natsFile(t, text), 1
+	})
+	noError(t, err)
+	t.Cleanup(func() { stop(t, c.Stop) })
+	return c
+}
+
+func dialJetStream(t *testing.T, url string, opts ...nats.Option) jetstream.JetStream {
+	t.Helper()
+	nc, err := nats.Connect(url, append(opts, nats.Timeout(time.Minute))...)
+	noError(t, err)
+	t.Cleanup(nc.Close)
+	js, err := jetstream.New(nc)
+	noError(t, err)
+	return js
+}
+
+// waitUntil polls a condition.
+func waitUntil(t *testing.T, what string, holds func() bool) {
+	t.Helper()
+	ctx, tick := bounded(t), time.NewTicker(5*time.Millisecond)
+	defer tick.Stop()
+	for !holds() {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			t.Fatalf("did not happen: %s", what)
+		}
+	}
+}
+
+func startJetStream(t *testing.T, text string) *server.Server {
+	t.Helper()
+	opts, err := server.ProcessConfigFile(natsFile(t, text))
+	noError(t, err)
+	opts.Host, opts.Port, opts.NoSigs, opts.NoLog = "127.0.0.1", server.RANDOM_PORT, true, true
+	opts.JetStream, opts.StoreDir = true, t.TempDir()
+	srv, err := server.NewServer(opts)
+	noError(t, err)
+	srv.Start()
+	t.Cleanup(srv.Shutdown)
+	if !srv.ReadyForConnections(time.Minute) {
+		t.Fatal("nats-server is not ready")
+	}
+	return srv
+}
+
+// Both sides of a leafnode link have a work queue S with a consumer C.
+func TestAcksDoNotCrossALeafnodeLink(t *testing.T) {
+	t.Parallel()
+	const listen, remote = `leafnodes { listen: %q }`, `leafnodes { reconnect: 1, remotes: [{ url: "nats://%s" }] }`
+	for _, c := range []struct{ name, ours, theirs, prefix string }{
+		{"uplink and domain", "jetstream { domain: hf }\n" + remote, listen, "$JS.ACK.hf.szMpdrwD.S.C."},
+		{"uplink without a domain", remote, listen, "$JS.ACK._."},
+		{"listener and domain", "jetstream { domain: hf }\n" + listen, remote, "$JS.ACK.hf.szMpdrwD.S.C."},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			ctx := bounded(t)
+			addr, err := (&testenv.Ports{}).Address()
+			noError(t, err)
+			theirs := startJetStream(t, fmt.Sprintf(c.theirs, addr))
+			ours := startWithFile(t, 1, fmt.Sprintf(c.ours, addr)).Nodes[0]
+			type side struct {
+				js     jetstream.JetStream
+				stream jetstream.Stream
+				cons   jetstream.Consumer
+			}
+			sides := []*side{{js: dialJetStream(t, ours.URL())}, {js: dialJetStream(t, theirs.ClientURL())}}
+			for i, s := range sides {
+				subject := fmt.Sprint("side", i)
+				s.stream, err = s.js.CreateStream(ctx, jetstream.StreamConfig{
+					Name: "S", Subjects: []string{subject}, Retention: jetstream.WorkQueuePolicy,
+				})
+				noError(t, err)
+				s.cons, err = s.stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "C"})
+				noError(t, err)
+			}
+			// Through the other side, so that the link is up and has carried the subscriptions.
+			for range 2 {
+				for i := range sides {
+					waitUntil(t, "a publish crosses the link", func() bool {
+						_, err := sides[1-i].js.Publish(ctx, fmt.Sprint("side", i), nil)
+						return err == nil
+					})
+				}
+			}
+			// Both deliver 1 and 2. Holdfast's worker acknowledges 1, JetStream's 2.
+			var msgs [2][2]jetstream.Msg
+			for i, s := range sides {
+				for j := range 2 {
+					msgs[i][j], err = s.cons.Next()
+					noError(t, err)
+				}
+			}
+			if reply := msgs[0][0].Reply(); !strings.HasPrefix(reply, c.prefix) {
+				t.Errorf("ack subject %s, want the prefix %s", reply, c.prefix)
+			}
+			for i := range sides {
+				noError(t, msgs[i][i].DoubleAck(ctx))
+				_, err := sides[i].js.Publish(ctx, fmt.Sprint("side", 1-i), nil) // follows the ack over the link
+				noError(t, err)
+			}
+			for i, s := range sides {
+				info, err := s.cons.Info(ctx)
+				noError(t, err)
+				if _, err := s.stream.GetMsg(ctx, uint64(2-i)); err != nil || info.NumAckPending != 1 {
+					t.Errorf("side %d: %d unacked, want 1; its unacked message: %v", i, info.NumAckPending, err)
+				}
+			}
+		})
+	}
+}

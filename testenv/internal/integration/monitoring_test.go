@@ -1,0 +1,189 @@
+package integration
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/testenv"
+)
+
+func monitoringGet(t *testing.T, n *testenv.Node, path string) (status int, body string) {
+	t.Helper()
+	running, err := n.Running()
+	noError(t, err)
+	req, err := http.NewRequestWithContext(bounded(t), http.MethodGet, running.AdminURL()+path, http.NoBody)
+	noError(t, err)
+	req.Close = true
+	resp, err := http.DefaultClient.Do(req)
+	noError(t, err)
+	defer resp.Body.Close()
+	b, err := io.ReadAll(resp.Body)
+	noError(t, err)
+	return resp.StatusCode, string(b)
+}
+
+// pollUntil waits until problem returns "".
+func pollUntil(t *testing.T, problem func() string) {
+	t.Helper()
+	for ctx := bounded(t); ; {
+		text := problem()
+		if text == "" {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			t.Fatal(text)
+		case <-time.After(50 * time.Millisecond):
+		}
+	}
+}
+
+// sumOf adds up a series over concatenated scrapes, and counts how often it occurs.
+func sumOf(scrapes, series string) (sum float64, count int) {
+	for line := range strings.Lines(scrapes) {
+		if text, ok := strings.CutPrefix(line, series+" "); ok {
+			v, _ := strconv.ParseFloat(strings.TrimSpace(text), 64)
+			sum, count = sum+v, count+1
+		}
+	}
+	return sum, count
+}
+
+// fillQueues leaves 5 pending and 2 running messages in ORDERS, and a delayed job and a dead letter in JOBS.
+func fillQueues(t *testing.T, js jetstream.JetStream) {
+	t.Helper()
+	newStream(t, js, jetstream.StreamConfig{Name: "ORDERS", Replicas: 3})
+	newStream(t, js, jetstream.StreamConfig{
+		Name: "JOBS", Replicas: 3, Retention: jetstream.WorkQueuePolicy,
+		Metadata: map[string]string{"holdfast.jobs": "true", "holdfast.dead_letter": "DEAD"},
+	})
+	_, err := js.CreateStream(bounded(t), jetstream.StreamConfig{
+		Name: "DEAD", Replicas: 3, Metadata: map[string]string{"holdfast.dead_letter_for": "JOBS"},
+	})
+	noError(t, err)
+	for range 7 {
+		mustPublish(t, js, &nats.Msg{Subject: "ORDERS.new"})
+	}
+	mustPublish(t, js, &nats.Msg{Subject: "JOBS.later", Header: nats.Header{"Holdfast-Delay": {"1h"}}})
+	mustPublish(t, js, &nats.Msg{Subject: "JOBS.now"})
+	for stream, take := range map[string]int{"ORDERS": 2, "JOBS": 1} {
+		c, err := js.CreateConsumer(bounded(t), stream, jetstream.ConsumerConfig{Durable: "W", AckWait: time.Hour})
+		noError(t, err)
+		for range take {
+			m, err := c.Next()
+			noError(t, err)
+			if stream == "JOBS" {
+				noError(t, m.Term())
+			}
+		}
+	}
+}
+
+func TestMonitoring(t *testing.T) {
+	t.Parallel()
+	c, err := testenv.StartCluster(bounded(t), 3, t.TempDir(), &testenv.Ports{}, func(cfg *node.Config) {
+		cfg.Groups, cfg.AdminListen, cfg.Membership.Balance = 2, "127.0.0.1:0", time.Hour
+	})
+	noError(t, err)
+	t.Cleanup(func() { stop(t, c.Stop) })
+	fillQueues(t, clients(t, c)[0])
+
+	var scrapes string
+	pollUntil(t, func() string {
+		scrapes = ""
+		for _, n := range c.Nodes {
+			scrapes += metricsOf(t, n)
+		}
+		for series, want := range map[string]float64{
+			`holdfast_stream_messages{account="$G",stream="ORDERS"}`:                   7,
+			`holdfast_stream_dead_letters{account="$G",stream="JOBS"}`:                 1,
+			`holdfast_consumer_pending{account="$G",consumer="W",stream="ORDERS"}`:     5,
+			`holdfast_consumer_running{account="$G",consumer="W",stream="ORDERS"}`:     2,
+			`holdfast_consumer_delayed{account="$G",consumer="W",stream="JOBS"}`:       1,
+			`holdfast_jobs{account="$G",consumer="W",state="delayed",stream="JOBS"}`:   1,
+			`holdfast_consumer_waiting_pulls{account="$G",consumer="W",stream="JOBS"}`: 0,
+		} {
+			if sum, count := sumOf(scrapes, series); sum != want || count != 1 {
+				return series + " is not exported once with the value " + strconv.Itoa(int(want)) + ":\n" + scrapes
+			}
+		}
+		return ""
+	})
+
+	t.Run("latencies", func(t *testing.T) {
+		if n, _ := sumOf(scrapes, `holdfast_publish_duration_seconds_count{level="quorum"}`); n < 9 {
+			t.Errorf("%v publishes were observed, want at least 9", n)
+		}
+		for _, series := range []string{
+			`holdfast_publish_duration_seconds_sum{level="quorum"}`, "holdfast_log_fsync_duration_seconds_count",
+			`holdfast_stream_oldest_message_age_seconds{account="$G",stream="ORDERS"}`,
+		} {
+			if sum, _ := sumOf(scrapes, series); sum <= 0 {
+				t.Errorf("%s is %v", series, sum)
+			}
+		}
+	})
+
+	t.Run("the dashboard, the alerts and the manual name metrics that exist", func(t *testing.T) {
+		for _, file := range []string{"deploy/grafana-dashboard.json", "deploy/prometheus-alerts.yaml", "monitoring.md"} {
+			text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", file))
+			noError(t, err)
+			names := regexp.MustCompile(`\bholdfast_[a-z_]+`).FindAllString(string(text), -1)
+			if len(names) == 0 || strings.HasSuffix(file, ".json") && !json.Valid(text) {
+				t.Errorf("%s names no metric, or is invalid", file)
+			}
+			for _, name := range names {
+				if !strings.Contains(scrapes, "\n# TYPE "+name+" ") && !strings.Contains(scrapes, "\n"+name+"{") {
+					t.Errorf("%s names %s, which no node exports", file, name)
+				}
+			}
+		}
+	})
+
+	t.Run("jsz decodes as JetStream's on every node", func(t *testing.T) {
+		for _, n := range c.Nodes {
+			var body string
+			pollUntil(t, func() string {
+				var status int
+				if status, body = monitoringGet(t, n, "/jsz?consumers=true&config=true&raft=true"); status != http.StatusOK {
+					return body
+				}
+				return ""
+			})
+			var info server.JSInfo
+			noError(t, json.Unmarshal([]byte(body), &info))
+			if info.Streams != 3 || info.Consumers != 2 || info.Messages != 9 || info.Meta.Size != 3 {
+				t.Fatalf("%s: %s", n.ID(), body)
+			}
+			orders := info.AccountDetails[0].Streams[2]
+			if w := orders.Consumer[0]; orders.Config.Replicas != 3 || orders.State.Msgs != 7 || len(orders.Cluster.Replicas) != 2 ||
+				w.NumPending != 5 || w.NumAckPending != 2 || w.Config.AckWait != time.Hour || w.Cluster.Leader == "" {
+				t.Errorf("%s: %s", n.ID(), body)
+			}
+		}
+	})
+
+	t.Run("jsz fails without a majority", func(t *testing.T) {
+		noError(t, c.Nodes[1].Kill(bounded(t)))
+		noError(t, c.Nodes[2].Kill(bounded(t)))
+		pollUntil(t, func() string {
+			if status, body := monitoringGet(t, c.Nodes[0], "/jsz"); status != http.StatusServiceUnavailable {
+				return body
+			}
+			return ""
+		})
+	})
+}

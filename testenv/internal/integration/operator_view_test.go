@@ -1,0 +1,114 @@
+package integration
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/holdfast-mq/holdfast/cmd/node"
+)
+
+// newWatchedCluster returns a cluster with the default timeouts, and the warnings and errors that its nodes log.
+func newWatchedCluster(t *testing.T) (*testCluster, *observer.ObservedLogs) {
+	t.Helper()
+	core, logs := observer.New(zap.WarnLevel)
+	return newTestCluster(t, func(c *node.Config) {
+		c.Profile, c.Logger = "lan", zap.New(core).Named(c.NodeID)
+	}), logs
+}
+
+func expectNoWarning(t *testing.T, logged []observer.LoggedEntry, during string) {
+	t.Helper()
+	for _, e := range logged {
+		t.Errorf("%s: %s logged at %v: %s %v", during, e.LoggerName, e.Level, e.Message, e.ContextMap())
+	}
+}
+
+// reportsDelay reports whether a line is one that a node rightly logs when the test's machine stalls. Unit tests check
+// the levels of Raft's lines among these.
+func reportsDelay(e observer.LoggedEntry) bool {
+	for _, text := range []string{
+		"a voter does not reply", "failed to contact quorum", "timeout reached", "Refuting a suspect", "UDP probes failed",
+	} {
+		if strings.Contains(e.Message, text) {
+			return true
+		}
+	}
+	return false
+}
+
+// awaitAvailability waits until a node's /availability has the given summary.
+func (g *testCluster) awaitAvailability(id, want string) {
+	g.t.Helper()
+	g.until("/availability of "+id, func() string {
+		var a node.Availability
+		if err := g.ask(id, http.MethodGet, "/availability", &a); err != nil {
+			return err.Error()
+		}
+		got := fmt.Sprintf("majority=%t may_fail=%d", a.Majority, a.MayFail)
+		for _, n := range a.Nodes {
+			got += fmt.Sprintf(" %s=%t", n.ID, n.Reachable)
+		}
+		if got != want {
+			return fmt.Sprintf("%s, want %s (%+v)", got, want, a.Groups)
+		}
+		return ""
+	})
+}
+
+func TestSingleNodeStartsAndStopsWithoutWarning(t *testing.T) {
+	t.Parallel()
+	g, logs := newWatchedCluster(t)
+	cfg := g.config("n1", 0)
+	g.add(&cfg)
+	for _, run := range []string{"first run", "second run"} {
+		g.must(g.nodes["n1"].Start(bounded(t)))
+		g.ready("n1")
+		g.awaitAvailability("n1", "majority=true may_fail=0 n1=true")
+		g.terminate("n1")
+		expectNoWarning(t, logs.TakeAll(), run)
+	}
+}
+
+func TestRestartsLogNoWarningButACrashDoes(t *testing.T) {
+	t.Parallel()
+	const allUp = "majority=true may_fail=1 n1=true n2=true n3=true"
+	ids := []string{"n1", "n2", "n3"}
+	g, logs := newWatchedCluster(t)
+	warnings := func() []observer.LoggedEntry { return slices.DeleteFunc(logs.TakeAll(), reportsDelay) }
+	g.bootstrap(ids...)
+	expectNoWarning(t, warnings(), "bootstrap")
+
+	for _, id := range ids {
+		g.awaitAvailability(id, allUp)
+		g.must(g.nodes[id].Restart(patiently(t)))
+		expectNoWarning(t, warnings(), "restart of "+id)
+	}
+
+	g.terminate(ids...)
+	expectNoWarning(t, warnings(), "shutdown of all nodes")
+	for _, id := range ids {
+		g.must(g.nodes[id].Start(bounded(t)))
+	}
+	g.ready(ids...)
+	g.awaitAvailability("n1", allUp)
+	expectNoWarning(t, warnings(), "start of all nodes")
+
+	stop(t, g.nodes["n3"].Kill)
+	g.awaitAvailability("n1", "majority=true may_fail=0 n1=true n2=true n3=false")
+	g.until("a warning about the crash", func() string {
+		for _, e := range logs.TakeAll() {
+			if !strings.HasPrefix(e.LoggerName, "n3") && strings.Contains(fmt.Sprint(e.ContextMap()), "n3/") {
+				return ""
+			}
+		}
+		return "no warning names n3"
+	})
+	stop(t, g.nodes["n2"].Kill)
+	g.awaitAvailability("n1", "majority=false may_fail=0 n1=true n2=false n3=false")
+}
