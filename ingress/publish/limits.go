@@ -168,6 +168,8 @@ func atLeast(limit int64, floor uint64) uint64 {
 
 // Enforce plans the removals that a stream's limits demand after a change;
 // subject names the subject whose own limit is looked at, "" for none.
+//
+// Deprecated: [Appender] enforces the limits with every publish.
 func Enforce(s *plan.Stream, cfg *jsapi.StreamConfig, subject string) {
 	limits{cfg.Discard, atLeast(cfg.MaxMsgs, 0), atLeast(cfg.MaxBytes, 0), atLeast(cfg.MaxMsgsPer, 0)}.enforce(s, subject)
 }

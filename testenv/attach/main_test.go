@@ -23,6 +23,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/internal/external"
+	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 )
 
 var (
@@ -61,15 +62,7 @@ func bounded(t *testing.T) context.Context {
 // until polls f until it succeeds.
 func until(t *testing.T, f func() error) {
 	t.Helper()
-	ctx, tick := bounded(t), time.NewTicker(10*time.Millisecond)
-	defer tick.Stop()
-	for err := f(); err != nil; err = f() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatal(err)
-		}
-	}
+	check(t, harness.Until(bounded(t), 10*time.Millisecond, f))
 }
 
 func writeFile(t *testing.T, text string) string {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -115,18 +116,8 @@ func bounded(t *testing.T) context.Context {
 // eventually returns when f finds nothing wrong.
 func eventually(t *testing.T, f func() error) {
 	t.Helper()
-	tick := time.NewTicker(poll)
-	defer tick.Stop()
-	for ctx := bounded(t); ; {
-		err := f()
-		if err == nil {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatal(err)
-		}
+	if err := harness.Until(bounded(t), poll, f); err != nil {
+		t.Fatal(err)
 	}
 }
 

@@ -49,6 +49,8 @@ const (
 )
 
 // DiskKinds are all kinds, the best one first.
+//
+// Deprecated: name the kinds by their constants.
 func DiskKinds() []DiskKind { return []DiskKind{Lazy, LazyNames, Loop, Plain} }
 
 // Lazy says whether it is a file system of testenv/lazyfs.

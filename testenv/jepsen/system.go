@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 	"github.com/holdfast-mq/holdfast/testenv/netcut"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
@@ -324,11 +324,7 @@ func (c *Cluster) revive(n *Node) error {
 }
 
 func (c *Cluster) tail(n *Node) string {
-	text, err := os.ReadFile(c.logFile(n))
-	if err != nil {
-		return err.Error()
-	}
-	return string(text[max(0, len(text)-logTail):])
+	return harness.Tail(c.logFile(n), logTail)
 }
 
 // request asks the admin or monitoring port of a node.
@@ -340,20 +336,7 @@ func (n *Node) request(ctx context.Context, method, path string) ([]byte, error)
 
 // ask is request with no bound of its own.
 func (n *Node) ask(ctx context.Context, method, path string) ([]byte, error) {
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+n.Admin+path, nil)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = resp.Body.Close() }()
-	b, err := io.ReadAll(resp.Body)
-	if err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s of %s: %s: %s", path, n.ID, resp.Status, b)
-	}
-	return b, err
+	return harness.Request(ctx, method, "http://"+n.Admin+path)
 }
 
 // replace makes the node one that was never there, in the same place: another name,

@@ -6,6 +6,8 @@ import (
 	"os/exec"
 	"runtime"
 	"syscall"
+
+	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 )
 
 // Child is a process that does not outlive this one.
@@ -94,9 +96,5 @@ func (c *Child) Log() string { return c.log }
 
 // Tail returns the end of what the process wrote, at most n bytes.
 func (c *Child) Tail(n int) string {
-	text, err := os.ReadFile(c.log)
-	if err != nil {
-		return err.Error()
-	}
-	return string(text[max(0, len(text)-n):])
+	return harness.Tail(c.log, n)
 }

@@ -5,12 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +16,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 )
 
 // Build compiles the binary under test into dir, with build tags if any, and
@@ -47,8 +46,7 @@ type Node struct {
 	bin    string
 	log    string
 
-	cmd  *exec.Cmd
-	done chan struct{}
+	child *Child // nil before the first Start
 }
 
 // Cluster is some nodes on this machine.
@@ -108,6 +106,8 @@ func (c *Cluster) Add(args ...string) error {
 }
 
 // Seed is the gossip address of the first node, for --join.
+//
+// Deprecated: New passes --join to the nodes that it prepares.
 func (c *Cluster) Seed() string { return c.Nodes[0].serf }
 
 // Start starts the process of a node.
@@ -115,64 +115,35 @@ func (n *Node) Start() error {
 	if n.Running() {
 		return fmt.Errorf("node %s runs already", n.ID)
 	}
-	f, err := os.OpenFile(n.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
+	child, err := StartChild(n.log, n.Env, n.bin, n.args...)
+	if err == nil {
+		n.child = child
 	}
-	defer func() { _ = f.Close() }()
-	cmd := exec.Command(n.bin, n.args...) //nolint:noctx // ended by Kill or Stop
-	cmd.Stdout, cmd.Stderr = f, f
-	cmd.Env = append(os.Environ(), n.Env...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // no orphan outlives the test
-	started, done := make(chan error, 1), make(chan struct{})
-	go func() {
-		// The parent of Pdeathsig is the thread, which must live as long as the child.
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		defer close(done)
-		err := cmd.Start()
-		started <- err
-		if err == nil {
-			_ = cmd.Wait()
-		}
-	}()
-	if err := <-started; err != nil {
-		return err
-	}
-	n.cmd, n.done = cmd, done
-	return nil
+	return err
 }
 
 // Running says whether the process lives.
 func (n *Node) Running() bool {
-	if n.cmd == nil {
-		return false
-	}
-	select {
-	case <-n.done:
-		return false
-	default:
-		return true
-	}
+	return n.child != nil && n.child.Running()
 }
 
 // PID is the process id, 0 before the first Start.
 func (n *Node) PID() int {
-	if n.cmd == nil {
+	if n.child == nil {
 		return 0
 	}
-	return n.cmd.Process.Pid
+	return n.child.PID()
 }
 
 // Exited waits until the process has ended and returns its exit code, -1 if a signal
 // ended it.
 func (n *Node) Exited(ctx context.Context) (int, error) {
-	if n.cmd == nil {
+	if n.child == nil {
 		return 0, fmt.Errorf("node %s was never started", n.ID)
 	}
 	select {
-	case <-n.done:
-		return n.cmd.ProcessState.ExitCode(), nil
+	case <-n.child.Done():
+		return n.child.ExitCode(), nil
 	case <-ctx.Done():
 		return 0, fmt.Errorf("node %s still runs: %w", n.ID, ctx.Err())
 	}
@@ -184,22 +155,19 @@ func (n *Node) Kill() error { return n.signal(syscall.SIGKILL) }
 // Stop asks the process to stop (SIGTERM) and waits until it is gone.
 func (n *Node) Stop() error { return n.signal(syscall.SIGTERM) }
 
-func (n *Node) signal(s os.Signal) error {
-	if err := n.send(s); err != nil || n.cmd == nil {
+func (n *Node) signal(s syscall.Signal) error {
+	if err := n.send(s); err != nil || n.child == nil {
 		return err
 	}
-	<-n.done
+	<-n.child.Done()
 	return nil
 }
 
-func (n *Node) send(s os.Signal) error {
-	if !n.Running() {
+func (n *Node) send(s syscall.Signal) error {
+	if n.child == nil {
 		return nil
 	}
-	if err := n.cmd.Process.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		return err
-	}
-	return nil
+	return n.child.Signal(s)
 }
 
 // KillAll ends every process at once with SIGKILL, and waits until they are gone.
@@ -216,11 +184,7 @@ func (c *Cluster) KillAll() error {
 
 // Log returns the end of what the node wrote.
 func (n *Node) Log(bytes int) string {
-	b, err := os.ReadFile(n.log)
-	if err != nil {
-		return err.Error()
-	}
-	return string(b[max(0, len(b)-bytes):])
+	return harness.Tail(n.log, bytes)
 }
 
 // fromNATS marks the lines of a log that the node's NATS server wrote.
@@ -270,20 +234,7 @@ func (n *Node) Raft(ctx context.Context) ([]Status, error) {
 func (n *Node) Get(ctx context.Context, path string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.Admin+path, nil)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = resp.Body.Close() }()
-	b, err := io.ReadAll(resp.Body)
-	if err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s of %s: %s: %s", path, n.ID, resp.Status, b)
-	}
-	return b, err
+	return harness.Request(ctx, http.MethodGet, "http://"+n.Admin+path)
 }
 
 // Ready returns nil if the node says that it serves.
@@ -311,7 +262,7 @@ func (c *Cluster) StartAll() error {
 func (c *Cluster) WaitReady(ctx context.Context) error {
 	return Until(ctx, func() error {
 		for _, n := range c.Nodes {
-			if n.cmd == nil {
+			if n.child == nil {
 				continue
 			}
 			if err := n.Ready(ctx); err != nil {
@@ -371,17 +322,5 @@ const pollEvery = 50 * time.Millisecond
 
 // Until calls f until it returns nil, or ctx ends; then it returns f's last error.
 func Until(ctx context.Context, f func() error) error {
-	t := time.NewTicker(pollEvery)
-	defer t.Stop()
-	for {
-		err := f()
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return fmt.Errorf("%w: %w", ctx.Err(), err)
-		}
-	}
+	return harness.Until(ctx, pollEvery, f)
 }

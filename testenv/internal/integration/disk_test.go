@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/nats-io/nats.go"
@@ -20,6 +19,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/faultfs"
+	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 )
 
 const (
@@ -114,17 +114,8 @@ func refused(err error) bool {
 // eventually tries f until it succeeds.
 func (d *fullDisks) eventually(what string, f func() error) {
 	d.t.Helper()
-	ctx := bounded(d.t)
-	for {
-		err := f()
-		if err == nil {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			d.t.Fatalf("%s: %v", what, err)
-		case <-time.After(readyPoll):
-		}
+	if err := harness.Until(bounded(d.t), readyPoll, f); err != nil {
+		d.t.Fatalf("%s: %v", what, err)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 )
 
 // natsFile writes a nats-server configuration file.
@@ -55,15 +56,12 @@ func dialJetStream(t *testing.T, url string, opts ...nats.Option) jetstream.JetS
 // waitUntil polls a condition.
 func waitUntil(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	ctx, tick := bounded(t), time.NewTicker(5*time.Millisecond)
-	defer tick.Stop()
-	for !holds() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("did not happen: %s", what)
+	noError(t, harness.Until(bounded(t), 5*time.Millisecond, func() error {
+		if holds() {
+			return nil
 		}
-	}
+		return fmt.Errorf("did not happen: %s", what)
+	}))
 }
 
 func startJetStream(t *testing.T, text string) *server.Server {

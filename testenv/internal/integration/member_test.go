@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -21,6 +20,7 @@ import (
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 )
 
 // testCluster is some nodes in this process that find each other by gossip.
@@ -111,39 +111,23 @@ func patiently(t *testing.T) context.Context {
 // until waits until f finds nothing missing.
 func (g *testCluster) until(what string, f func() string) {
 	g.t.Helper()
-	ctx := patiently(g.t)
-	tick := time.NewTicker(readyPoll)
-	defer tick.Stop()
-	for {
-		missing := f()
-		if missing == "" {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			g.t.Fatalf("%s: %s", what, missing)
-		}
+	if err := harness.Until(patiently(g.t), readyPoll, func() error { return asError(f()) }); err != nil {
+		g.t.Fatalf("%s: %v", what, err)
 	}
+}
+
+func asError(problem string) error {
+	if problem == "" {
+		return nil
+	}
+	return errors.New(problem)
 }
 
 // ask sends a request to the admin listener of a node and decodes the answer.
 func (g *testCluster) ask(id, method, path string, into any) error {
-	req, err := http.NewRequestWithContext(g.t.Context(), method, "http://"+g.nodes[id].Config().AdminListen+path, http.NoBody)
+	b, err := harness.Request(g.t.Context(), method, "http://"+g.nodes[id].Config().AdminListen+path)
 	if err != nil {
 		return err
-	}
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	resp, err := client.Do(req)
-	if err != nil {
-		return err
-	}
-	b, err := io.ReadAll(resp.Body)
-	if err := errors.Join(err, resp.Body.Close()); err != nil {
-		return err
-	}
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s: %s", path, resp.Status, b)
 	}
 	return json.Unmarshal(b, into)
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 )
 
 func monitoringGet(t *testing.T, n *testenv.Node, path string) (status int, body string) {
@@ -38,17 +39,7 @@ func monitoringGet(t *testing.T, n *testenv.Node, path string) (status int, body
 // pollUntil waits until problem returns "".
 func pollUntil(t *testing.T, problem func() string) {
 	t.Helper()
-	for ctx := bounded(t); ; {
-		text := problem()
-		if text == "" {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			t.Fatal(text)
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
+	noError(t, harness.Until(bounded(t), 50*time.Millisecond, func() error { return asError(problem()) }))
 }
 
 // sumOf adds up a series over concatenated scrapes, and counts how often it occurs.
