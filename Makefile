@@ -37,7 +37,7 @@ CI_STAGES := vet lint test
 CI_STAGES += ci-sim ci-race ci-kills ci-differential ci-conformance
 
 SOAK_STAGES := soak-test race planted fuzz soak-sim
-SOAK_STAGES += soak-kills soak-full-disks soak-chaos upgrade soak-differential
+SOAK_STAGES += soak-kills soak-full-disks soak-chaos upgrade soak-differential conformance
 
 # Most tests wait for timers, so more of them run at once than there are cores, and the slowest packages start first.
 PACKAGES_AT_ONCE ?= 4
@@ -190,8 +190,7 @@ differential: ## the same calls to Holdfast and to JetStream, answers compared (
 jepsen-compare: ## the same faults to Holdfast, JetStream and JetStream with sync_interval always; a table (SEED= MINUTES=)
 	go run ./testenv/jepsen/cmd/jepsen --system holdfast,default,always --disk lazy-names --seed $(SEED) --minutes $(MINUTES) $(ARGS)
 
-CI_STAGES += security
-security: ## the cluster secret, rejected peers, reloads and the admin listener
+security: ## the part of `make test` about the cluster secret, rejected peers, reloads and the admin listener
 	$(IN_MEMORY) go test $(TEST_FLAGS) -run '^TestSecurity' ./cmd/node/... ./cmd/holdfast ./ingress/hub
 
 SOAK_STAGES += hosts
@@ -241,8 +240,9 @@ ci-kills:
 	$(MAKE) kills KILLS=1 ALL=1
 ci-differential:
 	$(MAKE) differential SEEDS=3
+# One core test publishes 100,000 messages in sequence, and takes a third of the time. The soak runs it.
 ci-conformance:
-	$(MAKE) conformance CORE=1
+	$(MAKE) conformance CORE=1 ARGS="-skip test.TestJetStreamStreamInfoWithSubjectDetails"
 
 # Runs for `make soak`.
 .PHONY: soak-test soak-kills soak-full-disks soak-chaos soak-sim soak-differential ci-full-disks ci-chaos

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"time"
 )
 
 // runReport builds the systems and calls measure with a directory for their files. It writes the result, under a
@@ -37,10 +36,8 @@ func runReport(
 	if err != nil {
 		return err
 	}
-	began := time.Now()
 	results, failed := measure(&launcher{bin: bin}, dir)
-	text := fmt.Sprintf("Holdfast %s against nats-server %s, %s. %s. The run took %v.\n\n%s",
-		h.holdfast, h.natsServer, h.goVersion, h.machine, time.Since(began).Round(time.Second), results)
+	text := fmt.Sprintf("Holdfast %s against nats-server %s, %s. %s.\n\n%s", h.holdfast, h.natsServer, h.goVersion, h.machine, results)
 	if _, err := io.WriteString(out, text); err != nil || failed != nil || c.Update == "" {
 		return errors.Join(failed, err)
 	}

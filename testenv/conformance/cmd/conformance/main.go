@@ -20,6 +20,7 @@ import (
 type options struct {
 	core, update bool
 	run          *regexp.Regexp
+	skip         string
 	jobs, count  int
 	timeout      time.Duration
 	cache, state string
@@ -41,6 +42,7 @@ func parseFlags() (*options, error) {
 	flag.BoolVar(&o.core, "core", false, "only the tests that must never fail")
 	flag.BoolVar(&o.update, "update", false, "write the results into expected.tsv")
 	pattern := flag.String("run", "", "only the tests whose package.name matches, as 'test.TestPull'")
+	flag.StringVar(&o.skip, "skip", "", "the package.name of one test to leave out")
 	flag.IntVar(&o.jobs, "jobs", 3, "tests at a time")
 	flag.IntVar(&o.count, "count", 1, "how often to run each test")
 	flag.DurationVar(&o.timeout, "timeout", 3*time.Minute, "time for one test")

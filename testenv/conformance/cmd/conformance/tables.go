@@ -96,7 +96,7 @@ func (l classes) find(i id) *class {
 func (l classes) selected(o *options) classes {
 	var out classes
 	for _, c := range l {
-		if (!o.core || c.core()) && o.run.MatchString(c.id.String()) {
+		if (!o.core || c.core()) && o.run.MatchString(c.id.String()) && c.id.String() != o.skip {
 			out = append(out, c)
 		}
 	}
