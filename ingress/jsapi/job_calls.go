@@ -45,6 +45,8 @@ type JobListRequest struct {
 	Tenant string `json:"tenant,omitempty"`
 	// Key without Tenant selects that key in every tenant.
 	Key string `json:"key,omitempty"`
+	// ID selects the jobs that have it as HdrJobID or HdrMsgID. It needs no history.
+	ID string `json:"id,omitempty"`
 	// From is the lowest sequence.
 	From uint64 `json:"from,omitempty"`
 	// Limit is at most MaxJobListLimit. 0 means DefaultJobListLimit.

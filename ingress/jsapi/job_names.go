@@ -34,9 +34,9 @@ const (
 	HdrJobProgress = "Holdfast-Progress"
 )
 
-// HdrJobAttempt is on the deliveries of a job that has been snoozed. It is the number of this attempt, counted from 1.
-// Without it, that is the delivery count in the ack subject, which includes the deliveries that ended in a snooze.
-const HdrJobAttempt = "Holdfast-Attempt"
+// HdrJobWorker on any reply of a lease's holder sets JobInfo.Worker, cut to 255 bytes. It needs no history. Without it,
+// the leader knows only the names of the connections to its own node.
+const HdrJobWorker = "Holdfast-Worker"
 
 // The first word of a worker's reply. An argument follows after one space.
 const (
@@ -44,7 +44,7 @@ const (
 	ReplyNak      = "-NAK"    // optional: a delay, or the text of the error
 	ReplyTerm     = "+TERM"   // optional: the reason
 	ReplyProgress = "+WPI"    // optional: how long the lease lasts from now
-	ReplySnooze   = "+SNOOZE" // the delay until the next run
+	ReplySnooze   = "+SNOOZE" // the delay until the next run, which has the same delivery count
 )
 
 // The server confirms a worker's reply that has a reply subject with an empty body, or rejects it with one of these.

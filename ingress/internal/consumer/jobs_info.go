@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -27,6 +28,9 @@ func (j *jobConsumer) describe(out *jsapi.ConsumerInfo) {
 	out.AckFloor = sequence(in.AckFloorConsumer, min(in.DeliveredStream, state.FirstSeq-1), in.AckTime)
 	out.NumAckPending, out.NumRedelivered, out.NumPending = int(in.Running), int(in.Redelivered), in.Ready+in.Blocked
 	out.Holdfast = j.counts()
+	if since := j.sched.ReadySince(j.q.st.e.Clock.Now()); since != 0 {
+		out.ReadySince = jobs.Timestamp(since)
+	}
 	if _, indexing := j.sched.Backlog(); indexing && len(j.c.cfg.Filters()) == 0 {
 		out.NumPending = state.Messages - min(state.Messages, in.Delayed) // the rest counts as pending until it is indexed
 	}

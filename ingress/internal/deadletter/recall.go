@@ -108,7 +108,8 @@ func (o *recallOp) isOwnJob(letter []byte) bool {
 
 // gaveUp reports whether the delivery of the ack is the one whose nak or term made the letter.
 func (o *recallOp) gaveUp(letter []byte) bool {
-	return headerText(letter, jsapi.HdrDeadReason) != jobs.ReasonAckWait.String() &&
+	reason := headerText(letter, jsapi.HdrDeadReason)
+	return reason != jsapi.JobReasonAckWait && reason != jsapi.JobReasonTimeout &&
 		headerNumber(letter, jsapi.HdrDeadDeliveries) <= o.ack.Delivered
 }
 

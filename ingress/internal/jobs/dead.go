@@ -4,6 +4,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // Reason says why a job is dead.
@@ -14,10 +16,13 @@ const (
 	ReasonNak Reason = iota
 	ReasonAckWait
 	ReasonTerm
+	ReasonTimeout
 )
 
 // String returns the value of the dead letter's reason header.
-func (r Reason) String() string { return [...]string{"nak", "ack_wait", "term"}[r] }
+func (r Reason) String() string {
+	return [...]string{jsapi.JobReasonNak, jsapi.JobReasonAckWait, jsapi.JobReasonTerm, jsapi.JobReasonTimeout}[r]
+}
 
 // maxDetail is how many bytes of a term's text are kept.
 const maxDetail = 256
@@ -43,16 +48,23 @@ func (s *Scheduler) Dead(limit int) []DeadJob {
 				break
 			}
 		}
-		value, _ := s.get(&s.dead, p)
-		d := decoder{rest: value}
-		job := DeadJob{Seq: p.id, Reason: Reason(d.upTo(uint64(ReasonTerm))), Deliveries: d.number()}
-		if job.Detail = string(d.rest); d.bad {
-			s.corrupt("dead")
+		job, ok := s.deadJob(p)
+		if !ok {
 			break
 		}
 		dead = append(dead, job)
 	}
 	return dead
+}
+
+func (s *Scheduler) deadJob(p pos) (DeadJob, bool) {
+	value, _ := s.get(&s.dead, p)
+	d := decoder{rest: value}
+	job := DeadJob{Seq: p.id, Reason: Reason(d.upTo(uint64(ReasonTimeout))), Deliveries: d.number()}
+	if job.Detail = string(d.rest); d.bad {
+		s.corrupt("dead")
+	}
+	return job, !d.bad
 }
 
 // kill makes a job dead after its lease has ended.

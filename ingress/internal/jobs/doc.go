@@ -13,6 +13,9 @@
 //	Reviewing, Review          revisit the waiting jobs after a change that affects many
 //	Release, ReleaseAll        end the leases of removed jobs
 //	Ack, Nak, Term, Extend     a worker replied
+//	Snooze, Move               change when a job runs
+//	Describe, Find, ReadySince inspect the jobs
+//	Schedules                  the schedules of a queue and their firings
 //	Deadline, Tick, ReadyAt    timers
 //	Flush                      write the buffered rows, before every envelope is sealed
 //
@@ -37,7 +40,8 @@
 // # Cost
 //
 // A call does a constant number of row operations, with these exceptions: Peek, Tick, Review and Dead do up to MaxStep
-// steps, Flush writes the lanes that changed, and Load reads the leases and the lanes of their tenants. A job with a key
+// steps, Find reads up to maxFind rows, Flush writes the lanes that changed, and
+// Load reads the leases and the lanes of their tenants. A job with a key
 // also costs a few reads in each other consumer that has jobs.
 //
 // Seeking across deleted rows is slow. A list therefore stores its first position, so that consumed rows are never

@@ -46,6 +46,7 @@ type Job struct {
 	Priority  uint8
 	// Key covers the tenant, and Unique the tenant and the subject.
 	Tenant, Key, Unique Name
+	Limits              Limits
 }
 
 // Rules are the settings of a queue that apply to a publish.
@@ -58,6 +59,8 @@ type Rules struct {
 	MaxAge      time.Duration
 	// Require returns an error while some node cannot read the named syntax. Only Check uses it, and it may be nil.
 	Require func(syntax string) *jsapi.Error
+	// RequireLevel returns an error that names the feature while the cluster is below a level. It is used like Require.
+	RequireLevel func(level int, feature string) *jsapi.Error
 }
 
 // Read returns the attributes of a stored message, or false if it is a schedule. The result depends only on the
@@ -81,7 +84,9 @@ func (r Rules) Check(subject string, header []byte, now int64) (Name, *jsapi.Err
 	if len(h.schedule) > 0 && len(h.target) > 0 {
 		subject = string(h.target)
 	}
-	for _, problem := range [...]string{h.problem, r.checkDelay(&h, now), r.checkPriority(&h), r.checkNames(subject, &h)} {
+	for _, problem := range [...]string{
+		h.problem, r.checkDelay(&h, now), r.checkPriority(&h), r.checkNames(subject, &h), r.checkLimits(&h),
+	} {
 		if problem != "" {
 			return Name{}, jsapi.WithText(jsapi.CodeBadRequest, problem)
 		}
@@ -98,7 +103,7 @@ func (r Rules) Check(subject string, header []byte, now int64) (Name, *jsapi.Err
 }
 
 func (r Rules) job(subject string, h *headers, now int64) Job {
-	job := Job{Time: now, Due: now, Priority: jsapi.DefaultJobPriority}
+	job := Job{Time: now, Due: now, Priority: jsapi.DefaultJobPriority, Limits: h.limits()}
 	if d, ok := h.wait(now); ok && d > 0 {
 		job.Due = jsapi.After(now, int64(d))
 	}
@@ -207,6 +212,7 @@ func tooLong(header string, name []byte) string {
 // headers holds the values of the headers that concern a job. An absent header is nil.
 type headers struct {
 	delay, deliverAt, priority, key, unique, tenant, ack []byte
+	attempts, timeout                                    []byte
 	schedule, target, ttl                                []byte
 	// problem describes the first header that is unknown, empty or repeated.
 	problem string
@@ -247,8 +253,9 @@ func (h *headers) set(name, value []byte) {
 		*field = value
 	case h.problem != "":
 	case field == nil:
-		h.problem = fmt.Sprintf("unknown header %.64q: a job queue accepts %s, %s, %s, %s, %s, %s and %s", name,
-			HdrDelay, HdrDeliverAt, HdrPriority, HdrKey, HdrUnique, HdrTenant, jsapi.HdrHoldfastAck)
+		h.problem = fmt.Sprintf("unknown header %.64q: a job queue accepts %s and %s", name, strings.Join([]string{
+			HdrDelay, HdrDeliverAt, HdrPriority, HdrKey, HdrUnique, HdrTenant, jsapi.HdrJobMaxAttempts, jsapi.HdrJobTimeout,
+		}, ", "), jsapi.HdrHoldfastAck)
 	case *field != nil:
 		h.problem = fmt.Sprintf("%s is repeated: send it once", name)
 	default:
@@ -273,6 +280,10 @@ func (h *headers) field(name []byte) (value *[]byte, accepted string) {
 		return &h.unique, anyName
 	case is(HdrTenant):
 		return &h.tenant, anyName
+	case is(jsapi.HdrJobMaxAttempts):
+		return &h.attempts, acceptedAttempts
+	case is(jsapi.HdrJobTimeout):
+		return &h.timeout, acceptedTimeout
 	case is(jsapi.HdrHoldfastAck):
 		return &h.ack, "quorum"
 	}

@@ -14,6 +14,8 @@ type lease struct {
 	consumerSeq uint64
 	start, end  int64
 	gone        bool   // the job has left the stream
+	cancelled   bool   // see Cancel
+	worker      any    // see SetWorker
 	graces      uint64 // the outages that have prolonged it since it was last renewed
 	heard       int64  // when it was made, renewed or prolonged; 0 if that was before Load
 
@@ -27,8 +29,11 @@ func (l *lease) before(other *lease) bool {
 
 func (l *lease) setIndex(i int) { l.index = i }
 
+// flagCancelled follows the flag of a job that is gone and two bits of graces in a lease row.
+const flagCancelled = 8
+
 func (s *Scheduler) putLease(l *lease) {
-	flags := bit(l.gone, 1)
+	flags := bit(l.gone, 1) | bit(l.cancelled, flagCancelled)
 	if l.graces > 0 && s.owner.Level6() {
 		flags |= l.graces << 1
 	}
@@ -38,9 +43,9 @@ func (s *Scheduler) putLease(l *lease) {
 }
 
 func (d *decoder) lease(consumerSeq uint64) *lease {
-	flags := d.upTo(maxGraces<<1 | 1)
-	l := &lease{consumerSeq: consumerSeq, gone: flags&1 != 0, graces: flags >> 1, start: d.time()}
-	l.end = l.start + d.time()
+	flags := d.upTo(flagCancelled | maxGraces<<1 | 1)
+	l := &lease{consumerSeq: consumerSeq, gone: flags&1 != 0, graces: flags >> 1 & maxGraces, start: d.time()}
+	l.end, l.cancelled = l.start+d.time(), flags&flagCancelled != 0
 	l.entry = d.entry()
 	return l
 }
@@ -153,7 +158,7 @@ func (s *Scheduler) Ack(seq, consumerSeq uint64, now int64) Result {
 		s.orphan(l)
 	} else {
 		e, ok := s.jobRow(seq)
-		if !ok || e.deliveries == 0 {
+		if !ok || e.deliveries == 0 && !e.snoozed {
 			return Result{Outcome: Unknown}
 		}
 		r.Deliveries = e.deliveries
@@ -188,10 +193,11 @@ func (s *Scheduler) Nak(seq, consumerSeq uint64, delay time.Duration, now int64)
 
 func (s *Scheduler) fail(l *lease, reason Reason, delay time.Duration) Result {
 	s.endLease(l)
-	switch l.backoff = delay == Backoff; {
+	l.backoff = delay == Backoff
+	switch limit := s.maxAttempts(l.limits); {
 	case l.gone:
 		return s.result(l, Gone)
-	case s.cfg.MaxDeliver > 0 && l.deliveries >= uint64(s.cfg.MaxDeliver):
+	case limit > 0 && l.deliveries >= uint64(limit):
 		s.kill(l.entry, reason, "")
 		return s.result(l, Died)
 	case l.backoff:
@@ -225,8 +231,8 @@ func (s *Scheduler) Term(seq, consumerSeq uint64, detail string, now int64) Resu
 	return s.result(l, Died)
 }
 
-// Extend makes a lease end after d. If d is 0 it restarts ack_wait, unless that would shorten the lease. It returns
-// false if the delivery does not hold the lease.
+// Extend makes a lease end after d. If d is 0 it restarts ack_wait, unless that would shorten the lease. The job's
+// timeout bounds both. It returns false if the delivery does not hold the lease.
 func (s *Scheduler) Extend(seq, consumerSeq uint64, d time.Duration, now int64) bool {
 	l := s.leaseOf(seq, consumerSeq, now)
 	if l == nil {
@@ -236,6 +242,7 @@ func (s *Scheduler) Extend(seq, consumerSeq uint64, d time.Duration, now int64) 
 	if d == 0 {
 		end = max(l.end, jsapi.After(s.clock, int64(s.cfg.AckWait)))
 	}
+	end = min(end, l.deadline())
 	if l.heard = s.clock; end != l.end || l.graces > 0 {
 		l.end, l.graces = end, 0
 		s.expiries.fix(l.index)

@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -22,6 +23,7 @@ type modelJob struct {
 	at         int64
 	resumed    bool
 	backoff    bool
+	snoozed    bool
 	deliveries uint64
 	reason     Reason
 }
@@ -33,6 +35,15 @@ type modelLease struct {
 	consumerSeq, deliveries uint64
 	end, heard              int64
 	graces                  int
+	deadline                int64
+	cancelled               bool
+}
+
+func (l *modelLease) expiry() Reason {
+	if l.end == l.deadline {
+		return ReasonTimeout
+	}
+	return ReasonAckWait
 }
 
 // modelLane bounds since when a lane has waited. It may go to the end of the line when its tenant becomes idle or one
@@ -142,7 +153,7 @@ func (m *model) fail(l modelLease, reason Reason, delay time.Duration, jitter, n
 	switch {
 	case j == nil:
 		return Gone
-	case m.cfg.MaxDeliver > 0 && int(j.deliveries) >= m.cfg.MaxDeliver:
+	case m.maxAttempts(j) > 0 && int(j.deliveries) >= m.maxAttempts(j):
 		m.kill(j, reason, now)
 		return Died
 	}
@@ -152,6 +163,8 @@ func (m *model) fail(l modelLease, reason Reason, delay time.Duration, jitter, n
 	j.state, j.resumed, j.at = queued, true, now+int64(delay)
 	return Retrying
 }
+
+func (m *model) maxAttempts(j *modelJob) int { return cmp.Or(j.Limits.Attempts, m.cfg.MaxDeliver) }
 
 func (m *model) backoff(j *modelJob, jitter int64) time.Duration {
 	d := m.cfg.RetryBase
@@ -172,7 +185,7 @@ func (m *model) configure(cfg Config, jitter, now int64) {
 
 // prolong gives an expired lease one more ack wait after an outage.
 func (m *model) prolong(l *modelLease, outage, now int64) bool {
-	end := outage + int64(m.cfg.AckWait)
+	end := min(outage+int64(m.cfg.AckWait), l.deadline)
 	if l.heard >= outage || end <= now || l.graces == maxGraces {
 		return false
 	}
@@ -196,7 +209,7 @@ func (m *model) update(now int64) {
 	maps.DeleteFunc(m.lanes, func(id laneID, _ modelLane) bool { return first[id] == 0 })
 	for i := range m.jobs {
 		if j := &m.jobs[i]; j.state == blocked && !m.keyHeld(j) {
-			j.state, j.resumed, j.at = queued, true, max(j.Due, now)
+			j.state, j.resumed, j.at = queued, true, max(j.at, now)
 		}
 	}
 	for id, at := range firsts() {
@@ -277,7 +290,14 @@ func (m *model) take(j *modelJob, now int64) {
 	j.deliveries++
 	m.deliveredConsumer++
 	m.deliveredTo = max(m.deliveredTo, j.Seq)
-	m.leases = append(m.leases, modelLease{j.Job, m.deliveredConsumer, j.deliveries, now + int64(m.cfg.AckWait), now, 0})
+	deadline := Never
+	if j.Limits.Timeout > 0 {
+		deadline = now + int64(j.Limits.Timeout)
+	}
+	m.leases = append(m.leases, modelLease{
+		Job: j.Job, consumerSeq: m.deliveredConsumer, deliveries: j.deliveries,
+		end: min(now+int64(m.cfg.AckWait), deadline), heard: now, deadline: deadline,
+	})
 	m.lanes[j.lane()] = modelLane{resumedNext: !j.resumed}
 	if step := m.interval(); step > 0 {
 		m.paced = max(m.paced+step, now+step-max(step, int64(100*time.Millisecond)))

@@ -58,8 +58,10 @@ func (r *trial) step() {
 		weight int
 		run    func()
 	}{
-		{220, r.publishJob},
-		{240, r.deliver},
+		{200, r.publishJob},
+		{210, r.deliver},
+		{30, r.moveJob},
+		{20, r.inspect},
 		{200, r.reply},
 		{20, r.movePeer},
 		{20, func() { r.outage = r.now }},
@@ -143,6 +145,7 @@ func (r *trial) releaseKeys() {
 func (r *trial) publishJob() {
 	tenant := r.rng.IntN(r.tenants)
 	job := Job{Tenant: name(tenant), Priority: pick[uint8](r.rng, 0, 4, 4, 4, 9)}
+	job.Limits = Limits{pick(r.rng, 0, 0, 0, 1, 2), pick(r.rng, 0, 0, 0, time.Second, 30*time.Second)}
 	if r.rng.IntN(3) == 0 {
 		job.Key = name(1 + 2*tenant + r.rng.IntN(2))
 	}
@@ -215,7 +218,9 @@ func (r *trial) reply() {
 	}
 	l, j := r.m.lease(d.Seq, d.ConsumerSeq), r.m.job(d.Seq)
 	got, want := Result{Outcome: LeaseLost}, LeaseLost
-	switch n := r.rng.IntN(10); {
+	switch n := r.rng.IntN(12); {
+	case n >= 10:
+		got, want = r.snooze(d, l, j)
 	case n < 4:
 		got, want = r.Ack(d.Seq, d.ConsumerSeq, r.now), r.modelAck(d.Seq, l, j)
 	case n < 7:
@@ -253,7 +258,7 @@ func (r *trial) modelAck(seq uint64, l *modelLease, j *modelJob) Outcome {
 		r.m.endLease(*l, r.now)
 	}
 	switch {
-	case j != nil && j.deliveries > 0:
+	case j != nil && (j.deliveries > 0 || j.snoozed):
 		return Finished
 	case leased:
 		return Gone
@@ -275,6 +280,7 @@ func (r *trial) extend(d Delivery, l *modelLease) {
 	default:
 		l.end = r.now + int64(by)
 	}
+	l.end = min(l.end, l.deadline)
 }
 
 func (r *trial) giveBack(d Delivery, l *modelLease, j *modelJob) {
@@ -301,8 +307,8 @@ func (r *trial) expire(after time.Duration) {
 	got := r.wait(after)
 	for _, l := range slices.Clone(r.m.leases) {
 		if l.end <= r.now && !r.m.prolong(r.m.lease(l.Seq, l.consumerSeq), r.outage, r.now) &&
-			r.m.fail(l, ReasonAckWait, Backoff, r.jitter, r.now) == Died {
-			want = append(want, DeadJob{Seq: l.Seq, Reason: ReasonAckWait, Deliveries: l.deliveries})
+			r.m.fail(l, l.expiry(), Backoff, r.jitter, r.now) == Died {
+			want = append(want, DeadJob{Seq: l.Seq, Reason: l.expiry(), Deliveries: l.deliveries})
 		}
 	}
 	bySeq := func(a, b DeadJob) int { return cmp.Compare(a.Seq, b.Seq) }
@@ -317,6 +323,9 @@ func (r *trial) removeJob() {
 		seq := pick(r.rng, r.m.jobs...).Seq
 		r.cancel(seq)
 		r.m.remove(seq, r.now)
+		if r.rng.IntN(2) == 0 {
+			r.markCancelled(seq)
+		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"time"
 )
 
 // Rows is the planned state of one consumer's rows, or of a queue's unique names. An implementation copies the
@@ -38,6 +39,7 @@ const (
 	kindDead
 	kindUnique
 	kindReview
+	kindSchedule
 )
 
 // The key functions share one buffer, so a key is valid until the next one is built.
@@ -126,12 +128,14 @@ type entry struct {
 	lane        laneID
 	key, unique Name
 	at          int64
-	deliveries  uint64
+	deliveries  uint64 // without those that ended in a snooze
+	limits      Limits
 	resumed     bool
 	delayed     bool // at was in the future when the entry was made
 	dead        bool // at is its position in the dead list
 	backoff     bool // its last wait was chosen by the server, and not by a nak
 	parked      bool // it owns its key here, but another consumer holds it
+	snoozed     bool // a delivery has ended in a snooze
 }
 
 // The flags of an encoded entry.
@@ -144,12 +148,14 @@ const (
 	flagUnique
 	flagBackoff // release 0.2.0 ignores it
 	flagParked
+	flagSnoozed
+	flagLimits
 )
 
 func newEntry(job *Job) entry {
 	return entry{
 		seq: job.Seq, lane: laneID{job.Tenant, job.Priority}, key: job.Key, unique: job.Unique,
-		at: job.Due, delayed: job.Due > job.Time,
+		at: job.Due, delayed: job.Due > job.Time, limits: job.Limits,
 	}
 }
 
@@ -159,6 +165,7 @@ func (e *entry) append(b []byte) []byte {
 	var none Name
 	flags := bit(e.resumed, flagResumed) | bit(e.delayed, flagDelayed) | bit(e.dead, flagDead) |
 		bit(e.backoff, flagBackoff) | bit(e.parked, flagParked) |
+		bit(e.snoozed, flagSnoozed) | bit(e.limits != Limits{}, flagLimits) |
 		bit(e.lane.tenant != none, flagTenant) | bit(e.key != none, flagKey) | bit(e.unique != none, flagUnique)
 	b = appendUints(b, flags, uint64(e.lane.priority), e.seq, uint64(e.at), e.deliveries)
 	for _, name := range [...]Name{e.lane.tenant, e.key, e.unique} {
@@ -166,13 +173,16 @@ func (e *entry) append(b []byte) []byte {
 			b = append(b, name[:]...)
 		}
 	}
+	if flags&flagLimits != 0 {
+		b = appendUints(b, uint64(e.limits.Attempts), uint64(e.limits.Timeout))
+	}
 	return b
 }
 
 func (d *decoder) entry() (e entry) {
 	flags := d.number()
 	e.resumed, e.delayed, e.dead = flags&flagResumed != 0, flags&flagDelayed != 0, flags&flagDead != 0
-	e.backoff, e.parked = flags&flagBackoff != 0, flags&flagParked != 0
+	e.backoff, e.parked, e.snoozed = flags&flagBackoff != 0, flags&flagParked != 0, flags&flagSnoozed != 0
 	e.lane.priority, e.seq, e.at, e.deliveries = uint8(d.upTo(priorities-1)), d.number(), d.time(), d.number()
 	if flags&flagTenant != 0 {
 		e.lane.tenant = d.name()
@@ -182,6 +192,9 @@ func (d *decoder) entry() (e entry) {
 	}
 	if flags&flagUnique != 0 {
 		e.unique = d.name()
+	}
+	if flags&flagLimits != 0 {
+		e.limits = Limits{int(d.number()), time.Duration(d.number())}
 	}
 	return e
 }

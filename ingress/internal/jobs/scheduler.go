@@ -277,8 +277,8 @@ func (s *Scheduler) Tick(died []DeadJob, now int64) []DeadJob {
 		if s.prolong(l) {
 			continue
 		}
-		if r := s.fail(l, ReasonAckWait, Backoff); r.Outcome == Died {
-			died = append(died, DeadJob{Seq: l.seq, Reason: ReasonAckWait, Deliveries: r.Deliveries})
+		if r := s.fail(l, l.expiry(), Backoff); r.Outcome == Died {
+			died = append(died, DeadJob{Seq: l.seq, Reason: l.expiry(), Deliveries: r.Deliveries})
 		}
 	}
 	s.countDue()

@@ -149,6 +149,7 @@ func (s *Scheduler) Take(job *Job, now int64) Delivery {
 		entry: e, consumerSeq: s.deliveredConsumer, start: s.clock, end: jsapi.After(s.clock, int64(s.cfg.AckWait)),
 		heard: s.clock,
 	}
+	l.end = min(l.end, l.deadline())
 	t := s.track(l)
 	s.putLease(l)
 	if ln.listed {
@@ -174,12 +175,16 @@ func (s *Scheduler) Return(seq, consumerSeq uint64, now int64) {
 		return
 	}
 	e := l.entry
-	if e.deliveries--; e.deliveries == 1 {
-		s.redelivered--
-	}
+	s.uncountDelivery(&e)
 	s.lane(e.lane).resumedNext = e.resumed
 	s.enqueue(&e)
 	s.offerKey(e.key)
+}
+
+func (s *Scheduler) uncountDelivery(e *entry) {
+	if e.deliveries--; e.deliveries == 1 {
+		s.redelivered--
+	}
 }
 
 // interval returns the time between deliveries, or 0 without a rate limit.

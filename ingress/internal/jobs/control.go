@@ -1,0 +1,84 @@
+package jobs
+
+import (
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// Snooze ends a lease without using an attempt. The job runs again after the delay, and keeps its key.
+func (s *Scheduler) Snooze(seq, consumerSeq uint64, delay time.Duration, now int64) Result {
+	l := s.leaseOf(seq, consumerSeq, now)
+	if l == nil {
+		return Result{Outcome: LeaseLost}
+	}
+	if s.endLease(l); l.gone {
+		return s.result(l, Gone)
+	}
+	e := l.entry
+	s.uncountDelivery(&e)
+	e.snoozed, e.backoff = true, false
+	s.resume(e, jsapi.After(s.clock, int64(delay)))
+	s.offerKey(e.key)
+	return s.result(l, Retrying)
+}
+
+// ParseSnooze returns the delay in the text that follows "+SNOOZE", or false unless that is from 0s to 8784h.
+func ParseSnooze(arg string) (time.Duration, bool) {
+	d, err := jsapi.ParseDuration(arg)
+	return d, err == nil && d >= 0 && d <= jsapi.MaxJobDelay
+}
+
+// Move changes the time from which a waiting job may run. A blocked job stays blocked. It returns false if the job is
+// running, dead or not indexed.
+func (s *Scheduler) Move(job *Job, due, now int64) bool {
+	s.advance(now)
+	e, where := s.locate(job)
+	switch due = max(due, s.clock); where {
+	case inChain:
+		e.at, s.dirty = due, true
+		s.rows.Put(s.chainKey(e.key, e.seq), e.append(s.valueBuf[:0]))
+	case inParking:
+		e.at, e.backoff, s.dirty = due, false, true
+		s.putJobRow(&e)
+	case inLane:
+		if e.resumed && e.at <= due && due == s.clock {
+			break // it would only lose its place
+		}
+		s.dequeue(&e)
+		e.backoff = false
+		s.resume(e, due)
+	default:
+		return false
+	}
+	return true
+}
+
+// Cancel marks the lease of a job that a request has just removed from the stream, if it has one. See Orphaned.
+func (s *Scheduler) Cancel(seq uint64) {
+	if l := s.leases[seq]; l != nil && l.gone && !l.cancelled {
+		l.cancelled = true
+		s.putLease(l)
+	}
+}
+
+// Orphaned reports whether a job has left the stream while its lease lasts, and whether Cancel was the cause.
+func (s *Scheduler) Orphaned(seq uint64) (gone, cancelled bool) {
+	l := s.leases[seq]
+	return l != nil && l.gone, l != nil && l.cancelled
+}
+
+// SetWorker attaches the owner's description of a worker to the lease of a delivery. It is not stored.
+func (s *Scheduler) SetWorker(seq, consumerSeq uint64, worker any) {
+	if l := s.leases[seq]; l != nil && l.consumerSeq == consumerSeq {
+		l.worker = worker
+	}
+}
+
+// Worker returns what SetWorker attached to the lease of a job, or nil.
+func (s *Scheduler) Worker(seq uint64) any {
+	if l := s.leases[seq]; l != nil {
+		return l.worker
+	}
+	return nil
+}

@@ -1,0 +1,103 @@
+package jobs
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// maxFind bounds the rows that Find reads.
+const maxFind = 4096
+
+// Find returns the sequences of all indexed jobs in a state, in no order. It returns false if that would take more than
+// maxFind rows. It changes nothing.
+func (s *Scheduler) Find(state jsapi.JobState, now int64) (seqs []uint64, ok bool) {
+	switch now = max(now, s.clock); state {
+	case jsapi.JobRunning:
+		for seq, l := range s.leases {
+			if !l.gone {
+				seqs = append(seqs, seq)
+			}
+		}
+		return seqs, true
+	case jsapi.JobDead:
+		return s.findDead()
+	case jsapi.JobBlocked:
+		return s.findBlocked()
+	case jsapi.JobDelayed:
+		return s.findEntries(now+1, Never, s.delayed)
+	case jsapi.JobReady:
+		if s.entries-s.delayed > maxFind {
+			return nil, false
+		}
+		return s.findEntries(0, now, min(s.entries, maxFind))
+	default:
+		return nil, true
+	}
+}
+
+func (s *Scheduler) findDead() (seqs []uint64, ok bool) {
+	if s.dead.count > maxFind {
+		return nil, false
+	}
+	p := s.dead.head
+	for i := range s.dead.count {
+		if i > 0 {
+			if p, ok = s.after(&s.dead, p); !ok {
+				return nil, false
+			}
+		}
+		seqs = append(seqs, p.id)
+	}
+	return seqs, true
+}
+
+// findBlocked reads the chains, and then the job rows if some jobs are parked.
+func (s *Scheduler) findBlocked() (seqs []uint64, ok bool) {
+	if s.blocked > maxFind {
+		return nil, false
+	}
+	budget := maxFind
+	for _, kind := range [...]byte{kindChain, kindJob} {
+		for from := []byte{kind}; uint64(len(seqs)) < s.blocked && budget > 0; budget-- {
+			key, value, found := s.rows.Seek(from, []byte{kind + 1})
+			if !found {
+				break
+			}
+			d := decoder{rest: value}
+			if e := d.entry(); kind == kindChain || e.parked {
+				seqs = append(seqs, e.seq)
+			}
+			from = append(append(from[:0], key...), 0)
+		}
+	}
+	return seqs, uint64(len(seqs)) == s.blocked
+}
+
+// findEntries returns the entries of all lanes whose times are from first to last. There are at most the given number.
+func (s *Scheduler) findEntries(first, last int64, atMost uint64) (seqs []uint64, ok bool) {
+	if atMost > maxFind {
+		return nil, false
+	}
+	from := []byte{kindEntry}
+	for range maxFind {
+		if uint64(len(seqs)) == atMost {
+			return seqs, true
+		}
+		key, _, found := s.rows.Seek(from, []byte{kindEntry + 1})
+		if !found || len(key) <= posLen {
+			return seqs, true
+		}
+		l, rest := list{prefix: slices.Clone(key[:len(key)-posLen])}, key[len(key)-posLen:]
+		switch p := (pos{int64(binary.BigEndian.Uint64(rest)), binary.BigEndian.Uint64(rest[8:])}); {
+		case p.at < first:
+			from = l.key(from[:0], pos{at: first})
+		case p.at > last:
+			from = append(l.prefix, 0xff) // behind every time
+		default:
+			seqs, from = append(seqs, p.id), l.key(from[:0], p.next())
+		}
+	}
+	return nil, false
+}

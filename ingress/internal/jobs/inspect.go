@@ -1,0 +1,149 @@
+package jobs
+
+import (
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// The methods in this file change nothing, so the owner may call them at any time.
+
+// location is the part of the index that holds a job.
+type location uint8
+
+const (
+	inBacklog location = iota
+	inLane
+	inChain
+	inParking
+	inLease
+	inDeadList
+)
+
+// locate returns the entry of a stored job.
+func (s *Scheduler) locate(job *Job) (entry, location) {
+	if s.backlog != 0 && job.Seq >= s.backlog {
+		return newEntry(job), inBacklog
+	}
+	if l := s.leases[job.Seq]; l != nil {
+		return l.entry, inLease
+	}
+	switch e, ok := s.jobRow(job.Seq); {
+	case !ok:
+	case e.dead:
+		return e, inDeadList
+	case e.parked:
+		return e, inParking
+	default:
+		return e, inLane
+	}
+	if job.Key != (Name{}) && s.blocked > 0 {
+		if value, ok := s.rows.Get(s.chainKey(job.Key, job.Seq)); ok {
+			d := decoder{rest: value}
+			e := d.entry()
+			s.decoded(&d, "chain")
+			return e, inChain
+		}
+	}
+	return newEntry(job), inLane
+}
+
+// Timestamp converts a cluster time for a jsapi.JobInfo.
+func Timestamp(t int64) time.Time { return time.Unix(0, t).UTC() }
+
+// Describe fills in the state and the due time of a job that no consumer has indexed.
+func (j *Job) Describe(info *jsapi.JobInfo, now int64) {
+	info.MaxAttempts = j.Limits.Attempts
+	describeWait(info, j.Due, max(now, j.Time))
+}
+
+func describeWait(info *jsapi.JobInfo, due, now int64) {
+	if info.State, info.Due = jsapi.JobReady, Timestamp(due); due > now {
+		info.State = jsapi.JobDelayed
+	}
+}
+
+// Describe fills in the state of a stored job, its times and attempts, and why it died. A dead job without Errors gets
+// its last one.
+func (s *Scheduler) Describe(job *Job, info *jsapi.JobInfo, now int64) {
+	e, where := s.locate(job)
+	info.Attempts, info.MaxAttempts = e.deliveries, s.maxAttempts(job.Limits)
+	switch where {
+	case inLease:
+		l := s.leases[job.Seq]
+		info.State, info.Started, info.LeaseEnd = jsapi.JobRunning, Timestamp(l.start), Timestamp(l.end)
+	case inDeadList:
+		dead, _ := s.deadJob(e.pos())
+		if info.State, info.Reason = jsapi.JobDead, dead.Reason.String(); len(info.Errors) == 0 {
+			info.Errors = []jsapi.JobError{{Time: Timestamp(e.at), Reason: info.Reason, Text: dead.Detail}}
+		}
+	case inChain, inParking:
+		info.State, info.Due = jsapi.JobBlocked, Timestamp(e.at)
+	default:
+		describeWait(info, e.at, max(now, s.clock, job.Time))
+	}
+}
+
+// Limited returns the first limit of the consumer that keeps a ready job from running, or "".
+func (s *Scheduler) Limited(job *Job, now int64) jsapi.JobHold {
+	switch t := s.tenants[job.Tenant]; {
+	case s.windowFull():
+		return jsapi.HeldByMaxAckPending
+	case t != nil && s.capped(t):
+		return jsapi.HeldByTenantMaxRunning
+	case s.allowedAt() > max(now, s.clock):
+		return jsapi.HeldByRate
+	}
+	return ""
+}
+
+// KeyLeased returns the job whose lease holds a key, or false if there is none.
+func (s *Scheduler) KeyLeased(key Name) (seq uint64, ok bool) {
+	if l := s.heldKeys[key]; l != nil {
+		return l.seq, true
+	}
+	return 0, false
+}
+
+// sampledTurns is how many turn rows of each priority ReadySince reads.
+const sampledTurns = 16
+
+// ReadySince returns the earliest time from which a ready job could have run, or 0 if no job is ready. Of the lanes
+// without a lease it reads only those whose turn is next, so with many tenants the result can be later than the truth.
+func (s *Scheduler) ReadySince(now int64) int64 {
+	now = max(now, s.clock)
+	since := Never
+	for _, l := range s.lanes {
+		since = min(since, l.fresh.due(), l.resumed.due())
+	}
+	for priority := range s.turns {
+		turns := &s.turns[priority]
+		p, ok := turns.head, true
+		for i := range min(turns.count, sampledTurns) {
+			if i > 0 {
+				p, ok = s.after(turns, p)
+			}
+			if !ok || p.at > now {
+				break
+			}
+			if tenant, _ := s.get(turns, p); len(tenant) == len(Name{}) {
+				since = min(since, s.storedDue(laneID{Name(tenant), uint8(priority)}))
+			}
+		}
+	}
+	if since > now {
+		return 0
+	}
+	return since
+}
+
+// storedDue returns the time of the first job of a lane that is not in memory, and Never for any other lane.
+func (s *Scheduler) storedDue(id laneID) int64 {
+	var l lane
+	if s.lanes[id] == nil {
+		if value, ok := s.rows.Get(s.laneKey(id)); ok {
+			s.decodeLane(&l, value)
+		}
+	}
+	return min(l.fresh.due(), l.resumed.due())
+}

@@ -1,0 +1,75 @@
+package jobs
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// Limits are the limits that a job's headers set. Zero means none.
+type Limits struct {
+	// Attempts replaces Config.MaxDeliver.
+	Attempts int
+	// Timeout bounds each lease.
+	Timeout time.Duration
+}
+
+const (
+	acceptedAttempts = "a number from 1 to 10000"
+	acceptedTimeout  = "a duration from 1s to 8784h"
+)
+
+// limits returns the limits that are valid.
+func (h *headers) limits() (l Limits) {
+	if h.attempts != nil {
+		if n, err := strconv.ParseUint(string(h.attempts), 10, 31); err == nil && n <= jsapi.MaxJobAttempts {
+			l.Attempts = int(n)
+		}
+	}
+	if h.timeout != nil {
+		if d, err := jsapi.ParseDuration(string(h.timeout)); err == nil && d >= jsapi.MinJobTimeout && d <= jsapi.MaxJobDelay {
+			l.Timeout = d
+		}
+	}
+	return l
+}
+
+func (r Rules) checkLimits(h *headers) string {
+	name := jsapi.HdrJobMaxAttempts
+	switch l := h.limits(); {
+	case h.attempts != nil && l.Attempts == 0:
+		return fmt.Sprintf("invalid %s %.64q: use %s", name, h.attempts, acceptedAttempts)
+	case h.timeout != nil && l.Timeout == 0:
+		return fmt.Sprintf("invalid %s %.64q: use %s, such as 90s", jsapi.HdrJobTimeout, h.timeout, acceptedTimeout)
+	case l == Limits{} || r.RequireLevel == nil:
+		return ""
+	case l.Attempts == 0:
+		name = jsapi.HdrJobTimeout
+	}
+	if err := r.RequireLevel(jsapi.JobControlLevel, name); err != nil {
+		return err.Description
+	}
+	return ""
+}
+
+// maxAttempts returns the number of deliveries at which a failure kills a job, or 0 for no limit.
+func (s *Scheduler) maxAttempts(l Limits) int { return cmp.Or(l.Attempts, max(s.cfg.MaxDeliver, 0)) }
+
+// deadline returns the time beyond which the lease cannot be extended.
+func (l *lease) deadline() int64 {
+	if l.limits.Timeout == 0 {
+		return Never
+	}
+	return jsapi.After(l.start, int64(l.limits.Timeout))
+}
+
+// expiry returns the reason of the failure when the lease expires.
+func (l *lease) expiry() Reason {
+	if l.end >= l.deadline() {
+		return ReasonTimeout
+	}
+	return ReasonAckWait
+}

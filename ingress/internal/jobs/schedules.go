@@ -1,0 +1,47 @@
+package jobs
+
+import "encoding/binary"
+
+// Schedules lists the schedules of a queue with their firings, from feature level 7 on. A schedule that was stored
+// earlier gets its row when it next fires.
+type Schedules struct{ Rows Rows }
+
+// Firings are the last firing of a schedule that appended a job, and the next firing. Each is 0 if unknown.
+type Firings struct{ Last, Next int64 }
+
+func scheduleKey(seq uint64) []byte { return binary.BigEndian.AppendUint64([]byte{kindSchedule}, seq) }
+
+// Put adds or updates a schedule.
+func (s Schedules) Put(seq uint64, f Firings) {
+	s.Rows.Put(scheduleKey(seq), appendUints(nil, uint64(f.Last), uint64(f.Next)))
+}
+
+// Get returns the firings of a schedule.
+func (s Schedules) Get(seq uint64) Firings {
+	value, _ := s.Rows.Get(scheduleKey(seq))
+	d := decoder{rest: value}
+	return Firings{d.time(), d.time()}
+}
+
+// Next returns the lowest listed sequence at or above from, or false if there is none.
+func (s Schedules) Next(from uint64) (seq uint64, ok bool) {
+	key, _, ok := s.Rows.Seek(scheduleKey(from), []byte{kindSchedule + 1})
+	if !ok || len(key) != 1+8 {
+		return 0, false
+	}
+	return binary.BigEndian.Uint64(key[1:]), true
+}
+
+// Remove forgets a schedule that has left the stream.
+func (s Schedules) Remove(seq uint64) {
+	if _, ok := s.Rows.Get(scheduleKey(seq)); ok {
+		s.Rows.Delete(scheduleKey(seq))
+	}
+}
+
+// Purge forgets all schedules.
+func (s Schedules) Purge() {
+	if _, ok := s.Next(0); ok {
+		s.Rows.DeleteRange([]byte{kindSchedule}, []byte{kindSchedule + 1})
+	}
+}
