@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
@@ -15,6 +16,7 @@ const deadLetterRoom = 1 << 10
 type jobTarget struct {
 	rules      jobs.Rules
 	maxPayload func() int
+	seqOfID    func(jobs.Name) uint64 // see UseIDs
 }
 
 // syntaxLevel is the feature level from which every node reads days in a delay, and the dialect schedule.Jobs.
@@ -26,9 +28,26 @@ func (t *Target) UseJobs(maxPayload func() int) {
 	if q := t.Config.JobQueue(); q != nil {
 		t.jobs = &jobTarget{maxPayload: maxPayload, rules: jobs.Rules{
 			KeyFromSubject: q.KeyFromSubject, TenantToken: q.TenantToken, MaxPriority: q.MaxPriority,
-			MaxAge: t.Config.MaxAge, Require: t.requireSyntax,
+			History: t.Config.History() != "", MaxAge: t.Config.MaxAge, Require: t.requireSyntax, RequireLevel: t.Require,
 		}}
 	}
+}
+
+// UseIDs follows UseJobs on a job queue. seqOfID returns the sequence of the stored or recorded job with an ID, or 0.
+func (t *Target) UseIDs(seqOfID func(jobs.Name) uint64) { t.jobs.seqOfID = seqOfID }
+
+// idOf returns the ID of a valid job, which is zero if it has none.
+func (t *Target) idOf(subject string, header []byte) jobs.Name {
+	if t.jobs == nil || !t.jobs.rules.History || len(header) == 0 {
+		return jobs.Name{}
+	}
+	return t.jobs.rules.ID(subject, header)
+}
+
+// HoldsID reports whether a stored job has the ID of a valid job.
+func (t *Target) HoldsID(s *plan.Stream, subject string, header []byte) bool {
+	_, held := jobs.Unique{Rows: s.JobRows(0)}.Holder(t.idOf(subject, header))
+	return held
 }
 
 // requireSyntax returns an error that names the syntax while the cluster is below syntaxLevel.
@@ -69,6 +88,9 @@ func (t *Target) CheckJob(s *plan.Stream, subject string, header, payload []byte
 // o.err or o.ack then holds the result.
 func (o *Op) checkJob(s *plan.Stream) (stop bool) {
 	o.ack.Seq, o.err = o.target.CheckJob(s, o.subject, o.header, o.payload)
+	if id := o.target.idOf(o.subject, o.header); o.err == nil && id != (jobs.Name{}) {
+		o.ack.Seq = cmp.Or(o.target.jobs.seqOfID(id), o.ack.Seq)
+	}
 	if o.err == nil && len(o.h.Schedule) > 0 {
 		o.ack.Seq = o.unchangedSchedule(s)
 	}

@@ -33,6 +33,8 @@ type jobConsumer struct {
 	sampled  int             // see sample
 	unsent   []jobs.Delivery // see Return
 	late     lateAcks
+
+	warnedOfReply bool // see parseNotes
 }
 
 func newJobConsumer(c *consumer) *jobConsumer {
@@ -43,7 +45,7 @@ func newJobConsumer(c *consumer) *jobConsumer {
 }
 
 func (j *jobConsumer) env() jobs.Env {
-	return jobs.Env{Rows: j.rows, Unique: j.q.unique, Owner: j, Rand: rand.Int64N}
+	return jobs.Env{Rows: j.rows, Unique: j.q.unique, Owner: j, Rand: rand.Int64N, Expired: j.noteExpiry}
 }
 
 func (j *jobConsumer) config() jobs.Config {
@@ -241,6 +243,9 @@ func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 	d, m, status := j.next(now)
 	switch status {
 	case jobs.Found:
+		if m != nil {
+			m = j.q.history.WithProgress(m)
+		}
 		a = deliver.Action{Message: m, Seq: d.Seq, ConsumerSeq: d.ConsumerSeq, Delivered: d.Deliveries, Pending: d.Pending}
 		return a, false
 	case jobs.Unfinished:

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -22,7 +23,7 @@ const (
 const maxAckBytes = 64 << 20
 
 // ack handles a message to the ack subject of a job.
-func (j *jobConsumer) ack(tok *jsapi.AckReply, body []byte, reply string) {
+func (j *jobConsumer) ack(tok *jsapi.AckReply, header, body []byte, reply string) {
 	c, e := j.c, j.q.st.e
 	c.m.Used(e.Clock.Now())
 	o := &ackOp{j: j, seq: tok.StreamSeq, consumerSeq: tok.ConsumerSeq, ack: jsapi.ParseAck(body), reply: reply}
@@ -38,7 +39,10 @@ func (j *jobConsumer) ack(tok *jsapi.AckReply, body []byte, reply string) {
 		delay, err := jsapi.ParseDuration(string(bytes.TrimSpace(body[len("-NAK"):])))
 		o.ack.Delay, o.ack.HasDelay = delay, err == nil
 	}
-	o.size = leader.EventOverhead + len(reply) + len(body)
+	if !o.parseNotes(header, body) {
+		return
+	}
+	o.size = leader.EventOverhead + len(reply) + len(header) + len(body)
 	switch {
 	case o.ack.Kind == jsapi.AckUnknown:
 		o.answer(nil)
@@ -66,12 +70,14 @@ type ackOp struct {
 	deliveries       uint64
 	published        int64
 	ack              jsapi.Ack // the Delay of AckProgress is the argument of jobs.Scheduler.Extend
+	notes            history.Reply
 	reply            string
 	size             int // in Scheduler.ackBytes
 	planned          bool
 	// What Plan decided.
-	result jobs.Result
-	silent bool
+	result  jobs.Result
+	silent  bool
+	attempt jobs.Attempt // before the reply took effect; empty without history
 }
 
 // Plan implements plan.Op.
@@ -84,10 +90,14 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 	if o.result, o.silent = (jobs.Result{}), !j.live(); o.silent {
 		return j.q.st.DependsOn()
 	}
+	o.takeNotes()
 	switch o.result = o.apply(p.Now()); o.result.Outcome {
 	case jobs.Finished:
-		s.Remove(o.seq)
+		j.q.end(o.seq, o.ending())
 	case jobs.Died:
+		if o.ack.Kind == jsapi.AckNak && o.notes.Error != "" {
+			j.sched.Explain(o.seq, o.notes.Error)
+		}
 		j.q.withDead[j] = struct{}{}
 	case jobs.Unknown: // a reply would confirm an ack that had no effect
 		o.silent = o.seq > s.State().LastSeq || s.Planned(o.seq) != nil
@@ -107,7 +117,7 @@ func (o *ackOp) apply(now int64) jobs.Result {
 		}
 		return sched.Nak(o.seq, o.consumerSeq, delay, now)
 	case jsapi.AckTerm:
-		return sched.Term(o.seq, o.consumerSeq, o.ack.Reason, now)
+		return sched.Term(o.seq, o.consumerSeq, o.notes.Error, now)
 	case jsapi.AckProgress:
 		if sched.Extend(o.seq, o.consumerSeq, o.ack.Delay, now) {
 			return jobs.Result{Outcome: jobs.Retrying} // the job stays, and nothing else follows from it
@@ -135,6 +145,8 @@ func (o *ackOp) Done(*plan.Planner) {
 		if o.reply != "" && st.e.Term.Check() == nil { // a later leader may have made the delivery, and replies itself
 			st.out.SendFenced(o.reply, nil, []byte(replyLeaseLost))
 		}
+	case o.ack.Kind == jsapi.AckProgress && o.attempt.Gone:
+		o.answer([]byte(jsapi.ReplyErrCancelled))
 	default:
 		o.answer(nil)
 		o.advise()

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"github.com/holdfast-mq/holdfast/ingress/internal/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -11,9 +12,11 @@ type queue struct {
 	st         *Set
 	s          *plan.Stream
 	rules      jobs.Rules
-	deadLetter bool // a dead-letter stream is set
-	unique     jobs.Unique
-	loading    bool // not all consumers are loaded, so none may change: they share keys
+	deadLetter bool        // a dead-letter stream is set
+	unique     jobs.Unique // unique names and IDs
+	history    *history.Queue
+	ending     ending // of the job that is being removed
+	loading    bool   // not all consumers are loaded, so none may change: they share keys
 
 	unflushed []*jobConsumer            // changed by the forming envelope
 	withDead  map[*jobConsumer]struct{} // may have dead jobs
@@ -33,7 +36,10 @@ func (st *Set) UseJobs() {
 		}
 		s.SetIndexer(st.queue)
 		st.queue.unique.Rows = s.JobRows(0)
+		st.queue.history = history.New(st.e.cfg.History, st.Stream, st.queue.rules)
 	}
+	st.queue.history.Configure()
+	st.Target.UseIDs(st.queue.history.SeqOfID)
 	if deadLetter := settings.DeadLetter != ""; deadLetter != st.queue.deadLetter {
 		st.queue.deadLetter = deadLetter
 		st.each(func(c *consumer) { c.jobs.configure() })
@@ -47,6 +53,7 @@ func (q *queue) Stored(m *record.Message) {
 		return
 	}
 	q.unique.Claim(job.Unique, job.Seq)
+	q.unique.Claim(job.ID, job.Seq)
 	if j := q.consumerOf(m.Subject); j != nil {
 		j.sched.Add(&job, q.st.e.Clock.Now())
 		j.changed()
@@ -60,7 +67,9 @@ func (q *queue) Removed(m *record.Message) {
 		return
 	}
 	q.unique.Release(job.Unique, job.Seq)
-	if j := q.consumerOf(m.Subject); j != nil {
+	q.unique.Release(job.ID, job.Seq)
+	j := q.consumerOf(m.Subject)
+	if q.ended(m, &job, j); j != nil {
 		j.sched.Remove(&job, q.st.e.Clock.Now())
 		j.changed()
 	}
@@ -79,6 +88,7 @@ func (q *queue) consumerOf(subject string) (j *jobConsumer) {
 // Purged implements plan.Indexer.
 func (q *queue) Purged() {
 	q.unique.Purge()
+	q.history.Purge()
 	for _, c := range q.st.consumers {
 		if !c.gone {
 			c.jobs.sched.Purge(q.s.State().LastSeq + 1)

@@ -105,7 +105,7 @@ func (st *Set) Ack(subject, reply string, body []byte) {
 	}
 	c.used = true
 	if c.jobs != nil {
-		c.jobs.ack(&tok, body, reply)
+		c.jobs.ack(&tok, nil, body, reply)
 		return
 	}
 	c.sync(e)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
 	"github.com/holdfast-mq/holdfast/ingress/internal/fair"
+	"github.com/holdfast-mq/holdfast/ingress/internal/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/pace"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -21,6 +22,8 @@ type Config struct {
 	Closing func() bool
 	// Deliveries counts the messages sent.
 	Deliveries *atomic.Uint64
+	// History is passed to the history of each job queue.
+	History history.Env
 	// Pacer pauses deliveries while their receivers are behind.
 	Pacer *pace.Pacer
 	// AskReceived asks the nodes of subscriptions how many messages these received. It calls done on the engine's

@@ -44,9 +44,9 @@ type Job struct {
 	// Time is when the job was stored, and Due when it may run. Due is never before Time.
 	Time, Due int64
 	Priority  uint8
-	// Key covers the tenant, and Unique the tenant and the subject.
-	Tenant, Key, Unique Name
-	Limits              Limits
+	// Key and ID cover the tenant, and Unique the tenant and the subject.
+	Tenant, Key, Unique, ID Name
+	Limits                  Limits
 }
 
 // Rules are the settings of a queue that apply to a publish.
@@ -54,7 +54,8 @@ type Rules struct {
 	KeyFromSubject bool
 	// TenantToken counts from 1. It is 0 if the tenant comes from a header.
 	TenantToken int
-	// MaxPriority and MaxAge are only used by Check. A MaxAge of 0 means no limit.
+	// History, MaxPriority and MaxAge are only used by Check. A MaxAge of 0 means no limit.
+	History     bool
 	MaxPriority int
 	MaxAge      time.Duration
 	// Require returns an error while some node cannot read the named syntax. Only Check uses it, and it may be nil.
@@ -86,6 +87,7 @@ func (r Rules) Check(subject string, header []byte, now int64) (Name, *jsapi.Err
 	}
 	for _, problem := range [...]string{
 		h.problem, r.checkDelay(&h, now), r.checkPriority(&h), r.checkNames(subject, &h), r.checkLimits(&h),
+		r.checkID(&h),
 	} {
 		if problem != "" {
 			return Name{}, jsapi.WithText(jsapi.CodeBadRequest, problem)
@@ -125,6 +127,9 @@ func (r Rules) job(subject string, h *headers, now int64) Job {
 	}
 	if len(h.unique) > 0 {
 		job.Unique = hashName(job.Tenant, subject, h.unique)
+	}
+	if len(h.id) > 0 {
+		job.ID = hashName(job.Tenant, idScope, h.id)
 	}
 	return job
 }
@@ -213,7 +218,7 @@ func tooLong(header string, name []byte) string {
 type headers struct {
 	delay, deliverAt, priority, key, unique, tenant, ack []byte
 	attempts, timeout                                    []byte
-	schedule, target, ttl                                []byte
+	id, schedule, target, ttl                            []byte
 	// problem describes the first header that is unknown, empty or repeated.
 	problem string
 }
@@ -254,7 +259,8 @@ func (h *headers) set(name, value []byte) {
 	case h.problem != "":
 	case field == nil:
 		h.problem = fmt.Sprintf("unknown header %.64q: a job queue accepts %s and %s", name, strings.Join([]string{
-			HdrDelay, HdrDeliverAt, HdrPriority, HdrKey, HdrUnique, HdrTenant, jsapi.HdrJobMaxAttempts, jsapi.HdrJobTimeout,
+			HdrDelay, HdrDeliverAt, HdrPriority, HdrKey, HdrUnique, HdrTenant, jsapi.HdrJobID,
+			jsapi.HdrJobMaxAttempts, jsapi.HdrJobTimeout,
 		}, ", "), jsapi.HdrHoldfastAck)
 	case *field != nil:
 		h.problem = fmt.Sprintf("%s is repeated: send it once", name)
@@ -284,6 +290,8 @@ func (h *headers) field(name []byte) (value *[]byte, accepted string) {
 		return &h.attempts, acceptedAttempts
 	case is(jsapi.HdrJobTimeout):
 		return &h.timeout, acceptedTimeout
+	case is(jsapi.HdrJobID):
+		return &h.id, anyName
 	case is(jsapi.HdrHoldfastAck):
 		return &h.ack, "quorum"
 	}

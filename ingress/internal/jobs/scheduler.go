@@ -47,6 +47,8 @@ type Env struct {
 	Owner  Owner
 	// Rand returns a random number in [0, n), like rand.Int64N.
 	Rand func(n int64) int64
+	// Expired, if set, is called when Tick ends the lease of a stored job. It must not call the Scheduler.
+	Expired func(seq uint64, reason Reason)
 }
 
 // state is the value of the state row.
@@ -80,6 +82,8 @@ type Scheduler struct {
 	err    error
 	dirty  bool
 
+	expired func(seq uint64, reason Reason) // may be nil
+
 	lanes    map[laneID]*lane
 	touched  []*lane
 	tenants  map[Name]*tenant
@@ -101,7 +105,7 @@ type Scheduler struct {
 
 func newScheduler(env Env, cfg Config) *Scheduler {
 	s := &Scheduler{
-		cfg: cfg, rows: env.Rows, unique: env.Unique, owner: env.Owner, random: env.Rand,
+		cfg: cfg, rows: env.Rows, unique: env.Unique, owner: env.Owner, random: env.Rand, expired: env.Expired,
 		lanes: map[laneID]*lane{}, tenants: map[Name]*tenant{}, leases: map[uint64]*lease{}, heldKeys: map[Name]*lease{},
 	}
 	s.buckets.prefix, s.dead.prefix = []byte{kindBucket}, []byte{kindDead}
@@ -276,6 +280,9 @@ func (s *Scheduler) Tick(died []DeadJob, now int64) []DeadJob {
 		}
 		if s.prolong(l) {
 			continue
+		}
+		if s.expired != nil && !l.gone {
+			s.expired(l.seq, l.expiry())
 		}
 		if r := s.fail(l, l.expiry(), Backoff); r.Outcome == Died {
 			died = append(died, DeadJob{Seq: l.seq, Reason: l.expiry(), Deliveries: r.Deliveries})

@@ -1,0 +1,112 @@
+package consumer
+
+import (
+	"cmp"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// ending is why a job leaves its queue.
+type ending struct {
+	state   jsapi.JobState // empty for a removal that names no cause, which cancels the job
+	attempt jobs.Attempt   // empty to ask the job's consumer
+	result  []byte
+	reason  string
+	letter  uint64
+}
+
+// end removes a job for a cause.
+func (q *queue) end(seq uint64, cause ending) {
+	q.ending = cause
+	q.s.Remove(seq)
+	q.ending = ending{}
+}
+
+// EndDeadJob removes a dead job whose letter has just been planned with the sequence letter.
+func (st *Set) EndDeadJob(seq uint64, reason string, letter uint64) {
+	st.queue.end(seq, ending{state: jsapi.JobDead, reason: reason, letter: letter})
+}
+
+// ended writes the record of a job that has left the planned state. Its consumer j, which may be nil, still knows it.
+func (q *queue) ended(m *record.Message, job *jobs.Job, j *jobConsumer) {
+	if !q.history.On() {
+		return
+	}
+	cause := &q.ending
+	info := jsapi.JobInfo{State: cause.state, Result: cause.result, Reason: cause.reason, DeadSeq: cause.letter}
+	if info.State == "" {
+		info.State = jsapi.JobCancelled
+	}
+	if j != nil {
+		attempt := cause.attempt
+		if attempt.Number == 0 {
+			attempt = j.sched.Attempt(m.Seq)
+		}
+		info.Consumer, info.Attempts = j.c.cfg.Name, attempt.Number
+		if info.MaxAttempts = cmp.Or(job.Limits.Attempts, attempt.Limit); attempt.Start != 0 {
+			info.Started = jobs.Timestamp(attempt.Start)
+		}
+	}
+	q.history.End(&info, m, job.ID)
+}
+
+// noteExpiry implements jobs.Env.Expired.
+func (j *jobConsumer) noteExpiry(seq uint64, reason jobs.Reason) {
+	if j.q.history.On() {
+		j.q.history.AddError(seq, reason.String(), "")
+	}
+}
+
+// parseNotes reads the result, error and progress of a reply. It returns false if it has rejected the reply.
+func (o *ackOp) parseNotes(header, body []byte) bool {
+	j := o.j
+	var rejection string
+	if o.notes, rejection = j.q.history.ParseReply(&o.ack, header, body); rejection == "" {
+		return true
+	}
+	if st := j.q.st; o.reply == "" && !j.warnedOfReply {
+		j.warnedOfReply = true
+		st.e.Log.Warn("rejected the reply of a worker that awaits no answer; its job will run again",
+			zap.String("account", st.Row.Account), zap.String("stream", st.Row.Name),
+			zap.String("consumer", j.c.cfg.Name), zap.String("answer", rejection))
+	}
+	o.answer([]byte(rejection))
+	return false
+}
+
+// takeNotes stores the progress and error of a reply from the lease's holder. It precedes the reply's other effects.
+func (o *ackOp) takeNotes() {
+	h := o.j.q.history
+	if o.attempt = (jobs.Attempt{}); !h.On() {
+		return
+	}
+	o.attempt = o.j.sched.Attempt(o.seq)
+	if o.attempt.Start == 0 || o.attempt.ConsumerSeq != o.consumerSeq || o.attempt.Gone {
+		return
+	}
+	if o.notes.Progress != nil {
+		h.SetProgress(o.seq, o.notes.Progress)
+	}
+	switch o.ack.Kind {
+	case jsapi.AckNak:
+		h.AddError(o.seq, jsapi.JobReasonNak, o.notes.Error)
+	case jsapi.AckTerm:
+		h.AddError(o.seq, jsapi.JobReasonTerm, o.notes.Error)
+	default:
+	}
+}
+
+// ending returns the cause for a reply that has finished its job. A term does so if there is no dead-letter stream.
+func (o *ackOp) ending() ending {
+	if o.ack.Kind == jsapi.AckTerm {
+		return ending{state: jsapi.JobDead, attempt: o.attempt, reason: jsapi.JobReasonTerm}
+	}
+	return ending{state: jsapi.JobDone, attempt: o.attempt, result: o.notes.Result}
+}
+
+// finishRecord corrects the record of a dead job whose letter this ack removes.
+func (o *ackOp) finishRecord() { o.j.q.history.Finish(o.seq, o.notes.Result) }

@@ -1,0 +1,129 @@
+package history
+
+import (
+	"bytes"
+	"encoding/binary"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// The first byte of the key of a queue's row. Package jobs uses the lower values. A job's errors and progress are its
+// notes.
+const (
+	kindErrors = iota + 32
+	kindProgress
+	// kindHighest is a sequence above which no job has notes. Most jobs have none, and this saves their lookups.
+	kindHighest
+)
+
+func noteKey(kind byte, seq uint64) []byte {
+	return binary.BigEndian.AppendUint64(append(make([]byte, 0, 9), kind), seq)
+}
+
+func (q *Queue) highest() uint64 { return getNumber(q.rows, []byte{kindHighest}) }
+
+func (q *Queue) mayHaveNotes(seq uint64) bool { return q.On() && seq <= q.highest() }
+
+func (q *Queue) putNote(kind byte, seq uint64, value []byte) {
+	q.rows.Put(noteKey(kind, seq), value)
+	if seq > q.highest() {
+		putNumber(q.rows, []byte{kindHighest}, seq)
+	}
+}
+
+// deleteNotes removes the notes that Describe has found for a job that has ended.
+func (q *Queue) deleteNotes(info *jsapi.JobInfo) {
+	if len(info.Errors) > 0 {
+		q.rows.Delete(noteKey(kindErrors, info.Seq))
+	}
+	if info.Progress != "" {
+		q.rows.Delete(noteKey(kindProgress, info.Seq))
+	}
+	if highest := q.highest(); highest != 0 && highest < q.st.Plan().State().FirstSeq {
+		q.rows.Delete([]byte{kindHighest})
+	}
+}
+
+// Purge forgets the errors and progress of all jobs.
+func (q *Queue) Purge() {
+	if q.On() {
+		q.rows.DeleteRange([]byte{kindErrors}, []byte{kindHighest + 1})
+	}
+}
+
+func (q *Queue) progress(seq uint64) []byte {
+	value, _ := q.rows.Get(noteKey(kindProgress, seq))
+	return value
+}
+
+// SetProgress replaces the progress of a stored job. An empty one removes it.
+func (q *Queue) SetProgress(seq uint64, progress []byte) {
+	switch {
+	case bytes.Equal(progress, q.progress(seq)):
+	case len(progress) == 0:
+		q.rows.Delete(noteKey(kindProgress, seq))
+	default:
+		q.putNote(kindProgress, seq, progress)
+	}
+}
+
+// WithProgress returns a job as it is delivered: m itself, or a copy with the header of its progress.
+func (q *Queue) WithProgress(m *record.Message) *record.Message {
+	if !q.mayHaveNotes(m.Seq) {
+		return m
+	}
+	progress := q.progress(m.Seq)
+	if len(progress) == 0 {
+		return m
+	}
+	// The new header comes first, so that nothing in a malformed block can hide it.
+	_, own, _ := bytes.Cut(jsapi.BeginHeader(nil, m.Header), []byte(crlf))
+	header := jsapi.AppendHeader(jsapi.BeginHeader(nil, nil), jsapi.HdrJobProgress, string(progress))
+	delivered := *m
+	delivered.Header = jsapi.EndHeader(append(header, own...))
+	return &delivered
+}
+
+// AddError notes a failed attempt of a stored job. Only the last jsapi.MaxJobErrors are kept.
+func (q *Queue) AddError(seq uint64, reason, text string) {
+	var all []jsapi.JobError
+	if q.mayHaveNotes(seq) {
+		all = q.errors(seq)
+	}
+	all = append(all, jsapi.JobError{Time: time.Unix(0, q.st.Group.Clock.Now()), Reason: reason, Text: text})
+	var value []byte
+	for _, e := range all[max(len(all)-jsapi.MaxJobErrors, 0):] {
+		value = binary.AppendUvarint(value, uint64(e.Time.UnixNano()))
+		value = appendText(appendText(value, e.Reason), e.Text)
+	}
+	q.putNote(kindErrors, seq, value)
+}
+
+// errors returns the errors of a job, oldest first. It ignores the rest of a row that it cannot decode.
+func (q *Queue) errors(seq uint64) (all []jsapi.JobError) {
+	value, _ := q.rows.Get(noteKey(kindErrors, seq))
+	for {
+		at, n := binary.Uvarint(value)
+		if n <= 0 {
+			return all
+		}
+		e := jsapi.JobError{Time: time.Unix(0, int64(at)).UTC()}
+		e.Reason, value = cutText(value[n:])
+		e.Text, value = cutText(value)
+		all = append(all, e)
+	}
+}
+
+func appendText(b []byte, text string) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(text))), text...)
+}
+
+func cutText(b []byte) (text string, rest []byte) {
+	size, n := binary.Uvarint(b)
+	if n <= 0 || size > uint64(len(b)-n) {
+		return "", nil
+	}
+	return string(b[n:][:size]), b[n:][size:]
+}

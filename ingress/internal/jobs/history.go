@@ -1,0 +1,112 @@
+package jobs
+
+import (
+	"cmp"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// idScope keeps IDs apart from unique names, whose scope is a subject. Both are held in Unique.
+const idScope = " "
+
+// IDName returns the Job.ID of the job with a tenant, which may be empty, and an ID. It is zero for an empty ID.
+func IDName(tenant, id string) Name {
+	var scope Name
+	switch {
+	case id == "":
+		return Name{}
+	case tenant != "":
+		scope = hashName(Name{}, "", []byte(tenant))
+	}
+	return hashName(scope, idScope, []byte(id))
+}
+
+// Labels are the attributes of a job or schedule as its publisher wrote them.
+type Labels struct {
+	ID, Tenant, Key string
+	Priority        int
+}
+
+// Labels returns those of a message. A schedule has the labels of its jobs.
+func (r Rules) Labels(m *record.Message) Labels {
+	var h headers
+	h.parse(m.Header)
+	l := Labels{ID: string(h.id), Tenant: string(h.tenant), Key: string(h.key), Priority: jsapi.DefaultJobPriority}
+	if p, ok := h.level(); ok {
+		l.Priority = int(p)
+	}
+	subject := m.Subject
+	if len(h.schedule) > 0 {
+		subject = cmp.Or(string(h.target), subject)
+	}
+	if r.TenantToken > 0 {
+		l.Tenant = token(subject, r.TenantToken)
+	}
+	if r.KeyFromSubject {
+		l.Key = subject
+	}
+	return l
+}
+
+// ID returns the Job.ID of a publish that has passed Check.
+func (r Rules) ID(subject string, header []byte) Name {
+	var h headers
+	if h.parse(header); h.id == nil {
+		return Name{}
+	}
+	return r.job(subject, &h, 0).ID
+}
+
+func (r Rules) checkID(h *headers) string {
+	switch {
+	case h.id == nil:
+	case !r.History:
+		return jsapi.HdrJobID + " needs a queue with history: set the queue's metadata " + jsapi.MetaHistory +
+			", or remove the header"
+	case len(h.id) > maxNameLen:
+		return tooLong(jsapi.HdrJobID, h.id)
+	case len(h.schedule) > 0:
+		return jsapi.HdrJobID + " cannot be combined with " + jsapi.HdrSchedule + ", whose jobs would share it: " +
+			"remove the header"
+	}
+	return ""
+}
+
+// Attempt describes the latest delivery of a job.
+type Attempt struct {
+	// Number counts from 1. It is 0 if this consumer has not delivered the job.
+	Number uint64
+	// Limit is the number at which a failure kills the job, or 0 for none.
+	Limit int
+	// ConsumerSeq and Start are those of the lease, or 0 if the job has none.
+	ConsumerSeq uint64
+	Start       int64
+	// Gone is set if the job has left the stream, and only its lease remains.
+	Gone bool
+	// Worker is what SetWorker attached to the lease.
+	Worker any
+}
+
+// Attempt returns the latest delivery of a job.
+func (s *Scheduler) Attempt(seq uint64) Attempt {
+	if l := s.leases[seq]; l != nil {
+		return Attempt{
+			Number: l.deliveries, Limit: s.maxAttempts(l.limits), ConsumerSeq: l.consumerSeq, Start: l.start, Gone: l.gone,
+			Worker: l.worker,
+		}
+	}
+	e, _ := s.jobRow(seq)
+	return Attempt{Number: e.deliveries, Limit: s.maxAttempts(e.limits)}
+}
+
+// Explain sets the Detail of a job that has just died.
+func (s *Scheduler) Explain(seq uint64, detail string) {
+	e, ok := s.jobRow(seq)
+	if !ok || !e.dead {
+		return
+	}
+	dead, _ := s.deadJob(e.pos())
+	value := append(appendUints(s.valueBuf[:0], uint64(dead.Reason), dead.Deliveries), cleanDetail(detail)...)
+	s.rows.Put(s.dead.key(s.keyBuf[:0], e.pos()), value)
+}
