@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
@@ -22,7 +23,7 @@ func TestConventionalWaysToAskForHelpAndVersion(t *testing.T) {
 		"help cluster": "cluster members",
 	} {
 		code, stdout, stderr := try(t, strings.Fields(args)...)
-		if code != exitOK || !strings.Contains(stdout, want) {
+		if code != shell.ExitOK || !strings.Contains(stdout, want) {
 			t.Errorf("holdfast %s: code %d, stdout %q, stderr %q; want %q", args, code, stdout, stderr, want)
 		}
 	}

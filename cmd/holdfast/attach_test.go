@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 )
 
 func TestUplinkCredentialsAreNeverPrinted(t *testing.T) {
@@ -20,11 +22,11 @@ func TestUplinkCredentialsAreNeverPrinted(t *testing.T) {
 		code int
 		want string
 	}{
-		{[]string{"--config", file, "--nats-max-payload", "2MiB"}, exitOK, "tls://REDACTED@a,tls://REDACTED@b:1"},
-		{[]string{"--nats-leaf-url", "nats://u:hunter2@a,", "nats://u:hunter2@b"}, exitUsage, "REDACTED@b"},
-		{[]string{"--nats-leaf-url", "nats://u:hunter2/x@a"}, exitUsage, "URL 1 is not valid"},
-		{[]string{"--nats-url", "nats://u:hunter2@a"}, exitUsage, "--nats-leaf-url"},
-		{[]string{"--nats-leaf-url", "nats://a", "--nats-creds", file}, exitUsage, "no valid user JWT"},
+		{[]string{"--config", file, "--nats-max-payload", "2MiB"}, shell.ExitOK, "tls://REDACTED@a,tls://REDACTED@b:1"},
+		{[]string{"--nats-leaf-url", "nats://u:hunter2@a,", "nats://u:hunter2@b"}, shell.ExitUsage, "REDACTED@b"},
+		{[]string{"--nats-leaf-url", "nats://u:hunter2/x@a"}, shell.ExitUsage, "URL 1 is not valid"},
+		{[]string{"--nats-url", "nats://u:hunter2@a"}, shell.ExitUsage, "--nats-leaf-url"},
+		{[]string{"--nats-leaf-url", "nats://a", "--nats-creds", file}, shell.ExitUsage, "no valid user JWT"},
 	} {
 		code, stdout, stderr := try(t, slices.Concat([]string{"serve", "--check-config", "--data-dir", dir}, ephemeral, c.args)...)
 		if out := stdout + stderr; code != c.code || !strings.Contains(out, c.want) || strings.Contains(out, "hunter2") {

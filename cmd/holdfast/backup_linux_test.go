@@ -91,7 +91,7 @@ func TestBackupOfAGigabyteSurvivesTheCluster(t *testing.T) {
 		}
 	}
 	load, stopLoad := client.startLoad()
-	leader, err := source.Leader(ctx, streamsGroup)
+	leader, err := source.Leader(ctx, 1)
 	q.must(err)
 	follower := source.Nodes[0]
 	if follower == leader {
@@ -101,7 +101,7 @@ func TestBackupOfAGigabyteSurvivesTheCluster(t *testing.T) {
 	runMeasured(ctx, t, bin, "backup", file, "--admin", follower.Admin)
 	t.Logf("meanwhile: %d publishes; the node's peak RSS went from %s to %s", load.Load()-acked, before, peakMemory(follower.PID()))
 	stopLoad()
-	if now, err := source.Leader(ctx, streamsGroup); err != nil || now != leader {
+	if now, err := source.Leader(ctx, 1); err != nil || now != leader {
 		t.Logf("the leader changed during the backup (%v):\n%s", err, leader.Events(30))
 	}
 	q.must(errors.Join(source.KillAll(), os.RemoveAll(source.Dir)))

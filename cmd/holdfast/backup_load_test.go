@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	testprocess "github.com/holdfast-mq/holdfast/testenv/process"
 )
@@ -71,7 +72,7 @@ func (c *backupClient) takeJob(payload string, attempt uint64) jetstream.Msg {
 // addJobs leaves a job in each state, and a key-value bucket.
 func (c *backupClient) addJobs() {
 	c.t.Helper()
-	queueTest{c.t, c.url}.want(exitOK, "add JOBS --subjects jobs.> --ack-wait 1h")
+	queueTest{c.t, c.url}.want(shell.ExitOK, "add JOBS --subjects jobs.> --ack-wait 1h")
 	publish := func(payload string, header nats.Header) {
 		_, err := c.js.PublishMsg(c.ctx, &nats.Msg{Subject: "jobs.a", Data: []byte(payload), Header: header})
 		c.must(err)

@@ -14,15 +14,16 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
 )
 
 // runPiped runs a command line with the standard input, output and signals of env.
-func runPiped(t *testing.T, env environment, args ...string) (code int, stderr string) {
+func runPiped(t *testing.T, env shell.Env, args ...string) (code int, stderr string) {
 	t.Helper()
 	var errs bytes.Buffer
-	env.ctx, env.stderr, env.args = t.Context(), &errs, args
+	env.Context, env.Stderr, env.Args = t.Context(), &errs, args
 	return run(&env), errs.String()
 }
 
@@ -61,16 +62,16 @@ func TestBackupPipedIntoRestore(t *testing.T) {
 	var copied, said bytes.Buffer
 	backedUp := make(chan string, 1)
 	go func() {
-		code, stderr := runPiped(t, environment{stdout: io.MultiWriter(pw, &copied)}, "backup", "-", "--admin", running.AdminURL())
+		code, stderr := runPiped(t, shell.Env{Stdout: io.MultiWriter(pw, &copied)}, "backup", "-", "--admin", running.AdminURL())
 		backedUp <- fmt.Sprint(code, " ", stderr, pw.Close())
 	}()
 	dir := filepath.Join(t.TempDir(), "it's new")
-	code, stderr := runPiped(t, environment{stdin: pr, stdout: &said}, "restore", "-", "--data-dir", dir, "--node-id", "r1")
+	code, stderr := runPiped(t, shell.Env{Stdin: pr, Stdout: &said}, "restore", "-", "--data-dir", dir, "--node-id", "r1")
 	q.must(pr.Close())
 	if got := <-backedUp; !strings.HasPrefix(got, "0 ") || !strings.Contains(got, "1 stream with 12 messages") {
 		t.Fatalf("backup: %s", got)
 	}
-	if code != exitOK || !strings.Contains(said.String(), `/it'\''s new' --node-id r1`+"\n") {
+	if code != shell.ExitOK || !strings.Contains(said.String(), `/it'\''s new' --node-id r1`+"\n") {
 		t.Fatalf("restore: exit code %d: %s%s", code, &said, stderr)
 	}
 	restored := testenv.Start(t, func(c *node.Config) { c.NodeID, c.DataDir = "r1", dir })
@@ -79,16 +80,16 @@ func TestBackupPipedIntoRestore(t *testing.T) {
 	}
 
 	whole, parent := copied.Bytes(), t.TempDir()
-	if code, stderr := runPiped(t, environment{stdin: bytes.NewReader(whole), stdout: io.Discard}, "restore", "-", "--verify-only"); code != exitOK {
+	if code, stderr := runPiped(t, shell.Env{Stdin: bytes.NewReader(whole), Stdout: io.Discard}, "restore", "-", "--verify-only"); code != shell.ExitOK {
 		t.Errorf("verifying: exit code %d: %s", code, stderr)
 	}
 	flipped := bytes.Clone(whole)
 	flipped[len(whole)-100] ^= 1
 	for _, bad := range [][]byte{nil, whole[:20], whole[:len(whole)/2], whole[:len(whole)-1], flipped, append(whole, 0)} {
 		for _, flag := range []string{"--node-id=r1", "--verify-only"} {
-			code, stderr := runPiped(t, environment{stdin: bytes.NewReader(bad), stdout: io.Discard},
+			code, stderr := runPiped(t, shell.Env{Stdin: bytes.NewReader(bad), Stdout: io.Discard},
 				"restore", "-", "--data-dir", filepath.Join(parent, "new", "data"), flag)
-			if left, err := os.ReadDir(parent); code != exitDamaged || err != nil || len(left) > 0 {
+			if left, err := os.ReadDir(parent); code != shell.ExitCorrupt || err != nil || len(left) > 0 {
 				t.Errorf("%d of %d bytes, %s: exit code %d, left %v, %v: %s", len(bad), len(whole), flag, code, left, err, stderr)
 			}
 		}
@@ -107,8 +108,8 @@ func TestBackupToStandardOutputReportsFailures(t *testing.T) {
 		"ended after":   {io.Discard, []string{"--admin", archiveServer(t, good[:len(good)-8])}},
 		"no space left": {full, []string{"--admin", archiveServer(t, good)}},
 	} {
-		code, stderr := runPiped(t, environment{stdout: c.stdout}, append([]string{"backup", "-"}, c.args...)...)
-		if code == exitOK || !strings.Contains(stderr, text) {
+		code, stderr := runPiped(t, shell.Env{Stdout: c.stdout}, append([]string{"backup", "-"}, c.args...)...)
+		if code == shell.ExitOK || !strings.Contains(stderr, text) {
 			t.Errorf("%s: exit code %d: %s", text, code, stderr)
 		}
 	}
@@ -123,8 +124,8 @@ func TestASignalEndsAStreamWhosePipeIsStuck(t *testing.T) {
 		_, _ = pr.Read(make([]byte, 1))
 		signals <- os.Interrupt
 	}()
-	code, stderr := runPiped(t, environment{stdout: pw, signals: signals}, "backup", "-", "--admin", archiveServer(t, good))
-	if code != exitFailed || !strings.Contains(stderr, "interrupted") {
+	code, stderr := runPiped(t, shell.Env{Stdout: pw, Signals: signals}, "backup", "-", "--admin", archiveServer(t, good))
+	if code != shell.ExitFailed || !strings.Contains(stderr, "interrupted") {
 		t.Errorf("backup: exit code %d: %s", code, stderr)
 	}
 
@@ -135,8 +136,12 @@ func TestASignalEndsAStreamWhosePipeIsStuck(t *testing.T) {
 		signals <- os.Interrupt
 	}()
 	dir := t.TempDir()
-	code, stderr = runPiped(t, environment{stdin: in, signals: signals}, "restore", "-", "--data-dir", dir, "--node-id", "a")
-	if left, _ := os.ReadDir(dir); code != exitFailed || len(left) > 0 {
+	code, stderr = runPiped(t, shell.Env{Stdin: in, Signals: signals}, "restore", "-", "--data-dir", dir, "--node-id", "a")
+	if left, _ := os.ReadDir(dir); code != shell.ExitFailed || len(left) > 0 {
 		t.Errorf("restore: exit code %d, left %v: %s", code, left, stderr)
 	}
 }
+
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(p []byte) (int, error) { return f(p) }

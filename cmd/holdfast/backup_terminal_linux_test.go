@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 )
 
 func TestArchivesNeverUseATerminal(t *testing.T) {
@@ -16,11 +18,11 @@ func TestArchivesNeverUseATerminal(t *testing.T) {
 	}
 	pty, backup := open("/dev/ptmx"), []string{"backup", "-", "--admin", archiveServer(t, smallArchive(t, 1, "M1"))}
 	for _, args := range [][]string{backup, {"restore", "-", "--verify-only"}} {
-		if code, stderr := runPiped(t, environment{stdin: pty, stdout: pty}, args...); code != exitUsage || !strings.Contains(stderr, "is a terminal") {
+		if code, stderr := runPiped(t, shell.Env{Stdin: pty, Stdout: pty}, args...); code != shell.ExitUsage || !strings.Contains(stderr, "is a terminal") {
 			t.Errorf("%v: exit code %d: %s", args, code, stderr)
 		}
 	}
-	if code, stderr := runPiped(t, environment{stdout: open(os.DevNull)}, backup...); code != exitOK {
+	if code, stderr := runPiped(t, shell.Env{Stdout: open(os.DevNull)}, backup...); code != shell.ExitOK {
 		t.Errorf("to a device that is no terminal: exit code %d: %s", code, stderr)
 	}
 }

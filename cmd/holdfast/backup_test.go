@@ -17,6 +17,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/internal/archive"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -81,7 +83,7 @@ func followerOf(t *testing.T, c *testenv.Cluster) string {
 		running, err := n.Running()
 		queueTest{t: t}.must(err)
 		var groups []replication.Status
-		queueTest{t: t}.must((&operatorFlags{Admin: running.AdminURL(), Timeout: time.Minute}).get(t.Context(), "/raft", &groups))
+		queueTest{t: t}.must((&operate.Flags{Admin: running.AdminURL(), Timeout: time.Minute}).Get(t.Context(), "/raft", &groups))
 		if !slices.ContainsFunc(groups[1:], func(g replication.Status) bool { return g.Role == replication.RoleLeader }) {
 			return running.AdminURL()
 		}
@@ -103,13 +105,17 @@ func TestBackupUnderLoadRestoresIntoNewClusters(t *testing.T) {
 	load, stopLoad := client.startLoad()
 	args := []string{"backup", file, "--json", "--admin", followerOf(t, source)}
 	acked := load.Load()
-	var result backupResult
-	q.must(json.Unmarshal([]byte(wantRun(t, exitOK, args, "Backing up: 100%")), &result))
+	var result struct {
+		archive.Manifest
+		File  string
+		Bytes int64
+	}
+	q.must(json.Unmarshal([]byte(wantRun(t, shell.ExitOK, args, "Backing up: 100%")), &result))
 	stopLoad()
 	if info, err := os.Stat(file); err != nil || info.Size() != result.Bytes || info.Mode().Perm() != 0o600 {
 		t.Fatalf("the file: %v, %v; the result: %+v", info, err, result)
 	}
-	wantRun(t, exitUsage, args, "exists")
+	wantRun(t, shell.ExitUsage, args, "exists")
 	q.must(source.Stop(ctx))
 
 	for name, c := range map[string]struct {
@@ -123,8 +129,8 @@ func TestBackupUnderLoadRestoresIntoNewClusters(t *testing.T) {
 			q, dir := queueTest{t: t}, t.TempDir()
 			// The restored node has the highest ID, so that an empty one is in charge of any bootstrap.
 			data := filepath.Join(dir, "c")
-			wantRun(t, exitOK, []string{"restore", file, "--data-dir", data, "--node-id", "c"}, "Restoring: 100%", "--groups 2")
-			wantRun(t, exitOK, []string{"check", data})
+			wantRun(t, shell.ExitOK, []string{"restore", file, "--data-dir", data, "--node-id", "c"}, "Restoring: 100%", "--groups 2")
+			wantRun(t, shell.ExitOK, []string{"check", data})
 			cluster := backupCluster(t, dir, c.ids, c.change)
 			restored := cluster.Nodes[len(c.ids)-1]
 			if name == "gossip" { // with --peers, the empty nodes start first
@@ -195,13 +201,13 @@ func TestRestoreRejectsBadInputAndChangesNothing(t *testing.T) {
 		code int
 		text string
 	}{
-		"empty":         {nil, exitDamaged, "truncated"},
-		"truncated":     {good[:len(good)-1], exitDamaged, "truncated"},
-		"corrupt":       {flipped, exitDamaged, "checksum mismatch"},
-		"another file":  {[]byte("hello, world"), exitUsage, "not a Holdfast backup"},
-		"newer format":  {newer, exitUsage, "format version 2"},
-		"newer level":   {smallArchive(t, replication.FeatureLevel+1), exitUsage, "feature level"},
-		"unsorted rows": {smallArchive(t, 1, "M2", "M1"), exitFailed, "nothing was restored"},
+		"empty":         {nil, shell.ExitCorrupt, "truncated"},
+		"truncated":     {good[:len(good)-1], shell.ExitCorrupt, "truncated"},
+		"corrupt":       {flipped, shell.ExitCorrupt, "checksum mismatch"},
+		"another file":  {[]byte("hello, world"), shell.ExitUsage, "not a Holdfast backup"},
+		"newer format":  {newer, shell.ExitUsage, "format version 2"},
+		"newer level":   {smallArchive(t, replication.FeatureLevel+1), shell.ExitUsage, "feature level"},
+		"unsorted rows": {smallArchive(t, 1, "M2", "M1"), shell.ExitFailed, "nothing was restored"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -217,14 +223,14 @@ func TestRestoreRejectsBadInputAndChangesNothing(t *testing.T) {
 	dir := t.TempDir()
 	file := writeSettings(t, dir, "backup", string(good))
 	args := []string{"restore", file, "--node-id", "a", "--data-dir", dir}
-	wantRun(t, exitUsage, args, "is not empty")
-	wantRun(t, exitUsage, append(args, "--node-id", "a/b"), "not a valid node ID")
-	wantRun(t, exitOK, append(args, "--verify-only"), "is intact")
+	wantRun(t, shell.ExitUsage, args, "is not empty")
+	wantRun(t, shell.ExitUsage, append(args, "--node-id", "a/b"), "not a valid node ID")
+	wantRun(t, shell.ExitOK, append(args, "--verify-only"), "is intact")
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 1 {
 		t.Errorf("the directory has changed: %v, %v", entries, err)
 	}
 	writeSettings(t, dir, "RESTORING", "")
-	wantRun(t, exitUsage, args, "interrupted")
+	wantRun(t, shell.ExitUsage, args, "interrupted")
 	n, err := testenv.NewNode(node.Config{DataDir: dir}, &testenv.Ports{})
 	queueTest{t: t}.must(err)
 	if err := errors.Join(n.Start(t.Context()), n.Stop(t.Context())); err == nil || !strings.Contains(err.Error(), "interrupted") {
@@ -257,7 +263,7 @@ func TestAFailedBackupLeavesNoFile(t *testing.T) {
 		}
 		code, _, stderr := try(t, "backup", filepath.Join(dir, "backup"), "--admin", server.URL, "--timeout", timeout)
 		server.Close()
-		if entries, _ := os.ReadDir(dir); code == exitOK || !strings.Contains(stderr, text) || len(entries) > 0 {
+		if entries, _ := os.ReadDir(dir); code == shell.ExitOK || !strings.Contains(stderr, text) || len(entries) > 0 {
 			t.Errorf("%s: exit code %d, files %v: %s", text, code, entries, stderr)
 		}
 	}

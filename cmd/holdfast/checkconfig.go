@@ -7,19 +7,20 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
 // checkConfig validates the settings, and prints the effective ones in the form of a configuration file.
-func (c *serveCmd) checkConfig(env *environment, cfg node.Config) error {
-	cfg, err := node.Check(env.ctx, cfg)
+func (c *serveCmd) checkConfig(env *shell.Env, cfg node.Config) error {
+	cfg, err := node.Check(env.Context, cfg)
 	if err != nil {
-		return usage(err)
+		return shell.Usage(err)
 	}
 	for _, path := range []*string{
 		&cfg.NATSConfig, &cfg.NATSCreds, &cfg.ClusterSecretFile, &cfg.AdminTokenFile, &cfg.AdminTLSCert, &cfg.AdminTLSKey,
 	} {
-		*path = absolute(*path)
+		*path = shell.Absolute(*path)
 	}
 	cfg.NATSLeafURL = redactURLs(cfg.NATSLeafURL)
 	var out strings.Builder
@@ -42,6 +43,6 @@ func (c *serveCmd) checkConfig(env *environment, cfg node.Config) error {
 	if cfg.ClusterSecret != "" {
 		out.WriteString("# The cluster secret comes from " + secretVariable + ".\n")
 	}
-	_, err = fmt.Fprint(env.stdout, out.String())
+	_, err = fmt.Fprint(env.Stdout, out.String())
 	return err
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
@@ -42,7 +42,7 @@ func wantRejected(t *testing.T, dir string, args []string, want ...string) {
 	before := listFiles(t, dir)
 	for _, command := range [][]string{{"serve", "--check-config"}, {"serve"}} {
 		code, _, stderr := try(t, slices.Concat(command, args)...)
-		if code != exitUsage || slices.ContainsFunc(want, func(s string) bool { return !strings.Contains(stderr, s) }) {
+		if code != shell.ExitUsage || slices.ContainsFunc(want, func(s string) bool { return !strings.Contains(stderr, s) }) {
 			t.Fatalf("%s %s: code %d, %q; want %q", command, args, code, stderr, want)
 		}
 	}
@@ -94,7 +94,7 @@ func TestCheckConfigComparesTheSettingsWithTheDataDirectory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for groups, want := range map[string]int{"1": exitUsage, "2": exitOK, "3": exitUsage} {
+	for groups, want := range map[string]int{"1": shell.ExitUsage, "2": shell.ExitOK, "3": shell.ExitUsage} {
 		code, _, stderr := try(t, slices.Concat([]string{"serve", "--check-config", "--groups", groups}, args)...)
 		if code != want {
 			t.Errorf("--groups %s beside the running node: code %d, %q; want %d", groups, code, stderr, want)
@@ -125,7 +125,7 @@ func TestCheckConfigPrintsWarningsAndSettingsButNoSecret(t *testing.T) {
 	}
 	before := listFiles(t, dir)
 	code, stdout, stderr := try(t, args...)
-	if code != exitOK || strings.Contains(stdout+stderr, secret) || strings.Contains(stdout+stderr, token) {
+	if code != shell.ExitOK || strings.Contains(stdout+stderr, secret) || strings.Contains(stdout+stderr, token) {
 		t.Fatalf("code %d, %q, %q", code, stdout, stderr)
 	}
 	for _, want := range []string{"HOLDFAST_MIN_ACK", `"voters_that_may_fail":0`, "log_file", "anybody who can reach"} {
@@ -161,16 +161,8 @@ func TestCheckConfigWarnsOfAFileWithoutSettings(t *testing.T) {
 		dir := t.TempDir()
 		code, _, stderr := try(t, "serve", "--check-config", "--node-id", "n1", "--data-dir", filepath.Join(dir, "data"),
 			c.flag, writeSettings(t, dir, "file", c.text))
-		if code != exitOK || strings.Contains(stderr, c.warning) != c.want {
+		if code != shell.ExitOK || strings.Contains(stderr, c.warning) != c.want {
 			t.Errorf("%+v: code %d, %q", c, code, stderr)
 		}
-	}
-}
-
-func TestLocalClusterRejectsADirectoryItCannotCreate(t *testing.T) {
-	t.Parallel()
-	_, err := newLocalCluster(filepath.Join(os.Args[0], "below"), "lan", nil)
-	if err == nil || !strings.Contains(err.Error(), "--dir") {
-		t.Errorf("a directory below a file: %v", err)
 	}
 }

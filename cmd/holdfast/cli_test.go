@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
@@ -19,7 +20,7 @@ import (
 func try(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs bytes.Buffer
-	code = run(&environment{ctx: t.Context(), stdout: &out, stderr: &errs, args: args})
+	code = run(&shell.Env{Context: t.Context(), Stdout: &out, Stderr: &errs, Args: args})
 	return code, out.String(), errs.String()
 }
 
@@ -27,7 +28,7 @@ func try(t *testing.T, args ...string) (code int, stdout, stderr string) {
 func parsed(t *testing.T, args ...string) (node.Config, error) {
 	t.Helper()
 	var c cli
-	env := &environment{ctx: t.Context(), stdout: &bytes.Buffer{}, stderr: &bytes.Buffer{}}
+	env := &shell.Env{Context: t.Context(), Stdout: &bytes.Buffer{}, Stderr: &bytes.Buffer{}}
 	p, err := newParser(&c, env, "host", func(int) {})
 	if err != nil {
 		t.Fatal(err)
@@ -45,65 +46,65 @@ func TestExitCodes(t *testing.T) {
 		code           int
 		stdout, stderr string
 	}{
-		{"no command", nil, exitOK, "Commands:", ""},
-		{"help", []string{"serve", "--help"}, exitOK, "--node-id", ""},
-		{"version", []string{"version"}, exitOK, "holdfast " + node.Version, ""},
-		{"unknown command", []string{"run"}, exitUsage, "", "unexpected argument run"},
-		{"unknown flag", []string{"serve", "--port", "1"}, exitUsage, "", "unknown flag --port"},
-		{"salvage of nothing", []string{"salvage", empty, empty}, exitUsage, "", "is not the data directory of a node"},
-		{"no number", []string{"serve", "--groups", "x"}, exitUsage, "", "--groups"},
+		{"no command", nil, shell.ExitOK, "Commands:", ""},
+		{"help", []string{"serve", "--help"}, shell.ExitOK, "--node-id", ""},
+		{"version", []string{"version"}, shell.ExitOK, "holdfast " + node.Version, ""},
+		{"unknown command", []string{"run"}, shell.ExitUsage, "", "unexpected argument run"},
+		{"unknown flag", []string{"serve", "--port", "1"}, shell.ExitUsage, "", "unknown flag --port"},
+		{"salvage of nothing", []string{"salvage", empty, empty}, shell.ExitUsage, "", "is not the data directory of a node"},
+		{"no number", []string{"serve", "--groups", "x"}, shell.ExitUsage, "", "--groups"},
 		{
 			"bad configuration",
 			[]string{"serve", "--node-id", "", "--max-voters", "2"},
-			exitUsage, "",
+			shell.ExitUsage, "",
 			"--max-voters: is 2",
 		},
-		{"no level", []string{"serve", "--log-level", "loud"}, exitUsage, "", `--log-level: "loud"`},
+		{"no level", []string{"serve", "--log-level", "loud"}, shell.ExitUsage, "", `--log-level: "loud"`},
 		{
 			"level above error",
 			[]string{"serve", "--log-level", "fatal"},
-			exitUsage, "",
+			shell.ExitUsage, "",
 			"give debug, info, warn or error",
 		},
-		{"no format", []string{"serve", "--log-format", "xml"}, exitUsage, "", `--log-format: "xml"`},
+		{"no format", []string{"serve", "--log-format", "xml"}, shell.ExitUsage, "", `--log-format: "xml"`},
 		{
 			"no file",
 			[]string{"serve", "--config", filepath.Join(empty, "x")},
-			exitUsage, "",
+			shell.ExitUsage, "",
 			"--config: open",
 		},
-		{"check of nothing", []string{"check", empty}, exitUsage, "", "is not the data directory of a node"},
-		{"dump of nothing", []string{"dump", empty}, exitUsage, "", "is not the data directory of a node"},
+		{"check of nothing", []string{"check", empty}, shell.ExitUsage, "", "is not the data directory of a node"},
+		{"dump of nothing", []string{"dump", empty}, shell.ExitUsage, "", "is not the data directory of a node"},
 		{
 			"nobody to ask",
 			[]string{"cluster", "status", "--admin", "127.0.0.1:1"},
-			exitFailed, "",
+			shell.ExitFailed, "",
 			"(--admin)",
 		},
-		{"group missing", []string{"cluster", "transfer"}, exitUsage, "", "--group"},
-		{"node missing", []string{"cluster", "remove"}, exitUsage, "", "<node>"},
-		{"short demo", []string{"demo", "--duration", "19s"}, exitUsage, "", "give 20s to 1m40s"},
-		{"long demo", []string{"demo", "--duration", "101s"}, exitUsage, "", "give 20s to 1m40s"},
-		{"odd publishers", []string{"demo", "--publishers", "6"}, exitUsage, "", "multiple of 4"},
-		{"many publishers", []string{"demo", "--publishers", "68"}, exitUsage, "", "at most 64"},
-		{"demo profile", []string{"demo", "--profile", "local"}, exitUsage, "", "lan or fast"},
+		{"group missing", []string{"cluster", "transfer"}, shell.ExitUsage, "", "--group"},
+		{"node missing", []string{"cluster", "remove"}, shell.ExitUsage, "", "<node>"},
+		{"short demo", []string{"demo", "--duration", "19s"}, shell.ExitUsage, "", "give 20s to 1m40s"},
+		{"long demo", []string{"demo", "--duration", "101s"}, shell.ExitUsage, "", "give 20s to 1m40s"},
+		{"odd publishers", []string{"demo", "--publishers", "6"}, shell.ExitUsage, "", "multiple of 4"},
+		{"many publishers", []string{"demo", "--publishers", "68"}, shell.ExitUsage, "", "at most 64"},
+		{"demo profile", []string{"demo", "--profile", "local"}, shell.ExitUsage, "", "lan or fast"},
 	} {
 		code, stdout, stderr := try(t, tt.args...)
 		if code != tt.code || !strings.Contains(stdout, tt.stdout) || !strings.Contains(stderr, tt.stderr) {
 			t.Errorf("%s: code %d (want %d), stdout %q, stderr %q", tt.name, code, tt.code, stdout, stderr)
 		}
 	}
-	if got := exitCode(&environment{stderr: &bytes.Buffer{}}, atOnce(syscall.SIGINT)); got != 130 {
+	if got := exitCode(&shell.Env{Stderr: &bytes.Buffer{}}, atOnce(syscall.SIGINT)); got != 130 {
 		t.Errorf("second SIGINT: %d, want 130", got)
 	}
-	if got := exitCode(&environment{stderr: &bytes.Buffer{}}, atOnce(syscall.SIGTERM)); got != 143 {
+	if got := exitCode(&shell.Env{Stderr: &bytes.Buffer{}}, atOnce(syscall.SIGTERM)); got != 143 {
 		t.Errorf("second SIGTERM: %d, want 143", got)
 	}
-	foreign := &exitError{exitStopped, fmt.Errorf("stopped: %w", &node.ConfigError{Setting: "--data-dir"})}
-	if got := exitCode(&environment{stderr: &bytes.Buffer{}}, foreign); got != exitUsage {
+	foreign := shell.Exit(shell.ExitStopped, fmt.Errorf("stopped: %w", &node.ConfigError{Setting: "--data-dir"}))
+	if got := exitCode(&shell.Env{Stderr: &bytes.Buffer{}}, foreign); got != shell.ExitUsage {
 		t.Errorf("a configuration that only other nodes could refuse: %d, want 2", got)
 	}
-	if got := exitCode(&environment{stderr: &bytes.Buffer{}}, errors.New("x")); got != exitFailed {
+	if got := exitCode(&shell.Env{Stderr: &bytes.Buffer{}}, errors.New("x")); got != shell.ExitFailed {
 		t.Errorf("any error: %d, want 1", got)
 	}
 }
@@ -228,7 +229,7 @@ func TestUnknownKeyOfAFile(t *testing.T) {
 			t.Errorf("%q does not say %q", stderr, want)
 		}
 	}
-	if code != exitUsage || strings.Contains(stderr, " config,") {
+	if code != shell.ExitUsage || strings.Contains(stderr, " config,") {
 		t.Errorf("code %d, %q", code, stderr)
 	}
 }

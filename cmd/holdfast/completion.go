@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 )
 
 // completeCommand is what the scripts call with the words up to the cursor. It prints one candidate per line, with a tab
@@ -42,14 +44,14 @@ end
 complete -c holdfast -f -a '(__holdfast_complete)'`
 
 // Run prints the script of a shell.
-func (c *completionCmd) Run(env *environment) error {
+func (c *completionCmd) Run(env *shell.Env) error {
 	scripts := map[string]string{"bash": bashCompletion, "zsh": zshCompletion, "fish": fishCompletion}
-	_, err := fmt.Fprintln(env.stdout, scripts[c.Shell])
+	_, err := fmt.Fprintln(env.Stdout, scripts[c.Shell])
 	return err
 }
 
 // printCompletions prints the commands, flags or fixed values that begin with the last of the words.
-func printCompletions(env *environment, command *kong.Node, words []string) {
+func printCompletions(env *shell.Env, command *kong.Node, words []string) {
 	current, needsValue := words[len(words)-1], false
 	for _, word := range words[:len(words)-1] {
 		child := slices.IndexFunc(command.Children, func(c *kong.Node) bool { return c.Name == word })
@@ -67,7 +69,7 @@ func printCompletions(env *environment, command *kong.Node, words []string) {
 	offer := func(word, help string) {
 		if strings.HasPrefix(word, current) {
 			sentence, _, _ := strings.Cut(help, ". ")
-			env.say("%s\t%s", word, strings.TrimSuffix(sentence, "."))
+			env.Line("%s\t%s", word, strings.TrimSuffix(sentence, "."))
 		}
 	}
 	switch {

@@ -4,6 +4,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 )
 
 func TestCompletionFollowsTheCommandLine(t *testing.T) {
@@ -18,11 +20,11 @@ func TestCompletionFollowsTheCommandLine(t *testing.T) {
 		for candidate := range strings.Lines(stdout) {
 			got = append(got, strings.Fields(candidate)[0])
 		}
-		if code != exitOK || strings.Join(got, " ") != want {
+		if code != shell.ExitOK || strings.Join(got, " ") != want {
 			t.Errorf("%q: exit code %d, %q, want %q\n%s", line, code, got, want, stderr)
 		}
 	}
-	if code, _, stderr := try(t, "completion", "csh"); code != exitUsage || !strings.Contains(stderr, "fish") {
+	if code, _, stderr := try(t, "completion", "csh"); code != shell.ExitUsage || !strings.Contains(stderr, "fish") {
 		t.Errorf("an unknown shell: exit code %d, %s", code, stderr)
 	}
 }

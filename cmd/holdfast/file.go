@@ -14,6 +14,8 @@ import (
 
 	"github.com/alecthomas/kong"
 	"gopkg.in/yaml.v3"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 )
 
 const maxSettingsFile = 1 << 20
@@ -94,7 +96,7 @@ func parseSettings(r io.Reader, known []string) (map[string]string, error) {
 		}
 		seen[key.Value] = true
 		// Earlier versions took null for a directory's name, and stored data there.
-		if isNull(value) && (key.Value != "data-dir" || !exists(value.Value)) {
+		if isNull(value) && (key.Value != "data-dir" || !shell.Exists(value.Value)) {
 			continue
 		}
 		text, err := settingText(key.Value, value)
@@ -164,7 +166,8 @@ func (c *serveCmd) useFile(ctx *kong.Context, path string) error {
 		case flag.PlaceHolder == "FILE":
 			return locate(flag.Name, text, filepath.Dir(path))
 		case flag.Name == "data-dir" && strings.EqualFold(text, "null"):
-			c.warnings = append(c.warnings, "data-dir: using the directory "+absolute(text)+", although null means not set")
+			c.warnings = append(c.warnings,
+				"data-dir: using the directory "+shell.Absolute(text)+", although null means not set")
 		}
 		return text, nil
 	}))

@@ -3,6 +3,7 @@ package main
 import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/migrate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 )
 
 type importCmd struct {
@@ -10,8 +11,8 @@ type importCmd struct {
 }
 
 // Run copies streams from a JetStream server.
-func (c *importCmd) Run(env *environment) error {
-	ctx, cancel := natsclient.UntilSignal(env.ctx, env.signals)
+func (c *importCmd) Run(env *shell.Env) error {
+	ctx, cancel := natsclient.UntilSignal(env.Context, env.Signals)
 	defer cancel(nil)
-	return migrate.Import(ctx, &c.Options, env.stdout, env.stderr)
+	return migrate.Import(ctx, &c.Options, env.Stdout, env.Stderr)
 }

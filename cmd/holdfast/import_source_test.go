@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/testenv"
 )
 
@@ -106,8 +107,8 @@ func TestImportKeepsThePositionsOfReplicatedConsumers(t *testing.T) {
 	x.take(work, "w", 5, 1)
 	x.until("the acknowledged jobs are removed", func() bool { return value(work.Info(x.ctx)).State.Msgs == 6 })
 
-	x.run(exitOK, x.url, nil, "--dry-run", "oldest unacknowledged message of consumer last,", "oldest unacknowledged message of consumer c,")
-	x.run(exitOK, x.url, nil, "", "the counts are verified", "num_replicas is 1 instead of 3")
+	x.run(shell.ExitOK, x.url, nil, "--dry-run", "oldest unacknowledged message of consumer last,", "oldest unacknowledged message of consumer c,")
+	x.run(shell.ExitOK, x.url, nil, "", "the counts are verified", "num_replicas is 1 instead of 3")
 	for _, want := range []struct {
 		stream, name string
 		n            int
@@ -139,12 +140,12 @@ func TestImportFailsIfAConsumerHasLessToDeliverThanOnTheSource(t *testing.T) {
 	x.consume(s, cfg, 2, 1, 2)
 	cfg.FilterSubject = "S.2" // the source still redelivers the two others
 	value(s.UpdateConsumer(x.ctx, cfg))
-	x.run(exitFailed, x.url, nil, "", "consumer c has 3 messages to deliver, but the source has 3 pending and 2 awaiting an ack",
+	x.run(shell.ExitFailed, x.url, nil, "", "consumer c has 3 messages to deliver, but the source has 3 pending and 2 awaiting an ack",
 		"no import was finished")
 	if _, err := x.new.Publish(x.ctx, "A.0", nil); err == nil {
 		t.Fatal("the import of the other stream was finished")
 	}
-	x.run(exitOK, x.url, nil, "--allow-changes", "the copy is not complete")
+	x.run(shell.ExitOK, x.url, nil, "--allow-changes", "the copy is not complete")
 }
 
 func TestResumedImportAcceptsOnlyExpiredMessagesAsSurplus(t *testing.T) {
@@ -153,27 +154,27 @@ func TestResumedImportAcceptsOnlyExpiredMessagesAsSurplus(t *testing.T) {
 	ctx := x.ctx
 	// leaveOpen copies a stream, and publishes meanwhile so that the import is not finished.
 	leaveOpen := func(name string) {
-		x.run(exitFailed, x.tap(3000, func() bool { x.publish(name + ".late"); return true }), nil, "--stream "+name, "no import was finished")
+		x.run(shell.ExitFailed, x.tap(3000, func() bool { x.publish(name + ".late"); return true }), nil, "--stream "+name, "no import was finished")
 	}
 
 	work := x.fill(jetstream.StreamConfig{Name: "WORK", Retention: jetstream.WorkQueuePolicy, MaxAge: 7 * 24 * time.Hour}, 20)
 	leaveOpen("WORK")
 	x.consume(work, jetstream.ConsumerConfig{Durable: "w"}, 5)
 	x.until("the acknowledged jobs are removed", func() bool { return value(work.Info(ctx)).State.Msgs == 16 })
-	x.run(exitFailed, x.url, nil, "--stream WORK", "the source has 16 messages and the target 21", "--restart")
-	x.run(exitOK, x.url, nil, "--stream WORK --restart", "verified")
+	x.run(shell.ExitFailed, x.url, nil, "--stream WORK", "the source has 16 messages and the target 21", "--restart")
+	x.run(shell.ExitOK, x.url, nil, "--stream WORK --restart", "verified")
 	x.wantDeliveries("WORK", "w", 16, 6)
 
 	erased := x.fill(jetstream.StreamConfig{Name: "ERASED", MaxAge: time.Hour, AllowMsgTTL: true}, 20)
 	leaveOpen("ERASED")
 	x.must(erased.SecureDeleteMsg(ctx, 9))
-	x.run(exitFailed, x.url, nil, "--stream ERASED", "the source has 20 messages and the target 21", "--restart")
+	x.run(shell.ExitFailed, x.url, nil, "--stream ERASED", "the source has 20 messages and the target 21", "--restart")
 
 	ttl := x.fill(jetstream.StreamConfig{Name: "TTL", AllowMsgTTL: true}, 20)
 	value(x.old.Publish(ctx, "TTL.short", nil, jetstream.WithMsgTTL(time.Second)))
 	leaveOpen("TTL")
 	x.until("the message has expired", func() bool { return value(ttl.Info(ctx)).State.Msgs == 21 })
-	x.run(exitOK, x.url, nil, "--stream TTL", "verified")
+	x.run(shell.ExitOK, x.url, nil, "--stream TTL", "verified")
 
 	aged := x.fill(jetstream.StreamConfig{Name: "AGED", MaxAge: time.Hour}, 20)
 	leaveOpen("AGED")
@@ -181,7 +182,7 @@ func TestResumedImportAcceptsOnlyExpiredMessagesAsSurplus(t *testing.T) {
 	cfg.MaxAge, cfg.Duplicates = 100*time.Millisecond, 100*time.Millisecond
 	value(x.old.UpdateStream(ctx, cfg))
 	x.until("the messages have expired", func() bool { return value(aged.Info(ctx)).State.Msgs == 0 })
-	x.run(exitOK, x.url, nil, "--stream AGED", "20 copied messages have since expired", "verified")
+	x.run(shell.ExitOK, x.url, nil, "--stream AGED", "20 copied messages have since expired", "verified")
 }
 
 func TestImportStopsAtASubjectThatIsNotUTF8(t *testing.T) {
@@ -189,9 +190,9 @@ func TestImportStopsAtASubjectThatIsNotUTF8(t *testing.T) {
 	x := startImportTest(t)
 	s := x.fill(jetstream.StreamConfig{Name: "U"}, 0)
 	x.publish("U.caf\xe9", "U.caf\ufffd")
-	x.run(exitFailed, x.url, nil, "", "the subject of message 1 is not valid UTF-8")
+	x.run(shell.ExitFailed, x.url, nil, "", "the subject of message 1 is not valid UTF-8")
 	x.must(s.DeleteMsg(x.ctx, 1))
-	x.run(exitOK, x.url, nil, "", "verified")
+	x.run(shell.ExitOK, x.url, nil, "", "verified")
 	x.wantSame("U")
 }
 
@@ -234,14 +235,14 @@ func TestImportDoesNotRepeatAGetThatCutsALeafnodeLink(t *testing.T) {
 	})
 	viaHub := " --from " + hub.ClientURL()
 
-	x.run(exitOK, x.url, nil, "--stream SMALL"+viaHub, "verified")
-	x.run(exitFailed, x.url, nil, "--dry-run --stream LARGE"+viaHub, "unsupported:", "leafnode", "a server of the domain old")
-	x.run(exitOK, x.url, nil, "--dry-run --stream MIXED"+viaHub, "note:", "leafnode")
-	x.run(exitFailed, x.url, nil, "--stream MIXED --timeout 2s"+viaHub, "leafnode", "a server of the domain old")
+	x.run(shell.ExitOK, x.url, nil, "--stream SMALL"+viaHub, "verified")
+	x.run(shell.ExitFailed, x.url, nil, "--dry-run --stream LARGE"+viaHub, "unsupported:", "leafnode", "a server of the domain old")
+	x.run(shell.ExitOK, x.url, nil, "--dry-run --stream MIXED"+viaHub, "note:", "leafnode")
+	x.run(shell.ExitFailed, x.url, nil, "--stream MIXED --timeout 2s"+viaHub, "leafnode", "a server of the domain old")
 	if n := log.violations.Load(); n != 1 {
 		t.Fatalf("the link was cut %d times", n)
 	}
-	x.run(exitOK, x.url, nil, "", "verified")
+	x.run(shell.ExitOK, x.url, nil, "", "verified")
 	x.wantSame("LARGE")
 	x.wantSame("MIXED")
 }

@@ -16,6 +16,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
 // importTest has a JetStream source and a node, each with its own password and domain.
@@ -98,7 +101,7 @@ func (x *importTest) run(code int, to string, signals chan os.Signal, flags stri
 	var out bytes.Buffer
 	args := fmt.Sprintf("import --from %s --from-user reader --from-password s3cret --from-js-domain old "+
 		"--to %s --to-token t0ken --to-js-domain new --timeout 1m %s", x.from, to, flags)
-	got := run(&environment{ctx: x.ctx, signals: signals, stdout: &out, stderr: &out, args: strings.Fields(args)})
+	got := run(&shell.Env{Context: x.ctx, Signals: signals, Stdout: &out, Stderr: &out, Args: strings.Fields(args)})
 	for _, text := range texts {
 		if !strings.Contains(out.String(), text) {
 			x.t.Errorf("import %s: the output lacks %q", flags, text)
@@ -235,25 +238,25 @@ func TestImportFromJetStreamSurvivesAnInterruption(t *testing.T) {
 	x.must(x.fill(jetstream.StreamConfig{Name: "EMPTY"}, 3).Purge(ctx))
 	value(x.old.CreateStream(ctx, jetstream.StreamConfig{Name: "MIRROR", Mirror: &jetstream.StreamSource{Name: "EMPTY"}}))
 
-	x.run(exitFailed, x.url, nil, "--dry-run", "unsupported: mirrors", "--exclude MIRROR", "LOG: 600 messages",
+	x.run(shell.ExitFailed, x.url, nil, "--dry-run", "unsupported: mirrors", "--exclude MIRROR", "LOG: 600 messages",
 		"consumer ephemeral is ephemeral", "consumer gaveup may have given up")
-	x.run(exitFailed, x.url, nil, "", "nothing was changed")
-	x.run(exitOK, x.url, nil, "--dry-run --exclude MIRROR", "nothing is unsupported")
+	x.run(shell.ExitFailed, x.url, nil, "", "nothing was changed")
+	x.run(shell.ExitOK, x.url, nil, "--dry-run --exclude MIRROR", "nothing is unsupported")
 	if n := value(x.new.AccountInfo(ctx)).Streams; n != 0 {
 		t.Fatalf("the target has %d streams", n)
 	}
 
 	signals := make(chan os.Signal, 1)
 	interrupt := func() bool { signals <- os.Interrupt; return false }
-	x.run(exitFailed, x.tap(600_000, interrupt), signals, "--exclude MIRROR", "stream LOG: interrupted", "resume")
+	x.run(shell.ExitFailed, x.tap(600_000, interrupt), signals, "--exclude MIRROR", "stream LOG: interrupted", "resume")
 	if n := value(x.new.Stream(ctx, "LOG")).CachedInfo().State.Msgs; n == 0 || n == 600 {
 		t.Fatalf("interrupted with %d messages", n)
 	}
 	if _, err := x.new.Publish(ctx, "LOG.0", nil); err == nil || !strings.Contains(err.Error(), "being imported") {
 		t.Fatalf("a publish to the unfinished copy: %v", err)
 	}
-	x.run(exitOK, x.url, nil, "--exclude MIRROR", "resumes after sequence", "Imported 7 streams; the counts are verified")
-	x.run(exitOK, x.url, nil, "--exclude MIRROR --restart", "LOG: already imported", "copied 0 messages")
+	x.run(shell.ExitOK, x.url, nil, "--exclude MIRROR", "resumes after sequence", "Imported 7 streams; the counts are verified")
+	x.run(shell.ExitOK, x.url, nil, "--exclude MIRROR --restart", "LOG: already imported", "copied 0 messages")
 
 	for _, name := range []string{"WORK", "FAN", "KV_b", "OBJ_o", "SEALED", "EMPTY"} {
 		x.wantSame(name)
@@ -293,33 +296,33 @@ func TestImportDetectsAChangingSource(t *testing.T) {
 	x.consume(s, jetstream.ConsumerConfig{Durable: "c"}, 5)
 	during := func(f func()) string { return x.tap(20_000, func() bool { f(); return true }) }
 
-	x.run(exitFailed, during(func() { value(x.old.Publish(ctx, "S.late", nil)) }), nil, "",
+	x.run(shell.ExitFailed, during(func() { value(x.old.Publish(ctx, "S.late", nil)) }), nil, "",
 		"went from 50 to 51", "no import was finished")
 	x.must(s.DeleteMsg(ctx, 9))
-	x.run(exitFailed, x.url, nil, "", "the source has 50 messages and the target 51", "--restart")
-	x.run(exitFailed, during(func() { x.consume(s, jetstream.ConsumerConfig{Durable: "c"}, 1) }), nil, "--restart",
+	x.run(shell.ExitFailed, x.url, nil, "", "the source has 50 messages and the target 51", "--restart")
+	x.run(shell.ExitFailed, during(func() { x.consume(s, jetstream.ConsumerConfig{Durable: "c"}, 1) }), nil, "--restart",
 		"consumer c is still in use")
 
 	retried := jetstream.ConsumerConfig{Durable: "retried", MaxDeliver: 2, DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 41}
 	x.consume(s, retried, 12, 43) // one of them twice
-	x.run(exitOK, x.url, nil, "", "verified")
+	x.run(shell.ExitOK, x.url, nil, "", "verified")
 	x.wantSame("S")
 	x.wantDeliveries("S", "c", 44, 7, 8, 10)
 	x.wantDeliveries("S", "retried", 11, 41, 42, 43)
 
 	value(x.old.Publish(ctx, "S.late", nil))
-	x.run(exitFailed, x.url, nil, "--restart", "the source is now at 52")
+	x.run(shell.ExitFailed, x.url, nil, "--restart", "the source is now at 52")
 	x.must(x.new.DeleteStream(ctx, "S"))
-	x.run(exitOK, during(func() { value(x.old.Publish(ctx, "S.late", nil)) }), nil, "--allow-changes --skip-exhausted",
+	x.run(shell.ExitOK, during(func() { value(x.old.Publish(ctx, "S.late", nil)) }), nil, "--allow-changes --skip-exhausted",
 		"the copy is not complete")
 	x.wantDeliveries("S", "retried", 1, 52)
 
 	x.fill(jetstream.StreamConfig{Name: "USED"}, 1)
 	value(x.new.CreateStream(ctx, jetstream.StreamConfig{Name: "USED"}))
 	value(x.new.Publish(ctx, "USED", nil))
-	x.run(exitFailed, x.url, nil, "--stream USED --restart", "has had a publish")
-	x.run(exitFailed, x.url, nil, "--stream NONE", `no stream "NONE"`)
-	x.run(exitFailed, x.url, nil, "--from-password wrong", "check --from-user")
-	x.run(exitFailed, x.url, nil, "--to-js-domain other", "--to-js-domain")
-	x.run(exitUsage, x.url, nil, "--to-tlscert c", "--to-tlskey")
+	x.run(shell.ExitFailed, x.url, nil, "--stream USED --restart", "has had a publish")
+	x.run(shell.ExitFailed, x.url, nil, "--stream NONE", `no stream "NONE"`)
+	x.run(shell.ExitFailed, x.url, nil, "--from-password wrong", "check --from-user")
+	x.run(shell.ExitFailed, x.url, nil, "--to-js-domain other", "--to-js-domain")
+	x.run(shell.ExitUsage, x.url, nil, "--to-tlscert c", "--to-tlskey")
 }

@@ -5,6 +5,8 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 )
 
 func main() {
@@ -15,8 +17,8 @@ func main() {
 	if len(os.Args) > 1 && os.Args[1] == "serve" {
 		signal.Notify(reloads, syscall.SIGHUP)
 	}
-	os.Exit(run(&environment{
-		ctx: context.Background(), signals: signals, reloads: reloads,
-		stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, args: os.Args[1:],
+	os.Exit(run(&shell.Env{
+		Context: context.Background(), Signals: signals, Reloads: reloads,
+		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Args: os.Args[1:],
 	}))
 }

@@ -8,8 +8,7 @@ import (
 	"go.uber.org/goleak"
 )
 
-// TestMain makes the test binary a node when it is started like one: the nodes of a local cluster are
-// processes of the running program. It also runs the client commands of the production recipe.
+// TestMain makes the test binary a node when it is started like one. It also runs the client commands of the production recipe.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && slices.Contains([]string{"serve", "queue", "cluster", "secret"}, os.Args[1]) {
 		main()

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
@@ -33,11 +34,11 @@ func TestOkToStopSucceedsOnlyOnApproval(t *testing.T) {
 		code           int
 		stdout, stderr string
 	}{
-		{nil, exitOK, "safe to stop n1", ""},
-		{[]string{"--json"}, exitOK, `"ok": true`, ""},
-		{[]string{"n2"}, exitFailed, "", "not safe to stop n2: group 1 has no reachable leader"},
-		{[]string{"n2", "--json"}, exitFailed, `"ok": false`, "not safe to stop n2"},
-		{[]string{"old"}, exitFailed, "", "404"},
+		{nil, shell.ExitOK, "safe to stop n1", ""},
+		{[]string{"--json"}, shell.ExitOK, `"ok": true`, ""},
+		{[]string{"n2"}, shell.ExitFailed, "", "not safe to stop n2: group 1 has no reachable leader"},
+		{[]string{"n2", "--json"}, shell.ExitFailed, `"ok": false`, "not safe to stop n2"},
+		{[]string{"old"}, shell.ExitFailed, "", "404"},
 	} {
 		code, out, errs := try(t, append([]string{"cluster", "ok-to-stop", "--admin", admin.URL}, c.args...)...)
 		if code != c.code || !strings.Contains(out, c.stdout) || !strings.Contains(errs, c.stderr) {

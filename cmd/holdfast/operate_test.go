@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/replication"
 )
@@ -62,7 +63,7 @@ func TestStatus(t *testing.T) {
 		"1      candidate  -       7     0       0        0     -\n" +
 		"\nThis node's version does not report which nodes are reachable.\n" +
 		"The node at " + addr + " does not serve: group 1 has no leader.\n"
-	if diff := cmp.Diff(want, out); diff != "" || code != exitOK {
+	if diff := cmp.Diff(want, out); diff != "" || code != shell.ExitOK {
 		t.Errorf("code %d, %s (-want +got):\n%s", code, errs, diff)
 	}
 }
@@ -106,7 +107,7 @@ func TestTransferFollowsTheLeader(t *testing.T) {
 	}
 	code, out, errs := try(t, "cluster", "transfer", "--group", "1", "--to", "n 3", "--admin", addr,
 		"--admin-token-file", token)
-	if code != exitOK || out != "The leadership of group 1 was transferred.\n" {
+	if code != shell.ExitOK || out != "The leadership of group 1 was transferred.\n" {
 		t.Errorf("code %d, %q %q", code, out, errs)
 	}
 	want := []string{"POST /transfer?group=1&to=n+3 Bearer sesame"}
@@ -122,7 +123,7 @@ func TestAcceptClock(t *testing.T) {
 	}})
 	code, out, errs := try(t, "cluster", "accept-clock", "--admin", addr)
 	want := "The clock of group 1 was corrected forward by 1h30m0s.\nAll 2 groups accept the wall clocks.\n"
-	if code != exitOK || out != want {
+	if code != shell.ExitOK || out != want {
 		t.Errorf("code %d, %q %q", code, out, errs)
 	}
 	if !cmp.Equal(*asked, []string{"POST /accept-clock "}) {
@@ -141,11 +142,11 @@ func TestOperatorsHearProblems(t *testing.T) {
 		code   int
 		stderr string
 	}{
-		{[]string{"cluster", "remove", "n1"}, exitFailed, "node n1 is the only voter"},
-		{[]string{"cluster", "transfer", "--group", "1"}, exitFailed, "group 1 is not led by n1"},
-		{[]string{"cluster", "members"}, exitFailed, "404"},
-		{[]string{"cluster", "members", "--admin-token-file", "/nowhere"}, exitUsage, "--admin-token-file"},
-		{[]string{"leave"}, exitOK, ""},
+		{[]string{"cluster", "remove", "n1"}, shell.ExitFailed, "node n1 is the only voter"},
+		{[]string{"cluster", "transfer", "--group", "1"}, shell.ExitFailed, "group 1 is not led by n1"},
+		{[]string{"cluster", "members"}, shell.ExitFailed, "404"},
+		{[]string{"cluster", "members", "--admin-token-file", "/nowhere"}, shell.ExitUsage, "--admin-token-file"},
+		{[]string{"leave"}, shell.ExitOK, ""},
 	} {
 		code, _, errs := try(t, append(tt.args, "--admin", addr)...)
 		if code != tt.code || !strings.Contains(errs, tt.stderr) {

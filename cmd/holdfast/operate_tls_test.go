@@ -14,6 +14,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
@@ -70,7 +71,7 @@ func TestSecurityAdminTLS(t *testing.T) {
 	members := func(want string, args ...string) {
 		t.Helper()
 		code, out, errs := try(t, append([]string{"cluster", "members", "--admin"}, args...)...)
-		if (code == exitOK) != (want == "NODE") || !strings.Contains(out+errs, want) {
+		if (code == shell.ExitOK) != (want == "NODE") || !strings.Contains(out+errs, want) {
 			t.Errorf("%q: exit %d, want %q in:\n%s%s", args, code, want, out, errs)
 		}
 	}
@@ -90,12 +91,4 @@ func TestSecurityAdminTLS(t *testing.T) {
 		t.Error("a broken key was reloaded")
 	}
 	members("NODE", addr, "--admin-tls-ca", cert)
-}
-
-func TestSecurityRedirectToAnotherNodeKeepsTLS(t *testing.T) {
-	t.Parallel()
-	f := operatorFlags{Admin: "https://a.example:8222"}
-	if got, err := f.baseURL("b.example:8222"); got != "https://b.example:8222" {
-		t.Errorf("%q, %v", got, err)
-	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
@@ -26,7 +27,7 @@ func isPath(v *kong.Value) bool {
 // data. literal is true if that rule decided.
 func resolvePath(written string) (path string, literal bool, err error) {
 	path, err = expandPath(trimValue(written))
-	if path != written && exists(written) {
+	if path != written && shell.Exists(written) {
 		return written, true, nil
 	}
 	return path, false, err
@@ -65,31 +66,19 @@ func expandPath(path string) (string, error) {
 // locate finds a file that the configuration file names: from the working directory, else from dir.
 func locate(setting, written, dir string) (string, error) {
 	path, _, err := resolvePath(written)
-	if err != nil || path == "" || filepath.IsAbs(path) || exists(path) {
+	if err != nil || path == "" || filepath.IsAbs(path) || shell.Exists(path) {
 		return written, nil //nolint:nilerr // normalize reports it
 	}
-	here, beside := absolute(path), absolute(filepath.Join(dir, path))
+	here, beside := shell.Absolute(path), shell.Absolute(filepath.Join(dir, path))
 	switch {
-	case exists(beside):
+	case shell.Exists(beside):
 		return beside, nil
 	case here == beside:
 		return path, nil
 	case setting != "nats-config" && len(path) >= node.MinAdminToken && !strings.Contains(path, "."):
 		// It could be the credential itself, given by mistake.
-		return "", fmt.Errorf("the file is neither in %s nor in %s; give its full path", absolute("."), absolute(dir))
+		return "", fmt.Errorf("the file is neither in %s nor in %s; give its full path",
+			shell.Absolute("."), shell.Absolute(dir))
 	}
 	return "", fmt.Errorf("neither %s nor %s exists; give the full path", here, beside)
-}
-
-// absolute returns the absolute form of path if there is one. An empty path stays empty.
-func absolute(path string) string {
-	if abs, err := filepath.Abs(path); err == nil && path != "" {
-		return abs
-	}
-	return path
-}
-
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
 }

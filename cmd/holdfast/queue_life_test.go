@@ -12,7 +12,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/demo"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/queue"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/testenv"
 	testprocess "github.com/holdfast-mq/holdfast/testenv/process"
 )
@@ -42,7 +45,7 @@ func (q queueTest) publish(subjects ...string) {
 func (q queueTest) await(ctx context.Context, name, text string) {
 	q.t.Helper()
 	q.must(testprocess.Until(ctx, func() error {
-		if out := q.want(exitOK, "info "+name); !strings.Contains(out, text) {
+		if out := q.want(shell.ExitOK, "info "+name); !strings.Contains(out, text) {
 			return fmt.Errorf("info lacks %q: %s", text, out)
 		}
 		return nil
@@ -52,7 +55,7 @@ func (q queueTest) await(ctx context.Context, name, text string) {
 // addDeadLetters creates the queue Q with n dead letters.
 func (q queueTest) addDeadLetters(n int) {
 	q.t.Helper()
-	q.want(exitOK, "add Q")
+	q.want(shell.ExitOK, "add Q")
 	ctx, js := q.connect()
 	workers, err := js.Consumer(ctx, "Q", "workers")
 	q.must(err)
@@ -70,7 +73,7 @@ func (q queueTest) addDeadLetters(n int) {
 func (q queueTest) runWith(command string, setUp func(*queue.Process)) (string, error) {
 	q.t.Helper()
 	var out bytes.Buffer
-	env := &environment{ctx: q.t.Context(), stdout: &out, stderr: &out}
+	env := &shell.Env{Context: q.t.Context(), Stdout: &out, Stderr: &out}
 	parser, err := newParser(&cli{}, env, "host", func(int) {})
 	q.must(err)
 	ctx, err := parser.Parse(strings.Fields("queue " + command))
@@ -85,39 +88,39 @@ func (q queueTest) runWith(command string, setUp func(*queue.Process)) (string, 
 func TestQueueEditChangesOnlyTheNamedSettings(t *testing.T) {
 	t.Parallel()
 	q := startQueueTest(t, "")
-	q.want(exitOK, "add Q --retry-max 2d --rate 100/s --max-deliver -1 --max-bytes 12000000")
-	q.want(exitOK, "info Q", "Attempts unlimited, ack wait 30s, retry waits from 1s to 2d", "rate 100/1s", "bytes 11.4 MiB",
+	q.want(shell.ExitOK, "add Q --retry-max 2d --rate 100/s --max-deliver -1 --max-bytes 12000000")
+	q.want(shell.ExitOK, "info Q", "Attempts unlimited, ack wait 30s, retry waits from 1s to 2d", "rate 100/1s", "bytes 11.4 MiB",
 		"0 of at most 10000", "running 10000")
-	q.want(exitFailed, "add Q --schedules --ack-wait 90", "holdfast queue edit Q --consumer workers --schedules --ack-wait 1m30s")
-	q.want(exitFailed, "add Q --tenant-token 2", "fixed at creation")
+	q.want(shell.ExitFailed, "add Q --schedules --ack-wait 90", "holdfast queue edit Q --consumer workers --schedules --ack-wait 1m30s")
+	q.want(shell.ExitFailed, "add Q --tenant-token 2", "fixed at creation")
 
-	q.want(exitOK, "pause Q --for 1day", "workers of Q is paused for 1d.")
-	q.want(exitOK, "edit Q --schedules --ack-wait 90 --max-waiting 20000 --max-running 7 --rate unlimited --max-bytes unlimited",
+	q.want(shell.ExitOK, "pause Q --for 1day", "workers of Q is paused for 1d.")
+	q.want(shell.ExitOK, "edit Q --schedules --ack-wait 90 --max-waiting 20000 --max-running 7 --rate unlimited --max-bytes unlimited",
 		"Q --schedules false -> true", "Q_DEAD --max-bytes 12000000 -> unlimited", "workers --max-waiting 10000 -> 20000")
-	q.want(exitOK, "info Q", "Schedules allowed", "ack wait 1m30s, retry waits from 1s to 2d", "at most 20000",
+	q.want(shell.ExitOK, "info Q", "Schedules allowed", "ack wait 1m30s, retry waits from 1s to 2d", "at most 20000",
 		"running 7, per tenant unlimited, rate unlimited", "Paused for ")
-	q.want(exitOK, "edit Q --schedules --max-ack-pending 7", "already has")
+	q.want(shell.ExitOK, "edit Q --schedules --max-ack-pending 7", "already has")
 
-	q.want(exitFailed, "edit Q --max-priority 5 --retry-base 3d", "retry_max")
-	q.want(exitFailed, "edit Q --max-priority 5 --max-deliver 2 --consumer other", `no consumer "other", only workers`)
-	q.want(exitOK, "add Q --max-priority 9") // neither changed a part
+	q.want(shell.ExitFailed, "edit Q --max-priority 5 --retry-base 3d", "retry_max")
+	q.want(shell.ExitFailed, "edit Q --max-priority 5 --max-deliver 2 --consumer other", `no consumer "other", only workers`)
+	q.want(shell.ExitOK, "add Q --max-priority 9") // neither changed a part
 
 	q.publish("q.a", "q.a", "q.a")
-	q.want(exitOK, "edit Q --max-msgs 3")
-	q.want(exitFailed, "edit Q --max-msgs 1", "remove the oldest of 3 jobs", "--force")
-	q.want(exitOK, "info Q", "Stored 3 messages")
-	q.want(exitOK, "edit Q --max-msgs 1 --force --json", `"from": "3", "to": "1"`)
+	q.want(shell.ExitOK, "edit Q --max-msgs 3")
+	q.want(shell.ExitFailed, "edit Q --max-msgs 1", "remove the oldest of 3 jobs", "--force")
+	q.want(shell.ExitOK, "info Q", "Stored 3 messages")
+	q.want(shell.ExitOK, "edit Q --max-msgs 1 --force --json", `"from": "3", "to": "1"`)
 
-	q.want(exitOK, "edit Q --dead-letter GRAVE")
-	q.want(exitOK, "info Q", "0 in GRAVE")
-	q.want(exitOK, "ls", "No queue uses Q_DEAD")
+	q.want(shell.ExitOK, "edit Q --dead-letter GRAVE")
+	q.want(shell.ExitOK, "info Q", "0 in GRAVE")
+	q.want(shell.ExitOK, "ls", "No queue uses Q_DEAD")
 }
 
 func TestQueueAddServesMoreWorkersThanJetStreamsDefaults(t *testing.T) {
 	t.Parallel()
 	const workers = 1100
 	q := startQueueTest(t, "")
-	q.want(exitOK, "add Q")
+	q.want(shell.ExitOK, "add Q")
 	ctx, js := q.connect()
 	nc := js.Conn()
 	jobs, err := nc.SubscribeSync("worker.*")
@@ -126,8 +129,8 @@ func TestQueueAddServesMoreWorkersThanJetStreamsDefaults(t *testing.T) {
 		q.must(nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.Q.workers", fmt.Sprint("worker.", i), []byte("1")))
 	}
 	q.await(ctx, "Q", "1100 of at most")
-	q.want(exitOK, "edit Q --max-waiting 1100")
-	q.want(exitOK, "info Q", "Warning No more workers can wait")
+	q.want(shell.ExitOK, "edit Q --max-waiting 1100")
+	q.want(shell.ExitOK, "info Q", "Warning No more workers can wait")
 	for range workers {
 		q.must(nc.Publish("q.a", []byte("job")))
 	}
@@ -141,24 +144,24 @@ func TestQueueAddServesMoreWorkersThanJetStreamsDefaults(t *testing.T) {
 func TestQueueAddKeepsWithinTheLimitOfRunningJobs(t *testing.T) {
 	t.Parallel()
 	q := startQueueTest(t, "jetstream { limits { max_ack_pending: 200 } }")
-	q.want(exitOK, "add Q", "running jobs 200")
-	q.want(exitFailed, "add R --max-running 201", "200")
+	q.want(shell.ExitOK, "add Q", "running jobs 200")
+	q.want(shell.ExitFailed, "add R --max-running 201", "200")
 }
 
 func TestQueuePauseStopsDeliveries(t *testing.T) {
 	t.Parallel()
 	q := startQueueTest(t, "")
-	q.want(exitOK, "add Q")
-	q.want(exitOK, "pause Q", "paused until it is resumed")
-	q.want(exitOK, "ls", "(paused: workers)")
+	q.want(shell.ExitOK, "add Q")
+	q.want(shell.ExitOK, "pause Q", "paused until it is resumed")
+	q.want(shell.ExitOK, "ls", "(paused: workers)")
 	q.publish("q.a")
 	ctx, js := q.connect()
 	jobs, err := js.Conn().SubscribeSync("worker")
 	q.must(err)
 	q.must(js.Conn().PublishRequest("$JS.API.CONSUMER.MSG.NEXT.Q.workers", "worker", []byte("1")))
 	q.await(ctx, "Q", "1 of at most")
-	q.want(exitOK, "info Q", "1 ready", "0 running", "Paused until it is resumed")
-	q.want(exitOK, "resume Q --json", `"paused": false`)
+	q.want(shell.ExitOK, "info Q", "1 ready", "0 running", "Paused until it is resumed")
+	q.want(shell.ExitOK, "resume Q --json", `"paused": false`)
 	if job, err := jobs.NextMsgWithContext(ctx); err != nil || job.Subject != "q.a" {
 		t.Fatalf("got %v, %v, want the job", job, err)
 	}
@@ -167,7 +170,7 @@ func TestQueuePauseStopsDeliveries(t *testing.T) {
 func TestQueueInfoWarnsOfJobsThatOutlastTheirLease(t *testing.T) {
 	t.Parallel()
 	q := startQueueTest(t, "")
-	q.want(exitOK, "add Q --ack-wait 100ms --retry-base 1h")
+	q.want(shell.ExitOK, "add Q --ack-wait 100ms --retry-base 1h")
 	q.publish("q.a")
 	ctx, js := q.connect()
 	workers, err := js.Consumer(ctx, "Q", "workers")
@@ -177,8 +180,8 @@ func TestQueueInfoWarnsOfJobsThatOutlastTheirLease(t *testing.T) {
 	q.await(ctx, "Q", "1 delayed")
 	q.must(job.Ack())
 	q.await(ctx, "Q", "Warning")
-	q.want(exitOK, "info Q", "PullMaxMessages(1)")
-	q.want(exitOK, "ls --json", "PullMaxMessages(1)")
+	q.want(shell.ExitOK, "info Q", "PullMaxMessages(1)")
+	q.want(shell.ExitOK, "ls --json", "PullMaxMessages(1)")
 }
 
 func TestQueueRedrivesSeveralSequences(t *testing.T) {
@@ -188,14 +191,14 @@ func TestQueueRedrivesSeveralSequences(t *testing.T) {
 	if _, _, stderr := try(t, "queue", "dead", "Q", "--seq", "2", "--seq", "4", "--server", q.url); stderr != "" {
 		t.Errorf("a repeated --seq causes a warning: %s", stderr)
 	}
-	q.want(exitOK, "dead Q --seq 2 --seq 4,5", "Dead letter 2", "Dead letter 4", "Dead letter 5")
-	q.want(exitOK, "redrive Q --seq 3 --seq 1 --seq 2 --seq 1", "Moved 3 dead letters",
+	q.want(shell.ExitOK, "dead Q --seq 2 --seq 4,5", "Dead letter 2", "Dead letter 4", "Dead letter 5")
+	q.want(shell.ExitOK, "redrive Q --seq 3 --seq 1 --seq 2 --seq 1", "Moved 3 dead letters",
 		"Dead letter 1 is now job 10. Dead letter 2 is now job 11. Dead letter 3 is now job 12.")
-	q.want(exitFailed, "redrive Q --seq 1,4,77 --json", "dead letters 1, 77 were not found", `"seq": 4, "job": 13`)
-	q.want(exitOK, "redrive Q --seq 5,6 --limit 1", "Moved 1 dead letter")
-	q.want(exitOK, "cancel Q --dead --seq 6 -f", "Removed 1 dead letter from Q_DEAD")
-	q.want(exitOK, "redrive Q", "The first is now job 15, and the last job 17.")
-	q.want(exitFailed, "peek Q --seq 1,10", "Job 10", "no message 1 ")
+	q.want(shell.ExitFailed, "redrive Q --seq 1,4,77 --json", "dead letters 1, 77 were not found", `"seq": 4, "job": 13`)
+	q.want(shell.ExitOK, "redrive Q --seq 5,6 --limit 1", "Moved 1 dead letter")
+	q.want(shell.ExitOK, "cancel Q --dead --seq 6 -f", "Removed 1 dead letter from Q_DEAD")
+	q.want(shell.ExitOK, "redrive Q", "The first is now job 15, and the last job 17.")
+	q.want(shell.ExitFailed, "peek Q --seq 1,10", "Job 10", "no message 1 ")
 }
 
 type readerFunc func([]byte) (int, error)
@@ -209,19 +212,19 @@ func TestQueueRemovalsNeedConfirmation(t *testing.T) {
 	q.publish("q.a", "q.a", "q.b", "q.c", "q.c") // 2 to 6
 	answer := func(r io.Reader) func(*queue.Process) { return func(p *queue.Process) { p.Terminal = r } }
 	for _, command := range []string{"rm Q", "purge Q", "purge Q --dead", "cancel Q --seq 2", "cancel Q --filter q.b"} {
-		q.want(exitFailed, command, "nothing was changed", "--force")
+		q.want(shell.ExitFailed, command, "nothing was changed", "--force")
 		for _, text := range []string{"", "\n", "no\n"} {
 			if out, err := q.runWith(command, answer(strings.NewReader(text))); err == nil || !strings.Contains(out, "[y/N]") {
 				t.Errorf("%s, answered with %q: %v\n%s", command, text, err, out)
 			}
 		}
 	}
-	q.want(exitOK, "info Q", "Stored 5 messages", "1 in Q_DEAD")
+	q.want(shell.ExitOK, "info Q", "Stored 5 messages", "1 in Q_DEAD")
 
-	q.want(exitOK, "cancel Q --seq 3 -f", "Removed 1 job from Q")
-	q.want(exitFailed, "cancel Q --seq 1,3,5,99 -f", "Removed 1 job", "jobs 1, 3, 99 were not found")
-	q.want(exitOK, "cancel Q --filter q.b -f --json", `"removed": 1`)
-	q.want(exitFailed, "cancel Q --filter q.b -f", "no job on q.b")
+	q.want(shell.ExitOK, "cancel Q --seq 3 -f", "Removed 1 job from Q")
+	q.want(shell.ExitFailed, "cancel Q --seq 1,3,5,99 -f", "Removed 1 job", "jobs 1, 3, 99 were not found")
+	q.want(shell.ExitOK, "cancel Q --filter q.b -f --json", `"removed": 1`)
+	q.want(shell.ExitFailed, "cancel Q --filter q.b -f", "no job on q.b")
 	out, err := q.runWith("purge Q", answer(readerFunc(func(p []byte) (int, error) {
 		q.publish("q.during")
 		return copy(p, "y\n"), nil
@@ -229,11 +232,11 @@ func TestQueueRemovalsNeedConfirmation(t *testing.T) {
 	if err != nil || !strings.Contains(out, "(2 jobs)") || !strings.Contains(out, "Removed 2 jobs") {
 		t.Errorf("purge: %v\n%s", err, out)
 	}
-	q.want(exitOK, "peek Q", "q.during")
-	q.want(exitOK, "purge Q --dead -f", "Removed 1 dead letter")
-	q.want(exitFailed, "rm Q_DEAD -f", `its queue, "Q"`)
-	q.want(exitOK, "rm Q -f", "Deleted Q and Q_DEAD")
-	q.want(exitFailed, "rm Q -f", `no queue "Q"`)
+	q.want(shell.ExitOK, "peek Q", "q.during")
+	q.want(shell.ExitOK, "purge Q --dead -f", "Removed 1 dead letter")
+	q.want(shell.ExitFailed, "rm Q_DEAD -f", `its queue, "Q"`)
+	q.want(shell.ExitOK, "rm Q -f", "Deleted Q and Q_DEAD")
+	q.want(shell.ExitFailed, "rm Q -f", `no queue "Q"`)
 }
 
 func TestDeadLettersOutliveTheirQueue(t *testing.T) {
@@ -242,17 +245,17 @@ func TestDeadLettersOutliveTheirQueue(t *testing.T) {
 	q.addDeadLetters(2)
 	ctx, js := q.connect()
 	q.must(js.DeleteStream(ctx, "Q"))
-	q.want(exitOK, "ls", "No queue uses Q_DEAD, which holds 2 dead letters of Q", "holdfast queue rm Q_DEAD")
-	if out := q.want(exitOK, "ls --json", "No queue uses Q_DEAD"); out != "[]\n" {
+	q.want(shell.ExitOK, "ls", "No queue uses Q_DEAD, which holds 2 dead letters of Q", "holdfast queue rm Q_DEAD")
+	if out := q.want(shell.ExitOK, "ls --json", "No queue uses Q_DEAD"); out != "[]\n" {
 		t.Errorf("the list as JSON: %q", out)
 	}
-	q.want(exitOK, "dead Q", "Dead letter 2")
-	q.want(exitOK, "dead Q_DEAD", "Dead letter 2")
-	q.want(exitFailed, "redrive Q", "holdfast queue add", "Q --dead-letter Q_DEAD")
-	q.want(exitOK, "add Q --dead-letter Q_DEAD", "Q_DEAD exists")
-	q.want(exitOK, "redrive Q --seq 1", "is now job 1")
-	q.want(exitOK, "rm Q -f --keep-dead-letters", "Deleted Q.")
-	q.want(exitOK, "rm Q -f", "Deleted Q_DEAD.")
+	q.want(shell.ExitOK, "dead Q", "Dead letter 2")
+	q.want(shell.ExitOK, "dead Q_DEAD", "Dead letter 2")
+	q.want(shell.ExitFailed, "redrive Q", "holdfast queue add", "Q --dead-letter Q_DEAD")
+	q.want(shell.ExitOK, "add Q --dead-letter Q_DEAD", "Q_DEAD exists")
+	q.want(shell.ExitOK, "redrive Q --seq 1", "is now job 1")
+	q.want(shell.ExitOK, "rm Q -f --keep-dead-letters", "Deleted Q.")
+	q.want(shell.ExitOK, "rm Q -f", "Deleted Q_DEAD.")
 }
 
 func TestQueueInfoShowsThatAPlainStreamIgnoresJobHeaders(t *testing.T) {
@@ -261,21 +264,21 @@ func TestQueueInfoShowsThatAPlainStreamIgnoresJobHeaders(t *testing.T) {
 	ctx, js := q.connect()
 	_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "P", Retention: jetstream.WorkQueuePolicy})
 	q.must(err)
-	if out := q.want(exitOK, "info P", "not a job queue", "stored but ignored"); strings.Contains(out, "Warning") {
+	if out := q.want(shell.ExitOK, "info P", "not a job queue", "stored but ignored"); strings.Contains(out, "Warning") {
 		t.Errorf("a warning before any publish:\n%s", out)
 	}
 	_, err = js.PublishMsg(ctx, &nats.Msg{Subject: "P", Header: nats.Header{"Holdfast-Delay": {"72h"}}})
 	q.must(err)
-	q.want(exitOK, "info P", "Warning Ignored Holdfast-Delay on 1 publish,")
-	q.want(exitOK, "info P --json", `"job_queue": false`, `"ignored_headers": [ "Holdfast-Delay" ]`)
-	q.want(exitFailed, "rm P -f", "not a job queue", "nats stream")
+	q.want(shell.ExitOK, "info P", "Warning Ignored Holdfast-Delay on 1 publish,")
+	q.want(shell.ExitOK, "info P --json", `"job_queue": false`, `"ignored_headers": [ "Holdfast-Delay" ]`)
+	q.want(shell.ExitFailed, "rm P -f", "not a job queue", "nats stream")
 }
 
 func TestBannerCreatesAJobQueue(t *testing.T) {
 	t.Parallel()
 	q := startQueueTest(t, "jetstream { domain: hub }")
-	for _, steps := range [][]string{attachedSteps("hub"), firstSteps(q.url)} {
-		q.want(exitOK, strings.ReplaceAll(strings.TrimPrefix(steps[1], "holdfast queue "), "'", ""), "Queue ORDERS")
+	for _, steps := range [][]string{attachedSteps("hub"), demo.FirstSteps(q.url)} {
+		q.want(shell.ExitOK, strings.ReplaceAll(strings.TrimPrefix(steps[1], "holdfast queue "), "'", ""), "Queue ORDERS")
 		if !strings.HasSuffix(steps[3], "consumer next ORDERS workers") {
 			t.Errorf("the last step is %q", steps[3])
 		}
@@ -288,7 +291,7 @@ func TestQueueCommandsFindTheLocalNode(t *testing.T) {
 	unused, err := (&testenv.Ports{}).Address()
 	q.must(err)
 	elsewhere := func(p *queue.Process) {
-		p.DefaultURL, p.FindNode = "nats://"+unused, (&operatorFlags{Admin: n.AdminURL(), Timeout: time.Minute}).clientURL
+		p.DefaultURL, p.FindNode = "nats://"+unused, (&operate.Flags{Admin: n.AdminURL(), Timeout: time.Minute}).ClientURL
 	}
 	if out, err := q.runWith("add Q", elsewhere); err != nil || !strings.Contains(out, "Using the node on this host, at "+q.url) ||
 		!strings.Contains(out, "workers --server "+q.url) {

@@ -1,11 +1,15 @@
 package main
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+)
 
 func TestQueueReleaseFreesTheKeyOfACancelledJob(t *testing.T) {
 	t.Parallel()
 	q := startQueueTest(t, "")
-	q.want(exitOK, "add Q --key-from-subject --ack-wait 1h")
+	q.want(shell.ExitOK, "add Q --key-from-subject --ack-wait 1h")
 	q.publish("q.a", "q.a")
 	ctx, js := q.connect()
 	take := func() {
@@ -14,14 +18,14 @@ func TestQueueReleaseFreesTheKeyOfACancelledJob(t *testing.T) {
 		q.must(err)
 	}
 	take()
-	q.want(exitUsage, "release Q", "either --key")
-	q.want(exitFailed, "release Q --key q.b", "nothing holds")
-	q.want(exitFailed, "release Q --key q.a", "job 1 holds", "queue cancel Q --seq 1")
-	q.want(exitOK, "cancel Q --seq 1 -f")
-	q.want(exitOK, "info Q", "1 blocked")
-	q.want(exitOK, "release Q --key q.a", "Ended 1 lease", "Job 2 has the key now")
+	q.want(shell.ExitUsage, "release Q", "either --key")
+	q.want(shell.ExitFailed, "release Q --key q.b", "nothing holds")
+	q.want(shell.ExitFailed, "release Q --key q.a", "job 1 holds", "queue cancel Q --seq 1")
+	q.want(shell.ExitOK, "cancel Q --seq 1 -f")
+	q.want(shell.ExitOK, "info Q", "1 blocked")
+	q.want(shell.ExitOK, "release Q --key q.a", "Ended 1 lease", "Job 2 has the key now")
 	take()
-	q.want(exitOK, "purge Q -f")
-	q.want(exitOK, "release Q --all --json", `"released": 1`)
-	q.want(exitOK, "info Q", "0 running")
+	q.want(shell.ExitOK, "purge Q -f")
+	q.want(shell.ExitOK, "release Q --all --json", `"released": 1`)
+	q.want(shell.ExitOK, "info Q", "0 running")
 }

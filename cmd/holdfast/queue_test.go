@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/testenv"
@@ -88,29 +89,29 @@ func TestQueueCommandsFromCreationToRedrive(t *testing.T) {
 	js, err := jetstream.New(nc)
 	q.must(err)
 
-	q.want(exitOK, "ls", "no job queues")
-	q.want(exitOK, "add EMAILS --subjects emails.> --retry-base 0 --max-bytes 1MiB",
+	q.want(shell.ExitOK, "ls", "no job queues")
+	q.want(shell.ExitOK, "add EMAILS --subjects emails.> --retry-base 0 --max-bytes 1MiB",
 		"EMAILS created", "EMAILS_DEAD created", "workers created attempts 10", "emails.test hello --server "+q.url)
 	q.must(js.DeleteConsumer(ctx, "EMAILS", "workers"))
-	q.want(exitOK, "add EMAILS --max-bytes 1048576 --rate 1000/1s", "EMAILS exists", "EMAILS_DEAD exists", "workers created")
-	q.want(exitOK, "add EMAILS --rate 1000/1000ms --json", `"created": []`, `"discard": "new"`)
-	q.want(exitFailed, "add EMAILS --subjects mail.>", "exists with --subjects emails.>, not mail.>")
-	q.want(exitFailed, "add EMAILS --max-deliver 3", "exists with --max-deliver 10, not 3")
-	q.want(exitFailed, "add OTHER --subjects emails.x", "subjects overlap")
-	q.want(exitFailed, "add OTHER --dead-letter EMAILS_DEAD", "not the dead-letter stream")
-	q.want(exitFailed, "add EMAILS_DEAD", `its queue, "EMAILS"`)
-	q.want(exitFailed, "info OTHER", `no queue "OTHER"`)
+	q.want(shell.ExitOK, "add EMAILS --max-bytes 1048576 --rate 1000/1s", "EMAILS exists", "EMAILS_DEAD exists", "workers created")
+	q.want(shell.ExitOK, "add EMAILS --rate 1000/1000ms --json", `"created": []`, `"discard": "new"`)
+	q.want(shell.ExitFailed, "add EMAILS --subjects mail.>", "exists with --subjects emails.>, not mail.>")
+	q.want(shell.ExitFailed, "add EMAILS --max-deliver 3", "exists with --max-deliver 10, not 3")
+	q.want(shell.ExitFailed, "add OTHER --subjects emails.x", "subjects overlap")
+	q.want(shell.ExitFailed, "add OTHER --dead-letter EMAILS_DEAD", "not the dead-letter stream")
+	q.want(shell.ExitFailed, "add EMAILS_DEAD", `its queue, "EMAILS"`)
+	q.want(shell.ExitFailed, "info OTHER", `no queue "OTHER"`)
 
 	const hostile = "\x1b[2J\u009b\u202e"
 	for _, payload := range []string{hostile + "\xff\n", strings.Repeat("x", 300), "third"} {
 		_, err := js.PublishMsg(ctx, &nats.Msg{Subject: "emails.a" + hostile, Data: []byte(payload), Header: nats.Header{"H": {hostile}}})
 		q.must(err)
 	}
-	q.want(exitOK, "peek EMAILS --limit 2", `Job 1 emails.a\x1b[2J`, `H: \x1b[2J\u009b\u202e \x1b[2J\u009b\u202e\xff\n`,
+	q.want(shell.ExitOK, "peek EMAILS --limit 2", `Job 1 emails.a\x1b[2J`, `H: \x1b[2J\u009b\u202e \x1b[2J\u009b\u202e\xff\n`,
 		"(300 bytes; --seq 2 shows all)", "--from 3")
-	q.want(exitOK, "peek EMAILS --seq 2", strings.Repeat("x", 300))
-	q.want(exitOK, "peek EMAILS --filter emails.b", "No jobs found")
-	q.want(exitFailed, "peek EMAILS --seq 4", "no message 4")
+	q.want(shell.ExitOK, "peek EMAILS --seq 2", strings.Repeat("x", 300))
+	q.want(shell.ExitOK, "peek EMAILS --filter emails.b", "No jobs found")
+	q.want(shell.ExitFailed, "peek EMAILS --seq 4", "no message 4")
 
 	workers, err := js.Consumer(ctx, "EMAILS", "workers")
 	q.must(err)
@@ -120,29 +121,29 @@ func TestQueueCommandsFromCreationToRedrive(t *testing.T) {
 		q.must(job.TermWithReason("no such user"))
 	}
 	q.must(testprocess.Until(ctx, func() error {
-		if out := q.want(exitOK, "info EMAILS"); !strings.Contains(out, "2 in EMAILS_DEAD") {
+		if out := q.want(shell.ExitOK, "info EMAILS"); !strings.Contains(out, "2 in EMAILS_DEAD") {
 			return fmt.Errorf("info says %s", out)
 		}
 		return nil
 	}))
-	q.want(exitOK, "info EMAILS", "1 ready, 0 delayed", "rate 1000/1s")
-	q.want(exitOK, "ls", "EMAILS 1 1 0 0 0 2 emails.>")
-	q.want(exitOK, "dead EMAILS", "Dead letter 2", "Job 1 died by term (no such user) after 1 attempt on consumer workers")
+	q.want(shell.ExitOK, "info EMAILS", "1 ready, 0 delayed", "rate 1000/1s")
+	q.want(shell.ExitOK, "ls", "EMAILS 1 1 0 0 0 2 emails.>")
+	q.want(shell.ExitOK, "dead EMAILS", "Dead letter 2", "Job 1 died by term (no such user) after 1 attempt on consumer workers")
 	var letters []struct {
 		Subject string
 		Data    []byte
 		Headers map[string][]string
 	}
-	q.must(json.Unmarshal([]byte(q.want(exitOK, "dead EMAILS --json")), &letters))
+	q.must(json.Unmarshal([]byte(q.want(shell.ExitOK, "dead EMAILS --json")), &letters))
 	if len(letters) != 2 || letters[0].Subject != "emails.a"+hostile || string(letters[0].Data) != hostile+"\xff\n" ||
 		letters[0].Headers[jsapi.HdrDeadReason][0] != "term" {
 		t.Errorf("dead letters: %q", letters)
 	}
 
-	q.want(exitFailed, "redrive EMAILS --seq 7", "7 was not found")
-	q.want(exitOK, "redrive EMAILS --seq 2 --json", `"redriven": 1, "skipped": 0`)
-	q.want(exitOK, "redrive EMAILS", "Moved 1 dead letter back to EMAILS")
-	q.want(exitOK, "ls --json", `"stored": 3`, `"dead_letters": 0`)
+	q.want(shell.ExitFailed, "redrive EMAILS --seq 7", "7 was not found")
+	q.want(shell.ExitOK, "redrive EMAILS --seq 2 --json", `"redriven": 1, "skipped": 0`)
+	q.want(shell.ExitOK, "redrive EMAILS", "Moved 1 dead letter back to EMAILS")
+	q.want(shell.ExitOK, "ls --json", `"stored": 3`, `"dead_letters": 0`)
 }
 
 func TestQueueCommandsAuthenticate(t *testing.T) {
@@ -160,13 +161,13 @@ func TestQueueCommandsAuthenticate(t *testing.T) {
 		] }`, public))
 	seedFile := filepath.Join(t.TempDir(), "seed")
 	q.must(os.WriteFile(seedFile, seed, 0o600))
-	q.want(exitFailed, "ls", "Authorization Violation", "--user")
-	q.want(exitOK, "add Q --user admin --password s3cret --js-domain hub", "--js-domain hub", "q.test")
-	q.want(exitOK, "ls --nkey "+seedFile, "q.>")
-	q.want(exitFailed, "ls --js-domain other --nkey "+seedFile, "nothing serves $JS.other.API")
-	q.want(exitFailed, "redrive Q --user reader --password s3cret", "Permissions Violation")
+	q.want(shell.ExitFailed, "ls", "Authorization Violation", "--user")
+	q.want(shell.ExitOK, "add Q --user admin --password s3cret --js-domain hub", "--js-domain hub", "q.test")
+	q.want(shell.ExitOK, "ls --nkey "+seedFile, "q.>")
+	q.want(shell.ExitFailed, "ls --js-domain other --nkey "+seedFile, "nothing serves $JS.other.API")
+	q.want(shell.ExitFailed, "redrive Q --user reader --password s3cret", "Permissions Violation")
 	q.url = strings.Replace(q.url, "//", "//admin:s3cret@", 1)
-	if out := q.want(exitOK, "add Q"); strings.Contains(out, "s3cret") {
+	if out := q.want(shell.ExitOK, "add Q"); strings.Contains(out, "s3cret") {
 		t.Errorf("the password is printed:\n%s", out)
 	}
 }
@@ -186,10 +187,10 @@ func TestBadQueueFlagsAreRejectedBeforeConnecting(t *testing.T) {
 		"edit Q --max-msgs 0": "or unlimited", "pause Q --for 0": "is zero", "add Q --max-waiting 0": "--max-waiting",
 		"ls --password p": "--user", "ls --tlscert c": "--tlskey", "ls --js-domain a.b": "--js-domain",
 	} {
-		q.want(exitUsage, command, text)
+		q.want(shell.ExitUsage, command, text)
 	}
-	q.want(exitFailed, "ls", "cannot connect to "+address, "--bind", "holdfast serve")
-	q.want(exitFailed, "ls --timeout 5s --timeout 6s", "warning: --timeout is repeated")
+	q.want(shell.ExitFailed, "ls", "cannot connect to "+address, "--bind", "holdfast serve")
+	q.want(shell.ExitFailed, "ls --timeout 5s --timeout 6s", "warning: --timeout is repeated")
 	if _, _, stderr := try(t, "queue", "ls", "-s", "nats://user:two words@"+address); strings.Contains(stderr, "two") {
 		t.Errorf("the password is printed: %s", stderr)
 	}

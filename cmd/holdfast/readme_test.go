@@ -8,13 +8,15 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 )
 
 // TestReadmeFlags checks that the table of flags in docs/configuration.md matches the command line.
 func TestReadmeFlags(t *testing.T) {
 	t.Parallel()
 	var c cli
-	env := &environment{ctx: t.Context(), stdout: &bytes.Buffer{}, stderr: &bytes.Buffer{}}
+	env := &shell.Env{Context: t.Context(), Stdout: &bytes.Buffer{}, Stderr: &bytes.Buffer{}}
 	p, err := newParser(&c, env, "the host name", func(int) {})
 	if err != nil {
 		t.Fatal(err)
@@ -66,7 +68,7 @@ func TestReadmeCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	var c cli
-	env := &environment{ctx: t.Context(), stdout: &bytes.Buffer{}, stderr: &bytes.Buffer{}}
+	env := &shell.Env{Context: t.Context(), Stdout: &bytes.Buffer{}, Stderr: &bytes.Buffer{}}
 	p, err := newParser(&c, env, "host", func(int) {})
 	if err != nil {
 		t.Fatal(err)

@@ -3,11 +3,12 @@ package main
 import (
 	"fmt"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
 // Run prints a random secret and nothing else, so that the output can be redirected to a file.
-func (secretNewCmd) Run(env *environment) error {
-	_, err := fmt.Fprintln(env.stdout, node.NewClusterSecret())
+func (secretNewCmd) Run(env *shell.Env) error {
+	_, err := fmt.Fprintln(env.Stdout, node.NewClusterSecret())
 	return err
 }

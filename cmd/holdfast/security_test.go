@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
@@ -16,7 +17,7 @@ func TestSecuritySecretNewPrintsADifferentSecretEachTime(t *testing.T) {
 	t.Parallel()
 	code, first, stderr := try(t, "secret", "new")
 	_, second, _ := try(t, "secret", "new")
-	if code != exitOK || stderr != "" || len(first) != 65 || first == second {
+	if code != shell.ExitOK || stderr != "" || len(first) != 65 || first == second {
 		t.Errorf("code %d, stdout %q and %q, stderr %q", code, first, second, stderr)
 	}
 }
@@ -24,7 +25,7 @@ func TestSecuritySecretNewPrintsADifferentSecretEachTime(t *testing.T) {
 func TestSecurityInvalidSecretIsAUsageErrorWithoutEcho(t *testing.T) {
 	t.Setenv(secretVariable, "too-short")
 	code, stdout, stderr := try(t, "serve", "--node-id", "n1", "--data-dir", t.TempDir())
-	if code != exitUsage || !strings.Contains(stderr, secretVariable) || strings.Contains(stdout+stderr, "too-short") {
+	if code != shell.ExitUsage || !strings.Contains(stderr, secretVariable) || strings.Contains(stdout+stderr, "too-short") {
 		t.Errorf("code %d, stdout %q, stderr %q", code, stdout, stderr)
 	}
 }
@@ -33,7 +34,7 @@ func TestSecurityBannerWarnsOfAnOpenClientPort(t *testing.T) {
 	t.Parallel()
 	for _, open := range []bool{true, false} {
 		var out strings.Builder
-		announceClients(&environment{stdout: &out}, node.ClientListener{URL: "nats://a:1", Addr: "0.0.0.0:1", Open: open})
+		announceClients(&shell.Env{Stdout: &out}, node.ClientListener{URL: "nats://a:1", Addr: "0.0.0.0:1", Open: open})
 		if got := out.String(); !strings.Contains(got, "0.0.0.0:1") || strings.Contains(got, "Warning") != open {
 			t.Errorf("open %v: %s", open, got)
 		}

@@ -14,6 +14,8 @@ import (
 	"github.com/alecthomas/kong"
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/demo"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
@@ -57,10 +59,10 @@ func (c *serveCmd) config() node.Config {
 }
 
 // Run runs a node until a signal, its failure, or an operator who takes it out.
-func (c *serveCmd) Run(env *environment) error {
-	log, err := newLogger(c.LogLevel, c.LogFormat, env.stderr)
+func (c *serveCmd) Run(env *shell.Env) error {
+	log, err := newLogger(c.LogLevel, c.LogFormat, env.Stderr)
 	if err != nil {
-		return usage(err)
+		return shell.Usage(err)
 	}
 	cfg := c.nodeConfig(log)
 	if c.Check {
@@ -77,8 +79,8 @@ func (c *serveCmd) Run(env *environment) error {
 }
 
 // start starts the node; a signal meanwhile stops it: n is nil then.
-func start(env *environment, cfg node.Config) (*node.Node, error) {
-	ctx, cancel := context.WithCancel(env.ctx)
+func start(env *shell.Env, cfg node.Config) (*node.Node, error) {
+	ctx, cancel := context.WithCancel(env.Context)
 	defer cancel()
 	var n *node.Node
 	var err error
@@ -91,12 +93,12 @@ func start(env *environment, cfg node.Config) (*node.Node, error) {
 	select {
 	case <-done:
 		return n, err
-	case <-env.signals:
+	case <-env.Signals:
 		cancel()
 	}
 	select {
 	case <-done:
-	case sig := <-env.signals:
+	case sig := <-env.Signals:
 		return nil, atOnce(sig)
 	}
 	if n == nil {
@@ -106,23 +108,23 @@ func start(env *environment, cfg node.Config) (*node.Node, error) {
 }
 
 // attend waits for what ends a node, and says when it serves.
-func attend(env *environment, n *node.Node, log *zap.Logger, dir string) error {
+func attend(env *shell.Env, n *node.Node, log *zap.Logger, dir string) error {
 	tick := time.NewTicker(readyPoll)
 	defer tick.Stop()
 	began, noted := time.Now(), ""
 	for {
 		select {
-		case sig := <-env.signals:
+		case sig := <-env.Signals:
 			log.Info("received a signal; shutting down gracefully", zap.String("signal", sig.String()))
 			return stop(env, n, stopTimeout)
-		case <-env.reloads:
+		case <-env.Reloads:
 			reload(n, log)
 		case err := <-n.Failed():
 			err = fmt.Errorf("the node cannot continue: %w", err)
 			log.Error("stopping after a fatal error", zap.Error(err))
-			return &exitError{exitStopped, errors.Join(err, stop(env, n, failedTimeout))}
+			return shell.Exit(shell.ExitStopped, errors.Join(err, stop(env, n, failedTimeout)))
 		case <-n.Left():
-			env.say("This node has left its cluster.")
+			env.Line("This node has left its cluster.")
 			return stop(env, n, stopTimeout)
 		case <-tick.C:
 			why := strings.Join(n.Readiness(), "; ")
@@ -131,7 +133,7 @@ func attend(env *environment, n *node.Node, log *zap.Logger, dir string) error {
 				announce(env, n, dir)
 			} else if why != noted && time.Since(began) > waitNote {
 				noted = why
-				env.say("Waiting: %s.", why)
+				env.Line("Waiting: %s.", why)
 			}
 		}
 	}
@@ -146,8 +148,8 @@ func reload(n *node.Node, log *zap.Logger) {
 }
 
 // stop stops a node in order, or at once at a further signal.
-func stop(env *environment, n *node.Node, timeout time.Duration) error {
-	ctx, cancel := context.WithTimeout(env.ctx, timeout)
+func stop(env *shell.Env, n *node.Node, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(env.Context, timeout)
 	defer cancel()
 	late := time.NewTimer(timeout + stopGrace)
 	defer late.Stop()
@@ -156,74 +158,64 @@ func stop(env *environment, n *node.Node, timeout time.Duration) error {
 	select {
 	case err := <-done:
 		return err
-	case sig := <-env.signals:
+	case sig := <-env.Signals:
 		return atOnce(sig)
 	case <-late.C:
 		// A disk that hangs holds whoever waits for it, for ever. The end of the process does not wait.
-		return &exitError{exitStopped, fmt.Errorf("the node did not stop within %v", timeout+stopGrace)}
+		return shell.Exit(shell.ExitStopped, fmt.Errorf("the node did not stop within %v", timeout+stopGrace))
 	}
 }
 
 func atOnce(sig os.Signal) error {
-	code := exitFailed
+	code := shell.ExitFailed
 	if s, ok := sig.(syscall.Signal); ok {
-		code = exitSignal + int(s)
+		code = shell.ExitSignal + int(s)
 	}
-	return &exitError{code, fmt.Errorf("second signal (%v): exiting immediately", sig)}
+	return shell.Exit(code, fmt.Errorf("second signal (%v): exiting immediately", sig))
 }
 
 // announce says where the node is and what to type next.
-func announce(env *environment, n *node.Node, dir string) {
+func announce(env *shell.Env, n *node.Node, dir string) {
 	url := n.ClientURL()
-	env.say("\nHoldfast %s is ready.\n", node.BuildVersion())
-	steps := firstSteps(url)
+	env.Line("\nHoldfast %s is ready.\n", node.BuildVersion())
+	steps := demo.FirstSteps(url)
 	attachment, attached := n.Attachment()
 	if attached {
-		env.say("  uplink   attached to your NATS servers, with the JetStream domain %s", attachment.Domain)
+		env.Line("  uplink   attached to your NATS servers, with the JetStream domain %s", attachment.Domain)
 	}
 	if attachment.Exclusive {
-		env.say("  clients  connect to those servers; to admit them here too, configure users with --nats-config")
+		env.Line("  clients  connect to those servers; to admit them here too, configure users with --nats-config")
 		steps = attachedSteps(attachment.Domain)
 	} else {
 		announceClients(env, n.ClientListener())
 	}
 	if n.AdminURL() != "" {
-		env.say("  console  %s/", n.AdminURL())
-		env.say("  admin    %s  (/readyz, /raft, /members, /metrics)", n.AdminURL())
+		env.Line("  console  %s/", n.AdminURL())
+		env.Line("  admin    %s  (/readyz, /raft, /members, /metrics)", n.AdminURL())
 	}
-	env.say("  data     %s\n", dir)
-	env.say("Next, in another terminal, with the nats command line:\n")
+	env.Line("  data     %s\n", dir)
+	env.Line("Next, in another terminal, with the nats command line:\n")
 	for _, line := range steps {
-		env.say("  %s", line)
+		env.Line("  %s", line)
 	}
-	env.say("\nCtrl-C shuts the node down gracefully; a second Ctrl-C exits at once.")
+	env.Line("\nCtrl-C shuts the node down gracefully; a second Ctrl-C exits at once.")
 }
 
-func announceClients(env *environment, l node.ClientListener) {
+func announceClients(env *shell.Env, l node.ClientListener) {
 	if host, _, _ := net.SplitHostPort(l.Addr); net.ParseIP(host).IsUnspecified() {
-		env.say("  clients  %s  (listening on %s, every interface)", l.URL, l.Addr)
+		env.Line("  clients  %s  (listening on %s, every interface)", l.URL, l.Addr)
 	} else {
-		env.say("  clients  %s", l.URL)
+		env.Line("  clients  %s", l.URL)
 	}
 	if l.Open {
-		env.say("           Warning: anybody who can reach this port may connect, and read or delete streams.")
-		env.say("           To require credentials, configure users with --nats-config.")
+		env.Line("           Warning: anybody who can reach this port may connect, and read or delete streams.")
+		env.Line("           To require credentials, configure users with --nats-config.")
 	}
 }
 
-// firstSteps are commands for a first queue: make it, put something in, take it out.
-func firstSteps(url string) []string {
-	return []string{
-		"export NATS_URL=" + url,
-		"holdfast queue add ORDERS --subjects 'orders.>'",
-		"nats publish --jetstream orders.new 'one coffee'",
-		"nats consumer next ORDERS workers",
-	}
-}
-
-// attachedSteps are firstSteps for a client of the servers that the node is attached to.
+// attachedSteps are demo.FirstSteps for a client of the servers that the node is attached to.
 func attachedSteps(domain string) []string {
-	steps := firstSteps("nats://YOUR-SERVER:4222")
+	steps := demo.FirstSteps("nats://YOUR-SERVER:4222")
 	for i, step := range steps {
 		if rest, ok := strings.CutPrefix(step, "nats "); ok {
 			steps[i] = "nats --js-domain " + domain + " " + rest

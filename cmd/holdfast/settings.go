@@ -10,6 +10,7 @@ import (
 	"github.com/alecthomas/kong"
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
@@ -79,7 +80,7 @@ func normalize(v *kong.Value) (warning string, err error) {
 		path, literal, err := resolvePath(v.Target.String())
 		v.Target.SetString(path)
 		if literal {
-			warning = fmt.Sprintf("%q exists as written, so it is not expanded; using %s", path, absolute(path))
+			warning = fmt.Sprintf("%q exists as written, so it is not expanded; using %s", path, shell.Absolute(path))
 		}
 		return warning, err
 	case slices.Contains([]string{"min-ack", "profile", "log-level", "log-format"}, v.Name):
@@ -138,7 +139,7 @@ func (c *serveCmd) nodeConfig(log *zap.Logger) node.Config {
 		log.Warn(warning)
 	}
 	cfg := c.config()
-	cfg.Logger, cfg.DataDir = log, absolute(cfg.DataDir)
+	cfg.Logger, cfg.DataDir = log, shell.Absolute(cfg.DataDir)
 	if !c.nodeIDGiven {
 		cfg.NodeID = cfg.DefaultNodeID()
 		if strings.EqualFold(cfg.NodeID, "null") { // earlier versions took YAML's null for a name

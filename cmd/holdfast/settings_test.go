@@ -2,8 +2,6 @@ package main
 
 import (
 	"fmt"
-	"net"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,6 +10,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
@@ -125,8 +124,8 @@ func TestABadNATSConfigIsRejectedBeforeAnythingIsWritten(t *testing.T) {
 		data := filepath.Join(dir, "data")
 		code, _, stderr := try(t, "serve", "--node-id", "n1", "--data-dir", data,
 			"--nats-config", writeSettings(t, dir, "nats.conf", text))
-		if code != exitUsage || !strings.Contains(stderr, "--nats-config") || !strings.Contains(stderr, want) || exists(data) {
-			t.Errorf("%s: code %d, %q, data directory made: %v", text, code, stderr, exists(data))
+		if code != shell.ExitUsage || !strings.Contains(stderr, "--nats-config") || !strings.Contains(stderr, want) || shell.Exists(data) {
+			t.Errorf("%s: code %d, %q, data directory made: %v", text, code, stderr, shell.Exists(data))
 		}
 	}
 }
@@ -140,7 +139,7 @@ func TestNodeIDDefaultsToTheStoredOneThenToServerName(t *testing.T) {
 	}
 	configure := func(args ...string) node.Config {
 		var c cli
-		p, err := newParser(&c, &environment{}, "host", func(int) {})
+		p, err := newParser(&c, &shell.Env{}, "host", func(int) {})
 		if err == nil {
 			_, err = p.Parse(append(append([]string{"serve"}, common...), args...))
 		}
@@ -164,19 +163,5 @@ func TestNodeIDDefaultsToTheStoredOneThenToServerName(t *testing.T) {
 	_, err = node.Start(t.Context(), configure("--node-id", "other"))
 	if got := fmt.Sprint(err); !strings.Contains(got, "give --node-id nats-1") {
 		t.Errorf("another node id: %s", got)
-	}
-}
-
-func TestLocalClusterNamesThePortInUse(t *testing.T) {
-	t.Parallel()
-	var lc net.ListenConfig
-	l, err := lc.Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	taken := ports{route: int(netip.MustParseAddrPort(l.Addr().String()).Port())}
-	if err := taken.checkFree(t.Context()); err == nil || !strings.Contains(err.Error(), l.Addr().String()) {
-		t.Errorf("%v does not name %s", err, l.Addr())
 	}
 }

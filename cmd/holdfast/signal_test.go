@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 )
 
 // stopWhenReady is a node's standard output. It sends SIGTERM when the banner appears.
@@ -23,12 +25,12 @@ func TestASignalIsLoggedAsAGracefulShutdown(t *testing.T) {
 	t.Parallel()
 	var log bytes.Buffer
 	signals := make(chan os.Signal, 1)
-	code := run(&environment{
-		ctx: t.Context(), signals: signals, stdout: stopWhenReady(signals), stderr: &log,
-		args: slices.Concat(strings.Fields("serve --node-id n1 --groups 1 --profile fast --disk-ballast 0"),
+	code := run(&shell.Env{
+		Context: t.Context(), Signals: signals, Stdout: stopWhenReady(signals), Stderr: &log,
+		Args: slices.Concat(strings.Fields("serve --node-id n1 --groups 1 --profile fast --disk-ballast 0"),
 			[]string{"--data-dir", t.TempDir()}, ephemeral),
 	})
-	if text := log.String(); code != exitOK || !strings.Contains(text, "shutting down gracefully") ||
+	if text := log.String(); code != shell.ExitOK || !strings.Contains(text, "shutting down gracefully") ||
 		strings.Contains(text, "fatal") || strings.Contains(text, `"level":"error"`) {
 		t.Errorf("code %d, log:\n%s", code, text)
 	}

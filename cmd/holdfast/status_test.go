@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/replication"
 )
@@ -38,7 +39,7 @@ func TestStatusMarksNodesAndCountsThoseThatMayFail(t *testing.T) {
 		},
 	} {
 		addr, _ := fakeAdmin(t, map[string]any{"/raft": groups, "/readyz": node.Health{OK: true}, "/availability": availability})
-		if code, out, errs := try(t, "cluster", "status", "--admin", addr); code != exitOK || !strings.Contains(out, want) {
+		if code, out, errs := try(t, "cluster", "status", "--admin", addr); code != shell.ExitOK || !strings.Contains(out, want) {
 			t.Errorf("code %d, %s\n%s\nwant:\n%s", code, errs, out, want)
 		}
 		_, out, _ := try(t, "cluster", "status", "--admin", addr, "--json")
@@ -51,7 +52,7 @@ func TestStatusMarksNodesAndCountsThoseThatMayFail(t *testing.T) {
 
 func TestStatusCheckFailsIfTheNodeDoesNotServe(t *testing.T) {
 	t.Parallel()
-	for serves, want := range map[bool]int{true: exitOK, false: exitFailed} {
+	for serves, want := range map[bool]int{true: shell.ExitOK, false: shell.ExitFailed} {
 		addr, _ := fakeAdmin(t, map[string]any{"/raft": []replication.Status{}, "/readyz": node.Health{OK: serves}})
 		for _, flags := range [][]string{{"--check"}, {"--check", "--json"}} {
 			if code, out, errs := try(t, append([]string{"cluster", "status", "--admin", addr}, flags...)...); code != want || out == "" {
@@ -74,7 +75,7 @@ func TestStatusNamesFullDisks(t *testing.T) {
 	want := "\nn1 is low on disk space, so these groups reject publishes: 1.\n" +
 		"n2 is low on disk space, and would reject publishes as a leader.\n" +
 		"The node at " + addr + " serves, but has a problem: low disk space in /data.\n"
-	if code, out, errs := try(t, "cluster", "status", "--admin", addr); code != exitOK || !strings.HasSuffix(out, want) {
+	if code, out, errs := try(t, "cluster", "status", "--admin", addr); code != shell.ExitOK || !strings.HasSuffix(out, want) {
 		t.Errorf("code %d, %s\n%s\nwant:%s", code, errs, out, want)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
@@ -19,7 +20,7 @@ import (
 func parsedCommand(t *testing.T, args ...string) (c *cli, warnings string) {
 	t.Helper()
 	c, stderr := &cli{}, &bytes.Buffer{}
-	p, err := newParser(c, &environment{stderr: stderr}, "host", func(int) {})
+	p, err := newParser(c, &shell.Env{Stderr: stderr}, "host", func(int) {})
 	if err == nil {
 		_, err = p.Parse(args)
 	}
@@ -113,7 +114,7 @@ func TestEveryCommandExpandsItsPaths(t *testing.T) {
 		}
 	}
 	for _, path := range []string{"~root/x", "${HOME:-/tmp}/x", "$(pwd)/x"} {
-		if code, _, stderr := try(t, "dump", path); code != exitUsage || !strings.Contains(stderr, "path in full") {
+		if code, _, stderr := try(t, "dump", path); code != shell.ExitUsage || !strings.Contains(stderr, "path in full") {
 			t.Errorf("%s: code %d, %q", path, code, stderr)
 		}
 	}
@@ -126,7 +127,7 @@ func TestAnExistingDirectoryWinsWithAWarning(t *testing.T) {
 			t.Fatal(err)
 		}
 		c, warnings := parsedCommand(t, "serve", "-c", writeSettings(t, ".", "holdfast.yaml", "data-dir: "+name))
-		if c.Serve.Node.DataDir != name || !strings.Contains(warnings, absolute(name)) {
+		if c.Serve.Node.DataDir != name || !strings.Contains(warnings, shell.Absolute(name)) {
 			t.Errorf("%s: directory %q, warnings %q", name, c.Serve.Node.DataDir, warnings)
 		}
 	}
@@ -137,7 +138,7 @@ func TestAMissingFileIsReportedWithBothPlaces(t *testing.T) {
 	for _, key := range []string{"nats-config", "admin-token-file", "cluster-secret-file"} {
 		dir := t.TempDir()
 		_, _, stderr := try(t, "serve", "-c", writeSettings(t, dir, "holdfast.yaml", key+": missing"))
-		if !strings.Contains(stderr, absolute("missing")) || !strings.Contains(stderr, filepath.Join(dir, "missing")) {
+		if !strings.Contains(stderr, shell.Absolute("missing")) || !strings.Contains(stderr, filepath.Join(dir, "missing")) {
 			t.Errorf("%s: %q", key, stderr)
 		}
 	}
@@ -169,26 +170,13 @@ func TestDurationsTakeBareSecondsAndSpelledOutUnits(t *testing.T) {
 	}
 }
 
-func TestAdminAddressTakesHostsPortsAndURLs(t *testing.T) {
-	t.Parallel()
-	for text, want := range map[string]string{
-		"8223": "http://127.0.0.1:8223", ":8223": "http://127.0.0.1:8223", "0.0.0.0:8223": "http://127.0.0.1:8223",
-		"n1": "http://n1", "::1": "http://[::1]", "[::1]:2": "http://[::1]:2", "HTTP://n1:1/": "http://n1:1",
-		"https://proxy/queue": "https://proxy/queue", "nats://n1:4222": "", "n1:99999": "", "": "",
-	} {
-		if got, err := adminURL(text); got != want || (err != nil) != (want == "") {
-			t.Errorf("%q: %q, %v; want %q", text, got, err, want)
-		}
-	}
-}
-
 func TestChangesToTheClusterPrintJSONWhenAsked(t *testing.T) {
 	t.Parallel()
 	ok := node.Health{OK: true}
 	addr, _ := fakeAdmin(t, map[string]any{"/transfer": ok, "/remove": ok, "/leave": ok})
 	for _, command := range []string{"cluster transfer --group 1", "cluster remove n2", "leave"} {
 		code, stdout, stderr := try(t, append(strings.Fields(command), "--json", "--admin", addr)...)
-		if code != exitOK || !strings.HasPrefix(stdout, "{\n  \"ok\": true") {
+		if code != shell.ExitOK || !strings.HasPrefix(stdout, "{\n  \"ok\": true") {
 			t.Errorf("%s: code %d, %q, %q", command, code, stdout, stderr)
 		}
 	}

@@ -6,16 +6,17 @@ import (
 	"runtime/debug"
 	"strings"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
 // Run prints the version, and what the build recorded about itself.
-func (versionCmd) Run(env *environment) error {
+func (versionCmd) Run(env *shell.Env) error {
 	text := "holdfast " + node.BuildVersion() + "\n"
 	if info, ok := debug.ReadBuildInfo(); ok {
 		text += describeBuild(info)
 	}
-	_, err := fmt.Fprint(env.stdout, text)
+	_, err := fmt.Fprint(env.Stdout, text)
 	return err
 }
 

@@ -1,0 +1,17 @@
+package backup
+
+import "github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
+
+// Cmd is "holdfast backup".
+type Cmd struct {
+	Client operate.Flags `embed:""`
+	File   string        `arg:"" placeholder:"FILE" help:"File to create, or - for standard output. A file appears only when the backup is complete."`
+}
+
+// RestoreCmd is "holdfast restore".
+type RestoreCmd struct {
+	File       string `arg:"" placeholder:"FILE" help:"File that holdfast backup wrote, or - for standard input."`
+	DataDir    string `name:"data-dir" env:"HOLDFAST_DATA_DIR" default:"./data" help:"Data directory of the new node; it must be new or empty."`
+	NodeID     string `name:"node-id" env:"HOLDFAST_NODE_ID" default:"${hostname}" help:"Permanent name of the new node (default: the host name)."`
+	VerifyOnly bool   `name:"verify-only" help:"Check that the backup is intact and that this release can restore it. Writes nothing."`
+}

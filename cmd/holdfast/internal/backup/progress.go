@@ -1,0 +1,90 @@
+package backup
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"time"
+)
+
+// Progress is redrawn in place on a terminal, and is a series of lines elsewhere.
+const (
+	progressRedraw = 200 * time.Millisecond
+	progressLine   = 5 * time.Second
+)
+
+// progress reports on one step of a long command.
+type progress struct {
+	w        io.Writer
+	step     string
+	terminal bool
+	unsized  bool // the total is unknown, so no percentage is shown
+	next     time.Time
+}
+
+func newProgress(w io.Writer, step string) *progress {
+	p := &progress{w: w, step: step}
+	if f, ok := w.(*os.File); ok {
+		info, err := f.Stat()
+		p.terminal = err == nil && info.Mode()&os.ModeCharDevice != 0
+	}
+	return p
+}
+
+// update reports that done of total units are finished, in so many bytes, unless the last report is recent.
+func (p *progress) update(done, total uint64, bytes int64) {
+	if now := time.Now(); !now.Before(p.next) {
+		p.print(min(99, 100*done/max(total, 1)), bytes)
+		if p.next = now.Add(progressLine); p.terminal {
+			p.next = now.Add(progressRedraw)
+		}
+	}
+}
+
+// end is the last report; err is the step's result.
+func (p *progress) end(bytes int64, err error) {
+	if err == nil {
+		p.print(100, bytes)
+	}
+	if p.terminal {
+		_, _ = fmt.Fprintln(p.w)
+	}
+}
+
+func (p *progress) print(percent uint64, bytes int64) {
+	form, amount := "%s: %s\n", byteCount(bytes)
+	if p.terminal {
+		form = "\r%s: %s\x1b[K"
+	}
+	if !p.unsized {
+		amount = fmt.Sprintf("%d%% (%s)", percent, amount)
+	}
+	_, _ = fmt.Fprintf(p.w, form, p.step, amount) // the reader may be gone
+}
+
+func byteCount(n int64) string {
+	value, unit := float64(n)/1024, "KiB"
+	for _, larger := range []string{"MiB", "GiB", "TiB"} {
+		if value >= 1024 {
+			value, unit = value/1024, larger
+		}
+	}
+	return fmt.Sprintf("%.1f %s", value, unit)
+}
+
+// meteredReader counts the bytes read, and calls check before each read.
+type meteredReader struct {
+	r     io.Reader
+	bytes int64
+	check func() error
+}
+
+// Read implements io.Reader.
+func (m *meteredReader) Read(p []byte) (int, error) {
+	if err := m.check(); err != nil {
+		return 0, err
+	}
+	n, err := m.r.Read(p)
+	m.bytes += int64(n)
+	return n, err
+}

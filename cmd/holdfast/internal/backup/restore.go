@@ -1,0 +1,128 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/cmd/internal/archive"
+	"github.com/holdfast-mq/holdfast/cmd/node"
+)
+
+// Run builds the first node of a new cluster from a backup. It verifies a whole file before it writes anything.
+func (c *RestoreCmd) Run(env *shell.Env) error {
+	if !c.VerifyOnly {
+		if err := node.CheckRestore(c.DataDir, c.NodeID); err != nil {
+			return err
+		}
+	}
+	if c.File == standardStream {
+		return c.stream(env)
+	}
+	info, err := os.Stat(c.File)
+	if err == nil && !info.Mode().IsRegular() {
+		err = fmt.Errorf("%s is not a regular file", c.File)
+	}
+	if err != nil {
+		return shell.Usage(fmt.Errorf("%w; give a file that \"holdfast backup\" wrote, or - for standard input", err))
+	}
+	f, err := os.Open(c.File)
+	if err != nil {
+		return shell.Usage(err)
+	}
+	defer func() { _ = f.Close() }() // read only
+	ctx, cancel := env.UntilSignal()
+	defer cancel(nil)
+	whole := func() *io.SectionReader { return io.NewSectionReader(f, 0, info.Size()) }
+	if err := readWithProgress(ctx, newProgress(env.Stderr, "Verifying"), whole(), node.CheckBackup); err != nil {
+		return fmt.Errorf("%s: %w", c.File, archiveError(err))
+	}
+	r, err := archive.NewReader(whole())
+	if err != nil {
+		return err
+	}
+	if c.VerifyOnly {
+		env.Line("%s is intact: %s.", c.File, describeBackup(&r.Manifest))
+		return nil
+	}
+	var cluster string
+	err = readWithProgress(ctx, newProgress(env.Stderr, "Restoring"), whole(), func(backup io.Reader) (err error) {
+		cluster, err = node.Restore(ctx, backup, c.DataDir, c.NodeID)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("nothing was restored: %w", archiveError(err))
+	}
+	c.printNextSteps(env, &r.Manifest, cluster)
+	return nil
+}
+
+// stream restores from standard input in one pass. Each block is verified before it is used, and node.Restore removes
+// what it wrote if a later block is bad or missing.
+func (c *RestoreCmd) stream(env *shell.Env) error {
+	if isTerminal(env.Stdin) {
+		return shell.Usage(errors.New("standard input is a terminal; pipe a backup to this command, or give a file"))
+	}
+	ctx, cancel := env.UntilSignal()
+	defer cancel(nil)
+	var cluster string
+	step, failure, read := "Restoring", "nothing was restored", func(backup io.Reader) (err error) {
+		cluster, err = node.Restore(ctx, backup, c.DataDir, c.NodeID)
+		return err
+	}
+	if c.VerifyOnly {
+		step, failure, read = "Verifying", "standard input", node.CheckBackup
+	}
+	report := newProgress(env.Stderr, step)
+	report.unsized = true
+	in := &meteredReader{r: interruptibleReader(ctx, env.Stdin)}
+	in.check = func() error {
+		report.update(0, 0, in.bytes)
+		return nil
+	}
+	var head bytes.Buffer // the blocks that hold the manifest
+	r, err := archive.NewReader(io.TeeReader(in, &head))
+	if err == nil {
+		err = read(io.MultiReader(&head, in))
+	}
+	report.end(in.bytes, err)
+	switch {
+	case err != nil:
+		return fmt.Errorf("%s: %w", failure, archiveError(err))
+	case c.VerifyOnly:
+		env.Line("The backup is intact: %s.", describeBackup(&r.Manifest))
+	default:
+		c.printNextSteps(env, &r.Manifest, cluster)
+	}
+	return nil
+}
+
+func readWithProgress(ctx context.Context, report *progress, file *io.SectionReader, read func(io.Reader) error) error {
+	m := &meteredReader{r: file}
+	m.check = func() error {
+		if ctx.Err() != nil {
+			return shell.ErrInterrupted
+		}
+		report.update(uint64(m.bytes), uint64(file.Size()), m.bytes)
+		return nil
+	}
+	err := read(m)
+	report.end(m.bytes, err)
+	return err
+}
+
+func (c *RestoreCmd) printNextSteps(env *shell.Env, m *archive.Manifest, cluster string) {
+	groups := ""
+	if n := len(m.Groups) - 1; n != 1 {
+		groups = fmt.Sprintf(" --groups %d", n)
+	}
+	env.Line("Restored %s.", describeBackup(m))
+	env.Line("%s now holds node %s of the new cluster %s. Start it first:\n", c.DataDir, c.NodeID, cluster)
+	env.Line("  holdfast serve --data-dir %s --node-id %s%s\n", shell.Quote(c.DataDir), c.NodeID, groups)
+	env.Line("For more than one node, add your usual cluster flags (--bootstrap-expect and --join, or --peers).")
+	env.Line("Then start the others with empty data directories; they copy the data. Do not restore on them too.")
+}

@@ -1,0 +1,279 @@
+package demo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/replication"
+)
+
+const (
+	// localNodes is how many nodes a local cluster has.
+	localNodes = 3
+	// streamsGroup is the only group of a local cluster that holds streams.
+	streamsGroup = 1
+	// localPoll is the interval at which starting nodes are polled.
+	localPoll = 100 * time.Millisecond
+	// localReply bounds one reply of an admin listener.
+	localReply = 2 * time.Second
+	// localReady bounds the start of a local cluster, and the restart of one of its nodes.
+	localReady = 60 * time.Second
+	// localStop bounds a graceful shutdown.
+	localStop = 20 * time.Second
+)
+
+// ports are those of one node.
+type ports struct{ client, raft, serf, route, admin int }
+
+// fixedPorts are those of cluster local: the defaults for the first node.
+func fixedPorts(i int) ports {
+	return ports{client: 4222 + i, raft: 7222 + 10*i, serf: 7223 + 10*i, route: 6222 + i, admin: 8222 + i}
+}
+
+// Free ports are chosen below the ephemeral port range.
+const (
+	firstFreePort = 20000
+	lastFreePort  = 32000
+	freePortTries = 1000
+)
+
+// freePorts finds ports that are not in use.
+func freePorts(ctx context.Context) (ports, error) {
+	var p ports
+	taken := make(map[int]bool)
+	for _, port := range []*int{&p.client, &p.raft, &p.serf, &p.route, &p.admin} {
+		for try := 0; *port == 0; try++ {
+			if try == freePortTries {
+				return p, fmt.Errorf("no free port between %d and %d", firstFreePort, lastFreePort)
+			}
+			candidate := firstFreePort + rand.IntN(lastFreePort-firstFreePort) //nolint:gosec // no secret
+			if !taken[candidate] && isPortFree(ctx, candidate) {
+				*port = candidate
+				taken[candidate] = true
+			}
+		}
+	}
+	return p, nil
+}
+
+// checkFree returns an error that names the first port in use.
+func (p ports) checkFree(ctx context.Context) error {
+	for _, port := range []int{p.client, p.raft, p.serf, p.route, p.admin} {
+		if !isPortFree(ctx, port) {
+			return fmt.Errorf("%s is in use; stop the process that listens there", loopback(port))
+		}
+	}
+	return nil
+}
+
+func isPortFree(ctx context.Context, port int) bool {
+	var lc net.ListenConfig
+	l, err := lc.Listen(ctx, "tcp", loopback(port))
+	if err != nil {
+		return false
+	}
+	return l.Close() == nil
+}
+
+func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
+
+// localCluster is three nodes on this machine, each in a process of its own.
+type localCluster struct {
+	program string
+	nodes   []*process
+}
+
+// newLocalCluster describes nodes n1 to n3 with their files below dir. The first is the seed of the others.
+func newLocalCluster(dir, profile string, each []ports) (*localCluster, error) {
+	program, err := os.Executable()
+	if err != nil {
+		return nil, err
+	}
+	if dir, err = filepath.Abs(dir); err != nil {
+		return nil, err
+	}
+	if err := node.CheckWritable(dir); err != nil {
+		return nil, shell.Usage(fmt.Errorf("--dir: %w; give a directory that this user can create and write", err))
+	}
+	c := &localCluster{program: program}
+	for i, p := range each {
+		id := "n" + strconv.Itoa(i+1)
+		n := &process{id: id, dir: filepath.Join(dir, id)}
+		n.client, n.admin = loopback(p.client), loopback(p.admin)
+		n.args = []string{
+			"serve", "--node-id", id, "--data-dir", filepath.Join(n.dir, "data"), "--listen", n.client,
+			"--raft-listen", loopback(p.raft), "--serf-listen", loopback(p.serf),
+			"--route-listen", loopback(p.route),
+			"--admin-listen", n.admin, "--bootstrap-expect", strconv.Itoa(len(each)), "--profile", profile,
+			"--log-format", "json",
+		}
+		if i > 0 {
+			n.args = append(n.args, "--join", loopback(each[0].serf))
+		}
+		c.nodes = append(c.nodes, n)
+	}
+	return c, nil
+}
+
+// start starts every node and returns when all of them serve.
+func (c *localCluster) start(ctx context.Context) error {
+	for _, n := range c.nodes {
+		if err := n.start(ctx, c.program); err != nil {
+			return err
+		}
+	}
+	for _, n := range c.nodes {
+		if err := c.awaitReady(ctx, n); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitReady returns when a node serves.
+func (c *localCluster) awaitReady(ctx context.Context, n *process) error {
+	ctx, cancel := context.WithTimeout(ctx, localReady)
+	defer cancel()
+	tick := time.NewTicker(localPoll)
+	defer tick.Stop()
+	why := "no answer"
+	run := n.current.Load()
+	for {
+		var h node.Health
+		if err := n.get(ctx, "/readyz", &h); err == nil {
+			if h.OK {
+				return nil
+			}
+			why = strings.Join(h.Reasons, "; ")
+		}
+		select {
+		case <-tick.C:
+		case <-run.exited:
+			return fmt.Errorf("%s exited (%w); its log is %s", n.id, run.err, n.logFile())
+		case <-ctx.Done():
+			return fmt.Errorf("%s does not serve (%s): %w; its log is %s", n.id, why, ctx.Err(), n.logFile())
+		}
+	}
+}
+
+// leader returns the node that reports leading the streams' group in the highest term, or nil.
+func (c *localCluster) leader(ctx context.Context) *process {
+	var best *process
+	var term uint64
+	for _, n := range c.nodes {
+		var groups []replication.Status
+		if n.alive() == nil || n.get(ctx, "/raft", &groups) != nil {
+			continue
+		}
+		for i := range groups {
+			g := &groups[i]
+			if g.Group == streamsGroup && g.Role == replication.RoleLeader && g.Term >= term {
+				best, term = n, g.Term
+			}
+		}
+	}
+	return best
+}
+
+// urls returns the client URLs.
+func (c *localCluster) urls() []string {
+	var out []string
+	for _, n := range c.nodes {
+		out = append(out, "nats://"+n.client)
+	}
+	return out
+}
+
+// stop shuts all nodes down gracefully, in parallel.
+func (c *localCluster) stop(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, localStop)
+	defer cancel()
+	errs := make([]error, len(c.nodes))
+	var wg sync.WaitGroup
+	for i, n := range c.nodes {
+		wg.Go(func() { errs[i] = n.stop(ctx) })
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// Run runs three nodes until a signal.
+func (c *LocalCmd) Run(env *shell.Env) (err error) {
+	ctx, cancel := env.UntilSignal()
+	defer cancel(nil)
+	each := make([]ports, localNodes)
+	for i := range each {
+		each[i] = fixedPorts(i)
+		if err := each[i].checkFree(ctx); err != nil { // or another cluster would answer in place of this one
+			return shell.Usage(err)
+		}
+	}
+	cluster, err := newLocalCluster(c.Dir, "lan", each)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, cluster.stop(env.Context)) }()
+	env.Line("Starting three nodes below %s …", shell.Absolute(c.Dir))
+	if err := cluster.start(ctx); err != nil {
+		if ctx.Err() != nil {
+			return nil
+		}
+		return err
+	}
+	env.Line("\nThree nodes serve; they found each other by gossip from one seed.\n")
+	for _, n := range cluster.nodes {
+		env.Line("  %s  clients nats://%s  admin http://%s  log %s", n.id, n.client, n.admin, n.logFile())
+	}
+	env.Line("\nThe web console is at http://%s/, and on the admin address of each other node.", cluster.nodes[0].admin)
+	env.Line("\nNext, in another terminal:\n")
+	for _, line := range FirstSteps(strings.Join(cluster.urls(), ",")) {
+		env.Line("  %s", line)
+	}
+	env.Line("  holdfast cluster status --admin %s", cluster.nodes[0].admin)
+	env.Line("\nCtrl-C stops all three.")
+	return cluster.watch(ctx, env)
+}
+
+// watch reports each node that exits. It returns when ctx ends, or with an error when no node is left.
+func (c *localCluster) watch(ctx context.Context, env *shell.Env) error {
+	ended := make(chan *process, len(c.nodes))
+	for _, n := range c.nodes {
+		exited := n.current.Load().exited
+		go func() { <-exited; ended <- n }()
+	}
+	for range c.nodes {
+		select {
+		case <-ctx.Done():
+			env.Line("Stopping …")
+			return nil
+		case n := <-ended:
+			how := "graceful shutdown"
+			if err := n.current.Load().err; err != nil {
+				how = err.Error()
+			}
+			env.Line("%s has exited: %s; its log is %s", n.id, how, n.logFile())
+		}
+	}
+	return errors.New("all three nodes have exited")
+}
+
+// FirstSteps returns commands that create a queue, publish a job and take it.
+func FirstSteps(url string) []string {
+	return []string{
+		"export NATS_URL=" + url,
+		"holdfast queue add ORDERS --subjects 'orders.>'",
+		"nats publish --jetstream orders.new 'one coffee'",
+		"nats consumer next ORDERS workers",
+	}
+}

@@ -1,0 +1,175 @@
+package operate
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/replication"
+)
+
+// clusterStatus is the result of cluster status, and its output with --json.
+type clusterStatus struct {
+	// Availability is nil if the node runs a version without /availability.
+	Availability *node.Availability   `json:"availability,omitempty"`
+	Groups       []replication.Status `json:"groups"`
+	Ready        node.Health          `json:"ready"`
+	Health       node.Health          `json:"health"`
+}
+
+// Run prints the state of the groups, how many more nodes may fail, and whether the node serves.
+func (c *StatusCmd) Run(env *shell.Env) error {
+	var s clusterStatus
+	if err := c.Client.Get(env.Context, "/raft", &s.Groups); err != nil {
+		return err
+	}
+	if err := c.Client.Get(env.Context, "/readyz", &s.Ready); err != nil {
+		return err
+	}
+	if err := c.Client.Get(env.Context, "/availability", &s.Availability); err != nil && !isUnknownRoute(err) {
+		return err
+	}
+	if err := c.Client.Get(env.Context, "/healthz", &s.Health); err != nil && !isUnknownRoute(err) {
+		return err
+	}
+	printed, err := c.Client.Print(env, s)
+	if !printed {
+		err = s.print(env, c.Client.Admin)
+	}
+	if err == nil && c.Check && !s.Ready.OK {
+		return fmt.Errorf("the node at %s does not serve", c.Client.Admin)
+	}
+	return err
+}
+
+func (s *clusterStatus) print(env *shell.Env, admin string) error {
+	rows := [][]string{{"GROUP", "ROLE", "LEADER", "TERM", "COMMIT", "APPLIED", "LAST", "MEMBERS"}}
+	for i := range s.Groups {
+		g := &s.Groups[i]
+		var members []string
+		for _, m := range g.Members {
+			members = append(members, s.describeMember(m))
+		}
+		rows = append(rows, []string{
+			fmt.Sprint(g.Group), string(g.Role), shell.Dash(g.Leader), fmt.Sprint(g.Term), fmt.Sprint(g.Commit),
+			fmt.Sprint(g.Applied), fmt.Sprint(g.LastLog), shell.Dash(strings.Join(members, " ")),
+		})
+	}
+	if err := env.Table(rows); err != nil {
+		return err
+	}
+	env.Line("")
+	s.printAvailability(env)
+	s.printLowDisks(env)
+	problems := slices.Clone(s.Ready.Reasons)
+	for _, reason := range s.Health.Reasons {
+		if !slices.Contains(problems, reason) {
+			problems = append(problems, reason)
+		}
+	}
+	switch {
+	case !s.Ready.OK:
+		env.Line("The node at %s does not serve: %s.", admin, strings.Join(problems, "; "))
+	case len(problems) > 0:
+		env.Line("The node at %s serves, but has a problem: %s.", admin, strings.Join(problems, "; "))
+	default:
+		env.Line("The node at %s serves.", admin)
+	}
+	return nil
+}
+
+// printLowDisks names the nodes that are low on disk space, and the groups that reject publishes as a result.
+func (s *clusterStatus) printLowDisks(env *shell.Env) {
+	if s.Availability == nil {
+		return
+	}
+	for _, n := range s.Availability.Nodes {
+		if !n.LowDisk {
+			continue
+		}
+		var led []string
+		for i := range s.Groups {
+			if g := &s.Groups[i]; g.Leader == n.ID && g.Group != replication.Metadata {
+				led = append(led, fmt.Sprint(g.Group))
+			}
+		}
+		if len(led) == 0 {
+			env.Line("%s is low on disk space, and would reject publishes as a leader.", n.ID)
+		} else {
+			env.Line("%s is low on disk space, so these groups reject publishes: %s.", n.ID, strings.Join(led, ", "))
+		}
+	}
+}
+
+// describeMember returns a node's ID, followed in parentheses by anything unusual about it.
+func (s *clusterStatus) describeMember(m replication.Member) string {
+	var marks []string
+	if !m.Voter {
+		marks = append(marks, "non-voter")
+	}
+	if s.Availability != nil {
+		for _, n := range s.Availability.Nodes {
+			switch {
+			case n.ID != m.Node:
+			case !n.Reachable:
+				marks = append(marks, "unreachable")
+			case n.Stopping:
+				marks = append(marks, "stopping")
+			}
+		}
+	}
+	if len(marks) == 0 {
+		return m.Node
+	}
+	return m.Node + "(" + strings.Join(marks, ",") + ")"
+}
+
+func (s *clusterStatus) printAvailability(env *shell.Env) {
+	a := s.Availability
+	if a == nil {
+		env.Line("This node's version does not report which nodes are reachable.")
+		return
+	}
+	var unreachable []string
+	for _, n := range a.Nodes {
+		if !n.Reachable {
+			unreachable = append(unreachable, n.ID)
+		}
+	}
+	reachable := fmt.Sprintf("Reachable nodes: %d of %d", len(a.Nodes)-len(unreachable), len(a.Nodes))
+	if len(unreachable) > 0 {
+		reachable += " (unreachable: " + strings.Join(unreachable, ", ") + ")"
+	}
+	env.Line("%s.", reachable)
+	env.Line("%s", faultTolerance(a))
+}
+
+// faultTolerance states how many more nodes may fail, and names the group that sets that limit if it has lost a voter.
+func faultTolerance(a *node.Availability) string {
+	var weakest node.GroupAvailability
+	for i, g := range a.Groups {
+		if i == 0 || g.Healthy-g.Needed < weakest.Healthy-weakest.Needed {
+			weakest = g
+		}
+	}
+	var text string
+	switch {
+	case !a.Majority && weakest.Healthy+len(weakest.Problems) == 0:
+		return fmt.Sprintf("Group %d has no voters yet.", weakest.Group)
+	case !a.Majority:
+		text = "There is no majority."
+	case a.MayFail == 0:
+		text = "No more nodes may fail."
+	case a.MayFail == 1:
+		text = "1 more node may fail."
+	default:
+		text = fmt.Sprintf("%d more nodes may fail.", a.MayFail)
+	}
+	if len(weakest.Problems) > 0 {
+		text += fmt.Sprintf(" Group %d needs %d healthy voters and has %d (%s).",
+			weakest.Group, weakest.Needed, weakest.Healthy, strings.Join(weakest.Problems, "; "))
+	}
+	return text
+}

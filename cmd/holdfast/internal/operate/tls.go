@@ -1,0 +1,60 @@
+package operate
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"strings"
+)
+
+// httpClient returns the client for admin listeners. It trusts --admin-tls-ca if that is set, else the system's roots.
+func (f *Flags) httpClient() (*http.Client, error) {
+	if f.TLSCA == "" {
+		return http.DefaultClient, nil
+	}
+	pem, err := os.ReadFile(f.TLSCA)
+	if err != nil {
+		return nil, fmt.Errorf("--admin-tls-ca: %w", err)
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(pem) {
+		return nil, fmt.Errorf("--admin-tls-ca: %s holds no PEM certificate", f.TLSCA)
+	}
+	return &http.Client{Transport: &http.Transport{
+		Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true,
+		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},
+	}}, nil
+}
+
+// baseURL is adminURL with https as the default if the flags ask for TLS, so that a redirect to another node's bare
+// address never sends the token unencrypted.
+func (f *Flags) baseURL(admin string) (string, error) {
+	base, err := adminURL(admin)
+	rest, plain := strings.CutPrefix(base, "http://")
+	switch {
+	case !plain || f.TLSCA == "" && !strings.HasPrefix(strings.ToLower(f.Admin), "https://"):
+		return base, err
+	case strings.Contains(admin, "://"):
+		return "", fmt.Errorf("--admin: %s is not encrypted, but --admin-tls-ca is set; use https://", admin)
+	}
+	return "https://" + rest, nil
+}
+
+// withTLSRemedy adds the remedy to an error that comes from a mismatch of TLS settings.
+func withTLSRemedy(err error) error {
+	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
+		return fmt.Errorf("%w; give the certificate of its CA with --admin-tls-ca", err)
+	}
+	if errors.Is(err, http.ErrSchemeMismatch) {
+		return fmt.Errorf("%w; the node was started without --admin-tls-cert", err)
+	}
+	return err
+}
+
+// wantsTLS recognizes the reply of a TLS listener to a plain request.
+func wantsTLS(resp *http.Response, body []byte) bool {
+	return resp.StatusCode == http.StatusBadRequest && strings.Contains(string(body), "HTTP request to an HTTPS server")
+}

@@ -1,0 +1,54 @@
+package shell
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"text/tabwriter"
+)
+
+// ErrInterrupted is the cause of a context that a signal has ended.
+var ErrInterrupted = errors.New("interrupted")
+
+// Env is the process that a command runs in.
+type Env struct {
+	Context context.Context  //nolint:containedctx // the process's own
+	Signals <-chan os.Signal // SIGINT and SIGTERM
+	Reloads <-chan os.Signal // SIGHUP
+	Stdin   io.Reader
+	Stdout  io.Writer
+	Stderr  io.Writer
+	Args    []string
+}
+
+// UntilSignal returns a context that the first signal ends with ErrInterrupted.
+func (e *Env) UntilSignal() (context.Context, context.CancelCauseFunc) {
+	ctx, cancel := context.WithCancelCause(e.Context)
+	go func() {
+		select {
+		case <-e.Signals:
+			cancel(ErrInterrupted)
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, cancel
+}
+
+// Line prints one line to standard output.
+func (e *Env) Line(format string, args ...any) {
+	_, _ = fmt.Fprintf(e.Stdout, format+"\n", args...) // the reader may be gone
+}
+
+// Table prints rows to standard output, in aligned columns.
+func (e *Env) Table(rows [][]string) error {
+	w := tabwriter.NewWriter(e.Stdout, 0, 0, 2, ' ', 0)
+	for _, r := range rows {
+		if _, err := fmt.Fprintln(w, strings.TrimRight(strings.Join(r, "\t"), "\t")); err != nil {
+			return err
+		}
+	}
+	return w.Flush()
+}
