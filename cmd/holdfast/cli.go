@@ -71,7 +71,7 @@ func run(env *shell.Env) (code int) {
 		_, _ = fmt.Fprintf(env.Stderr, "holdfast: %s\nSee holdfast --help.\n", redactURLs(err.Error()))
 		return shell.ExitUsage
 	}
-	return exitCode(env, ctx.Run(env, queueProcess(env)))
+	return exitCode(env, ctx.Run(env, clientProcess(env)))
 }
 
 // exitCode prints an error and returns its exit code.

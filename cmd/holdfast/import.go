@@ -2,7 +2,6 @@ package main
 
 import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/migrate"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 )
 
@@ -12,7 +11,7 @@ type importCmd struct {
 
 // Run copies streams from a JetStream server.
 func (c *importCmd) Run(env *shell.Env) error {
-	ctx, cancel := natsclient.UntilSignal(env.Context, env.Signals)
+	ctx, cancel := env.UntilSignal()
 	defer cancel(nil)
 	return migrate.Import(ctx, &c.Options, env.Stdout, env.Stderr)
 }

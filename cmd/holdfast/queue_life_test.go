@@ -13,8 +13,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/demo"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/queue"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/testenv"
 	testprocess "github.com/holdfast-mq/holdfast/testenv/process"
@@ -70,7 +70,7 @@ func (q queueTest) addDeadLetters(n int) {
 }
 
 // runWith runs a command in a process that setUp has changed, and returns all its output.
-func (q queueTest) runWith(command string, setUp func(*queue.Process)) (string, error) {
+func (q queueTest) runWith(command string, setUp func(*natsclient.Process)) (string, error) {
 	q.t.Helper()
 	var out bytes.Buffer
 	env := &shell.Env{Context: q.t.Context(), Stdout: &out, Stderr: &out}
@@ -78,7 +78,7 @@ func (q queueTest) runWith(command string, setUp func(*queue.Process)) (string, 
 	q.must(err)
 	ctx, err := parser.Parse(strings.Fields("queue " + command))
 	q.must(err)
-	p := queueProcess(env)
+	p := clientProcess(env)
 	p.DefaultURL, p.FindNode = q.url, func(context.Context) (string, bool) { return "", false }
 	setUp(p)
 	err = ctx.Run(p)
@@ -210,7 +210,7 @@ func TestQueueRemovalsNeedConfirmation(t *testing.T) {
 	q := startQueueTest(t, "")
 	q.addDeadLetters(1)
 	q.publish("q.a", "q.a", "q.b", "q.c", "q.c") // 2 to 6
-	answer := func(r io.Reader) func(*queue.Process) { return func(p *queue.Process) { p.Terminal = r } }
+	answer := func(r io.Reader) func(*natsclient.Process) { return func(p *natsclient.Process) { p.Terminal = r } }
 	for _, command := range []string{"rm Q", "purge Q", "purge Q --dead", "cancel Q --seq 2", "cancel Q --filter q.b"} {
 		q.want(shell.ExitFailed, command, "nothing was changed", "--force")
 		for _, text := range []string{"", "\n", "no\n"} {
@@ -290,7 +290,7 @@ func TestQueueCommandsFindTheLocalNode(t *testing.T) {
 	q, n := startQueueNode(t, "")
 	unused, err := (&testenv.Ports{}).Address()
 	q.must(err)
-	elsewhere := func(p *queue.Process) {
+	elsewhere := func(p *natsclient.Process) {
 		p.DefaultURL, p.FindNode = "nats://"+unused, (&operate.Flags{Admin: n.AdminURL(), Timeout: time.Minute}).ClientURL
 	}
 	if out, err := q.runWith("add Q", elsewhere); err != nil || !strings.Contains(out, "Using the node on this host, at "+q.url) ||

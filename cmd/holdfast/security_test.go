@@ -61,7 +61,7 @@ func TestSecurityHangupReloadsAndNeverEndsTheProcess(t *testing.T) {
 		args = append(args, "--"+flag+"listen=127.0.0.1:0")
 	}
 	cmd := exec.CommandContext(t.Context(), os.Args[0], args...)
-	cmd.Stdout, cmd.Stderr, cmd.Env = out, out, plainEnvironment()
+	cmd.Stdout, cmd.Stderr, cmd.Env = out, out, []string{} // no HOLDFAST_ variables
 	must(cmd.Start())
 	exited := make(chan error, 1)
 	go func() { exited <- cmd.Wait() }()

@@ -101,7 +101,7 @@ func TestEveryCommandExpandsItsPaths(t *testing.T) {
 		"serve --config=~/x":                func(c *cli) string { return c.Serve.File },
 		"serve --nats-config=~/x":           func(c *cli) string { return c.Serve.Node.NATSConfig },
 		"serve --cluster-secret-file=~/x":   func(c *cli) string { return c.Serve.Node.ClusterSecretFile },
-		"leave --admin-token-file=$HOME/x":  func(c *cli) string { return c.Leave.Ask.TokenFile },
+		"leave --admin-token-file=$HOME/x":  func(c *cli) string { return c.Leave.Client.TokenFile },
 		"cluster local --dir=~/x":           func(c *cli) string { return c.Cluster.Local.Dir },
 		"cluster recover ~/x --survivor=n1": func(c *cli) string { return c.Cluster.Recover.Dir },
 		"demo --dir=~/x":                    func(c *cli) string { return c.Demo.Dir },
@@ -154,8 +154,8 @@ func TestOperatorCommandsWarnOfUnknownVariables(t *testing.T) {
 func TestDurationsTakeBareSecondsAndSpelledOutUnits(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{"90", "90S", "1m30s", "1.5 min", "90 seconds", "90000ms"} {
-		if c, _ := parsedCommand(t, "leave", "--timeout", text); c.Leave.Ask.Timeout != 90*time.Second {
-			t.Errorf("%q: %v", text, c.Leave.Ask.Timeout)
+		if c, _ := parsedCommand(t, "leave", "--timeout", text); c.Leave.Client.Timeout != 90*time.Second {
+			t.Errorf("%q: %v", text, c.Leave.Client.Timeout)
 		}
 	}
 	for _, text := range []string{"1d12h", "1.5 days", "1 Day 12 hours"} {

@@ -1,31 +1,13 @@
 package natsclient
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
 )
-
-// ErrInterrupted is the cause of a context that a signal has ended.
-var ErrInterrupted = errors.New("interrupted")
-
-// UntilSignal returns a context that ends with the first signal.
-func UntilSignal(parent context.Context, signals <-chan os.Signal) (context.Context, context.CancelCauseFunc) {
-	ctx, cancel := context.WithCancelCause(parent)
-	go func() {
-		select {
-		case <-signals:
-			cancel(ErrInterrupted)
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, cancel
-}
 
 // Check rejects flags that contradict each other. prefix is how their names begin, such as "--" or "--from-".
 func (f *Flags) Check(prefix string) error {

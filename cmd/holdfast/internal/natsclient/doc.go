@@ -1,3 +1,6 @@
-// Package natsclient holds what the commands that are NATS clients share: the flags of one connection, connecting with
-// errors that name those flags, decoding replies of the JetStream API, and text that is safe to print.
+// Package natsclient holds what the commands that are NATS clients share: the flags of a connection, connecting with
+// errors that name those flags, requests to the JetStream API, and output that is safe to print.
+//
+// Results go to standard output, as text or as one JSON document, and progress goes to standard error. Payloads, names
+// and errors come from other users, so characters that a terminal would act on are escaped in both forms.
 package natsclient

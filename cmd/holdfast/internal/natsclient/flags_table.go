@@ -1,5 +1,7 @@
 package natsclient
 
+import "time"
+
 // Flags are the credentials, TLS settings and domain of one connection. The variables are those of the nats CLI.
 type Flags struct {
 	User     string `env:"NATS_USER" placeholder:"NAME" help:"User name."`
@@ -12,4 +14,12 @@ type Flags struct {
 	TLSKey   string `name:"tlskey" env:"NATS_KEY" placeholder:"FILE" help:"Private key of the client certificate."`
 	TLSFirst bool   `name:"tlsfirst" help:"Start with the TLS handshake, for a server with handshake_first."`
 	Domain   string `name:"js-domain" placeholder:"NAME" help:"JetStream domain."`
+}
+
+// ClientFlags are the flags of a command with one connection. The variables are those of the nats CLI.
+type ClientFlags struct {
+	Server  string        `short:"s" env:"NATS_URL" placeholder:"URL" help:"Server to connect to, or several separated by commas (default: nats://127.0.0.1:4222, else the node on this host)." group:"Connection"`
+	Access  Flags         `embed:"" group:"Connection"`
+	Timeout time.Duration `default:"10s" help:"How long to wait for the connection and for each reply." group:"Connection"`
+	JSON    bool          `name:"json" help:"Print the result as JSON."`
 }

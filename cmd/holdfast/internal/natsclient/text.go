@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 )
 
@@ -46,3 +47,43 @@ var userInfo = regexp.MustCompile(`( *[a-z]+://)?[^,"]+@`)
 
 // WithoutSecrets removes the user, password or token from the URLs in a text.
 func WithoutSecrets(text string) string { return userInfo.ReplaceAllString(text, "$1") }
+
+const day = 24 * time.Hour
+
+// Duration returns a setting exactly, without the units that are zero: "1h", "2d12h" or "1.5s".
+func Duration(d time.Duration) string {
+	var text string
+	for i, unit := range []time.Duration{day, time.Hour, time.Minute} {
+		if d >= unit {
+			text += fmt.Sprintf("%d%c", int64(d/unit), "dhm"[i])
+			d %= unit
+		}
+	}
+	if d != 0 || text == "" {
+		text += d.String()
+	}
+	return text
+}
+
+// RoughDuration rounds a measured duration to two units, and to seconds at least.
+func RoughDuration(d time.Duration) string {
+	switch {
+	case d >= day:
+		return Duration(d.Round(time.Hour))
+	case d >= time.Hour:
+		return Duration(d.Round(time.Minute))
+	}
+	return Duration(max(d.Round(time.Second), time.Second))
+}
+
+// Size rounds a number of bytes: "11.4 MiB".
+func Size(bytes uint64) string {
+	if bytes < 1024 {
+		return Count(bytes, "byte")
+	}
+	n, unit := float64(bytes)/1024, 0
+	for ; n >= 1023.95; unit++ {
+		n /= 1024
+	}
+	return fmt.Sprintf("%s %ciB", strings.TrimSuffix(strconv.FormatFloat(n, 'f', 1, 64), ".0"), "KMGTPE"[unit])
+}

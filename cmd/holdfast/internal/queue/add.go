@@ -51,9 +51,9 @@ type parts struct {
 }
 
 // Run creates the parts of a queue that are missing. It never changes one that exists.
-func (a *addCmd) Run(p *Process) error {
-	return p.run(&a.Client, func(ctx context.Context, c *client) error {
-		if err := checkQueueName(a.Name); err != nil {
+func (a *addCmd) Run(p *natsclient.Process) error {
+	return run(p, &a.Client, func(ctx context.Context, c *client) error {
+		if err := natsclient.CheckQueueName(a.Name); err != nil {
 			return err
 		}
 		have, err := a.find(ctx, c)
@@ -66,18 +66,18 @@ func (a *addCmd) Run(p *Process) error {
 		if err := a.create(ctx, c, have); err != nil {
 			return err
 		}
-		return c.print(have, func(w io.Writer) { have.describe(w, c) })
+		return c.Print(have, func(w io.Writer) { have.describe(w, c) })
 	})
 }
 
 func (a *addCmd) find(ctx context.Context, c *client) (*parts, error) {
 	have, queue := &parts{Created: []string{}}, a.queueConfig()
-	info, err := c.stream(ctx, a.Name)
+	info, err := c.Stream(ctx, a.Name)
 	if err != nil {
 		return nil, err
 	}
 	if info != nil {
-		if err := checkIsQueue(&info.Config); err != nil {
+		if err := natsclient.CheckIsQueue(&info.Config); err != nil {
 			return nil, err
 		}
 		have.Queue, queue = &info.Config, &info.Config
@@ -97,7 +97,7 @@ func (c *client) findDeadLetters(ctx context.Context, queue *jsapi.StreamConfig)
 	if name == "" {
 		return nil, nil
 	}
-	info, err := c.stream(ctx, name)
+	info, err := c.Stream(ctx, name)
 	if err == nil && info != nil && info.Config.DeadLetterFor() != queue.Name {
 		return nil, fmt.Errorf("stream %q exists and is not the dead-letter stream of %q; choose another name with "+
 			"--dead-letter", name, queue.Name)
@@ -157,7 +157,7 @@ func (a *addCmd) compare(c *client, have *parts) error {
 		edit = append(edit, change.words()...)
 	}
 	return fmt.Errorf("%s exists with %s %s, not %s; nothing was changed. Leave the flag out, or run: %s",
-		what, changes[0].Flag, changes[0].From, changes[0].To, c.commandLine(edit...))
+		what, changes[0].Flag, changes[0].From, changes[0].To, c.CommandLine(edit...))
 }
 
 // create makes the queue first: if its subjects are taken, nothing is left behind.
@@ -208,12 +208,12 @@ func (a *addCmd) createConsumer(ctx context.Context, c *client) (*jsapi.Consumer
 func (c *client) putConsumer(
 	ctx context.Context, queue string, cfg *jsapi.ConsumerConfig, action jsapi.ConsumerAction,
 ) (*jsapi.ConsumerInfo, error) {
-	return request[*jsapi.ConsumerInfo](ctx, c, c.subject(jsapi.VerbConsumerCreate, queue, cfg.Durable),
+	return natsclient.Request[*jsapi.ConsumerInfo](ctx, c.Client, c.Subject(jsapi.VerbConsumerCreate, queue, cfg.Durable),
 		jsapi.CreateConsumerRequest{Stream: queue, Config: *cfg, Action: action})
 }
 
 func (c *client) createStream(ctx context.Context, cfg *jsapi.StreamConfig) (*jsapi.StreamConfig, error) {
-	info, err := request[jsapi.StreamInfo](ctx, c, c.subject(jsapi.VerbStreamCreate, cfg.Name), cfg)
+	info, err := natsclient.Request[jsapi.StreamInfo](ctx, c.Client, c.Subject(jsapi.VerbStreamCreate, cfg.Name), cfg)
 	if err == nil && info.Config.IsJobQueue() != cfg.IsJobQueue() {
 		err = errors.New("the server dropped the metadata, so it is not Holdfast")
 	}
@@ -233,12 +233,12 @@ func (p *parts) describe(w io.Writer, c *client) {
 		line(w, "Dead letters\t%s\t%s\tkeeps jobs that fail for good", p.DeadLetters.Name, state("dead_letter"))
 	}
 	line(w, "Consumer\t%s\t%s\tattempts %s, ack wait %s, running jobs %s", p.Consumer.Durable, state("consumer"),
-		limit(p.Consumer.MaxDeliver), duration(p.Consumer.AckWait), limit(p.Consumer.MaxAckPending))
+		limit(p.Consumer.MaxDeliver), natsclient.Duration(p.Consumer.AckWait), limit(p.Consumer.MaxAckPending))
 	line(w, "\nNext, publish a job, look at the queue, and take the job:")
 	subject := exampleSubject(p.Queue)
-	line(w, "  %s", c.commandLine("nats", "pub", "--jetstream", subject, "hello"))
-	line(w, "  %s", c.commandLine("holdfast", "queue", "info", name))
-	line(w, "  %s", c.commandLine("nats", "consumer", "next", name, p.Consumer.Durable))
+	line(w, "  %s", c.CommandLine("nats", "pub", "--jetstream", subject, "hello"))
+	line(w, "  %s", c.CommandLine("holdfast", "queue", "info", name))
+	line(w, "  %s", c.CommandLine("nats", "consumer", "next", name, p.Consumer.Durable))
 }
 
 // exampleSubject returns a subject that the queue accepts.

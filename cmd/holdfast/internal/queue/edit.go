@@ -6,6 +6,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -30,9 +31,9 @@ type update struct {
 }
 
 // Run changes the settings that the flags name. It validates all of them before it changes any.
-func (e *editCmd) Run(p *Process) error {
-	return p.run(&e.Client, func(ctx context.Context, c *client) error {
-		queue, err := c.queue(ctx, e.Name)
+func (e *editCmd) Run(p *natsclient.Process) error {
+	return run(p, &e.Client, func(ctx context.Context, c *client) error {
+		queue, err := c.Queue(ctx, e.Name)
 		if err != nil {
 			return err
 		}
@@ -44,14 +45,14 @@ func (e *editCmd) Run(p *Process) error {
 			return err
 		}
 		if len(plan.losses) > 0 && !e.Force {
-			if err := c.confirm(ctx, "remove the oldest of "+strings.Join(plan.losses, " and of ")); err != nil {
+			if err := c.Confirm(ctx, "remove the oldest of "+strings.Join(plan.losses, " and of ")); err != nil {
 				return err
 			}
 		}
 		if err := plan.send(ctx); err != nil {
 			return err
 		}
-		return c.print(plan, plan.describe)
+		return c.Print(plan, plan.describe)
 	})
 }
 
@@ -118,10 +119,10 @@ func (p *edit) updateStream(c *client, have *jsapi.StreamInfo, want *jsapi.Strea
 	if exceeds(have.State.Msgs, have.Config.MaxMsgs, want.MaxMsgs) ||
 		exceeds(have.State.Bytes, have.Config.MaxBytes, want.MaxBytes) {
 		p.losses = append(p.losses, fmt.Sprintf("%s (%s) in %s, which exceed the new limit",
-			count(have.State.Msgs, noun(have)), size(have.State.Bytes), want.Name))
+			count(have.State.Msgs, noun(have)), natsclient.Size(have.State.Bytes), want.Name))
 	}
 	p.add(want.Name, changes, func(ctx context.Context) error {
-		_, err := request[jsapi.StreamInfo](ctx, c, c.subject(jsapi.VerbStreamUpdate, want.Name), want)
+		_, err := natsclient.Request[jsapi.StreamInfo](ctx, c.Client, c.Subject(jsapi.VerbStreamUpdate, want.Name), want)
 		return err
 	})
 }

@@ -6,9 +6,9 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 )
 
-// Command is the command line below "holdfast queue". Each command has a method Run(*Process) error. The parser must
-// provide the mappers "wait", "limit" and "size-limit"; the last two read "unlimited" as -1. It must reject a repeat of a
-// flag with the tag "once".
+// Command is the command line below "holdfast queue". Each command has a method Run(*natsclient.Process) error. The parser
+// must provide the mappers "wait", "limit" and "size-limit"; the last two read "unlimited" as -1. It must reject a repeat
+// of a flag with the tag "once".
 type Command struct {
 	Add     addCmd     `cmd:"" help:"Create a job queue with its dead-letter stream and a consumer. Safe to repeat."`
 	Edit    editCmd    `cmd:"" help:"Change the settings of a queue and its consumer. Those that no flag names stay."`
@@ -23,14 +23,6 @@ type Command struct {
 	Purge   purgeCmd   `cmd:"" help:"Remove all jobs and schedules of a queue, or all its dead letters."`
 	Release releaseCmd `cmd:"" help:"Free the keys that cancelled or purged jobs still hold, once their workers are dead."`
 	Rm      rmCmd      `cmd:"" help:"Delete a queue with its jobs, consumers and dead letters."`
-}
-
-// clientFlags are the flags of every command. The variables are those of the nats CLI.
-type clientFlags struct {
-	Server  string           `short:"s" env:"NATS_URL" placeholder:"URL" help:"Server to connect to, or several separated by commas (default: nats://127.0.0.1:4222, else the node on this host)." group:"Connection"`
-	Access  natsclient.Flags `embed:"" group:"Connection"`
-	Timeout time.Duration    `default:"10s" help:"How long to wait for the connection and for each reply." group:"Connection"`
-	JSON    bool             `name:"json" help:"Print the result as JSON."`
 }
 
 // queueSettings are the settings of a queue that can change. Like consumerSettings, they hold nil or "" for a flag that
@@ -65,7 +57,7 @@ type addCmd struct {
 	Consumer string           `once:"" placeholder:"NAME" help:"Name of the durable consumer that workers share (default: workers)." group:"Consumer"`
 	Workers  consumerSettings `embed:"" group:"Consumer"`
 
-	Client clientFlags `embed:""`
+	Client natsclient.ClientFlags `embed:""`
 }
 
 type editCmd struct {
@@ -77,16 +69,16 @@ type editCmd struct {
 	Consumer string           `once:"" placeholder:"NAME" help:"Consumer to change, if the queue has several." group:"Consumer"`
 	Workers  consumerSettings `embed:"" group:"Consumer"`
 
-	Client clientFlags `embed:""`
+	Client natsclient.ClientFlags `embed:""`
 }
 
 type lsCmd struct {
-	Client clientFlags `embed:""`
+	Client natsclient.ClientFlags `embed:""`
 }
 
 type infoCmd struct {
-	Name   string      `arg:"" help:"Name of the queue."`
-	Client clientFlags `embed:""`
+	Name   string                 `arg:"" help:"Name of the queue."`
+	Client natsclient.ClientFlags `embed:""`
 }
 
 // selection says which messages peek and dead show.
@@ -98,58 +90,66 @@ type selection struct {
 }
 
 type peekCmd struct {
-	Name   string      `arg:"" help:"Name of the queue."`
-	Select selection   `embed:""`
-	Client clientFlags `embed:""`
+	Name   string                 `arg:"" help:"Name of the queue."`
+	Select selection              `embed:""`
+	Client natsclient.ClientFlags `embed:""`
 }
 
 type deadCmd struct {
-	Name   string      `arg:"" help:"Name of the queue."`
-	Select selection   `embed:""`
-	Client clientFlags `embed:""`
+	Name   string                 `arg:"" help:"Name of the queue."`
+	Select selection              `embed:""`
+	Client natsclient.ClientFlags `embed:""`
 }
 
 type redriveCmd struct {
-	Name   string      `arg:"" help:"Name of the queue."`
-	Filter string      `once:"" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed."`
-	Seq    sequences   `placeholder:"N" help:"Only these dead letters, as numbered by holdfast queue dead."`
-	Limit  *int        `placeholder:"N" help:"Move at most this many (default: all)."`
-	Client clientFlags `embed:""`
+	Name   string                 `arg:"" help:"Name of the queue."`
+	Filter string                 `once:"" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed."`
+	Seq    sequences              `placeholder:"N" help:"Only these dead letters, as numbered by holdfast queue dead."`
+	Limit  *int                   `placeholder:"N" help:"Move at most this many (default: all)."`
+	Client natsclient.ClientFlags `embed:""`
 }
 
 type pauseCmd struct {
-	Name     string         `arg:"" help:"Name of the queue."`
-	For      *time.Duration `placeholder:"DURATION" help:"Resume automatically after this long (default: never)."`
-	Consumer []string       `placeholder:"NAME" help:"Only these consumers (default: all)."`
-	Client   clientFlags    `embed:""`
+	Name     string                 `arg:"" help:"Name of the queue."`
+	For      *time.Duration         `placeholder:"DURATION" help:"Resume automatically after this long (default: never)."`
+	Consumer []string               `placeholder:"NAME" help:"Only these consumers (default: all)."`
+	Client   natsclient.ClientFlags `embed:""`
 }
 
 type resumeCmd struct {
-	Name     string      `arg:"" help:"Name of the queue."`
-	Consumer []string    `placeholder:"NAME" help:"Only these consumers (default: all)."`
-	Client   clientFlags `embed:""`
+	Name     string                 `arg:"" help:"Name of the queue."`
+	Consumer []string               `placeholder:"NAME" help:"Only these consumers (default: all)."`
+	Client   natsclient.ClientFlags `embed:""`
 }
 
 type cancelCmd struct {
-	Name   string      `arg:"" help:"Name of the queue."`
-	Seq    sequences   `xor:"which" placeholder:"N" help:"The sequences to remove, as a publish returned them."`
-	Filter *string     `xor:"which" once:"" placeholder:"SUBJECT" help:"Remove everything on these subjects; wildcards are allowed."`
-	Dead   bool        `help:"Remove dead letters instead, as numbered by holdfast queue dead."`
-	Force  bool        `short:"f" help:"Do not ask for confirmation."`
-	Client clientFlags `embed:""`
+	Name   string                 `arg:"" help:"Name of the queue."`
+	Seq    sequences              `xor:"which" placeholder:"N" help:"The sequences to remove, as a publish returned them."`
+	Filter *string                `xor:"which" once:"" placeholder:"SUBJECT" help:"Remove everything on these subjects; wildcards are allowed."`
+	Dead   bool                   `help:"Remove dead letters instead, as numbered by holdfast queue dead."`
+	Force  bool                   `short:"f" help:"Do not ask for confirmation."`
+	Client natsclient.ClientFlags `embed:""`
 }
 
 type purgeCmd struct {
-	Name   string      `arg:"" help:"Name of the queue."`
-	Filter *string     `once:"" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed."`
-	Dead   bool        `help:"Remove the dead letters instead of the jobs."`
-	Force  bool        `short:"f" help:"Do not ask for confirmation."`
-	Client clientFlags `embed:""`
+	Name   string                 `arg:"" help:"Name of the queue."`
+	Filter *string                `once:"" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed."`
+	Dead   bool                   `help:"Remove the dead letters instead of the jobs."`
+	Force  bool                   `short:"f" help:"Do not ask for confirmation."`
+	Client natsclient.ClientFlags `embed:""`
 }
 
 type rmCmd struct {
-	Name            string      `arg:"" help:"Name of the queue, or of a dead-letter stream whose queue is gone."`
-	KeepDeadLetters bool        `help:"Keep the dead-letter stream."`
-	Force           bool        `short:"f" help:"Do not ask for confirmation."`
-	Client          clientFlags `embed:""`
+	Name            string                 `arg:"" help:"Name of the queue, or of a dead-letter stream whose queue is gone."`
+	KeepDeadLetters bool                   `help:"Keep the dead-letter stream."`
+	Force           bool                   `short:"f" help:"Do not ask for confirmation."`
+	Client          natsclient.ClientFlags `embed:""`
+}
+
+type releaseCmd struct {
+	Name   string                 `arg:"" help:"Name of the queue."`
+	Key    string                 `once:"" placeholder:"KEY" help:"The job's Holdfast-Key, or its subject if that is the key."`
+	Tenant string                 `once:"" placeholder:"NAME" help:"The tenant of that key, if it has one."`
+	All    bool                   `help:"End the leases of all removed jobs, as after a purge."`
+	Client natsclient.ClientFlags `embed:""`
 }

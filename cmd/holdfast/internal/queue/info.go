@@ -56,8 +56,8 @@ func (c *client) summarize(ctx context.Context, queue, letters *jsapi.StreamInfo
 }
 
 // Run lists the job queues of the account, and the dead-letter streams that no queue uses.
-func (l *lsCmd) Run(p *Process) error {
-	return p.run(&l.Client, func(ctx context.Context, c *client) error {
+func (l *lsCmd) Run(p *natsclient.Process) error {
+	return run(p, &l.Client, func(ctx context.Context, c *client) error {
 		streams, err := c.streams(ctx)
 		if err != nil {
 			return err
@@ -66,18 +66,18 @@ func (l *lsCmd) Run(p *Process) error {
 		if err != nil {
 			return err
 		}
-		if err := c.print(queues, func(w io.Writer) { c.describeList(w, queues) }); err != nil {
+		if err := c.Print(queues, func(w io.Writer) { c.describeList(w, queues) }); err != nil {
 			return err
 		}
 		notes := c.Stdout
-		if c.flags.JSON {
+		if c.Flags.JSON {
 			notes = c.Stderr
 		}
 		for _, s := range orphans(streams) {
 			line(notes, "\nNo queue uses %s, which holds %s of %s.\n  Read it with:   %s\n  Delete it with: %s",
 				s.Config.Name, contents(s), s.Config.DeadLetterFor(),
-				c.commandLine("holdfast", "queue", "dead", s.Config.Name),
-				c.commandLine("holdfast", "queue", "rm", s.Config.Name))
+				c.CommandLine("holdfast", "queue", "dead", s.Config.Name),
+				c.CommandLine("holdfast", "queue", "rm", s.Config.Name))
 		}
 		return nil
 	})
@@ -85,7 +85,7 @@ func (l *lsCmd) Run(p *Process) error {
 
 func (c *client) describeList(w io.Writer, queues []*summary) {
 	if len(queues) == 0 {
-		line(w, "There are no job queues. Create one with: %s", c.commandLine("holdfast", "queue", "add", "EMAILS"))
+		line(w, "There are no job queues. Create one with: %s", c.CommandLine("holdfast", "queue", "add", "EMAILS"))
 		return
 	}
 	line(w, "QUEUE\tSTORED\tREADY\tDELAYED\tBLOCKED\tRUNNING\tDEAD\tSUBJECTS")
@@ -124,9 +124,9 @@ func (c *client) summaries(ctx context.Context, streams []*jsapi.StreamInfo) ([]
 }
 
 // Run shows one queue, or what a plain stream lacks.
-func (i *infoCmd) Run(p *Process) error {
-	return p.run(&i.Client, func(ctx context.Context, c *client) error {
-		queue, err := c.queue(ctx, i.Name)
+func (i *infoCmd) Run(p *natsclient.Process) error {
+	return run(p, &i.Client, func(ctx context.Context, c *client) error {
+		queue, err := c.Queue(ctx, i.Name)
 		if queue != nil && !queue.Config.IsJobQueue() && queue.Config.DeadLetterFor() == "" {
 			return c.printPlainStream(queue)
 		}
@@ -141,14 +141,14 @@ func (i *infoCmd) Run(p *Process) error {
 		if err != nil {
 			return err
 		}
-		return c.print(s, func(w io.Writer) {
+		return c.Print(s, func(w io.Writer) {
 			s.describe(w)
 			for _, consumer := range s.Consumers {
 				describeConsumer(w, consumer)
 			}
 			if len(s.Consumers) == 0 {
 				line(w, "\nThe queue has no consumer. Create one with: %s",
-					c.commandLine("holdfast", "queue", "add", s.Name))
+					c.CommandLine("holdfast", "queue", "add", s.Name))
 			}
 		})
 	})
@@ -158,10 +158,10 @@ func (s *summary) describe(w io.Writer) {
 	cfg, settings := s.Config, s.Config.JobQueue()
 	line(w, "Queue\t%s", s.Name)
 	line(w, "Subjects\t%s", strings.Join(s.Subjects, ", "))
-	line(w, "Stored\t%s, %s", count(s.Stored, "message"), size(s.Bytes))
+	line(w, "Stored\t%s, %s", count(s.Stored, "message"), natsclient.Size(s.Bytes))
 	line(w, "Limits\tmessages %s, bytes %s, discard %s", limit(cfg.MaxMsgs), sizeLimit(cfg.MaxBytes), cfg.Discard)
 	if cfg.MaxAge > 0 {
-		line(w, "Max age\t%s", duration(cfg.MaxAge))
+		line(w, "Max age\t%s", natsclient.Duration(cfg.MaxAge))
 	}
 	if settings.KeyFromSubject {
 		line(w, "Key\tthe subject")
@@ -206,7 +206,8 @@ func describeConsumer(w io.Writer, info *jsapi.ConsumerInfo) {
 	}
 	line(w, "Waiting pulls\t%d of at most %d", info.NumWaiting, cfg.MaxWaiting)
 	line(w, "Attempts\t%s, ack wait %s, retry waits from %s to %s",
-		limit(cfg.MaxDeliver), duration(cfg.AckWait), duration(settings.RetryBase), duration(settings.RetryMax))
+		limit(cfg.MaxDeliver), natsclient.Duration(cfg.AckWait),
+		natsclient.Duration(settings.RetryBase), natsclient.Duration(settings.RetryMax))
 	line(w, "Limits\trunning %s, per tenant %s, rate %s",
 		limit(cfg.MaxAckPending), limit(settings.TenantMaxRunning), rate(settings))
 	for _, warning := range warnings(info) {

@@ -57,16 +57,6 @@ func (m *message) header(name string) string {
 	return ""
 }
 
-// next returns the first message on a filter from a sequence on, or nil if there is none.
-func (c *client) next(ctx context.Context, stream, filter string, from uint64) (*jsapi.StoredMsg, error) {
-	reply, err := request[jsapi.MsgGetResponse](ctx, c, c.subject(jsapi.VerbStreamMsgGet, stream),
-		jsapi.MsgGetRequest{Seq: from, NextFor: cmp.Or(filter, ">")})
-	if err != nil && !natsclient.HasCode(err, jsapi.CodeNoMessageFound) {
-		return nil, fmt.Errorf("reading stream %q from sequence %d: %w", stream, from, err)
-	}
-	return reply.Message, nil
-}
-
 // show prints the selected messages of a stream.
 func (s *selection) show(ctx context.Context, c *client, stream, noun string) error {
 	if len(s.Seq) > 0 {
@@ -74,12 +64,12 @@ func (s *selection) show(ctx context.Context, c *client, stream, noun string) er
 	}
 	found := []*message{}
 	for from := uint64(cmp.Or(orZero(s.From), 1)); ; {
-		m, err := c.next(ctx, stream, s.Filter, from)
+		m, err := c.Next(ctx, stream, s.Filter, from)
 		if err != nil {
 			return err
 		}
 		if m == nil || len(found) == s.Limit {
-			return c.print(found, func(w io.Writer) { s.describe(w, noun, found, orZero(m).Sequence) })
+			return c.Print(found, func(w io.Writer) { s.describe(w, noun, found, orZero(m).Sequence) })
 		}
 		found, from = append(found, newMessage(m)), m.Sequence+1
 	}
@@ -90,7 +80,7 @@ func (s *selection) showSequences(ctx context.Context, c *client, stream, noun s
 	var found []*message
 	var missing []uint64
 	for _, seq := range s.Seq {
-		switch m, err := c.next(ctx, stream, s.Filter, seq); {
+		switch m, err := c.Next(ctx, stream, s.Filter, seq); {
 		case err != nil:
 			return err
 		case m == nil || m.Sequence != seq:
@@ -105,7 +95,7 @@ func (s *selection) showSequences(ctx context.Context, c *client, stream, noun s
 	if len(found) == 0 {
 		return err
 	}
-	return errors.Join(err, c.print(found, func(w io.Writer) { s.describe(w, noun, found, 0) }))
+	return errors.Join(err, c.Print(found, func(w io.Writer) { s.describe(w, noun, found, 0) }))
 }
 
 // describe writes messages as text. next is the sequence of the one that follows them, or 0.
@@ -129,7 +119,8 @@ func (s *selection) describe(w io.Writer, noun string, messages []*message, next
 		case len(m.Data) == 0:
 			line(w, "  (no payload)")
 		case len(m.Data) > previewBytes && len(s.Seq) == 0:
-			line(w, "  %s... (%s; --seq %d shows all)", string(m.Data[:previewBytes]), size(uint64(len(m.Data))), m.Seq)
+			line(w, "  %s... (%s; --seq %d shows all)",
+				string(m.Data[:previewBytes]), natsclient.Size(uint64(len(m.Data))), m.Seq)
 		default:
 			line(w, "  %s", string(m.Data))
 		}
@@ -156,9 +147,9 @@ func (m *message) describeDeath(w io.Writer) {
 }
 
 // Run shows the stored jobs of a queue.
-func (k *peekCmd) Run(p *Process) error {
-	return p.run(&k.Client, func(ctx context.Context, c *client) error {
-		if _, err := c.queue(ctx, k.Name); err != nil {
+func (k *peekCmd) Run(p *natsclient.Process) error {
+	return run(p, &k.Client, func(ctx context.Context, c *client) error {
+		if _, err := c.Queue(ctx, k.Name); err != nil {
 			return err
 		}
 		return k.Select.show(ctx, c, k.Name, "Job")
@@ -166,8 +157,8 @@ func (k *peekCmd) Run(p *Process) error {
 }
 
 // Run shows the dead letters of a queue, also after the queue was deleted.
-func (d *deadCmd) Run(p *Process) error {
-	return p.run(&d.Client, func(ctx context.Context, c *client) error {
+func (d *deadCmd) Run(p *natsclient.Process) error {
+	return run(p, &d.Client, func(ctx context.Context, c *client) error {
 		queue, letters, missing := c.lettersOf(ctx, d.Name)
 		if queue != nil {
 			s, err := c.summarize(ctx, queue, letters)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -27,10 +28,10 @@ func orphans(streams []*jsapi.StreamInfo) []*jsapi.StreamInfo {
 // queueOrOrphan returns a queue and its dead-letter stream, which may be nil. If name is an orphan, or the deleted queue
 // of one, it returns only the orphan.
 func (c *client) queueOrOrphan(ctx context.Context, name string) (queue, letters *jsapi.StreamInfo, err error) {
-	if err := checkQueueName(name); err != nil {
+	if err := natsclient.CheckQueueName(name); err != nil {
 		return nil, nil, err
 	}
-	info, err := c.stream(ctx, name)
+	info, err := c.Stream(ctx, name)
 	switch {
 	case err != nil:
 		return nil, nil, err
@@ -38,7 +39,7 @@ func (c *client) queueOrOrphan(ctx context.Context, name string) (queue, letters
 		letters, err = c.deadLetters(ctx, &info.Config)
 		return info, letters, err
 	case info != nil && info.Config.DeadLetterFor() == "":
-		return nil, nil, checkIsQueue(&info.Config)
+		return nil, nil, natsclient.CheckIsQueue(&info.Config)
 	}
 	streams, err := c.streams(ctx)
 	if err != nil {
@@ -57,9 +58,9 @@ func (c *client) queueOrOrphan(ctx context.Context, name string) (queue, letters
 		return nil, nil, fmt.Errorf("queue %q was deleted, and left the dead-letter streams %s; name one of them",
 			name, strings.Join(names, ", "))
 	case info != nil:
-		return nil, nil, checkIsQueue(&info.Config)
+		return nil, nil, natsclient.CheckIsQueue(&info.Config)
 	}
-	return nil, nil, errNoQueue(name)
+	return nil, nil, natsclient.NoQueueError(name)
 }
 
 // lettersOf is queueOrOrphan for commands that need the dead-letter stream.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -25,20 +26,20 @@ type pauseState struct {
 }
 
 // Run pauses the consumers of a queue.
-func (k *pauseCmd) Run(p *Process) error {
-	return p.run(&k.Client, func(ctx context.Context, c *client) error {
+func (k *pauseCmd) Run(p *natsclient.Process) error {
+	return run(p, &k.Client, func(ctx context.Context, c *client) error {
 		return c.pause(ctx, k.Name, k.Consumer, cmp.Or(orZero(k.For), indefinitely))
 	})
 }
 
 // Run resumes the consumers of a queue.
-func (r *resumeCmd) Run(p *Process) error {
-	return p.run(&r.Client, func(ctx context.Context, c *client) error { return c.pause(ctx, r.Name, r.Consumer, 0) })
+func (r *resumeCmd) Run(p *natsclient.Process) error {
+	return run(p, &r.Client, func(ctx context.Context, c *client) error { return c.pause(ctx, r.Name, r.Consumer, 0) })
 }
 
 // pause pauses the named consumers, or all, for a time. With 0 it resumes them.
 func (c *client) pause(ctx context.Context, queue string, names []string, length time.Duration) error {
-	info, err := c.queue(ctx, queue)
+	info, err := c.Queue(ctx, queue)
 	if err != nil {
 		return err
 	}
@@ -52,13 +53,14 @@ func (c *client) pause(ctx context.Context, queue string, names []string, length
 	}
 	var states []pauseState
 	for _, consumer := range consumers {
-		reply, err := request[jsapi.PauseResponse](ctx, c, c.subject(jsapi.VerbConsumerPause, queue, consumer.Name), body)
+		reply, err := natsclient.Request[jsapi.PauseResponse](ctx, c.Client,
+			c.Subject(jsapi.VerbConsumerPause, queue, consumer.Name), body)
 		if err != nil {
 			return fmt.Errorf("consumer %q: %w; it is safe to repeat the command", consumer.Name, err)
 		}
 		states = append(states, pauseState{consumer.Name, reply.Paused, reply.PauseRemaining})
 	}
-	return c.print(states, func(w io.Writer) {
+	return c.Print(states, func(w io.Writer) {
 		for _, s := range states {
 			if s.Paused {
 				line(w, "Consumer %s of %s is paused %s.", s.Consumer, queue, pauseLength(s.Remaining))
@@ -73,5 +75,5 @@ func pauseLength(remaining time.Duration) string {
 	if remaining > endless {
 		return "until it is resumed"
 	}
-	return "for " + roughDuration(remaining)
+	return "for " + natsclient.RoughDuration(remaining)
 }

@@ -4,6 +4,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -23,16 +24,16 @@ func (c *client) printPlainStream(info *jsapi.StreamInfo) error {
 		Name: info.Config.Name, Subjects: info.Config.Subjects, Stored: info.State.Msgs, Bytes: info.State.Bytes,
 		StreamNotes: info.Holdfast, Config: &info.Config,
 	}
-	return c.print(s, func(w io.Writer) {
+	return c.Print(s, func(w io.Writer) {
 		line(w, "Stream\t%s is not a job queue, and an existing stream cannot become one", s.Name)
 		line(w, "Subjects\t%s", strings.Join(s.Subjects, ", "))
-		line(w, "Stored\t%s, %s", count(s.Stored, "message"), size(s.Bytes))
+		line(w, "Stored\t%s, %s", count(s.Stored, "message"), natsclient.Size(s.Bytes))
 		line(w, "Job headers\tstored but ignored: no delays, priorities, keys, unique names or tenants")
 		line(w, "Dead letters\tnone are kept")
 		for _, warning := range orZero(info.Holdfast).Warnings {
 			line(w, "Warning\t%s", warning)
 		}
-		line(w, "\nShow the rest with: %s", c.commandLine("nats", "stream", "info", s.Name))
+		line(w, "\nShow the rest with: %s", c.CommandLine("nats", "stream", "info", s.Name))
 		if info.Config.Retention == jsapi.WorkQueuePolicy {
 			line(w, `"holdfast import --job-queue" copies a JetStream work queue into a new job queue.`)
 		}

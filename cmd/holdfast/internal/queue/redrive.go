@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -36,15 +37,16 @@ type redrivenLetter struct {
 }
 
 // Run moves dead letters back. Without --seq it sends one request, so that jobs which die again meanwhile stay dead.
-func (r *redriveCmd) Run(p *Process) error {
-	return p.run(&r.Client, func(ctx context.Context, c *client) error {
+func (r *redriveCmd) Run(p *natsclient.Process) error {
+	return run(p, &r.Client, func(ctx context.Context, c *client) error {
 		queue, letters, err := c.lettersOf(ctx, r.Name)
 		if err != nil {
 			return err
 		}
 		if name := letters.Config.Name; queue == nil {
 			return fmt.Errorf(`no queue uses the dead-letter stream %q; first run "holdfast queue add", or "edit" if the `+
-				"queue exists, with %s --dead-letter %s", name, shellWord(letters.Config.DeadLetterFor()), shellWord(name))
+				"queue exists, with %s --dead-letter %s",
+				name, shell.Quote(letters.Config.DeadLetterFor()), shell.Quote(name))
 		}
 		line(c.Stderr, "%s holds %s.", letters.Config.Name, count(letters.State.Msgs, "dead letter"))
 		var result redriven
@@ -56,7 +58,7 @@ func (r *redriveCmd) Run(p *Process) error {
 		if err != nil && result.Redriven+result.Skipped == 0 {
 			return err
 		}
-		return errors.Join(err, c.print(result, func(w io.Writer) { result.describe(w, r.Name) }))
+		return errors.Join(err, c.Print(result, func(w io.Writer) { result.describe(w, r.Name) }))
 	})
 }
 
@@ -112,23 +114,23 @@ func (r *redriveCmd) sendEach(ctx context.Context, c *client, letters *jsapi.Str
 func (r *redriveCmd) send(
 	ctx context.Context, c *client, letters *jsapi.StreamInfo, seq uint64,
 ) (result redriven, err error) {
-	subject := c.subject(jsapi.VerbStreamRedrive, r.Name)
+	subject := c.Subject(jsapi.VerbStreamRedrive, r.Name)
 	body, err := json.Marshal(jsapi.RedriveRequest{Filter: r.Filter, Seq: seq, Limit: uint64(orZero(r.Limit))})
 	if err != nil {
 		return result, err
 	}
-	replies, err := c.nc.SubscribeSync(c.nc.NewInbox())
+	replies, err := c.Conn.SubscribeSync(c.Conn.NewInbox())
 	if err != nil {
 		return result, err
 	}
 	defer func() { _ = replies.Unsubscribe() }() // it fails only if the connection is closed
-	if err := c.nc.PublishRequest(subject, replies.Subject, body); err != nil {
+	if err := c.Conn.PublishRequest(subject, replies.Subject, body); err != nil {
 		return result, err
 	}
-	silence := c.explain(ctx, subject, context.DeadlineExceeded)
+	silence := c.Explain(ctx, subject, context.DeadlineExceeded)
 	for progress := newProgress(letters); ; progress.poll(ctx, c) {
 		switch result, err = nextResult(ctx, replies); {
-		case errors.Is(context.Cause(ctx), natsclient.ErrInterrupted):
+		case errors.Is(context.Cause(ctx), shell.ErrInterrupted):
 			return result, errors.New("interrupted; the server continues the redrive")
 		case natsclient.HasCode(err, jsapi.CodeClusterNotAvail):
 			silence = err
@@ -136,10 +138,10 @@ func (r *redriveCmd) send(
 			return result, fmt.Errorf("queue %q is full: %w; redrive the rest when workers have made room", r.Name, err)
 		case !errors.Is(err, context.DeadlineExceeded):
 			if err != nil {
-				err = c.explain(ctx, subject, err)
+				err = c.Explain(ctx, subject, err)
 			}
 			return result, err
-		case time.Since(progress.at) >= c.flags.Timeout:
+		case time.Since(progress.at) >= c.Flags.Timeout:
 			return result, fmt.Errorf("%w; letters may have been moved, and it is safe to repeat the command", silence)
 		}
 	}
@@ -167,7 +169,7 @@ func newProgress(letters *jsapi.StreamInfo) *progress {
 }
 
 func (p *progress) poll(ctx context.Context, c *client) {
-	now, err := c.stream(ctx, p.before.Config.Name)
+	now, err := c.Stream(ctx, p.before.Config.Name)
 	if err != nil || now == nil {
 		return // the redrive reports what matters
 	}

@@ -34,9 +34,9 @@ func contents(stream *jsapi.StreamInfo) string {
 }
 
 // Run removes the selected jobs or dead letters.
-func (k *cancelCmd) Run(p *Process) error {
+func (k *cancelCmd) Run(p *natsclient.Process) error {
 	purge := &purgeCmd{Name: k.Name, Filter: k.Filter, Dead: k.Dead, Force: k.Force}
-	return p.run(&k.Client, func(ctx context.Context, c *client) error {
+	return run(p, &k.Client, func(ctx context.Context, c *client) error {
 		stream, err := purge.target(ctx, c)
 		if err != nil {
 			return err
@@ -58,7 +58,7 @@ func (k *cancelCmd) Run(p *Process) error {
 func (k *cancelCmd) removeSequences(ctx context.Context, c *client, stream *jsapi.StreamInfo) error {
 	name := stream.Config.Name
 	if !k.Force {
-		if err := c.confirm(ctx, fmt.Sprintf("remove %s from %s", numbered(noun(stream), k.Seq), name)); err != nil {
+		if err := c.Confirm(ctx, fmt.Sprintf("remove %s from %s", numbered(noun(stream), k.Seq), name)); err != nil {
 			return err
 		}
 	}
@@ -68,7 +68,7 @@ func (k *cancelCmd) removeSequences(ctx context.Context, c *client, stream *jsap
 		err     error
 	)
 	for _, seq := range k.Seq {
-		_, failed := request[jsapi.Response](ctx, c, c.subject(jsapi.VerbStreamMsgDelete, name),
+		_, failed := natsclient.Request[jsapi.Response](ctx, c.Client, c.Subject(jsapi.VerbStreamMsgDelete, name),
 			jsapi.MsgDeleteRequest{Seq: seq, NoErase: true})
 		if isMissingMessage(failed) {
 			missing = append(missing, seq)
@@ -96,8 +96,8 @@ func isMissingMessage(err error) bool {
 }
 
 // Run removes the jobs or the dead letters of a queue.
-func (k *purgeCmd) Run(p *Process) error {
-	return p.run(&k.Client, func(ctx context.Context, c *client) error {
+func (k *purgeCmd) Run(p *natsclient.Process) error {
+	return run(p, &k.Client, func(ctx context.Context, c *client) error {
 		stream, err := k.target(ctx, c)
 		if err != nil {
 			return err
@@ -115,7 +115,7 @@ func (k *purgeCmd) target(ctx context.Context, c *client) (*jsapi.StreamInfo, er
 		_, letters, err := c.lettersOf(ctx, k.Name)
 		return letters, err
 	}
-	return c.queue(ctx, k.Name)
+	return c.Queue(ctx, k.Name)
 }
 
 func (k *purgeCmd) remove(ctx context.Context, c *client, stream *jsapi.StreamInfo) (uint64, error) {
@@ -125,12 +125,12 @@ func (k *purgeCmd) remove(ctx context.Context, c *client, stream *jsapi.StreamIn
 		if k.Filter != nil {
 			action = fmt.Sprintf("remove everything on %s from %s", *k.Filter, name)
 		}
-		if err := c.confirm(ctx, action); err != nil {
+		if err := c.Confirm(ctx, action); err != nil {
 			return 0, err
 		}
 		body.Sequence = stream.State.LastSeq + 1 // what was published during the question stays
 	}
-	reply, err := request[jsapi.PurgeResponse](ctx, c, c.subject(jsapi.VerbStreamPurge, name), body)
+	reply, err := natsclient.Request[jsapi.PurgeResponse](ctx, c.Client, c.Subject(jsapi.VerbStreamPurge, name), body)
 	if _, replied := errors.AsType[*jsapi.Error](err); err != nil && !replied {
 		err = fmt.Errorf("%w; the removal may still take effect, so check the queue before you repeat it", err)
 	}
@@ -138,14 +138,14 @@ func (k *purgeCmd) remove(ctx context.Context, c *client, stream *jsapi.StreamIn
 }
 
 func (c *client) printRemoved(stream *jsapi.StreamInfo, n uint64) error {
-	return c.print(removed{stream.Config.Name, n}, func(w io.Writer) {
+	return c.Print(removed{stream.Config.Name, n}, func(w io.Writer) {
 		line(w, "Removed %s from %s.", count(n, noun(stream)), stream.Config.Name)
 	})
 }
 
 // Run deletes the queue first, so that no job dies without a dead-letter stream. A repeat deletes what is left.
-func (r *rmCmd) Run(p *Process) error {
-	return p.run(&r.Client, func(ctx context.Context, c *client) error {
+func (r *rmCmd) Run(p *natsclient.Process) error {
+	return run(p, &r.Client, func(ctx context.Context, c *client) error {
 		streams, err := r.streams(ctx, c)
 		if err != nil {
 			return err
@@ -155,16 +155,17 @@ func (r *rmCmd) Run(p *Process) error {
 			names, what = append(names, s.Config.Name), append(what, fmt.Sprintf("%s (%s)", s.Config.Name, contents(s)))
 		}
 		if !r.Force {
-			if err := c.confirm(ctx, "delete "+strings.Join(what, " and ")); err != nil {
+			if err := c.Confirm(ctx, "delete "+strings.Join(what, " and ")); err != nil {
 				return err
 			}
 		}
 		for _, name := range names {
-			if _, err := request[jsapi.Response](ctx, c, c.subject(jsapi.VerbStreamDelete, name), nil); err != nil {
+			_, err := natsclient.Request[jsapi.Response](ctx, c.Client, c.Subject(jsapi.VerbStreamDelete, name), nil)
+			if err != nil {
 				return fmt.Errorf("deleting %q: %w; repeating the command deletes what is left", name, err)
 			}
 		}
-		return c.print(map[string][]string{"deleted": names}, func(w io.Writer) {
+		return c.Print(map[string][]string{"deleted": names}, func(w io.Writer) {
 			line(w, "Deleted %s.", strings.Join(names, " and "))
 		})
 	})

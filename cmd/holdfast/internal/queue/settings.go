@@ -112,9 +112,9 @@ func consumerChanges(from, to *jsapi.ConsumerConfig) []change {
 	a, b := from.JobConsumer(), to.JobConsumer()
 	return differences([]change{
 		{"--max-deliver", limit(from.MaxDeliver), limit(to.MaxDeliver)},
-		{"--ack-wait", duration(from.AckWait), duration(to.AckWait)},
-		{"--retry-max", duration(a.RetryMax), duration(b.RetryMax)},
-		{"--retry-base", duration(a.RetryBase), duration(b.RetryBase)},
+		{"--ack-wait", natsclient.Duration(from.AckWait), natsclient.Duration(to.AckWait)},
+		{"--retry-max", natsclient.Duration(a.RetryMax), natsclient.Duration(b.RetryMax)},
+		{"--retry-base", natsclient.Duration(a.RetryBase), natsclient.Duration(b.RetryBase)},
 		{"--max-ack-pending", limit(from.MaxAckPending), limit(to.MaxAckPending)},
 		{"--max-waiting", limit(from.MaxWaiting), limit(to.MaxWaiting)},
 		{"--tenant-max-running", limit(a.TenantMaxRunning), limit(b.TenantMaxRunning)},

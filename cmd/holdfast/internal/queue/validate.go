@@ -8,14 +8,10 @@ import (
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // The parser calls the Validate methods, and reports their errors as wrong usage. It does so before it checks for
 // missing arguments, so an empty name passes here.
-
-// Validate checks the flags of every command.
-func (f *clientFlags) Validate() error { return f.Access.Check("--") }
 
 // Validate checks everything that does not depend on the server, so that a bad flag leaves nothing half created.
 func (a *addCmd) Validate() error {
@@ -41,12 +37,12 @@ func (s *consumerSettings) check() error { return positive("--max-waiting", s.Ma
 
 // Validate checks the flags of peek and dead.
 func (s *selection) Validate() error {
-	return cmp.Or(checkFilter(s.Filter), positive("--from", s.From), positive("--limit", &s.Limit))
+	return cmp.Or(natsclient.CheckFilter(s.Filter), positive("--from", s.From), positive("--limit", &s.Limit))
 }
 
 // Validate rejects a zero, which the server would read as "all".
 func (r *redriveCmd) Validate() error {
-	return cmp.Or(checkFilter(r.Filter), positive("--limit", r.Limit))
+	return cmp.Or(natsclient.CheckFilter(r.Filter), positive("--limit", r.Limit))
 }
 
 // Validate demands a selection.
@@ -65,21 +61,7 @@ func checkRemovalFilter(filter *string) error {
 	if filter != nil && strings.Trim(*filter, " \t\r\n\"'") == "" {
 		return errors.New("--filter is empty; give a subject such as 'emails.trial.>'")
 	}
-	return checkFilter(orZero(filter))
-}
-
-func checkQueueName(name string) error {
-	if name == "" {
-		return errors.New("the queue name is empty; give one such as EMAILS")
-	}
-	return natsclient.CheckName("queue name", name)
-}
-
-func checkFilter(filter string) error {
-	if filter == "" || jsapi.ValidSubject(filter) {
-		return nil
-	}
-	return fmt.Errorf("--filter: %.300q is not a subject; give one such as 'emails.>'", filter)
+	return natsclient.CheckFilter(orZero(filter))
 }
 
 func positive(flag string, n *int) error {

@@ -7,24 +7,23 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/queue"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 )
 
 // findNodeTimeout bounds each request for the address of the local node.
 const findNodeTimeout = 2 * time.Second
 
-// queueProcess returns what "holdfast queue" has from its process.
-func queueProcess(env *shell.Env) *queue.Process {
+// clientProcess returns the process of the commands that are NATS clients.
+func clientProcess(env *shell.Env) *natsclient.Process {
 	admin := &operate.Flags{
 		Admin:     cmp.Or(trimValue(os.Getenv("HOLDFAST_ADMIN")), "127.0.0.1:"+operate.DefaultPort),
 		TokenFile: trimValue(os.Getenv("HOLDFAST_ADMIN_TOKEN_FILE")), TLSCA: trimValue(os.Getenv("HOLDFAST_ADMIN_TLS_CA")),
 		Timeout: findNodeTimeout,
 	}
-	p := &queue.Process{
-		Context: env.Context, Signals: env.Signals, Stdout: env.Stdout, Stderr: env.Stderr,
-		DefaultURL: nats.DefaultURL, FindNode: admin.ClientURL,
+	p := &natsclient.Process{
+		Env: env, DefaultURL: nats.DefaultURL, FindNode: admin.ClientURL,
 	}
 	if f, ok := env.Stdin.(*os.File); ok && terminal(f) {
 		p.Terminal = f

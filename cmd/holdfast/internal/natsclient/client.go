@@ -1,0 +1,118 @@
+package natsclient
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// Process is what a command has from its process.
+type Process struct {
+	*shell.Env
+	// Terminal is where a person answers questions, or nil.
+	Terminal io.Reader
+	// DefaultURL is the server if no flag or variable names one. If nothing listens there, FindNode is asked for the URL
+	// of the node on this host.
+	DefaultURL string
+	FindNode   func(context.Context) (url string, found bool)
+}
+
+// Client is the connection and the output of one command.
+type Client struct {
+	*Process
+	Flags     *ClientFlags
+	Conn      *nats.Conn
+	name, url string
+}
+
+// Run connects under a name and calls command. Its context ends with a signal or an error that the server reports on its
+// own, such as a permissions violation, which is then the context's cause. The returned error is safe to print, and
+// keeps the code of a shell.ExitError.
+func (p *Process) Run(name string, flags *ClientFlags, command func(context.Context, *Client) error) error {
+	ctx, cancel := p.UntilSignal()
+	defer cancel(nil)
+	c := &Client{Process: p, Flags: flags, name: name}
+	err := c.connect(ctx, cancel)
+	if err == nil {
+		defer c.Conn.Close()
+		err = command(ctx, c)
+	}
+	if err == nil {
+		return nil
+	}
+	printable := errors.New(Printable(err.Error()))
+	if exit, ok := errors.AsType[*shell.ExitError](err); ok {
+		return shell.Exit(exit.Code, printable)
+	}
+	return printable
+}
+
+func (c *Client) connect(ctx context.Context, onError func(error)) error {
+	dial := func(url string) (err error) {
+		c.url = url
+		c.Conn, err = c.Flags.Access.Connect(&Dial{
+			URL: url, Name: c.name, Timeout: c.Flags.Timeout, Prefix: "--", OnError: onError,
+			IfDown: "give the node's address, as in its --bind or --listen, with --server or NATS_URL. " +
+				`If no node is running, start one with "holdfast serve"`,
+		})
+		return err
+	}
+	err := dial(cmp.Or(c.Flags.Server, c.DefaultURL))
+	if c.Flags.Server != "" || !errors.Is(err, nats.ErrNoServers) {
+		return err
+	}
+	url, found := c.FindNode(ctx)
+	if !found {
+		return err
+	}
+	Line(c.Stderr, "Using the node on this host, at %s.", url)
+	return dial(url)
+}
+
+// Subject returns the subject of an API request in the chosen domain.
+func (c *Client) Subject(verb jsapi.Verb, names ...string) string {
+	return strings.Join(append([]string{jsapi.DomainPrefix(c.Flags.Access.Domain), verb.String()}, names...), ".")
+}
+
+// Request calls the API and decodes the reply into a T. The error of a reply is returned as a *jsapi.Error.
+func Request[T any](ctx context.Context, c *Client, subject string, body any) (reply T, err error) {
+	var data []byte
+	if body != nil {
+		if data, err = json.Marshal(body); err != nil {
+			return reply, err
+		}
+	}
+	bounded, cancel := context.WithTimeout(ctx, c.Flags.Timeout)
+	defer cancel()
+	m, err := c.Conn.RequestWithContext(bounded, subject, data)
+	if err != nil {
+		return reply, c.Explain(ctx, subject, err)
+	}
+	err = Decode(m.Data, &reply)
+	return reply, err
+}
+
+// Explain turns the error of a request that got no reply into one with a remedy.
+func (c *Client) Explain(ctx context.Context, subject string, err error) error {
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case errors.Is(err, nats.ErrNoResponders):
+		return fmt.Errorf("nothing serves %s; check that --server is a Holdfast node, and --js-domain", subject)
+	case errors.Is(err, context.DeadlineExceeded):
+		return fmt.Errorf(`no reply to %s within %s (--timeout); check "holdfast cluster status"`, subject, c.Flags.Timeout)
+	}
+	return err
+}
+
+// Validate is called by the parser.
+func (f *ClientFlags) Validate() error { return f.Access.Check("--") }

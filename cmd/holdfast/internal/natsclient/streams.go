@@ -1,0 +1,78 @@
+package natsclient
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// Stream returns the info of a stream, or nil if it does not exist.
+func (c *Client) Stream(ctx context.Context, name string) (*jsapi.StreamInfo, error) {
+	info, err := Request[*jsapi.StreamInfo](ctx, c, c.Subject(jsapi.VerbStreamInfo, name), nil)
+	if HasCode(err, jsapi.CodeStreamNotFound) {
+		return nil, nil
+	}
+	return info, err
+}
+
+// Queue returns the info of a job queue. For another kind of stream it returns the info and an error.
+func (c *Client) Queue(ctx context.Context, name string) (*jsapi.StreamInfo, error) {
+	if err := CheckQueueName(name); err != nil {
+		return nil, err
+	}
+	info, err := c.Stream(ctx, name)
+	switch {
+	case err != nil:
+		return nil, err
+	case info == nil:
+		return nil, NoQueueError(name)
+	}
+	return info, CheckIsQueue(&info.Config)
+}
+
+// NoQueueError reports that a queue does not exist.
+func NoQueueError(name string) error {
+	return fmt.Errorf(`there is no queue %q; "holdfast queue ls" lists the queues`, name)
+}
+
+// CheckIsQueue returns an error that says what a stream is, unless it is a job queue.
+func CheckIsQueue(cfg *jsapi.StreamConfig) error {
+	switch {
+	case cfg.DeadLetterFor() != "":
+		return fmt.Errorf("%q is a dead-letter stream; give the name of its queue, %q", cfg.Name, cfg.DeadLetterFor())
+	case !cfg.IsJobQueue():
+		return fmt.Errorf(`stream %q is not a job queue, and an existing stream cannot become one; manage it with `+
+			`"nats stream" and "nats consumer". "holdfast import --job-queue" copies a JetStream work queue into a `+
+			`new job queue`, cfg.Name)
+	}
+	return nil
+}
+
+// CheckQueueName rejects an empty or invalid name.
+func CheckQueueName(name string) error {
+	if name == "" {
+		return errors.New("the queue name is empty; give one such as EMAILS")
+	}
+	return CheckName("queue name", name)
+}
+
+// CheckFilter rejects a value of --filter that is neither empty nor a subject.
+func CheckFilter(filter string) error {
+	if filter == "" || jsapi.ValidSubject(filter) {
+		return nil
+	}
+	return fmt.Errorf("--filter: %.300q is not a subject; give one such as 'emails.>'", filter)
+}
+
+// Next returns the first message on a filter from a sequence on, or nil if there is none.
+func (c *Client) Next(ctx context.Context, stream, filter string, from uint64) (*jsapi.StoredMsg, error) {
+	reply, err := Request[jsapi.MsgGetResponse](ctx, c, c.Subject(jsapi.VerbStreamMsgGet, stream),
+		jsapi.MsgGetRequest{Seq: from, NextFor: cmp.Or(filter, ">")})
+	if err != nil && !HasCode(err, jsapi.CodeNoMessageFound) {
+		return nil, fmt.Errorf("reading stream %q from sequence %d: %w", stream, from, err)
+	}
+	return reply.Message, nil
+}
