@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/replication/command"
+	"github.com/holdfast-mq/holdfast/replication/internal/planted"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -230,7 +231,7 @@ func (f *fsm) command(l *raft.Log) (applied, error) {
 	if err != nil {
 		return applied{}, err
 	}
-	if !plantedNoFence && !f.now.fence.Admits(e.Fence, e.Base, l.Term) {
+	if !planted.NoFence && !f.now.fence.Admits(e.Fence, e.Base, l.Term) {
 		return applied{response: stale(f.now.fence, &e, l.Term)}, nil
 	}
 	f.now.fence = e.Fence

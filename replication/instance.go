@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/replication/internal/planted"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -104,7 +105,9 @@ func (in *instance) propose(p *record.Proposal) {
 		in.refuse(p, outcome(raft.ErrEnqueueTimeout))
 		return
 	}
-	p = plantEarlyAck(p)
+	if planted.EarlyAck {
+		p = doneWhenDurable(p)
+	}
 	if p.Durable != nil {
 		in.rep.logs.await(p.ID, p.Durable)
 	}
@@ -116,6 +119,18 @@ func (in *instance) propose(p *record.Proposal) {
 		in.rep.logs.forget(id)
 		p.Done(err)
 	}})
+}
+
+// doneWhenDurable is the injected bug planted.EarlyAck.
+func doneWhenDurable(p *record.Proposal) *record.Proposal {
+	var once sync.Once
+	done := func(err error) { once.Do(func() { p.Done(err) }) }
+	return &record.Proposal{ID: p.ID, Entry: p.Entry, Done: done, Durable: func() {
+		if p.Durable != nil {
+			p.Durable()
+		}
+		done(nil)
+	}}
 }
 
 func (in *instance) refuse(p *record.Proposal, err error) {

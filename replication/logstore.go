@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/replication/internal/planted"
 	"github.com/holdfast-mq/holdfast/storage/record"
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
@@ -139,7 +140,9 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 		}
 	}
 	s.storing(logs)
-	plantSentIsStored(s, logs)
+	if planted.SentIsStored {
+		s.reportStored(logs)
+	}
 	err := s.written(s.log.Append(entries))
 	if cut := s.cut.Swap(false); err != nil && (cut || errors.Is(err, seglog.ErrOutOfOrder)) {
 		s.astray(fmt.Sprintf("the log ends at %d, which differs from Raft's last index: %v", s.log.LastIndex(), err))
@@ -147,13 +150,17 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	if err != nil {
 		return fmt.Errorf("%w: append %d entries: %w", record.ErrUnknownOutcome, len(entries), err)
 	}
+	s.reportStored(logs)
+	return nil
+}
+
+func (s *logStore) reportStored(logs []*raft.Log) {
 	if len(logs) > 0 {
 		s.tip.Store(logs[len(logs)-1].Index)
 	}
 	for _, l := range logs {
 		s.report(l.Extensions)
 	}
-	return nil
 }
 
 // written stops the node after a write whose outcome on disk is unknown.

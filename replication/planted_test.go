@@ -1,4 +1,4 @@
-//go:build planted_nofence || planted_belowmark || planted_earlycut || planted_earlyack || planted_nolease || planted_trusttail || planted_sentisstored
+//go:build planted
 
 package replication
 
@@ -10,20 +10,37 @@ import (
 	"testing"
 )
 
-// caught runs a test of this binary, which has a planted bug, until one of some seeds
-// fails with a message; anything else that goes wrong with it is not a catch.
-func caught(t *testing.T, test string, seeds int, violation *regexp.Regexp) {
-	t.Helper()
-	for seed := 1; seed <= seeds; seed++ {
-		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+test+"$", "-test.count=1",
-			"-test.timeout=2m")
-		cmd.Env = append(os.Environ(), "SEED="+strconv.Itoa(seed))
-		out, err := cmd.CombinedOutput()
-		if found := violation.Find(out); err != nil && found != nil {
-			t.Logf("seed %d: caught: %s", seed, found)
-			return
-		}
-		t.Logf("seed %d: %v", seed, err)
+// TestPlantedBugsAreCaught runs a test of this binary with one injected bug at a time. The test must report the bug's
+// violation for one of the seeds; any other failure does not count.
+func TestPlantedBugsAreCaught(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		bug, test string
+		seeds     int
+		violation string
+	}{
+		{"nofence", "TestSim", 12, `was acknowledged and is lost|said not to be stored, is|was given to nothing|acknowledged as "`},
+		{"belowmark", "TestOldDiskNeverDecides", 3, `was acknowledged and is lost`},
+		{"earlycut", "TestSim", 12, `is damaged, and nobody damaged its disk: .*the log starts at`},
+		{"earlyack", "TestSim", 12, `was acknowledged and is (lost|not applied)|acknowledged as "|is there after its delete was acknowledged`},
+		{"sentisstored", "TestPowerCutDuringTheLeadersFsync", 1, `reported as durable before its fsync`},
+		{"nolease", "TestATransferThatIsNotHeardOf", 1, `two nodes may act as the leader`},
+		{"trusttail", "TestCorruptTailLosesNothing", 1, `was acknowledged and is lost`},
+	} {
+		t.Run(tc.bug, func(t *testing.T) {
+			t.Parallel()
+			violation := regexp.MustCompile(tc.violation)
+			for seed := 1; seed <= tc.seeds; seed++ {
+				cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+tc.test+"$", "-test.count=1", "-test.timeout=2m")
+				cmd.Env = append(os.Environ(), "PLANTED_BUG="+tc.bug, "SEED="+strconv.Itoa(seed))
+				out, err := cmd.CombinedOutput()
+				if found := violation.Find(out); err != nil && found != nil {
+					t.Logf("seed %d: caught: %s", seed, found)
+					return
+				}
+				t.Logf("seed %d: %v", seed, err)
+			}
+			t.Errorf("%s did not detect the injected bug in %d seeds", tc.test, tc.seeds)
+		})
 	}
-	t.Errorf("%s does not notice the planted bug in %d seeds: it cannot fail", test, seeds)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/holdfast-mq/holdfast/replication/clock"
+	"github.com/holdfast-mq/holdfast/replication/internal/planted"
 	"github.com/holdfast-mq/holdfast/replication/marks"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 	"github.com/holdfast-mq/holdfast/storage"
@@ -151,7 +152,7 @@ func (g *Group) prepare(r *replica) error {
 // below is damage if the replica's own mark says that it once held more than it does.
 func (r *replica) below() error {
 	m, at := r.marks.of(string(r.server)), r.logs.log.Position()
-	if plantedBelowMark || at.Term >= m.Term && at.Last >= m.Index {
+	if planted.BelowMark || at.Term >= m.Term && at.Last >= m.Index {
 		return nil
 	}
 	p := r.position()

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/replication/internal/planted"
 )
 
 // Retention says how much log stays behind snapshots and when they are taken.
@@ -96,7 +98,9 @@ func (g *Group) keepLogShort(ctx context.Context) {
 			continue
 		}
 		in.sealMarks()
-		plantEarlyCut(in)
+		if planted.EarlyCut {
+			in.compactToApplied()
+		}
 		in.rep.snaps.offers.tend(in.trans.Progress(), in.rep.logs.log.LastIndex())
 		r, short := g.retention()
 		if in.due(r, behind) {
@@ -118,6 +122,13 @@ func (g *Group) keepLogShort(ctx context.Context) {
 				g.log.Warn("disk space is low, and the log cannot be compacted", zap.Error(err))
 			}
 		}
+	}
+}
+
+// compactToApplied is the injected bug planted.EarlyCut.
+func (in *instance) compactToApplied() {
+	if keep, applied := in.g.cfg.Retention.MinTrailing, in.rep.applied().index; applied > keep {
+		_ = in.rep.logs.log.TruncatePrefix(applied - keep) // the next append reports a failed log
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/holdfast-mq/holdfast/replication/internal/planted"
 	"github.com/holdfast-mq/holdfast/replication/marks"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -40,7 +41,7 @@ func (s source) CheckHello(peer raft.ServerAddress, h transport.Hello) error {
 		return fmt.Errorf("%w: %w", transport.ErrBelow, err)
 	}
 	theirs := marks.Position{Term: h.Term, LastIndex: h.LastIndex, LastTerm: h.LastTerm, TruncTerm: h.TruncTerm}
-	if m := s.r.marks.of(string(peer)); !plantedBelowMark && theirs.Below(m) {
+	if m := s.r.marks.of(string(peer)); !planted.BelowMark && theirs.Below(m) {
 		return fmt.Errorf(
 			"%w: the log of %s ends at entry %d of term %d (current term %d), but it had acknowledged entry %d in term %d",
 			transport.ErrBelow, peer, h.LastIndex, h.LastTerm, h.Term, m.Index, m.Term)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/holdfast-mq/holdfast/replication/internal/planted"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -66,7 +67,7 @@ func (t *Term) Check() error {
 	if t.inst.raft.State() != raft.Leader || t.inst.raft.CurrentTerm() != t.number {
 		return errTermOver
 	}
-	if !plantedNoLease && !t.inst.trans.LeaseValid(t.number) {
+	if !planted.NoLease && !t.inst.trans.LeaseValid(t.number) {
 		return errNoLease
 	}
 	return nil

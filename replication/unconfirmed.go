@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/replication/internal/planted"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 )
 
@@ -39,7 +40,7 @@ func (g *Group) RecoveryWait() (w transport.TailWait, ok bool) {
 // unconfirmedTail returns the restrictions on the votes of a replica whose log was found unsealed, or nil.
 func (g *Group) unconfirmedTail(r *replica) *transport.UnconfirmedTail {
 	log := r.logs.log
-	if plantedTrustTail {
+	if planted.TrustTail {
 		log.Confirm()
 	}
 	if !log.Unconfirmed() {
