@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/replication/internal/raftlogger"
 )
 
 // Limits and defaults of a group.
@@ -120,7 +121,7 @@ func (t Timeouts) validate() error {
 
 func (r Retention) inFlight() int64 { return int64(min(MaxInFlight, r.MinTrailing/2)) }
 
-func raftConfig(id raft.ServerID, t Timeouts, r Retention, log *zap.Logger) *raft.Config {
+func raftConfig(id raft.ServerID, t Timeouts, r Retention, log raftlogger.Logger) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = id
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = t.Heartbeat, t.Election, t.Lease
@@ -136,7 +137,7 @@ func raftConfig(id raft.ServerID, t Timeouts, r Retention, log *zap.Logger) *raf
 	c.NoSnapshotRestoreOnStart = true
 	c.RestoreCommittedLogs = false
 	c.NoLegacyTelemetry = true
-	c.Logger = newRaftLogger(log)
+	c.Logger = log
 	return c
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/holdfast-mq/holdfast/replication/internal/raftlogger"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -18,7 +19,7 @@ func TestReleaseOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, trans := raft.NewInmemTransport("a/1")
 		logs := &gatedStore{InmemStore: raft.NewInmemStore(), gate: make(chan struct{})}
-		conf := raftConfig("a/1", Local(), testRetention(), newWorld(t, 0).log)
+		conf := raftConfig("a/1", Local(), testRetention(), raftlogger.New(newWorld(t, 0).log, "a", nil))
 		r, err := raft.NewRaft(conf, &raft.MockFSM{}, logs, logs, raft.NewInmemSnapshotStore(), trans)
 		if err != nil {
 			t.Fatal(err)

@@ -8,10 +8,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/hashicorp/go-hclog"
 	"go.uber.org/zap"
-	"go.uber.org/zap/zapcore"
-	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/holdfast-mq/holdfast/replication/transport"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -194,36 +191,6 @@ func TestIdentity(t *testing.T) {
 	}
 	if _, err := open(fs, "a"); !errors.Is(err, record.ErrDamaged) {
 		t.Errorf("nonsense: %v", err)
-	}
-}
-
-func TestRaftLogger(t *testing.T) {
-	t.Parallel()
-	core, logs := observer.New(zapcore.InfoLevel)
-	l := newRaftLogger(zap.New(core)).With("group", 1).Named("raft")
-	l.Debug("not seen")
-	l.Info("hello", "n", 3, "err", errors.New("bad"), "list", hclog.Fmt("%d-%d", 1, 2), "odd")
-	l.Warn("careful")
-	l.Error("worse")
-	if l.IsDebug() || !l.IsInfo() || !l.IsWarn() || !l.IsError() || l.IsTrace() ||
-		l.GetLevel() != hclog.Info {
-		t.Error("levels are not those of zap")
-	}
-	if l.Name() != "raft" || len(l.ImpliedArgs()) != 2 || l.Named("x").Name() != "raft.x" {
-		t.Errorf("name %q, implied %v", l.Name(), l.ImpliedArgs())
-	}
-	l.StandardLogger(nil).Print("std")
-	all := logs.All()
-	if len(all) != 4 || all[0].Level != zapcore.InfoLevel || all[1].Level != zapcore.WarnLevel ||
-		all[2].Level != zapcore.ErrorLevel {
-		t.Fatalf("logged %+v", all)
-	}
-	got := all[0].ContextMap()
-	want := map[string]any{"group": int64(1), "n": int64(3), "err": "bad", "list": "1-2", "extra": "odd"}
-	for key, want := range want {
-		if got[key] != want {
-			t.Errorf("%s is %v (%T), want %v", key, got[key], got[key], want)
-		}
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/replication/internal/planted"
+	"github.com/holdfast-mq/holdfast/replication/internal/raftlogger"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -55,10 +56,9 @@ func (g *Group) start(ctx context.Context, r *replica) (*instance, error) {
 		limit: g.cfg.Retention.inFlight(),
 	}
 	r.store.Resume()
-	conf := raftConfig(raft.ServerID(r.server), g.cfg.Timeouts, g.cfg.Retention, g.log)
-	logger := newRaftLogger(g.log)
-	logger.self, logger.restarting = g.host.cfg.NodeID, g.host.cfg.Restarting
-	conf.Logger, conf.NotifyCh = logger, in.notify
+	logger := raftlogger.New(g.log, g.host.cfg.NodeID, g.host.cfg.Restarting)
+	conf := raftConfig(raft.ServerID(r.server), g.cfg.Timeouts, g.cfg.Retention, logger)
+	conf.NotifyCh = in.notify
 	in.raft, err = raft.NewRaft(conf, r.fsm, r.logs, haltingStore{r.logs}, r.snaps, trans)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("group %d: start Raft: %w", g.id, err), trans.Close())

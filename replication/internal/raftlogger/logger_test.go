@@ -1,9 +1,10 @@
-package replication
+package raftlogger
 
 import (
 	"errors"
 	"testing"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
@@ -32,11 +33,40 @@ func TestRaftLinesKeepTheirLevelOnlyForFaults(t *testing.T) {
 		{"failed to contact quorum of nodes, stepping down", nil, zap.WarnLevel},
 	} {
 		core, logs := observer.New(zap.DebugLevel)
-		l := newRaftLogger(zap.New(core))
-		l.self, l.restarting = "self", func(node string) bool { return node == "stopped" }
+		l := New(zap.New(core), "self", func(node string) bool { return node == "stopped" })
 		l.With("group", 1).Named("raft").Warn(tt.msg, tt.args...)
 		if got := logs.All(); len(got) != 1 || got[0].Level != tt.want {
 			t.Errorf("%s %v: logged %v, want one line at %v", tt.msg, tt.args, got, tt.want)
+		}
+	}
+}
+
+func TestRaftLogger(t *testing.T) {
+	t.Parallel()
+	core, logs := observer.New(zapcore.InfoLevel)
+	l := New(zap.New(core), "self", nil).With("group", 1).Named("raft")
+	l.Debug("not seen")
+	l.Info("hello", "n", 3, "err", errors.New("bad"), "list", hclog.Fmt("%d-%d", 1, 2), "odd")
+	l.Warn("careful")
+	l.Error("worse")
+	if l.IsDebug() || !l.IsInfo() || !l.IsWarn() || !l.IsError() || l.IsTrace() ||
+		l.GetLevel() != hclog.Info {
+		t.Error("levels are not those of zap")
+	}
+	if l.Name() != "raft" || len(l.ImpliedArgs()) != 2 || l.Named("x").Name() != "raft.x" {
+		t.Errorf("name %q, implied %v", l.Name(), l.ImpliedArgs())
+	}
+	l.StandardLogger(nil).Print("std")
+	all := logs.All()
+	if len(all) != 4 || all[0].Level != zapcore.InfoLevel || all[1].Level != zapcore.WarnLevel ||
+		all[2].Level != zapcore.ErrorLevel {
+		t.Fatalf("logged %+v", all)
+	}
+	got := all[0].ContextMap()
+	want := map[string]any{"group": int64(1), "n": int64(3), "err": "bad", "list": "1-2", "extra": "odd"}
+	for key, want := range want {
+		if got[key] != want {
+			t.Errorf("%s is %v (%T), want %v", key, got[key], got[key], want)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package replication
+package raftlogger
 
 import (
 	"errors"
@@ -10,15 +10,14 @@ import (
 	"github.com/holdfast-mq/holdfast/replication/transport"
 )
 
-// adjust returns the level and text under which a warning or error of hashicorp/raft is logged. The library warns of
-// every election and of every request to a node that is down, whether or not that is a fault.
-func (l raftLogger) adjust(level zapcore.Level, msg string, args []any) (zapcore.Level, string) {
+// adjustLine returns the level and text under which a warning or error of hashicorp/raft is logged.
+func (l Logger) adjustLine(level zapcore.Level, msg string, args []any) (zapcore.Level, string) {
 	peer, err := peerAndError(args)
-	if routine(msg, err) {
+	if isRoutine(msg, err) {
 		return zapcore.InfoLevel, msg
 	}
 	expected := func(node string) bool { return l.restarting != nil && l.restarting(node) }
-	if text := peerFailure(msg); text != "" && peer != "" {
+	if text := peerFailureText(msg); text != "" && peer != "" {
 		if errors.Is(err, transport.ErrClosed) || errors.Is(err, transport.ErrEmbargo) || expected(peer) {
 			level = zapcore.DebugLevel // repeated several times a second
 		}
@@ -37,8 +36,8 @@ func (l raftLogger) adjust(level zapcore.Level, msg string, args []any) (zapcore
 	return level, msg
 }
 
-// routine reports whether a line describes a normal step of an election, or of a follower catching up.
-func routine(msg string, err error) bool {
+// isRoutine reports whether a line describes a normal step of an election, or of a follower catching up.
+func isRoutine(msg string, err error) bool {
 	switch msg {
 	case "failed to get previous log":
 		return errors.Is(err, raft.ErrLogNotFound)
@@ -51,8 +50,8 @@ func routine(msg string, err error) bool {
 		strings.HasSuffix(msg, "not triggering a leader election")
 }
 
-// peerFailure returns the text for a line about a failed request to another node, and "" for any other line.
-func peerFailure(msg string) string {
+// peerFailureText returns the text for a line about a failed request to another node, and "" for any other line.
+func peerFailureText(msg string) string {
 	switch msg {
 	case "failed to appendEntries to":
 		return "cannot replicate to a node; retrying"
