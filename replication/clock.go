@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/replication/clock"
+	"github.com/holdfast-mq/holdfast/replication/internal/logstore"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 )
 
@@ -45,8 +46,8 @@ func (c *Config) clockDefaults() error {
 type groupClock struct {
 	*clock.Clock
 
-	cfg  clock.Config
-	kept *sealed // nil for a replica without files
+	cfg     clock.Config
+	payload *logstore.SealPayload // nil for a replica without files
 
 	mu      sync.Mutex // guards what follows
 	running bool
@@ -56,16 +57,16 @@ type groupClock struct {
 
 // newGroupClock continues the clock that was kept with the log's seals. stored is the
 // highest cluster time of what was applied.
-func newGroupClock(cfg clock.Config, kept *sealed, stored int64) (*groupClock, error) {
+func newGroupClock(cfg clock.Config, payload *logstore.SealPayload, stored int64) (*groupClock, error) {
 	c, err := clock.New(cfg)
 	if err != nil {
 		return nil, err
 	}
-	if err := c.Restore(kept.clock); err != nil {
+	if err := c.Restore(payload.Clock()); err != nil {
 		return nil, damaged("clock in the log: %v", err)
 	}
 	c.Stored(stored)
-	return &groupClock{Clock: c, cfg: cfg, kept: kept}, nil
+	return &groupClock{Clock: c, cfg: cfg, payload: payload}, nil
 }
 
 // persist hands the clock to the log, which keeps it with its next seal, if it is
@@ -82,7 +83,7 @@ func (c *groupClock) persist() error {
 		return nil
 	}
 	c.running, c.line, c.hold = running, line, hold
-	return c.kept.keepClock(c.Persist())
+	return c.payload.SetClock(c.Persist())
 }
 
 func (c *groupClock) time() int64 {

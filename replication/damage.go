@@ -187,7 +187,7 @@ func (g *Group) damaged(err error) {
 	}
 	d := newDamage(g.id, g.cfg.Dir, string(r.server), err)
 	// First, and by everybody who finds it, known or not: who returns from here may hand Raft something else in place
-	// of what is damaged (logStore.GetLog), which must neither be sent nor applied.
+	// of what is damaged (logstore.Store.GetLog), which must neither be sent nor applied.
 	g.quarantine(d)
 	if r.fsm != nil {
 		r.fsm.stop(err)

@@ -18,7 +18,7 @@ func TestDamageIsFoundTwiceAtOnce(t *testing.T) {
 		r := g.rep.Load()
 		rot := record.Damaged("x", "rot")
 		g.hurt.Store(newDamage(g.id, g.cfg.Dir, g.Server(), rot))
-		r.logs.damaged(rot)
+		replicaEvents{g}.Corrupt(rot)
 		if _, err := n.host().open(g, r); !errors.Is(err, transport.ErrQuarantined) {
 			w.t.Errorf("the group's frames still come and go: %v", err)
 		}
@@ -26,7 +26,7 @@ func TestDamageIsFoundTwiceAtOnce(t *testing.T) {
 			w.t.Errorf("entries are still applied: %v", err)
 		}
 		g.hurt.Store(nil)
-		r.logs.damaged(rot) // the first one goes on
+		replicaEvents{g}.Corrupt(rot) // the first one goes on
 		w.eventually("the replica to be replaced", func() bool { return n.group().Server() != string(r.server) && w.sound() })
 	})
 }

@@ -220,8 +220,8 @@ func (w *world) damageOne(victim *node, group uint32, do func(diskEdit, string),
 // replica to be replaced.
 func (w *world) rebuilt(g *Group, other *node) {
 	w.t.Helper()
-	if first := g.rep.Load(); g.Damage() == nil && first.logs.log.FirstIndex() != 1 {
-		w.t.Errorf("the log starts at %d, and the state is lost", first.logs.log.FirstIndex())
+	if first := g.rep.Load(); g.Damage() == nil && first.log.FirstIndex() != 1 {
+		w.t.Errorf("the log starts at %d, and the state is lost", first.log.FirstIndex())
 	}
 	other.up()
 	w.eventually("all to be sound", w.sound)
@@ -275,7 +275,7 @@ func TestOldDirectoryAfterAFullStop(t *testing.T) {
 		old := victim.mu.fs.CrashClone(crashAll)
 		for i := range 20 {
 			w.put(value(200 + i))
-			w.pause(markEvery)
+			w.pause(50 * time.Millisecond) // marks are saved at most this often
 		}
 		w.eventually("all replicas to be even", w.even)
 		w.pause(2 * time.Second) // idle logs are sealed

@@ -47,7 +47,6 @@ type Group struct {
 	drained  atomic.Bool               // the group is quiet and its state is small; see keepStateSmall
 	emptied  time.Time                 // when an empty replica took a damaged one's place; mend's
 	place    place                     // keepPlaces'
-	stall    stall                     // look's
 	routines sync.WaitGroup
 	cancel   context.CancelFunc
 
@@ -237,7 +236,7 @@ func (g *Group) look() {
 	if in == nil {
 		return
 	}
-	if since, writing := in.rep.logs.log.InFlightSince(); writing && g.stall.look(since, time.Now()) > stuckWrite {
+	if in.rep.logs.WriteBlockedFor() > stuckWrite {
 		g.fatal(fmt.Errorf("group %d: a log write has been blocked for more than %v", g.id, stuckWrite))
 	}
 	in.setVoters(in.raft.GetConfiguration().Configuration())
@@ -306,18 +305,17 @@ func (in *instance) setVoters(c raft.Configuration) {
 		names[i] = string(v)
 	}
 	in.rep.clock.SetVoters(string(in.rep.server), names)
-	in.rep.marks.setVoters(names)
+	in.rep.marks.SetVoters(names)
 }
 
 // sealMarks has changed marks kept with a seal, unless the log is being written to:
 // then they ride on what is written.
 func (in *instance) sealMarks() {
-	log := in.rep.logs.log
-	if !in.rep.marks.tend() {
+	if !in.rep.marks.Save() {
 		return
 	}
-	if _, writing := log.InFlightSince(); !writing {
-		if err := in.rep.logs.written(log.Seal()); err != nil {
+	if _, writing := in.rep.log.InFlightSince(); !writing {
+		if err := in.rep.logs.Seal(); err != nil {
 			in.g.log.Warn("cannot persist the acknowledged high-water marks", zap.Error(err))
 		}
 	}

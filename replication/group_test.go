@@ -250,7 +250,7 @@ func TestInstallOverALongerLog(t *testing.T) {
 		if err := in.snapshot(); err != nil {
 			t.Fatal(err)
 		}
-		first := next.group().rep.Load().logs.log.FirstIndex()
+		first := next.group().rep.Load().log.FirstIndex()
 		if applied := next.group().Status().Applied; first < 10 || applied >= tail {
 			t.Fatalf("log starts at %d, applied %d, tail %d: nothing to see here", first, applied, tail)
 		}
@@ -475,10 +475,10 @@ func TestSnapshotsKeepTheLogShort(t *testing.T) {
 			}
 		}
 		w.pause(2 * testRetention().SnapshotCheck)
-		if size, limit := g.rep.Load().logs.log.Bytes(), 3*testRetention().LogMaxBytes; size > limit {
+		if size, limit := g.rep.Load().log.Bytes(), 3*testRetention().LogMaxBytes; size > limit {
 			t.Errorf("the log holds %d bytes, want at most %d", size, limit)
 		}
-		if g.rep.Load().logs.log.FirstIndex() == 1 {
+		if g.rep.Load().log.FirstIndex() == 1 {
 			t.Error("the log was never cut")
 		}
 	})

@@ -352,7 +352,7 @@ func (h *Host) open(g *Group, r *replica) (*transport.GroupTransport, error) {
 		Local:    r.server,
 		Source:   source{g, r},
 		Holder:   r.snaps,
-		Stall:    r.logs.log.InFlightSince,
+		Stall:    r.log.InFlightSince,
 		Boottime: h.cfg.Clock.Boottime,
 		Tail:     g.unconfirmedTail(r),
 

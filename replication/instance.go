@@ -59,7 +59,7 @@ func (g *Group) start(ctx context.Context, r *replica) (*instance, error) {
 	logger := raftlogger.New(g.log, g.host.cfg.NodeID, g.host.cfg.Restarting)
 	conf := raftConfig(raft.ServerID(r.server), g.cfg.Timeouts, g.cfg.Retention, logger)
 	conf.NotifyCh = in.notify
-	in.raft, err = raft.NewRaft(conf, r.fsm, r.logs, haltingStore{r.logs}, r.snaps, trans)
+	in.raft, err = raft.NewRaft(conf, r.fsm, r.logs, r.logs, r.snaps, trans)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("group %d: start Raft: %w", g.id, err), trans.Close())
 	}
@@ -109,14 +109,14 @@ func (in *instance) propose(p *record.Proposal) {
 		p = doneWhenDurable(p)
 	}
 	if p.Durable != nil {
-		in.rep.logs.await(p.ID, p.Durable)
+		in.rep.logs.OnDurable(p.ID, p.Durable)
 	}
 	id := p.ID // the log keeps it
 	f := in.raft.ApplyLog(raft.Log{Data: p.Entry, Extensions: id[:]}, 0)
 	releaseOn(f, in.gone)
 	in.collect.add(ticket{future: f, done: func(err error) {
 		in.inFlight.Add(-1)
-		in.rep.logs.forget(id)
+		in.rep.logs.CancelOnDurable(id)
 		p.Done(err)
 	}})
 }
@@ -220,7 +220,7 @@ func (in *instance) leads() bool { return in.raft.State() == raft.Leader }
 func (in *instance) snapshot() error {
 	keep, _ := in.g.retention()
 	r := in.raft.ReloadableConfig()
-	r.TrailingLogs = in.rep.logs.trailing(keep)
+	r.TrailingLogs = in.rep.trailing(keep)
 	if err := in.raft.ReloadConfig(r); err != nil {
 		return err
 	}

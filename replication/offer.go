@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/replication/transport"
 	"github.com/holdfast-mq/holdfast/storage"
+	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
 // offers are the snapshots that this replica sends as a leader, and the followers that
@@ -23,7 +24,7 @@ import (
 // so a follower that gets it needs no other one. Doc.go has the rule.
 type offers struct {
 	store *storage.Store
-	log   *logStore
+	log   *seglog.Log
 	keep  time.Duration // for how long without progress
 	bytes int64         // of log at which nothing is kept any more
 	// caughtUp is how many entries behind the end of the log a follower is on its own.
@@ -62,7 +63,7 @@ type catchUp struct {
 	installed bool
 }
 
-func newOffers(store *storage.Store, log *logStore, r Retention, logger *zap.Logger) *offers {
+func newOffers(store *storage.Store, log *seglog.Log, r Retention, logger *zap.Logger) *offers {
 	return &offers{
 		store: store, log: log, keep: r.InstallKeep, bytes: r.InstallLogBytes, caughtUp: r.MinTrailing / 2,
 		logger: logger, damaged: func(error) {}, fatal: func(error) {},
@@ -109,7 +110,7 @@ func (o *offers) again() (*raft.SnapshotMeta, *offerReader) {
 	if f == nil {
 		return nil, nil
 	}
-	first := o.log.log.FirstIndex()
+	first := o.log.FirstIndex()
 	if o.store.Pointer().Snapshot.Index > f.index && (first == 0 || first > f.index) {
 		return nil, nil
 	}
@@ -260,7 +261,7 @@ func (o *offers) sweep() error {
 func (o *offers) floor() uint64 {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	limit, first := o.bytes, o.log.log.FirstIndex()
+	limit, first := o.bytes, o.log.FirstIndex()
 	low := uint64(math.MaxUint64)
 	hold := func(index uint64) {
 		if index = max(1, index); index >= first { // else it came too late
@@ -279,9 +280,9 @@ func (o *offers) floor() uint64 {
 	for _, b := range o.behind {
 		hold(b.index)
 	}
-	if low < math.MaxUint64 && o.log.log.Bytes() > limit {
+	if low < math.MaxUint64 && o.log.Bytes() > limit {
 		o.logger.Warn("the log has grown too large to retain; followers that are receiving a snapshot may need another",
-			zap.Int64("bytes", o.log.log.Bytes()), zap.Int64("limit", limit))
+			zap.Int64("bytes", o.log.Bytes()), zap.Int64("limit", limit))
 		clear(o.behind)
 		o.current = nil
 		return math.MaxUint64
@@ -291,7 +292,7 @@ func (o *offers) floor() uint64 {
 
 // tend looks how far the followers have come, forgets those that have caught up or make
 // no progress, and cuts the log that was kept for them.
-func (o *offers) tend(progress []transport.Progress, last uint64) {
+func (o *offers) tend(progress []transport.Progress, last uint64) bool {
 	match := make(map[raft.ServerAddress]uint64, len(progress))
 	for _, p := range progress {
 		match[p.Address] = p.Match
@@ -313,12 +314,7 @@ func (o *offers) tend(progress []transport.Progress, last uint64) {
 	}
 	after := len(o.behind)
 	o.mu.Unlock()
-	if after == before {
-		return
-	}
-	if err := errors.Join(o.sweep(), o.log.cutAgain()); err != nil {
-		o.logger.Warn("cannot release the log and snapshot that were retained for a follower", zap.Error(err))
-	}
+	return after != before
 }
 
 // close removes every checkpoint; no stream is being sent.

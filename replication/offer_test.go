@@ -46,7 +46,7 @@ func (w *world) leaveBehind(acked acks) *node {
 	}
 	leader := w.leader()
 	w.eventually("a log that is cut", func() bool {
-		return leader.group().rep.Load().logs.log.FirstIndex() > 50
+		return leader.group().rep.Load().log.FirstIndex() > 50
 	})
 	return c
 }
@@ -284,7 +284,7 @@ func TestRefusingFollowerKeepsNothing(t *testing.T) {
 				c.up()
 				refuse(w, c)
 				leader := w.leader()
-				log := leader.group().rep.Load().logs.log
+				log := leader.group().rep.Load().log
 				r := testRetention()
 				deadline := time.Now().Add(r.InstallKeep + 20*time.Second)
 				for i := 0; time.Now().Before(deadline); i++ {
@@ -317,8 +317,8 @@ func TestLogIsKeptUpToALimit(t *testing.T) {
 	b.snapshot(4)
 	r := testRetention()
 	r.InstallLogBytes = 1 << 40
-	o := newOffers(b.store, b.logs, r, zap.NewNop())
-	b.snaps.offers, b.logs.floor = o, o.floor
+	o := newOffers(b.store, b.log, r, zap.NewNop())
+	b.snaps.offers = o
 	meta, rc, err := b.snaps.Open("")
 	if err != nil {
 		t.Fatal(err)
@@ -357,7 +357,7 @@ func TestLogIsKeptUpToALimit(t *testing.T) {
 	if limit := reader.f.c.Size(); b.log.Bytes() <= limit {
 		t.Fatalf("a log of %d bytes and a snapshot of %d: nothing to see", b.log.Bytes(), limit)
 	}
-	if err := b.logs.cutAgain(); err != nil {
+	if err := b.logs.ResumeCompaction(); err != nil {
 		t.Fatal(err)
 	}
 	if first := b.log.FirstIndex(); first <= meta.Index {

@@ -70,7 +70,7 @@ func neverDecides(t *testing.T, worse func(w *world, before, now *vfs.MemFS) *vf
 		lagging.up()
 		heard := func() bool {
 			have := old.group().rep.Load()
-			return lagging.group().rep.Load().marks.of(string(have.server)).Index >= have.position().LastIndex
+			return lagging.group().rep.Load().marks.Of(string(have.server)).Index >= have.position().LastIndex
 		}
 		w.eventually("the lagging one to hear of the marks", heard)
 		w.powerCut(nil, 0, leader, old)

@@ -49,7 +49,7 @@ func (g *Group) keepStateSmall(ctx context.Context) {
 		if in == nil {
 			continue
 		}
-		quiet, applied := q.check(in.rep.logs.log.Stats().BatchBytes, interval), in.rep.applied().index
+		quiet, applied := q.check(in.rep.log.Stats().BatchBytes, interval), in.rep.applied().index
 		if _, short := g.retention(); short || quiet && q.checks%quietChecks == 0 && applied != q.reclaimed {
 			q.reclaimed = applied
 			if err := in.rep.store.Reclaim(ctx); err != nil && ctx.Err() == nil {
@@ -64,12 +64,11 @@ func (g *Group) keepStateSmall(ctx context.Context) {
 
 // shrinkLog frees the log of a quiet group whose state is small. A replica that is behind then gets a snapshot.
 func (in *instance) shrinkLog(r Retention) error {
-	logs := in.rep.logs
-	if logs.log.Bytes() < r.TrailingBytes/smallStateShare {
-		return logs.log.Trim()
+	if in.rep.log.Bytes() < r.TrailingBytes/smallStateShare {
+		return in.rep.log.Trim()
 	}
 	if err := in.snapshot(); err != nil {
 		return err
 	}
-	return logs.giveBack(r.short(), in.rep.store.Pointer().Snapshot.Index)
+	return in.rep.logs.Shrink(in.rep.trailing(r.short()))
 }

@@ -221,14 +221,14 @@ func (r *recovery) look() error {
 	if len(snap.Conf) > 0 {
 		conf = raft.DecodeConfiguration(snap.Conf)
 	}
-	log := r.rep.logs
+	log := r.rep.log
 	r.LastIndex, r.LastTerm = snap.Index, snap.Term
-	if last := log.log.LastIndex(); last > snap.Index {
-		r.LastIndex, r.LastTerm = last, log.log.LastTerm()
+	if last := log.LastIndex(); last > snap.Index {
+		r.LastIndex, r.LastTerm = last, log.LastTerm()
 	}
-	for index := max(snap.Index+1, log.log.FirstIndex()); index <= r.LastIndex; index++ {
+	for index := max(snap.Index+1, log.FirstIndex()); index <= r.LastIndex; index++ {
 		var l raft.Log
-		if err := log.GetLog(index, &l); err != nil {
+		if err := r.rep.logs.GetLog(index, &l); err != nil {
 			return fmt.Errorf("entry %d: %w", index, err)
 		}
 		if l.Type == raft.LogConfiguration {
@@ -258,14 +258,14 @@ func (r *recovery) write() error {
 	if !r.Changed {
 		return nil
 	}
-	log := r.rep.logs
-	current, _, _ := log.log.Vote()
+	log := r.rep.log
+	current, _, _ := log.Vote()
 	term := max(current, r.LastTerm) + 1
-	if err := log.log.SetTerm(term); err != nil {
+	if err := log.SetTerm(term); err != nil {
 		return fmt.Errorf("%w: group %d: %w", record.ErrUnknownOutcome, r.Group, err)
 	}
 	only := raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(r.Server), Address: r.rep.server}
-	return log.StoreLog(&raft.Log{
+	return r.rep.logs.StoreLog(&raft.Log{
 		Index: r.LastIndex + 1, Term: term, Type: raft.LogConfiguration,
 		Data: raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{only}}),
 	})

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/holdfast-mq/holdfast/replication/clock"
+	"github.com/holdfast-mq/holdfast/replication/internal/logstore"
 	"github.com/holdfast-mq/holdfast/replication/internal/planted"
 	"github.com/holdfast-mq/holdfast/replication/marks"
 	"github.com/holdfast-mq/holdfast/replication/transport"
@@ -18,15 +19,16 @@ import (
 
 // replica is one incarnation of a group on this node: its files, and what works on
 // them. A group replaces it as a whole when it was damaged; in between it has one
-// without files, in which logs, snaps, fsm and marks are nil.
+// without files, in which log, logs, snaps, fsm and marks are nil.
 type replica struct {
 	server raft.ServerAddress // nodeID/incarnation: id and address in one
-	logs   *logStore
+	log    *seglog.Log
+	logs   *logstore.Store
 	store  *storage.Store // never nil
 	snaps  *snapshots
 	fsm    *fsm
 	clock  *groupClock // never nil
-	marks  *markBook
+	marks  *logstore.Marks
 }
 
 // absent stands in for a replica whose files are damaged.
@@ -64,20 +66,21 @@ func (g *Group) openFiles(r *replica) error {
 	lc.Logger, sc.Logger = g.log, g.log
 	lc.AwaitConfirm = true
 	sc.Fatal, sc.Damaged = g.fatal, g.damaged
-	log, err := seglog.Open(lc)
-	if err != nil {
+	var err error
+	if r.log, err = seglog.Open(lc); err != nil {
 		return err
 	}
-	r.logs = newLogStore(log, g.ids.boot, g.log, g.fatal)
-	r.logs.damaged = g.damaged
 	if r.store, err = storage.Open(sc); err != nil {
 		return err
 	}
 	r.snaps = &snapshots{
-		store: r.store, logged: log.LastIndex, offers: newOffers(r.store, r.logs, g.cfg.Retention, g.log),
+		store: r.store, logged: r.log.LastIndex, offers: newOffers(r.store, r.log, g.cfg.Retention, g.log),
 	}
 	r.snaps.offers.damaged, r.snaps.offers.fatal = g.damaged, g.fatal
-	r.logs.floor = r.snaps.offers.floor
+	events := replicaEvents{g}
+	r.logs = logstore.New(logstore.Config{
+		Log: r.log, State: r.store, Group: events, Logger: g.log, Boot: g.ids.boot, RetainFrom: r.snaps.offers.floor,
+	})
 	r.fsm = newFSM(r.store, r.snaps, g.log, g.fatal)
 	r.fsm.damaged = g.damaged
 	r.fsm.configured = func(raft.Configuration) { g.changed() }
@@ -86,36 +89,37 @@ func (g *Group) openFiles(r *replica) error {
 		in := g.inst.Load()
 		return g.id != Metadata && (in == nil || !in.leads())
 	}
-	r.logs.reach = func() uint64 { a := r.store.Applied(); return a.Reach() }
-	r.logs.durable = r.store.DurableApplied
-	r.logs.installed = func() (index, term uint64) {
-		snap := r.store.Pointer().Snapshot
-		return snap.Index, snap.Term
-	}
-	r.logs.stored = func(c raft.Configuration) {
-		if in := g.inst.Load(); in != nil {
-			in.setVoters(c)
-		}
-	}
-	r.logs.storing = func(logs []*raft.Log) {
-		if in := g.inst.Load(); in != nil && in.leads() {
-			in.trans.SendEarly(logs, in.raft.CommitIndex())
-		}
-	}
-	r.logs.astray = g.recreate
-	kept, vector, err := splitSealed(log.SealPayload())
+	payload, err := logstore.ReadSealPayload(r.log)
 	if err != nil {
 		return record.Damaged(lc.Dir, "cannot decode the log's seal: %w", err)
 	}
-	s := &sealed{log: log, clock: kept, marks: vector}
-	if r.clock, err = newGroupClock(g.host.cfg.Clock, s, r.store.Applied().Time); err != nil {
+	if r.clock, err = newGroupClock(g.host.cfg.Clock, payload, r.store.Applied().Time); err != nil {
 		return err
 	}
-	if r.marks, err = newMarkBook(string(r.server), s, vector); err != nil {
+	if r.marks, err = logstore.LoadMarks(string(r.server), payload); err != nil {
 		return record.Damaged(lc.Dir, "cannot decode the log's seal: %w", err)
 	}
 	g.snappedNow()
 	return nil
+}
+
+// replicaEvents passes the events of a replica's parts to its group.
+type replicaEvents struct{ g *Group }
+
+func (e replicaEvents) RestartRaft(reason string) { e.g.recreate(reason) }
+func (e replicaEvents) Corrupt(err error)         { e.g.damaged(err) }
+func (e replicaEvents) Fatal(err error)           { e.g.fatal(err) }
+
+func (e replicaEvents) StoringConfiguration(c raft.Configuration) {
+	if in := e.g.inst.Load(); in != nil {
+		in.setVoters(c)
+	}
+}
+
+func (e replicaEvents) StoringEntries(logs []*raft.Log) {
+	if in := e.g.inst.Load(); in != nil && in.leads() {
+		in.trans.SendEarly(logs, in.raft.CommitIndex())
+	}
 }
 
 func (r *replica) close() error {
@@ -126,8 +130,8 @@ func (r *replica) close() error {
 	if r.store != nil {
 		err = errors.Join(err, r.store.Close())
 	}
-	if r.logs != nil {
-		err = errors.Join(err, r.logs.log.Close())
+	if r.log != nil {
+		err = errors.Join(err, r.log.Close())
 	}
 	return err
 }
@@ -139,7 +143,7 @@ func (g *Group) prepare(r *replica) error {
 		return err
 	}
 	r.fsm.reload()
-	err := check(r.logs.log, r.store, g.log)
+	err := check(r.log, r.store, g.log)
 	if err == nil {
 		err = r.below()
 	}
@@ -151,7 +155,7 @@ func (g *Group) prepare(r *replica) error {
 
 // below is damage if the replica's own mark says that it once held more than it does.
 func (r *replica) below() error {
-	m, at := r.marks.of(string(r.server)), r.logs.log.Position()
+	m, at := r.marks.Of(string(r.server)), r.log.Position()
 	if planted.BelowMark || at.Term >= m.Term && at.Last >= m.Index {
 		return nil
 	}
@@ -170,7 +174,7 @@ func (r *replica) position() marks.Position {
 		return marks.Position{}
 	}
 	// In this order: a log that is dropped for a snapshot is dropped after that is published.
-	at := r.logs.log.Position()
+	at := r.log.Position()
 	p := marks.Position{Term: at.Term, LastIndex: at.Last, LastTerm: at.LastTerm, TruncTerm: at.TruncTerm}
 	if s := r.store.Pointer().Snapshot; s.Index > p.LastIndex {
 		p.LastIndex, p.LastTerm = s.Index, s.Term

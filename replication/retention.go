@@ -2,6 +2,7 @@ package replication
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -101,7 +102,7 @@ func (g *Group) keepLogShort(ctx context.Context) {
 		if planted.EarlyCut {
 			in.compactToApplied()
 		}
-		in.rep.snaps.offers.tend(in.trans.Progress(), in.rep.logs.log.LastIndex())
+		in.releaseRetainedLog()
 		r, short := g.retention()
 		if in.due(r, behind) {
 			if err := in.snapshot(); err != nil {
@@ -109,26 +110,45 @@ func (g *Group) keepLogShort(ctx context.Context) {
 				continue
 			}
 			g.snappedNow()
-			behind = in.rep.logs.log.Bytes()
+			behind = in.rep.log.Bytes()
 		}
 		if g.drained.Swap(false) {
 			if err := in.shrinkLog(g.cfg.Retention); err != nil {
 				g.log.Debug("cannot shrink the log", zap.Error(err))
 			}
-			behind = min(behind, in.rep.logs.log.Bytes())
+			behind = min(behind, in.rep.log.Bytes())
 		}
 		if short {
-			if err := in.rep.logs.giveBack(r, in.rep.store.Pointer().Snapshot.Index); err != nil {
+			if err := in.rep.logs.Shrink(in.rep.trailing(r)); err != nil {
 				g.log.Warn("disk space is low, and the log cannot be compacted", zap.Error(err))
 			}
 		}
 	}
 }
 
+// trailing returns how many entries of the replica's log stay after a snapshot.
+func (r *replica) trailing(keep Retention) uint64 {
+	entries := uint64(0)
+	if last := r.log.LastIndex(); last > 0 {
+		entries = last - r.log.FirstIndex() + 1
+	}
+	return keep.trailing(entries, r.log.Bytes())
+}
+
+// releaseRetainedLog frees the checkpoints and entries that were retained for followers which no longer need them.
+func (in *instance) releaseRetainedLog() {
+	if !in.rep.snaps.offers.tend(in.trans.Progress(), in.rep.log.LastIndex()) {
+		return
+	}
+	if err := errors.Join(in.rep.snaps.offers.sweep(), in.rep.logs.ResumeCompaction()); err != nil {
+		in.g.log.Warn("cannot release the log and snapshot that were retained for a follower", zap.Error(err))
+	}
+}
+
 // compactToApplied is the injected bug planted.EarlyCut.
 func (in *instance) compactToApplied() {
 	if keep, applied := in.g.cfg.Retention.MinTrailing, in.rep.applied().index; applied > keep {
-		_ = in.rep.logs.log.TruncatePrefix(applied - keep) // the next append reports a failed log
+		_ = in.rep.log.TruncatePrefix(applied - keep) // the next append reports a failed log
 	}
 }
 
@@ -147,7 +167,7 @@ func (in *instance) due(r Retention, behind int64) bool {
 	if position.index <= snap {
 		return false
 	}
-	size := in.rep.logs.log.Bytes()
+	size := in.rep.log.Bytes()
 	if size >= r.LogMaxBytes && size-behind >= r.LogMaxBytes/4 {
 		return true
 	}

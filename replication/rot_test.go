@@ -188,7 +188,7 @@ func TestLogRots(t *testing.T) {
 		w.tune = func(c *Config) { c.Log.TailBytes = -1 } // nothing of a log is in memory
 		w.cared(func(w *world) {
 			behind, leader := w.follower(), w.leader()
-			before, log := leader.group().Server(), leader.group().rep.Load().logs.log
+			before, log := leader.group().Server(), leader.group().rep.Load().log
 			if err := leader.group().inst.Load().snapshot(); err != nil {
 				t.Fatal(err)
 			}

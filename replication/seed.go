@@ -98,7 +98,7 @@ func seedMetadata(batch *storage.Batch, version uint64, seed SeedGroup, cluster 
 func (r *replica) startAsOnlyVoter(batch *storage.Batch, index, term uint64) error {
 	only := raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(r.server), Address: r.server}
 	conf := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{only}})
-	if err := r.logs.log.SetTerm(term); err != nil {
+	if err := r.log.SetTerm(term); err != nil {
 		return err
 	}
 	if err := r.logs.StoreLog(&raft.Log{Index: index, Term: term, Type: raft.LogConfiguration, Data: conf}); err != nil {

@@ -16,7 +16,7 @@ func TestShortDiskKeepsLittleLog(t *testing.T) {
 		w.cared(func(w *world) {
 			w.pause(2 * testRetention().SnapshotAge)
 			entries := func(n *node) uint64 {
-				log := n.group().inst.Load().rep.logs.log
+				log := n.group().inst.Load().rep.log
 				return log.LastIndex() - log.FirstIndex() + 1
 			}
 			for _, n := range w.nodes {
@@ -30,7 +30,7 @@ func TestShortDiskKeepsLittleLog(t *testing.T) {
 				if got := entries(n); got > 2*leastTrailing+1 {
 					t.Errorf("%s keeps %d entries on a short disk", n.name, got)
 				}
-				if s := n.group().inst.Load().rep.logs.log.Stats(); s.Spares > 0 {
+				if s := n.group().inst.Load().rep.log.Stats(); s.Spares > 0 {
 					t.Errorf("%s keeps %d spare segments on a short disk", n.name, s.Spares)
 				}
 			}
@@ -68,10 +68,10 @@ func TestTailRightBehindASnapshot(t *testing.T) {
 		}
 		rep := g.rep.Load()
 		snap := rep.store.Pointer().Snapshot.Index
-		if rep.logs.log.FirstIndex() > snap {
-			t.Fatalf("the log begins at %d, behind the snapshot's own entry %d", rep.logs.log.FirstIndex(), snap)
+		if rep.log.FirstIndex() > snap {
+			t.Fatalf("the log begins at %d, behind the snapshot's own entry %d", rep.log.FirstIndex(), snap)
 		}
-		if err := rep.logs.log.TruncatePrefix(snap); err != nil { // as after an install
+		if err := rep.log.TruncatePrefix(snap); err != nil { // as after an install
 			t.Fatal(err)
 		}
 		w.fabric.Isolate(old.name, w.others(old)...)
@@ -81,7 +81,7 @@ func TestTailRightBehindASnapshot(t *testing.T) {
 		}
 		w.eventually("the term to end", func() bool { return g.Term() == nil })
 		next := w.leader()
-		if err := next.group().rep.Load().logs.log.TruncatePrefix(snap - 1); err != nil {
+		if err := next.group().rep.Load().log.TruncatePrefix(snap - 1); err != nil {
 			t.Fatal(err)
 		}
 		w.fabric.Rejoin(old.name, w.others(old)...)

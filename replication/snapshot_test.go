@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/replication/command"
+	"github.com/holdfast-mq/holdfast/replication/internal/logstore"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 	"github.com/holdfast-mq/holdfast/storage/seglog"
@@ -28,7 +29,7 @@ type crashBench struct {
 	disk  *vfs.MemFS
 	fs    vfs.FS
 	log   *seglog.Log
-	logs  *logStore
+	logs  *logstore.Store
 	store *storage.Store
 	snaps *snapshots
 	fsm   *fsm
@@ -91,19 +92,25 @@ func newCrashBench(t *testing.T, disk *vfs.MemFS) *crashBench {
 		t.Fatal(err)
 	}
 	fatal := func(err error) { t.Errorf("fatal: %v", err) }
-	b.logs = newLogStore(b.log, testBoot, zap.NewNop(), fatal)
-	b.logs.reach = func() uint64 { a := b.store.Applied(); return a.Reach() }
-	b.logs.durable = b.store.DurableApplied
-	b.logs.installed = func() (index, term uint64) {
-		snap := b.store.Pointer().Snapshot
-		return snap.Index, snap.Term
-	}
 	b.snaps = &snapshots{
-		store: b.store, logged: b.log.LastIndex, offers: newOffers(b.store, b.logs, testRetention(), zap.NewNop()),
+		store: b.store, logged: b.log.LastIndex, offers: newOffers(b.store, b.log, testRetention(), zap.NewNop()),
 	}
+	b.logs = logstore.New(logstore.Config{
+		Log: b.log, State: b.store, Group: idleGroup{t}, Logger: zap.NewNop(),
+		RetainFrom: func() uint64 { return b.snaps.offers.floor() },
+	})
 	b.fsm = newFSM(b.store, b.snaps, zap.NewNop(), fatal)
 	return b
 }
+
+// idleGroup ignores the events of a replica without Raft, and fails the test on its errors.
+type idleGroup struct{ t *testing.T }
+
+func (idleGroup) StoringConfiguration(raft.Configuration) {}
+func (idleGroup) StoringEntries([]*raft.Log)              {}
+func (idleGroup) RestartRaft(string)                      {}
+func (g idleGroup) Corrupt(err error)                     { g.t.Errorf("corrupt: %v", err) }
+func (g idleGroup) Fatal(err error)                       { g.t.Errorf("fatal: %v", err) }
 
 func (b *crashBench) close() {
 	if err := errors.Join(b.store.Close(), b.log.Close()); err != nil {
@@ -134,7 +141,7 @@ func testLog(index uint64) *raft.Log {
 // grow stores and applies the entries up to last.
 func (b *crashBench) grow(last uint64) {
 	b.t.Helper()
-	if err := b.logs.SetUint64([]byte(keyCurrentTerm), 2); err != nil {
+	if err := b.logs.SetUint64([]byte("CurrentTerm"), 2); err != nil {
 		b.t.Fatal(err)
 	}
 	for i := max(b.log.LastIndex(), b.store.Pointer().Snapshot.Index) + 1; i <= last; i++ {
@@ -301,7 +308,7 @@ func TestCrashInAnInstall(t *testing.T) {
 // install does what Raft's installSnapshot does.
 func (b *crashBench) install(meta *raft.SnapshotMeta, r io.ReadCloser) {
 	b.t.Helper()
-	if err := b.logs.SetUint64([]byte(keyCurrentTerm), 2); err != nil {
+	if err := b.logs.SetUint64([]byte("CurrentTerm"), 2); err != nil {
 		b.t.Fatal(err)
 	}
 	k, err := b.snaps.Create(

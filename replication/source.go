@@ -34,14 +34,14 @@ func (s source) CheckHello(peer raft.ServerAddress, h transport.Hello) error {
 	if slices.Contains(s.g.host.GivenUp(), string(peer)) {
 		return fmt.Errorf("%w: %s was evicted when %s was recovered", record.ErrRefused, peer, s.r.server)
 	}
-	if err := s.r.marks.merge(h.Beat.Marks); err != nil {
+	if err := s.r.marks.Merge(h.Beat.Marks); err != nil {
 		return err
 	}
 	if err := s.checkSelf(); err != nil {
 		return fmt.Errorf("%w: %w", transport.ErrBelow, err)
 	}
 	theirs := marks.Position{Term: h.Term, LastIndex: h.LastIndex, LastTerm: h.LastTerm, TruncTerm: h.TruncTerm}
-	if m := s.r.marks.of(string(peer)); !planted.BelowMark && theirs.Below(m) {
+	if m := s.r.marks.Of(string(peer)); !planted.BelowMark && theirs.Below(m) {
 		return fmt.Errorf(
 			"%w: the log of %s ends at entry %d of term %d (current term %d), but it had acknowledged entry %d in term %d",
 			transport.ErrBelow, peer, h.LastIndex, h.LastTerm, h.Term, m.Index, m.Term)
@@ -63,7 +63,7 @@ func (s source) checkSelf() error {
 func (s source) LocalBeat() transport.Beat {
 	s.markOwn()
 	b := s.r.clock.beat()
-	b.Marks = s.r.marks.vector()
+	b.Marks = s.r.marks.Encoded()
 	return b
 }
 
@@ -74,15 +74,15 @@ func (s source) markOwn() {
 	if in == nil || in.rep != s.r || in.raft.State() != raft.Leader {
 		return
 	}
-	term, tip := in.raft.CurrentTerm(), s.r.logs.tip.Load()
+	term, tip := in.raft.CurrentTerm(), s.r.logs.LastStored()
 	if in.raft.State() == raft.Leader && in.raft.CurrentTerm() == term && tip > 0 {
-		s.r.marks.raise(string(s.r.server), marks.Mark{Term: term, Index: tip})
+		s.r.marks.Raise(string(s.r.server), marks.Mark{Term: term, Index: tip})
 	}
 }
 
 // ObserveMatch implements transport.HelloSource.
 func (s source) ObserveMatch(peer raft.ServerAddress, term, index uint64) {
-	s.r.marks.raise(string(peer), marks.Mark{Term: term, Index: index})
+	s.r.marks.Raise(string(peer), marks.Mark{Term: term, Index: index})
 }
 
 // ObserveBeat implements transport.HelloSource.
@@ -94,7 +94,7 @@ func (s source) ObserveBeat(peer raft.ServerAddress, leading bool, b transport.B
 		return
 	}
 	s.r.clock.follow(b)
-	if s.r.marks.merge(b.Marks) == nil {
+	if s.r.marks.Merge(b.Marks) == nil {
 		_ = s.checkSelf() // it has acted on it
 	}
 }

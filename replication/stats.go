@@ -8,5 +8,5 @@ func (g *Group) LogStats() seglog.Stats {
 	if r.logs == nil {
 		return seglog.Stats{}
 	}
-	return r.logs.log.Stats()
+	return r.log.Stats()
 }

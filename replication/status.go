@@ -66,7 +66,7 @@ func (g *Group) Status() Status {
 		LastLog: r.position().LastIndex, Instances: g.created.Load(), Damage: g.hurt.Load(), Members: []Member{},
 	}
 	if r.logs != nil {
-		s.FirstLog = r.logs.log.FirstIndex()
+		s.FirstLog = r.log.FirstIndex()
 	}
 	in := g.inst.Load()
 	if in == nil {

@@ -39,7 +39,7 @@ func (g *Group) RecoveryWait() (w transport.TailWait, ok bool) {
 
 // unconfirmedTail returns the restrictions on the votes of a replica whose log was found unsealed, or nil.
 func (g *Group) unconfirmedTail(r *replica) *transport.UnconfirmedTail {
-	log := r.logs.log
+	log := r.log
 	if planted.TrustTail {
 		log.Confirm()
 	}

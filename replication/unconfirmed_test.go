@@ -168,7 +168,7 @@ func (o *outage) holderHasMarks() {
 	holder.up()
 	r := holder.group().rep.Load()
 	p := r.position()
-	r.marks.raise(o.victim.group().Server(), marks.Mark{Term: p.LastTerm, Index: p.LastIndex})
+	r.marks.Raise(o.victim.group().Server(), marks.Mark{Term: p.LastTerm, Index: p.LastIndex})
 	o.fabric.Rejoin(holder.name, o.others(holder)...)
 	o.eventually("the victim to find the loss", func() bool { return o.victim.group().Damage() != nil })
 }

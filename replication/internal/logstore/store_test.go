@@ -1,7 +1,8 @@
-package replication
+package logstore
 
 import (
 	"errors"
+	"math"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -13,24 +14,26 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
 const testBoot = 7
 
-// logBench is a log store on a disk in memory, with what it reports.
+// logBench is a log store on a disk in memory, and the State and Group of that store.
 type logBench struct {
-	*logStore
+	*Store
 
-	t       *testing.T
-	fs      *vfs.MemFS
-	reached uint64
-	flushed uint64
-	snap    [2]uint64 // index and term of the snapshot
-	fatals  []error
-	astray  []string
-	confs   []raft.Configuration
+	t        *testing.T
+	fs       *vfs.MemFS
+	reached  uint64
+	flushed  uint64
+	snap     [2]uint64 // index and term of the snapshot
+	fatals   []error
+	corrupt  []error
+	restarts []string
+	confs    []raft.Configuration
 }
 
 func newLogBench(t *testing.T) *logBench {
@@ -47,18 +50,24 @@ func (b *logBench) open(fs vfs.FS) {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	b.logStore = newLogStore(
-		log,
-		testBoot,
-		zap.NewNop(),
-		func(err error) { b.fatals = append(b.fatals, err) },
-	)
-	b.reach = func() uint64 { return b.reached }
-	b.durable = func() uint64 { return b.flushed }
-	b.installed = func() (index, term uint64) { return b.snap[0], b.snap[1] }
-	b.logStore.astray = func(reason string) { b.astray = append(b.astray, reason) }
-	b.stored = func(c raft.Configuration) { b.confs = append(b.confs, c) }
+	b.Store = New(Config{
+		Log: log, State: b, Group: b, Logger: zap.NewNop(), Boot: testBoot,
+		RetainFrom: func() uint64 { return math.MaxUint64 },
+	})
 }
+
+func (b *logBench) Applied() storage.Applied { return storage.Applied{Index: b.reached} }
+func (b *logBench) DurableApplied() uint64   { return b.flushed }
+
+func (b *logBench) Pointer() storage.Pointer {
+	return storage.Pointer{Snapshot: storage.SnapshotMeta{Index: b.snap[0], Term: b.snap[1]}}
+}
+
+func (b *logBench) StoringConfiguration(c raft.Configuration) { b.confs = append(b.confs, c) }
+func (b *logBench) StoringEntries([]*raft.Log)                {}
+func (b *logBench) RestartRaft(reason string)                 { b.restarts = append(b.restarts, reason) }
+func (b *logBench) Corrupt(err error)                         { b.corrupt = append(b.corrupt, err) }
+func (b *logBench) Fatal(err error)                           { b.fatals = append(b.fatals, err) }
 
 // crash loses what was not synced.
 func (b *logBench) crash() {
@@ -205,7 +214,7 @@ func TestLogStoreDeletes(t *testing.T) {
 		reached, flushed uint64
 		term             uint64 // of the snapshot, which reaches as far as the state; 0: another one than the log's
 		first, last      uint64 // afterwards; the log holds 11 to 20 of term 3 before
-		astray           bool
+		restart          bool
 		damaged, refused bool
 	}{
 		{name: "prefix", lo: 11, hi: 15, reached: 18, flushed: 16, first: 16, last: 20},
@@ -219,23 +228,23 @@ func TestLogStoreDeletes(t *testing.T) {
 			name: "suffix that is applied", lo: 16, hi: 20,
 			reached: 16, flushed: 12, first: 11, last: 20, damaged: true,
 		},
-		{name: "all, in conflict", lo: 11, hi: 20, reached: 10, flushed: 10, first: 0, last: 0, astray: true},
+		{name: "all, in conflict", lo: 11, hi: 20, reached: 10, flushed: 10, first: 0, last: 0, restart: true},
 		{name: "all, installed beyond", lo: 11, hi: 20, reached: 25, flushed: 25, first: 0, last: 0},
 		{
 			name: "all, installed at the end", lo: 11, hi: 20,
-			reached: 20, flushed: 20, first: 0, last: 0, astray: true,
+			reached: 20, flushed: 20, first: 0, last: 0, restart: true,
 		},
 		{
 			name: "all, installed within", lo: 11, hi: 20,
-			reached: 15, flushed: 15, first: 0, last: 0, astray: true,
+			reached: 15, flushed: 15, first: 0, last: 0, restart: true,
 		},
 		{
 			name: "all, installed within, and the log goes on behind it", lo: 11, hi: 20,
-			reached: 15, flushed: 15, term: 3, first: 15, last: 20, astray: true,
+			reached: 15, flushed: 15, term: 3, first: 15, last: 20, restart: true,
 		},
 		{
 			name: "all, installed at the end of such a log", lo: 11, hi: 20,
-			reached: 20, flushed: 20, term: 3, first: 0, last: 0, astray: true,
+			reached: 20, flushed: 20, term: 3, first: 0, last: 0, restart: true,
 		},
 		{
 			name: "all, installed beyond, in the same term", lo: 11, hi: 20,
@@ -243,7 +252,7 @@ func TestLogStoreDeletes(t *testing.T) {
 		},
 		{
 			name: "all, applied and not durable", lo: 11, hi: 20,
-			reached: 15, flushed: 10, first: 11, last: 20, refused: true, astray: true,
+			reached: 15, flushed: 10, first: 11, last: 20, refused: true, restart: true,
 		},
 		{name: "gap", lo: 13, hi: 15, reached: 18, flushed: 18, first: 11, last: 20, refused: true},
 		{name: "before the log", lo: 1, hi: 10, reached: 18, flushed: 18, first: 11, last: 20},
@@ -269,8 +278,8 @@ func TestLogStoreDeletes(t *testing.T) {
 			if (len(b.fatals) != 0) != tc.damaged {
 				t.Errorf("fatal: %v", b.fatals)
 			}
-			if (len(b.astray) != 0) != tc.astray {
-				t.Errorf("astray: %q", b.astray)
+			if (len(b.restarts) != 0) != tc.restart {
+				t.Errorf("restarts: %q", b.restarts)
 			}
 			b.want(tc.first, tc.last)
 			b.crash()
@@ -288,25 +297,16 @@ func TestLogStoreReportsDurable(t *testing.T) {
 	b := newLogBench(t)
 	var got []uint64
 	await := func(id record.ProposalID, n uint64) {
-		b.await(id, func() {
+		b.OnDurable(id, func() {
 			last, _ := b.LastIndex()
 			got = append(got, n*100+last) // it is in the log when it is told
 		})
 	}
-	mine, gone, foreign := record.NewProposalID(
-		testBoot,
-		1,
-	), record.NewProposalID(
-		testBoot,
-		2,
-	), record.NewProposalID(
-		8,
-		1,
-	)
+	mine, gone, foreign := record.NewProposalID(testBoot, 1), record.NewProposalID(testBoot, 2), record.NewProposalID(8, 1)
 	await(mine, 1)
 	await(gone, 2)
 	await(foreign, 3)
-	b.forget(gone)
+	b.CancelOnDurable(gone)
 	b.store(
 		&raft.Log{Index: 1, Term: 1, Extensions: mine[:]},
 		&raft.Log{Index: 2, Term: 1, Extensions: gone[:]},
@@ -334,7 +334,7 @@ func TestLogStoreFailure(t *testing.T) {
 	})))
 	told := false
 	id := record.NewProposalID(testBoot, 1)
-	b.await(id, func() { told = true })
+	b.OnDurable(id, func() { told = true })
 	broken = true
 	err := b.StoreLogs([]*raft.Log{{Index: 3, Term: 1, Extensions: id[:]}})
 	if !errors.Is(err, seglog.ErrFailed) || len(b.fatals) != 1 {
@@ -361,21 +361,19 @@ func TestLogStoreDamage(t *testing.T) {
 			_ = f.Close()
 		}
 	}
-	var hurt []error
-	b.damaged = func(err error) { hurt = append(hurt, err) }
 	for _, i := range []uint64{1, 2} {
-		found := len(hurt)
+		found := len(b.corrupt)
 		var l raft.Log
 		if err := b.GetLog(i, &l); err != nil {
 			t.Errorf("read of entry %d: %v, on which Raft panics", i, err)
 		}
 		// Raft gets something of the right place that does nothing.
-		if len(hurt) > found && (l.Index != i || l.Term != 1 || l.Type != raft.LogNoop || l.Data != nil) {
+		if len(b.corrupt) > found && (l.Index != i || l.Term != 1 || l.Type != raft.LogNoop || l.Data != nil) {
 			t.Errorf("in place of entry %d: %+v", i, l)
 		}
 	}
-	if len(hurt) == 0 || !errors.Is(hurt[0], record.ErrDamaged) || !errors.Is(hurt[0], seglog.ErrDamaged) {
-		t.Errorf("reads of a damaged log: %v", hurt)
+	if len(b.corrupt) == 0 || !errors.Is(b.corrupt[0], record.ErrDamaged) || !errors.Is(b.corrupt[0], seglog.ErrDamaged) {
+		t.Errorf("reads of a damaged log: %v", b.corrupt)
 	}
 	if len(b.fatals) > 0 {
 		t.Errorf("damage of one group is fatal for the node: %v", b.fatals)
@@ -404,10 +402,10 @@ func TestRaftReadsTheLogAgain(t *testing.T) {
 	}
 	b.store(large(21, 3)) // the rest of the segment is too small for another one
 	full.Store(true)
-	fails := func(what string, l *raft.Log, astray int) {
+	fails := func(what string, l *raft.Log, restarts int) {
 		t.Helper()
-		if err := b.StoreLog(l); err == nil || len(b.astray) != astray {
-			t.Fatalf("%s: %v, astray: %q, want %d", what, err, b.astray, astray)
+		if err := b.StoreLog(l); err == nil || len(b.restarts) != restarts {
+			t.Fatalf("%s: %v, restarts: %q, want %d", what, err, b.restarts, restarts)
 		}
 	}
 	fails("an append to a full disk", large(22, 3), 0)
@@ -424,4 +422,49 @@ func TestRaftReadsTheLogAgain(t *testing.T) {
 	b.store(entries(16, 16, 5)...)
 	fails("an append with a gap", entries(18, 18, 5)[0], 2)
 	b.want(11, 16)
+}
+
+// TestPauseIsNoHang checks that a paused process does not count as a blocked write, and a hung disk does.
+func TestPauseIsNoHang(t *testing.T) {
+	t.Parallel()
+	const each = 500 * time.Millisecond
+	const hang = 30 * time.Second
+	var s writeStall
+	now := time.Now()
+	write := now
+	for range 3 {
+		now = now.Add(each)
+		s.poll(write, now)
+	}
+	now = now.Add(time.Hour)
+	if took := s.poll(write, now); took != 3*each+maxPollGap {
+		t.Errorf("after a pause of an hour the write takes %v", took)
+	}
+	write = now.Add(-time.Hour)
+	if took := s.poll(write, now); took != maxPollGap {
+		t.Errorf("a write that began before the pause takes %v at the first look", took)
+	}
+	for range int(hang / each) {
+		now = now.Add(each)
+		s.poll(write, now)
+	}
+	if took := s.poll(write, now); took != maxPollGap+hang {
+		t.Errorf("a write that hangs takes %v", took)
+	}
+}
+
+func TestUnstorableTermEndsRaftsGoroutine(t *testing.T) {
+	t.Parallel()
+	b := newLogBench(t)
+	_ = b.log.Close()
+	returned, ended := false, make(chan struct{})
+	go func() {
+		defer close(ended)
+		_ = b.SetUint64([]byte(keyCurrentTerm), 2)
+		returned = true
+	}()
+	<-ended
+	if returned || len(b.fatals) == 0 {
+		t.Errorf("returned to Raft: %v; fatal errors: %v", returned, b.fatals)
+	}
 }

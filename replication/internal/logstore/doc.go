@@ -1,0 +1,25 @@
+// Package logstore stores a group's Raft entries, term and vote in a segment log (storage/seglog).
+//
+// # Compaction
+//
+// The state has no write-ahead log of its own: the Raft log is it. Whatever Raft asks for, a Store therefore never
+// compacts beyond the index that the state has flushed, and never truncates an applied entry. It also keeps the entry of
+// the current snapshot, and the entries from Config.RetainFrom on.
+//
+// # Failures
+//
+// A corrupt entry is reported to Group.Corrupt, and a write with an unknown result on disk to Group.Fatal. Raft reads
+// the end of the log only when it starts. If the log changes in a way that Raft does not track, the Store calls
+// Group.RestartRaft.
+//
+// # Marks
+//
+// A replica's acknowledged high-water marks (package marks) and its cluster clock are stored in the payload of the log's
+// seals. There they need no fsync of their own, share the log's checksums, and are at most 50 ms older than the log.
+// Version 2 of the payload is big-endian; version 1 is a clock alone.
+//
+//	1  version, 2
+//	2  length n of the clock
+//	n  clock, as package clock persists it
+//	…  marks, as package marks writes them
+package logstore
