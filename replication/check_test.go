@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/replication/internal/snapshot"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 	"github.com/holdfast-mq/holdfast/storage/seglog"
@@ -183,12 +184,12 @@ func TestCheck(t *testing.T) {
 func TestLocalSnapshotNeedsItsLog(t *testing.T) {
 	t.Parallel()
 	f := newReplicaFiles(t).installed(9, 2)
-	s := &snapshots{store: f.store, logged: f.log.LastIndex}
+	s := snapshot.New(snapshot.Config{State: f.store, Log: f.log})
 	k, err := s.Create(raft.SnapshotVersionMax, 9, 2, raft.Configuration{}, 1, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := (localSnapshot{s}).Persist(k); err == nil {
+	if err := s.Local().Persist(k); err == nil {
 		t.Fatal("a local snapshot on an empty log was published")
 	}
 	if err := k.Close(); err == nil {

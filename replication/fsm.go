@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/replication/command"
 	"github.com/holdfast-mq/holdfast/replication/internal/planted"
+	"github.com/holdfast-mq/holdfast/replication/internal/snapshot"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -24,7 +25,7 @@ import (
 // is applied any more.
 type fsm struct {
 	store *storage.Store
-	snaps *snapshots
+	snaps *snapshot.Store
 	log   *zap.Logger
 	fatal func(error)
 	// damaged is told of damaged local files, which take this replica alone out of service.
@@ -52,7 +53,7 @@ type position struct {
 	confIndex   uint64 // the entry that holds the group's configuration
 }
 
-func newFSM(store *storage.Store, snaps *snapshots, log *zap.Logger, fatal func(error)) *fsm {
+func newFSM(store *storage.Store, snaps *snapshot.Store, log *zap.Logger, fatal func(error)) *fsm {
 	f := &fsm{
 		store: store, snaps: snaps, log: log, fatal: fatal, batch: store.NewBatch(),
 		configured: func(raft.Configuration) {}, wrote: func() {}, damaged: fatal, follows: func() bool { return false },
@@ -298,7 +299,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if err := f.broken(); err != nil {
 		return nil, err
 	}
-	return localSnapshot{f.snaps}, nil
+	return f.snaps.Local(), nil
 }
 
 // Restore implements raft.FSM: the snapshot that the store was just given comes
@@ -307,7 +308,7 @@ func (f *fsm) Restore(rc io.ReadCloser) error {
 	if err := f.broken(); err != nil {
 		return err
 	}
-	if err := f.snaps.activate(rc); err != nil {
+	if err := f.snaps.Activate(rc); err != nil {
 		return f.fail(fmt.Errorf("activate an installed snapshot: %w", err))
 	}
 	f.batch = f.store.NewBatch()

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/replication/command"
+	"github.com/holdfast-mq/holdfast/replication/internal/snapshot"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -33,7 +34,7 @@ func newFSMBench(t *testing.T) *fsmBench {
 	}
 	t.Cleanup(func() { _ = store.Close() })
 	b := &fsmBench{t: t}
-	snaps := &snapshots{store: store, logged: func() uint64 { return 1 << 60 }}
+	snaps := snapshot.New(snapshot.Config{State: store})
 	b.fsm = newFSM(store, snaps, zap.NewNop(), func(err error) { b.fatals = append(b.fatals, err) })
 	b.fsm.wrote = func() { b.wrote++ }
 	return b

@@ -3,6 +3,7 @@ package replication
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -12,7 +13,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
-	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/replication/transport"
 )
@@ -74,11 +74,10 @@ func (w *world) slow(to *node, d time.Duration) {
 
 // held is what the leader keeps: streams and followers.
 func (n *node) held() (offers, followers int, floor uint64) {
-	o := n.group().rep.Load().snaps.offers
-	floor = o.floor()
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return len(o.all), len(o.behind), floor
+	snaps := n.group().rep.Load().snaps
+	floor = snaps.RetainFrom()
+	sizes, followers := snaps.Retained()
+	return len(sizes), followers, floor
 }
 
 func smallChunks(c *transport.Config) { c.SnapshotChunk, c.SnapshotWindow = 4<<10, 4<<10 }
@@ -167,15 +166,10 @@ func (w *world) watch(stop <-chan struct{}) (size func() uint64) {
 				if h == nil || h.Group(1).rep.Load().snaps == nil {
 					continue
 				}
-				o := h.Group(1).rep.Load().snaps.offers
-				o.mu.Lock()
-				for f := range o.all {
-					if f.c != nil {
-						id := f.c.ID()
-						sizes[n.name+string(id[:])] = uint64(f.c.Size())
-					}
+				offered, _ := h.Group(1).rep.Load().snaps.Retained()
+				for id, size := range offered {
+					sizes[n.name+string(id[:])] = uint64(size)
 				}
-				o.mu.Unlock()
 			}
 		}
 	})
@@ -315,15 +309,16 @@ func TestLogIsKeptUpToALimit(t *testing.T) {
 	defer b.close()
 	b.grow(60)
 	b.snapshot(4)
-	r := testRetention()
-	r.InstallLogBytes = 1 << 40
-	o := newOffers(b.store, b.log, r, zap.NewNop())
-	b.snaps.offers = o
+	const limit = 256 << 10
+	b.snaps = b.newSnapshots(limit)
 	meta, rc, err := b.snaps.Open("")
 	if err != nil {
 		t.Fatal(err)
 	}
-	reader, ok := rc.(*offerReader)
+	reader, ok := rc.(interface {
+		transport.Resumable
+		io.ReadSeekCloser
+	})
 	if !ok {
 		t.Fatalf("opened a %T", rc)
 	}
@@ -353,9 +348,8 @@ func TestLogIsKeptUpToALimit(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	o.bytes = max(reader.f.c.Size(), b.log.Bytes()-1)
-	if limit := reader.f.c.Size(); b.log.Bytes() <= limit {
-		t.Fatalf("a log of %d bytes and a snapshot of %d: nothing to see", b.log.Bytes(), limit)
+	for b.log.Bytes() <= max(limit, meta.Size) {
+		b.grow(b.log.LastIndex() + 10)
 	}
 	if err := b.logs.ResumeCompaction(); err != nil {
 		t.Fatal(err)
@@ -368,7 +362,7 @@ func TestLogIsKeptUpToALimit(t *testing.T) {
 	} else if err := third.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := o.close(); err != nil {
+	if err := b.snaps.Close(); err != nil {
 		t.Fatal(err)
 	}
 	names, err := b.fs.List("state")

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"syscall"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/holdfast-mq/holdfast/replication/clock"
 	"github.com/holdfast-mq/holdfast/replication/internal/logstore"
 	"github.com/holdfast-mq/holdfast/replication/internal/planted"
+	"github.com/holdfast-mq/holdfast/replication/internal/snapshot"
 	"github.com/holdfast-mq/holdfast/replication/marks"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 	"github.com/holdfast-mq/holdfast/storage"
@@ -25,7 +27,7 @@ type replica struct {
 	log    *seglog.Log
 	logs   *logstore.Store
 	store  *storage.Store // never nil
-	snaps  *snapshots
+	snaps  *snapshot.Store
 	fsm    *fsm
 	clock  *groupClock // never nil
 	marks  *logstore.Marks
@@ -73,13 +75,14 @@ func (g *Group) openFiles(r *replica) error {
 	if r.store, err = storage.Open(sc); err != nil {
 		return err
 	}
-	r.snaps = &snapshots{
-		store: r.store, logged: r.log.LastIndex, offers: newOffers(r.store, r.log, g.cfg.Retention, g.log),
-	}
-	r.snaps.offers.damaged, r.snaps.offers.fatal = g.damaged, g.fatal
+	keep := g.cfg.Retention
+	r.snaps = snapshot.New(snapshot.Config{
+		State: r.store, Log: r.log, Logger: g.log, ReadFailed: g.snapshotReadFailed,
+		KeepFor: keep.InstallKeep, MaxLogBytes: keep.InstallLogBytes, CaughtUp: keep.MinTrailing / 2,
+	})
 	events := replicaEvents{g}
 	r.logs = logstore.New(logstore.Config{
-		Log: r.log, State: r.store, Group: events, Logger: g.log, Boot: g.ids.boot, RetainFrom: r.snaps.offers.floor,
+		Log: r.log, State: r.store, Group: events, Logger: g.log, Boot: g.ids.boot, RetainFrom: r.snaps.RetainFrom,
 	})
 	r.fsm = newFSM(r.store, r.snaps, g.log, g.fatal)
 	r.fsm.damaged = g.damaged
@@ -101,6 +104,17 @@ func (g *Group) openFiles(r *replica) error {
 	}
 	g.snappedNow()
 	return nil
+}
+
+// snapshotReadFailed ends the leadership of a replica that cannot read its own state. Raft would retry forever, and the
+// follower would never get its snapshot.
+func (g *Group) snapshotReadFailed(err error) {
+	switch {
+	case isDamage(err):
+		g.damaged(err)
+	case errors.Is(err, syscall.EIO):
+		g.fatal(fmt.Errorf("read a snapshot for a follower: %w", err))
+	}
 }
 
 // replicaEvents passes the events of a replica's parts to its group.
@@ -125,7 +139,7 @@ func (e replicaEvents) StoringEntries(logs []*raft.Log) {
 func (r *replica) close() error {
 	var err error
 	if r.snaps != nil {
-		err = r.snaps.offers.close()
+		err = r.snaps.Close()
 	}
 	if r.store != nil {
 		err = errors.Join(err, r.store.Close())

@@ -137,10 +137,10 @@ func (r *replica) trailing(keep Retention) uint64 {
 
 // releaseRetainedLog frees the checkpoints and entries that were retained for followers which no longer need them.
 func (in *instance) releaseRetainedLog() {
-	if !in.rep.snaps.offers.tend(in.trans.Progress(), in.rep.log.LastIndex()) {
+	if !in.rep.snaps.TrackFollowers(in.trans.Progress()) {
 		return
 	}
-	if err := errors.Join(in.rep.snaps.offers.sweep(), in.rep.logs.ResumeCompaction()); err != nil {
+	if err := errors.Join(in.rep.snaps.RemoveUnused(), in.rep.logs.ResumeCompaction()); err != nil {
 		in.g.log.Warn("cannot release the log and snapshot that were retained for a follower", zap.Error(err))
 	}
 }

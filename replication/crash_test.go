@@ -17,6 +17,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/replication/command"
 	"github.com/holdfast-mq/holdfast/replication/internal/logstore"
+	"github.com/holdfast-mq/holdfast/replication/internal/snapshot"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 	"github.com/holdfast-mq/holdfast/storage/seglog"
@@ -31,7 +32,7 @@ type crashBench struct {
 	log   *seglog.Log
 	logs  *logstore.Store
 	store *storage.Store
-	snaps *snapshots
+	snaps *snapshot.Store
 	fsm   *fsm
 	// stored is the last entry that was acknowledged.
 	stored atomic.Uint64
@@ -92,12 +93,10 @@ func newCrashBench(t *testing.T, disk *vfs.MemFS) *crashBench {
 		t.Fatal(err)
 	}
 	fatal := func(err error) { t.Errorf("fatal: %v", err) }
-	b.snaps = &snapshots{
-		store: b.store, logged: b.log.LastIndex, offers: newOffers(b.store, b.log, testRetention(), zap.NewNop()),
-	}
+	b.snaps = b.newSnapshots(testRetention().InstallLogBytes)
 	b.logs = logstore.New(logstore.Config{
 		Log: b.log, State: b.store, Group: idleGroup{t}, Logger: zap.NewNop(),
-		RetainFrom: func() uint64 { return b.snaps.offers.floor() },
+		RetainFrom: func() uint64 { return b.snaps.RetainFrom() },
 	})
 	b.fsm = newFSM(b.store, b.snaps, zap.NewNop(), fatal)
 	return b
@@ -111,6 +110,12 @@ func (idleGroup) StoringEntries([]*raft.Log)              {}
 func (idleGroup) RestartRaft(string)                      {}
 func (g idleGroup) Corrupt(err error)                     { g.t.Errorf("corrupt: %v", err) }
 func (g idleGroup) Fatal(err error)                       { g.t.Errorf("fatal: %v", err) }
+
+func (b *crashBench) newSnapshots(maxLogBytes int64) *snapshot.Store {
+	return snapshot.New(snapshot.Config{
+		State: b.store, Log: b.log, Logger: zap.NewNop(), ReadFailed: idleGroup{b.t}.Fatal, MaxLogBytes: maxLogBytes,
+	})
+}
 
 func (b *crashBench) close() {
 	if err := errors.Join(b.store.Close(), b.log.Close()); err != nil {
@@ -340,63 +345,5 @@ func (b *crashBench) install(meta *raft.SnapshotMeta, r io.ReadCloser) {
 		if err := b.logs.DeleteRange(first, last); err != nil {
 			b.t.Fatal(err)
 		}
-	}
-}
-
-func TestInstallThatFails(t *testing.T) {
-	t.Parallel()
-	leader := newCrashBench(t, vfs.NewCrashableMem())
-	defer leader.close()
-	leader.grow(40)
-	leader.snapshot(4)
-	b := newCrashBench(t, vfs.NewCrashableMem())
-	defer b.close()
-	b.grow(10)
-	before := b.hash()
-	for _, tc := range []struct {
-		name string
-		edit func([]byte) []byte
-	}{
-		{"cut short", func(p []byte) []byte { return p[:len(p)-1] }},
-		{"flipped", func(p []byte) []byte { p[len(p)/2] ^= 1; return p }},
-	} {
-		meta, r, err := leader.snaps.Open("")
-		if err != nil {
-			t.Fatal(err)
-		}
-		stream, err := io.ReadAll(r)
-		if err := errors.Join(err, r.Close()); err != nil {
-			t.Fatal(err)
-		}
-		k, err := b.snaps.Create(
-			meta.Version,
-			meta.Index,
-			meta.Term,
-			meta.Configuration,
-			meta.ConfigurationIndex,
-			nil,
-		)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, err = k.Write(tc.edit(stream))
-		if err == nil {
-			err = k.Close()
-		}
-		if err == nil {
-			t.Errorf("%s: installed", tc.name)
-		}
-		if err := k.Cancel(); err != nil {
-			t.Errorf("%s: cancel: %v", tc.name, err)
-		}
-		if h := b.hash(); h != before || b.store.NeedsActivate() {
-			t.Errorf("%s: state %v, want %v", tc.name, h, before)
-		}
-	}
-	if _, err := b.snaps.Create(0, 1, 1, raft.Configuration{}, 1, nil); err == nil {
-		t.Error("a snapshot of version 0 was begun")
-	}
-	if err := b.fsm.snaps.activate(io.NopCloser(bytes.NewReader(nil))); err == nil {
-		t.Error("restored from something else")
 	}
 }
