@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/replication/command"
+	"github.com/holdfast-mq/holdfast/replication/internal/fsm"
 	"github.com/holdfast-mq/holdfast/replication/internal/logstore"
 	"github.com/holdfast-mq/holdfast/replication/internal/snapshot"
 	"github.com/holdfast-mq/holdfast/storage"
@@ -33,7 +34,7 @@ type crashBench struct {
 	logs  *logstore.Store
 	store *storage.Store
 	snaps *snapshot.Store
-	fsm   *fsm
+	fsm   *fsm.Machine
 	// stored is the last entry that was acknowledged.
 	stored atomic.Uint64
 	mu     struct {
@@ -92,13 +93,12 @@ func newCrashBench(t *testing.T, disk *vfs.MemFS) *crashBench {
 	); err != nil {
 		t.Fatal(err)
 	}
-	fatal := func(err error) { t.Errorf("fatal: %v", err) }
 	b.snaps = b.newSnapshots(testRetention().InstallLogBytes)
 	b.logs = logstore.New(logstore.Config{
 		Log: b.log, State: b.store, Group: idleGroup{t}, Logger: zap.NewNop(),
 		RetainFrom: func() uint64 { return b.snaps.RetainFrom() },
 	})
-	b.fsm = newFSM(b.store, b.snaps, zap.NewNop(), fatal)
+	b.fsm = fsm.New(b.store, b.snaps, idleGroup{t}, zap.NewNop())
 	return b
 }
 
@@ -108,6 +108,9 @@ type idleGroup struct{ t *testing.T }
 func (idleGroup) StoringConfiguration(raft.Configuration) {}
 func (idleGroup) StoringEntries([]*raft.Log)              {}
 func (idleGroup) RestartRaft(string)                      {}
+func (idleGroup) StateChanged()                           {}
+func (idleGroup) DeferCommits() bool                      { return false }
+func (g idleGroup) ApplyFailed(err error)                 { g.Fatal(err) }
 func (g idleGroup) Corrupt(err error)                     { g.t.Errorf("corrupt: %v", err) }
 func (g idleGroup) Fatal(err error)                       { g.t.Errorf("fatal: %v", err) }
 

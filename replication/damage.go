@@ -190,7 +190,7 @@ func (g *Group) damaged(err error) {
 	// of what is damaged (logstore.Store.GetLog), which must neither be sent nor applied.
 	g.quarantine(d)
 	if r.fsm != nil {
-		r.fsm.stop(err)
+		r.fsm.Stop(err)
 	}
 	for {
 		old := g.hurt.Load()

@@ -22,7 +22,7 @@ func TestDamageIsFoundTwiceAtOnce(t *testing.T) {
 		if _, err := n.host().open(g, r); !errors.Is(err, transport.ErrQuarantined) {
 			w.t.Errorf("the group's frames still come and go: %v", err)
 		}
-		if err := r.fsm.broken(); !errors.Is(err, record.ErrDamaged) {
+		if _, err := r.fsm.Snapshot(); !errors.Is(err, record.ErrDamaged) {
 			w.t.Errorf("entries are still applied: %v", err)
 		}
 		g.hurt.Store(nil)

@@ -176,7 +176,7 @@ func (m *Meta) serveWrite(ctx context.Context, _ string, _ uint32, entry []byte)
 	case <-ctx.Done():
 		err = fmt.Errorf("%w: %w", record.ErrUnknownOutcome, ctx.Err())
 	}
-	r := writeReply{applied: g.rep.Load().applied().index}
+	r := writeReply{applied: g.rep.Load().applied().Index}
 	switch {
 	case err == nil:
 		r.verdict = verdictWritten
@@ -271,7 +271,7 @@ func (h *Host) serveApplied(_ context.Context, _ string, group uint32, _ []byte)
 	if t == nil {
 		return nil, errTermOver
 	}
-	index := g.rep.Load().applied().index
+	index := g.rep.Load().applied().Index
 	if err := t.Check(); err != nil {
 		return nil, err
 	}

@@ -49,7 +49,7 @@ func (g *Group) keepStateSmall(ctx context.Context) {
 		if in == nil {
 			continue
 		}
-		quiet, applied := q.check(in.rep.log.Stats().BatchBytes, interval), in.rep.applied().index
+		quiet, applied := q.check(in.rep.log.Stats().BatchBytes, interval), in.rep.applied().Index
 		if _, short := g.retention(); short || quiet && q.checks%quietChecks == 0 && applied != q.reclaimed {
 			q.reclaimed = applied
 			if err := in.rep.store.Reclaim(ctx); err != nil && ctx.Err() == nil {

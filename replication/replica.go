@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/holdfast-mq/holdfast/replication/clock"
+	"github.com/holdfast-mq/holdfast/replication/internal/fsm"
 	"github.com/holdfast-mq/holdfast/replication/internal/logstore"
 	"github.com/holdfast-mq/holdfast/replication/internal/planted"
 	"github.com/holdfast-mq/holdfast/replication/internal/snapshot"
@@ -19,6 +20,9 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
+// DueMessage is the kind of the due row that is written for a stored message with an expiry bucket.
+const DueMessage = fsm.DueMessage
+
 // replica is one incarnation of a group on this node: its files, and what works on
 // them. A group replaces it as a whole when it was damaged; in between it has one
 // without files, in which log, logs, snaps, fsm and marks are nil.
@@ -28,7 +32,7 @@ type replica struct {
 	logs   *logstore.Store
 	store  *storage.Store // never nil
 	snaps  *snapshot.Store
-	fsm    *fsm
+	fsm    *fsm.Machine
 	clock  *groupClock // never nil
 	marks  *logstore.Marks
 }
@@ -84,14 +88,7 @@ func (g *Group) openFiles(r *replica) error {
 	r.logs = logstore.New(logstore.Config{
 		Log: r.log, State: r.store, Group: events, Logger: g.log, Boot: g.ids.boot, RetainFrom: r.snaps.RetainFrom,
 	})
-	r.fsm = newFSM(r.store, r.snaps, g.log, g.fatal)
-	r.fsm.damaged = g.damaged
-	r.fsm.configured = func(raft.Configuration) { g.changed() }
-	r.fsm.wrote = g.changed
-	r.fsm.follows = func() bool {
-		in := g.inst.Load()
-		return g.id != Metadata && (in == nil || !in.leads())
-	}
+	r.fsm = fsm.New(r.store, r.snaps, events, g.log)
 	payload, err := logstore.ReadSealPayload(r.log)
 	if err != nil {
 		return record.Damaged(lc.Dir, "cannot decode the log's seal: %w", err)
@@ -123,6 +120,20 @@ type replicaEvents struct{ g *Group }
 func (e replicaEvents) RestartRaft(reason string) { e.g.recreate(reason) }
 func (e replicaEvents) Corrupt(err error)         { e.g.damaged(err) }
 func (e replicaEvents) Fatal(err error)           { e.g.fatal(err) }
+func (e replicaEvents) StateChanged()             { e.g.changed() }
+
+func (e replicaEvents) ApplyFailed(err error) {
+	if isDamage(err) {
+		e.g.damaged(err)
+	} else {
+		e.g.fatal(err)
+	}
+}
+
+func (e replicaEvents) DeferCommits() bool {
+	in := e.g.inst.Load()
+	return e.g.id != Metadata && (in == nil || !in.leads())
+}
 
 func (e replicaEvents) StoringConfiguration(c raft.Configuration) {
 	if in := e.g.inst.Load(); in != nil {
@@ -156,7 +167,7 @@ func (g *Group) prepare(r *replica) error {
 	if err := r.store.Activate(); err != nil { // an install whose end Raft did not live to see
 		return err
 	}
-	r.fsm.reload()
+	r.fsm.Reload()
 	err := check(r.log, r.store, g.log)
 	if err == nil {
 		err = r.below()
@@ -197,11 +208,11 @@ func (r *replica) position() marks.Position {
 }
 
 // applied is how far the state has come; zero without one.
-func (r *replica) applied() position {
+func (r *replica) applied() fsm.Position {
 	if r.fsm == nil {
-		return position{}
+		return fsm.Position{}
 	}
-	return r.fsm.position()
+	return r.fsm.Applied()
 }
 
 // wait returns when the entry index is applied.
@@ -209,5 +220,5 @@ func (r *replica) wait(ctx context.Context, index uint64) error {
 	if r.fsm == nil {
 		return fmt.Errorf("%w: no replica", record.ErrDamaged)
 	}
-	return r.fsm.wait(ctx, index)
+	return r.fsm.Wait(ctx, index)
 }

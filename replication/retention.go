@@ -147,7 +147,7 @@ func (in *instance) releaseRetainedLog() {
 
 // compactToApplied is the injected bug planted.EarlyCut.
 func (in *instance) compactToApplied() {
-	if keep, applied := in.g.cfg.Retention.MinTrailing, in.rep.applied().index; applied > keep {
+	if keep, applied := in.g.cfg.Retention.MinTrailing, in.rep.applied().Index; applied > keep {
 		_ = in.rep.log.TruncatePrefix(applied - keep) // the next append reports a failed log
 	}
 }
@@ -164,7 +164,7 @@ func (g *Group) retention() (r Retention, short bool) {
 // last one, or that one is too old.
 func (in *instance) due(r Retention, behind int64) bool {
 	position, snap := in.rep.applied(), in.rep.store.Pointer().Snapshot.Index
-	if position.index <= snap {
+	if position.Index <= snap {
 		return false
 	}
 	size := in.rep.log.Bytes()

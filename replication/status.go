@@ -62,7 +62,7 @@ func (g *Group) Status() Status {
 	r := g.rep.Load()
 	p := r.applied()
 	s := Status{
-		Group: g.id, Server: string(r.server), Role: RoleStopped, Applied: p.index, Configured: p.confIndex,
+		Group: g.id, Server: string(r.server), Role: RoleStopped, Applied: p.Index, Configured: p.ConfIndex,
 		LastLog: r.position().LastIndex, Instances: g.created.Load(), Damage: g.hurt.Load(), Members: []Member{},
 	}
 	if r.logs != nil {

@@ -46,7 +46,7 @@ func (t *Term) Group() *Group { return t.inst.g }
 // Base is the fence applied last on this replica. After Barrier returned and with
 // nothing in flight it is what ordinal 1 of the next epoch is planned on. The next
 // epoch is Base().Epoch+1 if Base().Term is Number(), and at least 1.
-func (t *Term) Base() record.Fence { return t.inst.rep.fsm.fence() }
+func (t *Term) Base() record.Fence { return t.inst.rep.fsm.Applied().Fence }
 
 // NextID returns a proposal id that no other proposal of this boot has.
 func (t *Term) NextID() record.ProposalID { return t.inst.g.ids.next() }

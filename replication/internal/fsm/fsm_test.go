@@ -1,4 +1,4 @@
-package replication
+package fsm
 
 import (
 	"context"
@@ -17,13 +17,15 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// fsmBench is a state machine on a store in memory.
-type fsmBench struct {
-	*fsm
+const testStream record.StreamID = 1
 
-	t      *testing.T
-	fatals []error
-	wrote  int
+// fsmBench is a Machine on a store in memory, and the Group of that Machine.
+type fsmBench struct {
+	*Machine
+
+	t       *testing.T
+	fatals  []error
+	changes int
 }
 
 func newFSMBench(t *testing.T) *fsmBench {
@@ -34,11 +36,13 @@ func newFSMBench(t *testing.T) *fsmBench {
 	}
 	t.Cleanup(func() { _ = store.Close() })
 	b := &fsmBench{t: t}
-	snaps := snapshot.New(snapshot.Config{State: store})
-	b.fsm = newFSM(store, snaps, zap.NewNop(), func(err error) { b.fatals = append(b.fatals, err) })
-	b.fsm.wrote = func() { b.wrote++ }
+	b.Machine = New(store, snapshot.New(snapshot.Config{State: store}), b, zap.NewNop())
 	return b
 }
+
+func (b *fsmBench) StateChanged()         { b.changes++ }
+func (b *fsmBench) ApplyFailed(err error) { b.fatals = append(b.fatals, err) }
+func (b *fsmBench) DeferCommits() bool    { return false }
 
 // want applies entries and compares their responses: "" is nil, else the error's sentinel.
 func (b *fsmBench) want(logs []*raft.Log, want ...error) {
@@ -58,9 +62,9 @@ func (b *fsmBench) want(logs []*raft.Log, want ...error) {
 func (b *fsmBench) at(index uint64, f record.Fence) {
 	b.t.Helper()
 	a := b.store.Applied()
-	if a.Index != index || a.Fence != f || b.position().index != index || b.fence() != f {
+	if a.Index != index || a.Fence != f || b.Applied().Index != index || b.Applied().Fence != f {
 		b.t.Errorf("applied %d %v (published %d %v), want %d %v",
-			a.Index, a.Fence, b.position().index, b.fence(), index, f)
+			a.Index, a.Fence, b.Applied().Index, b.Applied().Fence, index, f)
 	}
 }
 
@@ -127,8 +131,6 @@ func TestFSMFence(t *testing.T) {
 func TestFSMConfiguration(t *testing.T) {
 	t.Parallel()
 	b := newFSMBench(t)
-	var told []raft.Configuration
-	b.configured = func(c raft.Configuration) { told = append(told, c) }
 	conf := func(ids ...string) raft.Configuration {
 		var c raft.Configuration
 		for _, id := range ids {
@@ -141,15 +143,15 @@ func TestFSMConfiguration(t *testing.T) {
 		{Index: 2, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(conf("a/1", "b/1"))},
 	}, nil, nil)
 	a := b.store.Applied()
-	if a.ConfIndex != 2 || b.position().confIndex != 2 {
-		t.Errorf("configuration of entry %d, published %d, want 2", a.ConfIndex, b.position().confIndex)
+	if a.ConfIndex != 2 || b.Applied().ConfIndex != 2 {
+		t.Errorf("configuration of entry %d, published %d, want 2", a.ConfIndex, b.Applied().ConfIndex)
 	}
 	want := conf("a/1", "b/1")
 	if diff := cmp.Diff(want, raft.DecodeConfiguration(a.Conf)); diff != "" {
 		t.Errorf("configuration (-want +got):\n%s", diff)
 	}
-	if diff := cmp.Diff([]raft.Configuration{want}, told); diff != "" {
-		t.Errorf("told (-want +got):\n%s", diff)
+	if b.changes != 1 {
+		t.Errorf("%d changes reported, want one per batch", b.changes)
 	}
 }
 
@@ -217,8 +219,8 @@ func TestFSMWait(t *testing.T) {
 	b := newFSMBench(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 2)
-	go func() { done <- b.wait(t.Context(), 2) }()
-	go func() { done <- b.wait(ctx, 99) }()
+	go func() { done <- b.Wait(t.Context(), 2) }()
+	go func() { done <- b.Wait(ctx, 99) }()
 	f := record.Fence{Term: 1, Epoch: 1, Ordinal: 1}
 	b.want([]*raft.Log{entry(1, 1, f, record.Fence{})}, nil)
 	f.Ordinal = 2
@@ -315,7 +317,7 @@ func TestFSMMeta(t *testing.T) {
 	if row("empty").Version != 10 || row("v").Version != 13 {
 		t.Errorf("empty has version %d, v %d", row("empty").Version, row("v").Version)
 	}
-	if b.wrote != 2 {
-		t.Errorf("told %d times, want once a batch", b.wrote)
+	if b.changes != 2 {
+		t.Errorf("%d changes reported, want one per batch", b.changes)
 	}
 }

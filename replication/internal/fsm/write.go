@@ -1,4 +1,4 @@
-package replication
+package fsm
 
 import (
 	"fmt"
@@ -8,12 +8,11 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// DueMessage is the kind of the due row that an item of a StoreBatch with a bucket makes.
+// DueMessage is the kind of the due row that is written for a stored message with an expiry bucket.
 const DueMessage = 0
 
-// write copies one command of an envelope into b. It reads nothing and decides
-// nothing. Commands that it does not know are errors: the node stops.
-func write(b *storage.Batch, t command.Type, body []byte) error {
+// writeCommand adds the row changes of one command to b, without reading the state. An unknown command is an error.
+func writeCommand(b *storage.Batch, t command.Type, body []byte) error {
 	switch t {
 	case command.StoreBatch:
 		return command.EachItem(body, func(stream record.StreamID, it *command.Item) error {
@@ -217,7 +216,7 @@ func writeSweep(b *storage.Batch, body []byte) error {
 }
 
 func writeCounters(b *storage.Batch, body []byte) error {
-	// The rows come before the id of their stream is returned, so they are kept.
+	// Collect the rows, because ParseCounters returns their stream's ID only at the end.
 	var rows []command.SubjectRow
 	stream, state, err := command.ParseCounters(body, func(r command.SubjectRow) error {
 		rows = append(rows, r)

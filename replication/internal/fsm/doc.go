@@ -1,0 +1,15 @@
+// Package fsm is a group's Raft state machine: it applies committed entries to a storage.Store.
+//
+// The result depends only on the entries and the applied state, so it is the same on every replica:
+//
+//   - An envelope (replication/command) is written verbatim if record.Fence.Admits it. Otherwise it changes nothing and
+//     its response is record.ErrStalePlan.
+//   - A write of the metadata group is applied whole if all its conditions hold, and otherwise gets record.ErrConflict.
+//   - A Raft configuration is stored with the index of its entry.
+//
+// Raft does not pass no-ops and barriers to the state machine.
+//
+// Each batch of entries becomes one batch of the store, together with the last index, term and fence. A crash therefore
+// leaves a prefix of the entries, and a replay skips those. An unknown entry or a failed write stops the state machine
+// for good, because skipping the entry would make the replicas diverge.
+package fsm
