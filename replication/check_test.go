@@ -160,7 +160,7 @@ func TestCheck(t *testing.T) {
 			t.Parallel()
 			f := newReplicaFiles(t)
 			tc.make(f)
-			err := check(f.log, f.store, zap.NewNop())
+			err := reconcileLog(f.log, f.store, zap.NewNop())
 			switch {
 			case tc.damage == "" && err != nil:
 				t.Errorf("check: %v", err)
@@ -198,7 +198,7 @@ func TestLocalSnapshotNeedsItsLog(t *testing.T) {
 	if p := f.store.Pointer(); !p.Installed {
 		t.Errorf("pointer is %+v, want the installed one", p)
 	}
-	if err := check(f.log, f.store, zap.NewNop()); err != nil {
+	if err := reconcileLog(f.log, f.store, zap.NewNop()); err != nil {
 		t.Error(err)
 	}
 }

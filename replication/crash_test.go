@@ -167,7 +167,7 @@ func (b *crashBench) grow(last uint64) {
 // replay does at a start what Raft does: from the snapshot to the end of the log.
 func (b *crashBench) replay() {
 	b.t.Helper()
-	if err := check(b.log, b.store, zap.NewNop()); err != nil {
+	if err := reconcileLog(b.log, b.store, zap.NewNop()); err != nil {
 		b.t.Fatal(err)
 	}
 	for i := b.store.Pointer().Snapshot.Index + 1; i <= b.log.LastIndex(); i++ {

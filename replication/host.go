@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"go.uber.org/zap"
@@ -178,7 +179,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	}
 	h := &Host{cfg: cfg, log: cfg.Logger, ids: newIDSource(), dirty: make(chan struct{}, 1)}
 	if err := h.start(ctx); err != nil {
-		return nil, cfg.noRoom(err)
+		return nil, cfg.explainFullDisk(err)
 	}
 	return h, nil
 }
@@ -401,4 +402,30 @@ func (h *Host) closeGroups() error {
 	events.Wait()
 	errs[Metadata] = h.groups[Metadata].close()
 	return errors.Join(errs...)
+}
+
+// stateSpace is the disk space needed to open or create a group's state: a new manifest and small files.
+const stateSpace = 1 << 20
+
+// startSpace is the disk space that a start may need: a state and a first log segment for every group.
+func (c *Config) startSpace() int64 {
+	segment := c.Log.SegmentSize
+	if segment == 0 {
+		segment = seglog.DefaultSegmentSize
+	}
+	groups := int64(c.Groups)
+	return groups*segment + c.MetaSegmentSize + (groups+1)*stateSpace
+}
+
+// explainFullDisk adds the directory and the space needed to the error of a start on a full disk.
+func (c *Config) explainFullDisk(err error) error {
+	if !errors.Is(err, syscall.ENOSPC) {
+		return err
+	}
+	free := "an unknown number of"
+	if u, err := c.FS.GetDiskUsage(c.Dir); err == nil {
+		free = fmt.Sprint(u.AvailBytes)
+	}
+	return fmt.Errorf("the disk of %s is full: %s bytes are free, and a start needs up to %d: %w",
+		c.Dir, free, c.startSpace(), err)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
+	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
 const (
@@ -192,4 +193,36 @@ func (id *identity) write() error {
 		return err
 	}
 	return replaceFile(id.fs, id.path, sealJSON(b[:len(b)-1]))
+}
+
+// NeverJoined reports whether dir is the data directory of a node that has taken no part in any cluster or bootstrap: it
+// has no cluster ID, and no group has seen a term or an entry. It is false if that cannot be verified. It changes nothing.
+func NeverJoined(fsys storage.FS, dir string) bool {
+	id, ok, err := readIdentity(fsys, dir)
+	if err != nil || !ok || id.Cluster != "" || id.Lost {
+		return false
+	}
+	groups, err := listDir(fsys, fsys.PathJoin(dir, groupsDir))
+	for _, group := range groups {
+		log, err := seglog.Check(fsys, fsys.PathJoin(dir, groupsDir, group, logDir))
+		if err != nil || log.Term != 0 || log.LastIndex != 0 {
+			return false
+		}
+	}
+	return err == nil
+}
+
+// Rename changes the node ID of a data directory for which NeverJoined is true. The caller locks the directory.
+func Rename(fsys storage.FS, dir, nodeID string) error {
+	id, _, err := readIdentity(fsys, dir)
+	switch {
+	case err != nil:
+		return err
+	case nodeID == "":
+		return fmt.Errorf("%w: NodeID is empty", errConfig)
+	case !NeverJoined(fsys, dir):
+		return otherNode(dir, id.Node, nodeID)
+	}
+	id.Node = nodeID
+	return id.write()
 }

@@ -44,7 +44,7 @@ func TestQuietGroupFreesItsLogIfItsStateIsSmall(t *testing.T) {
 
 func TestQuietness(t *testing.T) {
 	t.Parallel()
-	var q quietness
+	var q quietDetector
 	var written uint64
 	for i, c := range []struct {
 		growth uint64

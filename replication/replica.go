@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"github.com/hashicorp/raft"
+	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/replication/clock"
 	"github.com/holdfast-mq/holdfast/replication/internal/fsm"
@@ -168,7 +169,7 @@ func (g *Group) prepare(r *replica) error {
 		return err
 	}
 	r.fsm.Reload()
-	err := check(r.log, r.store, g.log)
+	err := reconcileLog(r.log, r.store, g.log)
 	if err == nil {
 		err = r.below()
 	}
@@ -221,4 +222,74 @@ func (r *replica) wait(ctx context.Context, index uint64) error {
 		return fmt.Errorf("%w: no replica", record.ErrDamaged)
 	}
 	return r.fsm.Wait(ctx, index)
+}
+
+// reconcileLog compares a replica's log with its state before Raft starts, and finishes an install that a crash
+// interrupted. A mismatch that no crash can cause is record.ErrDamaged: the log lost fsynced entries, or the state does
+// not come from this log. doc.go lists the rules.
+func reconcileLog(log *seglog.Log, store *storage.Store, logger *zap.Logger) error {
+	a, p := store.Applied(), store.Pointer()
+	snap := p.Snapshot
+	if a.Reach() < snap.Index {
+		return damaged("the state ends at entry %d, but its snapshot is at entry %d", a.Reach(), snap.Index)
+	}
+	first, last := log.FirstIndex(), log.LastIndex()
+	differs, err := hasOtherTerm(log, snap.Index, snap.Term)
+	if err != nil {
+		return err
+	}
+	if last < snap.Index || differs {
+		if !p.Installed {
+			return damaged(
+				"the log ends at %d, or disagrees with the local snapshot at entry %d of term %d",
+				last,
+				snap.Index,
+				snap.Term,
+			)
+		}
+		if last > 0 {
+			logger.Info("dropping the log that an installed snapshot replaces",
+				zap.Uint64("last", last), zap.Uint64("snapshot", snap.Index))
+		}
+		if a.Index > snap.Index {
+			return damaged("the state ends at entry %d, but the log ends at %d", a.Index, last)
+		}
+		if last == 0 {
+			return nil
+		}
+		return log.Reset()
+	}
+	if last < a.Index {
+		return damaged("the log ends at %d, but the state has applied %d", last, a.Index)
+	}
+	if first > snap.Index+1 {
+		return damaged("the log starts at %d, but the snapshot before it is at entry %d", first, snap.Index)
+	}
+	if differs, err = hasOtherTerm(log, a.Index, a.Term); err != nil {
+		return err
+	}
+	if differs {
+		return damaged(
+			"the state has applied entry %d of term %d, but the log has a different entry at that index",
+			a.Index,
+			a.Term,
+		)
+	}
+	if term, _, _ := log.Vote(); term < log.LastTerm() {
+		return damaged("the last entry has term %d, but the current term is %d", log.LastTerm(), term)
+	}
+	return nil
+}
+
+// hasOtherTerm reports whether the log has an entry at index with a different term.
+func hasOtherTerm(log *seglog.Log, index, term uint64) (bool, error) {
+	got, err := log.Term(index)
+	if errors.Is(err, seglog.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil && got != term, err
+}
+
+func damaged(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", record.ErrDamaged, fmt.Sprintf(format, args...))
 }

@@ -2,10 +2,12 @@ package replication
 
 import (
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/holdfast-mq/holdfast/replication/transport"
+	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
 // Role is what a replica is in its group.
@@ -136,4 +138,28 @@ func (n *notifier) notify() {
 		default:
 		}
 	}
+}
+
+// Leader returns the node ID of the known leader, or "", and the time at which this replica last finished an append
+// from a leader. If node is another node, it was alive shortly before that time. Leader is cheaper than Status.
+func (g *Group) Leader() (node string, heard time.Time) {
+	in := g.inst.Load()
+	if in == nil {
+		return "", time.Time{}
+	}
+	// Read the time first, so that the leader returned is never older than the contact.
+	heard = in.raft.LastContact()
+	if leader, _ := in.raft.LeaderWithID(); leader != "" {
+		node, _ = transport.NodeOf(leader)
+	}
+	return node, heard
+}
+
+// LogStats returns the counters and sizes of the replica's log, or zeros if the replica is corrupt.
+func (g *Group) LogStats() seglog.Stats {
+	r := g.rep.Load()
+	if r.logs == nil {
+		return seglog.Stats{}
+	}
+	return r.log.Stats()
 }

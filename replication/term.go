@@ -2,6 +2,8 @@ package replication
 
 import (
 	"context"
+	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -131,3 +133,18 @@ func (t *Term) barrierOnce(ctx context.Context) error {
 		return ctx.Err()
 	}
 }
+
+// idSource generates the proposal IDs of one process.
+type idSource struct {
+	boot uint64
+	last atomic.Uint64
+}
+
+// newIDSource picks the random boot nonce that distinguishes this process's proposals from all others.
+func newIDSource() *idSource {
+	var b [8]byte
+	_, _ = rand.Read(b[:]) // never fails
+	return &idSource{boot: binary.BigEndian.Uint64(b[:])}
+}
+
+func (s *idSource) next() record.ProposalID { return record.NewProposalID(s.boot, s.last.Add(1)) }
