@@ -130,7 +130,7 @@ fuzz: ## every fuzz target for FUZZTIME (ONLY=regexp)
 	@FUZZTIME=$(FUZZTIME) .ci/fuzz
 
 crash: ## crash clones after every step of log, state, snapshot and restore
-	go test -count=1 -timeout 15m -run 'Crash|Install|Recover' ./storage/seglog ./storage ./replication
+	go test -count=1 -timeout 15m -run 'Crash|Install|Recover' ./storage/seglog ./storage ./replication ./replication/internal/snapshot
 
 sim: ## clusters in virtual time (SEEDS=500, FIRST=1; SEED=n replays one)
 	SEEDS=$(SEEDS) FIRST=$(FIRST) go test -count=1 -timeout 90m -run '^TestSim$$' ./replication
@@ -138,13 +138,8 @@ sim: ## clusters in virtual time (SEEDS=500, FIRST=1; SEED=n replays one)
 planted: ## builds with a planted fault must be caught
 	go test -count=1 -tags planted_nosync -run '^TestPlanted' ./storage/seglog
 	go test -count=1 -tags planted_noflush -run '^TestPlanted' ./storage
-	go test -count=1 -tags planted_nofence -run '^TestPlanted' ./replication
-	go test -count=1 -tags planted_belowmark -run '^TestPlanted' ./replication
-	go test -count=1 -tags planted_earlycut -run '^TestPlanted' ./replication
-	go test -count=1 -tags planted_earlyack -run '^TestPlanted' ./replication ./ingress/plan
-	go test -count=1 -tags planted_sentisstored -run '^TestPlanted' ./replication
-	go test -count=1 -tags planted_nolease -run '^TestPlanted' ./replication
-	go test -count=1 -tags planted_trusttail -run '^TestPlanted' ./replication
+	go test -count=1 -tags planted -run '^TestPlanted' ./replication
+	go test -count=1 -tags planted_earlyack -run '^TestPlanted' ./ingress/plan
 	go test -count=1 -tags planted_nosync -timeout 5m -run '^TestPlanted' ./testenv/chaos
 
 chaos: ## real processes under every kind of fault, histories judged (SEED= MINUTES= ARGS="--nemesis kill,part")
