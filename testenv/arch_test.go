@@ -81,6 +81,10 @@ var ourImports = []importRow{
 	{pkg: "cmd/node/internal/secret"},
 	{pkg: "cmd/node/internal/console", may: []string{"cmd/node/internal/monitor", "ingress", "ingress/jsapi"}},
 	{pkg: "cmd/node/internal/monitor", may: []string{"ingress", "ingress/jsapi", "storage/record"}},
+	{pkg: "cmd/node/internal/config", may: nodePart("secret task", "discovery", "ingress/...", "replication/...", "storage/...")},
+	{pkg: "cmd/node/internal/datadir", may: nodePart("config task", "replication/...", "storage/...")},
+	{pkg: "cmd/node/internal/task"},
+	{pkg: "cmd/node/internal/nodetest", may: nodePart("config")},
 	{pkg: "cmd/node", may: []string{"cmd/node/internal/...", "cmd/internal/archive", "ingress/...", "replication/...", "discovery", "storage/..."}},
 	{pkg: "cmd/holdfast/internal/shell"},
 	{pkg: "cmd/holdfast/internal/operate", may: []string{"cmd/node", "replication"}},
@@ -94,6 +98,14 @@ var ourImports = []importRow{
 	{pkg: "cmd/jsbench"},
 	{pkg: "docs/examples/..."},
 	{pkg: "testenv/...", may: []string{"..."}},
+}
+
+// nodePart lists what a part of a node may import: the other parts named in one string, and packages elsewhere.
+func nodePart(parts string, others ...string) []string {
+	for part := range strings.FieldsSeq(parts) {
+		others = append(others, "cmd/node/internal/"+part)
+	}
+	return others
 }
 
 // transportParts is what the transport may import: words, formats and what it must ask before it sends.

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/conn"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
@@ -90,12 +91,12 @@ type meta struct {
 	next chan struct{} // closed at the next change; guarded by mu
 }
 
-// newMeta starts to watch group 0 until ctx ends.
-func newMeta(ctx context.Context, wg *sync.WaitGroup, host *replication.Host, log *zap.Logger) *meta {
+// newMeta starts to watch group 0.
+func newMeta(tasks *task.Group, host *replication.Host, log *zap.Logger) *meta {
 	m := &meta{host: host, log: log}
 	m.next = make(chan struct{})
 	changes, stop := host.Meta().Watch()
-	wg.Go(func() {
+	tasks.Go(func(ctx context.Context) {
 		defer stop()
 		for {
 			select {

@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/console"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -20,11 +21,6 @@ import (
 
 // Bounds of the admin listener.
 const (
-	// MinAdminToken is the shortest token that AdminTokenFile may hold, in bytes.
-	MinAdminToken = 16
-	// MaxAdminToken is the longest, white space around it not counted.
-	MaxAdminToken = 1024
-
 	adminMaxHeader     = 64 << 10
 	adminHeaderTimeout = 5 * time.Second
 	adminIdleTimeout   = time.Minute
@@ -110,7 +106,7 @@ func (n *Node) adminHandler(a *admin) http.Handler {
 	mux.HandleFunc("POST /accept-clock", n.onAccept)
 	mux.HandleFunc("POST /leave", func(w http.ResponseWriter, r *http.Request) { n.onLeave(w, r, a) })
 	consoleAPI := console.NewAPI(consoleBackend{n}, n.log.Named("console"))
-	n.wg.Go(func() { consoleAPI.RecordHistory(n.ctx) })
+	n.tasks.Go(consoleAPI.RecordHistory)
 	mux.Handle(console.APIPrefix, consoleAPI)
 	// A page in a browser on this machine must not be able to remove nodes.
 	return n.withConsolePage(n.authorize(http.NewCrossOriginProtection().Handler(mux)))
@@ -262,7 +258,7 @@ func (n *Node) Left() <-chan struct{} {
 // Readiness says why the node does not serve yet, or not any more; nothing if it does.
 func (n *Node) Readiness() []string {
 	why := n.readiness()
-	named := slices.ContainsFunc(why, func(s string) bool { return strings.Contains(s, secretFlag) })
+	named := slices.ContainsFunc(why, func(s string) bool { return strings.Contains(s, config.SecretFlag) })
 	if mismatch := n.secretMismatch(); len(why) > 0 && mismatch != "" && !named {
 		return append([]string{mismatch}, why...)
 	}
@@ -286,8 +282,7 @@ type ClientListener struct {
 func (n *Node) ClientListener() ClientListener {
 	scheme, _, _ := strings.Cut(n.ClientURL(), "://")
 	l := ClientListener{URL: scheme + "://" + n.hub.AdvertisedClientAddr(), Addr: n.hub.ListenAddr()}
-	a, _ := parseAddress(l.Addr)
-	l.Open = !a.loopback() && n.hub.AcceptsAnonymous()
+	l.Open = !config.IsLoopback(l.Addr) && n.hub.AcceptsAnonymous()
 	return l
 }
 

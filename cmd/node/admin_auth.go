@@ -3,43 +3,13 @@ package node
 import (
 	"crypto/sha256"
 	"crypto/subtle"
-	"fmt"
 	"net/http"
+	"net/netip"
 	"net/url"
-	"slices"
 	"strings"
-	"unicode"
 
-	"github.com/holdfast-mq/holdfast/cmd/node/internal/secret"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 )
-
-const tokenFlag = "--admin-token-file" //nolint:gosec // the name of a flag
-
-// ReadAdminToken returns the token in an admin token file, or "" if path is empty.
-func ReadAdminToken(path string) (string, error) {
-	if path == "" {
-		return "", nil
-	}
-	text, err := readCredentialFile(tokenFlag, path)
-	if err != nil {
-		return "", err
-	}
-	lines := slices.DeleteFunc(secret.Lines(text), func(line string) bool { return line == "" })
-	token := strings.Join(lines, "")
-	var problem string
-	switch {
-	case len(lines) > 1:
-		problem = fmt.Sprintf("holds %d lines", len(lines))
-	case strings.ContainsFunc(token, func(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar }):
-		problem = "holds a character that is not printable"
-	case len(token) < MinAdminToken || len(token) > MaxAdminToken:
-		problem = fmt.Sprintf("holds %d characters", len(token))
-	default:
-		return token, nil
-	}
-	remedy := fmt.Sprintf("put one line of %d to %d printable characters into the file", MinAdminToken, MaxAdminToken)
-	return "", &ConfigError{tokenFlag, path + " " + problem, remedy}
-}
 
 // loadToken reads the admin token, if one is configured, and keeps its digest.
 func (n *Node) loadToken() error {
@@ -50,7 +20,7 @@ func (n *Node) loadToken() error {
 	if err != nil {
 		return err
 	}
-	n.warnIfReadable(n.cfg.AdminTokenFile)
+	n.cfg.WarnIfReadable(n.cfg.AdminTokenFile)
 	n.security.token.Store(new(sha256.Sum256([]byte(token))))
 	return nil
 }
@@ -74,9 +44,9 @@ func (n *Node) authorize(next http.Handler) http.Handler {
 		case want == nil && !isLocalHostHeader(r.Host):
 			// A web page whose DNS name resolves to 127.0.0.1 passes the cross-origin check.
 			answer(w, http.StatusForbidden, Problem{
-				Error: "without " + tokenFlag + ", the Host header must be localhost or a loopback address",
+				Error: "without " + config.TokenFlag + ", the Host header must be localhost or a loopback address",
 			})
-		case want == nil, bearsToken(header, want), n.cfg.isOpenMonitoring(r):
+		case want == nil, bearsToken(header, want), isOpenMonitoring(n.cfg, r):
 			next.ServeHTTP(w, r)
 		case isNATSMonitoring(r):
 			w.Header().Set("WWW-Authenticate", "Bearer")
@@ -103,5 +73,6 @@ func bearsToken(header string, want *[sha256.Size]byte) bool {
 // isLocalHostHeader reports whether a Host header names this machine. Browsers always send one; HTTP/1.0 probes may not.
 func isLocalHostHeader(header string) bool {
 	host := (&url.URL{Host: header}).Hostname()
-	return header == "" || strings.EqualFold(host, "localhost") || address{host: host}.loopback()
+	ip, err := netip.ParseAddr(host)
+	return header == "" || strings.EqualFold(host, "localhost") || err == nil && ip.IsLoopback()
 }

@@ -7,6 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/nodetest"
 )
 
 func tokenFile(t *testing.T, lines ...string) string {
@@ -96,7 +99,7 @@ func TestSecurityReloadAppliesValidFilesAndKeepsTheOthers(t *testing.T) {
 
 	writeLines(t, c.ClusterSecretFile)
 	writeLines(t, c.AdminTokenFile, next)
-	if r := refusal(t, n.Reload()); r.Setting != secretFlag || key != string(n.keyring.GossipKeys()[0]) {
+	if r := nodetest.ConfigError(t, n.Reload()); r.Setting != config.SecretFlag || key != string(n.keyring.GossipKeys()[0]) {
 		t.Errorf("empty secret file: %+v", r)
 	}
 	if accepts(testToken) || !accepts(next) {
@@ -108,7 +111,7 @@ func TestSecurityReloadAppliesValidFilesAndKeepsTheOthers(t *testing.T) {
 	if err := os.Chmod(c.ClusterSecretFile, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if r := refusal(t, n.Reload()); r.Setting != tokenFlag || accepts("") || !accepts(next) {
+	if r := nodetest.ConfigError(t, n.Reload()); r.Setting != config.TokenFlag || accepts("") || !accepts(next) {
 		t.Errorf("empty token file: %+v", r)
 	}
 	if key == string(n.keyring.GossipKeys()[0]) {

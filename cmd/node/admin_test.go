@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/nodetest"
 	"github.com/holdfast-mq/holdfast/replication"
 )
 
@@ -22,7 +23,7 @@ const testToken = "0123456789abcdef"
 // startNode starts a node alone, with a token for its admin listener, and waits until it serves.
 func startNode(t *testing.T, change func(*Config)) *Node {
 	t.Helper()
-	c := claimable(t)
+	c := nodetest.Config(t)
 	c.AdminTokenFile = filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(c.AdminTokenFile, []byte(testToken+"\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -210,7 +211,7 @@ func testRefusedRequests(t *testing.T, n *Node) {
 // TestUnreadyNode: a founder that waits for others is healthy, and does not serve.
 func TestUnreadyNode(t *testing.T) {
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
-	c := claimable(t)
+	c := nodetest.Config(t)
 	c.BootstrapExpect = 3
 	n, err := Start(t.Context(), c)
 	if err != nil {
@@ -247,41 +248,9 @@ func wait(t *testing.T, f func() bool) {
 	}
 }
 
-func TestToken(t *testing.T) {
-	t.Parallel()
-	path := filepath.Join(t.TempDir(), "token")
-	for _, tt := range []struct {
-		name, content, want, problem string
-	}{
-		{"shortest", strings.Repeat("a", MinAdminToken), strings.Repeat("a", MinAdminToken), ""},
-		{"too short", strings.Repeat("a", MinAdminToken-1) + "\n", "", "holds 15 characters"},
-		{"longest", strings.Repeat("a", MaxAdminToken) + "\r\n", strings.Repeat("a", MaxAdminToken), ""},
-		{"too long", strings.Repeat("a", MaxAdminToken+1), "", "holds 1025 characters"},
-	} {
-		if err := os.WriteFile(path, []byte(tt.content), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		got, err := ReadAdminToken(path)
-		if got != tt.want || (err == nil) != (tt.problem == "") {
-			t.Errorf("%s: %q, %v", tt.name, got, err)
-		}
-		if err != nil {
-			if r := refusal(t, err); r.Setting != "--admin-token-file" ||
-				!strings.Contains(r.Problem, tt.problem) {
-				t.Errorf("%s: %+v", tt.name, r)
-			}
-		}
-	}
-	_, err := ReadAdminToken(path + "x")
-	if r := refusal(t, err); r.Setting != "--admin-token-file" ||
-		!strings.Contains(r.Problem, "no such file") {
-		t.Errorf("missing file: %+v", r)
-	}
-}
-
 // TestOtherNodesDirectory: a data directory belongs to one node id.
 func TestOtherNodesDirectory(t *testing.T) {
-	c := claimable(t)
+	c := nodetest.Config(t)
 	n, err := Start(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)

@@ -4,6 +4,8 @@ import (
 	"crypto/tls"
 	"net"
 	"os"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 )
 
 const (
@@ -18,9 +20,9 @@ func (n *Node) loadCertificate() error {
 	case n.cfg.AdminListen == "" || cert == "" && key == "":
 		return nil
 	case key == "":
-		return &ConfigError{certFlag, "is set without " + keyFlag, "give both or neither"}
+		return config.NewError(certFlag, "is set without "+keyFlag, "give both or neither")
 	case cert == "":
-		return &ConfigError{keyFlag, "is set without " + certFlag, "give both or neither"}
+		return config.NewError(keyFlag, "is set without "+certFlag, "give both or neither")
 	}
 	certPEM, err := readPEM(certFlag, cert)
 	if err != nil {
@@ -32,9 +34,9 @@ func (n *Node) loadCertificate() error {
 	}
 	pair, err := tls.X509KeyPair(certPEM, keyPEM)
 	if err != nil {
-		return &ConfigError{certFlag, err.Error(), "give a PEM certificate, and its unencrypted PEM key in " + keyFlag}
+		return config.NewError(certFlag, err.Error(), "give a PEM certificate, and its unencrypted PEM key in "+keyFlag)
 	}
-	n.warnIfReadable(key)
+	n.cfg.WarnIfReadable(key)
 	n.security.certificate.Store(&pair)
 	return nil
 }
@@ -43,11 +45,11 @@ func (n *Node) loadCertificate() error {
 func readPEM(flag, path string) ([]byte, error) {
 	const remedy = "give the path of a readable PEM file"
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
-		return nil, &ConfigError{flag, "does not name a regular file", remedy}
+		return nil, config.NewError(flag, "does not name a regular file", remedy)
 	}
 	b, err := os.ReadFile(path)
 	if err != nil {
-		return nil, &ConfigError{flag, err.Error(), remedy}
+		return nil, config.NewError(flag, err.Error(), remedy)
 	}
 	return b, nil
 }

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -38,7 +39,7 @@ func (n *Node) onTransfer(w http.ResponseWriter, r *http.Request) {
 			p.Admin = row.Admin
 		}
 		// On separate hosts every admin listener has the same loopback address, so a redirect would lead back here.
-		if p.Admin != n.cfg.adminAddr() || p.Leader == n.cfg.NodeID {
+		if p.Admin != n.cfg.AdminAddr() || p.Leader == n.cfg.NodeID {
 			answer(w, http.StatusMisdirectedRequest, p)
 			return
 		}
@@ -89,7 +90,7 @@ func (n *Node) transfer(ctx context.Context, g *replication.Group, to string) (s
 	ctx, cancel := context.WithTimeout(ctx, resignTimeout)
 	defer cancel()
 	leader := ""
-	n.every(ctx, scalingPoll, func() bool {
+	task.Every(ctx, scalingPoll, func() bool {
 		leader = g.Status().Leader
 		return leader == ""
 	})

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 )
@@ -27,13 +28,13 @@ const (
 // reconnects sends its buffered publishes and its pulls at once, and NATS drops those that nobody subscribes to.
 func (n *Node) admitClients(ctx context.Context) {
 	defer n.hub.AdmitClients()
-	if n.restoring() && n.fewestVoters() < n.expectedVoters() {
+	if n.restoring() && n.fewestVoters() < n.cfg.ExpectedVoters() {
 		return // no leader serves before the other nodes have joined
 	}
 	wait, cancel := context.WithTimeout(ctx, holdClientsFor)
 	defer cancel()
 	known, served := -1, false
-	n.every(wait, admitPoll, func() bool {
+	task.Every(wait, admitPoll, func() bool {
 		subscriptions, ok := n.leadersServe(wait)
 		if !ok {
 			known = -1

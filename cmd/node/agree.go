@@ -46,7 +46,7 @@ func (n *Node) otherFounders() []string {
 			ids = append(ids, m.NodeID)
 		}
 	}
-	for id := range n.fixed {
+	for id := range n.cfg.FixedPeers {
 		ids = append(ids, id)
 	}
 	return slices.DeleteFunc(ids, func(id string) bool { return id == n.cfg.NodeID })

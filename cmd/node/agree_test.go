@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/discovery"
 )
 
@@ -50,7 +51,7 @@ func TestFoundersDiffer(t *testing.T) {
 // TestOtherFounders: those that are gone, join, or are members have no say.
 func TestOtherFounders(t *testing.T) {
 	t.Parallel()
-	n := &Node{cfg: Config{NodeID: "n1"}}
+	n := &Node{cfg: &config.Settings{Config: Config{NodeID: "n1"}}}
 	tags := discovery.Tags{Expect: 3}
 	n.members.Store(&[]discovery.Member{
 		{NodeID: "n1", Status: discovery.Alive, Tags: tags},
@@ -62,7 +63,7 @@ func TestOtherFounders(t *testing.T) {
 	if got := n.otherFounders(); !slices.Equal(got, []string{"n2"}) {
 		t.Errorf("%q, want n2 alone", got)
 	}
-	n = &Node{cfg: Config{NodeID: "n1"}, fixed: map[string]string{"n1": "a", "n2": "b"}}
+	n = &Node{cfg: &config.Settings{Config: Config{NodeID: "n1"}, FixedPeers: map[string]string{"n1": "a", "n2": "b"}}}
 	if got := n.otherFounders(); !slices.Equal(got, []string{"n2"}) {
 		t.Errorf("fixed: %q, want n2 alone", got)
 	}

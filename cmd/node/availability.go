@@ -47,7 +47,7 @@ func (n *Node) Availability(ctx context.Context) Availability {
 	for i := range members {
 		ids = append(ids, members[i].ID)
 	}
-	for id := range n.fixed {
+	for id := range n.cfg.FixedPeers {
 		if n.host.ClusterID() == "" { // afterwards the groups list the peers that have not been removed
 			ids = append(ids, id)
 		}
@@ -78,7 +78,7 @@ func (n *Node) margin(g *replication.Group, s *survey) membership.Margin {
 	if g.Status().Damage != nil { // without a leader nobody else reports this
 		unavailable[n.cfg.NodeID] = "its replica is corrupt"
 	}
-	return membership.Without(n.settings(), s.members(g), "", unavailable)
+	return membership.Without(n.cfg.MembershipRules(), s.members(g), "", unavailable)
 }
 
 // unavailable returns the reason for each node that cannot be counted on.

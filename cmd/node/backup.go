@@ -27,8 +27,8 @@ var errBackupDisk = errors.New("the node's disk is running out of space, and a b
 // backupHandler serves POST /backup, one request at a time.
 func (n *Node) backupHandler() http.HandlerFunc {
 	slot := make(chan struct{}, 1)
-	n.wg.Go(func() { // the node keeps its data directory until a running backup has removed its checkpoints
-		<-n.ctx.Done()
+	n.tasks.Go(func(ctx context.Context) { // the node keeps its data directory until a running backup has removed its checkpoints
+		<-ctx.Done()
 		slot <- struct{}{}
 	})
 	return func(w http.ResponseWriter, r *http.Request) {
@@ -47,7 +47,7 @@ func (n *Node) backupHandler() http.HandlerFunc {
 		}
 		ctx, cancel := context.WithCancel(r.Context())
 		defer cancel()
-		stop := context.AfterFunc(n.ctx, cancel) //nolint:contextcheck // the node's scope ends the request too
+		stop := context.AfterFunc(n.tasks.Context(), cancel) //nolint:contextcheck // the node's scope ends the request too
 		defer stop()
 		began := time.Now()
 		if err := n.sendBackup(ctx, w); err != nil {

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/holdfast-mq/holdfast/cmd/internal/archive"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 	"github.com/holdfast-mq/holdfast/storage"
@@ -69,7 +70,7 @@ func (n *Node) capture(ctx context.Context) (*capture, error) {
 	var c *capture
 	var err error
 	began := time.Now().UTC()
-	n.every(ctx, captureRetry, func() bool {
+	task.Every(ctx, captureRetry, func() bool {
 		c = &capture{groups: make([]checkpoint, len(n.host.Groups()))}
 		failure := n.tryCapture(ctx, c)
 		if failure == nil || err == nil || ctx.Err() == nil { // an attempt that the timeout interrupted explains less

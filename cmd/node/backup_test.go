@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/cmd/internal/archive"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -33,7 +34,7 @@ func TestSecurityBackupNeedsATokenWhereClientsAuthenticate(t *testing.T) {
 				t.Fatal(err)
 			}
 			open := startNode(t, func(c *Config) { c.NATSConfig, c.AdminTokenFile = file, "" })
-			if status, body := ask(t, open, "POST", "/backup"); status != http.StatusForbidden || !strings.Contains(body, tokenFlag) {
+			if status, body := ask(t, open, "POST", "/backup"); status != http.StatusForbidden || !strings.Contains(body, config.TokenFlag) {
 				t.Errorf("a node without a token: %d %q", status, body)
 			}
 			guarded := startNode(t, func(c *Config) { c.NATSConfig = file })

@@ -60,7 +60,7 @@ func (n *Node) spread(ctx context.Context) {
 	now := time.Now()
 	leaders := make(map[uint32]string)
 	for _, g := range n.host.Groups()[1:] {
-		n.balance.note(g.ID(), g.Term(), now, n.settings().Balance)
+		n.balance.note(g.ID(), g.Term(), now, n.cfg.MembershipRules().Balance)
 		leaders[g.ID()] = g.Status().Leader
 	}
 	id, to, ok := membership.Balance(n.cfg.NodeID, leaders, n.mayLead(now))
@@ -68,11 +68,11 @@ func (n *Node) spread(ctx context.Context) {
 		return
 	}
 	g := n.host.Group(id)
-	if g.Term() == nil || now.Sub(n.balance.since[id]) < n.settings().Balance {
+	if g.Term() == nil || now.Sub(n.balance.since[id]) < n.cfg.MembershipRules().Balance {
 		return // so that an election moves nothing, and each group moves once
 	}
 	if len(n.attachedAmong(ctx, []string{to})) == 0 {
-		n.balance.refuse[to] = now.Add(unwilling * n.settings().Balance)
+		n.balance.refuse[to] = now.Add(unwilling * n.cfg.MembershipRules().Balance)
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, resignTimeout)

@@ -3,20 +3,15 @@ package node
 import (
 	"context"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
 )
-
-// advertiseWait is how long a start waits for the node's own DNS name, which an orchestrator may publish late.
-const advertiseWait = 30 * time.Second
 
 // bootstrapState is what a node without a cluster shares between its bootstrap loop, its peers' calls and /readyz.
 type bootstrapState struct {
@@ -170,31 +165,4 @@ func (n *Node) missesNodes() bool {
 	}
 	live := n.known()
 	return slices.ContainsFunc(status.Members, func(m replication.Member) bool { return !slices.Contains(live, m.Node) })
-}
-
-// awaitAdvertisedName waits until the advertised gossip address resolves. Gossip can only announce an IP address.
-func (n *Node) awaitAdvertisedName(ctx context.Context) error {
-	host, _, _ := net.SplitHostPort(n.cfg.SerfAdvertise)
-	if host == "" || len(n.cfg.Peers) > 0 || n.cfg.SerfListen == "" {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, advertiseWait)
-	defer cancel()
-	var failure error
-	n.every(ctx, time.Second, func() bool {
-		_, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-		if err != nil && failure == nil {
-			n.log.Warn("the advertised name does not resolve yet; waiting", zap.String("host", host), zap.Error(err))
-		}
-		failure = err
-		return err != nil
-	})
-	if failure == nil {
-		return nil
-	}
-	setting := "--serf-advertise"
-	if host == n.cfg.Advertise {
-		setting = "--advertise"
-	}
-	return &ConfigError{setting, failure.Error(), "give an IP address, or a name that resolves on every node"}
 }

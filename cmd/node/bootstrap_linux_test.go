@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/holdfast-mq/holdfast/discovery"
 )
 
@@ -60,7 +62,8 @@ func (s *site) lookupsOf(id string) int {
 
 func (s *site) start(id string, host int, changes ...func(*Config)) *Node {
 	s.t.Helper()
-	c := valid()
+	c := DefaultConfig()
+	c.Logger = zap.NewNop()
 	c.Bind, c.ClusterSecret, c.BootstrapExpect, c.Join = s.ip(host), s.secret, 3, []string{"queue.test"}
 	c.NodeID, c.DataDir, c.AdminListen = id, filepath.Join(s.dir, id), ""
 	c.Profile, c.SegmentSize, c.DiskBallast = "fast", 2<<20, 0

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
@@ -88,7 +89,7 @@ func (n *Node) known() []string {
 			out = append(out, m.NodeID)
 		}
 	}
-	for id := range n.fixed {
+	for id := range n.cfg.FixedPeers {
 		out = append(out, id)
 	}
 	return out
@@ -110,7 +111,7 @@ func (n *Node) resolve(id string) (string, bool) {
 			return m.Tags.RaftAddr, true
 		}
 	}
-	if addr, ok := n.fixed[id]; ok {
+	if addr, ok := n.cfg.FixedPeers[id]; ok {
 		return addr, true
 	}
 	return addressIn(&n.told, id)
@@ -132,7 +133,7 @@ func addressIn(m *sync.Map, id string) (string, bool) {
 func (n *Node) register(ctx context.Context) {
 	tagged, named, version := false, !n.host.Lost(), BuildVersion()
 	var last time.Time
-	n.every(ctx, hurriedTick, func() bool {
+	task.Every(ctx, hurriedTick, func() bool {
 		if n.scaling.registered.Load() && time.Since(last) < membershipTick { // readiness waits for the first time
 			return true
 		}
@@ -145,7 +146,7 @@ func (n *Node) register(ctx context.Context) {
 		defer cancel()
 		row := replication.NodeRow{
 			Raft: n.raftAddr(), Serf: n.serfAddr(), NATS: n.hub.AdvertisedClientAddr(), Route: n.hub.RouteAddr(),
-			Admin: n.cfg.adminAddr(), Version: version, Feature: n.feature(),
+			Admin: n.cfg.AdminAddr(), Version: version, Feature: n.cfg.MaxFeatureLevel(),
 		}
 		if err := n.host.Register(ctx, row); err != nil {
 			n.log.Debug("not registered yet", zap.Error(err))
@@ -172,19 +173,6 @@ func (n *Node) setTags(change func(*discovery.Tags)) error {
 	return n.gossip.SetTags(change)
 }
 
-// every calls f at once and then at an interval, until it returns false or ctx ends.
-func (n *Node) every(ctx context.Context, d time.Duration, f func() bool) {
-	t := time.NewTicker(d)
-	defer t.Stop()
-	for f() {
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.C:
-		}
-	}
-}
-
 // holds says whether a replica is in the configuration that it has.
 func holds(st replication.Status, server string) bool {
 	return slices.ContainsFunc(st.Members, func(m replication.Member) bool { return m.Server == server })
@@ -197,7 +185,7 @@ func (n *Node) control(ctx context.Context) {
 		version       uint64
 		last, changed time.Time
 	)
-	n.every(ctx, hurriedTick, func() bool {
+	task.Every(ctx, hurriedTick, func() bool {
 		if row, _ := n.meta.Get(membershipKey); row.Version != version {
 			version, changed = row.Version, time.Now()
 		}
@@ -240,7 +228,7 @@ func (n *Node) gather() []membership.Node {
 		stopping[m.NodeID] = m.Tags.Draining
 		note(m.NodeID, m.Status == discovery.Alive, m.Since)
 	}
-	for id := range n.fixed {
+	for id := range n.cfg.FixedPeers {
 		note(id, true, n.started)
 	}
 	desired, _ := n.desired()

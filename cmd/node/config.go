@@ -1,244 +1,37 @@
 package node
 
 import (
-	"errors"
-	"fmt"
-	"os"
-	"reflect"
-	"regexp"
-	"slices"
-	"strconv"
-	"strings"
-
-	"github.com/holdfast-mq/holdfast/discovery"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/secret"
 )
 
-// Limits of Config.
+// Config is the whole configuration of a node. Its fields are the flags of holdfast serve, and are described in
+// internal/config/config_table.go. Start from DefaultConfig, and set Logger.
+type Config = config.Config
+
+// A ConfigError is one setting that cannot be used as it is: its flag, the problem and the remedy.
+type ConfigError = config.Error
+
+// Limits and defaults of Config.
 const (
-	// MaxNodeID is the longest node id, in bytes: an incarnation must fit behind it in a replica's id.
-	MaxNodeID = 127
-	// MaxMaxVoters is the largest MaxVoters: every entry waits for a majority of them.
-	MaxMaxVoters = 9
-	// MaxPeers is the largest number of Peers, and of nodes to expect.
-	MaxPeers = 64
+	MaxNodeID           = config.MaxNodeID           // the longest node ID, in bytes
+	MaxMaxVoters        = config.MaxMaxVoters        // the largest MaxVoters
+	MaxPeers            = config.MaxPeers            // the largest number of Peers, and of nodes to expect
+	MinAdminToken       = config.MinAdminToken       // the shortest admin token, in bytes
+	MaxAdminToken       = config.MaxAdminToken       // the longest admin token, in bytes
+	DefaultMetricsLimit = config.DefaultMetricsLimit // what a MetricsLimit of 0 means
+	Hostname            = config.Hostname            // the variable in the default of NodeID
 )
 
-// Hostname is the word in the default of NodeID that DefaultConfig and the command line replace.
-const Hostname = "hostname"
+// DefaultConfig returns the defaults; the node ID is the host name.
+func DefaultConfig() Config { return config.Default() }
 
-// A ConfigError is one setting that cannot be used as it is.
-type ConfigError struct {
-	// Setting is its flag, with the dashes.
-	Setting string
-	// Problem says what is wrong with it, Cure what to give instead.
-	Problem, Cure string
-}
+// ReadAdminToken returns the token in an admin token file, or "" if path is empty.
+func ReadAdminToken(path string) (string, error) { return config.ReadAdminToken(path) }
 
-// Error implements error.
-func (e *ConfigError) Error() string { return e.Setting + ": " + e.Problem + "; " + e.Cure }
+// LimitMemory sets the Go runtime's soft memory limit from Config.Memory, unless GOMEMLIMIT is set. The limit applies to
+// the whole process, so Start leaves this call to the program.
+func LimitMemory(cfg Config) { config.LimitMemory(cfg) }
 
-// DefaultConfig returns the defaults; the node id is the host name.
-func DefaultConfig() Config {
-	var c Config
-	host, _ := os.Hostname() // empty is refused by Validate
-	v := reflect.ValueOf(&c).Elem()
-	for i := range v.NumField() {
-		text := v.Type().Field(i).Tag.Get("default")
-		switch f := v.Field(i); f.Kind() {
-		case reflect.String:
-			f.SetString(strings.ReplaceAll(text, "${"+Hostname+"}", host))
-		case reflect.Int:
-			n, _ := strconv.Atoi(text) // a test checks every default
-			f.SetInt(int64(n))
-		default:
-		}
-	}
-	return c
-}
-
-func (c *Config) timeouts() replication.Timeouts {
-	switch c.Profile {
-	case "fast":
-		return replication.Fast()
-	case "local":
-		return replication.Local()
-	}
-	return replication.LAN()
-}
-
-var nodeIDPattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]*$`)
-
-const nodeIDRule = "give 1 to 127 letters, digits, '-' and '.', beginning with a letter or digit"
-
-// Validate says everything that is wrong, as ConfigErrors joined into one error; nil if nothing is.
-func (c *Config) Validate() error {
-	expanded := c.expanded()
-	return errors.Join(expanded.validate()...)
-}
-
-func (c *Config) validate() []error {
-	v := &verdict{}
-	switch {
-	case c.NodeID == "":
-		v.add("--node-id", "is empty", nodeIDRule)
-	case !nodeIDPattern.MatchString(c.NodeID) || len(c.NodeID) > MaxNodeID:
-		v.add("--node-id", fmt.Sprintf("%q is not a valid node id", c.NodeID), nodeIDRule)
-	}
-	if c.DataDir == "" {
-		v.add("--data-dir", "is empty", "give a directory")
-	}
-	if c.Logger == nil {
-		v.errs = append(v.errs, errors.New("node: Logger is nil; it is required"))
-	}
-	c.checkNumbers(v)
-	c.checkDisk(v)
-	c.checkMemory(v)
-	c.checkMonitoring(v)
-	c.checkRecoveryWait(v)
-	if _, err := jsapi.ParseAckLevel(c.MinAck); err != nil {
-		v.add("--min-ack", fmt.Sprintf("%q is not an ack level", c.MinAck), "give none, leader or quorum")
-	}
-	if !slices.Contains([]string{"lan", "fast", "local"}, c.Profile) {
-		v.add("--profile", fmt.Sprintf("%q is unknown", c.Profile), "give lan, fast or local")
-	}
-	c.checkUplink(v)
-	c.checkCredentials(v)
-	c.checkTogether(v)
-	c.checkHosts(v)
-	c.checkListeners(v)
-	c.checkJoin(v)
-	c.checkPeers(v)
-	return v.errs
-}
-
-// verdict gathers what is wrong.
-type verdict struct{ errs []error }
-
-func (v *verdict) add(setting, problem, cure string) {
-	err := &ConfigError{Setting: setting, Problem: problem, Cure: cure}
-	// A mistake in --bind shows in several listeners and is reported once.
-	if !slices.ContainsFunc(v.errs, func(e error) bool { return e.Error() == err.Error() }) {
-		v.errs = append(v.errs, err)
-	}
-}
-
-func (c *Config) checkNumbers(v *verdict) {
-	if c.Groups < 1 || c.Groups > replication.MaxGroups {
-		v.add("--groups", fmt.Sprintf("is %d", c.Groups), fmt.Sprintf("give 1 to %d", replication.MaxGroups))
-	}
-	switch odd := fmt.Sprintf("give an odd number from 1 to %d", MaxMaxVoters); {
-	case c.MaxVoters < 1 || c.MaxVoters > MaxMaxVoters:
-		v.add("--max-voters", fmt.Sprintf("is %d", c.MaxVoters), odd)
-	case c.MaxVoters%2 == 0:
-		v.add("--max-voters", fmt.Sprintf("is %d, an even number, which tolerates no more failures than %d",
-			c.MaxVoters,
-			c.MaxVoters-1), odd)
-	}
-	if c.BootstrapExpect < 0 || c.BootstrapExpect > MaxPeers {
-		v.add("--bootstrap-expect", fmt.Sprintf("is %d", c.BootstrapExpect),
-			fmt.Sprintf("give 1 to %d, or 0", MaxPeers))
-	}
-}
-
-// checkTogether refuses settings that contradict each other.
-func (c *Config) checkTogether(v *verdict) {
-	const one = "give only one of them"
-	join, peers, found := len(c.Join) > 0, len(c.Peers) > 0, c.BootstrapExpect != 0
-	for _, s := range []struct {
-		wrong                  bool
-		setting, problem, cure string
-	}{
-		{join && peers, "--join", "uses gossip, but --peers sets a fixed membership without gossip", one},
-		{peers && found, "--bootstrap-expect", "uses gossip, but --peers already names the initial nodes", one},
-		{
-			(join || peers || c.BootstrapExpect > 1) && c.RouteListen == "", "--route-listen",
-			"is empty, but the nodes of a cluster need NATS routes to each other", "give an address",
-		},
-		{
-			(join || c.BootstrapExpect > 1) && !peers && c.SerfListen == "", "--serf-listen",
-			"is empty, but other nodes are found by gossip", "give an address, or --peers",
-		},
-	} {
-		if s.wrong {
-			v.add(s.setting, s.problem, s.cure)
-		}
-	}
-}
-
-func (c *Config) checkJoin(v *verdict) {
-	if len(c.Join) > discovery.MaxSeeds {
-		v.add("--join", fmt.Sprintf("has %d addresses", len(c.Join)),
-			fmt.Sprintf("give at most %d", discovery.MaxSeeds))
-	}
-	own := c.SerfAdvertise
-	if own == "" {
-		own = c.SerfListen
-	}
-	seen := make(map[string]bool)
-	for _, seed := range c.Join {
-		a, ok := dialable(v, "--join", seed, defaultGossipPort)
-		switch {
-		case !ok:
-		case seen[a.String()]:
-			v.add("--join", "names "+seed+" twice", "give each node once")
-		case a.String() == canonical(own) && len(c.Join) == 1 && c.BootstrapExpect == 0:
-			v.add("--join", seed+" is this node's own gossip address, and the only one",
-				"add those of other nodes, or --bootstrap-expect to start a new cluster")
-		}
-		seen[a.String()] = true
-	}
-}
-
-// advertised is the Raft address that others dial, and the setting that says so.
-func (c *Config) advertised() (addr, setting string) {
-	if c.RaftAdvertise != "" {
-		return c.RaftAdvertise, "--raft-advertise"
-	}
-	return c.RaftListen, "--raft-listen"
-}
-
-func (c *Config) checkPeers(v *verdict) {
-	if len(c.Peers) == 0 {
-		return
-	}
-	if len(c.Peers) > MaxPeers {
-		v.add("--peers", fmt.Sprintf("has %d nodes", len(c.Peers)), fmt.Sprintf("give at most %d", MaxPeers))
-	}
-	own, _ := c.advertised()
-	byID, byAddr := make(map[string]string), make(map[string]string)
-	for _, peer := range c.Peers {
-		id, addr, found := strings.Cut(peer, "=")
-		if !found || !nodeIDPattern.MatchString(id) || len(id) > MaxNodeID {
-			v.add("--peers", fmt.Sprintf("%q is not a valid peer", peer), "give id=host:port for each node")
-			continue
-		}
-		a, ok := dialable(v, "--peers", addr, defaultRaftPort)
-		if !ok {
-			continue
-		}
-		c.checkPeer(v, id, addr, byID, byAddr)
-		byID[id], byAddr[a.String()] = addr, id
-	}
-	if _, listed := byID[c.NodeID]; !listed && c.NodeID != "" {
-		v.add("--peers", "does not list this node, "+c.NodeID,
-			fmt.Sprintf("add %s=%s, or correct --node-id", c.NodeID, own))
-	}
-}
-
-// checkPeer judges a peer beside those before it.
-func (c *Config) checkPeer(v *verdict, id, addr string, byID, byAddr map[string]string) {
-	if _, twice := byID[id]; twice {
-		v.add("--peers", "names the node "+id+" twice", "give each node once")
-	}
-	if other, twice := byAddr[canonical(addr)]; twice && other != id {
-		v.add("--peers", fmt.Sprintf("gives %s to both %s and %s", addr, other, id),
-			"give each node its own address")
-	}
-	own, setting := c.advertised()
-	if id == c.NodeID && canonical(addr) != canonical(own) {
-		v.add("--peers", fmt.Sprintf("lists this node, %s, with %s, but %s is %s", id, addr, setting, own),
-			"make them equal")
-	}
-}
+// NewClusterSecret returns a random cluster secret.
+func NewClusterSecret() string { return secret.New() }

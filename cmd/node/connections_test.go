@@ -110,24 +110,3 @@ func TestLinkIsUnstableOnlyWhileItKeepsBeingLost(t *testing.T) {
 		t.Error("still unstable")
 	}
 }
-
-func TestBuffersShrinkWithMemoryAndGroups(t *testing.T) {
-	t.Parallel()
-	for _, c := range []struct{ memory, groups, payload, want int }{ // MiB
-		{16 << 10, 8, 1, 64}, {1 << 10, 1, 1, 32}, {1 << 10, 4, 1, 8}, {256, 64, 1, 4}, {256, 1, 8, 32},
-	} {
-		if got := bufferBytes(int64(c.memory)<<20, c.groups, c.payload<<20); got != c.want<<20 {
-			t.Errorf("%+v: %d bytes", c, got)
-		}
-	}
-}
-
-func TestHeapLimitLeavesRoomForTheCaches(t *testing.T) {
-	t.Parallel()
-	for _, memory := range []int64{256 << 20, 1 << 30, 64 << 30} {
-		caches := sizeCaches(memory, 1).total
-		if limit := heapLimit(memory, withFragmentation(caches)); limit < memory/2 || limit+caches > memory/10*9 {
-			t.Errorf("%d MiB: heap %d MiB, caches %d MiB", memory>>20, limit>>20, caches>>20)
-		}
-	}
-}

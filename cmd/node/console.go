@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/console"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/monitor"
 	"github.com/holdfast-mq/holdfast/ingress"
@@ -30,7 +31,7 @@ func (b consoleBackend) Session() console.Session {
 	s := console.Session{Node: b.n.cfg.NodeID, Version: BuildVersion()}
 	if b.n.adminMayUseData() != nil {
 		s.Locked = "NATS clients must authenticate here, so reading messages and changing queues requires an admin token; " +
-			"restart the node with " + tokenFlag
+			"restart the node with " + config.TokenFlag
 	}
 	return s
 }

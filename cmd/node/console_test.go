@@ -9,6 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 )
 
 // consoleCall is a request to the admin listener, and what its response must have.
@@ -137,10 +139,10 @@ func TestSecurityConsoleNeedsATokenWhereClientsAuthenticate(t *testing.T) {
 			n := startForConsole(t, settings, "")
 			fillStream(t, n, "a", "private")
 			for _, path := range []string{"messages", "payload"} {
-				consoleCall{path: path + "?account=$G&stream=Q&seq=1", status: 403, contains: tokenFlag}.check(t, n, "")
+				consoleCall{path: path + "?account=$G&stream=Q&seq=1", status: 403, contains: config.TokenFlag}.check(t, n, "")
 			}
 			for _, path := range []string{"redrive", "cancel", "purge", "pause", "resume"} {
-				consoleCall{path: path, post: `{"account":"$G","stream":"Q","seq":"1"}`, status: 403, contains: tokenFlag}.check(t, n, "")
+				consoleCall{path: path, post: `{"account":"$G","stream":"Q","seq":"1"}`, status: 403, contains: config.TokenFlag}.check(t, n, "")
 			}
 			consoleCall{path: "queues", status: 200, contains: `"messages":1,`}.check(t, n, "")
 		})
@@ -167,7 +169,7 @@ func TestSecurityConsoleFollowsAReloadThatChangesAnonymousAccess(t *testing.T) {
 		consoleCall{path: "payload?account=$G&stream=Q&seq=1", status: step.status}.check(t, n, "")
 		if step.status == 403 {
 			consoleCall{path: "purge", post: `{"account":"$G","stream":"Q","seq":"1"}`, status: 403}.check(t, n, "")
-			consoleCall{path: "/backup", post: "{}", status: 403, contains: tokenFlag}.check(t, n, "")
+			consoleCall{path: "/backup", post: "{}", status: 403, contains: config.TokenFlag}.check(t, n, "")
 		}
 	}
 }

@@ -1,46 +1,23 @@
 package node
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 
-	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage/disk"
 )
-
-// checkDisk judges the settings of the disk.
-func (c *Config) checkDisk(v *verdict) {
-	const cure = "give a number of bytes, or 0 for none"
-	if c.DiskMinFree < 0 {
-		v.add("--disk-min-free", fmt.Sprintf("is %d", c.DiskMinFree), cure)
-	}
-	if c.DiskBallast < 0 {
-		v.add("--disk-ballast", fmt.Sprintf("is %d", c.DiskBallast), cure)
-	}
-}
-
-// retention is that of the stream groups. They have only a few envelopes in flight, and the default minimum of full
-// envelopes would be four times replication.TrailingBytes.
-func (c *Config) retention() replication.Retention {
-	r := replication.DefaultRetention()
-	r.MinTrailing = replication.TrailingBytes / plan.DefaultMaxBytes
-	return cmp.Or(c.Retention, r)
-}
 
 // watchDisk puts a guard between the data directory and everything that writes to
 // it. It comes before the files are opened: that may need the ballast, too.
 func (n *Node) watchDisk(context.Context) error {
 	guard, err := disk.New(disk.Config{
-		FS: n.cfg.fileSystem(), Dir: n.cfg.DataDir, MinFree: int64(n.cfg.DiskMinFree), Ballast: int64(n.cfg.DiskBallast),
+		FS: n.cfg.FileSystem(), Dir: n.cfg.DataDir, MinFree: int64(n.cfg.DiskMinFree), Ballast: int64(n.cfg.DiskBallast),
 		Logger: n.log.Named("disk"),
 	})
 	if err != nil {
 		return err
 	}
 	n.disk = guard
-	n.wg.Go(func() { guard.Run(n.ctx) })
+	n.tasks.Go(guard.Run)
 	return nil
 }
 

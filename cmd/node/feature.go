@@ -5,23 +5,16 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
-
-// Every node says in gossip and in its row which feature level it can do; group 0 holds that of the cluster. It
-// rises when every member has registered that it can do more, and never falls. A node that cannot do it does not
-// start, is not taken in, and says why.
-
-// feature is the highest level that this node can do.
-func (n *Node) feature() int { return cmp.Or(n.cfg.Feature, replication.FeatureLevel) }
 
 // FeatureLevel is the feature level of the cluster, as far as this node has heard; 0 before it belongs to one.
 func (n *Node) FeatureLevel() int { return n.level() }
@@ -38,30 +31,6 @@ func (n *Node) clusterRow() replication.ClusterRow {
 	return row
 }
 
-// checkGroups refuses a cluster that has another number of event groups than this node: with fewer it would be a
-// member that lacks some of them, and with more it would wait for ever for those that nobody has.
-func (n *Node) checkGroups(groups int) error {
-	if groups == 0 || groups == n.cfg.Groups {
-		return nil
-	}
-	return &ConfigError{
-		"--groups", fmt.Sprintf("is %d, but the cluster of %s has %d", n.cfg.Groups, n.cfg.DataDir, groups),
-		fmt.Sprintf("give %d: it must be the same on all nodes, and cannot be changed", groups),
-	}
-}
-
-// checkLevel refuses a cluster whose level this node cannot do.
-func (n *Node) checkLevel(level int) error {
-	if level <= n.feature() {
-		return nil
-	}
-	return &ConfigError{
-		"--data-dir", fmt.Sprintf("%s: its cluster is at feature level %d, but version %s supports at most %d",
-			n.cfg.DataDir, level, BuildVersion(), n.feature()),
-		"start the version that the other nodes run, or a newer one",
-	}
-}
-
 // canDo is what a member says that it can do; a version that says nothing can do the first level.
 func canDo(m *discovery.Member) int { return max(1, m.Tags.Feature) }
 
@@ -69,7 +38,7 @@ func canDo(m *discovery.Member) int { return max(1, m.Tags.Feature) }
 // of groups, and tells the others in gossip what the level is.
 func (n *Node) watchLevel(ctx context.Context) {
 	told := 0
-	n.every(ctx, membershipTick, func() bool {
+	task.Every(ctx, membershipTick, func() bool {
 		level := n.level()
 		if n.gossip != nil && level > told {
 			if err := n.setTags(func(t *discovery.Tags) { t.Level = level }); err == nil {
@@ -81,7 +50,7 @@ func (n *Node) watchLevel(ctx context.Context) {
 				level = max(level, m.Tags.Level)
 			}
 		}
-		if err := cmp.Or(n.checkLevel(level), n.checkGroups(n.clusterRow().Groups)); err != nil {
+		if err := cmp.Or(n.cfg.CheckLevel(level), n.cfg.CheckGroups(n.clusterRow().Groups)); err != nil {
 			n.onFatal(err)
 			return false
 		}
@@ -110,7 +79,7 @@ func (n *Node) supportedLevel() (int, []record.MetaCond) {
 	if len(in.Voters) == 0 {
 		return 0, nil
 	}
-	lowest, conds := n.feature(), []record.MetaCond{{Key: membershipKey, Version: version}}
+	lowest, conds := n.cfg.MaxFeatureLevel(), []record.MetaCond{{Key: membershipKey, Version: version}}
 	for _, id := range slices.Concat(in.Voters, in.Followers) {
 		if id == n.cfg.NodeID {
 			continue

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/transport"
@@ -30,7 +32,7 @@ func (n *Node) refuseForeign(ctx context.Context) {
 		return
 	}
 	began := time.Now()
-	n.every(ctx, foreignTick, func() bool {
+	task.Every(ctx, foreignTick, func() bool {
 		if time.Since(began) > foreignWindow && len(n.readiness()) == 0 {
 			return false
 		}
@@ -42,12 +44,12 @@ func (n *Node) refuseForeign(ctx context.Context) {
 		if ours || foreign == "" {
 			return !ours
 		}
-		n.onFatal(&ConfigError{
+		n.onFatal(config.NewError(
 			"--data-dir",
 			fmt.Sprintf("%s belongs to cluster %q, but the other nodes belong to a different one: %s",
 				n.cfg.DataDir, n.host.ClusterID(), foreign),
 			"use this node's directory from that cluster, an empty --data-dir to join it as a new node, or other addresses",
-		})
+		))
 		return false
 	})
 }
@@ -55,7 +57,7 @@ func (n *Node) refuseForeign(ctx context.Context) {
 // foreignPeers asks the peers of a fixed membership: whether one is of this cluster, and
 // what one of another one says.
 func (n *Node) foreignPeers(ctx context.Context) (ours bool, foreign string) {
-	for id := range n.fixed {
+	for id := range n.cfg.FixedPeers {
 		if id == n.cfg.NodeID {
 			continue
 		}

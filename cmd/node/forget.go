@@ -27,7 +27,7 @@ func (n *Node) forget(ctx context.Context, nodes []membership.Node) error {
 		inUse[id] = true
 	}
 	for _, node := range nodes {
-		if inUse[node.ID] || !membership.Forgets(n.settings(), desired, node) {
+		if inUse[node.ID] || !membership.Forgets(n.cfg.MembershipRules(), desired, node) {
 			continue
 		}
 		if err := n.deregister(ctx, node.ID); err != nil && !errors.Is(err, record.ErrConflict) {

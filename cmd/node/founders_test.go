@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
@@ -145,7 +146,7 @@ func TestFoundersInGossip(t *testing.T) {
 		{"one is a member that expected nobody", with(member("n0", 0, "c")), "[]"},
 		{"a member is gone", with(left), "[{n1 n1-i} {n2 n2-i} {n3 n3-i}]"},
 	} {
-		n := &Node{cfg: Config{BootstrapExpect: 3, MaxVoters: 5}, log: zap.NewNop()}
+		n := &Node{cfg: &config.Settings{Config: Config{BootstrapExpect: 3, MaxVoters: 5}}, log: zap.NewNop()}
 		n.members.Store(&c.members)
 		if got := fmt.Sprint(n.gossipFounders(t.Context())); got != c.want {
 			t.Errorf("%s: founders %s, want %s", c.name, got, c.want)

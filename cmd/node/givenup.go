@@ -9,6 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/transport"
@@ -60,7 +62,7 @@ func (n *Node) remind(
 	call func(_ context.Context, id, server string) error,
 ) {
 	reminders := make(map[string]*reminder)
-	n.every(ctx, removedTick, func() bool {
+	task.Every(ctx, removedTick, func() bool {
 		for _, server := range servers {
 			id, _, _ := strings.Cut(server, "/")
 			if reminders[server] == nil {
@@ -98,12 +100,12 @@ func (n *Node) signOf(id string) sign {
 func (n *Node) onGivenUp(_ context.Context, by string, _ uint32, payload []byte) ([]byte, error) {
 	for _, g := range n.host.Groups() {
 		if g.Server() == string(payload) {
-			n.onFatal(&ConfigError{
+			n.onFatal(config.NewError(
 				"--data-dir",
 				fmt.Sprintf("%s belongs to node %s, which was evicted when its cluster was recovered by %s",
 					n.cfg.DataDir, n.cfg.NodeID, by),
 				"restart with an empty --data-dir to rejoin; the old directory is left unchanged",
-			})
+			))
 		}
 	}
 	return nil, nil

@@ -2,44 +2,13 @@ package node
 
 import (
 	"context"
-	"time"
 
-	"go.uber.org/zap"
-
-	"github.com/holdfast-mq/holdfast/cmd/node/internal/secret"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 )
 
-const (
-	// lameDuckGrace is how long the clients of a stopping node stay connected after they were told, so that
-	// replies from other nodes reach them.
-	lameDuckGrace = 500 * time.Millisecond
-	// lameDuckSpread is the time over which they are then disconnected.
-	lameDuckSpread = 100 * time.Millisecond
-)
-
-// hubConfig returns the part of the hub's configuration that follows from the settings alone. keyring is nil
-// without a cluster secret.
-func (c *Config) hubConfig(log *zap.Logger, keyring *secret.Keyring) hub.Config {
-	uplinks, _ := c.leafURLs() // validated
-	cfg := hub.Config{
-		UplinkURLs: uplinks, UplinkCredentials: c.NATSCreds, UplinkMaxPayload: c.NATSMaxPayload, Domain: c.JSDomain,
-		ServerName: c.NodeID, NodeID: nodeIDOf, Listen: c.Listen, ConfigFile: c.NATSConfig,
-		DefaultHost: c.Bind, AdvertiseHost: c.Advertise,
-		RouteListen: c.RouteListen, RouteAdvertise: c.RouteAdvertise,
-		Log:      log.Named("nats"),
-		LameDuck: lameDuckGrace + lameDuckSpread, LameDuckGrace: lameDuckGrace,
-		DefaultClusterName: "holdfast",
-	}
-	if keyring != nil {
-		cfg.RouteTLS = keyring.TLS(secret.Routes)
-	}
-	return cfg
-}
-
 func (n *Node) startHub(ctx context.Context) error {
-	cfg := n.cfg.hubConfig(n.log, n.keyring)
-	cfg.OnFatal, cfg.RouteBacklog = n.onFatal, n.cfg.memoryBudget()/routeBacklogShare
+	cfg := n.cfg.HubConfig(n.log, n.keyring)
+	cfg.OnFatal, cfg.RouteBacklog = n.onFatal, n.cfg.MemoryBudget()/routeBacklogShare
 	cfg.HoldClients = n.host.ClusterID() != "" // only a restarted node has clients that are waiting to reconnect
 	if n.keyring != nil {
 		cfg.ClusterID, cfg.OnRouteRejected = n.host.ClusterID, n.routeRejected
@@ -50,9 +19,9 @@ func (n *Node) startHub(ctx context.Context) error {
 	}
 	n.hub = h
 	n.host.Transport().Handle(callServing, n.onServing)
-	n.wg.Go(func() { n.keepRoutes(n.ctx) })
+	n.tasks.Go(n.keepRoutes)
 	if cfg.HoldClients {
-		n.wg.Go(func() { n.admitClients(n.ctx) })
+		n.tasks.Go(n.admitClients)
 	}
 	return nil
 }
@@ -68,3 +37,6 @@ func (n *Node) stopHub(ctx context.Context) {
 	}
 	n.hub.Stop()
 }
+
+// routeBacklogShare is the ratio of the memory to the requests from other nodes that may wait in the hub.
+const routeBacklogShare = 10

@@ -14,6 +14,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -46,26 +47,26 @@ func (n *Node) join(ctx context.Context) error {
 	case n.host.Lost(): // the others say to which cluster it belongs
 		n.log.Warn("NODE file is corrupt; skipping bootstrap and waiting for peers")
 	case len(n.cfg.Peers) > 0:
-		n.wg.Go(func() { n.found(n.ctx, n.fixedFounders) })
+		n.tasks.Go(func(ctx context.Context) { n.found(ctx, n.fixedFounders) })
 	case n.cfg.BootstrapExpect > 1 || n.cfg.BootstrapExpect == 1 && len(n.cfg.Join) > 0:
-		n.wg.Go(func() { n.found(n.ctx, n.unblockedFounders) })
+		n.tasks.Go(func(ctx context.Context) { n.found(ctx, n.unblockedFounders) })
 	case len(n.cfg.Join) > 0: // the cluster's leader adds this node
 	default:
 		if err := n.host.BootstrapSingle(ctx); err != nil {
 			return err
 		}
 	}
-	n.wg.Go(func() { n.refuseForeign(n.ctx) })
-	n.wg.Go(func() { n.refuseTwin(n.ctx) })
-	n.wg.Go(func() { n.meet(n.ctx) })
-	n.wg.Go(func() { n.refuseRemoved(n.ctx) })
-	n.wg.Go(func() { n.tellGivenUp(n.ctx) })
-	n.wg.Go(func() { n.watchLevel(n.ctx) })
-	n.wg.Go(func() { n.tellAddress(n.ctx) })
-	n.wg.Go(func() { n.register(n.ctx) })
-	n.wg.Go(func() { n.control(n.ctx) })
-	n.wg.Go(func() { n.arrive(n.ctx) })
-	n.wg.Go(func() { n.watchLink(n.ctx) })
+	n.tasks.Go(n.refuseForeign)
+	n.tasks.Go(n.refuseTwin)
+	n.tasks.Go(n.meet)
+	n.tasks.Go(n.refuseRemoved)
+	n.tasks.Go(n.tellGivenUp)
+	n.tasks.Go(n.watchLevel)
+	n.tasks.Go(n.tellAddress)
+	n.tasks.Go(n.register)
+	n.tasks.Go(n.control)
+	n.tasks.Go(n.arrive)
+	n.tasks.Go(n.watchLink)
 	return nil
 }
 
@@ -74,18 +75,18 @@ func (n *Node) startGossip() error {
 	if n.cfg.Profile == "local" {
 		profile = discovery.Local
 	}
-	book := openAddressBook(n.cfg.fileSystem(), n.cfg.DataDir, n.cfg.NodeID, n.log)
+	book := openAddressBook(n.cfg.FileSystem(), n.cfg.DataDir, n.cfg.NodeID, n.log)
 	if len(book.addrs) == 0 && len(n.configured()) > 1 {
 		book.fillFromLog()
 	}
-	g, err := discovery.Start(n.ctx, n.secureGossip(discovery.Config{
+	g, err := discovery.Start(n.tasks.Context(), n.secureGossip(discovery.Config{
 		NodeID: n.cfg.NodeID, BindAddr: n.cfg.SerfListen, AdvertiseAddr: n.cfg.SerfAdvertise,
 		Join: n.seeds(book), SnapshotPath: filepath.Join(n.cfg.DataDir, "gossip"), Profile: profile,
 		Tags: discovery.Tags{
 			ClusterID: n.host.ClusterID(), NodeID: n.cfg.NodeID, Expect: n.expect(),
-			RaftAddr: n.raftAddr(), RouteAddr: n.hub.RouteAddr(), AdminAddr: n.cfg.adminAddr(),
+			RaftAddr: n.raftAddr(), RouteAddr: n.hub.RouteAddr(), AdminAddr: n.cfg.AdminAddr(),
 			ClientAddr: n.hub.AdvertisedClientAddr(), Version: BuildVersion(), Incarnations: n.host.Incarnation(),
-			Feature: n.feature(), Level: n.level(),
+			Feature: n.cfg.MaxFeatureLevel(), Level: n.level(),
 		},
 		LookupHost: n.cfg.LookupHost, Incomplete: n.missesNodes, Forgotten: n.forgotten, Restarting: n.restarting,
 		Logger: n.log.Named("gossip"),
@@ -95,9 +96,9 @@ func (n *Node) startGossip() error {
 	}
 	n.gossip = g
 	n.bootstrap.gossip.Store(g)
-	n.wg.Go(n.observe)
-	n.wg.Go(func() { // apart from observe, which must not wait for the disk
-		n.every(n.ctx, hurriedTick, func() bool {
+	n.tasks.Go(func(context.Context) { n.observe() })
+	n.tasks.Go(func(ctx context.Context) { // apart from observe, which must not wait for the disk
+		task.Every(ctx, hurriedTick, func() bool {
 			book.update(n.peers(), n.forgotten)
 			return true
 		})
@@ -150,9 +151,6 @@ func (n *Node) onIdentity(context.Context, string, uint32, []byte) ([]byte, erro
 	return []byte(n.host.Incarnation()), nil
 }
 
-// others says whether the settings name other nodes, or expect some.
-func (c *Config) others() bool { return len(c.Peers) > 1 || len(c.Join) > 0 || c.BootstrapExpect > 1 }
-
 // raftAddr is where other nodes reach this node's replicas.
 func (n *Node) raftAddr() string {
 	if n.cfg.RaftAdvertise != "" {
@@ -179,7 +177,7 @@ func (n *Node) serfAddr() string {
 // begun and interrupted is finished by it, or by whoever leads group 0 then: the
 // one that began it may be back without its files, and is no founder then.
 func (n *Node) found(ctx context.Context, founders func(context.Context) []replication.Founder) {
-	n.every(ctx, membershipTick, func() bool {
+	task.Every(ctx, membershipTick, func() bool {
 		if n.host.ClusterID() != "" {
 			return false
 		}
@@ -219,7 +217,7 @@ func (n *Node) found(ctx context.Context, founders func(context.Context) []repli
 // comesBack says whether the peers of a fixed membership have a cluster already: then
 // this node has lost its data directory, founds nothing, and asks for its place.
 func (n *Node) comesBack(ctx context.Context) bool {
-	for id := range n.fixed {
+	for id := range n.cfg.FixedPeers {
 		if id == n.cfg.NodeID {
 			continue
 		}
@@ -256,7 +254,7 @@ func (n *Node) othersBegan(ctx context.Context, founders []replication.Founder) 
 	for _, f := range founders {
 		ids = append(ids, f.Node)
 	}
-	if len(n.fixed) == 0 {
+	if len(n.cfg.FixedPeers) == 0 {
 		ids = append(ids, n.otherFounders()...)
 	}
 	slices.Sort(ids)
@@ -342,7 +340,7 @@ func (n *Node) formed(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, formWait)
 	defer cancel()
 	var err error
-	n.every(ctx, membershipTick, func() bool {
+	task.Every(ctx, membershipTick, func() bool {
 		err = nil
 		for _, g := range n.host.Groups()[1:] {
 			row, _, rerr := replication.Row[replication.GroupRow](n.host.Meta(), replication.GroupKey(g.ID()))
@@ -353,12 +351,6 @@ func (n *Node) formed(ctx context.Context) error {
 		return err != nil
 	})
 	return err
-}
-
-// founderCount is how many of the nodes found the cluster: odd, at most max_voters.
-func (n *Node) founderCount(nodes int) int {
-	count := min(nodes, n.settings().MaxVoters)
-	return count - (count+1)%2
 }
 
 // gossipFounders returns the founders once all expected nodes are seen, agree on
@@ -378,17 +370,17 @@ func (n *Node) gossipFounders(context.Context) []replication.Founder {
 		return nil
 	}
 	slices.SortFunc(out, func(a, b replication.Founder) int { return cmp.Compare(a.Node, b.Node) })
-	return out[:n.founderCount(len(out))]
+	return out[:n.cfg.InitialVoters(len(out))]
 }
 
 // fixedFounders asks the peers of a fixed membership who they are.
 func (n *Node) fixedFounders(ctx context.Context) []replication.Founder {
-	ids := make([]string, 0, len(n.fixed))
-	for id := range n.fixed {
+	ids := make([]string, 0, len(n.cfg.FixedPeers))
+	for id := range n.cfg.FixedPeers {
 		ids = append(ids, id)
 	}
 	slices.Sort(ids)
-	ids = ids[:n.founderCount(len(ids))]
+	ids = ids[:n.cfg.InitialVoters(len(ids))]
 	if len(ids) == 0 || ids[0] != n.cfg.NodeID {
 		return nil
 	}
@@ -402,17 +394,6 @@ func (n *Node) fixedFounders(ctx context.Context) []replication.Founder {
 			return nil
 		}
 		out = append(out, replication.Founder{Node: id, Incarnation: string(b)})
-	}
-	return out
-}
-
-// parsePeers reads "id=addr" entries; Config.Validate has judged them.
-func parsePeers(peers []string) map[string]string {
-	out := make(map[string]string, len(peers))
-	for _, p := range peers {
-		if id, addr, ok := strings.Cut(p, "="); ok {
-			out[id] = addr
-		}
 	}
 	return out
 }

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -37,7 +38,7 @@ func (l leader) Lead(ctx context.Context, t *replication.Term) {
 	case <-ctx.Done():
 		return
 	}
-	if l.n.every(ctx, scalingPoll, l.n.restoring); ctx.Err() != nil {
+	if task.Every(ctx, scalingPoll, l.n.restoring); ctx.Err() != nil {
 		return
 	}
 	l.n.server.Lead(ctx, l.group, t, rows{l.n.host.Group(l.group).Reader()})
@@ -53,7 +54,7 @@ func (n *Node) startIngress(context.Context) error {
 		return err
 	}
 	n.turns = newTurnHistogram()
-	n.server, err = ingress.New(n.sizeBuffers(ingress.Config{
+	n.server, err = ingress.New(n.cfg.SizeBuffers(ingress.Config{
 		Node: n.cfg.NodeID, Domain: n.hub.Domain(), Version: Version, MinAck: minAck, Groups: uint32(n.cfg.Groups),
 		Voters: n.voters, Resign: n.resign, Cluster: n.cluster, ReadIndex: n.readIndex,
 		AwaitSuccessor: n.awaitSuccessor, StepDown: n.stepDown, CollectWorkers: n.collectWorkers,
@@ -68,7 +69,7 @@ func (n *Node) startIngress(context.Context) error {
 		ObserveTurn:    func(d time.Duration) { n.turns.Observe(d.Seconds()) },
 		ObservePublish: n.latencies.observePublish,
 		Logger:         n.log.Named("ingress"),
-	}), natsHub{n.hub, n.cfg.NodeID, n.log}, n.meta, func(group uint32) ingress.Store {
+	}, n.hub.MaxPayload()), natsHub{n.hub, n.cfg.NodeID, n.log}, n.meta, func(group uint32) ingress.Store {
 		return rows{n.host.Group(group).Reader()}
 	})
 	if err != nil {
@@ -87,7 +88,7 @@ func (n *Node) startIngress(context.Context) error {
 	n.host.Transport().Handle(callBacklog, n.onBacklog)
 	n.host.Transport().Handle(callPauseClient, n.onPauseClient)
 	n.reports = serveReports(n)
-	n.wg.Go(func() { n.watchLinks(n.ctx) })
+	n.tasks.Go(n.watchLinks)
 	n.startUplinkWatch()
 	n.host.Transport().Handle(callBarrier, n.onBarrier)
 	n.handleSendCommit()
@@ -112,8 +113,8 @@ const resignTimeout = 5 * time.Second
 
 // resign gives the leadership of a group away.
 func (n *Node) resign(group uint32) {
-	n.wg.Go(func() {
-		ctx, cancel := context.WithTimeout(n.ctx, resignTimeout)
+	n.tasks.Go(func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, resignTimeout)
 		defer cancel()
 		if err := n.transferGroup(ctx, n.host.Group(group), ""); err != nil {
 			n.log.Warn("cannot transfer leadership", zap.Uint32("group", group), zap.Error(err))
@@ -161,7 +162,7 @@ const linkPatience = time.Second
 // over the link. Nobody knows whose link lives, so any other voter will do, another one each time: one without a link
 // gives the group on at once.
 func (n *Node) watchLink(ctx context.Context) {
-	n.every(ctx, linkPatience/4, func() bool {
+	task.Every(ctx, linkPatience/4, func() bool {
 		since, down := n.server.LinkDown()
 		if !down || time.Since(since) <= linkPatience {
 			return true

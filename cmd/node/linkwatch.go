@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 )
 
 // A link is unstable while it was lost unstableLosses times in the last unstableSeconds, like a client connection.
@@ -25,7 +27,7 @@ func (w *lossWindow) add(total uint64) bool {
 // watchLinks keeps n.linkUnstable current until ctx ends.
 func (n *Node) watchLinks(ctx context.Context) {
 	var window lossWindow
-	n.every(ctx, time.Second, func() bool {
+	task.Every(ctx, time.Second, func() bool {
 		n.linkUnstable.Store(window.add(n.server.LinkLosses()))
 		return true
 	})

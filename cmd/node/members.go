@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"go.uber.org/zap"
-
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -38,15 +36,6 @@ func (n *Node) voterNotes() []string {
 		return []string{fmt.Sprintf("voters: %d of %d nodes; %d may fail", voters, nodes, (voters-1)/2)}
 	}
 	return nil
-}
-
-// warnOfEvenSize says at the start what an even --bootstrap-expect or number of --peers amounts to.
-func (n *Node) warnOfEvenSize() {
-	if nodes := max(n.cfg.BootstrapExpect, len(n.cfg.Peers)); nodes > 0 && nodes%2 == 0 {
-		voters := n.founderCount(nodes)
-		n.log.Warn("the number of nodes is even, but the number of voters is always odd; the other nodes are non-voters",
-			zap.Int("nodes", nodes), zap.Int("voters", voters), zap.Int("voters_that_may_fail", (voters-1)/2))
-	}
 }
 
 // memberStatus joins the registry, gossip and the groups as this node sees them, ordered by id.

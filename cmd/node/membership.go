@@ -48,7 +48,7 @@ func (n *Node) decide(ctx context.Context, nodes []membership.Node) error {
 		return nil
 	}
 	cluster, _ := n.meta.Get(replication.ClusterKey) // admissible depends on its level
-	after := membership.Plan(n.settings(), before, n.admissible(nodes, before))
+	after := membership.Plan(n.cfg.MembershipRules(), before, n.admissible(nodes, before))
 	if version != 0 && after.Equal(before) {
 		return errors.Join(n.raise(ctx), n.forget(ctx, nodes))
 	}
@@ -69,12 +69,6 @@ func (n *Node) decide(ctx context.Context, nodes []membership.Node) error {
 		return nil // somebody else decided meanwhile
 	}
 	return err
-}
-
-func (n *Node) settings() membership.Settings {
-	s := n.cfg.Membership
-	s.MaxVoters = n.cfg.MaxVoters
-	return s.WithDefaults()
 }
 
 // step makes the next change of a group that this node leads.
@@ -104,14 +98,14 @@ func (n *Node) step(ctx context.Context, g *replication.Group) {
 			return
 		}
 	}
-	c := membership.Step(n.settings(), v)
+	c := membership.Step(n.cfg.MembershipRules(), v)
 	if c.Kind == membership.None {
 		why := withoutDigits(c.Reason)
 		if why != n.reasons[g.ID()] && why != "" {
 			n.log.Info("membership change is waiting", zap.Uint32("group", g.ID()), zap.String("reason", c.Reason))
 		}
 		n.reasons[g.ID()] = why
-		if to := membership.Successor(n.settings(), v); to != "" {
+		if to := membership.Successor(n.cfg.MembershipRules(), v); to != "" {
 			if routed := n.preferredSuccessors(g); len(routed) > 0 && !slices.Contains(routed, to) {
 				to = routed[0] // clients cannot reach a leader whose hub is not connected yet
 			}

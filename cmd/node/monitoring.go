@@ -3,40 +3,18 @@ package node
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net/http"
 	"net/http/pprof"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/monitor"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/replication"
 )
 
-const (
-	// DefaultMetricsLimit is what a Config.MetricsLimit of 0 means.
-	DefaultMetricsLimit = 200_000
-
-	monitoringAuthToken = "token"
-	monitoringAuthNone  = "none"
-)
-
-func (c *Config) checkMonitoring(v *verdict) {
-	if c.MetricsLimit < -1 {
-		v.add("--metrics-limit", fmt.Sprintf("is %d", c.MetricsLimit), "use a positive number of series, or -1 for none")
-	}
-	if auth := cmp.Or(c.MonitoringAuth, monitoringAuthToken); auth != monitoringAuthToken && auth != monitoringAuthNone {
-		v.add("--monitoring-auth", fmt.Sprintf("%q is unknown", auth), "use token or none")
-	}
-}
-
 // isNATSMonitoring reports whether a request is for a route that imitates the monitoring port of nats-server. Its
 // errors must not be JSON; see monitor.JszHandler.
 func isNATSMonitoring(r *http.Request) bool { return r.URL.Path == "/jsz" || r.URL.Path == "/varz" }
-
-// isOpenMonitoring reports whether --monitoring-auth exempts a request from the admin token.
-func (c *Config) isOpenMonitoring(r *http.Request) bool {
-	return c.MonitoringAuth == monitoringAuthNone && (isNATSMonitoring(r) || r.URL.Path == "/metrics")
-}
 
 // handleMonitoring adds the routes for monitoring systems and profilers.
 func handleMonitoring(mux *http.ServeMux, n *Node) {
@@ -78,4 +56,9 @@ func describeServer(ctx context.Context, n *Node) *monitor.Server {
 		}
 	}
 	return s
+}
+
+// isOpenMonitoring reports whether --monitoring-auth exempts a request from the admin token.
+func isOpenMonitoring(cfg *config.Settings, r *http.Request) bool {
+	return cfg.MonitoringAuth == config.MonitoringAuthNone && (isNATSMonitoring(r) || r.URL.Path == "/metrics")
 }

@@ -3,7 +3,6 @@ package node
 import (
 	"encoding/json"
 	"net/http"
-	"strings"
 	"testing"
 )
 
@@ -26,15 +25,5 @@ func TestMonitoringAuth(t *testing.T) {
 				t.Errorf("%s with the token: %d %.200s", path, status, body)
 			}
 		}
-	}
-}
-
-func TestMonitoringSettingsAreValidated(t *testing.T) {
-	t.Parallel()
-	c := claimable(t)
-	c.MetricsLimit, c.MonitoringAuth = -2, "basic"
-	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "--metrics-limit") ||
-		!strings.Contains(err.Error(), "--monitoring-auth") {
-		t.Errorf("got %v", err)
 	}
 }

@@ -3,13 +3,15 @@ package node
 import (
 	"context"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/replication"
 )
 
 // tellAddress tells the others where this node's replicas are, while no leader reaches them: its address may be
 // another one than before, and what it registers needs a leader.
 func (n *Node) tellAddress(ctx context.Context) {
-	n.every(ctx, removedTick, func() bool {
+	task.Every(ctx, removedTick, func() bool {
 		if n.host.ClusterID() == "" || n.host.Group(replication.Metadata).Status().Replicating {
 			return true
 		}
@@ -29,8 +31,8 @@ func (n *Node) tellAddress(ctx context.Context) {
 // onMoved keeps what a registered node told. It is believed only while gossip hears nobody of that name, so that
 // a second node with the id of a live one cannot take its place.
 func (n *Node) onMoved(_ context.Context, from string, _ uint32, payload []byte) ([]byte, error) {
-	if a, err := parseAddress(string(payload)); err != nil || a.port == 0 {
-		return nil, &ConfigError{"--raft-advertise", "is not an address: " + string(payload), "give host:port"}
+	if !config.HasPort(string(payload)) {
+		return nil, config.NewError("--raft-advertise", "is not an address: "+string(payload), "give host:port")
 	}
 	if _, ok := n.meta.Get(replication.NodeKey(from)); ok {
 		n.told.Store(from, string(payload))

@@ -12,8 +12,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/datadir"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/monitor"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/secret"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
@@ -26,7 +29,7 @@ import (
 
 // Node is a running node.
 type Node struct {
-	cfg    Config
+	cfg    *config.Settings
 	log    *zap.Logger
 	host   *replication.Host
 	disk   *disk.Guard
@@ -35,11 +38,9 @@ type Node struct {
 	turns  prometheus.Histogram // of the server's engines
 	meta   *meta
 	admin  *admin
-	lock   *DirLock
+	lock   *datadir.Lock
 	fatal  chan error
-	ctx    context.Context //nolint:containedctx // the node's scope; ended by Stop
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
+	tasks  *task.Group
 	ready  chan struct{} // closed when server is set
 	once   sync.Once
 	failed error
@@ -47,18 +48,15 @@ type Node struct {
 	reports   *monitor.Source // of the streams of the whole cluster
 	latencies *latencies
 
-	fileListeners []listener // those that the nats-server file decides
-
 	keyring    *secret.Keyring // nil without a cluster secret
 	rejections *secret.Rejections
 	security   security
 
-	caches cacheSizes
+	caches config.CacheSizes
 	shared *storage.Shared
 
 	gossip  *discovery.Discovery // nil with fixed membership
 	members atomic.Pointer[[]discovery.Member]
-	fixed   map[string]string // Raft addresses of a fixed membership
 	started time.Time
 
 	linkUnstable atomic.Bool // see watchLinks
@@ -82,16 +80,16 @@ type Node struct {
 // stopped again if it fails.
 func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n := &Node{
-		cfg: cfg, log: cfg.Logger, fatal: make(chan error, 1), ready: make(chan struct{}), started: time.Now(),
+		log: cfg.Logger, fatal: make(chan error, 1), ready: make(chan struct{}), started: time.Now(),
 		sightings: make(map[string]*sighting), reasons: make(map[uint32]string),
 		balance: newBalance(), latencies: newLatencies(),
 	}
-	if err := n.preflight(zap.NewNop()); err != nil { // the hub logs its warnings when it starts
+	if err := n.preflight(cfg, zap.NewNop()); err != nil { // the hub logs its warnings when it starts
 		return nil, err
 	}
-	n.ctx, n.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	n.tasks = task.NewGroup(ctx)
 	for _, step := range []func(context.Context) error{
-		n.awaitAdvertisedName, n.claim, n.adoptDataDir, n.watchDisk,
+		n.cfg.AwaitAdvertisedName, n.claimDataDir, n.watchDisk,
 		n.startGroups, n.startHub, n.startIngress, n.join, n.startAdmin,
 	} {
 		if err := step(ctx); err != nil {
@@ -113,24 +111,31 @@ func (n *Node) onFatal(err error) {
 }
 
 func (n *Node) startGroups(context.Context) error {
-	host, err := replication.Open(n.ctx, replication.Config{
-		NodeID: n.cfg.NodeID, Dir: n.cfg.DataDir, FS: n.disk.FS(), Groups: n.cfg.Groups, Timeouts: n.cfg.timeouts(),
+	host, err := replication.Open(n.tasks.Context(), replication.Config{
+		NodeID: n.cfg.NodeID, Dir: n.cfg.DataDir, FS: n.disk.FS(), Groups: n.cfg.Groups, Timeouts: n.cfg.Timeouts(),
 		Transport: n.secureRaft(transport.Config{Listen: n.cfg.RaftListen, Resolve: n.resolve}), LastAddress: n.lastHeard,
 		Log: seglog.Config{
 			SegmentSize: n.cfg.SegmentSize, SealAfter: seglog.DefaultSealAfter, ObserveSync: n.latencies.observeFsync,
-			TailBytes: n.cfg.logTailBytes(),
+			TailBytes: n.cfg.LogTailBytes(),
 		},
-		Retention: n.cfg.retention(), Short: n.disk.Short, RecoveryWait: n.cfg.RecoveryWait, Store: n.openCaches(),
-		Handler: n.handler, Nodes: n.known, Others: n.cfg.others(), Logger: n.log.Named("raft"), Fatal: n.onFatal,
+		Retention: n.cfg.LogRetention(), Short: n.disk.Short, RecoveryWait: n.cfg.RecoveryWait, Store: n.openCaches(),
+		Handler: n.handler, Nodes: n.known, Others: n.cfg.ExpectsOthers(), Logger: n.log.Named("raft"), Fatal: n.onFatal,
 		Restarting: n.restarting,
 	})
 	if err != nil {
 		return fmt.Errorf("data directory %s: %w", n.cfg.DataDir, err)
 	}
 	n.host = host
-	if err := cmp.Or(n.checkLevel(n.level()), n.checkGroups(n.clusterRow().Groups)); err != nil {
+	if err := cmp.Or(n.cfg.CheckLevel(n.level()), n.cfg.CheckGroups(n.clusterRow().Groups)); err != nil {
 		return err
 	}
-	n.meta = newMeta(n.ctx, &n.wg, host, n.log)
+	n.meta = newMeta(n.tasks, host, n.log)
 	return nil
+}
+
+func (n *Node) claimDataDir(ctx context.Context) (err error) {
+	if n.lock, err = datadir.Claim(ctx, n.cfg); err != nil {
+		return err
+	}
+	return datadir.Adopt(n.cfg)
 }

@@ -63,7 +63,7 @@ func (n *Node) groupObstacle(g *replication.Group, id string, s *survey, unavail
 	if !ok {
 		return fmt.Sprintf("group %d has no reachable leader", g.ID())
 	}
-	margin := membership.Without(n.settings(), r.Members, id, unavailable)
+	margin := membership.Without(n.cfg.MembershipRules(), r.Members, id, unavailable)
 	if margin.Healthy >= margin.Needed {
 		return ""
 	}

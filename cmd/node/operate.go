@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -64,7 +65,7 @@ func (n *Node) leave(ctx context.Context) (err error) {
 	n.handOverAll(ctx)
 	self := n.host.Group(replication.Metadata).Server()
 	out := false
-	n.every(ctx, membershipTick, func() bool {
+	task.Every(ctx, membershipTick, func() bool {
 		leader := n.host.Group(replication.Metadata).Status().Leader
 		if leader == "" || leader == n.cfg.NodeID {
 			n.handOverAll(ctx)

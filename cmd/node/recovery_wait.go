@@ -9,12 +9,6 @@ import (
 	"github.com/holdfast-mq/holdfast/replication/transport"
 )
 
-func (c *Config) checkRecoveryWait(v *verdict) {
-	if c.RecoveryWait < 0 {
-		v.add("--recovery-wait", fmt.Sprintf("is %v", c.RecoveryWait), "give a duration such as 30s, or 0 for no wait")
-	}
-}
-
 // recoveryNotes reports the groups that wait for voters after a crash, and the elections held without them.
 func (n *Node) recoveryNotes() []string {
 	var notes []string

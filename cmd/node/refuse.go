@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -31,12 +33,12 @@ const (
 // refuseTwin ends this node if another live one has its id. The one that the others hear goes on: that is the one
 // that was there first, unless it was silent when the second one came.
 func (n *Node) refuseTwin(ctx context.Context) {
-	n.every(ctx, refuseTick, func() bool {
+	task.Every(ctx, refuseTick, func() bool {
 		problem := n.twin()
 		if problem != "" {
-			n.onFatal(&ConfigError{
+			n.onFatal(config.NewError(
 				"--node-id", problem, "give this node a unique id, or stop the other one",
-			})
+			))
 		}
 		return problem == ""
 	})
@@ -66,7 +68,7 @@ func (n *Node) heardByLeader() bool {
 
 // meet keeps a connection to every other node, also where no group needs one.
 func (n *Node) meet(ctx context.Context) {
-	n.every(ctx, meetTick, func() bool {
+	task.Every(ctx, meetTick, func() bool {
 		ids := n.known()
 		n.meta.Scan(replication.NodePrefix, func(r record.MetaRow) bool {
 			ids = append(ids, strings.TrimPrefix(r.Key, replication.NodePrefix))
@@ -86,7 +88,7 @@ func (n *Node) meet(ctx context.Context) {
 // with its old data: its replica of the metadata group is in it no more, the others go or are gone, and what they
 // hold is old.
 func (n *Node) refuseRemoved(ctx context.Context) {
-	n.every(ctx, removedTick, func() bool {
+	task.Every(ctx, removedTick, func() bool {
 		g := n.host.Group(replication.Metadata)
 		st := g.Status()
 		if n.host.ClusterID() == "" || st.Replicating && holds(st, g.Server()) || n.parting.Load() {
@@ -95,11 +97,11 @@ func (n *Node) refuseRemoved(ctx context.Context) {
 		if n.askStanding(ctx, g.Server()) != isRemoved || n.parting.Load() {
 			return true
 		}
-		n.onFatal(&ConfigError{
+		n.onFatal(config.NewError(
 			"--data-dir",
 			fmt.Sprintf("%s belongs to node %s, which was removed from its cluster", n.cfg.DataDir, n.cfg.NodeID),
 			"restart with an empty --data-dir to rejoin; the old directory is left unchanged",
-		})
+		))
 		return false
 	})
 }

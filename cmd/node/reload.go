@@ -3,6 +3,8 @@ package node
 import (
 	"errors"
 	"fmt"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 )
 
 // Reload reads the cluster secret file, the admin token and certificate, and the NATS configuration file again. Each is
@@ -10,7 +12,7 @@ import (
 func (n *Node) Reload() error {
 	n.security.reloading.Lock()
 	defer n.security.reloading.Unlock()
-	if n.ctx.Err() != nil {
+	if n.tasks.Context().Err() != nil {
 		return errors.New("the node has stopped")
 	}
 	// The secret comes first, so that the hub closes the routes of a removed one.
@@ -20,15 +22,15 @@ func (n *Node) Reload() error {
 }
 
 func (n *Node) reloadSecrets() error {
-	if n.cfg.ClusterSecretFile == "" || isPipe(n.cfg.ClusterSecretFile) {
+	if n.cfg.ClusterSecretFile == "" || config.IsPipe(n.cfg.ClusterSecretFile) {
 		return nil
 	}
-	secrets, err := n.cfg.readSecrets()
+	secrets, err := config.ReadSecrets(&n.cfg.Config)
 	if err != nil {
 		return err
 	}
 	if err := n.keyring.Replace(secrets...); err != nil {
-		return fmt.Errorf("%s: %w", secretFlag, err)
+		return fmt.Errorf("%s: %w", config.SecretFlag, err)
 	}
 	n.secretsLoaded(secrets)
 	n.security.raft.CloseUntrusted()
@@ -40,7 +42,7 @@ func (n *Node) reloadSecrets() error {
 }
 
 func (n *Node) reloadToken() error {
-	if isPipe(n.cfg.AdminTokenFile) {
+	if config.IsPipe(n.cfg.AdminTokenFile) {
 		return nil
 	}
 	return n.loadToken()

@@ -24,7 +24,7 @@ func (n *Node) cluster(group uint32) *jsapi.ClusterInfo {
 		return info
 	}
 	info.Name = n.hub.ClusterName()
-	settings := n.settings()
+	settings := n.cfg.MembershipRules()
 	for _, m := range seen(g, st.Members, st.LastLog) {
 		if m.Node == st.Leader {
 			continue

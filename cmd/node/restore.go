@@ -11,43 +11,31 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/cmd/internal/archive"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/datadir"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage"
 )
 
-// restoreMarker is in a data directory from before a restore writes anything until all of it is durable.
-const restoreMarker = "RESTORING"
-
 // CheckRestore returns a *ConfigError unless Restore accepts this directory and node ID. It writes nothing.
 func CheckRestore(dir, nodeID string) error {
-	if !nodeIDPattern.MatchString(nodeID) || len(nodeID) > MaxNodeID {
-		return &ConfigError{
+	if !config.ValidNodeID(nodeID) {
+		return config.NewError(
 			"--node-id", fmt.Sprintf("%q is not a valid node ID", nodeID),
 			fmt.Sprintf("use up to %d letters, digits, '-' and '.', beginning with a letter or digit", MaxNodeID),
-		}
+		)
 	}
 	if err := CheckWritable(dir); err != nil {
-		return &ConfigError{"--data-dir", err.Error(), "give a directory that this user can create and write"}
+		return config.NewError("--data-dir", err.Error(), "give a directory that this user can create and write")
 	}
-	if err := checkNotRestoring(dir); err != nil {
+	if err := datadir.CheckNotRestoring(dir); err != nil {
 		return err
 	}
 	names, err := dataFiles(dir)
 	if err == nil && len(names) > 0 {
-		return &ConfigError{"--data-dir", dir + " is not empty", "restore into a new or empty directory"}
+		return config.NewError("--data-dir", dir+" is not empty", "restore into a new or empty directory")
 	}
 	return err
-}
-
-// checkNotRestoring rejects a data directory that holds part of a backup.
-func checkNotRestoring(dir string) error {
-	if _, err := os.Stat(filepath.Join(dir, restoreMarker)); err != nil {
-		return nil //nolint:nilerr // other checks report an unreadable directory
-	}
-	return &ConfigError{
-		"--data-dir", "a restore into " + dir + " is running or was interrupted",
-		"wait for it, or empty the directory and restore again",
-	}
 }
 
 // dataFiles lists a directory, without the entry that a new file system has.
@@ -95,8 +83,8 @@ func Restore(ctx context.Context, backup io.Reader, dir, nodeID string) (cluster
 		return "", err
 	}
 	dir = filepath.Clean(dir)
-	existing := existingAncestor(dir)
-	if err := makeDataDir(dir); err != nil {
+	existing := datadir.ExistingAncestor(dir)
+	if err := datadir.Make(dir); err != nil {
 		return "", err
 	}
 	lock, err := LockDir(dir)
@@ -118,8 +106,8 @@ func Restore(ctx context.Context, backup io.Reader, dir, nodeID string) (cluster
 }
 
 func seedDataDir(ctx context.Context, r *archive.Reader, dir, nodeID string) (string, error) {
-	marker := filepath.Join(dir, restoreMarker)
-	if err := errors.Join(os.WriteFile(marker, nil, 0o600), syncDirectory(dir)); err != nil {
+	marker := filepath.Join(dir, datadir.RestoreMarker)
+	if err := errors.Join(os.WriteFile(marker, nil, 0o600), datadir.Sync(dir)); err != nil {
 		return "", err
 	}
 	groups := make([]replication.SeedGroup, len(r.Manifest.Groups))
@@ -133,27 +121,19 @@ func seedDataDir(ctx context.Context, r *archive.Reader, dir, nodeID string) (st
 	if err != nil {
 		return "", err
 	}
-	return cluster, errors.Join(os.Remove(marker), syncDirectory(dir))
+	return cluster, errors.Join(os.Remove(marker), datadir.Sync(dir))
 }
 
 // emptyDataDir removes what a failed restore has written, the marker last.
 func emptyDataDir(dir string) error {
 	names, err := dataFiles(dir)
 	for _, name := range names {
-		if name != restoreMarker {
+		if name != datadir.RestoreMarker {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, name)))
 		}
 	}
-	if err := errors.Join(err, syncDirectory(dir)); err != nil {
+	if err := errors.Join(err, datadir.Sync(dir)); err != nil {
 		return err
 	}
-	return os.RemoveAll(filepath.Join(dir, restoreMarker))
-}
-
-func syncDirectory(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return os.RemoveAll(filepath.Join(dir, datadir.RestoreMarker))
 }

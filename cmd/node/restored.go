@@ -24,11 +24,6 @@ func (n *Node) restoring() bool {
 	return ok
 }
 
-// expectedVoters is the number of voters that a bootstrap with this node's settings would have.
-func (n *Node) expectedVoters() int {
-	return n.founderCount(max(1, n.cfg.BootstrapExpect, len(n.cfg.Peers)))
-}
-
 // fewestVoters is the number of voters of the group that has the fewest.
 func (n *Node) fewestVoters() int {
 	fewest := n.voters(replication.Metadata)
@@ -43,11 +38,11 @@ func (n *Node) restoreReadiness() []string {
 	switch {
 	case !n.restoring():
 		return nil
-	case n.fewestVoters() >= n.expectedVoters():
+	case n.fewestVoters() >= n.cfg.ExpectedVoters():
 		return []string{"the restored cluster is about to open"}
 	}
 	return []string{fmt.Sprintf("the restored cluster has %d of %d voters; the other nodes must start with empty data "+
-		"directories and copy the data", n.fewestVoters(), n.expectedVoters())}
+		"directories and copy the data", n.fewestVoters(), n.cfg.ExpectedVoters())}
 }
 
 // finishRestore opens a restored cluster once it has its voters, if this node leads group 0.
@@ -59,7 +54,7 @@ func (n *Node) finishRestore(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	err := n.admitPeers(ctx)
-	if err == nil && n.fewestVoters() >= n.expectedVoters() {
+	if err == nil && n.fewestVoters() >= n.cfg.ExpectedVoters() {
 		err = n.meta.Write(ctx, []record.MetaCond{{Key: row.Key, Version: row.Version}}, []record.MetaWrite{{Key: row.Key}})
 		if err == nil {
 			n.log.Info("the restored cluster is open", zap.ByteString("source", row.Value))
@@ -72,7 +67,7 @@ func (n *Node) finishRestore(ctx context.Context) {
 
 // admitPeers registers the nodes of --peers. Without gossip, only a registered node can announce its replicas.
 func (n *Node) admitPeers(ctx context.Context) error {
-	for id, addr := range n.fixed {
+	for id, addr := range n.cfg.FixedPeers {
 		key := replication.NodeKey(id)
 		if _, registered := n.meta.Get(key); registered || id == n.cfg.NodeID {
 			continue

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/secret"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -29,7 +30,7 @@ func (n *Node) keepRoutes(ctx context.Context) {
 		return
 	}
 	var applied, failed map[string]string
-	n.every(ctx, routesTick, func() bool {
+	task.Every(ctx, routesTick, func() bool {
 		peers := n.routePeers()
 		if maps.Equal(peers, applied) && failed == nil {
 			return true
@@ -55,7 +56,7 @@ func (n *Node) routePeers() map[string]string {
 	if n.keyring != nil && n.host.ClusterID() == "" {
 		return peers
 	}
-	if n.keyring != nil || len(n.fixed) > 0 {
+	if n.keyring != nil || len(n.cfg.FixedPeers) > 0 {
 		n.meta.Scan(replication.NodePrefix, func(r record.MetaRow) bool {
 			var row replication.NodeRow
 			if json.Unmarshal(r.Value, &row) == nil && row.Route != "" {

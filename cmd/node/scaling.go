@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
@@ -89,7 +90,7 @@ func (n *Node) onPending(ctx context.Context, from string, _ uint32, _ []byte) (
 // pendingFor describes the change of voters that is under way, or that is about to give a vote to the node id.
 func (n *Node) pendingFor(id string, nodes []membership.Node, s *survey) string {
 	desired, _ := n.desired()
-	if !s.stopping[id] && !slices.Contains(desired.Voters, id) && membership.Expects(n.settings(), desired, nodes, id) {
+	if !s.stopping[id] && !slices.Contains(desired.Voters, id) && membership.Expects(n.cfg.MembershipRules(), desired, nodes, id) {
 		return "this node is about to become a voter"
 	}
 	return n.unreached(desired, s)
@@ -139,31 +140,31 @@ func (n *Node) votesAreFixed() bool {
 	}
 	desired, _ := n.desired()
 	others := slices.Concat(n.known(), desired.Followers)
-	return len(members) <= n.settings().MinVoters && n.unreached(desired, &survey{}) == "" &&
+	return len(members) <= n.cfg.MembershipRules().MinVoters && n.unreached(desired, &survey{}) == "" &&
 		len(slices.DeleteFunc(others, voter)) == 0
 }
 
 // arrive keeps the node from reporting ready until it has caught up in every group and has the vote that is due to it.
 func (n *Node) arrive(ctx context.Context) {
-	mayVote := time.Now().Add(n.cfg.timeouts().Heartbeat)
+	mayVote := time.Now().Add(n.cfg.Timeouts().Heartbeat)
 	// The second pass covers what was written during the first, which may have been a long snapshot transfer.
 	for range 2 {
 		for _, g := range n.host.Groups() {
 			why := fmt.Sprintf("group %d is catching up with its leader", g.ID())
 			n.scaling.joining.Store(&why)
-			n.every(ctx, scalingPoll, func() bool { return !n.catchUp(ctx, g) })
+			task.Every(ctx, scalingPoll, func() bool { return !n.catchUp(ctx, g) })
 		}
 	}
 	// A replica neither votes nor takes over for one heartbeat timeout after it starts. If the leader were stopped
 	// in that time, its transfer could fail.
 	n.scaling.joining.Store(new("the node cannot vote yet"))
-	n.every(ctx, scalingPoll, func() bool { return n.voters(replication.Metadata) > 1 && time.Now().Before(mayVote) })
+	task.Every(ctx, scalingPoll, func() bool { return n.voters(replication.Metadata) > 1 && time.Now().Before(mayVote) })
 	wait, cancel := context.WithTimeout(ctx, promotionTimeout)
 	defer cancel()
 	// Restarted before it has registered, a node with replaced replicas would have them replaced again.
 	n.scaling.joining.Store(new("the node is not registered yet"))
-	n.every(wait, scalingPoll, func() bool { return !n.scaling.registered.Load() })
-	n.every(wait, scalingPoll, func() bool {
+	task.Every(wait, scalingPoll, func() bool { return !n.scaling.registered.Load() })
+	task.Every(wait, scalingPoll, func() bool {
 		if n.votesAreFixed() {
 			return false
 		}
@@ -220,7 +221,7 @@ func (n *Node) retire(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	why := ""
-	n.every(ctx, scalingPoll, func() bool {
+	task.Every(ctx, scalingPoll, func() bool {
 		why = ""
 		if !n.parting.Load() && !n.votesAreFixed() && n.majorityConnected() {
 			why = n.pending(ctx)

@@ -21,6 +21,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/nodetest"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/secret"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication/transport"
@@ -48,7 +50,7 @@ func writeLines(t *testing.T, path string, lines ...string) {
 // secretConfig returns the configuration of a small node, with a secret file if there are secrets.
 func secretConfig(t *testing.T, id string, secrets ...string) Config {
 	t.Helper()
-	c := claimable(t)
+	c := nodetest.Config(t)
 	c.NodeID, c.Profile, c.Groups, c.SegmentSize = id, "fast", 1, 1<<20
 	if len(secrets) > 0 {
 		c.ClusterSecretFile = filepath.Join(t.TempDir(), "secret")
@@ -107,7 +109,7 @@ func (o observedNode) waitRejected(t *testing.T, p secret.Plane, r secret.Reason
 // restart starts the node again on the same addresses, after change has edited its configuration.
 func (o observedNode) restart(t *testing.T, change func(*Config)) observedNode {
 	t.Helper()
-	c := o.cfg
+	c := o.cfg.Config
 	o.halt()
 	change(&c)
 	return startObserved(t, c)
@@ -280,7 +282,7 @@ func TestSecurityNodeWithWrongOrMissingSecretIsToldTheCause(t *testing.T) {
 				n.waitRejected(t, plane, tc.reason, 2)
 				member.waitRejected(t, plane, tc.reason, 2)
 				why := strings.Join(n.Readiness(), "; ")
-				if !strings.Contains(why, tc.cause) || !strings.Contains(why, secretFlag) {
+				if !strings.Contains(why, tc.cause) || !strings.Contains(why, config.SecretFlag) {
 					t.Errorf("%s: not ready because %q", plane, why)
 				}
 			}
@@ -353,7 +355,7 @@ func TestSecurityOnlyTheNodeThatJoinsAnotherClusterExits(t *testing.T) {
 			} {
 				n2 = n2.restart(t, change)
 				wait(t, func() bool { return len(n2.Failed()) > 0 })
-				if r := refusal(t, <-n2.Failed()); r.Setting != "--data-dir" {
+				if r := nodetest.ConfigError(t, <-n2.Failed()); r.Setting != "--data-dir" {
 					t.Errorf("%s: %+v", plane, r)
 				}
 				n1.waitRejected(t, plane, secret.OtherCluster, 1)
@@ -402,7 +404,7 @@ func TestSecurityInvalidCredentialsAreRejectedBeforeAnythingIsWritten(t *testing
 		c := secretConfig(t, "n1", oldSecret)
 		change(&c)
 		_, err := Start(t.Context(), c)
-		if r := refusal(t, err); !strings.Contains(r.Error(), want) || containsSecret(err.Error()) {
+		if r := nodetest.ConfigError(t, err); !strings.Contains(r.Error(), want) || containsSecret(err.Error()) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 		if _, err := os.Stat(c.DataDir); !errors.Is(err, os.ErrNotExist) {

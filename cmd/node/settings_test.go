@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"net"
 	"net/http"
 	"os"
@@ -8,32 +9,10 @@ import (
 	"strings"
 	"testing"
 	"time"
-)
 
-func TestAddressesTakeBareHostsAndSchemes(t *testing.T) {
-	t.Parallel()
-	c := valid()
-	c.ClusterSecret = NewClusterSecret()
-	c.Listen, c.AdminListen, c.RaftListen, c.RouteListen = "NATS://0.0.0.0", "::1", "tcp://a", "nats://a:1/"
-	c.RaftAdvertise, c.RouteAdvertise, c.Peers = "out", "2", []string{"n1=out", " n2 = tcp://b:3 "}
-	if err := c.Validate(); err != nil {
-		t.Error(err)
-	}
-	e := c.expanded()
-	got := strings.Join(append([]string{
-		e.Listen, e.AdminListen, e.RaftListen, e.RouteListen, e.RaftAdvertise, e.RouteAdvertise,
-	}, e.Peers...), " ")
-	if want := "0.0.0.0:4222 [::1]:8222 a:7222 a:1 out:7222 a:2 n1=out:7222 n2=b:3"; got != want {
-		t.Errorf("got %s, want %s", got, want)
-	}
-	for _, seed := range []string{"${SEED}:7223", "10.0.0.256:7223", "nats://a:4222", "http://a"} {
-		c := valid()
-		c.Join = []string{seed}
-		if got := refusal(t, c.Validate()); got.Setting != "--join" || !strings.Contains(got.Cure, ":7223") {
-			t.Errorf("%s: %+v", seed, got)
-		}
-	}
-}
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/nodetest"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
+)
 
 func TestABusyPortOfTheNATSFileLeavesNothingBehind(t *testing.T) {
 	t.Parallel()
@@ -44,7 +23,7 @@ func TestABusyPortOfTheNATSFileLeavesNothingBehind(t *testing.T) {
 	}
 	defer busy.Close()
 	for _, key := range []string{"listen", "http"} {
-		c := claimable(t)
+		c := nodetest.Config(t)
 		c.NATSConfig = filepath.Join(t.TempDir(), "nats.conf")
 		if key == "listen" {
 			c.Listen = ""
@@ -52,8 +31,10 @@ func TestABusyPortOfTheNATSFileLeavesNothingBehind(t *testing.T) {
 		if err := os.WriteFile(c.NATSConfig, []byte(key+": "+busy.Addr().String()), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, err := Start(soon(t), c)
-		got := refusal(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), 150*time.Millisecond)
+		_, err := Start(ctx, c)
+		cancel()
+		got := nodetest.ConfigError(t, err)
 		if got.Setting != "--nats-config" || !strings.HasPrefix(got.Problem, `"`+key+`": `+busy.Addr().String()) {
 			t.Errorf("%s: %+v", key, got)
 		}
@@ -80,7 +61,7 @@ func TestHealthSaysHowManyOfTwoNodesVote(t *testing.T) {
 	small := func(c *Config) { c.SegmentSize, c.DiskBallast = 2<<20, 0 }
 	first := startNode(t, small)
 	startNode(t, func(c *Config) { small(c); c.NodeID, c.Join = "n2", []string{first.gossip.Addr().String()} })
-	first.every(t.Context(), 10*time.Millisecond, func() bool { return len(first.voterNotes()) == 0 })
+	task.Every(t.Context(), 10*time.Millisecond, func() bool { return len(first.voterNotes()) == 0 })
 	if h := first.Health(); !h.OK || !strings.Contains(strings.Join(h.Notes, " "), "1 of 2 nodes; no voter may fail") {
 		t.Errorf("%+v", h)
 	}

@@ -40,7 +40,7 @@ func (n *Node) stop(ctx context.Context) error {
 		announced.Wait()
 		errs = append(errs, n.host.Shutdown()) // ends the terms: every publish is answered
 	}
-	n.cancel()
+	n.tasks.Cancel()
 	if n.gossip != nil {
 		n.gossip.Shutdown()
 	}
@@ -50,7 +50,7 @@ func (n *Node) stop(ctx context.Context) error {
 	if n.hub != nil {
 		n.stopHub(ctx) // after the answers above could leave
 	}
-	n.wg.Wait()
+	n.tasks.Wait()
 	if n.admin != nil {
 		errs = append(errs, n.admin.close()) // late: it tells of the stop while it goes on
 	}

@@ -105,7 +105,7 @@ func (n *Node) assess(ctx context.Context, nodes []membership.Node) *survey {
 			alive = append(alive, nodes[i].ID)
 		}
 	}
-	s, settings := n.survey(ctx, alive), n.settings()
+	s, settings := n.survey(ctx, alive), n.cfg.MembershipRules()
 	meta := n.host.Group(replication.Metadata)
 	st := meta.Status()
 	replicas, leads := seen(meta, st.Members, st.LastLog), time.Since(n.leadingSince)

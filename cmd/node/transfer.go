@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/transport"
@@ -107,10 +108,10 @@ func (n *Node) awaitSuccessor(ctx context.Context, group uint32, term uint64, pu
 	}
 	serves, reached := false, time.Now()
 	var oldSince time.Time
-	n.every(ctx, successorPoll, func() bool {
+	task.Every(ctx, successorPoll, func() bool {
 		leader, _ := n.host.Group(group).Leader()
 		if leader == "" {
-			return n.ctx.Err() == nil && time.Since(reached) < successorTimeout
+			return n.tasks.Context().Err() == nil && time.Since(reached) < successorTimeout
 		}
 		call, cancel := context.WithTimeout(ctx, successorTimeout)
 		defer cancel()

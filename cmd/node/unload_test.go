@@ -12,25 +12,15 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
-)
 
-func TestLoadedStreamsFollowTheMemoryBudget(t *testing.T) {
-	t.Parallel()
-	for _, c := range []struct {
-		memory       int64
-		groups, want int
-	}{{minMemory, 1, 2048}, {minMemory, 64, 64}, {1 << 30, 1, 8192}, {9 << 30, 4, 65536}} {
-		if got := loadedStreams(c.memory, c.groups); got != c.want {
-			t.Errorf("%+v: %d", c, got)
-		}
-	}
-}
+	"github.com/holdfast-mq/holdfast/ingress"
+)
 
 func TestANodeWithLittleMemoryUnloadsIdleStreams(t *testing.T) {
 	t.Parallel()
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	const groups, excess = 8, 8
-	n := startNode(t, func(c *Config) { c.SegmentSize, c.DiskBallast, c.Memory, c.Groups = 2<<20, 0, minMemory, groups })
+	n := startNode(t, func(c *Config) { c.SegmentSize, c.DiskBallast, c.Memory, c.Groups = 2<<20, 0, 256<<20, groups })
 	nc, err := nats.Connect(n.ClientURL())
 	if err != nil {
 		t.Fatal(err)
@@ -43,7 +33,7 @@ func TestANodeWithLittleMemoryUnloadsIdleStreams(t *testing.T) {
 	each := func(call func(ctx context.Context, name string) error) {
 		g, ctx := errgroup.WithContext(t.Context())
 		g.SetLimit(32)
-		for i := range groups*loadedStreams(minMemory, groups) + excess {
+		for i := range groups*n.cfg.SizeBuffers(ingress.Config{}, 0).MaxLoadedStreams + excess {
 			g.Go(func() error { return call(ctx, "Q"+strconv.Itoa(i)) })
 		}
 		if err := g.Wait(); err != nil {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 	"github.com/holdfast-mq/holdfast/replication"
 )
@@ -50,7 +51,7 @@ func (n *Node) detached(account string) bool {
 // watchUplinks tells ingress of each new uplink, until ctx ends.
 func (n *Node) watchUplinks(ctx context.Context) {
 	dialed := make(map[string]time.Time)
-	n.every(ctx, uplinkTick, func() bool { //nolint:contextcheck // waking runs under each term's context
+	task.Every(ctx, uplinkTick, func() bool { //nolint:contextcheck // waking runs under each term's context
 		for _, u := range n.hub.Uplinks() {
 			if u.Up && !u.Since.Equal(dialed[u.Account]) {
 				dialed[u.Account] = u.Since
@@ -64,7 +65,7 @@ func (n *Node) watchUplinks(ctx context.Context) {
 // leadOnlyAttached transfers this node's groups while an uplink is down. They go only to an attached voter, so nothing
 // moves when the other servers are down altogether.
 func (n *Node) leadOnlyAttached(ctx context.Context) {
-	n.every(ctx, linkPatience/4, func() bool {
+	task.Every(ctx, linkPatience/4, func() bool {
 		if !slices.ContainsFunc(n.missingUplinks(), func(u hub.Uplink) bool { return time.Since(u.Since) > linkPatience }) {
 			return true
 		}
@@ -122,8 +123,8 @@ func (n *Node) startUplinkWatch() {
 	n.host.Transport().Handle(callAttached, n.onAttached)
 	uplinked := slices.ContainsFunc(n.hub.Accounts(), func(a hub.Account) bool { return n.hub.HasUplink(a.Name) })
 	if uplinked && n.hub.Domain() != "" {
-		n.wg.Go(func() { n.watchUplinks(n.ctx) })
-		n.wg.Go(func() { n.leadOnlyAttached(n.ctx) })
+		n.tasks.Go(n.watchUplinks)
+		n.tasks.Go(n.leadOnlyAttached)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -54,7 +55,7 @@ func (n *Node) collectWorkers(ctx context.Context, group uint32, page func([]byt
 	var wg sync.WaitGroup
 	for _, m := range g.Status().Members {
 		wg.Go(func() {
-			n.every(ctx, workersRetry, func() bool {
+			task.Every(ctx, workersRetry, func() bool {
 				err := ask(m.Node) // a release that does not watch pulls refuses the call
 				return err != nil && !errors.Is(err, transport.ErrRefused) &&
 					slices.ContainsFunc(g.Status().Members, func(o replication.Member) bool { return o.Node == m.Node })

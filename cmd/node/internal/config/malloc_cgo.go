@@ -1,6 +1,6 @@
 //go:build cgo
 
-package node
+package config
 
 /*
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-package node
+package config
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 )
 
 // Config is the whole configuration of a node. The tags are its flags, its variables in the environment and
-// the defaults (see DefaultConfig); the keys of a configuration file are the names of the flags. Addresses are
+// the defaults (see Default); the keys of a configuration file are the names of the flags. Addresses are
 // host:port. Validate says what may be combined.
 type Config struct {
 	// NodeID names this node, once and for ever: what its replicas, the gossip, the hub's server name and the

@@ -1,4 +1,4 @@
-package node
+package config
 
 import (
 	"fmt"
@@ -23,27 +23,27 @@ const (
 var domainPattern = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 
 // leafURLs parses NATSLeafURL. An error names a URL by its position: any part of a malformed one may be a password.
-func (c *Config) leafURLs() ([]*url.URL, *ConfigError) {
+func (c *Config) leafURLs() ([]*url.URL, *Error) {
 	var urls []*url.URL
 	for i, text := range strings.FieldsFunc(c.NATSLeafURL, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
 		u, err := url.Parse(text)
 		if err != nil || !isLeafURL(u) {
-			return nil, &ConfigError{
+			return nil, NewError(
 				leafURLFlag, fmt.Sprintf("URL %d is not valid", i+1),
-				"give nats://HOST:PORT or tls://HOST:PORT, with USER:PASSWORD@ before the host if needed, " +
+				"give nats://HOST:PORT or tls://HOST:PORT, with USER:PASSWORD@ before the host if needed, "+
 					"and percent-encode symbols in the password",
-			}
+			)
 		}
 		if u.Port() == "" {
 			u.Host = net.JoinHostPort(u.Hostname(), defaultLeafPort)
 		}
 		if i > 0 && (u.Scheme == "tls") != (urls[0].Scheme == "tls") {
-			return nil, &ConfigError{leafURLFlag, "mixes tls:// and nats://", "use one scheme for all servers"}
+			return nil, NewError(leafURLFlag, "mixes tls:// and nats://", "use one scheme for all servers")
 		}
 		urls = append(urls, u)
 	}
 	if c.NATSLeafURL != "" && len(urls) == 0 {
-		return nil, &ConfigError{leafURLFlag, "holds no URL", "give one such as nats://HOST:7422"}
+		return nil, NewError(leafURLFlag, "holds no URL", "give one such as nats://HOST:7422")
 	}
 	return urls, nil
 }
@@ -81,18 +81,18 @@ func (c *Config) checkUplink(v *verdict) {
 	}
 }
 
-// checkUplinkCredentials reads NATSCreds. A value that is not a file name may be the credentials, so it is not shown.
-func (c *Config) checkUplinkCredentials() error {
-	if c.NATSCreds == "" {
+// CheckUplinkCredentials reads NATSCreds. A value that is not a file name may be the credentials, so it is not shown.
+func (s *Settings) CheckUplinkCredentials() error {
+	if s.NATSCreds == "" {
 		return nil
 	}
-	err := hub.CheckCredentials(c.NATSCreds)
+	err := hub.CheckCredentials(s.NATSCreds)
 	if err == nil {
 		return nil
 	}
 	problem := err.Error()
-	if strings.Contains(c.NATSCreds, "\n") || strings.Contains(c.NATSCreds, "---") {
+	if strings.Contains(s.NATSCreds, "\n") || strings.Contains(s.NATSCreds, "---") {
 		problem = "is not a file name"
 	}
-	return &ConfigError{"--nats-creds", problem, "give the path of a user's .creds file"}
+	return NewError("--nats-creds", problem, "give the path of a user's .creds file")
 }

@@ -1,4 +1,4 @@
-package node
+package datadir
 
 import (
 	"context"
@@ -10,6 +10,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/nodetest"
 )
 
 // soon is a context for claims that are to fail.
@@ -20,34 +23,15 @@ func soon(t *testing.T) context.Context {
 	return ctx
 }
 
-// claimable is a configuration that listens on ephemeral ports, with a new data directory.
-func claimable(t *testing.T) Config {
-	t.Helper()
-	c := valid()
-	c.DataDir = filepath.Join(t.TempDir(), "a", "b")
-	c.Listen, c.RaftListen, c.SerfListen = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
-	c.RouteListen, c.AdminListen = "127.0.0.1:0", "127.0.0.1:0"
-	return c
-}
-
-func refusal(t *testing.T, err error) ConfigError {
-	t.Helper()
-	var c *ConfigError
-	if !errors.As(err, &c) {
-		t.Fatalf("%v is no ConfigError", err)
-	}
-	return *c
-}
-
 func TestClaimDirectory(t *testing.T) {
 	t.Parallel()
-	c := claimable(t)
-	lock, err := c.claim(t.Context())
+	c := nodetest.Settings(t)
+	lock, err := Claim(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = c.claim(soon(t))
-	got := refusal(t, err)
+	_, err = Claim(soon(t), c)
+	got := nodetest.ConfigError(t, err)
 	if want := fmt.Sprintf("%s is in use by process %d", c.DataDir,
 		os.Getpid()); got.Setting != "--data-dir" ||
 		got.Problem != want || !strings.Contains(got.Cure, "another directory") {
@@ -56,7 +40,7 @@ func TestClaimDirectory(t *testing.T) {
 	if err := lock.Release(); err != nil {
 		t.Fatal(err)
 	}
-	again, err := c.claim(soon(t))
+	again, err := Claim(soon(t), c)
 	if err != nil {
 		t.Fatalf("after the release: %v", err)
 	}
@@ -68,8 +52,8 @@ func TestClaimDirectory(t *testing.T) {
 // TestClaimWaits: a predecessor that is on its way out is waited for.
 func TestClaimWaits(t *testing.T) {
 	t.Parallel()
-	c := claimable(t)
-	first, err := c.claim(t.Context())
+	c := nodetest.Settings(t)
+	first, err := Claim(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +66,7 @@ func TestClaimWaits(t *testing.T) {
 	time.AfterFunc(2*claimRetry, func() { _ = first.Release() })
 	time.AfterFunc(4*claimRetry, func() { _ = l.Close() })
 	began := time.Now()
-	second, err := c.claim(t.Context())
+	second, err := Claim(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -110,32 +94,32 @@ func TestClaimNamesTheAddress(t *testing.T) {
 	busy := tcp.Addr().String()
 	for _, tt := range []struct {
 		setting, addr, problem string
-		set                    func(*Config, string)
+		set                    func(*config.Settings, string)
 	}{
-		{"--raft-listen", busy, "in use by another process", func(c *Config, a string) { c.RaftListen = a }},
-		{"--serf-listen", busy, "in use by another process", func(c *Config, a string) { c.SerfListen = a }},
+		{"--raft-listen", busy, "in use by another process", func(c *config.Settings, a string) { c.RaftListen = a }},
+		{"--serf-listen", busy, "in use by another process", func(c *config.Settings, a string) { c.SerfListen = a }},
 		{
 			"--serf-listen", udp.LocalAddr().String(), "in use by another process",
-			func(c *Config, a string) { c.SerfListen = a },
+			func(c *config.Settings, a string) { c.SerfListen = a },
 		},
 		{
 			"--route-listen", busy, "in use by another process",
-			func(c *Config, a string) { c.RouteListen = a },
+			func(c *config.Settings, a string) { c.RouteListen = a },
 		},
-		{"--listen", busy, "in use by another process", func(c *Config, a string) { c.Listen = a }},
+		{"--listen", busy, "in use by another process", func(c *config.Settings, a string) { c.Listen = a }},
 		{
 			"--admin-listen", busy, "in use by another process",
-			func(c *Config, a string) { c.AdminListen = a },
+			func(c *config.Settings, a string) { c.AdminListen = a },
 		},
 		{
 			"--listen", "192.0.2.1:4222", "assign requested address",
-			func(c *Config, a string) { c.Listen = a },
+			func(c *config.Settings, a string) { c.Listen = a },
 		},
 	} {
-		c := claimable(t)
-		tt.set(&c, tt.addr)
-		_, err := c.claim(soon(t))
-		got := refusal(t, err)
+		c := nodetest.Settings(t)
+		tt.set(c, tt.addr)
+		_, err := Claim(soon(t), c)
+		got := nodetest.ConfigError(t, err)
 		if got.Setting != tt.setting || !strings.Contains(got.Problem, tt.addr) ||
 			!strings.Contains(got.Problem, tt.problem) ||
 			!strings.Contains(got.Cure, "give") {
@@ -149,15 +133,15 @@ func TestClaimNamesTheAddress(t *testing.T) {
 
 func TestClaimNeedsADirectory(t *testing.T) {
 	t.Parallel()
-	c := claimable(t)
+	c := nodetest.Settings(t)
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for _, dir := range []string{file, filepath.Join(file, "below")} {
 		c.DataDir = dir
-		_, err := c.claim(soon(t))
-		if got := refusal(t, err); got.Setting != "--data-dir" ||
+		_, err := Claim(soon(t), c)
+		if got := nodetest.ConfigError(t, err); got.Setting != "--data-dir" ||
 			!strings.Contains(got.Problem, "not a directory") {
 			t.Errorf("%s: %+v", dir, got)
 		}
@@ -167,7 +151,7 @@ func TestClaimNeedsADirectory(t *testing.T) {
 func TestHolderOfAForeignFile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	lock, err := LockDir(dir)
+	lock, err := TryLock(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -175,7 +159,7 @@ func TestHolderOfAForeignFile(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, LockFile), []byte("who knows"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := LockDir(dir); !errors.Is(err, ErrInUse) ||
+	if _, err := TryLock(dir); !errors.Is(err, ErrInUse) ||
 		!strings.Contains(err.Error(), "by another process") {
 		t.Errorf("got %v", err)
 	}

@@ -1,4 +1,4 @@
-package node
+package config
 
 import (
 	"errors"
@@ -6,19 +6,51 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/secret"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 )
 
+const (
+	// lameDuckGrace is how long the clients of a stopping node stay connected after they were told, so that
+	// replies from other nodes reach them.
+	lameDuckGrace = 500 * time.Millisecond
+	// lameDuckSpread is the time over which they are then disconnected.
+	lameDuckSpread = 100 * time.Millisecond
+)
+
+// HubConfig returns the part of the hub's configuration that follows from the settings alone. keyring is nil
+// without a cluster secret.
+func (s *Settings) HubConfig(log *zap.Logger, keyring *secret.Keyring) hub.Config {
+	uplinks, _ := s.leafURLs() // validated
+	cfg := hub.Config{
+		UplinkURLs: uplinks, UplinkCredentials: s.NATSCreds, UplinkMaxPayload: s.NATSMaxPayload, Domain: s.JSDomain,
+		ServerName: s.NodeID, NodeID: nodeIDOf, Listen: s.Listen, ConfigFile: s.NATSConfig,
+		DefaultHost: s.Bind, AdvertiseHost: s.Advertise,
+		RouteListen: s.RouteListen, RouteAdvertise: s.RouteAdvertise,
+		Log:      log.Named("nats"),
+		LameDuck: lameDuckGrace + lameDuckSpread, LameDuckGrace: lameDuckGrace,
+		DefaultClusterName: "holdfast",
+	}
+	if keyring != nil {
+		cfg.RouteTLS = keyring.TLS(secret.Routes)
+	}
+	return cfg
+}
+
 const natsConfigFlag = "--nats-config"
 
-// hubConfigError is a ConfigError that also matches hub.ErrConfig, as all errors in the server's file do.
-type hubConfigError struct{ *ConfigError }
+// hubConfigError is a Error that also matches hub.ErrConfig, as all errors in the server's file do.
+type hubConfigError struct{ err *Error }
+
+// Error implements error.
+func (e *hubConfigError) Error() string { return e.err.Error() }
 
 // Unwrap implements errors.Unwrap.
-func (e *hubConfigError) Unwrap() []error { return []error{e.ConfigError, hub.ErrConfig} }
+func (e *hubConfigError) Unwrap() []error { return []error{e.err, hub.ErrConfig} }
 
 // natsConfigError attributes an error of the hub to the flag that names its file.
 func natsConfigError(err error) error {
@@ -30,14 +62,14 @@ func natsConfigError(err error) error {
 	if i := strings.LastIndex(problem, "; "); i >= 0 { // the hub names its own remedy
 		problem, remedy = problem[:i], problem[i+2:]
 	}
-	return &hubConfigError{&ConfigError{natsConfigFlag, problem, remedy}}
+	return &hubConfigError{NewError(natsConfigFlag, problem, remedy)}
 }
 
 func (c *Config) inspectNATSConfig() (hub.FileSettings, error) {
-	if isPipe(c.NATSConfig) { // a second read would find it empty, and so without users
-		return hub.FileSettings{}, &hubConfigError{&ConfigError{
-			natsConfigFlag, c.NATSConfig + " is a pipe, which can be read only once", "give a regular file",
-		}}
+	if IsPipe(c.NATSConfig) { // a second read would find it empty, and so without users
+		return hub.FileSettings{}, &hubConfigError{NewError(
+			natsConfigFlag, c.NATSConfig+" is a pipe, which can be read only once", "give a regular file",
+		)}
 	}
 	file, err := hub.Inspect(c.NATSConfig)
 	return file, natsConfigError(err)
@@ -55,25 +87,25 @@ func (c *Config) complete(file *hub.FileSettings) error {
 	c.expand()
 	errs := c.validate()
 	for _, err := range errs {
-		if e, ok := errors.AsType[*ConfigError](err); ok && fromFile && e.Setting == "--route-listen" {
+		if e, ok := errors.AsType[*Error](err); ok && fromFile && e.Setting == "--route-listen" {
 			e.Setting, e.Problem = natsConfigFlag, fmt.Sprintf(`"cluster.listen" in %s: %s`, c.NATSConfig, e.Problem)
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// checkNATSConfig validates the embedded server's file against the other settings, and notes the listeners it adds.
-func (n *Node) checkNATSConfig(file *hub.FileSettings, log *zap.Logger) error {
-	c := &n.cfg
+// CheckNATSConfig validates the embedded server's file against the other settings, and notes the listeners it adds.
+func (s *Settings) CheckNATSConfig(keyring *secret.Keyring, log *zap.Logger) error {
+	c, file := &s.Config, &s.file
 	conflict := func(key, value, problem, remedy string) error {
 		problem = fmt.Sprintf("%q is %s in %s, %s", key, value, c.NATSConfig, problem)
-		return &hubConfigError{&ConfigError{natsConfigFlag, problem, remedy}}
+		return &hubConfigError{NewError(natsConfigFlag, problem, remedy)}
 	}
 	if id := nodeIDOf(file.ServerName); id != "" && id != c.NodeID {
 		return conflict("server_name", file.ServerName, "but the node id is "+c.NodeID,
 			"remove it from the file, or give a new node --node-id "+id)
 	}
-	clients, _, err := hub.ClientListener(c.hubConfig(zap.NewNop(), n.keyring))
+	clients, _, err := hub.ClientListener(s.HubConfig(zap.NewNop(), keyring))
 	if err != nil {
 		return natsConfigError(err)
 	}
@@ -94,7 +126,7 @@ func (n *Node) checkNATSConfig(file *hub.FileSettings, log *zap.Logger) error {
 		if err != nil {
 			return conflict(l.key, l.value, "and "+err.Error(), "give host:port")
 		}
-		for _, other := range slices.Concat(c.listeners(), n.fileListeners) {
+		for _, other := range slices.Concat(c.listeners(), s.fileListeners) {
 			if b, _ := parseAddress(other.value); a.clash(b) {
 				return conflict(l.key, l.value, "which "+other.name()+" uses too",
 					"change the port in the file, or give "+other.name()+" another one")
@@ -104,10 +136,10 @@ func (n *Node) checkNATSConfig(file *hub.FileSettings, log *zap.Logger) error {
 		if l.key == "listen" && file.Listen == "" {
 			l.setting, l.key = "--listen", "" // the default address
 		}
-		n.fileListeners = append(n.fileListeners, l)
+		s.fileListeners = append(s.fileListeners, l)
 	}
 	if c.NATSConfig == "" {
 		return nil
 	}
-	return natsConfigError(hub.Check(c.hubConfig(log, n.keyring)))
+	return natsConfigError(hub.Check(s.HubConfig(log, keyring)))
 }

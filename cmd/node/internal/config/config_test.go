@@ -1,4 +1,4 @@
-package node
+package config
 
 import (
 	"errors"
@@ -19,17 +19,17 @@ import (
 
 // valid is a configuration that nothing is wrong with.
 func valid() Config {
-	c := DefaultConfig()
+	c := Default()
 	c.NodeID, c.Logger = "n1", zap.NewNop()
 	return c
 }
 
 // refusals returns the settings that an error of Validate names, with problem and cure.
-func refusals(err error) []ConfigError {
-	var out []ConfigError
+func refusals(err error) []Error {
+	var out []Error
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		for _, e := range joined.Unwrap() {
-			if c, ok := errors.AsType[*ConfigError](e); ok {
+			if c, ok := errors.AsType[*Error](e); ok {
 				out = append(out, *c)
 			}
 		}
@@ -39,7 +39,7 @@ func refusals(err error) []ConfigError {
 
 func TestDefaultsAreValid(t *testing.T) {
 	t.Parallel()
-	c := DefaultConfig()
+	c := Default()
 	host, err := os.Hostname()
 	if err != nil {
 		t.Fatal(err)
@@ -465,9 +465,43 @@ func TestTimeouts(t *testing.T) {
 	for profile, want := range map[string]replication.Timeouts{
 		"lan": replication.LAN(), "fast": replication.Fast(), "local": replication.Local(),
 	} {
-		c := Config{Profile: profile}
-		if got := c.timeouts(); got != want {
+		c := Settings{Config: Config{Profile: profile}}
+		if got := c.Timeouts(); got != want {
 			t.Errorf("%s: %+v, want %+v", profile, got, want)
 		}
 	}
+}
+
+func TestMonitoringSettingsAreValidated(t *testing.T) {
+	t.Parallel()
+	c := valid()
+	c.MetricsLimit, c.MonitoringAuth = -2, "basic"
+	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "--metrics-limit") ||
+		!strings.Contains(err.Error(), "--monitoring-auth") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestEveryServerNameHasAStableNodeID(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]string{
+		"nats-1.east":            "nats-1.east",
+		"TEST_SERVER":            "TEST-SERVER",
+		"_eu/west:1":             "eu-west-1-1b011b97",
+		"节点":                     "2410d860",
+		strings.Repeat("x", 200): strings.Repeat("x", 64) + "-aa20c23e",
+	} {
+		if got := nodeIDOf(name); got != want || nodeIDOf(got) != got {
+			t.Errorf("%q: %q, want %q", name, got, want)
+		}
+	}
+}
+
+func refusal(t *testing.T, err error) Error {
+	t.Helper()
+	var c *Error
+	if !errors.As(err, &c) {
+		t.Fatalf("%v is no Error", err)
+	}
+	return *c
 }

@@ -1,4 +1,4 @@
-package node
+package config
 
 import (
 	"cmp"
@@ -23,14 +23,8 @@ const (
 
 var hostNamePattern = regexp.MustCompile(`^([A-Za-z0-9_][A-Za-z0-9_-]*\.)*[0-9_-]*[A-Za-z][A-Za-z0-9_-]*\.?$`)
 
-// expanded returns the configuration with every shorthand written out: Bind and Advertise are applied to the
-// listeners, and addresses are host:port. Invalid values are left for Validate to report.
-func (c *Config) expanded() Config {
-	out := *c
-	out.expand()
-	return out
-}
-
+// expand writes out every shorthand: Bind and Advertise are applied to the listeners, and addresses are host:port.
+// Invalid values are left for Validate to report.
 func (c *Config) expand() {
 	c.Bind, c.Advertise = trimHost(c.Bind), trimHost(c.Advertise)
 	c.MinAck, c.Profile = strings.ToLower(c.MinAck), strings.ToLower(c.Profile)
@@ -143,15 +137,15 @@ func (c *Config) checkHosts(v *verdict) {
 // secretConfigured reports whether a cluster secret was given, valid or not.
 func (c *Config) secretConfigured() bool { return c.ClusterSecretFile != "" || c.ClusterSecret != "" }
 
-// adminAddr is the admin address that other nodes list for this one.
-func (c *Config) adminAddr() string {
-	a, err := parseAddress(c.AdminListen)
+// AdminAddr is the admin address that other nodes list for this one.
+func (s *Settings) AdminAddr() string {
+	a, err := parseAddress(s.AdminListen)
 	if err != nil || a.loopback() {
-		return c.AdminListen
+		return s.AdminListen
 	}
-	host := c.Advertise
+	host := s.Advertise
 	if host == "" && a.unspecified() {
-		raft, _ := c.advertised()
+		raft, _ := s.advertised()
 		host, _, _ = net.SplitHostPort(raft)
 	}
 	return net.JoinHostPort(cmp.Or(host, a.host), strconv.Itoa(a.port))

@@ -1,6 +1,6 @@
 //go:build !cgo
 
-package node
+package config
 
 // tuneMalloc does nothing: without cgo, the storage caches are on the Go heap.
 func tuneMalloc() {}

@@ -1,4 +1,4 @@
-package node
+package config
 
 import (
 	"fmt"
@@ -24,10 +24,10 @@ func (c *Config) checkMemory(v *verdict) {
 	}
 }
 
-// memoryBudget returns the bytes that the whole process should stay within.
-func (c *Config) memoryBudget() int64 {
-	if c.Memory > 0 {
-		return int64(c.Memory)
+// MemoryBudget returns the bytes that the whole process should stay within.
+func (s *Settings) MemoryBudget() int64 {
+	if s.Memory > 0 {
+		return int64(s.Memory)
 	}
 	return defaultBudget(systemMemory(memlimit.FromCgroup), systemMemory(memlimit.FromSystem), goMemoryLimit())
 }
@@ -67,9 +67,9 @@ func LimitMemory(cfg Config) {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
-	budget, outside := cfg.memoryBudget(), int64(0)
+	budget, outside := (&Settings{Config: cfg}).MemoryBudget(), int64(0)
 	if build, ok := debug.ReadBuildInfo(); !ok || !slices.Contains(build.Settings, withoutCgo()) {
-		outside = withFragmentation(sizeCaches(budget, max(cfg.Groups, 1)).total)
+		outside = withFragmentation(sizeCaches(budget, max(cfg.Groups, 1)).Total)
 	}
 	debug.SetMemoryLimit(heapLimit(budget, outside))
 }
@@ -88,9 +88,6 @@ func heapLimit(budget, caches int64) int64 {
 	return max(budget-max(budget/6, minReserve)-caches, budget/3)
 }
 
-// routeBacklogShare is the ratio of the memory to the requests from other nodes that may wait in the hub.
-const routeBacklogShare = 10
-
 // bufferShare is the ratio of the memory to one kind of buffer in all groups together.
 const bufferShare = 32
 
@@ -100,10 +97,10 @@ func bufferBytes(memory int64, groups, maxPayload int) int {
 	return int(min(max(memory/bufferShare/int64(groups), 4*int64(maxPayload)), ingress.DefaultQueueBytes))
 }
 
-// logTailBytes is how much of each Raft log stays in memory. Older entries are read from the file.
-func (c *Config) logTailBytes() int64 {
+// LogTailBytes is how much of each Raft log stays in memory. Older entries are read from the file.
+func (s *Settings) LogTailBytes() int64 {
 	const least = 1 << 20
-	return min(max(c.memoryBudget()/bufferShare/int64(c.Groups), least), seglog.DefaultTailBytes)
+	return min(max(s.MemoryBudget()/bufferShare/int64(s.Groups), least), seglog.DefaultTailBytes)
 }
 
 // loadedStreams is how many streams of each group stay in memory when they are idle.
@@ -117,10 +114,10 @@ func loadedStreams(memory int64, groups int) int {
 	return int(min(max(room/int64(groups)/streamBytes, least), math.MaxInt32))
 }
 
-// sizeBuffers scales the buffers of cfg down for a node with little memory or many groups.
-func (n *Node) sizeBuffers(cfg ingress.Config) ingress.Config {
-	size := bufferBytes(n.cfg.memoryBudget(), n.cfg.Groups, n.hub.MaxPayload())
-	cfg.QueueBytes, cfg.MaxLoadedStreams = size, loadedStreams(n.cfg.memoryBudget(), n.cfg.Groups)
+// SizeBuffers scales the buffers of cfg down for a node with little memory or many groups.
+func (s *Settings) SizeBuffers(cfg ingress.Config, maxPayload int) ingress.Config {
+	size := bufferBytes(s.MemoryBudget(), s.Groups, maxPayload)
+	cfg.QueueBytes, cfg.MaxLoadedStreams = size, loadedStreams(s.MemoryBudget(), s.Groups)
 	cfg.Plan.Budget, cfg.Plan.TailsBytes = size, size
 	cfg.Plan.TailBytes, cfg.Plan.AheadBytes = min(size, plan.DefaultTailBytes), min(size, plan.DefaultAheadBytes)
 	return cfg

@@ -1,86 +1,21 @@
-package node
+package config
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
-	"strings"
+	"syscall"
+	"time"
 
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 )
-
-// address is host:port in one spelling: lower case, addresses as numbers, localhost as 127.0.0.1.
-type address struct {
-	host string
-	port int
-}
-
-// parseAddress reads host:port. An empty host means every interface; port 0 an ephemeral one.
-func parseAddress(s string) (address, error) {
-	host, text, err := net.SplitHostPort(s)
-	if err != nil || strings.Contains(s, "://") {
-		return address{}, fmt.Errorf("%q is not host:port", s)
-	}
-	port, err := strconv.ParseUint(text, 10, 16)
-	if err != nil {
-		return address{}, fmt.Errorf("%q has no port from 0 to 65535", s)
-	}
-	a := address{host: strings.ToLower(host), port: int(port)}
-	if ip, err := netip.ParseAddr(host); err == nil {
-		a.host = ip.Unmap().String()
-	} else if host != "" && !validHost(host) {
-		return address{}, fmt.Errorf("%q is not an IP address or a host name", host)
-	}
-	if a.host == "localhost" {
-		a.host = "127.0.0.1"
-	}
-	return a, nil
-}
-
-// String is host:port.
-func (a address) String() string { return net.JoinHostPort(a.host, strconv.Itoa(a.port)) }
-
-// unspecified: every interface, which is nothing others could dial.
-func (a address) unspecified() bool {
-	ip, err := netip.ParseAddr(a.host)
-	return a.host == "" || err == nil && ip.IsUnspecified()
-}
-
-// loopback: only this machine can dial it. A name other than localhost may mean anything.
-func (a address) loopback() bool {
-	ip, err := netip.ParseAddr(a.host)
-	return err == nil && ip.IsLoopback()
-}
-
-// clash: both cannot be listened on.
-func (a address) clash(b address) bool {
-	return a.port == b.port && a.port != 0 && (a.host == b.host || a.unspecified() || b.unspecified())
-}
-
-// canonical returns an address in one spelling; what is none, as it is.
-func canonical(s string) string {
-	if a, err := parseAddress(s); err == nil {
-		return a.String()
-	}
-	return s
-}
-
-// dialable reads the address of another node, and says what is wrong with it.
-func dialable(v *verdict, setting, s, port string) (address, bool) {
-	a, err := parseAddress(s)
-	switch {
-	case err != nil:
-		v.add(setting, err.Error(), "give host:port, such as 10.0.0.1:"+port)
-	case a.unspecified():
-		v.add(setting, s+" means every interface and cannot be dialed", "give the address of the node")
-	case a.port == 0:
-		v.add(setting, s+" has port 0 and cannot be dialed", "give the port of the node")
-	default:
-		return a, true
-	}
-	return a, false
-}
 
 // listener is an address that the node listens on.
 type listener struct {
@@ -188,4 +123,120 @@ func (c *Config) checkPlane(v *verdict, l listener, a address) {
 		v.add(setting, value+" means every interface, which other nodes cannot dial",
 			"give "+advertise+" with the address at which they reach this node")
 	}
+}
+
+// listenRetry is the pause between two attempts to listen.
+const listenRetry = 50 * time.Millisecond
+
+// AwaitListeners returns once every address can be listened on, or an error if one is still in use when ctx ends.
+func (s *Settings) AwaitListeners(ctx context.Context) (err error) {
+	for _, l := range slices.Concat(s.listeners(), s.fileListeners) {
+		task.Every(ctx, listenRetry, func() bool {
+			err = l.probe(context.WithoutCancel(ctx)) // at least once, even if ctx has ended
+			return errors.Is(err, syscall.EADDRINUSE)
+		})
+		if err != nil {
+			return l.unusable(err)
+		}
+	}
+	return nil
+}
+
+// CheckLocalAddresses reports the listeners whose hosts do not belong to this machine. It opens no port.
+func (s *Settings) CheckLocalAddresses(ctx context.Context) error {
+	v := &verdict{}
+	for _, l := range slices.Concat(s.listeners(), s.fileListeners) {
+		if err := l.checkLocal(ctx); err != nil {
+			e := l.unusable(err)
+			v.add(e.Setting, e.Problem, e.Cure)
+		}
+	}
+	return errors.Join(v.errs...)
+}
+
+// unusable explains why the address cannot be listened on.
+func (l *listener) unusable(err error) *Error {
+	e := NewError(l.setting, err.Error(), "give an address of this machine that this user may listen on")
+	switch {
+	case errors.Is(err, syscall.EADDRINUSE):
+		e.Problem, e.Cure = l.value+" is in use by another process", "stop it, or give another address"
+	case l.bound && !errors.Is(err, syscall.EACCES):
+		e.Setting, e.Cure = "--bind", "give an address of this machine; behind NAT, give the outside address to --advertise"
+	}
+	if l.key != "" {
+		e.Problem = l.name() + ": " + e.Problem
+	}
+	return e
+}
+
+// probe listens for a moment.
+func (l *listener) probe(ctx context.Context) error {
+	var lc net.ListenConfig
+	tcp, err := lc.Listen(ctx, "tcp", l.value)
+	if err != nil {
+		return err
+	}
+	if a, _ := parseAddress(l.value); !l.udp || a.port == 0 {
+		return tcp.Close()
+	}
+	udp, err := lc.ListenPacket(ctx, "udp", l.value)
+	if err != nil {
+		return errors.Join(err, tcp.Close())
+	}
+	return errors.Join(tcp.Close(), udp.Close())
+}
+
+// checkLocal reports a host that does not belong to this machine, without listening on it.
+func (l *listener) checkLocal(ctx context.Context) error {
+	a, _ := parseAddress(l.value)
+	if a.unspecified() || a.loopback() {
+		return nil
+	}
+	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", a.host)
+	if err != nil {
+		return err
+	}
+	local, err := net.InterfaceAddrs()
+	if err != nil {
+		return nil //nolint:nilerr // a sandbox may hide the interfaces
+	}
+	for _, ip := range ips {
+		if ip.IsLoopback() || slices.ContainsFunc(local, func(own net.Addr) bool {
+			prefix, _ := netip.ParsePrefix(own.String())
+			return prefix.Addr() == ip.Unmap().WithZone("")
+		}) {
+			return nil
+		}
+	}
+	return fmt.Errorf("%s is not an address of this machine", a.host)
+}
+
+// advertiseWait is how long a start waits for the node's own DNS name, which an orchestrator may publish late.
+const advertiseWait = 30 * time.Second
+
+// AwaitAdvertisedName waits until the advertised gossip address resolves. Gossip can only announce an IP address.
+func (s *Settings) AwaitAdvertisedName(ctx context.Context) error {
+	host, _, _ := net.SplitHostPort(s.SerfAdvertise)
+	if host == "" || len(s.Peers) > 0 || s.SerfListen == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, advertiseWait)
+	defer cancel()
+	var failure error
+	task.Every(ctx, time.Second, func() bool {
+		_, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+		if err != nil && failure == nil {
+			s.Logger.Warn("the advertised name does not resolve yet; waiting", zap.String("host", host), zap.Error(err))
+		}
+		failure = err
+		return err != nil
+	})
+	if failure == nil {
+		return nil
+	}
+	setting := "--serf-advertise"
+	if host == s.Advertise {
+		setting = "--advertise"
+	}
+	return NewError(setting, failure.Error(), "give an IP address, or a name that resolves on every node")
 }

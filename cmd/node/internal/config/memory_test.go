@@ -1,0 +1,85 @@
+package config
+
+import (
+	"math"
+	"strings"
+	"testing"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/replication"
+)
+
+func TestDefaultMemoryBudget(t *testing.T) {
+	t.Parallel()
+	const none = math.MaxInt64
+	for _, c := range []struct{ container, machine, goLimit, want int64 }{
+		{1000, 16000, none, 900}, {none, 16000, none, 8000}, {16000, 16000, none, 8000}, {1000, 16000, 500, 500},
+	} {
+		if got := defaultBudget(c.container, c.machine, c.goLimit); got != c.want {
+			t.Errorf("%+v: %d", c, got)
+		}
+	}
+}
+
+func TestMemorySetting(t *testing.T) {
+	t.Parallel()
+	c := Settings{Config: Default()}
+	c.Memory, c.Logger = minMemory, zap.NewNop()
+	if err := c.Validate(); err != nil || c.MemoryBudget() != minMemory || c.LogTailBytes() != 8<<20 {
+		t.Errorf("budget %d, log tail %d: %v", c.MemoryBudget(), c.LogTailBytes(), err)
+	}
+	for _, c.Memory = range []int{minMemory - 1, 512, -1} {
+		if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "at least 256MiB") {
+			t.Errorf("--memory %d: %v", c.Memory, err)
+		}
+	}
+}
+
+func TestMemTablesLeaveTheBlocksTheirShare(t *testing.T) {
+	t.Parallel()
+	for _, memory := range []int64{256 << 20, 1 << 30, 16 << 30, math.MaxInt64} {
+		for groups := 1; groups <= replication.MaxGroups; groups++ {
+			c := sizeCaches(memory, groups)
+			if left := c.Total - 2*int64(groups+1)*c.MemTable; left < c.Blocks || c.Blocks < minBlockBytes {
+				t.Errorf("%d bytes, %d groups: %+v leaves %d bytes for blocks", memory, groups, c, left)
+			}
+			if memory >= 1<<30 && c.Total > memory/3 {
+				t.Errorf("%d bytes, %d groups: the caches take %d", memory, groups, c.Total)
+			}
+		}
+	}
+}
+
+func TestBuffersShrinkWithMemoryAndGroups(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ memory, groups, payload, want int }{ // MiB
+		{16 << 10, 8, 1, 64}, {1 << 10, 1, 1, 32}, {1 << 10, 4, 1, 8}, {256, 64, 1, 4}, {256, 1, 8, 32},
+	} {
+		if got := bufferBytes(int64(c.memory)<<20, c.groups, c.payload<<20); got != c.want<<20 {
+			t.Errorf("%+v: %d bytes", c, got)
+		}
+	}
+}
+
+func TestHeapLimitLeavesRoomForTheCaches(t *testing.T) {
+	t.Parallel()
+	for _, memory := range []int64{256 << 20, 1 << 30, 64 << 30} {
+		caches := sizeCaches(memory, 1).Total
+		if limit := heapLimit(memory, withFragmentation(caches)); limit < memory/2 || limit+caches > memory/10*9 {
+			t.Errorf("%d MiB: heap %d MiB, caches %d MiB", memory>>20, limit>>20, caches>>20)
+		}
+	}
+}
+
+func TestLoadedStreamsFollowTheMemoryBudget(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		memory       int64
+		groups, want int
+	}{{minMemory, 1, 2048}, {minMemory, 64, 64}, {1 << 30, 1, 8192}, {9 << 30, 4, 65536}} {
+		if got := loadedStreams(c.memory, c.groups); got != c.want {
+			t.Errorf("%+v: %d", c, got)
+		}
+	}
+}

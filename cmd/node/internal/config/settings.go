@@ -1,0 +1,147 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/hub"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/replication/membership"
+	"github.com/holdfast-mq/holdfast/storage"
+)
+
+// Settings are an expanded and validated Config, and the values that follow from it. They are read-only once the node
+// starts. The methods are not on Config because that type is public.
+type Settings struct {
+	Config
+	// Version identifies this build.
+	Version string
+	// FixedPeers are the Raft addresses of Peers, by node ID.
+	FixedPeers map[string]string
+
+	file          hub.FileSettings // of NATSConfig
+	fileListeners []listener       // those that the nats-server file decides
+}
+
+// Load expands and validates a configuration, and logs the warnings about it.
+func Load(c Config, version string) (*Settings, error) {
+	file, fileErr := c.inspectNATSConfig()
+	if err := errors.Join(c.complete(&file), fileErr); err != nil {
+		return nil, err
+	}
+	s := &Settings{Config: c, Version: version, FixedPeers: parsePeers(c.Peers), file: file}
+	s.warnOfEvenSize()
+	return s, nil
+}
+
+// parsePeers reads "id=addr" entries; Config.Validate has judged them.
+func parsePeers(peers []string) map[string]string {
+	out := make(map[string]string, len(peers))
+	for _, p := range peers {
+		if id, addr, ok := strings.Cut(p, "="); ok {
+			out[id] = addr
+		}
+	}
+	return out
+}
+
+// warnOfEvenSize says at the start what an even --bootstrap-expect or number of --peers amounts to.
+func (s *Settings) warnOfEvenSize() {
+	if nodes := max(s.BootstrapExpect, len(s.Peers)); nodes > 0 && nodes%2 == 0 {
+		voters := s.InitialVoters(nodes)
+		s.Logger.Warn("the number of nodes is even, but the number of voters is always odd; the other nodes are non-voters",
+			zap.Int("nodes", nodes), zap.Int("voters", voters), zap.Int("voters_that_may_fail", (voters-1)/2))
+	}
+}
+
+// ExpectsOthers says whether the settings name other nodes, or expect some.
+func (s *Settings) ExpectsOthers() bool {
+	return len(s.Peers) > 1 || len(s.Join) > 0 || s.BootstrapExpect > 1
+}
+
+// MembershipRules returns the rules that decide which nodes vote.
+func (s *Settings) MembershipRules() membership.Settings {
+	rules := s.Membership
+	rules.MaxVoters = s.MaxVoters
+	return rules.WithDefaults()
+}
+
+// InitialVoters is how many of the nodes found the cluster: odd, at most max_voters.
+func (s *Settings) InitialVoters(nodes int) int {
+	count := min(nodes, s.MembershipRules().MaxVoters)
+	return count - (count+1)%2
+}
+
+// ExpectedVoters is the number of voters that a bootstrap with this node's settings would have.
+func (s *Settings) ExpectedVoters() int {
+	return s.InitialVoters(max(1, s.BootstrapExpect, len(s.Peers)))
+}
+
+// Timeouts returns the Raft timeouts of Profile.
+func (s *Settings) Timeouts() replication.Timeouts {
+	switch s.Profile {
+	case "fast":
+		return replication.Fast()
+	case "local":
+		return replication.Local()
+	}
+	return replication.LAN()
+}
+
+// LogRetention is that of the stream groups. They have only a few envelopes in flight, and the default minimum of full
+// envelopes would be four times replication.TrailingBytes.
+func (s *Settings) LogRetention() replication.Retention {
+	r := replication.DefaultRetention()
+	r.MinTrailing = replication.TrailingBytes / plan.DefaultMaxBytes
+	return cmp.Or(s.Retention, r)
+}
+
+// FileSystem returns the file system of DataDir.
+func (s *Settings) FileSystem() storage.FS { //nolint:ireturn // the configured one
+	if s.FS == nil {
+		return storage.DefaultFS()
+	}
+	return s.FS
+}
+
+// StoredIdentity returns the identity in the data directory; it is empty for a new directory.
+func (s *Settings) StoredIdentity() (replication.Identity, error) {
+	identity, _, err := replication.ReadIdentity(s.FileSystem(), s.DataDir)
+	return identity, err
+}
+
+// Every node says in gossip and in its row which feature level it can do; group 0 holds that of the cluster. It
+// rises when every member has registered that it can do more, and never falls. A node that cannot do it does not
+// start, is not taken in, and says why.
+
+// MaxFeatureLevel is the highest level that this node can do.
+func (s *Settings) MaxFeatureLevel() int { return cmp.Or(s.Feature, replication.FeatureLevel) }
+
+// CheckLevel refuses a cluster whose level this node cannot do.
+func (s *Settings) CheckLevel(level int) error {
+	if level <= s.MaxFeatureLevel() {
+		return nil
+	}
+	return NewError(
+		"--data-dir", fmt.Sprintf("%s: its cluster is at feature level %d, but version %s supports at most %d",
+			s.DataDir, level, s.Version, s.MaxFeatureLevel()),
+		"start the version that the other nodes run, or a newer one",
+	)
+}
+
+// CheckGroups refuses a cluster that has another number of event groups than this node: with fewer it would be a
+// member that lacks some of them, and with more it would wait for ever for those that nobody has.
+func (s *Settings) CheckGroups(groups int) error {
+	if groups == 0 || groups == s.Groups {
+		return nil
+	}
+	return NewError(
+		"--groups", fmt.Sprintf("is %d, but the cluster of %s has %d", s.Groups, s.DataDir, groups),
+		fmt.Sprintf("give %d: it must be the same on all nodes, and cannot be changed", groups),
+	)
+}

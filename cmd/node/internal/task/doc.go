@@ -1,0 +1,2 @@
+// Package task runs the background loops of a node.
+package task
