@@ -1,15 +1,12 @@
-// Package storage holds the state of the groups: messages, their index rows,
-// streams, consumers and cursors, group 0's rows. One Pebble database per group,
-// all of one process on shared caches. It is the only package that knows Pebble.
-// It knows neither Raft nor NATS: entries have an index and a term, configurations
-// are opaque bytes.
+// Package storage holds the state of a group in a Pebble database: messages and their indexes, streams, consumers and
+// metadata rows. The databases of a process share caches. It is the only package that uses Pebble, and it knows neither
+// Raft nor NATS: an entry is an index and a term, and a configuration is opaque bytes. All its goroutines have ended
+// when Close returns.
 //
 // # Rows
 //
-// A key is a prefix byte, then fixed big-endian words, then at most one string.
-// A string that more key follows is escaped so that order is kept whatever its
-// bytes are: a NUL becomes 00 FF, and 00 01 ends it. Subjects and message ids may
-// hold any byte.
+// A key is a prefix byte, fixed-size big-endian integers, and at most one string. Subjects and message IDs may contain
+// any byte, so a string in the middle of a key is escaped to preserve the order: NUL becomes 00 FF, and 00 01 ends it.
 //
 //	prefix  key                                     value
 //	!       "format"                                u32 format version, 1
@@ -34,43 +31,32 @@
 //	W       stream u32, kind u8                     cursor of an unfinished sweep
 //	R       key of a row of group 0                 u64 version, author (16 B), value
 //
-// J, N, B and D to G are derived: never authoritative, rows below the first
-// sequence of their stream are dead, readers are told where to start and sweeps
-// remove the dead in steps. No reader starts at a prefix: skipping what was
-// deleted there costs time that grows with it. A sweep does, once.
+// J, N, B and D to G are derived rows. Those below their stream's first sequence are dead, and sweeps remove them in
+// steps. Readers are given a start position, because skipping the tombstones at the start of a prefix is slow.
 //
-// A caller that must not block reads through a view. ReadLimited stops after a number of rows,
-// tombstones included, and reports where to continue. ReadSnapshot is for a long read on another goroutine.
+// A caller that must not block reads through a view. ReadLimited stops after a number of rows, tombstones included, and
+// reports where to continue. ReadSnapshot is for a long read on another goroutine.
 //
 // # Batches
 //
-// All changes of an apply and the index they reach are one Batch, committed as
-// one. There is no write-ahead log: the Raft log is it. Pebble writes out whole
-// batches, oldest first, so after a crash the state is exactly that of some
-// earlier index, and "applied" says which; the log applies the rest again.
-// DurableApplied is the index that cannot be lost any more, and the log is never
-// cut beyond it.
+// A Batch commits the changes of some entries atomically, together with their last index. The Raft log is the only
+// write-ahead log. Pebble flushes whole batches in order, so after a crash the state is exactly that of the earlier
+// index in "applied", and the log replays the rest. DurableApplied is the last index that a crash cannot lose; the log
+// must not be compacted beyond it.
 //
-// CommitDeferred merges consecutive batches in memory, until they are large or the state is read. In a queue most rows
-// are overwritten or deleted within that time, and never reach Pebble.
-//
-// # Tables
-//
-// Tables are split where the messages of a busy stream begin and end. Messages are appended, so their tables then
-// overlap no older ones, and compactions of the other rows leave them alone. Such tables keep level 0 at its limit, so
-// compactions pause between rounds (pause.go).
+// CommitDeferred merges consecutive batches in memory, until they are large or the state is read.
+// docs/contributing/architecture.md explains this, and how tables are split and compactions paused.
 //
 // # Files
 //
 //	<Dir>/POINTER       the only commit point: database directory, snapshot, installed flag
-//	<Dir>/INCOMING      an install that was cut and may go on: its stream, database directory, progress
+//	<Dir>/INCOMING      an interrupted install that can resume: its stream, database directory, progress
 //	<Dir>/*.tmp         one of these being written
 //	<Dir>/db-<n>        databases; the one that POINTER names is the state
 //	<Dir>/out-<n>       checkpoints that are being sent
 //
-// Open removes every db and out directory that is neither the state nor named by
-// INCOMING, and nothing else. POINTER is replaced by write, fsync, rename, fsync of the directory; the
-// integers are big-endian:
+// Open removes the db and out directories that neither POINTER nor INCOMING names, and nothing else. Both files are
+// replaced by write, fsync, rename and fsync of the directory. Their integers are big-endian. POINTER:
 //
 //	0   4  "HFPT"
 //	4   4  version, 1
@@ -84,34 +70,25 @@
 //	…   …  name
 //	…   4  CRC32C of all before it
 //
-// A new group writes POINTER (creating), makes db-1 and flushes its format row,
-// then writes POINTER again. So a directory with databases and no POINTER is
-// damaged, and one that is "creating" holds nothing yet.
+// A new group writes POINTER with the flag "creating", creates db-1, flushes its format row, and writes POINTER again.
+// Databases without a POINTER are therefore corrupt, and a directory that is "creating" holds no data.
 //
 // # Snapshots
 //
-// The state is its own snapshot. A local one (PublishLocal) writes "covered",
-// flushes and replaces POINTER: it costs the same for any size of state. Entries
-// that never come to the state machine lie between "applied" and "covered"; the
-// higher of the two is the reach of the state. A state whose reach is below the
-// snapshot in POINTER is damaged, since the log may be cut up to that.
+// The state is its own snapshot. PublishLocal writes "covered", flushes and replaces POINTER, at a cost independent of
+// the state's size. "covered" can exceed "applied" by entries that never reach the state machine; the higher one is the
+// state's reach. A reach below the snapshot in POINTER is corruption, because the log may be compacted up to there.
 //
-// To feed another replica a Checkpoint (hard links, flushed) is streamed; it
-// holds the newest state, which may be newer than POINTER. The other one stages it
-// in db-<n+1> (Install), syncs every file and the directories, reads it through,
-// replaces POINTER (Commit), then opens it in place of the old database (Activate),
-// which goes when its last reader is done. A crash before the rename leaves the old
-// state and garbage, one after it the new state: the log is reconciled by the
-// installed flag.
+// A Checkpoint holds hard links to the latest flushed state, which may be newer than POINTER. Its receiver stages it in
+// db-<n+1> (Install). Commit syncs all files and directories, reads every row and replaces POINTER. Activate switches
+// to the new database, and the old one is removed after its last reader. A crash before the rename leaves the old
+// state. One after it leaves the new state, and the installed flag tells the caller to reconcile the log.
 //
-// An install whose stream is cut is kept (Suspend, ContinueInstall): every InstallSyncBytes,
-// and when it is cut, the file being written and the directory are synced, and then
-// INCOMING is replaced, in the way of POINTER. So what INCOMING says is there is there after
-// any crash; what came after it is sent again, over what may be there of it. A file counts
-// when its checksum fits: the part of one that is gone on with is read again for that, and
-// complete ones are read through, like all rows, before POINTER is replaced. INCOMING is
-// removed before what it names, and after POINTER names that. Another stream, a state that
-// has come as far by the log, or a record that does not verify end it.
+// An interrupted install can resume (Suspend, ContinueInstall). Every InstallSyncBytes, and on an interruption, the
+// current file and the directory are synced and then INCOMING is replaced, so the bytes that it records survive any
+// crash. Later bytes are sent again, and the partial file is reread for its checksum. INCOMING is removed before the
+// directory that it names, or after POINTER names that directory. The install is dropped if another stream begins, the
+// state catches up from the log, or INCOMING is corrupt.
 //
 //	0   4  "HFIN"
 //	4   4  version, 1
@@ -133,21 +110,15 @@
 //	       size, SHA-256 (zero if it is not complete), u8 1 if it is complete
 //	…   4  CRC32C of all before it
 //
-// The stream of a checkpoint, its length known ahead, readable from any offset:
+// A checkpoint's stream has a known length and can be read from any offset:
 //
 //	"HFCK", u32 version 1, u32 number of files, u64 length of the whole stream
 //	per file: u16 length of the name, u64 size, name, data, SHA-256 of the data
 //	SHA-256 of all of the above but the data
 //
-// # Damage
+// # Corruption
 //
-// An error that wraps record.ErrDamaged names the file. Reads return it; what the
-// background finds goes to Config.Damaged. SetAside keeps damaged files. Pebble's
-// fatal errors go to Config.Fatal: this package never ends the process. Rebuild puts a
-// state together from tables whose manifest cannot be read, for salvage.
-//
-// # Goroutines
-//
-// Short ones that start compactions (compactions.go) and Pebble's own; all have
-// ended when Close returns.
+// An error that wraps record.ErrDamaged names the file. Reads return it, and background work reports it to
+// Config.Damaged. Pebble's fatal errors go to Config.Fatal; this package never exits the process. SetAside quarantines
+// corrupt files. Rebuild salvages a state from tables whose manifest is unreadable.
 package storage

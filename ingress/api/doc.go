@@ -1,11 +1,6 @@
-// Package api answers $JS.API requests: what each call reads, judges and plans,
-// and the JSON it is answered with. It knows plans and wire values only; who may
-// answer, and when, is decided above it.
+// Package api handles $JS.API requests: it validates each one, reads or plans what it asks for, and builds the JSON
+// reply. It depends only on plans and wire types; the caller decides which node replies, and when.
 //
-// # Contract
-//
-// Reads are taken from the applied state and answered at once. Changes are
-// operations of the group's plan: they are answered when the envelope with their
-// consequences is applied, and a purge of many messages goes on in bounded steps,
-// so that no request holds up a group.
+// A read uses the applied state and is answered at once. A change is an operation of the group's planner, and is
+// answered when its envelope is applied. A large purge continues in bounded steps, so that no request blocks a group.
 package api

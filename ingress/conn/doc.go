@@ -1,24 +1,16 @@
-// Package conn is the CLIENT connection of an account: everything inbound (stream
-// subjects, $JS.API, acks) comes over it.
+// Package conn is an account's client connection to the hub. It receives publishes, API requests and acks.
 //
-// # Why not nats.go
-//
-// A stream stores and delivers header blocks as the publisher sent them: order,
-// duplicate keys, case and spacing included. nats.go turns every block into a map
-// on its way in, which loses all of that (and costs an allocation a key). The
-// client protocol without it is a page of text, so it is spoken here.
+// It implements the client protocol itself, because a stream must keep header blocks exactly as they were sent. nats.go
+// parses them into a map, which loses order, duplicates and spacing, and allocates for each key.
 //
 // # Contract
 //
-// One goroutine reads and calls the handlers, in the order of the wire, so
-// publishes, acks and API calls of a client keep their order; a handler must not
-// block. One goroutine writes; what is queued together goes out in one write.
-// A Conn reconnects for ever, subscribing again before anything else, and ends
-// with Close. Messages published while it is down are refused with ErrDown.
+// One goroutine reads and calls the handlers in wire order, so a client's publishes, acks and requests stay ordered. A
+// handler must not block. Another goroutine writes everything queued in one call. A Conn reconnects until Close, and
+// first restores its subscriptions. While it is down, publishing fails with ErrDown.
 //
-// A cancelled subscription gets what the server had sent for it, until the PONG that
-// follows its UNSUB. Nothing is ever dropped for a slow reader: back-pressure is the handler's (it
-// answers "too many requests"), and behind that the hub's, which pauses publishers.
+// A cancelled subscription still gets the messages that arrive before the PONG that follows its UNSUB. No message is
+// dropped for a slow reader: the handler replies "too many requests", and the hub pauses publishers.
 //
 // The server rejects a subscription with an error line that does not identify it, and keeps the connection. Status
 // counts these errors and the lost connections.

@@ -1,110 +1,82 @@
-// Package deliver decides what a consumer sends, and what becomes of it: a pure
-// state machine. Events go in, actions come out; there is no goroutine, clock,
-// I/O or lock, and nothing is kept but what a message in flight or a waiting
-// request costs. Its owner is the goroutine of the group that leads the stream:
-// it calls the methods with the cluster time and carries the actions out.
+// Package deliver is the state machine of a consumer: it takes events and returns actions, without goroutines, clocks,
+// I/O or locks. Its owner, the engine of the stream's group, passes in the cluster time and executes the actions.
 //
 // # Use
 //
-//	Pull, Ack                a request, or a message to an ack subject, has come
-//	Stored, Removed, …       the applied state of the stream moved
-//	Tick                     NextDue has come
-//	Wake                     Ready says so: delivers, at most MaxTurn messages
-//	TakeChange               an envelope forms: absolute rows of what changed
-//	Applied, Failed          what became of that envelope
-//	Deleted, LeadershipChange, Shutdown   the end, told to every waiting request
+//	Pull, Ack                a pull request or an ack arrived
+//	Stored, Removed, …       the stream's applied state changed
+//	Tick                     call at NextDue
+//	Wake                     call when Ready; delivers at most MaxTurn messages
+//	TakeChange               returns the changed rows for the next envelope
+//	Applied, Failed          report the result of that envelope
+//	Deleted, LeadershipChange, Shutdown   end every waiting request
 //
-// Events only note what they make possible; Wake delivers. So a burst of acks
-// costs one Wake, and the owner takes the consumers that are ready in turn.
+// Events only update state, and Wake delivers. A burst of acks therefore costs one Wake.
 //
-// # Facts and changes
+// # Replication
 //
-// What was delivered and what was acked is a fact from the moment it happens: it
-// is in memory, it counts, and it is never undone. Its record follows: TakeChange
-// hands the rows that differ to the envelope named by a tag; Applied releases
-// what rests on it; Failed makes them differ again, and the next envelope carries
-// what they are then. Rows are absolute, so nothing is lost or done twice by that.
+// Deliveries and acks take effect in memory at once and are never undone. TakeChange gives the changed rows to an
+// envelope. Applied releases the replies that depend on it, and Failed marks its rows as changed again. Rows hold
+// absolute values, so a retry neither loses nor repeats anything.
 //
-// Every answer rests on applied state. The answer to a double ack, for the ack
-// and for each repeat of it, is given at once only if nothing of this consumer
-// is on its way, otherwise when the last of it is applied (Limits.HoldTimeout at
-// most, then it is dropped: the outcome is unknown to whoever asked, and so it
-// should be). An unknown payload has no effect and is answered at once.
+// A double ack, or a repeat of one, is confirmed once all of the consumer's changes are applied. After
+// Limits.HoldTimeout the reply is dropped, because the outcome is unknown. An unknown ack payload has no effect and is
+// answered at once.
 //
-// A consumer with max_deliver 1 records each delivery before it sends it, and
-// the statuses of its requests keep their place behind them. Should the request
-// be gone by then, the delivery is recorded back.
+// With max_deliver 1, a delivery is recorded before it is sent, and statuses queue behind it. If its request is gone by
+// then, the record is reverted.
 //
-// # Rows
+// The cursor row is a record.ConsumerState. Ack waits continue from these rows after a failover:
 //
-// The cursor row is record.ConsumerState. A delivered message has a row of kind
-// PendingAck or PendingNak until it is settled. PendingSettled is a message acked
-// at or above the cursor: an earlier term delivered it and did not record it;
-// the cursor steps over it and the row goes. PendingExhausted is a message
-// that reached max_deliver. After a failover the ack waits go on from their rows.
+//	PendingAck, PendingNak  delivered, and not yet acked
+//	PendingSettled          acked at or above the cursor, after an earlier leader's unrecorded delivery;
+//	                        removed when the cursor skips it
+//	PendingExhausted        reached max_deliver
 //
 // # Order of delivery
 //
-// First the redelivery queue: what falls due together in the order of the
-// stream, naks in the order they came. Redeliveries ignore the window. Then, if
-// fewer than max_ack_pending messages are unacked, the next message that matches.
-// A nak that waits for its delay counts against the window, as in JetStream.
+// Redeliveries come first and ignore max_ack_pending: those due together in stream order, naks in arrival order. The
+// next matching message follows if fewer than max_ack_pending are unacked. As in JetStream, a delayed nak counts as
+// unacked.
 //
-// Each message goes to the request at the head of the queue, which moves to the
-// tail. A request whose client is gone, that expired, or whose byte budget is too
-// small ends on the way; a budget is charged only with what was sent to it.
+// Waiting requests are served round robin. A request ends when its client is gone, it expires, or the next message
+// exceeds its byte budget, which is charged only for messages sent. With Config.Priority, the first request that the
+// policy allows is served, at a cost linear in the number of requests. Pins are not replicated: the next leader ends
+// requests that carry one with 423.
+//
+// A push consumer has no requests. It delivers between Bind and Unbind, within its flow control window. Tick sends its
+// heartbeats and FlowReply opens the window. For either kind, a rate limit or a replay at the original pace delays the
+// next delivery until a later Tick.
 //
 // # Back-pressure
 //
-// With an Outlet a message is sent first and booked only if that worked, under every ack policy. A request whose
-// receiver has no room keeps waiting while the others are served. If none has room the consumer is Paused. The owner
-// calls Unreceived for a delivery that it later finds to have reached nobody.
-//
-// # Push
-//
-// A push consumer has no requests. It delivers to its deliver subject between Bind and Unbind, within its flow control
-// window; Tick sends its heartbeats and FlowReply opens the window. A rate limit, or a replay at the original pace,
-// delays the next delivery of either kind of consumer until a later Tick.
+// With an Outlet, a delivery counts only if sending it succeeded. A request whose receiver is full keeps waiting while
+// others are served. If all are full, the consumer is Paused. The owner calls Unreceived if it learns that a delivery
+// reached no client.
 //
 // # Acks
 //
-// Explicit: an ack settles a message if it is of the last delivery, or of one that
-// nobody here knows a successor of. The ack of a delivery that another one has
-// replaced is refused (503 if it asked for an answer): the message is somebody
-// else's now, and his ack, nak or term stands. Only if he stays silent until his
-// ack wait ends does the refused ack settle the message instead of a third
-// delivery: the work was done, and a worker slower than its ack wait would
-// otherwise go round for ever. Config.AckAnyDelivery, which ingress sets, is JetStream's rule: any
-// delivery's ack settles. Nak and progress count only if they are of the last
-// delivery; they are answered in any case. The ack of a message that reached
-// max_deliver settles it.
+// Policy explicit: with Config.AckAnyDelivery, which ingress sets, the ack of any delivery completes the message, as in
+// JetStream. Without it, the ack of a delivery known to be superseded is rejected (503), so that the newer worker
+// decides. If that worker's ack wait expires, the rejected ack completes the message after all; otherwise a worker that
+// is slower than its ack wait would get it forever. Naks and progress count only for the latest delivery, but always
+// get a reply. An exhausted message can still be acked.
 //
-// All: what is pending up to the sequence and matches the filters is settled.
-// None: settled at delivery; acks are refused.
+// Policy all: an ack completes every pending, matching message up to its sequence. Policy none: delivery completes a
+// message, and acks are rejected.
 //
-// An ack at or above the cursor settles the message if it matches and the stream
-// holds it; otherwise it has neither an effect nor an answer. Under all it stands
-// for what the consumer would deliver before it, too. At most max_ack_pending messages
-// are settled ahead.
+// An ack at or above the cursor completes the message if it exists and matches, and under policy all the earlier ones
+// too. Otherwise it has no effect and gets no reply.
 //
-// The ack floor is the position just before the lowest pending message, or of the last
-// delivery when there is none; under all it is the ack's own position. A message given
-// up was not acked: it holds the floor until it leaves the stream, or an ack leaves nothing pending.
+// The ack floor lies just before the lowest pending message, or at the last delivery if none is pending. Under policy
+// all it is the ack's position. An exhausted message holds the floor until it leaves the stream, or until an ack leaves
+// nothing pending.
 //
 // # Interest retention
 //
-// ActSettle says that this consumer does not need a message any more. The owner
-// then asks every other consumer of the stream (Needs) and removes the message
-// when none does. Each answer costs a binary search over that consumer's
-// pending messages. Under workqueue retention there is one
-// consumer per message and nobody to ask. A message given up after max_deliver is
-// still needed. Needs reads the stream in one case only: a last_per_subject
-// consumer that is still in its history.
-//
-// # Priority groups
-//
-// With Config.Priority the next message goes to the first waiting request that the policy allows, at a cost linear in
-// the number of requests. A pin is kept in memory only: the next leader ends requests that carry its id with 423.
+// ActSettle reports that this consumer no longer needs a message. The owner removes the message unless another consumer
+// Needs it; on a work queue there is no other. An exhausted message is still needed. Needs is a binary search of the
+// pending messages, and reads the stream only while a last_per_subject consumer delivers its initial messages.
 //
 // # Job queues
 //
@@ -116,11 +88,11 @@
 //
 //	pending messages     max_ack_pending, else Limits.MaxUnacked; 100 bytes each
 //	waiting requests     max_waiting; 96 bytes each and the reply subject
-//	settled ahead        max_ack_pending, else Limits.MaxAhead; 8 bytes each
-//	given up             Limits.MaxExhausted; 8 bytes each; above it known by their rows only
-//	held answers         Limits.MaxHeld
+//	acked ahead          max_ack_pending, else Limits.MaxAhead; 8 bytes each
+//	exhausted            Limits.MaxExhausted; 8 bytes each; further ones exist only as rows
+//	held replies         Limits.MaxHeld
 //	one Wake             MaxTurn deliveries or 512 KiB and one message, MaxScan further reads
 //	one Tick             MaxDue ack waits, every waiting request
 //
-// A consumer at rest is its Consumer value, about half a kilobyte, after Trim.
+// After Trim, an idle consumer takes about half a kilobyte.
 package deliver

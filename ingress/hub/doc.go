@@ -4,7 +4,7 @@
 // # Contract
 //
 // The server runs with JetStream off: the JetStream API is answered by the rest of ingress, through two
-// connections per account that this package hands out.
+// connections per account that this package provides.
 //
 //	connection  for                                            obtained by
 //	client      everything inbound; routing subjects under     Hub.ConnectClient
@@ -23,7 +23,7 @@
 //	tls, leafnodes.tls               also accept the hub's own key, for our connections (owntls.go)
 //	accounts.X.limits                max_connections and max_leafnodes grow by every node's own connections
 //	max_connections                  grows by our client connections
-//	max_sub_tokens                   refused if pull requests do not fit
+//	max_sub_tokens                   rejected if pull requests do not fit
 //	accounts.X.users                 one service user is added, if authorization is on
 //	authorization                    one service user for $G is added, if authorization is on
 //	authorization.auth_callout       our users join auth_users
@@ -31,14 +31,14 @@
 //	listen, port, host, server_name  may be given in the file or in Config, not differently in both
 //	cluster                          likewise for its name, listen and advertise; the other keys are kept
 //	log_file, syslog                 have no effect: the server logs to Config.Log
-//	operator, resolver, trusted_keys refused: service users cannot be added to a JWT configuration
-//	mqtt                             refused: needs nats-server's own JetStream
+//	operator, resolver, trusted_keys rejected: service users cannot be added to a JWT configuration
+//	mqtt                             rejected: needs nats-server's own JetStream
 //
 // support.go has the other rejections and warnings. Everything else is kept. JetStream must be off in each account
 // too: a server without JetStream that finds it on imports $JS.API.> from its system account into that account,
 // and so does one that has routes and no accounts at all (the latter is prevented by registering one unused account).
 //
-// Authorization is turned on only for an uplink; elsewhere, where everybody may connect, so do we, without
+// The hub turns authorization on only for an uplink. Without authorization, Holdfast also connects without
 // credentials.
 //
 // # Limits meant for clients
@@ -79,15 +79,14 @@
 //
 // With Config.UplinkURLs, or Config.Domain and a remote, the hub also rejects anonymous clients unless the file has a
 // no_auth_user, limits messages to Config.UplinkMaxPayload and to the other server's max_payload, and appends any domain
-// but DefaultDomain to the cluster name, unless the file sets that (attach.go). A file alone gets none of this, so that it
-// works as it always did.
+// but DefaultDomain to the cluster name, unless the file sets that (attach.go). A file alone gets none of this, for
+// compatibility with existing configurations.
 //
 // # Log lines as events
 //
 // nats-server has no hook for a new connection or a failed route handshake, so Config.HoldClients,
-// Config.OnRouteRejected, the state of uplinks and the pause of publishers
-// are driven by its log calls (serverlog.go). Their tests fail if an upgrade rewords
-// these lines. No access control depends on them.
+// Config.OnRouteRejected, the state of uplinks and the pause of publishers are driven by its log calls (serverlog.go).
+// Their tests fail if an upgrade rewords these lines. No access control depends on them.
 //
 // # Failure
 //

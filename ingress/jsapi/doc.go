@@ -1,10 +1,8 @@
-// Package jsapi is JetStream on the wire as pure values: it parses what clients send, judges it,
-// and formats what they get back. It has no goroutines, no I/O, no clock and no state; it imports
-// the standard library and subjecttree only.
-// Its measure is nats-server v2.15 as a stock client sees it, and its
-// tests ask a real one.
+// Package jsapi parses, validates and formats JetStream's wire types. It has no goroutines, I/O, clock or state, and
+// imports only the standard library and subjecttree. It matches nats-server v2.15 as a stock client sees it, and its
+// tests compare with a real server.
 //
-// # What is here
+// # Contents
 //
 //	subjects    ValidSubject, SubjectMatches, SubjectsOverlap, SubjectIsSubset; ValidName
 //	requests    ParseRequest: the subject of an API call to a Verb and its names
@@ -25,9 +23,9 @@
 //
 // # Subjects
 //
-// An API subject is <prefix>.<verb>[.<stream>[.<consumer>[.<rest>]]], prefix being $JS.API or
-// $JS.<domain>.API. JetStream does not answer a subject that ParseRequest refuses. A consumer's
-// rest is a filter and a direct get's is a message subject; both may have wildcard tokens.
+// An API subject is <prefix>.<verb>[.<stream>[.<consumer>[.<rest>]]], with the prefix $JS.API or $JS.<domain>.API.
+// JetStream does not reply to a subject that ParseRequest rejects. The rest is a consumer's filter or a direct get's
+// subject, and may contain wildcards.
 //
 //	$JS.ACK.<stream>.<consumer>.<delivered>.<sseq>.<cseq>.<ns>.<pending>
 //	$JS.ACK.<domain or _>.<account>.<stream>.<consumer>.<delivered>.<sseq>.<cseq>.<ns>.<pending>[.…]
@@ -38,40 +36,39 @@
 //
 // # Header blocks
 //
-// A header block is "NATS/1.0", an optional status, CRLF, then lines "Key: value" CRLF, then CRLF.
-// It is scanned as bytes and never turned into a map, so that what is stored and delivered is what
-// was sent. A line starts after CRLF and nowhere else; keys count exactly as spelled; blanks after
-// the colon are not part of the value, blanks at its end are; the first of several headers with
-// one key counts; an empty value is no value. Functions that change a block return a new one.
+// A header block is "NATS/1.0", an optional status, CRLF, lines of "Key: value" CRLF, and a final CRLF. It is scanned
+// as bytes, so it is stored and delivered exactly as sent. Only CRLF starts a line. Keys are case-sensitive, and the
+// first of several equal keys counts. A value excludes leading blanks and includes trailing ones; an empty value counts
+// as absent. Functions that change a block return a copy.
 //
-// # Judging configurations
+// # Validating configurations
 //
-// The Check functions take a request as it was decoded and return what is to be stored: a copy
-// with the defaults applied, with the static metadata _nats.req.level and without the dynamic
-// keys _nats.ver and _nats.level, which only answers have (WithDynamicMetadata). The order of the
-// checks is JetStream's, so that of several faults the same one is reported. What can not be known
-// from the request comes in StreamEnv and ConsumerEnv.
+// The Check functions return the configuration to store: a copy with defaults and the metadata key _nats.req.level. The
+// keys _nats.ver and _nats.level appear only in replies (WithDynamicMetadata). Checks run in JetStream's order, so both
+// report the same error first. StreamEnv and ConsumerEnv supply the facts that a request does not contain.
 //
-// Deliberate differences from nats-server: num_replicas beyond the voters of a cluster is 10005
-// with a text of ours; holdfast.* metadata is judged last (10052); a consumer of a workqueue
-// stream can not be updated to have no filter while there are others (10100), which nats-server
-// lets pass; texts of JSON type errors name this package's types; blanks in a republish
-// destination are refused.
+// Deliberate differences from nats-server:
 //
-// # Holdfast's own settings
+//   - num_replicas above the number of voters is error 10005 with Holdfast's own text.
+//   - holdfast.* metadata is checked last (10052).
+//   - An update cannot remove the filter of a work queue's consumer while there are other consumers (10100).
+//   - JSON type errors name this package's types.
+//   - Blanks in a republish destination are rejected.
+//
+// # Ack levels
 //
 //	publish header   Holdfast-Ack: quorum | leader | none
 //	stream metadata  holdfast.ack      level of a publish that names none (default quorum)
 //	stream metadata  holdfast.min_ack  weakest level accepted (default none)
 //
-// Levels order as none < leader < quorum. An unknown level or holdfast.* key is an error that
-// lists the known ones. Without a wish a publish gets the strongest level that any rule asks for;
-// a wish that is weaker than a rule is refused with 10003. Streams with roll-ups or counters, and
-// messages with expectations, roll-ups, increments or batch ids, are for quorum only.
+// The order is none < leader < quorum. An unknown level or holdfast.* key is an error that lists the known ones. A
+// publish that names no level gets the strongest that any rule requires, and one that names a weaker level is rejected
+// with 10003. Streams with roll-ups or counters require quorum, and so do messages with expectations, roll-ups,
+// increments or batch IDs.
 //
 // # Memory
 //
-// Parsed values share the memory of what was parsed unless they say otherwise. Matching subjects,
-// parsing and formatting acks, scanning headers and formatting answers to publishes and pulls do
-// not allocate, given room in dst.
+// Parsed values share the memory of their input unless documented otherwise. If dst has the capacity, these do not
+// allocate: matching subjects, parsing and formatting acks, scanning headers, and formatting replies to publishes and
+// pulls.
 package jsapi

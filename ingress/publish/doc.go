@@ -1,21 +1,16 @@
-// Package publish turns a message on a stream's subject into one stored message
-// and one reply.
+// Package publish validates a message on a stream's subject, stores it and replies.
 //
-// # Contract
+// An Op is one publish. It runs JetStream's checks in JetStream's order against the stream's planned state, and the
+// first failure is the reply. A client that waits for each PubAck therefore sees the behaviour of a single server.
 //
-// An Op is one publish. Its checks run in the order of a single JetStream server
-// (the first that fails answers), on the plan state of the stream, so a client
-// that waits for its PubAck sees what a single server would do.
-//
-// Checks that need nothing but the message and the configuration are answered at
-// once. A duplicate, a refusal by a sequence or a limit, and the PubAck itself
-// rest on planned state: they are sent when the envelope they rest on is applied.
+// An error that depends only on the message and the configuration is sent at once. A PubAck, a duplicate, and a
+// rejection by a sequence or limit depend on planned state, and are sent when that state is applied.
 //
 // # Ack levels
 //
-// quorum: the PubAck is sent after the message is applied here, which is after a
-// majority fsynced it. leader: after the leader fsynced it, with the header
-// "Holdfast-Ack: leader"; its sequence is provisional. none: at admission, with
-// sequence 0. Each publish with a reply subject is answered once, whatever the
-// level and whatever happens after.
+//	quorum  the PubAck is sent when the message is applied here, after a majority has fsynced it
+//	leader  after the leader's fsync, with the header "Holdfast-Ack: leader" and a provisional sequence
+//	none    on admission, with sequence 0
+//
+// At every level, a publish with a reply subject gets exactly one reply.
 package publish

@@ -1,12 +1,10 @@
-// Package command holds the formats of the entries that the Raft groups
-// replicate. Pure functions over bytes; it imports storage/record only, so the
-// planner can lay an entry out once, in its final form, without learning of Raft.
+// Package command encodes and decodes the entries that the Raft groups replicate. It imports only storage/record, so
+// the planner can build an entry in its final form without depending on Raft.
 //
-// All integers are big-endian. Every entry starts with a version byte and a
-// type byte. Version 1 is the only one; another one, or an unknown type, is an
-// error: the group stops rather than let replicas diverge.
+// Integers are big-endian. Every entry starts with a version byte and a type byte. An unknown version or type is an
+// error, and stops the group so that replicas cannot diverge.
 //
-// # Envelope (entry type 1, event groups)
+// # Envelope (entry type 1, stream groups)
 //
 //	offset  size  field
 //	0       1     version, 1
@@ -19,8 +17,7 @@
 //	76      4     number of commands
 //	80      …     commands: type byte, u32 length of the body, body
 //
-// Commands hold plain puts and deletes with all their values: the leader has
-// decided, replicas copy. Applying one needs no read, no clock and no policy.
+// Commands are plain puts and deletes with all their values. Applying one needs no read, clock or policy.
 //
 //	type  name           body
 //	0     StoreBatch     stream u32, count u32, items
@@ -39,17 +36,14 @@
 //	12    MessageIDs     stream u32, deletes u32, generations of u64, generation u64, puts u32, IDs,
 //	                     u32 length of the index, index (opaque to this layer); feature level 5
 //
-// StoreBatch item: sequence u64, bucket u64 (0, or when it falls due), subject
-// hash u64, flags u8 (1 = body absent: the sequence is consumed, nothing is
-// stored), message-id length u8, u32 length of the message, message id,
-// serialized message (storage/record). A message id makes a dedup row in the
-// same envelope as its message. From feature level 5 on, leaders leave the id
-// empty and add a MessageIDs command to the envelope instead.
+// StoreBatch item: sequence u64, bucket u64 (its due time, or 0), subject hash u64, flags u8 (1 = no body: the sequence
+// is used up and nothing is stored), message ID length u8, message length u32, message ID, serialized message
+// (storage/record). A message ID writes a dedup row. From feature level 5 on, leaders leave it empty and add a
+// MessageIDs command instead.
 //
-// DeleteBatch key: stream u32, flags u32 (zero), bucket u64, sequence u64.
-// Range: stream u32, flags u32 (zero), first u64, last u64 (inclusive).
-// Index section: count u32, then entries; each names a derived row to delete,
-// written out by the leader, since a 24-byte key holds neither subject nor id:
+// DeleteBatch key: stream u32, flags u32 (zero), bucket u64, sequence u64. Range: stream u32, flags u32 (zero), first
+// u64, last u64 (inclusive). Index section: count u32, then entries. The leader lists each derived row to delete,
+// because a key contains neither subject nor message ID:
 //
 //	kind 1  subject row  stream u32, subject length u16, subject, sequence u64
 //	kind 2  dedup row    stream u32, id length u8, id, time u64
@@ -63,7 +57,7 @@
 // value length u16, value. Changes apply in order.
 // MessageIDs ID: sequence u64, time u64, id length u8, id.
 //
-// # MetaBatch (entry type 2, group 0)
+// # MetaBatch (entry type 2, metadata group)
 //
 //	0   1   version, 1
 //	1   1   entry type, 2
@@ -72,5 +66,5 @@
 //	20  4   number of conditions: key length u16, key, version u64
 //	…   4   number of writes: key length u16, key, u8 (0 delete, 1 put), u32 length, value
 //
-// It is applied as a whole if every condition holds, or not at all.
+// All writes are applied if every condition holds, and none otherwise.
 package command

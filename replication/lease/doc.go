@@ -1,28 +1,21 @@
-// Package lease decides whether a leader may act on its own: until when no other
-// replica can have been elected. It is pure: times are durations on
-// CLOCK_BOOTTIME that the caller reads, and nothing here waits or locks.
+// Package lease computes until when a leader can be sure that no other leader has been elected. It does not wait or
+// lock; the caller supplies times as durations on CLOCK_BOOTTIME.
 //
 // # The rule
 //
-// A follower that acknowledged an append refuses its vote until one heartbeat
-// timeout has passed since it received that append, which is not before the
-// leader sent it. So with the send times of the newest acknowledged append of
-// each voter, newest first, the leader itself counted as now,
+// A follower grants no vote for one heartbeat timeout after it receives an append, and so for at least that long after
+// the leader sent it. Take the send time of each voter's newest acknowledged append, with the current time for the
+// leader:
 //
 //	end = (quorum-th newest send time) + 0.8 × heartbeat timeout
 //
-// No successor can have been elected before end. The fifth that is given away
-// covers clocks that run at different rates and the time between the check and
-// the effect. Only voters count. A leader that is the only voter is always
-// within its lease. A term change forgets everything.
+// The remaining fifth covers clock drift and the time between a check and its effect. A leader that is the only voter
+// always holds the lease. A new term resets all state.
 //
 // # Transfers
 //
-// A target of TimeoutNow is elected by votes that skip "we have a leader", so
-// the lease is void from before the request is written. It counts again when the
-// target has acknowledged an append that was sent after the request, in an order
-// that the transport guarantees: then the request can no longer take effect. The
-// owner re-creates the Raft instance when that takes longer than two election
-// timeouts (Status.Void, Status.Since): better no leader for an election than one
-// without a lease.
+// Voters elect the target of TimeoutNow even if they have a leader, so the lease is void from before that request is
+// written. It is valid again once the target acknowledges an append that was sent later: the transport preserves the
+// order, so the request can no longer take effect. If that takes more than two election timeouts (Status.Void,
+// Status.Since), the owner restarts the Raft instance, because an election is better than a leader without a lease.
 package lease

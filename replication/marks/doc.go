@@ -1,39 +1,35 @@
-// Package marks holds the rule by which a replica that has lost what it once
-// acknowledged is told from a sound one: a log that was cut at its end, or a whole
-// directory that was replaced by an older copy, which is consistent in itself.
+// Package marks detects a replica that has lost entries it acknowledged, although its files are consistent: its log was
+// truncated, or its whole directory was replaced by an older copy.
 //
 // # The rule
 //
-// A mark (T, i) of a replica says: in the term of leader T it had fsynced a log equal
-// to T's up to i. Leaders make marks, of their followers by what these acknowledge and
-// of themselves by what they have stored, and repeat the newest one of every voter in
-// their frames. Every voter keeps, for each replica, the highest: by T, then by i.
+// A replica's acknowledged high-water mark (T, i) states that in term T it had fsynced the log of T's leader up to
+// index i. Leaders create the marks of all voters, including their own, and repeat them in their frames. Every voter
+// keeps the highest mark of each replica, ordered by T and then by i.
 //
-// A replica is below (T, i) only if
+// A replica is below (T, i), and counts as corrupt, if:
 //
-//   - its current term is lower than T: whoever acknowledged something in T had T
-//     stored before; or
-//   - its last index, of log or snapshot, is lower than i, while neither its last entry
-//     nor its newest truncation has a term higher than T. What a later leader cut off
-//     is no damage, and a truncation that has no entry behind it yet says whose it was.
+//   - its current term is lower than T, since it stored T before it acknowledged anything in T; or
+//   - the last index of its log or snapshot is lower than i, and neither its last entry nor its latest truncation has a
+//     term above T. A later leader may truncate the log legitimately.
 //
-// A replica below a mark is damaged. A new incarnation has another name and so no marks.
+// A new incarnation has another server ID, and so no mark.
 //
 // # Limits
 //
-// An acknowledgement that no third replica has heard of cannot be missed by anyone, and
-// neither can that of a single node whose whole directory was replaced.
+// The loss of an acknowledgement is not detected if no other replica knows its mark. That is always so on a single node
+// whose whole directory was replaced.
 //
 // # Wire and disk form, version 1
 //
-//	size  field
+//	size  field (big-endian)
 //	1     version, 1
-//	2     number of marks (big-endian, like all)
-//	per mark, in the order of the names:
+//	2     number of marks
+//	per mark, sorted by name:
 //	1     length of the name
 //	n     name: server id, "nodeID/incarnation"
 //	8     term
 //	8     index
 //
-// No mark is the empty string of bytes.
+// An empty set of marks is encoded as no bytes.
 package marks

@@ -1,73 +1,42 @@
-// Package transport is the port that the replicas of all groups talk through: a
-// raft.Transport of our own, because hashicorp/raft v1.8.0 has open bugs that only
-// a transport can disarm, and a small request service beside it.
+// Package transport carries the traffic of all Raft groups, and calls between nodes, on one port. It replaces the
+// transport of hashicorp/raft, because some of that library's bugs can only be avoided here;
+// docs/contributing/replication.md lists them. A GroupTransport belongs to one Raft instance: to restart the instance,
+// close it and open another.
 //
-// # What it promises
+// # Guarantees
 //
-//   - Identity. A replica is "nodeID/incarnation", its Raft server id and address
-//     alike. Frames that are for another incarnation, or come from another than the
-//     hello on their connection named, are refused and counted, as are frames of
-//     unknown and quarantined groups. Real addresses come from Config.Resolve.
-//   - One process. A node id is one process (the boot nonce of its handshake or welcome)
-//     for each peer at a time. A connection, dialled or accepted, control or snapshot, of
-//     another one is refused with ErrTwin while the current one is heard: while any of its
-//     connections is open and a whole frame came on one within ProcessSilence (pings see
-//     to that). When all are closed, as after a kill, the next one that comes is the
-//     current one at once; when they are open and silent, as after a loss of power or of a
-//     stopped process, one that has come for half of ProcessSilence, and the old ones'
-//     connections are closed. Twin tells a process that a peer has refused it for
-//     TwinPatience. Each peer judges by itself: two processes that different peers hear are
-//     not told apart until one of these hears both.
-//   - Order. One control connection per ordered pair of nodes, made by the sender of
-//     requests, carries the frames of all groups; those of one group are handed to
-//     Raft one after the other, in the order in which they were sent. A newer
-//     connection of a peer replaces the older one, whose frames are dropped: it is
-//     answered only after nothing of the old one is being handed over any more.
-//     Calls (below) run concurrently and are not ordered.
-//   - Heartbeats go through Consumer, as everything does (hashicorp/raft issue 695:
-//     handled beside the main loop they let replicas diverge), and are not
-//     pipelined (issue 612: one refusal can leave a follower without entries for ever).
-//     Per peer and group one append with a log position and one heartbeat are in flight.
-//   - Early appends. SendEarly sends entries to idle followers while the leader is still writing them. Nothing counts
-//     their answer until Raft asks for the same append, which it does after its own fsync.
-//   - Commit index. Raft is told of no more than the append at hand vouches for: it would commit
-//     entries of the follower's own that the leader never had, and replicas would differ (see commitOf).
-//   - Snapshots are followed by a heartbeat of their sender, at the receiver: a candidate
-//     that got one would else know that leader for ever (see GroupTransport.beat).
-//   - Slow disks. A log write may take 5.5 heartbeat timeouts without costing the leader its term or
-//     its lease. While a follower's Raft works on an append, the transport acknowledges that leader's
-//     heartbeats without Raft, and for one heartbeat timeout after each it blocks votes for any other
-//     candidate. A leader whose write takes longer stops sending, so that followers elect another
-//     (issue 503: otherwise they never would).
-//   - Hello. On each connection, before any other frame of a group, both replicas say
-//     their term, last entry, newest truncation term, marks and clocks, and judge the
-//     other's (HelloSource). One that finds a replica below a mark still answers with its
-//     own hello, and then refuses what follows: so the other finds it, too. A re-created
-//     instance does it again on open connections.
-//   - Vote embargo. From its creation a group's transport neither asks for nor gives
-//     votes and pre-votes, nor accepts TimeoutNow, until one heartbeat timeout of
-//     CLOCK_BOOTTIME has passed and hellos were exchanged with the current leader or
-//     a majority; see embargo.
-//   - Unconfirmed tail. A replica that may have lost the end of its log (GroupConfig.Tail) asks
-//     for and gives votes and pre-votes only for a log that is not behind the hello of any voter,
-//     once all were heard, or not behind that of a leader. This ends when its own log has caught
-//     up with a leader's, and is suspended after a wait without a leader; see tailGuard. It needs
-//     nothing new from the peers: they get the embargo's status.
-//   - Lease. For each group it keeps who acknowledged what and when it had been sent;
-//     package lease says what follows. The lease is void from before TimeoutNow is
-//     queued until the target has acknowledged an append that was queued after it on
-//     the same connection or a later one (a later one is welcomed only after the
-//     earlier was drained). The target, for its part, accepts TimeoutNow only from
-//     the current leader, in its term, on the connection that its appends come by,
-//     and then acknowledges no append of that term or an older one any more.
-//   - Deadlines. Heartbeats, votes, hellos, TimeoutNow: one heartbeat timeout. Appends:
-//     10 s. Snapshots: 10 s without progress, whatever their size. Every read and write
-//     of a connection has a deadline; all are pinged.
-//   - Limits. Every queue, frame, window and number of connections is bounded by a field of
-//     Config; what goes beyond is refused with an answer, never dropped in silence.
-//
-// A group's transport belongs to one Raft instance. Close it and make another to
-// re-create the instance in the running process.
+//   - Identity. A replica's Raft server ID and address are both "nodeID/incarnation"; Config.Resolve supplies network
+//     addresses. A frame is rejected and counted if it is for another incarnation, if its sender differs from the
+//     connection's hello, or if its group is unknown or quarantined.
+//   - One process per node ID. Each peer accepts one boot nonce for a node ID at a time. It rejects another with
+//     ErrTwin while the current process has an open connection and has sent a whole frame within ProcessSilence. If all
+//     connections are closed, as after a kill, the next process is accepted at once. If they are open but silent, it is
+//     accepted after trying for half of ProcessSilence, and they are closed. Twin reports that a peer has rejected this
+//     process for TwinPatience. Two processes that talk to different peers go unnoticed until one peer hears both.
+//   - Order. The sender of requests dials one control connection per peer, for all groups. A group's frames reach Raft
+//     one at a time, in the order sent. A newer connection replaces the older one, whose frames are dropped, and is
+//     welcomed only when none of them is still being passed to Raft. Calls run concurrently, in no order.
+//   - Early appends. SendEarly sends entries to idle followers while the leader is still writing them. The replies
+//     count only when Raft requests the same append, after its own fsync.
+//   - Slow disks. A log write may take 5.5 heartbeat timeouts without costing the leader its term or lease. While a
+//     follower's Raft handles an append, the transport acknowledges that leader's heartbeats itself, and blocks votes
+//     for other candidates for one heartbeat timeout after each. A leader whose own write takes longer stops sending.
+//   - Hello. On each connection, before a group's other frames, both replicas send their term, last entry, latest
+//     truncation term, marks and clocks, and check the other's (HelloSource). If either is below its mark, the hello is
+//     still answered, and later frames are rejected. A restarted instance repeats the hello on open connections.
+//   - Vote embargo. A new GroupTransport neither requests nor grants votes and pre-votes, and rejects TimeoutNow, until
+//     one heartbeat timeout of CLOCK_BOOTTIME has passed and it has exchanged hellos with the leader or a majority.
+//   - Unconfirmed tail. A replica that may have lost the end of its log (GroupConfig.Tail) requests and grants votes
+//     and pre-votes only for a log that is not behind a leader's hello, or, once all voters have been heard, not behind
+//     any of theirs. That ends when it has caught up with a leader, and is suspended after a wait without one
+//     (tailGuard). Peers see only the embargo's status.
+//   - Lease. The transport records the send times of acknowledged appends for package lease. The lease is void from
+//     before TimeoutNow is queued until its target acknowledges a later append. The target accepts TimeoutNow only from
+//     the current leader, in its term, on the connection of its appends. It then acknowledges no more appends of that
+//     or an older term.
+//   - Deadlines. Heartbeats, votes, hellos and TimeoutNow get one heartbeat timeout, appends 10 s, and snapshots 10 s
+//     without progress. Every read and write has a deadline, and every connection is pinged.
+//   - Limits. Config bounds every queue, frame, window and number of connections. Any excess gets an error reply.
 //
 // # Wire format, version 1
 //
@@ -77,7 +46,7 @@
 //	size  field
 //	4     length of what follows
 //	1     type
-//	4     group (0 where none is meant)
+//	4     group, or 0 if the frame has none
 //	8     request id, chosen by the dialer, repeated in the reply
 //	rest  payload
 //
@@ -85,9 +54,9 @@
 //
 //	 1 handshake      "HFRT", u16 version, u8 kind (1 control, 2 snapshot), str cluster id,
 //	                  str from, str to (node ids), u64 boot nonce, u64 dial number
-//	 2 welcome        "HFRT", u16 version, str cluster id, str node id, u64 boot nonce, str where
-//	                  another process of the dialer's id is heard (empty = that is not why),
-//	                  str refusal (empty = welcome)
+//	 2 welcome        "HFRT", u16 version, str cluster id, str node id, u64 boot nonce, str address
+//	                  of another process with the dialer's id (empty = not the reason),
+//	                  str reason for a rejection (empty = accepted)
 //	 3 ping  4 pong   nothing
 //	 5 reply          u8 status, then the answer (status 0) or a text
 //	 6 hello          route, hello; answer: hello
@@ -111,17 +80,14 @@
 //	entry   u64 index, u64 term, u8 type, i64 appended at (nanoseconds since 1970, least
 //	        value = none), long extensions, long data
 //
-// The first frame of a connection is its handshake, at most 4 KiB, as is the welcome,
-// whose form is the same in all versions. The other side of a handshake must be of
-// the same cluster and the node that was meant. A side that does not know its cluster
-// yet is accepted for that connection, which ends when the side learns it.
+// The handshake and the welcome are the first frames, at most 4 KiB each. The welcome has the same form in all
+// versions. The other side must be the intended node of the same cluster. A node that does not know its cluster yet is
+// accepted, until it learns the ID and the connection ends.
 //
-// A snapshot connection carries, after its handshake, one hello, one snapshot open, the
-// receiver's first acknowledgement, which says how much of the stream it held before, and
-// the chunks from there on, at most a window of them unacknowledged; once all bytes are
-// consumed the receiver repeats its acknowledgement while Raft restores. So a connection
-// that ends costs a window at most of what was sent on it. Raft is handed a request whose
-// size is that of the rest.
+// After its handshake, a snapshot connection carries one hello, one snapshot open, an ack with the number of bytes that
+// the receiver already holds, and the remaining chunks. At most one window is unacknowledged, which bounds what a
+// broken connection loses. The receiver repeats its last ack while Raft restores. Raft gets a request with the
+// remaining size.
 //
-// An entry aliases the one buffer its frame was read into.
+// An entry shares the buffer into which its frame was read.
 package transport

@@ -1,34 +1,28 @@
-// Package disk keeps a node off the end of its disk. It watches the room that the
-// data directory has left, says when the node has to refuse what makes its data
-// grow, and holds a reserve for everything that must go on then.
+// Package disk keeps a node from filling its disk. It watches the free space of the data directory, reports when the
+// node must reject new data, and holds a reserve for the work that must continue. The owner calls Run, which ends with
+// its context.
 //
 // # Rules
 //
-// usable = free bytes − what the ballast lacks of its size
+// Usable space is the free space minus the bytes missing from the ballast.
 //
-//	usable < MinFree                          refuse (and make no ballast)
-//	while refusing: usable ≥ MinFree + margin  accept again; margin = MinFree/8, at least MinMargin
-//	a write met a full disk (ENOSPC, EDQUOT)  give the ballast back, refuse, write again
-//	accepting, ballast not whole              make it, in the background
+//	usable < MinFree                            reject, and do not create the ballast
+//	while rejecting: usable ≥ MinFree + margin  accept again; margin = MinFree/8, at least MinMargin
+//	a write fails with ENOSPC or EDQUOT         remove the ballast, reject, retry the write
+//	accepting, and the ballast is incomplete    create it in the background
 //
-// So after a full disk publishes come back only with room for the ballast, too. With
-// MinFree 0 and without a ballast nothing is refused before a write meets a full disk.
+// After a full disk, publishes therefore resume only when the ballast fits too. With MinFree 0 and no ballast, nothing
+// is rejected before a write fails.
 //
-// Refusing is advice to whoever admits new data. What goes on: acknowledgements,
-// deletes, votes, flushes, compactions, and replication from another leader. They
-// need little room and are what makes more of it.
+// Rejecting is the job of the code that admits new data. Acks, deletes, votes, flushes, compactions and replication
+// from another leader continue: they need little space, and they free more.
 //
 // # Ballast
 //
-// The file BALLAST in the data directory, of Config.Ballast bytes that no file system
-// can compress. It holds nothing, its loss costs nothing. Every write that finds the
-// disk full waits until it is removed and is tried once more (vfs.OnDiskFull). That
-// matters most for Pebble's MANIFEST: to fail there ends the process.
+// The file BALLAST holds Config.Ballast incompressible bytes and no data. A write that finds the disk full waits until
+// the file is removed, and is retried once (vfs.OnDiskFull). That matters most for Pebble's MANIFEST, where a failed
+// write ends the process.
 //
-// A database whose flush fails tries again at once, for ever. FS lets it create a table
-// no earlier than RetryAfter after one that could not be written.
-//
-// # Goroutines
-//
-// Run, which the owner calls and ends by its context.
+// Pebble retries a failed flush immediately and forever, so FS delays a new table until RetryAfter has passed since a
+// failed one.
 package disk

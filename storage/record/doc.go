@@ -1,11 +1,9 @@
-// Package record holds the words of the system: the values that cross its
-// layers and the errors that do. It imports the standard library only, so that
-// every layer may import it without learning of any other.
+// Package record defines the values and errors that pass between Holdfast's layers. It imports only the standard
+// library, so any layer can use it without depending on another.
 //
 // # Serialized message
 //
-// A message is serialized once, by the leader that accepts it, and stored,
-// replicated and delivered as those bytes (big-endian):
+// The leader that accepts a message serializes it once. These bytes (big-endian) are stored, replicated and delivered:
 //
 //	offset  size  field
 //	0       8     time, nanoseconds since 1970, cluster time of the store
@@ -15,11 +13,10 @@
 //	14+s    h     header block, as the publisher sent it, or empty
 //	14+s+h  rest  payload
 //
-// The sequence is not part of it: it is the key.
+// The sequence is in the row's key.
 //
 // # Fixed rows
 //
-// StreamState, SubjectStat, ConsumerState and Pending have fixed binary forms
-// (Append… and Parse… beside each type); their lengths are checked when parsed
-// and a longer form is refused, so a format change needs a new format version.
+// StreamState, SubjectStat, ConsumerState and Pending have fixed-size encodings, written and read by the Append and
+// Parse functions beside each type. Parsing rejects any other length, so a new field needs a new format version.
 package record

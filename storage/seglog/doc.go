@@ -1,22 +1,21 @@
-// Package seglog is a durable log of indexed entries in segment files, together with the few facts that
-// must not be separated from it: the current term and vote, and the term of the newest truncation. It is
-// the log and stable store of one Raft group and knows nothing of Raft beyond these words. One log owns one
-// directory of a vfs.FS; that only one process uses it is the caller's business.
+// Package seglog is a durable log of indexed entries in segment files. It also stores the current term, the vote and
+// the term of the latest truncation, which must stay consistent with the entries. It serves one Raft group, but does
+// not depend on Raft. A log owns one directory of a vfs.FS, and the caller ensures that only one process uses it.
 //
-// # Promises
+// # Guarantees
 //
-//   - Append, SetVote, SetTerm, TruncateSuffix, TruncatePrefix and Reset return nil only after what they
-//     wrote was synced. After any crash the log holds everything that was acknowledged, in order, and
-//     nothing that was truncated.
-//   - An append is one write and one data sync, unless it needs more than one segment. A crash leaves all
-//     of a batch or nothing of it. An append that was not acknowledged may be there after a crash; one over
-//     several segments may be there up to a segment boundary.
-//   - ErrNoSpace leaves the log as it was and usable. Room for segments is taken before anything is
-//     written. Votes and truncations may use the last 1/16 of a segment (at most 64 KiB), entries may not,
-//     so that they go through when there is no room for another segment.
-//   - An I/O error while writing or a failed sync ends the log: ErrFailed for ever, the process must stop.
-//   - Wrong or missing bytes that were once durable are reported as a *DamageError by Open, Check and Get,
-//     never served and never cut off. The one exception is the last unsealed batch, see "Torn or damaged".
+//   - Append, SetVote, SetTerm, TruncateSuffix, TruncatePrefix and Reset return nil only after an fsync. After a crash
+//     the log holds every acknowledged entry, in order, and no truncated one.
+//   - An append within one segment is one write and one data sync, and survives a crash whole or not at all. An
+//     unacknowledged append may survive; if it spans segments, possibly only up to a segment boundary.
+//   - ErrNoSpace leaves the log unchanged and usable, because space for segments is allocated before any write. The
+//     last 1/16 of a segment, at most 64 KiB, is reserved for votes and truncations, so these succeed on a full disk.
+//   - After a failed write or sync the log returns ErrFailed forever, and the process must stop.
+//   - Open, Check and Get report corrupt or missing bytes that were once durable as a *DamageError. Such bytes are
+//     never returned or truncated, except in the last unsealed batch; see "Torn or corrupt".
+//
+// Salvage reads a corrupt log without changing it. It reads each segment up to its first corruption, and marks the
+// entries that come after one.
 //
 // # Files
 //
@@ -25,8 +24,8 @@
 //	<20 decimal digits>.seg    a segment; live if listed, else a spare or one that is ready for use
 //	*.tmp                      unfinished; removed by Open
 //
-// All numbers are little-endian, all checksums CRC32C. Every file starts with the same 16 bytes in every
-// format version, so that a future version (ErrVersion) is told from a flipped bit (damage):
+// Numbers are little-endian and checksums are CRC32C. In every format version each file starts with the same 16 bytes,
+// which distinguish a future version (ErrVersion) from a flipped bit:
 //
 //	offset  bytes  preamble
 //	     0      8  magic: "HFSEGLOG" (segment), "HFSEGLST" (list)
@@ -46,19 +45,14 @@
 //	    24   32·n  per segment: number (8), use id (8), end (8), chain value at end (4), zero (4)
 //	24+32·n     4  checksum of all before
 //
-// The end of a listed segment is where its batches end; for the last one it is a lower bound: what was
-// durable when the list was written.
-//
-// # Salvage
-//
-// Salvage reads what a damaged log still holds and changes nothing: in each segment up to
-// the first damage, then on from the next segment. What lies behind damage is marked.
+// A listed segment's end is the offset after its batches. For the last segment it is a lower bound: the durable end
+// when the list was written.
 //
 // # Batches and records
 //
-// The batches of a segment follow each other from offset 64 on, each at a multiple of 8. A batch is what
-// one call wrote and synced. Checksums are chained: each starts from the one before, the first from the
-// checksum of the use id. Bytes of an earlier use of the file therefore never continue a chain.
+// A batch is the data that one call wrote and synced. Batches start at offset 64 of a segment, each at a multiple of 8.
+// Each checksum starts from the previous one, and the first from the checksum of the use id, so bytes from an earlier
+// use of the file never continue the chain.
 //
 //	offset  bytes  batch header
 //	     0      8  use id of the segment
@@ -78,8 +72,8 @@
 //	     8      n  body
 //	   8+n      4  checksum of all before, started from the previous record's (the first: from the header's)
 //
-// The checksum of a batch's last record is the batch's checksum and the next chain value. The checksum of a
-// record lies directly before the next record, so that one read verifies a single entry.
+// The checksum of a batch's last record is the next chain value. Each checksum directly precedes the next record, so
+// one read can verify a single entry.
 //
 //	kind  record           body
 //	   1  entry            index (8), term (8), time in ns (8), Ext, Data
@@ -91,58 +85,52 @@
 //	   6  reset            current term (8)
 //	   7  payload          the caller's bytes; the only record of a seal
 //
-// A segment's first record, and only that one, is a head: what the records of earlier segments add up to.
-// An earlier segment is given back only after a later head is durable. A replay starts from the oldest head
-// and checks the later ones against what it has replayed.
+// Exactly the first record of a segment is a head, which sums up all earlier segments. An earlier segment is released
+// only after a later head is durable. A replay starts from the oldest head and checks the later ones.
 //
 // # Truncation
 //
-// Nothing is ever cut out of a file. A suffix truncation is a record; entries that come after it take the
-// dropped indexes again, in whatever segment is active. A prefix truncation is a record too; segments at
-// the front without live entries then leave the list and, after that is durable, become spares or are
-// removed. Append-only files keep the chain simple: it is the order of the bytes, truncated entries
-// included.
+// Files are append-only, and a truncation is a record. After a suffix truncation, new entries reuse the dropped indexes
+// in the active segment. After a prefix truncation, leading segments without live entries leave the list. Once that is
+// durable, they become spares or are removed.
 //
-// # Rotation and re-use
+// # Rotation and reuse
 //
-// The next segment is prepared ahead, when the active one is half full, on a goroutine the log owns (or
-// inside the call that needs it, with Config.SyncPrepare). From scratch: all bytes written as zeros under a
-// temporary name, header, sync, rename, sync of the directory. From a spare: rename, new header, data sync,
-// sync of the directory; what it held is left, the new use id disowns it. After a crash both names of a
-// re-used file may exist; the number in its header tells which one is right, and a file under a wrong name
-// is removed, never written to. Segments get their use id here and enter the list before their first batch
-// is written. So a listed segment that is missing, is short or lacks its header is damage, and so is a list
-// that does not know a newer segment that holds a batch.
+// The next segment is prepared when the active one is half full, on the log's goroutine or, with Config.SyncPrepare, in
+// the call that needs it:
+//
+//   - A new file is filled with zeros under a temporary name. Then: header, sync, rename, sync of the directory.
+//   - A spare keeps its old bytes, which the new use id invalidates: rename, header, data sync, sync of the directory.
+//     A crash may leave both names. The number in the header identifies the right one; the other is removed, never
+//     written.
+//
+// A segment enters the list before its first batch is written. A listed segment that is missing, short or without a
+// header is therefore corruption, and so is a newer, unlisted segment that holds a batch.
 //
 // # Seals
 //
-// A seal is a batch behind the last one that is written without a sync, when the log has been idle for
-// Config.SealAfter, by Seal and by Close (which does sync). The next batch is written over it: a seal only
-// vouches for what is before it until a batch does. It carries the caller's payload. A payload that changes
-// while the log is too busy for seals rides on a batch, at most every 50 ms; each head repeats it. Payloads
-// have no promise of durability.
+// A seal is an unsynced batch after the last one, which proves that the earlier batches were durable. It is written
+// after Config.SealAfter of idleness, by Seal, and by Close, which does sync. The next batch overwrites it. A seal
+// carries the caller's payload. On a busy log a changed payload is added to a batch instead, at most every 50 ms, and
+// each head repeats it. Payloads are not guaranteed to be durable.
 //
-// # Torn or damaged
+// # Torn or corrupt
 //
-// A batch is written only after the one before it was synced. So anything of this use of the file behind an
-// invalid place proves that the place was valid once. When a batch does not verify:
+// A batch is written only after the previous one was synced, so any later batch proves that an invalid one was once
+// valid. An invalid batch is corruption if:
 //
-//   - in a segment that is not the last listed one, or before the end that the list records: damage;
-//   - in the last segment, if anywhere between it and the end of the file (at multiples of 8) stands a
-//     batch header that verifies and bears this use id and its own offset, seals included: damage;
-//   - if a header verifies but continues another chain value: damage;
-//   - else it is a torn write: the log ends before it, Recovery says so, the next batch overwrites it.
+//   - it is not in the last listed segment, or lies before the end that the list records;
+//   - a valid batch header or seal, with this use id and its own offset, follows it at any multiple of 8; or
+//   - its header is valid but continues another chain value.
 //
-// What is cut was therefore the last batch, and not sealed. The limit of this rule: damage that hits the
-// last batch after its sync and before a seal or another batch has reached the disk cannot be told from a
-// torn write; nor can damage that takes the last batch and all that follows it, nor an older copy of the
-// last segment alone. Marks held by other replicas are for these.
+// Otherwise it is a torn write: the log ends before it, Recovery reports it, and the next batch overwrites it.
 //
-// The first two leave the log unsealed. With Config.AwaitConfirm it stays so, also through Close, until the
-// caller has checked its end against other replicas and calls Confirm. The missing seal is thus the durable
-// record of the doubt, and needs neither a write nor space.
+// Three faults look the same as a torn write: corruption of the last batch before a seal or another batch reaches the
+// disk, the loss of the last batch with everything after it, and an older copy of only the last segment. The marks that
+// other replicas hold detect these. The first two leave the log unsealed. With Config.AwaitConfirm it stays unsealed,
+// even through Close, until the caller has compared its end with other replicas and calls Confirm. The missing seal
+// thus records the doubt without a write or disk space.
 //
-// Sectors that hold the end of one batch and the start of the next are written twice. Like every log that
-// does not pad to sectors, this one needs a disk that never loses the first half of a sector while it
-// rewrites it with the same bytes.
+// A sector that holds the end of one batch and the start of the next is written twice. Like any log without sector
+// padding, this one needs a disk that does not lose bytes while it rewrites them unchanged.
 package seglog

@@ -1,16 +1,14 @@
-// Package directory keeps the list of streams in group 0.
+// Package directory keeps the list of streams in the metadata group.
 //
 //	key                        value, JSON
 //	stream/<account>/<name>    record.StreamRow: id, group, subjects, phase, request
-//	account/<account>          journal: how many changes the account's streams had, the last names
-//	ids/stream                 the last stream id given out, decimal
+//	account/<account>          journal: the number of changes to the account's streams, and the latest names
+//	ids/stream                 the last stream ID assigned, decimal
 //
-// A "/" in an account is written "%2F". Every write names the account's row in its
-// conditions and adds to its journal, so reservations of one account never judge on
-// the same state, and whoever knows the journal up to n reads what changed since
-// instead of every row. A row in phase creating or deleting, or a live one with a
-// request (an update of its subjects), is finished and answered by whoever leads the
-// stream's group.
+// A "/" in an account is written "%2F". Every write is conditional on the account's row and appends to its journal. Two
+// reservations of one account therefore never validate against the same state, and a reader can fetch only the rows
+// that changed. The leader of a stream's group completes and answers a row in phase creating or deleting, or a live row
+// with a request to update its subjects.
 //
 // Creates and updates also rewrite ids/stream. That orders them across accounts, which the server's quotas need.
 package directory

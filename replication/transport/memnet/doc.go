@@ -1,16 +1,12 @@
-// Package memnet is a network in memory for tests of virtual time: everything that
-// waits does so on channels and timers, so that inside a testing/synctest bubble time
-// advances while all hosts wait.
+// Package memnet is an in-memory network for tests in virtual time. It blocks only on channels and timers, so time
+// advances in a testing/synctest bubble while all hosts wait.
 //
-// A Fabric has hosts by name; an address is "host:port", and a Host is a
-// transport.Network. Faults are set per direction between two hosts:
+// A Fabric has named hosts. An address is "host:port", and a Host is a transport.Network. Writes block once Buffer
+// bytes are pending in one direction. Faults apply between two hosts:
 //
-//   - Cut holds what is written, and the end of connections, as a router that drops
-//     packets does; Heal delivers it in order, as TCP's retransmissions do. A dial
-//     needs both directions and waits.
-//   - Delay adds a latency to what is written from then on.
-//   - Drop breaks all connections between two hosts: both sides get an error at once.
-//   - Crash is Drop towards everybody and closes the host's listeners.
-//
-// Writes are buffered up to Buffer bytes per direction, then they wait.
+//   - Cut holds back data and closes in one direction, like a router that drops packets. Heal delivers them in order,
+//     like TCP's retransmissions. A dial waits for both directions.
+//   - Delay adds latency to later writes in one direction.
+//   - Drop breaks all their connections, with an immediate error on both sides.
+//   - Crash drops all connections of one host and closes its listeners.
 package memnet
