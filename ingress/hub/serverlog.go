@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"syscall"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -77,7 +78,7 @@ func (l serverLog) Errorf(format string, v ...any) {
 		l.logger.Debugf(format, v...) // one per connection of the route; keepRoute logs one line
 		return
 	}
-	if l.hub.uplinkFailure(format, v) {
+	if writeToClosedRoute(format, v) || l.hub.uplinkFailure(format, v) {
 		l.logger.Debugf(format, v...)
 		return
 	}
@@ -98,6 +99,16 @@ func (l serverLog) Errorf(format string, v ...any) {
 		}
 	}
 	l.logger.Errorf(format, v...)
+}
+
+// writeToClosedRoute reports whether a line is about a write to a route that the peer has just closed, as it does when it
+// stops. keepRoute logs the loss of a route.
+func writeToClosedRoute(format string, v []any) bool {
+	if !aboutRoute(format) || !strings.HasSuffix(format, "Error flushing: %v") || len(v) != 1 {
+		return false
+	}
+	err, _ := v[0].(error)
+	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
 // source returns the host:port at the start of a log line's format, or "".

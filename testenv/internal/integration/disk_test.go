@@ -90,7 +90,9 @@ func (d *fullDisks) publish(size int) error {
 	body := append([]byte(text), bytes.Repeat([]byte{'x'}, max(size-len(text), 0))...)
 	// The id keeps a retry after an unknown outcome from being stored twice.
 	id := jetstream.WithMsgID(fmt.Sprint(d.sent + 1))
-	_, err := d.js.Publish(bounded(d.t), "q.x", body, jetstream.WithRetryAttempts(0), id)
+	ctx, cancel := context.WithTimeout(d.t.Context(), attempt)
+	defer cancel()
+	_, err := d.js.Publish(ctx, "q.x", body, jetstream.WithRetryAttempts(0), id)
 	if err == nil {
 		d.sent++
 	}
