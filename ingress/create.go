@@ -7,7 +7,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -69,7 +71,7 @@ func (e *engine) goLive(st *stream) {
 		e.tasks.Go(func() { e.abortCreate(st, row, jsapi.ErrInvalidConfig(err.Error())) })
 		return
 	}
-	before, _ := st.acct.connStatus()
+	before, _ := st.acct.ConnStatus()
 	if err := st.subscribe(); err != nil {
 		e.failed(st, "cannot subscribe to the subjects of a new stream", err)
 		return
@@ -78,11 +80,11 @@ func (e *engine) goLive(st *stream) {
 	info := e.view(st).Info(e.Wall())
 	info.Domain, info.Cluster = "", clustered(info.Cluster)
 	e.tasks.Go(func() {
-		if err := acct.conn.Flush(ctx); err != nil {
+		if err := acct.Conn.Flush(ctx); err != nil {
 			e.failed(st, "cannot flush the subscriptions of a new stream", err)
 			return
 		}
-		if now, _ := acct.connStatus(); now.Rejections != before.Rejections {
+		if now, _ := acct.ConnStatus(); now.Rejections != before.Rejections {
 			e.abortCreate(st, row, jsapi.WithText(jsapi.CodeInsufficientResources,
 				"the server rejected a subscription of the stream: "+now.Rejection))
 			return
@@ -139,15 +141,15 @@ func (e *engine) abortCreate(st *stream, row record.StreamRow, why *jsapi.Error)
 const lateAnswer = time.Minute
 
 // rowCall is the request that a row carries, for its answer.
-func (s *Server) rowCall(a *account, row *record.StreamRow, verb jsapi.Verb) *api.Call {
+func (s *Server) rowCall(a *accounts.Account, row *record.StreamRow, verb jsapi.Verb) *api.Call {
 	return s.lateCall(a, row.Name, verb, row.Request)
 }
 
 // lateCall is a request that came to another leader, or to another term, for its answer.
-func (s *Server) lateCall(a *account, stream string, verb jsapi.Verb, r *record.Request) *api.Call {
+func (s *Server) lateCall(a *accounts.Account, stream string, verb jsapi.Verb, r *record.Request) *api.Call {
 	reply := ""
 	if r != nil && s.now() < r.Deadline+int64(lateAnswer) {
 		reply = r.Reply
 	}
-	return s.apiCall(&call{acct: a, req: jsapi.Request{Verb: verb, Stream: stream}, msg: &Msg{Reply: reply}})
+	return s.apiCall(&call{acct: a, req: jsapi.Request{Verb: verb, Stream: stream}, msg: &ports.Msg{Reply: reply}})
 }

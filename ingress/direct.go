@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/direct"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -20,9 +21,9 @@ func (e *engine) directGet(c *call) {
 	switch {
 	case st != nil && e.await(st, &event{kind: evAPI, call: c}):
 	case st != nil && st.shown.Config.AllowDirect:
-		r := direct.Request{Client: (*directClient)(c), Header: c.msg.Header, Body: c.msg.Data, LastFor: c.req.Rest}
+		r := direct.Request{Client: &directClient{c, e.srv}, Header: c.msg.Header, Body: c.msg.Data, LastFor: c.req.Rest}
 		if !e.gets.Serve(&st.Stream, &r) {
-			e.srv.dropped.Add(1)
+			c.acct.CountRejected()
 			e.srv.apiCall(c).Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		}
 	case e.Term.Check() != nil || e.Planner.Err() != nil:
@@ -49,12 +50,15 @@ func (c *call) directError(body []byte) {
 }
 
 // directClient is a call as direct.Client.
-type directClient call
+type directClient struct {
+	*call
+	srv *Server
+}
 
 // Send implements direct.Client.
 func (c *directClient) Send(header, body []byte) error {
-	err := c.acct.link.Send(&Outgoing{Subject: c.msg.Reply, Header: header, Body: body, Fenced: true})
-	c.acct.delivered.Store(true)
+	err := c.acct.Link.Send(&ports.Outgoing{Subject: c.msg.Reply, Header: header, Body: body, Fenced: true})
+	c.acct.NoteDelivery()
 	return err
 }
 
@@ -82,7 +86,7 @@ type requester struct {
 func (c *directClient) NoResponders() { c.acct.NoResponders(c.msg.Subject, c.msg.Reply) }
 
 // Hold implements direct.Client.
-func (c *directClient) Hold() { c.acct.srv.hold((*call)(c)) }
+func (c *directClient) Hold() { c.srv.hold(c.call) }
 
 // getHolder is the holder of the direct gets of event groups. They follow the same rules, but come by the hundred
 // thousand, so they have their own budget and cost one append and one comparison per sweep.
@@ -107,7 +111,7 @@ func (h *getHolder) add(c *call) bool {
 		h.groups = make(map[uint32][]*call)
 	}
 	h.groups[c.group] = append(h.groups[c.group], c)
-	h.bytes += c.msg.size()
+	h.bytes += ports.Size(c.msg)
 	return true
 }
 
@@ -143,7 +147,7 @@ func (h *getHolder) takeLocked(group uint32, pick func(*call) bool) (picked []*c
 			return false
 		}
 		picked = append(picked, c)
-		h.bytes -= c.msg.size()
+		h.bytes -= ports.Size(c.msg)
 		return true
 	})
 	if len(calls) == 0 {

@@ -9,12 +9,14 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
 	"github.com/holdfast-mq/holdfast/ingress/internal/direct"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -37,7 +39,7 @@ const (
 type event struct {
 	kind   eventKind
 	stream *stream
-	msg    *Msg
+	msg    *ports.Msg
 	at     time.Time // of arrival
 	call   *call
 	fn     func(*engine)
@@ -48,9 +50,17 @@ type event struct {
 // size is what a client's request counts in a queue.
 func (ev *event) size() int {
 	if ev.kind == evAPI {
-		return ev.call.msg.size()
+		return ports.Size(ev.call.msg)
 	}
-	return ev.msg.size()
+	return ports.Size(ev.msg)
+}
+
+// account returns the account of a client's request.
+func (ev *event) account() *accounts.Account {
+	if ev.kind == evAPI {
+		return ev.call.acct
+	}
+	return ev.stream.acct
 }
 
 // engine is one leadership term of one group on this node, or a part of it: see Server.Lead. All fields but the
@@ -102,13 +112,13 @@ type engine struct {
 	// Push consumers: see push.go.
 	pushing       map[record.StreamID]struct{} // streams that have some and are still to be loaded
 	interestWaits atomic.Int32
-	rows          Rows
+	rows          ports.Rows
 }
 
 // checkEvery is how often waiting operations are checked for their timeout.
 const checkEvery = 250 * time.Millisecond
 
-func newEngine(ctx context.Context, srv *Server, group uint32, term Term, store Store) *engine {
+func newEngine(ctx context.Context, srv *Server, group uint32, term ports.Term, store ports.Store) *engine {
 	ctx, cancel := context.WithCancel(ctx)
 	e := &engine{
 		Group: leader.NewGroup(srv.log.With(zap.Uint32("group", group), zap.Uint64("term", term.Number())), term, store),
@@ -280,7 +290,7 @@ func (e *engine) publish(ev *event, leading bool) { //nolint:revive // flag-para
 	}
 	op.Arrived, op.Lane = e.Arrived(ev.at), st.Row.ID
 	if !e.admitPublish(st.acct.Name, m.Reply, op.Base()) {
-		e.srv.dropped.Add(1)
+		st.acct.CountRejected()
 		op.Refuse(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		return
 	}

@@ -3,13 +3,15 @@ package ingress
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
 	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -89,7 +91,7 @@ func (e *engine) park(ev *event) bool {
 	if ev.kind != evPublish && ev.kind != evAck && ev.kind != evNext {
 		return false
 	}
-	if e.handoff.parked.offer(*ev, ev.msg.size()) != taken {
+	if e.handoff.parked.offer(*ev, ports.Size(ev.msg)) != taken {
 		e.srv.overloaded(e.Term, ev)
 	}
 	return true
@@ -135,7 +137,7 @@ func (e *engine) cancelHandoff() {
 // openPulls sums the pull requests of each inbox: a worker gets one status, however many requests it has open.
 type openPulls map[inboxes.Inbox]inboxes.Pull
 
-func (o openPulls) add(a *account, reply string, q *jsapi.NextRequest) {
+func (o openPulls) add(a *accounts.Account, reply string, q *jsapi.NextRequest) {
 	in, p := inboxes.Inbox{Account: a.Name, Subject: reply}, describePull(q)
 	sum := o[in]
 	if isLoop(sum) && isLoop(p) {
@@ -182,24 +184,22 @@ func (e *engine) stopForHandoff() {
 // then every message that arrived in between is answered or passed on.
 func (e *engine) release(pulls openPulls) {
 	s := e.srv
-	ctx, cancel := context.WithTimeout(s.ctx, time.Duration(s.cfg.Plan.Timeout)-unknownAfter)
+	ctx, cancel := context.WithTimeout(s.scope.Ctx, time.Duration(s.cfg.Plan.Timeout)-unknownAfter)
 	defer cancel()
-	if err := s.cfg.AwaitSuccessor(ctx, e.group, e.Term.Number(), e.woken.Load() && !s.anyDetached()); err != nil {
+	if err := s.cfg.AwaitSuccessor(ctx, e.group, e.Term.Number(), e.woken.Load() && !s.accounts.AnyDetached()); err != nil {
 		e.Log.Info("no successor serves after the leadership transfer", zap.Error(err))
 	} else {
-		sleep(ctx, routeGrace)
+		scope.Sleep(ctx, routeGrace)
 	}
 	e.unsubscribe()
-	for _, a := range s.accounts {
-		a.flush() // what the hub had sent is in the queue afterwards
-	}
+	s.accounts.Flush() // what the hub had sent is in the queue afterwards
 	var publishes []handover.Publish
 	for _, ev := range append(e.handoff.parked.close(), e.q.close()...) {
 		switch ev.kind {
 		case evPublish:
 			publishes = append(publishes, describePublish(ev.stream, ev.msg))
 		case evAck:
-			ev.stream.acct.forwardAck(ev.msg)
+			ev.stream.acct.ForwardAck(ev.msg)
 		case evNext:
 			q, _ := jsapi.ParseNextRequest(ev.msg.Data) // the successor reports a bad request
 			pulls.add(ev.stream.acct, ev.msg.Reply, &q)
@@ -212,10 +212,10 @@ func (e *engine) release(pulls openPulls) {
 	s.endOpenPulls(ctx, e.group, pulls)
 	close(e.released)
 	if len(publishes) > 0 {
-		sleep(s.ctx, unknownAfter)
+		scope.Sleep(s.scope.Ctx, unknownAfter)
 	}
 	for _, p := range publishes {
-		s.tellLost(&lost{acct: s.account(p.Account), reply: p.Reply, stream: p.Stream})
+		s.tellLost(&lost{acct: s.accounts.Get(p.Account), reply: p.Reply, stream: p.Stream})
 	}
 }
 
@@ -237,16 +237,5 @@ func (s *Server) endOpenPulls(ctx context.Context, group uint32, pulls openPulls
 		for _, w := range some {
 			s.endPulls(w.Inbox, w.Pull)
 		}
-	}
-}
-
-// forwardAck publishes an ack again for the successor. Acks are idempotent.
-func (a *account) forwardAck(m *Msg) {
-	reply := m.Reply
-	if strings.HasPrefix(reply, "_R_.") { // reserved for the server: the ack counts, and its sender asks again
-		reply = ""
-	}
-	if err := a.conn.Publish(m.Subject, reply, m.Header, m.Data); err != nil {
-		a.srv.log.Warn("ack not passed to the new leader; its message will be redelivered", zap.Error(err))
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
 )
@@ -30,7 +31,7 @@ func inTransfer(t *testing.T, f func(t *testing.T, x *transferTest)) {
 	x := &transferTest{}
 	cfg := Config{AwaitSuccessor: func(ctx context.Context, group uint32, term uint64, pulls bool) error {
 		for !x.next.srv.Claim(group, term, pulls) {
-			if !sleep(ctx, time.Millisecond) {
+			if !scope.Sleep(ctx, time.Millisecond) {
 				return ctx.Err()
 			}
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 )
 
 // Successors carries the publishes of a planned transfer to the next leader. Both methods call Server.Handover with the
@@ -47,14 +48,14 @@ func newHandover(e *engine) *handover.Gate {
 		st := e.byName[directory.Key{Account: p.Account, Name: p.Stream}]
 		e.byNameMu.RUnlock()
 		if st != nil {
-			st.enqueuePublish(&Msg{Subject: p.Subject, Reply: p.Reply, Header: p.Header, Data: p.Data})
-		} else if a := s.account(p.Account); a != nil && p.Reply != "" {
+			st.enqueuePublish(&ports.Msg{Subject: p.Subject, Reply: p.Reply, Header: p.Header, Data: p.Data})
+		} else if a := s.accounts.Get(p.Account); a != nil && p.Reply != "" {
 			s.limbo.add(lost{acct: a, reply: p.Reply, stream: p.Stream, at: time.Now()})
 		}
 	})
 }
 
-func describePublish(st *stream, m *Msg) handover.Publish {
+func describePublish(st *stream, m *ports.Msg) handover.Publish {
 	return handover.Publish{
 		Account: st.acct.Name, Stream: st.name, Subject: m.Subject, Reply: m.Reply, Header: m.Header, Data: m.Data,
 	}

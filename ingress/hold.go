@@ -5,6 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -144,16 +146,16 @@ func (h *holder) add(c *call) (out []*call) {
 			return append(out, c)
 		}
 		out = append(out, h.calls[i])
-		h.bytes -= h.calls[i].msg.size()
+		h.bytes -= ports.Size(h.calls[i].msg)
 		h.calls = slices.Delete(h.calls, i, i+1)
 	}
 	h.calls = append(h.calls, c)
-	h.bytes += c.msg.size()
+	h.bytes += ports.Size(c.msg)
 	return out
 }
 
 // voidSpares makes the spare creates void whose work a request changes that has come.
-func (s *Server) voidSpares(a *account, req *jsapi.Request) {
+func (s *Server) voidSpares(a *accounts.Account, req *jsapi.Request) {
 	s.held.mu.Lock()
 	defer s.held.mu.Unlock()
 	for _, calls := range [][]*call{s.held.calls, s.held.trying} {
@@ -183,7 +185,7 @@ func (s *Server) retryHeld() {
 	defer t.Stop()
 	for {
 		select {
-		case <-s.ctx.Done():
+		case <-s.scope.Ctx.Done():
 			return
 		case <-t.C:
 		}

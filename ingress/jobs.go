@@ -19,7 +19,7 @@ const jobCountsWait = time.Second
 // JobCounts returns the counts of the job queues that this node leads. It leaves out a group that is too busy to reply.
 func (s *Server) JobCounts() (all []JobCounts) {
 	for group := range s.cfg.Groups {
-		ctx, cancel := context.WithTimeout(s.ctx, jobCountsWait)
+		ctx, cancel := context.WithTimeout(s.scope.Ctx, jobCountsWait)
 		report, err := s.Report(ctx, group+1, ReportQuery{})
 		cancel()
 		if err != nil {

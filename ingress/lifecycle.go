@@ -18,7 +18,7 @@ import (
 
 // metaCall answers what belongs to the leader of group 0.
 func (s *Server) metaCall(c *call) {
-	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.HoldFor)
+	ctx, cancel := context.WithTimeout(s.scope.Ctx, s.cfg.HoldFor)
 	defer cancel()
 	if c.req.Verb == jsapi.VerbDirectGet && c.group != 0 {
 		s.confirmAbsent(ctx, c)
@@ -71,13 +71,13 @@ func (s *Server) absent(ac *api.Call) {
 
 // apiCall wraps a call so that its answer is counted and sent.
 func (s *Server) apiCall(c *call) *api.Call {
-	ac := &api.Call{Req: c.req, Header: c.msg.Header, Body: c.msg.Data, Limit: c.acct.replyLimit}
+	ac := &api.Call{Req: c.req, Header: c.msg.Header, Body: c.msg.Data, Limit: c.acct.ReplyLimit}
 	if c.req.Verb == jsapi.VerbDirectGet { // not counted, and only errors come this way
 		ac.Reply = c.directError
 		return ac
 	}
-	ac.Reply = func(body []byte) { c.acct.reply(ac, c.msg.Reply, body) }
-	ac.Failed = func() { c.acct.requests.errors.Add(1) }
+	ac.Reply = func(body []byte) { c.acct.Reply(ac, c.msg.Reply, body) }
+	ac.Failed = c.acct.CountError
 	return ac
 }
 

@@ -531,7 +531,7 @@ func TestHoldMax(t *testing.T) {
 func TestAccountWithoutJetStream(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.srv.accounts["A"].JetStream = false
+		n.srv.accounts.Get("A").JetStream = false
 		n.wantError(n.send("$JS.API.INFO", "", ""), jsapi.CodeNotEnabledForAccount, "")
 		n.w.meta.set(func() { n.w.meta.leader = "n2" })
 		n.silent(n.send("$JS.API.INFO", "", ""), "the leader of group 0 answers")

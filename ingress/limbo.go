@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 )
 
 // DefaultLimboMax is how many publishes may wait to be told "outcome unknown".
@@ -25,7 +27,7 @@ type limbo struct {
 
 // lost is one publish whose outcome is unknown.
 type lost struct {
-	acct          *account
+	acct          *accounts.Account
 	reply, stream string
 	at            time.Time // of arrival
 }

@@ -43,7 +43,7 @@ func TestFullQueueWithoutALease(t *testing.T) {
 		defer n.stall()()
 		n.term.set(func() { n.term.lease = false })
 		var last string
-		for dropped := n.srv.dropped.Load(); n.srv.dropped.Load() == dropped; {
+		for dropped := n.srv.Stats().Refused; n.srv.Stats().Refused == dropped; {
 			last = n.publish("s.a", "", "x")
 		}
 		pass(plan.DefaultTimeout - time.Millisecond)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -31,7 +32,7 @@ func (s *Server) overflow(c *call) {
 		return
 	}
 	o := overflowed{call: &call{
-		acct: c.acct, req: c.req, msg: &Msg{Subject: c.msg.Subject, Reply: c.msg.Reply},
+		acct: c.acct, req: c.req, msg: &ports.Msg{Subject: c.msg.Subject, Reply: c.msg.Reply},
 		at: c.at, group: c.group, mine: c.mine,
 	}}
 	if leader, _ := s.meta.GroupLeader(c.group); leader != s.cfg.Node {
@@ -42,7 +43,7 @@ func (s *Server) overflow(c *call) {
 	fits := h.overflowBytes < maxOverflowBytes
 	if fits {
 		h.overflow = append(h.overflow, o)
-		h.overflowBytes += o.msg.size()
+		h.overflowBytes += ports.Size(o.msg)
 	}
 	h.mu.Unlock()
 	if !fits && o.leader == "" { // otherwise an immediate error would overtake the leader's reply
@@ -68,7 +69,7 @@ func (s *Server) sweepOverflow() {
 		default:
 			return false
 		}
-		freed += o.msg.size()
+		freed += ports.Size(o.msg)
 		return true
 	})
 	h.mu.Lock()
@@ -91,7 +92,9 @@ func (s *Server) rejectLeaderless(calls []*call, reason string) {
 	if len(calls) == 0 {
 		return
 	}
-	s.dropped.Add(uint64(len(calls)))
+	for _, c := range calls {
+		c.acct.CountRejected()
+	}
 	if s.cfg.RepliesWithoutLeader == nil {
 		return
 	}
@@ -99,7 +102,7 @@ func (s *Server) rejectLeaderless(calls []*call, reason string) {
 	e := jsapi.WithText(jsapi.CodeClusterNotAvail,
 		reason+"; the request may or may not have been executed, check the result and retry")
 	for _, c := range calls {
-		if replies || c.mine || c.req.Verb == jsapi.VerbDirectGet && c.acct.routesGets() {
+		if replies || c.mine || c.req.Verb == jsapi.VerbDirectGet && s.routesGetsOf(c.acct) {
 			s.apiCall(c).Error(e)
 		}
 	}

@@ -5,8 +5,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
+	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -33,16 +35,16 @@ func (p *leaderProbe) offer(stream directory.Key) {
 // leaderSubscribes reports whether this node's hub knows a leader's subscriptions for a stream. It asks about acks,
 // which a leader subscribes together with pulls, because every pull subject also matches the watcher.
 func (s *Server) leaderSubscribes(stream directory.Key) bool {
-	a := s.account(stream.Account)
+	a := s.accounts.Get(stream.Account)
 	// The leader may use the other form during an upgrade or a change of the configuration.
-	return s.cfg.Subscribed(a.Name, ackScope{}.prefix()+stream.Name+".probe") ||
-		s.cfg.Subscribed(a.Name, a.longAcks.prefix()+stream.Name+".probe")
+	return s.cfg.Subscribed(a.Name, accounts.ShortAckPrefix+stream.Name+".probe") ||
+		s.cfg.Subscribed(a.Name, a.LongAckPrefix()+stream.Name+".probe")
 }
 
 // LeadersSubscribe reports whether this node's hub knows a leader's subscriptions for the first stream of each account.
 // A new route announces the accounts one by one, on several connections.
 func (s *Server) LeadersSubscribe() bool {
-	for name, a := range s.accounts {
+	for name, a := range s.accounts.All() {
 		if !a.JetStream || s.cfg.Subscribed == nil {
 			continue
 		}
@@ -56,7 +58,7 @@ func (s *Server) LeadersSubscribe() bool {
 
 // watchLeaders probes every group until the server closes.
 func (s *Server) watchLeaders() {
-	for sleep(s.ctx, probeEvery) {
+	for scope.Sleep(s.scope.Ctx, probeEvery) {
 		for group := range s.cfg.Groups {
 			s.probeLeader(group + 1)
 		}
@@ -106,6 +108,6 @@ func (s *Server) wakeOwn(group uint32, workers []inboxes.Worker) {
 		}
 	}
 	if len(loops) > 0 {
-		s.tasks.Go(func() { s.endOpenPulls(s.ctx, group, loops) })
+		s.scope.Go(func() { s.endOpenPulls(s.scope.Ctx, group, loops) })
 	}
 }

@@ -122,14 +122,14 @@ func (g *pullGate) merge(in inboxes.Inbox, loop *wokenLoop, pull event) {
 func (g *pullGate) reconnected(w inboxes.Worker, subscription any) bool {
 	s := g.e.srv
 	moved, known := s.watcher.registries[g.e.group].Moved(w, subscription, time.Now())
-	l, ok := s.account(w.Inbox.Account).link.(resubscriptions)
+	l, ok := s.accounts.Get(w.Inbox.Account).Link.(resubscriptions)
 	return ok && l.TakeResubscribed(w.Inbox.Subject) && !known || moved
 }
 
 // remember notes the subscription of a loop that another node has reported.
 func (g *pullGate) remember(w inboxes.Worker) {
 	s := g.e.srv
-	if subscription, _ := s.account(w.Inbox.Account).FindReceiver(w.Inbox.Subject); subscription != nil {
+	if subscription, _ := s.accounts.Get(w.Inbox.Account).FindReceiver(w.Inbox.Subject); subscription != nil {
 		w.Pull.Batch, w.Pull.Stale, w.Pull.Served, w.Pull.Keep = 1, false, false, keepInbox
 		s.watcher.registries[g.e.group].Moved(w, subscription, time.Now())
 	}

@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -44,6 +45,6 @@ func (e *engine) ack(ev *event) {
 }
 
 // turnAway tells a pull request that came after the end of the term that it has ended.
-func (st *stream) turnAway(m *Msg) {
+func (st *stream) turnAway(m *ports.Msg) {
 	st.acct.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusLeadershipChange), nil)
 }

@@ -5,49 +5,10 @@ import (
 	"context"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
-
-// subscriberTable is a Link that knows the subscriptions of its account; see link.Link. Without it, a push consumer
-// checks Link.Interest only when it is loaded or updated.
-type subscriberTable interface {
-	Subscribed(subject, queue string) bool
-	HasSubscriber(subject string) bool
-	WatchSubscribers(subject string, changed func()) (cancel func())
-}
-
-// RequestFenced implements consumer.PushSender.
-func (a *account) RequestFenced(subject, reply string, header []byte) {
-	a.post(&Outgoing{Subject: subject, Reply: reply, Header: header, Fenced: true})
-}
-
-// Subscribed implements consumer.PushSender.
-func (a *account) Subscribed(subject, queue string) bool {
-	if t, ok := a.link.(subscriberTable); ok {
-		return t.Subscribed(subject, queue)
-	}
-	return a.link.Interest(subject, time.Time{})
-}
-
-// HasSubscriber implements consumer.PushSender.
-func (a *account) HasSubscriber(subject string) bool {
-	if t, ok := a.link.(subscriberTable); ok {
-		return t.HasSubscriber(subject)
-	}
-	return a.link.Interest(subject, time.Time{})
-}
-
-// WatchSubscribers implements consumer.PushSender.
-func (a *account) WatchSubscribers(subject string, changed func()) (cancel func()) {
-	if t, ok := a.link.(subscriberTable); ok {
-		return t.WatchSubscribers(subject, changed)
-	}
-	return func() {}
-}
-
-// MaxPayload implements consumer.PushSender.
-func (a *account) MaxPayload() int { return a.link.MaxPayload() }
 
 // resumePush loads the streams that have push consumers at the start of a term: no request would. So it does with
 // job queues, whose leases expire. It waits until the hub has the subscriptions for their acks.
@@ -104,7 +65,7 @@ const (
 // link. Subscriptions and requests arrive on different connections, and a client that unsubscribes and binds again must
 // not be told that the consumer is still bound. It returns false if the request is to be handled now.
 func (e *engine) awaitInterest(st *stream, c *call) bool {
-	l, ok := st.acct.link.(flusher)
+	l, ok := st.acct.Link.(ports.Flusher)
 	asks := c.req.Verb == jsapi.VerbConsumerInfo || c.req.Verb == jsapi.VerbConsumerCreate ||
 		c.req.Verb == jsapi.VerbConsumerDurableCreate
 	if !ok || !asks || c.interestKnown || !st.consumers.IsPush(c.req.Consumer) ||

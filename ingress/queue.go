@@ -3,6 +3,7 @@ package ingress
 import (
 	"sync"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -101,8 +102,8 @@ func (q *queue) close() []event {
 }
 
 // overloaded answers a request that found the group's queue full.
-func (s *Server) overloaded(term Term, ev *event) {
-	s.dropped.Add(1)
+func (s *Server) overloaded(term ports.Term, ev *event) {
+	ev.account().CountRejected()
 	st, m := ev.stream, ev.msg
 	leading := term.Check() == nil
 	switch {

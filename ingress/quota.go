@@ -23,7 +23,7 @@ func (s *Server) openQuotas() {
 	s.quota = quota.NewLedger(s.cfg.Groups, func(group uint32) quota.Replica { return s.read(group) }, s.log)
 	s.quota.SetLimits(s.cfg.Quotas)
 	s.dir.SetAdmission(s.admit)
-	s.tasks.Go(func() { s.quota.Run(s.ctx) })
+	s.scope.Go(func() { s.quota.Run(s.scope.Ctx) })
 }
 
 // accountEnv is streamEnv with the limits that apply to an account's streams.

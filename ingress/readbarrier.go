@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
@@ -25,7 +26,7 @@ func (e *engine) awaitUnacked(c *call) bool {
 		return false
 	}
 	b := &readBarrier{st: st, c: c}
-	b.Lane, b.Size = st.Row.ID, c.msg.size()+leader.EventOverhead
+	b.Lane, b.Size = st.Row.ID, ports.Size(c.msg)+leader.EventOverhead
 	b.Arrived = e.Arrived(time.Now().Add(maxBarrierWait)) - e.Planner.Config().Timeout // the planner's timeout ends the wait
 	if !e.Planner.Admit(b.Size) {
 		return false
@@ -56,7 +57,7 @@ func (b *readBarrier) release() {
 	}
 	b.c, c.passedBarrier = nil, true
 	ev := event{kind: evAPI, call: c}
-	switch e.q.offer(ev, c.msg.size()) {
+	switch e.q.offer(ev, ports.Size(c.msg)) {
 	case full:
 		e.srv.overloaded(e.Term, &ev)
 	case closed:

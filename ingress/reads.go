@@ -5,6 +5,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/fair"
 	"github.com/holdfast-mq/holdfast/ingress/internal/pace"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 )
 
 const (
@@ -38,7 +39,7 @@ func (e *engine) request(c *call) {
 	case q.Len() == 0 && !e.Overtime():
 		e.read(c)
 	case q.Bytes(c.stream()) < maxReads && q.Total() < e.srv.cfg.QueueBytes:
-		q.Push(c.stream(), c, c.msg.size())
+		q.Push(c.stream(), c, ports.Size(c.msg))
 	default:
 		e.srv.overloaded(e.Term, &event{kind: evAPI, call: c})
 	}
@@ -67,7 +68,7 @@ func (e *engine) read(c *call) {
 		if len(r.paused) == 0 {
 			r.pace.Wait()
 		}
-		r.paused, r.pausedBytes = append(r.paused, c), r.pausedBytes+c.msg.size()
+		r.paused, r.pausedBytes = append(r.paused, c), r.pausedBytes+ports.Size(c.msg)
 	default:
 		e.srv.overloaded(e.Term, &event{kind: evAPI, call: c})
 	}
@@ -82,7 +83,7 @@ func (r *readQueue) meter(c *call, ac *api.Call) {
 	ac.Reply = func(body []byte) {
 		reply(body)
 		if len(body) > largeReply {
-			c.acct.delivered.Store(true)
+			c.acct.NoteDelivery()
 			r.pace.Sent(len(body))
 		}
 	}
@@ -91,7 +92,7 @@ func (r *readQueue) meter(c *call, ac *api.Call) {
 // resume lines the paused requests up again.
 func (r *readQueue) resume() {
 	for _, c := range r.paused {
-		r.lanes.Push(c.stream(), c, c.msg.size())
+		r.lanes.Push(c.stream(), c, ports.Size(c.msg))
 	}
 	r.paused, r.pausedBytes = nil, 0
 }

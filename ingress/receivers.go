@@ -2,10 +2,8 @@ package ingress
 
 import (
 	"bytes"
-	"context"
 	"encoding/gob"
 	"slices"
-	"time"
 
 	"go.uber.org/zap"
 
@@ -13,49 +11,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
-
-// Receivers knows the subscriptions of this node's hub at this instant; see hub.Receivers. The interest table of a Link
-// lags behind it.
-type Receivers interface {
-	// Find reports whether a message to subject may reach anybody. The subscription is comparable, and nil if its
-	// messages cannot be counted.
-	Find(account, subject string) (subscription any, reachable bool)
-	// Received returns how many messages the hub has passed to a subscription, which may have ended.
-	Received(subscription any) uint64
-	// Server returns the ID of the hub of a subscription's client, and whether that is behind a route.
-	Server(subscription any) (id string, routed bool)
-}
-
-// FindReceiver implements consumer.Receivers.
-func (a *account) FindReceiver(inbox string) (subscription any, reachable bool) {
-	if a.srv.cfg.Receivers == nil {
-		return nil, true
-	}
-	return a.srv.cfg.Receivers.Find(a.Name, inbox)
-}
-
-// Received implements consumer.Receivers.
-func (a *account) Received(subscription any) uint64 {
-	return a.srv.cfg.Receivers.Received(subscription)
-}
-
-// Routed implements consumer.Receivers.
-func (a *account) Routed(subscription any) bool {
-	_, routed := a.srv.cfg.Receivers.Server(subscription)
-	return routed && a.srv.cfg.AskReceived != nil
-}
-
-// AfterFlush implements consumer.Receivers.
-func (a *account) AfterFlush(since time.Time, done func(processed bool)) {
-	a.srv.tasks.Go(func() {
-		ctx, cancel := context.WithTimeout(a.srv.ctx, flushFor)
-		defer cancel()
-		l, ok := a.link.(flusher)
-		flushed := !ok || l.Flush(ctx) == nil
-		changed, down := a.link.Down()
-		done(flushed && !down && changed.Before(since))
-	})
-}
 
 // receivedQuery asks the hub Server how many messages the ended subscription of an inbox received.
 type receivedQuery struct {

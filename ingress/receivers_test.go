@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -194,7 +195,7 @@ func TestReconnectedLoopKeepsOnePull(t *testing.T) {
 		n.stream(nil)
 		n.consumer("C", nil)
 		l := &resubscribingLink{Link: n.hub.link}
-		n.srv.engine(1).Post(func() { n.srv.account("A").link = l })
+		n.srv.engine(1).Post(func() { n.srv.accounts.Get("A").Link = l })
 		pullThrough("loop", loopPull, n)
 		l.again.Store("loop", true)
 		pullThrough("loop", loopPull, n)
@@ -215,7 +216,7 @@ func TestSuccessorNoticesThatABusyLoopHasReconnected(t *testing.T) {
 	cfg := watching(new([]*node))
 	cfg.Receivers = r
 	cfg.AwaitSuccessor = func(ctx context.Context, group uint32, term uint64, pulls bool) error {
-		for !next.srv.Claim(group, term, pulls) && sleep(ctx, time.Millisecond) {
+		for !next.srv.Claim(group, term, pulls) && scope.Sleep(ctx, time.Millisecond) {
 		}
 		return ctx.Err()
 	}

@@ -13,6 +13,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -49,12 +51,12 @@ type getRouter struct {
 
 func (s *Server) routesGets() bool { return s.cfg.RelayGets != nil && s.cfg.Groups == 1 }
 
-// routesGets is false for an account without JetStream, whose requests the leader of group 0 rejects.
-func (a *account) routesGets() bool { return a.JetStream && a.srv.routesGets() }
+// routesGetsOf is false for an account without JetStream, whose requests the leader of group 0 rejects.
+func (s *Server) routesGetsOf(a *accounts.Account) bool { return a.JetStream && s.routesGets() }
 
 // apiSubjects are controlSubjects, with subjects that the routes carry if every node must receive the direct gets.
-func (a *account) apiSubjects() []string {
-	if a.routesGets() {
+func (s *Server) apiSubjects(a *accounts.Account) []string {
+	if s.routesGetsOf(a) {
 		return controlSubjects()
 	}
 	subjects := slices.DeleteFunc(controlSubjects(), func(s string) bool { return s == localGets })
@@ -79,12 +81,12 @@ func (s *Server) attractGets() {
 	if r.led = time.Now(); r.cancels != nil {
 		return
 	}
-	for _, a := range s.accounts {
-		if a.Silent || !a.routesGets() {
+	for _, a := range s.accounts.All() {
+		if a.Silent || !s.routesGetsOf(a) {
 			continue
 		}
-		for _, prefix := range s.prefixes {
-			cancel, err := a.conn.Subscribe(prefix+"."+routedGets, func(*Msg) {})
+		for _, prefix := range s.accounts.APIPrefixes() {
+			cancel, err := a.Conn.Subscribe(prefix+"."+routedGets, func(*ports.Msg) {})
 			if err != nil {
 				s.log.Warn("cannot subscribe to direct gets", zap.String("account", a.Name), zap.Error(err))
 				continue
@@ -97,7 +99,7 @@ func (s *Server) attractGets() {
 // relayedGet is a get on its way to a new leader.
 type relayedGet struct {
 	Account, Prefix string
-	Msg             *Msg
+	Msg             *ports.Msg
 }
 
 // relayHeld sends the next page of the held gets that the leader may have missed. It returns the time since which gets
@@ -119,7 +121,7 @@ func (s *Server) relayHeld(leader string) (since time.Time, known bool) {
 		return since, true
 	}
 	r.busy.Store(true)
-	s.tasks.Go(func() {
+	s.scope.Go(func() {
 		defer r.busy.Store(false)
 		if err := s.relay(leader, calls); err != nil {
 			for _, c := range calls {
@@ -142,7 +144,7 @@ func (s *Server) relay(leader string, calls []*call) error {
 	if err := gob.NewEncoder(&page).Encode(gets); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(s.ctx, 2*sureAfter)
+	ctx, cancel := context.WithTimeout(s.scope.Ctx, 2*sureAfter)
 	defer cancel()
 	return s.cfg.RelayGets(ctx, leader, relayGroup, page.Bytes())
 }
@@ -160,7 +162,7 @@ func (s *Server) ServeGets(group uint32, page []byte) error {
 	}
 	e.Post(e.seenGets.extend)
 	for _, g := range gets {
-		a := s.account(g.Account)
+		a := s.accounts.Get(g.Account)
 		if a == nil || g.Msg == nil {
 			continue
 		}

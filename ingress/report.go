@@ -137,7 +137,7 @@ func (s *Server) StreamNames(group uint32, q ReportQuery) []StreamName {
 
 func (s *Server) selectRows(group uint32, q ReportQuery) []record.StreamRow {
 	selected := func(r *record.StreamRow) bool {
-		a := s.account(r.Account)
+		a := s.accounts.Get(r.Account)
 		return r.Group == group && r.Phase == record.StreamLive && (q.Stream == "" || r.Name == q.Stream) &&
 			a != nil && a.JetStream && nameOf(r).Compare(q.After) > 0
 	}

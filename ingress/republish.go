@@ -10,9 +10,11 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/fair"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/pace"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/link"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -37,8 +39,8 @@ type republisher struct {
 
 // streamCopy is one message to republish.
 type streamCopy struct {
-	Outgoing
-	acct   *account
+	ports.Outgoing
+	acct   *accounts.Account
 	stream string
 }
 
@@ -69,7 +71,7 @@ func (s *Server) Republished() (sent, dropped uint64) {
 
 // Republish implements publish.Republisher.
 func (st *stream) Republish(subject string, header, body []byte) {
-	st.e.srv.copies.add(st.Row.ID, &streamCopy{Outgoing{Subject: subject, Header: header, Body: body}, st.acct, st.name})
+	st.e.srv.copies.add(st.Row.ID, &streamCopy{ports.Outgoing{Subject: subject, Header: header, Body: body}, st.acct, st.name})
 }
 
 func (r *republisher) add(stream record.StreamID, c *streamCopy) {
@@ -121,8 +123,8 @@ func (r *republisher) send(c *streamCopy) bool {
 
 // hand gives a copy to the link, and returns false if the link is full. The lock is held.
 func (r *republisher) hand(c *streamCopy) bool {
-	err := c.acct.link.Send(&c.Outgoing)
-	c.acct.delivered.Store(true)
+	err := c.acct.Link.Send(&c.Outgoing)
+	c.acct.NoteDelivery()
 	switch {
 	case errors.Is(err, link.ErrOverflow):
 		return false
@@ -151,7 +153,7 @@ func (r *republisher) run() {
 		select {
 		case <-r.wake:
 			r.drain(r.send)
-		case <-r.srv.ctx.Done():
+		case <-r.srv.scope.Ctx.Done():
 			r.drain(func(c *streamCopy) bool {
 				if !r.hand(c) {
 					r.drop(c, errCopyShutdown)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -16,18 +17,18 @@ const replyPrefix = "$JSC.HOLDFAST."
 // Request calls the JetStream API of an account as a client would, so it reaches the leader on any node. subject follows
 // the API's prefix. It uses the account's own connection, which counts against no limit, and returns the first reply.
 func (s *Server) Request(ctx context.Context, account, subject string, body []byte) ([]byte, error) {
-	a := s.account(account)
+	a := s.accounts.Get(account)
 	subject = jsapi.DefaultPrefix + "." + subject
 	switch {
 	case a == nil || !a.JetStream:
 		return nil, jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf("there is no account %.64q with JetStream", account))
-	case s.imported(a, &Msg{Subject: subject}):
+	case a.Imports(subject):
 		// The request would act on the other account's stream of that name.
 		return nil, jsapi.WithText(jsapi.CodeBadRequest,
 			fmt.Sprintf("account %q imports %s from another account", account, subject))
 	}
 	inbox, replies := replyPrefix+rand.Text(), make(chan []byte, 1)
-	cancel, err := a.conn.Subscribe(inbox, func(m *Msg) {
+	cancel, err := a.Conn.Subscribe(inbox, func(m *ports.Msg) {
 		select {
 		case replies <- m.Data:
 		default:
@@ -37,7 +38,7 @@ func (s *Server) Request(ctx context.Context, account, subject string, body []by
 		return nil, err
 	}
 	defer cancel()
-	if err := a.conn.Publish(subject, inbox, nil, body); err != nil {
+	if err := a.Conn.Publish(subject, inbox, nil, body); err != nil {
 		return nil, err
 	}
 	select {

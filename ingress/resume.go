@@ -24,7 +24,7 @@ func (e *engine) resume(st *stream) {
 	}
 }
 
-func (e *engine) resumeWork(st *stream, r *SweepRow) error {
+func (e *engine) resumeWork(st *stream, r *leader.SweepRow) error {
 	if r.Kind >= plan.SweepPurge && int(r.Kind) < int(plan.SweepPurge)+plan.SweepPurges {
 		c, err := plan.ParsePurgeCursor(r.Cursor)
 		if err != nil {
@@ -45,7 +45,7 @@ func (e *engine) resumeWork(st *stream, r *SweepRow) error {
 }
 
 // look does what a due row is for. It returns false while the row's stream is loading.
-func (e *engine) look(r *DueRow) bool {
+func (e *engine) look(r *leader.DueRow) bool {
 	st := e.streams[r.Stream]
 	if st == nil || !e.load(st) {
 		return st == nil || st.loading == nil

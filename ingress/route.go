@@ -3,23 +3,21 @@ package ingress
 import (
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// apiStats counts the API requests of an account answered by this node.
-type apiStats struct{ total, errors atomic.Uint64 }
-
 // call is an API request on its way to whoever answers it.
 type call struct {
-	acct *account
+	acct *accounts.Account
 	req  jsapi.Request
-	msg  *Msg
+	msg  *ports.Msg
 	at   time.Time
 	// group is the one whose leader has to answer, as it was last looked up.
 	group uint32
@@ -43,9 +41,9 @@ type call struct {
 
 // onAPI receives every API request of an account, on every node; it answers those
 // that this node has to, and holds those that nobody can answer yet.
-func (s *Server) onAPI(a *account, prefix string, m *Msg, at time.Time) {
+func (s *Server) onAPI(a *accounts.Account, prefix string, m *ports.Msg, at time.Time) {
 	req, ok := jsapi.ParseRequest(prefix, m.Subject)
-	if m.Reply == "" && (!ok || req.Verb == jsapi.VerbDirectGet) || s.imported(a, m) {
+	if m.Reply == "" && (!ok || req.Verb == jsapi.VerbDirectGet) || a.Imports(m.Subject) {
 		return
 	}
 	if !ok {
@@ -79,7 +77,7 @@ func (s *Server) dispatch(c *call) {
 		c.mine = true
 		switch e.q.offer(event{kind: evAPI, call: c}, len(c.msg.Data)+leader.EventOverhead) {
 		case full:
-			s.dropped.Add(1)
+			c.acct.CountRejected()
 			s.apiCall(c).Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		case closed:
 			s.hold(c)
@@ -143,7 +141,7 @@ func (s *Server) toMeta(c *call) {
 
 // metaTask works on a call of group 0 on its own goroutine: it waits for commits.
 func (s *Server) metaTask(c *call) {
-	size := int64(c.msg.size())
+	size := int64(ports.Size(c.msg))
 	release := func() {
 		s.metaCalls.Add(-1)
 		s.metaBytes.Add(-size)
@@ -152,12 +150,50 @@ func (s *Server) metaTask(c *call) {
 	if calls, bytes := s.metaCalls.Add(1), s.metaBytes.Add(size); calls > maxMetaCalls ||
 		bytes-size > maxMetaBytes && size > maxMetaBytes/maxMetaCalls {
 		release()
-		s.dropped.Add(1)
+		c.acct.CountRejected()
 		s.apiCall(c).Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		return
 	}
-	s.tasks.Go(func() {
+	s.scope.Go(func() {
 		defer release()
 		s.metaCall(c)
 	})
+}
+
+// controlSubjects are the API subjects that every node listens on, without the
+// prefix: all but MSG.NEXT, which only a leader may attract.
+func controlSubjects() []string {
+	return []string{
+		"INFO",
+		"STREAM.>", localGets,
+		"CONSUMER.CREATE.>", "CONSUMER.DURABLE.CREATE.>", "CONSUMER.NAMES.>", "CONSUMER.LIST.>",
+		"CONSUMER.INFO.>", "CONSUMER.DELETE.>", "CONSUMER.PAUSE.>", "CONSUMER.RESET.>", "CONSUMER.UNPIN.>",
+		"CONSUMER.LEADER.>", "CONSUMER.PEER.>",
+	}
+}
+
+// openAccount connects the account and subscribes the control verbs.
+func (s *Server) openAccount(a *accounts.Account, hub Hub) error {
+	if err := a.Open(hub); err != nil || a.Silent {
+		return err
+	}
+	for _, prefix := range s.accounts.APIPrefixes() {
+		for _, verb := range s.apiSubjects(a) {
+			if _, err := a.Conn.Subscribe(prefix+"."+verb, func(m *ports.Msg) { s.onAPI(a, prefix, m, time.Now()) }); err != nil {
+				return err
+			}
+		}
+		for _, verb := range otherSubjects() {
+			if _, err := a.Conn.Subscribe(prefix+"."+verb, func(m *ports.Msg) { s.onOther(a, prefix, m) }); err != nil {
+				return err
+			}
+		}
+		if a.JetStream && s.cfg.CollectWorkers != nil {
+			watch := func(m *ports.Msg) { s.watchPull(a, prefix, m) }
+			if _, err := a.Conn.Subscribe(prefix+nextPrefix+">", watch); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

@@ -10,10 +10,13 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
 	"github.com/holdfast-mq/holdfast/ingress/internal/pace"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
+	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -82,7 +85,7 @@ type Config struct {
 	// Subscribed reports whether this node's hub knows a subscriber of a subject. CollectWorkers requires it.
 	Subscribed func(account, subject string) bool
 	// Receivers finds the deliveries that reach nobody. nil = only Link.Interest is asked.
-	Receivers Receivers
+	Receivers ports.Receivers
 	// AskReceived calls CountReceived on the other nodes of a group, and returns the replies that it got. nil = a delivery
 	// that reaches nobody on another node waits for its ack.
 	AskReceived func(ctx context.Context, group uint32, page []byte) [][]byte
@@ -159,23 +162,20 @@ func (c *Config) setDefaults() error {
 }
 
 // Reader gives the applied state of a group on this node, leading or not.
-type Reader func(group uint32) Store
+type Reader func(group uint32) ports.Store
 
 // Server is the NATS side of one node.
 type Server struct {
 	cfg      Config
 	log      *zap.Logger
-	meta     Meta
+	meta     ports.Meta
 	dir      *directory.Directory
 	facts    *facts
+	used     map[string]*usageCache // by account
 	quota    *quota.Ledger
 	read     Reader
-	prefixes []string
-	accounts map[string]*account
-	ctx      context.Context //nolint:containedctx // the scope of background work; ended by Close
-	cancel   context.CancelFunc
-	tasks    sync.WaitGroup
-	dropped  atomic.Uint64
+	accounts *accounts.Set
+	scope    *scope.Scope
 	held     holder
 	gets     getHolder
 	router   getRouter
@@ -201,43 +201,43 @@ type Server struct {
 }
 
 // New connects every account of the hub and begins to serve. ctx bounds the start only.
-func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
+func New(cfg Config, hub ports.Hub, meta ports.Meta, read Reader) (*Server, error) {
 	if err := cfg.setDefaults(); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithCancel(context.Background()) //nolint:forbidigo // ended by Close
 	s := &Server{
 		cfg: cfg, log: cfg.Logger, meta: meta, dir: directory.New(meta), facts: newFacts(), read: read,
-		prefixes: []string{jsapi.DefaultPrefix}, accounts: make(map[string]*account), ctx: ctx, cancel: cancel,
+		scope: scope.New(),
 	}
-	if cfg.Domain != "" {
-		s.prefixes = append(s.prefixes, jsapi.DomainPrefix(cfg.Domain))
+	s.accounts = accounts.NewSet(accounts.Config{
+		Domain: cfg.Domain, Receivers: cfg.Receivers, AsksReceived: cfg.AskReceived != nil, Imported: cfg.Imported,
+		BehindUplink: cfg.BehindUplink, Detached: cfg.Detached, Backlog: cfg.Backlog, Log: cfg.Logger,
+	}, s.scope, hub.Accounts())
+	s.used = make(map[string]*usageCache)
+	for name := range s.accounts.All() {
+		s.used[name] = new(usageCache)
 	}
-	s.pacer = pace.New(s.measureBacklog)
+	s.pacer = pace.New(s.accounts.MeasureBacklog)
 	s.copies = newRepublisher(s)
 	s.held.limit = cfg.HoldMax
 	s.watcher = newPullWatcher(cfg.Groups, meta)
 	s.limbo = newLimbo(time.Duration(cfg.Plan.Timeout), DefaultLimboMax, s.tellLost)
 	s.mu.engines = make(map[uint32]*engine)
 	s.openQuotas()
-	for _, acc := range hub.Accounts() {
-		a := &account{Account: acc, srv: s, longAcks: newAckScope(cfg.Domain, acc.Name)}
-		s.accounts[acc.Name] = a
-	}
-	for _, a := range s.accounts {
-		if err := a.open(hub); err != nil {
+	for _, a := range s.accounts.All() {
+		if err := s.openAccount(a, hub); err != nil {
 			s.Close()
 			return nil, fmt.Errorf("account %s: %w", a.Name, err)
 		}
 	}
-	s.tasks.Go(s.retryHeld)
-	s.tasks.Go(s.copies.run)
-	s.tasks.Go(func() { s.pacer.Run(ctx) })
+	s.scope.Go(s.retryHeld)
+	s.scope.Go(s.copies.run)
+	s.scope.Go(func() { s.pacer.Run(s.scope.Ctx) })
 	if cfg.CollectWorkers != nil {
-		s.tasks.Go(s.sweepInboxes)
-		s.tasks.Go(s.watchLeaders)
+		s.scope.Go(s.sweepInboxes)
+		s.scope.Go(s.watchLeaders)
 	}
-	s.tasks.Go(func() { s.limbo.run(ctx) })
+	s.scope.Go(func() { s.limbo.run(s.scope.Ctx) })
 	return s, nil
 }
 
@@ -245,7 +245,7 @@ func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
 // everything that it began has ended too. If it can not go on, because the state was
 // not read, say, what waits is answered and the group given away; if nobody takes it,
 // it is served anew.
-func (s *Server) Lead(ctx context.Context, group uint32, term Term, store Store) {
+func (s *Server) Lead(ctx context.Context, group uint32, term ports.Term, store ports.Store) {
 	for again := true; again; {
 		s.quota.BeginTerm()
 		e := newEngine(ctx, s, group, term, store)
@@ -299,8 +299,6 @@ func (s *Server) engine(group uint32) *engine {
 	return s.mu.engines[group]
 }
 
-func (s *Server) account(name string) *account { return s.accounts[name] }
-
 func (s *Server) resign(group uint32) {
 	if s.cfg.Resign != nil {
 		s.cfg.Resign(group)
@@ -324,16 +322,6 @@ func (s *Server) now() int64 {
 	return s.cfg.Now()
 }
 
-// LinkDown returns since when the link of any account is down, and whether one is.
-func (s *Server) LinkDown() (since time.Time, down bool) {
-	for _, a := range s.accounts {
-		if at, d := a.link.Down(); d && (!down || at.Before(since)) {
-			since, down = at, true
-		}
-	}
-	return since, down
-}
-
 // Drain says that the node is shutting down: what ends from now on ends with
 // "Server Shutdown".
 func (s *Server) Drain() { s.closing.Store(true) }
@@ -341,14 +329,9 @@ func (s *Server) Drain() { s.closing.Store(true) }
 // Close ends everything; terms must have ended before.
 func (s *Server) Close() {
 	s.releasing.Wait()
-	for _, a := range s.accounts {
-		a.closeConn() // nothing comes in from here on
-	}
-	s.cancel()
-	s.tasks.Wait() // their answers still leave
-	for _, a := range s.accounts {
-		a.closeLink()
-	}
+	s.accounts.CloseConns() // nothing comes in from here on
+	s.scope.Close()         // their answers still leave
+	s.accounts.CloseLinks()
 }
 
 // unplanned puts a publish that came without a valid lease, or was not planned when

@@ -1,8 +1,9 @@
 package ingress
 
 import (
-	"context"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 )
 
 // Serving reports whether this node leads the group and its hub has the subscriptions of the group's streams.
@@ -25,25 +26,13 @@ const flushRetry = 50 * time.Millisecond
 // confirmSubscriptions closes e.serving once the hub has processed the subscriptions made so far. It returns false
 // if the term ends first.
 func (e *engine) confirmSubscriptions() bool {
-	for _, a := range e.srv.accounts {
-		for a.conn.Flush(e.ctx) != nil {
-			if !sleep(e.ctx, flushRetry) {
+	for _, a := range e.srv.accounts.All() {
+		for a.Conn.Flush(e.ctx) != nil {
+			if !scope.Sleep(e.ctx, flushRetry) {
 				return false
 			}
 		}
 	}
 	close(e.serving)
 	return true
-}
-
-// sleep waits for d and returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

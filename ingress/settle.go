@@ -38,8 +38,8 @@ func (e *engine) settle(ctx context.Context) {
 			}
 		}
 		e.tasks.Go(func() {
-			for _, a := range e.srv.accounts {
-				_ = a.conn.Flush(e.ctx) // one that is down has sent nothing
+			for _, a := range e.srv.accounts.All() {
+				_ = a.Conn.Flush(e.ctx) // one that is down has sent nothing
 			}
 			// What the server had sent is in the queue, before this.
 			e.q.push(event{kind: evRun, fn: func(e *engine) { e.quiet = done }})

@@ -2,7 +2,9 @@ package ingress
 
 import (
 	"sync/atomic"
+	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/conn"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 )
 
@@ -39,11 +41,13 @@ func (s *Server) Stats() Stats {
 	out := Stats{
 		Publishes: c.publishes.Load(), Answers: c.answers.Load(), Deliveries: c.deliveries.Load(),
 		Acks: c.acks.Load(), Pulls: c.pulls.Load(),
-		Refused: s.dropped.Load(), UnknownHeaders: c.unknownHeaders.Load(), Unloads: c.unloads.Load(),
+		UnknownHeaders: c.unknownHeaders.Load(), Unloads: c.unloads.Load(),
 	}
-	for _, a := range s.accounts {
-		out.Requests += a.requests.total.Load()
-		out.Errors += a.requests.errors.Load()
+	for _, a := range s.accounts.All() {
+		n := a.Counts()
+		out.Requests += n.Requests
+		out.Errors += n.Errors
+		out.Refused += n.Rejected
 	}
 	s.held.mu.Lock()
 	out.Held = len(s.held.calls)
@@ -55,3 +59,15 @@ func (s *Server) Stats() Stats {
 	}
 	return out
 }
+
+// DeliveryPauses counts how often the deliveries of a group waited for their receivers.
+func (s *Server) DeliveryPauses() uint64 { return s.pacer.Pauses() }
+
+// ConnStatus returns the state of each account's client connection. It omits a Conn without conn.Conn's Status method.
+func (s *Server) ConnStatus() map[string]conn.Status { return s.accounts.ConnStatus() }
+
+// LinkLosses counts the links of all accounts that were lost. It omits a Link without link.Link's Status method.
+func (s *Server) LinkLosses() (losses uint64) { return s.accounts.LinkLosses() }
+
+// LinkDown reports whether the link of any account is down, and since when.
+func (s *Server) LinkDown() (since time.Time, down bool) { return s.accounts.LinkDown() }

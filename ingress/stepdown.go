@@ -48,9 +48,9 @@ func (e *engine) stepDown(st *stream, ac *api.Call) {
 	}
 	e.stepDowns <- struct{}{}
 	s := e.srv
-	s.tasks.Go(func() {
+	s.scope.Go(func() {
 		defer func() { <-e.stepDowns }()
-		if err := s.cfg.StepDown(s.ctx, e.group, to.Preferred); err != nil {
+		if err := s.cfg.StepDown(s.scope.Ctx, e.group, to.Preferred); err != nil {
 			ac.Error(jsapi.WithText(jsapi.CodeClusterNotAvail, "leadership was not transferred: "+err.Error()))
 			return
 		}

@@ -6,10 +6,12 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
 	"github.com/holdfast-mq/holdfast/ingress/internal/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -23,7 +25,7 @@ type stream struct {
 
 	e         *engine
 	name      string // as row has it; never written again, for other goroutines
-	acct      *account
+	acct      *accounts.Account
 	subs      []subscription
 	busy      bool     // a step of creation, update or deletion is under way
 	lastNames []string // of the consumers, when it was deleted
@@ -87,7 +89,7 @@ func (r replier) Reply(subject string, header, body []byte) {
 
 // Provisional implements publish.Replier.
 func (r replier) Provisional(subject string, header, body []byte) bool {
-	if r.e.Term.Check() != nil || !r.acct.post(&Outgoing{Subject: subject, Header: header, Body: body, Fenced: true}) {
+	if r.e.Term.Check() != nil || !r.acct.Post(&ports.Outgoing{Subject: subject, Header: header, Body: body, Fenced: true}) {
 		return false
 	}
 	r.e.srv.counts.answers.Add(1)
@@ -95,7 +97,7 @@ func (r replier) Provisional(subject string, header, body []byte) bool {
 }
 
 // onPublish passes a client's publish to the engine. It runs on the connection's goroutine.
-func (st *stream) onPublish(m *Msg) {
+func (st *stream) onPublish(m *ports.Msg) {
 	if st.acct.Uplink && st.rejectOversized(m) {
 		return
 	}
@@ -104,9 +106,9 @@ func (st *stream) onPublish(m *Msg) {
 	}
 }
 
-func (st *stream) enqueuePublish(m *Msg) {
+func (st *stream) enqueuePublish(m *ports.Msg) {
 	ev := event{kind: evPublish, stream: st, msg: m, at: time.Now()}
-	switch st.e.q.offer(ev, m.size()) {
+	switch st.e.q.offer(ev, ports.Size(m)) {
 	case full:
 		st.e.srv.overloaded(st.e.Term, &ev)
 	case closed:
@@ -122,11 +124,6 @@ func (st *stream) served() []string {
 		return st.shown.Config.Subjects
 	}
 	return st.Row.Subjects
-}
-
-// size is what a message counts in a queue.
-func (m *Msg) size() int {
-	return len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Data) + leader.EventOverhead
 }
 
 // stored tells the consumers of new applied messages, or of a first sequence that moved.

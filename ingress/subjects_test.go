@@ -105,7 +105,7 @@ func TestRejectedSubscriptionFailsTheCreate(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.endTerm()
-		n.srv.accounts["A"].conn = &rejectingConn{fakeConn: n.hub.conn}
+		n.srv.accounts.Get("A").Conn = &rejectingConn{fakeConn: n.hub.conn}
 		n.lead()
 		inbox := n.send("$JS.API.STREAM.CREATE.L", "", streamBody("L", "l", "rejected"))
 		n.wantError(inbox, jsapi.CodeInsufficientResources, "maximum subscriptions exceeded")

@@ -1,6 +1,10 @@
 package ingress
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+)
 
 // A subscription is an open subscription of a stream.
 type subscription struct {
@@ -12,11 +16,11 @@ type subscription struct {
 // closes subjects that are not the stream's any more.
 func (st *stream) subscribe() error {
 	var order []string
-	want := make(map[string]func(*Msg))
-	if !st.acct.usesWildcards() {
-		for _, w := range st.acct.workerSubjects() {
+	want := make(map[string]func(*ports.Msg))
+	if !st.e.srv.usesWildcards(st.acct) {
+		for _, w := range st.e.srv.workerSubjects(st.acct) {
 			subject := w.before + st.name + w.after
-			order, want[subject] = append(order, subject), func(m *Msg) { st.onWorker(w.kind, m) }
+			order, want[subject] = append(order, subject), func(m *ports.Msg) { st.onWorker(w.kind, m) }
 		}
 	}
 	if !st.e.muted {
@@ -37,7 +41,7 @@ func (st *stream) subscribe() error {
 		if want[subject] == nil {
 			continue
 		}
-		cancel, err := st.acct.conn.Subscribe(subject, want[subject])
+		cancel, err := st.acct.Conn.Subscribe(subject, want[subject])
 		if err != nil {
 			return err
 		}

@@ -35,7 +35,7 @@ func (e *engine) syncDirectory() {
 
 // mine says that a row is of a stream of this group that this node can serve.
 func (e *engine) mine(row *record.StreamRow) bool {
-	a := e.srv.account(row.Account)
+	a := e.srv.accounts.Get(row.Account)
 	return row.Group == e.group && row.ID != 0 && a != nil && a.JetStream
 }
 
@@ -51,7 +51,7 @@ func (e *engine) takeRow(key directory.Key, row *record.StreamRow, there bool) {
 	}
 	if st == nil {
 		st = &stream{
-			Stream: leader.Stream{Group: e.Group, Row: *row}, e: e, name: row.Name, acct: e.srv.account(row.Account),
+			Stream: leader.Stream{Group: e.Group, Row: *row}, e: e, name: row.Name, acct: e.srv.accounts.Get(row.Account),
 		}
 		st.consumers, st.tasks = e.noConsumers, e.runner.NewTasks(&st.Stream)
 		e.streams[row.ID] = st

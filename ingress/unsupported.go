@@ -5,6 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -13,7 +15,7 @@ import (
 func otherSubjects() []string { return []string{"*", "*.*", "*.*.*", "*.*.*.*", "ACCOUNT.*.*.*.>"} }
 
 // onOther handles a request on one of otherSubjects, unless another subscription receives it too.
-func (s *Server) onOther(a *account, prefix string, m *Msg) {
+func (s *Server) onOther(a *accounts.Account, prefix string, m *ports.Msg) {
 	verb := strings.TrimPrefix(m.Subject, prefix+".")
 	if strings.HasPrefix(verb, "$") {
 		return // PREFIX.$KV.> matches an import of the whole API as well as its own, and the stream replies

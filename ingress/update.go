@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -231,7 +232,7 @@ func (e *engine) resubscribe(st *stream) error {
 // any more: two streams would store and acknowledge them.
 func (e *engine) releaseUpdate(st *stream, row record.StreamRow, ac *api.Call, info *jsapi.StreamInfo) {
 	srv, ctx := e.srv, e.ctx
-	if err := st.acct.conn.Flush(ctx); err != nil {
+	if err := st.acct.Conn.Flush(ctx); err != nil {
 		e.failed(st, "cannot flush the subscriptions of an updated stream", err)
 		return
 	}
@@ -250,7 +251,7 @@ func (e *engine) releaseUpdate(st *stream, row record.StreamRow, ac *api.Call, i
 	srv.updated(st.acct, ac, info)
 }
 
-func (s *Server) updated(a *account, ac *api.Call, info *jsapi.StreamInfo) {
+func (s *Server) updated(a *accounts.Account, ac *api.Call, info *jsapi.StreamInfo) {
 	ac.Answer(jsapi.StreamUpdateResponse{Response: jsapi.NewResponse(ac.Req.Verb), StreamInfo: info})
 	name := info.Config.Name
 	a.Advise(jsapi.SubjectStreamUpdated+name, &jsapi.StreamActionAdvisory{

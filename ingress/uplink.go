@@ -7,36 +7,19 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// behindUplink reports whether a pull came over an uplink, which only the API of a domain crosses.
-func (s *Server) behindUplink(a *account, subject string) bool {
-	return a.Uplink && s.cfg.Domain != "" && s.cfg.BehindUplink != nil && s.cfg.BehindUplink(a.Name, subject)
-}
-
-func (s *Server) detached(account string) bool {
-	return s.cfg.Detached != nil && s.cfg.Detached(account)
-}
-
-// anyDetached reports whether some uplink is down. This node then cannot account for the pulls of its workers.
-func (s *Server) anyDetached() bool {
-	for name, a := range s.accounts {
-		if a.Uplink && s.detached(name) {
-			return true
-		}
-	}
-	return false
-}
-
 // maySubscribe is subscribed, except that the subscribers behind an uplink are unknown while it is down.
 func (s *Server) maySubscribe(in inboxes.Inbox) bool {
-	return s.subscribed(in) || s.detached(in.Account)
+	return s.subscribed(in) || s.accounts.Detached(in.Account)
 }
 
 // rejectOversized rejects a publish that could never be delivered over the account's uplink.
-func (st *stream) rejectOversized(m *Msg) bool {
-	size, limit := len(m.Header)+len(m.Data), st.acct.link.MaxPayload()
+func (st *stream) rejectOversized(m *ports.Msg) bool {
+	size, limit := len(m.Header)+len(m.Data), st.acct.Link.MaxPayload()
 	if size <= limit {
 		return false
 	}
@@ -67,7 +50,7 @@ func (e *engine) reattach(account string, dialed time.Time) {
 		}
 	}
 	e.woken.Store(false)
-	e.tasks.Go(func() { e.woken.Store(sleep(e.ctx, collectFor)) })
+	e.tasks.Go(func() { e.woken.Store(scope.Sleep(e.ctx, collectFor)) })
 	e.tasks.Go(func() {
 		select {
 		case <-e.serving:

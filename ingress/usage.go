@@ -43,7 +43,7 @@ func (s *Server) accountInfo(ctx context.Context, c *call, ac *api.Call) {
 	if len(rows) <= manyStreams {
 		u = s.usageOfEach(rows)
 	} else {
-		u = c.acct.used.get(func() usage { return s.usageOfAll(rows) })
+		u = s.used[c.acct.Name].get(func() usage { return s.usageOfAll(rows) })
 		u.streams = len(rows)
 	}
 	info.Streams, info.Consumers = u.streams, u.consumers
@@ -55,8 +55,9 @@ func (s *Server) accountInfo(ctx context.Context, c *call, ac *api.Call) {
 // APIStats counts the API requests of an account that this node has answered since it started.
 func (s *Server) APIStats(account string) jsapi.APIStats {
 	stats := jsapi.APIStats{Level: api.Level}
-	if a := s.account(account); a != nil {
-		stats.Total, stats.Errors = a.requests.total.Load(), a.requests.errors.Load()
+	if a := s.accounts.Get(account); a != nil {
+		n := a.Counts()
+		stats.Total, stats.Errors = n.Requests, n.Errors
 	}
 	return stats
 }

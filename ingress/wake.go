@@ -7,7 +7,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
+	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -27,7 +29,7 @@ func (s *Server) endPulls(in inboxes.Inbox, p inboxes.Pull) {
 	if p.Served {
 		return
 	}
-	a := s.account(in.Account)
+	a := s.accounts.Get(in.Account)
 	a.Send(in.Subject, jsapi.AppendPendingStatus(nil, jsapi.StatusLeadershipChange, p.Batch, p.Bytes), nil)
 	if p.Heartbeat {
 		// nats.js subtracts the pending counts of a 409 but pulls again only at the next other status. A timeout
@@ -38,7 +40,7 @@ func (s *Server) endPulls(in inboxes.Inbox, p inboxes.Pull) {
 
 // received notes a pull that this term has received. Its worker must not be woken: a fetch would end early and lose
 // the messages that are on their way to it.
-func (e *engine) received(a *account, reply string, q *jsapi.NextRequest) {
+func (e *engine) received(a *accounts.Account, reply string, q *jsapi.NextRequest) {
 	if e.srv.cfg.CollectWorkers != nil {
 		w := inboxes.Worker{Inbox: inboxes.Inbox{Account: a.Name, Subject: reply}, Pull: describePull(q)}
 		e.srv.watcher.registries[e.group].Receive(e.Term.Number(), w, time.Now())
@@ -78,7 +80,7 @@ func (e *engine) wakeWorkers(known int) {
 		e.woken.Store(true)
 		return
 	}
-	if !sleep(e.ctx, claimWait) {
+	if !scope.Sleep(e.ctx, claimWait) {
 		return
 	}
 	var collected time.Time
@@ -88,10 +90,10 @@ func (e *engine) wakeWorkers(known int) {
 	}
 	// A restarted node can lead a group before it has replayed the directory. Pulls of the streams that it did not know
 	// got "no responders", after which a worker waits.
-	if e.catchUpDirectory(known) && sleep(e.ctx, time.Until(collected)) {
+	if e.catchUpDirectory(known) && scope.Sleep(e.ctx, time.Until(collected)) {
 		collected = e.collectWorkers()
 	}
-	e.woken.Store(sleep(e.ctx, time.Until(collected)))
+	e.woken.Store(scope.Sleep(e.ctx, time.Until(collected)))
 }
 
 // collectWorkers starts to wake the workers of all nodes. It returns when those that are alive will have reported.
@@ -123,7 +125,7 @@ func (e *engine) catchUpDirectory(known int) bool {
 		return s.cfg.ReadIndex(ctx, 0)
 	}
 	for readIndex() != nil {
-		if !sleep(e.ctx, wakeEvery) {
+		if !scope.Sleep(e.ctx, wakeEvery) {
 			return false
 		}
 	}
@@ -140,9 +142,7 @@ func (e *engine) catchUpDirectory(known int) bool {
 	case <-e.ctx.Done():
 		return false
 	}
-	for _, a := range s.accounts {
-		a.flush()
-	}
+	s.accounts.Flush()
 	return true
 }
 

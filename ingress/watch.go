@@ -10,8 +10,11 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -41,7 +44,7 @@ type pullWatcher struct {
 	changed <-chan struct{}
 }
 
-func newPullWatcher(groups uint32, meta Meta) *pullWatcher {
+func newPullWatcher(groups uint32, meta ports.Meta) *pullWatcher {
 	return &pullWatcher{
 		registries: make([]inboxes.Registry, groups+1), groups: make(map[directory.Key]uint32), changed: meta.Changed(),
 		lookups: make(chan struct{}, maxLookups), probes: make([]leaderProbe, groups+1),
@@ -61,13 +64,13 @@ func describePull(q *jsapi.NextRequest) inboxes.Pull {
 
 // watchPull handles a pull request as the node of its client. The server counts the watcher as a responder, so "no
 // responders" is sent from here when no leader subscribes.
-func (s *Server) watchPull(a *account, prefix string, m *Msg) {
-	if m.Reply == "" || s.imported(a, m) {
+func (s *Server) watchPull(a *accounts.Account, prefix string, m *ports.Msg) {
+	if m.Reply == "" || a.Imports(m.Subject) {
 		return
 	}
 	stream, consumer, _ := strings.Cut(strings.TrimPrefix(m.Subject, prefix+nextPrefix), ".")
 	valid := consumer != "" && !strings.Contains(consumer, ".")
-	p := inboxes.Pull{Shared: s.behindUplink(a, m.Reply)}
+	p := inboxes.Pull{Shared: a.BehindUplink(m.Reply)}
 	p.Lost = valid && !p.Shared && !s.leaderSubscribes(directory.Key{Account: a.Name, Name: stream})
 	known := valid && s.notePull(a, stream, m, p)
 	// A pull from an uplink reaches the leader without this node's routes, so they say nothing about it. Of all the nodes
@@ -82,15 +85,15 @@ func (s *Server) watchPull(a *account, prefix string, m *Msg) {
 }
 
 // noteLater notes a pull whose stream is newer than this node's replica of the directory.
-func (s *Server) noteLater(a *account, stream string, m *Msg, origin inboxes.Pull) {
+func (s *Server) noteLater(a *accounts.Account, stream string, m *ports.Msg, origin inboxes.Pull) {
 	select {
 	case s.watcher.lookups <- struct{}{}:
 	default:
 		return // its worker is noted at its next pull
 	}
-	s.tasks.Go(func() {
+	s.scope.Go(func() {
 		defer func() { <-s.watcher.lookups }()
-		ctx, cancel := context.WithTimeout(s.ctx, s.cfg.HoldFor)
+		ctx, cancel := context.WithTimeout(s.scope.Ctx, s.cfg.HoldFor)
 		defer cancel()
 		if s.cfg.ReadIndex(ctx, 0) == nil {
 			s.notePull(a, stream, m, origin)
@@ -100,7 +103,7 @@ func (s *Server) noteLater(a *account, stream string, m *Msg, origin inboxes.Pul
 
 // notePull remembers the inbox of a pull, with Lost and Shared as in origin. It returns false if the stream does not
 // exist.
-func (s *Server) notePull(a *account, stream string, m *Msg, origin inboxes.Pull) bool {
+func (s *Server) notePull(a *accounts.Account, stream string, m *ports.Msg, origin inboxes.Pull) bool {
 	key := directory.Key{Account: a.Name, Name: stream}
 	group, ok := s.groupOf(key)
 	if !ok {
@@ -153,12 +156,12 @@ func (s *Server) groupOf(key directory.Key) (uint32, bool) {
 // subscribed reports whether a message to an inbox would reach a subscriber now. The link's interest table will not
 // do: for a while after a start it assumes that every subject has one.
 func (s *Server) subscribed(in inboxes.Inbox) bool {
-	return s.account(in.Account) != nil && s.cfg.Subscribed(in.Account, in.Subject)
+	return s.accounts.Get(in.Account) != nil && s.cfg.Subscribed(in.Account, in.Subject)
 }
 
 // sweepInboxes forgets unused inboxes until the server closes.
 func (s *Server) sweepInboxes() {
-	for sleep(s.ctx, inboxes.Grace) {
+	for scope.Sleep(s.scope.Ctx, inboxes.Grace) {
 		for i := range s.watcher.registries {
 			s.watcher.registries[i].Sweep(time.Now(), s.maySubscribe)
 		}

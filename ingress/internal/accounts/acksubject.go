@@ -1,9 +1,12 @@
-package ingress
+package accounts
 
 import (
 	"cmp"
 	"crypto/sha256"
 )
+
+// ShortAckPrefix is the start of ack subjects without a domain and an account hash.
+const ShortAckPrefix = "$JS.ACK."
 
 // ackScope is what the ack subjects of an account hold before the stream name: a domain and an account hash, which
 // keep them apart from those of a JetStream server behind a leafnode link. The zero value is the short form.
@@ -27,13 +30,13 @@ func newAckScope(domain, account string) ackScope {
 // prefix returns the start of ack subjects, up to the stream name.
 func (s ackScope) prefix() string {
 	if s.hash == "" {
-		return "$JS.ACK."
+		return ShortAckPrefix
 	}
-	return "$JS.ACK." + cmp.Or(s.domain, "_") + "." + s.hash + "."
+	return ShortAckPrefix + cmp.Or(s.domain, "_") + "." + s.hash + "."
 }
 
 // acks returns the form of ack subject that this node sends and subscribes to.
-func (a *account) acks() ackScope {
+func (a *Account) acks() ackScope {
 	if a.LongAcks {
 		return a.longAcks
 	}
@@ -41,7 +44,13 @@ func (a *account) acks() ackScope {
 }
 
 // AckScope implements consumer.Sender.
-func (a *account) AckScope() (domain, hash string) {
+func (a *Account) AckScope() (domain, hash string) {
 	s := a.acks()
 	return s.domain, s.hash
 }
+
+// AckPrefix returns the start of the ack subjects that this node sends and subscribes to, up to the stream name.
+func (a *Account) AckPrefix() string { return a.acks().prefix() }
+
+// LongAckPrefix is AckPrefix in the long form, even if this node uses the short one.
+func (a *Account) LongAckPrefix() string { return a.longAcks.prefix() }
