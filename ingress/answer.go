@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -14,10 +15,10 @@ import (
 )
 
 // api answers an API request about a live stream of this group.
-func (e *engine) api(c *call) {
+func (e *engine) api(c *request.Call) {
 	switch {
 	case e.awaitUnacked(c):
-	case c.req.Verb == jsapi.VerbDirectGet:
+	case c.Req.Verb == jsapi.VerbDirectGet:
 		e.directGet(c)
 	default:
 		e.jsonCall(c)
@@ -25,14 +26,14 @@ func (e *engine) api(c *call) {
 }
 
 // jsonCall is api for the requests whose reply is JSON.
-func (e *engine) jsonCall(c *call) {
+func (e *engine) jsonCall(c *request.Call) {
 	if !e.mayExecute(c) {
-		e.srv.hold(c)
+		e.srv.held.Hold(c)
 		return
 	}
-	ac := e.srv.fencedCall(c, e.Term.Check)
+	ac := e.srv.held.Fenced(c, e.Term.Check)
 	e.reads.meter(c, ac)
-	ac.Resubmit = func() bool { return e.ctx.Err() != nil && e.srv.successorHas(c) }
+	ac.Resubmit = func() bool { return e.ctx.Err() != nil && e.srv.held.HoldIfYoung(c) }
 	if bad := e.srv.precheck(ac, e.group); bad != nil {
 		ac.Error(bad)
 		return
@@ -44,8 +45,8 @@ func (e *engine) jsonCall(c *call) {
 			e.streamCall(st, c, ac)
 		}
 	case e.Planner.Err() != nil: // it can not be read here; the next leader can
-		e.srv.hold(c)
-	case c.req.Verb == jsapi.VerbStreamCreate:
+		e.srv.held.Hold(c)
+	case c.Req.Verb == jsapi.VerbStreamCreate:
 		e.srv.metaTask(c) // it is being deleted, and the leader of group 0 took it for live, too
 	default:
 		e.srv.absent(ac)
@@ -53,8 +54,8 @@ func (e *engine) jsonCall(c *call) {
 }
 
 // streamCall answers an API request about a loaded stream.
-func (e *engine) streamCall(st *stream, c *call, ac *api.Call) {
-	switch c.req.Verb {
+func (e *engine) streamCall(st *stream, c *request.Call, ac *api.Call) {
+	switch c.Req.Verb {
 	case jsapi.VerbStreamCreate:
 		e.srv.answerCreate(ac, e.view(st), &st.Row, e.Wall())
 	case jsapi.VerbStreamUpdate:
@@ -94,9 +95,9 @@ func (e *engine) otherCall(st *stream, ac *api.Call) {
 	}
 }
 
-func (e *engine) purge(st *stream, c *call, ac *api.Call) {
+func (e *engine) purge(st *stream, c *request.Call, ac *api.Call) {
 	env := st.purgeEnv()
-	env.Reply, env.Deadline = c.msg.Reply, e.srv.deadline(c.at)
+	env.Reply, env.Deadline = c.Msg.Reply, e.srv.clock.Deadline(c.At)
 	if op := api.NewPurge(ac, env); op != nil {
 		st.SubmitCall(op, ac)
 	}
@@ -104,9 +105,9 @@ func (e *engine) purge(st *stream, c *call, ac *api.Call) {
 
 // live returns the stream that a call names, loaded or loading, nil if it does not live. The directory
 // may know it before this engine has looked.
-func (e *engine) live(c *call) *stream {
+func (e *engine) live(c *request.Call) *stream {
 	for range 2 {
-		st := e.byName[directory.Key{Account: c.acct.Name, Name: c.req.Stream}]
+		st := e.byName[directory.Key{Account: c.Account.Name, Name: c.Req.Stream}]
 		if st != nil && !st.Gone && st.Row.Phase == record.StreamLive && (e.load(st) || st.loading != nil) {
 			return st
 		}
@@ -174,7 +175,7 @@ func (e *engine) streamInfo(st *stream, ac *api.Call) {
 }
 
 // streamNames answers STREAM.NAMES from the directory.
-func (s *Server) streamNames(ac *api.Call, c *call) {
+func (s *Server) streamNames(ac *api.Call, c *request.Call) {
 	rows, page, ok := s.listed(ac, c, jsapi.NamesLimit)
 	if !ok {
 		return
@@ -187,7 +188,7 @@ func (s *Server) streamNames(ac *api.Call, c *call) {
 }
 
 // listed returns a page of the live streams of an account that a list request selects.
-func (s *Server) listed(ac *api.Call, c *call, limit int) ([]record.StreamRow, jsapi.Paged, bool) {
+func (s *Server) listed(ac *api.Call, c *request.Call, limit int) ([]record.StreamRow, jsapi.Paged, bool) {
 	req := new(jsapi.StreamListRequest)
 	if bad := jsapi.DecodeOptional(ac.Body, req); bad != nil {
 		ac.Error(bad)
@@ -199,7 +200,7 @@ func (s *Server) listed(ac *api.Call, c *call, limit int) ([]record.StreamRow, j
 			return slices.ContainsFunc(r.Subjects, func(s string) bool { return jsapi.SubjectsOverlap(s, req.Subject) })
 		}
 	}
-	rows, total := s.dir.Page(c.acct.Name, keep, max(req.Offset, 0), limit)
+	rows, total := s.dir.Page(c.Account.Name, keep, max(req.Offset, 0), limit)
 	page, _, _ := jsapi.Page(total, req.Offset, limit)
 	return rows, page, true
 }
@@ -223,7 +224,7 @@ func (s *Server) caughtUp(ctx context.Context, rows []record.StreamRow) error {
 }
 
 // streamList answers STREAM.LIST from this node's replicas.
-func (s *Server) streamList(ctx context.Context, c *call, ac *api.Call) {
+func (s *Server) streamList(ctx context.Context, c *request.Call, ac *api.Call) {
 	rows, page, ok := s.listed(ac, c, jsapi.ListLimit)
 	if !ok {
 		return

@@ -6,10 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/ingress/api"
-	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
-	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -98,7 +95,7 @@ func (e *engine) goLive(st *stream) {
 			e.failed(st, "cannot activate a new stream", err)
 			return
 		}
-		srv.rowCall(acct, &row, jsapi.VerbStreamCreate).Answer(jsapi.StreamCreateResponse{
+		srv.clock.RowCall(acct, &row, jsapi.VerbStreamCreate).Answer(jsapi.StreamCreateResponse{
 			Response: jsapi.NewResponse(jsapi.VerbStreamCreate), StreamInfo: info, DidCreate: true,
 		})
 		acct.Advise(jsapi.SubjectStreamCreated+row.Name, &jsapi.StreamActionAdvisory{
@@ -133,23 +130,5 @@ func (e *engine) abortCreate(st *stream, row record.StreamRow, why *jsapi.Error)
 		case <-e.ctx.Done(): // the next leader finishes the deletion
 		}
 	}
-	srv.rowCall(st.acct, &row, jsapi.VerbStreamCreate).Error(why)
-}
-
-// lateAnswer is how long after its deadline the request of a row is still answered: a late
-// answer harms nobody.
-const lateAnswer = time.Minute
-
-// rowCall is the request that a row carries, for its answer.
-func (s *Server) rowCall(a *accounts.Account, row *record.StreamRow, verb jsapi.Verb) *api.Call {
-	return s.lateCall(a, row.Name, verb, row.Request)
-}
-
-// lateCall is a request that came to another leader, or to another term, for its answer.
-func (s *Server) lateCall(a *accounts.Account, stream string, verb jsapi.Verb, r *record.Request) *api.Call {
-	reply := ""
-	if r != nil && s.now() < r.Deadline+int64(lateAnswer) {
-		reply = r.Reply
-	}
-	return s.apiCall(&call{acct: a, req: jsapi.Request{Verb: verb, Stream: stream}, msg: &ports.Msg{Reply: reply}})
+	srv.clock.RowCall(st.acct, &row, jsapi.VerbStreamCreate).Error(why)
 }

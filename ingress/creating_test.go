@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 )
 
 // The leader of group 0 may see a new stream as live before the stream's own leader does. It does not reply then.
@@ -14,7 +16,7 @@ func TestRequestJustAfterACreateIsAnsweredByALaggingLeader(t *testing.T) {
 		replies int
 	}{
 		"the stream goes live at once":        {10 * time.Millisecond, 1},
-		"group 0 has replied in the meantime": {2 * sureAfter, 0},
+		"group 0 has replied in the meantime": {2 * request.SureAfter, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

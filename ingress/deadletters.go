@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -56,18 +57,18 @@ func (st *stream) recall(ack *jsapi.AckReply, done func(jobs.Outcome)) {
 	st.deadLetters().Recall(ack, done)
 }
 
-func (e *engine) redrive(st *stream, c *call, ac *api.Call) {
+func (e *engine) redrive(st *stream, c *request.Call, ac *api.Call) {
 	e.syncDirectory() // the dead-letter stream may have just been created
 	q := st.deadLetters()
 	if target := e.sibling(st, q.TargetName()); target != nil && e.await(target, &event{kind: evAPI, call: c}) {
 		return
 	}
-	q.Redrive(ac, c.msg.Reply, e.srv.deadline(c.at))
+	q.Redrive(ac, c.Msg.Reply, e.srv.clock.Deadline(c.At))
 }
 
 func (e *engine) resumeRedrive(st *stream, cursor []byte) error {
 	return st.deadLetters().Resume(cursor, func(r *record.Request) *api.Call {
-		return e.srv.lateCall(st.acct, st.Row.Name, jsapi.VerbStreamRedrive, r)
+		return e.srv.clock.LateCall(st.acct, st.Row.Name, jsapi.VerbStreamRedrive, r)
 	})
 }
 

@@ -16,7 +16,7 @@
 // INFO, LIST, NAMES and creates that find no leader are held by every node and
 // answered by the one that leads then. A leader that has died is still named as one
 // for a second or two, so every node also keeps, as a spare, what another one has to
-// answer, until it heard of that leader sureAfter after the request came. Whoever
+// answer, until it heard of that leader request.SureAfter after the request came. Whoever
 // leads the group next answers what it keeps (see holder for why that is once). A
 // request stays with the group that had to answer when it came. Updates, purges and
 // deletes are kept too, but never executed again: the next leader answers them 10008.

@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -41,7 +42,7 @@ type event struct {
 	stream *stream
 	msg    *ports.Msg
 	at     time.Time // of arrival
-	call   *call
+	call   *request.Call
 	fn     func(*engine)
 	result plan.Result
 	noted  bool // a pull that engine.received has seen
@@ -50,7 +51,7 @@ type event struct {
 // size is what a client's request counts in a queue.
 func (ev *event) size() int {
 	if ev.kind == evAPI {
-		return ports.Size(ev.call.msg)
+		return ports.Size(ev.call.Msg)
 	}
 	return ports.Size(ev.msg)
 }
@@ -58,7 +59,7 @@ func (ev *event) size() int {
 // account returns the account of a client's request.
 func (ev *event) account() *accounts.Account {
 	if ev.kind == evAPI {
-		return ev.call.acct
+		return ev.call.Account
 	}
 	return ev.stream.acct
 }
@@ -364,7 +365,7 @@ const blockedWait = 10 * time.Millisecond
 func (e *engine) stop() {
 	e.reads.resume()
 	for c := range e.reads.lanes.All() {
-		e.srv.hold(c)
+		e.srv.held.Hold(c)
 	}
 	e.gets.Stop()
 	if e.handoff != nil {
@@ -380,7 +381,7 @@ func (e *engine) stop() {
 		case evPublish:
 			e.srv.unplanned(&ev)
 		case evAPI:
-			e.srv.hold(ev.call)
+			e.srv.held.Hold(ev.call)
 		case evNext:
 			ev.stream.turnAway(ev.msg)
 		default: // for a term that is over

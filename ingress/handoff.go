@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
 	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -100,11 +101,11 @@ func (e *engine) park(ev *event) bool {
 // mayExecute reports whether an API request may be executed now. Every node receives each request, and a transfer can
 // be quicker than a route. So the transfer starts only routeGrace after a request that must not be executed twice,
 // and no such request is executed once it has started.
-func (e *engine) mayExecute(c *call) bool {
+func (e *engine) mayExecute(c *request.Call) bool {
 	switch {
 	case e.Term.Check() != nil:
 		return false
-	case holdable(c.req.Verb):
+	case request.Repeatable(c.Req.Verb):
 		return true
 	case e.handoff != nil && e.handoff.drained == nil:
 		return false
@@ -170,7 +171,7 @@ func (e *engine) stopForHandoff() {
 		case ev.kind == evEnded:
 			e.Planner.Ended(ev.result)
 		case ev.kind == evAPI:
-			e.srv.hold(ev.call)
+			e.srv.held.Hold(ev.call)
 		}
 	}
 	pulls := e.takePulls()
@@ -204,7 +205,7 @@ func (e *engine) release(pulls openPulls) {
 			q, _ := jsapi.ParseNextRequest(ev.msg.Data) // the successor reports a bad request
 			pulls.add(ev.stream.acct, ev.msg.Reply, &q)
 		case evAPI:
-			s.hold(ev.call)
+			s.held.Hold(ev.call)
 		default: // belongs to the term
 		}
 	}

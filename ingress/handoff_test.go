@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -252,7 +253,7 @@ func TestTransferDoesNotOvertakeAPurgeOnItsWayToTheSuccessor(t *testing.T) {
 			t.Fatalf("the transfer began %v after the purge", waited)
 		}
 		late := x.old.send("$JS.API.STREAM.PURGE.S", "", "")
-		pass(2 * retryEvery)
+		pass(2 * request.RetryEvery)
 		x.old.wantError(late, jsapi.CodeClusterNotAvail, "")
 		x.stepDown()
 		x.next.lead()

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -89,7 +90,7 @@ func TestDeadLeaderStillNamed(t *testing.T) {
 	})
 }
 
-// TestSpareIsDroppedWhenTheLeaderLives: at the edge of sureAfter.
+// TestSpareIsDroppedWhenTheLeaderLives: at the edge of request.SureAfter.
 func TestSpareIsDroppedWhenTheLeaderLives(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
@@ -97,8 +98,8 @@ func TestSpareIsDroppedWhenTheLeaderLives(t *testing.T) {
 		want  int           // answers of the next one
 	}{
 		"not since":      {0, 1},
-		"too soon after": {sureAfter - time.Millisecond, 1},
-		"long after":     {sureAfter, 0},
+		"too soon after": {request.SureAfter - time.Millisecond, 1},
+		"long after":     {request.SureAfter, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -195,7 +196,7 @@ func TestLeaderThatLostACallLongAgoSaysSo(t *testing.T) {
 		for _, n := range []*node{n1, n2} {
 			n.hub.conn.inject(Msg{Subject: "$JS.API.STREAM.INFO.S", Reply: inbox})
 		}
-		pass(3 * sureAfter) // n2 hears of n1 all the while
+		pass(3 * request.SureAfter) // n2 hears of n1 all the while
 		n2.succeed(n1)
 		pass(10 * time.Second)
 		n1.wantError(inbox, jsapi.CodeClusterNotAvail, "")
@@ -209,7 +210,7 @@ func TestCreateInFlightAtTheEndOfATerm(t *testing.T) {
 	for name, tc := range map[string]struct {
 		age       time.Duration
 		successor bool
-	}{"young": {2*sureAfter - time.Millisecond, true}, "old": {2 * sureAfter, false}} {
+	}{"young": {2*request.SureAfter - time.Millisecond, true}, "old": {2 * request.SureAfter, false}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n1 *node) {
@@ -316,7 +317,7 @@ func TestManySparesOfALivingLeader(t *testing.T) {
 		if got := n2.srv.Stats().Held; got != DefaultHoldMax {
 			t.Fatalf("%d kept, want %d", got, DefaultHoldMax)
 		}
-		pass(sureAfter + 2*retryEvery)
+		pass(request.SureAfter + 2*request.RetryEvery)
 		if got := n2.srv.Stats().Held; got != 0 {
 			t.Fatalf("%d kept of a leader that lives", got)
 		}

@@ -12,20 +12,21 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // metaCall answers what belongs to the leader of group 0.
-func (s *Server) metaCall(c *call) {
+func (s *Server) metaCall(c *request.Call) {
 	ctx, cancel := context.WithTimeout(s.scope.Ctx, s.cfg.HoldFor)
 	defer cancel()
-	if c.req.Verb == jsapi.VerbDirectGet && c.group != 0 {
+	if c.Req.Verb == jsapi.VerbDirectGet && c.Group != 0 {
 		s.confirmAbsent(ctx, c)
 		return
 	}
-	ac := s.fencedCall(c, s.leadsMeta)
-	if !c.acct.JetStream && c.req.Verb != jsapi.VerbUnknown {
+	ac := s.held.Fenced(c, s.leadsMeta)
+	if !c.Account.JetStream && c.Req.Verb != jsapi.VerbUnknown {
 		ac.Error(jsapi.NewError(jsapi.CodeNotEnabledForAccount))
 		return
 	}
@@ -33,7 +34,7 @@ func (s *Server) metaCall(c *call) {
 		ac.Error(bad)
 		return
 	}
-	switch c.req.Verb {
+	switch c.Req.Verb {
 	case jsapi.VerbInfo:
 		s.accountInfo(ctx, c, ac)
 	case jsapi.VerbStreamNames:
@@ -43,7 +44,7 @@ func (s *Server) metaCall(c *call) {
 	case jsapi.VerbStreamCreate:
 		s.createStream(ctx, c, ac)
 	case jsapi.VerbStreamUpdate:
-		if _, e := api.PrepareUpdate(ac, nil, s.accountEnv(c.acct.Name, 0)); e != nil {
+		if _, e := api.PrepareUpdate(ac, nil, s.accountEnv(c.Account.Name, 0)); e != nil {
 			ac.Error(e)
 		}
 	default:
@@ -69,26 +70,6 @@ func (s *Server) absent(ac *api.Call) {
 	ac.Error(jsapi.NewError(jsapi.CodeStreamNotFound))
 }
 
-// apiCall wraps a call so that its answer is counted and sent.
-func (s *Server) apiCall(c *call) *api.Call {
-	ac := &api.Call{Req: c.req, Header: c.msg.Header, Body: c.msg.Data, Limit: c.acct.ReplyLimit}
-	if c.req.Verb == jsapi.VerbDirectGet { // not counted, and only errors come this way
-		ac.Reply = c.directError
-		return ac
-	}
-	ac.Reply = func(body []byte) { c.acct.Reply(ac, c.msg.Reply, body) }
-	ac.Failed = c.acct.CountError
-	return ac
-}
-
-// fencedCall is apiCall for what is answered from the state as it is: only while this
-// node leads. Whoever leads next answers what could not be, if that is harmless.
-func (s *Server) fencedCall(c *call, leads func() error) *api.Call {
-	ac := s.apiCall(c)
-	ac.Fence, ac.Lost = leads, func() { s.lose(c) }
-	return ac
-}
-
 func (s *Server) leadsMeta() error {
 	if !s.meta.Leading() {
 		return record.ErrNotLeader
@@ -106,9 +87,9 @@ func (s *Server) streamEnv(group uint32) *jsapi.StreamEnv {
 
 // createStream reserves name and subjects; the leader of the group stores the
 // stream and answers. A stream that lives by then is answered by its group.
-func (s *Server) createStream(ctx context.Context, c *call, ac *api.Call) {
+func (s *Server) createStream(ctx context.Context, c *request.Call, ac *api.Call) {
 	group := s.dir.Emptiest(s.cfg.Groups)
-	cfg, e := api.PrepareCreate(ac, s.createEnv(c.acct.Name, group))
+	cfg, e := api.PrepareCreate(ac, s.createEnv(c.Account.Name, group))
 	if e != nil {
 		ac.Error(e)
 		return
@@ -125,15 +106,15 @@ func (s *Server) createStream(ctx context.Context, c *call, ac *api.Call) {
 		ac.Error(jsapi.ErrLowDiskSpace())
 		return
 	}
-	if e := s.checkNew(c.acct.Name, group, cfg); e != nil {
+	if e := s.checkNew(c.Account.Name, group, cfg); e != nil {
 		ac.Error(e)
 		return
 	}
 	row := record.StreamRow{
-		Group: group, Account: c.acct.Name, Name: cfg.Name, Subjects: cfg.Subjects,
+		Group: group, Account: c.Account.Name, Name: cfg.Name, Subjects: cfg.Subjects,
 		Request: &record.Request{
-			Subject: c.msg.Subject, Reply: c.msg.Reply, Body: encodeConfig(cfg),
-			Deadline: s.deadline(time.Now()),
+			Subject: c.Msg.Subject, Reply: c.Msg.Reply, Body: encodeConfig(cfg),
+			Deadline: s.clock.Deadline(time.Now()),
 		},
 	}
 	err := retryAdmission(ctx, func() error { return s.dir.Reserve(ctx, row, partnerOf(cfg)) })
@@ -177,10 +158,10 @@ func (s *Server) reserved(want *record.StreamRow) bool {
 // waitSettled waits until the row of a name is live or gone, then judges the create
 // again. The group's leader, which may be another node, was not asked: the answer
 // comes from this node's replica.
-func (s *Server) waitSettled(ctx context.Context, c *call, ac *api.Call) {
+func (s *Server) waitSettled(ctx context.Context, c *request.Call, ac *api.Call) {
 	for {
 		changed := s.meta.Changed()
-		row, version := s.dir.Row(c.acct.Name, c.req.Stream)
+		row, version := s.dir.Row(c.Account.Name, c.Req.Stream)
 		switch {
 		case version == 0:
 			s.createStream(ctx, c, ac)

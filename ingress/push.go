@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -64,15 +65,15 @@ const (
 // awaitInterest puts off a request whose reply depends on the subscribers of a push consumer, for one round trip of the
 // link. Subscriptions and requests arrive on different connections, and a client that unsubscribes and binds again must
 // not be told that the consumer is still bound. It returns false if the request is to be handled now.
-func (e *engine) awaitInterest(st *stream, c *call) bool {
+func (e *engine) awaitInterest(st *stream, c *request.Call) bool {
 	l, ok := st.acct.Link.(ports.Flusher)
-	asks := c.req.Verb == jsapi.VerbConsumerInfo || c.req.Verb == jsapi.VerbConsumerCreate ||
-		c.req.Verb == jsapi.VerbConsumerDurableCreate
-	if !ok || !asks || c.interestKnown || !st.consumers.IsPush(c.req.Consumer) ||
+	asks := c.Req.Verb == jsapi.VerbConsumerInfo || c.Req.Verb == jsapi.VerbConsumerCreate ||
+		c.Req.Verb == jsapi.VerbConsumerDurableCreate
+	if !ok || !asks || c.InterestKnown || !st.consumers.IsPush(c.Req.Consumer) ||
 		e.interestWaits.Load() >= maxInterestWaits {
 		return false
 	}
-	c.interestKnown = true
+	c.InterestKnown = true
 	e.interestWaits.Add(1)
 	e.tasks.Go(func() {
 		defer e.interestWaits.Add(-1)
@@ -84,7 +85,7 @@ func (e *engine) awaitInterest(st *stream, c *call) bool {
 		case full:
 			e.srv.overloaded(e.Term, &ev)
 		case closed:
-			e.srv.hold(c)
+			e.srv.held.Hold(c)
 		case taken:
 		}
 	})

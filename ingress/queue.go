@@ -108,7 +108,7 @@ func (s *Server) overloaded(term ports.Term, ev *event) {
 	leading := term.Check() == nil
 	switch {
 	case ev.kind == evAPI:
-		s.apiCall(ev.call).Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
+		ev.call.API().Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 	case ev.kind == evNext:
 		st.acct.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), nil)
 	case ev.kind == evAck && leading: // clients take any other reply for a confirmation

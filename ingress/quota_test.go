@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -104,7 +105,7 @@ func TestCreateUnderAQuotaWaitsForEveryGroup(t *testing.T) {
 		inbox = n.send("$JS.API.STREAM.CREATE.S", "", `{"name":"S"}`)
 		n.silent(inbox, "the reservations are not known")
 		leaderless.Store(false)
-		pass(retryEvery)
+		pass(request.RetryEvery)
 		if got := n.answer(inbox).body; !strings.Contains(got, `"did_create":true`) {
 			t.Fatal(got)
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
@@ -15,18 +16,18 @@ const maxBarrierWait = time.Second
 type readBarrier struct {
 	plan.OpBase
 	st *stream
-	c  *call // nil once it is released
+	c  *request.Call // nil once it is released
 }
 
 // awaitUnacked puts a read request aside if publishes without a PubAck are in flight, and reports whether it did.
 // Their client cannot wait for them in any other way.
-func (e *engine) awaitUnacked(c *call) bool {
-	st := e.byName[c.stream()]
-	if st == nil || st.unacked == 0 || c.passedBarrier || !c.reads() {
+func (e *engine) awaitUnacked(c *request.Call) bool {
+	st := e.byName[c.StreamKey()]
+	if st == nil || st.unacked == 0 || c.PassedBarrier || !c.ReadOnly() {
 		return false
 	}
 	b := &readBarrier{st: st, c: c}
-	b.Lane, b.Size = st.Row.ID, ports.Size(c.msg)+leader.EventOverhead
+	b.Lane, b.Size = st.Row.ID, ports.Size(c.Msg)+leader.EventOverhead
 	b.Arrived = e.Arrived(time.Now().Add(maxBarrierWait)) - e.Planner.Config().Timeout // the planner's timeout ends the wait
 	if !e.Planner.Admit(b.Size) {
 		return false
@@ -55,13 +56,13 @@ func (b *readBarrier) release() {
 	if c == nil {
 		return
 	}
-	b.c, c.passedBarrier = nil, true
+	b.c, c.PassedBarrier = nil, true
 	ev := event{kind: evAPI, call: c}
-	switch e.q.offer(ev, ports.Size(c.msg)) {
+	switch e.q.offer(ev, ports.Size(c.Msg)) {
 	case full:
 		e.srv.overloaded(e.Term, &ev)
 	case closed:
-		e.srv.hold(c)
+		e.srv.held.Hold(c)
 	case taken:
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/fair"
 	"github.com/holdfast-mq/holdfast/ingress/internal/pace"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 )
 
 const (
@@ -18,28 +19,24 @@ const (
 
 // readQueue holds the read requests that cannot be answered at once.
 type readQueue struct {
-	lanes fair.Queue[directory.Key, *call]
+	lanes fair.Queue[directory.Key, *request.Call]
 	pace  *pace.Sender
 	// paused wait until their clients have received earlier replies.
-	paused      []*call
+	paused      []*request.Call
 	pausedBytes int
 }
 
-func (c *call) reads() bool { return holdable(c.req.Verb) && !creates(c.req.Verb) }
-
-func (c *call) stream() directory.Key { return directory.Key{Account: c.acct.Name, Name: c.req.Stream} }
-
 // request handles an API request. Requests that only read wait for a later turn once this one has used its time, so a
 // client that sends many at once delays its own stream's reads and nothing else.
-func (e *engine) request(c *call) {
+func (e *engine) request(c *request.Call) {
 	q := &e.reads.lanes
 	switch {
-	case !c.reads():
+	case !c.ReadOnly():
 		e.api(c)
 	case q.Len() == 0 && !e.Overtime():
 		e.read(c)
-	case q.Bytes(c.stream()) < maxReads && q.Total() < e.srv.cfg.QueueBytes:
-		q.Push(c.stream(), c, ports.Size(c.msg))
+	case q.Bytes(c.StreamKey()) < maxReads && q.Total() < e.srv.cfg.QueueBytes:
+		q.Push(c.StreamKey(), c, ports.Size(c.Msg))
 	default:
 		e.srv.overloaded(e.Term, &event{kind: evAPI, call: c})
 	}
@@ -52,38 +49,38 @@ func (e *engine) answerReads() {
 		c := q.Pop()
 		e.read(c)
 		if e.Overtime() {
-			q.Yield(c.stream())
+			q.Yield(c.StreamKey())
 			return
 		}
 	}
 }
 
 // read answers a read request, unless its reply might overrun the client.
-func (e *engine) read(c *call) {
+func (e *engine) read(c *request.Call) {
 	r := &e.reads
 	switch {
-	case r.pace.Room(c.acct.Name, c.msg.Reply):
+	case r.pace.Room(c.Account.Name, c.Msg.Reply):
 		e.api(c)
 	case r.pausedBytes < maxReads:
 		if len(r.paused) == 0 {
 			r.pace.Wait()
 		}
-		r.paused, r.pausedBytes = append(r.paused, c), r.pausedBytes+ports.Size(c.msg)
+		r.paused, r.pausedBytes = append(r.paused, c), r.pausedBytes+ports.Size(c.Msg)
 	default:
 		e.srv.overloaded(e.Term, &event{kind: evAPI, call: c})
 	}
 }
 
 // meter makes a large reply to a read request count against the window of the pacer.
-func (r *readQueue) meter(c *call, ac *api.Call) {
-	if !c.reads() {
+func (r *readQueue) meter(c *request.Call, ac *api.Call) {
+	if !c.ReadOnly() {
 		return
 	}
 	reply := ac.Reply
 	ac.Reply = func(body []byte) {
 		reply(body)
 		if len(body) > largeReply {
-			c.acct.NoteDelivery()
+			c.Account.NoteDelivery()
 			r.pace.Sent(len(body))
 		}
 	}
@@ -92,7 +89,7 @@ func (r *readQueue) meter(c *call, ac *api.Call) {
 // resume lines the paused requests up again.
 func (r *readQueue) resume() {
 	for _, c := range r.paused {
-		r.lanes.Push(c.stream(), c, ports.Size(c.msg))
+		r.lanes.Push(c.StreamKey(), c, ports.Size(c.Msg))
 	}
 	r.paused, r.pausedBytes = nil, 0
 }

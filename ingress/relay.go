@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -116,7 +117,7 @@ func (s *Server) relayHeld(leader string) (since time.Time, known bool) {
 		return time.Time{}, false
 	}
 	since, known = r.since, !r.since.IsZero()
-	calls := s.gets.takeNewest(relayGroup, func(c *call) bool { return !known || c.at.Before(since) })
+	calls := s.held.TakeGets(relayGroup, func(c *request.Call) bool { return !known || c.At.Before(since) })
 	if known && len(calls) == 0 {
 		return since, true
 	}
@@ -125,7 +126,7 @@ func (s *Server) relayHeld(leader string) (since time.Time, known bool) {
 		defer r.busy.Store(false)
 		if err := s.relay(leader, calls); err != nil {
 			for _, c := range calls {
-				s.hold(c)
+				s.held.Hold(c)
 			}
 		} else if !known {
 			r.since = time.Now().Add(relayMargin)
@@ -134,17 +135,17 @@ func (s *Server) relayHeld(leader string) (since time.Time, known bool) {
 	return since, known
 }
 
-func (s *Server) relay(leader string, calls []*call) error {
+func (s *Server) relay(leader string, calls []*request.Call) error {
 	gets := make([]relayedGet, len(calls))
 	for i, c := range calls {
-		prefix, _, _ := strings.Cut(c.msg.Subject, ".DIRECT.GET.")
-		gets[i] = relayedGet{Account: c.acct.Name, Prefix: prefix, Msg: c.msg}
+		prefix, _, _ := strings.Cut(c.Msg.Subject, ".DIRECT.GET.")
+		gets[i] = relayedGet{Account: c.Account.Name, Prefix: prefix, Msg: c.Msg}
 	}
 	var page bytes.Buffer
 	if err := gob.NewEncoder(&page).Encode(gets); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(s.scope.Ctx, 2*sureAfter)
+	ctx, cancel := context.WithTimeout(s.scope.Ctx, 2*request.SureAfter)
 	defer cancel()
 	return s.cfg.RelayGets(ctx, leader, relayGroup, page.Bytes())
 }
@@ -167,7 +168,7 @@ func (s *Server) ServeGets(group uint32, page []byte) error {
 			continue
 		}
 		if req, ok := jsapi.ParseRequest(g.Prefix, g.Msg.Subject); ok && req.Verb == jsapi.VerbDirectGet {
-			s.dispatch(&call{acct: a, req: req, msg: g.Msg, at: time.Now(), relayed: true})
+			s.dispatch(&request.Call{Account: a, Req: req, Msg: g.Msg, At: time.Now(), Relayed: true})
 		}
 	}
 	return nil
@@ -188,14 +189,14 @@ func (g *seenGets) extend() {
 }
 
 // isCopy notes a get, and reports whether it is a relayed copy of one that was noted before.
-func (g *seenGets) isCopy(c *call) bool {
-	relayed := c.relayed
-	c.relayed = false // it may come by again, after waiting
-	if g.hashes == nil || c.at.After(g.until) {
+func (g *seenGets) isCopy(c *request.Call) bool {
+	relayed := c.Relayed
+	c.Relayed = false // it may come by again, after waiting
+	if g.hashes == nil || c.At.After(g.until) {
 		g.hashes = nil
 		return false
 	}
-	hash := maphash.Comparable(g.seed, [...]string{c.acct.Name, c.msg.Subject, c.msg.Reply, string(c.msg.Data)})
+	hash := maphash.Comparable(g.seed, [...]string{c.Account.Name, c.Msg.Subject, c.Msg.Reply, string(c.Msg.Data)})
 	_, seen := g.hashes[hash]
 	if len(g.hashes) < maxRemembered {
 		g.hashes[hash] = struct{}{}
@@ -204,11 +205,11 @@ func (g *seenGets) isCopy(c *call) bool {
 }
 
 // confirmAbsent dispatches a get again once this node's directory is current: a stream that it lacks may be new.
-func (s *Server) confirmAbsent(ctx context.Context, c *call) {
+func (s *Server) confirmAbsent(ctx context.Context, c *request.Call) {
 	if s.cfg.ReadIndex(ctx, 0) != nil {
-		s.hold(c)
+		s.held.Hold(c)
 		return
 	}
-	c.confirmed = true
+	c.Confirmed = true
 	s.dispatch(c) //nolint:contextcheck // the call outlives this task
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -16,7 +17,7 @@ import (
 
 // deleteStream marks the row, which carries the request; finishDelete does the
 // rest, under this leader or the next.
-func (e *engine) deleteStream(st *stream, c *call, ac *api.Call) {
+func (e *engine) deleteStream(st *stream, c *request.Call, ac *api.Call) {
 	if bad := ac.Empty(); bad != nil {
 		ac.Error(bad)
 		return
@@ -36,8 +37,8 @@ func (e *engine) deleteStream(st *stream, c *call, ac *api.Call) {
 			if r.Phase != record.StreamDeleting {
 				next.Phase = record.StreamDeleting
 				next.Request = &record.Request{
-					Subject: c.msg.Subject, Reply: c.msg.Reply,
-					Deadline: srv.deadline(time.Now()),
+					Subject: c.Msg.Subject, Reply: c.Msg.Reply,
+					Deadline: srv.clock.Deadline(time.Now()),
 				}
 			}
 			return &next, nil
@@ -48,7 +49,7 @@ func (e *engine) deleteStream(st *stream, c *call, ac *api.Call) {
 		e.Log.Warn("cannot delete a stream", zap.String("stream", row.Name), zap.Error(err))
 		ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 		e.q.push(event{kind: evRun, fn: func(e *engine) {
-			st.deleting = slices.DeleteFunc(st.deleting, func(o *call) bool { return o == c })
+			st.deleting = slices.DeleteFunc(st.deleting, func(o *request.Call) bool { return o == c })
 			st.held -= size
 			e.Planner.Release(size)
 		}})
@@ -106,12 +107,12 @@ func (e *engine) removeRow(st *stream) {
 		}
 		asked := []*api.Call{}
 		for _, c := range calls {
-			asked = append(asked, srv.apiCall(c))
+			asked = append(asked, c.API())
 		}
-		if r := row.Request; r != nil && !slices.ContainsFunc(calls, func(c *call) bool {
-			return c.msg.Reply == r.Reply
+		if r := row.Request; r != nil && !slices.ContainsFunc(calls, func(c *request.Call) bool {
+			return c.Msg.Reply == r.Reply
 		}) {
-			asked = append(asked, srv.rowCall(st.acct, &row, jsapi.VerbStreamDelete))
+			asked = append(asked, srv.clock.RowCall(st.acct, &row, jsapi.VerbStreamDelete))
 		}
 		for _, ac := range asked {
 			ac.Answer(jsapi.SuccessResponse{Response: jsapi.NewResponse(jsapi.VerbStreamDelete), Success: true})

@@ -31,7 +31,7 @@ func (e *engine) resumeWork(st *stream, r *leader.SweepRow) error {
 			return err
 		}
 		from := &record.Request{Reply: c.Reply, Deadline: c.Deadline}
-		ac := e.srv.lateCall(st.acct, st.Row.Name, jsapi.VerbStreamPurge, from)
+		ac := e.srv.clock.LateCall(st.acct, st.Row.Name, jsapi.VerbStreamPurge, from)
 		st.SubmitBackground(api.ResumePurge(ac, st.purgeEnv(), r.Kind, &c))
 		return nil
 	}

@@ -9,35 +9,10 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
-
-// call is an API request on its way to whoever answers it.
-type call struct {
-	acct *accounts.Account
-	req  jsapi.Request
-	msg  *ports.Msg
-	at   time.Time
-	// group is the one whose leader has to answer, as it was last looked up.
-	group uint32
-	// spare: another node was known to lead when it came, and may have answered it.
-	spare bool
-	// mine: this node took it as the leader.
-	mine bool
-	// void: something that came later makes the answer of a spare one harmful.
-	void bool
-	// origin is the requester of a direct get that came through a service import, once it was looked up.
-	origin *requester
-	// interestKnown: it has been through awaitInterest.
-	interestKnown bool
-	// passedBarrier: it has been through awaitUnacked.
-	passedBarrier bool
-	// relayed: another node held this direct get. confirmed: it has been through confirmAbsent.
-	relayed, confirmed bool
-	// creating is the stream whose creation this copy of a request waits for; see holdForCreation.
-	creating record.StreamID
-}
 
 // onAPI receives every API request of an account, on every node; it answers those
 // that this node has to, and holds those that nobody can answer yet.
@@ -49,43 +24,40 @@ func (s *Server) onAPI(a *accounts.Account, prefix string, m *ports.Msg, at time
 	if !ok {
 		req = jsapi.Request{Rest: strings.TrimPrefix(m.Subject, prefix+".")} // for the error
 	}
-	if changes(req.Verb) {
-		s.voidSpares(a, &req)
-	}
-	s.dispatch(&call{acct: a, req: req, msg: m, at: at})
+	s.held.VoidSpares(a, &req)
+	s.dispatch(&request.Call{Account: a, Req: req, Msg: m, At: at})
 }
 
 // dispatch hands a call to the one that answers it, or does nothing if that is
 // another node.
-func (s *Server) dispatch(c *call) {
-	if c.req.Stream == "" || !c.acct.JetStream || s.checkImportLevel(c.req.Verb) != nil {
+func (s *Server) dispatch(c *request.Call) {
+	if c.Req.Stream == "" || !c.Account.JetStream || s.checkImportLevel(c.Req.Verb) != nil {
 		s.toMeta(c)
 		return
 	}
 	group, live := s.liveGroup(c)
 	switch {
 	case live:
-	case c.req.Verb == jsapi.VerbDirectGet && s.routesGets(): // the leader of group 0 does not receive it
+	case c.Req.Verb == jsapi.VerbDirectGet && s.routesGets(): // the leader of group 0 does not receive it
 		group = relayGroup
 	default:
 		s.holdForCreation(c)
 		s.toMeta(c)
 		return
 	}
-	c.group = group
+	c.Group = group
 	if e := s.engine(group); e != nil {
-		c.mine = true
-		switch e.q.offer(event{kind: evAPI, call: c}, len(c.msg.Data)+leader.EventOverhead) {
+		c.Mine = true
+		switch e.q.offer(event{kind: evAPI, call: c}, len(c.Msg.Data)+leader.EventOverhead) {
 		case full:
-			c.acct.CountRejected()
-			s.apiCall(c).Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
+			c.RejectOverloaded()
 		case closed:
-			s.hold(c)
+			s.held.Hold(c)
 		case taken:
 		}
 		return
 	}
-	s.leave(c)
+	s.held.LeaveToLeader(c)
 }
 
 // liveGroups caches the groups of live streams until group 0 changes.
@@ -97,8 +69,8 @@ type liveGroups struct {
 
 // liveGroup returns the group of the stream that a call names, if the stream is live. Direct gets are frequent,
 // so they use the cache; the engine notices a stream that has gone since.
-func (s *Server) liveGroup(c *call) (uint32, bool) {
-	l, cached := &s.live, c.req.Verb == jsapi.VerbDirectGet
+func (s *Server) liveGroup(c *request.Call) (uint32, bool) {
+	l, cached := &s.live, c.Req.Verb == jsapi.VerbDirectGet
 	if cached {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -107,17 +79,17 @@ func (s *Server) liveGroup(c *call) (uint32, bool) {
 			l.groups = nil
 		default:
 		}
-		if group, ok := l.groups[c.stream()]; ok {
+		if group, ok := l.groups[c.StreamKey()]; ok {
 			return group, true
 		}
 		if l.groups == nil {
 			l.changed, l.groups = s.meta.Changed(), make(map[directory.Key]uint32)
 		}
 	}
-	row, version := s.dir.Row(c.acct.Name, c.req.Stream)
+	row, version := s.dir.Row(c.Account.Name, c.Req.Stream)
 	live := version != 0 && row.Phase == record.StreamLive
 	if cached && live {
-		l.groups[directory.Key{Account: c.acct.Name, Name: row.Name}] = row.Group
+		l.groups[directory.Key{Account: c.Account.Name, Name: row.Name}] = row.Group
 	}
 	return row.Group, live
 }
@@ -129,19 +101,19 @@ const (
 )
 
 // toMeta answers what the leader of group 0 answers.
-func (s *Server) toMeta(c *call) {
-	c.group = 0
+func (s *Server) toMeta(c *request.Call) {
+	c.Group = 0
 	if s.meta.Leading() {
-		c.mine = true
+		c.Mine = true
 		s.metaTask(c)
 		return
 	}
-	s.leave(c)
+	s.held.LeaveToLeader(c)
 }
 
 // metaTask works on a call of group 0 on its own goroutine: it waits for commits.
-func (s *Server) metaTask(c *call) {
-	size := int64(ports.Size(c.msg))
+func (s *Server) metaTask(c *request.Call) {
+	size := int64(ports.Size(c.Msg))
 	release := func() {
 		s.metaCalls.Add(-1)
 		s.metaBytes.Add(-size)
@@ -150,8 +122,7 @@ func (s *Server) metaTask(c *call) {
 	if calls, bytes := s.metaCalls.Add(1), s.metaBytes.Add(size); calls > maxMetaCalls ||
 		bytes-size > maxMetaBytes && size > maxMetaBytes/maxMetaCalls {
 		release()
-		c.acct.CountRejected()
-		s.apiCall(c).Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
+		c.RejectOverloaded()
 		return
 	}
 	s.scope.Go(func() {

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/pace"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -176,8 +177,8 @@ type Server struct {
 	read     Reader
 	accounts *accounts.Set
 	scope    *scope.Scope
-	held     holder
-	gets     getHolder
+	held     *request.Holder
+	clock    request.Clock
 	router   getRouter
 	live     liveGroups
 	// metaCalls are the calls of group 0 that are worked on now.
@@ -219,7 +220,11 @@ func New(cfg Config, hub ports.Hub, meta ports.Meta, read Reader) (*Server, erro
 	}
 	s.pacer = pace.New(s.accounts.MeasureBacklog)
 	s.copies = newRepublisher(s)
-	s.held.limit = cfg.HoldMax
+	s.held = request.NewHolder(request.Config{
+		Node: cfg.Node, HoldFor: cfg.HoldFor, HoldMax: cfg.HoldMax, RepliesWithoutLeader: cfg.RepliesWithoutLeader,
+		RelaysGets: s.routesGets(),
+	}, meta)
+	s.clock = request.Clock{Now: cfg.Now, HoldFor: cfg.HoldFor}
 	s.watcher = newPullWatcher(cfg.Groups, meta)
 	s.limbo = newLimbo(time.Duration(cfg.Plan.Timeout), DefaultLimboMax, s.tellLost)
 	s.mu.engines = make(map[uint32]*engine)
@@ -307,19 +312,6 @@ func (s *Server) resign(group uint32) {
 
 func (s *Server) agesTrusted(group uint32) bool {
 	return s.cfg.AgesTrusted == nil || s.cfg.AgesTrusted(group)
-}
-
-// deadline is until when a request that came at a time is answered, in the time of Config.Now:
-// another node may be the one that looks at it.
-func (s *Server) deadline(came time.Time) int64 {
-	return s.now() + int64(s.cfg.HoldFor-time.Since(came))
-}
-
-func (s *Server) now() int64 {
-	if s.cfg.Now == nil {
-		return time.Now().UnixNano()
-	}
-	return s.cfg.Now()
 }
 
 // Drain says that the node is shutting down: what ends from now on ends with

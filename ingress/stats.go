@@ -49,9 +49,7 @@ func (s *Server) Stats() Stats {
 		out.Errors += n.Errors
 		out.Refused += n.Rejected
 	}
-	s.held.mu.Lock()
-	out.Held = len(s.held.calls)
-	s.held.mu.Unlock()
+	out.Held = s.held.Len()
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for _, e := range s.mu.engines {

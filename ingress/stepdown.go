@@ -2,17 +2,13 @@ package ingress
 
 import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// stepsDown reports whether a request is a step-down.
-func stepsDown(v jsapi.Verb) bool {
-	return v == jsapi.VerbStreamLeaderStepdown || v == jsapi.VerbConsumerLeaderStepdown
-}
-
 // precheck is api.Precheck, except that a group with several voters accepts step-downs.
 func (s *Server) precheck(ac *api.Call, group uint32) *jsapi.Error {
-	if stepsDown(ac.Req.Verb) && s.cfg.StepDown != nil && s.streamEnv(group).MaxVoters > 1 {
+	if request.IsStepDown(ac.Req.Verb) && s.cfg.StepDown != nil && s.streamEnv(group).MaxVoters > 1 {
 		return ac.CheckLevel()
 	}
 	if bad := s.checkImportLevel(ac.Req.Verb); bad != nil {

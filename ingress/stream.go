@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -31,7 +32,7 @@ type stream struct {
 	lastNames []string // of the consumers, when it was deleted
 	// deleting are the delete calls to answer when the stream is gone; held is what they
 	// count in the group's budget.
-	deleting []*call
+	deleting []*request.Call
 	held     int
 
 	// subscribed is set from subscribe until the deletion of the stream begins.

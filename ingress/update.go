@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -20,7 +21,7 @@ import (
 // request, the group's leader applies it, then the row gives up the old ones. Whoever
 // leads the group finishes what a crash left in between. Under a byte quota every update
 // takes that path, because the directory checks reservations.
-func (e *engine) updateStream(st *stream, c *call, ac *api.Call) {
+func (e *engine) updateStream(st *stream, c *request.Call, ac *api.Call) {
 	limits, account := e.srv.quota.Limits(), st.Row.Account
 	cfg, bad := api.PrepareUpdate(ac, st.Config(), e.srv.accountEnv(account, e.group))
 	if bad == nil {
@@ -57,13 +58,13 @@ var errUpdating = errors.New("subjects are being updated")
 
 // reserveUpdate puts the request of an update and its subjects into the stream's row.
 func (s *Server) reserveUpdate(
-	ctx context.Context, row record.StreamRow, cfg *jsapi.StreamConfig, c *call, ac *api.Call,
+	ctx context.Context, row record.StreamRow, cfg *jsapi.StreamConfig, c *request.Call, ac *api.Call,
 ) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.HoldFor)
 	defer cancel()
 	row.Request = &record.Request{
-		Subject: c.msg.Subject, Reply: c.msg.Reply, Body: encodeConfig(cfg),
-		Deadline: s.deadline(time.Now()),
+		Subject: c.Msg.Subject, Reply: c.Msg.Reply, Body: encodeConfig(cfg),
+		Deadline: s.clock.Deadline(time.Now()),
 	}
 	reserve := func(r *record.StreamRow) (*record.StreamRow, error) {
 		switch {
@@ -139,7 +140,7 @@ func (e *engine) finishUpdate(st *stream) {
 		e.failed(st, "cannot read a stream update from the directory", err)
 		return
 	}
-	ac := e.srv.rowCall(st.acct, &st.Row, jsapi.VerbStreamUpdate)
+	ac := e.srv.clock.RowCall(st.acct, &st.Row, jsapi.VerbStreamUpdate)
 	st.Submit(&updateOp{st: st, cfg: &cfg, ac: ac, reserved: true})
 }
 

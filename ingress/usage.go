@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -25,17 +26,17 @@ const (
 // accountInfo answers INFO. It looks at every stream of the account; clients ask before each key-value bucket
 // that they make, so what it has to read of a stream is little. The streams are counted as they are; what they use
 // may be as old as manyStreams says.
-func (s *Server) accountInfo(ctx context.Context, c *call, ac *api.Call) {
-	rows := s.dir.Rows(c.acct.Name, func(r *record.StreamRow) bool { return r.Phase == record.StreamLive })
+func (s *Server) accountInfo(ctx context.Context, c *request.Call, ac *api.Call) {
+	rows := s.dir.Rows(c.Account.Name, func(r *record.StreamRow) bool { return r.Phase == record.StreamLive })
 	if err := s.caughtUp(ctx, rows); err != nil {
 		ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 		return
 	}
 	info := &jsapi.AccountInfo{Domain: s.cfg.Domain}
-	info.Limits = s.quota.Limits().Account(c.acct.Name)
-	info.API = s.APIStats(c.acct.Name)
+	info.Limits = s.quota.Limits().Account(c.Account.Name)
+	info.API = s.APIStats(c.Account.Name)
 	if s.cfg.PeerAPIStats != nil {
-		peers := s.cfg.PeerAPIStats(ctx, c.acct.Name)
+		peers := s.cfg.PeerAPIStats(ctx, c.Account.Name)
 		info.API.Total += peers.Total
 		info.API.Errors += peers.Errors
 	}
@@ -43,7 +44,7 @@ func (s *Server) accountInfo(ctx context.Context, c *call, ac *api.Call) {
 	if len(rows) <= manyStreams {
 		u = s.usageOfEach(rows)
 	} else {
-		u = s.used[c.acct.Name].get(func() usage { return s.usageOfAll(rows) })
+		u = s.used[c.Account.Name].get(func() usage { return s.usageOfAll(rows) })
 		u.streams = len(rows)
 	}
 	info.Streams, info.Consumers = u.streams, u.consumers

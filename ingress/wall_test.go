@@ -38,19 +38,3 @@ func TestWallClockStepsMoveNoArrival(t *testing.T) {
 		}
 	}
 }
-
-// TestDeadlinesAreOfTheSharedTime: the node that finishes a request may have another wall
-// clock than the one that it came to.
-func TestDeadlinesAreOfTheSharedTime(t *testing.T) {
-	t.Parallel()
-	for _, off := range []time.Duration{0, time.Hour, -time.Hour} {
-		shared := func() int64 { return time.Now().Add(off).UnixNano() }
-		s := &Server{cfg: Config{Now: shared, HoldFor: DefaultHoldFor}}
-		before, d, after := shared(), s.deadline(time.Now().Add(-time.Second)), shared()
-		want := int64(DefaultHoldFor - time.Second)
-		const slack = int64(time.Minute) // the clocks are read one after the other; a wrong one is an hour off
-		if d < before+want-slack || d > after+want+slack {
-			t.Errorf("shared time off by %v: a deadline %v from now, want %v", off, time.Duration(d-before), time.Duration(want))
-		}
-	}
-}

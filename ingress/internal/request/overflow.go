@@ -1,4 +1,4 @@
-package ingress
+package request
 
 import (
 	"fmt"
@@ -16,94 +16,92 @@ const (
 	maxOverflowBytes = 16 << 20
 	// overflowWait is how long such a request waits for its error. A leader that this node does not know of may have
 	// received it, and that leader's reply must arrive first.
-	overflowWait = 4 * sureAfter
+	overflowWait = 4 * SureAfter
 )
 
 // overflowed is a request that could not be held, without its body.
 type overflowed struct {
-	*call
+	*Call
 
 	leader string // of its group when it overflowed; empty if there was none
 }
 
-// overflow makes sure that a request which cannot be held gets a reply.
-func (s *Server) overflow(c *call) {
-	if c.msg.Reply == "" {
+// addOverflow makes sure that a request which cannot be held gets a reply.
+func (h *Holder) addOverflow(c *Call) {
+	if c.Msg.Reply == "" {
 		return
 	}
-	o := overflowed{call: &call{
-		acct: c.acct, req: c.req, msg: &ports.Msg{Subject: c.msg.Subject, Reply: c.msg.Reply},
-		at: c.at, group: c.group, mine: c.mine,
+	o := overflowed{Call: &Call{
+		Account: c.Account, Req: c.Req, Msg: &ports.Msg{Subject: c.Msg.Subject, Reply: c.Msg.Reply},
+		At: c.At, Group: c.Group, Mine: c.Mine,
 	}}
-	if leader, _ := s.meta.GroupLeader(c.group); leader != s.cfg.Node {
+	if leader, _ := h.meta.GroupLeader(c.Group); leader != h.cfg.Node {
 		o.leader = leader
 	}
-	h := &s.held
 	h.mu.Lock()
 	fits := h.overflowBytes < maxOverflowBytes
 	if fits {
 		h.overflow = append(h.overflow, o)
-		h.overflowBytes += ports.Size(o.msg)
+		h.overflowBytes += ports.Size(o.Msg)
 	}
 	h.mu.Unlock()
 	if !fits && o.leader == "" { // otherwise an immediate error would overtake the leader's reply
-		s.rejectOverflowed([]*call{o.call})
+		h.rejectOverflowed([]*Call{o.Call})
 	}
 }
 
-// sweepOverflow forgets the overflowed requests that their leader received, and rejects those that have waited enough.
-func (s *Server) sweepOverflow() {
-	h := &s.held
+// SweepOverflow forgets the overflowed requests that their leader received, and rejects those that have waited enough.
+func (h *Holder) SweepOverflow() {
 	h.mu.Lock()
 	waiting := h.overflow
 	h.overflow = nil
 	h.mu.Unlock()
-	var due []*call
+	var due []*Call
 	freed := 0
 	waiting = slices.DeleteFunc(waiting, func(o overflowed) bool {
-		leader, heard := s.meta.GroupLeader(o.group)
+		leader, heard := h.meta.GroupLeader(o.Group)
 		switch {
-		case leader != "" && leader == o.leader && heard.Sub(o.at) >= sureAfter:
-		case time.Since(o.at) >= overflowWait:
-			due = append(due, o.call)
+		case leader != "" && leader == o.leader && heard.Sub(o.At) >= SureAfter:
+		case time.Since(o.At) >= overflowWait:
+			due = append(due, o.Call)
 		default:
 			return false
 		}
-		freed += ports.Size(o.msg)
+		freed += ports.Size(o.Msg)
 		return true
 	})
 	h.mu.Lock()
 	h.overflow = append(waiting, h.overflow...)
 	h.overflowBytes -= freed
 	h.mu.Unlock()
-	s.rejectOverflowed(due)
+	h.rejectOverflowed(due)
 }
 
-func (s *Server) rejectOverflowed(calls []*call) {
+func (h *Holder) rejectOverflowed(calls []*Call) {
 	if len(calls) > 0 {
-		s.rejectLeaderless(calls, fmt.Sprintf("more than %d requests or %d MiB are waiting for a leader",
-			s.cfg.HoldMax, maxHeldBytes>>20))
+		h.rejectLeaderless(calls, fmt.Sprintf("more than %d requests or %d MiB are waiting for a leader",
+			h.cfg.HoldMax, maxHeldBytes>>20))
 	}
 }
 
 // rejectLeaderless gives up on requests that no leader was seen to take. Every node has them, so only one replies;
 // but a direct get may be held by the node of its client alone.
-func (s *Server) rejectLeaderless(calls []*call, reason string) {
+func (h *Holder) rejectLeaderless(calls []*Call, reason string) {
 	if len(calls) == 0 {
 		return
 	}
 	for _, c := range calls {
-		c.acct.CountRejected()
+		c.Account.CountRejected()
 	}
-	if s.cfg.RepliesWithoutLeader == nil {
+	if h.cfg.RepliesWithoutLeader == nil {
 		return
 	}
-	replies := s.cfg.RepliesWithoutLeader()
+	replies := h.cfg.RepliesWithoutLeader()
 	e := jsapi.WithText(jsapi.CodeClusterNotAvail,
 		reason+"; the request may or may not have been executed, check the result and retry")
 	for _, c := range calls {
-		if replies || c.mine || c.req.Verb == jsapi.VerbDirectGet && s.routesGetsOf(c.acct) {
-			s.apiCall(c).Error(e)
+		if replies || c.Mine || c.Req.Verb == jsapi.VerbDirectGet && h.cfg.RelaysGets && c.Account.JetStream {
+			c.API().Error(e)
 		}
 	}
 }

@@ -1,0 +1,104 @@
+package request
+
+import (
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Call is an API request on its way to whoever answers it.
+type Call struct {
+	Account *accounts.Account
+	Req     jsapi.Request
+	Msg     *ports.Msg
+	At      time.Time
+	// Group is the one whose leader has to answer, as it was last looked up.
+	Group uint32
+	// Spare: another node was known to lead when it came, and may have answered it.
+	Spare bool
+	// Mine: this node took it as the leader.
+	Mine bool
+	// void: something that came later makes the answer of a spare one harmful.
+	void bool
+	// origin is the requester of a direct get that came through a service import, once it was looked up.
+	origin *requester
+	// InterestKnown: it has been through awaitInterest.
+	InterestKnown bool
+	// PassedBarrier: it has been through awaitUnacked.
+	PassedBarrier bool
+	// Relayed: another node held this direct get. confirmed: it has been through confirmAbsent.
+	Relayed, Confirmed bool
+	// Creating is the stream whose creation this copy of a request waits for; see holdForCreation.
+	Creating record.StreamID
+	// holder is set by Holder.DirectClient.
+	holder *Holder
+}
+
+// ReadOnly reports whether the request changes nothing.
+func (c *Call) ReadOnly() bool { return Repeatable(c.Req.Verb) && !creates(c.Req.Verb) }
+
+// StreamKey returns the stream that the request names.
+func (c *Call) StreamKey() directory.Key {
+	return directory.Key{Account: c.Account.Name, Name: c.Req.Stream}
+}
+
+// API wraps the call so that its answer is counted and sent.
+func (c *Call) API() *api.Call {
+	ac := &api.Call{Req: c.Req, Header: c.Msg.Header, Body: c.Msg.Data, Limit: c.Account.ReplyLimit}
+	if c.Req.Verb == jsapi.VerbDirectGet { // not counted, and only errors come this way
+		ac.Reply = c.directError
+		return ac
+	}
+	ac.Reply = func(body []byte) { c.Account.Reply(ac, c.Msg.Reply, body) }
+	ac.Failed = c.Account.CountError
+	return ac
+}
+
+// RejectOverloaded counts the call as rejected and replies with error 10167.
+func (c *Call) RejectOverloaded() {
+	c.Account.CountRejected()
+	c.API().Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
+}
+
+// Repeatable says that doing a request later, or twice, is harmless: a delete, purge or
+// update done twice would destroy newer data.
+func Repeatable(v jsapi.Verb) bool {
+	switch v {
+	case jsapi.VerbInfo, jsapi.VerbStreamNames, jsapi.VerbStreamList, jsapi.VerbStreamInfo, jsapi.VerbStreamMsgGet,
+		jsapi.VerbConsumerInfo, jsapi.VerbConsumerNames, jsapi.VerbConsumerList, jsapi.VerbDirectGet, jsapi.VerbUnknown:
+		return true
+	default:
+		return creates(v)
+	}
+}
+
+func creates(v jsapi.Verb) bool {
+	switch v {
+	case jsapi.VerbStreamCreate, jsapi.VerbConsumerCreate, jsapi.VerbConsumerDurableCreate:
+		return true
+	default:
+		return false
+	}
+}
+
+// changes says that a request may change what a create of its stream, or of its
+// consumer, made.
+func changes(v jsapi.Verb) bool {
+	switch v {
+	case jsapi.VerbStreamDelete, jsapi.VerbStreamUpdate, jsapi.VerbConsumerDelete, jsapi.VerbConsumerPause,
+		jsapi.VerbConsumerReset:
+		return true
+	default:
+		return false
+	}
+}
+
+// IsStepDown reports whether a request is a step-down.
+func IsStepDown(v jsapi.Verb) bool {
+	return v == jsapi.VerbStreamLeaderStepdown || v == jsapi.VerbConsumerLeaderStepdown
+}

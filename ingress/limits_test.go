@@ -1,0 +1,10 @@
+package ingress
+
+import "time"
+
+// Private limits of the server's parts, as clients observe them.
+const (
+	keepFor      = 30 * time.Second
+	overflowWait = 2 * time.Second
+	maxHeldBytes = 32 << 20
+)
