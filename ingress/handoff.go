@@ -2,15 +2,14 @@ package ingress
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
 	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/pullwatch"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -135,27 +134,15 @@ func (e *engine) cancelHandoff() {
 	}
 }
 
-// openPulls sums the pull requests of each inbox: a worker gets one status, however many requests it has open.
-type openPulls map[inboxes.Inbox]inboxes.Pull
-
-func (o openPulls) add(a *accounts.Account, reply string, q *jsapi.NextRequest) {
-	in, p := inboxes.Inbox{Account: a.Name, Subject: reply}, describePull(q)
-	sum := o[in]
-	if isLoop(sum) && isLoop(p) {
-		sum.Batch = 0 // see pullGate
-	}
-	o[in] = inboxes.Pull{Batch: sum.Batch + p.Batch, Bytes: sum.Bytes + p.Bytes, Heartbeat: sum.Heartbeat || p.Heartbeat}
-}
-
 // takePulls ends the consumers of the term without telling their workers yet.
-func (e *engine) takePulls() openPulls {
-	pulls := make(openPulls)
+func (e *engine) takePulls() pullwatch.OpenPulls {
+	pulls := make(pullwatch.OpenPulls)
 	for _, st := range e.streams {
 		a := st.acct
-		waiting := func(reply string, left jsapi.NextRequest) { pulls.add(a, reply, &left) }
+		waiting := func(reply string, left jsapi.NextRequest) { pulls.Add(a, reply, &left) }
 		st.consumers.TakePulls(waiting, func(reply string) {
 			if _, listed := pulls[inboxes.Inbox{Account: a.Name, Subject: reply}]; !listed {
-				pulls.add(a, reply, &jsapi.NextRequest{Heartbeat: time.Second})
+				pulls.Add(a, reply, &jsapi.NextRequest{Heartbeat: time.Second})
 			}
 		})
 	}
@@ -183,7 +170,7 @@ func (e *engine) stopForHandoff() {
 
 // release runs after a term that ended during a handoff. The subscriptions stay open until the successor serves;
 // then every message that arrived in between is answered or passed on.
-func (e *engine) release(pulls openPulls) {
+func (e *engine) release(pulls pullwatch.OpenPulls) {
 	s := e.srv
 	ctx, cancel := context.WithTimeout(s.scope.Ctx, time.Duration(s.cfg.Plan.Timeout)-unknownAfter)
 	defer cancel()
@@ -203,40 +190,19 @@ func (e *engine) release(pulls openPulls) {
 			ev.stream.acct.ForwardAck(ev.msg)
 		case evNext:
 			q, _ := jsapi.ParseNextRequest(ev.msg.Data) // the successor reports a bad request
-			pulls.add(ev.stream.acct, ev.msg.Reply, &q)
+			pulls.Add(ev.stream.acct, ev.msg.Reply, &q)
 		case evAPI:
 			s.held.Hold(ev.call)
 		default: // belongs to the term
 		}
 	}
 	publishes = passPublishes(ctx, e, publishes)
-	s.endOpenPulls(ctx, e.group, pulls)
+	s.watcher.EndOpenPulls(ctx, e.group, pulls)
 	close(e.released)
 	if len(publishes) > 0 {
 		scope.Sleep(s.scope.Ctx, unknownAfter)
 	}
 	for _, p := range publishes {
 		s.tellLost(&lost{acct: s.accounts.Get(p.Account), reply: p.Reply, stream: p.Stream})
-	}
-}
-
-// endOpenPulls has the successor end the pulls, because only it knows which of them reached it too. If it cannot,
-// this node ends them.
-func (s *Server) endOpenPulls(ctx context.Context, group uint32, pulls openPulls) {
-	workers := make([]inboxes.Worker, 0, len(pulls))
-	for in, p := range pulls {
-		workers = append(workers, inboxes.Worker{Inbox: in, Pull: p})
-	}
-	passing := s.cfg.PassWorkers != nil
-	for some := range slices.Chunk(workers, workersPerPage) {
-		if passing {
-			page, err := encodeWorkers(some)
-			if passing = err == nil && s.cfg.PassWorkers(ctx, group, page) == nil; passing {
-				continue
-			}
-		}
-		for _, w := range some {
-			s.endPulls(w.Inbox, w.Pull)
-		}
 	}
 }

@@ -25,6 +25,8 @@ type transferTest struct {
 	begun     chan struct{} // closed when Raft is asked to transfer
 	result    chan error    // what Raft replies
 	done      chan error    // what Transfer returns
+
+	passWorkers bool // the successor ends the open pulls
 }
 
 func inTransfer(t *testing.T, f func(t *testing.T, x *transferTest)) {
@@ -38,6 +40,12 @@ func inTransfer(t *testing.T, f func(t *testing.T, x *transferTest)) {
 		}
 		return nil
 	}}
+	cfg.PassWorkers = func(_ context.Context, group uint32, page []byte) error {
+		if !x.passWorkers {
+			return errors.ErrUnsupported
+		}
+		return x.next.srv.WakeWorkers(group, page)
+	}
 	inWorld(t, cfg, func(t *testing.T, n *node) {
 		n.stream(nil)
 		n.consumer("C", nil)
@@ -121,9 +129,7 @@ func TestTransferEndsPullsOnceTheSuccessorServes(t *testing.T) {
 func TestTransferLeavesPullsThatReachedTheSuccessor(t *testing.T) {
 	t.Parallel()
 	inTransfer(t, func(t *testing.T, x *transferTest) {
-		x.old.srv.cfg.PassWorkers = func(_ context.Context, group uint32, page []byte) error {
-			return x.next.srv.WakeWorkers(group, page)
-		}
+		x.passWorkers = true
 		const fetch = `{"batch":3,"expires":30000000000}`
 		x.start()
 		x.stepDown()

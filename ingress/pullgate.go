@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
+	"github.com/holdfast-mq/holdfast/ingress/internal/pullwatch"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -57,14 +58,12 @@ func newPullGate(e *engine) *pullGate {
 	return &pullGate{e: e, woken: make(map[inboxes.Inbox]*wokenLoop), awaiting: make(map[*event]struct{})}
 }
 
-func isLoop(p inboxes.Pull) bool { return p.Batch <= 1 && p.Heartbeat }
-
 // hold reports whether the gate has taken a pull. If that is to be served, it is passed to engine.next later.
 func (g *pullGate) hold(ev *event, q *jsapi.NextRequest) bool {
 	a := ev.stream.acct
 	in := inboxes.Inbox{Account: a.Name, Subject: ev.msg.Reply}
 	subscription, reachable := a.FindReceiver(in.Subject)
-	if p := describePull(q); isLoop(p) {
+	if p := pullwatch.Describe(q); pullwatch.IsLoop(p) {
 		if g.reconnected(inboxes.Worker{Inbox: in, Pull: p}, subscription) && g.expire(ev.stream, in, ev.msg.Subject) {
 			return true
 		}
@@ -121,7 +120,7 @@ func (g *pullGate) merge(in inboxes.Inbox, loop *wokenLoop, pull event) {
 // new to this leader, because it is late, and misses subscriptions that overlap.
 func (g *pullGate) reconnected(w inboxes.Worker, subscription any) bool {
 	s := g.e.srv
-	moved, known := s.watcher.registries[g.e.group].Moved(w, subscription, time.Now())
+	moved, known := s.watcher.Registry(g.e.group).Moved(w, subscription, time.Now())
 	l, ok := s.accounts.Get(w.Inbox.Account).Link.(resubscriptions)
 	return ok && l.TakeResubscribed(w.Inbox.Subject) && !known || moved
 }
@@ -130,8 +129,8 @@ func (g *pullGate) reconnected(w inboxes.Worker, subscription any) bool {
 func (g *pullGate) remember(w inboxes.Worker) {
 	s := g.e.srv
 	if subscription, _ := s.accounts.Get(w.Inbox.Account).FindReceiver(w.Inbox.Subject); subscription != nil {
-		w.Pull.Batch, w.Pull.Stale, w.Pull.Served, w.Pull.Keep = 1, false, false, keepInbox
-		s.watcher.registries[g.e.group].Moved(w, subscription, time.Now())
+		w.Pull.Batch, w.Pull.Stale, w.Pull.Served, w.Pull.Keep = 1, false, false, pullwatch.KeepInbox
+		s.watcher.Registry(g.e.group).Moved(w, subscription, time.Now())
 	}
 }
 
@@ -162,7 +161,7 @@ func (g *pullGate) awaitSubscriber(ev *event) {
 
 func (g *pullGate) sweep() {
 	maps.DeleteFunc(g.woken, func(in inboxes.Inbox, loop *wokenLoop) bool {
-		return loop.pull == nil && !g.e.srv.maySubscribe(in)
+		return loop.pull == nil && !g.e.srv.watcher.MaySubscribe(in)
 	})
 	if g.sweeping = len(g.woken) > 0; g.sweeping {
 		g.e.Later(sweepLoopsEvery, g.sweep)
@@ -184,24 +183,19 @@ func (g *pullGate) held() (pulls []event) {
 
 // addLoops adds the loops without an open pull to what a successor is told. It has to notice when they reconnect, and
 // to merge the pulls of those that were woken.
-func (g *pullGate) addLoops(pulls openPulls) {
+func (g *pullGate) addLoops(pulls pullwatch.OpenPulls) {
 	s := g.e.srv
 	for in, loop := range g.woken {
-		if _, open := pulls[in]; !open && loop.pull == nil && s.maySubscribe(in) {
+		if _, open := pulls[in]; !open && loop.pull == nil && s.watcher.MaySubscribe(in) {
 			pulls[in] = inboxes.Pull{Heartbeat: true}
 		}
 	}
-	if !s.leadersMergePulls() {
+	if !s.watcher.LeadersMergePulls() {
 		return
 	}
-	for _, w := range s.watcher.registries[g.e.group].Led() {
-		if _, open := pulls[w.Inbox]; !open && s.maySubscribe(w.Inbox) {
+	for _, w := range s.watcher.Registry(g.e.group).Led() {
+		if _, open := pulls[w.Inbox]; !open && s.watcher.MaySubscribe(w.Inbox) {
 			pulls[w.Inbox] = inboxes.Pull{Heartbeat: true, Served: true}
 		}
 	}
-}
-
-// leadersMergePulls reports whether every node has a pull gate. Earlier releases ignore Pull.Stale and Pull.Served.
-func (s *Server) leadersMergePulls() bool {
-	return s.cfg.CollectWorkers != nil && s.cfg.FeatureLevel != nil && s.cfg.FeatureLevel() >= 6
 }

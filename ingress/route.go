@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/pullwatch"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -160,8 +161,8 @@ func (s *Server) openAccount(a *accounts.Account, hub Hub) error {
 			}
 		}
 		if a.JetStream && s.cfg.CollectWorkers != nil {
-			watch := func(m *ports.Msg) { s.watchPull(a, prefix, m) }
-			if _, err := a.Conn.Subscribe(prefix+nextPrefix+">", watch); err != nil {
+			watch := func(m *ports.Msg) { s.watcher.WatchPull(a, prefix, m) }
+			if _, err := a.Conn.Subscribe(prefix+pullwatch.NextPrefix+">", watch); err != nil {
 				return err
 			}
 		}

@@ -15,7 +15,9 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
 	"github.com/holdfast-mq/holdfast/ingress/internal/pace"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/pullwatch"
 	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
+	"github.com/holdfast-mq/holdfast/ingress/internal/republish"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -187,8 +189,8 @@ type Server struct {
 	unserved  sync.Map     // *stream to a description; see UnservedSubjects
 	limbo     *limbo
 	pacer     *pace.Pacer
-	copies    *republisher
-	watcher   *pullWatcher
+	copies    *republish.Queue
+	watcher   *pullwatch.Watcher
 	closing   atomic.Bool
 	claims    sync.Map // group to the term whose leader ends its own pulls; see Claim
 	expected  handover.Expected
@@ -219,13 +221,17 @@ func New(cfg Config, hub ports.Hub, meta ports.Meta, read Reader) (*Server, erro
 		s.used[name] = new(usageCache)
 	}
 	s.pacer = pace.New(s.accounts.MeasureBacklog)
-	s.copies = newRepublisher(s)
+	s.copies = republish.New(s.pacer, cfg.QueueBytes, cfg.Logger)
 	s.held = request.NewHolder(request.Config{
 		Node: cfg.Node, HoldFor: cfg.HoldFor, HoldMax: cfg.HoldMax, RepliesWithoutLeader: cfg.RepliesWithoutLeader,
 		RelaysGets: s.routesGets(),
 	}, meta)
 	s.clock = request.Clock{Now: cfg.Now, HoldFor: cfg.HoldFor}
-	s.watcher = newPullWatcher(cfg.Groups, meta)
+	s.watcher = pullwatch.New(pullwatch.Config{
+		Enabled: cfg.CollectWorkers != nil, Groups: cfg.Groups, HoldFor: cfg.HoldFor, FeatureLevel: cfg.FeatureLevel,
+		ReadIndex: cfg.ReadIndex, PassWorkers: cfg.PassWorkers, Subscribed: cfg.Subscribed, Receivers: cfg.Receivers,
+		Meta: meta, Dir: s.dir, Accounts: s.accounts, Scope: s.scope, Log: cfg.Logger,
+	})
 	s.limbo = newLimbo(time.Duration(cfg.Plan.Timeout), DefaultLimboMax, s.tellLost)
 	s.mu.engines = make(map[uint32]*engine)
 	s.openQuotas()
@@ -236,12 +242,9 @@ func New(cfg Config, hub ports.Hub, meta ports.Meta, read Reader) (*Server, erro
 		}
 	}
 	s.scope.Go(s.retryHeld)
-	s.scope.Go(s.copies.run)
+	s.scope.Go(func() { s.copies.Run(s.scope.Ctx) })
 	s.scope.Go(func() { s.pacer.Run(s.scope.Ctx) })
-	if cfg.CollectWorkers != nil {
-		s.scope.Go(s.sweepInboxes)
-		s.scope.Go(s.watchLeaders)
-	}
+	s.watcher.Start()
 	s.scope.Go(func() { s.limbo.run(s.scope.Ctx) })
 	return s, nil
 }

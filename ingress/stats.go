@@ -69,3 +69,8 @@ func (s *Server) LinkLosses() (losses uint64) { return s.accounts.LinkLosses() }
 
 // LinkDown reports whether the link of any account is down, and since when.
 func (s *Server) LinkDown() (since time.Time, down bool) { return s.accounts.LinkDown() }
+
+// Republished returns how many copies of stored messages this node has sent, and how many it had to drop.
+func (s *Server) Republished() (sent, dropped uint64) {
+	return s.copies.Counts()
+}

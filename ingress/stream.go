@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/republish"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -137,4 +138,11 @@ func (st *stream) stored(s *plan.Stream) {
 	if s.TakeDead() {
 		st.tasks.Sweep(plan.SweepCursor{})
 	}
+}
+
+// Republish implements publish.Republisher.
+func (st *stream) Republish(subject string, header, body []byte) {
+	st.e.srv.copies.Add(st.Row.ID, &republish.Copy{
+		Outgoing: ports.Outgoing{Subject: subject, Header: header, Body: body}, Account: st.acct, Stream: st.name,
+	})
 }

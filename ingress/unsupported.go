@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/pullwatch"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -21,7 +22,7 @@ func (s *Server) onOther(a *accounts.Account, prefix string, m *ports.Msg) {
 		return // PREFIX.$KV.> matches an import of the whole API as well as its own, and the stream replies
 	}
 	if slices.ContainsFunc(controlSubjects(), func(filter string) bool { return jsapi.SubjectMatches(filter, verb) }) ||
-		a.JetStream && s.cfg.CollectWorkers != nil && strings.HasPrefix(m.Subject, prefix+nextPrefix) {
+		a.JetStream && s.cfg.CollectWorkers != nil && strings.HasPrefix(m.Subject, prefix+pullwatch.NextPrefix) {
 		return
 	}
 	s.onAPI(a, prefix, m, time.Now())

@@ -8,14 +8,10 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/pullwatch"
 	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
-
-// maySubscribe is subscribed, except that the subscribers behind an uplink are unknown while it is down.
-func (s *Server) maySubscribe(in inboxes.Inbox) bool {
-	return s.subscribed(in) || s.accounts.Detached(in.Account)
-}
 
 // rejectOversized rejects a publish that could never be delivered over the account's uplink.
 func (st *stream) rejectOversized(m *ports.Msg) bool {
@@ -57,12 +53,12 @@ func (e *engine) reattach(account string, dialed time.Time) {
 		case <-e.ctx.Done():
 			return
 		}
-		s.watcher.registries[e.group].LoseShared(account, dialed)
+		s.watcher.Registry(e.group).LoseShared(account, dialed)
 		ctx, cancel := context.WithTimeout(e.ctx, wakeFor)
 		defer cancel()
 		woken := make(wokenInboxes)
 		s.cfg.CollectWorkers(ctx, e.group, func(page []byte) {
-			workers, _ := decodeWorkers(page) // every attached node reports the same ones
+			workers, _ := pullwatch.DecodeWorkers(page) // every attached node reports the same ones
 			workers = slices.DeleteFunc(workers, func(w inboxes.Worker) bool {
 				return w.Inbox.Account != account || !w.Pull.Shared
 			})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
+	"github.com/holdfast-mq/holdfast/ingress/internal/pullwatch"
 	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -24,32 +25,18 @@ const (
 	collectFor = time.Second
 )
 
-// endPulls tells a worker that the requests it counts on are gone, so that it pulls again.
-func (s *Server) endPulls(in inboxes.Inbox, p inboxes.Pull) {
-	if p.Served {
-		return
-	}
-	a := s.accounts.Get(in.Account)
-	a.Send(in.Subject, jsapi.AppendPendingStatus(nil, jsapi.StatusLeadershipChange, p.Batch, p.Bytes), nil)
-	if p.Heartbeat {
-		// nats.js subtracts the pending counts of a 409 but pulls again only at the next other status. A timeout
-		// without counts changes nothing for clients that have pulled already.
-		a.Send(in.Subject, jsapi.AppendStatus(nil, jsapi.StatusRequestTimeout), nil)
-	}
-}
-
 // received notes a pull that this term has received. Its worker must not be woken: a fetch would end early and lose
 // the messages that are on their way to it.
 func (e *engine) received(a *accounts.Account, reply string, q *jsapi.NextRequest) {
 	if e.srv.cfg.CollectWorkers != nil {
-		w := inboxes.Worker{Inbox: inboxes.Inbox{Account: a.Name, Subject: reply}, Pull: describePull(q)}
-		e.srv.watcher.registries[e.group].Receive(e.Term.Number(), w, time.Now())
+		w := inboxes.Worker{Inbox: inboxes.Inbox{Account: a.Name, Subject: reply}, Pull: pullwatch.Describe(q)}
+		e.srv.watcher.Registry(e.group).Receive(e.Term.Number(), w, time.Now())
 	}
 }
 
 // WakeWorkers is called on a new leader with a page of the workers whose pulls its predecessor held.
 func (s *Server) WakeWorkers(group uint32, page []byte) error {
-	workers, err := decodeWorkers(page)
+	workers, err := pullwatch.DecodeWorkers(page)
 	if err != nil {
 		return err
 	}
@@ -101,7 +88,7 @@ func (e *engine) collectWorkers() time.Time {
 	woken := make(wokenInboxes)
 	e.tasks.Go(func() {
 		e.srv.cfg.CollectWorkers(e.ctx, e.group, func(page []byte) {
-			workers, err := decodeWorkers(page)
+			workers, err := pullwatch.DecodeWorkers(page)
 			if err != nil {
 				e.Log.Warn("cannot decode a node's list of workers; they will resume late", zap.Error(err))
 				return
@@ -153,18 +140,18 @@ type wokenInboxes map[inboxes.Inbox]bool
 func (e *engine) wake(workers []inboxes.Worker, woken wokenInboxes, began time.Time) {
 	s := e.srv
 	workers = slices.DeleteFunc(workers, func(w inboxes.Worker) bool {
-		if woken[w.Inbox] || !w.Pull.Stale && s.watcher.registries[e.group].Refilled(e.Term.Number(), w) {
+		if woken[w.Inbox] || !w.Pull.Stale && s.watcher.Registry(e.group).Refilled(e.Term.Number(), w) {
 			return true
 		}
-		if !s.subscribed(w.Inbox) {
+		if !s.watcher.Subscribed(w.Inbox) {
 			return false
 		}
-		if woken[w.Inbox] = true; isLoop(w.Pull) {
+		if woken[w.Inbox] = true; pullwatch.IsLoop(w.Pull) {
 			if e.gate.remember(w); !w.Pull.Served {
 				e.gate.expect(w.Inbox)
 			}
 		}
-		s.endPulls(w.Inbox, w.Pull)
+		s.watcher.EndPulls(w.Inbox, w.Pull)
 		return true
 	})
 	if len(workers) > 0 && time.Since(began) < wakeFor {

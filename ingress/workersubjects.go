@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/pullwatch"
 )
 
 // A workerSubject is a kind of subject on which workers send to a stream: before + stream name + after.
@@ -18,12 +19,12 @@ type workerSubject struct {
 }
 
 // workerSubjects returns the subjects of acks, flow control and pulls. Acks come before pulls, so that a pull that is
-// served never gets "no responders" from watchPull.
+// served never gets "no responders" from WatchPull.
 func (s *Server) workerSubjects(a *accounts.Account) []workerSubject {
 	start := a.AckPrefix()
 	subjects := []workerSubject{{start, ".>", evAck}, {"$JS.FC." + start[len("$JS.ACK."):], ".>", evAck}}
 	for _, prefix := range s.accounts.APIPrefixes() {
-		subjects = append(subjects, workerSubject{prefix + nextPrefix, ".*", evNext})
+		subjects = append(subjects, workerSubject{prefix + pullwatch.NextPrefix, ".*", evNext})
 	}
 	return subjects
 }

@@ -1,4 +1,4 @@
-package ingress
+package pullwatch
 
 import (
 	"strings"
@@ -34,53 +34,38 @@ func (p *leaderProbe) offer(stream directory.Key) {
 
 // leaderSubscribes reports whether this node's hub knows a leader's subscriptions for a stream. It asks about acks,
 // which a leader subscribes together with pulls, because every pull subject also matches the watcher.
-func (s *Server) leaderSubscribes(stream directory.Key) bool {
-	a := s.accounts.Get(stream.Account)
+func (w *Watcher) leaderSubscribes(stream directory.Key) bool {
+	a := w.cfg.Accounts.Get(stream.Account)
 	// The leader may use the other form during an upgrade or a change of the configuration.
-	return s.cfg.Subscribed(a.Name, accounts.ShortAckPrefix+stream.Name+".probe") ||
-		s.cfg.Subscribed(a.Name, a.LongAckPrefix()+stream.Name+".probe")
-}
-
-// LeadersSubscribe reports whether this node's hub knows a leader's subscriptions for the first stream of each account.
-// A new route announces the accounts one by one, on several connections.
-func (s *Server) LeadersSubscribe() bool {
-	for name, a := range s.accounts.All() {
-		if !a.JetStream || s.cfg.Subscribed == nil {
-			continue
-		}
-		rows, _ := s.dir.Page(name, nil, 0, 1)
-		if len(rows) > 0 && !s.leaderSubscribes(directory.Key{Account: name, Name: rows[0].Name}) {
-			return false
-		}
-	}
-	return true
+	return w.cfg.Subscribed(a.Name, accounts.ShortAckPrefix+stream.Name+".probe") ||
+		w.cfg.Subscribed(a.Name, a.LongAckPrefix()+stream.Name+".probe")
 }
 
 // watchLeaders probes every group until the server closes.
-func (s *Server) watchLeaders() {
-	for scope.Sleep(s.scope.Ctx, probeEvery) {
-		for group := range s.cfg.Groups {
-			s.probeLeader(group + 1)
+func (w *Watcher) watchLeaders() {
+	for scope.Sleep(w.cfg.Scope.Ctx, probeEvery) {
+		for group := range w.cfg.Groups {
+			w.probeLeader(group + 1)
 		}
 	}
 }
 
 // probeLeader wakes this node's workers in a group when a leader can be reached again.
-func (s *Server) probeLeader(group uint32) {
-	p, workers := &s.watcher.probes[group], &s.watcher.registries[group]
+func (w *Watcher) probeLeader(group uint32) {
+	p, workers := &w.probes[group], &w.registries[group]
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.stream.Name == "" {
 		return
 	}
-	if s.leaderSubscribes(p.stream) {
+	if w.leaderSubscribes(p.stream) {
 		if p.lost {
 			p.lost = false
-			s.wakeOwn(group, workers.TakeStale(time.Now()))
+			w.wakeLocalWorkers(group, workers.TakeStale(time.Now()))
 		}
 		return
 	}
-	if row, _ := s.dir.Row(p.stream.Account, p.stream.Name); row.Phase != record.StreamLive || row.Group != group {
+	if row, _ := w.cfg.Dir.Row(p.stream.Account, p.stream.Name); row.Phase != record.StreamLive || row.Group != group {
 		p.stream, p.lost = directory.Key{}, false // the stream is gone, not the leader
 		return
 	}
@@ -90,24 +75,39 @@ func (s *Server) probeLeader(group uint32) {
 	}
 }
 
-// wakeOwn wakes workers of this node whose pulls are lost. It has the leader wake the loops, because the leader must
+// wakeLocalWorkers wakes workers of this node whose pulls are lost. It has the leader wake the loops, because the leader must
 // expect their next pulls; see pullGate.
-func (s *Server) wakeOwn(group uint32, workers []inboxes.Worker) {
-	loops := make(openPulls)
-	viaLeader := s.leadersMergePulls()
-	for _, w := range workers {
-		if subscription, _ := s.watcher.registries[group].Tracked(w.Inbox); subscription != nil {
-			if _, routed := s.cfg.Receivers.Server(subscription); routed {
+func (w *Watcher) wakeLocalWorkers(group uint32, workers []inboxes.Worker) {
+	loops := make(OpenPulls)
+	viaLeader := w.LeadersMergePulls()
+	for _, worker := range workers {
+		if subscription, _ := w.registries[group].Tracked(worker.Inbox); subscription != nil {
+			if _, routed := w.cfg.Receivers.Server(subscription); routed {
 				continue // seen while this node led; its own node wakes it
 			}
 		}
-		if w.Pull.Stale = true; viaLeader && isLoop(w.Pull) {
-			loops[w.Inbox] = w.Pull
+		if worker.Pull.Stale = true; viaLeader && IsLoop(worker.Pull) {
+			loops[worker.Inbox] = worker.Pull
 		} else {
-			s.endPulls(w.Inbox, w.Pull)
+			w.EndPulls(worker.Inbox, worker.Pull)
 		}
 	}
 	if len(loops) > 0 {
-		s.scope.Go(func() { s.endOpenPulls(s.scope.Ctx, group, loops) })
+		w.cfg.Scope.Go(func() { w.EndOpenPulls(w.cfg.Scope.Ctx, group, loops) })
 	}
+}
+
+// LeadersSubscribe reports whether this node's hub knows a leader's subscriptions for the first stream of each account.
+// A new route announces the accounts one by one, on several connections.
+func (w *Watcher) LeadersSubscribe() bool {
+	for name, a := range w.cfg.Accounts.All() {
+		if !a.JetStream || w.cfg.Subscribed == nil {
+			continue
+		}
+		rows, _ := w.cfg.Dir.Page(name, nil, 0, 1)
+		if len(rows) > 0 && !w.leaderSubscribes(directory.Key{Account: name, Name: rows[0].Name}) {
+			return false
+		}
+	}
+	return true
 }

@@ -1,0 +1,197 @@
+package pullwatch
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+const (
+	// NextPrefix follows the API prefix in the subject of a pull; stream and consumer come after it.
+	NextPrefix = ".CONSUMER.MSG.NEXT."
+	// KeepInbox is how long the inbox of a continuous consumer is remembered after its last pull: a busy worker
+	// pulls only when its buffer is half empty. It also applies to pulls that never expire.
+	KeepInbox = time.Hour
+	// PageSize keeps the reply of Workers well below the size of a frame between nodes.
+	PageSize = 2048
+	// maxLookups bounds the pulls that wait for this node's directory to catch up.
+	maxLookups = 64
+)
+
+// Config holds the settings of a Watcher and the parts that it uses. See ingress.Config for the fields of the same name.
+type Config struct {
+	// Enabled is true if new leaders collect the workers; see ingress.Config.CollectWorkers.
+	Enabled      bool
+	Groups       uint32
+	HoldFor      time.Duration
+	FeatureLevel func() int
+	ReadIndex    func(ctx context.Context, group uint32) error
+	PassWorkers  func(ctx context.Context, group uint32, page []byte) error
+	Subscribed   func(account, subject string) bool
+	Receivers    ports.Receivers
+
+	Meta     Meta
+	Dir      *directory.Directory
+	Accounts *accounts.Set
+	Scope    *scope.Scope
+	Log      *zap.Logger
+}
+
+// Meta is what a Watcher needs of the metadata group; see ports.Meta.
+type Meta interface {
+	Changed() <-chan struct{}
+	Leading() bool
+}
+
+// Watcher sees the pull requests of this node's clients, whichever node leads; see package inboxes. The hub
+// keeps its wildcard subscription off the routes, so other nodes' pulls arrive only while this node leads.
+type Watcher struct {
+	cfg        Config
+	registries []inboxes.Registry // by group
+	warn       sync.Once
+	lookups    chan struct{} // one slot per pull that waits for the directory
+	probes     []leaderProbe // by group
+
+	mu      sync.Mutex
+	groups  map[directory.Key]uint32 // valid until changed is closed
+	changed <-chan struct{}
+}
+
+// New returns a watcher that knows no workers.
+func New(cfg Config) *Watcher {
+	return &Watcher{
+		cfg: cfg, registries: make([]inboxes.Registry, cfg.Groups+1), probes: make([]leaderProbe, cfg.Groups+1),
+		groups: make(map[directory.Key]uint32), changed: cfg.Meta.Changed(), lookups: make(chan struct{}, maxLookups),
+	}
+}
+
+// Start starts the background tasks of an enabled watcher. Call it once the accounts are open.
+func (w *Watcher) Start() {
+	if w.cfg.Enabled {
+		w.cfg.Scope.Go(w.sweepInboxes)
+		w.cfg.Scope.Go(w.watchLeaders)
+	}
+}
+
+// Registry returns the workers of a group that this node knows.
+func (w *Watcher) Registry(group uint32) *inboxes.Registry { return &w.registries[group] }
+
+// WatchPull handles a pull request as the node of its client. The server counts the watcher as a responder, so "no
+// responders" is sent from here when no leader subscribes.
+func (w *Watcher) WatchPull(a *accounts.Account, prefix string, m *ports.Msg) {
+	if m.Reply == "" || a.Imports(m.Subject) {
+		return
+	}
+	stream, consumer, _ := strings.Cut(strings.TrimPrefix(m.Subject, prefix+NextPrefix), ".")
+	valid := consumer != "" && !strings.Contains(consumer, ".")
+	p := inboxes.Pull{Shared: a.BehindUplink(m.Reply)}
+	p.Lost = valid && !p.Shared && !w.leaderSubscribes(directory.Key{Account: a.Name, Name: stream})
+	known := valid && w.notePull(a, stream, m, p)
+	// A pull from an uplink reaches the leader without this node's routes, so they say nothing about it. Of all the nodes
+	// that see it, the metadata leader reports a stream that does not exist.
+	if p.Shared && !known && w.cfg.Meta.Leading() || !p.Shared && (p.Lost || !valid) {
+		a.NoResponders(m.Subject, m.Reply)
+		return
+	}
+	if valid && !known && w.cfg.ReadIndex != nil {
+		w.notePullLater(a, stream, m, p)
+	}
+}
+
+// notePullLater notes a pull whose stream is newer than this node's replica of the directory.
+func (w *Watcher) notePullLater(a *accounts.Account, stream string, m *ports.Msg, origin inboxes.Pull) {
+	select {
+	case w.lookups <- struct{}{}:
+	default:
+		return // its worker is noted at its next pull
+	}
+	w.cfg.Scope.Go(func() {
+		defer func() { <-w.lookups }()
+		ctx, cancel := context.WithTimeout(w.cfg.Scope.Ctx, w.cfg.HoldFor)
+		defer cancel()
+		if w.cfg.ReadIndex(ctx, 0) == nil {
+			w.notePull(a, stream, m, origin)
+		}
+	})
+}
+
+// notePull remembers the inbox of a pull, with Lost and Shared as in origin. It returns false if the stream does not
+// exist.
+func (w *Watcher) notePull(a *accounts.Account, stream string, m *ports.Msg, origin inboxes.Pull) bool {
+	key := directory.Key{Account: a.Name, Name: stream}
+	group, ok := w.groupOf(key)
+	if !ok {
+		return false
+	}
+	q, _ := jsapi.ParseNextRequest(m.Data) // the leader reports a bad request
+	p := Describe(&q)
+	p.Lost, p.Shared = origin.Lost, origin.Shared
+	w.probes[group].offer(key)
+	if p.Lost {
+		w.probeLeader(group) // an outage may be shorter than probeEvery
+	}
+	in := inboxes.Inbox{Account: a.Name, Subject: m.Reply}
+	if !w.registries[group].Note(in, p, time.Now()) {
+		w.warn.Do(func() {
+			w.cfg.Log.Warn("too many workers, or a reply subject is too long; some will resume late after a leader crash",
+				zap.Int("max_workers", inboxes.Max), zap.Int("max_subject_bytes", inboxes.MaxSubject))
+		})
+	}
+	if subscription, reachable := a.FindReceiver(m.Reply); reachable {
+		w.registries[group].Track(in, subscription)
+	}
+	if p.Lost && w.leaderSubscribes(key) { // the probe may have woken the other workers already
+		w.wakeLocalWorkers(group, []inboxes.Worker{{Inbox: in, Pull: p}})
+	}
+	return true
+}
+
+// groupOf returns the group of a stream.
+func (w *Watcher) groupOf(key directory.Key) (uint32, bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	select {
+	case <-w.changed:
+		w.changed, w.groups = w.cfg.Meta.Changed(), make(map[directory.Key]uint32)
+	default:
+	}
+	if group, ok := w.groups[key]; ok {
+		return group, true
+	}
+	row, version := w.cfg.Dir.Row(key.Account, key.Name)
+	if version == 0 || row.Group > w.cfg.Groups {
+		return 0, false
+	}
+	w.groups[directory.Key{Account: key.Account, Name: row.Name}] = row.Group
+	return row.Group, true
+}
+
+// Subscribed reports whether a message to an inbox would reach a subscriber now. The link's interest table will not
+// do: for a while after a start it assumes that every subject has one.
+func (w *Watcher) Subscribed(in inboxes.Inbox) bool {
+	return w.cfg.Accounts.Get(in.Account) != nil && w.cfg.Subscribed(in.Account, in.Subject)
+}
+
+// MaySubscribe is subscribed, except that the subscribers behind an uplink are unknown while it is down.
+func (w *Watcher) MaySubscribe(in inboxes.Inbox) bool {
+	return w.Subscribed(in) || w.cfg.Accounts.Detached(in.Account)
+}
+
+// sweepInboxes forgets unused inboxes until the server closes.
+func (w *Watcher) sweepInboxes() {
+	for scope.Sleep(w.cfg.Scope.Ctx, inboxes.Grace) {
+		for i := range w.registries {
+			w.registries[i].Sweep(time.Now(), w.MaySubscribe)
+		}
+	}
+}
