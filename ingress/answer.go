@@ -1,12 +1,9 @@
 package ingress
 
 import (
-	"context"
-	"slices"
-	"time"
-
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/metaapi"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -34,7 +31,7 @@ func (e *engine) jsonCall(c *request.Call) {
 	ac := e.srv.held.Fenced(c, e.Term.Check)
 	e.reads.meter(c, ac)
 	ac.Resubmit = func() bool { return e.ctx.Err() != nil && e.srv.held.HoldIfYoung(c) }
-	if bad := e.srv.precheck(ac, e.group); bad != nil {
+	if bad := e.srv.rules.Precheck(ac, e.group); bad != nil {
 		ac.Error(bad)
 		return
 	}
@@ -47,9 +44,9 @@ func (e *engine) jsonCall(c *request.Call) {
 	case e.Planner.Err() != nil: // it can not be read here; the next leader can
 		e.srv.held.Hold(c)
 	case c.Req.Verb == jsapi.VerbStreamCreate:
-		e.srv.metaTask(c) // it is being deleted, and the leader of group 0 took it for live, too
+		e.srv.metaAPI.Submit(c) // it is being deleted, and the leader of group 0 took it for live, too
 	default:
-		e.srv.absent(ac)
+		metaapi.RejectMissingStream(ac)
 	}
 }
 
@@ -57,7 +54,7 @@ func (e *engine) jsonCall(c *request.Call) {
 func (e *engine) streamCall(st *stream, c *request.Call, ac *api.Call) {
 	switch c.Req.Verb {
 	case jsapi.VerbStreamCreate:
-		e.srv.answerCreate(ac, e.view(st), &st.Row, e.Wall())
+		e.srv.rules.AnswerCreate(ac, e.view(st), &st.Row, e.Wall())
 	case jsapi.VerbStreamUpdate:
 		e.updateStream(st, c, ac)
 	case jsapi.VerbStreamDelete:
@@ -140,23 +137,9 @@ func (st *stream) rollup(subject string, seq uint64, done func()) publish.Rollup
 func (e *engine) view(st *stream) *api.View {
 	v := &api.View{
 		Config: st.shown.Config, Created: st.Created, State: st.Plan().Applied(), Consumers: st.consumers.Count(),
-		Domain: e.srv.cfg.Domain, Version: e.srv.cfg.Version, Cluster: e.srv.cluster(e.group),
+		Domain: e.srv.cfg.Domain, Version: e.srv.cfg.Version, Cluster: e.srv.rules.Cluster(e.group),
 	}
 	return v
-}
-
-// cluster describes who holds a group.
-func (s *Server) cluster(group uint32) *jsapi.ClusterInfo {
-	if s.cfg.Cluster != nil {
-		return s.cfg.Cluster(group)
-	}
-	return &jsapi.ClusterInfo{Leader: s.cfg.Node}
-}
-
-// consumerCluster describes a consumer's group; a node alone shows none, as a
-// single JetStream server does.
-func (s *Server) consumerCluster(group uint32) *jsapi.ClusterInfo {
-	return clustered(s.cluster(group))
 }
 
 func (e *engine) streamInfo(st *stream, ac *api.Call) {
@@ -172,100 +155,4 @@ func (e *engine) streamInfo(st *stream, ac *api.Call) {
 		page := api.Details(s, &req, &info.State)
 		return jsapi.StreamInfoResponse{Response: jsapi.NewResponse(ac.Req.Verb), Paged: page, StreamInfo: info}
 	})
-}
-
-// streamNames answers STREAM.NAMES from the directory.
-func (s *Server) streamNames(ac *api.Call, c *request.Call) {
-	rows, page, ok := s.listed(ac, c, jsapi.NamesLimit)
-	if !ok {
-		return
-	}
-	var names []string
-	for _, r := range rows {
-		names = append(names, r.Name)
-	}
-	ac.Answer(jsapi.StreamNamesResponse{Response: jsapi.NewResponse(ac.Req.Verb), Paged: page, Streams: names})
-}
-
-// listed returns a page of the live streams of an account that a list request selects.
-func (s *Server) listed(ac *api.Call, c *request.Call, limit int) ([]record.StreamRow, jsapi.Paged, bool) {
-	req := new(jsapi.StreamListRequest)
-	if bad := jsapi.DecodeOptional(ac.Body, req); bad != nil {
-		ac.Error(bad)
-		return nil, jsapi.Paged{}, false
-	}
-	var keep func(*record.StreamRow) bool
-	if req.Subject != "" {
-		keep = func(r *record.StreamRow) bool {
-			return slices.ContainsFunc(r.Subjects, func(s string) bool { return jsapi.SubjectsOverlap(s, req.Subject) })
-		}
-	}
-	rows, total := s.dir.Page(c.Account.Name, keep, max(req.Offset, 0), limit)
-	page, _, _ := jsapi.Page(total, req.Offset, limit)
-	return rows, page, true
-}
-
-// caughtUp waits until this replica shows what each group of the rows has applied.
-func (s *Server) caughtUp(ctx context.Context, rows []record.StreamRow) error {
-	if s.cfg.ReadIndex == nil {
-		return nil
-	}
-	seen := make(map[uint32]bool)
-	for _, r := range rows {
-		if seen[r.Group] {
-			continue
-		}
-		seen[r.Group] = true
-		if err := s.cfg.ReadIndex(ctx, r.Group); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// streamList answers STREAM.LIST from this node's replicas.
-func (s *Server) streamList(ctx context.Context, c *request.Call, ac *api.Call) {
-	rows, page, ok := s.listed(ac, c, jsapi.ListLimit)
-	if !ok {
-		return
-	}
-	if err := s.caughtUp(ctx, rows); err != nil {
-		ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
-		return
-	}
-	resp := jsapi.StreamListResponse{
-		Response: jsapi.NewResponse(ac.Req.Verb), Paged: page, Streams: []*jsapi.StreamInfo{},
-	}
-	clusters := s.clusters(ctx, rows...)
-	for _, r := range rows {
-		v, err := s.stored(r)
-		if err != nil {
-			resp.Missing = append(resp.Missing, r.Name)
-			continue
-		}
-		v.Cluster = clusters[r.Group]
-		resp.Streams = append(resp.Streams, v.Info(time.Now().UTC()))
-	}
-	ac.Answer(resp)
-}
-
-// stored is a stream as this node's replica of its group has it.
-func (s *Server) stored(r record.StreamRow) (*api.View, error) {
-	store := s.read(r.Group)
-	b, state, err := store.Stream(r.ID)
-	if err != nil {
-		return nil, err
-	}
-	d, err := plan.ParseStreamDescription(b)
-	if err != nil {
-		return nil, err
-	}
-	v := &api.View{Config: d.Config, Created: d.Created, State: state, Domain: s.cfg.Domain}
-	err = store.Consumers(r.ID, func(_ record.ConsumerID, b []byte, _ record.ConsumerState) bool {
-		if cd, err := plan.ParseConsumerDescription(b); err == nil && !cd.Config.Direct {
-			v.Consumers++
-		}
-		return true
-	})
-	return v, err
 }

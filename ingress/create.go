@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/metaapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -64,7 +65,7 @@ func (o *createOp) Fail(bool) {} // the next leader finds the reservation
 // goLive subscribes a stored stream, makes its row live and answers its creation.
 func (e *engine) goLive(st *stream) {
 	row := st.Row
-	if err := e.srv.checkSubjects(row.Subjects...); err != nil { // reserved by an earlier release, or under other limits
+	if err := e.srv.rules.CheckSubjects(row.Subjects...); err != nil { // reserved by an earlier release, or under other limits
 		e.tasks.Go(func() { e.abortCreate(st, row, jsapi.ErrInvalidConfig(err.Error())) })
 		return
 	}
@@ -75,7 +76,7 @@ func (e *engine) goLive(st *stream) {
 	}
 	srv, acct, ctx := e.srv, st.acct, e.ctx
 	info := e.view(st).Info(e.Wall())
-	info.Domain, info.Cluster = "", clustered(info.Cluster)
+	info.Domain, info.Cluster = "", metaapi.Clustered(info.Cluster)
 	e.tasks.Go(func() {
 		if err := acct.Conn.Flush(ctx); err != nil {
 			e.failed(st, "cannot flush the subscriptions of a new stream", err)

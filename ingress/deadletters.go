@@ -13,28 +13,6 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// partnerOf returns the name of the stream that a job queue or a dead-letter stream must share a group with.
-func partnerOf(cfg *jsapi.StreamConfig) string {
-	if q := cfg.JobQueue(); q != nil {
-		return q.DeadLetter
-	}
-	return cfg.DeadLetterFor()
-}
-
-// checkPartner rejects an update that names a dead-letter stream in another group.
-func (s *Server) checkPartner(row *record.StreamRow, old, cfg *jsapi.StreamConfig) *jsapi.Error {
-	name := partnerOf(cfg)
-	if name == "" || name == partnerOf(old) {
-		return nil
-	}
-	if partner, version := s.dir.Row(row.Account, name); version == 0 || partner.Group == row.Group {
-		return nil
-	}
-	return jsapi.ErrInvalidConfig(fmt.Sprintf("stream metadata %q: stream %q is in another Raft group, accepted is a "+
-		"stream that was created after the queue with the metadata %s=%s",
-		jsapi.MetaDeadLetter, name, jsapi.MetaDeadLetterFor, row.Name))
-}
-
 // rejectPublishes returns the error that every publish to a stream gets, or nil if the stream accepts publishes.
 func rejectPublishes(cfg *jsapi.StreamConfig) *jsapi.Error {
 	if cfg.DeadLetterFor() == "" {

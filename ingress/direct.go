@@ -23,7 +23,7 @@ func (e *engine) directGet(c *request.Call) {
 	case e.Term.Check() != nil || e.Planner.Err() != nil:
 		e.srv.held.Hold(c)
 	case st == nil && !c.Confirmed && e.srv.routesGets() && e.srv.cfg.ReadIndex != nil:
-		e.srv.metaTask(c)
+		e.srv.metaAPI.Submit(c)
 	default:
 		c.Account.NoResponders(c.Msg.Subject, c.Msg.Reply) // JetStream has no subscription for it
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
+	"github.com/holdfast-mq/holdfast/ingress/internal/metaapi"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -127,12 +128,12 @@ func newEngine(ctx context.Context, srv *Server, group uint32, term ports.Term, 
 		streams: make(map[record.StreamID]*stream), byName: make(map[directory.Key]*stream),
 		released: make(chan struct{}), transferring: make(chan struct{}, 1), stepDowns: make(chan struct{}, maxStepDowns),
 	}
-	e.Features, e.reporter, e.handover = srv.features(), newReporter(), newHandover(e)
+	e.Features, e.reporter, e.handover = srv.cfg.FeatureLevel, newReporter(), newHandover(e)
 	e.runner = maintenance.NewRunner(e.Group, func() bool { return srv.agesTrusted(group) }, &srv.counts.firings)
 	e.consumers = consumer.NewScheduler(e.Group, consumer.Config{
 		Pacer: srv.pacer, AskReceived: e.askReceived,
 		Version: srv.cfg.Version, Closing: srv.closing.Load, Deliveries: &srv.counts.deliveries,
-		Cluster: func() *jsapi.ClusterInfo { return srv.consumerCluster(group) },
+		Cluster: func() *jsapi.ClusterInfo { return metaapi.Clustered(srv.rules.Cluster(group)) },
 	})
 	e.noConsumers = e.consumers.NewSet(nil, nil)
 	e.gate = newPullGate(e)

@@ -38,7 +38,7 @@ func (s *Server) again(c *request.Call) {
 		s.rejectHeld(c)
 	case c.Req.Verb == jsapi.VerbStreamCreate && c.Group == 0:
 		c.Mine = true
-		s.metaTask(c) // it knows what to do about a stream that lives by now
+		s.metaAPI.Submit(c) // it knows what to do about a stream that lives by now
 	default:
 		s.dispatch(c)
 	}
@@ -71,7 +71,7 @@ func (s *Server) holdForCreation(c *request.Call) {
 	if version == 0 || row.Phase == record.StreamDeleting || own || c.Req.Verb == jsapi.VerbDirectGet || s.meta.Leading() {
 		return
 	}
-	if _, err := s.stored(row); err != nil {
+	if _, err := s.metaAPI.StoredView(row); err != nil {
 		return // it goes live only after its group has stored it
 	}
 	s.held.Hold(&request.Call{Account: c.Account, Msg: c.Msg, Req: c.Req, At: c.At, Group: row.Group, Spare: true, Creating: row.ID})

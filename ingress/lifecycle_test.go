@@ -572,12 +572,20 @@ func TestListsWaitForTheReplica(t *testing.T) {
 
 func TestManyMetaCallsAreRefused(t *testing.T) {
 	t.Parallel()
-	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.srv.metaCalls.Store(maxMetaCalls - 1)
+	var release chan struct{} // made in the bubble
+	cfg := Config{PeerAPIStats: func(context.Context, string) jsapi.APIStats {
+		<-release
+		return jsapi.APIStats{}
+	}}
+	inWorld(t, cfg, func(t *testing.T, n *node) {
+		release = make(chan struct{})
+		defer close(release)
+		for range maxMetaCalls - 1 {
+			n.hub.conn.inject(Msg{Subject: "$JS.API.INFO", Reply: "blocked"})
+		}
 		n.wantError(n.send("$JS.API.STREAM.INFO.S", "", ""), jsapi.CodeStreamNotFound, "")
-		n.srv.metaCalls.Store(maxMetaCalls)
+		n.send("$JS.API.INFO", "", "")
 		n.wantError(n.send("$JS.API.STREAM.INFO.S", "", ""), jsapi.CodeStreamTooManyRequests, "")
-		n.srv.metaCalls.Store(0)
 	})
 }
 

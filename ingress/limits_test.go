@@ -6,5 +6,7 @@ import "time"
 const (
 	keepFor      = 30 * time.Second
 	overflowWait = 2 * time.Second
+	manyStreams  = 128
+	maxMetaCalls = 4096
 	maxHeldBytes = 32 << 20
 )

@@ -89,7 +89,7 @@ func (g *pullGate) hold(ev *event, q *jsapi.NextRequest) bool {
 
 // inherits reports whether a predecessor may have woken loops that it has not yet reported.
 func (g *pullGate) inherits() bool {
-	return time.Since(g.e.Began) < collectFor && g.e.srv.streamEnv(g.e.group).MaxVoters > 1
+	return time.Since(g.e.Began) < collectFor && g.e.srv.rules.Voters(g.e.group) > 1
 }
 
 // expect notes that a loop is about to get a status that makes it pull.

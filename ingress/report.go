@@ -90,7 +90,7 @@ func (s *Server) Report(ctx context.Context, group uint32, q ReportQuery) (*Grou
 	if e == nil {
 		return nil, fmt.Errorf("group %d: %w", group, record.ErrNotLeader)
 	}
-	out := &GroupReport{Cluster: s.cluster(group)}
+	out := &GroupReport{Cluster: s.rules.Cluster(group)}
 	rows := s.selectRows(group, q)
 	if q.Limit > 0 && len(rows) > q.Limit {
 		rows = rows[:q.Limit]

@@ -32,7 +32,7 @@ func (s *Server) onAPI(a *accounts.Account, prefix string, m *ports.Msg, at time
 // dispatch hands a call to the one that answers it, or does nothing if that is
 // another node.
 func (s *Server) dispatch(c *request.Call) {
-	if c.Req.Stream == "" || !c.Account.JetStream || s.checkImportLevel(c.Req.Verb) != nil {
+	if c.Req.Stream == "" || !c.Account.JetStream || s.rules.CheckImportLevel(c.Req.Verb) != nil {
 		s.toMeta(c)
 		return
 	}
@@ -95,41 +95,15 @@ func (s *Server) liveGroup(c *request.Call) (uint32, bool) {
 	return row.Group, live
 }
 
-// Bounds of the calls that the leader of group 0 works on at a time. A single call may be larger.
-const (
-	maxMetaCalls = 4096
-	maxMetaBytes = 32 << 20
-)
-
 // toMeta answers what the leader of group 0 answers.
 func (s *Server) toMeta(c *request.Call) {
 	c.Group = 0
 	if s.meta.Leading() {
 		c.Mine = true
-		s.metaTask(c)
+		s.metaAPI.Submit(c)
 		return
 	}
 	s.held.LeaveToLeader(c)
-}
-
-// metaTask works on a call of group 0 on its own goroutine: it waits for commits.
-func (s *Server) metaTask(c *request.Call) {
-	size := int64(ports.Size(c.Msg))
-	release := func() {
-		s.metaCalls.Add(-1)
-		s.metaBytes.Add(-size)
-	}
-	// Small calls are admitted whatever the large ones take.
-	if calls, bytes := s.metaCalls.Add(1), s.metaBytes.Add(size); calls > maxMetaCalls ||
-		bytes-size > maxMetaBytes && size > maxMetaBytes/maxMetaCalls {
-		release()
-		c.RejectOverloaded()
-		return
-	}
-	s.scope.Go(func() {
-		defer release()
-		s.metaCall(c)
-	})
 }
 
 // controlSubjects are the API subjects that every node listens on, without the

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
+	"github.com/holdfast-mq/holdfast/ingress/internal/metaapi"
 	"github.com/holdfast-mq/holdfast/ingress/internal/pace"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/internal/pullwatch"
@@ -169,24 +170,20 @@ type Reader func(group uint32) ports.Store
 
 // Server is the NATS side of one node.
 type Server struct {
-	cfg      Config
-	log      *zap.Logger
-	meta     ports.Meta
-	dir      *directory.Directory
-	facts    *facts
-	used     map[string]*usageCache // by account
-	quota    *quota.Ledger
-	read     Reader
-	accounts *accounts.Set
-	scope    *scope.Scope
-	held     *request.Holder
-	clock    request.Clock
-	router   getRouter
-	live     liveGroups
-	// metaCalls are the calls of group 0 that are worked on now.
-	metaCalls atomic.Int32
-	metaBytes atomic.Int64 // their size
-	unserved  sync.Map     // *stream to a description; see UnservedSubjects
+	cfg       Config
+	log       *zap.Logger
+	meta      ports.Meta
+	dir       *directory.Directory
+	rules     *metaapi.Rules
+	metaAPI   *metaapi.Service
+	quota     *quota.Ledger
+	accounts  *accounts.Set
+	scope     *scope.Scope
+	held      *request.Holder
+	clock     request.Clock
+	router    getRouter
+	live      liveGroups
+	unserved  sync.Map // *stream to a description; see UnservedSubjects
 	limbo     *limbo
 	pacer     *pace.Pacer
 	copies    *republish.Queue
@@ -209,17 +206,13 @@ func New(cfg Config, hub ports.Hub, meta ports.Meta, read Reader) (*Server, erro
 		return nil, err
 	}
 	s := &Server{
-		cfg: cfg, log: cfg.Logger, meta: meta, dir: directory.New(meta), facts: newFacts(), read: read,
+		cfg: cfg, log: cfg.Logger, meta: meta, dir: directory.New(meta),
 		scope: scope.New(),
 	}
 	s.accounts = accounts.NewSet(accounts.Config{
 		Domain: cfg.Domain, Receivers: cfg.Receivers, AsksReceived: cfg.AskReceived != nil, Imported: cfg.Imported,
 		BehindUplink: cfg.BehindUplink, Detached: cfg.Detached, Backlog: cfg.Backlog, Log: cfg.Logger,
 	}, s.scope, hub.Accounts())
-	s.used = make(map[string]*usageCache)
-	for name := range s.accounts.All() {
-		s.used[name] = new(usageCache)
-	}
 	s.pacer = pace.New(s.accounts.MeasureBacklog)
 	s.copies = republish.New(s.pacer, cfg.QueueBytes, cfg.Logger)
 	s.held = request.NewHolder(request.Config{
@@ -234,7 +227,20 @@ func New(cfg Config, hub ports.Hub, meta ports.Meta, read Reader) (*Server, erro
 	})
 	s.limbo = newLimbo(time.Duration(cfg.Plan.Timeout), DefaultLimboMax, s.tellLost)
 	s.mu.engines = make(map[uint32]*engine)
-	s.openQuotas()
+	s.quota = quota.NewLedger(cfg.Groups, func(group uint32) quota.Replica { return read(group) }, cfg.Logger)
+	s.quota.SetLimits(cfg.Quotas)
+	s.rules = &metaapi.Rules{
+		Node: cfg.Node, Features: cfg.FeatureLevel, CheckSubject: cfg.CheckSubject, CountVoters: cfg.Voters,
+		DescribeCluster: cfg.Cluster, StepDowns: cfg.StepDown != nil, Dir: s.dir, Quota: s.quota,
+	}
+	s.metaAPI = metaapi.New(metaapi.Config{
+		Domain: cfg.Domain, Groups: cfg.Groups, HoldFor: cfg.HoldFor, Open: cfg.Open, Full: cfg.Full,
+		ReadIndex: cfg.ReadIndex, PeerAPIStats: cfg.PeerAPIStats, LeaderCluster: cfg.LeaderCluster,
+		ConfirmAbsent: s.confirmAbsent, Read: read,
+		Meta: meta, Dir: s.dir, Quota: s.quota, Rules: s.rules, Held: s.held, Clock: s.clock, Scope: s.scope, Log: cfg.Logger,
+	})
+	s.dir.SetAdmission(s.metaAPI.Admit)
+	s.scope.Go(func() { s.quota.Run(s.scope.Ctx) })
 	for _, a := range s.accounts.All() {
 		if err := s.openAccount(a, hub); err != nil {
 			s.Close()

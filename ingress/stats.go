@@ -6,6 +6,8 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/conn"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
+	"github.com/holdfast-mq/holdfast/ingress/internal/metaapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // counters are counted where the event happens.
@@ -73,4 +75,9 @@ func (s *Server) LinkDown() (since time.Time, down bool) { return s.accounts.Lin
 // Republished returns how many copies of stored messages this node has sent, and how many it had to drop.
 func (s *Server) Republished() (sent, dropped uint64) {
 	return s.copies.Counts()
+}
+
+// APIStats counts the API requests of an account that this node has answered since it started.
+func (s *Server) APIStats(account string) jsapi.APIStats {
+	return metaapi.APIStats(s.accounts.Get(account))
 }

@@ -2,20 +2,8 @@ package ingress
 
 import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
-	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
-
-// precheck is api.Precheck, except that a group with several voters accepts step-downs.
-func (s *Server) precheck(ac *api.Call, group uint32) *jsapi.Error {
-	if request.IsStepDown(ac.Req.Verb) && s.cfg.StepDown != nil && s.streamEnv(group).MaxVoters > 1 {
-		return ac.CheckLevel()
-	}
-	if bad := s.checkImportLevel(ac.Req.Verb); bad != nil {
-		return bad
-	}
-	return api.Precheck(ac)
-}
 
 // stepDown answers LEADER.STEPDOWN of a stream or a consumer. Both move the whole group.
 func (e *engine) stepDown(st *stream, ac *api.Call) {

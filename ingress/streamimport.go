@@ -9,21 +9,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// importLevel is the feature level of STREAM.IMPORT. An older leader would ignore the acks of imported messages, and
-// accept publishes in the middle of an import.
-const importLevel = 4
-
 // jobImportLevel is the feature level of an import into a job queue. An older leader would not validate the jobs.
 const jobImportLevel = 6
-
-// checkImportLevel rejects an import in a cluster with older nodes. The metadata leader replies, because that is who
-// replies on a node that does not know the call.
-func (s *Server) checkImportLevel(verb jsapi.Verb) *jsapi.Error {
-	if verb != jsapi.VerbStreamImport {
-		return nil
-	}
-	return s.features().Require(importLevel, "importing a stream")
-}
 
 // importStream serves STREAM.IMPORT.
 func (e *engine) importStream(st *stream, ac *api.Call) {
@@ -99,7 +86,7 @@ func (o *importOp) check(s *plan.Stream) *jsapi.Error {
 	case !o.st.consumers.Empty():
 		text = `the stream has consumers; delete them before the import with "nats consumer rm"`
 	case cfg.IsJobQueue():
-		return o.st.e.srv.features().Require(jobImportLevel, "importing into a job queue")
+		return o.st.e.Features.Require(jobImportLevel, "importing into a job queue")
 	}
 	if text != "" {
 		return jsapi.WithText(jsapi.CodeBadRequest, text)

@@ -7,24 +7,11 @@ import (
 	"go.uber.org/zap"
 )
 
-// checkSubjects returns the first reason why one of the subjects cannot be subscribed.
-func (s *Server) checkSubjects(subjects ...string) error {
-	if s.cfg.CheckSubject == nil {
-		return nil
-	}
-	for _, subject := range subjects {
-		if err := s.cfg.CheckSubject(subject); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // subscribable returns the subjects that can be subscribed, and records the others for UnservedSubjects. A stream has
 // such subjects if it was created under higher limits or by an earlier release.
 func (st *stream) subscribable(subjects []string) []string {
 	srv := st.e.srv
-	err := srv.checkSubjects(subjects...)
+	err := srv.rules.CheckSubjects(subjects...)
 	if err == nil {
 		srv.unserved.Delete(st)
 		return subjects
@@ -34,7 +21,7 @@ func (st *stream) subscribable(subjects []string) []string {
 	if _, known := srv.unserved.Swap(st, text); !known {
 		st.e.Log.Warn("skipping a stream subject that cannot be subscribed", zap.String("stream", st.name), zap.Error(err))
 	}
-	return slices.DeleteFunc(slices.Clone(subjects), func(s string) bool { return srv.checkSubjects(s) != nil })
+	return slices.DeleteFunc(slices.Clone(subjects), func(s string) bool { return srv.rules.CheckSubjects(s) != nil })
 }
 
 // UnservedSubjects describes each stream led by this node that has a subject which cannot be subscribed.

@@ -27,17 +27,3 @@ func (s *Server) onOther(a *accounts.Account, prefix string, m *ports.Msg) {
 	}
 	s.onAPI(a, prefix, m, time.Now())
 }
-
-// checkPlacement rejects a new placement in a cluster, where it would promise that some nodes do not store the stream.
-// A single node keeps it without effect, as a single JetStream server does. old may be nil.
-func (s *Server) checkPlacement(group uint32, old, p *jsapi.Placement) *jsapi.Error {
-	if p == nil || old != nil && old.Cluster == p.Cluster && slices.Equal(old.Tags, p.Tags) {
-		return nil
-	}
-	c := clustered(s.cluster(group))
-	if c == nil || len(p.Tags) == 0 && p.Cluster == c.Name {
-		return nil
-	}
-	return jsapi.ErrInvalidConfig("placement is not supported by this version of Holdfast: " +
-		"every node stores every stream; remove the cluster and the tags")
-}

@@ -1,15 +1,13 @@
 package ingress
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 	"slices"
-	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/metaapi"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -23,16 +21,7 @@ import (
 // takes that path, because the directory checks reservations.
 func (e *engine) updateStream(st *stream, c *request.Call, ac *api.Call) {
 	limits, account := e.srv.quota.Limits(), st.Row.Account
-	cfg, bad := api.PrepareUpdate(ac, st.Config(), e.srv.accountEnv(account, e.group))
-	if bad == nil {
-		bad = e.srv.checkFeatures(cfg)
-	}
-	if bad == nil {
-		bad = e.srv.checkPlacement(e.group, st.Config().Placement, cfg.Placement)
-	}
-	if bad == nil {
-		bad = e.srv.checkPartner(&st.Row, st.Config(), cfg)
-	}
+	cfg, bad := e.srv.rules.PrepareUpdate(ac, &st.Row, st.Config())
 	if bad == nil {
 		bad = limits.CheckMaxConsumers(account, cfg)
 	}
@@ -49,66 +38,7 @@ func (e *engine) updateStream(st *stream, c *request.Call, ac *api.Call) {
 		st.SubmitCall(&updateOp{st: st, cfg: cfg, ac: ac}, ac)
 	default:
 		row := st.Row
-		e.callTask(ac, func() { e.srv.reserveUpdate(e.ctx, row, cfg, c, ac) })
-	}
-}
-
-// errUpdating: another update of the stream's subjects is not finished.
-var errUpdating = errors.New("subjects are being updated")
-
-// reserveUpdate puts the request of an update and its subjects into the stream's row.
-func (s *Server) reserveUpdate(
-	ctx context.Context, row record.StreamRow, cfg *jsapi.StreamConfig, c *request.Call, ac *api.Call,
-) {
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.HoldFor)
-	defer cancel()
-	row.Request = &record.Request{
-		Subject: c.Msg.Subject, Reply: c.Msg.Reply, Body: encodeConfig(cfg),
-		Deadline: s.clock.Deadline(time.Now()),
-	}
-	reserve := func(r *record.StreamRow) (*record.StreamRow, error) {
-		switch {
-		case r.Phase != record.StreamLive:
-			return nil, jsapi.NewError(jsapi.CodeStreamNotFound)
-		case r.Request != nil:
-			return nil, errUpdating
-		}
-		if other := s.dir.Overlap(row.Account, row.Name, cfg.Subjects); other != "" {
-			return nil, jsapi.ErrSubjectOverlap(other)
-		}
-		next := *r
-		next.Request = row.Request
-		next.Subjects = slices.Clone(r.Subjects)
-		old := slices.Sorted(slices.Values(r.Subjects))
-		for _, subject := range cfg.Subjects {
-			if _, found := slices.BinarySearch(old, subject); !found {
-				next.Subjects = append(next.Subjects, subject)
-			}
-		}
-		return &next, nil
-	}
-	for {
-		changed := s.meta.Changed()
-		err := retryAdmission(ctx, func() error { return s.dir.ChangeAlone(ctx, row, reserve) })
-		var je *jsapi.Error
-		switch {
-		case err == nil:
-			return // the group's leader goes on
-		case errors.As(err, &je):
-			ac.Error(je)
-			return
-		case !errors.Is(err, errUpdating):
-			if !s.reserved(&row) {
-				ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
-			}
-			return
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
-			return
-		}
+		e.callTask(ac, func() { e.srv.metaAPI.ReserveUpdate(e.ctx, row, cfg, c, ac) })
 	}
 }
 
@@ -200,7 +130,7 @@ func (o *updateOp) Done(*plan.Planner) {
 		return
 	}
 	info := e.view(st).Info(e.Wall())
-	info.Cluster = clustered(info.Cluster)
+	info.Cluster = metaapi.Clustered(info.Cluster)
 	if !o.reserved {
 		e.srv.updated(st.acct, o.ac, info)
 		return

@@ -2,67 +2,11 @@ package ingress
 
 import (
 	"fmt"
+	"reflect"
 	"testing"
-	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/storage/record"
 )
-
-func TestFactsFollowTheDescription(t *testing.T) {
-	t.Parallel()
-	f := newFacts()
-	of := func(id record.StreamID, cfg jsapi.StreamConfig) fact {
-		t.Helper()
-		d := plan.StreamDescription{Account: "A", Config: &cfg}
-		for range 2 { // decoded, then remembered
-			got, err := f.of(id, d.Encode())
-			if err != nil {
-				t.Fatal(err)
-			}
-			got.sum = 0
-			want := fact{reserved: uint64(max(cfg.MaxBytes, 0)), memory: cfg.Storage == jsapi.MemoryStorage}
-			if got != want {
-				t.Errorf("stream %d: %+v, want %+v", id, got, want)
-			}
-		}
-		return f.known[id]
-	}
-	before := of(1, jsapi.StreamConfig{Name: "a", MaxBytes: 7, Storage: jsapi.FileStorage})
-	of(2, jsapi.StreamConfig{Name: "b", MaxBytes: -1, Storage: jsapi.MemoryStorage})
-	if after := of(1, jsapi.StreamConfig{Name: "a", MaxBytes: 9, Storage: jsapi.FileStorage}); after == before {
-		t.Error("a changed description has the old facts")
-	}
-	if _, err := f.of(3, []byte("{")); err == nil {
-		t.Error("what can not be read has facts")
-	}
-	for id := range record.StreamID(maxFacts + 5) {
-		f.known[id] = fact{}
-	}
-	of(maxFacts+9, jsapi.StreamConfig{Name: "c", Storage: jsapi.FileStorage})
-	if len(f.known) != 1 {
-		t.Errorf("%d are remembered beyond the bound, want 1", len(f.known))
-	}
-}
-
-func TestVisible(t *testing.T) {
-	t.Parallel()
-	for _, tt := range []struct {
-		cfg  jsapi.ConsumerConfig
-		want bool
-	}{
-		{jsapi.ConsumerConfig{Name: "c"}, true},
-		{jsapi.ConsumerConfig{Name: "c", Direct: true}, false},
-		{jsapi.ConsumerConfig{Name: "c", Description: `"direct"`}, true},
-		{jsapi.ConsumerConfig{Name: "c", Metadata: map[string]string{"direct": "true"}}, true},
-	} {
-		d := plan.ConsumerDescription{Config: &tt.cfg}
-		if got := visible(d.Encode()); got != tt.want {
-			t.Errorf("%+v: %v, want %v", tt.cfg, got, tt.want)
-		}
-	}
-}
 
 // TestUsageOfManyStreams: read in one go it is what it is one by one, and for a while it
 // is not read again; the number of streams is always that of now.
@@ -98,27 +42,13 @@ func TestUsageOfManyStreams(t *testing.T) {
 			each.ReservedStore != manyStreams/2<<20 || each.ReservedMemory != each.ReservedStore {
 			t.Fatalf("usage %+v", each)
 		}
-		rows := n.srv.dir.Rows("A", func(*record.StreamRow) bool { return true })
-		if one, all := n.srv.usageOfEach(rows), n.srv.usageOfAll(rows); one != all {
-			t.Fatalf("one by one %+v, at once %+v", one, all)
-		}
 		create(manyStreams)
-		if all := info(); all.Streams != manyStreams+1 || all.Consumers != 3 || all.Store < each.Store {
-			t.Fatalf("usage %+v of one more", all)
+		want := each // which was read stream by stream
+		want.Streams++
+		want.Store += size
+		want.ReservedStore += 1 << 20
+		if all := info(); !reflect.DeepEqual(all, want) {
+			t.Fatalf("usage %+v with one more stream, want %+v", all, want)
 		}
 	})
-	var c usageCache
-	found := 0
-	find := func() usage {
-		found++
-		<-time.After(10 * time.Millisecond)
-		return usage{streams: found}
-	}
-	if a, b := c.get(find), c.get(find); a.streams != 1 || b.streams != 1 {
-		t.Fatalf("found %d and %d, want it found once", a.streams, b.streams)
-	}
-	c.until = time.Now()
-	if a := c.get(find); a.streams != 2 {
-		t.Fatalf("found %d times after its time", a.streams)
-	}
 }

@@ -161,7 +161,7 @@ func (e *engine) wake(workers []inboxes.Worker, woken wokenInboxes, began time.T
 
 // extendWindows extends max_ack_pending of the consumers loaded so far; later ones get it when they are loaded.
 func (e *engine) extendWindows() {
-	e.consumers.Crashed = e.srv.streamEnv(e.group).MaxVoters > 1
+	e.consumers.Crashed = e.srv.rules.Voters(e.group) > 1
 	for _, st := range e.streams {
 		st.consumers.ExtendWindows()
 	}

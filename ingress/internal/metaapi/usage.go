@@ -1,4 +1,4 @@
-package ingress
+package metaapi
 
 import (
 	"bytes"
@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -26,15 +27,15 @@ const (
 // accountInfo answers INFO. It looks at every stream of the account; clients ask before each key-value bucket
 // that they make, so what it has to read of a stream is little. The streams are counted as they are; what they use
 // may be as old as manyStreams says.
-func (s *Server) accountInfo(ctx context.Context, c *request.Call, ac *api.Call) {
-	rows := s.dir.Rows(c.Account.Name, func(r *record.StreamRow) bool { return r.Phase == record.StreamLive })
-	if err := s.caughtUp(ctx, rows); err != nil {
+func (s *Service) accountInfo(ctx context.Context, c *request.Call, ac *api.Call) {
+	rows := s.cfg.Dir.Rows(c.Account.Name, func(r *record.StreamRow) bool { return r.Phase == record.StreamLive })
+	if err := s.awaitReplicas(ctx, rows); err != nil {
 		ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 		return
 	}
 	info := &jsapi.AccountInfo{Domain: s.cfg.Domain}
-	info.Limits = s.quota.Limits().Account(c.Account.Name)
-	info.API = s.APIStats(c.Account.Name)
+	info.Limits = s.cfg.Quota.Limits().Account(c.Account.Name)
+	info.API = APIStats(c.Account)
 	if s.cfg.PeerAPIStats != nil {
 		peers := s.cfg.PeerAPIStats(ctx, c.Account.Name)
 		info.API.Total += peers.Total
@@ -44,23 +45,15 @@ func (s *Server) accountInfo(ctx context.Context, c *request.Call, ac *api.Call)
 	if len(rows) <= manyStreams {
 		u = s.usageOfEach(rows)
 	} else {
-		u = s.used[c.Account.Name].get(func() usage { return s.usageOfAll(rows) })
+		cached, _ := s.used.LoadOrStore(c.Account.Name, new(usageCache))
+		cache, _ := cached.(*usageCache)
+		u = cache.get(func() usage { return s.usageOfAll(rows) })
 		u.streams = len(rows)
 	}
 	info.Streams, info.Consumers = u.streams, u.consumers
 	info.Memory, info.ReservedMemory = u.memory, u.reservedMemory
 	info.Store, info.ReservedStore = u.store, u.reservedStore
 	ac.Answer(jsapi.AccountInfoResponse{Response: jsapi.NewResponse(ac.Req.Verb), AccountInfo: info})
-}
-
-// APIStats counts the API requests of an account that this node has answered since it started.
-func (s *Server) APIStats(account string) jsapi.APIStats {
-	stats := jsapi.APIStats{Level: api.Level}
-	if a := s.accounts.Get(account); a != nil {
-		n := a.Counts()
-		stats.Total, stats.Errors = n.Requests, n.Errors
-	}
-	return stats
 }
 
 // usage is what streams use. As in JetStream, bytes count once per replica, and reservations once.
@@ -83,11 +76,11 @@ func (u *usage) add(f fact, st *record.StreamState) {
 }
 
 // usageOfEach asks this node's replicas for each stream. One that is gone since, or on its way, does not count.
-func (s *Server) usageOfEach(rows []record.StreamRow) usage {
+func (s *Service) usageOfEach(rows []record.StreamRow) usage {
 	var u usage
 	for i := range rows {
 		r := &rows[i]
-		store := s.read(r.Group)
+		store := s.cfg.Read(r.Group)
 		b, state, err := store.Stream(r.ID)
 		if err != nil {
 			continue
@@ -98,7 +91,7 @@ func (s *Server) usageOfEach(rows []record.StreamRow) usage {
 		}
 		u.add(f, &state)
 		_ = store.Consumers(r.ID, func(_ record.ConsumerID, b []byte, _ record.ConsumerState) bool { // told by Stream
-			if visible(b) {
+			if isVisibleConsumer(b) {
 				u.consumers++
 			}
 			return true
@@ -108,14 +101,14 @@ func (s *Server) usageOfEach(rows []record.StreamRow) usage {
 }
 
 // usageOfAll reads all streams of the groups that rows are in, once.
-func (s *Server) usageOfAll(rows []record.StreamRow) usage {
+func (s *Service) usageOfAll(rows []record.StreamRow) usage {
 	var u usage
 	ours, groups := make(map[record.StreamID]bool, len(rows)), make(map[uint32]bool)
 	for i := range rows {
 		ours[rows[i].ID], groups[rows[i].Group] = true, true
 	}
 	for group := range groups {
-		err := s.read(group).All(func(id record.StreamID, b []byte, st *record.StreamState) {
+		err := s.cfg.Read(group).All(func(id record.StreamID, b []byte, st *record.StreamState) {
 			if !ours[id] {
 				return
 			}
@@ -123,12 +116,12 @@ func (s *Server) usageOfAll(rows []record.StreamRow) usage {
 				u.add(f, st)
 			}
 		}, func(id record.StreamID, b []byte) {
-			if ours[id] && visible(b) {
+			if ours[id] && isVisibleConsumer(b) {
 				u.consumers++
 			}
 		})
 		if err != nil {
-			s.log.Warn("cannot read an account's usage", zap.Uint32("group", group), zap.Error(err))
+			s.cfg.Log.Warn("cannot read an account's usage", zap.Uint32("group", group), zap.Error(err))
 		}
 	}
 	return u
@@ -151,8 +144,8 @@ func (c *usageCache) get(find func() usage) usage {
 	return c.last
 }
 
-// visible says whether counts show a consumer, by its description. Only one that has the word in it is decoded.
-func visible(description []byte) bool {
+// isVisibleConsumer says whether counts show a consumer, by its description. Only one that has the word in it is decoded.
+func isVisibleConsumer(description []byte) bool {
 	if !bytes.Contains(description, []byte(`"direct"`)) {
 		return true
 	}
@@ -206,4 +199,14 @@ func (f *facts) of(id record.StreamID, description []byte) (fact, error) {
 	}
 	f.known[id] = out
 	return out, nil
+}
+
+// APIStats counts the API requests of an account that this node has answered. The account may be nil.
+func APIStats(a *accounts.Account) jsapi.APIStats {
+	stats := jsapi.APIStats{Level: api.Level}
+	if a != nil {
+		n := a.Counts()
+		stats.Total, stats.Errors = n.Requests, n.Errors
+	}
+	return stats
 }

@@ -1,0 +1,182 @@
+package metaapi
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// createStream reserves name and subjects; the leader of the group stores the
+// stream and answers. A stream that lives by then is answered by its group.
+func (s *Service) createStream(ctx context.Context, c *request.Call, ac *api.Call) {
+	group := s.cfg.Dir.Emptiest(s.cfg.Groups)
+	cfg, e := api.PrepareCreate(ac, s.cfg.Rules.createEnv(c.Account.Name, group))
+	if e != nil {
+		ac.Error(e)
+		return
+	}
+	if s.cfg.Open != nil && !s.cfg.Open() {
+		ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
+		return
+	}
+	if e := s.cfg.Rules.checkFeatures(cfg); e != nil {
+		ac.Error(e)
+		return
+	}
+	if s.cfg.Full != nil && s.cfg.Full() {
+		ac.Error(jsapi.ErrLowDiskSpace())
+		return
+	}
+	if e := s.cfg.Rules.checkNewStream(c.Account.Name, group, cfg); e != nil {
+		ac.Error(e)
+		return
+	}
+	row := record.StreamRow{
+		Group: group, Account: c.Account.Name, Name: cfg.Name, Subjects: cfg.Subjects,
+		Request: &record.Request{
+			Subject: c.Msg.Subject, Reply: c.Msg.Reply, Body: encodeConfig(cfg),
+			Deadline: s.cfg.Clock.Deadline(time.Now()),
+		},
+	}
+	err := retryAdmission(ctx, func() error { return s.cfg.Dir.Reserve(ctx, row, partnerOf(cfg)) })
+	switch {
+	case err == nil:
+		return // the group's leader answers
+	case errors.Is(err, directory.ErrNameTaken):
+		s.awaitNameSettled(ctx, c, ac)
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+		if !s.isReserved(&row) {
+			ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
+		}
+	default:
+		var je *jsapi.Error
+		if !errors.As(err, &je) {
+			s.cfg.Log.Error("cannot reserve the name and subjects of a new stream",
+				zap.String("stream", cfg.Name), zap.Error(err))
+			je = jsapi.NewError(jsapi.CodeClusterNotAvail)
+		}
+		ac.Error(je)
+	}
+}
+
+// isReserved says that a row holds the request of want: whoever leads its group answers.
+func (s *Service) isReserved(want *record.StreamRow) bool {
+	row, version := s.cfg.Dir.Row(want.Account, want.Name)
+	return version != 0 && row.Request != nil && row.Request.Reply == want.Request.Reply
+}
+
+// awaitNameSettled waits until the row of a name is live or gone, then judges the create
+// again. The group's leader, which may be another node, was not asked: the answer
+// comes from this node's replica.
+func (s *Service) awaitNameSettled(ctx context.Context, c *request.Call, ac *api.Call) {
+	for {
+		changed := s.cfg.Meta.Changed()
+		row, version := s.cfg.Dir.Row(c.Account.Name, c.Req.Stream)
+		switch {
+		case version == 0:
+			s.createStream(ctx, c, ac)
+			return
+		case row.Phase == record.StreamLive:
+			s.answerExisting(ctx, ac, row)
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
+			return
+		}
+	}
+}
+
+// answerExisting answers a create of a stream that lives, from this node's replica of its group.
+func (s *Service) answerExisting(ctx context.Context, ac *api.Call, row record.StreamRow) {
+	err := s.awaitReplicas(ctx, []record.StreamRow{row})
+	var v *api.View
+	if err == nil {
+		v, err = s.StoredView(row)
+	}
+	if err != nil {
+		ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
+		return
+	}
+	v.Cluster = s.leaderClusters(ctx, row)[row.Group]
+	s.cfg.Rules.AnswerCreate(ac, v, &row, time.Now().UTC())
+}
+
+func encodeConfig(cfg *jsapi.StreamConfig) []byte {
+	b, err := json.Marshal(cfg)
+	if err != nil {
+		panic("validated stream configuration: " + err.Error())
+	}
+	return b
+}
+
+// errUpdating: another update of the stream's subjects is not finished.
+var errUpdating = errors.New("subjects are being updated")
+
+// ReserveUpdate puts the request of an update and its subjects into the stream's row.
+func (s *Service) ReserveUpdate(
+	ctx context.Context, row record.StreamRow, cfg *jsapi.StreamConfig, c *request.Call, ac *api.Call,
+) {
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.HoldFor)
+	defer cancel()
+	row.Request = &record.Request{
+		Subject: c.Msg.Subject, Reply: c.Msg.Reply, Body: encodeConfig(cfg),
+		Deadline: s.cfg.Clock.Deadline(time.Now()),
+	}
+	reserve := func(r *record.StreamRow) (*record.StreamRow, error) {
+		switch {
+		case r.Phase != record.StreamLive:
+			return nil, jsapi.NewError(jsapi.CodeStreamNotFound)
+		case r.Request != nil:
+			return nil, errUpdating
+		}
+		if other := s.cfg.Dir.Overlap(row.Account, row.Name, cfg.Subjects); other != "" {
+			return nil, jsapi.ErrSubjectOverlap(other)
+		}
+		next := *r
+		next.Request = row.Request
+		next.Subjects = slices.Clone(r.Subjects)
+		old := slices.Sorted(slices.Values(r.Subjects))
+		for _, subject := range cfg.Subjects {
+			if _, found := slices.BinarySearch(old, subject); !found {
+				next.Subjects = append(next.Subjects, subject)
+			}
+		}
+		return &next, nil
+	}
+	for {
+		changed := s.cfg.Meta.Changed()
+		err := retryAdmission(ctx, func() error { return s.cfg.Dir.ChangeAlone(ctx, row, reserve) })
+		var je *jsapi.Error
+		switch {
+		case err == nil:
+			return // the group's leader goes on
+		case errors.As(err, &je):
+			ac.Error(je)
+			return
+		case !errors.Is(err, errUpdating):
+			if !s.isReserved(&row) {
+				ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
+			}
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
+			return
+		}
+	}
+}

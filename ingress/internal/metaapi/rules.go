@@ -1,0 +1,214 @@
+package metaapi
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Rules validates requests against what the cluster supports and what the quotas allow. The metadata leader and the
+// engines share it. Its fields must not change once it is in use; see ingress.Config for those of the same name.
+type Rules struct {
+	Node         string
+	Features     leader.Features
+	CheckSubject func(subject string) error
+	// CountVoters and DescribeCluster are Voters and Cluster of ingress.Config.
+	CountVoters     func(group uint32) int
+	DescribeCluster func(group uint32) *jsapi.ClusterInfo
+	// StepDowns is true if the node can transfer leadership on request.
+	StepDowns bool
+
+	Dir   *directory.Directory
+	Quota *quota.Ledger
+}
+
+// Voters returns the number of voters of a group, at least 1.
+func (r *Rules) Voters(group uint32) int {
+	if r.CountVoters == nil {
+		return 1
+	}
+	return max(r.CountVoters(group), 1)
+}
+
+// Cluster describes who holds a group.
+func (r *Rules) Cluster(group uint32) *jsapi.ClusterInfo {
+	if r.DescribeCluster != nil {
+		return r.DescribeCluster(group)
+	}
+	return &jsapi.ClusterInfo{Leader: r.Node}
+}
+
+// Clustered returns c unless it describes a single node. Replies other than infos show only that, as in JetStream.
+func Clustered(c *jsapi.ClusterInfo) *jsapi.ClusterInfo {
+	if c == nil || len(c.Replicas) == 0 {
+		return nil
+	}
+	return c
+}
+
+// Precheck is api.Precheck, except that a group with several voters accepts step-downs.
+func (r *Rules) Precheck(ac *api.Call, group uint32) *jsapi.Error {
+	if request.IsStepDown(ac.Req.Verb) && r.StepDowns && r.Voters(group) > 1 {
+		return ac.CheckLevel()
+	}
+	if bad := r.CheckImportLevel(ac.Req.Verb); bad != nil {
+		return bad
+	}
+	return api.Precheck(ac)
+}
+
+// importLevel is the feature level of STREAM.IMPORT. An older leader would ignore the acks of imported messages, and
+// accept publishes in the middle of an import.
+const importLevel = 4
+
+// CheckImportLevel rejects an import in a cluster with older nodes. The metadata leader replies, because that is who
+// replies on a node that does not know the call.
+func (r *Rules) CheckImportLevel(verb jsapi.Verb) *jsapi.Error {
+	if verb != jsapi.VerbStreamImport {
+		return nil
+	}
+	return r.Features.Require(importLevel, "importing a stream")
+}
+
+// accountEnv returns the limits that apply to the streams of an account.
+func (r *Rules) accountEnv(account string, group uint32) *jsapi.StreamEnv {
+	env := r.Quota.Limits().StreamEnv(account)
+	env.MaxVoters, env.CheckSubject = r.Voters(group), r.CheckSubject
+	return env
+}
+
+// createEnv is accountEnv for a create. The rules on max_bytes are left to Admit, which applies them in JetStream's
+// order.
+func (r *Rules) createEnv(account string, group uint32) *jsapi.StreamEnv {
+	env := &jsapi.StreamEnv{MaxVoters: r.Voters(group), CheckSubject: r.CheckSubject}
+	env.MaxDuplicates = r.Quota.Limits().StreamEnv(account).MaxDuplicates
+	return env
+}
+
+// PrepareUpdate decodes a STREAM.UPDATE and applies the checks that do not depend on the stream's consumers.
+func (r *Rules) PrepareUpdate(
+	ac *api.Call, row *record.StreamRow, old *jsapi.StreamConfig,
+) (*jsapi.StreamConfig, *jsapi.Error) {
+	cfg, bad := api.PrepareUpdate(ac, old, r.accountEnv(row.Account, row.Group))
+	if bad == nil {
+		bad = r.checkFeatures(cfg)
+	}
+	if bad == nil {
+		bad = r.checkPlacement(row.Group, old.Placement, cfg.Placement)
+	}
+	if bad == nil {
+		bad = r.checkPartner(row, old, cfg)
+	}
+	return cfg, bad
+}
+
+// AnswerCreate answers a STREAM.CREATE of a name that lives: the same configuration
+// is a success, another one is not.
+func (r *Rules) AnswerCreate(ac *api.Call, v *api.View, row *record.StreamRow, now time.Time) {
+	env := r.accountEnv(row.Account, row.Group)
+	env.StoredMetadata = v.Config.Metadata
+	cfg, bad := api.PrepareCreate(ac, env)
+	if bad == nil && !jsapi.StreamConfigEqual(cfg, v.Config) {
+		bad = jsapi.NewError(jsapi.CodeStreamNameExist)
+	}
+	if bad != nil {
+		ac.Error(bad)
+		return
+	}
+	info := v.Info(now)
+	info.Domain, info.Cluster = "", Clustered(info.Cluster)
+	ac.Answer(jsapi.StreamCreateResponse{
+		Response: jsapi.NewResponse(ac.Req.Verb), StreamInfo: info, DidCreate: true,
+	})
+}
+
+// checkNewStream rejects what only a stream of an earlier release may have.
+func (r *Rules) checkNewStream(account string, group uint32, cfg *jsapi.StreamConfig) *jsapi.Error {
+	if _, known := r.Dir.Row(account, cfg.Name); known != 0 {
+		return nil
+	}
+	if cfg.FirstSeq > jsapi.MaxFirstSeq {
+		return jsapi.ErrInvalidConfig(fmt.Sprintf("first sequence can not be larger than %d", uint64(jsapi.MaxFirstSeq)))
+	}
+	return r.checkPlacement(group, nil, cfg.Placement)
+}
+
+// checkFeatures rejects a stream configuration that a node of an earlier release would not honor as leader.
+func (r *Rules) checkFeatures(cfg *jsapi.StreamConfig) *jsapi.Error {
+	for _, gated := range []struct {
+		used  bool
+		level int
+		name  string
+	}{
+		{cfg.IsJobQueue(), 3, "a job queue (" + jsapi.MetaJobs + ")"},
+		{cfg.DeadLetterFor() != "", 3, "a dead-letter stream (" + jsapi.MetaDeadLetterFor + ")"},
+		{cfg.AllowSchedules, 3, "allow_msg_schedules"},
+		{cfg.Retention == jsapi.InterestPolicy, 2, "interest retention"},
+		{cfg.SubjectTransform != nil, 2, "subject_transform"},
+		{cfg.RePublish != nil, 2, "republish"},
+		{cfg.DeleteMarkerTTL > 0, 2, "subject_delete_marker_ttl"}, // which turns allow_msg_ttl on
+		{cfg.AllowMsgTTL, 2, "allow_msg_ttl"},
+	} {
+		if gated.used {
+			return r.Features.Require(gated.level, gated.name)
+		}
+	}
+	return nil
+}
+
+// checkPlacement rejects a new placement in a cluster, where it would promise that some nodes do not store the stream.
+// A single node keeps it without effect, as a single JetStream server does. old may be nil.
+func (r *Rules) checkPlacement(group uint32, old, p *jsapi.Placement) *jsapi.Error {
+	if p == nil || old != nil && old.Cluster == p.Cluster && slices.Equal(old.Tags, p.Tags) {
+		return nil
+	}
+	c := Clustered(r.Cluster(group))
+	if c == nil || len(p.Tags) == 0 && p.Cluster == c.Name {
+		return nil
+	}
+	return jsapi.ErrInvalidConfig("placement is not supported by this version of Holdfast: " +
+		"every node stores every stream; remove the cluster and the tags")
+}
+
+// partnerOf returns the name of the stream that a job queue or a dead-letter stream must share a group with.
+func partnerOf(cfg *jsapi.StreamConfig) string {
+	if q := cfg.JobQueue(); q != nil {
+		return q.DeadLetter
+	}
+	return cfg.DeadLetterFor()
+}
+
+// checkPartner rejects an update that names a dead-letter stream in another group.
+func (r *Rules) checkPartner(row *record.StreamRow, old, cfg *jsapi.StreamConfig) *jsapi.Error {
+	name := partnerOf(cfg)
+	if name == "" || name == partnerOf(old) {
+		return nil
+	}
+	if partner, version := r.Dir.Row(row.Account, name); version == 0 || partner.Group == row.Group {
+		return nil
+	}
+	return jsapi.ErrInvalidConfig(fmt.Sprintf("stream metadata %q: stream %q is in another Raft group, accepted is a "+
+		"stream that was created after the queue with the metadata %s=%s",
+		jsapi.MetaDeadLetter, name, jsapi.MetaDeadLetterFor, row.Name))
+}
+
+// CheckSubjects returns the first reason why one of the subjects cannot be subscribed.
+func (r *Rules) CheckSubjects(subjects ...string) error {
+	if r.CheckSubject == nil {
+		return nil
+	}
+	for _, subject := range subjects {
+		if err := r.CheckSubject(subject); err != nil {
+			return err
+		}
+	}
+	return nil
+}
