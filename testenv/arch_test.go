@@ -76,6 +76,21 @@ var ourImports = []importRow{
 		"ingress/internal/leader", "ingress/internal/subjecttree", "ingress/internal/pace", "ingress/deliver", "ingress/link",
 		"ingress/internal/jobs",
 	}, engineShared...)},
+	{pkg: "ingress/internal/scope"},
+	{pkg: "ingress/internal/ports", may: []string{"ingress/internal/leader", "ingress/plan", "storage/record"}},
+	{pkg: "ingress/internal/accounts", may: serverShared},
+	{pkg: "ingress/internal/request", may: append([]string{
+		"ingress/internal/accounts",
+	}, serverShared...)},
+	{pkg: "ingress/internal/republish", may: append([]string{
+		"ingress/internal/accounts",
+	}, serverShared...)},
+	{pkg: "ingress/internal/pullwatch", may: append([]string{
+		"ingress/internal/accounts", "ingress/internal/inboxes",
+	}, serverShared...)},
+	{pkg: "ingress/internal/metaapi", may: append([]string{
+		"ingress/internal/accounts", "ingress/internal/request", "ingress/internal/consumer",
+	}, serverShared...)},
 	{pkg: "ingress", may: []string{"ingress/...", "storage/record", "replication/command"}},
 	{pkg: "cmd/internal/archive"},
 	{pkg: "cmd/node/internal/secret"},
@@ -116,6 +131,12 @@ var engineShared = []string{
 	"ingress/jsapi", "ingress/plan", "ingress/api", "ingress/publish", "ingress/internal/quota", "ingress/internal/fair",
 	"storage/record", "replication/command",
 }
+
+// serverShared is what all parts of ingress.Server may import. Among themselves they form layers, in the order of their rows.
+var serverShared = append([]string{
+	"ingress/internal/ports", "ingress/internal/scope", "ingress/internal/leader", "ingress/internal/directory",
+	"ingress/internal/pace", "ingress/link", "ingress/conn",
+}, engineShared...)
 
 // ingressPart is what publish, deliver and api may import: never each other, they meet in ingress.
 var ingressPart = []string{
