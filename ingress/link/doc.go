@@ -41,8 +41,8 @@
 // instead, because the lease that allowed them may expire. Messages in the buffer or the kernel are lost when a
 // connection breaks.
 //
-// A hub that stops reading delays the buffer for up to Config.WriteTimeout, after which the connection is closed. Flush
-// waits until the buffer is empty.
+// A hub that stops reading delays the buffer for up to Config.WriteTimeout, after which the connection is closed. Call
+// Flush before Run's context ends, or buffered messages are lost.
 //
 // # Interest
 //

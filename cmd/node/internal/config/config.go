@@ -9,15 +9,15 @@ import (
 
 // Limits of Config.
 const (
-	// MaxNodeID is the longest node id, in bytes: an incarnation must fit behind it in a replica's id.
+	// MaxNodeID is the longest node ID, in bytes. It leaves space for the incarnation in a replica's server ID.
 	MaxNodeID = 127
-	// MaxMaxVoters is the largest MaxVoters: every entry waits for a majority of them.
+	// MaxMaxVoters is the upper limit of MaxVoters. Every entry waits for a majority of the voters.
 	MaxMaxVoters = 9
-	// MaxPeers is the largest number of Peers, and of nodes to expect.
+	// MaxPeers is the upper limit of the number of Peers, and of BootstrapExpect.
 	MaxPeers = 64
 )
 
-// Hostname is the word in the default of NodeID that Default and the command line replace.
+// Hostname is the variable in the default of NodeID. Default and the command line replace it with the host name.
 const Hostname = "hostname"
 
 const (
@@ -29,11 +29,11 @@ const (
 	MonitoringAuthNone = "none"
 )
 
-// An Error is one setting that cannot be used as it is.
+// An Error describes an invalid setting.
 type Error struct {
 	// Setting is its flag, with the dashes.
 	Setting string
-	// Problem says what is wrong with it, Cure what to give instead.
+	// Problem describes the mistake, and Cure is the remedy.
 	Problem, Cure string
 }
 
@@ -46,7 +46,7 @@ func NewError(setting, problem, remedy string) *Error { return &Error{setting, p
 // Default returns the defaults; the node id is the host name.
 func Default() Config {
 	var c Config
-	host, _ := os.Hostname() // empty is refused by Validate
+	host, _ := os.Hostname() // Validate rejects an empty one
 	v := reflect.ValueOf(&c).Elem()
 	for i := range v.NumField() {
 		text := v.Type().Field(i).Tag.Get("default")

@@ -12,22 +12,21 @@ import (
 	"github.com/holdfast-mq/holdfast/storage"
 )
 
-// Config is the whole configuration of a node. The tags are its flags, its variables in the environment and
-// the defaults (see Default); the keys of a configuration file are the names of the flags. Addresses are
-// host:port. Validate says what may be combined.
+// Config is the whole configuration of a node. The tags define its flags, environment variables and defaults (see
+// Default). A configuration file uses the flag names as keys. Addresses are host:port. Validate checks the combinations.
 type Config struct {
-	// NodeID names this node, once and for ever: what its replicas, the gossip, the hub's server name and the
-	// infos of streams show. Letters, digits, '-' and '.', at most MaxNodeID, beginning with a letter or digit.
+	// NodeID permanently names this node in Raft, gossip, the hub's server name and stream infos. It has at most
+	// MaxNodeID letters, digits, '-' and '.', and begins with a letter or digit.
 	NodeID string `name:"node-id" env:"HOLDFAST_NODE_ID" default:"${hostname}" help:"Permanent name of this node in the cluster." group:"Node"`
-	// DataDir holds everything that the node keeps. One process at a time uses it.
+	// DataDir holds all the node's data. Only one process can use it at a time.
 	DataDir string `name:"data-dir" env:"HOLDFAST_DATA_DIR" default:"./data" help:"Directory for all data of this node." group:"Node"`
-	// DiskMinFree is the room in bytes on the disk of DataDir below which publishes and creates of streams are
-	// refused; 0 = only once the disk was full. DiskBallast is the size of the file that is given back then.
+	// DiskMinFree is the free space, in bytes, below which publishes and new streams are rejected; 0 = only after the
+	// disk was full. DiskBallast is the size of the file that is removed when the disk is full.
 	DiskMinFree int `name:"disk-min-free" env:"HOLDFAST_DISK_MIN_FREE" default:"268435456" placeholder:"BYTES" help:"Reject publishes when the data disk has less free space than this (default 256MiB)." group:"Node"`
 	DiskBallast int `name:"disk-ballast" env:"HOLDFAST_DISK_BALLAST" default:"67108864" placeholder:"BYTES" help:"Size of a reserve file that is deleted if the disk fills up anyway (default 64MiB)." group:"Node"`
 	// Memory is the budget in bytes that sizes caches, memtables and queues, and for LimitMemory the heap; 0 = the default.
 	Memory int `name:"memory" env:"HOLDFAST_MEMORY" placeholder:"BYTES" help:"Memory budget of the node, at least 256MiB. Default: the lowest of 90% of the container's limit, half the machine's memory and GOMEMLIMIT." group:"Node"`
-	// Groups is the number of event groups, 1 to replication.MaxGroups. The same on all nodes, never changed.
+	// Groups is the number of stream groups, 1 to replication.MaxGroups. It is the same on all nodes and cannot change.
 	Groups int `name:"groups" env:"HOLDFAST_GROUPS" default:"1" help:"Number of Raft groups that streams are spread over, 1 to 64. Must be the same on all nodes, and cannot be changed." group:"Node"`
 	// MinAck is the weakest acknowledgement level that any publish may ask for: none, leader or quorum.
 	MinAck string `name:"min-ack" env:"HOLDFAST_MIN_ACK" default:"none" help:"Weakest ack level that a publish may ask for: none, leader or quorum." group:"Node"`
@@ -37,7 +36,7 @@ type Config struct {
 	// RecoveryWait is replication.Config.RecoveryWait; zero means its default. The flag's 0 sets one nanosecond.
 	RecoveryWait time.Duration `name:"recovery-wait" env:"HOLDFAST_RECOVERY_WAIT" placeholder:"DURATION" help:"After a crash, how long to wait for all voters before electing a leader without them (default 30s). 0 means no wait." group:"Node"`
 
-	// Listen is for NATS clients. Empty: what NATSConfig says, else hub.DefaultListen.
+	// Listen is for NATS clients. If empty, NATSConfig sets it, or else it is hub.DefaultListen.
 	Listen string `name:"listen" env:"HOLDFAST_LISTEN" placeholder:"HOST:PORT" help:"Address for NATS clients. Default: the one in --nats-config, else port 4222 on --bind." group:"NATS"`
 	// NATSConfig is a nats-server configuration file for the embedded hub: accounts, users, TLS, limits.
 	NATSConfig string `name:"nats-config" env:"HOLDFAST_NATS_CONFIG" placeholder:"FILE" help:"nats-server configuration file with accounts, users, TLS and limits for the embedded server." group:"NATS"`
@@ -61,10 +60,10 @@ type Config struct {
 	// RaftListen is the port of all groups; RaftAdvertise is where other nodes dial it, default RaftListen.
 	RaftListen    string `name:"raft-listen" env:"HOLDFAST_RAFT_LISTEN" default:"127.0.0.1:7222" help:"Address for Raft replication. The default host follows --bind." group:"Cluster"`
 	RaftAdvertise string `name:"raft-advertise" env:"HOLDFAST_RAFT_ADVERTISE" placeholder:"HOST:PORT" help:"Raft address that other nodes dial. Overrides --advertise." group:"Cluster"`
-	// SerfListen is for gossip (TCP and UDP). Empty only for a node without gossip: alone, or with Peers.
+	// SerfListen is for gossip (TCP and UDP). It may be empty on a single node, or with Peers.
 	SerfListen    string `name:"serf-listen" env:"HOLDFAST_SERF_LISTEN" default:"127.0.0.1:7223" help:"Address for gossip, TCP and UDP. The default host follows --bind." group:"Cluster"`
 	SerfAdvertise string `name:"serf-advertise" env:"HOLDFAST_SERF_ADVERTISE" placeholder:"HOST:PORT" help:"Gossip address that other nodes dial. Overrides --advertise." group:"Cluster"`
-	// RouteListen is where the hubs of other nodes connect. Empty only for a node that is and stays alone.
+	// RouteListen is where the hubs of other nodes connect. It may be empty on a node that never joins others.
 	RouteListen    string `name:"route-listen" env:"HOLDFAST_ROUTE_LISTEN" default:"127.0.0.1:6222" help:"Address for NATS routes from other nodes. The default host follows --bind." group:"Cluster"`
 	RouteAdvertise string `name:"route-advertise" env:"HOLDFAST_ROUTE_ADVERTISE" placeholder:"HOST:PORT" help:"Route address that other nodes dial. Overrides --advertise." group:"Cluster"`
 	// Join are gossip addresses of nodes, at most discovery.MaxSeeds. The port defaults to 7223, a DNS name stands
@@ -72,9 +71,9 @@ type Config struct {
 	Join []string `name:"join" env:"HOLDFAST_JOIN" sep:"," placeholder:"HOST[:PORT]" help:"Gossip addresses or DNS names of nodes of the cluster; this node may be among them." group:"Cluster"`
 	// Peers is a fixed membership without gossip: id=raft-address of every node, this one included.
 	Peers []string `name:"peers" env:"HOLDFAST_PEERS" sep:"," placeholder:"ID=HOST:PORT" help:"Fixed membership without gossip: the id and Raft address of every node, including this one." group:"Cluster"`
-	// BootstrapExpect is how many nodes found the cluster together; 0 = none: alone, or joining one that exists.
+	// BootstrapExpect is how many nodes bootstrap the cluster together; 0 for a single node, or to join a cluster.
 	BootstrapExpect int `name:"bootstrap-expect" env:"HOLDFAST_BOOTSTRAP_EXPECT" default:"0" placeholder:"N" help:"Start a new cluster once this many nodes are present. If a cluster exists, join it." group:"Cluster"`
-	// MaxVoters is the most voters a group has, odd, at most MaxMaxVoters; further nodes follow without a vote.
+	// MaxVoters limits the voters of a group. It is odd and at most MaxMaxVoters. Further nodes are non-voters.
 	MaxVoters int `name:"max-voters" env:"HOLDFAST_MAX_VOTERS" default:"5" help:"Maximum number of voters in a group; odd. Further nodes are non-voters." group:"Cluster"`
 	// ClusterSecretFile or ClusterSecret supplies the secret that secures Raft, gossip and routes. Without one,
 	// those listeners must be on loopback.
@@ -83,7 +82,7 @@ type Config struct {
 
 	// AdminListen is for health, metrics and operators. Empty: none.
 	AdminListen string `name:"admin-listen" env:"HOLDFAST_ADMIN_LISTEN" default:"127.0.0.1:8222" help:"Address for health checks, metrics and admin commands. Does not follow --bind." group:"Admin"`
-	// AdminTokenFile holds the token that every request to AdminListen must bear. Needed off loopback.
+	// AdminTokenFile holds the token that requests to AdminListen must send. It is required unless that is on loopback.
 	AdminTokenFile string `name:"admin-token-file" env:"HOLDFAST_ADMIN_TOKEN_FILE" placeholder:"FILE" help:"File with the bearer token for admin requests. Required unless --admin-listen is loopback." group:"Admin"`
 	// AdminTLSCert and AdminTLSKey, given together, make AdminListen serve HTTPS only.
 	AdminTLSCert string `name:"admin-tls-cert" env:"HOLDFAST_ADMIN_TLS_CERT" placeholder:"FILE" help:"PEM certificate chain with which the admin listener serves HTTPS." group:"Admin"`
@@ -93,15 +92,15 @@ type Config struct {
 	// MetricsLimit bounds the series of streams and consumers in /metrics. 0 means DefaultMetricsLimit, and -1 none.
 	MetricsLimit int `name:"metrics-limit" env:"HOLDFAST_METRICS_LIMIT" default:"200000" placeholder:"N" help:"Maximum number of stream and consumer series in /metrics (default 200000, also for 0); -1 exports none." group:"Admin"`
 
-	// SegmentSize is the size of the files of the event groups' logs, in bytes; 0: seglog.DefaultSegmentSize. It
-	// bounds a message, and it is written in full at the first start: tests that start many nodes make it small.
+	// SegmentSize is the size of the stream groups' log files, in bytes; 0 = seglog.DefaultSegmentSize. It limits the
+	// size of a message. The first start writes a whole segment, so tests that start many nodes make it small.
 	SegmentSize int64 `kong:"-"`
-	// Retention says how much log the event groups keep behind snapshots; zero: the default. For
-	// tests in which a node that was away must need a snapshot.
+	// Retention is how much log the stream groups keep after a snapshot; zero = the default. Tests lower it to force a
+	// snapshot transfer.
 	Retention replication.Retention `kong:"-"`
 
-	// Membership are the rules of who votes, replication/membership; MaxVoters above is the one of them that
-	// has a flag. Zero fields mean their defaults. For tests, which cannot wait for a minute.
+	// Membership holds the rules that choose the voters, except MaxVoters. Zero fields mean their defaults. Tests
+	// shorten its timeouts.
 	Membership membership.Settings `kong:"-"`
 	// Feature is the highest feature level that the node pretends to know; 0 = replication.FeatureLevel. For
 	// tests of upgrades.
@@ -113,6 +112,6 @@ type Config struct {
 	// FS is the file system of DataDir; nil = the operating system's. For tests.
 	FS storage.FS `kong:"-"`
 
-	// Logger is where the node and the libraries in it report. Required.
+	// Logger receives the log lines of the node and its libraries. It is required.
 	Logger *zap.Logger `kong:"-"`
 }

@@ -24,8 +24,8 @@ func valid() Config {
 	return c
 }
 
-// refusals returns the settings that an error of Validate names, with problem and cure.
-func refusals(err error) []Error {
+// settingErrors returns the settings that an error of Validate names, with problem and cure.
+func settingErrors(err error) []Error {
 	var out []Error
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		for _, e := range joined.Unwrap() {
@@ -79,7 +79,7 @@ func TestSettingsAreNamedAlike(t *testing.T) {
 	}
 }
 
-func TestValidateRefuses(t *testing.T) {
+func TestValidateRejects(t *testing.T) {
 	t.Parallel()
 	many := func(n int, f func(i int) string) []string {
 		var out []string
@@ -89,7 +89,7 @@ func TestValidateRefuses(t *testing.T) {
 		return out
 	}
 	peers := []string{"n1=127.0.0.1:7222", "n2=127.0.0.1:7232", "n3=127.0.0.1:7242"}
-	type want struct{ setting, problem, cure string }
+	type want struct{ setting, problem, remedy string }
 	tests := []struct {
 		name   string
 		change func(*Config)
@@ -389,13 +389,13 @@ func TestValidateRefuses(t *testing.T) {
 			c := valid()
 			tt.change(&c)
 			err := c.Validate()
-			got := refusals(err)
+			got := settingErrors(err)
 			if len(got) != len(tt.want) {
 				t.Fatalf("%d refusals, want %d: %v", len(got), len(tt.want), err)
 			}
 			for i, w := range tt.want {
 				if g := got[i]; g.Setting != w.setting || !strings.Contains(g.Problem, w.problem) ||
-					!strings.Contains(g.Cure, w.cure) {
+					!strings.Contains(g.Cure, w.remedy) {
 					t.Errorf("refusal %d: %+v, want %+v", i, g, w)
 				}
 				if !strings.Contains(err.Error(), got[i].Error()) {
@@ -448,8 +448,8 @@ func TestValidateAccepts(t *testing.T) {
 	}
 }
 
-// TestRefusalsReadWell checks the form that people see.
-func TestRefusalsReadWell(t *testing.T) {
+// TestErrorTexts checks the form that people see.
+func TestErrorTexts(t *testing.T) {
 	t.Parallel()
 	c := valid()
 	c.MaxVoters, c.NodeID = 2, ""
@@ -497,7 +497,7 @@ func TestEveryServerNameHasAStableNodeID(t *testing.T) {
 	}
 }
 
-func refusal(t *testing.T, err error) Error {
+func settingError(t *testing.T, err error) Error {
 	t.Helper()
 	var c *Error
 	if !errors.As(err, &c) {

@@ -23,7 +23,7 @@ const (
 // MinAdminToken is the shortest token that AdminTokenFile may hold, in bytes.
 const MinAdminToken = 16
 
-// MaxAdminToken is the longest, white space around it not counted.
+// MaxAdminToken is the longest such token, without surrounding white space.
 const MaxAdminToken = 1024
 
 // ReadSecrets returns the configured cluster secrets, or nil if there are none.
@@ -103,7 +103,7 @@ func IsPipe(path string) bool {
 }
 
 // checkCredentials validates the cluster secret. A pipe is left for Start to read.
-func (c *Config) checkCredentials(v *verdict) {
+func (c *Config) checkCredentials(v *problems) {
 	if IsPipe(c.ClusterSecretFile) {
 		return
 	}

@@ -26,14 +26,14 @@ func TestToken(t *testing.T) {
 			t.Errorf("%s: %q, %v", tt.name, got, err)
 		}
 		if err != nil {
-			if r := refusal(t, err); r.Setting != "--admin-token-file" ||
+			if r := settingError(t, err); r.Setting != "--admin-token-file" ||
 				!strings.Contains(r.Problem, tt.problem) {
 				t.Errorf("%s: %+v", tt.name, r)
 			}
 		}
 	}
 	_, err := ReadAdminToken(path + "x")
-	if r := refusal(t, err); r.Setting != "--admin-token-file" ||
+	if r := settingError(t, err); r.Setting != "--admin-token-file" ||
 		!strings.Contains(r.Problem, "no such file") {
 		t.Errorf("missing file: %+v", r)
 	}

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// lameDuckGrace is how long the clients of a stopping node stay connected after they were told, so that
-	// replies from other nodes reach them.
+	// lameDuckGrace is how long the clients of a stopping node stay connected after the lame duck notice, so that
+	// replies from other nodes still reach them.
 	lameDuckGrace = 500 * time.Millisecond
 	// lameDuckSpread is the time over which they are then disconnected.
 	lameDuckSpread = 100 * time.Millisecond
@@ -43,7 +43,7 @@ func (s *Settings) HubConfig(log *zap.Logger, keyring *secret.Keyring) hub.Confi
 
 const natsConfigFlag = "--nats-config"
 
-// hubConfigError is a Error that also matches hub.ErrConfig, as all errors in the server's file do.
+// hubConfigError is an Error that also matches hub.ErrConfig, as all errors in the server's file do.
 type hubConfigError struct{ err *Error }
 
 // Error implements error.
@@ -75,16 +75,16 @@ func (c *Config) inspectNATSConfig() (hub.FileSettings, error) {
 	return file, natsConfigError(err)
 }
 
-// complete expands and validates the configuration. The cluster block of the nats-server file is the default of
+// expandAndValidate prepares the configuration for use. The cluster block of the nats-server file is the default of
 // RouteListen.
-func (c *Config) complete(file *hub.FileSettings) error {
+func (c *Config) expandAndValidate(file *hub.FileSettings) error {
 	fromFile := file.Cluster != "" && c.RouteListen == net.JoinHostPort(loopbackHost, defaultRoutePort) &&
 		!slices.Contains(c.ExplicitListeners, "route-listen")
 	if fromFile {
 		c.RouteListen = strings.TrimPrefix(file.Cluster, ":") // a bare port follows Bind
 		c.ExplicitListeners = slices.Concat(c.ExplicitListeners, []string{"route-listen"})
 	}
-	c.expand()
+	c.expandShorthands()
 	errs := c.validate()
 	for _, err := range errs {
 		if e, ok := errors.AsType[*Error](err); ok && fromFile && e.Setting == "--route-listen" {
@@ -127,7 +127,7 @@ func (s *Settings) CheckNATSConfig(keyring *secret.Keyring, log *zap.Logger) err
 			return conflict(l.key, l.value, "and "+err.Error(), "give host:port")
 		}
 		for _, other := range slices.Concat(c.listeners(), s.fileListeners) {
-			if b, _ := parseAddress(other.value); a.clash(b) {
+			if b, _ := parseAddress(other.value); a.conflictsWith(b) {
 				return conflict(l.key, l.value, "which "+other.name()+" uses too",
 					"change the port in the file, or give "+other.name()+" another one")
 			}

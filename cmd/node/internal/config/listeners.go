@@ -22,9 +22,9 @@ type listener struct {
 	setting   string
 	key       string // in the nats-server file, if the address comes from there
 	value     string
-	advertise string // setting of the address that others dial; empty: nobody is told one
-	dialed    string // its value
-	udp       bool   // beside TCP
+	advertise string // the flag of the advertised address, if the listener has one
+	dialed    string // the value of that flag
+	udp       bool   // in addition to TCP
 	port      string // the default port
 	bound     bool   // the host is that of --bind
 }
@@ -37,8 +37,7 @@ func (l *listener) name() string {
 	return l.setting
 }
 
-// listeners returns what the node listens on; client and admin first, where it is
-// open to others, then the three ports between nodes.
+// listeners returns the node's listeners: Raft, gossip, routes, clients and admin, as far as they are enabled.
 func (c *Config) listeners() []listener {
 	plane := func(name, value, dialed, port string) listener {
 		return listener{
@@ -72,8 +71,8 @@ func (c *Config) listeners() []listener {
 	return out
 }
 
-// checkListeners judges every address that is listened on, and what is advertised of it.
-func (c *Config) checkListeners(v *verdict) {
+// checkListeners validates every listen address and its advertised address.
+func (c *Config) checkListeners(v *problems) {
 	var taken []listener
 	for _, l := range c.listeners() {
 		a, err := parseAddress(l.value)
@@ -82,7 +81,7 @@ func (c *Config) checkListeners(v *verdict) {
 			continue
 		}
 		for _, t := range taken {
-			if b, _ := parseAddress(t.value); a.clash(b) {
+			if b, _ := parseAddress(t.value); a.conflictsWith(b) {
 				v.add(l.setting, fmt.Sprintf("%s is taken by %s %s", l.value, t.setting, t.value),
 					"give each its own port")
 			}
@@ -99,7 +98,7 @@ func (c *Config) checkListeners(v *verdict) {
 }
 
 // checkPlane validates a listener that other nodes connect to.
-func (c *Config) checkPlane(v *verdict, l listener, a address) {
+func (c *Config) checkPlane(v *problems, l listener, a address) {
 	setting, value, advertise := l.setting, l.value, l.advertise
 	if l.bound {
 		setting, value, advertise = "--bind", c.Bind, "--advertise"
@@ -111,7 +110,7 @@ func (c *Config) checkPlane(v *verdict, l listener, a address) {
 	}
 	switch {
 	case l.dialed != "":
-		dialable(v, l.advertise, l.dialed, l.port)
+		parseDialAddress(v, l.advertise, l.dialed, l.port)
 	case c.Advertise != "" && (!validHost(c.Advertise) || hostAddress(c.Advertise).unspecified()):
 		// checkHosts reports it.
 	case c.Advertise != "" && a.port == 0:
@@ -132,11 +131,11 @@ const listenRetry = 50 * time.Millisecond
 func (s *Settings) AwaitListeners(ctx context.Context) (err error) {
 	for _, l := range slices.Concat(s.listeners(), s.fileListeners) {
 		task.Every(ctx, listenRetry, func() bool {
-			err = l.probe(context.WithoutCancel(ctx)) // at least once, even if ctx has ended
+			err = l.tryListen(context.WithoutCancel(ctx)) // at least once, even if ctx has ended
 			return errors.Is(err, syscall.EADDRINUSE)
 		})
 		if err != nil {
-			return l.unusable(err)
+			return l.explainListenError(err)
 		}
 	}
 	return nil
@@ -144,18 +143,18 @@ func (s *Settings) AwaitListeners(ctx context.Context) (err error) {
 
 // CheckLocalAddresses reports the listeners whose hosts do not belong to this machine. It opens no port.
 func (s *Settings) CheckLocalAddresses(ctx context.Context) error {
-	v := &verdict{}
+	v := &problems{}
 	for _, l := range slices.Concat(s.listeners(), s.fileListeners) {
 		if err := l.checkLocal(ctx); err != nil {
-			e := l.unusable(err)
+			e := l.explainListenError(err)
 			v.add(e.Setting, e.Problem, e.Cure)
 		}
 	}
 	return errors.Join(v.errs...)
 }
 
-// unusable explains why the address cannot be listened on.
-func (l *listener) unusable(err error) *Error {
+// explainListenError explains why the address cannot be listened on.
+func (l *listener) explainListenError(err error) *Error {
 	e := NewError(l.setting, err.Error(), "give an address of this machine that this user may listen on")
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
@@ -169,8 +168,8 @@ func (l *listener) unusable(err error) *Error {
 	return e
 }
 
-// probe listens for a moment.
-func (l *listener) probe(ctx context.Context) error {
+// tryListen opens the listener and closes it again.
+func (l *listener) tryListen(ctx context.Context) error {
 	var lc net.ListenConfig
 	tcp, err := lc.Listen(ctx, "tcp", l.value)
 	if err != nil {

@@ -25,13 +25,13 @@ type Settings struct {
 	FixedPeers map[string]string
 
 	file          hub.FileSettings // of NATSConfig
-	fileListeners []listener       // those that the nats-server file decides
+	fileListeners []listener       // the listeners that the nats-server file configures
 }
 
 // Load expands and validates a configuration, and logs the warnings about it.
 func Load(c Config, version string) (*Settings, error) {
 	file, fileErr := c.inspectNATSConfig()
-	if err := errors.Join(c.complete(&file), fileErr); err != nil {
+	if err := errors.Join(c.expandAndValidate(&file), fileErr); err != nil {
 		return nil, err
 	}
 	s := &Settings{Config: c, Version: version, FixedPeers: parsePeers(c.Peers), file: file}
@@ -39,7 +39,7 @@ func Load(c Config, version string) (*Settings, error) {
 	return s, nil
 }
 
-// parsePeers reads "id=addr" entries; Config.Validate has judged them.
+// parsePeers parses validated "id=addr" entries.
 func parsePeers(peers []string) map[string]string {
 	out := make(map[string]string, len(peers))
 	for _, p := range peers {
@@ -50,7 +50,7 @@ func parsePeers(peers []string) map[string]string {
 	return out
 }
 
-// warnOfEvenSize says at the start what an even --bootstrap-expect or number of --peers amounts to.
+// warnOfEvenSize logs how many nodes will vote if --bootstrap-expect or the number of --peers is even.
 func (s *Settings) warnOfEvenSize() {
 	if nodes := max(s.BootstrapExpect, len(s.Peers)); nodes > 0 && nodes%2 == 0 {
 		voters := s.InitialVoters(nodes)
@@ -59,7 +59,7 @@ func (s *Settings) warnOfEvenSize() {
 	}
 }
 
-// ExpectsOthers says whether the settings name other nodes, or expect some.
+// ExpectsOthers reports whether the settings name or expect other nodes.
 func (s *Settings) ExpectsOthers() bool {
 	return len(s.Peers) > 1 || len(s.Join) > 0 || s.BootstrapExpect > 1
 }
@@ -71,7 +71,7 @@ func (s *Settings) MembershipRules() membership.Settings {
 	return rules.WithDefaults()
 }
 
-// InitialVoters is how many of the nodes found the cluster: odd, at most max_voters.
+// InitialVoters returns how many of the nodes vote in the first configuration: an odd number, at most MaxVoters.
 func (s *Settings) InitialVoters(nodes int) int {
 	count := min(nodes, s.MembershipRules().MaxVoters)
 	return count - (count+1)%2
@@ -93,8 +93,8 @@ func (s *Settings) Timeouts() replication.Timeouts {
 	return replication.LAN()
 }
 
-// LogRetention is that of the stream groups. They have only a few envelopes in flight, and the default minimum of full
-// envelopes would be four times replication.TrailingBytes.
+// LogRetention returns the retention of the stream groups. It lowers MinTrailing: they have only a few envelopes in
+// flight, and the default number of full envelopes would be four times replication.TrailingBytes.
 func (s *Settings) LogRetention() replication.Retention {
 	r := replication.DefaultRetention()
 	r.MinTrailing = replication.TrailingBytes / plan.DefaultMaxBytes
@@ -115,14 +115,11 @@ func (s *Settings) StoredIdentity() (replication.Identity, error) {
 	return identity, err
 }
 
-// Every node says in gossip and in its row which feature level it can do; group 0 holds that of the cluster. It
-// rises when every member has registered that it can do more, and never falls. A node that cannot do it does not
-// start, is not taken in, and says why.
-
-// MaxFeatureLevel is the highest level that this node can do.
+// MaxFeatureLevel returns the highest feature level that this node supports. Each node announces it in gossip and in its
+// registry row. The cluster's level rises when all members have registered a higher one, and never falls.
 func (s *Settings) MaxFeatureLevel() int { return cmp.Or(s.Feature, replication.FeatureLevel) }
 
-// CheckLevel refuses a cluster whose level this node cannot do.
+// CheckLevel rejects a cluster whose feature level this node does not support.
 func (s *Settings) CheckLevel(level int) error {
 	if level <= s.MaxFeatureLevel() {
 		return nil
@@ -134,8 +131,8 @@ func (s *Settings) CheckLevel(level int) error {
 	)
 }
 
-// CheckGroups refuses a cluster that has another number of event groups than this node: with fewer it would be a
-// member that lacks some of them, and with more it would wait for ever for those that nobody has.
+// CheckGroups rejects a cluster with another number of stream groups. With fewer, this node would lack some replicas.
+// With more, it would wait forever for groups that no node has.
 func (s *Settings) CheckGroups(groups int) error {
 	if groups == 0 || groups == s.Groups {
 		return nil

@@ -12,15 +12,15 @@ import (
 	"github.com/holdfast-mq/holdfast/replication"
 )
 
-// Validate says everything that is wrong, as Errors joined into one error; nil if nothing is.
+// Validate returns an Error for every invalid setting, joined into one error, or nil.
 func (c *Config) Validate() error {
 	expanded := *c
-	expanded.expand()
+	expanded.expandShorthands()
 	return errors.Join(expanded.validate()...)
 }
 
 func (c *Config) validate() []error {
-	v := &verdict{}
+	v := &problems{}
 	switch {
 	case c.NodeID == "":
 		v.add("--node-id", "is empty", nodeIDRule)
@@ -46,7 +46,7 @@ func (c *Config) validate() []error {
 	}
 	c.checkUplink(v)
 	c.checkCredentials(v)
-	c.checkTogether(v)
+	c.checkCombinations(v)
 	c.checkHosts(v)
 	c.checkListeners(v)
 	c.checkJoin(v)
@@ -54,18 +54,18 @@ func (c *Config) validate() []error {
 	return v.errs
 }
 
-// verdict gathers what is wrong.
-type verdict struct{ errs []error }
+// problems collects the errors of a validation.
+type problems struct{ errs []error }
 
-func (v *verdict) add(setting, problem, cure string) {
-	err := NewError(setting, problem, cure)
+func (v *problems) add(setting, problem, remedy string) {
+	err := NewError(setting, problem, remedy)
 	// A mistake in --bind shows in several listeners and is reported once.
 	if !slices.ContainsFunc(v.errs, func(e error) bool { return e.Error() == err.Error() }) {
 		v.errs = append(v.errs, err)
 	}
 }
 
-func (c *Config) checkNumbers(v *verdict) {
+func (c *Config) checkNumbers(v *problems) {
 	if c.Groups < 1 || c.Groups > replication.MaxGroups {
 		v.add("--groups", fmt.Sprintf("is %d", c.Groups), fmt.Sprintf("give 1 to %d", replication.MaxGroups))
 	}
@@ -83,16 +83,16 @@ func (c *Config) checkNumbers(v *verdict) {
 	}
 }
 
-// checkTogether refuses settings that contradict each other.
-func (c *Config) checkTogether(v *verdict) {
+// checkCombinations rejects settings that contradict each other.
+func (c *Config) checkCombinations(v *problems) {
 	const one = "give only one of them"
-	join, peers, found := len(c.Join) > 0, len(c.Peers) > 0, c.BootstrapExpect != 0
+	join, peers, expect := len(c.Join) > 0, len(c.Peers) > 0, c.BootstrapExpect != 0
 	for _, s := range []struct {
-		wrong                  bool
-		setting, problem, cure string
+		wrong                    bool
+		setting, problem, remedy string
 	}{
 		{join && peers, "--join", "uses gossip, but --peers sets a fixed membership without gossip", one},
-		{peers && found, "--bootstrap-expect", "uses gossip, but --peers already names the initial nodes", one},
+		{peers && expect, "--bootstrap-expect", "uses gossip, but --peers already names the initial nodes", one},
 		{
 			(join || peers || c.BootstrapExpect > 1) && c.RouteListen == "", "--route-listen",
 			"is empty, but the nodes of a cluster need NATS routes to each other", "give an address",
@@ -103,12 +103,12 @@ func (c *Config) checkTogether(v *verdict) {
 		},
 	} {
 		if s.wrong {
-			v.add(s.setting, s.problem, s.cure)
+			v.add(s.setting, s.problem, s.remedy)
 		}
 	}
 }
 
-func (c *Config) checkJoin(v *verdict) {
+func (c *Config) checkJoin(v *problems) {
 	if len(c.Join) > discovery.MaxSeeds {
 		v.add("--join", fmt.Sprintf("has %d addresses", len(c.Join)),
 			fmt.Sprintf("give at most %d", discovery.MaxSeeds))
@@ -119,12 +119,12 @@ func (c *Config) checkJoin(v *verdict) {
 	}
 	seen := make(map[string]bool)
 	for _, seed := range c.Join {
-		a, ok := dialable(v, "--join", seed, defaultGossipPort)
+		a, ok := parseDialAddress(v, "--join", seed, defaultGossipPort)
 		switch {
 		case !ok:
 		case seen[a.String()]:
 			v.add("--join", "names "+seed+" twice", "give each node once")
-		case a.String() == canonical(own) && len(c.Join) == 1 && c.BootstrapExpect == 0:
+		case a.String() == normalizeAddress(own) && len(c.Join) == 1 && c.BootstrapExpect == 0:
 			v.add("--join", seed+" is this node's own gossip address, and the only one",
 				"add those of other nodes, or --bootstrap-expect to start a new cluster")
 		}
@@ -132,22 +132,22 @@ func (c *Config) checkJoin(v *verdict) {
 	}
 }
 
-// advertised is the Raft address that others dial, and the setting that says so.
-func (c *Config) advertised() (addr, setting string) {
+// advertisedRaftAddr returns the Raft address that other nodes dial, and the flag that sets it.
+func (c *Config) advertisedRaftAddr() (addr, setting string) {
 	if c.RaftAdvertise != "" {
 		return c.RaftAdvertise, "--raft-advertise"
 	}
 	return c.RaftListen, "--raft-listen"
 }
 
-func (c *Config) checkPeers(v *verdict) {
+func (c *Config) checkPeers(v *problems) {
 	if len(c.Peers) == 0 {
 		return
 	}
 	if len(c.Peers) > MaxPeers {
 		v.add("--peers", fmt.Sprintf("has %d nodes", len(c.Peers)), fmt.Sprintf("give at most %d", MaxPeers))
 	}
-	own, _ := c.advertised()
+	own, _ := c.advertisedRaftAddr()
 	byID, byAddr := make(map[string]string), make(map[string]string)
 	for _, peer := range c.Peers {
 		id, addr, found := strings.Cut(peer, "=")
@@ -155,7 +155,7 @@ func (c *Config) checkPeers(v *verdict) {
 			v.add("--peers", fmt.Sprintf("%q is not a valid peer", peer), "give id=host:port for each node")
 			continue
 		}
-		a, ok := dialable(v, "--peers", addr, defaultRaftPort)
+		a, ok := parseDialAddress(v, "--peers", addr, defaultRaftPort)
 		if !ok {
 			continue
 		}
@@ -168,34 +168,33 @@ func (c *Config) checkPeers(v *verdict) {
 	}
 }
 
-// checkPeer judges a peer beside those before it.
-func (c *Config) checkPeer(v *verdict, id, addr string, byID, byAddr map[string]string) {
+// checkPeer compares a peer with the earlier ones and with this node's own address.
+func (c *Config) checkPeer(v *problems, id, addr string, byID, byAddr map[string]string) {
 	if _, twice := byID[id]; twice {
 		v.add("--peers", "names the node "+id+" twice", "give each node once")
 	}
-	if other, twice := byAddr[canonical(addr)]; twice && other != id {
+	if other, twice := byAddr[normalizeAddress(addr)]; twice && other != id {
 		v.add("--peers", fmt.Sprintf("gives %s to both %s and %s", addr, other, id),
 			"give each node its own address")
 	}
-	own, setting := c.advertised()
-	if id == c.NodeID && canonical(addr) != canonical(own) {
+	own, setting := c.advertisedRaftAddr()
+	if id == c.NodeID && normalizeAddress(addr) != normalizeAddress(own) {
 		v.add("--peers", fmt.Sprintf("lists this node, %s, with %s, but %s is %s", id, addr, setting, own),
 			"make them equal")
 	}
 }
 
-// checkDisk judges the settings of the disk.
-func (c *Config) checkDisk(v *verdict) {
-	const cure = "give a number of bytes, or 0 for none"
+func (c *Config) checkDisk(v *problems) {
+	const remedy = "give a number of bytes, or 0 for none"
 	if c.DiskMinFree < 0 {
-		v.add("--disk-min-free", fmt.Sprintf("is %d", c.DiskMinFree), cure)
+		v.add("--disk-min-free", fmt.Sprintf("is %d", c.DiskMinFree), remedy)
 	}
 	if c.DiskBallast < 0 {
-		v.add("--disk-ballast", fmt.Sprintf("is %d", c.DiskBallast), cure)
+		v.add("--disk-ballast", fmt.Sprintf("is %d", c.DiskBallast), remedy)
 	}
 }
 
-func (c *Config) checkMonitoring(v *verdict) {
+func (c *Config) checkMonitoring(v *problems) {
 	if c.MetricsLimit < -1 {
 		v.add("--metrics-limit", fmt.Sprintf("is %d", c.MetricsLimit), "use a positive number of series, or -1 for none")
 	}
@@ -204,7 +203,7 @@ func (c *Config) checkMonitoring(v *verdict) {
 	}
 }
 
-func (c *Config) checkRecoveryWait(v *verdict) {
+func (c *Config) checkRecoveryWait(v *problems) {
 	if c.RecoveryWait < 0 {
 		v.add("--recovery-wait", fmt.Sprintf("is %v", c.RecoveryWait), "give a duration such as 30s, or 0 for no wait")
 	}

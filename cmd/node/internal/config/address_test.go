@@ -104,7 +104,7 @@ func TestBadHostsGetOneError(t *testing.T) {
 		c := valid()
 		c.Bind, c.Advertise, c.ClusterSecret = tt.bind, tt.advertise, tt.secret
 		err := c.Validate()
-		if got := refusals(err); len(got) != 1 || got[0].Setting != tt.setting || !strings.Contains(err.Error(), tt.text) {
+		if got := settingErrors(err); len(got) != 1 || got[0].Setting != tt.setting || !strings.Contains(err.Error(), tt.text) {
 			t.Errorf("--bind %q --advertise %q: %v; want one error about %s with %q",
 				tt.bind, tt.advertise, err, tt.setting, tt.text)
 		}
@@ -130,13 +130,13 @@ func TestAddressesTakeBareHostsAndSchemes(t *testing.T) {
 	for _, seed := range []string{"${SEED}:7223", "10.0.0.256:7223", "nats://a:4222", "http://a"} {
 		c := valid()
 		c.Join = []string{seed}
-		if got := refusal(t, c.Validate()); got.Setting != "--join" || !strings.Contains(got.Cure, ":7223") {
+		if got := settingError(t, c.Validate()); got.Setting != "--join" || !strings.Contains(got.Cure, ":7223") {
 			t.Errorf("%s: %+v", seed, got)
 		}
 	}
 }
 
 func expanded(c Config) *Settings {
-	c.expand()
+	c.expandShorthands()
 	return &Settings{Config: c}
 }
