@@ -109,7 +109,7 @@ func Sync(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// Make makes a directory whose name survives a power cut, as what is stored in it will.
+// Make creates dir and its parents, and syncs their entries so that they survive a power failure.
 func Make(dir string) error {
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
 		return err

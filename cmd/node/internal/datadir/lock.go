@@ -18,23 +18,22 @@ import (
 )
 
 const (
-	// LockFile lies in the data directory; whoever uses the directory holds an flock on it. It contains the
-	// process id of the last one that did.
+	// LockFile is the file in the data directory on which its user holds an flock. It contains the last user's process
+	// ID.
 	LockFile = "LOCK"
-	// claimWait is how long a start waits for a predecessor to let go of the data directory and of addresses.
+	// claimWait is how long a start waits for a previous process to release the data directory and the addresses.
 	claimWait = 5 * time.Second
-	// claimRetry is the pause between two tries.
+	// claimRetry is the pause between two attempts.
 	claimRetry = 50 * time.Millisecond
 )
 
-// ErrInUse says that another process uses the data directory; the text names it, if it is known.
+// ErrInUse means that another process uses the data directory. The error's text names that process if it is known.
 var ErrInUse = errors.New("in use")
 
-// Lock is the right to use a data directory. The operating system takes it back when the process ends.
+// Lock is the exclusive use of a data directory. The operating system releases it when the process exits.
 type Lock struct{ file *os.File }
 
-// TryLock takes the lock of a data directory that exists, or says at once that another process has it
-// (ErrInUse).
+// TryLock locks an existing data directory. It returns ErrInUse at once if another process holds the lock.
 func TryLock(dir string) (*Lock, error) {
 	file, err := os.OpenFile(filepath.Join(dir, LockFile), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -42,7 +41,7 @@ func TryLock(dir string) (*Lock, error) {
 	}
 	err = unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {
-		err = fmt.Errorf("%w by %s", ErrInUse, holder(file))
+		err = fmt.Errorf("%w by %s", ErrInUse, describeHolder(file))
 	}
 	if err == nil {
 		err = errors.Join(file.Truncate(0), writePID(file))
@@ -58,8 +57,8 @@ func writePID(file *os.File) error {
 	return err
 }
 
-// holder names the process that wrote its id into the file.
-func holder(file *os.File) string {
+// describeHolder names the process whose ID is in the lock file.
+func describeHolder(file *os.File) string {
 	b, err := io.ReadAll(io.LimitReader(file, 20))
 	if _, perr := strconv.Atoi(strings.TrimSpace(string(b))); err != nil || perr != nil {
 		return "another process"
@@ -67,7 +66,7 @@ func holder(file *os.File) string {
 	return "process " + strings.TrimSpace(string(b))
 }
 
-// Release gives the directory back. The file stays: to remove it would let two processes hold it.
+// Release unlocks the directory. The file stays, because removing it would let two processes hold the lock.
 func (l *Lock) Release() error {
 	if l == nil {
 		return nil

@@ -15,8 +15,8 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/nodetest"
 )
 
-// soon is a context for claims that are to fail.
-func soon(t *testing.T) context.Context {
+// shortDeadline returns a context for claims that are expected to fail.
+func shortDeadline(t *testing.T) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*claimRetry)
 	t.Cleanup(cancel)
@@ -30,7 +30,7 @@ func TestClaimDirectory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = Claim(soon(t), c)
+	_, err = Claim(shortDeadline(t), c)
 	got := nodetest.ConfigError(t, err)
 	if want := fmt.Sprintf("%s is in use by process %d", c.DataDir,
 		os.Getpid()); got.Setting != "--data-dir" ||
@@ -40,7 +40,7 @@ func TestClaimDirectory(t *testing.T) {
 	if err := lock.Release(); err != nil {
 		t.Fatal(err)
 	}
-	again, err := Claim(soon(t), c)
+	again, err := Claim(shortDeadline(t), c)
 	if err != nil {
 		t.Fatalf("after the release: %v", err)
 	}
@@ -49,7 +49,7 @@ func TestClaimDirectory(t *testing.T) {
 	}
 }
 
-// TestClaimWaits: a predecessor that is on its way out is waited for.
+// TestClaimWaits checks that Claim waits for a process that is exiting.
 func TestClaimWaits(t *testing.T) {
 	t.Parallel()
 	c := nodetest.Settings(t)
@@ -118,7 +118,7 @@ func TestClaimNamesTheAddress(t *testing.T) {
 	} {
 		c := nodetest.Settings(t)
 		tt.set(c, tt.addr)
-		_, err := Claim(soon(t), c)
+		_, err := Claim(shortDeadline(t), c)
 		got := nodetest.ConfigError(t, err)
 		if got.Setting != tt.setting || !strings.Contains(got.Problem, tt.addr) ||
 			!strings.Contains(got.Problem, tt.problem) ||
@@ -140,7 +140,7 @@ func TestClaimNeedsADirectory(t *testing.T) {
 	}
 	for _, dir := range []string{file, filepath.Join(file, "below")} {
 		c.DataDir = dir
-		_, err := Claim(soon(t), c)
+		_, err := Claim(shortDeadline(t), c)
 		if got := nodetest.ConfigError(t, err); got.Setting != "--data-dir" ||
 			!strings.Contains(got.Problem, "not a directory") {
 			t.Errorf("%s: %+v", dir, got)
