@@ -8,12 +8,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/conn"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 	"github.com/holdfast-mq/holdfast/ingress/link"
-	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -80,83 +78,6 @@ func (r rows) Due(until int64, f func(ingress.DueRow) bool) error {
 		}
 		return f(ingress.DueRow{Bucket: int64(d.Bucket), Stream: d.Stream, Ticket: d.Ticket, Kind: d.Kind})
 	})
-}
-
-// meta shows group 0 as ingress reads and writes it.
-type meta struct {
-	host *replication.Host
-	log  *zap.Logger
-
-	mu   sync.Mutex
-	next chan struct{} // closed at the next change; guarded by mu
-}
-
-// newMeta starts to watch group 0.
-func newMeta(tasks *task.Group, host *replication.Host, log *zap.Logger) *meta {
-	m := &meta{host: host, log: log}
-	m.next = make(chan struct{})
-	changes, stop := host.Meta().Watch()
-	tasks.Go(func(ctx context.Context) {
-		defer stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-changes:
-			}
-			m.mu.Lock()
-			close(m.next)
-			m.next = make(chan struct{})
-			m.mu.Unlock()
-		}
-	})
-	return m
-}
-
-// Changed implements ingress.Meta.
-func (m *meta) Changed() <-chan struct{} {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.next
-}
-
-// Get implements ingress.Meta.
-func (m *meta) Get(key string) (record.MetaRow, bool) {
-	row, err := m.host.Meta().Get(key)
-	m.unread(key, err)
-	return row, err == nil && row.Version != 0
-}
-
-// Scan implements ingress.Meta.
-func (m *meta) Scan(prefix string, f func(record.MetaRow) bool) {
-	m.unread(prefix, m.host.Meta().Scan(prefix, f))
-}
-
-// unread tells of rows that could not be read; that group 0 is damaged was told already.
-func (m *meta) unread(key string, err error) {
-	if err != nil && !errors.Is(err, record.ErrDamaged) && !errors.Is(err, record.ErrClosed) {
-		m.log.Error("cannot read the metadata group", zap.String("key", key), zap.Error(err))
-	}
-}
-
-// Write implements ingress.Meta.
-func (m *meta) Write(ctx context.Context, conds []record.MetaCond, writes []record.MetaWrite) error {
-	return m.host.Meta().Write(ctx, conds, writes)
-}
-
-// Leading implements ingress.Meta.
-func (m *meta) Leading() bool {
-	t := m.host.Group(replication.Metadata).Term()
-	return t != nil && t.Check() == nil
-}
-
-// GroupLeader implements ingress.Meta.
-func (m *meta) GroupLeader(group uint32) (leader string, heard time.Time) {
-	g := m.host.Group(group)
-	if g == nil {
-		return "", time.Time{}
-	}
-	return g.Leader()
 }
 
 // natsHub opens the connections of ingress to the embedded server.

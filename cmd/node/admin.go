@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/console"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -87,8 +88,8 @@ func (n *Node) adminHandler(a *admin) http.Handler {
 			answer(w, http.StatusOK, f())
 		})
 	}
-	get("/raft", func() any { return n.raftStatus() })
-	get("/members", func() any { return n.memberStatus() })
+	get("/raft", func() any { return n.view.RaftStatus() })
+	get("/members", func() any { return n.view.MemberStatus() })
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { answerHealth(w, n.Health()) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		why := n.Readiness()
@@ -96,7 +97,7 @@ func (n *Node) adminHandler(a *admin) http.Handler {
 	})
 	handleMonitoring(mux, n)
 	mux.HandleFunc("GET /availability", func(w http.ResponseWriter, r *http.Request) {
-		answer(w, http.StatusOK, n.Availability(r.Context()))
+		answer(w, http.StatusOK, n.surveyor.Availability(r.Context()))
 	})
 	mux.HandleFunc("GET /ok-to-stop", n.onOKToStop)
 	mux.HandleFunc("GET /hash", n.onHash)
@@ -148,17 +149,9 @@ func answerHealth(w http.ResponseWriter, h Health) {
 	answer(w, status, h)
 }
 
-func (n *Node) raftStatus() []replication.Status {
-	out := make([]replication.Status, 0, len(n.host.Groups()))
-	for _, g := range n.host.Groups() {
-		out = append(out, g.Status())
-	}
-	return out
-}
-
 // Health says what is broken here, as opposed to what is not there yet.
 func (n *Node) Health() Health {
-	h := Health{Status: "ok", Notes: slices.Concat(n.recoveryNotes(), n.clockNotes(), n.voterNotes())}
+	h := Health{Status: "ok", Notes: n.view.Notes()}
 	degraded := func(reason string) {
 		h.Status, h.Reasons = "degraded", append(h.Reasons, reason)
 	}
@@ -168,7 +161,7 @@ func (n *Node) Health() Health {
 	for _, g := range n.host.Groups() {
 		switch st := g.Status(); {
 		case st.Damage != nil:
-			degraded(describe(st.Damage))
+			degraded(cluster.DescribeDamage(st.Damage))
 		case st.Role == replication.RoleStopped:
 			degraded(fmt.Sprintf("group %d is stopped", st.Group))
 		}
@@ -182,18 +175,6 @@ func (n *Node) Health() Health {
 	}
 	h.OK = len(h.Reasons) == 0
 	return h
-}
-
-// describe says what is wrong with a replica, which file it is, and what happens next.
-func describe(d *replication.Damage) string {
-	text := fmt.Sprintf("group %d is corrupt on this node, file %s: %s", d.Group, d.File, d.Reason)
-	if d.Aside != "" {
-		text += "; the corrupt files are quarantined in " + d.Aside + ", and a new replica is being filled"
-	}
-	if d.Waits != "" {
-		text += "; " + d.Waits
-	}
-	return text
 }
 
 func (n *Node) onRemove(w http.ResponseWriter, r *http.Request) {
@@ -210,7 +191,7 @@ func (n *Node) onRemove(w http.ResponseWriter, r *http.Request) {
 func (n *Node) onAccept(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), operateTimeout)
 	defer cancel()
-	accepted, err := n.acceptClock(ctx)
+	accepted, err := n.clocks.Accept(ctx)
 	if err != nil {
 		n.done(w, err)
 		return
@@ -259,7 +240,7 @@ func (n *Node) Left() <-chan struct{} {
 func (n *Node) Readiness() []string {
 	why := n.readiness()
 	named := slices.ContainsFunc(why, func(s string) bool { return strings.Contains(s, config.SecretFlag) })
-	if mismatch := n.secretMismatch(); len(why) > 0 && mismatch != "" && !named {
+	if mismatch := n.auth.Mismatch(); len(why) > 0 && mismatch != "" && !named {
 		return append([]string{mismatch}, why...)
 	}
 	return why

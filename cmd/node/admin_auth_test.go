@@ -95,11 +95,11 @@ func TestSecurityReloadAppliesValidFilesAndKeepsTheOthers(t *testing.T) {
 		status, _ := request(t, n.Node, http.MethodGet, "/raft", "node.example", "Bearer "+token)
 		return status == http.StatusOK
 	}
-	key := string(n.keyring.GossipKeys()[0])
+	key := string(n.auth.Keyring.GossipKeys()[0])
 
 	writeLines(t, c.ClusterSecretFile)
 	writeLines(t, c.AdminTokenFile, next)
-	if r := nodetest.ConfigError(t, n.Reload()); r.Setting != config.SecretFlag || key != string(n.keyring.GossipKeys()[0]) {
+	if r := nodetest.ConfigError(t, n.Reload()); r.Setting != config.SecretFlag || key != string(n.auth.Keyring.GossipKeys()[0]) {
 		t.Errorf("empty secret file: %+v", r)
 	}
 	if accepts(testToken) || !accepts(next) {
@@ -114,7 +114,7 @@ func TestSecurityReloadAppliesValidFilesAndKeepsTheOthers(t *testing.T) {
 	if r := nodetest.ConfigError(t, n.Reload()); r.Setting != config.TokenFlag || accepts("") || !accepts(next) {
 		t.Errorf("empty token file: %+v", r)
 	}
-	if key == string(n.keyring.GossipKeys()[0]) {
+	if key == string(n.auth.Keyring.GossipKeys()[0]) {
 		t.Error("the secret was not replaced")
 	}
 	if got := n.logs.FilterMessageSnippet("readable by all users").Len(); got != 1 {

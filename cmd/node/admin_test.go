@@ -121,7 +121,7 @@ func TestAdmin(t *testing.T) {
 		})
 		want := []MemberStatus{{
 			ID: "n1", NATS: strings.TrimPrefix(n.ClientURL(),
-				"nats://"), Admin: n.cfg.AdminListen, Raft: n.raftAddr(),
+				"nats://"), Admin: n.cfg.AdminListen, Raft: n.view.RaftAddr(),
 			Version: Version, Gossip: "alive", Votes: []uint32{
 				0, 1,
 				2,

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/transport"
@@ -54,7 +55,7 @@ func (n *Node) onTransfer(w http.ResponseWriter, r *http.Request) {
 
 // forwardTransfer asks the leader of a group to transfer it, and returns the new leader.
 func (n *Node) forwardTransfer(ctx context.Context, g *replication.Group, leader, to string) (string, error) {
-	b, err := n.host.Transport().Call(ctx, leader, g.ID(), callTransfer, []byte(to))
+	b, err := n.host.Transport().Call(ctx, leader, g.ID(), cluster.CallTransfer, []byte(to))
 	if errors.Is(err, transport.ErrRefused) {
 		err = fmt.Errorf("group %d is led by %s; run this command on that node", g.ID(), leader)
 	}
@@ -79,9 +80,9 @@ func (n *Node) transfer(ctx context.Context, g *replication.Group, to string) (s
 		return "", record.ErrNotLeader
 	case to == n.cfg.NodeID:
 		return to, nil
-	case to != "" && !n.configured()[to]:
+	case to != "" && !n.view.Configured()[to]:
 		return "", fmt.Errorf("%w: there is no node %s in the cluster", record.ErrNotFound, to)
-	case to == "" && n.voters(g.ID()) == 1:
+	case to == "" && n.view.Voters(g.ID()) == 1:
 		return "", fmt.Errorf("%w: %s is the only voter of group %d", record.ErrRefused, n.cfg.NodeID, g.ID())
 	}
 	if err := n.transferGroup(ctx, g, to); err != nil {
@@ -90,7 +91,7 @@ func (n *Node) transfer(ctx context.Context, g *replication.Group, to string) (s
 	ctx, cancel := context.WithTimeout(ctx, resignTimeout)
 	defer cancel()
 	leader := ""
-	task.Every(ctx, scalingPoll, func() bool {
+	task.Every(ctx, cluster.PollInterval, func() bool {
 		leader = g.Status().Leader
 		return leader == ""
 	})

@@ -9,14 +9,11 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 )
-
-// callServing asks a node whether it leads a group and has subscribed to its subjects. The reply is "true" or
-// "false".
-const callServing = replication.FirstFreeKind + 40
 
 const (
 	// holdClientsFor bounds how long a restarted node makes clients wait.
@@ -28,7 +25,7 @@ const (
 // reconnects sends its buffered publishes and its pulls at once, and NATS drops those that nobody subscribes to.
 func (n *Node) admitClients(ctx context.Context) {
 	defer n.hub.AdmitClients()
-	if n.restoring() && n.fewestVoters() < n.cfg.ExpectedVoters() {
+	if n.view.Restoring() && n.view.FewestVoters() < n.cfg.ExpectedVoters() {
 		return // no leader serves before the other nodes have joined
 	}
 	wait, cancel := context.WithTimeout(ctx, holdClientsFor)
@@ -69,8 +66,8 @@ func (n *Node) leadersServe(ctx context.Context) (subscriptions int, ok bool) {
 		if !up {
 			return 0, false
 		}
-		call, cancel := context.WithTimeout(ctx, foreignCall)
-		reply, err := n.host.Transport().Call(call, leader, g.ID(), callServing, nil)
+		call, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+		reply, err := n.host.Transport().Call(call, leader, g.ID(), cluster.CallServing, nil)
 		cancel()
 		if string(reply) != "true" && !errors.Is(err, transport.ErrRefused) { // an older release lacks the call
 			return 0, false

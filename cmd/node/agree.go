@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/discovery"
-	"github.com/holdfast-mq/holdfast/replication"
 )
 
 // agree says whether the founders have one number of groups, and says once who has which if they do not. Nothing is
@@ -28,9 +28,7 @@ func (n *Node) agree(groups map[string]int) bool {
 func (n *Node) founderGroups(ctx context.Context) map[string]int {
 	groups := map[string]int{n.cfg.NodeID: n.cfg.Groups}
 	for _, id := range n.otherFounders() {
-		call, cancel := context.WithTimeout(ctx, foreignCall)
-		b, err := n.host.Transport().Call(call, id, replication.Metadata, callGroups, nil)
-		cancel()
+		b, err := n.view.Ask(ctx, id, cluster.CallGroups, nil)
 		if number, bad := strconv.Atoi(string(b)); err == nil && bad == nil {
 			groups[id] = number
 		}
@@ -41,7 +39,7 @@ func (n *Node) founderGroups(ctx context.Context) map[string]int {
 // otherFounders are the other nodes that gossip or the configuration names and that wait for a cluster.
 func (n *Node) otherFounders() []string {
 	var ids []string
-	for _, m := range n.peers() {
+	for _, m := range n.peers.Members() {
 		if m.Status == discovery.Alive && m.Tags.ClusterID == "" && m.Tags.Expect > 0 {
 			ids = append(ids, m.NodeID)
 		}
@@ -52,7 +50,7 @@ func (n *Node) otherFounders() []string {
 	return slices.DeleteFunc(ids, func(id string) bool { return id == n.cfg.NodeID })
 }
 
-// onGroups answers callGroups.
+// onGroups answers CallGroups.
 func (n *Node) onGroups(context.Context, string, uint32, []byte) ([]byte, error) {
 	return strconv.AppendInt(nil, int64(n.cfg.Groups), 10), nil
 }

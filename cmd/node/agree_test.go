@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/discovery"
 )
@@ -52,8 +53,9 @@ func TestFoundersDiffer(t *testing.T) {
 func TestOtherFounders(t *testing.T) {
 	t.Parallel()
 	n := &Node{cfg: &config.Settings{Config: Config{NodeID: "n1"}}}
+	n.peers = cluster.NewPeers(n.cfg)
 	tags := discovery.Tags{Expect: 3}
-	n.members.Store(&[]discovery.Member{
+	n.peers.Update([]discovery.Member{
 		{NodeID: "n1", Status: discovery.Alive, Tags: tags},
 		{NodeID: "n2", Status: discovery.Alive, Tags: tags},
 		{NodeID: "gone", Status: discovery.Failed, Tags: tags},
@@ -64,6 +66,7 @@ func TestOtherFounders(t *testing.T) {
 		t.Errorf("%q, want n2 alone", got)
 	}
 	n = &Node{cfg: &config.Settings{Config: Config{NodeID: "n1"}, FixedPeers: map[string]string{"n1": "a", "n2": "b"}}}
+	n.peers = cluster.NewPeers(n.cfg)
 	if got := n.otherFounders(); !slices.Equal(got, []string{"n2"}) {
 		t.Errorf("fixed: %q, want n2 alone", got)
 	}

@@ -7,12 +7,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 	"github.com/holdfast-mq/holdfast/replication"
 )
-
-// callBacklog asks a node for the backlog of its clients. The reply is a hub.Backlog.
-const callBacklog = replication.FirstFreeKind + 60
 
 const (
 	// backlogTimeout bounds how long a node that does not reply delays deliveries.
@@ -78,14 +76,14 @@ func (m *backlogMeter) ask(ctx context.Context, id string) hub.Backlog {
 	ctx, cancel := context.WithTimeout(ctx, backlogTimeout)
 	defer cancel()
 	var b hub.Backlog
-	reply, err := m.n.host.Transport().Call(ctx, id, replication.Metadata, callBacklog, nil)
+	reply, err := m.n.host.Transport().Call(ctx, id, replication.Metadata, cluster.CallBacklog, nil)
 	if err != nil || gob.NewDecoder(bytes.NewReader(reply)).Decode(&b) != nil {
 		return hub.Backlog{}
 	}
 	return b
 }
 
-// onBacklog answers callBacklog.
+// onBacklog answers CallBacklog.
 func (n *Node) onBacklog(context.Context, string, uint32, []byte) ([]byte, error) {
 	b, room := n.hub.ClientBacklog(), maxBacklogReply
 	for account, subjects := range b.Slow {

@@ -10,15 +10,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/holdfast-mq/holdfast/cmd/internal/archive"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
-
-// callBarrier asks a group's leader to reply once it has applied every entry that it has proposed so far.
-const callBarrier = replication.FirstFreeKind + 90
 
 const (
 	// captureTimeout bounds the wait for leaders, and for this node to catch up with them.
@@ -102,7 +100,7 @@ func (n *Node) tryCapture(ctx context.Context, c *capture) error {
 	}
 	// Group 0 comes last, so that its stream IDs and its feature level cover everything in the other groups.
 	err := eachGroup(n.host.Groups()[:1], func(g *replication.Group) error {
-		if err := n.readIndex(ctx, g.ID()); err != nil {
+		if err := n.view.ReadIndex(ctx, g.ID()); err != nil {
 			return err
 		}
 		return take(g)
@@ -111,7 +109,7 @@ func (n *Node) tryCapture(ctx context.Context, c *capture) error {
 		return err
 	}
 	c.manifest = archive.Manifest{
-		Cluster: n.host.ClusterID(), Node: n.cfg.NodeID, Version: BuildVersion(), FeatureLevel: n.level(),
+		Cluster: n.host.ClusterID(), Node: n.cfg.NodeID, Version: BuildVersion(), FeatureLevel: n.view.Level(),
 		RowFormat: storage.FormatVersion,
 	}
 	for _, g := range c.groups {
@@ -145,14 +143,14 @@ func (n *Node) awaitAcknowledged(ctx context.Context, g *replication.Group) erro
 	case status.Leader == "":
 		return errors.New("there is no leader")
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cluster.ChangeTimeout)
 	defer cancel()
-	_, err := n.host.Transport().Call(ctx, status.Leader, g.ID(), callBarrier, nil)
+	_, err := n.host.Transport().Call(ctx, status.Leader, g.ID(), cluster.CallBarrier, nil)
 	if errors.Is(err, transport.ErrRefused) {
 		return fmt.Errorf("its leader %s rejected the request, as releases without backups do: %w", status.Leader, err)
 	}
 	if err == nil {
-		err = n.readIndex(ctx, g.ID())
+		err = n.view.ReadIndex(ctx, g.ID())
 	}
 	if err != nil {
 		return fmt.Errorf("cannot catch up with the leader %s: %w", status.Leader, err)
@@ -160,7 +158,7 @@ func (n *Node) awaitAcknowledged(ctx context.Context, g *replication.Group) erro
 	return nil
 }
 
-// onBarrier serves callBarrier.
+// onBarrier serves CallBarrier.
 func (n *Node) onBarrier(ctx context.Context, _ string, group uint32, _ []byte) ([]byte, error) {
 	g := n.host.Group(group)
 	if g == nil {

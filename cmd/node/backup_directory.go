@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -74,8 +75,8 @@ func (c *capture) readMetadata() (map[record.StreamID][]string, error) {
 // describesCluster reports whether a row of group 0 is about the cluster's identity or members.
 func describesCluster(key string) bool {
 	hasPrefix := func(prefix string) bool { return strings.HasPrefix(key, prefix) }
-	return slices.Contains([]string{replication.ClusterKey, membershipKey, foundersKey, restoredKey}, key) ||
-		slices.ContainsFunc([]string{replication.NodePrefix, replication.GroupPrefix, leavePrefix}, hasPrefix)
+	return slices.Contains([]string{replication.ClusterKey, cluster.MembershipKey, cluster.InitialVotersKey, cluster.RestoredKey}, key) ||
+		slices.ContainsFunc([]string{replication.NodePrefix, replication.GroupPrefix, cluster.LeavePrefix}, hasPrefix)
 }
 
 // readStreams returns a directory row for each stream of a group, and counts the messages.
@@ -112,7 +113,7 @@ func (n *Node) withoutOrphans(
 			continue
 		}
 		if !current[row.Group] {
-			if err := n.readIndex(ctx, row.Group); err != nil {
+			if err := n.view.ReadIndex(ctx, row.Group); err != nil {
 				return nil, fmt.Errorf("group %d: %w", row.Group, err)
 			}
 			current[row.Group] = true

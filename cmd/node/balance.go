@@ -91,16 +91,16 @@ func (n *Node) spread(ctx context.Context) {
 
 // mayLead are the voters that may be given a group.
 func (n *Node) mayLead(now time.Time) []string {
-	desired, version := n.desired()
+	desired, version := n.view.Desired()
 	if version == 0 {
 		return nil
 	}
 	steady := make(map[string]bool)
-	for _, m := range n.peers() {
+	for _, m := range n.peers.Members() {
 		steady[m.NodeID] = m.Status == discovery.Alive && !m.Tags.Draining
 	}
 	return slices.DeleteFunc(slices.Clone(desired.Voters), func(id string) bool {
 		gone := n.gossip != nil && !steady[id] && id != n.cfg.NodeID
-		return n.leaving(id) || gone || now.Before(n.balance.refuse[id])
+		return n.view.Leaving(id) || gone || now.Before(n.balance.refuse[id])
 	})
 }

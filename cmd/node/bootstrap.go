@@ -15,10 +15,9 @@ import (
 
 // bootstrapState is what a node without a cluster shares between its bootstrap loop, its peers' calls and /readyz.
 type bootstrapState struct {
-	gossip    atomic.Pointer[discovery.Discovery] // Node.gossip, for calls that arrive during the start
-	proposing atomic.Bool                         // this node is about to write the first configuration
-	objection atomic.Pointer[string]              // why another node held up the latest attempt
-	logged    string                              // the blockers logged last; used by the bootstrap loop only
+	proposing atomic.Bool            // this node is about to write the first configuration
+	objection atomic.Pointer[string] // why another node held up the latest attempt
+	logged    string                 // the blockers logged last; used by the bootstrap loop only
 }
 
 // waitFor records why another node holds up the bootstrap, and reports whether the reason is new.
@@ -45,7 +44,7 @@ func (n *Node) unblockedFounders(ctx context.Context) []replication.Founder {
 // bootstrap only if they can rule out an existing cluster: seeds that do not answer might be members of one,
 // and a member that gossip has seen proves one, even if it is down now.
 func (n *Node) bootstrapBlockers() []string {
-	gossip := n.bootstrap.gossip.Load()
+	gossip := n.peers.Gossip()
 	if gossip == nil {
 		if len(n.cfg.Join) > 0 {
 			return []string{"gossip is starting"}
@@ -53,13 +52,13 @@ func (n *Node) bootstrapBlockers() []string {
 		return nil
 	}
 	var blockers []string
-	if member := clusterMember(n.peers()); member != nil {
+	if member := clusterMember(n.peers.Members()); member != nil {
 		if member.Status == discovery.Alive {
 			return []string{"joining the cluster of node " + member.NodeID}
 		}
 		blockers = append(blockers, "node "+member.NodeID+" belongs to a cluster, but no member of it is reachable")
 	}
-	for _, m := range n.peers() {
+	for _, m := range n.peers.Members() {
 		if m.Status == discovery.Alive && n.expect() > 0 && m.Tags.Expect > 0 && m.Tags.Expect != n.expect() {
 			blockers = append(blockers, fmt.Sprintf("node %s has --bootstrap-expect %d and this node has %d",
 				m.NodeID, m.Tags.Expect, n.expect()))
@@ -74,7 +73,7 @@ func (n *Node) bootstrapBlockers() []string {
 // seedsMayHideCluster reports whether the seeds that do not answer could be the majority of a cluster. Without a
 // secret all nodes are on this machine, and dead seeds never hold up a bootstrap, as in release 0.1.0.
 func (n *Node) seedsMayHideCluster(gossip *discovery.Discovery) bool {
-	return n.keyring != nil && !gossip.ReachedAllBut((n.expect()-1)/2)
+	return n.auth.Keyring != nil && !gossip.ReachedAllBut((n.expect()-1)/2)
 }
 
 // clusterMember returns a node that belongs to a cluster, a live one if possible, or nil.
@@ -91,7 +90,7 @@ func clusterMember(members []discovery.Member) *discovery.Member {
 // waitingFor says which nodes and addresses this node waits for. It is empty once the node has a cluster and a
 // leader.
 func (n *Node) waitingFor() []string {
-	gossip := n.bootstrap.gossip.Load()
+	gossip := n.peers.Gossip()
 	var why []string
 	if n.host.ClusterID() != "" {
 		status := n.host.Group(replication.Metadata).Status()
@@ -109,11 +108,11 @@ func (n *Node) waitingFor() []string {
 	if gossip == nil {
 		return nil
 	}
-	if clusterMember(n.peers()) == nil {
+	if clusterMember(n.peers.Members()) == nil {
 		why = append(why, n.headCount())
 	}
 	why = append(why, n.bootstrapBlockers()...)
-	if !n.seedsMayHideCluster(gossip) && clusterMember(n.peers()) == nil {
+	if !n.seedsMayHideCluster(gossip) && clusterMember(n.peers.Members()) == nil {
 		why = append(why, gossip.Unreached()...)
 	}
 	if objection := n.bootstrap.objection.Load(); objection != nil && *objection != "" {
@@ -150,7 +149,7 @@ func (n *Node) headCount() string {
 		verb = "is"
 	}
 	text := fmt.Sprintf("%d of %d nodes %s here (%s)", len(ids), n.expect(), verb, strings.Join(ids, ", "))
-	if len(ids) >= n.expect() && n.seedsMayHideCluster(n.bootstrap.gossip.Load()) {
+	if len(ids) >= n.expect() && n.seedsMayHideCluster(n.peers.Gossip()) {
 		text += ", but the --join addresses that have not answered may belong to a cluster; start them or remove them"
 	}
 	return text
@@ -163,6 +162,6 @@ func (n *Node) missesNodes() bool {
 	if n.host.ClusterID() == "" || !status.Replicating {
 		return true
 	}
-	live := n.known()
+	live := n.peers.Live()
 	return slices.ContainsFunc(status.Members, func(m replication.Member) bool { return !slices.Contains(live, m.Node) })
 }

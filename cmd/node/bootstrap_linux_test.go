@@ -18,6 +18,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/discovery"
 )
 
@@ -189,9 +190,9 @@ func TestAMemberThatIsDownStillRulesOutABootstrap(t *testing.T) {
 	n := s.start("a1", 1)
 	s.await(func() string { return strings.Join(n.bootstrapBlockers(), "; ") })
 
-	observer := &Node{cfg: n.cfg, host: n.host}
-	observer.bootstrap.gossip.Store(n.gossip)
-	observer.members.Store(&[]discovery.Member{
+	observer := &Node{cfg: n.cfg, host: n.host, auth: n.auth, peers: cluster.NewPeers(n.cfg)}
+	observer.peers.SetGossip(n.gossip)
+	observer.peers.Update([]discovery.Member{
 		{NodeID: "n1", Status: discovery.Failed, Tags: discovery.Tags{ClusterID: "c"}},
 	})
 	if got := strings.Join(observer.bootstrapBlockers(), "; "); !strings.Contains(got, "n1 belongs to a cluster") {
@@ -227,7 +228,7 @@ func TestAdvertisedHostIsWhatClientsAndPeersAreTold(t *testing.T) {
 		t.Errorf("clients are told %q (%v), want %s", info, err, want)
 	}
 	s.await(func() string {
-		members := n.memberStatus()
+		members := n.view.MemberStatus()
 		if len(members) != 1 || members[0].NATS != s.ip(9)+":4333" || members[0].Raft != s.ip(9)+":7222" {
 			return fmt.Sprintf("registry: %+v", members)
 		}

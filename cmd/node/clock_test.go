@@ -36,12 +36,12 @@ func TestAgesWaitForTheClock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := n.clock(1)
+	c := n.host.Group(1).Clock()
 	now, runs := c.Now()
-	if shared := n.clusterTime(); !runs || time.Duration(shared-now).Abs() > time.Second || !n.agesTrusted(1) {
-		t.Fatalf("runs: %t, group 0 is %v ahead, trusted: %t", runs, time.Duration(shared-now), n.agesTrusted(1))
+	if shared := n.clocks.Now(); !runs || time.Duration(shared-now).Abs() > time.Second || !n.clocks.AgesTrusted(1) {
+		t.Fatalf("runs: %t, group 0 is %v ahead, trusted: %t", runs, time.Duration(shared-now), n.clocks.AgesTrusted(1))
 	}
-	if n.clock(99) != nil || n.agesTrusted(99) {
+	if n.clocks.AgesTrusted(99) {
 		t.Error("a group that is not there has a clock")
 	}
 	c.Observe(now, time.Hour) // what a leader says whose clock was corrected
@@ -49,7 +49,7 @@ func TestAgesWaitForTheClock(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-time.After(3 * age)
-	if info, err := s.Info(ctx); err != nil || info.State.Msgs != 1 || n.agesTrusted(1) {
+	if info, err := s.Info(ctx); err != nil || info.State.Msgs != 1 || n.clocks.AgesTrusted(1) {
 		t.Fatalf("%v, %v: want the message kept", info, err)
 	}
 	c.Accept()
@@ -82,8 +82,8 @@ func TestAcceptClock(t *testing.T) {
 	if h := health(); len(h.Notes) > 0 {
 		t.Fatalf("notes of a new node: %q", h.Notes)
 	}
-	now, _ := n.clock(1).Now()
-	n.clock(1).Observe(now-int64(2*time.Hour), time.Hour) // what a restored clock that is behind looks like
+	now, _ := n.host.Group(1).Clock().Now()
+	n.host.Group(1).Clock().Observe(now-int64(2*time.Hour), time.Hour) // what a restored clock that is behind looks like
 	want := []string{
 		"group 1: its clock is … behind the wall clocks; it will be corrected in …, or now by holdfast cluster accept-clock",
 		"group 1: expiry by age is paused for …, or until holdfast cluster accept-clock confirms the wall clocks",
@@ -114,7 +114,7 @@ func TestAcceptClock(t *testing.T) {
 	if by := time.Duration(accepted[1].CorrectedNS); accepted[1].Group != 1 || by.Round(time.Minute) != 2*time.Hour {
 		t.Errorf("group %d corrected by %v, want group 1 by 2h", accepted[1].Group, by)
 	}
-	if h := health(); len(h.Notes) > 0 || !n.agesTrusted(1) {
-		t.Errorf("afterwards: notes %q, trusted %t", h.Notes, n.agesTrusted(1))
+	if h := health(); len(h.Notes) > 0 || !n.clocks.AgesTrusted(1) {
+		t.Errorf("afterwards: notes %q, trusted %t", h.Notes, n.clocks.AgesTrusted(1))
 	}
 }

@@ -2,15 +2,14 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -18,50 +17,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Keys of group 0 that belong to the membership of the cluster.
-const (
-	membershipKey = "membership"
-	foundersKey   = "founders"
-	leavePrefix   = "leave/" // node id follows; the value is the incarnation that is to go
-)
-
-// Kinds of transport calls between nodes.
-const (
-	// callIdentity answers with the node's incarnation: what founders without gossip tell each other.
-	callIdentity = replication.FirstFreeKind + iota
-	// callMember answers, at the leader of group 0, whether a replica is in any group; see isMember.
-	callMember
-	// callCluster answers with the id of the cluster that the node belongs to, empty without one.
-	callCluster
-	// callBegun answers whether the node holds the first configuration of a cluster; see onBegun.
-	callBegun
-	// callMoved tells a node the Raft address of the caller, who hears no leader; see onMoved.
-	callMoved
-	// callAcceptClock tells a group's leader that the wall clocks are right; see onAcceptClock.
-	callAcceptClock
-	// callGivenUp tells a node that its replica was given up by the caller; see onGivenUp.
-	callGivenUp
-	// callGroups answers with the number of groups that the node was given; see agree.
-	callGroups
-	// callReport answers with the groups that the node leads and whether it is stopping; see survey.
-	callReport
-	// callPending answers, at the leader of group 0, which change of voters the caller should wait for.
-	callPending
-	// callTransfer asks the leader of a group to transfer it; see forwardTransfer.
-	callTransfer
-)
-
-// membershipTick is how often decisions are taken and steps are made.
-const membershipTick = 500 * time.Millisecond
-
-// Rounds run every hurriedTick while a node waits for a decision, and for hurryFor after the membership changed.
-const (
-	hurriedTick = 100 * time.Millisecond
-	hurryFor    = 3 * time.Second
-)
-
-// changeTimeout bounds one change of a group's configuration.
-const changeTimeout = 10 * time.Second
+// Rounds run every FastTick while a node waits for a decision, and for hurryFor after the membership changed.
+const hurryFor = 3 * time.Second
 
 // sighting is what this node remembers of another one.
 type sighting struct {
@@ -73,68 +30,13 @@ type sighting struct {
 // flapWindow is how long a failure counts against a node.
 const flapWindow = 10 * time.Minute
 
-// peers returns the members that gossip knows.
-func (n *Node) peers() []discovery.Member {
-	if p := n.members.Load(); p != nil {
-		return *p
-	}
-	return nil
-}
-
-// known are the ids of the nodes that gossip or the configuration names.
-func (n *Node) known() []string {
-	var out []string
-	for _, m := range n.peers() {
-		if m.Status == discovery.Alive {
-			out = append(out, m.NodeID)
-		}
-	}
-	for id := range n.cfg.FixedPeers {
-		out = append(out, id)
-	}
-	return out
-}
-
-// seesMember reports whether gossip knows a node that belongs to a cluster.
-func (n *Node) seesMember() bool {
-	return slices.ContainsFunc(n.peers(), func(m discovery.Member) bool {
-		return m.Status == discovery.Alive && m.Tags.ClusterID != ""
-	})
-}
-
-// resolve finds the Raft address of a node that gossip or the configuration names, or that told it: one that
-// moved is let in by gossip only when its old address has been dead for long. What a node said whom gossip does
-// not hear any more counts no more; the registry is asked then, and lastHeard.
-func (n *Node) resolve(id string) (string, bool) {
-	for _, m := range n.peers() {
-		if m.NodeID == id && m.Status == discovery.Alive && m.Tags.RaftAddr != "" {
-			return m.Tags.RaftAddr, true
-		}
-	}
-	if addr, ok := n.cfg.FixedPeers[id]; ok {
-		return addr, true
-	}
-	return addressIn(&n.told, id)
-}
-
-// lastHeard is the Raft address that gossip heard of a node last. It is for one that has just started, so that its
-// registry is empty, and that gossip shuts out for a second process of its id: without an address of anybody it
-// would never be told that it is one too many.
-func (n *Node) lastHeard(id string) (string, bool) { return addressIn(&n.heard, id) }
-
-func addressIn(m *sync.Map, id string) (string, bool) {
-	addr, _ := m.Load(id)
-	text, _ := addr.(string)
-	return text, text != ""
-}
-
 // register keeps this node's row true while it is a member of every group, and says its
 // cluster in gossip; what its incarnation is if that was lost, too, once its row says it.
 func (n *Node) register(ctx context.Context) {
 	tagged, named, version := false, !n.host.Lost(), BuildVersion()
 	var last time.Time
-	task.Every(ctx, hurriedTick, func() bool {
-		if n.scaling.registered.Load() && time.Since(last) < membershipTick { // readiness waits for the first time
+	task.Every(ctx, cluster.FastTick, func() bool {
+		if n.scaling.registered.Load() && time.Since(last) < cluster.MembershipTick { // readiness waits for the first time
 			return true
 		}
 		last = time.Now()
@@ -142,10 +44,10 @@ func (n *Node) register(ctx context.Context) {
 			err := n.setTags(func(t *discovery.Tags) { t.ClusterID = n.host.ClusterID() })
 			tagged = err == nil
 		}
-		ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+		ctx, cancel := context.WithTimeout(ctx, cluster.ChangeTimeout)
 		defer cancel()
 		row := replication.NodeRow{
-			Raft: n.raftAddr(), Serf: n.serfAddr(), NATS: n.hub.AdvertisedClientAddr(), Route: n.hub.RouteAddr(),
+			Raft: n.view.RaftAddr(), Serf: n.serfAddr(), NATS: n.hub.AdvertisedClientAddr(), Route: n.hub.RouteAddr(),
 			Admin: n.cfg.AdminAddr(), Version: version, Feature: n.cfg.MaxFeatureLevel(),
 		}
 		if err := n.host.Register(ctx, row); err != nil {
@@ -153,7 +55,7 @@ func (n *Node) register(ctx context.Context) {
 			return true
 		}
 		if !n.scaling.registered.Load() {
-			n.raiseNow(ctx)
+			n.view.TryRaiseLevel(ctx)
 		}
 		n.scaling.registered.Store(true)
 		if !named {
@@ -173,11 +75,6 @@ func (n *Node) setTags(change func(*discovery.Tags)) error {
 	return n.gossip.SetTags(change)
 }
 
-// holds says whether a replica is in the configuration that it has.
-func holds(st replication.Status, server string) bool {
-	return slices.ContainsFunc(st.Members, func(m replication.Member) bool { return m.Server == server })
-}
-
 // control decides, as leader of group 0, who is to be in the groups, and brings
 // the groups that this node leads there.
 func (n *Node) control(ctx context.Context) {
@@ -185,12 +82,12 @@ func (n *Node) control(ctx context.Context) {
 		version       uint64
 		last, changed time.Time
 	)
-	task.Every(ctx, hurriedTick, func() bool {
-		if row, _ := n.meta.Get(membershipKey); row.Version != version {
+	task.Every(ctx, cluster.FastTick, func() bool {
+		if row, _ := n.meta.Get(cluster.MembershipKey); row.Version != version {
 			version, changed = row.Version, time.Now()
 		}
 		queries := n.scaling.takeQueries()
-		if len(queries) == 0 && time.Since(changed) > hurryFor && time.Since(last) < membershipTick-hurriedTick/2 {
+		if len(queries) == 0 && time.Since(changed) > hurryFor && time.Since(last) < cluster.MembershipTick-cluster.FastTick/2 {
 			return true
 		}
 		last = time.Now()
@@ -224,14 +121,14 @@ func (n *Node) gather() []membership.Node {
 		s.fails = slices.DeleteFunc(s.fails, func(t time.Time) bool { return now.Sub(t) > flapWindow })
 		seen[id] = true
 	}
-	for _, m := range n.peers() {
+	for _, m := range n.peers.Members() {
 		stopping[m.NodeID] = m.Tags.Draining
 		note(m.NodeID, m.Status == discovery.Alive, m.Since)
 	}
 	for id := range n.cfg.FixedPeers {
 		note(id, true, n.started)
 	}
-	desired, _ := n.desired()
+	desired, _ := n.view.Desired()
 	for _, id := range desired.Voters { // of a founder that never registered nothing else may tell
 		if !seen[id] {
 			note(id, id == n.cfg.NodeID, now)
@@ -250,73 +147,10 @@ func (n *Node) gather() []membership.Node {
 		if id == n.cfg.NodeID {
 			s.alive = true
 		}
-		leaving := n.leaving(id)
+		leaving := n.view.Leaving(id)
 		out = append(out, membership.Node{
 			ID: id, Alive: s.alive, For: now.Sub(s.since), Flaps: len(s.fails), Stopping: stopping[id], Leaving: leaving,
 		})
 	}
 	return out
-}
-
-// leaving says whether the present incarnation of a node is to leave.
-func (n *Node) leaving(id string) bool {
-	row, ok := n.meta.Get(leavePrefix + id)
-	if !ok || len(row.Value) == 0 {
-		return ok
-	}
-	present := n.replica(id, replication.Metadata)
-	return present == "" || present == string(row.Value) // nobody knows of another one
-}
-
-// replica returns the replica that a node has now in a group, "" if nobody knows, or if that
-// one was given up: the node must come back with another one.
-func (n *Node) replica(id string, group uint32) string {
-	server := n.newestReplica(id, group)
-	if slices.Contains(n.host.GivenUp(), server) {
-		return ""
-	}
-	return server
-}
-
-// newestReplica is the replica that was heard of last, "" if nobody knows. The registry knows those that replaced
-// damaged ones; gossip knows of a data directory that is a new one as a whole, of a node that is alive: what it
-// remembers of another one may be older than the registry. A founder that died before it registered may be known
-// from the first configuration alone.
-func (n *Node) newestReplica(id string, group uint32) string {
-	if id == n.cfg.NodeID {
-		return n.host.Group(group).Server()
-	}
-	row, at, err := replication.Row[replication.NodeRow](n.host.Meta(), replication.NodeKey(id))
-	registered := ""
-	if err == nil && at.Version != 0 {
-		registered = row.Servers[group]
-	}
-	for _, m := range n.peers() {
-		if m.NodeID == id && m.Tags.Incarnations != "" &&
-			(registered == "" || m.Status == discovery.Alive && m.Tags.Incarnations != row.Incarnation) {
-			return id + "/" + m.Tags.Incarnations
-		}
-	}
-	for _, m := range n.host.Group(group).Status().Members {
-		if registered == "" && m.Node == id {
-			return m.Server
-		}
-	}
-	return registered
-}
-
-// desired returns the row of the membership; without one, what group 0 has.
-func (n *Node) desired() (membership.Desired, uint64) {
-	var d membership.Desired
-	row, ok := n.meta.Get(membershipKey)
-	if ok && json.Unmarshal(row.Value, &d) == nil {
-		return d, row.Version
-	}
-	for _, m := range n.host.Group(replication.Metadata).Status().Members {
-		if m.Voter {
-			d.Voters = append(d.Voters, m.Node)
-		}
-	}
-	slices.Sort(d.Voters)
-	return d, row.Version
 }

@@ -5,12 +5,9 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/replication"
 )
-
-// callClusterInfo asks the leader of a group how it sees the replicas.
-const callClusterInfo = replication.FirstFreeKind + 46
 
 // clusterInfoTimeout bounds how long a stream list waits for another leader.
 const clusterInfoTimeout = time.Second
@@ -25,14 +22,14 @@ func (n *Node) leaderCluster(ctx context.Context, group uint32) *jsapi.ClusterIn
 	ctx, cancel := context.WithTimeout(ctx, clusterInfoTimeout)
 	defer cancel()
 	var leaders *jsapi.ClusterInfo
-	b, err := n.host.Transport().Call(ctx, own.Leader, group, callClusterInfo, nil)
+	b, err := n.host.Transport().Call(ctx, own.Leader, group, cluster.CallClusterInfo, nil)
 	if err != nil || json.Unmarshal(b, &leaders) != nil {
 		return own
 	}
 	return leaders
 }
 
-// onClusterInfo answers callClusterInfo.
+// onClusterInfo answers CallClusterInfo.
 func (n *Node) onClusterInfo(_ context.Context, _ string, group uint32, _ []byte) ([]byte, error) {
 	return json.Marshal(n.cluster(group))
 }

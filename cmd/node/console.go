@@ -58,7 +58,7 @@ func (b consoleBackend) Cluster(ctx context.Context) console.Cluster {
 	for i := range views {
 		wg.Go(func() { views[i] = b.n.leaderCluster(ctx, uint32(i)) })
 	}
-	availability, health := b.n.Availability(ctx), b.n.Health()
+	availability, health := b.n.surveyor.Availability(ctx), b.n.Health()
 	wg.Wait()
 
 	c := console.Cluster{
@@ -71,7 +71,7 @@ func (b consoleBackend) Cluster(ctx context.Context) console.Cluster {
 	}
 	reachable := make(map[string]bool)
 	members := make(map[string]MemberStatus)
-	for _, m := range b.n.memberStatus() {
+	for _, m := range b.n.view.MemberStatus() {
 		members[m.ID] = m
 	}
 	for _, a := range availability.Nodes {

@@ -7,18 +7,16 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/discovery"
-	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 )
 
 const (
 	// foreignTick is how often a node looks whether the others are of its cluster, until one is.
 	foreignTick = 250 * time.Millisecond
-	// foreignCall bounds the wait for one peer.
-	foreignCall = time.Second
 	// foreignWindow is how long after its start a node that serves may still exit because of another cluster.
 	foreignWindow = 5 * time.Second
 )
@@ -61,9 +59,7 @@ func (n *Node) foreignPeers(ctx context.Context) (ours bool, foreign string) {
 		if id == n.cfg.NodeID {
 			continue
 		}
-		call, cancel := context.WithTimeout(ctx, foreignCall)
-		_, err := n.host.Transport().Call(call, id, replication.Metadata, callIdentity, nil)
-		cancel()
+		_, err := n.view.Ask(ctx, id, cluster.CallIdentity, nil)
 		switch {
 		case err == nil:
 			ours = true

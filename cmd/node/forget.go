@@ -7,11 +7,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -20,8 +20,8 @@ import (
 // forget deletes the registry rows of nodes that are gone and in no group. It runs on the leader of group 0. A
 // forgotten node that returns joins like a new one and keeps its data.
 func (n *Node) forget(ctx context.Context, nodes []membership.Node) error {
-	desired, _ := n.desired()
-	inUse := n.configured()
+	desired, _ := n.view.Desired()
+	inUse := n.view.Configured()
 	for _, server := range n.host.GivenUp() { // their addresses are needed to tell them; see tellGivenUp
 		id, _, _ := strings.Cut(server, "/")
 		inUse[id] = true
@@ -45,7 +45,7 @@ func (n *Node) deregister(ctx context.Context, id string) error {
 	}
 	conds := []record.MetaCond{{Key: row.Key, Version: row.Version}}
 	writes := []record.MetaWrite{{Key: row.Key}}
-	initial, at, err := replication.Row[[]string](n.host.Meta(), foundersKey)
+	initial, at, err := replication.Row[[]string](n.host.Meta(), cluster.InitialVotersKey)
 	if err != nil {
 		return err
 	}
@@ -54,10 +54,10 @@ func (n *Node) deregister(ctx context.Context, id string) error {
 		if err != nil {
 			return err
 		}
-		conds = append(conds, record.MetaCond{Key: foundersKey, Version: at.Version})
-		writes = append(writes, record.MetaWrite{Key: foundersKey, Value: value})
+		conds = append(conds, record.MetaCond{Key: cluster.InitialVotersKey, Version: at.Version})
+		writes = append(writes, record.MetaWrite{Key: cluster.InitialVotersKey, Value: value})
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cluster.ChangeTimeout)
 	defer cancel()
 	if err := n.meta.Write(ctx, conds, writes); err != nil {
 		return err
@@ -66,47 +66,22 @@ func (n *Node) deregister(ctx context.Context, id string) error {
 	return nil
 }
 
-// configured returns the nodes in the local configuration of any group.
-func (n *Node) configured() map[string]bool {
-	ids := make(map[string]bool)
-	for _, g := range n.host.Groups() {
-		for _, m := range g.Status().Members {
-			ids[m.Node] = true
-		}
-	}
-	return ids
-}
-
 // prune drops what this process remembers of nodes that the cluster has forgotten. A node without a leader drops
 // nothing: it may need every address to find its way back.
 func (n *Node) prune() {
 	if n.transition() != "" || !n.host.Group(replication.Metadata).Status().Replicating {
-		n.scaling.known.Store(nil)
+		n.peers.Retain(nil)
 		return
 	}
-	known := n.configured()
-	for _, id := range n.known() {
+	known := n.view.Configured()
+	for _, id := range n.peers.Live() {
 		known[id] = true
 	}
 	n.meta.Scan(replication.NodePrefix, func(r record.MetaRow) bool {
 		known[strings.TrimPrefix(r.Key, replication.NodePrefix)] = true
 		return true
 	})
-	n.scaling.known.Store(&known)
-	for _, addresses := range []*sync.Map{&n.told, &n.heard} {
-		addresses.Range(func(key, _ any) bool {
-			if id, _ := key.(string); !known[id] {
-				addresses.Delete(key)
-			}
-			return true
-		})
-	}
+	n.peers.Retain(known)
 	maps.DeleteFunc(n.balance.refuse, func(id string, _ time.Time) bool { return !known[id] })
 	n.host.Transport().Retain(func(id string) bool { return known[id] })
-}
-
-// forgotten reports whether the cluster has no record of a node, so that gossip need not wait for its return.
-func (n *Node) forgotten(id string) bool {
-	known := n.scaling.known.Load()
-	return known != nil && !(*known)[id]
 }

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,11 +10,12 @@ import (
 	"github.com/nats-io/nats.go"
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/nodetest"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
-	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // TestNoStreamsBeforeAllFoundersAreThere: a create is answered 10008, and the node is not
@@ -26,15 +26,15 @@ func TestNoStreamsBeforeAllFoundersAreThere(t *testing.T) {
 	for name, settle := range map[string]func(t *testing.T, n *Node){
 		"it registers": func(t *testing.T, n *Node) {
 			t.Helper()
-			put(t, n, replication.NodeKey("late"), replication.NodeRow{})
+			nodetest.Put(t, n.host, replication.NodeKey("late"), replication.NodeRow{})
 		},
 		"another one is in its place": func(t *testing.T, n *Node) {
 			t.Helper()
-			put(t, n, membershipKey, membership.Desired{Voters: []string{n.cfg.NodeID}})
+			nodetest.Put(t, n.host, cluster.MembershipKey, membership.Desired{Voters: []string{n.cfg.NodeID}})
 		},
 		"an operator removes it": func(t *testing.T, n *Node) {
 			t.Helper()
-			n.members.Store(&[]discovery.Member{{
+			n.peers.Update([]discovery.Member{{
 				NodeID: "late", Status: discovery.Failed, Since: time.Now(), Tags: discovery.Tags{Incarnations: "i"},
 			}})
 			if err := n.removeNode(t.Context(), "late"); err != nil {
@@ -45,7 +45,7 @@ func TestNoStreamsBeforeAllFoundersAreThere(t *testing.T) {
 			t.Helper()
 			holding := func() (in int) {
 				for _, g := range n.host.Groups() {
-					if holds(g.Status(), "late/i") {
+					if cluster.HasReplica(g.Status(), "late/i") {
 						in++
 					}
 				}
@@ -60,7 +60,7 @@ func TestNoStreamsBeforeAllFoundersAreThere(t *testing.T) {
 				t.Fatal(err)
 			}
 			wait(t, func() bool { return holding() == 0 })
-			if !n.leaving("late") {
+			if !n.view.Leaving("late") {
 				t.Error("it was removed, and does not leave any more")
 			}
 		},
@@ -69,20 +69,6 @@ func TestNoStreamsBeforeAllFoundersAreThere(t *testing.T) {
 			t.Parallel()
 			lateFounder(t, startNode(t, nil), settle)
 		})
-	}
-}
-
-func put(t *testing.T, n *Node, key string, value any) {
-	t.Helper()
-	b, err := json.Marshal(value)
-	if err != nil {
-		t.Fatal(err)
-	}
-	row, _ := n.meta.Get(key)
-	err = n.meta.Write(t.Context(), []record.MetaCond{{Key: key, Version: row.Version}},
-		[]record.MetaWrite{{Key: key, Value: b}})
-	if err != nil {
-		t.Fatal(err)
 	}
 }
 
@@ -102,9 +88,9 @@ func lateFounder(t *testing.T, n *Node, settle func(*testing.T, *Node)) {
 		}
 		return string(m.Data)
 	}
-	wait(t, func() bool { _, version := n.desired(); return version != 0 })
-	put(t, n, membershipKey, membership.Desired{Voters: []string{"late", n.cfg.NodeID}})
-	put(t, n, foundersKey, []string{n.cfg.NodeID, "late"})
+	wait(t, func() bool { _, version := n.view.Desired(); return version != 0 })
+	nodetest.Put(t, n.host, cluster.MembershipKey, membership.Desired{Voters: []string{"late", n.cfg.NodeID}})
+	nodetest.Put(t, n.host, cluster.InitialVotersKey, []string{n.cfg.NodeID, "late"})
 	if body := create(); !strings.Contains(body, `"err_code":10008`) {
 		t.Fatalf("created before all founders are there: %s", body)
 	}
@@ -147,7 +133,8 @@ func TestFoundersInGossip(t *testing.T) {
 		{"a member is gone", with(left), "[{n1 n1-i} {n2 n2-i} {n3 n3-i}]"},
 	} {
 		n := &Node{cfg: &config.Settings{Config: Config{BootstrapExpect: 3, MaxVoters: 5}}, log: zap.NewNop()}
-		n.members.Store(&c.members)
+		n.peers = cluster.NewPeers(n.cfg)
+		n.peers.Update(c.members)
 		if got := fmt.Sprint(n.gossipFounders(t.Context())); got != c.want {
 			t.Errorf("%s: founders %s, want %s", c.name, got, c.want)
 		}

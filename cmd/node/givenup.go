@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/discovery"
@@ -51,7 +52,7 @@ func (r *reminder) due(now time.Time, s sign) bool {
 // another they would go on as the cluster that they were, beside this one.
 func (n *Node) tellGivenUp(ctx context.Context) {
 	n.remind(ctx, n.host.GivenUp(), n.signOf, func(ctx context.Context, id, server string) error {
-		_, err := n.host.Transport().Call(ctx, id, replication.Metadata, callGivenUp, []byte(server))
+		_, err := n.host.Transport().Call(ctx, id, replication.Metadata, cluster.CallGivenUp, []byte(server))
 		return err
 	})
 }
@@ -71,7 +72,7 @@ func (n *Node) remind(
 			if !reminders[server].due(time.Now(), signOf(id)) {
 				continue
 			}
-			ctx, cancel := context.WithTimeout(ctx, foreignCall)
+			ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 			err := call(ctx, id, server)
 			cancel()
 			if err != nil { // it stays away
@@ -85,7 +86,7 @@ func (n *Node) remind(
 // signOf says what shows that a node is there.
 func (n *Node) signOf(id string) sign {
 	var s sign
-	for _, m := range n.peers() {
+	for _, m := range n.peers.Members() {
 		if m.NodeID == id && m.Status == discovery.Alive {
 			s.alive = m.Since
 		}

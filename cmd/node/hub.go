@@ -3,22 +3,23 @@ package node
 import (
 	"context"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 )
 
 func (n *Node) startHub(ctx context.Context) error {
-	cfg := n.cfg.HubConfig(n.log, n.keyring)
+	cfg := n.cfg.HubConfig(n.log, n.auth.Keyring)
 	cfg.OnFatal, cfg.RouteBacklog = n.onFatal, n.cfg.MemoryBudget()/routeBacklogShare
 	cfg.HoldClients = n.host.ClusterID() != "" // only a restarted node has clients that are waiting to reconnect
-	if n.keyring != nil {
-		cfg.ClusterID, cfg.OnRouteRejected = n.host.ClusterID, n.routeRejected
+	if n.auth.Keyring != nil {
+		cfg.ClusterID, cfg.OnRouteRejected = n.host.ClusterID, n.auth.RouteRejected
 	}
 	h, err := hub.Start(ctx, cfg)
 	if err != nil {
 		return err
 	}
 	n.hub = h
-	n.host.Transport().Handle(callServing, n.onServing)
+	n.host.Transport().Handle(cluster.CallServing, n.onServing)
 	n.tasks.Go(n.keepRoutes)
 	if cfg.HoldClients {
 		n.tasks.Go(n.admitClients)

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -23,18 +23,18 @@ import (
 // join starts what makes this node a member: gossip, and, where there is no state
 // anywhere, the first configuration. It does not wait for the others.
 func (n *Node) join(ctx context.Context) error {
-	n.host.Transport().Handle(callIdentity, n.onIdentity)
-	n.host.Transport().Handle(callMember, n.isMember)
-	n.host.Transport().Handle(callGivenUp, n.onGivenUp)
-	n.host.Transport().Handle(callBegun, n.onBegun)
-	n.host.Transport().Handle(callGroups, n.onGroups)
-	n.host.Transport().Handle(callReport, n.onReport)
-	n.host.Transport().Handle(callPending, n.onPending)
-	n.host.Transport().Handle(callTransfer, n.onForwardedTransfer)
-	n.host.Transport().Handle(callPhase, n.onPhase)
-	n.host.Transport().Handle(callMoved, n.onMoved)
-	n.host.Transport().Handle(callAcceptClock, n.onAcceptClock)
-	n.host.Transport().Handle(callCluster, func(context.Context, string, uint32, []byte) ([]byte, error) {
+	n.host.Transport().Handle(cluster.CallIdentity, n.onIdentity)
+	n.host.Transport().Handle(cluster.CallMember, n.isMember)
+	n.host.Transport().Handle(cluster.CallGivenUp, n.onGivenUp)
+	n.host.Transport().Handle(cluster.CallBegun, n.onBegun)
+	n.host.Transport().Handle(cluster.CallGroups, n.onGroups)
+	n.surveyor.HandleCalls()
+	n.host.Transport().Handle(cluster.CallPending, n.onPending)
+	n.host.Transport().Handle(cluster.CallTransfer, n.onForwardedTransfer)
+	n.host.Transport().Handle(cluster.CallPhase, n.onPhase)
+	n.host.Transport().Handle(cluster.CallMoved, n.onMoved)
+	n.clocks.HandleCalls()
+	n.host.Transport().Handle(cluster.CallCluster, func(context.Context, string, uint32, []byte) ([]byte, error) {
 		return []byte(n.host.ClusterID()), nil
 	})
 	if len(n.cfg.Peers) == 0 && n.cfg.SerfListen != "" {
@@ -76,30 +76,34 @@ func (n *Node) startGossip() error {
 		profile = discovery.Local
 	}
 	book := openAddressBook(n.cfg.FileSystem(), n.cfg.DataDir, n.cfg.NodeID, n.log)
-	if len(book.addrs) == 0 && len(n.configured()) > 1 {
+	if len(book.addrs) == 0 && len(n.view.Configured()) > 1 {
 		book.fillFromLog()
 	}
-	g, err := discovery.Start(n.tasks.Context(), n.secureGossip(discovery.Config{
+	g, err := discovery.Start(n.tasks.Context(), n.auth.SecureGossip(discovery.Config{
 		NodeID: n.cfg.NodeID, BindAddr: n.cfg.SerfListen, AdvertiseAddr: n.cfg.SerfAdvertise,
 		Join: n.seeds(book), SnapshotPath: filepath.Join(n.cfg.DataDir, "gossip"), Profile: profile,
 		Tags: discovery.Tags{
 			ClusterID: n.host.ClusterID(), NodeID: n.cfg.NodeID, Expect: n.expect(),
-			RaftAddr: n.raftAddr(), RouteAddr: n.hub.RouteAddr(), AdminAddr: n.cfg.AdminAddr(),
+			RaftAddr: n.view.RaftAddr(), RouteAddr: n.hub.RouteAddr(), AdminAddr: n.cfg.AdminAddr(),
 			ClientAddr: n.hub.AdvertisedClientAddr(), Version: BuildVersion(), Incarnations: n.host.Incarnation(),
-			Feature: n.cfg.MaxFeatureLevel(), Level: n.level(),
+			Feature: n.cfg.MaxFeatureLevel(), Level: n.view.Level(),
 		},
-		LookupHost: n.cfg.LookupHost, Incomplete: n.missesNodes, Forgotten: n.forgotten, Restarting: n.restarting,
+		LookupHost: n.cfg.LookupHost, Incomplete: n.missesNodes, Forgotten: n.peers.Forgotten, Restarting: n.restarting,
 		Logger: n.log.Named("gossip"),
 	}))
 	if err != nil {
 		return fmt.Errorf("gossip: %w", err)
 	}
 	n.gossip = g
-	n.bootstrap.gossip.Store(g)
-	n.tasks.Go(func(context.Context) { n.observe() })
-	n.tasks.Go(func(ctx context.Context) { // apart from observe, which must not wait for the disk
-		task.Every(ctx, hurriedTick, func() bool {
-			book.update(n.peers(), n.forgotten)
+	n.peers.SetGossip(g)
+	n.tasks.Go(func(context.Context) {
+		for members := range g.Changes() {
+			n.peers.Update(members)
+		}
+	})
+	n.tasks.Go(func(ctx context.Context) { // apart from the loop above, which must not wait for the disk
+		task.Every(ctx, cluster.FastTick, func() bool {
+			book.update(n.peers.Members(), n.peers.Forgotten)
 			return true
 		})
 	})
@@ -143,25 +147,12 @@ func (n *Node) expect() int {
 	return n.cfg.BootstrapExpect
 }
 
-// onIdentity answers callIdentity. One whose replicas have other ids than its directory founds nothing.
+// onIdentity answers CallIdentity. One whose replicas have other ids than its directory founds nothing.
 func (n *Node) onIdentity(context.Context, string, uint32, []byte) ([]byte, error) {
 	if n.host.Lost() {
 		return nil, fmt.Errorf("%w: the NODE file of node %s", record.ErrDamaged, n.cfg.NodeID)
 	}
 	return []byte(n.host.Incarnation()), nil
-}
-
-// raftAddr is where other nodes reach this node's replicas.
-func (n *Node) raftAddr() string {
-	if n.cfg.RaftAdvertise != "" {
-		return n.cfg.RaftAdvertise
-	}
-	if a := n.host.Transport().Addr(); a != nil {
-		if _, ok := a.(*net.TCPAddr); ok {
-			return a.String()
-		}
-	}
-	return n.cfg.RaftListen
 }
 
 func (n *Node) serfAddr() string {
@@ -177,7 +168,7 @@ func (n *Node) serfAddr() string {
 // begun and interrupted is finished by it, or by whoever leads group 0 then: the
 // one that began it may be back without its files, and is no founder then.
 func (n *Node) found(ctx context.Context, founders func(context.Context) []replication.Founder) {
-	task.Every(ctx, membershipTick, func() bool {
+	task.Every(ctx, cluster.MembershipTick, func() bool {
 		if n.host.ClusterID() != "" {
 			return false
 		}
@@ -186,7 +177,7 @@ func (n *Node) found(ctx context.Context, founders func(context.Context) []repli
 			return true
 		}
 		begun := list != nil
-		if begun && n.seesMember() {
+		if begun && n.peers.SeesMember() {
 			return true // the configuration is that of a running cluster, whose id is on its way
 		}
 		if agreed := n.agree(n.founderGroups(ctx)); !begun {
@@ -221,9 +212,7 @@ func (n *Node) comesBack(ctx context.Context) bool {
 		if id == n.cfg.NodeID {
 			continue
 		}
-		call, cancel := context.WithTimeout(ctx, foreignCall)
-		b, err := n.host.Transport().Call(call, id, replication.Metadata, callCluster, nil)
-		cancel()
+		b, err := n.view.Ask(ctx, id, cluster.CallCluster, nil)
 		if err != nil || len(b) == 0 {
 			continue
 		}
@@ -262,9 +251,7 @@ func (n *Node) othersBegan(ctx context.Context, founders []replication.Founder) 
 		if id == n.cfg.NodeID {
 			continue
 		}
-		call, cancel := context.WithTimeout(ctx, foreignCall)
-		b, err := n.host.Transport().Call(call, id, replication.Metadata, callBegun, nil)
-		cancel()
+		b, err := n.view.Ask(ctx, id, cluster.CallBegun, nil)
 		var reason string
 		switch {
 		case err != nil:
@@ -285,7 +272,7 @@ func (n *Node) othersBegan(ctx context.Context, founders []replication.Founder) 
 	return false
 }
 
-// Answers to callBegun.
+// Answers to CallBegun.
 const (
 	hasBegun  = "begun"
 	notBegun  = "not begun"
@@ -316,8 +303,8 @@ func (n *Node) establish(ctx context.Context, founders []replication.Founder) er
 		return err
 	}
 	// Before the cluster has an id, so that nobody is ready before the list is there.
-	err = n.meta.Write(ctx, []record.MetaCond{{Key: foundersKey}}, []record.MetaWrite{{Key: foundersKey, Value: value}})
-	if _, ok := n.meta.Get(foundersKey); err != nil && !ok {
+	err = n.meta.Write(ctx, []record.MetaCond{{Key: cluster.InitialVotersKey}}, []record.MetaWrite{{Key: cluster.InitialVotersKey, Value: value}})
+	if _, ok := n.meta.Get(cluster.InitialVotersKey); err != nil && !ok {
 		return err
 	}
 	if err := n.formed(ctx); err != nil {
@@ -326,7 +313,7 @@ func (n *Node) establish(ctx context.Context, founders []replication.Founder) er
 	if err := n.host.MintCluster(ctx); err != nil {
 		return err
 	}
-	n.raiseNow(ctx)
+	n.view.TryRaiseLevel(ctx)
 	return nil
 }
 
@@ -340,7 +327,7 @@ func (n *Node) formed(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, formWait)
 	defer cancel()
 	var err error
-	task.Every(ctx, membershipTick, func() bool {
+	task.Every(ctx, cluster.MembershipTick, func() bool {
 		err = nil
 		for _, g := range n.host.Groups()[1:] {
 			row, _, rerr := replication.Row[replication.GroupRow](n.host.Meta(), replication.GroupKey(g.ID()))
@@ -357,7 +344,7 @@ func (n *Node) formed(ctx context.Context) error {
 // their number, and none belongs to a cluster.
 func (n *Node) gossipFounders(context.Context) []replication.Founder {
 	var out []replication.Founder
-	for _, m := range n.peers() {
+	for _, m := range n.peers.Members() {
 		if m.Status != discovery.Alive || m.Tags.Expect == 0 && m.Tags.ClusterID == "" {
 			continue
 		}
@@ -388,7 +375,7 @@ func (n *Node) fixedFounders(ctx context.Context) []replication.Founder {
 	defer cancel()
 	var out []replication.Founder
 	for _, id := range ids {
-		b, err := n.host.Transport().Call(ctx, id, replication.Metadata, callIdentity, nil)
+		b, err := n.host.Transport().Call(ctx, id, replication.Metadata, cluster.CallIdentity, nil)
 		if err != nil {
 			n.log.Info("bootstrap is waiting for a peer", zap.String("node", id), zap.Error(err))
 			return nil

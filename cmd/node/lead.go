@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -38,7 +39,7 @@ func (l leader) Lead(ctx context.Context, t *replication.Term) {
 	case <-ctx.Done():
 		return
 	}
-	if task.Every(ctx, scalingPoll, l.n.restoring); ctx.Err() != nil {
+	if task.Every(ctx, cluster.PollInterval, l.n.view.Restoring); ctx.Err() != nil {
 		return
 	}
 	l.n.server.Lead(ctx, l.group, t, rows{l.n.host.Group(l.group).Reader()})
@@ -56,16 +57,16 @@ func (n *Node) startIngress(context.Context) error {
 	n.turns = newTurnHistogram()
 	n.server, err = ingress.New(n.cfg.SizeBuffers(ingress.Config{
 		Node: n.cfg.NodeID, Domain: n.hub.Domain(), Version: Version, MinAck: minAck, Groups: uint32(n.cfg.Groups),
-		Voters: n.voters, Resign: n.resign, Cluster: n.cluster, ReadIndex: n.readIndex,
+		Voters: n.view.Voters, Resign: n.resign, Cluster: n.cluster, ReadIndex: n.view.ReadIndex,
 		AwaitSuccessor: n.awaitSuccessor, StepDown: n.stepDown, CollectWorkers: n.collectWorkers,
 		CheckSubject: n.hub.CheckSubscription, RepliesWithoutLeader: n.repliesWithoutLeader,
 		Subscribed: n.hub.Subscribed, Imported: n.hub.Imported, PassWorkers: n.passWorkers, RelayGets: n.relayGets,
 		Quotas: n.quotas(), PeerAPIStats: n.peerAPIStats, LeaderCluster: n.leaderCluster,
 		Backlog: n.newBacklogMeter().measure, PauseClient: n.pauseClient,
 		BehindUplink: n.hub.BehindUplink, Detached: n.detached, Receivers: receivers, AskReceived: n.askReceived,
-		Open: n.open, FeatureLevel: n.level, Successors: successors{n.host, n.cfg.NodeID},
+		Open: n.open, FeatureLevel: n.view.Level, Successors: successors{n.host, n.cfg.NodeID},
 		Full:        n.disk.Refusing,
-		AgesTrusted: n.agesTrusted, Now: n.clusterTime,
+		AgesTrusted: n.clocks.AgesTrusted, Now: n.clocks.Now,
 		ObserveTurn:    func(d time.Duration) { n.turns.Observe(d.Seconds()) },
 		ObservePublish: n.latencies.observePublish,
 		Logger:         n.log.Named("ingress"),
@@ -75,37 +76,25 @@ func (n *Node) startIngress(context.Context) error {
 	if err != nil {
 		return err
 	}
-	n.host.Transport().Handle(callClaim, n.onClaim)
-	n.host.Transport().Handle(callWorkers, n.onWorkers)
-	n.host.Transport().Handle(callHandover, func(_ context.Context, _ string, group uint32, page []byte) ([]byte, error) {
+	n.host.Transport().Handle(cluster.CallClaim, n.onClaim)
+	n.host.Transport().Handle(cluster.CallWorkers, n.onWorkers)
+	n.host.Transport().Handle(cluster.CallHandover, func(_ context.Context, _ string, group uint32, page []byte) ([]byte, error) {
 		return nil, n.server.Handover(group, page)
 	})
-	n.host.Transport().Handle(callWake, n.onWake)
-	n.host.Transport().Handle(callReceived, n.onReceived)
-	n.host.Transport().Handle(callGets, n.onGets)
-	n.host.Transport().Handle(callAPIStats, n.onAPIStats)
-	n.host.Transport().Handle(callClusterInfo, n.onClusterInfo)
-	n.host.Transport().Handle(callBacklog, n.onBacklog)
-	n.host.Transport().Handle(callPauseClient, n.onPauseClient)
+	n.host.Transport().Handle(cluster.CallWake, n.onWake)
+	n.host.Transport().Handle(cluster.CallReceived, n.onReceived)
+	n.host.Transport().Handle(cluster.CallGets, n.onGets)
+	n.host.Transport().Handle(cluster.CallAPIStats, n.onAPIStats)
+	n.host.Transport().Handle(cluster.CallClusterInfo, n.onClusterInfo)
+	n.host.Transport().Handle(cluster.CallBacklog, n.onBacklog)
+	n.host.Transport().Handle(cluster.CallPauseClient, n.onPauseClient)
 	n.reports = serveReports(n)
 	n.tasks.Go(n.watchLinks)
 	n.startUplinkWatch()
-	n.host.Transport().Handle(callBarrier, n.onBarrier)
-	n.handleSendCommit()
+	n.host.Transport().Handle(cluster.CallBarrier, n.onBarrier)
+	n.view.HandleSendCommit()
 	close(n.ready)
 	return nil
-}
-
-func (n *Node) voters(group uint32) int {
-	voters := 0
-	if g := n.host.Group(group); g != nil {
-		for _, m := range g.Status().Members {
-			if m.Voter {
-				voters++
-			}
-		}
-	}
-	return voters
 }
 
 // resignTimeout bounds one try to hand a group over.
@@ -120,14 +109,6 @@ func (n *Node) resign(group uint32) {
 			n.log.Warn("cannot transfer leadership", zap.Uint32("group", group), zap.Error(err))
 		}
 	})
-}
-
-func (n *Node) readIndex(ctx context.Context, group uint32) error {
-	index, err := n.host.LeaderApplied(ctx, group)
-	if err != nil {
-		return err
-	}
-	return n.awaitApplied(ctx, n.host.Group(group), index)
 }
 
 // handOver gives a group to another node, to the best one if to is empty, if it can take it.

@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -19,7 +20,7 @@ import (
 
 // govern runs one round of the membership controller if this node leads group 0, and replies to the queries.
 func (n *Node) govern(ctx context.Context, nodes []membership.Node, queries []pendingQuery) {
-	var s *survey
+	var s *cluster.Survey
 	err := errNotDeciding
 	if n.meta.Leading() {
 		if n.leadingSince.IsZero() {
@@ -43,25 +44,25 @@ func (n *Node) govern(ctx context.Context, nodes []membership.Node, queries []pe
 
 // decide writes, as leader of group 0, who is to vote and who is to follow.
 func (n *Node) decide(ctx context.Context, nodes []membership.Node) error {
-	before, version := n.desired()
+	before, version := n.view.Desired()
 	if len(before.Voters) == 0 {
 		return nil
 	}
-	cluster, _ := n.meta.Get(replication.ClusterKey) // admissible depends on its level
+	row, _ := n.meta.Get(replication.ClusterKey) // admissible depends on its level
 	after := membership.Plan(n.cfg.MembershipRules(), before, n.admissible(nodes, before))
 	if version != 0 && after.Equal(before) {
-		return errors.Join(n.raise(ctx), n.forget(ctx, nodes))
+		return errors.Join(n.view.RaiseLevel(ctx), n.forget(ctx, nodes))
 	}
 	value, err := json.Marshal(after)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cluster.ChangeTimeout)
 	defer cancel()
 	conds := []record.MetaCond{
-		{Key: membershipKey, Version: version}, {Key: replication.ClusterKey, Version: cluster.Version},
+		{Key: cluster.MembershipKey, Version: version}, {Key: replication.ClusterKey, Version: row.Version},
 	}
-	err = n.meta.Write(ctx, conds, []record.MetaWrite{{Key: membershipKey, Value: value}})
+	err = n.meta.Write(ctx, conds, []record.MetaWrite{{Key: cluster.MembershipKey, Value: value}})
 	if err == nil {
 		n.log.Info("membership", zap.Strings("voters", after.Voters), zap.Strings("followers", after.Followers))
 	}
@@ -78,15 +79,15 @@ func (n *Node) step(ctx context.Context, g *replication.Group) {
 		return
 	}
 	st := g.Status()
-	desired, version := n.desired()
+	desired, version := n.view.Desired()
 	if version == 0 {
 		return // nothing was ever decided
 	}
 	v := membership.View{
-		Leader: n.cfg.NodeID, Desired: desired, Replicas: make(map[string]string), Members: seen(g, st.Members, st.LastLog),
+		Leader: n.cfg.NodeID, Desired: desired, Replicas: make(map[string]string), Members: cluster.ReplicaStates(g, st.Members, st.LastLog),
 	}
 	for _, id := range slices.Concat(desired.Voters, desired.Followers) {
-		v.Replicas[id] = n.replica(id, g.ID())
+		v.Replicas[id] = n.view.Replica(id, g.ID())
 	}
 	if g.ID() == replication.Metadata {
 		if !n.leadingSince.IsZero() {
@@ -115,33 +116,12 @@ func (n *Node) step(ctx context.Context, g *replication.Group) {
 	}
 	n.log.Info("membership change", zap.Uint32("group", g.ID()), zap.Stringer("change", c.Kind),
 		zap.String("replica", c.Server), zap.String("reason", c.Reason))
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cluster.ChangeTimeout)
 	defer cancel()
 	if err := g.Configure(ctx, change(c.Kind), c.Server, st.Configured); err != nil {
 		n.log.Warn("membership change failed; retrying", zap.Uint32("group", g.ID()),
 			zap.String("replica", c.Server), zap.Error(err))
 	}
-}
-
-// seen are the members of a group as its leader sees them. One that it never contacted never answered it.
-func seen(g *replication.Group, members []replication.Member, last uint64) []membership.Member {
-	progress := make(map[string]replication.Progress)
-	for _, p := range g.Progress() {
-		progress[p.Server] = p
-	}
-	var out []membership.Member
-	for _, m := range members {
-		mm := membership.Member{Server: m.Server, Node: m.Node, Voter: m.Voter}
-		if m.Server != g.Server() {
-			p, contacted := progress[m.Server]
-			if !contacted {
-				p.Contact = -1
-			}
-			mm.Behind, mm.Contact, mm.OutOfService = last-min(p.Match, last), p.Contact, p.OutOfService
-		}
-		out = append(out, mm)
-	}
-	return out
 }
 
 // withoutDigits tells reasons apart: one is logged once, however many entries a replica still lacks. Two that differ

@@ -36,7 +36,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	e.of("version", BuildVersion(), "node", c.n.cfg.NodeID).gauge("build_info", "Always 1.", 1)
 	e.gauge("up_seconds", "Time since this node started.", time.Since(c.n.started).Seconds())
 	e.gauge("ready", "Whether this node serves.", truth(len(c.n.readiness()) == 0))
-	e.gauge("feature_level", "Feature level of the cluster; it rises when every node is upgraded.", float64(c.n.level()))
+	e.gauge("feature_level", "Feature level of the cluster; it rises when every node is upgraded.", float64(c.n.view.Level()))
 	for _, g := range c.n.host.Groups() {
 		e := e.of("group", strconv.FormatUint(uint64(g.ID()), 10))
 		collectDamage(e, g)

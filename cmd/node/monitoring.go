@@ -43,7 +43,7 @@ func describeServer(ctx context.Context, n *Node) *monitor.Server {
 	quotas := n.quotas()
 	s := &monitor.Server{
 		ID: n.hub.ServerID(), Domain: n.hub.Domain(), MaxMemory: quotas.MaxMemory, MaxStore: quotas.MaxStore,
-		Meta: n.leaderCluster(ctx, replication.Metadata), Voters: n.voters(replication.Metadata),
+		Meta: n.leaderCluster(ctx, replication.Metadata), Voters: n.view.Voters(replication.Metadata),
 	}
 	if s.Meta == nil {
 		s.Meta = &jsapi.ClusterInfo{}

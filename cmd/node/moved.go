@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -15,14 +16,12 @@ func (n *Node) tellAddress(ctx context.Context) {
 		if n.host.ClusterID() == "" || n.host.Group(replication.Metadata).Status().Replicating {
 			return true
 		}
-		for _, id := range n.known() {
+		for _, id := range n.peers.Live() {
 			if id == n.cfg.NodeID {
 				continue
 			}
-			call, cancel := context.WithTimeout(ctx, foreignCall)
 			// Who does not answer is told again in a moment.
-			_, _ = n.host.Transport().Call(call, id, replication.Metadata, callMoved, []byte(n.raftAddr()))
-			cancel()
+			_, _ = n.view.Ask(ctx, id, cluster.CallMoved, []byte(n.view.RaftAddr()))
 		}
 		return true
 	})
@@ -35,7 +34,7 @@ func (n *Node) onMoved(_ context.Context, from string, _ uint32, payload []byte)
 		return nil, config.NewError("--raft-advertise", "is not an address: "+string(payload), "give host:port")
 	}
 	if _, ok := n.meta.Get(replication.NodeKey(from)); ok {
-		n.told.Store(from, string(payload))
+		n.peers.SetAddress(from, string(payload))
 	}
 	return nil, nil
 }

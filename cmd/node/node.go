@@ -12,10 +12,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/datadir"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/monitor"
-	"github.com/holdfast-mq/holdfast/cmd/node/internal/secret"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/peerauth"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/ingress"
@@ -36,7 +37,7 @@ type Node struct {
 	hub    *hub.Hub
 	server *ingress.Server
 	turns  prometheus.Histogram // of the server's engines
-	meta   *meta
+	meta   *cluster.Meta
 	admin  *admin
 	lock   *datadir.Lock
 	fatal  chan error
@@ -48,16 +49,18 @@ type Node struct {
 	reports   *monitor.Source // of the streams of the whole cluster
 	latencies *latencies
 
-	keyring    *secret.Keyring // nil without a cluster secret
-	rejections *secret.Rejections
-	security   security
+	auth     *peerauth.Auth
+	security security
 
 	caches config.CacheSizes
 	shared *storage.Shared
 
-	gossip  *discovery.Discovery // nil with fixed membership
-	members atomic.Pointer[[]discovery.Member]
-	started time.Time
+	gossip   *discovery.Discovery // nil with fixed membership
+	peers    *cluster.Peers
+	view     *cluster.View
+	surveyor *cluster.Surveyor
+	clocks   *cluster.Clocks
+	started  time.Time
 
 	linkUnstable atomic.Bool // see watchLinks
 
@@ -70,8 +73,6 @@ type Node struct {
 	reasons      map[uint32]string
 	balance      *balance
 
-	told    sync.Map               // node id to the Raft address that it told, for members without a leader
-	heard   sync.Map               // node id to the Raft address that gossip heard last
 	parting atomic.Bool            // the node is leaving its cluster by itself
 	discord atomic.Pointer[string] // how the founders differ, empty if they do not; see agree
 }
@@ -87,7 +88,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	if err := n.preflight(cfg, zap.NewNop()); err != nil { // the hub logs its warnings when it starts
 		return nil, err
 	}
-	n.tasks = task.NewGroup(ctx)
+	n.tasks, n.peers = task.NewGroup(ctx), cluster.NewPeers(n.cfg)
 	for _, step := range []func(context.Context) error{
 		n.cfg.AwaitAdvertisedName, n.claimDataDir, n.watchDisk,
 		n.startGroups, n.startHub, n.startIngress, n.join, n.startAdmin,
@@ -113,24 +114,22 @@ func (n *Node) onFatal(err error) {
 func (n *Node) startGroups(context.Context) error {
 	host, err := replication.Open(n.tasks.Context(), replication.Config{
 		NodeID: n.cfg.NodeID, Dir: n.cfg.DataDir, FS: n.disk.FS(), Groups: n.cfg.Groups, Timeouts: n.cfg.Timeouts(),
-		Transport: n.secureRaft(transport.Config{Listen: n.cfg.RaftListen, Resolve: n.resolve}), LastAddress: n.lastHeard,
+		Transport: n.auth.SecureRaft(transport.Config{Listen: n.cfg.RaftListen, Resolve: n.peers.Resolve}), LastAddress: n.peers.LastHeard,
 		Log: seglog.Config{
 			SegmentSize: n.cfg.SegmentSize, SealAfter: seglog.DefaultSealAfter, ObserveSync: n.latencies.observeFsync,
 			TailBytes: n.cfg.LogTailBytes(),
 		},
 		Retention: n.cfg.LogRetention(), Short: n.disk.Short, RecoveryWait: n.cfg.RecoveryWait, Store: n.openCaches(),
-		Handler: n.handler, Nodes: n.known, Others: n.cfg.ExpectsOthers(), Logger: n.log.Named("raft"), Fatal: n.onFatal,
+		Handler: n.handler, Nodes: n.peers.Live, Others: n.cfg.ExpectsOthers(), Logger: n.log.Named("raft"), Fatal: n.onFatal,
 		Restarting: n.restarting,
 	})
 	if err != nil {
 		return fmt.Errorf("data directory %s: %w", n.cfg.DataDir, err)
 	}
-	n.host = host
-	if err := cmp.Or(n.cfg.CheckLevel(n.level()), n.cfg.CheckGroups(n.clusterRow().Groups)); err != nil {
-		return err
-	}
-	n.meta = newMeta(n.tasks, host, n.log)
-	return nil
+	n.host, n.view = host, cluster.NewView(n.cfg, host, n.peers, n.tasks)
+	n.meta, n.clocks = n.view.Meta, cluster.NewClocks(n.view)
+	n.surveyor = cluster.NewSurveyor(n.view, n.scaling.stopping.Load, n.disk.Refusing)
+	return cmp.Or(n.cfg.CheckLevel(n.view.Level()), n.cfg.CheckGroups(n.view.ClusterRow().Groups))
 }
 
 func (n *Node) claimDataDir(ctx context.Context) (err error) {

@@ -4,25 +4,25 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// isMember answers callMember: isIn, isOut or isRemoved.
+// isMember answers CallMember: isIn, isOut or isRemoved.
 func (n *Node) isMember(_ context.Context, _ string, _ uint32, payload []byte) ([]byte, error) {
 	if !n.meta.Leading() {
 		return nil, fmt.Errorf("%w: of group 0", record.ErrNotLeader)
 	}
 	id, _, _ := strings.Cut(string(payload), "/")
-	row, ok := n.meta.Get(leavePrefix + id)
+	row, ok := n.meta.Get(cluster.LeavePrefix + id)
 	var in []uint32
 	for _, g := range n.host.Groups() {
 		row, _, err := replication.Row[replication.GroupRow](n.host.Meta(), replication.GroupKey(g.ID()))
@@ -65,7 +65,7 @@ func (n *Node) leave(ctx context.Context) (err error) {
 	n.handOverAll(ctx)
 	self := n.host.Group(replication.Metadata).Server()
 	out := false
-	task.Every(ctx, membershipTick, func() bool {
+	task.Every(ctx, cluster.MembershipTick, func() bool {
 		leader := n.host.Group(replication.Metadata).Status().Leader
 		if leader == "" || leader == n.cfg.NodeID {
 			n.handOverAll(ctx)
@@ -101,22 +101,22 @@ func (n *Node) removeNode(ctx context.Context, id string) error {
 // departure is what says that the present incarnation of a node is to leave, as long as the rows are as this node
 // has them, or why it can not.
 func (n *Node) departure(id string) (conds []record.MetaCond, writes []record.MetaWrite, refusal error) {
-	for _, key := range []string{membershipKey, replication.NodeKey(id), leavePrefix + id} {
+	for _, key := range []string{cluster.MembershipKey, replication.NodeKey(id), cluster.LeavePrefix + id} {
 		row, _ := n.meta.Get(key)
 		conds = append(conds, record.MetaCond{Key: key, Version: row.Version})
 	}
-	desired, _ := n.desired()
+	desired, _ := n.view.Desired()
 	stays := func(v string) bool {
-		return v != id && !n.leaving(v)
+		return v != id && !n.view.Leaving(v)
 	}
 	if slices.Contains(desired.Voters, id) && !slices.ContainsFunc(desired.Voters, stays) {
 		return conds, nil, fmt.Errorf("node %s cannot leave: it is the only voter, or the last one that is not leaving", id)
 	}
-	server := n.replica(id, replication.Metadata)
+	server := n.view.Replica(id, replication.Metadata)
 	if server == "" {
 		return conds, nil, fmt.Errorf("node %s: %w", id, record.ErrNotFound)
 	}
-	return conds, []record.MetaWrite{{Key: leavePrefix + id, Value: []byte(server)}}, nil
+	return conds, []record.MetaWrite{{Key: cluster.LeavePrefix + id, Value: []byte(server)}}, nil
 }
 
 // readiness says why this node does not serve; nothing if it does.
@@ -131,14 +131,14 @@ func (n *Node) readiness() []string {
 	for _, g := range n.host.Groups() {
 		st := g.Status()
 		if st.Damage != nil {
-			why = append(why, describe(st.Damage))
+			why = append(why, cluster.DescribeDamage(st.Damage))
 			continue
 		}
 		if !st.Replicating {
 			why = append(why, fmt.Sprintf("group %d has no active leader", g.ID()))
 		}
 	}
-	for _, id := range n.missingFounders() {
+	for _, id := range n.view.MissingInitialVoters() {
 		why = append(why, "initial voter "+id+" has not received the initial configuration yet")
 	}
 	if n.server != nil {
@@ -162,27 +162,5 @@ func (n *Node) readiness() []string {
 // open says whether streams may be created: the cluster is founded, and every founder
 // holds the first configuration. The list of founders is older than the cluster's id.
 func (n *Node) open() bool {
-	return n.host.ClusterID() != "" && len(n.missingFounders()) == 0 && !n.awaitsLevel() && !n.restoring()
-}
-
-// missingFounders are the founders that have not registered yet. One that died before it did is waited for until
-// another one is desired in its place, or an operator says that it leaves: it will be no voter then.
-func (n *Node) missingFounders() []string {
-	row, ok := n.meta.Get(foundersKey)
-	if !ok {
-		return nil
-	}
-	var ids, missing []string
-	if err := json.Unmarshal(row.Value, &ids); err != nil {
-		return []string{"(unreadable list)"}
-	}
-	desired, version := n.desired()
-	for _, id := range ids {
-		_, registered := n.meta.Get(replication.NodeKey(id))
-		given := version != 0 && !desired.Has(id) || n.leaving(id)
-		if !registered && !given {
-			missing = append(missing, id)
-		}
-	}
-	return missing
+	return n.host.ClusterID() != "" && len(n.view.MissingInitialVoters()) == 0 && !n.awaitsLevel() && !n.view.Restoring()
 }

@@ -7,12 +7,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 	"github.com/holdfast-mq/holdfast/replication"
 )
-
-// callPauseClient carries a hub.ClientPause. The reply is empty.
-const callPauseClient = replication.FirstFreeKind + 61
 
 // pauseClient implements ingress.Config.PauseClient. It tells every hub, because the client may be connected to any. A
 // node that does not receive the call, or an earlier release, leaves its client to be rejected for overload instead.
@@ -28,12 +26,14 @@ func (n *Node) pauseClient(ctx context.Context, account, inbox string, issued ti
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, id := range peers {
-		wg.Go(func() { _, _ = n.host.Transport().Call(ctx, id, replication.Metadata, callPauseClient, body.Bytes()) })
+		wg.Go(func() {
+			_, _ = n.host.Transport().Call(ctx, id, replication.Metadata, cluster.CallPauseClient, body.Bytes())
+		})
 	}
 	wg.Wait()
 }
 
-// onPauseClient answers callPauseClient.
+// onPauseClient answers CallPauseClient.
 func (n *Node) onPauseClient(_ context.Context, _ string, _ uint32, body []byte) ([]byte, error) {
 	var p hub.ClientPause
 	if err := gob.NewDecoder(bytes.NewReader(body)).Decode(&p); err != nil {

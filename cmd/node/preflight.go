@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/datadir"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/peerauth"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 	"github.com/holdfast-mq/holdfast/storage/disk"
 )
@@ -23,8 +24,11 @@ func (n *Node) preflight(cfg Config, hubLog *zap.Logger) (err error) {
 	if n.cfg, err = config.Load(cfg, BuildVersion()); err != nil {
 		return err
 	}
-	if err = n.loadSecrets(); err == nil { // the hub's configuration depends on the secret
-		err = n.cfg.CheckNATSConfig(n.keyring, hubLog)
+	if n.auth, err = peerauth.Load(n.cfg); err == nil {
+		err = errors.Join(n.loadToken(), n.loadCertificate())
+	}
+	if err == nil { // the hub's configuration depends on the secret
+		err = n.cfg.CheckNATSConfig(n.auth.Keyring, hubLog)
 	}
 	return errors.Join(err, n.cfg.CheckUplinkCredentials(), datadir.Check(n.cfg))
 }
@@ -46,7 +50,7 @@ func Check(ctx context.Context, cfg Config) (Config, error) {
 			n.log.Warn("the advertised name does not resolve; a start would wait for it", zap.Error(err))
 		}
 	}
-	clients, anonymous, err := hub.ClientListener(n.cfg.HubConfig(zap.NewNop(), n.keyring))
+	clients, anonymous, err := hub.ClientListener(n.cfg.HubConfig(zap.NewNop(), n.auth.Keyring))
 	if err != nil {
 		return Config{}, err
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -29,9 +30,6 @@ func (n *Node) quotas() *ingress.Quotas {
 	return out
 }
 
-// callAPIStats asks a node how many API requests of an account it has answered. The payload is the account's name.
-const callAPIStats = replication.FirstFreeKind + 44
-
 // apiStatsTimeout bounds how long account info waits for another node's counts.
 const apiStatsTimeout = 250 * time.Millisecond
 
@@ -43,14 +41,14 @@ func (n *Node) peerAPIStats(ctx context.Context, account string) jsapi.APIStats 
 	peers := make(map[string]*jsapi.APIStats)
 	var calls sync.WaitGroup
 	g := n.host.Group(replication.Metadata)
-	for _, m := range seen(g, g.Status().Members, 0) {
-		if m.Node == n.cfg.NodeID || peers[m.Node] != nil || m.Contact < 0 || m.Contact > surveyTimeout {
+	for _, m := range cluster.ReplicaStates(g, g.Status().Members, 0) {
+		if m.Node == n.cfg.NodeID || peers[m.Node] != nil || m.Contact < 0 || m.Contact > cluster.SurveyTimeout {
 			continue
 		}
 		stats := new(jsapi.APIStats)
 		peers[m.Node] = stats
 		calls.Go(func() {
-			b, err := n.host.Transport().Call(ctx, m.Node, replication.Metadata, callAPIStats, []byte(account))
+			b, err := n.host.Transport().Call(ctx, m.Node, replication.Metadata, cluster.CallAPIStats, []byte(account))
 			if err == nil {
 				_ = json.Unmarshal(b, stats) // an unreadable reply counts nothing
 			}
@@ -65,7 +63,7 @@ func (n *Node) peerAPIStats(ctx context.Context, account string) jsapi.APIStats 
 	return sum
 }
 
-// onAPIStats answers callAPIStats.
+// onAPIStats answers CallAPIStats.
 func (n *Node) onAPIStats(_ context.Context, _ string, _ uint32, account []byte) ([]byte, error) {
 	return json.Marshal(n.server.APIStats(string(account)))
 }

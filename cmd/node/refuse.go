@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -23,7 +24,7 @@ const (
 	meetTick = time.Second
 )
 
-// Answers to callMember.
+// Answers to CallMember.
 const (
 	isIn      = "in"
 	isOut     = "out"
@@ -63,20 +64,20 @@ func (n *Node) twin() string {
 // hears it, so its being the leader proves nothing.
 func (n *Node) heardByLeader() bool {
 	leader := n.host.Group(replication.Metadata).Status().Leader
-	return leader != "" && (leader != n.cfg.NodeID || n.voters(replication.Metadata) > 1)
+	return leader != "" && (leader != n.cfg.NodeID || n.view.Voters(replication.Metadata) > 1)
 }
 
 // meet keeps a connection to every other node, also where no group needs one.
 func (n *Node) meet(ctx context.Context) {
 	task.Every(ctx, meetTick, func() bool {
-		ids := n.known()
+		ids := n.peers.Live()
 		n.meta.Scan(replication.NodePrefix, func(r record.MetaRow) bool {
 			ids = append(ids, strings.TrimPrefix(r.Key, replication.NodePrefix))
 			return true
 		})
 		slices.Sort(ids)
 		for _, id := range slices.Compact(ids) {
-			if id != n.cfg.NodeID && !n.leaving(id) {
+			if id != n.cfg.NodeID && !n.view.Leaving(id) {
 				n.host.Transport().Meet(id)
 			}
 		}
@@ -91,7 +92,7 @@ func (n *Node) refuseRemoved(ctx context.Context) {
 	task.Every(ctx, removedTick, func() bool {
 		g := n.host.Group(replication.Metadata)
 		st := g.Status()
-		if n.host.ClusterID() == "" || st.Replicating && holds(st, g.Server()) || n.parting.Load() {
+		if n.host.ClusterID() == "" || st.Replicating && cluster.HasReplica(st, g.Server()) || n.parting.Load() {
 			return true
 		}
 		if n.askStanding(ctx, g.Server()) != isRemoved || n.parting.Load() {
@@ -106,15 +107,13 @@ func (n *Node) refuseRemoved(ctx context.Context) {
 	})
 }
 
-// askStanding sends callMember to the other nodes until the leader of group 0 replies. It returns "" if none does.
+// askStanding sends CallMember to the other nodes until the leader of group 0 replies. It returns "" if none does.
 func (n *Node) askStanding(ctx context.Context, server string) string {
-	for _, id := range n.known() {
+	for _, id := range n.peers.Live() {
 		if id == n.cfg.NodeID {
 			continue
 		}
-		call, cancel := context.WithTimeout(ctx, foreignCall)
-		b, err := n.host.Transport().Call(call, id, replication.Metadata, callMember, []byte(server))
-		cancel()
+		b, err := n.view.Ask(ctx, id, cluster.CallMember, []byte(server))
 		if err == nil {
 			return string(b)
 		}

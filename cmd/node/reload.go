@@ -2,7 +2,6 @@ package node
 
 import (
 	"errors"
-	"fmt"
 
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 )
@@ -16,29 +15,9 @@ func (n *Node) Reload() error {
 		return errors.New("the node has stopped")
 	}
 	// The secret comes first, so that the hub closes the routes of a removed one.
-	err := errors.Join(n.reloadSecrets(), n.reloadToken(), n.loadCertificate(), n.hub.Reload())
+	err := errors.Join(n.auth.Reload(n.gossip), n.reloadToken(), n.loadCertificate(), n.hub.Reload())
 	n.server.SetQuotas(n.quotas())
 	return err
-}
-
-func (n *Node) reloadSecrets() error {
-	if n.cfg.ClusterSecretFile == "" || config.IsPipe(n.cfg.ClusterSecretFile) {
-		return nil
-	}
-	secrets, err := config.ReadSecrets(&n.cfg.Config)
-	if err != nil {
-		return err
-	}
-	if err := n.keyring.Replace(secrets...); err != nil {
-		return fmt.Errorf("%s: %w", config.SecretFlag, err)
-	}
-	n.secretsLoaded(secrets)
-	n.security.raft.CloseUntrusted()
-	n.security.gossip.CloseUntrusted()
-	if n.gossip == nil {
-		return nil
-	}
-	return n.gossip.SetKeys(n.keyring.GossipKeys())
 }
 
 func (n *Node) reloadToken() error {

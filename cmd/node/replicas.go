@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/replication/membership"
 	"github.com/holdfast-mq/holdfast/replication/transport"
@@ -25,7 +26,7 @@ func (n *Node) cluster(group uint32) *jsapi.ClusterInfo {
 	}
 	info.Name = n.hub.ClusterName()
 	settings := n.cfg.MembershipRules()
-	for _, m := range seen(g, st.Members, st.LastLog) {
+	for _, m := range cluster.ReplicaStates(g, st.Members, st.LastLog) {
 		if m.Node == st.Leader {
 			continue
 		}

@@ -7,15 +7,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 )
 
 // Nodes notify each other when they begin a graceful shutdown and when they are ready again. Failures to reach a node
 // in between are expected, and are not logged as warnings. Nothing but log levels depends on these notices.
-
-// callPhase carries the caller's phase, and is answered with the receiver's.
-const callPhase = replication.FirstFreeKind + 104
 
 // The phases of a process.
 const (
@@ -115,13 +113,13 @@ func (n *Node) announcePhase(ctx context.Context) {
 	defer r.sending.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, phaseTimeout)
 	defer cancel()
-	phase, ids := n.phase(), n.configured()
+	phase, ids := n.phase(), n.view.Configured()
 	r.record(n.cfg.NodeID, phase, time.Now())
 	delete(ids, n.cfg.NodeID)
 	var calls sync.WaitGroup
 	for id := range ids {
 		calls.Go(func() {
-			reply, err := n.host.Transport().Call(ctx, id, replication.Metadata, callPhase, []byte(phase))
+			reply, err := n.host.Transport().Call(ctx, id, replication.Metadata, cluster.CallPhase, []byte(phase))
 			if errors.Is(err, transport.ErrRefused) { // an older version, which is up
 				reply = []byte(phaseRunning)
 			}

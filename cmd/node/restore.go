@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/cmd/internal/archive"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/datadir"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -74,7 +75,7 @@ func openBackup(backup io.Reader) (*archive.Reader, error) {
 
 // Restore builds the data directory of the first node of a new cluster from a backup, and returns the cluster's ID. If it
 // fails, it removes what it has written.
-func Restore(ctx context.Context, backup io.Reader, dir, nodeID string) (cluster string, err error) {
+func Restore(ctx context.Context, backup io.Reader, dir, nodeID string) (clusterID string, err error) {
 	if err := CheckRestore(dir, nodeID); err != nil {
 		return "", err
 	}
@@ -95,8 +96,8 @@ func Restore(ctx context.Context, backup io.Reader, dir, nodeID string) (cluster
 	if names, err := dataFiles(dir); err != nil || len(names) != 1 {
 		return "", errors.Join(fmt.Errorf("another process has written to %s", dir), err)
 	}
-	if cluster, err = seedDataDir(ctx, r, dir, nodeID); err == nil {
-		return cluster, nil
+	if clusterID, err = seedDataDir(ctx, r, dir, nodeID); err == nil {
+		return clusterID, nil
 	}
 	err = errors.Join(err, emptyDataDir(dir))
 	for ; dir != existing; dir = filepath.Dir(dir) {
@@ -115,13 +116,13 @@ func seedDataDir(ctx context.Context, r *archive.Reader, dir, nodeID string) (st
 		groups[i] = replication.SeedGroup{Index: at.Index, Term: at.Term, Time: at.Time, Rows: r.ReadGroup}
 	}
 	groups[replication.Metadata].Rows = func(put func(key, value []byte) error) error {
-		return errors.Join(r.ReadGroup(put), put([]byte(restoredKey), []byte(r.Manifest.Cluster)))
+		return errors.Join(r.ReadGroup(put), put([]byte(cluster.RestoredKey), []byte(r.Manifest.Cluster)))
 	}
-	cluster, err := replication.Seed(ctx, replication.Config{NodeID: nodeID, Dir: dir}, r.Manifest.FeatureLevel, groups)
+	clusterID, err := replication.Seed(ctx, replication.Config{NodeID: nodeID, Dir: dir}, r.Manifest.FeatureLevel, groups)
 	if err != nil {
 		return "", err
 	}
-	return cluster, errors.Join(os.Remove(marker), datadir.Sync(dir))
+	return clusterID, errors.Join(os.Remove(marker), datadir.Sync(dir))
 }
 
 // emptyDataDir removes what a failed restore has written, the marker last.

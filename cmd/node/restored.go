@@ -8,53 +8,33 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// A restored cluster starts with one voter. Like a cluster that bootstraps, it serves only once it has the voters that
-// --bootstrap-expect or --peers calls for, so that no message is acknowledged from one disk out of three.
-
-// restoredKey is a row of group 0 from a restore until the cluster has those voters. It holds the source cluster's ID.
-const restoredKey = "restored"
-
-// restoring reports whether the cluster still waits for its voters after a restore.
-func (n *Node) restoring() bool {
-	_, ok := n.meta.Get(restoredKey)
-	return ok
-}
-
-// fewestVoters is the number of voters of the group that has the fewest.
-func (n *Node) fewestVoters() int {
-	fewest := n.voters(replication.Metadata)
-	for _, g := range n.host.Groups() {
-		fewest = min(fewest, n.voters(g.ID()))
-	}
-	return fewest
-}
-
 // restoreReadiness says why a restored cluster does not serve yet.
 func (n *Node) restoreReadiness() []string {
 	switch {
-	case !n.restoring():
+	case !n.view.Restoring():
 		return nil
-	case n.fewestVoters() >= n.cfg.ExpectedVoters():
+	case n.view.FewestVoters() >= n.cfg.ExpectedVoters():
 		return []string{"the restored cluster is about to open"}
 	}
 	return []string{fmt.Sprintf("the restored cluster has %d of %d voters; the other nodes must start with empty data "+
-		"directories and copy the data", n.fewestVoters(), n.cfg.ExpectedVoters())}
+		"directories and copy the data", n.view.FewestVoters(), n.cfg.ExpectedVoters())}
 }
 
 // finishRestore opens a restored cluster once it has its voters, if this node leads group 0.
 func (n *Node) finishRestore(ctx context.Context) {
-	row, restoring := n.meta.Get(restoredKey)
+	row, restoring := n.meta.Get(cluster.RestoredKey)
 	if !restoring || !n.meta.Leading() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cluster.ChangeTimeout)
 	defer cancel()
 	err := n.admitPeers(ctx)
-	if err == nil && n.fewestVoters() >= n.cfg.ExpectedVoters() {
+	if err == nil && n.view.FewestVoters() >= n.cfg.ExpectedVoters() {
 		err = n.meta.Write(ctx, []record.MetaCond{{Key: row.Key, Version: row.Version}}, []record.MetaWrite{{Key: row.Key}})
 		if err == nil {
 			n.log.Info("the restored cluster is open", zap.ByteString("source", row.Value))

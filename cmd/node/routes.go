@@ -2,18 +2,14 @@ package node
 
 import (
 	"context"
-	"crypto/tls"
 	"encoding/json"
-	"errors"
 	"maps"
 	"time"
 
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/cmd/node/internal/secret"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/discovery"
-	"github.com/holdfast-mq/holdfast/ingress/hub"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -53,10 +49,10 @@ func (n *Node) keepRoutes(ctx context.Context) {
 // only gossip counts, if there is gossip.
 func (n *Node) routePeers() map[string]string {
 	peers := make(map[string]string)
-	if n.keyring != nil && n.host.ClusterID() == "" {
+	if n.auth.Keyring != nil && n.host.ClusterID() == "" {
 		return peers
 	}
-	if n.keyring != nil || len(n.cfg.FixedPeers) > 0 {
+	if n.auth.Keyring != nil || len(n.cfg.FixedPeers) > 0 {
 		n.meta.Scan(replication.NodePrefix, func(r record.MetaRow) bool {
 			var row replication.NodeRow
 			if json.Unmarshal(r.Value, &row) == nil && row.Route != "" {
@@ -65,40 +61,11 @@ func (n *Node) routePeers() map[string]string {
 			return true
 		})
 	}
-	for _, m := range n.peers() {
+	for _, m := range n.peers.Members() {
 		if m.Status == discovery.Alive && m.Tags.RouteAddr != "" {
 			peers[m.NodeID] = m.Tags.RouteAddr
 		}
 	}
 	delete(peers, n.cfg.NodeID)
 	return peers
-}
-
-// routeRejected counts a failed route handshake, and logs the first one of each source.
-func (n *Node) routeRejected(addr string, err error) {
-	reason := secret.Classify(err)
-	var plain tls.RecordHeaderError
-	switch {
-	case errors.Is(err, hub.ErrOtherCluster):
-		reason = secret.OtherCluster
-	case errors.Is(err, hub.ErrOtherNode):
-		reason = secret.WrongNode
-	case errors.As(err, &plain):
-		if start := string(plain.RecordHeader[:]); start == "CONNE" || start == "INFO " {
-			reason = secret.NoSecret // the NATS protocol without TLS
-		}
-	}
-	n.rejections.Record(secret.Routes, reason, addr, err)
-}
-
-// observe records what gossip reports.
-func (n *Node) observe() {
-	for members := range n.gossip.Changes() {
-		n.members.Store(&members)
-		for _, m := range members {
-			if m.NodeID != n.cfg.NodeID && m.Status == discovery.Alive {
-				n.heard.Store(m.NodeID, m.Tags.RaftAddr)
-			}
-		}
-	}
 }

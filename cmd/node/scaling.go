@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -27,9 +28,7 @@ const (
 	retireTimeout = 10 * time.Second
 	// promotionTimeout bounds the time that a node that has caught up waits for its vote before it reports ready.
 	promotionTimeout = 20 * time.Second
-	// scalingPoll is the pause between two checks of either wait.
-	scalingPoll = 25 * time.Millisecond
-	// pendingTimeout bounds one callPending.
+	// pendingTimeout bounds one CallPending.
 	pendingTimeout = 3 * time.Second
 )
 
@@ -43,8 +42,6 @@ type scaling struct {
 	wasReady   atomic.Bool // readiness has found nothing to wait for, at least once
 	// fatal is set when the node cannot continue. It may be a duplicate, which must not move the real node's vote.
 	fatal atomic.Bool
-	// known are the nodes that the cluster has a record of; nil while this node's records may be stale.
-	known atomic.Pointer[map[string]bool]
 
 	restarts restarts
 
@@ -52,7 +49,7 @@ type scaling struct {
 	queries []pendingQuery // guarded by mu
 }
 
-// A pendingQuery is a callPending that waits for the next round of control.
+// A pendingQuery is a CallPending that waits for the next round of control.
 type pendingQuery struct {
 	node  string
 	reply chan pendingReply // buffered
@@ -88,22 +85,12 @@ func (n *Node) onPending(ctx context.Context, from string, _ uint32, _ []byte) (
 }
 
 // pendingFor describes the change of voters that is under way, or that is about to give a vote to the node id.
-func (n *Node) pendingFor(id string, nodes []membership.Node, s *survey) string {
-	desired, _ := n.desired()
-	if !s.stopping[id] && !slices.Contains(desired.Voters, id) && membership.Expects(n.cfg.MembershipRules(), desired, nodes, id) {
+func (n *Node) pendingFor(id string, nodes []membership.Node, s *cluster.Survey) string {
+	desired, _ := n.view.Desired()
+	if !s.Stopping[id] && !slices.Contains(desired.Voters, id) && membership.Expects(n.cfg.MembershipRules(), desired, nodes, id) {
 		return "this node is about to become a voter"
 	}
-	return n.unreached(desired, s)
-}
-
-// unreached names a group whose voters are not the desired ones yet.
-func (n *Node) unreached(desired membership.Desired, s *survey) string {
-	for _, g := range n.host.Groups() {
-		if !desired.Reached(s.members(g)) {
-			return fmt.Sprintf("the voters of group %d are changing", g.ID())
-		}
-	}
-	return ""
+	return n.view.ChangingVoters(desired, s)
 }
 
 // pending asks the leader of group 0 which change of voters this node should wait for; "" means none.
@@ -114,11 +101,11 @@ func (n *Node) pending(ctx context.Context) string {
 	}
 	ctx, cancel := context.WithTimeout(ctx, pendingTimeout)
 	defer cancel()
-	b, err := n.host.Transport().Call(ctx, leader, replication.Metadata, callPending, nil)
+	b, err := n.host.Transport().Call(ctx, leader, replication.Metadata, cluster.CallPending, nil)
 	switch {
 	case errors.Is(err, transport.ErrRefused): // an older version leads: it only finishes what was decided
-		desired, _ := n.desired()
-		return n.unreached(desired, &survey{})
+		desired, _ := n.view.Desired()
+		return n.view.ChangingVoters(desired, &cluster.Survey{})
 	case err != nil:
 		return "no reply from the leader of group 0: " + err.Error()
 	default:
@@ -126,7 +113,7 @@ func (n *Node) pending(ctx context.Context) string {
 	}
 }
 
-// errNotDeciding is the reply to callPending from a node that does not lead group 0.
+// errNotDeciding is the reply to CallPending from a node that does not lead group 0.
 var errNotDeciding = fmt.Errorf("%w: of group 0", record.ErrNotLeader)
 
 // votesAreFixed reports that no vote can move: every node in sight is one of at most three voters.
@@ -138,9 +125,9 @@ func (n *Node) votesAreFixed() bool {
 	voter := func(id string) bool {
 		return slices.ContainsFunc(members, func(m replication.Member) bool { return m.Node == id && m.Voter })
 	}
-	desired, _ := n.desired()
-	others := slices.Concat(n.known(), desired.Followers)
-	return len(members) <= n.cfg.MembershipRules().MinVoters && n.unreached(desired, &survey{}) == "" &&
+	desired, _ := n.view.Desired()
+	others := slices.Concat(n.peers.Live(), desired.Followers)
+	return len(members) <= n.cfg.MembershipRules().MinVoters && n.view.ChangingVoters(desired, &cluster.Survey{}) == "" &&
 		len(slices.DeleteFunc(others, voter)) == 0
 }
 
@@ -152,19 +139,19 @@ func (n *Node) arrive(ctx context.Context) {
 		for _, g := range n.host.Groups() {
 			why := fmt.Sprintf("group %d is catching up with its leader", g.ID())
 			n.scaling.joining.Store(&why)
-			task.Every(ctx, scalingPoll, func() bool { return !n.catchUp(ctx, g) })
+			task.Every(ctx, cluster.PollInterval, func() bool { return !n.catchUp(ctx, g) })
 		}
 	}
 	// A replica neither votes nor takes over for one heartbeat timeout after it starts. If the leader were stopped
 	// in that time, its transfer could fail.
 	n.scaling.joining.Store(new("the node cannot vote yet"))
-	task.Every(ctx, scalingPoll, func() bool { return n.voters(replication.Metadata) > 1 && time.Now().Before(mayVote) })
+	task.Every(ctx, cluster.PollInterval, func() bool { return n.view.Voters(replication.Metadata) > 1 && time.Now().Before(mayVote) })
 	wait, cancel := context.WithTimeout(ctx, promotionTimeout)
 	defer cancel()
 	// Restarted before it has registered, a node with replaced replicas would have them replaced again.
 	n.scaling.joining.Store(new("the node is not registered yet"))
-	task.Every(wait, scalingPoll, func() bool { return !n.scaling.registered.Load() })
-	task.Every(wait, scalingPoll, func() bool {
+	task.Every(wait, cluster.PollInterval, func() bool { return !n.scaling.registered.Load() })
+	task.Every(wait, cluster.PollInterval, func() bool {
 		if n.votesAreFixed() {
 			return false
 		}
@@ -180,13 +167,13 @@ func (n *Node) arrive(ctx context.Context) {
 
 // catchUp waits until the local replica has applied what its leader has applied now, and reports whether it has.
 func (n *Node) catchUp(ctx context.Context, g *replication.Group) bool {
-	if st := g.Status(); !st.Replicating || !holds(st, st.Server) {
+	if st := g.Status(); !st.Replicating || !cluster.HasReplica(st, st.Server) {
 		return false
 	}
 	// Bounded, because the leader may vanish and the replica may be replaced. The caller tries again.
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cluster.ChangeTimeout)
 	defer cancel()
-	return n.readIndex(ctx, g.ID()) == nil
+	return n.view.ReadIndex(ctx, g.ID()) == nil
 }
 
 // transition says why a node that is joining or stopping is not ready; "" if it is doing neither.
@@ -221,7 +208,7 @@ func (n *Node) retire(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	why := ""
-	task.Every(ctx, scalingPoll, func() bool {
+	task.Every(ctx, cluster.PollInterval, func() bool {
 		why = ""
 		if !n.parting.Load() && !n.votesAreFixed() && n.majorityConnected() {
 			why = n.pending(ctx)
@@ -251,5 +238,5 @@ func (n *Node) majorityConnected() bool {
 			}
 		}
 	}
-	return holds(st, st.Server) && present > voters/2
+	return cluster.HasReplica(st, st.Server) && present > voters/2
 }

@@ -96,7 +96,7 @@ func (o observedNode) waitReady(t *testing.T) {
 
 func (o observedNode) waitRejected(t *testing.T, p secret.Plane, r secret.Reason, count uint64) {
 	t.Helper()
-	wait(t, func() bool { return o.rejections.Count(p, r) >= count })
+	wait(t, func() bool { return o.auth.Rejections.Count(p, r) >= count })
 	lines := func() int {
 		return o.logs.FilterField(zap.String("plane", string(p))).FilterField(zap.String("reason", string(r))).Len()
 	}
@@ -187,7 +187,7 @@ func TestSecurityRotationByReloadKeepsTheClusterServing(t *testing.T) {
 	waitConnected(t, nodes)
 	for _, n := range nodes {
 		for _, p := range []secret.Plane{secret.Raft, secret.Routes, secret.Gossip} {
-			if count := n.rejections.Count(p, secret.WrongSecret); count != 0 {
+			if count := n.auth.Rejections.Count(p, secret.WrongSecret); count != 0 {
 				t.Errorf("%s rejected %d peers on %s during the rotation", n.cfg.NodeID, count, p)
 			}
 		}
@@ -276,7 +276,7 @@ func TestSecurityNodeWithWrongOrMissingSecretIsToldTheCause(t *testing.T) {
 			byGossip, byPeers := secretConfig(t, "n2", tc.joining...), secretConfig(t, "n3", tc.joining...)
 			byGossip.Join = []string{member.serfAddr()}
 			byPeers.RaftAdvertise = "127.0.0.1:1" // never dialed: the member does not know this node
-			byPeers.Peers = []string{"n1=" + member.raftAddr(), "n3=" + byPeers.RaftAdvertise}
+			byPeers.Peers = []string{"n1=" + member.view.RaftAddr(), "n3=" + byPeers.RaftAdvertise}
 			for plane, c := range map[secret.Plane]Config{secret.Gossip: byGossip, secret.Raft: byPeers} {
 				n := startObserved(t, c)
 				n.waitRejected(t, plane, tc.reason, 2)
@@ -305,7 +305,7 @@ func TestSecurityInvalidInputIsCountedAndLoggedOnce(t *testing.T) {
 		"\x16\x03\x01\x00\x04\x01\xff\xff\xff", // a ClientHello of 16 MiB
 		"\x0a\x01\x00\x00\x00",                 // memberlist's header of an encrypted state of 16 MiB
 	}
-	for plane, addr := range map[secret.Plane]string{secret.Raft: n.raftAddr(), secret.Gossip: n.serfAddr()} {
+	for plane, addr := range map[secret.Plane]string{secret.Raft: n.view.RaftAddr(), secret.Gossip: n.serfAddr()} {
 		for _, input := range inputs {
 			c := dialNode(t, "tcp", addr)
 			_, _ = io.WriteString(c, input)
@@ -350,7 +350,7 @@ func TestSecurityOnlyTheNodeThatJoinsAnotherClusterExits(t *testing.T) {
 				secret.Gossip: func(c *Config) { c.Peers, c.Join = nil, []string{n1.serfAddr()} },
 				secret.Raft: func(c *Config) {
 					c.Join, c.RaftAdvertise = nil, "127.0.0.1:1" // never dialed
-					c.Peers = []string{"n1=" + n1.raftAddr(), "n2=" + c.RaftAdvertise}
+					c.Peers = []string{"n1=" + n1.view.RaftAddr(), "n2=" + c.RaftAdvertise}
 				},
 			} {
 				n2 = n2.restart(t, change)

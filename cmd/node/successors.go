@@ -5,11 +5,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/replication"
 )
-
-// callHandover carries a page of a planned transfer; see ingress.Successors.
-const callHandover = callClaim + 7
 
 // announceTimeout bounds the delay that an unreachable voter adds to a transfer. The leader still serves meanwhile.
 const announceTimeout = 200 * time.Millisecond
@@ -27,7 +25,7 @@ func (s successors) Announce(ctx context.Context, group uint32, page []byte) {
 	var wg sync.WaitGroup
 	for _, m := range s.host.Group(group).Status().Members {
 		if m.Voter && m.Node != s.self {
-			wg.Go(func() { _, _ = s.host.Transport().Call(ctx, m.Node, group, callHandover, page) })
+			wg.Go(func() { _, _ = s.host.Transport().Call(ctx, m.Node, group, cluster.CallHandover, page) })
 		}
 	}
 	wg.Wait()
@@ -35,7 +33,7 @@ func (s successors) Announce(ctx context.Context, group uint32, page []byte) {
 
 // Pass implements ingress.Successors.
 func (s successors) Pass(ctx context.Context, group uint32, page []byte) error {
-	return callLeader(ctx, s.host, group, callHandover, page)
+	return callLeader(ctx, s.host, group, cluster.CallHandover, page)
 }
 
 // callLeader sends a page to the successor in a planned transfer.

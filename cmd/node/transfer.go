@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -16,19 +17,16 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// callClaim asks a group's new leader whether it serves yet; see ingress.Server.Claim.
-const callClaim = replication.FirstFreeKind + 32
-
 const (
 	// successorPoll is the pause between two such calls.
 	successorPoll = 5 * time.Millisecond
 	// successorTimeout is how long a former leader waits for any leader to be known, and for one call.
 	successorTimeout = time.Second
-	// oldSuccessorWait stands in for the reply of a release that does not know callClaim.
+	// oldSuccessorWait stands in for the reply of a release that does not know CallClaim.
 	oldSuccessorWait = 200 * time.Millisecond
 )
 
-// claimRequest is the payload of callClaim. The reply is "true" or "false".
+// claimRequest is the payload of CallClaim. The reply is "true" or "false".
 type claimRequest struct {
 	Term  uint64 `json:"term"`
 	Pulls bool   `json:"pulls"`
@@ -72,13 +70,13 @@ func (n *Node) preferredSuccessors(g *replication.Group) []string {
 	if err != nil {
 		return nil
 	}
-	desired, _ := n.desired()
+	desired, _ := n.view.Desired()
 	match := make(map[string]uint64)
 	for _, p := range g.Progress() {
 		match[p.Server] = p.Match
 	}
 	members := slices.DeleteFunc(g.Status().Members, func(m replication.Member) bool {
-		draining := slices.ContainsFunc(n.peers(), func(p discovery.Member) bool {
+		draining := slices.ContainsFunc(n.peers.Members(), func(p discovery.Member) bool {
 			return p.NodeID == m.Node && p.Tags.Draining
 		})
 		return !m.Voter || draining || !slices.Contains(routed, m.Node) || !slices.Contains(desired.Voters, m.Node)
@@ -115,7 +113,7 @@ func (n *Node) awaitSuccessor(ctx context.Context, group uint32, term uint64, pu
 		}
 		call, cancel := context.WithTimeout(ctx, successorTimeout)
 		defer cancel()
-		reply, err := n.host.Transport().Call(call, leader, group, callClaim, payload)
+		reply, err := n.host.Transport().Call(call, leader, group, cluster.CallClaim, payload)
 		switch {
 		case err == nil:
 			serves, reached = string(reply) == "true", time.Now()
@@ -133,7 +131,7 @@ func (n *Node) awaitSuccessor(ctx context.Context, group uint32, term uint64, pu
 
 var errNoSuccessor = errors.New("no leader can be reached")
 
-// onClaim answers callClaim.
+// onClaim answers CallClaim.
 func (n *Node) onClaim(_ context.Context, _ string, group uint32, payload []byte) ([]byte, error) {
 	var req claimRequest
 	if err := json.Unmarshal(payload, &req); err != nil {

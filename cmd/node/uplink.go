@@ -8,18 +8,16 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 	"github.com/holdfast-mq/holdfast/replication"
 )
 
-// callAttached asks a node whether its uplinks are up. The reply is "true" or "false".
-const callAttached = replication.FirstFreeKind + 70
-
 const (
 	// uplinkTick is the pause between two checks of the uplinks.
 	uplinkTick = 20 * time.Millisecond
-	// attachedTimeout bounds callAttached.
+	// attachedTimeout bounds CallAttached.
 	attachedTimeout = 250 * time.Millisecond
 )
 
@@ -94,7 +92,7 @@ func (n *Node) attachedAmong(ctx context.Context, ids []string) []string {
 	for i, id := range ids {
 		wg.Go(func() {
 			// An earlier release rejects the call. It would not give the groups back if it were detached too.
-			reply, _ := n.host.Transport().Call(ctx, id, replication.Metadata, callAttached, nil)
+			reply, _ := n.host.Transport().Call(ctx, id, replication.Metadata, cluster.CallAttached, nil)
 			if string(reply) == "true" {
 				out[i] = id
 			}
@@ -113,14 +111,14 @@ func (n *Node) attachedFirst(ctx context.Context, ids []string) []string {
 
 func (n *Node) dependsOnUplinks() bool { return n.hub.Domain() != "" && len(n.hub.Uplinks()) > 0 }
 
-// onAttached answers callAttached. A node that has not been given an uplink yet is not attached.
+// onAttached answers CallAttached. A node that has not been given an uplink yet is not attached.
 func (n *Node) onAttached(context.Context, string, uint32, []byte) ([]byte, error) {
 	return strconv.AppendBool(nil, n.dependsOnUplinks() && len(n.missingUplinks()) == 0), nil
 }
 
 // startUplinkWatch makes waking and leadership follow the uplinks. A reload may enable one, but cannot add one.
 func (n *Node) startUplinkWatch() {
-	n.host.Transport().Handle(callAttached, n.onAttached)
+	n.host.Transport().Handle(cluster.CallAttached, n.onAttached)
 	uplinked := slices.ContainsFunc(n.hub.Accounts(), func(a hub.Account) bool { return n.hub.HasUplink(a.Name) })
 	if uplinked && n.hub.Domain() != "" {
 		n.tasks.Go(n.watchUplinks)

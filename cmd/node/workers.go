@@ -10,24 +10,15 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// callWorkers asks a node for the next page of its workers; the payload is a round number. See
-// ingress.Server.Workers.
-const callWorkers = callClaim + 1
-
-// callWake passes a page of workers to a group's new leader. See ingress.Server.WakeWorkers.
-const callWake = callClaim + 2
-
-// callReceived asks a node how many messages its ended subscriptions received. See ingress.Server.CountReceived.
-const callReceived = callClaim + 4
-
 const (
-	// receivedTimeout bounds callReceived, so that a node that is cut off does not hold up the replies of the others.
+	// receivedTimeout bounds CallReceived, so that a node that is cut off does not hold up the replies of the others.
 	receivedTimeout = time.Second
 	// workersRetry is the pause before a node that could not be reached is asked again.
 	workersRetry = 250 * time.Millisecond
@@ -44,7 +35,7 @@ func (n *Node) collectWorkers(ctx context.Context, group uint32, page func([]byt
 		payload := binary.BigEndian.AppendUint64(nil, rand.Uint64()) //nolint:gosec // not a secret
 		for {
 			call, cancel := context.WithTimeout(ctx, workersTimeout)
-			reply, err := n.host.Transport().Call(call, id, group, callWorkers, payload)
+			reply, err := n.host.Transport().Call(call, id, group, cluster.CallWorkers, payload)
 			cancel()
 			if err != nil || len(reply) == 0 {
 				return err
@@ -67,15 +58,15 @@ func (n *Node) collectWorkers(ctx context.Context, group uint32, page func([]byt
 
 // passWorkers implements ingress.Config.PassWorkers.
 func (n *Node) passWorkers(ctx context.Context, group uint32, page []byte) error {
-	return callLeader(ctx, n.host, group, callWake, page)
+	return callLeader(ctx, n.host, group, cluster.CallWake, page)
 }
 
-// onWake answers callWake.
+// onWake answers CallWake.
 func (n *Node) onWake(_ context.Context, _ string, group uint32, page []byte) ([]byte, error) {
 	return nil, n.server.WakeWorkers(group, page)
 }
 
-// onWorkers answers callWorkers.
+// onWorkers answers CallWorkers.
 func (n *Node) onWorkers(_ context.Context, _ string, group uint32, payload []byte) ([]byte, error) {
 	if len(payload) != 8 {
 		return nil, fmt.Errorf("%w: round of %d bytes", record.ErrFormat, len(payload))
@@ -93,14 +84,14 @@ func (n *Node) askReceived(ctx context.Context, group uint32, page []byte) [][]b
 	for i, m := range members {
 		if m.Node != n.cfg.NodeID {
 			// Without a reply, as from an earlier release, the deliveries wait for their acks.
-			wg.Go(func() { replies[i], _ = n.host.Transport().Call(ctx, m.Node, group, callReceived, page) })
+			wg.Go(func() { replies[i], _ = n.host.Transport().Call(ctx, m.Node, group, cluster.CallReceived, page) })
 		}
 	}
 	wg.Wait()
 	return slices.DeleteFunc(replies, func(reply []byte) bool { return len(reply) == 0 })
 }
 
-// onReceived answers callReceived.
+// onReceived answers CallReceived.
 func (n *Node) onReceived(_ context.Context, _ string, group uint32, page []byte) ([]byte, error) {
 	return n.server.CountReceived(group, page)
 }

@@ -1,8 +1,7 @@
-package node
+package cluster
 
 import (
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -26,20 +25,8 @@ type MemberStatus struct {
 	Leads   []uint32 `json:"leads"`
 }
 
-// voterNotes warns of a cluster in which no voter may fail, or whose last node adds no fault tolerance.
-func (n *Node) voterNotes() []string {
-	nodes, voters := len(n.host.Group(replication.Metadata).Status().Members), n.voters(replication.Metadata)
-	switch {
-	case nodes >= 2 && voters <= 2:
-		return []string{fmt.Sprintf("voters: %d of %d nodes; no voter may fail until there are three", voters, nodes)}
-	case nodes == voters+1 && nodes%2 == 0 && nodes < n.cfg.MaxVoters:
-		return []string{fmt.Sprintf("voters: %d of %d nodes; %d may fail", voters, nodes, (voters-1)/2)}
-	}
-	return nil
-}
-
-// memberStatus joins the registry, gossip and the groups as this node sees them, ordered by id.
-func (n *Node) memberStatus() []MemberStatus {
+// MemberStatus joins the registry, gossip and the groups as this node sees them, ordered by id.
+func (v *View) MemberStatus() []MemberStatus {
 	byID := make(map[string]*MemberStatus)
 	of := func(id string) *MemberStatus {
 		if byID[id] == nil {
@@ -47,7 +34,7 @@ func (n *Node) memberStatus() []MemberStatus {
 		}
 		return byID[id]
 	}
-	n.meta.Scan(replication.NodePrefix, func(r record.MetaRow) bool {
+	v.Meta.Scan(replication.NodePrefix, func(r record.MetaRow) bool {
 		m := of(strings.TrimPrefix(r.Key, replication.NodePrefix))
 		var row replication.NodeRow
 		if json.Unmarshal(r.Value, &row) == nil {
@@ -55,10 +42,10 @@ func (n *Node) memberStatus() []MemberStatus {
 		}
 		return true
 	})
-	for _, p := range n.peers() {
+	for _, p := range v.Peers.Members() {
 		of(p.NodeID).Gossip = p.Status.String()
 	}
-	for _, st := range n.raftStatus() {
+	for _, st := range v.RaftStatus() {
 		for _, member := range st.Members {
 			m := of(member.Node)
 			if member.Voter {
@@ -74,12 +61,21 @@ func (n *Node) memberStatus() []MemberStatus {
 	}
 	out := make([]MemberStatus, 0, len(byID))
 	for id, m := range byID {
-		_, registered := n.meta.Get(replication.NodeKey(id))
-		if (n.leaving(id) || !registered) && len(m.Votes)+len(m.Follows) == 0 && m.Gossip != discovery.Alive.String() {
+		_, registered := v.Meta.Get(replication.NodeKey(id))
+		if (v.Leaving(id) || !registered) && len(m.Votes)+len(m.Follows) == 0 && m.Gossip != discovery.Alive.String() {
 			continue // removed or forgotten; gossip lists it a little longer
 		}
 		out = append(out, *m)
 	}
 	slices.SortFunc(out, func(a, b MemberStatus) int { return strings.Compare(a.ID, b.ID) })
+	return out
+}
+
+// RaftStatus returns the status of every group, the metadata group first.
+func (v *View) RaftStatus() []replication.Status {
+	out := make([]replication.Status, 0, len(v.Host.Groups()))
+	for _, g := range v.Host.Groups() {
+		out = append(out, g.Status())
+	}
 	return out
 }

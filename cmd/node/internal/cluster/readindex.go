@@ -1,4 +1,4 @@
-package node
+package cluster
 
 import (
 	"context"
@@ -10,15 +10,21 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// callSendCommit asks a group's leader to append a barrier, which carries its commit index to the followers.
-const callSendCommit = replication.FirstFreeKind + 45
-
 // commitPatience is how long a follower waits for the commit index before it asks for it. A busy leader sends it with
 // the next entry, but an idle one takes up to a second.
 const commitPatience = 5 * time.Millisecond
 
+// ReadIndex returns when this replica has applied everything that the group's leader has applied now.
+func (v *View) ReadIndex(ctx context.Context, group uint32) error {
+	index, err := v.Host.LeaderApplied(ctx, group)
+	if err != nil {
+		return err
+	}
+	return v.awaitApplied(ctx, v.Host.Group(group), index)
+}
+
 // awaitApplied returns when this replica has applied an entry that the group's leader has applied.
-func (n *Node) awaitApplied(ctx context.Context, g *replication.Group, index uint64) error {
+func (v *View) awaitApplied(ctx context.Context, g *replication.Group, index uint64) error {
 	brief, cancel := context.WithTimeout(ctx, commitPatience)
 	err := g.WaitApplied(brief, index)
 	cancel()
@@ -27,16 +33,16 @@ func (n *Node) awaitApplied(ctx context.Context, g *replication.Group, index uin
 	}
 	if leader, _ := g.Leader(); leader != "" {
 		// If the call fails, as it does on an older release, the commit index still comes in time.
-		_, _ = n.host.Transport().Call(ctx, leader, g.ID(), callSendCommit, nil)
+		_, _ = v.Host.Transport().Call(ctx, leader, g.ID(), CallSendCommit, nil)
 	}
 	return g.WaitApplied(ctx, index)
 }
 
-// handleSendCommit serves callSendCommit, with one barrier per group at a time: barriers share a queue with proposals.
-func (n *Node) handleSendCommit() {
-	busy := make([]sync.Mutex, len(n.host.Groups()))
-	n.host.Transport().Handle(callSendCommit, func(ctx context.Context, _ string, group uint32, _ []byte) ([]byte, error) {
-		g := n.host.Group(group)
+// HandleSendCommit serves CallSendCommit, with one barrier per group at a time: barriers share a queue with proposals.
+func (v *View) HandleSendCommit() {
+	busy := make([]sync.Mutex, len(v.Host.Groups()))
+	v.Host.Transport().Handle(CallSendCommit, func(ctx context.Context, _ string, group uint32, _ []byte) ([]byte, error) {
+		g := v.Host.Group(group)
 		if g == nil {
 			return nil, record.ErrNotFound
 		}

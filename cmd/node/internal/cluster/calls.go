@@ -1,0 +1,79 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/replication"
+)
+
+// Kinds of transport calls between nodes. A caller takes a kind that is not registered for an older release.
+const (
+	// CallIdentity answers with the node's incarnation: what founders without gossip tell each other.
+	CallIdentity = replication.FirstFreeKind + iota
+	// CallMember answers, at the leader of group 0, whether a replica is in any group.
+	CallMember
+	// CallCluster answers with the id of the cluster that the node belongs to, empty without one.
+	CallCluster
+	// CallBegun answers whether the node holds the first configuration of a cluster.
+	CallBegun
+	// CallMoved tells a node the Raft address of the caller, who hears no leader.
+	CallMoved
+	// CallAcceptClock tells a group's leader that the wall clocks are right.
+	CallAcceptClock
+	// CallGivenUp tells a node that its replica was given up by the caller.
+	CallGivenUp
+	// CallGroups answers with the number of groups that the node was given.
+	CallGroups
+	// CallReport answers with the groups that the node leads and whether it is stopping.
+	CallReport
+	// CallPending answers, at the leader of group 0, which change of voters the caller should wait for.
+	CallPending
+	// CallTransfer asks the leader of a group to transfer it.
+	CallTransfer
+
+	// CallClaim asks a group's new leader whether it serves yet; see ingress.Server.Claim.
+	CallClaim = replication.FirstFreeKind + 32
+	// CallWorkers asks a node for the next page of its workers; the payload is a round number. See
+	// ingress.Server.Workers.
+	CallWorkers = replication.FirstFreeKind + 33
+	// CallWake passes a page of workers to a group's new leader. See ingress.Server.WakeWorkers.
+	CallWake = replication.FirstFreeKind + 34
+	// CallGets passes a page of held direct gets to a group's new leader. See ingress.Server.ServeGets.
+	CallGets = replication.FirstFreeKind + 35
+	// CallReceived asks a node how many messages its ended subscriptions received. See ingress.Server.CountReceived.
+	CallReceived = replication.FirstFreeKind + 36
+	// CallHandover carries a page of a planned transfer; see ingress.Successors.
+	CallHandover = replication.FirstFreeKind + 39
+	// CallServing asks a node whether it leads a group and has subscribed to its subjects. The reply is "true" or
+	// "false".
+	CallServing = replication.FirstFreeKind + 40
+	// CallAPIStats asks a node how many API requests of an account it has answered. The payload is the account's name.
+	CallAPIStats = replication.FirstFreeKind + 44
+	// CallSendCommit asks a group's leader to append a barrier, which carries its commit index to the followers.
+	CallSendCommit = replication.FirstFreeKind + 45
+	// CallClusterInfo asks the leader of a group how it sees the replicas.
+	CallClusterInfo = replication.FirstFreeKind + 46
+	// CallBacklog asks a node for the backlog of its clients. The reply is a hub.Backlog.
+	CallBacklog = replication.FirstFreeKind + 60
+	// CallPauseClient carries a hub.ClientPause. The reply is empty.
+	CallPauseClient = replication.FirstFreeKind + 61
+	// CallAttached asks a node whether its uplinks are up. The reply is "true" or "false".
+	CallAttached = replication.FirstFreeKind + 70
+	// CallStreams asks the leader of a group for a page of its streams. See monitor.Source.Serve.
+	CallStreams = replication.FirstFreeKind + 80
+	// CallBarrier asks a group's leader to reply once it has applied every entry that it has proposed so far.
+	CallBarrier = replication.FirstFreeKind + 90
+	// CallPhase carries the caller's phase, and is answered with the receiver's.
+	CallPhase = replication.FirstFreeKind + 104
+)
+
+// CallTimeout bounds the wait for one peer.
+const CallTimeout = time.Second
+
+// Ask calls another node about the cluster as a whole, and waits at most CallTimeout.
+func (v *View) Ask(ctx context.Context, id string, kind uint8, payload []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
+	defer cancel()
+	return v.Host.Transport().Call(ctx, id, replication.Metadata, kind, payload)
+}

@@ -1,0 +1,217 @@
+package cluster
+
+import (
+	"encoding/json"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
+	"github.com/holdfast-mq/holdfast/discovery"
+	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/replication/membership"
+)
+
+// Intervals and bounds of the loops that change the membership.
+const (
+	// MembershipTick is the pause between two rounds of decisions and changes.
+	MembershipTick = 500 * time.Millisecond
+	// FastTick replaces MembershipTick while a node waits for a decision.
+	FastTick = 100 * time.Millisecond
+	// PollInterval is the pause between two checks of a condition that a start, a stop or a transfer waits for.
+	PollInterval = 25 * time.Millisecond
+	// ChangeTimeout bounds one change of a group's configuration.
+	ChangeTimeout = 10 * time.Second
+)
+
+// A View answers questions about the members of the cluster from this node's replicas and from gossip.
+type View struct {
+	Host  *replication.Host
+	Meta  *Meta
+	Peers *Peers
+
+	cfg *config.Settings
+	log *zap.Logger
+}
+
+// NewView returns the view from a host. It watches group 0 until tasks end.
+func NewView(cfg *config.Settings, host *replication.Host, peers *Peers, tasks *task.Group) *View {
+	return &View{Host: host, Meta: watchMeta(tasks, host, cfg.Logger), Peers: peers, cfg: cfg, log: cfg.Logger}
+}
+
+// Desired returns the row of the membership; without one, what group 0 has.
+func (v *View) Desired() (membership.Desired, uint64) {
+	var d membership.Desired
+	row, ok := v.Meta.Get(MembershipKey)
+	if ok && json.Unmarshal(row.Value, &d) == nil {
+		return d, row.Version
+	}
+	for _, m := range v.Host.Group(replication.Metadata).Status().Members {
+		if m.Voter {
+			d.Voters = append(d.Voters, m.Node)
+		}
+	}
+	slices.Sort(d.Voters)
+	return d, row.Version
+}
+
+// Leaving says whether the present incarnation of a node is to leave.
+func (v *View) Leaving(id string) bool {
+	row, ok := v.Meta.Get(LeavePrefix + id)
+	if !ok || len(row.Value) == 0 {
+		return ok
+	}
+	present := v.Replica(id, replication.Metadata)
+	return present == "" || present == string(row.Value) // nobody knows of another one
+}
+
+// Replica returns the replica that a node has now in a group, "" if nobody knows, or if that
+// one was given up: the node must come back with another one.
+func (v *View) Replica(id string, group uint32) string {
+	server := v.newestReplica(id, group)
+	if slices.Contains(v.Host.GivenUp(), server) {
+		return ""
+	}
+	return server
+}
+
+// newestReplica is the replica that was heard of last, "" if nobody knows. The registry knows those that replaced
+// damaged ones; gossip knows of a data directory that is a new one as a whole, of a node that is alive: what it
+// remembers of another one may be older than the registry. A founder that died before it registered may be known
+// from the first configuration alone.
+func (v *View) newestReplica(id string, group uint32) string {
+	if id == v.cfg.NodeID {
+		return v.Host.Group(group).Server()
+	}
+	row, at, err := replication.Row[replication.NodeRow](v.Host.Meta(), replication.NodeKey(id))
+	registered := ""
+	if err == nil && at.Version != 0 {
+		registered = row.Servers[group]
+	}
+	for _, m := range v.Peers.Members() {
+		if m.NodeID == id && m.Tags.Incarnations != "" &&
+			(registered == "" || m.Status == discovery.Alive && m.Tags.Incarnations != row.Incarnation) {
+			return id + "/" + m.Tags.Incarnations
+		}
+	}
+	for _, m := range v.Host.Group(group).Status().Members {
+		if registered == "" && m.Node == id {
+			return m.Server
+		}
+	}
+	return registered
+}
+
+// Configured returns the nodes in the local configuration of any group.
+func (v *View) Configured() map[string]bool {
+	ids := make(map[string]bool)
+	for _, g := range v.Host.Groups() {
+		for _, m := range g.Status().Members {
+			ids[m.Node] = true
+		}
+	}
+	return ids
+}
+
+// Voters counts the voters of a group.
+func (v *View) Voters(group uint32) int {
+	voters := 0
+	if g := v.Host.Group(group); g != nil {
+		for _, m := range g.Status().Members {
+			if m.Voter {
+				voters++
+			}
+		}
+	}
+	return voters
+}
+
+// FewestVoters is the number of voters of the group that has the fewest.
+func (v *View) FewestVoters() int {
+	fewest := v.Voters(replication.Metadata)
+	for _, g := range v.Host.Groups() {
+		fewest = min(fewest, v.Voters(g.ID()))
+	}
+	return fewest
+}
+
+// MissingInitialVoters are the founders that have not registered yet. One that died before it did is waited for until
+// another one is desired in its place, or an operator says that it leaves: it will be no voter then.
+func (v *View) MissingInitialVoters() []string {
+	row, ok := v.Meta.Get(InitialVotersKey)
+	if !ok {
+		return nil
+	}
+	var ids, missing []string
+	if err := json.Unmarshal(row.Value, &ids); err != nil {
+		return []string{"(unreadable list)"}
+	}
+	desired, version := v.Desired()
+	for _, id := range ids {
+		_, registered := v.Meta.Get(replication.NodeKey(id))
+		given := version != 0 && !desired.Has(id) || v.Leaving(id)
+		if !registered && !given {
+			missing = append(missing, id)
+		}
+	}
+	return missing
+}
+
+// Restoring reports whether the cluster still waits for its voters after a restore.
+func (v *View) Restoring() bool {
+	_, ok := v.Meta.Get(RestoredKey)
+	return ok
+}
+
+// ChangingVoters names a group whose voters are not the desired ones yet.
+func (v *View) ChangingVoters(desired membership.Desired, s *Survey) string {
+	for _, g := range v.Host.Groups() {
+		if !desired.Reached(s.Members(g)) {
+			return fmt.Sprintf("the voters of group %d are changing", g.ID())
+		}
+	}
+	return ""
+}
+
+// RaftAddr is where other nodes reach this node's replicas.
+func (v *View) RaftAddr() string {
+	if v.cfg.RaftAdvertise != "" {
+		return v.cfg.RaftAdvertise
+	}
+	if a := v.Host.Transport().Addr(); a != nil {
+		if _, ok := a.(*net.TCPAddr); ok {
+			return a.String()
+		}
+	}
+	return v.cfg.RaftListen
+}
+
+// HasReplica says whether a replica is in the configuration that it has.
+func HasReplica(st replication.Status, server string) bool {
+	return slices.ContainsFunc(st.Members, func(m replication.Member) bool { return m.Server == server })
+}
+
+// ReplicaStates are the members of a group as its leader sees them. One that it never contacted never answered it.
+func ReplicaStates(g *replication.Group, members []replication.Member, last uint64) []membership.Member {
+	progress := make(map[string]replication.Progress)
+	for _, p := range g.Progress() {
+		progress[p.Server] = p
+	}
+	var out []membership.Member
+	for _, m := range members {
+		mm := membership.Member{Server: m.Server, Node: m.Node, Voter: m.Voter}
+		if m.Server != g.Server() {
+			p, contacted := progress[m.Server]
+			if !contacted {
+				p.Contact = -1
+			}
+			mm.Behind, mm.Contact, mm.OutOfService = last-min(p.Match, last), p.Contact, p.OutOfService
+		}
+		out = append(out, mm)
+	}
+	return out
+}

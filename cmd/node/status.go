@@ -1,0 +1,26 @@
+package node
+
+import (
+	"context"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
+)
+
+// The bodies of the admin listener's replies about the cluster.
+type (
+	// MemberStatus is what a node knows of one node of the cluster: an element of /members.
+	MemberStatus = cluster.MemberStatus
+	// Availability is the body of /availability: which nodes reply now, and how many more may fail.
+	Availability = cluster.Availability
+	// Reachability is the state of one node, as seen from the node that was asked.
+	Reachability = cluster.Reachability
+	// GroupAvailability compares a group's healthy voters with the majority that it needs.
+	GroupAvailability = cluster.GroupAvailability
+	// StopCheck is the body of /ok-to-stop.
+	StopCheck = cluster.StopCheck
+	// AcceptedClock is the effect of /accept-clock on one group.
+	AcceptedClock = cluster.AcceptedClock
+)
+
+// Availability asks every node for its state, which takes up to a second.
+func (n *Node) Availability(ctx context.Context) Availability { return n.surveyor.Availability(ctx) }
