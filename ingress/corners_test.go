@@ -188,7 +188,7 @@ func TestDownLinkIsNotHammered(t *testing.T) {
 		n.pull("C", `{"batch":1000,"expires":300000000000}`)
 		before := n.w.group.applied()
 		pass(10 * time.Second)
-		tries, entries := n.srv.counts.deliveries.Load(), n.w.group.applied()-before
+		tries, entries := n.srv.Stats().Deliveries, n.w.group.applied()-before
 		if tries > 10_000 || entries > 100 {
 			t.Errorf("%d tries and %d entries in 10 s", tries, entries)
 		}

@@ -137,6 +137,18 @@ func (c *fakeConn) inject(m Msg) int {
 	return len(to)
 }
 
+// handler returns the handler of a subscription, to pass it a message that was in transit when it ended.
+func (c *fakeConn) handler(subject string) func(*Msg) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, s := range c.subs {
+		if s.subject == subject {
+			return s.h
+		}
+	}
+	return nil
+}
+
 // subjects lists what is subscribed, but for the API.
 func (c *fakeConn) subjects() []string {
 	c.mu.Lock()

@@ -198,7 +198,7 @@ func TestCallsInGroupZeroCountInTheBudget(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
 				n.stream(nil)
-				e := n.srv.engine(1)
+				e := n.engine()
 				cost := len(body) + leader.EventOverhead
 				held := func() (held int) {
 					goOn := n.stall()

@@ -31,8 +31,13 @@ type transferTest struct {
 
 func inTransfer(t *testing.T, f func(t *testing.T, x *transferTest)) {
 	t.Helper()
+	inTransferTo(t, nil, f)
+}
+
+func inTransferTo(t *testing.T, to Successors, f func(t *testing.T, x *transferTest)) {
+	t.Helper()
 	x := &transferTest{}
-	cfg := Config{AwaitSuccessor: func(ctx context.Context, group uint32, term uint64, pulls bool) error {
+	cfg := Config{Successors: to, AwaitSuccessor: func(ctx context.Context, group uint32, term uint64, pulls bool) error {
 		for !x.next.srv.Claim(group, term, pulls) {
 			if !scope.Sleep(ctx, time.Millisecond) {
 				return ctx.Err()
@@ -169,8 +174,9 @@ func publishThrough(reply string, nodes ...*node) {
 
 func TestTransferPassesPublishesOnInOrderWithOneReplyEach(t *testing.T) {
 	t.Parallel()
-	inTransfer(t, func(t *testing.T, x *transferTest) {
-		x.old.srv.cfg.Successors = directSuccessor{srv: x.next.srv}
+	to := &directSuccessor{}
+	inTransferTo(t, to, func(t *testing.T, x *transferTest) {
+		to.srv = x.next.srv
 		x.start()
 		publishThrough("during", x.old)
 		x.stepDown()
@@ -198,8 +204,9 @@ func TestTransferPassesPublishesOnInOrderWithOneReplyEach(t *testing.T) {
 
 func TestSuccessorThatMissedTheAnnouncementStoresNothingTwice(t *testing.T) {
 	t.Parallel()
-	inTransfer(t, func(t *testing.T, x *transferTest) {
-		x.old.srv.cfg.Successors = directSuccessor{srv: x.next.srv, deaf: true}
+	to := &directSuccessor{deaf: true}
+	inTransferTo(t, to, func(t *testing.T, x *transferTest) {
+		to.srv = x.next.srv
 		x.start()
 		x.stepDown()
 		publishThrough("between", x.old)

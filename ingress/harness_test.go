@@ -101,7 +101,7 @@ func (n *node) endTerm() {
 // stall stops the engine until the function returned is called.
 func (n *node) stall() (goOn func()) {
 	stop := make(chan struct{})
-	n.srv.engine(1).q.push(event{kind: evRun, fn: func(*engine) { <-stop }})
+	n.engine().Post(func() { <-stop })
 	synctest.Wait()
 	return func() {
 		close(stop)

@@ -47,7 +47,7 @@ func (s *Server) again(c *request.Call) {
 // rejectHeld answers a held request that an earlier leader may have executed. It waits for a valid lease, so that a
 // deposed leader's error does not overtake its successor's result.
 func (s *Server) rejectHeld(c *request.Call) {
-	if e := s.engine(c.Group); e != nil && e.Term.Check() != nil {
+	if e := s.engines.Engine(c.Group); e != nil && e.Term.Check() != nil {
 		s.held.Hold(c)
 		return
 	}
@@ -59,7 +59,7 @@ func (s *Server) leads(group uint32) bool {
 	if group == 0 {
 		return s.meta.Leading()
 	}
-	return s.engine(group) != nil
+	return s.engines.Engine(group) != nil
 }
 
 // holdForCreation keeps a copy of a request about a stream that this node's directory shows as being created. The leader

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage"
@@ -327,7 +326,7 @@ func TestDueRows(t *testing.T) {
 		n.endTerm()
 		b := n.w.node("n2", Config{})
 		b.lead() // nobody touches the stream
-		if b.srv.engine(1).byName[directory.Key{Account: "A", Name: "S"}].loaded {
+		if b.loadedStreams() != 0 {
 			t.Fatal("the stream is loaded at the start of a term")
 		}
 		pass(9 * time.Minute)

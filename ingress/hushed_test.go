@@ -3,8 +3,6 @@ package ingress
 import (
 	"testing"
 	"time"
-
-	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 )
 
 // TestRollupsInOneEnvelopeLeaveNothing: neither messages nor notes of those that left with the
@@ -25,8 +23,8 @@ func TestRollupsInOneEnvelopeLeaveNothing(t *testing.T) {
 			t.Fatalf("%d messages up to %d, want the last of 100", st.Msgs, st.LastSeq)
 		}
 		defer n.stall()()
-		if st := n.srv.engine(1).byName[directory.Key{Account: "A", Name: "S"}]; st.consumers.Hushed() != 0 {
-			t.Errorf("%d notes are left", st.consumers.Hushed())
+		if st := streamsOf(n.engine(), "byName")["S"]; st.consumers().Hushed() != 0 {
+			t.Errorf("%d notes are left", st.consumers().Hushed())
 		}
 	})
 }

@@ -95,7 +95,7 @@ func TestLeasesOutlastAnUplinkOutage(t *testing.T) {
 		down.Store(true)
 		pass(8 * time.Second)
 		down.Store(false)
-		n.srv.engine(1).Post(func() { n.srv.engine(1).streams[1].consumers.ExtendWindowsAfterOutage() })
+		n.withS(func(st engineStream) { st.consumers().ExtendWindowsAfterOutage() })
 		pass(4900 * time.Millisecond)
 		n.wantJobs()
 		pass(101 * time.Millisecond)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage"
@@ -384,11 +383,10 @@ func TestPublishToAStreamBeingDeleted(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.stream(nil)
-		e := n.srv.engine(1)
-		st := e.byName[directory.Key{Account: "A", Name: "S"}]
+		inTransit := n.hub.conn.handler("s.>")
 		must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
 		inbox := n.w.newInbox()
-		e.q.offer(event{kind: evPublish, stream: st, msg: &Msg{Subject: "s.a", Reply: inbox}, at: time.Now()}, 1)
+		inTransit(&Msg{Subject: "s.a", Reply: inbox})
 		wait()
 		n.wantError(inbox, jsapi.CodeStreamNotFound, "")
 	})

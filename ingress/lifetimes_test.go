@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/link"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -369,7 +370,7 @@ func (l *lifetimes) calm() {
 		l.call("STREAM.INFO."+name, "") // a stream that nobody touches may not know yet what is due
 	}
 	pass(20 * time.Second)
-	if e := l.n.srv.engine(1); e == nil || e.Planner.Err() != nil {
+	if e := l.n.engine(); e == nil || e.Planner.Err() != nil {
 		l.t.Fatalf("the engine has ended: %+v", e)
 	}
 }
@@ -497,14 +498,16 @@ func (l *lifetimes) end() {
 	n.wantAck(n.publish("s.a", "", "x"), `{"stream":"S","seq":1}`)
 	wantSeqs(l.t, n, n.pull("C", `{"batch":1,"expires":3000000000}`), 1)
 	pass(10 * time.Second)
-	e := n.srv.engine(1)
+	e := n.engine()
 	if held := e.Planner.Held(); held != 0 {
 		l.t.Errorf("%d bytes are held for nothing", held)
 	}
+	streams, names := len(streamsOf(e, "streams")), len(streamsOf(e, "byName"))
+	committed := field[*consumer.Scheduler](e, "consumers").Committed()
 	// The timers are those of the scan of due rows, of the consumer, and of the stream's.
-	if len(e.streams) != 1 || len(e.byName) != 1 || !e.consumers.Committed() || e.Timers.Len() > 3 {
+	if streams != 1 || names != 1 || !committed || e.Timers.Len() > 3 {
 		l.t.Errorf("%d streams, %d names and %d timers are kept; all committed: %v",
-			len(e.streams), len(e.byName), e.Timers.Len(), e.consumers.Committed())
+			streams, names, e.Timers.Len(), committed)
 	}
 	for inbox, what := range l.calls {
 		if got := n.hub.link.to(inbox); len(got) > 1 {

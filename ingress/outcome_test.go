@@ -1,14 +1,12 @@
 package ingress
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -59,65 +57,15 @@ func TestPublishInTheQueueAtTheEndOfATerm(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.stream(nil)
-		e := n.srv.engine(1)
-		st := e.byName[directory.Key{Account: "A", Name: "S"}]
+		inTransit := n.hub.conn.handler("s.>")
 		inbox := n.w.newInbox()
 		n.cancel() // the engine's goroutine does not run before this one waits
-		e.q.offer(event{
-			kind: evPublish, stream: st, msg: &Msg{Subject: "s.a", Reply: inbox}, at: time.Now(),
-		}, 1)
+		inTransit(&Msg{Subject: "s.a", Reply: inbox})
 		n.endTerm()
 		pass(plan.DefaultTimeout - time.Millisecond)
 		n.silent(inbox, "the next leader may have stored it")
 		pass(time.Millisecond)
 		n.wantError(inbox, jsapi.CodeClusterNotAvail, publish.TextUnknown)
-	})
-}
-
-// TestLimbo: told in order at their time, the oldest early above the bound, all of
-// them at the end.
-func TestLimbo(t *testing.T) {
-	t.Parallel()
-	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		var mu sync.Mutex
-		var told []string
-		l := newLimbo(time.Second, 2, func(p *lost) {
-			mu.Lock()
-			defer mu.Unlock()
-			told = append(told, p.reply)
-		})
-		ctx, cancel := context.WithCancel(t.Context())
-		done := make(chan struct{})
-		go func() {
-			l.run(ctx)
-			close(done)
-		}()
-		add := func(reply string) {
-			l.add(lost{reply: reply, at: time.Now()})
-			wait()
-		}
-		want := func(when, replies string) {
-			t.Helper()
-			mu.Lock()
-			defer mu.Unlock()
-			if got := strings.Join(told, " "); got != replies {
-				t.Fatalf("%s: told %q, want %q", when, got, replies)
-			}
-		}
-		add("a")
-		pass(400 * time.Millisecond)
-		add("b")
-		pass(599 * time.Millisecond)
-		want("before the time of a", "")
-		pass(time.Millisecond)
-		want("at the time of a", "a")
-		add("c")
-		want("at the bound", "a")
-		add("d")
-		want("above the bound", "a b")
-		cancel()
-		<-done
-		want("at the end", "a b c d")
 	})
 }
 

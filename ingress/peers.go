@@ -1,9 +1,21 @@
 package ingress
 
-// LeadersSubscribe reports whether this node's hub knows a leader's subscriptions for the first stream of each account.
-// A new route announces the accounts one by one, on several connections.
-func (s *Server) LeadersSubscribe() bool {
-	return s.watcher.LeadersSubscribe()
+// The methods in this file serve calls from other nodes. Config has the functions that make those calls.
+
+// Claim is called on a new leader by its predecessor, whose term was term. With pulls set, the predecessor promises
+// to account for all open pulls. Claim reports whether this node serves the group in a later term.
+func (s *Server) Claim(group uint32, term uint64, pulls bool) bool {
+	return s.engines.Claim(group, term, pulls)
+}
+
+// Handover takes a page that a leader sent through its Successors.
+func (s *Server) Handover(group uint32, payload []byte) error {
+	return s.engines.Handover(group, payload)
+}
+
+// WakeWorkers is called on a new leader with a page of the workers whose pulls its predecessor held.
+func (s *Server) WakeWorkers(group uint32, page []byte) error {
+	return s.engines.WakeWorkers(group, page)
 }
 
 // Workers returns the next page of this node's workers in a group, or nil after the last. A new round starts

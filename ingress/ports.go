@@ -21,6 +21,8 @@ type (
 	Account = ports.Account
 	// Receivers looks up the current subscriptions of this node's hub.
 	Receivers = ports.Receivers
+	// Successors carries the publishes of a planned transfer to the next leader.
+	Successors = ports.Successors
 	// Term is one leadership term of a group on this node.
 	Term = ports.Term
 	// Rows reads the applied rows that describe streams and consumers.

@@ -198,7 +198,7 @@ func (c *chaos) finish() {
 	n := c.leader()
 	n.term.set(func() { n.term.lease = true })
 	n.term.release()
-	if n.srv.engine(1).Planner.Err() != nil {
+	if n.engine().Planner.Err() != nil {
 		n.endTerm()
 		n.lead()
 	}

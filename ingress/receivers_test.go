@@ -195,7 +195,7 @@ func TestReconnectedLoopKeepsOnePull(t *testing.T) {
 		n.stream(nil)
 		n.consumer("C", nil)
 		l := &resubscribingLink{Link: n.hub.link}
-		n.srv.engine(1).Post(func() { n.srv.accounts.Get("A").Link = l })
+		n.engine().Post(func() { n.srv.accounts.Get("A").Link = l })
 		pullThrough("loop", loopPull, n)
 		l.again.Store("loop", true)
 		pullThrough("loop", loopPull, n)

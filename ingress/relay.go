@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/gob"
-	"hash/maphash"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,7 +12,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
-	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -31,8 +28,6 @@ const (
 	// attractAfter is how long a former leader keeps its subscription. If it is elected again within that time, the
 	// other nodes may not have noticed a change.
 	attractAfter = 5 * time.Second
-	// rememberFor and maxRemembered bound what a leader remembers to recognise a relayed get that it has received itself.
-	rememberFor, maxRemembered = 2 * time.Second, 1 << 18
 )
 
 // getRouter keeps direct gets away from the nodes that have no use for them. A get reaches the node of its client,
@@ -55,22 +50,13 @@ func (s *Server) routesGets() bool { return s.cfg.RelayGets != nil && s.cfg.Grou
 // routesGetsOf is false for an account without JetStream, whose requests the leader of group 0 rejects.
 func (s *Server) routesGetsOf(a *accounts.Account) bool { return a.JetStream && s.routesGets() }
 
-// apiSubjects are controlSubjects, with subjects that the routes carry if every node must receive the direct gets.
-func (s *Server) apiSubjects(a *accounts.Account) []string {
-	if s.routesGetsOf(a) {
-		return controlSubjects()
-	}
-	subjects := slices.DeleteFunc(controlSubjects(), func(s string) bool { return s == localGets })
-	return append(subjects, "DIRECT.GET.*", "DIRECT.GET.*.*", routedGets)
-}
-
 // attractGets subscribes to the gets of the other nodes while this node leads. They are handled by the subscription
 // to localGets, which receives whatever reaches this hub.
 func (s *Server) attractGets() {
 	r := &s.router
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if s.engine(relayGroup) == nil {
+	if s.engines.Engine(relayGroup) == nil {
 		if time.Since(r.led) >= attractAfter {
 			for _, cancel := range r.cancels {
 				cancel()
@@ -87,9 +73,9 @@ func (s *Server) attractGets() {
 			continue
 		}
 		for _, prefix := range s.accounts.APIPrefixes() {
-			cancel, err := a.Conn.Subscribe(prefix+"."+routedGets, func(*ports.Msg) {})
+			cancel, err := a.Conn.Subscribe(prefix+"."+routedGets, func(*Msg) {})
 			if err != nil {
-				s.log.Warn("cannot subscribe to direct gets", zap.String("account", a.Name), zap.Error(err))
+				s.cfg.Logger.Warn("cannot subscribe to direct gets", zap.String("account", a.Name), zap.Error(err))
 				continue
 			}
 			r.cancels = append(r.cancels, cancel)
@@ -100,7 +86,7 @@ func (s *Server) attractGets() {
 // relayedGet is a get on its way to a new leader.
 type relayedGet struct {
 	Account, Prefix string
-	Msg             *ports.Msg
+	Msg             *Msg
 }
 
 // relayHeld sends the next page of the held gets that the leader may have missed. It returns the time since which gets
@@ -157,11 +143,11 @@ func (s *Server) ServeGets(group uint32, page []byte) error {
 	if err := gob.NewDecoder(bytes.NewReader(page)).Decode(&gets); err != nil {
 		return err
 	}
-	e := s.engine(group)
+	e := s.engines.Engine(group)
 	if e == nil || !s.Serving(group) {
 		return record.ErrNotLeader
 	}
-	e.Post(e.seenGets.extend)
+	e.ExpectRelayedGets()
 	for _, g := range gets {
 		a := s.accounts.Get(g.Account)
 		if a == nil || g.Msg == nil {
@@ -174,36 +160,6 @@ func (s *Server) ServeGets(group uint32, page []byte) error {
 	return nil
 }
 
-// seenGets remembers the gets of a term for as long as other nodes may relay copies of them. It belongs to the engine's
-// goroutine.
-type seenGets struct {
-	until  time.Time
-	seed   maphash.Seed
-	hashes map[uint64]struct{} // nil after until
-}
-
-func (g *seenGets) extend() {
-	if g.until = time.Now().Add(rememberFor); g.hashes == nil {
-		g.seed, g.hashes = maphash.MakeSeed(), make(map[uint64]struct{})
-	}
-}
-
-// isCopy notes a get, and reports whether it is a relayed copy of one that was noted before.
-func (g *seenGets) isCopy(c *request.Call) bool {
-	relayed := c.Relayed
-	c.Relayed = false // it may come by again, after waiting
-	if g.hashes == nil || c.At.After(g.until) {
-		g.hashes = nil
-		return false
-	}
-	hash := maphash.Comparable(g.seed, [...]string{c.Account.Name, c.Msg.Subject, c.Msg.Reply, string(c.Msg.Data)})
-	_, seen := g.hashes[hash]
-	if len(g.hashes) < maxRemembered {
-		g.hashes[hash] = struct{}{}
-	}
-	return seen && relayed
-}
-
 // confirmAbsent dispatches a get again once this node's directory is current: a stream that it lacks may be new.
 func (s *Server) confirmAbsent(ctx context.Context, c *request.Call) {
 	if s.cfg.ReadIndex(ctx, 0) != nil {
@@ -212,4 +168,34 @@ func (s *Server) confirmAbsent(ctx context.Context, c *request.Call) {
 	}
 	c.Confirmed = true
 	s.dispatch(c) //nolint:contextcheck // the call outlives this task
+}
+
+// retryGets serves or relays the held gets, and forgets those that another leader received.
+func (s *Server) retryGets() {
+	if s.routesGets() {
+		s.attractGets()
+		s.retryGroupGets(relayGroup) // also without gets, to follow the leader
+		return
+	}
+	for _, group := range s.held.GroupsWithGets() {
+		s.retryGroupGets(group)
+	}
+}
+
+func (s *Server) retryGroupGets(group uint32) {
+	if e := s.engines.Engine(group); e != nil && e.Term.Check() == nil {
+		for _, c := range s.held.TakeGets(group, func(*request.Call) bool { return true }) {
+			s.dispatch(c)
+		}
+	}
+	leader, heard := s.meta.GroupLeader(group)
+	elsewhere, received := leader != "" && leader != s.cfg.Node, heard.Add(-request.SureAfter)
+	var since time.Time // earlier gets did not reach this leader
+	if s.routesGets() {
+		since, elsewhere = s.relayHeld(leader)
+	}
+	reached := func(c *request.Call) bool {
+		return elsewhere && !c.At.Before(since) && (c.Mine || !c.At.After(received))
+	}
+	s.held.SweepGets(group, reached)
 }

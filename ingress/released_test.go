@@ -37,7 +37,7 @@ func TestReleasedSubjectIsNotServed(t *testing.T) {
 		stop := make(chan struct{})
 		flushed, released := n.hub.conn.flushed(), 0
 		n.onRelease(func(stay []string) {
-			n.srv.engine(1).q.push(event{kind: evRun, fn: func(*engine) { <-stop }})
+			n.engine().Post(func() { <-stop })
 			released++
 			if got := n.hub.conn.subjects(); !slices.Equal(got, stay) {
 				t.Errorf("subscribed %v when all but %v are given up", got, stay)

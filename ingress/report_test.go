@@ -60,7 +60,7 @@ func TestReportMatchesTheAPIWithoutLoadingAStream(t *testing.T) {
 		n.failOver()
 
 		idle := n.report(ReportQuery{})
-		if n.srv.engine(1).streams[1].loaded {
+		if n.loadedStreams() != 0 {
 			t.Error("the report loaded the stream")
 		}
 		s := &idle.Streams[0]

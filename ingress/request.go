@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -28,7 +27,7 @@ func (s *Server) Request(ctx context.Context, account, subject string, body []by
 			fmt.Sprintf("account %q imports %s from another account", account, subject))
 	}
 	inbox, replies := replyPrefix+rand.Text(), make(chan []byte, 1)
-	cancel, err := a.Conn.Subscribe(inbox, func(m *ports.Msg) {
+	cancel, err := a.Conn.Subscribe(inbox, func(m *Msg) {
 		select {
 		case replies <- m.Data:
 		default:

@@ -7,9 +7,6 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
-	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
-	"github.com/holdfast-mq/holdfast/ingress/internal/pullwatch"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -17,7 +14,7 @@ import (
 
 // onAPI receives every API request of an account, on every node; it answers those
 // that this node has to, and holds those that nobody can answer yet.
-func (s *Server) onAPI(a *accounts.Account, prefix string, m *ports.Msg, at time.Time) {
+func (s *Server) onAPI(a *accounts.Account, prefix string, m *Msg, at time.Time) {
 	req, ok := jsapi.ParseRequest(prefix, m.Subject)
 	if m.Reply == "" && (!ok || req.Verb == jsapi.VerbDirectGet) || a.Imports(m.Subject) {
 		return
@@ -47,15 +44,9 @@ func (s *Server) dispatch(c *request.Call) {
 		return
 	}
 	c.Group = group
-	if e := s.engine(group); e != nil {
+	if e := s.engines.Engine(group); e != nil {
 		c.Mine = true
-		switch e.q.offer(event{kind: evAPI, call: c}, len(c.Msg.Data)+leader.EventOverhead) {
-		case full:
-			c.RejectOverloaded()
-		case closed:
-			s.held.Hold(c)
-		case taken:
-		}
+		e.Offer(c)
 		return
 	}
 	s.held.LeaveToLeader(c)
@@ -104,42 +95,4 @@ func (s *Server) toMeta(c *request.Call) {
 		return
 	}
 	s.held.LeaveToLeader(c)
-}
-
-// controlSubjects are the API subjects that every node listens on, without the
-// prefix: all but MSG.NEXT, which only a leader may attract.
-func controlSubjects() []string {
-	return []string{
-		"INFO",
-		"STREAM.>", localGets,
-		"CONSUMER.CREATE.>", "CONSUMER.DURABLE.CREATE.>", "CONSUMER.NAMES.>", "CONSUMER.LIST.>",
-		"CONSUMER.INFO.>", "CONSUMER.DELETE.>", "CONSUMER.PAUSE.>", "CONSUMER.RESET.>", "CONSUMER.UNPIN.>",
-		"CONSUMER.LEADER.>", "CONSUMER.PEER.>",
-	}
-}
-
-// openAccount connects the account and subscribes the control verbs.
-func (s *Server) openAccount(a *accounts.Account, hub Hub) error {
-	if err := a.Open(hub); err != nil || a.Silent {
-		return err
-	}
-	for _, prefix := range s.accounts.APIPrefixes() {
-		for _, verb := range s.apiSubjects(a) {
-			if _, err := a.Conn.Subscribe(prefix+"."+verb, func(m *ports.Msg) { s.onAPI(a, prefix, m, time.Now()) }); err != nil {
-				return err
-			}
-		}
-		for _, verb := range otherSubjects() {
-			if _, err := a.Conn.Subscribe(prefix+"."+verb, func(m *ports.Msg) { s.onOther(a, prefix, m) }); err != nil {
-				return err
-			}
-		}
-		if a.JetStream && s.cfg.CollectWorkers != nil {
-			watch := func(m *ports.Msg) { s.watcher.WatchPull(a, prefix, m) }
-			if _, err := a.Conn.Subscribe(prefix+pullwatch.NextPrefix+">", watch); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }

@@ -1,214 +1,51 @@
 package ingress
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"sync"
-	"sync/atomic"
-	"time"
-
-	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
-	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
+	"github.com/holdfast-mq/holdfast/ingress/internal/engine"
 	"github.com/holdfast-mq/holdfast/ingress/internal/metaapi"
 	"github.com/holdfast-mq/holdfast/ingress/internal/pace"
-	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/internal/pullwatch"
 	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
 	"github.com/holdfast-mq/holdfast/ingress/internal/republish"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/ingress/publish"
-	"github.com/holdfast-mq/holdfast/storage/record"
 )
-
-// Config is the configuration of a Server. Zero fields take the defaults.
-type Config struct {
-	// Node is this node's id, shown as leader in infos.
-	Node string
-	// Domain is the JetStream domain, if any.
-	Domain string
-	// Version is shown as _nats.ver.
-	Version string
-	// MinAck is the weakest ack level that any stream accepts. Default none.
-	MinAck jsapi.AckLevel
-	// QueueBytes bounds the events that wait for one group's engine. Default 64 MiB.
-	QueueBytes int
-	// HoldFor is how long a leader works on a request that waits for other commits. Default 4 s. A request that
-	// finds no leader waits for one at least 30 s.
-	HoldFor time.Duration
-	// HoldMax is how many requests may wait so. Default 1,024.
-	HoldMax int
-	// Groups is the number of event groups that new streams are spread over. Default 1.
-	Groups uint32
-	// MaxLoadedStreams is how many streams of a group stay in memory. Beyond it, idle ones are unloaded until their next
-	// use. 0 = no limit.
-	MaxLoadedStreams int
-	// Plan bounds the planners.
-	Plan plan.Config
-	// AgesTrusted says whether messages of a group may be deleted by age now; nil = always.
-	AgesTrusted func(group uint32) bool
-	// Now is the time that all nodes share, in nanoseconds since 1970; nil = this node's wall clock.
-	Now func() int64
-	// Open says whether streams may be created now; nil = always. A cluster that is
-	// still being founded answers 10008, so that nothing is acked on one disk of three.
-	Open func() bool
-	// FeatureLevel returns the feature level of the cluster. nil = clients may use every feature, and message IDs keep
-	// the format of level 1.
-	FeatureLevel func() int
-	// Full says whether this node has no room for new data: publishes and creates of streams are refused
-	// with 10023 then; acks, deletes, reads and consumers go on. nil = never.
-	Full func() bool
-	// Quotas are the limits at the start; see SetQuotas. nil = none.
-	Quotas *Quotas
-	// PeerAPIStats returns the sum of APIStats on the other nodes. nil = account info counts this node alone.
-	PeerAPIStats func(ctx context.Context, account string) jsapi.APIStats
-	// LeaderCluster is Cluster as the leader of the group sees it, on any node. nil = stream lists show no cluster.
-	LeaderCluster func(ctx context.Context, group uint32) *jsapi.ClusterInfo
-	// Voters is how many voters a group has; more replicas than that are refused. nil = 1.
-	Voters func(group uint32) int
-	// Resign asks that this node gives up the leadership of a group.
-	Resign func(group uint32)
-	// AwaitSuccessor returns once another term of the group serves, by calling Claim on its leader with these
-	// arguments. nil = Transfer does not wait for a successor.
-	AwaitSuccessor func(ctx context.Context, group uint32, term uint64, pulls bool) error
-	// PassWorkers calls WakeWorkers on the leader of a group. nil = the predecessor ends its pulls itself.
-	PassWorkers func(ctx context.Context, group uint32, page []byte) error
-	// Successors passes the publishes of a transfer to the next leader. nil = they get "outcome unknown".
-	Successors Successors
-	// RelayGets calls ServeGets on a node. nil = every node receives every direct get.
-	RelayGets func(ctx context.Context, node string, group uint32, page []byte) error
-	// CollectWorkers calls page, possibly concurrently, with everything that Workers returns on each node of a group,
-	// this one included. It keeps trying an unreachable node until ctx ends. nil = workers are not watched or woken.
-	CollectWorkers func(ctx context.Context, group uint32, page func([]byte))
-	// Subscribed reports whether this node's hub knows a subscriber of a subject. CollectWorkers requires it.
-	Subscribed func(account, subject string) bool
-	// Receivers finds the deliveries that reach nobody. nil = only Link.Interest is asked.
-	Receivers ports.Receivers
-	// AskReceived calls CountReceived on the other nodes of a group, and returns the replies that it got. nil = a delivery
-	// that reaches nobody on another node waits for its ack.
-	AskReceived func(ctx context.Context, group uint32, page []byte) [][]byte
-	// BehindUplink reports whether a reply subject belongs to a client of the servers that an account is attached to.
-	// nil = never.
-	BehindUplink func(account, subject string) bool
-	// Detached reports whether the uplink of an account is down. nil = never.
-	Detached func(account string) bool
-	// CheckSubject returns an error that names the limit if the hub would not accept a subscription. nil = it accepts all.
-	CheckSubject func(subject string) error
-	// RepliesWithoutLeader reports whether this node is the one that rejects the API requests which no leader takes.
-	// nil = such requests get no reply.
-	RepliesWithoutLeader func() bool
-	// Imported reports whether an account imports an API subject from another one, which replies to it. nil = never.
-	Imported func(account, subject string) bool
-	// Backlog returns how many bytes of deliveries may be sent until the next call, and the subscriptions that must get
-	// none because their connection is behind, by account; the empty name means any. nil = receivers are not measured.
-	Backlog func(ctx context.Context) (window int, slow map[string][]string)
-	// PauseClient stops reading, for the given time, from the client that subscribes to inbox+".*" on any node; 0 resumes
-	// it. Calls may overtake each other, and the one issued last counts. nil = clients are not paused.
-	PauseClient func(ctx context.Context, account, inbox string, issued time.Time, d time.Duration)
-	// StepDown moves the leadership of a group to a node, or to the best one if to is empty, for the step-down API.
-	// nil = step-downs are rejected.
-	StepDown func(ctx context.Context, group uint32, to string) error
-	// Cluster describes who holds a group, for infos; nil = this node alone.
-	Cluster func(group uint32) *jsapi.ClusterInfo
-	// ReadIndex returns when this replica of a group has applied what its leader had, under its
-	// lease, at the time of the call; nil = at once.
-	ReadIndex func(ctx context.Context, group uint32) error
-	// ObserveTurn is called with the duration of each turn of an engine, during which its group does nothing else.
-	ObserveTurn func(time.Duration)
-	// ObservePublish is called on an engine's goroutine for each successful PubAck, with the level that was reached and
-	// the time since the publish arrived.
-	ObservePublish func(jsapi.AckLevel, time.Duration)
-	Logger         *zap.Logger
-}
-
-// Defaults of Config.
-const (
-	DefaultQueueBytes = 64 << 20
-	DefaultHoldFor    = 4 * time.Second
-	DefaultHoldMax    = 1024
-)
-
-func (c *Config) setDefaults() error {
-	if c.Node == "" {
-		return fmt.Errorf("ingress: Node is empty; it must be the node id")
-	}
-	if c.Logger == nil {
-		return fmt.Errorf("ingress: Logger is nil; it must be set")
-	}
-	if c.CollectWorkers != nil && c.Subscribed == nil {
-		return errors.New("ingress: Subscribed is nil; CollectWorkers requires it")
-	}
-	if c.QueueBytes == 0 {
-		c.QueueBytes = DefaultQueueBytes
-	}
-	if c.HoldFor == 0 {
-		c.HoldFor = DefaultHoldFor
-	}
-	if c.HoldMax == 0 {
-		c.HoldMax = DefaultHoldMax
-	}
-	if c.Groups == 0 {
-		c.Groups = 1
-	}
-	if c.MinAck == jsapi.LevelUnset {
-		c.MinAck = jsapi.LevelNone
-	}
-	if c.Plan.Timeout == 0 {
-		c.Plan.Timeout = plan.DefaultTimeout
-	}
-	return nil
-}
 
 // Reader gives the applied state of a group on this node, leading or not.
-type Reader func(group uint32) ports.Store
+type Reader func(group uint32) Store
 
-// Server is the NATS side of one node.
+// Server is the NATS side of one node. It assembles the parts in ingress/internal and routes API requests to them.
 type Server struct {
-	cfg       Config
-	log       *zap.Logger
-	meta      ports.Meta
-	dir       *directory.Directory
-	rules     *metaapi.Rules
-	metaAPI   *metaapi.Service
-	quota     *quota.Ledger
-	accounts  *accounts.Set
-	scope     *scope.Scope
-	held      *request.Holder
-	clock     request.Clock
-	router    getRouter
-	live      liveGroups
-	unserved  sync.Map // *stream to a description; see UnservedSubjects
-	limbo     *limbo
-	pacer     *pace.Pacer
-	copies    *republish.Queue
-	watcher   *pullwatch.Watcher
-	closing   atomic.Bool
-	claims    sync.Map // group to the term whose leader ends its own pulls; see Claim
-	expected  handover.Expected
-	releasing sync.WaitGroup // terms that ended in a handoff and still owe replies
+	cfg      Config
+	meta     Meta
+	scope    *scope.Scope
+	dir      *directory.Directory
+	quota    *quota.Ledger
+	accounts *accounts.Set
+	pacer    *pace.Pacer
+	copies   *republish.Queue
+	held     *request.Holder
+	watcher  *pullwatch.Watcher
+	rules    *metaapi.Rules
+	metaAPI  *metaapi.Service
+	engines  *engine.Manager
 
-	mu struct {
-		sync.RWMutex
-		engines map[uint32]*engine
-	}
-	counts counters
+	live   liveGroups
+	router getRouter
 }
 
-// New connects every account of the hub and begins to serve. ctx bounds the start only.
-func New(cfg Config, hub ports.Hub, meta ports.Meta, read Reader) (*Server, error) {
+// New connects every account of the hub and begins to serve.
+func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
 	if err := cfg.setDefaults(); err != nil {
 		return nil, err
 	}
-	s := &Server{
-		cfg: cfg, log: cfg.Logger, meta: meta, dir: directory.New(meta),
-		scope: scope.New(),
-	}
+	s := &Server{cfg: cfg, meta: meta, scope: scope.New(), dir: directory.New(meta)}
+	s.quota = quota.NewLedger(cfg.Groups, func(group uint32) quota.Replica { return read(group) }, cfg.Logger)
+	s.quota.SetLimits(cfg.Quotas)
 	s.accounts = accounts.NewSet(accounts.Config{
 		Domain: cfg.Domain, Receivers: cfg.Receivers, AsksReceived: cfg.AskReceived != nil, Imported: cfg.Imported,
 		BehindUplink: cfg.BehindUplink, Detached: cfg.Detached, Backlog: cfg.Backlog, Log: cfg.Logger,
@@ -219,27 +56,15 @@ func New(cfg Config, hub ports.Hub, meta ports.Meta, read Reader) (*Server, erro
 		Node: cfg.Node, HoldFor: cfg.HoldFor, HoldMax: cfg.HoldMax, RepliesWithoutLeader: cfg.RepliesWithoutLeader,
 		RelaysGets: s.routesGets(),
 	}, meta)
-	s.clock = request.Clock{Now: cfg.Now, HoldFor: cfg.HoldFor}
 	s.watcher = pullwatch.New(pullwatch.Config{
 		Enabled: cfg.CollectWorkers != nil, Groups: cfg.Groups, HoldFor: cfg.HoldFor, FeatureLevel: cfg.FeatureLevel,
 		ReadIndex: cfg.ReadIndex, PassWorkers: cfg.PassWorkers, Subscribed: cfg.Subscribed, Receivers: cfg.Receivers,
 		Meta: meta, Dir: s.dir, Accounts: s.accounts, Scope: s.scope, Log: cfg.Logger,
 	})
-	s.limbo = newLimbo(time.Duration(cfg.Plan.Timeout), DefaultLimboMax, s.tellLost)
-	s.mu.engines = make(map[uint32]*engine)
-	s.quota = quota.NewLedger(cfg.Groups, func(group uint32) quota.Replica { return read(group) }, cfg.Logger)
-	s.quota.SetLimits(cfg.Quotas)
-	s.rules = &metaapi.Rules{
-		Node: cfg.Node, Features: cfg.FeatureLevel, CheckSubject: cfg.CheckSubject, CountVoters: cfg.Voters,
-		DescribeCluster: cfg.Cluster, StepDowns: cfg.StepDown != nil, Dir: s.dir, Quota: s.quota,
-	}
-	s.metaAPI = metaapi.New(metaapi.Config{
-		Domain: cfg.Domain, Groups: cfg.Groups, HoldFor: cfg.HoldFor, Open: cfg.Open, Full: cfg.Full,
-		ReadIndex: cfg.ReadIndex, PeerAPIStats: cfg.PeerAPIStats, LeaderCluster: cfg.LeaderCluster,
-		ConfirmAbsent: s.confirmAbsent, Read: read,
-		Meta: meta, Dir: s.dir, Quota: s.quota, Rules: s.rules, Held: s.held, Clock: s.clock, Scope: s.scope, Log: cfg.Logger,
-	})
-	s.dir.SetAdmission(s.metaAPI.Admit)
+	clock := request.Clock{Now: cfg.Now, HoldFor: cfg.HoldFor}
+	s.buildMetaAPI(clock, read)
+	s.buildEngines(clock)
+
 	s.scope.Go(func() { s.quota.Run(s.scope.Ctx) })
 	for _, a := range s.accounts.All() {
 		if err := s.openAccount(a, hub); err != nil {
@@ -251,99 +76,50 @@ func New(cfg Config, hub ports.Hub, meta ports.Meta, read Reader) (*Server, erro
 	s.scope.Go(func() { s.copies.Run(s.scope.Ctx) })
 	s.scope.Go(func() { s.pacer.Run(s.scope.Ctx) })
 	s.watcher.Start()
-	s.scope.Go(func() { s.limbo.run(s.scope.Ctx) })
 	return s, nil
 }
 
-// Lead serves one leadership term of a group; it returns when ctx has ended and
-// everything that it began has ended too. If it can not go on, because the state was
-// not read, say, what waits is answered and the group given away; if nobody takes it,
-// it is served anew.
-func (s *Server) Lead(ctx context.Context, group uint32, term ports.Term, store ports.Store) {
-	for again := true; again; {
-		s.quota.BeginTerm()
-		e := newEngine(ctx, s, group, term, store)
-		s.mu.Lock()
-		s.mu.engines[group] = e
-		s.mu.Unlock()
-		s.attractGets()
-		err := e.run()
-		s.quota.EndTerm(group)
-		s.mu.Lock()
-		if s.mu.engines[group] == e {
-			delete(s.mu.engines, group)
-		}
-		s.mu.Unlock()
-		again = err != nil && s.giveAway(ctx, e, err)
+func (s *Server) buildMetaAPI(clock request.Clock, read Reader) {
+	cfg := &s.cfg
+	s.rules = &metaapi.Rules{
+		Node: cfg.Node, Features: cfg.FeatureLevel, CheckSubject: cfg.CheckSubject, CountVoters: cfg.Voters,
+		DescribeCluster: cfg.Cluster, StepDowns: cfg.StepDown != nil, Dir: s.dir, Quota: s.quota,
 	}
+	s.metaAPI = metaapi.New(metaapi.Config{
+		Domain: cfg.Domain, Groups: cfg.Groups, HoldFor: cfg.HoldFor, Open: cfg.Open, Full: cfg.Full,
+		ReadIndex: cfg.ReadIndex, PeerAPIStats: cfg.PeerAPIStats, LeaderCluster: cfg.LeaderCluster,
+		ConfirmAbsent: s.confirmAbsent, Read: read,
+		Meta: s.meta, Dir: s.dir, Quota: s.quota, Rules: s.rules, Held: s.held, Clock: clock, Scope: s.scope, Log: cfg.Logger,
+	})
+	s.dir.SetAdmission(s.metaAPI.Admit)
 }
 
-// resignEvery is the pause between two tries to give a group away.
-const resignEvery = 5 * time.Second
-
-// giveAway ends the term from within: what an engine can not plan, the next leader's can. It says whether there is
-// none after a while, and nothing is in flight any more that the engine proposed.
-func (s *Server) giveAway(ctx context.Context, e *engine, why error) bool {
-	if errors.Is(why, record.ErrNotLeader) || errors.Is(why, record.ErrUnknownOutcome) {
-		e.Log.Info("term is ending", zap.Error(why))
-	} else {
-		e.Log.Error("the group's leader cannot continue; transferring leadership", zap.Error(why))
-	}
-	t := time.NewTicker(resignEvery)
-	defer t.Stop()
-	for {
-		if e.Term.Check() == nil {
-			s.resign(e.group)
-		}
-		select {
-		case <-ctx.Done():
-			return false
-		case <-t.C:
-		}
-		if e.Term.Check() == nil && e.Term.Barrier(ctx) == nil {
-			e.Log.Warn("leadership was not transferred; resuming as leader")
-			return true
-		}
-	}
+func (s *Server) buildEngines(clock request.Clock) {
+	cfg := &s.cfg
+	s.engines = engine.NewManager(engine.Config{
+		Domain: cfg.Domain, Version: cfg.Version, MinAck: cfg.MinAck, QueueBytes: cfg.QueueBytes, HoldFor: cfg.HoldFor,
+		Groups: cfg.Groups, MaxLoadedStreams: cfg.MaxLoadedStreams, Plan: cfg.Plan, LimboMax: DefaultLimboMax,
+		RelaysGets: s.routesGets(), AgesTrusted: cfg.AgesTrusted, FeatureLevel: cfg.FeatureLevel, Full: cfg.Full,
+		Detached: cfg.Detached, Receivers: cfg.Receivers, ReadIndex: cfg.ReadIndex, Resign: cfg.Resign,
+		StepDown: cfg.StepDown, AwaitSuccessor: cfg.AwaitSuccessor, Successors: cfg.Successors,
+		CollectWorkers: cfg.CollectWorkers, AskReceived: cfg.AskReceived, PauseClient: cfg.PauseClient,
+		OnLead: s.attractGets, ObserveTurn: cfg.ObserveTurn, ObservePublish: cfg.ObservePublish,
+	}, engine.Parts{
+		Meta: s.meta, Dir: s.dir, Quota: s.quota, Accounts: s.accounts, Held: s.held, Clock: clock, Rules: s.rules,
+		MetaAPI: s.metaAPI, Watcher: s.watcher, Copies: s.copies, Pacer: s.pacer, Scope: s.scope, Log: cfg.Logger,
+	})
 }
 
-func (s *Server) engine(group uint32) *engine {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.engines[group]
-}
+// Quotas are the JetStream limits of the accounts and of the server. Note that a byte limit of 0 allows nothing.
+type Quotas = quota.Limits
 
-func (s *Server) resign(group uint32) {
-	if s.cfg.Resign != nil {
-		s.cfg.Resign(group)
-	}
-}
-
-func (s *Server) agesTrusted(group uint32) bool {
-	return s.cfg.AgesTrusted == nil || s.cfg.AgesTrusted(group)
-}
-
-// Drain says that the node is shutting down: what ends from now on ends with
-// "Server Shutdown".
-func (s *Server) Drain() { s.closing.Store(true) }
+// SetQuotas replaces Config.Quotas. Streams, consumers and messages that exceed the new limits are kept.
+func (s *Server) SetQuotas(q *Quotas) { s.quota.SetLimits(q) }
 
 // Close ends everything; terms must have ended before.
 func (s *Server) Close() {
-	s.releasing.Wait()
+	s.engines.Wait()
 	s.accounts.CloseConns() // nothing comes in from here on
 	s.scope.Close()         // their answers still leave
 	s.accounts.CloseLinks()
-}
-
-// unplanned puts a publish that came without a valid lease, or was not planned when
-// its term ended, into limbo.
-func (s *Server) unplanned(ev *event) {
-	if ev.msg.Reply != "" {
-		s.limbo.add(lost{acct: ev.stream.acct, reply: ev.msg.Reply, stream: ev.stream.name, at: ev.at})
-	}
-}
-
-func (s *Server) tellLost(p *lost) {
-	e := jsapi.WithText(jsapi.CodeClusterNotAvail, publish.TextUnknown)
-	p.acct.Send(p.reply, nil, jsapi.AppendPubError(nil, p.stream, e))
 }

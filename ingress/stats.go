@@ -1,21 +1,12 @@
 package ingress
 
 import (
-	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/conn"
-	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/internal/metaapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
-
-// counters are counted where the event happens.
-type counters struct {
-	publishes, answers, deliveries, acks, pulls atomic.Uint64
-	unknownHeaders, unloads                     atomic.Uint64
-	firings                                     maintenance.Firings
-}
 
 // Stats are counts since New, and what waits now. They are of this node only.
 type Stats struct {
@@ -39,23 +30,16 @@ type Stats struct {
 
 // Stats returns the counters.
 func (s *Server) Stats() Stats {
-	c := &s.counts
+	e := s.engines.Stats()
 	out := Stats{
-		Publishes: c.publishes.Load(), Answers: c.answers.Load(), Deliveries: c.deliveries.Load(),
-		Acks: c.acks.Load(), Pulls: c.pulls.Load(),
-		UnknownHeaders: c.unknownHeaders.Load(), Unloads: c.unloads.Load(),
+		Publishes: e.Publishes, Answers: e.Answers, Deliveries: e.Deliveries, Acks: e.Acks, Pulls: e.Pulls,
+		UnknownHeaders: e.UnknownHeaders, Unloads: e.Unloads, QueuedBytes: e.QueuedBytes, Held: s.held.Len(),
 	}
 	for _, a := range s.accounts.All() {
 		n := a.Counts()
 		out.Requests += n.Requests
 		out.Errors += n.Errors
 		out.Refused += n.Rejected
-	}
-	out.Held = s.held.Len()
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	for _, e := range s.mu.engines {
-		out.QueuedBytes += e.q.size()
 	}
 	return out
 }
@@ -80,4 +64,15 @@ func (s *Server) Republished() (sent, dropped uint64) {
 // APIStats counts the API requests of an account that this node has answered since it started.
 func (s *Server) APIStats(account string) jsapi.APIStats {
 	return metaapi.APIStats(s.accounts.Get(account))
+}
+
+// Firings returns how many firings of schedules stored a message under this node's leadership, and how many were
+// skipped: as duplicates of a unique job, or because the stream rejected the message.
+func (s *Server) Firings() (stored, duplicate, rejected uint64) {
+	return s.engines.Firings()
+}
+
+// UnservedSubjects describes each stream led by this node that has a subject which cannot be subscribed.
+func (s *Server) UnservedSubjects() []string {
+	return s.engines.UnservedSubjects()
 }

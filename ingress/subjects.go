@@ -1,36 +1,75 @@
 package ingress
 
 import (
-	"fmt"
 	"slices"
+	"strings"
+	"time"
 
-	"go.uber.org/zap"
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
+	"github.com/holdfast-mq/holdfast/ingress/internal/pullwatch"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// subscribable returns the subjects that can be subscribed, and records the others for UnservedSubjects. A stream has
-// such subjects if it was created under higher limits or by an earlier release.
-func (st *stream) subscribable(subjects []string) []string {
-	srv := st.e.srv
-	err := srv.rules.CheckSubjects(subjects...)
-	if err == nil {
-		srv.unserved.Delete(st)
-		return subjects
+// controlSubjects are the API subjects that every node listens on, without the
+// prefix: all but MSG.NEXT, which only a leader may attract.
+func controlSubjects() []string {
+	return []string{
+		"INFO",
+		"STREAM.>", localGets,
+		"CONSUMER.CREATE.>", "CONSUMER.DURABLE.CREATE.>", "CONSUMER.NAMES.>", "CONSUMER.LIST.>",
+		"CONSUMER.INFO.>", "CONSUMER.DELETE.>", "CONSUMER.PAUSE.>", "CONSUMER.RESET.>", "CONSUMER.UNPIN.>",
+		"CONSUMER.LEADER.>", "CONSUMER.PEER.>",
 	}
-	text := fmt.Sprintf("stream %q of account %q does not receive on all its subjects: %v; update or delete the stream",
-		st.name, st.acct.Name, err)
-	if _, known := srv.unserved.Swap(st, text); !known {
-		st.e.Log.Warn("skipping a stream subject that cannot be subscribed", zap.String("stream", st.name), zap.Error(err))
-	}
-	return slices.DeleteFunc(slices.Clone(subjects), func(s string) bool { return srv.rules.CheckSubjects(s) != nil })
 }
 
-// UnservedSubjects describes each stream led by this node that has a subject which cannot be subscribed.
-func (s *Server) UnservedSubjects() []string {
-	var out []string
-	s.unserved.Range(func(_, text any) bool {
-		out = append(out, fmt.Sprint(text))
-		return true
-	})
-	slices.Sort(out)
-	return out
+// apiSubjects are controlSubjects, with subjects that the routes carry if every node must receive the direct gets.
+func (s *Server) apiSubjects(a *accounts.Account) []string {
+	if s.routesGetsOf(a) {
+		return controlSubjects()
+	}
+	subjects := slices.DeleteFunc(controlSubjects(), func(s string) bool { return s == localGets })
+	return append(subjects, "DIRECT.GET.*", "DIRECT.GET.*.*", routedGets)
+}
+
+// openAccount connects the account and subscribes the control verbs.
+func (s *Server) openAccount(a *accounts.Account, hub Hub) error {
+	if err := a.Open(hub); err != nil || a.Silent {
+		return err
+	}
+	for _, prefix := range s.accounts.APIPrefixes() {
+		for _, verb := range s.apiSubjects(a) {
+			if _, err := a.Conn.Subscribe(prefix+"."+verb, func(m *Msg) { s.onAPI(a, prefix, m, time.Now()) }); err != nil {
+				return err
+			}
+		}
+		for _, verb := range otherSubjects() {
+			if _, err := a.Conn.Subscribe(prefix+"."+verb, func(m *Msg) { s.onOther(a, prefix, m) }); err != nil {
+				return err
+			}
+		}
+		if a.JetStream && s.cfg.CollectWorkers != nil {
+			watch := func(m *Msg) { s.watcher.WatchPull(a, prefix, m) }
+			if _, err := a.Conn.Subscribe(prefix+pullwatch.NextPrefix+">", watch); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// otherSubjects catch the API subjects that controlSubjects do not, so that they get an error instead of "no
+// responders". They stop at four tokens, because a fifth would bring every pull request to every node.
+func otherSubjects() []string { return []string{"*", "*.*", "*.*.*", "*.*.*.*", "ACCOUNT.*.*.*.>"} }
+
+// onOther handles a request on one of otherSubjects, unless another subscription receives it too.
+func (s *Server) onOther(a *accounts.Account, prefix string, m *Msg) {
+	verb := strings.TrimPrefix(m.Subject, prefix+".")
+	if strings.HasPrefix(verb, "$") {
+		return // PREFIX.$KV.> matches an import of the whole API as well as its own, and the stream replies
+	}
+	if slices.ContainsFunc(controlSubjects(), func(filter string) bool { return jsapi.SubjectMatches(filter, verb) }) ||
+		a.JetStream && s.cfg.CollectWorkers != nil && strings.HasPrefix(m.Subject, prefix+pullwatch.NextPrefix) {
+		return
+	}
+	s.onAPI(a, prefix, m, time.Now())
 }

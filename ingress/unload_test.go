@@ -6,25 +6,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
-
-// withS runs f on the engine with stream S.
-func (n *node) withS(f func(*stream)) {
-	e := n.srv.engine(1)
-	e.Post(func() { f(e.byName[directory.Key{Account: "A", Name: "S"}]) })
-	wait()
-}
 
 // unloadS unloads S if that is safe, however recently it was used, and reports whether S is unloaded.
 func (n *node) unloadS() (unloaded bool) {
 	for range 2 { // the first attempt may record a cursor
-		n.withS(func(st *stream) {
-			if st.loaded && st.quiesce() {
-				st.unload()
+		n.withS(func(st engineStream) {
+			if st.loaded() && st.Quiesce() {
+				st.Unload()
 			}
-			unloaded = !st.loaded && st.loading == nil
+			unloaded = !st.loaded() && !st.loading()
 		})
 	}
 	return unloaded
@@ -38,10 +30,10 @@ func (n *node) mustUnloadS() {
 }
 
 func (n *node) loadedStreams() (count int) {
-	e := n.srv.engine(1)
+	e := n.engine()
 	e.Post(func() {
-		for _, st := range e.streams {
-			if st.loaded {
+		for _, st := range streamsOf(e, "streams") {
+			if st.loaded() {
 				count++
 			}
 		}
@@ -236,9 +228,9 @@ func TestReportsFollowAStreamThroughUnloads(t *testing.T) {
 			}
 		}
 		n.state()
-		n.withS(func(st *stream) { // an unload between two steps of a report
-			probe := st.consumers.Probes()[0]
-			st.unload()
+		n.withS(func(st engineStream) { // an unload between two steps of a report
+			probe := st.consumers().Probes()[0]
+			st.Unload()
 			if info, _ := probe.Read(0); probe.Gone() || info.NumPending != 3 {
 				t.Errorf("gone: %v, pending: %d; want false and 3", probe.Gone(), info.NumPending)
 			}

@@ -157,3 +157,12 @@ type Meta interface {
 	// this node last heard of it as the leader, if it is another one.
 	GroupLeader(group uint32) (node string, heard time.Time)
 }
+
+// Successors carries the publishes of a planned transfer to the next leader. Both methods call Server.Handover with the
+// page on other nodes.
+type Successors interface {
+	// Announce sends a page to the other voters of a group. It waits only briefly for them.
+	Announce(ctx context.Context, group uint32, page []byte)
+	// Pass sends a page to the leader of a group.
+	Pass(ctx context.Context, group uint32, page []byte) error
+}

@@ -1,0 +1,196 @@
+package engine
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/metaapi"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Offer queues an API request about a live stream of the engine's group. It may be called from any goroutine.
+func (e *Engine) Offer(c *request.Call) {
+	switch e.q.offer(event{kind: evAPI, call: c}, len(c.Msg.Data)+leader.EventOverhead) {
+	case full:
+		c.RejectOverloaded()
+	case closed:
+		e.mgr.Held.Hold(c)
+	case taken:
+	}
+}
+
+// api answers an API request about a live stream of this group.
+func (e *Engine) api(c *request.Call) {
+	switch {
+	case e.awaitUnacked(c):
+	case c.Req.Verb == jsapi.VerbDirectGet:
+		e.directGet(c)
+	default:
+		e.jsonCall(c)
+	}
+}
+
+// jsonCall is api for the requests whose reply is JSON.
+func (e *Engine) jsonCall(c *request.Call) {
+	if !e.mayExecute(c) {
+		e.mgr.Held.Hold(c)
+		return
+	}
+	ac := e.mgr.Held.Fenced(c, e.Term.Check)
+	e.reads.meter(c, ac)
+	ac.Resubmit = func() bool { return e.ctx.Err() != nil && e.mgr.Held.HoldIfYoung(c) }
+	if bad := e.mgr.Rules.Precheck(ac, e.group); bad != nil {
+		ac.Error(bad)
+		return
+	}
+	st := e.live(c)
+	switch {
+	case st != nil:
+		if !e.await(st, &event{kind: evAPI, call: c}) && !e.awaitInterest(st, c) {
+			e.streamCall(st, c, ac)
+		}
+	case e.Planner.Err() != nil: // it can not be read here; the next leader can
+		e.mgr.Held.Hold(c)
+	case c.Req.Verb == jsapi.VerbStreamCreate:
+		e.mgr.MetaAPI.Submit(c) // it is being deleted, and the leader of group 0 took it for live, too
+	default:
+		metaapi.RejectMissingStream(ac)
+	}
+}
+
+// streamCall answers an API request about a loaded stream.
+func (e *Engine) streamCall(st *stream, c *request.Call, ac *api.Call) {
+	switch c.Req.Verb {
+	case jsapi.VerbStreamCreate:
+		e.mgr.Rules.AnswerCreate(ac, e.view(st), &st.Row, e.Wall())
+	case jsapi.VerbStreamUpdate:
+		e.updateStream(st, c, ac)
+	case jsapi.VerbStreamDelete:
+		e.deleteStream(st, c, ac)
+	case jsapi.VerbStreamInfo:
+		e.streamInfo(st, ac)
+	case jsapi.VerbStreamMsgGet:
+		api.Get(ac, st.Plan())
+	case jsapi.VerbStreamMsgDelete:
+		if op := api.NewMsgDelete(ac, st.lookup); op != nil {
+			st.SubmitCall(op, ac)
+		}
+	case jsapi.VerbStreamPurge:
+		e.purge(st, c, ac)
+	case jsapi.VerbStreamRedrive:
+		e.redrive(st, c, ac)
+	case jsapi.VerbStreamRelease:
+		st.consumers.Release(ac)
+	case jsapi.VerbStreamImport:
+		e.importStream(st, ac)
+	default:
+		e.otherCall(st, ac)
+	}
+}
+
+// otherCall answers the calls about the consumers and the leader of a stream.
+func (e *Engine) otherCall(st *stream, ac *api.Call) {
+	if st.consumers.Call(ac) {
+		return
+	}
+	switch ac.Req.Verb {
+	case jsapi.VerbStreamLeaderStepdown, jsapi.VerbConsumerLeaderStepdown:
+		e.stepDown(st, ac)
+	default:
+	}
+}
+
+func (e *Engine) purge(st *stream, c *request.Call, ac *api.Call) {
+	env := st.purgeEnv()
+	env.Reply, env.Deadline = c.Msg.Reply, e.mgr.Clock.Deadline(c.At)
+	if op := api.NewPurge(ac, env); op != nil {
+		st.SubmitCall(op, ac)
+	}
+}
+
+// live returns the stream that a call names, loaded or loading, nil if it does not live. The directory
+// may know it before this engine has looked.
+func (e *Engine) live(c *request.Call) *stream {
+	for range 2 {
+		st := e.byName[directory.Key{Account: c.Account.Name, Name: c.Req.Stream}]
+		if st != nil && !st.Gone && st.Row.Phase == record.StreamLive && (e.load(st) || st.loading != nil) {
+			return st
+		}
+		e.syncDirectory()
+	}
+	return nil
+}
+
+func (e *Engine) streamInfo(st *stream, ac *api.Call) {
+	var req jsapi.StreamInfoRequest
+	if bad := jsapi.DecodeOptional(ac.Body, &req); bad != nil {
+		ac.Error(bad)
+		return
+	}
+	info := e.view(st).Info(e.Wall())
+	info.Holdfast = st.ignored.notes()
+	ac.AnswerFrom(st.Plan(), func(s *plan.Stream) any {
+		info.State = api.State(s.Applied(), info.State.Consumers)
+		page := api.Details(s, &req, &info.State)
+		return jsapi.StreamInfoResponse{Response: jsapi.NewResponse(ac.Req.Verb), Paged: page, StreamInfo: info}
+	})
+}
+
+// callTask works on an API call on another goroutine. It counts in the group's budget
+// until that has ended. It is false, and the call is answered, if there is no room.
+func (e *Engine) callTask(ac *api.Call, f func()) bool {
+	size := len(ac.Body) + leader.EventOverhead
+	if !e.Planner.Admit(size) {
+		ac.Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
+		return false
+	}
+	ac.Fence = nil // what it says of group 0 rests on what is applied
+	e.tasks.Go(func() {
+		f()
+		e.q.push(event{kind: evRun, fn: func(e *Engine) { e.Planner.Release(size) }})
+	})
+	return true
+}
+
+// stepDown answers LEADER.STEPDOWN of a stream or a consumer. Both move the whole group.
+func (e *Engine) stepDown(st *stream, ac *api.Call) {
+	var req jsapi.StepdownRequest
+	if bad := jsapi.DecodeOptional(ac.Body, &req); bad != nil {
+		ac.Error(bad)
+		return
+	}
+	if ac.Req.Consumer != "" && !st.consumers.Has(ac.Req.Consumer) {
+		ac.Error(jsapi.NewError(jsapi.CodeConsumerNotFound))
+		return
+	}
+	var to jsapi.Placement
+	if req.Placement != nil {
+		to = *req.Placement
+	}
+	if to.Cluster != "" || len(to.Tags) > 0 {
+		ac.Error(jsapi.WithText(jsapi.CodeBadRequest,
+			"placement by cluster or tags is not supported by Holdfast; name a node in placement.preferred"))
+		return
+	}
+	ac.Fence = nil // the reply follows the end of the term
+	if len(e.stepDowns) == cap(e.stepDowns) {
+		ac.Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
+		return
+	}
+	e.stepDowns <- struct{}{}
+	mgr := e.mgr
+	mgr.Scope.Go(func() {
+		defer func() { <-e.stepDowns }()
+		if err := mgr.cfg.StepDown(mgr.Scope.Ctx, e.group, to.Preferred); err != nil {
+			ac.Error(jsapi.WithText(jsapi.CodeClusterNotAvail, "leadership was not transferred: "+err.Error()))
+			return
+		}
+		ac.Answer(jsapi.SuccessResponse{Response: jsapi.NewResponse(ac.Req.Verb), Success: true})
+	})
+}
+
+// maxStepDowns bounds the step-downs of one group that are in progress.
+const maxStepDowns = 64

@@ -1,0 +1,88 @@
+package engine
+
+import (
+	"fmt"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/deadletter"
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// rejectPublishes returns the error that every publish to a stream gets, or nil if the stream accepts publishes.
+func rejectPublishes(cfg *jsapi.StreamConfig) *jsapi.Error {
+	if cfg.DeadLetterFor() == "" {
+		return nil
+	}
+	return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(
+		"a dead-letter stream (%s) accepts no publishes; publish to its job queue %q",
+		jsapi.MetaDeadLetterFor, cfg.DeadLetterFor()))
+}
+
+// deadLetters returns the dead-letter handling of a stream whose description is loaded.
+func (st *stream) deadLetters() *deadletter.Queue {
+	if st.dead == nil {
+		st.dead = deadletter.New(&st.Stream, deadLetterEngine{st})
+	}
+	return st.dead
+}
+
+func (st *stream) recall(ack *jsapi.AckReply, done func(jobs.Outcome)) {
+	st.deadLetters().Recall(ack, done)
+}
+
+func (e *Engine) redrive(st *stream, c *request.Call, ac *api.Call) {
+	e.syncDirectory() // the dead-letter stream may have just been created
+	q := st.deadLetters()
+	if target := e.sibling(st, q.TargetName()); target != nil && e.await(target, &event{kind: evAPI, call: c}) {
+		return
+	}
+	q.Redrive(ac, c.Msg.Reply, e.mgr.Clock.Deadline(c.At))
+}
+
+func (e *Engine) resumeRedrive(st *stream, cursor []byte) error {
+	return st.deadLetters().Resume(cursor, func(r *record.Request) *api.Call {
+		return e.mgr.Clock.LateCall(st.acct, st.Row.Name, jsapi.VerbStreamRedrive, r)
+	})
+}
+
+// sibling returns a live stream of this group and of st's account, or nil. It may not have loaded.
+func (e *Engine) sibling(st *stream, name string) *stream {
+	other := e.byName[directory.Key{Account: st.Row.Account, Name: name}]
+	if other == nil || other.Gone || other.Row.Phase != record.StreamLive {
+		return nil
+	}
+	return other
+}
+
+// deadLetterEngine implements deadletter.Engine for one job queue.
+type deadLetterEngine struct{ st *stream }
+
+func (d deadLetterEngine) DeadJobs(limit int) (dead []deadletter.Job) {
+	for _, j := range d.st.consumers.DeadJobs(limit) {
+		dead = append(dead, deadletter.Job{
+			Consumer: j.Consumer, Seq: j.Seq, Deliveries: j.Deliveries, Reason: j.Reason, Detail: j.Detail,
+		})
+	}
+	return dead
+}
+
+func (d deadLetterEngine) SetWaiting(reason string) { d.st.consumers.DeadWaitingFor = reason }
+
+func (d deadLetterEngine) Load(name string) (loading bool) {
+	other := d.st.e.sibling(d.st, name)
+	return other != nil && !d.st.e.load(other) && other.loading != nil
+}
+
+func (d deadLetterEngine) Find(name string) (st *leader.Stream, exists bool) {
+	e := d.st.e
+	if other := e.sibling(d.st, name); other != nil && other.loaded && other.Plan() != nil {
+		return &other.Stream, true
+	}
+	row, version := e.mgr.Dir.Row(d.st.Row.Account, name)
+	return nil, version != 0 && row.Group != e.group
+}

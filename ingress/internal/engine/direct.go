@@ -1,0 +1,67 @@
+package engine
+
+import (
+	"hash/maphash"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/direct"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
+)
+
+// directGet serves a direct get of a live stream of this group.
+func (e *Engine) directGet(c *request.Call) {
+	if e.seenGets.isCopy(c) {
+		return
+	}
+	st := e.live(c)
+	switch {
+	case st != nil && e.await(st, &event{kind: evAPI, call: c}):
+	case st != nil && st.shown.Config.AllowDirect:
+		r := direct.Request{Client: e.mgr.Held.DirectClient(c), Header: c.Msg.Header, Body: c.Msg.Data, LastFor: c.Req.Rest}
+		if !e.gets.Serve(&st.Stream, &r) {
+			c.RejectOverloaded()
+		}
+	case e.Term.Check() != nil || e.Planner.Err() != nil:
+		e.mgr.Held.Hold(c)
+	case st == nil && !c.Confirmed && e.mgr.cfg.RelaysGets && e.mgr.cfg.ReadIndex != nil:
+		e.mgr.MetaAPI.Submit(c)
+	default:
+		c.Account.NoResponders(c.Msg.Subject, c.Msg.Reply) // JetStream has no subscription for it
+	}
+}
+
+// rememberFor and maxRemembered bound what a leader remembers to recognize a relayed get that it has received itself.
+const rememberFor, maxRemembered = 2 * time.Second, 1 << 18
+
+// ExpectRelayedGets makes the engine discard relayed copies of gets for a while longer. Call it before offering them.
+func (e *Engine) ExpectRelayedGets() { e.Post(e.seenGets.extend) }
+
+// seenGets remembers the gets of a term for as long as other nodes may relay copies of them. It belongs to the engine's
+// goroutine.
+type seenGets struct {
+	until  time.Time
+	seed   maphash.Seed
+	hashes map[uint64]struct{} // nil after until
+}
+
+func (g *seenGets) extend() {
+	if g.until = time.Now().Add(rememberFor); g.hashes == nil {
+		g.seed, g.hashes = maphash.MakeSeed(), make(map[uint64]struct{})
+	}
+}
+
+// isCopy notes a get, and reports whether it is a relayed copy of one that was noted before.
+func (g *seenGets) isCopy(c *request.Call) bool {
+	relayed := c.Relayed
+	c.Relayed = false // it may come by again, after waiting
+	if g.hashes == nil || c.At.After(g.until) {
+		g.hashes = nil
+		return false
+	}
+	hash := maphash.Comparable(g.seed, [...]string{c.Account.Name, c.Msg.Subject, c.Msg.Reply, string(c.Msg.Data)})
+	_, seen := g.hashes[hash]
+	if len(g.hashes) < maxRemembered {
+		g.hashes[hash] = struct{}{}
+	}
+	return seen && relayed
+}

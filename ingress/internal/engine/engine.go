@@ -1,0 +1,353 @@
+package engine
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
+	"github.com/holdfast-mq/holdfast/ingress/internal/direct"
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
+	"github.com/holdfast-mq/holdfast/ingress/internal/metaapi"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/unload"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Engine is one leadership term of one group on this node, or a part of it: see Manager.Lead. All fields but the
+// queue belong to the goroutine of run.
+type Engine struct {
+	*leader.Group
+
+	mgr   *Manager
+	group uint32
+	ctx   context.Context //nolint:containedctx // the engine's scope; cancel ends it
+	q     *queue
+	tasks sync.WaitGroup // work of the term on other goroutines; it ends with ctx
+
+	cancel  context.CancelFunc
+	serving chan struct{} // closed when the hub has the subscriptions of the term
+
+	// Leader changes: see handoff.go and wake.go. Only the last two belong to the goroutine of run.
+	handover     *handover.Gate // nil unless the term began with a planned transfer
+	woken        atomic.Bool    // no worker still counts on a pull of an earlier leader
+	transferring chan struct{}  // held by the Transfer in progress
+	stepDowns    chan struct{}  // one slot per step-down in progress
+	released     chan struct{}  // closed when the subscriptions have ended and the workers are told
+	handoff      *handoff       // nil unless a transfer is in progress
+	lastChange   time.Time      // of the last request that must not be executed twice
+
+	expired   time.Time     // when waiting operations were last checked for their timeout
+	muted     bool          // publishes are not taken in any more
+	quiet     chan struct{} // closed when no operation is open; nil while nobody waits
+	directory int           // where to go on with the changes of the directory
+	consumers *consumer.Scheduler
+	gate      *pullGate
+	gets      *direct.Scheduler
+	seenGets  seenGets
+	runner    *maintenance.Runner
+	reads     readQueue
+	loader    loader
+	unloader  *unload.Policy
+	uploads   uploads
+	reporter  reporter
+	acked     []sentAck // see observeAcks
+	streams   map[record.StreamID]*stream
+	byName    map[directory.Key]*stream
+	byNameMu  sync.RWMutex // held to write byName, and to read it on another goroutine
+	wildcards []func()     // cancel the subscriptions of subscribeWildcards
+
+	syncedInTurn bool          // see settled
+	noConsumers  *consumer.Set // always empty; the streams that are not loaded share it
+
+	// Push consumers: see push.go.
+	pushing       map[record.StreamID]struct{} // streams that have some and are still to be loaded
+	interestWaits atomic.Int32
+	rows          ports.Rows
+}
+
+// checkEvery is how often waiting operations are checked for their timeout.
+const checkEvery = 250 * time.Millisecond
+
+func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term, store ports.Store) *Engine {
+	ctx, cancel := context.WithCancel(ctx)
+	e := &Engine{
+		Group: leader.NewGroup(mgr.Log.With(zap.Uint32("group", group), zap.Uint64("term", term.Number())), term, store),
+		mgr:   mgr, cancel: cancel, serving: make(chan struct{}), group: group, ctx: ctx, q: newQueue(mgr.cfg.QueueBytes),
+		streams: make(map[record.StreamID]*stream), byName: make(map[directory.Key]*stream),
+		released: make(chan struct{}), transferring: make(chan struct{}, 1), stepDowns: make(chan struct{}, maxStepDowns),
+	}
+	e.Features, e.reporter, e.handover = mgr.cfg.FeatureLevel, newReporter(), newHandover(e)
+	e.runner = maintenance.NewRunner(e.Group, func() bool { return mgr.cfg.AgesTrusted == nil || mgr.cfg.AgesTrusted(group) }, &mgr.counts.firings)
+	e.consumers = consumer.NewScheduler(e.Group, consumer.Config{
+		Pacer: mgr.Pacer, AskReceived: e.askReceived,
+		Version: mgr.cfg.Version, Closing: mgr.closing.Load, Deliveries: &mgr.counts.deliveries,
+		Cluster: func() *jsapi.ClusterInfo { return metaapi.Clustered(mgr.Rules.Cluster(group)) },
+	})
+	e.noConsumers = e.consumers.NewSet(nil, nil)
+	e.gate = newPullGate(e)
+	e.unloader = unload.New(e.Group, mgr.cfg.MaxLoadedStreams)
+	e.gets = direct.NewScheduler(e.Group, mgr.Pacer)
+	e.seenGets.extend()
+	e.Post = func(f func()) { e.q.push(event{kind: evRun, fn: func(*Engine) { f() }}) }
+	e.Quota, e.rows, e.Outages.Detached = mgr.Quota, store, mgr.cfg.Detached
+	e.Planner = plan.New(mgr.cfg.Plan, e.Clock, store, e, plan.Notify{
+		Ended:   func(r plan.Result) { e.q.push(event{kind: evEnded, result: r}) },
+		Durable: func(tick uint64) { e.q.push(event{kind: evDurable, result: plan.Result{Tick: tick}}) },
+		Background: func(work, done func()) {
+			e.tasks.Go(func() {
+				work()
+				e.Post(done)
+			})
+		},
+		Barrier: func() {
+			e.tasks.Go(func() {
+				err := term.Barrier(ctx)
+				e.q.push(event{kind: evRun, fn: func(e *Engine) { e.Planner.BarrierDone(err) }})
+			})
+		},
+	})
+	e.loader.all = make(map[*stream]struct{})
+	e.reads.pace = mgr.Pacer.NewSender(func() { e.Post(e.reads.resume) })
+	e.Planner.SetTimeLimit(e.Overtime)
+	e.Planner.AllowIDGenerations(mgr.allowsIDGenerations)
+	return e
+}
+
+// run handles events until the term ends, or until it can not go on: then it returns why. Everything it started has
+// ended when it returns, and has been answered.
+func (e *Engine) run() error {
+	defer e.stop()
+	defer e.consumers.Stop()
+	e.BeginSlice()
+	e.runner.Start(e.look)
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	changed := e.mgr.Meta.Changed()
+	e.syncDirectory()
+	e.subscribeWildcards()
+	e.tasks.Go(e.resumePush)
+	known := e.directory
+	if e.handover != nil {
+		e.tasks.Go(func() { e.handover.Run(e.ctx, e.serving) })
+	}
+	e.tasks.Go(func() {
+		if e.confirmSubscriptions() {
+			e.wakeWorkers(known)
+		}
+	})
+	var evs []event
+	for {
+		select {
+		case <-e.ctx.Done():
+			return nil
+		case <-changed:
+			changed = e.mgr.Meta.Changed()
+			e.syncDirectory()
+		case <-e.q.wake:
+		case <-timer.C:
+		}
+		evs = e.q.take(evs)
+		e.turn(evs)
+		if err := e.Planner.Err(); err != nil {
+			return err
+		}
+		timer.Reset(e.sleep())
+	}
+}
+
+// turn handles the events that have come and continues what waits. Each phase gets a slice of time, in which streams
+// take turns.
+func (e *Engine) turn(evs []event) {
+	began := time.Now()
+	e.Clock.Turn()
+	e.unloader.BeginTurn(began)
+	e.syncedInTurn = false
+	e.BeginSlice()
+	e.handle(evs)
+	e.observeAcks()
+	e.expire(began)
+	e.continueLoads()
+	e.answerReads()
+	e.gets.Continue()
+	if e.handoff == nil {
+		e.BeginSlice()
+		e.Tick()
+		e.BeginSlice()
+		e.consumers.WakeReady()
+	}
+	e.BeginSlice()
+	e.Planner.Flush()
+	e.observeAcks()
+	e.unloader.UnloadIdle()
+	e.resumeUploads(began)
+	e.lookQuiet()
+	e.checkDrained()
+	if observe := e.mgr.cfg.ObserveTurn; observe != nil {
+		observe(time.Since(began))
+	}
+}
+
+func (e *Engine) handle(evs []event) {
+	leading := e.Term.Check() == nil
+	e.observeOutages(leading)
+	for i := range evs {
+		ev := &evs[i]
+		if ev.kind == evPublish && e.await(ev.stream, ev) || e.handoff != nil && e.park(ev) {
+			continue
+		}
+		switch ev.kind {
+		case evPublish:
+			e.publish(ev, leading)
+		case evAck:
+			e.ack(ev)
+		case evNext:
+			e.next(ev)
+		case evAPI:
+			e.request(ev.call)
+		case evRun:
+			ev.fn(e)
+		case evEnded:
+			e.Planner.Ended(ev.result)
+		case evDurable:
+			for _, op := range e.Planner.Durable(ev.result.Tick) {
+				if d, ok := op.(interface{ Durable() }); ok {
+					d.Durable()
+				}
+			}
+		}
+	}
+}
+
+// expire answers what has waited for too long, now and then.
+func (e *Engine) expire(now time.Time) {
+	if now.Sub(e.expired) < checkEvery {
+		return
+	}
+	e.expired = now
+	e.Planner.Expire(e.Arrived(now.Add(-time.Duration(e.Planner.Config().Timeout))))
+}
+
+// sleep is how long the loop may wait for an event.
+func (e *Engine) sleep() time.Duration {
+	switch {
+	case e.Planner.Runnable(), e.reads.lanes.Len() > 0, e.gets.Ready(), len(e.loader.next) > 0:
+		return 0
+	case e.consumers.Blocked(), e.handoff != nil:
+		return blockedWait
+	case e.consumers.Ready():
+		return 0
+	}
+	d := time.Hour
+	if e.Planner.Held() > 0 || !e.Planner.Idle() || !e.Outages.Serving() {
+		d = checkEvery
+	}
+	if e.unloader.OverLimit() {
+		d = min(d, e.unloader.UntilSearch())
+	}
+	if next := e.Timers.Next(); next != 0 {
+		d = min(d, max(time.Duration(next-e.Term.Now()), 0))
+	}
+	return d
+}
+
+// blockedWait is how long deliveries wait for a lease that is not valid.
+const blockedWait = 10 * time.Millisecond
+
+// stop ends what the term began: subscriptions first, so that no request reaches
+// an engine that can not answer, then the answers that are still owed.
+// During a handoff the subscriptions outlive the term: see release.
+func (e *Engine) stop() {
+	e.reads.resume()
+	for c := range e.reads.lanes.All() {
+		e.mgr.Held.Hold(c)
+	}
+	e.gets.Stop()
+	if e.handoff != nil {
+		e.stopForHandoff()
+		return
+	}
+	defer close(e.released)
+	e.unsubscribe()
+	for _, ev := range append(e.takeWaiting(), e.q.close()...) {
+		switch ev.kind {
+		case evEnded:
+			e.Planner.Ended(ev.result) // what is known is told
+		case evPublish:
+			e.mgr.unplanned(&ev)
+		case evAPI:
+			e.mgr.Held.Hold(ev.call)
+		case evNext:
+			ev.stream.turnAway(ev.msg)
+		default: // for a term that is over
+		}
+	}
+	for _, st := range e.streams {
+		st.consumers.Leave()
+	}
+	e.Planner.Stop()
+	e.cancel()
+	e.tasks.Wait()
+}
+
+// Gather implements plan.Listener.
+func (e *Engine) Gather(tick uint64) { e.consumers.Gather(tick) }
+
+// Applied implements plan.Listener.
+func (e *Engine) Applied(tick uint64) { e.consumers.Applied(tick) }
+
+// Failed implements plan.Listener.
+func (e *Engine) Failed(tick uint64) { e.consumers.Failed(tick) }
+
+// Rebuilt implements plan.Listener.
+func (e *Engine) Rebuilt() {
+	for _, st := range e.streams {
+		st.consumers.Unhush()
+		if st.loaded {
+			st.meter(st.Plan())
+		}
+		if st.ChangedAt > e.Planner.AppliedTick() {
+			st.ChangedAt = 0
+			st.use(st.shown)
+			st.consumers.Restore()
+		}
+		st.consumers.ReloadJobs()
+	}
+}
+
+// Stored implements plan.Listener.
+func (e *Engine) Stored(s *plan.Stream) {
+	if st := e.streams[s.ID]; st != nil {
+		st.meter(s)
+		st.stored(s)
+	}
+}
+
+// Removed implements plan.Listener.
+func (e *Engine) Removed(s *plan.Stream, seq uint64, subject string) {
+	if st := e.streams[s.ID]; st != nil {
+		st.consumers.Removed(seq, subject)
+	}
+}
+
+// observeOutages records whether workers can reach this engine now. leading is whether its lease is valid.
+func (e *Engine) observeOutages(leading bool) {
+	subscribed := false
+	select {
+	case <-e.serving:
+		subscribed = true
+	default:
+	}
+	e.Outages.Observe(leader.Health{
+		Now: e.Clock.Now(), Serving: leading && subscribed && e.handoff == nil,
+		Committing: !e.Planner.Idle(), Applied: e.Planner.AppliedTick(), NextTimer: e.Timers.Next(),
+	})
+}

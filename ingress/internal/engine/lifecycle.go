@@ -1,0 +1,253 @@
+package engine
+
+import (
+	"encoding/json"
+	"errors"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/metaapi"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// finishCreate brings a reserved stream to life: stored, applied, subscribed,
+// live in the directory, answered. Whoever leads the group goes on where the last
+// leader stopped.
+func (e *Engine) finishCreate(st *stream) {
+	if st.busy {
+		return
+	}
+	st.busy = true
+	var cfg jsapi.StreamConfig
+	if st.Row.Request == nil || json.Unmarshal(st.Row.Request.Body, &cfg) != nil {
+		e.Log.Error("a reserved stream has no configuration; deleting it", zap.String("stream", st.Row.Name))
+		st.Submit(&deleteOp{st: st})
+		return
+	}
+	if e.load(st) { // a leader before this one stored it
+		e.goLive(st)
+		return
+	}
+	e.Submit(&createOp{st: st, cfg: &cfg})
+}
+
+// createOp stores a stream.
+type createOp struct {
+	plan.OpBase
+	st  *stream
+	cfg *jsapi.StreamConfig
+}
+
+// Plan implements plan.Op.
+func (o *createOp) Plan(p *plan.Planner) uint64 {
+	if s, err := p.Open(o.st.Row.ID); err == nil && s != nil {
+		return s.Rests()
+	}
+	// No message of the stream is older: see [stream.older].
+	d := plan.StreamDescription{Account: o.st.Row.Account, Config: o.cfg, Created: time.Unix(0, p.Now()).UTC()}
+	p.Create(o.st.Row.ID, d.Encode(), max(o.cfg.FirstSeq, 1))
+	return p.Tick()
+}
+
+// Done implements plan.Op.
+func (o *createOp) Done(*plan.Planner) {
+	if o.st.e.load(o.st) {
+		o.st.e.goLive(o.st)
+	}
+}
+
+// Fail implements plan.Op.
+func (o *createOp) Fail(bool) {} // the next leader finds the reservation
+
+// goLive subscribes a stored stream, makes its row live and answers its creation.
+func (e *Engine) goLive(st *stream) {
+	row := st.Row
+	if err := e.mgr.Rules.CheckSubjects(row.Subjects...); err != nil { // reserved by an earlier release, or under other limits
+		e.tasks.Go(func() { e.abortCreate(st, row, jsapi.ErrInvalidConfig(err.Error())) })
+		return
+	}
+	before, _ := st.acct.ConnStatus()
+	if err := st.subscribe(); err != nil {
+		e.failed(st, "cannot subscribe to the subjects of a new stream", err)
+		return
+	}
+	mgr, acct, ctx := e.mgr, st.acct, e.ctx
+	info := e.view(st).Info(e.Wall())
+	info.Domain, info.Cluster = "", metaapi.Clustered(info.Cluster)
+	e.tasks.Go(func() {
+		if err := acct.Conn.Flush(ctx); err != nil {
+			e.failed(st, "cannot flush the subscriptions of a new stream", err)
+			return
+		}
+		if now, _ := acct.ConnStatus(); now.Rejections != before.Rejections {
+			e.abortCreate(st, row, jsapi.WithText(jsapi.CodeInsufficientResources,
+				"the server rejected a subscription of the stream: "+now.Rejection))
+			return
+		}
+		err := mgr.Dir.Change(ctx, row, func(r *record.StreamRow) (*record.StreamRow, error) {
+			next := *r
+			next.Phase, next.Request = record.StreamLive, nil
+			return &next, nil
+		})
+		if err != nil {
+			e.failed(st, "cannot activate a new stream", err)
+			return
+		}
+		mgr.Clock.RowCall(acct, &row, jsapi.VerbStreamCreate).Answer(jsapi.StreamCreateResponse{
+			Response: jsapi.NewResponse(jsapi.VerbStreamCreate), StreamInfo: info, DidCreate: true,
+		})
+		acct.Advise(jsapi.SubjectStreamCreated+row.Name, &jsapi.StreamActionAdvisory{
+			Event: leader.Event(jsapi.AdvisoryStreamAction), Stream: row.Name, Action: jsapi.ActionCreated,
+		})
+		e.q.push(event{kind: evRun, fn: func(e *Engine) { e.settled(st) }})
+	})
+}
+
+// abortCreate deletes a stream that cannot go live, and replies when its name and subjects are free again. It waits, so
+// it must not run on the engine goroutine.
+func (e *Engine) abortCreate(st *stream, row record.StreamRow, why *jsapi.Error) {
+	mgr := e.mgr
+	err := mgr.Dir.Change(e.ctx, row, func(r *record.StreamRow) (*record.StreamRow, error) {
+		next := *r
+		next.Phase, next.Request = record.StreamDeleting, nil
+		return &next, nil
+	})
+	if err != nil {
+		e.failed(st, "cannot cancel the creation of a stream", err)
+		return
+	}
+	e.Log.Warn("cannot create a stream; releasing its name and subjects", zap.String("stream", row.Name), zap.Error(why))
+	e.q.push(event{kind: evRun, fn: func(e *Engine) { e.settled(st) }})
+	for e.ctx.Err() == nil {
+		changed := mgr.Meta.Changed()
+		if now, _ := mgr.Dir.Row(row.Account, row.Name); now.ID != row.ID {
+			break
+		}
+		select {
+		case <-changed:
+		case <-e.ctx.Done(): // the next leader finishes the deletion
+		}
+	}
+	mgr.Clock.RowCall(st.acct, &row, jsapi.VerbStreamCreate).Error(why)
+}
+
+// deleteStream marks the row, which carries the request; finishDelete does the
+// rest, under this leader or the next.
+func (e *Engine) deleteStream(st *stream, c *request.Call, ac *api.Call) {
+	if bad := ac.Empty(); bad != nil {
+		ac.Error(bad)
+		return
+	}
+	size := len(ac.Body) + leader.EventOverhead
+	if !e.Planner.Admit(size) {
+		ac.Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
+		return
+	}
+	ac.Fence = nil
+	row, mgr, ctx := st.Row, e.mgr, e.ctx
+	st.deleting = append(st.deleting, c)
+	st.held += size
+	e.tasks.Go(func() {
+		err := mgr.Dir.Change(ctx, row, func(r *record.StreamRow) (*record.StreamRow, error) {
+			next := *r
+			if r.Phase != record.StreamDeleting {
+				next.Phase = record.StreamDeleting
+				next.Request = &record.Request{
+					Subject: c.Msg.Subject, Reply: c.Msg.Reply,
+					Deadline: mgr.Clock.Deadline(time.Now()),
+				}
+			}
+			return &next, nil
+		})
+		if err == nil || errors.Is(err, record.ErrNotFound) {
+			return // answered when it is gone
+		}
+		e.Log.Warn("cannot delete a stream", zap.String("stream", row.Name), zap.Error(err))
+		ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
+		e.q.push(event{kind: evRun, fn: func(e *Engine) {
+			st.deleting = slices.DeleteFunc(st.deleting, func(o *request.Call) bool { return o == c })
+			st.held -= size
+			e.Planner.Release(size)
+		}})
+	})
+}
+
+// finishDelete removes a stream whose row is in phase deleting.
+func (e *Engine) finishDelete(st *stream) {
+	if st.busy {
+		return
+	}
+	st.busy = true
+	st.unsubscribe()
+	st.lastNames = st.consumers.Names()
+	st.consumers.End()
+	st.Submit(&deleteOp{st: st})
+}
+
+// deleteOp removes a stream from its group.
+type deleteOp struct {
+	plan.OpBase
+	st *stream
+}
+
+// Plan implements plan.Op.
+func (o *deleteOp) Plan(p *plan.Planner) uint64 {
+	o.st.Gone = true
+	s := o.st.Plan()
+	if s == nil {
+		return 0
+	}
+	s.Delete()
+	return p.Tick()
+}
+
+// Done implements plan.Op.
+func (o *deleteOp) Done(*plan.Planner) { o.st.e.removeRow(o.st) }
+
+// Fail implements plan.Op.
+func (o *deleteOp) Fail(bool) {} // the next leader finds the row
+
+// removeRow removes the row of a stream that its group does not hold any more, and answers.
+func (e *Engine) removeRow(st *stream) {
+	row, mgr, ctx := st.Row, e.mgr, e.ctx
+	calls, names := slices.Clone(st.deleting), st.lastNames
+	st.meter(nil)
+	e.Planner.Forget(row.ID)
+	e.Planner.Release(st.held)
+	st.held = 0
+	e.tasks.Go(func() {
+		err := mgr.Dir.Change(ctx, row, func(*record.StreamRow) (*record.StreamRow, error) { return nil, nil })
+		if err != nil && !errors.Is(err, record.ErrNotFound) {
+			e.failed(st, "cannot remove a deleted stream from the directory", err)
+			return
+		}
+		asked := []*api.Call{}
+		for _, c := range calls {
+			asked = append(asked, c.API())
+		}
+		if r := row.Request; r != nil && !slices.ContainsFunc(calls, func(c *request.Call) bool {
+			return c.Msg.Reply == r.Reply
+		}) {
+			asked = append(asked, mgr.Clock.RowCall(st.acct, &row, jsapi.VerbStreamDelete))
+		}
+		for _, ac := range asked {
+			ac.Answer(jsapi.SuccessResponse{Response: jsapi.NewResponse(jsapi.VerbStreamDelete), Success: true})
+		}
+		for _, name := range names {
+			st.acct.Advise(jsapi.SubjectConsumerDeleted+row.Name+"."+name, &jsapi.ConsumerActionAdvisory{
+				Event: leader.Event(jsapi.AdvisoryConsumerAction), Stream: row.Name, Consumer: name,
+				Action: jsapi.ActionDeleted,
+			})
+		}
+		st.acct.Advise(jsapi.SubjectStreamDeleted+row.Name, &jsapi.StreamActionAdvisory{
+			Event: leader.Event(jsapi.AdvisoryStreamAction), Stream: row.Name, Action: jsapi.ActionDeleted,
+		})
+	})
+}

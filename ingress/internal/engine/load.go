@@ -1,0 +1,285 @@
+package engine
+
+import (
+	"bytes"
+	"errors"
+	"math"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/publish"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// inlineRows is the budget of consumer.ReadRows on the engine's goroutine.
+const inlineRows = 4096
+
+// loading is the load of a stream that did not fit into the turn that first needed it.
+type loading struct {
+	read    bool // rows holds the consumers that are still to be started
+	rows    []consumer.Row
+	waiting []event // requests for the stream, in order
+}
+
+// loader holds the loads in progress.
+type loader struct {
+	all   map[*stream]struct{} // with requests waiting
+	next  []*stream            // those that continue in the next turn; the others wait for a read
+	bytes int                  // of all waiting requests
+}
+
+// load reads description and consumers. It returns false if the stream can not be served, or not yet: then
+// st.loading is set, and the stream's directory row and unfinished work are looked at again when it has loaded.
+func (e *Engine) load(st *stream) bool {
+	if st.loaded || st.loading != nil {
+		e.unloader.Touch(&st.usage)
+		return st.loaded
+	}
+	st.loading = &loading{}
+	if e.Overtime() && st.Row.Phase == record.StreamLive && !st.deferred {
+		st.deferred = true
+		e.loader.next = append(e.loader.next, st)
+	} else if e.loadStep(st) {
+		st.loading = nil
+	}
+	return st.loaded
+}
+
+// loadStep continues a load and reports whether it has ended, in success or not.
+func (e *Engine) loadStep(st *stream) bool {
+	l := st.loading
+	if st.Gone || st.shown == nil && !e.loadDescription(st) {
+		return true
+	}
+	if !l.read {
+		rows, err := consumer.ReadRows(e.Store, st.Row.ID, inlineRows)
+		if errors.Is(err, consumer.ErrTooManyRows) {
+			e.readInBackground(st)
+			return false
+		}
+		if err != nil {
+			e.Planner.Fatal(err)
+			return true
+		}
+		l.read, l.rows = true, rows
+	}
+	if l.rows = st.consumers.Load(l.rows); len(l.rows) > 0 {
+		e.loader.next = append(e.loader.next, st)
+		return false
+	}
+	st.loaded, st.idle = true, nil
+	e.unloader.Add(st, &st.usage)
+	st.tasks.Watch(st.Plan())
+	return true
+}
+
+func (e *Engine) loadDescription(st *stream) bool {
+	b, _, err := e.Store.Stream(st.Row.ID)
+	if errors.Is(err, record.ErrNotFound) {
+		return false
+	}
+	var d *plan.StreamDescription
+	if err == nil {
+		d, err = plan.ParseStreamDescription(b)
+	}
+	if err != nil {
+		e.Planner.Fatal(err)
+		return false
+	}
+	if st.Plan() == nil {
+		return false
+	}
+	st.Target, st.consumers = new(publish.Target), e.consumers.NewSet(&st.Stream, st.acct)
+	st.consumers.OnDead = func() { st.deadLetters().Wake() }
+	st.consumers.Recall = st.recall
+	st.use(d)
+	st.shown = d
+	return true
+}
+
+func (e *Engine) readInBackground(st *stream) {
+	id, l := st.Row.ID, st.loading
+	e.tasks.Go(func() {
+		rows, err := consumer.ReadRows(e.Store, id, math.MaxInt)
+		e.Post(func() {
+			if err != nil {
+				e.Planner.Fatal(err)
+				return
+			}
+			l.read, l.rows = true, rows
+			e.loader.next = append(e.loader.next, st)
+		})
+	})
+}
+
+// continueLoads works on the loads in turn for one slice of time, and handles the requests that waited for them.
+func (e *Engine) continueLoads() {
+	e.BeginSlice()
+	for more := true; more && len(e.loader.next) > 0; more = !e.Overtime() {
+		st := e.loader.next[0]
+		e.loader.next = e.loader.next[1:]
+		if !e.loadStep(st) {
+			continue
+		}
+		waiting := e.endLoad(st)
+		if st.loaded {
+			e.advance(st)
+			e.resume(st)
+		}
+		e.handle(waiting)
+	}
+}
+
+// endLoad ends the load of a stream and returns the requests that waited for it.
+func (e *Engine) endLoad(st *stream) []event {
+	waiting := st.loading.waiting
+	st.loading = nil
+	delete(e.loader.all, st)
+	for i := range waiting {
+		e.loader.bytes -= waiting[i].size()
+	}
+	return waiting
+}
+
+// await keeps a request until its stream has loaded. It returns false if the stream is not loading.
+func (e *Engine) await(st *stream, ev *event) bool {
+	if st.loaded || st.Gone || e.load(st) || st.loading == nil {
+		return false
+	}
+	if size := ev.size(); e.loader.bytes+size <= e.mgr.cfg.QueueBytes {
+		e.loader.bytes += size
+		e.loader.all[st] = struct{}{}
+		st.loading.waiting = append(st.loading.waiting, *ev)
+	} else {
+		e.mgr.overloaded(e.Term, ev)
+	}
+	return true
+}
+
+// takeWaiting ends all loads with the term. It returns the requests that waited for them, or in the pull gate.
+func (e *Engine) takeWaiting() []event {
+	all := e.gate.held()
+	for st := range e.loader.all {
+		all = append(all, e.endLoad(st)...)
+	}
+	return all
+}
+
+// resume goes on with the long work of a stream that earlier leaders left.
+func (e *Engine) resume(st *stream) {
+	if !e.runner.HasUnfinished(st.Row.ID) || !e.load(st) {
+		return
+	}
+	rows := e.runner.TakeUnfinished(st.Row.ID)
+	for i := range rows {
+		if err := e.resumeWork(st, &rows[i]); err != nil {
+			e.Log.Error("skipping background task: cannot decode its cursor", zap.String("stream", st.Row.Name),
+				zap.Uint8("kind", rows[i].Kind), zap.Error(err))
+		}
+	}
+}
+
+func (e *Engine) resumeWork(st *stream, r *leader.SweepRow) error {
+	if r.Kind >= plan.SweepPurge && int(r.Kind) < int(plan.SweepPurge)+plan.SweepPurges {
+		c, err := plan.ParsePurgeCursor(r.Cursor)
+		if err != nil {
+			return err
+		}
+		from := &record.Request{Reply: c.Reply, Deadline: c.Deadline}
+		ac := e.mgr.Clock.LateCall(st.acct, st.Row.Name, jsapi.VerbStreamPurge, from)
+		st.SubmitBackground(api.ResumePurge(ac, st.purgeEnv(), r.Kind, &c))
+		return nil
+	}
+	if r.Kind == plan.SweepRedrive {
+		return e.resumeRedrive(st, r.Cursor)
+	}
+	if r.Kind == plan.SweepInterest {
+		return st.consumers.ResumeSweep(r)
+	}
+	return st.tasks.Resume(r)
+}
+
+// look does what a due row is for. It returns false while the row's stream is loading.
+func (e *Engine) look(r *leader.DueRow) bool {
+	st := e.streams[r.Stream]
+	if st == nil || !e.load(st) {
+		return st == nil || st.loading == nil
+	}
+	switch r.Kind {
+	case leader.DueAge:
+		st.tasks.AgeRowDue(r.Bucket)
+	case leader.DueConsumer:
+		st.consumers.InactiveRowDue(r)
+	}
+	return true
+}
+
+// resumePush loads the streams that have push consumers at the start of a term: no request would. So it does with
+// job queues, whose leases expire. It waits until the hub has the subscriptions for their acks.
+// It does not run on the engine's goroutine.
+func (e *Engine) resumePush() {
+	found := make(map[record.StreamID]struct{})
+	err := e.rows.All(func(id record.StreamID, description []byte, _ *record.StreamState) {
+		if bytes.Contains(description, []byte(`"`+jsapi.MetaJobs+`":`)) {
+			found[id] = struct{}{}
+		}
+	}, func(id record.StreamID, description []byte) {
+		if bytes.Contains(description, []byte(`"deliver_subject":`)) { // a false match only loads a stream early
+			found[id] = struct{}{}
+		}
+	})
+	if err != nil {
+		e.Post(func() { e.Planner.Fatal(err) })
+		return
+	}
+	if len(found) == 0 {
+		return
+	}
+	select {
+	case <-e.serving:
+	case <-e.ctx.Done():
+		return
+	}
+	e.Post(func() {
+		e.pushing = found
+		for id := range found {
+			if st := e.streams[id]; st != nil {
+				e.loadForPush(st)
+			}
+		}
+	})
+}
+
+// loadForPush loads a stream that resumePush has found, once its directory row is known.
+func (e *Engine) loadForPush(st *stream) {
+	if _, found := e.pushing[st.Row.ID]; found && st.Row.Phase == record.StreamLive {
+		delete(e.pushing, st.Row.ID)
+		e.load(st)
+	}
+}
+
+// Quiesce implements unload.Stream. It reports whether the store holds all that is known of the stream, and nothing is working on it. It may start a
+// write after which that is so.
+func (st *stream) Quiesce() bool {
+	changing := st.Gone || st.busy || len(st.deleting) > 0 || st.Row.Phase != record.StreamLive || st.Row.Request != nil
+	// Dead jobs are moved and redriven between two loaded streams. The parts of an import exist only in memory.
+	pinned := st.Config().IsJobQueue() || st.Config().DeadLetterFor() != "" || st.Target.Import.Open()
+	return !changing && !pinned && st.Settled() && !st.e.gets.Serving(&st.Stream) && st.tasks.Idle() &&
+		st.consumers.Quiesce()
+}
+
+// Unload implements unload.Stream. The stream is then as in a new term, except that it keeps its timers.
+func (st *stream) Unload() {
+	st.e.unloader.Remove(&st.usage)
+	st.consumers.Unload()
+	st.consumers = st.e.noConsumers
+	st.tasks.Unload()
+	st.e.Planner.Forget(st.Row.ID)
+	st.loaded, st.deferred, st.shown, st.Target, st.dead = false, false, nil, nil, nil
+	st.e.mgr.counts.unloads.Add(1)
+}

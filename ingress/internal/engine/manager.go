@@ -1,0 +1,242 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
+	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
+	"github.com/holdfast-mq/holdfast/ingress/internal/metaapi"
+	"github.com/holdfast-mq/holdfast/ingress/internal/pace"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/pullwatch"
+	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
+	"github.com/holdfast-mq/holdfast/ingress/internal/republish"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
+	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/publish"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Config holds the settings of a Manager. See ingress.Config for the fields of the same name.
+type Config struct {
+	Domain, Version  string
+	MinAck           jsapi.AckLevel
+	QueueBytes       int
+	HoldFor          time.Duration
+	Groups           uint32
+	MaxLoadedStreams int
+	Plan             plan.Config
+	// LimboMax is how many publishes may wait for the reply "outcome unknown".
+	LimboMax int
+	// RelaysGets is true if a direct get reaches only the leader and the node of its client.
+	RelaysGets bool
+
+	// The state of the node.
+	AgesTrusted  func(group uint32) bool
+	FeatureLevel func() int
+	Full         func() bool
+	Detached     func(account string) bool
+	Receivers    ports.Receivers
+
+	// Calls to the rest of the cluster.
+	ReadIndex      func(ctx context.Context, group uint32) error
+	Resign         func(group uint32)
+	StepDown       func(ctx context.Context, group uint32, to string) error
+	AwaitSuccessor func(ctx context.Context, group uint32, term uint64, pulls bool) error
+	Successors     ports.Successors
+	CollectWorkers func(ctx context.Context, group uint32, page func([]byte))
+	AskReceived    func(ctx context.Context, group uint32, page []byte) [][]byte
+	PauseClient    func(ctx context.Context, account, inbox string, issued time.Time, d time.Duration)
+
+	// OnLead is called when Manager.Engine returns a new engine, before that engine runs. It must be set.
+	OnLead         func()
+	ObserveTurn    func(time.Duration)
+	ObservePublish func(jsapi.AckLevel, time.Duration)
+}
+
+// Parts are the other parts of the server that engines use. All must be set.
+type Parts struct {
+	Meta     Meta
+	Dir      *directory.Directory
+	Quota    *quota.Ledger
+	Accounts *accounts.Set
+	Held     *request.Holder
+	Clock    request.Clock
+	Rules    *metaapi.Rules
+	MetaAPI  MetaAPI
+	Watcher  *pullwatch.Watcher
+	Copies   *republish.Queue
+	Pacer    *pace.Pacer
+	Scope    *scope.Scope
+	Log      *zap.Logger
+}
+
+// Meta is what engines need of the metadata group; see ports.Meta.
+type Meta interface {
+	Changed() <-chan struct{}
+}
+
+// MetaAPI takes the work that waits for the metadata group; see metaapi.Service.
+type MetaAPI interface {
+	Submit(c *request.Call)
+	ReserveUpdate(ctx context.Context, row record.StreamRow, cfg *jsapi.StreamConfig, c *request.Call, ac *api.Call)
+}
+
+// Manager runs the engines of the groups that this node leads, and keeps the state that outlives a term.
+type Manager struct {
+	Parts
+	cfg Config
+
+	limbo     *limbo
+	counts    counters
+	closing   atomic.Bool
+	unserved  sync.Map // *stream to a description; see UnservedSubjects
+	claims    sync.Map // group to the term whose leader ends its own pulls; see Claim
+	expected  handover.Expected
+	releasing sync.WaitGroup // terms that ended in a transfer and still owe replies
+
+	mu struct {
+		sync.RWMutex
+		engines map[uint32]*Engine
+	}
+}
+
+// NewManager returns a manager that leads no group. Its background task ends with parts.Scope.
+func NewManager(cfg Config, parts Parts) *Manager {
+	mgr := &Manager{Parts: parts, cfg: cfg, limbo: newLimbo(time.Duration(cfg.Plan.Timeout), cfg.LimboMax, tellLost)}
+	mgr.mu.engines = make(map[uint32]*Engine)
+	parts.Scope.Go(func() { mgr.limbo.run(parts.Scope.Ctx) })
+	return mgr
+}
+
+// Engine returns the engine of a group, or nil if this node does not lead it.
+func (mgr *Manager) Engine(group uint32) *Engine {
+	mgr.mu.RLock()
+	defer mgr.mu.RUnlock()
+	return mgr.mu.engines[group]
+}
+
+// Lead serves one leadership term of a group; it returns when ctx has ended and
+// everything that it began has ended too. If it can not go on, because the state was
+// not read, say, what waits is answered and the group given away; if nobody takes it,
+// it is served anew.
+func (mgr *Manager) Lead(ctx context.Context, group uint32, term ports.Term, store ports.Store) {
+	for again := true; again; {
+		mgr.Quota.BeginTerm()
+		e := newEngine(ctx, mgr, group, term, store)
+		mgr.mu.Lock()
+		mgr.mu.engines[group] = e
+		mgr.mu.Unlock()
+		mgr.cfg.OnLead()
+		err := e.run()
+		mgr.Quota.EndTerm(group)
+		mgr.mu.Lock()
+		if mgr.mu.engines[group] == e {
+			delete(mgr.mu.engines, group)
+		}
+		mgr.mu.Unlock()
+		again = err != nil && mgr.giveAway(ctx, e, err)
+	}
+}
+
+// resignEvery is the pause between two tries to give a group away.
+const resignEvery = 5 * time.Second
+
+// giveAway ends the term from within: what an engine can not plan, the next leader's can. It says whether there is
+// none after a while, and nothing is in flight any more that the engine proposed.
+func (mgr *Manager) giveAway(ctx context.Context, e *Engine, why error) bool {
+	if errors.Is(why, record.ErrNotLeader) || errors.Is(why, record.ErrUnknownOutcome) {
+		e.Log.Info("term is ending", zap.Error(why))
+	} else {
+		e.Log.Error("the group's leader cannot continue; transferring leadership", zap.Error(why))
+	}
+	t := time.NewTicker(resignEvery)
+	defer t.Stop()
+	for {
+		if e.Term.Check() == nil && mgr.cfg.Resign != nil {
+			mgr.cfg.Resign(e.group)
+		}
+		select {
+		case <-ctx.Done():
+			return false
+		case <-t.C:
+		}
+		if e.Term.Check() == nil && e.Term.Barrier(ctx) == nil {
+			e.Log.Warn("leadership was not transferred; resuming as leader")
+			return true
+		}
+	}
+}
+
+// Serving reports whether this node leads the group and its hub has the subscriptions of the group's streams.
+func (mgr *Manager) Serving(group uint32) bool {
+	e := mgr.Engine(group)
+	if e == nil {
+		return false
+	}
+	select {
+	case <-e.serving:
+		return e.ctx.Err() == nil
+	default:
+		return false
+	}
+}
+
+// Drain says that the node is shutting down: what ends from now on ends with
+// "Server Shutdown".
+func (mgr *Manager) Drain() { mgr.closing.Store(true) }
+
+// Wait returns when the terms that ended in a transfer have sent the replies that they owe.
+func (mgr *Manager) Wait() { mgr.releasing.Wait() }
+
+// allowsIDGenerations reports whether every node can apply the MessageIDs command. Unlike a feature that a client asks for,
+// it is off without Config.FeatureLevel.
+func (mgr *Manager) allowsIDGenerations() bool {
+	return mgr.cfg.FeatureLevel != nil && mgr.cfg.FeatureLevel() >= 5
+}
+
+// counters are counted where the event happens.
+type counters struct {
+	publishes, answers, deliveries, acks, pulls atomic.Uint64
+	unknownHeaders, unloads                     atomic.Uint64
+	firings                                     maintenance.Firings
+}
+
+// Stats are the counters of all engines so far; see ingress.Stats.
+type Stats struct {
+	Publishes, Answers, Deliveries, Acks, Pulls, UnknownHeaders, Unloads uint64
+	QueuedBytes                                                          int
+}
+
+// Stats returns the counters.
+func (mgr *Manager) Stats() Stats {
+	c := &mgr.counts
+	out := Stats{
+		Publishes: c.publishes.Load(), Answers: c.answers.Load(), Deliveries: c.deliveries.Load(),
+		Acks: c.acks.Load(), Pulls: c.pulls.Load(), UnknownHeaders: c.unknownHeaders.Load(), Unloads: c.unloads.Load(),
+	}
+	mgr.mu.RLock()
+	defer mgr.mu.RUnlock()
+	for _, e := range mgr.mu.engines {
+		out.QueuedBytes += e.q.size()
+	}
+	return out
+}
+
+// Firings returns how many firings of schedules stored a message under this node's leadership, and how many were
+// skipped: as duplicates of a unique job, or because the stream rejected the message.
+func (mgr *Manager) Firings() (stored, duplicate, rejected uint64) {
+	f := &mgr.counts.firings
+	return f[publish.FiringStored].Load(), f[publish.FiringDuplicate].Load(), f[publish.FiringRejected].Load()
+}

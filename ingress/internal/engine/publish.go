@@ -1,0 +1,198 @@
+package engine
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/republish"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/publish"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// onPublish passes a client's publish to the engine. It runs on the connection's goroutine.
+func (st *stream) onPublish(m *ports.Msg) {
+	if st.acct.Uplink && st.rejectOversized(m) {
+		return
+	}
+	if gate := st.e.handover; !gate.Active() || !gate.Intercept(describePublish(st, m)) {
+		st.enqueuePublish(m)
+	}
+}
+
+// rejectOversized rejects a publish that could never be delivered over the account's uplink.
+func (st *stream) rejectOversized(m *ports.Msg) bool {
+	size, limit := len(m.Header)+len(m.Data), st.acct.Link.MaxPayload()
+	if size <= limit {
+		return false
+	}
+	st.acct.Send(m.Reply, nil, jsapi.AppendPubError(nil, st.name, jsapi.WithText(jsapi.CodeStreamMessageExceedsMaximum,
+		fmt.Sprintf("message size exceeds maximum allowed: %d bytes, but the uplink carries at most %d; "+
+			"see --nats-max-payload", size, limit))))
+	return true
+}
+
+func (st *stream) enqueuePublish(m *ports.Msg) {
+	ev := event{kind: evPublish, stream: st, msg: m, at: time.Now()}
+	switch st.e.q.offer(ev, ports.Size(m)) {
+	case full:
+		st.e.mgr.overloaded(st.e.Term, &ev)
+	case closed:
+		st.e.mgr.unplanned(&ev)
+	case taken:
+	}
+}
+
+func (e *Engine) publish(ev *event, leading bool) { //nolint:revive // flag-parameter: asked once a batch
+	st := ev.stream
+	m := ev.msg
+	e.mgr.counts.publishes.Add(1)
+	if !leading {
+		e.mgr.unplanned(ev)
+		return
+	}
+	if st.Gone || !e.load(st) {
+		e.refuse(st, m.Reply)
+		return
+	}
+	op := publish.New(st.Target, replier{st}, &record.Message{
+		Subject: m.Subject, Header: m.Header, Payload: m.Data,
+	}, m.Reply)
+	if st.closed != nil {
+		op.Refuse(st.closed)
+		return
+	}
+	if op.HasUnknownHeader() {
+		e.noteUnknownHeader(st, m.Header)
+	}
+	op.Arrived, op.Lane = e.Arrived(ev.at), st.Row.ID
+	if !e.admitPublish(st.acct.Name, m.Reply, op.Base()) {
+		st.acct.CountRejected()
+		op.Refuse(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
+		return
+	}
+	op.CountUnacked(&st.unacked)
+	e.Planner.Submit(op)
+}
+
+// refuse answers a publish to a stream that is being deleted, or can not be read.
+func (e *Engine) refuse(st *stream, reply string) {
+	err := jsapi.NewError(jsapi.CodeStreamNotFound)
+	if e.Planner.Err() != nil {
+		err = jsapi.WithText(jsapi.CodeClusterNotAvail, publish.TextNotStored)
+	}
+	st.acct.Send(reply, nil, jsapi.AppendPubError(nil, st.Row.Name, err))
+}
+
+// replier answers the publishes of a stream. As a single pointer it becomes an interface without an allocation.
+type replier struct{ *stream }
+
+// Reply implements publish.Replier.
+func (r replier) Reply(subject string, header, body []byte) {
+	r.e.mgr.counts.answers.Add(1)
+	r.acct.Send(subject, header, body)
+}
+
+// Provisional implements publish.Replier.
+func (r replier) Provisional(subject string, header, body []byte) bool {
+	if r.e.Term.Check() != nil || !r.acct.Post(&ports.Outgoing{Subject: subject, Header: header, Body: body, Fenced: true}) {
+		return false
+	}
+	r.e.mgr.counts.answers.Add(1)
+	return true
+}
+
+// Republish implements publish.Republisher.
+func (st *stream) Republish(subject string, header, body []byte) {
+	st.e.mgr.Copies.Add(st.Row.ID, &republish.Copy{
+		Outgoing: ports.Outgoing{Subject: subject, Header: header, Body: body}, Account: st.acct, Stream: st.name,
+	})
+}
+
+// sentAck is a PubAck whose latency is still to be observed.
+type sentAck struct {
+	level   jsapi.AckLevel
+	arrived int64 // see leader.Group.Arrived
+}
+
+// noteAck implements publish.Target.Acked.
+func (e *Engine) noteAck(level jsapi.AckLevel, arrived int64) {
+	if e.mgr.cfg.ObservePublish != nil {
+		e.acked = append(e.acked, sentAck{level, arrived})
+	}
+}
+
+// observeAcks reports the latency of the PubAcks sent since the last call, with one reading of the clock.
+func (e *Engine) observeAcks() {
+	if len(e.acked) == 0 {
+		return
+	}
+	now := e.Arrived(time.Now())
+	for _, a := range e.acked {
+		e.mgr.cfg.ObservePublish(a.level, time.Duration(now-a.arrived))
+	}
+	e.acked = e.acked[:0]
+}
+
+const (
+	// maxLoggedHeader bounds the name of a header in the log and in reports, in bytes.
+	maxLoggedHeader = 128
+	// maxIgnoredNames bounds the names that are remembered per stream.
+	maxIgnoredNames = 8
+)
+
+// ignoredHeaders records the Holdfast headers that had no effect on a stream during this term.
+type ignoredHeaders struct {
+	publishes uint64
+	names     []string
+}
+
+func (h *ignoredHeaders) add(header []byte) {
+	h.publishes++
+	for name := range jsapi.UnknownHoldfastHeaders(header) {
+		if len(h.names) == maxIgnoredNames {
+			return
+		}
+		name = name[:min(len(name), maxLoggedHeader)]
+		if !slices.ContainsFunc(h.names, func(known string) bool { return known == string(name) }) {
+			h.names = append(h.names, string(name))
+		}
+	}
+}
+
+// notes returns a copy for stream info and reports, or nil if h is nil.
+func (h *ignoredHeaders) notes() *jsapi.StreamNotes {
+	if h == nil {
+		return nil
+	}
+	noun := "publishes"
+	if h.publishes == 1 {
+		noun = "publish"
+	}
+	return &jsapi.StreamNotes{
+		IgnoredPublishes: h.publishes, IgnoredHeaders: slices.Clone(h.names),
+		Warnings: []string{fmt.Sprintf(
+			"Ignored %s on %d %s, because this stream is not a job queue. Only %s has an effect here; "+
+				`for delays, priorities, keys and tenants, create a queue with "holdfast queue add".`,
+			strings.Join(h.names, ", "), h.publishes, noun, jsapi.HdrHoldfastAck)},
+	}
+}
+
+// noteUnknownHeader counts a publish with a Holdfast header that has no effect, and warns once per stream and term.
+// The header is stored all the same, because workers forward the headers they receive.
+func (e *Engine) noteUnknownHeader(st *stream, header []byte) {
+	e.mgr.counts.unknownHeaders.Add(1)
+	if st.ignored == nil {
+		st.ignored = new(ignoredHeaders)
+		name, hint := jsapi.UnknownHoldfastHeader(header)
+		e.Log.Warn("a message header is stored but has no effect; "+hint,
+			zap.String("account", st.acct.Name), zap.String("stream", st.name),
+			zap.String("header", name[:min(len(name), maxLoggedHeader)]))
+	}
+	st.ignored.add(header)
+}

@@ -1,0 +1,279 @@
+package engine
+
+import (
+	"bytes"
+	"encoding/gob"
+	"maps"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
+	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/pullwatch"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// next handles a pull request.
+func (e *Engine) next(ev *event) {
+	st, m := ev.stream, ev.msg
+	q, err := jsapi.ParseNextRequest(m.Data)
+	if !ev.noted {
+		ev.noted = true
+		e.mgr.counts.pulls.Add(1)
+		if m.Reply == "" || st.Gone {
+			return
+		}
+		e.received(st.acct, m.Reply, &q)
+		if e.gate.hold(ev, &q) {
+			return
+		}
+	}
+	// Without a lease, too: it waits, and is told of the end of the term.
+	if e.await(st, ev) || st.Gone || !e.load(st) {
+		return
+	}
+	st.consumers.Pull(&consumer.Pull{Subject: m.Subject, Reply: m.Reply, Header: m.Header, Request: q, Err: err})
+}
+
+// ack handles an acknowledgement or the reply to a flow control request.
+func (e *Engine) ack(ev *event) {
+	st, m := ev.stream, ev.msg
+	if e.await(st, ev) {
+		return
+	}
+	e.mgr.counts.acks.Add(1)
+	// Without a lease, too: an ack is a fact, and its answer waits for the commit.
+	if st.Gone || !e.load(st) {
+		return // not acknowledged: the client asks again, or the message comes again
+	}
+	if !st.consumers.FlowReply(m.Subject, m.Reply, m.Header) {
+		st.consumers.Ack(m.Subject, m.Reply, m.Data)
+	}
+}
+
+// turnAway tells a pull request that came after the end of the term that it has ended.
+func (st *stream) turnAway(m *ports.Msg) {
+	st.acct.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusLeadershipChange), nil)
+}
+
+// askReceived implements consumer.Config.AskReceived.
+func (e *Engine) askReceived(ended []consumer.EndedSubscription, done func(received map[int]uint64)) {
+	mgr := e.mgr
+	var queries []pullwatch.ReceivedQuery
+	for i, sub := range ended {
+		// The other node knows the subscription of the last pull. Without a new pull, a later one is not the same.
+		in := inboxes.Inbox{Account: sub.Account, Subject: sub.Inbox}
+		if pulled, _ := mgr.Watcher.Registry(e.group).Tracked(in); pulled == sub.Subscription {
+			server, _ := mgr.cfg.Receivers.Server(sub.Subscription)
+			queries = append(queries, pullwatch.ReceivedQuery{ID: i, Inbox: in, Server: server})
+		}
+	}
+	for some := range slices.Chunk(queries, pullwatch.PageSize) {
+		e.tasks.Go(func() {
+			var page bytes.Buffer
+			_ = gob.NewEncoder(&page).Encode(some) // plain values into memory
+			for _, reply := range mgr.cfg.AskReceived(e.ctx, e.group, page.Bytes()) {
+				var received map[int]uint64
+				if err := gob.NewDecoder(bytes.NewReader(reply)).Decode(&received); err != nil {
+					e.Log.Warn("cannot decode a node's delivery counts; lost deliveries wait for ack_wait", zap.Error(err))
+					continue
+				}
+				e.Post(func() { done(received) })
+			}
+		})
+	}
+}
+
+const (
+	// mergeFor is how long the first pull of a woken loop waits for a second one, which replaces it.
+	mergeFor = 50 * time.Millisecond
+	// statusRoundTrip is how long after its status a loop is served at the earliest. The first pull may have crossed it.
+	statusRoundTrip = 250 * time.Millisecond
+	// sweepLoopsEvery is how often woken loops without a subscriber are forgotten.
+	sweepLoopsEvery = time.Minute
+	// maxExpired is how many pulls in a row are ended early because their inbox was subscribed again.
+	maxExpired = 3
+	// subscriberEvery is how often a pull looks for the subscriber of its inbox, for up to inboxes.Grace.
+	subscriberEvery = 20 * time.Millisecond
+	// maxAwaitingBytes bounds the pulls that wait for a subscriber. Others go on to their consumer.
+	maxAwaitingBytes = 4 << 20
+)
+
+// resubscriptions is a Link that notices reconnecting clients; see link.Link.
+type resubscriptions interface {
+	TakeResubscribed(subject string) bool
+}
+
+// pullGate holds back the pulls that would get a message which nobody is ready to work on. It belongs to the engine's
+// goroutine.
+//
+// A pull whose inbox has no subscriber waits for one, because the subscription may be on its way, and is then dropped.
+//
+// A loop is a worker that pulls one message at a time, with heartbeats. Nobody knows after a crash whether a loop is
+// idle or busy, so each is woken. A busy one reads that status after its job, when it has just pulled, and pulls a second
+// time. From then on it would buffer a job whose lease it does not renew. The two pulls are therefore merged.
+//
+// A busy loop also pulls when it reconnects. That pull is ended at once, which wakes the loop in the same way.
+type pullGate struct {
+	e             *Engine
+	woken         map[inboxes.Inbox]*wokenLoop
+	sweeping      bool
+	awaiting      map[*event]struct{}
+	awaitingBytes int
+}
+
+// wokenLoop is a loop that was sent a status and has not been served since.
+type wokenLoop struct {
+	pull    *event    // waits for mergeFor
+	status  time.Time // when the last one was sent
+	expired int       // see maxExpired
+}
+
+func newPullGate(e *Engine) *pullGate {
+	return &pullGate{e: e, woken: make(map[inboxes.Inbox]*wokenLoop), awaiting: make(map[*event]struct{})}
+}
+
+// hold reports whether the gate has taken a pull. If that is to be served, it is passed to engine.next later.
+func (g *pullGate) hold(ev *event, q *jsapi.NextRequest) bool {
+	a := ev.stream.acct
+	in := inboxes.Inbox{Account: a.Name, Subject: ev.msg.Reply}
+	subscription, reachable := a.FindReceiver(in.Subject)
+	if p := pullwatch.Describe(q); pullwatch.IsLoop(p) {
+		if g.reconnected(inboxes.Worker{Inbox: in, Pull: p}, subscription) && g.expire(ev.stream, in, ev.msg.Subject) {
+			return true
+		}
+		if g.woken[in] == nil && g.inherits() {
+			g.woken[in] = &wokenLoop{}
+		}
+		if loop := g.woken[in]; loop != nil {
+			g.merge(in, loop, *ev)
+			return true
+		}
+	} else if loop := g.woken[in]; loop != nil && loop.pull == nil {
+		delete(g.woken, in)
+	}
+	if reachable || g.awaitingBytes >= maxAwaitingBytes {
+		return false
+	}
+	held := *ev
+	g.awaiting[&held] = struct{}{}
+	g.awaitingBytes += held.size()
+	g.awaitSubscriber(&held)
+	return true
+}
+
+// inherits reports whether a predecessor may have woken loops that it has not yet reported.
+func (g *pullGate) inherits() bool {
+	return time.Since(g.e.Began) < collectFor && g.e.mgr.Rules.Voters(g.e.group) > 1
+}
+
+// expect notes that a loop is about to get a status that makes it pull.
+func (g *pullGate) expect(in inboxes.Inbox) *wokenLoop {
+	if g.woken[in] == nil {
+		g.woken[in] = &wokenLoop{}
+	}
+	if !g.sweeping {
+		g.sweeping = true
+		g.e.Later(sweepLoopsEvery, g.sweep)
+	}
+	loop := g.woken[in]
+	loop.pull, loop.status = nil, time.Now() // the status ends the pull
+	return loop
+}
+
+func (g *pullGate) merge(in inboxes.Inbox, loop *wokenLoop, pull event) {
+	loop.pull = &pull
+	g.e.Later(max(mergeFor, statusRoundTrip-time.Since(loop.status)), func() {
+		if loop.pull == &pull {
+			delete(g.woken, in)
+			g.e.next(&pull)
+		}
+	})
+}
+
+// reconnected reports whether the inbox of a loop was subscribed again. The link is believed only about an inbox that is
+// new to this leader, because it is late, and misses subscriptions that overlap.
+func (g *pullGate) reconnected(w inboxes.Worker, subscription any) bool {
+	mgr := g.e.mgr
+	moved, known := mgr.Watcher.Registry(g.e.group).Moved(w, subscription, time.Now())
+	l, ok := mgr.Accounts.Get(w.Inbox.Account).Link.(resubscriptions)
+	return ok && l.TakeResubscribed(w.Inbox.Subject) && !known || moved
+}
+
+// remember notes the subscription of a loop that another node has reported.
+func (g *pullGate) remember(w inboxes.Worker) {
+	mgr := g.e.mgr
+	if subscription, _ := mgr.Accounts.Get(w.Inbox.Account).FindReceiver(w.Inbox.Subject); subscription != nil {
+		w.Pull.Batch, w.Pull.Stale, w.Pull.Served, w.Pull.Keep = 1, false, false, pullwatch.KeepInbox
+		mgr.Watcher.Registry(g.e.group).Moved(w, subscription, time.Now())
+	}
+}
+
+// expire ends the pulls of a loop at once, and reports whether it did.
+func (g *pullGate) expire(st *stream, in inboxes.Inbox, subject string) bool {
+	loop := g.expect(in)
+	if loop.expired++; loop.expired > maxExpired {
+		return false
+	}
+	st.consumers.DropPulls(subject, in.Subject)
+	st.acct.Send(in.Subject, jsapi.AppendPendingStatus(nil, jsapi.StatusRequestTimeout, 1, 0), nil)
+	return true
+}
+
+func (g *pullGate) awaitSubscriber(ev *event) {
+	g.e.Later(subscriberEvery, func() {
+		_, reachable := ev.stream.acct.FindReceiver(ev.msg.Reply)
+		if !reachable && time.Since(ev.at) < inboxes.Grace {
+			g.awaitSubscriber(ev)
+			return
+		}
+		delete(g.awaiting, ev)
+		if g.awaitingBytes -= ev.size(); reachable {
+			g.e.next(ev)
+		}
+	})
+}
+
+func (g *pullGate) sweep() {
+	maps.DeleteFunc(g.woken, func(in inboxes.Inbox, loop *wokenLoop) bool {
+		return loop.pull == nil && !g.e.mgr.Watcher.MaySubscribe(in)
+	})
+	if g.sweeping = len(g.woken) > 0; g.sweeping {
+		g.e.Later(sweepLoopsEvery, g.sweep)
+	}
+}
+
+// held returns the pulls that wait, at the end of the term.
+func (g *pullGate) held() (pulls []event) {
+	for ev := range g.awaiting {
+		pulls = append(pulls, *ev)
+	}
+	for _, loop := range g.woken {
+		if loop.pull != nil {
+			pulls = append(pulls, *loop.pull)
+		}
+	}
+	return pulls
+}
+
+// addLoops adds the loops without an open pull to what a successor is told. It has to notice when they reconnect, and
+// to merge the pulls of those that were woken.
+func (g *pullGate) addLoops(pulls pullwatch.OpenPulls) {
+	mgr := g.e.mgr
+	for in, loop := range g.woken {
+		if _, open := pulls[in]; !open && loop.pull == nil && mgr.Watcher.MaySubscribe(in) {
+			pulls[in] = inboxes.Pull{Heartbeat: true}
+		}
+	}
+	if !mgr.Watcher.LeadersMergePulls() {
+		return
+	}
+	for _, w := range mgr.Watcher.Registry(g.e.group).Led() {
+		if _, open := pulls[w.Inbox]; !open && mgr.Watcher.MaySubscribe(w.Inbox) {
+			pulls[w.Inbox] = inboxes.Pull{Heartbeat: true, Served: true}
+		}
+	}
+}

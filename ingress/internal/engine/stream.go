@@ -1,0 +1,139 @@
+package engine
+
+import (
+	"sync/atomic"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
+	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
+	"github.com/holdfast-mq/holdfast/ingress/internal/deadletter"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
+	"github.com/holdfast-mq/holdfast/ingress/internal/unload"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/publish"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// stream is a stream that an engine leads. It is loaded on first touch, and may be unloaded when it is idle:
+// then only its directory row, subscriptions and timers are here.
+type stream struct {
+	leader.Stream
+
+	e         *Engine
+	name      string // as row has it; never written again, for other goroutines
+	acct      *accounts.Account
+	subs      []subscription
+	busy      bool     // a step of creation, update or deletion is under way
+	lastNames []string // of the consumers, when it was deleted
+	// deleting are the delete calls to answer when the stream is gone; held is what they
+	// count in the group's budget.
+	deleting []*request.Call
+	held     int
+
+	// subscribed is set from subscribe until the deletion of the stream begins.
+	subscribed atomic.Bool
+
+	ignored *ignoredHeaders // nil until a publish has one
+	unacked int             // publishes in flight that get no PubAck; see awaitUnacked
+
+	loaded   bool
+	deferred bool     // a load was put off for lack of time, which happens once per load
+	loading  *loading // nil unless a load is in progress
+	usage    unload.Usage
+	idle     *storedReport // nil while it is loaded, and until a report asks for it
+	// shown is the description that is applied.
+	shown     *plan.StreamDescription
+	consumers *consumer.Set // engine.noConsumers until the description is loaded
+	tasks     *maintenance.Tasks
+	dead      *deadletter.Queue // see deadLetters
+	closed    *jsapi.Error      // the reply to every publish, if the stream accepts none
+	purges    api.Slots         // the purges that are under way
+	parts     *importParts      // see usePart
+}
+
+// use puts a description in force.
+func (st *stream) use(d *plan.StreamDescription) {
+	st.Created, st.closed = d.Created, rejectPublishes(d.Config)
+	levels, _ := jsapi.StreamAckLevels(d.Config) // judged when the stream was created
+	*st.Target = publish.Target{
+		ID: st.Row.ID, Config: d.Config, Levels: levels, IDsExpired: d.IDsExpired, Import: d.Import,
+		Domain: st.e.mgr.cfg.Domain, Floor: st.e.mgr.cfg.MinAck, Full: st.e.mgr.cfg.Full, Hear: st.consumers, Ages: st.tasks,
+		Rollup: st.rollup,
+		Acked:  st.e.noteAck,
+		Needed: st.consumers.Needed,
+		Quota:  st.e.mgr.Quota.Meter(&st.Row),
+
+		Require: st.e.Features.Require,
+	}
+	st.Target.UseTransforms(st)
+	st.Target.UseJobs(st.acct.MaxPayload)
+	st.consumers.UseJobs()
+	if s := st.Plan(); s != nil {
+		s.SetTimerRule(publish.TimerRule(d.Config))
+	}
+}
+
+// served are the subjects whose messages are the stream's: while an update of them
+// is not finished its row holds the old and the new ones.
+func (st *stream) served() []string {
+	if st.Row.Phase == record.StreamLive && st.Row.Request != nil && st.loaded {
+		return st.shown.Config.Subjects
+	}
+	return st.Row.Subjects
+}
+
+// stored tells the consumers of new applied messages, or of a first sequence that moved.
+func (st *stream) stored(s *plan.Stream) {
+	if !st.loaded {
+		return
+	}
+	st.consumers.Show(s)
+	st.tasks.Watch(s)
+	if s.TakeDead() {
+		st.tasks.Sweep(plan.SweepCursor{})
+	}
+}
+
+// meter reports the planned size of a stream to the ledger, for changes other than publishes.
+func (st *stream) meter(s *plan.Stream) {
+	m := st.e.mgr.Quota.Meter(&st.Row)
+	switch {
+	case !m.On():
+	case st.Gone || s == nil:
+		m.Set(0)
+	default:
+		m.Set(s.State().Bytes)
+	}
+}
+
+// lookup implements api.Lookup.
+func (st *stream) lookup() (*plan.Stream, *jsapi.StreamConfig) {
+	if st.Gone {
+		return nil, nil
+	}
+	return st.Plan(), st.Config()
+}
+
+// purgeEnv is what the purges of the stream share.
+func (st *stream) purgeEnv() api.PurgeEnv {
+	return api.PurgeEnv{Find: st.lookup, Again: st.Yield, Hear: st.consumers, Slots: &st.purges}
+}
+
+// rollup implements publish.Target.Rollup.
+func (st *stream) rollup(subject string, seq uint64, done func()) publish.Rollup { //nolint:ireturn // as the port wants it
+	if op := api.NewRollup(st.purgeEnv(), subject, seq, done); op != nil {
+		return op
+	}
+	return nil
+}
+
+func (e *Engine) view(st *stream) *api.View {
+	v := &api.View{
+		Config: st.shown.Config, Created: st.Created, State: st.Plan().Applied(), Consumers: st.consumers.Count(),
+		Domain: e.mgr.cfg.Domain, Version: e.mgr.cfg.Version, Cluster: e.mgr.Rules.Cluster(e.group),
+	}
+	return v
+}

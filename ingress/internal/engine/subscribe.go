@@ -1,0 +1,201 @@
+package engine
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/pullwatch"
+	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
+)
+
+// A subscription is an open subscription of a stream.
+type subscription struct {
+	subject string
+	cancel  func()
+}
+
+// subscribe opens the stream's subjects, its acks and its pulls on this node, and
+// closes subjects that are not the stream's any more.
+func (st *stream) subscribe() error {
+	var order []string
+	want := make(map[string]func(*ports.Msg))
+	if !st.e.mgr.usesWildcards(st.acct) {
+		for _, w := range st.e.mgr.workerSubjects(st.acct) {
+			subject := w.before + st.name + w.after
+			order, want[subject] = append(order, subject), func(m *ports.Msg) { st.onWorker(w.kind, m) }
+		}
+	}
+	if !st.e.muted {
+		for _, subject := range st.subscribable(st.served()) {
+			order, want[subject] = append(order, subject), st.onPublish
+		}
+	}
+	// What goes, goes first: two subscriptions that overlap would store a message twice.
+	st.subs = slices.DeleteFunc(st.subs, func(s subscription) bool {
+		unwanted := want[s.subject] == nil
+		if delete(want, s.subject); unwanted {
+			s.cancel()
+		}
+		return unwanted
+	})
+	st.subscribed.Store(true)
+	for _, subject := range order {
+		if want[subject] == nil {
+			continue
+		}
+		cancel, err := st.acct.Conn.Subscribe(subject, want[subject])
+		if err != nil {
+			return err
+		}
+		delete(want, subject)
+		st.subs = append(st.subs, subscription{subject, cancel})
+	}
+	return nil
+}
+
+// unsubscribe ends the subscriptions of a stream that is being deleted.
+func (st *stream) unsubscribe() {
+	st.subscribed.Store(false)
+	st.cancelSubscriptions()
+}
+
+func (st *stream) cancelSubscriptions() {
+	for _, s := range st.subs {
+		s.cancel()
+	}
+	st.subs = nil
+	st.e.mgr.unserved.Delete(st)
+}
+
+// unsubscribe ends the subscriptions of the term. What the hub has already sent still reaches its stream.
+func (e *Engine) unsubscribe() {
+	for _, cancel := range e.wildcards {
+		cancel()
+	}
+	for _, st := range e.streams {
+		st.cancelSubscriptions()
+	}
+}
+
+// subscribable returns the subjects that can be subscribed, and records the others for UnservedSubjects. A stream has
+// such subjects if it was created under higher limits or by an earlier release.
+func (st *stream) subscribable(subjects []string) []string {
+	mgr := st.e.mgr
+	err := mgr.Rules.CheckSubjects(subjects...)
+	if err == nil {
+		mgr.unserved.Delete(st)
+		return subjects
+	}
+	text := fmt.Sprintf("stream %q of account %q does not receive on all its subjects: %v; update or delete the stream",
+		st.name, st.acct.Name, err)
+	if _, known := mgr.unserved.Swap(st, text); !known {
+		st.e.Log.Warn("skipping a stream subject that cannot be subscribed", zap.String("stream", st.name), zap.Error(err))
+	}
+	return slices.DeleteFunc(slices.Clone(subjects), func(s string) bool { return mgr.Rules.CheckSubjects(s) != nil })
+}
+
+// UnservedSubjects describes each stream led by this node that has a subject which cannot be subscribed.
+func (mgr *Manager) UnservedSubjects() []string {
+	var out []string
+	mgr.unserved.Range(func(_, text any) bool {
+		out = append(out, fmt.Sprint(text))
+		return true
+	})
+	slices.Sort(out)
+	return out
+}
+
+// A workerSubject is a kind of subject on which workers send to a stream: before + stream name + after.
+type workerSubject struct {
+	before, after string
+	kind          eventKind
+}
+
+// workerSubjects returns the subjects of acks, flow control and pulls. Acks come before pulls, so that a pull that is
+// served never gets "no responders" from WatchPull.
+func (mgr *Manager) workerSubjects(a *accounts.Account) []workerSubject {
+	start := a.AckPrefix()
+	subjects := []workerSubject{{start, ".>", evAck}, {"$JS.FC." + start[len("$JS.ACK."):], ".>", evAck}}
+	for _, prefix := range mgr.Accounts.APIPrefixes() {
+		subjects = append(subjects, workerSubject{prefix + pullwatch.NextPrefix, ".*", evNext})
+	}
+	return subjects
+}
+
+// usesWildcards reports whether the leader subscribes to the worker subjects of all the account's streams at once. Every
+// node stores each subscription, and a new leader sends them all again, so this saves much with many streams. With
+// several groups, or another JetStream in reach, the wildcards would attract the requests of other leaders.
+func (mgr *Manager) usesWildcards(a *accounts.Account) bool {
+	return a.Isolated && a.JetStream && mgr.cfg.Groups == 1
+}
+
+// subscribeWildcards is called once the streams of the term are known; before that it would report them as missing.
+func (e *Engine) subscribeWildcards() {
+	for _, a := range e.mgr.Accounts.All() {
+		if !e.mgr.usesWildcards(a) {
+			continue
+		}
+		for _, w := range e.mgr.workerSubjects(a) {
+			cancel, err := a.Conn.Subscribe(w.before+"*"+w.after, func(m *ports.Msg) { e.dispatch(a, w, m) })
+			if err != nil {
+				e.Log.Error("cannot subscribe to acks and pulls", zap.String("account", a.Name), zap.Error(err))
+				e.Planner.Fatal(err)
+				return
+			}
+			e.wildcards = append(e.wildcards, cancel)
+		}
+	}
+}
+
+// dispatch passes a message of a wildcard subscription to its stream, or replies as the server does for a subject
+// without subscribers. It runs on the connection's goroutine.
+func (e *Engine) dispatch(a *accounts.Account, w workerSubject, m *ports.Msg) {
+	name, _, _ := strings.Cut(m.Subject[len(w.before):], ".")
+	e.byNameMu.RLock()
+	st := e.byName[directory.Key{Account: a.Name, Name: name}]
+	e.byNameMu.RUnlock()
+	switch {
+	case st != nil && st.subscribed.Load():
+		st.onWorker(w.kind, m)
+	case m.Reply != "" && !a.Imports(m.Subject) && e.Term.Check() == nil:
+		a.NoResponders(m.Subject, m.Reply)
+	}
+}
+
+// onWorker passes an ack or a pull to the engine. It runs on the connection's goroutine.
+func (st *stream) onWorker(kind eventKind, m *ports.Msg) {
+	ev := event{kind: kind, stream: st, msg: m, at: time.Now()}
+	switch st.e.q.offer(ev, ports.Size(m)) {
+	case full:
+		st.e.mgr.overloaded(st.e.Term, &ev)
+	case closed:
+		if kind == evNext {
+			st.turnAway(m)
+		}
+	case taken:
+	}
+}
+
+// flushRetry is the pause before a connection that was down is flushed again.
+const flushRetry = 50 * time.Millisecond
+
+// confirmSubscriptions closes e.serving once the hub has processed the subscriptions made so far. It returns false
+// if the term ends first.
+func (e *Engine) confirmSubscriptions() bool {
+	for _, a := range e.mgr.Accounts.All() {
+		for a.Conn.Flush(e.ctx) != nil {
+			if !scope.Sleep(e.ctx, flushRetry) {
+				return false
+			}
+		}
+	}
+	close(e.serving)
+	return true
+}

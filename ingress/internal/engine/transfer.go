@@ -1,0 +1,323 @@
+package engine
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
+	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/pullwatch"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
+	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+const (
+	// drainTimeout bounds the wait for operations in flight before a transfer.
+	drainTimeout = 500 * time.Millisecond
+	// routeGrace lets the successor's subscriptions reach every server before the old ones end.
+	routeGrace = 50 * time.Millisecond
+	// unknownAfter lets the PubAck of the successor precede "outcome unknown" for a publish that was not passed on.
+	unknownAfter = 500 * time.Millisecond
+)
+
+// handoff is a planned leadership transfer in progress. It belongs to the engine's goroutine until the term ends.
+type handoff struct {
+	// parked holds the publishes, acks and pulls that arrived since it began.
+	parked *queue
+	// drained is closed, and set to nil, when nothing is in flight any more.
+	drained chan struct{}
+}
+
+// Transfer runs transfer, which moves the leadership of a group to another node, so that no request falls between
+// the two leaders. It first lets the operations in flight commit. If transfer succeeds, Transfer returns once the
+// successor serves and the open pulls have been ended. If it fails, this node resumes with what arrived meanwhile.
+func (mgr *Manager) Transfer(ctx context.Context, group uint32, transfer func(context.Context) error) error {
+	e := mgr.Engine(group)
+	if e == nil || mgr.cfg.AwaitSuccessor == nil {
+		return transfer(ctx)
+	}
+	select {
+	case e.transferring <- struct{}{}:
+		defer func() { <-e.transferring }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if to := mgr.cfg.Successors; to != nil {
+		to.Announce(ctx, group, handover.Announcement(e.Term.Number()))
+	}
+	drained := make(chan struct{})
+	e.q.push(event{kind: evRun, fn: func(e *Engine) {
+		e.handoff = &handoff{parked: newQueue(mgr.cfg.QueueBytes), drained: drained}
+	}})
+	select {
+	case <-drained:
+	case <-time.After(drainTimeout):
+	case <-e.ctx.Done():
+	case <-ctx.Done():
+	}
+	if err := transfer(ctx); err != nil {
+		e.q.push(event{kind: evRun, fn: (*Engine).cancelHandoff})
+		return err
+	}
+	select {
+	case <-e.released:
+	case <-ctx.Done(): // the leadership has moved; release continues in the background
+	}
+	return nil
+}
+
+// Claim is called on a new leader by its predecessor, whose term was term. With pulls set, the predecessor promises
+// to account for all open pulls. Claim reports whether this node serves the group in a later term.
+func (mgr *Manager) Claim(group uint32, term uint64, pulls bool) bool { //nolint:revive // flag-parameter: part of the message
+	if pulls {
+		mgr.claims.Store(group, term)
+	}
+	e := mgr.Engine(group)
+	return e != nil && e.Term.Number() > term && mgr.Serving(group)
+}
+
+// claimed reports whether the leader of the term right before this one accounts for all open pulls.
+func (mgr *Manager) claimed(group uint32, term uint64) bool {
+	previous, ok := mgr.claims.Load(group)
+	return ok && previous == term-1
+}
+
+// park keeps a client's message for after the transfer. It returns false for any other event.
+func (e *Engine) park(ev *event) bool {
+	if ev.kind != evPublish && ev.kind != evAck && ev.kind != evNext {
+		return false
+	}
+	if e.handoff.parked.offer(*ev, ports.Size(ev.msg)) != taken {
+		e.mgr.overloaded(e.Term, ev)
+	}
+	return true
+}
+
+// mayExecute reports whether an API request may be executed now. Every node receives each request, and a transfer can
+// be quicker than a route. So the transfer starts only routeGrace after a request that must not be executed twice,
+// and no such request is executed once it has started.
+func (e *Engine) mayExecute(c *request.Call) bool {
+	switch {
+	case e.Term.Check() != nil:
+		return false
+	case request.Repeatable(c.Req.Verb):
+		return true
+	case e.handoff != nil && e.handoff.drained == nil:
+		return false
+	}
+	e.lastChange = time.Now()
+	return true
+}
+
+// checkDrained tells Transfer when every operation, delivery and ack so far is committed.
+func (e *Engine) checkDrained() {
+	h := e.handoff
+	if h == nil || h.drained == nil || time.Since(e.lastChange) < routeGrace {
+		return
+	}
+	if e.idle() && e.consumers.Committed() {
+		close(h.drained)
+		h.drained = nil
+	}
+}
+
+// cancelHandoff resumes after a failed transfer. Parked publishes are stored only if the lease is valid, which
+// proves that no other leader can have received them.
+func (e *Engine) cancelHandoff() {
+	if h := e.handoff; h != nil {
+		e.handoff = nil
+		e.handle(h.parked.close())
+	}
+}
+
+// takePulls ends the consumers of the term without telling their workers yet.
+func (e *Engine) takePulls() pullwatch.OpenPulls {
+	pulls := make(pullwatch.OpenPulls)
+	for _, st := range e.streams {
+		a := st.acct
+		waiting := func(reply string, left jsapi.NextRequest) { pulls.Add(a, reply, &left) }
+		st.consumers.TakePulls(waiting, func(reply string) {
+			if _, listed := pulls[inboxes.Inbox{Account: a.Name, Subject: reply}]; !listed {
+				pulls.Add(a, reply, &jsapi.NextRequest{Heartbeat: time.Second})
+			}
+		})
+	}
+	e.gate.addLoops(pulls)
+	return pulls
+}
+
+// stopForHandoff ends the term's own work and leaves the subscriptions to release.
+func (e *Engine) stopForHandoff() {
+	for _, ev := range append(e.takeWaiting(), e.q.take(nil)...) {
+		switch {
+		case e.park(&ev):
+		case ev.kind == evEnded:
+			e.Planner.Ended(ev.result)
+		case ev.kind == evAPI:
+			e.mgr.Held.Hold(ev.call)
+		}
+	}
+	pulls := e.takePulls()
+	e.Planner.Stop()
+	e.cancel()
+	e.tasks.Wait()
+	e.mgr.releasing.Go(func() { e.release(pulls) })
+}
+
+// release runs after a term that ended during a handoff. The subscriptions stay open until the successor serves;
+// then every message that arrived in between is answered or passed on.
+func (e *Engine) release(pulls pullwatch.OpenPulls) {
+	mgr := e.mgr
+	ctx, cancel := context.WithTimeout(mgr.Scope.Ctx, time.Duration(mgr.cfg.Plan.Timeout)-unknownAfter)
+	defer cancel()
+	if err := mgr.cfg.AwaitSuccessor(ctx, e.group, e.Term.Number(), e.woken.Load() && !mgr.Accounts.AnyDetached()); err != nil {
+		e.Log.Info("no successor serves after the leadership transfer", zap.Error(err))
+	} else {
+		scope.Sleep(ctx, routeGrace)
+	}
+	e.unsubscribe()
+	mgr.Accounts.Flush() // what the hub had sent is in the queue afterwards
+	var publishes []handover.Publish
+	for _, ev := range append(e.handoff.parked.close(), e.q.close()...) {
+		switch ev.kind {
+		case evPublish:
+			publishes = append(publishes, describePublish(ev.stream, ev.msg))
+		case evAck:
+			ev.stream.acct.ForwardAck(ev.msg)
+		case evNext:
+			q, _ := jsapi.ParseNextRequest(ev.msg.Data) // the successor reports a bad request
+			pulls.Add(ev.stream.acct, ev.msg.Reply, &q)
+		case evAPI:
+			mgr.Held.Hold(ev.call)
+		default: // belongs to the term
+		}
+	}
+	publishes = passPublishes(ctx, e, publishes)
+	mgr.Watcher.EndOpenPulls(ctx, e.group, pulls)
+	close(e.released)
+	if len(publishes) > 0 {
+		scope.Sleep(mgr.Scope.Ctx, unknownAfter)
+	}
+	for _, p := range publishes {
+		tellLost(&lost{acct: mgr.Accounts.Get(p.Account), reply: p.Reply, stream: p.Stream})
+	}
+}
+
+// Handover takes a page that a leader sent through its Successors.
+func (mgr *Manager) Handover(group uint32, payload []byte) error {
+	page, err := handover.Decode(payload)
+	if err != nil {
+		return err
+	}
+	if page.Announce {
+		mgr.expected.Announce(group, page.Term)
+		return nil
+	}
+	e := mgr.Engine(group)
+	if e == nil || e.Term.Number() != page.Term+1 {
+		return handover.ErrTooLate
+	}
+	return e.handover.Accept(page)
+}
+
+// newHandover returns the gate of a term that begins with an announced transfer, and otherwise nil.
+func newHandover(e *Engine) *handover.Gate {
+	mgr := e.mgr
+	if !mgr.expected.Begin(e.group, e.Term.Number()) {
+		return nil
+	}
+	return handover.NewGate(mgr.cfg.QueueBytes, func(p handover.Publish) {
+		e.byNameMu.RLock()
+		st := e.byName[directory.Key{Account: p.Account, Name: p.Stream}]
+		e.byNameMu.RUnlock()
+		if st != nil {
+			st.enqueuePublish(&ports.Msg{Subject: p.Subject, Reply: p.Reply, Header: p.Header, Data: p.Data})
+		} else if a := mgr.Accounts.Get(p.Account); a != nil && p.Reply != "" {
+			mgr.limbo.add(lost{acct: a, reply: p.Reply, stream: p.Stream, at: time.Now()})
+		}
+	})
+}
+
+func describePublish(st *stream, m *ports.Msg) handover.Publish {
+	return handover.Publish{
+		Account: st.acct.Name, Stream: st.name, Subject: m.Subject, Reply: m.Reply, Header: m.Header, Data: m.Data,
+	}
+}
+
+// passPublishes gives publishes to the successor of e's term, and returns those that it may not have taken.
+func passPublishes(ctx context.Context, e *Engine, publishes []handover.Publish) []handover.Publish {
+	to := e.mgr.cfg.Successors
+	if to == nil {
+		return publishes
+	}
+	n, err := handover.Pass(e.Term.Number(), publishes, func(page []byte) error { return to.Pass(ctx, e.group, page) })
+	if n < len(publishes) {
+		e.Log.Info("publishes were not passed to the new leader; their outcome is unknown",
+			zap.Int("publishes", len(publishes)-n), zap.Error(err))
+	}
+	return publishes[n:]
+}
+
+// Settle takes no more publishes in and returns when every one that came before has
+// its answer, or when ctx ends. It comes before a planned end of the terms: what is
+// on its way then gets its PubAck, not "outcome unknown". Publishers find no
+// responders until another node leads, and try again. Acks, pulls and requests are
+// served until the terms end.
+func (mgr *Manager) Settle(ctx context.Context) {
+	mgr.mu.RLock()
+	engines := make([]*Engine, 0, len(mgr.mu.engines))
+	for _, e := range mgr.mu.engines {
+		engines = append(engines, e)
+	}
+	mgr.mu.RUnlock()
+	var wg sync.WaitGroup
+	for _, e := range engines {
+		wg.Go(func() { e.settle(ctx) })
+	}
+	wg.Wait()
+}
+
+// settle is Settle for one group.
+func (e *Engine) settle(ctx context.Context) {
+	done := make(chan struct{})
+	e.q.push(event{kind: evRun, fn: func(e *Engine) {
+		e.muted = true
+		for _, st := range e.streams {
+			if !st.subscribed.Load() {
+				continue
+			}
+			if err := st.subscribe(); err != nil { // closes the subjects that a muted engine does not serve
+				e.failed(st, "cannot unsubscribe from the subjects of a stream", err)
+			}
+		}
+		e.tasks.Go(func() {
+			for _, a := range e.mgr.Accounts.All() {
+				_ = a.Conn.Flush(e.ctx) // one that is down has sent nothing
+			}
+			// What the server had sent is in the queue, before this.
+			e.q.push(event{kind: evRun, fn: func(e *Engine) { e.quiet = done }})
+		})
+	}})
+	select {
+	case <-done:
+	case <-ctx.Done():
+	case <-e.ctx.Done():
+	}
+}
+
+// lookQuiet tells who waits for it that no operation is open any more.
+func (e *Engine) lookQuiet() {
+	if e.quiet != nil && e.idle() {
+		close(e.quiet)
+		e.quiet = nil
+	}
+}
+
+// idle reports whether no request waits for a commit or for its stream to load.
+func (e *Engine) idle() bool { return e.Planner.Held() == 0 && e.loader.bytes == 0 }

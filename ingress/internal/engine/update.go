@@ -1,0 +1,191 @@
+package engine
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/metaapi"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// updateStream is STREAM.UPDATE of a live stream. A change of the subjects goes
+// through the directory: the row takes the old and the new ones and carries the
+// request, the group's leader applies it, then the row gives up the old ones. Whoever
+// leads the group finishes what a crash left in between. Under a byte quota every update
+// takes that path, because the directory checks reservations.
+func (e *Engine) updateStream(st *stream, c *request.Call, ac *api.Call) {
+	limits, account := e.mgr.Quota.Limits(), st.Row.Account
+	cfg, bad := e.mgr.Rules.PrepareUpdate(ac, &st.Row, st.Config())
+	if bad == nil {
+		bad = limits.CheckMaxConsumers(account, cfg)
+	}
+	if bad == nil {
+		bad = jsapi.CheckConsumerLimits(st.Config(), cfg, st.consumers.Configs())
+	}
+	if bad == nil {
+		bad = st.consumers.CheckSubjects(cfg.Subjects)
+	}
+	switch {
+	case bad != nil:
+		st.SubmitCall(&refuseOp{st: st, ac: ac, err: bad}, ac)
+	case st.Row.Request == nil && slices.Equal(st.Row.Subjects, cfg.Subjects) && !limits.BoundsBytes(account):
+		st.SubmitCall(&updateOp{st: st, cfg: cfg, ac: ac}, ac)
+	default:
+		row := st.Row
+		e.callTask(ac, func() { e.mgr.MetaAPI.ReserveUpdate(e.ctx, row, cfg, c, ac) })
+	}
+}
+
+// refuseOp answers a call with an error that rests on what is planned.
+type refuseOp struct {
+	plan.OpBase
+	st  *stream
+	ac  *api.Call
+	err *jsapi.Error
+}
+
+// Plan implements plan.Op.
+func (o *refuseOp) Plan(*plan.Planner) uint64 { return o.st.DependsOn() }
+
+// Done implements plan.Op.
+func (o *refuseOp) Done(*plan.Planner) { o.ac.Error(o.err) }
+
+// Fail implements plan.Op.
+func (o *refuseOp) Fail(bool) { o.ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail)) }
+
+// finishUpdate applies the update that a row carries.
+func (e *Engine) finishUpdate(st *stream) {
+	if st.busy {
+		return
+	}
+	st.busy = true
+	var cfg jsapi.StreamConfig
+	if err := json.Unmarshal(st.Row.Request.Body, &cfg); err != nil {
+		e.failed(st, "cannot read a stream update from the directory", err)
+		return
+	}
+	ac := e.mgr.Clock.RowCall(st.acct, &st.Row, jsapi.VerbStreamUpdate)
+	st.Submit(&updateOp{st: st, cfg: &cfg, ac: ac, reserved: true})
+}
+
+// updateOp stores a new configuration and begins to apply what it lowers.
+type updateOp struct {
+	plan.OpBase
+	st       *stream
+	cfg      *jsapi.StreamConfig
+	ac       *api.Call
+	reserved bool // the row carries it, and is to be changed afterwards
+	// What Plan decided.
+	d    *plan.StreamDescription
+	rest func() // applies the limits that are left
+	err  *jsapi.Error
+}
+
+// Plan implements plan.Op.
+func (o *updateOp) Plan(p *plan.Planner) uint64 {
+	st := o.st
+	s := st.Plan()
+	o.err, o.rest = nil, nil
+	if s == nil || st.Gone {
+		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
+		return 0
+	}
+	o.d = &plan.StreamDescription{
+		Account: st.Row.Account, Config: o.cfg, Created: st.Created, IDsExpired: st.Target.IDsExpired,
+		Import: st.Target.Import,
+	}
+	if old := st.Config().Duplicates; o.cfg.Duplicates > old {
+		o.d.IDsExpired = max(o.d.IDsExpired, p.Now()-int64(old))
+	}
+	retention := st.Config().Retention
+	st.use(o.d)
+	s.Describe(o.d.Encode())
+	if o.cfg.Retention != retention {
+		st.consumers.RetentionChanged()
+	}
+	o.rest = st.tasks.ApplyLimits(s)
+	return st.Changed(st.e.Planner)
+}
+
+// Done implements plan.Op.
+func (o *updateOp) Done(*plan.Planner) {
+	e, st := o.st.e, o.st
+	if o.err != nil {
+		o.ac.Error(o.err)
+		return
+	}
+	st.shown = o.d
+	st.tasks.Updated()
+	if o.rest != nil {
+		o.rest()
+	}
+	if st.Plan() == nil { // its removal was planned meanwhile
+		o.ac.Error(jsapi.NewError(jsapi.CodeStreamNotFound))
+		return
+	}
+	info := e.view(st).Info(e.Wall())
+	info.Cluster = metaapi.Clustered(info.Cluster)
+	if !o.reserved {
+		updated(st.acct, o.ac, info)
+		return
+	}
+	if err := e.resubscribe(st); err != nil {
+		e.failed(st, "cannot subscribe to the subjects of an updated stream", err)
+		return
+	}
+	row := st.Row
+	e.tasks.Go(func() { e.releaseUpdate(st, row, o.ac, info) })
+}
+
+// Fail implements plan.Op.
+func (o *updateOp) Fail(bool) {
+	if !o.reserved { // else the row's request is answered by whoever finishes it
+		o.ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
+	}
+}
+
+// resubscribe brings the subscriptions of a stream to the subjects of an applied update.
+func (e *Engine) resubscribe(st *stream) error {
+	if e.streams[st.Row.ID] != st || st.Row.Phase != record.StreamLive {
+		return nil // it is on its way out, or is
+	}
+	return st.subscribe()
+}
+
+// releaseUpdate gives up the subjects that an applied update does not name any more, and
+// answers. Another stream may take them from then on, so their messages do not come here
+// any more: two streams would store and acknowledge them.
+func (e *Engine) releaseUpdate(st *stream, row record.StreamRow, ac *api.Call, info *jsapi.StreamInfo) {
+	mgr, ctx := e.mgr, e.ctx
+	if err := st.acct.Conn.Flush(ctx); err != nil {
+		e.failed(st, "cannot flush the subscriptions of an updated stream", err)
+		return
+	}
+	err := mgr.Dir.Change(ctx, row, func(r *record.StreamRow) (*record.StreamRow, error) {
+		next := *r
+		if next.Phase == record.StreamLive {
+			next.Subjects, next.Request = info.Config.Subjects, nil
+		}
+		return &next, nil
+	})
+	if err != nil {
+		e.failed(st, "cannot release the old subjects of an updated stream", err)
+		return
+	}
+	e.q.push(event{kind: evRun, fn: func(e *Engine) { e.settled(st) }})
+	updated(st.acct, ac, info)
+}
+
+func updated(a *accounts.Account, ac *api.Call, info *jsapi.StreamInfo) {
+	ac.Answer(jsapi.StreamUpdateResponse{Response: jsapi.NewResponse(ac.Req.Verb), StreamInfo: info})
+	name := info.Config.Name
+	a.Advise(jsapi.SubjectStreamUpdated+name, &jsapi.StreamActionAdvisory{
+		Event: leader.Event(jsapi.AdvisoryStreamAction), Stream: name, Action: jsapi.ActionModified,
+	})
+}
