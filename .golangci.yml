@@ -120,9 +120,9 @@ linters:
           files: ["**/ingress/publish/**", "**/ingress/deliver/**", "**/ingress/api/**", "!$test"]
           deny:
             - {pkg: github.com/holdfast-mq/holdfast/ingress$, desc: parts do not import the whole}
-            - {pkg: github.com/holdfast-mq/holdfast/ingress/publish, desc: siblings meet in ingress/session.go and share ingress/plan}
-            - {pkg: github.com/holdfast-mq/holdfast/ingress/deliver, desc: siblings meet in ingress/session.go and share ingress/plan}
-            - {pkg: github.com/holdfast-mq/holdfast/ingress/api, desc: siblings meet in ingress/session.go and share ingress/plan}
+            - {pkg: github.com/holdfast-mq/holdfast/ingress/publish, desc: siblings meet in ingress/internal/engine and share ingress/plan}
+            - {pkg: github.com/holdfast-mq/holdfast/ingress/deliver, desc: siblings meet in ingress/internal/engine and share ingress/plan}
+            - {pkg: github.com/holdfast-mq/holdfast/ingress/api, desc: siblings meet in ingress/internal/engine and share ingress/plan}
             - {pkg: github.com/holdfast-mq/holdfast/ingress/hub, desc: siblings know no server}
         engine-parts:
           files: ["**/ingress/internal/leader/**", "**/ingress/internal/consumer/**", "**/ingress/internal/maintenance/**",
@@ -131,6 +131,11 @@ linters:
             - {pkg: github.com/holdfast-mq/holdfast/ingress$, desc: parts do not import the whole}
             - {pkg: github.com/holdfast-mq/holdfast/ingress/internal/consumer, desc: parts share only internal/leader}
             - {pkg: github.com/holdfast-mq/holdfast/ingress/internal/maintenance, desc: parts share only internal/leader}
+        server-parts:
+          files: ["**/ingress/internal/**", "!**/ingress/internal/engine/**", "!$test"]
+          deny:
+            - {pkg: github.com/holdfast-mq/holdfast/ingress$, desc: parts do not import the whole}
+            - {pkg: github.com/holdfast-mq/holdfast/ingress/internal/engine, desc: only the root of ingress imports the engine}
         ingress-leaves:
           files: ["**/ingress/plan/**", "**/ingress/link/**", "**/ingress/conn/**", "**/ingress/hub/**", "!$test"]
           list-mode: lax
