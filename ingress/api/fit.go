@@ -56,6 +56,12 @@ func shorten(v any, share float64) (_ any, ok bool) {
 	case jsapi.ConsumerListResponse:
 		r.Consumers, ok = cut(r.Consumers, share, &r.Paged)
 		return r, ok
+	case jsapi.JobListResponse:
+		all := r.Jobs
+		if r.Jobs, ok = cut(all, share, new(jsapi.Paged)); ok {
+			r.Next = all[len(r.Jobs)].Seq
+		}
+		return r, ok
 	case jsapi.StreamInfoResponse:
 		if r.StreamInfo == nil {
 			return nil, false

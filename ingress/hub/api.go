@@ -63,6 +63,7 @@ func (p *plan) mapDomain(o *server.Options) error {
 			{"$JS.API.", "STREAM.>"},
 			{"$JS.API.", "CONSUMER.>"},
 			{"$JS.API.", "DIRECT.>"},
+			{"$JS.API.", "JOB.>"},
 			{"$JS.API.", "META.>"},
 			{"$JS.API.", "SERVER.>"},
 			{"$JS.API.", "ACCOUNT.>"},

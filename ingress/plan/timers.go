@@ -174,6 +174,26 @@ func (s *Stream) FireTimers(now int64, spent func() bool, fire func(record.Timer
 	s.moveTimerFloor(next)
 }
 
+// ScanTimers calls f for a bounded number of the applied timers from one on, in order. more says that others follow from
+// next on.
+func (s *Stream) ScanTimers(from record.Timer, f func(record.Timer)) (next record.Timer, more bool) {
+	store, ok := s.p.store.(timerStore)
+	if !ok || s.NextTimer() == 0 {
+		return from, false
+	}
+	if from.Compare(s.timers.floor) < 0 {
+		from = s.timers.floor
+	}
+	resume, err := store.Timers(s.ID, from, stepRows, func(timer record.Timer) bool {
+		f(timer)
+		return true
+	})
+	if s.failed(err) || resume == nil {
+		return from, false
+	}
+	return *resume, true
+}
+
 // sealTimers writes what the forming envelope changes of the timers.
 func (s *Stream) sealTimers() {
 	t, b := &s.timers, s.p.b

@@ -87,6 +87,7 @@ func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(
 	switch {
 	case next != 0:
 		s.MoveTimer(nextTimer(m, next))
+		a.noteFiring(s, m.Seq, outcome, next)
 	case queue:
 	case err != nil: // JetStream keeps such a schedule too
 		s.MoveTimer(nextTimer(m, now+retryFiring))

@@ -52,6 +52,9 @@ func (c *consumer) unlist() {
 
 // End ends all consumers, those too whose place others are to take.
 func (st *Set) End() {
+	if st.queue != nil {
+		st.queue.control.Deleted()
+	}
 	st.match = matcher{} // removing them one by one would take quadratic time
 	for _, c := range st.consumers {
 		for c != nil {
@@ -62,8 +65,17 @@ func (st *Set) End() {
 	}
 }
 
-// Leave ends the consumers with the term, and tells the waiting pulls.
-func (st *Set) Leave() { st.each(func(c *consumer) { c.leave(st.e) }) }
+// Leave ends the consumers with the term, and tells the waiting pulls and requests.
+func (st *Set) Leave() {
+	st.each(func(c *consumer) { c.leave(st.e) })
+	st.leaveJobs()
+}
+
+func (st *Set) leaveJobs() {
+	if st.queue != nil {
+		st.queue.control.Leave()
+	}
+}
 
 // TakePulls ends the consumers with the term without telling their workers. It calls waiting for each open request,
 // and ended for each inbox that is owed a status, which includes requests whose deliveries were never sent.
@@ -74,4 +86,5 @@ func (st *Set) TakePulls(waiting func(reply string, left jsapi.NextRequest), end
 			ended(act.To)
 		}
 	})
+	st.leaveJobs()
 }

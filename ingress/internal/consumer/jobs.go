@@ -34,7 +34,7 @@ type jobConsumer struct {
 	unsent   []jobs.Delivery // see Return
 	late     lateAcks
 
-	warnedOfReply bool // see parseNotes
+	warnedOfReply bool // see ackOp.reject
 }
 
 func newJobConsumer(c *consumer) *jobConsumer {
@@ -183,6 +183,9 @@ func (o *tickOp) Plan(p *plan.Planner) uint64 {
 	if j.ticking, o.died = false, nil; j.live() {
 		if o.died = j.sched.Tick(nil, p.Now()); len(o.died) > 0 {
 			j.q.withDead[j] = struct{}{}
+		}
+		for _, d := range o.died {
+			j.q.control.Changed(d.Seq)
 		}
 		j.changed()
 		j.arm()

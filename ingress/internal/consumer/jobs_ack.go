@@ -4,18 +4,14 @@ import (
 	"bytes"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
 	"github.com/holdfast-mq/holdfast/ingress/internal/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-)
-
-// The bodies of the replies that reject the request of a worker.
-const (
-	replyLeaseLost   = "-ERR lease lost"
-	replyBadDuration = "-ERR bad duration"
 )
 
 // maxAckBytes bounds the acks of jobs that wait for their commit in one group. They do not share the budget of
@@ -28,25 +24,12 @@ func (j *jobConsumer) ack(tok *jsapi.AckReply, header, body []byte, reply string
 	c.m.Used(e.Clock.Now())
 	o := &ackOp{j: j, seq: tok.StreamSeq, consumerSeq: tok.ConsumerSeq, ack: jsapi.ParseAck(body), reply: reply}
 	o.deliveries, o.published = tok.Delivered, tok.Timestamp
-	if arg, ok := bytes.CutPrefix(body, []byte("+WPI")); ok {
-		o.ack.Kind = jsapi.AckProgress
-		if o.ack.Delay, ok = jobs.ParseExtension(arg); !ok {
-			o.answer([]byte(replyBadDuration))
-			return
-		}
-	}
-	if o.ack.Kind == jsapi.AckNak && !o.ack.HasDelay && len(body) > len("-NAK") { // JetStream's parser knows no days
-		delay, err := jsapi.ParseDuration(string(bytes.TrimSpace(body[len("-NAK"):])))
-		o.ack.Delay, o.ack.HasDelay = delay, err == nil
-	}
-	if !o.parseNotes(header, body) {
+	if rejection := o.parse(header, body); rejection != "" {
+		o.reject(rejection)
 		return
 	}
 	o.size = leader.EventOverhead + len(reply) + len(header) + len(body)
 	switch {
-	case o.ack.Kind == jsapi.AckUnknown:
-		o.answer(nil)
-		return
 	case e.ackBytes+o.size > maxAckBytes:
 		if reply != "" {
 			c.st.out.Send(reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), nil)
@@ -62,6 +45,42 @@ func (j *jobConsumer) ack(tok *jsapi.AckReply, header, body []byte, reply string
 	j.q.submit(o)
 }
 
+// parse reads what a job queue accepts beyond JetStream's replies. It returns the answer to a reply that it rejects.
+func (o *ackOp) parse(header, body []byte) (rejection string) {
+	valid := true
+	if arg, ok := bytes.CutPrefix(body, []byte(jsapi.ReplyProgress)); ok {
+		o.ack.Kind = jsapi.AckProgress
+		o.ack.Delay, valid = jobs.ParseExtension(arg)
+	} else if arg, ok := bytes.CutPrefix(body, []byte(jsapi.ReplySnooze)); ok && o.j.q.controllable() {
+		o.snooze = true
+		o.ack.Delay, valid = jobs.ParseDelay(string(bytes.TrimSpace(arg)))
+	}
+	if !valid {
+		return jsapi.ReplyErrBadDuration
+	}
+	if o.ack.Kind == jsapi.AckNak && !o.ack.HasDelay && len(body) > len("-NAK") { // JetStream's parser knows no days
+		delay, err := jsapi.ParseDuration(string(bytes.TrimSpace(body[len("-NAK"):])))
+		o.ack.Delay, o.ack.HasDelay = delay, err == nil
+	}
+	o.worker, _ = jsapi.HeaderGet(header, jsapi.HdrJobWorker)
+	o.notes, rejection = o.j.q.history.ParseReply(&o.ack, header, body)
+	if rejection == "" && o.ack.Kind == jsapi.AckUnknown && !o.snooze {
+		return jsapi.ReplyErrUnknown
+	}
+	return rejection
+}
+
+// reject answers a reply that has no effect. It logs the first one of a consumer that cannot be answered.
+func (o *ackOp) reject(answer string) {
+	if j, st := o.j, o.j.q.st; o.reply == "" && !j.warnedOfReply {
+		j.warnedOfReply = true
+		st.e.Log.Warn("rejected the reply of a worker that awaits no answer; its job will run again",
+			zap.String("account", st.Row.Account), zap.String("stream", st.Row.Name),
+			zap.String("consumer", j.c.cfg.Name), zap.String("answer", answer))
+	}
+	o.answer([]byte(answer))
+}
+
 // ackOp is a worker's reply to a delivery. It is answered, and its advisories are sent, once it is applied.
 type ackOp struct {
 	plan.OpBase
@@ -70,14 +89,17 @@ type ackOp struct {
 	deliveries       uint64
 	published        int64
 	ack              jsapi.Ack // the Delay of AckProgress is the argument of jobs.Scheduler.Extend
+	snooze           bool      // ack has no Kind, and its Delay is that of the snooze
+	worker           []byte
 	notes            history.Reply
 	reply            string
 	size             int // in Scheduler.ackBytes
 	planned          bool
 	// What Plan decided.
-	result  jobs.Result
-	silent  bool
-	attempt jobs.Attempt // before the reply took effect; empty without history
+	result    jobs.Result
+	silent    bool
+	cancelled bool         // it extends the lease of a job that its worker should stop
+	attempt   jobs.Attempt // before the reply took effect; empty unless a record or a request needs it
 }
 
 // Plan implements plan.Op.
@@ -90,6 +112,9 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 	if o.result, o.silent = (jobs.Result{}), !j.live(); o.silent {
 		return j.q.st.DependsOn()
 	}
+	if len(o.worker) > 0 {
+		j.sched.SetWorker(o.seq, o.consumerSeq, cutWorkerName(string(o.worker)))
+	}
 	o.takeNotes()
 	switch o.result = o.apply(p.Now()); o.result.Outcome {
 	case jobs.Finished:
@@ -99,6 +124,7 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 			j.sched.Explain(o.seq, o.notes.Error)
 		}
 		j.q.withDead[j] = struct{}{}
+		j.q.control.Changed(o.seq)
 	case jobs.Unknown: // a reply would confirm an ack that had no effect
 		o.silent = o.seq > s.State().LastSeq || s.Planned(o.seq) != nil
 	default:
@@ -109,6 +135,9 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 
 func (o *ackOp) apply(now int64) jobs.Result {
 	sched := o.j.sched
+	if o.snooze {
+		return sched.Snooze(o.seq, o.consumerSeq, o.ack.Delay, now)
+	}
 	switch o.ack.Kind {
 	case jsapi.AckNak:
 		delay := jobs.Backoff
@@ -120,6 +149,8 @@ func (o *ackOp) apply(now int64) jobs.Result {
 		return sched.Term(o.seq, o.consumerSeq, o.notes.Error, now)
 	case jsapi.AckProgress:
 		if sched.Extend(o.seq, o.consumerSeq, o.ack.Delay, now) {
+			gone, cancelled := sched.Orphaned(o.seq)
+			o.cancelled = cancelled || gone && o.j.q.history.On()
 			return jobs.Result{Outcome: jobs.Retrying} // the job stays, and nothing else follows from it
 		}
 		return jobs.Result{Outcome: jobs.LeaseLost}
@@ -143,9 +174,9 @@ func (o *ackOp) Done(*plan.Planner) {
 	case o.silent:
 	case o.result.Outcome == jobs.LeaseLost:
 		if o.reply != "" && st.e.Term.Check() == nil { // a later leader may have made the delivery, and replies itself
-			st.out.SendFenced(o.reply, nil, []byte(replyLeaseLost))
+			st.out.SendFenced(o.reply, nil, []byte(jsapi.ReplyErrLeaseLost))
 		}
-	case o.ack.Kind == jsapi.AckProgress && o.attempt.Gone:
+	case o.cancelled:
 		o.answer([]byte(jsapi.ReplyErrCancelled))
 	default:
 		o.answer(nil)
@@ -164,7 +195,7 @@ func (o *ackOp) recall() {
 		st.e.ackBytes -= o.size
 		switch outcome {
 		case jobs.LeaseLost:
-			o.answer([]byte(replyLeaseLost))
+			o.answer([]byte(jsapi.ReplyErrLeaseLost))
 		case jobs.Finished:
 			o.j.noteLateAck()
 			o.answer(nil)

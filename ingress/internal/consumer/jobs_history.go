@@ -3,8 +3,6 @@ package consumer
 import (
 	"cmp"
 
-	"go.uber.org/zap"
-
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -31,9 +29,10 @@ func (st *Set) EndDeadJob(seq uint64, reason string, letter uint64) {
 	st.queue.end(seq, ending{state: jsapi.JobDead, reason: reason, letter: letter})
 }
 
-// ended writes the record of a job that has left the planned state. Its consumer j, which may be nil, still knows it.
+// ended writes the record of a job that has left the planned state, and passes its final info to the requests about it.
+// Its consumer j, which may be nil, still knows it.
 func (q *queue) ended(m *record.Message, job *jobs.Job, j *jobConsumer) {
-	if !q.history.On() {
+	if !q.history.On() && !q.control.Watches(m.Seq) {
 		return
 	}
 	cause := &q.ending
@@ -48,10 +47,19 @@ func (q *queue) ended(m *record.Message, job *jobs.Job, j *jobConsumer) {
 		}
 		info.Consumer, info.Attempts = j.c.cfg.Name, attempt.Number
 		if info.MaxAttempts = cmp.Or(job.Limits.Attempts, attempt.Limit); attempt.Start != 0 {
-			info.Started = jobs.Timestamp(attempt.Start)
+			info.Started, info.Worker = jobs.Timestamp(attempt.Start), j.workerName(attempt.Worker)
 		}
 	}
-	q.history.End(&info, m, job.ID)
+	if q.history.On() {
+		q.history.End(&info, m, job.ID)
+	} else {
+		q.history.Describe(&info, m)
+	}
+	if q.control.Watches(m.Seq) {
+		final := info
+		final.Ended = cmp.Or(info.Ended, jobs.Timestamp(q.st.e.Clock.Now()))
+		q.control.Ended(&final)
+	}
 }
 
 // noteExpiry implements jobs.Env.Expired.
@@ -61,31 +69,14 @@ func (j *jobConsumer) noteExpiry(seq uint64, reason jobs.Reason) {
 	}
 }
 
-// parseNotes reads the result, error and progress of a reply. It returns false if it has rejected the reply.
-func (o *ackOp) parseNotes(header, body []byte) bool {
-	j := o.j
-	var rejection string
-	if o.notes, rejection = j.q.history.ParseReply(&o.ack, header, body); rejection == "" {
-		return true
-	}
-	if st := j.q.st; o.reply == "" && !j.warnedOfReply {
-		j.warnedOfReply = true
-		st.e.Log.Warn("rejected the reply of a worker that awaits no answer; its job will run again",
-			zap.String("account", st.Row.Account), zap.String("stream", st.Row.Name),
-			zap.String("consumer", j.c.cfg.Name), zap.String("answer", rejection))
-	}
-	o.answer([]byte(rejection))
-	return false
-}
-
 // takeNotes stores the progress and error of a reply from the lease's holder. It precedes the reply's other effects.
 func (o *ackOp) takeNotes() {
 	h := o.j.q.history
-	if o.attempt = (jobs.Attempt{}); !h.On() {
+	if o.attempt = (jobs.Attempt{}); !h.On() && !o.j.q.control.Watches(o.seq) {
 		return
 	}
 	o.attempt = o.j.sched.Attempt(o.seq)
-	if o.attempt.Start == 0 || o.attempt.ConsumerSeq != o.consumerSeq || o.attempt.Gone {
+	if !h.On() || o.attempt.Start == 0 || o.attempt.ConsumerSeq != o.consumerSeq || o.attempt.Gone {
 		return
 	}
 	if o.notes.Progress != nil {

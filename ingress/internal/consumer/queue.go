@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/history"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobcontrol"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -15,6 +16,7 @@ type queue struct {
 	deadLetter bool        // a dead-letter stream is set
 	unique     jobs.Unique // unique names and IDs
 	history    *history.Queue
+	control    *jobcontrol.Queue
 	ending     ending // of the job that is being removed
 	loading    bool   // not all consumers are loaded, so none may change: they share keys
 
@@ -37,6 +39,7 @@ func (st *Set) UseJobs() {
 		s.SetIndexer(st.queue)
 		st.queue.unique.Rows = s.JobRows(0)
 		st.queue.history = history.New(st.e.cfg.History, st.Stream, st.queue.rules)
+		st.queue.control = st.queue.newControl()
 	}
 	st.queue.history.Configure()
 	st.Target.UseIDs(st.queue.history.SeqOfID)
@@ -50,6 +53,9 @@ func (st *Set) UseJobs() {
 func (q *queue) Stored(m *record.Message) {
 	job, ok := q.rules.Read(m)
 	if !ok {
+		if q.controllable() {
+			q.schedules().Put(m.Seq, jobs.Firings{})
+		}
 		return
 	}
 	q.unique.Claim(job.Unique, job.Seq)
@@ -64,6 +70,8 @@ func (q *queue) Stored(m *record.Message) {
 func (q *queue) Removed(m *record.Message) {
 	job, ok := q.rules.Read(m)
 	if !ok {
+		q.schedules().Remove(m.Seq)
+		q.control.Changed(m.Seq)
 		return
 	}
 	q.unique.Release(job.Unique, job.Seq)
@@ -89,6 +97,8 @@ func (q *queue) consumerOf(subject string) (j *jobConsumer) {
 func (q *queue) Purged() {
 	q.unique.Purge()
 	q.history.Purge()
+	q.schedules().Purge()
+	q.control.Purged()
 	for _, c := range q.st.consumers {
 		if !c.gone {
 			c.jobs.sched.Purge(q.s.State().LastSeq + 1)

@@ -55,6 +55,7 @@ type Scheduler struct {
 	// unreleased is the size of the deliveries that wait for their record.
 	unreleased int
 	ackBytes   int // see maxAckBytes
+	jobWaits   int // see jobcontrol.Env
 	// Scratch space of the calls into consumers.
 	actions []deliver.Action
 	change  command.ConsumerChange

@@ -75,6 +75,9 @@ func (c *consumer) send(act *deliver.Action) error {
 		if subscription != nil && c.cfg.AckPolicy != jsapi.AckNone {
 			expected = e.receiptsOf(c.st.out).expect(subscription, act.To)
 		}
+		if subscription != nil && c.jobs != nil {
+			c.jobs.sched.SetWorker(act.Seq, act.ConsumerSeq, subscription)
+		}
 	}
 	reply := c.m.AckReply(act)
 	e.ackBuf = jsapi.AppendAckReply(e.ackBuf[:0], &reply)

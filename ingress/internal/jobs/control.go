@@ -23,8 +23,8 @@ func (s *Scheduler) Snooze(seq, consumerSeq uint64, delay time.Duration, now int
 	return s.result(l, Retrying)
 }
 
-// ParseSnooze returns the delay in the text that follows "+SNOOZE", or false unless that is from 0s to 8784h.
-func ParseSnooze(arg string) (time.Duration, bool) {
+// ParseDelay reads the delay of a snooze or a move. It returns false unless that is from 0s to 8784h.
+func ParseDelay(arg string) (time.Duration, bool) {
 	d, err := jsapi.ParseDuration(arg)
 	return d, err == nil && d >= 0 && d <= jsapi.MaxJobDelay
 }

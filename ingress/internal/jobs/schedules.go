@@ -23,6 +23,12 @@ func (s Schedules) Get(seq uint64) Firings {
 	return Firings{d.time(), d.time()}
 }
 
+// Has reports whether a schedule is listed.
+func (s Schedules) Has(seq uint64) bool {
+	_, ok := s.Rows.Get(scheduleKey(seq))
+	return ok
+}
+
 // Next returns the lowest listed sequence at or above from, or false if there is none.
 func (s Schedules) Next(from uint64) (seq uint64, ok bool) {
 	key, _, ok := s.Rows.Seek(scheduleKey(from), []byte{kindSchedule + 1})
@@ -34,7 +40,7 @@ func (s Schedules) Next(from uint64) (seq uint64, ok bool) {
 
 // Remove forgets a schedule that has left the stream.
 func (s Schedules) Remove(seq uint64) {
-	if _, ok := s.Rows.Get(scheduleKey(seq)); ok {
+	if s.Has(seq) {
 		s.Rows.Delete(scheduleKey(seq))
 	}
 }

@@ -1,0 +1,141 @@
+package consumer
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobcontrol"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+func (q *queue) newControl() *jobcontrol.Queue {
+	return jobcontrol.New(jobcontrol.Env{
+		Stream: q.st.Stream, Rules: q.rules, Index: jobIndex{q}, History: q.history, Waits: &q.st.e.jobWaits,
+	})
+}
+
+// jobCall answers a JOB request.
+func (st *Set) jobCall(ac *api.Call) {
+	if st.queue == nil {
+		ac.Error(jobcontrol.ErrNotAQueue(st.Row.Name))
+		return
+	}
+	st.queue.control.Call(ac)
+}
+
+// controllable reports whether every node knows the rows and replies of job control.
+func (q *queue) controllable() bool {
+	level := q.st.e.Features
+	return level == nil || level() >= jsapi.JobControlLevel
+}
+
+func (q *queue) schedules() jobs.Schedules { return jobs.Schedules{Rows: q.unique.Rows} }
+
+// jobIndex implements jobcontrol.Index.
+type jobIndex struct{ q *queue }
+
+func (x jobIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
+	now := x.q.st.e.Clock.Now()
+	j := x.q.consumerOf(info.Subject)
+	if j == nil {
+		job.Describe(info, now)
+		info.HeldBy = jsapi.HeldByNoConsumer
+		return
+	}
+	info.Consumer = j.c.cfg.Name
+	switch j.sched.Describe(job, info, now); info.State {
+	case jsapi.JobRunning:
+		info.Worker = j.workerName(j.sched.Worker(job.Seq))
+	case jsapi.JobBlocked:
+		info.HeldBy, info.Holder = jsapi.HeldByKey, j.keyHolder(job)
+	case jsapi.JobDelayed:
+		info.HeldBy = jsapi.HeldByTime
+	case jsapi.JobReady:
+		info.HeldBy = j.heldBy(job, now)
+	default:
+	}
+	j.check()
+}
+
+// keyHolder returns the job that has a lease on the key of a blocked job, or else the first job of that key.
+func (j *jobConsumer) keyHolder(job *jobs.Job) uint64 {
+	if seq, ok := j.sched.KeyLeased(job.Key); ok {
+		return seq
+	}
+	first, _ := j.sched.KeyOwner(job.Key)
+	for peer := range j.peers() {
+		if seq, ok := peer.sched.KeyLeased(job.Key); ok {
+			return seq
+		}
+		if seq, ok := peer.sched.KeyOwner(job.Key); ok {
+			first = min(first, seq)
+		}
+	}
+	if first == job.Seq { // it waits for the backlog of a new consumer
+		return 0
+	}
+	return first
+}
+
+// heldBy returns why a ready job is not running.
+func (j *jobConsumer) heldBy(job *jobs.Job, now int64) jsapi.JobHold {
+	if j.c.m.Config().PauseUntil > now {
+		return jsapi.HeldByPaused
+	}
+	rest := jsapi.HeldByBacklog
+	if j.sched.Info().Running == 0 && j.c.m.Info(now).NumWaiting == 0 {
+		rest = jsapi.HeldByNoWorker
+	}
+	return cmp.Or(j.sched.Limited(job, now), rest)
+}
+
+func (x jobIndex) Find(state jsapi.JobState) (all []uint64, ok bool) {
+	// A job that no consumer has indexed is ready or delayed.
+	complete := state != jsapi.JobReady && state != jsapi.JobDelayed
+	for _, c := range x.q.st.consumers {
+		if c.gone {
+			continue
+		}
+		seqs, ok := c.jobs.sched.Find(state, x.q.st.e.Clock.Now())
+		if c.jobs.check(); !ok {
+			return nil, false
+		}
+		_, indexing := c.jobs.sched.Backlog()
+		all, complete = append(all, seqs...), complete || !indexing && len(c.cfg.Filters()) == 0
+	}
+	return all, complete
+}
+
+func (x jobIndex) Move(subject string, job *jobs.Job, due int64) bool {
+	j := x.q.consumerOf(subject)
+	moved := j.sched.Move(job, due, x.q.st.e.Clock.Now())
+	j.changed()
+	return moved
+}
+
+func (x jobIndex) Cancel(subject string, seq uint64) {
+	x.q.s.Remove(seq)
+	if j := x.q.consumerOf(subject); j != nil {
+		j.sched.Cancel(seq)
+		j.written()
+	}
+}
+
+// maxWorkerName is how many bytes of a worker's name are kept.
+const maxWorkerName = 255
+
+// workerName returns the name for a result of jobs.Scheduler.Worker: the name from a reply, or the subscription that
+// received the job.
+func (j *jobConsumer) workerName(worker any) string {
+	name, named := worker.(string)
+	if names, ok := j.q.st.out.(interface{ ReceiverName(any) string }); ok && !named && worker != nil {
+		name = names.ReceiverName(worker)
+	}
+	return cutWorkerName(name)
+}
+
+func cutWorkerName(name string) string {
+	return strings.Clone(strings.ToValidUTF8(name[:min(len(name), maxWorkerName)], ""))
+}

@@ -1,0 +1,174 @@
+package jobcontrol
+
+import (
+	"fmt"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+func (q *Queue) info(ac *api.Call) *jsapi.Error {
+	var req jsapi.JobInfoRequest
+	if err := q.decode(ac, &req, &req.JobRef); err != nil {
+		return err
+	}
+	o := &infoOp{jobOp: jobOp{q: q, ac: ac, ref: req.JobRef}}
+	if req.Wait != "" {
+		wait, err := jsapi.ParseDuration(req.Wait)
+		if err != nil || wait < 0 || wait > jsapi.MaxJobWait {
+			return badRequest(`invalid "wait" %.64q: use a duration from 0s to %v`, req.Wait, jsapi.MaxJobWait)
+		}
+		o.until = q.st.Group.Clock.Now() + int64(wait)
+	}
+	return q.submitRead(o, ac)
+}
+
+// infoOp is JOB.INFO. One that waits is planned again whenever its job may have become final, and when its time is up.
+type infoOp struct {
+	jobOp
+	until int64
+
+	waiting  bool           // in Queue.waits
+	idle     bool           // it waits, and neither the planner nor Queue.woken has it
+	outdated bool           // it was woken after its last Plan
+	closed   bool           // it has been answered
+	final    *jsapi.JobInfo // from Queue.Ended, for a job that leaves no record
+	again    bool           // Plan decided to keep waiting
+}
+
+// Plan implements plan.Op. The wait begins here, so that no change after this state is missed.
+func (o *infoOp) Plan(p *plan.Planner) uint64 {
+	q := o.q
+	if m := o.lookup(); m != nil {
+		o.final = nil // a rebuild may have undone the end
+	} else if o.info == nil && o.final != nil {
+		o.info, o.err = o.final, nil
+	}
+	o.outdated, o.again = false, !o.closed && o.err == nil && !o.info.State.Final() && p.Now() < o.until
+	switch {
+	case !o.again || o.waiting:
+	case *q.env.Waits >= jsapi.MaxJobWaits:
+		o.again, o.err = false, jsapi.WithText(jsapi.CodeStreamTooManyRequests, fmt.Sprintf(
+			"%d requests are waiting for jobs already: try again, or follow the queue's history stream", jsapi.MaxJobWaits))
+	default:
+		o.startWaiting()
+	}
+	return q.env.History.DependsOn()
+}
+
+func (o *infoOp) startWaiting() {
+	q, seq := o.q, o.info.Seq
+	if q.waits[seq] == nil {
+		q.waits[seq] = make(map[*infoOp]struct{})
+	}
+	q.waits[seq][o] = struct{}{}
+	*q.env.Waits++
+	o.waiting, o.ref = true, jsapi.JobRef{Seq: seq}
+	q.st.Group.Timers.Set(o, o.until)
+}
+
+func (o *infoOp) close() {
+	q, seq := o.q, o.ref.Seq
+	if o.closed = true; !o.waiting {
+		return
+	}
+	if delete(q.waits[seq], o); len(q.waits[seq]) == 0 {
+		delete(q.waits, seq)
+	}
+	*q.env.Waits--
+	o.waiting = false
+	q.st.Group.Timers.Set(o, 0)
+}
+
+// Done implements plan.Op.
+func (o *infoOp) Done(p *plan.Planner) {
+	if !o.again {
+		o.close()
+		o.jobOp.Done(p)
+		return
+	}
+	if o.info, o.idle = nil, true; o.outdated {
+		o.wake()
+	}
+}
+
+// Fail implements plan.Op.
+func (o *infoOp) Fail(bool) {
+	o.close()
+	o.ac.Abandon()
+}
+
+// Due implements leader.Timer.
+func (o *infoOp) Due(int64) {
+	o.until = 0
+	o.wake()
+}
+
+// wake plans the operation again. That happens in a later turn, because an Indexer must not submit operations.
+func (o *infoOp) wake() {
+	q := o.q
+	if o.outdated = true; !o.idle {
+		return
+	}
+	if o.idle, q.woken = false, append(q.woken, o); len(q.woken) == 1 {
+		q.st.Group.Post(q.submitWoken)
+	}
+}
+
+func (q *Queue) submitWoken() {
+	woken := q.woken
+	q.woken = nil
+	for _, o := range woken {
+		if !o.closed {
+			q.st.Group.Submit(o)
+		}
+	}
+}
+
+// Watches reports whether the owner must call Ended for a job.
+func (q *Queue) Watches(seq uint64) bool {
+	return len(q.waits[seq]) > 0 || q.cancel != nil && q.cancel.info.Seq == seq
+}
+
+// Ended takes the final info of a job whose removal has just been planned.
+func (q *Queue) Ended(info *jsapi.JobInfo) {
+	if q.cancel != nil && q.cancel.info.Seq == info.Seq {
+		q.cancel.info = info
+	}
+	for o := range q.waits[info.Seq] {
+		o.final = info
+		o.wake()
+	}
+}
+
+// Changed is called when the death of a job or the removal of a schedule has been planned.
+func (q *Queue) Changed(seq uint64) {
+	for o := range q.waits[seq] {
+		o.wake()
+	}
+}
+
+// Purged is called when the removal of all jobs has been planned.
+func (q *Queue) Purged() {
+	for seq := range q.waits {
+		q.Changed(seq)
+	}
+}
+
+// Leave ends the waiting requests with the term.
+func (q *Queue) Leave() { q.closeWaits((*api.Call).Abandon) }
+
+// Deleted ends the waiting requests with the stream.
+func (q *Queue) Deleted() {
+	q.closeWaits(func(ac *api.Call) { ac.Error(jsapi.NewError(jsapi.CodeStreamNotFound)) })
+}
+
+func (q *Queue) closeWaits(answer func(*api.Call)) {
+	for _, waits := range q.waits {
+		for o := range waits {
+			o.close()
+			answer(o.ac)
+		}
+	}
+}
