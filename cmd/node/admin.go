@@ -167,7 +167,7 @@ func (n *Node) Health() Health {
 		}
 	}
 	h.Notes = append(h.Notes, n.connectionNotes()...)
-	if text := n.discordant(); text != "" {
+	if text := n.boot.Disagreement(); text != "" {
 		h.Notes = append(h.Notes, text)
 	}
 	if err := n.host.Failed(); err != nil {

@@ -18,8 +18,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
-	"github.com/holdfast-mq/holdfast/discovery"
+	"github.com/holdfast-mq/holdfast/replication"
 )
 
 // A site runs nodes with identical settings and default ports, each on a loopback address of its own (Linux has
@@ -145,15 +144,16 @@ func TestNewNodesNeverBootstrapBesideAnUnreachableCluster(t *testing.T) {
 	s.publish(1, 2, 3, 4, 5, 6)
 	nodes := []*Node{s.start("a1", 4), s.start("a2", 5), s.start("a3", 6)}
 	s.awaitReason(nodes[0], "3 of 3 nodes are here (a1, a2, a3), but")
+	founders := func() []replication.Member { return nodes[0].host.Group(replication.Metadata).Status().Members }
 	seen := s.lookupsOf("a1")
 	s.await(func() string { // long enough for a bootstrap to begin
-		if s.lookupsOf("a1") < seen+2 && nodes[0].begun() == nil {
+		if s.lookupsOf("a1") < seen+2 && len(founders()) == 0 {
 			return "a1 does not resolve the name again"
 		}
 		return ""
 	})
-	if founders := nodes[0].begun(); founders != nil {
-		t.Fatalf("a second cluster was begun by %v", founders)
+	if len(founders()) > 0 {
+		t.Fatalf("a second cluster was begun by %v", founders())
 	}
 
 	// The members return at new addresses. They find each other, and the newcomers find them, through the name.
@@ -180,26 +180,6 @@ func TestDeadSeedsThatCannotBeAClusterDoNotHoldUpABootstrap(t *testing.T) {
 			s.publish(tc.seeds...)
 			s.awaitReady(s.start("n1", 1), s.start("n2", 2), s.start("n3", 3))
 		})
-	}
-}
-
-func TestAMemberThatIsDownStillRulesOutABootstrap(t *testing.T) {
-	t.Parallel()
-	s := newSite(t)
-	s.publish(1)
-	n := s.start("a1", 1)
-	s.await(func() string { return strings.Join(n.bootstrapBlockers(), "; ") })
-
-	observer := &Node{cfg: n.cfg, host: n.host, auth: n.auth, peers: cluster.NewPeers(n.cfg)}
-	observer.peers.SetGossip(n.gossip)
-	observer.peers.Update([]discovery.Member{
-		{NodeID: "n1", Status: discovery.Failed, Tags: discovery.Tags{ClusterID: "c"}},
-	})
-	if got := strings.Join(observer.bootstrapBlockers(), "; "); !strings.Contains(got, "n1 belongs to a cluster") {
-		t.Errorf("blockers: %q", got)
-	}
-	if answer, err := observer.onBegun(t.Context(), "", 0, nil); err != nil || string(answer) == notBegun {
-		t.Errorf("another node may bootstrap with this one: %q, %v", answer, err)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/bootstrap"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/datadir"
@@ -64,8 +65,8 @@ type Node struct {
 
 	linkUnstable atomic.Bool // see watchLinks
 
-	bootstrap bootstrapState
-	scaling   scaling
+	boot    *bootstrap.Bootstrapper
+	scaling scaling
 
 	// Of the goroutine of control alone.
 	sightings    map[string]*sighting
@@ -73,8 +74,7 @@ type Node struct {
 	reasons      map[uint32]string
 	balance      *balance
 
-	parting atomic.Bool            // the node is leaving its cluster by itself
-	discord atomic.Pointer[string] // how the founders differ, empty if they do not; see agree
+	parting atomic.Bool // the node is leaving its cluster by itself
 }
 
 // Start builds and starts a node. ctx bounds the start only. What was started is

@@ -121,11 +121,11 @@ func (n *Node) departure(id string) (conds []record.MetaCond, writes []record.Me
 
 // readiness says why this node does not serve; nothing if it does.
 func (n *Node) readiness() []string {
-	why := append(n.waitingFor(), n.restoreReadiness()...)
+	why := append(n.boot.WaitingFor(), n.boot.WaitingAfterRestore()...)
 	if n.host.ClusterID() == "" {
 		why = append(why, "not a member of a cluster yet")
 	}
-	if text := n.discordant(); text != "" {
+	if text := n.boot.Disagreement(); text != "" {
 		why = append(why, text)
 	}
 	for _, g := range n.host.Groups() {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 
 	"go.uber.org/zap"
 
@@ -12,18 +11,6 @@ import (
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
-
-// restoreReadiness says why a restored cluster does not serve yet.
-func (n *Node) restoreReadiness() []string {
-	switch {
-	case !n.view.Restoring():
-		return nil
-	case n.view.FewestVoters() >= n.cfg.ExpectedVoters():
-		return []string{"the restored cluster is about to open"}
-	}
-	return []string{fmt.Sprintf("the restored cluster has %d of %d voters; the other nodes must start with empty data "+
-		"directories and copy the data", n.view.FewestVoters(), n.cfg.ExpectedVoters())}
-}
 
 // finishRestore opens a restored cluster once it has its voters, if this node leads group 0.
 func (n *Node) finishRestore(ctx context.Context) {

@@ -1,4 +1,4 @@
-package node
+package bootstrap
 
 import (
 	"context"
@@ -15,21 +15,21 @@ import (
 
 // agree says whether the founders have one number of groups, and says once who has which if they do not. Nothing is
 // founded until they do: a group that only some of them have might never get a leader.
-func (n *Node) agree(groups map[string]int) bool {
+func (b *Bootstrapper) agree(groups map[string]int) bool {
 	text := discord(groups)
-	if before := n.discord.Swap(&text); text != "" && (before == nil || *before != text) {
-		n.log.Warn("bootstrap is waiting", zap.String("reason", text))
+	if before := b.discord.Swap(&text); text != "" && (before == nil || *before != text) {
+		b.log.Warn("bootstrap is waiting", zap.String("reason", text))
 	}
 	return text == ""
 }
 
 // founderGroups asks the other founders for their numbers of groups. One that does not answer has no say yet: nothing
 // is founded without it.
-func (n *Node) founderGroups(ctx context.Context) map[string]int {
-	groups := map[string]int{n.cfg.NodeID: n.cfg.Groups}
-	for _, id := range n.otherFounders() {
-		b, err := n.view.Ask(ctx, id, cluster.CallGroups, nil)
-		if number, bad := strconv.Atoi(string(b)); err == nil && bad == nil {
+func (b *Bootstrapper) founderGroups(ctx context.Context) map[string]int {
+	groups := map[string]int{b.cfg.NodeID: b.cfg.Groups}
+	for _, id := range b.otherFounders() {
+		reply, err := b.view.Ask(ctx, id, cluster.CallGroups, nil)
+		if number, bad := strconv.Atoi(string(reply)); err == nil && bad == nil {
 			groups[id] = number
 		}
 	}
@@ -37,22 +37,22 @@ func (n *Node) founderGroups(ctx context.Context) map[string]int {
 }
 
 // otherFounders are the other nodes that gossip or the configuration names and that wait for a cluster.
-func (n *Node) otherFounders() []string {
+func (b *Bootstrapper) otherFounders() []string {
 	var ids []string
-	for _, m := range n.peers.Members() {
+	for _, m := range b.peers.Members() {
 		if m.Status == discovery.Alive && m.Tags.ClusterID == "" && m.Tags.Expect > 0 {
 			ids = append(ids, m.NodeID)
 		}
 	}
-	for id := range n.cfg.FixedPeers {
+	for id := range b.cfg.FixedPeers {
 		ids = append(ids, id)
 	}
-	return slices.DeleteFunc(ids, func(id string) bool { return id == n.cfg.NodeID })
+	return slices.DeleteFunc(ids, func(id string) bool { return id == b.cfg.NodeID })
 }
 
 // onGroups answers CallGroups.
-func (n *Node) onGroups(context.Context, string, uint32, []byte) ([]byte, error) {
-	return strconv.AppendInt(nil, int64(n.cfg.Groups), 10), nil
+func (b *Bootstrapper) onGroups(context.Context, string, uint32, []byte) ([]byte, error) {
+	return strconv.AppendInt(nil, int64(b.cfg.Groups), 10), nil
 }
 
 // discord says how many groups each founder has, and what to do, if they differ in it; else it is empty.
@@ -69,9 +69,9 @@ func discord(groups map[string]int) string {
 		"; bootstrap waits until all of them have the same --groups"
 }
 
-// discordant is what discord said last, while this node belongs to no cluster.
-func (n *Node) discordant() string {
-	if text := n.discord.Load(); text != nil && n.host.ClusterID() == "" {
+// Disagreement is what discord said last, while this node belongs to no cluster.
+func (b *Bootstrapper) Disagreement() string {
+	if text := b.discord.Load(); text != nil && b.host.ClusterID() == "" {
 		return *text
 	}
 	return ""
