@@ -22,7 +22,8 @@
 //	a transfer is running, or the queue is full          record.ErrRefused
 //	anything else: leadership lost, shutdown, log error  record.ErrUnknownOutcome
 //
-// Proposal.Durable is called when the entry has been fsynced on this node. An unknown entry or a failed write stops the node.
+// Proposal.Durable is called when the entry has been fsynced on this node. An unknown entry or a failed write stops
+// the node.
 //
 // # Log retention
 //

@@ -196,7 +196,8 @@ type Founder struct {
 }
 
 // Bootstrap writes the first configuration of every group on this node, with founders as its voters. Each of them may
-// call it, with the same list, but only one calls MintCluster. It skips groups that have state, and fails if the node is Lost.
+// call it, with the same list, but only one calls MintCluster. It skips groups that have state, and fails if the node is
+// Lost.
 func (h *Host) Bootstrap(founders []Founder) error {
 	if h.Lost() {
 		return fmt.Errorf("%w: %s was corrupt, so this node already belongs to a cluster",

@@ -111,7 +111,9 @@ func (s *Store) deleteAll(first, last uint64) error {
 	}
 	continues, err := s.continuesAfterSnapshot(last)
 	if err != nil {
-		s.group.RestartRaft(fmt.Sprintf("cannot determine whether the log, which ends at %d, follows a snapshot: %v", last, err))
+		s.group.RestartRaft(
+			fmt.Sprintf("cannot determine whether the log, which ends at %d, follows a snapshot: %v", last, err),
+		)
 		return err
 	}
 	if continues {

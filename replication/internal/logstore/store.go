@@ -151,7 +151,8 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	}
 	err := s.checkWrite(s.log.Append(entries))
 	if truncated := s.truncated.Swap(false); err != nil && (truncated || errors.Is(err, seglog.ErrOutOfOrder)) {
-		s.group.RestartRaft(fmt.Sprintf("the log ends at %d, which differs from Raft's last index: %v", s.log.LastIndex(), err))
+		last := s.log.LastIndex()
+		s.group.RestartRaft(fmt.Sprintf("the log ends at %d, which differs from Raft's last index: %v", last, err))
 	}
 	if err != nil {
 		return fmt.Errorf("%w: append %d entries: %w", record.ErrUnknownOutcome, len(entries), err)
