@@ -18,7 +18,7 @@ import (
 type Receivers struct {
 	hub *Hub
 	// Offsets within an account, a match result, a subscription, a connection and a route.
-	sublist, plain, queues, client, count, lock, kind, route, remote uintptr
+	sublist, plain, queues, client, count, lock, kind, route, remote, options uintptr
 }
 
 // NewReceivers returns an error if this release of nats-server lacks one of the fields.
@@ -48,6 +48,7 @@ func (h *Hub) NewReceivers() (*Receivers, error) {
 	r.client, client = offset(subscription, "client", "*server.client")
 	r.lock, _ = offset(client, "mu", "sync.RWMutex")
 	r.kind, _ = offset(client, "kind", "int")
+	r.options, _ = offset(client, "opts", "server.ClientOpts")
 	r.route, route = offset(client, "route", "*server.route")
 	r.remote, _ = offset(route, "remoteID", "string")
 	return r, err
@@ -89,6 +90,19 @@ func (r *Receivers) Received(subscription any) uint64 {
 	mu.RLock()
 	defer mu.RUnlock()
 	return uint64(*at[int64](sub, r.count))
+}
+
+// Name returns the connection name of a subscription's client. It is empty unless the client connected to this server.
+func (r *Receivers) Name(subscription any) string {
+	sub, _ := subscription.(unsafe.Pointer)
+	client := *at[unsafe.Pointer](sub, r.client)
+	if *at[int](client, r.kind) != server.CLIENT {
+		return ""
+	}
+	mu := at[sync.RWMutex](client, r.lock)
+	mu.RLock()
+	defer mu.RUnlock()
+	return at[server.ClientOpts](client, r.options).Name
 }
 
 // Server returns the ID of the server that a subscription comes from: this one for a client's, or the other end of a

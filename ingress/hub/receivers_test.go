@@ -1,6 +1,10 @@
 package hub
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/nats-io/nats.go"
+)
 
 func TestReceiversCountTheMessagesOfASubscription(t *testing.T) {
 	t.Parallel()
@@ -25,7 +29,7 @@ func TestReceiversCountTheMessagesOfASubscription(t *testing.T) {
 		if reachable() {
 			t.Fatalf("%s is reachable without a subscriber", tc.inbox)
 		}
-		sub, err := connect(t, tc.hub.ClientURL()).QueueSubscribeSync(tc.inbox, tc.queue)
+		sub, err := connect(t, tc.hub.ClientURL(), nats.Name("mailer")).QueueSubscribeSync(tc.inbox, tc.queue)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -33,6 +37,9 @@ func TestReceiversCountTheMessagesOfASubscription(t *testing.T) {
 		subscription, _ := r.Find("$G", tc.inbox)
 		if id, routed := r.Server(subscription); id != tc.hub.srv.ID() || routed != (tc.hub == b) {
 			t.Errorf("%s comes from server %q, routed = %v", tc.inbox, id, routed)
+		}
+		if name := r.Name(subscription); name != map[*Hub]string{a: "mailer"}[tc.hub] {
+			t.Errorf("the connection of %s has the name %q", tc.inbox, name)
 		}
 		send()
 		send()

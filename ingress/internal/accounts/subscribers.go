@@ -63,6 +63,14 @@ func (a *Account) Received(subscription any) uint64 {
 	return a.set.cfg.Receivers.Received(subscription)
 }
 
+// ReceiverName implements consumer.Receivers. It is empty unless the Receivers have a Name method like hub.Receivers.
+func (a *Account) ReceiverName(subscription any) string {
+	if r, ok := a.set.cfg.Receivers.(interface{ Name(subscription any) string }); ok {
+		return r.Name(subscription)
+	}
+	return ""
+}
+
 // Routed implements consumer.Receivers.
 func (a *Account) Routed(subscription any) bool {
 	_, routed := a.set.cfg.Receivers.Server(subscription)

@@ -130,8 +130,8 @@ const maxWorkerName = 255
 // received the job.
 func (j *jobConsumer) workerName(worker any) string {
 	name, named := worker.(string)
-	if names, ok := j.q.st.out.(interface{ ReceiverName(any) string }); ok && !named && worker != nil {
-		name = names.ReceiverName(worker)
+	if !named && worker != nil {
+		name = j.q.st.out.ReceiverName(worker)
 	}
 	return cutWorkerName(name)
 }

@@ -12,6 +12,8 @@ type Receivers interface {
 	FindReceiver(inbox string) (subscription any, reachable bool)
 	// Received returns how many messages the hub has passed to a subscription.
 	Received(subscription any) uint64
+	// ReceiverName returns the name of a subscription's connection, where known.
+	ReceiverName(subscription any) string
 	// Routed reports whether a subscription stands for one on another node, which Config.AskReceived can ask.
 	Routed(subscription any) bool
 	// AfterFlush calls done on another goroutine, with whether the hub has processed everything sent since a time.

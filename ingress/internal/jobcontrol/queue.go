@@ -58,37 +58,20 @@ func New(env Env) *Queue {
 	return &Queue{env: env, st: env.Stream, waits: make(map[uint64]map[*infoOp]struct{})}
 }
 
-// Handles reports whether a verb is that of a JOB request.
-func Handles(v jsapi.Verb) bool {
-	return v == jsapi.VerbJobInfo || v == jsapi.VerbJobList || v == jsapi.VerbJobCancel || v == jsapi.VerbJobRun
-}
-
-// CheckLevel rejects a JOB request while some node does not know it. It accepts other verbs.
-func CheckLevel(features leader.Features, v jsapi.Verb) *jsapi.Error {
-	if !Handles(v) {
-		return nil
-	}
-	if err := features.Require(jsapi.JobControlLevel, v.String()); err != nil {
-		return badRequest("%s", err.Description)
-	}
-	return nil
-}
-
 // ErrNotAQueue is the reply to a JOB request about any other stream.
 func ErrNotAQueue(stream string) *jsapi.Error {
 	return badRequest("stream %q is not a job queue, which is created with the metadata %s=true", stream, jsapi.MetaJobs)
 }
 
-// Call answers a JOB request.
+// Call answers a JOB request. The cluster has reached jsapi.JobControlLevel.
 func (q *Queue) Call(ac *api.Call) {
-	err := CheckLevel(q.st.Group.Features, ac.Req.Verb)
-	switch {
-	case err != nil:
-	case ac.Req.Verb == jsapi.VerbJobInfo:
+	var err *jsapi.Error
+	switch ac.Req.Verb {
+	case jsapi.VerbJobInfo:
 		err = q.info(ac)
-	case ac.Req.Verb == jsapi.VerbJobList:
+	case jsapi.VerbJobList:
 		err = q.list(ac)
-	case ac.Req.Verb == jsapi.VerbJobCancel:
+	case jsapi.VerbJobCancel:
 		err = q.cancelJob(ac)
 	default:
 		err = q.run(ac)

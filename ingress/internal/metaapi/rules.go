@@ -69,13 +69,19 @@ func (r *Rules) Precheck(ac *api.Call, group uint32) *jsapi.Error {
 // accept publishes in the middle of an import.
 const importLevel = 4
 
-// CheckImportLevel rejects an import in a cluster with older nodes. The metadata leader replies, because that is who
-// replies on a node that does not know the call.
+// CheckImportLevel rejects a request that older nodes of the cluster do not know. The metadata leader replies, because
+// that is who replies on such a node.
 func (r *Rules) CheckImportLevel(verb jsapi.Verb) *jsapi.Error {
-	if verb != jsapi.VerbStreamImport {
-		return nil
+	switch verb {
+	case jsapi.VerbStreamImport:
+		return r.Features.Require(importLevel, "importing a stream")
+	case jsapi.VerbJobInfo, jsapi.VerbJobList, jsapi.VerbJobCancel, jsapi.VerbJobRun:
+		if err := r.Features.Require(jsapi.JobControlLevel, verb.String()); err != nil {
+			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)
+		}
+	default:
 	}
-	return r.Features.Require(importLevel, "importing a stream")
+	return nil
 }
 
 // accountEnv returns the limits that apply to the streams of an account.

@@ -70,7 +70,8 @@ func (c *Call) RejectOverloaded() {
 func Repeatable(v jsapi.Verb) bool {
 	switch v {
 	case jsapi.VerbInfo, jsapi.VerbStreamNames, jsapi.VerbStreamList, jsapi.VerbStreamInfo, jsapi.VerbStreamMsgGet,
-		jsapi.VerbConsumerInfo, jsapi.VerbConsumerNames, jsapi.VerbConsumerList, jsapi.VerbDirectGet, jsapi.VerbUnknown:
+		jsapi.VerbConsumerInfo, jsapi.VerbConsumerNames, jsapi.VerbConsumerList, jsapi.VerbDirectGet, jsapi.VerbUnknown,
+		jsapi.VerbJobInfo, jsapi.VerbJobList:
 		return true
 	default:
 		return creates(v)
