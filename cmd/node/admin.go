@@ -185,7 +185,7 @@ func (n *Node) onRemove(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), operateTimeout)
 	defer cancel()
-	n.done(w, n.removeNode(ctx, id))
+	n.done(w, n.member.RemoveNode(ctx, id))
 }
 
 func (n *Node) onAccept(w http.ResponseWriter, r *http.Request) {
@@ -202,7 +202,7 @@ func (n *Node) onAccept(w http.ResponseWriter, r *http.Request) {
 func (n *Node) onLeave(w http.ResponseWriter, r *http.Request, a *admin) {
 	ctx, cancel := context.WithTimeout(r.Context(), operateTimeout)
 	defer cancel()
-	err := n.leave(ctx)
+	err := n.member.Leave(ctx)
 	if err == nil {
 		select {
 		case <-a.left:

@@ -100,7 +100,7 @@ func (n *Node) mayLead(now time.Time) []string {
 		steady[m.NodeID] = m.Status == discovery.Alive && !m.Tags.Draining
 	}
 	return slices.DeleteFunc(slices.Clone(desired.Voters), func(id string) bool {
-		gone := n.gossip != nil && !steady[id] && id != n.cfg.NodeID
+		gone := n.peers.Gossip() != nil && !steady[id] && id != n.cfg.NodeID
 		return n.view.Leaving(id) || gone || now.Before(n.balance.refuse[id])
 	})
 }

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"go.uber.org/zap"
-
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/discovery"
@@ -29,51 +27,6 @@ type sighting struct {
 
 // flapWindow is how long a failure counts against a node.
 const flapWindow = 10 * time.Minute
-
-// register keeps this node's row true while it is a member of every group, and says its
-// cluster in gossip; what its incarnation is if that was lost, too, once its row says it.
-func (n *Node) register(ctx context.Context) {
-	tagged, named, version := false, !n.host.Lost(), BuildVersion()
-	var last time.Time
-	task.Every(ctx, cluster.FastTick, func() bool {
-		if n.scaling.registered.Load() && time.Since(last) < cluster.MembershipTick { // readiness waits for the first time
-			return true
-		}
-		last = time.Now()
-		if !tagged && n.gossip != nil && n.host.ClusterID() != "" {
-			err := n.setTags(func(t *discovery.Tags) { t.ClusterID = n.host.ClusterID() })
-			tagged = err == nil
-		}
-		ctx, cancel := context.WithTimeout(ctx, cluster.ChangeTimeout)
-		defer cancel()
-		row := replication.NodeRow{
-			Raft: n.view.RaftAddr(), Serf: n.serfAddr(), NATS: n.hub.AdvertisedClientAddr(), Route: n.hub.RouteAddr(),
-			Admin: n.cfg.AdminAddr(), Version: version, Feature: n.cfg.MaxFeatureLevel(),
-		}
-		if err := n.host.Register(ctx, row); err != nil {
-			n.log.Debug("not registered yet", zap.Error(err))
-			return true
-		}
-		if !n.scaling.registered.Load() {
-			n.view.TryRaiseLevel(ctx)
-		}
-		n.scaling.registered.Store(true)
-		if !named {
-			named = !n.host.Lost() && (n.gossip == nil ||
-				n.setTags(func(t *discovery.Tags) { t.Incarnations = n.host.Incarnation() }) == nil)
-		}
-		return true
-	})
-}
-
-// setTags changes this node's gossip tags, unless it is stopping: a broadcast that gossip can no longer finish would
-// hold up the exit until it times out.
-func (n *Node) setTags(change func(*discovery.Tags)) error {
-	if n.scaling.stopping.Load() {
-		return discovery.ErrStopped
-	}
-	return n.gossip.SetTags(change)
-}
 
 // control decides, as leader of group 0, who is to be in the groups, and brings
 // the groups that this node leads there.
@@ -126,7 +79,7 @@ func (n *Node) gather() []membership.Node {
 		note(m.NodeID, m.Status == discovery.Alive, m.Since)
 	}
 	for id := range n.cfg.FixedPeers {
-		note(id, true, n.started)
+		note(id, true, n.state.Started())
 	}
 	desired, _ := n.view.Desired()
 	for _, id := range desired.Voters { // of a founder that never registered nothing else may tell

@@ -69,7 +69,7 @@ func (n *Node) deregister(ctx context.Context, id string) error {
 // prune drops what this process remembers of nodes that the cluster has forgotten. A node without a leader drops
 // nothing: it may need every address to find its way back.
 func (n *Node) prune() {
-	if n.transition() != "" || !n.host.Group(replication.Metadata).Status().Replicating {
+	if n.state.Transition() != "" || !n.host.Group(replication.Metadata).Status().Replicating {
 		n.peers.Retain(nil)
 		return
 	}

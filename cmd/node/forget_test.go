@@ -44,7 +44,7 @@ func TestNodesThatAreGoneLeaveNothingBehind(t *testing.T) {
 func TestStoppingNodeIsNotReady(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, nil)
-	n.retire(t.Context())
+	n.state.BeginStop()
 	if why := n.Readiness(); !slices.Contains(why, "the node is stopping") {
 		t.Errorf("reasons are %q", why)
 	}

@@ -34,7 +34,7 @@ func TestNoStreamsBeforeAllFoundersAreThere(t *testing.T) {
 			n.peers.Update([]discovery.Member{{
 				NodeID: "late", Status: discovery.Failed, Since: time.Now(), Tags: discovery.Tags{Incarnations: "i"},
 			}})
-			if err := n.removeNode(t.Context(), "late"); err != nil {
+			if err := n.member.RemoveNode(t.Context(), "late"); err != nil {
 				t.Fatal(err)
 			}
 		},
@@ -53,7 +53,7 @@ func TestNoStreamsBeforeAllFoundersAreThere(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if err := n.removeNode(t.Context(), "late"); err != nil {
+			if err := n.member.RemoveNode(t.Context(), "late"); err != nil {
 				t.Fatal(err)
 			}
 			wait(t, func() bool { return holding() == 0 })

@@ -9,7 +9,7 @@ import (
 
 func (n *Node) startHub(ctx context.Context) error {
 	cfg := n.cfg.HubConfig(n.log, n.auth.Keyring)
-	cfg.OnFatal, cfg.RouteBacklog = n.onFatal, n.cfg.MemoryBudget()/routeBacklogShare
+	cfg.OnFatal, cfg.RouteBacklog = n.state.Fail, n.cfg.MemoryBudget()/routeBacklogShare
 	cfg.HoldClients = n.host.ClusterID() != "" // only a restarted node has clients that are waiting to reconnect
 	if n.auth.Keyring != nil {
 		cfg.ClusterID, cfg.OnRouteRejected = n.host.ClusterID, n.auth.RouteRejected

@@ -34,7 +34,7 @@ func (collector) Describe(chan<- *prometheus.Desc) {}
 func (c collector) Collect(out chan<- prometheus.Metric) {
 	e := emitter{out: out}
 	e.of("version", BuildVersion(), "node", c.n.cfg.NodeID).gauge("build_info", "Always 1.", 1)
-	e.gauge("up_seconds", "Time since this node started.", time.Since(c.n.started).Seconds())
+	e.gauge("up_seconds", "Time since this node started.", time.Since(c.n.state.Started()).Seconds())
 	e.gauge("ready", "Whether this node serves.", truth(len(c.n.readiness()) == 0))
 	e.gauge("feature_level", "Feature level of the cluster; it rises when every node is upgraded.", float64(c.n.view.Level()))
 	for _, g := range c.n.host.Groups() {

@@ -16,10 +16,10 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/datadir"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/lifecycle"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/monitor"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/peerauth"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
-	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -41,7 +41,6 @@ type Node struct {
 	meta   *cluster.Meta
 	admin  *admin
 	lock   *datadir.Lock
-	fatal  chan error
 	tasks  *task.Group
 	ready  chan struct{} // closed when server is set
 	once   sync.Once
@@ -56,15 +55,17 @@ type Node struct {
 	caches config.CacheSizes
 	shared *storage.Shared
 
-	gossip   *discovery.Discovery // nil with fixed membership
 	peers    *cluster.Peers
 	view     *cluster.View
 	surveyor *cluster.Surveyor
 	clocks   *cluster.Clocks
-	started  time.Time
 
 	linkUnstable atomic.Bool // see watchLinks
 
+	wasReady atomic.Bool // readiness has found nothing to wait for, at least once
+
+	state   *lifecycle.State
+	member  *lifecycle.Member
 	boot    *bootstrap.Bootstrapper
 	scaling scaling
 
@@ -73,15 +74,13 @@ type Node struct {
 	leadingSince time.Time
 	reasons      map[uint32]string
 	balance      *balance
-
-	parting atomic.Bool // the node is leaving its cluster by itself
 }
 
 // Start builds and starts a node. ctx bounds the start only. What was started is
 // stopped again if it fails.
 func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n := &Node{
-		log: cfg.Logger, fatal: make(chan error, 1), ready: make(chan struct{}), started: time.Now(),
+		log: cfg.Logger, state: lifecycle.NewState(), ready: make(chan struct{}),
 		sightings: make(map[string]*sighting), reasons: make(map[uint32]string),
 		balance: newBalance(), latencies: newLatencies(),
 	}
@@ -101,15 +100,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 }
 
 // Failed is told when the node can not go on; it must be stopped then.
-func (n *Node) Failed() <-chan error { return n.fatal }
-
-func (n *Node) onFatal(err error) {
-	n.scaling.fatal.Store(true)
-	select {
-	case n.fatal <- err:
-	default:
-	}
-}
+func (n *Node) Failed() <-chan error { return n.state.Failed() }
 
 func (n *Node) startGroups(context.Context) error {
 	host, err := replication.Open(n.tasks.Context(), replication.Config{
@@ -120,15 +111,15 @@ func (n *Node) startGroups(context.Context) error {
 			TailBytes: n.cfg.LogTailBytes(),
 		},
 		Retention: n.cfg.LogRetention(), Short: n.disk.Short, RecoveryWait: n.cfg.RecoveryWait, Store: n.openCaches(),
-		Handler: n.handler, Nodes: n.peers.Live, Others: n.cfg.ExpectsOthers(), Logger: n.log.Named("raft"), Fatal: n.onFatal,
-		Restarting: n.restarting,
+		Handler: n.handler, Nodes: n.peers.Live, Others: n.cfg.ExpectsOthers(), Logger: n.log.Named("raft"), Fatal: n.state.Fail,
+		Restarting: n.state.Restarting,
 	})
 	if err != nil {
 		return fmt.Errorf("data directory %s: %w", n.cfg.DataDir, err)
 	}
 	n.host, n.view = host, cluster.NewView(n.cfg, host, n.peers, n.tasks)
 	n.meta, n.clocks = n.view.Meta, cluster.NewClocks(n.view)
-	n.surveyor = cluster.NewSurveyor(n.view, n.scaling.stopping.Load, n.disk.Refusing)
+	n.surveyor = cluster.NewSurveyor(n.view, n.state.Stopping, n.disk.Refusing)
 	return cmp.Or(n.cfg.CheckLevel(n.view.Level()), n.cfg.CheckGroups(n.view.ClusterRow().Groups))
 }
 

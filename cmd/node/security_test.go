@@ -122,7 +122,7 @@ func startSecured(t *testing.T, secrets ...string) []observedNode {
 	for _, id := range []string{"n1", "n2", "n3"} {
 		c := secretConfig(t, id, secrets...)
 		if c.BootstrapExpect = 3; nodes != nil {
-			c.Join = []string{nodes[0].serfAddr()}
+			c.Join = []string{nodes[0].peers.Gossip().Addr().String()}
 		}
 		nodes = append(nodes, startObserved(t, c))
 	}
@@ -136,7 +136,7 @@ func waitConnected(t *testing.T, nodes []observedNode) {
 	for _, n := range nodes {
 		wait(t, func() bool {
 			routes, _ := n.Routes()
-			alive := slices.DeleteFunc(n.gossip.Members(), func(m discovery.Member) bool {
+			alive := slices.DeleteFunc(n.peers.Gossip().Members(), func(m discovery.Member) bool {
 				return m.Status != discovery.Alive
 			})
 			return len(n.Readiness()) == 0 && len(routes) >= len(nodes)-1 && len(alive) == len(nodes)
@@ -193,7 +193,7 @@ func TestSecurityRotationByReloadKeepsTheClusterServing(t *testing.T) {
 		}
 	}
 	late := secretConfig(t, "n4", oldSecret)
-	late.Join = []string{nodes[0].serfAddr()}
+	late.Join = []string{nodes[0].peers.Gossip().Addr().String()}
 	startObserved(t, late).waitRejected(t, secret.Gossip, secret.WrongSecret, 1)
 }
 
@@ -215,7 +215,7 @@ func TestSecurityRotationByRollingRestartKeepsTheClusterServing(t *testing.T) {
 				t.Fatalf("sequence %d, want %d", got, want)
 			}
 			writeLines(t, n.cfg.ClusterSecretFile, secrets...)
-			nodes[i] = n.restart(t, func(c *Config) { c.Join = []string{other.serfAddr()} })
+			nodes[i] = n.restart(t, func(c *Config) { c.Join = []string{other.peers.Gossip().Addr().String()} })
 			waitConnected(t, nodes)
 		}
 	}
@@ -239,7 +239,7 @@ func TestSecurityPeerThatKeepsARemovedSecretIsDisconnected(t *testing.T) {
 				!slices.ContainsFunc(n.host.Transport().Peers(), func(p transport.PeerStats) bool {
 					return p.NodeID == "n3" && (p.Connected || p.Accepted)
 				}) &&
-				!slices.ContainsFunc(n.gossip.Members(), func(m discovery.Member) bool {
+				!slices.ContainsFunc(n.peers.Gossip().Members(), func(m discovery.Member) bool {
 					return m.NodeID == "n3" && m.Status == discovery.Alive
 				})
 		})
@@ -274,7 +274,7 @@ func TestSecurityNodeWithWrongOrMissingSecretIsToldTheCause(t *testing.T) {
 			t.Parallel()
 			member := startObserved(t, secretConfig(t, "n1", tc.member...))
 			byGossip, byPeers := secretConfig(t, "n2", tc.joining...), secretConfig(t, "n3", tc.joining...)
-			byGossip.Join = []string{member.serfAddr()}
+			byGossip.Join = []string{member.peers.Gossip().Addr().String()}
 			byPeers.RaftAdvertise = "127.0.0.1:1" // never dialed: the member does not know this node
 			byPeers.Peers = []string{"n1=" + member.view.RaftAddr(), "n3=" + byPeers.RaftAdvertise}
 			for plane, c := range map[secret.Plane]Config{secret.Gossip: byGossip, secret.Raft: byPeers} {
@@ -287,7 +287,7 @@ func TestSecurityNodeWithWrongOrMissingSecretIsToldTheCause(t *testing.T) {
 				}
 			}
 			member.waitReady(t)
-			if members := member.gossip.Members(); len(members) != 1 {
+			if members := member.peers.Gossip().Members(); len(members) != 1 {
 				t.Errorf("gossip members: %v", members)
 			}
 		})
@@ -305,7 +305,7 @@ func TestSecurityInvalidInputIsCountedAndLoggedOnce(t *testing.T) {
 		"\x16\x03\x01\x00\x04\x01\xff\xff\xff", // a ClientHello of 16 MiB
 		"\x0a\x01\x00\x00\x00",                 // memberlist's header of an encrypted state of 16 MiB
 	}
-	for plane, addr := range map[secret.Plane]string{secret.Raft: n.view.RaftAddr(), secret.Gossip: n.serfAddr()} {
+	for plane, addr := range map[secret.Plane]string{secret.Raft: n.view.RaftAddr(), secret.Gossip: n.peers.Gossip().Addr().String()} {
 		for _, input := range inputs {
 			c := dialNode(t, "tcp", addr)
 			_, _ = io.WriteString(c, input)
@@ -315,13 +315,13 @@ func TestSecurityInvalidInputIsCountedAndLoggedOnce(t *testing.T) {
 		}
 		n.waitRejected(t, plane, secret.Malformed, uint64(len(inputs)))
 	}
-	udp := dialNode(t, "udp", n.serfAddr())
+	udp := dialNode(t, "udp", n.peers.Gossip().Addr().String())
 	for first := range 32 {
 		_, _ = udp.Write(bytes.Repeat([]byte{byte(first)}, 64))
 	}
 	n.waitRejected(t, secret.Gossip, secret.WrongSecret, 1) // the packet that starts like an encrypted one
 	n.waitRejected(t, secret.Gossip, secret.Malformed, uint64(len(inputs))+31)
-	dialNode(t, "tcp", n.serfAddr())
+	dialNode(t, "tcp", n.peers.Gossip().Addr().String())
 	n.waitRejected(t, secret.Gossip, secret.Stalled, 1)
 
 	for _, e := range n.logs.All() {
@@ -347,7 +347,7 @@ func TestSecurityOnlyTheNodeThatJoinsAnotherClusterExits(t *testing.T) {
 			n1 := startObserved(t, secretConfig(t, "n1", secrets...))
 			n2 := startObserved(t, secretConfig(t, "n2", secrets...))
 			for plane, change := range map[secret.Plane]func(*Config){
-				secret.Gossip: func(c *Config) { c.Peers, c.Join = nil, []string{n1.serfAddr()} },
+				secret.Gossip: func(c *Config) { c.Peers, c.Join = nil, []string{n1.peers.Gossip().Addr().String()} },
 				secret.Raft: func(c *Config) {
 					c.Join, c.RaftAdvertise = nil, "127.0.0.1:1" // never dialed
 					c.Peers = []string{"n1=" + n1.view.RaftAddr(), "n2=" + c.RaftAdvertise}
@@ -360,8 +360,8 @@ func TestSecurityOnlyTheNodeThatJoinsAnotherClusterExits(t *testing.T) {
 				}
 				n1.waitRejected(t, plane, secret.OtherCluster, 1)
 			}
-			if _, foreign := n1.foreignMembers(t.Context()); foreign != "" || len(n1.Failed()) > 0 {
-				t.Errorf("the contacted node exits: %s", foreign)
+			if foreign := n1.peers.Gossip().ForeignSeed(t.Context(), n1.cfg.Join); foreign != nil || len(n1.Failed()) > 0 {
+				t.Errorf("the contacted node exits: %v", foreign)
 			}
 			storeOn(t, n1, "after")
 		})
@@ -380,7 +380,7 @@ func TestSecurityFirstSecretCanBeAddedToExistingData(t *testing.T) {
 	for i, n := range nodes {
 		nodes[i] = n.restart(t, func(c *Config) {
 			if c.ClusterSecret = newSecret; i > 0 {
-				c.Join = []string{nodes[0].serfAddr()}
+				c.Join = []string{nodes[0].peers.Gossip().Addr().String()}
 			}
 		})
 	}

@@ -60,7 +60,7 @@ func TestHealthSaysHowManyOfTwoNodesVote(t *testing.T) {
 	t.Parallel()
 	small := func(c *Config) { c.SegmentSize, c.DiskBallast = 2<<20, 0 }
 	first := startNode(t, small)
-	startNode(t, func(c *Config) { small(c); c.NodeID, c.Join = "n2", []string{first.gossip.Addr().String()} })
+	startNode(t, func(c *Config) { small(c); c.NodeID, c.Join = "n2", []string{first.peers.Gossip().Addr().String()} })
 	task.Every(t.Context(), 10*time.Millisecond, func() bool { return !strings.Contains(strings.Join(first.Health().Notes, " "), "voters:") })
 	if h := first.Health(); !h.OK || !strings.Contains(strings.Join(h.Notes, " "), "1 of 2 nodes; no voter may fail") {
 		t.Errorf("%+v", h)

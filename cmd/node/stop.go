@@ -22,10 +22,13 @@ const (
 
 func (n *Node) stop(ctx context.Context) error {
 	var errs []error
-	n.retire(ctx)
+	n.state.BeginStop()
 	var announced sync.WaitGroup
+	if n.member != nil {
+		n.member.Retire(ctx)
+		announced.Go(func() { n.member.AnnouncePhase(ctx) })
+	}
 	if n.host != nil {
-		announced.Go(func() { n.announcePhase(ctx) })
 		over, cancel := context.WithTimeout(ctx, handOverTimeout)
 		n.handOverAll(over) // a planned change of leader takes milliseconds, an unplanned one seconds
 		cancel()
@@ -41,8 +44,8 @@ func (n *Node) stop(ctx context.Context) error {
 		errs = append(errs, n.host.Shutdown()) // ends the terms: every publish is answered
 	}
 	n.tasks.Cancel()
-	if n.gossip != nil {
-		n.gossip.Shutdown()
+	if gossip := n.peers.Gossip(); gossip != nil {
+		gossip.Shutdown()
 	}
 	if n.server != nil {
 		n.server.Close()

@@ -1,4 +1,4 @@
-package node
+package lifecycle
 
 import (
 	"context"
@@ -17,11 +17,11 @@ func TestGivenUpNodesAreCalledLessOften(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		n := &Node{log: zap.NewNop()}
+		g := &guard{log: zap.NewNop()}
 		var signs sync.Map
 		var mu sync.Mutex // guards calls
 		calls := map[string]int{}
-		go n.remind(ctx, []string{"n2/a", "n3/b"}, func(id string) sign {
+		go g.remind(ctx, []string{"n2/a", "n3/b"}, func(id string) sign {
 			s, _ := signs.Load(id)
 			there, _ := s.(sign)
 			return there

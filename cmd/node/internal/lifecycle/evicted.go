@@ -1,4 +1,4 @@
-package node
+package lifecycle
 
 import (
 	"context"
@@ -50,15 +50,15 @@ func (r *reminder) due(now time.Time, s sign) bool {
 
 // tellGivenUp tells the nodes without which this one was recovered, when they come back with their old data: with one
 // another they would go on as the cluster that they were, beside this one.
-func (n *Node) tellGivenUp(ctx context.Context) {
-	n.remind(ctx, n.host.GivenUp(), n.signOf, func(ctx context.Context, id, server string) error {
-		_, err := n.host.Transport().Call(ctx, id, replication.Metadata, cluster.CallGivenUp, []byte(server))
+func (g *guard) tellGivenUp(ctx context.Context) {
+	g.remind(ctx, g.host.GivenUp(), g.signOf, func(ctx context.Context, id, server string) error {
+		_, err := g.host.Transport().Call(ctx, id, replication.Metadata, cluster.CallGivenUp, []byte(server))
 		return err
 	})
 }
 
 // remind calls each of the nodes again and again.
-func (n *Node) remind(
+func (g *guard) remind(
 	ctx context.Context, servers []string, signOf func(id string) sign,
 	call func(_ context.Context, id, server string) error,
 ) {
@@ -76,7 +76,7 @@ func (n *Node) remind(
 			err := call(ctx, id, server)
 			cancel()
 			if err != nil { // it stays away
-				n.log.Debug("node that was given up", zap.String("replica", server), zap.Error(err))
+				g.log.Debug("node that was given up", zap.String("replica", server), zap.Error(err))
 			}
 		}
 		return len(servers) > 0
@@ -84,27 +84,27 @@ func (n *Node) remind(
 }
 
 // signOf says what shows that a node is there.
-func (n *Node) signOf(id string) sign {
+func (g *guard) signOf(id string) sign {
 	var s sign
-	for _, m := range n.peers.Members() {
+	for _, m := range g.peers.Members() {
 		if m.NodeID == id && m.Status == discovery.Alive {
 			s.alive = m.Since
 		}
 	}
-	s.accepted = slices.ContainsFunc(n.host.Transport().Peers(), func(p transport.PeerStats) bool {
+	s.accepted = slices.ContainsFunc(g.host.Transport().Peers(), func(p transport.PeerStats) bool {
 		return p.NodeID == id && p.Accepted
 	})
 	return s
 }
 
 // onGivenUp ends this node if it is one of those, and not one that begins anew under the same id.
-func (n *Node) onGivenUp(_ context.Context, by string, _ uint32, payload []byte) ([]byte, error) {
-	for _, g := range n.host.Groups() {
-		if g.Server() == string(payload) {
-			n.onFatal(config.NewError(
+func (g *guard) onGivenUp(_ context.Context, by string, _ uint32, payload []byte) ([]byte, error) {
+	for _, group := range g.host.Groups() {
+		if group.Server() == string(payload) {
+			g.fail(config.NewError(
 				"--data-dir",
 				fmt.Sprintf("%s belongs to node %s, which was evicted when its cluster was recovered by %s",
-					n.cfg.DataDir, n.cfg.NodeID, by),
+					g.cfg.DataDir, g.cfg.NodeID, by),
 				"restart with an empty --data-dir to rejoin; the old directory is left unchanged",
 			))
 		}

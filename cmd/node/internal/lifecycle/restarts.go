@@ -1,4 +1,4 @@
-package node
+package lifecycle
 
 import (
 	"context"
@@ -82,44 +82,29 @@ func (r *restarts) expected(id string, started, now time.Time) bool {
 	return now.Before(until)
 }
 
-// restarting reports whether a failure to reach a node is explained by a start or a graceful shutdown.
-func (n *Node) restarting(id string) bool {
-	return n.scaling.stopping.Load() || n.scaling.restarts.expected(id, n.started, time.Now())
+func (m *Member) onPhase(_ context.Context, from string, _ uint32, phase []byte) ([]byte, error) {
+	m.state.restarts.record(from, string(phase), time.Now())
+	return []byte(m.state.phase()), nil
 }
 
-func (n *Node) phase() string {
-	switch {
-	case n.scaling.stopping.Load():
-		return phaseStopping
-	case n.transition() == "":
-		return phaseRunning
-	}
-	return phaseStarting
-}
-
-func (n *Node) onPhase(_ context.Context, from string, _ uint32, phase []byte) ([]byte, error) {
-	n.scaling.restarts.record(from, string(phase), time.Now())
-	return []byte(n.phase()), nil
-}
-
-// announcePhase sends this node's phase to the other nodes, and records theirs. A node that has failed, or that
+// AnnouncePhase sends this node's phase to the other nodes, and records theirs. A node that has failed, or that
 // stops before it was ready, sends nothing: otherwise a crash loop would keep the others from warning.
-func (n *Node) announcePhase(ctx context.Context) {
-	if joining := n.scaling.joining.Load(); joining == nil || *joining != "" || n.scaling.fatal.Load() || ctx.Err() != nil {
+func (m *Member) AnnouncePhase(ctx context.Context) {
+	if joining := m.state.joining.Load(); joining == nil || *joining != "" || m.state.fatal.Load() || ctx.Err() != nil {
 		return
 	}
-	r := &n.scaling.restarts
+	r := &m.state.restarts
 	r.sending.Lock()
 	defer r.sending.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, phaseTimeout)
 	defer cancel()
-	phase, ids := n.phase(), n.view.Configured()
-	r.record(n.cfg.NodeID, phase, time.Now())
-	delete(ids, n.cfg.NodeID)
+	phase, ids := m.state.phase(), m.view.Configured()
+	r.record(m.cfg.NodeID, phase, time.Now())
+	delete(ids, m.cfg.NodeID)
 	var calls sync.WaitGroup
 	for id := range ids {
 		calls.Go(func() {
-			reply, err := n.host.Transport().Call(ctx, id, replication.Metadata, cluster.CallPhase, []byte(phase))
+			reply, err := m.host.Transport().Call(ctx, id, replication.Metadata, cluster.CallPhase, []byte(phase))
 			if errors.Is(err, transport.ErrRefused) { // an older version, which is up
 				reply = []byte(phaseRunning)
 			}

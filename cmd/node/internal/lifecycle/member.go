@@ -1,0 +1,189 @@
+package lifecycle
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
+	"github.com/holdfast-mq/holdfast/discovery"
+	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Node is what a Member needs from the rest of its node.
+type Node struct {
+	// Addresses are those of the embedded NATS server.
+	Addresses interface {
+		AdvertisedClientAddr() string
+		RouteAddr() string
+	}
+	// TransferAll transfers the leadership of every group that this node leads.
+	TransferAll func(context.Context)
+	// Ready reports whether the node serves clients.
+	Ready func() bool
+}
+
+// A Member keeps this node registered in its cluster, and takes it in and out.
+type Member struct {
+	cfg   *config.Settings
+	log   *zap.Logger
+	host  *replication.Host
+	meta  *cluster.Meta
+	peers *cluster.Peers
+	view  *cluster.View
+	state *State
+	node  Node
+	guard *guard
+
+	registered atomic.Bool // the registry names this process's replicas
+	parting    atomic.Bool // the node is leaving its cluster at its own request
+}
+
+// NewMember returns the membership of a node.
+func NewMember(cfg *config.Settings, view *cluster.View, state *State, node Node) *Member {
+	return &Member{
+		cfg: cfg, log: cfg.Logger, host: view.Host, meta: view.Meta, peers: view.Peers, view: view, state: state, node: node,
+		guard: &guard{
+			cfg: cfg, log: cfg.Logger, host: view.Host, peers: view.Peers, view: view, fail: state.Fail, ready: node.Ready,
+		},
+	}
+}
+
+// HandleCalls serves the calls about the membership, phase and address of nodes.
+func (m *Member) HandleCalls() {
+	t := m.host.Transport()
+	t.Handle(cluster.CallMember, m.onMember)
+	t.Handle(cluster.CallGivenUp, m.guard.onGivenUp)
+	t.Handle(cluster.CallPhase, m.onPhase)
+	t.Handle(cluster.CallMoved, m.onMoved)
+}
+
+// Start runs the loops that register the node, make it ready, and fail it if it must not be in the cluster.
+func (m *Member) Start(tasks *task.Group) {
+	for _, loop := range []func(context.Context){
+		m.guard.refuseForeign, m.guard.refuseTwin, m.meet, m.refuseRemoved, m.guard.tellGivenUp,
+		m.watchLevel, m.tellAddress, m.register, m.arrive,
+	} {
+		tasks.Go(loop)
+	}
+}
+
+// register keeps this node's row true while it is a member of every group, and says its
+// cluster in gossip; what its incarnation is if that was lost, too, once its row says it.
+func (m *Member) register(ctx context.Context) {
+	tagged, named, version := false, !m.host.Lost(), m.cfg.Version
+	var last time.Time
+	task.Every(ctx, cluster.FastTick, func() bool {
+		if m.registered.Load() && time.Since(last) < cluster.MembershipTick { // readiness waits for the first time
+			return true
+		}
+		last = time.Now()
+		if !tagged && m.peers.Gossip() != nil && m.host.ClusterID() != "" {
+			err := m.setTags(func(t *discovery.Tags) { t.ClusterID = m.host.ClusterID() })
+			tagged = err == nil
+		}
+		ctx, cancel := context.WithTimeout(ctx, cluster.ChangeTimeout)
+		defer cancel()
+		row := replication.NodeRow{
+			Raft: m.view.RaftAddr(), Serf: m.serfAddr(), NATS: m.node.Addresses.AdvertisedClientAddr(), Route: m.node.Addresses.RouteAddr(),
+			Admin: m.cfg.AdminAddr(), Version: version, Feature: m.cfg.MaxFeatureLevel(),
+		}
+		if err := m.host.Register(ctx, row); err != nil {
+			m.log.Debug("not registered yet", zap.Error(err))
+			return true
+		}
+		if !m.registered.Load() {
+			m.view.TryRaiseLevel(ctx)
+		}
+		m.registered.Store(true)
+		if !named {
+			named = !m.host.Lost() && (m.peers.Gossip() == nil ||
+				m.setTags(func(t *discovery.Tags) { t.Incarnations = m.host.Incarnation() }) == nil)
+		}
+		return true
+	})
+}
+
+// watchLevel ends this node when its cluster, or the one that it wants to join, is beyond it, or has another number
+// of groups, and tells the others in gossip what the level is.
+func (m *Member) watchLevel(ctx context.Context) {
+	told := 0
+	task.Every(ctx, cluster.MembershipTick, func() bool {
+		level := m.view.Level()
+		if m.peers.Gossip() != nil && level > told {
+			if err := m.setTags(func(t *discovery.Tags) { t.Level = level }); err == nil {
+				told = level
+			}
+		}
+		for _, peer := range m.peers.Members() {
+			if peer.Status == discovery.Alive {
+				level = max(level, peer.Tags.Level)
+			}
+		}
+		if err := cmp.Or(m.cfg.CheckLevel(level), m.cfg.CheckGroups(m.view.ClusterRow().Groups)); err != nil {
+			m.state.Fail(err)
+			return false
+		}
+		return true
+	})
+}
+
+// meetTick is how often a node dials those to which it has no connection: two processes with one node id are
+// told apart by the nodes that hear one of them.
+const meetTick = time.Second
+
+// meet keeps a connection to every other node, also where no group needs one.
+func (m *Member) meet(ctx context.Context) {
+	task.Every(ctx, meetTick, func() bool {
+		ids := m.peers.Live()
+		m.meta.Scan(replication.NodePrefix, func(r record.MetaRow) bool {
+			ids = append(ids, strings.TrimPrefix(r.Key, replication.NodePrefix))
+			return true
+		})
+		slices.Sort(ids)
+		for _, id := range slices.Compact(ids) {
+			if id != m.cfg.NodeID && !m.view.Leaving(id) {
+				m.host.Transport().Meet(id)
+			}
+		}
+		return true
+	})
+}
+
+// tellAddress tells the others where this node's replicas are, while no leader reaches them: its address may be
+// another one than before, and what it registers needs a leader.
+func (m *Member) tellAddress(ctx context.Context) {
+	task.Every(ctx, removedTick, func() bool {
+		if m.host.ClusterID() == "" || m.host.Group(replication.Metadata).Status().Replicating {
+			return true
+		}
+		for _, id := range m.peers.Live() {
+			if id == m.cfg.NodeID {
+				continue
+			}
+			// Who does not answer is told again in a moment.
+			_, _ = m.view.Ask(ctx, id, cluster.CallMoved, []byte(m.view.RaftAddr()))
+		}
+		return true
+	})
+}
+
+// onMoved keeps what a registered node told. It is believed only while gossip hears nobody of that name, so that
+// a second node with the id of a live one cannot take its place.
+func (m *Member) onMoved(_ context.Context, from string, _ uint32, payload []byte) ([]byte, error) {
+	if !config.HasPort(string(payload)) {
+		return nil, config.NewError("--raft-advertise", "is not an address: "+string(payload), "give host:port")
+	}
+	if _, ok := m.meta.Get(replication.NodeKey(from)); ok {
+		m.peers.SetAddress(from, string(payload))
+	}
+	return nil, nil
+}
