@@ -18,20 +18,20 @@ func (s *Server) retryHeld() {
 			return
 		case <-t.C:
 		}
-		s.held.Retry(s.again)
+		s.held.Retry(s.retryCall)
 		s.retryGets()
 		s.held.SweepOverflow()
 	}
 }
 
-// again looks at a held call: whoever leads the group that had to answer when it came
+// retryCall looks at a held call: whoever leads the group that had to answer when it came
 // answers. Another group that its stream has got to since does not: its leader can not
 // know that the first one has not.
-func (s *Server) again(c *request.Call) {
+func (s *Server) retryCall(c *request.Call) {
 	if c.Creating != 0 && !s.awaitCreation(c) {
 		return
 	}
-	switch leads := s.leads(c.Group); {
+	switch leads := s.leadsGroup(c.Group); {
 	case !leads:
 		s.held.LeaveToLeader(c)
 	case !request.Repeatable(c.Req.Verb):
@@ -55,7 +55,7 @@ func (s *Server) rejectHeld(c *request.Call) {
 		"the leader changed and the request may or may not have been executed; check the result and retry"))
 }
 
-func (s *Server) leads(group uint32) bool {
+func (s *Server) leadsGroup(group uint32) bool {
 	if group == 0 {
 		return s.meta.Leading()
 	}

@@ -21,7 +21,7 @@ const (
 	// relayGroup is the only event group of a cluster whose gets go to the leader alone.
 	relayGroup = 1
 	// The hub keeps localGets off the routes, but not routedGets. That matches the gets of Key-Value and Object Store
-	// clients. Gets with a shorter subject reach every node, because they match otherSubjects.
+	// clients. Gets with a shorter subject reach every node, because they match unsupportedSubjects.
 	localGets, routedGets = "DIRECT.GET.>", "DIRECT.GET.*.*.>"
 	// relayMargin lets the subscription of a leader that serves reach this node's hub.
 	relayMargin = 250 * time.Millisecond
@@ -110,7 +110,7 @@ func (s *Server) relayHeld(leader string) (since time.Time, known bool) {
 	r.busy.Store(true)
 	s.scope.Go(func() {
 		defer r.busy.Store(false)
-		if err := s.relay(leader, calls); err != nil {
+		if err := s.sendGets(leader, calls); err != nil {
 			for _, c := range calls {
 				s.held.Hold(c)
 			}
@@ -121,7 +121,7 @@ func (s *Server) relayHeld(leader string) (since time.Time, known bool) {
 	return since, known
 }
 
-func (s *Server) relay(leader string, calls []*request.Call) error {
+func (s *Server) sendGets(leader string, calls []*request.Call) error {
 	gets := make([]relayedGet, len(calls))
 	for i, c := range calls {
 		prefix, _, _ := strings.Cut(c.Msg.Subject, ".DIRECT.GET.")

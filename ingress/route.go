@@ -30,7 +30,7 @@ func (s *Server) onAPI(a *accounts.Account, prefix string, m *Msg, at time.Time)
 // another node.
 func (s *Server) dispatch(c *request.Call) {
 	if c.Req.Stream == "" || !c.Account.JetStream || s.rules.CheckImportLevel(c.Req.Verb) != nil {
-		s.toMeta(c)
+		s.dispatchToMeta(c)
 		return
 	}
 	group, live := s.liveGroup(c)
@@ -40,7 +40,7 @@ func (s *Server) dispatch(c *request.Call) {
 		group = relayGroup
 	default:
 		s.holdForCreation(c)
-		s.toMeta(c)
+		s.dispatchToMeta(c)
 		return
 	}
 	c.Group = group
@@ -86,8 +86,8 @@ func (s *Server) liveGroup(c *request.Call) (uint32, bool) {
 	return row.Group, live
 }
 
-// toMeta answers what the leader of group 0 answers.
-func (s *Server) toMeta(c *request.Call) {
+// dispatchToMeta answers what the leader of group 0 answers.
+func (s *Server) dispatchToMeta(c *request.Call) {
 	c.Group = 0
 	if s.meta.Leading() {
 		c.Mine = true

@@ -42,8 +42,8 @@ func (s *Server) openAccount(a *accounts.Account, hub Hub) error {
 				return err
 			}
 		}
-		for _, verb := range otherSubjects() {
-			if _, err := a.Conn.Subscribe(prefix+"."+verb, func(m *Msg) { s.onOther(a, prefix, m) }); err != nil {
+		for _, verb := range unsupportedSubjects() {
+			if _, err := a.Conn.Subscribe(prefix+"."+verb, func(m *Msg) { s.onUnsupported(a, prefix, m) }); err != nil {
 				return err
 			}
 		}
@@ -57,12 +57,14 @@ func (s *Server) openAccount(a *accounts.Account, hub Hub) error {
 	return nil
 }
 
-// otherSubjects catch the API subjects that controlSubjects do not, so that they get an error instead of "no
+// unsupportedSubjects catch the API subjects that controlSubjects do not, so that they get an error instead of "no
 // responders". They stop at four tokens, because a fifth would bring every pull request to every node.
-func otherSubjects() []string { return []string{"*", "*.*", "*.*.*", "*.*.*.*", "ACCOUNT.*.*.*.>"} }
+func unsupportedSubjects() []string {
+	return []string{"*", "*.*", "*.*.*", "*.*.*.*", "ACCOUNT.*.*.*.>"}
+}
 
-// onOther handles a request on one of otherSubjects, unless another subscription receives it too.
-func (s *Server) onOther(a *accounts.Account, prefix string, m *Msg) {
+// onUnsupported handles a request on one of unsupportedSubjects, unless another subscription receives it too.
+func (s *Server) onUnsupported(a *accounts.Account, prefix string, m *Msg) {
 	verb := strings.TrimPrefix(m.Subject, prefix+".")
 	if strings.HasPrefix(verb, "$") {
 		return // PREFIX.$KV.> matches an import of the whole API as well as its own, and the stream replies

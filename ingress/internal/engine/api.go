@@ -22,35 +22,35 @@ func (e *Engine) Offer(c *request.Call) {
 	}
 }
 
-// api answers an API request about a live stream of this group.
-func (e *Engine) api(c *request.Call) {
+// handleCall answers an API request about a live stream of this group.
+func (e *Engine) handleCall(c *request.Call) {
 	switch {
-	case e.awaitUnacked(c):
+	case e.deferBehindUnacked(c):
 	case c.Req.Verb == jsapi.VerbDirectGet:
-		e.directGet(c)
+		e.handleDirectGet(c)
 	default:
-		e.jsonCall(c)
+		e.handleJSONCall(c)
 	}
 }
 
-// jsonCall is api for the requests whose reply is JSON.
-func (e *Engine) jsonCall(c *request.Call) {
+// handleJSONCall is api for the requests whose reply is JSON.
+func (e *Engine) handleJSONCall(c *request.Call) {
 	if !e.mayExecute(c) {
 		e.mgr.Held.Hold(c)
 		return
 	}
 	ac := e.mgr.Held.Fenced(c, e.Term.Check)
-	e.reads.meter(c, ac)
+	e.reads.paceReply(c, ac)
 	ac.Resubmit = func() bool { return e.ctx.Err() != nil && e.mgr.Held.HoldIfYoung(c) }
 	if bad := e.mgr.Rules.Precheck(ac, e.group); bad != nil {
 		ac.Error(bad)
 		return
 	}
-	st := e.live(c)
+	st := e.liveStream(c)
 	switch {
 	case st != nil:
-		if !e.await(st, &event{kind: evAPI, call: c}) && !e.awaitInterest(st, c) {
-			e.streamCall(st, c, ac)
+		if !e.deferUntilLoaded(st, &event{kind: evAPI, call: c}) && !e.deferForInterest(st, c) {
+			e.handleStreamCall(st, c, ac)
 		}
 	case e.Planner.Err() != nil: // it can not be read here; the next leader can
 		e.mgr.Held.Hold(c)
@@ -61,17 +61,17 @@ func (e *Engine) jsonCall(c *request.Call) {
 	}
 }
 
-// streamCall answers an API request about a loaded stream.
-func (e *Engine) streamCall(st *stream, c *request.Call, ac *api.Call) {
+// handleStreamCall answers an API request about a loaded stream.
+func (e *Engine) handleStreamCall(st *stream, c *request.Call, ac *api.Call) {
 	switch c.Req.Verb {
 	case jsapi.VerbStreamCreate:
-		e.mgr.Rules.AnswerCreate(ac, e.view(st), &st.Row, e.Wall())
+		e.mgr.Rules.AnswerCreate(ac, e.streamView(st), &st.Row, e.Wall())
 	case jsapi.VerbStreamUpdate:
 		e.updateStream(st, c, ac)
 	case jsapi.VerbStreamDelete:
 		e.deleteStream(st, c, ac)
 	case jsapi.VerbStreamInfo:
-		e.streamInfo(st, ac)
+		e.answerStreamInfo(st, ac)
 	case jsapi.VerbStreamMsgGet:
 		api.Get(ac, st.Plan())
 	case jsapi.VerbStreamMsgDelete:
@@ -79,20 +79,20 @@ func (e *Engine) streamCall(st *stream, c *request.Call, ac *api.Call) {
 			st.SubmitCall(op, ac)
 		}
 	case jsapi.VerbStreamPurge:
-		e.purge(st, c, ac)
+		e.purgeStream(st, c, ac)
 	case jsapi.VerbStreamRedrive:
-		e.redrive(st, c, ac)
+		e.redriveDeadLetters(st, c, ac)
 	case jsapi.VerbStreamRelease:
 		st.consumers.Release(ac)
 	case jsapi.VerbStreamImport:
 		e.importStream(st, ac)
 	default:
-		e.otherCall(st, ac)
+		e.handleConsumerCall(st, ac)
 	}
 }
 
-// otherCall answers the calls about the consumers and the leader of a stream.
-func (e *Engine) otherCall(st *stream, ac *api.Call) {
+// handleConsumerCall answers the calls about the consumers and the leader of a stream.
+func (e *Engine) handleConsumerCall(st *stream, ac *api.Call) {
 	if st.consumers.Call(ac) {
 		return
 	}
@@ -103,7 +103,7 @@ func (e *Engine) otherCall(st *stream, ac *api.Call) {
 	}
 }
 
-func (e *Engine) purge(st *stream, c *request.Call, ac *api.Call) {
+func (e *Engine) purgeStream(st *stream, c *request.Call, ac *api.Call) {
 	env := st.purgeEnv()
 	env.Reply, env.Deadline = c.Msg.Reply, e.mgr.Clock.Deadline(c.At)
 	if op := api.NewPurge(ac, env); op != nil {
@@ -111,12 +111,12 @@ func (e *Engine) purge(st *stream, c *request.Call, ac *api.Call) {
 	}
 }
 
-// live returns the stream that a call names, loaded or loading, nil if it does not live. The directory
+// liveStream returns the stream that a call names, loaded or loading, nil if it does not live. The directory
 // may know it before this engine has looked.
-func (e *Engine) live(c *request.Call) *stream {
+func (e *Engine) liveStream(c *request.Call) *stream {
 	for range 2 {
 		st := e.byName[directory.Key{Account: c.Account.Name, Name: c.Req.Stream}]
-		if st != nil && !st.Gone && st.Row.Phase == record.StreamLive && (e.load(st) || st.loading != nil) {
+		if st != nil && !st.Gone && st.Row.Phase == record.StreamLive && (e.loadStream(st) || st.loading != nil) {
 			return st
 		}
 		e.syncDirectory()
@@ -124,13 +124,13 @@ func (e *Engine) live(c *request.Call) *stream {
 	return nil
 }
 
-func (e *Engine) streamInfo(st *stream, ac *api.Call) {
+func (e *Engine) answerStreamInfo(st *stream, ac *api.Call) {
 	var req jsapi.StreamInfoRequest
 	if bad := jsapi.DecodeOptional(ac.Body, &req); bad != nil {
 		ac.Error(bad)
 		return
 	}
-	info := e.view(st).Info(e.Wall())
+	info := e.streamView(st).Info(e.Wall())
 	info.Holdfast = st.ignored.notes()
 	ac.AnswerFrom(st.Plan(), func(s *plan.Stream) any {
 		info.State = api.State(s.Applied(), info.State.Consumers)
@@ -139,9 +139,9 @@ func (e *Engine) streamInfo(st *stream, ac *api.Call) {
 	})
 }
 
-// callTask works on an API call on another goroutine. It counts in the group's budget
+// runCallInBackground works on an API call on another goroutine. It counts in the group's budget
 // until that has ended. It is false, and the call is answered, if there is no room.
-func (e *Engine) callTask(ac *api.Call, f func()) bool {
+func (e *Engine) runCallInBackground(ac *api.Call, f func()) bool {
 	size := len(ac.Body) + leader.EventOverhead
 	if !e.Planner.Admit(size) {
 		ac.Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))

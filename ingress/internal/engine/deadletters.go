@@ -31,14 +31,14 @@ func (st *stream) deadLetters() *deadletter.Queue {
 	return st.dead
 }
 
-func (st *stream) recall(ack *jsapi.AckReply, done func(jobs.Outcome)) {
+func (st *stream) recallDeadLetter(ack *jsapi.AckReply, done func(jobs.Outcome)) {
 	st.deadLetters().Recall(ack, done)
 }
 
-func (e *Engine) redrive(st *stream, c *request.Call, ac *api.Call) {
+func (e *Engine) redriveDeadLetters(st *stream, c *request.Call, ac *api.Call) {
 	e.syncDirectory() // the dead-letter stream may have just been created
 	q := st.deadLetters()
-	if target := e.sibling(st, q.TargetName()); target != nil && e.await(target, &event{kind: evAPI, call: c}) {
+	if target := e.findSibling(st, q.TargetName()); target != nil && e.deferUntilLoaded(target, &event{kind: evAPI, call: c}) {
 		return
 	}
 	q.Redrive(ac, c.Msg.Reply, e.mgr.Clock.Deadline(c.At))
@@ -46,12 +46,12 @@ func (e *Engine) redrive(st *stream, c *request.Call, ac *api.Call) {
 
 func (e *Engine) resumeRedrive(st *stream, cursor []byte) error {
 	return st.deadLetters().Resume(cursor, func(r *record.Request) *api.Call {
-		return e.mgr.Clock.LateCall(st.acct, st.Row.Name, jsapi.VerbStreamRedrive, r)
+		return e.mgr.Clock.LateCall(st.account, st.Row.Name, jsapi.VerbStreamRedrive, r)
 	})
 }
 
-// sibling returns a live stream of this group and of st's account, or nil. It may not have loaded.
-func (e *Engine) sibling(st *stream, name string) *stream {
+// findSibling returns a live stream of this group and of st's account, or nil. It may not have loaded.
+func (e *Engine) findSibling(st *stream, name string) *stream {
 	other := e.byName[directory.Key{Account: st.Row.Account, Name: name}]
 	if other == nil || other.Gone || other.Row.Phase != record.StreamLive {
 		return nil
@@ -74,13 +74,13 @@ func (d deadLetterEngine) DeadJobs(limit int) (dead []deadletter.Job) {
 func (d deadLetterEngine) SetWaiting(reason string) { d.st.consumers.DeadWaitingFor = reason }
 
 func (d deadLetterEngine) Load(name string) (loading bool) {
-	other := d.st.e.sibling(d.st, name)
-	return other != nil && !d.st.e.load(other) && other.loading != nil
+	other := d.st.e.findSibling(d.st, name)
+	return other != nil && !d.st.e.loadStream(other) && other.loading != nil
 }
 
 func (d deadLetterEngine) Find(name string) (st *leader.Stream, exists bool) {
 	e := d.st.e
-	if other := e.sibling(d.st, name); other != nil && other.loaded && other.Plan() != nil {
+	if other := e.findSibling(d.st, name); other != nil && other.loaded && other.Plan() != nil {
 		return &other.Stream, true
 	}
 	row, version := e.mgr.Dir.Row(d.st.Row.Account, name)

@@ -8,15 +8,15 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 )
 
-// directGet serves a direct get of a live stream of this group.
-func (e *Engine) directGet(c *request.Call) {
+// handleDirectGet serves a direct get of a live stream of this group.
+func (e *Engine) handleDirectGet(c *request.Call) {
 	if e.seenGets.isCopy(c) {
 		return
 	}
-	st := e.live(c)
+	st := e.liveStream(c)
 	switch {
-	case st != nil && e.await(st, &event{kind: evAPI, call: c}):
-	case st != nil && st.shown.Config.AllowDirect:
+	case st != nil && e.deferUntilLoaded(st, &event{kind: evAPI, call: c}):
+	case st != nil && st.applied.Config.AllowDirect:
 		r := direct.Request{Client: e.mgr.Held.DirectClient(c), Header: c.Msg.Header, Body: c.Msg.Data, LastFor: c.Req.Rest}
 		if !e.gets.Serve(&st.Stream, &r) {
 			c.RejectOverloaded()
@@ -34,7 +34,7 @@ func (e *Engine) directGet(c *request.Call) {
 const rememberFor, maxRemembered = 2 * time.Second, 1 << 18
 
 // ExpectRelayedGets makes the engine discard relayed copies of gets for a while longer. Call it before offering them.
-func (e *Engine) ExpectRelayedGets() { e.Post(e.seenGets.extend) }
+func (e *Engine) ExpectRelayedGets() { e.Post(e.seenGets.extendMemory) }
 
 // seenGets remembers the gets of a term for as long as other nodes may relay copies of them. It belongs to the engine's
 // goroutine.
@@ -44,7 +44,7 @@ type seenGets struct {
 	hashes map[uint64]struct{} // nil after until
 }
 
-func (g *seenGets) extend() {
+func (g *seenGets) extendMemory() {
 	if g.until = time.Now().Add(rememberFor); g.hashes == nil {
 		g.seed, g.hashes = maphash.MakeSeed(), make(map[uint64]struct{})
 	}

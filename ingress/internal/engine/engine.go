@@ -45,31 +45,31 @@ type Engine struct {
 	handoff      *handoff       // nil unless a transfer is in progress
 	lastChange   time.Time      // of the last request that must not be executed twice
 
-	expired   time.Time     // when waiting operations were last checked for their timeout
-	muted     bool          // publishes are not taken in any more
-	quiet     chan struct{} // closed when no operation is open; nil while nobody waits
-	directory int           // where to go on with the changes of the directory
-	consumers *consumer.Scheduler
-	gate      *pullGate
-	gets      *direct.Scheduler
-	seenGets  seenGets
-	runner    *maintenance.Runner
-	reads     readQueue
-	loader    loader
-	unloader  *unload.Policy
-	uploads   uploads
-	reporter  reporter
-	acked     []sentAck // see observeAcks
-	streams   map[record.StreamID]*stream
-	byName    map[directory.Key]*stream
-	byNameMu  sync.RWMutex // held to write byName, and to read it on another goroutine
-	wildcards []func()     // cancel the subscriptions of subscribeWildcards
+	expired     time.Time     // when waiting operations were last checked for their timeout
+	draining    bool          // publishes are not taken in any more
+	idle        chan struct{} // closed when no operation is open; nil while nobody waits
+	dirPosition int           // where to go on with the changes of the directory
+	consumers   *consumer.Scheduler
+	gate        *pullGate
+	gets        *direct.Scheduler
+	seenGets    seenGets
+	runner      *maintenance.Runner
+	reads       readQueue
+	loader      loader
+	unloader    *unload.Policy
+	uploads     uploads
+	reporter    reporter
+	acked       []sentAck // see observeAcks
+	streams     map[record.StreamID]*stream
+	byName      map[directory.Key]*stream
+	byNameMu    sync.RWMutex // held to write byName, and to read it on another goroutine
+	wildcards   []func()     // cancel the subscriptions of subscribeWildcards
 
 	syncedInTurn bool          // see settled
 	noConsumers  *consumer.Set // always empty; the streams that are not loaded share it
 
 	// Push consumers: see push.go.
-	pushing       map[record.StreamID]struct{} // streams that have some and are still to be loaded
+	preload       map[record.StreamID]struct{} // streams that have some and are still to be loaded
 	interestWaits atomic.Int32
 	rows          ports.Rows
 }
@@ -96,7 +96,7 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term,
 	e.gate = newPullGate(e)
 	e.unloader = unload.New(e.Group, mgr.cfg.MaxLoadedStreams)
 	e.gets = direct.NewScheduler(e.Group, mgr.Pacer)
-	e.seenGets.extend()
+	e.seenGets.extendMemory()
 	e.Post = func(f func()) { e.q.push(event{kind: evRun, fn: func(*Engine) { f() }}) }
 	e.Quota, e.rows, e.Outages.Detached = mgr.Quota, store, mgr.cfg.Detached
 	e.Planner = plan.New(mgr.cfg.Plan, e.Clock, store, e, plan.Notify{
@@ -116,7 +116,7 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term,
 		},
 	})
 	e.loader.all = make(map[*stream]struct{})
-	e.reads.pace = mgr.Pacer.NewSender(func() { e.Post(e.reads.resume) })
+	e.reads.pace = mgr.Pacer.NewSender(func() { e.Post(e.reads.resumePaused) })
 	e.Planner.SetTimeLimit(e.Overtime)
 	e.Planner.AllowIDGenerations(mgr.allowsIDGenerations)
 	return e
@@ -128,20 +128,20 @@ func (e *Engine) run() error {
 	defer e.stop()
 	defer e.consumers.Stop()
 	e.BeginSlice()
-	e.runner.Start(e.look)
+	e.runner.Start(e.handleDueRow)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	changed := e.mgr.Meta.Changed()
 	e.syncDirectory()
 	e.subscribeWildcards()
-	e.tasks.Go(e.resumePush)
-	known := e.directory
+	e.tasks.Go(e.preloadStreams)
+	known := e.dirPosition
 	if e.handover != nil {
 		e.tasks.Go(func() { e.handover.Run(e.ctx, e.serving) })
 	}
 	e.tasks.Go(func() {
 		if e.confirmSubscriptions() {
-			e.wakeWorkers(known)
+			e.wakeAfterLeaderChange(known)
 		}
 	})
 	var evs []event
@@ -156,25 +156,25 @@ func (e *Engine) run() error {
 		case <-timer.C:
 		}
 		evs = e.q.take(evs)
-		e.turn(evs)
+		e.runTurn(evs)
 		if err := e.Planner.Err(); err != nil {
 			return err
 		}
-		timer.Reset(e.sleep())
+		timer.Reset(e.maxWait())
 	}
 }
 
-// turn handles the events that have come and continues what waits. Each phase gets a slice of time, in which streams
+// runTurn handles the events that have come and continues what waits. Each phase gets a slice of time, in which streams
 // take turns.
-func (e *Engine) turn(evs []event) {
+func (e *Engine) runTurn(evs []event) {
 	began := time.Now()
 	e.Clock.Turn()
 	e.unloader.BeginTurn(began)
 	e.syncedInTurn = false
 	e.BeginSlice()
-	e.handle(evs)
+	e.handleEvents(evs)
 	e.observeAcks()
-	e.expire(began)
+	e.expireOperations(began)
 	e.continueLoads()
 	e.answerReads()
 	e.gets.Continue()
@@ -189,30 +189,30 @@ func (e *Engine) turn(evs []event) {
 	e.observeAcks()
 	e.unloader.UnloadIdle()
 	e.resumeUploads(began)
-	e.lookQuiet()
+	e.notifyIfIdle()
 	e.checkDrained()
 	if observe := e.mgr.cfg.ObserveTurn; observe != nil {
 		observe(time.Since(began))
 	}
 }
 
-func (e *Engine) handle(evs []event) {
+func (e *Engine) handleEvents(evs []event) {
 	leading := e.Term.Check() == nil
 	e.observeOutages(leading)
 	for i := range evs {
 		ev := &evs[i]
-		if ev.kind == evPublish && e.await(ev.stream, ev) || e.handoff != nil && e.park(ev) {
+		if ev.kind == evPublish && e.deferUntilLoaded(ev.stream, ev) || e.handoff != nil && e.parkEvent(ev) {
 			continue
 		}
 		switch ev.kind {
 		case evPublish:
-			e.publish(ev, leading)
+			e.handlePublish(ev, leading)
 		case evAck:
-			e.ack(ev)
+			e.handleAck(ev)
 		case evNext:
-			e.next(ev)
+			e.handlePull(ev)
 		case evAPI:
-			e.request(ev.call)
+			e.scheduleCall(ev.call)
 		case evRun:
 			ev.fn(e)
 		case evEnded:
@@ -227,8 +227,8 @@ func (e *Engine) handle(evs []event) {
 	}
 }
 
-// expire answers what has waited for too long, now and then.
-func (e *Engine) expire(now time.Time) {
+// expireOperations answers what has waited for too long, now and then.
+func (e *Engine) expireOperations(now time.Time) {
 	if now.Sub(e.expired) < checkEvery {
 		return
 	}
@@ -236,8 +236,8 @@ func (e *Engine) expire(now time.Time) {
 	e.Planner.Expire(e.Arrived(now.Add(-time.Duration(e.Planner.Config().Timeout))))
 }
 
-// sleep is how long the loop may wait for an event.
-func (e *Engine) sleep() time.Duration {
+// maxWait is how long the loop may wait for an event.
+func (e *Engine) maxWait() time.Duration {
 	switch {
 	case e.Planner.Runnable(), e.reads.lanes.Len() > 0, e.gets.Ready(), len(e.loader.next) > 0:
 		return 0
@@ -266,7 +266,7 @@ const blockedWait = 10 * time.Millisecond
 // an engine that can not answer, then the answers that are still owed.
 // During a handoff the subscriptions outlive the term: see release.
 func (e *Engine) stop() {
-	e.reads.resume()
+	e.reads.resumePaused()
 	for c := range e.reads.lanes.All() {
 		e.mgr.Held.Hold(c)
 	}
@@ -282,11 +282,11 @@ func (e *Engine) stop() {
 		case evEnded:
 			e.Planner.Ended(ev.result) // what is known is told
 		case evPublish:
-			e.mgr.unplanned(&ev)
+			e.mgr.addToLimbo(&ev)
 		case evAPI:
 			e.mgr.Held.Hold(ev.call)
 		case evNext:
-			ev.stream.turnAway(ev.msg)
+			ev.stream.endLatePull(ev.msg)
 		default: // for a term that is over
 		}
 	}
@@ -312,11 +312,11 @@ func (e *Engine) Rebuilt() {
 	for _, st := range e.streams {
 		st.consumers.Unhush()
 		if st.loaded {
-			st.meter(st.Plan())
+			st.reportSize(st.Plan())
 		}
 		if st.ChangedAt > e.Planner.AppliedTick() {
 			st.ChangedAt = 0
-			st.use(st.shown)
+			st.useDescription(st.applied)
 			st.consumers.Restore()
 		}
 		st.consumers.ReloadJobs()
@@ -326,8 +326,8 @@ func (e *Engine) Rebuilt() {
 // Stored implements plan.Listener.
 func (e *Engine) Stored(s *plan.Stream) {
 	if st := e.streams[s.ID]; st != nil {
-		st.meter(s)
-		st.stored(s)
+		st.reportSize(s)
+		st.notifyStored(s)
 	}
 }
 

@@ -16,7 +16,7 @@ const jobImportLevel = 6
 
 // importStream serves STREAM.IMPORT.
 func (e *Engine) importStream(st *stream, ac *api.Call) {
-	req, bad := api.DecodeImport(ac, e.Wall(), st.acct.MaxPayload())
+	req, bad := api.DecodeImport(ac, e.Wall(), st.account.MaxPayload())
 	if bad == nil && (req.Part != nil || req.PartBytes > 0) {
 		bad = st.usePart(req)
 	}
@@ -63,7 +63,7 @@ func (o *importOp) Plan(p *plan.Planner) uint64 {
 	o.state, o.d = next, &plan.StreamDescription{
 		Account: st.Row.Account, Config: st.Config(), Created: st.Created, IDsExpired: st.Target.IDsExpired, Import: next,
 	}
-	st.use(o.d)
+	st.useDescription(o.d)
 	s.Describe(o.d.Encode())
 	if next.Done {
 		st.tasks.ResumeAge(s)
@@ -132,7 +132,7 @@ func (o *importOp) append(s *plan.Stream, now int64) *jsapi.Error {
 // Done implements plan.Op.
 func (o *importOp) Done(*plan.Planner) {
 	if o.d != nil {
-		o.st.shown = o.d
+		o.st.applied = o.d
 	}
 	reply := jsapi.ImportResponse{Response: jsapi.NewResponse(jsapi.VerbStreamImport), Import: o.state}
 	if reply.Error = o.err; o.err != nil {
@@ -157,12 +157,12 @@ type importParts struct {
 
 // Due implements leader.Timer. It drops the parts.
 func (p *importParts) Due(int64) {
-	p.cut(0)
+	p.truncate(0)
 	p.data = nil
 	p.e.Timers.Set(p, 0)
 }
 
-func (p *importParts) cut(size int) {
+func (p *importParts) truncate(size int) {
 	p.e.Planner.Release(len(p.data) - size)
 	p.data = p.data[:size]
 }
@@ -184,14 +184,14 @@ func (st *stream) usePart(req *jsapi.ImportRequest) *jsapi.Error {
 		return jsapi.WithText(jsapi.CodeClusterNotAvail, "the leader lacks earlier parts of the payload; send all again")
 	}
 	p.seq = part.Seq
-	p.cut(part.Offset)
+	p.truncate(part.Offset)
 	if req.Part == nil {
 		m := req.Messages[0]
 		m.Data = slices.Concat(p.data, m.Data)
 		p.Due(0)
-		return api.CheckImportSize(m.Sequence, len(m.Header)+len(m.Data), st.acct.MaxPayload())
+		return api.CheckImportSize(m.Sequence, len(m.Header)+len(m.Data), st.account.MaxPayload())
 	}
-	if bad := api.CheckImportSize(part.Seq, part.Offset+len(part.Data), st.acct.MaxPayload()); bad != nil {
+	if bad := api.CheckImportSize(part.Seq, part.Offset+len(part.Data), st.account.MaxPayload()); bad != nil {
 		return bad
 	}
 	if !st.e.Planner.Admit(len(part.Data)) {

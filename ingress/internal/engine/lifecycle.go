@@ -31,8 +31,8 @@ func (e *Engine) finishCreate(st *stream) {
 		st.Submit(&deleteOp{st: st})
 		return
 	}
-	if e.load(st) { // a leader before this one stored it
-		e.goLive(st)
+	if e.loadStream(st) { // a leader before this one stored it
+		e.activateStream(st)
 		return
 	}
 	e.Submit(&createOp{st: st, cfg: &cfg})
@@ -58,32 +58,32 @@ func (o *createOp) Plan(p *plan.Planner) uint64 {
 
 // Done implements plan.Op.
 func (o *createOp) Done(*plan.Planner) {
-	if o.st.e.load(o.st) {
-		o.st.e.goLive(o.st)
+	if o.st.e.loadStream(o.st) {
+		o.st.e.activateStream(o.st)
 	}
 }
 
 // Fail implements plan.Op.
 func (o *createOp) Fail(bool) {} // the next leader finds the reservation
 
-// goLive subscribes a stored stream, makes its row live and answers its creation.
-func (e *Engine) goLive(st *stream) {
+// activateStream subscribes a stored stream, makes its row live and answers its creation.
+func (e *Engine) activateStream(st *stream) {
 	row := st.Row
 	if err := e.mgr.Rules.CheckSubjects(row.Subjects...); err != nil { // reserved by an earlier release, or under other limits
 		e.tasks.Go(func() { e.abortCreate(st, row, jsapi.ErrInvalidConfig(err.Error())) })
 		return
 	}
-	before, _ := st.acct.ConnStatus()
+	before, _ := st.account.ConnStatus()
 	if err := st.subscribe(); err != nil {
-		e.failed(st, "cannot subscribe to the subjects of a new stream", err)
+		e.retryStepLater(st, "cannot subscribe to the subjects of a new stream", err)
 		return
 	}
-	mgr, acct, ctx := e.mgr, st.acct, e.ctx
-	info := e.view(st).Info(e.Wall())
+	mgr, acct, ctx := e.mgr, st.account, e.ctx
+	info := e.streamView(st).Info(e.Wall())
 	info.Domain, info.Cluster = "", metaapi.Clustered(info.Cluster)
 	e.tasks.Go(func() {
 		if err := acct.Conn.Flush(ctx); err != nil {
-			e.failed(st, "cannot flush the subscriptions of a new stream", err)
+			e.retryStepLater(st, "cannot flush the subscriptions of a new stream", err)
 			return
 		}
 		if now, _ := acct.ConnStatus(); now.Rejections != before.Rejections {
@@ -97,7 +97,7 @@ func (e *Engine) goLive(st *stream) {
 			return &next, nil
 		})
 		if err != nil {
-			e.failed(st, "cannot activate a new stream", err)
+			e.retryStepLater(st, "cannot activate a new stream", err)
 			return
 		}
 		mgr.Clock.RowCall(acct, &row, jsapi.VerbStreamCreate).Answer(jsapi.StreamCreateResponse{
@@ -106,7 +106,7 @@ func (e *Engine) goLive(st *stream) {
 		acct.Advise(jsapi.SubjectStreamCreated+row.Name, &jsapi.StreamActionAdvisory{
 			Event: leader.Event(jsapi.AdvisoryStreamAction), Stream: row.Name, Action: jsapi.ActionCreated,
 		})
-		e.q.push(event{kind: evRun, fn: func(e *Engine) { e.settled(st) }})
+		e.q.push(event{kind: evRun, fn: func(e *Engine) { e.endStep(st) }})
 	})
 }
 
@@ -120,11 +120,11 @@ func (e *Engine) abortCreate(st *stream, row record.StreamRow, why *jsapi.Error)
 		return &next, nil
 	})
 	if err != nil {
-		e.failed(st, "cannot cancel the creation of a stream", err)
+		e.retryStepLater(st, "cannot cancel the creation of a stream", err)
 		return
 	}
 	e.Log.Warn("cannot create a stream; releasing its name and subjects", zap.String("stream", row.Name), zap.Error(why))
-	e.q.push(event{kind: evRun, fn: func(e *Engine) { e.settled(st) }})
+	e.q.push(event{kind: evRun, fn: func(e *Engine) { e.endStep(st) }})
 	for e.ctx.Err() == nil {
 		changed := mgr.Meta.Changed()
 		if now, _ := mgr.Dir.Row(row.Account, row.Name); now.ID != row.ID {
@@ -135,7 +135,7 @@ func (e *Engine) abortCreate(st *stream, row record.StreamRow, why *jsapi.Error)
 		case <-e.ctx.Done(): // the next leader finishes the deletion
 		}
 	}
-	mgr.Clock.RowCall(st.acct, &row, jsapi.VerbStreamCreate).Error(why)
+	mgr.Clock.RowCall(st.account, &row, jsapi.VerbStreamCreate).Error(why)
 }
 
 // deleteStream marks the row, which carries the request; finishDelete does the
@@ -153,7 +153,7 @@ func (e *Engine) deleteStream(st *stream, c *request.Call, ac *api.Call) {
 	ac.Fence = nil
 	row, mgr, ctx := st.Row, e.mgr, e.ctx
 	st.deleting = append(st.deleting, c)
-	st.held += size
+	st.deletingBytes += size
 	e.tasks.Go(func() {
 		err := mgr.Dir.Change(ctx, row, func(r *record.StreamRow) (*record.StreamRow, error) {
 			next := *r
@@ -173,7 +173,7 @@ func (e *Engine) deleteStream(st *stream, c *request.Call, ac *api.Call) {
 		ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 		e.q.push(event{kind: evRun, fn: func(e *Engine) {
 			st.deleting = slices.DeleteFunc(st.deleting, func(o *request.Call) bool { return o == c })
-			st.held -= size
+			st.deletingBytes -= size
 			e.Planner.Release(size)
 		}})
 	})
@@ -218,14 +218,14 @@ func (o *deleteOp) Fail(bool) {} // the next leader finds the row
 func (e *Engine) removeRow(st *stream) {
 	row, mgr, ctx := st.Row, e.mgr, e.ctx
 	calls, names := slices.Clone(st.deleting), st.lastNames
-	st.meter(nil)
+	st.reportSize(nil)
 	e.Planner.Forget(row.ID)
-	e.Planner.Release(st.held)
-	st.held = 0
+	e.Planner.Release(st.deletingBytes)
+	st.deletingBytes = 0
 	e.tasks.Go(func() {
 		err := mgr.Dir.Change(ctx, row, func(*record.StreamRow) (*record.StreamRow, error) { return nil, nil })
 		if err != nil && !errors.Is(err, record.ErrNotFound) {
-			e.failed(st, "cannot remove a deleted stream from the directory", err)
+			e.retryStepLater(st, "cannot remove a deleted stream from the directory", err)
 			return
 		}
 		asked := []*api.Call{}
@@ -235,18 +235,18 @@ func (e *Engine) removeRow(st *stream) {
 		if r := row.Request; r != nil && !slices.ContainsFunc(calls, func(c *request.Call) bool {
 			return c.Msg.Reply == r.Reply
 		}) {
-			asked = append(asked, mgr.Clock.RowCall(st.acct, &row, jsapi.VerbStreamDelete))
+			asked = append(asked, mgr.Clock.RowCall(st.account, &row, jsapi.VerbStreamDelete))
 		}
 		for _, ac := range asked {
 			ac.Answer(jsapi.SuccessResponse{Response: jsapi.NewResponse(jsapi.VerbStreamDelete), Success: true})
 		}
 		for _, name := range names {
-			st.acct.Advise(jsapi.SubjectConsumerDeleted+row.Name+"."+name, &jsapi.ConsumerActionAdvisory{
+			st.account.Advise(jsapi.SubjectConsumerDeleted+row.Name+"."+name, &jsapi.ConsumerActionAdvisory{
 				Event: leader.Event(jsapi.AdvisoryConsumerAction), Stream: row.Name, Consumer: name,
 				Action: jsapi.ActionDeleted,
 			})
 		}
-		st.acct.Advise(jsapi.SubjectStreamDeleted+row.Name, &jsapi.StreamActionAdvisory{
+		st.account.Advise(jsapi.SubjectStreamDeleted+row.Name, &jsapi.StreamActionAdvisory{
 			Event: leader.Event(jsapi.AdvisoryStreamAction), Stream: row.Name, Action: jsapi.ActionDeleted,
 		})
 	})

@@ -17,25 +17,25 @@ import (
 type limbo struct {
 	after time.Duration
 	max   int
-	tell  func(*lost)
+	reply func(*unknownPublish)
 	wake  chan struct{}
 
 	mu      sync.Mutex
-	waiting []lost // by the time they came in here
+	waiting []unknownPublish // by the time they came in here
 }
 
-// lost is one publish whose outcome is unknown.
-type lost struct {
-	acct          *accounts.Account
+// unknownPublish is one publish whose outcome is unknown.
+type unknownPublish struct {
+	account       *accounts.Account
 	reply, stream string
 	at            time.Time // of arrival
 }
 
-func newLimbo(after time.Duration, limit int, tell func(*lost)) *limbo {
-	return &limbo{after: after, max: limit, tell: tell, wake: make(chan struct{}, 1)}
+func newLimbo(after time.Duration, limit int, tell func(*unknownPublish)) *limbo {
+	return &limbo{after: after, max: limit, reply: tell, wake: make(chan struct{}, 1)}
 }
 
-func (l *limbo) add(p lost) {
+func (l *limbo) add(p unknownPublish) {
 	l.mu.Lock()
 	l.waiting = append(l.waiting, p)
 	first := len(l.waiting) == 1 || len(l.waiting) > l.max
@@ -57,21 +57,21 @@ func (l *limbo) run(ctx context.Context) {
 		case <-t.C:
 		case <-l.wake:
 		case <-ctx.Done():
-			for _, p := range l.due(time.Now().Add(2 * l.after)) {
-				l.tell(&p)
+			for _, p := range l.takeDue(time.Now().Add(2 * l.after)) {
+				l.reply(&p)
 			}
 			return
 		}
 		now := time.Now()
-		for _, p := range l.due(now) {
-			l.tell(&p)
+		for _, p := range l.takeDue(now) {
+			l.reply(&p)
 		}
-		t.Reset(l.next(now))
+		t.Reset(l.untilNext(now))
 	}
 }
 
-// due takes out what is due, and what is too much.
-func (l *limbo) due(now time.Time) []lost {
+// takeDue takes out what is due, and what is too much.
+func (l *limbo) takeDue(now time.Time) []unknownPublish {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := 0
@@ -83,8 +83,8 @@ func (l *limbo) due(now time.Time) []lost {
 	return out
 }
 
-// next is how long to wait.
-func (l *limbo) next(now time.Time) time.Duration {
+// untilNext is how long to wait.
+func (l *limbo) untilNext(now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.waiting) == 0 {
@@ -93,15 +93,15 @@ func (l *limbo) next(now time.Time) time.Duration {
 	return max(l.waiting[0].at.Add(l.after).Sub(now), 0)
 }
 
-// unplanned puts a publish that came without a valid lease, or was not planned when
+// addToLimbo puts a publish that came without a valid lease, or was not planned when
 // its term ended, into limbo.
-func (mgr *Manager) unplanned(ev *event) {
+func (mgr *Manager) addToLimbo(ev *event) {
 	if ev.msg.Reply != "" {
-		mgr.limbo.add(lost{acct: ev.stream.acct, reply: ev.msg.Reply, stream: ev.stream.name, at: ev.at})
+		mgr.limbo.add(unknownPublish{account: ev.stream.account, reply: ev.msg.Reply, stream: ev.stream.name, at: ev.at})
 	}
 }
 
-func tellLost(p *lost) {
+func replyOutcomeUnknown(p *unknownPublish) {
 	e := jsapi.WithText(jsapi.CodeClusterNotAvail, publish.TextUnknown)
-	p.acct.Send(p.reply, nil, jsapi.AppendPubError(nil, p.stream, e))
+	p.account.Send(p.reply, nil, jsapi.AppendPubError(nil, p.stream, e))
 }

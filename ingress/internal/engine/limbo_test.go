@@ -20,7 +20,7 @@ func TestLimbo(t *testing.T) {
 		}
 		var mu sync.Mutex
 		var told []string
-		l := newLimbo(time.Second, 2, func(p *lost) {
+		l := newLimbo(time.Second, 2, func(p *unknownPublish) {
 			mu.Lock()
 			defer mu.Unlock()
 			told = append(told, p.reply)
@@ -32,7 +32,7 @@ func TestLimbo(t *testing.T) {
 			close(done)
 		}()
 		add := func(reply string) {
-			l.add(lost{reply: reply, at: time.Now()})
+			l.add(unknownPublish{reply: reply, at: time.Now()})
 			synctest.Wait()
 		}
 		want := func(when, replies string) {

@@ -33,9 +33,9 @@ type loader struct {
 	bytes int                  // of all waiting requests
 }
 
-// load reads description and consumers. It returns false if the stream can not be served, or not yet: then
+// loadStream reads description and consumers. It returns false if the stream can not be served, or not yet: then
 // st.loading is set, and the stream's directory row and unfinished work are looked at again when it has loaded.
-func (e *Engine) load(st *stream) bool {
+func (e *Engine) loadStream(st *stream) bool {
 	if st.loaded || st.loading != nil {
 		e.unloader.Touch(&st.usage)
 		return st.loaded
@@ -53,7 +53,7 @@ func (e *Engine) load(st *stream) bool {
 // loadStep continues a load and reports whether it has ended, in success or not.
 func (e *Engine) loadStep(st *stream) bool {
 	l := st.loading
-	if st.Gone || st.shown == nil && !e.loadDescription(st) {
+	if st.Gone || st.applied == nil && !e.loadDescription(st) {
 		return true
 	}
 	if !l.read {
@@ -72,7 +72,7 @@ func (e *Engine) loadStep(st *stream) bool {
 		e.loader.next = append(e.loader.next, st)
 		return false
 	}
-	st.loaded, st.idle = true, nil
+	st.loaded, st.report = true, nil
 	e.unloader.Add(st, &st.usage)
 	st.tasks.Watch(st.Plan())
 	return true
@@ -94,11 +94,11 @@ func (e *Engine) loadDescription(st *stream) bool {
 	if st.Plan() == nil {
 		return false
 	}
-	st.Target, st.consumers = new(publish.Target), e.consumers.NewSet(&st.Stream, st.acct)
+	st.Target, st.consumers = new(publish.Target), e.consumers.NewSet(&st.Stream, st.account)
 	st.consumers.OnDead = func() { st.deadLetters().Wake() }
-	st.consumers.Recall = st.recall
-	st.use(d)
-	st.shown = d
+	st.consumers.Recall = st.recallDeadLetter
+	st.useDescription(d)
+	st.applied = d
 	return true
 }
 
@@ -128,10 +128,10 @@ func (e *Engine) continueLoads() {
 		}
 		waiting := e.endLoad(st)
 		if st.loaded {
-			e.advance(st)
-			e.resume(st)
+			e.reconcileStream(st)
+			e.resumeTasks(st)
 		}
-		e.handle(waiting)
+		e.handleEvents(waiting)
 	}
 }
 
@@ -146,9 +146,9 @@ func (e *Engine) endLoad(st *stream) []event {
 	return waiting
 }
 
-// await keeps a request until its stream has loaded. It returns false if the stream is not loading.
-func (e *Engine) await(st *stream, ev *event) bool {
-	if st.loaded || st.Gone || e.load(st) || st.loading == nil {
+// deferUntilLoaded keeps a request until its stream has loaded. It returns false if the stream is not loading.
+func (e *Engine) deferUntilLoaded(st *stream, ev *event) bool {
+	if st.loaded || st.Gone || e.loadStream(st) || st.loading == nil {
 		return false
 	}
 	if size := ev.size(); e.loader.bytes+size <= e.mgr.cfg.QueueBytes {
@@ -156,42 +156,42 @@ func (e *Engine) await(st *stream, ev *event) bool {
 		e.loader.all[st] = struct{}{}
 		st.loading.waiting = append(st.loading.waiting, *ev)
 	} else {
-		e.mgr.overloaded(e.Term, ev)
+		e.mgr.rejectOverloaded(e.Term, ev)
 	}
 	return true
 }
 
 // takeWaiting ends all loads with the term. It returns the requests that waited for them, or in the pull gate.
 func (e *Engine) takeWaiting() []event {
-	all := e.gate.held()
+	all := e.gate.waitingPulls()
 	for st := range e.loader.all {
 		all = append(all, e.endLoad(st)...)
 	}
 	return all
 }
 
-// resume goes on with the long work of a stream that earlier leaders left.
-func (e *Engine) resume(st *stream) {
-	if !e.runner.HasUnfinished(st.Row.ID) || !e.load(st) {
+// resumeTasks goes on with the long work of a stream that earlier leaders left.
+func (e *Engine) resumeTasks(st *stream) {
+	if !e.runner.HasUnfinished(st.Row.ID) || !e.loadStream(st) {
 		return
 	}
 	rows := e.runner.TakeUnfinished(st.Row.ID)
 	for i := range rows {
-		if err := e.resumeWork(st, &rows[i]); err != nil {
+		if err := e.resumeTask(st, &rows[i]); err != nil {
 			e.Log.Error("skipping background task: cannot decode its cursor", zap.String("stream", st.Row.Name),
 				zap.Uint8("kind", rows[i].Kind), zap.Error(err))
 		}
 	}
 }
 
-func (e *Engine) resumeWork(st *stream, r *leader.SweepRow) error {
+func (e *Engine) resumeTask(st *stream, r *leader.SweepRow) error {
 	if r.Kind >= plan.SweepPurge && int(r.Kind) < int(plan.SweepPurge)+plan.SweepPurges {
 		c, err := plan.ParsePurgeCursor(r.Cursor)
 		if err != nil {
 			return err
 		}
 		from := &record.Request{Reply: c.Reply, Deadline: c.Deadline}
-		ac := e.mgr.Clock.LateCall(st.acct, st.Row.Name, jsapi.VerbStreamPurge, from)
+		ac := e.mgr.Clock.LateCall(st.account, st.Row.Name, jsapi.VerbStreamPurge, from)
 		st.SubmitBackground(api.ResumePurge(ac, st.purgeEnv(), r.Kind, &c))
 		return nil
 	}
@@ -204,10 +204,10 @@ func (e *Engine) resumeWork(st *stream, r *leader.SweepRow) error {
 	return st.tasks.Resume(r)
 }
 
-// look does what a due row is for. It returns false while the row's stream is loading.
-func (e *Engine) look(r *leader.DueRow) bool {
+// handleDueRow does what a due row is for. It returns false while the row's stream is loading.
+func (e *Engine) handleDueRow(r *leader.DueRow) bool {
 	st := e.streams[r.Stream]
-	if st == nil || !e.load(st) {
+	if st == nil || !e.loadStream(st) {
 		return st == nil || st.loading == nil
 	}
 	switch r.Kind {
@@ -219,10 +219,10 @@ func (e *Engine) look(r *leader.DueRow) bool {
 	return true
 }
 
-// resumePush loads the streams that have push consumers at the start of a term: no request would. So it does with
+// preloadStreams loads the streams that have push consumers at the start of a term: no request would. So it does with
 // job queues, whose leases expire. It waits until the hub has the subscriptions for their acks.
 // It does not run on the engine's goroutine.
-func (e *Engine) resumePush() {
+func (e *Engine) preloadStreams() {
 	found := make(map[record.StreamID]struct{})
 	err := e.rows.All(func(id record.StreamID, description []byte, _ *record.StreamState) {
 		if bytes.Contains(description, []byte(`"`+jsapi.MetaJobs+`":`)) {
@@ -246,20 +246,20 @@ func (e *Engine) resumePush() {
 		return
 	}
 	e.Post(func() {
-		e.pushing = found
+		e.preload = found
 		for id := range found {
 			if st := e.streams[id]; st != nil {
-				e.loadForPush(st)
+				e.preloadStream(st)
 			}
 		}
 	})
 }
 
-// loadForPush loads a stream that resumePush has found, once its directory row is known.
-func (e *Engine) loadForPush(st *stream) {
-	if _, found := e.pushing[st.Row.ID]; found && st.Row.Phase == record.StreamLive {
-		delete(e.pushing, st.Row.ID)
-		e.load(st)
+// preloadStream loads a stream that preloadStreams has found, once its directory row is known.
+func (e *Engine) preloadStream(st *stream) {
+	if _, found := e.preload[st.Row.ID]; found && st.Row.Phase == record.StreamLive {
+		delete(e.preload, st.Row.ID)
+		e.loadStream(st)
 	}
 }
 
@@ -280,6 +280,6 @@ func (st *stream) Unload() {
 	st.consumers = st.e.noConsumers
 	st.tasks.Unload()
 	st.e.Planner.Forget(st.Row.ID)
-	st.loaded, st.deferred, st.shown, st.Target, st.dead = false, false, nil, nil, nil
+	st.loaded, st.deferred, st.applied, st.Target, st.dead = false, false, nil, nil, nil
 	st.e.mgr.counts.unloads.Add(1)
 }

@@ -114,7 +114,7 @@ type Manager struct {
 
 // NewManager returns a manager that leads no group. Its background task ends with parts.Scope.
 func NewManager(cfg Config, parts Parts) *Manager {
-	mgr := &Manager{Parts: parts, cfg: cfg, limbo: newLimbo(time.Duration(cfg.Plan.Timeout), cfg.LimboMax, tellLost)}
+	mgr := &Manager{Parts: parts, cfg: cfg, limbo: newLimbo(time.Duration(cfg.Plan.Timeout), cfg.LimboMax, replyOutcomeUnknown)}
 	mgr.mu.engines = make(map[uint32]*Engine)
 	parts.Scope.Go(func() { mgr.limbo.run(parts.Scope.Ctx) })
 	return mgr
@@ -146,16 +146,16 @@ func (mgr *Manager) Lead(ctx context.Context, group uint32, term ports.Term, sto
 			delete(mgr.mu.engines, group)
 		}
 		mgr.mu.Unlock()
-		again = err != nil && mgr.giveAway(ctx, e, err)
+		again = err != nil && mgr.resignAfterFailure(ctx, e, err)
 	}
 }
 
 // resignEvery is the pause between two tries to give a group away.
 const resignEvery = 5 * time.Second
 
-// giveAway ends the term from within: what an engine can not plan, the next leader's can. It says whether there is
+// resignAfterFailure ends the term from within: what an engine can not plan, the next leader's can. It says whether there is
 // none after a while, and nothing is in flight any more that the engine proposed.
-func (mgr *Manager) giveAway(ctx context.Context, e *Engine, why error) bool {
+func (mgr *Manager) resignAfterFailure(ctx context.Context, e *Engine, why error) bool {
 	if errors.Is(why, record.ErrNotLeader) || errors.Is(why, record.ErrUnknownOutcome) {
 		e.Log.Info("term is ending", zap.Error(why))
 	} else {

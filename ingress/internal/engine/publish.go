@@ -17,7 +17,7 @@ import (
 
 // onPublish passes a client's publish to the engine. It runs on the connection's goroutine.
 func (st *stream) onPublish(m *ports.Msg) {
-	if st.acct.Uplink && st.rejectOversized(m) {
+	if st.account.Uplink && st.rejectOversized(m) {
 		return
 	}
 	if gate := st.e.handover; !gate.Active() || !gate.Intercept(describePublish(st, m)) {
@@ -27,11 +27,11 @@ func (st *stream) onPublish(m *ports.Msg) {
 
 // rejectOversized rejects a publish that could never be delivered over the account's uplink.
 func (st *stream) rejectOversized(m *ports.Msg) bool {
-	size, limit := len(m.Header)+len(m.Data), st.acct.Link.MaxPayload()
+	size, limit := len(m.Header)+len(m.Data), st.account.Link.MaxPayload()
 	if size <= limit {
 		return false
 	}
-	st.acct.Send(m.Reply, nil, jsapi.AppendPubError(nil, st.name, jsapi.WithText(jsapi.CodeStreamMessageExceedsMaximum,
+	st.account.Send(m.Reply, nil, jsapi.AppendPubError(nil, st.name, jsapi.WithText(jsapi.CodeStreamMessageExceedsMaximum,
 		fmt.Sprintf("message size exceeds maximum allowed: %d bytes, but the uplink carries at most %d; "+
 			"see --nats-max-payload", size, limit))))
 	return true
@@ -41,38 +41,38 @@ func (st *stream) enqueuePublish(m *ports.Msg) {
 	ev := event{kind: evPublish, stream: st, msg: m, at: time.Now()}
 	switch st.e.q.offer(ev, ports.Size(m)) {
 	case full:
-		st.e.mgr.overloaded(st.e.Term, &ev)
+		st.e.mgr.rejectOverloaded(st.e.Term, &ev)
 	case closed:
-		st.e.mgr.unplanned(&ev)
+		st.e.mgr.addToLimbo(&ev)
 	case taken:
 	}
 }
 
-func (e *Engine) publish(ev *event, leading bool) { //nolint:revive // flag-parameter: asked once a batch
+func (e *Engine) handlePublish(ev *event, leading bool) { //nolint:revive // flag-parameter: asked once a batch
 	st := ev.stream
 	m := ev.msg
 	e.mgr.counts.publishes.Add(1)
 	if !leading {
-		e.mgr.unplanned(ev)
+		e.mgr.addToLimbo(ev)
 		return
 	}
-	if st.Gone || !e.load(st) {
-		e.refuse(st, m.Reply)
+	if st.Gone || !e.loadStream(st) {
+		e.rejectUnavailable(st, m.Reply)
 		return
 	}
 	op := publish.New(st.Target, replier{st}, &record.Message{
 		Subject: m.Subject, Header: m.Header, Payload: m.Data,
 	}, m.Reply)
-	if st.closed != nil {
-		op.Refuse(st.closed)
+	if st.publishErr != nil {
+		op.Refuse(st.publishErr)
 		return
 	}
 	if op.HasUnknownHeader() {
 		e.noteUnknownHeader(st, m.Header)
 	}
 	op.Arrived, op.Lane = e.Arrived(ev.at), st.Row.ID
-	if !e.admitPublish(st.acct.Name, m.Reply, op.Base()) {
-		st.acct.CountRejected()
+	if !e.admitPublish(st.account.Name, m.Reply, op.Base()) {
+		st.account.CountRejected()
 		op.Refuse(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		return
 	}
@@ -80,13 +80,13 @@ func (e *Engine) publish(ev *event, leading bool) { //nolint:revive // flag-para
 	e.Planner.Submit(op)
 }
 
-// refuse answers a publish to a stream that is being deleted, or can not be read.
-func (e *Engine) refuse(st *stream, reply string) {
+// rejectUnavailable answers a publish to a stream that is being deleted, or can not be read.
+func (e *Engine) rejectUnavailable(st *stream, reply string) {
 	err := jsapi.NewError(jsapi.CodeStreamNotFound)
 	if e.Planner.Err() != nil {
 		err = jsapi.WithText(jsapi.CodeClusterNotAvail, publish.TextNotStored)
 	}
-	st.acct.Send(reply, nil, jsapi.AppendPubError(nil, st.Row.Name, err))
+	st.account.Send(reply, nil, jsapi.AppendPubError(nil, st.Row.Name, err))
 }
 
 // replier answers the publishes of a stream. As a single pointer it becomes an interface without an allocation.
@@ -95,12 +95,12 @@ type replier struct{ *stream }
 // Reply implements publish.Replier.
 func (r replier) Reply(subject string, header, body []byte) {
 	r.e.mgr.counts.answers.Add(1)
-	r.acct.Send(subject, header, body)
+	r.account.Send(subject, header, body)
 }
 
 // Provisional implements publish.Replier.
 func (r replier) Provisional(subject string, header, body []byte) bool {
-	if r.e.Term.Check() != nil || !r.acct.Post(&ports.Outgoing{Subject: subject, Header: header, Body: body, Fenced: true}) {
+	if r.e.Term.Check() != nil || !r.account.Post(&ports.Outgoing{Subject: subject, Header: header, Body: body, Fenced: true}) {
 		return false
 	}
 	r.e.mgr.counts.answers.Add(1)
@@ -110,7 +110,7 @@ func (r replier) Provisional(subject string, header, body []byte) bool {
 // Republish implements publish.Republisher.
 func (st *stream) Republish(subject string, header, body []byte) {
 	st.e.mgr.Copies.Add(st.Row.ID, &republish.Copy{
-		Outgoing: ports.Outgoing{Subject: subject, Header: header, Body: body}, Account: st.acct, Stream: st.name,
+		Outgoing: ports.Outgoing{Subject: subject, Header: header, Body: body}, Account: st.account, Stream: st.name,
 	})
 }
 
@@ -191,7 +191,7 @@ func (e *Engine) noteUnknownHeader(st *stream, header []byte) {
 		st.ignored = new(ignoredHeaders)
 		name, hint := jsapi.UnknownHoldfastHeader(header)
 		e.Log.Warn("a message header is stored but has no effect; "+hint,
-			zap.String("account", st.acct.Name), zap.String("stream", st.name),
+			zap.String("account", st.account.Name), zap.String("stream", st.name),
 			zap.String("header", name[:min(len(name), maxLoggedHeader)]))
 	}
 	st.ignored.add(header)

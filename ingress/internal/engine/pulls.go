@@ -16,8 +16,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// next handles a pull request.
-func (e *Engine) next(ev *event) {
+// handlePull handles a pull request.
+func (e *Engine) handlePull(ev *event) {
 	st, m := ev.stream, ev.msg
 	q, err := jsapi.ParseNextRequest(m.Data)
 	if !ev.noted {
@@ -26,27 +26,27 @@ func (e *Engine) next(ev *event) {
 		if m.Reply == "" || st.Gone {
 			return
 		}
-		e.received(st.acct, m.Reply, &q)
-		if e.gate.hold(ev, &q) {
+		e.recordPull(st.account, m.Reply, &q)
+		if e.gate.holdPull(ev, &q) {
 			return
 		}
 	}
 	// Without a lease, too: it waits, and is told of the end of the term.
-	if e.await(st, ev) || st.Gone || !e.load(st) {
+	if e.deferUntilLoaded(st, ev) || st.Gone || !e.loadStream(st) {
 		return
 	}
 	st.consumers.Pull(&consumer.Pull{Subject: m.Subject, Reply: m.Reply, Header: m.Header, Request: q, Err: err})
 }
 
-// ack handles an acknowledgement or the reply to a flow control request.
-func (e *Engine) ack(ev *event) {
+// handleAck handles an acknowledgement or the reply to a flow control request.
+func (e *Engine) handleAck(ev *event) {
 	st, m := ev.stream, ev.msg
-	if e.await(st, ev) {
+	if e.deferUntilLoaded(st, ev) {
 		return
 	}
 	e.mgr.counts.acks.Add(1)
 	// Without a lease, too: an ack is a fact, and its answer waits for the commit.
-	if st.Gone || !e.load(st) {
+	if st.Gone || !e.loadStream(st) {
 		return // not acknowledged: the client asks again, or the message comes again
 	}
 	if !st.consumers.FlowReply(m.Subject, m.Reply, m.Header) {
@@ -54,9 +54,9 @@ func (e *Engine) ack(ev *event) {
 	}
 }
 
-// turnAway tells a pull request that came after the end of the term that it has ended.
-func (st *stream) turnAway(m *ports.Msg) {
-	st.acct.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusLeadershipChange), nil)
+// endLatePull tells a pull request that came after the end of the term that it has ended.
+func (st *stream) endLatePull(m *ports.Msg) {
+	st.account.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusLeadershipChange), nil)
 }
 
 // askReceived implements consumer.Config.AskReceived.
@@ -136,20 +136,20 @@ func newPullGate(e *Engine) *pullGate {
 	return &pullGate{e: e, woken: make(map[inboxes.Inbox]*wokenLoop), awaiting: make(map[*event]struct{})}
 }
 
-// hold reports whether the gate has taken a pull. If that is to be served, it is passed to engine.next later.
-func (g *pullGate) hold(ev *event, q *jsapi.NextRequest) bool {
-	a := ev.stream.acct
+// holdPull reports whether the gate has taken a pull. If that is to be served, it is passed to engine.next later.
+func (g *pullGate) holdPull(ev *event, q *jsapi.NextRequest) bool {
+	a := ev.stream.account
 	in := inboxes.Inbox{Account: a.Name, Subject: ev.msg.Reply}
 	subscription, reachable := a.FindReceiver(in.Subject)
 	if p := pullwatch.Describe(q); pullwatch.IsLoop(p) {
-		if g.reconnected(inboxes.Worker{Inbox: in, Pull: p}, subscription) && g.expire(ev.stream, in, ev.msg.Subject) {
+		if g.reconnected(inboxes.Worker{Inbox: in, Pull: p}, subscription) && g.expirePulls(ev.stream, in, ev.msg.Subject) {
 			return true
 		}
-		if g.woken[in] == nil && g.inherits() {
+		if g.woken[in] == nil && g.mayInheritLoops() {
 			g.woken[in] = &wokenLoop{}
 		}
 		if loop := g.woken[in]; loop != nil {
-			g.merge(in, loop, *ev)
+			g.mergePull(in, loop, *ev)
 			return true
 		}
 	} else if loop := g.woken[in]; loop != nil && loop.pull == nil {
@@ -165,31 +165,31 @@ func (g *pullGate) hold(ev *event, q *jsapi.NextRequest) bool {
 	return true
 }
 
-// inherits reports whether a predecessor may have woken loops that it has not yet reported.
-func (g *pullGate) inherits() bool {
+// mayInheritLoops reports whether a predecessor may have woken loops that it has not yet reported.
+func (g *pullGate) mayInheritLoops() bool {
 	return time.Since(g.e.Began) < collectFor && g.e.mgr.Rules.Voters(g.e.group) > 1
 }
 
-// expect notes that a loop is about to get a status that makes it pull.
-func (g *pullGate) expect(in inboxes.Inbox) *wokenLoop {
+// expectPull notes that a loop is about to get a status that makes it pull.
+func (g *pullGate) expectPull(in inboxes.Inbox) *wokenLoop {
 	if g.woken[in] == nil {
 		g.woken[in] = &wokenLoop{}
 	}
 	if !g.sweeping {
 		g.sweeping = true
-		g.e.Later(sweepLoopsEvery, g.sweep)
+		g.e.Later(sweepLoopsEvery, g.sweepLoops)
 	}
 	loop := g.woken[in]
 	loop.pull, loop.status = nil, time.Now() // the status ends the pull
 	return loop
 }
 
-func (g *pullGate) merge(in inboxes.Inbox, loop *wokenLoop, pull event) {
+func (g *pullGate) mergePull(in inboxes.Inbox, loop *wokenLoop, pull event) {
 	loop.pull = &pull
 	g.e.Later(max(mergeFor, statusRoundTrip-time.Since(loop.status)), func() {
 		if loop.pull == &pull {
 			delete(g.woken, in)
-			g.e.next(&pull)
+			g.e.handlePull(&pull)
 		}
 	})
 }
@@ -203,8 +203,8 @@ func (g *pullGate) reconnected(w inboxes.Worker, subscription any) bool {
 	return ok && l.TakeResubscribed(w.Inbox.Subject) && !known || moved
 }
 
-// remember notes the subscription of a loop that another node has reported.
-func (g *pullGate) remember(w inboxes.Worker) {
+// rememberSubscription notes the subscription of a loop that another node has reported.
+func (g *pullGate) rememberSubscription(w inboxes.Worker) {
 	mgr := g.e.mgr
 	if subscription, _ := mgr.Accounts.Get(w.Inbox.Account).FindReceiver(w.Inbox.Subject); subscription != nil {
 		w.Pull.Batch, w.Pull.Stale, w.Pull.Served, w.Pull.Keep = 1, false, false, pullwatch.KeepInbox
@@ -212,42 +212,42 @@ func (g *pullGate) remember(w inboxes.Worker) {
 	}
 }
 
-// expire ends the pulls of a loop at once, and reports whether it did.
-func (g *pullGate) expire(st *stream, in inboxes.Inbox, subject string) bool {
-	loop := g.expect(in)
+// expirePulls ends the pulls of a loop at once, and reports whether it did.
+func (g *pullGate) expirePulls(st *stream, in inboxes.Inbox, subject string) bool {
+	loop := g.expectPull(in)
 	if loop.expired++; loop.expired > maxExpired {
 		return false
 	}
 	st.consumers.DropPulls(subject, in.Subject)
-	st.acct.Send(in.Subject, jsapi.AppendPendingStatus(nil, jsapi.StatusRequestTimeout, 1, 0), nil)
+	st.account.Send(in.Subject, jsapi.AppendPendingStatus(nil, jsapi.StatusRequestTimeout, 1, 0), nil)
 	return true
 }
 
 func (g *pullGate) awaitSubscriber(ev *event) {
 	g.e.Later(subscriberEvery, func() {
-		_, reachable := ev.stream.acct.FindReceiver(ev.msg.Reply)
+		_, reachable := ev.stream.account.FindReceiver(ev.msg.Reply)
 		if !reachable && time.Since(ev.at) < inboxes.Grace {
 			g.awaitSubscriber(ev)
 			return
 		}
 		delete(g.awaiting, ev)
 		if g.awaitingBytes -= ev.size(); reachable {
-			g.e.next(ev)
+			g.e.handlePull(ev)
 		}
 	})
 }
 
-func (g *pullGate) sweep() {
+func (g *pullGate) sweepLoops() {
 	maps.DeleteFunc(g.woken, func(in inboxes.Inbox, loop *wokenLoop) bool {
 		return loop.pull == nil && !g.e.mgr.Watcher.MaySubscribe(in)
 	})
 	if g.sweeping = len(g.woken) > 0; g.sweeping {
-		g.e.Later(sweepLoopsEvery, g.sweep)
+		g.e.Later(sweepLoopsEvery, g.sweepLoops)
 	}
 }
 
-// held returns the pulls that wait, at the end of the term.
-func (g *pullGate) held() (pulls []event) {
+// waitingPulls returns the pulls that wait, at the end of the term.
+func (g *pullGate) waitingPulls() (pulls []event) {
 	for ev := range g.awaiting {
 		pulls = append(pulls, *ev)
 	}

@@ -49,7 +49,7 @@ func (ev *event) account() *accounts.Account {
 	if ev.kind == evAPI {
 		return ev.call.Account
 	}
-	return ev.stream.acct
+	return ev.stream.account
 }
 
 // queue hands events from many goroutines to one, in order. Offers are bounded by
@@ -67,11 +67,11 @@ type queue struct {
 	}
 }
 
-// offered is what became of an event.
-type offered uint8
+// offerResult is what became of an event.
+type offerResult uint8
 
 const (
-	taken offered = iota
+	taken offerResult = iota
 	full
 	closed // nobody handles events any more
 )
@@ -82,7 +82,7 @@ func newQueue(limit int) *queue {
 
 // offer adds an event of a size, if there is room.
 // Publishes leave a quarter more room for everything else, so that workers can drain a flooded stream.
-func (q *queue) offer(ev event, size int) offered {
+func (q *queue) offer(ev event, size int) offerResult {
 	limit := q.limit
 	if ev.kind != evPublish {
 		limit += limit / 4
@@ -146,8 +146,8 @@ func (q *queue) close() []event {
 	return evs
 }
 
-// overloaded answers a request that found the group's queue full.
-func (mgr *Manager) overloaded(term ports.Term, ev *event) {
+// rejectOverloaded answers a request that found the group's queue full.
+func (mgr *Manager) rejectOverloaded(term ports.Term, ev *event) {
 	ev.account().CountRejected()
 	st, m := ev.stream, ev.msg
 	leading := term.Check() == nil
@@ -155,15 +155,15 @@ func (mgr *Manager) overloaded(term ports.Term, ev *event) {
 	case ev.kind == evAPI:
 		ev.call.API().Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 	case ev.kind == evNext:
-		st.acct.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), nil)
+		st.account.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), nil)
 	case ev.kind == evAck && leading: // clients take any other reply for a confirmation
-		st.acct.NoResponders(m.Subject, m.Reply)
+		st.account.NoResponders(m.Subject, m.Reply)
 	case ev.kind == evAck:
 	case leading:
 		e := jsapi.NewError(jsapi.CodeStreamTooManyRequests)
-		st.acct.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), jsapi.AppendPubError(nil, st.name, e))
+		st.account.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), jsapi.AppendPubError(nil, st.name, e))
 	default: // another leader may have stored it
-		mgr.unplanned(ev)
+		mgr.addToLimbo(ev)
 	}
 }
 

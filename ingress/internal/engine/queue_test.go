@@ -16,11 +16,11 @@ func TestFloodedQueueAdmitsOtherStreamsAndClients(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			q, flooded, quiet := newQueue(limit), new(stream), new(stream)
-			publish := func(st *stream, client string, size int) offered {
+			publish := func(st *stream, client string, size int) offerResult {
 				return q.offer(event{kind: evPublish, stream: st, msg: &ports.Msg{Reply: client + ".1"}}, size)
 			}
 			for range 2 {
-				var last offered
+				var last offerResult
 				for i := range 2 * limit / flood.size {
 					last = publish(flooded, fmt.Sprint("flood", i%flood.clients), flood.size)
 				}

@@ -32,19 +32,19 @@ type readQueue struct {
 	pausedBytes int
 }
 
-// request handles an API request. Requests that only read wait for a later turn once this one has used its time, so a
+// scheduleCall handles an API request. Requests that only read wait for a later turn once this one has used its time, so a
 // client that sends many at once delays its own stream's reads and nothing else.
-func (e *Engine) request(c *request.Call) {
+func (e *Engine) scheduleCall(c *request.Call) {
 	q := &e.reads.lanes
 	switch {
 	case !c.ReadOnly():
-		e.api(c)
+		e.handleCall(c)
 	case q.Len() == 0 && !e.Overtime():
-		e.read(c)
+		e.answerRead(c)
 	case q.Bytes(c.StreamKey()) < maxReads && q.Total() < e.mgr.cfg.QueueBytes:
 		q.Push(c.StreamKey(), c, ports.Size(c.Msg))
 	default:
-		e.mgr.overloaded(e.Term, &event{kind: evAPI, call: c})
+		e.mgr.rejectOverloaded(e.Term, &event{kind: evAPI, call: c})
 	}
 }
 
@@ -53,7 +53,7 @@ func (e *Engine) answerReads() {
 	e.BeginSlice()
 	for q := &e.reads.lanes; q.Len() > 0; {
 		c := q.Pop()
-		e.read(c)
+		e.answerRead(c)
 		if e.Overtime() {
 			q.Yield(c.StreamKey())
 			return
@@ -61,24 +61,24 @@ func (e *Engine) answerReads() {
 	}
 }
 
-// read answers a read request, unless its reply might overrun the client.
-func (e *Engine) read(c *request.Call) {
+// answerRead answers a read request, unless its reply might overrun the client.
+func (e *Engine) answerRead(c *request.Call) {
 	r := &e.reads
 	switch {
 	case r.pace.Room(c.Account.Name, c.Msg.Reply):
-		e.api(c)
+		e.handleCall(c)
 	case r.pausedBytes < maxReads:
 		if len(r.paused) == 0 {
 			r.pace.Wait()
 		}
 		r.paused, r.pausedBytes = append(r.paused, c), r.pausedBytes+ports.Size(c.Msg)
 	default:
-		e.mgr.overloaded(e.Term, &event{kind: evAPI, call: c})
+		e.mgr.rejectOverloaded(e.Term, &event{kind: evAPI, call: c})
 	}
 }
 
-// meter makes a large reply to a read request count against the window of the pacer.
-func (r *readQueue) meter(c *request.Call, ac *api.Call) {
+// paceReply makes a large reply to a read request count against the window of the pacer.
+func (r *readQueue) paceReply(c *request.Call, ac *api.Call) {
 	if !c.ReadOnly() {
 		return
 	}
@@ -92,8 +92,8 @@ func (r *readQueue) meter(c *request.Call, ac *api.Call) {
 	}
 }
 
-// resume lines the paused requests up again.
-func (r *readQueue) resume() {
+// resumePaused lines the paused requests up again.
+func (r *readQueue) resumePaused() {
 	for _, c := range r.paused {
 		r.lanes.Push(c.StreamKey(), c, ports.Size(c.Msg))
 	}
@@ -110,9 +110,9 @@ type readBarrier struct {
 	c  *request.Call // nil once it is released
 }
 
-// awaitUnacked puts a read request aside if publishes without a PubAck are in flight, and reports whether it did.
+// deferBehindUnacked puts a read request aside if publishes without a PubAck are in flight, and reports whether it did.
 // Their client cannot wait for them in any other way.
-func (e *Engine) awaitUnacked(c *request.Call) bool {
+func (e *Engine) deferBehindUnacked(c *request.Call) bool {
 	st := e.byName[c.StreamKey()]
 	if st == nil || st.unacked == 0 || c.PassedBarrier || !c.ReadOnly() {
 		return false
@@ -136,13 +136,13 @@ func (b *readBarrier) Plan(*plan.Planner) uint64 {
 }
 
 // Done implements plan.Op.
-func (b *readBarrier) Done(*plan.Planner) { b.release() }
+func (b *readBarrier) Done(*plan.Planner) { b.requeueCall() }
 
 // Fail implements plan.Op. The read is then answered from the applied state, or by the next leader.
-func (b *readBarrier) Fail(bool) { b.release() }
+func (b *readBarrier) Fail(bool) { b.requeueCall() }
 
-// release queues the request instead of answering it, because consumers learn of applied messages after Done.
-func (b *readBarrier) release() {
+// requeueCall queues the request instead of answering it, because consumers learn of applied messages after Done.
+func (b *readBarrier) requeueCall() {
 	c, e := b.c, b.st.e
 	if c == nil {
 		return
@@ -151,7 +151,7 @@ func (b *readBarrier) release() {
 	ev := event{kind: evAPI, call: c}
 	switch e.q.offer(ev, ports.Size(c.Msg)) {
 	case full:
-		e.mgr.overloaded(e.Term, &ev)
+		e.mgr.rejectOverloaded(e.Term, &ev)
 	case closed:
 		e.mgr.Held.Hold(c)
 	case taken:
@@ -159,17 +159,17 @@ func (b *readBarrier) release() {
 }
 
 const (
-	// maxInterestWaits bounds the requests of a group in awaitInterest, and interestWait the time that each spends there.
+	// maxInterestWaits bounds the requests of a group in deferForInterest, and interestWait the time that each spends there.
 	// Beyond either, a request is answered from what the link knows.
 	maxInterestWaits = 256
 	interestWait     = 250 * time.Millisecond
 )
 
-// awaitInterest puts off a request whose reply depends on the subscribers of a push consumer, for one round trip of the
+// deferForInterest puts off a request whose reply depends on the subscribers of a push consumer, for one round trip of the
 // link. Subscriptions and requests arrive on different connections, and a client that unsubscribes and binds again must
 // not be told that the consumer is still bound. It returns false if the request is to be handled now.
-func (e *Engine) awaitInterest(st *stream, c *request.Call) bool {
-	l, ok := st.acct.Link.(ports.Flusher)
+func (e *Engine) deferForInterest(st *stream, c *request.Call) bool {
+	l, ok := st.account.Link.(ports.Flusher)
 	asks := c.Req.Verb == jsapi.VerbConsumerInfo || c.Req.Verb == jsapi.VerbConsumerCreate ||
 		c.Req.Verb == jsapi.VerbConsumerDurableCreate
 	if !ok || !asks || c.InterestKnown || !st.consumers.IsPush(c.Req.Consumer) ||
@@ -186,7 +186,7 @@ func (e *Engine) awaitInterest(st *stream, c *request.Call) bool {
 		ev := event{kind: evAPI, call: c}
 		switch e.q.offer(ev, ev.size()) {
 		case full:
-			e.mgr.overloaded(e.Term, &ev)
+			e.mgr.rejectOverloaded(e.Term, &ev)
 		case closed:
 			e.mgr.Held.Hold(c)
 		case taken:

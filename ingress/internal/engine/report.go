@@ -177,7 +177,7 @@ type reporter struct {
 
 func newReporter() reporter { return reporter{make(chan struct{}, 1), make(chan struct{}, 1)} }
 
-// storedReport caches the report of a stream that is not loaded. Such a stream cannot change, and a load discards
+// readStoredStream caches the report of a stream that is not loaded. Such a stream cannot change, and a load discards
 // the cache.
 type storedReport struct {
 	id        record.StreamID
@@ -311,17 +311,17 @@ func (c *collection) readStream(i int, now int64) {
 		if s == nil {
 			return
 		}
-		*out = StreamReport{Config: st.shown.Config, Created: st.Created, State: api.State(s.Applied(), 0)}
+		*out = StreamReport{Config: st.applied.Config, Created: st.Created, State: api.State(s.Applied(), 0)}
 		for _, p := range st.consumers.Probes() {
 			c.probes = append(c.probes, probe{p, i})
 		}
 	default:
-		if st.idle == nil {
-			st.idle = &storedReport{id: st.Row.ID, name: st.name}
+		if st.report == nil {
+			st.report = &storedReport{id: st.Row.ID, name: st.name}
 		}
-		stored := st.idle.report.Load()
-		if stored == nil && !st.idle.requested.Swap(true) {
-			c.unread = append(c.unread, st.idle)
+		stored := st.report.report.Load()
+		if stored == nil && !st.report.requested.Swap(true) {
+			c.unread = append(c.unread, st.report)
 		}
 		// The rows lack the counts of jobs, but every term begins by loading the job queues.
 		if stored == nil || len(stored.consumers) > 0 && stored.Config.IsJobQueue() {
@@ -357,7 +357,7 @@ func (c *collection) readStored(caches []*storedReport) {
 		if e.ctx.Err() != nil {
 			return
 		}
-		report, err := e.storedReport(cache.id, cache.name)
+		report, err := e.readStoredStream(cache.id, cache.name)
 		if err == nil {
 			cache.report.Store(report)
 			continue
@@ -370,8 +370,8 @@ func (c *collection) readStored(caches []*storedReport) {
 	}
 }
 
-// storedReport reads a stream from its rows. The report of one that is gone has no Config.
-func (e *Engine) storedReport(id record.StreamID, name string) (*storedStream, error) {
+// readStoredStream reads a stream from its rows. The report of one that is gone has no Config.
+func (e *Engine) readStoredStream(id record.StreamID, name string) (*storedStream, error) {
 	b, state, err := e.Store.Stream(id)
 	if errors.Is(err, record.ErrNotFound) {
 		return &storedStream{}, nil

@@ -24,39 +24,39 @@ type stream struct {
 
 	e         *Engine
 	name      string // as row has it; never written again, for other goroutines
-	acct      *accounts.Account
+	account   *accounts.Account
 	subs      []subscription
 	busy      bool     // a step of creation, update or deletion is under way
 	lastNames []string // of the consumers, when it was deleted
 	// deleting are the delete calls to answer when the stream is gone; held is what they
 	// count in the group's budget.
-	deleting []*request.Call
-	held     int
+	deleting      []*request.Call
+	deletingBytes int
 
 	// subscribed is set from subscribe until the deletion of the stream begins.
 	subscribed atomic.Bool
 
 	ignored *ignoredHeaders // nil until a publish has one
-	unacked int             // publishes in flight that get no PubAck; see awaitUnacked
+	unacked int             // publishes in flight that get no PubAck; see deferBehindUnacked
 
 	loaded   bool
 	deferred bool     // a load was put off for lack of time, which happens once per load
 	loading  *loading // nil unless a load is in progress
 	usage    unload.Usage
-	idle     *storedReport // nil while it is loaded, and until a report asks for it
-	// shown is the description that is applied.
-	shown     *plan.StreamDescription
-	consumers *consumer.Set // engine.noConsumers until the description is loaded
-	tasks     *maintenance.Tasks
-	dead      *deadletter.Queue // see deadLetters
-	closed    *jsapi.Error      // the reply to every publish, if the stream accepts none
-	purges    api.Slots         // the purges that are under way
-	parts     *importParts      // see usePart
+	report   *storedReport // nil while it is loaded, and until a report asks for it
+	// applied is the description that is applied.
+	applied    *plan.StreamDescription
+	consumers  *consumer.Set // engine.noConsumers until the description is loaded
+	tasks      *maintenance.Tasks
+	dead       *deadletter.Queue // see deadLetters
+	publishErr *jsapi.Error      // the reply to every publish, if the stream accepts none
+	purges     api.Slots         // the purges that are under way
+	parts      *importParts      // see usePart
 }
 
-// use puts a description in force.
-func (st *stream) use(d *plan.StreamDescription) {
-	st.Created, st.closed = d.Created, rejectPublishes(d.Config)
+// useDescription puts a description in force.
+func (st *stream) useDescription(d *plan.StreamDescription) {
+	st.Created, st.publishErr = d.Created, rejectPublishes(d.Config)
 	levels, _ := jsapi.StreamAckLevels(d.Config) // judged when the stream was created
 	*st.Target = publish.Target{
 		ID: st.Row.ID, Config: d.Config, Levels: levels, IDsExpired: d.IDsExpired, Import: d.Import,
@@ -69,24 +69,24 @@ func (st *stream) use(d *plan.StreamDescription) {
 		Require: st.e.Features.Require,
 	}
 	st.Target.UseTransforms(st)
-	st.Target.UseJobs(st.acct.MaxPayload)
+	st.Target.UseJobs(st.account.MaxPayload)
 	st.consumers.UseJobs()
 	if s := st.Plan(); s != nil {
 		s.SetTimerRule(publish.TimerRule(d.Config))
 	}
 }
 
-// served are the subjects whose messages are the stream's: while an update of them
+// servedSubjects are the subjects whose messages are the stream's: while an update of them
 // is not finished its row holds the old and the new ones.
-func (st *stream) served() []string {
+func (st *stream) servedSubjects() []string {
 	if st.Row.Phase == record.StreamLive && st.Row.Request != nil && st.loaded {
-		return st.shown.Config.Subjects
+		return st.applied.Config.Subjects
 	}
 	return st.Row.Subjects
 }
 
-// stored tells the consumers of new applied messages, or of a first sequence that moved.
-func (st *stream) stored(s *plan.Stream) {
+// notifyStored tells the consumers of new applied messages, or of a first sequence that moved.
+func (st *stream) notifyStored(s *plan.Stream) {
 	if !st.loaded {
 		return
 	}
@@ -97,8 +97,8 @@ func (st *stream) stored(s *plan.Stream) {
 	}
 }
 
-// meter reports the planned size of a stream to the ledger, for changes other than publishes.
-func (st *stream) meter(s *plan.Stream) {
+// reportSize reports the planned size of a stream to the ledger, for changes other than publishes.
+func (st *stream) reportSize(s *plan.Stream) {
 	m := st.e.mgr.Quota.Meter(&st.Row)
 	switch {
 	case !m.On():
@@ -130,9 +130,9 @@ func (st *stream) rollup(subject string, seq uint64, done func()) publish.Rollup
 	return nil
 }
 
-func (e *Engine) view(st *stream) *api.View {
+func (e *Engine) streamView(st *stream) *api.View {
 	v := &api.View{
-		Config: st.shown.Config, Created: st.Created, State: st.Plan().Applied(), Consumers: st.consumers.Count(),
+		Config: st.applied.Config, Created: st.Created, State: st.Plan().Applied(), Consumers: st.consumers.Count(),
 		Domain: e.mgr.cfg.Domain, Version: e.mgr.cfg.Version, Cluster: e.mgr.Rules.Cluster(e.group),
 	}
 	return v

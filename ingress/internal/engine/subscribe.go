@@ -26,14 +26,14 @@ type subscription struct {
 func (st *stream) subscribe() error {
 	var order []string
 	want := make(map[string]func(*ports.Msg))
-	if !st.e.mgr.usesWildcards(st.acct) {
-		for _, w := range st.e.mgr.workerSubjects(st.acct) {
+	if !st.e.mgr.usesWildcards(st.account) {
+		for _, w := range st.e.mgr.workerSubjects(st.account) {
 			subject := w.before + st.name + w.after
 			order, want[subject] = append(order, subject), func(m *ports.Msg) { st.onWorker(w.kind, m) }
 		}
 	}
-	if !st.e.muted {
-		for _, subject := range st.subscribable(st.served()) {
+	if !st.e.draining {
+		for _, subject := range st.subscribableSubjects(st.servedSubjects()) {
 			order, want[subject] = append(order, subject), st.onPublish
 		}
 	}
@@ -50,7 +50,7 @@ func (st *stream) subscribe() error {
 		if want[subject] == nil {
 			continue
 		}
-		cancel, err := st.acct.Conn.Subscribe(subject, want[subject])
+		cancel, err := st.account.Conn.Subscribe(subject, want[subject])
 		if err != nil {
 			return err
 		}
@@ -84,9 +84,9 @@ func (e *Engine) unsubscribe() {
 	}
 }
 
-// subscribable returns the subjects that can be subscribed, and records the others for UnservedSubjects. A stream has
+// subscribableSubjects returns the subjects that can be subscribed, and records the others for UnservedSubjects. A stream has
 // such subjects if it was created under higher limits or by an earlier release.
-func (st *stream) subscribable(subjects []string) []string {
+func (st *stream) subscribableSubjects(subjects []string) []string {
 	mgr := st.e.mgr
 	err := mgr.Rules.CheckSubjects(subjects...)
 	if err == nil {
@@ -94,7 +94,7 @@ func (st *stream) subscribable(subjects []string) []string {
 		return subjects
 	}
 	text := fmt.Sprintf("stream %q of account %q does not receive on all its subjects: %v; update or delete the stream",
-		st.name, st.acct.Name, err)
+		st.name, st.account.Name, err)
 	if _, known := mgr.unserved.Swap(st, text); !known {
 		st.e.Log.Warn("skipping a stream subject that cannot be subscribed", zap.String("stream", st.name), zap.Error(err))
 	}
@@ -143,7 +143,7 @@ func (e *Engine) subscribeWildcards() {
 			continue
 		}
 		for _, w := range e.mgr.workerSubjects(a) {
-			cancel, err := a.Conn.Subscribe(w.before+"*"+w.after, func(m *ports.Msg) { e.dispatch(a, w, m) })
+			cancel, err := a.Conn.Subscribe(w.before+"*"+w.after, func(m *ports.Msg) { e.routeWildcard(a, w, m) })
 			if err != nil {
 				e.Log.Error("cannot subscribe to acks and pulls", zap.String("account", a.Name), zap.Error(err))
 				e.Planner.Fatal(err)
@@ -154,9 +154,9 @@ func (e *Engine) subscribeWildcards() {
 	}
 }
 
-// dispatch passes a message of a wildcard subscription to its stream, or replies as the server does for a subject
+// routeWildcard passes a message of a wildcard subscription to its stream, or replies as the server does for a subject
 // without subscribers. It runs on the connection's goroutine.
-func (e *Engine) dispatch(a *accounts.Account, w workerSubject, m *ports.Msg) {
+func (e *Engine) routeWildcard(a *accounts.Account, w workerSubject, m *ports.Msg) {
 	name, _, _ := strings.Cut(m.Subject[len(w.before):], ".")
 	e.byNameMu.RLock()
 	st := e.byName[directory.Key{Account: a.Name, Name: name}]
@@ -174,10 +174,10 @@ func (st *stream) onWorker(kind eventKind, m *ports.Msg) {
 	ev := event{kind: kind, stream: st, msg: m, at: time.Now()}
 	switch st.e.q.offer(ev, ports.Size(m)) {
 	case full:
-		st.e.mgr.overloaded(st.e.Term, &ev)
+		st.e.mgr.rejectOverloaded(st.e.Term, &ev)
 	case closed:
 		if kind == evNext {
-			st.turnAway(m)
+			st.endLatePull(m)
 		}
 	case taken:
 	}

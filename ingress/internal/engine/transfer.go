@@ -82,19 +82,19 @@ func (mgr *Manager) Claim(group uint32, term uint64, pulls bool) bool { //nolint
 	return e != nil && e.Term.Number() > term && mgr.Serving(group)
 }
 
-// claimed reports whether the leader of the term right before this one accounts for all open pulls.
-func (mgr *Manager) claimed(group uint32, term uint64) bool {
+// predecessorEndsPulls reports whether the leader of the term right before this one accounts for all open pulls.
+func (mgr *Manager) predecessorEndsPulls(group uint32, term uint64) bool {
 	previous, ok := mgr.claims.Load(group)
 	return ok && previous == term-1
 }
 
-// park keeps a client's message for after the transfer. It returns false for any other event.
-func (e *Engine) park(ev *event) bool {
+// parkEvent keeps a client's message for after the transfer. It returns false for any other event.
+func (e *Engine) parkEvent(ev *event) bool {
 	if ev.kind != evPublish && ev.kind != evAck && ev.kind != evNext {
 		return false
 	}
 	if e.handoff.parked.offer(*ev, ports.Size(ev.msg)) != taken {
-		e.mgr.overloaded(e.Term, ev)
+		e.mgr.rejectOverloaded(e.Term, ev)
 	}
 	return true
 }
@@ -121,7 +121,7 @@ func (e *Engine) checkDrained() {
 	if h == nil || h.drained == nil || time.Since(e.lastChange) < routeGrace {
 		return
 	}
-	if e.idle() && e.consumers.Committed() {
+	if e.isIdle() && e.consumers.Committed() {
 		close(h.drained)
 		h.drained = nil
 	}
@@ -132,7 +132,7 @@ func (e *Engine) checkDrained() {
 func (e *Engine) cancelHandoff() {
 	if h := e.handoff; h != nil {
 		e.handoff = nil
-		e.handle(h.parked.close())
+		e.handleEvents(h.parked.close())
 	}
 }
 
@@ -140,7 +140,7 @@ func (e *Engine) cancelHandoff() {
 func (e *Engine) takePulls() pullwatch.OpenPulls {
 	pulls := make(pullwatch.OpenPulls)
 	for _, st := range e.streams {
-		a := st.acct
+		a := st.account
 		waiting := func(reply string, left jsapi.NextRequest) { pulls.Add(a, reply, &left) }
 		st.consumers.TakePulls(waiting, func(reply string) {
 			if _, listed := pulls[inboxes.Inbox{Account: a.Name, Subject: reply}]; !listed {
@@ -156,7 +156,7 @@ func (e *Engine) takePulls() pullwatch.OpenPulls {
 func (e *Engine) stopForHandoff() {
 	for _, ev := range append(e.takeWaiting(), e.q.take(nil)...) {
 		switch {
-		case e.park(&ev):
+		case e.parkEvent(&ev):
 		case ev.kind == evEnded:
 			e.Planner.Ended(ev.result)
 		case ev.kind == evAPI:
@@ -167,12 +167,12 @@ func (e *Engine) stopForHandoff() {
 	e.Planner.Stop()
 	e.cancel()
 	e.tasks.Wait()
-	e.mgr.releasing.Go(func() { e.release(pulls) })
+	e.mgr.releasing.Go(func() { e.finishHandoff(pulls) })
 }
 
-// release runs after a term that ended during a handoff. The subscriptions stay open until the successor serves;
+// finishHandoff runs after a term that ended during a handoff. The subscriptions stay open until the successor serves;
 // then every message that arrived in between is answered or passed on.
-func (e *Engine) release(pulls pullwatch.OpenPulls) {
+func (e *Engine) finishHandoff(pulls pullwatch.OpenPulls) {
 	mgr := e.mgr
 	ctx, cancel := context.WithTimeout(mgr.Scope.Ctx, time.Duration(mgr.cfg.Plan.Timeout)-unknownAfter)
 	defer cancel()
@@ -189,10 +189,10 @@ func (e *Engine) release(pulls pullwatch.OpenPulls) {
 		case evPublish:
 			publishes = append(publishes, describePublish(ev.stream, ev.msg))
 		case evAck:
-			ev.stream.acct.ForwardAck(ev.msg)
+			ev.stream.account.ForwardAck(ev.msg)
 		case evNext:
 			q, _ := jsapi.ParseNextRequest(ev.msg.Data) // the successor reports a bad request
-			pulls.Add(ev.stream.acct, ev.msg.Reply, &q)
+			pulls.Add(ev.stream.account, ev.msg.Reply, &q)
 		case evAPI:
 			mgr.Held.Hold(ev.call)
 		default: // belongs to the term
@@ -205,7 +205,7 @@ func (e *Engine) release(pulls pullwatch.OpenPulls) {
 		scope.Sleep(mgr.Scope.Ctx, unknownAfter)
 	}
 	for _, p := range publishes {
-		tellLost(&lost{acct: mgr.Accounts.Get(p.Account), reply: p.Reply, stream: p.Stream})
+		replyOutcomeUnknown(&unknownPublish{account: mgr.Accounts.Get(p.Account), reply: p.Reply, stream: p.Stream})
 	}
 }
 
@@ -239,14 +239,14 @@ func newHandover(e *Engine) *handover.Gate {
 		if st != nil {
 			st.enqueuePublish(&ports.Msg{Subject: p.Subject, Reply: p.Reply, Header: p.Header, Data: p.Data})
 		} else if a := mgr.Accounts.Get(p.Account); a != nil && p.Reply != "" {
-			mgr.limbo.add(lost{acct: a, reply: p.Reply, stream: p.Stream, at: time.Now()})
+			mgr.limbo.add(unknownPublish{account: a, reply: p.Reply, stream: p.Stream, at: time.Now()})
 		}
 	})
 }
 
 func describePublish(st *stream, m *ports.Msg) handover.Publish {
 	return handover.Publish{
-		Account: st.acct.Name, Stream: st.name, Subject: m.Subject, Reply: m.Reply, Header: m.Header, Data: m.Data,
+		Account: st.account.Name, Stream: st.name, Subject: m.Subject, Reply: m.Reply, Header: m.Header, Data: m.Data,
 	}
 }
 
@@ -278,22 +278,22 @@ func (mgr *Manager) Settle(ctx context.Context) {
 	mgr.mu.RUnlock()
 	var wg sync.WaitGroup
 	for _, e := range engines {
-		wg.Go(func() { e.settle(ctx) })
+		wg.Go(func() { e.drainPublishes(ctx) })
 	}
 	wg.Wait()
 }
 
-// settle is Settle for one group.
-func (e *Engine) settle(ctx context.Context) {
+// drainPublishes is Settle for one group.
+func (e *Engine) drainPublishes(ctx context.Context) {
 	done := make(chan struct{})
 	e.q.push(event{kind: evRun, fn: func(e *Engine) {
-		e.muted = true
+		e.draining = true
 		for _, st := range e.streams {
 			if !st.subscribed.Load() {
 				continue
 			}
 			if err := st.subscribe(); err != nil { // closes the subjects that a muted engine does not serve
-				e.failed(st, "cannot unsubscribe from the subjects of a stream", err)
+				e.retryStepLater(st, "cannot unsubscribe from the subjects of a stream", err)
 			}
 		}
 		e.tasks.Go(func() {
@@ -301,7 +301,7 @@ func (e *Engine) settle(ctx context.Context) {
 				_ = a.Conn.Flush(e.ctx) // one that is down has sent nothing
 			}
 			// What the server had sent is in the queue, before this.
-			e.q.push(event{kind: evRun, fn: func(e *Engine) { e.quiet = done }})
+			e.q.push(event{kind: evRun, fn: func(e *Engine) { e.idle = done }})
 		})
 	}})
 	select {
@@ -311,13 +311,13 @@ func (e *Engine) settle(ctx context.Context) {
 	}
 }
 
-// lookQuiet tells who waits for it that no operation is open any more.
-func (e *Engine) lookQuiet() {
-	if e.quiet != nil && e.idle() {
-		close(e.quiet)
-		e.quiet = nil
+// notifyIfIdle tells who waits for it that no operation is open any more.
+func (e *Engine) notifyIfIdle() {
+	if e.idle != nil && e.isIdle() {
+		close(e.idle)
+		e.idle = nil
 	}
 }
 
-// idle reports whether no request waits for a commit or for its stream to load.
-func (e *Engine) idle() bool { return e.Planner.Held() == 0 && e.loader.bytes == 0 }
+// isIdle reports whether no request waits for a commit or for its stream to load.
+func (e *Engine) isIdle() bool { return e.Planner.Held() == 0 && e.loader.bytes == 0 }

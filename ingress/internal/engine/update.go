@@ -33,17 +33,17 @@ func (e *Engine) updateStream(st *stream, c *request.Call, ac *api.Call) {
 	}
 	switch {
 	case bad != nil:
-		st.SubmitCall(&refuseOp{st: st, ac: ac, err: bad}, ac)
+		st.SubmitCall(&rejectOp{st: st, ac: ac, err: bad}, ac)
 	case st.Row.Request == nil && slices.Equal(st.Row.Subjects, cfg.Subjects) && !limits.BoundsBytes(account):
 		st.SubmitCall(&updateOp{st: st, cfg: cfg, ac: ac}, ac)
 	default:
 		row := st.Row
-		e.callTask(ac, func() { e.mgr.MetaAPI.ReserveUpdate(e.ctx, row, cfg, c, ac) })
+		e.runCallInBackground(ac, func() { e.mgr.MetaAPI.ReserveUpdate(e.ctx, row, cfg, c, ac) })
 	}
 }
 
-// refuseOp answers a call with an error that rests on what is planned.
-type refuseOp struct {
+// rejectOp answers a call with an error that rests on what is planned.
+type rejectOp struct {
 	plan.OpBase
 	st  *stream
 	ac  *api.Call
@@ -51,13 +51,13 @@ type refuseOp struct {
 }
 
 // Plan implements plan.Op.
-func (o *refuseOp) Plan(*plan.Planner) uint64 { return o.st.DependsOn() }
+func (o *rejectOp) Plan(*plan.Planner) uint64 { return o.st.DependsOn() }
 
 // Done implements plan.Op.
-func (o *refuseOp) Done(*plan.Planner) { o.ac.Error(o.err) }
+func (o *rejectOp) Done(*plan.Planner) { o.ac.Error(o.err) }
 
 // Fail implements plan.Op.
-func (o *refuseOp) Fail(bool) { o.ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail)) }
+func (o *rejectOp) Fail(bool) { o.ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail)) }
 
 // finishUpdate applies the update that a row carries.
 func (e *Engine) finishUpdate(st *stream) {
@@ -67,10 +67,10 @@ func (e *Engine) finishUpdate(st *stream) {
 	st.busy = true
 	var cfg jsapi.StreamConfig
 	if err := json.Unmarshal(st.Row.Request.Body, &cfg); err != nil {
-		e.failed(st, "cannot read a stream update from the directory", err)
+		e.retryStepLater(st, "cannot read a stream update from the directory", err)
 		return
 	}
-	ac := e.mgr.Clock.RowCall(st.acct, &st.Row, jsapi.VerbStreamUpdate)
+	ac := e.mgr.Clock.RowCall(st.account, &st.Row, jsapi.VerbStreamUpdate)
 	st.Submit(&updateOp{st: st, cfg: &cfg, ac: ac, reserved: true})
 }
 
@@ -104,7 +104,7 @@ func (o *updateOp) Plan(p *plan.Planner) uint64 {
 		o.d.IDsExpired = max(o.d.IDsExpired, p.Now()-int64(old))
 	}
 	retention := st.Config().Retention
-	st.use(o.d)
+	st.useDescription(o.d)
 	s.Describe(o.d.Encode())
 	if o.cfg.Retention != retention {
 		st.consumers.RetentionChanged()
@@ -120,7 +120,7 @@ func (o *updateOp) Done(*plan.Planner) {
 		o.ac.Error(o.err)
 		return
 	}
-	st.shown = o.d
+	st.applied = o.d
 	st.tasks.Updated()
 	if o.rest != nil {
 		o.rest()
@@ -129,14 +129,14 @@ func (o *updateOp) Done(*plan.Planner) {
 		o.ac.Error(jsapi.NewError(jsapi.CodeStreamNotFound))
 		return
 	}
-	info := e.view(st).Info(e.Wall())
+	info := e.streamView(st).Info(e.Wall())
 	info.Cluster = metaapi.Clustered(info.Cluster)
 	if !o.reserved {
-		updated(st.acct, o.ac, info)
+		answerUpdate(st.account, o.ac, info)
 		return
 	}
 	if err := e.resubscribe(st); err != nil {
-		e.failed(st, "cannot subscribe to the subjects of an updated stream", err)
+		e.retryStepLater(st, "cannot subscribe to the subjects of an updated stream", err)
 		return
 	}
 	row := st.Row
@@ -163,8 +163,8 @@ func (e *Engine) resubscribe(st *stream) error {
 // any more: two streams would store and acknowledge them.
 func (e *Engine) releaseUpdate(st *stream, row record.StreamRow, ac *api.Call, info *jsapi.StreamInfo) {
 	mgr, ctx := e.mgr, e.ctx
-	if err := st.acct.Conn.Flush(ctx); err != nil {
-		e.failed(st, "cannot flush the subscriptions of an updated stream", err)
+	if err := st.account.Conn.Flush(ctx); err != nil {
+		e.retryStepLater(st, "cannot flush the subscriptions of an updated stream", err)
 		return
 	}
 	err := mgr.Dir.Change(ctx, row, func(r *record.StreamRow) (*record.StreamRow, error) {
@@ -175,14 +175,14 @@ func (e *Engine) releaseUpdate(st *stream, row record.StreamRow, ac *api.Call, i
 		return &next, nil
 	})
 	if err != nil {
-		e.failed(st, "cannot release the old subjects of an updated stream", err)
+		e.retryStepLater(st, "cannot release the old subjects of an updated stream", err)
 		return
 	}
-	e.q.push(event{kind: evRun, fn: func(e *Engine) { e.settled(st) }})
-	updated(st.acct, ac, info)
+	e.q.push(event{kind: evRun, fn: func(e *Engine) { e.endStep(st) }})
+	answerUpdate(st.account, ac, info)
 }
 
-func updated(a *accounts.Account, ac *api.Call, info *jsapi.StreamInfo) {
+func answerUpdate(a *accounts.Account, ac *api.Call, info *jsapi.StreamInfo) {
 	ac.Answer(jsapi.StreamUpdateResponse{Response: jsapi.NewResponse(ac.Req.Verb), StreamInfo: info})
 	name := info.Config.Name
 	a.Advise(jsapi.SubjectStreamUpdated+name, &jsapi.StreamActionAdvisory{

@@ -25,9 +25,9 @@ const (
 	collectFor = time.Second
 )
 
-// received notes a pull that this term has received. Its worker must not be woken: a fetch would end early and lose
+// recordPull notes a pull that this term has received. Its worker must not be woken: a fetch would end early and lose
 // the messages that are on their way to it.
-func (e *Engine) received(a *accounts.Account, reply string, q *jsapi.NextRequest) {
+func (e *Engine) recordPull(a *accounts.Account, reply string, q *jsapi.NextRequest) {
 	if e.mgr.cfg.CollectWorkers != nil {
 		w := inboxes.Worker{Inbox: inboxes.Inbox{Account: a.Name, Subject: reply}, Pull: pullwatch.Describe(q)}
 		e.mgr.Watcher.Registry(e.group).Receive(e.Term.Number(), w, time.Now())
@@ -47,7 +47,7 @@ func (mgr *Manager) WakeWorkers(group uint32, page []byte) error {
 	// Through the queue, so that the pulls which reached both leaders are received first.
 	done := make(chan struct{})
 	e.q.push(event{kind: evRun, fn: func(e *Engine) {
-		e.wake(workers, make(wokenInboxes), time.Now())
+		e.wakeListed(workers, make(wokenInboxes), time.Now())
 		close(done)
 	}})
 	select {
@@ -58,10 +58,10 @@ func (mgr *Manager) WakeWorkers(group uint32, page []byte) error {
 	}
 }
 
-// wakeWorkers ends the pulls that were lost with a crashed leader or sent while there was none. It runs once per
+// wakeAfterLeaderChange ends the pulls that were lost with a crashed leader or sent while there was none. It runs once per
 // term, after the subscriptions are in place: the statuses follow them on each route, so the new pulls reach this node.
 // known is engine.directory as of those subscriptions.
-func (e *Engine) wakeWorkers(known int) {
+func (e *Engine) wakeAfterLeaderChange(known int) {
 	mgr := e.mgr
 	if mgr.cfg.CollectWorkers == nil {
 		e.woken.Store(true)
@@ -71,7 +71,7 @@ func (e *Engine) wakeWorkers(known int) {
 		return
 	}
 	var collected time.Time
-	if !mgr.claimed(e.group, e.Term.Number()) {
+	if !mgr.predecessorEndsPulls(e.group, e.Term.Number()) {
 		e.q.push(event{kind: evRun, fn: (*Engine).extendWindows})
 		collected = e.collectWorkers()
 	}
@@ -93,7 +93,7 @@ func (e *Engine) collectWorkers() time.Time {
 				e.Log.Warn("cannot decode a node's list of workers; they will resume late", zap.Error(err))
 				return
 			}
-			e.Post(func() { e.wake(workers, woken, time.Now()) })
+			e.Post(func() { e.wakeListed(workers, woken, time.Now()) })
 		})
 	})
 	return time.Now().Add(collectFor)
@@ -119,7 +119,7 @@ func (e *Engine) catchUpDirectory(known int) bool {
 	position := make(chan int, 1)
 	e.Post(func() {
 		e.syncDirectory()
-		position <- e.directory
+		position <- e.dirPosition
 	})
 	select {
 	case now := <-position:
@@ -136,8 +136,8 @@ func (e *Engine) catchUpDirectory(known int) bool {
 // wokenInboxes are the inboxes that were woken after one outage. Several nodes may report the same one.
 type wokenInboxes map[inboxes.Inbox]bool
 
-// wake ends the pulls of the workers that need it, each once, as soon as this node has a route to it.
-func (e *Engine) wake(workers []inboxes.Worker, woken wokenInboxes, began time.Time) {
+// wakeListed ends the pulls of the workers that need it, each once, as soon as this node has a route to it.
+func (e *Engine) wakeListed(workers []inboxes.Worker, woken wokenInboxes, began time.Time) {
 	mgr := e.mgr
 	workers = slices.DeleteFunc(workers, func(w inboxes.Worker) bool {
 		if woken[w.Inbox] || !w.Pull.Stale && mgr.Watcher.Registry(e.group).Refilled(e.Term.Number(), w) {
@@ -147,15 +147,15 @@ func (e *Engine) wake(workers []inboxes.Worker, woken wokenInboxes, began time.T
 			return false
 		}
 		if woken[w.Inbox] = true; pullwatch.IsLoop(w.Pull) {
-			if e.gate.remember(w); !w.Pull.Served {
-				e.gate.expect(w.Inbox)
+			if e.gate.rememberSubscription(w); !w.Pull.Served {
+				e.gate.expectPull(w.Inbox)
 			}
 		}
 		mgr.Watcher.EndPulls(w.Inbox, w.Pull)
 		return true
 	})
 	if len(workers) > 0 && time.Since(began) < wakeFor {
-		e.Later(wakeEvery, func() { e.wake(workers, woken, began) })
+		e.Later(wakeEvery, func() { e.wakeListed(workers, woken, began) })
 	}
 }
 
@@ -175,15 +175,15 @@ func (mgr *Manager) Reattached(account string, dialed time.Time) {
 	}
 	for group := range mgr.cfg.Groups {
 		if e := mgr.Engine(group + 1); e != nil {
-			e.Post(func() { e.reattach(account, dialed) })
+			e.Post(func() { e.wakeAfterReattach(account, dialed) })
 		}
 	}
 }
 
-func (e *Engine) reattach(account string, dialed time.Time) {
+func (e *Engine) wakeAfterReattach(account string, dialed time.Time) {
 	mgr := e.mgr
 	for _, st := range e.streams {
-		if st.acct.Name == account {
+		if st.account.Name == account {
 			st.consumers.ExtendWindowsAfterOutage()
 		}
 	}
@@ -204,7 +204,7 @@ func (e *Engine) reattach(account string, dialed time.Time) {
 			workers = slices.DeleteFunc(workers, func(w inboxes.Worker) bool {
 				return w.Inbox.Account != account || !w.Pull.Shared
 			})
-			e.Post(func() { e.wake(workers, woken, time.Now()) })
+			e.Post(func() { e.wakeListed(workers, woken, time.Now()) })
 		})
 	})
 }
