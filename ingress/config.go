@@ -27,7 +27,7 @@ type Config struct {
 	// HoldFor is how long a leader works on a request that waits for other commits. Default 4 s. A request that
 	// finds no leader waits for one at least 30 s.
 	HoldFor time.Duration
-	// HoldMax is how many requests may wait so. Default 1,024.
+	// HoldMax is how many requests may wait for a leader. Default 1,024.
 	HoldMax int
 	// Groups is the number of event groups that new streams are spread over. Default 1.
 	Groups uint32
@@ -36,18 +36,18 @@ type Config struct {
 	MaxLoadedStreams int
 	// Plan bounds the planners.
 	Plan plan.Config
-	// AgesTrusted says whether messages of a group may be deleted by age now; nil = always.
+	// AgesTrusted reports whether messages of a group may be deleted by age now. nil = always.
 	AgesTrusted func(group uint32) bool
 	// Now is the time that all nodes share, in nanoseconds since 1970; nil = this node's wall clock.
 	Now func() int64
-	// Open says whether streams may be created now; nil = always. A cluster that is
-	// still being founded answers 10008, so that nothing is acked on one disk of three.
+	// Open reports whether streams may be created now. A cluster that is still bootstrapping replies 10008, so that
+	// nothing is acknowledged on one disk of three. nil = always.
 	Open func() bool
 	// FeatureLevel returns the feature level of the cluster. nil = clients may use every feature, and message IDs keep
 	// the format of level 1.
 	FeatureLevel func() int
-	// Full says whether this node has no room for new data: publishes and creates of streams are refused
-	// with 10023 then; acks, deletes, reads and consumers go on. nil = never.
+	// Full reports whether this node is low on disk space. Publishes and stream creates are then rejected with 10023;
+	// acks, deletes, reads and deliveries continue. nil = never.
 	Full func() bool
 	// Quotas are the limits at the start; see SetQuotas. nil = none.
 	Quotas *Quotas
@@ -55,9 +55,9 @@ type Config struct {
 	PeerAPIStats func(ctx context.Context, account string) jsapi.APIStats
 	// LeaderCluster is Cluster as the leader of the group sees it, on any node. nil = stream lists show no cluster.
 	LeaderCluster func(ctx context.Context, group uint32) *jsapi.ClusterInfo
-	// Voters is how many voters a group has; more replicas than that are refused. nil = 1.
+	// Voters returns the number of voters of a group. A stream with more replicas is rejected. nil = 1.
 	Voters func(group uint32) int
-	// Resign asks that this node gives up the leadership of a group.
+	// Resign asks this node to transfer the leadership of a group.
 	Resign func(group uint32)
 	// AwaitSuccessor returns once another term of the group serves, by calling Claim on its leader with these
 	// arguments. nil = Transfer does not wait for a successor.
@@ -99,7 +99,7 @@ type Config struct {
 	// StepDown moves the leadership of a group to a node, or to the best one if to is empty, for the step-down API.
 	// nil = step-downs are rejected.
 	StepDown func(ctx context.Context, group uint32, to string) error
-	// Cluster describes who holds a group, for infos; nil = this node alone.
+	// Cluster describes the leader and the replicas of a group, for infos. nil = this node alone.
 	Cluster func(group uint32) *jsapi.ClusterInfo
 	// ReadIndex returns when this replica of a group has applied what its leader had, under its
 	// lease, at the time of the call; nil = at once.
@@ -119,7 +119,7 @@ const (
 	DefaultHoldMax    = 1024
 )
 
-// DefaultLimboMax is how many publishes may wait to be told "outcome unknown".
+// DefaultLimboMax is how many publishes may wait for the reply "outcome unknown".
 const DefaultLimboMax = 1 << 18
 
 func (c *Config) setDefaults() error {

@@ -24,9 +24,8 @@ func (s *Server) retryHeld() {
 	}
 }
 
-// retryCall looks at a held call: whoever leads the group that had to answer when it came
-// answers. Another group that its stream has got to since does not: its leader can not
-// know that the first one has not.
+// retryCall serves a held call if this node now leads the group that was responsible when the call arrived. If the stream
+// has since appeared in another group, that group's leader must not serve it: it cannot know whether the first one has.
 func (s *Server) retryCall(c *request.Call) {
 	if c.Creating != 0 && !s.awaitCreation(c) {
 		return
@@ -38,13 +37,13 @@ func (s *Server) retryCall(c *request.Call) {
 		s.rejectHeld(c)
 	case c.Req.Verb == jsapi.VerbStreamCreate && c.Group == 0:
 		c.Mine = true
-		s.metaAPI.Submit(c) // it knows what to do about a stream that lives by now
+		s.metaAPI.Submit(c) // it also handles a stream that has become live since
 	default:
 		s.dispatch(c)
 	}
 }
 
-// rejectHeld answers a held request that an earlier leader may have executed. It waits for a valid lease, so that a
+// rejectHeld rejects a held request that an earlier leader may have executed. It waits for a valid lease, so that a
 // deposed leader's error does not overtake its successor's result.
 func (s *Server) rejectHeld(c *request.Call) {
 	if e := s.engines.Engine(c.Group); e != nil && e.Term.Check() != nil {

@@ -5,10 +5,9 @@ import (
 	"time"
 )
 
-// Lead serves one leadership term of a group; it returns when ctx has ended and
-// everything that it began has ended too. If it can not go on, because the state was
-// not read, say, what waits is answered and the group given away; if nobody takes it,
-// it is served anew.
+// Lead serves one leadership term of a group. It returns when ctx has ended and the term's goroutines have stopped. If
+// the engine fails, for example on a read error, Lead replies to the waiting requests and tries to transfer the
+// leadership. If no other node takes over, it serves the group again.
 func (s *Server) Lead(ctx context.Context, group uint32, term Term, store Store) {
 	s.engines.Lead(ctx, group, term, store)
 }
@@ -25,17 +24,14 @@ func (s *Server) Transfer(ctx context.Context, group uint32, transfer func(conte
 	return s.engines.Transfer(ctx, group, transfer)
 }
 
-// Settle takes no more publishes in and returns when every one that came before has
-// its answer, or when ctx ends. It comes before a planned end of the terms: what is
-// on its way then gets its PubAck, not "outcome unknown". Publishers find no
-// responders until another node leads, and try again. Acks, pulls and requests are
-// served until the terms end.
+// Settle stops accepting publishes, and returns when every earlier one has its reply or when ctx ends. Call it before a
+// planned end of the terms, so that publishes in flight get their PubAck and not "outcome unknown". Publishers then find
+// no responders and retry until another node leads. Acks, pulls and API requests are served until the terms end.
 func (s *Server) Settle(ctx context.Context) {
 	s.engines.Settle(ctx)
 }
 
-// Drain says that the node is shutting down: what ends from now on ends with
-// "Server Shutdown".
+// Drain marks the node as shutting down. Terms that end from now on end their pulls with "Server Shutdown".
 func (s *Server) Drain() {
 	s.engines.Drain()
 }

@@ -24,7 +24,7 @@ func (s *Server) Workers(group uint32, round uint64) ([]byte, error) {
 	return s.watcher.Workers(group, round)
 }
 
-// CountReceived tells a group's leader how many messages the ended subscriptions of this node's workers received.
+// CountReceived reports to a group's leader how many messages the ended subscriptions of this node's workers received.
 func (s *Server) CountReceived(group uint32, page []byte) ([]byte, error) {
 	return s.watcher.CountReceived(group, page)
 }

@@ -12,8 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// onAPI receives every API request of an account, on every node; it answers those
-// that this node has to, and holds those that nobody can answer yet.
+// onAPI receives every API request of an account, on every node.
 func (s *Server) onAPI(a *accounts.Account, prefix string, m *Msg, at time.Time) {
 	req, ok := jsapi.ParseRequest(prefix, m.Subject)
 	if m.Reply == "" && (!ok || req.Verb == jsapi.VerbDirectGet) || a.Imports(m.Subject) {
@@ -26,8 +25,8 @@ func (s *Server) onAPI(a *accounts.Account, prefix string, m *Msg, at time.Time)
 	s.dispatch(&request.Call{Account: a, Req: req, Msg: m, At: at})
 }
 
-// dispatch hands a call to the one that answers it, or does nothing if that is
-// another node.
+// dispatch passes a call to the engine or the metadata API if this node leads the responsible group. Otherwise it leaves
+// the call to that group's leader, and holds a copy.
 func (s *Server) dispatch(c *request.Call) {
 	if c.Req.Stream == "" || !c.Account.JetStream || s.rules.CheckImportLevel(c.Req.Verb) != nil {
 		s.dispatchToMeta(c)
@@ -86,7 +85,7 @@ func (s *Server) liveGroup(c *request.Call) (uint32, bool) {
 	return row.Group, live
 }
 
-// dispatchToMeta answers what the leader of group 0 answers.
+// dispatchToMeta is dispatch for the calls that belong to the leader of group 0.
 func (s *Server) dispatchToMeta(c *request.Call) {
 	c.Group = 0
 	if s.meta.Leading() {

@@ -15,7 +15,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 )
 
-// Reader gives the applied state of a group on this node, leading or not.
+// Reader returns this node's replica of a group, whether or not it leads.
 type Reader func(group uint32) Store
 
 // Server is the NATS side of one node. It assembles the parts in ingress/internal and routes API requests to them.
@@ -116,10 +116,10 @@ type Quotas = quota.Limits
 // SetQuotas replaces Config.Quotas. Streams, consumers and messages that exceed the new limits are kept.
 func (s *Server) SetQuotas(q *Quotas) { s.quota.SetLimits(q) }
 
-// Close ends everything; terms must have ended before.
+// Close stops the server. All calls of Lead must have returned.
 func (s *Server) Close() {
 	s.engines.Wait()
-	s.accounts.CloseConns() // nothing comes in from here on
-	s.scope.Close()         // their answers still leave
+	s.accounts.CloseConns() // no more requests arrive
+	s.scope.Close()         // the tasks can still send their replies
 	s.accounts.CloseLinks()
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// controlSubjects are the API subjects that every node listens on, without the
-// prefix: all but MSG.NEXT, which only a leader may attract.
+// controlSubjects are the API subjects that every node subscribes to, without the prefix. MSG.NEXT is not among them,
+// because only the leader may receive the pulls of other nodes.
 func controlSubjects() []string {
 	return []string{
 		"INFO",
@@ -31,7 +31,7 @@ func (s *Server) apiSubjects(a *accounts.Account) []string {
 	return append(subjects, "DIRECT.GET.*", "DIRECT.GET.*.*", routedGets)
 }
 
-// openAccount connects the account and subscribes the control verbs.
+// openAccount connects an account and subscribes to its API subjects.
 func (s *Server) openAccount(a *accounts.Account, hub Hub) error {
 	if err := a.Open(hub); err != nil || a.Silent {
 		return err

@@ -22,7 +22,7 @@ func (e *Engine) Offer(c *request.Call) {
 	}
 }
 
-// handleCall answers an API request about a live stream of this group.
+// handleCall serves an API request about a live stream of this group.
 func (e *Engine) handleCall(c *request.Call) {
 	switch {
 	case e.deferBehindUnacked(c):
@@ -33,7 +33,7 @@ func (e *Engine) handleCall(c *request.Call) {
 	}
 }
 
-// handleJSONCall is api for the requests whose reply is JSON.
+// handleJSONCall serves the requests whose reply is JSON, which is all but direct gets.
 func (e *Engine) handleJSONCall(c *request.Call) {
 	if !e.mayExecute(c) {
 		e.mgr.Held.Hold(c)
@@ -52,16 +52,16 @@ func (e *Engine) handleJSONCall(c *request.Call) {
 		if !e.deferUntilLoaded(st, &event{kind: evAPI, call: c}) && !e.deferForInterest(st, c) {
 			e.handleStreamCall(st, c, ac)
 		}
-	case e.Planner.Err() != nil: // it can not be read here; the next leader can
+	case e.Planner.Err() != nil: // this replica is unreadable; leave the request to the next leader
 		e.mgr.Held.Hold(c)
 	case c.Req.Verb == jsapi.VerbStreamCreate:
-		e.mgr.MetaAPI.Submit(c) // it is being deleted, and the leader of group 0 took it for live, too
+		e.mgr.MetaAPI.Submit(c) // the stream is being deleted, but the metadata leader saw it as live and did not reply
 	default:
 		metaapi.RejectMissingStream(ac)
 	}
 }
 
-// handleStreamCall answers an API request about a loaded stream.
+// handleStreamCall serves an API request about a loaded stream.
 func (e *Engine) handleStreamCall(st *stream, c *request.Call, ac *api.Call) {
 	switch c.Req.Verb {
 	case jsapi.VerbStreamCreate:
@@ -91,7 +91,7 @@ func (e *Engine) handleStreamCall(st *stream, c *request.Call, ac *api.Call) {
 	}
 }
 
-// handleConsumerCall answers the calls about the consumers and the leader of a stream.
+// handleConsumerCall serves the requests about a stream's consumers, and step-downs.
 func (e *Engine) handleConsumerCall(st *stream, ac *api.Call) {
 	if st.consumers.Call(ac) {
 		return
@@ -111,8 +111,8 @@ func (e *Engine) purgeStream(st *stream, c *request.Call, ac *api.Call) {
 	}
 }
 
-// liveStream returns the stream that a call names, loaded or loading, nil if it does not live. The directory
-// may know it before this engine has looked.
+// liveStream returns the stream that a call names, loaded or loading, or nil if it is not live. It syncs the directory
+// before it returns nil, because the stream may be new.
 func (e *Engine) liveStream(c *request.Call) *stream {
 	for range 2 {
 		st := e.byName[directory.Key{Account: c.Account.Name, Name: c.Req.Stream}]
@@ -139,15 +139,15 @@ func (e *Engine) answerStreamInfo(st *stream, ac *api.Call) {
 	})
 }
 
-// runCallInBackground works on an API call on another goroutine. It counts in the group's budget
-// until that has ended. It is false, and the call is answered, if there is no room.
+// runCallInBackground runs f for an API call on another goroutine. The call counts in the group's budget until f returns.
+// If the budget is used up, it rejects the call and returns false.
 func (e *Engine) runCallInBackground(ac *api.Call, f func()) bool {
 	size := len(ac.Body) + leader.EventOverhead
 	if !e.Planner.Admit(size) {
 		ac.Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		return false
 	}
-	ac.Fence = nil // what it says of group 0 rests on what is applied
+	ac.Fence = nil // the reply depends only on the applied state of group 0
 	e.tasks.Go(func() {
 		f()
 		e.q.push(event{kind: evRun, fn: func(e *Engine) { e.Planner.Release(size) }})
@@ -155,7 +155,7 @@ func (e *Engine) runCallInBackground(ac *api.Call, f func()) bool {
 	return true
 }
 
-// stepDown answers LEADER.STEPDOWN of a stream or a consumer. Both move the whole group.
+// stepDown serves LEADER.STEPDOWN of a stream or a consumer. Both transfer the leadership of the whole group.
 func (e *Engine) stepDown(st *stream, ac *api.Call) {
 	var req jsapi.StepdownRequest
 	if bad := jsapi.DecodeOptional(ac.Body, &req); bad != nil {

@@ -50,10 +50,10 @@ func (g *seenGets) extendMemory() {
 	}
 }
 
-// isCopy notes a get, and reports whether it is a relayed copy of one that was noted before.
+// isCopy records a get, and reports whether it is a relayed copy of a recorded one.
 func (g *seenGets) isCopy(c *request.Call) bool {
 	relayed := c.Relayed
-	c.Relayed = false // it may come by again, after waiting
+	c.Relayed = false // a call that has to wait is checked again, and must not match itself
 	if g.hashes == nil || c.At.After(g.until) {
 		g.hashes = nil
 		return false

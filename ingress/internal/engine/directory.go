@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// syncDirectory takes over what changed in the directory about the streams of the group.
+// syncDirectory applies the directory changes that concern the streams of this group.
 func (e *Engine) syncDirectory() {
 	changed, next, all := e.mgr.Dir.Follow(e.dirPosition)
 	e.dirPosition = next
@@ -33,13 +33,13 @@ func (e *Engine) syncDirectory() {
 	}
 }
 
-// ownsRow says that a row is of a stream of this group that this node can serve.
+// ownsRow reports whether a row describes a stream of this group in an account that this node serves.
 func (e *Engine) ownsRow(row *record.StreamRow) bool {
 	a := e.mgr.Accounts.Get(row.Account)
 	return row.Group == e.group && row.ID != 0 && a != nil && a.JetStream
 }
 
-// applyRow takes over the row of a name; there says that a stream of this group has it.
+// applyRow applies the directory row of a stream name. there is false if this group has no stream of that name.
 func (e *Engine) applyRow(key directory.Key, row *record.StreamRow, there bool) { //nolint:revive // flag-parameter: a fact
 	st := e.byName[key]
 	if st != nil && (!there || st.Row.ID != row.ID) {
@@ -65,7 +65,7 @@ func (e *Engine) applyRow(key directory.Key, row *record.StreamRow, there bool) 
 	e.preloadStream(st)
 }
 
-// dropStream forgets a stream that is gone.
+// dropStream removes a deleted stream from the engine.
 func (e *Engine) dropStream(st *stream) {
 	st.Gone = true
 	st.unsubscribe()
@@ -81,15 +81,15 @@ func (e *Engine) dropStream(st *stream) {
 	e.Planner.Forget(st.Row.ID)
 }
 
-// reconcileStream brings a stream to what its directory row says.
+// reconcileStream starts the step that a stream's directory row asks for: subscribe, create, update or delete.
 func (e *Engine) reconcileStream(st *stream) {
 	if e.streams[st.Row.ID] != st {
-		return // gone meanwhile
+		return // deleted in the meantime
 	}
 	switch st.Row.Phase {
 	case record.StreamLive:
 		if st.Row.Request != nil && !e.loadStream(st) {
-			return // the group can not be read, the term is ending
+			return // the group is unreadable, so the term is ending
 		}
 		if err := st.subscribe(); err != nil {
 			e.retryStepLater(st, "cannot subscribe to the subjects of a stream", err)
@@ -105,22 +105,21 @@ func (e *Engine) reconcileStream(st *stream) {
 	}
 }
 
-// endStep ends a step of a stream's life; the row may ask for the next one.
+// endStep ends a create, update or delete step, and starts the next one if the row asks for it.
 func (e *Engine) endStep(st *stream) {
 	st.busy = false
-	if !e.syncedInTurn { // the step was over before the turn began, so one look serves all
+	if !e.syncedInTurn { // the step ended before this turn, so one sync per turn is enough
 		e.syncDirectory()
 		e.syncedInTurn = true
 	}
 	e.reconcileStream(st)
 }
 
-// retryStep is the pause before a step of a stream's life is tried again.
+// retryStep is the pause before a failed create, update or delete step is retried.
 const retryStep = time.Second
 
-// retryStepLater says that a step of a stream's life was not done; it is tried again, by
-// this leader or the next, as the directory row still asks for it. It may be called
-// from any goroutine.
+// retryStepLater logs a failed create, update or delete step and schedules a retry. The directory row still asks for the
+// step, so the next leader retries it if this term ends. It may be called from any goroutine.
 func (e *Engine) retryStepLater(st *stream, what string, err error) {
 	if e.ctx.Err() != nil {
 		return

@@ -17,9 +17,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// finishCreate brings a reserved stream to life: stored, applied, subscribed,
-// live in the directory, answered. Whoever leads the group goes on where the last
-// leader stopped.
+// finishCreate continues the creation of a reserved stream where the last leader stopped. The steps are: store the
+// description, subscribe, mark the directory row as live, and reply.
 func (e *Engine) finishCreate(st *stream) {
 	if st.busy {
 		return
@@ -31,7 +30,7 @@ func (e *Engine) finishCreate(st *stream) {
 		st.Submit(&deleteOp{st: st})
 		return
 	}
-	if e.loadStream(st) { // a leader before this one stored it
+	if e.loadStream(st) { // an earlier leader stored it
 		e.activateStream(st)
 		return
 	}
@@ -50,7 +49,7 @@ func (o *createOp) Plan(p *plan.Planner) uint64 {
 	if s, err := p.Open(o.st.Row.ID); err == nil && s != nil {
 		return s.Rests()
 	}
-	// No message of the stream is older: see [stream.older].
+	// No message of the stream is older than Created.
 	d := plan.StreamDescription{Account: o.st.Row.Account, Config: o.cfg, Created: time.Unix(0, p.Now()).UTC()}
 	p.Create(o.st.Row.ID, d.Encode(), max(o.cfg.FirstSeq, 1))
 	return p.Tick()
@@ -66,7 +65,7 @@ func (o *createOp) Done(*plan.Planner) {
 // Fail implements plan.Op.
 func (o *createOp) Fail(bool) {} // the next leader finds the reservation
 
-// activateStream subscribes a stored stream, makes its row live and answers its creation.
+// activateStream subscribes to the subjects of a stored stream, marks its row as live, and replies to the create.
 func (e *Engine) activateStream(st *stream) {
 	row := st.Row
 	if err := e.mgr.Rules.CheckSubjects(row.Subjects...); err != nil { // reserved by an earlier release, or under other limits
@@ -138,8 +137,8 @@ func (e *Engine) abortCreate(st *stream, row record.StreamRow, why *jsapi.Error)
 	mgr.Clock.RowCall(st.account, &row, jsapi.VerbStreamCreate).Error(why)
 }
 
-// deleteStream marks the row, which carries the request; finishDelete does the
-// rest, under this leader or the next.
+// deleteStream marks the directory row as deleting and stores the request in it. finishDelete does the rest, on this
+// leader or the next.
 func (e *Engine) deleteStream(st *stream, c *request.Call, ac *api.Call) {
 	if bad := ac.Empty(); bad != nil {
 		ac.Error(bad)
@@ -167,7 +166,7 @@ func (e *Engine) deleteStream(st *stream, c *request.Call, ac *api.Call) {
 			return &next, nil
 		})
 		if err == nil || errors.Is(err, record.ErrNotFound) {
-			return // answered when it is gone
+			return // removeRow replies
 		}
 		e.Log.Warn("cannot delete a stream", zap.String("stream", row.Name), zap.Error(err))
 		ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
@@ -179,7 +178,7 @@ func (e *Engine) deleteStream(st *stream, c *request.Call, ac *api.Call) {
 	})
 }
 
-// finishDelete removes a stream whose row is in phase deleting.
+// finishDelete removes a stream whose row is marked as deleting.
 func (e *Engine) finishDelete(st *stream) {
 	if st.busy {
 		return
@@ -214,7 +213,7 @@ func (o *deleteOp) Done(*plan.Planner) { o.st.e.removeRow(o.st) }
 // Fail implements plan.Op.
 func (o *deleteOp) Fail(bool) {} // the next leader finds the row
 
-// removeRow removes the row of a stream that its group does not hold any more, and answers.
+// removeRow removes the directory row of a stream that its group has deleted, and replies to the delete requests.
 func (e *Engine) removeRow(st *stream) {
 	row, mgr, ctx := st.Row, e.mgr, e.ctx
 	calls, names := slices.Clone(st.deleting), st.lastNames

@@ -10,10 +10,9 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/publish"
 )
 
-// limbo answers publishes that were not planned because the lease was not valid:
-// another leader may have stored them, so its answer has the first word. Each is
-// told "outcome unknown" when its time is over. One goroutine does that; above max
-// the oldest are told early, which is as true.
+// limbo holds the publishes that were not planned because the lease was invalid. Another leader may have stored them, and
+// its PubAck must arrive first, so each gets "outcome unknown" only after a timeout. Above max, the oldest get that reply
+// early.
 type limbo struct {
 	after time.Duration
 	max   int
@@ -21,7 +20,7 @@ type limbo struct {
 	wake  chan struct{}
 
 	mu      sync.Mutex
-	waiting []unknownPublish // by the time they came in here
+	waiting []unknownPublish // oldest first
 }
 
 // unknownPublish is one publish whose outcome is unknown.
@@ -48,7 +47,7 @@ func (l *limbo) add(p unknownPublish) {
 	}
 }
 
-// run tells what is due until ctx ends, then the rest.
+// run replies to the publishes as they fall due. When ctx ends, it replies to all that are left.
 func (l *limbo) run(ctx context.Context) {
 	t := time.NewTimer(0)
 	defer t.Stop()
@@ -70,7 +69,7 @@ func (l *limbo) run(ctx context.Context) {
 	}
 }
 
-// takeDue takes out what is due, and what is too much.
+// takeDue removes and returns the publishes that have timed out or exceed the limit.
 func (l *limbo) takeDue(now time.Time) []unknownPublish {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -83,7 +82,7 @@ func (l *limbo) takeDue(now time.Time) []unknownPublish {
 	return out
 }
 
-// untilNext is how long to wait.
+// untilNext returns the time until the next publish times out.
 func (l *limbo) untilNext(now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -93,8 +92,7 @@ func (l *limbo) untilNext(now time.Time) time.Duration {
 	return max(l.waiting[0].at.Add(l.after).Sub(now), 0)
 }
 
-// addToLimbo puts a publish that came without a valid lease, or was not planned when
-// its term ended, into limbo.
+// addToLimbo takes a publish that arrived without a valid lease, or was not yet planned when its term ended.
 func (mgr *Manager) addToLimbo(ev *event) {
 	if ev.msg.Reply != "" {
 		mgr.limbo.add(unknownPublish{account: ev.stream.account, reply: ev.msg.Reply, stream: ev.stream.name, at: ev.at})

@@ -48,7 +48,7 @@ func (st *stream) enqueuePublish(m *ports.Msg) {
 	}
 }
 
-func (e *Engine) handlePublish(ev *event, leading bool) { //nolint:revive // flag-parameter: asked once a batch
+func (e *Engine) handlePublish(ev *event, leading bool) { //nolint:revive // flag-parameter: checked once per batch
 	st := ev.stream
 	m := ev.msg
 	e.mgr.counts.publishes.Add(1)
@@ -80,7 +80,7 @@ func (e *Engine) handlePublish(ev *event, leading bool) { //nolint:revive // fla
 	e.Planner.Submit(op)
 }
 
-// rejectUnavailable answers a publish to a stream that is being deleted, or can not be read.
+// rejectUnavailable rejects a publish to a stream that is being deleted or is unreadable.
 func (e *Engine) rejectUnavailable(st *stream, reply string) {
 	err := jsapi.NewError(jsapi.CodeStreamNotFound)
 	if e.Planner.Err() != nil {
@@ -89,7 +89,7 @@ func (e *Engine) rejectUnavailable(st *stream, reply string) {
 	st.account.Send(reply, nil, jsapi.AppendPubError(nil, st.Row.Name, err))
 }
 
-// replier answers the publishes of a stream. As a single pointer it becomes an interface without an allocation.
+// replier replies to the publishes of a stream. It holds one pointer, so it converts to an interface without allocating.
 type replier struct{ *stream }
 
 // Reply implements publish.Replier.

@@ -24,7 +24,7 @@ const (
 	evDurable
 )
 
-// event is one thing for an engine to handle.
+// event is one item in an engine's queue.
 type event struct {
 	kind   eventKind
 	stream *stream
@@ -33,10 +33,10 @@ type event struct {
 	call   *request.Call
 	fn     func(*Engine)
 	result plan.Result
-	noted  bool // a pull that engine.received has seen
+	noted  bool // a pull that has been counted and has passed the gate
 }
 
-// size is what a client's request counts in a queue.
+// size returns how many bytes a client's request counts in a queue.
 func (ev *event) size() int {
 	if ev.kind == evAPI {
 		return ports.Size(ev.call.Msg)
@@ -52,8 +52,8 @@ func (ev *event) account() *accounts.Account {
 	return ev.stream.account
 }
 
-// queue hands events from many goroutines to one, in order. Offers are bounded by
-// bytes; what must not be lost (outcomes of proposals) is pushed regardless.
+// queue passes events from many goroutines to one, in order. offer is bounded by bytes. push is not, and is for events
+// that must not be lost, such as the outcomes of proposals.
 type queue struct {
 	wake  chan struct{}
 	limit int
@@ -67,21 +67,21 @@ type queue struct {
 	}
 }
 
-// offerResult is what became of an event.
+// offerResult is the result of queue.offer.
 type offerResult uint8
 
 const (
 	taken offerResult = iota
 	full
-	closed // nobody handles events any more
+	closed // the engine has stopped
 )
 
 func newQueue(limit int) *queue {
 	return &queue{wake: make(chan struct{}, 1), limit: limit}
 }
 
-// offer adds an event of a size, if there is room.
-// Publishes leave a quarter more room for everything else, so that workers can drain a flooded stream.
+// offer adds an event of the given size if it fits. Events other than publishes may exceed the limit by a quarter, so
+// that workers can drain a flooded stream.
 func (q *queue) offer(ev event, size int) offerResult {
 	limit := q.limit
 	if ev.kind != evPublish {
@@ -101,7 +101,7 @@ func (q *queue) offer(ev event, size int) offerResult {
 	return taken
 }
 
-// push adds an event whatever the size of the queue; a closed one drops it.
+// push adds an event regardless of the limit. A closed queue drops it.
 func (q *queue) push(ev event) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -126,7 +126,7 @@ func (q *queue) size() int {
 	return q.mu.bytes
 }
 
-// take returns all events, leaving buf (emptied) for the next ones.
+// take returns all events, and reuses buf for the next ones.
 func (q *queue) take(buf []event) []event {
 	clear(buf)
 	q.mu.Lock()
@@ -136,7 +136,7 @@ func (q *queue) take(buf []event) []event {
 	return evs
 }
 
-// close refuses further events and returns those that are left.
+// close rejects further events and returns those that are left.
 func (q *queue) close() []event {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -146,7 +146,7 @@ func (q *queue) close() []event {
 	return evs
 }
 
-// rejectOverloaded answers a request that found the group's queue full.
+// rejectOverloaded rejects a request that found the group's queue full.
 func (mgr *Manager) rejectOverloaded(term ports.Term, ev *event) {
 	ev.account().CountRejected()
 	st, m := ev.stream, ev.msg
@@ -167,8 +167,8 @@ func (mgr *Manager) rejectOverloaded(term ports.Term, ev *event) {
 	}
 }
 
-// publishReserve admits publishes to a full queue, so that a flood does not get other clients rejected. Each stream
-// gets a small share of it, and beyond that each client gets one message. It starts afresh when the queue is emptied.
+// publishReserve admits publishes to a full queue, so that a flood does not get other clients rejected. Each stream gets
+// a small share of it, and beyond that each client gets one message. It is reset when the queue is emptied.
 type publishReserve struct {
 	used    int
 	streams map[*stream]int // bytes admitted
@@ -182,7 +182,7 @@ const (
 	reserveMargin = 4
 )
 
-// admit decides about a publish that would take a queue past its limit.
+// admit reports whether the reserve takes a publish that exceeds the queue's limit.
 func (r *publishReserve) admit(ev *event, size, limit int) bool {
 	reserve := limit / reserveShare
 	if r.used+size > reserve {

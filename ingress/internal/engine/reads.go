@@ -92,7 +92,7 @@ func (r *readQueue) paceReply(c *request.Call, ac *api.Call) {
 	}
 }
 
-// resumePaused lines the paused requests up again.
+// resumePaused queues the paused requests again.
 func (r *readQueue) resumePaused() {
 	for _, c := range r.paused {
 		r.lanes.Push(c.StreamKey(), c, ports.Size(c.Msg))
@@ -110,8 +110,8 @@ type readBarrier struct {
 	c  *request.Call // nil once it is released
 }
 
-// deferBehindUnacked puts a read request aside if publishes without a PubAck are in flight, and reports whether it did.
-// Their client cannot wait for them in any other way.
+// deferBehindUnacked defers a read request while publishes without a PubAck are in flight, and reports whether it did.
+// Their client has no other way to wait for them.
 func (e *Engine) deferBehindUnacked(c *request.Call) bool {
 	st := e.byName[c.StreamKey()]
 	if st == nil || st.unacked == 0 || c.PassedBarrier || !c.ReadOnly() {
@@ -182,7 +182,7 @@ func (e *Engine) deferForInterest(st *stream, c *request.Call) bool {
 		defer e.interestWaits.Add(-1)
 		ctx, cancel := context.WithTimeout(e.ctx, interestWait)
 		defer cancel()
-		_ = l.Flush(ctx) // a link that is down or slow has no better answer
+		_ = l.Flush(ctx) // if the link is down or slow, use what it knows now
 		ev := event{kind: evAPI, call: c}
 		switch e.q.offer(ev, ev.size()) {
 		case full:

@@ -163,7 +163,7 @@ func nameOf(r *record.StreamRow) StreamName { return StreamName{r.Account, r.Nam
 const (
 	// reportStep is how long one step of a report uses the engine. An engine takes one step per turn.
 	reportStep = 500 * time.Microsecond
-	// reportPoll is the pause before a report looks again at what was not ready.
+	// reportPoll is the first pause before a report retries the streams and consumers that were not ready.
 	reportPoll = 5 * time.Millisecond
 	// reportCountWait is how long a report waits for the count of a consumer.
 	reportCountWait = 500 * time.Millisecond
@@ -177,8 +177,8 @@ type reporter struct {
 
 func newReporter() reporter { return reporter{make(chan struct{}, 1), make(chan struct{}, 1)} }
 
-// readStoredStream caches the report of a stream that is not loaded. Such a stream cannot change, and a load discards
-// the cache.
+// storedReport caches the report of a stream that is not loaded. Such a stream cannot change, and a load discards the
+// cache.
 type storedReport struct {
 	id        record.StreamID
 	name      string

@@ -21,8 +21,7 @@ type subscription struct {
 	cancel  func()
 }
 
-// subscribe opens the stream's subjects, its acks and its pulls on this node, and
-// closes subjects that are not the stream's any more.
+// subscribe subscribes to the stream's subjects, acks and pulls, and unsubscribes from subjects that it no longer has.
 func (st *stream) subscribe() error {
 	var order []string
 	want := make(map[string]func(*ports.Msg))
@@ -37,7 +36,7 @@ func (st *stream) subscribe() error {
 			order, want[subject] = append(order, subject), st.onPublish
 		}
 	}
-	// What goes, goes first: two subscriptions that overlap would store a message twice.
+	// Unsubscribe first: two overlapping subscriptions would store a message twice.
 	st.subs = slices.DeleteFunc(st.subs, func(s subscription) bool {
 		unwanted := want[s.subject] == nil
 		if delete(want, s.subject); unwanted {

@@ -34,9 +34,8 @@ type handoff struct {
 	drained chan struct{}
 }
 
-// Transfer runs transfer, which moves the leadership of a group to another node, so that no request falls between
-// the two leaders. It first lets the operations in flight commit. If transfer succeeds, Transfer returns once the
-// successor serves and the open pulls have been ended. If it fails, this node resumes with what arrived meanwhile.
+// Transfer parks new requests of a group, waits for the operations in flight, and then runs transfer. See
+// ingress.Server.Transfer.
 func (mgr *Manager) Transfer(ctx context.Context, group uint32, transfer func(context.Context) error) error {
 	e := mgr.Engine(group)
 	if e == nil || mgr.cfg.AwaitSuccessor == nil {
@@ -67,13 +66,13 @@ func (mgr *Manager) Transfer(ctx context.Context, group uint32, transfer func(co
 	}
 	select {
 	case <-e.released:
-	case <-ctx.Done(): // the leadership has moved; release continues in the background
+	case <-ctx.Done(): // the leadership has moved; finishHandoff continues in the background
 	}
 	return nil
 }
 
-// Claim is called on a new leader by its predecessor, whose term was term. With pulls set, the predecessor promises
-// to account for all open pulls. Claim reports whether this node serves the group in a later term.
+// Claim records whether the leader of an earlier term ends its own pulls, and reports whether this node serves the group
+// in a later term. See ingress.Server.Claim.
 func (mgr *Manager) Claim(group uint32, term uint64, pulls bool) bool { //nolint:revive // flag-parameter: part of the message
 	if pulls {
 		mgr.claims.Store(group, term)
@@ -152,7 +151,7 @@ func (e *Engine) takePulls() pullwatch.OpenPulls {
 	return pulls
 }
 
-// stopForHandoff ends the term's own work and leaves the subscriptions to release.
+// stopForHandoff ends the term's own work and leaves the subscriptions to finishHandoff.
 func (e *Engine) stopForHandoff() {
 	for _, ev := range append(e.takeWaiting(), e.q.take(nil)...) {
 		switch {
@@ -195,7 +194,7 @@ func (e *Engine) finishHandoff(pulls pullwatch.OpenPulls) {
 			pulls.Add(ev.stream.account, ev.msg.Reply, &q)
 		case evAPI:
 			mgr.Held.Hold(ev.call)
-		default: // belongs to the term
+		default: // internal events of the term that has ended
 		}
 	}
 	publishes = passPublishes(ctx, e, publishes)
@@ -264,11 +263,8 @@ func passPublishes(ctx context.Context, e *Engine, publishes []handover.Publish)
 	return publishes[n:]
 }
 
-// Settle takes no more publishes in and returns when every one that came before has
-// its answer, or when ctx ends. It comes before a planned end of the terms: what is
-// on its way then gets its PubAck, not "outcome unknown". Publishers find no
-// responders until another node leads, and try again. Acks, pulls and requests are
-// served until the terms end.
+// Settle stops accepting publishes in every group, and waits for the replies to those already received or until ctx ends.
+// See ingress.Server.Settle.
 func (mgr *Manager) Settle(ctx context.Context) {
 	mgr.mu.RLock()
 	engines := make([]*Engine, 0, len(mgr.mu.engines))
@@ -292,15 +288,15 @@ func (e *Engine) drainPublishes(ctx context.Context) {
 			if !st.subscribed.Load() {
 				continue
 			}
-			if err := st.subscribe(); err != nil { // closes the subjects that a muted engine does not serve
+			if err := st.subscribe(); err != nil { // a draining engine wants no stream subjects
 				e.retryStepLater(st, "cannot unsubscribe from the subjects of a stream", err)
 			}
 		}
 		e.tasks.Go(func() {
 			for _, a := range e.mgr.Accounts.All() {
-				_ = a.Conn.Flush(e.ctx) // one that is down has sent nothing
+				_ = a.Conn.Flush(e.ctx) // a connection that is down has nothing in transit
 			}
-			// What the server had sent is in the queue, before this.
+			// This event follows every message that the hub had sent.
 			e.q.push(event{kind: evRun, fn: func(e *Engine) { e.idle = done }})
 		})
 	}})
@@ -311,7 +307,7 @@ func (e *Engine) drainPublishes(ctx context.Context) {
 	}
 }
 
-// notifyIfIdle tells who waits for it that no operation is open any more.
+// notifyIfIdle wakes drainPublishes once no operation is open.
 func (e *Engine) notifyIfIdle() {
 	if e.idle != nil && e.isIdle() {
 		close(e.idle)

@@ -58,9 +58,9 @@ func (mgr *Manager) WakeWorkers(group uint32, page []byte) error {
 	}
 }
 
-// wakeAfterLeaderChange ends the pulls that were lost with a crashed leader or sent while there was none. It runs once per
-// term, after the subscriptions are in place: the statuses follow them on each route, so the new pulls reach this node.
-// known is engine.directory as of those subscriptions.
+// wakeAfterLeaderChange ends the pulls that were lost with a crashed leader or sent while there was none. It runs once
+// per term, after the subscriptions are in place: the statuses follow them on each route, so the new pulls reach this
+// node. known is the dirPosition at the time of those subscriptions.
 func (e *Engine) wakeAfterLeaderChange(known int) {
 	mgr := e.mgr
 	if mgr.cfg.CollectWorkers == nil {
@@ -83,7 +83,7 @@ func (e *Engine) wakeAfterLeaderChange(known int) {
 	e.woken.Store(scope.Sleep(e.ctx, time.Until(collected)))
 }
 
-// collectWorkers starts to wake the workers of all nodes. It returns when those that are alive will have reported.
+// collectWorkers starts to wake the workers of all nodes. It returns the time by which the live nodes will have reported.
 func (e *Engine) collectWorkers() time.Time {
 	woken := make(wokenInboxes)
 	e.tasks.Go(func() {
@@ -167,8 +167,7 @@ func (e *Engine) extendWindows() {
 	}
 }
 
-// Reattached is called when an account has a new uplink, which was dialed at the given time. Pulls, deliveries and acks
-// were lost with the old one, but workers on other servers noticed nothing, so each group that this node leads wakes them.
+// Reattached wakes the workers behind an account's new uplink in every led group. See ingress.Server.Reattached.
 func (mgr *Manager) Reattached(account string, dialed time.Time) {
 	if mgr.cfg.CollectWorkers == nil {
 		return
