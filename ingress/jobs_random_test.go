@@ -3,6 +3,7 @@ package ingress
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -27,6 +28,9 @@ type jobWorkers struct {
 	last    map[string]uint64 // the job delivered last, by subject
 	running []sent
 	fence   uint64 // the last consumer sequence
+
+	history bool // jobs have IDs, results, errors and progress
+	ids     int
 }
 
 // observe checks what the node has sent since the last call.
@@ -70,10 +74,43 @@ func (w *jobWorkers) finish(payload string) {
 	i := w.rng.IntN(len(w.running))
 	job := w.running[i]
 	w.running = slices.Delete(w.running, i, i+1)
-	if tok, _ := jsapi.ParseAckReply(job.reply); payload == "+ACK" {
+	tok, _ := jsapi.ParseAckReply(job.reply)
+	if payload == "+ACK" {
 		w.done[tok.StreamSeq] = true
 	}
-	w.n.ack(job.reply, payload)
+	if !w.history {
+		w.n.ack(job.reply, payload)
+		return
+	}
+	own := fmt.Sprint("job ", tok.StreamSeq)
+	if progress := progressOf(job); progress != "" && progress != own {
+		w.t.Fatalf("%s has the progress %q", job.reply, progress)
+	}
+	w.n.send(job.reply, header(jsapi.HdrJobProgress, own), payload+" "+own)
+}
+
+// checkRecords checks that each job of a drained queue has one record with its own result, errors and progress.
+func (w *jobWorkers) checkRecords() {
+	count, ids := map[uint64]int{}, map[string]bool{}
+	records := w.n.records()
+	for _, info := range records {
+		own := fmt.Sprint("job ", info.Seq)
+		foreign := slices.ContainsFunc(info.Errors, func(e jsapi.JobError) bool { return e.Reason == "nak" && e.Text != own })
+		if count[info.Seq]++; count[info.Seq] > 1 || ids[info.ID] || foreign || info.Progress != "" && info.Progress != own ||
+			(info.State == jsapi.JobDone) != (string(info.Result) == own) {
+			w.t.Errorf("record %d of its job: %+v", count[info.Seq], info)
+		}
+		ids[info.ID] = true
+	}
+	for seq := uint64(1); seq <= w.n.state().LastSeq; seq++ {
+		if count[seq] == 0 {
+			w.t.Errorf("job %d has no record", seq)
+		}
+	}
+	w.n.wantHistoryRows(2 * len(records))
+	w.n.call("STREAM.PURGE.H", fmt.Sprintf(`{"seq":%d}`, len(records)/2+2))
+	w.n.call("STREAM.PURGE.H", `{"filter":">"}`)
+	w.n.wantHistoryRows(0)
 }
 
 func (w *jobWorkers) step() {
@@ -81,8 +118,11 @@ func (w *jobWorkers) step() {
 	switch op := w.rng.IntN(100); {
 	case op < 20:
 		subject := fmt.Sprintf("s.%d.%d", w.rng.IntN(3), w.rng.IntN(4))
-		h := header(jobs.HdrPriority, strconv.Itoa(w.rng.IntN(3)), jobs.HdrDelay, fmt.Sprint(w.rng.IntN(3)*20, "ms"))
-		w.asked[n.publish(subject, h, "x")] = subject
+		kv := []string{jobs.HdrPriority, strconv.Itoa(w.rng.IntN(3)), jobs.HdrDelay, fmt.Sprint(w.rng.IntN(3)*20, "ms")}
+		if w.ids++; w.history {
+			kv = append(kv, jsapi.HdrJobID, strconv.Itoa(w.ids))
+		}
+		w.asked[n.publish(subject, header(kv...), "x")] = subject
 	case op < 35:
 		n.pull("W", fmt.Sprintf(`{"batch":%d,"expires":100000000,"no_wait":%v}`, 1+w.rng.IntN(3), op < 25))
 	case op < 55 && len(w.running) > 0:
@@ -93,6 +133,14 @@ func (w *jobWorkers) step() {
 		seq := n.seqs(w.running)[0]
 		w.done[seq] = true
 		n.send("$JS.API.STREAM.MSG.DELETE.S", "", fmt.Sprintf(`{"seq":%d}`, seq))
+	case op == 62 && w.history:
+		for subject, seqs := range w.open {
+			for _, seq := range seqs {
+				w.done[seq] = w.done[seq] || subject[2] == '0'
+			}
+		}
+		maps.DeleteFunc(w.asked, func(_, subject string) bool { return subject[2] == '0' })
+		n.send("$JS.API.STREAM.PURGE.S", "", `{"filter":"s.0.*"}`)
 	case op == 62 && w.rng.IntN(3) == 0:
 		clear(w.asked)
 		clear(w.open)
@@ -115,18 +163,24 @@ func (w *jobWorkers) step() {
 
 func TestKeysAndCapsHoldThroughRebuildsAndFailovers(t *testing.T) {
 	t.Parallel()
-	seeds := uint64(3)
+	seeds := uint64(6)
 	if os.Getenv("SOAK") != "" {
-		seeds = 100
+		seeds = 200
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.jobQueue(nil, m{jsapi.MetaKeyFrom: "subject", jsapi.MetaTenantToken: "2"})
+				metadata, history := m{jsapi.MetaKeyFrom: "subject", jsapi.MetaTenantToken: "2"}, seed%2 == 1
+				if history {
+					metadata[jsapi.MetaHistory] = "H"
+				}
+				if n.jobQueue(nil, metadata); history {
+					n.setHistory("CREATE", nil)
+				}
 				n.consumer("W", m{"ack_wait": time.Minute, "metadata": m{jsapi.MetaTenantMaxRunning: "2", jsapi.MetaRetryMax: "20ms"}})
 				w := &jobWorkers{
-					t: t, n: n, rng: rand.New(rand.NewPCG(seed, 0)),
+					t: t, n: n, rng: rand.New(rand.NewPCG(seed/2, 0)), history: history,
 					asked: map[string]string{}, open: map[string][]uint64{}, done: map[uint64]bool{}, last: map[string]uint64{},
 				}
 				drain := func() {
@@ -158,6 +212,9 @@ func TestKeysAndCapsHoldThroughRebuildsAndFailovers(t *testing.T) {
 				}
 				n.wantCounts(jsapi.JobCounts{})
 				n.wantJobRows(1)
+				if history {
+					w.checkRecords()
+				}
 			})
 		})
 	}

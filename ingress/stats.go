@@ -72,6 +72,10 @@ func (s *Server) Firings() (stored, duplicate, rejected uint64) {
 	return s.engines.Firings()
 }
 
+// JobRecordsDropped returns how many jobs ended under this node's leadership without the record that their queue's
+// history stream should have taken.
+func (s *Server) JobRecordsDropped() uint64 { return s.engines.RecordsDropped() }
+
 // UnservedSubjects describes each stream led by this node that has a subject which cannot be subscribed.
 func (s *Server) UnservedSubjects() []string {
 	return s.engines.UnservedSubjects()

@@ -9,10 +9,10 @@ import (
 )
 
 func queueKeys() []string {
-	return []string{MetaJobs, MetaKeyFrom, MetaTenantToken, MetaMaxPriority, MetaDeadLetter}
+	return []string{MetaJobs, MetaKeyFrom, MetaTenantToken, MetaMaxPriority, MetaDeadLetter, MetaHistory}
 }
 
-func jobStreamKeys() []string { return append(queueKeys(), MetaDeadLetterFor) }
+func jobStreamKeys() []string { return append(queueKeys(), MetaDeadLetterFor, MetaHistoryFor) }
 
 func jobConsumerKeys() []string {
 	return []string{MetaRetryBase, MetaRetryMax, MetaTenantMaxRunning, MetaRate}
@@ -96,7 +96,7 @@ func firstBroken(subject string, rules []rule) *Error {
 	return nil
 }
 
-// jobs validates the metadata of job queues and dead-letter streams, and the settings that it rules out.
+// jobs validates the metadata of job queues and their paired streams, and the settings that it rules out.
 func (c *streamCheck) jobs() *Error {
 	cfg := c.cfg
 	if err := lowerJobKeys("stream", cfg.Metadata, c.env.StoredMetadata, jobStreamKeys()); err != nil {
@@ -114,6 +114,9 @@ func (c *streamCheck) jobs() *Error {
 				"stream metadata %q: accepted only on a job queue, which is created with %s=true", key, MetaJobs))
 		}
 	}
+	if cfg.HistoryFor() != "" {
+		return checkHistoryStream(cfg)
+	}
 	if cfg.DeadLetterFor() != "" {
 		return checkDeadLetterStream(cfg)
 	}
@@ -123,26 +126,44 @@ func (c *streamCheck) jobs() *Error {
 func checkJobQueue(cfg *StreamConfig) *Error {
 	return firstBroken("a job queue ("+MetaJobs+")", []rule{
 		{cfg.DeadLetterFor() != "", "can not be a dead-letter stream (" + MetaDeadLetterFor + ")"},
+		{cfg.HistoryFor() != "", "can not be a history stream (" + MetaHistoryFor + ")"},
 		{cfg.Retention != WorkQueuePolicy, "needs retention workqueue"},
 		{cfg.Mirror != nil, "can not have a mirror"},
 		{len(cfg.Sources) > 0, "can not have sources"},
 		{cfg.AllowMsgCounter, "can not use allow_msg_counter"},
 		{cfg.DeleteMarkerTTL != 0, "can not use subject_delete_marker_ttl, because workers would get the markers as jobs"},
 		{cfg.Metadata[MetaDeadLetter] == cfg.Name, "needs another stream as its " + MetaDeadLetter},
+		{cfg.History() == cfg.Name, "needs another stream as its " + MetaHistory},
+		{cfg.History() != "" && cfg.History() == cfg.Metadata[MetaDeadLetter], "needs different streams as its " +
+			MetaDeadLetter + " and its " + MetaHistory},
 	})
 }
 
 func checkDeadLetterStream(cfg *StreamConfig) *Error {
-	const (
-		uninterpreted = ", because the headers of dead letters are not interpreted"
-		unpublished   = ", because dead letters keep their subject and are not published"
-	)
-	return firstBroken("a dead-letter stream ("+MetaDeadLetterFor+")", []rule{
+	return firstBroken("a dead-letter stream ("+MetaDeadLetterFor+")", append([]rule{
 		{cfg.DeadLetterFor() == cfg.Name, "must name a job queue, not itself"},
 		{cfg.Retention == InterestPolicy, "needs retention limits or workqueue"},
+		{cfg.MaxMsgSize > 0, "can not have max_msg_size; set it on the job queue"},
+	}, pairedStreamRules(cfg, "dead letters")...))
+}
+
+func checkHistoryStream(cfg *StreamConfig) *Error {
+	return firstBroken("a history stream ("+MetaHistoryFor+")", append([]rule{
+		{cfg.HistoryFor() == cfg.Name, "must name a job queue, not itself"},
+		{cfg.DeadLetterFor() != "", "can not be a dead-letter stream (" + MetaDeadLetterFor + ")"},
+		{cfg.Retention != LimitsPolicy, "needs retention limits"},
+		{cfg.Discard != DiscardOld || cfg.Sealed, "needs discard old and can not be sealed, so that it takes every record"},
+		{cfg.MaxMsgSize > 0, "can not have max_msg_size; use max_bytes"},
+	}, pairedStreamRules(cfg, "records")...))
+}
+
+// pairedStreamRules returns the rules of a stream to which only its job queue writes. contents names its messages.
+func pairedStreamRules(cfg *StreamConfig, contents string) []rule {
+	uninterpreted := ", because the headers of " + contents + " are not interpreted"
+	unpublished := ", because " + contents + " keep their subject and are not published"
+	return []rule{
 		{cfg.Mirror != nil, "can not have a mirror"},
 		{len(cfg.Sources) > 0, "can not have sources"},
-		{cfg.MaxMsgSize > 0, "can not have max_msg_size; set it on the job queue"},
 		{cfg.MaxMsgsPer > 0, "can not have max_msgs_per_subject; use max_msgs or max_bytes"},
 		{cfg.AllowMsgCounter, "can not use allow_msg_counter" + uninterpreted},
 		{cfg.AllowSchedules, "can not use allow_msg_schedules" + uninterpreted},
@@ -150,12 +171,16 @@ func checkDeadLetterStream(cfg *StreamConfig) *Error {
 		{cfg.AllowMsgTTL, "can not use allow_msg_ttl" + uninterpreted + "; use max_age"},
 		{cfg.SubjectTransform != nil, "can not use subject_transform" + unpublished},
 		{cfg.RePublish != nil, "can not use republish" + unpublished},
-	})
+	}
 }
 
 // checkFixedJobKeys rejects an update that adds, changes or drops a key that stored messages depend on.
 func checkFixedJobKeys(old, n *StreamConfig) *Error {
-	for _, key := range []string{MetaJobs, MetaKeyFrom, MetaTenantToken, MetaDeadLetterFor} {
+	fixed := []string{MetaJobs, MetaKeyFrom, MetaTenantToken, MetaDeadLetterFor, MetaHistoryFor}
+	if old.History() != "" {
+		fixed = append(fixed, MetaHistory)
+	}
+	for _, key := range fixed {
 		switch was := old.Metadata[key]; was {
 		case n.Metadata[key]:
 		case "":

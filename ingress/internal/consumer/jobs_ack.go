@@ -191,7 +191,7 @@ func (o *ackOp) Done(*plan.Planner) {
 func (o *ackOp) recall() {
 	st := o.j.q.st
 	ack := jsapi.AckReply{StreamSeq: o.seq, Delivered: o.deliveries, Timestamp: o.published}
-	st.Recall(&ack, func(outcome jobs.Outcome) {
+	st.Recall(&ack, o.finishRecord, func(outcome jobs.Outcome) {
 		st.e.ackBytes -= o.size
 		switch outcome {
 		case jobs.LeaseLost:

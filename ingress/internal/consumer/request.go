@@ -86,7 +86,7 @@ func (st *Set) older(tok *jsapi.AckReply) bool {
 }
 
 // Ack handles an acknowledgement.
-func (st *Set) Ack(subject, reply string, body []byte) {
+func (st *Set) Ack(subject, reply string, header, body []byte) {
 	e := st.e
 	tok, ok := jsapi.ParseAckReply(subject)
 	if !ok {
@@ -107,7 +107,7 @@ func (st *Set) Ack(subject, reply string, body []byte) {
 	}
 	c.used = true
 	if c.jobs != nil {
-		c.jobs.ack(&tok, nil, body, reply)
+		c.jobs.ack(&tok, header, body, reply)
 		return
 	}
 	c.sync(e)

@@ -70,10 +70,13 @@ func (o *moveOp) moveJobs(s *step, dead []Job) (full bool) {
 		if size := plan.StoredSize(m.Subject, header, m.Payload); exceeds(size, target.MaxBytes) {
 			o.waiting = fmt.Sprintf("job %d needs %d bytes, more than max_bytes of dead-letter stream %q",
 				m.Seq, size, target.Name)
-		} else if err := s.move(m, header); err != nil {
+			continue
+		}
+		if err := s.store(m, header); err != nil {
 			o.waiting = fmt.Sprintf("dead-letter stream %q has no room: %s", target.Name, err.Description)
 			return true
 		}
+		o.q.engine.EndJob(job, s.to.Plan().State().LastSeq)
 	}
 	return false
 }

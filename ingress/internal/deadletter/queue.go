@@ -15,6 +15,8 @@ import (
 type Engine interface {
 	// DeadJobs returns up to limit dead jobs in the planned state, oldest first.
 	DeadJobs(limit int) []Job
+	// EndJob removes a dead job from the queue. letter is the sequence of its planned dead letter.
+	EndJob(job *Job, letter uint64)
 	// SetWaiting sets the reason why dead jobs stay in the queue, "" for none.
 	SetWaiting(reason string)
 	// Load starts to load a stream, and reports whether that is still in progress. It is not called during Op.Plan.
@@ -110,18 +112,19 @@ func (s *step) get(seq uint64) *record.Message {
 	return m
 }
 
-// move plans the storing of m with a new header block, and the removal of the original. Quotas are checked as if the
-// original had gone already, so that a full account can still move messages.
-func (s *step) move(m *record.Message, header []byte) *jsapi.Error {
-	source := s.from.Plan()
-	if quota := &s.from.Target.Quota; quota.On() {
+// store plans a copy of m with a new header block, after which the caller removes the original. Quotas are checked as
+// if that had gone already, so that a full account can still move messages.
+func (s *step) store(m *record.Message, header []byte) *jsapi.Error {
+	source, quota := s.from.Plan(), &s.from.Target.Quota
+	if quota.On() {
 		quota.Set(source.State().Bytes - plan.StoredSize(m.Subject, m.Header, m.Payload))
-		defer func() { quota.Set(source.State().Bytes) }()
 	}
 	if err := s.out.Move(s.to.Plan(), m.Subject, header, m.Payload); err != nil {
+		if quota.On() {
+			quota.Set(source.State().Bytes)
+		}
 		return err
 	}
-	source.Remove(m.Seq)
 	s.moved++
 	return nil
 }

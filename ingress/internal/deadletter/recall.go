@@ -15,13 +15,14 @@ const recallWindow = 16 << 10
 
 // Recall handles the ack of a job that has left the queue. If the job died before its worker could finish it, the ack
 // removes its dead letter. done is called once that is applied, and not at all if the term ends first. Its outcome is
-// Finished if the letter was removed, LeaseLost if it must stay, and Unknown if there is none.
-func (q *Queue) Recall(ack *jsapi.AckReply, done func(jobs.Outcome)) {
+// Finished if the letter was removed, LeaseLost if it must stay, and Unknown if there is none. removed is called
+// while the removal is planned.
+func (q *Queue) Recall(ack *jsapi.AckReply, removed func(), done func(jobs.Outcome)) {
 	if q.TargetName() == "" {
 		done(jobs.Unknown)
 		return
 	}
-	q.submit(&recallOp{q: q, ack: *ack, done: done})
+	q.submit(&recallOp{q: q, ack: *ack, removed: removed, done: done})
 }
 
 // letterIndex finds the newest applied letters by the sequences of their jobs. It is filled only when an ack needs it.
@@ -65,9 +66,10 @@ func headerNumber(header []byte, name string) uint64 {
 // recallOp is a Recall. It is submitted again until the index is complete.
 type recallOp struct {
 	plan.OpBase
-	q    *Queue
-	ack  jsapi.AckReply
-	done func(jobs.Outcome)
+	q       *Queue
+	ack     jsapi.AckReply
+	removed func()
+	done    func(jobs.Outcome)
 
 	// What Plan decided.
 	more   bool
@@ -95,6 +97,7 @@ func (o *recallOp) Plan(*plan.Planner) uint64 {
 		o.result = jobs.LeaseLost
 	default:
 		letters.Remove(seq)
+		o.removed()
 		o.result = jobs.Finished
 	}
 	return to.DependsOn()

@@ -161,9 +161,10 @@ func (o *redriveOp) moveLetters(s *step) *jsapi.Error {
 		if err := checkRoom(s.to, m, header); err != nil {
 			return err
 		}
-		if err := s.move(m, header); err != nil {
+		if err := s.store(m, header); err != nil {
 			return err
 		}
+		s.from.Plan().Remove(m.Seq)
 		at.countMoved(s.to.Plan().State().LastSeq)
 	}
 	return nil
@@ -177,7 +178,7 @@ func accepts(queue *leader.Stream, m *record.Message, header []byte) bool {
 		return false
 	}
 	duplicateOf, err := queue.Target.CheckJob(queue.Plan(), m.Subject, header, m.Payload)
-	return duplicateOf == 0 && err == nil
+	return duplicateOf == 0 && err == nil && !queue.Target.HoldsID(queue.Plan(), m.Subject, header)
 }
 
 // storesSubject reports whether a subject is one of the stream's, or starts like the results of its transform.

@@ -15,12 +15,14 @@ import (
 
 // rejectPublishes returns the error that every publish to a stream gets, or nil if the stream accepts publishes.
 func rejectPublishes(cfg *jsapi.StreamConfig) *jsapi.Error {
-	if cfg.DeadLetterFor() == "" {
-		return nil
+	const text = "a %s stream (%s) accepts no publishes; publish to its job queue %q"
+	if queue := cfg.DeadLetterFor(); queue != "" {
+		return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(text, "dead-letter", jsapi.MetaDeadLetterFor, queue))
 	}
-	return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(
-		"a dead-letter stream (%s) accepts no publishes; publish to its job queue %q",
-		jsapi.MetaDeadLetterFor, cfg.DeadLetterFor()))
+	if queue := cfg.HistoryFor(); queue != "" {
+		return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(text, "history", jsapi.MetaHistoryFor, queue))
+	}
+	return nil
 }
 
 // deadLetters returns the dead-letter handling of a stream whose description is loaded.
@@ -31,8 +33,8 @@ func (st *stream) deadLetters() *deadletter.Queue {
 	return st.dead
 }
 
-func (st *stream) recallDeadLetter(ack *jsapi.AckReply, done func(jobs.Outcome)) {
-	st.deadLetters().Recall(ack, done)
+func (st *stream) recallDeadLetter(ack *jsapi.AckReply, removed func(), done func(jobs.Outcome)) {
+	st.deadLetters().Recall(ack, removed, done)
 }
 
 func (e *Engine) redriveDeadLetters(st *stream, c *request.Call, ac *api.Call) {
@@ -69,6 +71,10 @@ func (d deadLetterEngine) DeadJobs(limit int) (dead []deadletter.Job) {
 		})
 	}
 	return dead
+}
+
+func (d deadLetterEngine) EndJob(job *deadletter.Job, letter uint64) {
+	d.st.consumers.EndDeadJob(job.Seq, job.Reason, letter)
 }
 
 func (d deadLetterEngine) SetWaiting(reason string) { d.st.consumers.DeadWaitingFor = reason }

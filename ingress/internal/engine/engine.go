@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/direct"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
+	"github.com/holdfast-mq/holdfast/ingress/internal/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/internal/metaapi"
@@ -88,7 +89,8 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term,
 	e.Features, e.reporter, e.handover = mgr.cfg.FeatureLevel, newReporter(), newHandover(e)
 	e.runner = maintenance.NewRunner(e.Group, func() bool { return mgr.cfg.AgesTrusted == nil || mgr.cfg.AgesTrusted(group) }, &mgr.counts.firings)
 	e.consumers = consumer.NewScheduler(e.Group, consumer.Config{
-		Pacer: mgr.Pacer, AskReceived: e.askReceived,
+		History: history.Env{Find: e.findHistory, Dropped: &mgr.counts.recordsDropped},
+		Pacer:   mgr.Pacer, AskReceived: e.askReceived,
 		Version: mgr.cfg.Version, Closing: mgr.closing.Load, Deliveries: &mgr.counts.deliveries,
 		Cluster: func() *jsapi.ClusterInfo { return metaapi.Clustered(mgr.Rules.Cluster(group)) },
 	})
@@ -313,6 +315,9 @@ func (e *Engine) Rebuilt() {
 		st.consumers.Unhush()
 		if st.loaded {
 			st.reportSize(st.Plan())
+			if st.isHistory() {
+				st.tasks.ForgetAgeRow()
+			}
 		}
 		if st.ChangedAt > e.Planner.AppliedTick() {
 			st.ChangedAt = 0

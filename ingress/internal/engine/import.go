@@ -85,6 +85,8 @@ func (o *importOp) check(s *plan.Stream) *jsapi.Error {
 		text = "the stream has had a publish, and an import is accepted only before the first one"
 	case cfg.DeadLetterFor() != "":
 		text = "a dead-letter stream accepts no import"
+	case cfg.HistoryFor() != "":
+		text = "a history stream accepts no import"
 	case !o.st.consumers.Empty():
 		text = `the stream has consumers; delete them before the import with "nats consumer rm"`
 	case cfg.IsJobQueue():

@@ -53,11 +53,15 @@ func (e *Engine) loadStream(st *stream) bool {
 // loadStep continues a load and reports whether it has ended, in success or not.
 func (e *Engine) loadStep(st *stream) bool {
 	l := st.loading
-	if st.Gone || st.applied == nil && !e.loadDescription(st) {
+	if st.Gone || st.loaded || st.applied == nil && !e.loadDescription(st) {
 		return true
 	}
 	if !l.read {
-		rows, err := consumer.ReadRows(e.Store, st.Row.ID, inlineRows)
+		budget := inlineRows
+		if st.isHistory() { // see loadHistory
+			budget = math.MaxInt
+		}
+		rows, err := consumer.ReadRows(e.Store, st.Row.ID, budget)
 		if errors.Is(err, consumer.ErrTooManyRows) {
 			e.readInBackground(st)
 			return false
@@ -68,7 +72,10 @@ func (e *Engine) loadStep(st *stream) bool {
 		}
 		l.read, l.rows = true, rows
 	}
-	if l.rows = st.consumers.Load(l.rows); len(l.rows) > 0 {
+	for l.rows = st.consumers.Load(l.rows); len(l.rows) > 0 && st.isHistory(); {
+		l.rows = st.consumers.Load(l.rows)
+	}
+	if len(l.rows) > 0 {
 		e.loader.next = append(e.loader.next, st)
 		return false
 	}
@@ -99,6 +106,7 @@ func (e *Engine) loadDescription(st *stream) bool {
 	st.consumers.Recall = st.recallDeadLetter
 	st.useDescription(d)
 	st.applied = d
+	e.loadHistory(st, d.Config)
 	return true
 }
 
@@ -267,8 +275,8 @@ func (e *Engine) preloadStream(st *stream) {
 // write after which that is so.
 func (st *stream) Quiesce() bool {
 	changing := st.Gone || st.busy || len(st.deleting) > 0 || st.Row.Phase != record.StreamLive || st.Row.Request != nil
-	// Dead jobs are moved and redriven between two loaded streams. The parts of an import exist only in memory.
-	pinned := st.Config().IsJobQueue() || st.Config().DeadLetterFor() != "" || st.Target.Import.Open()
+	// Dead jobs and records move between loaded streams. The parts of an import exist only in memory.
+	pinned := st.Config().IsJobQueue() || st.Config().DeadLetterFor() != "" || st.isHistory() || st.Target.Import.Open()
 	return !changing && !pinned && st.Settled() && !st.e.gets.Serving(&st.Stream) && st.tasks.Idle() &&
 		st.consumers.Quiesce()
 }

@@ -209,7 +209,7 @@ func (mgr *Manager) allowsIDGenerations() bool {
 // counters are counted where the event happens.
 type counters struct {
 	publishes, answers, deliveries, acks, pulls atomic.Uint64
-	unknownHeaders, unloads                     atomic.Uint64
+	unknownHeaders, unloads, recordsDropped     atomic.Uint64
 	firings                                     maintenance.Firings
 }
 

@@ -50,7 +50,7 @@ func (e *Engine) handleAck(ev *event) {
 		return // not acknowledged: the client asks again, or the message comes again
 	}
 	if !st.consumers.FlowReply(m.Subject, m.Reply, m.Header) {
-		st.consumers.Ack(m.Subject, m.Reply, m.Data)
+		st.consumers.Ack(m.Subject, m.Reply, m.Header, m.Data)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
 	"github.com/holdfast-mq/holdfast/ingress/internal/deadletter"
+	"github.com/holdfast-mq/holdfast/ingress/internal/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
@@ -73,6 +74,9 @@ func (st *stream) useDescription(d *plan.StreamDescription) {
 	st.consumers.UseJobs()
 	if s := st.Plan(); s != nil {
 		s.SetTimerRule(publish.TimerRule(d.Config))
+		if st.isHistory() {
+			history.Index(s)
+		}
 	}
 }
 

@@ -31,6 +31,9 @@ func (e *Engine) updateStream(st *stream, c *request.Call, ac *api.Call) {
 	if bad == nil {
 		bad = st.consumers.CheckSubjects(cfg.Subjects)
 	}
+	if bad == nil {
+		e.loadHistory(st, cfg)
+	}
 	switch {
 	case bad != nil:
 		st.SubmitCall(&rejectOp{st: st, ac: ac, err: bad}, ac)
@@ -70,6 +73,7 @@ func (e *Engine) finishUpdate(st *stream) {
 		e.retryStepLater(st, "cannot read a stream update from the directory", err)
 		return
 	}
+	e.loadHistory(st, &cfg)
 	ac := e.mgr.Clock.RowCall(st.account, &st.Row, jsapi.VerbStreamUpdate)
 	st.Submit(&updateOp{st: st, cfg: &cfg, ac: ac, reserved: true})
 }

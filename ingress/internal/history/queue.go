@@ -110,8 +110,6 @@ func (q *Queue) append(info *jsapi.JobInfo, id jobs.Name) bool {
 	case to == nil:
 		return q.drop(fmt.Sprintf("the stream is missing; create it with the metadata %s=%s",
 			jsapi.MetaHistoryFor, q.st.Row.Name))
-	case to.Config().Sealed:
-		return q.drop("the stream is sealed")
 	case len(subject) > record.MaxSubject:
 		return q.drop("the job's subject is too long")
 	}

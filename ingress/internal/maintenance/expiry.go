@@ -26,6 +26,9 @@ func (t *Tasks) ResumeAge(s *plan.Stream) {
 	t.Age(s, 0)
 }
 
+// ForgetAgeRow is called after a rebuild if the operations that store messages do not plan their due row again.
+func (t *Tasks) ForgetAgeRow() { t.ageDue = 0 }
+
 // watchAge keeps the timer of max_age on the oldest message, and a due row behind
 // it so that the next leader comes back to a stream that nobody touches.
 func (t *Tasks) watchAge() {

@@ -41,6 +41,11 @@ func (s *Service) createStream(ctx context.Context, c *request.Call, ac *api.Cal
 		ac.Error(e)
 		return
 	}
+	partner, e := s.cfg.Rules.partnerOf(c.Account.Name, cfg)
+	if e != nil {
+		ac.Error(e)
+		return
+	}
 	row := record.StreamRow{
 		Group: group, Account: c.Account.Name, Name: cfg.Name, Subjects: cfg.Subjects,
 		Request: &record.Request{
@@ -48,7 +53,7 @@ func (s *Service) createStream(ctx context.Context, c *request.Call, ac *api.Cal
 			Deadline: s.cfg.Clock.Deadline(time.Now()),
 		},
 	}
-	err := retryAdmission(ctx, func() error { return s.cfg.Dir.Reserve(ctx, row, partnerOf(cfg)) })
+	err := retryAdmission(ctx, func() error { return s.cfg.Dir.Reserve(ctx, row, partner) })
 	switch {
 	case err == nil:
 		return // the group's leader answers

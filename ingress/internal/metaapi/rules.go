@@ -111,7 +111,7 @@ func (r *Rules) PrepareUpdate(
 		bad = r.checkPlacement(row.Group, old.Placement, cfg.Placement)
 	}
 	if bad == nil {
-		bad = r.checkPartner(row, old, cfg)
+		bad = r.checkNewPartners(row, old, cfg)
 	}
 	return cfg, bad
 }
@@ -154,6 +154,8 @@ func (r *Rules) checkFeatures(cfg *jsapi.StreamConfig) *jsapi.Error {
 		level int
 		name  string
 	}{
+		{cfg.History() != "", jsapi.JobControlLevel, "job history (" + jsapi.MetaHistory + ")"},
+		{cfg.HistoryFor() != "", jsapi.JobControlLevel, "a history stream (" + jsapi.MetaHistoryFor + ")"},
 		{cfg.IsJobQueue(), 3, "a job queue (" + jsapi.MetaJobs + ")"},
 		{cfg.DeadLetterFor() != "", 3, "a dead-letter stream (" + jsapi.MetaDeadLetterFor + ")"},
 		{cfg.AllowSchedules, 3, "allow_msg_schedules"},
@@ -182,28 +184,6 @@ func (r *Rules) checkPlacement(group uint32, old, p *jsapi.Placement) *jsapi.Err
 	}
 	return jsapi.ErrInvalidConfig("placement is not supported by this version of Holdfast: " +
 		"every node stores every stream; remove the cluster and the tags")
-}
-
-// partnerOf returns the name of the stream that a job queue or a dead-letter stream must share a group with.
-func partnerOf(cfg *jsapi.StreamConfig) string {
-	if q := cfg.JobQueue(); q != nil {
-		return q.DeadLetter
-	}
-	return cfg.DeadLetterFor()
-}
-
-// checkPartner rejects an update that names a dead-letter stream in another group.
-func (r *Rules) checkPartner(row *record.StreamRow, old, cfg *jsapi.StreamConfig) *jsapi.Error {
-	name := partnerOf(cfg)
-	if name == "" || name == partnerOf(old) {
-		return nil
-	}
-	if partner, version := r.Dir.Row(row.Account, name); version == 0 || partner.Group == row.Group {
-		return nil
-	}
-	return jsapi.ErrInvalidConfig(fmt.Sprintf("stream metadata %q: stream %q is in another Raft group, accepted is a "+
-		"stream that was created after the queue with the metadata %s=%s",
-		jsapi.MetaDeadLetter, name, jsapi.MetaDeadLetterFor, row.Name))
 }
 
 // CheckSubjects returns the first reason why one of the subjects cannot be subscribed.

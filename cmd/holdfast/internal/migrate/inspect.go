@@ -90,8 +90,8 @@ func (r *run) inspect(ctx context.Context, name string) (*stream, error) {
 	}
 	s.adaptConfig()
 	switch {
-	case s.config.IsJobQueue() || s.config.DeadLetterFor() != "":
-		s.problem(`job queues and dead-letter streams are not imported; use "holdfast backup"`)
+	case s.config.IsJobQueue() || s.config.DeadLetterFor() != "" || s.config.HistoryFor() != "":
+		s.problem(`job queues and their dead-letter and history streams are not imported; use "holdfast backup"`)
 		return s, nil
 	case slices.Contains(r.JobQueue, name):
 		s.makeJobQueue()

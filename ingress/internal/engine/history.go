@@ -1,0 +1,56 @@
+package engine
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// A job can end in any operation of its queue, and its record goes into the same envelope. A history stream is therefore
+// loaded with its queue, in one step, and stays loaded.
+
+// loadHistory loads the history stream that a configuration of st names. It must not be called during Op.Plan.
+func (e *Engine) loadHistory(st *stream, cfg *jsapi.StreamConfig) {
+	key := directory.Key{Account: st.Row.Account, Name: cfg.History()}
+	if key.Name == "" {
+		return
+	}
+	if e.byName[key] == nil { // a new leader takes over the rows one by one
+		if row, ok := e.mgr.Dir.Cached(key); ok && e.ownsRow(&row) {
+			e.applyRow(key, &row, true)
+		}
+	}
+	h := e.findSibling(st, key.Name)
+	if h == nil || h.applied != nil {
+		return
+	}
+	if h.loading == nil {
+		h.loading = &loading{}
+		e.loader.next = append(e.loader.next, h) // which also completes the load of a stream that is not a history
+	}
+	if e.loadDescription(h) && h.isHistory() {
+		e.loadStep(h)
+	}
+}
+
+// isHistory reports whether a stream whose description is loaded is a history stream.
+func (st *stream) isHistory() bool { return st.Config().HistoryFor() != "" }
+
+// findHistory implements history.Env.Find. It accepts a stream whose creation this node has not yet seen completed.
+func (e *Engine) findHistory(queue *leader.Stream, name string) *leader.Stream {
+	h := e.byName[directory.Key{Account: queue.Row.Account, Name: name}]
+	switch {
+	case h == nil || h.Gone || h.Row.Phase == record.StreamDeleting:
+		return nil
+	case !h.loaded:
+		if h.loading == nil && h.Row.Phase == record.StreamLive { // its row reached this node after the queue had loaded
+			e.Post(func() { e.loadStream(h) })
+		}
+		return nil
+	}
+	return &h.Stream
+}
+
+// RecordsDropped returns how many records of jobs the engines could not store.
+func (mgr *Manager) RecordsDropped() uint64 { return mgr.counts.recordsDropped.Load() }
