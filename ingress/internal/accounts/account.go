@@ -35,16 +35,17 @@ func (a *Account) Open(hub ports.Hub) error {
 	return err
 }
 
-// lastRequests bounds how long a connection that ends is read for what was sent to it.
+// lastRequests bounds the wait for messages in flight on a connection that is closing.
 const lastRequests = 500 * time.Millisecond
 
 // Flush returns when the handlers have received what the server had sent, or after lastRequests.
 func (a *Account) Flush() {
 	ctx, cancel := context.WithTimeout(a.set.scope.Ctx, lastRequests)
 	defer cancel()
-	_ = a.Conn.Flush(ctx) // one that is down has sent nothing
+	_ = a.Conn.Flush(ctx) // a connection that is down has nothing in flight
 }
 
+// ConnStatus returns the state of the client connection, and false if the connection does not report one.
 func (a *Account) ConnStatus() (conn.Status, bool) {
 	c, ok := a.Conn.(interface{ Status() conn.Status })
 	if !ok {

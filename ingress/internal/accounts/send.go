@@ -16,14 +16,13 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/link"
 )
 
-// Send sends what stays true, whoever leads when it arrives: a committed fact, or that
-// something is not known. What can not be sent is logged: its receiver times out.
+// Send sends a message that stays true under any leader: a committed result, or that a result is unknown. A failure is
+// logged, and the receiver times out.
 func (a *Account) Send(subject string, header, body []byte) {
 	a.Post(&ports.Outgoing{Subject: subject, Header: header, Body: body})
 }
 
-// SendFenced sends what only a leader may say. The caller has just checked that this
-// node leads; the message leaves now or never.
+// SendFenced sends a message that only a leader may send, now or never. The caller has just checked its lease.
 func (a *Account) SendFenced(subject string, header, body []byte) {
 	a.Post(&ports.Outgoing{Subject: subject, Header: header, Body: body, Fenced: true})
 }
@@ -33,7 +32,7 @@ func (a *Account) RequestFenced(subject, reply string, header []byte) {
 	a.Post(&ports.Outgoing{Subject: subject, Reply: reply, Header: header, Fenced: true})
 }
 
-// Post says whether the link took the message.
+// Post sends a message and reports whether the link accepted it.
 func (a *Account) Post(m *ports.Outgoing) bool {
 	if m.Subject == "" {
 		return true

@@ -70,7 +70,7 @@ func (s *Service) listPage(ac *api.Call, c *request.Call, limit int) ([]record.S
 	return rows, page, true
 }
 
-// awaitReplicas waits until this replica shows what each group of the rows has applied.
+// awaitReplicas waits until this node's replicas have caught up with the leaders of the rows' groups.
 func (s *Service) awaitReplicas(ctx context.Context, rows []record.StreamRow) error {
 	if s.cfg.ReadIndex == nil {
 		return nil
@@ -88,7 +88,7 @@ func (s *Service) awaitReplicas(ctx context.Context, rows []record.StreamRow) er
 	return nil
 }
 
-// StoredView is a stream as this node's replica of its group has it.
+// StoredView reads a stream from this node's replica of its group.
 func (s *Service) StoredView(r record.StreamRow) (*api.View, error) {
 	store := s.cfg.Read(r.Group)
 	b, state, err := store.Stream(r.ID)

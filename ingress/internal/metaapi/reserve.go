@@ -16,8 +16,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// createStream reserves name and subjects; the leader of the group stores the
-// stream and answers. A stream that lives by then is answered by its group.
+// createStream reserves the name and subjects. The group's leader then stores the stream and replies.
 func (s *Service) createStream(ctx context.Context, c *request.Call, ac *api.Call) {
 	group := s.cfg.Dir.Emptiest(s.cfg.Groups)
 	cfg, e := api.PrepareCreate(ac, s.cfg.Rules.createEnv(c.Account.Name, group))
@@ -58,7 +57,7 @@ func (s *Service) createStream(ctx context.Context, c *request.Call, ac *api.Cal
 	case err == nil:
 		return // the group's leader answers
 	case errors.Is(err, directory.ErrNameTaken):
-		s.awaitNameSettled(ctx, c, ac)
+		s.awaitLiveOrGone(ctx, c, ac)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		if !s.isReserved(&row) {
 			ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
@@ -74,16 +73,15 @@ func (s *Service) createStream(ctx context.Context, c *request.Call, ac *api.Cal
 	}
 }
 
-// isReserved says that a row holds the request of want: whoever leads its group answers.
+// isReserved reports whether the stream's row holds the request of want, in which case the group's leader replies.
 func (s *Service) isReserved(want *record.StreamRow) bool {
 	row, version := s.cfg.Dir.Row(want.Account, want.Name)
 	return version != 0 && row.Request != nil && row.Request.Reply == want.Request.Reply
 }
 
-// awaitNameSettled waits until the row of a name is live or gone, then judges the create
-// again. The group's leader, which may be another node, was not asked: the answer
-// comes from this node's replica.
-func (s *Service) awaitNameSettled(ctx context.Context, c *request.Call, ac *api.Call) {
+// awaitLiveOrGone waits until the row of a name is live or gone, then checks the create again. The group's leader did not
+// take the request, so the reply comes from this node's replica.
+func (s *Service) awaitLiveOrGone(ctx context.Context, c *request.Call, ac *api.Call) {
 	for {
 		changed := s.cfg.Meta.Changed()
 		row, version := s.cfg.Dir.Row(c.Account.Name, c.Req.Stream)
@@ -104,7 +102,7 @@ func (s *Service) awaitNameSettled(ctx context.Context, c *request.Call, ac *api
 	}
 }
 
-// answerExisting answers a create of a stream that lives, from this node's replica of its group.
+// answerExisting replies to a create of an existing stream, from this node's replica of its group.
 func (s *Service) answerExisting(ctx context.Context, ac *api.Call, row record.StreamRow) {
 	err := s.awaitReplicas(ctx, []record.StreamRow{row})
 	var v *api.View
@@ -127,7 +125,7 @@ func encodeConfig(cfg *jsapi.StreamConfig) []byte {
 	return b
 }
 
-// errUpdating: another update of the stream's subjects is not finished.
+// errUpdating means that another update of the stream's subjects is in progress.
 var errUpdating = errors.New("subjects are being updated")
 
 // ReserveUpdate puts the request of an update and its subjects into the stream's row.
@@ -167,7 +165,7 @@ func (s *Service) ReserveUpdate(
 		var je *jsapi.Error
 		switch {
 		case err == nil:
-			return // the group's leader goes on
+			return // the group's leader finishes the update
 		case errors.As(err, &je):
 			ac.Error(je)
 			return

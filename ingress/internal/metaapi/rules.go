@@ -38,7 +38,7 @@ func (r *Rules) Voters(group uint32) int {
 	return max(r.CountVoters(group), 1)
 }
 
-// Cluster describes who holds a group.
+// Cluster describes the leader and replicas of a group.
 func (r *Rules) Cluster(group uint32) *jsapi.ClusterInfo {
 	if r.DescribeCluster != nil {
 		return r.DescribeCluster(group)
@@ -116,8 +116,7 @@ func (r *Rules) PrepareUpdate(
 	return cfg, bad
 }
 
-// AnswerCreate answers a STREAM.CREATE of a name that lives: the same configuration
-// is a success, another one is not.
+// AnswerCreate replies to a STREAM.CREATE of an existing stream. It succeeds only if the configuration is the same.
 func (r *Rules) AnswerCreate(ac *api.Call, v *api.View, row *record.StreamRow, now time.Time) {
 	env := r.accountEnv(row.Account, row.Group)
 	env.StoredMetadata = v.Config.Metadata

@@ -75,7 +75,7 @@ func (s *Service) Submit(c *request.Call) {
 		s.calls.Add(-1)
 		s.bytes.Add(-size)
 	}
-	// Small calls are admitted whatever the large ones take.
+	// Large calls cannot crowd out small ones.
 	if calls, bytes := s.calls.Add(1), s.bytes.Add(size); calls > maxCalls ||
 		bytes-size > maxBytes && size > maxBytes/maxCalls {
 		release()
@@ -88,7 +88,7 @@ func (s *Service) Submit(c *request.Call) {
 	})
 }
 
-// handle answers what belongs to the leader of group 0.
+// handle serves a call as the leader of group 0.
 func (s *Service) handle(c *request.Call) {
 	ctx, cancel := context.WithTimeout(s.cfg.Scope.Ctx, s.cfg.HoldFor)
 	defer cancel()
@@ -130,7 +130,7 @@ func (s *Service) checkLeading() error {
 	return nil
 }
 
-// RejectMissingStream answers a call about a stream that is not there.
+// RejectMissingStream replies to a call about a stream that does not exist.
 func RejectMissingStream(ac *api.Call) {
 	switch ac.Req.Verb {
 	case jsapi.VerbConsumerUnpin:

@@ -17,16 +17,15 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// manyStreams is how many streams of an account are looked at one by one; of more, all that there are are read in
-// one go, and what that found is used for usageShare times as long as it took.
+// Up to manyStreams streams of an account are read one by one. Beyond that, all are read in one scan, whose result is
+// cached for usageShare times its duration.
 const (
 	manyStreams = 128
 	usageShare  = 9
 )
 
-// accountInfo answers INFO. It looks at every stream of the account; clients ask before each key-value bucket
-// that they make, so what it has to read of a stream is little. The streams are counted as they are; what they use
-// may be as old as manyStreams says.
+// accountInfo replies to INFO. Clients send it before they create a key-value bucket, so it reads little per stream. The
+// number of streams is exact; their usage may come from the cache.
 func (s *Service) accountInfo(ctx context.Context, c *request.Call, ac *api.Call) {
 	rows := s.cfg.Dir.Rows(c.Account.Name, func(r *record.StreamRow) bool { return r.Phase == record.StreamLive })
 	if err := s.awaitReplicas(ctx, rows); err != nil {
@@ -75,7 +74,7 @@ func (u *usage) add(f fact, st *record.StreamState) {
 	}
 }
 
-// usageOfEach asks this node's replicas for each stream. One that is gone since, or on its way, does not count.
+// usageOfEach reads each stream from this node's replicas. It skips streams that are being created or were just deleted.
 func (s *Service) usageOfEach(rows []record.StreamRow) usage {
 	var u usage
 	for i := range rows {
@@ -85,12 +84,12 @@ func (s *Service) usageOfEach(rows []record.StreamRow) usage {
 		if err != nil {
 			continue
 		}
-		f, err := s.facts.of(r.ID, b)
+		f, err := s.facts.lookup(r.ID, b)
 		if err != nil {
 			continue
 		}
 		u.add(f, &state)
-		_ = store.Consumers(r.ID, func(_ record.ConsumerID, b []byte, _ record.ConsumerState) bool { // told by Stream
+		_ = store.Consumers(r.ID, func(_ record.ConsumerID, b []byte, _ record.ConsumerState) bool { // Stream would have failed too
 			if isVisibleConsumer(b) {
 				u.consumers++
 			}
@@ -112,7 +111,7 @@ func (s *Service) usageOfAll(rows []record.StreamRow) usage {
 			if !ours[id] {
 				return
 			}
-			if f, err := s.facts.of(id, b); err == nil {
+			if f, err := s.facts.lookup(id, b); err == nil {
 				u.add(f, st)
 			}
 		}, func(id record.StreamID, b []byte) {
@@ -127,7 +126,7 @@ func (s *Service) usageOfAll(rows []record.StreamRow) usage {
 	return u
 }
 
-// usageCache keeps a usage for a while that depends on what it cost to find out. Safe for concurrent use.
+// usageCache keeps a usage for a time proportional to its cost. It is safe for concurrent use.
 type usageCache struct {
 	mu    sync.Mutex
 	last  usage
@@ -144,7 +143,7 @@ func (c *usageCache) get(find func() usage) usage {
 	return c.last
 }
 
-// isVisibleConsumer says whether counts show a consumer, by its description. Only one that has the word in it is decoded.
+// isVisibleConsumer reports whether a consumer is counted. It decodes only descriptions that contain "direct".
 func isVisibleConsumer(description []byte) bool {
 	if !bytes.Contains(description, []byte(`"direct"`)) {
 		return true
@@ -153,7 +152,7 @@ func isVisibleConsumer(description []byte) bool {
 	return err == nil && !d.Config.Direct
 }
 
-// facts remembers, of each stream's description, the little that the usage of an account needs.
+// facts caches the fields of each stream's description that the usage of an account needs.
 type facts struct {
 	seed maphash.Seed
 
@@ -175,8 +174,8 @@ func newFacts() *facts {
 	return &facts{seed: maphash.MakeSeed(), known: make(map[record.StreamID]fact)}
 }
 
-// of returns the facts of a description of a stream.
-func (f *facts) of(id record.StreamID, description []byte) (fact, error) {
+// lookup returns the cached fields of a stream's description.
+func (f *facts) lookup(id record.StreamID, description []byte) (fact, error) {
 	sum := maphash.Bytes(f.seed, description)
 	f.mu.Lock()
 	have, ok := f.known[id]
@@ -195,7 +194,7 @@ func (f *facts) of(id record.StreamID, description []byte) (fact, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.known) >= maxFacts {
-		clear(f.known) // of streams that are gone, too; what is there is learned again
+		clear(f.known) // this drops deleted streams; the others are parsed again
 	}
 	f.known[id] = out
 	return out, nil

@@ -17,7 +17,7 @@ func TestFactsFollowTheDescription(t *testing.T) {
 		t.Helper()
 		d := plan.StreamDescription{Account: "A", Config: &cfg}
 		for range 2 { // decoded, then remembered
-			got, err := f.of(id, d.Encode())
+			got, err := f.lookup(id, d.Encode())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -34,7 +34,7 @@ func TestFactsFollowTheDescription(t *testing.T) {
 	if after := of(1, jsapi.StreamConfig{Name: "a", MaxBytes: 9, Storage: jsapi.FileStorage}); after == before {
 		t.Error("a changed description has the old facts")
 	}
-	if _, err := f.of(3, []byte("{")); err == nil {
+	if _, err := f.lookup(3, []byte("{")); err == nil {
 		t.Error("what can not be read has facts")
 	}
 	for id := range record.StreamID(maxFacts + 5) {

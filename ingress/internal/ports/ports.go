@@ -9,8 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Msg is a message that came in. Header is the raw header block, or nil; the
-// receiver owns both slices.
+// Msg is an incoming message. Header is the raw header block, or nil. The receiver owns both slices.
 type Msg struct {
 	Subject, Reply string
 	Header, Data   []byte
@@ -38,8 +37,7 @@ type Conn interface {
 type Outgoing struct {
 	Subject      string
 	Header, Body []byte
-	// Fenced: the right to send was checked right before and does not last, so the
-	// message is refused, not kept, while the link is down.
+	// Fenced marks a message that only a leader may send. While the link is down it is rejected, not queued.
 	Fenced bool
 	// Reply is empty for none.
 	Reply string
@@ -49,13 +47,12 @@ type Outgoing struct {
 type Link interface {
 	// Send sends a message.
 	Send(m *Outgoing) error
-	// Deliver sends a message to an inbox which shows the client subject and the ack reply.
-	// With link.ErrDown and link.ErrOverflow nothing was sent, and a later call may succeed.
+	// Deliver sends a message to an inbox, with the subject and ack reply that the client sees. After link.ErrDown or
+	// link.ErrOverflow nothing was sent, and a later call may succeed.
 	Deliver(inbox string, ack []byte, subject string, header, body []byte) error
-	// Interest says whether anybody may listen on subject; since is when the request
-	// that named it came.
+	// Interest reports whether subject may have a subscriber. since is when the request that named it arrived.
 	Interest(subject string, since time.Time) bool
-	// Down says since when the link is down.
+	// Down reports whether the link is down, and since when.
 	Down() (since time.Time, down bool)
 	// MaxPayload is the largest header and body together, in bytes.
 	MaxPayload() int
@@ -81,9 +78,9 @@ type Hub interface {
 // Account is an account of the hub.
 type Account struct {
 	Name string
-	// JetStream: the API is served; otherwise every request is answered 10039.
+	// JetStream enables the API. Without it, every request gets error 10039.
 	JetStream bool
-	// Silent: another account answers the API for this one.
+	// Silent is true if another account serves the API for this one.
 	Silent bool
 	// LongAcks: ack subjects name the domain and the account, because a leafnode link may lead to another JetStream.
 	LongAcks bool
@@ -118,8 +115,8 @@ type Term interface {
 type Rows interface {
 	// Stream returns the description and the counters of a stream, or record.ErrNotFound.
 	Stream(id record.StreamID) (description []byte, st record.StreamState, err error)
-	// All calls stream for every stream, then consumer for every consumer, in the order of
-	// streams: far cheaper for many than to ask for each.
+	// All calls stream for every stream, then consumer for every consumer, in stream order. It is much cheaper than
+	// reading many streams one by one.
 	All(
 		stream func(id record.StreamID, description []byte, st *record.StreamState),
 		consumer func(id record.StreamID, description []byte),
@@ -128,7 +125,7 @@ type Rows interface {
 	Consumers(id record.StreamID, f func(record.ConsumerID, []byte, record.ConsumerState) bool) error
 	// Pendings calls f for the pending rows of a consumer, in order of sequence.
 	Pendings(id record.StreamID, c record.ConsumerID, f func(record.Pending) bool) error
-	// Sweeps calls f for the long work that is not done.
+	// Sweeps calls f for each unfinished background task.
 	Sweeps(f func(leader.SweepRow) bool) error
 	// Due calls f for the due rows up to a time, in order.
 	Due(until int64, f func(leader.DueRow) bool) error
@@ -140,7 +137,7 @@ type Store interface {
 	Rows
 }
 
-// Meta is group 0 as every node holds it.
+// Meta is this node's replica of the metadata group, group 0.
 type Meta interface {
 	// Get returns a row; ok is false if there is none.
 	Get(key string) (record.MetaRow, bool)
@@ -151,10 +148,10 @@ type Meta interface {
 	Write(ctx context.Context, conds []record.MetaCond, writes []record.MetaWrite) error
 	// Changed returns a channel that is closed at the next change.
 	Changed() <-chan struct{}
-	// Leading says whether this node leads group 0 now, under its lease.
+	// Leading reports whether this node leads group 0 and holds its lease.
 	Leading() bool
-	// GroupLeader returns the node id that leads a group, "" if none is known, and when
-	// this node last heard of it as the leader, if it is another one.
+	// GroupLeader returns the ID of a group's leader, or "" if none is known. For another node, heard is the time of its
+	// last contact as the leader.
 	GroupLeader(group uint32) (node string, heard time.Time)
 }
 

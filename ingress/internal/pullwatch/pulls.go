@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// Describe returns what has to be remembered of a pull request to end it later.
+// Describe returns the parts of a pull request that are needed to end it later.
 func Describe(q *jsapi.NextRequest) inboxes.Pull {
 	p := inboxes.Pull{Batch: max(q.Batch, 1), Bytes: max(q.MaxBytes, 0), Heartbeat: q.Heartbeat > 0, Keep: q.Expires}
 	switch {
@@ -37,7 +37,7 @@ func (o OpenPulls) Add(a *accounts.Account, reply string, q *jsapi.NextRequest) 
 	o[in] = inboxes.Pull{Batch: sum.Batch + p.Batch, Bytes: sum.Bytes + p.Bytes, Heartbeat: sum.Heartbeat || p.Heartbeat}
 }
 
-// EndPulls tells a worker that the requests it counts on are gone, so that it pulls again.
+// EndPulls notifies a worker that its open pull requests are gone, so that it pulls again.
 func (w *Watcher) EndPulls(in inboxes.Inbox, p inboxes.Pull) {
 	if p.Served {
 		return

@@ -182,7 +182,7 @@ func (w *Watcher) Subscribed(in inboxes.Inbox) bool {
 	return w.cfg.Accounts.Get(in.Account) != nil && w.cfg.Subscribed(in.Account, in.Subject)
 }
 
-// MaySubscribe is subscribed, except that the subscribers behind an uplink are unknown while it is down.
+// MaySubscribe is like Subscribed, but also true while the account's uplink is down and its subscribers are unknown.
 func (w *Watcher) MaySubscribe(in inboxes.Inbox) bool {
 	return w.Subscribed(in) || w.cfg.Accounts.Detached(in.Account)
 }

@@ -11,29 +11,29 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Call is an API request on its way to whoever answers it.
+// Call is an API request on its way to the leader that replies.
 type Call struct {
 	Account *accounts.Account
 	Req     jsapi.Request
 	Msg     *ports.Msg
 	At      time.Time
-	// Group is the one whose leader has to answer, as it was last looked up.
+	// Group is the group whose leader must reply, as last looked up.
 	Group uint32
-	// Spare: another node was known to lead when it came, and may have answered it.
+	// Spare is true if another node was the known leader when the request arrived, and may have replied.
 	Spare bool
-	// Mine: this node took it as the leader.
+	// Mine is true if this node accepted the request as the leader.
 	Mine bool
-	// void: something that came later makes the answer of a spare one harmful.
+	// void is true if a later request makes it harmful to execute this spare.
 	void bool
 	// origin is the requester of a direct get that came through a service import, once it was looked up.
 	origin *requester
-	// InterestKnown: it has been through awaitInterest.
+	// InterestKnown is true once the engine has waited for the link's interest table.
 	InterestKnown bool
-	// PassedBarrier: it has been through awaitUnacked.
+	// PassedBarrier is true once the engine has waited for earlier publishes without a reply subject.
 	PassedBarrier bool
-	// Relayed: another node held this direct get. confirmed: it has been through confirmAbsent.
+	// Relayed is true if another node held this direct get, and Confirmed once the absence of its stream was checked.
 	Relayed, Confirmed bool
-	// Creating is the stream whose creation this copy of a request waits for; see holdForCreation.
+	// Creating is the stream whose creation this copy of the request waits for.
 	Creating record.StreamID
 	// holder is set by Holder.DirectClient.
 	holder *Holder
@@ -47,7 +47,7 @@ func (c *Call) StreamKey() directory.Key {
 	return directory.Key{Account: c.Account.Name, Name: c.Req.Stream}
 }
 
-// API wraps the call so that its answer is counted and sent.
+// API wraps the call so that its reply is counted and sent.
 func (c *Call) API() *api.Call {
 	ac := &api.Call{Req: c.Req, Header: c.Msg.Header, Body: c.Msg.Data, Limit: c.Account.ReplyLimit}
 	if c.Req.Verb == jsapi.VerbDirectGet { // not counted, and only errors come this way
@@ -65,8 +65,8 @@ func (c *Call) RejectOverloaded() {
 	c.API().Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 }
 
-// Repeatable says that doing a request later, or twice, is harmless: a delete, purge or
-// update done twice would destroy newer data.
+// Repeatable reports whether executing a request late or twice is harmless. A repeated delete, purge or update would
+// destroy newer data.
 func Repeatable(v jsapi.Verb) bool {
 	switch v {
 	case jsapi.VerbInfo, jsapi.VerbStreamNames, jsapi.VerbStreamList, jsapi.VerbStreamInfo, jsapi.VerbStreamMsgGet,
@@ -87,8 +87,7 @@ func creates(v jsapi.Verb) bool {
 	}
 }
 
-// changes says that a request may change what a create of its stream, or of its
-// consumer, made.
+// changes reports whether a request may change or delete a stream or a consumer.
 func changes(v jsapi.Verb) bool {
 	switch v {
 	case jsapi.VerbStreamDelete, jsapi.VerbStreamUpdate, jsapi.VerbConsumerDelete, jsapi.VerbConsumerPause,

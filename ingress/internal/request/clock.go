@@ -18,8 +18,8 @@ type Clock struct {
 	HoldFor time.Duration
 }
 
-// Deadline is until when a request that came at a time is answered, in the time of Config.Now:
-// another node may be the one that looks at it.
+// Deadline returns the deadline of a request that arrived at came. It is in cluster time, because another node may check
+// it.
 func (k Clock) Deadline(came time.Time) int64 {
 	return k.now() + int64(k.HoldFor-time.Since(came))
 }
@@ -31,16 +31,15 @@ func (k Clock) now() int64 {
 	return k.Now()
 }
 
-// lateAnswer is how long after its deadline the request of a row is still answered: a late
-// answer harms nobody.
+// lateAnswer is how long after its deadline a stored request still gets a reply. A late reply is harmless.
 const lateAnswer = time.Minute
 
-// RowCall is the request that a row carries, for its answer.
+// RowCall returns a call that replies to the request stored in a stream's row.
 func (k Clock) RowCall(a *accounts.Account, row *record.StreamRow, verb jsapi.Verb) *api.Call {
 	return k.LateCall(a, row.Name, verb, row.Request)
 }
 
-// LateCall is a request that came to another leader, or to another term, for its answer.
+// LateCall returns a call that replies to a request which another leader or term received.
 func (k Clock) LateCall(a *accounts.Account, stream string, verb jsapi.Verb, r *record.Request) *api.Call {
 	reply := ""
 	if r != nil && k.now() < r.Deadline+int64(lateAnswer) {

@@ -20,7 +20,7 @@ type getHolder struct {
 // the newest go first.
 const replayGets = 2048
 
-// add returns false if there is no room.
+// add returns false if the budget is used up.
 func (h *getHolder) add(c *Call) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -26,26 +26,23 @@ type Meta interface {
 	GroupLeader(group uint32) (node string, heard time.Time)
 }
 
-// Holder keeps requests until it is certain that somebody answers them. Every node
-// gets every request, and the one that leads answers; but for a second or two after
-// its death a leader is still named as one. So a node that another one has to answer
-// for keeps the request, as a spare, until it has heard of that leader long enough
-// after the request came: then the leader got it. A node that becomes the leader
-// answers what it keeps.
+// Holder keeps requests until a leader is certain to have received them. Every node receives every request, and only the
+// leader replies. A crashed leader is still named for a second or two, so the other nodes keep a spare copy until they
+// have had contact with the leader SureAfter after the request arrived. A node that becomes the leader replies to its
+// copies.
 //
-// Exactly one answers while leaders live, also over a transfer: the old one can not
-// (its lease is void), and the new one has not heard of it since. Only what a leader
-// answered in its last SureAfter may be answered twice; that is why a request that
-// destroys data is answered 10008 instead of being executed, and why a spare create is void when a change of the same
-// stream comes after it. A follower whose log lacks a change is not elected before it
-// has heard of who made it.
+// While no leader crashes, exactly one node replies, even during a transfer: the old leader has given up its lease, and
+// its successor has had no contact with it since. Only requests from a crashed leader's last SureAfter can get two
+// replies. A spare that would destroy data therefore gets error 10008 instead of being executed, and a spare create is
+// discarded when a change of the same stream follows it. A follower whose log lacks a change cannot be elected before it
+// has had contact with the leader that made it.
 type Holder struct {
 	cfg   Config
 	meta  Meta
 	gets  getHolder
 	mu    sync.Mutex
 	calls []*Call // by arrival
-	// trying are those that are being dispatched again.
+	// trying holds the calls that Retry is dispatching.
 	trying []*Call
 	bytes  int // of calls
 
@@ -63,27 +60,25 @@ func (h *Holder) Len() int {
 	return len(h.calls)
 }
 
-// SureAfter is how long after a request its leader has to have been heard of, so that
-// it has the request too: far above the way of a message between two servers, and
-// above the time that a log entry takes from leader to follower.
+// SureAfter is how long after a request a contact with the leader proves that the leader received it too. It is far above
+// the latency between two servers, and above that of replication.
 const SureAfter = 500 * time.Millisecond
 
 // keepFor is how long a request waits for a leader, well above the timeouts of clients.
 const keepFor = 30 * time.Second
 
-// RetryEvery is the pause between two looks at the held requests.
+// RetryEvery is the interval at which held requests are retried.
 const RetryEvery = 50 * time.Millisecond
 
 // LeaveToLeader leaves a call to the leader of its group, which this node is not.
 func (h *Holder) LeaveToLeader(c *Call) {
 	leader, heard := h.meta.GroupLeader(c.Group)
 	if leader == "" || leader == h.cfg.Node {
-		h.Hold(c) // nobody leads, or this node begins to
+		h.Hold(c) // there is no leader, or this node is becoming it
 		return
 	}
 	if c.Mine {
-		// Its lease ran out before it could answer. The new leader has it as a spare only if it had
-		// not heard of this one for long enough after it.
+		// This node's lease expired before it could reply. The new leader has a spare only if the request is recent.
 		c.Mine = false
 		if IsStepDown(c.Req.Verb) || time.Since(c.At) > 2*SureAfter {
 			c.API().Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
@@ -99,15 +94,15 @@ func (h *Holder) LeaveToLeader(c *Call) {
 	}
 }
 
-// Fenced is Call.API for what is answered from the state as it is: only while this
-// node leads. Whoever leads next answers what could not be, if that is harmless.
+// Fenced is Call.API for a read, whose reply may leave only while this node leads. If the lease has expired, the call is
+// held for the next leader.
 func (h *Holder) Fenced(c *Call, leads func() error) *api.Call {
 	ac := c.API()
 	ac.Fence, ac.Lost = leads, func() { h.holdOrReject(c) }
 	return ac
 }
 
-// holdOrReject takes a call whose answer was not given since the lease had run out.
+// holdOrReject handles a call whose reply was withheld because the lease had expired.
 func (h *Holder) holdOrReject(c *Call) {
 	if time.Since(c.At) < h.cfg.HoldFor {
 		h.Hold(c)
@@ -116,8 +111,8 @@ func (h *Holder) holdOrReject(c *Call) {
 	c.API().Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 }
 
-// HoldIfYoung says that whoever leads next has a call as a spare, by its age when the
-// term ended that had taken it; it is kept here, too.
+// HoldIfYoung holds a call whose term has ended, and returns true, if the call is repeatable and so recent that the next
+// leader has a spare of it.
 func (h *Holder) HoldIfYoung(c *Call) bool {
 	if !Repeatable(c.Req.Verb) || time.Since(c.At) >= 2*SureAfter {
 		return false
@@ -126,7 +121,7 @@ func (h *Holder) HoldIfYoung(c *Call) bool {
 	return true
 }
 
-// Hold keeps a request. When there is no room the oldest spares overflow, or else the request itself.
+// Hold keeps a request. If the holder is full, the oldest spares overflow, or else the request itself.
 func (h *Holder) Hold(c *Call) {
 	if c.Req.Verb == jsapi.VerbDirectGet && c.Group != 0 {
 		if !h.gets.add(c) {
@@ -139,7 +134,7 @@ func (h *Holder) Hold(c *Call) {
 	}
 }
 
-// add returns the calls for which there is no room.
+// add returns the calls that no longer fit.
 func (h *Holder) add(c *Call) (out []*Call) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -176,7 +171,7 @@ func (h *Holder) VoidSpares(a *accounts.Account, req *jsapi.Request) {
 	}
 }
 
-// affects says that a change of a stream may be one of what a create in it made.
+// affects reports whether change may affect the stream or consumer that c creates.
 func affects(change *jsapi.Request, c *Call) bool {
 	if change.Consumer == "" { // a change of the stream
 		return creates(c.Req.Verb)

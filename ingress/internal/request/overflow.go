@@ -84,8 +84,8 @@ func (h *Holder) rejectOverflowed(calls []*Call) {
 	}
 }
 
-// rejectLeaderless gives up on requests that no leader was seen to take. Every node has them, so only one replies;
-// but a direct get may be held by the node of its client alone.
+// rejectLeaderless rejects requests that no leader is known to have received. Every node has them, so only one replies,
+// except to a direct get that only its client's node holds.
 func (h *Holder) rejectLeaderless(calls []*Call, reason string) {
 	if len(calls) == 0 {
 		return
