@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/console"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/frontend"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -166,7 +167,7 @@ func (n *Node) Health() Health {
 			degraded(fmt.Sprintf("group %d is stopped", st.Group))
 		}
 	}
-	h.Notes = append(h.Notes, n.connectionNotes()...)
+	h.Notes = append(h.Notes, n.front.Notes()...)
 	if text := n.boot.Disagreement(); text != "" {
 		h.Notes = append(h.Notes, text)
 	}
@@ -247,7 +248,7 @@ func (n *Node) Readiness() []string {
 }
 
 // ClientURL is where NATS clients connect.
-func (n *Node) ClientURL() string { return n.hub.ClientURL() }
+func (n *Node) ClientURL() string { return n.front.Hub.ClientURL() }
 
 // ClientListener describes how clients reach a node.
 type ClientListener struct {
@@ -262,8 +263,8 @@ type ClientListener struct {
 // ClientListener describes the node's client listener.
 func (n *Node) ClientListener() ClientListener {
 	scheme, _, _ := strings.Cut(n.ClientURL(), "://")
-	l := ClientListener{URL: scheme + "://" + n.hub.AdvertisedClientAddr(), Addr: n.hub.ListenAddr()}
-	l.Open = !config.IsLoopback(l.Addr) && n.hub.AcceptsAnonymous()
+	l := ClientListener{URL: scheme + "://" + n.front.Hub.AdvertisedClientAddr(), Addr: n.front.Hub.ListenAddr()}
+	l.Open = !config.IsLoopback(l.Addr) && n.front.Hub.AcceptsAnonymous()
 	return l
 }
 
@@ -277,7 +278,7 @@ type Attachment struct {
 
 // Attachment reports whether the node has an uplink and a domain, and describes them.
 func (n *Node) Attachment() (Attachment, bool) {
-	return Attachment{Domain: n.hub.Domain(), Exclusive: n.hub.RejectsClients()}, n.dependsOnUplinks()
+	return Attachment{Domain: n.front.Hub.Domain(), Exclusive: n.front.Hub.RejectsClients()}, frontend.DependsOnUplinks(n.front.Hub)
 }
 
 // AdminURL is where operators connect; empty without an admin listener.

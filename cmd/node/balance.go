@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/frontend"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
@@ -71,14 +72,14 @@ func (n *Node) spread(ctx context.Context) {
 	if g.Term() == nil || now.Sub(n.balance.since[id]) < n.cfg.MembershipRules().Balance {
 		return // so that an election moves nothing, and each group moves once
 	}
-	if len(n.attachedAmong(ctx, []string{to})) == 0 {
+	if len(n.front.Transfers.AttachedAmong(ctx, []string{to})) == 0 {
 		n.balance.refuse[to] = now.Add(unwilling * n.cfg.MembershipRules().Balance)
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, resignTimeout)
+	ctx, cancel := context.WithTimeout(ctx, frontend.TransferTimeout)
 	defer cancel()
 	n.balance.gifts[id] = gift{to, now}
-	if err := n.transferGroup(ctx, g, to); err != nil {
+	if err := n.front.Transfers.Transfer(ctx, g, to); err != nil {
 		delete(n.balance.gifts, id)
 		if !errors.Is(err, record.ErrNotLeader) {
 			n.log.Info("leadership was not transferred for balance",

@@ -214,7 +214,7 @@ func TestAdvertisedHostIsWhatClientsAndPeersAreTold(t *testing.T) {
 		}
 		return ""
 	})
-	if gossip, route := n.peers.Gossip().Addr().String(), n.hub.RouteAddr(); gossip != s.ip(9)+":7223" || route != s.ip(9)+":6222" {
+	if gossip, route := n.peers.Gossip().Addr().String(), n.front.Hub.RouteAddr(); gossip != s.ip(9)+":7223" || route != s.ip(9)+":6222" {
 		t.Errorf("gossip is advertised as %s and routes as %s", gossip, route)
 	}
 }

@@ -24,7 +24,7 @@ func startWithFile(t *testing.T, text string) *Node {
 
 func connectTo(t *testing.T, n *Node, opts ...nats.Option) *nats.Conn {
 	t.Helper()
-	nc, err := nats.Connect(n.hub.ClientURL(), opts...)
+	nc, err := nats.Connect(n.front.Hub.ClientURL(), opts...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +58,7 @@ func TestClientLimitsAndOddSubjectsLeaveEveryStreamServed(t *testing.T) {
 			t.Errorf("publishing to %.10q: %v", name, err)
 		}
 	}
-	if s := n.server.ConnStatus()["$G"]; !s.Up || s.Losses != 0 || s.Rejections != 0 {
+	if s := n.front.Server.ConnStatus()["$G"]; !s.Up || s.Losses != 0 || s.Rejections != 0 {
 		t.Errorf("status %+v", s)
 	}
 }
@@ -69,10 +69,10 @@ func TestClientConnectionThatKeepsFallingIsReported(t *testing.T) {
 	sys := connectTo(t, n, nats.UserInfo("sys", "p"))
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for s := n.server.ConnStatus()["$G"]; !s.Up || !s.Unstable; s = n.server.ConnStatus()["$G"] {
+	for s := n.front.Server.ConnStatus()["$G"]; !s.Up || !s.Unstable; s = n.front.Server.ConnStatus()["$G"] {
 		if s.Up {
 			kick := fmt.Appendf(nil, `{"cid":%d}`, s.ID)
-			if _, err := sys.Request("$SYS.REQ.SERVER."+n.hub.ServerID()+".KICK", kick, time.Minute); err != nil {
+			if _, err := sys.Request("$SYS.REQ.SERVER."+n.front.Hub.ServerID()+".KICK", kick, time.Minute); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -87,26 +87,10 @@ func TestClientConnectionThatKeepsFallingIsReported(t *testing.T) {
 	_, metrics := ask(t, n, http.MethodGet, "/metrics")
 	for _, want := range []string{
 		"holdfast_hub_client_up 0", "holdfast_hub_link_losses_total 0", `holdfast_leader_route_up{group="1"} 1`,
-		fmt.Sprint("holdfast_hub_client_losses_total ", n.server.ConnStatus()["$G"].Losses),
+		fmt.Sprint("holdfast_hub_client_losses_total ", n.front.Server.ConnStatus()["$G"].Losses),
 	} {
 		if !strings.Contains(metrics, want+"\n") {
 			t.Errorf("no %s", want)
 		}
-	}
-}
-
-func TestLinkIsUnstableOnlyWhileItKeepsBeingLost(t *testing.T) {
-	t.Parallel()
-	var w lossWindow
-	if w.add(unstableLosses - 1) {
-		t.Error("unstable too early")
-	}
-	for second := range unstableSeconds - 1 {
-		if !w.add(unstableLosses) {
-			t.Errorf("stable after %d s", second)
-		}
-	}
-	if w.add(unstableLosses) {
-		t.Error("still unstable")
 	}
 }

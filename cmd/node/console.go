@@ -37,18 +37,18 @@ func (b consoleBackend) Session() console.Session {
 }
 
 func (b consoleBackend) Report(ctx context.Context, q ingress.ReportQuery) *monitor.Report {
-	return b.n.reports.Report(ctx, q)
+	return b.n.front.Reports.Report(ctx, q)
 }
 
 func (b consoleBackend) Streams() (n int) {
 	for i := range uint32(b.n.cfg.Groups) {
-		n += len(b.n.server.StreamNames(i+1, ingress.ReportQuery{}))
+		n += len(b.n.front.Server.StreamNames(i+1, ingress.ReportQuery{}))
 	}
 	return n
 }
 
 func (b consoleBackend) Request(ctx context.Context, account, subject string, body []byte) ([]byte, error) {
-	return b.n.server.Request(ctx, account, subject, body)
+	return b.n.front.Server.Request(ctx, account, subject, body)
 }
 
 func (b consoleBackend) Cluster(ctx context.Context) console.Cluster {
@@ -56,7 +56,7 @@ func (b consoleBackend) Cluster(ctx context.Context) console.Cluster {
 	var wg sync.WaitGroup
 	views := make([]*jsapi.ClusterInfo, len(b.n.host.Groups()))
 	for i := range views {
-		wg.Go(func() { views[i] = b.n.leaderCluster(ctx, uint32(i)) })
+		wg.Go(func() { views[i] = b.n.front.ClusterInfo(ctx, uint32(i)) })
 	}
 	availability, health := b.n.surveyor.Availability(ctx), b.n.Health()
 	wg.Wait()

@@ -14,12 +14,12 @@ func (n *Node) join(ctx context.Context) error {
 	n.boot = bootstrap.New(n.cfg, n.view, n.auth.Keyring)
 	n.boot.HandleCalls()
 	n.member = lifecycle.NewMember(n.cfg, n.view, n.state, lifecycle.Node{
-		Addresses: n.hub, TransferAll: n.handOverAll, Ready: func() bool { return len(n.readiness()) == 0 },
+		Addresses: n.front.Hub, TransferAll: n.front.Transfers.TransferAll, Ready: func() bool { return len(n.readiness()) == 0 },
 	})
 	n.member.HandleCalls()
 	n.surveyor.HandleCalls()
 	n.host.Transport().Handle(cluster.CallPending, n.onPending)
-	n.host.Transport().Handle(cluster.CallTransfer, n.onForwardedTransfer)
+	n.front.Transfers.HandleCalls()
 	n.clocks.HandleCalls()
 	if len(n.cfg.Peers) == 0 && n.cfg.SerfListen != "" {
 		if err := n.member.StartGossip(n.tasks, n.auth, n.boot); err != nil {
@@ -31,6 +31,6 @@ func (n *Node) join(ctx context.Context) error {
 	}
 	n.member.Start(n.tasks)
 	n.tasks.Go(n.control)
-	n.tasks.Go(n.watchLink)
+	n.tasks.Go(n.front.Transfers.WatchLink)
 	return nil
 }

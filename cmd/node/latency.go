@@ -10,6 +10,7 @@ import (
 
 // latencies are the histograms of the write path.
 type latencies struct {
+	turn    prometheus.Histogram // of the engines
 	fsync   prometheus.Histogram
 	publish *prometheus.HistogramVec
 	byLevel [jsapi.LevelQuorum + 1]prometheus.Observer // of publish
@@ -20,6 +21,11 @@ func newLatencies() *latencies {
 	l := &latencies{
 		fsync: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "holdfast_log_fsync_duration_seconds", Help: "Duration of an fsync of a Raft log.", Buckets: buckets,
+		}),
+		turn: prometheus.NewHistogram(prometheus.HistogramOpts{
+			Name:    "holdfast_engine_turn_seconds",
+			Help:    "Duration of one turn of a group's leader. Requests for every stream of the group wait that long.",
+			Buckets: []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5},
 		}),
 		publish: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "holdfast_publish_duration_seconds", Buckets: buckets,
@@ -34,6 +40,8 @@ func newLatencies() *latencies {
 }
 
 func (l *latencies) observeFsync(d time.Duration) { l.fsync.Observe(d.Seconds()) }
+
+func (l *latencies) observeTurn(d time.Duration) { l.turn.Observe(d.Seconds()) }
 
 func (l *latencies) observePublish(level jsapi.AckLevel, d time.Duration) {
 	l.byLevel[level].Observe(d.Seconds())

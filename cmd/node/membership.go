@@ -107,10 +107,10 @@ func (n *Node) step(ctx context.Context, g *replication.Group) {
 		}
 		n.reasons[g.ID()] = why
 		if to := membership.Successor(n.cfg.MembershipRules(), v); to != "" {
-			if routed := n.preferredSuccessors(g); len(routed) > 0 && !slices.Contains(routed, to) {
+			if routed := n.front.Transfers.PreferredSuccessors(g); len(routed) > 0 && !slices.Contains(routed, to) {
 				to = routed[0] // clients cannot reach a leader whose hub is not connected yet
 			}
-			n.handOver(ctx, g, to)
+			n.front.Transfers.TryTransfer(ctx, g, to)
 		}
 		return
 	}

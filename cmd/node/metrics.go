@@ -18,7 +18,7 @@ func (n *Node) metrics() *prometheus.Registry {
 	r.MustRegister(
 		promcollectors.NewGoCollector(),
 		promcollectors.NewProcessCollector(promcollectors.ProcessCollectorOpts{}),
-		collector{n}, n.latencies.fsync, n.latencies.publish,
+		collector{n}, n.latencies.fsync, n.latencies.turn, n.latencies.publish,
 	)
 	return r
 }
@@ -148,18 +148,9 @@ func collectStore(e emitter, g *replication.Group) {
 	e.counter("store_compactions_total", "Compactions.", float64(s.Compactions))
 }
 
-func newTurnHistogram() prometheus.Histogram { //nolint:ireturn // as the library returns it
-	return prometheus.NewHistogram(prometheus.HistogramOpts{
-		Name:    "holdfast_engine_turn_seconds",
-		Help:    "Duration of one turn of a group's leader. Requests for every stream of the group wait that long.",
-		Buckets: []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5},
-	})
-}
-
 func (c collector) collectIngress(e emitter) {
-	c.n.turns.Collect(e.out)
-	s := c.n.server.Stats()
-	e.gauge("clients", "Connections of the hub, our own included.", float64(c.n.hub.NumClients()))
+	s := c.n.front.Server.Stats()
+	e.gauge("clients", "Connections of the hub, our own included.", float64(c.n.front.Hub.NumClients()))
 	e.counter("publishes_total", "Publishes that came to a leader here.", float64(s.Publishes))
 	e.counter("publish_answers_total", "PubAcks and errors sent.", float64(s.Answers))
 	e.counter("publish_unknown_headers_total", "Publishes with a Holdfast- header that has no effect.",
@@ -173,7 +164,7 @@ func (c collector) collectIngress(e emitter) {
 	e.counter("stream_unloads_total", "Idle streams dropped from memory until their next use.", float64(s.Unloads))
 	e.gauge("held_requests", "API requests that wait for a leader.", float64(s.Held))
 	e.gauge("held_bytes", "Requests that wait for the groups led here.", float64(s.QueuedBytes))
-	_, down := c.n.server.LinkDown()
+	_, down := c.n.front.Server.LinkDown()
 	e.gauge("hub_link_up", "Whether every account's link to the hub is up.", truth(!down))
 }
 

@@ -19,12 +19,12 @@ func isNATSMonitoring(r *http.Request) bool { return r.URL.Path == "/jsz" || r.U
 // handleMonitoring adds the routes for monitoring systems and profilers.
 func handleMonitoring(mux *http.ServeMux, n *Node) {
 	limit := max(cmp.Or(n.cfg.MetricsLimit, DefaultMetricsLimit), 0)
-	mux.Handle("GET /metrics", monitor.MetricsHandler(n.metrics(), n.reports, limit))
-	mux.Handle("GET /jsz", monitor.JszHandler(n.reports, func(ctx context.Context) *monitor.Server {
+	mux.Handle("GET /metrics", monitor.MetricsHandler(n.metrics(), n.front.Reports, limit))
+	mux.Handle("GET /jsz", monitor.JszHandler(n.front.Reports, func(ctx context.Context) *monitor.Server {
 		return describeServer(ctx, n)
 	}))
 	mux.HandleFunc("GET /varz", func(w http.ResponseWriter, _ *http.Request) {
-		body, err := n.hub.Varz()
+		body, err := n.front.Hub.Varz()
 		if err != nil {
 			http.Error(w, "cannot describe the NATS server: "+err.Error(), http.StatusServiceUnavailable)
 			return
@@ -40,18 +40,18 @@ func handleMonitoring(mux *http.ServeMux, n *Node) {
 
 // describeServer returns what /jsz shows besides the streams.
 func describeServer(ctx context.Context, n *Node) *monitor.Server {
-	quotas := n.quotas()
+	quotas := n.front.Quotas()
 	s := &monitor.Server{
-		ID: n.hub.ServerID(), Domain: n.hub.Domain(), MaxMemory: quotas.MaxMemory, MaxStore: quotas.MaxStore,
-		Meta: n.leaderCluster(ctx, replication.Metadata), Voters: n.view.Voters(replication.Metadata),
+		ID: n.front.Hub.ServerID(), Domain: n.front.Hub.Domain(), MaxMemory: quotas.MaxMemory, MaxStore: quotas.MaxStore,
+		Meta: n.front.ClusterInfo(ctx, replication.Metadata), Voters: n.view.Voters(replication.Metadata),
 	}
 	if s.Meta == nil {
 		s.Meta = &jsapi.ClusterInfo{}
 	}
-	for _, a := range n.hub.Accounts() {
+	for _, a := range n.front.Hub.Accounts() {
 		if a.JetStream {
 			s.Accounts = append(s.Accounts, monitor.Account{
-				Name: a.Name, Limits: quotas.Account(a.Name), API: n.server.APIStats(a.Name),
+				Name: a.Name, Limits: quotas.Account(a.Name), API: n.front.Server.APIStats(a.Name),
 			})
 		}
 	}

@@ -9,19 +9,16 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/bootstrap"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/datadir"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/frontend"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/lifecycle"
-	"github.com/holdfast-mq/holdfast/cmd/node/internal/monitor"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/peerauth"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
-	"github.com/holdfast-mq/holdfast/ingress"
-	"github.com/holdfast-mq/holdfast/ingress/hub"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 	"github.com/holdfast-mq/holdfast/storage"
@@ -35,18 +32,14 @@ type Node struct {
 	log    *zap.Logger
 	host   *replication.Host
 	disk   *disk.Guard
-	hub    *hub.Hub
-	server *ingress.Server
-	turns  prometheus.Histogram // of the server's engines
+	front  *frontend.Frontend
 	meta   *cluster.Meta
 	admin  *admin
 	lock   *datadir.Lock
 	tasks  *task.Group
-	ready  chan struct{} // closed when server is set
 	once   sync.Once
 	failed error
 
-	reports   *monitor.Source // of the streams of the whole cluster
 	latencies *latencies
 
 	auth     *peerauth.Auth
@@ -59,8 +52,6 @@ type Node struct {
 	view     *cluster.View
 	surveyor *cluster.Surveyor
 	clocks   *cluster.Clocks
-
-	linkUnstable atomic.Bool // see watchLinks
 
 	wasReady atomic.Bool // readiness has found nothing to wait for, at least once
 
@@ -80,7 +71,7 @@ type Node struct {
 // stopped again if it fails.
 func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n := &Node{
-		log: cfg.Logger, state: lifecycle.NewState(), ready: make(chan struct{}),
+		log: cfg.Logger, state: lifecycle.NewState(),
 		sightings: make(map[string]*sighting), reasons: make(map[uint32]string),
 		balance: newBalance(), latencies: newLatencies(),
 	}
@@ -90,7 +81,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n.tasks, n.peers = task.NewGroup(ctx), cluster.NewPeers(n.cfg)
 	for _, step := range []func(context.Context) error{
 		n.cfg.AwaitAdvertisedName, n.claimDataDir, n.watchDisk,
-		n.startGroups, n.startHub, n.startIngress, n.join, n.startAdmin,
+		n.startGroups, n.startFrontend, n.join, n.startAdmin,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, errors.Join(err, n.Stop(ctx))
@@ -103,6 +94,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 func (n *Node) Failed() <-chan error { return n.state.Failed() }
 
 func (n *Node) startGroups(context.Context) error {
+	gate := frontend.NewGate()
 	host, err := replication.Open(n.tasks.Context(), replication.Config{
 		NodeID: n.cfg.NodeID, Dir: n.cfg.DataDir, FS: n.disk.FS(), Groups: n.cfg.Groups, Timeouts: n.cfg.Timeouts(),
 		Transport: n.auth.SecureRaft(transport.Config{Listen: n.cfg.RaftListen, Resolve: n.peers.Resolve}), LastAddress: n.peers.LastHeard,
@@ -111,7 +103,7 @@ func (n *Node) startGroups(context.Context) error {
 			TailBytes: n.cfg.LogTailBytes(),
 		},
 		Retention: n.cfg.LogRetention(), Short: n.disk.Short, RecoveryWait: n.cfg.RecoveryWait, Store: n.openCaches(),
-		Handler: n.handler, Nodes: n.peers.Live, Others: n.cfg.ExpectsOthers(), Logger: n.log.Named("raft"), Fatal: n.state.Fail,
+		Handler: gate.Handler, Nodes: n.peers.Live, Others: n.cfg.ExpectsOthers(), Logger: n.log.Named("raft"), Fatal: n.state.Fail,
 		Restarting: n.state.Restarting,
 	})
 	if err != nil {
@@ -120,6 +112,10 @@ func (n *Node) startGroups(context.Context) error {
 	n.host, n.view = host, cluster.NewView(n.cfg, host, n.peers, n.tasks)
 	n.meta, n.clocks = n.view.Meta, cluster.NewClocks(n.view)
 	n.surveyor = cluster.NewSurveyor(n.view, n.state.Stopping, n.disk.Refusing)
+	n.front = frontend.New(n.cfg, n.view, gate, n.tasks, frontend.Node{
+		Auth: n.auth, Clocks: n.clocks, Release: Version, Open: n.open, DiskFull: n.disk.Refusing, Fail: n.state.Fail,
+		ObserveTurn: n.latencies.observeTurn, ObservePublish: n.latencies.observePublish,
+	})
 	return cmp.Or(n.cfg.CheckLevel(n.view.Level()), n.cfg.CheckGroups(n.view.ClusterRow().Groups))
 }
 
@@ -128,4 +124,13 @@ func (n *Node) claimDataDir(ctx context.Context) (err error) {
 		return err
 	}
 	return datadir.Adopt(n.cfg)
+}
+
+func (n *Node) startFrontend(ctx context.Context) error {
+	if err := n.front.StartHub(ctx); err != nil {
+		return err
+	}
+	n.host.Transport().Handle(cluster.CallBarrier, n.onBarrier)
+	n.view.HandleSendCommit()
+	return n.front.StartIngress(ctx)
 }

@@ -2,7 +2,6 @@ package node
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 )
@@ -29,12 +28,7 @@ func (n *Node) readiness() []string {
 	for _, id := range n.view.MissingInitialVoters() {
 		why = append(why, "initial voter "+id+" has not received the initial configuration yet")
 	}
-	if n.server != nil {
-		if since, down := n.server.LinkDown(); down {
-			why = append(why, fmt.Sprintf("hub link down for %v", time.Since(since).Round(time.Millisecond)))
-		}
-		why = append(why, n.hubReadiness()...)
-	}
+	why = append(why, n.front.Readiness()...)
 	if text := n.state.Transition(); text != "" && (len(why) == 0 || n.state.Stopping()) {
 		why = append(why, text)
 	}

@@ -15,9 +15,7 @@ func (n *Node) Reload() error {
 		return errors.New("the node has stopped")
 	}
 	// The secret comes first, so that the hub closes the routes of a removed one.
-	err := errors.Join(n.auth.Reload(n.peers.Gossip()), n.reloadToken(), n.loadCertificate(), n.hub.Reload())
-	n.server.SetQuotas(n.quotas())
-	return err
+	return errors.Join(n.auth.Reload(n.peers.Gossip()), n.reloadToken(), n.loadCertificate(), n.front.Reload())
 }
 
 func (n *Node) reloadToken() error {

@@ -24,7 +24,7 @@ func dialingHub(t *testing.T, n observedNode, routeTLS *tls.Config) *hub.Hub {
 	t.Helper()
 	h, err := hub.Start(t.Context(), hub.Config{
 		Listen: "127.0.0.1:0", ClusterName: "holdfast", RouteListen: "127.0.0.1:0", RouteTLS: routeTLS,
-		Routes: []string{n.hub.RouteAddr()}, Log: zap.NewNop(),
+		Routes: []string{n.front.Hub.RouteAddr()}, Log: zap.NewNop(),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -46,7 +46,7 @@ func TestSecurityRoutesNeedTheSecret(t *testing.T) {
 	plain, wrong := dialingHub(t, n, nil), dialingHub(t, n, trusting)
 
 	for _, input := range []string{"GET / HTTP/1.1\r\n\r\n", "\x16\x03\x01\xff\xff", ""} {
-		conn := dialNode(t, "tcp", n.hub.RouteAddr())
+		conn := dialNode(t, "tcp", n.front.Hub.RouteAddr())
 		if _, err := io.WriteString(conn, input); err != nil {
 			t.Fatal(err)
 		}
@@ -72,7 +72,7 @@ func TestSecurityRoutesStayWithinOneClusterThatSharesItsSecret(t *testing.T) {
 		wait(t, func() bool { _, ok := n.meta.Get(replication.NodeKey("n3")); return ok })
 	}
 	c := secretConfig(t, "n3", oldSecret) // an unrelated single node with the id and the route address of n3
-	c.RouteListen = nodes[2].hub.RouteAddr()
+	c.RouteListen = nodes[2].front.Hub.RouteAddr()
 	nodes[2].halt()
 	unrelated := startObserved(t, c)
 

@@ -13,12 +13,8 @@ func (n *Node) Stop(ctx context.Context) error {
 	return n.failed
 }
 
-const (
-	// settleTimeout bounds the answering of publishes that are on their way, before a stop.
-	settleTimeout = 2 * time.Second
-	// handOverTimeout bounds the handing over of all groups before a stop.
-	handOverTimeout = 5 * time.Second
-)
+// handOverTimeout bounds the handing over of all groups before a stop.
+const handOverTimeout = 5 * time.Second
 
 func (n *Node) stop(ctx context.Context) error {
 	var errs []error
@@ -30,16 +26,9 @@ func (n *Node) stop(ctx context.Context) error {
 	}
 	if n.host != nil {
 		over, cancel := context.WithTimeout(ctx, handOverTimeout)
-		n.handOverAll(over) // a planned change of leader takes milliseconds, an unplanned one seconds
+		n.front.Transfers.TransferAll(over) // a planned change of leader takes milliseconds, an unplanned one seconds
 		cancel()
-	}
-	if n.server != nil { // for the groups that no other node could take
-		n.server.Drain() // what ends from here on ends with "Server Shutdown"
-		settle, cancel := context.WithTimeout(ctx, settleTimeout)
-		n.server.Settle(settle)
-		cancel()
-	}
-	if n.host != nil {
+		n.front.Drain(ctx) // for the groups that no other node could take
 		announced.Wait()
 		errs = append(errs, n.host.Shutdown()) // ends the terms: every publish is answered
 	}
@@ -47,11 +36,8 @@ func (n *Node) stop(ctx context.Context) error {
 	if gossip := n.peers.Gossip(); gossip != nil {
 		gossip.Shutdown()
 	}
-	if n.server != nil {
-		n.server.Close()
-	}
-	if n.hub != nil {
-		n.stopHub(ctx) // after the answers above could leave
+	if n.front != nil {
+		n.front.Close(ctx)
 	}
 	n.tasks.Wait()
 	if n.admin != nil {

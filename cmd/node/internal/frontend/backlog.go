@@ -1,4 +1,4 @@
-package node
+package frontend
 
 import (
 	"bytes"
@@ -24,14 +24,11 @@ const (
 // backlogMeter measures where this node's deliveries wait: at its clients, on its uplinks and routes, and at the clients
 // of the nodes behind those.
 type backlogMeter struct {
-	n      *Node
+	hub    *hub.Hub
+	host   *replication.Host
 	routes *hub.RouteMeter
 	// settled holds the bytes sent to each node when it last reported no slow client.
 	settled map[string]int64
-}
-
-func (n *Node) newBacklogMeter() *backlogMeter {
-	return &backlogMeter{n: n, routes: n.hub.NewRouteMeter(), settled: make(map[string]int64)}
 }
 
 // measure implements ingress.Config.Backlog.
@@ -46,7 +43,7 @@ func (m *backlogMeter) measure(ctx context.Context) (window int, slow map[string
 			wg.Go(func() { *b = m.ask(ctx, id) })
 		}
 	}
-	all := m.n.hub.ClientBacklog()
+	all := m.hub.ClientBacklog()
 	all.Slow[""] = routed
 	wg.Wait()
 	add := func(b hub.Backlog) {
@@ -57,7 +54,7 @@ func (m *backlogMeter) measure(ctx context.Context) (window int, slow map[string
 			all.Slow[account] = append(all.Slow[account], subjects...)
 		}
 	}
-	add(m.n.hub.UplinkBacklog())
+	add(m.hub.UplinkBacklog())
 	for id, b := range remote {
 		if len(b.Slow) == 0 {
 			m.settled[id] = sent[id]
@@ -76,25 +73,9 @@ func (m *backlogMeter) ask(ctx context.Context, id string) hub.Backlog {
 	ctx, cancel := context.WithTimeout(ctx, backlogTimeout)
 	defer cancel()
 	var b hub.Backlog
-	reply, err := m.n.host.Transport().Call(ctx, id, replication.Metadata, cluster.CallBacklog, nil)
+	reply, err := m.host.Transport().Call(ctx, id, replication.Metadata, cluster.CallBacklog, nil)
 	if err != nil || gob.NewDecoder(bytes.NewReader(reply)).Decode(&b) != nil {
 		return hub.Backlog{}
 	}
 	return b
-}
-
-// onBacklog answers CallBacklog.
-func (n *Node) onBacklog(context.Context, string, uint32, []byte) ([]byte, error) {
-	b, room := n.hub.ClientBacklog(), maxBacklogReply
-	for account, subjects := range b.Slow {
-		for i, subject := range subjects {
-			if room -= len(subject) + 1; room < 0 {
-				b.Slow[account] = subjects[:i]
-				break
-			}
-		}
-	}
-	var reply bytes.Buffer
-	err := gob.NewEncoder(&reply).Encode(b) // subjects need not be UTF-8, which JSON requires
-	return reply.Bytes(), err
 }

@@ -1,4 +1,4 @@
-package node
+package frontend
 
 import (
 	"context"
@@ -30,5 +30,21 @@ func TestTransferTriesTheNextVoterWhileThisNodeLeads(t *testing.T) {
 		if !errors.Is(err, tc.want) || !slices.Equal(tried, tc.targets[:tc.tries]) {
 			t.Errorf("targets %q: tried %q with result %v, want %d tries and %v", tc.targets, tried, err, tc.tries, tc.want)
 		}
+	}
+}
+
+func TestLinkIsUnstableOnlyWhileItKeepsBeingLost(t *testing.T) {
+	t.Parallel()
+	var w lossWindow
+	if w.add(unstableLosses - 1) {
+		t.Error("unstable too early")
+	}
+	for second := range unstableSeconds - 1 {
+		if !w.add(unstableLosses) {
+			t.Errorf("stable after %d s", second)
+		}
+	}
+	if w.add(unstableLosses) {
+		t.Error("still unstable")
 	}
 }

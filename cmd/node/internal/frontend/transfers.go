@@ -1,0 +1,225 @@
+package frontend
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
+	"github.com/holdfast-mq/holdfast/discovery"
+	"github.com/holdfast-mq/holdfast/ingress/hub"
+	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/replication/transport"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Transfers moves the leadership of groups to other nodes without a gap for clients.
+type Transfers struct {
+	cfg   *config.Settings
+	log   *zap.Logger
+	host  *replication.Host
+	view  *cluster.View
+	tasks *task.Group
+	gate  *Gate
+	hub   *hub.Hub // nil until it has started
+}
+
+// HandleCalls serves cluster.CallTransfer.
+func (t *Transfers) HandleCalls() {
+	t.host.Transport().Handle(cluster.CallTransfer, t.onForwardedTransfer)
+}
+
+// forwardedTimeout bounds a transfer that another node has asked for.
+const forwardedTimeout = time.Minute
+
+// TransferTimeout bounds one try to hand a group over.
+const TransferTimeout = 5 * time.Second
+
+// Transfer moves the leadership of a group to a node, or to the best one if to is empty, without a gap for
+// clients. Every planned transfer goes through it.
+func (t *Transfers) Transfer(ctx context.Context, g *replication.Group, to string) error {
+	transfer := func(ctx context.Context) error {
+		targets := []string{to}
+		if to == "" {
+			targets = append(t.attachedFirst(ctx, t.PreferredSuccessors(g)), "")
+		}
+		return transferToAny(ctx, targets, g.Transfer)
+	}
+	if t.gate.isOpen() {
+		return t.gate.server.Transfer(ctx, g.ID(), transfer)
+	}
+	return transfer(ctx)
+}
+
+// transferToAny tries the targets in turn while this node leads. A voter that restarted a moment ago is up to date,
+// but rejects the leadership until it may vote again.
+func transferToAny(ctx context.Context, targets []string, transfer func(context.Context, string) error) (err error) {
+	for _, id := range targets {
+		if err = transfer(ctx, id); err == nil || errors.Is(err, record.ErrNotLeader) || ctx.Err() != nil {
+			break
+		}
+	}
+	return err
+}
+
+// PreferredSuccessors lists the voters that are staying and whose hub is connected, the most up to date first.
+func (t *Transfers) PreferredSuccessors(g *replication.Group) []string {
+	if t.hub == nil {
+		return nil
+	}
+	routed, err := t.hub.RouteNames()
+	if err != nil {
+		return nil
+	}
+	desired, _ := t.view.Desired()
+	match := make(map[string]uint64)
+	for _, p := range g.Progress() {
+		match[p.Server] = p.Match
+	}
+	members := slices.DeleteFunc(g.Status().Members, func(m replication.Member) bool {
+		draining := slices.ContainsFunc(t.view.Peers.Members(), func(p discovery.Member) bool {
+			return p.NodeID == m.Node && p.Tags.Draining
+		})
+		return !m.Voter || draining || !slices.Contains(routed, m.Node) || !slices.Contains(desired.Voters, m.Node)
+	})
+	slices.SortStableFunc(members, func(a, b replication.Member) int {
+		return cmp.Compare(match[b.Server], match[a.Server])
+	})
+	ids := make([]string, len(members))
+	for i, m := range members {
+		ids[i] = m.Node
+	}
+	return ids
+}
+
+// TryTransfer gives a group to another node, to the best one if to is empty, if it can take it.
+func (t *Transfers) TryTransfer(ctx context.Context, g *replication.Group, to string) {
+	ctx, cancel := context.WithTimeout(ctx, TransferTimeout)
+	defer cancel()
+	if err := t.Transfer(ctx, g, to); err != nil && !errors.Is(err, record.ErrNotLeader) {
+		t.log.Info("leadership was not transferred", zap.Uint32("group", g.ID()), zap.Error(err))
+	}
+}
+
+// TransferAll gives away every group that this node leads.
+func (t *Transfers) TransferAll(ctx context.Context) {
+	handOver := func(g *replication.Group) {
+		if ctx.Err() == nil && g.Term() != nil && len(g.Status().Members) > 1 {
+			t.TryTransfer(ctx, g, "")
+		}
+	}
+	var wg sync.WaitGroup
+	for _, g := range t.host.Groups()[1:] {
+		wg.Go(func() { handOver(g) })
+	}
+	wg.Wait()
+	handOver(t.host.Group(replication.Metadata)) // last: it knows where the others went
+}
+
+// resign gives the leadership of a group away.
+func (t *Transfers) resign(group uint32) {
+	t.tasks.Go(func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, TransferTimeout)
+		defer cancel()
+		if err := t.Transfer(ctx, t.host.Group(group), ""); err != nil {
+			t.log.Warn("cannot transfer leadership", zap.Uint32("group", group), zap.Error(err))
+		}
+	})
+}
+
+// stepDown implements ingress.Config.StepDown.
+func (t *Transfers) stepDown(ctx context.Context, group uint32, to string) error {
+	ctx, cancel := context.WithTimeout(ctx, TransferTimeout)
+	defer cancel()
+	return t.Transfer(ctx, t.host.Group(group), to)
+}
+
+// TransferAndWait moves a group that this node leads to a node, or to the best one, and returns the new leader.
+func (t *Transfers) TransferAndWait(ctx context.Context, g *replication.Group, to string) (string, error) {
+	switch {
+	case g.Term() == nil:
+		return "", record.ErrNotLeader
+	case to == t.cfg.NodeID:
+		return to, nil
+	case to != "" && !t.view.Configured()[to]:
+		return "", fmt.Errorf("%w: there is no node %s in the cluster", record.ErrNotFound, to)
+	case to == "" && t.view.Voters(g.ID()) == 1:
+		return "", fmt.Errorf("%w: %s is the only voter of group %d", record.ErrRefused, t.cfg.NodeID, g.ID())
+	}
+	if err := t.Transfer(ctx, g, to); err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, TransferTimeout)
+	defer cancel()
+	leader := ""
+	task.Every(ctx, cluster.PollInterval, func() bool {
+		leader = g.Status().Leader
+		return leader == ""
+	})
+	return leader, nil
+}
+
+// Forward asks the leader of a group to transfer it, and returns the new leader.
+func (t *Transfers) Forward(ctx context.Context, g *replication.Group, leader, to string) (string, error) {
+	b, err := t.host.Transport().Call(ctx, leader, g.ID(), cluster.CallTransfer, []byte(to))
+	if errors.Is(err, transport.ErrRefused) {
+		err = fmt.Errorf("group %d is led by %s; run this command on that node", g.ID(), leader)
+	}
+	return string(b), err
+}
+
+func (t *Transfers) onForwardedTransfer(ctx context.Context, _ string, group uint32, to []byte) ([]byte, error) {
+	g := t.host.Group(group)
+	if g == nil {
+		return nil, fmt.Errorf("group %d: %w", group, record.ErrNotFound)
+	}
+	ctx, cancel := context.WithTimeout(ctx, forwardedTimeout)
+	defer cancel()
+	leader, err := t.TransferAndWait(ctx, g, string(to))
+	return []byte(leader), err
+}
+
+// linkPatience is how long a leader may be without its hub link before it gives
+// leadership to a node whose link lives.
+const linkPatience = time.Second
+
+// WatchLink gives leadership away while the hub link is down, that of group 0 too: its leader answers clients as well,
+// over the link. Nobody knows whose link lives, so any other voter will do, another one each time: one without a link
+// gives the group on at once.
+func (t *Transfers) WatchLink(ctx context.Context) {
+	task.Every(ctx, linkPatience/4, func() bool {
+		since, down := t.gate.server.LinkDown()
+		if !down || time.Since(since) <= linkPatience {
+			return true
+		}
+		for _, g := range slices.Backward(t.host.Groups()) {
+			if to := t.anyOther(g); g.Term() != nil && to != "" {
+				t.TryTransfer(ctx, g, to)
+			}
+		}
+		return true
+	})
+}
+
+// anyOther returns a voter of a group by chance, this node left out; "" if there is no other.
+func (t *Transfers) anyOther(g *replication.Group) string {
+	var others []string
+	for _, m := range g.Status().Members {
+		if m.Voter && m.Node != t.cfg.NodeID {
+			others = append(others, m.Node)
+		}
+	}
+	if len(others) == 0 {
+		return ""
+	}
+	return others[rand.IntN(len(others))] //nolint:gosec // no secret
+}
