@@ -73,7 +73,9 @@ func (s *Server) holdForCreation(c *request.Call) {
 	if _, err := s.metaAPI.StoredView(row); err != nil {
 		return // it goes live only after its group has stored it
 	}
-	s.held.Hold(&request.Call{Account: c.Account, Msg: c.Msg, Req: c.Req, At: c.At, Group: row.Group, Spare: true, Creating: row.ID})
+	s.held.Hold(&request.Call{
+		Account: c.Account, Msg: c.Msg, Req: c.Req, At: c.At, Group: row.Group, Spare: true, Creating: row.ID,
+	})
 }
 
 // awaitCreation reports whether the stream of such a copy is live now. Otherwise it holds the copy again, or drops it once

@@ -54,6 +54,7 @@ func (s engineStream) loaded() bool { return field[bool](s.Stream, "loaded") }
 func (s engineStream) loading() bool {
 	return !reflect.ValueOf(field[any](s.Stream, "loading")).IsNil()
 }
+
 func (s engineStream) consumers() *consumer.Set { return field[*consumer.Set](s.Stream, "consumers") }
 
 // streamsOf returns the streams in one of an engine's two indexes, "streams" or "byName", by name.

@@ -145,7 +145,7 @@ func TestReportSelectsAndPages(t *testing.T) {
 		}{
 			{ReportQuery{}, "ABC", ""},
 			{ReportQuery{Limit: 2}, "AB", "B"},
-			{ReportQuery{Limit: 2, After: StreamName{account, "B"}}, "C", ""},
+			{ReportQuery{Limit: 2, After: StreamName{Account: account, Name: "B"}}, "C", ""},
 			{ReportQuery{Stream: "B"}, "B", ""},
 			{ReportQuery{Account: account, Stream: "B"}, "B", ""},
 			{ReportQuery{Account: account, Stream: "D"}, "", ""},

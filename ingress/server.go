@@ -89,7 +89,8 @@ func (s *Server) buildMetaAPI(clock request.Clock, read Reader) {
 		Domain: cfg.Domain, Groups: cfg.Groups, HoldFor: cfg.HoldFor, Open: cfg.Open, Full: cfg.Full,
 		ReadIndex: cfg.ReadIndex, PeerAPIStats: cfg.PeerAPIStats, LeaderCluster: cfg.LeaderCluster,
 		ConfirmAbsent: s.confirmAbsent, Read: read,
-		Meta: s.meta, Dir: s.dir, Quota: s.quota, Rules: s.rules, Held: s.held, Clock: clock, Scope: s.scope, Log: cfg.Logger,
+		Meta: s.meta, Dir: s.dir, Quota: s.quota, Rules: s.rules,
+		Held: s.held, Clock: clock, Scope: s.scope, Log: cfg.Logger,
 	})
 	s.dir.SetAdmission(s.metaAPI.Admit)
 }

@@ -8,23 +8,23 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// Stats are counts since New, and what waits now. They are of this node only.
+// Stats are this node's counters since New, and the current size of its queues.
 type Stats struct {
-	// Publishes came to a leader here, Answers went back: PubAcks and errors.
+	// Publishes counts the publishes that reached a leader on this node, and Answers their PubAcks and errors.
 	Publishes, Answers uint64
-	// Deliveries were sent; Acks and Pulls (requests for messages) came.
+	// Deliveries counts the messages sent to consumers. Acks and Pulls count those received.
 	Deliveries, Acks, Pulls uint64
-	// Requests of the API were answered, Errors of them with an error.
+	// Requests counts the API replies, and Errors those that were errors.
 	Requests, Errors uint64
-	// Refused because the queue of a group was full.
+	// Refused counts the messages that were rejected because a queue was full or no leader was reachable.
 	Refused uint64
 	// UnknownHeaders counts publishes with a Holdfast header that has no effect.
 	UnknownHeaders uint64
 	// Unloads counts idle streams that were dropped from memory; see Config.MaxLoadedStreams.
 	Unloads uint64
-	// Held API requests wait for a leader.
+	// Held is the number of API requests that wait for a leader.
 	Held int
-	// QueuedBytes wait for the engines of the groups led here.
+	// QueuedBytes is the size of the events that wait for this node's engines.
 	QueuedBytes int
 }
 

@@ -65,13 +65,13 @@ func (e *Engine) handleJSONCall(c *request.Call) {
 func (e *Engine) handleStreamCall(st *stream, c *request.Call, ac *api.Call) {
 	switch c.Req.Verb {
 	case jsapi.VerbStreamCreate:
-		e.mgr.Rules.AnswerCreate(ac, e.streamView(st), &st.Row, e.Wall())
+		e.mgr.Rules.AnswerCreate(ac, st.view(), &st.Row, e.Wall())
 	case jsapi.VerbStreamUpdate:
 		e.updateStream(st, c, ac)
 	case jsapi.VerbStreamDelete:
 		e.deleteStream(st, c, ac)
 	case jsapi.VerbStreamInfo:
-		e.answerStreamInfo(st, ac)
+		st.answerInfo(ac)
 	case jsapi.VerbStreamMsgGet:
 		api.Get(ac, st.Plan())
 	case jsapi.VerbStreamMsgDelete:
@@ -79,13 +79,13 @@ func (e *Engine) handleStreamCall(st *stream, c *request.Call, ac *api.Call) {
 			st.SubmitCall(op, ac)
 		}
 	case jsapi.VerbStreamPurge:
-		e.purgeStream(st, c, ac)
+		st.handlePurge(c, ac)
 	case jsapi.VerbStreamRedrive:
 		e.redriveDeadLetters(st, c, ac)
 	case jsapi.VerbStreamRelease:
 		st.consumers.Release(ac)
 	case jsapi.VerbStreamImport:
-		e.importStream(st, ac)
+		st.handleImport(ac)
 	default:
 		e.handleConsumerCall(st, ac)
 	}
@@ -103,9 +103,9 @@ func (e *Engine) handleConsumerCall(st *stream, ac *api.Call) {
 	}
 }
 
-func (e *Engine) purgeStream(st *stream, c *request.Call, ac *api.Call) {
+func (st *stream) handlePurge(c *request.Call, ac *api.Call) {
 	env := st.purgeEnv()
-	env.Reply, env.Deadline = c.Msg.Reply, e.mgr.Clock.Deadline(c.At)
+	env.Reply, env.Deadline = c.Msg.Reply, st.e.mgr.Clock.Deadline(c.At)
 	if op := api.NewPurge(ac, env); op != nil {
 		st.SubmitCall(op, ac)
 	}
@@ -124,13 +124,13 @@ func (e *Engine) liveStream(c *request.Call) *stream {
 	return nil
 }
 
-func (e *Engine) answerStreamInfo(st *stream, ac *api.Call) {
+func (st *stream) answerInfo(ac *api.Call) {
 	var req jsapi.StreamInfoRequest
 	if bad := jsapi.DecodeOptional(ac.Body, &req); bad != nil {
 		ac.Error(bad)
 		return
 	}
-	info := e.streamView(st).Info(e.Wall())
+	info := st.view().Info(st.e.Wall())
 	info.Holdfast = st.ignored.notes()
 	ac.AnswerFrom(st.Plan(), func(s *plan.Stream) any {
 		info.State = api.State(s.Applied(), info.State.Consumers)

@@ -40,15 +40,16 @@ func (st *stream) recallDeadLetter(ack *jsapi.AckReply, removed func(), done fun
 func (e *Engine) redriveDeadLetters(st *stream, c *request.Call, ac *api.Call) {
 	e.syncDirectory() // the dead-letter stream may have just been created
 	q := st.deadLetters()
-	if target := e.findSibling(st, q.TargetName()); target != nil && e.deferUntilLoaded(target, &event{kind: evAPI, call: c}) {
+	target := e.findSibling(st, q.TargetName())
+	if target != nil && e.deferUntilLoaded(target, &event{kind: evAPI, call: c}) {
 		return
 	}
 	q.Redrive(ac, c.Msg.Reply, e.mgr.Clock.Deadline(c.At))
 }
 
-func (e *Engine) resumeRedrive(st *stream, cursor []byte) error {
+func (st *stream) resumeRedrive(cursor []byte) error {
 	return st.deadLetters().Resume(cursor, func(r *record.Request) *api.Call {
-		return e.mgr.Clock.LateCall(st.account, st.Row.Name, jsapi.VerbStreamRedrive, r)
+		return st.e.mgr.Clock.LateCall(st.account, st.Row.Name, jsapi.VerbStreamRedrive, r)
 	})
 }
 

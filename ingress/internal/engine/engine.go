@@ -23,8 +23,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Engine is one leadership term of one group on this node, or a part of it: see Manager.Lead. All fields but the
-// queue belong to the goroutine of run.
+// Engine is one leadership term of one group on this node. After a failure a term may get a second engine; see
+// Manager.Lead. Unless a comment says otherwise, its fields belong to the goroutine of run.
 type Engine struct {
 	*leader.Group
 
@@ -32,24 +32,24 @@ type Engine struct {
 	group uint32
 	ctx   context.Context //nolint:containedctx // the engine's scope; cancel ends it
 	q     *queue
-	tasks sync.WaitGroup // work of the term on other goroutines; it ends with ctx
+	tasks sync.WaitGroup // the term's other goroutines; they end with ctx
 
 	cancel  context.CancelFunc
 	serving chan struct{} // closed when the hub has the subscriptions of the term
 
-	// Leader changes: see handoff.go and wake.go. Only the last two belong to the goroutine of run.
+	// Leader changes: see transfer.go and wake.go. Only the last two belong to the goroutine of run.
 	handover     *handover.Gate // nil unless the term began with a planned transfer
-	woken        atomic.Bool    // no worker still counts on a pull of an earlier leader
+	woken        atomic.Bool    // true once no worker waits on a pull of an earlier leader
 	transferring chan struct{}  // held by the Transfer in progress
 	stepDowns    chan struct{}  // one slot per step-down in progress
-	released     chan struct{}  // closed when the subscriptions have ended and the workers are told
+	released     chan struct{}  // closed when the subscriptions have ended and the workers are notified
 	handoff      *handoff       // nil unless a transfer is in progress
 	lastChange   time.Time      // of the last request that must not be executed twice
 
 	expired     time.Time     // when waiting operations were last checked for their timeout
-	draining    bool          // publishes are not taken in any more
-	idle        chan struct{} // closed when no operation is open; nil while nobody waits
-	dirPosition int           // where to go on with the changes of the directory
+	draining    bool          // the stream subjects are unsubscribed; see Manager.Settle
+	idle        chan struct{} // closed when no operation is open; nil unless Settle waits
+	dirPosition int           // position in the directory's journal of changes
 	consumers   *consumer.Scheduler
 	gate        *pullGate
 	gets        *direct.Scheduler
@@ -60,17 +60,17 @@ type Engine struct {
 	unloader    *unload.Policy
 	uploads     uploads
 	reporter    reporter
-	acked       []sentAck // see observeAcks
+	latencies   ackLatencies
 	streams     map[record.StreamID]*stream
 	byName      map[directory.Key]*stream
 	byNameMu    sync.RWMutex // held to write byName, and to read it on another goroutine
 	wildcards   []func()     // cancel the subscriptions of subscribeWildcards
 
-	syncedInTurn bool          // see settled
+	syncedInTurn bool          // see endStep
 	noConsumers  *consumer.Set // always empty; the streams that are not loaded share it
 
-	// Push consumers: see push.go.
-	preload       map[record.StreamID]struct{} // streams that have some and are still to be loaded
+	// Push consumers and job queues: see preloadStreams and deferForInterest.
+	preload       map[record.StreamID]struct{} // the streams that are still to be loaded
 	interestWaits atomic.Int32
 	rows          ports.Rows
 }
@@ -87,7 +87,8 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term,
 		released: make(chan struct{}), transferring: make(chan struct{}, 1), stepDowns: make(chan struct{}, maxStepDowns),
 	}
 	e.Features, e.reporter, e.handover = mgr.cfg.FeatureLevel, newReporter(), newHandover(e)
-	e.runner = maintenance.NewRunner(e.Group, func() bool { return mgr.cfg.AgesTrusted == nil || mgr.cfg.AgesTrusted(group) }, &mgr.counts.firings)
+	agesTrusted := func() bool { return mgr.cfg.AgesTrusted == nil || mgr.cfg.AgesTrusted(group) }
+	e.runner = maintenance.NewRunner(e.Group, agesTrusted, &mgr.counts.firings)
 	e.consumers = consumer.NewScheduler(e.Group, consumer.Config{
 		History: history.Env{Find: e.findHistory, Dropped: &mgr.counts.recordsDropped},
 		Pacer:   mgr.Pacer, AskReceived: e.askReceived,
@@ -95,7 +96,8 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term,
 		Cluster: func() *jsapi.ClusterInfo { return metaapi.Clustered(mgr.Rules.Cluster(group)) },
 	})
 	e.noConsumers = e.consumers.NewSet(nil, nil)
-	e.gate = newPullGate(e)
+	e.gate, e.uploads = newPullGate(e), newUploads(e)
+	e.latencies = ackLatencies{group: e.Group, observe: mgr.cfg.ObservePublish}
 	e.unloader = unload.New(e.Group, mgr.cfg.MaxLoadedStreams)
 	e.gets = direct.NewScheduler(e.Group, mgr.Pacer)
 	e.seenGets.extendMemory()
@@ -124,8 +126,8 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term,
 	return e
 }
 
-// run handles events until the term ends, or until it can not go on: then it returns why. Everything it started has
-// ended when it returns, and has been answered.
+// run handles events until the term ends, or returns the error that prevents it from continuing. When it returns, its
+// goroutines have ended, and every request has a reply or has been passed on.
 func (e *Engine) run() error {
 	defer e.stop()
 	defer e.consumers.Stop()
@@ -166,8 +168,7 @@ func (e *Engine) run() error {
 	}
 }
 
-// runTurn handles the events that have come and continues what waits. Each phase gets a slice of time, in which streams
-// take turns.
+// runTurn handles new events and continues waiting work. Each phase gets a time slice, in which streams take turns.
 func (e *Engine) runTurn(evs []event) {
 	began := time.Now()
 	e.Clock.Turn()
@@ -175,7 +176,7 @@ func (e *Engine) runTurn(evs []event) {
 	e.syncedInTurn = false
 	e.BeginSlice()
 	e.handleEvents(evs)
-	e.observeAcks()
+	e.latencies.observeAcks()
 	e.expireOperations(began)
 	e.continueLoads()
 	e.answerReads()
@@ -188,9 +189,9 @@ func (e *Engine) runTurn(evs []event) {
 	}
 	e.BeginSlice()
 	e.Planner.Flush()
-	e.observeAcks()
+	e.latencies.observeAcks()
 	e.unloader.UnloadIdle()
-	e.resumeUploads(began)
+	e.uploads.resumeUploads(began)
 	e.notifyIfIdle()
 	e.checkDrained()
 	if observe := e.mgr.cfg.ObserveTurn; observe != nil {
@@ -229,7 +230,7 @@ func (e *Engine) handleEvents(evs []event) {
 	}
 }
 
-// expireOperations answers what has waited for too long, now and then.
+// expireOperations fails the operations that have timed out. It checks at most once per checkEvery.
 func (e *Engine) expireOperations(now time.Time) {
 	if now.Sub(e.expired) < checkEvery {
 		return
@@ -261,12 +262,11 @@ func (e *Engine) maxWait() time.Duration {
 	return d
 }
 
-// blockedWait is how long deliveries wait for a lease that is not valid.
+// blockedWait is how often blocked deliveries check whether the lease is valid again.
 const blockedWait = 10 * time.Millisecond
 
-// stop ends what the term began: subscriptions first, so that no request reaches
-// an engine that can not answer, then the answers that are still owed.
-// During a handoff the subscriptions outlive the term: see release.
+// stop ends the term. It unsubscribes first, so that no request reaches an engine that cannot reply, and then replies to
+// the waiting requests. During a transfer the subscriptions outlive the term: see finishHandoff.
 func (e *Engine) stop() {
 	e.reads.resumePaused()
 	for c := range e.reads.lanes.All() {
@@ -282,14 +282,14 @@ func (e *Engine) stop() {
 	for _, ev := range append(e.takeWaiting(), e.q.close()...) {
 		switch ev.kind {
 		case evEnded:
-			e.Planner.Ended(ev.result) // what is known is told
+			e.Planner.Ended(ev.result) // reply to the operations whose outcome is known
 		case evPublish:
 			e.mgr.addToLimbo(&ev)
 		case evAPI:
 			e.mgr.Held.Hold(ev.call)
 		case evNext:
 			ev.stream.endLatePull(ev.msg)
-		default: // for a term that is over
+		default: // internal events of the term that has ended
 		}
 	}
 	for _, st := range e.streams {

@@ -14,9 +14,9 @@ import (
 // jobImportLevel is the feature level of an import into a job queue. An older leader would not validate the jobs.
 const jobImportLevel = 6
 
-// importStream serves STREAM.IMPORT.
-func (e *Engine) importStream(st *stream, ac *api.Call) {
-	req, bad := api.DecodeImport(ac, e.Wall(), st.account.MaxPayload())
+// handleImport serves STREAM.IMPORT.
+func (st *stream) handleImport(ac *api.Call) {
+	req, bad := api.DecodeImport(ac, st.e.Wall(), st.account.MaxPayload())
 	if bad == nil && (req.Part != nil || req.PartBytes > 0) {
 		bad = st.usePart(req)
 	}
@@ -37,7 +37,7 @@ type importOp struct {
 	st  *stream
 	ac  *api.Call
 	req *jsapi.ImportRequest
-	// What Plan decided.
+	// The results of Plan.
 	state *jsapi.ImportState
 	d     *plan.StreamDescription // nil if the state has not changed
 	err   *jsapi.Error
@@ -104,7 +104,7 @@ func (o *importOp) append(s *plan.Stream, now int64) *jsapi.Error {
 	messages := req.Messages
 	for ; len(messages) > 0 && messages[0].Sequence <= last; messages = messages[1:] {
 		if m := s.Planned(messages[0].Sequence); m == nil || m.Time != messages[0].Time.UnixNano() {
-			return jsapi.ErrWrongLastSequence(last) // not a repetition
+			return jsapi.ErrWrongLastSequence(last) // not a retry of an earlier request
 		}
 	}
 	switch {

@@ -68,7 +68,8 @@ func (o *createOp) Fail(bool) {} // the next leader finds the reservation
 // activateStream subscribes to the subjects of a stored stream, marks its row as live, and replies to the create.
 func (e *Engine) activateStream(st *stream) {
 	row := st.Row
-	if err := e.mgr.Rules.CheckSubjects(row.Subjects...); err != nil { // reserved by an earlier release, or under other limits
+	// The stream may have been reserved by an earlier release, or under other limits.
+	if err := e.mgr.Rules.CheckSubjects(row.Subjects...); err != nil {
 		e.tasks.Go(func() { e.abortCreate(st, row, jsapi.ErrInvalidConfig(err.Error())) })
 		return
 	}
@@ -78,7 +79,7 @@ func (e *Engine) activateStream(st *stream) {
 		return
 	}
 	mgr, acct, ctx := e.mgr, st.account, e.ctx
-	info := e.streamView(st).Info(e.Wall())
+	info := st.view().Info(e.Wall())
 	info.Domain, info.Cluster = "", metaapi.Clustered(info.Cluster)
 	e.tasks.Go(func() {
 		if err := acct.Conn.Flush(ctx); err != nil {

@@ -33,8 +33,9 @@ type loader struct {
 	bytes int                  // of all waiting requests
 }
 
-// loadStream reads description and consumers. It returns false if the stream can not be served, or not yet: then
-// st.loading is set, and the stream's directory row and unfinished work are looked at again when it has loaded.
+// loadStream loads the description and the consumers of a stream, and reports whether the stream can be served now. If
+// the load continues in a later turn, st.loading is set, and continueLoads then reconciles the stream and resumes its
+// tasks.
 func (e *Engine) loadStream(st *stream) bool {
 	if st.loaded || st.loading != nil {
 		e.unloader.Touch(&st.usage)
@@ -50,7 +51,7 @@ func (e *Engine) loadStream(st *stream) bool {
 	return st.loaded
 }
 
-// loadStep continues a load and reports whether it has ended, in success or not.
+// loadStep continues a load and reports whether it has ended, successfully or not.
 func (e *Engine) loadStep(st *stream) bool {
 	l := st.loading
 	if st.Gone || st.loaded || st.applied == nil && !e.loadDescription(st) {
@@ -178,33 +179,33 @@ func (e *Engine) takeWaiting() []event {
 	return all
 }
 
-// resumeTasks goes on with the long work of a stream that earlier leaders left.
+// resumeTasks resumes the background tasks of a stream that earlier leaders left unfinished.
 func (e *Engine) resumeTasks(st *stream) {
 	if !e.runner.HasUnfinished(st.Row.ID) || !e.loadStream(st) {
 		return
 	}
 	rows := e.runner.TakeUnfinished(st.Row.ID)
 	for i := range rows {
-		if err := e.resumeTask(st, &rows[i]); err != nil {
+		if err := st.resumeTask(&rows[i]); err != nil {
 			e.Log.Error("skipping background task: cannot decode its cursor", zap.String("stream", st.Row.Name),
 				zap.Uint8("kind", rows[i].Kind), zap.Error(err))
 		}
 	}
 }
 
-func (e *Engine) resumeTask(st *stream, r *leader.SweepRow) error {
+func (st *stream) resumeTask(r *leader.SweepRow) error {
 	if r.Kind >= plan.SweepPurge && int(r.Kind) < int(plan.SweepPurge)+plan.SweepPurges {
 		c, err := plan.ParsePurgeCursor(r.Cursor)
 		if err != nil {
 			return err
 		}
 		from := &record.Request{Reply: c.Reply, Deadline: c.Deadline}
-		ac := e.mgr.Clock.LateCall(st.account, st.Row.Name, jsapi.VerbStreamPurge, from)
+		ac := st.e.mgr.Clock.LateCall(st.account, st.Row.Name, jsapi.VerbStreamPurge, from)
 		st.SubmitBackground(api.ResumePurge(ac, st.purgeEnv(), r.Kind, &c))
 		return nil
 	}
 	if r.Kind == plan.SweepRedrive {
-		return e.resumeRedrive(st, r.Cursor)
+		return st.resumeRedrive(r.Cursor)
 	}
 	if r.Kind == plan.SweepInterest {
 		return st.consumers.ResumeSweep(r)
@@ -212,7 +213,7 @@ func (e *Engine) resumeTask(st *stream, r *leader.SweepRow) error {
 	return st.tasks.Resume(r)
 }
 
-// handleDueRow does what a due row is for. It returns false while the row's stream is loading.
+// handleDueRow runs the timer that a due row stands for. It returns false while the row's stream is loading.
 func (e *Engine) handleDueRow(r *leader.DueRow) bool {
 	st := e.streams[r.Stream]
 	if st == nil || !e.loadStream(st) {
@@ -227,9 +228,9 @@ func (e *Engine) handleDueRow(r *leader.DueRow) bool {
 	return true
 }
 
-// preloadStreams loads the streams that have push consumers at the start of a term: no request would. So it does with
-// job queues, whose leases expire. It waits until the hub has the subscriptions for their acks.
-// It does not run on the engine's goroutine.
+// preloadStreams loads the streams that have work to do without any request: those with push consumers, and job queues,
+// whose leases expire. It runs on its own goroutine at the start of a term, and first waits until the hub has the
+// subscriptions for their acks.
 func (e *Engine) preloadStreams() {
 	found := make(map[record.StreamID]struct{})
 	err := e.rows.All(func(id record.StreamID, description []byte, _ *record.StreamState) {
@@ -271,8 +272,7 @@ func (e *Engine) preloadStream(st *stream) {
 	}
 }
 
-// Quiesce implements unload.Stream. It reports whether the store holds all that is known of the stream, and nothing is working on it. It may start a
-// write after which that is so.
+// Quiesce implements unload.Stream. A stream can be unloaded if all its state is stored and no work is in progress.
 func (st *stream) Quiesce() bool {
 	changing := st.Gone || st.busy || len(st.deleting) > 0 || st.Row.Phase != record.StreamLive || st.Row.Request != nil
 	// Dead jobs and records move between loaded streams. The parts of an import exist only in memory.

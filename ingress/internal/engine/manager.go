@@ -114,7 +114,8 @@ type Manager struct {
 
 // NewManager returns a manager that leads no group. Its background task ends with parts.Scope.
 func NewManager(cfg Config, parts Parts) *Manager {
-	mgr := &Manager{Parts: parts, cfg: cfg, limbo: newLimbo(time.Duration(cfg.Plan.Timeout), cfg.LimboMax, replyOutcomeUnknown)}
+	mgr := &Manager{Parts: parts, cfg: cfg}
+	mgr.limbo = newLimbo(time.Duration(cfg.Plan.Timeout), cfg.LimboMax, replyOutcomeUnknown)
 	mgr.mu.engines = make(map[uint32]*Engine)
 	parts.Scope.Go(func() { mgr.limbo.run(parts.Scope.Ctx) })
 	return mgr
@@ -127,10 +128,8 @@ func (mgr *Manager) Engine(group uint32) *Engine {
 	return mgr.mu.engines[group]
 }
 
-// Lead serves one leadership term of a group; it returns when ctx has ended and
-// everything that it began has ended too. If it can not go on, because the state was
-// not read, say, what waits is answered and the group given away; if nobody takes it,
-// it is served anew.
+// Lead serves one leadership term of a group until ctx ends. If the engine fails and no other node takes over, it starts
+// a new engine for the same term.
 func (mgr *Manager) Lead(ctx context.Context, group uint32, term ports.Term, store ports.Store) {
 	for again := true; again; {
 		mgr.Quota.BeginTerm()
@@ -150,11 +149,12 @@ func (mgr *Manager) Lead(ctx context.Context, group uint32, term ports.Term, sto
 	}
 }
 
-// resignEvery is the pause between two tries to give a group away.
+// resignEvery is the pause between two attempts to transfer the leadership after a failure.
 const resignEvery = 5 * time.Second
 
-// resignAfterFailure ends the term from within: what an engine can not plan, the next leader's can. It says whether there is
-// none after a while, and nothing is in flight any more that the engine proposed.
+// resignAfterFailure tries to transfer the leadership of a failed engine's group, because another replica may work. It
+// returns true if this node still leads after resignEvery and none of the engine's proposals is in flight, so that a new
+// engine can start. It returns false when the term ends.
 func (mgr *Manager) resignAfterFailure(ctx context.Context, e *Engine, why error) bool {
 	if errors.Is(why, record.ErrNotLeader) || errors.Is(why, record.ErrUnknownOutcome) {
 		e.Log.Info("term is ending", zap.Error(why))
@@ -193,8 +193,7 @@ func (mgr *Manager) Serving(group uint32) bool {
 	}
 }
 
-// Drain says that the node is shutting down: what ends from now on ends with
-// "Server Shutdown".
+// Drain makes the terms that end from now on end their pulls with "Server Shutdown".
 func (mgr *Manager) Drain() { mgr.closing.Store(true) }
 
 // Wait returns when the terms that ended in a transfer have sent the replies that they owe.
@@ -206,7 +205,7 @@ func (mgr *Manager) allowsIDGenerations() bool {
 	return mgr.cfg.FeatureLevel != nil && mgr.cfg.FeatureLevel() >= 5
 }
 
-// counters are counted where the event happens.
+// counters are shared by all engines.
 type counters struct {
 	publishes, answers, deliveries, acks, pulls atomic.Uint64
 	unknownHeaders, unloads, recordsDropped     atomic.Uint64
@@ -234,8 +233,7 @@ func (mgr *Manager) Stats() Stats {
 	return out
 }
 
-// Firings returns how many firings of schedules stored a message under this node's leadership, and how many were
-// skipped: as duplicates of a unique job, or because the stream rejected the message.
+// Firings returns the counters of schedules; see ingress.Server.Firings.
 func (mgr *Manager) Firings() (stored, duplicate, rejected uint64) {
 	f := &mgr.counts.firings
 	return f[publish.FiringStored].Load(), f[publish.FiringDuplicate].Load(), f[publish.FiringRejected].Load()

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/internal/republish"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -57,7 +58,7 @@ func (e *Engine) handlePublish(ev *event, leading bool) { //nolint:revive // fla
 		return
 	}
 	if st.Gone || !e.loadStream(st) {
-		e.rejectUnavailable(st, m.Reply)
+		st.rejectUnavailable(m.Reply)
 		return
 	}
 	op := publish.New(st.Target, replier{st}, &record.Message{
@@ -68,10 +69,10 @@ func (e *Engine) handlePublish(ev *event, leading bool) { //nolint:revive // fla
 		return
 	}
 	if op.HasUnknownHeader() {
-		e.noteUnknownHeader(st, m.Header)
+		st.noteUnknownHeader(m.Header)
 	}
 	op.Arrived, op.Lane = e.Arrived(ev.at), st.Row.ID
-	if !e.admitPublish(st.account.Name, m.Reply, op.Base()) {
+	if !e.uploads.admitPublish(st.account.Name, m.Reply, op.Base()) {
 		st.account.CountRejected()
 		op.Refuse(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		return
@@ -81,9 +82,9 @@ func (e *Engine) handlePublish(ev *event, leading bool) { //nolint:revive // fla
 }
 
 // rejectUnavailable rejects a publish to a stream that is being deleted or is unreadable.
-func (e *Engine) rejectUnavailable(st *stream, reply string) {
+func (st *stream) rejectUnavailable(reply string) {
 	err := jsapi.NewError(jsapi.CodeStreamNotFound)
-	if e.Planner.Err() != nil {
+	if st.e.Planner.Err() != nil {
 		err = jsapi.WithText(jsapi.CodeClusterNotAvail, publish.TextNotStored)
 	}
 	st.account.Send(reply, nil, jsapi.AppendPubError(nil, st.Row.Name, err))
@@ -100,7 +101,8 @@ func (r replier) Reply(subject string, header, body []byte) {
 
 // Provisional implements publish.Replier.
 func (r replier) Provisional(subject string, header, body []byte) bool {
-	if r.e.Term.Check() != nil || !r.account.Post(&ports.Outgoing{Subject: subject, Header: header, Body: body, Fenced: true}) {
+	if r.e.Term.Check() != nil ||
+		!r.account.Post(&ports.Outgoing{Subject: subject, Header: header, Body: body, Fenced: true}) {
 		return false
 	}
 	r.e.mgr.counts.answers.Add(1)
@@ -114,6 +116,13 @@ func (st *stream) Republish(subject string, header, body []byte) {
 	})
 }
 
+// ackLatencies collects the PubAcks of a turn for Config.ObservePublish.
+type ackLatencies struct {
+	group   *leader.Group
+	observe func(jsapi.AckLevel, time.Duration) // may be nil
+	acked   []sentAck
+}
+
 // sentAck is a PubAck whose latency is still to be observed.
 type sentAck struct {
 	level   jsapi.AckLevel
@@ -121,22 +130,22 @@ type sentAck struct {
 }
 
 // noteAck implements publish.Target.Acked.
-func (e *Engine) noteAck(level jsapi.AckLevel, arrived int64) {
-	if e.mgr.cfg.ObservePublish != nil {
-		e.acked = append(e.acked, sentAck{level, arrived})
+func (l *ackLatencies) noteAck(level jsapi.AckLevel, arrived int64) {
+	if l.observe != nil {
+		l.acked = append(l.acked, sentAck{level, arrived})
 	}
 }
 
 // observeAcks reports the latency of the PubAcks sent since the last call, with one reading of the clock.
-func (e *Engine) observeAcks() {
-	if len(e.acked) == 0 {
+func (l *ackLatencies) observeAcks() {
+	if len(l.acked) == 0 {
 		return
 	}
-	now := e.Arrived(time.Now())
-	for _, a := range e.acked {
-		e.mgr.cfg.ObservePublish(a.level, time.Duration(now-a.arrived))
+	now := l.group.Arrived(time.Now())
+	for _, a := range l.acked {
+		l.observe(a.level, time.Duration(now-a.arrived))
 	}
-	e.acked = e.acked[:0]
+	l.acked = l.acked[:0]
 }
 
 const (
@@ -185,12 +194,12 @@ func (h *ignoredHeaders) notes() *jsapi.StreamNotes {
 
 // noteUnknownHeader counts a publish with a Holdfast header that has no effect, and warns once per stream and term.
 // The header is stored all the same, because workers forward the headers they receive.
-func (e *Engine) noteUnknownHeader(st *stream, header []byte) {
-	e.mgr.counts.unknownHeaders.Add(1)
+func (st *stream) noteUnknownHeader(header []byte) {
+	st.e.mgr.counts.unknownHeaders.Add(1)
 	if st.ignored == nil {
 		st.ignored = new(ignoredHeaders)
 		name, hint := jsapi.UnknownHoldfastHeader(header)
-		e.Log.Warn("a message header is stored but has no effect; "+hint,
+		st.e.Log.Warn("a message header is stored but has no effect; "+hint,
 			zap.String("account", st.account.Name), zap.String("stream", st.name),
 			zap.String("header", name[:min(len(name), maxLoggedHeader)]))
 	}

@@ -31,7 +31,7 @@ func (e *Engine) handlePull(ev *event) {
 			return
 		}
 	}
-	// Without a lease, too: it waits, and is told of the end of the term.
+	// A pull needs no lease: it waits in its consumer, which ends it if the term ends.
 	if e.deferUntilLoaded(st, ev) || st.Gone || !e.loadStream(st) {
 		return
 	}
@@ -45,16 +45,16 @@ func (e *Engine) handleAck(ev *event) {
 		return
 	}
 	e.mgr.counts.acks.Add(1)
-	// Without a lease, too: an ack is a fact, and its answer waits for the commit.
+	// An ack needs no lease: the work is done, and the reply waits for the commit.
 	if st.Gone || !e.loadStream(st) {
-		return // not acknowledged: the client asks again, or the message comes again
+		return // not recorded: the client retries, or the message is redelivered
 	}
 	if !st.consumers.FlowReply(m.Subject, m.Reply, m.Header) {
 		st.consumers.Ack(m.Subject, m.Reply, m.Header, m.Data)
 	}
 }
 
-// endLatePull tells a pull request that came after the end of the term that it has ended.
+// endLatePull ends a pull that arrived after the end of the term.
 func (st *stream) endLatePull(m *ports.Msg) {
 	st.account.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusLeadershipChange), nil)
 }
@@ -74,7 +74,7 @@ func (e *Engine) askReceived(ended []consumer.EndedSubscription, done func(recei
 	for some := range slices.Chunk(queries, pullwatch.PageSize) {
 		e.tasks.Go(func() {
 			var page bytes.Buffer
-			_ = gob.NewEncoder(&page).Encode(some) // plain values into memory
+			_ = gob.NewEncoder(&page).Encode(some) // encoding plain values into memory cannot fail
 			for _, reply := range mgr.cfg.AskReceived(e.ctx, e.group, page.Bytes()) {
 				var received map[int]uint64
 				if err := gob.NewDecoder(bytes.NewReader(reply)).Decode(&received); err != nil {
@@ -136,7 +136,7 @@ func newPullGate(e *Engine) *pullGate {
 	return &pullGate{e: e, woken: make(map[inboxes.Inbox]*wokenLoop), awaiting: make(map[*event]struct{})}
 }
 
-// holdPull reports whether the gate has taken a pull. If that is to be served, it is passed to engine.next later.
+// holdPull reports whether the gate has taken a pull. The gate passes it to Engine.handlePull later, or drops it.
 func (g *pullGate) holdPull(ev *event, q *jsapi.NextRequest) bool {
 	a := ev.stream.account
 	in := inboxes.Inbox{Account: a.Name, Subject: ev.msg.Reply}
@@ -194,8 +194,8 @@ func (g *pullGate) mergePull(in inboxes.Inbox, loop *wokenLoop, pull event) {
 	})
 }
 
-// reconnected reports whether the inbox of a loop was subscribed again. The link is believed only about an inbox that is
-// new to this leader, because it is late, and misses subscriptions that overlap.
+// reconnected reports whether the inbox of a loop was subscribed again. It trusts the link only about an inbox that is
+// new to this leader, because the link lags and misses subscriptions that overlap.
 func (g *pullGate) reconnected(w inboxes.Worker, subscription any) bool {
 	mgr := g.e.mgr
 	moved, known := mgr.Watcher.Registry(g.e.group).Moved(w, subscription, time.Now())
@@ -259,7 +259,7 @@ func (g *pullGate) waitingPulls() (pulls []event) {
 	return pulls
 }
 
-// addLoops adds the loops without an open pull to what a successor is told. It has to notice when they reconnect, and
+// addLoops adds the loops without an open pull to the list for the successor, which has to notice when they reconnect and
 // to merge the pulls of those that were woken.
 func (g *pullGate) addLoops(pulls pullwatch.OpenPulls) {
 	mgr := g.e.mgr

@@ -18,19 +18,19 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// stream is a stream that an engine leads. It is loaded on first touch, and may be unloaded when it is idle:
-// then only its directory row, subscriptions and timers are here.
+// stream is a stream that an engine leads. It is loaded at its first use and may be unloaded when idle. An unloaded
+// stream keeps only its directory row, subscriptions and timers.
 type stream struct {
 	leader.Stream
 
 	e         *Engine
-	name      string // as row has it; never written again, for other goroutines
+	name      string // a copy of Row.Name that other goroutines may read
 	account   *accounts.Account
 	subs      []subscription
 	busy      bool     // a step of creation, update or deletion is under way
 	lastNames []string // of the consumers, when it was deleted
-	// deleting are the delete calls to answer when the stream is gone; held is what they
-	// count in the group's budget.
+	// deleting are the delete calls that wait for the end of the deletion, and deletingBytes is their share of the
+	// group's budget.
 	deleting      []*request.Call
 	deletingBytes int
 
@@ -45,9 +45,9 @@ type stream struct {
 	loading  *loading // nil unless a load is in progress
 	usage    unload.Usage
 	report   *storedReport // nil while it is loaded, and until a report asks for it
-	// applied is the description that is applied.
+	// applied is the last applied description. Target has the last planned one.
 	applied    *plan.StreamDescription
-	consumers  *consumer.Set // engine.noConsumers until the description is loaded
+	consumers  *consumer.Set // Engine.noConsumers until the description is loaded
 	tasks      *maintenance.Tasks
 	dead       *deadletter.Queue // see deadLetters
 	publishErr *jsapi.Error      // the reply to every publish, if the stream accepts none
@@ -55,15 +55,15 @@ type stream struct {
 	parts      *importParts      // see usePart
 }
 
-// useDescription puts a description in force.
+// useDescription makes later operations follow a description.
 func (st *stream) useDescription(d *plan.StreamDescription) {
 	st.Created, st.publishErr = d.Created, rejectPublishes(d.Config)
-	levels, _ := jsapi.StreamAckLevels(d.Config) // judged when the stream was created
+	levels, _ := jsapi.StreamAckLevels(d.Config) // validated when the stream was created
 	*st.Target = publish.Target{
 		ID: st.Row.ID, Config: d.Config, Levels: levels, IDsExpired: d.IDsExpired, Import: d.Import,
 		Domain: st.e.mgr.cfg.Domain, Floor: st.e.mgr.cfg.MinAck, Full: st.e.mgr.cfg.Full, Hear: st.consumers, Ages: st.tasks,
 		Rollup: st.rollup,
-		Acked:  st.e.noteAck,
+		Acked:  st.e.latencies.noteAck,
 		Needed: st.consumers.Needed,
 		Quota:  st.e.mgr.Quota.Meter(&st.Row),
 
@@ -80,8 +80,8 @@ func (st *stream) useDescription(d *plan.StreamDescription) {
 	}
 }
 
-// servedSubjects are the subjects whose messages are the stream's: while an update of them
-// is not finished its row holds the old and the new ones.
+// servedSubjects returns the subjects to subscribe to. During an update the directory row holds both the old and the new
+// ones, so the applied configuration decides.
 func (st *stream) servedSubjects() []string {
 	if st.Row.Phase == record.StreamLive && st.Row.Request != nil && st.loaded {
 		return st.applied.Config.Subjects
@@ -89,7 +89,7 @@ func (st *stream) servedSubjects() []string {
 	return st.Row.Subjects
 }
 
-// notifyStored tells the consumers of new applied messages, or of a first sequence that moved.
+// notifyStored notifies the consumers and the background tasks of newly applied messages or a new first sequence.
 func (st *stream) notifyStored(s *plan.Stream) {
 	if !st.loaded {
 		return
@@ -121,23 +121,23 @@ func (st *stream) lookup() (*plan.Stream, *jsapi.StreamConfig) {
 	return st.Plan(), st.Config()
 }
 
-// purgeEnv is what the purges of the stream share.
+// purgeEnv returns the state that the stream's purges share.
 func (st *stream) purgeEnv() api.PurgeEnv {
 	return api.PurgeEnv{Find: st.lookup, Again: st.Yield, Hear: st.consumers, Slots: &st.purges}
 }
 
 // rollup implements publish.Target.Rollup.
-func (st *stream) rollup(subject string, seq uint64, done func()) publish.Rollup { //nolint:ireturn // as the port wants it
+func (st *stream) rollup(subject string, seq uint64, done func()) publish.Rollup { //nolint:ireturn // as Target requires
 	if op := api.NewRollup(st.purgeEnv(), subject, seq, done); op != nil {
 		return op
 	}
 	return nil
 }
 
-func (e *Engine) streamView(st *stream) *api.View {
+func (st *stream) view() *api.View {
 	v := &api.View{
 		Config: st.applied.Config, Created: st.Created, State: st.Plan().Applied(), Consumers: st.consumers.Count(),
-		Domain: e.mgr.cfg.Domain, Version: e.mgr.cfg.Version, Cluster: e.mgr.Rules.Cluster(e.group),
+		Domain: st.e.mgr.cfg.Domain, Version: st.e.mgr.cfg.Version, Cluster: st.e.mgr.Rules.Cluster(st.e.group),
 	}
 	return v
 }

@@ -83,8 +83,8 @@ func (e *Engine) unsubscribe() {
 	}
 }
 
-// subscribableSubjects returns the subjects that can be subscribed, and records the others for UnservedSubjects. A stream has
-// such subjects if it was created under higher limits or by an earlier release.
+// subscribableSubjects returns the subjects that can be subscribed, and records the others for UnservedSubjects. A stream
+// has such subjects if it was created under higher limits or by an earlier release.
 func (st *stream) subscribableSubjects(subjects []string) []string {
 	mgr := st.e.mgr
 	err := mgr.Rules.CheckSubjects(subjects...)

@@ -73,7 +73,7 @@ func (mgr *Manager) Transfer(ctx context.Context, group uint32, transfer func(co
 
 // Claim records whether the leader of an earlier term ends its own pulls, and reports whether this node serves the group
 // in a later term. See ingress.Server.Claim.
-func (mgr *Manager) Claim(group uint32, term uint64, pulls bool) bool { //nolint:revive // flag-parameter: part of the message
+func (mgr *Manager) Claim(group uint32, term uint64, pulls bool) bool { //nolint:revive // flag-parameter: wire format
 	if pulls {
 		mgr.claims.Store(group, term)
 	}
@@ -175,7 +175,8 @@ func (e *Engine) finishHandoff(pulls pullwatch.OpenPulls) {
 	mgr := e.mgr
 	ctx, cancel := context.WithTimeout(mgr.Scope.Ctx, time.Duration(mgr.cfg.Plan.Timeout)-unknownAfter)
 	defer cancel()
-	if err := mgr.cfg.AwaitSuccessor(ctx, e.group, e.Term.Number(), e.woken.Load() && !mgr.Accounts.AnyDetached()); err != nil {
+	knowsAllPulls := e.woken.Load() && !mgr.Accounts.AnyDetached()
+	if err := mgr.cfg.AwaitSuccessor(ctx, e.group, e.Term.Number(), knowsAllPulls); err != nil {
 		e.Log.Info("no successor serves after the leadership transfer", zap.Error(err))
 	} else {
 		scope.Sleep(ctx, routeGrace)

@@ -14,11 +14,11 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// updateStream is STREAM.UPDATE of a live stream. A change of the subjects goes
-// through the directory: the row takes the old and the new ones and carries the
-// request, the group's leader applies it, then the row gives up the old ones. Whoever
-// leads the group finishes what a crash left in between. Under a byte quota every update
-// takes that path, because the directory checks reservations.
+// updateStream serves STREAM.UPDATE of a live stream.
+//
+// A change of subjects goes through the directory in three steps: the row reserves the old and the new subjects and
+// stores the request, the group applies the update, and the row releases the old subjects. After a crash the next leader
+// finishes it. Under a byte quota every update takes this path, because the directory checks reservations.
 func (e *Engine) updateStream(st *stream, c *request.Call, ac *api.Call) {
 	limits, account := e.mgr.Quota.Limits(), st.Row.Account
 	cfg, bad := e.mgr.Rules.PrepareUpdate(ac, &st.Row, st.Config())
@@ -45,7 +45,7 @@ func (e *Engine) updateStream(st *stream, c *request.Call, ac *api.Call) {
 	}
 }
 
-// rejectOp answers a call with an error that rests on what is planned.
+// rejectOp replies with an error once the planned state that caused it is applied.
 type rejectOp struct {
 	plan.OpBase
 	st  *stream
@@ -62,7 +62,7 @@ func (o *rejectOp) Done(*plan.Planner) { o.ac.Error(o.err) }
 // Fail implements plan.Op.
 func (o *rejectOp) Fail(bool) { o.ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail)) }
 
-// finishUpdate applies the update that a row carries.
+// finishUpdate applies the update that is stored in a stream's directory row.
 func (e *Engine) finishUpdate(st *stream) {
 	if st.busy {
 		return
@@ -78,16 +78,16 @@ func (e *Engine) finishUpdate(st *stream) {
 	st.Submit(&updateOp{st: st, cfg: &cfg, ac: ac, reserved: true})
 }
 
-// updateOp stores a new configuration and begins to apply what it lowers.
+// updateOp stores a new configuration and starts to enforce its lowered limits.
 type updateOp struct {
 	plan.OpBase
 	st       *stream
 	cfg      *jsapi.StreamConfig
 	ac       *api.Call
-	reserved bool // the row carries it, and is to be changed afterwards
-	// What Plan decided.
+	reserved bool // the update is stored in the directory row, which must be released afterwards
+	// The results of Plan.
 	d    *plan.StreamDescription
-	rest func() // applies the limits that are left
+	rest func() // enforces the remaining limits
 	err  *jsapi.Error
 }
 
@@ -129,17 +129,17 @@ func (o *updateOp) Done(*plan.Planner) {
 	if o.rest != nil {
 		o.rest()
 	}
-	if st.Plan() == nil { // its removal was planned meanwhile
+	if st.Plan() == nil { // its deletion was planned in the meantime
 		o.ac.Error(jsapi.NewError(jsapi.CodeStreamNotFound))
 		return
 	}
-	info := e.streamView(st).Info(e.Wall())
+	info := st.view().Info(e.Wall())
 	info.Cluster = metaapi.Clustered(info.Cluster)
 	if !o.reserved {
 		answerUpdate(st.account, o.ac, info)
 		return
 	}
-	if err := e.resubscribe(st); err != nil {
+	if err := st.resubscribe(); err != nil {
 		e.retryStepLater(st, "cannot subscribe to the subjects of an updated stream", err)
 		return
 	}
@@ -149,22 +149,21 @@ func (o *updateOp) Done(*plan.Planner) {
 
 // Fail implements plan.Op.
 func (o *updateOp) Fail(bool) {
-	if !o.reserved { // else the row's request is answered by whoever finishes it
+	if !o.reserved { // otherwise the leader that finishes the update replies
 		o.ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 	}
 }
 
-// resubscribe brings the subscriptions of a stream to the subjects of an applied update.
-func (e *Engine) resubscribe(st *stream) error {
-	if e.streams[st.Row.ID] != st || st.Row.Phase != record.StreamLive {
-		return nil // it is on its way out, or is
+// resubscribe updates a stream's subscriptions after an applied update.
+func (st *stream) resubscribe() error {
+	if st.e.streams[st.Row.ID] != st || st.Row.Phase != record.StreamLive {
+		return nil // the stream is deleted or being deleted
 	}
 	return st.subscribe()
 }
 
-// releaseUpdate gives up the subjects that an applied update does not name any more, and
-// answers. Another stream may take them from then on, so their messages do not come here
-// any more: two streams would store and acknowledge them.
+// releaseUpdate releases the subjects that an applied update dropped, and replies. It first waits until the hub has
+// processed the unsubscribes: another stream may take those subjects, and both would store and acknowledge a message.
 func (e *Engine) releaseUpdate(st *stream, row record.StreamRow, ac *api.Call, info *jsapi.StreamInfo) {
 	mgr, ctx := e.mgr, e.ctx
 	if err := st.account.Conn.Flush(ctx); err != nil {

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
@@ -27,56 +28,64 @@ type uploader struct{ account, inbox string }
 
 // uploads counts the bytes of each client since the backlog became high.
 type uploads struct {
+	group *leader.Group
+	pause func(client uploader, d time.Duration) // 0 resumes; nil if clients cannot be paused
+
 	bytes map[uploader]int
 	since time.Time
 }
 
+func newUploads(e *Engine) uploads {
+	u := uploads{group: e.Group}
+	if pause := e.mgr.cfg.PauseClient; pause != nil {
+		u.pause = func(client uploader, d time.Duration) {
+			issued := time.Now()
+			e.tasks.Go(func() { pause(e.ctx, client.account, client.inbox, issued, d) })
+		}
+	}
+	return u
+}
+
 // admitPublish reports whether there is room for a publish.
-func (e *Engine) admitPublish(account, reply string, op *plan.OpBase) bool {
-	if op.Size < uploadMessage || e.mgr.cfg.PauseClient == nil || strings.Count(reply, ".") < 2 {
-		return e.Planner.AdmitOp(op, reply) // all clients share the rest of so short a subject
+func (u *uploads) admitPublish(account, reply string, op *plan.OpBase) bool {
+	if op.Size < uploadMessage || u.pause == nil || strings.Count(reply, ".") < 2 {
+		return u.group.Planner.AdmitOp(op, reply) // all clients share the rest of so short a subject
 	}
 	client := uploader{account, reply[:strings.LastIndexByte(reply, '.')]}
-	if e.uploads.bytes[client] >= uploadBytes && e.Planner.AdmitInTransit(op) {
+	if u.bytes[client] >= uploadBytes && u.group.Planner.AdmitInTransit(op) {
 		return true
 	}
-	if !e.Planner.AdmitOp(op, reply) {
+	if !u.group.Planner.AdmitOp(op, reply) {
 		return false
 	}
-	if e.Planner.Held() > e.Planner.Config().Budget/pauseShare {
-		e.countUpload(client, op.Size)
+	if u.group.Planner.Held() > u.group.Planner.Config().Budget/pauseShare {
+		u.countUpload(client, op.Size)
 	}
 	return true
 }
 
 // countUpload pauses a client that has added uploadBytes to a high backlog.
-func (e *Engine) countUpload(client uploader, size int) {
-	u := &e.uploads
+func (u *uploads) countUpload(client uploader, size int) {
 	if u.bytes == nil {
 		u.bytes, u.since = make(map[uploader]int), time.Now()
 	}
 	before := u.bytes[client]
 	u.bytes[client] += size
 	if before < uploadBytes && before+size >= uploadBytes {
-		e.pauseUploader(client, maxUploadPause)
+		u.pause(client, maxUploadPause)
 	}
 }
 
 // resumeUploads is called after every turn. Commits cause turns, so it needs no timer.
-func (e *Engine) resumeUploads(now time.Time) {
-	u := &e.uploads
-	if u.bytes == nil || e.Planner.Held() > e.Planner.Config().Budget/resumeShare && now.Sub(u.since) < maxUploadPause {
+func (u *uploads) resumeUploads(now time.Time) {
+	p := u.group.Planner
+	if u.bytes == nil || p.Held() > p.Config().Budget/resumeShare && now.Sub(u.since) < maxUploadPause {
 		return
 	}
 	for client, size := range u.bytes {
 		if size >= uploadBytes {
-			e.pauseUploader(client, 0)
+			u.pause(client, 0)
 		}
 	}
 	u.bytes = nil
-}
-
-func (e *Engine) pauseUploader(client uploader, d time.Duration) {
-	issued := time.Now()
-	e.tasks.Go(func() { e.mgr.cfg.PauseClient(e.ctx, client.account, client.inbox, issued, d) })
 }

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
-)
 
-import harness "github.com/holdfast-mq/holdfast/testenv/process"
+	harness "github.com/holdfast-mq/holdfast/testenv/process"
+)
 
 // binary is the holdfast program. The tests' nodes run it, since this test binary has no serve command.
 var binary string
