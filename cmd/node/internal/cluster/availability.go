@@ -66,7 +66,7 @@ func (sv *Surveyor) Availability(ctx context.Context) Availability {
 	}
 	var spare []int
 	for _, g := range sv.host.Groups() {
-		m := sv.margin(g, s)
+		m := sv.countHealthyVoters(g, s)
 		a.Groups = append(a.Groups, GroupAvailability{g.ID(), m.Healthy, m.Needed, m.Problems})
 		spare = append(spare, m.Healthy-m.Needed)
 	}
@@ -75,9 +75,9 @@ func (sv *Surveyor) Availability(ctx context.Context) Availability {
 	return a
 }
 
-// margin counts the healthy voters of a group.
-func (sv *Surveyor) margin(g *replication.Group, s *Survey) membership.Margin {
-	unavailable := s.unavailable()
+// countHealthyVoters compares the healthy voters of a group with the majority that it needs.
+func (sv *Surveyor) countHealthyVoters(g *replication.Group, s *Survey) membership.Margin {
+	unavailable := s.unavailableReasons()
 	if g.Status().Damage != nil { // without a leader nobody else reports this
 		unavailable[sv.cfg.NodeID] = "its replica is corrupt"
 	}
@@ -89,11 +89,11 @@ type StopCheck struct {
 	Node string `json:"node"`
 	// OK is true if every group keeps a majority of healthy, caught-up voters without the node.
 	OK bool `json:"ok"`
-	// Reasons explain a refusal.
+	// Reasons explain why OK is false.
 	Reasons []string `json:"reasons,omitempty"`
 }
 
-// StopObstacles says why a node must not stop now. Anything that cannot be confirmed is an obstacle.
+// StopObstacles returns the reasons why a node must not stop now. Anything that cannot be confirmed is an obstacle.
 func (sv *Surveyor) StopObstacles(ctx context.Context, id string) []string {
 	nodes := sv.view.Configured()
 	nodes[sv.cfg.NodeID] = true
@@ -105,7 +105,7 @@ func (sv *Surveyor) StopObstacles(ctx context.Context, id string) []string {
 		return []string{fmt.Sprintf("there is no node %q in the cluster (nodes: %s)", id, strings.Join(ids, ", "))}
 	}
 	s := sv.Survey(ctx, ids)
-	unavailable := s.unavailable()
+	unavailable := s.unavailableReasons()
 	var obstacles []string
 	for _, g := range sv.host.Groups() {
 		if why := sv.groupObstacle(g, id, s, unavailable); why != "" {

@@ -7,27 +7,27 @@ import (
 	"github.com/holdfast-mq/holdfast/replication"
 )
 
-// Kinds of transport calls between nodes. A caller takes a kind that is not registered for an older release.
+// Kinds of calls between nodes. If a node has no handler for a kind, the caller assumes that it runs an older release.
 const (
-	// CallIdentity answers with the node's incarnation: what founders without gossip tell each other.
+	// CallIdentity returns the node's incarnation. Initial voters without gossip need it to bootstrap.
 	CallIdentity = replication.FirstFreeKind + iota
-	// CallMember answers, at the leader of group 0, whether a replica is in any group.
+	// CallMember asks the metadata leader whether a replica is in any group.
 	CallMember
-	// CallCluster answers with the id of the cluster that the node belongs to, empty without one.
+	// CallCluster returns the node's cluster ID, or nothing if it has none.
 	CallCluster
-	// CallBegun answers whether the node holds the first configuration of a cluster.
+	// CallBegun asks whether the node holds the first configuration of a cluster.
 	CallBegun
-	// CallMoved tells a node the Raft address of the caller, who hears no leader.
+	// CallMoved sends a node the Raft address of a caller that has no leader.
 	CallMoved
-	// CallAcceptClock tells a group's leader that the wall clocks are right.
+	// CallAcceptClock confirms to a group's leader that the wall clocks are right.
 	CallAcceptClock
-	// CallGivenUp tells a node that its replica was given up by the caller.
+	// CallGivenUp notifies a node that the caller's recovery has evicted its replica.
 	CallGivenUp
-	// CallGroups answers with the number of groups that the node was given.
+	// CallGroups returns the node's setting of --groups.
 	CallGroups
-	// CallReport answers with the groups that the node leads and whether it is stopping.
+	// CallReport returns the groups that the node leads, and whether it is stopping.
 	CallReport
-	// CallPending answers, at the leader of group 0, which change of voters the caller should wait for.
+	// CallPending asks the metadata leader which change of voters the caller should wait for.
 	CallPending
 	// CallTransfer asks the leader of a group to transfer it.
 	CallTransfer
@@ -71,7 +71,7 @@ const (
 // CallTimeout bounds the wait for one peer.
 const CallTimeout = time.Second
 
-// Ask calls another node about the cluster as a whole, and waits at most CallTimeout.
+// Ask makes a call that concerns no particular group, and waits at most CallTimeout.
 func (v *View) Ask(ctx context.Context, id string, kind uint8, payload []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()

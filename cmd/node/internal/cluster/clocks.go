@@ -23,23 +23,23 @@ func NewClocks(v *View) *Clocks { return &Clocks{host: v.Host, self: v.cfg.NodeI
 // HandleCalls serves CallAcceptClock.
 func (c *Clocks) HandleCalls() { c.host.Transport().Handle(CallAcceptClock, c.onAcceptClock) }
 
-// clock returns the cluster clock of a group, nil if there is no such group.
-func (c *Clocks) clock(group uint32) *clock.Clock {
+// clockOf returns the cluster clock of a group, or nil if there is no such group.
+func (c *Clocks) clockOf(group uint32) *clock.Clock {
 	if g := c.host.Group(group); g != nil {
 		return g.Clock()
 	}
 	return nil
 }
 
-// AgesTrusted says whether messages of a group may be deleted by age now.
+// AgesTrusted reports whether a group's messages may expire by age now.
 func (c *Clocks) AgesTrusted(group uint32) bool {
-	clk := c.clock(group)
+	clk := c.clockOf(group)
 	return clk != nil && clk.AgeTrusted()
 }
 
-// Now is the cluster time of group 0; before there is one, that of the wall clock.
+// Now returns the cluster time of the metadata group, or the wall time while that clock is not running.
 func (c *Clocks) Now() int64 {
-	if clk := c.clock(replication.Metadata); clk != nil {
+	if clk := c.clockOf(replication.Metadata); clk != nil {
 		if t, runs := clk.Now(); runs {
 			return t
 		}
@@ -47,16 +47,15 @@ func (c *Clocks) Now() int64 {
 	return time.Now().UnixNano()
 }
 
-// AcceptedClock is what an operator's word on the wall clocks did to one group.
+// AcceptedClock is the effect of "holdfast cluster accept-clock" on one group.
 type AcceptedClock struct {
 	Group uint32 `json:"group"`
-	// CorrectedNS is by how much the group's clock went forward, in nanoseconds; mostly 0.
+	// CorrectedNS is how far the group's clock moved forward, in nanoseconds. It is usually 0.
 	CorrectedNS int64 `json:"corrected_ns"`
 }
 
-// Accept tells the leader of every group that the wall clocks are right: a clock that is behind is corrected
-// forward at once, and a wait before messages are deleted by age ends. It stops at the first group whose leader
-// does not answer; those before it have accepted.
+// Accept confirms to every group's leader that the wall clocks are right. A clock that is behind jumps forward, and
+// expiry by age resumes. Accept stops at the first group whose leader does not reply; the earlier groups have accepted.
 func (c *Clocks) Accept(ctx context.Context) ([]AcceptedClock, error) {
 	out := make([]AcceptedClock, 0, len(c.host.Groups()))
 	for _, g := range c.host.Groups() {
@@ -82,7 +81,7 @@ func (c *Clocks) Accept(ctx context.Context) ([]AcceptedClock, error) {
 	return out, nil
 }
 
-// onAcceptClock answers CallAcceptClock: by how much the clock of a group led here went forward, in nanoseconds.
+// onAcceptClock serves CallAcceptClock. The reply is how far the clock moved forward, in nanoseconds.
 func (c *Clocks) onAcceptClock(_ context.Context, _ string, group uint32, _ []byte) ([]byte, error) {
 	g := c.host.Group(group)
 	if g == nil {

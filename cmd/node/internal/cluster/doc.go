@@ -1,9 +1,9 @@
-// Package cluster tells a node who is in its cluster.
+// Package cluster is a node's view of its cluster's members.
 //
 // Peers holds the addresses from gossip and the settings. View adds this node's replicas: the desired voters, the
 // registry, the feature level. Surveyor asks the nodes themselves, because gossip is seconds behind. Clocks reads the
 // time of the groups. The kinds of all calls between nodes are in calls.go.
 //
-// Every node announces the highest feature level that it supports, in gossip and in its registry row. Group 0 holds
-// the level of the cluster, which rises when every member supports a higher one, and never falls.
+// Every node announces the highest feature level that it supports, in gossip and in its registry row. The metadata group
+// holds the cluster's level, which rises when every member supports a higher one, and never falls.
 package cluster

@@ -13,10 +13,10 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Level is the cluster's feature level, as far as this node's replica of group 0 has it; 0 without one.
+// Level returns the cluster's feature level according to the local metadata replica, or 0.
 func (v *View) Level() int { return v.ClusterRow().Feature }
 
-// ClusterRow is what this node's replica of group 0 says of the cluster; empty without one.
+// ClusterRow returns the cluster's row from the local metadata replica, or a zero row.
 func (v *View) ClusterRow() replication.ClusterRow {
 	row, _, err := replication.Row[replication.ClusterRow](v.Host.Meta(), replication.ClusterKey)
 	if err != nil {
@@ -68,14 +68,14 @@ func (v *View) LevelIsRising() bool {
 	return level != 0 && supported > level
 }
 
-// TryRaiseLevel is raise for the events that may allow a higher level. If it fails, the leader of group 0 tries again.
+// TryRaiseLevel calls RaiseLevel and only logs a failure, because the metadata leader retries.
 func (v *View) TryRaiseLevel(ctx context.Context) {
 	if err := v.RaiseLevel(ctx); err != nil {
 		v.log.Debug("feature level not raised yet", zap.Error(err))
 	}
 }
 
-// RaiseLevel raises the cluster's level to what every member can do. Any node may call it.
+// RaiseLevel raises the cluster's level to the highest that every member supports. Any node may call it.
 func (v *View) RaiseLevel(ctx context.Context) error {
 	row, at, err := replication.Row[replication.ClusterRow](v.Host.Meta(), replication.ClusterKey)
 	if err != nil || at.Version == 0 {
@@ -98,10 +98,10 @@ func (v *View) RaiseLevel(ctx context.Context) error {
 		v.log.Info("raising the cluster's feature level: every member supports it", zap.Int("level", lowest))
 	}
 	if errors.Is(err, record.ErrConflict) {
-		return nil // somebody else did
+		return nil // another node has raised it
 	}
 	return err
 }
 
-// MaxLevel is what a member says that it can do; a version that says nothing can do the first level.
+// MaxLevel returns the highest level that a member announces. A version that announces none supports level 1.
 func MaxLevel(m *discovery.Member) int { return max(1, m.Tags.Feature) }

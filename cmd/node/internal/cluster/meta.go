@@ -13,16 +13,16 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Keys of group 0 that belong to the membership of the cluster.
+// Keys of the metadata rows that describe the membership.
 const (
 	MembershipKey    = "membership"
 	InitialVotersKey = "founders"
-	LeavePrefix      = "leave/" // node id follows; the value is the incarnation that is to go
+	LeavePrefix      = "leave/" // followed by the node ID; the value is the replica that must leave
 	// RestoredKey exists from a restore until the cluster has its voters. It holds the source cluster's ID.
 	RestoredKey = "restored"
 )
 
-// Meta shows group 0 as ingress reads and writes it.
+// Meta implements ingress.Meta on the metadata group.
 type Meta struct {
 	host *replication.Host
 	log  *zap.Logger
@@ -41,17 +41,17 @@ func (m *Meta) Changed() <-chan struct{} {
 // Get implements ingress.Meta.
 func (m *Meta) Get(key string) (record.MetaRow, bool) {
 	row, err := m.host.Meta().Get(key)
-	m.unread(key, err)
+	m.logReadError(key, err)
 	return row, err == nil && row.Version != 0
 }
 
 // Scan implements ingress.Meta.
 func (m *Meta) Scan(prefix string, f func(record.MetaRow) bool) {
-	m.unread(prefix, m.host.Meta().Scan(prefix, f))
+	m.logReadError(prefix, m.host.Meta().Scan(prefix, f))
 }
 
-// unread tells of rows that could not be read; that group 0 is damaged was told already.
-func (m *Meta) unread(key string, err error) {
+// logReadError logs a failed read, unless the replica is closed or corrupt. Corruption is already logged.
+func (m *Meta) logReadError(key string, err error) {
 	if err != nil && !errors.Is(err, record.ErrDamaged) && !errors.Is(err, record.ErrClosed) {
 		m.log.Error("cannot read the metadata group", zap.String("key", key), zap.Error(err))
 	}
@@ -77,7 +77,7 @@ func (m *Meta) GroupLeader(group uint32) (leader string, heard time.Time) {
 	return g.Leader()
 }
 
-// watchMeta starts to watch group 0.
+// watchMeta returns a Meta that watches the metadata group until tasks end.
 func watchMeta(tasks *task.Group, host *replication.Host, log *zap.Logger) *Meta {
 	m := &Meta{host: host, log: log}
 	m.next = make(chan struct{})
@@ -97,4 +97,52 @@ func watchMeta(tasks *task.Group, host *replication.Host, log *zap.Logger) *Meta
 		}
 	})
 	return m
+}
+
+// commitPatience is how long a follower waits for the commit index before it asks for it. A busy leader sends it with
+// the next entry, but an idle one takes up to a second.
+const commitPatience = 5 * time.Millisecond
+
+// ReadIndex returns when this replica has applied everything that the group's leader has applied now.
+func (v *View) ReadIndex(ctx context.Context, group uint32) error {
+	index, err := v.Host.LeaderApplied(ctx, group)
+	if err != nil {
+		return err
+	}
+	return v.awaitApplied(ctx, v.Host.Group(group), index)
+}
+
+// awaitApplied returns when this replica has applied an entry that the group's leader has applied.
+func (v *View) awaitApplied(ctx context.Context, g *replication.Group, index uint64) error {
+	brief, cancel := context.WithTimeout(ctx, commitPatience)
+	err := g.WaitApplied(brief, index)
+	cancel()
+	if !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	if leader, _ := g.Leader(); leader != "" {
+		// If the call fails, as it does on an older release, the commit index still comes in time.
+		_, _ = v.Host.Transport().Call(ctx, leader, g.ID(), CallSendCommit, nil)
+	}
+	return g.WaitApplied(ctx, index)
+}
+
+// HandleSendCommit serves CallSendCommit, with one barrier per group at a time: barriers share a queue with proposals.
+func (v *View) HandleSendCommit() {
+	busy := make([]sync.Mutex, len(v.Host.Groups()))
+	v.Host.Transport().Handle(CallSendCommit, func(ctx context.Context, _ string, group uint32, _ []byte) ([]byte, error) {
+		g := v.Host.Group(group)
+		if g == nil {
+			return nil, record.ErrNotFound
+		}
+		t := g.Term()
+		if t == nil {
+			return nil, record.ErrNotLeader
+		}
+		if !busy[group].TryLock() {
+			return nil, nil
+		}
+		defer busy[group].Unlock()
+		return nil, t.Barrier(ctx)
+	})
 }

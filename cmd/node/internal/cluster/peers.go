@@ -9,16 +9,16 @@ import (
 	"github.com/holdfast-mq/holdfast/discovery"
 )
 
-// Peers holds what gossip and the settings say about the other nodes. It does not depend on the Raft host, which asks it
-// for addresses while it opens. It is safe for concurrent use.
+// Peers holds the other nodes' addresses from gossip and the settings. It does not depend on the Raft host, which needs
+// addresses while it opens. It is safe for concurrent use.
 type Peers struct {
 	self  string
 	fixed map[string]string // Raft addresses of a fixed membership
 
-	gossip  atomic.Pointer[discovery.Discovery]
-	members atomic.Pointer[[]discovery.Member]
-	told    sync.Map // node ID to the Raft address that it reported, for members without a leader
-	heard   sync.Map // node ID to the Raft address that gossip heard last
+	gossip   atomic.Pointer[discovery.Discovery]
+	members  atomic.Pointer[[]discovery.Member]
+	reported sync.Map // node ID to the Raft address that it reported, for members without a leader
+	gossiped sync.Map // node ID to its last Raft address in gossip
 	// recorded are the nodes that the cluster has a record of; nil while this node's records may be stale.
 	recorded atomic.Pointer[map[string]bool]
 }
@@ -37,13 +37,13 @@ func (p *Peers) Update(members []discovery.Member) {
 	p.members.Store(&members)
 	for _, m := range members {
 		if m.NodeID != p.self && m.Status == discovery.Alive {
-			p.heard.Store(m.NodeID, m.Tags.RaftAddr)
+			p.gossiped.Store(m.NodeID, m.Tags.RaftAddr)
 		}
 	}
 }
 
 // SetAddress records the Raft address that a node has reported itself.
-func (p *Peers) SetAddress(id, addr string) { p.told.Store(id, addr) }
+func (p *Peers) SetAddress(id, addr string) { p.reported.Store(id, addr) }
 
 // Retain drops the addresses of all nodes but those that the cluster has a record of. nil means that the records may
 // be stale, and drops nothing.
@@ -53,7 +53,7 @@ func (p *Peers) Retain(recorded map[string]bool) {
 		return
 	}
 	p.recorded.Store(&recorded)
-	for _, addresses := range []*sync.Map{&p.told, &p.heard} {
+	for _, addresses := range []*sync.Map{&p.reported, &p.gossiped} {
 		addresses.Range(func(key, _ any) bool {
 			if id, _ := key.(string); !recorded[id] {
 				addresses.Delete(key)
@@ -77,7 +77,7 @@ func (p *Peers) Members() []discovery.Member {
 	return nil
 }
 
-// Live are the ids of the nodes that gossip or the configuration names.
+// Live returns the IDs of the nodes that are alive in gossip or listed in --peers.
 func (p *Peers) Live() []string {
 	var out []string
 	for _, m := range p.Members() {
@@ -98,9 +98,9 @@ func (p *Peers) SeesMember() bool {
 	})
 }
 
-// Resolve finds the Raft address of a node that gossip or the configuration names, or that told it: one that
-// moved is let in by gossip only when its old address has been dead for long. What a node said whom gossip does
-// not hear any more counts no more; the registry is asked then, and LastHeard.
+// Resolve returns a node's Raft address from gossip, from --peers, or from the node's own report. The report matters
+// after a change of address, which gossip accepts only once the old address has been dead for a while. For a node that
+// is no longer alive in gossip, the caller tries the registry and then LastHeard.
 func (p *Peers) Resolve(id string) (string, bool) {
 	for _, m := range p.Members() {
 		if m.NodeID == id && m.Status == discovery.Alive && m.Tags.RaftAddr != "" {
@@ -110,13 +110,12 @@ func (p *Peers) Resolve(id string) (string, bool) {
 	if addr, ok := p.fixed[id]; ok {
 		return addr, true
 	}
-	return addressIn(&p.told, id)
+	return addressIn(&p.reported, id)
 }
 
-// LastHeard is the Raft address that gossip heard of a node last. It is for one that has just started, so that its
-// registry is empty, and that gossip shuts out for a second process of its id: without an address of anybody it
-// would never be told that it is one too many.
-func (p *Peers) LastHeard(id string) (string, bool) { return addressIn(&p.heard, id) }
+// LastHeard returns a node's last Raft address in gossip. A new process with a duplicate node ID has an empty registry
+// and is rejected by gossip. Without this address it could not reach a peer that reports the duplicate.
+func (p *Peers) LastHeard(id string) (string, bool) { return addressIn(&p.gossiped, id) }
 
 func addressIn(m *sync.Map, id string) (string, bool) {
 	addr, _ := m.Load(id)

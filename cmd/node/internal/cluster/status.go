@@ -2,30 +2,33 @@ package cluster
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/replication/transport"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// MemberStatus is what a node knows of one node of the cluster: an element of /members.
+// MemberStatus describes one node of the cluster. It is an element of /members.
 type MemberStatus struct {
 	ID      string `json:"id"`
 	NATS    string `json:"nats,omitempty"` // addresses
 	Admin   string `json:"admin,omitempty"`
 	Raft    string `json:"raft,omitempty"`
 	Version string `json:"version,omitempty"`
-	// Gossip is what gossip says of it; empty without gossip.
+	// Gossip is the node's status in gossip, or empty without gossip.
 	Gossip string `json:"gossip,omitempty"`
-	// Votes, Follows and Leads are the groups in which it has a vote, has none, and leads.
+	// Votes, Follows and Leads are the groups in which the node is a voter, a non-voter and the leader.
 	Votes   []uint32 `json:"votes"`
 	Follows []uint32 `json:"follows"`
 	Leads   []uint32 `json:"leads"`
 }
 
-// MemberStatus joins the registry, gossip and the groups as this node sees them, ordered by id.
+// MemberStatus combines the registry, gossip and the local configurations of the groups. It sorts by node ID.
 func (v *View) MemberStatus() []MemberStatus {
 	byID := make(map[string]*MemberStatus)
 	of := func(id string) *MemberStatus {
@@ -78,4 +81,95 @@ func (v *View) RaftStatus() []replication.Status {
 		out = append(out, g.Status())
 	}
 	return out
+}
+
+// Notes lists what an operator should know about recovery, clocks and voters, although nothing is broken.
+func (v *View) Notes() []string {
+	return slices.Concat(v.recoveryNotes(), v.clockNotes(), v.voterNotes())
+}
+
+// recoveryNotes reports the groups that wait for voters after a crash, and the elections held without them.
+func (v *View) recoveryNotes() []string {
+	var notes []string
+	for _, g := range v.Host.Groups() {
+		if w, ok := g.RecoveryWait(); ok {
+			notes = append(notes, describeRecoveryWait(g.ID(), w))
+		}
+		if e := g.ForcedElection(); e != nil {
+			notes = append(notes, describeForcedElection(g.ID(), e))
+		}
+	}
+	return notes
+}
+
+func describeRecoveryWait(group uint32, w transport.TailWait) string {
+	awaited := "to hear from " + strings.Join(w.Unheard, ", ")
+	if len(w.Unheard) == 0 {
+		awaited = "for the election of a node with a more recent log (" + strings.Join(w.Ahead, ", ") + ")"
+	}
+	limit := fmt.Sprintf("at most %v more", (w.Left + time.Second - 1).Truncate(time.Second))
+	if !w.Majority {
+		limit = fmt.Sprintf("at most %v once a majority is reachable", w.Left)
+	}
+	return fmt.Sprintf("group %d: the log may be incomplete after an unclean shutdown; waiting %s, for %s (--recovery-wait)",
+		group, awaited, limit)
+}
+
+func describeForcedElection(group uint32, e *replication.ForcedElection) string {
+	return fmt.Sprintf("group %d: the leader of term %d was elected at %s without %s, after --recovery-wait ran out; "+
+		"if the crash corrupted this node's log, the last messages acknowledged before it may be lost",
+		group, e.Term, e.At.Format(time.RFC3339), strings.Join(e.Skipped, ", "))
+}
+
+// clockNotes reports the clocks that differ from the wall clocks, and pauses of expiry by age.
+func (v *View) clockNotes() []string {
+	var notes []string
+	round := func(d time.Duration) time.Duration { return d.Abs().Round(time.Second) }
+	for _, g := range v.Host.Groups() {
+		h := g.Clock().Health()
+		note := func(format string, args ...any) {
+			notes = append(notes, fmt.Sprintf("group %d: ", g.ID())+fmt.Sprintf(format, args...))
+		}
+		lag := time.Duration(h.Median - h.Now)
+		switch {
+		case h.Behind:
+			note("its clock is %v behind the wall clocks; it will be corrected in %v, "+
+				"or now by holdfast cluster accept-clock",
+				round(lag), round(h.AcceptIn))
+		case h.Ahead:
+			note("its clock is %v ahead of the wall clocks; it is never set back", round(lag))
+		}
+		if h.AgeWait > 0 {
+			note("expiry by age is paused for %v, or until holdfast cluster accept-clock confirms the wall clocks",
+				round(h.AgeWait))
+		}
+		if h.WallOff && g.ID() == replication.Metadata {
+			notes = append(notes, "the wall clock of this node differs from those of the other nodes")
+		}
+	}
+	return notes
+}
+
+// voterNotes warns of a cluster in which no voter may fail, or whose last node adds no fault tolerance.
+func (v *View) voterNotes() []string {
+	nodes, voters := len(v.Host.Group(replication.Metadata).Status().Members), v.Voters(replication.Metadata)
+	switch {
+	case nodes >= 2 && voters <= 2:
+		return []string{fmt.Sprintf("voters: %d of %d nodes; no voter may fail until there are three", voters, nodes)}
+	case nodes == voters+1 && nodes%2 == 0 && nodes < v.cfg.MaxVoters:
+		return []string{fmt.Sprintf("voters: %d of %d nodes; %d may fail", voters, nodes, (voters-1)/2)}
+	}
+	return nil
+}
+
+// DescribeDamage describes a corrupt replica: the file, the cause and the state of its repair.
+func DescribeDamage(d *replication.Damage) string {
+	text := fmt.Sprintf("group %d is corrupt on this node, file %s: %s", d.Group, d.File, d.Reason)
+	if d.Aside != "" {
+		text += "; the corrupt files are quarantined in " + d.Aside + ", and a new replica is being filled"
+	}
+	if d.Waits != "" {
+		text += "; " + d.Waits
+	}
+	return text
 }

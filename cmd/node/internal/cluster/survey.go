@@ -19,12 +19,12 @@ type Surveyor struct {
 	host *replication.Host
 	view *View
 
-	isStopping, isLow func() bool
+	isStopping, isLowOnDisk func() bool
 }
 
 // NewSurveyor returns a surveyor for a node that reports whether it is stopping, and whether it is low on disk space.
 func NewSurveyor(v *View, stopping, lowDisk func() bool) *Surveyor {
-	return &Surveyor{cfg: v.cfg, host: v.Host, view: v, isStopping: stopping, isLow: lowDisk}
+	return &Surveyor{cfg: v.cfg, host: v.Host, view: v, isStopping: stopping, isLowOnDisk: lowDisk}
 }
 
 // HandleCalls serves CallReport.
@@ -59,7 +59,7 @@ type Survey struct {
 }
 
 func (sv *Surveyor) onReport(context.Context, string, uint32, []byte) ([]byte, error) {
-	r := report{Stopping: sv.isStopping(), LowDisk: sv.isLow(), Groups: make(map[uint32]groupReport)}
+	r := report{Stopping: sv.isStopping(), LowDisk: sv.isLowOnDisk(), Groups: make(map[uint32]groupReport)}
 	for _, g := range sv.host.Groups() {
 		if t := g.Term(); t != nil && t.Check() == nil {
 			st := g.Status()
@@ -114,8 +114,8 @@ func (s *Survey) Members(g *replication.Group) []membership.Member {
 	return out
 }
 
-// unavailable returns the reason for each node that cannot be counted on.
-func (s *Survey) unavailable() map[string]string {
+// unavailableReasons returns, by node ID, why each unreachable or stopping node does not count as healthy.
+func (s *Survey) unavailableReasons() map[string]string {
 	reasons := make(map[string]string)
 	for id, unreachable := range s.Unreachable {
 		switch {

@@ -38,12 +38,12 @@ type View struct {
 	log *zap.Logger
 }
 
-// NewView returns the view from a host. It watches group 0 until tasks end.
+// NewView returns the view from a host. It watches the metadata group until tasks end.
 func NewView(cfg *config.Settings, host *replication.Host, peers *Peers, tasks *task.Group) *View {
 	return &View{Host: host, Meta: watchMeta(tasks, host, cfg.Logger), Peers: peers, cfg: cfg, log: cfg.Logger}
 }
 
-// Desired returns the row of the membership; without one, what group 0 has.
+// Desired returns the desired membership and its row's version. Without that row it returns the metadata group's voters.
 func (v *View) Desired() (membership.Desired, uint64) {
 	var d membership.Desired
 	row, ok := v.Meta.Get(MembershipKey)
@@ -59,18 +59,18 @@ func (v *View) Desired() (membership.Desired, uint64) {
 	return d, row.Version
 }
 
-// Leaving says whether the present incarnation of a node is to leave.
+// Leaving reports whether a node's current incarnation has been marked for removal.
 func (v *View) Leaving(id string) bool {
 	row, ok := v.Meta.Get(LeavePrefix + id)
 	if !ok || len(row.Value) == 0 {
 		return ok
 	}
 	present := v.Replica(id, replication.Metadata)
-	return present == "" || present == string(row.Value) // nobody knows of another one
+	return present == "" || present == string(row.Value) // "" = no newer incarnation is known
 }
 
-// Replica returns the replica that a node has now in a group, "" if nobody knows, or if that
-// one was given up: the node must come back with another one.
+// Replica returns the server ID of a node's current replica in a group. It returns "" if that is unknown, or if the
+// replica was evicted and the node must return with a new one.
 func (v *View) Replica(id string, group uint32) string {
 	server := v.newestReplica(id, group)
 	if slices.Contains(v.Host.GivenUp(), server) {
@@ -79,10 +79,9 @@ func (v *View) Replica(id string, group uint32) string {
 	return server
 }
 
-// newestReplica is the replica that was heard of last, "" if nobody knows. The registry knows those that replaced
-// damaged ones; gossip knows of a data directory that is a new one as a whole, of a node that is alive: what it
-// remembers of another one may be older than the registry. A founder that died before it registered may be known
-// from the first configuration alone.
+// newestReplica returns the latest known replica of a node, or "". The registry knows replicas that replaced corrupt
+// ones. Gossip knows of a whole new data directory, but only a live node's tags are sure to be newer than the registry.
+// An initial voter that died before it registered may appear only in the group's configuration.
 func (v *View) newestReplica(id string, group uint32) string {
 	if id == v.cfg.NodeID {
 		return v.Host.Group(group).Server()
@@ -130,7 +129,7 @@ func (v *View) Voters(group uint32) int {
 	return voters
 }
 
-// FewestVoters is the number of voters of the group that has the fewest.
+// FewestVoters returns the lowest number of voters of any group.
 func (v *View) FewestVoters() int {
 	fewest := v.Voters(replication.Metadata)
 	for _, g := range v.Host.Groups() {
@@ -139,8 +138,8 @@ func (v *View) FewestVoters() int {
 	return fewest
 }
 
-// MissingInitialVoters are the founders that have not registered yet. One that died before it did is waited for until
-// another one is desired in its place, or an operator says that it leaves: it will be no voter then.
+// MissingInitialVoters returns the initial voters that have not registered yet. It omits those that have been replaced
+// in the desired membership or marked for removal, since they will not be voters.
 func (v *View) MissingInitialVoters() []string {
 	row, ok := v.Meta.Get(InitialVotersKey)
 	if !ok {
@@ -153,8 +152,8 @@ func (v *View) MissingInitialVoters() []string {
 	desired, version := v.Desired()
 	for _, id := range ids {
 		_, registered := v.Meta.Get(replication.NodeKey(id))
-		given := version != 0 && !desired.Has(id) || v.Leaving(id)
-		if !registered && !given {
+		dropped := version != 0 && !desired.Has(id) || v.Leaving(id)
+		if !registered && !dropped {
 			missing = append(missing, id)
 		}
 	}
@@ -177,7 +176,7 @@ func (v *View) ChangingVoters(desired membership.Desired, s *Survey) string {
 	return ""
 }
 
-// RaftAddr is where other nodes reach this node's replicas.
+// RaftAddr returns the address at which other nodes reach this node's replicas.
 func (v *View) RaftAddr() string {
 	if v.cfg.RaftAdvertise != "" {
 		return v.cfg.RaftAdvertise
@@ -190,12 +189,13 @@ func (v *View) RaftAddr() string {
 	return v.cfg.RaftListen
 }
 
-// HasReplica says whether a replica is in the configuration that it has.
+// HasReplica reports whether server is in the configuration of st.
 func HasReplica(st replication.Status, server string) bool {
 	return slices.ContainsFunc(st.Members, func(m replication.Member) bool { return m.Server == server })
 }
 
-// ReplicaStates are the members of a group as its leader sees them. One that it never contacted never answered it.
+// ReplicaStates returns the members of a group as its leader sees them. A member that the leader has never contacted
+// counts as never having replied.
 func ReplicaStates(g *replication.Group, members []replication.Member, last uint64) []membership.Member {
 	progress := make(map[string]replication.Progress)
 	for _, p := range g.Progress() {

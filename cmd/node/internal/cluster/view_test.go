@@ -9,8 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/replication"
 )
 
-// TestReplicaOfANode: the registry says which replica a node has, gossip which one it has that is not registered yet.
-// What gossip remembers of a node that is not alive may be older than the registry.
+// TestReplicaOfANode checks that gossip overrides the registry only for a live or unregistered node.
 func TestReplicaOfANode(t *testing.T) {
 	t.Parallel()
 	cfg := nodetest.Settings(t)
