@@ -33,7 +33,7 @@ type Bootstrapper struct {
 
 	proposing atomic.Bool            // this node is about to write the first configuration
 	objection atomic.Pointer[string] // why another node held up the latest attempt
-	discord   atomic.Pointer[string] // how the initial voters differ, empty if they do not; see agree
+	mismatch  atomic.Pointer[string] // the latest result of describeGroupMismatch
 	logged    string                 // the blockers logged last; used by the bootstrap loop only
 }
 
@@ -59,12 +59,12 @@ func (b *Bootstrapper) HandleCalls() {
 func (b *Bootstrapper) Start(ctx context.Context, tasks *task.Group) error {
 	switch {
 	case b.host.ClusterID() != "":
-	case b.host.Lost(): // the others say to which cluster it belongs
+	case b.host.Lost(): // it learns its cluster from the other nodes
 		b.log.Warn("NODE file is corrupt; skipping bootstrap and waiting for peers")
 	case len(b.cfg.Peers) > 0:
-		tasks.Go(func(ctx context.Context) { b.found(ctx, b.fixedFounders) })
+		tasks.Go(func(ctx context.Context) { b.runBootstrap(ctx, b.votersFromPeers) })
 	case b.cfg.BootstrapExpect > 1 || b.cfg.BootstrapExpect == 1 && len(b.cfg.Join) > 0:
-		tasks.Go(func(ctx context.Context) { b.found(ctx, b.unblockedFounders) })
+		tasks.Go(func(ctx context.Context) { b.runBootstrap(ctx, b.votersUnlessBlocked) })
 	case len(b.cfg.Join) > 0: // the cluster's leader adds this node
 	default:
 		return b.host.BootstrapSingle(ctx)
@@ -72,7 +72,7 @@ func (b *Bootstrapper) Start(ctx context.Context, tasks *task.Group) error {
 	return nil
 }
 
-// Expect is how many founders this node waits for: none if it is of a cluster, whichever that is.
+// Expect returns how many nodes this one waits for. It is 0 if the NODE file was lost: the node already has a cluster.
 func (b *Bootstrapper) Expect() int {
 	if b.host.Lost() {
 		return 0
@@ -80,42 +80,40 @@ func (b *Bootstrapper) Expect() int {
 	return b.cfg.BootstrapExpect
 }
 
-// found makes the first configuration of every group when the founders are known:
-// the lowest node id does, and it alone, so that there is one configuration and
-// not as many as there are views of the cluster. The others receive it. What was
-// begun and interrupted is finished by it, or by whoever leads group 0 then: the
-// one that began it may be back without its files, and is no founder then.
-func (b *Bootstrapper) found(ctx context.Context, founders func(context.Context) []replication.Founder) {
+// runBootstrap writes the first configuration of every group once the initial voters are known. Only the lowest node ID
+// writes it, so that nodes with different views cannot write different ones. An interrupted bootstrap is finished by
+// that node or by the metadata leader, because the first node may have returned without its files.
+func (b *Bootstrapper) runBootstrap(ctx context.Context, voters func(context.Context) []replication.Founder) {
 	task.Every(ctx, cluster.MembershipTick, func() bool {
 		if b.host.ClusterID() != "" {
 			return false
 		}
-		list := b.begun()
-		if list == nil && b.comesBack(ctx) {
+		list := b.storedVoters()
+		if list == nil && b.rejoinFixedPeers(ctx) {
 			return true
 		}
 		begun := list != nil
 		if begun && b.peers.SeesMember() {
 			return true // the configuration is that of a running cluster, whose id is on its way
 		}
-		if agreed := b.agree(b.founderGroups(ctx)); !begun {
+		if agreed := b.checkGroupCounts(b.fetchGroupCounts(ctx)); !begun {
 			if !agreed {
 				return true
 			}
-			list = founders(ctx)
+			list = voters(ctx)
 		}
 		mine := len(list) > 0 && list[0].Node == b.cfg.NodeID
 		if !mine && (!begun || !b.meta.Leading()) {
-			b.waitFor("")
+			b.setObjection("")
 			return true
 		}
 		// Set before the others are asked: of two nodes that try at once, at least one sees the other.
 		b.proposing.Store(true)
 		defer b.proposing.Store(false)
-		if !begun && (b.othersBegan(ctx, list) || !slices.Equal(list, founders(ctx))) {
+		if !begun && (b.othersObject(ctx, list) || !slices.Equal(list, voters(ctx))) {
 			return true
 		}
-		if err := b.establish(ctx, list); err != nil && ctx.Err() == nil {
+		if err := b.createCluster(ctx, list); err != nil && ctx.Err() == nil {
 			b.log.Warn("bootstrap failed; retrying", zap.Error(err))
 			return true
 		}
@@ -123,9 +121,9 @@ func (b *Bootstrapper) found(ctx context.Context, founders func(context.Context)
 	})
 }
 
-// comesBack says whether the peers of a fixed membership have a cluster already: then
-// this node has lost its data directory, founds nothing, and asks for its place.
-func (b *Bootstrapper) comesBack(ctx context.Context) bool {
+// rejoinFixedPeers reports whether the nodes in --peers already have a cluster. If so, this node has lost its data
+// directory, and announces its new replicas instead of bootstrapping.
+func (b *Bootstrapper) rejoinFixedPeers(ctx context.Context) bool {
 	for id := range b.cfg.FixedPeers {
 		if id == b.cfg.NodeID {
 			continue
@@ -142,27 +140,27 @@ func (b *Bootstrapper) comesBack(ctx context.Context) bool {
 	return false
 }
 
-// begun returns the founders of a bootstrap that has begun: this node's own, which
-// a stop interrupted, or another's, whose cluster id is on its way.
-func (b *Bootstrapper) begun() []replication.Founder {
+// storedVoters returns the members of the local first configuration, or nil. They come from an interrupted bootstrap by
+// this node, or from another node's bootstrap whose cluster ID has not arrived yet.
+func (b *Bootstrapper) storedVoters() []replication.Founder {
 	var out []replication.Founder
 	for _, m := range b.host.Group(replication.Metadata).Status().Members {
 		_, incarnation, _ := strings.Cut(m.Server, "/")
 		out = append(out, replication.Founder{Node: m.Node, Incarnation: incarnation})
 	}
-	slices.SortFunc(out, func(a, reply replication.Founder) int { return cmp.Compare(a.Node, reply.Node) })
+	slices.SortFunc(out, func(x, y replication.Founder) int { return cmp.Compare(x.Node, y.Node) })
 	return out
 }
 
-// othersBegan reports whether another node that waits for a cluster objects to a bootstrap, or does not answer.
-// A second first configuration beside one that exists would make two clusters.
-func (b *Bootstrapper) othersBegan(ctx context.Context, founders []replication.Founder) bool {
-	ids := make([]string, 0, len(founders))
-	for _, f := range founders {
+// othersObject reports whether another waiting node objects to a bootstrap or does not reply. A second first
+// configuration would create a second cluster.
+func (b *Bootstrapper) othersObject(ctx context.Context, voters []replication.Founder) bool {
+	ids := make([]string, 0, len(voters))
+	for _, f := range voters {
 		ids = append(ids, f.Node)
 	}
 	if len(b.cfg.FixedPeers) == 0 {
-		ids = append(ids, b.otherFounders()...)
+		ids = append(ids, b.otherWaitingNodes()...)
 	}
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
@@ -181,22 +179,22 @@ func (b *Bootstrapper) othersBegan(ctx context.Context, founders []replication.F
 		default:
 			continue
 		}
-		if b.waitFor(reason) {
+		if b.setObjection(reason) {
 			b.log.Info("bootstrap is waiting", zap.String("reason", reason), zap.Error(err))
 		}
 		return true
 	}
-	b.waitFor("")
+	b.setObjection("")
 	return false
 }
 
-// waitFor records why another node holds up the bootstrap, and reports whether the reason is new.
-func (b *Bootstrapper) waitFor(reason string) bool {
+// setObjection records why another node holds up the bootstrap, and reports whether the reason is new.
+func (b *Bootstrapper) setObjection(reason string) bool {
 	old := b.objection.Swap(&reason)
 	return old == nil || *old != reason
 }
 
-// Answers to CallBegun.
+// Replies to CallBegun.
 const (
 	hasBegun  = "begun"
 	notBegun  = "not begun"
@@ -205,7 +203,7 @@ const (
 
 func (b *Bootstrapper) onBegun(context.Context, string, uint32, []byte) ([]byte, error) {
 	switch {
-	case b.proposing.Load() || b.begun() != nil || b.host.Lost():
+	case b.proposing.Load() || b.storedVoters() != nil || b.host.Lost():
 		return []byte(hasBegun), nil
 	case len(b.blockers()) > 0:
 		return []byte(isBlocked), nil
@@ -213,25 +211,26 @@ func (b *Bootstrapper) onBegun(context.Context, string, uint32, []byte) ([]byte,
 	return []byte(notBegun), nil
 }
 
-func (b *Bootstrapper) establish(ctx context.Context, founders []replication.Founder) error {
-	ids := make([]string, 0, len(founders))
-	for _, f := range founders {
+func (b *Bootstrapper) createCluster(ctx context.Context, voters []replication.Founder) error {
+	ids := make([]string, 0, len(voters))
+	for _, f := range voters {
 		ids = append(ids, f.Node)
 	}
 	b.log.Info("bootstrapping a cluster", zap.Strings("founders", ids))
-	if err := b.host.Bootstrap(founders); err != nil {
+	if err := b.host.Bootstrap(voters); err != nil {
 		return err
 	}
 	value, err := json.Marshal(ids)
 	if err != nil {
 		return err
 	}
-	// Before the cluster has an id, so that nobody is ready before the list is there.
-	err = b.meta.Write(ctx, []record.MetaCond{{Key: cluster.InitialVotersKey}}, []record.MetaWrite{{Key: cluster.InitialVotersKey, Value: value}})
-	if _, ok := b.meta.Get(cluster.InitialVotersKey); err != nil && !ok {
+	// Write the list before the cluster ID, so that no node is ready without it.
+	const key = cluster.InitialVotersKey
+	err = b.meta.Write(ctx, []record.MetaCond{{Key: key}}, []record.MetaWrite{{Key: key, Value: value}})
+	if _, ok := b.meta.Get(key); err != nil && !ok {
 		return err
 	}
-	if err := b.formed(ctx); err != nil {
+	if err := b.awaitGroupLeaders(ctx); err != nil {
 		return err
 	}
 	if err := b.host.MintCluster(ctx); err != nil {
@@ -241,14 +240,14 @@ func (b *Bootstrapper) establish(ctx context.Context, founders []replication.Fou
 	return nil
 }
 
-// formWait is how long formed waits before the bootstrap is tried again.
-const formWait = 5 * time.Second
+// groupLeaderWait is how long awaitGroupLeaders waits before the bootstrap is retried.
+const groupLeaderWait = 5 * time.Second
 
-// formed returns once every event group has had a leader: then a majority holds its first configuration. Before that
-// the cluster has no id, so that whoever leads group 0 finishes what was begun: one that began it, gave the cluster an
-// id and came back without its files might have been the only one to hold that of a group.
-func (b *Bootstrapper) formed(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, formWait)
+// awaitGroupLeaders returns once every stream group has had a leader, which proves that a majority holds its first
+// configuration. The cluster gets its ID only afterwards, so that any metadata leader still finishes the bootstrap if
+// the only node with a group's configuration loses its files.
+func (b *Bootstrapper) awaitGroupLeaders(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, groupLeaderWait)
 	defer cancel()
 	var err error
 	task.Every(ctx, cluster.MembershipTick, func() bool {

@@ -16,8 +16,8 @@ import (
 	"github.com/holdfast-mq/holdfast/discovery"
 )
 
-// TestFoundersDiffer: who has which number of groups is said once, and again when it changes.
-func TestFoundersDiffer(t *testing.T) {
+// TestGroupMismatchIsLoggedOnce checks that a mismatch is logged again only when it changes.
+func TestGroupMismatchIsLoggedOnce(t *testing.T) {
 	t.Parallel()
 	core, logs := observer.New(zapcore.WarnLevel)
 	b := &Bootstrapper{log: zap.New(core)}
@@ -33,7 +33,7 @@ func TestFoundersDiffer(t *testing.T) {
 		{map[string]int{"n1": 2, "n2": 1}, "n1 has 2, n2 has 1;"},
 	} {
 		for range 3 {
-			if got := b.agree(c.groups); got != (c.want == "") {
+			if got := b.checkGroupCounts(c.groups); got != (c.want == "") {
 				t.Errorf("%v: agree: %t", c.groups, got)
 			}
 		}
@@ -51,8 +51,8 @@ func TestFoundersDiffer(t *testing.T) {
 	}
 }
 
-// TestOtherFounders: those that are gone, join, or are members have no say.
-func TestOtherFounders(t *testing.T) {
+// TestOtherWaitingNodes checks that failed nodes, joining nodes and members of a cluster do not count.
+func TestOtherWaitingNodes(t *testing.T) {
 	t.Parallel()
 	b := &Bootstrapper{cfg: &config.Settings{Config: config.Config{NodeID: "n1"}}}
 	b.peers = cluster.NewPeers(b.cfg)
@@ -64,19 +64,19 @@ func TestOtherFounders(t *testing.T) {
 		{NodeID: "joins", Status: discovery.Alive},
 		{NodeID: "member", Status: discovery.Alive, Tags: discovery.Tags{Expect: 3, ClusterID: "c"}},
 	})
-	if got := b.otherFounders(); !slices.Equal(got, []string{"n2"}) {
+	if got := b.otherWaitingNodes(); !slices.Equal(got, []string{"n2"}) {
 		t.Errorf("%q, want n2 alone", got)
 	}
 	b = &Bootstrapper{cfg: &config.Settings{Config: config.Config{NodeID: "n1"}, FixedPeers: map[string]string{"n1": "a", "n2": "b"}}}
 	b.peers = cluster.NewPeers(b.cfg)
-	if got := b.otherFounders(); !slices.Equal(got, []string{"n2"}) {
+	if got := b.otherWaitingNodes(); !slices.Equal(got, []string{"n2"}) {
 		t.Errorf("fixed: %q, want n2 alone", got)
 	}
 }
 
-// TestFoundersInGossip: all that are expected found a cluster, and nobody beside one that is there already,
-// whether or not those of it ever expected anybody.
-func TestFoundersInGossip(t *testing.T) {
+// TestVotersFromGossip checks that a bootstrap needs all expected nodes, and that any live member of a cluster prevents
+// it.
+func TestVotersFromGossip(t *testing.T) {
 	t.Parallel()
 	member := func(id string, expect int, cluster string) discovery.Member {
 		return discovery.Member{NodeID: id, Status: discovery.Alive, Tags: discovery.Tags{
@@ -103,7 +103,7 @@ func TestFoundersInGossip(t *testing.T) {
 		b := &Bootstrapper{cfg: &config.Settings{Config: config.Config{BootstrapExpect: 3, MaxVoters: 5}}, log: zap.NewNop()}
 		b.peers = cluster.NewPeers(b.cfg)
 		b.peers.Update(c.members)
-		if got := fmt.Sprint(b.gossipFounders(t.Context())); got != c.want {
+		if got := fmt.Sprint(b.votersFromGossip(t.Context())); got != c.want {
 			t.Errorf("%s: founders %s, want %s", c.name, got, c.want)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/replication"
 )
 
-// WaitingFor says which nodes and addresses this node waits for. It is empty once the node has a cluster and a
+// WaitingFor lists the nodes and addresses that this node waits for. It is empty once the node has a cluster and a
 // leader.
 func (b *Bootstrapper) WaitingFor() []string {
 	gossip := b.peers.Gossip()
@@ -30,7 +30,7 @@ func (b *Bootstrapper) WaitingFor() []string {
 		return nil
 	}
 	if clusterMember(b.peers.Members()) == nil {
-		why = append(why, b.headCount())
+		why = append(why, b.describeHeadCount())
 	}
 	why = append(why, b.blockers()...)
 	if !b.seedsMayHideCluster(gossip) && clusterMember(b.peers.Members()) == nil {
@@ -58,12 +58,12 @@ func (b *Bootstrapper) unconnectedVoters(members []replication.Member) []string 
 	return slices.Compact(ids)
 }
 
-// headCount says how many of the expected nodes are present.
-func (b *Bootstrapper) headCount() string {
+// describeHeadCount reports how many of the expected nodes are present.
+func (b *Bootstrapper) describeHeadCount() string {
 	if b.Expect() == 0 {
 		return "no cluster found through --join yet"
 	}
-	ids := append(b.otherFounders(), b.cfg.NodeID)
+	ids := append(b.otherWaitingNodes(), b.cfg.NodeID)
 	slices.Sort(ids)
 	verb := "are"
 	if len(ids) == 1 {
@@ -87,7 +87,7 @@ func (b *Bootstrapper) MissesNodes() bool {
 	return slices.ContainsFunc(status.Members, func(m replication.Member) bool { return !slices.Contains(live, m.Node) })
 }
 
-// WaitingAfterRestore says why a restored cluster does not serve yet.
+// WaitingAfterRestore returns the reason why a restored cluster does not serve yet, or nil.
 func (b *Bootstrapper) WaitingAfterRestore() []string {
 	switch {
 	case !b.view.Restoring():

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -16,11 +17,11 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// unblockedFounders returns the initial voters, or nil while a bootstrap would be unsafe.
-func (b *Bootstrapper) unblockedFounders(ctx context.Context) []replication.Founder {
+// votersUnlessBlocked returns the initial voters, or nil while a bootstrap would be unsafe.
+func (b *Bootstrapper) votersUnlessBlocked(ctx context.Context) []replication.Founder {
 	blockers := strings.Join(b.blockers(), "; ")
 	if blockers == "" {
-		return b.gossipFounders(ctx)
+		return b.votersFromGossip(ctx)
 	}
 	if blockers != b.logged {
 		b.logged = blockers
@@ -29,9 +30,9 @@ func (b *Bootstrapper) unblockedFounders(ctx context.Context) []replication.Foun
 	return nil
 }
 
-// gossipFounders returns the founders once all expected nodes are seen, agree on
-// their number, and none belongs to a cluster.
-func (b *Bootstrapper) gossipFounders(context.Context) []replication.Founder {
+// votersFromGossip returns the initial voters once all expected nodes are present, expect the same number, and have no
+// cluster.
+func (b *Bootstrapper) votersFromGossip(context.Context) []replication.Founder {
 	var out []replication.Founder
 	for _, m := range b.peers.Members() {
 		if m.Status != discovery.Alive || m.Tags.Expect == 0 && m.Tags.ClusterID == "" {
@@ -45,12 +46,13 @@ func (b *Bootstrapper) gossipFounders(context.Context) []replication.Founder {
 	if len(out) < b.cfg.BootstrapExpect {
 		return nil
 	}
-	slices.SortFunc(out, func(a, reply replication.Founder) int { return cmp.Compare(a.Node, reply.Node) })
+	slices.SortFunc(out, func(x, y replication.Founder) int { return cmp.Compare(x.Node, y.Node) })
 	return out[:b.cfg.InitialVoters(len(out))]
 }
 
-// fixedFounders asks the peers of a fixed membership who they are.
-func (b *Bootstrapper) fixedFounders(ctx context.Context) []replication.Founder {
+// votersFromPeers asks the initial voters among --peers for their incarnations. It returns nil unless this node has the
+// lowest ID and all of them reply.
+func (b *Bootstrapper) votersFromPeers(ctx context.Context) []replication.Founder {
 	ids := make([]string, 0, len(b.cfg.FixedPeers))
 	for id := range b.cfg.FixedPeers {
 		ids = append(ids, id)
@@ -74,7 +76,8 @@ func (b *Bootstrapper) fixedFounders(ctx context.Context) []replication.Founder 
 	return out
 }
 
-// onIdentity answers CallIdentity. One whose replicas have other ids than its directory founds nothing.
+// onIdentity serves CallIdentity. A node that lost its NODE file cannot be an initial voter, because its replicas have
+// other incarnations than the new file.
 func (b *Bootstrapper) onIdentity(context.Context, string, uint32, []byte) ([]byte, error) {
 	if b.host.Lost() {
 		return nil, fmt.Errorf("%w: the NODE file of node %s", record.ErrDamaged, b.cfg.NodeID)
@@ -128,4 +131,68 @@ func clusterMember(members []discovery.Member) *discovery.Member {
 		}
 	}
 	return found
+}
+
+// checkGroupCounts reports whether all nodes have the same number of groups, and logs each new mismatch once. The
+// bootstrap waits until they do, because a group that only some nodes have might never elect a leader.
+func (b *Bootstrapper) checkGroupCounts(groups map[string]int) bool {
+	text := describeGroupMismatch(groups)
+	if before := b.mismatch.Swap(&text); text != "" && (before == nil || *before != text) {
+		b.log.Warn("bootstrap is waiting", zap.String("reason", text))
+	}
+	return text == ""
+}
+
+// fetchGroupCounts returns the number of groups of this node and of the other waiting nodes. It omits nodes that do not
+// reply, which block the bootstrap anyway.
+func (b *Bootstrapper) fetchGroupCounts(ctx context.Context) map[string]int {
+	groups := map[string]int{b.cfg.NodeID: b.cfg.Groups}
+	for _, id := range b.otherWaitingNodes() {
+		reply, err := b.view.Ask(ctx, id, cluster.CallGroups, nil)
+		if number, bad := strconv.Atoi(string(reply)); err == nil && bad == nil {
+			groups[id] = number
+		}
+	}
+	return groups
+}
+
+// otherWaitingNodes returns the other nodes, from gossip or --peers, that are waiting to bootstrap.
+func (b *Bootstrapper) otherWaitingNodes() []string {
+	var ids []string
+	for _, m := range b.peers.Members() {
+		if m.Status == discovery.Alive && m.Tags.ClusterID == "" && m.Tags.Expect > 0 {
+			ids = append(ids, m.NodeID)
+		}
+	}
+	for id := range b.cfg.FixedPeers {
+		ids = append(ids, id)
+	}
+	return slices.DeleteFunc(ids, func(id string) bool { return id == b.cfg.NodeID })
+}
+
+// onGroups serves CallGroups.
+func (b *Bootstrapper) onGroups(context.Context, string, uint32, []byte) ([]byte, error) {
+	return strconv.AppendInt(nil, int64(b.cfg.Groups), 10), nil
+}
+
+// describeGroupMismatch lists each node's number of groups and the remedy, or returns "" if the numbers are equal.
+func describeGroupMismatch(groups map[string]int) string {
+	each, numbers := make([]string, 0, len(groups)), make(map[int]bool)
+	for id, number := range groups {
+		each, numbers[number] = append(each, fmt.Sprintf("%s has %d", id, number)), true
+	}
+	if len(numbers) < 2 {
+		return ""
+	}
+	slices.Sort(each)
+	return "the initial nodes have different numbers of groups: " + strings.Join(each, ", ") +
+		"; bootstrap waits until all of them have the same --groups"
+}
+
+// Disagreement describes the latest mismatch of --groups while this node has no cluster, or returns "".
+func (b *Bootstrapper) Disagreement() string {
+	if text := b.mismatch.Load(); text != nil && b.host.ClusterID() == "" {
+		return *text
+	}
+	return ""
 }
