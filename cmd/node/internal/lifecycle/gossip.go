@@ -35,8 +35,8 @@ func (m *Member) StartGossip(tasks *task.Group, auth *peerauth.Auth, boot *boots
 			ClientAddr: m.node.Addresses.AdvertisedClientAddr(), Version: m.cfg.Version, Incarnations: m.host.Incarnation(),
 			Feature: m.cfg.MaxFeatureLevel(), Level: m.view.Level(),
 		},
-		LookupHost: m.cfg.LookupHost, Incomplete: boot.MissesNodes, Forgotten: m.peers.Forgotten, Restarting: m.state.Restarting,
-		Logger: m.log.Named("gossip"),
+		LookupHost: m.cfg.LookupHost, Incomplete: boot.MissesNodes, Forgotten: m.peers.Forgotten,
+		Restarting: m.state.Restarting, Logger: m.log.Named("gossip"),
 	}))
 	if err != nil {
 		return fmt.Errorf("gossip: %w", err)

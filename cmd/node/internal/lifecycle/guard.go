@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,17 +30,16 @@ type guard struct {
 }
 
 const (
-	// foreignTick is how often a node looks whether the others are of its cluster, until one is.
+	// foreignTick is how often a node checks its peers' cluster IDs, until one matches.
 	foreignTick = 250 * time.Millisecond
 	// foreignWindow is how long after its start a node that serves may still exit because of another cluster.
 	foreignWindow = 5 * time.Second
 )
 
-// refuseForeign ends a node whose data directory belongs to another cluster than those
-// that its configuration leads it to: if some of them say so and none is of its own. One
-// wrong peer does not take a whole cluster down. Only --peers and --join count: a node that
-// contacts this one, or that appears once this one serves, is rejected and logged.
-func (g *guard) refuseForeign(ctx context.Context) {
+// failIfForeign fails the node if its data directory belongs to another cluster than its configured peers: at least one
+// of them has another cluster ID, and none has this node's. One wrong peer therefore cannot stop a whole cluster. Only
+// --peers and --join count. A node that contacts this one, or appears once this one serves, is rejected and logged.
+func (g *guard) failIfForeign(ctx context.Context) {
 	if g.host.ClusterID() == "" {
 		return
 	}
@@ -48,9 +48,9 @@ func (g *guard) refuseForeign(ctx context.Context) {
 		if time.Since(began) > foreignWindow && g.ready() {
 			return false
 		}
-		ours, foreign := g.foreignPeers(ctx)
+		ours, foreign := g.checkFixedPeers(ctx)
 		if g.peers.Gossip() != nil {
-			here, there := g.foreignMembers(ctx)
+			here, there := g.checkGossipPeers(ctx)
 			ours, foreign = ours || here, foreign+there
 		}
 		if ours || foreign == "" {
@@ -66,9 +66,8 @@ func (g *guard) refuseForeign(ctx context.Context) {
 	})
 }
 
-// foreignPeers asks the peers of a fixed membership: whether one is of this cluster, and
-// what one of another one says.
-func (g *guard) foreignPeers(ctx context.Context) (ours bool, foreign string) {
+// checkFixedPeers reports whether a node in --peers belongs to this cluster, and the error from one that does not.
+func (g *guard) checkFixedPeers(ctx context.Context) (ours bool, foreign string) {
 	for id := range g.cfg.FixedPeers {
 		if id == g.cfg.NodeID {
 			continue
@@ -84,8 +83,8 @@ func (g *guard) foreignPeers(ctx context.Context) (ours bool, foreign string) {
 	return ours, foreign
 }
 
-// foreignMembers asks gossip the same.
-func (g *guard) foreignMembers(ctx context.Context) (ours bool, foreign string) {
+// checkGossipPeers does the same for gossip members and the --join seeds.
+func (g *guard) checkGossipPeers(ctx context.Context) (ours bool, foreign string) {
 	for _, m := range g.peers.Gossip().Members() {
 		own := m.NodeID != g.cfg.NodeID && m.Tags.ClusterID == g.host.ClusterID()
 		ours = ours || own && m.Status == discovery.Alive
@@ -96,14 +95,14 @@ func (g *guard) foreignMembers(ctx context.Context) (ours bool, foreign string) 
 	return ours, foreign
 }
 
-// refuseTick is how often a node looks whether it is one too many.
-const refuseTick = 250 * time.Millisecond
+// duplicateTick is how often a node checks for a duplicate of its ID.
+const duplicateTick = 250 * time.Millisecond
 
-// refuseTwin ends this node if another live one has its id. The one that the others hear goes on: that is the one
-// that was there first, unless it was silent when the second one came.
-func (g *guard) refuseTwin(ctx context.Context) {
-	task.Every(ctx, refuseTick, func() bool {
-		problem := g.twin()
+// failIfDuplicate fails the node if another live node has its ID. The node that the others are connected to continues.
+// That is the older one, unless it was silent when the newer one started.
+func (g *guard) failIfDuplicate(ctx context.Context) {
+	task.Every(ctx, duplicateTick, func() bool {
+		problem := g.describeDuplicate()
 		if problem != "" {
 			g.fail(config.NewError(
 				"--node-id", problem, "give this node a unique id, or stop the other one",
@@ -113,24 +112,119 @@ func (g *guard) refuseTwin(ctx context.Context) {
 	})
 }
 
-// twin says who has this node's id and where; empty if nobody does.
-func (g *guard) twin() string {
+// describeDuplicate reports where another node with this node's ID runs, or returns "".
+func (g *guard) describeDuplicate() string {
 	if g.peers.Gossip() != nil {
 		if c, ok := g.peers.Gossip().Twin(); ok {
 			return fmt.Sprintf("%s is in use by another live node, whose gossip address is %s", g.cfg.NodeID, c.Other)
 		}
 	}
 	t, ok := g.host.Transport().Twin()
-	if !ok || g.heardByLeader() {
+	if !ok || g.inContactWithLeader() {
 		return ""
 	}
 	return fmt.Sprintf("%s is in use by another live node, which %s is connected to at %s", g.cfg.NodeID, t.Peer, t.Other)
 }
 
-// heardByLeader says that the leader of the metadata group is in contact with this process: of two processes that
-// are each refused by some of the others, as after a partition, that one goes on. A sole voter leads whoever
-// hears it, so its being the leader proves nothing.
-func (g *guard) heardByLeader() bool {
+// inContactWithLeader reports whether the metadata leader is in contact with this process. If two processes are each
+// rejected by some nodes, as after a partition, that one continues. Being the leader proves nothing for a sole voter.
+func (g *guard) inContactWithLeader() bool {
 	leader := g.host.Group(replication.Metadata).Status().Leader
 	return leader != "" && (leader != g.cfg.NodeID || g.view.Voters(replication.Metadata) > 1)
+}
+
+// maxReminderPause bounds the pause between two calls to an evicted node. A node that returns unnoticed keeps running
+// for at most that long.
+const maxReminderPause = time.Minute
+
+// A presence is the evidence that a node is running.
+type presence struct {
+	alive    time.Time // since when it has been alive in gossip, or zero
+	accepted bool      // it has a connection to this node
+}
+
+// A reminder schedules repeated calls to a node: with growing pauses, and at once when the node returns.
+type reminder struct {
+	next  time.Time
+	pause time.Duration
+	last  presence
+}
+
+// advance reports whether a call is due, and if so schedules the next one.
+func (r *reminder) advance(now time.Time, s presence) bool {
+	if !s.alive.IsZero() && !s.alive.Equal(r.last.alive) || s.accepted && !r.last.accepted {
+		r.next, r.pause = now, 0
+	}
+	r.last = s
+	if now.Before(r.next) {
+		return false
+	}
+	r.pause = min(max(removedTick, 2*r.pause), maxReminderPause)
+	r.next = now.Add(r.pause)
+	return true
+}
+
+// notifyEvicted notifies the nodes that this node's recovery evicted, in case they return with their old data. Together
+// they would otherwise continue as a second cluster.
+func (g *guard) notifyEvicted(ctx context.Context) {
+	g.callRepeatedly(ctx, g.host.GivenUp(), g.presenceOf, func(ctx context.Context, id, server string) error {
+		_, err := g.host.Transport().Call(ctx, id, replication.Metadata, cluster.CallGivenUp, []byte(server))
+		return err
+	})
+}
+
+// callRepeatedly calls the node of each server on a reminder's schedule, until ctx ends.
+func (g *guard) callRepeatedly(
+	ctx context.Context, servers []string, presenceOf func(id string) presence,
+	call func(_ context.Context, id, server string) error,
+) {
+	reminders := make(map[string]*reminder)
+	task.Every(ctx, removedTick, func() bool {
+		for _, server := range servers {
+			id, _, _ := strings.Cut(server, "/")
+			if reminders[server] == nil {
+				reminders[server] = &reminder{}
+			}
+			if !reminders[server].advance(time.Now(), presenceOf(id)) {
+				continue
+			}
+			ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+			err := call(ctx, id, server)
+			cancel()
+			if err != nil { // it has not returned
+				g.log.Debug("cannot reach an evicted node", zap.String("replica", server), zap.Error(err))
+			}
+		}
+		return len(servers) > 0
+	})
+}
+
+// presenceOf returns the evidence that a node is running.
+func (g *guard) presenceOf(id string) presence {
+	var s presence
+	for _, m := range g.peers.Members() {
+		if m.NodeID == id && m.Status == discovery.Alive {
+			s.alive = m.Since
+		}
+	}
+	s.accepted = slices.ContainsFunc(g.host.Transport().Peers(), func(p transport.PeerStats) bool {
+		return p.NodeID == id && p.Accepted
+	})
+	return s
+}
+
+// onEvicted serves CallGivenUp. It fails this node if it has the evicted replica, but not if it has only the same node
+// ID.
+func (g *guard) onEvicted(_ context.Context, by string, _ uint32, payload []byte) ([]byte, error) {
+	for _, group := range g.host.Groups() {
+		if group.Server() == string(payload) {
+			g.fail(config.NewError(
+				"--data-dir",
+				fmt.Sprintf("%s belongs to node %s, which was evicted when its cluster was recovered by %s",
+					g.cfg.DataDir, g.cfg.NodeID, by),
+				"restart with an empty --data-dir to rejoin; the old directory is left unchanged",
+			))
+		}
+	}
+	return nil, nil
 }

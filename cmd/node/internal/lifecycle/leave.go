@@ -20,14 +20,14 @@ import (
 // removedTick is how often a node without a leader asks whether it was removed.
 const removedTick = time.Second
 
-// Answers to CallMember.
+// Replies to CallMember.
 const (
 	isIn      = "in"
 	isOut     = "out"
-	isRemoved = "removed" // out of the metadata group, and an operator, or the node itself, wanted that; see standing
+	isRemoved = "removed" // marked for removal, and out of the metadata group
 )
 
-// onMember answers CallMember: isIn, isOut or isRemoved.
+// onMember serves CallMember. The reply is isIn, isOut or isRemoved.
 func (m *Member) onMember(_ context.Context, _ string, _ uint32, payload []byte) ([]byte, error) {
 	if !m.meta.Leading() {
 		return nil, fmt.Errorf("%w: of group 0", record.ErrNotLeader)
@@ -44,13 +44,13 @@ func (m *Member) onMember(_ context.Context, _ string, _ uint32, payload []byte)
 			in = append(in, g.ID())
 		}
 	}
-	return []byte(standing(ok && bytes.Equal(row.Value, payload), in)), nil
+	return []byte(membershipReply(ok && bytes.Equal(row.Value, payload), in)), nil
 }
 
-// standing is the answer for a replica in some groups. One that was silent when it was removed is out of the metadata
-// group before the others. It could come back and lead one of them for ever, for it does not read any more that it
-// is to give that away: it is told to end.
-func standing(leaves bool, in []uint32) string {
+// membershipReply returns the reply for a replica that is in the given groups. A node that was unresponsive during its
+// removal leaves the metadata group first. If it returned, it could lead another group forever without learning that it
+// must transfer it, so it already counts as removed.
+func membershipReply(leaves bool, in []uint32) string {
 	switch {
 	case leaves && !slices.Contains(in, replication.Metadata):
 		return isRemoved
@@ -61,8 +61,8 @@ func standing(leaves bool, in []uint32) string {
 	}
 }
 
-// askStanding sends CallMember to the other nodes until the leader of group 0 replies. It returns "" if none does.
-func (m *Member) askStanding(ctx context.Context, server string) string {
+// askMembership sends CallMember to the other nodes until the metadata leader replies. It returns "" if none does.
+func (m *Member) askMembership(ctx context.Context, server string) string {
 	for _, id := range m.peers.Live() {
 		if id == m.cfg.NodeID {
 			continue
@@ -75,13 +75,13 @@ func (m *Member) askStanding(ctx context.Context, server string) string {
 	return ""
 }
 
-// Leave takes this node out of the cluster for good: leadership handed over, out of
-// every group, then goodbye in gossip. The process should stop after it.
+// Leave permanently removes this node from the cluster. It transfers its leaderships, waits until it is in no group, and
+// leaves gossip. The process should exit afterwards.
 func (m *Member) Leave(ctx context.Context) (err error) {
-	m.parting.Store(true)
+	m.leaving.Store(true)
 	defer func() {
 		if err != nil {
-			m.parting.Store(false)
+			m.leaving.Store(false)
 		}
 	}()
 	if err := m.RemoveNode(ctx, m.cfg.NodeID); err != nil {
@@ -96,7 +96,7 @@ func (m *Member) Leave(ctx context.Context) (err error) {
 			m.node.TransferAll(ctx)
 		}
 		// Once removed, this node gets no heartbeats and forgets the leader, so it asks every node.
-		reply := m.askStanding(ctx, self)
+		reply := m.askMembership(ctx, self)
 		out = reply != "" && reply != isIn
 		return !out
 	})
@@ -109,23 +109,22 @@ func (m *Member) Leave(ctx context.Context) (err error) {
 	return m.peers.Gossip().Leave(ctx)
 }
 
-// RemoveNode says that a node is to leave the cluster. It returns when that is
-// decided; the groups change after it, one step at a time.
+// RemoveNode marks a node for removal, and returns when that is committed. The groups then change one step at a time.
 func (m *Member) RemoveNode(ctx context.Context, id string) error {
 	for {
-		conds, writes, refusal := m.departure(id)
-		// Also if it is refused, or said already: this node's rows may be those of a while ago. They are as new as
-		// what a conflict rests on when it is returned.
+		conds, writes, rejection := m.planRemoval(id)
+		// Check the conditions even if the removal is rejected or already recorded, because the local rows may be stale.
+		// After a conflict they are up to date.
 		err := m.meta.Write(ctx, conds, writes)
 		if !errors.Is(err, record.ErrConflict) {
-			return cmp.Or(err, refusal)
+			return cmp.Or(err, rejection)
 		}
 	}
 }
 
-// departure is what says that the present incarnation of a node is to leave, as long as the rows are as this node
-// has them, or why it can not.
-func (m *Member) departure(id string) (conds []record.MetaCond, writes []record.MetaWrite, refusal error) {
+// planRemoval returns the write that marks a node's current incarnation for removal, or the reason why it cannot leave.
+// Either result is valid only if conds hold.
+func (m *Member) planRemoval(id string) (conds []record.MetaCond, writes []record.MetaWrite, rejection error) {
 	for _, key := range []string{cluster.MembershipKey, replication.NodeKey(id), cluster.LeavePrefix + id} {
 		row, _ := m.meta.Get(key)
 		conds = append(conds, record.MetaCond{Key: key, Version: row.Version})
@@ -144,17 +143,16 @@ func (m *Member) departure(id string) (conds []record.MetaCond, writes []record.
 	return conds, []record.MetaWrite{{Key: cluster.LeavePrefix + id, Value: []byte(server)}}, nil
 }
 
-// refuseRemoved ends a node that was taken out of its cluster, also one that was not there then and comes back
-// with its old data: its replica of the metadata group is in it no more, the others go or are gone, and what they
-// hold is old.
-func (m *Member) refuseRemoved(ctx context.Context) {
+// failIfRemoved fails a node that was removed from its cluster, even if it was down at the time and returns with its old
+// data. Its replicas are stale, and are out of their groups or about to be.
+func (m *Member) failIfRemoved(ctx context.Context) {
 	task.Every(ctx, removedTick, func() bool {
 		g := m.host.Group(replication.Metadata)
 		st := g.Status()
-		if m.host.ClusterID() == "" || st.Replicating && cluster.HasReplica(st, g.Server()) || m.parting.Load() {
+		if m.host.ClusterID() == "" || st.Replicating && cluster.HasReplica(st, g.Server()) || m.leaving.Load() {
 			return true
 		}
-		if m.askStanding(ctx, g.Server()) != isRemoved || m.parting.Load() {
+		if m.askMembership(ctx, g.Server()) != isRemoved || m.leaving.Load() {
 			return true
 		}
 		m.state.Fail(config.NewError(

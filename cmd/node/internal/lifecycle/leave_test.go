@@ -11,15 +11,15 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// TestRemovalOfARememberedIncarnation: a node that has just joined may be asked to remove another one before it has
-// all rows. What it says of an incarnation that was replaced meanwhile must not count as said.
+// TestRemovalOfARememberedIncarnation covers a new node that is asked to remove another before it has all rows. A
+// removal that names a replaced incarnation must not count.
 func TestRemovalOfARememberedIncarnation(t *testing.T) {
 	t.Parallel()
 	cfg := nodetest.Settings(t)
 	host, tasks := nodetest.Cluster(t, cfg)
 	m := NewMember(cfg, cluster.NewView(cfg, host, cluster.NewPeers(cfg), tasks), NewState(), Node{})
 	const id = "gone"
-	register := func(incarnation string) {
+	keepRegistered := func(incarnation string) {
 		t.Helper()
 		value, err := json.Marshal(replication.NodeRow{ID: id, Servers: map[uint32]string{0: id + "/" + incarnation}})
 		if err != nil {
@@ -36,33 +36,33 @@ func TestRemovalOfARememberedIncarnation(t *testing.T) {
 		row, _ := m.meta.Get(cluster.LeavePrefix + id)
 		return string(row.Value)
 	}
-	conds, writes, refusal := m.departure(id)
-	if !errors.Is(refusal, record.ErrNotFound) || len(writes) != 0 {
-		t.Fatalf("of an unknown node: %v, %v", writes, refusal)
+	conds, writes, rejection := m.planRemoval(id)
+	if !errors.Is(rejection, record.ErrNotFound) || len(writes) != 0 {
+		t.Fatalf("of an unknown node: %v, %v", writes, rejection)
 	}
 	if err := m.RemoveNode(t.Context(), id); !errors.Is(err, record.ErrNotFound) {
 		t.Fatalf("removing an unknown node: %v", err)
 	}
-	register("a")
+	keepRegistered("a")
 	if err := m.meta.Write(t.Context(), conds, writes); !errors.Is(err, record.ErrConflict) {
 		t.Fatalf("unknown no more: %v, want a conflict", err)
 	}
 	if err := m.RemoveNode(t.Context(), id); err != nil || leaves() != id+"/a" {
 		t.Fatalf("%v, %q is to leave", err, leaves())
 	}
-	conds, writes, refusal = m.departure(id) // said already, as far as this node knows
-	register("b")
-	if err := m.meta.Write(t.Context(), conds, writes); refusal != nil || !errors.Is(err, record.ErrConflict) {
-		t.Fatalf("of an incarnation that was replaced: %v, %v, want a conflict", refusal, err)
+	conds, writes, rejection = m.planRemoval(id) // said already, as far as this node knows
+	keepRegistered("b")
+	if err := m.meta.Write(t.Context(), conds, writes); rejection != nil || !errors.Is(err, record.ErrConflict) {
+		t.Fatalf("of an incarnation that was replaced: %v, %v, want a conflict", rejection, err)
 	}
 	if err := m.RemoveNode(t.Context(), id); err != nil || leaves() != id+"/b" {
 		t.Fatalf("%v, %q is to leave", err, leaves())
 	}
 }
 
-// TestStanding: one that was removed is told so as soon as it is out of the metadata group, whatever groups still
-// hold it, for it might lead one of them; any other one only counts as out when it is in none.
-func TestStanding(t *testing.T) {
+// TestMembershipReply checks that a node marked for removal counts as removed once it is out of the metadata group. Any
+// other node is out only when it is in no group.
+func TestMembershipReply(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		leaves bool
@@ -77,7 +77,7 @@ func TestStanding(t *testing.T) {
 		{true, []uint32{1, 2}, isRemoved},
 		{true, nil, isRemoved},
 	} {
-		if got := standing(c.leaves, c.in); got != c.want {
+		if got := membershipReply(c.leaves, c.in); got != c.want {
 			t.Errorf("leaves %t, in groups %v: %s, want %s", c.leaves, c.in, got, c.want)
 		}
 	}

@@ -44,7 +44,7 @@ type Member struct {
 	guard *guard
 
 	registered atomic.Bool // the registry names this process's replicas
-	parting    atomic.Bool // the node is leaving its cluster at its own request
+	leaving    atomic.Bool // the node is leaving its cluster at its own request
 }
 
 // NewMember returns the membership of a node.
@@ -61,7 +61,7 @@ func NewMember(cfg *config.Settings, view *cluster.View, state *State, node Node
 func (m *Member) HandleCalls() {
 	t := m.host.Transport()
 	t.Handle(cluster.CallMember, m.onMember)
-	t.Handle(cluster.CallGivenUp, m.guard.onGivenUp)
+	t.Handle(cluster.CallGivenUp, m.guard.onEvicted)
 	t.Handle(cluster.CallPhase, m.onPhase)
 	t.Handle(cluster.CallMoved, m.onMoved)
 }
@@ -69,16 +69,16 @@ func (m *Member) HandleCalls() {
 // Start runs the loops that register the node, make it ready, and fail it if it must not be in the cluster.
 func (m *Member) Start(tasks *task.Group) {
 	for _, loop := range []func(context.Context){
-		m.guard.refuseForeign, m.guard.refuseTwin, m.meet, m.refuseRemoved, m.guard.tellGivenUp,
-		m.watchLevel, m.tellAddress, m.register, m.arrive,
+		m.guard.failIfForeign, m.guard.failIfDuplicate, m.keepConnected, m.failIfRemoved, m.guard.notifyEvicted,
+		m.watchLevel, m.announceAddress, m.keepRegistered, m.becomeReady,
 	} {
 		tasks.Go(loop)
 	}
 }
 
-// register keeps this node's row true while it is a member of every group, and says its
-// cluster in gossip; what its incarnation is if that was lost, too, once its row says it.
-func (m *Member) register(ctx context.Context) {
+// keepRegistered keeps this node's registry row current while it is a member of every group. It also announces the
+// cluster ID in gossip and, after the loss of the NODE file, the new incarnation once that is registered.
+func (m *Member) keepRegistered(ctx context.Context) {
 	tagged, named, version := false, !m.host.Lost(), m.cfg.Version
 	var last time.Time
 	task.Every(ctx, cluster.FastTick, func() bool {
@@ -93,7 +93,8 @@ func (m *Member) register(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, cluster.ChangeTimeout)
 		defer cancel()
 		row := replication.NodeRow{
-			Raft: m.view.RaftAddr(), Serf: m.serfAddr(), NATS: m.node.Addresses.AdvertisedClientAddr(), Route: m.node.Addresses.RouteAddr(),
+			Raft: m.view.RaftAddr(), Serf: m.serfAddr(),
+			NATS: m.node.Addresses.AdvertisedClientAddr(), Route: m.node.Addresses.RouteAddr(),
 			Admin: m.cfg.AdminAddr(), Version: version, Feature: m.cfg.MaxFeatureLevel(),
 		}
 		if err := m.host.Register(ctx, row); err != nil {
@@ -112,15 +113,15 @@ func (m *Member) register(ctx context.Context) {
 	})
 }
 
-// watchLevel ends this node when its cluster, or the one that it wants to join, is beyond it, or has another number
-// of groups, and tells the others in gossip what the level is.
+// watchLevel announces the cluster's feature level in gossip. It fails the node if its cluster, or the one that it is
+// joining, has an unsupported level or another number of groups.
 func (m *Member) watchLevel(ctx context.Context) {
-	told := 0
+	announced := 0
 	task.Every(ctx, cluster.MembershipTick, func() bool {
 		level := m.view.Level()
-		if m.peers.Gossip() != nil && level > told {
+		if m.peers.Gossip() != nil && level > announced {
 			if err := m.setTags(func(t *discovery.Tags) { t.Level = level }); err == nil {
-				told = level
+				announced = level
 			}
 		}
 		for _, peer := range m.peers.Members() {
@@ -136,13 +137,13 @@ func (m *Member) watchLevel(ctx context.Context) {
 	})
 }
 
-// meetTick is how often a node dials those to which it has no connection: two processes with one node id are
-// told apart by the nodes that hear one of them.
-const meetTick = time.Second
+// dialTick is how often a node dials the nodes to which it has no connection.
+const dialTick = time.Second
 
-// meet keeps a connection to every other node, also where no group needs one.
-func (m *Member) meet(ctx context.Context) {
-	task.Every(ctx, meetTick, func() bool {
+// keepConnected keeps a connection to every other node, even if no group needs one, so that peers can detect a duplicate
+// node ID.
+func (m *Member) keepConnected(ctx context.Context) {
+	task.Every(ctx, dialTick, func() bool {
 		ids := m.peers.Live()
 		m.meta.Scan(replication.NodePrefix, func(r record.MetaRow) bool {
 			ids = append(ids, strings.TrimPrefix(r.Key, replication.NodePrefix))
@@ -158,9 +159,9 @@ func (m *Member) meet(ctx context.Context) {
 	})
 }
 
-// tellAddress tells the others where this node's replicas are, while no leader reaches them: its address may be
-// another one than before, and what it registers needs a leader.
-func (m *Member) tellAddress(ctx context.Context) {
+// announceAddress sends this node's Raft address to the other nodes while no leader reaches it. The address may have
+// changed, and updating the registry needs a leader.
+func (m *Member) announceAddress(ctx context.Context) {
 	task.Every(ctx, removedTick, func() bool {
 		if m.host.ClusterID() == "" || m.host.Group(replication.Metadata).Status().Replicating {
 			return true
@@ -169,15 +170,15 @@ func (m *Member) tellAddress(ctx context.Context) {
 			if id == m.cfg.NodeID {
 				continue
 			}
-			// Who does not answer is told again in a moment.
+			// A failed call is repeated in the next round.
 			_, _ = m.view.Ask(ctx, id, cluster.CallMoved, []byte(m.view.RaftAddr()))
 		}
 		return true
 	})
 }
 
-// onMoved keeps what a registered node told. It is believed only while gossip hears nobody of that name, so that
-// a second node with the id of a live one cannot take its place.
+// onMoved records the address that a registered node reports. It is used only while no node with that ID is alive in
+// gossip, so that a duplicate cannot take a live node's place.
 func (m *Member) onMoved(_ context.Context, from string, _ uint32, payload []byte) ([]byte, error) {
 	if !config.HasPort(string(payload)) {
 		return nil, config.NewError("--raft-advertise", "is not an address: "+string(payload), "give host:port")

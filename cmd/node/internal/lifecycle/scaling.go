@@ -29,8 +29,8 @@ const (
 	pendingTimeout = 3 * time.Second
 )
 
-// arrive keeps the node from reporting ready until it has caught up in every group and has the vote that is due to it.
-func (m *Member) arrive(ctx context.Context) {
+// becomeReady delays readiness until the node has caught up in every group and has any vote that is planned for it.
+func (m *Member) becomeReady(ctx context.Context) {
 	mayVote := time.Now().Add(m.cfg.Timeouts().Heartbeat)
 	// The second pass covers what was written during the first, which may have been a long snapshot transfer.
 	for range 2 {
@@ -43,7 +43,9 @@ func (m *Member) arrive(ctx context.Context) {
 	// A replica neither votes nor takes over for one heartbeat timeout after it starts. If the leader were stopped
 	// in that time, its transfer could fail.
 	m.state.joining.Store(new("the node cannot vote yet"))
-	task.Every(ctx, cluster.PollInterval, func() bool { return m.view.Voters(replication.Metadata) > 1 && time.Now().Before(mayVote) })
+	task.Every(ctx, cluster.PollInterval, func() bool {
+		return m.view.Voters(replication.Metadata) > 1 && time.Now().Before(mayVote)
+	})
 	wait, cancel := context.WithTimeout(ctx, promotionTimeout)
 	defer cancel()
 	// Restarted before it has registered, a node with replaced replicas would have them replaced again.
@@ -53,7 +55,7 @@ func (m *Member) arrive(ctx context.Context) {
 		if m.votesAreFixed() {
 			return false
 		}
-		why := m.pending(wait)
+		why := m.askPendingChange(wait)
 		m.state.joining.Store(&why)
 		return why != ""
 	})
@@ -95,8 +97,8 @@ func (m *Member) Retire(ctx context.Context) {
 	why := ""
 	task.Every(ctx, cluster.PollInterval, func() bool {
 		why = ""
-		if !m.parting.Load() && !m.votesAreFixed() && m.majorityConnected() {
-			why = m.pending(ctx)
+		if !m.leaving.Load() && !m.votesAreFixed() && m.majorityConnected() {
+			why = m.askPendingChange(ctx)
 		}
 		return why != ""
 	})
@@ -106,8 +108,8 @@ func (m *Member) Retire(ctx context.Context) {
 	}
 }
 
-// pending asks the leader of group 0 which change of voters this node should wait for; "" means none.
-func (m *Member) pending(ctx context.Context) string {
+// askPendingChange asks the metadata leader which change of voters this node should wait for. "" means none.
+func (m *Member) askPendingChange(ctx context.Context) string {
 	leader := m.host.Group(replication.Metadata).Status().Leader
 	if leader == "" {
 		return "group 0 has no leader"

@@ -1,15 +1,24 @@
 package lifecycle
 
 import (
+	"context"
+	"errors"
+	"maps"
+	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
+	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/replication/transport"
 )
 
 // State is the phase of this process, and what the other nodes have reported of theirs. It exists before the Raft host,
 // which reports failures to it and asks it about restarts.
 type State struct {
 	started time.Time
-	// joining says why the node is not ready yet. It is nil before the first check, and "" for good after the last.
+	// joining is the reason why the node is not ready yet. It is nil before the first check, and stays "" after the
+	// last.
 	joining  atomic.Pointer[string]
 	stopping atomic.Bool
 	// fatal is set when the node cannot continue. It may be a duplicate, which must not move the real node's vote.
@@ -42,7 +51,7 @@ func (s *State) Fail(err error) {
 	}
 }
 
-// Transition says why a node that is joining or stopping is not ready; "" if it is doing neither.
+// Transition returns why a node that is starting or stopping is not ready, or "".
 func (s *State) Transition() string {
 	switch why := s.joining.Load(); {
 	case s.stopping.Load():
@@ -67,4 +76,106 @@ func (s *State) phase() string {
 		return phaseRunning
 	}
 	return phaseStarting
+}
+
+// Nodes notify each other when they begin a graceful shutdown and when they are ready again. Failures to reach a node
+// in between are expected, and are not logged as warnings. Nothing but log levels depends on these notices.
+
+// The phases of a process.
+const (
+	phaseStarting = "starting"
+	phaseRunning  = "running"
+	phaseStopping = "stopping"
+)
+
+const (
+	// startGrace is how long after its own start a node expects that it, or another node, is not ready yet.
+	startGrace = 30 * time.Second
+	// restartGrace is how long a node may stay away after a graceful shutdown before that counts as a fault.
+	restartGrace = 5 * time.Minute
+	// returnGrace covers requests and gossip probes that were sent before a node was ready and fail afterwards.
+	returnGrace = 3 * time.Second
+	// phaseTimeout bounds the delivery of a notice.
+	phaseTimeout = time.Second
+)
+
+// restarts records until when each node may be unreachable without that being a fault.
+type restarts struct {
+	sending sync.Mutex // orders this node's notices
+
+	mu    sync.Mutex
+	until map[string]time.Time // guarded by mu; nodes that have reported no phase are missing
+}
+
+// record notes the phase that a node has reported.
+func (r *restarts) record(id, phase string, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.set(id, phase, now)
+}
+
+// recordFirst is record for a reply, which a later notice from the same node may have overtaken.
+func (r *restarts) recordFirst(id, phase string, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, known := r.until[id]; !known {
+		r.set(id, phase, now)
+	}
+}
+
+func (r *restarts) set(id, phase string, now time.Time) {
+	if r.until == nil {
+		r.until = make(map[string]time.Time)
+	}
+	// Once startGrace is over, a missing entry means the same as an expired one.
+	maps.DeleteFunc(r.until, func(_ string, until time.Time) bool { return now.Sub(until) > startGrace })
+	switch phase {
+	case phaseRunning:
+		r.until[id] = now.Add(returnGrace)
+	case phaseStopping:
+		r.until[id] = now.Add(restartGrace)
+	}
+}
+
+// expected reports whether a node may be unreachable at the time now, for a process that began at the time started.
+func (r *restarts) expected(id string, started, now time.Time) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	until, known := r.until[id]
+	if !known {
+		until = started.Add(startGrace)
+	}
+	return now.Before(until)
+}
+
+func (m *Member) onPhase(_ context.Context, from string, _ uint32, phase []byte) ([]byte, error) {
+	m.state.restarts.record(from, string(phase), time.Now())
+	return []byte(m.state.phase()), nil
+}
+
+// AnnouncePhase sends this node's phase to the other nodes, and records theirs. A node that has failed, or that
+// stops before it was ready, sends nothing: otherwise a crash loop would keep the others from warning.
+func (m *Member) AnnouncePhase(ctx context.Context) {
+	if joining := m.state.joining.Load(); joining == nil || *joining != "" || m.state.fatal.Load() || ctx.Err() != nil {
+		return
+	}
+	r := &m.state.restarts
+	r.sending.Lock()
+	defer r.sending.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, phaseTimeout)
+	defer cancel()
+	phase, ids := m.state.phase(), m.view.Configured()
+	r.record(m.cfg.NodeID, phase, time.Now())
+	delete(ids, m.cfg.NodeID)
+	var calls sync.WaitGroup
+	for id := range ids {
+		calls.Go(func() {
+			reply, err := m.host.Transport().Call(ctx, id, replication.Metadata, cluster.CallPhase, []byte(phase))
+			if errors.Is(err, transport.ErrRefused) { // an older version, which is up
+				reply = []byte(phaseRunning)
+			}
+			r.recordFirst(id, string(reply), time.Now())
+		})
+	}
+	calls.Wait()
 }

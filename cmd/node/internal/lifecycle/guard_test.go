@@ -11,9 +11,9 @@ import (
 	"go.uber.org/zap"
 )
 
-// TestGivenUpNodesAreCalledLessOften: a node that stays away is called with growing pauses, and at once when gossip, or
-// a connection of its own, shows that it is back, each time.
-func TestGivenUpNodesAreCalledLessOften(t *testing.T) {
+// TestEvictedNodesAreCalledLessOften checks that an absent node is called with growing pauses, and at once whenever
+// gossip or a connection shows that it is back.
+func TestEvictedNodesAreCalledLessOften(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -21,9 +21,9 @@ func TestGivenUpNodesAreCalledLessOften(t *testing.T) {
 		var signs sync.Map
 		var mu sync.Mutex // guards calls
 		calls := map[string]int{}
-		go g.remind(ctx, []string{"n2/a", "n3/b"}, func(id string) sign {
+		go g.callRepeatedly(ctx, []string{"n2/a", "n3/b"}, func(id string) presence {
 			s, _ := signs.Load(id)
-			there, _ := s.(sign)
+			there, _ := s.(presence)
 			return there
 		},
 			func(_ context.Context, id, server string) error {
@@ -51,10 +51,10 @@ func TestGivenUpNodesAreCalledLessOften(t *testing.T) {
 		if n2, n3 := within(time.Hour); n2 < 59 || n2 > 61 || n3 != n2 {
 			t.Errorf("%d and %d calls in an hour, want one a minute", n2, n3)
 		}
-		for _, back := range []sign{{alive: time.Now()}, {}, {accepted: true}, {alive: time.Now().Add(1), accepted: true}} {
+		for _, back := range []presence{{alive: time.Now()}, {}, {accepted: true}, {alive: time.Now().Add(1), accepted: true}} {
 			signs.Store("n3", back)
 			n2, n3 := within(10 * time.Second)
-			if came := back != (sign{}); came != (n3 >= 3) || n2 > 1 {
+			if came := back != (presence{}); came != (n3 >= 3) || n2 > 1 {
 				t.Errorf("%+v of n3: %d calls of it in 10 s, %d of n2", back, n3, n2)
 			}
 		}
