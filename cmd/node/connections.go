@@ -25,7 +25,7 @@ func (n *Node) collectConnections(e emitter) {
 	e.of("reason", "unique").counter("schedule_firings_skipped_total", skipped, float64(duplicate))
 	e.of("reason", "limit").counter("schedule_firings_skipped_total", skipped, float64(rejected))
 	e.counter("job_records_dropped_total", "Jobs that ended without a record because their history stream could not take it.",
-		float64(n.server.JobRecordsDropped()))
+		float64(n.front.Server.JobRecordsDropped()))
 	e.gauge("streams_with_unserved_subjects", "Streams led here that have a subject which cannot be subscribed.",
 		float64(len(n.front.Server.UnservedSubjects())))
 	for _, g := range n.host.Groups() {
