@@ -272,3 +272,12 @@ func TestOtherNodesDirectory(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestStoppingNodeIsNotReady(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, nil)
+	n.state.BeginStop()
+	if why := n.Readiness(); !slices.Contains(why, "the node is stopping") {
+		t.Errorf("reasons are %q", why)
+	}
+}

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/bootstrap"
-	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/controller"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/lifecycle"
 )
 
@@ -18,7 +18,8 @@ func (n *Node) join(ctx context.Context) error {
 	})
 	n.member.HandleCalls()
 	n.surveyor.HandleCalls()
-	n.host.Transport().Handle(cluster.CallPending, n.onPending)
+	control := controller.New(n.cfg, n.view, n.surveyor, n.front.Transfers, n.state)
+	control.HandleCalls()
 	n.front.Transfers.HandleCalls()
 	n.clocks.HandleCalls()
 	if len(n.cfg.Peers) == 0 && n.cfg.SerfListen != "" {
@@ -30,7 +31,7 @@ func (n *Node) join(ctx context.Context) error {
 		return err
 	}
 	n.member.Start(n.tasks)
-	n.tasks.Go(n.control)
+	n.tasks.Go(control.Run)
 	n.tasks.Go(n.front.Transfers.WatchLink)
 	return nil
 }

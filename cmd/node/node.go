@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"go.uber.org/zap"
 
@@ -55,16 +54,9 @@ type Node struct {
 
 	wasReady atomic.Bool // readiness has found nothing to wait for, at least once
 
-	state   *lifecycle.State
-	member  *lifecycle.Member
-	boot    *bootstrap.Bootstrapper
-	scaling scaling
-
-	// Of the goroutine of control alone.
-	sightings    map[string]*sighting
-	leadingSince time.Time
-	reasons      map[uint32]string
-	balance      *balance
+	state  *lifecycle.State
+	member *lifecycle.Member
+	boot   *bootstrap.Bootstrapper
 }
 
 // Start builds and starts a node. ctx bounds the start only. What was started is
@@ -72,8 +64,7 @@ type Node struct {
 func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n := &Node{
 		log: cfg.Logger, state: lifecycle.NewState(),
-		sightings: make(map[string]*sighting), reasons: make(map[uint32]string),
-		balance: newBalance(), latencies: newLatencies(),
+		latencies: newLatencies(),
 	}
 	if err := n.preflight(cfg, zap.NewNop()); err != nil { // the hub logs its warnings when it starts
 		return nil, err

@@ -26,6 +26,8 @@ const (
 	PollInterval = 25 * time.Millisecond
 	// ChangeTimeout bounds one change of a group's configuration.
 	ChangeTimeout = 10 * time.Second
+	// TransferTimeout bounds one attempt to transfer the leadership of a group.
+	TransferTimeout = 5 * time.Second
 )
 
 // A View answers questions about the members of the cluster from this node's replicas and from gossip.

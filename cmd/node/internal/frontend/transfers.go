@@ -41,9 +41,6 @@ func (t *Transfers) HandleCalls() {
 // forwardedTimeout bounds a transfer that another node has asked for.
 const forwardedTimeout = time.Minute
 
-// TransferTimeout bounds one try to hand a group over.
-const TransferTimeout = 5 * time.Second
-
 // Transfer moves the leadership of a group to a node, or to the best one if to is empty, without a gap for
 // clients. Every planned transfer goes through it.
 func (t *Transfers) Transfer(ctx context.Context, g *replication.Group, to string) error {
@@ -103,7 +100,7 @@ func (t *Transfers) PreferredSuccessors(g *replication.Group) []string {
 
 // TryTransfer gives a group to another node, to the best one if to is empty, if it can take it.
 func (t *Transfers) TryTransfer(ctx context.Context, g *replication.Group, to string) {
-	ctx, cancel := context.WithTimeout(ctx, TransferTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cluster.TransferTimeout)
 	defer cancel()
 	if err := t.Transfer(ctx, g, to); err != nil && !errors.Is(err, record.ErrNotLeader) {
 		t.log.Info("leadership was not transferred", zap.Uint32("group", g.ID()), zap.Error(err))
@@ -128,7 +125,7 @@ func (t *Transfers) TransferAll(ctx context.Context) {
 // resign gives the leadership of a group away.
 func (t *Transfers) resign(group uint32) {
 	t.tasks.Go(func(ctx context.Context) {
-		ctx, cancel := context.WithTimeout(ctx, TransferTimeout)
+		ctx, cancel := context.WithTimeout(ctx, cluster.TransferTimeout)
 		defer cancel()
 		if err := t.Transfer(ctx, t.host.Group(group), ""); err != nil {
 			t.log.Warn("cannot transfer leadership", zap.Uint32("group", group), zap.Error(err))
@@ -138,7 +135,7 @@ func (t *Transfers) resign(group uint32) {
 
 // stepDown implements ingress.Config.StepDown.
 func (t *Transfers) stepDown(ctx context.Context, group uint32, to string) error {
-	ctx, cancel := context.WithTimeout(ctx, TransferTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cluster.TransferTimeout)
 	defer cancel()
 	return t.Transfer(ctx, t.host.Group(group), to)
 }
@@ -158,7 +155,7 @@ func (t *Transfers) TransferAndWait(ctx context.Context, g *replication.Group, t
 	if err := t.Transfer(ctx, g, to); err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, TransferTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cluster.TransferTimeout)
 	defer cancel()
 	leader := ""
 	task.Every(ctx, cluster.PollInterval, func() bool {

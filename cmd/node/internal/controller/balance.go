@@ -1,4 +1,4 @@
-package node
+package controller
 
 import (
 	"context"
@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/cmd/node/internal/frontend"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
@@ -57,51 +57,51 @@ func (b *balance) note(group uint32, t *replication.Term, now time.Time, patienc
 }
 
 // spread gives one group to a node that leads at least two fewer.
-func (n *Node) spread(ctx context.Context) {
+func (c *Controller) spread(ctx context.Context) {
 	now := time.Now()
 	leaders := make(map[uint32]string)
-	for _, g := range n.host.Groups()[1:] {
-		n.balance.note(g.ID(), g.Term(), now, n.cfg.MembershipRules().Balance)
+	for _, g := range c.host.Groups()[1:] {
+		c.balance.note(g.ID(), g.Term(), now, c.cfg.MembershipRules().Balance)
 		leaders[g.ID()] = g.Status().Leader
 	}
-	id, to, ok := membership.Balance(n.cfg.NodeID, leaders, n.mayLead(now))
+	id, to, ok := membership.Balance(c.cfg.NodeID, leaders, c.mayLead(now))
 	if !ok {
 		return
 	}
-	g := n.host.Group(id)
-	if g.Term() == nil || now.Sub(n.balance.since[id]) < n.cfg.MembershipRules().Balance {
+	g := c.host.Group(id)
+	if g.Term() == nil || now.Sub(c.balance.since[id]) < c.cfg.MembershipRules().Balance {
 		return // so that an election moves nothing, and each group moves once
 	}
-	if len(n.front.Transfers.AttachedAmong(ctx, []string{to})) == 0 {
-		n.balance.refuse[to] = now.Add(unwilling * n.cfg.MembershipRules().Balance)
+	if len(c.transfers.AttachedAmong(ctx, []string{to})) == 0 {
+		c.balance.refuse[to] = now.Add(unwilling * c.cfg.MembershipRules().Balance)
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, frontend.TransferTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cluster.TransferTimeout)
 	defer cancel()
-	n.balance.gifts[id] = gift{to, now}
-	if err := n.front.Transfers.Transfer(ctx, g, to); err != nil {
-		delete(n.balance.gifts, id)
+	c.balance.gifts[id] = gift{to, now}
+	if err := c.transfers.Transfer(ctx, g, to); err != nil {
+		delete(c.balance.gifts, id)
 		if !errors.Is(err, record.ErrNotLeader) {
-			n.log.Info("leadership was not transferred for balance",
+			c.log.Info("leadership was not transferred for balance",
 				zap.Uint32("group", id), zap.String("to", to), zap.Error(err))
 		}
 		return
 	}
-	n.log.Info("transferred leadership to a node that leads fewer groups", zap.Uint32("group", id), zap.String("to", to))
+	c.log.Info("transferred leadership to a node that leads fewer groups", zap.Uint32("group", id), zap.String("to", to))
 }
 
 // mayLead are the voters that may be given a group.
-func (n *Node) mayLead(now time.Time) []string {
-	desired, version := n.view.Desired()
+func (c *Controller) mayLead(now time.Time) []string {
+	desired, version := c.view.Desired()
 	if version == 0 {
 		return nil
 	}
 	steady := make(map[string]bool)
-	for _, m := range n.peers.Members() {
+	for _, m := range c.peers.Members() {
 		steady[m.NodeID] = m.Status == discovery.Alive && !m.Tags.Draining
 	}
 	return slices.DeleteFunc(slices.Clone(desired.Voters), func(id string) bool {
-		gone := n.peers.Gossip() != nil && !steady[id] && id != n.cfg.NodeID
-		return n.view.Leaving(id) || gone || now.Before(n.balance.refuse[id])
+		gone := c.peers.Gossip() != nil && !steady[id] && id != c.cfg.NodeID
+		return c.view.Leaving(id) || gone || now.Before(c.balance.refuse[id])
 	})
 }

@@ -1,20 +1,14 @@
-package node
+package controller
 
 import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/replication/membership"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
-
-type scaling struct {
-	mu      sync.Mutex
-	queries []pendingQuery // guarded by mu
-}
 
 // A pendingQuery is a CallPending that waits for the next round of control.
 type pendingQuery struct {
@@ -27,22 +21,13 @@ type pendingReply struct {
 	err    error
 }
 
-// takeQueries returns the queries that arrived since the last call.
-func (s *scaling) takeQueries() []pendingQuery {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	queries := s.queries
-	s.queries = nil
-	return queries
-}
-
 // onPending replies with the change of voters that the caller should wait for, or with nothing. The reply is based
 // on a decision made after the call arrived.
-func (n *Node) onPending(ctx context.Context, from string, _ uint32, _ []byte) ([]byte, error) {
+func (c *Controller) onPending(ctx context.Context, from string, _ uint32, _ []byte) ([]byte, error) {
 	q := pendingQuery{from, make(chan pendingReply, 1)}
-	n.scaling.mu.Lock()
-	n.scaling.queries = append(n.scaling.queries, q)
-	n.scaling.mu.Unlock()
+	c.mu.Lock()
+	c.queries = append(c.queries, q)
+	c.mu.Unlock()
 	select {
 	case r := <-q.reply:
 		return []byte(r.change), r.err
@@ -52,13 +37,22 @@ func (n *Node) onPending(ctx context.Context, from string, _ uint32, _ []byte) (
 }
 
 // pendingFor describes the change of voters that is under way, or that is about to give a vote to the node id.
-func (n *Node) pendingFor(id string, nodes []membership.Node, s *cluster.Survey) string {
-	desired, _ := n.view.Desired()
-	if !s.Stopping[id] && !slices.Contains(desired.Voters, id) && membership.Expects(n.cfg.MembershipRules(), desired, nodes, id) {
+func (c *Controller) pendingFor(id string, nodes []membership.Node, s *cluster.Survey) string {
+	desired, _ := c.view.Desired()
+	if !s.Stopping[id] && !slices.Contains(desired.Voters, id) && membership.Expects(c.cfg.MembershipRules(), desired, nodes, id) {
 		return "this node is about to become a voter"
 	}
-	return n.view.ChangingVoters(desired, s)
+	return c.view.ChangingVoters(desired, s)
 }
 
 // errNotDeciding is the reply to CallPending from a node that does not lead group 0.
 var errNotDeciding = fmt.Errorf("%w: of group 0", record.ErrNotLeader)
+
+// takeQueries returns the queries that arrived since the last call.
+func (c *Controller) takeQueries() []pendingQuery {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	queries := c.queries
+	c.queries = nil
+	return queries
+}

@@ -1,0 +1,67 @@
+package controller
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/nodetest"
+	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+func TestReasonsAreToldApart(t *testing.T) {
+	t.Parallel()
+	first := withoutDigits("n4/a is not a voter yet: it is 83722 entries behind")
+	next := "n4/a is not a voter yet: it is 9 entries behind"
+	if first != withoutDigits(next) {
+		t.Errorf("%q and %q are two reasons", first, withoutDigits(next))
+	}
+	if other := withoutDigits("n4/a is not a voter yet: it is receiving a snapshot"); other == first {
+		t.Errorf("%q is the same reason", other)
+	}
+}
+
+// running is the State of a node that is ready.
+type running struct{}
+
+func (running) Started() time.Time { return time.Time{} }
+func (running) Transition() string { return "" }
+
+func TestNodesThatAreGoneLeaveNothingBehind(t *testing.T) {
+	t.Parallel()
+	cfg := nodetest.Settings(t)
+	cfg.Membership.ReapAfter = time.Millisecond
+	host, tasks := nodetest.Cluster(t, cfg)
+	view, no := cluster.NewView(cfg, host, cluster.NewPeers(cfg), tasks), func() bool { return false }
+	surveyor := cluster.NewSurveyor(view, no, no)
+	surveyor.HandleCalls()
+	c := New(cfg, view, surveyor, nil, running{})
+	nodetest.Put(t, c.host, cluster.InitialVotersKey, []string{"gone0", c.cfg.NodeID})
+	for i := range 20 {
+		id := fmt.Sprint("gone", i)
+		nodetest.Put(t, c.host, replication.NodeKey(id), replication.NodeRow{ID: id})
+		c.peers.SetAddress(id, "127.0.0.1:1")
+		c.host.Transport().Meet(id)
+	}
+	tasks.Go(c.Run)
+	nodetest.Wait(t, func() bool {
+		left := len(c.host.Transport().Peers())
+		c.meta.Scan(replication.NodePrefix+"gone", func(record.MetaRow) bool { left++; return true })
+		for i := range 20 {
+			if _, ok := c.peers.Resolve(fmt.Sprint("gone", i)); ok {
+				left++
+			}
+		}
+		return left == 0
+	})
+	initial, _, err := replication.Row[[]string](c.host.Meta(), cluster.InitialVotersKey)
+	if err != nil || !slices.Equal(initial, []string{c.cfg.NodeID}) {
+		t.Errorf("initial voters are %q, %v", initial, err)
+	}
+	if !c.peers.Forgotten("gone0") || c.peers.Forgotten(c.cfg.NodeID) {
+		t.Error("only the nodes that are gone should be forgotten")
+	}
+}

@@ -1,0 +1,127 @@
+package controller
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
+	"github.com/holdfast-mq/holdfast/discovery"
+	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/replication/membership"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// sighting is what this node remembers of another one.
+type sighting struct {
+	alive bool
+	since time.Time
+	fails []time.Time // lately
+}
+
+// flapWindow is how long a failure counts against a node.
+const flapWindow = 10 * time.Minute
+
+// gather joins what gossip and the registry know of the nodes.
+func (c *Controller) gather() []membership.Node {
+	now := time.Now()
+	seen, stopping := make(map[string]bool), make(map[string]bool)
+	note := func(id string, alive bool, since time.Time) {
+		s := c.sightings[id]
+		if s == nil {
+			s = &sighting{alive: alive, since: since}
+			c.sightings[id] = s
+		}
+		if s.alive != alive {
+			if !alive && !stopping[id] { // a graceful shutdown is no failure
+				s.fails = append(s.fails, now)
+			}
+			s.alive, s.since = alive, since
+		}
+		s.fails = slices.DeleteFunc(s.fails, func(t time.Time) bool { return now.Sub(t) > flapWindow })
+		seen[id] = true
+	}
+	for _, m := range c.peers.Members() {
+		stopping[m.NodeID] = m.Tags.Draining
+		note(m.NodeID, m.Status == discovery.Alive, m.Since)
+	}
+	for id := range c.cfg.FixedPeers {
+		note(id, true, c.state.Started())
+	}
+	desired, _ := c.view.Desired()
+	for _, id := range desired.Voters { // of a founder that never registered nothing else may tell
+		if !seen[id] {
+			note(id, id == c.cfg.NodeID, now)
+		}
+	}
+	c.meta.Scan(replication.NodePrefix, func(r record.MetaRow) bool {
+		if id := strings.TrimPrefix(r.Key, replication.NodePrefix); !seen[id] {
+			note(id, id == c.cfg.NodeID, now) // known, and not heard of since this node began to look
+		}
+		return true
+	})
+	maps.DeleteFunc(c.sightings, func(id string, _ *sighting) bool { return !seen[id] })
+	var out []membership.Node
+	for id := range seen {
+		s := c.sightings[id]
+		if id == c.cfg.NodeID {
+			s.alive = true
+		}
+		leaving := c.view.Leaving(id)
+		out = append(out, membership.Node{
+			ID: id, Alive: s.alive, For: now.Sub(s.since), Flaps: len(s.fails), Stopping: stopping[id], Leaving: leaving,
+		})
+	}
+	return out
+}
+
+// assess surveys the live nodes and adds the results to what gossip says of them. It runs on the leader of group 0.
+func (c *Controller) assess(ctx context.Context, nodes []membership.Node) *cluster.Survey {
+	var alive []string
+	for i := range nodes {
+		if nodes[i].Alive {
+			alive = append(alive, nodes[i].ID)
+		}
+	}
+	s, settings := c.surveyor.Survey(ctx, alive), c.cfg.MembershipRules()
+	meta := c.host.Group(replication.Metadata)
+	st := meta.Status()
+	replicas, leads := cluster.ReplicaStates(meta, st.Members, st.LastLog), time.Since(c.leadingSince)
+	for i := range nodes {
+		node := &nodes[i]
+		node.Stopping = node.Stopping || s.Stopping[node.ID]
+		node.Lagging = s.Unreachable[node.ID]
+		node.Observe(replicas, leads)
+	}
+	for _, g := range c.host.Groups() {
+		members := s.Members(g)
+		for i := range nodes {
+			node := &nodes[i]
+			node.Lagging = node.Lagging || !slices.ContainsFunc(members, func(m membership.Member) bool {
+				return m.Node == node.ID && m.Problem(settings) == ""
+			})
+			if s.Leader(g.ID()) == node.ID {
+				node.Leads++
+			}
+		}
+	}
+	return s
+}
+
+// admissible leaves out nodes that are not in the cluster and could not do its level.
+func (c *Controller) admissible(nodes []membership.Node, in membership.Desired) []membership.Node {
+	level := c.view.Level()
+	for _, m := range c.peers.Members() {
+		if m.Status != discovery.Alive || cluster.MaxLevel(&m) >= level || in.Has(m.NodeID) {
+			continue
+		}
+		c.log.Warn("not adding a node: it does not support the cluster's feature level",
+			zap.String("node", m.NodeID), zap.Int("can", cluster.MaxLevel(&m)), zap.Int("level", level))
+		nodes = slices.DeleteFunc(nodes, func(o membership.Node) bool { return o.ID == m.NodeID })
+	}
+	return nodes
+}
