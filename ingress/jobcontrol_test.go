@@ -73,11 +73,11 @@ func TestJobInfoDescribesAJob(t *testing.T) {
 			jsapi.HdrTraceParent, "00-1-2-01"), payload)
 		pass(time.Second)
 		job := n.wantJobs(1)[0]
-		n.confirm(job, "+WPI 2h", "")
+		n.send(job.reply, header(jsapi.HdrJobWorker, "mailer-3"), "+WPI 2h")
 		want := &jsapi.JobInfo{
 			Seq: 1, MsgID: "order-1", Subject: "s.a", Tenant: "acme", Key: "k", Priority: 7, State: jsapi.JobRunning,
 			Consumer: "W", Published: published, Started: time.Now(), LeaseEnd: time.Now().Add(2 * time.Hour),
-			Attempts: 1, MaxAttempts: 5, TraceParent: "00-1-2-01",
+			Worker: "mailer-3", Attempts: 1, MaxAttempts: 5, TraceParent: "00-1-2-01",
 			Data: []byte(payload[:jsapi.MaxJobData]), Size: len(payload),
 		}
 		if diff := cmp.Diff(want, n.jobCall("INFO", m{"seq": 1})); diff != "" {
@@ -489,5 +489,46 @@ func TestJobControlWaitsForTheFeatureLevel(t *testing.T) {
 		n.wantError(n.publish("s.a", header(jsapi.HdrJobTimeout, "2s"), ""), jsapi.CodeBadRequest, "Holdfast-Timeout "+text)
 		n.confirm(n.wantJobs(1)[0], "+SNOOZE 1s", jsapi.ReplyErrUnknown)
 		n.wantCounts(jsapi.JobCounts{Running: 1})
+	})
+}
+
+func TestOnlyJobReadsAreRepeatedAfterAnElection(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(_ *testing.T, n1 *node) {
+		n1.jobQueue(nil, nil)
+		n1.consumer("W", nil)
+		n1.job("s.a", jobs.HdrDelay, "1h")
+		n2 := n1.w.node("n2", Config{})
+		n1.die()
+		info, list := n2.sendJobCall("INFO", `{"seq":1}`), n2.sendJobCall("LIST", "")
+		changes := []string{n2.sendJobCall("CANCEL", `{"seq":1}`), n2.sendJobCall("RUN", `{"seq":1}`)}
+		pass(2 * time.Second)
+		n2.silent(info, "there is no leader")
+		n2.succeed(n1)
+		pass(time.Second)
+		n2.wantReplyState(info, jsapi.JobDelayed)
+		if body := n2.answer(list).body; !strings.Contains(body, `"jobs":[{"seq":1,`) {
+			n2.w.t.Errorf("the list is %s", body)
+		}
+		for _, inbox := range changes {
+			n2.wantError(inbox, jsapi.CodeClusterNotAvail, "may or may not have been executed")
+		}
+		n2.wantHeld(1, jsapi.JobDelayed, jsapi.HeldByTime)
+	})
+}
+
+func TestATransferEndsJobWaits(t *testing.T) {
+	t.Parallel()
+	inTransfer(t, func(_ *testing.T, x *transferTest) {
+		n := x.old
+		must[jsapi.StreamCreateResponse](n, "STREAM.CREATE.Q", m{"name": "Q", "retention": "workqueue", "metadata": m{jsapi.MetaJobs: "true"}})
+		n.job("Q")
+		inbox := n.send("$JS.API.JOB.INFO.Q", "", `{"seq":1,"wait":"30s"}`)
+		pass(10 * time.Second)
+		x.start()
+		x.stepDown()
+		x.next.lead()
+		pass(time.Second)
+		n.wantError(inbox, jsapi.CodeClusterNotAvail, "")
 	})
 }

@@ -15,7 +15,7 @@ import (
 func controlSubjects() []string {
 	return []string{
 		"INFO",
-		"STREAM.>", localGets,
+		"STREAM.>", "JOB.>", localGets,
 		"CONSUMER.CREATE.>", "CONSUMER.DURABLE.CREATE.>", "CONSUMER.NAMES.>", "CONSUMER.LIST.>",
 		"CONSUMER.INFO.>", "CONSUMER.DELETE.>", "CONSUMER.PAUSE.>", "CONSUMER.RESET.>", "CONSUMER.UNPIN.>",
 		"CONSUMER.LEADER.>", "CONSUMER.PEER.>",

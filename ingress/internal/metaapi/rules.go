@@ -59,7 +59,7 @@ func (r *Rules) Precheck(ac *api.Call, group uint32) *jsapi.Error {
 	if request.IsStepDown(ac.Req.Verb) && r.StepDowns && r.Voters(group) > 1 {
 		return ac.CheckLevel()
 	}
-	if bad := r.CheckImportLevel(ac.Req.Verb); bad != nil {
+	if bad := r.CheckVerbLevel(ac.Req.Verb); bad != nil {
 		return bad
 	}
 	return api.Precheck(ac)
@@ -69,9 +69,9 @@ func (r *Rules) Precheck(ac *api.Call, group uint32) *jsapi.Error {
 // accept publishes in the middle of an import.
 const importLevel = 4
 
-// CheckImportLevel rejects a request that older nodes of the cluster do not know. The metadata leader replies, because
+// CheckVerbLevel rejects a request that older nodes of the cluster do not know. The metadata leader replies, because
 // that is who replies on such a node.
-func (r *Rules) CheckImportLevel(verb jsapi.Verb) *jsapi.Error {
+func (r *Rules) CheckVerbLevel(verb jsapi.Verb) *jsapi.Error {
 	switch verb {
 	case jsapi.VerbStreamImport:
 		return r.Features.Require(importLevel, "importing a stream")
