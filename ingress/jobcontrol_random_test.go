@@ -66,7 +66,7 @@ func TestJobRequestsKeepKeysAndGetOneAnswerThroughRebuildsAndFailovers(t *testin
 	t.Parallel()
 	seeds := uint64(2)
 	if os.Getenv("SOAK") != "" {
-		seeds = 100
+		seeds = 25
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -32,7 +32,7 @@ type infoOp struct {
 	waiting  bool           // in Queue.waits
 	idle     bool           // it waits, and neither the planner nor Queue.woken has it
 	outdated bool           // it was woken after its last Plan
-	closed   bool           // it has been answered
+	closed   bool           // it has been answered, or left to the next leader
 	final    *jsapi.JobInfo // from Queue.Ended, for a job that leaves no record
 	again    bool           // Plan decided to keep waiting
 }
@@ -83,20 +83,24 @@ func (o *infoOp) close() {
 
 // Done implements plan.Op.
 func (o *infoOp) Done(p *plan.Planner) {
-	if !o.again {
+	switch {
+	case o.closed:
+	case !o.again:
 		o.close()
 		o.jobOp.Done(p)
-		return
-	}
-	if o.info, o.idle = nil, true; o.outdated {
-		o.wake()
+	default:
+		if o.info, o.idle = nil, true; o.outdated {
+			o.wake()
+		}
 	}
 }
 
 // Fail implements plan.Op.
 func (o *infoOp) Fail(bool) {
-	o.close()
-	o.ac.Abandon()
+	if !o.closed {
+		o.close()
+		o.ac.Abandon()
+	}
 }
 
 // Due implements leader.Timer.
