@@ -3,26 +3,14 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"time"
 
 	"go.uber.org/zap"
-
-	"github.com/holdfast-mq/holdfast/cmd/internal/archive"
-	"github.com/holdfast-mq/holdfast/storage"
-	"github.com/holdfast-mq/holdfast/storage/disk"
 )
 
-const (
-	// backupStall is how long a client may take for one block of the archive before the node drops it.
-	backupStall = 30 * time.Second
-	// backupDiskCheck is after how many bytes of rows a backup looks at the free space again.
-	backupDiskCheck = 256 << 10
-)
-
-var errBackupDisk = errors.New("the node's disk is running out of space, and a backup keeps deleted data from being " +
-	"freed; free some space, or use another node")
+// backupStall is how long a client may take for one block of the archive before the node drops it.
+const backupStall = 30 * time.Second
 
 // backupHandler serves POST /backup, one request at a time.
 func (n *Node) backupHandler() http.HandlerFunc {
@@ -59,12 +47,12 @@ func (n *Node) backupHandler() http.HandlerFunc {
 }
 
 func (n *Node) sendBackup(ctx context.Context, w http.ResponseWriter) error {
-	c, err := n.capture(ctx)
+	c, err := n.backups.Capture(ctx)
 	if err != nil {
 		answer(w, http.StatusServiceUnavailable, Problem{Error: "cannot begin a backup: " + err.Error()})
 		return err
 	}
-	defer c.release(n.log)
+	defer c.Release()
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("Connection", "close") // its write deadline must not outlive this reply
@@ -79,7 +67,7 @@ func (n *Node) sendBackup(ctx context.Context, w http.ResponseWriter) error {
 			<-interrupted
 		}
 	}()
-	out, err := archive.NewWriter(writerFunc(func(p []byte) (int, error) {
+	return n.backups.Write(c, writerFunc(func(p []byte) (int, error) {
 		// In this order, so that the new deadline never replaces that of an interruption.
 		if err := errors.Join(client.SetWriteDeadline(time.Now().Add(backupStall)), ctx.Err()); err != nil {
 			return 0, err
@@ -89,61 +77,10 @@ func (n *Node) sendBackup(ctx context.Context, w http.ResponseWriter) error {
 			return written, err
 		}
 		return written, client.Flush()
-	}), &c.manifest)
-	if err != nil {
-		return err
-	}
-	if err := n.writeBackup(c, out); err != nil {
-		out.Abort(err)
-		return err
-	}
-	return out.Close()
+	}))
 }
 
 type writerFunc func(p []byte) (int, error)
 
 // Write implements io.Writer.
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
-
-// writeBackup writes the rows of all groups. It gives up if the disk gets fuller than it was, before publishes suffer.
-func (n *Node) writeBackup(c *capture, out *archive.Writer) error {
-	for _, row := range c.metadata {
-		if err := out.Row([]byte(row.Key), row.Value); err != nil {
-			return err
-		}
-	}
-	if err := out.EndGroup(); err != nil {
-		return err
-	}
-	before, unchecked := diskPressure(n.disk.Status()), 0
-	put := func(key, value []byte) error {
-		if unchecked += len(key) + len(value); unchecked >= backupDiskCheck {
-			if unchecked = 0; diskPressure(n.disk.Status()) > before {
-				return errBackupDisk
-			}
-		}
-		return out.Row(key, value)
-	}
-	for group := 1; group < len(c.groups); group++ {
-		err := c.groups[group].read(func(s *storage.Store) error { return s.ExportRows(put) })
-		if err == nil {
-			err = out.EndGroup()
-		}
-		if err != nil {
-			return fmt.Errorf("group %d: %w", group, err)
-		}
-		c.groups[group].release(n.log)
-	}
-	return nil
-}
-
-// diskPressure is 2 while the node rejects publishes, 1 below twice the free space at which it does, and otherwise 0.
-func diskPressure(s disk.Status) int {
-	switch {
-	case s.Refusing:
-		return 2
-	case s.Free >= 0 && s.Free < 2*s.MinFree:
-		return 1
-	}
-	return 0
-}

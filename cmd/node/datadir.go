@@ -1,6 +1,12 @@
 package node
 
-import "github.com/holdfast-mq/holdfast/cmd/node/internal/datadir"
+import (
+	"context"
+	"io"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/backup"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/datadir"
+)
 
 // LockFile is the file in the data directory on which its user holds an flock. It contains that user's process ID.
 const LockFile = datadir.LockFile
@@ -16,3 +22,15 @@ func LockDir(dir string) (*DirLock, error) { return datadir.TryLock(dir) }
 
 // CheckWritable returns an error unless dir is a writable directory or can be created. It writes nothing.
 func CheckWritable(dir string) error { return datadir.CheckWritable(dir) }
+
+// CheckBackup reads a whole backup, and returns an error unless it is intact and this release can restore it.
+func CheckBackup(r io.Reader) error { return backup.Check(r) }
+
+// CheckRestore returns a *ConfigError unless Restore accepts this directory and node ID. It writes nothing.
+func CheckRestore(dir, nodeID string) error { return backup.CheckRestore(dir, nodeID) }
+
+// Restore builds the data directory of the first node of a new cluster from a backup, and returns the cluster's ID. If it
+// fails, it removes what it has written.
+func Restore(ctx context.Context, r io.Reader, dir, nodeID string) (clusterID string, err error) {
+	return backup.Restore(ctx, r, dir, nodeID)
+}

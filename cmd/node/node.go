@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/backup"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/bootstrap"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
@@ -27,17 +28,18 @@ import (
 
 // Node is a running node.
 type Node struct {
-	cfg    *config.Settings
-	log    *zap.Logger
-	host   *replication.Host
-	disk   *disk.Guard
-	front  *frontend.Frontend
-	meta   *cluster.Meta
-	admin  *admin
-	lock   *datadir.Lock
-	tasks  *task.Group
-	once   sync.Once
-	failed error
+	cfg     *config.Settings
+	log     *zap.Logger
+	host    *replication.Host
+	disk    *disk.Guard
+	backups *backup.Source
+	front   *frontend.Frontend
+	meta    *cluster.Meta
+	admin   *admin
+	lock    *datadir.Lock
+	tasks   *task.Group
+	once    sync.Once
+	failed  error
 
 	latencies *latencies
 
@@ -121,7 +123,8 @@ func (n *Node) startFrontend(ctx context.Context) error {
 	if err := n.front.StartHub(ctx); err != nil {
 		return err
 	}
-	n.host.Transport().Handle(cluster.CallBarrier, n.onBarrier)
+	n.backups = backup.NewSource(n.cfg, n.view, n.disk.Status)
+	n.backups.HandleCalls()
 	n.view.HandleSendCommit()
 	return n.front.StartIngress(ctx)
 }

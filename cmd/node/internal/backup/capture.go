@@ -1,4 +1,4 @@
-package node
+package backup
 
 import (
 	"context"
@@ -24,8 +24,9 @@ const (
 	captureRetry   = 250 * time.Millisecond
 )
 
-// A capture is the content of one backup: a checkpoint of each of this node's replicas.
-type capture struct {
+// A Capture is the content of one backup: a checkpoint of each of this node's replicas.
+type Capture struct {
+	log      *zap.Logger
 	manifest archive.Manifest
 	groups   []checkpoint
 	metadata []record.MetaWrite // the rows of group 0 that a new cluster needs
@@ -52,30 +53,31 @@ func (c *checkpoint) release(log *zap.Logger) {
 	c.files = nil
 }
 
-func (c *capture) release(log *zap.Logger) {
+// Release removes the checkpoints.
+func (c *Capture) Release() {
 	for i := range c.groups {
-		c.groups[i].release(log)
+		c.groups[i].release(c.log)
 	}
 }
 
-// capture takes checkpoints that hold everything acknowledged before the call. It tries again after an election.
-func (n *Node) capture(ctx context.Context) (*capture, error) {
-	if n.host.ClusterID() == "" {
+// Capture takes checkpoints that hold everything acknowledged before the call. It tries again after an election.
+func (s *Source) Capture(ctx context.Context) (*Capture, error) {
+	if s.host.ClusterID() == "" {
 		return nil, errors.New("this node has not joined a cluster yet; wait until it is ready, or use another node")
 	}
 	ctx, cancel := context.WithTimeout(ctx, captureTimeout)
 	defer cancel()
-	var c *capture
+	var c *Capture
 	var err error
 	began := time.Now().UTC()
 	task.Every(ctx, captureRetry, func() bool {
-		c = &capture{groups: make([]checkpoint, len(n.host.Groups()))}
-		failure := n.tryCapture(ctx, c)
+		c = &Capture{log: s.log, groups: make([]checkpoint, len(s.host.Groups()))}
+		failure := s.tryCapture(ctx, c)
 		if failure == nil || err == nil || ctx.Err() == nil { // an attempt that the timeout interrupted explains less
 			err = failure
 		}
 		if failure != nil {
-			c.release(n.log)
+			c.Release()
 		}
 		return failure != nil && !errors.Is(failure, record.ErrDamaged)
 	})
@@ -86,9 +88,9 @@ func (n *Node) capture(ctx context.Context) (*capture, error) {
 	return c, nil
 }
 
-func (n *Node) tryCapture(ctx context.Context, c *capture) error {
-	streamGroups := n.host.Groups()[1:]
-	if err := eachGroup(streamGroups, func(g *replication.Group) error { return n.awaitAcknowledged(ctx, g) }); err != nil {
+func (s *Source) tryCapture(ctx context.Context, c *Capture) error {
+	streamGroups := s.host.Groups()[1:]
+	if err := eachGroup(streamGroups, func(g *replication.Group) error { return s.awaitAcknowledged(ctx, g) }); err != nil {
 		return err
 	}
 	take := func(g *replication.Group) (err error) {
@@ -99,8 +101,8 @@ func (n *Node) tryCapture(ctx context.Context, c *capture) error {
 		return err
 	}
 	// Group 0 comes last, so that its stream IDs and its feature level cover everything in the other groups.
-	err := eachGroup(n.host.Groups()[:1], func(g *replication.Group) error {
-		if err := n.view.ReadIndex(ctx, g.ID()); err != nil {
+	err := eachGroup(s.host.Groups()[:1], func(g *replication.Group) error {
+		if err := s.view.ReadIndex(ctx, g.ID()); err != nil {
 			return err
 		}
 		return take(g)
@@ -109,14 +111,14 @@ func (n *Node) tryCapture(ctx context.Context, c *capture) error {
 		return err
 	}
 	c.manifest = archive.Manifest{
-		Cluster: n.host.ClusterID(), Node: n.cfg.NodeID, Version: BuildVersion(), FeatureLevel: n.view.Level(),
+		Cluster: s.host.ClusterID(), Node: s.cfg.NodeID, Version: s.cfg.Version, FeatureLevel: s.view.Level(),
 		RowFormat: storage.FormatVersion,
 	}
 	for _, g := range c.groups {
 		a := g.files.Applied()
 		c.manifest.Groups = append(c.manifest.Groups, archive.Position{Index: a.Index, Term: a.Term, Time: a.Time})
 	}
-	return n.captureDirectory(ctx, c)
+	return s.captureDirectory(ctx, c)
 }
 
 // eachGroup calls f for all groups at once, and returns the first error.
@@ -135,7 +137,7 @@ func eachGroup(groups []*replication.Group, f func(*replication.Group) error) er
 
 // awaitAcknowledged returns when this replica has applied everything that the leader has acknowledged. The leader's
 // applied index alone would miss publishes at the level "leader", which are acknowledged before they commit.
-func (n *Node) awaitAcknowledged(ctx context.Context, g *replication.Group) error {
+func (s *Source) awaitAcknowledged(ctx context.Context, g *replication.Group) error {
 	status := g.Status()
 	switch {
 	case status.Damage != nil:
@@ -145,12 +147,12 @@ func (n *Node) awaitAcknowledged(ctx context.Context, g *replication.Group) erro
 	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.ChangeTimeout)
 	defer cancel()
-	_, err := n.host.Transport().Call(ctx, status.Leader, g.ID(), cluster.CallBarrier, nil)
+	_, err := s.host.Transport().Call(ctx, status.Leader, g.ID(), cluster.CallBarrier, nil)
 	if errors.Is(err, transport.ErrRefused) {
 		return fmt.Errorf("its leader %s rejected the request, as releases without backups do: %w", status.Leader, err)
 	}
 	if err == nil {
-		err = n.view.ReadIndex(ctx, g.ID())
+		err = s.view.ReadIndex(ctx, g.ID())
 	}
 	if err != nil {
 		return fmt.Errorf("cannot catch up with the leader %s: %w", status.Leader, err)
@@ -159,8 +161,8 @@ func (n *Node) awaitAcknowledged(ctx context.Context, g *replication.Group) erro
 }
 
 // onBarrier serves CallBarrier.
-func (n *Node) onBarrier(ctx context.Context, _ string, group uint32, _ []byte) ([]byte, error) {
-	g := n.host.Group(group)
+func (s *Source) onBarrier(ctx context.Context, _ string, group uint32, _ []byte) ([]byte, error) {
+	g := s.host.Group(group)
 	if g == nil {
 		return nil, record.ErrNotFound
 	}

@@ -1,4 +1,4 @@
-package node
+package backup
 
 import (
 	"context"
@@ -21,7 +21,7 @@ import (
 // directory instead could drop a dead-letter stream that holds jobs of a queue which is kept.
 
 // captureDirectory sets the metadata rows of a capture whose checkpoints are taken, and counts its streams and messages.
-func (n *Node) captureDirectory(ctx context.Context, c *capture) error {
+func (s *Source) captureDirectory(ctx context.Context, c *Capture) error {
 	listed, err := c.readMetadata()
 	if err != nil {
 		return err
@@ -34,7 +34,7 @@ func (n *Node) captureDirectory(ctx context.Context, c *capture) error {
 		}
 		streams = append(streams, found...)
 	}
-	if streams, err = n.withoutOrphans(ctx, streams, listed); err != nil {
+	if streams, err = s.withoutOrphans(ctx, streams, listed); err != nil {
 		return err
 	}
 	if err := checkClaims(streams, listed); err != nil {
@@ -54,7 +54,7 @@ func (n *Node) captureDirectory(ctx context.Context, c *capture) error {
 
 // readMetadata keeps the rows of group 0 that a new cluster takes unchanged, and returns the subjects that its directory
 // lists for each stream.
-func (c *capture) readMetadata() (map[record.StreamID][]string, error) {
+func (c *Capture) readMetadata() (map[record.StreamID][]string, error) {
 	listed := make(map[record.StreamID][]string)
 	err := c.groups[replication.Metadata].read(func(s *storage.Store) error {
 		return s.ScanMeta("", func(row record.MetaRow) bool {
@@ -80,7 +80,7 @@ func describesCluster(key string) bool {
 }
 
 // readStreams returns a directory row for each stream of a group, and counts the messages.
-func (c *capture) readStreams(group uint32) ([]record.StreamRow, error) {
+func (c *Capture) readStreams(group uint32) ([]record.StreamRow, error) {
 	var streams []record.StreamRow
 	var invalid error
 	err := c.groups[group].read(func(s *storage.Store) error {
@@ -103,7 +103,7 @@ func (c *capture) readStreams(group uint32) ([]record.StreamRow, error) {
 
 // withoutOrphans leaves out streams that their group still holds although the directory does not list them. No client
 // can see those. An unlisted stream that its group has deleted since the checkpoint is kept.
-func (n *Node) withoutOrphans(
+func (s *Source) withoutOrphans(
 	ctx context.Context, streams []record.StreamRow, listed map[record.StreamID][]string,
 ) ([]record.StreamRow, error) {
 	kept, current := streams[:0], make(map[uint32]bool)
@@ -113,12 +113,12 @@ func (n *Node) withoutOrphans(
 			continue
 		}
 		if !current[row.Group] {
-			if err := n.view.ReadIndex(ctx, row.Group); err != nil {
+			if err := s.view.ReadIndex(ctx, row.Group); err != nil {
 				return nil, fmt.Errorf("group %d: %w", row.Group, err)
 			}
 			current[row.Group] = true
 		}
-		switch _, err := n.host.Group(row.Group).Reader().Stream(row.ID); {
+		switch _, err := s.host.Group(row.Group).Reader().Stream(row.ID); {
 		case errors.Is(err, record.ErrNotFound):
 			kept = append(kept, row)
 		case err != nil:

@@ -1,4 +1,4 @@
-package node
+package backup
 
 import (
 	"context"
@@ -18,15 +18,15 @@ import (
 	"github.com/holdfast-mq/holdfast/storage"
 )
 
-// CheckRestore returns a *ConfigError unless Restore accepts this directory and node ID. It writes nothing.
+// CheckRestore returns a *config.Error unless Restore accepts this directory and node ID. It writes nothing.
 func CheckRestore(dir, nodeID string) error {
 	if !config.ValidNodeID(nodeID) {
 		return config.NewError(
 			"--node-id", fmt.Sprintf("%q is not a valid node ID", nodeID),
-			fmt.Sprintf("use up to %d letters, digits, '-' and '.', beginning with a letter or digit", MaxNodeID),
+			fmt.Sprintf("use up to %d letters, digits, '-' and '.', beginning with a letter or digit", config.MaxNodeID),
 		)
 	}
-	if err := CheckWritable(dir); err != nil {
+	if err := datadir.CheckWritable(dir); err != nil {
 		return config.NewError("--data-dir", err.Error(), "give a directory that this user can create and write")
 	}
 	if err := datadir.CheckNotRestoring(dir); err != nil {
@@ -48,8 +48,8 @@ func dataFiles(dir string) ([]string, error) {
 	return slices.DeleteFunc(names, func(name string) bool { return name == "lost+found" }), err
 }
 
-// CheckBackup reads a whole backup, and returns an error unless it is intact and this release can restore it.
-func CheckBackup(backup io.Reader) error {
+// Check reads a whole backup, and returns an error unless it is intact and this release can restore it.
+func Check(backup io.Reader) error {
 	r, err := openBackup(backup)
 	if err != nil {
 		return err
@@ -88,7 +88,7 @@ func Restore(ctx context.Context, backup io.Reader, dir, nodeID string) (cluster
 	if err := datadir.Make(dir); err != nil {
 		return "", err
 	}
-	lock, err := LockDir(dir)
+	lock, err := datadir.TryLock(dir)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", dir, err)
 	}
