@@ -1,15 +1,13 @@
 package node
 
 import (
-	"cmp"
-	"context"
-	"errors"
-	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/admin"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/backup"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/bootstrap"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
@@ -17,114 +15,103 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/datadir"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/frontend"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/lifecycle"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/metrics"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/peerauth"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/replication"
-	"github.com/holdfast-mq/holdfast/replication/transport"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/disk"
-	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
-// Node is a running node.
+// Node is a running node. Its parts are listed in the order in which Start builds them.
 type Node struct {
-	cfg     *config.Settings
-	log     *zap.Logger
-	host    *replication.Host
-	disk    *disk.Guard
-	backups *backup.Source
-	front   *frontend.Frontend
-	meta    *cluster.Meta
-	admin   *admin
-	lock    *datadir.Lock
-	tasks   *task.Group
-	once    sync.Once
-	failed  error
+	state     *lifecycle.State
+	latencies *metrics.Latencies
+	log       *zap.Logger
 
-	latencies *latencies
+	cfg         *config.Settings
+	auth        *peerauth.Auth
+	credentials *admin.Credentials
 
-	auth     *peerauth.Auth
-	security security
-
+	tasks  *task.Group
+	peers  *cluster.Peers
+	lock   *datadir.Lock
+	disk   *disk.Guard
 	caches config.CacheSizes
 	shared *storage.Shared
 
-	peers    *cluster.Peers
+	host     *replication.Host
 	view     *cluster.View
-	surveyor *cluster.Surveyor
 	clocks   *cluster.Clocks
+	surveyor *cluster.Surveyor
+	front    *frontend.Frontend
+	backups  *backup.Source
+	boot     *bootstrap.Bootstrapper
+	member   *lifecycle.Member
+	admin    *admin.Server
 
-	wasReady atomic.Bool // readiness has found nothing to wait for, at least once
-
-	state  *lifecycle.State
-	member *lifecycle.Member
-	boot   *bootstrap.Bootstrapper
-}
-
-// Start builds and starts a node. ctx bounds the start only. What was started is
-// stopped again if it fails.
-func Start(ctx context.Context, cfg Config) (*Node, error) {
-	n := &Node{
-		log: cfg.Logger, state: lifecycle.NewState(),
-		latencies: newLatencies(),
-	}
-	if err := n.preflight(cfg, zap.NewNop()); err != nil { // the hub logs its warnings when it starts
-		return nil, err
-	}
-	n.tasks, n.peers = task.NewGroup(ctx), cluster.NewPeers(n.cfg)
-	for _, step := range []func(context.Context) error{
-		n.cfg.AwaitAdvertisedName, n.claimDataDir, n.watchDisk,
-		n.startGroups, n.startFrontend, n.join, n.startAdmin,
-	} {
-		if err := step(ctx); err != nil {
-			return nil, errors.Join(err, n.Stop(ctx))
-		}
-	}
-	return n, nil
+	wasReady  atomic.Bool // readiness has found nothing to wait for, at least once
+	reloading sync.Mutex
+	stopOnce  sync.Once
+	stopErr   error
 }
 
 // Failed is told when the node can not go on; it must be stopped then.
 func (n *Node) Failed() <-chan error { return n.state.Failed() }
 
-func (n *Node) startGroups(context.Context) error {
-	gate := frontend.NewGate()
-	host, err := replication.Open(n.tasks.Context(), replication.Config{
-		NodeID: n.cfg.NodeID, Dir: n.cfg.DataDir, FS: n.disk.FS(), Groups: n.cfg.Groups, Timeouts: n.cfg.Timeouts(),
-		Transport: n.auth.SecureRaft(transport.Config{Listen: n.cfg.RaftListen, Resolve: n.peers.Resolve}), LastAddress: n.peers.LastHeard,
-		Log: seglog.Config{
-			SegmentSize: n.cfg.SegmentSize, SealAfter: seglog.DefaultSealAfter, ObserveSync: n.latencies.observeFsync,
-			TailBytes: n.cfg.LogTailBytes(),
-		},
-		Retention: n.cfg.LogRetention(), Short: n.disk.Short, RecoveryWait: n.cfg.RecoveryWait, Store: n.openCaches(),
-		Handler: gate.Handler, Nodes: n.peers.Live, Others: n.cfg.ExpectsOthers(), Logger: n.log.Named("raft"), Fatal: n.state.Fail,
-		Restarting: n.state.Restarting,
-	})
-	if err != nil {
-		return fmt.Errorf("data directory %s: %w", n.cfg.DataDir, err)
+// Left is closed when an operator has taken the node out of its cluster: the process should stop then.
+func (n *Node) Left() <-chan struct{} {
+	if n.admin == nil {
+		return nil
 	}
-	n.host, n.view = host, cluster.NewView(n.cfg, host, n.peers, n.tasks)
-	n.meta, n.clocks = n.view.Meta, cluster.NewClocks(n.view)
-	n.surveyor = cluster.NewSurveyor(n.view, n.state.Stopping, n.disk.Refusing)
-	n.front = frontend.New(n.cfg, n.view, gate, n.tasks, frontend.Node{
-		Auth: n.auth, Clocks: n.clocks, Release: Version, Open: n.open, DiskFull: n.disk.Refusing, Fail: n.state.Fail,
-		ObserveTurn: n.latencies.observeTurn, ObservePublish: n.latencies.observePublish,
-	})
-	return cmp.Or(n.cfg.CheckLevel(n.view.Level()), n.cfg.CheckGroups(n.view.ClusterRow().Groups))
+	return n.admin.Left()
 }
 
-func (n *Node) claimDataDir(ctx context.Context) (err error) {
-	if n.lock, err = datadir.Claim(ctx, n.cfg); err != nil {
-		return err
+// AdminURL is where operators connect; empty without an admin listener.
+func (n *Node) AdminURL() string {
+	if n.admin == nil {
+		return ""
 	}
-	return datadir.Adopt(n.cfg)
+	return n.admin.URL()
 }
 
-func (n *Node) startFrontend(ctx context.Context) error {
-	if err := n.front.StartHub(ctx); err != nil {
-		return err
-	}
-	n.backups = backup.NewSource(n.cfg, n.view, n.disk.Status)
-	n.backups.HandleCalls()
-	n.view.HandleSendCommit()
-	return n.front.StartIngress(ctx)
+// FeatureLevel is the feature level of the cluster, as far as this node has heard; 0 before it belongs to one.
+func (n *Node) FeatureLevel() int { return n.view.Level() }
+
+// Routes returns the node ids whose hubs this node's hub is connected to.
+func (n *Node) Routes() ([]string, error) { return n.front.Hub.RouteNames() }
+
+// ClientURL is where NATS clients connect.
+func (n *Node) ClientURL() string { return n.front.Hub.ClientURL() }
+
+// ClientListener describes how clients reach a node.
+type ClientListener struct {
+	// URL has the advertised address if there is one, and is ClientURL otherwise.
+	URL string
+	// Addr is the address that the listener is bound to, which may be unspecified (0.0.0.0).
+	Addr string
+	// Open is true if clients from the network need no credentials.
+	Open bool
+}
+
+// ClientListener describes the node's client listener.
+func (n *Node) ClientListener() ClientListener {
+	scheme, _, _ := strings.Cut(n.ClientURL(), "://")
+	l := ClientListener{URL: scheme + "://" + n.front.Hub.AdvertisedClientAddr(), Addr: n.front.Hub.ListenAddr()}
+	l.Open = !config.IsLoopback(l.Addr) && n.front.Hub.AcceptsAnonymous()
+	return l
+}
+
+// Attachment describes a node that serves the clients of existing NATS servers.
+type Attachment struct {
+	// Domain is the JetStream domain under which those clients reach the node.
+	Domain string
+	// Exclusive is true if the node's own client listener rejects everybody.
+	Exclusive bool
+}
+
+// Attachment reports whether the node has an uplink and a domain, and describes them.
+func (n *Node) Attachment() (Attachment, bool) {
+	h := n.front.Hub
+	return Attachment{Domain: h.Domain(), Exclusive: h.RejectsClients()}, frontend.DependsOnUplinks(h)
 }

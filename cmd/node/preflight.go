@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/admin"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/datadir"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/peerauth"
@@ -25,7 +26,7 @@ func (n *Node) preflight(cfg Config, hubLog *zap.Logger) (err error) {
 		return err
 	}
 	if n.auth, err = peerauth.Load(n.cfg); err == nil {
-		err = errors.Join(n.loadToken(), n.loadCertificate())
+		n.credentials, err = admin.LoadCredentials(n.cfg)
 	}
 	if err == nil { // the hub's configuration depends on the secret
 		err = n.cfg.CheckNATSConfig(n.auth.Keyring, hubLog)

@@ -69,7 +69,7 @@ func TestSecurityRoutesStayWithinOneClusterThatSharesItsSecret(t *testing.T) {
 	t.Parallel()
 	nodes := startSecured(t, oldSecret)
 	for _, n := range nodes[:2] {
-		wait(t, func() bool { _, ok := n.meta.Get(replication.NodeKey("n3")); return ok })
+		wait(t, func() bool { _, ok := n.view.Meta.Get(replication.NodeKey("n3")); return ok })
 	}
 	c := secretConfig(t, "n3", oldSecret) // an unrelated single node with the id and the route address of n3
 	c.RouteListen = nodes[2].front.Hub.RouteAddr()

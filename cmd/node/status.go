@@ -3,11 +3,20 @@ package node
 import (
 	"context"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/admin"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 )
 
-// The bodies of the admin listener's replies about the cluster.
+// The bodies of the admin listener's replies.
 type (
+	// Problem is the body of every rejected admin request.
+	Problem = admin.Problem
+	// Health is the body of /healthz and /readyz.
+	Health = admin.Health
+	// Transferred is the body of a successful /transfer.
+	Transferred = admin.Transferred
+	// ReplicaHash sums up the state of one replica: an element of /hash.
+	ReplicaHash = admin.ReplicaHash
 	// MemberStatus is what a node knows of one node of the cluster: an element of /members.
 	MemberStatus = cluster.MemberStatus
 	// Availability is the body of /availability: which nodes reply now, and how many more may fail.

@@ -9,8 +9,8 @@ import (
 
 // Stop ends the node; it is idempotent.
 func (n *Node) Stop(ctx context.Context) error {
-	n.once.Do(func() { n.failed = n.stop(ctx) })
-	return n.failed
+	n.stopOnce.Do(func() { n.stopErr = n.stop(ctx) })
+	return n.stopErr
 }
 
 // handOverTimeout bounds the handing over of all groups before a stop.
@@ -41,7 +41,7 @@ func (n *Node) stop(ctx context.Context) error {
 	}
 	n.tasks.Wait()
 	if n.admin != nil {
-		errs = append(errs, n.admin.close()) // late: it tells of the stop while it goes on
+		errs = append(errs, n.admin.Close()) // late: it tells of the stop while it goes on
 	}
 	if n.shared != nil {
 		n.shared.Close()

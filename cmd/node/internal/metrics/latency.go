@@ -1,4 +1,4 @@
-package node
+package metrics
 
 import (
 	"time"
@@ -8,17 +8,18 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// latencies are the histograms of the write path.
-type latencies struct {
+// Latencies are the histograms of the write path.
+type Latencies struct {
 	turn    prometheus.Histogram // of the engines
 	fsync   prometheus.Histogram
 	publish *prometheus.HistogramVec
 	byLevel [jsapi.LevelQuorum + 1]prometheus.Observer // of publish
 }
 
-func newLatencies() *latencies {
+// NewLatencies returns empty histograms.
+func NewLatencies() *Latencies {
 	buckets := []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5}
-	l := &latencies{
+	l := &Latencies{
 		fsync: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "holdfast_log_fsync_duration_seconds", Help: "Duration of an fsync of a Raft log.", Buckets: buckets,
 		}),
@@ -39,10 +40,13 @@ func newLatencies() *latencies {
 	return l
 }
 
-func (l *latencies) observeFsync(d time.Duration) { l.fsync.Observe(d.Seconds()) }
+// ObserveFsync records an fsync of a Raft log.
+func (l *Latencies) ObserveFsync(d time.Duration) { l.fsync.Observe(d.Seconds()) }
 
-func (l *latencies) observeTurn(d time.Duration) { l.turn.Observe(d.Seconds()) }
+// ObserveTurn records a turn of a group's engine.
+func (l *Latencies) ObserveTurn(d time.Duration) { l.turn.Observe(d.Seconds()) }
 
-func (l *latencies) observePublish(level jsapi.AckLevel, d time.Duration) {
+// ObservePublish records a successful publish.
+func (l *Latencies) ObservePublish(level jsapi.AckLevel, d time.Duration) {
 	l.byLevel[level].Observe(d.Seconds())
 }

@@ -1,4 +1,4 @@
-package node
+package admin
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/console"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/monitor"
@@ -14,9 +15,9 @@ import (
 )
 
 // withConsolePage serves the console's page without the token, which the page asks for. next authorizes all else.
-func (n *Node) withConsolePage(next http.Handler) http.Handler {
+func (s *Server) withConsolePage(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if console.IsPage(r) && (n.security.token.Load() != nil || isLocalHostHeader(r.Host)) {
+		if console.IsPage(r) && (s.credentials.token.Load() != nil || isLocalHostHeader(r.Host)) {
 			console.ServePage(w, r)
 			return
 		}
@@ -25,53 +26,53 @@ func (n *Node) withConsolePage(next http.Handler) http.Handler {
 }
 
 // consoleBackend implements console.Backend.
-type consoleBackend struct{ n *Node }
+type consoleBackend struct{ s *Server }
 
 func (b consoleBackend) Session() console.Session {
-	s := console.Session{Node: b.n.cfg.NodeID, Version: BuildVersion()}
-	if b.n.adminMayUseData() != nil {
-		s.Locked = "NATS clients must authenticate here, so reading messages and changing queues requires an admin token; " +
+	session := console.Session{Node: b.s.cfg.NodeID, Version: b.s.cfg.Version}
+	if b.s.mayUseData() != nil {
+		session.Locked = "NATS clients must authenticate here, so reading messages and changing queues requires an admin token; " +
 			"restart the node with " + config.TokenFlag
 	}
-	return s
+	return session
 }
 
 func (b consoleBackend) Report(ctx context.Context, q ingress.ReportQuery) *monitor.Report {
-	return b.n.front.Reports.Report(ctx, q)
+	return b.s.node.Frontend.Reports.Report(ctx, q)
 }
 
 func (b consoleBackend) Streams() (n int) {
-	for i := range uint32(b.n.cfg.Groups) {
-		n += len(b.n.front.Server.StreamNames(i+1, ingress.ReportQuery{}))
+	for i := range uint32(b.s.cfg.Groups) {
+		n += len(b.s.node.Frontend.Server.StreamNames(i+1, ingress.ReportQuery{}))
 	}
 	return n
 }
 
 func (b consoleBackend) Request(ctx context.Context, account, subject string, body []byte) ([]byte, error) {
-	return b.n.front.Server.Request(ctx, account, subject, body)
+	return b.s.node.Frontend.Server.Request(ctx, account, subject, body)
 }
 
 func (b consoleBackend) Cluster(ctx context.Context) console.Cluster {
 	// All at once, because each waits up to a second for a silent node.
 	var wg sync.WaitGroup
-	views := make([]*jsapi.ClusterInfo, len(b.n.host.Groups()))
+	views := make([]*jsapi.ClusterInfo, len(b.s.node.View.Host.Groups()))
 	for i := range views {
-		wg.Go(func() { views[i] = b.n.front.ClusterInfo(ctx, uint32(i)) })
+		wg.Go(func() { views[i] = b.s.node.Frontend.ClusterInfo(ctx, uint32(i)) })
 	}
-	availability, health := b.n.surveyor.Availability(ctx), b.n.Health()
+	availability, health := b.s.node.Surveyor.Availability(ctx), b.s.node.Status.Health()
 	wg.Wait()
 
 	c := console.Cluster{
 		Majority: availability.Majority, MayFail: availability.MayFail, Problems: health.Reasons, Notes: health.Notes,
 	}
-	for _, why := range b.n.Readiness() {
+	for _, why := range b.s.node.Status.Readiness() {
 		if !slices.Contains(c.Problems, why) {
 			c.Problems = append(c.Problems, why)
 		}
 	}
 	reachable := make(map[string]bool)
-	members := make(map[string]MemberStatus)
-	for _, m := range b.n.view.MemberStatus() {
+	members := make(map[string]cluster.MemberStatus)
+	for _, m := range b.s.node.View.MemberStatus() {
 		members[m.ID] = m
 	}
 	for _, a := range availability.Nodes {

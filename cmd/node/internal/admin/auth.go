@@ -1,8 +1,9 @@
-package node
+package admin
 
 import (
 	"crypto/sha256"
 	"crypto/subtle"
+	"errors"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -11,33 +12,19 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 )
 
-// loadToken reads the admin token, if one is configured, and keeps its digest.
-func (n *Node) loadToken() error {
-	if n.cfg.AdminListen == "" || n.cfg.AdminTokenFile == "" {
-		return nil
-	}
-	token, err := ReadAdminToken(n.cfg.AdminTokenFile)
-	if err != nil {
-		return err
-	}
-	n.cfg.WarnIfReadable(n.cfg.AdminTokenFile)
-	n.security.token.Store(new(sha256.Sum256([]byte(token))))
-	return nil
-}
-
 // authorize requires the token if there is one, and a loopback Host header otherwise. A probe without credentials
 // gets the status of /healthz or /readyz, without the reasons.
-func (n *Node) authorize(next http.Handler) http.Handler {
+func (s *Server) authorize(next http.Handler) http.Handler {
 	probes := http.NewServeMux()
 	probes.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
-		answerHealth(w, Health{OK: n.Health().OK})
+		answerHealth(w, Health{OK: s.node.Status.Health().OK})
 	})
 	probes.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		answerHealth(w, Health{OK: len(n.readiness()) == 0})
+		answerHealth(w, Health{OK: len(s.node.Status.Readiness()) == 0})
 	})
 	probes.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { answerUnauthorized(w) })
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		want, header := n.security.token.Load(), r.Header.Get("Authorization")
+		want, header := s.credentials.token.Load(), r.Header.Get("Authorization")
 		switch {
 		case want == nil && !isLocalHostHeader(r.Host) && isNATSMonitoring(r):
 			http.Error(w, "the Host header must be localhost or a loopback address", http.StatusForbidden)
@@ -46,7 +33,7 @@ func (n *Node) authorize(next http.Handler) http.Handler {
 			answer(w, http.StatusForbidden, Problem{
 				Error: "without " + config.TokenFlag + ", the Host header must be localhost or a loopback address",
 			})
-		case want == nil, bearsToken(header, want), isOpenMonitoring(n.cfg, r):
+		case want == nil, bearsToken(header, want), isOpenMonitoring(s.cfg, r):
 			next.ServeHTTP(w, r)
 		case isNATSMonitoring(r):
 			w.Header().Set("WWW-Authenticate", "Bearer")
@@ -75,4 +62,23 @@ func isLocalHostHeader(header string) bool {
 	host := (&url.URL{Host: header}).Hostname()
 	ip, err := netip.ParseAddr(host)
 	return header == "" || strings.EqualFold(host, "localhost") || err == nil && ip.IsLoopback()
+}
+
+// mayUseData returns an error if the admin listener must not expose payloads or change queues. Where NATS clients
+// authenticate, a listener without a token would let every local user bypass that.
+func (s *Server) mayUseData() error {
+	if s.credentials.token.Load() != nil || !s.node.Frontend.Hub.AuthenticatesClients() {
+		return nil
+	}
+	return errors.New("NATS clients of this node must authenticate, so this request needs an admin token; " +
+		"restart the node with " + config.TokenFlag + ", and send that token")
+}
+
+// isNATSMonitoring reports whether a request is for a route that imitates the monitoring port of nats-server. Its
+// errors must not be JSON; see monitor.JszHandler.
+func isNATSMonitoring(r *http.Request) bool { return r.URL.Path == "/jsz" || r.URL.Path == "/varz" }
+
+// isOpenMonitoring reports whether --monitoring-auth exempts a request from the admin token.
+func isOpenMonitoring(cfg *config.Settings, r *http.Request) bool {
+	return cfg.MonitoringAuth == config.MonitoringAuthNone && (isNATSMonitoring(r) || r.URL.Path == "/metrics")
 }

@@ -1,4 +1,4 @@
-package node
+package admin
 
 import (
 	"context"
@@ -13,14 +13,14 @@ import (
 const backupStall = 30 * time.Second
 
 // backupHandler serves POST /backup, one request at a time.
-func (n *Node) backupHandler() http.HandlerFunc {
+func (s *Server) backupHandler() http.HandlerFunc {
 	slot := make(chan struct{}, 1)
-	n.tasks.Go(func(ctx context.Context) { // the node keeps its data directory until a running backup has removed its checkpoints
+	s.tasks.Go(func(ctx context.Context) { // the node keeps its data directory until a running backup has removed its checkpoints
 		<-ctx.Done()
 		slot <- struct{}{}
 	})
 	return func(w http.ResponseWriter, r *http.Request) {
-		if err := n.adminMayUseData(); err != nil {
+		if err := s.mayUseData(); err != nil {
 			answer(w, http.StatusForbidden, Problem{Error: err.Error()})
 			return
 		}
@@ -35,19 +35,19 @@ func (n *Node) backupHandler() http.HandlerFunc {
 		}
 		ctx, cancel := context.WithCancel(r.Context())
 		defer cancel()
-		stop := context.AfterFunc(n.tasks.Context(), cancel) //nolint:contextcheck // the node's scope ends the request too
+		stop := context.AfterFunc(s.tasks.Context(), cancel) //nolint:contextcheck // the node's scope ends the request too
 		defer stop()
 		began := time.Now()
-		if err := n.sendBackup(ctx, w); err != nil {
-			n.log.Warn("backup failed", zap.String("client", r.RemoteAddr), zap.Error(err))
+		if err := s.sendBackup(ctx, w); err != nil {
+			s.log.Warn("backup failed", zap.String("client", r.RemoteAddr), zap.Error(err))
 			return
 		}
-		n.log.Info("backup sent", zap.String("client", r.RemoteAddr), zap.Duration("took", time.Since(began)))
+		s.log.Info("backup sent", zap.String("client", r.RemoteAddr), zap.Duration("took", time.Since(began)))
 	}
 }
 
-func (n *Node) sendBackup(ctx context.Context, w http.ResponseWriter) error {
-	c, err := n.backups.Capture(ctx)
+func (s *Server) sendBackup(ctx context.Context, w http.ResponseWriter) error {
+	c, err := s.node.Backups.Capture(ctx)
 	if err != nil {
 		answer(w, http.StatusServiceUnavailable, Problem{Error: "cannot begin a backup: " + err.Error()})
 		return err
@@ -67,7 +67,7 @@ func (n *Node) sendBackup(ctx context.Context, w http.ResponseWriter) error {
 			<-interrupted
 		}
 	}()
-	return n.backups.Write(c, writerFunc(func(p []byte) (int, error) {
+	return s.node.Backups.Write(c, writerFunc(func(p []byte) (int, error) {
 		// In this order, so that the new deadline never replaces that of an interruption.
 		if err := errors.Join(client.SetWriteDeadline(time.Now().Add(backupStall)), ctx.Err()); err != nil {
 			return 0, err

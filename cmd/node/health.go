@@ -1,0 +1,98 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/replication"
+)
+
+// Health says what is broken here, as opposed to what is not there yet.
+func (n *Node) Health() Health {
+	h := Health{Status: "ok", Notes: n.view.Notes()}
+	degraded := func(reason string) {
+		h.Status, h.Reasons = "degraded", append(h.Reasons, reason)
+	}
+	if s := n.disk.Status(); s.Refusing {
+		degraded(s.Reason)
+	}
+	for _, g := range n.host.Groups() {
+		switch st := g.Status(); {
+		case st.Damage != nil:
+			degraded(cluster.DescribeDamage(st.Damage))
+		case st.Role == replication.RoleStopped:
+			degraded(fmt.Sprintf("group %d is stopped", st.Group))
+		}
+	}
+	h.Notes = append(h.Notes, n.front.Notes()...)
+	if text := n.boot.Disagreement(); text != "" {
+		h.Notes = append(h.Notes, text)
+	}
+	if err := n.host.Failed(); err != nil {
+		h.Status, h.Reasons = "failed", append(h.Reasons, err.Error())
+	}
+	h.OK = len(h.Reasons) == 0
+	return h
+}
+
+// Readiness says why the node does not serve yet, or not any more; nothing if it does.
+func (n *Node) Readiness() []string {
+	why := n.readiness()
+	named := slices.ContainsFunc(why, func(s string) bool { return strings.Contains(s, config.SecretFlag) })
+	if mismatch := n.auth.Mismatch(); len(why) > 0 && mismatch != "" && !named {
+		return append([]string{mismatch}, why...)
+	}
+	return why
+}
+
+func (n *Node) ready() bool { return len(n.readiness()) == 0 }
+
+// readiness says why this node does not serve; nothing if it does.
+func (n *Node) readiness() []string {
+	why := append(n.boot.WaitingFor(), n.boot.WaitingAfterRestore()...)
+	if n.host.ClusterID() == "" {
+		why = append(why, "not a member of a cluster yet")
+	}
+	if text := n.boot.Disagreement(); text != "" {
+		why = append(why, text)
+	}
+	for _, g := range n.host.Groups() {
+		st := g.Status()
+		if st.Damage != nil {
+			why = append(why, cluster.DescribeDamage(st.Damage))
+			continue
+		}
+		if !st.Replicating {
+			why = append(why, fmt.Sprintf("group %d has no active leader", g.ID()))
+		}
+	}
+	for _, id := range n.view.MissingInitialVoters() {
+		why = append(why, "initial voter "+id+" has not received the initial configuration yet")
+	}
+	why = append(why, n.front.Readiness()...)
+	if text := n.state.Transition(); text != "" && (len(why) == 0 || n.state.Stopping()) {
+		why = append(why, text)
+	}
+	if len(why) == 0 && n.awaitsLevel() {
+		why = append(why, "the cluster's feature level is being raised")
+	}
+	if len(why) == 0 {
+		n.wasReady.Store(true)
+	}
+	return why
+}
+
+// open says whether streams may be created: the cluster is founded, and every founder
+// holds the first configuration. The list of founders is older than the cluster's id.
+func (n *Node) open() bool {
+	return n.host.ClusterID() != "" && len(n.view.MissingInitialVoters()) == 0 && !n.awaitsLevel() && !n.view.Restoring()
+}
+
+// awaitsLevel reports whether this node is starting and the cluster's level is about to rise. The node is not ready
+// until it has risen, so that a first request can use every feature. A later rise does not affect readiness.
+func (n *Node) awaitsLevel() bool {
+	return !n.wasReady.Load() && n.view.LevelIsRising()
+}

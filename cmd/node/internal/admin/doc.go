@@ -1,0 +1,25 @@
+// Package admin serves the HTTP listener for operators and monitoring systems.
+//
+//	GET  /                        the web console, with its files and API under /console/; see package console
+//	GET  /healthz                 200 if nothing here is broken, else 503 and the reasons; status says
+//	                              whether the node goes on ("degraded": a group is damaged here) or not;
+//	                              notes say what breaks nothing (clocks that are off or not believed yet,
+//	                              founders with different numbers of groups)
+//	GET  /readyz                  200 if this node serves, else 503 and the reasons
+//	GET  /ok-to-stop?node=ID      200 if every group keeps a majority without the node, else 503 and the reasons
+//	GET  /availability            which nodes reply, and how many more may fail: Availability
+//	GET  /raft                    replication.Status of every group, the metadata group first
+//	GET  /members                 the nodes that registry, gossip and groups know: MemberStatus
+//	GET  /metrics                 Prometheus: this node, and the streams and consumers that it leads
+//	GET  /jsz, /varz              as on the monitoring port of nats-server; /jsz covers the whole cluster
+//	GET  /debug/pprof/            Go profiles
+//	POST /transfer?group=N&to=ID  hands a group over, to the best node without to; 421 if another node leads it,
+//	                              unless both have the same admin address: then the request is forwarded
+//	POST /accept-clock            tells the leaders of all groups that the wall clocks are right: []AcceptedClock
+//	POST /remove?node=ID          the node is to leave; returns when that is decided
+//	POST /leave                   this node leaves; returns when it is out, and Left tells the process to stop
+//
+// Replies are JSON, and errors a Problem. Off loopback AdminTokenFile is required. With that file every request needs
+// its bearer token, except that /healthz and /readyz give their status without it. Without the file the Host header
+// must be loopback. A request that a browser sends for another site is rejected.
+package admin

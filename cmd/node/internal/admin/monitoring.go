@@ -1,0 +1,53 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"net/http/pprof"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/monitor"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/replication"
+)
+
+// handleMonitoring adds the routes for monitoring systems and profilers.
+func (s *Server) handleMonitoring(mux *http.ServeMux) {
+	limit := max(cmp.Or(s.cfg.MetricsLimit, config.DefaultMetricsLimit), 0)
+	mux.Handle("GET /metrics", monitor.MetricsHandler(s.node.Metrics, s.node.Frontend.Reports, limit))
+	mux.Handle("GET /jsz", monitor.JszHandler(s.node.Frontend.Reports, s.describeServer))
+	mux.HandleFunc("GET /varz", func(w http.ResponseWriter, _ *http.Request) {
+		body, err := s.node.Frontend.Hub.Varz()
+		if err != nil {
+			http.Error(w, "cannot describe the NATS server: "+err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write(body) // the client has gone
+	})
+	// There is no /debug/pprof/cmdline, because flags may hold credentials.
+	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
+	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
+	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
+}
+
+// describeServer returns what /jsz shows besides the streams.
+func (s *Server) describeServer(ctx context.Context) *monitor.Server {
+	quotas := s.node.Frontend.Quotas()
+	info := &monitor.Server{
+		ID: s.node.Frontend.Hub.ServerID(), Domain: s.node.Frontend.Hub.Domain(), MaxMemory: quotas.MaxMemory, MaxStore: quotas.MaxStore,
+		Meta: s.node.Frontend.ClusterInfo(ctx, replication.Metadata), Voters: s.node.View.Voters(replication.Metadata),
+	}
+	if info.Meta == nil {
+		info.Meta = &jsapi.ClusterInfo{}
+	}
+	for _, a := range s.node.Frontend.Hub.Accounts() {
+		if a.JetStream {
+			info.Accounts = append(info.Accounts, monitor.Account{
+				Name: a.Name, Limits: quotas.Account(a.Name), API: s.node.Frontend.Server.APIStats(a.Name),
+			})
+		}
+	}
+	return info
+}

@@ -1,0 +1,125 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
+	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+func (s *Server) onRemove(w http.ResponseWriter, r *http.Request) {
+	id := r.URL.Query().Get("node")
+	if id == "" {
+		answer(w, http.StatusBadRequest, Problem{Error: "node: give the id of the node to remove"})
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), operateTimeout)
+	defer cancel()
+	s.done(w, s.node.Member.RemoveNode(ctx, id))
+}
+
+func (s *Server) onLeave(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), operateTimeout)
+	defer cancel()
+	err := s.node.Member.Leave(ctx)
+	if err == nil {
+		select {
+		case <-s.left:
+		default:
+			close(s.left)
+		}
+	}
+	s.done(w, err)
+}
+
+func (s *Server) onAccept(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), operateTimeout)
+	defer cancel()
+	accepted, err := s.node.Clocks.Accept(ctx)
+	if err != nil {
+		s.done(w, err)
+		return
+	}
+	answer(w, http.StatusOK, accepted)
+}
+
+func (s *Server) onOKToStop(w http.ResponseWriter, r *http.Request) {
+	id := cmp.Or(r.URL.Query().Get("node"), s.cfg.NodeID)
+	check := cluster.StopCheck{Node: id, Reasons: s.node.Surveyor.StopObstacles(r.Context(), id)}
+	status := http.StatusServiceUnavailable
+	if check.OK = len(check.Reasons) == 0; check.OK {
+		status = http.StatusOK
+	}
+	answer(w, status, check)
+}
+
+// Transferred is the body of a successful /transfer.
+type Transferred struct {
+	OK    bool   `json:"ok"`
+	Group uint32 `json:"group"`
+	// Leader is the new leader; empty if none was known in time.
+	Leader string `json:"leader,omitempty"`
+}
+
+func (s *Server) onTransfer(w http.ResponseWriter, r *http.Request) {
+	text, to := r.URL.Query().Get("group"), r.URL.Query().Get("to")
+	group, err := strconv.ParseUint(text, 10, 32)
+	if err != nil || group >= uint64(len(s.node.View.Host.Groups())) {
+		answer(w, http.StatusBadRequest, Problem{Error: fmt.Sprintf("group %q: give 0 to %d", text,
+			len(s.node.View.Host.Groups())-1)})
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), operateTimeout)
+	defer cancel()
+	g := s.node.View.Host.Group(uint32(group))
+	leader, err := s.node.Frontend.Transfers.TransferAndWait(ctx, g, to)
+	if errors.Is(err, record.ErrNotLeader) {
+		p := Problem{Error: fmt.Sprintf("group %d is not led by %s", group, s.cfg.NodeID), Leader: g.Status().Leader}
+		if row, _, err := replication.Row[replication.NodeRow](s.node.View.Host.Meta(), replication.NodeKey(p.Leader)); err == nil {
+			p.Admin = row.Admin
+		}
+		// On separate hosts every admin listener has the same loopback address, so a redirect would lead back here.
+		if p.Admin != s.cfg.AdminAddr() || p.Leader == s.cfg.NodeID {
+			answer(w, http.StatusMisdirectedRequest, p)
+			return
+		}
+		leader, err = s.node.Frontend.Transfers.Forward(ctx, g, p.Leader, to)
+	}
+	if err != nil {
+		s.done(w, err)
+		return
+	}
+	answer(w, http.StatusOK, Transferred{OK: true, Group: g.ID(), Leader: leader})
+}
+
+// ReplicaHash sums up the state of one replica: an element of /hash. Replicas of a group
+// hold the same rows if and only if they have the same Sum at the same Index.
+type ReplicaHash struct {
+	Group uint32 `json:"group"`
+	Index uint64 `json:"index"` // of the last entry applied
+	Rows  uint64 `json:"rows"`
+	Sum   string `json:"sum"` // SHA-256, in hex
+}
+
+// onHash reads every row of every group, which takes a while and the disk.
+func (s *Server) onHash(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), operateTimeout)
+	defer cancel()
+	out := make([]ReplicaHash, 0, len(s.node.View.Host.Groups()))
+	for _, g := range s.node.View.Host.Groups() {
+		h, err := g.Reader().StateHash(ctx)
+		if err != nil {
+			s.done(w, err)
+			return
+		}
+		out = append(out, ReplicaHash{Group: g.ID(), Index: h.Index, Rows: h.Rows, Sum: hex.EncodeToString(h.Sum[:])})
+	}
+	answer(w, http.StatusOK, out)
+}

@@ -1,0 +1,142 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/backup"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/console"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/frontend"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
+)
+
+// Bounds of the admin listener.
+const (
+	maxHeaderBytes = 64 << 10
+	headerTimeout  = 5 * time.Second
+	idleTimeout    = time.Minute
+	// closeTimeout is how long an answer in progress may take when the node stops.
+	closeTimeout = time.Second
+	// operateTimeout bounds what an operator's request may wait for.
+	operateTimeout = time.Minute
+)
+
+// Node is what the admin listener needs from the rest of its node.
+type Node struct {
+	View     *cluster.View
+	Surveyor *cluster.Surveyor
+	Clocks   *cluster.Clocks
+	Frontend *frontend.Frontend
+	Backups  *backup.Source
+	Metrics  *prometheus.Registry
+	Member   interface {
+		Leave(ctx context.Context) error
+		RemoveNode(ctx context.Context, id string) error
+	}
+	Status interface {
+		Health() Health
+		// Readiness lists the reasons why the node does not serve.
+		Readiness() []string
+	}
+}
+
+// Server is the admin listener.
+type Server struct {
+	cfg         *config.Settings
+	log         *zap.Logger
+	credentials *Credentials
+	tasks       *task.Group
+	node        *Node
+
+	srv     *http.Server
+	addr    net.Addr
+	stopped chan struct{}
+	left    chan struct{} // closed when the node has left its cluster
+}
+
+// Start listens on AdminListen. ctx bounds the start only.
+func Start(ctx context.Context, cfg *config.Settings, c *Credentials, tasks *task.Group, node *Node) (*Server, error) {
+	var lc net.ListenConfig
+	l, err := lc.Listen(ctx, "tcp", cfg.AdminListen)
+	if err != nil {
+		return nil, fmt.Errorf("--admin-listen: %w", err)
+	}
+	s := &Server{
+		cfg: cfg, log: cfg.Logger, credentials: c, tasks: tasks, node: node,
+		addr: l.Addr(), stopped: make(chan struct{}), left: make(chan struct{}),
+	}
+	s.srv = &http.Server{
+		Handler:           s.handler(),
+		ReadHeaderTimeout: headerTimeout,
+		MaxHeaderBytes:    maxHeaderBytes,
+		IdleTimeout:       idleTimeout,
+		ErrorLog:          zap.NewStdLog(s.log.Named("admin")),
+	}
+	go func() {
+		defer close(s.stopped)
+		if err := s.srv.Serve(c.secure(l)); !errors.Is(err, http.ErrServerClosed) {
+			s.log.Error("the admin listener has failed", zap.Error(err))
+		}
+	}()
+	return s, nil
+}
+
+// URL is where operators connect.
+func (s *Server) URL() string { return s.credentials.scheme() + "://" + s.addr.String() }
+
+// Left is closed when an operator has taken the node out of its cluster.
+func (s *Server) Left() <-chan struct{} { return s.left }
+
+// Close stops the listener. Replies in progress get closeTimeout to finish.
+func (s *Server) Close() error {
+	//nolint:forbidigo // bounded here; the node stops, whatever its caller's context says
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	err := s.srv.Shutdown(ctx)
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = s.srv.Close()
+	}
+	<-s.stopped
+	return err
+}
+
+func (s *Server) handler() http.Handler {
+	mux := http.NewServeMux()
+	get := func(path string, f func() any) {
+		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) {
+			answer(w, http.StatusOK, f())
+		})
+	}
+	get("/raft", func() any { return s.node.View.RaftStatus() })
+	get("/members", func() any { return s.node.View.MemberStatus() })
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { answerHealth(w, s.node.Status.Health()) })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+		why := s.node.Status.Readiness()
+		answerHealth(w, Health{OK: len(why) == 0, Reasons: why})
+	})
+	s.handleMonitoring(mux)
+	mux.HandleFunc("GET /availability", func(w http.ResponseWriter, r *http.Request) {
+		answer(w, http.StatusOK, s.node.Surveyor.Availability(r.Context()))
+	})
+	mux.HandleFunc("GET /ok-to-stop", s.onOKToStop)
+	mux.HandleFunc("GET /hash", s.onHash)
+	mux.HandleFunc("POST /backup", s.backupHandler())
+	mux.HandleFunc("POST /transfer", s.onTransfer)
+	mux.HandleFunc("POST /remove", s.onRemove)
+	mux.HandleFunc("POST /accept-clock", s.onAccept)
+	mux.HandleFunc("POST /leave", s.onLeave)
+	consoleAPI := console.NewAPI(consoleBackend{s}, s.log.Named("console"))
+	s.tasks.Go(consoleAPI.RecordHistory)
+	mux.Handle(console.APIPrefix, consoleAPI)
+	// A page in a browser on this machine must not be able to remove nodes.
+	return s.withConsolePage(s.authorize(http.NewCrossOriginProtection().Handler(mux)))
+}

@@ -1,0 +1,119 @@
+package metrics
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	promcollectors "github.com/prometheus/client_golang/prometheus/collectors"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/secret"
+	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/hub"
+	"github.com/holdfast-mq/holdfast/storage"
+	"github.com/holdfast-mq/holdfast/storage/disk"
+)
+
+// Sources are the parts of a node that the metrics are read from.
+type Sources struct {
+	Settings   *config.Settings
+	Started    time.Time
+	Ready      func() bool
+	View       *cluster.View
+	Hub        *hub.Hub
+	Server     *ingress.Server
+	Disk       *disk.Guard
+	Caches     *storage.Shared
+	CacheSizes config.CacheSizes
+	Rejections *secret.Rejections
+}
+
+// NewRegistry returns the registry of a node's own metrics. monitor.MetricsHandler adds those of the streams.
+func NewRegistry(sources *Sources, l *Latencies) *prometheus.Registry {
+	r := prometheus.NewRegistry()
+	r.MustRegister(
+		promcollectors.NewGoCollector(),
+		promcollectors.NewProcessCollector(promcollectors.ProcessCollectorOpts{}),
+		collector{sources}, l.fsync, l.turn, l.publish,
+	)
+	return r
+}
+
+// collector reads every number when it is asked: nothing is counted for it.
+type collector struct{ *Sources }
+
+// Describe implements prometheus.Collector: the set of series depends on the groups and peers, so it is not
+// checked.
+func (collector) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (c collector) Collect(out chan<- prometheus.Metric) {
+	e := emitter{out: out}
+	e.of("version", c.Settings.Version, "node", c.Settings.NodeID).gauge("build_info", "Always 1.", 1)
+	e.gauge("up_seconds", "Time since this node started.", time.Since(c.Started).Seconds())
+	e.gauge("ready", "Whether this node serves.", truth(c.Ready()))
+	e.gauge("feature_level", "Feature level of the cluster; it rises when every node is upgraded.", float64(c.View.Level()))
+	for _, g := range c.View.Host.Groups() {
+		e := e.of("group", strconv.FormatUint(uint64(g.ID()), 10))
+		collectDamage(e, g)
+		collectGroup(e, g)
+		collectLog(e, g)
+		collectStore(e, g)
+		collectClock(e, g)
+	}
+	collectDisk(e, c.Disk.Status())
+	c.collectCache(e)
+	c.collectIngress(e)
+	c.collectTransport(e)
+	c.collectRejections(e)
+	c.collectConnections(e)
+}
+
+func collectDisk(e emitter, s disk.Status) {
+	if s.Free >= 0 {
+		e.gauge("disk_free_bytes", "Free bytes of the data directory's disk.", float64(s.Free))
+	}
+	e.gauge("disk_min_free_bytes", "Free bytes below which publishes are rejected.", float64(s.MinFree))
+	e.gauge("disk_ballast_bytes", "Size of the ballast at present.", float64(s.Ballast))
+	e.gauge("disk_refusing", "Whether publishes are rejected because of low disk space.", truth(s.Refusing))
+	e.counter("disk_full_total", "Writes that found the disk full and used the ballast.", float64(s.Full))
+}
+
+func (c collector) collectCache(e emitter) {
+	s := c.Caches.Stats()
+	e.counter("block_cache_hits_total", "Reads of table blocks served from the cache.", float64(s.Hits))
+	e.counter("block_cache_misses_total", "Reads of table blocks that went to a file.", float64(s.Misses))
+	e.gauge("memory_budget_bytes", "The value of --memory, or its default.", float64(c.CacheSizes.Budget))
+	e.gauge("block_cache_bytes", "Size of the cached blocks.", float64(s.Bytes))
+	e.gauge("block_cache_capacity_bytes", "Limit on cached blocks and memtables together.", float64(c.CacheSizes.Total))
+}
+
+func (c collector) collectTransport(e emitter) {
+	k := c.View.Host.Transport().Counters()
+	sent, received := e.of("direction", "sent"), e.of("direction", "received")
+	sent.count("transport_frames_total", "Frames between nodes.", &k.FramesSent)
+	received.count("transport_frames_total", "Frames between nodes.", &k.FramesReceived)
+	sent.count("transport_bytes_total", "Bytes between nodes.", &k.BytesSent)
+	received.count("transport_bytes_total", "Bytes between nodes.", &k.BytesReceived)
+	sent.count("transport_snapshots_total", "Snapshots between nodes.", &k.SnapshotsSent)
+	received.count("transport_snapshots_total", "Snapshots between nodes.", &k.SnapshotsReceived)
+	e.count("transport_snapshots_resumed_total", "Snapshot transfers that resumed after an interruption.",
+		&k.SnapshotsResumed)
+	e.count("transport_dial_errors_total", "Connections to nodes that failed.", &k.DialErrors)
+	e.count("transport_handshakes_refused_total", "Connections rejected by this node.", &k.HandshakeRefused)
+	e.count("transport_twins_refused_total", "Connections rejected because of a duplicate node ID.",
+		&k.TwinsRefused)
+	e.count("transport_protocol_errors_total", "Connections closed for malformed frames.", &k.ProtocolErrors)
+	e.count("transport_timeouts_total", "Requests to nodes that timed out.", &k.Timeouts)
+	e.count("transport_stalled_total", "Appends not sent because a log write hangs.", &k.Stalled)
+	e.count("transport_votes_embargoed_total", "Votes not sent or answered.", &k.VotesEmbargoed)
+}
+
+func (c collector) collectRejections(e emitter) {
+	c.Rejections.Each(func(p secret.Plane, reason secret.Reason, count uint64) {
+		e.of("plane", string(p), "reason", string(reason)).counter("peer_rejections_total",
+			"Connections and packets between nodes that failed authentication or the handshake.", float64(count))
+	})
+}

@@ -1,0 +1,156 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/admin"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/backup"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/bootstrap"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/controller"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/datadir"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/frontend"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/lifecycle"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/metrics"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
+	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/replication/transport"
+	"github.com/holdfast-mq/holdfast/storage"
+	"github.com/holdfast-mq/holdfast/storage/disk"
+	"github.com/holdfast-mq/holdfast/storage/seglog"
+)
+
+// Start builds and starts a node. ctx bounds the start only. What was started is
+// stopped again if it fails.
+func Start(ctx context.Context, cfg Config) (*Node, error) {
+	n := &Node{log: cfg.Logger, state: lifecycle.NewState(), latencies: metrics.NewLatencies()}
+	if err := n.preflight(cfg, zap.NewNop()); err != nil { // the hub logs its warnings when it starts
+		return nil, err
+	}
+	n.tasks, n.peers = task.NewGroup(ctx), cluster.NewPeers(n.cfg)
+	for _, step := range []func(context.Context) error{
+		n.cfg.AwaitAdvertisedName, n.claimDataDir, n.watchDisk,
+		n.startGroups, n.startFrontend, n.join, n.startAdmin,
+	} {
+		if err := step(ctx); err != nil {
+			return nil, errors.Join(err, n.Stop(ctx))
+		}
+	}
+	return n, nil
+}
+
+func (n *Node) claimDataDir(ctx context.Context) (err error) {
+	if n.lock, err = datadir.Claim(ctx, n.cfg); err != nil {
+		return err
+	}
+	return datadir.Adopt(n.cfg)
+}
+
+// watchDisk puts a guard between the data directory and everything that writes to
+// it. It comes before the files are opened: that may need the ballast, too.
+func (n *Node) watchDisk(context.Context) error {
+	guard, err := disk.New(disk.Config{
+		FS: n.cfg.FileSystem(), Dir: n.cfg.DataDir, MinFree: int64(n.cfg.DiskMinFree), Ballast: int64(n.cfg.DiskBallast),
+		Logger: n.log.Named("disk"),
+	})
+	if err != nil {
+		return err
+	}
+	n.disk = guard
+	n.tasks.Go(guard.Run)
+	return nil
+}
+
+// openCaches creates the caches that all groups share and returns the configuration of their stores.
+func (n *Node) openCaches() storage.Config {
+	n.caches = n.cfg.CacheSizes()
+	n.shared = storage.NewShared(n.caches.Total, 0)
+	n.log.Debug("sized the storage caches", zap.Int64("block_bytes", n.caches.Blocks),
+		zap.Int64("memtable_bytes", n.caches.MemTable), zap.Int64("total_bytes", n.caches.Total))
+	return storage.Config{Shared: n.shared, MemTableSize: int(n.caches.MemTable)}
+}
+
+func (n *Node) startGroups(context.Context) error {
+	gate := frontend.NewGate()
+	host, err := replication.Open(n.tasks.Context(), replication.Config{
+		NodeID: n.cfg.NodeID, Dir: n.cfg.DataDir, FS: n.disk.FS(), Groups: n.cfg.Groups, Timeouts: n.cfg.Timeouts(),
+		Transport: n.auth.SecureRaft(transport.Config{Listen: n.cfg.RaftListen, Resolve: n.peers.Resolve}),
+		Log: seglog.Config{
+			SegmentSize: n.cfg.SegmentSize, SealAfter: seglog.DefaultSealAfter, ObserveSync: n.latencies.ObserveFsync,
+			TailBytes: n.cfg.LogTailBytes(),
+		},
+		Retention: n.cfg.LogRetention(), Short: n.disk.Short, RecoveryWait: n.cfg.RecoveryWait, Store: n.openCaches(),
+		Handler: gate.Handler, Nodes: n.peers.Live, LastAddress: n.peers.LastHeard, Others: n.cfg.ExpectsOthers(),
+		Restarting: n.state.Restarting, Fatal: n.state.Fail, Logger: n.log.Named("raft"),
+	})
+	if err != nil {
+		return fmt.Errorf("data directory %s: %w", n.cfg.DataDir, err)
+	}
+	n.host, n.view = host, cluster.NewView(n.cfg, host, n.peers, n.tasks)
+	n.clocks = cluster.NewClocks(n.view)
+	n.surveyor = cluster.NewSurveyor(n.view, n.state.Stopping, n.disk.Refusing)
+	n.front = frontend.New(n.cfg, n.view, gate, n.tasks, frontend.Node{
+		Auth: n.auth, Clocks: n.clocks, Release: Version, Open: n.open, DiskFull: n.disk.Refusing, Fail: n.state.Fail,
+		ObserveTurn: n.latencies.ObserveTurn, ObservePublish: n.latencies.ObservePublish,
+	})
+	return cmp.Or(n.cfg.CheckLevel(n.view.Level()), n.cfg.CheckGroups(n.view.ClusterRow().Groups))
+}
+
+func (n *Node) startFrontend(ctx context.Context) error {
+	if err := n.front.StartHub(ctx); err != nil {
+		return err
+	}
+	n.backups = backup.NewSource(n.cfg, n.view, n.disk.Status)
+	n.backups.HandleCalls()
+	n.view.HandleSendCommit()
+	return n.front.StartIngress(ctx)
+}
+
+// join starts what makes this node a member: gossip, and, where there is no state
+// anywhere, the first configuration. It does not wait for the others.
+func (n *Node) join(ctx context.Context) error {
+	n.boot = bootstrap.New(n.cfg, n.view, n.auth.Keyring)
+	n.boot.HandleCalls()
+	n.member = lifecycle.NewMember(n.cfg, n.view, n.state, lifecycle.Node{
+		Addresses: n.front.Hub, TransferAll: n.front.Transfers.TransferAll, Ready: n.ready,
+	})
+	n.member.HandleCalls()
+	n.surveyor.HandleCalls()
+	control := controller.New(n.cfg, n.view, n.surveyor, n.front.Transfers, n.state)
+	control.HandleCalls()
+	n.front.Transfers.HandleCalls()
+	n.clocks.HandleCalls()
+	if len(n.cfg.Peers) == 0 && n.cfg.SerfListen != "" {
+		if err := n.member.StartGossip(n.tasks, n.auth, n.boot); err != nil {
+			return err
+		}
+	}
+	if err := n.boot.Start(ctx, n.tasks); err != nil {
+		return err
+	}
+	n.member.Start(n.tasks)
+	n.tasks.Go(control.Run)
+	n.tasks.Go(n.front.Transfers.WatchLink)
+	return nil
+}
+
+// startAdmin comes last, so that every part that the listener uses exists.
+func (n *Node) startAdmin(ctx context.Context) (err error) {
+	if n.cfg.AdminListen == "" {
+		return nil
+	}
+	registry := metrics.NewRegistry(&metrics.Sources{
+		Settings: n.cfg, Started: n.state.Started(), Ready: n.ready, View: n.view, Hub: n.front.Hub, Server: n.front.Server,
+		Disk: n.disk, Caches: n.shared, CacheSizes: n.caches, Rejections: n.auth.Rejections,
+	}, n.latencies)
+	n.admin, err = admin.Start(ctx, n.cfg, n.credentials, n.tasks, &admin.Node{
+		View: n.view, Surveyor: n.surveyor, Clocks: n.clocks, Frontend: n.front, Backups: n.backups, Metrics: registry,
+		Member: n.member, Status: n,
+	})
+	return err
+}
