@@ -34,10 +34,14 @@ func main() {
 	}
 	code := 0
 	for _, change := range apidiff.ModuleChanges(released, current).Changes {
-		if !change.Compatible && !expected.MatchString(change.Message) {
+		if !change.Compatible && !expected.MatchString(change.Message) && !aboutMovedType(change.Message) {
 			fmt.Println("incompatible:", change.Message)
 			code = 1
 		}
+	}
+	for _, line := range missingDeclarations(released, current) {
+		fmt.Println("incompatible: removed or changed:", line)
+		code = 1
 	}
 	os.Exit(code)
 }

@@ -75,7 +75,7 @@ func (w *Watcher) probeLeader(group uint32) {
 	}
 }
 
-// wakeLocalWorkers wakes workers of this node whose pulls are lost. It has the leader wake the loops, because the leader must
+// wakeLocalWorkers wakes workers of this node whose pulls are lost. The leader wakes the loops, because it must
 // expect their next pulls; see pullGate.
 func (w *Watcher) wakeLocalWorkers(group uint32, workers []inboxes.Worker) {
 	loops := make(OpenPulls)

@@ -1,0 +1,48 @@
+package main
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"golang.org/x/exp/apidiff"
+)
+
+func module(t *testing.T, public, internal string) *apidiff.Module {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, fstest.MapFS{
+		"go.mod":          {Data: []byte("module example.com/m\n\ngo 1.21\n")},
+		"p.go":            {Data: []byte("package p\n" + public)},
+		"internal/q/q.go": {Data: []byte("package q\n" + internal)},
+	}); err != nil {
+		t.Fatal(err)
+	}
+	m, err := load(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
+func TestMovedTypesKeepTheirMembers(t *testing.T) {
+	const (
+		types   = "type T struct{ A int }\nfunc (T) M(x int) *T { return nil }\ntype I interface{ N() T }\n"
+		aliases = "import \"example.com/m/internal/q\"\ntype T = q.T\ntype I = q.I\nfunc F(T) {}\n"
+	)
+	released := module(t, types+"func F(T) {}\n", "")
+	for _, c := range []struct{ from, to, want string }{
+		{"x int", "y int", ""},
+		{"A int", "A, B int", ""},
+		{"A int", "B int", "field A"},
+		{"A int", "A int; b []int", "is comparable"},
+		{"x int", "x string", "method M"},
+		{"N() T", "N() T; O()", "method N"},
+	} {
+		missing := missingDeclarations(released, module(t, aliases, strings.Replace(types, c.from, c.to, 1)))
+		if len(missing) != min(len(c.want), 1) || !strings.Contains(strings.Join(missing, ""), c.want) {
+			t.Errorf("%q became %q: missing %q, want %q", c.from, c.to, missing, c.want)
+		}
+	}
+}
