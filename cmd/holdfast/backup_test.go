@@ -102,6 +102,7 @@ func TestBackupUnderLoadRestoresIntoNewClusters(t *testing.T) {
 	q.must(source.Start(ctx))
 	client := newBackupClient(ctx, t, source.Nodes[0].URL())
 	client.addJobs()
+	client.addHistory()
 	load, stopLoad := client.startLoad()
 	args := []string{"backup", file, "--json", "--admin", followerOf(t, source)}
 	acked := load.Load()
@@ -152,6 +153,7 @@ func TestBackupUnderLoadRestoresIntoNewClusters(t *testing.T) {
 			q.must(cluster.WaitReady(ctx))
 			client := newBackupClient(ctx, t, cluster.Nodes[0].URL())
 			client.checkJobs()
+			client.checkHistory()
 			client.checkLoad(acked)
 		})
 	}

@@ -40,7 +40,10 @@ func measureJobs(ctx context.Context, c *jobsConfig, out, log io.Writer) error {
 		return fmt.Errorf("--only: %w", err)
 	}
 	parts := slices.DeleteFunc([]jobsPart{
-		{"throughput", (*jobsRun).throughput}, {"timing", (*jobsRun).timing}, {"backlog", (*jobsRun).backlogs},
+		{"throughput", (*jobsRun).throughput},
+		{"history", (*jobsRun).history},
+		{"timing", (*jobsRun).timing},
+		{"backlog", (*jobsRun).backlogs},
 	}, func(p jobsPart) bool { return !only.MatchString(p.name) })
 	if len(parts) == 0 {
 		return fmt.Errorf("--only: %q matches none of throughput, timing and backlog", c.Only)

@@ -25,7 +25,7 @@ func TestSmokeJobs(t *testing.T) {
 		t.Fatalf("%v\n%s", err, log.String())
 	}
 	titles := []string{"none", "cancelled"}
-	for _, mix := range jobMixes() {
+	for _, mix := range append(jobMixes(), historyMixes(c.Jobs)...) {
 		titles = append(titles, mix.title)
 	}
 	for _, row := range timingRows() {

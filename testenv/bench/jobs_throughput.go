@@ -18,20 +18,23 @@ type jobMix struct {
 	subjects int
 	stored   bool // the jobs are published before the measurement
 	headers  func(i int) []string
+	records  int  // the limit of the history stream, or 0 for none
+	result   bool // an ack carries the job's payload as its result
 }
 
 func jobMixes() []jobMix {
 	none := func(int) []string { return nil }
+	many := func(i int) []string {
+		return []string{
+			"Holdfast-Priority", strconv.Itoa(i / 7 % 10), "Holdfast-Tenant", strconv.Itoa(i % 100),
+			"Holdfast-Key", strconv.Itoa(i % 1000),
+		}
+	}
 	return []jobMix{
-		{"publish + consume + ack", jobSubjects, false, none},
-		{"publish + consume + ack on one subject", 1, false, none},
-		{"consume + ack of stored jobs", jobSubjects, true, none},
-		{"publish + consume + ack with 10 priorities, 100 tenants and 1,000 keys", jobSubjects, false, func(i int) []string {
-			return []string{
-				"Holdfast-Priority", strconv.Itoa(i / 7 % 10), "Holdfast-Tenant", strconv.Itoa(i % 100),
-				"Holdfast-Key", strconv.Itoa(i % 1000),
-			}
-		}},
+		{title: "publish + consume + ack", subjects: jobSubjects, headers: none},
+		{title: "publish + consume + ack on one subject", subjects: 1, headers: none},
+		{title: "consume + ack of stored jobs", subjects: jobSubjects, stored: true, headers: none},
+		{title: "publish + consume + ack with 10 priorities, 100 tenants and 1,000 keys", subjects: jobSubjects, headers: many},
 	}
 }
 
@@ -93,6 +96,17 @@ func (q *queue) runMix(ctx context.Context, mix jobMix, metadata map[string]stri
 	if err := q.create(ctx, metadata, jetstream.ConsumerConfig{}); err != nil {
 		return 0, 0, err
 	}
+	if mix.records > 0 {
+		if err := q.createHistory(ctx, mix.records); err != nil {
+			return 0, 0, err
+		}
+	}
+	ack := jetstream.Msg.Ack
+	if mix.result {
+		ack = func(m jetstream.Msg) error {
+			return q.workers.Conn().Publish(m.Reply(), append([]byte("+ACK "), m.Data()...))
+		}
+	}
 	job := func(i int) *nats.Msg { return newJob(i%mix.subjects, time.Now(), mix.headers(i)...) }
 	left := n
 	if mix.stored {
@@ -106,7 +120,7 @@ func (q *queue) runMix(ctx context.Context, mix jobMix, metadata map[string]stri
 		all := make(chan struct{})
 		for range 2 {
 			worker, err := q.consumer.Consume(func(m jetstream.Msg) {
-				if _ = m.Ack(); received.Add(1) == int64(n) { // awaitStored notices a lost ack
+				if _ = ack(m); received.Add(1) == int64(n) { // awaitStored notices a lost ack
 					close(all)
 				}
 			})

@@ -1,0 +1,82 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+const jobHistoryStream = jobStream + "_HISTORY"
+
+// historyMixes are the rows of the history table, for measurements of n jobs.
+func historyMixes(n int) []jobMix {
+	none := func(int) []string { return nil }
+	id := func(i int) []string { return []string{"Holdfast-Id", strconv.Itoa(i)} }
+	return []jobMix{
+		{title: "history: publish + consume + ack", subjects: jobSubjects, headers: none, records: n},
+		{title: "history: consume + ack of stored jobs", subjects: jobSubjects, stored: true, headers: none, records: n},
+		{title: "history that is full, so that each record evicts one", subjects: jobSubjects, headers: none, records: n/10 + 1},
+		{title: "history with an ID and a result of 128 bytes", subjects: jobSubjects, headers: id, records: n, result: true},
+	}
+}
+
+// history compares a job queue that has history with one that has none, and therefore no IDs or results.
+func (r *jobsRun) history(ctx context.Context) (*table, error) {
+	results := &table{head: []string{
+		"Jobs/s, batched pulls", "With history", "Without", "Ratio", "CPU s per million: with / without",
+	}}
+	return results, r.with(ctx, holdfast, func(q *queue) error {
+		for _, mix := range historyMixes(r.c.Jobs) {
+			plain := jobMix{subjects: mix.subjects, stored: mix.stored, headers: func(int) []string { return nil }}
+			with := map[string]string{"holdfast.jobs": "true", "holdfast.history": jobHistoryStream}
+			sides := [...]struct {
+				mix       jobMix
+				metadata  map[string]string
+				rate, cpu series
+			}{{mix, with, series{}, series{}}, {plain, jobQueueMetadata(), series{}, series{}}}
+			for turn := range r.c.Rounds * len(sides) {
+				round := turn / len(sides)
+				s := &sides[(turn+round)%len(sides)]
+				rate, cpu, err := q.runMix(ctx, s.mix, s.metadata, r.c.Jobs)
+				if err == nil && s.mix.records > 0 {
+					err = q.checkRecords(ctx, r.c.Jobs)
+				}
+				if err != nil {
+					return fmt.Errorf("%s: %w", mix.title, err)
+				}
+				s.rate[round], s.cpu[round] = rate, cpu
+				r.say("round %d, %s, %d records: %s/s, %s CPU s/1M", round+1, mix.title, s.mix.records, number(rate), number(cpu))
+			}
+			a, b := &sides[0], &sides[1]
+			results.add(mix.title, value(a.rate.spread()), value(b.rate.spread()),
+				ratio(a.rate.ratioTo(b.rate), noiseLow, noiseHigh),
+				number(a.cpu.spread().median)+" / "+number(b.cpu.spread().median))
+		}
+		return nil
+	})
+}
+
+// createHistory creates the queue's history stream, which keeps a number of records.
+func (q *queue) createHistory(ctx context.Context, records int) error {
+	_, err := q.publisher.CreateStream(ctx, jetstream.StreamConfig{
+		Name: jobHistoryStream, Replicas: jobNodes, MaxMsgs: int64(records), MaxAge: 24 * time.Hour,
+		Metadata: map[string]string{"holdfast.history_for": jobStream},
+	})
+	return errors.Join(err, rest(ctx, q.system.pids))
+}
+
+// checkRecords returns an error unless n records were written. It then deletes the history stream.
+func (q *queue) checkRecords(ctx context.Context, n int) error {
+	history, err := q.publisher.Stream(ctx, jobHistoryStream)
+	if err != nil {
+		return err
+	}
+	if written := history.CachedInfo().State.LastSeq; written != uint64(n) {
+		return fmt.Errorf("%d jobs left %d records", n, written)
+	}
+	return q.publisher.DeleteStream(ctx, jobHistoryStream)
+}
