@@ -15,33 +15,34 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// unwilling, in times of Settings.Balance, is how soon after it was given a group must be back here to count as
-// given back, because its new leader did not want it (no link to its hub, a wrong clock, a damaged directory); and
-// for how long that node is given none then.
-const unwilling = 3
+// backoffFactor is a period, in multiples of Settings.Balance. If a transferred group returns within it, the target is
+// assumed to have rejected the leadership (no hub link, a wrong clock, corrupt metadata), and gets no group for the same
+// period.
+const backoffFactor = 3
 
-// balance spreads the leaders of the event groups over the voters. It belongs to the goroutine of control.
-type balance struct {
-	terms  map[uint32]*replication.Term
-	since  map[uint32]time.Time // this node leads the group
-	gifts  map[uint32]gift
-	refuse map[string]time.Time // by node, until when
+// balancer holds the state for spreading the stream groups' leaders over the voters. Only Run's goroutine uses it.
+type balancer struct {
+	terms    map[uint32]*replication.Term
+	since    map[uint32]time.Time // since when this node has led each group
+	sent     map[uint32]sentGroup
+	excluded map[string]time.Time // until when each node gets no group
 }
 
-type gift struct {
+type sentGroup struct {
 	to string
 	at time.Time
 }
 
-func newBalance() *balance {
-	return &balance{
+func newBalancer() *balancer {
+	return &balancer{
 		terms: make(map[uint32]*replication.Term), since: make(map[uint32]time.Time),
-		gifts: make(map[uint32]gift), refuse: make(map[string]time.Time),
+		sent: make(map[uint32]sentGroup), excluded: make(map[string]time.Time),
 	}
 }
 
-// note keeps since when this node leads a group.
-func (b *balance) note(group uint32, t *replication.Term, now time.Time, patience time.Duration) {
+// observeTerm records when this node began to lead a group, and excludes the previous target if the group came back
+// early.
+func (b *balancer) observeTerm(group uint32, t *replication.Term, now time.Time, period time.Duration) {
 	if t == b.terms[group] {
 		return
 	}
@@ -50,37 +51,37 @@ func (b *balance) note(group uint32, t *replication.Term, now time.Time, patienc
 		return
 	}
 	b.since[group] = now
-	if g, ok := b.gifts[group]; ok && now.Sub(g.at) < unwilling*patience {
-		b.refuse[g.to] = now.Add(unwilling * patience)
+	if g, ok := b.sent[group]; ok && now.Sub(g.at) < backoffFactor*period {
+		b.excluded[g.to] = now.Add(backoffFactor * period)
 	}
-	delete(b.gifts, group)
+	delete(b.sent, group)
 }
 
-// spread gives one group to a node that leads at least two fewer.
-func (c *Controller) spread(ctx context.Context) {
+// balanceLeaders transfers one group to a node that leads at least two fewer.
+func (c *Controller) balanceLeaders(ctx context.Context) {
 	now := time.Now()
 	leaders := make(map[uint32]string)
 	for _, g := range c.host.Groups()[1:] {
-		c.balance.note(g.ID(), g.Term(), now, c.cfg.MembershipRules().Balance)
+		c.balancer.observeTerm(g.ID(), g.Term(), now, c.cfg.MembershipRules().Balance)
 		leaders[g.ID()] = g.Status().Leader
 	}
-	id, to, ok := membership.Balance(c.cfg.NodeID, leaders, c.mayLead(now))
+	id, to, ok := membership.Balance(c.cfg.NodeID, leaders, c.eligibleLeaders(now))
 	if !ok {
 		return
 	}
 	g := c.host.Group(id)
-	if g.Term() == nil || now.Sub(c.balance.since[id]) < c.cfg.MembershipRules().Balance {
+	if g.Term() == nil || now.Sub(c.balancer.since[id]) < c.cfg.MembershipRules().Balance {
 		return // so that an election moves nothing, and each group moves once
 	}
 	if len(c.transfers.AttachedAmong(ctx, []string{to})) == 0 {
-		c.balance.refuse[to] = now.Add(unwilling * c.cfg.MembershipRules().Balance)
+		c.balancer.excluded[to] = now.Add(backoffFactor * c.cfg.MembershipRules().Balance)
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.TransferTimeout)
 	defer cancel()
-	c.balance.gifts[id] = gift{to, now}
+	c.balancer.sent[id] = sentGroup{to, now}
 	if err := c.transfers.Transfer(ctx, g, to); err != nil {
-		delete(c.balance.gifts, id)
+		delete(c.balancer.sent, id)
 		if !errors.Is(err, record.ErrNotLeader) {
 			c.log.Info("leadership was not transferred for balance",
 				zap.Uint32("group", id), zap.String("to", to), zap.Error(err))
@@ -90,8 +91,8 @@ func (c *Controller) spread(ctx context.Context) {
 	c.log.Info("transferred leadership to a node that leads fewer groups", zap.Uint32("group", id), zap.String("to", to))
 }
 
-// mayLead are the voters that may be given a group.
-func (c *Controller) mayLead(now time.Time) []string {
+// eligibleLeaders returns the voters to which a group may be transferred.
+func (c *Controller) eligibleLeaders(now time.Time) []string {
 	desired, version := c.view.Desired()
 	if version == 0 {
 		return nil
@@ -102,6 +103,6 @@ func (c *Controller) mayLead(now time.Time) []string {
 	}
 	return slices.DeleteFunc(slices.Clone(desired.Voters), func(id string) bool {
 		gone := c.peers.Gossip() != nil && !steady[id] && id != c.cfg.NodeID
-		return c.view.Leaving(id) || gone || now.Before(c.balance.refuse[id])
+		return c.view.Leaving(id) || gone || now.Before(c.balancer.excluded[id])
 	})
 }

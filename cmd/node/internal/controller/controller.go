@@ -2,6 +2,8 @@ package controller
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -11,6 +13,8 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/replication/membership"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // Transfers moves the leadership of groups; see frontend.Transfers.
@@ -40,10 +44,10 @@ type Controller struct {
 	state     State
 
 	// Used only by the goroutine of Run.
-	sightings    map[string]*sighting
-	leadingSince time.Time         // since when this node leads group 0
+	histories    map[string]*nodeHistory
+	leadingSince time.Time         // since when this node has led the metadata group
 	reasons      map[uint32]string // why each group's next change waits, as last logged
-	balance      *balance
+	balancer     *balancer
 
 	mu      sync.Mutex
 	queries []pendingQuery // guarded by mu
@@ -54,18 +58,17 @@ func New(cfg *config.Settings, view *cluster.View, surveyor *cluster.Surveyor, t
 	return &Controller{
 		cfg: cfg, log: cfg.Logger, host: view.Host, meta: view.Meta, peers: view.Peers, view: view,
 		surveyor: surveyor, transfers: t, state: s,
-		sightings: make(map[string]*sighting), reasons: make(map[uint32]string), balance: newBalance(),
+		histories: make(map[string]*nodeHistory), reasons: make(map[uint32]string), balancer: newBalancer(),
 	}
 }
 
 // HandleCalls serves cluster.CallPending.
 func (c *Controller) HandleCalls() { c.host.Transport().Handle(cluster.CallPending, c.onPending) }
 
-// hurryFor is how long rounds run every cluster.FastTick after the membership changed.
-const hurryFor = 3 * time.Second
+// fastRoundsFor is how long rounds run every cluster.FastTick after the membership changed.
+const fastRoundsFor = 3 * time.Second
 
-// Run decides, as leader of group 0, who is to be in the groups, and brings
-// the groups that this node leads there.
+// Run runs the membership loop until ctx ends.
 func (c *Controller) Run(ctx context.Context) {
 	var (
 		version       uint64
@@ -76,17 +79,66 @@ func (c *Controller) Run(ctx context.Context) {
 			version, changed = row.Version, time.Now()
 		}
 		queries := c.takeQueries()
-		if len(queries) == 0 && time.Since(changed) > hurryFor && time.Since(last) < cluster.MembershipTick-cluster.FastTick/2 {
+		idle := len(queries) == 0 && time.Since(changed) > fastRoundsFor
+		if idle && time.Since(last) < cluster.MembershipTick-cluster.FastTick/2 {
 			return true
 		}
 		last = time.Now()
-		c.govern(ctx, c.gather(), queries)
+		c.runMetadataRound(ctx, c.collectNodes(), queries)
 		for _, g := range c.host.Groups() {
-			c.step(ctx, g)
+			c.reconfigureGroup(ctx, g)
 		}
 		c.finishRestore(ctx)
-		c.spread(ctx)
-		c.prune()
+		c.balanceLeaders(ctx)
+		c.pruneForgotten()
 		return true
 	})
+}
+
+// A pendingQuery is a CallPending that waits for the next round of Run.
+type pendingQuery struct {
+	node  string
+	reply chan pendingReply // buffered
+}
+
+type pendingReply struct {
+	change string
+	err    error
+}
+
+// onPending replies with the change of voters that the caller should wait for, or with nothing. The reply is based
+// on a decision made after the call arrived.
+func (c *Controller) onPending(ctx context.Context, from string, _ uint32, _ []byte) ([]byte, error) {
+	q := pendingQuery{from, make(chan pendingReply, 1)}
+	c.mu.Lock()
+	c.queries = append(c.queries, q)
+	c.mu.Unlock()
+	select {
+	case r := <-q.reply:
+		return []byte(r.change), r.err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// describePendingChange describes the change of voters that is under way, or that is about to give a vote to the node id.
+func (c *Controller) describePendingChange(id string, nodes []membership.Node, s *cluster.Survey) string {
+	desired, _ := c.view.Desired()
+	if !s.Stopping[id] && !slices.Contains(desired.Voters, id) &&
+		membership.Expects(c.cfg.MembershipRules(), desired, nodes, id) {
+		return "this node is about to become a voter"
+	}
+	return c.view.ChangingVoters(desired, s)
+}
+
+// errNotMetadataLeader is the reply to CallPending from a node that does not lead the metadata group.
+var errNotMetadataLeader = fmt.Errorf("%w: of group 0", record.ErrNotLeader)
+
+// takeQueries returns the queries that arrived since the last call.
+func (c *Controller) takeQueries() []pendingQuery {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	queries := c.queries
+	c.queries = nil
+	return queries
 }

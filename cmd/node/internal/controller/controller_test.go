@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-func TestReasonsAreToldApart(t *testing.T) {
+func TestReasonsAreComparedWithoutDigits(t *testing.T) {
 	t.Parallel()
 	first := withoutDigits("n4/a is not a voter yet: it is 83722 entries behind")
 	next := "n4/a is not a voter yet: it is 9 entries behind"

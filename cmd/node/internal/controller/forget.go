@@ -17,12 +17,12 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// forget deletes the registry rows of nodes that are gone and in no group. It runs on the leader of group 0. A
+// forgetGoneNodes deletes the registry rows of nodes that are gone and in no group. It runs on the metadata leader. A
 // forgotten node that returns joins like a new one and keeps its data.
-func (c *Controller) forget(ctx context.Context, nodes []membership.Node) error {
+func (c *Controller) forgetGoneNodes(ctx context.Context, nodes []membership.Node) error {
 	desired, _ := c.view.Desired()
 	inUse := c.view.Configured()
-	for _, server := range c.host.GivenUp() { // their addresses are needed to tell them; see tellGivenUp
+	for _, server := range c.host.GivenUp() { // evicted nodes must still be notified at their addresses
 		id, _, _ := strings.Cut(server, "/")
 		inUse[id] = true
 	}
@@ -30,15 +30,15 @@ func (c *Controller) forget(ctx context.Context, nodes []membership.Node) error 
 		if inUse[node.ID] || !membership.Forgets(c.cfg.MembershipRules(), desired, node) {
 			continue
 		}
-		if err := c.deregister(ctx, node.ID); err != nil && !errors.Is(err, record.ErrConflict) {
+		if err := c.deregisterNode(ctx, node.ID); err != nil && !errors.Is(err, record.ErrConflict) {
 			return err
 		}
 	}
 	return nil
 }
 
-// deregister deletes a node's row and its entry in the list of initial voters.
-func (c *Controller) deregister(ctx context.Context, id string) error {
+// deregisterNode deletes a node's row and its entry in the list of initial voters.
+func (c *Controller) deregisterNode(ctx context.Context, id string) error {
 	row, ok := c.meta.Get(replication.NodeKey(id))
 	if !ok {
 		return nil
@@ -66,9 +66,9 @@ func (c *Controller) deregister(ctx context.Context, id string) error {
 	return nil
 }
 
-// prune drops what this process remembers of nodes that the cluster has forgotten. A node without a leader drops
-// nothing: it may need every address to find its way back.
-func (c *Controller) prune() {
+// pruneForgotten drops this process's state about nodes that the cluster has forgotten. A node without a leader drops
+// nothing, because it may need every address to reconnect.
+func (c *Controller) pruneForgotten() {
 	if c.state.Transition() != "" || !c.host.Group(replication.Metadata).Status().Replicating {
 		c.peers.Retain(nil)
 		return
@@ -82,6 +82,6 @@ func (c *Controller) prune() {
 		return true
 	})
 	c.peers.Retain(known)
-	maps.DeleteFunc(c.balance.refuse, func(id string, _ time.Time) bool { return !known[id] })
+	maps.DeleteFunc(c.balancer.excluded, func(id string, _ time.Time) bool { return !known[id] })
 	c.host.Transport().Retain(func(id string) bool { return known[id] })
 }

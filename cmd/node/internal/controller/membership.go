@@ -18,16 +18,16 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// govern runs one round of the membership controller if this node leads group 0, and replies to the queries.
-func (c *Controller) govern(ctx context.Context, nodes []membership.Node, queries []pendingQuery) {
+// runMetadataRound updates the desired membership if this node leads the metadata group, and replies to the queries.
+func (c *Controller) runMetadataRound(ctx context.Context, nodes []membership.Node, queries []pendingQuery) {
 	var s *cluster.Survey
-	err := errNotDeciding
+	err := errNotMetadataLeader
 	if c.meta.Leading() {
 		if c.leadingSince.IsZero() {
 			c.leadingSince = time.Now()
 		}
-		s = c.assess(ctx, nodes)
-		if err = c.decide(ctx, nodes); err != nil && ctx.Err() == nil {
+		s = c.surveyNodes(ctx, nodes)
+		if err = c.updateDesired(ctx, nodes); err != nil && ctx.Err() == nil {
 			c.log.Warn("cannot update the desired membership; retrying", zap.Error(err))
 		}
 	} else {
@@ -37,21 +37,21 @@ func (c *Controller) govern(ctx context.Context, nodes []membership.Node, querie
 		if err != nil {
 			q.reply <- pendingReply{err: err}
 		} else {
-			q.reply <- pendingReply{change: c.pendingFor(q.node, nodes, s)}
+			q.reply <- pendingReply{change: c.describePendingChange(q.node, nodes, s)}
 		}
 	}
 }
 
-// decide writes, as leader of group 0, who is to vote and who is to follow.
-func (c *Controller) decide(ctx context.Context, nodes []membership.Node) error {
+// updateDesired plans the voters and non-voters, and writes the plan if it has changed.
+func (c *Controller) updateDesired(ctx context.Context, nodes []membership.Node) error {
 	before, version := c.view.Desired()
 	if len(before.Voters) == 0 {
 		return nil
 	}
-	row, _ := c.meta.Get(replication.ClusterKey) // admissible depends on its level
-	after := membership.Plan(c.cfg.MembershipRules(), before, c.admissible(nodes, before))
+	row, _ := c.meta.Get(replication.ClusterKey) // dropUnsupported depends on its level
+	after := membership.Plan(c.cfg.MembershipRules(), before, c.dropUnsupported(nodes, before))
 	if version != 0 && after.Equal(before) {
-		return errors.Join(c.view.RaiseLevel(ctx), c.forget(ctx, nodes))
+		return errors.Join(c.view.RaiseLevel(ctx), c.forgetGoneNodes(ctx, nodes))
 	}
 	value, err := json.Marshal(after)
 	if err != nil {
@@ -67,13 +67,13 @@ func (c *Controller) decide(ctx context.Context, nodes []membership.Node) error 
 		c.log.Info("membership", zap.Strings("voters", after.Voters), zap.Strings("followers", after.Followers))
 	}
 	if errors.Is(err, record.ErrConflict) {
-		return nil // somebody else decided meanwhile
+		return nil // another node wrote the row first
 	}
 	return err
 }
 
-// step makes the next change of a group that this node leads.
-func (c *Controller) step(ctx context.Context, g *replication.Group) {
+// reconfigureGroup makes the next configuration change of a group, if this node leads it.
+func (c *Controller) reconfigureGroup(ctx context.Context, g *replication.Group) {
 	t := g.Term()
 	if t == nil || t.Check() != nil {
 		return
@@ -81,10 +81,11 @@ func (c *Controller) step(ctx context.Context, g *replication.Group) {
 	st := g.Status()
 	desired, version := c.view.Desired()
 	if version == 0 {
-		return // nothing was ever decided
+		return // there is no desired membership yet
 	}
 	v := membership.View{
-		Leader: c.cfg.NodeID, Desired: desired, Replicas: make(map[string]string), Members: cluster.ReplicaStates(g, st.Members, st.LastLog),
+		Leader: c.cfg.NodeID, Desired: desired, Replicas: make(map[string]string),
+		Members: cluster.ReplicaStates(g, st.Members, st.LastLog),
 	}
 	for _, id := range slices.Concat(desired.Voters, desired.Followers) {
 		v.Replicas[id] = c.view.Replica(id, g.ID())
@@ -94,7 +95,7 @@ func (c *Controller) step(ctx context.Context, g *replication.Group) {
 			v.Leads = time.Since(c.leadingSince)
 		}
 		var err error
-		if v.Elsewhere, err = c.inEventGroups(); err != nil {
+		if v.Elsewhere, err = c.streamGroupMembers(); err != nil {
 			c.log.Warn("membership change is waiting: cannot read the members of the groups", zap.Error(err))
 			return
 		}
@@ -118,14 +119,14 @@ func (c *Controller) step(ctx context.Context, g *replication.Group) {
 		zap.String("replica", next.Server), zap.String("reason", next.Reason))
 	ctx, cancel := context.WithTimeout(ctx, cluster.ChangeTimeout)
 	defer cancel()
-	if err := g.Configure(ctx, change(next.Kind), next.Server, st.Configured); err != nil {
+	if err := g.Configure(ctx, raftChange(next.Kind), next.Server, st.Configured); err != nil {
 		c.log.Warn("membership change failed; retrying", zap.Uint32("group", g.ID()),
 			zap.String("replica", next.Server), zap.Error(err))
 	}
 }
 
-// withoutDigits tells reasons apart: one is logged once, however many entries a replica still lacks. Two that differ
-// in a number only, as in the one of a node, count as one.
+// withoutDigits normalizes a reason, so that it is not logged again whenever a count in it changes. Reasons that differ
+// only in the digits of a node ID also count as equal.
 func withoutDigits(reason string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsDigit(r) {
@@ -135,8 +136,8 @@ func withoutDigits(reason string) string {
 	}, reason)
 }
 
-// inEventGroups are the nodes in the registered configurations of event groups, each with one of these groups.
-func (c *Controller) inEventGroups() (map[string]uint32, error) {
+// streamGroupMembers maps each node in a stream group's registered configuration to one such group.
+func (c *Controller) streamGroupMembers() (map[string]uint32, error) {
 	in := make(map[string]uint32)
 	for _, g := range c.host.Groups()[1:] {
 		row, _, err := replication.Row[replication.GroupRow](c.host.Meta(), replication.GroupKey(g.ID()))
@@ -150,7 +151,7 @@ func (c *Controller) inEventGroups() (map[string]uint32, error) {
 	return in, nil
 }
 
-func change(k membership.Kind) replication.Change {
+func raftChange(k membership.Kind) replication.Change {
 	switch k {
 	case membership.Promote:
 		return replication.AddVoter
@@ -161,4 +162,42 @@ func change(k membership.Kind) replication.Change {
 	default:
 		return replication.AddNonvoter
 	}
+}
+
+// finishRestore opens a restored cluster once it has its voters, if this node leads the metadata group.
+func (c *Controller) finishRestore(ctx context.Context) {
+	row, restoring := c.meta.Get(cluster.RestoredKey)
+	if !restoring || !c.meta.Leading() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, cluster.ChangeTimeout)
+	defer cancel()
+	err := c.admitPeers(ctx)
+	if err == nil && c.view.FewestVoters() >= c.cfg.ExpectedVoters() {
+		err = c.meta.Write(ctx, []record.MetaCond{{Key: row.Key, Version: row.Version}}, []record.MetaWrite{{Key: row.Key}})
+		if err == nil {
+			c.log.Info("the restored cluster is open", zap.ByteString("source", row.Value))
+		}
+	}
+	if err != nil {
+		c.log.Debug("cannot open the restored cluster yet", zap.Error(err))
+	}
+}
+
+// admitPeers registers the nodes of --peers. Without gossip, only a registered node can announce its replicas.
+func (c *Controller) admitPeers(ctx context.Context) error {
+	for id, addr := range c.cfg.FixedPeers {
+		key := replication.NodeKey(id)
+		if _, registered := c.meta.Get(key); registered || id == c.cfg.NodeID {
+			continue
+		}
+		value, err := json.Marshal(replication.NodeRow{ID: id, Raft: addr})
+		if err == nil {
+			err = c.meta.Write(ctx, []record.MetaCond{{Key: key}}, []record.MetaWrite{{Key: key, Value: value}})
+		}
+		if err != nil && !errors.Is(err, record.ErrConflict) {
+			return err
+		}
+	}
+	return nil
 }

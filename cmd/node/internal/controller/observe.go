@@ -16,25 +16,25 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// sighting is what this node remembers of another one.
-type sighting struct {
+// nodeHistory is a node's liveness as this node has observed it.
+type nodeHistory struct {
 	alive bool
 	since time.Time
-	fails []time.Time // lately
+	fails []time.Time // within flapWindow
 }
 
 // flapWindow is how long a failure counts against a node.
 const flapWindow = 10 * time.Minute
 
-// gather joins what gossip and the registry know of the nodes.
-func (c *Controller) gather() []membership.Node {
+// collectNodes combines the nodes from gossip, the settings and the registry.
+func (c *Controller) collectNodes() []membership.Node {
 	now := time.Now()
 	seen, stopping := make(map[string]bool), make(map[string]bool)
 	note := func(id string, alive bool, since time.Time) {
-		s := c.sightings[id]
+		s := c.histories[id]
 		if s == nil {
-			s = &sighting{alive: alive, since: since}
-			c.sightings[id] = s
+			s = &nodeHistory{alive: alive, since: since}
+			c.histories[id] = s
 		}
 		if s.alive != alive {
 			if !alive && !stopping[id] { // a graceful shutdown is no failure
@@ -53,21 +53,21 @@ func (c *Controller) gather() []membership.Node {
 		note(id, true, c.state.Started())
 	}
 	desired, _ := c.view.Desired()
-	for _, id := range desired.Voters { // of a founder that never registered nothing else may tell
+	for _, id := range desired.Voters { // an initial voter that never registered may appear only here
 		if !seen[id] {
 			note(id, id == c.cfg.NodeID, now)
 		}
 	}
 	c.meta.Scan(replication.NodePrefix, func(r record.MetaRow) bool {
 		if id := strings.TrimPrefix(r.Key, replication.NodePrefix); !seen[id] {
-			note(id, id == c.cfg.NodeID, now) // known, and not heard of since this node began to look
+			note(id, id == c.cfg.NodeID, now) // registered, but not seen in gossip
 		}
 		return true
 	})
-	maps.DeleteFunc(c.sightings, func(id string, _ *sighting) bool { return !seen[id] })
+	maps.DeleteFunc(c.histories, func(id string, _ *nodeHistory) bool { return !seen[id] })
 	var out []membership.Node
 	for id := range seen {
-		s := c.sightings[id]
+		s := c.histories[id]
 		if id == c.cfg.NodeID {
 			s.alive = true
 		}
@@ -79,8 +79,8 @@ func (c *Controller) gather() []membership.Node {
 	return out
 }
 
-// assess surveys the live nodes and adds the results to what gossip says of them. It runs on the leader of group 0.
-func (c *Controller) assess(ctx context.Context, nodes []membership.Node) *cluster.Survey {
+// surveyNodes surveys the live nodes and adds the results to nodes. It runs on the metadata leader.
+func (c *Controller) surveyNodes(ctx context.Context, nodes []membership.Node) *cluster.Survey {
 	var alive []string
 	for i := range nodes {
 		if nodes[i].Alive {
@@ -112,8 +112,8 @@ func (c *Controller) assess(ctx context.Context, nodes []membership.Node) *clust
 	return s
 }
 
-// admissible leaves out nodes that are not in the cluster and could not do its level.
-func (c *Controller) admissible(nodes []membership.Node, in membership.Desired) []membership.Node {
+// dropUnsupported removes the nodes that are not members yet and do not support the cluster's feature level.
+func (c *Controller) dropUnsupported(nodes []membership.Node, in membership.Desired) []membership.Node {
 	level := c.view.Level()
 	for _, m := range c.peers.Members() {
 		if m.Status != discovery.Alive || cluster.MaxLevel(&m) >= level || in.Has(m.NodeID) {
