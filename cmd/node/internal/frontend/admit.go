@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
+	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 )
@@ -56,7 +57,7 @@ func (f *Frontend) leadersServe(ctx context.Context) (subscriptions int, ok bool
 	}
 	for _, g := range f.host.Groups() {
 		leader := g.Status().Leader
-		if leader == f.cfg.NodeID && f.serves(g.ID()) {
+		if leader == f.cfg.NodeID && f.servesGroup(g.ID()) {
 			continue
 		}
 		up, count := f.Hub.Route(leader)
@@ -74,8 +75,8 @@ func (f *Frontend) leadersServe(ctx context.Context) (subscriptions int, ok bool
 	return subscriptions, f.Server.LeadersSubscribe()
 }
 
-// serves reports whether this node leads a group and receives its requests.
-func (f *Frontend) serves(group uint32) bool {
+// servesGroup reports whether this node leads a group and receives its requests.
+func (f *Frontend) servesGroup(group uint32) bool {
 	if !f.gate.isOpen() {
 		return false
 	}
@@ -86,5 +87,58 @@ func (f *Frontend) serves(group uint32) bool {
 }
 
 func (f *Frontend) onServing(_ context.Context, _ string, group uint32, _ []byte) ([]byte, error) {
-	return strconv.AppendBool(nil, f.serves(group)), nil
+	return strconv.AppendBool(nil, f.servesGroup(group)), nil
+}
+
+// A Gate holds the leaders of the stream groups back until ingress runs. It exists before the Raft host, which may elect
+// this node at once.
+type Gate struct {
+	opened chan struct{}
+	// Set before opened is closed.
+	view   *cluster.View
+	server *ingress.Server
+}
+
+// NewGate returns a closed gate.
+func NewGate() *Gate { return &Gate{opened: make(chan struct{})} }
+
+func (g *Gate) open(view *cluster.View, server *ingress.Server) {
+	g.view, g.server = view, server
+	close(g.opened)
+}
+
+func (g *Gate) isOpen() bool {
+	select {
+	case <-g.opened:
+		return true
+	default:
+		return false
+	}
+}
+
+// Handler implements replication.Config.Handler: ingress leads the stream groups.
+func (g *Gate) Handler(group uint32) replication.Handler { //nolint:ireturn // required by the interface
+	if group == replication.Metadata {
+		return nil
+	}
+	return gatedHandler{g, group}
+}
+
+type gatedHandler struct {
+	gate  *Gate
+	group uint32
+}
+
+// Lead implements replication.Handler. A restored cluster serves only once it has its voters.
+func (l gatedHandler) Lead(ctx context.Context, t *replication.Term) {
+	select {
+	case <-l.gate.opened:
+	case <-ctx.Done():
+		return
+	}
+	view := l.gate.view
+	if task.Every(ctx, cluster.PollInterval, view.Restoring); ctx.Err() != nil {
+		return
+	}
+	l.gate.server.Lead(ctx, l.group, t, storeAdapter{view.Host.Group(l.group).Reader()})
 }

@@ -27,8 +27,8 @@ type backlogMeter struct {
 	hub    *hub.Hub
 	host   *replication.Host
 	routes *hub.RouteMeter
-	// settled holds the bytes sent to each node when it last reported no slow client.
-	settled map[string]int64
+	// sentWhenClear holds the bytes sent to each node when it last reported no slow client.
+	sentWhenClear map[string]int64
 }
 
 // measure implements ingress.Config.Backlog.
@@ -37,10 +37,10 @@ func (m *backlogMeter) measure(ctx context.Context) (window int, slow map[string
 	remote := make(map[string]*hub.Backlog)
 	var wg sync.WaitGroup
 	for id, total := range sent {
-		if grown := total - m.settled[id]; grown < 0 || grown >= askAfter { // below 0: a new route
+		if grown := total - m.sentWhenClear[id]; grown < 0 || grown >= askAfter { // below 0: a new route
 			b := new(hub.Backlog)
 			remote[id] = b
-			wg.Go(func() { *b = m.ask(ctx, id) })
+			wg.Go(func() { *b = m.fetchBacklog(ctx, id) })
 		}
 	}
 	all := m.hub.ClientBacklog()
@@ -57,7 +57,7 @@ func (m *backlogMeter) measure(ctx context.Context) (window int, slow map[string
 	add(m.hub.UplinkBacklog())
 	for id, b := range remote {
 		if len(b.Slow) == 0 {
-			m.settled[id] = sent[id]
+			m.sentWhenClear[id] = sent[id]
 		}
 		add(*b)
 	}
@@ -68,8 +68,9 @@ func (m *backlogMeter) measure(ctx context.Context) (window int, slow map[string
 	return all.Window, all.Slow
 }
 
-// ask returns the zero value if the node does not reply, as earlier releases do not. Its max_pending applies then.
-func (m *backlogMeter) ask(ctx context.Context, id string) hub.Backlog {
+// fetchBacklog returns a node's backlog, or zero if it does not reply, like an earlier release. Its max_pending then
+// applies.
+func (m *backlogMeter) fetchBacklog(ctx context.Context, id string) hub.Backlog {
 	ctx, cancel := context.WithTimeout(ctx, backlogTimeout)
 	defer cancel()
 	var b hub.Backlog

@@ -32,11 +32,11 @@ type caller struct {
 }
 
 const (
-	// successorPoll is the pause between two such calls.
+	// successorPoll is the pause between two calls of CallClaim.
 	successorPoll = 5 * time.Millisecond
 	// successorTimeout is how long a former leader waits for any leader to be known, and for one call.
 	successorTimeout = time.Second
-	// oldSuccessorWait stands in for the reply of a release that does not know CallClaim.
+	// oldSuccessorWait is how long to wait instead, if the successor's release does not know CallClaim.
 	oldSuccessorWait = 200 * time.Millisecond
 )
 
@@ -113,7 +113,7 @@ func (c *caller) callLeader(ctx context.Context, group uint32, kind uint8, page 
 }
 
 const (
-	// receivedTimeout bounds CallReceived, so that a node that is cut off does not hold up the replies of the others.
+	// receivedTimeout bounds CallReceived, so that a partitioned node does not delay the replies of the others.
 	receivedTimeout = time.Second
 	// workersRetry is the pause before a node that could not be reached is asked again.
 	workersRetry = 250 * time.Millisecond
@@ -121,8 +121,8 @@ const (
 	workersTimeout = 5 * time.Second
 )
 
-// collectWorkers implements ingress.Config.CollectWorkers. A node that is cut off is asked until it is back or is no
-// longer a member: its clients have lost their pulls too.
+// collectWorkers implements ingress.Config.CollectWorkers. A partitioned node is retried until it is back or is no
+// longer a member, because its clients have lost their pulls too.
 func (c *caller) collectWorkers(ctx context.Context, group uint32, page func([]byte)) {
 	g := c.host.Group(group)
 	ask := func(id string) error {
@@ -142,7 +142,7 @@ func (c *caller) collectWorkers(ctx context.Context, group uint32, page func([]b
 	for _, m := range g.Status().Members {
 		wg.Go(func() {
 			task.Every(ctx, workersRetry, func() bool {
-				err := ask(m.Node) // a release that does not watch pulls refuses the call
+				err := ask(m.Node) // a release that does not watch pulls rejects the call
 				return err != nil && !errors.Is(err, transport.ErrRefused) &&
 					slices.ContainsFunc(g.Status().Members, func(o replication.Member) bool { return o.Node == m.Node })
 			})
@@ -212,8 +212,8 @@ func (c *caller) peerAPIStats(ctx context.Context, account string) jsapi.APIStat
 	return sum
 }
 
-// pauseClient implements ingress.Config.PauseClient. It tells every hub, because the client may be connected to any. A
-// node that does not receive the call, or an earlier release, leaves its client to be rejected for overload instead.
+// pauseClient implements ingress.Config.PauseClient. It notifies every hub, because the client may be connected to any.
+// If a node misses the call or runs an earlier release, its client's publishes are rejected for overload instead.
 func (c *caller) pauseClient(ctx context.Context, account, inbox string, issued time.Time, d time.Duration) {
 	p := hub.ClientPause{Account: account, Inbox: inbox, From: c.cfg.NodeID, Issued: issued.UnixNano(), For: d}
 	c.hub.PauseClient(p)

@@ -22,7 +22,7 @@ type callHandler struct {
 	server *ingress.Server
 }
 
-func (h *callHandler) register() {
+func (h *callHandler) handleCalls() {
 	t := h.host.Transport()
 	t.Handle(cluster.CallClaim, h.onClaim)
 	t.Handle(cluster.CallWorkers, h.onWorkers)
@@ -37,7 +37,7 @@ func (h *callHandler) register() {
 	t.Handle(cluster.CallPauseClient, h.onPauseClient)
 }
 
-// onClaim answers CallClaim.
+// onClaim serves CallClaim.
 func (h *callHandler) onClaim(_ context.Context, _ string, group uint32, payload []byte) ([]byte, error) {
 	var req claimRequest
 	if err := json.Unmarshal(payload, &req); err != nil {
@@ -49,7 +49,7 @@ func (h *callHandler) onClaim(_ context.Context, _ string, group uint32, payload
 	return json.Marshal(h.server.Claim(group, req.Term, req.Pulls))
 }
 
-// onWorkers answers CallWorkers.
+// onWorkers serves CallWorkers.
 func (h *callHandler) onWorkers(_ context.Context, _ string, group uint32, payload []byte) ([]byte, error) {
 	if len(payload) != 8 {
 		return nil, fmt.Errorf("%w: round of %d bytes", record.ErrFormat, len(payload))
@@ -57,27 +57,27 @@ func (h *callHandler) onWorkers(_ context.Context, _ string, group uint32, paylo
 	return h.server.Workers(group, binary.BigEndian.Uint64(payload))
 }
 
-// onWake answers CallWake.
+// onWake serves CallWake.
 func (h *callHandler) onWake(_ context.Context, _ string, group uint32, page []byte) ([]byte, error) {
 	return nil, h.server.WakeWorkers(group, page)
 }
 
-// onReceived answers CallReceived.
+// onReceived serves CallReceived.
 func (h *callHandler) onReceived(_ context.Context, _ string, group uint32, page []byte) ([]byte, error) {
 	return h.server.CountReceived(group, page)
 }
 
-// onGets answers CallGets.
+// onGets serves CallGets.
 func (h *callHandler) onGets(_ context.Context, _ string, group uint32, page []byte) ([]byte, error) {
 	return nil, h.server.ServeGets(group, page) //nolint:contextcheck // the gets outlive the call
 }
 
-// onAPIStats answers CallAPIStats.
+// onAPIStats serves CallAPIStats.
 func (h *callHandler) onAPIStats(_ context.Context, _ string, _ uint32, account []byte) ([]byte, error) {
 	return json.Marshal(h.server.APIStats(string(account)))
 }
 
-// onBacklog answers CallBacklog.
+// onBacklog serves CallBacklog.
 func (h *callHandler) onBacklog(context.Context, string, uint32, []byte) ([]byte, error) {
 	b, room := h.hub.ClientBacklog(), maxBacklogReply
 	for account, subjects := range b.Slow {
@@ -93,7 +93,7 @@ func (h *callHandler) onBacklog(context.Context, string, uint32, []byte) ([]byte
 	return reply.Bytes(), err
 }
 
-// onPauseClient answers CallPauseClient.
+// onPauseClient serves CallPauseClient.
 func (h *callHandler) onPauseClient(_ context.Context, _ string, _ uint32, body []byte) ([]byte, error) {
 	var p hub.ClientPause
 	if err := gob.NewDecoder(bytes.NewReader(body)).Decode(&p); err != nil {

@@ -37,7 +37,7 @@ func (h natsHub) Accounts() []ingress.Account {
 const connectTimeout = 10 * time.Second
 
 // Conn implements ingress.Hub.
-func (h natsHub) Conn(account string) (ingress.Conn, error) { //nolint:ireturn // as the port wants it
+func (h natsHub) Conn(account string) (ingress.Conn, error) { //nolint:ireturn // required by the interface
 	access, err := h.hub.Client(account)
 	if err != nil {
 		return nil, err
@@ -47,7 +47,7 @@ func (h natsHub) Conn(account string) (ingress.Conn, error) { //nolint:ireturn /
 	c, err := conn.Open(ctx, conn.Config{
 		Dial: access.Dial, User: access.User, Password: access.Password,
 		Name: "holdfast/" + h.node + "/" + account, Logger: h.log,
-		Connected: h.exempt(account, access.Exempt), CheckSubject: h.hub.CheckSubscription,
+		Connected: h.exemptFunc(account, access.Exempt), CheckSubject: h.hub.CheckSubscription,
 		MaxLine: readSlack * h.hub.MaxControlLine(), MaxMessage: readSlack * h.hub.MaxPayload(),
 	})
 	if err != nil {
@@ -66,7 +66,7 @@ func (c clientConn) Subscribe(subject string, f func(*ingress.Msg)) (func(), err
 }
 
 // Link implements ingress.Hub.
-func (h natsHub) Link(account string) (ingress.Link, error) { //nolint:ireturn // as the port wants it
+func (h natsHub) Link(account string) (ingress.Link, error) { //nolint:ireturn // required by the interface
 	access, err := h.hub.Leaf(account)
 	if err != nil {
 		return nil, err
@@ -123,14 +123,14 @@ func (l *leafLink) MaxPayload() int {
 	return l.max
 }
 
-// lastWords bounds how long a link that ends waits until the hub has what was sent over it.
-const lastWords = 500 * time.Millisecond
+// closeFlushTimeout bounds how long a closing link waits for the hub to receive its buffered messages.
+const closeFlushTimeout = 500 * time.Millisecond
 
 // Close implements ingress.Link.
 func (l *leafLink) Close() {
-	ctx, cancel := context.WithTimeout(context.Background(), lastWords) //nolint:forbidigo // bounded here
+	ctx, cancel := context.WithTimeout(context.Background(), closeFlushTimeout) //nolint:forbidigo // bounded here
 	defer cancel()
-	_ = l.Flush(ctx) // without it the answers of the stop, "Server Shutdown" among them, would be lost
+	_ = l.Flush(ctx) // otherwise the last replies, such as "Server Shutdown", would be lost
 	l.cancel()
 	l.wg.Wait()
 }
@@ -139,8 +139,8 @@ func (l *leafLink) Close() {
 // imports lengthen a message after the hub has checked it.
 const readSlack = 4
 
-// exempt returns the function that lifts the hub's client limits from a new connection.
-func (h natsHub) exempt(account string, lift func(id uint64) error) func(id uint64) {
+// exemptFunc returns the function that lifts the hub's client limits from a new connection.
+func (h natsHub) exemptFunc(account string, lift func(id uint64) error) func(id uint64) {
 	return func(id uint64) {
 		if err := lift(id); err != nil {
 			h.log.Warn("the limits for clients apply to Holdfast's own connection",

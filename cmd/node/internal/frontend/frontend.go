@@ -40,7 +40,7 @@ type Frontend struct {
 	Hub     *hub.Hub
 	Server  *ingress.Server
 	Reports *monitor.Source // of the streams of the whole cluster
-	// Transfers works from the beginning.
+	// Transfers is set by New.
 	Transfers *Transfers
 
 	cfg   *config.Settings
@@ -56,7 +56,7 @@ type Frontend struct {
 	linkUnstable atomic.Bool // see watchLinks
 }
 
-// New returns a frontend that has not started. gate is the one that the view's host got its handlers from.
+// New returns a frontend that has not started. gate must be the one that supplied the handlers of the view's host.
 func New(cfg *config.Settings, view *cluster.View, gate *Gate, tasks *task.Group, node Node) *Frontend {
 	return &Frontend{
 		cfg: cfg, log: cfg.Logger, host: view.Host, view: view, tasks: tasks, node: node, gate: gate,
@@ -83,7 +83,7 @@ func (f *Frontend) StartHub(ctx context.Context) error {
 	f.routes = &routeKeeper{cfg: f.cfg, log: f.log, view: f.view, hub: h, secured: f.node.Auth.Keyring != nil}
 	f.groups = &groupInfo{cfg: f.cfg, host: f.host, hub: h}
 	f.host.Transport().Handle(cluster.CallServing, f.onServing)
-	f.tasks.Go(f.routes.run)
+	f.tasks.Go(f.routes.keepRoutes)
 	if cfg.HoldClients {
 		f.tasks.Go(f.admitClients)
 	}
@@ -101,26 +101,29 @@ func (f *Frontend) StartIngress(context.Context) error {
 		return err
 	}
 	calls := &caller{cfg: f.cfg, host: f.host, hub: f.Hub, tasks: f.tasks}
-	backlog := &backlogMeter{hub: f.Hub, host: f.host, routes: f.Hub.NewRouteMeter(), settled: make(map[string]int64)}
+	backlog := &backlogMeter{
+		hub: f.Hub, host: f.host, routes: f.Hub.NewRouteMeter(), sentWhenClear: make(map[string]int64),
+	}
 	f.Server, err = ingress.New(f.cfg.SizeBuffers(ingress.Config{
 		Node: f.cfg.NodeID, Domain: f.Hub.Domain(), Version: f.node.Release, MinAck: minAck, Groups: uint32(f.cfg.Groups),
 		Voters: f.view.Voters, ReadIndex: f.view.ReadIndex, FeatureLevel: f.view.Level,
-		Cluster: f.groups.local, LeaderCluster: f.groups.fromLeader, RepliesWithoutLeader: f.routes.repliesWithoutLeader,
-		Resign: f.Transfers.resign, StepDown: f.Transfers.stepDown, AwaitSuccessor: calls.awaitSuccessor, Successors: calls,
+		Cluster: f.groups.describeLocal, LeaderCluster: f.groups.describeFromLeader,
+		RepliesWithoutLeader: f.routes.repliesWithoutLeader,
+		Resign:               f.Transfers.resign, StepDown: f.Transfers.stepDown, AwaitSuccessor: calls.awaitSuccessor, Successors: calls,
 		CollectWorkers: calls.collectWorkers, PassWorkers: calls.passWorkers, RelayGets: calls.relayGets,
 		AskReceived: calls.askReceived, PeerAPIStats: calls.peerAPIStats, PauseClient: calls.pauseClient,
 		CheckSubject: f.Hub.CheckSubscription, Subscribed: f.Hub.Subscribed, Imported: f.Hub.Imported,
-		BehindUplink: f.Hub.BehindUplink, Detached: f.detached, Receivers: receivers,
+		BehindUplink: f.Hub.BehindUplink, Detached: f.isDetached, Receivers: receivers,
 		Quotas: f.Quotas(), Backlog: backlog.measure, Open: f.node.Open, Full: f.node.DiskFull,
 		AgesTrusted: f.node.Clocks.AgesTrusted, Now: f.node.Clocks.Now,
 		ObserveTurn: f.node.ObserveTurn, ObservePublish: f.node.ObservePublish, Logger: f.log.Named("ingress"),
 	}, f.Hub.MaxPayload()), natsHub{f.Hub, f.cfg.NodeID, f.log}, f.view.Meta, func(group uint32) ingress.Store {
-		return rows{f.host.Group(group).Reader()}
+		return storeAdapter{f.host.Group(group).Reader()}
 	})
 	if err != nil {
 		return err
 	}
-	(&callHandler{host: f.host, hub: f.Hub, server: f.Server}).register()
+	(&callHandler{host: f.host, hub: f.Hub, server: f.Server}).handleCalls()
 	f.host.Transport().Handle(cluster.CallClusterInfo, f.groups.onClusterInfo)
 	f.Reports = f.serveReports()
 	f.tasks.Go(f.watchLinks)
@@ -136,8 +139,8 @@ func (f *Frontend) Reload() error {
 	return err
 }
 
-// settleTimeout bounds the replies to publishes that are in flight when the node stops.
-const settleTimeout = 2 * time.Second
+// drainTimeout bounds the wait for the publishes that are in flight when the node stops.
+const drainTimeout = 2 * time.Second
 
 // Drain waits for the publishes in flight. Requests that end from here on get "Server Shutdown".
 func (f *Frontend) Drain(ctx context.Context) {
@@ -145,12 +148,12 @@ func (f *Frontend) Drain(ctx context.Context) {
 		return
 	}
 	f.Server.Drain()
-	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	f.Server.Settle(ctx)
 }
 
-// Close stops ingress, and then the hub, so that the last replies can leave.
+// Close stops ingress before the hub, so that the last replies are still sent.
 func (f *Frontend) Close(ctx context.Context) {
 	if f.Server != nil {
 		f.Server.Close()
@@ -160,7 +163,7 @@ func (f *Frontend) Close(ctx context.Context) {
 	}
 }
 
-// stopHub tells the clients of a planned stop, and ends the hub. The node's own replies were sent before.
+// stopHub notifies the clients of a graceful shutdown and stops the hub. This node's own replies have been sent.
 func (f *Frontend) stopHub(ctx context.Context) {
 	if ctx.Err() == nil {
 		if routes, _ := f.Hub.RouteNames(); len(routes) > 0 {

@@ -30,14 +30,14 @@ type routeKeeper struct {
 // routesTick is how often the hub's peers are compared with gossip and the registry.
 const routesTick = 100 * time.Millisecond
 
-// run tells the hub which nodes to keep a route to, until ctx ends.
-func (k *routeKeeper) run(ctx context.Context) {
+// keepRoutes updates the hub's list of peers until ctx ends.
+func (k *routeKeeper) keepRoutes(ctx context.Context) {
 	if k.hub.RouteAddr() == "" {
 		return
 	}
 	var applied, failed map[string]string
 	task.Every(ctx, routesTick, func() bool {
-		peers := k.peers()
+		peers := k.routeAddrs()
 		if maps.Equal(peers, applied) && failed == nil {
 			return true
 		}
@@ -52,12 +52,12 @@ func (k *routeKeeper) run(ctx context.Context) {
 	})
 }
 
-// peers returns the route addresses of the other nodes by node id.
+// routeAddrs returns the route addresses of the other nodes by node id.
 //
 // Registered nodes count even if gossip reports them failed, so that routes return as soon as a partition
 // heals. Without a secret nothing proves that the server at a failed node's address is still that node, so
 // only gossip counts, if there is gossip.
-func (k *routeKeeper) peers() map[string]string {
+func (k *routeKeeper) routeAddrs() map[string]string {
 	peers := make(map[string]string)
 	if k.secured && k.view.Host.ClusterID() == "" {
 		return peers
@@ -84,6 +84,6 @@ func (k *routeKeeper) peers() map[string]string {
 // routes, the one with the lowest ID replies.
 func (k *routeKeeper) repliesWithoutLeader() bool {
 	routes, _ := k.hub.RouteNames() // without them, this node replies
-	peers := k.peers()
+	peers := k.routeAddrs()
 	return !slices.ContainsFunc(routes, func(name string) bool { return name < k.cfg.NodeID && peers[name] != "" })
 }

@@ -93,7 +93,7 @@ func (w *lossWindow) add(total uint64) bool {
 	return total-oldest >= unstableLosses
 }
 
-// watchLinks keeps n.linkUnstable current until ctx ends.
+// watchLinks keeps f.linkUnstable current until ctx ends.
 func (f *Frontend) watchLinks(ctx context.Context) {
 	var window lossWindow
 	task.Every(ctx, time.Second, func() bool {

@@ -98,7 +98,7 @@ func (t *Transfers) PreferredSuccessors(g *replication.Group) []string {
 	return ids
 }
 
-// TryTransfer gives a group to another node, to the best one if to is empty, if it can take it.
+// TryTransfer makes one attempt of Transfer, and only logs a failure.
 func (t *Transfers) TryTransfer(ctx context.Context, g *replication.Group, to string) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.TransferTimeout)
 	defer cancel()
@@ -107,22 +107,22 @@ func (t *Transfers) TryTransfer(ctx context.Context, g *replication.Group, to st
 	}
 }
 
-// TransferAll gives away every group that this node leads.
+// TransferAll transfers every group that this node leads.
 func (t *Transfers) TransferAll(ctx context.Context) {
-	handOver := func(g *replication.Group) {
+	transferIfLeading := func(g *replication.Group) {
 		if ctx.Err() == nil && g.Term() != nil && len(g.Status().Members) > 1 {
 			t.TryTransfer(ctx, g, "")
 		}
 	}
 	var wg sync.WaitGroup
 	for _, g := range t.host.Groups()[1:] {
-		wg.Go(func() { handOver(g) })
+		wg.Go(func() { transferIfLeading(g) })
 	}
 	wg.Wait()
-	handOver(t.host.Group(replication.Metadata)) // last: it knows where the others went
+	transferIfLeading(t.host.Group(replication.Metadata)) // last, because it records the other groups' new leaders
 }
 
-// resign gives the leadership of a group away.
+// resign implements ingress.Config.Resign. It transfers the group in the background.
 func (t *Transfers) resign(group uint32) {
 	t.tasks.Go(func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, cluster.TransferTimeout)
@@ -185,21 +185,20 @@ func (t *Transfers) onForwardedTransfer(ctx context.Context, _ string, group uin
 	return []byte(leader), err
 }
 
-// linkPatience is how long a leader may be without its hub link before it gives
-// leadership to a node whose link lives.
-const linkPatience = time.Second
+// linkDownLimit is how long a leader may be without its hub link or uplink before it transfers its groups.
+const linkDownLimit = time.Second
 
-// WatchLink gives leadership away while the hub link is down, that of group 0 too: its leader answers clients as well,
-// over the link. Nobody knows whose link lives, so any other voter will do, another one each time: one without a link
-// gives the group on at once.
+// WatchLink transfers this node's groups while its hub link is down. That includes the metadata group, whose leader also
+// replies to clients. The state of other nodes' links is unknown, so the target is a random voter. If its link is down
+// too, it transfers the group again.
 func (t *Transfers) WatchLink(ctx context.Context) {
-	task.Every(ctx, linkPatience/4, func() bool {
+	task.Every(ctx, linkDownLimit/4, func() bool {
 		since, down := t.gate.server.LinkDown()
-		if !down || time.Since(since) <= linkPatience {
+		if !down || time.Since(since) <= linkDownLimit {
 			return true
 		}
 		for _, g := range slices.Backward(t.host.Groups()) {
-			if to := t.anyOther(g); g.Term() != nil && to != "" {
+			if to := t.randomOtherVoter(g); g.Term() != nil && to != "" {
 				t.TryTransfer(ctx, g, to)
 			}
 		}
@@ -207,8 +206,8 @@ func (t *Transfers) WatchLink(ctx context.Context) {
 	})
 }
 
-// anyOther returns a voter of a group by chance, this node left out; "" if there is no other.
-func (t *Transfers) anyOther(g *replication.Group) string {
+// randomOtherVoter returns a random voter of a group other than this node, or "".
+func (t *Transfers) randomOtherVoter(g *replication.Group) string {
 	var others []string
 	for _, m := range g.Status().Members {
 		if m.Voter && m.Node != t.cfg.NodeID {

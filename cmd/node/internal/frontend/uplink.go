@@ -44,22 +44,23 @@ func describeDown(uplinks []hub.Uplink) []string {
 	return lines
 }
 
-// detached implements ingress.Config.Detached.
-func (f *Frontend) detached(account string) bool {
+// isDetached implements ingress.Config.Detached.
+func (f *Frontend) isDetached(account string) bool {
 	return slices.ContainsFunc(missingUplinks(f.Hub), func(u hub.Uplink) bool { return u.Account == account })
 }
 
-// startUplinkWatch makes waking and leadership follow the uplinks. A reload may enable one, but cannot add one.
+// startUplinkWatch starts the loops that wake workers and transfer groups when an uplink changes. A reload may enable an
+// uplink, but cannot add one.
 func (f *Frontend) startUplinkWatch() {
 	f.host.Transport().Handle(cluster.CallAttached, f.onAttached)
 	uplinked := slices.ContainsFunc(f.Hub.Accounts(), func(a hub.Account) bool { return f.Hub.HasUplink(a.Name) })
 	if uplinked && f.Hub.Domain() != "" {
 		f.tasks.Go(f.watchUplinks)
-		f.tasks.Go(f.Transfers.leadOnlyAttached)
+		f.tasks.Go(f.Transfers.transferWhileDetached)
 	}
 }
 
-// watchUplinks tells ingress of each new uplink, until ctx ends.
+// watchUplinks notifies ingress of each new uplink connection, until ctx ends.
 func (f *Frontend) watchUplinks(ctx context.Context) {
 	dialed := make(map[string]time.Time)
 	task.Every(ctx, uplinkTick, func() bool { //nolint:contextcheck // waking runs under each term's context
@@ -73,16 +74,17 @@ func (f *Frontend) watchUplinks(ctx context.Context) {
 	})
 }
 
-// onAttached answers CallAttached. A node that has not been given an uplink yet is not attached.
+// onAttached serves CallAttached. A node that has not been given an uplink yet is not attached.
 func (f *Frontend) onAttached(context.Context, string, uint32, []byte) ([]byte, error) {
 	return strconv.AppendBool(nil, DependsOnUplinks(f.Hub) && len(missingUplinks(f.Hub)) == 0), nil
 }
 
-// leadOnlyAttached transfers this node's groups while an uplink is down. They go only to an attached voter, so nothing
-// moves when the other servers are down altogether.
-func (t *Transfers) leadOnlyAttached(ctx context.Context) {
-	task.Every(ctx, linkPatience/4, func() bool {
-		if !slices.ContainsFunc(missingUplinks(t.hub), func(u hub.Uplink) bool { return time.Since(u.Since) > linkPatience }) {
+// transferWhileDetached transfers this node's groups while an uplink is down. They go only to an attached voter, so
+// nothing moves when the other servers are down altogether.
+func (t *Transfers) transferWhileDetached(ctx context.Context) {
+	task.Every(ctx, linkDownLimit/4, func() bool {
+		downTooLong := func(u hub.Uplink) bool { return time.Since(u.Since) > linkDownLimit }
+		if !slices.ContainsFunc(missingUplinks(t.hub), downTooLong) {
 			return true
 		}
 		for _, g := range slices.Backward(t.host.Groups()) {
