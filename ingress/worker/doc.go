@@ -1,0 +1,31 @@
+// Package worker runs a function for each job of a Holdfast job queue.
+//
+// [Run] is the loop of a service, and [RunOne] runs a single job for a test. Both are ordinary NATS clients. They need
+// permission for the consumer's info, pull and ack subjects only. A job's info shows the connection's nats.Name as its worker.
+//
+// # Outcomes
+//
+// The return values of the [Handler] decide what becomes of a job:
+//
+//	result, nil          The job is done. A queue with history keeps the result.
+//	any error, a panic   The job is retried after a growing delay, until it has used its attempts.
+//	Permanent(err)       The job becomes a dead letter at once.
+//	Snooze(d)            The job runs again after d, and this run uses no attempt.
+//
+// The outcome is sent until the server confirms it, also through a leader change. A job can still run more than once, for
+// example if its worker crashes, so a handler must be safe to repeat.
+//
+// # Leases and cancellation
+//
+// A worker pulls only as many jobs as it has free slots. It renews the lease of each running job every 5 s, or every third
+// of the consumer's ack_wait if that is less. The handler's context ends when it should stop, and [context.Cause] says why:
+// [ErrCancelled], [ErrLeaseLost], [ErrShutdown], or [context.DeadlineExceeded] for the job's Holdfast-Timeout.
+//
+// Leases do not expire during an outage of the cluster, so jobs continue while the server cannot be reached. A worker that
+// was cut off from a healthy cluster learns of a lost lease when it has reconnected.
+//
+// # Older servers
+//
+// Holdfast 0.2.0, and a queue without history, keep no results or progress. On 0.2.0 a snooze uses an attempt, and the
+// handler is not told of a cancellation.
+package worker

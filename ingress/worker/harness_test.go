@@ -1,0 +1,191 @@
+package worker_test
+
+import (
+	"context"
+	"os"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/ingress/worker"
+	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/process"
+)
+
+// patience ends a test that hangs.
+const patience = 2 * time.Minute
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func bounded(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+func receive[T any](t *testing.T, from <-chan T) T {
+	t.Helper()
+	select {
+	case v := <-from:
+		return v
+	case <-time.After(patience):
+		t.Fatal("nothing was received")
+		panic("unreachable")
+	}
+}
+
+func oneGroup(c *node.Config) { c.Groups = 1 }
+
+// startExampleQueue starts a node with a queue for the subjects emails.>.
+func startExampleQueue(name string) (nc *nats.Conn, stop func()) {
+	ctx, dir := context.Background(), must(os.MkdirTemp("", "worker"))
+	cluster := must(testenv.StartCluster(ctx, 1, dir, &testenv.Ports{}, oneGroup))
+	nc = must(nats.Connect(cluster.Nodes[0].URL()))
+	queue := must(must(jetstream.New(nc)).CreateStream(ctx, jetstream.StreamConfig{
+		Name: name, Subjects: []string{"emails.>"}, Retention: jetstream.WorkQueuePolicy,
+		Metadata: map[string]string{"holdfast.jobs": "true"},
+	}))
+	must(queue.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "workers"}))
+	return nc, func() {
+		nc.Close()
+		_ = cluster.Stop(ctx)
+		_ = os.RemoveAll(dir)
+	}
+}
+
+// A queue is the job queue Q with its dead-letter stream, and a connection to it.
+type queue struct {
+	t  *testing.T
+	nc *nats.Conn
+	js jetstream.JetStream
+}
+
+func connect(t *testing.T, url string) *nats.Conn {
+	t.Helper()
+	nc, err := nats.Connect(url, nats.MaxReconnects(-1), nats.ReconnectWait(20*time.Millisecond), nats.Timeout(patience))
+	check(t, err)
+	t.Cleanup(nc.Close)
+	return nc
+}
+
+func startQueue(t *testing.T, consumer jetstream.ConsumerConfig) *queue {
+	t.Helper()
+	return addQueue(t, testenv.Start(t, oneGroup).URL(), consumer)
+}
+
+func addQueue(t *testing.T, url string, consumer jetstream.ConsumerConfig) *queue {
+	t.Helper()
+	nc := connect(t, url)
+	q := &queue{t, nc, must(jetstream.New(nc))}
+	consumer.Durable, consumer.Metadata = "workers", map[string]string{"holdfast.retry_base": "0s"}
+	for _, cfg := range []jetstream.StreamConfig{
+		{Name: "Q", Subjects: []string{"q.>"}, Retention: jetstream.WorkQueuePolicy, Metadata: map[string]string{
+			"holdfast.jobs": "true", "holdfast.dead_letter": "Q_DEAD",
+		}},
+		{Name: "Q_DEAD", Discard: jetstream.DiscardNew, Metadata: map[string]string{"holdfast.dead_letter_for": "Q"}},
+	} {
+		q.until(func(ctx context.Context) error { _, err := q.js.CreateStream(ctx, cfg); return err })
+	}
+	q.until(func(ctx context.Context) error { _, err := q.js.CreateConsumer(ctx, "Q", consumer); return err })
+	return q
+}
+
+// until repeats a request, which a leader change can lose, until it succeeds.
+func (q *queue) until(try func(context.Context) error) {
+	q.t.Helper()
+	all := bounded(q.t)
+	check(q.t, process.Until(all, func() error {
+		ctx, cancel := context.WithTimeout(all, 5*time.Second)
+		defer cancel()
+		return try(ctx)
+	}))
+}
+
+// publish takes headers as names and values.
+func (q *queue) publish(data string, headers ...string) {
+	q.t.Helper()
+	m := &nats.Msg{Subject: "q.run", Data: []byte(data), Header: nats.Header{jetstream.MsgIDHeader: {data}}}
+	for i := 0; i < len(headers); i += 2 {
+		m.Header.Set(headers[i], headers[i+1])
+	}
+	q.until(func(ctx context.Context) error { _, err := q.js.PublishMsg(ctx, m); return err })
+}
+
+func (q *queue) stream(name string) (info *jetstream.StreamInfo) {
+	q.t.Helper()
+	q.until(func(ctx context.Context) error {
+		s, err := q.js.Stream(ctx, name)
+		if err == nil {
+			info = s.CachedInfo()
+		}
+		return err
+	})
+	return info
+}
+
+func (q *queue) consumer() (info *jetstream.ConsumerInfo) {
+	q.t.Helper()
+	q.until(func(ctx context.Context) error {
+		c, err := q.js.Consumer(ctx, "Q", "workers")
+		if err == nil {
+			info = c.CachedInfo()
+		}
+		return err
+	})
+	return info
+}
+
+func (q *queue) await(what string, condition func() bool) {
+	q.t.Helper()
+	ctx := bounded(q.t)
+	for !condition() {
+		select {
+		case <-time.After(10 * time.Millisecond):
+		case <-ctx.Done():
+			q.t.Fatalf("waiting until %s", what)
+		}
+	}
+}
+
+func (q *queue) awaitStored(name string, n uint64) {
+	q.t.Helper()
+	q.await(name+" has the expected number of messages", func() bool { return q.stream(name).State.Msgs == n })
+}
+
+func (q *queue) runOne(handle worker.Handler) error {
+	return worker.RunOne(bounded(q.t), q.nc, worker.Config{Queue: "Q", OnError: func(err error) { q.t.Log(err) }}, handle)
+}
+
+// A running worker is stopped at the end of its test.
+type running struct {
+	stop func()
+	wait func() error
+}
+
+func start(t *testing.T, nc *nats.Conn, cfg worker.Config, handle worker.Handler) running {
+	if cfg.Queue = "Q"; cfg.OnError == nil {
+		cfg.OnError = func(err error) { t.Log(err) }
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan error, 1)
+	go func() { done <- worker.Run(ctx, nc, cfg, handle) }()
+	r := running{cancel, sync.OnceValue(func() error { return <-done })}
+	t.Cleanup(func() { _ = r.wait() })
+	return r
+}

@@ -1,0 +1,130 @@
+package worker
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// The causes with which the context of a [Handler] ends; see [context.Cause].
+var (
+	// ErrCancelled means that the job was cancelled or removed. Its key stays held until the handler returns.
+	ErrCancelled = errors.New("the job was cancelled")
+	// ErrLeaseLost means that the job may already be running elsewhere.
+	ErrLeaseLost = errors.New("the job's lease was lost")
+	// ErrShutdown means that the grace period is over. If the handler returns an error, the job goes to another worker
+	// without using an attempt.
+	ErrShutdown = errors.New("the worker is shutting down")
+)
+
+// A Job is one attempt at a job. A test can pass its own Job to a handler.
+type Job struct {
+	// Seq is the job's sequence in its queue.
+	Seq uint64
+	// ID is the header Holdfast-Id, if the job has one.
+	ID string
+	// Subject, Header and Data are the message that was published.
+	Subject string
+	Header  nats.Header
+	Data    []byte
+	// Attempt counts from 1. Snoozed runs do not count.
+	Attempt int
+	// Trace holds the W3C headers traceparent, tracestate and baggage that the job has, under these lower-case names.
+	// OpenTelemetry reads it as a propagation.MapCarrier.
+	Trace map[string]string
+
+	mu       sync.Mutex
+	progress string
+	reported bool          // by this attempt
+	changed  chan struct{} // wakes the renewal of the lease
+}
+
+func newJob(m *nats.Msg, delivery *jsapi.AckReply) *Job {
+	j := &Job{
+		Seq: delivery.StreamSeq, ID: header(m, jsapi.HdrJobID), Subject: m.Subject, Header: m.Header, Data: m.Data,
+		Attempt: int(delivery.Delivered), Trace: map[string]string{},
+		progress: header(m, jsapi.HdrJobProgress), changed: make(chan struct{}, 1),
+	}
+	for _, name := range []string{jsapi.HdrTraceParent, "tracestate", "baggage"} {
+		if value := header(m, name); value != "" {
+			j.Trace[name] = value
+		}
+	}
+	return j
+}
+
+// header returns the value of a header whose name may have any case.
+func header(m *nats.Msg, name string) string {
+	for key, values := range m.Header {
+		if strings.EqualFold(key, name) && len(values) > 0 {
+			return values[0]
+		}
+	}
+	return ""
+}
+
+// Progress returns the text last given to [Job.SetProgress], by this run of the job or an earlier one.
+func (j *Job) Progress() string {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.progress
+}
+
+// SetProgress reports how far the job is, in one line of up to 512 bytes. On a queue with history, the job's info shows
+// the text and later runs can resume from it.
+//
+// It does not block, and is safe for concurrent use. The latest text is sent in the background and with the job's outcome.
+// After a crash, the next run may therefore see an earlier one.
+func (j *Job) SetProgress(text string) error {
+	switch {
+	case len(text) > jsapi.MaxJobProgress:
+		return fmt.Errorf("the progress has %d bytes; the limit is %d", len(text), jsapi.MaxJobProgress)
+	case strings.ContainsFunc(text, func(r rune) bool { return r != '\t' && unicode.IsControl(r) }):
+		return fmt.Errorf("the progress %q has a line break or another control character", text)
+	}
+	j.mu.Lock()
+	j.progress, j.reported = text, true
+	j.mu.Unlock()
+	select {
+	case j.changed <- struct{}{}:
+	default:
+	}
+	return nil
+}
+
+// addProgress adds the progress that this run has set to the header of a reply.
+func (j *Job) addProgress(h nats.Header) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.reported {
+		h.Set(jsapi.HdrJobProgress, j.progress)
+	}
+}
+
+type permanentError struct{ error }
+
+func (e permanentError) Unwrap() error { return e.error }
+
+// Permanent marks an error that no retry can fix. When a handler returns it, also wrapped, the job becomes a dead letter.
+// Permanent(nil) is nil.
+func Permanent(err error) error {
+	if err == nil {
+		return nil
+	}
+	return permanentError{err}
+}
+
+type snoozeError struct{ delay time.Duration }
+
+func (e snoozeError) Error() string { return "snoozed for " + e.delay.String() }
+
+// Snooze returns the error with which a handler has its job run again after a delay, without using an attempt. The delay
+// is limited to between zero and 366 days. [errors.Is] matches two snoozes of the same delay.
+func Snooze(delay time.Duration) error { return snoozeError{min(max(delay, 0), jsapi.MaxJobDelay)} }

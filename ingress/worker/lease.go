@@ -1,0 +1,150 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+const (
+	// maxRenewEvery is the longest time between two renewals, and so until a cancellation is noticed.
+	maxRenewEvery = 5 * time.Second
+	// firstRenewal comes early, because it tells the server which worker has the job.
+	firstRenewal = time.Second
+	// minRenewEvery bounds the rate of progress reports.
+	minRenewEvery = 100 * time.Millisecond
+)
+
+// A lease is one delivery, from its arrival until the server has confirmed its outcome.
+type lease struct {
+	w        *worker
+	job      *Job
+	subject  string    // for replies
+	deadline time.Time // zero without Holdfast-Timeout
+	lost     atomic.Bool
+	err      error // the handler's, once run has returned
+}
+
+func (w *worker) newLease(m *nats.Msg, delivery *jsapi.AckReply) *lease {
+	l := &lease{w: w, job: newJob(m, delivery), subject: m.Reply}
+	if timeout, err := jsapi.ParseDuration(header(m, jsapi.HdrJobTimeout)); err == nil && timeout > 0 {
+		l.deadline = time.Now().Add(timeout)
+	}
+	return l
+}
+
+// run runs the job and sends its outcome. It returns an error if the job failed, or its outcome was not confirmed.
+func (l *lease) run(jobs context.Context) error {
+	ctx, cancel := context.WithCancelCause(jobs)
+	defer cancel(nil)
+
+	// Renewals continue until the outcome is confirmed. They hold a cancelled job's key, and cover a slow ack.
+	var renewing sync.WaitGroup
+	defer renewing.Wait()
+	held, release := context.WithCancel(context.WithoutCancel(jobs))
+	defer release()
+	renewing.Go(func() { l.renew(held, cancel) })
+
+	if !l.deadline.IsZero() {
+		var stop context.CancelFunc
+		ctx, stop = context.WithDeadline(ctx, l.deadline)
+		defer stop()
+	}
+	var result []byte
+	if l.err = context.Cause(ctx); l.err == nil {
+		result, l.err = l.call(ctx)
+	}
+	cause := context.Cause(ctx)
+	snooze, snoozed := errors.AsType[snoozeError](l.err)
+	switch {
+	case l.err == nil:
+		return l.ack(jobs, result)
+	case errors.Is(cause, ErrLeaseLost):
+		return fmt.Errorf("%w: %w", cause, l.err)
+	case errors.Is(cause, context.DeadlineExceeded): // the server ends the lease, with the reason "timeout"
+		return fmt.Errorf("the job exceeded its %s: %w", jsapi.HdrJobTimeout, l.err)
+	case snoozed, errors.Is(cause, ErrShutdown):
+		return l.snooze(jobs, snooze.delay)
+	case errors.Is(cause, ErrCancelled):
+		return l.fail(jobs, l.err)
+	}
+	if err := l.fail(jobs, l.err); err != nil {
+		return fmt.Errorf("%w; the job had failed: %w", err, l.err)
+	}
+	return l.err
+}
+
+// call turns a panic of the handler into an error.
+func (l *lease) call(ctx context.Context) (result []byte, err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			err = fmt.Errorf("panic: %v\n%s", r, debug.Stack())
+		}
+	}()
+	return l.w.handle(ctx, l.job)
+}
+
+// renew extends the lease and reports progress until ctx ends. It calls stop if the handler should return.
+func (l *lease) renew(ctx context.Context, stop context.CancelCauseFunc) {
+	for sent, limit := time.Now(), firstRenewal; ; limit = maxRenewEvery {
+		every := min(l.w.consumer.Load().AckWait/3, limit)
+		select {
+		case <-time.After(time.Until(sent.Add(every))):
+		case <-l.job.changed:
+			sleep(ctx, time.Until(sent.Add(min(every, minRenewEvery))))
+		case <-ctx.Done():
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		sent = time.Now()
+		reply, err := l.request(ctx, l.message(jsapi.ReplyProgress), every)
+		switch {
+		case err != nil: // the next leader restarts the lease
+		case reply == jsapi.ReplyErrCancelled:
+			stop(ErrCancelled)
+		case reply == jsapi.ReplyErrLeaseLost:
+			l.lost.Store(true)
+			l.w.recheckConsumer()
+			if l.deadline.IsZero() || time.Until(l.deadline) > minRenewEvery { // the server's timeout starts a little earlier
+				stop(ErrLeaseLost)
+			}
+			return
+		}
+	}
+}
+
+// message returns a reply to the job.
+func (l *lease) message(body string) *nats.Msg {
+	m := &nats.Msg{Subject: l.subject, Header: nats.Header{}, Data: []byte(body)}
+	if name := l.w.nc.Opts.Name; name != "" {
+		m.Header.Set(jsapi.HdrJobWorker, name)
+	}
+	l.job.addProgress(m.Header)
+	return m
+}
+
+// request sends one reply to the job, and returns the body of the server's answer.
+func (l *lease) request(ctx context.Context, m *nats.Msg, timeout time.Duration) (string, error) {
+	bounded, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	answer, err := l.w.nc.RequestMsgWithContext(bounded, m)
+	if err == nil && answer.Header.Get("Status") != "" {
+		err = fmt.Errorf("the server replied %s %s", answer.Header.Get("Status"), answer.Header.Get("Description"))
+	}
+	if err != nil {
+		if ctx.Err() == nil {
+			l.w.recheckConsumer()
+		}
+		return "", err
+	}
+	return string(answer.Data), nil
+}

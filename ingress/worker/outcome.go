@@ -1,0 +1,102 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+const (
+	// confirmTimeout is how long an outcome waits for its confirmation before it is sent again.
+	confirmTimeout = 2 * time.Second
+	// lastTries is how long an outcome is still sent after the grace period, or once the lease is lost.
+	lastTries = 5 * time.Second
+)
+
+// Holdfast 0.2.0 confirms a reply that it does not know, without any effect, and no answer tells it from a later release.
+// A result or a snooze is therefore followed by a reply that every release knows. It changes nothing if the first one worked.
+
+func (l *lease) ack(jobs context.Context, result []byte) error {
+	if len(result) > jsapi.MaxJobResult {
+		l.w.OnError(fmt.Errorf("job %d: its result of %d bytes was cut to %d", l.job.Seq, len(result), jsapi.MaxJobResult))
+		result = result[:jsapi.MaxJobResult]
+	}
+	if len(result) > 0 {
+		reply, err := l.confirm(jobs, l.message(jsapi.ReplyAck+" "+string(result)))
+		switch {
+		case errors.Is(err, nats.ErrMaxPayload), reply == jsapi.ReplyErrTooLarge:
+			l.w.OnError(fmt.Errorf("job %d: its result of %d bytes is too large for the server", l.job.Seq, len(result)))
+		case err != nil:
+			return err
+		}
+	}
+	reply, err := l.confirm(jobs, l.message(jsapi.ReplyAck))
+	if reply == jsapi.ReplyErrLeaseLost {
+		return fmt.Errorf("the job finished too late: %w", ErrLeaseLost)
+	}
+	return rejection(reply, err)
+}
+
+func (l *lease) snooze(jobs context.Context, delay time.Duration) error {
+	if _, err := l.confirm(jobs, l.message(jsapi.ReplySnooze+" "+delay.String())); err != nil {
+		return err
+	}
+	return rejection(l.confirm(jobs, l.message(jsapi.ReplyNak+" "+delay.String())))
+}
+
+func (l *lease) fail(jobs context.Context, failure error) error {
+	text := failure.Error()
+	text = strings.TrimSpace(strings.ToValidUTF8(text[:min(len(text), jsapi.MaxJobErrorText)], ""))
+	m := l.message(jsapi.ReplyNak + " " + text)
+	if _, permanent := errors.AsType[permanentError](failure); permanent {
+		m = l.message(jsapi.ReplyTerm + " " + text)
+	} else if isDelay(text) {
+		// Only here, because a header loses line breaks, and is ignored without history.
+		m = l.message(jsapi.ReplyNak)
+		m.Header.Set(jsapi.HdrJobError, text)
+	}
+	return rejection(l.confirm(jobs, m))
+}
+
+// isDelay reports whether the server might read the text of a nak as its delay.
+func isDelay(text string) bool {
+	_, err := jsapi.ParseDuration(text)
+	return err == nil || jsapi.ParseAck([]byte(jsapi.ReplyNak+" "+text)).HasDelay
+}
+
+// rejection turns the results of confirm into an error. A lost lease is none: an earlier try may have ended it.
+func rejection(reply string, err error) error {
+	if err == nil && reply != "" && reply != jsapi.ReplyErrLeaseLost {
+		return fmt.Errorf("the server rejected the outcome with %q", reply)
+	}
+	return err
+}
+
+// confirm sends an outcome until the server answers. It gives up only lastTries after the end of jobs or of the lease.
+func (l *lease) confirm(jobs context.Context, m *nats.Msg) (string, error) {
+	ctx := context.WithoutCancel(jobs)
+	var giveUp time.Time
+	for {
+		if giveUp.IsZero() && (jobs.Err() != nil || l.lost.Load()) {
+			giveUp = time.Now().Add(lastTries)
+		}
+		// While nats.go reconnects, it would buffer every try.
+		reply, err := "", nats.ErrConnectionReconnecting
+		if !l.w.nc.IsReconnecting() {
+			reply, err = l.request(ctx, m, confirmTimeout)
+		}
+		if err == nil {
+			return reply, nil
+		}
+		if isClosed(err) || errors.Is(err, nats.ErrMaxPayload) || !giveUp.IsZero() && time.Now().After(giveUp) {
+			return "", fmt.Errorf("the outcome was not confirmed, so the job may run again: %w", err)
+		}
+		sleep(ctx, retryPause)
+	}
+}
