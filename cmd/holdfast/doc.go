@@ -16,6 +16,7 @@
 //	queue purge      remove all jobs, or all dead letters
 //	queue release    free the keys that removed jobs still hold
 //	queue rm         delete a queue and its dead-letter stream
+//	work             run a program for each job of a queue
 //	import           copy streams and their consumers from a JetStream server
 //	demo             three nodes, clients, kill -9, and a count of what was lost
 //	cluster local    three nodes on this machine, until a signal

@@ -60,7 +60,7 @@ func (c *Client) connect(ctx context.Context, onError func(error)) error {
 	dial := func(url string) (err error) {
 		c.url = url
 		c.Conn, err = c.Flags.Access.Connect(&Dial{
-			URL: url, Name: c.name, Timeout: c.Flags.Timeout, Prefix: "--", OnError: onError,
+			URL: url, Name: c.name, Timeout: c.Flags.Timeout, Prefix: "--", OnError: onError, Options: c.Flags.Options,
 			IfDown: "give the node's address, as in its --bind or --listen, with --server or NATS_URL. " +
 				`If no node is running, start one with "holdfast serve"`,
 		})

@@ -30,6 +30,8 @@ type Dial struct {
 	Prefix, IfDown string
 	// OnError is told of errors that the server reports on its own, such as a permissions violation.
 	OnError func(error)
+	// Options are applied last.
+	Options []nats.Option
 }
 
 // Connect opens a connection. Its errors hold no password, and wrap nats.ErrNoServers if nothing listens.
@@ -57,7 +59,7 @@ func (f *Flags) Connect(d *Dial) (*nats.Conn, error) {
 	if f.TLSFirst {
 		options = append(options, nats.TLSHandshakeFirst())
 	}
-	nc, err := nats.Connect(d.URL, options...)
+	nc, err := nats.Connect(d.URL, append(options, d.Options...)...)
 	if err == nil {
 		return nc, nil
 	}

@@ -1,6 +1,10 @@
 package natsclient
 
-import "time"
+import (
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
 
 // Flags are the credentials, TLS settings and domain of one connection. The variables are those of the nats CLI.
 type Flags struct {
@@ -22,4 +26,7 @@ type ClientFlags struct {
 	Access  Flags         `embed:"" group:"Connection"`
 	Timeout time.Duration `default:"10s" help:"How long to wait for the connection and for each reply." group:"Connection"`
 	JSON    bool          `name:"json" help:"Print the result as JSON."`
+
+	// Options are added by the command, and are no flag.
+	Options []nats.Option `kong:"-"`
 }

@@ -1,0 +1,9 @@
+// Package work implements "holdfast work", which runs one process for each job of a queue. Package ingress/worker pulls
+// the jobs and keeps their leases; this package is its handler.
+//
+// Each process leads a process group. The group is stopped when the job is cancelled, times out, loses its lease or outlasts
+// the grace period, and the exit code then does not count: a script that exits with 0 on SIGTERM has not finished its job.
+//
+// Output is read as it is written, and only the part that is reported is kept. The processes' standard error is passed on
+// unchanged. The command's own lines go to standard error too, with users' text escaped.
+package work

@@ -1,0 +1,113 @@
+package work
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/worker"
+)
+
+// exitPermanent is the exit code of a failure that no retry can fix: EX_DATAERR of sysexits.h.
+const exitPermanent = 65
+
+// A runner turns jobs into processes, and their ends into outcomes.
+type runner struct {
+	argv   []string
+	stderr io.Writer
+	fail   context.CancelCauseFunc // takes a fatalError
+	abort  chan struct{}           // closed when the grace period is cut short
+}
+
+// loggedError is the error of a job whose end is in the log already.
+type loggedError struct{ error }
+
+func (e loggedError) Unwrap() error { return e.error }
+
+func (r *runner) log(format string, args ...any) { natsclient.Line(r.stderr, format, args...) }
+
+func (r *runner) logError(err error) {
+	if _, logged := errors.AsType[loggedError](err); !logged {
+		r.log("Warning: %s", err.Error())
+	}
+}
+
+// handle is the worker.Handler.
+func (r *runner) handle(ctx context.Context, job *worker.Job) ([]byte, error) {
+	began := time.Now()
+	out := &output{job: job, warn: func(text string) { r.log("Warning: job %d: %s", job.Seq, text) }}
+	summary, err := r.run(ctx, job, out)
+	r.log("Job %d on %s, attempt %d, %s: %s", job.Seq, job.Subject, job.Attempt,
+		time.Since(began).Round(time.Millisecond), summary)
+	if err != nil {
+		return nil, loggedError{err}
+	}
+	return out.result, nil
+}
+
+// run runs the process of a job. It returns the outcome as a text for the log, and as the handler's error.
+func (r *runner) run(ctx context.Context, job *worker.Job, out *output) (summary string, err error) {
+	p, err := startProcess(r.argv, environment(job), job.Data, []func(io.Reader){
+		out.readResult,
+		func(stderr io.Reader) { out.readError(io.TeeReader(stderr, r.stderr)) },
+		out.readControl,
+	})
+	if errors.Is(err, syscall.E2BIG) { // the job's headers are to blame
+		return "failed: " + err.Error(), err
+	} else if err != nil { // every job would fail, and use up its attempts
+		r.fail(fatalError{fmt.Errorf("cannot run %q: %w; a script needs a first line such as #!/bin/sh", r.argv[0], err)})
+		return "returned to the queue", worker.Snooze(0)
+	}
+	var stopped error
+	select {
+	case <-p.exited:
+		p.awaitOutput()
+	case <-ctx.Done():
+		stopped = context.Cause(ctx)
+	case <-r.abort:
+		stopped = worker.ErrShutdown
+	}
+	p.stop()
+
+	switch {
+	case errors.Is(stopped, worker.ErrShutdown):
+		return "stopped, and returned to the queue", worker.Snooze(0)
+	case errors.Is(stopped, context.DeadlineExceeded):
+		return "stopped: the job exceeded its " + jsapi.HdrJobTimeout, stopped
+	case stopped != nil:
+		return "stopped: " + stopped.Error(), stopped
+	case p.err != nil:
+		err = errors.New(cmp.Or(out.errorText(), p.err.Error()))
+		if p.cmd.ProcessState.ExitCode() == exitPermanent {
+			return "failed permanently: " + p.err.Error(), worker.Permanent(err)
+		}
+		return "failed: " + p.err.Error(), err
+	case out.badLine != nil: // it may have been meant as a snooze, so the job is not done
+		return "failed: " + out.badLine.Error(), out.badLine
+	case out.snooze != nil:
+		return out.snooze.Error(), out.snooze
+	}
+	return "done", nil
+}
+
+// environment returns the variables of a job's process. Those that the job lacks are empty, and never inherited.
+func environment(job *worker.Job) []string {
+	env := os.Environ()
+	for _, variable := range []string{
+		"JOB_SEQ=" + strconv.FormatUint(job.Seq, 10), "JOB_ID=" + job.ID, "JOB_SUBJECT=" + job.Subject,
+		"JOB_ATTEMPT=" + strconv.Itoa(job.Attempt), "JOB_PROGRESS=" + job.Progress(),
+		"TRACEPARENT=" + job.Trace[jsapi.HdrTraceParent],
+	} {
+		env = append(env, strings.ReplaceAll(variable, "\x00", "\uFFFD"))
+	}
+	return env
+}

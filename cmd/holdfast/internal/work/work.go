@@ -1,0 +1,125 @@
+package work
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/ingress/worker"
+)
+
+const (
+	// pingEvery makes the worker leave a host that has vanished within half the default ack_wait.
+	pingEvery     = 5 * time.Second
+	reconnectWait = 250 * time.Millisecond
+)
+
+// Validate is called by the parser.
+func (c *Command) Validate() error {
+	if c.Queue == "" {
+		return errors.New("name a queue, as in: holdfast work EMAILS -- ./send-email")
+	}
+	if len(c.Command) == 0 {
+		return fmt.Errorf("name the program to run for each job, as in: holdfast work %s -- ./my-script",
+			natsclient.Printable(c.Queue))
+	}
+	if c.Concurrency < 1 {
+		return fmt.Errorf("--concurrency is %d; give at least 1", c.Concurrency)
+	}
+	if c.Grace < 0 {
+		return fmt.Errorf("--grace is %s; give 0s or more", c.Grace)
+	}
+	if _, err := exec.LookPath(c.Command[0]); err != nil {
+		return fmt.Errorf("cannot run %q: %w; give the path of an executable file, or use sh -c for a shell command",
+			c.Command[0], cmp.Or(errors.Unwrap(err), err))
+	}
+	if err := nats.CustomInboxPrefix(c.InboxPrefix)(&nats.Options{}); err != nil {
+		return fmt.Errorf("--inbox-prefix: %q is not a subject without wildcards", c.InboxPrefix)
+	}
+	return cmp.Or(natsclient.CheckName("queue", c.Queue), natsclient.CheckName("--consumer", c.Consumer), c.Access.Check("--"))
+}
+
+// Run works until a signal, or until the queue, the connection or the program is unusable.
+func (c *Command) Run(p *natsclient.Process) error {
+	host, _ := os.Hostname() // only for the name that job info shows
+	flags := &natsclient.ClientFlags{Server: c.Server, Access: c.Access, Timeout: c.Timeout, Options: []nats.Option{
+		nats.MaxReconnects(-1), nats.ReconnectWait(reconnectWait), nats.PingInterval(pingEvery),
+		nats.CustomInboxPrefix(c.InboxPrefix), nats.NoCallbacksAfterClientClose(),
+	}}
+	name := fmt.Sprintf("holdfast work %s:%d", host, os.Getpid())
+	return p.Run(name, flags, func(untilSignal context.Context, client *natsclient.Client) error {
+		ctx, fail := context.WithCancelCause(untilSignal)
+		defer fail(nil)
+		r := &runner{argv: c.Command, stderr: &lockedWriter{w: p.Stderr}, fail: fail, abort: make(chan struct{})}
+		r.watchConnection(client.Conn)
+
+		var watching sync.WaitGroup
+		defer watching.Wait()
+		done := make(chan struct{})
+		defer close(done)
+		watching.Go(func() { c.watchSignals(ctx, r, p.Signals, done) })
+
+		r.log("Waiting for jobs of %s. Ctrl-C stops.", c.Queue)
+		err := worker.Run(ctx, client.Conn, worker.Config{
+			Queue: c.Queue, Consumer: c.Consumer, Domain: c.Access.Domain, Concurrency: c.Concurrency,
+			Grace: cmp.Or(c.Grace, -1), OnError: r.logError,
+		}, r.handle)
+		if fatal, ok := errors.AsType[fatalError](context.Cause(ctx)); ok {
+			return fatal
+		}
+		return err
+	})
+}
+
+// watchSignals announces the shutdown that the end of ctx begins, and ends the grace period at the next signal.
+func (c *Command) watchSignals(ctx context.Context, r *runner, signals <-chan os.Signal, done <-chan struct{}) {
+	select {
+	case <-ctx.Done():
+	case <-done:
+		return
+	}
+	r.log("Stopping. Running jobs have %s to finish; another signal stops them now.", c.Grace)
+	select {
+	case <-signals:
+		close(r.abort)
+	case <-done:
+	}
+}
+
+// fatalError shuts the worker down, and is the command's error.
+type fatalError struct{ error }
+
+// watchConnection logs outages, and shuts the worker down if it lacks a permission.
+func (r *runner) watchConnection(nc *nats.Conn) {
+	nc.SetDisconnectErrHandler(func(*nats.Conn, error) { r.log("Disconnected. Running jobs continue.") })
+	nc.SetReconnectHandler(func(nc *nats.Conn) { r.log("Reconnected to %s.", nc.ConnectedAddr()) })
+	nc.SetErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
+		if errors.Is(err, nats.ErrPermissionViolation) {
+			r.fail(fatalError{fmt.Errorf("%w; check the user's permissions and --inbox-prefix", err)})
+		} else {
+			r.logError(err)
+		}
+	})
+}
+
+// lockedWriter lets concurrent jobs share a writer. It ignores errors, so that a job never depends on the log.
+type lockedWriter struct {
+	mu sync.Mutex
+	w  io.Writer
+}
+
+func (l *lockedWriter) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_, _ = l.w.Write(p)
+	return len(p), nil
+}

@@ -1,0 +1,252 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	testprocess "github.com/holdfast-mq/holdfast/testenv/process"
+)
+
+// workTest is a node with the queue Q, whose retries are immediate.
+type workTest struct {
+	queueTest
+	js jetstream.JetStream
+}
+
+func startWorkTest(t *testing.T, queueFlags string) workTest {
+	t.Helper()
+	return addWorkQueue(startQueueTest(t, ""), queueFlags)
+}
+
+func addWorkQueue(q queueTest, queueFlags string) workTest {
+	t := q.t
+	t.Helper()
+	w := workTest{queueTest: q}
+	w.want(shell.ExitOK, "add Q --retry-base 0 "+queueFlags)
+	nc, err := nats.Connect(w.url)
+	w.must(err)
+	t.Cleanup(nc.Close)
+	w.js, err = jetstream.New(nc)
+	w.must(err)
+	return w
+}
+
+func (w workTest) until(try func(ctx context.Context) error) {
+	w.t.Helper()
+	ctx, cancel := context.WithTimeout(w.t.Context(), 2*time.Minute)
+	defer cancel()
+	w.must(testprocess.Until(ctx, func() error { return try(ctx) }))
+}
+
+func (w workTest) publish(payload string, header nats.Header) {
+	w.t.Helper()
+	w.until(func(ctx context.Context) error {
+		_, err := w.js.PublishMsg(ctx, &nats.Msg{Subject: "q.run", Header: header, Data: []byte(payload)})
+		return err
+	})
+}
+
+func (w workTest) awaitStored(stream string, want uint64) {
+	w.t.Helper()
+	w.until(func(ctx context.Context) error {
+		s, err := w.js.Stream(ctx, stream)
+		if err == nil && s.CachedInfo().State.Msgs != want {
+			err = fmt.Errorf("%s holds %d messages, want %d", stream, s.CachedInfo().State.Msgs, want)
+		}
+		return err
+	})
+}
+
+// workProcess is a running "holdfast work".
+type workProcess struct {
+	test    workTest
+	signals chan os.Signal
+	wait    func() int
+
+	mu     sync.Mutex
+	stderr bytes.Buffer
+}
+
+func (p *workProcess) Write(b []byte) (int, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.stderr.Write(b)
+}
+
+func (p *workProcess) log() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.stderr.String()
+}
+
+// work runs a shell script for each job.
+func (w workTest) work(flags, script string, scriptArgs ...string) *workProcess {
+	p := &workProcess{test: w, signals: make(chan os.Signal, 4)}
+	args := append(strings.Fields("work Q --server "+w.url+" "+flags), "--", "sh", "-c", script)
+	args = append(args, scriptArgs...)
+	code := make(chan int, 1)
+	go func() {
+		code <- run(&shell.Env{Context: w.t.Context(), Signals: p.signals, Stdout: p, Stderr: p, Args: args})
+	}()
+	p.wait = sync.OnceValue(func() int { return <-code })
+	w.t.Cleanup(func() {
+		p.signals <- syscall.SIGTERM
+		if p.wait(); w.t.Failed() {
+			w.t.Logf("the worker printed:\n%.5000s", p.log())
+		}
+	})
+	return p
+}
+
+func (p *workProcess) awaitLog(text string, count int) {
+	p.test.t.Helper()
+	p.test.until(func(context.Context) error {
+		if n := strings.Count(p.log(), text); n < count {
+			return fmt.Errorf("the log has %q %d times, want %d", text, n, count)
+		}
+		return nil
+	})
+}
+
+func (p *workProcess) stop() {
+	p.test.t.Helper()
+	p.signals <- syscall.SIGTERM
+	if code := p.wait(); code != shell.ExitOK {
+		p.test.t.Fatalf("exit code %d after SIGTERM", code)
+	}
+}
+
+func TestWorkTurnsExitCodesIntoOutcomes(t *testing.T) {
+	t.Parallel()
+	w := startWorkTest(t, "")
+	w.publish("flaky", nats.Header{"traceparent": {"00-1-2-01"}})
+	w.publish("malformed", nil)
+	w.publish("typo", nil)
+	w.publish("verbose", nil)
+	w.publish("untidy", nil)
+	w.publish("unread\n"+strings.Repeat("x", 500_000), nil)
+	p := w.work("--concurrency 3", `
+		read -r job
+		echo "<$job $JOB_SEQ $JOB_SUBJECT $JOB_ATTEMPT $TRACEPARENT>" >&2
+		case $job.$JOB_ATTEMPT in
+		flaky.1) exit 1 ;;
+		flaky.2) kill -9 $$ ;;
+		malformed.*) yes | head -n 3000 >&2; echo no recipient >&2; exit 65 ;;
+		typo.1) echo snoze 1h >&3 ;;
+		typo.2) echo snooze soon >&3 ;;
+		verbose.*) head -c 3000000 /dev/zero; { printf 'progress '; yes | head -n 9000 | tr -d '\n'; } >&3 ;;
+		untidy.*) sleep 600 & ;;
+		esac`)
+	w.awaitStored("Q", 0)
+	p.stop()
+	for _, text := range []string{
+		"<flaky 1 q.run 3 00-1-2-01>", "<typo 3 q.run 3 >", "<unread 6 q.run 1 >",
+		"failed: exit status 1", "failed: signal: killed", "failed permanently: exit status 65",
+		`"snoze 1h" is neither`, `cannot snooze for "soon"`,
+		"its result of 3000000 bytes was cut to 65536", "its progress was cut to 512 bytes",
+	} {
+		if !strings.Contains(p.log(), text) {
+			t.Errorf("the log lacks %q", text)
+		}
+	}
+	if n := strings.Count(p.log(), ": done\n"); n != 5 {
+		t.Errorf("%d jobs are done, want 5", n)
+	}
+	w.want(shell.ExitOK, "dead Q", "malformed", "y y no recipient")
+}
+
+// The script exits with 0 on SIGTERM, which must not finish its job. Its child must get the signal too.
+const patientScript = `
+	trap 'wait; exit 0' TERM
+	(trap 'echo "<stopped $JOB_SEQ>" >&2; exit' TERM; echo "<started $JOB_SEQ>" >&2; while :; do sleep 0.2; done) &
+	wait`
+
+func TestWorkStopsItsProcessesAfterTheGracePeriod(t *testing.T) {
+	t.Parallel()
+	w := startWorkTest(t, "")
+	w.publish("long", nil)
+	for _, grace := range []string{"0s", "10ms", "1h"} {
+		p := w.work("--grace "+grace, patientScript)
+		p.awaitLog("<started 1>", 1)
+		if grace == "1h" {
+			p.signals <- os.Interrupt
+			p.awaitLog("Stopping.", 1)
+		}
+		p.stop()
+		if log := p.log(); !strings.Contains(log, "<stopped 1>") || !strings.Contains(log, "returned to the queue") {
+			t.Errorf("with --grace %s, the job was not stopped", grace)
+		}
+		w.want(shell.ExitOK, "info Q", "1 ready")
+	}
+}
+
+func TestWorkPassesArgumentsUnchanged(t *testing.T) {
+	t.Parallel()
+	w := startWorkTest(t, "")
+	w.publish("job", nil)
+	p := w.work("", `printf '<%s>' "$0" "$@" >&2`, "--grace", "", " a, b ", "'c'", "--", "-h", "~/\xff")
+	p.awaitLog(": done", 1)
+	if want := "<--grace><>< a, b ><'c'><--><-h><~/\xff>"; !strings.Contains(p.log(), want) {
+		t.Errorf("the log lacks %q", want)
+	}
+}
+
+func TestWorkNamesWhatIsMissing(t *testing.T) {
+	t.Parallel()
+	w := startWorkTest(t, "")
+	w.publish("job", nil)
+	noInterpreter := filepath.Join(t.TempDir(), "script")
+	w.must(os.WriteFile(noInterpreter, []byte("echo hello\n"), 0o700))
+	for _, c := range []struct {
+		args string
+		code int
+		want string
+	}{
+		{"Q", shell.ExitUsage, "name the program to run"},
+		{"Q -- no-such-program", shell.ExitUsage, `cannot run "no-such-program"`},
+		{"Q --concurrency 0 -- true", shell.ExitUsage, "--concurrency"},
+		{"Q --grace=-1s -- true", shell.ExitUsage, "--grace"},
+		{"Q --inbox-prefix a.* -- true", shell.ExitUsage, "--inbox-prefix"},
+		{"a.b -- true", shell.ExitUsage, "is not a name"},
+		{"R -- true", shell.ExitFailed, `there is no queue "R"`},
+		{"Q --consumer others -- true", shell.ExitFailed, `has no consumer "others"`},
+		{"Q -- " + noInterpreter, shell.ExitFailed, "cannot run"},
+	} {
+		code, _, stderr := try(t, strings.Fields("work --server "+w.url+" "+c.args)...)
+		if code != c.code || !strings.Contains(stderr, c.want) {
+			t.Errorf("work %s: exit code %d and %q, want %d and %q", c.args, code, stderr, c.code, c.want)
+		}
+	}
+	w.want(shell.ExitOK, "info Q", "1 ready")
+}
+
+// The worker has the permissions of the production recipe.
+func TestWorkNeedsOnlyAWorkersPermissions(t *testing.T) {
+	t.Parallel()
+	q := startQueueTest(t, `no_auth_user: operator
+		authorization { users: [{user: operator, password: o}, {user: worker, password: w, permissions {
+			publish: ["$JS.API.CONSUMER.INFO.Q.workers", "$JS.API.CONSUMER.MSG.NEXT.Q.workers", "$JS.ACK.Q.workers.>"]
+			subscribe: ["_INBOX_worker.>"]
+		}}]}`)
+	w := addWorkQueue(q, "")
+	w.publish("job", nil)
+	denied := w.work("--user worker --password w", "true")
+	if code := denied.wait(); code != shell.ExitFailed || !strings.Contains(denied.log(), "--inbox-prefix") {
+		t.Errorf("exit code %d with the wrong inbox", code)
+	}
+	p := w.work("--user worker --password w --inbox-prefix _INBOX_worker", "echo result")
+	w.awaitStored("Q", 0)
+	p.stop()
+}
