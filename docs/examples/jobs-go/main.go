@@ -11,6 +11,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/holdfast-mq/holdfast/ingress/worker"
 )
 
 func main() {
@@ -23,7 +25,7 @@ func main() {
 func run() error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	nc, err := nats.Connect(cmp.Or(os.Getenv("NATS_URL"), nats.DefaultURL))
+	nc, err := nats.Connect(cmp.Or(os.Getenv("NATS_URL"), nats.DefaultURL), nats.MaxReconnects(-1))
 	if err != nil {
 		return err
 	}
@@ -32,8 +34,7 @@ func run() error {
 	if err != nil {
 		return err
 	}
-	consumer, err := createQueue(ctx, js)
-	if err != nil {
+	if err := createQueue(ctx, js); err != nil {
 		return err
 	}
 	if err := produce(ctx, js); err != nil {
@@ -42,7 +43,8 @@ func run() error {
 
 	// A service would work until it is stopped. This program stops when no job is left.
 	group, working := errgroup.WithContext(ctx)
-	group.Go(func() error { return work(working, consumer, 4, sendInvoice) })
+	config := worker.Config{Queue: "INVOICES", Concurrency: 4, OnError: func(err error) { fmt.Println("failed:", err) }}
+	group.Go(func() error { return worker.Run(working, nc, config, sendInvoice) })
 	group.Go(func() error {
 		defer cancel()
 		return showDeadLetter(working, js)
@@ -51,26 +53,27 @@ func run() error {
 }
 
 // createQueue is a smaller `holdfast queue add INVOICES --subjects 'invoices.>'`.
-func createQueue(ctx context.Context, js jetstream.JetStream) (jetstream.Consumer, error) {
+func createQueue(ctx context.Context, js jetstream.JetStream) error {
 	queue, err := js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{
 		Name: "INVOICES", Subjects: []string{"invoices.>"},
 		Retention: jetstream.WorkQueuePolicy, Discard: jetstream.DiscardNew, AllowMsgSchedules: true,
 		Metadata: map[string]string{"holdfast.jobs": "true", "holdfast.dead_letter": "INVOICES_DEAD"},
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	_, err = js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{
 		Name: "INVOICES_DEAD", Discard: jetstream.DiscardNew,
 		Metadata: map[string]string{"holdfast.dead_letter_for": "INVOICES"},
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return queue.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{
+	_, err = queue.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{
 		Durable: "workers", AckPolicy: jetstream.AckExplicitPolicy, MaxDeliver: 5,
 		Metadata: map[string]string{"holdfast.retry_base": "200ms"},
 	})
+	return err
 }
 
 func produce(ctx context.Context, js jetstream.JetStream) error {
@@ -100,19 +103,15 @@ func produce(ctx context.Context, js jetstream.JetStream) error {
 }
 
 // sendInvoice stands for the real work.
-func sendInvoice(job jetstream.Msg) error {
-	meta, err := job.Metadata()
-	if err != nil {
-		return err
-	}
-	switch body := string(job.Data()); {
+func sendInvoice(_ context.Context, job *worker.Job) ([]byte, error) {
+	switch body := string(job.Data); {
 	case body == "malformed":
-		return fmt.Errorf("%w: no recipient", errPermanent)
-	case body == "flaky" && meta.NumDelivered < 3:
-		return errors.New("the mail server is busy")
+		return nil, worker.Permanent(errors.New("no recipient"))
+	case body == "flaky" && job.Attempt < 3:
+		return nil, errors.New("the mail server is busy")
 	default:
-		fmt.Printf("done: %s (attempt %d)\n", body, meta.NumDelivered)
-		return nil
+		fmt.Printf("done: %s (attempt %d)\n", body, job.Attempt)
+		return nil, nil
 	}
 }
 
