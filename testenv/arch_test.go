@@ -54,6 +54,7 @@ var ourImports = []importRow{
 	{pkg: "replication/transport/memnet"},
 	{pkg: "replication", may: []string{"storage", "storage/seglog", "storage/record", "replication/..."}},
 	{pkg: "ingress/jsapi", may: []string{"ingress/internal/subjecttree"}},
+	{pkg: "ingress/worker", may: []string{"ingress/jsapi"}},
 	{pkg: "ingress/plan", may: []string{"ingress/jsapi", "ingress/internal/fair", "storage/record", "replication/command"}},
 	{pkg: "ingress/internal/quota", may: []string{"ingress/jsapi", "ingress/plan", "storage/record"}},
 	{pkg: "ingress/link", may: []string{"ingress/jsapi", "storage/record"}},
@@ -110,10 +111,11 @@ var ourImports = []importRow{
 	{pkg: "cmd/holdfast/internal/demo", may: []string{"cmd/node", "replication"}},
 	{pkg: "cmd/holdfast/internal/natsclient", may: []string{"ingress/jsapi"}},
 	{pkg: "cmd/holdfast/internal/queue", may: []string{"ingress/jsapi", "cmd/holdfast/internal/natsclient"}},
+	{pkg: "cmd/holdfast/internal/work", may: []string{"ingress/jsapi", "ingress/worker", "cmd/holdfast/internal/natsclient"}},
 	{pkg: "cmd/holdfast/internal/migrate", may: []string{"ingress/jsapi", "cmd/holdfast/internal/natsclient"}},
 	{pkg: "cmd/holdfast", may: []string{"cmd/holdfast/internal/...", "cmd/node", "ingress/jsapi", "storage"}},
 	{pkg: "cmd/jsbench"},
-	{pkg: "docs/examples/..."},
+	{pkg: "docs/examples/...", may: []string{"ingress/worker"}},
 	{pkg: "testenv/...", may: []string{"..."}},
 }
 
