@@ -84,9 +84,8 @@ func onOneAndThreeNodes(t *testing.T, test func(*testing.T, cluster)) {
 	}
 }
 
-// run runs a client program against the cluster and returns its output. The user's own NATS settings do not reach it.
-func (c cluster) run(t *testing.T, program string, args ...string) string {
-	t.Helper()
+// command prepares a client program for the cluster. The user's own NATS settings do not reach it.
+func (c cluster) command(t *testing.T, program string, args ...string) *exec.Cmd {
 	home := t.TempDir()
 	cmd := exec.CommandContext(bounded(t), program, args...)
 	cmd.WaitDelay = time.Second
@@ -94,6 +93,13 @@ func (c cluster) run(t *testing.T, program string, args ...string) string {
 		"PATH=" + c.bin + string(os.PathListSeparator) + os.Getenv("PATH"), "HOME=" + home, "TMPDIR=" + home,
 		"NATS_URL=" + c.url, "NODES=" + strconv.Itoa(len(c.Nodes)), "OBJECT_BYTES=" + strconv.Itoa(objectBytes()),
 	}
+	return cmd
+}
+
+// run runs a client program and returns its output.
+func (c cluster) run(t *testing.T, program string, args ...string) string {
+	t.Helper()
+	cmd := c.command(t, program, args...)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s: %v\n%s", cmd, err, out)

@@ -1,9 +1,11 @@
 package clients
 
 import (
+	"bufio"
 	"os"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -26,7 +28,33 @@ func commandsOf(t *testing.T, path, heading string) string {
 
 func (c cluster) runInOrder(t *testing.T, script string, wants ...string) {
 	t.Helper()
-	out := c.run(t, "bash", "-ec", script)
+	checkOrder(t, c.run(t, "bash", "-ec", script), wants...)
+}
+
+// runUntil runs a script whose last command is a worker, and presses Ctrl-C at the line that contains last.
+func (c cluster) runUntil(t *testing.T, script, last string) string {
+	t.Helper()
+	cmd := c.command(t, "bash", "-ec", script)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	pipe, err := cmd.StdoutPipe()
+	check(t, err)
+	cmd.Stderr = cmd.Stdout
+	check(t, cmd.Start())
+	var out strings.Builder
+	for lines := bufio.NewScanner(pipe); lines.Scan(); {
+		if out.WriteString(lines.Text() + "\n"); strings.Contains(lines.Text(), last) {
+			check(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGINT))
+		}
+	}
+	if err := cmd.Wait(); err != nil {
+		t.Fatalf("%s: %v\n%s", cmd, err, out.String())
+	}
+	return out.String()
+}
+
+func checkOrder(t *testing.T, out string, wants ...string) {
+	t.Helper()
 	rest := out
 	for _, want := range wants {
 		var found bool
@@ -40,8 +68,8 @@ func (c cluster) runInOrder(t *testing.T, script string, wants ...string) {
 func TestJobGuide(t *testing.T) {
 	onOneAndThreeNodes(t, func(t *testing.T, c cluster) {
 		if len(c.Nodes) == 1 {
-			c.runInOrder(t, commandsOf(t, "README.md", "A first queue"),
-				"1 ready, 1 delayed", "welcome", "Acknowledged", "reminder", "Acknowledged")
+			checkOrder(t, c.runUntil(t, commandsOf(t, "README.md", "A first queue"), "sending reminder"),
+				"1 ready, 1 delayed", "sending welcome", ": done", "sending reminder", ": done")
 		}
 		c.runInOrder(t, commandsOf(t, "docs/jobs.md", ""),
 			"welcome, Ada", "Removed 1 job", "false -> true", "Removed 1 job",
