@@ -168,12 +168,20 @@ conformance: ## nats.go's suites against Holdfast, by testenv/conformance/expect
 
 CI_STAGES += clients
 SOAK_STAGES += soak-clients
-.PHONY: clients soak-clients
+.PHONY: clients clients-python soak-clients
+# The Python example runs only if `make clients-python` has filled this directory.
+VENV := $(CURDIR)/.cache/venv
 clients: bin/holdfast testenv/clients/node_modules/.package-lock.json ## the nats CLI, nats.js and docs/examples against the binary (needs Node; ARGS="-run CLI")
 	go build -C testenv/clients -o $(CURDIR)/bin/nats github.com/nats-io/natscli/nats
 	go build -C testenv/clients -o $(CURDIR)/bin/prometheus-nats-exporter github.com/nats-io/prometheus-nats-exporter
 	rm -rf testenv/clients/_examples && cp -R docs/examples testenv/clients/_examples
-	cd testenv/clients && npm run --silent check && go vet . && go test -count=1 -parallel $(if $(SOAK),1,4) -timeout 20m $(ARGS) .
+	$(if $(wildcard $(VENV)/bin/ruff),cd testenv/clients && $(CHECK_PYTHON),@echo "the Python example is NOT RUN: see make clients-python")
+	cd testenv/clients && npm run --silent check && go vet . && PYTHON=$(wildcard $(VENV)/bin/python) \
+	  go test -count=1 -parallel $(if $(SOAK),1,4) -timeout 20m $(ARGS) .
+CHECK_PYTHON = $(VENV)/bin/ruff check --no-cache _examples/*/*.py && $(VENV)/bin/ruff format --no-cache --diff _examples/*/*.py && \
+  $(VENV)/bin/mypy --strict --cache-dir $(VENV)/mypy _examples/*/*.py
+clients-python: ## install nats-py, mypy and ruff for `make clients` (needs Python 3.11 and PyPI)
+	python3 -m venv $(VENV) && $(VENV)/bin/pip install --quiet --retries 1 -r testenv/clients/requirements.txt || { rm -rf $(VENV); exit 1; }
 soak-clients:
 	$(MAKE) clients SOAK=1
 
@@ -196,14 +204,16 @@ hosts: ## nodes in network namespaces: scaled, replaced, cut off and killed unde
 	@mkdir -p bin
 	HOSTS=1 go test -count=1 -v -timeout 15m -artifacts -outputdir $(CURDIR)/bin ./testenv/hosts
 
-SOAK_STAGES += routine routine-short-leases
-.PHONY: routine routine-short-leases
+SOAK_STAGES += routine routine-short-leases routine-workers
+.PHONY: routine routine-short-leases routine-workers
 routine: ## running jobs through deploys, kills, restarts and disk stalls, beside JetStream (ARGS="--kills=1 --deploys=4 --stalls=2")
 	@mkdir -p bin
 	go build -o bin/bench-compare ./testenv/bench
 	bin/bench-compare routine $(ARGS)
 routine-short-leases:
 	$(MAKE) routine ARGS="--ack-wait=5s --deploys=10 --restarts=1 --stalls=2 $(ARGS)"
+routine-workers:
+	$(MAKE) routine ARGS="--kinds=package,command --no-jetstream --ack-wait=5s --deploys=10 --restarts=1 --stalls=2 $(ARGS)"
 
 SOAK_STAGES += floods
 .PHONY: floods

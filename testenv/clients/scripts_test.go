@@ -41,6 +41,9 @@ func TestExamples(t *testing.T) {
 				continue
 			}
 			t.Run(e.Name(), func(t *testing.T) {
+				if commands[e.Name()][0] == "" {
+					t.Skip("nats-py is not installed; run make clients-python")
+				}
 				want, err := os.ReadFile(filepath.Join(examples, e.Name(), "output.txt"))
 				check(t, err)
 				got := c.run(t, commands[e.Name()][0], commands[e.Name()][1:]...)
@@ -55,11 +58,14 @@ func TestExamples(t *testing.T) {
 	})
 }
 
-// buildExample returns the command that runs the main.mjs or the Go program in dir.
+// buildExample returns the command that runs the main.mjs, the main.py or the Go program in dir.
 func buildExample(t *testing.T, dir string) []string {
 	t.Helper()
 	if _, err := os.Stat(filepath.Join(dir, "main.mjs")); err == nil {
 		return []string{"node", filepath.Join("_examples", filepath.Base(dir), "main.mjs")}
+	}
+	if _, err := os.Stat(filepath.Join(dir, "main.py")); err == nil {
+		return []string{os.Getenv("PYTHON"), "-B", filepath.Join(dir, "main.py")}
 	}
 	program := filepath.Join(t.TempDir(), filepath.Base(dir))
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", dir, "-o", program).CombinedOutput(); err != nil {
