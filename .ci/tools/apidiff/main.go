@@ -10,6 +10,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"os"
 	"regexp"
 	"strings"
@@ -33,17 +34,35 @@ func main() {
 		os.Exit(2)
 	}
 	code := 0
-	for _, change := range apidiff.ModuleChanges(released, current).Changes {
-		if !change.Compatible && !expected.MatchString(change.Message) && !aboutMovedType(change.Message) {
-			fmt.Println("incompatible:", change.Message)
-			code = 1
-		}
-	}
-	for _, line := range missingDeclarations(released, current) {
-		fmt.Println("incompatible: removed or changed:", line)
+	for _, message := range incompatible(released, current) {
+		fmt.Println("incompatible:", message)
 		code = 1
 	}
 	os.Exit(code)
+}
+
+func incompatible(released, current *apidiff.Module) (messages []string) {
+	for _, change := range apidiff.ModuleChanges(released, current).Changes {
+		if !change.Compatible && !expected.MatchString(change.Message) {
+			messages = append(messages, change.Message)
+		}
+	}
+	return messages
+}
+
+// adoptAliased makes pkg the declaring package of each internal type that it exports through an alias. The library would
+// otherwise reject a type that moved behind an alias, and compare none of its fields and methods.
+func adoptAliased(pkg *types.Package) {
+	for _, name := range pkg.Scope().Names() {
+		alias, ok := pkg.Scope().Lookup(name).(*types.TypeName)
+		if !ok || !alias.Exported() {
+			continue
+		}
+		named, ok := types.Unalias(alias.Type()).(*types.Named)
+		if ok && named.Obj().Pkg() != nil && strings.Contains(named.Obj().Pkg().Path(), "/internal/") {
+			*named.Obj() = *types.NewTypeName(alias.Pos(), pkg, name, named)
+		}
+	}
 }
 
 // load returns the importable packages of the module in dir.
@@ -63,6 +82,7 @@ func load(dir string) (*apidiff.Module, error) {
 			}
 		}
 		if pkg.Name != "main" && !strings.Contains(pkg.PkgPath+"/", "/internal/") {
+			adoptAliased(pkg.Types)
 			module.Path, module.Packages = pkg.Module.Path, append(module.Packages, pkg.Types)
 		}
 	}

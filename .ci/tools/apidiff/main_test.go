@@ -35,14 +35,14 @@ func TestMovedTypesKeepTheirMembers(t *testing.T) {
 	for _, c := range []struct{ from, to, want string }{
 		{"x int", "y int", ""},
 		{"A int", "A, B int", ""},
-		{"A int", "B int", "field A"},
-		{"A int", "A int; b []int", "is comparable"},
-		{"x int", "x string", "method M"},
-		{"N() T", "N() T; O()", "method N"},
+		{"A int", "B int", "T.A: removed"},
+		{"A int", "A int; b []int", "comparable"},
+		{"x int", "x string", "T.M: changed"},
+		{"N() T", "N() T; O()", "I.O: added"},
 	} {
-		missing := missingDeclarations(released, module(t, aliases, strings.Replace(types, c.from, c.to, 1)))
-		if len(missing) != min(len(c.want), 1) || !strings.Contains(strings.Join(missing, ""), c.want) {
-			t.Errorf("%q became %q: missing %q, want %q", c.from, c.to, missing, c.want)
+		changes := incompatible(released, module(t, aliases, strings.Replace(types, c.from, c.to, 1)))
+		if len(changes) != min(len(c.want), 1) || !strings.Contains(strings.Join(changes, ""), c.want) {
+			t.Errorf("%q became %q: reported %q, want %q", c.from, c.to, changes, c.want)
 		}
 	}
 }
