@@ -594,3 +594,13 @@ func TestEachJobHasOneRecordThroughRebuildsAndLeaderChanges(t *testing.T) {
 		n.wantHistoryRows(2 * count)
 	})
 }
+
+func TestAnImportRejectsARepeatedID(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(_ *testing.T, n *node) {
+		n.jobQueue(nil, m{jsapi.MetaHistory: "H"})
+		n.mustImport(importBatch(0, oldMessage(1, time.Hour, jsapi.HdrJobID, "a")))
+		n.wantError(n.sendImport(importBatch(1, oldMessage(2, time.Minute, jsapi.HdrJobID, "a"))), jsapi.CodeBadRequest,
+			"message 2 cannot become a job: an earlier one has its Holdfast-Id")
+	})
+}

@@ -30,7 +30,7 @@
 // called inside a Read, which moves to a snapshot on another goroutine if it needs more than a few thousand rows.
 //
 // A lookup in the store costs as much as the rest of a publish. Recently read subject rows and job rows are therefore
-// cached (memo), and a stream that gets many new message IDs or subjects has a Bloom filter of them (keyFilter).
+// cached (memo), and a stream that gets many new message IDs, job IDs or subjects has a Bloom filter of them (keyFilter).
 //
 // # Message IDs
 //

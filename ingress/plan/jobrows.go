@@ -59,6 +59,10 @@ type JobRows struct {
 // Get returns the value of a key.
 func (r *JobRows) Get(key []byte) (value []byte, ok bool) { return r.index.get(r.prefix + string(key)) }
 
+// Filter declares that the keys with this first byte are often looked up before they exist, which a Bloom filter can
+// answer. A stream has one such kind, and it is below 0xff.
+func (r *JobRows) Filter(kind byte) { r.index.s.filters.jobPrefix = r.prefix + string([]byte{kind}) }
+
 // Seek returns the first row from one key to before another.
 func (r *JobRows) Seek(from, to []byte) (key, value []byte, ok bool) {
 	row, ok := r.index.seek(r.prefix+string(from), r.prefix+string(to))
@@ -126,19 +130,31 @@ func (r *jobIndex) get(key string) (value []byte, ok bool) {
 	if value, known := r.s.p.jobRows.get(memoKey{r.s.ID, key}); known {
 		return value, value != nil
 	}
-	store, ok := r.s.p.store.(jobStore)
-	if !ok {
-		r.s.failed(errNoJobStore)
+	return r.getApplied(key)
+}
+
+// getApplied reads a row that has no change in flight.
+func (r *jobIndex) getApplied(key string) (value []byte, ok bool) {
+	s := r.s
+	store, isJobStore := s.p.store.(jobStore)
+	if !isJobStore {
+		s.failed(errNoJobStore)
 		return nil, false
 	}
-	value, ok, err := store.JobRow(r.s.ID, []byte(key))
-	if r.s.failed(err) {
-		return nil, false
+	filter, filtered := &s.filters.jobRows, s.filters.filtersJobRow(key)
+	if !filtered || !filter.excludes(s.p, key) {
+		var err error
+		if value, ok, err = store.JobRow(s.ID, []byte(key)); s.failed(err) {
+			return nil, false
+		}
+		if ok && value == nil {
+			value = []byte{}
+		}
+		s.p.jobRows.add(memoKey{s.ID, key}, value)
 	}
-	if ok && value == nil {
-		value = []byte{}
+	if !ok && filtered && filter.missed(int(s.state.Messages)) {
+		s.loadFilter(filter, s.jobRowKeys(store))
 	}
-	r.s.p.jobRows.add(memoKey{r.s.ID, key}, value)
 	return value, ok
 }
 
@@ -154,6 +170,9 @@ func (r *jobIndex) set(key string, value []byte) {
 	if r.points.Put(key, value, r.s.p.tick) {
 		r.changed = append(r.changed, key)
 		r.s.p.cur.unsealed += len(key) + len(value)
+	}
+	if value != nil && r.s.filters.filtersJobRow(key) {
+		r.s.filters.jobRows.add(r.s.p, key)
 	}
 	r.cache.set(key, value)
 	r.s.p.jobRows.changed(memoKey{r.s.ID, key}, value)

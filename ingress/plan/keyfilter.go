@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/bits"
 	"slices"
+	"strings"
 
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -22,9 +23,9 @@ const (
 	minBitsPerKey = 8
 )
 
-// A keyFilter is a Bloom filter over the message IDs, or the subjects, of a stream. It saves the lookup of a new key,
-// which would search every level of the store. It holds every key that is stored or planned, so a rebuild leaves it
-// valid. Removed keys stay until it is loaded again, in the background, when the number of its keys has doubled.
+// A keyFilter is a Bloom filter over the message IDs, the subjects or some job rows of a stream. It saves the lookup of
+// a new key, which would search every level of the store. It holds every key that is stored or planned, so a rebuild
+// leaves it valid. Removed keys stay until it is loaded again, in the background, when the number of its keys has doubled.
 type keyFilter struct {
 	words    bloom // nil until it is loaded
 	keys     int
@@ -171,7 +172,10 @@ func (p *Planner) dropFilter(f *keyFilter) {
 }
 
 // keyFilters are the filters of a stream.
-type keyFilters struct{ ids, subjects keyFilter }
+type keyFilters struct {
+	ids, subjects, jobRows keyFilter
+	jobPrefix              string // of the keys in jobRows, or empty; see JobRows.Filter
+}
 
 func (s *Stream) idKeys() keySource {
 	g := s.idGenerations()
@@ -199,6 +203,34 @@ func (s *Stream) subjectKeys() keySource {
 		},
 		stored: func(store Store, each func(string) bool) error {
 			return store.Subjects(s.ID, "", "", func(subject string, _ record.SubjectStat) bool { return each(subject) })
+		},
+	}
+}
+
+// filtersJobRow reports whether a key of the job index belongs into its filter.
+func (f *keyFilters) filtersJobRow(key string) bool {
+	return f.jobPrefix != "" && strings.HasPrefix(key, f.jobPrefix)
+}
+
+// jobRowKeys lists the rows of JobRows.Filter. It reads the store itself, which is at least as new as the snapshot.
+func (s *Stream) jobRowKeys(store jobStore) keySource {
+	const page = 1 << 14
+	prefix := s.filters.jobPrefix
+	return keySource{
+		count: int(s.state.Messages),
+		planned: func(each func(string) bool) {
+			s.jobIndex.points.All(func(key string, _ []byte) bool { return !strings.HasPrefix(key, prefix) || each(key) })
+		},
+		stored: func(_ Store, each func(string) bool) (err error) {
+			from, to, more := []byte(prefix), []byte(prefix), true
+			to[len(to)-1]++
+			for from != nil && more && err == nil {
+				from, err = store.JobRows(s.ID, from, to, page, func(key, _ []byte) bool {
+					more = each(string(key))
+					return more
+				})
+			}
+			return err
 		},
 	}
 }

@@ -123,6 +123,7 @@ func (p *Planner) Forget(id record.StreamID) {
 		s.forgetAhead()
 		p.dropFilter(&s.filters.ids)
 		p.dropFilter(&s.filters.subjects)
+		p.dropFilter(&s.filters.jobRows)
 		delete(p.streams, id)
 	}
 }

@@ -19,6 +19,11 @@ func (t *Target) StoreImported(s *plan.Stream, m *record.Message, now int64) *js
 	if _, err := t.CheckJob(s, m.Subject, m.Header, m.Payload); err != nil { // a repeated unique name is kept
 		return jsapi.WithText(err.ErrCode, fmt.Sprintf("message %d cannot become a job: %s", m.Seq, err.Description))
 	}
+	if t.HoldsID(s, m.Subject, m.Header) {
+		return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(
+			"message %d cannot become a job: an earlier one has its %s; delete one of them on the source",
+			m.Seq, jsapi.HdrJobID))
+	}
 	metered := t.Quota.On()
 	if metered {
 		if err := t.Quota.Admit(t.Config, s.State().Bytes, size); err != nil {

@@ -46,7 +46,11 @@ func (t *Target) idOf(subject string, header []byte) jobs.Name {
 
 // HoldsID reports whether a stored job has the ID of a valid job.
 func (t *Target) HoldsID(s *plan.Stream, subject string, header []byte) bool {
-	_, held := jobs.Unique{Rows: s.JobRows(0)}.Holder(t.idOf(subject, header))
+	id := t.idOf(subject, header)
+	if id == (jobs.Name{}) {
+		return false
+	}
+	_, held := jobs.Unique{Rows: s.JobRows(0)}.Holder(id)
 	return held
 }
 

@@ -75,7 +75,7 @@ func (q *queue) Removed(m *record.Message) {
 		return
 	}
 	q.unique.Release(job.Unique, job.Seq)
-	q.unique.Release(job.ID, job.Seq)
+	q.unique.Drop(job.ID)
 	j := q.consumerOf(m.Subject)
 	if q.ended(m, &job, j); j != nil {
 		j.sched.Remove(&job, q.st.e.Clock.Now())

@@ -77,6 +77,7 @@ func Index(s *plan.Stream) {
 	x := new(index)
 	s.SetIndexer(x)
 	x.rows = s.JobRows(0)
+	x.rows.Filter(kindByID)
 }
 
 // index implements plan.Indexer for a history stream.

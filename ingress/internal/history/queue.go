@@ -42,7 +42,11 @@ func New(env Env, st *leader.Stream, rules jobs.Rules) *Queue {
 }
 
 // Configure follows the queue's planned configuration.
-func (q *Queue) Configure() { q.name = q.st.Config().History() }
+func (q *Queue) Configure() {
+	if q.name = q.st.Config().History(); q.On() {
+		q.rows.Filter(jobs.UniqueKind)
+	}
+}
 
 // On reports whether the queue names a history stream. That stream may be missing.
 func (q *Queue) On() bool { return q.name != "" }

@@ -2,9 +2,12 @@ package jobs
 
 import "encoding/binary"
 
-// Unique maps the unique names of a queue to the jobs that hold them. All consumers of the queue share it. Its methods
-// do nothing for the zero Name.
+// Unique maps the unique names and IDs of a queue to the jobs that hold them. All consumers of the queue share it. Its
+// methods do nothing for the zero Name.
 type Unique struct{ Rows Rows }
+
+// UniqueKind is the first byte of the keys of Unique.
+const UniqueKind = kindUnique
 
 func uniqueKey(name Name) []byte { return append([]byte{kindUnique}, name[:]...) }
 
@@ -29,6 +32,13 @@ func (u Unique) Claim(name Name, seq uint64) {
 func (u Unique) Release(name Name, seq uint64) {
 	if holder, ok := u.Holder(name); ok && holder == seq {
 		u.Rows.Delete(uniqueKey(name))
+	}
+}
+
+// Drop is Release for an ID, which no other stored job can have. It saves the lookup.
+func (u Unique) Drop(id Name) {
+	if id != (Name{}) {
+		u.Rows.Delete(uniqueKey(id))
 	}
 }
 
