@@ -70,12 +70,14 @@ var ourImports = []importRow{
 	{pkg: "ingress/internal/leader", may: engineShared},
 	{pkg: "ingress/internal/maintenance", may: append([]string{"ingress/internal/leader"}, engineShared...)},
 	{pkg: "ingress/internal/deadletter", may: append([]string{"ingress/internal/leader", "ingress/internal/jobs"}, engineShared...)},
+	{pkg: "ingress/internal/history", may: append([]string{"ingress/internal/leader", "ingress/internal/jobs"}, engineShared...)},
+	{pkg: "ingress/internal/jobcontrol", may: append([]string{"ingress/internal/leader", "ingress/internal/jobs"}, engineShared...)},
 	{pkg: "ingress/internal/direct", may: append([]string{
 		"ingress/internal/leader", "ingress/internal/pace", "ingress/link",
 	}, engineShared...)},
 	{pkg: "ingress/internal/consumer", may: append([]string{
 		"ingress/internal/leader", "ingress/internal/subjecttree", "ingress/internal/pace", "ingress/deliver", "ingress/link",
-		"ingress/internal/jobs",
+		"ingress/internal/jobs", "ingress/internal/history", "ingress/internal/jobcontrol",
 	}, engineShared...)},
 	{pkg: "ingress/internal/scope"},
 	{pkg: "ingress/internal/ports", may: []string{"ingress/internal/leader", "ingress/plan", "storage/record"}},

@@ -19,8 +19,8 @@ func historyMixes(n int) []jobMix {
 	return []jobMix{
 		{title: "history: publish + consume + ack", subjects: jobSubjects, headers: none, records: n},
 		{title: "history: consume + ack of stored jobs", subjects: jobSubjects, stored: true, headers: none, records: n},
-		{title: "history that is full, so that each record evicts one", subjects: jobSubjects, headers: none, records: n/10 + 1},
-		{title: "history with an ID and a result of 128 bytes", subjects: jobSubjects, headers: id, records: n, result: true},
+		{title: "history: full, so each record evicts one", subjects: jobSubjects, headers: none, records: n/10 + 1},
+		{title: "history: with IDs and 128-byte results", subjects: jobSubjects, headers: id, records: n, result: true},
 	}
 }
 
@@ -49,7 +49,8 @@ func (r *jobsRun) history(ctx context.Context) (*table, error) {
 					return fmt.Errorf("%s: %w", mix.title, err)
 				}
 				s.rate[round], s.cpu[round] = rate, cpu
-				r.say("round %d, %s, %d records: %s/s, %s CPU s/1M", round+1, mix.title, s.mix.records, number(rate), number(cpu))
+				r.say("round %d, %s, %d records: %s/s, %s CPU s/1M",
+					round+1, mix.title, s.mix.records, number(rate), number(cpu))
 			}
 			a, b := &sides[0], &sides[1]
 			results.add(mix.title, value(a.rate.spread()), value(b.rate.spread()),

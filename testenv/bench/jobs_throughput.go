@@ -34,7 +34,10 @@ func jobMixes() []jobMix {
 		{title: "publish + consume + ack", subjects: jobSubjects, headers: none},
 		{title: "publish + consume + ack on one subject", subjects: 1, headers: none},
 		{title: "consume + ack of stored jobs", subjects: jobSubjects, stored: true, headers: none},
-		{title: "publish + consume + ack with 10 priorities, 100 tenants and 1,000 keys", subjects: jobSubjects, headers: many},
+		{
+			title:    "publish + consume + ack with 10 priorities, 100 tenants and 1,000 keys",
+			subjects: jobSubjects, headers: many,
+		},
 	}
 }
 

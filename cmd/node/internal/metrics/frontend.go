@@ -44,7 +44,7 @@ func (c collector) collectConnections(e emitter) {
 	const skipped = "Firings of schedules that were skipped because of a unique job or a limit."
 	e.of("reason", "unique").counter("schedule_firings_skipped_total", skipped, float64(duplicate))
 	e.of("reason", "limit").counter("schedule_firings_skipped_total", skipped, float64(rejected))
-	e.counter("job_records_dropped_total", "Jobs that ended without a record because their history stream could not take it.",
+	e.counter("job_records_dropped_total", "Jobs that ended without the record that their history should have.",
 		float64(c.Server.JobRecordsDropped()))
 	e.gauge("streams_with_unserved_subjects", "Streams led here that have a subject which cannot be subscribed.",
 		float64(len(c.Server.UnservedSubjects())))
