@@ -489,6 +489,9 @@ func TestJobControlWaitsForTheFeatureLevel(t *testing.T) {
 		n.wantError(n.publish("s.a", header(jsapi.HdrJobTimeout, "2s"), ""), jsapi.CodeBadRequest, "Holdfast-Timeout "+text)
 		n.confirm(n.wantJobs(1)[0], "+SNOOZE 1s", jsapi.ReplyErrUnknown)
 		n.wantCounts(jsapi.JobCounts{Running: 1})
+		n.endTerm()
+		n.w.meta.set(func() { n.w.meta.leaders[1] = "older" }) // which would not reply
+		n.wantError(n.sendJobCall("LIST", ""), jsapi.CodeBadRequest, text)
 	})
 }
 
@@ -530,5 +533,53 @@ func TestATransferEndsJobWaits(t *testing.T) {
 		x.next.lead()
 		pass(time.Second)
 		n.wantError(inbox, jsapi.CodeClusterNotAvail, "")
+	})
+}
+
+func TestJobRequestsFindJobsAndRecordsByID(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		n.job("s.a", jsapi.HdrJobID, "a", jobs.HdrTenant, "acme", jobs.HdrDelay, "1h")
+		n.job("s.a", jsapi.HdrJobID, "a", jobs.HdrDelay, "1h")
+		inbox := n.sendJobCall("INFO", `{"id":"a","tenant":"acme","wait":"30s"}`)
+		n.jobCall("RUN", m{"id": "a", "tenant": "acme"})
+		n.replyWith(n.wantJobs(1)[0], "+ACK 42", "", jsapi.HdrJobWorker, "mailer-3")
+		got := n.wantReplyState(inbox, jsapi.JobDone)
+		if diff := cmp.Diff(&n.records()[0], got); diff != "" || string(got.Result) != "42" || got.Worker != "mailer-3" {
+			t.Errorf("the wait ended with %+v; against the record:\n%s", got, diff)
+		}
+		if got := n.jobCall("CANCEL", m{"seq": 1}); got.State != jsapi.JobDone {
+			t.Errorf("cancelling a job that is done: %+v", got)
+		}
+		n.wantError(n.sendJobCall("RUN", `{"seq":1}`), jsapi.CodeBadRequest, "has ended as done")
+		if diff := cmp.Diff(n.jobCall("CANCEL", m{"id": "a"}), n.jobCall("CANCEL", m{"id": "a"})); diff != "" {
+			t.Errorf("repeating a cancel (-first +second):\n%s", diff)
+		}
+		n.wantError(n.sendJobCall("INFO", `{"id":"a","tenant":"other"}`), jsapi.CodeNoMessageFound, `of tenant "other"`)
+		n.wantRecords("1 done 42", "2 cancelled")
+	})
+}
+
+func TestAJobThatSnoozesFailsAndTimesOutKeepsItsProgress(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		n.job("s.a", jsapi.HdrJobTimeout, "2s")
+		progress := ""
+		for i, reply := range append(slices.Repeat([]string{"+SNOOZE 0s"}, 50), "-NAK one", "-NAK two", "+WPI 1h") {
+			job := n.wantJobs(1)[0]
+			if progressOf(job) != progress {
+				t.Fatalf("delivery %d has the progress %q, want %q", i, progressOf(job), progress)
+			}
+			progress = fmt.Sprint("row ", i)
+			n.replyWith(job, reply, "", jsapi.HdrJobProgress, progress)
+		}
+		pass(3 * time.Second)
+		got := n.wantHeld(1, jsapi.JobDead, "")
+		if fmt.Sprint(errorsOf(got)) != "[nak one nak two timeout]" || got.Attempts != 3 || got.DeadSeq != 1 || got.Progress != progress {
+			t.Errorf("record %+v", got)
+		}
+		if reason, _ := jsapi.HeaderGet(deadPair{n}.messages("D")[0].Header, jsapi.HdrDeadReason); string(reason) != "timeout" {
+			t.Errorf("the letter has the reason %q", reason)
+		}
 	})
 }

@@ -40,9 +40,8 @@
 // # Cost
 //
 // A call does a constant number of row operations, with these exceptions: Peek, Tick, Review and Dead do up to MaxStep
-// steps, Find reads up to maxFind rows, Flush writes the lanes that changed, and
-// Load reads the leases and the lanes of their tenants. A job with a key
-// also costs a few reads in each other consumer that has jobs.
+// steps, Find reads up to maxFind rows, Flush writes the lanes that changed, and Load reads the leases and the lanes of
+// their tenants. A job with a key also costs a few reads in each other consumer that has jobs.
 //
 // Seeking across deleted rows is slow. A list therefore stores its first position, so that consumed rows are never
 // visited again, and the gaps that it has already crossed, so that cancelled rows are not.

@@ -94,7 +94,7 @@ func (s *Scheduler) findEntries(first, last int64, atMost uint64) (seqs []uint64
 		case p.at < first:
 			from = l.key(from[:0], pos{at: first})
 		case p.at > last:
-			from = append(l.prefix, 0xff) // behind every time
+			from = append(append(from[:0], l.prefix...), 0xff) // behind every time
 		default:
 			seqs, from = append(seqs, p.id), l.key(from[:0], p.next())
 		}

@@ -30,7 +30,7 @@ func (h *headers) limits() (l Limits) {
 		}
 	}
 	if h.timeout != nil {
-		if d, err := jsapi.ParseDuration(string(h.timeout)); err == nil && d >= jsapi.MinJobTimeout && d <= jsapi.MaxJobDelay {
+		if d, ok := ParseDelay(string(h.timeout)); ok && d >= jsapi.MinJobTimeout {
 			l.Timeout = d
 		}
 	}
