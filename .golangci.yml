@@ -126,7 +126,8 @@ linters:
             - {pkg: github.com/holdfast-mq/holdfast/ingress/hub, desc: siblings know no server}
         engine-parts:
           files: ["**/ingress/internal/leader/**", "**/ingress/internal/consumer/**", "**/ingress/internal/maintenance/**",
-            "**/ingress/internal/direct/**", "**/ingress/internal/deadletter/**"]
+            "**/ingress/internal/direct/**", "**/ingress/internal/deadletter/**", "**/ingress/internal/history/**",
+            "**/ingress/internal/jobcontrol/**"]
           deny:
             - {pkg: github.com/holdfast-mq/holdfast/ingress$, desc: parts do not import the whole}
             - {pkg: github.com/holdfast-mq/holdfast/ingress/internal/consumer, desc: parts share only internal/leader}
