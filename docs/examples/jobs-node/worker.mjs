@@ -1,54 +1,171 @@
 // A worker for a job queue. This is the part to copy into a service.
 import { setTimeout } from "node:timers/promises";
 
-/** @typedef {import("@nats-io/jetstream").JsMsg} Job */
+import { jetstream } from "@nats-io/jetstream";
+import { headers } from "@nats-io/transport-node";
+
+/**
+ * @typedef {import("@nats-io/transport-node").NatsConnection} Connection
+ * @typedef {import("@nats-io/jetstream").JsMsg} Job Its headers include the publisher's traceparent.
+ *
+ * @typedef {object} Run
+ * @property {AbortSignal} signal Aborts if the job is cancelled or loses its lease, and after the grace period.
+ * @property {string} progress The last progress of an earlier run.
+ * @property {(text: string) => Promise<void>} setProgress Reports one line of up to 512 bytes.
+ *
+ * @typedef {(job: Job, run: Run) => Promise<string | void>} Handler It resolves to the job's result.
+ */
 
 /** A failure that no retry can fix. */
 export class PermanentError extends Error {}
 
+/** Thrown to run the job again later, without using an attempt. */
+export class Snooze extends Error {
+  /** @param {number} millis */
+  constructor(millis) {
+    super("snoozed");
+    this.millis = millis;
+  }
+}
+
+const maxResult = 64 * 1024;
+const retryMillis = 250;
+
 /**
- * Runs up to `concurrency` jobs at a time until `signal` aborts. It resolves when the running jobs have finished.
- * @param {import("@nats-io/jetstream").Consumer} consumer
- * @param {{concurrency: number, signal: AbortSignal}} options
- * @param {(job: Job) => Promise<void>} handle
+ * Runs up to `concurrency` jobs at a time until `signal` aborts. Jobs that still run `graceMillis` later are aborted, and go
+ * back to the queue. It resolves when all handlers have ended.
+ * @param {Connection} nc
+ * @param {{queue: string, consumer?: string, name?: string, concurrency?: number, graceMillis?: number, signal: AbortSignal}} options
+ * @param {Handler} handle
  */
-export async function work(consumer, { concurrency, signal }, handle) {
-  const { config } = await consumer.info(true);
-  const ackWaitMillis = (config.ack_wait ?? 30e9) / 1e6;
+export async function work(nc, { queue, consumer = "workers", name = "", concurrency = 1, graceMillis = 25_000, signal }, handle) {
+  const source = await jetstream(nc).consumers.get(queue, consumer);
+  const { config } = await source.info(true);
+  const renewMillis = Math.min((config.ack_wait ?? 30e9) / 3e6, 5000);
+
+  /** @type {Set<AbortController>} */
+  const running = new Set();
+  let graceOver = false;
+  signal.addEventListener("abort", async () => {
+    await setTimeout(graceMillis, undefined, { ref: false });
+    graceOver = true;
+    for (const run of running) run.abort();
+  });
+
+  /**
+   * Keeps the lease of a job while its handler runs, and reports the outcome.
+   * @param {Job} job
+   */
+  async function runJob(job) {
+    const lease = new Lease(nc, job, name, () => graceOver);
+    const renewal = setInterval(() => lease.renew(renewMillis), renewMillis);
+    const { signal } = lease.stop;
+    running.add(lease.stop);
+    if (graceOver) lease.stop.abort();
+    try {
+      signal.throwIfAborted();
+      const progress = job.headers?.get("Holdfast-Progress") ?? "";
+      await lease.succeed(await handle(job, { signal, progress, setProgress: (text) => lease.setProgress(text) }));
+    } catch (err) {
+      await lease.fail(err);
+    } finally {
+      clearInterval(renewal);
+      running.delete(lease.stop);
+    }
+  }
 
   // Each loop asks for a job only when it is free. consume() would prefetch jobs, which count as running while they wait.
+  // The last pull is left to expire, so that no job is on its way when the loop ends.
   async function loop() {
     while (!signal.aborted) {
       try {
-        const job = await consumer.next({ expires: 2000 });
-        if (job) await runJob(job, ackWaitMillis, handle);
+        const job = await source.next({ expires: 2000 });
+        if (job) await runJob(job);
       } catch (err) {
+        if (nc.isClosed()) throw err;
         console.error(`trying again: ${err}`); // for example during a leader change
-        await setTimeout(250);
+        await setTimeout(retryMillis);
       }
     }
   }
   await Promise.all(Array.from({ length: concurrency }, loop));
 }
 
-/**
- * Keeps the lease of a job while `handle` runs, and reports the result.
- * @param {Job} job
- * @param {number} ackWaitMillis
- * @param {(job: Job) => Promise<void>} handle
- */
-async function runJob(job, ackWaitMillis, handle) {
-  const renew = setInterval(() => job.working(), ackWaitMillis / 3);
-  try {
-    await handle(job);
-    job.ack();
-  } catch (err) {
-    if (err instanceof PermanentError) {
-      job.term(err.message); // moves it to the dead-letter stream
+/** The replies to one delivery. They are requests, because ack() and working() do not show the server's answer. */
+class Lease {
+  stop = new AbortController();
+  progress = "";
+
+  /**
+   * @param {Connection} nc
+   * @param {Job} job
+   * @param {string} worker
+   * @param {() => boolean} graceOver
+   */
+  constructor(nc, job, worker, graceOver) {
+    this.nc = nc;
+    this.subject = /** @type {Job & {reply: string}} */ (job).reply; // missing from the type only
+    this.worker = worker;
+    this.graceOver = graceOver;
+  }
+
+  /** @param {number} timeout */
+  async renew(timeout) {
+    const answer = await this.send("+WPI", timeout);
+    if (answer === "-ERR cancelled" || answer === "-ERR lease lost") this.stop.abort(new Error(answer));
+  }
+
+  /** @param {string} text */
+  async setProgress(text) {
+    if (Buffer.byteLength(text) > 512 || /[\r\n]/.test(text)) throw new Error("progress must be one line of up to 512 bytes");
+    this.progress = text;
+    await this.renew(2000);
+  }
+
+  /** @param {string | void} result */
+  async succeed(result) {
+    const body = Buffer.from(`+ACK ${result}`).subarray(0, "+ACK ".length + maxResult);
+    // A queue without history rejects the result, and the job still needs its ack.
+    if (!result || (await this.confirm(body))) await this.confirm("+ACK");
+  }
+
+  /** @param {unknown} err */
+  async fail(err) {
+    const text = (err instanceof Error ? err.message : String(err)).slice(0, 1024).replace(/\s+/g, " ");
+    if (err instanceof Snooze) {
+      await this.confirm(`+SNOOZE ${Math.round(err.millis)}ms`);
+    } else if (this.stop.signal.aborted) {
+      await this.confirm("+SNOOZE 0s"); // a job that was cancelled, or lost its lease, is not affected by the snooze
+    } else if (err instanceof PermanentError) {
+      await this.confirm(`+TERM ${text}`); // moves it to the dead-letter stream
     } else {
-      job.nak(); // the server chooses the delay
+      await this.confirm("-NAK", text); // the server chooses the delay
     }
-  } finally {
-    clearInterval(renew);
+  }
+
+  /**
+   * Repeats a reply until the server answers. After the grace period it gives up, and the lease expires.
+   * @param {string | Uint8Array} body
+   */
+  async confirm(body, error = "") {
+    for (;;) {
+      const answer = await this.send(body, 2000, error);
+      if (answer !== undefined) return answer;
+      if (this.graceOver() || this.nc.isClosed()) return console.error("a reply was not confirmed, so its job may run again");
+      await setTimeout(retryMillis);
+    }
+  }
+
+  /**
+   * Sends one reply. Resolves to the server's answer, or to undefined if the reply may not have arrived.
+   * @param {string | Uint8Array} body
+   * @param {number} timeout
+   */
+  async send(body, timeout, error = "") {
+    const h = headers();
+    const values = { "Holdfast-Worker": this.worker, "Holdfast-Progress": this.progress, "Holdfast-Error": error };
+    for (const [key, value] of Object.entries(values)) if (value) h.set(key, value);
+    const answer = await this.nc.request(this.subject, body, { timeout, headers: h }).catch(() => undefined);
+    return answer?.headers?.hasError ? undefined : answer?.string();
   }
 }
