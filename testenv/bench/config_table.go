@@ -42,6 +42,7 @@ type routineConfig struct {
 	Restarts  uint          `default:"2" help:"Rolling restarts; each restarts all three nodes in turn."`
 	Stalls    uint          `default:"10" help:"Disk stalls of 1.5 s. They need root."`
 	Workers   uint          `default:"50" help:"Workers; the rate of jobs grows with them."`
+	Kinds     []string      `default:"consume" enum:"consume,package,command" help:"Kinds of workers, used in turn: consume (nats.go), package (ingress/worker), command (holdfast work)."`
 	AckWait   time.Duration `default:"30s" help:"The consumer's ack_wait."`
 	Seed      uint64        `default:"1" help:"Seed of the jobs' lengths."`
 	JetStream bool          `name:"jetstream" default:"true" negatable:"" help:"Run JetStream too. Without it, deploys may strand nothing."`

@@ -29,6 +29,8 @@ func (c *routineConfig) Validate() error {
 	switch {
 	case c.Workers == 0:
 		return errors.New("--workers is 0: want at least 1")
+	case len(c.Kinds) == 0:
+		return errors.New("--kinds is empty: want consume, package or command")
 	case c.AckWait < time.Second:
 		return fmt.Errorf("--ack-wait is %v: want at least 1s", c.AckWait)
 	}
@@ -176,10 +178,16 @@ func routineTable(c *routineConfig, runs []*routineRun) string {
 	row("Jobs", func(r *routineRun) string { return strconv.Itoa(len(r.history.Jobs)) })
 	count("Lost", routine.Lost, "")
 	row("Left in the queue", func(r *routineRun) string { return strconv.FormatUint(r.history.Remaining, 10) })
-	count("Started while another worker was reporting", routine.Overlapping, "")
-	count("Other repeats", routine.Repeated, "")
-	count("Prefetched by a busy worker after a reconnect", routine.PulledAgain, "")
-	count("Prefetched by a busy worker otherwise", routine.Prefetched, "")
+	if c.consumes() {
+		count("Started while another worker was reporting", routine.Overlapping, "")
+		count("Other repeats", routine.Repeated, "")
+		count("Prefetched by a busy worker after a reconnect", routine.PulledAgain, "")
+		count("Prefetched by a busy worker otherwise", routine.Prefetched, "")
+	} else {
+		row("Started again", func(r *routineRun) string {
+			return strconv.Itoa(r.result.Count(routine.Overlapping, "") + r.result.Count(routine.Repeated, ""))
+		})
+	}
 	for _, cause := range []routine.EventKind{routine.Deploy, routine.Restart, routine.Stall, routine.Kill} {
 		count(fmt.Sprintf("Stranded by %ss", cause), routine.Stranded, cause)
 	}
@@ -187,6 +195,6 @@ func routineTable(c *routineConfig, runs []*routineRun) string {
 	row("Longest stranding after a kill", func(r *routineRun) string {
 		return fmt.Sprintf("%.1f s", r.result.LongestAfterKill.Seconds())
 	})
-	return fmt.Sprintf("Workers: %d, `ack_wait`: %v, deploys: %d, kills: %d, rolling restarts: %d, disk stalls: %d.\n\n%s",
-		c.Workers, c.AckWait, c.Deploys, c.Kills, c.Restarts, c.Stalls, t.String())
+	return fmt.Sprintf("Workers: %d (%s), `ack_wait`: %v, deploys: %d, kills: %d, rolling restarts: %d, disk stalls: %d.\n\n%s",
+		c.Workers, strings.Join(c.Kinds, ", "), c.AckWait, c.Deploys, c.Kills, c.Restarts, c.Stalls, t.String())
 }

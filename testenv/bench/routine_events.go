@@ -85,7 +85,7 @@ func (c *routineRunner) run(ctx context.Context, k kind, s *system) (*routine.Hi
 	defer cancel()
 	if t.load, err = routine.Start(ctx, routine.Config{
 		URLs: t.urls, Queue: routineQueue, Consumer: routineConsumer, Subject: routineSubject,
-		AckWait: c.AckWait, Workers: int(c.Workers), StartWorker: routine.StartConsume, Seed: c.Seed,
+		AckWait: c.AckWait, Workers: int(c.Workers), Kinds: c.workerKinds(), RunsOnce: !c.consumes(), Seed: c.Seed,
 	}); err != nil {
 		return nil, err
 	}
@@ -109,6 +109,19 @@ func (c *routineRunner) run(ctx context.Context, k kind, s *system) (*routine.Hi
 		return nil, err
 	}
 	return t.load.Finish(ctx)
+}
+
+// consumes reports whether some workers are loops on nats.go's Consume.
+func (c *routineConfig) consumes() bool { return slices.Contains(c.Kinds, "consume") }
+
+func (c *routineRunner) workerKinds() (kinds []routine.StartWorker) {
+	known := map[string]routine.StartWorker{
+		"consume": routine.StartConsume, "package": routine.StartPackage, "command": routine.StartCommand(c.launcher.bin.holdfast),
+	}
+	for _, name := range c.Kinds {
+		kinds = append(kinds, known[name])
+	}
+	return kinds
 }
 
 // createQueue uses `holdfast queue add`, or makes a plain work queue on JetStream.

@@ -29,6 +29,7 @@ const (
 	PulledAgain Kind = "pulled again"
 	Stranded    Kind = "stranded"
 	Overdue     Kind = "overdue"
+	Exited      Kind = "exited"
 )
 
 // A Finding is one observation about one job, or about the queue if Job is 0.
@@ -44,6 +45,7 @@ type Result struct {
 	Findings []Finding
 	// LongestAfterKill is the longest time from a new leader's service to the return of a job that the kill stranded.
 	LongestAfterKill time.Duration
+	runsOnce         bool
 }
 
 // Count returns the number of findings of a kind and a cause. Only stranded deliveries have a cause.
@@ -63,7 +65,7 @@ func (r *Result) Violations(strandedByDeploys int) []Finding {
 		if f.Kind == Stranded {
 			return f.Cause != Deploy || !tooMany
 		}
-		return slices.Contains([]Kind{Repeated, Prefetched, PulledAgain}, f.Kind)
+		return !r.runsOnce && slices.Contains([]Kind{Repeated, Prefetched, PulledAgain}, f.Kind)
 	})
 }
 
@@ -105,7 +107,7 @@ func runsByJob(steps []Step) map[int][]*run {
 			}
 			current[s.Worker] = &run{
 				worker: s.Worker, attempt: s.Attempt, received: at, started: s.At, confirmed: never,
-				reports: []time.Duration{s.At}, prefetched: r != nil && at < r.confirmed,
+				reports: []time.Duration{s.At}, prefetched: ok && r != nil && at < r.confirmed,
 				reconnected: disconnected[s.Worker],
 			}
 			runs[s.Job] = append(runs[s.Job], current[s.Worker])
@@ -121,13 +123,18 @@ func runsByJob(steps []Step) map[int][]*run {
 
 // Check evaluates a history.
 func Check(h *History) *Result {
-	c := &checker{History: h, runs: runsByJob(h.Steps)}
+	c := &checker{History: h, runs: runsByJob(h.Steps), result: Result{runsOnce: h.RunsOnce}}
 	for _, job := range h.Jobs {
 		if !slices.ContainsFunc(c.runs[job.ID], func(r *run) bool { return r.finished }) {
 			c.result.add(Lost, job.ID, "no worker finished it")
 		}
 		c.checkStarts(job)
 		c.checkDeliveries(job)
+	}
+	for _, s := range h.Steps {
+		if s.Action == Failed {
+			c.result.add(Exited, 0, "worker %d exited with an error at %.3f", s.Worker, s.At.Seconds())
+		}
 	}
 	if h.Remaining > 0 {
 		c.result.add(Stuck, 0, "the queue still holds %d jobs", h.Remaining)

@@ -230,3 +230,18 @@ func TestTapFindsDeliveriesInAnySplitOfTheInput(t *testing.T) {
 		}
 	}
 }
+
+// The product's workers record only starts and finishes, and may repeat nothing.
+func TestWorkersThatRunEachJobOnce(t *testing.T) {
+	t.Parallel()
+	for want, write := range map[string]func(*script){
+		"":         func(s *script) { s.publish(2, 1); s.step(3, 1, 2, 1, Started, Finished) },
+		"repeated": func(s *script) { s.step(9, 2, 1, 2, Started, Finished) },
+		"exited":   func(s *script) { s.step(3, 1, 0, 0, Failed) },
+	} {
+		h := record(func(s *script) { s.RunsOnce = true; s.step(1, 1, 1, 1, Started, Finished); write(s) })
+		if got := kindsOf(Check(h).Violations(0)); got != want {
+			t.Errorf("violations %q, want %q", got, want)
+		}
+	}
+}

@@ -6,7 +6,8 @@
 // Ten jobs a second take 0.1 to 15 s, which keeps about 30 workers busy and leaves the others with waiting pulls. Each event
 // falls into a burst of short jobs, so that deliveries are in flight. A publish is retried with its message ID until it is
 // acknowledged. A deploy starts new workers and drains the old ones. A [Worker] runs one job at a time, reports progress,
-// and retries its ack until it is confirmed.
+// and retries its ack until it is confirmed. There are three kinds: a loop on nats.go's Consume, package ingress/worker, and
+// "holdfast work". The last two do not show their deliveries, renewals and acks, so any second start counts as repeated.
 //
 // # Check
 //
@@ -19,6 +20,7 @@
 //	prefetched    a job that arrived while its worker was busy, and waited there
 //	pulled again  the same in a worker that had reconnected; nats.go then sends an extra pull, even during a job
 //	stranded      a delivery that no worker ran, and that the server did not take back within half an ack_wait
+//	exited        a worker that ended with an error
 //	overdue       a job that a kill stranded, and that did not return within one ack_wait of the new leader's service
 //
 // A stranded delivery shows as a job that later jobs overtook, or as an attempt that is missing between two runs. It is

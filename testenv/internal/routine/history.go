@@ -12,6 +12,7 @@ import (
 type History struct {
 	Began     time.Time
 	AckWait   time.Duration
+	RunsOnce  bool    // see Config
 	Jobs      []Job   // those with a PubAck
 	Steps     []Step  // in order of time
 	Events    []Event // in order of time; they do not overlap
@@ -29,7 +30,7 @@ type Job struct {
 // An Action is something that a worker does or notices.
 type Action string
 
-// The actions of a worker. The last three concern no job.
+// The actions of a worker. The last four concern no job.
 const (
 	Received     Action = "received" // on its connection; optional, since not every client shows it
 	Started      Action = "started"
@@ -39,6 +40,7 @@ const (
 	Disconnected Action = "disconnected"
 	Reconnected  Action = "reconnected"
 	Draining     Action = "began to drain"
+	Failed       Action = "exited with an error"
 )
 
 // A Step is one action of one worker.

@@ -39,8 +39,11 @@ type Config struct {
 	URLs, Queue, Consumer, Subject string
 	AckWait                        time.Duration // the consumer's
 	Workers                        int
-	StartWorker                    StartWorker
-	Seed                           uint64
+	// Kinds start the workers in turn.
+	Kinds []StartWorker
+	// RunsOnce makes any repeat a violation. All workers stay alive, so only a naive loop has an excuse for one.
+	RunsOnce bool
+	Seed     uint64
 }
 
 // A Load is the publisher and the workers of one queue. Its methods are for one goroutine.
@@ -64,7 +67,7 @@ func Start(ctx context.Context, cfg Config) (*Load, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &Load{cfg: cfg, js: js, history: History{Began: time.Now(), AckWait: cfg.AckWait}}
+	l := &Load{cfg: cfg, js: js, history: History{Began: time.Now(), AckWait: cfg.AckWait, RunsOnce: cfg.RunsOnce}}
 	if err := l.addWorkers(ctx); err != nil {
 		js.Conn().Close()
 		return nil, err
@@ -145,7 +148,7 @@ func (l *Load) addWorkers(ctx context.Context) error {
 	for i := range workers {
 		id := len(l.workers) + i + 1
 		wg.Go(func() {
-			workers[i], errs[i] = l.cfg.StartWorker(ctx, WorkerConfig{
+			workers[i], errs[i] = l.cfg.Kinds[i%len(l.cfg.Kinds)](ctx, WorkerConfig{
 				URLs: l.cfg.URLs, Queue: l.cfg.Queue, Consumer: l.cfg.Consumer,
 				ReportEvery: min(l.cfg.AckWait/3, reportEvery),
 				Record: func(a Action, job, attempt int) {

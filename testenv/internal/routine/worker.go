@@ -7,7 +7,7 @@ import (
 )
 
 // A Worker runs the jobs of the queue one at a time. It sleeps for a job's length while it reports progress, and then
-// retries the ack until it is confirmed.
+// retries the ack until it is confirmed. It must record Started and Finished; the other actions refine the findings.
 type Worker interface {
 	// Drain stops pulling, as a deploy does, and returns at once.
 	Drain()
@@ -15,7 +15,7 @@ type Worker interface {
 	Wait()
 }
 
-// A StartWorker starts a worker and returns when it pulls. The end of ctx aborts the worker and its jobs.
+// A StartWorker starts a worker and returns when it is connected. The end of ctx aborts the worker and its jobs.
 type StartWorker func(ctx context.Context, c WorkerConfig) (Worker, error)
 
 // WorkerConfig is what a worker needs to know.
