@@ -2,6 +2,8 @@ package worker_test
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
 	"os"
 	"sync"
 	"testing"
@@ -11,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/worker"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/process"
@@ -52,6 +55,14 @@ func receive[T any](t *testing.T, from <-chan T) T {
 
 func oneGroup(c *node.Config) { c.Groups = 1 }
 
+func startCluster(t *testing.T, size int) *testenv.Cluster {
+	t.Helper()
+	cluster, err := testenv.StartCluster(bounded(t), size, t.TempDir(), &testenv.Ports{}, oneGroup)
+	check(t, err)
+	t.Cleanup(func() { check(t, cluster.Stop(context.Background())) })
+	return cluster
+}
+
 // startExampleQueue starts a node with a queue for the subjects emails.>.
 func startExampleQueue(name string) (nc *nats.Conn, stop func()) {
 	ctx, dir := context.Background(), must(os.MkdirTemp("", "worker"))
@@ -78,7 +89,8 @@ type queue struct {
 
 func connect(t *testing.T, url string) *nats.Conn {
 	t.Helper()
-	nc, err := nats.Connect(url, nats.MaxReconnects(-1), nats.ReconnectWait(20*time.Millisecond), nats.Timeout(patience))
+	nc, err := nats.Connect(url, nats.Name("tester"), nats.MaxReconnects(-1), nats.ReconnectWait(20*time.Millisecond),
+		nats.Timeout(patience), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	check(t, err)
 	t.Cleanup(nc.Close)
 	return nc
@@ -166,6 +178,34 @@ func (q *queue) await(what string, condition func() bool) {
 func (q *queue) awaitStored(name string, n uint64) {
 	q.t.Helper()
 	q.await(name+" has the expected number of messages", func() bool { return q.stream(name).State.Msgs == n })
+}
+
+// addHistory gives the queue the history stream Q_HISTORY.
+func (q *queue) addHistory() *queue {
+	q.t.Helper()
+	cfg := q.stream("Q").Config
+	cfg.Metadata[jsapi.MetaHistory] = "Q_HISTORY"
+	q.until(func(ctx context.Context) error { _, err := q.js.UpdateStream(ctx, cfg); return err })
+	history := jetstream.StreamConfig{Name: "Q_HISTORY", Metadata: map[string]string{jsapi.MetaHistoryFor: "Q"}}
+	q.until(func(ctx context.Context) error { _, err := q.js.CreateStream(ctx, history); return err })
+	return q
+}
+
+// job sends a JOB request.
+func (q *queue) job(verb jsapi.Verb, seq int) *jsapi.JobInfo {
+	q.t.Helper()
+	var reply jsapi.JobInfoResponse
+	q.until(func(ctx context.Context) error {
+		m, err := q.nc.RequestWithContext(ctx, jsapi.JobSubject("$JS.API", verb, "Q"), fmt.Appendf(nil, `{"seq":%d}`, seq))
+		if reply = (jsapi.JobInfoResponse{}); err == nil {
+			err = json.Unmarshal(m.Data, &reply)
+		}
+		if reply.Error != nil {
+			return reply.Error
+		}
+		return err
+	})
+	return reply.JobInfo
 }
 
 func (q *queue) runOne(handle worker.Handler) error {

@@ -15,8 +15,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/worker"
-	"github.com/holdfast-mq/holdfast/testenv"
 )
 
 func succeed(context.Context, *worker.Job) ([]byte, error) { return nil, nil }
@@ -220,10 +220,8 @@ func TestEndsWithItsConsumerOrConnection(t *testing.T) {
 func TestAcksSurviveALeaderCrash(t *testing.T) {
 	t.Parallel()
 	const jobs = 8
-	cluster, err := testenv.StartCluster(bounded(t), 3, t.TempDir(), &testenv.Ports{}, oneGroup)
-	check(t, err)
-	t.Cleanup(func() { check(t, cluster.Stop(context.Background())) })
-	q := addQueue(t, cluster.Nodes[0].URL(), jetstream.ConsumerConfig{AckWait: time.Hour})
+	cluster := startCluster(t, 3)
+	q := addQueue(t, cluster.Nodes[0].URL(), jetstream.ConsumerConfig{AckWait: time.Hour}).addHistory()
 
 	// There is a worker on each node, and one slot has an open pull.
 	var runs [jobs + 2]atomic.Int32
@@ -250,8 +248,8 @@ func TestAcksSurviveALeaderCrash(t *testing.T) {
 	q.publish("after the crash")
 	q.awaitStored("Q", 0)
 	for seq := 1; seq <= jobs+1; seq++ {
-		if n := runs[seq].Load(); n != 1 {
-			t.Errorf("job %d ran %d times", seq, n)
+		if n, info := runs[seq].Load(), q.job(jsapi.VerbJobInfo, seq); n != 1 || string(info.Result) != string(info.Data) {
+			t.Errorf("job %d ran %d times, and has the result %q", seq, n, info.Result)
 		}
 	}
 }
