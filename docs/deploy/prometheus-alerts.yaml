@@ -79,6 +79,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} messages wait for {{ $labels.stream }}/{{ $labels.consumer }}."
+      - alert: HoldfastJobsWaiting
+        expr: max without (instance, pod) (holdfast_consumer_oldest_ready_age_seconds) > 300
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A ready job of {{ $labels.stream }}/{{ $labels.consumer }} has waited {{ $value | humanizeDuration }}. Check the workers and the queue's limits."
       - alert: HoldfastDeadJobs
         expr: >-
           max without (instance, pod) (holdfast_stream_dead_letters) > 0

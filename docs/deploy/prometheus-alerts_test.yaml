@@ -21,6 +21,20 @@ tests:
           - exp_labels: {severity: warning, stream: Q, consumer: W}
             exp_annotations: {summary: "100 messages wait for Q/W, and no worker is pulling."}
 
+  - name: a ready job that keeps waiting fires an alert that survives a leader change, and ends when the job runs
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_consumer_oldest_ready_age_seconds{instance="n1",stream="Q",consumer="W"}', values: 0+60x8 stale}
+      - {series: 'holdfast_consumer_oldest_ready_age_seconds{instance="n2",stream="Q",consumer="W"}', values: _x9 540+60x3 0x5}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: HoldfastJobsWaiting, exp_alerts: []}
+      - eval_time: 11m
+        alertname: HoldfastJobsWaiting
+        exp_alerts:
+          - exp_labels: {severity: warning, stream: Q, consumer: W}
+            exp_annotations: {summary: "A ready job of Q/W has waited 11m 0s. Check the workers and the queue's limits."}
+      - {eval_time: 13m, alertname: HoldfastJobsWaiting, exp_alerts: []}
+
   - name: a healthy cluster with an election, long jobs, a rate limit and an empty queue fires nothing
     interval: 1m
     input_series:
@@ -47,6 +61,7 @@ tests:
       - {series: 'holdfast_consumer_pending{stream="LIMITED"}', values: 100x60}
       - {series: 'holdfast_consumer_running{stream="LIMITED"}', values: 0x60}
       - {series: 'holdfast_consumer_waiting_pulls{stream="LIMITED"}', values: 4x60}
+      - {series: 'holdfast_consumer_oldest_ready_age_seconds{stream="LIMITED"}', values: 0+60x9 0x50}
       - {series: 'holdfast_consumer_pending{stream="EMPTY"}', values: 0x60}
       - {series: 'holdfast_consumer_running{stream="EMPTY"}', values: 0x60}
       - {series: 'holdfast_consumer_waiting_pulls{stream="EMPTY"}', values: 0x60}

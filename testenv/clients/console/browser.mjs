@@ -1,117 +1,22 @@
 // Uses the console in Chromium. console_test.go starts the nodes and sets the variables:
 // OPEN is a follower of three nodes with default settings, and PIDS are the other follower, the leader and that node.
 // LOCKED and GUARDED are single nodes whose clients must authenticate; GUARDED has the admin token TOKEN.
-/* global document */
+// ONCALL is another cluster with default settings.
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
 
-import { jetstream, jetstreamManager } from "@nats-io/jetstream";
-import { connect, headers } from "@nats-io/transport-node";
+import { headers } from "@nats-io/transport-node";
 import { chromium } from "playwright-core";
 
-/** @import { Locator, Page } from "playwright-core" */
-/** @import { TestContext } from "node:test" */
+import { onCall } from "./oncall.mjs";
+import { confirm, env, inspect, inspectBoth, markup, open, press, sees } from "./page.mjs";
 
-/** @param {string} name */
-const env = (name) => process.env[name] ?? assert.fail(`${name} is not set`);
+/** @import { TestContext } from "node:test" */
 
 // A stream's name may not contain ">", "/", "." or spaces.
 const queue = `<img&src="x"#?%41`;
-const markup = `<img src=x onerror="document.title='run'"><script>document.title='run'</script>`;
 const subject = "mail.<i>send</i>";
-
-/**
- * Opens the console of a node, and a NATS connection to it.
- * @param {TestContext} t
- * @param {import("playwright-core").Browser} browser
- * @param {string} variable
- */
-async function open(t, browser, variable) {
-  const [admin, servers] = env(variable).split(",");
-  const nc = await connect({ servers, user: "u", pass: "p", reconnect: false });
-  t.after(() => nc.close());
-  const page = await browser.newPage({ viewport: { width: 1200, height: 760 } });
-  page.setDefaultTimeout(30_000);
-  /** @type {string[]} */
-  const errors = [];
-  page.on("pageerror", (error) => errors.push(String(error)));
-  page.on("console", (message) => {
-    // Violations of the policy arrive here. Failed API calls are the page's to report.
-    const api = message.text().startsWith("Failed to load resource") && message.location().url.includes("/console/api/");
-    if (message.type() === "error" && !api) errors.push(message.text());
-  });
-  page.on("request", (request) => new URL(request.url()).origin === `http://${admin}` || errors.push(request.url()));
-  await page.goto(`http://${admin}/`);
-  /** @param {string[]} args */
-  const addQueue = (...args) =>
-    execFileSync(`${env("BIN")}/holdfast`, ["queue", "add", "--server", `nats://u:p@${servers}`, ...args]);
-  async function close() {
-    await page.close();
-    assert.deepEqual(errors, []);
-  }
-  return { page, js: jetstream(nc), jsm: await jetstreamManager(nc), addQueue, close };
-}
-
-/**
- * @param {Page | Locator} scope
- * @param {string | RegExp} text
- */
-const sees = (scope, text) => scope.getByText(text).filter({ visible: true }).first().waitFor();
-
-/**
- * Activates a button or a link with the keyboard.
- * @param {Page | Locator} scope
- * @param {string | RegExp} name
- * @param {"button" | "link"} [role]
- */
-const press = (scope, name, role = "button") => scope.getByRole(role, { name, exact: true, disabled: false }).press("Enter");
-
-/**
- * Confirms the open dialog, and waits for the result.
- * @param {Page} page
- * @param {string} verb
- * @param {string} result
- */
-async function confirm(page, verb, result) {
-  await press(page.getByRole("dialog"), verb);
-  await sees(page.getByRole("status"), result);
-  await page.locator("dialog").waitFor({ state: "detached" });
-}
-
-/**
- * Saves a screenshot, and checks that the page fits its window and has no element that came from a user.
- * @param {Page} page
- * @param {string} name
- */
-async function inspect(page, name) {
-  await page.screenshot({ path: `${env("BIN")}/console/${name}.png`, fullPage: true });
-  const overflow = await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth);
-  assert.equal(overflow, 0, `${name} scrolls sideways`);
-  assert.equal(await page.locator("body :is(img, script, i):not(header *)").count(), 0);
-  assert.notEqual(await page.title(), "run");
-}
-
-/**
- * Inspects a page as it is, and then on a phone in dark mode.
- * @param {Page} page
- * @param {string} name
- */
-async function inspectBoth(page, name) {
-  const background = () => page.evaluate(() => document.defaultView?.getComputedStyle(document.body).backgroundColor);
-  const [light, size] = [await background(), page.viewportSize()];
-  await inspect(page, name);
-  await page.emulateMedia({ colorScheme: "dark" });
-  await page.setViewportSize({ width: 360, height: 740 });
-  assert.notEqual(await background(), light);
-  await inspect(page, `${name}-phone`);
-  for (const charts of await page.getByLabel("Charts").all()) {
-    assert.ok(((await charts.boundingBox())?.height ?? 0) < 740 / 4, "the charts take a quarter of a phone's screen");
-  }
-  await page.emulateMedia({ colorScheme: "light" });
-  if (size) await page.setViewportSize(size);
-}
 
 /**
  * @param {TestContext} t
@@ -131,7 +36,7 @@ async function operate(t, browser) {
   });
 
   await t.test("the list is paged, searched and sorted, and keeps the focus", async () => {
-    addQueue(queue, "--subjects", "mail.>", "--dead-letter", "DEAD");
+    await addQueue(queue, "--subjects", "mail.>", "--dead-letter", "DEAD");
     await Promise.all([...Array(30).keys()].map((i) => jsm.streams.add({ name: `EVENTS_${10 + i}`, subjects: [`events.${i}`] })));
     await Promise.all([...Array(25).keys()].map((i) => js.publish("events.29", `event ${i}`)));
     await sees(page, "1–25 of 31");
@@ -145,7 +50,7 @@ async function operate(t, browser) {
     await page.getByRole("link", { name: "EVENTS_39" }).focus();
     await Promise.all([sees(page.locator("[data-label=In]"), /[1-9].*\/s/), js.publish("events.29", "one more")]);
     await sees(page.locator("[data-label=Depth]"), "26");
-    assert.equal(await page.locator("canvas").count(), 4);
+    assert.equal(await page.locator("canvas:visible").count(), 4);
     await page.keyboard.press("Enter");
     await sees(message(20), "event");
     await press(page, "Next");
@@ -206,7 +111,7 @@ async function operate(t, browser) {
     await page.keyboard.press("Enter");
     await page.getByText("Binary payload").waitFor({ state: "detached" });
     await press(page, /^Cancel job/);
-    await confirm(page, "Cancel job", "Removed job");
+    await confirm(page, "Cancel job", "Cancelled 1 job.");
     await sees(page, "No jobs match");
     assert.equal(await stored(), 2);
   });
@@ -221,6 +126,7 @@ async function operate(t, browser) {
   });
 
   await t.test("a purge needs the name, and spares later jobs", async () => {
+    await press(page, "Clear");
     await press(page, "Purge all");
     await page.keyboard.type("wrong\n");
     assert.equal(await page.locator("dialog input:invalid").count(), 1);
@@ -264,7 +170,7 @@ async function operate(t, browser) {
     await inspect(page, "cluster-degraded");
     process.kill(leader, "SIGKILL");
     await press(page, "Queues", "link");
-    await sees(page.getByRole("alert"), "Not shown: 32 streams");
+    await sees(page.getByRole("alert"), "Not shown: 33 streams");
     await sees(page.getByRole("banner"), "No majority");
     await inspect(page, "no-majority");
     process.kill(own, "SIGKILL");
@@ -273,28 +179,35 @@ async function operate(t, browser) {
   await close();
 }
 
-test("the console", async (t) => {
+test("the console", { concurrency: 2 }, async (t) => {
   const browser = await chromium.launch({ executablePath: env("CHROMIUM") });
   t.after(() => browser.close());
 
-  await t.test("on a follower with default settings", (t) => operate(t, browser));
+  await Promise.all([
+    t.test("on a follower with default settings", { concurrency: 1 }, (t) => operate(t, browser)),
+    t.test("for the on-call engineer", { concurrency: 1 }, (t) => onCall(t, browser)),
+  ]);
 
   await t.test("shows counts but no messages if clients authenticate and there is no token", async (t) => {
     const { page, js, addQueue, close } = await open(t, browser, "LOCKED");
-    addQueue("ORDERS", "--subjects", "orders");
+    await addQueue("ORDERS", "--subjects", "orders");
     await js.publish("orders", "private");
     await page.reload();
     await press(page, "ORDERS", "link");
     await sees(page, "restart the node with --admin-token-file");
     assert.ok(await page.getByRole("button", { name: "Pause workers" }).isDisabled());
     assert.equal(await page.getByText("private").count(), 0);
+    for (const route of ["job", "jobs", "records", "letters", "reasons"]) {
+      const url = new URL(`console/api/${route}?account=SHOP&stream=ORDERS&seq=1`, page.url());
+      assert.equal((await page.request.get(url.href)).status(), 403, route);
+    }
     await inspect(page, "locked");
     await close();
   });
 
   await t.test("asks for the admin token", async (t) => {
     const { page, js, addQueue, close } = await open(t, browser, "GUARDED");
-    addQueue("ORDERS", "--subjects", "orders");
+    await addQueue("ORDERS", "--subjects", "orders");
     await js.publish("orders", "private");
     await page.getByLabel("Admin token").fill("wrong");
     await page.keyboard.press("Enter");

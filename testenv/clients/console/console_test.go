@@ -70,7 +70,8 @@ func TestBrowser(t *testing.T) {
 	open := start(t, 3)
 	locked := start(t, 1, "--nats-config", users)
 	guarded := start(t, 1, "--nats-config", users, "--admin-token-file", tokenFile)
-	for _, c := range []*process.Cluster{open, locked, guarded} {
+	onCall := start(t, 1)
+	for _, c := range []*process.Cluster{open, locked, guarded, onCall} {
 		check(t, c.WaitReady(ctx))
 	}
 	leader, err := open.Leader(ctx, 1)
@@ -84,6 +85,7 @@ func TestBrowser(t *testing.T) {
 		"OPEN="+follower.Admin+","+follower.Client,
 		"LOCKED="+locked.Nodes[0].Admin+","+locked.Nodes[0].Client,
 		"GUARDED="+guarded.Nodes[0].Admin+","+guarded.Nodes[0].Client,
+		"ONCALL="+onCall.Nodes[0].Admin+","+onCall.Nodes[0].Client,
 		"PIDS="+strconv.Itoa(other.PID())+","+strconv.Itoa(leader.PID())+","+strconv.Itoa(follower.PID()))
 	out, err := cmd.CombinedOutput()
 	t.Logf("\n%s", out)

@@ -53,7 +53,7 @@ func sumOf(scrapes, series string) (sum float64, count int) {
 	return sum, count
 }
 
-// fillQueues leaves 5 pending and 2 running messages in ORDERS, and a delayed job and a dead letter in JOBS.
+// fillQueues leaves 5 pending and 2 running messages in ORDERS, and a delayed job, a dead letter and a ready job in JOBS.
 func fillQueues(t *testing.T, js jetstream.JetStream) {
 	t.Helper()
 	newStream(t, js, jetstream.StreamConfig{Name: "ORDERS", Replicas: 3})
@@ -81,6 +81,7 @@ func fillQueues(t *testing.T, js jetstream.JetStream) {
 			}
 		}
 	}
+	mustPublish(t, js, &nats.Msg{Subject: "JOBS.waiting"})
 }
 
 func TestMonitoring(t *testing.T) {
@@ -121,6 +122,7 @@ func TestMonitoring(t *testing.T) {
 		for _, series := range []string{
 			`holdfast_publish_duration_seconds_sum{level="quorum"}`, "holdfast_log_fsync_duration_seconds_count",
 			`holdfast_stream_oldest_message_age_seconds{account="$G",stream="ORDERS"}`,
+			`holdfast_consumer_oldest_ready_age_seconds{account="$G",consumer="W",stream="JOBS"}`,
 		} {
 			if sum, _ := sumOf(scrapes, series); sum <= 0 {
 				t.Errorf("%s is %v", series, sum)
@@ -156,7 +158,7 @@ func TestMonitoring(t *testing.T) {
 			})
 			var info server.JSInfo
 			noError(t, json.Unmarshal([]byte(body), &info))
-			if info.Streams != 3 || info.Consumers != 2 || info.Messages != 9 || info.Meta.Size != 3 {
+			if info.Streams != 3 || info.Consumers != 2 || info.Messages != 10 || info.Meta.Size != 3 {
 				t.Fatalf("%s: %s", n.ID(), body)
 			}
 			orders := info.AccountDetails[0].Streams[2]

@@ -8,6 +8,7 @@ import (
 	"io"
 	"mime"
 	"net/http"
+	"strconv"
 	"time"
 
 	"go.uber.org/zap"
@@ -17,6 +18,8 @@ import (
 
 const (
 	maxActionBytes = 16 << 10
+	// maxSelection is the most messages in one action. The page splits larger selections.
+	maxSelection = 256
 	// indefinitely is the length of a pause without an end, which JetStream does not have.
 	indefinitely = 100 * 365 * 24 * time.Hour
 )
@@ -27,6 +30,8 @@ type action struct {
 	// Seq is the message to cancel, the dead letter to redrive (0 for all), or the last message to purge. A purge thus
 	// spares what was published after the operator saw the queue.
 	Seq uint64 `json:"seq,string"`
+	// Seqs is a selection in place of Seq. The action is applied to each in turn.
+	Seqs []json.Number `json:"seqs"`
 	// Filter limits a redrive to a subject.
 	Filter string `json:"filter"`
 	// Consumer is paused for Seconds, or with 0 until it is resumed.
@@ -34,11 +39,18 @@ type action struct {
 	Seconds  uint32 `json:"seconds"`
 }
 
-// outcome has the counts of a purge or a redrive.
+// outcome has the counts of an action.
 type outcome struct {
 	Purged   uint64 `json:"purged"`
 	Redriven uint64 `json:"redriven"`
 	Skipped  uint64 `json:"skipped"`
+	// Changed counts the messages that were removed, and the jobs that were cancelled or made due.
+	Changed uint64 `json:"changed"`
+	// FirstSeq and LastSeq are the first and the last job that a redrive stored, where known.
+	FirstSeq uint64 `json:"first_seq,string,omitempty"`
+	LastSeq  uint64 `json:"last_seq,string,omitempty"`
+	// Why is the server's reason for rejecting the first skipped message of a selection.
+	Why string `json:"why,omitempty"`
 }
 
 func (a *api) act(r *http.Request) (any, error) {
@@ -47,26 +59,91 @@ func (a *api) act(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	subject, request, err := act.request(name)
+	steps, err := act.steps(name)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), actionTimeout)
 	defer cancel()
 	var done outcome
-	err = a.call(ctx, act.Account, subject, request, &done)
+	for i := 0; i < len(steps) && err == nil; i++ {
+		if err = a.perform(ctx, act.Account, steps[i], &done); len(act.Seqs) > 0 && concernsOneJob(name, err) {
+			done.Skipped, done.Why, err = done.Skipped+1, cmp.Or(done.Why, err.Error()), nil
+		}
+	}
 	a.log.Info("console action", zap.String("action", name), zap.String("account", act.Account),
 		zap.String("stream", act.Stream), zap.String("consumer", act.Consumer), zap.Uint64("seq", act.Seq),
-		zap.String("client", r.RemoteAddr), zap.Error(err))
+		zap.Stringers("seqs", act.Seqs), zap.String("client", r.RemoteAddr), zap.Error(err))
 	switch {
 	case err == nil:
 		return done, nil
 	case done.Redriven > 0:
 		return nil, fmt.Errorf("the redrive stopped after %d of the dead letters: %w", done.Redriven, err)
+	case done.Changed > 0:
+		return nil, fmt.Errorf("the action stopped after %d of the selection: %w", done.Changed, err)
 	case statusOf(err) == http.StatusGatewayTimeout || hasCode(err, jsapi.CodeClusterNotAvail):
 		return nil, fmt.Errorf("%w; the action may still take effect, so check the queue before you repeat it", err)
 	}
 	return nil, err
+}
+
+// concernsOneJob reports whether an action on a selection can continue after err.
+func concernsOneJob(name string, err error) bool {
+	return hasCode(err, jsapi.CodeNoMessageFound) || hasCode(err, jsapi.CodeSequenceNotFound) ||
+		name == "cancel" && hasCode(err, jsapi.CodeStreamMsgDeleteFailed) ||
+		name == "run" && hasCode(err, jsapi.CodeBadRequest)
+}
+
+// step is one call of the JetStream API.
+type step struct {
+	name, subject string
+	request       any
+}
+
+// perform makes a call, and adds its result to done.
+func (a *api) perform(ctx context.Context, account string, s step, done *outcome) error {
+	var reply struct {
+		jsapi.RedriveResponse
+		Purged uint64         `json:"purged"`
+		State  jsapi.JobState `json:"state"`
+	}
+	err := a.call(ctx, account, s.subject, s.request, &reply)
+	done.Purged += reply.Purged
+	done.Redriven += reply.Redriven
+	done.Skipped += reply.Skipped
+	done.FirstSeq, done.LastSeq = cmp.Or(done.FirstSeq, reply.FirstSeq), cmp.Or(reply.LastSeq, done.LastSeq)
+	switch {
+	case err != nil:
+	case s.name == "cancel-job" && reply.State != jsapi.JobCancelled, s.name == "run" && reply.State.Final():
+		done.Skipped, done.Why = done.Skipped+1, cmp.Or(done.Why, "the job is already "+string(reply.State))
+	case s.name == "cancel-job", s.name == "run", s.name == "cancel":
+		done.Changed++
+	}
+	return err
+}
+
+// steps returns the calls of an action: one, or one for each message of its selection.
+func (act *action) steps(name string) ([]step, error) {
+	if act.Seqs == nil {
+		subject, request, err := act.request(name)
+		return []step{{name, subject, request}}, err
+	}
+	if act.Seq != 0 || len(act.Seqs) == 0 || len(act.Seqs) > maxSelection || name == "purge" || act.Consumer != "" {
+		return nil, fail(http.StatusBadRequest,
+			"seqs takes 1 to %d messages to redrive, cancel or run, in place of seq", maxSelection)
+	}
+	steps := make([]step, len(act.Seqs))
+	for i, text := range act.Seqs {
+		one, err := *act, error(nil)
+		if one.Seq, err = strconv.ParseUint(text.String(), 10, 64); err != nil || one.Seq == 0 {
+			return nil, fail(http.StatusBadRequest, "%.32q in seqs is not a sequence", text)
+		}
+		steps[i].name = name
+		if steps[i].subject, steps[i].request, err = one.request(name); err != nil {
+			return nil, err
+		}
+	}
+	return steps, nil
 }
 
 func readAction(r *http.Request) (*action, error) {
@@ -96,6 +173,10 @@ func (act *action) request(name string) (subject string, request any, err error)
 		return on(jsapi.VerbStreamRedrive), jsapi.RedriveRequest{Seq: act.Seq, Filter: act.Filter}, nil
 	case "cancel":
 		return on(jsapi.VerbStreamMsgDelete), jsapi.MsgDeleteRequest{Seq: act.Seq, NoErase: true}, nil
+	case "cancel-job":
+		return on(jsapi.VerbJobCancel), jsapi.JobRef{Seq: act.Seq}, nil
+	case "run":
+		return on(jsapi.VerbJobRun), jsapi.JobRef{Seq: act.Seq}, nil
 	case "purge":
 		return on(jsapi.VerbStreamPurge), jsapi.PurgeRequest{Sequence: act.Seq + 1}, nil
 	case "pause", "resume":

@@ -60,6 +60,11 @@ func NewAPI(backend Backend, log *zap.Logger) API {
 	handle(http.MethodGet, "queues", a.reading(a.queues))
 	handle(http.MethodGet, "queue", a.reading(a.queue))
 	handle(http.MethodGet, "messages", a.unlocked(a.reading(a.messages)))
+	handle(http.MethodGet, "job", a.unlocked(a.reading(a.job)))
+	handle(http.MethodGet, "jobs", a.unlocked(a.reading(a.jobs)))
+	handle(http.MethodGet, "records", a.unlocked(a.reading(a.records)))
+	handle(http.MethodGet, "letters", a.unlocked(a.reading(a.letters)))
+	handle(http.MethodGet, "reasons", a.unlocked(a.reading(a.reasons)))
 	handle(http.MethodGet, "payload", a.unlocked(a.reading(a.payload)))
 	handle(http.MethodPost, "{action}", a.unlocked(a.act))
 	guarded := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 
@@ -26,7 +27,13 @@ type fakeBackend struct {
 
 func (*fakeBackend) Session() Session { return Session{} }
 
-func (f *fakeBackend) Report(context.Context, ingress.ReportQuery) *monitor.Report { return &f.report }
+func (f *fakeBackend) Report(_ context.Context, q ingress.ReportQuery) *monitor.Report {
+	report := f.report
+	report.Streams = slices.DeleteFunc(slices.Clone(report.Streams), func(s ingress.StreamReport) bool {
+		return q.Stream != "" && s.Name != q.Stream
+	})
+	return &report
+}
 
 func (f *fakeBackend) Request(_ context.Context, _, _ string, body []byte) ([]byte, error) {
 	reply, err := f.request(body)
@@ -57,7 +64,8 @@ func ask[T any](t *testing.T, f *fakeBackend, method, path, body string) (reply 
 func TestQueueList(t *testing.T) {
 	t.Parallel()
 	f := &fakeBackend{}
-	f.add("A", "JOBS", 1, map[string]string{"holdfast.jobs": "true", jsapi.MetaDeadLetter: "DEAD"})
+	f.add("A", "JOBS", 1, map[string]string{"holdfast.jobs": "true", jsapi.MetaDeadLetter: "DEAD", jsapi.MetaHistory: "PAST"})
+	f.add("A", "PAST", 9, map[string]string{jsapi.MetaHistoryFor: "JOBS"})
 	f.add("A", "DEAD", 7, map[string]string{jsapi.MetaDeadLetterFor: "JOBS"})
 	f.add("B", "DEAD", 2, map[string]string{jsapi.MetaDeadLetterFor: "JOBS"}) // B has no such queue
 	for i := range pageRows {

@@ -9,8 +9,13 @@
 //	GET  queues              a page of the streams, with totals: search, sort, offset, history
 //	GET  queue               one stream and a page of its consumers: account, stream, offset, history
 //	GET  messages            a page of previews: account, stream, from, filter
+//	GET  job                 one job with its info, or null: account, stream, seq
+//	GET  jobs                a page of a queue's jobs: account, stream, from, state, job, key, tenant, filter
+//	GET  records             a page of its history, newest first: the same, and within
+//	GET  letters             a page of its dead letters, newest first: the same, and letter, reason, detail, error
+//	GET  reasons             the same dead letters, grouped by reason
 //	GET  payload             one whole payload, as a download: account, stream, seq
-//	POST redrive, cancel, purge, pause, resume    see action
+//	POST redrive, cancel, cancel-job, run, purge, pause, resume    see action
 //
 // Counts come from the groups' leaders. Messages and actions go through the JetStream API of the stream's account, so
 // they work from any node and obey the stream's settings. They are rejected while Session.Locked is set.

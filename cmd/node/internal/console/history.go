@@ -27,6 +27,7 @@ type sample struct {
 	Time      float64 `json:"time"` // Unix seconds
 	Messages  uint64  `json:"messages"`
 	Age       float64 `json:"age"`
+	ReadyAge  float64 `json:"ready_age"`
 	Dead      uint64  `json:"dead"`
 	Published uint64  `json:"published"`
 	Delivered uint64  `json:"delivered"`
@@ -81,7 +82,9 @@ func (h *history) record(report *monitor.Report) {
 		kept := slices.DeleteFunc(h.series[r.target], func(s sample) bool {
 			return s.Time < now-historySpan.Seconds() || s.Time >= now
 		})
-		next[r.target] = append(kept, sample{now, r.Messages, r.Age, r.Dead, r.Published, r.Delivered, r.Consumers})
+		next[r.target] = append(kept, sample{
+			now, r.Messages, r.Age, r.ReadyAge, r.Dead, r.Published, r.Delivered, r.Consumers,
+		})
 	}
 	h.series = next
 }
@@ -104,6 +107,7 @@ func (h *history) sum(rows []row) []sample {
 			sums[s.Time] = sample{
 				Time: s.Time, Messages: t.Messages + s.Messages, Age: max(t.Age, s.Age), Dead: t.Dead + s.Dead,
 				Published: t.Published + s.Published, Delivered: t.Delivered + s.Delivered, Scope: t.Scope + 1,
+				ReadyAge: max(t.ReadyAge, s.ReadyAge),
 			}
 		}
 	}

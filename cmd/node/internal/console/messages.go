@@ -25,29 +25,49 @@ const (
 	binaryBytes = 256
 	fieldBytes  = 1 << 10
 	maxHeaders  = 50
+	// utf8Slack is how much of its last character a cut payload may lack.
+	utf8Slack = utf8.UTFMax - 1
 )
 
 type messagePage struct {
 	Messages []preview `json:"messages"`
 	// Next is where the next page begins.
 	Next uint64 `json:"next,string,omitempty"`
+	// Partial is true if the search stopped before the page was full.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // preview is a bounded description of a message.
 type preview struct {
+	content
 	Seq     uint64      `json:"seq,string"`
 	Subject string      `json:"subject"`
 	Time    time.Time   `json:"time"`
 	Headers [][2]string `json:"headers"`
 	// MoreHeaders counts those beyond maxHeaders.
-	MoreHeaders int `json:"more_headers"`
-	// Text shows the first Shown of the payload's Size bytes; as a hex dump if it is Binary.
-	Text     string `json:"text"`
-	Binary   bool   `json:"binary"`
-	Shown    int    `json:"shown"`
-	Size     int    `json:"size"`
-	Schedule bool   `json:"schedule"`
-	Dead     *death `json:"dead,omitempty"`
+	MoreHeaders int    `json:"more_headers"`
+	Schedule    bool   `json:"schedule"`
+	Dead        *death `json:"dead,omitempty"`
+	Job         *job   `json:"job,omitempty"`
+}
+
+// content is the start of a payload or a result.
+type content struct {
+	// Text shows the first Shown of Size bytes; as a hex dump if they are Binary.
+	Text   string `json:"text"`
+	Binary bool   `json:"binary"`
+	Shown  int    `json:"shown"`
+	Size   int    `json:"size"`
+}
+
+func newContent(data []byte, limit int) content {
+	c := content{Text: prefix(string(data[:min(len(data), limit+1)]), limit), Size: len(data)}
+	c.Shown = len(c.Text)
+	if c.Binary = !isText(c.Text); c.Binary {
+		c.Shown = min(len(data), binaryBytes)
+		c.Text = hex.Dump(data[:c.Shown])
+	}
+	return c
 }
 
 // death is what the headers of a dead letter say.
@@ -57,6 +77,10 @@ type death struct {
 	Job        string `json:"job"`
 	Consumer   string `json:"consumer"`
 	Deliveries string `json:"deliveries"`
+	// ID, Key and Tenant are set only in the list of a queue's dead letters.
+	ID     string `json:"id,omitempty"`
+	Key    string `json:"key,omitempty"`
+	Tenant string `json:"tenant,omitempty"`
 }
 
 func hasCode(err error, code jsapi.ErrCode) bool {
@@ -77,12 +101,9 @@ func (a *api) get(ctx context.Context, t target, request jsapi.MsgGetRequest) (*
 func (a *api) messages(ctx context.Context, q url.Values) (any, error) {
 	t, targetErr := targetOf(q)
 	from, fromErr := number(q, "from")
-	if err := cmp.Or(targetErr, fromErr); err != nil {
+	filter, filterErr := filterOf(q)
+	if err := cmp.Or(targetErr, fromErr, filterErr); err != nil {
 		return nil, err
-	}
-	filter := cmp.Or(q.Get("filter"), ">")
-	if !jsapi.ValidSubject(filter) || len(filter) > fieldBytes {
-		return nil, fail(http.StatusBadRequest, "%.64q is not a subject filter; give one such as emails.*", filter)
 	}
 	page := messagePage{Messages: []preview{}}
 	for seq, read := max(from, 1), 0; ; {
@@ -126,8 +147,8 @@ func newPreview(m *jsapi.StoredMsg) preview {
 		return clip(string(value))
 	}
 	p := preview{
-		Seq: m.Sequence, Subject: clip(m.Subject), Time: m.Time, Headers: [][2]string{}, Size: len(m.Data),
-		Schedule: header(jsapi.HdrSchedule) != "",
+		Seq: m.Sequence, Subject: clip(m.Subject), Time: m.Time, Headers: [][2]string{},
+		content: newContent(m.Data, textBytes), Schedule: header(jsapi.HdrSchedule) != "",
 	}
 	if reason := header(jsapi.HdrDeadReason); reason != "" {
 		p.Dead = &death{
@@ -144,12 +165,6 @@ func newPreview(m *jsapi.StoredMsg) preview {
 		default:
 			p.Headers = append(p.Headers, [2]string{clip(name), clip(strings.TrimSpace(value))})
 		}
-	}
-	p.Text = prefix(string(m.Data[:min(len(m.Data), textBytes+1)]), textBytes)
-	p.Shown = len(p.Text)
-	if p.Binary = !isText(p.Text); p.Binary {
-		p.Shown = min(len(m.Data), binaryBytes)
-		p.Text = hex.Dump(m.Data[:p.Shown])
 	}
 	return p
 }

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/monitor"
 	"github.com/holdfast-mq/holdfast/ingress"
 )
 
@@ -19,6 +20,7 @@ type queueDetail struct {
 	Leader   string     `json:"leader"`
 	Store    store      `json:"store"`
 	Letters  *store     `json:"letters,omitempty"` // the dead-letter stream
+	Records  *store     `json:"records,omitempty"` // the history stream
 	Page     []consumer `json:"page"`
 }
 
@@ -26,6 +28,7 @@ type queueDetail struct {
 type store struct {
 	Stream    string `json:"stream"`
 	Messages  uint64 `json:"messages"`
+	Bytes     uint64 `json:"bytes"`
 	LastSeq   uint64 `json:"last_seq,string"`
 	MayDelete bool   `json:"may_delete"`
 	MayPurge  bool   `json:"may_purge"`
@@ -33,7 +36,7 @@ type store struct {
 
 func newStore(s *ingress.StreamReport) store {
 	return store{
-		Stream: s.Name, Messages: s.State.Msgs, LastSeq: s.State.LastSeq,
+		Stream: s.Name, Messages: s.State.Msgs, Bytes: s.State.Bytes, LastSeq: s.State.LastSeq,
 		MayDelete: !s.Config.DenyDelete && !s.Config.Sealed, MayPurge: !s.Config.DenyPurge && !s.Config.Sealed,
 	}
 }
@@ -52,10 +55,10 @@ type consumer struct {
 	DeadWaitingFor string `json:"dead_waiting_for,omitempty"`
 }
 
-func newConsumer(c *ingress.ConsumerReport) consumer {
+func newConsumer(c *ingress.ConsumerReport, now time.Time) consumer {
 	out := consumer{
-		counts: consumerCounts(c), Name: c.Name, Counting: c.Counting, Redelivered: c.NumRedelivered, Pulls: c.NumWaiting,
-		PausedFor: c.PauseRemaining.Seconds(),
+		counts: consumerCounts(c, now), Name: c.Name, Counting: c.Counting, Redelivered: c.NumRedelivered,
+		Pulls: c.NumWaiting, PausedFor: c.PauseRemaining.Seconds(),
 	}
 	if c.Config != nil {
 		out.Filters = c.Config.Filters()
@@ -72,18 +75,22 @@ func (a *api) queue(ctx context.Context, q url.Values) (any, error) {
 	if err := cmp.Or(targetErr, offsetErr); err != nil {
 		return nil, err
 	}
-	report := a.backend.Report(ctx, ingress.ReportQuery{Account: t.Account, Stream: t.Stream})
-	if len(report.Streams) == 0 {
-		return nil, cmp.Or(report.Err(), fail(http.StatusNotFound, "there is no queue or stream named %s", t.Stream))
+	report, err := a.reportOf(ctx, t)
+	if err != nil {
+		return nil, err
 	}
 	s := &report.Streams[0]
 	d := queueDetail{
 		Now: report.Now, Subjects: s.Config.Subjects, Leader: report.Group(s.Group).Leader, Store: newStore(s),
 		Page: []consumer{},
 	}
-	letters, err := a.deadLetters(ctx, s)
-	if err != nil {
+	letters, lettersErr := a.companionOf(ctx, s, deadLetterStream)
+	records, recordsErr := a.companionOf(ctx, s, historyStream)
+	if err := cmp.Or(lettersErr, recordsErr); err != nil {
 		return nil, err
+	}
+	if records != nil {
+		d.Records = new(newStore(records))
 	}
 	if d.row = newRow(s, letters, report.Now); letters != nil {
 		d.Letters = new(newStore(letters))
@@ -94,20 +101,16 @@ func (a *api) queue(ctx context.Context, q url.Values) (any, error) {
 	page, paging := pageOf(s.Consumers, offset)
 	d.paging = paging
 	for i := range page {
-		d.Page = append(d.Page, newConsumer(&page[i]))
+		d.Page = append(d.Page, newConsumer(&page[i], report.Now))
 	}
 	return d, nil
 }
 
-// deadLetters returns the dead-letter stream of a queue, or nil if it has none.
-func (a *api) deadLetters(ctx context.Context, queue *ingress.StreamReport) (*ingress.StreamReport, error) {
-	name := deadLetterName(queue)
-	if name == "" {
-		return nil, nil
+// reportOf returns a report of exactly one stream.
+func (a *api) reportOf(ctx context.Context, t target) (*monitor.Report, error) {
+	report := a.backend.Report(ctx, ingress.ReportQuery{Account: t.Account, Stream: t.Stream})
+	if len(report.Streams) == 0 {
+		return nil, cmp.Or(report.Err(), fail(http.StatusNotFound, "there is no queue or stream named %s", t.Stream))
 	}
-	report := a.backend.Report(ctx, ingress.ReportQuery{Account: queue.Account, Stream: name})
-	if len(report.Streams) == 1 && paired(queue, &report.Streams[0]) {
-		return &report.Streams[0], nil
-	}
-	return nil, report.Group(queue.Group).Err // the two share a group
+	return report, nil
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/monitor"
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -24,10 +25,12 @@ const (
 type counts struct {
 	Messages uint64 `json:"messages"`
 	Bytes    uint64 `json:"bytes"`
-	// Age is that of the oldest message, in seconds.
-	Age float64 `json:"age"`
+	// Age is that of the oldest message, and ReadyAge how long the oldest ready job has waited, in seconds.
+	Age      float64 `json:"age"`
+	ReadyAge float64 `json:"ready_age"`
 	// Waiting counts ready and blocked messages. Dead counts dead letters, and dead jobs that are still in the queue.
 	Waiting uint64 `json:"waiting"`
+	Blocked uint64 `json:"blocked"`
 	Delayed uint64 `json:"delayed"`
 	Running uint64 `json:"running"`
 	Dead    uint64 `json:"dead"`
@@ -39,6 +42,7 @@ type counts struct {
 func (c *counts) add(o *counts) {
 	*c = counts{
 		Messages: c.Messages + o.Messages, Bytes: c.Bytes + o.Bytes, Age: max(c.Age, o.Age),
+		ReadyAge: max(c.ReadyAge, o.ReadyAge), Blocked: c.Blocked + o.Blocked,
 		Waiting: c.Waiting + o.Waiting, Delayed: c.Delayed + o.Delayed, Running: c.Running + o.Running,
 		Dead: c.Dead + o.Dead, Published: c.Published + o.Published, Delivered: c.Delivered + o.Delivered,
 	}
@@ -77,6 +81,8 @@ type queueList struct {
 	// Sum and History cover all pages.
 	Sum     counts   `json:"sum"`
 	History []sample `json:"history,omitempty"`
+	// JobQueues counts the job queues of all pages.
+	JobQueues int `json:"job_queues"`
 	// Missing counts the streams whose leader did not report, and Problem says why.
 	Missing int    `json:"missing"`
 	Problem string `json:"problem,omitempty"`
@@ -99,6 +105,9 @@ func (a *api) queues(ctx context.Context, q url.Values) (any, error) {
 	rows := matchingRows(report.Streams, strings.ToLower(strings.TrimSpace(q.Get("search"))), report.Now)
 	for i := range rows {
 		list.Sum.add(&rows[i].counts)
+		if rows[i].Kind == jobQueueKind {
+			list.JobQueues++
+		}
 	}
 	slices.SortFunc(rows, func(a, b row) int {
 		if c := order(&a, &b); c != 0 {
@@ -125,14 +134,16 @@ func ordering(name string) (func(a, b *row) int, error) {
 		return func(a, b *row) int { return cmp.Compare(b.Messages, a.Messages) }, nil
 	case "age":
 		return func(a, b *row) int { return cmp.Compare(b.Age, a.Age) }, nil
+	case "ready_age":
+		return func(a, b *row) int { return cmp.Compare(b.ReadyAge, a.ReadyAge) }, nil
 	case "dead":
 		return func(a, b *row) int { return cmp.Compare(b.Dead, a.Dead) }, nil
 	}
-	return nil, fail(http.StatusBadRequest, "cannot sort by %.32q; give name, depth, age or dead", name)
+	return nil, fail(http.StatusBadRequest, "cannot sort by %.32q; give name, depth, age, ready_age or dead", name)
 }
 
-// matchingRows lists the streams whose name, account or subjects contain search. A dead-letter stream is part of its
-// queue's row.
+// matchingRows lists the streams whose name, account or subjects contain search. Dead-letter and history streams
+// are part of their queue's row.
 func matchingRows(streams []ingress.StreamReport, search string, now time.Time) []row {
 	byName := make(map[target]*ingress.StreamReport, len(streams))
 	for i := range streams {
@@ -142,12 +153,13 @@ func matchingRows(streams []ingress.StreamReport, search string, now time.Time) 
 	rows := []row{}
 	for i := range streams {
 		s := &streams[i]
-		if paired(byName[target{s.Account, s.Config.DeadLetterFor()}], s) {
+		owned := func(c companion) bool { return c.pairs(byName[target{s.Account, c.owner(s)}], s) }
+		if owned(deadLetterStream) || owned(historyStream) {
 			continue
 		}
 		if search == "" || contains(s.Name) || s.Account != globalAccount && contains(s.Account) ||
 			slices.ContainsFunc(s.Config.Subjects, contains) {
-			rows = append(rows, newRow(s, byName[target{s.Account, deadLetterName(s)}], now))
+			rows = append(rows, newRow(s, byName[target{s.Account, deadLetterStream.of(s)}], now))
 		}
 	}
 	return rows
@@ -156,31 +168,18 @@ func matchingRows(streams []ingress.StreamReport, search string, now time.Time) 
 // globalAccount is the account of a server without accounts. The page does not show it.
 const globalAccount = "$G"
 
-func deadLetterName(s *ingress.StreamReport) string {
-	if !s.Config.IsJobQueue() {
-		return ""
-	}
-	return s.Config.JobQueue().DeadLetter
-}
-
-// paired reports whether a queue and a dead-letter stream exist and name each other.
-func paired(queue, letters *ingress.StreamReport) bool {
-	return queue != nil && letters != nil && deadLetterName(queue) == letters.Name &&
-		letters.Config.DeadLetterFor() == queue.Name
-}
-
 func newRow(s, letters *ingress.StreamReport, now time.Time) row {
 	r := row{target: target{s.Account, s.Name}, Kind: kindOf(s.Config), Consumers: len(s.Consumers)}
 	r.counts = counts{Messages: s.State.Msgs, Bytes: s.State.Bytes, Age: s.Age(now).Seconds(), Published: s.State.LastSeq}
 	if s.Notes != nil {
 		r.Warnings = slices.Clone(s.Notes.Warnings)
 	}
-	if paired(s, letters) {
+	if deadLetterStream.pairs(s, letters) {
 		r.Dead = letters.State.Msgs
 	}
 	for i := range s.Consumers {
 		c := &s.Consumers[i]
-		r.add(new(consumerCounts(c)))
+		r.add(new(consumerCounts(c, now)))
 		if c.Paused {
 			r.Paused++
 		}
@@ -193,20 +192,25 @@ func newRow(s, letters *ingress.StreamReport, now time.Time) row {
 	return r
 }
 
-func consumerCounts(c *ingress.ConsumerReport) counts {
+func consumerCounts(c *ingress.ConsumerReport, now time.Time) counts {
 	n := counts{Waiting: c.Waiting(), Running: c.Running(), Delayed: uint64(c.Delayed), Delivered: c.Delivered.Consumer}
 	if c.Holdfast != nil {
 		n.Delayed, n.Dead = c.Holdfast.Delayed, c.Holdfast.Dead
+		n.Blocked, n.ReadyAge = c.Holdfast.Blocked, monitor.ReadyAge(c, now).Seconds()
 	}
 	return n
 }
 
+const jobQueueKind = "job queue"
+
 func kindOf(cfg *jsapi.StreamConfig) string {
 	switch {
 	case cfg.IsJobQueue():
-		return "job queue"
+		return jobQueueKind
 	case cfg.DeadLetterFor() != "":
 		return "dead letters"
+	case cfg.HistoryFor() != "":
+		return "job history"
 	case cfg.Retention == jsapi.WorkQueuePolicy:
 		return "work queue"
 	case strings.HasPrefix(cfg.Name, "KV_"):

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -35,7 +36,7 @@ func wantLines(t *testing.T, body string, lines ...string) {
 
 func TestMetricsOmitConsumersBeforeStreams(t *testing.T) {
 	t.Parallel()
-	const perStream, perConsumer = 4, 11
+	const perStream, perConsumer = 4, 12
 	s := fakeSource(fakeLocal{1: {fakeStream("A", "X", 1)}, 2: {fakeStream("A", "Y", 2)}})
 	for limit, want := range map[int]int{
 		0: 0, perStream - 1: 0, 2*perStream + perConsumer - 1: 2 * perStream,
@@ -75,6 +76,17 @@ func TestMetricsCountExpiredDeliveriesAsPending(t *testing.T) {
 	_, body := get(MetricsHandler(prometheus.NewRegistry(), fakeSource(fakeLocal{1: {s}}), 100), "/metrics")
 	wantLines(t, body, `holdfast_consumer_pending{account="A",consumer="W",stream="Q"} 97`,
 		`holdfast_consumer_running{account="A",consumer="W",stream="Q"} 1`)
+}
+
+func TestMetricsReportTheWaitOfTheOldestReadyJob(t *testing.T) {
+	t.Parallel()
+	now, waiting, idle := time.Unix(1000, 0), fakeStream("A", "Q", 1), fakeStream("A", "R", 1)
+	waiting.Consumers[0].ReadySince = now.Add(-90 * time.Second)
+	s := fakeSource(fakeLocal{1: {waiting, idle}})
+	s.Now = func() time.Time { return now }
+	_, body := get(MetricsHandler(prometheus.NewRegistry(), s, 100), "/metrics")
+	wantLines(t, body, `holdfast_consumer_oldest_ready_age_seconds{account="A",consumer="W",stream="Q"} 90`,
+		`holdfast_consumer_oldest_ready_age_seconds{account="A",consumer="W",stream="R"} 0`)
 }
 
 // failingLocal does not lead group 1, and cannot report group 2.

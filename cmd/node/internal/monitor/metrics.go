@@ -68,7 +68,7 @@ func (s *Source) gather(ctx context.Context, limit int) []*dto.MetricFamily {
 		b.addStream(&streams[i], now, deadLetters(streams, &streams[i]))
 	}
 	for i := range streams {
-		b.addConsumers(&streams[i])
+		b.addConsumers(&streams[i], now)
 	}
 	b.put(seriesOmitted, nil, float64(b.omitted))
 	b.put(groupsOmitted, nil, float64(failed))

@@ -26,6 +26,7 @@ const (
 	consumerWaiting
 	consumerDelayed
 	consumerDead
+	consumerReadyAge
 	jobsByState
 	seriesOmitted
 	groupsOmitted
@@ -59,7 +60,7 @@ func (b *seriesBuilder) addStream(s *ingress.StreamReport, now time.Time, dead *
 	}
 }
 
-func (b *seriesBuilder) addConsumers(s *ingress.StreamReport) {
+func (b *seriesBuilder) addConsumers(s *ingress.StreamReport, now time.Time) {
 	account, stream := label("account", s.Account), label("stream", s.Name)
 	samples := make([]sample, 0, gauges)
 	for i := range s.Consumers {
@@ -68,13 +69,21 @@ func (b *seriesBuilder) addConsumers(s *ingress.StreamReport) {
 		if !c.Config.IsDurable() && c.Config.AckPolicy == jsapi.AckNone {
 			continue
 		}
-		if samples = appendConsumer(samples[:0], c); b.admit(len(samples)) {
+		if samples = appendConsumer(samples[:0], c, now); b.admit(len(samples)) {
 			b.add(samples, account, label("consumer", c.Name), stream)
 		}
 	}
 }
 
-func appendConsumer(samples []sample, c *ingress.ConsumerReport) []sample {
+// ReadyAge returns how long the oldest ready job of a consumer has waited, or 0 if none is ready.
+func ReadyAge(c *ingress.ConsumerReport, now time.Time) time.Duration {
+	if c.ReadySince.IsZero() {
+		return 0
+	}
+	return max(now.Sub(c.ReadySince), 0)
+}
+
+func appendConsumer(samples []sample, c *ingress.ConsumerReport, now time.Time) []sample {
 	if !c.Counting {
 		samples = append(samples, sample{gauge: consumerPending, value: float64(c.Waiting())})
 	}
@@ -89,6 +98,7 @@ func appendConsumer(samples []sample, c *ingress.ConsumerReport) []sample {
 	return append(samples,
 		sample{gauge: consumerDelayed, value: float64(j.Delayed)},
 		sample{gauge: consumerDead, value: float64(j.Dead)},
+		sample{gauge: consumerReadyAge, value: ReadyAge(c, now).Seconds()},
 		sample{jobsByState, float64(j.Blocked), "blocked"},
 		sample{jobsByState, float64(j.Dead), "dead"},
 		sample{jobsByState, float64(j.Delayed), "delayed"},

@@ -12,6 +12,7 @@ var gaugeTable = [gauges]struct{ name, help string }{
 	consumerWaiting:     {"holdfast_consumer_waiting_pulls", "Pull requests that wait for messages."},
 	consumerDelayed:     {"holdfast_consumer_delayed", "Jobs that wait for their delay or retry time."},
 	consumerDead:        {"holdfast_consumer_dead", "Jobs that have failed permanently and are still in the queue."},
+	consumerReadyAge:    {"holdfast_consumer_oldest_ready_age_seconds", "How long the oldest ready job has waited for a worker; 0 if none is ready."},
 	jobsByState:         {"holdfast_jobs", "Jobs of a consumer by state, for the job queues led here."},
 	seriesOmitted:       {"holdfast_metrics_omitted_series", "Stream and consumer series left out of this scrape because of --metrics-limit."},
 	groupsOmitted:       {"holdfast_metrics_omitted_groups", "Groups led here whose streams are missing from this scrape because they did not report in time."},

@@ -6,50 +6,128 @@ import { h } from "./dom.js";
 import { integer, plural } from "./format.js";
 import { name } from "./widgets.js";
 
-/** @import { Preview, Store, Target } from "./types.js" */
+/** @import { Child } from "./dom.js" */
+/** @import { Job, Outcome, Store, Target, Verb } from "./types.js" */
 
 /** @param {string} text */
 const strong = (text) => h("strong", {}, name(text));
 
+/** The most messages in one request. */
+const chunk = 100;
+
 /**
- * Moves one dead letter, or all that match a subject filter, back to the queue.
- * @param {Target} queue
- * @param {{ seq?: string, filter?: string }} selection
+ * Applies an action to a selection, and adds up the outcomes.
+ * @param {Verb} verb
+ * @param {Target} target
+ * @param {string[]} seqs
+ * @param {(text: string) => void} report
  */
-export const redrive = (queue, { seq, filter }) =>
+async function apply(verb, target, seqs, report) {
+  /** @type {Outcome} */
+  const sum = { purged: 0, redriven: 0, skipped: 0, changed: 0 };
+  const sorted = seqs.toSorted((a, b) => Number(BigInt(a) - BigInt(b)));
+  for (let i = 0; i < sorted.length; i += chunk) {
+    if (i > 0) report(`${integer(i)} of ${integer(seqs.length)}…`);
+    const done = await post(verb, { ...target, seqs: sorted.slice(i, i + chunk) }).catch((error) => {
+      throw i === 0 ? error : new Error(`${integer(i)} of ${integer(seqs.length)} were handled, then: ${error.message}`);
+    });
+    for (const field of /** @type {const} */ (["redriven", "skipped", "changed"])) sum[field] += done[field];
+    sum.first_seq ??= done.first_seq;
+    sum.last_seq = done.last_seq ?? sum.last_seq;
+    sum.why ??= done.why;
+  }
+  return sum;
+}
+
+/** @type {(seqs: string[], noun: string) => string} */
+const subject = (seqs, noun) => (seqs.length === 1 ? `${noun} ${seqs[0]}` : plural(seqs.length, noun));
+
+/** @param {Outcome} outcome */
+const skips = ({ skipped, why }) => (skipped > 0 ? ` Skipped ${integer(skipped)}: ${why}.` : "");
+
+/**
+ * Moves the selected dead letters back to the queue, or all of them.
+ * @param {Target} queue
+ * @param {string[]} [seqs]
+ * @param {Child} [note] what they have in common
+ */
+export const redrive = (queue, seqs, note) =>
   confirm({
-    title: seq ? `Redrive dead letter ${seq}?` : "Redrive all dead letters?",
+    title: `Redrive ${seqs ? subject(seqs, "dead letter") : "all dead letters"}?`,
     body: [
-      h("p", {}, seq ? "It returns to " : "They return to ", strong(queue.stream),
-        seq ? " as a new job." : " as new jobs, oldest first."),
-      filter && h("p", {}, "Only those on ", strong(filter), " are moved."),
+      note,
+      seqs?.length === 1
+        ? h("p", {}, "It returns to ", strong(queue.stream), " as a new job.")
+        : h("p", {}, "They return to ", strong(queue.stream), " as new jobs, oldest first."),
     ],
     verb: "Redrive",
-    async run() {
-      const { redriven, skipped } = await post("redrive", { ...queue, seq, filter });
-      const why = "a stored job has the same unique name, or the queue no longer accepts the subject, size or priority";
-      return `Redrove ${plural(redriven, "dead letter")}.${skipped > 0 ? ` Skipped ${integer(skipped)}: ${why}.` : ""}`;
+    async run(report) {
+      const { redriven, skipped, first_seq: first, last_seq: last } =
+        await (seqs ? apply("redrive", queue, seqs, report) : post("redrive", queue));
+      const why = "a stored job has the same ID or unique name, or the queue no longer accepts the subject, size or priority";
+      const gone = seqs ? seqs.length - redriven - skipped : 0;
+      return `Redrove ${plural(redriven, "dead letter")}.` +
+        (first ? (first === last ? ` The new job is ${first}.` : ` The new jobs are between ${first} and ${last}.`) : "") +
+        (skipped > 0 ? ` Skipped ${integer(skipped)}: ${why}.` : "") + (gone > 0 ? ` Already gone: ${integer(gone)}.` : "");
+    },
+  });
+
+/**
+ * Whether a job waits for a time.
+ * @param {Job} [job]
+ */
+export const mayRun = (job) => job?.state === "delayed" || (job?.state === "blocked" && Date.parse(job.due ?? "") > Date.now());
+
+/**
+ * @param {Target} queue
+ * @param {string[]} seqs
+ */
+export const runNow = (queue, seqs) =>
+  confirm({
+    title: `Run ${subject(seqs, "job")} now?`,
+    body: [h("p", {}, "This ends a delay or the wait for a retry. Keys, pauses and limits still apply.")],
+    verb: "Run now",
+    async run(report) {
+      const done = await apply("run", queue, seqs, report);
+      return `Made ${plural(done.changed, "job")} due.${skips(done)}`;
+    },
+  });
+
+/**
+ * @param {Target} queue
+ * @param {string[]} seqs
+ * @param {string} noun
+ */
+export const cancel = (queue, seqs, noun) =>
+  confirm({
+    title: `Cancel ${subject(seqs, noun)}?`,
+    body: [
+      h("p", {}, seqs.length === 1 ? "It is" : "They are", " permanently removed from ", strong(queue.stream), "."),
+      noun === "job" && h("p", {}, "The worker of a running job is told when it next reports progress."),
+    ],
+    verb: `Cancel ${noun}${seqs.length === 1 ? "" : "s"}`,
+    destructive: true,
+    async run(report) {
+      const done = await apply("cancel-job", queue, seqs, report);
+      return `Cancelled ${plural(done.changed, noun)}.${skips(done)}`;
     },
   });
 
 /**
  * @param {Target} target
- * @param {Preview} message
- * @param {string} verb
+ * @param {string[]} seqs
  * @param {string} noun
+ * @param {Child} [note] what they have in common
  */
-export const remove = (target, { seq, subject }, verb, noun) =>
+export const remove = (target, seqs, noun, note) =>
   confirm({
-    title: `${verb} ${noun} ${seq}?`,
-    body: [
-      h("p", {}, `The ${noun} on `, strong(subject), " is permanently removed from ", strong(target.stream), "."),
-      noun === "job" && h("p", {}, "A worker that is already running it is not stopped."),
-    ],
-    verb: `${verb} ${noun}`,
+    title: `Delete ${subject(seqs, noun)}?`,
+    body: [note, h("p", {}, seqs.length === 1 ? "It is" : "They are", " permanently removed from ", strong(target.stream), ".")],
+    verb: "Delete",
     destructive: true,
-    async run() {
-      await post("cancel", { ...target, seq });
-      return `Removed ${noun} ${seq}.`;
+    async run(report) {
+      const done = await apply("cancel", target, seqs, report);
+      return `Deleted ${plural(done.changed, noun)}.${skips(done)}`;
     },
   });
 
@@ -70,7 +148,6 @@ export function purge(account, { stream, messages, last_seq: seq }, noun) {
     body: [
       h("p", {}, "Everything in ", strong(stream), ` up to sequence ${seq} is permanently removed`,
         noun === "job" ? ", including delayed jobs and schedules. No dead letters are made." : "."),
-      h("p", {}, "A subject filter does not limit the purge."),
       h("label", {}, "Type the name to confirm", typed),
     ],
     verb: "Purge",

@@ -1,6 +1,6 @@
 // Calls to the node. The admin token lasts as long as the tab, and is sent only as a header.
 
-/** @import { Action, Outcome, Responses, Target } from "./types.js" */
+/** @import { Action, Outcome, Responses, Target, Verb } from "./types.js" */
 
 const tokenKey = "holdfast.token";
 
@@ -51,7 +51,7 @@ export async function get(route, query) {
 }
 
 /**
- * @param {"redrive" | "cancel" | "purge" | "pause" | "resume"} route
+ * @param {Verb} route
  * @param {Action} action
  * @returns {Promise<Outcome>}
  */

@@ -5,6 +5,7 @@ import { clusterView, verdict } from "./cluster.js";
 import { closeDialog } from "./dialog.js";
 import { h, patch } from "./dom.js";
 import { sentence } from "./format.js";
+import { jobView } from "./job.js";
 import { poll } from "./poll.js";
 import { queueView } from "./queue.js";
 import { queuesView } from "./queues.js";
@@ -14,7 +15,7 @@ import { badge, button, notice } from "./widgets.js";
 
 const header = /** @type {HTMLElement} */ (document.querySelector("header"));
 const main = /** @type {HTMLElement} */ (document.querySelector("main"));
-const views = new Map([["#/cluster", clusterView], ["#/queue", queueView]]);
+const views = new Map([["#/cluster", clusterView], ["#/queue", queueView], ["#/job", jobView]]);
 
 /** Ends when the user is signed out. */
 let signedIn = new AbortController();

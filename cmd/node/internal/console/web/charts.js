@@ -6,15 +6,18 @@ import uPlot from "./uplot/uPlot.esm.js";
 
 /** @import { Sample } from "./history.js" */
 /** @typedef {{ field: keyof Sample, color: string, label?: string }} Line */
-/** @typedef {{ title: string, lines: Line[], value: (n: number) => string, tick: (n: number) => string, steps?: number[] }} Spec */
+/** @typedef {{ title: string, lines: Line[], value: (n: number) => string, tick: (n: number) => string, steps?: number[],
+ *   jobs?: boolean }} Spec a chart with jobs is only for job queues, or only for other streams */
 
 const wholeSteps = [...Array(13).keys()].flatMap((power) => [1, 2, 5].map((n) => n * 10 ** power));
 const timeSteps = [1, 60, 3600, 86400].flatMap((unit) => [1, 2, 5, 10, 20].map((n) => n * unit)).concat(8640000, 86400000);
+const timeAxis = { value: duration, tick: duration, steps: timeSteps };
 
 /** @type {Spec[]} */
 const specs = [
   { title: "Depth", lines: [{ field: "messages", color: "accent" }], value: integer, tick: compact, steps: wholeSteps },
-  { title: "Oldest message", lines: [{ field: "age", color: "warn" }], value: duration, tick: duration, steps: timeSteps },
+  { title: "Oldest ready job", lines: [{ field: "ready_age", color: "warn" }], jobs: true, ...timeAxis },
+  { title: "Oldest message", lines: [{ field: "age", color: "warn" }], jobs: false, ...timeAxis },
   {
     title: "Rate",
     lines: [{ field: "publishRate", color: "accent", label: "in" }, { field: "deliveryRate", color: "second", label: "out" }],
@@ -125,10 +128,12 @@ function chart(spec, signal) {
     plot?.destroy();
   });
   describe();
+  const element = h("figure", { class: "card", hidden: spec.jobs === false }, caption, area);
   return {
-    element: h("figure", { class: "card" }, caption, area),
-    /** @param {Sample[]} latest */
-    show(latest) {
+    element,
+    /** @type {(latest: Sample[], jobs: boolean) => void} */
+    show(latest, jobs) {
+      element.hidden = spec.jobs === !jobs;
       samples = latest;
       draw();
       describe(plot?.cursor.idx);
@@ -141,8 +146,8 @@ export function charts(signal) {
   const all = specs.map((spec) => chart(spec, signal));
   return {
     element: h("section", { class: "charts", "aria-label": "Charts" }, ...all.map((c) => c.element)),
-    /** @param {Sample[]} samples */
-    show: (samples) => all.forEach((c) => c.show(samples)),
+    /** @type {(samples: Sample[], jobs: boolean) => void} */
+    show: (samples, jobs) => all.forEach((c) => c.show(samples, jobs)),
   };
 }
 

@@ -24,7 +24,7 @@ export function toast(text) {
  * @property {Child[]} body
  * @property {string} verb the text of the confirming button
  * @property {boolean} [destructive]
- * @property {() => Promise<string>} run performs the action and describes the result
+ * @property {(report: (text: string) => void) => Promise<string>} run performs the action and describes the result
  */
 
 /**
@@ -40,9 +40,10 @@ export function confirm({ title, body, verb, destructive, run }) {
     event.preventDefault();
     if (submit.ariaDisabled) return;
     submit.ariaDisabled = "true";
-    patch(problem, h("p", { class: "muted" }, "Waiting for the result…"));
+    const report = (/** @type {string} */ text) => patch(problem, h("p", { class: "muted" }, text));
+    report("Waiting for the result…");
     try {
-      toast(await run());
+      toast(await run(report));
       dialog.close();
     } catch (error) {
       if (dialog.open) patch(problem, notice("bad", sentence(error)));

@@ -1,4 +1,4 @@
-// One queue: its charts, consumers, messages and dead letters.
+// One queue: its charts, its consumers, and the tabs with its messages.
 
 import { pause, resume } from "./actions.js";
 import { get } from "./api.js";
@@ -6,9 +6,9 @@ import { charts } from "./charts.js";
 import { h, patch } from "./dom.js";
 import { bytes, duration, integer, sentence } from "./format.js";
 import { record, withHistory } from "./history.js";
-import { messagePanel } from "./messages.js";
 import { poll } from "./poll.js";
-import { tags } from "./queues.js";
+import { byState, isJobQueue, tags } from "./queues.js";
+import { tabbedLists } from "./tabs.js";
 import { badge, button, count, empty, name, notice, pager, table } from "./widgets.js";
 
 /** @import { Consumer, QueueDetail, Visit } from "./types.js" */
@@ -16,7 +16,7 @@ import { badge, button, count, empty, name, notice, pager, table } from "./widge
 /** A pause of more seconds than this is shown without an end. */
 const endless = 10 * 365 * 86400;
 
-const columns = ["Consumer", "Waiting", "Delayed", "Running", "Redelivered", "Open pulls", ""];
+const columns = ["Consumer", "Ready", "Blocked", "Delayed", "Running", "Redelivered", "Open pulls", ""];
 
 /**
  * @param {Consumer} c
@@ -28,8 +28,8 @@ const consumerRow = (c, toggle) => ({
     h("div", { class: "inline" }, name(c.name), ...(c.filters ?? []).map((f) => h("code", {}, name(f))),
       c.paused_for > 0 && badge(c.paused_for > endless ? "paused" : `paused for ${duration(c.paused_for)}`, "warn"),
       c.dead > 0 && badge(`${integer(c.dead)} dead in the queue: ${c.dead_waiting_for ?? "being moved"}`, "bad")),
-    c.counting ? "counting…" : count(c.waiting),
-    count(c.delayed), count(c.running), count(c.redelivered), count(c.pulls), toggle,
+    c.counting ? "counting…" : count(byState(c).ready),
+    count(c.blocked), count(c.delayed), count(c.running), count(c.redelivered), count(c.pulls), toggle,
   ],
 });
 
@@ -37,6 +37,7 @@ const consumerRow = (c, toggle) => ({
 const facts = (queue) => [
   h("span", { class: "inline" }, ...(queue.subjects ?? []).map((s) => h("code", {}, name(s)))),
   h("span", {}, `${bytes(queue.bytes)} stored`),
+  queue.records && h("span", {}, "History in ", name(queue.records.stream), ` (${bytes(queue.records.bytes)})`),
   h("span", {}, `Led by ${queue.leader}`),
 ];
 
@@ -49,44 +50,15 @@ export function queueView({ session, params, signal }) {
   const problem = h("div", { class: "stack" });
   const figures = charts(signal);
   const consumers = h("div");
-  const tabs = h("div", { class: "tabs" });
-  const panels = h("div");
+  const lists = tabbedLists({ session, params, signal }, () => refresh());
   const body = h("div", { class: "stack", hidden: true }, figures.element,
     h("section", { class: "card" }, h("h2", {}, "Consumers"), consumers),
-    h("section", { class: "card", "aria-label": "Messages" }, tabs, panels));
-  /** @type {{ tab: string, update: (queue: QueueDetail) => void } | undefined} */
-  let panel;
+    lists.element);
 
   /** @param {Consumer} c */
   function toggle(c) {
     const [text, action] = c.paused_for > 0 ? ["Resume", resume] : ["Pause", pause];
     return button(text, !session.locked && (() => action(target, c.name).then(refresh)), { "aria-label": `${text} ${c.name}` });
-  }
-
-  /** @param {QueueDetail} queue */
-  function showMessages(queue) {
-    const current = queue.letters && params.get("tab") === "dead" ? "dead" : "stored";
-    /** @type {(id: string, text: string, n: number) => HTMLElement} */
-    const tab = (id, text, n) => h("button", {
-      type: "button", "aria-pressed": String(id === current),
-      onclick() {
-        params.set("tab", id);
-        history.replaceState(null, "", `#/queue?${params}`);
-        showMessages(queue);
-      },
-    }, text, " ", badge(integer(n), id === "dead" && n > 0 ? "bad" : "plain"));
-    patch(tabs, tab("stored", queue.kind === "job queue" ? "Jobs" : "Messages", queue.messages),
-      queue.letters && tab("dead", "Dead letters", queue.letters.messages));
-    if (session.locked) {
-      patch(panels, empty("Messages are locked", "This node has no admin token."));
-      return;
-    }
-    if (panel?.tab !== current) {
-      const { element, update } = messagePanel(queue, current === "dead", refresh);
-      panels.replaceChildren(element);
-      panel = { tab: current, update };
-    }
-    panel.update(queue);
   }
 
   /** @param {QueueDetail} queue */
@@ -96,7 +68,7 @@ export function queueView({ session, params, signal }) {
     patch(summary, ...facts(queue));
     patch(problem, session.locked && notice("warn", sentence(session.locked)),
       ...(queue.warnings ?? []).map((warning) => notice("warn", warning)));
-    figures.show(record([queue.account, queue.stream], queue.now, queue, queue.consumers));
+    figures.show(record([queue.account, queue.stream], queue.now, queue, queue.consumers), isJobQueue(queue));
     patch(consumers,
       queue.total === 0
         ? empty("No consumers", "Messages wait here until one is created.")
@@ -105,7 +77,7 @@ export function queueView({ session, params, signal }) {
         offset = to;
         void refresh();
       }));
-    showMessages(queue);
+    lists.show(queue);
   }
   const load = withHistory(() => ({ ...target, offset: String(offset) }), (query) => get("queue", query));
   const refresh = poll(signal, load, show,

@@ -6,15 +6,33 @@ import { h, patch } from "./dom.js";
 import { duration, plural, rate, sentence } from "./format.js";
 import { record, withHistory } from "./history.js";
 import { poll } from "./poll.js";
-import { badge, count, empty, name, notice, pager, table } from "./widgets.js";
+import { address, badge, count, empty, name, notice, pager, table } from "./widgets.js";
 
-/** @import { QueueList, Row, Visit } from "./types.js" */
+/** @import { Counts, QueueList, Row, Visit } from "./types.js" */
 
 /** Milliseconds between a key press and the search. */
 const searchDelay = 200;
 
-const orders = { name: "Sort by name", depth: "Deepest first", age: "Oldest first", dead: "Most dead first" };
-const columns = ["Queue", "Depth", "Waiting", "Delayed", "Running", "Dead", "Oldest", "In", "Out"];
+const orders = {
+  name: "Sort by name", depth: "Deepest first", ready_age: "Longest wait first", age: "Oldest first", dead: "Most dead first",
+};
+const columns = ["Queue", "Depth", "Ready", "Blocked", "Delayed", "Running", "Dead", "Oldest ready", "In", "Out"];
+
+/** @param {Row} queue */
+export const isJobQueue = (queue) => queue.kind === "job queue";
+
+/** @param {Counts} counts */
+export const byState = ({ waiting, blocked, delayed, running }) => ({ ready: Math.max(waiting - blocked, 0), blocked, delayed, running });
+
+/**
+ * How long the oldest ready job has waited. Other streams know only the age of their oldest message.
+ * @param {Row} queue
+ */
+function oldest(queue) {
+  if (isJobQueue(queue) && byState(queue).ready > 0) return duration(queue.ready_age);
+  const stored = !isJobQueue(queue) && queue.messages > 0;
+  return h("span", { class: "muted", title: stored && "The age of the oldest message" }, stored ? `${duration(queue.age)} old` : "–");
+}
 
 /** @param {Row} queue */
 export const tags = (queue) => [
@@ -32,14 +50,18 @@ function row(queue, now) {
   const { account, stream } = queue;
   const samples = record([account, stream], now, queue, queue.consumers);
   const { publishRate, deliveryRate } = samples[samples.length - 1];
-  const href = `#/queue?${new URLSearchParams({ account, stream })}`;
+  const href = address("queue", queue);
+  /** @type {(n: number, label: string, params: Record<string, string>, tone?: "bad") => HTMLElement} */
+  const link = (n, label, params, tone) => n > 0 && isJobQueue(queue)
+    ? h("a", { href: address("queue", queue, params), class: "quiet", "aria-label": `${n} ${label} in ${stream}` }, count(n, tone))
+    : count(n, tone);
   return {
     key: href,
     cells: [
       h("div", { class: "inline" }, h("a", { href }, name(stream)), ...tags(queue)),
       h("span", { class: "depth" }, sparkline(samples), count(queue.messages)),
-      count(queue.waiting), count(queue.delayed), count(queue.running), count(queue.dead, "bad"),
-      queue.messages > 0 ? duration(queue.age) : h("span", { class: "muted" }, "–"),
+      ...Object.entries(byState(queue)).map(([state, n]) => link(n, state, { state })),
+      link(queue.dead, "dead", { tab: "dead" }, "bad"), oldest(queue),
       ...[publishRate, deliveryRate].map((n) => h("span", { class: n ? undefined : "muted" }, rate(n))),
     ],
   };
@@ -92,7 +114,9 @@ export function queuesView({ params, signal }) {
     patch(total, !list.problem && `${plural(list.total, "queue")}${query.search ? " found" : ""}`);
     patch(problem, list.problem && notice("bad", `Not shown: ${plural(list.missing, "stream")}. ${sentence(list.problem)}`));
     sums.element.hidden = Boolean(list.problem); // the sums are incomplete
-    if (!list.problem) sums.show(record([query.search], list.now, { ...list.sum, history: list.history }, list.total));
+    if (!list.problem) {
+      sums.show(record([query.search], list.now, { ...list.sum, history: list.history }, list.total), list.job_queues > 0);
+    }
     patch(content,
       list.total === 0 ? nothing(list, query.search) : table("Queues", columns, list.queues.map((q) => row(q, list.now))),
       pager(list, (offset) => go({ offset: String(offset) })));

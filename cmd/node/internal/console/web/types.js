@@ -13,31 +13,47 @@
 /**
  * @typedef {{ account: string, stream: string }} Target
  * @typedef {{ offset: number, limit: number, total: number }} Paging
- * @typedef {{ messages: number, bytes: number, age: number, waiting: number, delayed: number, running: number, dead: number,
- *   published: number, delivered: number }} Counts
- * @typedef {{ time: number, scope: number, messages: number, age: number, dead: number, published: number,
+ * @typedef {{ messages: number, bytes: number, age: number, ready_age: number, waiting: number, blocked: number,
+ *   delayed: number, running: number, dead: number, published: number, delivered: number }} Counts
+ * @typedef {{ time: number, scope: number, messages: number, age: number, ready_age: number, dead: number, published: number,
  *   delivered: number }} Point a sample
  * @typedef {Target & Counts & { kind: string, consumers: number, paused: number, warnings?: string[],
  *   history?: Point[] }} Row
  * @typedef {Paging & { now: string, queues: Row[], sum: Counts, history?: Point[], missing: number,
- *   problem?: string }} QueueList
- * @typedef {{ stream: string, messages: number, last_seq: string, may_delete: boolean, may_purge: boolean }} Store
+ *   job_queues: number, problem?: string }} QueueList
+ * @typedef {{ stream: string, messages: number, bytes: number, last_seq: string, may_delete: boolean, may_purge: boolean }} Store
  * @typedef {Counts & { name: string, filters?: string[], counting: boolean, redelivered: number, pulls: number,
  *   paused_for: number, dead_waiting_for?: string }} Consumer
  * @typedef {Row & Paging & { now: string, subjects: string[] | null, leader: string, store: Store, letters?: Store,
- *   page: Consumer[] }} QueueDetail
+ *   records?: Store, page: Consumer[] }} QueueDetail
  */
 
 /**
- * @typedef {{ reason: string, detail: string, job: string, consumer: string, deliveries: string }} Death
- * @typedef {{ seq: string, subject: string, time: string, headers: [string, string][], more_headers: number, text: string,
- *   binary: boolean, shown: number, size: number, schedule: boolean, dead?: Death }} Preview
- * @typedef {{ messages: Preview[], next?: string }} MessagePage
- * @typedef {Target & { seq?: string, filter?: string, consumer?: string, seconds?: number }} Action
- * @typedef {{ purged: number, redriven: number, skipped: number }} Outcome
+ * @typedef {{ reason: string, detail: string, job: string, consumer: string, deliveries: string, id?: string, key?: string,
+ *   tenant?: string }} Death
+ * @typedef {{ text: string, binary: boolean, shown: number, size: number }} Content
+ * @typedef {"ready" | "running" | "delayed" | "blocked" | "schedule" | "done" | "dead" | "cancelled"} State
+ * @typedef {{ time: string, reason: string, text?: string }} Failure
+ * @typedef {{ seq: string, id?: string, msg_id?: string, tenant?: string, key?: string, priority: number, state: State,
+ *   consumer?: string, held_by?: string, holder?: string, published: string, due?: string, started?: string,
+ *   lease_end?: string, ended?: string, worker?: string, attempts: number, max_attempts?: number, errors?: Failure[],
+ *   reason?: string, dead_seq?: string, progress?: string, traceparent?: string, result?: Content, pattern?: string,
+ *   time_zone?: string, target?: string, last_fired?: string }} Job
+ * @typedef {Content & { seq: string, subject: string, time: string, headers: [string, string][], more_headers: number,
+ *   schedule: boolean, dead?: Death, job?: Job }} Preview
+ * @typedef {{ messages: Preview[], next?: string, partial?: boolean }} MessagePage
+ * @typedef {{ reason: string, detail: string, seqs: string[] }} ReasonGroup
+ * @typedef {{ seqs: string[], partial: boolean, groups: ReasonGroup[] }} ReasonList
+ * @typedef {"redrive" | "cancel" | "cancel-job" | "run" | "purge" | "pause" | "resume"} Verb
+ * @typedef {Target & { seq?: string, seqs?: string[], filter?: string, consumer?: string, seconds?: number }} Action
+ * @typedef {{ purged: number, redriven: number, skipped: number, changed: number, first_seq?: string, last_seq?: string,
+ *   why?: string }} Outcome
  */
 
-/** @typedef {{ session: Session, cluster: Cluster, queues: QueueList, queue: QueueDetail, messages: MessagePage }} Responses */
+/**
+ * @typedef {{ session: Session, cluster: Cluster, queues: QueueList, queue: QueueDetail, messages: MessagePage,
+ *   job: Preview | null, jobs: MessagePage, records: MessagePage, letters: MessagePage, reasons: ReasonList }} Responses
+ */
 
 /**
  * What a view is opened with. The signal ends when the user leaves it.

@@ -1,17 +1,35 @@
 // Small elements that several views share.
 
 import { h } from "./dom.js";
-import { integer } from "./format.js";
+import { duration, integer } from "./format.js";
 
 /** @import { Child } from "./dom.js" */
-/** @import { Paging } from "./types.js" */
-/** @typedef {"good" | "warn" | "bad" | "plain"} Tone */
+/** @import { Paging, Target } from "./types.js" */
+/** @typedef {"good" | "active" | "warn" | "bad" | "plain"} Tone */
 
 /**
  * Text from a user. It cannot change the writing direction of the text around it.
  * @param {string} text
  */
 export const name = (text) => h("bdi", {}, text);
+
+/**
+ * The address of a view of a queue.
+ * @param {"queue" | "job"} view
+ * @param {Target} queue
+ * @param {Record<string, string>} [params]
+ */
+export const address = (view, { account, stream }, params) => `#/${view}?${new URLSearchParams({ account, stream, ...params })}`;
+
+/**
+ * A time as its distance from now. The pointer reveals the date.
+ * @param {string} time
+ */
+export function moment(time) {
+  const ahead = (Date.parse(time) - Date.now()) / 1000;
+  const text = Math.abs(ahead) < 1 ? "now" : ahead > 0 ? `in ${duration(ahead)}` : `${duration(-ahead)} ago`;
+  return h("time", { datetime: time, title: new Date(time).toLocaleString() }, text);
+}
 
 /**
  * @param {string} text
@@ -69,9 +87,9 @@ export function table(label, columns, rows) {
  * @param {(() => unknown) | false} previous
  * @param {(() => unknown) | false} next
  */
-export const steps = (text, previous, next) =>
+export const steps = (text, previous, next, onward = "Next") =>
   (previous || next) &&
-  h("div", { class: "pager", "data-key": "pager" }, h("span", {}, text), button("Previous", previous), button("Next", next));
+  h("div", { class: "pager", "data-key": "pager" }, h("span", {}, text), button("Previous", previous), button(onward, next));
 
 /**
  * @param {Paging} page

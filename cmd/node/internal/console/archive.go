@@ -1,0 +1,198 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+const (
+	// maxGrouped is how many dead letters are grouped by reason, and maxGroups how many of the groups are listed.
+	maxGrouped = 20_000
+	maxGroups  = 8
+)
+
+// archive is a search in the history or the dead-letter stream of a queue.
+type archive struct {
+	*search
+	api           *api
+	queue, stream *ingress.StreamReport
+	// oldest is the time in Unix nanoseconds of the oldest message that may match.
+	oldest int64
+}
+
+func (a *api) archive(ctx context.Context, q url.Values, kind companion) (*archive, error) {
+	s, err := searchOf(q)
+	if err != nil {
+		return nil, err
+	}
+	report, err := a.reportOf(ctx, s.target)
+	if err != nil {
+		return nil, err
+	}
+	out := &archive{search: s, api: a, queue: &report.Streams[0]}
+	if s.within > 0 {
+		out.oldest = report.Now.Add(-s.within).UnixNano()
+	}
+	if out.stream, err = a.companionOf(ctx, out.queue, kind); out.stream == nil {
+		return nil, cmp.Or(err, fail(http.StatusNotFound, "the stream in the setting %s of %s is missing", kind, s.Stream))
+	}
+	return out, nil
+}
+
+// scan visits messages newest first, until visit rejects one or the search expires. It returns the sequence at which to
+// continue, or 0 at the end.
+func (r *archive) scan(ctx context.Context, filter string, visit func(*jsapi.StoredMsg) bool) (next uint64, err error) {
+	scan := reverseScan{api: r.api, target: target{r.Account, r.stream.Name}, filter: filter}
+	visited := false
+	scan.visit = func(m *jsapi.StoredMsg) bool {
+		if m.Time.UnixNano() < r.oldest {
+			return false
+		}
+		if visited && r.expired() || !visit(m) {
+			next = m.Sequence
+		}
+		visited = true
+		return next == 0
+	}
+	first, last := max(r.stream.State.FirstSeq, r.letterSeq, 1), r.stream.State.LastSeq
+	if _, err := scan.run(ctx, first, min(cmp.Or(r.letterSeq, r.from, last), last)+1); err != nil {
+		return 0, fmt.Errorf("reading %s: %w", r.stream.Name, err)
+	}
+	return next, nil
+}
+
+// page lists the messages for which describe returns a preview.
+func (r *archive) page(ctx context.Context, filter string, describe func(*jsapi.StoredMsg) *preview) (any, error) {
+	page := messagePage{Messages: []preview{}}
+	next, err := r.scan(ctx, filter, func(m *jsapi.StoredMsg) bool {
+		p := describe(m)
+		if p != nil && len(page.Messages) == pageMessages {
+			return false
+		}
+		if p != nil {
+			page.Messages = append(page.Messages, *p)
+		}
+		return true
+	})
+	page.Next, page.Partial = next, next != 0 && len(page.Messages) < pageMessages
+	return page, err
+}
+
+// records returns a page of a queue's history, newest first.
+func (a *api) records(ctx context.Context, q url.Values) (any, error) {
+	r, err := a.archive(ctx, q, historyStream)
+	if err != nil {
+		return nil, err
+	}
+	if r.state != "" && !r.state.Final() {
+		return nil, fail(http.StatusBadRequest, "the state of a record is done, dead or cancelled, not %.32q", r.state)
+	}
+	found, err := a.lookUp(ctx, r.search)
+	if err != nil {
+		return nil, err
+	}
+	if len(found) > 0 { // as in jobs
+		found = slices.DeleteFunc(found, func(j jsapi.JobInfo) bool { return j.Ended.IsZero() })
+		return messagePage{Messages: a.previews(ctx, r.target, found), Next: r.stream.State.LastSeq, Partial: true}, nil
+	}
+	return r.page(ctx, cmp.Or(string(r.state), "*")+"."+r.filter, func(m *jsapi.StoredMsg) *preview {
+		var info jsapi.JobInfo
+		if json.Unmarshal(m.Data, &info) != nil || !r.matches(&info) {
+			return nil
+		}
+		info.Result = info.Result[:min(len(info.Result), textBytes)] // the job's page has all of it
+		return new(newJobPreview(&info))
+	})
+}
+
+// letter returns the preview of a dead letter, or nil if it does not match.
+func (r *archive) letter(m *jsapi.StoredMsg) *preview {
+	p := newPreview(m)
+	if p.Dead == nil {
+		p.Dead = &death{}
+	}
+	// Job headers match in any case.
+	headers := make(map[string]string, len(p.Headers))
+	for _, h := range p.Headers {
+		headers[strings.ToLower(h[0])] = h[1]
+	}
+	info := jsapi.JobInfo{
+		Subject: m.Subject, ID: headers["holdfast-id"], MsgID: headers["nats-msg-id"], Key: headers["holdfast-key"],
+		Tenant: headers["holdfast-tenant"], State: jsapi.JobDead,
+	}
+	info.Seq, _ = strconv.ParseUint(p.Dead.Job, 10, 64)
+	settings, tokens := r.queue.Config.JobQueue(), strings.Split(m.Subject, ".")
+	if settings.KeyFromSubject {
+		info.Key = m.Subject
+	}
+	if n := settings.TenantToken; n > 0 && n <= len(tokens) {
+		info.Tenant = tokens[n-1]
+	}
+	if !r.matches(&info) || !r.matchesDeath(p.Dead) {
+		return nil
+	}
+	p.Dead.ID, p.Dead.Key, p.Dead.Tenant = cmp.Or(info.ID, info.MsgID), clip(info.Key), clip(info.Tenant)
+	return &p
+}
+
+// letters returns a page of a queue's dead letters, newest first.
+func (a *api) letters(ctx context.Context, q url.Values) (any, error) {
+	r, err := a.archive(ctx, q, deadLetterStream)
+	if err != nil {
+		return nil, err
+	}
+	return r.page(ctx, r.filter, r.letter)
+}
+
+// reasonList groups the dead letters of a search.
+type reasonList struct {
+	// Seqs are all the letters, newest first. With Partial, older ones were not read.
+	Seqs    []string `json:"seqs"`
+	Partial bool     `json:"partial"`
+	// Groups are the largest ones, largest first.
+	Groups []*reasonGroup `json:"groups"`
+}
+
+type reasonGroup struct {
+	Reason string   `json:"reason"`
+	Detail string   `json:"detail"`
+	Seqs   []string `json:"seqs"`
+}
+
+func (a *api) reasons(ctx context.Context, q url.Values) (any, error) {
+	r, err := a.archive(ctx, q, deadLetterStream)
+	if err != nil {
+		return nil, err
+	}
+	list, groups := reasonList{Seqs: []string{}, Groups: []*reasonGroup{}}, make(map[[2]string]*reasonGroup)
+	next, err := r.scan(ctx, r.filter, func(m *jsapi.StoredMsg) bool {
+		if len(list.Seqs) == maxGrouped {
+			return false
+		}
+		if p := r.letter(m); p != nil {
+			key, seq := [2]string{p.Dead.Reason, p.Dead.Detail}, strconv.FormatUint(m.Sequence, 10)
+			if groups[key] == nil {
+				groups[key] = &reasonGroup{Reason: key[0], Detail: key[1]}
+			}
+			list.Seqs, groups[key].Seqs = append(list.Seqs, seq), append(groups[key].Seqs, seq)
+		}
+		return true
+	})
+	list.Groups = slices.AppendSeq(list.Groups, maps.Values(groups))
+	slices.SortFunc(list.Groups, func(a, b *reasonGroup) int {
+		return cmp.Or(len(b.Seqs)-len(a.Seqs), strings.Compare(a.Detail, b.Detail), strings.Compare(a.Reason, b.Reason))
+	})
+	list.Groups, list.Partial = list.Groups[:min(len(groups), maxGroups)], next != 0
+	return list, err
+}

@@ -1,0 +1,160 @@
+package console
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// serveMessages answers STREAM.MSG.GET from messages, which are sorted by sequence, and counts the requests.
+func serveMessages(f *fakeBackend, messages []jsapi.StoredMsg) *atomic.Int64 {
+	var requests atomic.Int64
+	f.request = func(body []byte) (any, error) {
+		requests.Add(1)
+		var get jsapi.MsgGetRequest
+		err := json.Unmarshal(body, &get)
+		for i, m := range messages {
+			if m.Sequence == get.Seq && get.NextFor == "" ||
+				m.Sequence >= get.Seq && get.NextFor != "" && jsapi.SubjectMatches(get.NextFor, m.Subject) {
+				return jsapi.MsgGetResponse{Message: &messages[i]}, err
+			}
+		}
+		return jsapi.Response{Error: jsapi.NewError(jsapi.CodeNoMessageFound)}, err
+	}
+	return &requests
+}
+
+func TestReverseScanCrossesGapsInFewRequests(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(10) {
+		random, f := rand.New(rand.NewPCG(seed, 0)), &fakeBackend{}
+		var messages []jsapi.StoredMsg
+		var want, got []uint64
+		seq := uint64(0)
+		for range 200 {
+			if seq++; random.IntN(40) == 0 {
+				seq += random.Uint64N(1 << 30)
+			}
+			m := jsapi.StoredMsg{Sequence: seq, Subject: []string{"a", "a", "b"}[random.IntN(3)]}
+			if messages = append(messages, m); m.Subject == "a" {
+				want = append(want, seq)
+			}
+		}
+		slices.Reverse(want)
+		want = want[:1+random.IntN(len(want))]
+		requests := serveMessages(f, messages)
+		scan := reverseScan{api: NewAPI(f, zap.NewNop()).api, filter: "a", visit: func(m *jsapi.StoredMsg) bool {
+			got = append(got, m.Sequence)
+			return len(got) < len(want)
+		}}
+		if more, err := scan.run(t.Context(), 1, seq+1); more || err != nil || !slices.Equal(got, want) || requests.Load() > 1000 {
+			t.Errorf("seed %d: %v, %v after %d requests:\n%s", seed, more, err, requests.Load(), cmp.Diff(want, got))
+		}
+	}
+}
+
+// deadLetters returns a queue whose tenant is a subject token. Letter n is job 100+n, and died 50-n minutes ago.
+func deadLetters() *fakeBackend {
+	f := &fakeBackend{}
+	f.add("A", "Q", 0, map[string]string{jsapi.MetaJobs: "true", jsapi.MetaDeadLetter: "DEAD", jsapi.MetaTenantToken: "2"})
+	f.add("A", "DEAD", 50, map[string]string{jsapi.MetaDeadLetterFor: "Q"})
+	f.report.Now, f.report.Streams[1].State.LastSeq = time.Unix(1e9, 0), 50
+	var letters []jsapi.StoredMsg
+	for n := 1; n <= 50; n++ {
+		header := fmt.Sprintf("NATS/1.0\r\n%s: nak\r\n%s: %s\r\n%s: %d\r\nholdfast-KEY: k%d\r\nNats-Msg-Id: m%d\r\n\r\n",
+			jsapi.HdrDeadReason, jsapi.HdrDeadDetail, []string{"Timeout", "refused", "refused"}[n%3], jsapi.HdrDeadSequence, 100+n, n%25, n)
+		letters = append(letters, jsapi.StoredMsg{
+			Sequence: uint64(n), Subject: fmt.Sprint("q.t", n%10), Header: []byte(header),
+			Time: f.report.Now.Add(time.Duration(n-50) * time.Minute),
+		})
+	}
+	serveMessages(f, letters)
+	return f
+}
+
+func TestDeadLettersAreSearchedNewestFirst(t *testing.T) {
+	t.Parallel()
+	for query, want := range map[string]string{
+		"": "50..31 of 20, next 30", "from=10": "10..1 of 10, next 0", "job=107": "7..7 of 1, next 0", "job=m8": "8..8 of 1, next 0",
+		"letter=9": "9..9 of 1, next 0", "key=k3": "28..3 of 2, next 0", "tenant=t4": "44..4 of 5, next 0",
+		"filter=q.t1": "41..1 of 5, next 0", "within=150": "50..48 of 3, next 0", "error=TIME": "48..3 of 16, next 0",
+		"reason=nak&detail=refused&from=5": "5..1 of 4, next 0",
+	} {
+		page := ask[messagePage](t, deadLetters(), http.MethodGet, "letters?account=A&stream=Q&"+query, "")
+		m, got := page.Messages, "nothing"
+		if len(m) > 0 {
+			got = fmt.Sprintf("%d..%d of %d, next %d", m[0].Seq, m[len(m)-1].Seq, len(m), page.Next)
+		}
+		if got != want {
+			t.Errorf("%q: %s, want %s", query, got, want)
+		}
+	}
+}
+
+func TestDeadLettersAreGroupedByReason(t *testing.T) {
+	t.Parallel()
+	want := reasonList{Seqs: []string{"44", "34", "24", "14", "4"}, Groups: []*reasonGroup{
+		{"nak", "refused", []string{"44", "34", "14", "4"}}, {"nak", "Timeout", []string{"24"}},
+	}}
+	if diff := cmp.Diff(want, ask[reasonList](t, deadLetters(), http.MethodGet, "reasons?account=A&stream=Q&tenant=t4", "")); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestActionOnASelection(t *testing.T) {
+	t.Parallel()
+	var calls int
+	f := &fakeBackend{request: func(body []byte) (any, error) {
+		calls++
+		return map[string]any{
+			`{"seq":1}`: jsapi.JobInfo{State: jsapi.JobCancelled}, `{"seq":2}`: jsapi.JobInfo{State: jsapi.JobDone},
+			`{"seq":3}`: jsapi.Response{Error: jsapi.NewError(jsapi.CodeNoMessageFound)},
+			`{"seq":4}`: jsapi.Response{Error: jsapi.NewError(jsapi.CodeClusterNotAvail)},
+		}[string(body)], nil
+	}}
+	body := func(seqs string) string { return `{"account":"A","stream":"Q","seqs":[` + seqs + `]}` }
+	got := ask[outcome](t, f, http.MethodPost, "cancel-job", body(`"2","3","1"`))
+	if want := (outcome{Changed: 1, Skipped: 2, Why: "the job is already done"}); got != want {
+		t.Errorf("%+v, want %+v", got, want)
+	}
+	if got := ask[map[string]string](t, f, http.MethodPost, "cancel-job", body(`"1","4","1"`)); !strings.Contains(got["error"], "stopped after 1") {
+		t.Error(got)
+	}
+	// To the server, the sequence 0 means all dead letters.
+	calls = 0
+	for _, seqs := range []string{``, `"1","0"`, `"1","-1"`, strings.Repeat(`"1",`, maxSelection) + `"1"`} {
+		if got := ask[map[string]any](t, f, http.MethodPost, "redrive", body(seqs)); got["error"] == nil || calls > 0 {
+			t.Errorf("%.20s: %v after %d calls", seqs, got, calls)
+		}
+	}
+}
+
+func TestJobsAreListedAsMessagesBelowTheFeatureLevel(t *testing.T) {
+	t.Parallel()
+	f := &fakeBackend{}
+	serveMessages(f, []jsapi.StoredMsg{{Sequence: 7, Subject: "q"}})
+	get := f.request
+	f.request = func(body []byte) (any, error) {
+		if strings.Contains(string(body), `"limit"`) {
+			return jsapi.Response{Error: jsapi.WithText(jsapi.CodeBadRequest, "needs feature level 7")}, nil
+		}
+		return get(body)
+	}
+	if page := ask[messagePage](t, f, http.MethodGet, "jobs?account=A&stream=Q", ""); len(page.Messages) != 1 {
+		t.Errorf("all jobs: %+v", page)
+	}
+	if got := ask[map[string]string](t, f, http.MethodGet, "jobs?account=A&stream=Q&state=ready", ""); !strings.Contains(got["error"], "level 7") {
+		t.Errorf("ready jobs: %v", got)
+	}
+}

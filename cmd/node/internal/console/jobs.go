@@ -1,0 +1,150 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"net/url"
+	"slices"
+	"strconv"
+	"sync"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// job is a job's info for the page. Its own fields hide those of the info.
+type job struct {
+	jsapi.JobInfo
+	Seq     uint64   `json:"seq,string"`
+	Holder  uint64   `json:"holder,string,omitempty"`
+	DeadSeq uint64   `json:"dead_seq,string,omitempty"`
+	Result  *content `json:"result,omitempty"`
+}
+
+// newJobPreview describes a job from its info alone, so without headers.
+func newJobPreview(info *jsapi.JobInfo) preview {
+	j := &job{JobInfo: *info, Seq: info.Seq, Holder: info.Holder, DeadSeq: info.DeadSeq}
+	if len(info.Result) > 0 {
+		j.Result = new(newContent(info.Result, jsapi.MaxJobResult))
+	}
+	j.Data, j.JobInfo.Result, j.Subject = nil, nil, clip(info.Subject)
+	p := preview{
+		Seq: info.Seq, Subject: j.Subject, Time: info.Published, Headers: [][2]string{},
+		content: newContent(info.Data, textBytes-utf8Slack), Schedule: info.State == jsapi.JobSchedule, Job: j,
+	}
+	p.Size = info.Size
+	return p
+}
+
+// previews describes jobs, with the headers and payloads of those that can still be read.
+func (a *api) previews(ctx context.Context, t target, infos []jsapi.JobInfo) []preview {
+	out := make([]preview, len(infos))
+	var wg sync.WaitGroup
+	for i := range infos {
+		if out[i] = newJobPreview(&infos[i]); !infos[i].Ended.IsZero() {
+			continue
+		}
+		wg.Go(func() {
+			if m, err := a.get(ctx, t, jsapi.MsgGetRequest{Seq: infos[i].Seq}); err == nil && m != nil {
+				stored := newPreview(m)
+				stored.Job, stored.Dead = out[i].Job, nil
+				out[i] = stored
+			}
+		})
+	}
+	wg.Wait()
+	return out
+}
+
+// info returns nil if the queue and its history do not know the job.
+func (a *api) info(ctx context.Context, t target, ref jsapi.JobRef) (*jsapi.JobInfo, error) {
+	var reply jsapi.JobInfoResponse
+	err := a.call(ctx, t.Account, jsapi.VerbJobInfo.String()+"."+t.Stream, ref, &reply)
+	if hasCode(err, jsapi.CodeNoMessageFound) {
+		err = nil
+	}
+	return reply.JobInfo, err
+}
+
+// job returns the preview of one job, or null for an unknown one.
+func (a *api) job(ctx context.Context, q url.Values) (any, error) {
+	t, targetErr := targetOf(q)
+	seq, seqErr := number(q, "seq")
+	if err := cmp.Or(targetErr, seqErr); err != nil {
+		return nil, err
+	}
+	info, err := a.info(ctx, t, jsapi.JobRef{Seq: seq})
+	if err != nil || info == nil {
+		return nil, err
+	}
+	return a.previews(ctx, t, []jsapi.JobInfo{*info})[0], nil
+}
+
+// lookUp returns the jobs that the server's indexes have for the first page of a search by sequence or ID.
+func (a *api) lookUp(ctx context.Context, s *search) (found []jsapi.JobInfo, err error) {
+	if s.job == "" || s.from != 0 {
+		return nil, nil
+	}
+	refs := []jsapi.JobRef{{ID: s.job, Tenant: s.tenant}}
+	if seq, _ := strconv.ParseUint(s.job, 10, 63); seq > 0 {
+		refs = append(refs, jsapi.JobRef{Seq: seq})
+	}
+	for _, ref := range refs {
+		info, err := a.info(ctx, s.target, ref)
+		if err != nil && !hasCode(err, jsapi.CodeBadRequest) { // a queue without history has no IDs
+			return nil, err
+		}
+		if info != nil && s.matches(info) && (len(found) == 0 || found[0].Seq != info.Seq) {
+			found = append(found, *info)
+		}
+	}
+	return found, nil
+}
+
+// jobs returns a page of the jobs in a queue, by sequence.
+func (a *api) jobs(ctx context.Context, q url.Values) (any, error) {
+	s, err := searchOf(q)
+	if err != nil {
+		return nil, err
+	}
+	found, err := a.lookUp(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	if len(found) > 0 { // other jobs may have the same text as their ID, and finding those takes a scan
+		found = slices.DeleteFunc(found, func(j jsapi.JobInfo) bool { return !j.Ended.IsZero() })
+		return messagePage{Messages: a.previews(ctx, s.target, found), Next: 1, Partial: true}, nil
+	}
+	found, next, err := a.list(ctx, s)
+	if hasCode(err, jsapi.CodeBadRequest) && s.job+s.key+s.tenant+string(s.state) == "" {
+		return a.messages(ctx, q) // during an upgrade, the cluster has no JOB requests yet
+	}
+	if err != nil {
+		return nil, err
+	}
+	partial := next != 0 && len(found) < pageMessages
+	return messagePage{Messages: a.previews(ctx, s.target, found), Next: next, Partial: partial}, nil
+}
+
+func (a *api) list(ctx context.Context, s *search) (found []jsapi.JobInfo, next uint64, err error) {
+	request := jsapi.JobListRequest{
+		State: s.state, ID: s.job, Key: s.key, Tenant: s.tenant, From: s.from, Limit: pageMessages + 1,
+	}
+	if s.filter != ">" {
+		request.Filter = s.filter
+	}
+	for {
+		var reply jsapi.JobListResponse
+		if err := a.call(ctx, s.Account, jsapi.VerbJobList.String()+"."+s.Stream, request, &reply); err != nil {
+			return nil, 0, err
+		}
+		for i := range reply.Jobs {
+			if len(found) == pageMessages {
+				return found, reply.Jobs[i].Seq, nil
+			}
+			found = append(found, reply.Jobs[i])
+		}
+		if request.From = reply.Next; reply.Next == 0 || s.expired() {
+			return found, reply.Next, nil
+		}
+	}
+}

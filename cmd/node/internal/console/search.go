@@ -1,0 +1,68 @@
+package console
+
+import (
+	"cmp"
+	"math"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// searchTime is how long a request looks for matches. The next page continues the search.
+const searchTime = 4 * time.Second
+
+// search selects the jobs, records or dead letters of a queue. Empty fields match everything.
+type search struct {
+	target
+	// from is where the page begins, or 0 for the first page.
+	from uint64
+	// letterSeq, if not 0, is the only dead letter to read.
+	letterSeq uint64
+	state     jsapi.JobState
+	// job is a sequence, a Holdfast-Id or a Nats-Msg-Id.
+	job, key, tenant, filter string
+	// reason and detail select one group of dead letters. errorText, in lower case, is a part of the detail.
+	reason, detail, errorText string
+	// within is the greatest age of a record or dead letter.
+	within   time.Duration
+	deadline time.Time
+}
+
+func searchOf(q url.Values) (*search, error) {
+	t, targetErr := targetOf(q)
+	from, fromErr := number(q, "from")
+	letter, letterErr := number(q, "letter")
+	within, withinErr := number(q, "within")
+	filter, filterErr := filterOf(q)
+	return &search{
+		target: t, from: from, state: jsapi.JobState(q.Get("state")), job: q.Get("job"), key: q.Get("key"),
+		tenant: q.Get("tenant"), filter: filter, reason: q.Get("reason"), detail: q.Get("detail"),
+		errorText: strings.ToLower(q.Get("error")), within: time.Duration(min(within, math.MaxUint32)) * time.Second,
+		letterSeq: letter, deadline: time.Now().Add(searchTime),
+	}, cmp.Or(targetErr, fromErr, letterErr, withinErr, filterErr)
+}
+
+func filterOf(q url.Values) (string, error) {
+	filter := cmp.Or(q.Get("filter"), ">")
+	if !jsapi.ValidSubject(filter) || len(filter) > fieldBytes {
+		return "", fail(http.StatusBadRequest, "%.64q is not a subject filter; give one such as emails.*", filter)
+	}
+	return filter, nil
+}
+
+func (s *search) expired() bool { return time.Now().After(s.deadline) }
+
+func (s *search) matches(j *jsapi.JobInfo) bool {
+	return (s.job == "" || s.job == j.ID || s.job == j.MsgID || s.job == strconv.FormatUint(j.Seq, 10)) &&
+		(s.key == "" || s.key == j.Key) && (s.tenant == "" || s.tenant == j.Tenant) &&
+		(s.state == "" || s.state == j.State) && jsapi.SubjectMatches(s.filter, j.Subject)
+}
+
+func (s *search) matchesDeath(d *death) bool {
+	return (s.reason == "" || s.reason == d.Reason && s.detail == d.Detail) &&
+		strings.Contains(strings.ToLower(d.Detail), s.errorText)
+}

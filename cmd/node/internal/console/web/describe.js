@@ -1,0 +1,114 @@
+// Descriptions of a job or a message, for the lists and the page of a job.
+
+import { payload } from "./api.js";
+import { toast } from "./dialog.js";
+import { h } from "./dom.js";
+import { bytes, plural, sentence } from "./format.js";
+import { address, badge, button, moment, name } from "./widgets.js";
+
+/** @import { Child } from "./dom.js" */
+/** @import { Content, Job, Preview, State, Target } from "./types.js" */
+
+/** @type {Record<State, import("./widgets.js").Tone>} */
+export const tones = {
+  ready: "plain", running: "active", delayed: "plain", blocked: "warn", schedule: "plain", done: "good", dead: "bad", cancelled: "plain",
+};
+
+/** @param {State} state */
+export const stateBadge = (state) => badge(state, tones[state]);
+
+const reasons = new Map([
+  ["term", "Terminated by its worker"], ["nak", "Failed"], ["ack_wait", "Lease expired"], ["timeout", "Timed out"],
+]);
+
+/**
+ * Why an attempt failed.
+ * @param {string} reason
+ * @param {string} [text]
+ */
+export const failure = (reason, text) =>
+  h("span", { class: "failure" }, reasons.get(reason) ?? name(reason || "No reason"), text && ": ", text && name(text));
+
+/** @type {(queue: Target, seq: string, text?: string) => HTMLElement} */
+export const jobLink = (queue, seq, text = `job ${seq}`) => h("a", { href: address("job", queue, { seq }) }, text);
+
+const holds = new Map([
+  ["no_consumer", "No consumer selects its subject"],
+  ["paused", "Its consumer is paused"],
+  ["max_ack_pending", "Its consumer has reached its limit of running jobs"],
+  ["tenant_max_running", "Its tenant has reached its limit of running jobs"],
+  ["rate", "Waits for the rate limit"],
+  ["no_worker", "No worker is asking for jobs"],
+  ["backlog", "Waits for a free worker"],
+]);
+
+/**
+ * What a job is doing or waiting for, or when it ended.
+ * @param {Target} queue
+ * @param {Job} job
+ * @returns {Child[]}
+ */
+export function situation(queue, job) {
+  const worker = job.worker ? name(job.worker) : undefined;
+  if (job.ended) return ["Ended ", moment(job.ended), worker && " on ", worker];
+  if (job.state === "dead") return ["Waits to move to the dead letters"];
+  if (job.state === "running") {
+    return ["Started ", job.started && moment(job.started), " on ", worker ? h("strong", {}, worker) : "a worker without a name"];
+  }
+  if (job.held_by === "key" && job.holder) return ["Waits for ", jobLink(queue, job.holder), ", which holds its key"];
+  if (job.due && (job.held_by === "time" || job.state === "schedule")) {
+    return [job.state === "schedule" ? "Fires " : job.attempts > 0 ? "Retries " : "Due ", moment(job.due)];
+  }
+  return [holds.get(job.held_by ?? "") ?? job.held_by];
+}
+
+/** @param {Job} job */
+export const attempts = (job) => (job.max_attempts ? `${job.attempts} of ${job.max_attempts}` : String(job.attempts));
+
+/**
+ * A key or a tenant, as a link to the other jobs that have it.
+ * @param {Target} queue
+ * @param {"key" | "tenant"} field
+ * @param {{ key?: string, tenant?: string }} job
+ */
+export function related(queue, field, { key, tenant }) {
+  const params = { ...(tenant && { tenant }), ...(field === "key" && { key }) };
+  const text = params[field];
+  return text && h("a", { href: address("queue", queue, /** @type {Record<string, string>} */ (params)) }, name(text));
+}
+
+/** @param {Content} c */
+export const snippet = (c) => (c.binary ? `Binary payload, ${bytes(c.size)}` : c.text.slice(0, 200));
+
+/** @param {Content} c */
+export const extent = (c) => (c.shown < c.size ? `The first ${bytes(c.shown)} of ${bytes(c.size)}` : bytes(c.size));
+
+/** @param {Content} c */
+export const dump = (c) => h("pre", { tabindex: "0", class: c.binary ? "hex" : undefined }, c.text);
+
+/**
+ * @param {Target} target
+ * @param {string} seq
+ */
+async function download(target, seq) {
+  try {
+    const href = URL.createObjectURL(await payload(target, seq));
+    h("a", { href, download: `${target.stream}-${seq}.bin` }).click();
+    URL.revokeObjectURL(href);
+  } catch (error) {
+    toast(sentence(error));
+  }
+}
+
+/**
+ * The headers and the payload of a message.
+ * @param {Target} target its stream
+ * @param {Preview} m
+ */
+export const contents = (target, m) => [
+  m.headers.length > 0 &&
+    h("dl", { class: "headers" }, ...m.headers.flatMap(([key, value]) => [h("dt", {}, name(key)), h("dd", {}, name(value))])),
+  m.more_headers > 0 && h("p", { class: "muted" }, `Not shown: ${plural(m.more_headers, "more header")}`),
+  m.size > 0 && dump(m),
+  m.size > 0 && h("div", { class: "line muted" }, extent(m), !m.job?.ended && button("Download", () => download(target, m.seq))),
+];

@@ -1,0 +1,156 @@
+// One job: its state, timeline and payload.
+
+import { cancel, mayRun, redrive, runNow } from "./actions.js";
+import { get } from "./api.js";
+import { attempts, contents, dump, extent, failure, related, situation, tones } from "./describe.js";
+import { h, patch } from "./dom.js";
+import { plural, sentence } from "./format.js";
+import { poll } from "./poll.js";
+import { address, button, empty, moment, name, notice } from "./widgets.js";
+
+/** @import { Child } from "./dom.js" */
+/** @import { Job, Preview, QueueDetail, Target, Visit } from "./types.js" */
+/** @typedef {{ time: string, tone: string, title: string, body?: Child[] }} Step */
+
+/**
+ * @param {Job} job
+ * @returns {Step[]}
+ */
+function attemptSteps(job) {
+  const errors = job.errors ?? [];
+  // The last attempt of a dead job has failed. That of any other job with a start has not.
+  const open = job.state !== "dead" && job.started !== undefined;
+  const unlisted = job.attempts - errors.length - Number(open);
+  const label = (/** @type {number} */ n) => (unlisted < 0 ? "An attempt" : `Attempt ${n}`);
+  /** @type {Step[]} */
+  const steps = errors.map(({ time, reason, text }, i) => ({
+    time, tone: "bad", title: `${label(unlisted + i + 1)} failed`,
+    body: [h("p", {}, reason === "nak" ? text && h("span", { class: "failure" }, name(text)) : failure(reason, text))],
+  }));
+  if (unlisted > 0) steps.unshift({ time: "", tone: "plain", title: `${plural(unlisted, "attempt")} without a record` });
+  if (job.started) {
+    const body = [job.worker && h("p", {}, "On ", name(job.worker))];
+    steps.splice(open ? steps.length : -1, 0, { time: job.started, tone: "active", title: `${label(job.attempts)} started`, body });
+  }
+  return steps;
+}
+
+/** @param {Job} job */
+function timeline(job) {
+  const { result, progress } = job;
+  const future = job.due !== undefined && Date.parse(job.due) > Date.now() && !job.ended && job.state !== "running";
+  /** @type {(Step | false | "" | undefined)[]} */
+  const steps = [
+    { time: job.published, tone: "plain", title: "Published" },
+    job.last_fired && { time: job.last_fired, tone: "good", title: "Last firing" },
+    ...attemptSteps(job),
+    progress && { time: "", tone: "active", title: "Last progress", body: [h("p", {}, name(progress))] },
+    job.lease_end && { time: job.lease_end, tone: "plain future", title: "The lease ends, unless the worker extends it" },
+    future && { time: job.due ?? "", tone: "plain future", title: job.state === "schedule" ? "Next firing" : "Due" },
+    job.ended && {
+      time: job.ended, tone: tones[job.state], title: capital(job.state),
+      body: result && [dump(result), h("p", { class: "muted small" }, `Result: ${extent(result)}`)],
+    },
+  ];
+  return h("ol", { class: "timeline" }, ...steps.map((step) => step &&
+    h("li", { class: step.tone },
+      h("div", { class: "line" }, h("strong", {}, step.title),
+        step.time && h("span", { class: "muted small" }, new Date(step.time).toLocaleString(), " · ", moment(step.time))),
+      ...(step.body ?? []))));
+}
+
+/** @param {string} word */
+const capital = (word) => word[0].toUpperCase() + word.slice(1);
+
+/**
+ * @param {Target} queue
+ * @param {string} subject
+ * @param {Job} job
+ */
+function details(queue, subject, job) {
+  const schedule = job.state === "schedule";
+  const rows = Object.entries({
+    Subject: subject, ID: job.id, "Message ID": job.msg_id, Tenant: related(queue, "tenant", job), Key: related(queue, "key", job),
+    Pattern: job.pattern, Zone: schedule && (job.time_zone ?? "UTC"), Target: job.target,
+    Priority: job.priority >= 0 && String(job.priority), Attempts: !schedule && attempts(job), Consumer: job.consumer,
+    Trace: job.traceparent,
+  });
+  return h("dl", { class: "details" }, ...rows.flatMap(([label, value]) =>
+    value ? [h("dt", {}, label), h("dd", {}, typeof value === "string" ? name(value) : value)] : []));
+}
+
+/**
+ * What a dead letter says about its job, for a job without a record.
+ * @param {Preview | undefined} letter
+ * @returns {Job | undefined}
+ */
+function fromLetter(letter) {
+  if (!letter?.dead) return undefined;
+  const { job: seq, reason, detail: text, deliveries, id, key, tenant, consumer } = letter.dead;
+  const published = letter.headers.find(([header]) => header === "Holdfast-Dead-Published")?.[1] ?? letter.time;
+  return {
+    seq, id, key, tenant, consumer, published, state: "dead", priority: -1, ended: letter.time, attempts: Number(deliveries),
+    errors: [{ time: letter.time, reason, text }],
+  };
+}
+
+/** @param {Visit} visit */
+export function jobView({ params, signal }) {
+  const target = { account: params.get("account") ?? "$G", stream: params.get("stream") ?? "" };
+  const seq = params.get("seq") ?? "";
+  const problem = h("div");
+  const content = h("div", { class: "stack" });
+  /** The dead letters are searched once. Later refreshes ask for the letter that was found. */
+  let searched = false;
+  /** @type {string | undefined} */
+  let letterSeq;
+
+  async function load() {
+    const [queue, m] = await Promise.all([get("queue", target), get("job", { ...target, seq })]);
+    letterSeq ??= m?.job?.dead_seq;
+    /** @type {Preview | undefined} */
+    let letter;
+    if (queue.letters && (letterSeq || (!m && !searched))) {
+      const { messages } = await get("letters", { ...target, job: seq, letter: letterSeq ?? "" });
+      letter = messages.find((l) => l.dead?.job === seq);
+      letterSeq ??= letter?.seq;
+      searched = true;
+    }
+    return { queue, m, letter };
+  }
+
+  /** @param {{ queue: QueueDetail, m: Preview | null, letter?: Preview }} found */
+  function show({ queue, m, letter }) {
+    patch(problem);
+    const [job, message] = [m?.job ?? fromLetter(letter), letter ?? m];
+    if (!job || !message) {
+      const why = BigInt(seq) > BigInt(queue.store.last_seq) ? `The queue's last sequence is ${queue.store.last_seq}.`
+        : queue.records ? "It has left the queue, and the history has no record of it."
+          : "It has left the queue, which keeps no history.";
+      patch(content, h("div", { class: "card" }, empty(`There is no job ${seq}`, why)));
+      return;
+    }
+    /** @type {(text: string, action: () => Promise<unknown>) => HTMLElement} */
+    const action = (text, action) => button(text, () => action().then(refresh));
+    const noun = job.state === "schedule" ? "schedule" : "job";
+    patch(content,
+      h("div", { class: `card verdict line ${tones[job.state]}` },
+        h("div", {}, h("h2", {}, capital(job.state)),
+          h("p", {}, ...situation(target, job), job.dead_seq && !letter && ". Its dead letter has been redriven or removed")),
+        h("div", { class: "buttons" },
+          mayRun(job) && action("Run now", () => runNow(target, [seq])),
+          letter && queue.letters?.may_delete && action("Redrive", () => redrive(target, [letter.seq])),
+          !job.ended && queue.store.may_delete && action(`Cancel ${noun}`, () => cancel(target, [seq], noun)))),
+      h("div", { class: "columns" },
+        h("section", { class: "card", "aria-label": "Timeline" }, h("h2", {}, "Timeline"), timeline(job)),
+        h("section", { class: "card", "aria-label": "Details" }, h("h2", {}, "Details"), details(target, message.subject, job))),
+      (message.size > 0 || message.headers.length > 0) &&
+        h("section", { class: "card" }, h("h2", {}, "Payload"),
+          h("div", { class: "padded" }, ...contents({ ...target, stream: (letter && queue.letters?.stream) ?? target.stream }, message))));
+  }
+  const refresh = poll(signal, load, show, (error) => patch(problem, notice("bad", sentence(error))));
+  return [
+    h("div", {}, h("a", { href: address("queue", target), class: "back" }, name(target.stream)), h("h1", {}, "Job ", name(seq))),
+    problem, content,
+  ];
+}

@@ -1,0 +1,151 @@
+// A paged list with actions on a selection. Its rows change only on request, so that they can be read.
+
+import { get } from "./api.js";
+import { h, patch } from "./dom.js";
+import { integer, sentence } from "./format.js";
+import { button, empty, notice, steps } from "./widgets.js";
+
+/** @import { Child } from "./dom.js" */
+/** @import { Layout } from "./messages.js" */
+/** @import { MessagePage, Preview, QueueDetail, Store } from "./types.js" */
+
+/**
+ * @typedef {object} Operation
+ * @property {string} verb
+ * @property {(m: Preview) => boolean} applies
+ * @property {(seqs: string[], note?: Child) => Promise<unknown>} run
+ */
+
+/**
+ * @typedef {object} Source
+ * @property {"messages" | "jobs" | "records" | "letters"} route
+ * @property {Record<string, string>} query the search
+ * @property {string} noun
+ * @property {Layout} layout
+ * @property {(queue: QueueDetail) => Store} store
+ * @property {(queue: QueueDetail) => string} version changes when the list is likely to have changed
+ * @property {Operation[]} operations
+ * @property {Child[]} nothing the title and the text of an empty list
+ * @property {(queue: QueueDetail, after: (action: Promise<unknown>) => Promise<void>) => Child[]} [buttons] for the whole list
+ * @property {() => unknown} [onload] is called with each load of the first page
+ */
+
+/**
+ * @param {QueueDetail} queue
+ * @param {Source} source
+ * @param {() => Promise<void>} refreshQueue
+ */
+export function pagedList(queue, source, refreshQueue) {
+  const { noun, operations } = source;
+  const searching = Object.entries(source.query).some(([field, value]) => field !== "state" && value);
+  /** Where each page begins, up to the current one. */
+  let pages = [source.query.from ?? ""];
+  /** @type {MessagePage | undefined} */
+  let page;
+  let listedVersion = "";
+  let latest = 0;
+  /** @type {Set<string>} */
+  const selected = new Set();
+  const bar = h("div", { class: "toolbar selection" });
+  const list = h("div", { tabindex: "-1" }, empty("Loading…"));
+
+  /** @param {Promise<unknown>} action */
+  async function after(action) {
+    await action;
+    await refreshQueue();
+    await load();
+    if (document.activeElement === document.body) list.focus(); // the button has gone with its message
+  }
+
+  /** @type {(label: string, messages: Preview[]) => HTMLElement} */
+  const checkbox = (label, messages) => h("input", {
+    type: "checkbox", "aria-label": label, checked: messages.every((m) => selected.has(m.seq)),
+    onclick() {
+      const all = messages.every((m) => selected.has(m.seq));
+      for (const m of messages) selected[all ? "delete" : "add"](m.seq);
+      show();
+    },
+  });
+
+  /** @param {Preview} m */
+  function entry(m) {
+    const possible = operations.filter((o) => o.applies(m));
+    const what = `${m.schedule && noun === "job" ? "schedule" : noun} ${m.seq}`;
+    return {
+      m,
+      box: possible.length > 0 && checkbox(`Select ${what}`, [m]),
+      buttons: possible.map((o) => button(o.verb, () => after(o.run([m.seq])), { "aria-label": `${o.verb} ${what}` })),
+    };
+  }
+
+  function showBar() {
+    const selectable = page?.messages.filter((m) => operations.some((o) => o.applies(m))) ?? [];
+    const chosen = selectable.filter((m) => selected.has(m.seq));
+    const onSelection = operations.map((o) => {
+      const seqs = chosen.filter(o.applies).map((m) => m.seq);
+      return seqs.length > 0 && button(`${o.verb} ${integer(seqs.length)} selected`, () => after(o.run(seqs)));
+    });
+    const buttons = [
+      listedVersion !== source.version(queue) && button("Show changes", load, { class: "link" }),
+      ...(chosen.length > 0 ? [] : (source.buttons?.(queue, after) ?? [])),
+    ];
+    bar.hidden = selectable.length === 0 && !buttons.some(Boolean);
+    patch(bar,
+      h("div", { class: "inline" },
+        selectable.length > 0 && h("label", {}, checkbox("Select the page", selectable), chosen.length === 0 && "Select the page"),
+        ...onSelection),
+      h("div", { class: "buttons" }, ...buttons));
+  }
+
+  /** @param {string[]} to */
+  const turn = (to) => () => {
+    pages = to;
+    selected.clear();
+    void load();
+  };
+
+  function show() {
+    showBar();
+    if (page) {
+      const { messages, next, partial } = page;
+      const [title, ...hint] = searching || pages.length > 1 ? [`No ${noun}s match${partial ? " so far" : ""}`] : source.nothing;
+      patch(list,
+        messages.length === 0
+          ? empty(String(title), ...hint)
+          : source.layout(queue, { account: queue.account, stream: source.store(queue).stream }, messages.map(entry)),
+        steps(partial ? "More may match" : `Page ${pages.length}`, pages.length > 1 && turn(pages.slice(0, -1)),
+          next ? turn([...pages, next]) : false, partial ? "Search further" : "Next"));
+    }
+    // A click separates the state of a checkbox from its attribute.
+    for (const box of element.querySelectorAll("input")) box.checked = box.defaultChecked;
+  }
+
+  async function load() {
+    const request = ++latest;
+    listedVersion = source.version(queue);
+    showBar();
+    if (pages.length === 1) source.onload?.();
+    const query = { account: queue.account, stream: queue.stream, ...source.query, from: pages.at(-1) ?? "" };
+    list.ariaBusy = "true";
+    const [result] = await Promise.allSettled([get(source.route, query)]);
+    if (request !== latest) return;
+    list.ariaBusy = null;
+    page = result.status === "fulfilled" ? result.value : undefined;
+    show();
+    if (result.status === "rejected") patch(list, notice("bad", sentence(result.reason), " ", button("Try again", load)));
+  }
+
+  const element = h("div", {}, bar, list);
+  void load();
+  return {
+    element,
+    after,
+    /** @param {QueueDetail} current */
+    update(current) {
+      queue = current;
+      const idle = page?.messages.length === 0 && !searching && !list.ariaBusy;
+      if (idle && listedVersion !== source.version(queue)) void load();
+      else show();
+    },
+  };
+}

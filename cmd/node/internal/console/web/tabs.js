@@ -1,0 +1,197 @@
+// The tabs and the search of a queue's page. The address holds both.
+
+import { cancel, mayRun, purge, remove, runNow } from "./actions.js";
+import { h, patch } from "./dom.js";
+import { integer } from "./format.js";
+import { letterPanel, letterSource } from "./letters.js";
+import { pagedList } from "./list.js";
+import { messageList, scheduleTable } from "./messages.js";
+import { byState, isJobQueue } from "./queues.js";
+import { badge, button, empty, name } from "./widgets.js";
+
+/** @import { Source } from "./list.js" */
+/** @import { QueueDetail, Store, Visit } from "./types.js" */
+/** @typedef {{ element: HTMLElement, update: (queue: QueueDetail) => void }} Panel */
+/** @typedef {Record<string, string>} Query */
+
+const labels = {
+  job: "Sequence or ID", key: "Key", tenant: "Tenant", filter: "Subject filter", error: "Error contains", from: "From sequence",
+};
+const periods = { "Any time": "", "Last 15 minutes": "900", "Last hour": "3600", "Last 24 hours": "86400", "Last 7 days": "604800" };
+
+/** The parameters of each tab. With job, the page has the tab "found", which searches all the others. */
+const common = ["job", "key", "tenant", "filter"];
+const parameters = {
+  messages: ["filter", "from"],
+  stored: [...common, "state"],
+  schedules: common,
+  history: [...common, "state", "within"],
+  dead: [...common, "error", "within", "reason", "detail"],
+  found: common,
+};
+
+/** @param {Store} store */
+const version = (store) => `${store.messages} ${store.last_seq}`;
+
+/**
+ * @param {QueueDetail} queue
+ * @param {Query} query
+ * @returns {Source}
+ */
+function storedSource(queue, query) {
+  const target = { account: queue.account, stream: queue.stream };
+  const schedules = query.state === "schedule";
+  const noun = !isJobQueue(queue) ? "message" : schedules ? "schedule" : "job";
+  const { may_delete: mayDelete } = queue.store;
+  return {
+    route: isJobQueue(queue) ? "jobs" : "messages", query, noun, layout: schedules ? scheduleTable : messageList,
+    store: (q) => q.store,
+    version: (q) => (query.state ? String(stateCounts(q)[query.state]) : version(q.store)),
+    nothing: schedules
+      ? ["No schedules", "A job with the header Nats-Schedule repeats."]
+      : [query.state ? `No ${query.state} jobs` : `No ${noun}s`],
+    operations: [
+      { verb: "Run now", applies: (m) => mayRun(m.job), run: (seqs) => runNow(target, seqs) },
+      { verb: "Cancel", applies: (m) => mayDelete && Boolean(m.job), run: (seqs) => cancel(target, seqs, noun) },
+      { verb: "Delete", applies: (m) => mayDelete && !m.job, run: (seqs) => remove(target, seqs, noun) },
+    ],
+    buttons: ({ store }, after) => [
+      store.may_purge && store.messages > 0 && !Object.values(query).some(Boolean) &&
+        button("Purge all", () => after(purge(queue.account, store, noun)), { class: "danger" }),
+    ],
+  };
+}
+
+/** @type {(query: Query) => Source} */
+const recordSource = (query) => ({
+  route: "records", query, noun: "record", layout: messageList, operations: [], store: (q) => q.records ?? q.store,
+  version: (q) => q.records?.last_seq ?? "",
+  nothing: [query.state ? `No ${query.state} jobs in the history` : "No job has ended yet"],
+});
+
+/** @type {(queue: QueueDetail) => Record<string, number>} */
+const stateCounts = (queue) => ({ ...byState(queue), dead: queue.dead - (queue.letters?.messages ?? 0) });
+
+/**
+ * @param {Visit} visit
+ * @param {() => Promise<void>} refreshQueue
+ */
+export function tabbedLists({ session, params }, refreshQueue) {
+  const tabs = h("div", { class: "tabs" });
+  const form = h("form", { class: "toolbar search", role: "search" });
+  const chips = h("div", { class: "chips", role: "group", "aria-label": "State" });
+  const content = h("div");
+  /** @type {QueueDetail} */
+  let queue;
+  /** @type {Panel[] | undefined} */
+  let panels;
+
+  /** @returns {keyof typeof parameters} */
+  function currentTab() {
+    const tab = params.get("tab");
+    if (!isJobQueue(queue)) return "messages";
+    if (params.get("job")) return "found";
+    return tab === "schedules" || tab === "history" || (tab === "dead" && queue.letters) ? tab : "stored";
+  }
+
+  /** @param {Query} change */
+  function go(change) {
+    for (const [field, value] of Object.entries(change)) {
+      if (value) params.set(field, value);
+      else params.delete(field);
+    }
+    history.replaceState(null, "", `#/queue?${params}`);
+    panels = undefined;
+    show(queue);
+  }
+
+  function showForm() {
+    const fields = parameters[currentTab()].filter((field) => field in labels || field === "within");
+    const control = (/** @type {string} */ field) => {
+      const label = labels[/** @type {keyof typeof labels} */ (field)];
+      return field === "within"
+        ? h("select", { name: field, "data-key": field, "aria-label": "Period", onchange: () => form.requestSubmit() },
+          ...Object.entries(periods).map(([text, value]) => h("option", { value }, text)))
+        : h("input", {
+          name: field, "data-key": field, placeholder: label.replace(" filter", ""), "aria-label": label, autocapitalize: "off", spellcheck: "false",
+          pattern: field === "from" && "[0-9]*",
+        });
+    };
+    const clear = () => go(Object.fromEntries([...fields, "reason", "detail"].map((field) => [field, ""])));
+    patch(form, ...fields.map(control), h("button", { "data-key": "find" }, "Find"),
+      fields.some((field) => params.get(field)) && button("Clear", clear, { class: "link" }));
+    for (const field of fields) Reflect.set(form.elements.namedItem(field) ?? {}, "value", params.get(field) ?? "");
+    form.onsubmit = (event) => {
+      event.preventDefault();
+      go(Object.fromEntries([...new FormData(form)].map(([field, value]) => [field, String(value).trim()])));
+    };
+  }
+
+  /** @returns {Panel[]} */
+  function open() {
+    const tab = currentTab();
+    /** @type {Query} */
+    const query = Object.fromEntries([...params].filter(([field]) => parameters[tab].includes(field)));
+    const list = (/** @type {Source} */ source) => pagedList(queue, source, refreshQueue);
+    /** @type {(title: string, panel: Panel) => Panel} */
+    const titled = (title, { element, update }) =>
+      ({ element: h("section", { class: "found", "aria-label": title }, h("h3", {}, title), element), update });
+    if (tab === "found") {
+      return [
+        titled("In the queue", list(storedSource(queue, query))),
+        ...(queue.records ? [titled("In the history", list(recordSource(query)))] : []),
+        ...(queue.letters ? [titled("In the dead letters", list(letterSource(queue, query)))] : []),
+      ];
+    }
+    if (tab === "history" && !queue.records) {
+      const command = h("code", {}, "holdfast queue edit ", name(queue.stream), " --history");
+      return [{ element: empty("This queue keeps no history", "To record how its jobs end:", command), update() {} }];
+    }
+    if (tab === "history") return [list(recordSource(query))];
+    if (tab === "dead") return [letterPanel(queue, query, refreshQueue, go)];
+    return [list(storedSource(queue, tab === "schedules" ? { ...query, state: "schedule" } : query))];
+  }
+
+  /** @type {(text: string, pressed: boolean, change: Query, n?: number, alarming?: boolean) => HTMLElement} */
+  const choice = (text, pressed, change, n, alarming) =>
+    h("button", { type: "button", "data-key": text, "aria-pressed": String(pressed), onclick: () => go(change) },
+      text, n !== undefined && " ", n !== undefined && badge(integer(n), alarming && n > 0 ? "bad" : "plain"));
+
+  function showChoices() {
+    const [current, jobs] = [currentTab(), isJobQueue(queue)];
+    /** @type {(tab: string, text: string, n?: number) => HTMLElement} */
+    const tab = (tab, text, n) => choice(text, tab === current, { tab, job: "", state: "", reason: "", detail: "" }, n, tab === "dead");
+    patch(tabs, jobs ? tab("stored", "Jobs", queue.messages) : tab("messages", "Messages", queue.messages),
+      jobs && tab("schedules", "Schedules"), jobs && tab("history", "History", queue.records?.messages),
+      queue.letters && tab("dead", "Dead letters", queue.letters.messages));
+    const counts = current === "stored" ? stateCounts(queue) : {};
+    const states = current === "stored"
+      ? ["ready", "running", "delayed", "blocked", ...(counts.dead > 0 ? ["dead"] : [])]
+      : current === "history" && queue.records ? ["done", "dead", "cancelled"] : [];
+    chips.hidden = states.length === 0 || Boolean(session.locked);
+    // The counts are those of the whole queue, and would mislead beside a search.
+    const whole = !common.some((field) => params.get(field));
+    patch(chips, ...["", ...states].map((state) => choice(state ? state[0].toUpperCase() + state.slice(1) : "All",
+      state === (params.get("state") ?? ""), { state }, whole ? counts[state] : undefined, state === "dead")));
+  }
+
+  /** @param {QueueDetail} latest */
+  function show(latest) {
+    const linkedTo = !queue && ["tab", ...parameters.stored].some((field) => params.has(field));
+    queue = latest;
+    showChoices();
+    form.hidden = Boolean(session.locked);
+    if (session.locked) {
+      patch(content, empty("Messages are locked", "This node has no admin token."));
+    } else if (panels) {
+      for (const panel of panels) panel.update(queue);
+    } else {
+      showForm();
+      panels = open();
+      content.replaceChildren(...panels.map((panel) => panel.element));
+    }
+    if (linkedTo) element.scrollIntoView();
+  }
+  const element = h("div", { class: "lists" }, h("section", { class: "card", "aria-label": "Messages" }, tabs, form, chips, content));
+  return { element, show };
+}

@@ -1,0 +1,246 @@
+// The questions of an on-call engineer. Each begins on the list of queues, and must take at most three clicks. Typing,
+// and ticking the rows of a selection, do not count.
+import assert from "node:assert/strict";
+
+import { headers } from "@nats-io/transport-node";
+
+import { confirm, inspectBoth, markup, open, sees } from "./page.mjs";
+
+/** @import { Locator } from "playwright-core" */
+/** @import { JsMsg } from "@nats-io/jetstream" */
+
+const size = process.env.SOAK ? { queues: 50, backlog: 100_000, dead: 3000 } : { queues: 2, backlog: 1500, dead: 60 };
+
+/** The errors of six dead letters in a row. */
+const errors = ["550 no such mailbox", "550 no such mailbox", "550 no such mailbox", "template missing", "template missing", markup];
+
+/** @param {Record<string, string>} fields */
+function options(fields) {
+  const h = headers();
+  for (const [name, value] of Object.entries(fields)) h.set(name, value);
+  return { headers: h, timeout: 30_000 };
+}
+
+/**
+ * Calls f for 0 to n-1, some hundred at a time.
+ * @param {number} n
+ * @param {(i: number) => Promise<unknown>} f
+ */
+async function times(n, f) {
+  for (let i = 0; i < n; i += 500) await Promise.all(Array.from({ length: Math.min(500, n - i) }, (_, k) => f(i + k)));
+}
+
+/**
+ * Fills the queue EMAILS with jobs in every state, and returns their sequences.
+ * @param {Awaited<ReturnType<typeof open>>} session
+ */
+async function fill({ nc, js, addQueue }) {
+  await addQueue("EMAILS", "--subjects", "emails.>", "--schedules", "--max-deliver", "2", "--retry-base", "0s", "--ack-wait", "1h");
+  await addQueue("CRON", "--subjects", "cron.>", "--schedules");
+  for (let i = 2; i < size.queues; i++) await addQueue(`QUEUE_${i}`, "--subjects", `queue${i}.>`);
+  const workers = await js.consumers.get("EMAILS", "workers");
+  /** @type {(fields: Record<string, string>, subject?: string) => Promise<number>} */
+  const publish = async (fields, subject = "emails.send") =>
+    (await js.publish(subject, '{"to":"ada@example.com","template":"receipt"}', options(fields))).seq;
+  /** @type {(job: JsMsg, body: string, fields?: Record<string, string>) => Promise<void>} */
+  const reply = async (job, body, fields = {}) =>
+    assert.equal((await nc.request(Reflect.get(job, "reply"), body, options(fields))).string(), "");
+  const next = async () => (await workers.next()) ?? assert.fail("no job");
+
+  await times(size.dead, (i) => publish({ "Holdfast-Tenant": i % 2 ? "acme" : "globex", "Nats-Msg-Id": `bounce-${i}` }));
+  /** @type {JsMsg[]} */
+  const doomed = [];
+  for await (const job of await workers.fetch({ max_messages: size.dead })) doomed.push(job);
+  await times(size.dead, (i) => reply(doomed[i], `+TERM ${errors[(doomed[i].seq - 1) % errors.length]}`));
+
+  const done = await publish({ "Holdfast-Id": markup, "Holdfast-Tenant": "acme" });
+  await reply(await next(), "-NAK smtp timeout");
+  await reply(await next(), `+ACK sent ${markup}`);
+  const failed = await publish({ "Holdfast-Id": "invoice-9" });
+  await reply(await next(), "-NAK connection refused");
+  await reply(await next(), "-NAK smtp timeout");
+  const running = await publish({ "Holdfast-Key": "order-17", "Holdfast-Tenant": "initech" });
+  await reply(await next(), "+WPI", { "Holdfast-Progress": `page 3 of 8 ${markup}` });
+  const retrying = await publish({});
+  await reply(await next(), '-NAK {"delay":3600000000000}', { "Holdfast-Error": "421 try again later" });
+
+  await times(size.backlog, (i) => publish({ "Holdfast-Tenant": `tenant-${i % 5}` }));
+  const blocked = await publish({ "Holdfast-Key": "order-17", "Holdfast-Tenant": "initech", "Nats-Msg-Id": "order-5070" });
+  const delayed = [await publish({ "Holdfast-Delay": "72h" }), await publish({ "Holdfast-Delay": "2h" })];
+  const schedule = { "Nats-Schedule": "0 0 8 1 1 *", "Nats-Schedule-Time-Zone": "Asia/Tokyo" };
+  await publish({ ...schedule, "Nats-Schedule-Target": "emails.greeting" }, "emails.schedules.new-year");
+  await publish({ "Nats-Schedule": "@every 1s", "Nats-Schedule-Target": "cron.tick", "Holdfast-Unique": "t" }, "cron.schedules.tick");
+  return { done, failed, running, retrying, blocked, delayed };
+}
+
+/**
+ * @param {import("node:test").TestContext} t
+ * @param {import("playwright-core").Browser} browser
+ */
+export async function onCall(t, browser) {
+  const session = await open(t, browser, "ONCALL");
+  const { page, jsm } = session;
+  const jobs = await fill(session);
+  const home = page.url();
+  const stored = async (/** @type {string} */ stream) => (await jsm.streams.info(stream)).state.messages;
+  const rows = page.locator(".messages > li");
+  const row = (/** @type {number} */ seq) => rows.filter({ has: page.getByText(`#${seq}`, { exact: true }) });
+  const timeline = page.getByLabel("Timeline");
+  const link = (/** @type {string | RegExp} */ name) => page.getByRole("link", { name, exact: true });
+  const button = (/** @type {string | RegExp} */ name) => page.getByRole("button", { name, exact: true });
+  let clicks = 0;
+  const spend = () => assert.ok(++clicks <= 3, "more than three clicks");
+  const click = (/** @type {Locator} */ target) => (spend(), target.click());
+  const accept = (/** @type {string} */ verb, /** @type {string} */ result) => (spend(), confirm(page, verb, result));
+  /** @type {(label: string, text: string) => Promise<void>} */
+  async function search(label, text) {
+    spend();
+    await page.getByLabel(label, { exact: true }).fill(text);
+    await page.keyboard.press("Enter");
+  }
+  /** @type {(name: string, steps: () => Promise<void>) => Promise<void>} */
+  const ask = (name, steps) => t.test(name, async () => {
+    await page.goto(`${home}#/`);
+    clicks = 0;
+    await steps();
+  });
+
+  await ask("why did this job fail?", async () => {
+    await click(link(/ dead in EMAILS$/));
+    await sees(rows.first(), "Failed: smtp timeout");
+    await sees(page.getByLabel("Reasons"), errors[0]);
+    await inspectBoth(page, "reasons");
+    await click(link(`Job ${jobs.failed}`));
+    await sees(timeline, "Attempt 1 failed");
+    await sees(timeline, "connection refused");
+    await button("Redrive").waitFor();
+    await inspectBoth(page, "job-dead");
+  });
+
+  await ask("why does this job wait for a retry?", async () => {
+    await click(link("3 delayed in EMAILS"));
+    await sees(row(jobs.retrying), "421 try again later");
+    await sees(row(jobs.retrying), /Retries in (59m|1h)/);
+    await sees(row(jobs.delayed[0]), /Due in (2d 23h|3d)/);
+    await inspectBoth(page, "delayed");
+  });
+
+  await ask("what is running, and on which worker?", async () => {
+    await click(link("1 running in EMAILS"));
+    await sees(row(jobs.running), "mailer-1");
+    assert.equal(await rows.count(), 1);
+  });
+
+  await ask("which job holds this job's key?", async () => {
+    await click(link("1 blocked in EMAILS"));
+    await click(row(jobs.blocked).getByRole("link", { name: `job ${jobs.running}` }));
+    await sees(timeline, `page 3 of 8 ${markup}`);
+    await page.reload();
+    await sees(timeline, "On mailer-1");
+    await inspectBoth(page, "job-running");
+  });
+
+  await ask("what happened to the job with this ID?", async () => {
+    await click(link("EMAILS"));
+    await search("Sequence or ID", markup);
+    await click(page.getByLabel("In the history").getByRole("link", { name: `#${jobs.done}` }));
+    await sees(timeline, "smtp timeout");
+    assert.equal(await timeline.locator("pre").textContent(), `sent ${markup}`);
+    await inspectBoth(page, "job-done");
+  });
+
+  await ask("where is the job with this message ID or sequence?", async () => {
+    await click(link("EMAILS"));
+    await search("Sequence or ID", "order-5070");
+    await sees(row(jobs.blocked), "blocked");
+    await search("Sequence or ID", "6");
+    await page.reload();
+    await sees(page.getByLabel("In the dead letters"), "bounce-5");
+    await sees(page.getByLabel("In the queue"), "No jobs match");
+    await inspectBoth(page, "found");
+    await page.goto(`${home}#/job?stream=EMAILS&seq=9999999`);
+    await sees(page, "The queue's last sequence is");
+  });
+
+  await ask("which jobs have this tenant or key?", async () => {
+    await click(link("EMAILS"));
+    await search("Tenant", "initech");
+    await sees(row(jobs.blocked), "order-17");
+    assert.equal(await rows.count(), 2);
+    await click(row(jobs.blocked).getByRole("link", { name: "order-17" }));
+    await page.waitForURL(/key=order-17/);
+    await sees(row(jobs.running), "running");
+    assert.equal(await page.getByLabel("Key", { exact: true }).inputValue(), "order-17");
+  });
+
+  await ask("which schedules exist, and when do they fire?", async () => {
+    await click(link("EMAILS"));
+    await click(button("Schedules"));
+    const schedule = page.getByRole("table", { name: "Schedules" });
+    for (const text of ["0 0 8 1 1 *", "Asia/Tokyo", "emails.greeting", /^1 Jan \d+, 08:00$/]) await sees(schedule, text);
+    await inspectBoth(page, "schedules");
+    await page.goto(`${home}#/queue?stream=CRON&tab=schedules`);
+    await schedule.locator('[data-label="Last firing"] time').waitFor();
+  });
+
+  await ask("how long has the oldest ready job waited?", async () => {
+    await sees(page.getByRole("row").filter({ hasText: "EMAILS" }).locator('[data-label="Oldest ready"]'), /[1-9].*[sm]/);
+    await sees(page.getByRole("figure").filter({ hasText: "Oldest ready job" }), /^[1-9].*[sm]$/);
+    await sees(page, `${size.queues} queues`); // without their history and dead-letter streams
+    await inspectBoth(page, "overview");
+  });
+
+  await ask("run these jobs now", async () => {
+    await click(link("3 delayed in EMAILS"));
+    for (const seq of [jobs.retrying, jobs.delayed[0]]) await page.getByLabel(`Select job ${seq}`).check();
+    await click(button("Run now 2 selected"));
+    await accept("Run now", "Made 2 jobs due.");
+    await row(jobs.retrying).waitFor({ state: "detached" });
+    assert.equal(await rows.count(), 1);
+  });
+
+  await ask("cancel these jobs", async () => {
+    await click(link("1 delayed in EMAILS"));
+    await page.getByLabel("Select the page").check();
+    await click(button("Cancel 1 selected"));
+    await accept("Cancel job", "Cancelled 1 job.");
+  });
+
+  await ask("which jobs have ended?", async () => {
+    await click(link("EMAILS"));
+    await click(button(/^History/));
+    await sees(rows.nth(0), `#${jobs.delayed[1]}`);
+    await sees(rows.nth(1), `#${jobs.failed}`);
+    await inspectBoth(page, "history");
+    await click(button("Done"));
+    await row(jobs.failed).waitFor({ state: "detached" });
+    await sees(rows.first(), `sent ${markup}`.slice(0, 40));
+  });
+
+  await ask("retry the dead letters with this error", async () => {
+    await click(link(/ dead in EMAILS$/));
+    await click(button(/^Redrive [\d,]+: template missing$/));
+    await accept("Redrive", `Redrove ${(size.dead / 3).toLocaleString("en")} dead letters.`);
+    assert.equal(await stored("EMAILS_DEAD"), (size.dead * 2) / 3 + 1);
+    await page.getByLabel("Reasons").getByText("template missing").waitFor({ state: "detached" });
+  });
+
+  await ask("retry these three", async () => {
+    await click(link(/ dead in EMAILS$/));
+    for (const i of [0, 1, 2]) await rows.nth(i).getByRole("checkbox").check();
+    await click(button("Redrive 3 selected"));
+    await accept("Redrive", "Redrove 3 dead letters. The new jobs are between");
+    assert.equal(await stored("EMAILS_DEAD"), (size.dead * 2) / 3 - 2);
+  });
+
+  await t.test("delete one tenant's dead letters", async () => {
+    await page.goto(`${home}#/queue?stream=EMAILS&tab=dead&tenant=acme`);
+    const n = Number((await button(/^Delete [\d,]+ found$/).textContent())?.replace(/\D/g, ""));
+    await button(/^Delete [\d,]+ found$/).click();
+    await confirm(page, "Delete", "Deleted");
+    await sees(page, "No dead letters match");
+    assert.ok(n >= size.dead / 3 - 2 && n <= size.dead / 3);
+    assert.equal(await stored("EMAILS_DEAD"), (size.dead * 2) / 3 - 2 - n);
+  });
+  await session.close();
+}
