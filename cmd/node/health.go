@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/replication"
 )
 
-// Health says what is broken here, as opposed to what is not there yet.
+// Health reports the faults of this node. A node that is only waiting is healthy; see Readiness.
 func (n *Node) Health() Health {
 	h := Health{Status: "ok", Notes: n.view.Notes()}
 	degraded := func(reason string) {
@@ -38,7 +38,7 @@ func (n *Node) Health() Health {
 	return h
 }
 
-// Readiness says why the node does not serve yet, or not any more; nothing if it does.
+// Readiness lists the reasons why the node does not serve. It is empty if the node is ready.
 func (n *Node) Readiness() []string {
 	why := n.readiness()
 	named := slices.ContainsFunc(why, func(s string) bool { return strings.Contains(s, config.SecretFlag) })
@@ -50,7 +50,7 @@ func (n *Node) Readiness() []string {
 
 func (n *Node) ready() bool { return len(n.readiness()) == 0 }
 
-// readiness says why this node does not serve; nothing if it does.
+// readiness is Readiness without the hint about a mismatched cluster secret.
 func (n *Node) readiness() []string {
 	why := append(n.boot.WaitingFor(), n.boot.WaitingAfterRestore()...)
 	if n.host.ClusterID() == "" {
@@ -85,14 +85,12 @@ func (n *Node) readiness() []string {
 	return why
 }
 
-// open says whether streams may be created: the cluster is founded, and every founder
-// holds the first configuration. The list of founders is older than the cluster's id.
-func (n *Node) open() bool {
+// mayCreateStreams reports whether the cluster is bootstrapped and every initial voter holds the first configuration.
+// The list of initial voters is stored before the cluster's ID.
+func (n *Node) mayCreateStreams() bool {
 	return n.host.ClusterID() != "" && len(n.view.MissingInitialVoters()) == 0 && !n.awaitsLevel() && !n.view.Restoring()
 }
 
 // awaitsLevel reports whether this node is starting and the cluster's level is about to rise. The node is not ready
 // until it has risen, so that a first request can use every feature. A later rise does not affect readiness.
-func (n *Node) awaitsLevel() bool {
-	return !n.wasReady.Load() && n.view.LevelIsRising()
-}
+func (n *Node) awaitsLevel() bool { return !n.wasReady.Load() && n.view.LevelIsRising() }

@@ -56,7 +56,7 @@ type Node struct {
 	stopErr   error
 }
 
-// Failed is told when the node can not go on; it must be stopped then.
+// Failed receives an error when the node cannot continue. The caller must then call Stop.
 func (n *Node) Failed() <-chan error { return n.state.Failed() }
 
 // Left is closed when an operator has taken the node out of its cluster: the process should stop then.
@@ -75,10 +75,10 @@ func (n *Node) AdminURL() string {
 	return n.admin.URL()
 }
 
-// FeatureLevel is the feature level of the cluster, as far as this node has heard; 0 before it belongs to one.
+// FeatureLevel is the feature level of the cluster, as this node has applied it; 0 before it belongs to one.
 func (n *Node) FeatureLevel() int { return n.view.Level() }
 
-// Routes returns the node ids whose hubs this node's hub is connected to.
+// Routes returns the IDs of the nodes to which this node has a NATS route.
 func (n *Node) Routes() ([]string, error) { return n.front.Hub.RouteNames() }
 
 // ClientURL is where NATS clients connect.

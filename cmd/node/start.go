@@ -25,8 +25,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
-// Start builds and starts a node. ctx bounds the start only. What was started is
-// stopped again if it fails.
+// Start builds and starts a node. ctx bounds the start only. If a step fails, the earlier ones are undone.
 func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n := &Node{log: cfg.Logger, state: lifecycle.NewState(), latencies: metrics.NewLatencies()}
 	if err := n.preflight(cfg, zap.NewNop()); err != nil { // the hub logs its warnings when it starts
@@ -51,8 +50,8 @@ func (n *Node) claimDataDir(ctx context.Context) (err error) {
 	return datadir.Adopt(n.cfg)
 }
 
-// watchDisk puts a guard between the data directory and everything that writes to
-// it. It comes before the files are opened: that may need the ballast, too.
+// watchDisk starts the guard through which all writes to the data directory go. It precedes opening the files, which
+// may need the ballast too.
 func (n *Node) watchDisk(context.Context) error {
 	guard, err := disk.New(disk.Config{
 		FS: n.cfg.FileSystem(), Dir: n.cfg.DataDir, MinFree: int64(n.cfg.DiskMinFree), Ballast: int64(n.cfg.DiskBallast),
@@ -95,8 +94,8 @@ func (n *Node) startGroups(context.Context) error {
 	n.clocks = cluster.NewClocks(n.view)
 	n.surveyor = cluster.NewSurveyor(n.view, n.state.Stopping, n.disk.Refusing)
 	n.front = frontend.New(n.cfg, n.view, gate, n.tasks, frontend.Node{
-		Auth: n.auth, Clocks: n.clocks, Release: Version, Open: n.open, DiskFull: n.disk.Refusing, Fail: n.state.Fail,
-		ObserveTurn: n.latencies.ObserveTurn, ObservePublish: n.latencies.ObservePublish,
+		Auth: n.auth, Clocks: n.clocks, Release: Version, Open: n.mayCreateStreams, DiskFull: n.disk.Refusing,
+		Fail: n.state.Fail, ObserveTurn: n.latencies.ObserveTurn, ObservePublish: n.latencies.ObservePublish,
 	})
 	return cmp.Or(n.cfg.CheckLevel(n.view.Level()), n.cfg.CheckGroups(n.view.ClusterRow().Groups))
 }
@@ -111,8 +110,7 @@ func (n *Node) startFrontend(ctx context.Context) error {
 	return n.front.StartIngress(ctx)
 }
 
-// join starts what makes this node a member: gossip, and, where there is no state
-// anywhere, the first configuration. It does not wait for the others.
+// join starts gossip, the bootstrap and the membership loops. It does not wait for other nodes.
 func (n *Node) join(ctx context.Context) error {
 	n.boot = bootstrap.New(n.cfg, n.view, n.auth.Keyring)
 	n.boot.HandleCalls()

@@ -15,7 +15,7 @@ type (
 	Health = admin.Health
 	// Transferred is the body of a successful /transfer.
 	Transferred = admin.Transferred
-	// ReplicaHash sums up the state of one replica: an element of /hash.
+	// ReplicaHash is a digest of the state of one replica: an element of /hash.
 	ReplicaHash = admin.ReplicaHash
 	// MemberStatus is what a node knows of one node of the cluster: an element of /members.
 	MemberStatus = cluster.MemberStatus

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// Stop ends the node; it is idempotent.
+// Stop shuts the node down gracefully. It is idempotent, and also undoes a start that failed.
 func (n *Node) Stop(ctx context.Context) error {
 	n.stopOnce.Do(func() { n.stopErr = n.stop(ctx) })
 	return n.stopErr
 }
 
-// handOverTimeout bounds the handing over of all groups before a stop.
-const handOverTimeout = 5 * time.Second
+// transferTimeout bounds the transfer of all leaderships in a graceful shutdown.
+const transferTimeout = 5 * time.Second
 
 func (n *Node) stop(ctx context.Context) error {
 	var errs []error
@@ -25,12 +25,12 @@ func (n *Node) stop(ctx context.Context) error {
 		announced.Go(func() { n.member.AnnouncePhase(ctx) })
 	}
 	if n.host != nil {
-		over, cancel := context.WithTimeout(ctx, handOverTimeout)
-		n.front.Transfers.TransferAll(over) // a planned change of leader takes milliseconds, an unplanned one seconds
+		transfer, cancel := context.WithTimeout(ctx, transferTimeout)
+		n.front.Transfers.TransferAll(transfer) // a planned change of leader takes milliseconds, an unplanned one seconds
 		cancel()
 		n.front.Drain(ctx) // for the groups that no other node could take
 		announced.Wait()
-		errs = append(errs, n.host.Shutdown()) // ends the terms: every publish is answered
+		errs = append(errs, n.host.Shutdown()) // ends the terms: every publish gets a reply
 	}
 	n.tasks.Cancel()
 	if gossip := n.peers.Gossip(); gossip != nil {
@@ -41,7 +41,7 @@ func (n *Node) stop(ctx context.Context) error {
 	}
 	n.tasks.Wait()
 	if n.admin != nil {
-		errs = append(errs, n.admin.Close()) // late: it tells of the stop while it goes on
+		errs = append(errs, n.admin.Close()) // late, so that it reports the shutdown in progress
 	}
 	if n.shared != nil {
 		n.shared.Close()

@@ -17,12 +17,12 @@ import (
 func (s *Server) authorize(next http.Handler) http.Handler {
 	probes := http.NewServeMux()
 	probes.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
-		answerHealth(w, Health{OK: s.node.Status.Health().OK})
+		replyHealth(w, Health{OK: s.node.Status.Health().OK})
 	})
 	probes.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		answerHealth(w, Health{OK: len(s.node.Status.Readiness()) == 0})
+		replyHealth(w, Health{OK: len(s.node.Status.Readiness()) == 0})
 	})
-	probes.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { answerUnauthorized(w) })
+	probes.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { replyUnauthorized(w) })
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		want, header := s.credentials.token.Load(), r.Header.Get("Authorization")
 		switch {
@@ -30,7 +30,7 @@ func (s *Server) authorize(next http.Handler) http.Handler {
 			http.Error(w, "the Host header must be localhost or a loopback address", http.StatusForbidden)
 		case want == nil && !isLocalHostHeader(r.Host):
 			// A web page whose DNS name resolves to 127.0.0.1 passes the cross-origin check.
-			answer(w, http.StatusForbidden, Problem{
+			reply(w, http.StatusForbidden, Problem{
 				Error: "without " + config.TokenFlag + ", the Host header must be localhost or a loopback address",
 			})
 		case want == nil, bearsToken(header, want), isOpenMonitoring(s.cfg, r):
@@ -41,14 +41,14 @@ func (s *Server) authorize(next http.Handler) http.Handler {
 		case header == "":
 			probes.ServeHTTP(w, r)
 		default:
-			answerUnauthorized(w)
+			replyUnauthorized(w)
 		}
 	})
 }
 
-func answerUnauthorized(w http.ResponseWriter) {
+func replyUnauthorized(w http.ResponseWriter) {
 	w.Header().Set("WWW-Authenticate", "Bearer")
-	answer(w, http.StatusUnauthorized, Problem{Error: "the request has no valid token (Authorization: Bearer …)"})
+	reply(w, http.StatusUnauthorized, Problem{Error: "the request has no valid token (Authorization: Bearer …)"})
 }
 
 func bearsToken(header string, want *[sha256.Size]byte) bool {

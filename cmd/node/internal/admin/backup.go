@@ -15,20 +15,21 @@ const backupStall = 30 * time.Second
 // backupHandler serves POST /backup, one request at a time.
 func (s *Server) backupHandler() http.HandlerFunc {
 	slot := make(chan struct{}, 1)
-	s.tasks.Go(func(ctx context.Context) { // the node keeps its data directory until a running backup has removed its checkpoints
+	// The node keeps its data directory until a running backup has removed its checkpoints.
+	s.tasks.Go(func(ctx context.Context) {
 		<-ctx.Done()
 		slot <- struct{}{}
 	})
 	return func(w http.ResponseWriter, r *http.Request) {
 		if err := s.mayUseData(); err != nil {
-			answer(w, http.StatusForbidden, Problem{Error: err.Error()})
+			reply(w, http.StatusForbidden, Problem{Error: err.Error()})
 			return
 		}
 		select {
 		case slot <- struct{}{}:
 			defer func() { <-slot }()
 		default:
-			answer(w, http.StatusConflict, Problem{
+			reply(w, http.StatusConflict, Problem{
 				Error: "this node is already sending a backup, or is stopping; wait, or use another node",
 			})
 			return
@@ -49,7 +50,7 @@ func (s *Server) backupHandler() http.HandlerFunc {
 func (s *Server) sendBackup(ctx context.Context, w http.ResponseWriter) error {
 	c, err := s.node.Backups.Capture(ctx)
 	if err != nil {
-		answer(w, http.StatusServiceUnavailable, Problem{Error: "cannot begin a backup: " + err.Error()})
+		reply(w, http.StatusServiceUnavailable, Problem{Error: "cannot begin a backup: " + err.Error()})
 		return err
 	}
 	defer c.Release()

@@ -31,8 +31,8 @@ type consoleBackend struct{ s *Server }
 func (b consoleBackend) Session() console.Session {
 	session := console.Session{Node: b.s.cfg.NodeID, Version: b.s.cfg.Version}
 	if b.s.mayUseData() != nil {
-		session.Locked = "NATS clients must authenticate here, so reading messages and changing queues requires an admin token; " +
-			"restart the node with " + config.TokenFlag
+		session.Locked = "NATS clients must authenticate here, so reading messages and changing queues requires " +
+			"an admin token; restart the node with " + config.TokenFlag
 	}
 	return session
 }

@@ -34,18 +34,19 @@ func (s *Server) handleMonitoring(mux *http.ServeMux) {
 
 // describeServer returns what /jsz shows besides the streams.
 func (s *Server) describeServer(ctx context.Context) *monitor.Server {
-	quotas := s.node.Frontend.Quotas()
+	front := s.node.Frontend
+	quotas := front.Quotas()
 	info := &monitor.Server{
-		ID: s.node.Frontend.Hub.ServerID(), Domain: s.node.Frontend.Hub.Domain(), MaxMemory: quotas.MaxMemory, MaxStore: quotas.MaxStore,
-		Meta: s.node.Frontend.ClusterInfo(ctx, replication.Metadata), Voters: s.node.View.Voters(replication.Metadata),
+		ID: front.Hub.ServerID(), Domain: front.Hub.Domain(), MaxMemory: quotas.MaxMemory, MaxStore: quotas.MaxStore,
+		Meta: front.ClusterInfo(ctx, replication.Metadata), Voters: s.node.View.Voters(replication.Metadata),
 	}
 	if info.Meta == nil {
 		info.Meta = &jsapi.ClusterInfo{}
 	}
-	for _, a := range s.node.Frontend.Hub.Accounts() {
+	for _, a := range front.Hub.Accounts() {
 		if a.JetStream {
 			info.Accounts = append(info.Accounts, monitor.Account{
-				Name: a.Name, Limits: quotas.Account(a.Name), API: s.node.Frontend.Server.APIStats(a.Name),
+				Name: a.Name, Limits: quotas.Account(a.Name), API: front.Server.APIStats(a.Name),
 			})
 		}
 	}

@@ -17,12 +17,12 @@ import (
 func (s *Server) onRemove(w http.ResponseWriter, r *http.Request) {
 	id := r.URL.Query().Get("node")
 	if id == "" {
-		answer(w, http.StatusBadRequest, Problem{Error: "node: give the id of the node to remove"})
+		reply(w, http.StatusBadRequest, Problem{Error: "node: give the id of the node to remove"})
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), operateTimeout)
 	defer cancel()
-	s.done(w, s.node.Member.RemoveNode(ctx, id))
+	replyResult(w, s.node.Member.RemoveNode(ctx, id))
 }
 
 func (s *Server) onLeave(w http.ResponseWriter, r *http.Request) {
@@ -36,18 +36,18 @@ func (s *Server) onLeave(w http.ResponseWriter, r *http.Request) {
 			close(s.left)
 		}
 	}
-	s.done(w, err)
+	replyResult(w, err)
 }
 
-func (s *Server) onAccept(w http.ResponseWriter, r *http.Request) {
+func (s *Server) onAcceptClock(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), operateTimeout)
 	defer cancel()
 	accepted, err := s.node.Clocks.Accept(ctx)
 	if err != nil {
-		s.done(w, err)
+		replyResult(w, err)
 		return
 	}
-	answer(w, http.StatusOK, accepted)
+	reply(w, http.StatusOK, accepted)
 }
 
 func (s *Server) onOKToStop(w http.ResponseWriter, r *http.Request) {
@@ -57,7 +57,7 @@ func (s *Server) onOKToStop(w http.ResponseWriter, r *http.Request) {
 	if check.OK = len(check.Reasons) == 0; check.OK {
 		status = http.StatusOK
 	}
-	answer(w, status, check)
+	reply(w, status, check)
 }
 
 // Transferred is the body of a successful /transfer.
@@ -70,36 +70,36 @@ type Transferred struct {
 
 func (s *Server) onTransfer(w http.ResponseWriter, r *http.Request) {
 	text, to := r.URL.Query().Get("group"), r.URL.Query().Get("to")
+	host := s.node.View.Host
 	group, err := strconv.ParseUint(text, 10, 32)
-	if err != nil || group >= uint64(len(s.node.View.Host.Groups())) {
-		answer(w, http.StatusBadRequest, Problem{Error: fmt.Sprintf("group %q: give 0 to %d", text,
-			len(s.node.View.Host.Groups())-1)})
+	if err != nil || group >= uint64(len(host.Groups())) {
+		reply(w, http.StatusBadRequest, Problem{Error: fmt.Sprintf("group %q: give 0 to %d", text, len(host.Groups())-1)})
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), operateTimeout)
 	defer cancel()
-	g := s.node.View.Host.Group(uint32(group))
+	g := host.Group(uint32(group))
 	leader, err := s.node.Frontend.Transfers.TransferAndWait(ctx, g, to)
 	if errors.Is(err, record.ErrNotLeader) {
 		p := Problem{Error: fmt.Sprintf("group %d is not led by %s", group, s.cfg.NodeID), Leader: g.Status().Leader}
-		if row, _, err := replication.Row[replication.NodeRow](s.node.View.Host.Meta(), replication.NodeKey(p.Leader)); err == nil {
+		if row, _, err := replication.Row[replication.NodeRow](host.Meta(), replication.NodeKey(p.Leader)); err == nil {
 			p.Admin = row.Admin
 		}
 		// On separate hosts every admin listener has the same loopback address, so a redirect would lead back here.
 		if p.Admin != s.cfg.AdminAddr() || p.Leader == s.cfg.NodeID {
-			answer(w, http.StatusMisdirectedRequest, p)
+			reply(w, http.StatusMisdirectedRequest, p)
 			return
 		}
 		leader, err = s.node.Frontend.Transfers.Forward(ctx, g, p.Leader, to)
 	}
 	if err != nil {
-		s.done(w, err)
+		replyResult(w, err)
 		return
 	}
-	answer(w, http.StatusOK, Transferred{OK: true, Group: g.ID(), Leader: leader})
+	reply(w, http.StatusOK, Transferred{OK: true, Group: g.ID(), Leader: leader})
 }
 
-// ReplicaHash sums up the state of one replica: an element of /hash. Replicas of a group
+// ReplicaHash is a digest of the state of one replica: an element of /hash. Replicas of a group
 // hold the same rows if and only if they have the same Sum at the same Index.
 type ReplicaHash struct {
 	Group uint32 `json:"group"`
@@ -108,7 +108,7 @@ type ReplicaHash struct {
 	Sum   string `json:"sum"` // SHA-256, in hex
 }
 
-// onHash reads every row of every group, which takes a while and the disk.
+// onHash reads every row of every group, which is slow and loads the disk.
 func (s *Server) onHash(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), operateTimeout)
 	defer cancel()
@@ -116,10 +116,10 @@ func (s *Server) onHash(w http.ResponseWriter, r *http.Request) {
 	for _, g := range s.node.View.Host.Groups() {
 		h, err := g.Reader().StateHash(ctx)
 		if err != nil {
-			s.done(w, err)
+			replyResult(w, err)
 			return
 		}
 		out = append(out, ReplicaHash{Group: g.ID(), Index: h.Index, Rows: h.Rows, Sum: hex.EncodeToString(h.Sum[:])})
 	}
-	answer(w, http.StatusOK, out)
+	reply(w, http.StatusOK, out)
 }

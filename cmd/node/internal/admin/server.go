@@ -24,9 +24,9 @@ const (
 	maxHeaderBytes = 64 << 10
 	headerTimeout  = 5 * time.Second
 	idleTimeout    = time.Minute
-	// closeTimeout is how long an answer in progress may take when the node stops.
+	// closeTimeout is how long a reply in progress may take when the node stops.
 	closeTimeout = time.Second
-	// operateTimeout bounds what an operator's request may wait for.
+	// operateTimeout bounds an operator's request.
 	operateTimeout = time.Minute
 )
 
@@ -113,26 +113,26 @@ func (s *Server) handler() http.Handler {
 	mux := http.NewServeMux()
 	get := func(path string, f func() any) {
 		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) {
-			answer(w, http.StatusOK, f())
+			reply(w, http.StatusOK, f())
 		})
 	}
 	get("/raft", func() any { return s.node.View.RaftStatus() })
 	get("/members", func() any { return s.node.View.MemberStatus() })
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { answerHealth(w, s.node.Status.Health()) })
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { replyHealth(w, s.node.Status.Health()) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		why := s.node.Status.Readiness()
-		answerHealth(w, Health{OK: len(why) == 0, Reasons: why})
+		replyHealth(w, Health{OK: len(why) == 0, Reasons: why})
 	})
 	s.handleMonitoring(mux)
 	mux.HandleFunc("GET /availability", func(w http.ResponseWriter, r *http.Request) {
-		answer(w, http.StatusOK, s.node.Surveyor.Availability(r.Context()))
+		reply(w, http.StatusOK, s.node.Surveyor.Availability(r.Context()))
 	})
 	mux.HandleFunc("GET /ok-to-stop", s.onOKToStop)
 	mux.HandleFunc("GET /hash", s.onHash)
 	mux.HandleFunc("POST /backup", s.backupHandler())
 	mux.HandleFunc("POST /transfer", s.onTransfer)
 	mux.HandleFunc("POST /remove", s.onRemove)
-	mux.HandleFunc("POST /accept-clock", s.onAccept)
+	mux.HandleFunc("POST /accept-clock", s.onAcceptClock)
 	mux.HandleFunc("POST /leave", s.onLeave)
 	consoleAPI := console.NewAPI(consoleBackend{s}, s.log.Named("console"))
 	s.tasks.Go(consoleAPI.RecordHistory)

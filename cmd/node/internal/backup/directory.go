@@ -75,7 +75,8 @@ func (c *Capture) readMetadata() (map[record.StreamID][]string, error) {
 // describesCluster reports whether a row of group 0 is about the cluster's identity or members.
 func describesCluster(key string) bool {
 	hasPrefix := func(prefix string) bool { return strings.HasPrefix(key, prefix) }
-	return slices.Contains([]string{replication.ClusterKey, cluster.MembershipKey, cluster.InitialVotersKey, cluster.RestoredKey}, key) ||
+	keys := []string{replication.ClusterKey, cluster.MembershipKey, cluster.InitialVotersKey, cluster.RestoredKey}
+	return slices.Contains(keys, key) ||
 		slices.ContainsFunc([]string{replication.NodePrefix, replication.GroupPrefix, cluster.LeavePrefix}, hasPrefix)
 }
 

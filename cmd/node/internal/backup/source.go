@@ -45,7 +45,7 @@ func (s *Source) Write(c *Capture, w io.Writer) error {
 	return out.Close()
 }
 
-// diskCheckBytes is after how many bytes of rows a backup looks at the free space again.
+// diskCheckBytes is the number of bytes of rows between two checks of the free space.
 const diskCheckBytes = 256 << 10
 
 var errLowDisk = errors.New("the node's disk is running out of space, and a backup keeps deleted data from being " +

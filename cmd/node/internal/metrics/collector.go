@@ -53,11 +53,11 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	e := emitter{out: out}
 	e.of("version", c.Settings.Version, "node", c.Settings.NodeID).gauge("build_info", "Always 1.", 1)
 	e.gauge("up_seconds", "Time since this node started.", time.Since(c.Started).Seconds())
-	e.gauge("ready", "Whether this node serves.", truth(c.Ready()))
+	e.gauge("ready", "Whether this node serves.", boolValue(c.Ready()))
 	e.gauge("feature_level", "Feature level of the cluster; it rises when every node is upgraded.", float64(c.View.Level()))
 	for _, g := range c.View.Host.Groups() {
 		e := e.of("group", strconv.FormatUint(uint64(g.ID()), 10))
-		collectDamage(e, g)
+		collectCorruption(e, g)
 		collectGroup(e, g)
 		collectLog(e, g)
 		collectStore(e, g)
@@ -77,7 +77,7 @@ func collectDisk(e emitter, s disk.Status) {
 	}
 	e.gauge("disk_min_free_bytes", "Free bytes below which publishes are rejected.", float64(s.MinFree))
 	e.gauge("disk_ballast_bytes", "Size of the ballast at present.", float64(s.Ballast))
-	e.gauge("disk_refusing", "Whether publishes are rejected because of low disk space.", truth(s.Refusing))
+	e.gauge("disk_refusing", "Whether publishes are rejected because of low disk space.", boolValue(s.Refusing))
 	e.counter("disk_full_total", "Writes that found the disk full and used the ballast.", float64(s.Full))
 }
 

@@ -36,7 +36,7 @@ func (e emitter) send(name, help string, kind prometheus.ValueType, v float64) {
 	e.out <- prometheus.MustNewConstMetric(desc, kind, v, values...)
 }
 
-func truth(b bool) float64 { //nolint:revive // flag-parameter: it is the value
+func boolValue(b bool) float64 { //nolint:revive // flag-parameter: it is the value
 	if b {
 		return 1
 	}

@@ -19,7 +19,7 @@ func (c collector) collectIngress(e emitter) {
 	e.gauge("held_requests", "API requests that wait for a leader.", float64(s.Held))
 	e.gauge("held_bytes", "Requests that wait for the groups led here.", float64(s.QueuedBytes))
 	_, down := c.Server.LinkDown()
-	e.gauge("hub_link_up", "Whether every account's link to the hub is up.", truth(!down))
+	e.gauge("hub_link_up", "Whether every account's link to the hub is up.", boolValue(!down))
 }
 
 func (c collector) collectConnections(e emitter) {
@@ -27,7 +27,7 @@ func (c collector) collectConnections(e emitter) {
 	for _, s := range c.Server.ConnStatus() {
 		up, losses, rejections = up && s.Up && !s.Unstable, losses+s.Losses, rejections+s.Rejections
 	}
-	e.gauge("hub_client_up", "Whether every account's client connection to the hub is up and stable.", truth(up))
+	e.gauge("hub_client_up", "Whether every account's client connection to the hub is up and stable.", boolValue(up))
 	e.counter("hub_client_losses_total", "Client connections to the hub that were lost.", float64(losses))
 	e.counter("hub_link_losses_total", "Links to the hub that were lost.", float64(c.Server.LinkLosses()))
 	e.counter("hub_subscriptions_rejected_total", "Subscriptions of this node that the hub rejected.", float64(rejections))
@@ -44,7 +44,8 @@ func (c collector) collectConnections(e emitter) {
 	const skipped = "Firings of schedules that were skipped because of a unique job or a limit."
 	e.of("reason", "unique").counter("schedule_firings_skipped_total", skipped, float64(duplicate))
 	e.of("reason", "limit").counter("schedule_firings_skipped_total", skipped, float64(rejected))
-	e.counter("job_records_dropped_total", "Jobs that ended without the record that their history should have.",
+	e.counter("job_records_dropped_total",
+		"Jobs that ended without the record that their history should have.",
 		float64(c.Server.JobRecordsDropped()))
 	e.gauge("streams_with_unserved_subjects", "Streams led here that have a subject which cannot be subscribed.",
 		float64(len(c.Server.UnservedSubjects())))
@@ -52,14 +53,15 @@ func (c collector) collectConnections(e emitter) {
 		leader := g.Status().Leader
 		routed, _ := c.Hub.Route(leader)
 		e.of("group", strconv.FormatUint(uint64(g.ID()), 10)).gauge("leader_route_up",
-			"Whether this node leads the group or has a route to its leader.", truth(routed || leader == c.Settings.NodeID))
+			"Whether this node leads the group or has a route to its leader.",
+			boolValue(routed || leader == c.Settings.NodeID))
 	}
 }
 
 func (c collector) collectUplinks(e emitter) {
 	for _, u := range c.Hub.Uplinks() {
 		of := e.of("account", u.Account)
-		of.gauge("uplink_up", "Whether the account is attached to its external NATS servers.", truth(u.Up))
+		of.gauge("uplink_up", "Whether the account is attached to its external NATS servers.", boolValue(u.Up))
 		of.counter("uplink_losses_total", "Uplinks to external NATS servers that were lost.", float64(u.Losses))
 	}
 }

@@ -6,9 +6,9 @@ import (
 	"github.com/holdfast-mq/holdfast/replication"
 )
 
-func collectDamage(e emitter, g *replication.Group) {
+func collectCorruption(e emitter, g *replication.Group) {
 	d := g.Damage()
-	e.gauge("group_damaged", "Whether the group's local data is corrupt and not replaced yet.", truth(d != nil))
+	e.gauge("group_damaged", "Whether the group's local data is corrupt and not replaced yet.", boolValue(d != nil))
 	if d != nil {
 		e.of("file", d.File).gauge("damage_info", "Always 1, for a corrupt group.", 1)
 	}
@@ -22,8 +22,8 @@ func collectGroup(e emitter, g *replication.Group) {
 			voters++
 		}
 	}
-	e.gauge("raft_leader", "Whether this node leads the group.", truth(st.Role == replication.RoleLeader))
-	e.gauge("raft_replicating", "Whether the group works, as far as this node sees.", truth(st.Replicating))
+	e.gauge("raft_leader", "Whether this node leads the group.", boolValue(st.Role == replication.RoleLeader))
+	e.gauge("raft_replicating", "Whether the group works, as far as this node sees.", boolValue(st.Replicating))
 	e.gauge("raft_term", "Raft term.", float64(st.Term))
 	e.gauge("raft_commit_index", "Highest index known to be committed.", float64(st.Commit))
 	e.gauge("raft_applied_index", "Last index applied here.", float64(st.Applied))
@@ -65,7 +65,7 @@ func collectStore(e emitter, g *replication.Group) {
 	e.counter("store_compactions_total", "Compactions.", float64(s.Compactions))
 }
 
-// collectClock sends how a group's clock stands.
+// collectClock sends the state of a group's clock.
 func collectClock(e emitter, g *replication.Group) {
 	h := g.Clock().Health()
 	if h.Running {

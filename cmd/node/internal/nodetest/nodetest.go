@@ -24,7 +24,8 @@ func Config(t *testing.T) config.Config {
 	const ephemeral = "127.0.0.1:0"
 	c := config.Default()
 	c.NodeID, c.Logger, c.DataDir = "n1", zap.NewNop(), filepath.Join(t.TempDir(), "a", "b")
-	c.Listen, c.RaftListen, c.SerfListen, c.RouteListen, c.AdminListen = ephemeral, ephemeral, ephemeral, ephemeral, ephemeral
+	c.Listen, c.RaftListen, c.SerfListen = ephemeral, ephemeral, ephemeral
+	c.RouteListen, c.AdminListen = ephemeral, ephemeral
 	return c
 }
 
