@@ -3,6 +3,7 @@ package main
 import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/backup"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/demo"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/job"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/offline"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/queue"
@@ -15,6 +16,7 @@ type cli struct {
 	Serve   serveCmd           `cmd:"" help:"Run a node."`
 	Queue   queue.Command      `cmd:"" help:"Create, inspect, change and delete job queues, and redrive their dead letters."`
 	Work    work.Command       `cmd:"" help:"Run a program for each job of a queue."`
+	Job     job.Command        `cmd:"" help:"Find, inspect, wait for, cancel and reschedule jobs."`
 	Import  importCmd          `cmd:"" help:"Copy streams and their consumers from a JetStream server. Safe to repeat."`
 	Demo    demo.Cmd           `cmd:"" help:"Run three nodes, publish and consume, kill leaders, and count what was lost."`
 	Cluster clusterCmd         `cmd:"" help:"Inspect and manage a cluster."`

@@ -9,13 +9,19 @@
 //	queue info       show a queue's settings, and its jobs by state
 //	queue peek       show stored jobs without taking them
 //	queue dead       show dead letters
+//	queue schedules  list the recurring jobs
 //	queue redrive    move dead letters back into their queue
 //	queue pause      stop delivering jobs
 //	queue resume     deliver them again
 //	queue cancel     remove jobs by sequence or subject
-//	queue purge      remove all jobs, or all dead letters
+//	queue purge      remove all jobs, dead letters or records
 //	queue release    free the keys that removed jobs still hold
-//	queue rm         delete a queue and its dead-letter stream
+//	queue rm         delete a queue, its dead-letter stream and its history
+//	job info         show a job, and why it waits or failed
+//	job ls           list or count jobs
+//	job wait         wait until a job ends
+//	job cancel       cancel jobs
+//	job run          run waiting jobs now, or at another time
 //	work             run a program for each job of a queue
 //	import           copy streams and their consumers from a JetStream server
 //	demo             three nodes, clients, kill -9, and a count of what was lost
@@ -55,5 +61,6 @@
 //	3    check, dump, salvage, backup or restore found corruption
 //	4    a node that ran could not go on, because its disk failed, was full or hung; the last line of the log
 //	     names the file. What it acknowledged is safe on the others: start it again, on a disk that works
+//	5-8  job wait: the job is dead, was cancelled, outlasted --timeout, or ended with an unknown outcome
 //	130  ended at once by SIGINT, 143 by SIGTERM
 package main

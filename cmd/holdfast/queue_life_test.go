@@ -254,7 +254,7 @@ func TestDeadLettersOutliveTheirQueue(t *testing.T) {
 	q.want(shell.ExitFailed, "redrive Q", "holdfast queue add", "Q --dead-letter Q_DEAD")
 	q.want(shell.ExitOK, "add Q --dead-letter Q_DEAD", "Q_DEAD exists")
 	q.want(shell.ExitOK, "redrive Q --seq 1", "is now job 1")
-	q.want(shell.ExitOK, "rm Q -f --keep-dead-letters", "Deleted Q.")
+	q.want(shell.ExitOK, "rm Q -f --keep-dead-letters", "Deleted Q and Q_HISTORY.")
 	q.want(shell.ExitOK, "rm Q -f", "Deleted Q_DEAD.")
 }
 

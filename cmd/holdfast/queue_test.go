@@ -65,7 +65,13 @@ func startQueueNode(t *testing.T, natsConfig string) (queueTest, *node.Node) {
 // want runs a command and checks its exit code, and that its output has the texts. It returns the standard output.
 func (q queueTest) want(code int, command string, texts ...string) string {
 	q.t.Helper()
-	got, stdout, stderr := try(q.t, strings.Fields("queue "+command+" --server "+q.url)...)
+	return q.wantOf("queue", code, command, texts...)
+}
+
+// wantOf is want for the commands below group.
+func (q queueTest) wantOf(group string, code int, command string, texts ...string) string {
+	q.t.Helper()
+	got, stdout, stderr := try(q.t, strings.Fields(group+" "+command+" --server "+q.url)...)
 	output := strings.Join(strings.Fields(stdout+stderr), " ")
 	if got != code || strings.ContainsAny(output, "\x1b\u009b\u202e") {
 		q.t.Fatalf("%s: exit code %d, want %d: %q", command, got, code, output)

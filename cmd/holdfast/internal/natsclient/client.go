@@ -101,15 +101,25 @@ func Request[T any](ctx context.Context, c *Client, subject string, body any) (r
 	return reply, err
 }
 
+// These begin the errors of Explain.
+var (
+	errNotServed = errors.New("nothing serves")
+	errNoReply   = errors.New("no reply")
+)
+
+// IsUnanswered reports whether a request timed out or had no responder.
+func IsUnanswered(err error) bool { return errors.Is(err, errNotServed) || errors.Is(err, errNoReply) }
+
 // Explain turns the error of a request that got no reply into one with a remedy.
 func (c *Client) Explain(ctx context.Context, subject string, err error) error {
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case errors.Is(err, nats.ErrNoResponders):
-		return fmt.Errorf("nothing serves %s; check that --server is a Holdfast node, and --js-domain", subject)
+		return fmt.Errorf("%w %s; check that --server is a Holdfast node, and --js-domain", errNotServed, subject)
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf(`no reply to %s within %s (--timeout); check "holdfast cluster status"`, subject, c.Flags.Timeout)
+		return fmt.Errorf(`%w to %s within %s (--timeout); check "holdfast cluster status"`,
+			errNoReply, subject, c.Flags.Timeout)
 	}
 	return err
 }

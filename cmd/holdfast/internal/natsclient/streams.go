@@ -43,6 +43,8 @@ func CheckIsQueue(cfg *jsapi.StreamConfig) error {
 	switch {
 	case cfg.DeadLetterFor() != "":
 		return fmt.Errorf("%q is a dead-letter stream; give the name of its queue, %q", cfg.Name, cfg.DeadLetterFor())
+	case cfg.HistoryFor() != "":
+		return fmt.Errorf("%q is a history stream; give the name of its queue, %q", cfg.Name, cfg.HistoryFor())
 	case !cfg.IsJobQueue():
 		return fmt.Errorf(`stream %q is not a job queue, and an existing stream cannot become one; manage it with `+
 			`"nats stream" and "nats consumer". "holdfast import --job-queue" copies a JetStream work queue into a `+
@@ -75,4 +77,36 @@ func (c *Client) Next(ctx context.Context, stream, filter string, from uint64) (
 		return nil, fmt.Errorf("reading stream %q from sequence %d: %w", stream, from, err)
 	}
 	return reply.Message, nil
+}
+
+// Get returns a message, or nil if the stream does not have it.
+func (c *Client) Get(ctx context.Context, stream string, seq uint64) (*jsapi.StoredMsg, error) {
+	reply, err := Request[jsapi.MsgGetResponse](ctx, c, c.Subject(jsapi.VerbStreamMsgGet, stream),
+		jsapi.MsgGetRequest{Seq: seq})
+	if err != nil && !HasCode(err, jsapi.CodeNoMessageFound) {
+		return nil, fmt.Errorf("reading message %d of stream %q: %w", seq, stream, err)
+	}
+	return reply.Message, nil
+}
+
+// DeadLetters returns the info of a queue's dead-letter stream, or nil if it is not paired with one.
+func (c *Client) DeadLetters(ctx context.Context, queue *jsapi.StreamConfig) (*jsapi.StreamInfo, error) {
+	return c.paired(ctx, queue.JobQueue().DeadLetter, jsapi.MetaDeadLetterFor, queue.Name)
+}
+
+// History returns the info of a queue's history stream, or nil if it is not paired with one.
+func (c *Client) History(ctx context.Context, queue *jsapi.StreamConfig) (*jsapi.StreamInfo, error) {
+	return c.paired(ctx, queue.History(), jsapi.MetaHistoryFor, queue.Name)
+}
+
+// paired returns a stream if its metadata names the queue under key.
+func (c *Client) paired(ctx context.Context, stream, key, queue string) (*jsapi.StreamInfo, error) {
+	if stream == "" {
+		return nil, nil
+	}
+	info, err := c.Stream(ctx, stream)
+	if err != nil || info == nil || info.Config.Metadata[key] != queue {
+		return nil, err
+	}
+	return info, nil
 }

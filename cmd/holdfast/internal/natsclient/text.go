@@ -87,3 +87,30 @@ func Size(bytes uint64) string {
 	}
 	return fmt.Sprintf("%s %ciB", strings.TrimSuffix(strconv.FormatFloat(n, 'f', 1, 64), ".0"), "KMGTPE"[unit])
 }
+
+// Clip shortens a text to a number of characters, for a table.
+func Clip(s string, length int) string {
+	if utf8.RuneCountInString(s) <= length {
+		return s
+	}
+	return string([]rune(s)[:length-3]) + "..."
+}
+
+// Relative returns the distance of a time from now: "in 5m" or "2h ago". The zero time is a dash.
+func Relative(t, now time.Time) string {
+	switch {
+	case t.IsZero():
+		return "-"
+	case t.After(now):
+		return "in " + RoughDuration(t.Sub(now))
+	}
+	return RoughDuration(now.Sub(t)) + " ago"
+}
+
+// When returns a time in UTC, and its distance from now. The zero time is a dash.
+func When(t, now time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return t.UTC().Format(time.RFC3339) + " (" + Relative(t, now) + ")"
+}

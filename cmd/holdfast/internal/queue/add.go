@@ -46,6 +46,7 @@ type parts struct {
 	Queue       *jsapi.StreamConfig   `json:"queue"`
 	DeadLetters *jsapi.StreamConfig   `json:"dead_letter"`
 	Consumer    *jsapi.ConsumerConfig `json:"consumer"`
+	History     *jsapi.StreamConfig   `json:"history"`
 	// Created names the keys above that this command created.
 	Created []string `json:"created"`
 }
@@ -56,18 +57,29 @@ func (a *addCmd) Run(p *natsclient.Process) error {
 		if err := natsclient.CheckQueueName(a.Name); err != nil {
 			return err
 		}
-		have, err := a.find(ctx, c)
+		have, err := a.ensure(ctx, c)
+		if natsclient.HasCode(err, jsapi.CodeStreamNameExist) { // another add was faster, and has added the history
+			have, err = a.ensure(ctx, c)
+		}
 		if err != nil {
-			return err
-		}
-		if err := cmp.Or(a.compareFixed(have.Queue), a.compare(c, have)); err != nil {
-			return err
-		}
-		if err := a.create(ctx, c, have); err != nil {
 			return err
 		}
 		return c.Print(have, func(w io.Writer) { have.describe(w, c) })
 	})
+}
+
+func (a *addCmd) ensure(ctx context.Context, c *client) (*parts, error) {
+	have, err := a.find(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(a.compareFixed(have.Queue), a.compareHistory(c, have.Queue), a.compare(c, have)); err != nil {
+		return nil, err
+	}
+	if err := a.create(ctx, c, have); err != nil {
+		return nil, err
+	}
+	return have, a.createHistory(ctx, c, have)
 }
 
 func (a *addCmd) find(ctx context.Context, c *client) (*parts, error) {
@@ -83,6 +95,13 @@ func (a *addCmd) find(ctx context.Context, c *client) (*parts, error) {
 		have.Queue, queue = &info.Config, &info.Config
 		if have.Consumer, err = a.findConsumer(ctx, c); err != nil {
 			return nil, err
+		}
+		history, err := c.History(ctx, queue)
+		if err != nil {
+			return nil, err
+		}
+		if history != nil {
+			have.History = &history.Config
 		}
 	}
 	if info, err = c.findDeadLetters(ctx, queue); info != nil {
@@ -140,6 +159,9 @@ func (a *addCmd) compare(c *client, have *parts) error {
 	what, edit := "queue "+a.Name, []string{"holdfast", "queue", "edit", a.Name}
 	if have.Queue != nil {
 		changes = queueChanges(have.Queue, a.Queue.apply(have.Queue))
+	}
+	if have.History != nil {
+		changes = append(changes, historyChanges(have.History, a.History.apply(have.History))...)
 	}
 	if have.Consumer != nil {
 		more := consumerChanges(have.Consumer, a.Workers.apply(have.Consumer))
@@ -231,6 +253,9 @@ func (p *parts) describe(w io.Writer, c *client) {
 	line(w, "Queue\t%s\t%s\tsubjects %s", name, state("queue"), strings.Join(p.Queue.Subjects, ", "))
 	if p.DeadLetters != nil {
 		line(w, "Dead letters\t%s\t%s\tkeeps jobs that fail for good", p.DeadLetters.Name, state("dead_letter"))
+	}
+	if p.History != nil {
+		line(w, "History\t%s\t%s\t%s", p.History.Name, state("history"), retention(p.History))
 	}
 	line(w, "Consumer\t%s\t%s\tattempts %s, ack wait %s, running jobs %s", p.Consumer.Durable, state("consumer"),
 		limit(p.Consumer.MaxDeliver), natsclient.Duration(p.Consumer.AckWait), limit(p.Consumer.MaxAckPending))

@@ -11,19 +11,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// deadLetters returns the info of a queue's dead-letter stream, or nil if it is not paired with one.
-func (c *client) deadLetters(ctx context.Context, queue *jsapi.StreamConfig) (*jsapi.StreamInfo, error) {
-	name := queue.JobQueue().DeadLetter
-	if name == "" {
-		return nil, nil
-	}
-	info, err := c.Stream(ctx, name)
-	if err != nil || info == nil || info.Config.DeadLetterFor() != queue.Name {
-		return nil, err
-	}
-	return info, nil
-}
-
 func (c *client) consumers(ctx context.Context, stream string) ([]*jsapi.ConsumerInfo, error) {
 	var all []*jsapi.ConsumerInfo
 	for {

@@ -77,6 +77,11 @@ func (e *editCmd) planStreams(ctx context.Context, c *client, plan *edit, queue 
 			})
 		}
 	}
+	if e.AddHistory || e.History.given() {
+		if _, err := e.History.plan(ctx, c, plan, want); err != nil {
+			return err
+		}
+	}
 	plan.updateStream(c, queue, want, queueChanges(&queue.Config, want))
 	return nil
 }
@@ -116,7 +121,9 @@ func (p *edit) add(name string, changes []change, send func(context.Context) err
 
 func (p *edit) updateStream(c *client, have *jsapi.StreamInfo, want *jsapi.StreamConfig, changes []change) {
 	exceeds := func(stored uint64, old, limit int64) bool { return limit != old && limit > 0 && stored > uint64(limit) }
-	if exceeds(have.State.Msgs, have.Config.MaxMsgs, want.MaxMsgs) ||
+	expires := want.MaxAge != have.Config.MaxAge && want.MaxAge > 0 && have.State.Msgs > 0 &&
+		have.TimeStamp.Sub(have.State.FirstTime) > want.MaxAge
+	if expires || exceeds(have.State.Msgs, have.Config.MaxMsgs, want.MaxMsgs) ||
 		exceeds(have.State.Bytes, have.Config.MaxBytes, want.MaxBytes) {
 		p.losses = append(p.losses, fmt.Sprintf("%s (%s) in %s, which exceed the new limit",
 			count(have.State.Msgs, noun(have)), natsclient.Size(have.State.Bytes), want.Name))

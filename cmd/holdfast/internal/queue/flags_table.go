@@ -10,19 +10,20 @@ import (
 // must provide the mappers "wait", "limit" and "size-limit"; the last two read "unlimited" as -1. It must reject a repeat
 // of a flag with the tag "once".
 type Command struct {
-	Add     addCmd     `cmd:"" help:"Create a job queue with its dead-letter stream and a consumer. Safe to repeat."`
-	Edit    editCmd    `cmd:"" help:"Change the settings of a queue and its consumer. Those that no flag names stay."`
-	Ls      lsCmd      `cmd:"" help:"List the job queues."`
-	Info    infoCmd    `cmd:"" help:"Show the settings, the warnings and the jobs of a queue by state."`
-	Peek    peekCmd    `cmd:"" help:"Show stored jobs, oldest first, without taking them."`
-	Dead    deadCmd    `cmd:"" help:"Show dead letters, oldest first, and why they died."`
-	Redrive redriveCmd `cmd:"" help:"Move dead letters back into their queue."`
-	Pause   pauseCmd   `cmd:"" help:"Stop delivering jobs. Running jobs and publishing continue."`
-	Resume  resumeCmd  `cmd:"" help:"Deliver jobs again after a pause."`
-	Cancel  cancelCmd  `cmd:"" help:"Remove jobs or schedules by sequence or subject. A worker that is running one is not stopped."`
-	Purge   purgeCmd   `cmd:"" help:"Remove all jobs and schedules of a queue, or all its dead letters."`
-	Release releaseCmd `cmd:"" help:"Free the keys that cancelled or purged jobs still hold, once their workers are dead."`
-	Rm      rmCmd      `cmd:"" help:"Delete a queue with its jobs, consumers and dead letters."`
+	Add       addCmd       `cmd:"" help:"Create a job queue with its dead-letter stream, its history and a consumer. Safe to repeat."`
+	Edit      editCmd      `cmd:"" help:"Change the settings of a queue and its consumer. Those that no flag names stay."`
+	Ls        lsCmd        `cmd:"" help:"List the job queues."`
+	Info      infoCmd      `cmd:"" help:"Show the settings, the warnings and the jobs of a queue by state."`
+	Peek      peekCmd      `cmd:"" help:"Show stored jobs, oldest first, without taking them."`
+	Dead      deadCmd      `cmd:"" help:"Show dead letters, newest first, and count them by reason."`
+	Schedules schedulesCmd `cmd:"" help:"List the recurring jobs, with their last and next firing."`
+	Redrive   redriveCmd   `cmd:"" help:"Move dead letters back into their queue."`
+	Pause     pauseCmd     `cmd:"" help:"Stop delivering jobs. Running jobs and publishing continue."`
+	Resume    resumeCmd    `cmd:"" help:"Deliver jobs again after a pause."`
+	Cancel    cancelCmd    `cmd:"" help:"Remove jobs or schedules by sequence or subject. A worker that is running one is not stopped."`
+	Purge     purgeCmd     `cmd:"" help:"Remove all jobs and schedules of a queue, or its dead letters, or its history."`
+	Release   releaseCmd   `cmd:"" help:"Free the keys that cancelled or purged jobs still hold, once their workers are dead."`
+	Rm        rmCmd        `cmd:"" help:"Delete a queue with its jobs, consumers, dead letters and history."`
 }
 
 // queueSettings are the settings of a queue that can change. Like consumerSettings, they hold nil or "" for a flag that
@@ -34,6 +35,14 @@ type queueSettings struct {
 	MaxBytes    *int     `type:"size-limit" placeholder:"SIZE" help:"Limit the queue and its dead-letter stream to this size each, such as 10GiB. A new queue is unlimited."`
 	MaxPriority *int     `placeholder:"N" help:"Highest priority that publishers may set, 4 to 9. A new queue has 9."`
 	Schedules   bool     `help:"Allow recurring jobs. This cannot be turned off again."`
+}
+
+// historySettings are the settings of the stream that records the jobs that have ended.
+type historySettings struct {
+	Stream   string         `name:"history-stream" placeholder:"NAME" help:"Name of the history stream. By default it is the queue's name, followed by _HISTORY."`
+	MaxAge   *time.Duration `name:"history-max-age" type:"wait" placeholder:"DURATION" help:"How long a record is kept, or 0 for no limit. A new history has 1d."`
+	MaxMsgs  *int           `name:"history-max-msgs" type:"limit" placeholder:"N" help:"Most records that are kept, or unlimited. A new history has 1000000."`
+	MaxBytes *int           `name:"history-max-bytes" type:"size-limit" placeholder:"SIZE" help:"Size above which the oldest records are removed. A new history has the queue's --max-bytes."`
 }
 
 type consumerSettings struct {
@@ -54,6 +63,9 @@ type addCmd struct {
 	KeyFromSubject bool          `help:"Run the jobs of one subject one at a time, in order. Fixed at creation." group:"Queue"`
 	TenantToken    *int          `placeholder:"N" help:"Take the tenant from this subject token, counted from 1, instead of the header Holdfast-Tenant. Fixed at creation." group:"Queue"`
 
+	NoHistory bool            `help:"Keep no record of the jobs that have ended. Job IDs, results, errors and progress need one." group:"History"`
+	History   historySettings `embed:"" group:"History"`
+
 	Consumer string           `once:"" placeholder:"NAME" help:"Name of the durable consumer that workers share (default: workers)." group:"Consumer"`
 	Workers  consumerSettings `embed:"" group:"Consumer"`
 
@@ -62,9 +74,12 @@ type addCmd struct {
 
 type editCmd struct {
 	Name  string `arg:"" help:"Name of the queue."`
-	Force bool   `short:"f" help:"Do not ask before a lower limit removes stored jobs or dead letters."`
+	Force bool   `short:"f" help:"Do not ask before a lower limit removes stored jobs, dead letters or records."`
 
 	Queue queueSettings `embed:"" group:"Queue"`
+
+	AddHistory bool            `name:"history" help:"Keep a record of each job that ends. This cannot be turned off again. The other history flags imply it." group:"History"`
+	History    historySettings `embed:"" group:"History"`
 
 	Consumer string           `once:"" placeholder:"NAME" help:"Consumer to change, if the queue has several." group:"Consumer"`
 	Workers  consumerSettings `embed:"" group:"Consumer"`
@@ -98,6 +113,14 @@ type peekCmd struct {
 type deadCmd struct {
 	Name   string                 `arg:"" help:"Name of the queue."`
 	Select selection              `embed:""`
+	Match  natsclient.Match       `embed:""`
+	Order  string                 `placeholder:"ORDER" help:"newest or oldest first (default: newest; oldest with --from or --json)."`
+	Count  bool                   `help:"Only count the letters by reason and error."`
+	Client natsclient.ClientFlags `embed:""`
+}
+
+type schedulesCmd struct {
+	Name   string                 `arg:"" optional:"" help:"Name of the queue (default: all queues)."`
 	Client natsclient.ClientFlags `embed:""`
 }
 
@@ -105,7 +128,8 @@ type redriveCmd struct {
 	Name   string                 `arg:"" help:"Name of the queue."`
 	Filter string                 `once:"" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed."`
 	Seq    sequences              `placeholder:"N" help:"Only these dead letters, as numbered by holdfast queue dead."`
-	Limit  *int                   `placeholder:"N" help:"Move at most this many (default: all)."`
+	Limit  *int                   `placeholder:"N" help:"Move at most this many, oldest first (default: all)."`
+	Match  natsclient.Match       `embed:""`
 	Client natsclient.ClientFlags `embed:""`
 }
 
@@ -132,15 +156,16 @@ type cancelCmd struct {
 }
 
 type purgeCmd struct {
-	Name   string                 `arg:"" help:"Name of the queue."`
-	Filter *string                `once:"" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed."`
-	Dead   bool                   `help:"Remove the dead letters instead of the jobs."`
-	Force  bool                   `short:"f" help:"Do not ask for confirmation."`
-	Client natsclient.ClientFlags `embed:""`
+	Name    string                 `arg:"" help:"Name of the queue."`
+	Filter  *string                `once:"" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed."`
+	Dead    bool                   `xor:"stream" help:"Remove the dead letters instead of the jobs."`
+	History bool                   `xor:"stream" help:"Remove the records of the history instead of the jobs. That frees their IDs."`
+	Force   bool                   `short:"f" help:"Do not ask for confirmation."`
+	Client  natsclient.ClientFlags `embed:""`
 }
 
 type rmCmd struct {
-	Name            string                 `arg:"" help:"Name of the queue, or of a dead-letter stream whose queue is gone."`
+	Name            string                 `arg:"" help:"Name of the queue, or of a dead-letter or history stream whose queue is gone."`
 	KeepDeadLetters bool                   `help:"Keep the dead-letter stream."`
 	Force           bool                   `short:"f" help:"Do not ask for confirmation."`
 	Client          natsclient.ClientFlags `embed:""`

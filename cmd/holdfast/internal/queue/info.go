@@ -5,7 +5,9 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -21,17 +23,23 @@ type summary struct {
 	Jobs        jsapi.JobCounts `json:"jobs"`
 	DeadLetter  string          `json:"dead_letter,omitempty"` // empty unless the streams are paired
 	DeadLetters uint64          `json:"dead_letters"`
+	// History is empty unless the streams are paired.
+	History        string `json:"history,omitempty"`
+	HistoryRecords uint64 `json:"history_records"`
+	// OldestReadyWait is how long the oldest ready job has waited. It is 0 if none is ready.
+	OldestReadyWait time.Duration `json:"oldest_ready_wait"`
 	// Paused names the consumers that are paused.
 	Paused []string `json:"paused,omitempty"`
 	// Warnings are those of all consumers.
 	Warnings []string `json:"warnings,omitempty"`
 
-	Config    *jsapi.StreamConfig   `json:"config,omitempty"`
-	Consumers []*jsapi.ConsumerInfo `json:"consumers,omitempty"`
+	Config        *jsapi.StreamConfig   `json:"config,omitempty"`
+	Consumers     []*jsapi.ConsumerInfo `json:"consumers,omitempty"`
+	HistoryConfig *jsapi.StreamConfig   `json:"history_config,omitempty"`
 }
 
-// summarize asks for the consumers of a queue. letters is its dead-letter stream, or nil.
-func (c *client) summarize(ctx context.Context, queue, letters *jsapi.StreamInfo) (*summary, error) {
+// summarize asks for the consumers of a queue. letters and history are its paired streams, or nil.
+func (c *client) summarize(ctx context.Context, queue, letters, history *jsapi.StreamInfo) (*summary, error) {
 	consumers, err := c.consumers(ctx, queue.Config.Name)
 	s := &summary{
 		Name: queue.Config.Name, Subjects: queue.Config.Subjects, Stored: queue.State.Msgs, Bytes: queue.State.Bytes,
@@ -40,7 +48,11 @@ func (c *client) summarize(ctx context.Context, queue, letters *jsapi.StreamInfo
 	if letters != nil {
 		s.DeadLetter, s.DeadLetters = letters.Config.Name, letters.State.Msgs
 	}
+	if history != nil {
+		s.History, s.HistoryRecords, s.HistoryConfig = history.Config.Name, history.State.Msgs, &history.Config
+	}
 	for _, consumer := range consumers {
+		s.OldestReadyWait = max(s.OldestReadyWait, readyWait(consumer))
 		if consumer.Paused {
 			s.Paused = append(s.Paused, consumer.Name)
 		}
@@ -55,7 +67,15 @@ func (c *client) summarize(ctx context.Context, queue, letters *jsapi.StreamInfo
 	return s, err
 }
 
-// Run lists the job queues of the account, and the dead-letter streams that no queue uses.
+// readyWait returns how long the oldest ready job of a consumer has waited, or 0.
+func readyWait(consumer *jsapi.ConsumerInfo) time.Duration {
+	if consumer.ReadySince.IsZero() {
+		return 0
+	}
+	return max(consumer.TimeStamp.Sub(consumer.ReadySince), time.Nanosecond)
+}
+
+// Run lists the job queues of the account, and the dead-letter and history streams that no queue uses.
 func (l *lsCmd) Run(p *natsclient.Process) error {
 	return run(p, &l.Client, func(ctx context.Context, c *client) error {
 		streams, err := c.streams(ctx)
@@ -74,10 +94,11 @@ func (l *lsCmd) Run(p *natsclient.Process) error {
 			notes = c.Stderr
 		}
 		for _, s := range orphans(streams) {
-			line(notes, "\nNo queue uses %s, which holds %s of %s.\n  Read it with:   %s\n  Delete it with: %s",
-				s.Config.Name, contents(s), s.Config.DeadLetterFor(),
-				c.CommandLine("holdfast", "queue", "dead", s.Config.Name),
-				c.CommandLine("holdfast", "queue", "rm", s.Config.Name))
+			line(notes, "\nNo queue uses %s, which holds %s of %s.", s.Config.Name, contents(s), owner(&s.Config))
+			if s.Config.DeadLetterFor() != "" {
+				line(notes, "  Read it with:   %s", c.CommandLine("holdfast", "queue", "dead", s.Config.Name))
+			}
+			line(notes, "  Delete it with: %s", c.CommandLine("holdfast", "queue", "rm", s.Config.Name))
 		}
 		return nil
 	})
@@ -88,36 +109,45 @@ func (c *client) describeList(w io.Writer, queues []*summary) {
 		line(w, "There are no job queues. Create one with: %s", c.CommandLine("holdfast", "queue", "add", "EMAILS"))
 		return
 	}
-	line(w, "QUEUE\tSTORED\tREADY\tDELAYED\tBLOCKED\tRUNNING\tDEAD\tSUBJECTS")
+	line(w, "QUEUE\tSTORED\tREADY\tDELAYED\tBLOCKED\tRUNNING\tDEAD\tSUBJECTS\tOLDEST READY\tHISTORY")
 	for _, q := range queues {
 		subjects := strings.Join(q.Subjects, ", ")
 		if len(q.Paused) > 0 {
 			subjects += "  (paused: " + strings.Join(q.Paused, ", ") + ")"
 		}
-		line(w, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%s", q.Name, q.Stored, q.Jobs.Ready, q.Jobs.Delayed, q.Jobs.Blocked,
-			q.Jobs.Running, q.Jobs.Dead+q.DeadLetters, subjects)
+		waited, history := "-", "-"
+		if q.OldestReadyWait > 0 {
+			waited = natsclient.RoughDuration(q.OldestReadyWait)
+		}
+		if q.History != "" {
+			history = strconv.FormatUint(q.HistoryRecords, 10)
+		}
+		line(w, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%s\t%s\t%s", q.Name, q.Stored, q.Jobs.Ready, q.Jobs.Delayed, q.Jobs.Blocked,
+			q.Jobs.Running, q.Jobs.Dead+q.DeadLetters, subjects, waited, history)
 	}
 }
 
 func (c *client) summaries(ctx context.Context, streams []*jsapi.StreamInfo) ([]*summary, error) {
-	type pair struct{ queue, letters string }
-	letters := make(map[pair]*jsapi.StreamInfo)
+	type pair struct{ queue, stream string }
+	letters, histories := make(map[pair]*jsapi.StreamInfo), make(map[pair]*jsapi.StreamInfo)
 	for _, s := range streams {
 		letters[pair{s.Config.DeadLetterFor(), s.Config.Name}] = s
+		histories[pair{s.Config.HistoryFor(), s.Config.Name}] = s
 	}
 	queues := []*summary{}
 	for _, s := range streams {
 		if !s.Config.IsJobQueue() {
 			continue
 		}
-		q, err := c.summarize(ctx, s, letters[pair{s.Config.Name, s.Config.JobQueue().DeadLetter}])
+		q, err := c.summarize(ctx, s, letters[pair{s.Config.Name, s.Config.JobQueue().DeadLetter}],
+			histories[pair{s.Config.Name, s.Config.History()}])
 		if natsclient.HasCode(err, jsapi.CodeStreamNotFound) { // deleted since it was listed
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
-		q.Config, q.Consumers = nil, nil
+		q.Config, q.Consumers, q.HistoryConfig = nil, nil, nil
 		queues = append(queues, q)
 	}
 	return queues, nil
@@ -127,17 +157,21 @@ func (c *client) summaries(ctx context.Context, streams []*jsapi.StreamInfo) ([]
 func (i *infoCmd) Run(p *natsclient.Process) error {
 	return run(p, &i.Client, func(ctx context.Context, c *client) error {
 		queue, err := c.Queue(ctx, i.Name)
-		if queue != nil && !queue.Config.IsJobQueue() && queue.Config.DeadLetterFor() == "" {
+		if queue != nil && !queue.Config.IsJobQueue() && owner(&queue.Config) == "" {
 			return c.printPlainStream(queue)
 		}
 		if err != nil {
 			return err
 		}
-		letters, err := c.deadLetters(ctx, &queue.Config)
+		letters, err := c.DeadLetters(ctx, &queue.Config)
 		if err != nil {
 			return err
 		}
-		s, err := c.summarize(ctx, queue, letters)
+		history, err := c.History(ctx, &queue.Config)
+		if err != nil {
+			return err
+		}
+		s, err := c.summarize(ctx, queue, letters, history)
 		if err != nil {
 			return err
 		}
@@ -173,12 +207,21 @@ func (s *summary) describe(w io.Writer) {
 		line(w, "Max priority\t%d", settings.MaxPriority)
 	}
 	if cfg.AllowSchedules {
-		line(w, "Schedules\tallowed")
+		line(w, "Schedules\tallowed; \"holdfast queue schedules\" lists them")
 	}
 	if s.DeadLetter == "" {
 		line(w, "Dead letters\t%s", unpaired(cfg))
 	} else {
 		line(w, "Dead letters\t%d in %s", s.DeadLetters, s.DeadLetter)
+	}
+	switch {
+	case s.History != "":
+		line(w, "History\t%s in %s, %s", count(s.HistoryRecords, "record"), s.History, retention(s.HistoryConfig))
+	case cfg.History() != "":
+		line(w, "History\tstream %s is missing, so records are dropped; \"holdfast queue edit --history\" creates it",
+			cfg.History())
+	default:
+		line(w, "History\tnone; \"holdfast queue edit --history\" adds one")
 	}
 }
 
@@ -198,6 +241,9 @@ func describeConsumer(w io.Writer, info *jsapi.ConsumerInfo) {
 		line(w, "Subjects\t%s", strings.Join(filters, ", "))
 	}
 	line(w, "Jobs\t%d ready, %d delayed, %d blocked, %d running", n.Ready, n.Delayed, n.Blocked, n.Running)
+	if wait := readyWait(info); wait > 0 {
+		line(w, "Oldest ready\thas waited %s", natsclient.RoughDuration(wait))
+	}
 	if n.Dead > 0 {
 		line(w, "Dead\t%d still in the queue: %s", n.Dead, cmp.Or(n.DeadWaitingFor, "being moved"))
 	}

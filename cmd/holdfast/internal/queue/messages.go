@@ -41,10 +41,8 @@ func newMessage(stored *jsapi.StoredMsg) *message {
 	if utf8.Valid(m.Data) {
 		m.Text = string(m.Data)
 	}
-	for _, field := range strings.Split(string(stored.Header), "\r\n")[1:] {
-		if name, value, ok := strings.Cut(field, ":"); ok {
-			m.Headers[name] = append(m.Headers[name], strings.TrimSpace(value))
-		}
+	for name, value := range natsclient.Headers(stored) {
+		m.Headers[name] = append(m.Headers[name], value)
 	}
 	m.Schedule = m.header(jsapi.HdrSchedule) != ""
 	return m
@@ -69,7 +67,11 @@ func (s *selection) show(ctx context.Context, c *client, stream, noun string) er
 			return err
 		}
 		if m == nil || len(found) == s.Limit {
-			return c.Print(found, func(w io.Writer) { s.describe(w, noun, found, orZero(m).Sequence) })
+			more := ""
+			if m != nil {
+				more = fmt.Sprint("--from ", m.Sequence)
+			}
+			return c.Print(found, func(w io.Writer) { s.describe(w, noun, found, more) })
 		}
 		found, from = append(found, newMessage(m)), m.Sequence+1
 	}
@@ -95,11 +97,11 @@ func (s *selection) showSequences(ctx context.Context, c *client, stream, noun s
 	if len(found) == 0 {
 		return err
 	}
-	return errors.Join(err, c.Print(found, func(w io.Writer) { s.describe(w, noun, found, 0) }))
+	return errors.Join(err, c.Print(found, func(w io.Writer) { s.describe(w, noun, found, "") }))
 }
 
-// describe writes messages as text. next is the sequence of the one that follows them, or 0.
-func (s *selection) describe(w io.Writer, noun string, messages []*message, next uint64) {
+// describe writes messages as text. more is the flags that show the following ones, if there are any.
+func (s *selection) describe(w io.Writer, noun string, messages []*message, more string) {
 	for i, m := range messages {
 		if i > 0 {
 			line(w, "")
@@ -128,8 +130,8 @@ func (s *selection) describe(w io.Writer, noun string, messages []*message, next
 	if len(messages) == 0 {
 		line(w, "No %ss found.", strings.ToLower(noun))
 	}
-	if next != 0 {
-		line(w, "\nThere are more; continue with --from %d.", next)
+	if more != "" {
+		line(w, "\nThere are more; continue with %s.", more)
 	}
 }
 
@@ -153,25 +155,5 @@ func (k *peekCmd) Run(p *natsclient.Process) error {
 			return err
 		}
 		return k.Select.show(ctx, c, k.Name, "Job")
-	})
-}
-
-// Run shows the dead letters of a queue, also after the queue was deleted.
-func (d *deadCmd) Run(p *natsclient.Process) error {
-	return run(p, &d.Client, func(ctx context.Context, c *client) error {
-		queue, letters, missing := c.lettersOf(ctx, d.Name)
-		if queue != nil {
-			s, err := c.summarize(ctx, queue, letters)
-			if err != nil {
-				return err
-			}
-			if s.Jobs.Dead > 0 && s.Jobs.DeadWaitingFor != "" {
-				line(c.Stderr, "Not shown: %s still in the queue: %s", count(s.Jobs.Dead, "dead job"), s.Jobs.DeadWaitingFor)
-			}
-		}
-		if missing != nil {
-			return missing
-		}
-		return d.Select.show(ctx, c, letters.Config.Name, "Dead letter")
 	})
 }

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,23 +11,26 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// An orphan is a dead-letter stream whose queue was deleted, or now names another one.
+// An orphan is a dead-letter or history stream whose queue was deleted, or does not name it.
+
+// owner returns the queue that a dead-letter or history stream names, or "" for another stream.
+func owner(cfg *jsapi.StreamConfig) string { return cmp.Or(cfg.DeadLetterFor(), cfg.HistoryFor()) }
 
 // orphans returns those among all streams of an account.
 func orphans(streams []*jsapi.StreamInfo) []*jsapi.StreamInfo {
-	named := make(map[string]string)
+	named := make(map[string][]string)
 	for _, s := range streams {
 		if s.Config.IsJobQueue() {
-			named[s.Config.Name] = s.Config.JobQueue().DeadLetter
+			named[s.Config.Name] = []string{s.Config.JobQueue().DeadLetter, s.Config.History()}
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(streams), func(s *jsapi.StreamInfo) bool {
-		return s.Config.DeadLetterFor() == "" || named[s.Config.DeadLetterFor()] == s.Config.Name
+		return owner(&s.Config) == "" || slices.Contains(named[owner(&s.Config)], s.Config.Name)
 	})
 }
 
-// queueOrOrphan returns a queue and its dead-letter stream, which may be nil. If name is an orphan, or the deleted queue
-// of one, it returns only the orphan.
+// queueOrOrphan returns a queue and its dead-letter stream, which may be nil. If name is an orphaned dead-letter
+// stream, or the deleted queue of one, it returns only that stream.
 func (c *client) queueOrOrphan(ctx context.Context, name string) (queue, letters *jsapi.StreamInfo, err error) {
 	if err := natsclient.CheckQueueName(name); err != nil {
 		return nil, nil, err
@@ -36,7 +40,7 @@ func (c *client) queueOrOrphan(ctx context.Context, name string) (queue, letters
 	case err != nil:
 		return nil, nil, err
 	case info != nil && info.Config.IsJobQueue():
-		letters, err = c.deadLetters(ctx, &info.Config)
+		letters, err = c.DeadLetters(ctx, &info.Config)
 		return info, letters, err
 	case info != nil && info.Config.DeadLetterFor() == "":
 		return nil, nil, natsclient.CheckIsQueue(&info.Config)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -26,7 +27,7 @@ type redriven struct {
 	// FirstSeq and LastSeq bound the sequences of the new jobs, if the server reported them.
 	FirstSeq uint64 `json:"first_seq,omitempty"`
 	LastSeq  uint64 `json:"last_seq,omitempty"`
-	// Letters are those of --seq that were moved or skipped.
+	// Letters are those that were moved or skipped, if they were selected one by one.
 	Letters []redrivenLetter `json:"letters,omitempty"`
 }
 
@@ -36,7 +37,8 @@ type redrivenLetter struct {
 	Skipped bool   `json:"skipped,omitempty"`
 }
 
-// Run moves dead letters back. Without --seq it sends one request, so that jobs which die again meanwhile stay dead.
+// Run moves dead letters back. It sends one request, or selects all letters first, so that jobs which die again
+// meanwhile stay dead.
 func (r *redriveCmd) Run(p *natsclient.Process) error {
 	return run(p, &r.Client, func(ctx context.Context, c *client) error {
 		queue, letters, err := c.lettersOf(ctx, r.Name)
@@ -50,9 +52,12 @@ func (r *redriveCmd) Run(p *natsclient.Process) error {
 		}
 		line(c.Stderr, "%s holds %s.", letters.Config.Name, count(letters.State.Msgs, "dead letter"))
 		var result redriven
-		if len(r.Seq) > 0 {
-			result, err = r.sendEach(ctx, c, letters)
-		} else {
+		switch {
+		case len(r.Seq) > 0:
+			result, err = r.sendSequences(ctx, c, letters)
+		case r.Match != natsclient.Match{}:
+			result, err = r.sendMatching(ctx, c, queue, letters)
+		default:
 			result, err = r.send(ctx, c, letters, 0)
 		}
 		if err != nil && result.Redriven+result.Skipped == 0 {
@@ -64,7 +69,12 @@ func (r *redriveCmd) Run(p *natsclient.Process) error {
 
 func (r *redriven) describe(w io.Writer, queue string) {
 	line(w, "Moved %s back to %s.", count(r.Redriven, "dead letter"), queue)
-	for _, letter := range r.Letters {
+	const maxListed = 20
+	listed := r.Letters
+	if len(listed) > maxListed {
+		listed = nil
+	}
+	for _, letter := range listed {
 		if letter.Skipped {
 			line(w, "Dead letter %d was skipped.", letter.Seq)
 		} else if letter.Job != 0 {
@@ -72,22 +82,50 @@ func (r *redriven) describe(w io.Writer, queue string) {
 		}
 	}
 	switch {
-	case len(r.Letters) > 0 || r.FirstSeq == 0:
+	case len(listed) > 0 || r.FirstSeq == 0:
 	case r.FirstSeq == r.LastSeq:
 		line(w, "It is now job %d.", r.FirstSeq)
 	default:
 		line(w, "The first is now job %d, and the last job %d.", r.FirstSeq, r.LastSeq)
 	}
 	if r.Skipped > 0 {
-		line(w, "Skipped and kept %d: a stored job has the same Holdfast-Unique, or the queue no longer accepts "+
-			"the subject, size or priority.", r.Skipped)
+		line(w, "Skipped and kept %d: a stored job has the same Holdfast-Unique or Holdfast-Id, or the queue no longer "+
+			"accepts the subject, size or priority.", r.Skipped)
 	}
 }
 
-// sendEach redrives the letters of --seq, oldest first. It moves those that exist, and returns an error for the others.
-func (r *redriveCmd) sendEach(ctx context.Context, c *client, letters *jsapi.StreamInfo) (sum redriven, err error) {
-	var missing []uint64
-	for _, seq := range r.Seq {
+// sendSequences redrives the letters of --seq. It moves those that exist, and returns an error for the others.
+func (r *redriveCmd) sendSequences(ctx context.Context, c *client, letters *jsapi.StreamInfo) (redriven, error) {
+	sum, missing, err := r.sendEach(ctx, c, letters, r.Seq)
+	if err == nil && len(missing) > 0 {
+		err = fmt.Errorf(`%s; "holdfast queue dead" shows their numbers`, notFound("dead letter", missing))
+	}
+	return sum, err
+}
+
+// sendMatching redrives the letters that meet conditions which the server cannot check.
+func (r *redriveCmd) sendMatching(ctx context.Context, c *client, queue, letters *jsapi.StreamInfo) (redriven, error) {
+	var seqs []uint64
+	search := letterSearch{natsclient.Scan{Stream: letters, Filter: r.Filter, NewestFirst: true}, queue, &r.Match}
+	if err := search.run(ctx, c, func(m *jsapi.StoredMsg, job *jsapi.JobInfo) bool {
+		if job != nil {
+			seqs = append(seqs, m.Sequence)
+		}
+		return true
+	}); err != nil {
+		return redriven{}, err
+	}
+	slices.Reverse(seqs)
+	sum, _, err := r.sendEach(ctx, c, letters, seqs) // a letter that has vanished since was handled by somebody else
+	return sum, err
+}
+
+// sendEach redrives letters one by one, up to --limit. It also returns those that do not exist.
+func (r *redriveCmd) sendEach(
+	ctx context.Context, c *client, letters *jsapi.StreamInfo, seqs []uint64,
+) (sum redriven, missing []uint64, err error) {
+	reported := time.Now()
+	for _, seq := range seqs {
 		if r.Limit != nil && sum.Redriven == uint64(*r.Limit) {
 			break
 		}
@@ -100,13 +138,14 @@ func (r *redriveCmd) sendEach(ctx context.Context, c *client, letters *jsapi.Str
 			missing = append(missing, seq)
 		}
 		if err != nil {
-			return sum, fmt.Errorf("stopped at dead letter %d: %w", seq, err)
+			return sum, missing, fmt.Errorf("stopped at dead letter %d: %w", seq, err)
+		}
+		if time.Since(reported) >= progressEvery {
+			reported = time.Now()
+			line(c.Stderr, "Moved %d of %d...", sum.Redriven, len(seqs))
 		}
 	}
-	if len(missing) > 0 {
-		err = fmt.Errorf(`%s; "holdfast queue dead" shows their numbers`, notFound("dead letter", missing))
-	}
-	return sum, err
+	return sum, missing, nil
 }
 
 // send requests the redrive, and waits for its result for as long as letters leave the dead-letter stream. After a
@@ -130,7 +169,7 @@ func (r *redriveCmd) send(
 	silence := c.Explain(ctx, subject, context.DeadlineExceeded)
 	for progress := newProgress(letters); ; progress.poll(ctx, c) {
 		switch result, err = nextResult(ctx, replies); {
-		case errors.Is(context.Cause(ctx), shell.ErrInterrupted):
+		case errors.Is(context.Cause(ctx), shell.ErrInterrupted) && seq == 0:
 			return result, errors.New("interrupted; the server continues the redrive")
 		case natsclient.HasCode(err, jsapi.CodeClusterNotAvail):
 			silence = err

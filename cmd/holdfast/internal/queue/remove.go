@@ -1,10 +1,12 @@
 package queue
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
@@ -17,15 +19,18 @@ type removed struct {
 	Removed uint64 `json:"removed"`
 }
 
-// noun names the messages of a queue or a dead-letter stream.
+// noun names the messages of a queue, a dead-letter stream or a history.
 func noun(stream *jsapi.StreamInfo) string {
-	if stream.Config.IsJobQueue() {
+	switch {
+	case stream.Config.IsJobQueue():
 		return "job"
+	case stream.Config.HistoryFor() != "":
+		return "record"
 	}
 	return "dead letter"
 }
 
-// contents counts the messages of a queue or a dead-letter stream.
+// contents counts the messages of a queue, a dead-letter stream or a history.
 func contents(stream *jsapi.StreamInfo) string {
 	if stream.Config.AllowSchedules {
 		return count(stream.State.Msgs, noun(stream)) + ", schedules included"
@@ -95,7 +100,7 @@ func isMissingMessage(err error) bool {
 		(strings.Contains(err.Error(), "no message found") || strings.Contains(err.Error(), "stream store EOF"))
 }
 
-// Run removes the jobs or the dead letters of a queue.
+// Run removes the jobs, the dead letters or the records of a queue.
 func (k *purgeCmd) Run(p *natsclient.Process) error {
 	return run(p, &k.Client, func(ctx context.Context, c *client) error {
 		stream, err := k.target(ctx, c)
@@ -115,11 +120,22 @@ func (k *purgeCmd) target(ctx context.Context, c *client) (*jsapi.StreamInfo, er
 		_, letters, err := c.lettersOf(ctx, k.Name)
 		return letters, err
 	}
-	return c.Queue(ctx, k.Name)
+	queue, err := c.Queue(ctx, k.Name)
+	if err != nil || !k.History {
+		return queue, err
+	}
+	history, err := c.History(ctx, &queue.Config)
+	if err == nil && history == nil {
+		err = fmt.Errorf("queue %q has no history", k.Name)
+	}
+	return history, err
 }
 
 func (k *purgeCmd) remove(ctx context.Context, c *client, stream *jsapi.StreamInfo) (uint64, error) {
 	name, body := stream.Config.Name, jsapi.PurgeRequest{Subject: orZero(k.Filter)}
+	if k.History && k.Filter != nil {
+		body.Subject = "*." + body.Subject // a record's subject begins with its outcome
+	}
 	if !k.Force {
 		action := fmt.Sprintf("remove everything in %s (%s)", name, contents(stream))
 		if k.Filter != nil {
@@ -171,10 +187,12 @@ func (r *rmCmd) Run(p *natsclient.Process) error {
 	})
 }
 
+// streams returns the streams to delete, the queue first.
 func (r *rmCmd) streams(ctx context.Context, c *client) ([]*jsapi.StreamInfo, error) {
-	queue, letters, err := c.queueOrOrphan(ctx, r.Name)
-	if err != nil {
-		return nil, err
+	queue, letters, missing := c.queueOrOrphan(ctx, r.Name)
+	histories, err := r.histories(ctx, c, queue)
+	if err != nil || len(histories) == 0 && missing != nil {
+		return nil, cmp.Or(missing, err)
 	}
 	var streams []*jsapi.StreamInfo
 	if queue != nil {
@@ -183,9 +201,24 @@ func (r *rmCmd) streams(ctx context.Context, c *client) ([]*jsapi.StreamInfo, er
 	if letters != nil && !r.KeepDeadLetters {
 		streams = append(streams, letters)
 	}
-	if len(streams) == 0 {
+	if streams = append(streams, histories...); len(streams) == 0 {
 		return nil, fmt.Errorf("only the dead-letter stream %q is left, and --keep-dead-letters keeps it",
 			letters.Config.Name)
 	}
 	return streams, nil
+}
+
+// histories returns the history of a queue. If the queue is nil, it returns the orphaned histories that the argument names.
+func (r *rmCmd) histories(ctx context.Context, c *client, queue *jsapi.StreamInfo) ([]*jsapi.StreamInfo, error) {
+	if queue != nil {
+		history, err := c.History(ctx, &queue.Config)
+		if history == nil {
+			return nil, err
+		}
+		return []*jsapi.StreamInfo{history}, nil
+	}
+	streams, err := c.streams(ctx)
+	return slices.DeleteFunc(orphans(streams), func(s *jsapi.StreamInfo) bool {
+		return s.Config.HistoryFor() == "" || s.Config.HistoryFor() != r.Name && s.Config.Name != r.Name
+	}), err
 }

@@ -101,6 +101,7 @@ func queueChanges(from, to *jsapi.StreamConfig) []change {
 	return differences([]change{
 		{"--subjects", sorted(from.Subjects), sorted(to.Subjects)},
 		{"--dead-letter", cmp.Or(a.DeadLetter, "unset"), cmp.Or(b.DeadLetter, "unset")},
+		{"--history-stream", cmp.Or(from.History(), "unset"), cmp.Or(to.History(), "unset")},
 		{"--max-msgs", limit(from.MaxMsgs), limit(to.MaxMsgs)},
 		{"--max-bytes", exactSize(from.MaxBytes), exactSize(to.MaxBytes)},
 		{"--max-priority", strconv.Itoa(a.MaxPriority), strconv.Itoa(b.MaxPriority)},

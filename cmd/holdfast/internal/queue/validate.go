@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 )
@@ -16,7 +18,10 @@ import (
 // Validate checks everything that does not depend on the server, so that a bad flag leaves nothing half created.
 func (a *addCmd) Validate() error {
 	err := cmp.Or(natsclient.CheckName("queue name", a.Name), natsclient.CheckName("--consumer", a.Consumer),
-		a.Queue.check(), a.Workers.check())
+		a.Queue.check(), a.History.check(), a.Workers.check())
+	if a.NoHistory && a.History.given() {
+		return errors.New("--no-history cannot be combined with the other history flags")
+	}
 	if err == nil && a.Name != "" {
 		_, err = checkConfigs(a.queueConfig(), a.consumerConfig())
 	}
@@ -25,13 +30,21 @@ func (a *addCmd) Validate() error {
 
 // Validate rejects an edit that changes nothing.
 func (e *editCmd) Validate() error {
-	if e.Name != "" && reflect.ValueOf(e.Queue).IsZero() && e.Workers == (consumerSettings{}) {
+	if e.Name != "" && reflect.ValueOf(e.Queue).IsZero() && e.Workers == (consumerSettings{}) &&
+		!e.AddHistory && !e.History.given() {
 		return errors.New(`give a setting to change, such as --max-deliver 5; "holdfast queue edit --help" lists them`)
 	}
-	return cmp.Or(natsclient.CheckName("--consumer", e.Consumer), e.Queue.check(), e.Workers.check())
+	return cmp.Or(natsclient.CheckName("--consumer", e.Consumer), e.Queue.check(), e.History.check(), e.Workers.check())
 }
 
 func (s *queueSettings) check() error { return natsclient.CheckName("--dead-letter", s.DeadLetter) }
+
+func (s *historySettings) check() error {
+	if age := orZero(s.MaxAge); age > 0 && age < time.Second {
+		return fmt.Errorf("--history-max-age: %v is too short; give at least 1s", age)
+	}
+	return natsclient.CheckName("--history-stream", s.Stream)
+}
 
 func (s *consumerSettings) check() error { return positive("--max-waiting", s.MaxWaiting) }
 
@@ -40,9 +53,29 @@ func (s *selection) Validate() error {
 	return cmp.Or(natsclient.CheckFilter(s.Filter), positive("--from", s.From), positive("--limit", &s.Limit))
 }
 
+// Validate rejects flags that would have no effect.
+func (d *deadCmd) Validate() error {
+	switch {
+	case !slices.Contains([]string{"", newestFirst, "oldest"}, d.Order):
+		return fmt.Errorf("--order: %.64q is unknown; give newest or oldest", d.Order)
+	case d.Count && (len(d.Select.Seq) > 0 || d.Select.From != nil || d.Order != ""):
+		return errors.New("--count cannot be combined with --seq, --from or --order")
+	case d.Order != "" && len(d.Select.Seq) > 0:
+		return errors.New("--order cannot be combined with --seq")
+	}
+	return checkSeqAlone(d.Select.Seq, &d.Match)
+}
+
 // Validate rejects a zero, which the server would read as "all".
 func (r *redriveCmd) Validate() error {
-	return cmp.Or(natsclient.CheckFilter(r.Filter), positive("--limit", r.Limit))
+	return cmp.Or(natsclient.CheckFilter(r.Filter), positive("--limit", r.Limit), checkSeqAlone(r.Seq, &r.Match))
+}
+
+func checkSeqAlone(seqs sequences, match *natsclient.Match) error {
+	if len(seqs) > 0 && *match != (natsclient.Match{}) {
+		return errors.New("--seq cannot be combined with --tenant, --key, --id, --reason, --error, --since or --until")
+	}
+	return nil
 }
 
 // Validate demands a selection.

@@ -1,0 +1,119 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// change is what cancel or run does to each job.
+type change struct {
+	// done completes the sentence "the job was ...".
+	done  string
+	apply func(context.Context, *jsapi.JobInfo) (*jsapi.JobInfo, error)
+	// describe returns a sentence about a changed job.
+	describe func(*jsapi.JobInfo) string
+}
+
+// Run cancels jobs.
+func (c *cancelCmd) Run(p *natsclient.Process) error {
+	q := &queue{name: c.Queue, scanLimit: c.Lookup.Scan}
+	cancel := change{done: "cancelled"}
+	wasRunning := make(map[uint64]bool)
+	cancel.apply = func(ctx context.Context, job *jsapi.JobInfo) (_ *jsapi.JobInfo, err error) {
+		if wasRunning[job.Seq] = job.State == jsapi.JobRunning; job.Ended.IsZero() {
+			if job, err = q.request(ctx, jsapi.VerbJobCancel, jsapi.JobRef{Seq: job.Seq}); err != nil {
+				return nil, err
+			}
+		}
+		if job.State != jsapi.JobCancelled {
+			return nil, fmt.Errorf("it has already ended as %s", job.State)
+		}
+		return job, nil
+	}
+	cancel.describe = func(job *jsapi.JobInfo) string {
+		if wasRunning[job.Seq] {
+			return fmt.Sprintf("Job %d is cancelled. It was running; its worker learns that when it next extends the lease.",
+				job.Seq)
+		}
+		return fmt.Sprintf("Job %d is cancelled.", job.Seq)
+	}
+	return q.run(p, &c.Client, func(ctx context.Context) error { return q.changeEach(ctx, c.Jobs, &c.Lookup, cancel) })
+}
+
+// Run moves the time at which jobs are due.
+func (c *runCmd) Run(p *natsclient.Process) error {
+	q := &queue{name: c.Queue, scanLimit: c.Lookup.Scan}
+	req := jsapi.JobRunRequest{At: c.At}
+	if c.Delay != nil {
+		req.Delay = c.Delay.String()
+	}
+	move := change{done: "rescheduled"}
+	move.apply = func(ctx context.Context, job *jsapi.JobInfo) (*jsapi.JobInfo, error) {
+		switch {
+		case job.DeadSeq != 0:
+			return nil, fmt.Errorf("it is dead, as letter %s", q.describeLetter(ctx, job))
+		case !job.Ended.IsZero():
+			return nil, fmt.Errorf("it has already ended as %s", job.State)
+		}
+		req.Seq = job.Seq
+		return q.request(ctx, jsapi.VerbJobRun, req)
+	}
+	move.describe = func(job *jsapi.JobInfo) string {
+		return fmt.Sprintf("Job %d is %s: %s.", job.Seq, job.State, summarize(job, q.now()))
+	}
+	return q.run(p, &c.Client, func(ctx context.Context) error { return q.changeEach(ctx, c.Jobs, &c.Lookup, move) })
+}
+
+// changeEach changes the jobs that it can, reports the others on standard error, and fails if there are any. It stops
+// early only if the server does not reply.
+func (q *queue) changeEach(ctx context.Context, jobs names, lookup *lookupFlags, c change) error {
+	if !lookup.ByID {
+		jobs = jobs.splitSequences()
+	}
+	changed := []*jsapi.JobInfo{}
+	var failed error
+	for _, name := range jobs {
+		job, err := q.find(ctx, name, lookup)
+		if err == nil {
+			job, err = c.apply(ctx, job)
+		}
+		if err == nil {
+			changed = append(changed, job)
+			continue
+		}
+		if ctx.Err() != nil || natsclient.IsUnanswered(err) {
+			failed = fmt.Errorf("stopped at job %s, which may or may not be %s: %w", name, c.done, err)
+			break
+		}
+		natsclient.Line(q.Stderr, "Job %s was not %s: %s", name, c.done, err.Error())
+	}
+	if failed == nil && len(changed) < len(jobs) {
+		failed = fmt.Errorf("%s %d of %s", c.done, len(changed), natsclient.Count(uint64(len(jobs)), "job"))
+	}
+	return cmp.Or(q.Print(changed, func(w io.Writer) {
+		for _, job := range changed {
+			natsclient.Line(w, "%s", c.describe(job))
+		}
+	}), failed)
+}
+
+var sequenceList = regexp.MustCompile(`^\d+(,\d+)+$`)
+
+// splitSequences expands the arguments of the form 7,8,12.
+func (n names) splitSequences() (split names) {
+	for _, name := range n {
+		if sequenceList.MatchString(name) {
+			split = append(split, strings.Split(name, ",")...)
+		} else {
+			split = append(split, name)
+		}
+	}
+	return split
+}

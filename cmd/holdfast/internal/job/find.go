@@ -1,0 +1,135 @@
+package job
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// maxCandidates is how many jobs with the same ID an error lists.
+const maxCandidates = 10
+
+// errLeft marks a job that existed, and of which neither a record nor a dead letter was found.
+var errLeft = errors.New("has left the queue")
+
+// find returns the job that a sequence or ID on the command line names.
+func (q *queue) find(ctx context.Context, name string, flags *lookupFlags) (*jsapi.JobInfo, error) {
+	q.cutScans = nil
+	seq, err := strconv.ParseUint(name, 10, 64)
+	switch {
+	case name == "":
+		return nil, errors.New("the job's name is empty; give its sequence or ID")
+	case err != nil || flags.ByID:
+		return q.findID(ctx, name, string(flags.Tenant))
+	case seq == 0:
+		return nil, errors.New("there is no job 0; sequences start at 1")
+	}
+	job, err := q.findSeq(ctx, jsapi.JobInfoRequest{JobRef: jsapi.JobRef{Seq: seq}})
+	if err == nil && flags.Tenant != "" && job.Tenant != string(flags.Tenant) {
+		return nil, fmt.Errorf("job %d does not belong to the tenant %q", seq, flags.Tenant)
+	}
+	return job, err
+}
+
+// findSeq asks the server for a job, and then searches the dead letters, which outlive the records.
+func (q *queue) findSeq(ctx context.Context, req jsapi.JobInfoRequest) (*jsapi.JobInfo, error) {
+	job, err := q.request(ctx, jsapi.VerbJobInfo, req)
+	if !natsclient.HasCode(err, jsapi.CodeNoMessageFound) {
+		return job, err
+	}
+	info, err := q.Queue(ctx, q.name)
+	if err != nil {
+		return nil, err
+	}
+	if last := info.State.LastSeq; req.Seq > last {
+		return nil, fmt.Errorf("job %d has never existed in %s, whose last sequence is %d; if that is an ID, add --by-id",
+			req.Seq, q.name, last)
+	}
+	_, err = q.scanLetters(ctx, "", func(dead *jsapi.JobInfo) bool {
+		if q.predates(dead) {
+			return false
+		}
+		if dead.Seq == req.Seq {
+			job = dead
+		}
+		return job == nil
+	})
+	if job != nil || err != nil {
+		return job, err
+	}
+	return nil, fmt.Errorf("job %d %w, and %s", req.Seq, errLeft, q.describeSearch())
+}
+
+// findID asks the server for a Holdfast-Id. For a Nats-Msg-Id, or the ID of an unnamed tenant, it searches the stored jobs,
+// the dead letters and the history, and stops at the first of them that has the ID.
+func (q *queue) findID(ctx context.Context, id, tenant string) (*jsapi.JobInfo, error) {
+	if q.info.Config.History() != "" {
+		job, err := q.request(ctx, jsapi.VerbJobInfo, jsapi.JobRef{ID: id, Tenant: tenant})
+		if !natsclient.HasCode(err, jsapi.CodeNoMessageFound) {
+			return job, err
+		}
+	}
+	var found []*jsapi.JobInfo
+	match := natsclient.Match{ID: natsclient.Value(id), Tenant: natsclient.Value(tenant)}
+	collect := func(job *jsapi.JobInfo) bool {
+		if match.Selects(job, time.Time{}) {
+			found = append(found, job)
+		}
+		return len(found) < maxCandidates
+	}
+	err := q.scanStored(ctx, jsapi.JobListRequest{ID: id, Tenant: tenant}, collect)
+	if err == nil && len(found) == 0 {
+		_, err = q.scanLetters(ctx, "", collect)
+	}
+	if err == nil && len(found) == 0 { // the newest record will do, since reading all of them is slow
+		_, err = q.scanHistory(ctx, "", func(job *jsapi.JobInfo) bool { return collect(job) && len(found) == 0 })
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case len(found) == 0:
+		return nil, fmt.Errorf("no stored job of %s has the ID %q, and %s", q.name, id, q.describeSearch())
+	case len(found) > 1:
+		return nil, ambiguousID(id, found)
+	}
+	return q.complete(ctx, found[0])
+}
+
+// complete adds what a listing or a dead letter lacks: the payload, or the earlier errors.
+func (q *queue) complete(ctx context.Context, job *jsapi.JobInfo) (*jsapi.JobInfo, error) {
+	if job.Ended.IsZero() {
+		return q.findSeq(ctx, jsapi.JobInfoRequest{JobRef: jsapi.JobRef{Seq: job.Seq}})
+	}
+	record, err := q.request(ctx, jsapi.VerbJobInfo, jsapi.JobRef{Seq: job.Seq})
+	if natsclient.HasCode(err, jsapi.CodeNoMessageFound) || err == nil && !record.Published.Equal(job.Published) {
+		return job, nil
+	}
+	return record, err
+}
+
+func ambiguousID(id string, jobs []*jsapi.JobInfo) error {
+	var candidates []string
+	for _, job := range jobs {
+		candidates = append(candidates, fmt.Sprintf("%d (%s, tenant %s)", job.Seq, job.State, shell.Dash(job.Tenant)))
+	}
+	return fmt.Errorf("several jobs have the ID %q: %s; give a sequence, or --tenant", id, strings.Join(candidates, ", "))
+}
+
+// describeSearch says why a job that is not stored was not found.
+func (q *queue) describeSearch() string {
+	text := "no dead letter or record of it was found."
+	switch {
+	case len(q.cutScans) > 0:
+		return text + " " + q.cutNotice()
+	case q.info.Config.History() == "":
+		return text + " " + q.noHistory()
+	}
+	return text + ` "holdfast queue info" shows how long records are kept`
+}

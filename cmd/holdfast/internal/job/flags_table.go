@@ -1,0 +1,75 @@
+package job
+
+import (
+	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+)
+
+// Command is the command line below "holdfast job". It needs the same parser as queue.Command.
+type Command struct {
+	Info   infoCmd   `cmd:"" help:"Show a job: its state, why it waits, its worker, errors, progress and result."`
+	Ls     lsCmd     `cmd:"" help:"List or count jobs by state, tenant, key, ID, subject, error or time."`
+	Wait   waitCmd   `cmd:"" help:"Wait until a job ends. Exits with 0 if it is done, 5 if dead, 6 if cancelled, 7 after --timeout, 8 if the outcome is unknown."`
+	Cancel cancelCmd `cmd:"" help:"Cancel jobs or schedules, without asking. The worker of a running job is told to stop."`
+	Run    runCmd    `cmd:"" help:"Run waiting jobs now, or at another time. Keys and limits still apply."`
+}
+
+// lookupFlags say how a job on the command line is found.
+type lookupFlags struct {
+	ByID   bool             `name:"by-id" help:"Take a number as an ID instead of a sequence."`
+	Tenant natsclient.Value `once:"" placeholder:"NAME" help:"The job's tenant, if several use its ID."`
+	Scan   int              `type:"limit" default:"250000" placeholder:"N" help:"Search at most this many dead letters and this many records, or unlimited (default: 250000)."`
+}
+
+// names are jobs on the command line. Unlike a []string, the parser does not split them, since an ID may contain anything.
+type names []string
+
+type infoCmd struct {
+	Queue  string                 `arg:"" help:"Name of the queue."`
+	Job    natsclient.Value       `arg:"" help:"Sequence, Holdfast-Id or Nats-Msg-Id of the job."`
+	Lookup lookupFlags            `embed:""`
+	Client natsclient.ClientFlags `embed:""`
+}
+
+type lsCmd struct {
+	Queue   string           `arg:"" help:"Name of the queue."`
+	State   []string         `enum:"blocked,delayed,ready,running,schedule,dead,done,cancelled,all" placeholder:"STATE" help:"Only these states: ${enum} (default: the stored jobs; all with --id). Jobs that have ended are listed newest first."`
+	Filter  natsclient.Value `once:"" aliases:"subject" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed. Also --subject."`
+	Match   natsclient.Match `embed:""`
+	Next    bool             `xor:"form" help:"List the ready jobs in the order in which they will probably run."`
+	CountBy string           `xor:"form" once:"" placeholder:"FIELD" help:"Count the jobs by state, tenant, key, subject, worker, held_by or error."`
+	From    uint64           `placeholder:"N" help:"Start the stored jobs at this sequence."`
+	Limit   int              `type:"limit" default:"25" placeholder:"N" help:"Show at most this many stored jobs, dead letters and records each, or unlimited (default: 25)."`
+	Scan    int              `type:"limit" default:"250000" placeholder:"N" help:"Read at most this many of each, or unlimited (default: 250000)."`
+
+	Client natsclient.ClientFlags `embed:""`
+}
+
+// waitCmd has its own connection flags, because its --timeout limits the whole command.
+type waitCmd struct {
+	Queue   string           `arg:"" help:"Name of the queue."`
+	Job     natsclient.Value `arg:"" help:"Sequence, Holdfast-Id or Nats-Msg-Id of the job."`
+	Timeout *time.Duration   `placeholder:"DURATION" help:"Stop waiting after this long (default: never)."`
+	Lookup  lookupFlags      `embed:""`
+	JSON    bool             `name:"json" help:"Print the result as JSON."`
+
+	Server string           `short:"s" env:"NATS_URL" placeholder:"URL" help:"Server to connect to, or several separated by commas (default: nats://127.0.0.1:4222, else the node on this host)." group:"Connection"`
+	Access natsclient.Flags `embed:"" group:"Connection"`
+}
+
+type cancelCmd struct {
+	Queue  string                 `arg:"" help:"Name of the queue."`
+	Jobs   names                  `arg:"" name:"job" help:"Sequence, Holdfast-Id or Nats-Msg-Id of each job."`
+	Lookup lookupFlags            `embed:""`
+	Client natsclient.ClientFlags `embed:""`
+}
+
+type runCmd struct {
+	Queue  string                 `arg:"" help:"Name of the queue."`
+	Jobs   names                  `arg:"" name:"job" help:"Sequence, Holdfast-Id or Nats-Msg-Id of each job."`
+	Delay  *time.Duration         `type:"wait" xor:"when" placeholder:"DURATION" help:"Run them after this long (default: now)."`
+	At     time.Time              `xor:"when" placeholder:"TIME" help:"Run them at this RFC 3339 time."`
+	Lookup lookupFlags            `embed:""`
+	Client natsclient.ClientFlags `embed:""`
+}

@@ -1,0 +1,210 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// Run shows one job.
+func (c *infoCmd) Run(p *natsclient.Process) error {
+	q := &queue{name: c.Queue, scanLimit: c.Lookup.Scan}
+	return q.run(p, &c.Client, func(ctx context.Context) error {
+		job, err := q.find(ctx, string(c.Job), &c.Lookup)
+		if err != nil {
+			return err
+		}
+		return q.Print(job, func(w io.Writer) { q.describe(ctx, w, job) })
+	})
+}
+
+// describe writes every field of a job that is set.
+func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
+	now := q.now()
+	row := func(name, value string) {
+		if value != "" && value != "-" {
+			natsclient.Line(w, "%s\t%s", name, value)
+		}
+	}
+	row("Job", fmt.Sprint(job.Seq, " in ", q.name))
+	row("State", string(job.State))
+	row("Why", q.explain(ctx, job))
+	row("Subject", job.Subject)
+	row("ID", job.ID)
+	row("Message ID", job.MsgID)
+	row("Tenant", job.Tenant)
+	row("Key", job.Key)
+	row("Priority", strconv.Itoa(job.Priority))
+	row("Pattern", job.Pattern)
+	row("Time zone", job.TimeZone)
+	row("Target", job.Target)
+	row("Consumer", job.Consumer)
+	row("Worker", job.Worker)
+	row("Published", natsclient.When(job.Published, now))
+	row("Last fired", natsclient.When(job.LastFired, now))
+	row("Due", natsclient.When(job.Due, now))
+	row("Started", natsclient.When(job.Started, now))
+	row("Lease ends", natsclient.When(job.LeaseEnd, now))
+	row("Ended", natsclient.When(job.Ended, now))
+	row("Attempts", attempts(job))
+	for _, e := range job.Errors {
+		row("Error", natsclient.When(e.Time, now)+" "+errorText(e))
+	}
+	row("Progress", job.Progress)
+	row("Result", string(job.Result))
+	row("Trace", job.TraceParent)
+	payload := string(job.Data)
+	if job.Size > len(job.Data) {
+		payload += "... (" + natsclient.Size(uint64(job.Size)) + " in all)"
+	}
+	row("Payload", payload)
+	row("Dead letter", q.describeLetter(ctx, job))
+}
+
+func attempts(job *jsapi.JobInfo) string {
+	switch {
+	case job.State == jsapi.JobSchedule:
+		return "-"
+	case job.MaxAttempts > 0:
+		return fmt.Sprint(job.Attempts, "/", job.MaxAttempts)
+	}
+	return strconv.FormatUint(job.Attempts, 10)
+}
+
+func errorText(e jsapi.JobError) string {
+	if e.Text == "" {
+		return e.Reason
+	}
+	return e.Reason + ": " + e.Text
+}
+
+// explain says why a job is not running, and what would change that.
+func (q *queue) explain(ctx context.Context, job *jsapi.JobInfo) string {
+	queueCommand := func(verb string, flags ...string) string {
+		return q.CommandLine(append([]string{"holdfast", "queue", verb, q.name}, flags...)...)
+	}
+	switch job.HeldBy {
+	case "":
+		return explainDeath(job)
+	case jsapi.HeldByNoConsumer:
+		return "No consumer takes its subject. See: " + queueCommand("info")
+	case jsapi.HeldByKey:
+		return q.describeHolder(ctx, job)
+	case jsapi.HeldByTime:
+		cause := "It is delayed"
+		if job.Attempts > 0 {
+			cause = "It waits for a retry"
+		}
+		return fmt.Sprintf("%s, and is due %s. To run it now: %s", cause, natsclient.Relative(job.Due, q.now()),
+			q.CommandLine("holdfast", "job", "run", q.name, strconv.FormatUint(job.Seq, 10)))
+	case jsapi.HeldByPaused:
+		return "Its consumer is paused. To resume it: " + queueCommand("resume", "--consumer", job.Consumer)
+	case jsapi.HeldByMaxAckPending:
+		return `The limit of running jobs is reached; "holdfast queue edit --max-running" raises it.`
+	case jsapi.HeldByTenantMaxRunning:
+		return `Its tenant runs as many jobs as it may; "holdfast queue edit --tenant-max-running" raises the limit.`
+	case jsapi.HeldByRate:
+		return `The rate limit holds deliveries back; "holdfast queue edit --rate" raises it.`
+	case jsapi.HeldByNoWorker:
+		return "No worker is running a job or asking for one. Start a worker."
+	case jsapi.HeldByBacklog:
+		return "The workers are busy, or other jobs are ahead of it."
+	default: // from a later release
+		return "It is held by " + string(job.HeldBy) + "."
+	}
+}
+
+func explainDeath(job *jsapi.JobInfo) string {
+	if job.State != jsapi.JobDead {
+		return ""
+	}
+	text := map[string]string{
+		jsapi.JobReasonNak:     "Its last attempt failed.",
+		jsapi.JobReasonTerm:    "A worker terminated it.",
+		jsapi.JobReasonAckWait: "The worker of its last attempt did not reply before the lease ended.",
+		jsapi.JobReasonTimeout: "Its last attempt exceeded its " + jsapi.HdrJobTimeout + ".",
+	}[job.Reason]
+	if job.Ended.IsZero() {
+		text += ` It has not moved to the dead-letter stream yet; "holdfast queue info" says why.`
+	}
+	return text
+}
+
+// describeHolder describes the job that holds the key of a blocked one.
+func (q *queue) describeHolder(ctx context.Context, job *jsapi.JobInfo) string {
+	if job.Holder == 0 {
+		return "An earlier job holds its key."
+	}
+	text := fmt.Sprintf("Job %d holds its key", job.Holder)
+	holder, err := q.request(ctx, jsapi.VerbJobInfo, jsapi.JobRef{Seq: job.Holder})
+	switch {
+	case err == nil && holder.Ended.IsZero():
+		return fmt.Sprintf("%s. That job is %s: %s.", text, holder.State, summarize(holder, q.now()))
+	case err != nil && !natsclient.HasCode(err, jsapi.CodeNoMessageFound):
+		return fmt.Sprintf("%s, and could not be read: %v", text, err)
+	}
+	release := []string{"holdfast", "queue", "release", q.name, "--key", job.Key}
+	if job.Tenant != "" {
+		release = append(release, "--tenant", job.Tenant)
+	}
+	return text + ". That job was removed, but its lease lasts. If its worker is dead: " + q.CommandLine(release...)
+}
+
+// describeLetter says whether a job's dead letter still exists, and how to redrive it.
+func (q *queue) describeLetter(ctx context.Context, job *jsapi.JobInfo) string {
+	if job.DeadSeq == 0 {
+		return ""
+	}
+	stream := q.info.Config.JobQueue().DeadLetter
+	letter, err := q.Get(ctx, stream, job.DeadSeq)
+	switch {
+	case err != nil && !natsclient.HasCode(err, jsapi.CodeStreamNotFound):
+		return fmt.Sprintf("%d, which could not be read: %v", job.DeadSeq, err)
+	case letter == nil || natsclient.DeadJob(q.info, letter).Seq != job.Seq:
+		return fmt.Sprint(job.DeadSeq, ", which has been redriven or removed")
+	}
+	return fmt.Sprintf("%d in %s. To retry the job: %s", job.DeadSeq, stream,
+		q.CommandLine("holdfast", "queue", "redrive", q.name, "--seq", strconv.FormatUint(job.DeadSeq, 10)))
+}
+
+// summarize returns in one line what a job is doing, or how it ended.
+func summarize(job *jsapi.JobInfo, now time.Time) string {
+	const textLength = 80
+	var parts []string
+	add := func(label, value string) {
+		if value != "" && value != "-" {
+			parts = append(parts, strings.TrimSpace(label+" "+natsclient.Clip(value, textLength)))
+		}
+	}
+	add("", job.Pattern)
+	add("ended", natsclient.Relative(job.Ended, now))
+	add("worker", job.Worker)
+	switch {
+	case job.State == jsapi.JobRunning:
+		add("started", natsclient.Relative(job.Started, now))
+		add("lease ends", natsclient.Relative(job.LeaseEnd, now))
+		add("progress", job.Progress)
+	case job.Holder != 0:
+		add("key held by job", strconv.FormatUint(job.Holder, 10))
+	case job.State == jsapi.JobReady:
+		add("due", natsclient.Relative(job.Due, now))
+		add("held by", string(job.HeldBy))
+	case job.DeadSeq != 0:
+		add("letter", strconv.FormatUint(job.DeadSeq, 10))
+	case !job.State.Final():
+		add("due", natsclient.Relative(job.Due, now))
+	}
+	if job.State == jsapi.JobDone {
+		add("result", string(job.Result))
+	} else {
+		add("", errorText(natsclient.LastError(job)))
+	}
+	return shell.Dash(strings.Join(parts, ", "))
+}

@@ -1,0 +1,194 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// allStates is the value of --state that selects the stored and the ended jobs.
+const allStates = "all"
+
+// listing is the result of ls.
+type listing struct {
+	Jobs []*jsapi.JobInfo `json:"jobs"`
+	// More means that --limit left jobs out. Next is the value of --from that continues the stored ones.
+	More bool   `json:"more"`
+	Next uint64 `json:"next,omitempty"`
+	// Partial means that --scan ended the search.
+	Partial bool `json:"partial"`
+}
+
+// Validate is called by the parser.
+func (c *lsCmd) Validate() error {
+	switch _, known := countedField(c.CountBy, &jsapi.JobInfo{}); {
+	case c.CountBy != "" && !known:
+		return fmt.Errorf("--count-by: %.64q is unknown; give state, tenant, key, subject, worker, held_by or error",
+			c.CountBy)
+	case c.Next && slices.ContainsFunc(c.State, func(s string) bool { return s != string(jsapi.JobReady) }):
+		return errors.New("--next lists ready jobs; leave --state out")
+	}
+	return natsclient.CheckFilter(string(c.Filter))
+}
+
+// Run lists or counts the selected jobs.
+func (c *lsCmd) Run(p *natsclient.Process) error {
+	switch {
+	case c.Next:
+		c.State = []string{string(jsapi.JobReady)}
+	case len(c.State) == 0 && c.Match.ID != "":
+		c.State = []string{allStates}
+	}
+	q := &queue{name: c.Queue, scanLimit: c.Scan}
+	return q.run(p, &c.Client, func(ctx context.Context) error {
+		if c.CountBy != "" {
+			return c.count(ctx, q)
+		}
+		list, err := c.list(ctx, q)
+		if err != nil {
+			return err
+		}
+		list.Partial = len(q.cutScans) > 0
+		return q.Print(list, func(w io.Writer) { list.describe(w, q) })
+	})
+}
+
+func (c *lsCmd) list(ctx context.Context, q *queue) (*listing, error) {
+	list := &listing{Jobs: []*jsapi.JobInfo{}}
+	err := c.search(ctx, q, func() visitor {
+		taken := 0
+		return func(job *jsapi.JobInfo) bool {
+			if taken == c.Limit && !c.Next {
+				if list.More = true; job.Ended.IsZero() {
+					list.Next = job.Seq
+				}
+				return false
+			}
+			job.Data = nil // as in JOB.LIST
+			list.Jobs, taken = append(list.Jobs, job), taken+1
+			return true
+		}
+	})
+	if c.Next {
+		sortByDelivery(list.Jobs)
+		if list.More = c.Limit > 0 && len(list.Jobs) > c.Limit; list.More {
+			list.Jobs = list.Jobs[:c.Limit]
+		}
+	}
+	return list, err
+}
+
+// wants reports whether --state names a state.
+func (c *lsCmd) wants(state jsapi.JobState) bool {
+	return slices.Contains(c.State, string(state)) || slices.Contains(c.State, allStates)
+}
+
+// search visits the selected jobs among the stored ones, the dead letters and the records, each with a new visitor.
+func (c *lsCmd) search(ctx context.Context, q *queue, newVisitor func() visitor) error {
+	now, filter := q.now(), string(c.Filter)
+	selecting := func(wants func(jsapi.JobState) bool) visitor {
+		visit := newVisitor()
+		return func(job *jsapi.JobInfo) bool {
+			if !job.Ended.IsZero() && c.Match.TooOld(job.Ended, now) {
+				return false // the remaining ones are older
+			}
+			return !wants(job.State) || !c.Match.Selects(job, now) || visit(job)
+		}
+	}
+	if req, needed := c.storedRequest(); needed {
+		wants := func(state jsapi.JobState) bool { return len(c.State) == 0 || c.wants(state) }
+		if err := q.scanStored(ctx, req, selecting(wants)); err != nil {
+			return err
+		}
+	}
+	outcomes := slices.DeleteFunc([]jsapi.JobState{jsapi.JobDone, jsapi.JobCancelled},
+		func(state jsapi.JobState) bool { return !c.wants(state) })
+	if c.wants(jsapi.JobDead) {
+		exists, err := q.scanLetters(ctx, filter, selecting(c.wants))
+		if err != nil {
+			return err
+		}
+		if !exists { // otherwise a dead record repeats a letter, or its job was redriven
+			outcomes = append(outcomes, jsapi.JobDead)
+		}
+	}
+	if len(outcomes) == 0 {
+		return nil
+	}
+	prefix := "*"
+	if len(outcomes) == 1 {
+		prefix = string(outcomes[0])
+	}
+	exists, err := q.scanHistory(ctx, prefix+"."+cmp.Or(filter, ">"),
+		selecting(func(state jsapi.JobState) bool { return slices.Contains(outcomes, state) }))
+	if err == nil && !exists {
+		natsclient.Line(q.Stderr, "Jobs that have ended cannot be listed without a record. %s", q.noHistory())
+	}
+	return err
+}
+
+// storedRequest returns the request for the stored jobs, unless --state excludes all of them.
+func (c *lsCmd) storedRequest() (req jsapi.JobListRequest, needed bool) {
+	req = jsapi.JobListRequest{
+		Filter: string(c.Filter), Tenant: string(c.Match.Tenant), Key: string(c.Match.Key), ID: string(c.Match.ID),
+		From: c.From,
+	}
+	states := slices.DeleteFunc(slices.Clone(c.State), func(s string) bool {
+		return s == string(jsapi.JobDone) || s == string(jsapi.JobCancelled)
+	})
+	if len(states) == 1 && states[0] != allStates {
+		req.State = jsapi.JobState(states[0])
+	}
+	return req, len(states) > 0 || len(c.State) == 0
+}
+
+// sortByDelivery estimates the order of ready jobs: by priority, then the tenants in turn, then by the time they fell due.
+// The server also prefers the tenants with fewer running jobs.
+func sortByDelivery(jobs []*jsapi.JobInfo) {
+	slices.SortStableFunc(jobs, func(a, b *jsapi.JobInfo) int {
+		return cmp.Or(a.Due, a.Published).Compare(cmp.Or(b.Due, b.Published))
+	})
+	type lane struct {
+		priority int
+		tenant   string
+	}
+	lengths, turns := make(map[lane]int), make(map[*jsapi.JobInfo]int, len(jobs))
+	for _, job := range jobs {
+		l := lane{job.Priority, job.Tenant}
+		lengths[l]++
+		turns[job] = lengths[l]
+	}
+	slices.SortStableFunc(jobs, func(a, b *jsapi.JobInfo) int { return cmp.Or(b.Priority-a.Priority, turns[a]-turns[b]) })
+}
+
+func (l *listing) describe(w io.Writer, q *queue) {
+	const cellLength = 40
+	cell := func(s string) string { return shell.Dash(natsclient.Clip(s, cellLength)) }
+	if len(l.Jobs) == 0 {
+		natsclient.Line(w, "No jobs found.")
+	} else {
+		natsclient.Line(w, "SEQ\tSTATE\tSUBJECT\tID\tTENANT\tKEY\tPRIORITY\tATTEMPTS\tDETAILS")
+	}
+	now := q.now()
+	for _, job := range l.Jobs {
+		natsclient.Line(w, "%d\t%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s", job.Seq, string(job.State), cell(job.Subject),
+			cell(cmp.Or(job.ID, job.MsgID)), cell(job.Tenant), cell(job.Key), job.Priority,
+			attempts(job), summarize(job, now))
+	}
+	switch {
+	case l.Next != 0:
+		natsclient.Line(w, "\nThere are more; raise --limit, or continue with --from %d.", l.Next)
+	case l.More:
+		natsclient.Line(w, "\nThere are more; raise --limit.")
+	}
+	if l.Partial {
+		natsclient.Line(w, "\n%s", q.cutNotice())
+	}
+}

@@ -1,0 +1,120 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// queue is the job queue that a command is about.
+type queue struct {
+	*natsclient.Client
+	name string
+	info *jsapi.StreamInfo
+	// clockOffset is how far the server's clock is ahead of this host's.
+	clockOffset time.Duration
+	// scanLimit bounds each scan, or is -1. cutScans describes those that reached it.
+	scanLimit int
+	cutScans  []string
+}
+
+// visitor is called for each job of a scan, until it returns false.
+type visitor func(*jsapi.JobInfo) bool
+
+// run connects to a queue and calls command.
+func (q *queue) run(p *natsclient.Process, flags *natsclient.ClientFlags, command func(context.Context) error) error {
+	return p.Run("holdfast job", flags, func(ctx context.Context, c *natsclient.Client) (err error) {
+		q.Client = c
+		if q.info, err = c.Queue(ctx, q.name); err != nil {
+			return err
+		}
+		q.clockOffset = time.Until(q.info.TimeStamp)
+		return command(ctx)
+	})
+}
+
+// now returns the server's time.
+func (q *queue) now() time.Time { return time.Now().Add(q.clockOffset) }
+
+// request sends a JOB request that returns one job.
+func (q *queue) request(ctx context.Context, verb jsapi.Verb, body any) (*jsapi.JobInfo, error) {
+	reply, err := natsclient.JobRequest[jsapi.JobInfoResponse](ctx, q.Client, verb, q.name, body)
+	if err == nil && reply.JobInfo == nil {
+		err = fmt.Errorf("the reply to %s has no job", verb)
+	}
+	return reply.JobInfo, err
+}
+
+// bounded ends a scan at the limit, and records that it was cut. what describes the part that was read.
+func (q *queue) bounded(what string, visit visitor) visitor {
+	read := 0
+	return func(job *jsapi.JobInfo) bool {
+		if read == q.scanLimit {
+			q.cutScans = append(q.cutScans, fmt.Sprintf(what, read))
+			return false
+		}
+		read++
+		return visit(job)
+	}
+}
+
+// cutNotice returns a sentence about the scans that reached the limit, or "".
+func (q *queue) cutNotice() string {
+	if len(q.cutScans) == 0 {
+		return ""
+	}
+	return "Only " + strings.Join(q.cutScans, " and ") + " were read; raise --scan to read more."
+}
+
+// scanStored visits the stored jobs by sequence.
+func (q *queue) scanStored(ctx context.Context, req jsapi.JobListRequest, visit visitor) error {
+	return q.ListJobs(ctx, q.name, req, q.bounded("the first %d stored jobs", visit))
+}
+
+// scanLetters visits the dead letters, newest first. It reports whether the queue has a dead-letter stream.
+func (q *queue) scanLetters(ctx context.Context, filter string, visit visitor) (exists bool, err error) {
+	letters, err := q.DeadLetters(ctx, &q.info.Config)
+	if letters == nil {
+		return false, err
+	}
+	visit = q.bounded("the newest %d dead letters", visit)
+	return true, q.Scan(ctx, natsclient.Scan{Stream: letters, Filter: filter, NewestFirst: true},
+		func(m *jsapi.StoredMsg) bool { return visit(natsclient.DeadJob(q.info, m)) })
+}
+
+// scanHistory visits the records on a subject of the history, newest first. It reports whether the queue has a history.
+func (q *queue) scanHistory(ctx context.Context, filter string, visit visitor) (exists bool, err error) {
+	history, err := q.History(ctx, &q.info.Config)
+	if history == nil {
+		return false, err
+	}
+	visit = q.bounded("the newest %d records", visit)
+	var invalid error
+	err = q.Scan(ctx, natsclient.Scan{Stream: history, Filter: filter, NewestFirst: true}, func(m *jsapi.StoredMsg) bool {
+		job := new(jsapi.JobInfo)
+		if err := json.Unmarshal(m.Data, job); err != nil {
+			invalid = fmt.Errorf("message %d of %s is not a record: %w", m.Sequence, history.Config.Name, err)
+			return false
+		}
+		return !q.predates(job) && visit(job)
+	})
+	return true, cmp.Or(err, invalid)
+}
+
+// predates reports whether a job ended in an earlier queue of the same name, whose sequences this one reuses.
+func (q *queue) predates(job *jsapi.JobInfo) bool {
+	const clockSkew = time.Second
+	return job.Ended.Before(q.info.Created.Add(-clockSkew))
+}
+
+// noHistory says why a queue has no records, and how to get them.
+func (q *queue) noHistory() string {
+	return fmt.Sprintf("%s keeps no history; add one with: %s", q.name,
+		q.CommandLine("holdfast", "queue", "edit", q.name, "--history"))
+}

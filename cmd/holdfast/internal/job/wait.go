@@ -1,0 +1,104 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// Exit codes of wait, for a job that is not done.
+const (
+	exitDead      = 5
+	exitCancelled = 6
+	exitTimeout   = 7
+	exitUnknown   = 8
+)
+
+const (
+	// waitPerRequest is short, because a request whose leader dies is noticed only by its timeout.
+	waitPerRequest = 5 * time.Second
+	replyTimeout   = 2 * waitPerRequest
+	retryPause     = 250 * time.Millisecond
+)
+
+// Validate is called by the parser.
+func (c *waitCmd) Validate() error { return c.Access.Check("--") }
+
+// Run waits for the end of a job, and prints the job.
+func (c *waitCmd) Run(p *natsclient.Process) error {
+	q := &queue{name: c.Queue, scanLimit: c.Lookup.Scan}
+	flags := &natsclient.ClientFlags{Server: c.Server, Access: c.Access, Timeout: replyTimeout, JSON: c.JSON}
+	return q.run(p, flags, func(ctx context.Context) error {
+		job, err := q.find(ctx, string(c.Job), &c.Lookup)
+		if err == nil {
+			job, err = c.await(ctx, q, job)
+		}
+		if errors.Is(err, errLeft) {
+			return shell.Exit(exitUnknown, err)
+		}
+		if err != nil {
+			return err
+		}
+		return cmp.Or(q.Print(job, func(w io.Writer) { q.describe(ctx, w, job) }), outcome(job))
+	})
+}
+
+// await returns the job once its state is final, or its last known state after --timeout.
+func (c *waitCmd) await(ctx context.Context, q *queue, job *jsapi.JobInfo) (*jsapi.JobInfo, error) {
+	if job.State == jsapi.JobSchedule {
+		return nil, fmt.Errorf("job %d is a schedule, which never runs itself; wait for a job on %s", job.Seq, job.Target)
+	}
+	waiting := ctx
+	if c.Timeout != nil {
+		var cancel context.CancelFunc
+		waiting, cancel = context.WithTimeout(ctx, *c.Timeout)
+		defer cancel()
+	}
+	req := jsapi.JobInfoRequest{JobRef: jsapi.JobRef{Seq: job.Seq}, Wait: waitPerRequest.String()}
+	for warned := false; !job.State.Final() && waiting.Err() == nil; {
+		switch latest, err := q.findSeq(waiting, req); {
+		case err == nil:
+			job, warned = latest, false
+		case waiting.Err() != nil:
+		case !isTemporary(err):
+			return nil, err
+		default:
+			if !warned {
+				natsclient.Line(q.Stderr, "Still waiting, after an error: %s", err.Error())
+			}
+			warned = true
+			select {
+			case <-time.After(retryPause):
+			case <-waiting.Done():
+			}
+		}
+	}
+	return job, context.Cause(ctx)
+}
+
+// isTemporary recognizes the errors of a leader change, and of a group that has too many waits.
+func isTemporary(err error) bool {
+	return natsclient.IsUnanswered(err) || natsclient.HasCode(err, jsapi.CodeClusterNotAvail) ||
+		natsclient.HasCode(err, jsapi.CodeStreamTooManyRequests)
+}
+
+// outcome returns an error with an exit code, unless the job is done.
+func outcome(job *jsapi.JobInfo) error {
+	switch job.State {
+	case jsapi.JobDone:
+		return nil
+	case jsapi.JobDead:
+		return shell.Exit(exitDead, fmt.Errorf("job %d is dead", job.Seq))
+	case jsapi.JobCancelled:
+		return shell.Exit(exitCancelled, fmt.Errorf("job %d was cancelled", job.Seq))
+	default:
+		return shell.Exit(exitTimeout, fmt.Errorf("job %d did not end within --timeout", job.Seq))
+	}
+}

@@ -1,0 +1,98 @@
+package natsclient
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// JobRequest sends a JOB request about a queue.
+func JobRequest[T any](ctx context.Context, c *Client, verb jsapi.Verb, queue string, body any) (T, error) {
+	reply, err := Request[T](ctx, c, c.Subject(verb, queue), body)
+	if errors.Is(err, errNotServed) {
+		err = fmt.Errorf("%w. Releases up to 0.2.0 have no job requests", err)
+	}
+	return reply, err
+}
+
+// ListJobs calls visit for each stored job that a request selects, by sequence, until it returns false.
+func (c *Client) ListJobs(
+	ctx context.Context, queue string, req jsapi.JobListRequest, visit func(*jsapi.JobInfo) bool,
+) error {
+	for req.Limit = jsapi.MaxJobListLimit; ; {
+		page, err := JobRequest[jsapi.JobListResponse](ctx, c, jsapi.VerbJobList, queue, req)
+		if err != nil {
+			return err
+		}
+		for i := range page.Jobs {
+			if !visit(&page.Jobs[i]) {
+				return nil
+			}
+		}
+		if req.From = page.Next; page.Next == 0 {
+			return nil
+		}
+	}
+}
+
+// Headers iterates over the names and values of a message's headers.
+func Headers(m *jsapi.StoredMsg) iter.Seq2[string, string] {
+	return func(yield func(name, value string) bool) {
+		for _, field := range strings.Split(string(m.Header), "\r\n")[1:] {
+			if name, value, ok := strings.Cut(field, ":"); ok && !yield(name, strings.TrimSpace(value)) {
+				return
+			}
+		}
+	}
+}
+
+// DeadJob describes the job in a dead letter. queue is nil if it was deleted; tenant and key then come from headers only.
+func DeadJob(queue *jsapi.StreamInfo, letter *jsapi.StoredMsg) *jsapi.JobInfo {
+	headers := make(map[string]string)
+	for name, value := range Headers(letter) {
+		name = strings.ToLower(name)
+		headers[name] = cmp.Or(headers[name], value)
+	}
+	header := func(name string) string { return headers[strings.ToLower(name)] }
+	job := &jsapi.JobInfo{
+		ID: header(jsapi.HdrJobID), MsgID: header(jsapi.HdrMsgID), Subject: letter.Subject,
+		Tenant: header("Holdfast-Tenant"), Key: header("Holdfast-Key"), Priority: jsapi.DefaultJobPriority,
+		State: jsapi.JobDead, Consumer: header(jsapi.HdrDeadConsumer), Ended: letter.Time,
+		Reason: header(jsapi.HdrDeadReason), DeadSeq: letter.Sequence, TraceParent: header(jsapi.HdrTraceParent),
+		Data: letter.Data[:min(len(letter.Data), jsapi.MaxJobData)], Size: len(letter.Data),
+	}
+	job.Errors = []jsapi.JobError{{Time: letter.Time, Reason: job.Reason, Text: header(jsapi.HdrDeadDetail)}}
+	// The server wrote these three headers.
+	job.Seq, _ = strconv.ParseUint(header(jsapi.HdrDeadSequence), 10, 64)
+	job.Attempts, _ = strconv.ParseUint(header(jsapi.HdrDeadDeliveries), 10, 64)
+	job.Published, _ = time.Parse(time.RFC3339Nano, header(jsapi.HdrDeadPublished))
+	if priority, err := strconv.Atoi(header("Holdfast-Priority")); err == nil {
+		job.Priority = priority
+	}
+	if queue == nil {
+		return job
+	}
+	settings, tokens := queue.Config.JobQueue(), strings.Split(letter.Subject, ".")
+	if settings.KeyFromSubject {
+		job.Key = letter.Subject
+	}
+	if n := settings.TenantToken; n > 0 && n <= len(tokens) {
+		job.Tenant = tokens[n-1]
+	}
+	return job
+}
+
+// LastError returns the last failed attempt of a job, or the zero value.
+func LastError(job *jsapi.JobInfo) (last jsapi.JobError) {
+	if n := len(job.Errors); n > 0 {
+		last = job.Errors[n-1]
+	}
+	return last
+}

@@ -1,0 +1,169 @@
+package queue
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// The counts above a list of dead letters read at most this much. --count reads everything.
+const (
+	summaryLetters = 10_000
+	summaryBytes   = 64 << 20
+)
+
+const newestFirst = "newest"
+
+// letterSearch selects dead letters.
+type letterSearch struct {
+	natsclient.Scan
+	queue *jsapi.StreamInfo // nil if it was deleted
+	match *natsclient.Match
+}
+
+// run calls visit for each letter that it reads, until it returns false. job is nil if the letter does not match.
+func (s letterSearch) run(ctx context.Context, c *client, visit func(m *jsapi.StoredMsg, job *jsapi.JobInfo) bool) error {
+	now := s.Stream.TimeStamp
+	return c.Scan(ctx, s.Scan, func(m *jsapi.StoredMsg) bool {
+		if s.NewestFirst && s.match.TooOld(m.Time, now) {
+			return false
+		}
+		if job := natsclient.DeadJob(s.queue, m); s.match.Selects(job, now) {
+			return visit(m, job)
+		}
+		return visit(m, nil)
+	})
+}
+
+// Run shows the dead letters of a queue, also after the queue was deleted.
+func (d *deadCmd) Run(p *natsclient.Process) error {
+	return run(p, &d.Client, func(ctx context.Context, c *client) error {
+		queue, letters, missing := c.lettersOf(ctx, d.Name)
+		if queue != nil {
+			s, err := c.summarize(ctx, queue, letters, nil)
+			if err != nil {
+				return err
+			}
+			if s.Jobs.Dead > 0 && s.Jobs.DeadWaitingFor != "" {
+				line(c.Stderr, "Not shown: %s still in the queue: %s", count(s.Jobs.Dead, "dead job"), s.Jobs.DeadWaitingFor)
+			}
+		}
+		if missing != nil {
+			return missing
+		}
+		if len(d.Select.Seq) > 0 {
+			return d.Select.showSequences(ctx, c, letters.Config.Name, "Dead letter")
+		}
+		search := letterSearch{natsclient.Scan{Stream: letters, Filter: d.Select.Filter}, queue, &d.Match}
+		if !d.Count {
+			return d.list(ctx, c, search)
+		}
+		counts, err := countReasons(ctx, c, search, math.MaxInt, math.MaxInt)
+		if err != nil {
+			return err
+		}
+		return c.Print(counts, func(w io.Writer) { counts.describe(w, d.Select.Limit) })
+	})
+}
+
+// list prints a page of letters. The first page of text begins with their counts.
+func (d *deadCmd) list(ctx context.Context, c *client, search letterSearch) (err error) {
+	from := uint64(orZero(d.Select.From))
+	var counts *reasonCounts
+	if from == 0 && !c.Flags.JSON {
+		if counts, err = countReasons(ctx, c, search, summaryLetters, summaryBytes); err != nil {
+			return err
+		}
+	}
+	// Scripts page with --from and --json, and rely on ascending sequences.
+	search.NewestFirst = d.Order == newestFirst || d.Order == "" && counts != nil
+	continuation := "--from"
+	if search.NewestFirst {
+		search.To, continuation = from, "--order newest --from"
+	} else {
+		search.From = from
+	}
+	found, more := []*message{}, ""
+	err = search.run(ctx, c, func(m *jsapi.StoredMsg, job *jsapi.JobInfo) bool {
+		if job != nil && len(found) == d.Select.Limit {
+			more = fmt.Sprint(continuation, " ", m.Sequence)
+		} else if job != nil {
+			found = append(found, newMessage(m))
+		}
+		return more == ""
+	})
+	if err != nil {
+		return err
+	}
+	return c.Print(found, func(w io.Writer) {
+		if counts != nil && counts.Total > 0 {
+			counts.describe(w, d.Select.Limit)
+			line(w, "")
+		}
+		d.Select.describe(w, "Dead letter", found, more)
+	})
+}
+
+// reasonCounts is the result of dead --count.
+type reasonCounts struct {
+	Total int `json:"total"`
+	// Reasons has the largest count first.
+	Reasons []*reasonCount `json:"reasons"`
+
+	readOnly int // the letters that were read, if there are more
+}
+
+type reasonCount struct {
+	Reason string `json:"reason"`
+	Error  string `json:"error"`
+	Count  int    `json:"count"`
+}
+
+// countReasons groups the newest letters of a search by reason and error.
+func countReasons(ctx context.Context, c *client, search letterSearch, maxLetters, maxBytes int) (*reasonCounts, error) {
+	counts, groups := &reasonCounts{Reasons: []*reasonCount{}}, make(map[reasonCount]*reasonCount)
+	letters, bytes := 0, 0
+	search.NewestFirst = true
+	err := search.run(ctx, c, func(m *jsapi.StoredMsg, job *jsapi.JobInfo) bool {
+		if letters == maxLetters || bytes >= maxBytes {
+			counts.readOnly = letters
+			return false
+		}
+		if letters, bytes = letters+1, bytes+len(m.Data); job == nil {
+			return true
+		}
+		key := reasonCount{Reason: job.Reason, Error: natsclient.LastError(job).Text}
+		if groups[key] == nil {
+			groups[key] = new(key)
+			counts.Reasons = append(counts.Reasons, groups[key])
+		}
+		groups[key].Count++
+		counts.Total++
+		return true
+	})
+	slices.SortStableFunc(counts.Reasons, func(a, b *reasonCount) int { return b.Count - a.Count })
+	return counts, err
+}
+
+// describe writes the largest groups.
+func (r *reasonCounts) describe(w io.Writer, rows int) {
+	const errorLength = 100
+	line(w, "COUNT\tREASON\tERROR")
+	others := r.Total
+	for _, g := range r.Reasons[:min(rows, len(r.Reasons))] {
+		line(w, "%d\t%s\t%s", g.Count, g.Reason, shell.Dash(natsclient.Clip(g.Error, errorLength)))
+		others -= g.Count
+	}
+	if others > 0 {
+		line(w, "%d\t\t(%s; --limit shows more)", others, count(uint64(len(r.Reasons)-rows), "other error"))
+	}
+	if r.readOnly > 0 {
+		line(w, "These counts cover the newest %d letters; --count reads all.", r.readOnly)
+	}
+}
