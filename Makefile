@@ -53,7 +53,7 @@ CONCURRENT += ./replication/transport/... ./storage ./storage/disk ./storage/seg
 SWEEPS := AtEach|AfterEvery|BitFlips|BitRot|BatchModel|StartCost|NothingIsLeft|NothingIsWrittenAfter|OldFilePutBack
 SWEEPS := $(SWEEPS)|RebuildBehindDamage|InstallGoesOnAfter|RefusingFollower|TailOfADeposed|IsReplaced|TestSim|Random|MatchAModel
 # Packages that only drive processes of their own: the race detector would watch nothing but the driver.
-NORACE := /testenv/(bench|chaos|jepsen|process)(/|$$)
+NORACE := /(testenv/(bench|chaos|jepsen|process)|cmd/holdfast/internal/demo)(/|$$)
 
 # Runs a command that may mount without being root, and whose mounts end with it. Until then it holds on to those of
 # others: a power cut of `make chaos` at the same time waits for it.

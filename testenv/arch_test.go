@@ -113,6 +113,7 @@ var ourImports = []importRow{
 	{pkg: "cmd/holdfast/internal/demo", may: []string{"cmd/node", "replication"}},
 	{pkg: "cmd/holdfast/internal/natsclient", may: []string{"ingress/jsapi"}},
 	{pkg: "cmd/holdfast/internal/queue", may: []string{"ingress/jsapi", "cmd/holdfast/internal/natsclient"}},
+	{pkg: "cmd/holdfast/internal/job", may: []string{"ingress/jsapi", "cmd/holdfast/internal/natsclient"}},
 	{pkg: "cmd/holdfast/internal/work", may: []string{"ingress/jsapi", "ingress/worker", "cmd/holdfast/internal/natsclient"}},
 	{pkg: "cmd/holdfast/internal/migrate", may: []string{"ingress/jsapi", "cmd/holdfast/internal/natsclient"}},
 	{pkg: "cmd/holdfast", may: []string{"cmd/holdfast/internal/...", "cmd/node", "ingress/jsapi", "storage"}},
