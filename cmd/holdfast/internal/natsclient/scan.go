@@ -3,8 +3,12 @@ package natsclient
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"strconv"
 	"sync"
+
+	"github.com/nats-io/nats.go"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -72,18 +76,12 @@ func (s *scanner) visitRange(ctx context.Context, from, end uint64) (bool, error
 }
 
 func (s *scanner) visitShortRange(ctx context.Context, from, end uint64) (bool, error) {
-	messages, errs := make([]*jsapi.StoredMsg, end-from), make([]error, s.readers)
-	var readers sync.WaitGroup
-	for r := range s.readers {
-		readers.Go(func() {
-			for seq := from + r; seq < end && errs[r] == nil; seq += s.readers {
-				messages[seq-from], errs[r] = s.client.Get(ctx, s.Stream.Config.Name, seq)
-			}
-		})
-	}
-	readers.Wait()
-	if err := cmp.Or(errs...); err != nil {
-		return false, err
+	messages := s.getRecords(ctx, from, end)
+	if messages == nil {
+		var err error
+		if messages, err = s.getEach(ctx, from, end); err != nil {
+			return false, err
+		}
 	}
 	if s.NewestFirst {
 		slices.Reverse(messages)
@@ -94,4 +92,55 @@ func (s *scanner) visitShortRange(ctx context.Context, from, end uint64) (bool, 
 		}
 	}
 	return true, nil
+}
+
+// getRecords reads a short range of a history with one direct get, which is much faster than getEach. The messages have
+// no headers or times, which a record does not need. It returns nil if the stream does not allow that, or the batch is
+// incomplete.
+func (s *scanner) getRecords(ctx context.Context, from, end uint64) (records []*jsapi.StoredMsg) {
+	c, cfg := s.client, &s.Stream.Config
+	if cfg.HistoryFor() == "" || !cfg.AllowDirect {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.Flags.Timeout)
+	defer cancel()
+	replies, err := c.Conn.SubscribeSync(c.Conn.NewInbox())
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = replies.Unsubscribe() }() // it fails only if the connection is closed
+	body := fmt.Appendf(nil, `{"seq":%d,"batch":%d}`, from, end-from)
+	if c.Conn.PublishRequest(c.Subject(jsapi.VerbDirectGet, cfg.Name), replies.Subject, body) != nil {
+		return nil
+	}
+	for previous := uint64(0); previous+1 < end; {
+		m, err := replies.NextMsgWithContext(ctx)
+		if err != nil {
+			return nil
+		}
+		// A status has no sequence. Each message names its predecessor in the batch, which reveals a lost or repeated one.
+		seq, err := strconv.ParseUint(m.Header.Get(nats.JSSequence), 10, 64)
+		if err != nil || m.Header.Get(nats.JSLastSequence) != strconv.FormatUint(previous, 10) {
+			return nil
+		}
+		if previous = seq; seq < end {
+			records = append(records, &jsapi.StoredMsg{Subject: m.Header.Get(nats.JSSubject), Sequence: seq, Data: m.Data})
+		}
+	}
+	return records
+}
+
+// getEach reads a short range with one request per sequence. Missing messages are nil.
+func (s *scanner) getEach(ctx context.Context, from, end uint64) ([]*jsapi.StoredMsg, error) {
+	messages, errs := make([]*jsapi.StoredMsg, end-from), make([]error, s.readers)
+	var readers sync.WaitGroup
+	for r := range s.readers {
+		readers.Go(func() {
+			for seq := from + r; seq < end && errs[r] == nil; seq += s.readers {
+				messages[seq-from], errs[r] = s.client.Get(ctx, s.Stream.Config.Name, seq)
+			}
+		})
+	}
+	readers.Wait()
+	return messages, cmp.Or(errs...)
 }

@@ -34,7 +34,7 @@ func (s *historySettings) apply(old *jsapi.StreamConfig) *jsapi.StreamConfig {
 func (s *historySettings) newStream(queue *jsapi.StreamConfig) *jsapi.StreamConfig {
 	return s.apply(&jsapi.StreamConfig{
 		Name: cmp.Or(queue.History(), s.Stream, queue.Name+"_HISTORY"), Retention: jsapi.LimitsPolicy,
-		Storage: jsapi.FileStorage, Discard: jsapi.DiscardOld,
+		Storage: jsapi.FileStorage, Discard: jsapi.DiscardOld, AllowDirect: true, // for fast searches
 		MaxAge: defaultHistoryAge, MaxMsgs: defaultHistoryMsgs, MaxBytes: queue.MaxBytes,
 		Metadata: map[string]string{jsapi.MetaHistoryFor: queue.Name},
 	})
