@@ -35,6 +35,8 @@ type importRow struct {
 	// planned marks a package of the design that need not exist yet. Every other row must match something,
 	// so that a renamed package cannot take its rule away unseen.
 	planned bool
+	// listsSiblings makes may apply to the other packages below the same internal directory too.
+	listsSiblings bool
 }
 
 // ourImports is the table. A package of the tree that no row names is a failure: a new package states its
@@ -101,11 +103,20 @@ var ourImports = []importRow{
 	{pkg: "cmd/node/internal/secret"},
 	{pkg: "cmd/node/internal/console", may: []string{"cmd/node/internal/monitor", "ingress", "ingress/jsapi"}},
 	{pkg: "cmd/node/internal/monitor", may: []string{"ingress", "ingress/jsapi", "storage/record"}},
-	{pkg: "cmd/node/internal/config", may: nodePart("secret task", "discovery", "ingress/...", "replication/...", "storage/...")},
-	{pkg: "cmd/node/internal/datadir", may: nodePart("config task", "replication/...", "storage/...")},
-	{pkg: "cmd/node/internal/task"},
-	{pkg: "cmd/node/internal/nodetest", may: nodePart("config")},
-	{pkg: "cmd/node", may: []string{"cmd/node/internal/...", "cmd/internal/archive", "ingress/...", "replication/...", "discovery", "storage/..."}},
+	nodePart("task", ""),
+	nodePart("config", "secret task", "discovery", "ingress/...", "replication/...", "storage/..."),
+	nodePart("datadir", "config task", "replication/...", "storage/..."),
+	nodePart("peerauth", "config secret", "discovery", "ingress/...", "replication/..."),
+	nodePart("cluster", "config task", "discovery", "replication/...", "storage/..."),
+	nodePart("bootstrap", "cluster config secret task", "discovery", "replication/...", "storage/..."),
+	nodePart("lifecycle", "bootstrap cluster config peerauth task", "discovery", "replication/...", "storage/..."),
+	nodePart("controller", "cluster config task", "discovery", "replication/...", "storage/..."),
+	nodePart("backup", "cluster config datadir task", "cmd/internal/archive", "ingress/...", "replication/...", "storage/..."),
+	nodePart("frontend", "cluster config monitor peerauth task", "discovery", "ingress/...", "replication/...", "storage/..."),
+	nodePart("metrics", "cluster config secret", "ingress/...", "replication/...", "storage/..."),
+	nodePart("admin", "backup cluster config console frontend monitor task", "ingress/...", "replication/...", "storage/..."),
+	nodePart("nodetest", "config task", "replication/...", "storage/..."),
+	{pkg: "cmd/node", may: []string{"cmd/node/internal/...", "ingress/...", "replication/...", "storage/..."}},
 	{pkg: "cmd/holdfast/internal/shell"},
 	{pkg: "cmd/holdfast/internal/operate", may: []string{"cmd/node", "replication"}},
 	{pkg: "cmd/holdfast/internal/backup", may: []string{"cmd/internal/archive", "cmd/node", "storage"}},
@@ -122,12 +133,13 @@ var ourImports = []importRow{
 	{pkg: "testenv/...", may: []string{"..."}},
 }
 
-// nodePart lists what a part of a node may import: the other parts named in one string, and packages elsewhere.
-func nodePart(parts string, others ...string) []string {
-	for part := range strings.FieldsSeq(parts) {
-		others = append(others, "cmd/node/internal/"+part)
+// nodePart returns the row of a package in cmd/node/internal. siblings names the others there that it may import.
+func nodePart(name, siblings string, others ...string) importRow {
+	const dir = "cmd/node/internal/"
+	for sibling := range strings.FieldsSeq(siblings) {
+		others = append(others, dir+sibling)
 	}
-	return others
+	return importRow{pkg: dir + name, may: others, listsSiblings: true}
 }
 
 // transportParts is what the transport may import: words, formats and what it must ask before it sends.
@@ -499,7 +511,8 @@ func checkImports(g importGraph, rows []importRow) []string {
 		used[rows[i].pkg] = true
 		for _, path := range p.Imports {
 			imported, ok := relative(path)
-			if ok && !matches(owner(name)+"/internal/...", imported) && !matchesAny(rows[i].may, imported) {
+			sibling := !rows[i].listsSiblings && matches(owner(name)+"/internal/...", imported)
+			if ok && !sibling && !matchesAny(rows[i].may, imported) {
 				problems = append(problems, fmt.Sprintf("%s imports %s; it may import: %s",
 					name, imported, strings.Join(rows[i].may, " ")))
 			}
