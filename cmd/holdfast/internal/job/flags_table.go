@@ -34,7 +34,7 @@ type infoCmd struct {
 
 type lsCmd struct {
 	Queue   string           `arg:"" help:"Name of the queue."`
-	State   []string         `enum:"blocked,delayed,ready,running,schedule,dead,done,cancelled,all" placeholder:"STATE" help:"Only these states: ${enum} (default: the stored jobs; all with --id). Jobs that have ended are listed newest first."`
+	State   []string         `enum:"blocked,delayed,ready,running,schedule,dead,done,cancelled,all" placeholder:"STATE" help:"Only these states: blocked, delayed, ready, running, schedule, dead, done, cancelled or all (default: the stored jobs; all with --id). Jobs that have ended are listed newest first."`
 	Filter  natsclient.Value `once:"" aliases:"subject" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed. Also --subject."`
 	Match   natsclient.Match `embed:""`
 	Next    bool             `xor:"form" help:"List the ready jobs in the order in which they will probably run."`
@@ -46,7 +46,7 @@ type lsCmd struct {
 	Client natsclient.ClientFlags `embed:""`
 }
 
-// waitCmd has its own connection flags, because its --timeout limits the whole command.
+// waitCmd has its own connection flags, because its --timeout limits the wait, not each reply.
 type waitCmd struct {
 	Queue   string           `arg:"" help:"Name of the queue."`
 	Job     natsclient.Value `arg:"" help:"Sequence, Holdfast-Id or Nats-Msg-Id of the job."`

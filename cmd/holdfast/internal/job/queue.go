@@ -12,6 +12,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
+const connectionName = "holdfast job"
+
 // queue is the job queue that a command is about.
 type queue struct {
 	*natsclient.Client
@@ -29,14 +31,21 @@ type visitor func(*jsapi.JobInfo) bool
 
 // run connects to a queue and calls command.
 func (q *queue) run(p *natsclient.Process, flags *natsclient.ClientFlags, command func(context.Context) error) error {
-	return p.Run("holdfast job", flags, func(ctx context.Context, c *natsclient.Client) (err error) {
-		q.Client = c
-		if q.info, err = c.Queue(ctx, q.name); err != nil {
+	return p.Run(connectionName, flags, func(ctx context.Context, c *natsclient.Client) error {
+		if err := q.open(ctx, c); err != nil {
 			return err
 		}
-		q.clockOffset = time.Until(q.info.TimeStamp)
 		return command(ctx)
 	})
+}
+
+// open reads the queue's info.
+func (q *queue) open(ctx context.Context, c *natsclient.Client) (err error) {
+	q.Client = c
+	if q.info, err = c.Queue(ctx, q.name); err == nil {
+		q.clockOffset = time.Until(q.info.TimeStamp)
+	}
+	return err
 }
 
 // now returns the server's time.
@@ -44,7 +53,7 @@ func (q *queue) now() time.Time { return time.Now().Add(q.clockOffset) }
 
 // request sends a JOB request that returns one job.
 func (q *queue) request(ctx context.Context, verb jsapi.Verb, body any) (*jsapi.JobInfo, error) {
-	reply, err := natsclient.JobRequest[jsapi.JobInfoResponse](ctx, q.Client, verb, q.name, body)
+	reply, err := natsclient.Request[jsapi.JobInfoResponse](ctx, q.Client, q.Subject(verb, q.name), body)
 	if err == nil && reply.JobInfo == nil {
 		err = fmt.Errorf("the reply to %s has no job", verb)
 	}

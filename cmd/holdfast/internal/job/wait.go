@@ -25,6 +25,7 @@ const (
 	// waitPerRequest is short, because a request whose leader dies is noticed only by its timeout.
 	waitPerRequest = 5 * time.Second
 	replyTimeout   = 2 * waitPerRequest
+	findRetries    = 15 * time.Second
 	retryPause     = 250 * time.Millisecond
 )
 
@@ -35,8 +36,8 @@ func (c *waitCmd) Validate() error { return c.Access.Check("--") }
 func (c *waitCmd) Run(p *natsclient.Process) error {
 	q := &queue{name: c.Queue, scanLimit: c.Lookup.Scan}
 	flags := &natsclient.ClientFlags{Server: c.Server, Access: c.Access, Timeout: replyTimeout, JSON: c.JSON}
-	return q.run(p, flags, func(ctx context.Context) error {
-		job, err := q.find(ctx, string(c.Job), &c.Lookup)
+	return p.Run(connectionName, flags, func(ctx context.Context, client *natsclient.Client) error {
+		job, err := c.find(ctx, q, client)
 		if err == nil {
 			job, err = c.await(ctx, q, job)
 		}
@@ -48,6 +49,29 @@ func (c *waitCmd) Run(p *natsclient.Process) error {
 		}
 		return cmp.Or(q.Print(job, func(w io.Writer) { q.describe(ctx, w, job) }), outcome(job))
 	})
+}
+
+// find looks the job up. It retries for a while, since the command may have started during a leader change.
+func (c *waitCmd) find(ctx context.Context, q *queue, client *natsclient.Client) (job *jsapi.JobInfo, err error) {
+	limit := findRetries
+	if c.Timeout != nil {
+		limit = min(limit, *c.Timeout)
+	}
+	for began := time.Now(); ; pause(ctx) {
+		if err = q.open(ctx, client); err == nil {
+			job, err = q.find(ctx, string(c.Job), &c.Lookup)
+		}
+		if !isTemporary(err) || time.Since(began) > limit {
+			return job, err
+		}
+	}
+}
+
+func pause(ctx context.Context) {
+	select {
+	case <-time.After(retryPause):
+	case <-ctx.Done():
+	}
 }
 
 // await returns the job once its state is final, or its last known state after --timeout.
@@ -71,13 +95,10 @@ func (c *waitCmd) await(ctx context.Context, q *queue, job *jsapi.JobInfo) (*jsa
 			return nil, err
 		default:
 			if !warned {
-				natsclient.Line(q.Stderr, "Still waiting, after an error: %s", err.Error())
+				natsclient.Line(q.Stderr, "The server is unavailable or busy; still waiting.")
 			}
 			warned = true
-			select {
-			case <-time.After(retryPause):
-			case <-waiting.Done():
-			}
+			pause(waiting)
 		}
 	}
 	return job, context.Cause(ctx)

@@ -3,8 +3,6 @@ package natsclient
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"iter"
 	"strconv"
 	"strings"
@@ -13,21 +11,12 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// JobRequest sends a JOB request about a queue.
-func JobRequest[T any](ctx context.Context, c *Client, verb jsapi.Verb, queue string, body any) (T, error) {
-	reply, err := Request[T](ctx, c, c.Subject(verb, queue), body)
-	if errors.Is(err, errNotServed) {
-		err = fmt.Errorf("%w. Releases up to 0.2.0 have no job requests", err)
-	}
-	return reply, err
-}
-
 // ListJobs calls visit for each stored job that a request selects, by sequence, until it returns false.
 func (c *Client) ListJobs(
 	ctx context.Context, queue string, req jsapi.JobListRequest, visit func(*jsapi.JobInfo) bool,
 ) error {
 	for req.Limit = jsapi.MaxJobListLimit; ; {
-		page, err := JobRequest[jsapi.JobListResponse](ctx, c, jsapi.VerbJobList, queue, req)
+		page, err := Request[jsapi.JobListResponse](ctx, c, c.Subject(jsapi.VerbJobList, queue), req)
 		if err != nil {
 			return err
 		}

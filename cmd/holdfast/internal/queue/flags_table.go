@@ -20,7 +20,7 @@ type Command struct {
 	Redrive   redriveCmd   `cmd:"" help:"Move dead letters back into their queue."`
 	Pause     pauseCmd     `cmd:"" help:"Stop delivering jobs. Running jobs and publishing continue."`
 	Resume    resumeCmd    `cmd:"" help:"Deliver jobs again after a pause."`
-	Cancel    cancelCmd    `cmd:"" help:"Remove jobs or schedules by sequence or subject. A worker that is running one is not stopped."`
+	Cancel    cancelCmd    `cmd:"" help:"Remove jobs or schedules by sequence or subject. The worker of a running job learns of it only if the queue has a history."`
 	Purge     purgeCmd     `cmd:"" help:"Remove all jobs and schedules of a queue, or its dead letters, or its history."`
 	Release   releaseCmd   `cmd:"" help:"Free the keys that cancelled or purged jobs still hold, once their workers are dead."`
 	Rm        rmCmd        `cmd:"" help:"Delete a queue with its jobs, consumers, dead letters and history."`
