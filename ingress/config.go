@@ -1,116 +1,20 @@
 package ingress
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
 
-	"go.uber.org/zap"
-
+	"github.com/holdfast-mq/holdfast/ingress/internal/engine"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-// Config is the configuration of a Server. Zero fields take the defaults.
-type Config struct {
-	// Node is this node's id, shown as leader in infos.
-	Node string
-	// Domain is the JetStream domain, if any.
-	Domain string
-	// Version is shown as _nats.ver.
-	Version string
-	// MinAck is the weakest ack level that any stream accepts. Default none.
-	MinAck jsapi.AckLevel
-	// QueueBytes bounds the events that wait for one group's engine. Default 64 MiB.
-	QueueBytes int
-	// HoldFor is how long a leader works on a request that waits for other commits. Default 4 s. A request that
-	// finds no leader waits for one at least 30 s.
-	HoldFor time.Duration
-	// HoldMax is how many requests may wait for a leader. Default 1,024.
-	HoldMax int
-	// Groups is the number of event groups that new streams are spread over. Default 1.
-	Groups uint32
-	// MaxLoadedStreams is how many streams of a group stay in memory. Beyond it, idle ones are unloaded until their next
-	// use. 0 = no limit.
-	MaxLoadedStreams int
-	// Plan bounds the planners.
-	Plan plan.Config
-	// AgesTrusted reports whether messages of a group may be deleted by age now. nil = always.
-	AgesTrusted func(group uint32) bool
-	// Now is the time that all nodes share, in nanoseconds since 1970; nil = this node's wall clock.
-	Now func() int64
-	// Open reports whether streams may be created now. A cluster that is still bootstrapping replies 10008, so that
-	// nothing is acknowledged on one disk of three. nil = always.
-	Open func() bool
-	// FeatureLevel returns the feature level of the cluster. nil = clients may use every feature, and message IDs keep
-	// the format of level 1.
-	FeatureLevel func() int
-	// Full reports whether this node is low on disk space. Publishes and stream creates are then rejected with 10023;
-	// acks, deletes, reads and deliveries continue. nil = never.
-	Full func() bool
-	// Quotas are the limits at the start; see SetQuotas. nil = none.
-	Quotas *Quotas
-	// PeerAPIStats returns the sum of APIStats on the other nodes. nil = account info counts this node alone.
-	PeerAPIStats func(ctx context.Context, account string) jsapi.APIStats
-	// LeaderCluster is Cluster as the leader of the group sees it, on any node. nil = stream lists show no cluster.
-	LeaderCluster func(ctx context.Context, group uint32) *jsapi.ClusterInfo
-	// Voters returns the number of voters of a group. A stream with more replicas is rejected. nil = 1.
-	Voters func(group uint32) int
-	// Resign asks this node to transfer the leadership of a group.
-	Resign func(group uint32)
-	// AwaitSuccessor returns once another term of the group serves, by calling Claim on its leader with these
-	// arguments. nil = Transfer does not wait for a successor.
-	AwaitSuccessor func(ctx context.Context, group uint32, term uint64, pulls bool) error
-	// PassWorkers calls WakeWorkers on the leader of a group. nil = the predecessor ends its pulls itself.
-	PassWorkers func(ctx context.Context, group uint32, page []byte) error
-	// Successors passes the publishes of a transfer to the next leader. nil = they get "outcome unknown".
-	Successors Successors
-	// RelayGets calls ServeGets on a node. nil = every node receives every direct get.
-	RelayGets func(ctx context.Context, node string, group uint32, page []byte) error
-	// CollectWorkers calls page, possibly concurrently, with everything that Workers returns on each node of a group,
-	// this one included. It keeps trying an unreachable node until ctx ends. nil = workers are not watched or woken.
-	CollectWorkers func(ctx context.Context, group uint32, page func([]byte))
-	// Subscribed reports whether this node's hub knows a subscriber of a subject. CollectWorkers requires it.
-	Subscribed func(account, subject string) bool
-	// Receivers finds the deliveries that reach nobody. nil = only Link.Interest is asked.
-	Receivers Receivers
-	// AskReceived calls CountReceived on the other nodes of a group, and returns the replies that it got. nil = a delivery
-	// that reaches nobody on another node waits for its ack.
-	AskReceived func(ctx context.Context, group uint32, page []byte) [][]byte
-	// BehindUplink reports whether a reply subject belongs to a client of the servers that an account is attached to.
-	// nil = never.
-	BehindUplink func(account, subject string) bool
-	// Detached reports whether the uplink of an account is down. nil = never.
-	Detached func(account string) bool
-	// CheckSubject returns an error that names the limit if the hub would not accept a subscription. nil = it accepts all.
-	CheckSubject func(subject string) error
-	// RepliesWithoutLeader reports whether this node is the one that rejects the API requests which no leader takes.
-	// nil = such requests get no reply.
-	RepliesWithoutLeader func() bool
-	// Imported reports whether an account imports an API subject from another one, which replies to it. nil = never.
-	Imported func(account, subject string) bool
-	// Backlog returns how many bytes of deliveries may be sent until the next call, and the subscriptions that must get
-	// none because their connection is behind, by account; the empty name means any. nil = receivers are not measured.
-	Backlog func(ctx context.Context) (window int, slow map[string][]string)
-	// PauseClient stops reading, for the given time, from the client that subscribes to inbox+".*" on any node; 0 resumes
-	// it. Calls may overtake each other, and the one issued last counts. nil = clients are not paused.
-	PauseClient func(ctx context.Context, account, inbox string, issued time.Time, d time.Duration)
-	// StepDown moves the leadership of a group to a node, or to the best one if to is empty, for the step-down API.
-	// nil = step-downs are rejected.
-	StepDown func(ctx context.Context, group uint32, to string) error
-	// Cluster describes the leader and the replicas of a group, for infos. nil = this node alone.
-	Cluster func(group uint32) *jsapi.ClusterInfo
-	// ReadIndex returns when this replica of a group has applied what its leader had, under its
-	// lease, at the time of the call; nil = at once.
-	ReadIndex func(ctx context.Context, group uint32) error
-	// ObserveTurn is called with the duration of each turn of an engine, during which its group does nothing else.
-	ObserveTurn func(time.Duration)
-	// ObservePublish is called on an engine's goroutine for each successful PubAck, with the level that was reached and
-	// the time since the publish arrived.
-	ObservePublish func(jsapi.AckLevel, time.Duration)
-	Logger         *zap.Logger
-}
+// Config is the configuration of a Server. Node and Logger must be set; other zero fields take the defaults. The fields
+// are described in internal/ports/config.go.
+type Config = ports.Config
 
 // Defaults of Config.
 const (
@@ -120,9 +24,9 @@ const (
 )
 
 // DefaultLimboMax is how many publishes may wait for the reply "outcome unknown".
-const DefaultLimboMax = 1 << 18
+const DefaultLimboMax = engine.LimboMax
 
-func (c *Config) setDefaults() error {
+func setDefaults(c *Config) error {
 	if c.Node == "" {
 		return fmt.Errorf("ingress: Node is empty; it must be the node id")
 	}
@@ -132,23 +36,13 @@ func (c *Config) setDefaults() error {
 	if c.CollectWorkers != nil && c.Subscribed == nil {
 		return errors.New("ingress: Subscribed is nil; CollectWorkers requires it")
 	}
-	if c.QueueBytes == 0 {
-		c.QueueBytes = DefaultQueueBytes
-	}
-	if c.HoldFor == 0 {
-		c.HoldFor = DefaultHoldFor
-	}
-	if c.HoldMax == 0 {
-		c.HoldMax = DefaultHoldMax
-	}
-	if c.Groups == 0 {
-		c.Groups = 1
-	}
+	c.QueueBytes = cmp.Or(c.QueueBytes, DefaultQueueBytes)
+	c.HoldFor = cmp.Or(c.HoldFor, DefaultHoldFor)
+	c.HoldMax = cmp.Or(c.HoldMax, DefaultHoldMax)
+	c.Groups = cmp.Or(c.Groups, 1)
 	if c.MinAck == jsapi.LevelUnset {
 		c.MinAck = jsapi.LevelNone
 	}
-	if c.Plan.Timeout == 0 {
-		c.Plan.Timeout = plan.DefaultTimeout
-	}
+	c.Plan.Timeout = cmp.Or(c.Plan.Timeout, plan.DefaultTimeout)
 	return nil
 }

@@ -12,10 +12,10 @@
 //
 // # Parts
 //
-// This package holds the configuration, assembles the parts in ingress/internal and routes API requests to them. Each
-// part imports only those listed before it:
+// This package assembles the parts in ingress/internal and routes API requests to them. Each part imports only those
+// listed before it:
 //
-//   - ports: the interfaces to the hub and the replicas, exported here as aliases
+//   - ports: the configuration and the interfaces to the hub and the replicas, exported here as aliases
 //   - accounts: the two connections of each account
 //   - request: an API call, and holding it for a leader
 //   - republish: copies of stored messages

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -45,7 +46,7 @@ type getRouter struct {
 	since  time.Time // gets that arrive later reach the leader directly; zero until it serves
 }
 
-func (s *Server) routesGets() bool { return s.cfg.RelayGets != nil && s.cfg.Groups == 1 }
+func (s *Server) routesGets() bool { return ports.RoutesGets(&s.cfg) }
 
 // routesGetsOf is false for an account without JetStream, whose requests the leader of group 0 rejects.
 func (s *Server) routesGetsOf(a *accounts.Account) bool { return a.JetStream && s.routesGets() }

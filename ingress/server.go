@@ -40,27 +40,17 @@ type Server struct {
 
 // New connects every account of the hub and begins to serve.
 func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
-	if err := cfg.setDefaults(); err != nil {
+	if err := setDefaults(&cfg); err != nil {
 		return nil, err
 	}
 	s := &Server{cfg: cfg, meta: meta, scope: scope.New(), dir: directory.New(meta)}
 	s.quota = quota.NewLedger(cfg.Groups, func(group uint32) quota.Replica { return read(group) }, cfg.Logger)
 	s.quota.SetLimits(cfg.Quotas)
-	s.accounts = accounts.NewSet(accounts.Config{
-		Domain: cfg.Domain, Receivers: cfg.Receivers, AsksReceived: cfg.AskReceived != nil, Imported: cfg.Imported,
-		BehindUplink: cfg.BehindUplink, Detached: cfg.Detached, Backlog: cfg.Backlog, Log: cfg.Logger,
-	}, s.scope, hub.Accounts())
+	s.accounts = accounts.NewSet(&s.cfg, s.scope, hub.Accounts())
 	s.pacer = pace.New(s.accounts.MeasureBacklog)
 	s.copies = republish.New(s.pacer, cfg.QueueBytes, cfg.Logger)
-	s.held = request.NewHolder(request.Config{
-		Node: cfg.Node, HoldFor: cfg.HoldFor, HoldMax: cfg.HoldMax, RepliesWithoutLeader: cfg.RepliesWithoutLeader,
-		RelaysGets: s.routesGets(),
-	}, meta)
-	s.watcher = pullwatch.New(pullwatch.Config{
-		Enabled: cfg.CollectWorkers != nil, Groups: cfg.Groups, HoldFor: cfg.HoldFor, FeatureLevel: cfg.FeatureLevel,
-		ReadIndex: cfg.ReadIndex, PassWorkers: cfg.PassWorkers, Subscribed: cfg.Subscribed, Receivers: cfg.Receivers,
-		Meta: meta, Dir: s.dir, Accounts: s.accounts, Scope: s.scope, Log: cfg.Logger,
-	})
+	s.held = request.NewHolder(&s.cfg, meta)
+	s.watcher = pullwatch.New(pullwatch.Config{Config: &s.cfg, Meta: meta, Dir: s.dir, Accounts: s.accounts, Scope: s.scope})
 	clock := request.Clock{Now: cfg.Now, HoldFor: cfg.HoldFor}
 	s.buildMetaAPI(clock, read)
 	s.buildEngines(clock)
@@ -80,34 +70,18 @@ func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
 }
 
 func (s *Server) buildMetaAPI(clock request.Clock, read Reader) {
-	cfg := &s.cfg
-	s.rules = &metaapi.Rules{
-		Node: cfg.Node, Features: cfg.FeatureLevel, CheckSubject: cfg.CheckSubject, CountVoters: cfg.Voters,
-		DescribeCluster: cfg.Cluster, StepDowns: cfg.StepDown != nil, Dir: s.dir, Quota: s.quota,
-	}
+	s.rules = &metaapi.Rules{Config: &s.cfg, Features: s.cfg.FeatureLevel, Dir: s.dir, Quota: s.quota}
 	s.metaAPI = metaapi.New(metaapi.Config{
-		Domain: cfg.Domain, Groups: cfg.Groups, HoldFor: cfg.HoldFor, Open: cfg.Open, Full: cfg.Full,
-		ReadIndex: cfg.ReadIndex, PeerAPIStats: cfg.PeerAPIStats, LeaderCluster: cfg.LeaderCluster,
-		ConfirmAbsent: s.confirmAbsent, Read: read,
-		Meta: s.meta, Dir: s.dir, Quota: s.quota, Rules: s.rules,
-		Held: s.held, Clock: clock, Scope: s.scope, Log: cfg.Logger,
+		Config: &s.cfg, ConfirmAbsent: s.confirmAbsent, Read: read,
+		Meta: s.meta, Dir: s.dir, Quota: s.quota, Rules: s.rules, Held: s.held, Clock: clock, Scope: s.scope,
 	})
 	s.dir.SetAdmission(s.metaAPI.Admit)
 }
 
 func (s *Server) buildEngines(clock request.Clock) {
-	cfg := &s.cfg
-	s.engines = engine.NewManager(engine.Config{
-		Domain: cfg.Domain, Version: cfg.Version, MinAck: cfg.MinAck, QueueBytes: cfg.QueueBytes, HoldFor: cfg.HoldFor,
-		Groups: cfg.Groups, MaxLoadedStreams: cfg.MaxLoadedStreams, Plan: cfg.Plan, LimboMax: DefaultLimboMax,
-		RelaysGets: s.routesGets(), AgesTrusted: cfg.AgesTrusted, FeatureLevel: cfg.FeatureLevel, Full: cfg.Full,
-		Detached: cfg.Detached, Receivers: cfg.Receivers, ReadIndex: cfg.ReadIndex, Resign: cfg.Resign,
-		StepDown: cfg.StepDown, AwaitSuccessor: cfg.AwaitSuccessor, Successors: cfg.Successors,
-		CollectWorkers: cfg.CollectWorkers, AskReceived: cfg.AskReceived, PauseClient: cfg.PauseClient,
-		OnLead: s.attractGets, ObserveTurn: cfg.ObserveTurn, ObservePublish: cfg.ObservePublish,
-	}, engine.Parts{
+	s.engines = engine.NewManager(&s.cfg, engine.Parts{
 		Meta: s.meta, Dir: s.dir, Quota: s.quota, Accounts: s.accounts, Held: s.held, Clock: clock, Rules: s.rules,
-		MetaAPI: s.metaAPI, Watcher: s.watcher, Copies: s.copies, Pacer: s.pacer, Scope: s.scope, Log: cfg.Logger,
+		MetaAPI: s.metaAPI, Watcher: s.watcher, Copies: s.copies, Pacer: s.pacer, Scope: s.scope, OnLead: s.attractGets,
 	})
 }
 

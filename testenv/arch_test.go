@@ -82,7 +82,9 @@ var ourImports = []importRow{
 		"ingress/internal/jobs", "ingress/internal/history", "ingress/internal/jobcontrol",
 	}, engineShared...)},
 	{pkg: "ingress/internal/scope"},
-	{pkg: "ingress/internal/ports", may: []string{"ingress/internal/leader", "ingress/plan", "storage/record"}},
+	{pkg: "ingress/internal/ports", may: []string{
+		"ingress/internal/leader", "ingress/internal/quota", "ingress/jsapi", "ingress/plan", "storage/record",
+	}},
 	{pkg: "ingress/internal/accounts", may: serverShared},
 	{pkg: "ingress/internal/request", may: append([]string{
 		"ingress/internal/accounts",

@@ -62,7 +62,7 @@ func (a *Account) Imports(subject string) bool {
 // BehindUplink reports whether a reply subject belongs to a client behind the uplink, which only the API of a domain
 // crosses.
 func (a *Account) BehindUplink(subject string) bool {
-	cfg := &a.set.cfg
+	cfg := a.set.cfg
 	return a.Uplink && cfg.Domain != "" && cfg.BehindUplink != nil && cfg.BehindUplink(a.Name, subject)
 }
 

@@ -60,7 +60,7 @@ func (a *Account) Reply(ac *api.Call, subject string, body []byte) {
 
 func (a *Account) logUnsent(err error) {
 	if err != nil {
-		a.set.cfg.Log.Warn("cannot send a reply", zap.String("account", a.Name), zap.Error(err))
+		a.set.cfg.Logger.Warn("cannot send a reply", zap.String("account", a.Name), zap.Error(err))
 	}
 }
 
@@ -105,7 +105,7 @@ func (a *Account) Advise(subject string, v any) {
 	}
 	b, err := json.Marshal(v)
 	if err != nil {
-		a.set.cfg.Log.Error("cannot encode an advisory; dropping it", zap.Error(err))
+		a.set.cfg.Logger.Error("cannot encode an advisory; dropping it", zap.Error(err))
 		return
 	}
 	a.Send(subject, nil, b)
@@ -118,6 +118,6 @@ func (a *Account) ForwardAck(m *ports.Msg) {
 		reply = ""
 	}
 	if err := a.Conn.Publish(m.Subject, reply, m.Header, m.Data); err != nil {
-		a.set.cfg.Log.Warn("ack not passed to the new leader; its message will be redelivered", zap.Error(err))
+		a.set.cfg.Logger.Warn("ack not passed to the new leader; its message will be redelivered", zap.Error(err))
 	}
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 	"time"
 
-	"go.uber.org/zap"
-
 	"github.com/holdfast-mq/holdfast/ingress/conn"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
@@ -13,29 +11,16 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/link"
 )
 
-// Config holds the settings of a Set. See ingress.Config for the fields of the same name; nil functions are allowed.
-type Config struct {
-	Domain    string
-	Receivers ports.Receivers
-	// AsksReceived is true if a leader can ask other nodes what their subscriptions received.
-	AsksReceived bool
-	Imported     func(account, subject string) bool
-	BehindUplink func(account, subject string) bool
-	Detached     func(account string) bool
-	Backlog      func(ctx context.Context) (window int, slow map[string][]string)
-	Log          *zap.Logger
-}
-
 // Set holds the accounts of a node. It does not change after NewSet.
 type Set struct {
-	cfg      Config
+	cfg      *ports.Config
 	scope    *scope.Scope
 	byName   map[string]*Account
 	prefixes []string
 }
 
 // NewSet returns the listed accounts, not yet connected; see Account.Open.
-func NewSet(cfg Config, tasks *scope.Scope, list []ports.Account) *Set {
+func NewSet(cfg *ports.Config, tasks *scope.Scope, list []ports.Account) *Set {
 	s := &Set{cfg: cfg, scope: tasks, byName: make(map[string]*Account), prefixes: []string{jsapi.DefaultPrefix}}
 	if cfg.Domain != "" {
 		s.prefixes = append(s.prefixes, jsapi.DomainPrefix(cfg.Domain))

@@ -74,7 +74,7 @@ func (a *Account) ReceiverName(subscription any) string {
 // Routed implements consumer.Receivers.
 func (a *Account) Routed(subscription any) bool {
 	_, routed := a.set.cfg.Receivers.Server(subscription)
-	return routed && a.set.cfg.AsksReceived
+	return routed && a.set.cfg.AskReceived != nil
 }
 
 // AfterFlush implements consumer.Receivers.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/direct"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 )
 
@@ -23,7 +24,7 @@ func (e *Engine) handleDirectGet(c *request.Call) {
 		}
 	case e.Term.Check() != nil || e.Planner.Err() != nil:
 		e.mgr.Held.Hold(c)
-	case st == nil && !c.Confirmed && e.mgr.cfg.RelaysGets && e.mgr.cfg.ReadIndex != nil:
+	case st == nil && !c.Confirmed && ports.RoutesGets(e.mgr.cfg) && e.mgr.cfg.ReadIndex != nil:
 		e.mgr.MetaAPI.Submit(c)
 	default:
 		c.Account.NoResponders(c.Msg.Subject, c.Msg.Reply) // JetStream has no subscription for it

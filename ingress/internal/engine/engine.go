@@ -80,8 +80,9 @@ const checkEvery = 250 * time.Millisecond
 
 func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term, store ports.Store) *Engine {
 	ctx, cancel := context.WithCancel(ctx)
+	log := mgr.cfg.Logger.With(zap.Uint32("group", group), zap.Uint64("term", term.Number()))
 	e := &Engine{
-		Group: leader.NewGroup(mgr.Log.With(zap.Uint32("group", group), zap.Uint64("term", term.Number())), term, store),
+		Group: leader.NewGroup(log, term, store),
 		mgr:   mgr, cancel: cancel, serving: make(chan struct{}), group: group, ctx: ctx, q: newQueue(mgr.cfg.QueueBytes),
 		streams: make(map[record.StreamID]*stream), byName: make(map[directory.Key]*stream),
 		released: make(chan struct{}), transferring: make(chan struct{}, 1), stepDowns: make(chan struct{}, maxStepDowns),

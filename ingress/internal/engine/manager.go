@@ -9,7 +9,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
@@ -22,81 +21,32 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/republish"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Config holds the settings of a Manager. See ingress.Config for the fields of the same name.
-type Config struct {
-	Domain, Version  string
-	MinAck           jsapi.AckLevel
-	QueueBytes       int
-	HoldFor          time.Duration
-	Groups           uint32
-	MaxLoadedStreams int
-	Plan             plan.Config
-	// LimboMax is how many publishes may wait for the reply "outcome unknown".
-	LimboMax int
-	// RelaysGets is true if a direct get reaches only the leader and the node of its client.
-	RelaysGets bool
-
-	// The state of the node.
-	AgesTrusted  func(group uint32) bool
-	FeatureLevel func() int
-	Full         func() bool
-	Detached     func(account string) bool
-	Receivers    ports.Receivers
-
-	// Calls to the rest of the cluster.
-	ReadIndex      func(ctx context.Context, group uint32) error
-	Resign         func(group uint32)
-	StepDown       func(ctx context.Context, group uint32, to string) error
-	AwaitSuccessor func(ctx context.Context, group uint32, term uint64, pulls bool) error
-	Successors     ports.Successors
-	CollectWorkers func(ctx context.Context, group uint32, page func([]byte))
-	AskReceived    func(ctx context.Context, group uint32, page []byte) [][]byte
-	PauseClient    func(ctx context.Context, account, inbox string, issued time.Time, d time.Duration)
-
-	// OnLead is called when Manager.Engine returns a new engine, before that engine runs. It must be set.
-	OnLead         func()
-	ObserveTurn    func(time.Duration)
-	ObservePublish func(jsapi.AckLevel, time.Duration)
-}
-
 // Parts are the other parts of the server that engines use. All must be set.
 type Parts struct {
-	Meta     Meta
+	Meta     ports.Meta
 	Dir      *directory.Directory
 	Quota    *quota.Ledger
 	Accounts *accounts.Set
 	Held     *request.Holder
 	Clock    request.Clock
 	Rules    *metaapi.Rules
-	MetaAPI  MetaAPI
+	MetaAPI  *metaapi.Service
 	Watcher  *pullwatch.Watcher
 	Copies   *republish.Queue
 	Pacer    *pace.Pacer
 	Scope    *scope.Scope
-	Log      *zap.Logger
-}
-
-// Meta is what engines need of the metadata group; see ports.Meta.
-type Meta interface {
-	Changed() <-chan struct{}
-}
-
-// MetaAPI takes the work that waits for the metadata group; see metaapi.Service.
-type MetaAPI interface {
-	Submit(c *request.Call)
-	ReserveUpdate(ctx context.Context, row record.StreamRow, cfg *jsapi.StreamConfig, c *request.Call, ac *api.Call)
+	// OnLead is called when Manager.Engine returns a new engine, before that engine runs.
+	OnLead func()
 }
 
 // Manager runs the engines of the groups that this node leads, and keeps the state that outlives a term.
 type Manager struct {
 	Parts
-	cfg Config
+	cfg *ports.Config
 
 	limbo     *limbo
 	counts    counters
@@ -112,10 +62,13 @@ type Manager struct {
 	}
 }
 
+// LimboMax is how many publishes may wait for the reply "outcome unknown".
+const LimboMax = 1 << 18
+
 // NewManager returns a manager that leads no group. Its background task ends with parts.Scope.
-func NewManager(cfg Config, parts Parts) *Manager {
+func NewManager(cfg *ports.Config, parts Parts) *Manager {
 	mgr := &Manager{Parts: parts, cfg: cfg}
-	mgr.limbo = newLimbo(time.Duration(cfg.Plan.Timeout), cfg.LimboMax, replyOutcomeUnknown)
+	mgr.limbo = newLimbo(time.Duration(cfg.Plan.Timeout), LimboMax, replyOutcomeUnknown)
 	mgr.mu.engines = make(map[uint32]*Engine)
 	parts.Scope.Go(func() { mgr.limbo.run(parts.Scope.Ctx) })
 	return mgr
@@ -137,7 +90,7 @@ func (mgr *Manager) Lead(ctx context.Context, group uint32, term ports.Term, sto
 		mgr.mu.Lock()
 		mgr.mu.engines[group] = e
 		mgr.mu.Unlock()
-		mgr.cfg.OnLead()
+		mgr.OnLead()
 		err := e.run()
 		mgr.Quota.EndTerm(group)
 		mgr.mu.Lock()

@@ -65,7 +65,7 @@ func (s *Service) createStream(ctx context.Context, c *request.Call, ac *api.Cal
 	default:
 		var je *jsapi.Error
 		if !errors.As(err, &je) {
-			s.cfg.Log.Error("cannot reserve the name and subjects of a new stream",
+			s.cfg.Logger.Error("cannot reserve the name and subjects of a new stream",
 				zap.String("stream", cfg.Name), zap.Error(err))
 			je = jsapi.NewError(jsapi.CodeClusterNotAvail)
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -15,35 +16,28 @@ import (
 )
 
 // Rules validates requests against what the cluster supports and what the quotas allow. The metadata leader and the
-// engines share it. Its fields must not change once it is in use; see ingress.Config for those of the same name.
+// engines share it. Its fields must not change once it is in use.
 type Rules struct {
-	Node         string
-	Features     leader.Features
-	CheckSubject func(subject string) error
-	// CountVoters and DescribeCluster are Voters and Cluster of ingress.Config.
-	CountVoters     func(group uint32) int
-	DescribeCluster func(group uint32) *jsapi.ClusterInfo
-	// StepDowns is true if the node can transfer leadership on request.
-	StepDowns bool
-
-	Dir   *directory.Directory
-	Quota *quota.Ledger
+	Config   *ports.Config
+	Features leader.Features
+	Dir      *directory.Directory
+	Quota    *quota.Ledger
 }
 
 // Voters returns the number of voters of a group, at least 1.
 func (r *Rules) Voters(group uint32) int {
-	if r.CountVoters == nil {
+	if r.Config.Voters == nil {
 		return 1
 	}
-	return max(r.CountVoters(group), 1)
+	return max(r.Config.Voters(group), 1)
 }
 
 // Cluster describes the leader and replicas of a group.
 func (r *Rules) Cluster(group uint32) *jsapi.ClusterInfo {
-	if r.DescribeCluster != nil {
-		return r.DescribeCluster(group)
+	if r.Config.Cluster != nil {
+		return r.Config.Cluster(group)
 	}
-	return &jsapi.ClusterInfo{Leader: r.Node}
+	return &jsapi.ClusterInfo{Leader: r.Config.Node}
 }
 
 // Clustered returns c unless it describes a single node. Replies other than infos show only that, as in JetStream.
@@ -56,7 +50,7 @@ func Clustered(c *jsapi.ClusterInfo) *jsapi.ClusterInfo {
 
 // Precheck is api.Precheck, except that a group with several voters accepts step-downs.
 func (r *Rules) Precheck(ac *api.Call, group uint32) *jsapi.Error {
-	if request.IsStepDown(ac.Req.Verb) && r.StepDowns && r.Voters(group) > 1 {
+	if request.IsStepDown(ac.Req.Verb) && r.Config.StepDown != nil && r.Voters(group) > 1 {
 		return ac.CheckLevel()
 	}
 	if bad := r.CheckVerbLevel(ac.Req.Verb); bad != nil {
@@ -87,14 +81,14 @@ func (r *Rules) CheckVerbLevel(verb jsapi.Verb) *jsapi.Error {
 // accountEnv returns the limits that apply to the streams of an account.
 func (r *Rules) accountEnv(account string, group uint32) *jsapi.StreamEnv {
 	env := r.Quota.Limits().StreamEnv(account)
-	env.MaxVoters, env.CheckSubject = r.Voters(group), r.CheckSubject
+	env.MaxVoters, env.CheckSubject = r.Voters(group), r.Config.CheckSubject
 	return env
 }
 
 // createEnv is accountEnv for a create. The rules on max_bytes are left to Admit, which applies them in JetStream's
 // order.
 func (r *Rules) createEnv(account string, group uint32) *jsapi.StreamEnv {
-	env := &jsapi.StreamEnv{MaxVoters: r.Voters(group), CheckSubject: r.CheckSubject}
+	env := &jsapi.StreamEnv{MaxVoters: r.Voters(group), CheckSubject: r.Config.CheckSubject}
 	env.MaxDuplicates = r.Quota.Limits().StreamEnv(account).MaxDuplicates
 	return env
 }
@@ -187,11 +181,11 @@ func (r *Rules) checkPlacement(group uint32, old, p *jsapi.Placement) *jsapi.Err
 
 // CheckSubjects returns the first reason why one of the subjects cannot be subscribed.
 func (r *Rules) CheckSubjects(subjects ...string) error {
-	if r.CheckSubject == nil {
+	if r.Config.CheckSubject == nil {
 		return nil
 	}
 	for _, subject := range subjects {
-		if err := r.CheckSubject(subject); err != nil {
+		if err := r.Config.CheckSubject(subject); err != nil {
 			return err
 		}
 	}

@@ -4,9 +4,6 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
-	"time"
-
-	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
@@ -19,34 +16,21 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Config holds the settings of a Service and the parts that it uses. See ingress.Config for the fields of the same name.
+// Config holds the settings of a Service and the parts that it uses.
 type Config struct {
-	Domain        string
-	Groups        uint32
-	HoldFor       time.Duration
-	Open, Full    func() bool
-	ReadIndex     func(ctx context.Context, group uint32) error
-	PeerAPIStats  func(ctx context.Context, account string) jsapi.APIStats
-	LeaderCluster func(ctx context.Context, group uint32) *jsapi.ClusterInfo
+	*ports.Config
 	// ConfirmAbsent takes a direct get of an event group whose stream is not in this node's directory.
 	ConfirmAbsent func(ctx context.Context, c *request.Call)
 	// Read returns this node's replica of a group.
 	Read func(group uint32) ports.Store
 
-	Meta  Meta
+	Meta  ports.Meta
 	Dir   *directory.Directory
 	Quota *quota.Ledger
 	Rules *Rules
 	Held  *request.Holder
 	Clock request.Clock
 	Scope *scope.Scope
-	Log   *zap.Logger
-}
-
-// Meta is what a Service needs of the metadata group; see ports.Meta.
-type Meta interface {
-	Changed() <-chan struct{}
-	Leading() bool
 }
 
 // Service serves the API requests that belong to the metadata leader.

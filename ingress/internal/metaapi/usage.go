@@ -120,7 +120,7 @@ func (s *Service) usageOfAll(rows []record.StreamRow) usage {
 			}
 		})
 		if err != nil {
-			s.cfg.Log.Warn("cannot read an account's usage", zap.Uint32("group", group), zap.Error(err))
+			s.cfg.Logger.Warn("cannot read an account's usage", zap.Uint32("group", group), zap.Error(err))
 		}
 	}
 	return u

@@ -12,7 +12,7 @@ import (
 // Workers returns the next page of this node's workers in a group, or nil after the last. A new round starts
 // again with the first page.
 func (w *Watcher) Workers(group uint32, round uint64) ([]byte, error) {
-	if group > w.cfg.Groups || !w.cfg.Enabled {
+	if group > w.cfg.Groups || !w.enabled() {
 		return nil, record.ErrNotFound
 	}
 	workers := w.registries[group].Report(round, PageSize, time.Now(), w.Subscribed)

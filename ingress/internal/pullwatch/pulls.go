@@ -74,5 +74,5 @@ func (w *Watcher) EndOpenPulls(ctx context.Context, group uint32, pulls OpenPull
 
 // LeadersMergePulls reports whether every node has a pull gate. Earlier releases ignore Pull.Stale and Pull.Served.
 func (w *Watcher) LeadersMergePulls() bool {
-	return w.cfg.Enabled && w.cfg.FeatureLevel != nil && w.cfg.FeatureLevel() >= 6
+	return w.enabled() && w.cfg.FeatureLevel != nil && w.cfg.FeatureLevel() >= 6
 }

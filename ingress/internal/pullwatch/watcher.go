@@ -28,29 +28,13 @@ const (
 	maxLookups = 64
 )
 
-// Config holds the settings of a Watcher and the parts that it uses. See ingress.Config for the fields of the same name.
+// Config holds the settings of a Watcher and the parts that it uses.
 type Config struct {
-	// Enabled is true if new leaders collect the workers; see ingress.Config.CollectWorkers.
-	Enabled      bool
-	Groups       uint32
-	HoldFor      time.Duration
-	FeatureLevel func() int
-	ReadIndex    func(ctx context.Context, group uint32) error
-	PassWorkers  func(ctx context.Context, group uint32, page []byte) error
-	Subscribed   func(account, subject string) bool
-	Receivers    ports.Receivers
-
-	Meta     Meta
+	*ports.Config
+	Meta     ports.Meta
 	Dir      *directory.Directory
 	Accounts *accounts.Set
 	Scope    *scope.Scope
-	Log      *zap.Logger
-}
-
-// Meta is what a Watcher needs of the metadata group; see ports.Meta.
-type Meta interface {
-	Changed() <-chan struct{}
-	Leading() bool
 }
 
 // Watcher sees the pull requests of this node's clients, whichever node leads; see package inboxes. The hub
@@ -75,9 +59,12 @@ func New(cfg Config) *Watcher {
 	}
 }
 
+// enabled reports whether new leaders collect the workers.
+func (w *Watcher) enabled() bool { return w.cfg.CollectWorkers != nil }
+
 // Start starts the background tasks of an enabled watcher. Call it once the accounts are open.
 func (w *Watcher) Start() {
-	if w.cfg.Enabled {
+	if w.enabled() {
 		w.cfg.Scope.Go(w.sweepInboxes)
 		w.cfg.Scope.Go(w.watchLeaders)
 	}
@@ -143,7 +130,7 @@ func (w *Watcher) notePull(a *accounts.Account, stream string, m *ports.Msg, ori
 	in := inboxes.Inbox{Account: a.Name, Subject: m.Reply}
 	if !w.registries[group].Note(in, p, time.Now()) {
 		w.warn.Do(func() {
-			w.cfg.Log.Warn("too many workers, or a reply subject is too long; some will resume late after a leader crash",
+			w.cfg.Logger.Warn("too many workers, or a reply subject is too long; some will resume late after a leader crash",
 				zap.Int("max_workers", inboxes.Max), zap.Int("max_subject_bytes", inboxes.MaxSubject))
 		})
 	}

@@ -11,16 +11,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// Config holds the settings of a Holder. See ingress.Config for the fields of the same name.
-type Config struct {
-	Node                 string
-	HoldFor              time.Duration
-	HoldMax              int
-	RepliesWithoutLeader func() bool
-	// RelaysGets is true if a direct get reaches only the leader and the node of its client.
-	RelaysGets bool
-}
-
 // Meta tells a Holder who leads; see ports.Meta.
 type Meta interface {
 	GroupLeader(group uint32) (node string, heard time.Time)
@@ -37,7 +27,7 @@ type Meta interface {
 // discarded when a change of the same stream follows it. A follower whose log lacks a change cannot be elected before it
 // has had contact with the leader that made it.
 type Holder struct {
-	cfg   Config
+	cfg   *ports.Config
 	meta  Meta
 	gets  getHolder
 	mu    sync.Mutex
@@ -51,7 +41,7 @@ type Holder struct {
 }
 
 // NewHolder returns an empty holder.
-func NewHolder(cfg Config, meta Meta) *Holder { return &Holder{cfg: cfg, meta: meta} }
+func NewHolder(cfg *ports.Config, meta Meta) *Holder { return &Holder{cfg: cfg, meta: meta} }
 
 // Len returns the number of held requests, not counting the direct gets of event groups.
 func (h *Holder) Len() int {

@@ -22,7 +22,7 @@ func newCall(req jsapi.Request) *Call {
 func TestSparesAndOverflowAreFreedOnceTheLeaderIsHeardFrom(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		h := NewHolder(Config{Node: "n1", HoldMax: 1}, liveLeader{})
+		h := NewHolder(&ports.Config{Node: "n1", HoldMax: 1}, liveLeader{})
 		for range 2 {
 			h.LeaveToLeader(newCall(jsapi.Request{Verb: jsapi.VerbStreamInfo}))
 		}
@@ -41,7 +41,7 @@ func TestSparesAndOverflowAreFreedOnceTheLeaderIsHeardFrom(t *testing.T) {
 func TestDeleteVoidsTheSpareCreateOfItsStream(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		h := NewHolder(Config{Node: "n1", HoldMax: 10}, liveLeader{})
+		h := NewHolder(&ports.Config{Node: "n1", HoldMax: 10}, liveLeader{})
 		for _, stream := range []string{"S", "T"} {
 			h.LeaveToLeader(newCall(jsapi.Request{Verb: jsapi.VerbStreamCreate, Stream: stream}))
 		}
