@@ -15,7 +15,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	testprocess "github.com/holdfast-mq/holdfast/testenv/process"
 )
 
@@ -164,7 +166,10 @@ func TestWorkTurnsExitCodesIntoOutcomes(t *testing.T) {
 	if n := strings.Count(p.log(), ": done\n"); n != 5 {
 		t.Errorf("%d jobs are done, want 5", n)
 	}
-	w.want(shell.ExitOK, "dead Q", "malformed", "y y no recipient")
+	if info := w.job(jsapi.VerbJobInfo, 2); len(info.Errors) != 1 || !strings.HasSuffix(info.Errors[0].Text, "y\ny\nno recipient") {
+		t.Errorf("the malformed job is %+v", info)
+	}
+	w.awaitStored("Q_DEAD", 1)
 }
 
 // The script exits with 0 on SIGTERM, which must not finish its job. Its child must get the signal too.
@@ -175,7 +180,7 @@ const patientScript = `
 
 func TestWorkStopsItsProcessesAfterTheGracePeriod(t *testing.T) {
 	t.Parallel()
-	w := startWorkTest(t, "")
+	w := startWorkTest(t, "--max-deliver 1")
 	w.publish("long", nil)
 	for _, grace := range []string{"0s", "10ms", "1h"} {
 		p := w.work("--grace "+grace, patientScript)
@@ -189,6 +194,83 @@ func TestWorkStopsItsProcessesAfterTheGracePeriod(t *testing.T) {
 			t.Errorf("with --grace %s, the job was not stopped", grace)
 		}
 		w.want(shell.ExitOK, "info Q", "1 ready")
+	}
+}
+
+// job sends a JOB request.
+func (w workTest) job(verb jsapi.Verb, seq int) *jsapi.JobInfo {
+	w.t.Helper()
+	var reply jsapi.JobInfoResponse
+	w.until(func(ctx context.Context) error {
+		m, err := w.js.Conn().RequestWithContext(ctx, jsapi.JobSubject("$JS.API", verb, "Q"), fmt.Appendf(nil, `{"seq":%d}`, seq))
+		if err != nil {
+			return err
+		}
+		return natsclient.Decode(m.Data, &reply)
+	})
+	return reply.JobInfo
+}
+
+// Each key has a job that runs until it is stopped, and a second one behind it. Half of the first are cancelled.
+func TestWorkStopsCancelledJobsBeforeTheirKeysMoveOn(t *testing.T) {
+	t.Parallel()
+	const keys = 10
+	w := startWorkTest(t, "")
+	for i := range 2 * keys {
+		w.publish("", nats.Header{"Holdfast-Key": {fmt.Sprint(i % keys)}})
+	}
+	p := w.work("--grace 0s --concurrency 20", fmt.Sprintf(`
+		[ $JOB_SEQ -gt %d ] && echo "<started $JOB_SEQ>" >&2 && exit
+		trap 'sleep 0.3; echo "<stopped $JOB_SEQ>" >&2; exit 1' TERM
+		echo "<started $JOB_SEQ>" >&2
+		while :; do echo progress busy >&3; sleep 0.2; done`, keys))
+	p.awaitLog("<started ", keys)
+	for seq := 1; seq <= keys/2; seq++ {
+		w.job(jsapi.VerbJobCancel, seq)
+	}
+	p.awaitLog(": done", keys/2)
+	log := p.log()
+	for seq := 1; seq <= keys; seq++ {
+		stopped := strings.Index(log, fmt.Sprintf("<stopped %d>", seq))
+		next := strings.Index(log, fmt.Sprintf("<started %d>", seq+keys))
+		if cancelled := seq <= keys/2; cancelled && (stopped < 0 || next < stopped) || !cancelled && max(stopped, next) >= 0 {
+			t.Errorf("job %d stopped at offset %d of the log, and the next job of its key started at %d", seq, stopped, next)
+		}
+	}
+	p.stop()
+	if n := strings.Count(p.log(), "<started "); n != keys+keys/2 || strings.Count(p.log(), "the job was cancelled") != keys/2 {
+		t.Errorf("%d jobs were started, want %d, of which %d cancelled", n, keys+keys/2, keys/2)
+	}
+}
+
+func TestWorkKillsAProcessThatIgnoresSIGTERM(t *testing.T) {
+	t.Parallel()
+	if os.Getenv("SOAK") != "1" {
+		t.Skip("takes 10 s; set SOAK=1")
+	}
+	w := startWorkTest(t, "")
+	w.publish("", nil)
+	p := w.work("--grace 0s", `trap '' TERM; echo '<started>' >&2; sleep 3600 & wait`)
+	p.awaitLog("<started>", 1)
+	p.stop()
+	w.want(shell.ExitOK, "info Q", "1 ready")
+}
+
+func TestWorkReportsResultsErrorsAndProgress(t *testing.T) {
+	t.Parallel()
+	w := startWorkTest(t, "")
+	w.publish("", nats.Header{"Holdfast-Id": {"report-7"}})
+	p := w.work("", `case $JOB_PROGRESS in
+		"") echo progress page 1 >&3; echo snooze 0s >&3 ;;
+		"page 1") echo progress page 2 >&3; echo disk full >&2; exit 1 ;;
+		*) echo "$JOB_ID, attempt $JOB_ATTEMPT, from $JOB_PROGRESS" ;;
+		esac`)
+	w.awaitStored("Q", 0)
+	p.stop()
+	info := w.job(jsapi.VerbJobInfo, 1)
+	if string(info.Result) != "report-7, attempt 2, from page 2\n" || len(info.Errors) != 1 || info.Errors[0].Text != "disk full" ||
+		!strings.HasPrefix(info.Worker, "holdfast work ") {
+		t.Errorf("the result is %q in %+v", info.Result, info)
 	}
 }
 

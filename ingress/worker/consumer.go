@@ -76,7 +76,8 @@ func (w *worker) readConsumer(ctx context.Context) error {
 	m, err := w.nc.RequestWithContext(ctx, w.subject(jsapi.VerbConsumerInfo), nil)
 	if isClosed(err) {
 		return unusableError{err}
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	var info struct {
@@ -89,7 +90,8 @@ func (w *worker) readConsumer(ctx context.Context) error {
 	switch {
 	case info.Error == nil:
 	case info.Error.ErrCode == jsapi.CodeStreamNotFound:
-		return unusableError{fmt.Errorf(`there is no queue %q; create it with "holdfast queue add": %w`, w.Queue, info.Error)}
+		return unusableError{fmt.Errorf(`there is no queue %q; create it with "holdfast queue add": %w`,
+			w.Queue, info.Error)}
 	case info.Error.ErrCode == jsapi.CodeConsumerNotFound:
 		return unusableError{fmt.Errorf(`queue %q has no consumer %q; "holdfast queue info" lists its consumers: %w`,
 			w.Queue, w.Consumer, info.Error)}

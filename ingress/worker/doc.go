@@ -1,7 +1,8 @@
 // Package worker runs a function for each job of a Holdfast job queue.
 //
 // [Run] is the loop of a service, and [RunOne] runs a single job for a test. Both are ordinary NATS clients. They need
-// permission for the consumer's info, pull and ack subjects only. A job's info shows the connection's nats.Name as its worker.
+// permission for the consumer's info, pull and ack subjects only. A job's info shows the connection's name as its
+// worker.
 //
 // # Outcomes
 //

@@ -114,7 +114,8 @@ func (l *lease) renew(ctx context.Context, stop context.CancelCauseFunc) {
 		case reply == jsapi.ReplyErrLeaseLost:
 			l.lost.Store(true)
 			l.w.recheckConsumer()
-			if l.deadline.IsZero() || time.Until(l.deadline) > minRenewEvery { // the server's timeout starts a little earlier
+			// The server's timeout starts a little before the deadline of the handler, which is the better cause.
+			if l.deadline.IsZero() || time.Until(l.deadline) > minRenewEvery {
 				stop(ErrLeaseLost)
 			}
 			return

@@ -20,7 +20,8 @@ const (
 )
 
 // Holdfast 0.2.0 confirms a reply that it does not know, without any effect, and no answer tells it from a later release.
-// A result or a snooze is therefore followed by a reply that every release knows. It changes nothing if the first one worked.
+// A result or a snooze is therefore followed by a reply that every release knows. It changes nothing if the first
+// one worked.
 
 func (l *lease) ack(jobs context.Context, result []byte) error {
 	if len(result) > jsapi.MaxJobResult {

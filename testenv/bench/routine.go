@@ -195,6 +195,7 @@ func routineTable(c *routineConfig, runs []*routineRun) string {
 	row("Longest stranding after a kill", func(r *routineRun) string {
 		return fmt.Sprintf("%.1f s", r.result.LongestAfterKill.Seconds())
 	})
-	return fmt.Sprintf("Workers: %d (%s), `ack_wait`: %v, deploys: %d, kills: %d, rolling restarts: %d, disk stalls: %d.\n\n%s",
+	return fmt.Sprintf(
+		"Workers: %d (%s), `ack_wait`: %v, deploys: %d, kills: %d, rolling restarts: %d, disk stalls: %d.\n\n%s",
 		c.Workers, strings.Join(c.Kinds, ", "), c.AckWait, c.Deploys, c.Kills, c.Restarts, c.Stalls, t.String())
 }

@@ -116,7 +116,8 @@ func (c *routineConfig) consumes() bool { return slices.Contains(c.Kinds, "consu
 
 func (c *routineRunner) workerKinds() (kinds []routine.StartWorker) {
 	known := map[string]routine.StartWorker{
-		"consume": routine.StartConsume, "package": routine.StartPackage, "command": routine.StartCommand(c.launcher.bin.holdfast),
+		"consume": routine.StartConsume, "package": routine.StartPackage,
+		"command": routine.StartCommand(c.launcher.bin.holdfast),
 	}
 	for _, name := range c.Kinds {
 		kinds = append(kinds, known[name])

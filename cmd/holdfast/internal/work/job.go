@@ -63,7 +63,8 @@ func (r *runner) run(ctx context.Context, job *worker.Job, out *output) (summary
 	})
 	if errors.Is(err, syscall.E2BIG) { // the job's headers are to blame
 		return "failed: " + err.Error(), err
-	} else if err != nil { // every job would fail, and use up its attempts
+	}
+	if err != nil { // every job would fail, and use up its attempts
 		r.fail(fatalError{fmt.Errorf("cannot run %q: %w; a script needs a first line such as #!/bin/sh", r.argv[0], err)})
 		return "returned to the queue", worker.Snooze(0)
 	}

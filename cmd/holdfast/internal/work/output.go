@@ -87,7 +87,8 @@ func (o *output) setProgress(text string) error {
 func (o *output) setSnooze(text string) {
 	delay, err := jsapi.ParseDuration(text)
 	if err != nil || delay < 0 || delay > jsapi.MaxJobDelay {
-		o.badLine = cmp.Or(o.badLine, fmt.Errorf("descriptor 3: cannot snooze for %.80q; give a duration from 0s to 366d", text))
+		o.badLine = cmp.Or(o.badLine,
+			fmt.Errorf("descriptor 3: cannot snooze for %.80q; give a duration from 0s to 366d", text))
 		return
 	}
 	o.snooze = worker.Snooze(delay)

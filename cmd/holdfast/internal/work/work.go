@@ -45,7 +45,8 @@ func (c *Command) Validate() error {
 	if err := nats.CustomInboxPrefix(c.InboxPrefix)(&nats.Options{}); err != nil {
 		return fmt.Errorf("--inbox-prefix: %q is not a subject without wildcards", c.InboxPrefix)
 	}
-	return cmp.Or(natsclient.CheckName("queue", c.Queue), natsclient.CheckName("--consumer", c.Consumer), c.Access.Check("--"))
+	return cmp.Or(natsclient.CheckName("queue", c.Queue), natsclient.CheckName("--consumer", c.Consumer),
+		c.Access.Check("--"))
 }
 
 // Run works until a signal, or until the queue, the connection or the program is unusable.
