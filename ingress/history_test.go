@@ -430,6 +430,33 @@ func TestHistoryNeverBlocksAnAck(t *testing.T) {
 	}
 }
 
+func TestHistoryLeavesQuotaForJobs(t *testing.T) {
+	t.Parallel()
+	const count, quota = 100, 20_000
+	for name, quotas := range map[string]*Quotas{"account": maxFile(quota), "server": {MaxStore: quota, MaxMemory: -1}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			withHistory(t, Config{Quotas: quotas}, nil, func(t *testing.T, n *node) {
+				for seq := uint64(1); seq <= count; seq++ {
+					n.wantID(fmt.Sprint(seq), seq, false)
+					n.confirm(n.wantJobs(seq)[0], "+ACK", "")
+				}
+				kept := n.records()
+				if len(kept) < count/5 || kept[0].Seq == 1 || kept[len(kept)-1].Seq != count {
+					t.Fatalf("kept %d records, of the jobs %d to %d", len(kept), kept[0].Seq, kept[len(kept)-1].Seq)
+				}
+				n.wantHistoryRows(2 * len(kept))
+				n.wantID(fmt.Sprint(count), count, true)
+				for range quota * 2 / 5 / 100 {
+					if got := n.answer(n.publish("s.a", "", hundredBytes)).body; strings.Contains(got, "error") {
+						t.Fatalf("the history has left no room for jobs: %s", got)
+					}
+				}
+			})
+		})
+	}
+}
+
 func TestHistoryCanBeAddedToAQueueWithJobs(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {

@@ -33,7 +33,7 @@ type Queue struct {
 	rows  *plan.JobRows // of the queue
 
 	name   string // of the history stream, as planned
-	warned int64  // when a dropped record was last logged
+	warned int64  // when a lost record was last logged
 }
 
 // New returns the Queue of a job queue whose plan has an Indexer.
@@ -127,26 +127,49 @@ func (q *Queue) append(info *jsapi.JobInfo, id jobs.Name) bool {
 		return q.drop("the record exceeds the stream's max_bytes") // it would evict all others, and then itself
 	}
 	var out publish.Appender
+	before := s.State().Bytes
 	out.Begin(q.st.Group.Planner, to.Target)
 	if err := out.Move(s, subject, header, body); err != nil {
 		return q.drop(err.Description)
 	}
+	q.leaveRoom(to, s, before)
 	return true
 }
 
-// warnEvery is how often a queue logs that it drops records.
+// leaveRoom keeps a history without max_bytes from taking more of a storage quota than it leaves free. It would otherwise
+// fill the quota, and its empty queue would reject jobs. The newest record then replaces the oldest ones, down to the
+// stream's size before it.
+func (q *Queue) leaveRoom(to *leader.Stream, s *plan.Stream, before uint64) {
+	quota := &to.Target.Quota
+	if !quota.On() || to.Config().MaxBytes > 0 || s.State().Bytes <= max(before, quota.Free(to.Config())) {
+		return
+	}
+	for s.State().Bytes > before && s.State().Messages > 1 {
+		if !s.Remove(s.State().FirstSeq) {
+			break
+		}
+		q.warn("a history stream is as large as the free storage quota; removing its oldest records early",
+			"the stream has no max_bytes; set it, or raise the quota")
+	}
+	quota.Set(s.State().Bytes)
+}
+
+// warnEvery is how often a queue logs that it loses records.
 const warnEvery = int64(time.Minute)
 
 // drop counts a record that cannot be stored, and returns false.
 func (q *Queue) drop(cause string) bool {
 	q.env.Dropped.Add(1)
+	q.warn("cannot write to a history stream; jobs end without a record", cause)
+	return false
+}
+
+func (q *Queue) warn(message, cause string) {
 	if now := q.st.Group.Clock.Now(); now-q.warned >= warnEvery {
 		q.warned = now
-		q.st.Group.Log.Warn("cannot write to a history stream; jobs end without a record",
-			zap.String("account", q.st.Row.Account), zap.String("stream", q.st.Row.Name), zap.String("history", q.name),
-			zap.String("cause", cause))
+		q.st.Group.Log.Warn(message, zap.String("account", q.st.Row.Account), zap.String("stream", q.st.Row.Name),
+			zap.String("history", q.name), zap.String("cause", cause))
 	}
-	return false
 }
 
 // Record returns the planned record of a job, or nil.

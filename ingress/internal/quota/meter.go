@@ -1,6 +1,7 @@
 package quota
 
 import (
+	"math"
 	"time"
 
 	"go.uber.org/zap"
@@ -52,6 +53,24 @@ func (m *Meter) Admit(cfg *jsapi.StreamConfig, planned, size uint64) *jsapi.Erro
 	}
 	l.plan(e, planned+size)
 	return nil
+}
+
+// Free returns how many more bytes the limits allow the stream, which Admit has just seen.
+func (m *Meter) Free(cfg *jsapi.StreamConfig) uint64 {
+	l, free := m.ledger, int64(math.MaxInt64)
+	limits := l.limits.Load()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if e, k := l.streams[m.id], kindOf(cfg); limits != nil && e != nil {
+		limit := limits.bytes(m.account, k)
+		if limit.server >= 0 {
+			free = limit.server - l.server.of[k].used
+		}
+		if limit.account >= 0 {
+			free = min(free, (limit.account-e.account.of[k].used)/chargeOf(1, e.replicas).account)
+		}
+	}
+	return uint64(max(free, 0))
 }
 
 // Set records the planned size of the stream.
