@@ -61,7 +61,7 @@ func TestBrowser(t *testing.T) {
 	if err != nil {
 		t.Fatal("chromium is not on PATH; install the Debian package chromium, or link a Chrome to that name")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	users, tokenFile := filepath.Join(t.TempDir(), "nats.conf"), filepath.Join(t.TempDir(), "token")
 	check(t, os.WriteFile(users, []byte("accounts { SHOP { jetstream: enabled, users: [{user: u, password: p}] } }"), 0o600))

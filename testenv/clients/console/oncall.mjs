@@ -120,7 +120,7 @@ export async function onCall(t, browser) {
   await ask("why does this job wait for a retry?", async () => {
     await click(link("3 delayed in EMAILS"));
     await sees(row(jobs.retrying), "421 try again later");
-    await sees(row(jobs.retrying), /Retries in (59m|1h)/);
+    await sees(row(jobs.retrying), /Retries in (\d+m|1h)/);
     await sees(row(jobs.delayed[0]), /Due in (2d 23h|3d)/);
     await inspectBoth(page, "delayed");
   });

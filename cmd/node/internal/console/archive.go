@@ -72,8 +72,11 @@ func (r *archive) scan(ctx context.Context, filter string, visit func(*jsapi.Sto
 	return next, nil
 }
 
-// page lists the messages for which describe returns a preview.
-func (r *archive) page(ctx context.Context, filter string, describe func(*jsapi.StoredMsg) *preview) (any, error) {
+// describer returns the preview of a message, or nil if it does not match.
+type describer func(*jsapi.StoredMsg) *preview
+
+// page lists the next messages that match.
+func (r *archive) page(ctx context.Context, filter string, describe describer) (messagePage, error) {
 	page := messagePage{Messages: []preview{}}
 	next, err := r.scan(ctx, filter, func(m *jsapi.StoredMsg) bool {
 		p := describe(m)
@@ -98,15 +101,11 @@ func (a *api) records(ctx context.Context, q url.Values) (any, error) {
 	if r.state != "" && !r.state.Final() {
 		return nil, fail(http.StatusBadRequest, "the state of a record is done, dead or cancelled, not %.32q", r.state)
 	}
-	found, err := a.lookUp(ctx, r.search)
+	indexed, err := a.lookUp(ctx, r.search)
 	if err != nil {
 		return nil, err
 	}
-	if len(found) > 0 { // as in jobs
-		found = slices.DeleteFunc(found, func(j jsapi.JobInfo) bool { return j.Ended.IsZero() })
-		return messagePage{Messages: a.previews(ctx, r.target, found), Next: r.stream.State.LastSeq, Partial: true}, nil
-	}
-	return r.page(ctx, cmp.Or(string(r.state), "*")+"."+r.filter, func(m *jsapi.StoredMsg) *preview {
+	page, err := r.page(ctx, cmp.Or(string(r.state), "*")+"."+r.filter, func(m *jsapi.StoredMsg) *preview {
 		var info jsapi.JobInfo
 		if json.Unmarshal(m.Data, &info) != nil || !r.matches(&info) {
 			return nil
@@ -114,6 +113,13 @@ func (a *api) records(ctx context.Context, q url.Values) (any, error) {
 		info.Result = info.Result[:min(len(info.Result), textBytes)] // the job's page has all of it
 		return new(newJobPreview(&info))
 	})
+	for i := range indexed {
+		j := &indexed[i]
+		if !j.Ended.IsZero() && !slices.ContainsFunc(page.Messages, func(p preview) bool { return p.Seq == j.Seq }) {
+			page.Messages = append(page.Messages, newJobPreview(j))
+		}
+	}
+	return page, err
 }
 
 // letter returns the preview of a dead letter, or nil if it does not match.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -79,7 +80,8 @@ func (a *api) job(ctx context.Context, q url.Values) (any, error) {
 	return a.previews(ctx, t, []jsapi.JobInfo{*info})[0], nil
 }
 
-// lookUp returns the jobs that the server's indexes have for the first page of a search by sequence or ID.
+// lookUp returns the jobs that the server's indexes have for the first page of a search by sequence or ID. If
+// there are any, it shortens the search for other jobs with that ID.
 func (a *api) lookUp(ctx context.Context, s *search) (found []jsapi.JobInfo, err error) {
 	if s.job == "" || s.from != 0 {
 		return nil, nil
@@ -94,7 +96,7 @@ func (a *api) lookUp(ctx context.Context, s *search) (found []jsapi.JobInfo, err
 			return nil, err
 		}
 		if info != nil && s.matches(info) && (len(found) == 0 || found[0].Seq != info.Seq) {
-			found = append(found, *info)
+			found, s.deadline = append(found, *info), time.Now().Add(searchTime/10)
 		}
 	}
 	return found, nil
@@ -106,13 +108,9 @@ func (a *api) jobs(ctx context.Context, q url.Values) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	found, err := a.lookUp(ctx, s)
+	indexed, err := a.lookUp(ctx, s)
 	if err != nil {
 		return nil, err
-	}
-	if len(found) > 0 { // other jobs may have the same text as their ID, and finding those takes a scan
-		found = slices.DeleteFunc(found, func(j jsapi.JobInfo) bool { return !j.Ended.IsZero() })
-		return messagePage{Messages: a.previews(ctx, s.target, found), Next: 1, Partial: true}, nil
 	}
 	found, next, err := a.list(ctx, s)
 	if hasCode(err, jsapi.CodeBadRequest) && s.job+s.key+s.tenant+string(s.state) == "" {
@@ -120,6 +118,12 @@ func (a *api) jobs(ctx context.Context, q url.Values) (any, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	for i := range indexed {
+		j := &indexed[i]
+		if j.Ended.IsZero() && !slices.ContainsFunc(found, func(o jsapi.JobInfo) bool { return o.Seq == j.Seq }) {
+			found = slices.Insert(found, 0, *j)
+		}
 	}
 	partial := next != 0 && len(found) < pageMessages
 	return messagePage{Messages: a.previews(ctx, s.target, found), Next: next, Partial: partial}, nil

@@ -18,6 +18,9 @@ import { badge, moment, name, table } from "./widgets.js";
 const jobHeaders = (m) =>
   m.headers.map(([key]) => key).filter((key) => /^holdfast-(delay|deliver-at|priority|key|unique|tenant)$/i.test(key));
 
+/** @param {string} text */
+const short = (text) => (text.length > 80 ? `${text.slice(0, 80)}…` : text);
+
 /** @type {(label: string, value: Child) => Child} */
 const fact = (label, value) => value && h("span", {}, `${label} `, h("span", { class: "value" }, value));
 
@@ -28,14 +31,14 @@ const fact = (label, value) => value && h("span", {}, `${label} `, h("span", { c
 function facts(queue, { job, dead, time }) {
   const named = job ?? dead ?? {};
   const id = job ? (job.id ?? job.msg_id) : dead?.id;
-  const result = job?.result && !job.result.binary ? job.result.text.slice(0, 80) : "";
+  const result = job?.result && !job.result.binary ? short(job.result.text) : "";
   return [
     job ? h("span", {}, ...situation(queue, job)) : h("span", {}, dead ? "Died " : "Stored ", moment(time)),
     dead?.job && h("span", {}, isJobQueue(queue) ? jobLink(queue, dead.job, `Job ${dead.job}`) : name(`Job ${dead.job}`),
       `, after ${plural(Number(dead.deliveries), "attempt")} on `, name(dead.consumer)),
     fact("ID", id && name(id)), fact("Tenant", related(queue, "tenant", named)), fact("Key", related(queue, "key", named)),
     job && job.attempts > 0 && fact("Attempt", attempts(job)),
-    job && !job.ended && fact("Progress", job.progress && name(job.progress.slice(0, 80))), fact("Result", result && name(result)),
+    job && !job.ended && fact("Progress", job.progress && name(short(job.progress))), fact("Result", result && name(result)),
   ];
 }
 

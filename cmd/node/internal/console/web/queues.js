@@ -14,7 +14,7 @@ import { address, badge, count, empty, name, notice, pager, table } from "./widg
 const searchDelay = 200;
 
 const orders = {
-  name: "Sort by name", depth: "Deepest first", ready_age: "Longest wait first", age: "Oldest first", dead: "Most dead first",
+  name: "Sort by name", depth: "Deepest first", ready_age: "Longest wait", age: "Oldest first", dead: "Most dead first",
 };
 const columns = ["Queue", "Depth", "Ready", "Blocked", "Delayed", "Running", "Dead", "Oldest ready", "In", "Out"];
 
