@@ -227,6 +227,11 @@ console-test: bin/holdfast testenv/clients/node_modules/.package-lock.json ## th
 	cd testenv/clients && npm run --silent check-console && go vet ./console
 	$(IN_MEMORY) go test -C testenv/clients -count=1 $(ARGS) ./console
 
+SOAK_STAGES += soak-console
+.PHONY: soak-console
+soak-console:
+	$(MAKE) console-test SOAK=1
+
 vuln: ## known vulnerabilities (needs the vulnerability database; not part of ci)
 	$(TOOL) govulncheck ./...
 

@@ -58,7 +58,7 @@ function item(queue, target, { m, box, buttons }) {
         ignored.length > 0 && badge(`${ignored.join(", ")} ignored: not a job queue`, "warn")),
       h("div", { class: "buttons" }, ...buttons)),
     error && h("p", { class: "clamp" },
-      h("span", { class: "muted" }, m.job && m.job.state !== "dead" && "Earlier attempt: ", failure(error.reason, error.text))),
+      h("span", { class: "muted" }, m.job?.started && m.job.state !== "dead" && "Earlier attempt · ", failure(error.reason, error.text))),
     h("p", { class: "facts" }, ...facts(queue, m)),
     (m.size > 0 || m.headers.length > 0) &&
       h("details", {}, h("summary", {}, name(m.size === 0 ? "No payload" : snippet(m))), ...contents(target, m)));
