@@ -137,6 +137,14 @@ linters:
           deny:
             - {pkg: github.com/holdfast-mq/holdfast/ingress$, desc: parts do not import the whole}
             - {pkg: github.com/holdfast-mq/holdfast/ingress/internal/engine, desc: only the root of ingress imports the engine}
+        node-parts:
+          files: ["**/cmd/node/internal/**", "!**/cmd/node/internal/admin/**", "!$test"]
+          deny:
+            - {pkg: github.com/holdfast-mq/holdfast/cmd/node$, desc: parts do not import the whole}
+            - {pkg: github.com/holdfast-mq/holdfast/cmd/node/internal/controller, desc: only the root starts the controller}
+            - {pkg: github.com/holdfast-mq/holdfast/cmd/node/internal/frontend, desc: declare the interface that you need}
+            - {pkg: github.com/holdfast-mq/holdfast/cmd/node/internal/lifecycle, desc: declare the interface that you need}
+            - {pkg: github.com/holdfast-mq/holdfast/cmd/node/internal/nodetest, desc: for tests only}
         ingress-leaves:
           files: ["**/ingress/plan/**", "**/ingress/link/**", "**/ingress/conn/**", "**/ingress/hub/**", "!$test"]
           list-mode: lax
@@ -146,7 +154,7 @@ linters:
           deny:
             - {pkg: github.com/holdfast-mq/holdfast/ingress, desc: a leaf of ingress imports ingress/jsapi at most}
         cmd-is-the-top:
-          files: ["!**/cmd/**", "!**/testenv/**"]
+          files: ["!**/cmd/**", "!**/testenv/**", "!**/ingress/worker/*_test.go"]
           deny:
             - {pkg: github.com/holdfast-mq/holdfast/cmd, desc: nothing imports the composition root}
         jsapi:
@@ -271,7 +279,7 @@ linters:
         text: Error return value of `[^`]*\.Close` is not checked
         linters: [errcheck]
       # Scopes of servers end by Close, not with the context of their start.
-      - path: ^(cmd/node/(node|lead|stop)|ingress/server)\.go$
+      - path: ^(cmd/node/(start|stop|internal/frontend/frontend)|ingress/(server|internal/engine/manager))\.go$
         linters: [contextcheck]
       # The harness starts processes and files of its own.
       - path: ^testenv/

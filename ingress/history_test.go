@@ -119,7 +119,7 @@ func TestARecordIsTheFinalInfoOfItsJob(t *testing.T) {
 		job := n.wantJobs(1)[0]
 		pass(time.Second)
 		n.replyWith(job, "+ACK  \x00\xff\r\n", "", "holdfast-progress", "sent")
-		at := func(seconds time.Duration) time.Time { return published.Add(seconds * time.Second) }
+		at := func(seconds int) time.Time { return published.Add(time.Duration(seconds) * time.Second) }
 		want := []jsapi.JobInfo{{
 			Seq: 1, ID: "order-7", MsgID: "m", Subject: "s.a", Tenant: "acme", Key: "k", Priority: 6, State: jsapi.JobDone,
 			Consumer: "W", Published: published, Started: at(2), Ended: at(3), Attempts: 2, MaxAttempts: 3,

@@ -93,7 +93,8 @@ func (w *jobWorkers) finish(payload string) {
 func (w *jobWorkers) checkRecords() {
 	count, ids := map[uint64]int{}, map[string]bool{}
 	records := w.n.records()
-	for _, info := range records {
+	for i := range records {
+		info := &records[i]
 		own := fmt.Sprint("job ", info.Seq)
 		foreign := slices.ContainsFunc(info.Errors, func(e jsapi.JobError) bool { return e.Reason == "nak" && e.Text != own })
 		if count[info.Seq]++; count[info.Seq] > 1 || ids[info.ID] || foreign || info.Progress != "" && info.Progress != own ||

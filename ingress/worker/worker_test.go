@@ -1,6 +1,7 @@
 package worker_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -248,7 +249,7 @@ func TestAcksSurviveALeaderCrash(t *testing.T) {
 	q.publish("after the crash")
 	q.awaitStored("Q", 0)
 	for seq := 1; seq <= jobs+1; seq++ {
-		if n, info := runs[seq].Load(), q.job(jsapi.VerbJobInfo, seq); n != 1 || string(info.Result) != string(info.Data) {
+		if n, info := runs[seq].Load(), q.job(jsapi.VerbJobInfo, seq); n != 1 || !bytes.Equal(info.Result, info.Data) {
 			t.Errorf("job %d ran %d times, and has the result %q", seq, n, info.Result)
 		}
 	}

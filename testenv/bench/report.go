@@ -37,7 +37,8 @@ func runReport(
 		return err
 	}
 	results, failed := measure(&launcher{bin: bin}, dir)
-	text := fmt.Sprintf("Holdfast %s against nats-server %s, %s. %s.\n\n%s", h.holdfast, h.natsServer, h.goVersion, h.machine, results)
+	text := fmt.Sprintf("Holdfast %s against nats-server %s, %s. %s.\n\n%s",
+		h.holdfast, h.natsServer, h.goVersion, h.machine, results)
 	if _, err := io.WriteString(out, text); err != nil || failed != nil || c.Update == "" {
 		return errors.Join(failed, err)
 	}

@@ -89,7 +89,8 @@ func (s *Service) usageOfEach(rows []record.StreamRow) usage {
 			continue
 		}
 		u.add(f, &state)
-		_ = store.Consumers(r.ID, func(_ record.ConsumerID, b []byte, _ record.ConsumerState) bool { // Stream would have failed too
+		// On an error, Stream would have failed too.
+		_ = store.Consumers(r.ID, func(_ record.ConsumerID, b []byte, _ record.ConsumerState) bool {
 			if isVisibleConsumer(b) {
 				u.consumers++
 			}

@@ -193,7 +193,8 @@ func TestEachJobLeavesOneRecordAcrossLeaderKills(t *testing.T) {
 		g.ready(ids...)
 		stopWork()
 	}
-	defer workWithResults(t.Context(), nc, workers)()
+	stopWorkers := workWithResults(t.Context(), nc, workers)
+	defer stopWorkers()
 	g.publishIDs(js, kills*share, jobs)
 	g.streamHolds(js, "Q", 0)
 	if stored := g.publishIDs(js, 0, jobs); stored != 0 {

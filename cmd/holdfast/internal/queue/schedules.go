@@ -13,8 +13,9 @@ import (
 
 // schedule is a schedule as the command lists it.
 type schedule struct {
-	Queue string `json:"queue"`
 	*jsapi.JobInfo
+
+	Queue string `json:"queue"`
 }
 
 // Run lists the schedules of one queue or of all.

@@ -134,7 +134,8 @@ func (act *action) steps(name string) ([]step, error) {
 	}
 	steps := make([]step, len(act.Seqs))
 	for i, text := range act.Seqs {
-		one, err := *act, error(nil)
+		var err error
+		one := *act
 		if one.Seq, err = strconv.ParseUint(text.String(), 10, 64); err != nil || one.Seq == 0 {
 			return nil, fail(http.StatusBadRequest, "%.32q in seqs is not a sequence", text)
 		}
