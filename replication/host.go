@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -89,27 +90,21 @@ func (c *Config) defaults() error {
 	if c.FS == nil {
 		c.FS = storage.DefaultFS()
 	}
-	if c.Groups == 0 {
-		c.Groups = 1
-	}
+	c.Groups = cmp.Or(c.Groups, 1)
 	if c.Timeouts == (Timeouts{}) {
 		c.Timeouts = LAN()
 		if c.Groups > fewGroups {
 			c.Timeouts.Commit = idleCommit
 		}
 	}
-	if c.RecoveryWait == 0 {
-		c.RecoveryWait = DefaultRecoveryWait
-	}
+	c.RecoveryWait = cmp.Or(c.RecoveryWait, DefaultRecoveryWait)
 	if c.Retention == (Retention{}) {
 		c.Retention = DefaultRetention()
 	}
 	if c.MetaRetention == (Retention{}) {
 		c.MetaRetention = MetaRetention()
 	}
-	if c.MetaSegmentSize == 0 {
-		c.MetaSegmentSize = metaSegmentSize
-	}
+	c.MetaSegmentSize = cmp.Or(c.MetaSegmentSize, metaSegmentSize)
 	if c.Handler == nil {
 		c.Handler = func(uint32) Handler { return nil }
 	}

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -85,18 +86,10 @@ func (c *Config) defaults() {
 	if c.FS == nil {
 		c.FS = DefaultFS()
 	}
-	if c.MemTableSize == 0 {
-		c.MemTableSize = DefaultMemTableSize
-	}
-	if c.MemTables == 0 {
-		c.MemTables = DefaultMemTables
-	}
-	if c.FlushDelay == 0 {
-		c.FlushDelay = DefaultFlushDelay
-	}
-	if c.InstallSync == 0 {
-		c.InstallSync = InstallSyncBytes
-	}
+	c.MemTableSize = cmp.Or(c.MemTableSize, DefaultMemTableSize)
+	c.MemTables = cmp.Or(c.MemTables, DefaultMemTables)
+	c.FlushDelay = cmp.Or(c.FlushDelay, DefaultFlushDelay)
+	c.InstallSync = cmp.Or(c.InstallSync, InstallSyncBytes)
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
 	}

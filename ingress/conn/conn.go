@@ -2,6 +2,7 @@ package conn
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -102,15 +103,9 @@ func Open(ctx context.Context, cfg Config) (*Conn, error) {
 	if cfg.Dial == nil || cfg.Logger == nil {
 		return nil, fmt.Errorf("conn: Dial and Logger must be set")
 	}
-	if cfg.Wait == 0 {
-		cfg.Wait = DefaultWait
-	}
-	if cfg.Timeout == 0 {
-		cfg.Timeout = DefaultTimeout
-	}
-	if cfg.MaxPending == 0 {
-		cfg.MaxPending = DefaultMaxPending
-	}
+	cfg.Wait = cmp.Or(cfg.Wait, DefaultWait)
+	cfg.Timeout = cmp.Or(cfg.Timeout, DefaultTimeout)
+	cfg.MaxPending = cmp.Or(cfg.MaxPending, DefaultMaxPending)
 	run, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	c := &Conn{cfg: cfg, cancel: cancel, done: make(chan struct{}), subs: make(map[uint64]*subscription)}
 	c.st.wake = make(chan struct{}, 1)

@@ -1,6 +1,7 @@
 package hub
 
 import (
+	"cmp"
 	"crypto/tls"
 	"fmt"
 	"net"
@@ -99,12 +100,8 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	if c.StartTimeout == 0 {
-		c.StartTimeout = DefaultStartTimeout
-	}
-	if c.LameDuck == 0 {
-		c.LameDuck = DefaultLameDuck
-	}
+	c.StartTimeout = cmp.Or(c.StartTimeout, DefaultStartTimeout)
+	c.LameDuck = cmp.Or(c.LameDuck, DefaultLameDuck)
 	return c
 }
 

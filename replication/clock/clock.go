@@ -1,6 +1,7 @@
 package clock
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -67,12 +68,8 @@ func New(cfg Config) (*Clock, error) {
 	if cfg.Wall == nil {
 		cfg.Wall = time.Now
 	}
-	if cfg.AcceptAfter == 0 {
-		cfg.AcceptAfter = DefaultAcceptAfter
-	}
-	if cfg.Tolerance == 0 {
-		cfg.Tolerance = DefaultTolerance
-	}
+	cfg.AcceptAfter = cmp.Or(cfg.AcceptAfter, DefaultAcceptAfter)
+	cfg.Tolerance = cmp.Or(cfg.Tolerance, DefaultTolerance)
 	if cfg.AcceptAfter < 0 || cfg.Tolerance < 0 {
 		return nil, errors.New("clock: AcceptAfter and Tolerance must be positive")
 	}

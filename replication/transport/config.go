@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -116,21 +117,21 @@ func (c Config) withDefaults() Config {
 			c.Logger.Debug("connection rejected", zap.Stringer("peer", peer), zap.Error(cause))
 		}
 	}
-	orDuration(&c.HeartbeatTimeout, DefaultHeartbeatTimeout)
-	orDuration(&c.AppendTimeout, DefaultAppendTimeout)
-	orDuration(&c.SnapshotIdle, DefaultSnapshotIdle)
-	orDuration(&c.RestoreTimeout, DefaultRestoreTimeout)
-	orDuration(&c.HandshakeTimeout, DefaultHandshakeTimeout)
-	orDuration(&c.IdleTimeout, DefaultIdleTimeout)
-	orDuration(&c.ProcessSilence, 2*c.pingGap())
-	orDuration(&c.TwinPatience, max(DefaultTwinPatience, 2*c.ProcessSilence))
-	orInt(&c.AppendBytes, DefaultAppendBytes)
-	orInt(&c.MaxFrameBytes, DefaultMaxFrameBytes)
-	orInt(&c.GroupQueue, DefaultGroupQueue)
-	orInt(&c.MaxCalls, DefaultMaxCalls)
-	orInt(&c.MaxInbound, DefaultMaxInbound)
-	orInt(&c.SnapshotChunk, DefaultSnapshotChunk)
-	orInt(&c.SnapshotWindow, DefaultSnapshotWindow)
+	c.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, DefaultHeartbeatTimeout)
+	c.AppendTimeout = cmp.Or(c.AppendTimeout, DefaultAppendTimeout)
+	c.SnapshotIdle = cmp.Or(c.SnapshotIdle, DefaultSnapshotIdle)
+	c.RestoreTimeout = cmp.Or(c.RestoreTimeout, DefaultRestoreTimeout)
+	c.HandshakeTimeout = cmp.Or(c.HandshakeTimeout, DefaultHandshakeTimeout)
+	c.IdleTimeout = cmp.Or(c.IdleTimeout, DefaultIdleTimeout)
+	c.ProcessSilence = cmp.Or(c.ProcessSilence, 2*c.pingGap())
+	c.TwinPatience = cmp.Or(c.TwinPatience, max(DefaultTwinPatience, 2*c.ProcessSilence))
+	c.AppendBytes = cmp.Or(c.AppendBytes, DefaultAppendBytes)
+	c.MaxFrameBytes = cmp.Or(c.MaxFrameBytes, DefaultMaxFrameBytes)
+	c.GroupQueue = cmp.Or(c.GroupQueue, DefaultGroupQueue)
+	c.MaxCalls = cmp.Or(c.MaxCalls, DefaultMaxCalls)
+	c.MaxInbound = cmp.Or(c.MaxInbound, DefaultMaxInbound)
+	c.SnapshotChunk = cmp.Or(c.SnapshotChunk, DefaultSnapshotChunk)
+	c.SnapshotWindow = cmp.Or(c.SnapshotWindow, DefaultSnapshotWindow)
 	return c
 }
 
@@ -139,18 +140,6 @@ func (c Config) pingEvery() time.Duration { return c.IdleTimeout / 10 }
 
 // pingGap is the longest pause between two pings: pings are due at ticks, two for each.
 func (c Config) pingGap() time.Duration { return c.pingEvery() * 3 / 2 }
-
-func orDuration(v *time.Duration, def time.Duration) {
-	if *v == 0 {
-		*v = def
-	}
-}
-
-func orInt(v *int, def int) {
-	if *v == 0 {
-		*v = def
-	}
-}
 
 // maxNodeID leaves room for '/' and an incarnation in an address.
 const maxNodeID = 127

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -33,20 +34,14 @@ type GroupPeerStats struct {
 // Peers returns the statistics of every node that was dialled or is connected, by id.
 func (t *Transport) Peers() []PeerStats {
 	t.mu.Lock()
-	links := make([]*link, 0, len(t.st.links))
-	for _, l := range t.st.links {
-		links = append(links, l)
-	}
+	links := slices.Collect(maps.Values(t.st.links))
 	inbound := map[string]*conn{}
 	for key, c := range t.st.inbound {
 		if key.kind == kindControl {
 			inbound[key.node] = c
 		}
 	}
-	groups := make([]*GroupTransport, 0, len(t.st.groups))
-	for _, g := range t.st.groups {
-		groups = append(groups, g)
-	}
+	groups := slices.Collect(maps.Values(t.st.groups))
 	t.mu.Unlock()
 
 	peers := map[string]*PeerStats{}

@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -61,16 +62,10 @@ type Config struct {
 }
 
 func (c Config) defaults() Config {
-	if c.SegmentSize == 0 {
-		c.SegmentSize = DefaultSegmentSize
-	}
-	if c.TailBytes == 0 {
-		c.TailBytes = DefaultTailBytes
-	}
+	c.SegmentSize = cmp.Or(c.SegmentSize, DefaultSegmentSize)
+	c.TailBytes = cmp.Or(c.TailBytes, DefaultTailBytes)
 	c.TailBytes = max(c.TailBytes, 0)
-	if c.Recycle == 0 {
-		c.Recycle = DefaultRecycle
-	}
+	c.Recycle = cmp.Or(c.Recycle, DefaultRecycle)
 	c.Recycle = max(c.Recycle, 0)
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()

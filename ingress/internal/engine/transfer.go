@@ -2,6 +2,8 @@ package engine
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -268,10 +270,7 @@ func passPublishes(ctx context.Context, e *Engine, publishes []handover.Publish)
 // See ingress.Server.Settle.
 func (mgr *Manager) Settle(ctx context.Context) {
 	mgr.mu.RLock()
-	engines := make([]*Engine, 0, len(mgr.mu.engines))
-	for _, e := range mgr.mu.engines {
-		engines = append(engines, e)
-	}
+	engines := slices.Collect(maps.Values(mgr.mu.engines))
 	mgr.mu.RUnlock()
 	var wg sync.WaitGroup
 	for _, e := range engines {

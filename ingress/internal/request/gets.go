@@ -1,6 +1,7 @@
 package request
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -79,13 +80,10 @@ func (h *getHolder) takeLocked(group uint32, pick func(*Call) bool) (picked []*C
 }
 
 // GroupsWithGets returns the groups for which direct gets are held.
-func (h *Holder) GroupsWithGets() (groups []uint32) {
+func (h *Holder) GroupsWithGets() []uint32 {
 	h.gets.mu.Lock()
 	defer h.gets.mu.Unlock()
-	for group := range h.gets.groups {
-		groups = append(groups, group)
-	}
-	return groups
+	return slices.Collect(maps.Keys(h.gets.groups))
 }
 
 // TakeGets removes and returns the newest held gets of a group that pick selects, at most replayGets of them.

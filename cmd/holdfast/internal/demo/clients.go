@@ -188,12 +188,12 @@ func (d *demo) startClients(ctx context.Context, publishers int, c *clients) err
 	ctx, c.cancel = context.WithCancel(ctx)
 	c.quit = make(chan struct{})
 	connect := func(name string) (jetstream.JetStream, error) {
-		nc, err := d.connect(name)
+		js, err := d.connect(name)
 		if err != nil {
 			return nil, err
 		}
-		c.conns = append(c.conns, nc)
-		return jetstream.New(nc)
+		c.conns = append(c.conns, js.Conn())
+		return js, nil
 	}
 	for i := range publishers {
 		p := &publisher{number: i, withID: i/2%2 == 0, subject: queueSubject + "." + strconv.Itoa(i)}

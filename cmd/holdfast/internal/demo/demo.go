@@ -143,24 +143,24 @@ func (d *demo) run(ctx context.Context, c *Cmd) error {
 }
 
 // connect opens a connection of a stock client to the cluster.
-func (d *demo) connect(name string) (*nats.Conn, error) {
-	return nats.Connect(strings.Join(d.cluster.urls(), ","), nats.Name(name), nats.MaxReconnects(-1),
+func (d *demo) connect(name string) (jetstream.JetStream, error) {
+	nc, err := nats.Connect(strings.Join(d.cluster.urls(), ","), nats.Name(name), nats.MaxReconnects(-1),
 		nats.ReconnectWait(100*time.Millisecond), nats.RetryOnFailedConnect(true),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+	if err != nil {
+		return nil, err
+	}
+	return jetstream.New(nc)
 }
 
 func (d *demo) createStreams(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, demoSetup)
 	defer cancel()
-	nc, err := d.connect("demo-setup")
+	js, err := d.connect("demo-setup")
 	if err != nil {
 		return err
 	}
-	defer nc.Close()
-	js, err := jetstream.New(nc)
-	if err != nil {
-		return err
-	}
+	defer js.Conn().Close()
 	for _, s := range []jetstream.StreamConfig{
 		{Name: queueName, Subjects: []string{queueSubject + ".>"}, Retention: jetstream.WorkQueuePolicy},
 		{Name: logName, Subjects: []string{logSubject + ".>"}},

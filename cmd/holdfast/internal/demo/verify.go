@@ -29,15 +29,11 @@ func (d *demo) drain(ctx context.Context, c *clients) error {
 		<-ended
 		return fmt.Errorf("publishers did not finish within %v", drainTime)
 	}
-	nc, err := d.connect("demo-drain")
+	js, err := d.connect("demo-drain")
 	if err != nil {
 		return err
 	}
-	defer nc.Close()
-	js, err := jetstream.New(nc)
-	if err != nil {
-		return err
-	}
+	defer js.Conn().Close()
 	tick := time.NewTicker(localPoll)
 	defer tick.Stop()
 	for {
@@ -82,15 +78,11 @@ func (d *demo) verify(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, drainTime)
 	defer cancel()
 	began := time.Now()
-	nc, err := d.connect("demo-reader")
+	js, err := d.connect("demo-reader")
 	if err != nil {
 		return err
 	}
-	defer nc.Close()
-	js, err := jetstream.New(nc)
-	if err != nil {
-		return err
-	}
+	defer js.Conn().Close()
 	log := newTally()
 	if err := readAll(ctx, js, logName, log); err != nil {
 		return fmt.Errorf("reading %s: %w", logName, err)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -53,11 +54,7 @@ func (b *Bootstrapper) votersFromGossip(context.Context) []replication.Founder {
 // votersFromPeers asks the initial voters among --peers for their incarnations. It returns nil unless this node has the
 // lowest ID and all of them reply.
 func (b *Bootstrapper) votersFromPeers(ctx context.Context) []replication.Founder {
-	ids := make([]string, 0, len(b.cfg.FixedPeers))
-	for id := range b.cfg.FixedPeers {
-		ids = append(ids, id)
-	}
-	slices.Sort(ids)
+	ids := slices.Sorted(maps.Keys(b.cfg.FixedPeers))
 	ids = ids[:b.cfg.InitialVoters(len(ids))]
 	if len(ids) == 0 || ids[0] != b.cfg.NodeID {
 		return nil
@@ -164,9 +161,7 @@ func (b *Bootstrapper) otherWaitingNodes() []string {
 			ids = append(ids, m.NodeID)
 		}
 	}
-	for id := range b.cfg.FixedPeers {
-		ids = append(ids, id)
-	}
+	ids = slices.AppendSeq(ids, maps.Keys(b.cfg.FixedPeers))
 	return slices.DeleteFunc(ids, func(id string) bool { return id == b.cfg.NodeID })
 }
 

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -85,10 +86,7 @@ func (p *Peers) Live() []string {
 			out = append(out, m.NodeID)
 		}
 	}
-	for id := range p.fixed {
-		out = append(out, id)
-	}
-	return out
+	return slices.AppendSeq(out, maps.Keys(p.fixed))
 }
 
 // SeesMember reports whether gossip knows a node that belongs to a cluster.
