@@ -33,7 +33,7 @@ func (s *schedulesCmd) Run(p *natsclient.Process) error {
 			now = q.TimeStamp
 			req := jsapi.JobListRequest{State: jsapi.JobSchedule}
 			err := c.ListJobs(ctx, q.Config.Name, req, func(job *jsapi.JobInfo) bool {
-				schedules = append(schedules, schedule{q.Config.Name, job})
+				schedules = append(schedules, schedule{JobInfo: job, Queue: q.Config.Name})
 				return true
 			})
 			if err != nil {
