@@ -42,6 +42,9 @@ type Config struct {
 	// SegmentSize is the size of new segment files in bytes; 0 means DefaultSegmentSize. It bounds the size
 	// of one entry (MaxEntryBytes). Files of another size stay readable and writable.
 	SegmentSize int64
+	// SmallSegments, if it is below SegmentSize, is the size of new segment files until an entry needs a larger one.
+	// From then until Close they have SegmentSize. 0 means SegmentSize.
+	SmallSegments int64
 	// TailBytes bounds the entries kept in memory for Get; 0 means DefaultTailBytes, negative none.
 	TailBytes int64
 	// SealAfter is how long after the last write the idle sealer seals; 0 starts no sealer and leaves
@@ -63,6 +66,7 @@ type Config struct {
 
 func (c Config) defaults() Config {
 	c.SegmentSize = cmp.Or(c.SegmentSize, DefaultSegmentSize)
+	c.SmallSegments = min(cmp.Or(c.SmallSegments, c.SegmentSize), c.SegmentSize)
 	c.TailBytes = cmp.Or(c.TailBytes, DefaultTailBytes)
 	c.TailBytes = max(c.TailBytes, 0)
 	c.Recycle = cmp.Or(c.Recycle, DefaultRecycle)
@@ -82,6 +86,9 @@ func (c Config) validate() error {
 	case c.SegmentSize < MinSegmentSize || c.SegmentSize > MaxSegmentSize || c.SegmentSize%4096 != 0:
 		return fmt.Errorf("seglog: Config.SegmentSize is %d, want a multiple of 4096 from %d to %d",
 			c.SegmentSize, MinSegmentSize, MaxSegmentSize)
+	case c.SmallSegments < MinSegmentSize || c.SmallSegments%4096 != 0:
+		return fmt.Errorf("seglog: Config.SmallSegments is %d, want a multiple of 4096 from %d",
+			c.SmallSegments, MinSegmentSize)
 	case c.SealAfter < 0:
 		return fmt.Errorf("seglog: Config.SealAfter is %v, want 0 (no sealer) or more", c.SealAfter)
 	}

@@ -24,13 +24,14 @@ const (
 type pool struct {
 	fs   vfs.FS
 	dir  string
-	size int64
 	keep int
 	// dirFile is the pool's own handle: a vfs.File wants one sync at a time and the writer has another.
 	dirFile vfs.File
 
 	own struct {
 		mu sync.Mutex
+		// size is that of the spares, and of the segments that are ready or being prepared.
+		size int64
 		// number is the newest segment number ever used.
 		number uint64
 		// spares are dropped segments, by number; nobody reads or lists them.
@@ -49,7 +50,34 @@ func newPool(cfg *Config) (*pool, error) {
 	if err != nil {
 		return nil, fmt.Errorf("seglog: open %s: %w", cfg.Dir, err)
 	}
-	return &pool{fs: cfg.FS, dir: cfg.Dir, size: cfg.SegmentSize, keep: cfg.Recycle, dirFile: d}, nil
+	p := &pool{fs: cfg.FS, dir: cfg.Dir, keep: cfg.Recycle, dirFile: d}
+	p.own.size = cfg.SmallSegments
+	return p, nil
+}
+
+func (p *pool) segmentSize() int64 {
+	p.own.mu.Lock()
+	defer p.own.mu.Unlock()
+	return p.own.size
+}
+
+// resize changes the size of the next segments, and removes those of the old size. The caller holds no taken segment.
+func (p *pool) resize(size int64) error {
+	p.own.mu.Lock()
+	for p.own.busy != nil {
+		busy := p.own.busy
+		p.own.mu.Unlock()
+		<-busy
+		p.own.mu.Lock()
+	}
+	unused := p.own.spares
+	for _, seg := range p.own.ready {
+		seg.release()
+		unused = append(unused, seg.number)
+	}
+	p.own.size, p.own.spares, p.own.ready = size, nil, nil
+	p.own.mu.Unlock()
+	return p.remove(unused)
 }
 
 func (p *pool) close() {
@@ -149,7 +177,7 @@ func (p *pool) giveBack(seg *segment) {
 func (p *pool) recycle(seg *segment) error {
 	unread := seg.release()
 	p.own.mu.Lock()
-	keep := unread && seg.size == p.size && len(p.own.spares) < p.keep
+	keep := unread && seg.size == p.own.size && len(p.own.spares) < p.keep
 	if keep {
 		p.own.spares = append(p.own.spares, seg.number)
 	}
@@ -166,8 +194,12 @@ func (p *pool) trim() error {
 	spares := p.own.spares
 	p.own.spares = nil
 	p.own.mu.Unlock()
+	return p.remove(spares)
+}
+
+func (p *pool) remove(numbers []uint64) error {
 	var errs []error
-	for _, number := range spares {
+	for _, number := range numbers {
 		errs = append(errs, p.fs.Remove(p.fs.PathJoin(p.dir, segmentName(number))))
 	}
 	return errors.Join(errs...)
@@ -194,17 +226,17 @@ func (p *pool) reusable(name string, number uint64) bool {
 	}
 	defer func() { _ = f.Close() }()
 	h, err := readSegmentHeader(f, name)
-	if err != nil || h.number != number || h.size != p.size {
+	if err != nil || h.number != number || h.size != p.own.size {
 		return false
 	}
 	size, err := fileSize(f, name)
-	return err == nil && size == p.size
+	return err == nil && size == p.own.size
 }
 
 func (p *pool) build() (*segment, error) {
 	p.own.mu.Lock()
 	p.own.number++
-	h := segmentHeader{number: p.own.number, use: newUse(), size: p.size}
+	h := segmentHeader{number: p.own.number, use: newUse(), size: p.own.size}
 	var spare uint64
 	if n := len(p.own.spares); n > 0 {
 		spare = p.own.spares[n-1]

@@ -2,6 +2,7 @@ package seglog
 
 import (
 	"errors"
+	"math/rand/v2"
 	"strings"
 	"syscall"
 	"testing"
@@ -153,5 +154,80 @@ func TestSpareLimit(t *testing.T) {
 		for i := uint64(81); i <= 160; i++ { // several segments from scratch
 			must(t, l.Append(kilobyte(i)))
 		}
+	}
+}
+
+// smallConfig has segments of testSegment until an entry needs four times that.
+func smallConfig(fs vfs.FS) Config {
+	cfg := testConfig(fs)
+	cfg.SegmentSize, cfg.SmallSegments = 4*testSegment, testSegment
+	return cfg
+}
+
+func TestSmallSegmentsGrowForALargeEntry(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		cfg := smallConfig(vfs.NewMem())
+		cfg.SyncPrepare = false
+		l, want := mustOpen(t, cfg), &contents{}
+		do := func(o op) {
+			must(t, o.run(l))
+			want.apply(o)
+			synctest.Wait()
+		}
+		for l.Stats().Rotations < 3 || l.Stats().Ready == 0 {
+			do(op{kind: opAppend, entries: kilobyte(want.last() + 1)})
+		}
+		do(op{kind: opPrefix, index: want.last() - 1})
+		if s := l.Stats(); s.Segments != 1 || s.Spares != 3 || s.DiskBytes != 5*testSegment {
+			t.Fatalf("with small entries: %+v", s)
+		}
+
+		do(op{kind: opAppend, entries: []Entry{{Index: want.last() + 1, Term: 1, Data: make([]byte, testSegment)}}})
+		names, err := cfg.FS.List(cfg.Dir)
+		must(t, err)
+		if s := l.Stats(); s.DiskBytes != testSegment+cfg.SegmentSize || len(names) != 3 {
+			t.Fatalf("after a large entry: %+v, files %v", s, names)
+		}
+		must(t, l.Close())
+
+		l = mustOpen(t, cfg)
+		do(op{kind: opAppend, entries: []Entry{{Index: want.last() + 1, Term: 1, Data: make([]byte, l.MaxEntryBytes())}}})
+		wantContents(t, l, want)
+		must(t, l.Close())
+	})
+}
+
+func TestCrashWhileSegmentsGrow(t *testing.T) {
+	t.Parallel()
+	mem, before, crashes := vfs.NewCrashableMem(), &contents{}, 0
+	large := op{kind: opAppend, entries: []Entry{{Index: 41, Term: 1, Data: make([]byte, 2*testSegment)}}}
+	fs := &stepFS{FS: mem, step: func(string) {}}
+	l := mustOpen(t, smallConfig(fs))
+	for i := range uint64(40) {
+		must(t, l.Append(kilobyte(i+1)))
+	}
+	must(t, l.TruncatePrefix(39))
+	before.apply(op{kind: opAppend, entries: kilobyte(40)})
+	after := before.clone()
+	after.apply(large)
+	crash := func(unsynced int) *contents {
+		rng := rand.New(rand.NewPCG(1, uint64(crashes)))
+		got, err := read(mustOpen(t, smallConfig(mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: unsynced, RNG: rng}))))
+		must(t, err)
+		crashes++
+		return got
+	}
+	fs.step = func(what string) {
+		for _, unsynced := range []int{0, 50, 100} {
+			if got := crash(unsynced); diff(before, got) != "" && diff(after, got) != "" {
+				t.Errorf("crash after %s: %s", what, diff(before, got))
+			}
+		}
+	}
+	must(t, large.run(l))
+	fs.step = func(string) {}
+	if d := diff(after, crash(0)); d != "" || crashes < 20 {
+		t.Errorf("after %d crashes: %s", crashes, d)
 	}
 }

@@ -64,7 +64,7 @@ func (l *Log) Stats() Stats {
 	l.view.mu.RUnlock()
 	l.pool.own.mu.Lock()
 	s.Spares, s.Ready = len(l.pool.own.spares), len(l.pool.own.ready)
+	s.DiskBytes += int64(s.Spares+s.Ready) * l.pool.own.size
 	l.pool.own.mu.Unlock()
-	s.DiskBytes += int64(s.Spares+s.Ready) * l.cfg.SegmentSize
 	return s
 }

@@ -102,7 +102,14 @@ func (l *Log) appendTo(seg *segment, entries []Entry) error {
 
 // appendFresh writes entries that do not fit into the active segment to fresh ones, usually one.
 func (l *Log) appendFresh(entries []Entry) error {
-	pieces := split(entries, freshCapacity(l.cfg.SegmentSize))
+	capacity := freshCapacity(l.pool.segmentSize())
+	if slices.ContainsFunc(entries, func(e Entry) bool { return e.recordSize() > capacity }) {
+		capacity = freshCapacity(l.cfg.SegmentSize)
+		if err := l.pool.resize(l.cfg.SegmentSize); err != nil {
+			l.cfg.Logger.Warn("cannot remove unused log segments; the next start removes them", zap.Error(err))
+		}
+	}
+	pieces := split(entries, capacity)
 	fresh, err := l.takeSegments(len(pieces))
 	if err != nil {
 		return err
