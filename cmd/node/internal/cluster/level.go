@@ -105,7 +105,7 @@ func (v *View) RaiseLevel(ctx context.Context) error {
 	err = v.Meta.Write(ctx, append(conds, record.MetaCond{Key: replication.ClusterKey, Version: at.Version}),
 		[]record.MetaWrite{{Key: replication.ClusterKey, Value: value}})
 	if err == nil {
-		v.log.Info("raising the cluster's feature level: every member supports it", zap.Int("level", lowest))
+		v.log.Info("raising the cluster's feature level: every member supports it", zap.Int("feature_level", lowest))
 	}
 	if errors.Is(err, record.ErrConflict) {
 		return nil // another node has raised it

@@ -126,7 +126,7 @@ func (c *Controller) dropUnsupported(nodes []membership.Node, in membership.Desi
 			continue
 		}
 		c.log.Warn("not adding a node: it does not support the cluster's feature level",
-			zap.String("node", m.NodeID), zap.Int("can", cluster.MaxLevel(&m)), zap.Int("level", level))
+			zap.String("node", m.NodeID), zap.Int("can", cluster.MaxLevel(&m)), zap.Int("feature_level", level))
 		nodes = slices.DeleteFunc(nodes, func(o membership.Node) bool { return o.ID == m.NodeID })
 	}
 	return nodes
