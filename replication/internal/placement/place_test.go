@@ -139,7 +139,7 @@ func TestStoppingNodesKeepTheCopiesThatDoNotFit(t *testing.T) {
 		w.nodes[name(i)].disk, w.nodes[name(i)].stopping = 800*mib, i >= 3
 	}
 	w.run(5 * time.Minute)
-	w.wantWaiting("no node has the disk space for the copy on")
+	w.wantWaiting("no node has the disk space to take the copy on")
 	for id, used := range w.used() {
 		if used > 760*mib {
 			t.Errorf("%s was filled to %d MiB", id, used/mib)

@@ -60,7 +60,7 @@ func (r *round) repairOne(g *group, kept []*node) {
 	case candidates == 0:
 		g.row.Waiting = "no node can take " + what + ": the others hold the group already, or are stopping or unreachable"
 	case to == nil:
-		g.row.Waiting = "no node has the disk space for " + what + "; add a node or delete messages"
+		g.row.Waiting = "no node has the disk space to take " + what + "; add a node or delete messages"
 	case !target.Healthy && (to.repairsIn >= maxRepairs || r.node(g.Leader).repairsOut >= maxRepairs):
 		g.row.Waiting = what + " is queued behind other repairs"
 	default:
