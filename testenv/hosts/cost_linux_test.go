@@ -137,30 +137,38 @@ func p99(times []time.Duration) time.Duration {
 // TestMeasureMove moves a queue with a backlog back and forth between two groups.
 func TestMeasureMove(t *testing.T) {
 	const moves, backlog = 4, 64 << 20
+	// These paces leave most of two CPUs idle. On a saturated machine all requests wait, with a move and without.
+	const neighbourPace, otherPace = 200 * time.Millisecond, 2 * time.Second
 	f := newBenchFleet(t)
 	if f == nil {
 		return
 	}
+	if rate := os.Getenv("MOVE_RATE"); rate != "" {
+		f.env = append(f.env, "HOLDFAST_MOVE_RATE="+rate)
+	}
 	f.startEven(9, 3)
-	f.startLoad(lightLoad)
+	f.startLoad(otherPace)
 	l, moved := f.awaitLayout(stall), f.load.queues[0]
 	groups := []uint32{l.groupOf(f.load.queues[1]), l.groupOf(moved)}
 	neighbours := slices.DeleteFunc(slices.Clone(f.load.queues), func(q *queue) bool {
 		return q == moved || !slices.Contains(groups, l.groupOf(q))
 	})
-	for _, q := range append(neighbours, moved) {
-		q.setPace(benchLoad)
+	for _, q := range neighbours {
+		q.setPace(neighbourPace)
 	}
+	moved.setPace(benchLoad)
 	conn, js := f.load.connect(clusterName)
 	defer conn.Close()
 	for range backlog / backlogBytes {
 		must(t, f.load.addToBacklog(js, moved))
 	}
 
-	var quiet, moving []time.Duration
+	// The other groups show what comes from sharing one machine.
+	others := slices.DeleteFunc(slices.Clone(f.load.queues), func(q *queue) bool { return slices.Contains(groups, l.groupOf(q)) })
+	var quiet, moving, othersQuiet, othersMoving []time.Duration
 	for i := range moves {
 		rested := time.Now().Add(time.Second)
-		f.wait(time.Second + benchTime/moves)
+		f.wait(time.Second + benchTime/2)
 		begin := time.Now()
 		_, err := f.output(f.nodes[0], "cluster", "move", moved.name, "--to", fmt.Sprint(groups[i%2]))
 		must(t, err)
@@ -170,8 +178,12 @@ func TestMeasureMove(t *testing.T) {
 		f.logf("moved in %.1f s; the queue paused for %.2f s", end.Sub(begin).Seconds(), pause.Seconds())
 		quiet = append(quiet, publishTimes(neighbours, rested, begin)...)
 		moving = append(moving, publishTimes(neighbours, begin, end)...)
+		othersQuiet = append(othersQuiet, publishTimes(others, rested, begin)...)
+		othersMoving = append(othersMoving, publishTimes(others, begin, end)...)
 	}
 	f.logf("p99 of the publishes to %d neighbours: %v between the moves (%d), %v during them (%d)",
 		len(neighbours), p99(quiet), len(quiet), p99(moving), len(moving))
+	f.logf("p99 in the other groups: %v between the moves (%d), %v during them (%d)",
+		p99(othersQuiet), len(othersQuiet), p99(othersMoving), len(othersMoving))
 	f.load.finish()
 }
