@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/holdfast-mq/holdfast/replication/transport"
+	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
 // heldGroups is the set of replicas that a node holds. Readers take an immutable snapshot without a lock.
@@ -105,17 +106,26 @@ func (h *Host) editHeld(edit func([]uint32) []uint32) error {
 type Buffers struct {
 	MemTable int
 	LogTail  int64
+	// SmallLog quarters the log on disk: its segments, and what stays behind a snapshot.
+	SmallLog bool
 }
 
-// sizeFor sizes a replica for a node that holds this many replicas of stream groups, if its groups follow the placement.
+// smallLogPart is the ratio of a log's usual size to that with Buffers.SmallLog.
+const smallLogPart = 4
+
+// sizeFor sizes a replica for a node that holds this many replicas of stream groups.
 func (h *Host) sizeFor(c *groupConfig, id uint32, replicas int) {
+	b := Buffers{MemTable: c.Store.MemTableSize, LogTail: c.Log.TailBytes}
+	if h.cfg.Buffers != nil {
+		b = h.cfg.Buffers(replicas)
+	}
+	if b.SmallLog && id != Metadata {
+		c.Log.SmallSegments, c.Retention = seglog.DefaultSegmentSize/smallLogPart, c.Retention.small()
+	}
 	if !h.sparse.Load() {
 		return
 	}
-	if h.cfg.Buffers != nil {
-		b := h.cfg.Buffers(replicas)
-		c.Store.MemTableSize, c.Log.TailBytes = b.MemTable, b.LogTail
-	}
+	c.Store.MemTableSize, c.Log.TailBytes = b.MemTable, b.LogTail
 	if id != Metadata && (c.Timeouts == LAN() || c.Timeouts == timeoutsFor(h.cfg.Groups)) {
 		c.Timeouts = timeoutsFor(replicas)
 	}

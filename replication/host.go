@@ -42,8 +42,8 @@ type Config struct {
 	Groups int
 	// MoveRate limits, in bytes per second, the data that this node sends for copies that are no repairs; 0 = no limit.
 	MoveRate int64
-	// Buffers sizes a replica that is opened while the node holds this many replicas of stream groups. It replaces the
-	// sizes in Log and Store once the cluster has placement rows; nil keeps them.
+	// Buffers sizes a replica that is opened while the node holds this many replicas of stream groups. Its memory sizes
+	// replace those in Log and Store once the cluster has placement rows; nil keeps them.
 	Buffers func(replicas int) Buffers
 	// Timeouts, default LAN. The same on all nodes.
 	Timeouts Timeouts

@@ -400,6 +400,19 @@ func TestCopyFromTheLogKeepsToTheMoveRate(t *testing.T) {
 	})
 }
 
+func TestSmallLogsAreOnlyForStreamGroups(t *testing.T) {
+	h := &Host{cfg: Config{Buffers: func(int) Buffers { return Buffers{SmallLog: true} }}}
+	meta, stream := groupConfig{Retention: MetaRetention()}, groupConfig{Retention: DefaultRetention()}
+	h.sizeFor(&meta, Metadata, 3)
+	h.sizeFor(&stream, 1, 3)
+	if meta.Retention != MetaRetention() || meta.Log.SmallSegments != 0 {
+		t.Errorf("the metadata group has %+v", meta)
+	}
+	if r := stream.Retention; r.validate() != nil || r.TrailingBytes != 64<<20 || r.LogMaxBytes != 96<<20 || stream.Log.SmallSegments != 16<<20 {
+		t.Errorf("a stream group has %+v", stream)
+	}
+}
+
 func TestReplicasAreSizedByHowManyAreHeld(t *testing.T) {
 	size := func(replicas int) Buffers { return Buffers{MemTable: (60 << 10) / max(replicas, 1), LogTail: 1 << 20} }
 	withPlacement(t, func(w *world) { w.tune = func(c *Config) { c.Buffers = size } }, func(p *placedWorld) {

@@ -73,6 +73,14 @@ func (r Retention) short() Retention {
 	return r
 }
 
+// small is r for a replica with Buffers.SmallLog.
+func (r Retention) small() Retention {
+	r.TrailingBytes /= smallLogPart
+	r.LogMaxBytes = max(r.LogMaxBytes/smallLogPart, 1)
+	r.MinTrailing = max(r.MinTrailing/smallLogPart, leastTrailing)
+	return r
+}
+
 // trailing is how many entries of a log of this size stay behind a snapshot.
 func (r Retention) trailing(entries uint64, bytes int64) uint64 {
 	if entries == 0 || bytes <= 0 {

@@ -14,8 +14,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
 const (
@@ -293,12 +291,9 @@ func TestNineNodesHoldMoreRestoreAndKeepWhatDoesNotFit(t *testing.T) {
 	f.load.fill(160<<20, 64<<20)
 	f.awaitLayout(settle, hasGroups(9), hasCopies(3), everyGroupServes, sharesAtMost(0.4), restsFor(3*time.Second))
 	nine := f.fillUp(32 << 20)
-	// Each replica keeps two log segments on a disk of any size, which here counts four times as much as on 4 GiB.
-	const excess = 2 * seglog.DefaultSegmentSize * 3 / 4
-	projected := float64(nine+9*excess) / float64(three+excess)
-	f.logf("nine nodes hold %.2f times as much; projected to disks of 4 GiB, %.2f times", float64(nine)/float64(three), projected)
-	if projected < 2.5 {
-		t.Error("want a projection of at least 2.5")
+	ratio := float64(nine) / float64(three)
+	if f.logf("nine nodes hold %.2f times as much", ratio); ratio < 2.5 {
+		t.Error("want at least 2.5")
 	}
 	f.load.finishJobs()
 

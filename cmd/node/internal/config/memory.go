@@ -104,7 +104,14 @@ func (s *Settings) ReplicaBuffers(replicas int) replication.Buffers {
 	share := max((planned.Total-planned.Blocks)/memTableCount(replicas), minMemTableBytes)
 	return replication.Buffers{
 		MemTable: int(min(share, storage.DefaultMemTableSize)), LogTail: logTailBytes(budget, replicas),
+		SmallLog: s.Copies > 0 && s.Retention == replication.Retention{} && s.logsCrowdDisk(replicas),
 	}
+}
+
+// logsCrowdDisk reports whether this many logs of the usual size would take more than an eighth of the disk.
+func (s *Settings) logsCrowdDisk(replicas int) bool {
+	usage, err := s.FileSystem().GetDiskUsage(s.DataDir)
+	return err == nil && uint64(replicas)*replication.LogMaxBytes > usage.TotalBytes/8
 }
 
 // bufferShare is the ratio of the memory to one kind of buffer in all groups together.

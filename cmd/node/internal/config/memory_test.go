@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/replication"
@@ -94,6 +95,29 @@ func TestReplicasShareTheMemTableSpace(t *testing.T) {
 		many := s.ReplicaBuffers(9)
 		if need := int64(many.MemTable)*memTableCount(9) + caches.Blocks; need > caches.Total {
 			t.Errorf("%d bytes: nine replicas need %d of a cache of %d", memory, need, caches.Total)
+		}
+	}
+}
+
+type sizedFS struct {
+	vfs.FS
+	total uint64
+}
+
+func (fs sizedFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{TotalBytes: fs.total}, nil
+}
+
+func TestLogsAreSmallOnASmallDiskWithCopies(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		copies, replicas int
+		gib              uint64
+		want             bool
+	}{{3, 1, 8, true}, {3, 3, 9, false}, {3, 4, 9, true}, {5, 1, 14, true}, {5, 5, 100, false}, {0, 3, 1, false}} {
+		s := &Settings{Config: Config{Copies: c.copies, FS: sizedFS{total: c.gib << 30}}}
+		if got := s.ReplicaBuffers(c.replicas).SmallLog; got != c.want {
+			t.Errorf("%+v: %v", c, got)
 		}
 	}
 }
