@@ -66,7 +66,7 @@ func (s *site) start(id string, host int, changes ...func(*Config)) *Node {
 	c.Logger = zap.NewNop()
 	c.Bind, c.ClusterSecret, c.BootstrapExpect, c.Join = s.ip(host), s.secret, 3, []string{"queue.test"}
 	c.NodeID, c.DataDir, c.AdminListen = id, filepath.Join(s.dir, id), ""
-	c.Profile, c.SegmentSize, c.DiskBallast = "fast", 2<<20, 0
+	c.SegmentSize, c.DiskBallast = 2<<20, 0
 	c.LookupHost = func(context.Context, string) ([]netip.Addr, error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -89,7 +89,7 @@ func newTrio(t *testing.T, membership string) *trio {
 	for i := range configs {
 		id := fmt.Sprint("n", i+1)
 		cfg := &configs[i]
-		*cfg = node.Config{NodeID: id, DataDir: filepath.Join(c.dir, id), Profile: "fast", AdminListen: "127.0.0.1:0"}
+		*cfg = node.Config{NodeID: id, DataDir: filepath.Join(c.dir, id), AdminListen: "127.0.0.1:0"}
 		addresses := []*string{&cfg.RaftListen, &cfg.RouteListen}
 		if membership == "gossip" {
 			addresses = append(addresses, &cfg.SerfListen)

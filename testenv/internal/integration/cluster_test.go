@@ -9,7 +9,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/testenv"
 )
@@ -18,8 +17,7 @@ import (
 // without the node that led.
 func TestClusterOfThree(t *testing.T) {
 	t.Parallel()
-	fast := func(cfg *node.Config) { cfg.Profile = "fast" }
-	c, err := testenv.StartCluster(bounded(t), 3, t.TempDir(), &testenv.Ports{}, fast)
+	c, err := testenv.StartCluster(bounded(t), 3, t.TempDir(), &testenv.Ports{}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

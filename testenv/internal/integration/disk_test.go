@@ -50,7 +50,7 @@ func newFullDisks(t *testing.T, size, minFree int) *fullDisks {
 			t.Fatal(err)
 		}
 		d.disks = append(d.disks, q)
-		cfg.FS, cfg.DiskMinFree, cfg.DiskBallast, cfg.Profile = q, minFree, testBallast, "lan"
+		cfg.FS, cfg.DiskMinFree, cfg.DiskBallast = q, minFree, testBallast
 		if cfg.AdminListen, err = ports.Address(); err != nil {
 			t.Fatal(err)
 		}

@@ -129,7 +129,7 @@ func TestLeaderWithoutHubLink(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			g := newLinked(t, func(cfg *node.Config) { cfg.Profile = "lan" }) // a busy machine shall elect nobody
+			g := newLinked(t, nil)
 			g.bootstrap("n1", "n2", "n3")
 			s := g.stream("n3")
 			g.leadsAll("n1")

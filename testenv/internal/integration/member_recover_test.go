@@ -9,7 +9,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/replication"
 )
 
@@ -24,7 +23,7 @@ func TestGivenUpNodesComeBack(t *testing.T) {
 	for name, first := range map[string]bool{"after it": false, "before it": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			g := newTestCluster(t, func(cfg *node.Config) { cfg.Profile = "lan" })
+			g := newTestCluster(t, nil)
 			g.bootstrap("n1", "n2", "n3")
 			s := g.stream("n1")
 			want := g.publishes("n1", "all", 20)

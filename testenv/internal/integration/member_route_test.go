@@ -11,7 +11,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv/netcut"
 )
 
@@ -20,7 +19,7 @@ import (
 // or delivered to nobody. With routes again all go on, and nothing is lost.
 func TestRoutesAreCut(t *testing.T) {
 	t.Parallel()
-	g := newTestCluster(t, func(cfg *node.Config) { cfg.Profile = "lan" }) // a busy machine shall elect nobody
+	g := newTestCluster(t, nil)
 	all := []string{"n1", "n2", "n3"}
 	g.bootstrap(all...)
 	s := g.stream("n1")

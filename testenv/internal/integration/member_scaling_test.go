@@ -218,7 +218,7 @@ func TestDefaultsReplaceKilledVoters(t *testing.T) {
 		t.Skip("takes about 50 s; set SOAK=1")
 	}
 	g := newTestCluster(t, func(cfg *node.Config) {
-		cfg.Profile, cfg.Membership = node.DefaultConfig().Profile, membership.Settings{}
+		cfg.Membership = membership.Settings{}
 	})
 	all := []string{"n1", "n2", "n3", "n4", "n5"}
 	g.bootstrap(all[:3]...)

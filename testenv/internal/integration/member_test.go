@@ -55,7 +55,7 @@ func (g *testCluster) must(err error) {
 func (g *testCluster) config(id string, expect int) node.Config {
 	g.t.Helper()
 	cfg := node.Config{
-		NodeID: id, DataDir: filepath.Join(g.dir, id), Profile: "fast", BootstrapExpect: expect,
+		NodeID: id, DataDir: filepath.Join(g.dir, id), BootstrapExpect: expect,
 		Membership: membership.Settings{Stable: time.Second, ReapAfter: time.Second, Balance: time.Second},
 	}
 	for _, p := range []*string{&cfg.Listen, &cfg.RaftListen, &cfg.SerfListen, &cfg.RouteListen, &cfg.AdminListen} {

@@ -18,7 +18,7 @@ func newWatchedCluster(t *testing.T) (*testCluster, *observer.ObservedLogs) {
 	t.Helper()
 	core, logs := observer.New(zap.WarnLevel)
 	return newTestCluster(t, func(c *node.Config) {
-		c.Profile, c.Logger = "lan", zap.New(core).Named(c.NodeID)
+		c.Logger = zap.New(core).Named(c.NodeID)
 	}), logs
 }
 

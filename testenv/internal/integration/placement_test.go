@@ -174,7 +174,7 @@ func TestNineNodesSurviveAZoneAndShrinkToThree(t *testing.T) {
 	t.Parallel()
 	g := newTestCluster(t, func(cfg *node.Config) {
 		withCopies(3)(cfg)
-		cfg.Zone, cfg.Profile = fmt.Sprint("zone", (cfg.NodeID[1]-'1')%3), "lan"
+		cfg.Zone = fmt.Sprint("zone", (cfg.NodeID[1]-'1')%3)
 		cfg.PlacementTuning = "stable=2s,retire=10s,rest=1s,min-bytes=1"
 	})
 	g.bootstrap(nodeIDs(1, 3)...)

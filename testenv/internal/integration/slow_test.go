@@ -32,7 +32,7 @@ func TestManyQueuesOnSlowDisks(t *testing.T) {
 	}
 	disk := filepath.Join(t.TempDir(), "disk")
 	g := newTestCluster(t, func(cfg *node.Config) {
-		cfg.FS, cfg.Profile = faultfs.NewSwitch(vfs.Default, disk), "lan"
+		cfg.FS = faultfs.NewSwitch(vfs.Default, disk)
 	})
 	all := []string{"n1", "n2", "n3"}
 	g.bootstrap(all...)

@@ -26,7 +26,7 @@ type killer func(id string) (restart func())
 // threeInProcess starts three nodes with two groups, and returns their URLs.
 func threeInProcess(t *testing.T, natsConfig string) (string, killer) {
 	c, err := testenv.StartCluster(bounded(t), 3, t.TempDir(), &testenv.Ports{}, func(cfg *node.Config) {
-		cfg.Listen, cfg.NATSConfig, cfg.Groups, cfg.Profile = "127.0.0.1:0", natsConfig, 2, "fast"
+		cfg.Listen, cfg.NATSConfig, cfg.Groups = "127.0.0.1:0", natsConfig, 2
 	})
 	noError(t, err)
 	t.Cleanup(func() { stop(t, c.Stop) })

@@ -52,7 +52,7 @@ func (g *testCluster) awaitMove(id string, move *node.MoveStatus) (status node.M
 func TestClientsWorkThroughStreamMoves(t *testing.T) {
 	t.Parallel()
 	ids := []string{"n1", "n2", "n3"}
-	g := newTestCluster(t, func(cfg *node.Config) { cfg.Groups, cfg.Profile = 2, "lan" })
+	g := newTestCluster(t, func(cfg *node.Config) { cfg.Groups = 2 })
 	g.bootstrap(ids...)
 	_, consumer := queue(t, g.nodes["n1"], 3)
 	var worked atomic.Int64
@@ -130,7 +130,7 @@ func TestJobsSurviveStreamMovesAndLeaderChanges(t *testing.T) {
 	}
 	ids := []string{"n1", "n2", "n3", "n4"}
 	g := newTestCluster(t, func(cfg *node.Config) {
-		cfg.Copies, cfg.Groups, cfg.PlacementTuning, cfg.Profile = 3, 2, "stable=200ms", "lan"
+		cfg.Copies, cfg.Groups, cfg.PlacementTuning = 3, 2, "stable=200ms"
 	})
 	g.bootstrap(ids[:3]...)
 	g.launch("n4")

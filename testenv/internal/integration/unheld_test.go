@@ -45,7 +45,7 @@ accounts {
 }`, sparseQuota))
 	c := &sparseCluster{ids: []string{"n1", "n2", "n3", "n4"}, lacks: map[string]uint32{}, conns: map[string]*nats.Conn{}}
 	c.testCluster = newTestCluster(t, func(cfg *node.Config) {
-		cfg.Copies, cfg.Groups, cfg.NATSConfig, cfg.PlacementTuning, cfg.Profile = 3, 4, file, "stable=200ms", "lan"
+		cfg.Copies, cfg.Groups, cfg.NATSConfig, cfg.PlacementTuning = 3, 4, file, "stable=200ms"
 	})
 	c.bootstrap(c.ids[:3]...)
 	cfg := c.config("n4", 3)
@@ -381,7 +381,7 @@ func TestAGroupIsFullWhenAMajorityIs(t *testing.T) {
 		q, err := faultfs.NewQuota(vfs.Default, cfg.DataDir, plenty)
 		noError(t, err)
 		disks[cfg.NodeID] = q
-		cfg.Copies, cfg.FS, cfg.DiskMinFree, cfg.DiskBallast, cfg.Profile = 3, q, testMinFree, testBallast, "lan"
+		cfg.Copies, cfg.FS, cfg.DiskMinFree, cfg.DiskBallast = 3, q, testMinFree, testBallast
 	})
 	c.bootstrap(c.ids...)
 	nc, _ := queue(t, c.nodes["n1"], 3)
