@@ -179,7 +179,10 @@ func (f *flowModel) redrive() {
 		for _, b := range j.in {
 			b.failed--
 		}
-		f.store(j)
+		// Letters return in order, so a job that is free to run does not wait for the members that return after it.
+		if f.store(j); !slices.ContainsFunc(j.waits, func(b *flowBatch) bool { return b.pending > 0 || b.failed > 0 && !j.always }) {
+			j.waits = nil
+		}
 	}
 	f.request("STREAM.REDRIVE", "")
 }

@@ -209,7 +209,12 @@ func (m *model) suspend(seq uint64, j *modelJob) {
 		m.t.Fatalf("job %d may wait for %v: %v", seq, batches, !want)
 	}
 	if want {
-		j.step = true
+		j.step, j.after = true, slices.Clone(j.after)
+		for i, b := range j.links.After {
+			if slices.Contains(batches, b) { // if the batch was forgotten, the job has now waited for the new one of that name
+				j.after[i] = m.batches[b.Text]
+			}
+		}
 		m.beginWait(j, m.find(batches), m.set.Suspend(seq, batches, m.now))
 	}
 }
