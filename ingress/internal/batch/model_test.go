@@ -393,6 +393,24 @@ func TestRandomOperationsMatchAModelAndLeaveNoRows(t *testing.T) {
 	}
 }
 
+func TestPurgeRemovesAFailedWaitWhoseBatchIsForgotten(t *testing.T) {
+	t.Parallel()
+	s, rows := newSet()
+	failed := jobs.Links{Batches: named("failed")}
+	s.Add(1, failed, 1)
+	s.End(1, failed, jsapi.JobDead, 1)
+	s.Add(2, jobs.Links{After: failed.Batches}, 1)
+	for now := int64(time.Hour); s.Deadline() != jobs.Never; now += int64(s.Keep) {
+		s.Step(now, func(uint64, Verdict) bool { return true })
+	}
+	if status, _ := s.Status(2); status != Failed {
+		t.Fatalf("the waiter has the status %d", status)
+	}
+	if s.Purge(); len(rows.values) > 0 {
+		t.Errorf("the rows %x are left", slices.Sorted(maps.Keys(rows.values)))
+	}
+}
+
 func TestAStepIsBoundedAndTasksTakeTurns(t *testing.T) {
 	t.Parallel()
 	const many = 10 * MaxStep

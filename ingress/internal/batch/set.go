@@ -118,9 +118,11 @@ func (s *Set) listIdle(b *batch) {
 
 // Purge forgets everything, after all jobs were removed at once.
 func (s *Set) Purge() {
-	if s.state != (state{}) {
+	// The wait row of a job that has yet to die can outlast the state row.
+	from, to := []byte{kindState}, []byte{kindEnd}
+	if _, _, ok := s.rows.Seek(from, to); ok {
 		s.state = state{}
-		s.rows.DeleteRange([]byte{kindState}, []byte{kindEnd})
+		s.rows.DeleteRange(from, to)
 	}
 }
 
