@@ -297,16 +297,16 @@ func TestNineNodesHoldMoreRestoreAndKeepWhatDoesNotFit(t *testing.T) {
 	}
 	f.load.finishJobs()
 
-	// A node that is low on space takes no backup and no copy, so the disks are enlarged, as the guide says.
-	f.diskBytes += f.diskBytes / 4
+	// A backup keeps the files that compactions replace, and ends if that takes too much space. They may replace all.
 	for _, n := range f.nodes {
-		must(t, syscall.Mount("tmpfs", n.dataDir(), "tmpfs", syscall.MS_REMOUNT, fmt.Sprint("size=", f.diskBytes)))
+		must(t, syscall.Mount("tmpfs", n.dataDir(), "tmpfs", syscall.MS_REMOUNT, fmt.Sprint("size=", 2*f.diskBytes+reserve)))
 	}
 	f.wait(2 * time.Second) // nodes check their free space every second
 	archive := filepath.Join(f.dir, "backup")
 	_, err := f.output(f.nodes[0], "backup", archive)
 	must(t, err)
 	f.discard()
+	f.diskBytes += f.diskBytes / 4 // a node that is low on space takes no copy
 	for i, n := range f.provision(9) {
 		_, err := f.output(n, "restore", archive, "--part", fmt.Sprintf("%d/9", i+1), "--data-dir", n.dataDir(), "--node-id", n.name)
 		must(t, err)
