@@ -66,6 +66,7 @@ type roster struct {
 type sighting struct {
 	status Status
 	since  time.Time
+	early  bool // it comes from the member list, and its event has not arrived
 }
 
 func newRoster() *roster {
@@ -82,16 +83,24 @@ func (r *roster) observe(e serf.Event, at time.Time) {
 		name := me.Members[i].Name
 		switch me.Type {
 		case serf.EventMemberJoin:
-			r.seen[name] = sighting{Alive, at}
+			r.record(name, Alive, at)
 		case serf.EventMemberFailed:
-			r.seen[name] = sighting{Failed, at}
+			r.record(name, Failed, at)
 		case serf.EventMemberLeave:
-			r.seen[name] = sighting{Left, at}
+			r.record(name, Left, at)
 		case serf.EventMemberReap:
 			delete(r.seen, name)
 		case serf.EventMemberUpdate, serf.EventUser, serf.EventQuery:
 		}
 	}
+}
+
+// record notes a change of status. If the member list has already shown that change, its time stands.
+func (r *roster) record(name string, status Status, at time.Time) {
+	if s := r.seen[name]; s.early && s.status == status {
+		at = s.since
+	}
+	r.seen[name] = sighting{status: status, since: at}
 }
 
 // list returns the members that Serf knows now, sorted by node id. Strangers are left out and returned with
@@ -107,7 +116,7 @@ func (r *roster) list(now time.Time, all []serf.Member, cluster string) ([]Membe
 		s, ok := r.seen[m.Name]
 		if !ok || s.status != status {
 			// An event was lost on the way, or is still on it.
-			s = sighting{status, now}
+			s = sighting{status: status, since: now, early: true}
 			r.seen[m.Name] = s
 		}
 		at := nodeAt{m.Name, addrPort(m.Addr, m.Port)}

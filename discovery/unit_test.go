@@ -245,6 +245,11 @@ func TestRosterFlap(t *testing.T) {
 	if got := since(30); got != at(30) {
 		t.Errorf("new since %v; want 30", got)
 	}
+	// The event of that join arrives after the list has shown it.
+	r.observe(event(serf.EventMemberJoin), at(31))
+	if got := since(32); got != at(30) {
+		t.Errorf("a late event changed since to %v; want 30", got)
+	}
 }
 
 func TestStatus(t *testing.T) {
