@@ -55,8 +55,9 @@ type Group struct {
 	forced   atomic.Pointer[ForcedElection]
 	watchers notifier
 
-	recovery atomic.Pointer[chan recoveryResult] // set by Recover, for the next restart of the instance
-	pins     sync.RWMutex                        // held for reading by Pin, and for writing during the deletion
+	recovery  atomic.Pointer[chan recoveryResult] // set by Recover, for the next restart of the instance
+	firstConf atomic.Pointer[raft.Configuration]  // set by Bootstrap, likewise
+	pins      sync.RWMutex                        // held for reading by Pin, and for writing during the deletion
 }
 
 // openGroup opens the replica in cfg.Dir, or makes one. If local data fails a check, or
@@ -236,7 +237,7 @@ func (g *Group) replace(ctx context.Context) error {
 	case <-g.recreats:
 	default:
 	}
-	if err := g.recoverIfAsked(); err != nil {
+	if err := errors.Join(g.writeFirstConf(), g.recoverIfAsked()); err != nil {
 		return err
 	}
 	return g.create(ctx)

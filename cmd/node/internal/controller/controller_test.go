@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/nodetest"
 	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/replication/membership"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -64,6 +65,27 @@ func TestNodesThatAreGoneLeaveNothingBehind(t *testing.T) {
 	if !c.peers.Forgotten("gone0") || c.peers.Forgotten(c.cfg.NodeID) {
 		t.Error("only the nodes that are gone should be forgotten")
 	}
+}
+
+func TestMetadataGroupKeepsItsMembersUntilTheBootstrapEnds(t *testing.T) {
+	t.Parallel()
+	cfg := nodetest.Settings(t)
+	host, tasks := nodetest.Host(t, cfg)
+	if err := host.Bootstrap([]replication.Founder{{Node: cfg.NodeID, Incarnation: host.Incarnation()}}); err != nil {
+		t.Fatal(err)
+	}
+	c := New(cfg, cluster.NewView(cfg, host, cluster.NewPeers(cfg), tasks), nil, nil, running{})
+	joining := replication.NodeRow{ID: "n2", Servers: map[uint32]string{replication.Metadata: "n2/1"}}
+	nodetest.Put(t, host, replication.NodeKey("n2"), joining)
+	nodetest.Put(t, host, cluster.MembershipKey, membership.Desired{Voters: []string{cfg.NodeID}, Followers: []string{"n2"}})
+	metadata := host.Group(replication.Metadata)
+	if change := c.changeGroup(t.Context(), metadata); change != membership.None {
+		t.Fatalf("before the cluster has an ID: %v", change)
+	}
+	if err := host.MintCluster(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	nodetest.Wait(t, func() bool { return c.changeGroup(t.Context(), metadata) == membership.AddFollower })
 }
 
 func TestBalanceWaitsForTheHandoverOfAStreamMove(t *testing.T) {

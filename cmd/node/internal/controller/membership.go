@@ -93,6 +93,11 @@ func (c *Controller) changeGroup(ctx context.Context, g *replication.Group) memb
 	if t := g.Term(); t == nil || t.Check() != nil {
 		return membership.None
 	}
+	// A node that finishes an interrupted bootstrap gives the stream groups the members of the metadata group. Those must
+	// still be the initial voters, or two replicas of a group could start with different first entries.
+	if g.ID() == replication.Metadata && c.host.ClusterID() == "" {
+		return membership.None
+	}
 	st, layout, rules := g.Status(), c.view.Layout(), c.cfg.MembershipRules()
 	v, ok := c.observeGroup(g, &st, layout)
 	if !ok {
