@@ -7,6 +7,7 @@ import (
 	"net"
 	"strconv"
 	"sync"
+	"testing"
 )
 
 // The ports that Ports hands out: below the range that systems take the ports of outgoing connections from,
@@ -28,6 +29,15 @@ type Ports struct {
 	mu     sync.Mutex
 	used   map[int]bool
 	blocks map[int]net.PacketConn // by first port
+}
+
+// NewPorts returns Ports whose reservations last until the test ends. Those of any other Ports end when it is garbage
+// collected, which may be before its addresses are used.
+func NewPorts(tb testing.TB) *Ports {
+	tb.Helper()
+	p := &Ports{}
+	tb.Cleanup(p.releaseBlocks)
+	return p
 }
 
 // Reserve returns a port that nobody listens on and that was not reserved before, or ErrNoPort.

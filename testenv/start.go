@@ -22,9 +22,7 @@ func Start(tb testing.TB, configure ...func(*node.Config)) *Node {
 	for _, change := range configure {
 		change(&cfg)
 	}
-	ports := &Ports{}
-	tb.Cleanup(ports.releaseBlocks)
-	n, err := NewNode(cfg, ports)
+	n, err := NewNode(cfg, NewPorts(tb))
 	if err != nil {
 		tb.Fatalf("configuring Holdfast: %v", err)
 	}

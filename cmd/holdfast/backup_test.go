@@ -40,7 +40,7 @@ func wantRun(t *testing.T, code int, args []string, texts ...string) (stdout str
 // backupCluster describes nodes with two stream groups. Several find each other by --peers, unless change turns on gossip.
 func backupCluster(t *testing.T, dir string, ids []string, change func(all []node.Config, c *node.Config)) *testenv.Cluster {
 	t.Helper()
-	q, ports := queueTest{t: t}, &testenv.Ports{}
+	q, ports := queueTest{t: t}, testenv.NewPorts(t)
 	configs, peers := make([]node.Config, len(ids)), []string{}
 	for i, id := range ids {
 		c := &configs[i]

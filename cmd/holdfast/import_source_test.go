@@ -27,7 +27,7 @@ func portOf(address string) int {
 // startClusterImportTest has a source of three servers.
 func startClusterImportTest(t *testing.T) *importTest {
 	t.Helper()
-	ports := &testenv.Ports{}
+	ports := testenv.NewPorts(t)
 	var routes []*url.URL
 	for range 3 {
 		routes = append(routes, &url.URL{Scheme: "nats", Host: value(ports.Address())})
@@ -213,7 +213,7 @@ func (l *violationLog) Errorf(format string, args ...any) {
 
 func TestImportDoesNotRepeatAGetThatCutsALeafnodeLink(t *testing.T) {
 	t.Parallel()
-	address := value((&testenv.Ports{}).Address())
+	address := value(testenv.NewPorts(t).Address())
 	hubOptions, edgeOptions := sourceOptions(t), sourceOptions(t)
 	hubOptions.JetStreamDomain, hubOptions.Users[1].Permissions = "hub", nil
 	hubOptions.LeafNode = server.LeafNodeOpts{Host: "127.0.0.1", Port: portOf(address)}

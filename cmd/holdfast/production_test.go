@@ -76,7 +76,7 @@ func (r recipe) connect(user string) (*nats.Conn, <-chan error) {
 func startRecipe(t *testing.T) recipe {
 	t.Helper()
 	r := recipe{queueTest: queueTest{t: t}, dir: t.TempDir()}
-	ports := &testenv.Ports{}
+	ports := testenv.NewPorts(t)
 	listen, err := ports.Address()
 	r.must(err)
 	admin, err := ports.Address()

@@ -290,7 +290,7 @@ func TestBannerCreatesAJobQueue(t *testing.T) {
 func TestQueueCommandsFindTheLocalNode(t *testing.T) {
 	t.Parallel()
 	q, n := startQueueNode(t, "")
-	unused, err := (&testenv.Ports{}).Address()
+	unused, err := testenv.NewPorts(t).Address()
 	q.must(err)
 	elsewhere := func(p *natsclient.Process) {
 		p.DefaultURL, p.FindNode = "nats://"+unused, (&operate.Flags{Admin: n.AdminURL(), Timeout: time.Minute}).ClientURL

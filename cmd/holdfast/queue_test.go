@@ -180,7 +180,7 @@ func TestQueueCommandsAuthenticate(t *testing.T) {
 
 func TestBadQueueFlagsAreRejectedBeforeConnecting(t *testing.T) {
 	t.Parallel()
-	address, err := (&testenv.Ports{}).Address()
+	address, err := testenv.NewPorts(t).Address()
 	q := queueTest{t: t, url: address}
 	q.must(err)
 	for command, text := range map[string]string{

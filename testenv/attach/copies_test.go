@@ -22,7 +22,7 @@ func TestGroupsFollowTheUplinksOfTheirHolders(t *testing.T) {
 	}
 	t.Parallel()
 	theirs := startServers(t, external.JetStreamOff, 1, unadvertised)
-	ports, paths := &testenv.Ports{}, make(map[string]*proxy)
+	ports, paths := testenv.NewPorts(t), make(map[string]*proxy)
 	ours, join := &testenv.Cluster{}, []string(nil)
 	for i := range 4 {
 		id := fmt.Sprint("n", i+1)

@@ -31,7 +31,7 @@ func TestExporterReportsThePendingCountFromEveryNode(t *testing.T) {
 			check(t, err)
 			check(t, m.DoubleAck(bounded(t)))
 		}
-		var ports testenv.Ports
+		ports := testenv.NewPorts(t)
 		for _, n := range c.Nodes {
 			port, err := ports.Reserve()
 			check(t, err)

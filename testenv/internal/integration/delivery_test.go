@@ -238,7 +238,7 @@ func TestAcknowledgedMessagesAreDeliveredAndRead(t *testing.T) {
 func TestRepliesFollowTheLimitInForce(t *testing.T) {
 	t.Parallel()
 	ctx := bounded(t)
-	uplink, err := (&testenv.Ports{}).Address()
+	uplink, err := testenv.NewPorts(t).Address()
 	noError(t, err)
 	startJetStream(t, fmt.Sprintf("leafnodes { listen: %q }", uplink))
 	c := startWithFile(t, 1, fmt.Sprintf("max_payload: 2048\nleafnodes { remotes: [{ url: \"nats://%s\" }] }", uplink))

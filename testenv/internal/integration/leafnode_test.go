@@ -92,7 +92,7 @@ func TestAcksDoNotCrossALeafnodeLink(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			ctx := bounded(t)
-			addr, err := (&testenv.Ports{}).Address()
+			addr, err := testenv.NewPorts(t).Address()
 			noError(t, err)
 			theirs := startJetStream(t, fmt.Sprintf(c.theirs, addr))
 			ours := startWithFile(t, 1, fmt.Sprintf(c.ours, addr)).Nodes[0]

@@ -58,7 +58,7 @@ func TestAClusterKeepsTheNamesOfItsNATSFiles(t *testing.T) {
 
 func TestOneHoldfastIsALeafnodeOfAnother(t *testing.T) {
 	t.Parallel()
-	ports := &testenv.Ports{}
+	ports := testenv.NewPorts(t)
 	leafnodes, err := ports.Address()
 	noError(t, err)
 	start := func(configure func(*node.Config)) *testenv.Node {

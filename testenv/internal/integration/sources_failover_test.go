@@ -126,7 +126,7 @@ func TestCopiesSurviveLeaderKills(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	addr, err := (&testenv.Ports{}).Address()
+	addr, err := testenv.NewPorts(t).Address()
 	noError(t, err)
 	theirs := startJetStream(t, fmt.Sprintf("jetstream { domain: old }\nleafnodes { listen: %q }", addr))
 	urls, kill := start(t, natsFile(t, fmt.Sprintf("jetstream { domain: hf }\nleafnodes { remotes: [{ url: \"nats://%s\" }] }", addr)))

@@ -56,7 +56,7 @@ func publishAll(t *testing.T, js jetstream.JetStream, subjects ...string) {
 // Each side mirrors a log and drains a work queue of the other, with more data than one flow control window.
 func TestCopiesCrossALeafnodeInBothDirections(t *testing.T) {
 	t.Parallel()
-	addr, err := (&testenv.Ports{}).Address()
+	addr, err := testenv.NewPorts(t).Address()
 	noError(t, err)
 	theirs := startJetStream(t, fmt.Sprintf("jetstream { domain: old }\nleafnodes { listen: %q }", addr))
 	ours := startWithFile(t, 1, fmt.Sprintf("jetstream { domain: hf }\nleafnodes { remotes: [{ url: \"nats://%s\" }] }", addr))
