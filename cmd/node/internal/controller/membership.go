@@ -93,11 +93,6 @@ func (c *Controller) changeGroup(ctx context.Context, g *replication.Group) memb
 	if t := g.Term(); t == nil || t.Check() != nil {
 		return membership.None
 	}
-	// A node that finishes an interrupted bootstrap gives the stream groups the members of the metadata group. Those must
-	// still be the initial voters, or two replicas of a group could start with different first entries.
-	if g.ID() == replication.Metadata && c.host.ClusterID() == "" {
-		return membership.None
-	}
 	st, layout, rules := g.Status(), c.view.Layout(), c.cfg.MembershipRules()
 	v, ok := c.observeGroup(g, &st, layout)
 	if !ok {
@@ -158,6 +153,11 @@ func (c *Controller) observeGroup(
 			m.Joining = layout.Placed && !m.Voter && st.LastLog-m.Behind < st.Configured
 		}
 		return v, true
+	}
+	// A node that finishes an interrupted bootstrap gives the stream groups the members of the metadata group. Those must
+	// still be the initial voters, or two replicas of a group could start with different first entries.
+	if c.host.ClusterID() == "" {
+		return v, false
 	}
 	if !c.leadingSince.IsZero() {
 		v.Leads = time.Since(c.leadingSince)
