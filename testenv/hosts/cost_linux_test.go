@@ -157,7 +157,7 @@ func TestMeasureMove(t *testing.T) {
 		q.setPace(neighbourPace)
 	}
 	moved.setPace(benchLoad)
-	conn, js := f.load.connect(clusterName)
+	conn, js := f.load.connect(f.servers())
 	defer conn.Close()
 	for range backlog / backlogBytes {
 		must(t, f.load.addToBacklog(js, moved))

@@ -29,6 +29,7 @@ type network struct {
 	t     *testing.T
 	dir   string
 	names *os.File // mounted on /etc/hosts
+	named []*host  // the hosts that clusterName resolves to
 	added int
 }
 
@@ -90,6 +91,17 @@ func (n *network) publishNames(hosts []*host) {
 	// A mounted file cannot be replaced by a rename. One write of a fixed size never leaves it empty.
 	_, err := n.names.WriteAt(fmt.Appendf(nil, "%-1023s\n", text), 0)
 	must(n.t, err)
+	n.named = hosts
+}
+
+// servers returns the addresses behind clusterName as a NATS server list. Go caches /etc/hosts for 5 s, so a lookup right
+// after all hosts were replaced may return only hosts that are gone.
+func (n *network) servers() string {
+	var addrs []string
+	for _, h := range n.named {
+		addrs = append(addrs, h.addr.String())
+	}
+	return strings.Join(addrs, ",")
 }
 
 func (h *host) namespace() string { return filepath.Join(h.dir, "netns") }

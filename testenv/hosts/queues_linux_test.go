@@ -50,19 +50,21 @@ type queue struct {
 
 // A queueLoad is many equal queues and their clients.
 type queueLoad struct {
-	t      *testing.T
-	queues []*queue
-	noise  []byte // incompressible
+	t       *testing.T
+	network *network
+	queues  []*queue
+	noise   []byte // incompressible
 
 	// Both are set while there are clients.
 	stopPublishers, disconnect func()
 }
 
-func newQueueLoad(t *testing.T, every time.Duration) *queueLoad {
-	l := &queueLoad{t: t, noise: make([]byte, 16<<20), stopPublishers: func() {}, disconnect: func() {}}
+func newQueueLoad(n *network, every time.Duration) *queueLoad {
+	t := n.t
+	l := &queueLoad{t: t, network: n, noise: make([]byte, 16<<20), stopPublishers: func() {}, disconnect: func() {}}
 	_, _ = rand.NewChaCha8([32]byte{}).Read(l.noise)
 	t.Cleanup(l.detach)
-	conn, js := l.connect(clusterName)
+	conn, js := l.connect(l.network.servers())
 	defer conn.Close()
 	for i := range queueCount {
 		q := &queue{name: fmt.Sprintf("Q%02d", i), every: every}
@@ -80,8 +82,8 @@ func newQueueLoad(t *testing.T, every time.Duration) *queueLoad {
 	return l
 }
 
-func (l *queueLoad) connect(server string) (*nats.Conn, jetstream.JetStream) {
-	conn, err := nats.Connect("nats://" + server)
+func (l *queueLoad) connect(servers string) (*nats.Conn, jetstream.JetStream) {
+	conn, err := nats.Connect(servers)
 	must(l.t, err)
 	js, err := jetstream.New(conn)
 	must(l.t, err)
@@ -263,7 +265,7 @@ var errFull = &jetstream.APIError{ErrorCode: 10023}
 // cluster rejects a message as full. It returns the bytes that they hold.
 func (l *queueLoad) fill(total, rate int) (stored int) {
 	l.t.Helper()
-	conn, js := l.connect(clusterName)
+	conn, js := l.connect(l.network.servers())
 	defer conn.Close()
 	pace := time.NewTicker(time.Second * queueCount * backlogBytes / time.Duration(rate))
 	defer pace.Stop()
@@ -320,7 +322,7 @@ func (l *queueLoad) finish() {
 func (l *queueLoad) finishJobs() {
 	l.t.Helper()
 	l.stopPublishers()
-	conn, js := l.connect(clusterName)
+	conn, js := l.connect(l.network.servers())
 	defer conn.Close()
 	var jobs, redelivered int
 	var problems []string
@@ -362,7 +364,7 @@ func (l *queueLoad) finishJobs() {
 // checkBacklog compares every message of the backlog with what was acknowledged.
 func (l *queueLoad) checkBacklog() {
 	l.t.Helper()
-	conn, js := l.connect(clusterName)
+	conn, js := l.connect(l.network.servers())
 	defer conn.Close()
 	messages := 0
 	for _, q := range l.queues {

@@ -59,7 +59,7 @@ func (f *fleet) logf(format string, args ...any) {
 
 // startLoad creates the queues, with clients on all nodes.
 func (f *fleet) startLoad(every time.Duration) {
-	f.load = newQueueLoad(f.t, every)
+	f.load = newQueueLoad(f.network, every)
 	f.load.attach(f.nodes...)
 	f.load.awaitService(time.Now())
 }
@@ -281,7 +281,7 @@ func TestNineNodesHoldMoreRestoreAndKeepWhatDoesNotFit(t *testing.T) {
 	f.diskBytes, f.flags = reserve+(4<<30-reserve)/4, []string{"--copies", "3"}
 	f.env = append(f.env, fmt.Sprint(shortWaits, ",min-bytes=", 16<<20))
 	f.launch(3)
-	f.load = newQueueLoad(t, lightLoad)
+	f.load = newQueueLoad(f.network, lightLoad)
 	three := f.fillUp(32 << 20)
 	f.discard()
 
