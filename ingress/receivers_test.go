@@ -2,11 +2,13 @@ package ingress
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
 	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -32,6 +34,11 @@ func (r *fakeReceivers) Find(_, subject string) (any, bool) {
 		return "second " + subject, true
 	}
 	return subject, true
+}
+
+func (r *fakeReceivers) subscribed(account, subject string) bool {
+	_, reachable := r.Find(account, subject)
+	return reachable
 }
 
 func (r *fakeReceivers) Received(subscription any) uint64 {
@@ -154,18 +161,7 @@ func TestDeliveriesThatReachedNobodyOnAnotherNodeAreTakenBack(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			var n2 *node
-			route, client := &fakeReceivers{server: tc.server, routed: true}, &fakeReceivers{server: "hub2"}
-			cfg := watching(new([]*node))
-			cfg.Receivers, cfg.AskReceived = route, func(_ context.Context, group uint32, page []byte) [][]byte {
-				reply, _ := n2.srv.CountReceived(group, page)
-				return [][]byte{reply}
-			}
-			inWorld(t, cfg, func(t *testing.T, n1 *node) {
-				cfg.Receivers = client
-				n2 = n1.w.node("n2", cfg)
-				n1.jobQueue(nil, nil)
-				n1.consumer("C", m{"max_deliver": 1})
+			onTwoNodes(t, tc.server, func(n1, n2 *node, route, client *fakeReceivers) {
 				n1.fill(3)
 				pullThrough("worker", `{"batch":3}`, n1, n2)
 				route.end("worker", 3)
@@ -175,6 +171,47 @@ func TestDeliveriesThatReachedNobodyOnAnotherNodeAreTakenBack(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The nodes forget unused inboxes periodically, which may fall between a delivery and the leader's check of it.
+func TestDeliveryIsTakenBackHoweverLongItsPullWaited(t *testing.T) {
+	t.Parallel()
+	const expires = 3*inboxes.Grace - 50*time.Millisecond
+	for waited := 100 * time.Millisecond; waited < expires; waited += 200 * time.Millisecond {
+		t.Run(waited.String(), func(t *testing.T) {
+			t.Parallel()
+			onTwoNodes(t, "hub2", func(n1, n2 *node, route, client *fakeReceivers) {
+				pullThrough("worker", fmt.Sprintf(`{"batch":1,"expires":%d}`, expires), n1, n2)
+				pass(waited)
+				n1.fill(1)
+				wantSeqs(n1.w.t, n1, "worker", 1)
+				route.end("worker", 1)
+				client.end("worker", 0)
+				pass(time.Second)
+				n1.wantFirstAttempts(1)
+			})
+		})
+	}
+}
+
+// onTwoNodes runs a test with a job queue on n1 and its workers on n2. The route of n1 leads to the hub routeTo, and
+// that of n2 is hub2.
+func onTwoNodes(t *testing.T, routeTo string, f func(n1, n2 *node, route, client *fakeReceivers)) {
+	var n2 *node
+	route, client := &fakeReceivers{server: routeTo, routed: true}, &fakeReceivers{server: "hub2"}
+	cfg := watching(new([]*node))
+	cfg.Receivers, cfg.Subscribed = route, route.subscribed
+	cfg.AskReceived = func(_ context.Context, group uint32, page []byte) [][]byte {
+		reply, _ := n2.srv.CountReceived(group, page)
+		return [][]byte{reply}
+	}
+	inWorld(t, cfg, func(_ *testing.T, n1 *node) {
+		cfg.Receivers, cfg.Subscribed = client, client.subscribed
+		n2 = n1.w.node("n2", cfg)
+		n1.jobQueue(nil, nil)
+		n1.consumer("C", m{"max_deliver": 1})
+		f(n1, n2, route, client)
+	})
 }
 
 // resubscribingLink reports the inboxes in again as subscribed again, once.

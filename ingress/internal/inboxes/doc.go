@@ -9,6 +9,6 @@
 //
 // The registry also keeps each inbox's subscription, whose message count shows whether a delivery arrived.
 //
-// An inbox is forgotten when its subscriber is gone, or when no request has named it for Pull.Keep. A Registry holds
-// at most Max inboxes. It has no clock and no goroutine of its own.
+// An inbox is forgotten Grace after its subscriber has gone, or after no request has named it for Pull.Keep. A Registry
+// holds at most Max inboxes. It has no clock and no goroutine of its own.
 package inboxes

@@ -13,7 +13,8 @@ const (
 	Max = 1 << 17
 	// MaxSubject is the longest reply subject that is remembered, in bytes.
 	MaxSubject = 512
-	// Grace is how long an inbox may be without a subscriber: a subscription may arrive after its request.
+	// Grace is how long an inbox may be without a subscriber: a subscription may arrive after its request. An inbox also
+	// outlasts its use by that long, so that a leader can still ask whether the last delivery arrived.
 	Grace = 2 * time.Second
 	// recheck is how often an inbox that had a subscriber is checked again.
 	recheck = 30 * time.Second
@@ -71,6 +72,7 @@ func (s *size) covers(period uint64, p Pull) bool {
 type entry struct {
 	first         Pull
 	seen, checked time.Time
+	unsubscribed  time.Time // when Sweep first found no subscriber, unless it has pulled since
 	// sent covers the requests that found a leader since Reset, received those that this node got as the leader.
 	sent, received size
 	// reported and taken are when Report and TakeStale returned the inbox, unless it has pulled since.
@@ -107,7 +109,7 @@ func (r *Registry) touch(in Inbox, p Pull, now time.Time) *entry {
 		e.first.Stream = ""
 		r.entries[in] = e
 	}
-	e.seen, e.first.Keep = now, max(e.first.Keep, p.Keep)
+	e.seen, e.unsubscribed, e.first.Keep = now, time.Time{}, max(e.first.Keep, p.Keep)
 	return e
 }
 
@@ -249,18 +251,22 @@ func (r *Registry) TakeStale(now time.Time) []Worker {
 	return out
 }
 
-// Sweep forgets the inboxes that are no longer in use.
+// Sweep forgets the inboxes that have been out of use for Grace.
 func (r *Registry) Sweep(now time.Time, subscribed func(Inbox) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for in, e := range r.entries {
 		switch idle := now.Sub(e.seen); {
-		case idle > e.first.Keep, !e.left.IsZero() && now.Sub(e.left) > keepAfterMove:
+		case idle-Grace > e.first.Keep, !e.left.IsZero() && now.Sub(e.left) > keepAfterMove:
 			delete(r.entries, in)
-		case idle < Grace, now.Sub(e.checked) < recheck:
+		case now.Sub(e.checked) < recheck:
 		case subscribed(in):
-			e.checked = now
-		default:
+			if e.unsubscribed = (time.Time{}); idle >= Grace { // most fetches end sooner, and must not stay for recheck
+				e.checked = now
+			}
+		case e.unsubscribed.IsZero():
+			e.unsubscribed = now
+		case now.Sub(e.unsubscribed) >= Grace:
 			delete(r.entries, in)
 		}
 	}

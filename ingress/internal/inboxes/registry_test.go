@@ -21,12 +21,34 @@ func TestSweepForgetsUnusedInboxes(t *testing.T) {
 	for _, step := range []struct {
 		after time.Duration
 		want  int
-	}{{Grace - 1, 3}, {Grace, 2}, {11 * time.Second, 1}, {time.Hour, 1}, {time.Hour + 1, 0}} {
+	}{
+		{0, 3}, {Grace - 1, 3}, {Grace, 2}, {10*time.Second + Grace, 2}, {11*time.Second + Grace, 1},
+		{time.Hour + Grace, 1}, {time.Hour + Grace + 1, 0},
+	} {
 		r.Sweep(start.Add(step.after), func(in Inbox) bool { return in != inbox(0) })
 		if len(r.entries) != step.want {
 			t.Fatalf("%d inboxes after %v, want %d", len(r.entries), step.after, step.want)
 		}
 	}
+}
+
+func TestInboxOutlastsItsSubscriberByGrace(t *testing.T) {
+	t.Parallel()
+	var r Registry
+	start := time.Now()
+	sweep := func(after time.Duration, subscribed bool, want int) {
+		t.Helper()
+		if r.Sweep(start.Add(after), func(Inbox) bool { return subscribed }); len(r.entries) != want {
+			t.Fatalf("%d inboxes after %v, want %d", len(r.entries), after, want)
+		}
+	}
+	r.Note(inbox(0), Pull{Keep: time.Hour}, start)
+	sweep(0, false, 1)
+	sweep(Grace/2, true, 1) // the subscription has arrived
+	sweep(2*Grace, false, 1)
+	r.Note(inbox(0), Pull{Keep: time.Hour}, start.Add(2*Grace))
+	sweep(3*Grace, false, 1)
+	sweep(4*Grace, false, 0)
 }
 
 func TestReportListsEachWorkerOncePerRound(t *testing.T) {
