@@ -254,7 +254,8 @@ func (h *Host) listen(ctx context.Context) error {
 	}
 	ctx, h.stopRun = context.WithCancel(context.WithoutCancel(ctx))
 	h.routines.Go(func() {
-		if err := h.trans.Run(ctx); err != nil {
+		// Run returns ErrClosed if the host was closed before this goroutine started.
+		if err := h.trans.Run(ctx); err != nil && !errors.Is(err, transport.ErrClosed) {
 			h.fatal(fmt.Errorf("transport: %w", err))
 		}
 	})
