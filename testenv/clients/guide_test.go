@@ -71,7 +71,10 @@ func TestJobGuide(t *testing.T) {
 			checkOrder(t, c.runUntil(t, commandsOf(t, "README.md", "A first queue"), "sending reminder"),
 				"1 ready, 1 delayed", "sending welcome", ": done", "sending reminder", ": done")
 		}
-		c.runInOrder(t, commandsOf(t, "docs/jobs.md", ""),
+		// The CLI exits before its term is committed, and a script is faster than a reader.
+		const term = "workers --term\n"
+		const awaitLetter = "until holdfast queue dead EMAILS | grep -q 'no recipient'; do sleep 0.05; done\n"
+		c.runInOrder(t, strings.Replace(commandsOf(t, "docs/jobs.md", ""), term, term+awaitLetter, 1),
 			"welcome, Ada", "Removed 1 job", "false -> true", "Removed 1 job",
 			"no recipient", "Terminated message", "no recipient", "Moved 1 dead letter", "no recipient",
 			"password reset", "newsletter", "Duplicate: true", "Messages: 2",
