@@ -22,8 +22,13 @@ func TestSweepForgetsUnusedInboxes(t *testing.T) {
 		after time.Duration
 		want  int
 	}{
-		{0, 3}, {Grace - 1, 3}, {Grace, 2}, {10*time.Second + Grace, 2}, {11*time.Second + Grace, 1},
-		{time.Hour + Grace, 1}, {time.Hour + Grace + 1, 0},
+		{0, 3},
+		{Grace - 1, 3},
+		{Grace, 2},
+		{10*time.Second + Grace, 2},
+		{11*time.Second + Grace, 1},
+		{time.Hour + Grace, 1},
+		{time.Hour + Grace + 1, 0},
 	} {
 		r.Sweep(start.Add(step.after), func(in Inbox) bool { return in != inbox(0) })
 		if len(r.entries) != step.want {
