@@ -28,6 +28,7 @@ type load struct {
 	received          map[int]bool
 	confirmed         map[uint64]bool // by stream sequence
 	again             []uint64        // delivered after their ack was confirmed
+	delayed           map[uint64]bool // a frozen leader may still send one copy of these
 	lastAck, lastJob  time.Time
 	ackGap, workerGap time.Duration
 }
@@ -53,7 +54,11 @@ func (l *load) handle(m jetstream.Msg) {
 	meta, _ := m.Metadata()
 	seq := meta.Sequence.Stream
 	l.mu.Lock()
-	if l.confirmed[seq] {
+	switch {
+	case !l.confirmed[seq]:
+	case l.delayed[seq]:
+		delete(l.delayed, seq)
+	default:
 		l.again = append(l.again, seq)
 	}
 	l.received[i], l.workerGap, l.lastJob = true, max(l.workerGap, time.Since(l.lastJob)), time.Now()
@@ -67,6 +72,26 @@ func (l *load) handle(m jetstream.Msg) {
 			l.confirmed[seq] = true
 		}
 	}()
+}
+
+// freezeLeader stops the leader's process. It may have passed its lease check for a delivery that it has not written
+// yet, and writes that copy when it resumes; see the delivery limits in docs/guarantees.md.
+func (l *load) freezeLeader(pid int) error {
+	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
+		return err
+	}
+	if _, err := syscall.Wait4(pid, nil, syscall.WUNTRACED, nil); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.delayed = make(map[uint64]bool)
+	for i := range len(l.acked) + 1 { // one publish may be in flight
+		if !l.received[i] {
+			l.delayed[uint64(i+1)] = true
+		}
+	}
+	return nil
 }
 
 // outlast applies a fault and waits until 100 messages that were published after it have been received.
@@ -168,7 +193,7 @@ func TestLoadOutlastsKilledAndFrozenProcesses(t *testing.T) {
 	l.outlast(t, "leader killed", n.Kill)
 	l.outlast(t, "node restarted", n.Start)
 	n = leader()
-	l.outlast(t, "leader frozen", func() error { return syscall.Kill(n.PID(), syscall.SIGSTOP) })
+	l.outlast(t, "leader frozen", func() error { return l.freezeLeader(n.PID()) })
 	l.outlast(t, "node thawed", func() error { return syscall.Kill(n.PID(), syscall.SIGCONT) })
 	s := uplinkOf(t, leader(), theirs)
 	l.outlast(t, "leader's server killed", children[s.Leaf].Kill)
