@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,7 +76,7 @@ func (s *Store) ImportRows(ctx context.Context, rows func(put func(key, value []
 		}
 		err := rows(func(key, value []byte) error { return t.put(ctx, key, value) })
 		if err == nil {
-			return t.ingest(ctx)
+			return cmp.Or(t.ingest(ctx), s.failed()) // see manifestFS
 		}
 		if t.w != nil {
 			_ = t.w.Close() // the import has failed already

@@ -28,6 +28,7 @@ type handle struct {
 	name        string // within the group's directory
 	path        string
 	lists       string // the file that listed the tables when it was opened
+	opened      atomic.Bool
 
 	refs   int  // guarded by Store.mu; the store itself holds one
 	remove bool // guarded by Store.mu; the files go when it is closed
@@ -104,6 +105,7 @@ func (s *Store) openDB(name string, mode openMode) (*handle, error) {
 	if err != nil {
 		return nil, errors.Join(openError(s.fs, h, err), h.lock.Close())
 	}
+	h.opened.Store(true)
 	h.compactions.start(h.db)
 	s.handles.Add(1)
 	return h, nil
@@ -199,8 +201,9 @@ func (h *handle) checkFormat(fsys FS) error {
 }
 
 func (s *Store) options(h *handle, mode openMode) *pebble.Options {
+	stop := stopFS{FS: markerFS{s.fs}, stopped: s.failed, fatal: s.fatal, moving: &sync.Map{}}
 	o := &pebble.Options{
-		FS:                          &stopFS{FS: markerFS{s.fs}, stopped: s.failed, fatal: s.fatal, moving: &sync.Map{}},
+		FS:                          &manifestFS{stopFS: stop, h: h},
 		DisableWAL:                  true,
 		ErrorIfNotExists:            mode != modeCreate,
 		ErrorIfExists:               mode == modeCreate,

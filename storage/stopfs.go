@@ -184,15 +184,16 @@ type stopDir struct {
 	name string
 }
 
-// Sync implements vfs.File. Pebble panics where it cannot sync a marker that it has moved: the process would end without
-// its reason, and with another exit code. It is told that all is well, and that its process is to end, as with any other
-// sync that failed; no flush counts any more.
+// Sync implements vfs.File. Pebble panics if it cannot sync a marker that it has moved, and the process would exit without
+// its reason and with another code. That error is therefore reported as fatal and hidden from Pebble, as is every error
+// once the store has failed; no flush counts any more.
 func (d stopDir) Sync() error {
 	err := d.stopFile.Sync()
-	if _, moving := d.fs.moving.LoadAndDelete(d.name); err == nil || !moving {
-		return err
-	}
-	if d.stopped() == nil {
+	_, moving := d.fs.moving.LoadAndDelete(d.name)
+	if err != nil && d.stopped() == nil {
+		if !moving {
+			return err
+		}
 		d.fs.fatal(fmt.Errorf("sync %s: %w", d.name, err))
 	}
 	return nil

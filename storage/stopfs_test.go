@@ -33,9 +33,6 @@ func TestNothingIsWrittenAfterAFailure(t *testing.T) {
 		"sync of a table":       {".sst", errorfs.OpFileSyncData},
 		"new table":             {".sst", errorfs.OpCreate},
 	} {
-		if raceEnabled && v.file == "MANIFEST-" {
-			continue // Pebble checks itself then, and panics: its process should have ended before
-		}
 		for _, passed := range []int{0, 1, 5, 6, 7} { // merges are among them
 			t.Run(fmt.Sprintf("%s, after %d", name, passed), func(t *testing.T) {
 				t.Parallel()

@@ -274,10 +274,10 @@ func (s *Store) DurableApplied() uint64 {
 		return 0
 	}
 	defer s.release(h)
-	if s.failure.Load() != nil {
+	reach, err := h.durableReach()
+	if s.failed() != nil { // checked after the read; see manifestFS
 		return 0
 	}
-	reach, err := h.durableReach()
 	if err != nil {
 		s.log.Error("cannot read the last flushed index; the log is not compacted", zap.Error(err))
 		return 0
