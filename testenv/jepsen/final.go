@@ -25,6 +25,8 @@ const (
 	impatience = 20 * time.Second
 	// placings is how often a reader is created anew until it is where it should be.
 	placings = 60
+	// readAttempts is how often a read may start. More leader changes than that mean that the cluster is not stable.
+	readAttempts = 3
 	// readBatch and readWait are of one pull of a reader; readIdle empty ones end it.
 	readBatch = 1000
 	readWait  = 2 * time.Second
@@ -164,8 +166,19 @@ func (c *Cluster) reader(n *Node) reader { return reader{n, c.copies > 0} }
 
 func (r reader) accepts(leader string) bool { return r.anyLeader || leader == r.ID }
 
-// read reads a stream through a consumer that has its place on the node.
+// read reads a stream from its start, and starts again if its leader changes. Balancing transfers leaders in a healthy
+// cluster too, and the result must be what one leader serves.
 func read(ctx context.Context, js jetstream.JetStream, stream string, n reader, last uint64) (Reads, error) {
+	for attempt := 1; ; attempt++ {
+		r, err := readOnce(ctx, js, stream, n, last)
+		if attempt == readAttempts || !errors.Is(err, jetstream.ErrConsumerLeadershipChanged) {
+			return r, err
+		}
+	}
+}
+
+// readOnce reads a stream through a consumer that has its place on the node.
+func readOnce(ctx context.Context, js jetstream.JetStream, stream string, n reader, last uint64) (Reads, error) {
 	r := Reads{Node: n.Slot, Stream: stream}
 	var cons jetstream.Consumer
 	for range placings {
