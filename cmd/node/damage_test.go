@@ -210,26 +210,32 @@ func servesAll(t *testing.T, c *testenv.Cluster, leader *testenv.Node, stored in
 		info, err := js.StreamInfo("DAMAGE")
 		return err == nil && info.Cluster.Leader == leader.ID() && info.State.Msgs == uint64(stored)
 	}
-	within(t, leader.ID()+" to lead", time.Minute, func() bool {
-		if leads() {
-			return true
+	// On a busy machine, an election may replace the leader during the reads. Every read must be correct, but only a
+	// pass that begins and ends with this leader counts.
+	within(t, leader.ID()+" to lead during all reads", time.Minute, func() bool {
+		if !leads() {
+			for _, n := range c.Nodes { // one of them leads and can transfer leadership
+				if r, err := n.Running(); err == nil && n != leader {
+					post(t, r, "/transfer?group=1&to="+leader.ID())
+				}
+			}
+			return false
 		}
-		for _, n := range c.Nodes { // one of them leads and can hand over
-			if r, err := n.Running(); err == nil && n != leader {
-				post(t, r, "/transfer?group=1&to="+leader.ID())
+		for i := range stored {
+			m, err := js.GetMsg("DAMAGE", uint64(i+1))
+			if err != nil || string(m.Data) != fmt.Sprint(i) {
+				t.Fatalf("message %d: %v, %v", i+1, m, err)
 			}
 		}
-		return false
-	})
-	for i := range stored {
-		m, err := js.GetMsg("DAMAGE", uint64(i+1))
-		if err != nil || string(m.Data) != fmt.Sprint(i) {
-			t.Fatalf("message %d: %v, %v", i+1, m, err)
+		info, err := js.StreamInfo("DAMAGE")
+		if err != nil || info.State.Msgs != uint64(stored) {
+			t.Fatalf("stream info after the reads: %+v, %v, want %d messages", info, err, stored)
 		}
-	}
-	if !leads() {
-		t.Errorf("another node than %s served some of the reads", leader.ID())
-	}
+		if info.Cluster.Leader != leader.ID() {
+			t.Logf("%q leads after the reads", info.Cluster.Leader)
+		}
+		return info.Cluster.Leader == leader.ID()
+	})
 	within(t, "all replicas to hold the same", time.Minute, func() bool {
 		var all []string
 		for _, n := range c.Nodes {
