@@ -6,6 +6,9 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
+// JobSafetyLevel is the feature level of the job queue's rows and commands that release 0.3.0 cannot read.
+const JobSafetyLevel = 11
+
 // Features returns the feature level of the cluster. If it is nil, every feature may be used.
 type Features func() int
 
