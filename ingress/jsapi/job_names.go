@@ -32,6 +32,8 @@ const (
 	HdrJobError = "Holdfast-Error"
 	// HdrJobProgress may be on any reply. Later deliveries of the job carry it too.
 	HdrJobProgress = "Holdfast-Progress"
+	// HdrJobResultTruncated with the value "true" says that the result of a ReplyAck is only the start of the real one.
+	HdrJobResultTruncated = "Holdfast-Result-Truncated"
 )
 
 // HdrJobWorker on any reply of a lease's holder sets JobInfo.Worker, cut to 255 bytes. It needs no history. Without it,
