@@ -3,6 +3,7 @@ package ingress
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -76,10 +77,12 @@ func (o *fakeOrigin) deliver(seqs ...uint64) {
 	}
 }
 
-func (o *fakeOrigin) deliverData(seq uint64, data string) {
+func (o *fakeOrigin) deliverData(seq uint64, data string) { o.deliverMessage(seq, "", data) }
+
+func (o *fakeOrigin) deliverMessage(seq uint64, hdr, data string) {
 	o.delivered++
 	reply := fmt.Sprintf("$JS.ACK.O.c.1.%d.%d.%d.0", seq, o.delivered, int64(seq)+o.shift)
-	o.send(&Msg{Subject: "o.a", Reply: reply, Data: []byte(data)})
+	o.send(&Msg{Subject: "o.a", Reply: reply, Header: []byte(hdr), Data: []byte(data)})
 }
 
 func (n *node) wantPayloads(want string) {
@@ -207,6 +210,38 @@ func TestRejectedCopyWaitsForRoom(t *testing.T) {
 			t.Fatalf("%+v", info)
 		}
 	})
+}
+
+func TestCopiesExpireOnlyByTheirOwnSettings(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name, kind        string
+		settings          m
+		expired, replaced string // what is left after the TTL, and after the origin's marker
+	}{
+		{"plain mirror", "mirror", nil, "1 2", "1 2 marker"},
+		{"plain source", "source", nil, "1 2", "1 2 marker"},
+		{"mirror with TTLs", "mirror", m{"allow_msg_ttl": true}, "1", "1 marker"},
+		{"source with TTLs", "source", m{"allow_msg_ttl": true}, "1", "1 marker"},
+		{"longer markers raise the TTL", "source", m{"subject_delete_marker_ttl": time.Hour}, "1 2", "marker"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			inWorld(t, Config{}, func(t *testing.T, n *node) {
+				settings := copySettings(c.kind)
+				maps.Copy(settings, c.settings)
+				n.stream(settings)
+				o := &fakeOrigin{n: n, shift: time.Now().UnixNano()}
+				o.accept(0)
+				o.deliver(1)
+				o.deliverMessage(2, header(jsapi.HdrTTL, "1s"), "2")
+				pass(1500 * time.Millisecond)
+				n.wantPayloads(c.expired)
+				o.deliverMessage(3, header(jsapi.HdrMarkerReason, "MaxAge", jsapi.HdrTTL, "1m", jsapi.HdrRollup, "sub"), "marker")
+				n.wantPayloads(c.replaced)
+			})
+		})
+	}
 }
 
 func TestSourceFollowsAChangedOrigin(t *testing.T) {

@@ -226,8 +226,7 @@ func (o *Op) checkLate(s *plan.Stream) *jsapi.Error {
 		}
 	}
 	if len(o.h.Rollup) > 0 {
-		cfg := o.target.Config
-		if !cfg.AllowRollup || cfg.DenyPurge {
+		if !o.target.allowsRollups() {
 			return jsapi.NewError(jsapi.CodeStreamRollupFailed, "rollup not permitted")
 		}
 		if _, ok := o.h.RollupKind(); !ok {

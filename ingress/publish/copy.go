@@ -9,13 +9,17 @@ import (
 )
 
 // Copy is Append for a message that a mirror or a source has received. The stream's transform and its limits on size
-// apply. If m has a sequence, which must be the next one, it keeps that and its time, and is not deduplicated. m is kept.
+// apply, and its headers remove messages only if this stream allows that. If m has a sequence, which must be the next
+// one, it keeps that and its time, and is not deduplicated. m is kept.
 func (a *Appender) Copy(s *plan.Stream, m *record.Message) *jsapi.Error {
 	t := a.target
 	o := &Op{target: t, subject: m.Subject, header: m.Header, payload: m.Payload, replied: true, due: a.due}
 	o.h = parseHeaders(m.Header)
 	if m.Seq != 0 {
 		o.mirrored = m
+	}
+	if len(m.Header) > 0 {
+		o.adaptRemovals()
 	}
 	if err := o.checkCopy(); err != nil {
 		return err
@@ -34,11 +38,35 @@ func (a *Appender) Copy(s *plan.Stream, m *record.Message) *jsapi.Error {
 		return err
 	}
 	o.commit(a.p, s)
+	o.endCopiedSchedule(s)
 	if a.due = o.due; o.rollup != nil || o.copy != nil {
 		a.open = append(a.open, o)
 	}
 	return nil
 }
+
+// adaptRemovals subjects the headers that remove messages to the settings of this stream instead of the origin's. A
+// header without effect is still stored, for the stream's readers and for copies of it.
+func (o *Op) adaptRemovals() {
+	if !o.target.allowsRollups() {
+		o.h.Rollup = nil
+	}
+	ttl, _ := jsapi.ParseTTL(o.h.TTL) // an invalid one has no effect
+	o.raiseTTL(ttl)
+}
+
+// endCopiedSchedule removes the copy of a schedule that the message has ended at the origin. JetStream counts that as a
+// rollup.
+func (o *Op) endCopiedSchedule(s *plan.Stream) {
+	if string(o.h.ScheduleNext) != jsapi.ScheduleNextPurge || !o.target.allowsRollups() {
+		return
+	}
+	if last := lastMessage(s, string(o.h.Scheduler)); last != nil && isSchedule(last) {
+		o.target.removeSchedule(s, last.Seq)
+	}
+}
+
+func (t *Target) allowsRollups() bool { return t.Config.AllowRollup && !t.Config.DenyPurge }
 
 func (o *Op) checkCopy() *jsapi.Error {
 	t := o.target
