@@ -397,6 +397,31 @@ func TestBackupKeepsDelaysAndTheHistoryOfAConsumer(t *testing.T) {
 	})
 }
 
+func TestRestoredMessagesAreRemovedOnlyByTheNewSettings(t *testing.T) {
+	t.Parallel()
+	var entries []archiveEntry
+	for i, hdr := range []string{"", header(jsapi.HdrTTL, "1s"), header(jsapi.HdrRollup, "sub"), header(jsapi.HdrRollup, "all")} {
+		entries = append(entries, archiveEntry{
+			archive.Header{Name: "s.a", Sequence: uint64(i + 1), HeaderSize: int64(len(hdr)), PayloadSize: 1}, fmt.Sprint(hdr, i+1),
+		})
+	}
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		for i := range entries {
+			entries[i].Timestamp = time.Now().UnixNano()
+		}
+		data := encodeArchive(slices.Concat([]archiveEntry{stateEntry(4, 0)}, entries, []archiveEntry{{}})...)
+		for setting, want := range map[string]string{
+			"allow_rollup_hdrs": "1 2 3 4", "allow_msg_schedules": "1 2 3 4", "allow_msg_ttl": "1 3 4",
+		} {
+			n.answer(n.restore(m{setting: true}, data))
+			pass(2 * time.Second)
+			n.wantPayloads(want)
+			must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
+			pass(time.Second)
+		}
+	})
+}
+
 func TestStreamCopyRejectsJobStreamsAndOldClusters(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {

@@ -91,7 +91,9 @@ func (o *timerOp) Plan(p *plan.Planner) uint64 {
 		step.count(m)
 		switch timer.Kind {
 		case publish.TimerTTL:
-			t.expire(s, m, &o.out)
+			if t.st.Config().AllowMsgTTL { // a stream with schedules also has timers for imported and restored TTLs
+				t.expire(s, m, &o.out)
+			}
 		case publish.TimerSchedule:
 			o.fire(s, m, timer.At, step)
 		default:
