@@ -188,6 +188,7 @@ func TestBadImportRequestsChangeNothing(t *testing.T) {
 			"source must":     {"source": "", "done": true},
 			"needs a message": {"part_bytes": 1},
 			"no open import":  {"part": m{"seq": 1, "data": "eA=="}},
+			"deliver policy":  {"consumer": m{"config": m{"name": "C"}, "last_values_to": 1}},
 		} {
 			n.wantError(n.sendImport(req), jsapi.CodeBadRequest, text)
 		}

@@ -47,6 +47,9 @@ type ImportPart struct {
 type ImportConsumer struct {
 	Config  ConsumerConfig `json:"config"`
 	NextSeq uint64         `json:"next_seq"`
+	// LastValuesTo is where the initial values of a last_per_subject consumer end. Up to this sequence, it delivers only
+	// the last message of each subject.
+	LastValuesTo uint64 `json:"last_values_to,omitempty"`
 }
 
 // ImportState is how far the import of a stream has come.

@@ -14,9 +14,8 @@ func (st *Set) Import(ac *api.Call, source string, c *jsapi.ImportConsumer) {
 		ac.Error(bad)
 		return
 	}
-	st.SubmitCall(&createConsumerOp{
-		st: st, ac: ac, req: req, created: st.e.Wall(), found: &record.ConsumerState{Next: c.NextSeq}, source: source,
-	}, ac)
+	start := &record.ConsumerState{Next: c.NextSeq, SkipTo: c.LastValuesTo}
+	st.SubmitCall(&createConsumerOp{st: st, ac: ac, req: req, created: st.e.Wall(), found: start, source: source}, ac)
 }
 
 // Empty reports whether the stream has no consumer, neither planned nor applied.
@@ -33,6 +32,8 @@ func (o *createConsumerOp) checkImport() *jsapi.Error {
 		return jsapi.WithText(jsapi.CodeBadRequest, "the stream has no open import from this source")
 	case s.State().LastSeq != s.Applied().LastSeq:
 		return jsapi.NewError(jsapi.CodeStreamTooManyRequests)
+	case o.found.SkipTo > s.Applied().LastSeq: // it would skip later publishes
+		return jsapi.WithText(jsapi.CodeBadRequest, "last_values_to is above the stream's last sequence; import the messages first")
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
@@ -53,7 +54,7 @@ func (r *run) notePosition(s *stream, c *jsapi.ConsumerInfo) {
 			"see --skip-exhausted", c.Name)
 	}
 	policy := c.Config.DeliverPolicy
-	estimated := policy == jsapi.DeliverNew || policy == jsapi.DeliverLast || policy == jsapi.DeliverLastPerSubject
+	estimated := policy == jsapi.DeliverNew || policy == jsapi.DeliverLast
 	if lacksFloor(c) && estimated || mayHideLastValue(c) {
 		s.note("the source does not report the oldest unacknowledged message of consumer %s, so the copy may deliver older "+
 			"ones; to avoid that, let its workers finish the %s awaiting an ack", c.Name,
@@ -76,8 +77,32 @@ func (r *run) copyConsumer(ctx context.Context, s *stream, c *jsapi.ConsumerInfo
 	if err != nil {
 		return 0, err
 	}
+	request := jsapi.ImportConsumer{Config: *s.targetConfig(c), NextSeq: next}
+	if request.LastValuesTo, err = r.lastValuesEnd(ctx, s, c); err != nil {
+		return 0, err
+	}
+	if request.LastValuesTo >= next {
+		switch n, err := r.createConsumer(ctx, s, &request); {
+		case natsclient.HasCode(err, jsapi.CodeInvalidJSON): // the target is of release 0.3.0 or earlier
+		case err != nil, n >= undone(c):
+			return n, err
+		default: // its initial values end earlier, as on a mirror that was behind
+			if err := r.deleteConsumer(ctx, s, c.Name); err != nil {
+				return 0, err
+			}
+		}
+		s.summaries = append(s.summaries, fmt.Sprintf("consumer %s also delivers values that later ones have replaced", c.Name))
+	}
+	request.LastValuesTo = 0
+	return r.createConsumer(ctx, s, &request)
+}
+
+// undone returns how many messages a consumer of the source has yet to get acknowledged.
+func undone(c *jsapi.ConsumerInfo) uint64 { return c.NumPending + uint64(c.NumAckPending) }
+
+func (r *run) createConsumer(ctx context.Context, s *stream, c *jsapi.ImportConsumer) (uint64, error) {
 	made, err := call[jsapi.ConsumerInfo](ctx, r.to, r.to.subject(jsapi.VerbStreamImport, s.name),
-		jsapi.ImportRequest{Source: s.source, Consumer: &jsapi.ImportConsumer{Config: *s.targetConfig(c), NextSeq: next}})
+		jsapi.ImportRequest{Source: s.source, Consumer: c})
 	if jobs := made.Holdfast; jobs != nil {
 		return jobs.Ready + jobs.Blocked + jobs.Delayed + jobs.Waiting, err
 	}
@@ -88,10 +113,17 @@ func (r *run) copyConsumer(ctx context.Context, s *stream, c *jsapi.ConsumerInfo
 func (r *run) deleteConsumers(ctx context.Context, s *stream) error {
 	consumers, err := r.to.consumers(ctx, s.name)
 	for _, c := range consumers {
-		_, err := call[jsapi.Response](ctx, r.to, r.to.subject(jsapi.VerbConsumerDelete, s.name, c.info.Name), nil)
-		if err != nil && !natsclient.HasCode(err, jsapi.CodeConsumerNotFound) {
+		if err := r.deleteConsumer(ctx, s, c.info.Name); err != nil {
 			return err
 		}
+	}
+	return err
+}
+
+func (r *run) deleteConsumer(ctx context.Context, s *stream, name string) error {
+	_, err := call[jsapi.Response](ctx, r.to, r.to.subject(jsapi.VerbConsumerDelete, s.name, name), nil)
+	if natsclient.HasCode(err, jsapi.CodeConsumerNotFound) {
+		return nil
 	}
 	return err
 }

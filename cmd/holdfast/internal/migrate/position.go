@@ -61,6 +61,19 @@ func (r *run) nextSeq(ctx context.Context, s *stream, c *jsapi.ConsumerInfo) (ui
 	return next, nil
 }
 
+// lastValuesEnd returns the sequence up to which a last_per_subject consumer delivers only the last message of each
+// subject, or 0. That is the end of the stream at the consumer's creation. The source does not report it, so the caller
+// must check that the copy has as many messages to deliver.
+func (r *run) lastValuesEnd(ctx context.Context, s *stream, c *jsapi.ConsumerInfo) (uint64, error) {
+	// JetStream forgets the initial values, like the time of the last delivery, at a restart, restore or leader change.
+	forgotten := c.Delivered.Consumer > 0 && c.Delivered.Last == nil
+	if c.Config.DeliverPolicy != jsapi.DeliverLastPerSubject || s.config.Retention == jsapi.WorkQueuePolicy || forgotten {
+		return 0, nil
+	}
+	next, err := r.firstSince(ctx, s, c.Created)
+	return min(next-1, s.state.LastSeq), err
+}
+
 // beginning returns a sequence below which the consumer has never delivered.
 func (r *run) beginning(ctx context.Context, s *stream, c *jsapi.ConsumerInfo) (uint64, error) {
 	switch cfg := c.Config; {

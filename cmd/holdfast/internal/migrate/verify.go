@@ -81,7 +81,7 @@ func (r *run) copyAndVerifyConsumers(ctx context.Context, s *stream) (string, er
 	var short []string
 	for _, c := range s.consumers {
 		n, err := r.copyConsumer(ctx, s, c)
-		want, schedules := c.NumPending+uint64(c.NumAckPending), uint64(0)
+		want, schedules := undone(c), uint64(0)
 		if err == nil && n < want && s.config.IsJobQueue() && s.config.AllowSchedules {
 			schedules, err = r.countSchedules(ctx, s, c)
 		}
