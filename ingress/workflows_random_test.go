@@ -17,17 +17,33 @@ import (
 )
 
 type flowBatch struct {
-	name                         string
-	pending, done, failed        uint64
-	closed, cancelled, forgotten bool
+	name                            string
+	pending, done, failed, rejected uint64
+	closed, cancelled, forgotten    bool
+	// work has all that was published into it while it was open, whether stored, duplicate or rejected.
+	work       []*flowJob
+	turnedAway []*flowJob
 }
 
+func (b *flowBatch) close() {
+	if !b.closed {
+		b.closed, b.failed, b.rejected = true, b.failed+b.rejected, 0
+	}
+}
+
+func isClosed(b *flowBatch) bool { return b.closed }
+
 type flowJob struct {
-	id               string
-	seq              uint64
-	in, after, waits []*flowBatch
-	always, step     bool
-	expires          bool // within a minute
+	id                   string
+	name                 string // its subject's last token and its unique name, which it shares with the jobs that it replaces
+	seq                  uint64
+	in, after, waits     []*flowBatch
+	always, step         bool
+	expires              bool         // within a minute
+	joined               []*flowBatch // through duplicates
+	done, purged, forced bool
+	running, replaced    bool
+	published            time.Time
 }
 
 // flowModel predicts the batches and waits of a queue after each operation has run its course.
@@ -36,10 +52,11 @@ type flowModel struct {
 	n   *node
 	rng *rand.Rand
 
-	batches []*flowBatch
-	all     map[string]*flowJob
-	stored  map[uint64]*flowJob
-	last    uint64
+	batches  []*flowBatch
+	all      map[string]*flowJob
+	stored   map[uint64]*flowJob
+	rejected []*flowJob
+	last     uint64
 }
 
 func batchNames(batches []*flowBatch) string {
@@ -61,7 +78,13 @@ func (f *flowModel) some(except []*flowBatch) (batches []*flowBatch) {
 }
 
 // send makes a request, whose envelope is sometimes planned twice.
-func (f *flowModel) send(request func() string) (answer string) {
+func (f *flowModel) send(request func() string) {
+	if answer := f.try(request); strings.Contains(answer, `"error"`) || strings.HasPrefix(answer, "-ERR") {
+		f.t.Fatalf("answered %s", answer)
+	}
+}
+
+func (f *flowModel) try(request func() string) (answer string) {
 	var inbox string
 	if f.rng.IntN(4) == 0 {
 		f.n.term.hold()
@@ -72,24 +95,37 @@ func (f *flowModel) send(request func() string) (answer string) {
 	} else {
 		inbox = request()
 	}
-	if answer = f.n.answer(inbox).body; strings.Contains(answer, `"error"`) || strings.HasPrefix(answer, "-ERR") {
-		f.t.Fatalf("answered %s", answer)
-	}
-	return answer
+	return f.n.answer(inbox).body
 }
 
 func (f *flowModel) request(verb, body string, args ...any) {
 	f.send(func() string { return f.n.send("$JS.API."+verb+".S", "", fmt.Sprintf(body, args...)) })
 }
 
-func (f *flowModel) publish() {
+func (f *flowModel) newJob() *flowJob {
 	j := &flowJob{id: fmt.Sprint("j", len(f.all)), always: f.rng.IntN(3) == 0, expires: f.rng.IntN(8) == 0}
-	j.in = slices.DeleteFunc(f.some(nil), func(b *flowBatch) bool { return b.closed })
-	if j.after = f.some(j.in); f.rng.IntN(2) == 0 {
-		j.in = append(j.in, &flowBatch{name: j.id})
-		f.batches = append(f.batches, j.in[len(j.in)-1])
+	j.name, j.in, f.all[j.id] = j.id, slices.DeleteFunc(f.some(nil), isClosed), j
+	j.after = f.some(j.in)
+	return j
+}
+
+// withNewBatch sometimes appends a batch that its first member is about to create.
+func (f *flowModel) withNewBatch(batches []*flowBatch) []*flowBatch {
+	if f.rng.IntN(2) == 0 {
+		return batches
 	}
-	kv := []string{jsapi.HdrJobID, j.id}
+	f.batches = append(f.batches, &flowBatch{name: fmt.Sprint("b", f.rng.Uint64())})
+	return append(batches, f.batches[len(f.batches)-1])
+}
+
+// publish sends a job that is not stored. It replaces any that has its unique name. bad are headers that reject it.
+func (f *flowModel) publish(j *flowJob, bad ...string) {
+	rejected := bad != nil || slices.ContainsFunc(j.in, isClosed) ||
+		slices.ContainsFunc(j.after, func(b *flowBatch) bool { return b.rejected > 0 && (b.closed || !j.always) })
+	if !rejected && len(j.in) < jsapi.MaxJobBatches {
+		j.in = f.withNewBatch(j.in)
+	}
+	kv := append(bad, jsapi.HdrJobID, j.id, jsapi.HdrMsgID, j.id, jobs.HdrUnique, j.name, jsapi.HdrJobReplace, "true")
 	add := func(set bool, name, value string) {
 		if set {
 			kv = append(kv, name, value)
@@ -100,15 +136,111 @@ func (f *flowModel) publish() {
 	add(j.after != nil && j.always, jsapi.HdrJobOnFailure, "run")
 	add(j.expires, jsapi.HdrTTL, "30s")
 	add(f.rng.IntN(4) == 0, jobs.HdrKey, j.id)
-	f.all[j.id] = j
-	f.send(func() string { return f.n.publish("s."+j.id, header(kv...), "x") })
+	if answer := f.try(func() string { return f.n.publish("s."+j.name, header(kv...), "x") }); strings.Contains(answer, `"error"`) != rejected {
+		f.t.Fatalf("%v: answered %s", kv, answer)
+	}
+	for _, b := range j.in {
+		if !b.closed && !slices.Contains(b.work, j) {
+			b.work = append(b.work, j)
+		}
+		switch again := slices.Contains(b.turnedAway, j); {
+		case rejected && !again:
+			b.rejected, b.turnedAway = b.rejected+1, append(b.turnedAway, j)
+		case !rejected && again:
+			b.rejected--
+		}
+	}
+	if rejected {
+		f.rejected = append(f.rejected, j)
+		return
+	}
+	if old := f.holder(j.name); old != nil && old.running {
+		old.replaced = true
+	} else if old != nil {
+		f.end(old, false)
+	}
+	j.published = time.Now()
 	f.store(j)
+}
+
+// holder returns the stored job that has a unique name, or nil.
+func (f *flowModel) holder(name string) *flowJob {
+	for _, j := range f.stored {
+		if j.name == name && !j.replaced {
+			return j
+		}
+	}
+	return nil
+}
+
+func (f *flowModel) replace(old *flowJob) {
+	j := f.newJob()
+	j.name = old.name
+	f.publish(j)
+}
+
+// publishAgain repeats a publish that was rejected, or adds one.
+func (f *flowModel) publishAgain() {
+	if len(f.rejected) == 0 || f.rng.IntN(3) == 0 {
+		j := f.newJob()
+		j.in, j.after = f.some(nil), nil
+		f.publish(j, jobs.HdrPriority, "high")
+		return
+	}
+	j := f.rejected[len(f.rejected)-1]
+	f.rejected = f.rejected[:len(f.rejected)-1]
+	f.publish(j)
+}
+
+// duplicate publishes a duplicate of one of the latest jobs, which may have ended, into some batches.
+func (f *flowModel) duplicate() {
+	j := f.all[fmt.Sprint("j", len(f.all)-1-f.rng.IntN(min(len(f.all), 12)))]
+	if j.seq == 0 || j.purged {
+		return
+	}
+	stored, kv := f.stored[j.seq] == j, []string{jsapi.HdrJobID, j.id}
+	switch how := f.rng.IntN(3); {
+	case how == 0 && stored:
+		kv = []string{jobs.HdrUnique, j.name}
+	case how == 1 && time.Since(j.published) < time.Minute:
+		kv = []string{jsapi.HdrMsgID, j.id}
+	}
+	batches := f.withNewBatch(slices.DeleteFunc(f.some(nil), isClosed))
+	if len(batches) > 0 {
+		kv = append(kv, hdrBatch, batchNames(batches))
+	}
+	if answer := f.try(func() string { return f.n.publish("s."+j.name, header(kv...), "x") }); !strings.Contains(answer, `"duplicate"`) {
+		f.t.Fatalf("%v: answered %s", kv, answer)
+	}
+	for _, b := range batches {
+		if slices.Contains(b.work, j) {
+			continue
+		}
+		switch b.work, j.joined = append(b.work, j), append(j.joined, b); {
+		case stored:
+			b.pending++
+		case j.done:
+			b.done++
+		default:
+			b.failed++
+		}
+	}
+}
+
+// checkCallback is the promise of a batch. It does not depend on the counts of the model.
+func (f *flowModel) checkCallback(j *flowJob) {
+	for _, b := range j.after {
+		if i := slices.IndexFunc(b.work, func(w *flowJob) bool { return !w.done }); i >= 0 && !j.always && !j.forced {
+			f.t.Fatalf("callback %s runs before %s of batch %s is done", j.id, b.work[i].id, b.name)
+		}
+	}
 }
 
 func (f *flowModel) store(j *flowJob) {
 	f.last++
 	j.seq, j.step, f.stored[f.last] = f.last, false, j
-	for _, b := range j.in {
+	j.forced = false
+	for _, b := range slices.Concat(j.in, j.joined) {
 		b.pending++
 	}
 	f.wait(j, j.after)
@@ -116,14 +248,15 @@ func (f *flowModel) store(j *flowJob) {
 
 func (*flowModel) wait(j *flowJob, batches []*flowBatch) {
 	for _, b := range batches {
-		b.closed = true
+		b.close()
 	}
 	j.waits = batches
 }
 
 func (f *flowModel) end(j *flowJob, done bool) {
 	delete(f.stored, j.seq)
-	for _, b := range j.in {
+	j.done = done
+	for _, b := range slices.Concat(j.in, j.joined) {
 		if b.pending--; done {
 			b.done++
 		} else {
@@ -153,11 +286,13 @@ func (f *flowModel) work() {
 		if j == nil || j.waits != nil {
 			f.t.Fatalf("delivered %s, which is %+v", job.reply, j)
 		}
+		f.checkCallback(j)
 		reply := []string{"+ACK", "+ACK", "+TERM", "+WAIT"}[f.rng.IntN(4)]
-		switch batches := f.some(j.in); {
+		batches := slices.DeleteFunc(f.some(slices.Concat(j.in, j.joined)), func(b *flowBatch) bool { return b.closed && b.rejected > 0 })
+		switch {
 		case reply != "+WAIT":
 			f.end(j, reply == "+ACK")
-		case batches == nil:
+		case len(batches) == 0:
 			reply = "+SNOOZE 0s"
 		default:
 			reply, j.step = "+WAIT "+batchNames(batches), true
@@ -172,11 +307,17 @@ func (f *flowModel) redrive() {
 	for _, letter := range (deadPair{f.n}).messages("D") {
 		id, _ := jsapi.HeaderGet(letter.Header, jsapi.HdrJobID)
 		j := f.all[string(id)]
+		reason, _ := jsapi.HeaderGet(letter.Header, jsapi.HdrDeadReason)
+		if string(reason) != jsapi.JobReasonDependency && slices.ContainsFunc(j.after, func(b *flowBatch) bool { return b.forgotten }) {
+			j.after = nil
+		}
 		if slices.ContainsFunc(j.in, func(b *flowBatch) bool { return b.forgotten || b.cancelled }) ||
-			slices.ContainsFunc(j.after, func(b *flowBatch) bool { return b.forgotten || b.cancelled && b.failed > 0 && !j.always }) {
+			slices.ContainsFunc(j.after, func(b *flowBatch) bool { return b.forgotten || b.cancelled && b.failed > 0 && !j.always }) ||
+			f.holder(j.name) != nil {
 			continue
 		}
-		for _, b := range j.in {
+		j.joined = slices.DeleteFunc(j.joined, func(b *flowBatch) bool { return b.forgotten || b.cancelled })
+		for _, b := range slices.Concat(j.in, j.joined) {
 			b.failed--
 		}
 		// Letters return in order, so a job that is free to run does not wait for the members that return after it.
@@ -194,14 +335,14 @@ func (f *flowModel) change(j *flowJob) {
 		f.request("JOB.CANCEL", `{"id":%q}`, j.id)
 		f.end(j, false)
 	case 1:
-		f.request("STREAM.PURGE", `{"filter":"s.%s"}`, j.id)
+		f.request("STREAM.PURGE", `{"filter":"s.%s"}`, j.name)
 		f.end(j, false)
 	case 2:
 		f.request("JOB.FINISH", `{"id":%q}`, j.id)
 		f.end(j, true)
 	default:
 		f.request("JOB.RUN", `{"id":%q}`, j.id)
-		j.waits = nil
+		j.waits, j.forced = nil, true
 	}
 }
 
@@ -216,8 +357,14 @@ func (f *flowModel) endAll(selected func(*flowJob) bool) {
 func (f *flowModel) operate() {
 	seqs := slices.Sorted(maps.Keys(f.stored))
 	switch op := f.rng.IntN(100); {
-	case op < 45 || len(seqs) == 0:
-		f.publish()
+	case op < 27 || len(seqs) == 0:
+		f.publish(f.newJob())
+	case op < 39:
+		f.duplicate()
+	case op < 45:
+		f.publishAgain()
+	case op < 48:
+		f.replace(f.stored[seqs[f.rng.IntN(len(seqs))]])
 	case op < 70:
 		f.work()
 	case op < 80:
@@ -227,7 +374,13 @@ func (f *flowModel) operate() {
 	case op < 89:
 		for _, b := range f.some(nil) {
 			f.request("JOB.CANCEL", `{"batch":%q}`, b.name)
-			b.closed, b.cancelled = true, true
+			b.close()
+			b.cancelled = true
+			for _, j := range f.stored {
+				if i := slices.Index(j.joined, b); i >= 0 {
+					j.joined, b.pending, b.failed = slices.Delete(j.joined, i, i+1), b.pending-1, b.failed+1
+				}
+			}
 			f.endAll(func(j *flowJob) bool { return slices.Contains(j.in, b) })
 			f.settle()
 		}
@@ -243,7 +396,10 @@ func (f *flowModel) operate() {
 		for _, b := range f.batches {
 			b.forgotten = true
 		}
-		f.batches, f.stored = nil, map[uint64]*flowJob{}
+		for _, j := range f.stored {
+			j.purged = true
+		}
+		f.batches, f.rejected, f.stored = nil, nil, map[uint64]*flowJob{}
 	}
 	f.settle()
 }
@@ -267,7 +423,7 @@ func (f *flowModel) compare() {
 	}
 	f.n.wantCounts(counts)
 	for _, b := range f.batches[max(len(f.batches)-6, 0):] {
-		if got := f.n.wantBatch(b.name, b.pending, b.done, b.failed); got.Closed != b.closed {
+		if got := f.n.wantBatch(b.name, b.pending, b.done, b.failed); got.Closed != b.closed || got.Rejected != b.rejected {
 			f.t.Fatalf("batch %+v, want %+v", got, b)
 		}
 	}

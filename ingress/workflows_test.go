@@ -72,9 +72,10 @@ func (n *node) recreateConsumer() {
 	n.consumer("W", m{"max_deliver": 3, "metadata": m{jsapi.MetaRetryMax: "0s"}})
 }
 
-// wantBatchesForgotten checks that only the consumer's state row is left after batch_keep.
+// wantBatchesForgotten checks that only the consumer's state row is left after batch_keep without dead letters.
 func (n *node) wantBatchesForgotten() {
 	n.w.t.Helper()
+	n.call("STREAM.PURGE.D", "")
 	n.setQueueMetadata(m{jsapi.MetaBatchKeep: "1m"})
 	pass(time.Minute + time.Second)
 	n.wantJobRows(1)
@@ -196,16 +197,19 @@ func TestAFailedDependencyNeverRuns(t *testing.T) {
 
 func TestARedriveSkipsTheLettersOfCancelledAndForgottenBatches(t *testing.T) {
 	t.Parallel()
-	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		n.job("s.a", hdrBatch, "old")
 		n.job("s.a", hdrAfter, "old")
 		n.finishJobs("+TERM", 1)
-		n.wantBatchesForgotten()
+		n.call("STREAM.PURGE.S", "")
 		n.job("s.a", hdrBatch, "old") // another batch
 		n.job("s.a", hdrBatch, "cancelled")
 		n.finishJobs("+TERM", 3, 4)
 		n.batchReply(n.sendJobCall("CANCEL", `{"batch":"cancelled"}`))
-		n.wantRedriven(1, 3)
+		want := jsapi.RedriveSkips{BatchForgotten: 2, BatchCancelled: 1}
+		if got := must[jsapi.RedriveResponse](n, "STREAM.REDRIVE.S", m{}); got.Redriven != 1 || got.Skipped != 3 || got.SkippedFor != want {
+			t.Errorf("redrive answered %+v", got)
+		}
 		n.wantBatch("old", 1, 0, 0)
 	})
 }
@@ -368,7 +372,7 @@ func TestAMemberThatALimitOrAReplacementRemovesHasFailed(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, m{"max_msgs": 2, "discard": "old"}, func(_ *testing.T, n *node) {
 		n.job("s.a", replacing(hdrBatch, "a")...)
-		n.job("s.a", jobs.HdrUnique, "u", hdrBatch, "a") // a duplicate joins nothing
+		n.job("s.a", jobs.HdrUnique, "u", hdrBatch, "a") // its original is a member already
 		n.job("s.a", replacing(hdrBatch, "a")...)
 		n.wantBatch("a", 1, 0, 1)
 		n.job("s.b")

@@ -30,4 +30,17 @@ type RedriveResponse struct {
 	// between them. Both are absent if no letter was moved, or if the leader changed during the run.
 	FirstSeq uint64 `json:"first_seq,omitempty"`
 	LastSeq  uint64 `json:"last_seq,omitempty"`
+	// SkippedFor leaves out the letters that an earlier leader has skipped.
+	SkippedFor RedriveSkips `json:"skipped_for,omitzero"`
+}
+
+// RedriveSkips counts the letters that a redrive has skipped, by cause.
+type RedriveSkips struct {
+	// Duplicate means that a stored job has the letter's unique name or ID.
+	Duplicate uint64 `json:"duplicate,omitempty"`
+	// NotAccepted means that the queue no longer accepts its subject, size or headers.
+	NotAccepted uint64 `json:"not_accepted,omitempty"`
+	// BatchForgotten and BatchCancelled are about a batch that it has joined or waited for.
+	BatchForgotten uint64 `json:"batch_forgotten,omitempty"`
+	BatchCancelled uint64 `json:"batch_cancelled,omitempty"`
 }

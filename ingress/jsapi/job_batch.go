@@ -77,6 +77,9 @@ type BatchInfo struct {
 	Pending uint64 `json:"pending"`
 	Done    uint64 `json:"done"`
 	Failed  uint64 `json:"failed"`
+	// Rejected counts the members whose publish was rejected, and has not succeeded since. When the batch closes, they
+	// move to Failed.
+	Rejected uint64 `json:"rejected,omitempty"`
 	// Waiters counts the jobs whose wait includes this batch and is not over.
 	Waiters uint64 `json:"waiters"`
 	// Closed is set once the batch has had a waiter or was cancelled. It then takes no new members.

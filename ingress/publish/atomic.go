@@ -40,9 +40,6 @@ func NewAtomic(id string, members []*Op, commit *Op) *Atomic {
 
 // Plan implements plan.Op.
 func (a *Atomic) Plan(p *plan.Planner) uint64 {
-	if a.shed {
-		return 0
-	}
 	a.Unplan()
 	a.unplanMembers()
 	s, err := p.Open(a.target.ID)
@@ -51,6 +48,7 @@ func (a *Atomic) Plan(p *plan.Planner) uint64 {
 		return 0
 	}
 	if a.err = a.check(s); a.err != nil {
+		a.noteRejected()
 		a.unplanMembers()
 		return s.Rests()
 	}
@@ -73,12 +71,20 @@ func (a *Atomic) unplanMembers() {
 // check returns why the batch cannot be stored. Otherwise it has reserved all that storing needs.
 func (a *Atomic) check(s *plan.Stream) *jsapi.Error {
 	t := a.target
+	if a.shed {
+		return jsapi.NewError(jsapi.CodeStreamTooManyRequests)
+	}
 	if !t.Config.AllowAtomic {
 		return jsapi.NewError(jsapi.CodeAtomicPublishDisabled)
 	}
 	v := newPreview(t, s)
 	for _, o := range a.members {
 		if err := v.add(o); err != nil {
+			return err
+		}
+	}
+	if m := t.members(); m != nil {
+		if err := m.CheckAtomic(a.asJobs()); err != nil {
 			return err
 		}
 	}

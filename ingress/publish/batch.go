@@ -45,6 +45,14 @@ func (o *Op) Headers() *jsapi.PublishHeaders { return o.h }
 // JoinBatch makes the publish a part of a batch, which sends the replies in its place. It returns the errors that
 // JetStream reports when such a message arrives. s is nil if the stream is being deleted.
 func (o *Op) JoinBatch(s *plan.Stream) *jsapi.Error {
+	err := o.joinBatch(s)
+	if err != nil {
+		o.noteRefused()
+	}
+	return err
+}
+
+func (o *Op) joinBatch(s *plan.Stream) *jsapi.Error {
 	o.batched, o.replied = true, true
 	if o.h.RequiredLevel != nil {
 		o.header = jsapi.HeaderRemove(o.header, jsapi.HdrRequiredLevel)

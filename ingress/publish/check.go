@@ -135,6 +135,7 @@ func (o *Op) checkPlan(s *plan.Stream) (rests uint64, stop bool) {
 		}
 	}
 	if o.duplicate(s) {
+		o.checkMember()
 		return s.Rests(), true
 	}
 	if len(o.header) > 0 {

@@ -19,6 +19,7 @@ type jobTarget struct {
 	admit    func(subject string, header []byte) *jsapi.Error        // see UseBatches
 	preview  func() func(subject string, header []byte) *jsapi.Error // see UseBatchPreview
 	replacer Replacer
+	members  members
 }
 
 // syntaxLevel is the feature level from which every node reads days in a delay, and the dialect schedule.Jobs.
@@ -113,7 +114,10 @@ func (t *Target) CheckJob(s *plan.Stream, subject string, header, payload []byte
 // checkJob reports whether the message is an invalid or a duplicate job or schedule.
 // o.err or o.ack then holds the result.
 func (o *Op) checkJob(s *plan.Stream) (stop bool) {
-	if o.identifyJob(s); !o.ack.Duplicate && o.err == nil {
+	if o.identifyJob(s); o.err == nil {
+		o.checkMember()
+	}
+	if !o.ack.Duplicate && o.err == nil {
 		o.err = o.target.checkBatches(o.subject, o.header)
 	}
 	return o.ack.Duplicate || o.err != nil

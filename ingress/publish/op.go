@@ -152,33 +152,37 @@ func (o *Op) CountUnacked(n *int) {
 // Refuse answers without planning.
 func (o *Op) Refuse(e *jsapi.Error) {
 	o.err = e
+	o.noteRefused()
 	o.answer()
 }
 
 // Shed rejects a publish that has waited too long because of overload, unless it was planned before.
 func (o *Op) Shed() {
 	if !o.planned && !o.replied {
-		o.shed = true
-		o.Refuse(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
+		o.shed, o.err = true, jsapi.NewError(jsapi.CodeStreamTooManyRequests)
+		o.answer()
 	}
 }
 
 // Plan implements plan.Op.
 func (o *Op) Plan(p *plan.Planner) uint64 {
-	if o.shed {
-		return 0
-	}
 	o.Unplan()
 	s, err := p.Open(o.target.ID)
 	if err != nil {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
 	}
-	if o.err = o.checkMessage(); o.err != nil {
-		return 0
+	if o.shed {
+		o.err = jsapi.NewError(jsapi.CodeStreamTooManyRequests)
+	} else {
+		o.err = o.checkMessage()
 	}
-	rests, stop := o.checkPlan(s)
-	if stop {
+	if o.err != nil {
+		return o.noteRejected(s, 0)
+	}
+	if rests, stop := o.checkPlan(s); o.err != nil {
+		return o.noteRejected(s, rests)
+	} else if stop {
 		return rests
 	}
 	if len(o.h.Rollup) > 0 && !o.reserveRollup(s, s.State().LastSeq+1) {

@@ -55,7 +55,7 @@ func (m *memRows) DeleteRange(from, to []byte) {
 
 func newSet() (*Set, *memRows) {
 	rows := &memRows{values: map[string][]byte{}}
-	s := New(rows, func(jobs.Name) {})
+	s := New(Env{Rows: rows, Settled: func(jobs.Name) {}, Require: func(string) *jsapi.Error { return nil }})
 	s.Keep, s.Max = time.Minute, 6
 	return s, rows
 }
@@ -205,7 +205,7 @@ func (m *model) suspend(seq uint64, j *modelJob) {
 		return
 	}
 	want := !slices.ContainsFunc(m.find(batches), func(b *modelBatch) bool { return b == nil || slices.Contains(j.in, b) })
-	if m.set.CanSuspend(j.links, batches) != want {
+	if m.set.CanSuspend(seq, j.links, batches) != want {
 		m.t.Fatalf("job %d may wait for %v: %v", seq, batches, !want)
 	}
 	if want {
@@ -225,13 +225,13 @@ func (m *model) redrive(seq uint64, j *modelJob) {
 		!slices.ContainsFunc(j.after, func(b *modelBatch) bool {
 			return b.cancelled && !j.links.RunOnFailure && b.count(jsapi.JobDead, jsapi.JobCancelled) > 0
 		})
-	if m.set.CanRevive(seq, j.links) != want {
+	if (m.set.CanRevive(seq, j.links) == Revivable) != want {
 		m.t.Fatalf("letter of job %d may be redriven: %v", seq, !want)
 	}
 	if delete(m.letters, seq); want {
 		m.seen["redriven"]++
 		m.add(j.links)
-		m.set.Revive(seq, j.links)
+		m.set.Revive(seq, m.last, j.links, m.now)
 		for _, b := range j.in {
 			delete(b.outcomes, seq)
 		}

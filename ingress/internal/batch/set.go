@@ -8,6 +8,17 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
+// Env connects a Set to its queue. Its functions must not call the Set.
+type Env struct {
+	Rows Rows
+	// Settled is called when the last pending member of a batch ends.
+	Settled func(jobs.Name)
+	// HasLetter reports whether the dead-letter stream has a sequence.
+	HasLetter func(seq uint64) bool
+	// Require returns an error that names a feature while some node cannot read tags and joined rows.
+	Require func(feature string) *jsapi.Error
+}
+
 // Set holds the batches of one queue. It is not safe for concurrent use.
 type Set struct {
 	state
@@ -16,41 +27,41 @@ type Set struct {
 	Keep time.Duration
 	Max  int
 
-	rows    Rows
-	settled func(jobs.Name)
-	err     error
+	env  Env
+	rows Rows
+	err  error
 
 	keyBuf   [32]byte
 	valueBuf [96]byte
 }
 
-// New returns an empty Set. settled is called when the last pending member of a batch ends, and must not call the Set.
-func New(rows Rows, settled func(jobs.Name)) *Set { return &Set{rows: rows, settled: settled} }
+// New returns an empty Set.
+func New(env Env) *Set { return &Set{env: env, rows: env.Rows} }
 
 // Load reads the state from the rows.
 func (s *Set) Load() {
 	s.state = state{}
 	if value, ok := s.rows.Get([]byte{kindState}); ok {
-		s.decode(value, &s.batches, &s.lastID, &s.firstTask, &s.nextTask, &s.steps, &s.idle, &s.idleFloor)
+		value = s.decode(value, &s.batches, &s.lastID, &s.firstTask, &s.nextTask, &s.steps, &s.idle, &s.idleFloor)
+		if len(value) > 0 {
+			s.decode(value, &s.empty, &s.rejected, &s.joined)
+		}
 	}
 }
 
 // Err returns an error that wraps jobs.ErrCorrupt once a row was invalid. The owner must then not commit the changes.
 func (s *Set) Err() error { return s.err }
 
-// HasSteps reports whether the Set may know a job that has no links.
-func (s *Set) HasSteps() bool { return s.steps > 0 }
+// HasBatches reports whether there is a batch.
+func (s *Set) HasBatches() bool { return s.batches > 0 }
+
+// HasUnlinked reports whether the Set may know a job that has no links.
+func (s *Set) HasUnlinked() bool { return s.steps+s.joined > 0 }
 
 // Add enters a job that was just stored, and reports whether it waits.
 func (s *Set) Add(seq uint64, links jobs.Links, now int64) (waits bool) {
 	for _, named := range links.Batches {
-		b, ok := s.batch(named.Name)
-		if !ok {
-			s.create(&b, now)
-		}
-		b.pending, b.ended = b.pending+1, 0
-		s.putBatch(&b)
-		s.rows.Put(s.linkKey(b.id, Member, seq), nil)
+		s.addMember(named.Name, seq, nil, now)
 	}
 	if len(links.After) == 0 {
 		return false
@@ -62,39 +73,61 @@ func (s *Set) Add(seq uint64, links jobs.Links, now int64) (waits bool) {
 	return s.beginWait(seq, w, now)
 }
 
+func (s *Set) addMember(name jobs.Name, seq uint64, link []byte, now int64) {
+	b, ok := s.batch(name)
+	if !ok {
+		s.create(&b, now)
+	}
+	b.pending, b.ended = b.pending+1, 0
+	s.putBatch(&b)
+	s.rows.Put(s.linkKey(b.id, Member, seq), link)
+}
+
 func (s *Set) create(b *batch, now int64) {
+	if b.flags&flagEmpty != 0 {
+		s.empty--
+	} else {
+		s.lastID++
+		b.id = s.lastID
+	}
 	s.batches++
-	s.lastID++
-	b.id, b.created = s.lastID, uint64(now)
+	b.flags, b.created = b.flags&^flagEmpty, uint64(now)
 	s.saveState()
 }
 
-// End is called for a job that has left the queue, unless it has no links and HasSteps is false. It returns the batches of
-// the job's latest step.
+// End is called for a job that has left the queue, unless it has no links and HasUnlinked is false. It returns the batches
+// of the job's latest step.
 func (s *Set) End(seq uint64, links jobs.Links, outcome jsapi.JobState, now int64) (steps []jobs.Batch) {
 	if len(links.After) > 0 || s.steps > 0 {
 		steps = s.dropWait(seq, now)
 	}
 	for _, named := range links.Batches {
-		b, ok := s.batch(named.Name)
-		if !ok || b.pending == 0 {
-			s.corrupt()
-			continue
-		}
-		if outcome == jsapi.JobDone {
-			b.done++
-		} else {
-			b.failed++
-		}
-		if b.pending--; b.pending == 0 {
-			if b.ended = uint64(now); b.waiters > 0 {
-				s.addTask(task{kind: taskDecide, id: b.id})
-			}
-			s.settled(b.name)
-		}
-		s.putUsed(&b, now)
+		s.endMember(named.Name, outcome, now)
 	}
+	s.endJoined(seq, outcome, now)
 	return steps
+}
+
+// endMember counts the outcome of a pending member, and returns the ID of the batch.
+func (s *Set) endMember(name jobs.Name, outcome jsapi.JobState, now int64) (id uint64) {
+	b, ok := s.batch(name)
+	if !ok || b.pending == 0 {
+		s.corrupt()
+		return 0
+	}
+	if outcome == jsapi.JobDone {
+		b.done++
+	} else {
+		b.failed++
+	}
+	if b.pending--; b.pending == 0 {
+		if b.ended = uint64(now); b.waiters > 0 {
+			s.addTask(task{kind: taskDecide, id: b.id})
+		}
+		s.env.Settled(b.name)
+	}
+	s.putUsed(&b, now)
+	return b.id
 }
 
 // putUsed stores a batch that has just lost a member or a waiter, and so may have become idle.
@@ -129,10 +162,11 @@ func (s *Set) Purge() {
 // Cancel closes a batch, and has Step cancel its members. It does nothing for an unknown batch.
 func (s *Set) Cancel(name jobs.Name) {
 	b, ok := s.batch(name)
-	if !ok || b.flags&flagCancelled != 0 {
+	if !ok || b.cancelled() {
 		return
 	}
-	b.flags |= flagClosed | flagCancelled
+	s.close(&b)
+	b.flags |= flagCancelled
 	if s.putBatch(&b); b.pending > 0 {
 		s.addTask(task{kind: taskCancel, id: b.id})
 	}
@@ -142,50 +176,8 @@ func (s *Set) Cancel(name jobs.Name) {
 func (s *Set) Cancelled(links jobs.Links) bool {
 	return slices.ContainsFunc(links.Batches, func(named jobs.Batch) bool {
 		b, _ := s.batch(named.Name)
-		return b.flags&flagCancelled != 0
+		return b.cancelled()
 	})
-}
-
-// CanRevive reports whether the dead letter of the job seq may be redriven: none of its batches is forgotten or cancelled.
-// It may have waited for a cancelled batch if that would not kill it again.
-func (s *Set) CanRevive(seq uint64, links jobs.Links) bool {
-	for _, named := range links.Batches {
-		if b, ok := s.batch(named.Name); !ok || b.flags&flagCancelled != 0 || !s.linked(b.id, Member, seq) {
-			return false
-		}
-	}
-	for _, named := range links.After {
-		b, ok := s.batch(named.Name)
-		if !ok || !s.linked(b.id, Waiter, seq) || b.flags&flagCancelled != 0 && b.failed > 0 && !links.RunOnFailure {
-			return false
-		}
-	}
-	return true
-}
-
-// Revive takes back the failure of the job seq, after CanRevive and the Add of the job that its letter has become.
-func (s *Set) Revive(seq uint64, links jobs.Links) {
-	for _, named := range links.Batches {
-		b, _ := s.batch(named.Name)
-		b.failed -= min(b.failed, 1)
-		s.putBatch(&b)
-		s.rows.Delete(s.linkKey(b.id, Member, seq))
-	}
-	for _, named := range links.After {
-		b, _ := s.batch(named.Name)
-		s.rows.Delete(s.linkKey(b.id, Waiter, seq))
-	}
-}
-
-// Correct counts the job seq, which had ended as dead, as done.
-func (s *Set) Correct(seq uint64, links jobs.Links) {
-	for _, named := range links.Batches {
-		if b, ok := s.batch(named.Name); ok && b.failed > 0 && s.linked(b.id, Member, seq) {
-			b.failed--
-			b.done++
-			s.putBatch(&b)
-		}
-	}
 }
 
 // Info returns the counts of a batch without its name and tenant, or nil if it is unknown.
@@ -195,8 +187,8 @@ func (s *Set) Info(name jobs.Name) *jsapi.BatchInfo {
 		return nil
 	}
 	info := &jsapi.BatchInfo{
-		Pending: b.pending, Done: b.done, Failed: b.failed, Waiters: b.waiters, Closed: b.flags&flagClosed != 0,
-		Cancelled: b.flags&flagCancelled != 0, Created: jobs.Timestamp(int64(b.created)),
+		Pending: b.pending, Done: b.done, Failed: b.failed, Rejected: b.rejected, Waiters: b.waiters, Closed: b.closed(),
+		Cancelled: b.cancelled(), Created: jobs.Timestamp(int64(b.created)),
 	}
 	if b.ended != 0 {
 		info.Ended = jobs.Timestamp(int64(b.ended))

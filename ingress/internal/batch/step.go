@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"bytes"
 	"encoding/binary"
 	"time"
 
@@ -35,11 +36,22 @@ const (
 	taskCancel               // cancel its members
 	taskUnlinkMembers        // delete the links of a forgotten batch
 	taskUnlinkWaiters
-	taskDecideOne // decide the wait of the job from
+	taskDecideOne  // decide the wait of the job from
+	taskUnlinkTags // precedes taskUnlinkMembers
 )
 
 // task is the value of a task row: work on the links of the batch id, from a sequence on.
 type task struct{ kind, id, from uint64 }
+
+func (t *task) role() Role {
+	switch t.kind {
+	case taskDecide, taskUnlinkWaiters:
+		return Waiter
+	case taskUnlinkTags:
+		return roleTag
+	}
+	return Member
+}
 
 func (s *Set) addTask(t task) {
 	s.rows.Put(s.numberKey(kindTask, s.nextTask), s.encode(t.kind, t.id, t.from))
@@ -66,7 +78,7 @@ type Apply func(seq uint64, v Verdict) (more bool)
 func (s *Set) Step(now int64, apply Apply) {
 	left := MaxStep
 	for limit := now - int64(s.Keep); left > MaxStep/2 && s.mayForget(limit); left-- {
-		s.visitIdle(limit)
+		s.visitIdle(limit, now)
 	}
 	for left > 0 && s.firstTask != s.nextTask && s.err == nil {
 		var t task
@@ -95,12 +107,11 @@ func (s *Set) work(t *task, budget int, now int64, apply Apply) (left int, finis
 		return budget - 1, true
 	}
 	for left = budget; left > 0; left-- {
-		role := Member
-		if t.kind == taskDecide || t.kind == taskUnlinkWaiters {
-			role = Waiter
-		}
+		role := t.role()
 		seq, more := s.nextLink(t.id, role, t.from), true
 		switch t.from = seq + 1; {
+		case seq == 0 && t.kind == taskUnlinkTags:
+			t.kind = taskUnlinkMembers
 		case seq == 0 && t.kind == taskUnlinkMembers:
 			t.kind = taskUnlinkWaiters
 		case seq == 0:
@@ -108,15 +119,24 @@ func (s *Set) work(t *task, budget int, now int64, apply Apply) (left int, finis
 		case t.kind == taskDecide:
 			more = s.decide(seq, now, apply)
 		case t.kind == taskCancel:
-			more = apply(seq, Cancel)
+			more = s.withdraw(t.id, seq, now) || apply(seq, Cancel)
 		default:
-			s.rows.Delete(s.linkKey(t.id, role, seq))
+			s.unlink(t.id, role, seq)
 		}
 		if !more {
 			break
 		}
 	}
 	return 0, false
+}
+
+func (s *Set) unlink(id uint64, role Role, seq uint64) {
+	if s.joined > 0 && role == Member {
+		if link, _ := s.rows.Get(s.linkKey(id, role, seq)); bytes.Equal(link, []byte{linkDead}) {
+			s.putJoined(seq, nil)
+		}
+	}
+	s.rows.Delete(s.linkKey(id, role, seq))
 }
 
 // decide ends the wait of a job if none of its batches has a pending member.
@@ -140,7 +160,7 @@ func (s *Set) decide(seq uint64, now int64, apply Apply) (more bool) {
 
 // visitIdle handles the first idle row, unless that is later than limit. A batch that is used again keeps its row until
 // then, so that one whose members end as fast as they come does not write a row for each.
-func (s *Set) visitIdle(limit int64) {
+func (s *Set) visitIdle(limit, now int64) {
 	defer s.saveState()
 	key, _, ok := s.rows.Seek(s.numberKey(kindIdle, s.idleFloor), []byte{kindIdle + 1})
 	if !ok || len(key) != 1+8+len(jobs.Name{}) {
@@ -151,9 +171,17 @@ func (s *Set) visitIdle(limit int64) {
 		return
 	}
 	name := jobs.Name(key[1+8:])
+	b, _ := s.batch(name)
+	if b.letter != 0 && b.isIdle() && int64(b.idleSince) <= limit {
+		if !s.env.HasLetter(b.letter) { // the next visit checks the next one
+			b.letter = s.nextLetter(&b)
+			s.putBatch(&b)
+			return
+		}
+		b.idleSince = uint64(now)
+	}
 	s.rows.Delete(s.idleKey(int64(s.idleFloor), name))
 	s.idle--
-	b, _ := s.batch(name)
 	switch b.flags &^= flagListed; {
 	case !b.isIdle():
 		s.putBatch(&b)
@@ -161,8 +189,20 @@ func (s *Set) visitIdle(limit int64) {
 		s.listIdle(&b)
 		s.putBatch(&b)
 	default:
-		s.rows.Delete(s.batchKey(name))
-		s.batches--
-		s.addTask(task{kind: taskUnlinkMembers, id: b.id})
+		s.forget(&b)
 	}
+}
+
+func (s *Set) forget(b *batch) {
+	s.rows.Delete(s.batchKey(b.name))
+	if s.rejected -= b.rejected; b.flags&flagEmpty != 0 {
+		s.empty--
+	} else {
+		s.batches--
+	}
+	t := task{kind: taskUnlinkMembers, id: b.id}
+	if b.flags&flagTags != 0 {
+		t.kind = taskUnlinkTags
+	}
+	s.addTask(t)
 }

@@ -50,11 +50,13 @@ func (s *Set) Describe(info *jsapi.JobInfo) Status {
 	return Waiting
 }
 
-// CanSuspend reports whether a job with these links may wait for the batches: all are known, and it is a member of none.
-func (s *Set) CanSuspend(links jobs.Links, batches []jobs.Batch) bool {
+// CanSuspend reports whether a job may wait for the batches: all are known, and it is a member of none. A batch that
+// was closed already must not have rejected members since, which would be the job's children.
+func (s *Set) CanSuspend(seq uint64, links jobs.Links, batches []jobs.Batch) bool {
+	own := s.memberships(seq, links)
 	return !slices.ContainsFunc(batches, func(named jobs.Batch) bool {
-		_, ok := s.batch(named.Name)
-		return !ok || slices.Contains(links.Batches, named)
+		b, ok := s.batch(named.Name)
+		return !ok || has(own, named.Name) || b.closed() && b.rejected > 0
 	})
 }
 
@@ -73,7 +75,7 @@ func (s *Set) beginWait(seq uint64, w wait, now int64) (waits bool) {
 			s.create(&b, now)
 			b.failed, b.ended = 1, uint64(now)
 		}
-		b.flags |= flagClosed
+		s.close(&b)
 		b.waiters++
 		s.putBatch(&b)
 		s.rows.Put(s.linkKey(b.id, Waiter, seq), nil)

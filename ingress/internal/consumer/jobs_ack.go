@@ -41,7 +41,10 @@ func (j *jobConsumer) ack(tok *jsapi.AckReply, header, body []byte, reply string
 		c.after(e, c.m.Pull(e.actions[:0], &q, err, reply, e.Clock.Now()))
 	}
 	e.ackBytes += o.size
-	j.q.unplanned++
+	if j.q.unplanned++; o.wait != nil {
+		c.st.Submit(o) // behind the children that the worker has published
+		return
+	}
 	j.q.submit(o)
 }
 

@@ -50,6 +50,8 @@ type Set struct {
 	OnDead func()
 	// Recall handles the ack of a job that has left the queue. See deadletter.Queue.Recall.
 	Recall func(ack *jsapi.AckReply, removed func(letter *record.Message), done func(jobs.Outcome))
+	// HasLetter reports whether the dead-letter stream has a sequence.
+	HasLetter func(seq uint64) bool
 	// DeadWaitingFor is why dead jobs are not moved, for the infos of their consumers.
 	DeadWaitingFor string
 

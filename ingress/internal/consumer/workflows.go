@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/batch"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -19,12 +20,16 @@ type workflows struct {
 	batches *batch.Set
 	reader  jobs.LinkReader
 
-	stepping bool  // a workflowOp is in flight
-	timer    int64 // as set in the group's timers
+	stepping  bool  // a workflowOp is in flight
+	timer     int64 // as set in the group's timers
+	rejectOps int   // that are not done
 }
 
 func newWorkflows(q *queue) *workflows {
-	w := &workflows{q: q, batches: batch.New(q.s.JobRows(0), func(name jobs.Name) { q.control.Settled(name) })}
+	w := &workflows{q: q, batches: batch.New(batch.Env{
+		Rows: q.s.JobRows(0), Settled: func(name jobs.Name) { q.control.Settled(name) }, HasLetter: q.st.HasLetter,
+		Require: func(feature string) *jsapi.Error { return q.st.e.Features.Require(leader.JobSafetyLevel, feature) },
+	})}
 	w.reader.Rules = q.rules
 	w.batches.Keep, w.batches.Max = q.st.Config().BatchLimits()
 	if q.st.Config().History() != "" {
@@ -37,6 +42,7 @@ func newWorkflows(q *queue) *workflows {
 func (w *workflows) configure() {
 	w.q.st.Target.UseBatches(w.admit)
 	w.q.st.Target.UseBatchPreview(w.preview)
+	w.q.st.Target.UseMembers(members{w})
 	keep := w.batches.Keep
 	if w.batches.Keep, w.batches.Max = w.q.st.Config().BatchLimits(); keep != w.batches.Keep {
 		w.changed()
@@ -77,6 +83,8 @@ func (w *workflows) Due(int64) {
 
 func (w *workflows) submit() { w.q.submitTask(&workflowOp{w: w}) }
 
+func (w *workflows) live() bool { return !w.q.loading && !w.q.st.Gone && w.q.st.Plan() != nil }
+
 func (w *workflows) now() int64 { return w.q.st.e.Clock.Now() }
 
 func (w *workflows) links(m *record.Message) jobs.Links { return w.reader.Read(m.Subject, m.Header) }
@@ -95,14 +103,15 @@ func (w *workflows) stored(m *record.Message, job *jobs.Job, j *jobConsumer) {
 	if !job.Linked {
 		return
 	}
-	if w.batches.Add(m.Seq, w.links(m), w.now()) && j != nil {
+	p := w.publishOf(m)
+	if w.batches.Accept(p); w.batches.Add(m.Seq, p.Links, w.now()) && j != nil {
 		j.sched.Move(job, jobs.Waiting, w.now())
 	}
 	w.changed()
 }
 
 // knows reports whether the batches may know a job.
-func (w *workflows) knows(job *jobs.Job) bool { return job.Linked || w.batches.HasSteps() }
+func (w *workflows) knows(job *jobs.Job) bool { return job.Linked || w.batches.HasUnlinked() }
 
 // indexed holds back a job that a new consumer has just found in its backlog.
 func (w *workflows) indexed(job *jobs.Job, j *jobConsumer) {
@@ -129,7 +138,10 @@ func (w *workflows) abandon(job *jobs.Job, j *jobConsumer, cause string) {
 // ended counts a job that has left the queue, and completes its final info.
 func (w *workflows) ended(m *record.Message, job *jobs.Job, info *jsapi.JobInfo) {
 	if w.knows(job) {
-		info.Steps = jobs.BatchTexts(w.batches.End(m.Seq, w.links(m), info.State, w.now()))
+		links := w.links(m)
+		if info.Steps = jobs.BatchTexts(w.batches.End(m.Seq, links, info.State, w.now())); info.DeadSeq != 0 {
+			w.batches.AddLetter(m.Seq, links, info.DeadSeq)
+		}
 		w.changed()
 	}
 }
@@ -171,7 +183,7 @@ func (w *workflows) stepOf(seq uint64, names []string) (s step, ok bool) {
 	}
 	s.job, _ = w.q.rules.Read(m)
 	s.batches = s.job.Batches(names)
-	return s, w.batches.CanSuspend(w.links(m), s.batches)
+	return s, w.batches.CanSuspend(seq, w.links(m), s.batches)
 }
 
 // parseWait reads a reply that asks to wait, and ignores any other. It returns the answer to one that it rejects.
@@ -214,15 +226,15 @@ func (o *ackOp) suspend(now int64) jobs.Result {
 }
 
 // CanRedrive reports whether the batches of a dead letter allow its redrive. seq was the sequence of its job.
-func (st *Set) CanRedrive(seq uint64, letter *record.Message) bool {
+func (st *Set) CanRedrive(seq uint64, job *record.Message) batch.Revival {
 	w := st.queue.workflows
-	return w.batches.CanRevive(seq, w.links(letter))
+	return w.batches.CanRevive(seq, w.links(job))
 }
 
 // Redriven follows the planning of the job that such a letter has become.
-func (st *Set) Redriven(seq uint64, letter *record.Message) {
+func (st *Set) Redriven(seq uint64, job *record.Message) {
 	w := st.queue.workflows
-	w.batches.Revive(seq, w.links(letter))
+	w.batches.Revive(seq, job.Seq, w.links(job), w.now())
 }
 
 // workflowOp is one step of the work on batches; see batch.Set.Step.
@@ -234,16 +246,11 @@ type workflowOp struct {
 
 // Plan implements plan.Op.
 func (o *workflowOp) Plan(p *plan.Planner) uint64 {
-	if o.bytes = 0; o.live() {
+	if o.bytes = 0; o.w.live() {
 		o.w.batches.Step(p.Now(), o.apply)
 		o.w.changed()
 	}
 	return o.w.q.history.DependsOn()
-}
-
-func (o *workflowOp) live() bool {
-	q := o.w.q
-	return !q.loading && !q.st.Gone && q.st.Plan() != nil
 }
 
 // apply implements batch.Apply.
@@ -286,7 +293,7 @@ func (w *workflows) kill(job *jobs.Job, j *jobConsumer) {
 
 // Done implements plan.Op.
 func (o *workflowOp) Done(*plan.Planner) {
-	if o.w.stepping = false; o.live() {
+	if o.w.stepping = false; o.w.live() {
 		o.w.changed()
 		o.w.q.st.notifyDead()
 	}

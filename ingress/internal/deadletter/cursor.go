@@ -18,6 +18,7 @@ type cursor struct {
 	// The sequences of the first and the last new job. They are not stored, so they stay 0 if an earlier leader has
 	// moved letters.
 	firstJob, lastJob uint64
+	causes            skipCounts // of the letters that this leader has skipped
 }
 
 // countMoved counts a letter that became the job seq.

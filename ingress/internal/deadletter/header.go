@@ -52,3 +52,14 @@ func jobHeader(letter []byte) []byte {
 	}
 	return h
 }
+
+// withoutWait returns the header block of a job without the batches that it waits for.
+func withoutWait(h []byte) []byte {
+	for line := range strings.SplitSeq(string(h), crlf) {
+		name, _, _ := strings.Cut(line, ":")
+		if strings.EqualFold(name, jsapi.HdrJobAfter) || strings.EqualFold(name, jsapi.HdrJobOnFailure) {
+			h = jsapi.HeaderRemove(h, name)
+		}
+	}
+	return h
+}

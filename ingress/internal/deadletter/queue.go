@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/batch"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -25,12 +26,12 @@ type Engine interface {
 	Find(name string) (st *leader.Stream, exists bool)
 }
 
-// Batches are those of a queue. seq is the sequence that the letter's job had.
+// Batches are those of a queue. seq is the sequence that a letter's job had, and job is what the letter becomes.
 type Batches interface {
 	// CanRedrive reports whether the batches of a letter allow its redrive.
-	CanRedrive(seq uint64, letter *record.Message) bool
+	CanRedrive(seq uint64, job *record.Message) batch.Revival
 	// Redriven follows the planning of the job that such a letter has become.
-	Redriven(seq uint64, letter *record.Message)
+	Redriven(seq uint64, job *record.Message)
 }
 
 // Queue is the dead-letter handling of one loaded stream for one leadership term.

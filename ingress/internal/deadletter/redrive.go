@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"slices"
-	"strings"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
@@ -153,48 +151,25 @@ func (o *redriveOp) moveLetters(s *step) *jsapi.Error {
 		if m == nil {
 			continue
 		}
-		header, was := jobHeader(m.Header), headerNumber(m.Header, jsapi.HdrDeadSequence)
-		if !accepts(s.to, m, header) || !o.q.batches.CanRedrive(was, m) {
+		was := headerNumber(m.Header, jsapi.HdrDeadSequence)
+		job, cause := o.q.jobOf(m, was)
+		if cause != skipNone {
 			at.skipped++
+			at.causes[cause]++
 			continue
 		}
-		if err := checkRoom(s.to, m, header); err != nil {
+		if err := checkRoom(s.to, m, job.Header); err != nil {
 			return err
 		}
-		if err := s.store(m, header); err != nil {
+		if err := s.store(m, job.Header); err != nil {
 			return err
 		}
-		o.q.batches.Redriven(was, m)
+		job.Seq = s.to.Plan().State().LastSeq
+		o.q.batches.Redriven(was, job)
 		s.from.Plan().Remove(m.Seq)
-		at.countMoved(s.to.Plan().State().LastSeq)
+		at.countMoved(job.Seq)
 	}
 	return nil
-}
-
-// accepts reports whether the queue, given enough room, would store a letter as a new job with this header block.
-func accepts(queue *leader.Stream, m *record.Message, header []byte) bool {
-	cfg := queue.Config()
-	if !storesSubject(cfg, m.Subject) || exceeds(uint64(len(header)+len(m.Payload)), int64(cfg.MaxMsgSize)) ||
-		exceeds(plan.StoredSize(m.Subject, header, m.Payload), cfg.MaxBytes) {
-		return false
-	}
-	duplicateOf, err := queue.Target.CheckJob(queue.Plan(), m.Subject, header, m.Payload)
-	return duplicateOf == 0 && err == nil && !queue.Target.HoldsID(queue.Plan(), m.Subject, header)
-}
-
-// storesSubject reports whether a subject is one of the stream's, or starts like the results of its transform.
-func storesSubject(cfg *jsapi.StreamConfig, subject string) bool {
-	if slices.ContainsFunc(cfg.Subjects, func(filter string) bool { return jsapi.SubjectMatches(filter, subject) }) {
-		return true
-	}
-	t := cfg.SubjectTransform
-	if t == nil || t.Destination == "" {
-		return false
-	}
-	if i := strings.IndexAny(t.Destination, "{$>"); i >= 0 {
-		return strings.HasPrefix(subject, t.Destination[:i])
-	}
-	return subject == t.Destination
 }
 
 // checkRoom rejects a job that would exceed a limit of the queue, whatever its discard policy: a redrive evicts nothing.
@@ -226,7 +201,7 @@ func (o *redriveOp) Done(*plan.Planner) {
 	}
 	reply := jsapi.RedriveResponse{
 		Response: jsapi.NewResponse(jsapi.VerbStreamRedrive), Redriven: o.applied.Purged, Skipped: o.applied.skipped,
-		FirstSeq: o.applied.firstJob, LastSeq: o.applied.lastJob,
+		FirstSeq: o.applied.firstJob, LastSeq: o.applied.lastJob, SkippedFor: o.applied.causes.named(),
 	}
 	if reply.Error = o.err; o.err != nil {
 		o.call.Failed()

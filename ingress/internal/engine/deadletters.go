@@ -37,6 +37,16 @@ func (st *stream) recallDeadLetter(ack *jsapi.AckReply, removed func(*record.Mes
 	st.deadLetters().Recall(ack, removed, done)
 }
 
+// hasDeadLetter reports whether the dead-letter stream has a sequence. It does not load that stream.
+func (st *stream) hasDeadLetter(seq uint64) bool {
+	letters := st.e.findSibling(st, st.deadLetters().TargetName())
+	if letters == nil {
+		return false
+	}
+	s := letters.Plan()
+	return s != nil && s.Planned(seq) != nil
+}
+
 func (e *Engine) redriveDeadLetters(st *stream, c *request.Call, ac *api.Call) {
 	e.syncDirectory() // the dead-letter stream may have just been created
 	q := st.deadLetters()

@@ -105,7 +105,7 @@ func (e *Engine) loadDescription(st *stream) bool {
 	}
 	st.Target, st.consumers = new(publish.Target), e.consumers.NewSet(&st.Stream, st.account)
 	st.consumers.OnDead = func() { st.deadLetters().Wake() }
-	st.consumers.Recall = st.recallDeadLetter
+	st.consumers.Recall, st.consumers.HasLetter = st.recallDeadLetter, st.hasDeadLetter
 	st.useDescription(d)
 	st.applied = d
 	e.loadHistory(st, d.Config)

@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // batchScope keeps the names of batches apart from all others.
@@ -86,7 +88,8 @@ type LinkReader struct {
 	last                 Links
 }
 
-// Read returns the links of a job that has passed Check, or of its dead letter. Their slices must not be changed.
+// Read returns the links of a job or its dead letter. Their slices must not be changed. From the invalid header of a
+// rejected job, it takes the names that its publisher probably meant.
 func (r *LinkReader) Read(subject string, header []byte) Links {
 	var h headers
 	if h.parse(header); !h.linked() {
@@ -96,10 +99,48 @@ func (r *LinkReader) Read(subject string, header []byte) Links {
 	if string(tenant) != r.tenant || string(h.batch) != r.batch || string(h.after) != r.after {
 		r.tenant, r.batch, r.after = string(tenant), string(h.batch), string(h.after)
 		job := r.Rules.job(subject, &h, 0)
-		r.last = Links{Batches: job.Batches(h.batches()), After: job.Batches(h.awaited())}
+		r.last = Links{Batches: job.Batches(namesIn(h.batch)), After: job.Batches(namesIn(h.after))}
 	}
 	r.last.RunOnFailure = string(h.onFailure) == jsapi.OnFailureRun
 	return r.last
+}
+
+func namesIn(list []byte) (texts []string) {
+	for text := range strings.FieldsFuncSeq(string(list), func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
+		if len(texts) < jsapi.MaxJobAfter && ValidBatchName(text) && !slices.Contains(texts, text) {
+			texts = append(texts, text)
+		}
+	}
+	return texts
+}
+
+// RecordLinks returns the batches in the record of a job.
+func RecordLinks(info *jsapi.JobInfo) Links {
+	named := func(texts []string) (batches []Batch) {
+		for _, text := range texts {
+			batches = append(batches, Batch{Name: BatchName(info.Tenant, text), Text: text})
+		}
+		return batches
+	}
+	return Links{Batches: named(info.Batches), After: named(info.After)}
+}
+
+// Identities returns the hashes by which a repeated publish is recognized, strongest first: of its Holdfast-Id and its
+// Nats-Msg-Id if it has them, and of its subject, unique name and payload.
+func Identities(m *record.Message) (all []uint64) {
+	add := func(scope string, text []byte) {
+		name := hashName(Name{}, scope, text)
+		all = append(all, binary.BigEndian.Uint64(name[:]))
+	}
+	var h headers
+	if h.parse(m.Header); h.id != nil && len(h.id) <= maxNameLen {
+		add(jsapi.HdrJobID, h.id)
+	}
+	if id, _ := jsapi.HeaderGet(m.Header, jsapi.HdrMsgID); len(id) > 0 {
+		add(jsapi.HdrMsgID, id)
+	}
+	add(m.Subject+" "+string(h.unique), m.Payload)
+	return all
 }
 
 func (h *headers) linked() bool      { return h.batch != nil || h.after != nil }

@@ -72,6 +72,9 @@ func (q *queue) printBatch(b *jsapi.BatchInfo) error {
 		}
 		natsclient.Line(w, "State\t%s", state)
 		natsclient.Line(w, "Members\t%d pending, %d done, %d failed. See: %s", b.Pending, b.Done, b.Failed, list("--batch"))
+		if b.Rejected > 0 {
+			natsclient.Line(w, "Rejected\t%s that the queue did not store", natsclient.Count(b.Rejected, "job"))
+		}
 		if b.Waiters > 0 {
 			natsclient.Line(w, "Waiting\t%s. See: %s", natsclient.Count(b.Waiters, "job"), list("--after"))
 		}
@@ -113,6 +116,8 @@ func batchOutcome(b *jsapi.BatchInfo) error {
 		return shell.Exit(exitCancelled, fmt.Errorf("batch %s was cancelled", b.Batch))
 	case b.Failed > 0:
 		return shell.Exit(exitDead, fmt.Errorf("%s of batch %s failed", natsclient.Count(b.Failed, "job"), b.Batch))
+	case b.Rejected > 0 && !b.Closed:
+		return shell.Exit(exitDead, fmt.Errorf("the queue rejected %s of batch %s", natsclient.Count(b.Rejected, "job"), b.Batch))
 	}
 	return nil
 }

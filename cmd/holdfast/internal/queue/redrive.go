@@ -22,8 +22,9 @@ const progressEvery = 500 * time.Millisecond
 
 // redriven is the result of a redrive.
 type redriven struct {
-	Redriven uint64 `json:"redriven"`
-	Skipped  uint64 `json:"skipped"`
+	Redriven   uint64             `json:"redriven"`
+	Skipped    uint64             `json:"skipped"`
+	SkippedFor jsapi.RedriveSkips `json:"skipped_for,omitzero"`
 	// FirstSeq and LastSeq bound the sequences of the new jobs, if the server reported them.
 	FirstSeq uint64 `json:"first_seq,omitempty"`
 	LastSeq  uint64 `json:"last_seq,omitempty"`
@@ -88,10 +89,33 @@ func (r *redriven) describe(w io.Writer, queue string) {
 	default:
 		line(w, "The first is now job %d, and the last job %d.", r.FirstSeq, r.LastSeq)
 	}
-	if r.Skipped > 0 {
-		line(w, "Skipped and kept %d: a stored job has the same Holdfast-Unique or Holdfast-Id, or the queue no longer "+
-			"accepts the subject, size or priority.", r.Skipped)
+	r.describeSkipped(w, queue)
+}
+
+func (r *redriven) describeSkipped(w io.Writer, queue string) {
+	rest := r.Skipped
+	explain := func(n uint64, cause string) {
+		if rest -= min(rest, n); n > 0 {
+			line(w, "Skipped and kept %d: %s.", n, cause)
+		}
 	}
+	again := fmt.Sprintf(`. To run them, publish them again with new IDs and batch names; "holdfast queue dead %s --json" `+
+		"prints their subjects, headers and payloads", shell.Quote(queue))
+	explain(r.SkippedFor.Duplicate, "a stored job has the same Holdfast-Unique or Holdfast-Id. Redrive again when it has ended")
+	explain(r.SkippedFor.NotAccepted, `the queue no longer accepts the subject, size or priority; see "holdfast queue edit"`)
+	explain(r.SkippedFor.BatchCancelled, "their batch was cancelled"+again)
+	explain(r.SkippedFor.BatchForgotten, "their batch was forgotten, in a purge of the queue or after --batch-keep"+again)
+	explain(rest, "the server did not report the cause. If the leader has changed, redrive again to see it")
+}
+
+// add sums up the results of two requests.
+func (r *redriven) add(one *redriven) {
+	r.Redriven, r.Skipped = r.Redriven+one.Redriven, r.Skipped+one.Skipped
+	r.FirstSeq, r.LastSeq = cmp.Or(r.FirstSeq, one.FirstSeq), max(r.LastSeq, one.LastSeq)
+	r.SkippedFor.Duplicate += one.SkippedFor.Duplicate
+	r.SkippedFor.NotAccepted += one.SkippedFor.NotAccepted
+	r.SkippedFor.BatchForgotten += one.SkippedFor.BatchForgotten
+	r.SkippedFor.BatchCancelled += one.SkippedFor.BatchCancelled
 }
 
 // sendSequences redrives the letters of --seq. It moves those that exist, and returns an error for the others.
@@ -131,8 +155,7 @@ func (r *redriveCmd) sendEach(
 		}
 		one, err := r.send(ctx, c, letters, seq)
 		if one.Redriven+one.Skipped > 0 {
-			sum.Redriven, sum.Skipped = sum.Redriven+one.Redriven, sum.Skipped+one.Skipped
-			sum.FirstSeq, sum.LastSeq = cmp.Or(sum.FirstSeq, one.FirstSeq), max(sum.LastSeq, one.LastSeq)
+			sum.add(&one)
 			sum.Letters = append(sum.Letters, redrivenLetter{Seq: seq, Job: one.FirstSeq, Skipped: one.Skipped > 0})
 		} else {
 			missing = append(missing, seq)

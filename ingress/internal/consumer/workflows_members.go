@@ -1,0 +1,143 @@
+package consumer
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/batch"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// maxRejectOps bounds the rejectOps of a queue that wait for the planner. An overload can cause any number.
+const maxRejectOps = 4096
+
+// members accounts for the publishes that name batches and are not stored. It is the argument of publish.Target.UseMembers.
+type members struct{ *workflows }
+
+func (w *workflows) publishOf(m *record.Message) batch.Publish {
+	return batch.Publish{Links: w.links(m), Message: *m}
+}
+
+// Check returns the job that a publish duplicates, or 0, and why its batches reject it.
+func (w members) Check(m record.Message, duplicateOf uint64) (uint64, *jsapi.Error) {
+	if duplicateOf == 0 && !w.batches.HasBatches() {
+		return 0, nil
+	}
+	p := w.publishOf(&m)
+	if p.Batches == nil && p.After == nil {
+		return duplicateOf, nil
+	}
+	if duplicateOf = cmp.Or(w.batches.Alias(p), duplicateOf); duplicateOf == 0 {
+		if w.batches.HasRejected() {
+			return 0, w.batches.CheckComplete(p)
+		}
+		return 0, nil
+	}
+	defer w.changed()
+	if err := w.batches.Join(p, w.original(duplicateOf), w.now()); err != nil {
+		return 0, err
+	}
+	return duplicateOf, nil
+}
+
+// original describes a job that is stored or has ended. One without a record is not known to be done, so it has failed.
+func (w *workflows) original(seq uint64) *batch.Original {
+	o := &batch.Original{Seq: seq, Outcome: jsapi.JobCancelled}
+	if m := w.q.s.Planned(seq); m != nil {
+		if _, isJob := w.q.rules.Read(m); isJob {
+			o.Links, o.Outcome, o.Identity = w.links(m), "", jobs.Identities(m)[0]
+		}
+		return o
+	}
+	info := w.q.history.Record(seq)
+	if info == nil {
+		return o
+	}
+	if info.State == jsapi.JobDead && info.ID != "" {
+		if redriven := w.q.history.SeqOfID(jobs.IDName(info.Tenant, info.ID)); redriven > seq {
+			return w.original(redriven)
+		}
+	}
+	o.Links, o.Outcome, o.Letter = jobs.RecordLinks(info), info.State, info.DeadSeq
+	return o
+}
+
+// CheckAtomic returns why the batches of jobs that will be stored together reject them.
+func (w members) CheckAtomic(messages []record.Message) *jsapi.Error {
+	if !w.batches.HasRejected() {
+		return nil
+	}
+	all := make([]batch.Publish, len(messages))
+	for i := range messages {
+		all[i] = w.publishOf(&messages[i])
+	}
+	return w.batches.CheckComplete(all...)
+}
+
+// Retried reports whether an atomic batch is stored already: the job seq is in the batches of its duplicate m. An earlier
+// retry may have been rejected for another cause, which then no longer counts.
+func (w members) Retried(messages []record.Message, m record.Message, seq uint64) bool {
+	if !w.batches.Counts(w.links(&m), w.original(seq)) {
+		return false
+	}
+	for i := range messages {
+		w.batches.Accept(w.publishOf(&messages[i]))
+	}
+	return true
+}
+
+// Rejected remembers jobs that were rejected together, and reports whether one was a member. It leaves out a batch that
+// one of them waits for: its publisher will send that again with the members.
+func (w members) Rejected(messages ...record.Message) (member bool) {
+	var awaited map[jobs.Name]bool
+	for i := range slices.Backward(messages) {
+		links := w.links(&messages[i])
+		batches := slices.DeleteFunc(slices.Clone(links.Batches), func(b jobs.Batch) bool { return awaited[b.Name] })
+		if len(batches) > 0 {
+			member = true
+			w.batches.Reject(batches, jobs.Identities(&messages[i])[0], w.now())
+			w.changed()
+		}
+		for _, b := range links.After {
+			if awaited == nil {
+				awaited = map[jobs.Name]bool{}
+			}
+			awaited[b.Name] = true
+		}
+	}
+	return member
+}
+
+// Refused is Rejected for a job that never reached the planner.
+func (w members) Refused(m record.Message) {
+	if batches := w.links(&m).Batches; batches != nil && w.rejectOps < maxRejectOps {
+		w.rejectOps++
+		w.q.st.Submit(&rejectOp{w: w.workflows, batches: batches, identity: jobs.Identities(&m)[0]})
+	}
+}
+
+// rejectOp takes the place of such a job among the publishes.
+type rejectOp struct {
+	plan.OpBase
+	w        *workflows
+	batches  []jobs.Batch
+	identity uint64
+}
+
+// Plan implements plan.Op.
+func (o *rejectOp) Plan(p *plan.Planner) uint64 {
+	if o.w.live() {
+		o.w.batches.Reject(o.batches, o.identity, p.Now())
+		o.w.changed()
+	}
+	return o.w.q.st.DependsOn()
+}
+
+// Done implements plan.Op.
+func (o *rejectOp) Done(*plan.Planner) { o.w.rejectOps-- }
+
+// Fail implements plan.Op.
+func (o *rejectOp) Fail(bool) { o.w.rejectOps-- }

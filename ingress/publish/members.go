@@ -1,0 +1,86 @@
+package publish
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// members tells the batches of a job queue about the publishes that are not stored: duplicates and rejected ones.
+type members interface {
+	// Check returns the job that a publish duplicates, or 0, and why its batches reject it. The original of a duplicate
+	// joins its batches.
+	Check(m record.Message, duplicateOf uint64) (uint64, *jsapi.Error)
+	// CheckAtomic returns why the batches of the jobs of an atomic batch reject them.
+	CheckAtomic(messages []record.Message) *jsapi.Error
+	// Retried reports whether an atomic batch is stored already, given that its message m duplicates the job seq.
+	Retried(messages []record.Message, m record.Message, seq uint64) bool
+	// Rejected is called while jobs are planned, and reports whether one was a member. Refused is called at other times.
+	Rejected(messages ...record.Message) bool
+	Refused(m record.Message)
+}
+
+// UseMembers follows UseBatches. Only the server can call it.
+func (t *Target) UseMembers(m members) { t.jobs.members = m }
+
+// members returns nil unless the stream is a job queue that can have batches.
+func (t *Target) members() members {
+	if t.jobs == nil || !t.jobs.rules.History {
+		return nil
+	}
+	return t.jobs.members
+}
+
+// asJob returns the message with the subject that it would be stored on.
+func (o *Op) asJob() record.Message {
+	if o.target.transform != nil {
+		_ = o.transformSubject() // checkMessage reports the error
+	}
+	return record.Message{Subject: o.subject, Header: o.header, Payload: o.payload}
+}
+
+// checkMember may turn a job into a duplicate, or a job or duplicate into a rejection.
+func (o *Op) checkMember() {
+	if m := o.target.members(); m != nil && len(o.header) > 0 {
+		o.ack.Seq, o.err = m.Check(o.asJob(), o.ack.Seq)
+		o.ack.Duplicate = o.ack.Seq != 0
+	}
+}
+
+// noteRejected follows a rejection during Plan that depends on an envelope, and returns the one that it then depends on.
+func (o *Op) noteRejected(s *plan.Stream, rests uint64) uint64 {
+	if m := o.target.members(); m != nil && len(o.header) > 0 && m.Rejected(o.asJob()) {
+		return max(rests, s.Rests())
+	}
+	return rests
+}
+
+// noteRefused follows a rejection outside of Plan.
+func (o *Op) noteRefused() {
+	if m := o.target.members(); m != nil && len(o.header) > 0 {
+		m.Refused(o.asJob())
+	}
+}
+
+func (a *Atomic) asJobs() []record.Message {
+	all := make([]record.Message, len(a.members))
+	for i, o := range a.members {
+		all[i] = o.asJob()
+	}
+	return all
+}
+
+// noteRejected follows the rejection of an atomic batch, unless that is the retry of one that is stored.
+func (a *Atomic) noteRejected() {
+	m := a.target.members()
+	if m == nil {
+		return
+	}
+	messages := a.asJobs()
+	for i, o := range a.members {
+		if o.ack.Duplicate && m.Retried(messages, messages[i], o.ack.Seq) {
+			return
+		}
+	}
+	m.Rejected(messages...)
+}

@@ -1,0 +1,286 @@
+package ingress
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/batch"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// wantDuplicate publishes a job on s.a that must be confirmed as a duplicate of the job seq.
+func (n *node) wantDuplicate(seq uint64, kv ...string) {
+	n.w.t.Helper()
+	if ack := n.job("s.a", kv...); ack.Seq != seq || !ack.Duplicate {
+		n.w.t.Fatalf("%v: %+v, want a duplicate of job %d", kv, ack, seq)
+	}
+}
+
+func (n *node) wantRejected(text string, kv ...string) {
+	n.w.t.Helper()
+	if body := n.answer(n.publish("s.a", header(kv...), "x")).body; !strings.Contains(body, `"error"`) || !strings.Contains(body, text) {
+		n.w.t.Fatalf("%v: answered %s, want an error with %q", kv, body, text)
+	}
+}
+
+func TestACallbackWaitsForTheOriginalOfADuplicateMember(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{jobs.HdrUnique, jsapi.HdrJobID, jsapi.HdrMsgID} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			disturbed(t, func(_ *testing.T, n *node, disturb func()) {
+				n.job("s.a", name, "shared")
+				n.job("s.a", hdrBatch, "b")
+				for range 2 {
+					n.wantDuplicate(1, name, "shared", hdrBatch, "b")
+				}
+				n.job("s.b", hdrAfter, "b")
+				disturb()
+				members := n.wantJobs(1, 2)
+				n.confirm(members[1], "+ACK", "")
+				n.wantJobs()
+				n.confirm(members[0], "+WAIT b", jsapi.ReplyErrBadBatch)
+				n.confirm(members[0], "+TERM", "")
+				n.wantRecords("2 done", "1 dead", "3 dead")
+				disturb()
+				n.wantRedriven(2, 0)
+				n.wantBatch("b", 1, 1, 0)
+				n.finishJobs("+ACK", 4)
+				n.finishJobs("+ACK", 5)
+				n.wantBatchesForgotten()
+			})
+		})
+	}
+}
+
+func TestADuplicateOfAJobThatHasEndedCountsWithItsOutcome(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{jsapi.HdrJobID, jsapi.HdrMsgID} {
+		withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+			n.job("s.a", name, "done")
+			n.finishJobs("+ACK", 1)
+			n.job("s.a", name, "dead")
+			n.finishJobs("+TERM", 2)
+			n.job("s.a", name, "cancelled")
+			n.jobCall("CANCEL", m{"seq": 3})
+			for i, id := range []string{"done", "dead", "cancelled"} {
+				n.wantDuplicate(uint64(i+1), name, id, hdrBatch, id)
+				n.job("s.b", hdrAfter, id)
+			}
+			n.finishJobs("+ACK", 4)
+			n.wantRedriven(3, 0)
+			n.wantDuplicate(map[string]uint64{jsapi.HdrJobID: 7, jsapi.HdrMsgID: 2}[name], name, "dead", hdrBatch, "dead")
+			n.finishJobs("+ACK", 7)
+			n.finishJobs("+ACK", 8)
+			n.wantBatch("dead", 0, 1, 0)
+			n.wantBatch("cancelled", 0, 0, 1)
+			n.wantBatchesForgotten()
+		})
+	}
+}
+
+func TestAPublisherStartsOverAfterItsMemberWasADuplicate(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		n.job("s.a", jobs.HdrUnique, "u", hdrBatch, "a")
+		for round := range 2 {
+			n.wantDuplicate(1, jobs.HdrUnique, "u", hdrBatch, "b", jsapi.HdrJobID, "member")
+			n.wantID("callback", 2, round > 0, hdrAfter, "b")
+			n.finishJobs("+ACK", uint64(round+1))
+		}
+		n.wantBatch("b", 0, 1, 0)
+		n.wantBatchesForgotten()
+	})
+}
+
+func TestADuplicateThatCannotStandInIsRejected(t *testing.T) {
+	t.Parallel()
+	var level atomic.Int32
+	level.Store(leader.JobSafetyLevel - 1)
+	withHistory(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, nil, func(_ *testing.T, n *node) {
+		n.job("s.a", jobs.HdrUnique, "u", hdrBatch, "a")
+		n.wantDuplicate(1, jobs.HdrUnique, "u", hdrBatch, "a")
+		n.wantRejected("needs cluster feature level 11", jobs.HdrUnique, "u", hdrBatch, "b")
+		level.Store(leader.JobSafetyLevel)
+		n.job("s.a", hdrBatch, "b")
+		n.job("s.a", jobs.HdrUnique, "callback", hdrAfter, "a")
+		n.wantRejected("which does not wait for batch", jobs.HdrUnique, "callback", hdrAfter, "b")
+		n.job("s.b", hdrAfter, "b")
+		n.wantRejected("is closed", jobs.HdrUnique, "u", hdrBatch, "b")
+		n.burst(batch.MaxJoined, func(i int) (string, string) { return "s.a", header(jobs.HdrUnique, "u", hdrBatch, fmt.Sprint(i)) })
+		n.wantRejected("has joined 1000 batches", jobs.HdrUnique, "u", hdrBatch, "more")
+	})
+}
+
+func TestCancellingABatchSparesAJobThatOnlyStandsIn(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		n.job("s.a", jobs.HdrUnique, "u", hdrBatch, "a")
+		n.wantDuplicate(1, jobs.HdrUnique, "u", hdrBatch, "b,c")
+		n.batchReply(n.sendJobCall("CANCEL", `{"batch":"b"}`))
+		n.finishJobs("+ACK", 1)
+		n.wantBatch("a", 0, 1, 0)
+		n.wantBatch("b", 0, 0, 1)
+		n.wantBatch("c", 0, 1, 0)
+		n.wantBatchesForgotten()
+	})
+}
+
+func TestABatchTakesNoCallbackWhileItLacksARejectedMember(t *testing.T) {
+	t.Parallel()
+	var full atomic.Bool
+	member := []string{hdrBatch, "a", jobs.HdrUnique, "second"}
+	for cause, reject := range map[string]func(*node){
+		"low disk": func(n *node) {
+			full.Store(true)
+			n.wantRejected("disk", member...)
+			full.Store(false)
+		},
+		"full queue": func(n *node) {
+			n.job("s.b")
+			n.job("s.b")
+			n.wantRejected("maximum messages", member...)
+			n.call("STREAM.PURGE.S", `{"filter":"s.b"}`)
+		},
+		"max_batches": func(n *node) {
+			n.setQueueMetadata(m{jsapi.MetaMaxBatches: "1"})
+			n.wantRejected("maximum batches", hdrBatch, "a,b", jobs.HdrUnique, "second")
+		},
+		"bad header":     func(n *node) { n.wantRejected("Holdfast-Priority", append(member, jobs.HdrPriority, "high")...) },
+		"bad batch list": func(n *node) { n.wantRejected("without spaces", hdrBatch, "b, a", jobs.HdrUnique, "second") },
+		"bad TTL":        func(n *node) { n.wantRejected("TTL", append(member, jsapi.HdrTTL, "1h")...) },
+	} {
+		t.Log(cause)
+		withHistory(t, Config{Full: full.Load}, m{"max_msgs": 3, "discard": "new"}, func(t *testing.T, n *node) {
+			n.job("s.a", hdrBatch, "a")
+			reject(n)
+			n.failOver()
+			n.finishJobs("+ACK", 1)
+			n.wantRejected("is incomplete", hdrAfter, "a")
+			if got := n.wantBatch("a", 0, 1, 0); got.Rejected != 1 || got.Closed {
+				t.Errorf("batch %+v", got)
+			}
+			second := n.job("s.a", member...).Seq
+			n.job("s.b", hdrAfter, "a")
+			n.finishJobs("+ACK", second)
+			n.finishJobs("+ACK", second+1)
+			n.wantBatchesForgotten()
+		})
+	}
+}
+
+func TestRejectedMembersFailForAWaiterThatRunsAnyway(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		n.job("s.parent")
+		parent := n.wantJobs(1)[0]
+		n.wantRejected("Holdfast-Priority", hdrBatch, "a,b", jsapi.HdrJobID, "first", jobs.HdrPriority, "high")
+		n.wantRejected("unknown batch", hdrAfter, "a")
+		n.job("s.a", hdrBatch, "a,b")
+		n.job("s.b", hdrAfter, "a", jsapi.HdrJobOnFailure, "run")
+		n.confirm(parent, "+WAIT b", "")
+		n.wantBatch("a", 1, 0, 1)
+		n.wantBatch("b", 1, 0, 1)
+	})
+}
+
+func TestASecondRunWithTheSameBatchNameGetsNoCallback(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		n.job("s.a", hdrBatch, "a")
+		n.job("s.b", hdrAfter, "a")
+		n.wantRejected("is closed", hdrBatch, "a")
+		n.finishJobs("+ACK", 1)
+		n.wantRejected("use new names", hdrAfter, "a")
+		first := n.wantJobs(2)[0]
+		n.confirm(first, "+WAIT a", jsapi.ReplyErrBadBatch)
+		n.confirm(first, "+ACK", "")
+		n.wantBatchesForgotten()
+	})
+}
+
+func TestARejectedAtomicBatchLeavesItsBatchesIncomplete(t *testing.T) {
+	t.Parallel()
+	var full atomic.Bool
+	withHistory(t, Config{Full: full.Load}, m{"allow_atomic": true}, func(t *testing.T, n *node) {
+		sends := 0
+		send := func(want string, all ...[]string) {
+			t.Helper()
+			var answer string
+			sends++
+			for i, kv := range all {
+				kv = append(kv, jsapi.HdrBatchID, fmt.Sprint(sends), "Nats-Batch-Sequence", fmt.Sprint(i+1))
+				if i == len(all)-1 {
+					kv = append(kv, jsapi.HdrBatchCommit, "1")
+				}
+				answer += n.answer(n.publish("s.a", header(kv...), "x")).body
+			}
+			if !strings.Contains(answer, want) {
+				t.Fatalf("answered %s, want %s", answer, want)
+			}
+		}
+		member := func(id string, kv ...string) []string { return append(kv, hdrBatch, "a", jsapi.HdrJobID, id) }
+		callback := []string{hdrAfter, "a"}
+		n.job("s.a", jobs.HdrUnique, "u")
+		for _, want := range []string{`"count":2`, "10201"} { // a retry is no rejection
+			send(want, member("1"), []string{hdrBatch, "a"})
+		}
+		send("Holdfast-Priority", member("not sent again", jobs.HdrPriority, "high"), callback)
+		send("10201", member("2"), member("3", jobs.HdrUnique, "u"))
+		full.Store(true)
+		send("disk", member("4"))
+		full.Store(false)
+		send("rejected 3 of its members", callback)
+		send("rejected 1 of its members", member("2"), member("3"), callback)
+		send(`"count":4`, member("2"), member("3"), member("4"), callback)
+		n.wantBatch("a", 5, 0, 0)
+	})
+}
+
+func TestAWaitDoesNotOvertakeTheChildrenBeforeIt(t *testing.T) {
+	t.Parallel()
+	const children = 50
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		n.job("s.parent")
+		parent := n.wantJobs(1)[0]
+		n.term.hold() // large children fill the envelopes, so the rest waits for the planner
+		for range children {
+			n.publish("s.child", header(hdrBatch, "children"), strings.Repeat("x", 200<<10))
+		}
+		wait := n.send(parent.reply, "", "+WAIT children")
+		n.term.release()
+		n.answer(wait)
+		n.wantBatch("children", children, 0, 0)
+	})
+}
+
+func TestABatchIsKeptWhileItHasDeadLetters(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		n.setQueueMetadata(m{jsapi.MetaBatchKeep: "1m"})
+		n.job("s.a", hdrBatch, "done")
+		n.job("s.a", hdrBatch, "failed")
+		n.job("s.b", hdrAfter, "done,failed", hdrBatch, "last")
+		members := n.wantJobs(1, 2)
+		n.confirm(members[0], "+ACK", "")
+		n.confirm(members[1], "+TERM", "")
+		pass(3 * time.Minute)
+		n.failOver()
+		pass(3 * time.Minute)
+		n.wantRedriven(2, 0)
+		n.finishJobs("+ACK", 4)
+
+		// A callback can outlast the batches that it waited for.
+		n.finishJobs("+SNOOZE 2m", 5)
+		pass(3 * time.Minute)
+		n.finishJobs("+TERM", 5)
+		n.wantRedriven(1, 0)
+		n.finishJobs("+ACK", 6)
+		n.wantBatchesForgotten()
+	})
+}
