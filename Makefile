@@ -185,19 +185,21 @@ conformance: ## nats.go's suites against Holdfast, by testenv/conformance/expect
 CI_STAGES += clients
 SOAK_STAGES += soak-clients
 .PHONY: clients clients-python soak-clients
-# The Python example runs only if `make clients-python` has filled this directory.
 VENV := $(CURDIR)/.cache/venv
-clients: bin/holdfast testenv/clients/node_modules/.package-lock.json ## the nats CLI, nats.js and docs/examples against the binary (needs Node; ARGS="-run CLI")
+clients: bin/holdfast testenv/clients/node_modules/.package-lock.json clients-python ## the nats CLI, nats.js and docs/examples against the binary (needs Node and Python; ARGS="-run CLI")
 	go build -C testenv/clients -o $(CURDIR)/bin/nats github.com/nats-io/natscli/nats
 	go build -C testenv/clients -o $(CURDIR)/bin/prometheus-nats-exporter github.com/nats-io/prometheus-nats-exporter
 	rm -rf testenv/clients/_examples && cp -R docs/examples testenv/clients/_examples
-	$(if $(wildcard $(VENV)/bin/ruff),cd testenv/clients && $(CHECK_PYTHON),@echo "the Python example is NOT RUN: see make clients-python")
-	cd testenv/clients && npm run --silent check && go vet . && PYTHON=$(wildcard $(VENV)/bin/python) \
+	cd testenv/clients && $(CHECK_PYTHON)
+	cd testenv/clients && npm run --silent check && go vet . && PYTHON=$(VENV)/bin/python \
 	  go test -count=1 -parallel $(if $(SOAK),1,4) -timeout 20m $(ARGS) .
 CHECK_PYTHON = $(VENV)/bin/ruff check --no-cache _examples/*/*.py && $(VENV)/bin/ruff format --no-cache --diff _examples/*/*.py && \
   $(VENV)/bin/mypy --strict --cache-dir $(VENV)/mypy _examples/*/*.py
-clients-python: ## install nats-py, mypy and ruff for `make clients` (needs Python 3.11 and PyPI)
-	python3 -m venv $(VENV) && $(VENV)/bin/pip install --quiet --retries 1 -r testenv/clients/requirements.txt || { rm -rf $(VENV); exit 1; }
+clients-python: $(VENV)/installed ## install nats-py, mypy and ruff for `make clients` (needs Python 3.11 and PyPI)
+$(VENV)/installed: testenv/clients/requirements.txt
+	python3 -m venv --clear $(VENV)
+	$(VENV)/bin/pip install --quiet -r $<
+	touch $@
 soak-clients:
 	$(MAKE) clients SOAK=1
 
@@ -277,8 +279,7 @@ soak-test:
 	$(MAKE) test SOAK=1 SHUFFLE=on PACKAGES_AT_ONCE=2
 soak-kills:
 	$(MAKE) kills KILLS=$(SOAK_KILLS) ALL=$(SOAK_ALL)
-soak-full-disks ci-full-disks:
-	@if $(OWN_MOUNTS) true; then $(MAKE) full-disks; else echo "full-disks NOT RUN: no mount namespace on this machine"; fi
+soak-full-disks ci-full-disks: full-disks
 # One fault of each kind that needs no right to mount.
 SOAK_FAULTS := kill,pause:20s,part:both,bitflip,truncate,member:replaced
 soak-chaos ci-chaos:

@@ -42,7 +42,7 @@ func TestExamples(t *testing.T) {
 			}
 			t.Run(e.Name(), func(t *testing.T) {
 				if commands[e.Name()][0] == "" {
-					t.Skip("nats-py is not installed; run make clients-python")
+					t.Fatal("PYTHON must name an interpreter that has nats-py; make clients sets it")
 				}
 				want, err := os.ReadFile(filepath.Join(examples, e.Name(), "output.txt"))
 				check(t, err)
