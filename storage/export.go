@@ -85,6 +85,31 @@ func (s *Store) ImportRows(ctx context.Context, rows func(put func(key, value []
 	})
 }
 
+// RewriteDescriptions returns a put for the rows of an ExportRows. It passes them on, with each stream's description replaced
+// by the result of rewrite.
+func RewriteDescriptions(
+	put func(key, value []byte) error, rewrite func(description []byte, state record.StreamState) ([]byte, error),
+) func(key, value []byte) error {
+	var description []byte // its row directly precedes the row of the stream's state
+	return func(key, value []byte) error {
+		if len(key) != streamKeySize || key[0] != prefixStream {
+			return put(key, value)
+		}
+		if key[streamKeySize-1] == partDescription {
+			description = append(description[:0], value...)
+			return nil
+		}
+		state, err := record.ParseStreamState(value)
+		if err == nil {
+			description, err = rewrite(description, state)
+		}
+		if err != nil {
+			return fmt.Errorf("stream %d: %w", keyStream(key), err)
+		}
+		return errors.Join(put(streamKey(nil, keyStream(key), partDescription), description), put(key, value))
+	}
+}
+
 // tableImport writes sorted rows to one table after another, and moves each into a database.
 type tableImport struct {
 	fs          FS

@@ -65,9 +65,11 @@ func (c *backupClient) checkHistory() {
 	if job := c.runNamed("+ACK 43", nil); job.Headers().Get(jsapi.HdrJobProgress) != "row 7" {
 		c.t.Errorf("delivered with the headers %v", job.Headers())
 	}
-	for i, want := range []string{"done 42", "failed 43 no route"} {
-		m, err := c.stream("NAMED_HISTORY").GetMsg(c.ctx, uint64(i+1))
+	next := uint64(1)
+	for _, want := range []string{"done 42", "failed 43 no route"} {
+		m, err := c.stream("NAMED_HISTORY").GetMsg(c.ctx, next, jetstream.WithGetMsgSubject(">"))
 		c.must(err)
+		next = m.Sequence + 1
 		var info jsapi.JobInfo
 		c.must(json.Unmarshal(m.Data, &info))
 		got := []string{info.ID, string(info.Result)}

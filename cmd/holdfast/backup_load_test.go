@@ -115,7 +115,7 @@ func (c *backupClient) checkJobs() {
 	if letter, err := c.stream("JOBS_DEAD").GetMsg(c.ctx, 1); err != nil || string(letter.Data) != "dead" {
 		c.t.Errorf("the dead letter: %+v, %v", letter, err)
 	}
-	if ack, err := c.js.Publish(c.ctx, "jobs.a", []byte("new")); err != nil || ack.Sequence != 6 {
+	if ack, err := c.js.Publish(c.ctx, "jobs.a", []byte("new")); err != nil || ack.Duplicate || ack.Sequence < 6 {
 		c.t.Errorf("a new job: %+v, %v", ack, err)
 	}
 	c.takeJob("new", 1)

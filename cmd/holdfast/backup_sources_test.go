@@ -23,15 +23,16 @@ func TestRestoredMirrorsAndSourcesContinue(t *testing.T) {
 		t.Cleanup(nc.Close)
 		return value(jetstream.New(nc, jetstream.WithDefaultTimeout(time.Minute)))
 	}
-	publishAndAwait := func(js jetstream.JetStream, text string, seq uint64) {
+	publishAndAwait := func(js jetstream.JetStream, text string, count uint64) {
 		value(js.Publish(ctx, "LOG", []byte(text)))
 		for _, name := range []string{"COPY", "ALL"} {
 			s := value(js.Stream(ctx, name))
-			for deadline := time.Now().Add(time.Minute); value(s.Info(ctx)).State.LastSeq < seq && time.Now().Before(deadline); {
+			for deadline := time.Now().Add(time.Minute); value(s.Info(ctx)).State.Msgs < count && time.Now().Before(deadline); {
 				<-time.After(10 * time.Millisecond)
 			}
-			if m, err := s.GetMsg(ctx, seq); err != nil || string(m.Data) != text {
-				t.Fatalf("message %d of %s is %+v, %v; want %q", seq, name, m, err, text)
+			state := s.CachedInfo().State
+			if m, err := s.GetMsg(ctx, state.LastSeq); err != nil || string(m.Data) != text || state.Msgs != count {
+				t.Fatalf("%s has %d messages up to %+v, %v; want %d up to %q", name, state.Msgs, m, err, count, text)
 			}
 		}
 	}

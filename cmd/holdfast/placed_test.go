@@ -145,18 +145,21 @@ func (c *placedCluster) streamGroups() map[string]uint32 {
 	return groups
 }
 
-// publish stores a message, which must get this sequence. It waits for the stream's group to serve.
-func (c *placedCluster) publish(client *backupClient, stream string, seq uint64) {
+// publish stores a message, which must be the nth of its stream. It waits for the stream's group to serve.
+func (c *placedCluster) publish(client *backupClient, stream string, nth uint64) {
 	c.t.Helper()
-	var ack *jetstream.PubAck
-	c.until(func() (err error) {
+	var stored jetstream.Stream
+	c.until(func() error {
 		ctx, cancel := context.WithTimeout(c.ctx, 2*time.Second)
 		defer cancel()
-		ack, err = client.js.Publish(ctx, stream, nil, jetstream.WithMsgID(strconv.FormatUint(seq, 10)))
+		_, err := client.js.Publish(ctx, stream, nil, jetstream.WithMsgID(strconv.FormatUint(nth, 10)))
+		if err == nil {
+			stored, err = client.js.Stream(ctx, stream)
+		}
 		return err
 	})
-	if ack.Sequence != seq {
-		c.t.Fatalf("stream %s: sequence %d, want %d", stream, ack.Sequence, seq)
+	if got := stored.CachedInfo().State.Msgs; got != nth {
+		c.t.Fatalf("stream %s has %d messages, want %d", stream, got, nth)
 	}
 }
 

@@ -30,7 +30,7 @@ func CheckBackup(r io.Reader) error { return backup.Check(r) }
 func CheckRestore(dir, nodeID string) error { return backup.CheckRestore(dir, nodeID) }
 
 // Restore builds the data directory of the first node of a new cluster from a backup, and returns the cluster's ID. If it
-// fails, it removes what it has written.
+// fails, it removes what it has written. Streams continue at the backup's sequences; see RestoreWith.
 func Restore(ctx context.Context, r io.Reader, dir, nodeID string) (clusterID string, err error) {
 	return RestorePart(ctx, r, dir, nodeID, BackupPart{})
 }
@@ -40,5 +40,14 @@ type BackupPart = backup.Part
 
 // RestorePart is Restore for one part. Only part 1 has the cluster's ID; the nodes of the other parts join its node.
 func RestorePart(ctx context.Context, r io.Reader, dir, nodeID string, part BackupPart) (clusterID string, err error) {
-	return backup.Restore(ctx, r, dir, nodeID, part)
+	return RestoreWith(ctx, r, dir, nodeID, RestoreOptions{Part: part, KeepSequences: true})
+}
+
+// RestoreOptions has the Part to restore, and KeepSequences, which is "holdfast restore --keep-sequences".
+type RestoreOptions = backup.RestoreOptions
+
+// RestoreWith is what "holdfast restore" does. Unlike RestorePart, it by default makes streams skip the sequences that
+// clients may remember from after the backup.
+func RestoreWith(ctx context.Context, r io.Reader, dir, nodeID string, opts RestoreOptions) (clusterID string, err error) {
+	return backup.Restore(ctx, r, dir, nodeID, opts)
 }

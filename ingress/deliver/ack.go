@@ -43,6 +43,13 @@ func (c *Consumer) Ack(out []Action, tok *jsapi.AckReply, payload []byte, reply 
 	return out
 }
 
+// IsPending reports, without reading the message, that an ack names a pending message by its sequence and its time. It may
+// return false for such an ack if an earlier term made the delivery.
+func (c *Consumer) IsPending(tok *jsapi.AckReply) bool {
+	_, s := c.find(tok.StreamSeq)
+	return s != nil && s.stamp == uint32(tok.Timestamp)
+}
+
 // term settles what a term names, with an advisory if it has an effect.
 func (c *Consumer) term(
 	out []Action, tok *jsapi.AckReply, reason, reply string, now int64,

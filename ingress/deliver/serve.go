@@ -239,7 +239,7 @@ func (c *Consumer) track(i int32, l *letter, now int64) {
 	if s.count == 2 {
 		t.redelivered++
 	}
-	s.epoch = c.epoch
+	s.epoch, s.stamp = c.epoch, uint32(l.msg.Time)
 	s.delivered, s.due = now, jsapi.After(now, c.cfg.wait(s.count))
 	if !c.fenced {
 		t.arm(i)

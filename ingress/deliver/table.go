@@ -18,6 +18,7 @@ type slot struct {
 	seq, cseq, last uint64 // stream sequence; consumer sequence of the first and the last delivery
 	delivered, due  int64
 	count           uint32
+	stamp           uint32 // low bits of the message's time; 0 if an earlier term delivered it
 	prev, next      int32 // neighbours in its list; next also chains free slots
 	pos             int32 // in the heap
 	kind            record.PendingKind

@@ -19,7 +19,19 @@ type StreamDescription struct {
 	IDsExpired int64 `json:"ids_expired,omitempty"`
 	// Import is set if the stream was or is being imported. It needs feature level 4.
 	Import *jsapi.ImportState `json:"import,omitempty"`
+	// Skipped is set by the restore of a backup. Releases that do not know the field ignore it.
+	Skipped SkippedSeqs `json:"skipped,omitzero"`
 }
+
+// SkippedSeqs are the sequences that a stream may have assigned after its backup was taken. Clients may remember them, so
+// the restored stream does not assign them again. The zero value is empty.
+type SkippedSeqs struct {
+	First uint64 `json:"first"`
+	Last  uint64 `json:"last"`
+}
+
+// Contains reports whether seq is skipped.
+func (r SkippedSeqs) Contains(seq uint64) bool { return seq != 0 && r.First <= seq && seq <= r.Last }
 
 // Encode returns the stored form.
 func (d *StreamDescription) Encode() []byte { return encode(d) }

@@ -46,6 +46,9 @@ type Stream struct {
 
 	cutTo uint64 // see CutBelow
 
+	// Skipped is that of the stream's description. The next message is stored after these sequences.
+	Skipped SkippedSeqs
+
 	timerOf func(*record.Message) record.Timer // see SetTimerRule
 	timers  timers
 
@@ -204,9 +207,13 @@ func (s *Stream) putStat(subject string, st record.SubjectStat) {
 // NextTime is the time the next message gets: cluster time, but later than the last message's.
 func (s *Stream) NextTime() int64 { return max(s.state.LastTime+1, s.p.Now()) }
 
+// NextSeq is the sequence that the next message gets.
+func (s *Stream) NextSeq() uint64 { return max(s.state.LastSeq, s.Skipped.Last) + 1 }
+
 // Store plans the next message and returns it. header and payload are kept, not
 // copied. id, if not empty, is remembered for duplicates.
 func (s *Stream) Store(subject string, header, payload []byte, id string) *record.Message {
+	s.SkipTo(s.Skipped.Last, 0)
 	m := &record.Message{
 		Seq: s.state.LastSeq + 1, Time: s.NextTime(), Subject: subject, Header: header, Payload: payload,
 	}

@@ -94,7 +94,7 @@ func (a *Atomic) check(s *plan.Stream) *jsapi.Error {
 		}
 	}
 	for i, o := range a.members {
-		if len(o.h.Rollup) > 0 && !o.reserveRollup(s, s.State().LastSeq+1+uint64(i)) {
+		if len(o.h.Rollup) > 0 && !o.reserveRollup(s, s.NextSeq()+uint64(i)) {
 			return o.err
 		}
 	}

@@ -9,5 +9,5 @@ import (
 // sequence and its id, and no room.
 func (o *Op) unwanted(s *plan.Stream) bool {
 	t := o.target
-	return t.Config.Retention == jsapi.InterestPolicy && t.Needed != nil && !t.Needed(s.State().LastSeq+1, o.subject)
+	return t.Config.Retention == jsapi.InterestPolicy && t.Needed != nil && !t.Needed(s.NextSeq(), o.subject)
 }

@@ -185,7 +185,7 @@ func (o *Op) Plan(p *plan.Planner) uint64 {
 	} else if stop {
 		return rests
 	}
-	if len(o.h.Rollup) > 0 && !o.reserveRollup(s, s.State().LastSeq+1) {
+	if len(o.h.Rollup) > 0 && !o.reserveRollup(s, s.NextSeq()) {
 		return 0
 	}
 	o.commit(p, s)

@@ -48,12 +48,3 @@ func (o *createConsumerOp) checkIndexed() *jsapi.Error {
 	}
 	return nil
 }
-
-// importedHere reports whether a delivery is of an imported or mirrored message, which may be older than its stream.
-func (st *Set) importedHere(tok *jsapi.AckReply) bool {
-	if m := st.Plan().Get(tok.StreamSeq); m != nil {
-		return m.Time == tok.Timestamp
-	}
-	state := st.Target.Import // a repeated ack is confirmed, too
-	return st.Config().Mirror != nil || state != nil && tok.StreamSeq <= state.LastSeq
-}

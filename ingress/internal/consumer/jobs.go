@@ -61,6 +61,7 @@ func (j *jobConsumer) config() jobs.Config {
 		RetryBase: settings.RetryBase, RetryMax: settings.RetryMax, TenantMaxRunning: settings.TenantMaxRunning,
 		RateCount: settings.RateCount, RatePeriod: settings.RatePeriod, DeadLetter: j.q.deadLetter,
 		TenantRateCount: settings.TenantRateCount, TenantRatePeriod: settings.TenantRatePeriod,
+		SkipConsumerSeqs: j.q.s.Skipped.Last,
 	}
 }
 

@@ -78,11 +78,19 @@ func (st *Set) DropPulls(subject, reply string) {
 	}
 }
 
-// older says that a delivery is of an earlier stream of the same name: its sequence is that
-// of another message here, which the worker that now acknowledges it has never seen. If that
-// stream was in another group, whose clock was ahead, its last deliveries pass for ones of this.
-func (st *Set) older(tok *jsapi.AckReply) bool {
-	return tok.Timestamp != 0 && tok.Timestamp < st.Created.UnixNano() && !st.importedHere(tok)
+// isStale reports whether an ack is for a message that this stream never had: one of an earlier stream with its name, or
+// one that a restore has lost. Its sequence may now be that of a message which the worker has never seen.
+func (st *Set) isStale(c *consumer, tok *jsapi.AckReply) bool {
+	if c.m.IsPending(tok) {
+		return false
+	}
+	s, created := st.Plan(), st.Created.UnixNano()
+	if m := s.Get(tok.StreamSeq); m != nil {
+		return tok.Timestamp != 0 && tok.Timestamp != m.Time && tok.Timestamp < max(m.Time, created)
+	}
+	// The message has left. If it was imported or mirrored, it may be older than its stream; a repeated ack is confirmed.
+	imported := st.Config().Mirror != nil || st.Target.Import != nil && tok.StreamSeq <= st.Target.Import.LastSeq
+	return s.Skipped.Contains(tok.StreamSeq) || tok.Timestamp != 0 && tok.Timestamp < created && !imported
 }
 
 // Ack handles an acknowledgement.
@@ -99,9 +107,19 @@ func (st *Set) Ack(subject, reply string, header, body []byte) {
 		return // the long form, for a domain that is named like this stream
 	}
 	c := st.consumers[tok.Consumer]
-	if c == nil || c.gone || c.cfg.AckPolicy == jsapi.AckNone || c.cfg.AckPolicy == jsapi.AckFlowControl || st.older(&tok) {
+	if c == nil || c.gone || c.cfg.AckPolicy == jsapi.AckNone || c.cfg.AckPolicy == jsapi.AckFlowControl {
 		if e.Term.Check() == nil {
 			st.out.NoResponders(subject, reply)
+		}
+		return
+	}
+	if st.isStale(c, &tok) {
+		switch {
+		case e.Term.Check() != nil:
+		case c.jobs == nil:
+			st.out.NoResponders(subject, reply)
+		case reply != "": // a worker repeats a reply that has no responders
+			st.out.SendFenced(reply, nil, []byte(jsapi.ReplyErrLeaseLost))
 		}
 		return
 	}

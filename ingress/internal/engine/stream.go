@@ -87,6 +87,7 @@ func (st *stream) useDescription(d *plan.StreamDescription) {
 	st.consumers.UseJobs()
 	st.batches.Configure(d.Config)
 	if s := st.Plan(); s != nil {
+		s.Skipped = d.Skipped
 		s.SetTimerRule(publish.TimerRule(d.Config))
 		if st.isHistory() {
 			history.Index(s)

@@ -29,6 +29,8 @@ type Config struct {
 	TenantRatePeriod    time.Duration
 	// DeadLetter makes a term leave the job dead instead of removing it.
 	DeadLetter bool
+	// SkipConsumerSeqs is the highest consumer sequence that a worker may know from before a restore.
+	SkipConsumerSeqs uint64
 }
 
 // Owner tells a Scheduler about its queue and its cluster.

@@ -55,7 +55,7 @@ func (s *Scheduler) Peek(now int64) (Delivery, Status) {
 		return Delivery{}, RateLimited
 	}
 	from := l.next(s.clock)
-	d := Delivery{Seq: from.head.id, ConsumerSeq: s.deliveredConsumer + 1, Deliveries: 1, Pending: s.pending()}
+	d := Delivery{Seq: from.head.id, ConsumerSeq: s.nextConsumerSeq(), Deliveries: 1, Pending: s.pending()}
 	if from == &l.resumed {
 		e, ok := s.jobRow(d.Seq)
 		if !ok {
@@ -146,7 +146,7 @@ func (s *Scheduler) Take(job *Job, now int64) Delivery {
 	if e.deliveries++; e.deliveries == 2 {
 		s.redelivered++
 	}
-	s.deliveredConsumer++
+	s.deliveredConsumer = s.nextConsumerSeq()
 	s.deliveredStream, s.deliveredTime = max(s.deliveredStream, e.seq), s.clock
 	if interval := s.interval(); interval > 0 {
 		s.paced = max(s.paced+interval, s.allowanceFrom(interval))
@@ -224,4 +224,8 @@ func (s *Scheduler) ReadyAt() int64 {
 		return 1
 	}
 	return at
+}
+
+func (s *Scheduler) nextConsumerSeq() uint64 {
+	return max(s.deliveredConsumer, s.cfg.SkipConsumerSeqs) + 1
 }

@@ -342,7 +342,7 @@ func (l *Ledger) store(g *groupBooks, id record.StreamID, description []byte, st
 	hash := maphash.Bytes(l.seed, description)
 	l.mu.Lock()
 	if e := g.streams[id]; e != nil && e.hash == hash {
-		l.change(e, func() { e.stored, e.rate.lastSeq = int64(state.Bytes), state.LastSeq })
+		l.change(e, func() { e.stored, e.rate.lastSeq = int64(state.Bytes), max(e.rate.lastSeq, state.LastSeq) })
 		l.mu.Unlock()
 		return
 	}
@@ -361,7 +361,7 @@ func (l *Ledger) store(g *groupBooks, id record.StreamID, description []byte, st
 	l.change(e, func() {
 		e.hash, e.stored, e.replicas, e.maxBytes = hash, int64(state.Bytes), d.Config.Replicas, d.Config.MaxBytes
 		e.partner = d.Config.DeadLetterFor() != "" || d.Config.HistoryFor() != ""
-		e.foreign, e.rate.lastSeq = owner != 0 && owner != g.id, state.LastSeq
+		e.foreign, e.rate.lastSeq = owner != 0 && owner != g.id, max(state.LastSeq, d.Skipped.Last) // a skip is no load
 	})
 }
 

@@ -19,5 +19,7 @@ type RestoreCmd struct {
 	Part       string `placeholder:"K/N" help:"Restore only part K of N. Each of N nodes restores another part of the same backup; together they form one cluster."`
 	VerifyOnly bool   `name:"verify-only" help:"Check that the backup is intact and that this release can restore it. Writes nothing."`
 
+	KeepSequences bool `name:"keep-sequences" help:"Continue each stream at the backup's last sequence. Clients that remember a later sequence or revision can then act on the wrong message."`
+
 	part node.BackupPart
 }

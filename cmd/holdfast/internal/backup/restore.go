@@ -56,7 +56,7 @@ func (c *RestoreCmd) Run(env *shell.Env) (err error) {
 	}
 	var cluster string
 	err = readWithProgress(ctx, newProgress(env.Stderr, "Restoring"), whole(), func(backup io.Reader) (err error) {
-		cluster, err = node.RestorePart(ctx, backup, c.DataDir, c.NodeID, c.part)
+		cluster, err = c.restore(ctx, backup)
 		return err
 	})
 	if err != nil {
@@ -64,6 +64,10 @@ func (c *RestoreCmd) Run(env *shell.Env) (err error) {
 	}
 	c.printNextSteps(env, &r.Manifest, cluster)
 	return nil
+}
+
+func (c *RestoreCmd) restore(ctx context.Context, backup io.Reader) (cluster string, err error) {
+	return node.RestoreWith(ctx, backup, c.DataDir, c.NodeID, node.RestoreOptions{Part: c.part, KeepSequences: c.KeepSequences})
 }
 
 // stream restores from standard input in one pass. Each block is verified before it is used, and the restore removes
@@ -76,7 +80,7 @@ func (c *RestoreCmd) stream(env *shell.Env) error {
 	defer cancel(nil)
 	var cluster string
 	step, failure, read := "Restoring", "nothing was restored", func(backup io.Reader) (err error) {
-		cluster, err = node.RestorePart(ctx, backup, c.DataDir, c.NodeID, c.part)
+		cluster, err = c.restore(ctx, backup)
 		return err
 	}
 	if c.VerifyOnly {
@@ -142,6 +146,10 @@ func (c *RestoreCmd) printNextSteps(env *shell.Env, m *archive.Manifest, cluster
 	}
 	if m.Copies != 0 {
 		serve += fmt.Sprintf(" --copies %d", m.Copies)
+	}
+	if !c.KeepSequences {
+		defer env.Line("New messages skip a billion sequences or more, so none is used twice. " +
+			"If nats-server 2.14 or earlier mirrors these streams, restore with --keep-sequences instead.")
 	}
 	if c.part.Of > 1 {
 		env.Line("Restored part %s of %s.", c.part, describeBackup(m))

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/internal/archive"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
@@ -75,10 +76,18 @@ func openBackup(backup io.Reader) (*archive.Reader, error) {
 	return r, nil
 }
 
+// RestoreOptions are the choices of a restore. The zero value restores the whole backup.
+type RestoreOptions struct {
+	// Part is the share of this node.
+	Part Part
+	// KeepSequences makes streams continue at the backup's sequences, and so reuse those that were assigned after it.
+	KeepSequences bool
+}
+
 // Restore builds the data directory of a node of a new cluster from a part of a backup. It returns the cluster's ID, or ""
 // for a part after the first. If it fails, it removes what it has written.
-func Restore(ctx context.Context, backup io.Reader, dir, nodeID string, part Part) (clusterID string, err error) {
-	if err := cmp.Or(part.Check(), CheckRestore(dir, nodeID)); err != nil {
+func Restore(ctx context.Context, backup io.Reader, dir, nodeID string, opts RestoreOptions) (clusterID string, err error) {
+	if err := cmp.Or(opts.Part.Check(), CheckRestore(dir, nodeID)); err != nil {
 		return "", err
 	}
 	r, err := openBackup(backup)
@@ -98,7 +107,7 @@ func Restore(ctx context.Context, backup io.Reader, dir, nodeID string, part Par
 	if names, err := dataFiles(dir); err != nil || len(names) != 1 {
 		return "", errors.Join(fmt.Errorf("another process has written to %s", dir), err)
 	}
-	if clusterID, err = seedDataDir(ctx, r, dir, nodeID, part); err == nil {
+	if clusterID, err = seedDataDir(ctx, r, dir, nodeID, opts); err == nil {
 		return clusterID, nil
 	}
 	err = errors.Join(err, emptyDataDir(dir))
@@ -108,12 +117,12 @@ func Restore(ctx context.Context, backup io.Reader, dir, nodeID string, part Par
 	return "", err
 }
 
-func seedDataDir(ctx context.Context, r *archive.Reader, dir, nodeID string, part Part) (clusterID string, err error) {
-	marker := filepath.Join(dir, datadir.RestoreMarker)
+func seedDataDir(ctx context.Context, r *archive.Reader, dir, nodeID string, opts RestoreOptions) (clusterID string, err error) {
+	marker, part := filepath.Join(dir, datadir.RestoreMarker), opts.Part
 	if err := errors.Join(os.WriteFile(marker, nil, 0o600), datadir.Sync(dir)); err != nil {
 		return "", err
 	}
-	m, cfg, groups := &r.Manifest, replication.Config{NodeID: nodeID, Dir: dir}, seedGroups(r, nodeID, part)
+	m, cfg, groups := &r.Manifest, replication.Config{NodeID: nodeID, Dir: dir}, seedGroups(r, nodeID, opts)
 	if m.MinGroups == 0 && part.Of <= 1 {
 		clusterID, err = replication.Seed(ctx, cfg, m.FeatureLevel, groups)
 	} else {
@@ -130,10 +139,16 @@ func seedDataDir(ctx context.Context, r *archive.Reader, dir, nodeID string, par
 }
 
 // seedGroups returns the groups of an archive. Group 0 also gets the rows that keep the new cluster closed.
-func seedGroups(r *archive.Reader, nodeID string, part Part) []replication.SeedGroup {
-	groups := make([]replication.SeedGroup, len(r.Manifest.Groups))
+func seedGroups(r *archive.Reader, nodeID string, opts RestoreOptions) []replication.SeedGroup {
+	groups, part, rows := make([]replication.SeedGroup, len(r.Manifest.Groups)), opts.Part, r.ReadGroup
+	if !opts.KeepSequences {
+		skip := skipSequences(time.Since(r.Manifest.Created))
+		rows = func(put func(key, value []byte) error) error {
+			return r.ReadGroup(storage.RewriteDescriptions(put, skip))
+		}
+	}
 	for i, at := range r.Manifest.Groups {
-		groups[i] = replication.SeedGroup{Index: at.Index, Term: at.Term, Time: at.Time, Rows: r.ReadGroup}
+		groups[i] = replication.SeedGroup{Index: at.Index, Term: at.Term, Time: at.Time, Rows: rows}
 	}
 	groups[replication.Metadata].Rows = func(put func(key, value []byte) error) error {
 		err := errors.Join(r.ReadGroup(put), put([]byte(cluster.RestoredKey), []byte(r.Manifest.Cluster)))
