@@ -52,7 +52,7 @@ func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
 		Read: func(group uint32) quota.Replica { return read(group) }, RateWindow: cfg.RateWindow,
 	}, cfg.Logger)
 	s.quota.SetLimits(cfg.Quotas)
-	s.accounts = accounts.NewSet(&s.cfg, s.scope, hub.Accounts())
+	s.accounts = accounts.NewSet(&s.cfg, s.scope, hub.Accounts(), s.dir)
 	s.pacer = pace.New(s.accounts.MeasureBacklog)
 	s.copies = republish.New(s.pacer, cfg.QueueBytes, cfg.Logger)
 	s.held = request.NewHolder(&s.cfg, meta)

@@ -39,18 +39,18 @@ func (s *Server) openAccount(a *accounts.Account, hub Hub) error {
 	}
 	for _, prefix := range s.accounts.APIPrefixes() {
 		for _, verb := range s.apiSubjects(a) {
-			if _, err := a.Conn.Subscribe(prefix+"."+verb, func(m *Msg) { s.onAPI(a, prefix, m, time.Now()) }); err != nil {
+			if _, err := a.Serve(prefix+"."+verb, func(m *Msg) { s.onAPI(a, prefix, m, time.Now()) }); err != nil {
 				return err
 			}
 		}
 		for _, verb := range unsupportedSubjects() {
-			if _, err := a.Conn.Subscribe(prefix+"."+verb, func(m *Msg) { s.onUnsupported(a, prefix, m) }); err != nil {
+			if _, err := a.Serve(prefix+"."+verb, func(m *Msg) { s.onUnsupported(a, prefix, m) }); err != nil {
 				return err
 			}
 		}
 		if a.JetStream && s.cfg.CollectWorkers != nil {
 			watch := func(m *Msg) { s.watcher.WatchPull(a, prefix, m) }
-			if _, err := a.Conn.Subscribe(prefix+pullwatch.NextPrefix+">", watch); err != nil {
+			if _, err := a.Serve(prefix+pullwatch.NextPrefix+">", watch); err != nil {
 				return err
 			}
 		}

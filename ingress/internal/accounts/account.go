@@ -19,6 +19,7 @@ type Account struct {
 	set *Set
 	// delivered is set if the link has taken a delivery since MeasureBacklog flushed it.
 	delivered atomic.Bool
+	warned    atomic.Int64 // when WarnOfMisuse last logged, in Unix seconds
 	longAcks  ackScope
 	requests  struct{ total, errors, rejected atomic.Uint64 }
 }

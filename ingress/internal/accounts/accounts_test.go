@@ -35,7 +35,7 @@ func (l *smallLink) Flush(context.Context) error {
 }
 
 func newAccount(domain string, a ports.Account) (*Account, *smallLink) {
-	account := NewSet(&ports.Config{Domain: domain, Logger: zap.NewNop()}, nil, []ports.Account{a}).Get(a.Name)
+	account := NewSet(&ports.Config{Domain: domain, Logger: zap.NewNop()}, nil, []ports.Account{a}, nil).Get(a.Name)
 	l := new(smallLink)
 	account.Link = l
 	return account, l

@@ -17,11 +17,18 @@ type Set struct {
 	scope    *scope.Scope
 	byName   map[string]*Account
 	prefixes []string
+	streams  Streams
+}
+
+// Streams finds the stream that stores a subject. See directory.Directory.StreamOf.
+type Streams interface {
+	StreamOf(account, subject string) string
 }
 
 // NewSet returns the listed accounts, not yet connected; see Account.Open.
-func NewSet(cfg *ports.Config, tasks *scope.Scope, list []ports.Account) *Set {
+func NewSet(cfg *ports.Config, tasks *scope.Scope, list []ports.Account, streams Streams) *Set {
 	s := &Set{cfg: cfg, scope: tasks, byName: make(map[string]*Account), prefixes: []string{jsapi.DefaultPrefix}}
+	s.streams = streams
 	if cfg.Domain != "" {
 		s.prefixes = append(s.prefixes, jsapi.DomainPrefix(cfg.Domain))
 	}

@@ -33,6 +33,7 @@ type Meta interface {
 	Get(key string) (record.MetaRow, bool)
 	Scan(prefix string, f func(record.MetaRow) bool)
 	Write(ctx context.Context, conds []record.MetaCond, writes []record.MetaWrite) error
+	Changed() <-chan struct{}
 }
 
 // Key names a stream.
@@ -57,6 +58,8 @@ type Directory struct {
 		forgotten int
 		// moves are those since the last call of TakeMoves; nil before the first.
 		moves []Move
+		// unchanged is open while StreamOf needs no refresh.
+		unchanged <-chan struct{}
 	}
 }
 
@@ -362,6 +365,27 @@ func (d *Directory) Overlap(account, except string, subjects []string) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.refreshed(account).overlap(except, subjects)
+}
+
+// StreamOf names the stream of the account that stores a subject, or returns "". It ignores stream subjects that begin
+// with a wildcard, which record all traffic including replies. It reads no row unless group 0 has changed.
+func (d *Directory) StreamOf(account, subject string) (stream string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	stale := d.mu.unchanged == nil
+	select {
+	case <-d.mu.unchanged:
+		stale = true
+	default:
+	}
+	if stale {
+		d.mu.unchanged = d.meta.Changed()
+		d.refresh()
+	}
+	if a := d.mu.accounts[account]; a != nil {
+		a.subjects.EachRooted(subject, func(name string) { stream = name })
+	}
+	return stream
 }
 
 // overlapAt is Overlap for a caller that has just read the account's row, which is large. The result is at least as new.

@@ -61,6 +61,11 @@ func (e *Engine) handlePublish(ev *event, leading bool) { //nolint:revive // fla
 		st.rejectUnavailable(m.Reply)
 		return
 	}
+	if m.Reply == "" && st.isPushedToQueue(m) {
+		st.account.WarnOfMisuse("not storing a consumer's message as a job; change its deliver subject", m.Subject,
+			fmt.Errorf("the deliver subject belongs to the job queue %s", st.name))
+		return
+	}
 	op := publish.New(st.Target, replier{st}, &record.Message{
 		Subject: m.Subject, Header: m.Header, Payload: m.Data,
 	}, m.Reply)
@@ -82,6 +87,16 @@ func (e *Engine) handlePublish(ev *event, leading bool) { //nolint:revive // fla
 	}
 	op.CountUnacked(&st.unacked)
 	e.Planner.Submit(op)
+}
+
+// isPushedToQueue reports whether a message without a reply subject comes from a push consumer whose deliver subject
+// belongs to this job queue. The consumer's creator need not have permission to publish there. A delivery shows the
+// subject of its own stream, and a heartbeat has only a status.
+func (st *stream) isPushedToQueue(m *ports.Msg) bool {
+	cfg := st.Config()
+	matches := func(filter string) bool { return jsapi.SubjectMatches(filter, m.Subject) }
+	return cfg.IsJobQueue() && (len(m.Data) == 0 && jsapi.HeaderStatus(m.Header) != "" ||
+		!slices.ContainsFunc(cfg.Subjects, matches) && !slices.ContainsFunc(st.Row.Subjects, matches))
 }
 
 // rejectUnavailable rejects a publish to a stream that is being deleted or is unreadable.

@@ -52,7 +52,7 @@ func (st *stream) subscribe() error {
 		if want[subject] == nil {
 			continue
 		}
-		cancel, err := st.account.Conn.Subscribe(subject, want[subject])
+		cancel, err := st.account.Serve(subject, want[subject])
 		if err != nil {
 			return err
 		}
@@ -145,7 +145,7 @@ func (e *Engine) subscribeWildcards() {
 			continue
 		}
 		for _, w := range e.mgr.workerSubjects(a) {
-			cancel, err := a.Conn.Subscribe(w.before+"*"+w.after, func(m *ports.Msg) { e.routeWildcard(a, w, m) })
+			cancel, err := a.Serve(w.before+"*"+w.after, func(m *ports.Msg) { e.routeWildcard(a, w, m) })
 			if err != nil {
 				e.Log.Error("cannot subscribe to acks and pulls", zap.String("account", a.Name), zap.Error(err))
 				e.Planner.Fatal(err)

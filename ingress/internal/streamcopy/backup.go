@@ -45,6 +45,11 @@ type storedConsumer struct {
 
 // Backup replies to a STREAM.SNAPSHOT and sends the archive. It returns soon after ctx, the term, ends.
 func (s *Session) Backup(ctx context.Context, req *jsapi.SnapshotRequest) {
+	if err := s.Account.CheckDestination(req.DeliverSubject); err != nil {
+		s.Call.Error(jsapi.WithText(jsapi.CodeSnapshotDeliverSubjectInvalid,
+			"deliver subject not valid: "+err.Error()+"; use an inbox"))
+		return
+	}
 	if bad := s.Limiter.acquire(s.Account.Name); bad != nil {
 		s.Call.Error(bad)
 		return

@@ -60,6 +60,18 @@ func (n *node[T]) remove(value T, tokens []string) bool {
 // Each of their subjects that it matches.
 func (t *Tree[T]) Each(subject string, f func(T)) { t.root.each(subject, f) }
 
+// EachRooted is Each for the stored subjects whose first token is not a wildcard.
+func (t *Tree[T]) EachRooted(subject string, f func(T)) {
+	token, rest, more := strings.Cut(subject, ".")
+	switch child := t.root.next[token]; {
+	case child == nil:
+	case more:
+		child.each(rest, f)
+	default:
+		child.tell(f)
+	}
+}
+
 func (n *node[T]) each(rest string, f func(T)) {
 	if n.next == nil {
 		return
