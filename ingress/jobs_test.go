@@ -400,7 +400,7 @@ func TestInvalidJobsAreRejected(t *testing.T) {
 			"quorum":              withAck("leader"),
 			jsapi.MetaMaxPriority: header(jobs.HdrPriority, "6"),
 			jsapi.MetaKeyFrom:     header(jobs.HdrKey, "k"),
-			jsapi.MetaTenantToken: header(jobs.HdrTenant, "t"),
+			jsapi.MetaTenantToken: header(jobs.HdrTenant, "other"),
 		} {
 			n.wantError(n.publish("s.a.t", h, "x"), jsapi.CodeBadRequest, text)
 		}

@@ -71,6 +71,17 @@ func (c *StreamConfig) JobQueue() *JobQueue {
 	return q
 }
 
+// FromSubject returns the tenant and the key of a job on a subject. Each is empty if the queue takes it from a header.
+func (q *JobQueue) FromSubject(subject string) (tenant, key string) {
+	if q.TenantToken > 0 {
+		tenant = Token(subject, q.TenantToken-1)
+	}
+	if q.KeyFromSubject {
+		key = subject
+	}
+	return tenant, key
+}
+
 // DeadLetterFor returns the name of the job queue whose dead letters the stream takes, or "" for any other stream.
 func (c *StreamConfig) DeadLetterFor() string { return c.Metadata[MetaDeadLetterFor] }
 

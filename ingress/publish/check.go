@@ -45,6 +45,9 @@ func (o *Op) checkForm() *jsapi.Error {
 		return jsapi.NewError(jsapi.CodeBatchPublishDisabled)
 	}
 	if len(o.header) > 0 {
+		if e := o.checkJobBlock(); e != nil {
+			return e
+		}
 		o.stripHeaders()
 	}
 	if n := int(cfg.MaxMsgSize); n >= 0 && len(o.header)+len(o.payload) > n {

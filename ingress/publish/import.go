@@ -3,6 +3,7 @@ package publish
 import (
 	"fmt"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -15,6 +16,11 @@ func (t *Target) StoreImported(s *plan.Stream, m *record.Message, now int64) *js
 	size := plan.StoredSize(m.Subject, m.Header, m.Payload)
 	if err := t.checkImported(s, m, size); err != nil {
 		return err
+	}
+	if t.jobs != nil {
+		if err := jobs.CheckBlock(m.Header, m.Payload); err != nil {
+			return jsapi.WithText(err.ErrCode, fmt.Sprintf("message %d cannot become a job: %s", m.Seq, err.Description))
+		}
 	}
 	if _, err := t.CheckJob(s, m.Subject, m.Header, m.Payload); err != nil { // a repeated unique name is kept
 		return jsapi.WithText(err.ErrCode, fmt.Sprintf("message %d cannot become a job: %s", m.Seq, err.Description))

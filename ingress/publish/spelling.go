@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -18,6 +19,19 @@ func natsHeaders() []string {
 		jsapi.HdrScheduleSource, jsapi.HdrScheduler, jsapi.HdrScheduleNext, hdrScheduleFirst,
 		jsapi.HdrBatchID, jsapi.HdrBatchSeq, jsapi.HdrBatchCommit,
 	}
+}
+
+// checkJobBlock rejects a client's publish to a job queue if workers would misread its header block, and removes what
+// the client has copied from a delivery. Firings and redrives are not checked, because every delivery is made readable.
+func (o *Op) checkJobBlock() *jsapi.Error {
+	if o.target.jobs == nil {
+		return nil
+	}
+	if err := jobs.CheckBlock(o.header, o.payload); err != nil {
+		return err
+	}
+	o.header = o.target.jobs.rules.WithoutCopiedNames(o.subject, o.header)
+	return nil
 }
 
 // checkSpelling rejects a client's publish to a job queue if JetStream's exact matching would ignore one of its Nats-

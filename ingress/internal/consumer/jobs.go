@@ -255,7 +255,7 @@ func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 	switch status {
 	case jobs.Found:
 		if m != nil {
-			m = j.q.history.WithProgress(m)
+			m = j.q.forWorker(m)
 		}
 		a = deliver.Action{Message: m, Seq: d.Seq, ConsumerSeq: d.ConsumerSeq, Delivered: d.Deliveries, Pending: d.Pending}
 		return a, false

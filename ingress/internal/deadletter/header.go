@@ -32,7 +32,7 @@ func letterHeader(job *Job, m *record.Message) []byte {
 	h = jsapi.AppendHeader(h, jsapi.HdrDeadConsumer, job.Consumer)
 	h = jsapi.AppendHeaderUint(h, jsapi.HdrDeadDeliveries, job.Deliveries)
 	h = jsapi.AppendHeader(h, jsapi.HdrDeadPublished, time.Unix(0, m.Time).UTC().Format(time.RFC3339Nano))
-	_, own, _ := bytes.Cut(jsapi.BeginHeader(nil, m.Header), []byte(crlf))
+	_, own, _ := bytes.Cut(jsapi.BeginHeader(nil, jobs.Readable(m)), []byte(crlf))
 	return jsapi.EndHeader(append(h, own...))
 }
 

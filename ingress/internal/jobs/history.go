@@ -43,12 +43,8 @@ func (r Rules) Labels(m *record.Message) Labels {
 	if len(h.schedule) > 0 {
 		subject = cmp.Or(string(h.target), subject)
 	}
-	if r.TenantToken > 0 {
-		l.Tenant = token(subject, r.TenantToken)
-	}
-	if r.KeyFromSubject {
-		l.Key = subject
-	}
+	tenant, key := r.fromSubject(subject)
+	l.Tenant, l.Key = cmp.Or(tenant, l.Tenant), cmp.Or(key, l.Key)
 	return l
 }
 

@@ -68,13 +68,8 @@ func DeadJob(queue *jsapi.StreamInfo, letter *jsapi.StoredMsg) *jsapi.JobInfo {
 	if queue == nil {
 		return job
 	}
-	settings, tokens := queue.Config.JobQueue(), strings.Split(letter.Subject, ".")
-	if settings.KeyFromSubject {
-		job.Key = letter.Subject
-	}
-	if n := settings.TenantToken; n > 0 && n <= len(tokens) {
-		job.Tenant = tokens[n-1]
-	}
+	tenant, key := queue.Config.JobQueue().FromSubject(letter.Subject)
+	job.Tenant, job.Key = cmp.Or(tenant, job.Tenant), cmp.Or(key, job.Key)
 	return job
 }
 

@@ -138,13 +138,8 @@ func (r *archive) letter(m *jsapi.StoredMsg) *preview {
 		Tenant: headers["holdfast-tenant"], State: jsapi.JobDead,
 	}
 	info.Seq, _ = strconv.ParseUint(p.Dead.Job, 10, 64)
-	settings, tokens := r.queue.Config.JobQueue(), strings.Split(m.Subject, ".")
-	if settings.KeyFromSubject {
-		info.Key = m.Subject
-	}
-	if n := settings.TenantToken; n > 0 && n <= len(tokens) {
-		info.Tenant = tokens[n-1]
-	}
+	tenant, key := r.queue.Config.JobQueue().FromSubject(m.Subject)
+	info.Tenant, info.Key = cmp.Or(tenant, info.Tenant), cmp.Or(key, info.Key)
 	if !r.matches(&info) || !r.matchesDeath(p.Dead) {
 		return nil
 	}

@@ -1,0 +1,190 @@
+package jobs
+
+import (
+	"bytes"
+	"fmt"
+	"iter"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// The server and the stock clients parse unusual header blocks differently. nats.go ends a line at a bare LF and the block
+// at an empty line, nats.js trims Unicode white space and fails on an odd name, and nats-py trims names and keeps the last
+// of repeated headers. This file defines the blocks on which all agree.
+
+const crlf = "\r\n"
+
+// headerLines yields the lines that follow the first one, as the server reads them. It omits the closing empty line.
+func headerLines(block []byte) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for _, rest, _ := bytes.Cut(block, []byte(crlf)); len(rest) > 0 && string(rest) != crlf; {
+			var line []byte
+			if line, rest, _ = bytes.Cut(rest, []byte(crlf)); !yield(line) {
+				return
+			}
+		}
+	}
+}
+
+// CheckBlock rejects the header block of a new job if a client would read it differently from the server.
+func CheckBlock(block, payload []byte) *jsapi.Error {
+	if problem := blockProblem(block, payload); problem != "" {
+		return jsapi.WithText(jsapi.CodeBadRequest, problem)
+	}
+	return nil
+}
+
+func blockProblem(block, payload []byte) string {
+	if len(block) == 0 {
+		return ""
+	}
+	if first, _, _ := bytes.Cut(block, []byte(crlf)); !jsapi.ValidHeader(block) || hasLineBreak(first) {
+		return "malformed header block: begin it with the line NATS/1.0, end each line with CRLF, and close it with an empty line"
+	}
+	r := lineReader{noPayload: len(payload) == 0}
+	for line := range headerLines(block) {
+		name, value, problem := r.read(line)
+		if problem == "" {
+			problem = valueProblem(name, value)
+		}
+		if problem != "" {
+			return fmt.Sprintf("header %.64q %s", name, problem)
+		}
+	}
+	return ""
+}
+
+// Readable returns the header block of a stored job so that every client reads it as the server does. That is m.Header
+// itself, unless the job comes from a release that did not call CheckBlock.
+func Readable(m *record.Message) []byte {
+	if len(m.Header) == 0 || bytes.HasPrefix(m.Header, []byte(jsapi.HeaderVersion)) && blockProblem(m.Header, m.Payload) == "" {
+		return m.Header
+	}
+	r, out := lineReader{noPayload: len(m.Payload) == 0}, jsapi.BeginHeader(nil, nil)
+	for line := range headerLines(m.Header) {
+		name, value, problem := r.read(line)
+		if problem != "" {
+			continue
+		}
+		if hasPrefix(name) {
+			value = bytes.TrimRight(value, " \t")
+		}
+		text := string(value)
+		if valueProblem(name, value) != "" {
+			text = escapeValue(text)
+		}
+		out = jsapi.AppendHeader(out, string(name), text)
+	}
+	return jsapi.EndHeader(out)
+}
+
+// lineReader reads the lines of one block in order.
+type lineReader struct {
+	noPayload bool
+	// The first Nats- header, and the later ones by name. Few jobs have two, so most need no map.
+	natsName, natsValue []byte
+	nats                map[string][]byte
+}
+
+// read splits a line as the server does. A line with a problem cannot be delivered, whatever is done to its value.
+func (r *lineReader) read(line []byte) (name, value []byte, problem string) {
+	name, value, ok := bytes.Cut(line, []byte(":"))
+	if value = trimLeft(value); hasPrefix(name) {
+		value = bytes.TrimLeft(value, " \t")
+	}
+	switch {
+	case !ok:
+		problem = "has no colon: write each line as Name: value, and leave none empty"
+	case !isHeaderName(name):
+		problem = "has an invalid name: use printable ASCII characters without spaces"
+	case string(name) == "Status" && (r.noPayload || isStatusCode(value)):
+		problem = "would make workers take the job for a status of the server: rename the header"
+	case string(name) == jsapi.HdrPinID:
+		problem = "is set by the server, and would make workers' pulls fail: remove it"
+	case isNATS(name) && r.contradicts(name, value):
+		problem = "is repeated with another value: send it once"
+	}
+	return name, value, problem
+}
+
+// contradicts remembers a Nats- header, and reports whether an earlier one of that name has another value.
+func (r *lineReader) contradicts(name, value []byte) bool {
+	switch string(name) {
+	case jsapi.HdrStream, jsapi.HdrSubject, jsapi.HdrSequence, jsapi.HdrTimeStamp, jsapi.HdrLastSequence, jsapi.HdrMsgSize:
+		return false // each republish adds them, and the server never reads them
+	}
+	if r.natsName == nil {
+		r.natsName, r.natsValue = name, value
+		return false
+	}
+	if r.nats == nil {
+		r.nats = map[string][]byte{string(r.natsName): r.natsValue}
+	}
+	if earlier, repeated := r.nats[string(name)]; repeated {
+		return !bytes.Equal(earlier, value)
+	}
+	r.nats[string(name)] = value
+	return false
+}
+
+// valueProblem says why a client would read another value than the server, or returns "".
+func valueProblem(name, value []byte) string {
+	const padded = "has white space around its value: remove it"
+	switch {
+	case hasLineBreak(value):
+		return "has a line break in its value: remove or encode it"
+	case !hasPrefix(name) && !isNATS(name):
+	case utf8.Valid(value):
+		if len(bytes.TrimFunc(value, isTrimmed)) < len(value) {
+			return padded
+		}
+	case hasPrefix(name):
+		return "is not valid UTF-8: encode its value, for example in hex"
+	case len(bytes.Trim(value, " \t")) < len(value): // a message ID may be binary
+		return padded
+	}
+	return ""
+}
+
+// escapeValue replaces what clients would split at, trim or decode differently with U+FFFD. Removing it instead could
+// produce the name of another tenant.
+func escapeValue(value string) string {
+	var b strings.Builder
+	for i, r := range value {
+		if r == '\r' || r == '\n' || isTrimmed(r) && (i == 0 || i+utf8.RuneLen(r) == len(value)) {
+			r = utf8.RuneError
+		}
+		b.WriteRune(r)
+	}
+	return b.String()
+}
+
+func isTrimmed(r rune) bool { return unicode.IsSpace(r) || r == '\uFEFF' }
+
+func hasLineBreak(b []byte) bool {
+	return bytes.IndexByte(b, '\n') >= 0 || bytes.IndexByte(b, '\r') >= 0
+}
+
+func isHeaderName(name []byte) bool {
+	for _, c := range name {
+		if c <= ' ' || c > '~' {
+			return false
+		}
+	}
+	return len(name) > 0
+}
+
+func isNATS(name []byte) bool {
+	const prefix = "nats-"
+	return len(name) > len(prefix) && bytes.EqualFold(name[:len(prefix)], []byte(prefix))
+}
+
+// isStatusCode reports whether a value looks like one of the server's statuses, which are 100 and those from 400 up.
+func isStatusCode(value []byte) bool {
+	value = bytes.TrimFunc(value, isTrimmed)
+	return len(value) == len("100") && len(bytes.Trim(value, "0123456789")) == 0 && strings.IndexByte("145", value[0]) >= 0
+}
