@@ -225,3 +225,22 @@ func TestJobWaitSurvivesARestartOfTheLeader(t *testing.T) {
 		t.Errorf("exit code %d:\n%s", got, &out)
 	}
 }
+
+func TestTruncatedResultIsReported(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "--max-deliver 1")
+	for range 3 {
+		j.add("q.a")
+	}
+	j.reply(j.take(), `+ACK {"rows":[1,`, jsapi.HdrJobResultTruncated+":true")
+	j.reply(j.take(), "+ACK {}")
+	j.reply(j.take(), "+TERM "+strings.Repeat("e", 2*jsapi.MaxJobErrorText))
+	if got := j.job(9, "wait Q 1 --result", "truncated the result to 11 bytes"); got != `{"rows":[1,` {
+		t.Errorf("printed %q", got)
+	}
+	j.job(shell.ExitOK, "wait Q 1 --json", `"result_truncated": true`)
+	j.job(shell.ExitOK, "info Q 1", "Result truncated yes")
+	j.job(shell.ExitOK, "ls Q --state done", `truncated result {"rows"`, ", result {}")
+	j.job(shell.ExitOK, "wait Q 2 --result", "{}")
+	j.job(5, "wait Q 3", "e... (the server keeps only the first 1 KiB)")
+}

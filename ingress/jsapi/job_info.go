@@ -115,6 +115,8 @@ type JobInfo struct {
 	Progress    string `json:"progress,omitempty"`
 	TraceParent string `json:"traceparent,omitempty"`
 	Result      []byte `json:"result,omitempty"`
+	// ResultTruncated is set if the worker sent HdrJobResultTruncated: Result is only the start of what the job produced.
+	ResultTruncated bool `json:"result_truncated,omitempty"`
 	// Data is the start of the payload, at most MaxJobData bytes. Size is the length of the whole payload.
 	Data []byte `json:"data,omitempty"`
 	Size int    `json:"size"`

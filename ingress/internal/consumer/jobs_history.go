@@ -15,6 +15,8 @@ type ending struct {
 	result  []byte
 	reason  string
 	letter  uint64
+
+	truncated bool // the worker has cut the result
 }
 
 // end removes a job for a cause.
@@ -37,7 +39,7 @@ func (q *queue) ended(m *record.Message, job *jobs.Job, j *jobConsumer) {
 	}
 	cause := &q.ending
 	info := jsapi.JobInfo{State: cause.state, Result: cause.result, Reason: cause.reason, DeadSeq: cause.letter}
-	if info.State == "" {
+	if info.ResultTruncated = cause.truncated; info.State == "" {
 		info.State = jsapi.JobCancelled
 	}
 	q.workflows.ended(m, job, &info)
@@ -97,12 +99,12 @@ func (o *ackOp) ending() ending {
 	if o.ack.Kind == jsapi.AckTerm {
 		return ending{state: jsapi.JobDead, attempt: o.attempt, reason: jsapi.JobReasonTerm}
 	}
-	return ending{state: jsapi.JobDone, attempt: o.attempt, result: o.notes.Result}
+	return ending{state: jsapi.JobDone, attempt: o.attempt, result: o.notes.Result, truncated: o.notes.Truncated}
 }
 
 // finishRecord corrects the record and the batches of a dead job whose letter this ack removes.
 func (o *ackOp) finishRecord(letter *record.Message) {
 	q := o.j.q
-	q.history.Finish(o.seq, o.notes.Result)
+	q.history.Finish(o.seq, &o.notes)
 	q.workflows.batches.Correct(o.seq, q.workflows.links(letter))
 }

@@ -90,7 +90,7 @@ func (q *Queue) End(info *jsapi.JobInfo, m *record.Message, id jobs.Name) {
 }
 
 // Finish corrects the record of a dead job whose letter a late ack has removed.
-func (q *Queue) Finish(seq uint64, result []byte) {
+func (q *Queue) Finish(seq uint64, ack *Reply) {
 	to, s := q.target()
 	if to == nil {
 		return
@@ -100,7 +100,8 @@ func (q *Queue) Finish(seq uint64, result []byte) {
 	if info == nil {
 		return
 	}
-	info.State, info.Result, info.Reason, info.DeadSeq = jsapi.JobDone, result, "", 0
+	info.State, info.Result, info.Reason, info.DeadSeq = jsapi.JobDone, ack.Result, "", 0
+	info.ResultTruncated = ack.Truncated
 	id := jobs.IDName(info.Tenant, info.ID)
 	if q.append(info, id) && !to.Config().DenyDelete {
 		s.Remove(old.Seq)

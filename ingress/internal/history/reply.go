@@ -14,6 +14,8 @@ const crlf = "\r\n"
 type Reply struct {
 	// Result is that of an ack. It shares the memory of the body.
 	Result []byte
+	// Truncated is set if the worker has cut the result.
+	Truncated bool
 	// Error is that of a nak or term: valid UTF-8 of at most jsapi.MaxJobErrorText bytes.
 	Error string
 	// Progress is nil if the reply has none. An empty one removes the job's progress.
@@ -29,6 +31,7 @@ func (q *Queue) ParseReply(ack *jsapi.Ack, header, body []byte) (r Reply, reject
 	if !q.On() {
 		header = nil
 	}
+	r.Truncated = bytes.EqualFold(headerValue(header, jsapi.HdrJobResultTruncated), []byte("true"))
 	r.Progress = headerValue(header, jsapi.HdrJobProgress)
 	switch {
 	case len(r.Result) > 0 && !q.On():

@@ -58,7 +58,7 @@ type waitCmd struct {
 	Timeout *time.Duration   `placeholder:"DURATION" help:"Stop waiting after this long (default: never)."`
 	Lookup  lookupFlags      `embed:""`
 	JSON    bool             `name:"json" xor:"form" help:"Print the result as JSON."`
-	Result  bool             `xor:"form" help:"Print only the job's result, byte for byte."`
+	Result  bool             `xor:"form" help:"Print only the job's result, byte for byte. Exits with 9 if its worker truncated it."`
 
 	Server string           `short:"s" env:"NATS_URL" placeholder:"URL" help:"Server to connect to, or several separated by commas (default: nats://127.0.0.1:4222, else the node on this host)." group:"Connection"`
 	Access natsclient.Flags `embed:"" group:"Connection"`

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
@@ -65,10 +66,16 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	row("Ended", natsclient.When(job.Ended, now))
 	row("Attempts", attempts(job))
 	for _, e := range job.Errors {
+		if len(e.Text) > jsapi.MaxJobErrorText-utf8.UTFMax {
+			e.Text += "... (the server keeps only the first 1 KiB)"
+		}
 		row("Error", natsclient.When(e.Time, now)+" "+errorText(e))
 	}
 	row("Progress", job.Progress)
 	row("Result", string(job.Result))
+	if job.ResultTruncated {
+		row("Result truncated", fmt.Sprintf("yes; its worker kept only the first %d bytes", len(job.Result)))
+	}
 	row("Trace", job.TraceParent)
 	payload := string(job.Data)
 	if job.Size > len(job.Data) {
@@ -241,9 +248,12 @@ func summarize(job *jsapi.JobInfo, now time.Time) string {
 		add("due", natsclient.Relative(job.Due, now))
 	}
 	add("batch", strings.Join(job.Batches, ","))
-	if job.State == jsapi.JobDone {
+	switch {
+	case job.ResultTruncated:
+		add("truncated result", string(job.Result))
+	case job.State == jsapi.JobDone:
 		add("result", string(job.Result))
-	} else {
+	default:
 		add("", errorText(natsclient.LastError(job)))
 	}
 	return shell.Dash(strings.Join(parts, ", "))

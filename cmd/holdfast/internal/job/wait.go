@@ -19,6 +19,8 @@ const (
 	exitCancelled = 6
 	exitTimeout   = 7
 	exitUnknown   = 8
+	// exitTruncated is for a job that is done, if --result could print only the start of its result.
+	exitTruncated = 9
 )
 
 const (
@@ -52,7 +54,10 @@ func (c *waitCmd) Run(p *natsclient.Process) error {
 		case err != nil:
 			return err
 		case c.Result:
-			_, err = q.Stdout.Write(job.Result)
+			if _, err = q.Stdout.Write(job.Result); err == nil && job.ResultTruncated {
+				err = shell.Exit(exitTruncated, fmt.Errorf("job %d is done, but its worker truncated the result to %d bytes; "+
+					"store a larger result elsewhere, and return its name", job.Seq, len(job.Result)))
+			}
 		default:
 			err = q.Print(job, func(w io.Writer) { q.describe(ctx, w, job) })
 		}

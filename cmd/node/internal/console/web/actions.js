@@ -122,7 +122,7 @@ export const mayFinish = (job) => !job.ended && job.state !== "running" && job.s
  * @param {string[]} seqs
  */
 export function finish(queue, seqs) {
-  const result = h("input", { maxlength: "2000", autocomplete: "off", placeholder: "Optional" });
+  const result = h("input", { autocomplete: "off", placeholder: "Optional" });
   return confirm({
     title: `Finish ${subject(seqs, "job")}?`,
     body: [

@@ -49,7 +49,8 @@ function timeline(job) {
     future && { time: job.due ?? "", tone: "plain future", title: job.state === "schedule" ? "Next firing" : "Due" },
     job.ended && {
       time: job.ended, tone: tones[job.state], title: capital(job.state),
-      body: result && [dump(result), h("p", { class: "muted small" }, `Result: ${extent(result)}`)],
+      body: result && [dump(result), h("p", { class: "muted small" }, `Result: ${extent(result)}`),
+        job.result_truncated && h("p", { class: "failure" }, "The worker truncated the result. The rest was not kept.")],
     },
   ];
   return h("ol", { class: "timeline" }, ...steps.map((step) => step &&

@@ -39,7 +39,7 @@ function facts(queue, { job, dead, time }) {
     fact("ID", id && name(id)), fact("Tenant", related(queue, "tenant", named)), fact("Key", related(queue, "key", named)),
     job && fact("Batch", batchLinks(queue, job, job.batches)),
     job && job.attempts > 0 && fact("Attempt", attempts(job)),
-    job && !job.ended && fact("Progress", job.progress && name(short(job.progress))), fact("Result", result && name(result)),
+    job && !job.ended && fact("Progress", job.progress && name(short(job.progress))), fact(job?.result_truncated ? "Truncated result" : "Result", result && name(result)),
   ];
 }
 
