@@ -244,3 +244,20 @@ func TestTruncatedResultIsReported(t *testing.T) {
 	j.job(shell.ExitOK, "wait Q 2 --result", "{}")
 	j.job(5, "wait Q 3", "e... (the server keeps only the first 1 KiB)")
 }
+
+func TestJobsAreSelectedByEveryReason(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "")
+	j.add("q.a", "Holdfast-Batch:b")
+	j.add("q.a", "Holdfast-After:b")
+	j.reply(j.take(), "+TERM")
+	j.await(j.ctx, "Q", "2 in Q_DEAD")
+	for range 2 {
+		j.add("q.a", "Holdfast-Unique:u", "Holdfast-Replace:true")
+	}
+	j.wantSeqs("--state all --reason dependency", 2)
+	j.wantSeqs("--state all --reason replaced", 3)
+	j.want(shell.ExitOK, "dead Q --reason dependency", "dependency")
+	j.want(shell.ExitOK, "redrive Q --reason term", "Moved 1 dead letter")
+	j.want(shell.ExitOK, "redrive Q --reason dependency", "Moved 1 dead letter")
+}

@@ -52,6 +52,11 @@ const (
 	JobReasonReplaced = "replaced"
 )
 
+// JobReasons returns the values of JobInfo.Reason.
+func JobReasons() []string {
+	return []string{JobReasonNak, JobReasonTerm, JobReasonAckWait, JobReasonTimeout, JobReasonDependency, JobReasonReplaced}
+}
+
 // JobError is one failed attempt.
 type JobError struct {
 	Time   time.Time `json:"time"`

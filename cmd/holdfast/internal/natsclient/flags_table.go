@@ -44,7 +44,7 @@ type Match struct {
 	Tenant Value  `once:"" placeholder:"NAME" help:"Only this tenant."`
 	Key    Value  `once:"" placeholder:"KEY" help:"Only this key."`
 	ID     Value  `name:"id" once:"" placeholder:"ID" help:"Only this Holdfast-Id or Nats-Msg-Id."`
-	Reason Value  `once:"" placeholder:"REASON" help:"Only if the last attempt failed by nak, term, ack_wait or timeout."`
+	Reason Value  `once:"" placeholder:"REASON" help:"Only if the job ended, or its last attempt failed, for this reason, such as nak or timeout."`
 	Error  Value  `once:"" placeholder:"TEXT" help:"Only if the last error contains this text, in any case."`
 	Since  Moment `once:"" placeholder:"TIME" help:"Only jobs that ended, or if still stored were published, since then: an age such as 2h, or an RFC 3339 time."`
 	Until  Moment `once:"" placeholder:"TIME" help:"Only those before then."`

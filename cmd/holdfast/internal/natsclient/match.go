@@ -52,7 +52,7 @@ func (m *Moment) resolve(now time.Time) time.Time {
 
 // Validate is called by the parser.
 func (m *Match) Validate() error {
-	reasons := []string{jsapi.JobReasonNak, jsapi.JobReasonTerm, jsapi.JobReasonAckWait, jsapi.JobReasonTimeout}
+	reasons := jsapi.JobReasons()
 	if m.Reason != "" && !slices.Contains(reasons, string(m.Reason)) {
 		return fmt.Errorf("--reason: %.64q is unknown; give one of %s, or search the worker's text with --error",
 			m.Reason, strings.Join(reasons, ", "))
