@@ -261,3 +261,32 @@ func TestJobsAreSelectedByEveryReason(t *testing.T) {
 	j.want(shell.ExitOK, "redrive Q --reason term", "Moved 1 dead letter")
 	j.want(shell.ExitOK, "redrive Q --reason dependency", "Moved 1 dead letter")
 }
+
+func TestNumberThatIsASequenceAndAnIDIsRejected(t *testing.T) {
+	t.Parallel()
+	q := startQueueTest(t, "")
+	for _, c := range []struct{ flags, first, second, tenant string }{
+		{"", "Holdfast-Id:2", "Holdfast-Id:3", "A:a"},
+		{"", "Holdfast-Id:2", "A:b", "Holdfast-Tenant:acme"},
+		{"--no-history", "Nats-Msg-Id:2", "A:b", "A:a"},
+	} {
+		j := newJobTest(q, c.flags)
+		j.add("q.a", c.first, c.tenant)
+		j.add("q.a", c.second)
+		for _, command := range []string{"info Q 2", "wait Q 2", "run Q 2", "finish Q 2", "cancel Q 2", "cancel Q 2,2"} {
+			j.job(shell.ExitFailed, command, "2 is ambiguous", "ID of job 1", "--by-seq or --by-id")
+		}
+		j.wantSeqs("", 1, 2)
+		j.job(shell.ExitOK, "info Q 1", "Job 1 in Q")
+		j.job(shell.ExitOK, "info Q 2 --by-seq", "Job 2 in Q")
+		j.job(shell.ExitUsage, "info Q 2 --by-seq --by-id")
+		j.job(shell.ExitOK, "cancel Q 2 --by-id", "Job 1 is cancelled")
+		if c.flags == "" { // the record still has the ID
+			j.job(shell.ExitFailed, "cancel Q 2", "2 is ambiguous")
+		}
+		j.add("q.a", "Nats-Msg-Id:2,3")
+		j.job(shell.ExitFailed, "cancel Q 2,3", "2,3 is ambiguous")
+		j.job(shell.ExitOK, "cancel Q 2,3 --by-seq", "Job 2 is cancelled", "Job 3 is cancelled")
+		j.want(shell.ExitOK, "rm Q --force")
+	}
+}

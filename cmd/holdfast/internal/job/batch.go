@@ -16,7 +16,7 @@ import (
 // checkTarget demands either jobs or a batch. The parser reports a missing queue itself.
 func checkTarget(queue string, jobs int, batch natsclient.Value, lookup *lookupFlags) error {
 	switch {
-	case batch != "" && (jobs > 0 || lookup.ByID):
+	case batch != "" && (jobs > 0 || lookup.ByID || lookup.BySeq):
 		return errors.New("give either a job or --batch, not both")
 	case queue != "" && batch == "" && jobs == 0:
 		return errors.New(`expected "<job>", which is a sequence or an ID, or --batch NAME`)

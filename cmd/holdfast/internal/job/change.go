@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
@@ -113,8 +112,9 @@ func (c *finishCmd) Run(p *natsclient.Process) error {
 // changeEach changes the jobs that it can, reports the others on standard error, and fails if there are any. It stops
 // early only if the server does not reply.
 func (q *queue) changeEach(ctx context.Context, jobs names, lookup *lookupFlags, c change) error {
-	if !lookup.ByID {
-		jobs = jobs.splitSequences()
+	jobs, err := q.splitSequences(ctx, jobs, lookup)
+	if err != nil {
+		return err
 	}
 	changed := []*jsapi.JobInfo{}
 	var failed error
@@ -143,16 +143,19 @@ func (q *queue) changeEach(ctx context.Context, jobs names, lookup *lookupFlags,
 	}), failed)
 }
 
-var sequenceList = regexp.MustCompile(`^\d+(,\d+)+$`)
-
 // splitSequences expands the arguments of the form 7,8,12.
-func (n names) splitSequences() (split names) {
-	for _, name := range n {
-		if sequenceList.MatchString(name) {
-			split = append(split, strings.Split(name, ",")...)
-		} else {
+func (q *queue) splitSequences(ctx context.Context, jobs names, lookup *lookupFlags) (split names, err error) {
+	for _, name := range jobs {
+		if lookup.ByID || !strings.Contains(name, ",") || !sequences.MatchString(name) {
 			split = append(split, name)
+			continue
 		}
+		if !lookup.BySeq && len(name) <= jsapi.MaxNameLen {
+			if err := q.checkNotAnID(ctx, name, nil, string(lookup.Tenant)); err != nil {
+				return nil, err
+			}
+		}
+		split = append(split, strings.Split(name, ",")...)
 	}
-	return split
+	return split, nil
 }

@@ -26,12 +26,19 @@ func (q *queue) find(ctx context.Context, name string, flags *lookupFlags) (*jsa
 	switch {
 	case name == "":
 		return nil, errors.New("the job's name is empty; give its sequence or ID")
+	case err != nil && flags.BySeq:
+		return nil, fmt.Errorf("%.64q is not a sequence; if it is an ID, leave --by-seq out", name)
 	case err != nil || flags.ByID:
 		return q.findID(ctx, name, string(flags.Tenant))
 	case seq == 0:
-		return nil, errors.New("there is no job 0; sequences start at 1")
+		return nil, errors.New("there is no job 0; sequences start at 1. If that is an ID, add --by-id")
 	}
 	job, err := q.findSeq(ctx, jsapi.JobInfoRequest{JobRef: jsapi.JobRef{Seq: seq}})
+	if !flags.BySeq && (err == nil || errors.Is(err, errLeft)) {
+		if err := q.checkNotAnID(ctx, name, job, string(flags.Tenant)); err != nil {
+			return nil, err
+		}
+	}
 	if err == nil && flags.Tenant != "" && job.Tenant != string(flags.Tenant) {
 		return nil, fmt.Errorf("job %d does not belong to the tenant %q", seq, flags.Tenant)
 	}

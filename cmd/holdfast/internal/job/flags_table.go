@@ -18,7 +18,8 @@ type Command struct {
 
 // lookupFlags say how a job on the command line is found.
 type lookupFlags struct {
-	ByID   bool             `name:"by-id" help:"Take a number as an ID instead of a sequence."`
+	ByID   bool             `name:"by-id" xor:"by" help:"Take a number as an ID instead of a sequence."`
+	BySeq  bool             `name:"by-seq" xor:"by" help:"Take a number as a sequence, even if another job has it as its ID."`
 	Tenant natsclient.Value `once:"" placeholder:"NAME" help:"The tenant of the batch, or of the job if several use its ID."`
 	Scan   int              `type:"limit" default:"250000" placeholder:"N" help:"Search at most this many dead letters and this many records, or unlimited (default: 250000)."`
 }

@@ -139,7 +139,7 @@ func (q *queue) explain(ctx context.Context, job *jsapi.JobInfo) string {
 
 func (q *queue) describeDelay(job *jsapi.JobInfo) string {
 	command := func(verb string) string {
-		return q.CommandLine("holdfast", "job", verb, q.name, strconv.FormatUint(job.Seq, 10))
+		return q.CommandLine("holdfast", "job", verb, q.name, strconv.FormatUint(job.Seq, 10), "--by-seq")
 	}
 	cause := "It is delayed"
 	switch {

@@ -24,6 +24,8 @@ type queue struct {
 	// scanLimit bounds each scan, or is -1. cutScans describes those that reached it.
 	scanLimit int
 	cutScans  []string
+	// numericIDs is nil until readNumericIDs has run.
+	numericIDs map[string][]namesake
 }
 
 // visitor is called for each job of a scan, until it returns false.

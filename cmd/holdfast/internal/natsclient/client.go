@@ -78,6 +78,26 @@ func (c *Client) connect(ctx context.Context, onError func(error)) error {
 	return dial(url)
 }
 
+// IfPermitted calls optional. A permissions violation ends only that call, and is no error.
+func (c *Client) IfPermitted(ctx context.Context, optional func(context.Context) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	usual := c.Conn.ErrorHandler()
+	defer c.Conn.SetErrorHandler(usual)
+	c.Conn.SetErrorHandler(func(nc *nats.Conn, sub *nats.Subscription, err error) {
+		if errors.Is(err, nats.ErrPermissionViolation) {
+			cancel(err)
+		} else {
+			usual(nc, sub, err)
+		}
+	})
+	err := optional(ctx)
+	if errors.Is(context.Cause(ctx), nats.ErrPermissionViolation) {
+		return c.Conn.FlushTimeout(c.Flags.Timeout) // parallel requests may still cause further violations
+	}
+	return err
+}
+
 // Subject returns the subject of an API request in the chosen domain.
 func (c *Client) Subject(verb jsapi.Verb, names ...string) string {
 	return strings.Join(append([]string{jsapi.DomainPrefix(c.Flags.Access.Domain), verb.String()}, names...), ".")
