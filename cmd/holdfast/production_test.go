@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -107,6 +108,40 @@ func startRecipe(t *testing.T) recipe {
 	return r
 }
 
+// runWorkflow lets the caller wait for a job whose worker, the parent, enqueues a child and returns the child's result.
+func (r recipe) runWorkflow(ctx context.Context) {
+	r.t.Helper()
+	open := func(user string) jetstream.JetStream {
+		nc, _ := r.connect(user)
+		js, err := jetstream.New(nc)
+		r.must(err)
+		return js
+	}
+	enqueue := func(js jetstream.JetStream, headers ...string) uint64 {
+		ack, err := js.PublishMsg(ctx, &nats.Msg{Subject: "emails.send", Header: headersOf(headers)})
+		r.must(err)
+		return ack.Sequence
+	}
+	seq, parent := enqueue(open("caller"), "Holdfast-Id:order-17"), open("parent")
+	consumer, err := parent.Consumer(ctx, "EMAILS", "workers")
+	r.must(err)
+	step := func(reply string, before func()) {
+		job, err := consumer.Next(jetstream.FetchMaxWait(time.Minute))
+		r.must(err)
+		before()
+		_, err = parent.Conn().RequestWithContext(ctx, job.Reply(), []byte(reply))
+		r.must(err)
+	}
+	asCaller := r.block("As the caller")
+	asParent := strings.NewReplacer("caller", "parent", "CALLER", "PARENT", "order-17", "child").Replace(asCaller)
+	step("+WAIT children", func() { enqueue(parent, "Holdfast-Id:child", "Holdfast-Batch:children") })
+	step("+ACK rendered", func() {})
+	step("+ACK delivered", func() { r.shell(ctx, asParent, "rendered") })
+	r.shell(ctx, asCaller, "delivered")
+	r.shell(ctx, strings.Replace(asCaller, "order-17", strconv.FormatUint(seq, 10), 1), "delivered")
+	r.shell(ctx, strings.Replace(asCaller, "order-17 --result", "--batch children", 1), "children")
+}
+
 func TestProductionRecipe(t *testing.T) {
 	t.Parallel()
 	r := startRecipe(t)
@@ -138,6 +173,8 @@ func TestProductionRecipe(t *testing.T) {
 	}
 	r.must(job.InProgress())
 	r.must(job.DoubleAck(ctx))
+
+	r.runWorkflow(ctx)
 
 	denied := func(reported <-chan error, subject string) {
 		t.Helper()

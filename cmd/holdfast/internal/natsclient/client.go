@@ -133,6 +133,8 @@ func IsUnanswered(err error) bool { return errors.Is(err, errNotServed) || error
 // Explain turns the error of a request that got no reply into one with a remedy.
 func (c *Client) Explain(ctx context.Context, subject string, err error) error {
 	switch {
+	case errors.Is(context.Cause(ctx), nats.ErrPermissionViolation):
+		return fmt.Errorf("%w; check the user's permissions and --inbox-prefix", context.Cause(ctx))
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case errors.Is(err, nats.ErrNoResponders):

@@ -18,6 +18,8 @@ func (f *Flags) Check(prefix string) error {
 		return fmt.Errorf("%screds and %[1]snkey exclude each other", prefix)
 	case (f.TLSCert == "") != (f.TLSKey == ""):
 		return fmt.Errorf("%stlscert and %[1]stlskey must be given together", prefix)
+	case nats.CustomInboxPrefix(f.InboxPrefix)(&nats.Options{}) != nil:
+		return fmt.Errorf("%sinbox-prefix: %q is not a subject without wildcards", prefix, f.InboxPrefix)
 	}
 	return CheckName(prefix+"js-domain", f.Domain)
 }
@@ -39,6 +41,9 @@ func (f *Flags) Connect(d *Dial) (*nats.Conn, error) {
 	options := []nats.Option{
 		nats.Name(d.Name), nats.Timeout(d.Timeout), nats.UserInfo(f.User, f.Password), nats.Token(f.Token),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { d.OnError(err) }),
+	}
+	if f.InboxPrefix != "" {
+		options = append(options, nats.CustomInboxPrefix(f.InboxPrefix))
 	}
 	if f.Creds != "" {
 		options = append(options, nats.UserCredentials(f.Creds))

@@ -6,7 +6,7 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// Flags are the credentials, TLS settings and domain of one connection. The variables are those of the nats CLI.
+// Flags are the credentials, TLS settings, domain and inbox prefix of one connection. The variables are those of the nats CLI.
 type Flags struct {
 	User     string `env:"NATS_USER" placeholder:"NAME" help:"User name."`
 	Password string `env:"NATS_PASSWORD" placeholder:"TEXT" help:"Password of the user."`
@@ -18,6 +18,8 @@ type Flags struct {
 	TLSKey   string `name:"tlskey" env:"NATS_KEY" placeholder:"FILE" help:"Private key of the client certificate."`
 	TLSFirst bool   `name:"tlsfirst" help:"Start with the TLS handshake, for a server with handshake_first."`
 	Domain   string `name:"js-domain" placeholder:"NAME" help:"JetStream domain."`
+
+	InboxPrefix string `default:"_INBOX" placeholder:"SUBJECT" help:"Prefix of the subjects on which jobs and replies arrive (default: _INBOX)."`
 }
 
 // ClientFlags are the flags of a command with one connection. The variables are those of the nats CLI.
@@ -33,10 +35,9 @@ type ClientFlags struct {
 
 // ServiceFlags are the flags of a command that stays connected until a signal.
 type ServiceFlags struct {
-	Server      string        `short:"s" env:"NATS_URL" placeholder:"URL" help:"Server to connect to, or several separated by commas (default: nats://127.0.0.1:4222, else the node on this host)."`
-	Access      Flags         `embed:""`
-	InboxPrefix string        `default:"_INBOX" placeholder:"SUBJECT" help:"Prefix of the subjects on which jobs and replies arrive (default: _INBOX)."`
-	Timeout     time.Duration `default:"10s" help:"How long to wait for a connection."`
+	Server  string        `short:"s" env:"NATS_URL" placeholder:"URL" help:"Server to connect to, or several separated by commas (default: nats://127.0.0.1:4222, else the node on this host)."`
+	Access  Flags         `embed:""`
+	Timeout time.Duration `default:"10s" help:"How long to wait for a connection."`
 }
 
 // Match are the flags that select jobs or dead letters.

@@ -63,6 +63,9 @@ func (c *Client) CommandLine(words ...string) string {
 	if c.Flags.Access.Domain != "" {
 		words = append(words, "--js-domain", c.Flags.Access.Domain)
 	}
+	if prefix := c.Flags.Access.InboxPrefix; prefix+"." != nats.InboxPrefix {
+		words = append(words, "--inbox-prefix", prefix)
+	}
 	for i, word := range words {
 		words[i] = shell.Quote(word)
 	}

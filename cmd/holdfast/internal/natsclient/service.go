@@ -1,7 +1,6 @@
 package natsclient
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -14,17 +13,12 @@ const (
 )
 
 // Validate is called by the parser.
-func (f *ServiceFlags) Validate() error {
-	if err := nats.CustomInboxPrefix(f.InboxPrefix)(&nats.Options{}); err != nil {
-		return fmt.Errorf("--inbox-prefix: %q is not a subject without wildcards", f.InboxPrefix)
-	}
-	return f.Access.Check("--")
-}
+func (f *ServiceFlags) Validate() error { return f.Access.Check("--") }
 
 // Client returns the flags of a connection that reconnects for ever.
 func (f *ServiceFlags) Client() *ClientFlags {
 	return &ClientFlags{Server: f.Server, Access: f.Access, Timeout: f.Timeout, Options: []nats.Option{
 		nats.MaxReconnects(-1), nats.ReconnectWait(reconnectWait), nats.PingInterval(pingEvery),
-		nats.CustomInboxPrefix(f.InboxPrefix), nats.NoCallbacksAfterClientClose(),
+		nats.NoCallbacksAfterClientClose(),
 	}}
 }
