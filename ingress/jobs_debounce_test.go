@@ -64,6 +64,43 @@ func TestReplacingARunningJobGivesOneMoreRun(t *testing.T) {
 	})
 }
 
+func TestAJobThatWasReplacedWhileItRanDoesNotRunAgain(t *testing.T) {
+	t.Parallel()
+	reply := func(body string) func(*node, sent) { return func(n *node, job sent) { n.confirm(job, body, "") } }
+	expire := func(*node, sent) { pass(2 * time.Minute) }
+	for name, tc := range map[string]struct {
+		headers []string
+		fail    func(*node, sent)
+	}{
+		"nak": {fail: reply("-NAK failed")}, "term": {fail: reply("+TERM")}, "snooze": {fail: reply("+SNOOZE 0s")},
+		"wait": {fail: reply("+WAIT signal")}, "expiry": {fail: expire},
+		"timeout":      {[]string{jsapi.HdrJobTimeout, "1s"}, expire},
+		"last attempt": {[]string{jsapi.HdrJobMaxAttempts, "1"}, reply("-NAK")},
+		"new consumer": {fail: func(n *node, _ sent) { n.recreateConsumer() }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+				n.job("s.a", replacing(append(tc.headers, hdrBatch, "old")...)...)
+				n.job("s.b", hdrBatch, "signal")
+				both := n.wantJobs(1, 2)
+				n.confirm(both[1], "+ACK", "")
+				n.job("s.a", replacing()...)
+				n.finishJobs("+ACK", 3)
+				n.failOver()
+				tc.fail(n, both[0])
+				n.wantRedriven(0, 0)
+				n.wantCounts(jsapi.JobCounts{})
+				if got := n.wantRecords("2 done", "3 done", "1 cancelled")[2]; got.Reason != jsapi.JobReasonReplaced {
+					t.Errorf("record %+v", got)
+				}
+				n.wantBatch("old", 0, 0, 1)
+				n.wantBatchesForgotten()
+			})
+		})
+	}
+}
+
 func TestARejectedPublishReplacesNothing(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {

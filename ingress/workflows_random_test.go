@@ -287,9 +287,16 @@ func (f *flowModel) work() {
 			f.t.Fatalf("delivered %s, which is %+v", job.reply, j)
 		}
 		f.checkCallback(j)
+		if j.running = true; f.rng.IntN(6) == 0 {
+			f.replace(j)
+		}
+		j.running = false
 		reply := []string{"+ACK", "+ACK", "+TERM", "+WAIT"}[f.rng.IntN(4)]
 		batches := slices.DeleteFunc(f.some(slices.Concat(j.in, j.joined)), func(b *flowBatch) bool { return b.closed && b.rejected > 0 })
 		switch {
+		case reply == "+WAIT" && j.replaced:
+			reply = "-NAK"
+			f.end(j, false)
 		case reply != "+WAIT":
 			f.end(j, reply == "+ACK")
 		case len(batches) == 0:

@@ -109,6 +109,8 @@ func (j *jobConsumer) resume() {
 
 // drop plans the removal of the consumer's rows.
 func (j *jobConsumer) drop() {
+	j.sched.EndReplaced()
+	j.removeReplaced()
 	j.changedAt, j.unflushed = j.q.st.e.Planner.Tick(), false
 	j.rows.DeleteRange(nil, []byte{math.MaxUint8})
 	j.reviewPeers()
@@ -139,8 +141,9 @@ func (j *jobConsumer) written() {
 	j.q.unflushed = append(j.q.unflushed, j)
 }
 
-// changed is written for a change that may have made a job ready.
+// changed is written for a change that may have made a job ready, or ended a lease.
 func (j *jobConsumer) changed() {
+	j.removeReplaced()
 	j.written()
 	j.c.m.JobsChanged()
 	j.c.enqueue(j.q.st.e)

@@ -62,9 +62,12 @@ func (q *queue) Stored(m *record.Message) {
 		}
 		return
 	}
+	j := q.consumerOf(m.Subject)
+	if j != nil && job.Replaces {
+		j.replaceRunning(job.Unique)
+	}
 	q.unique.Claim(job.Unique, job.Seq)
 	q.unique.Claim(job.ID, job.Seq)
-	j := q.consumerOf(m.Subject)
 	if j != nil {
 		j.sched.Add(&job, q.st.e.Clock.Now())
 	}

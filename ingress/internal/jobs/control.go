@@ -12,7 +12,7 @@ func (s *Scheduler) Snooze(seq, consumerSeq uint64, delay time.Duration, now int
 	if l == nil {
 		return Result{Outcome: LeaseLost}
 	}
-	if s.endLease(l); l.gone {
+	if !s.endAttempt(l) {
 		return s.result(l, Gone)
 	}
 	e := l.entry

@@ -49,6 +49,8 @@ type Job struct {
 	Limits                  Limits
 	// Linked is set if Rules.Links finds any.
 	Linked bool
+	// Replaces is set if it takes its unique name from an earlier job.
+	Replaces bool
 }
 
 // Rules are the settings of a queue that apply to a publish.
@@ -115,6 +117,7 @@ func (r Rules) tenant(subject string, h *headers) []byte {
 
 func (r Rules) job(subject string, h *headers, now int64) Job {
 	job := Job{Time: now, Due: now, Priority: jsapi.DefaultJobPriority, Limits: h.limits(), Linked: h.linked()}
+	job.Replaces = h.replace != nil
 	if d, ok := h.wait(now); ok && d > 0 {
 		job.Due = jsapi.After(now, int64(d))
 	} else if h.forever() {

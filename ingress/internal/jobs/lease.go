@@ -15,6 +15,7 @@ type lease struct {
 	start, end  int64
 	gone        bool   // the job has left the stream
 	cancelled   bool   // see Cancel
+	replaced    bool   // see Replace
 	worker      any    // see SetWorker
 	graces      uint64 // the outages that have prolonged it since it was last renewed
 	heard       int64  // when it was made, renewed or prolonged; 0 if that was before Load
@@ -29,11 +30,14 @@ func (l *lease) before(other *lease) bool {
 
 func (l *lease) setIndex(i int) { l.index = i }
 
-// flagCancelled follows the flag of a job that is gone and two bits of graces in a lease row.
-const flagCancelled = 8
+// These flags follow the flag of a job that is gone and two bits of graces in a lease row.
+const (
+	flagCancelled = 8
+	flagReplaced  = 16
+)
 
 func (s *Scheduler) putLease(l *lease) {
-	flags := bit(l.gone, 1) | bit(l.cancelled, flagCancelled)
+	flags := bit(l.gone, 1) | bit(l.cancelled, flagCancelled) | bit(l.replaced, flagReplaced)
 	if l.graces > 0 && s.owner.Level6() {
 		flags |= l.graces << 1
 	}
@@ -43,9 +47,9 @@ func (s *Scheduler) putLease(l *lease) {
 }
 
 func (d *decoder) lease(consumerSeq uint64) *lease {
-	flags := d.upTo(flagCancelled | maxGraces<<1 | 1)
+	flags := d.upTo(flagReplaced | flagCancelled | maxGraces<<1 | 1)
 	l := &lease{consumerSeq: consumerSeq, gone: flags&1 != 0, graces: flags >> 1 & maxGraces, start: d.time()}
-	l.end, l.cancelled = l.start+d.time(), flags&flagCancelled != 0
+	l.end, l.cancelled, l.replaced = l.start+d.time(), flags&flagCancelled != 0, flags&flagReplaced != 0
 	l.entry = d.entry()
 	return l
 }
@@ -121,7 +125,7 @@ const (
 	LeaseLost
 	// Finished means that the owner must remove the job from the stream, in the same envelope.
 	Finished
-	// Gone means that the job had left the stream already. If the delivery held the lease, that has ended.
+	// Gone means that the job had left the stream already, or is among the Replaced. If the delivery held the lease, that has ended.
 	Gone
 	// Retrying means that the job will be delivered again.
 	Retrying
@@ -192,11 +196,11 @@ func (s *Scheduler) Nak(seq, consumerSeq uint64, delay time.Duration, now int64)
 }
 
 func (s *Scheduler) fail(l *lease, reason Reason, delay time.Duration) Result {
-	s.endLease(l)
+	if !s.endAttempt(l) {
+		return s.result(l, Gone)
+	}
 	l.backoff = delay == Backoff
 	switch limit := s.maxAttempts(l.limits); {
-	case l.gone:
-		return s.result(l, Gone)
 	case limit > 0 && l.deliveries >= uint64(limit):
 		s.kill(l.entry, reason, "")
 		return s.result(l, Died)
@@ -223,10 +227,11 @@ func (s *Scheduler) Term(seq, consumerSeq uint64, detail string, now int64) Resu
 	switch {
 	case l == nil:
 		return Result{Outcome: LeaseLost}
-	case l.gone || !s.cfg.DeadLetter:
+	case l.gone || !s.cfg.DeadLetter && !l.replaced:
 		return s.finish(l)
+	case !s.endAttempt(l):
+		return s.result(l, Gone)
 	}
-	s.endLease(l)
 	s.kill(l.entry, ReasonTerm, detail)
 	return s.result(l, Died)
 }

@@ -1,6 +1,10 @@
 package jobs
 
-import "time"
+import (
+	"maps"
+	"slices"
+	"time"
+)
 
 // modelPace is when a tenant may have its next delivery. A lane that the rate held back waits from no later than latest.
 type modelPace struct{ next, latest int64 }
@@ -54,5 +58,21 @@ func (r *trial) replace(holder uint64) {
 		r.cancel(holder)
 		r.m.remove(holder, r.now)
 		r.m.update(r.now)
+		return
 	}
+	r.Replace(holder)
+	r.m.leases[slices.IndexFunc(r.m.leases, func(l modelLease) bool { return l.Seq == holder })].replaced = true
+}
+
+// removeReplaced follows a call that may have ended leases.
+func (r *trial) removeReplaced() {
+	got := slices.Sorted(maps.Keys(maps.Collect(r.Replaced())))
+	if slices.Sort(r.m.replaced); !slices.Equal(got, r.m.replaced) {
+		r.t.Fatalf("Replaced = %v, want %v", got, r.m.replaced)
+	}
+	for _, seq := range got {
+		r.cancel(seq)
+		r.m.remove(seq, r.now)
+	}
+	r.m.replaced = nil
 }

@@ -36,7 +36,7 @@ type modelLease struct {
 	end, heard              int64
 	graces                  int
 	deadline                int64
-	cancelled               bool
+	cancelled, replaced     bool
 }
 
 func (l *modelLease) expiry() Reason {
@@ -57,6 +57,7 @@ type modelLane struct {
 type model struct {
 	cfg                            Config
 	jobs                           []modelJob // by sequence
+	replaced                       []uint64   // that the owner has yet to remove
 	leases                         []modelLease
 	lanes                          map[laneID]modelLane
 	holders                        map[Name]uint64
@@ -144,14 +145,22 @@ func (m *model) endLease(l modelLease, now int64) {
 	}
 }
 
+// endAttempt ends a lease without an ack, and returns its job if that stays.
+func (m *model) endAttempt(l modelLease, now int64) *modelJob {
+	if m.endLease(l, now); l.replaced && m.job(l.Seq) != nil {
+		m.replaced = append(m.replaced, l.Seq)
+		return nil
+	}
+	return m.job(l.Seq)
+}
+
 func (m *model) kill(j *modelJob, reason Reason, now int64) {
 	j.state, j.reason, j.at = dead, reason, now
 	m.freeName(j)
 }
 
 func (m *model) fail(l modelLease, reason Reason, delay time.Duration, jitter, now int64) Outcome {
-	m.endLease(l, now)
-	j := m.job(l.Seq)
+	j := m.endAttempt(l, now)
 	switch {
 	case j == nil:
 		return Gone

@@ -13,7 +13,7 @@ func (r *trial) snooze(d Delivery, l *modelLease, j *modelJob) (Result, Outcome)
 	if l == nil {
 		return got, LeaseLost
 	}
-	if r.m.endLease(*l, r.now); j == nil {
+	if r.m.endAttempt(*l, r.now) == nil {
 		return got, Gone
 	}
 	j.state, j.resumed, j.snoozed, j.backoff, j.at = queued, true, true, false, r.now+int64(delay)

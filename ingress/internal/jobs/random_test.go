@@ -239,7 +239,10 @@ func (r *trial) reply() {
 		}
 	case n < 8:
 		got = r.Term(d.Seq, d.ConsumerSeq, "", r.now)
-		if l != nil && j != nil && r.m.cfg.DeadLetter {
+		if l != nil && l.replaced {
+			r.m.endAttempt(*l, r.now)
+			want = Gone
+		} else if l != nil && j != nil && r.m.cfg.DeadLetter {
 			r.m.endLease(*l, r.now)
 			r.m.kill(j, ReasonTerm, r.now)
 			want = Died
@@ -254,7 +257,7 @@ func (r *trial) reply() {
 	if got.Outcome != want {
 		r.t.Fatalf("reply to %+v has outcome %d, want %d", d, got.Outcome, want)
 	}
-	if want == Finished {
+	if r.removeReplaced(); want == Finished {
 		r.finished *= r.rng.Uint64N(2) // as if the owner had handled another ack before the removal
 		r.cancel(d.Seq)
 		r.m.remove(d.Seq, r.now)
@@ -297,9 +300,8 @@ func (r *trial) giveBack(d Delivery, l *modelLease, j *modelJob) {
 		return
 	}
 	r.m.refundTenant(l.Tenant)
-	r.m.endLease(*l, r.now)
 	r.m.paced = max(r.m.paced-r.m.interval(), 0)
-	if j != nil {
+	if r.m.endAttempt(*l, r.now) != nil {
 		j.state = queued
 		j.deliveries--
 		lane := r.m.lanes[j.lane()]
@@ -321,6 +323,7 @@ func (r *trial) expire(after time.Duration) {
 			want = append(want, DeadJob{Seq: l.Seq, Reason: l.expiry(), Deliveries: l.deliveries})
 		}
 	}
+	r.removeReplaced()
 	bySeq := func(a, b DeadJob) int { return cmp.Compare(a.Seq, b.Seq) }
 	slices.SortFunc(got, bySeq)
 	if slices.SortFunc(want, bySeq); !slices.Equal(got, want) {

@@ -2,12 +2,13 @@ package jobs
 
 import (
 	"fmt"
+	"iter"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // Replaces reports whether a publish that has passed Check takes its unique name from the job that holds it. That job is
-// then removed first, unless it is Running.
+// then removed first, unless it is Running; see Replace.
 func Replaces(header []byte) bool {
 	var h headers
 	h.parse(header)
@@ -31,3 +32,53 @@ func (r Rules) checkReplace(h *headers) string {
 
 // Running reports whether a job has a lease.
 func (s *Scheduler) Running(seq uint64) bool { return s.leases[seq] != nil }
+
+// Replace makes the current attempt of a running job its last one. Unless an ack finishes it, the job is then among the
+// Replaced. It needs feature level 11.
+func (s *Scheduler) Replace(seq uint64) {
+	if l := s.leases[seq]; l != nil && !l.gone && !l.replaced {
+		l.replaced = true
+		s.putLease(l)
+	}
+}
+
+// replacedJob is a job whose last attempt has ended after Replace.
+type replacedJob struct {
+	seq     uint64
+	attempt Attempt
+}
+
+// endAttempt ends a lease without an ack, and reports whether its job is still there.
+func (s *Scheduler) endAttempt(l *lease) (stays bool) {
+	if l.replaced && !l.gone {
+		s.replaced = append(s.replaced, replacedJob{l.seq, s.Attempt(l.seq)})
+		l.gone = true
+		s.uncountRedelivered(&l.entry)
+	}
+	s.endLease(l)
+	return !l.gone
+}
+
+// Replaced yields each job once whose last attempt has ended after Replace. The owner calls it after anything that ends
+// leases, and removes these jobs from the stream in the same envelope.
+func (s *Scheduler) Replaced() iter.Seq2[uint64, Attempt] {
+	return func(yield func(uint64, Attempt) bool) {
+		ended := s.replaced
+		s.replaced = nil
+		for _, job := range ended {
+			if !yield(job.seq, job.attempt) {
+				return
+			}
+		}
+	}
+}
+
+// EndReplaced ends the attempts that Replace has marked. It precedes the deletion of the consumer, whose successor would
+// run their jobs again.
+func (s *Scheduler) EndReplaced() {
+	for l := s.oldest; l != nil; l = l.newer {
+		if l.replaced && !l.gone {
+			s.replaced = append(s.replaced, replacedJob{l.seq, s.Attempt(l.seq)})
+		}
+	}
+}

@@ -104,8 +104,9 @@ type Scheduler struct {
 	heldKeys       map[Name]*lease
 	expiries       ranking[*lease]
 	oldest, newest *lease
-	ended          []uint64 // consumer sequences of the leases that ended since the last Flush
-	finished       uint64   // the last job that the owner was asked to remove
+	ended          []uint64      // consumer sequences of the leases that ended since the last Flush
+	finished       uint64        // the last job that the owner was asked to remove
+	replaced       []replacedJob // see Replaced
 
 	review, storedReview uint64 // the next sequence that Review visits, or 0; and its value in the review row
 

@@ -179,7 +179,7 @@ func (s *Scheduler) Return(seq, consumerSeq uint64, now int64) {
 	}
 	s.paced = max(s.paced-s.interval(), 0)
 	s.refundTenant(l.lane.tenant)
-	if s.endLease(l); l.gone {
+	if !s.endAttempt(l) {
 		return
 	}
 	e := l.entry
