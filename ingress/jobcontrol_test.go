@@ -387,8 +387,12 @@ func TestSnoozesUseNoAttemptAndTimeoutsOutlastHeartbeats(t *testing.T) {
 			n.withoutLeader(0)
 			n.confirm(job, "+WPI 1h", "")
 		}
-		pass(3 * time.Second)
-		n.confirm(job, "+WPI", jsapi.ReplyErrLeaseLost)
+		for range 5 { // it never stops
+			pass(3 * time.Second)
+			n.wantHeld(1, jsapi.JobRunning, "")
+			n.confirm(job, "+WPI", jsapi.ReplyErrLeaseLost)
+		}
+		pass(3*time.Second + time.Millisecond)
 		if got := n.wantHeld(1, jsapi.JobDead, ""); got.Reason != jsapi.JobReasonTimeout || got.Attempts != 3 || got.MaxAttempts != 3 {
 			t.Errorf("job that timed out: %+v", got)
 		}
@@ -573,7 +577,7 @@ func TestAJobThatSnoozesFailsAndTimesOutKeepsItsProgress(t *testing.T) {
 			progress = fmt.Sprint("row ", i)
 			n.replyWith(job, reply, "", jsapi.HdrJobProgress, progress)
 		}
-		pass(3 * time.Second)
+		pass(33 * time.Second)
 		got := n.wantHeld(1, jsapi.JobDead, "")
 		if fmt.Sprint(errorsOf(got)) != "[nak one nak two timeout]" || got.Attempts != 3 || got.DeadSeq != 1 || got.Progress != progress {
 			t.Errorf("record %+v", got)

@@ -106,6 +106,7 @@ type ackOp struct {
 	result    jobs.Result
 	silent    bool
 	badBatch  bool
+	timedOut  bool         // the attempt had exceeded its timeout
 	cancelled bool         // it extends the lease of a job that its worker should stop
 	attempt   jobs.Attempt // before the reply took effect; empty unless a record or a request needs it
 }
@@ -127,7 +128,7 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 	case jobs.Finished:
 		j.q.end(o.seq, o.ending())
 	case jobs.Died:
-		if o.ack.Kind == jsapi.AckNak && o.notes.Error != "" {
+		if (o.ack.Kind == jsapi.AckNak || o.timedOut) && o.notes.Error != "" {
 			j.sched.Explain(o.seq, o.notes.Error)
 		}
 		j.q.withDead[j] = struct{}{}
@@ -142,10 +143,13 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 
 func (o *ackOp) apply(now int64) jobs.Result {
 	sched := o.j.sched
-	if o.wait != nil {
+	if o.timedOut = sched.TimedOut(o.seq, o.consumerSeq, now); o.wait != nil && !o.timedOut {
 		return o.suspend(now)
 	}
-	if o.takeNotes(); o.snooze {
+	switch o.takeNotes(); {
+	case o.tooLate():
+		return sched.Nak(o.seq, o.consumerSeq, jobs.Backoff, now)
+	case o.snooze:
 		return sched.Snooze(o.seq, o.consumerSeq, o.ack.Delay, now)
 	}
 	switch o.ack.Kind {
@@ -158,7 +162,7 @@ func (o *ackOp) apply(now int64) jobs.Result {
 	case jsapi.AckTerm:
 		return sched.Term(o.seq, o.consumerSeq, o.notes.Error, now)
 	case jsapi.AckProgress:
-		if sched.Extend(o.seq, o.consumerSeq, o.ack.Delay, now) {
+		if sched.Extend(o.seq, o.consumerSeq, o.ack.Delay, now) && !o.timedOut {
 			gone, cancelled := sched.Orphaned(o.seq)
 			o.cancelled = cancelled || gone && o.j.q.history.On()
 			return jobs.Result{Outcome: jobs.Retrying} // the job stays, and nothing else follows from it
@@ -167,6 +171,12 @@ func (o *ackOp) apply(now int64) jobs.Result {
 	default:
 		return sched.Ack(o.seq, o.consumerSeq, now)
 	}
+}
+
+// tooLate reports whether the reply asks for something that an attempt which has timed out cannot have. It still shows
+// that the job has stopped.
+func (o *ackOp) tooLate() bool {
+	return o.timedOut && (o.snooze || o.wait != nil || o.ack.Kind == jsapi.AckTerm)
 }
 
 // Done implements plan.Op.
@@ -186,6 +196,9 @@ func (o *ackOp) Done(*plan.Planner) {
 		if o.reply != "" && st.e.Term.Check() == nil { // a later leader may have made the delivery, and replies itself
 			st.out.SendFenced(o.reply, nil, []byte(jsapi.ReplyErrLeaseLost))
 		}
+	case o.tooLate():
+		o.answer([]byte(jsapi.ReplyErrLeaseLost))
+		o.advise()
 	case o.badBatch:
 		o.reject(jsapi.ReplyErrBadBatch)
 	case o.cancelled:
@@ -237,7 +250,11 @@ func (o *ackOp) advise() {
 			Reason: o.ack.Reason, Elapsed: int64(r.Elapsed),
 		})
 	}
-	switch o.ack.Kind {
+	kind := o.ack.Kind
+	if o.tooLate() {
+		kind = jsapi.AckNak
+	}
+	switch kind {
 	case jsapi.AckNak:
 		if advise(deliver.ActNaked); r.Outcome == jobs.Died {
 			advise(deliver.ActMaxDeliver)

@@ -82,6 +82,12 @@ func (o *ackOp) takeNotes() {
 	if !h.On() || o.attempt.Start == 0 || o.attempt.ConsumerSeq != o.consumerSeq || o.attempt.Gone {
 		return
 	}
+	if o.timedOut { // its progress may belong to a wait that will not happen
+		if o.ack.Kind == jsapi.AckNak || o.tooLate() {
+			h.AddError(o.seq, jsapi.JobReasonTimeout, o.notes.Error)
+		}
+		return
+	}
 	if o.notes.Progress != nil {
 		h.SetProgress(o.seq, o.notes.Progress)
 	}

@@ -13,6 +13,7 @@
 //	Reviewing, Review          revisit the waiting jobs after a change that affects many
 //	Release, ReleaseAll        end the leases of removed jobs
 //	Ack, Nak, Term, Extend     a worker replied
+//	TimedOut                   the worker should stop
 //	Replace, Replaced          a newer job takes the place of one that runs
 //	Snooze, Move               change when a job runs
 //	Describe, Find, ReadySince inspect the jobs

@@ -8,7 +8,7 @@ const maxGraces = 3
 // it did.
 func (s *Scheduler) prolong(l *lease) bool {
 	until, began := s.owner.Grace(l.end, l.heard, int64(s.cfg.AckWait))
-	if until = min(until, l.deadline()); until <= s.clock {
+	if until = min(until, s.latestEnd(l)); until <= s.clock {
 		return false
 	}
 	if l.heard < began {

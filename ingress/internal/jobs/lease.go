@@ -192,6 +192,9 @@ func (s *Scheduler) Nak(seq, consumerSeq uint64, delay time.Duration, now int64)
 	if l == nil {
 		return Result{Outcome: LeaseLost}
 	}
+	if l.deadline() <= s.clock {
+		return s.fail(l, ReasonTimeout, delay)
+	}
 	return s.fail(l, ReasonNak, delay)
 }
 
@@ -236,8 +239,8 @@ func (s *Scheduler) Term(seq, consumerSeq uint64, detail string, now int64) Resu
 	return s.result(l, Died)
 }
 
-// Extend makes a lease end after d. If d is 0 it restarts ack_wait, unless that would shorten the lease. The job's
-// timeout bounds both. It returns false if the delivery does not hold the lease.
+// Extend makes a lease end after d. If d is 0 it restarts ack_wait, unless that would shorten the lease. latestEnd
+// bounds both. It returns false if the delivery does not hold the lease.
 func (s *Scheduler) Extend(seq, consumerSeq uint64, d time.Duration, now int64) bool {
 	l := s.leaseOf(seq, consumerSeq, now)
 	if l == nil {
@@ -247,7 +250,7 @@ func (s *Scheduler) Extend(seq, consumerSeq uint64, d time.Duration, now int64) 
 	if d == 0 {
 		end = max(l.end, jsapi.After(s.clock, int64(s.cfg.AckWait)))
 	}
-	end = min(end, l.deadline())
+	end = min(end, s.latestEnd(l))
 	if l.heard = s.clock; end != l.end || l.graces > 0 {
 		l.end, l.graces = end, 0
 		s.expiries.fix(l.index)

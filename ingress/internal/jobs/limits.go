@@ -13,7 +13,7 @@ import (
 type Limits struct {
 	// Attempts replaces Config.MaxDeliver.
 	Attempts int
-	// Timeout bounds each lease.
+	// Timeout bounds each attempt.
 	Timeout time.Duration
 }
 
@@ -58,7 +58,24 @@ func (r Rules) checkLimits(h *headers) string {
 // maxAttempts returns the number of deliveries at which a failure kills a job, or 0 for no limit.
 func (s *Scheduler) maxAttempts(l Limits) int { return cmp.Or(l.Attempts, max(s.cfg.MaxDeliver, 0)) }
 
-// deadline returns the time beyond which the lease cannot be extended.
+// minStopTime is the least time that a worker which renews its lease gets to stop a job after its timeout. "holdfast work"
+// kills a process after 10 s.
+const minStopTime = 15 * time.Second
+
+// latestEnd returns the time beyond which a lease cannot be extended. It outlasts the timeout, so that neither the retry
+// nor the next job of the key runs beside a job that is still stopping.
+func (s *Scheduler) latestEnd(l *lease) int64 {
+	return jsapi.After(l.deadline(), int64(max(s.cfg.AckWait, minStopTime)))
+}
+
+// TimedOut reports whether a delivery holds a lease whose timeout has passed. The attempt has then failed, unless an ack
+// comes: the owner tells the worker to stop, and passes any other final reply to Nak.
+func (s *Scheduler) TimedOut(seq, consumerSeq uint64, now int64) bool {
+	l := s.leaseOf(seq, consumerSeq, now)
+	return l != nil && l.deadline() <= s.clock
+}
+
+// deadline returns when the attempt times out.
 func (l *lease) deadline() int64 {
 	if l.limits.Timeout == 0 {
 		return Never

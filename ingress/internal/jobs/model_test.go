@@ -40,7 +40,7 @@ type modelLease struct {
 }
 
 func (l *modelLease) expiry() Reason {
-	if l.end == l.deadline {
+	if l.end >= l.deadline {
 		return ReasonTimeout
 	}
 	return ReasonAckWait
@@ -195,9 +195,16 @@ func (m *model) configure(cfg Config, jitter, now int64) {
 	}
 }
 
+func (m *model) latestEnd(l *modelLease) int64 {
+	if l.deadline == Never {
+		return Never
+	}
+	return l.deadline + int64(max(m.cfg.AckWait, 15*time.Second))
+}
+
 // prolong gives an expired lease one more ack wait after an outage.
 func (m *model) prolong(l *modelLease, outage, now int64) bool {
-	end := min(outage+int64(m.cfg.AckWait), l.deadline)
+	end := min(outage+int64(m.cfg.AckWait), m.latestEnd(l))
 	if l.heard >= outage || end <= now || l.graces == maxGraces {
 		return false
 	}
@@ -311,7 +318,7 @@ func (m *model) take(j *modelJob, now int64) {
 	}
 	m.leases = append(m.leases, modelLease{
 		Job: j.Job, consumerSeq: m.deliveredConsumer, deliveries: j.deliveries,
-		end: min(now+int64(m.cfg.AckWait), deadline), heard: now, deadline: deadline,
+		end: now + int64(m.cfg.AckWait), heard: now, deadline: deadline,
 	})
 	m.lanes[j.lane()] = modelLane{resumedNext: !j.resumed}
 	m.chargeTenant(j.Tenant, now)

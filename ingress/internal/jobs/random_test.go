@@ -234,7 +234,9 @@ func (r *trial) reply() {
 		got, want = r.Ack(d.Seq, d.ConsumerSeq, r.now), r.modelAck(d.Seq, l, j)
 	case n < 7:
 		delay := pick(r.rng, Backoff, Backoff, 0, 2*time.Second)
-		if got = r.Nak(d.Seq, d.ConsumerSeq, delay, r.now); l != nil {
+		if got = r.Nak(d.Seq, d.ConsumerSeq, delay, r.now); l != nil && l.deadline <= r.now {
+			want = r.m.fail(*l, ReasonTimeout, delay, r.jitter, r.now)
+		} else if l != nil {
 			want = r.m.fail(*l, ReasonNak, delay, r.jitter, r.now)
 		}
 	case n < 8:
@@ -292,7 +294,7 @@ func (r *trial) extend(d Delivery, l *modelLease) {
 	default:
 		l.end = r.now + int64(by)
 	}
-	l.end = min(l.end, l.deadline)
+	l.end = min(l.end, r.m.latestEnd(l))
 }
 
 func (r *trial) giveBack(d Delivery, l *modelLease, j *modelJob) {

@@ -156,7 +156,6 @@ func (s *Scheduler) Take(job *Job, now int64) Delivery {
 		entry: e, consumerSeq: s.deliveredConsumer, start: s.clock, end: jsapi.After(s.clock, int64(s.cfg.AckWait)),
 		heard: s.clock,
 	}
-	l.end = min(l.end, l.deadline())
 	t := s.track(l)
 	s.putLease(l)
 	if ln.listed {
