@@ -137,8 +137,8 @@ func TestEachTenantGetsItsOwnRate(t *testing.T) {
 			}
 		}
 		for tenant, count := range got {
-			if count < 95 || count > 102 {
-				t.Errorf("tenant %d got %d jobs in 10 s, want 95 to 102", tenant, count)
+			if count < 95 || count > 100 {
+				t.Errorf("tenant %d got %d jobs in 10 s, want 95 to 100", tenant, count)
 			}
 		}
 	})

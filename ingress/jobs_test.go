@@ -313,10 +313,36 @@ func TestRateSpacesDeliveriesAcrossAFailover(t *testing.T) {
 			n.failOver()
 			got += len(n.deliveries(inbox))
 		}
-		if got < 200 || got > 211 {
-			t.Errorf("%d jobs in 2 s, want 200 and a burst of at most 100 ms", got)
+		if got < 190 || got > 200 {
+			t.Errorf("%d jobs in 2 s, want 190 to 200", got)
 		}
 	})
+}
+
+func TestARateHoldsAfterIdlenessAndAStalledCommit(t *testing.T) {
+	t.Parallel()
+	for _, setting := range []string{jsapi.MetaRate, jsapi.MetaTenantRate} {
+		inWorld(t, Config{}, func(t *testing.T, n *node) {
+			n.jobQueue(nil, nil)
+			n.consumer("W", m{"metadata": m{setting: "100/1s"}})
+			pass(3 * time.Second)
+			n.burst(400, func(int) (string, string) { return "s.a", "" })
+			inbox, before := n.pull("W", `{"batch":400}`), 0
+			wantOnePeriod := func() {
+				t.Helper()
+				pass(time.Second)
+				got := len(n.deliveries(inbox)) - before
+				if before += got; got < 95 || got > 100 {
+					t.Errorf("%s: %d jobs in one second", setting, got)
+				}
+			}
+			wantOnePeriod()
+			n.term.hold()
+			pass(300 * time.Millisecond)
+			n.term.release()
+			wantOnePeriod()
+		})
+	}
 }
 
 func TestTenantCapLeavesWorkersToOthers(t *testing.T) {

@@ -226,7 +226,8 @@ func (j *jobConsumer) wake() {
 // dispatchOp leases jobs to the waiting pulls, and sends them once that is applied.
 type dispatchOp struct {
 	plan.OpBase
-	j *jobConsumer
+	j    *jobConsumer
+	last uint64 // the consumer sequence after Plan
 }
 
 // Plan implements plan.Op.
@@ -234,6 +235,7 @@ func (o *dispatchOp) Plan(p *plan.Planner) uint64 {
 	j, c, e := o.j, o.j.c, o.j.q.st.e
 	if j.dispatching, j.readyAt = false, jobs.Never; j.live() {
 		actions := c.m.Dispatch(e.actions[:0], p.Tick(), p.Now())
+		o.last = j.sched.Info().DeliveredConsumer
 		j.written()
 		j.arm()
 		c.pauseIfFull()
@@ -246,6 +248,7 @@ func (o *dispatchOp) Plan(p *plan.Planner) uint64 {
 func (o *dispatchOp) Done(p *plan.Planner) {
 	c, e := o.j.c, o.j.q.st.e
 	c.after(e, c.m.ReleaseJobs(nil, p.AppliedTick(), p.Now()))
+	o.j.sched.Sent(o.last, p.Now())
 	o.j.submitReturns()
 }
 

@@ -8,7 +8,8 @@
 //	Create, Load               a Scheduler for one consumer
 //	Backlog, Index, Indexed    index the jobs that were stored before the consumer was created
 //	Add, Remove, Purge         the stream changed
-//	Peek, Park, Take, Return   deliver a job
+//	Peek, Park, Take           deliver a job
+//	Sent, Return               the delivery has left, or could not
 //	Holds, Unpark              share keys with the other consumers of the queue
 //	Reviewing, Review          revisit the waiting jobs after a change that affects many
 //	Release, ReleaseAll        end the leases of removed jobs

@@ -91,7 +91,7 @@ func (s *Scheduler) Limited(job *Job, now int64) jsapi.JobHold {
 		return jsapi.HeldByMaxAckPending
 	case t != nil && s.capped(t):
 		return jsapi.HeldByTenantMaxRunning
-	case s.paceOf(job.Tenant).next > max(now, s.clock):
+	case s.tenantAllowedAt(job.Tenant) > max(now, s.clock):
 		return jsapi.HeldByTenantRate
 	case s.allowedAt() > max(now, s.clock):
 		return jsapi.HeldByRate

@@ -144,7 +144,7 @@ func (s *Scheduler) nextTurn(l *lane) pos {
 	if l.empty() {
 		return pos{}
 	}
-	switch first.at = max(first.at, s.paceOf(l.id.tenant).next); {
+	switch first.at = max(first.at, s.tenantAllowedAt(l.id.tenant)); {
 	case first.at > s.clock:
 		return first
 	case l.turn != pos{} && l.turn.at <= s.clock:

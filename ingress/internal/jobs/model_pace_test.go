@@ -3,21 +3,12 @@ package jobs
 import (
 	"maps"
 	"slices"
-	"time"
 )
 
 // modelPace is when a tenant may have its next delivery. A lane that the rate held back waits from no later than latest.
 type modelPace struct{ next, latest int64 }
 
-func tenantStep(cfg Config) int64 {
-	if cfg.TenantRateCount == 0 {
-		return 0
-	}
-	return int64(cfg.TenantRatePeriod) / int64(cfg.TenantRateCount)
-}
-
-// unusedSince returns the start of the allowance that a tenant can save.
-func unusedSince(step, now int64) int64 { return now + step - max(step, int64(100*time.Millisecond)) }
+func tenantStep(cfg Config) int64 { return cfg.tenantRate().interval }
 
 func (m *model) setPace(tenant Name, next int64) {
 	if m.paces == nil {
@@ -28,19 +19,24 @@ func (m *model) setPace(tenant Name, next int64) {
 
 func (m *model) chargeTenant(tenant Name, now int64) {
 	if step := tenantStep(m.cfg); step > 0 {
-		m.setPace(tenant, max(m.paces[tenant].next, unusedSince(step, now))+step)
+		m.setPace(tenant, max(m.cfg.tenantRate().slot(m.paces[tenant].next, now), m.resumeAt)+step)
 	}
 }
 
-func (m *model) refundTenant(tenant Name) {
-	m.setPace(tenant, max(m.paces[tenant].next-tenantStep(m.cfg), 0))
+func (m *model) refund(l *modelLease) {
+	if m.paced == l.start {
+		m.paced -= m.interval()
+	}
+	if m.paces[l.Tenant].next == l.start+tenantStep(m.cfg) {
+		m.setPace(l.Tenant, l.start)
+	}
 }
 
-// convertPaces measures the new interval from the last delivery of each tenant that lacks some of its allowance.
+// convertPaces measures the new interval from the last delivery of each tenant that is not idle.
 func (m *model) convertPaces(cfg Config, now int64) {
 	old, step := tenantStep(m.cfg), tenantStep(cfg)
 	for tenant, p := range m.paces {
-		if step == 0 || p.next <= unusedSince(old, now) {
+		if _, leases := m.running(laneID{tenant: tenant}); step == 0 || p.next+rateBurst <= now && leases == 0 {
 			m.setPace(tenant, 0)
 		} else {
 			m.setPace(tenant, p.next-old+step)

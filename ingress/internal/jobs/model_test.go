@@ -33,7 +33,7 @@ func (j *modelJob) lane() laneID { return laneID{j.Tenant, j.Priority} }
 type modelLease struct {
 	Job
 	consumerSeq, deliveries uint64
-	end, heard              int64
+	start, end, heard       int64
 	graces                  int
 	deadline                int64
 	cancelled, replaced     bool
@@ -65,6 +65,7 @@ type model struct {
 	indexing                       bool
 	last                           uint64
 	deliveredConsumer, deliveredTo uint64
+	resumeAt                       int64
 	paced                          int64
 	paces                          map[Name]modelPace
 }
@@ -294,17 +295,14 @@ func (m *model) candidates(now int64) ([]uint64, Status) {
 	switch {
 	case len(ready) == 0:
 		return nil, Empty
-	case m.interval() > 0 && now < m.paced+m.interval():
+	case now < m.resumeAt, m.interval() > 0 && now < m.paced+m.interval():
 		return nil, RateLimited
 	}
 	return seqs, Found
 }
 
 func (m *model) interval() int64 {
-	if m.cfg.RateCount == 0 {
-		return 0
-	}
-	return int64(m.cfg.RatePeriod) / int64(m.cfg.RateCount)
+	return m.cfg.rate().interval
 }
 
 func (m *model) take(j *modelJob, now int64) {
@@ -318,12 +316,12 @@ func (m *model) take(j *modelJob, now int64) {
 	}
 	m.leases = append(m.leases, modelLease{
 		Job: j.Job, consumerSeq: m.deliveredConsumer, deliveries: j.deliveries,
-		end: now + int64(m.cfg.AckWait), heard: now, deadline: deadline,
+		end: now + int64(m.cfg.AckWait), start: now, heard: now, deadline: deadline,
 	})
 	m.lanes[j.lane()] = modelLane{resumedNext: !j.resumed}
 	m.chargeTenant(j.Tenant, now)
 	if step := m.interval(); step > 0 {
-		m.paced = max(m.paced+step, now+step-max(step, int64(100*time.Millisecond)))
+		m.paced = max(m.cfg.rate().slot(m.paced+step, now), m.resumeAt)
 	}
 }
 

@@ -14,7 +14,7 @@ const minSweepPause = int64(10 * time.Second)
 
 // pace is the value of a pace row. A tenant has one from a delivery under the tenant rate until a sweep finds it idle.
 type pace struct {
-	next     int64 // the earliest time of the tenant's next delivery
+	next     int64 // the earliest slot of the tenant's next delivery
 	interval int64 // the one that next was computed with
 }
 
@@ -24,20 +24,7 @@ type sweep struct {
 	from []byte // the next key, or nil between two passes
 }
 
-// intervalOf returns the time between deliveries at a rate, or 0 for no limit.
-func intervalOf(count int, period time.Duration) int64 {
-	if count <= 0 {
-		return 0
-	}
-	return (int64(period) + int64(count) - 1) / int64(count)
-}
-
-// allowanceFrom returns the earliest time whose allowance is still usable.
-func (s *Scheduler) allowanceFrom(interval int64) int64 { return s.clock - max(rateBurst-interval, 0) }
-
-func (s *Scheduler) tenantInterval() int64 {
-	return intervalOf(s.cfg.TenantRateCount, s.cfg.TenantRatePeriod)
-}
+func (s *Scheduler) tenantInterval() int64 { return s.cfg.tenantRate().interval }
 
 // paceOf returns the zero pace if the tenant has none. Without a tenant rate it reads no row.
 func (s *Scheduler) paceOf(tenant Name) pace {
@@ -63,22 +50,37 @@ func (s *Scheduler) putPace(tenant Name, p pace) {
 	s.dirty, s.sweep.at = true, min(s.sweep.at, s.nextSweep())
 }
 
+// tenantAllowedAt returns the earliest time of a tenant's next delivery.
+func (s *Scheduler) tenantAllowedAt(tenant Name) int64 {
+	if s.cfg.TenantRateCount <= 0 {
+		return 0
+	}
+	return max(s.paceOf(tenant).next, s.windows[tenant].allowedAt(s.cfg.tenantRate(), s.clock))
+}
+
 // throttled reports whether the tenant rate holds back a lane.
-func (s *Scheduler) throttled(l *lane) bool { return s.paceOf(l.id.tenant).next > s.clock }
+func (s *Scheduler) throttled(l *lane) bool { return s.tenantAllowedAt(l.id.tenant) > s.clock }
 
 // chargeTenant counts a delivery against the rate of its tenant. Only the lane that delivered is placed again. The
 // tenant's other lanes move when their turn comes.
 func (s *Scheduler) chargeTenant(tenant Name) {
-	if interval := s.tenantInterval(); interval > 0 {
-		s.putPace(tenant, pace{max(s.paceOf(tenant).next, s.allowanceFrom(interval)) + interval, interval})
+	r := s.cfg.tenantRate()
+	if r.count == 0 {
+		return
 	}
+	slot := max(r.slot(s.paceOf(tenant).next, s.clock), s.resumeAt)
+	s.putPace(tenant, pace{slot + r.interval, r.interval})
+	if s.windows[tenant] == nil {
+		s.windows[tenant] = new(window)
+	}
+	s.count(s.windows[tenant], r, slot, tenant)
 }
 
-// refundTenant reverses chargeTenant.
-func (s *Scheduler) refundTenant(tenant Name) {
-	if p := s.paceOf(tenant); p != (pace{}) {
-		s.putPace(tenant, pace{max(p.next-p.interval, 0), p.interval})
-		s.wakeLanes(tenant)
+// refundTenant reverses chargeTenant for a delivery whose slot is still the last one.
+func (s *Scheduler) refundTenant(l *lease) {
+	if p := s.paceOf(l.lane.tenant); p.next == l.start+p.interval {
+		s.putPace(l.lane.tenant, pace{l.start, p.interval})
+		s.wakeLanes(l.lane.tenant)
 	}
 }
 
@@ -131,10 +133,12 @@ func (s *Scheduler) sweepPaces() {
 	}
 }
 
-// revisePace deletes the row of a tenant that has its full allowance, and converts one from an earlier setting.
+// revisePace deletes the row of an idle tenant, and converts one from an earlier setting.
 func (s *Scheduler) revisePace(tenant Name, p pace) {
+	held := p.next > s.clock || !s.windows[tenant].expire(s.clock)
 	switch interval := s.tenantInterval(); {
-	case interval == 0 || p.next <= s.allowanceFrom(p.interval):
+	case interval == 0 || !held && p.next+rateBurst <= s.clock && s.tenants[tenant] == nil:
+		delete(s.windows, tenant)
 		s.rows.Delete(s.nameKey(kindPace, tenant))
 		s.dirty = true
 	case interval != p.interval:
@@ -142,7 +146,7 @@ func (s *Scheduler) revisePace(tenant Name, p pace) {
 	default:
 		return
 	}
-	if p.next > s.clock {
+	if held {
 		s.wakeLanes(tenant)
 	}
 }

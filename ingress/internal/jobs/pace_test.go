@@ -12,10 +12,10 @@ func TestTenantRateLimitsATenantThatPublishesOneJobAtATime(t *testing.T) {
 		seq := q.publish(Job{Tenant: name(1), Priority: uint8(i % priorities)}, 0)
 		if i > 0 {
 			q.failOver()
-			if q.wait(time.Minute - 1); q.fetch().Seq != 0 {
+			if q.wait(time.Minute); q.fetch().Seq != 0 {
 				t.Fatalf("job %d came early", seq)
 			}
-			q.wait(1)
+			q.wait(time.Second)
 		}
 		d := q.fetch()
 		if d.Seq != seq {
@@ -50,7 +50,7 @@ func TestThrottledTenantsStayOutOfMemoryAndFollowANewRate(t *testing.T) {
 	q.Configure(q.settings)
 	q.Tick(nil, q.now) // the next leader converts the rest
 	q.failOver()
-	q.wait(time.Second)
+	q.wait(2 * time.Second)
 	wantRound()
 	q.settings.TenantRateCount = 0
 	q.Configure(q.settings)

@@ -206,6 +206,7 @@ func (r *trial) deliver() {
 		return
 	}
 	d := r.Take(r.jobs[peeked.Seq], r.now)
+	r.Sent(d.ConsumerSeq, 0) // the model has no late deliveries
 	r.m.take(j, r.now)
 	in := r.Info()
 	peeked.Pending = d.Pending
@@ -301,8 +302,7 @@ func (r *trial) giveBack(d Delivery, l *modelLease, j *modelJob) {
 	if r.Return(d.Seq, d.ConsumerSeq, r.now); l == nil {
 		return
 	}
-	r.m.refundTenant(l.Tenant)
-	r.m.paced = max(r.m.paced-r.m.interval(), 0)
+	r.m.refund(l)
 	if r.m.endAttempt(*l, r.now) != nil {
 		j.state = queued
 		j.deliveries--
@@ -405,6 +405,7 @@ func (r *trial) rebuild() {
 		r.jobs[j.Seq] = &j.Job
 	}
 	r.reload()
+	r.m.resumeAt = r.resumeAt
 	r.expire(0)
 }
 

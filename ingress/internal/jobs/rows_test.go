@@ -194,6 +194,14 @@ func (q *queue) cancel(seq uint64) {
 // fetch returns the zero Delivery if there is no job.
 func (q *queue) fetch() Delivery {
 	q.t.Helper()
+	d := q.take()
+	q.Sent(d.ConsumerSeq, q.now)
+	return d
+}
+
+// take is fetch without sending the job.
+func (q *queue) take() Delivery {
+	q.t.Helper()
 	d, status := q.Peek(q.now)
 	for status == Unfinished {
 		d, status = q.Peek(q.now)

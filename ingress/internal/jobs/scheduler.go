@@ -68,7 +68,7 @@ type state struct {
 	purged  uint64 // all jobs below this sequence are gone
 	ordinal uint64 // of the last turn
 	counted int64  // the buckets up to this time are counted as ready
-	paced   int64  // when the rate allowed the last delivery
+	paced   int64  // the slot of the last delivery under the consumer's rate
 
 	entries, delayed, blocked, redelivered uint64
 
@@ -110,7 +110,11 @@ type Scheduler struct {
 
 	review, storedReview uint64 // the next sequence that Review visits, or 0; and its value in the review row
 
-	sweep sweep
+	sweep    sweep
+	window   window           // of the consumer's rate
+	windows  map[Name]*window // of the tenants with a delivery that is unsent or was late
+	unsent   []unsent
+	resumeAt int64 // see loadRates
 
 	keyBuf, endBuf [40]byte
 	valueBuf       [384]byte
@@ -121,6 +125,7 @@ func newScheduler(env Env, cfg Config, rows *writeback.Buffer) *Scheduler {
 		cfg: cfg, rows: rows, store: env.Rows,
 		unique: env.Unique, owner: env.Owner, random: env.Rand, expired: env.Expired,
 		lanes: map[laneID]*lane{}, tenants: map[Name]*tenant{}, leases: map[uint64]*lease{}, heldKeys: map[Name]*lease{},
+		windows: map[Name]*window{},
 	}
 	s.sweep.at = Never
 	s.buckets.prefix, s.dead.prefix = []byte{kindBucket}, []byte{kindDead}
@@ -178,6 +183,7 @@ func (s *Scheduler) load() {
 		s.loadLeases(leases, floor)
 		s.loadReview()
 		s.loadSweep()
+		s.loadRates()
 	}
 	if s.err != nil {
 		return
@@ -228,7 +234,7 @@ func (s *Scheduler) Configure(cfg Config) {
 	if cfg.RetryMax < s.cfg.RetryMax && s.delayed > 0 {
 		s.startReview()
 	}
-	if intervalOf(cfg.TenantRateCount, cfg.TenantRatePeriod) != s.tenantInterval() {
+	if cfg.tenantRate().interval != s.tenantInterval() {
 		s.restartSweep()
 	}
 	changed := cfg.TenantMaxRunning != s.cfg.TenantMaxRunning

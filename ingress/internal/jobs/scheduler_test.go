@@ -92,25 +92,6 @@ func TestRetryWaitsBetweenHalfAndAllOfTheBackoff(t *testing.T) {
 	}
 }
 
-func TestRateIsKeptAcrossFailovers(t *testing.T) {
-	t.Parallel()
-	q := newQueue(t, Config{RateCount: 100, RatePeriod: time.Second})
-	for range 300 {
-		q.publish(Job{}, 0)
-	}
-	n := 0
-	for end := q.now + int64(2*time.Second); q.now <= end; q.now = q.ReadyAt() {
-		for d := q.fetch(); d.Seq != 0; d = q.fetch() {
-			n++
-			q.ack(d)
-		}
-		q.failOver()
-	}
-	if n != 210 {
-		t.Fatalf("delivered %d jobs in 2 s, want 200 and a burst of 10", n)
-	}
-}
-
 func TestLeaseHoldsItsKeyAfterItsJobIsGone(t *testing.T) {
 	t.Parallel()
 	for how, remove := range map[string]func(*queue){

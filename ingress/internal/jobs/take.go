@@ -1,10 +1,6 @@
 package jobs
 
-import (
-	"time"
-
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-)
+import "github.com/holdfast-mq/holdfast/ingress/jsapi"
 
 // Status is the result of Peek.
 type Status uint8
@@ -33,9 +29,6 @@ type Delivery struct {
 	// Pending counts the ready and blocked jobs that remain.
 	Pending uint64
 }
-
-// rateBurst is how much unused allowance accumulates.
-const rateBurst = int64(100 * time.Millisecond)
 
 // Peek returns the next delivery without making it. It may reorganize the index, so the Scheduler can be Dirty
 // afterwards. The Pending of the result can be one higher than that of Take.
@@ -148,9 +141,7 @@ func (s *Scheduler) Take(job *Job, now int64) Delivery {
 	}
 	s.deliveredConsumer = s.nextConsumerSeq()
 	s.deliveredStream, s.deliveredTime = max(s.deliveredStream, e.seq), s.clock
-	if interval := s.interval(); interval > 0 {
-		s.paced = max(s.paced+interval, s.allowanceFrom(interval))
-	}
+	s.charge()
 	s.chargeTenant(e.lane.tenant)
 	l := &lease{
 		entry: e, consumerSeq: s.deliveredConsumer, start: s.clock, end: jsapi.After(s.clock, int64(s.cfg.AckWait)),
@@ -176,8 +167,8 @@ func (s *Scheduler) Return(seq, consumerSeq uint64, now int64) {
 	if l == nil {
 		return
 	}
-	s.paced = max(s.paced-s.interval(), 0)
-	s.refundTenant(l.lane.tenant)
+	s.refund(l)
+	s.refundTenant(l)
 	if !s.endAttempt(l) {
 		return
 	}
@@ -192,16 +183,6 @@ func (s *Scheduler) uncountDelivery(e *entry) {
 	if e.deliveries--; e.deliveries == 1 {
 		s.redelivered--
 	}
-}
-
-// interval returns the time between deliveries, or 0 without a rate limit.
-func (s *Scheduler) interval() int64 { return intervalOf(s.cfg.RateCount, s.cfg.RatePeriod) }
-
-func (s *Scheduler) allowedAt() int64 {
-	if interval := s.interval(); interval > 0 && s.paced > 0 {
-		return s.paced + interval
-	}
-	return 0
 }
 
 // ReadyAt returns the earliest time at which Peek can find a job, or Never if another call has to change something

@@ -1,0 +1,141 @@
+package jobs
+
+import "time"
+
+// rateBurst bounds how far deliveries that have fallen behind their rate can catch up.
+const rateBurst = int64(100 * time.Millisecond)
+
+// A rate allows count deliveries in any period. The zero rate is no limit.
+//
+// Each delivery has a slot, at least one interval after that of the last one, and is not made before it. Only the last
+// slot is stored. A delivery that is sent much later than its slot would crowd those of the next period, so a window in
+// memory holds back the one that comes count deliveries after it.
+type rate struct {
+	count  uint64
+	period int64
+	// margin is how much longer than a period count intervals are. Half of it is for a delivery to be sent, and half to
+	// reach its worker.
+	interval, margin int64
+}
+
+func rateOf(count int, period time.Duration) rate {
+	if count <= 0 {
+		return rate{}
+	}
+	r := rate{count: uint64(count), period: int64(period), margin: int64(min(period/64, time.Second))}
+	r.interval = (r.period + r.margin + int64(count) - 1) / int64(count)
+	return r
+}
+
+func (c *Config) rate() rate       { return rateOf(c.RateCount, c.RatePeriod) }
+func (c *Config) tenantRate() rate { return rateOf(c.TenantRateCount, c.TenantRatePeriod) }
+
+// burst returns how long before its delivery a slot can be.
+func (r rate) burst() int64 {
+	if r.count == 0 {
+		return 0
+	}
+	return max(rateBurst-r.interval, 0)
+}
+
+// slot returns that of a delivery, given the earliest one. After a pause, deliveries start again almost without a burst.
+func (r rate) slot(earliest, now int64) int64 {
+	if now-earliest <= r.burst() {
+		return earliest
+	}
+	return now - min(r.burst(), r.margin)
+}
+
+// window counts the deliveries under a rate, and remembers the late ones for a period.
+type window struct {
+	taken, sent uint64
+	late        []lateSend
+}
+
+// lateSend holds back the delivery that is a rate's count after the one with this number.
+type lateSend struct {
+	number uint64
+	until  int64
+}
+
+// allowedAt returns the earliest time of the next delivery. w may be nil.
+func (w *window) allowedAt(r rate, now int64) (at int64) {
+	if w == nil {
+		return 0
+	}
+	if w.taken-w.sent >= r.count { // the delivery whose period it must outlast has not even left
+		return now + r.period
+	}
+	for i := 0; i < len(w.late) && w.late[i].number+r.count <= w.taken+1; i++ {
+		at = w.late[i].until
+	}
+	return at
+}
+
+// expire forgets the late deliveries that no longer matter, and reports whether none is left. w may be nil.
+func (w *window) expire(now int64) (empty bool) {
+	for w != nil && len(w.late) > 0 && w.late[0].until <= now {
+		w.late = w.late[1:]
+	}
+	return w == nil || len(w.late) == 0
+}
+
+// unsent is a delivery that a window has counted.
+type unsent struct {
+	consumerSeq, number uint64
+	slot                int64
+	rate                rate
+	window              *window
+	tenant              Name // of a window in Scheduler.windows
+}
+
+// count enters the delivery that Take is making into a window.
+func (s *Scheduler) count(w *window, r rate, slot int64, tenant Name) {
+	w.expire(s.clock)
+	w.taken++
+	s.unsent = append(s.unsent, unsent{s.deliveredConsumer, w.taken, slot, r, w, tenant})
+}
+
+// Sent reports that the deliveries up to a consumer sequence have left for their workers. It changes no rows.
+func (s *Scheduler) Sent(consumerSeq uint64, now int64) {
+	for ; len(s.unsent) > 0 && s.unsent[0].consumerSeq <= consumerSeq; s.unsent = s.unsent[1:] {
+		u := &s.unsent[0]
+		w, until := u.window, now+u.rate.period+u.rate.margin/2
+		if n := len(w.late); now-u.slot > u.rate.margin/2 && (n == 0 || w.late[n-1].until < until) {
+			w.late = append(w.late, lateSend{u.number, until})
+		}
+		if w.sent = u.number; w.sent == w.taken && w.expire(now) && s.windows[u.tenant] == w {
+			delete(s.windows, u.tenant)
+		}
+	}
+}
+
+// charge counts a delivery against the consumer's rate.
+func (s *Scheduler) charge() {
+	if r := s.cfg.rate(); r.count > 0 {
+		s.paced = max(r.slot(s.paced+r.interval, s.clock), s.resumeAt)
+		s.count(&s.window, r, s.paced, Name{})
+	}
+}
+
+// refund reverses charge for a delivery whose slot is still the last one.
+func (s *Scheduler) refund(l *lease) {
+	if s.paced == l.start {
+		s.paced = max(s.paced-s.cfg.rate().interval, 0)
+	}
+}
+
+// allowedAt returns the earliest time of the consumer's next delivery.
+func (s *Scheduler) allowedAt() int64 {
+	if r := s.cfg.rate(); r.count > 0 && s.paced > 0 {
+		return max(s.paced+r.interval, s.window.allowedAt(r, s.clock), s.resumeAt)
+	}
+	return s.resumeAt
+}
+
+// loadRates makes up for the windows, which are not stored: the next slots begin after any burst would have ended.
+func (s *Scheduler) loadRates() {
+	if s.deliveredTime != 0 && s.cfg.rate().burst()+s.cfg.tenantRate().burst() > 0 {
+		s.resumeAt = s.deliveredTime + rateBurst
+	}
+}

@@ -1,0 +1,92 @@
+package jobs
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/testseed"
+)
+
+// sendTimes runs jobs of one tenant as fast as the rates allow, and returns when each was sent. The deliveries of a turn
+// are sent together after the time that commit returns, and between follows that.
+func sendTimes(q *queue, jobs int, commit func() time.Duration, between func()) (times []int64) {
+	for range jobs {
+		q.publish(Job{Tenant: name(1)}, 0)
+	}
+	for len(times) < jobs {
+		var turn []Delivery
+		for end := q.now + int64(commit()); ; q.wait(time.Duration(min(q.ReadyAt(), end) - q.now)) {
+			for d := q.take(); d.Seq != 0; d = q.take() {
+				turn = append(turn, d)
+			}
+			if q.now == end {
+				break
+			}
+		}
+		q.Sent(q.deliveredConsumer, q.now)
+		for _, d := range turn {
+			times = append(times, q.now)
+			q.ack(d)
+		}
+		if between(); len(times) < jobs {
+			q.wait(time.Duration(max(q.ReadyAt()-q.now, 0)))
+		}
+	}
+	return times
+}
+
+func eachRate(f func(cfg Config, count int, period time.Duration)) {
+	for count, period := range map[int]time.Duration{1: time.Second, 7: time.Minute, 10: time.Second, 100: time.Second, 700: time.Second} {
+		f(Config{RateCount: count, RatePeriod: period}, count, period)
+		f(Config{TenantRateCount: count, TenantRatePeriod: period}, count, period)
+	}
+}
+
+func TestNoPeriodHasMoreDeliveriesThanItsRate(t *testing.T) {
+	t.Parallel()
+	rng := rand.New(rand.NewPCG(testseed.Pick(t), 1))
+	eachRate(func(cfg Config, count int, period time.Duration) {
+		cfg.AckWait = time.Hour
+		q := newQueue(t, cfg)
+		sometimes := func() bool { return rng.IntN(count+3) == 0 }
+		var stalled int64
+		times := sendTimes(q, 3*count+50, func() (stall time.Duration) {
+			if sometimes() {
+				stall = pick(rng, 20*time.Millisecond, 400*time.Millisecond, 2*period)
+				stalled = q.now + int64(stall)
+			}
+			return stall
+		}, func() {
+			switch {
+			case sometimes():
+				q.wait(pick(rng, 30*time.Millisecond, 90*time.Millisecond, 3*period))
+			case sometimes():
+				q.Configure(q.settings)
+			case sometimes() && q.now-stalled > int64(period): // a new leader does not know of a stalled commit
+				q.failOver()
+			}
+		})
+		for i, at := range times[count:] {
+			if gap := time.Duration(at - times[i]); gap <= period {
+				t.Fatalf("%+v: %d deliveries within %v", cfg, count+1, gap)
+			}
+		}
+		if q.wait(3 * time.Minute); len(q.windows) > 0 {
+			t.Errorf("%+v: an idle tenant has a window", cfg)
+		}
+		q.wantDrained()
+	})
+}
+
+func TestSlowCommitsAndLateTimersLeaveTheRateCloseToItsSetting(t *testing.T) {
+	t.Parallel()
+	eachRate(func(cfg Config, count int, period time.Duration) {
+		const periods = 5
+		q := newQueue(t, cfg)
+		times := sendTimes(q, periods*count+1, func() time.Duration { return 15 * time.Millisecond }, func() { q.wait(5 * time.Millisecond) })
+		if took := time.Duration(times[periods*count] - times[0]); took > periods*period*105/100 {
+			t.Errorf("%+v: %d periods took %v", cfg, periods, took)
+		}
+	})
+}
