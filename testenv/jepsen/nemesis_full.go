@@ -198,7 +198,7 @@ func (w *world) fillUp(ctx context.Context, s Step, hit []*Node, p *fullProbe) e
 		when := fmt.Sprintf("while %d disks have %d MiB left", len(hit), left>>20)
 		w.say("%s, for %v", when, s.Hold)
 		err = errors.Join(err, each(hit, func(n *Node) error { return n.disk.fill(left) }))
-		if left > 0 && s.Variant != hitFollower {
+		if left > 0 && 2*len(hit) > len(w.c.Nodes) {
 			p.refused(ctx)
 		}
 		p.acks(ctx, when)

@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/nats-io/nats.go"
@@ -40,27 +42,24 @@ type fullDisks struct {
 	sent  int
 }
 
-func newFullDisks(t *testing.T, size, minFree int) *fullDisks {
+func newFullDisks(t *testing.T, size, minFree int, options ...func(*node.Config)) *fullDisks {
 	t.Helper()
-	d := &fullDisks{t: t}
-	var ports testenv.Ports
-	c, err := testenv.StartCluster(bounded(t), size, t.TempDir(), &ports, func(cfg *node.Config) {
+	d := &fullDisks{Cluster: new(testenv.Cluster), t: t}
+	g := newTestCluster(t, func(cfg *node.Config) {
 		q, err := faultfs.NewQuota(vfs.Default, cfg.DataDir, plenty)
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		d.disks = append(d.disks, q)
 		cfg.FS, cfg.DiskMinFree, cfg.DiskBallast = q, minFree, testBallast
-		if cfg.AdminListen, err = ports.Address(); err != nil {
-			t.Fatal(err)
+		for _, option := range options {
+			option(cfg)
 		}
 	})
-	if err != nil {
-		t.Fatal(err)
+	g.bootstrap(nodeIDs(1, size)...)
+	for _, id := range nodeIDs(1, size) {
+		d.Nodes = append(d.Nodes, g.nodes[id])
 	}
-	d.Cluster = c
-	t.Cleanup(func() { stop(t, c.Stop) })
-	d.nc, d.cons = queue(t, c.Nodes[0], size)
+	d.nc, d.cons = queue(t, d.Nodes[0], size)
+	var err error
 	if d.js, err = jetstream.New(d.nc); err != nil {
 		t.Fatal(err)
 	}
@@ -138,6 +137,9 @@ func (d *fullDisks) take(from, n int) {
 	d.t.Helper()
 	for i := range n {
 		m, err := d.cons.Next(jetstream.FetchMaxWait(soon))
+		for errors.Is(err, jetstream.ErrConsumerLeadershipChanged) { // the group is leaving a low disk
+			m, err = d.cons.Next(jetstream.FetchMaxWait(soon))
+		}
 		if err != nil {
 			d.t.Fatalf("message %d: %v", from+i, err)
 		}
@@ -305,6 +307,12 @@ func TestFullDisksOfAll(t *testing.T) {
 	for _, q := range d.disks {
 		q.Fill(testMinFree / 2)
 	}
+	d.eventually("all nodes are low", func() error { // until then the groups move to those that have not noticed
+		if _, body := d.get(0, "/availability"); strings.Count(body, `"low_disk": true`) != len(d.Nodes) {
+			return errors.New(body)
+		}
+		return nil
+	})
 	d.untilRefused(1000)
 	old := d.leader()
 	running, err := d.Nodes[old].Running()
@@ -334,4 +342,56 @@ func TestFullDisksOfAll(t *testing.T) {
 	d.mustPublish(1, 1000)
 	d.take(6, 6)
 	d.running()
+}
+
+// leaders returns the number of the node that leads each group, as one node knows them, or -1.
+func (d *fullDisks) leaders(asked int) (nodes []int) {
+	d.t.Helper()
+	_, body := d.get(asked, "/raft")
+	var groups []struct{ Leader string }
+	noError(d.t, json.Unmarshal([]byte(body), &groups))
+	for _, g := range groups {
+		nodes = append(nodes, slices.IndexFunc(d.Nodes, func(n *testenv.Node) bool { return n.ID() == g.Leader }))
+	}
+	return nodes
+}
+
+// awaitLeaders waits until some nodes lead all groups, the metadata group included.
+func (d *fullDisks) awaitLeaders(want ...int) {
+	d.t.Helper()
+	d.eventually("other leaders", func() error {
+		if got := d.leaders(want[0]); slices.ContainsFunc(got, func(n int) bool { return !slices.Contains(want, n) }) {
+			return fmt.Errorf("the leaders are %v, want only %v", got, want)
+		}
+		return nil
+	})
+}
+
+func TestANodeWithDiskSpaceLeads(t *testing.T) {
+	t.Parallel()
+	for _, copies := range []int{0, 3} {
+		t.Run(fmt.Sprint("copies=", copies), func(t *testing.T) {
+			t.Parallel()
+			d := newFullDisks(t, 3, testMinFree, func(cfg *node.Config) {
+				cfg.Copies, cfg.Groups, cfg.Membership.Balance = copies, 2, 100*time.Millisecond
+			})
+			first := d.leader()
+			second, third := (first+1)%3, (first+2)%3
+			d.disks[first].Fill(testMinFree / 2)
+			d.awaitLeaders(second, third)
+			d.mustPublish(1, 100)
+			streamCall("CREATE", "A", "").await(t, d.nc, hasCode(0))
+
+			// Balancing would give one of the two stream groups away. The majority must keep its reserve.
+			d.disks[second].Fill(testMinFree / 2)
+			d.awaitLeaders(third)
+			d.untilRefused(100)
+			streamCall("CREATE", "B", "").await(t, d.nc, hasCode(jsapi.CodeInsufficientResources))
+			d.take(1, 1)
+
+			d.disks[first].SetLimit(plenty)
+			d.mustPublish(1, 100)
+			d.running()
+		})
+	}
 }

@@ -7,19 +7,16 @@ import (
 	"fmt"
 	"net/http"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/testenv/faultfs"
 )
 
 const sparseQuota = 30_000
@@ -368,35 +365,4 @@ func (c *sparseCluster) readMoving(id string) error {
 		return fmt.Errorf("/jsz: %+v, %w", all, err)
 	}
 	return nil
-}
-
-func TestAGroupIsFullWhenAMajorityIs(t *testing.T) {
-	if !fullSize {
-		t.Skip("waits for the disk guard of two nodes; set SOAK=1")
-	}
-	t.Parallel()
-	disks := make(map[string]*faultfs.Quota)
-	c := &sparseCluster{ids: []string{"n1", "n2", "n3"}, conns: map[string]*nats.Conn{}}
-	c.testCluster = newTestCluster(t, func(cfg *node.Config) {
-		q, err := faultfs.NewQuota(vfs.Default, cfg.DataDir, plenty)
-		noError(t, err)
-		disks[cfg.NodeID] = q
-		cfg.Copies, cfg.FS, cfg.DiskMinFree, cfg.DiskBallast = 3, q, testMinFree, testBallast
-	})
-	c.bootstrap(c.ids...)
-	nc, _ := queue(t, c.nodes["n1"], 3)
-	c.conns["n1"] = nc
-	leader := c.leaderOf("n1", "Q")
-	followers := slices.DeleteFunc(slices.Clone(c.ids), func(id string) bool { return id == leader })
-	for _, id := range followers {
-		disks[id].Fill(testMinFree / 2)
-	}
-	sized("q.x", 100).await(t, nc, hasCode(jsapi.CodeInsufficientResources))
-	streamCall("CREATE", "NEW", "").await(t, nc, hasCode(jsapi.CodeInsufficientResources))
-	if now := c.leaderOf("n1", "Q"); now != leader {
-		t.Fatalf("%s leads, which is full itself", now)
-	}
-	disks[followers[0]].SetLimit(plenty)
-	sized("q.x", 100).await(t, nc, hasCode(0))
-	streamCall("CREATE", "NEW", "").await(t, nc, hasCode(0))
 }

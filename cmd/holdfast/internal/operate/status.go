@@ -91,16 +91,21 @@ func (s *clusterStatus) printLowDisks(env *shell.Env) {
 	if s.Availability == nil {
 		return
 	}
+	low := 0
 	for _, n := range s.Availability.Nodes {
 		if !n.LowDisk {
 			continue
 		}
+		low++
 		led := s.ledBy(n.ID)
 		if len(led) == 0 {
 			env.Line("%s is low on disk space, and would reject publishes as a leader.", n.ID)
 		} else {
 			env.Line("%s is low on disk space, so these groups reject publishes: %s.", n.ID, strings.Join(led, ", "))
 		}
+	}
+	if low > 1 {
+		env.Line("A group also rejects publishes while a majority of its voters is low on disk space.")
 	}
 }
 

@@ -87,20 +87,23 @@ type Totals interface {
 	SetTotals(group uint32, totals json.RawMessage) error
 }
 
-// An Announcer tells all nodes which stream groups this node leads under its lease, and receives the same from them. It
-// sends nothing while the layout is not placed, because every node then has a replica that knows.
+// An Announcer tells all nodes which stream groups this node leads under its lease, and receives the same from them. The
+// replies tell the leader of any group which nodes are low on disk space. While the layout is not placed, announcements
+// are empty, because every node then has a replica that knows the leader.
 type Announcer struct {
 	view    *View
 	lowDisk func() bool
 	wake    chan struct{}
 	full    atomic.Pointer[[]uint32] // the groups that are full whatever this node's disk holds; nil if none
 
-	peers map[string]*listener // belongs to the goroutine of Run
+	mu    sync.Mutex
+	peers map[string]*listener // guarded by mu
 }
 
 // A listener is a node that receives announcements.
 type listener struct {
 	busy    atomic.Bool // a call is in progress
+	replied atomic.Bool
 	lowDisk atomic.Bool // as of its last reply
 }
 
@@ -110,12 +113,25 @@ func NewAnnouncer(v *View, lowDisk func() bool) *Announcer {
 }
 
 // GroupFull reports whether the leader of a group, or a majority of its voters, is low on disk space. While the layout is
-// not placed, it reports whether this node is.
+// not placed, this node stands in for the leader.
 func (a *Announcer) GroupFull(group uint32) bool {
 	if full := a.full.Load(); full != nil && slices.Contains(*full, group) {
 		return true
 	}
 	return a.lowDisk() && (!a.view.Layout().Placed || a.hasTerm(group))
+}
+
+// LowDisk reports whether a node is low on disk space. Of other nodes, that is known only while this node leads a group.
+func (a *Announcer) LowDisk(node string) (low, known bool) {
+	if node == a.view.cfg.NodeID {
+		return a.lowDisk(), true
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if p := a.peers[node]; p != nil && p.replied.Load() {
+		return p.lowDisk.Load(), true
+	}
+	return false, false
 }
 
 func (a *Announcer) hasTerm(group uint32) bool {
@@ -141,9 +157,7 @@ func (a *Announcer) Run(ctx context.Context, totals Totals) {
 	tick := time.NewTicker(announceEvery)
 	defer tick.Stop()
 	for {
-		if a.view.Layout().Placed {
-			a.send(ctx, &calls, a.collect(totals))
-		}
+		a.send(ctx, &calls, a.collect(totals))
 		select {
 		case <-ctx.Done():
 			return
@@ -170,20 +184,21 @@ func (a *Announcer) receive(from string, payload []byte, totals Totals) error {
 	return nil
 }
 
-// collect returns the groups that this node leads, and updates a.full.
+// collect returns the groups to announce, and updates a.full.
 func (a *Announcer) collect(totals Totals) (led []lead) {
 	full := slices.DeleteFunc(a.view.Meta.leads.full(), a.hasTerm)
+	placed := a.view.Layout().Placed
 	for _, g := range a.view.Host.Groups()[1:] {
 		t := g.Term()
-		if t == nil {
+		if t == nil && placed {
 			continue
 		}
-		l := lead{Group: g.ID(), Term: t.Number(), Full: a.majorityFull(g.Status().Members), Totals: totals.Totals(g.ID())}
-		if l.Full {
-			full = append(full, l.Group)
+		majority := a.majorityFull(g.Status().Members)
+		if majority {
+			full = append(full, g.ID())
 		}
-		if l.Full = l.Full || a.lowDisk(); t.Check() == nil {
-			led = append(led, l)
+		if placed && t.Check() == nil {
+			led = append(led, lead{Group: g.ID(), Term: t.Number(), Full: majority || a.lowDisk(), Totals: totals.Totals(g.ID())})
 		}
 	}
 	if len(full) == 0 {
@@ -202,23 +217,25 @@ func (a *Announcer) majorityFull(members []replication.Member) bool {
 			continue
 		}
 		voters++
-		if p := a.peers[m.Node]; p != nil && p.lowDisk.Load() {
+		if isLow, _ := a.LowDisk(m.Node); isLow && m.Node != a.view.cfg.NodeID {
 			low++
 		}
 	}
 	return low > voters/2
 }
 
-// send starts a call to each node whose previous one has ended.
+// send starts a call to each node whose previous one has ended, if this node leads any group.
 func (a *Announcer) send(ctx context.Context, calls *sync.WaitGroup, led []lead) {
 	nodes := make(map[string]bool)
 	payload, err := json.Marshal(led)
-	if err == nil && len(led) > 0 {
+	if err == nil && slices.ContainsFunc(a.view.Host.Groups(), func(g *replication.Group) bool { return g.Term() != nil }) {
 		for _, m := range a.view.Members(replication.Metadata) {
 			nodes[m.Node] = true
 		}
 		delete(nodes, a.view.cfg.NodeID)
 	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	maps.DeleteFunc(a.peers, func(id string, _ *listener) bool { return !nodes[id] })
 	for id := range nodes {
 		if a.peers[id] == nil {
@@ -229,6 +246,7 @@ func (a *Announcer) send(ctx context.Context, calls *sync.WaitGroup, led []lead)
 				defer p.busy.Store(false)
 				if reply, err := a.view.Ask(ctx, id, CallLeads, payload); err == nil {
 					p.lowDisk.Store(string(reply) == "true")
+					p.replied.Store(true)
 				}
 			})
 		}

@@ -23,6 +23,7 @@ type Transfers interface {
 	TryTransfer(ctx context.Context, g *replication.Group, to string)
 	PreferredSuccessors(g *replication.Group) []string
 	AttachedAmong(ctx context.Context, ids []string) []string
+	LowDisk(node string) (low, known bool)
 }
 
 // State is the phase of this process; see lifecycle.State.
@@ -49,6 +50,7 @@ type Controller struct {
 	reasons      map[uint32]string // why each group's next change waits, as last logged
 	balancer     *balancer
 	placer       *placer
+	evacuated    map[uint32]sentGroup // the last attempt to move each group off this node's low disk
 
 	mu      sync.Mutex
 	queries []pendingQuery // guarded by mu
@@ -60,7 +62,7 @@ func New(cfg *config.Settings, view *cluster.View, surveyor *cluster.Surveyor, t
 		cfg: cfg, log: cfg.Logger, host: view.Host, meta: view.Meta, peers: view.Peers, view: view,
 		surveyor: surveyor, transfers: t, state: s,
 		histories: make(map[string]*nodeHistory), reasons: make(map[uint32]string), balancer: newBalancer(),
-		placer: newPlacer(cfg, view),
+		placer: newPlacer(cfg, view), evacuated: make(map[uint32]sentGroup),
 	}
 }
 
@@ -91,6 +93,7 @@ func (c *Controller) Run(ctx context.Context) {
 			c.reconfigureGroup(ctx, g)
 		}
 		c.finishRestore(ctx)
+		c.leaveLowDisk(ctx)
 		c.balanceLeaders(ctx)
 		c.pruneForgotten()
 		c.placer.logCopiesNote()

@@ -31,6 +31,11 @@ type running struct{}
 func (running) Started() time.Time { return time.Time{} }
 func (running) Transition() string { return "" }
 
+// withSpace is the Transfers of a single node that has free disk space.
+type withSpace struct{ Transfers }
+
+func (withSpace) LowDisk(string) (low, known bool) { return false, true }
+
 func TestNodesThatAreGoneLeaveNothingBehind(t *testing.T) {
 	t.Parallel()
 	cfg := nodetest.Settings(t)
@@ -39,7 +44,7 @@ func TestNodesThatAreGoneLeaveNothingBehind(t *testing.T) {
 	view, no := cluster.NewView(cfg, host, cluster.NewPeers(cfg), tasks), func() bool { return false }
 	surveyor := cluster.NewSurveyor(view, no, no)
 	surveyor.HandleCalls()
-	c := New(cfg, view, surveyor, nil, running{})
+	c := New(cfg, view, surveyor, withSpace{}, running{})
 	nodetest.Put(t, c.host, cluster.InitialVotersKey, []string{"gone0", c.cfg.NodeID})
 	for i := range 20 {
 		id := fmt.Sprint("gone", i)

@@ -68,7 +68,16 @@ func transferToAny(ctx context.Context, targets []string, transfer func(context.
 	return err
 }
 
-// PreferredSuccessors lists the voters that are staying and whose hub is connected, the most up to date first.
+// LowDisk is cluster.Announcer.LowDisk.
+func (t *Transfers) LowDisk(node string) (low, known bool) {
+	if !t.gate.isOpen() {
+		return false, false
+	}
+	return t.gate.announcer.LowDisk(node)
+}
+
+// PreferredSuccessors lists the voters that are staying and whose hub is connected, the most up to date first, and those
+// that are low on disk space last.
 func (t *Transfers) PreferredSuccessors(g *replication.Group) []string {
 	if t.hub == nil {
 		return nil
@@ -94,11 +103,15 @@ func (t *Transfers) PreferredSuccessors(g *replication.Group) []string {
 	slices.SortStableFunc(members, func(a, b replication.Member) int {
 		return cmp.Compare(match[b.Server], match[a.Server])
 	})
-	ids := make([]string, len(members))
-	for i, m := range members {
-		ids[i] = m.Node
+	var ids, last []string
+	for _, m := range members {
+		if low, _ := t.LowDisk(m.Node); low {
+			last = append(last, m.Node)
+		} else {
+			ids = append(ids, m.Node)
+		}
 	}
-	return ids
+	return append(ids, last...)
 }
 
 // TryTransfer makes one attempt of Transfer, and only logs a failure.
