@@ -69,6 +69,8 @@ type Guard struct {
 	cfg Config
 	log *zap.Logger
 	fs  vfs.FS
+	// allocated makes Run poll early. It has a capacity of one.
+	allocated chan struct{}
 
 	file    sync.Mutex // guards the file of the ballast; taken before mu
 	growing vfs.File   // the ballast while it is being made
@@ -107,7 +109,7 @@ func New(cfg Config) (*Guard, error) {
 			return int64(min(u.AvailBytes, 1<<62)), err
 		}
 	}
-	g := &Guard{cfg: cfg, log: cfg.Logger, free: -1}
+	g := &Guard{cfg: cfg, log: cfg.Logger, free: -1, allocated: make(chan struct{}, 1)}
 	g.fs = guardedFS{FS: vfs.OnDiskFull(quotaFS{cfg.FS}, g.onFull), g: g}
 	if st, err := cfg.FS.Stat(g.ballast()); err == nil {
 		g.have = st.Size()
@@ -168,7 +170,8 @@ func (g *Guard) margin() int64 { return max(g.cfg.MinFree/marginShare, MinMargin
 // lacks is what the ballast lacks of its size.
 func (g *Guard) lacks() int64 { return max(g.cfg.Ballast-g.have, 0) }
 
-// Run looks at the disk every PollEvery and keeps the ballast, until ctx ends.
+// Run polls the disk and keeps the ballast, until ctx ends. It polls every PollEvery, and after each table and log segment:
+// a busy node can write more than its reserve within that time.
 func (g *Guard) Run(ctx context.Context) {
 	t := time.NewTicker(PollEvery)
 	defer t.Stop()
@@ -179,7 +182,15 @@ func (g *Guard) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-t.C:
+		case <-g.allocated:
 		}
+	}
+}
+
+func (g *Guard) pollSoon() {
+	select {
+	case g.allocated <- struct{}{}:
+	default:
 	}
 }
 

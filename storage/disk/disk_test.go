@@ -303,3 +303,26 @@ func TestTablesArePaced(t *testing.T) {
 		}
 	})
 }
+
+func TestLargeAllocationsAreNoticedAtOnce(t *testing.T) {
+	t.Parallel()
+	for name, allocate := range map[string]func(vfs.File) error{
+		"data/1.seg": func(f vfs.File) error { return f.Preallocate(0, 2*mb) },
+		"data/1.sst": func(f vfs.File) error {
+			_, err := f.Write(make([]byte, 2*mb))
+			return err
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newGuard(t, newDisk(t, minFree+mb), minFree, 0)
+			go g.Run(t.Context())
+			synctest.Wait()
+			f, err := g.FS().Create(name, "")
+			must(t, err)
+			must(t, errors.Join(allocate(f), f.Close()))
+			if synctest.Wait(); !g.Refusing() {
+				t.Errorf("after %s: %+v", name, g.Status())
+			}
+		})
+	}
+}

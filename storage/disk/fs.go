@@ -95,7 +95,16 @@ func (f guardedFile) Preallocate(off, length int64) error {
 		f.g.onFull()
 		err = f.File.Preallocate(off, length)
 	}
+	f.g.pollSoon()
 	return err
+}
+
+// Close implements vfs.File.
+func (f guardedFile) Close() error {
+	if f.table {
+		f.g.pollSoon()
+	}
+	return f.File.Close()
 }
 
 // manifestPrefix begins the name of Pebble's list of tables: a flush that cannot write

@@ -277,7 +277,7 @@ func TestNineNodesHoldMoreRestoreAndKeepWhatDoesNotFit(t *testing.T) {
 		return
 	}
 	// The space for replicas is a quarter of that on a disk of 4 GiB, and so is the size from which streams move.
-	const reserve = 320 << 20 // the defaults of --disk-min-free and --disk-ballast
+	const reserve = 384 << 20 // the defaults of --disk-min-free with three copies, and of --disk-ballast
 	f.diskBytes, f.flags = reserve+(4<<30-reserve)/4, []string{"--copies", "3"}
 	f.env = append(f.env, fmt.Sprint(shortWaits, ",min-bytes=", 16<<20))
 	f.launch(3)

@@ -21,7 +21,8 @@ type Config struct {
 	// DataDir holds all the node's data. Only one process can use it at a time.
 	DataDir string `name:"data-dir" env:"HOLDFAST_DATA_DIR" default:"./data" help:"Directory for all data of this node." group:"Node"`
 	// DiskMinFree is the free space, in bytes, below which publishes and new streams are rejected; 0 = only after the
-	// disk was full. DiskBallast is the size of the file that is removed when the disk is full.
+	// disk was full. Any other value is raised to what the node needs to flush its buffers. DiskBallast is the size of the
+	// file that is removed when the disk is full.
 	DiskMinFree int `name:"disk-min-free" env:"HOLDFAST_DISK_MIN_FREE" default:"268435456" placeholder:"BYTES" help:"Reject publishes when the data disk has less free space than this (default 256MiB)." group:"Node"`
 	DiskBallast int `name:"disk-ballast" env:"HOLDFAST_DISK_BALLAST" default:"67108864" placeholder:"BYTES" help:"Size of a reserve file that is deleted if the disk fills up anyway (default 64MiB)." group:"Node"`
 	// Memory is the budget in bytes that sizes caches, memtables and queues, and for LimitMemory the heap; 0 = the default.

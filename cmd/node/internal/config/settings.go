@@ -36,6 +36,7 @@ func Load(c Config, version string) (*Settings, error) {
 	}
 	s := &Settings{Config: c, Version: version, FixedPeers: parsePeers(c.Peers), file: file}
 	s.warnOfEvenSize()
+	s.raiseReserve()
 	return s, nil
 }
 
