@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"sort"
+	"strings"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -257,6 +258,19 @@ func (c *Checkpoint) Size() int64 { return c.size }
 
 // Files returns the files of the checkpoint.
 func (c *Checkpoint) Files() []CheckpointFile { return slices.Clone(c.files) }
+
+// Retained returns the bytes of the tables that the database has deleted since the checkpoint, and that Close would free.
+func (c *Checkpoint) Retained() (bytes int64) {
+	for _, f := range c.files {
+		if !strings.HasSuffix(f.Name, ".sst") {
+			continue
+		}
+		if _, err := c.s.fs.Stat(c.s.fs.PathJoin(c.origin, f.Name)); errors.Is(err, fs.ErrNotExist) {
+			bytes += f.Size
+		}
+	}
+	return bytes
+}
 
 // WriteTo writes the whole stream.
 func (c *Checkpoint) WriteTo(w io.Writer) (int64, error) {

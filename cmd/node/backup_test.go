@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"io"
 	"net/http"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/internal/archive"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/replication"
 )
 
 func TestSecurityBackupNeedsATokenWhereClientsAuthenticate(t *testing.T) {
@@ -61,7 +63,11 @@ func TestAStalledBackupDoesNotHarmTheNode(t *testing.T) {
 	t.Parallel()
 	disk := &shrinkingDisk{FS: vfs.Default}
 	disk.free.Store(1 << 40)
-	n := startNode(t, func(c *Config) { c.FS, c.DiskMinFree, c.DiskBallast = disk, 1<<30, 0 })
+	n := startNode(t, func(c *Config) { 
+		c.FS, c.DiskMinFree, c.DiskBallast = disk, 1<<30, 0
+		c.Retention = replication.DefaultRetention()
+		c.Retention.SnapshotAge = time.Second // the interval at which a low disk is compacted
+	})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	must := func(err error) {
@@ -75,10 +81,12 @@ func TestAStalledBackupDoesNotHarmTheNode(t *testing.T) {
 	defer nc.Close()
 	js, err := jetstream.New(nc)
 	must(err)
-	_, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "S"})
+	stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S"})
 	must(err)
+	incompressible := make([]byte, 256<<10)
+	_, _ = rand.Read(incompressible) // never fails
 	publish := func() {
-		_, err := js.Publish(ctx, "S", make([]byte, 256<<10))
+		_, err := js.Publish(ctx, "S", incompressible)
 		must(err)
 	}
 	for range 128 { // more than the sockets buffer
@@ -113,14 +121,31 @@ func TestAStalledBackupDoesNotHarmTheNode(t *testing.T) {
 	must(body.Close())
 	wait(t, func() bool { return checkpoints() == 0 })
 
+	setFree := func(bytes int64) {
+		disk.free.Store(uint64(bytes))
+		n.disk.Poll()
+	}
 	body = stall()
-	disk.free.Store(3 << 29)
-	wait(t, func() bool { return n.disk.Status().Free == 3<<29 })
-	if err := CheckBackup(body); !errors.Is(err, archive.ErrAborted) || !strings.Contains(err.Error(), "out of space") {
-		t.Errorf("a backup while the disk fills: %v", err)
+	setFree(1 << 29)
+	wait(t, n.disk.Short) // the holder has checked the disk since
+	if err := CheckBackup(body); err != nil {
+		t.Errorf("a backup that keeps no deleted data while the disk fills: %v", err)
 	}
 	wait(t, func() bool { return checkpoints() == 0 })
 
+	setFree(1 << 40)
+	body = stall()
+	must(stream.Purge(ctx))
+	setFree(1 << 29)
+	wait(t, func() bool { return checkpoints() == 0 })
+	if err := CheckBackup(body); !errors.Is(err, archive.ErrAborted) || !strings.Contains(err.Error(), "out of space") {
+		t.Errorf("a backup that keeps deleted data while the disk fills: %v", err)
+	}
+
+	setFree(1 << 40)
+	for range 128 {
+		publish()
+	}
 	body = stall()
 	must(n.Stop(ctx))
 	if err := CheckBackup(body); err == nil || checkpoints() != 0 {

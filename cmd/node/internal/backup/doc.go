@@ -5,7 +5,7 @@
 // A Source asks one holder of each stream group, itself if possible, for a checkpoint with everything that was acknowledged.
 // It then reads the checkpoints page by page over the Raft port, and writes their rows in the format of
 // cmd/internal/archive. A holder keeps the replica's files until then, and drops the checkpoint if the source goes silent or
-// its disk runs low.
+// the deleted data in those files makes its disk run low.
 //
 // The archive has one copy of each stream and nothing of a move in progress. A stream that moves during the capture comes
 // from whichever group has it whole; if neither does, its new group is captured again (owners.go).

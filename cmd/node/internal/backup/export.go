@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/storage"
@@ -23,6 +24,8 @@ type export struct {
 	token    string
 	pressure int       // the diskPressure at the start
 	used     time.Time // guarded by holder.mu
+
+	files atomic.Pointer[storage.Checkpoint] // nil unless they are on disk
 
 	cancel  context.CancelCauseFunc
 	failure func() error  // the cause given to cancel, or nil

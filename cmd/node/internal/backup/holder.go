@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -41,7 +42,7 @@ const (
 const (
 	// exportExpiry is how long a node keeps a checkpoint that is not asked for.
 	exportExpiry = 30 * time.Second
-	// keepInterval is the pause between two opKeep, and between two checks for expired checkpoints.
+	// keepInterval is the pause between two opKeep.
 	keepInterval = 3 * time.Second
 )
 
@@ -69,9 +70,10 @@ type exportKey struct {
 	group uint32
 }
 
-// run removes expired checkpoints, and all of them when ctx ends.
+// run removes the checkpoints that have expired or take space that the node needs, and all of them when ctx ends.
 func (h *holder) run(ctx context.Context) {
-	task.Every(ctx, keepInterval, func() bool {
+	task.Every(ctx, disk.PollEvery, func() bool {
+		h.relieveDisk()
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		maps.DeleteFunc(h.exports, func(_ exportKey, e *export) bool {
@@ -110,9 +112,6 @@ func (h *holder) onCall(ctx context.Context, from string, group uint32, payload 
 		e.cancel(errNoExport)
 		<-e.done
 		return nil, nil
-	}
-	if diskPressure(h.diskStatus()) > e.pressure { // give up before publishes suffer
-		e.cancel(errLowDisk)
 	}
 	if err := e.failure(); err != nil {
 		return nil, err
@@ -166,12 +165,14 @@ func (h *holder) open(ctx context.Context, key exportKey, token string) ([]byte,
 		finish()
 		return nil, err
 	}
+	e.files.Store(files)
 	a := files.Applied()
 	go func() {
 		defer finish()
 		if err := e.send(scope, files); err != nil {
 			cancel(err)
 		}
+		e.files.Store(nil)
 		if err := files.Close(); err != nil {
 			h.report(err)
 		}
@@ -230,6 +231,27 @@ func (h *holder) onBarrier(ctx context.Context, _ string, group uint32, _ []byte
 		return nil, record.ErrNotLeader
 	}
 	return nil, t.Barrier(ctx)
+}
+
+// relieveDisk drops the checkpoints under which the disk pressure has risen, if they keep more deleted data than there is
+// space left above the reserve. Dropping others would not help publishes.
+func (h *holder) relieveDisk() {
+	status := h.diskStatus()
+	h.mu.Lock()
+	exports := slices.Collect(maps.Values(h.exports))
+	h.mu.Unlock()
+	exports = slices.DeleteFunc(exports, func(e *export) bool { return diskPressure(status) <= e.pressure })
+	var retained int64
+	for _, e := range exports {
+		if files := e.files.Load(); files != nil {
+			retained += files.Retained()
+		}
+	}
+	if retained > max(status.Free-status.MinFree, disk.MinMargin) {
+		for _, e := range exports {
+			e.cancel(errLowDisk)
+		}
+	}
 }
 
 // diskPressure is 2 while the node rejects publishes, 1 below twice the free space at which it does, and otherwise 0.
