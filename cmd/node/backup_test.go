@@ -63,7 +63,7 @@ func TestAStalledBackupDoesNotHarmTheNode(t *testing.T) {
 	t.Parallel()
 	disk := &shrinkingDisk{FS: vfs.Default}
 	disk.free.Store(1 << 40)
-	n := startNode(t, func(c *Config) { 
+	n := startNode(t, func(c *Config) {
 		c.FS, c.DiskMinFree, c.DiskBallast = disk, 1<<30, 0
 		c.Retention = replication.DefaultRetention()
 		c.Retention.SnapshotAge = time.Second // the interval at which a low disk is compacted

@@ -77,6 +77,9 @@ func (n *Node) readiness() []string {
 	if len(why) == 0 && n.awaitsLevel() {
 		why = append(why, "the cluster's feature level is being raised")
 	}
+	if len(why) == 0 && !n.wasReady.Load() && n.view.GroupsOpening() {
+		why = append(why, "groups are being added for new nodes")
+	}
 	if len(why) == 0 {
 		n.wasReady.Store(true)
 	}

@@ -51,7 +51,8 @@ type Directory struct {
 	mu struct {
 		sync.Mutex
 		accounts map[string]*accountRows
-		groups   map[uint32]int   // streams by group
+		groups   map[uint32]int // streams by group
+		claims   map[Key]claim
 		pending  map[Key]struct{} // rows that carry a request
 		// changes are the streams that changed, oldest first; forgotten those before them.
 		changes   []Key
@@ -88,6 +89,7 @@ func New(meta Meta) *Directory {
 	d := &Directory{meta: meta}
 	d.mu.accounts = make(map[string]*accountRows)
 	d.mu.groups = make(map[uint32]int)
+	d.mu.claims = make(map[Key]claim)
 	d.mu.pending = make(map[Key]struct{})
 	return d
 }

@@ -426,7 +426,8 @@ func TestDirectoryAgainstTheRows(t *testing.T) {
 			t.Fatalf("seed %d step %d (-want +got):\n%s", seed, step, diff)
 		}
 		least := slices.Min([]int{groups[1], groups[2], groups[3]})
-		if g := reader.Emptiest([]uint32{1, 2, 3}); groups[g] != least {
+		g, release := reader.Claim(Key{"other", "new"}, nil, []uint32{1, 2, 3})
+		if release(false); groups[g] != least {
 			t.Fatalf("seed %d step %d: group %d has %d streams, the fewest is %d", seed, step, g, groups[g], least)
 		}
 	}
@@ -451,5 +452,36 @@ func TestPartnersReservedAtOnceShareAGroup(t *testing.T) {
 		if a.Group != b.Group || int(a.Group-1)/2 != i/2 {
 			t.Errorf("%s is in group %d, and %s in %d", a.Name, a.Group, b.Name, b.Group)
 		}
+	}
+}
+
+func TestConcurrentCreatesSpreadAndPartnersFollow(t *testing.T) {
+	t.Parallel()
+	d, groups := New(metatest.New()), []uint32{1, 2, 3}
+	claim := func(name string, partners ...string) (uint32, func(bool)) {
+		return d.Claim(Key{"A", name}, partners, groups)
+	}
+	var got []uint32
+	for i := range 6 {
+		group, release := claim(fmt.Sprint("Q", i), fmt.Sprint("DEAD", i), fmt.Sprint("HISTORY", i))
+		got = append(got, group)
+		if i%2 == 0 { // the others are still in progress
+			if err := d.Reserve(t.Context(), record.StreamRow{Account: "A", Name: fmt.Sprint("Q", i), Group: group}, ""); err != nil {
+				t.Fatal(err)
+			}
+			release(true)
+		}
+	}
+	for _, i := range []int{1, 2} {
+		group, _ := claim(fmt.Sprint("DEAD", i), fmt.Sprint("Q", i))
+		got = append(got, group)
+	}
+	for i := range 2 {
+		group, release := claim(fmt.Sprint("REJECTED", i), fmt.Sprint("UNUSED", i))
+		release(false)
+		got = append(got, group)
+	}
+	if want := []uint32{1, 2, 3, 1, 2, 3, 2, 3, 1, 1}; !slices.Equal(got, want) {
+		t.Errorf("the groups are %v, want %v", got, want)
 	}
 }

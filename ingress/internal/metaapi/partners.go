@@ -3,12 +3,22 @@ package metaapi
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // A job queue, its dead-letter stream and its history stream are partners: they must share a Raft group.
+
+// partnersOf returns the names of a stream's partners, which need not exist.
+func partnersOf(cfg *jsapi.StreamConfig) []string {
+	names := []string{cfg.DeadLetterFor(), cfg.HistoryFor()}
+	if cfg.IsJobQueue() {
+		names = []string{cfg.Metadata[jsapi.MetaDeadLetter], cfg.History()}
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
+}
 
 // partnerOf returns the name of the stream whose group a new stream joins, if that stream exists. It rejects a queue
 // whose partners are in different groups.

@@ -20,8 +20,9 @@ import (
 
 // createStream reserves the name and subjects. The group's leader then stores the stream and replies.
 func (s *Service) createStream(ctx context.Context, c *request.Call, ac *api.Call) {
-	group, ok := s.chooseGroup()
-	if !ok {
+	s.awaitOpeningGroups(ctx)
+	groups := s.candidateGroups()
+	if len(groups) == 0 {
 		ac.Error(jsapi.WithText(jsapi.CodeClusterNotAvail, "no group takes new streams now; retry"))
 		return
 	}
@@ -29,8 +30,15 @@ func (s *Service) createStream(ctx context.Context, c *request.Call, ac *api.Cal
 		ac.Error(errOriginsUnknown())
 		return
 	}
-	cfg, partner, e := s.checkCreate(ctx, c.Account.Name, group, ac)
+	cfg, e := s.checkCreate(ctx, c.Account.Name, groups[0], ac)
 	if e != nil {
+		ac.Error(e)
+		return
+	}
+	group, release := s.cfg.Dir.Claim(directory.Key{Account: c.Account.Name, Name: cfg.Name}, partnersOf(cfg), groups)
+	partner, e := s.checkGroup(c.Account.Name, group, cfg)
+	if e != nil {
+		release(false)
 		ac.Error(e)
 		return
 	}
@@ -42,6 +50,7 @@ func (s *Service) createStream(ctx context.Context, c *request.Call, ac *api.Cal
 		},
 	}
 	err := retryAdmission(ctx, func() error { return s.cfg.Dir.Reserve(ctx, row, partner) })
+	release(err == nil)
 	switch {
 	case err == nil:
 		return // the group's leader answers
@@ -64,17 +73,30 @@ func (s *Service) createStream(ctx context.Context, c *request.Call, ac *api.Cal
 	}
 }
 
-// chooseGroup returns the open group with the fewest streams. It avoids groups that are full or have no leader.
-func (s *Service) chooseGroup() (group uint32, ok bool) {
+// awaitOpeningGroups gives the groups that are about to open some time to do so.
+func (s *Service) awaitOpeningGroups(ctx context.Context) {
+	if s.cfg.GroupsOpening == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.HoldFor/2)
+	defer cancel()
+	for changed := s.cfg.Meta.Changed(); s.cfg.GroupsOpening(); changed = s.cfg.Meta.Changed() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// candidateGroups returns the open groups. It avoids those that are full or have no leader.
+func (s *Service) candidateGroups() []uint32 {
 	l := s.cfg.Layout()
 	groups := l.Open
 	avoid := func(unfit func(uint32) bool) {
 		if fit := slices.DeleteFunc(slices.Clone(groups), unfit); len(fit) > 0 {
 			groups = fit
 		}
-	}
-	if len(groups) == 0 {
-		return 0, false
 	}
 	if l.Placed {
 		avoid(s.cfg.GroupFull)
@@ -83,33 +105,32 @@ func (s *Service) chooseGroup() (group uint32, ok bool) {
 			return leader == ""
 		})
 	}
-	return s.cfg.Dir.Emptiest(groups), true
+	return groups
 }
 
-// checkCreate validates a create in a group. It returns the configuration to store, and the stream whose group it joins.
+// checkCreate validates a create, and returns the configuration to store. group is any that might take the stream.
 func (s *Service) checkCreate(
 	ctx context.Context, account string, group uint32, ac *api.Call,
-) (cfg *jsapi.StreamConfig, partner string, bad *jsapi.Error) {
+) (cfg *jsapi.StreamConfig, bad *jsapi.Error) {
 	rules := s.cfg.Rules
 	env := rules.createEnv(account, group)
 	env.Lookup = s.currentLookup(ctx, account)
 	if cfg, bad = prepareNew(ac, env); bad != nil {
-		return nil, "", bad
+		return nil, bad
 	}
 	if s.cfg.Open != nil && !s.cfg.Open() {
-		return nil, "", jsapi.NewError(jsapi.CodeClusterNotAvail)
+		return nil, jsapi.NewError(jsapi.CodeClusterNotAvail)
 	}
-	if bad := rules.checkFeatures(cfg); bad != nil {
-		return nil, "", bad
-	}
-	partner, bad = rules.partnerOf(account, cfg)
-	if row, version := s.cfg.Dir.Row(account, partner); version != 0 {
-		group = row.Group
-	}
+	return cfg, rules.checkFeatures(cfg)
+}
+
+// checkGroup checks that a group can take a new stream. It returns the stream whose group the new one must join.
+func (s *Service) checkGroup(account string, group uint32, cfg *jsapi.StreamConfig) (partner string, bad *jsapi.Error) {
 	if s.cfg.GroupFull(group) {
-		return nil, "", jsapi.ErrLowDiskSpace()
+		return "", jsapi.ErrLowDiskSpace()
 	}
-	return cfg, partner, cmp.Or(rules.checkNewStream(account, group, cfg), bad)
+	partner, bad = s.cfg.Rules.partnerOf(account, cfg)
+	return partner, cmp.Or(s.cfg.Rules.checkNewStream(account, group, cfg), bad)
 }
 
 // isReserved reports whether the stream's row holds the request of want, in which case the group's leader replies.

@@ -50,6 +50,9 @@ type Config struct {
 	// Open reports whether streams may be created now. A cluster that is still bootstrapping replies 10008, so that
 	// nothing is acknowledged on one disk of three. nil = always.
 	Open func() bool
+	// GroupsOpening reports whether more groups are about to take streams. Creates wait for them, for up to half of
+	// HoldFor. nil = never.
+	GroupsOpening func() bool
 	// FeatureLevel returns the feature level of the cluster. nil = clients may use every feature, and message IDs keep
 	// the format of level 1.
 	FeatureLevel func() int

@@ -7,11 +7,11 @@
 //  1. Replace the copies on nodes that are gone, leaving or stopping, starting with the groups that have the fewest.
 //  2. Move a copy off each disk that is over 85% full.
 //  3. Spread each group over the zones.
-//  4. Keep one group per node, and no more groups than there are streams that can move separately.
+//  4. Keep one group per node.
 //  5. Even out replicas, leaders and streams.
 //
-// Items 3 to 5 wait until the set of nodes has been stable for Settings.Stable and no repair can proceed. A copy in
-// progress counts as finished.
+// Items 3 to 5 wait until the set of nodes has been stable for Settings.Stable and no repair can proceed. Adding
+// groups waits only for Settings.Grow. A copy in progress counts as finished.
 //
 // # Rules
 //

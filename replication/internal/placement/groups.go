@@ -54,28 +54,20 @@ func (r *round) retireEmptyGroups() {
 // scaledOut reports whether more nodes are meant to stay than there are copies.
 func (r *round) scaledOut() bool { return r.Copies != 0 && len(r.memory.active) > r.Copies }
 
-// wantedGroups returns how many groups should take streams, and whether that is known.
-func (r *round) wantedGroups() (int, bool) {
+// wantedGroups returns how many groups should take streams. They exist before the streams do, so that those are spread
+// from the start.
+func (r *round) wantedGroups() int {
 	if !r.scaledOut() {
-		return r.MinGroups, true
+		return r.MinGroups
 	}
-	units, known := 0, true
-	for _, g := range r.groups {
-		if g.Load != nil {
-			units += g.Load.Units
-		} else if g.row.State != New && !g.retired {
-			known = false
-		}
-	}
-	return max(r.MinGroups, min(len(r.memory.active), units)), known || units >= len(r.memory.active)
+	return max(r.MinGroups, len(r.memory.active))
 }
 
 // resize adds groups, or begins to empty those that have been surplus for long enough.
 func (r *round) resize() {
-	wanted, known := r.wantedGroups()
+	wanted := r.wantedGroups()
 	staying := slices.DeleteFunc(slices.Clone(r.groups), func(g *group) bool { return g.retired || g.row.State == Retiring })
 	switch {
-	case !known:
 	case len(staying) <= wanted:
 		r.memory.surplusSince = time.Time{}
 	case r.memory.surplusSince.IsZero():
@@ -84,7 +76,7 @@ func (r *round) resize() {
 		r.shrink(staying, len(staying)-wanted)
 	}
 	switch {
-	case r.settled():
+	case r.stableFor(r.Grow):
 		r.grow(wanted - len(staying))
 	case len(staying) == 0 && !r.RepairOnly: // an operator has dropped the last group, and no stream can be created
 		r.grow(1)
@@ -119,7 +111,7 @@ func (r *round) grow(count int) {
 			g.setState(Open)
 			count--
 		}
-		led[g.row.Leader]++
+		led[cmp.Or(g.row.Leader, g.Leader)]++
 	}
 	for range min(count, maxNewGroups-creating) {
 		voters := r.firstVoters(led)

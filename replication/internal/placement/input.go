@@ -7,8 +7,10 @@ import (
 
 // Settings are the waiting times and thresholds of placement.
 type Settings struct {
-	// Stable is how long the set of nodes must be unchanged before anything but a repair starts. Default 60 s.
+	// Stable is how long the set of nodes must be unchanged before data moves for balance. Default 60 s.
 	Stable time.Duration
+	// Grow is how long it must be unchanged before groups are added, which are empty and so cost little. Default 1 s.
+	Grow time.Duration
 	// Stuck is how long a copy may make no progress before it is cancelled. Default 2 min.
 	Stuck time.Duration
 	// Retire is how long there must be too many groups before one is emptied. Default 10 min.
@@ -25,7 +27,7 @@ type Settings struct {
 // WithDefaults returns s with its zero fields set.
 func (s Settings) WithDefaults() Settings {
 	return Settings{
-		Stable: cmp.Or(s.Stable, time.Minute), Stuck: cmp.Or(s.Stuck, 2*time.Minute),
+		Stable: cmp.Or(s.Stable, time.Minute), Grow: cmp.Or(s.Grow, time.Second), Stuck: cmp.Or(s.Stuck, 2*time.Minute),
 		Retire: cmp.Or(s.Retire, 10*time.Minute), Rest: cmp.Or(s.Rest, 30*time.Minute),
 		Window: cmp.Or(s.Window, 5*time.Minute), MinBytes: cmp.Or(s.MinBytes, 64<<20), MinRate: cmp.Or(s.MinRate, 100),
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"time"
 )
 
 // Place returns the next rows of all stream groups, and the stream moves to start. It does not change its arguments.
@@ -215,8 +216,11 @@ const minCopies = 3
 func (r *round) copies(g *group) int { return cmp.Or(r.Copies, max(minCopies, len(g.Row.Voters))) }
 
 // settled reports whether changes that are not urgent may start.
-func (r *round) settled() bool {
-	return !r.RepairOnly && !r.repairing && r.Now.Sub(r.memory.stableSince) >= r.Stable &&
+func (r *round) settled() bool { return r.stableFor(r.Stable) }
+
+// stableFor reports whether the set of nodes has been unchanged for a time, all of them reply, and no repair is pending.
+func (r *round) stableFor(d time.Duration) bool {
+	return !r.RepairOnly && !r.repairing && r.Now.Sub(r.memory.stableSince) >= d &&
 		!slices.ContainsFunc(r.nodes, func(n *node) bool { return n.active() && !n.Ready })
 }
 

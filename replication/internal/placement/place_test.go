@@ -19,6 +19,7 @@ func nineNodes(t *testing.T, copies, zones int) *world {
 // fourNodes returns a cluster with one large group, on its first three nodes.
 func fourNodes(t *testing.T) *world {
 	w := newWorld(t, 3, 4, 0, equalStreams(1, 100*mib))
+	w.settings.Grow = 24 * time.Hour
 	w.settle(time.Minute)
 	return w
 }
@@ -54,8 +55,8 @@ func TestNewNodesWaitForStabilityAndThenGetTheirShare(t *testing.T) {
 	w := newWorld(t, 3, 8, 0, equalStreams(90, 12*mib))
 	w.run(50 * time.Second)
 	w.join("")
-	if w.run(55 * time.Second); len(w.groups) != 1 {
-		t.Fatalf("%d groups before the nodes were stable", len(w.groups))
+	if w.run(55 * time.Second); w.replicaMoves+w.streamMoves != 0 {
+		t.Fatal("data moved before the nodes were stable")
 	}
 	w.settle(5 * time.Minute)
 	w.wantEven(9)
@@ -70,12 +71,19 @@ func TestNewNodesWaitForStabilityAndThenGetTheirShare(t *testing.T) {
 	}
 }
 
-func TestThereAreNoMoreGroupsThanStreams(t *testing.T) {
+func TestGroupsOpenBeforeThereAreStreams(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 3, 6, 3, nil)
+	w.run(4 * tick)
+	if w.wantEven(6); slices.ContainsFunc(w.last.Rows, func(r Row) bool { return r.State != Open }) {
+		t.Errorf("the rows are %+v", w.last.Rows)
+	}
+}
+
+func TestSmallStreamsStayInTheirGroup(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 3, 9, 0, equalStreams(4, 1))
-	w.settle(5 * time.Minute)
-	w.wantEven(4)
-	if w.streamMoves != 0 {
+	if w.settle(5 * time.Minute); w.streamMoves != 0 {
 		t.Error("small streams were moved")
 	}
 }
@@ -221,7 +229,7 @@ func TestAVoterIsReplacedIfItIsOutOfServiceButNotIfItLags(t *testing.T) {
 		in, out := w.input(), w.last
 		in.Groups[0].Members[2].Healthy, in.Groups[0].Members[2].Lagging = false, lagging
 		for range 3 {
-			out = Place(Settings{}.WithDefaults(), in, out.Memory)
+			out = Place(w.settings.WithDefaults(), in, out.Memory)
 			in.Now = in.Now.Add(time.Minute)
 		}
 		if moves := out.Rows[0].Moves; len(moves) != wantMoves {
@@ -305,7 +313,7 @@ func TestAStreamDoesNotMoveToDisksThatItWouldFill(t *testing.T) {
 	for i := 3; i < 6; i++ {
 		w.nodes[name(i)].disk = 1100 * mib
 	}
-	if w.run(10 * time.Minute); len(w.groups) != 2 || w.streamMoves != 0 {
+	if w.run(10 * time.Minute); w.streamMoves != 0 {
 		t.Errorf("%d stream moves among %+v", w.streamMoves, w.last.Rows)
 	}
 }

@@ -52,12 +52,13 @@ func (g *simGroup) voters() (ids []string) {
 // A world is a model of a cluster that follows the rows of Place in virtual time, and checks each of its results. A copy
 // takes one tick to be added, and another to replace its source.
 type world struct {
-	t      testing.TB
-	copies int
-	now    time.Time
-	nodes  map[string]*simNode
-	groups map[uint32]*simGroup
-	last   Result
+	settings Settings
+	t        testing.TB
+	copies   int
+	now      time.Time
+	nodes    map[string]*simNode
+	groups   map[uint32]*simGroup
+	last     Result
 
 	repairOnly bool
 	// replicaMoves and streamMoves count those that have started.
@@ -146,7 +147,7 @@ func (w *world) step() {
 	w.t.Helper()
 	w.now, w.changed = w.now.Add(tick), false
 	in := w.input()
-	out := Place(Settings{}.WithDefaults(), in, w.last.Memory)
+	out := Place(w.settings.WithDefaults(), in, w.last.Memory)
 	w.check(&in, &out)
 	groups := make(map[uint32]*simGroup, len(out.Rows))
 	for _, row := range out.Rows {

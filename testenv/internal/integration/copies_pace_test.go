@@ -35,7 +35,7 @@ func TestCopiesSetThePaceOfExitAndReadiness(t *testing.T) {
 		t.Skip("runs seven nodes; set SOAK=1")
 	}
 	t.Parallel()
-	g := newTestCluster(t, func(cfg *node.Config) { cfg.Copies, cfg.PlacementTuning = 3, "stable=1h" })
+	g := newTestCluster(t, func(cfg *node.Config) { cfg.Copies, cfg.PlacementTuning = 3, "stable=1h,grow=1h" })
 	g.bootstrap("n1", "n2", "n3")
 	g.holders("n1")
 	g.launch("n4", "n5", "n6")

@@ -41,7 +41,7 @@ func (g *testCluster) join(ids ...string) {
 	g.ready(ids...)
 }
 
-// createStreams adds streams with one message of 64 KiB each, so that the cluster has a use for more groups.
+// createStreams adds streams with one message of 64 KiB each.
 func (g *testCluster) createStreams(js jetstream.JetStream, count int) {
 	g.t.Helper()
 	for i := range count {
@@ -165,6 +165,26 @@ func TestGroupsFollowTheNumberOfNodes(t *testing.T) {
 	stop(t, g.nodes["n1"].Kill)
 	g.placed(1, 3, nodeIDs(2, 4)...)
 	load.end(t)
+}
+
+func TestTheFirstStreamsOfANewClusterAreSpread(t *testing.T) {
+	t.Parallel()
+	g := newTestCluster(t, func(cfg *node.Config) { cfg.Copies = 3 })
+	g.bootstrap(nodeIDs(1, 4)...)
+	nc, _ := queue(t, g.nodes["n1"], 3)
+	var creates sync.WaitGroup
+	for i := range 7 {
+		creates.Go(func() { streamCall("CREATE", streamName(i), "").await(t, nc, hasCode(0)) })
+	}
+	creates.Wait()
+	g.untilAvailability("n1", "two streams in each of four groups", func(a *node.Availability) string {
+		for _, group := range a.Groups[1:] {
+			if streams := group.Placement.Streams; streams != 2 {
+				return fmt.Sprintf("group %d has %d streams", group.Group, streams)
+			}
+		}
+		return ""
+	})
 }
 
 func TestNineNodesSurviveAZoneAndShrinkToThree(t *testing.T) {

@@ -5,8 +5,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
 )
 
@@ -51,4 +53,24 @@ func (v *View) CopiesNote() string {
 	}
 	return fmt.Sprintf("the nodes disagree on --copies (%s); until they agree, the cluster keeps --copies %s "+
 		"and only replaces lost copies", strings.Join(parts, "; "), config.DescribeCopies(v.Layout().Copies))
+}
+
+// openingFor is how long after a node has appeared its group is expected to open. If it does not, as on full disks, nothing
+// waits for it any longer.
+const openingFor = 20 * time.Second
+
+// GroupsOpening reports whether placement is about to open groups for nodes that have just appeared. Streams that are created
+// meanwhile would crowd the existing groups.
+func (v *View) GroupsOpening() bool {
+	if v.cfg.Copies == 0 {
+		return false
+	}
+	nodes, recent := 0, false
+	for _, m := range v.Peers.Members() {
+		if m.Status == discovery.Alive && !m.Tags.Draining {
+			nodes, recent = nodes+1, recent || time.Since(m.Since) < openingFor
+		}
+	}
+	return recent && nodes > max(v.cfg.Copies, len(v.Layout().Open)) && v.cfg.PlacementRules().Grow < openingFor &&
+		v.CopiesNote() == ""
 }

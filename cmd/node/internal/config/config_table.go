@@ -84,7 +84,7 @@ type Config struct {
 	// MoveRate limits the copies that this node sends for balance, in bytes per second; 0 = the default.
 	MoveRate int `name:"move-rate" env:"HOLDFAST_MOVE_RATE" placeholder:"BYTES" help:"Bytes per second that this node sends to even out the data, at least 64KiB (default 32MiB, also for 0). Repairs are not limited." group:"Cluster"`
 	// PlacementTuning overrides the waiting times and thresholds of placement, such as "stable=2s,retire=5s". For tests.
-	PlacementTuning string `name:"placement-tuning" env:"HOLDFAST_PLACEMENT_TUNING" hidden:"" placeholder:"KEY=VALUE,…" help:"For tests: stable, stuck, retire, rest, window, min-bytes, min-rate." group:"Cluster"`
+	PlacementTuning string `name:"placement-tuning" env:"HOLDFAST_PLACEMENT_TUNING" hidden:"" placeholder:"KEY=VALUE,…" help:"For tests: stable, grow, stuck, retire, rest, window, min-bytes, min-rate." group:"Cluster"`
 	// ClusterSecretFile or ClusterSecret supplies the secret that secures Raft, gossip and routes. Without one,
 	// those listeners must be on loopback.
 	ClusterSecretFile string `name:"cluster-secret-file" env:"HOLDFAST_CLUSTER_SECRET_FILE" placeholder:"FILE" help:"File with the secret shared by all nodes; make one with: holdfast secret new. HOLDFAST_CLUSTER_SECRET may hold the secret instead." group:"Cluster"`

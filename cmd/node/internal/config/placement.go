@@ -48,7 +48,7 @@ func (c *Config) checkPlacement(v *problems) {
 func parseTuning(text string) (membership.PlacementSettings, error) {
 	var s membership.PlacementSettings
 	waits := map[string]*time.Duration{
-		"stable": &s.Stable, "stuck": &s.Stuck, "retire": &s.Retire, "rest": &s.Rest, "window": &s.Window,
+		"stable": &s.Stable, "grow": &s.Grow, "stuck": &s.Stuck, "retire": &s.Retire, "rest": &s.Rest, "window": &s.Window,
 	}
 	for pair := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' }) {
 		key, value, _ := strings.Cut(pair, "=")
