@@ -256,3 +256,16 @@ func BenchmarkInterest(b *testing.B) {
 		})
 	}
 }
+
+func TestSubscriptionsUnderAPrefix(t *testing.T) {
+	t.Parallel()
+	for subject, want := range map[string]bool{
+		">": true, "a.>": true, "*.b.c": true, "a.b.c.d": true, "a.b.*.d": true, "a.b.>": true,
+		"a.b": false, "a.*": false, "a.bc.d": false, "x.>": false, "*.x.>": false,
+	} {
+		var s sublist
+		if s.add(subject, "", 1); s.matchUnder("a.b.") != want {
+			t.Errorf("%s: want %t", subject, want)
+		}
+	}
+}

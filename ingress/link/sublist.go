@@ -238,3 +238,22 @@ func (l *level) match(subject, queue string) bool {
 		subject = rest
 	}
 }
+
+// matchUnder reports whether a subscription matches some subject that continues prefix, which ends with a dot.
+func (s *sublist) matchUnder(prefix string) bool {
+	for subject := range s.literal {
+		if strings.HasPrefix(subject, prefix) {
+			return true
+		}
+	}
+	return s.wild.matchUnder(prefix)
+}
+
+func (l *level) matchUnder(prefix string) bool {
+	if prefix == "" || l.rest != nil {
+		return !l.empty()
+	}
+	token, rest, _ := strings.Cut(prefix, ".")
+	star, literal := l.star, l.tokens[token]
+	return star != nil && star.next.matchUnder(rest) || literal != nil && literal.next.matchUnder(rest)
+}

@@ -24,6 +24,15 @@ func (l *Link) HasSubscriber(subject string) bool {
 	return t.subs.match(subject, "")
 }
 
+// HasSubscriberUnder reports whether a known subscription may match a subject that continues prefix, which ends with a dot.
+// It reads all literal subscriptions.
+func (l *Link) HasSubscriberUnder(prefix string) bool {
+	t := &l.interest
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.subs.matchUnder(prefix)
+}
+
 // WatchSubscribers calls changed whenever the result of Subscribed for subject may have changed, until cancel is
 // called. changed runs on the goroutine of Run; it must not block or call the Link.
 func (l *Link) WatchSubscribers(subject string, changed func()) (cancel func()) {

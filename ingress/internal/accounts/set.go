@@ -140,3 +140,6 @@ func (s *Set) MeasureBacklog(ctx context.Context) (window int, slow map[string][
 	}
 	return s.cfg.Backlog(ctx)
 }
+
+// Node returns the ID of this node.
+func (a *Account) Node() string { return a.set.cfg.Node }

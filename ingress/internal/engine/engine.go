@@ -148,6 +148,7 @@ func (e *Engine) run() error {
 	e.syncDirectory()
 	e.subscribeWildcards()
 	e.tasks.Go(e.preloadStreams)
+	e.tasks.Go(e.adviseNewTerm)
 	e.transit.start()
 	known := e.dirPosition
 	if e.handover != nil {

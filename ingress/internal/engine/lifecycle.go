@@ -114,6 +114,9 @@ func (e *Engine) activateStream(st *stream) {
 		acct.Advise(jsapi.SubjectStreamCreated+row.Name, &jsapi.StreamActionAdvisory{
 			Event: leader.Event(jsapi.AdvisoryStreamAction), Stream: row.Name, Action: jsapi.ActionCreated,
 		})
+		if info.Cluster != nil && info.Config.Replicas > 1 {
+			adviseElected(acct, info.Cluster, row.Name, "")
+		}
 		e.q.push(event{kind: evRun, fn: func(e *Engine) { e.endStep(st) }})
 	})
 }

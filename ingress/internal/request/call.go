@@ -60,7 +60,10 @@ func (c *Call) API() *api.Call {
 		ac.Reply = c.directError
 		return ac
 	}
-	ac.Reply = func(body []byte) { c.Account.Reply(ac, c.Msg.Reply, body) }
+	ac.Reply = func(body []byte) {
+		c.Account.Reply(ac, c.Msg.Reply, body)
+		c.audit(body)
+	}
 	ac.Failed = c.Account.CountError
 	return ac
 }

@@ -41,9 +41,12 @@ func (k Clock) RowCall(a *accounts.Account, row *record.StreamRow, verb jsapi.Ve
 
 // LateCall returns a call that replies to a request which another leader or term received.
 func (k Clock) LateCall(a *accounts.Account, stream string, verb jsapi.Verb, r *record.Request) *api.Call {
-	reply := ""
-	if r != nil && k.now() < r.Deadline+int64(lateAnswer) {
-		reply = r.Reply
+	m := new(ports.Msg)
+	if r != nil {
+		m.Subject, m.Data = r.Subject, r.Body
+		if k.now() < r.Deadline+int64(lateAnswer) {
+			m.Reply = r.Reply
+		}
 	}
-	return (&Call{Account: a, Req: jsapi.Request{Verb: verb, Stream: stream}, Msg: &ports.Msg{Reply: reply}}).API()
+	return (&Call{Account: a, Req: jsapi.Request{Verb: verb, Stream: stream}, Msg: m}).API()
 }

@@ -1,0 +1,29 @@
+package request
+
+import (
+	"strings"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// auditShare is the ratio of the largest message to the longest text in an audit advisory. There are two texts, and JSON
+// may take six bytes for one.
+const auditShare = 16
+
+// audit publishes the advisory of an answered request, if anybody may listen. It leaves out the requests that carry
+// messages or jobs, whose payloads a subscriber to advisories may have no permission to read.
+func (c *Call) audit(response []byte) {
+	a := c.Account
+	if !a.Interest(jsapi.SubjectAPIAudit, time.Time{}) || c.Msg.Subject == "" ||
+		c.Req.Verb == jsapi.VerbStreamMsgGet || strings.Contains(c.Msg.Subject, ".API.JOB.") {
+		return
+	}
+	limit, _ := a.ReplyLimit()
+	clip := func(text []byte) string { return string(text[:min(len(text), limit/auditShare)]) }
+	a.Advise(jsapi.SubjectAPIAudit, &jsapi.APIAuditAdvisory{
+		Event: leader.Event(jsapi.AdvisoryAPIAudit), Server: a.Node(), Client: &jsapi.ClientInfo{Account: a.Name},
+		Subject: c.Msg.Subject, Request: clip(c.Msg.Data), Response: clip(response),
+	})
+}

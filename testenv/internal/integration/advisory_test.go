@@ -1,0 +1,81 @@
+package integration
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv"
+)
+
+type advisory struct {
+	Type, Server, Subject, Request, Response, Stream, Consumer, Leader string
+
+	Client   struct{ Acc string }
+	Replicas []jetstream.PeerInfo
+}
+
+// nextAdvisory returns the next advisory of a subscription that wanted accepts.
+func nextAdvisory(t *testing.T, sub *nats.Subscription, wanted func(*advisory) bool) (a advisory) {
+	t.Helper()
+	for ctx := bounded(t); !wanted(&a); {
+		m, err := sub.NextMsgWithContext(ctx)
+		if err != nil {
+			t.Fatalf("%s: %v", sub.Subject, err)
+		}
+		a = advisory{}
+		noError(t, json.Unmarshal(m.Data, &a))
+	}
+	return a
+}
+
+func TestRequestsAndElectionsAreReported(t *testing.T) {
+	t.Parallel()
+	c, err := testenv.StartCluster(bounded(t), 3, t.TempDir(), &testenv.Ports{}, nil)
+	noError(t, err)
+	t.Cleanup(func() { stop(t, c.Stop) })
+	js := clients(t, c)[0]
+	subscribe := func(subject string) *nats.Subscription {
+		sub, err := js.Conn().SubscribeSync("$JS.EVENT.ADVISORY." + subject)
+		noError(t, err)
+		return sub
+	}
+	audits, streams, consumers := subscribe("API"), subscribe("*.LEADER_ELECTED.*"), subscribe("CONSUMER.LEADER_ELECTED.Q.c")
+	noError(t, js.Conn().Flush())
+	queue(t, c.Nodes[0], 3)
+	a := nextAdvisory(t, audits, func(a *advisory) bool { return a.Subject == "$JS.API.STREAM.CREATE.Q" })
+	if a.Type != "io.nats.jetstream.advisory.v1.api_audit" || a.Server == "" || a.Client.Acc != "$G" ||
+		!strings.Contains(a.Request, `"name":"Q"`) || !strings.Contains(a.Response, "stream_create_response") {
+		t.Errorf("the advisory of the create is %+v", a)
+	}
+	nextAdvisory(t, streams, func(a *advisory) bool { return a.Stream == "Q" })
+
+	publishOnce(t, js, "q.x", "secret")
+	apiGet := "$JS.API.STREAM.MSG.GET.Q"
+	_, err = js.Conn().RequestWithContext(bounded(t), apiGet, []byte(`{"seq":1}`))
+	noError(t, err)
+	group := func() *jetstream.ClusterInfo {
+		s, err := js.Stream(bounded(t), "Q")
+		noError(t, err)
+		return s.CachedInfo().Cluster
+	}
+	before := group()
+	nextAdvisory(t, audits, func(a *advisory) bool {
+		if a.Subject == apiGet {
+			t.Errorf("an advisory has a stored message: %+v", a)
+		}
+		return a.Subject == "$JS.API.STREAM.INFO.Q"
+	})
+
+	apiCall("STREAM.LEADER.STEPDOWN.Q").await(t, js.Conn(), hasCode(0))
+	for kind, sub := range map[string]*nats.Subscription{"stream": streams, "consumer": consumers} {
+		a := nextAdvisory(t, sub, func(a *advisory) bool { return a.Leader != "" && a.Leader != before.Leader })
+		if a.Type != "io.nats.jetstream.advisory.v1."+kind+"_leader_elected" || a.Stream != "Q" || len(a.Replicas) != 2 ||
+			(a.Consumer == "c") != (kind == "consumer") {
+			t.Errorf("the advisory of the %s is %+v", kind, a)
+		}
+	}
+}
