@@ -78,4 +78,8 @@ func TestRequestsAndElectionsAreReported(t *testing.T) {
 			t.Errorf("the advisory of the %s is %+v", kind, a)
 		}
 	}
+	if after := group(); after.RaftGroup != "1" || before.LeaderSince == nil || after.LeaderSince == nil ||
+		!after.LeaderSince.After(*before.LeaderSince) {
+		t.Errorf("the stream's group was %+v, and is %+v", before, after)
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -116,6 +117,8 @@ type Gate struct {
 	view      *cluster.View
 	server    *ingress.Server
 	announcer *cluster.Announcer
+
+	ledSince sync.Map // group number to the time.Time at which this node last began to lead it
 }
 
 // NewGate returns a closed gate.
@@ -160,5 +163,6 @@ func (l gatedHandler) Lead(ctx context.Context, t *replication.Term) {
 		return
 	}
 	l.gate.announcer.Wake()
+	l.gate.ledSince.Store(l.group, time.Unix(0, t.Now()).UTC())
 	l.gate.server.Lead(ctx, l.group, t, storeAdapter{t.Group().Reader()})
 }

@@ -81,7 +81,7 @@ func (f *Frontend) StartHub(ctx context.Context) error {
 	}
 	f.Hub, f.Transfers.hub = h, h
 	f.routes = &routeKeeper{cfg: f.cfg, log: f.log, view: f.view, hub: h, secured: f.node.Auth.Keyring != nil}
-	f.groups = &groupInfo{cfg: f.cfg, host: f.host, view: f.view, hub: h}
+	f.groups = &groupInfo{cfg: f.cfg, host: f.host, view: f.view, hub: h, gate: f.gate}
 	f.host.Transport().Handle(cluster.CallServing, f.onServing)
 	f.tasks.Go(f.routes.keepRoutes)
 	if cfg.HoldClients {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -24,6 +25,7 @@ type groupInfo struct {
 	host *replication.Host
 	view *cluster.View
 	hub  *hub.Hub
+	gate *Gate
 }
 
 // ClusterInfo describes a group as its leader sees it, or as this node does if the leader does not reply.
@@ -48,7 +50,11 @@ func (i *groupInfo) describeLocal(group uint32) *jsapi.ClusterInfo {
 	if len(st.Members) < 2 {
 		return info
 	}
-	info.Name = i.hub.ClusterName()
+	info.Name, info.RaftGroup = i.hub.ClusterName(), fmt.Sprint(group)
+	stored, _ := i.gate.ledSince.Load(group)
+	if since, ok := stored.(time.Time); ok && g.Term() != nil {
+		info.LeaderSince = &since
+	}
 	settings := i.cfg.MembershipRules()
 	for _, m := range cluster.ReplicaStates(g, st.Members, st.LastLog) {
 		if m.Node == st.Leader {
@@ -71,7 +77,7 @@ func (i *groupInfo) describeUnheld(group uint32) *jsapi.ClusterInfo {
 	if info.Leader, _ = i.view.Leader(group); len(members) < 2 {
 		return info
 	}
-	info.Name = i.hub.ClusterName()
+	info.Name, info.RaftGroup = i.hub.ClusterName(), fmt.Sprint(group)
 	for _, m := range members {
 		if m.Node != info.Leader {
 			info.Replicas = append(info.Replicas, jsapi.PeerInfo{Name: m.Node, Peer: m.Node})
