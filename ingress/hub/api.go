@@ -17,7 +17,7 @@ func (h *Hub) Imported(account, subject string) bool {
 }
 
 // Delegates reports whether an account without JetStream leaves the whole API to another account or domain, so that
-// not even an error may be replied in it.
+// not even an error may be replied in it. That is true of every account if the file disables JetStream.
 func (h *Hub) Delegates(account string) bool { return h.plan.delegates(account) }
 
 func (p *plan) delegates(account string) bool {
@@ -26,7 +26,8 @@ func (p *plan) delegates(account string) bool {
 		return false
 	}
 	_, elsewhere := p.file.opts.JsAccDefaultDomain[account]
-	return elsewhere || matchesAny(p.accounts[i].Imports, "$JS.API.INFO")
+	disabled := p.file.js.Configured && !p.file.js.Enabled
+	return disabled || elsewhere || matchesAny(p.accounts[i].Imports, "$JS.API.INFO")
 }
 
 func matchesAny(filters []string, subject string) bool {

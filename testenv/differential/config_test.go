@@ -294,6 +294,13 @@ accounts { A { jetstream: enabled, users: [{user: "%s", permissions { publish { 
 	f.connect(nats.Secure(f.s.tls)).expect("s.job", "", "stored in S")
 }
 
+func TestDisabledJetStreamHasNoResponders(t *testing.T) {
+	app := newFixture(t, jetStreamOff).connect()
+	for _, subject := range []string{"INFO", "STREAM.NAMES", "STREAM.CREATE.S", "DIRECT.GET.S", "CONSUMER.MSG.NEXT.S.W", "X"} {
+		app.expect(apiPrefix+subject, "", nobody)
+	}
+}
+
 func TestTokenLogin(t *testing.T) {
 	f := newFixture(t, "authorization { token: secret }")
 	f.connect(nats.Token("secret")).roundTrip(apiPrefix)

@@ -25,12 +25,16 @@ import (
 // certUser is the user that verify_and_map maps the certificate to.
 const certUser = "app@example.com"
 
+// jetStreamOff is the configuration with which neither server has JetStream.
+const jetStreamOff = "jetstream: false"
+
 // servers are a JetStream server and a Holdfast node that read the same configuration file.
 type servers struct {
-	dir string
-	tls *tls.Config // for clients
-	srv *server.Server
-	own *testenv.Node
+	dir    string
+	config string      // as last written
+	tls    *tls.Config // for clients
+	srv    *server.Server
+	own    *testenv.Node
 }
 
 func (s *servers) configPath() string { return filepath.Join(s.dir, "nats.conf") }
@@ -70,6 +74,7 @@ func (s *servers) start(ctx context.Context, dir, config string) error {
 }
 
 func (s *servers) writeConfig(config string) error {
+	s.config = config
 	return os.WriteFile(s.configPath(), []byte(strings.ReplaceAll(config, "PEM", `"`+s.pemPath()+`"`)), 0o600)
 }
 
@@ -80,7 +85,7 @@ func (s *servers) jetStreamOptions() (*server.Options, error) {
 		return nil, err
 	}
 	opts.Host, opts.Port, opts.NoLog, opts.NoSigs = "127.0.0.1", server.RANDOM_PORT, true, true
-	opts.JetStream, opts.StoreDir = true, filepath.Join(s.dir, "jetstream")
+	opts.JetStream, opts.StoreDir = s.config != jetStreamOff, filepath.Join(s.dir, "jetstream")
 	return opts, nil
 }
 
