@@ -62,12 +62,7 @@ func (w *worker) watchConsumer(ctx context.Context) {
 	}
 }
 
-func (w *worker) recheckConsumer() {
-	select {
-	case w.suspect <- struct{}{}:
-	default:
-	}
-}
+func (w *worker) recheckConsumer() { notify(w.suspect) }
 
 // readConsumer stores the consumer's settings. It returns an unusableError if trying again would not help.
 func (w *worker) readConsumer(ctx context.Context) error {

@@ -49,6 +49,7 @@ func TestHistoryKeepsResultsErrorsAndProgress(t *testing.T) {
 		texts = append(texts, e.Text)
 	}
 	if info.State != jsapi.JobDone || info.Attempts != 3 || info.Progress != progress || info.Worker != "tester" ||
+		!info.ResultTruncated ||
 		!bytes.Equal(info.Result, large[:jsapi.MaxJobResult]) || !cmp.Equal(texts, []string{"two\nlines", "5m"}) {
 		size := len(info.Result)
 		info.Result = nil
@@ -56,6 +57,23 @@ func TestHistoryKeepsResultsErrorsAndProgress(t *testing.T) {
 	}
 	if len(warnings) != 1 || !strings.Contains(warnings[0].Error(), "was cut to 65536") {
 		t.Errorf("warnings: %v", warnings)
+	}
+}
+
+func TestRetryAfterDelaysAndUsesAnAttempt(t *testing.T) {
+	t.Parallel()
+	q := startQueue(t, jetstream.ConsumerConfig{}).addHistory()
+	q.publish("job", "Holdfast-Tenant", "acme", "holdfast-key", "k")
+	busy := errors.New("busy")
+	err := q.runOne(func(_ context.Context, job *worker.Job) ([]byte, error) {
+		if job.Tenant != "acme" || job.Key != "k" {
+			t.Errorf("got %+v", job)
+		}
+		return nil, worker.RetryAfter(busy, time.Hour)
+	})
+	info := q.job(jsapi.VerbJobInfo, 1)
+	if !errors.Is(err, busy) || info.State != jsapi.JobDelayed || info.Attempts != 1 || info.Errors[0].Text != "busy" {
+		t.Errorf("after %v, the job is %+v", err, info)
 	}
 }
 
@@ -94,6 +112,7 @@ func TestTimeoutIsTheHandlersDeadline(t *testing.T) {
 	t.Parallel()
 	q := startQueue(t, jetstream.ConsumerConfig{MaxDeliver: 1}).addHistory()
 	q.publish("slow", "Holdfast-Timeout", "1s")
+	replies := q.watchReplies()
 	err := q.runOne(func(ctx context.Context, job *worker.Job) ([]byte, error) {
 		if deadline, ok := ctx.Deadline(); !ok || time.Until(deadline) > time.Second {
 			t.Errorf("the deadline is %v", deadline)
@@ -104,6 +123,7 @@ func TestTimeoutIsTheHandlersDeadline(t *testing.T) {
 	if !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, worker.ErrLeaseLost) {
 		t.Fatalf("RunOne returned %v", err)
 	}
+	awaitReply(t, replies, "-NAK ") // says that the job has stopped
 	q.awaitStored("Q_DEAD", 1)
 	if info := q.job(jsapi.VerbJobInfo, 1); len(info.Errors) != 1 || info.Errors[0].Reason != "timeout" {
 		t.Errorf("the record is %+v", info)

@@ -10,6 +10,7 @@
 //
 //	result, nil          The job is done. A queue with history keeps the result.
 //	any error, a panic   The job is retried after a growing delay, until it has used its attempts.
+//	RetryAfter(err, d)   The same, after the delay d.
 //	Permanent(err)       The job becomes a dead letter at once.
 //	Snooze(d)            The job runs again after d, and this run uses no attempt.
 //	Wait(step, batch)    The job runs again when the batch has ended, and this run uses no attempt.
@@ -29,8 +30,9 @@
 // of the consumer's ack_wait if that is less. The handler's context ends when it should stop, and [context.Cause] says why:
 // [ErrCancelled], [ErrLeaseLost], [ErrShutdown], or [context.DeadlineExceeded] for the job's Holdfast-Timeout.
 //
-// Leases do not expire during an outage of the cluster, so jobs continue while the server cannot be reached. A worker that
-// was cut off from a healthy cluster learns of a lost lease when it has reconnected.
+// A worker that cannot renew a lease stops the job with [ErrLeaseLost] a third of ack_wait, and at most 10 s, before the lease
+// can end. While a server answers pings, it allows at least 15 s for an election. If the cluster was down, the job has used no
+// attempt. [Config.OutlastOutages] lets jobs continue instead.
 //
 // # Older servers
 //

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -209,6 +210,23 @@ func (q *queue) job(verb jsapi.Verb, seq int) *jsapi.JobInfo {
 		return err
 	})
 	return reply.JobInfo
+}
+
+// watchReplies returns the replies that workers send from now on.
+func (q *queue) watchReplies() <-chan *nats.Msg {
+	replies := make(chan *nats.Msg, 10_000)
+	must(q.nc.ChanSubscribe("$JS.ACK.>", replies))
+	check(q.t, q.nc.Flush())
+	return replies
+}
+
+func awaitReply(t *testing.T, replies <-chan *nats.Msg, prefix string) {
+	t.Helper()
+	for {
+		if m := receive(t, replies); strings.HasPrefix(string(m.Data), prefix) {
+			return
+		}
+	}
 }
 
 func (q *queue) runOne(handle worker.Handler) error {

@@ -17,12 +17,16 @@ import (
 var (
 	// ErrCancelled means that the job was cancelled or removed. Its key stays held until the handler returns.
 	ErrCancelled = errors.New("the job was cancelled")
-	// ErrLeaseLost means that the job may already be running elsewhere.
+	// ErrLeaseLost means that the job may be running elsewhere, or soon will: its lease has ended, or could not be renewed.
+	// Test for it with [errors.Is].
 	ErrLeaseLost = errors.New("the job's lease was lost")
 	// ErrShutdown means that the grace period is over. If the handler returns an error, the job goes to another worker
 	// without using an attempt.
 	ErrShutdown = errors.New("the worker is shutting down")
 )
+
+// ErrResultTruncated is in the error that tells [Config.OnError] of a result that was cut. The job is done.
+var ErrResultTruncated = errors.New("cut")
 
 // A Job is one attempt at a job. A test can pass its own Job to a handler.
 type Job struct {
@@ -30,6 +34,8 @@ type Job struct {
 	Seq uint64
 	// ID is the header Holdfast-Id, if the job has one.
 	ID string
+	// Tenant and Key are empty if the job has none. Servers up to 0.3.0 do not report those that come from the subject.
+	Tenant, Key string
 	// Subject, Header and Data are the message that was published.
 	Subject string
 	Header  nats.Header
@@ -52,6 +58,7 @@ func newJob(m *nats.Msg, delivery *jsapi.AckReply) *Job {
 	j := &Job{
 		Seq: delivery.StreamSeq, ID: header(m, jsapi.HdrJobID), Subject: m.Subject, Header: m.Header, Data: m.Data,
 		Published: time.Unix(0, delivery.Timestamp), Attempt: int(delivery.Delivered), Trace: map[string]string{},
+		Tenant: header(m, "Holdfast-Tenant"), Key: header(m, "Holdfast-Key"),
 		progress: header(m, jsapi.HdrJobProgress), changed: make(chan struct{}, 1),
 	}
 	for _, name := range []string{jsapi.HdrTraceParent, "tracestate", "baggage"} {
@@ -62,8 +69,11 @@ func newJob(m *nats.Msg, delivery *jsapi.AckReply) *Job {
 	return j
 }
 
-// header returns the value of a header whose name may have any case.
+// header returns the value of a header whose name may have any case. The server's spelling comes first.
 func header(m *nats.Msg, name string) string {
+	if values := m.Header[name]; len(values) > 0 {
+		return values[0]
+	}
 	for key, values := range m.Header {
 		if strings.EqualFold(key, name) && len(values) > 0 {
 			return values[0]
@@ -91,10 +101,7 @@ func (j *Job) SetProgress(text string) error {
 	j.mu.Lock()
 	j.progress, j.reported = text, true
 	j.mu.Unlock()
-	select {
-	case j.changed <- struct{}{}:
-	default:
-	}
+	notify(j.changed)
 	return nil
 }
 
@@ -128,6 +135,23 @@ func Permanent(err error) error {
 		return nil
 	}
 	return permanentError{err}
+}
+
+type delayedError struct {
+	error
+
+	delay time.Duration
+}
+
+func (e delayedError) Unwrap() error { return e.error }
+
+// RetryAfter marks an error whose retry waits for a delay, of up to 366 days, in place of the queue's backoff. Unlike [Snooze],
+// the run uses an attempt. RetryAfter(nil, delay) is nil.
+func RetryAfter(err error, delay time.Duration) error {
+	if err == nil {
+		return nil
+	}
+	return delayedError{err, min(max(delay, 0), jsapi.MaxJobDelay)}
 }
 
 type snoozeError struct{ delay time.Duration }

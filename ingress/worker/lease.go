@@ -17,7 +17,7 @@ import (
 const (
 	// maxRenewEvery is the longest time between two renewals, and so until a cancellation is noticed.
 	maxRenewEvery = 5 * time.Second
-	// firstRenewal comes early, because it tells the server which worker has the job.
+	// firstRenewal comes early, because it tells the server which worker has the job. So does the one after a failure.
 	firstRenewal = time.Second
 	// minRenewEvery bounds the rate of progress reports.
 	minRenewEvery = 100 * time.Millisecond
@@ -30,11 +30,13 @@ type lease struct {
 	subject  string    // for replies
 	deadline time.Time // zero without Holdfast-Timeout
 	lost     atomic.Bool
-	err      error // the handler's, once run has returned
+	renewed  atomic.Pointer[time.Time] // when the last confirmed renewal was sent, or else the job arrived
+	err      error                     // the handler's, once run has returned
 }
 
 func (w *worker) newLease(m *nats.Msg, delivery *jsapi.AckReply) *lease {
 	l := &lease{w: w, job: newJob(m, delivery), subject: m.Reply}
+	l.renewed.Store(new(time.Now()))
 	if timeout, err := jsapi.ParseDuration(header(m, jsapi.HdrJobTimeout)); err == nil && timeout > 0 {
 		l.deadline = time.Now().Add(timeout)
 	}
@@ -62,16 +64,24 @@ func (l *lease) run(jobs context.Context) error {
 	if l.err = context.Cause(ctx); l.err == nil {
 		result, l.err = l.call(ctx)
 	}
-	cause := context.Cause(ctx)
+	return l.report(jobs, result, context.Cause(ctx))
+}
+
+// report sends the outcome of a handler that has returned. cause is why it was told to stop, if it was.
+func (l *lease) report(jobs context.Context, result []byte, cause error) error {
 	snooze, snoozed := errors.AsType[snoozeError](l.err)
 	wait, waits := errors.AsType[waitError](l.err)
 	switch {
 	case l.err == nil:
 		return l.ack(jobs, result)
-	case errors.Is(cause, ErrLeaseLost):
-		return fmt.Errorf("%w: %w", cause, l.err)
-	case errors.Is(cause, context.DeadlineExceeded): // the server ends the lease, with the reason "timeout"
-		return fmt.Errorf("the job exceeded its %s: %w", jsapi.HdrJobTimeout, l.err)
+	case errors.Is(cause, errNotRenewed): // after an outage of the cluster, the lease is still ours
+		return errors.Join(withCause(cause, l.err), l.snooze(jobs, 0))
+	case errors.Is(cause, context.DeadlineExceeded), errors.Is(cause, ErrLeaseLost) && l.lost.Load():
+		// The attempt has failed already. The nak says that the job has stopped, so that its retry or its key can go on.
+		_ = l.fail(jobs, errors.New(l.err.Error())) // without it, they wait until the lease ends
+		return withCause(cause, l.err)
+	case errors.Is(cause, ErrLeaseLost): // the consumer or the connection is gone
+		return withCause(cause, l.err)
 	case waits && !errors.Is(cause, ErrCancelled):
 		return l.wait(jobs, wait)
 	case snoozed, errors.Is(cause, ErrShutdown):
@@ -83,6 +93,17 @@ func (l *lease) run(jobs context.Context) error {
 		return fmt.Errorf("%w; the job had failed: %w", err, l.err)
 	}
 	return l.err
+}
+
+// withCause returns the error of a handler that was told to stop.
+func withCause(cause, err error) error {
+	switch {
+	case errors.Is(cause, context.DeadlineExceeded):
+		return fmt.Errorf("the job exceeded its %s: %w", jsapi.HdrJobTimeout, err)
+	case errors.Is(err, cause):
+		return err
+	}
+	return fmt.Errorf("%w: %w", cause, err)
 }
 
 // call turns a panic of the handler into an error.
@@ -97,10 +118,13 @@ func (l *lease) call(ctx context.Context) (result []byte, err error) {
 
 // renew extends the lease and reports progress until ctx ends. It calls stop if the handler should return.
 func (l *lease) renew(ctx context.Context, stop context.CancelCauseFunc) {
-	for sent, limit := time.Now(), firstRenewal; ; limit = maxRenewEvery {
-		every := min(l.w.consumer.Load().AckWait/3, limit)
+	var guarding sync.WaitGroup
+	defer guarding.Wait()
+	unguarded := !l.w.OutlastOutages
+	for sent, pause := time.Now(), firstRenewal; ; {
+		every := min(l.w.consumer.Load().AckWait/3, maxRenewEvery)
 		select {
-		case <-time.After(time.Until(sent.Add(every))):
+		case <-time.After(time.Until(sent.Add(min(every, pause)))):
 		case <-l.job.changed:
 			sleep(ctx, time.Until(sent.Add(min(every, minRenewEvery))))
 		case <-ctx.Done():
@@ -108,20 +132,26 @@ func (l *lease) renew(ctx context.Context, stop context.CancelCauseFunc) {
 		if ctx.Err() != nil {
 			return
 		}
-		sent = time.Now()
+		if unguarded { // only now, because most jobs end before their first renewal
+			unguarded = false
+			guarding.Go(func() { l.guard(ctx, stop) })
+		}
+		sent, pause = time.Now(), maxRenewEvery
 		reply, err := l.request(ctx, l.message(jsapi.ReplyProgress), every)
 		switch {
 		case err != nil: // the next leader restarts the lease
+			pause = firstRenewal
 		case reply == jsapi.ReplyErrCancelled:
 			stop(ErrCancelled)
-		case reply == jsapi.ReplyErrLeaseLost:
+		case reply == jsapi.ReplyErrLeaseLost: // renewals continue, and tell the server that the job is still stopping
 			l.lost.Store(true)
 			l.w.recheckConsumer()
 			// The server's timeout starts a little before the deadline of the handler, which is the better cause.
 			if l.deadline.IsZero() || time.Until(l.deadline) > minRenewEvery {
 				stop(ErrLeaseLost)
 			}
-			return
+		default:
+			l.renewed.Store(new(sent))
 		}
 	}
 }

@@ -24,12 +24,8 @@ const (
 // one worked.
 
 func (l *lease) ack(jobs context.Context, result []byte) error {
-	if len(result) > jsapi.MaxJobResult {
-		l.w.OnError(fmt.Errorf("job %d: its result of %d bytes was cut to %d", l.job.Seq, len(result), jsapi.MaxJobResult))
-		result = result[:jsapi.MaxJobResult]
-	}
 	if len(result) > 0 {
-		reply, err := l.confirm(jobs, l.message(jsapi.ReplyAck+" "+string(result)))
+		reply, err := l.confirm(jobs, l.resultMessage(result))
 		switch {
 		case errors.Is(err, nats.ErrMaxPayload), reply == jsapi.ReplyErrTooLarge:
 			l.w.OnError(fmt.Errorf("job %d: its result of %d bytes is too large for the server", l.job.Seq, len(result)))
@@ -42,6 +38,19 @@ func (l *lease) ack(jobs context.Context, result []byte) error {
 		return fmt.Errorf("the job finished too late: %w", ErrLeaseLost)
 	}
 	return rejection(reply, err)
+}
+
+// resultMessage returns an ack with as much of the result as the server accepts.
+func (l *lease) resultMessage(result []byte) *nats.Msg {
+	m := l.message(jsapi.ReplyAck + " ")
+	room := func() int { return max(min(jsapi.MaxJobResult, int(l.w.nc.MaxPayload())-m.Size()+len(m.Subject)), 0) }
+	if size := len(result); size > room() {
+		m.Header.Set(jsapi.HdrJobResultTruncated, "true")
+		result = result[:min(size, room())]
+		l.w.OnError(fmt.Errorf("job %d: its result of %d bytes was %w to %d", l.job.Seq, size, ErrResultTruncated, len(result)))
+	}
+	m.Data = append(m.Data, result...)
+	return m
 }
 
 func (l *lease) snooze(jobs context.Context, delay time.Duration) error {
@@ -57,6 +66,9 @@ func (l *lease) fail(jobs context.Context, failure error) error {
 	m := l.message(jsapi.ReplyNak + " " + text)
 	if _, permanent := errors.AsType[permanentError](failure); permanent {
 		m = l.message(jsapi.ReplyTerm + " " + text)
+	} else if retry, delayed := errors.AsType[delayedError](failure); delayed {
+		m = l.message(jsapi.ReplyNak + " " + retry.delay.String())
+		m.Header.Set(jsapi.HdrJobError, text)
 	} else if isDelay(text) {
 		// Only here, because a header loses line breaks, and is ignored without history.
 		m = l.message(jsapi.ReplyNak)

@@ -23,7 +23,7 @@ const (
 )
 
 // A Handler runs one job. It should return soon after ctx ends, and return nil only if the work is complete. A result
-// above 64 KiB is cut. The package comment lists the outcomes.
+// above 64 KiB is cut, and marked so in the job's record. The package comment lists the outcomes.
 type Handler func(ctx context.Context, job *Job) (result []byte, err error)
 
 // Config describes a worker. Only Queue is required.
@@ -39,6 +39,13 @@ type Config struct {
 	// Grace is how long running jobs may continue after the worker's context has ended. The default is 25 s, and a
 	// negative value means no time at all.
 	Grace time.Duration
+	// OutlastOutages lets a job continue while its lease cannot be renewed. It then survives an outage of the cluster of any
+	// length, but runs beside its retry if only this worker is cut off. By default it is stopped with [ErrLeaseLost].
+	OutlastOutages bool
+	// Limit lowers the concurrency of [Run] for a time, for example while a service that the jobs need is down; 0 pauses the
+	// worker. It is called before each pull, and several times a second while no slot is free. It does not affect running
+	// jobs, or those that the open pull still brings.
+	Limit func() int
 	// OnError is told of failed jobs, and of problems that do not stop the worker. Several goroutines may call it at once.
 	// The default prints to standard error.
 	OnError func(error)
@@ -56,28 +63,43 @@ func Run(ctx context.Context, nc *nats.Conn, cfg Config, handle Handler) error {
 	if err != nil {
 		return err
 	}
-	return w.serve(ctx, func(pulling, jobs context.Context) {
-		var running sync.WaitGroup
-		defer running.Wait()
-		busy := make(chan struct{}, w.Concurrency)
-		for pulling.Err() == nil {
-			select {
-			case busy <- struct{}{}: // wait for a free slot
-				<-busy
-			case <-pulling.Done():
-				return
+	return w.serve(ctx, w.runJobs)
+}
+
+// runJobs pulls a job for each free slot until pulling ends, and returns when the jobs have ended.
+func (w *worker) runJobs(pulling, jobs context.Context) {
+	var (
+		running sync.WaitGroup
+		busy    atomic.Int64
+	)
+	defer running.Wait()
+	freed := make(chan struct{}, 1)
+	start := func(l *lease) {
+		busy.Add(1)
+		running.Go(func() {
+			defer notify(freed)
+			defer busy.Add(-1)
+			if err := l.run(jobs); err != nil {
+				w.OnError(fmt.Errorf("job %d, attempt %d: %w", l.job.Seq, l.job.Attempt, err))
 			}
-			w.pull(pulling, cap(busy)-len(busy), func(l *lease) {
-				busy <- struct{}{}
-				running.Go(func() {
-					defer func() { <-busy }()
-					if err := l.run(jobs); err != nil {
-						w.OnError(fmt.Errorf("job %d, attempt %d: %w", l.job.Seq, l.job.Attempt, err))
-					}
-				})
-			})
+		})
+	}
+	for pulling.Err() == nil {
+		slots := w.Concurrency
+		var again <-chan time.Time
+		if w.Limit != nil {
+			slots, again = max(min(slots, w.Limit()), 0), time.After(retryPause)
 		}
-	})
+		if free := slots - int(busy.Load()); free > 0 {
+			w.pull(pulling, free, start)
+			continue
+		}
+		select {
+		case <-freed:
+		case <-again:
+		case <-pulling.Done():
+		}
+	}
 }
 
 // RunOne waits for one job, runs it as [Run] does, and returns when the server has confirmed the outcome. It returns the
@@ -175,5 +197,13 @@ func sleep(ctx context.Context, d time.Duration) bool {
 		return true
 	case <-ctx.Done():
 		return false
+	}
+}
+
+// notify wakes the reader of a channel that has a buffer of one.
+func notify(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
 	}
 }

@@ -113,14 +113,25 @@ func TestPullsOnlyForFreeSlots(t *testing.T) {
 	}
 }
 
+func TestLimitLowersTheConcurrency(t *testing.T) {
+	t.Parallel()
+	q := startQueue(t, jetstream.ConsumerConfig{})
+	pulls := make(chan *nats.Msg, 100)
+	must(q.nc.ChanSubscribe("$JS.API.CONSUMER.MSG.NEXT.Q.workers", pulls))
+	calls := 0
+	start(t, q.nc, worker.Config{Concurrency: 8, Limit: func() int { calls++; return min(calls-1, 1) * 3 }}, succeed)
+	if got := string(receive(t, pulls).Data); !strings.Contains(got, `"batch":3,`) {
+		t.Fatalf("pulled %s with the limits 0 and 3", got)
+	}
+}
+
 func TestRenewsUntilTheLeaseIsLost(t *testing.T) {
 	t.Parallel()
 	q := startQueue(t, jetstream.ConsumerConfig{AckWait: time.Second, MaxDeliver: 1})
 	q.publish("long")
-	replies := make(chan *nats.Msg, 1000)
-	must(q.nc.ChanSubscribe("$JS.ACK.>", replies))
+	replies := q.watchReplies()
 	cause := make(chan error, 1)
-	start(t, q.nc, worker.Config{Grace: -1}, func(ctx context.Context, _ *worker.Job) ([]byte, error) {
+	start(t, q.nc, worker.Config{Grace: -1, OutlastOutages: true}, func(ctx context.Context, _ *worker.Job) ([]byte, error) {
 		<-ctx.Done()
 		cause <- context.Cause(ctx)
 		return nil, ctx.Err()
@@ -133,6 +144,7 @@ func TestRenewsUntilTheLeaseIsLost(t *testing.T) {
 	if err := receive(t, cause); !errors.Is(err, worker.ErrLeaseLost) {
 		t.Fatalf("the handler was stopped with %v", err)
 	}
+	awaitReply(t, replies, "-NAK context canceled")
 }
 
 func TestShutdownWaitsForRunningJobs(t *testing.T) {
