@@ -12,10 +12,17 @@ import (
 func main() {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	// SIGHUP has its own channel, so that it never counts as a request to stop. It still ends other commands.
+	// SIGHUP has its own channel, so that it never counts as a second request to stop. It still ends other commands.
 	reloads := make(chan os.Signal, 1)
 	if len(os.Args) > 1 && os.Args[1] == "serve" {
 		signal.Notify(reloads, syscall.SIGHUP)
+	}
+	if len(os.Args) > 1 && os.Args[1] == "work" {
+		if !signal.Ignored(syscall.SIGHUP) { // as under nohup
+			signal.Notify(reloads, syscall.SIGHUP)
+		}
+		// Writing to a closed log then returns an error. Ignoring the signal would be inherited by the jobs.
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	}
 	os.Exit(run(&shell.Env{
 		Context: context.Background(), Signals: signals, Reloads: reloads,

@@ -169,6 +169,9 @@ func TestWorkTurnsExitCodesIntoOutcomes(t *testing.T) {
 	if n := strings.Count(p.log(), ": done\n"); n != 5 {
 		t.Errorf("%d jobs are done, want 5", n)
 	}
+	if info := w.job(jsapi.VerbJobInfo, 4); !info.ResultTruncated || strings.Count(p.log(), "its result") != 1 {
+		t.Errorf("the verbose job's result of %d bytes needs the mark, and one warning", len(info.Result))
+	}
 	if info := w.job(jsapi.VerbJobInfo, 2); len(info.Errors) != 1 || !strings.HasSuffix(info.Errors[0].Text, "y\ny\nno recipient") {
 		t.Errorf("the malformed job is %+v", info)
 	}
@@ -277,6 +280,28 @@ func TestWorkReportsResultsErrorsAndProgress(t *testing.T) {
 	}
 }
 
+func TestWorkErrorsHaveTheCauseAndTheLastOutput(t *testing.T) {
+	t.Parallel()
+	w := startWorkTest(t, "--max-deliver 1")
+	cases := []struct{ script, start, end string }{
+		{"yes | head -n 3000 >&2; echo page 7 >&2; kill -9 $$", "signal: killed: y\n", "y\npage 7"},
+		{"echo page 7; exit 137", "exit status 137: ", "page 7"},
+		{"echo page 7 >&2; echo snoze >&3", "descriptor 3: ", ": page 7"},
+		{`echo "$JOB_TENANT/$JOB_KEY" >&2; exit 1`, "acme/order-7", "acme/order-7"},
+	}
+	for _, c := range cases {
+		w.publish(c.script, nats.Header{"holdfast-tenant": {"acme"}, "Holdfast-Key": {"order-7"}})
+	}
+	w.work("", `eval "$(cat)"`)
+	w.awaitStored("Q_DEAD", uint64(len(cases)))
+	for i, c := range cases {
+		got := w.job(jsapi.VerbJobInfo, i+1).Errors
+		if len(got) != 1 || !strings.HasPrefix(got[0].Text, c.start) || !strings.HasSuffix(got[0].Text, c.end) {
+			t.Errorf("%s: the errors are %+v", c.script, got)
+		}
+	}
+}
+
 func TestWorkPassesArgumentsUnchanged(t *testing.T) {
 	t.Parallel()
 	w := startWorkTest(t, "")
@@ -307,7 +332,7 @@ func TestWorkNamesWhatIsMissing(t *testing.T) {
 		{"a.b -- true", shell.ExitUsage, "is not a name"},
 		{"R -- true", shell.ExitFailed, `there is no queue "R"`},
 		{"Q --consumer others -- true", shell.ExitFailed, `has no consumer "others"`},
-		{"Q -- " + noInterpreter, shell.ExitFailed, "cannot run"},
+		{"Q -- " + noInterpreter, shell.ExitFailed, "a script needs a first line"},
 	} {
 		code, _, stderr := try(t, strings.Fields("work --server "+w.url+" "+c.args)...)
 		if code != c.code || !strings.Contains(stderr, c.want) {

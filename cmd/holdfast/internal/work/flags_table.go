@@ -17,8 +17,10 @@ type Command struct {
 	Concurrency int           `default:"1" help:"Most jobs that run at once."`
 	Grace       time.Duration `type:"wait" default:"25s" help:"How long running jobs may continue after SIGTERM or Ctrl-C. A second signal ends it."`
 
+	OutlastOutages bool `help:"Let jobs continue while their leases cannot be renewed. They survive any outage of the cluster, but run beside their retries if only this worker is cut off."`
+
 	URL            natsclient.Value `name:"url" once:"" placeholder:"URL" help:"POST each job to this URL instead of running a program." group:"HTTP"`
-	RequestTimeout *time.Duration   `placeholder:"DURATION" help:"How long a request and its reply may take (default: 30s)." group:"HTTP"`
+	RequestTimeout *time.Duration   `placeholder:"DURATION" help:"How long a request and its reply may take, unless the job has a Holdfast-Timeout (default: 30s)." group:"HTTP"`
 	SecretFile     natsclient.Value `placeholder:"FILE" help:"File with the secret that signs the requests. The variable HOLDFAST_WEBHOOK_SECRET may hold it instead." group:"HTTP"`
 
 	Connection natsclient.ServiceFlags `embed:"" group:"Connection"`
@@ -39,11 +41,11 @@ func (a *argv) Decode(ctx *kong.DecodeContext) error {
 func (*Command) Help() string {
 	return `The program reads the payload from standard input. Standard output is the job's result, and the end of standard error is its error. Exit code 0 finishes the job, 65 makes it a dead letter, and any other retries it.
 
-The variables JOB_SEQ, JOB_ID, JOB_SUBJECT, JOB_TENANT, JOB_ATTEMPT, JOB_PROGRESS and TRACEPARENT describe the job. On descriptor 3, the line "progress TEXT" reports progress, "snooze DURATION" has the job run again later, and "wait BATCH" has it run again when that batch has ended.
+The variables JOB_SEQ, JOB_ID, JOB_SUBJECT, JOB_TENANT, JOB_KEY, JOB_ATTEMPT, JOB_PROGRESS and TRACEPARENT describe the job. On descriptor 3, the line "progress TEXT" reports progress, "snooze DURATION" has the job run again later, and "wait BATCH" has it run again when that batch has ended.
 
     holdfast work EMAILS --concurrency 8 -- ./send-email --verbose
 
-With --url, the payload is the body of a POST. A status of 2xx finishes the job with the reply as its result, 429 runs it again after Retry-After, 422 makes it a dead letter, and any other retries it. Requests are signed as Standard Webhooks.
+With --url, the payload is the body of a POST. A status of 2xx finishes the job with the reply as its result, 429 runs it again after Retry-After, 422 makes it a dead letter, and any other retries it. The worker pauses while the endpoint is down or asks for it. Requests are signed as Standard Webhooks.
 
     holdfast work EMAILS --url https://app.internal/jobs --secret-file webhook.secret`
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/work/internal/supervisor"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/worker"
 )
@@ -22,13 +23,15 @@ const exitPermanent = 65
 
 // A runner turns jobs into processes or requests, and their ends into outcomes.
 type runner struct {
-	// attempt runs a job. It returns the outcome as a text for the log, and as the handler's error.
+	// attempt runs a job. It returns the outcome as a text for the log, if it needs one, and as the handler's error.
 	attempt func(context.Context, *worker.Job, *output) (summary string, err error)
 
-	argv   []string
-	stderr io.Writer
-	fail   context.CancelCauseFunc // takes a fatalError
-	abort  chan struct{}           // closed when the grace period is cut short
+	argv        []string
+	supervisors supervisor.Pool
+	resources   resources
+	stderr      io.Writer
+	fail        context.CancelCauseFunc // takes a fatalError
+	abort       chan struct{}           // closed when the grace period is cut short
 }
 
 // loggedError is the error of a job whose end is in the log already.
@@ -39,7 +42,8 @@ func (e loggedError) Unwrap() error { return e.error }
 func (r *runner) log(format string, args ...any) { natsclient.Line(r.stderr, format, args...) }
 
 func (r *runner) logError(err error) {
-	if _, logged := errors.AsType[loggedError](err); !logged {
+	// Only handle knows the whole size of a result, so it reports a cut.
+	if _, logged := errors.AsType[loggedError](err); !logged && !errors.Is(err, worker.ErrResultTruncated) {
 		r.log("Warning: %s", err.Error())
 	}
 }
@@ -48,51 +52,90 @@ func (r *runner) logError(err error) {
 func (r *runner) handle(ctx context.Context, job *worker.Job) ([]byte, error) {
 	began := time.Now()
 	out := &output{job: job, warn: func(text string) { r.log("Warning: job %d: %s", job.Seq, text) }}
+	r.resources.begin()
 	summary, err := r.attempt(ctx, job, out)
-	r.log("Job %d on %s, attempt %d, %s: %s", job.Seq, job.Subject, job.Attempt,
-		time.Since(began).Round(time.Millisecond), summary)
-	if err != nil {
+	short, isShort := errors.AsType[shortageError](err)
+	if r.resources.end(isShort); isShort {
+		summary, err = short.summary(), worker.Snooze(0)
+	}
+	if summary != "" {
+		r.log("Job %d on %s, attempt %d, %s: %s", job.Seq, job.Subject, job.Attempt,
+			time.Since(began).Round(time.Millisecond), summary)
+	}
+	switch {
+	case err != nil:
 		return nil, loggedError{err}
+	case out.resultSize > jsapi.MaxJobResult:
+		out.warn(fmt.Sprintf("its result of %d bytes was cut to %d", out.resultSize, jsapi.MaxJobResult))
+	case len(out.result) > jsapi.MaxJobResult:
+		out.warn(fmt.Sprintf("its result was cut to %d bytes", jsapi.MaxJobResult))
 	}
 	return out.result, nil
 }
 
 // run runs the process of a job.
 func (r *runner) run(ctx context.Context, job *worker.Job, out *output) (summary string, err error) {
-	p, err := startProcess(r.argv, environment(job), job.Data, []func(io.Reader){
+	p, err := startProcess(&r.supervisors, r.argv, environment(job), job.Data, []func(io.Reader){
 		out.readResult,
 		func(stderr io.Reader) { out.readError(io.TeeReader(stderr, r.stderr)) },
 		out.readControl,
 	})
-	if errors.Is(err, syscall.E2BIG) { // the job's headers are to blame
-		return "failed: " + err.Error(), err
-	}
-	if err != nil { // every job would fail, and use up its attempts
-		r.fail(fatalError{fmt.Errorf("cannot run %q: %w; a script needs a first line such as #!/bin/sh", r.argv[0], err)})
-		return "returned to the queue", worker.Snooze(0)
+	if err != nil {
+		return r.notStarted(err)
 	}
 	var stopped error
 	select {
-	case <-p.exited:
-		p.awaitOutput()
+	case <-p.Exited():
+		p.awaitOutput(outputWait)
 	case <-ctx.Done():
 		stopped = context.Cause(ctx)
 	case <-r.abort:
 		stopped = worker.ErrShutdown
 	}
-	p.stop()
+	if err := p.stop(); err != nil {
+		out.warn(err.Error())
+	}
+	if stopped != nil {
+		summary, err = interrupted(stopped)
+		return summary, out.explain(err)
+	}
+	return outcome(job, out, p.Err())
+}
 
+// notStarted returns the outcome of a job whose process could not be started.
+func (r *runner) notStarted(cause error) (summary string, err error) {
+	remedy := ""
 	switch {
-	case stopped != nil:
-		return interrupted(stopped)
-	case p.err != nil:
-		err = errors.New(cmp.Or(out.errorText(), p.err.Error()))
-		if p.cmd.ProcessState.ExitCode() == exitPermanent {
-			return "failed permanently: " + p.err.Error(), worker.Permanent(err)
+	case isShortage(cause):
+		return "", shortageError{cause}
+	case errors.Is(cause, syscall.E2BIG): // the job's headers are to blame
+		return "failed: " + cause.Error(), cause
+	case errors.Is(cause, syscall.ENOEXEC):
+		remedy = "; a script needs a first line such as #!/bin/sh"
+	case errors.Is(cause, syscall.ENOENT):
+		remedy = "; check the program, and the interpreter in its first line"
+	}
+	// Every job would fail, and use up its attempts.
+	r.fail(fatalError{fmt.Errorf("cannot run %q: %w%s", r.argv[0], cause, remedy)})
+	return "returned to the queue", worker.Snooze(0)
+}
+
+// outcome returns the outcome of a job whose process has exited by itself, with the given error.
+func outcome(job *worker.Job, out *output, exit error) (summary string, err error) {
+	switch status, exited := errors.AsType[supervisor.ExitError](exit); {
+	case exit != nil:
+		err = out.explain(exit)
+		permanent := exited && status.ExitStatus() == exitPermanent
+		// These two codes add nothing to the program's own words.
+		if text := out.stderr.last(jsapi.MaxJobErrorText); text != "" && (permanent || exited && status.ExitStatus() == 1) {
+			err = errors.New(text)
 		}
-		return "failed: " + p.err.Error(), err
+		if permanent {
+			return "failed permanently: " + exit.Error(), worker.Permanent(err)
+		}
+		return "failed: " + exit.Error(), err
 	case out.badLine != nil: // it may have been meant as a snooze, so the job is not done
-		return "failed: " + out.badLine.Error(), out.badLine
+		return "failed: " + out.badLine.Error(), out.explain(out.badLine)
 	case out.snooze != nil:
 		return out.snooze.Error(), out.snooze
 	case len(out.batches) > 0:
@@ -108,7 +151,7 @@ func interrupted(cause error) (summary string, err error) {
 	case errors.Is(cause, worker.ErrShutdown):
 		return "stopped, and returned to the queue", worker.Snooze(0)
 	case errors.Is(cause, context.DeadlineExceeded):
-		return "stopped: the job exceeded its " + jsapi.HdrJobTimeout, cause
+		cause = errors.New("the job exceeded its " + jsapi.HdrJobTimeout)
 	}
 	return "stopped: " + cause.Error(), cause
 }
@@ -129,7 +172,7 @@ func environment(job *worker.Job) []string {
 	for _, variable := range []string{
 		"JOB_SEQ=" + strconv.FormatUint(job.Seq, 10), "JOB_ID=" + job.ID, "JOB_SUBJECT=" + job.Subject,
 		"JOB_ATTEMPT=" + strconv.Itoa(job.Attempt), "JOB_PROGRESS=" + job.Progress(),
-		"JOB_TENANT=" + header(job, "Holdfast-Tenant"), "TRACEPARENT=" + job.Trace[jsapi.HdrTraceParent],
+		"JOB_TENANT=" + job.Tenant, "JOB_KEY=" + job.Key, "TRACEPARENT=" + job.Trace[jsapi.HdrTraceParent],
 	} {
 		env = append(env, strings.ReplaceAll(variable, "\x00", "\uFFFD"))
 	}

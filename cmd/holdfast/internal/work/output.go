@@ -2,6 +2,7 @@ package work
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -21,34 +22,47 @@ type output struct {
 	job  *worker.Job
 	warn func(text string)
 
-	result          []byte
-	stderr          []byte
+	result          []byte // with one byte too many if it must be cut
+	resultSize      int64  // of the whole output; 0 for a reply
+	stdout, stderr  tail
 	snooze, badLine error
 	batches         []string // to wait for
 	step            string   // the progress that followed a wait, and is saved only with it
 }
 
-// readResult keeps the start of standard output.
+// A tail keeps as much of the end of a stream as fits in an error.
+type tail []byte
+
+func (t *tail) Write(p []byte) (int, error) {
+	*t = append(*t, p[max(len(p)-jsapi.MaxJobErrorText, 0):]...)
+	*t = (*t)[max(len(*t)-jsapi.MaxJobErrorText, 0):]
+	return len(p), nil
+}
+
+// last returns at most size bytes of text.
+func (t *tail) last(size int) string {
+	text := bytes.TrimSpace(*t)
+	return strings.TrimSpace(strings.ToValidUTF8(string(text[len(text)-max(min(size, len(text)), 0):]), ""))
+}
+
+// readResult keeps the start and the end of standard output.
 func (o *output) readResult(r io.Reader) {
-	o.result, _ = io.ReadAll(io.LimitReader(r, jsapi.MaxJobResult))
-	if rest, _ := io.Copy(io.Discard, r); rest > 0 {
-		o.warn(fmt.Sprintf("its result of %d bytes was cut to %d", jsapi.MaxJobResult+rest, jsapi.MaxJobResult))
-	}
+	r = io.TeeReader(r, &o.stdout)
+	o.result, _ = io.ReadAll(io.LimitReader(r, jsapi.MaxJobResult+1))
+	rest, _ := io.Copy(io.Discard, r)
+	o.resultSize = int64(len(o.result)) + rest
 }
 
 // readError keeps the end of standard error.
-func (o *output) readError(r io.Reader) {
-	for buf := make([]byte, 32<<10); ; {
-		n, err := r.Read(buf)
-		o.stderr = append(o.stderr, buf[max(n-jsapi.MaxJobErrorText, 0):n]...)
-		if o.stderr = o.stderr[max(len(o.stderr)-jsapi.MaxJobErrorText, 0):]; err != nil {
-			return
-		}
-	}
-}
+func (o *output) readError(r io.Reader) { _, _ = io.Copy(&o.stderr, r) }
 
-func (o *output) errorText() string {
-	return strings.TrimSpace(strings.ToValidUTF8(string(o.stderr), ""))
+// explain adds the last output to the cause of a failure: that on standard error, or else that on standard output.
+func (o *output) explain(cause error) error {
+	room := jsapi.MaxJobErrorText - len(cause.Error()) - len(": ")
+	if text := cmp.Or(o.stderr.last(room), o.stdout.last(room)); text != "" {
+		return fmt.Errorf("%w: %s", cause, text)
+	}
+	return cause
 }
 
 // readControl acts on the lines of descriptor 3.

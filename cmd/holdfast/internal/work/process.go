@@ -3,31 +3,30 @@ package work
 import (
 	"io"
 	"os"
-	"os/exec"
 	"sync"
-	"syscall"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/work/internal/supervisor"
 )
 
 const (
-	// killAfter is the time from SIGTERM to SIGKILL.
-	killAfter = 10 * time.Second
 	// outputWait is how long the children of a process that has exited may keep its output open before they are stopped.
 	outputWait = time.Second
+	// drainWait bounds the wait for output that a process outside the supervisor's reach keeps open.
+	drainWait = 10 * time.Second
 )
 
-// A process is the process group of one job.
+// A process is the program of one job, with its pipes.
 type process struct {
-	cmd     *exec.Cmd
+	*supervisor.Program
+
 	pipes   []*os.File    // our ends
-	exited  chan struct{} // closed when the leader has exited, and err is set
-	drained chan struct{} // closed when, in addition, its output has ended
-	err     error
+	drained chan struct{} // closed when its output has ended
 }
 
 // startProcess starts a process with input on descriptor 0, and one reader for each of the descriptors from 1 on.
-func startProcess(argv, env []string, input []byte, readers []func(io.Reader)) (*process, error) {
-	p := &process{exited: make(chan struct{}), drained: make(chan struct{})}
+func startProcess(pool *supervisor.Pool, argv, env []string, input []byte, readers []func(io.Reader)) (*process, error) {
+	p := &process{drained: make(chan struct{})}
 	var theirs []*os.File
 	defer func() { closeAll(theirs) }()
 	for fd := range len(readers) + 1 {
@@ -41,10 +40,8 @@ func startProcess(argv, env []string, input []byte, readers []func(io.Reader)) (
 		}
 		p.pipes, theirs = append(p.pipes, ours), append(theirs, their)
 	}
-	p.cmd = exec.Command(argv[0], argv[1:]...) //nolint:gosec,noctx // the operator's program; stop ends its whole group
-	p.cmd.Env, p.cmd.SysProcAttr = env, processAttributes()
-	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr, p.cmd.ExtraFiles = theirs[0], theirs[1], theirs[2], theirs[3:]
-	if err := p.cmd.Start(); err != nil {
+	var err error
+	if p.Program, err = pool.Start(argv, env, theirs); err != nil {
 		closeAll(p.pipes)
 		return nil, err
 	}
@@ -57,37 +54,26 @@ func startProcess(argv, env []string, input []byte, readers []func(io.Reader)) (
 		reading.Go(func() { read(p.pipes[i+1]) })
 	}
 	go func() {
-		p.err = p.cmd.Wait()
-		close(p.exited)
 		reading.Wait()
 		close(p.drained)
 	}()
 	return p, nil
 }
 
-func (p *process) awaitOutput() {
+func (p *process) awaitOutput(limit time.Duration) {
 	select {
 	case <-p.drained:
-	case <-time.After(outputWait):
+	case <-time.After(limit):
 	}
 }
 
-// stop ends what is left of the group, and returns when the readers have finished.
-func (p *process) stop() {
-	// Pipes tell whether children are still working. A signal would also find zombies, which a container may never reap.
-	if group := -p.cmd.Process.Pid; syscall.Kill(group, syscall.SIGTERM) == nil {
-		select {
-		case <-p.drained:
-		case <-time.After(killAfter):
-		}
-		_ = syscall.Kill(group, syscall.SIGKILL) // fails if the group is empty
-	}
-	select {
-	case <-p.drained:
-	case <-time.After(killAfter): // a child has left the group, and holds a pipe
-	}
+// stop ends the processes that are left, and returns when the readers have finished.
+func (p *process) stop() error {
+	err := p.Stop()
+	p.awaitOutput(drainWait)
 	closeAll(p.pipes)
 	<-p.drained
+	return err
 }
 
 func closeAll(files []*os.File) {

@@ -9,11 +9,13 @@ import (
 	"os"
 	"os/exec"
 	"sync"
+	"syscall"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/work/internal/supervisor"
 	"github.com/holdfast-mq/holdfast/ingress/worker"
 )
 
@@ -53,8 +55,14 @@ func (c *Command) checkHandler() error {
 
 // Run works until a signal, or until the queue, the connection or the program is unusable.
 func (c *Command) Run(p *natsclient.Process) error {
-	r := &runner{argv: c.Command, stderr: &lockedWriter{w: p.Stderr}, abort: make(chan struct{})}
+	if os.Getpid() == 1 {
+		go supervisor.ReapOrphans()
+	}
+	log := &logWriter{w: p.Stderr, closed: make(chan struct{})}
+	r := &runner{argv: c.Command, stderr: log, abort: make(chan struct{})}
+	defer r.supervisors.Close()
 	r.attempt = r.run
+	limit := r.resources.limit
 	if c.URL != "" {
 		hook, err := c.newWebhook(r)
 		if err != nil {
@@ -75,12 +83,23 @@ func (c *Command) Run(p *natsclient.Process) error {
 		defer watching.Wait()
 		done := make(chan struct{})
 		defer close(done)
-		watching.Go(func() { c.watchSignals(ctx, r, p.Signals, done) })
+		watching.Go(func() {
+			select {
+			case <-ctx.Done():
+			case <-p.Reloads:
+			case <-log.closed:
+			case <-done:
+				return
+			}
+			fail(nil)
+			r.log("Stopping. Running jobs have %s to finish; a second SIGTERM or Ctrl-C stops them now.", c.Grace)
+			r.awaitSecondSignal(untilSignal, p.Signals, done)
+		})
 
 		r.log("Waiting for jobs of %s. Ctrl-C stops.", c.Queue)
 		err := worker.Run(ctx, client.Conn, worker.Config{
 			Queue: c.Queue, Consumer: c.Consumer, Domain: c.Connection.Access.Domain, Concurrency: c.Concurrency,
-			Grace: cmp.Or(c.Grace, -1), OnError: r.logError,
+			Grace: cmp.Or(c.Grace, -1), OutlastOutages: c.OutlastOutages, Limit: limit, OnError: r.logError,
 		}, r.handle)
 		if fatal, ok := errors.AsType[fatalError](context.Cause(ctx)); ok {
 			return fatal
@@ -89,14 +108,14 @@ func (c *Command) Run(p *natsclient.Process) error {
 	})
 }
 
-// watchSignals announces the shutdown that the end of ctx begins, and ends the grace period at the next signal.
-func (c *Command) watchSignals(ctx context.Context, r *runner, signals <-chan os.Signal, done <-chan struct{}) {
+// awaitSecondSignal ends the grace period at the signal after the one that ends untilSignal. SIGHUP does not count, because a
+// terminal that closes can send it twice.
+func (r *runner) awaitSecondSignal(untilSignal context.Context, signals <-chan os.Signal, done <-chan struct{}) {
 	select {
-	case <-ctx.Done():
+	case <-untilSignal.Done():
 	case <-done:
 		return
 	}
-	r.log("Stopping. Running jobs have %s to finish; another signal stops them now.", c.Grace)
 	select {
 	case <-signals:
 		close(r.abort)
@@ -109,7 +128,7 @@ type fatalError struct{ error }
 
 // watchConnection logs outages, and shuts the worker down if it lacks a permission.
 func (r *runner) watchConnection(nc *nats.Conn) {
-	nc.SetDisconnectErrHandler(func(*nats.Conn, error) { r.log("Disconnected. Running jobs continue.") })
+	nc.SetDisconnectErrHandler(func(*nats.Conn, error) { r.log("Disconnected. Reconnecting.") })
 	nc.SetReconnectHandler(func(nc *nats.Conn) { r.log("Reconnected to %s.", nc.ConnectedAddr()) })
 	nc.SetErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
 		if errors.Is(err, nats.ErrPermissionViolation) {
@@ -120,15 +139,19 @@ func (r *runner) watchConnection(nc *nats.Conn) {
 	})
 }
 
-// lockedWriter lets concurrent jobs share a writer. It ignores errors, so that a job never depends on the log.
-type lockedWriter struct {
-	mu sync.Mutex
-	w  io.Writer
+// logWriter lets concurrent jobs share a writer. It returns no errors, so that a job never depends on the log.
+type logWriter struct {
+	mu     sync.Mutex
+	w      io.Writer
+	closed chan struct{} // closed when the writer is a pipe that has lost its reader
 }
 
-func (l *lockedWriter) Write(p []byte) (int, error) {
+func (l *logWriter) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_, _ = l.w.Write(p)
+	if _, err := l.w.Write(p); errors.Is(err, syscall.EPIPE) {
+		l.w = io.Discard
+		close(l.closed)
+	}
 	return len(p), nil
 }

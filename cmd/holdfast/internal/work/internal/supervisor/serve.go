@@ -1,0 +1,152 @@
+package supervisor
+
+import (
+	"errors"
+	"net"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+)
+
+const (
+	// marker is the variable that makes a process a supervisor. Programs do not inherit it.
+	marker = "HOLDFAST_INTERNAL_SUPERVISOR"
+	// processName lacks "holdfast", so that killing the worker by name spares it.
+	processName = "job-supervisor"
+	// killAfter is the time from SIGTERM to SIGKILL.
+	killAfter = 10 * time.Second
+	// pollEvery paces the checks that no signal announces.
+	pollEvery = 250 * time.Millisecond
+)
+
+// Starting here saves each supervisor the memory of most other packages' initialization, and works in test binaries. It also
+// keeps serve on the main thread, whose end would trigger the programs' parent-death signal.
+func init() { //nolint:gochecknoinits // see above
+	if len(os.Args) == 1 && os.Getenv(marker) != "" {
+		serve()
+		syscall.Exit(0)
+	}
+}
+
+// serve runs the programs that the worker sends on standard input, until that closes.
+func serve() {
+	conn, err := connect(os.Stdin)
+	if err != nil {
+		return
+	}
+	adoptOrphans()
+	// A service manager may send these to every process. Ignoring them would be inherited by the programs.
+	wake := make(chan os.Signal, 1)
+	for _, s := range []os.Signal{syscall.SIGCHLD, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT} {
+		if !signal.Ignored(s) {
+			signal.Notify(wake, s)
+		}
+	}
+	requests := make(chan message)
+	go func() {
+		defer close(requests)
+		for m, err := receive(conn); err == nil; m, err = receive(conn) {
+			requests <- m
+		}
+	}()
+	for m := range requests {
+		if m.kind != msgRun {
+			continue
+		}
+		t := tree{conn: conn}
+		if errno := t.start(m); errno != 0 {
+			t.report(msgFailed, int(errno))
+			continue
+		}
+		t.report(msgStarted, t.leader)
+		t.supervise(requests, wake)
+		t.report(msgEnded, 0)
+	}
+}
+
+// A tree is the processes of one program.
+type tree struct {
+	conn      *net.UnixConn
+	leader    int // also the ID of the group
+	suspended bool
+}
+
+func (t *tree) report(kind byte, value int) {
+	_ = message{kind: kind, value: value}.send(t.conn) // if the worker is gone, the requests end too
+}
+
+func (t *tree) start(m message) syscall.Errno {
+	attributes := &syscall.ProcAttr{Env: m.words[1+m.value:], Sys: programAttributes()}
+	for _, fd := range m.files {
+		attributes.Files = append(attributes.Files, uintptr(fd))
+	}
+	var err error
+	t.leader, err = syscall.ForkExec(m.words[0], m.words[1:1+m.value], attributes)
+	for _, fd := range m.files {
+		_ = syscall.Close(fd)
+	}
+	errno, _ := errors.AsType[syscall.Errno](err) // it returns no other kind
+	return errno
+}
+
+// supervise returns when no process is left.
+func (t *tree) supervise(requests <-chan message, wake <-chan os.Signal) {
+	poll := time.NewTicker(pollEvery)
+	defer poll.Stop()
+	var deadline <-chan time.Time
+	for kill := false; t.reap(); {
+		if kill { // repeatedly, because a process may have forked since the last time
+			t.signal(syscall.SIGKILL)
+		}
+		select {
+		case _, open := <-requests:
+			if !open {
+				kill, requests = true, nil
+			} else if deadline == nil {
+				deadline = time.After(killAfter)
+				t.signal(syscall.SIGTERM, syscall.SIGCONT)
+			}
+		case <-deadline:
+			kill = true
+		case <-poll.C:
+			t.followWorker()
+		case <-wake:
+		}
+	}
+}
+
+// followWorker suspends the processes while the worker is suspended, because it then renews no lease.
+func (t *tree) followWorker() {
+	was := t.suspended
+	if t.suspended = isSuspended(os.Getppid()); t.suspended && !was {
+		t.signal(syscall.SIGSTOP)
+	} else if was && !t.suspended {
+		t.signal(syscall.SIGCONT)
+	}
+}
+
+// reap collects the processes that have exited, and reports whether any is left.
+func (t *tree) reap() bool {
+	for {
+		var status syscall.WaitStatus
+		switch pid, err := syscall.Wait4(-1, &status, syscall.WNOHANG, nil); {
+		case errors.Is(err, syscall.ECHILD): // without a subreaper, the group can have members that are not descendants
+			return syscall.Kill(-t.leader, 0) == nil
+		case pid == 0:
+			return true
+		case pid == t.leader:
+			t.report(msgExited, int(status))
+		}
+	}
+}
+
+// signal sends each signal once to every process. An error means that the process has exited, or belongs to another user.
+func (t *tree) signal(signals ...syscall.Signal) {
+	for _, s := range signals {
+		_ = syscall.Kill(-t.leader, s)
+		for _, pid := range descendantsOutside(t.leader) {
+			_ = syscall.Kill(pid, s)
+		}
+	}
+}
