@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -63,7 +64,7 @@ func TestWorkURLTurnsStatusesIntoOutcomes(t *testing.T) {
 	}))
 	t.Cleanup(endpoint.Close)
 	w.publish("good", nats.Header{
-		"Holdfast-Id": {"order-7"}, "Holdfast-Tenant": {"acme"}, "traceparent": {"00-1-2-01"},
+		"Holdfast-Id": {"order-7"}, "Holdfast-Tenant": {"acme"}, "Holdfast-Key": {"k"}, "traceparent": {"00-1-2-01"},
 		"Content-Type": {"text/plain"}, "Authorization": {"Bearer mine"},
 	})
 	for _, payload := range []string{"busy", "malformed", "broken", "moved", "dropped", "endless"} {
@@ -86,7 +87,7 @@ func TestWorkURLTurnsStatusesIntoOutcomes(t *testing.T) {
 			t.Errorf("the URL is shown:\n%s", out)
 		}
 	}
-	if job := w.job(jsapi.VerbJobInfo, 7); job.State != jsapi.JobDone || len(job.Result) != jsapi.MaxJobResult {
+	if job := w.job(jsapi.VerbJobInfo, 7); job.State != jsapi.JobDone || len(job.Result) != jsapi.MaxJobResult || !job.ResultTruncated {
 		t.Errorf("after an endless reply, the job is %s with %d bytes", job.State, len(job.Result))
 	}
 	mu.Lock()
@@ -95,7 +96,7 @@ func TestWorkURLTurnsStatusesIntoOutcomes(t *testing.T) {
 	for name, want := range map[string]string{
 		"Holdfast-Queue": "Q", "Holdfast-Seq": "1", "Holdfast-Subject": "q.run", "Holdfast-Attempt": "1",
 		"Holdfast-Id": "order-7", "Holdfast-Tenant": "acme", "Traceparent": "00-1-2-01", "Content-Type": "text/plain",
-		"Authorization": "",
+		"Holdfast-Key": "k", "Authorization": "",
 	} {
 		if got := good.Get(name); got != want {
 			t.Errorf("%s is %q, want %q", name, got, want)
@@ -131,6 +132,30 @@ func TestWorkURLEndsRequestsThatHang(t *testing.T) {
 
 	w.start("--request-timeout 50ms --url " + endpoint.URL)
 	w.wantOf("job", 5, "wait Q 1", "no complete reply within 50ms (--request-timeout)")
+}
+
+func TestWorkURLKeepsAttemptsThroughAnOutage(t *testing.T) {
+	t.Parallel()
+	const jobs = 20
+	w := startWorkTest(t, "--max-deliver 1")
+	var back atomic.Bool
+	endpoint := httptest.NewServer(http.HandlerFunc(func(out http.ResponseWriter, _ *http.Request) {
+		if !back.Load() {
+			out.WriteHeader(http.StatusBadGateway)
+		}
+	}))
+	t.Cleanup(endpoint.Close)
+	for range jobs {
+		w.publish("", nil)
+	}
+	p := w.start("--concurrency 4 --url " + endpoint.URL)
+	p.awaitLog("the endpoint is down", 1)
+	back.Store(true)
+	w.awaitStored("Q", 0)
+	p.stop()
+	if n := strings.Count(p.log(), ": done\n"); n != jobs {
+		t.Errorf("%d jobs are done, want %d", n, jobs)
+	}
 }
 
 func TestWorkURLRejectsBadFlags(t *testing.T) {

@@ -8,10 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode"
 
@@ -23,13 +26,16 @@ const (
 	defaultRequestTimeout = 30 * time.Second
 	defaultRetryAfter     = 10 * time.Second
 	maxReplyHeader        = 64 << 10
+	// connectTimeout keeps a job's long timeout from delaying the discovery that the endpoint is down, or back.
+	connectTimeout = 10 * time.Second
 )
 
 // A webhook delivers jobs to an HTTP endpoint. Its URL may hold a secret, so no log line or error quotes it.
 type webhook struct {
 	url, queue string
 	timeout    time.Duration
-	client     *http.Client
+	transport  atomic.Pointer[http.Transport]
+	endpoint   endpoint
 	signer     signer
 	abort      <-chan struct{}
 }
@@ -53,19 +59,25 @@ func (c *Command) newWebhook(r *runner) (*webhook, error) {
 	if c.RequestTimeout != nil {
 		h.timeout = *c.RequestTimeout
 	}
-	h.client = &http.Client{
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		Transport: &http.Transport{
-			Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: c.Concurrency, MaxResponseHeaderBytes: maxReplyHeader,
-			// Below the 2 s of common servers, since a request on a connection that they close fails an attempt.
-			IdleConnTimeout: time.Second,
-		},
-	}
+	h.endpoint.log = r.log
+	h.transport.Store(&http.Transport{
+		Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: c.Concurrency, MaxResponseHeaderBytes: maxReplyHeader,
+		DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext, TLSHandshakeTimeout: connectTimeout,
+		ForceAttemptHTTP2: true,
+		// Below the 2 s of common servers, since a request on a connection that they close fails.
+		IdleConnTimeout: time.Second,
+	})
 	return h, nil
 }
 
+func (h *webhook) close() { h.transport.Load().CloseIdleConnections() }
+
 // post is runner.attempt.
 func (h *webhook) post(ctx context.Context, job *worker.Job, out *output) (summary string, err error) {
+	request, snooze := h.endpoint.begin(job.Seq)
+	if request == 0 {
+		return "", worker.Snooze(snooze)
+	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	go func() {
@@ -75,67 +87,120 @@ func (h *webhook) post(ctx context.Context, job *worker.Job, out *output) (summa
 		case <-ctx.Done():
 		}
 	}()
-	reply, err := h.exchange(ctx, job)
+	reply := h.exchange(ctx, job)
+	own := h.endpoint.end(request, job.Seq, reply.health, reply.retryAfter)
+	summary, err = reply.failure()
 	switch {
-	case err != nil && ctx.Err() != nil:
+	case reply.err != nil && ctx.Err() != nil:
 		return interrupted(context.Cause(ctx))
-	case err != nil:
-		return "failed: " + err.Error(), err
-	case reply.status/100 == 2:
-		if out.result = reply.body; len(reply.body) > jsapi.MaxJobResult {
-			out.result = reply.body[:jsapi.MaxJobResult]
-			out.warn(fmt.Sprintf("its result was cut to %d bytes", jsapi.MaxJobResult))
-		}
+	case err == nil:
+		out.result = reply.body
 		return "done", nil
+	case reply.health == unknown:
+		return "", shortageError{err}
 	case reply.status == http.StatusTooManyRequests:
-		err = worker.Snooze(retryAfter(reply.retryAfter, time.Now()))
+		err = worker.Snooze(reply.retryAfter)
 		return err.Error(), err
+	case reply.status == http.StatusUnprocessableEntity:
+		return "failed permanently: " + summary, worker.Permanent(err)
+	case !own:
+		return "returned to the queue: " + summary, worker.Snooze(max(reply.retryAfter, minProbePause))
+	case reply.retryAfter > 0:
+		err = worker.RetryAfter(err, reply.retryAfter)
 	}
-	status := strings.TrimSpace(fmt.Sprint("HTTP ", reply.status, " ", http.StatusText(reply.status)))
-	if reply.status/100 == 3 {
+	return "failed: " + summary, err
+}
+
+// A reply is the end of a request.
+type reply struct {
+	err        error // there is no complete reply
+	health     health
+	status     int
+	retryAfter time.Duration // 0 if it asks for no delay
+	body       []byte        // at most one byte more than a result
+}
+
+// failure returns the error of a reply other than a success, and its text without the body.
+func (r *reply) failure() (summary string, err error) {
+	if r.err != nil {
+		return r.err.Error(), r.err
+	}
+	if r.status/100 == 2 {
+		return "", nil
+	}
+	status := strings.TrimSpace(fmt.Sprint("HTTP ", r.status, " ", http.StatusText(r.status)))
+	if r.status/100 == 3 {
 		status += " (redirects are not followed; correct --url)"
 	}
-	err = errors.New(strings.TrimSuffix(status+": "+string(bytes.TrimSpace(reply.body)), ": "))
-	if reply.status == http.StatusUnprocessableEntity {
-		return "failed permanently: " + status, worker.Permanent(err)
+	return status, errors.New(strings.TrimSuffix(status+": "+string(bytes.TrimSpace(r.body)), ": "))
+}
+
+// exchange sends a job within its own timeout, or else --request-timeout.
+func (h *webhook) exchange(ctx context.Context, job *worker.Job) *reply {
+	bounded := ctx
+	if _, hasTimeout := ctx.Deadline(); !hasTimeout {
+		var cancel context.CancelFunc
+		bounded, cancel = context.WithTimeout(ctx, h.timeout)
+		defer cancel()
 	}
-	return "failed: " + status, err
+	var connected atomic.Bool
+	transport := h.transport.Load()
+	r, err := h.roundTrip(httptrace.WithClientTrace(bounded, &httptrace.ClientTrace{
+		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
+	}), transport, job)
+	if err == nil {
+		return r
+	}
+	r = &reply{err: err, health: unreachable}
+	if connected.Load() {
+		// HTTP/2 would keep using a connection that has gone silent. Other requests can still finish on it.
+		h.transport.CompareAndSwap(transport, transport.Clone())
+		transport.CloseIdleConnections()
+		r.health = failing
+	}
+	switch {
+	case errors.Is(ctx.Err(), context.Canceled), r.health == unreachable && isShortage(err):
+		r.health = unknown
+	case bounded.Err() != nil:
+		r.err = fmt.Errorf("no complete reply within %s (--request-timeout)", h.timeout)
+	}
+	return r
 }
 
-// A reply has at most one byte more than a result.
-type reply struct {
-	status     int
-	retryAfter string
-	body       []byte
-}
-
-func (h *webhook) exchange(ctx context.Context, job *worker.Job) (*reply, error) {
-	ctx, cancel := context.WithTimeout(ctx, h.timeout)
-	defer cancel()
-	explain := func(err error) error {
-		if ctx.Err() != nil {
-			return fmt.Errorf("no complete reply within %s (--request-timeout)", h.timeout)
-		}
-		if withURL, ok := errors.AsType[*url.Error](err); ok {
-			return withURL.Err
-		}
-		return err
+func (h *webhook) roundTrip(ctx context.Context, transport *http.Transport, job *worker.Job) (*reply, error) {
+	client := http.Client{
+		Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, h.url, bytes.NewReader(job.Data))
 	if err != nil {
-		return nil, explain(err)
+		return nil, withoutURL(err)
 	}
 	req.Header = h.headers(job)
-	res, err := h.client.Do(req)
+	res, err := client.Do(req)
 	if err != nil {
-		return nil, explain(err)
+		return nil, withoutURL(err)
 	}
 	defer func() { _ = res.Body.Close() }() // only read
-	body, err := io.ReadAll(io.LimitReader(res.Body, jsapi.MaxJobResult+1))
-	if err != nil && res.StatusCode/100 == 2 { // of other replies, the status is enough
-		return nil, fmt.Errorf("reading the reply: %w", explain(err))
+	r := &reply{health: up, status: res.StatusCode}
+	r.body, err = io.ReadAll(io.LimitReader(res.Body, jsapi.MaxJobResult+1))
+	if err != nil && r.status/100 == 2 { // of other replies, the status is enough
+		return nil, fmt.Errorf("reading the reply: %w", err)
 	}
-	return &reply{res.StatusCode, res.Header.Get("Retry-After"), body}, nil
+	switch r.status {
+	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		r.health = failing
+	}
+	if value := res.Header.Get("Retry-After"); value != "" || r.status == http.StatusTooManyRequests {
+		r.retryAfter = retryAfter(value, time.Now())
+	}
+	return r, nil
+}
+
+func withoutURL(err error) error {
+	if withURL, ok := errors.AsType[*url.Error](err); ok {
+		return withURL.Err
+	}
+	return err
 }
 
 // headers describes a job. Its other headers are left out, so that a publisher cannot set Authorization or Host.
@@ -157,9 +222,10 @@ func (h *webhook) headers(job *worker.Job) http.Header {
 	set("Holdfast-Seq", strconv.FormatUint(job.Seq, 10))
 	set("Holdfast-Subject", job.Subject)
 	set("Holdfast-Attempt", strconv.Itoa(job.Attempt))
-	for _, name := range []string{jsapi.HdrJobID, "Holdfast-Tenant", "Holdfast-Key", jsapi.HdrJobProgress} {
-		set(name, header(job, name))
-	}
+	set(jsapi.HdrJobID, job.ID)
+	set("Holdfast-Tenant", job.Tenant)
+	set("Holdfast-Key", job.Key)
+	set(jsapi.HdrJobProgress, job.Progress())
 	for name, value := range job.Trace {
 		set(name, value)
 	}

@@ -68,8 +68,9 @@ func (c *Command) Run(p *natsclient.Process) error {
 		if err != nil {
 			return shell.Usage(err)
 		}
-		defer hook.client.CloseIdleConnections()
+		defer hook.close()
 		r.attempt = hook.post
+		limit = func() int { return min(r.resources.limit(), hook.endpoint.limit()) }
 	}
 	host, _ := os.Hostname() // only for the name that job info shows
 	name := fmt.Sprintf("holdfast work %s:%d", host, os.Getpid())
