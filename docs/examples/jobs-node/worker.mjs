@@ -41,7 +41,10 @@ const retryMillis = 250;
 export async function work(nc, { queue, consumer = "workers", name = "", concurrency = 1, graceMillis = 25_000, signal }, handle) {
   const source = await jetstream(nc).consumers.get(queue, consumer);
   const { config } = await source.info(true);
-  const renewMillis = Math.min((config.ack_wait ?? 30e9) / 3e6, 5000);
+  const leaseMillis = (config.ack_wait ?? 30e9) / 1e6;
+  const renewMillis = Math.min(leaseMillis / 3, 5000);
+  // A job stops before its lease can end without renewals, but an election may take 15 s.
+  const cutOffMillis = Math.max(leaseMillis - 10_000, 15_000);
 
   /** @type {Set<AbortController>} */
   const running = new Set();
@@ -59,6 +62,9 @@ export async function work(nc, { queue, consumer = "workers", name = "", concurr
   async function runJob(job) {
     const lease = new Lease(nc, job, name, () => graceOver);
     const renewal = setInterval(() => lease.renew(renewMillis), renewMillis);
+    const guard = setInterval(() => {
+      if (performance.now() - lease.renewed > cutOffMillis) lease.stop.abort(new Error("the lease was not renewed"));
+    }, retryMillis);
     const { signal } = lease.stop;
     running.add(lease.stop);
     if (graceOver) lease.stop.abort();
@@ -70,6 +76,7 @@ export async function work(nc, { queue, consumer = "workers", name = "", concurr
       await lease.fail(err);
     } finally {
       clearInterval(renewal);
+      clearInterval(guard);
       running.delete(lease.stop);
     }
   }
@@ -95,6 +102,7 @@ export async function work(nc, { queue, consumer = "workers", name = "", concurr
 class Lease {
   stop = new AbortController();
   progress = "";
+  renewed = performance.now();
 
   /**
    * @param {Connection} nc
@@ -111,7 +119,9 @@ class Lease {
 
   /** @param {number} timeout */
   async renew(timeout) {
+    const sent = performance.now();
     const answer = await this.send("+WPI", timeout);
+    if (answer === "") this.renewed = sent;
     if (answer === "-ERR cancelled" || answer === "-ERR lease lost") this.stop.abort(new Error(answer));
   }
 
@@ -124,9 +134,11 @@ class Lease {
 
   /** @param {string | void} result */
   async succeed(result) {
-    const body = Buffer.from(`+ACK ${result}`).subarray(0, "+ACK ".length + maxResult);
+    const whole = Buffer.from(`+ACK ${result}`);
+    const body = whole.subarray(0, "+ACK ".length + maxResult);
+    const extra = { "Holdfast-Result-Truncated": body.length < whole.length ? "true" : "" };
     // A queue without history rejects the result, and the job still needs its ack.
-    if (!result || (await this.confirm(body))) await this.confirm("+ACK");
+    if (!result || (await this.confirm(body, extra))) await this.confirm("+ACK");
   }
 
   /** @param {unknown} err */
@@ -139,17 +151,18 @@ class Lease {
     } else if (err instanceof PermanentError) {
       await this.confirm(`+TERM ${text}`); // moves it to the dead-letter stream
     } else {
-      await this.confirm("-NAK", text); // the server chooses the delay
+      await this.confirm("-NAK", { "Holdfast-Error": text }); // the server chooses the delay
     }
   }
 
   /**
    * Repeats a reply until the server answers. After the grace period it gives up, and the lease expires.
    * @param {string | Uint8Array} body
+   * @param {Record<string, string>} extra Further headers.
    */
-  async confirm(body, error = "") {
+  async confirm(body, extra = {}) {
     for (;;) {
-      const answer = await this.send(body, 2000, error);
+      const answer = await this.send(body, 2000, extra);
       if (answer !== undefined) return answer;
       if (this.graceOver() || this.nc.isClosed()) return console.error("a reply was not confirmed, so its job may run again");
       await setTimeout(retryMillis);
@@ -160,10 +173,11 @@ class Lease {
    * Sends one reply. Resolves to the server's answer, or to undefined if the reply may not have arrived.
    * @param {string | Uint8Array} body
    * @param {number} timeout
+   * @param {Record<string, string>} extra
    */
-  async send(body, timeout, error = "") {
+  async send(body, timeout, extra = {}) {
     const h = headers();
-    const values = { "Holdfast-Worker": this.worker, "Holdfast-Progress": this.progress, "Holdfast-Error": error };
+    const values = { "Holdfast-Worker": this.worker, "Holdfast-Progress": this.progress, ...extra };
     for (const [key, value] of Object.entries(values)) if (value) h.set(key, value);
     const answer = await this.nc.request(this.subject, body, { timeout, headers: h }).catch(() => undefined);
     return answer?.headers?.hasError ? undefined : answer?.string();
