@@ -397,6 +397,33 @@ func TestBackupKeepsDelaysAndTheHistoryOfAConsumer(t *testing.T) {
 	})
 }
 
+func TestHolderOfARedeliveryKeepsItAcrossARestore(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.stream(nil)
+		n.publish("s.a", "", "x")
+		n.consumer("C", m{"ack_wait": time.Minute})
+		n.ack(n.deliveries(n.pull("C", "1"))[0].reply, "-NAK")
+		held := n.deliveries(n.pull("C", "1"))[0].reply
+		data, _ := n.receiveBackup(n.beginBackup(m{}))
+		must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
+		pass(time.Second)
+		n.wantRestored(n.restore(nil, data), 1)
+		want := func(count int, when string) {
+			t.Helper()
+			if got := n.deliveries(n.pull("C", `{"batch":9,"no_wait":true}`)); len(got) != count {
+				t.Fatalf("%d deliveries %s, want %d", len(got), when, count)
+			}
+		}
+		pass(40 * time.Second)
+		n.ack(held, "+WPI")
+		pass(40 * time.Second)
+		want(0, "during the extended ack wait")
+		n.ack(held, "-NAK")
+		want(1, "after the nak")
+	})
+}
+
 func TestRestoredMessagesAreRemovedOnlyByTheNewSettings(t *testing.T) {
 	t.Parallel()
 	var entries []archiveEntry

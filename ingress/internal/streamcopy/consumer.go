@@ -48,6 +48,9 @@ type extraState struct {
 	SkipTo uint64 `json:"skip_to,omitempty"`
 	// Acked are the messages that were acknowledged ahead of the cursor.
 	Acked []uint64 `json:"acked,omitempty"`
+	// Latest has the consumer sequence of the last delivery of each redelivered message. Only its holder may nak the
+	// message or extend the ack wait.
+	Latest map[uint64]uint64 `json:"latest,omitempty"`
 }
 
 // ackWait returns how long a consumer waits for the ack of a delivery, in nanoseconds. The first delivery is 1.
@@ -68,7 +71,10 @@ func archiveConsumer(d *plan.ConsumerDescription, cur *record.ConsumerState, las
 			AckFloor:  position{min(cur.AckFloorConsumer, cur.DeliveredConsumer), min(cur.AckFloorStream, passed)},
 			Pending:   make(map[uint64]archivedPending), Redelivered: make(map[uint64]uint64),
 		},
-		Extra: extraState{Created: d.Created, Skipped: passed - min(cur.DeliveredStream, passed), SkipTo: cur.SkipTo},
+		Extra: extraState{
+			Created: d.Created, Skipped: passed - min(cur.DeliveredStream, passed), SkipTo: cur.SkipTo,
+			Latest: make(map[uint64]uint64),
+		},
 	}
 }
 
@@ -82,7 +88,7 @@ func (c *archivedConsumer) addPending(p *record.Pending) {
 	case record.PendingAck, record.PendingNak:
 		st.Pending[p.Seq] = archivedPending{p.ConsumerSeq, p.Due - ackWait(c.Config, p.Count)}
 		if p.Count > 1 {
-			st.Redelivered[p.Seq] = uint64(p.Count - 1)
+			st.Redelivered[p.Seq], c.Extra.Latest[p.Seq] = uint64(p.Count-1), p.LastSeq
 		}
 		// nats-server rejects a pending message outside of these two.
 		st.AckFloor.Stream, st.Delivered.Stream = min(st.AckFloor.Stream, p.Seq-1), max(st.Delivered.Stream, p.Seq)
@@ -117,8 +123,9 @@ func (c *archivedConsumer) rows(now int64) (record.ConsumerState, []record.Pendi
 	rows := make([]record.Pending, 0, len(st.Pending))
 	for seq, p := range st.Pending {
 		row := record.Pending{
-			Seq: seq, ConsumerSeq: p.Sequence, LastSeq: p.Sequence, Delivered: min(max(p.Timestamp, 1), now),
-			Count: uint32(min(st.Redelivered[seq], math.MaxInt32)) + 1, Kind: record.PendingAck,
+			Seq: seq, ConsumerSeq: p.Sequence, LastSeq: max(p.Sequence, c.Extra.Latest[seq]),
+			Delivered: min(max(p.Timestamp, 1), now),
+			Count:     uint32(min(st.Redelivered[seq], math.MaxInt32)) + 1, Kind: record.PendingAck,
 		}
 		if row.Due = jsapi.After(max(p.Timestamp, 1), ackWait(cfg, row.Count)); p.Timestamp > now {
 			row.Kind = record.PendingNak
