@@ -20,6 +20,7 @@ type client struct {
 	js             jetstream.JetStream
 	stopPublishing func()
 	acked, worked  sequences
+	copies         []string // streams that copy the client's
 }
 
 // sequences records the stream sequence of each message id.
@@ -61,7 +62,7 @@ func startClient(t *testing.T, n *process.Node) *client {
 		_, err := c.js.CreateStream(ctx, jetstream.StreamConfig{Name: c.name, Duplicates: time.Hour})
 		return err
 	})
-	t.Cleanup(c.consume(t, "worker", &c.worked))
+	t.Cleanup(c.consume(t, c.name, "worker", &c.worked))
 
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
@@ -97,12 +98,12 @@ func (c *client) publish(ctx context.Context) {
 	}
 }
 
-// consume creates a consumer of the whole stream and runs Consume with the default options.
-func (c *client) consume(t *testing.T, durable string, into *sequences) (stop func()) {
+// consume creates a consumer of a whole stream and runs Consume with the default options.
+func (c *client) consume(t *testing.T, stream, durable string, into *sequences) (stop func()) {
 	t.Helper()
 	var consumer jetstream.Consumer
 	c.retry(t, "creating a consumer", func(ctx context.Context) (err error) {
-		consumer, err = c.js.CreateConsumer(ctx, c.name, jetstream.ConsumerConfig{Durable: durable})
+		consumer, err = c.js.CreateConsumer(ctx, stream, jetstream.ConsumerConfig{Durable: durable})
 		return err
 	})
 	running, err := consumer.Consume(func(m jetstream.Msg) {
@@ -129,10 +130,11 @@ func (c *client) checkService(t *testing.T) {
 	want := c.acked.clone()
 	durable := fmt.Sprint("reader-", len(want))
 	var read sequences
-	stop := c.consume(t, durable, &read)
+	stop := c.consume(t, c.name, durable, &read)
 	defer stop()
 	c.retry(t, "reading the stream", func(context.Context) error { return read.contains(want) })
 	c.checkAckFloor(t, durable, len(want))
+	c.awaitCopies(t)
 }
 
 // checkWorker checks that the worker, which ran through the whole upgrade, processed every acknowledged message.

@@ -33,7 +33,7 @@ func TestDataOfEveryReleaseOpensWhole(t *testing.T) {
 	}
 }
 
-// checkFixture checks the data directory of a fixture, and one that is restored from its backup.
+// checkFixture checks the data directory of a fixture, one that is restored from its backup, and its stream archive.
 func checkFixture(t *testing.T, base string) {
 	text, err := os.ReadFile(base + ".json")
 	must(t, err)
@@ -44,6 +44,14 @@ func checkFixture(t *testing.T, base string) {
 		t.Parallel()
 		checkDirectory(t, &want, unpack(t, base+".tar.gz"))
 	})
+	if want.Archived != "" {
+		t.Run("stream archive", func(t *testing.T) {
+			t.Parallel()
+			archive, err := os.ReadFile(base + ".stream")
+			must(t, err)
+			checkStreamArchive(t, &want, archive)
+		})
+	}
 	if !want.Backup {
 		return
 	}
@@ -74,7 +82,13 @@ func checkDirectory(t *testing.T, want *manifest, dir string) {
 	for _, set := range want.Jobs {
 		set.check(t, js)
 	}
+	for _, set := range want.Histories {
+		set.check(t, js)
+	}
 	checkWrites(t, js, want.Streams)
+	if want.Mirrors {
+		checkMirrors(t, js)
+	}
 
 	written := readStreams(t, js)
 	must(t, n.Restart(bounded(t)))
@@ -85,7 +99,7 @@ func checkDirectory(t *testing.T, want *manifest, dir string) {
 func startNode(t *testing.T, m *manifest, dir string) *testenv.Node {
 	cfg := node.DefaultConfig()
 	cfg.NodeID, cfg.Groups, cfg.DataDir, cfg.DiskBallast = m.NodeID, m.Groups, dir, 0
-	cfg.SegmentSize = seglog.DefaultSegmentSize
+	cfg.SegmentSize, cfg.Copies = seglog.DefaultSegmentSize, m.Copies
 	ports := &testenv.Ports{}
 	for _, addr := range []*string{&cfg.Listen, &cfg.RaftListen, &cfg.SerfListen, &cfg.RouteListen, &cfg.AdminListen} {
 		var err error

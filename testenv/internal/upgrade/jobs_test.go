@@ -3,6 +3,7 @@ package upgrade
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -28,7 +29,8 @@ type jobCounts struct{ Blocked, Delayed, Ready, Running, Dead int }
 func isJobQueue(cfg *jetstream.StreamConfig) bool { return cfg.Metadata["holdfast.jobs"] == "true" }
 
 func isPlainStream(cfg *jetstream.StreamConfig) bool {
-	return !isJobQueue(cfg) && cfg.Metadata["holdfast.dead_letter_for"] == ""
+	paired := cfg.Metadata["holdfast.dead_letter_for"] + cfg.Metadata["holdfast.history_for"]
+	return !isJobQueue(cfg) && paired == "" && cfg.Mirror == nil && len(cfg.Sources) == 0
 }
 
 // A queue is a job queue with the subjects NAME.> and the consumer "workers".
@@ -141,15 +143,22 @@ func (s *jobSet) checkMail(q queue) {
 	q.awaitCounts(jobCounts{})
 }
 
-func (q queue) create(cfg jetstream.StreamConfig) {
+// create makes the queue and its consumer. consumerMetadata alternates keys and values.
+func (q queue) create(cfg jetstream.StreamConfig, consumerMetadata ...string) {
 	q.t.Helper()
 	cfg.Name, cfg.Subjects, cfg.Retention = q.name, []string{q.name + ".>"}, jetstream.WorkQueuePolicy
-	cfg.Metadata = map[string]string{"holdfast.jobs": "true", "holdfast.dead_letter": q.name + "_DEAD"}
+	metadata := map[string]string{"holdfast.jobs": "true", "holdfast.dead_letter": q.name + "_DEAD"}
+	maps.Copy(metadata, cfg.Metadata)
+	cfg.Metadata = metadata
 	s, err := q.js.CreateStream(bounded(q.t), cfg)
 	must(q.t, err)
-	_, err = s.CreateConsumer(bounded(q.t), jetstream.ConsumerConfig{
+	workers := jetstream.ConsumerConfig{
 		Durable: "workers", AckWait: century, MaxDeliver: 3, Metadata: map[string]string{"holdfast.retry_base": "0s"},
-	})
+	}
+	for i := 0; i < len(consumerMetadata); i += 2 {
+		workers.Metadata[consumerMetadata[i]] = consumerMetadata[i+1]
+	}
+	_, err = s.CreateConsumer(bounded(q.t), workers)
 	must(q.t, err)
 }
 
@@ -203,10 +212,15 @@ func (q queue) take(payload string, attempt uint64) string {
 // reply sends an ack, nak or term, and waits for its confirmation.
 func (q queue) reply(subject, text string) {
 	q.t.Helper()
-	m, err := q.js.Conn().RequestWithContext(bounded(q.t), subject, []byte(text))
+	q.send(&nats.Msg{Subject: subject, Data: []byte(text)})
+}
+
+func (q queue) send(reply *nats.Msg) {
+	q.t.Helper()
+	m, err := q.js.Conn().RequestMsgWithContext(bounded(q.t), reply)
 	must(q.t, err)
 	if len(m.Data) > 0 {
-		q.t.Fatalf("%s to %s: %s", text, subject, m.Data)
+		q.t.Fatalf("%s to %s: %s", reply.Data, reply.Subject, m.Data)
 	}
 }
 

@@ -22,6 +22,11 @@ type manifest struct {
 	// Jobs is empty, and Backup false, for the first release, which had neither.
 	Jobs   []jobSet `json:",omitempty"`
 	Backup bool     `json:",omitempty"`
+	// The others are set from 0.3.0 on. Copies is the node's --copies, and Archived the stream in the stream archive.
+	Histories []historySet `json:",omitempty"`
+	Mirrors   bool         `json:",omitempty"`
+	Copies    int          `json:",omitempty"`
+	Archived  string       `json:",omitempty"`
 }
 
 // A stream is everything that a client can read about a stream without changing it.
@@ -98,6 +103,9 @@ func readConsumers(t *testing.T, s jetstream.Stream) map[string]consumer {
 	consumers := map[string]consumer{}
 	list := s.ListConsumers(bounded(t))
 	for c := range list.Info() {
+		if strings.HasPrefix(c.Name, "JS_SRC_") { // it is reset whenever its source connects
+			continue
+		}
 		dropServerMetadata(c.Config.Metadata)
 		if isJobQueue(&s.CachedInfo().Config) {
 			c.NumPending = 0 // it grows as delays end; jobSet.check compares the counts

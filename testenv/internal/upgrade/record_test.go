@@ -44,9 +44,12 @@ func TestFreshDirectoryOfReleaseOpens(t *testing.T) {
 // record runs the workload twice. A snapshot flushes the first round to Pebble. SIGKILL leaves the second in
 // the Raft log only.
 func record(t *testing.T, release, base string) {
-	bin := buildRelease(t, release)
-	m := manifest{Groups: groups, Backup: release != firstRelease}
-	c := newCluster(t, bin, 1, "--groups", fmt.Sprint(groups))
+	bin, level := buildRelease(t, release), levelOf(t, release)
+	m, args := manifest{Groups: groups, Backup: level >= jobsLevel}, []string{"--groups", fmt.Sprint(groups)}
+	if level >= historyLevel {
+		m.Mirrors, m.Archived, m.Copies, args = true, "EVENTS", 3, append(args, "--copies", "3")
+	}
+	c := newCluster(t, bin, 1, args...)
 	n := c.Nodes[0]
 	dir := filepath.Join(c.Dir, n.ID)
 	w := &workload{t: t, acked: map[string][]uint64{}, delivered: map[string]map[uint64]unacked{}}
@@ -55,9 +58,16 @@ func record(t *testing.T, release, base string) {
 		must(t, c.WaitReady(bounded(t)))
 		w.js = connect(t, n.Client, nats.NoReconnect())
 		w.run(round)
-		if release != firstRelease {
+		if level >= jobsLevel {
 			w.writeTTLs()
 			m.Jobs = append(m.Jobs, writeJobs(t, w.js, fmt.Sprint(round)))
+		}
+		if level >= historyLevel {
+			m.Histories = append(m.Histories, writeHistory(t, w.js, fmt.Sprint("FLOW", round)))
+			w.writeMirrors(round)
+			if round == 0 {
+				runCommand(t, bin, "cluster", "move", "--all", "--from", "1", "--to", "2", "--admin", n.Admin)
+			}
 		}
 		if round == 0 {
 			must(t, n.Stop())
@@ -66,20 +76,28 @@ func record(t *testing.T, release, base string) {
 	}
 	m.NodeID, m.Streams = n.ID, readStreams(t, w.js)
 	m.Unacked = w.unacked(m.Streams)
+	if m.Archived != "" {
+		must(t, os.WriteFile(base+".stream", backUpStream(t, w.js, m.Archived), 0o644))
+	}
 	must(t, n.Kill())
 
 	pack(t, dir, base+".tar.gz")
 	if m.Backup { // only now, because a backup flushes the log to Pebble
 		must(t, n.Start())
 		must(t, c.WaitReady(bounded(t)))
-		if out, err := exec.Command(bin, "backup", base+".backup", "--admin", n.Admin).CombinedOutput(); err != nil {
-			t.Fatalf("backup: %v: %s", err, out)
-		}
+		runCommand(t, bin, "backup", base+".backup", "--admin", n.Admin)
 		must(t, n.Kill())
 	}
 	text, err := json.MarshalIndent(m, "", "\t")
 	must(t, err)
 	must(t, os.WriteFile(base+".json", append(text, '\n'), 0o644))
+}
+
+func runCommand(t *testing.T, bin string, args ...string) {
+	t.Helper()
+	if out, err := exec.CommandContext(bounded(t), bin, args...).CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v: %s", args, err, out)
+	}
 }
 
 // snapshot runs a stopped node until every group has taken a snapshot. A node that believes its disk is low on

@@ -2,7 +2,9 @@ package upgrade
 
 import (
 	"context"
+	"fmt"
 	"os"
+	"os/exec"
 	"strings"
 	"sync"
 	"testing"
@@ -16,11 +18,30 @@ import (
 )
 
 const (
-	moduleRoot   = "../../.."
-	firstRelease = "712a4be"
+	moduleRoot = "../../.."
 	// patience bounds a wait for a condition; it is generous because the machine may be loaded.
 	patience = 90 * time.Second
 )
+
+// The feature levels of the releases, which decide what a workload may use.
+const (
+	firstLevel   = 1  // 0.1.0
+	jobsLevel    = 5  // 0.2.0: job queues, TTLs and backups
+	historyLevel = 10 // 0.3.0: histories, batches, mirrors, sources, stream archives, --copies and stream moves
+)
+
+// levelOf returns the feature level of a revision from git history.
+func levelOf(t *testing.T, release string) (level int) {
+	t.Helper()
+	out, err := exec.Command("git", "-C", moduleRoot, "grep", "-h", "^const FeatureLevel = ", release, "--", "replication").Output()
+	if err == nil {
+		_, err = fmt.Sscanf(string(out), "const FeatureLevel = %d", &level)
+	}
+	if err != nil {
+		t.Fatalf("reading the feature level of %s from git: %v", release, err)
+	}
+	return level
+}
 
 // forEachRelease runs a subtest for each git revision in RELEASE, one at a time.
 func forEachRelease(t *testing.T, test func(t *testing.T, release string)) {

@@ -1,78 +1,117 @@
 package upgrade
 
 import (
+	"context"
+	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"regexp"
+	"slices"
 	"strconv"
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
-// TestRollingUpgradeLosesNothing replaces the binary of three nodes one at a time, with clients on every node.
+// TestRollingUpgradeLosesNothing replaces the binary of one node at a time, with clients on every node.
 func TestRollingUpgradeLosesNothing(t *testing.T) {
-	forEachRelease(t, upgradeFrom)
+	forEachRelease(t, func(t *testing.T, release string) {
+		current, err := process.Build(t.Context(), moduleRoot, t.TempDir())
+		must(t, err)
+		old, level := buildRelease(t, release), levelOf(t, release)
+		t.Run("three nodes", func(t *testing.T) {
+			(&rollout{t: t, c: newCluster(t, old, 3), level: level}).upgradeTo(current)
+		})
+		if level >= historyLevel { // each restart moves copies between nodes of both releases
+			t.Run("three copies on four nodes", func(t *testing.T) {
+				c := newCluster(t, old, 4, "--copies", "3", "--groups", "2")
+				(&rollout{t: t, c: c, level: level, placed: true}).upgradeTo(current)
+			})
+		}
+	})
 }
 
-func upgradeFrom(t *testing.T, release string) {
-	current, err := process.Build(t.Context(), moduleRoot, t.TempDir())
-	must(t, err)
-	c := newCluster(t, buildRelease(t, release), 3)
-	must(t, c.StartAll())
-	must(t, c.WaitReady(bounded(t)))
-	var clients []*client
-	for _, n := range c.Nodes {
-		clients = append(clients, startClient(t, n))
-	}
-	checkService := func(leader *process.Node, state string) {
-		t.Logf("%s: %s leads", state, leader.ID)
-		transferAll(t, c, leader)
-		for _, cl := range clients {
-			cl.checkService(t)
-		}
-		must(t, c.WaitReady(bounded(t)))
-	}
-	checkService(c.Nodes[0], "no node upgraded")
-	var jobs []jobSet
-	if release != firstRelease {
-		jobs = append(jobs, writeJobs(t, clients[0].js, ""))
-	}
+// A rollout is the upgrade of one cluster.
+type rollout struct {
+	t      *testing.T
+	c      *process.Cluster
+	level  int  // of the old release
+	placed bool // not every node holds every group
 
-	releaseLevel := 0
-	for i, n := range c.Nodes {
+	clients   []*client
+	jobs      []jobSet
+	histories []historySet
+}
+
+func (r *rollout) upgradeTo(current string) {
+	t, nodes := r.t, r.c.Nodes
+	r.start()
+	for i, n := range nodes {
 		must(t, n.Stop())
 		if code, err := n.Exited(bounded(t)); code != 0 || err != nil {
 			t.Fatalf("stopping %s: exit code %d, %v", n.ID, code, err)
 		}
 		n.SetBinary(current)
 		must(t, n.Start())
-		must(t, c.WaitReady(bounded(t)))
-		if i == 0 {
-			releaseLevel = featureLevel(t, n)
-		}
-		state := fmt.Sprintf("%d of %d nodes upgraded", i+1, len(c.Nodes))
-		checkService(n, state)
-		if i == len(c.Nodes)-1 {
-			break
-		}
-		if release == firstRelease {
-			clients[i].checkGated(t)
-		} else {
-			clients[i].checkJobControlGated(t)
-			clients[i].checkWorkflowsGated(t, &jobs[0])
-		}
-		checkService(c.Nodes[i+1], state) // an old leader, and the next node to stop
-		for _, upgraded := range c.Nodes[:i+1] {
-			if got := featureLevel(t, upgraded); got != releaseLevel || release == firstRelease && got != 1 {
-				t.Fatalf("%s: %s reports feature level %d while old nodes run", state, upgraded.ID, got)
-			}
+		must(t, r.c.WaitReady(bounded(t)))
+		state := fmt.Sprintf("%d of %d nodes upgraded", i+1, len(nodes))
+		r.checkService(n, state)
+		if i < len(nodes)-1 {
+			r.checkMixed(i, state)
 		}
 	}
+	r.checkUpgraded()
+}
 
-	for _, n := range c.Nodes {
+// start runs the old release, and stores what the upgraded cluster must continue.
+func (r *rollout) start() {
+	t := r.t
+	must(t, r.c.StartAll())
+	must(t, r.c.WaitReady(bounded(t)))
+	for _, n := range r.c.Nodes {
+		cl := startClient(t, n)
+		if r.clients = append(r.clients, cl); r.level >= historyLevel {
+			cl.startCopies(t)
+		}
+	}
+	r.checkService(r.c.Nodes[0], "no node upgraded")
+	if r.level >= jobsLevel {
+		r.jobs = append(r.jobs, writeJobs(t, r.clients[0].js, ""))
+	}
+	if r.level >= historyLevel {
+		r.histories = append(r.histories, writeHistory(t, r.clients[0].js, "OLD"))
+	}
+}
+
+// checkMixed begins with the leader that was upgraded last, and ends with an old one, which is the next to stop.
+func (r *rollout) checkMixed(last int, state string) {
+	t, cl := r.t, r.clients[last]
+	var written []historySet
+	switch {
+	case r.level == firstLevel:
+		cl.checkGated(t)
+	case r.level < historyLevel:
+		cl.checkJobControlGated(t)
+		cl.checkWorkflowsGated(t, &r.jobs[0])
+	default:
+		written = append(written, writeHistory(t, cl.js, fmt.Sprint("MIXED", last)))
+	}
+	r.checkService(r.c.Nodes[last+1], state)
+	for _, set := range written { // the old leader continues what the new one has stored
+		set.check(t, cl.js)
+	}
+	for _, n := range r.c.Nodes[:last+1] {
+		if got := featureLevel(t, n); got != r.level {
+			t.Fatalf("%s: %s reports feature level %d, want %d while old nodes run", state, n.ID, got, r.level)
+		}
+	}
+}
+
+func (r *rollout) checkUpgraded() {
+	t, first := r.t, r.clients[0]
+	for _, n := range r.c.Nodes {
 		must(t, process.Until(bounded(t), func() error {
 			if got := featureLevel(t, n); got != replication.FeatureLevel {
 				return fmt.Errorf("%s reports feature level %d, want %d", n.ID, got, replication.FeatureLevel)
@@ -80,44 +119,71 @@ func upgradeFrom(t *testing.T, release string) {
 			return nil
 		}))
 	}
-	checkService(c.Nodes[0], fmt.Sprint("feature level ", replication.FeatureLevel))
-	clients[0].checkUngated(t)
-	for _, set := range jobs {
-		clients[0].checkJobControl(t)
-		set.check(t, clients[0].js)
-		clients[0].checkWorkflows(t, &set)
+	r.checkService(r.c.Nodes[0], fmt.Sprint("feature level ", replication.FeatureLevel))
+	first.checkUngated(t)
+	for _, set := range r.jobs {
+		first.checkJobControl(t)
+		set.check(t, first.js)
+		first.checkWorkflows(t, &set)
 	}
-	for _, cl := range clients {
+	for _, set := range r.histories {
+		set.check(t, first.js)
+	}
+	for _, cl := range r.clients {
 		cl.stopPublishing()
 	}
-	for _, cl := range clients {
+	for _, cl := range r.clients {
 		cl.checkWorker(t)
 		cl.checkDuplicates(t)
+		cl.checkCopies(t)
 	}
 }
 
-// transferAll makes a node the leader of the metadata group and of the stream group.
-func transferAll(t *testing.T, c *process.Cluster, to *process.Node) {
-	t.Helper()
-	ctx := bounded(t)
-	for group := range 2 {
-		must(t, process.Until(ctx, func() error {
-			leader, err := c.Leader(ctx, group)
-			if err != nil || leader == to {
-				return err
-			}
-			url := fmt.Sprintf("http://%s/transfer?group=%d&to=%s", leader.Admin, group, to.ID)
-			req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, http.NoBody)
-			must(t, err)
-			resp, err := http.DefaultClient.Do(req)
-			if err != nil {
-				return err
-			}
-			defer resp.Body.Close()
-			body, _ := io.ReadAll(resp.Body)
-			return fmt.Errorf("%s leads group %d; it replied to the transfer with %s: %s", leader.ID, group, resp.Status, body)
-		}))
+func (r *rollout) checkService(leader *process.Node, state string) {
+	r.t.Logf("%s: %s leads", state, leader.ID)
+	r.transferAll(leader)
+	for _, cl := range r.clients {
+		cl.checkService(r.t)
 	}
+	must(r.t, r.c.WaitReady(bounded(r.t)))
+}
+
+// transferAll makes a node the leader of every group; with --copies, of those in which it votes.
+func (r *rollout) transferAll(to *process.Node) {
+	ctx, led := bounded(r.t), map[int]bool{}
+	must(r.t, process.Until(ctx, func() error {
+		groups, err := to.Raft(ctx)
+		for i := range groups {
+			g := &groups[i]
+			if g.Role == "leader" && g.Replicating {
+				led[g.Group] = true // for good, because a cluster with --copies spreads its leaders again
+			}
+			if !led[g.Group] && (!r.placed || votes(to, g)) {
+				return r.transfer(ctx, g, to)
+			}
+		}
+		return err
+	}))
+}
+
+func votes(n *process.Node, g *process.Status) bool {
+	for _, m := range g.Members {
+		if m.Node == n.ID {
+			return m.Voter
+		}
+	}
+	return false
+}
+
+// transfer asks a group's leader for a transfer. It returns what is known, as an error.
+func (r *rollout) transfer(ctx context.Context, g *process.Status, to *process.Node) error {
+	i := slices.IndexFunc(r.c.Nodes, func(n *process.Node) bool { return n.ID == g.Leader && n != to })
+	if i < 0 {
+		return fmt.Errorf("group %d has no leader that serves", g.Group)
+	}
+	url := fmt.Sprintf("http://%s/transfer?group=%d&to=%s", r.c.Nodes[i].Admin, g.Group, to.ID)
+	body, err := harness.Request(ctx, http.MethodPost, url)
+	return errors.Join(fmt.Errorf("%s leads group %d; it replied to the transfer with %q", g.Leader, g.Group, body), err)
 }
 
 var levelMetric = regexp.MustCompile(`(?m)^holdfast_feature_level (\d+)$`)
