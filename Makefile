@@ -95,13 +95,14 @@ CI_STAGES += ci-cross
 ci-cross:
 	$(MAKE) cross PLATFORMS="linux/amd64 darwin/arm64"
 
-# The commits of all releases, oldest first: 0.1.0, 0.2.0.
-RELEASES := 712a4be 1cea2d1
+# The commits of all releases, oldest first: 0.1.0, 0.2.0, 0.3.0.
+RELEASES := 712a4be 1cea2d1 014a114
 
 CI_STAGES += apidiff
 .PHONY: apidiff
-apidiff: ## the exported Go API is compatible with that of the last release
-	@.ci/apidiff $(lastword $(RELEASES))
+# 0.1.0 is left out: 0.2.0 changed four of its constants, and made two structs incomparable.
+apidiff: ## the exported Go API is compatible with that of every release from 0.2.0 on
+	@.ci/apidiff $(filter-out $(firstword $(RELEASES)),$(RELEASES))
 
 CI_STAGES += deploy-check
 .PHONY: deploy-check
