@@ -224,7 +224,7 @@ func (l *fakeLink) Deliver(inbox string, ack []byte, subject string, header, bod
 func (l *fakeLink) Interest(subject string, _ time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return !l.gone[subject]
+	return !l.gone[subject] && subject != jsapi.SubjectAPIAudit
 }
 
 func (l *fakeLink) Down() (time.Time, bool) { return time.Time{}, false }

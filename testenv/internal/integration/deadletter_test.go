@@ -65,7 +65,7 @@ func TestAQueueAndItsDeadLettersShareAGroupInEitherOrder(t *testing.T) {
 	js, ctx := g.client("n1"), bounded(t)
 	for _, cfg := range []jetstream.StreamConfig{
 		queueWithLetters("A", "A_DEAD"), lettersOf("A", "A_DEAD"), lettersOf("B", "B_DEAD"), queueWithLetters("B", "B_DEAD"),
-		lettersOf("C", "C_DEAD"), queueWithLetters("C", ""),
+		lettersOf("OTHER", "C_DEAD"), queueWithLetters("C", ""),
 	} {
 		_, err := js.CreateStream(ctx, cfg)
 		g.must(err)

@@ -47,7 +47,9 @@ func TestAQueueAndItsHistoryShareAGroupInEitherOrder(t *testing.T) {
 		}
 	}
 	// Streams without an existing partner go to the group that has fewer.
-	create(historyOf("C"), lettersOf("C", "C_DEAD"))
+	stray := historyOf("OTHER")
+	stray.Name = "C_HISTORY"
+	create(stray, lettersOf("C", "C_DEAD"))
 	wantOtherGroup(js.CreateStream(ctx, queueWithHistory("C", "C_DEAD")))
 	create(queueWithLetters("C", "C_DEAD"))
 	wantOtherGroup(js.UpdateStream(ctx, queueWithHistory("C", "C_DEAD")))
