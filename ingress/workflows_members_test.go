@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
 // wantDuplicate publishes a job on s.a that must be confirmed as a duplicate of the job seq.
@@ -282,5 +283,15 @@ func TestABatchIsKeptWhileItHasDeadLetters(t *testing.T) {
 		n.wantRedriven(1, 0)
 		n.finishJobs("+ACK", 6)
 		n.wantBatchesForgotten()
+	})
+}
+
+func TestAMemberThatAnOverloadRejectsIsRemembered(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{Plan: plan.Config{Budget: 64 << 10}}, nil, func(_ *testing.T, n *node) {
+		n.job("s.a", hdrBatch, "a")
+		large := n.publish("s.a", header(hdrBatch, "a"), strings.Repeat("x", 100<<10))
+		n.wantError(large, jsapi.CodeStreamTooManyRequests, "")
+		n.wantRejected("is incomplete", hdrAfter, "a")
 	})
 }

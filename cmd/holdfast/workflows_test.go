@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -66,6 +67,26 @@ func TestJobCommandsOnBatches(t *testing.T) {
 	for _, verb := range []string{"info", "wait", "cancel"} {
 		j.job(shell.ExitUsage, verb+" Q", "or --batch NAME")
 		j.job(shell.ExitUsage, verb+" Q 1 --batch v17", "not both")
+	}
+}
+
+func TestCommandsExplainAnIncompleteWorkflow(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "")
+	j.add("q.a", "Holdfast-Batch:a")
+	j.reply(j.take(), "+ACK")
+	bad := &nats.Msg{Subject: "q.b", Header: nats.Header{"Holdfast-Batch": {"a"}, "Holdfast-Priority": {"high"}}}
+	_, err := j.js.Conn().RequestMsg(bad, time.Minute)
+	j.must(err)
+	j.job(shell.ExitOK, "info Q --batch a", "Rejected 1 job")
+	j.job(5, "wait Q --batch a", "rejected 1 job of batch a")
+
+	j.add("q.a", "Holdfast-Batch:b")
+	j.reply(j.take(), "+TERM")
+	j.job(5, "wait Q --batch b")
+	j.want(shell.ExitOK, "purge Q --force")
+	for _, flags := range []string{"", " --seq 1"} {
+		j.want(shell.ExitOK, "redrive Q"+flags, "Skipped and kept 1: their batch was forgotten", "publish them again")
 	}
 }
 

@@ -38,6 +38,8 @@
 // A lane that is served becomes resident: it gives up its turn row and is ranked in memory, until its tenant holds no
 // lease. So does a lane whose turn comes while its tenant is at the cap. Memory therefore follows the leases.
 //
+// No period has more deliveries than a rate allows, counted when they are sent; see the type rate.
+//
 // Under a tenant rate, a row holds the earliest time of each tenant's next delivery, and a lane's turn is never served
 // before it. A periodic sweep deletes the rows of idle tenants.
 //
