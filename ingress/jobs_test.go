@@ -260,7 +260,8 @@ func TestLeaseIsExtendedOnlyByItsDelivery(t *testing.T) {
 		n.term.set(func() { n.term.lease = false })
 		n.silent(n.send(old.reply, "", "+WPI"), "only the leader knows which leases are lost")
 		n.term.set(func() { n.term.lease = true })
-		n.silent(n.send(strings.Replace(current.reply, ".2.1.2.", ".1.2.3.", 1), "", "+ACK"), "job 2 was never delivered")
+		n.silent(n.send("$JS.ACK.S.W.1.2.3.0.0", "", "+ACK"), "job 2 was never delivered")
+		n.confirm(sent{reply: strings.Replace(current.reply, ".2.1.2.", ".1.2.3.", 1)}, "+ACK", "-ERR lease lost") // job 1's time
 		n.confirm(old, "+ACK", "")
 		n.wantStored(2)
 		n.wantJobs() // the current lease still holds the key
