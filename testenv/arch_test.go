@@ -216,7 +216,7 @@ var thirdParty = []thirdPartyRow{
 	{library: "github.com/hashicorp/serf", only: []string{"discovery"}},
 	{library: "github.com/hashicorp/memberlist", only: []string{"discovery"}},
 	{library: "github.com/jackc", only: []string{"cmd/holdfast/internal/outbox", "testenv/..."}},
-	{library: "github.com/prometheus", only: []string{"cmd/node", "testenv/..."}},
+	{library: "github.com/prometheus", only: []string{"cmd/node", "cmd/holdfast/internal/outbox", "testenv/..."}},
 	{library: "github.com/alecthomas/kong", only: []string{"cmd/...", "testenv/..."}},
 }
 
