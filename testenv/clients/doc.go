@@ -10,7 +10,7 @@
 //	*_test.go     the runner of the scripts and of docs/examples, and Go clients
 //
 // The Go tests add only what the nats.go suites in testenv/conformance do not cover. With SOAK=1 the objects are large.
-// The tests of the outbox and of the workflow guide need the programs of PostgreSQL.
+// The tests of the outbox and of the workflow guide need the programs of PostgreSQL, and one of them PgBouncer.
 //
 // bullmqbench.mjs belongs to the job benchmark in testenv/bench, and shares the packages of this directory.
 //

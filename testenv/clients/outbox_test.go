@@ -21,17 +21,20 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
-func startPostgres(t *testing.T) *postgres.Server {
+func reservePort(t *testing.T) int {
 	t.Helper()
 	ports := &testenv.Ports{}
 	port, err := ports.Reserve()
 	check(t, err)
-	db, err := postgres.New(bounded(t), port, "fsync=off", "shared_buffers=16MB")
+	t.Cleanup(func() { ports.Release(port) })
+	return port
+}
+
+func startPostgres(t *testing.T) *postgres.Server {
+	t.Helper()
+	db, err := postgres.New(bounded(t), reservePort(t), "fsync=off", "shared_buffers=16MB")
 	check(t, err)
-	t.Cleanup(func() {
-		check(t, db.Close())
-		ports.Release(port)
-	})
+	t.Cleanup(func() { check(t, db.Close()) })
 	return db
 }
 
@@ -49,6 +52,18 @@ const (
 	outboxSQL  = `"Out""box; --"`
 	insertRow  = "INSERT INTO " + outboxSQL + " (subject, headers, payload) VALUES ($1, $2::text::jsonb, $3)"
 )
+
+// releasedSchema is the table of 0.3.0, which must keep working as it is.
+const releasedSchema = `CREATE TABLE IF NOT EXISTS ` + outboxSQL + ` (
+    n       bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+    id      uuid NOT NULL DEFAULT gen_random_uuid(),
+    subject text NOT NULL,
+    headers jsonb, -- such as {"Holdfast-Key": "order-7"}
+    payload bytea,
+    error   text   -- why the row was rejected; set it to NULL to try again
+);`
+
+func (x *outboxTest) useReleasedSchema() { x.exec("DROP TABLE " + outboxSQL + "; " + releasedSchema) }
 
 func startOutboxTest(t *testing.T, nodes int) *outboxTest {
 	t.Helper()
@@ -78,8 +93,10 @@ func (x *outboxTest) insert(subject, headers, payload string) {
 	x.exec(insertRow, subject, headers, []byte(payload))
 }
 
-func (x *outboxTest) relay() *process.Child {
-	relay := x.start(x.t, nil, "outbox", "--postgres", x.db.URL(), "--table", outboxName)
+func (x *outboxTest) relay(flags ...string) *process.Child { return x.relayFrom(x.db.URL(), flags...) }
+
+func (x *outboxTest) relayFrom(url string, flags ...string) *process.Child {
+	relay := x.start(x.t, nil, append([]string{"outbox", "--postgres", url, "--table", outboxName}, flags...)...)
 	x.t.Cleanup(func() {
 		if log := relay.Tail(wholeLog); strings.Contains(log, postgres.Password) {
 			x.t.Errorf("the log has the password:\n%s", log)
@@ -124,6 +141,7 @@ func (x *outboxTest) wantStored(queue, want string) {
 func TestOutboxRows(t *testing.T) {
 	t.Parallel()
 	x := startOutboxTest(t, 1)
+	x.useReleasedSchema()
 	for _, tc := range [][3]string{
 		{x.db.URL(), "missing", "holdfast outbox --schema"},
 		{strings.Replace(x.db.URL(), postgres.Password, "hunter2", 1), outboxName, "authentication failed"},
@@ -151,6 +169,8 @@ func TestOutboxRows(t *testing.T) {
 		"name of a header":     {"q.a", `{"A: b": "c"}`},
 		"null or nested":       {"q.a", `{"Holdfast-Key": null}`},
 		"from the column id":   {"q.a", `{"Nats-Msg-Id": "1"}`},
+		"Nats-Trace-Only":      {"q.a", `{"Nats-Trace-Only": true, "Nats-Trace-Dest": "trace"}`},
+		"as an atomic batch":   {"q.a", `{"Nats-Batch-Id": "b", "Nats-Batch-Sequence": 1}`},
 		"Holdfast-Delay":       {"q.a", `{"Holdfast-Delay": "soon", "Holdfast-Key": "k"}`},
 		"exceeds the server's": {"q.a", "{}", strings.Repeat("x", 2<<20)},
 		"maximum payload":      {"q.a", "{}", strings.Repeat("x", 1<<20)},

@@ -41,6 +41,9 @@ func parseURL(url string) (*pgx.ConnConfig, error) {
 	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, connectTimeout)
 	config.RuntimeParams["application_name"] = cmp.Or(config.RuntimeParams["application_name"], "holdfast outbox")
 	config.RuntimeParams["client_encoding"] = "UTF8"
+	if config.DefaultQueryExecMode == pgx.QueryExecModeCacheStatement { // a pooler does not keep named statements
+		config.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
+	}
 	return config, nil
 }
 
@@ -58,6 +61,8 @@ func connect(ctx context.Context, config *pgx.ConnConfig) (*pgx.Conn, error) {
 		return nil, failure(cmp.Or(map[string]string{
 			"57P03": "the server is starting or stopping",
 			"53300": "the server has too many connections",
+			"08P01": "a connection pooler such as PgBouncer rejected the login; check the user, password, database and " +
+				"parameters in --postgres, and the pooler's log",
 		}[rejection.Code], "the server replied with SQLSTATE "+rejection.Code+"; see its log"))
 	}
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -28,16 +29,27 @@ func isInvalid(err error) bool {
 
 // A job is a row on its way to a queue.
 type job struct {
-	n     int64
+	entry entry
 	msg   *nats.Msg
-	queue string
 	// A job is not sent while an earlier one that holds one of the names in follows has no PubAck.
 	holds, follows []name
 	err            error // of its publish
 }
 
-// A name is a key, a unique name or a batch.
-type name struct{ queue, tenant, kind, value string }
+// A name is a key, a unique name or a batch, within a queue.
+type name struct{ tenant, kind, value string }
+
+// checkSubject returns nil or an invalidError.
+func checkSubject(s string) error {
+	switch {
+	case len(s) > maxSubject:
+		return invalid("the subject is longer than %d bytes", maxSubject)
+	case !jsapi.ValidLiteral(s) || strings.ContainsFunc(s, unicode.IsControl) || strings.Contains(s, " ") ||
+		strings.HasPrefix(s, "$"):
+		return invalid("%.100q is not the subject of a job; give one without spaces, wildcards or a leading $", s)
+	}
+	return nil
+}
 
 // message returns the publish of a row, or an invalidError.
 func (r *row) message() (*nats.Msg, error) {
@@ -46,12 +58,11 @@ func (r *row) message() (*nats.Msg, error) {
 		return nil, invalid("the payload exceeds the server's max_payload, or the headers exceed 64 KiB")
 	case r.ID == "":
 		return nil, invalid("the id is empty; give a UUID")
-	case len(r.Subject) > maxSubject:
-		return nil, invalid("the subject is longer than %d bytes", maxSubject)
-	case !jsapi.ValidLiteral(r.Subject) || strings.ContainsFunc(r.Subject, unicode.IsControl) ||
-		strings.Contains(r.Subject, " ") || strings.HasPrefix(r.Subject, "$"):
-		return nil, invalid("%.100q is not the subject of a job; give one without spaces, wildcards or a leading $",
-			r.Subject)
+	case r.TwoPayloads:
+		return nil, invalid("both payload and payload_text are set; set one of them to NULL")
+	}
+	if err := checkSubject(r.Subject); err != nil {
+		return nil, err
 	}
 	h, err := parseHeaders(r.Headers)
 	if err != nil {
@@ -60,6 +71,14 @@ func (r *row) message() (*nats.Msg, error) {
 	if header(h, jsapi.HdrMsgID) != "" {
 		return nil, invalid("the header %s is set from the column id; use %s for an ID of your own",
 			jsapi.HdrMsgID, jsapi.HdrJobID)
+	}
+	// These rows would never get a PubAck.
+	if slices.Contains([]string{"1", "true", "on"}, strings.ToLower(header(h, "Nats-Trace-Only"))) &&
+		header(h, "Nats-Trace-Dest") != "" {
+		return nil, invalid("the header Nats-Trace-Only keeps the job from being stored; leave it out")
+	}
+	if h.Get(jsapi.HdrBatchID) != "" && h.Get(jsapi.HdrBatchCommit) == "" {
+		return nil, invalid("rows are published one by one, not as an atomic batch; leave out the header %s", jsapi.HdrBatchID)
 	}
 	h.Set(jsapi.HdrMsgID, r.ID)
 	if header(h, jsapi.HdrJobID) == "" && h.Get(jsapi.HdrSchedule) == "" { // a schedule cannot have an ID
@@ -112,8 +131,8 @@ func header(h nats.Header, field string) string {
 }
 
 // newJob finds the names that order a message within its queue.
-func newJob(n int64, m *nats.Msg, queue *jsapi.StreamConfig) *job {
-	j, settings := &job{n: n, msg: m, queue: queue.Name}, queue.JobQueue()
+func newJob(e entry, m *nats.Msg, queue *jsapi.StreamConfig) *job {
+	j, settings := &job{entry: e, msg: m}, queue.JobQueue()
 	tenant, key := header(m.Header, "Holdfast-Tenant"), header(m.Header, "Holdfast-Key")
 	if tokens := strings.Split(m.Subject, "."); settings.TenantToken > 0 && settings.TenantToken <= len(tokens) {
 		tenant = tokens[settings.TenantToken-1]
@@ -124,7 +143,7 @@ func newJob(n int64, m *nats.Msg, queue *jsapi.StreamConfig) *job {
 	names := func(kind string, values ...string) (all []name) {
 		for _, value := range values {
 			if value = strings.TrimSpace(value); value != "" {
-				all = append(all, name{queue.Name, tenant, kind, value})
+				all = append(all, name{tenant, kind, value})
 			}
 		}
 		return all

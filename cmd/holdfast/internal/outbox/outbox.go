@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -15,10 +13,12 @@ import (
 )
 
 const (
-	// pollEvery separates the passes over a table that has no backlog.
-	pollEvery = 100 * time.Millisecond
 	// reconnectEvery separates the tries to connect, and to take the lock.
 	reconnectEvery = 500 * time.Millisecond
+	// shutdownWait is how long statements may run after a signal.
+	shutdownWait = 5 * time.Second
+	// turnTime is how long a relay behind a pooler misses the lock before it stands by.
+	turnTime = 2 * time.Second
 )
 
 // Validate is called by the parser.
@@ -53,103 +53,163 @@ func (c *Command) Run(p *natsclient.Process) error {
 	flags := c.Connection.Client()
 	flags.Options = append(flags.Options, nats.ReconnectBufSize(-1)) // the table is the buffer
 	return p.Run("holdfast outbox", flags, func(ctx context.Context, client *natsclient.Client) error {
-		log := &logger{w: p.Stderr}
-		s := &service{config: config, table: name, log: log, relay: newRelay(client, log)}
-		return s.run(ctx, c.Connection.Timeout)
+		s := newService(client, config, name)
+		if c.Listen != "" {
+			server, err := s.monitor.listen(ctx, string(c.Listen))
+			if err != nil {
+				return err
+			}
+			defer func() { _ = server.Close() }() // the process exits
+		}
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		closed := make(chan error, 1)
+		go func() {
+			closed <- s.queues.probe(ctx)
+			cancel()
+		}()
+		if err := s.run(ctx, c.Connection.Timeout); err != nil {
+			return err
+		}
+		select {
+		case err := <-closed:
+			return err
+		default:
+			return nil
+		}
 	})
 }
 
-// A service keeps a connection to the database, and relays while it has the lock.
+// A service keeps a connection to the database, and relays while it has the lock and reaches the cluster.
 type service struct {
-	config *pgx.ConnConfig
-	table  string
-	log    *logger
-	relay  *relay
+	name      string // of the table
+	log       *logger
+	queues    *queues
+	publisher *publisher
+	monitor   *monitor
+}
+
+func newService(client *natsclient.Client, config *pgx.ConnConfig, name string) *service {
+	log := &logger{w: client.Stderr}
+	s := &service{name: name, log: log, queues: newQueues(client, log), publisher: newPublisher(client.Conn, log)}
+	s.monitor = &monitor{
+		queues: s.queues, log: log, problem: errors.New("the relay is starting"),
+		open: func(ctx context.Context) (*table, error) { return openTable(ctx, config, name) },
+	}
+	return s
 }
 
 // run returns an error if the table cannot be opened within startTimeout. Once it was open, every failure is retried.
 func (s *service) run(ctx context.Context, startTimeout time.Duration) error {
 	for opened, deadline := false, time.Now().Add(startTimeout); ; sleep(ctx, reconnectEvery) {
-		t, err := openTable(ctx, s.config, s.table)
+		t, err := s.open(ctx, opened)
 		if err == nil {
 			opened, err = true, s.serve(ctx, t)
-			t.close(ctx)
+			t.close(ctx) // frees the lock
 		}
+		s.monitor.active.Store(false)
+		s.monitor.noteStep(err)
 		_, misconfigured := errors.AsType[setupError](err)
 		switch {
 		case ctx.Err() != nil:
-			s.log.line("Stopped after relaying %s.", natsclient.Count(s.relay.relayed, "row"))
+			s.log.line("Stopped after relaying %s.", natsclient.Count(s.monitor.relayed.Load(), "row"))
 			return nil //nolint:nilerr // a signal ends the relay normally
 		case !opened && (misconfigured || time.Now().After(deadline)):
 			return err
-		case s.relay.client.Conn.IsClosed():
-			return fmt.Errorf("the NATS server closed the connection: %w", s.relay.client.Conn.LastError())
 		}
 		s.log.warn(err.Error() + "; retrying")
 	}
 }
 
-// serve waits for the lock, and then relays until an error.
+// open returns the table once it is known to be usable.
+func (s *service) open(ctx context.Context, again bool) (*table, error) {
+	if err := s.queues.checkReachable(); err != nil && again {
+		return nil, err
+	}
+	t, err := s.monitor.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	asynchronous, err := t.script(ctx, "SELECT current_setting('synchronous_commit') = 'off'")
+	if err == nil {
+		err = t.rehearse(ctx)
+	}
+	if err != nil {
+		t.close(ctx)
+		return nil, err
+	}
+	if asynchronous && !again {
+		s.log.warn("synchronous_commit is off, so a crash of PostgreSQL can undo a transaction whose jobs are already " +
+			"stored; turn it on for the transactions that insert into " + s.name)
+	}
+	return t, nil
+}
+
+// serve relays whenever it has the lock, until an error or the end of ctx.
 func (s *service) serve(ctx context.Context, t *table) error {
-	for announced := false; ; sleep(ctx, reconnectEvery) {
-		locked, err := t.tryLock(ctx)
+	// A graceful shutdown interrupts no statement, so that it leaves no stored row behind.
+	statements, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(shutdownWait, cancel) })()
+	for announced := false; ctx.Err() == nil; {
+		if err := s.queues.checkReachable(); err != nil {
+			return err
+		}
+		locked, err := t.lock(statements, t.layout.OID)
 		if err != nil {
 			return err
 		}
-		if locked {
-			break
+		if s.monitor.noteStep(nil); !locked {
+			if s.monitor.active.Store(false); !announced {
+				s.log.line("Another relay is reading %s. Standing by.", s.name)
+			}
+			announced = true
+			sleep(ctx, reconnectEvery)
+			continue
 		}
-		if !announced {
-			s.log.line("Another relay is reading %s. Standing by.", s.table)
+		if announced = false; !s.monitor.active.Swap(true) {
+			s.log.line("Relaying %s. Ctrl-C stops.", s.name)
 		}
-		announced = true
+		if err := s.relay(ctx, statements, t); err != nil {
+			return err
+		}
 	}
-	s.log.line("Relaying %s. Ctrl-C stops.", s.table)
-	for {
-		pause, err := s.relay.pass(ctx, t)
+	return ctx.Err()
+}
+
+// relay works until it loses the lock or the cluster, or its backlog is stale.
+func (s *service) relay(ctx, statements context.Context, t *table) error {
+	r := s.newRelay(ctx, t)
+	defer r.cancel()
+	for locked := true; locked && ctx.Err() == nil && !r.backlog.stale && s.queues.checkReachable() == nil; {
+		err := r.step(statements)
+		if err == nil && r.publishing == 0 {
+			err = t.release(statements)
+		}
 		if err != nil {
 			return err
 		}
-		sleep(ctx, pause)
+		s.monitor.noteStep(nil)
+		r.wait(ctx)
+		// Behind a pooler, relays take turns whenever they have no page to publish.
+		for began := time.Now(); ; sleep(ctx, pollEvery/4) {
+			if locked, err = t.lock(statements, t.layout.OID); err != nil {
+				return err
+			}
+			if locked || r.publishing > 0 || ctx.Err() != nil || time.Since(began) > turnTime {
+				break
+			}
+		}
 	}
+	if err := r.stop(statements); err != nil {
+		return err
+	}
+	return t.release(statements)
 }
 
 func sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-time.After(d):
 	case <-ctx.Done():
-	}
-}
-
-// Within each warnPeriod, a logger prints a warning once, and at most maxWarnings different ones.
-const (
-	warnPeriod  = 30 * time.Second
-	maxWarnings = 20
-)
-
-// A logger is safe for concurrent use.
-type logger struct {
-	mu     sync.Mutex
-	w      io.Writer
-	since  time.Time
-	warned map[string]bool
-}
-
-func (l *logger) line(format string, args ...any) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	natsclient.Line(l.w, format, args...)
-}
-
-// warn reports a failure that is retried.
-func (l *logger) warn(text string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if time.Since(l.since) > warnPeriod {
-		l.since, l.warned = time.Now(), map[string]bool{}
-	}
-	if !l.warned[text] && len(l.warned) < maxWarnings {
-		l.warned[text] = true
-		natsclient.Line(l.w, "Warning: %s", text)
 	}
 }

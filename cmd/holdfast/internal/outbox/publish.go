@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -19,15 +21,18 @@ const ackTimeout = 5 * time.Second
 
 var errNoAck = errors.New(`the queue did not reply; check "holdfast cluster status"`)
 
-// A publisher sends jobs in order, without waiting for each PubAck.
+// A publisher sends jobs in order, without waiting for each PubAck. It is safe for concurrent use.
 type publisher struct {
-	nc *nats.Conn
-	// violations has the permission errors, which the server reports instead of a reply.
-	violations chan error
+	nc  *nats.Conn
+	log *logger
+
+	mu sync.Mutex
+	// Each call of publish gets the permission errors, which the server reports instead of a reply.
+	listeners map[chan error]bool
 }
 
 func newPublisher(nc *nats.Conn, log *logger) *publisher {
-	p := &publisher{nc: nc, violations: make(chan error, pageRows)}
+	p := &publisher{nc: nc, log: log, listeners: map[chan error]bool{}}
 	nc.SetDisconnectErrHandler(func(*nats.Conn, error) { log.line("Disconnected from NATS. Rows stay in the table.") })
 	nc.SetReconnectHandler(func(nc *nats.Conn) { log.line("Reconnected to %s.", nc.ConnectedAddr()) })
 	nc.SetErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
@@ -36,16 +41,34 @@ func newPublisher(nc *nats.Conn, log *logger) *publisher {
 			return
 		}
 		log.warn(err.Error() + "; check the user's permissions and --inbox-prefix")
-		select {
-		case p.violations <- err:
-		default: // the publish times out instead
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		for listener := range p.listeners {
+			select {
+			case listener <- err:
+			default: // the publish times out instead
+			}
 		}
 	})
 	return p
 }
 
+func (p *publisher) listen(size int) (violations chan error, stop func()) {
+	violations = make(chan error, size)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.listeners[violations] = true
+	return violations, func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		delete(p.listeners, violations)
+	}
+}
+
 // publish sends the jobs, and sets the error of each.
 func (p *publisher) publish(ctx context.Context, jobs []*job) {
+	violations, stop := p.listen(len(jobs) + probeRows)
+	defer stop()
 	inbox, replies := p.nc.NewInbox()+".", make(chan *nats.Msg, 2*len(jobs))
 	sub, err := p.nc.ChanSubscribe(inbox+"*", replies)
 	defer func() { _ = sub.Unsubscribe() }() // fails if there is no subscription
@@ -69,7 +92,7 @@ func (p *publisher) publish(ctx context.Context, jobs []*job) {
 				j.err = readAck(m)
 				delete(waiting, m.Subject)
 			}
-		case violation := <-p.violations:
+		case violation := <-violations:
 			for reply, j := range waiting {
 				if strings.Contains(violation.Error(), "Publish to "+strconv.Quote(j.msg.Subject)) {
 					j.err = nats.ErrPermissionViolation
@@ -111,4 +134,19 @@ func blamesJob(e *jsapi.Error) bool {
 		return false
 	}
 	return e.Code == badRequest || e.ErrCode == jsapi.CodeStreamRollupFailed
+}
+
+// blocksQueue reports whether the error of a job would meet the queue's jobs of other subjects too.
+func blocksQueue(j *job, queue *jsapi.StreamConfig) bool {
+	e, rejected := errors.AsType[*jsapi.Error](j.err)
+	switch {
+	case !rejected:
+		return errors.Is(j.err, errNoAck) || errors.Is(j.err, nats.ErrReconnectBufExceeded)
+	case e.Description == jsapi.TextMaxBytes: // a very large job may never fit
+		return int64(len(j.msg.Data)) < queue.MaxBytes/2
+	}
+	return e.Description == jsapi.TextMaxMsgs || slices.Contains([]jsapi.ErrCode{
+		jsapi.CodeAccountResourcesExceeded, jsapi.CodeClusterNotAvail, jsapi.CodeInsufficientResources,
+		jsapi.CodeStorageResourcesExceeded, jsapi.CodeStreamSealed, jsapi.CodeStreamTooManyRequests,
+	}, e.ErrCode)
 }

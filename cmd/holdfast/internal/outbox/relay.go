@@ -2,237 +2,314 @@ package outbox
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
-
-	"github.com/nats-io/nats.go"
+	"unique"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 const (
-	// A page is the rows that are in memory at once.
-	pageRows  = 500
-	pageBytes = 16 << 20
-	// pageTime ends a page of many rows with one key, well before the database ends an idle session.
-	pageTime = 10 * time.Second
-	// retryAfter is how long the rows of a subject wait after one of them has failed. silentFor is the same for a queue
-	// that has not replied. It is longer, because each try can delay all other rows by ackTimeout.
-	retryAfter = time.Second
-	silentFor  = 2 * time.Second
+	pollEvery    = 100 * time.Millisecond
+	inspectEvery = time.Second
+	// maxBacklog limits the memory for entries to a few hundred megabytes.
+	maxBacklog = 2_000_000
+	// One statement reads pages until it has this much.
+	readRows, readBytes = 4 * pageRows, 2 * pageBytes
+	// lookupWait is how long new rows wait for the lookup of a new subject among them.
+	lookupWait = 250 * time.Millisecond
+	// sweepRows is the size of one step of a sweep.
+	sweepRows = 5000
+	// stopWait is how long a relay that stops waits for its cancelled pages.
+	stopWait = time.Second
 )
 
-// A relay moves rows into queues.
+// A relay moves rows into queues while its session has the lock. One goroutine calls its methods and does all work in the
+// database. It starts other goroutines for the requests to NATS, so that a slow queue delays only its own rows.
 type relay struct {
-	client    *natsclient.Client
-	log       *logger
-	publisher *publisher
-	queues    *queues
+	*service
 
-	relayed uint64
-	// stuck counts the rows that the last pass listed and left in the table.
-	stuck int
-	// These say until when a subject or a queue is not tried. They expire only between passes, which keeps the order.
-	unknownSubjects, failedSubjects, silentQueues map[string]time.Time
+	table   *table
+	scanner *scanner
+	backlog *backlog
+
+	// lookUp and publish start goroutines, which send their results to routes and pages until cancel is called.
+	lookUp  func([]subject) <-chan struct{}
+	publish func(*page, []*row)
+	cancel  context.CancelFunc
+	routes  chan routes
+	pages   chan *page
+	// publishing counts the pages that have not returned.
+	publishing int
+	// refreshed is closed when the last periodic lookup has ended.
+	refreshed <-chan struct{}
+
+	// These rows have an outcome that is not yet in the table. The kept ones could not be deleted at the first try.
+	stored, kept []int64
+	rejected     []rejection
+
+	sweptTo                              int64
+	scanAt, sweepAt, refreshAt, deleteAt time.Time
+	// behind means that the next step has work at once.
+	behind bool
 }
 
-func newRelay(client *natsclient.Client, log *logger) *relay {
-	return &relay{
-		client: client, log: log, publisher: newPublisher(client.Conn, log), queues: &queues{client: client},
-		unknownSubjects: map[string]time.Time{}, failedSubjects: map[string]time.Time{},
-		silentQueues: map[string]time.Time{},
+func (s *service) newRelay(ctx context.Context, t *table) *relay {
+	ctx, cancel := context.WithCancel(ctx)
+	r := &relay{
+		service: s, table: t, scanner: newScanner(), backlog: newBacklog(), sweptTo: beforeAllRows,
+		cancel: cancel, routes: make(chan routes), pages: make(chan *page),
 	}
+	r.lookUp = func(subjects []subject) <-chan struct{} { return s.queues.lookUp(ctx, subjects, r.routes) }
+	r.publish = func(p *page, rows []*row) {
+		r.publishing++
+		go func() {
+			if p.publish(ctx, s.publisher, rows); len(p.stored) > 0 {
+				s.queues.noteReply()
+			}
+			select {
+			case r.pages <- p:
+			case <-ctx.Done():
+				select {
+				case r.pages <- p:
+				case <-time.After(stopWait):
+				}
+			}
+		}()
+	}
+	r.refreshed = r.lookUp(nil)
+	return r
 }
 
-// A pass relays the rows of one snapshot.
-type pass struct {
-	*relay
-	// held has the names of the rows that stay in the table.
-	held map[name]bool
-	// checked has the queues that take none of the unknown subjects.
-	checked map[*jsapi.StreamConfig]bool
-	// cut means that the remaining rows must wait for the next pass.
-	cut bool
-
-	// The outcomes of the current page.
-	stored, rejected []int64
-	reasons          []string
-}
-
-// pass relays the first rows of the table, and returns how long to wait before the next pass.
-func (r *relay) pass(ctx context.Context, t *table) (pause time.Duration, err error) {
-	if r.client.Conn.IsClosed() {
-		return 0, nats.ErrConnectionClosed
-	}
-	began, limit := time.Now(), pageRows+2*r.stuck
-	for _, waits := range []map[string]time.Time{r.unknownSubjects, r.failedSubjects, r.silentQueues} {
-		maps.DeleteFunc(waits, func(_ string, until time.Time) bool { return began.After(until) })
-	}
-	entries, err := t.list(ctx, limit)
-	if err != nil || !r.client.Conn.IsConnected() {
-		return pollEvery, err
-	}
-	p, stuck := &pass{relay: r, held: map[name]bool{}, checked: map[*jsapi.StreamConfig]bool{}}, 0
-	for rest := entries; len(rest) > 0 && !p.cut; {
-		page := firstPage(rest)
-		if err := p.relayPage(ctx, t, page); err != nil {
-			return 0, err
-		}
-		rest, stuck = rest[len(page):], stuck+len(page)-len(p.stored)-len(p.rejected)
-	}
-	if p.cut {
-		return pollEvery, nil
-	}
-	switch r.stuck = stuck; {
-	case len(entries) == limit:
-		return 0, nil
-	case stuck > pageRows: // reading them again and again must not keep the database busy
-		return max(pollEvery, min(time.Since(began), ackTimeout)), nil
-	}
-	return pollEvery, nil
-}
-
-func firstPage(entries []entry) (numbers []int64) {
-	var size int64
-	for _, e := range entries[:min(len(entries), pageRows)] {
-		if size >= pageBytes {
-			break
-		}
-		numbers, size = append(numbers, e.N), size+e.Size
-	}
-	return numbers
-}
-
-func (p *pass) relayPage(ctx context.Context, t *table, numbers []int64) error {
-	maxPayload := p.client.Conn.MaxPayload()
-	rows, err := t.read(ctx, numbers, maxPayload)
-	if err != nil {
-		return err
-	}
-	p.stored, p.rejected, p.reasons = nil, nil, nil
-	deadline := time.Now().Add(pageTime)
-	for jobs := p.prepare(ctx, rows); len(jobs) > 0; {
-		if ctx.Err() != nil || time.Now().After(deadline) {
-			p.cut = true
-			break
-		}
-		jobs = p.publishNext(ctx, jobs)
-	}
-	ctx = context.WithoutCancel(ctx) // a graceful shutdown leaves no stored row behind
-	if len(p.stored) > 0 {
-		if err := t.remove(ctx, p.stored); err != nil {
+// step does the work that is due.
+func (r *relay) step(ctx context.Context) error {
+	r.behind = false
+	r.refresh()
+	// The next pages are published while the rows of the last ones are deleted.
+	for _, work := range []func(context.Context) error{r.scan, r.dispatch, r.record, r.sweep} {
+		if err := work(ctx); err != nil {
 			return err
 		}
-		p.relayed += uint64(len(p.stored))
-	}
-	if len(p.rejected) > 0 {
-		return t.reject(ctx, p.rejected, p.reasons)
 	}
 	return nil
 }
 
-// prepare returns the jobs of the rows that are valid and have a queue.
-func (p *pass) prepare(ctx context.Context, rows []row) (jobs []*job) {
-	for i := range rows {
-		m, err := rows[i].message()
-		if err != nil {
-			p.reject(rows[i].N, err)
-			continue
+// wait returns when the next step is due, having taken the results of the goroutines.
+func (r *relay) wait(ctx context.Context) {
+	pause := min(time.Until(r.scanAt), pollEvery)
+	if r.behind || r.backlog.stale {
+		pause = 0
+	}
+	select {
+	case p := <-r.pages:
+		r.finish(p)
+	case found := <-r.routes:
+		r.backlog.route(found)
+	case <-time.After(pause):
+	case <-ctx.Done():
+	}
+	for {
+		select {
+		case p := <-r.pages:
+			r.finish(p)
+		case found := <-r.routes:
+			r.backlog.route(found)
+		default:
+			return
 		}
-		if _, unknown := p.unknownSubjects[m.Subject]; unknown {
-			continue
+	}
+}
+
+// stop cancels the pages, and deletes the rows that are stored.
+func (r *relay) stop(ctx context.Context) error {
+	r.cancel()
+	for timeout := time.After(stopWait); r.publishing > 0; {
+		select {
+		case p := <-r.pages:
+			r.finish(p)
+		case <-timeout: // a write to NATS blocks
+			r.publishing = 0
 		}
-		queue, err := p.queues.find(ctx, m.Subject)
-		if _, missing := errors.AsType[noQueueError](err); missing {
-			p.unknownSubjects[m.Subject] = time.Now().Add(retryAfter)
-			p.log.warn("rows stay in the table, because " + err.Error())
-			continue
+	}
+	r.deleteAt = time.Time{}
+	return r.record(ctx)
+}
+
+// scan adds the new rows to the backlog.
+func (r *relay) scan(ctx context.Context) error {
+	began := time.Now()
+	if began.Before(r.scanAt) {
+		return nil
+	}
+	if r.scanAt = began.Add(pollEvery); len(r.backlog.known) >= maxBacklog {
+		r.log.warn(fmt.Sprintf("%d rows wait; later rows are not read until some of them are relayed", maxBacklog))
+		return nil
+	}
+	if began.Sub(r.table.inspected) > inspectEvery {
+		if err := r.table.inspect(ctx); err != nil {
+			return err
 		}
-		if err != nil {
-			if p.cut = true; ctx.Err() == nil {
-				p.log.warn(fmt.Sprintf("cannot look up the queue of a row: %v; retrying", err))
-			}
+	}
+	entries, more, err := r.scanner.scan(ctx, r.table)
+	if err != nil {
+		return err
+	}
+	r.monitor.noteTop(r.scanner.top)
+	before := len(r.backlog.known)
+	unknown := r.backlog.add(entries)
+	if more {
+		r.scanAt = began
+	} else if len(r.backlog.known) == before {
+		r.scanAt = began.Add(r.scanner.idlePause())
+	}
+	if len(unknown) == 0 {
+		return nil
+	}
+	// A subject may be new in a known queue, and its rows must not be overtaken there.
+	for done, timeout := r.lookUp(unknown), time.After(lookupWait); ; {
+		select {
+		case found := <-r.routes:
+			r.backlog.route(found)
+		case <-done:
+			return nil
+		case <-timeout:
+			return nil
+		}
+	}
+}
+
+// sweep compares the next part of the table with the backlog. That finds what scans do not: rows that somebody has
+// corrected, changed or deleted, and rows with a value of n that is out of sequence. It takes about 1% of a core of
+// the database.
+func (r *relay) sweep(ctx context.Context) error {
+	if time.Now().Before(r.sweepAt) {
+		return nil
+	}
+	entries, seen, err := r.table.list(ctx, r.sweptTo, sweepRows)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if !r.backlog.has(e) && e.n <= r.scanner.floor {
+			r.scanner, r.table.inspected = newScanner(), time.Time{} // the sequence may have been set back
+		}
+	}
+	shortest := pollEvery
+	if len(entries) == sweepRows {
+		r.sweptTo = entries[sweepRows-1].n
+	} else {
+		r.sweptTo, shortest = beforeAllRows, time.Second
+		r.backlog.forgetUnseen()
+	}
+	r.sweepAt = time.Now().Add(min(max(100*seen.took, shortest), 10*time.Second))
+	return nil
+}
+
+// refresh looks for the queues that were missing, and for changes of the others.
+func (r *relay) refresh() {
+	select {
+	case <-r.refreshed:
+	default:
+		return
+	}
+	if now := time.Now(); now.After(r.refreshAt) {
+		subjects := r.backlog.due(now)
+		r.refreshed, r.refreshAt = r.lookUp(subjects), now.Add(retryAfter+time.Duration(len(subjects))*retryPerRow)
+	}
+}
+
+// dispatch reads and starts the next page of each lane that has one.
+func (r *relay) dispatch(ctx context.Context) error {
+	var pages []*page
+	var numbers []int64
+	now, bytes := time.Now(), int64(0)
+	for _, l := range r.backlog.lanes { // in random order, so that each gets its turn
+		if r.backlog.stale || len(numbers) >= readRows || bytes >= readBytes {
+			r.behind = true
 			break
 		}
-		if p.cut = p.forgetUnknownSubjects(queue); p.cut {
-			break // the queue is new, and this pass may have skipped earlier rows of it
-		}
-		jobs = append(jobs, newJob(rows[i].N, m, queue))
-	}
-	return jobs
-}
-
-// forgetUnknownSubjects ends the waits of the subjects that a queue takes, and reports whether there were any.
-func (p *pass) forgetUnknownSubjects(queue *jsapi.StreamConfig) bool {
-	if p.checked[queue] {
-		return false
-	}
-	p.checked[queue] = true
-	before := len(p.unknownSubjects)
-	maps.DeleteFunc(p.unknownSubjects, func(subject string, _ time.Time) bool { return takes(queue, subject) })
-	return len(p.unknownSubjects) < before
-}
-
-// publishNext publishes the jobs that follow no other, and returns those that can be published after them.
-func (p *pass) publishNext(ctx context.Context, jobs []*job) (later []*job) {
-	var now []*job
-	ahead := map[name]bool{}
-	for _, j := range jobs {
-		_, failed := p.failedSubjects[j.msg.Subject]
-		_, silent := p.silentQueues[j.queue]
-		switch {
-		case failed || silent || j.followsAny(p.held):
-			j.addNames(p.held)
-			continue
-		case j.followsAny(ahead):
-			later = append(later, j)
-		default:
-			now = append(now, j)
-		}
-		j.addNames(ahead)
-	}
-	if len(now) > 0 {
-		p.publisher.publish(ctx, now)
-	}
-	for _, j := range now {
-		switch {
-		case j.err == nil:
-			p.stored = append(p.stored, j.n)
-		case isInvalid(j.err):
-			p.reject(j.n, j.err)
-		case ctx.Err() == nil:
-			p.postpone(j)
+		if entries, size := l.take(now); len(entries) > 0 {
+			pages, bytes = append(pages, &page{lane: l, queue: l.queue, round: l.round, entries: entries}), bytes+size
+			for _, e := range entries {
+				numbers = append(numbers, e.n)
+			}
 		}
 	}
-	return later
-}
-
-func (j *job) followsAny(names map[name]bool) bool {
-	return slices.ContainsFunc(j.follows, func(n name) bool { return names[n] })
-}
-
-func (j *job) addNames(names map[name]bool) {
-	for _, n := range j.holds {
-		names[n] = true
+	if len(pages) == 0 {
+		return nil
 	}
-}
-
-func (p *pass) reject(n int64, reason error) {
-	p.rejected, p.reasons = append(p.rejected, n), append(p.reasons, natsclient.Printable(reason.Error()))
-	p.log.line("Row %d is rejected, and stays in the table: %s", n, reason.Error())
-}
-
-// postpone leaves a row in the table, with those that would probably fail too.
-func (p *pass) postpone(j *job) {
-	j.addNames(p.held)
-	if errors.Is(j.err, errNoAck) {
-		p.silentQueues[j.queue] = time.Now().Add(silentFor)
-	} else {
-		p.failedSubjects[j.msg.Subject] = time.Now().Add(retryAfter)
+	rows, err := r.read(ctx, numbers)
+	if err != nil || r.backlog.stale {
+		return err
 	}
-	p.log.warn(fmt.Sprintf("cannot publish to %s: %v; retrying", j.queue, j.err))
+	for _, p := range pages {
+		p.entries = slices.DeleteFunc(p.entries, func(e entry) bool { return rows[e.n] == nil })
+		contents := make([]*row, len(p.entries))
+		for i, e := range p.entries {
+			contents[i] = rows[e.n]
+		}
+		r.publish(p, contents)
+	}
+	return nil
+}
+
+// read returns rows by number, and forgets those that no longer wait.
+func (r *relay) read(ctx context.Context, numbers []int64) (map[int64]*row, error) {
+	if err := r.table.inspect(ctx); err != nil { // the rows may use a column that was just added
+		return nil, err
+	}
+	rows, err := r.table.read(ctx, numbers, r.queues.maxPayload.Load())
+	byNumber := make(map[int64]*row, len(rows))
+	for i := range rows {
+		byNumber[rows[i].N] = &rows[i]
+		r.backlog.has(entry{n: rows[i].N, subject: unique.Make(rows[i].Subject)})
+	}
+	for _, n := range numbers {
+		if byNumber[n] == nil {
+			delete(r.backlog.known, n)
+		}
+	}
+	return byNumber, err
+}
+
+func (r *relay) finish(p *page) {
+	r.publishing--
+	p.lane.finish(p.waiting)
+	r.stored, r.rejected = append(r.stored, p.stored...), append(r.rejected, p.rejected...)
+	r.monitor.relayed.Add(uint64(len(p.stored)))
+}
+
+// record writes the outcomes of the finished pages to the table.
+func (r *relay) record(ctx context.Context) error {
+	if len(r.kept) > 0 && time.Now().After(r.deleteAt) {
+		r.stored, r.kept, r.deleteAt = append(r.stored, r.kept...), nil, time.Now().Add(retryAfter)
+	}
+	if len(r.stored) > 0 {
+		kept, err := r.table.remove(ctx, r.stored)
+		if err != nil {
+			return err
+		}
+		slices.Sort(kept)
+		for _, n := range r.stored {
+			if _, stays := slices.BinarySearch(kept, n); !stays { // a known row is not published again
+				delete(r.backlog.known, n)
+			}
+		}
+		if r.stored, r.kept = nil, append(r.kept, kept...); len(kept) > 0 {
+			r.log.warn("rows are relayed but not deleted, because another transaction locks them, or a trigger, rule or " +
+				"row-level security policy keeps them; retrying")
+		}
+	}
+	if len(r.rejected) == 0 {
+		return nil
+	}
+	numbers, reasons := make([]int64, len(r.rejected)), make([]string, len(r.rejected))
+	for i, row := range r.rejected {
+		numbers[i], reasons[i] = row.n, natsclient.Printable(row.reason.Error())
+		r.log.line("Row %d is rejected, and stays in the table: %s", row.n, row.reason.Error())
+		delete(r.backlog.known, row.n)
+	}
+	r.rejected = nil
+	return r.table.reject(ctx, numbers, reasons)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"time"
+	"unique"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -13,29 +14,21 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
+// The table of 0.3.0 lacks the last two columns.
 const schema = `CREATE TABLE IF NOT EXISTS %s (
-    n       bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
-    id      uuid NOT NULL DEFAULT gen_random_uuid(),
-    subject text NOT NULL,
-    headers jsonb, -- such as {"Holdfast-Key": "order-7"}
-    payload bytea,
-    error   text   -- why the row was rejected; set it to NULL to try again
+    n            bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+    id           uuid NOT NULL DEFAULT gen_random_uuid(),
+    subject      text NOT NULL,
+    headers      jsonb, -- such as {"Holdfast-Key": "order-7"}
+    payload      bytea, -- a binary payload
+    error        text,  -- why the row was rejected; set it to NULL to try again
+    payload_text text,  -- instead of payload, for text and JSON
+    created_at   timestamptz DEFAULT statement_timestamp()
 );
 `
 
-const (
-	queryTimeout = 30 * time.Second
-	// maxIdentifier is the length at which PostgreSQL truncates a name.
-	maxIdentifier = 63
-	// lockClass is the first key of the advisory lock, "Hold" in ASCII. The second is the table's OID.
-	lockClass = 0x486f6c64
-)
-
-// limitSession makes the server end the session of a relay that has vanished or hangs, which frees its lock. Releases
-// before PostgreSQL 14 have only the TCP settings.
-const limitSession = `SELECT set_config(name, value, false) FROM pg_settings JOIN (VALUES
-	('idle_session_timeout', '60s'), ('tcp_keepalives_idle', '10'), ('tcp_keepalives_interval', '5'),
-	('tcp_keepalives_count', '3')) AS wanted (name, value) USING (name)`
+// maxIdentifier is the length at which PostgreSQL truncates a name.
+const maxIdentifier = 63
 
 // quoteTable returns NAME or SCHEMA.NAME as SQL.
 func quoteTable(name string) (string, error) {
@@ -50,12 +43,22 @@ func quoteTable(name string) (string, error) {
 
 // A table is the outbox, on one connection.
 type table struct {
-	conn *pgx.Conn
-	name string // quoted
+	*session
+
+	name   string // quoted
+	layout layout
+	// inspected is when the layout was read.
+	inspected time.Time
 }
 
-// An entry is a row without its contents. Size is that of the payload.
-type entry struct{ N, Size int64 }
+// An entry is a row without its contents. size is that of the payload.
+type entry struct {
+	n, size int64
+	subject subject
+}
+
+// A subject is interned, because many entries share it.
+type subject = unique.Handle[string]
 
 // A row is a job as the application wrote it. Fields that are too large to publish are not read.
 type row struct {
@@ -64,75 +67,107 @@ type row struct {
 	Headers     []byte
 	Payload     []byte
 	TooLarge    bool
+	TwoPayloads bool
 }
 
-// openTable connects, and runs each statement on no rows, so that a missing column or privilege shows before any publish.
 func openTable(ctx context.Context, config *pgx.ConnConfig, name string) (*table, error) {
-	conn, err := connect(ctx, config)
+	s, err := openSession(ctx, config)
 	if err != nil {
 		return nil, err
 	}
-	t := &table{conn: conn, name: name}
-	if err = t.exec(ctx, limitSession); err == nil {
-		_, err = t.read(ctx, nil, 0)
-	}
-	if err == nil {
-		err = t.reject(ctx, nil, nil)
-	}
-	if err == nil {
-		err = t.remove(ctx, nil)
-	}
-	if err != nil {
+	t := &table{session: s, name: name}
+	if err := t.inspect(ctx); err != nil {
 		t.close(ctx)
 		return nil, err
 	}
 	return t, nil
 }
 
-func (t *table) close(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-	defer cancel()
-	_ = t.conn.Close(ctx) // closes the socket in any case
+// rehearse runs each statement on no rows, so that a missing column or privilege shows before any publish.
+func (t *table) rehearse(ctx context.Context) error {
+	_, err := t.read(ctx, nil, 0)
+	if err == nil {
+		err = t.reject(ctx, nil, nil)
+	}
+	if err == nil {
+		_, err = t.remove(ctx, nil)
+	}
+	return err
 }
 
-// tryLock reports whether this session is now the table's relay.
-func (t *table) tryLock(ctx context.Context) (bool, error) {
-	locked, err := query[struct{ Taken bool }](ctx, t,
-		"SELECT pg_try_advisory_lock($1, $2::text::regclass::oid::int)", lockClass, t.name)
-	return err == nil && locked[0].Taken, err
+// list returns the first rows after a number that have no error, and the snapshot in which it saw them.
+func (t *table) list(ctx context.Context, after int64, limit int) ([]entry, snapshot, error) {
+	list, err := queryOne[struct {
+		Numbers, Sizes []int64
+		Subjects       []string
+		Xmax           uint32
+		Running        []uint32
+		Took           time.Duration
+	}](ctx, t, `SELECT array_agg(n ORDER BY n), array_agg(size ORDER BY n), array_agg(subject ORDER BY n),
+			pg_snapshot_xmax(pg_current_snapshot())::xid, ARRAY(SELECT pg_snapshot_xip(pg_current_snapshot())::xid),
+			clock_timestamp() - statement_timestamp()
+		FROM (SELECT n::bigint, `+t.layout.size()+` AS size, coalesce(left(subject, $3), '') AS subject
+			FROM `+t.name+` AS outbox WHERE n > $1::bigint AND error IS NULL ORDER BY outbox.n LIMIT $2) AS listed`,
+		after, limit, maxSubject+1)
+	entries := make([]entry, len(list.Numbers))
+	for i, n := range list.Numbers {
+		entries[i] = entry{n: n, size: list.Sizes[i], subject: unique.Make(list.Subjects[i])}
+	}
+	return entries, snapshot{xmax: list.Xmax, running: list.Running, took: list.Took}, err
 }
 
-// list returns the first rows that have no error.
-func (t *table) list(ctx context.Context, limit int) ([]entry, error) {
-	return query[entry](ctx, t,
-		"SELECT n, coalesce(octet_length(payload), 0) FROM "+t.name+" WHERE error IS NULL ORDER BY n LIMIT $1", limit)
+// writers returns the IDs of the running transactions that have drawn a value of n. The ID of one that has not written
+// yet is 0. A transaction's own ID is older than those of its subtransactions.
+func (t *table) writers(ctx context.Context) ([]uint32, error) {
+	list, err := queryOne[struct{ IDs []uint32 }](ctx, t, `SELECT ARRAY(
+		SELECT coalesce((array_agg(transactionid ORDER BY age(transactionid) DESC)
+			FILTER (WHERE locktype = 'transactionid' AND mode = 'ExclusiveLock'))[1], '0')
+		FROM pg_locks WHERE granted GROUP BY virtualtransaction
+		HAVING bool_or(relation = $1 AND mode = 'RowExclusiveLock'
+			AND database = (SELECT oid FROM pg_database WHERE datname = current_database())))`, t.layout.Sequence)
+	return list.IDs, err
 }
 
 // read returns those of the given rows that still wait.
 func (t *table) read(ctx context.Context, numbers []int64, maxPayload int64) ([]row, error) {
+	payload, text := t.layout.payloads()
 	return query[row](ctx, t, `SELECT n, coalesce(id::text, ''), coalesce(left(subject, $4), ''),
-			CASE WHEN fits THEN headers::text END, CASE WHEN fits THEN payload END, NOT fits
-		FROM (SELECT n, id, subject, headers, payload,
-				coalesce(octet_length(payload), 0) <= $2 AND coalesce(octet_length(headers::text), 0) <= $3 AS fits
-			FROM `+t.name+` WHERE n = ANY($1) AND error IS NULL) AS page
-		ORDER BY n`, numbers, maxPayload, 2*jsapi.MaxHeaderLen, maxSubject+1)
+			CASE WHEN fits THEN headers::text END, CASE WHEN fits THEN coalesce(bytes, convert_to(text, 'UTF8')) END,
+			NOT fits, bytes IS NOT NULL AND text IS NOT NULL
+		FROM (SELECT n, id, subject, headers, `+payload+` AS bytes, `+text+` AS text,
+				`+t.layout.size()+` <= $2 AND coalesce(octet_length(headers::text), 0) <= $3 AS fits
+			FROM `+t.name+` WHERE n = ANY($1) AND error IS NULL) AS page`,
+		numbers, maxPayload, 2*jsapi.MaxHeaderLen, maxSubject+1)
 }
 
-func (t *table) remove(ctx context.Context, numbers []int64) error {
-	return t.exec(ctx, "DELETE FROM "+t.name+" WHERE n = ANY($1)", numbers)
+// unlocked selects the rows $1, except those that another transaction has locked. Waiting for it would stop all queues.
+func (t *table) unlocked() string {
+	return "ANY(ARRAY(SELECT n FROM " + t.name + " WHERE n = ANY($1::bigint[]) FOR UPDATE SKIP LOCKED))"
 }
 
-// reject sets the error of each row.
+// remove deletes rows, and returns those that it could not delete.
+func (t *table) remove(ctx context.Context, numbers []int64) (kept []int64, err error) {
+	deleted, err := t.exec(ctx, "DELETE FROM "+t.name+" WHERE n = "+t.unlocked(), numbers)
+	if err != nil || deleted == int64(len(numbers)) {
+		return nil, err
+	}
+	list, err := queryOne[struct{ Kept []int64 }](ctx, t,
+		"SELECT ARRAY(SELECT n::bigint FROM "+t.name+" WHERE n = ANY($1) AND error IS NULL)", numbers)
+	return list.Kept, err
+}
+
+// reject sets the error of each row that is not locked.
 func (t *table) reject(ctx context.Context, numbers []int64, reasons []string) error {
-	return t.exec(ctx, "UPDATE "+t.name+` AS outbox SET error = rejected.reason
-		FROM unnest($1::bigint[], $2::text[]) AS rejected (n, reason) WHERE outbox.n = rejected.n`, numbers, reasons)
+	_, err := t.exec(ctx, "UPDATE "+t.name+
+		" SET error = ($2::text[])[array_position($1::bigint[], n::bigint)] WHERE n = "+t.unlocked(), numbers, reasons)
+	return err
 }
 
-func (t *table) exec(ctx context.Context, sql string, args ...any) error {
+func (t *table) exec(ctx context.Context, sql string, args ...any) (affected int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	_, err := t.conn.Exec(ctx, sql, args...)
-	return t.explain(err)
+	tag, err := t.conn.Exec(ctx, sql, args...)
+	return tag.RowsAffected(), t.explain(err)
 }
 
 func query[T any](ctx context.Context, t *table, sql string, args ...any) ([]T, error) {
@@ -146,6 +181,15 @@ func query[T any](ctx context.Context, t *table, sql string, args ...any) ([]T, 
 	return all, t.explain(err)
 }
 
+// queryOne is for statements that always return one row.
+func queryOne[T any](ctx context.Context, t *table, sql string, args ...any) (one T, err error) {
+	all, err := query[T](ctx, t, sql, args...)
+	if len(all) > 0 {
+		one = all[0]
+	}
+	return one, err
+}
+
 // explain adds a remedy to the error of a statement.
 func (t *table) explain(err error) error {
 	if err == nil {
@@ -153,8 +197,10 @@ func (t *table) explain(err error) error {
 	}
 	failure, ok := errors.AsType[*pgconn.PgError](err)
 	switch {
-	case ok && failure.Code == "42501":
+	case hasCode(err, "42501"):
 		return setupError{fmt.Errorf("PostgreSQL: %s; grant SELECT, UPDATE and DELETE on %s", failure.Message, t.name)}
+	case hasCode(err, "25006"):
+		return fmt.Errorf("PostgreSQL: %s; connect to the primary server, with write access", failure.Message)
 	case ok && (strings.HasPrefix(failure.Code, "42") || failure.Code == "3F000"):
 		return setupError{fmt.Errorf(
 			`PostgreSQL: %s; check --table, and create the table as "holdfast outbox --schema" prints`, failure.Message)}

@@ -1,0 +1,101 @@
+package outbox
+
+import (
+	"math"
+	"slices"
+	"testing"
+	"time"
+	"unique"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// The tests with a database are in testenv/clients.
+
+func jobQueue(name string, subjects ...string) *jsapi.StreamConfig {
+	return &jsapi.StreamConfig{Name: name, Subjects: subjects, Metadata: map[string]string{jsapi.MetaJobs: "true"}}
+}
+
+// entriesOf numbers rows from first.
+func entriesOf(first int64, subjects ...string) (entries []entry) {
+	for i, s := range subjects {
+		entries = append(entries, entry{n: first + int64(i), subject: unique.Make(s)})
+	}
+	return entries
+}
+
+func wantPage(t *testing.T, l *lane, now time.Time, want ...int64) []entry {
+	t.Helper()
+	page, _ := l.take(now)
+	if !slices.EqualFunc(page, want, func(e entry, n int64) bool { return e.n == n }) {
+		t.Fatalf("the page is %v, want the rows %v", page, want)
+	}
+	return page
+}
+
+func TestIndexFindsTheQueueOfASubject(t *testing.T) {
+	x := index{}
+	for _, filter := range []string{"a.>", "b", "b.*.c", "*.d", "e*.f"} {
+		x.add(jobQueue(filter, filter))
+	}
+	for subject, want := range map[string]string{
+		"a.x.y": "a.>", "a": "", "b": "b", "b.x.c": "b.*.c", "b.x": "", "x.d": "*.d", "e*.f": "e*.f", "ex.f": "",
+	} {
+		got := ""
+		if queue := x.find(subject); queue != nil {
+			got = queue.Name
+		}
+		if got != want {
+			t.Errorf("%s belongs to %q, want %q", subject, got, want)
+		}
+	}
+}
+
+func TestANewQueueGetsAllItsRowsInOrder(t *testing.T) {
+	b, rows := newBacklog(), entriesOf(1, "q.a", "q.b", "other", "q.a", "q.c")
+	if unknown := b.add(rows); len(unknown) != 4 || len(b.add(rows)) != 0 {
+		t.Fatalf("want four lookups, each once; got %v", unknown)
+	}
+	b.route(routes{unique.Make("q.c"): jobQueue("Q", "q.>")})
+	wantPage(t, b.lanes["Q"], time.Now(), 1, 2, 4, 5)
+
+	b.forgetUnseen()
+	if b.forgetUnseen(); len(b.due(time.Now())) != 0 || b.has(rows[2]) || b.stale {
+		t.Error("a row that was deleted is still in the backlog")
+	}
+	if b.route(routes{unique.Make("q.c"): nil}); !b.stale {
+		t.Error("the backlog keeps the lane of a deleted queue")
+	}
+}
+
+func TestALaneRetriesItsRowsInOrder(t *testing.T) {
+	l, now := newLane(jobQueue("Q", "q.>"), subject{}), time.Now()
+	add := func(first int64, subjects ...string) {
+		for _, e := range entriesOf(first, subjects...) {
+			l.add(e, now)
+		}
+	}
+	add(2, "q.full", "q.a")
+	page := wantPage(t, l, now, 2, 3)
+	add(4, "q.full")
+	wantPage(t, l, now) // one page at a time
+	l.round.failed[page[0].subject] = true
+	l.finish(page[:1])
+	wantPage(t, l, now) // the rows of a failed subject are not even read
+	add(1, "q.a")
+	page = wantPage(t, l, now, 4, 1)
+	l.round.blocked = true
+	l.finish(page)
+	add(5, "q.b")
+	wantPage(t, l, now)
+	wantPage(t, l, now.Add(2*retryAfter), 1, 2, 4, 5)
+}
+
+func TestSnapshotAcrossTheWraparoundOfTransactionIDs(t *testing.T) {
+	s := snapshot{xmax: 5, running: []uint32{math.MaxUint32 - 1, 3}}
+	for xid, want := range map[uint32]bool{math.MaxUint32 - 1: false, math.MaxUint32: true, 3: false, 4: true, 5: false} {
+		if s.ended(xid) != want {
+			t.Errorf("ended(%d) is not %t", xid, want)
+		}
+	}
+}

@@ -1,0 +1,93 @@
+package outbox
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// A page is consecutive rows of a lane. One goroutine publishes it, and uses nothing else of the lane.
+type page struct {
+	lane    *lane
+	queue   *jsapi.StreamConfig
+	round   *round
+	entries []entry
+
+	// Each row has one of these outcomes, unless the page is cancelled.
+	stored   []int64
+	rejected []rejection
+	waiting  []entry
+}
+
+type rejection struct {
+	n      int64
+	reason error
+}
+
+// publish sends the rows, which are those of the entries.
+func (p *page) publish(ctx context.Context, to *publisher, rows []*row) {
+	var jobs []*job
+	for i, r := range rows {
+		if m, err := r.message(); err != nil {
+			p.rejected = append(p.rejected, rejection{r.N, err})
+		} else {
+			jobs = append(jobs, newJob(p.entries[i], m, p.queue))
+		}
+	}
+	for len(jobs) > 0 && ctx.Err() == nil {
+		jobs = p.publishNext(ctx, to, jobs)
+	}
+}
+
+// publishNext publishes the jobs that follow no other, and returns those that can be published after them.
+func (p *page) publishNext(ctx context.Context, to *publisher, jobs []*job) (later []*job) {
+	var now []*job
+	ahead := map[name]bool{}
+	for _, j := range jobs {
+		switch {
+		case !p.round.allows(j.entry) || j.followsAny(p.round.held):
+			p.postpone(j)
+			continue
+		case j.followsAny(ahead):
+			later = append(later, j)
+		default:
+			now = append(now, j)
+		}
+		j.addNames(ahead)
+	}
+	if len(now) > 0 {
+		to.publish(ctx, now)
+	}
+	for _, j := range now {
+		switch {
+		case j.err == nil:
+			p.stored = append(p.stored, j.entry.n)
+		case isInvalid(j.err):
+			p.rejected = append(p.rejected, rejection{j.entry.n, j.err})
+		case ctx.Err() == nil:
+			p.postpone(j)
+			p.round.failed[j.entry.subject] = true
+			p.round.blocked = p.round.blocked || blocksQueue(j, p.queue)
+			to.log.warn(fmt.Sprintf("cannot publish to %s: %v; retrying", p.queue.Name, j.err))
+		}
+	}
+	return later
+}
+
+// postpone leaves a row in the table, and with it those that must follow it.
+func (p *page) postpone(j *job) {
+	j.addNames(p.round.held)
+	p.waiting = append(p.waiting, j.entry)
+}
+
+func (j *job) followsAny(names map[name]bool) bool {
+	return slices.ContainsFunc(j.follows, func(n name) bool { return names[n] })
+}
+
+func (j *job) addNames(names map[name]bool) {
+	for _, n := range j.holds {
+		names[n] = true
+	}
+}
