@@ -47,7 +47,7 @@ func (p *page) publishNext(ctx context.Context, to *publisher, jobs []*job) (lat
 	ahead := map[name]bool{}
 	for _, j := range jobs {
 		switch {
-		case !p.round.allows(j.entry) || j.followsAny(p.round.held):
+		case !p.round.allows(j.entry) || j.followsAny(p.round.held) || p.mayLackMember(j):
 			p.postpone(j)
 			continue
 		case j.followsAny(ahead):
@@ -74,6 +74,13 @@ func (p *page) publishNext(ctx context.Context, to *publisher, jobs []*job) (lat
 		}
 	}
 	return later
+}
+
+// mayLackMember reports whether a job waits for a batch, and an earlier row of the page was rejected. holdWaiters then
+// decides in the next round.
+func (p *page) mayLackMember(j *job) bool {
+	return header(j.msg.Header, jsapi.HdrJobAfter) != "" &&
+		slices.ContainsFunc(p.rejected, func(r rejection) bool { return r.n < j.entry.n })
 }
 
 // postpone leaves a row in the table, and with it those that must follow it.

@@ -249,6 +249,9 @@ func (r *relay) dispatch(ctx context.Context) error {
 		for i, e := range p.entries {
 			contents[i] = rows[e.n]
 		}
+		if err := r.holdWaiters(ctx, p, contents); err != nil {
+			return err
+		}
 		r.publish(p, contents)
 	}
 	return nil
