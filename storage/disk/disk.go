@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -136,6 +137,17 @@ func (g *Guard) Short() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.refusing && time.Since(g.since) >= shortAfter
+}
+
+// Spare returns the usable bytes beyond those at which a rejecting node accepts again. It may be negative, and is
+// math.MaxInt64 while the free space is unknown.
+func (g *Guard) Spare() int64 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.blind {
+		return math.MaxInt64
+	}
+	return g.free - g.lacks() - g.cfg.MinFree - g.margin()
 }
 
 // refuse decides; the caller holds mu.
