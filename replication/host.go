@@ -75,6 +75,9 @@ type Config struct {
 	// Short says that the disk has been short of space for a while, in which followers got what was accepted before:
 	// groups keep as little log as they can then, and take their snapshots sooner. nil: it never is.
 	Short func() bool
+	// Spare returns how many bytes the disk has left before it is short of space. While that is little, groups free the
+	// space of deleted messages sooner. nil: it is plenty.
+	Spare func() int64
 	// Clock of every group; Boottime, Wall and BootID default to the system's.
 	Clock clock.Config
 	// Restarting reports whether a node, which may be this one, is known to be starting or shutting down gracefully.

@@ -197,6 +197,9 @@ const (
 	quietChecks = 3
 	// A state below this share of Retention.TrailingBytes is cheaper to send than the log that would avoid sending it.
 	smallStateShare = 4
+	// Below tightSpare bytes of Config.Spare, a group looks for deleted messages tightChecks times as often.
+	tightSpare  = 512 << 20
+	tightChecks = 5
 )
 
 // quietDetector tracks the growth of a log.
@@ -219,30 +222,44 @@ func (q *quietDetector) check(written uint64, interval time.Duration) bool {
 // does that only when much more is written.
 func (g *Group) keepStateSmall(ctx context.Context) {
 	interval := g.cfg.Retention.short().SnapshotAge
-	tick := time.NewTicker(interval)
+	tick, often := time.NewTicker(interval), time.NewTicker(max(interval/tightChecks, 1))
 	defer tick.Stop()
+	defer often.Stop()
 	var q quietDetector
+	var tight uint64 // the applied index at the last compaction for tightSpare
 	for {
 		select {
 		case <-ctx.Done():
 			return
+		case <-often.C:
+			in, spare := g.inst.Load(), g.host.cfg.Spare
+			if in != nil && spare != nil && spare() < tightSpare && in.rep.applied().Index != tight {
+				tight = in.reclaim(ctx)
+			}
+			continue
 		case <-tick.C:
 		}
 		in := g.inst.Load()
 		if in == nil {
 			continue
 		}
-		quiet, applied := q.check(in.rep.log.Stats().BatchBytes, interval), in.rep.applied().Index
-		if _, short := g.retention(); short || quiet && q.checks%quietChecks == 0 && applied != q.reclaimed {
-			q.reclaimed = applied
-			if err := in.rep.store.Reclaim(ctx); err != nil && ctx.Err() == nil {
-				g.log.Warn("cannot free the disk space of deleted messages", zap.Error(err))
-			}
+		quiet := q.check(in.rep.log.Stats().BatchBytes, interval)
+		if _, short := g.retention(); short || quiet && q.checks%quietChecks == 0 && in.rep.applied().Index != q.reclaimed {
+			q.reclaimed = in.reclaim(ctx)
 		}
 		if quiet && g.id != Metadata {
 			g.drained.Store(int64(in.rep.store.Stats().DiskBytes) < g.cfg.Retention.TrailingBytes/smallStateShare)
 		}
 	}
+}
+
+// reclaim frees the disk space of the messages that were deleted up to the index that it returns.
+func (in *instance) reclaim(ctx context.Context) uint64 {
+	applied := in.rep.applied().Index
+	if err := in.rep.store.Reclaim(ctx); err != nil && ctx.Err() == nil {
+		in.g.log.Warn("cannot free the disk space of deleted messages", zap.Error(err))
+	}
+	return applied
 }
 
 // shrinkLog frees the log of a quiet group whose state is small. A replica that is behind then gets a snapshot.

@@ -104,7 +104,7 @@ func (s *Settings) ReplicaBuffers(replicas int) replication.Buffers {
 	share := max((planned.Total-planned.Blocks)/memTableCount(replicas), minMemTableBytes)
 	return replication.Buffers{
 		MemTable: int(min(share, storage.DefaultMemTableSize)), LogTail: logTailBytes(budget, replicas),
-		SmallLog: s.Copies > 0 && s.Retention == replication.Retention{} && s.logsCrowdDisk(replicas),
+		SmallLog: s.Retention == replication.Retention{} && s.logsCrowdDisk(replicas),
 	}
 }
 

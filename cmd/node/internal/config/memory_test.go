@@ -108,13 +108,13 @@ func (fs sizedFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	return vfs.DiskUsage{TotalBytes: fs.total}, nil
 }
 
-func TestLogsAreSmallOnASmallDiskWithCopies(t *testing.T) {
+func TestLogsAreSmallOnASmallDisk(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		copies, replicas int
 		gib              uint64
 		want             bool
-	}{{3, 1, 8, true}, {3, 3, 9, false}, {3, 4, 9, true}, {5, 1, 14, true}, {5, 5, 100, false}, {0, 3, 1, false}} {
+	}{{3, 1, 8, true}, {3, 3, 9, false}, {3, 4, 9, true}, {5, 1, 14, true}, {5, 5, 100, false}, {0, 1, 2, true}, {0, 1, 3, false}} {
 		s := &Settings{Config: Config{Copies: c.copies, FS: sizedFS{total: c.gib << 30}}}
 		if got := s.ReplicaBuffers(c.replicas).SmallLog; got != c.want {
 			t.Errorf("%+v: %v", c, got)
