@@ -212,8 +212,7 @@ func TestMovesDoNotInterpretHeaders(t *testing.T) {
 
 func TestDeadJobsWaitUntilTheTargetCanTakeThem(t *testing.T) {
 	t.Parallel()
-	var diskFull atomic.Bool
-	withDeadPair(t, Config{Full: diskFull.Load}, func(_ *testing.T, n deadPair) {
+	withDeadPair(t, Config{}, func(_ *testing.T, n deadPair) {
 		wantReason := func(dead uint64, reason string) {
 			n.w.t.Helper()
 			pass(time.Second)
@@ -240,10 +239,7 @@ func TestDeadJobsWaitUntilTheTargetCanTakeThem(t *testing.T) {
 		remove()
 		n.setTarget("CREATE", m{"max_msgs": 1})
 		wantReason(2, "maximum messages")
-		diskFull.Store(true)
 		n.setTarget("UPDATE", nil)
-		wantReason(2, "insufficient resources")
-		diskFull.Store(false)
 		n.newLeader()
 		n.wantPayloads("D", "0 1 2") // no request has touched either stream
 		n.wantWaiting(0, "")

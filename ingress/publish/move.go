@@ -11,6 +11,11 @@ func (a *Appender) Move(s *plan.Stream, subject string, header, payload []byte) 
 	if a.target.Full != nil && a.target.Full() {
 		return jsapi.ErrLowDiskSpace()
 	}
+	return a.MoveOnLowDisk(s, subject, header, payload)
+}
+
+// MoveOnLowDisk is Move without the check of disk space, for a message that takes the place of a removed one.
+func (a *Appender) MoveOnLowDisk(s *plan.Stream, subject string, header, payload []byte) *jsapi.Error {
 	o := &Op{target: a.target, subject: subject, header: header, payload: payload, replied: true, due: a.due}
 	o.h = &noHeaders // the headers of a moved message have no effect
 	if err := o.checkRoom(s); err != nil {

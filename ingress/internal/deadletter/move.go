@@ -11,6 +11,10 @@ import (
 // retryEvery is the pause between two attempts to move dead jobs that the dead-letter stream cannot take.
 const retryEvery = time.Second
 
+// lowDiskPause is the pause between two steps while disk space is low. Dead jobs must end for a queue to drain, but each
+// takes its space twice until the next compaction.
+const lowDiskPause = 250 * time.Millisecond
+
 // Wake starts to move the queue's dead jobs, and continues until none is left.
 func (q *Queue) Wake() {
 	q.woken = true
@@ -30,6 +34,7 @@ type moveOp struct {
 
 	// What Plan decided.
 	more    bool   // it made progress, and the next step can follow at once
+	paced   bool   // it made progress on a low disk
 	left    bool   // some dead jobs stay
 	waiting string // why
 }
@@ -37,7 +42,7 @@ type moveOp struct {
 // Plan implements plan.Op.
 func (o *moveOp) Plan(p *plan.Planner) uint64 {
 	q := o.q
-	o.more, o.left, o.waiting, q.woken = false, false, "", false
+	o.more, o.paced, o.left, o.waiting, q.woken = false, false, false, "", false
 	if q.st.Gone || q.st.Plan() == nil {
 		return 0
 	}
@@ -50,9 +55,11 @@ func (o *moveOp) Plan(p *plan.Planner) uint64 {
 		return q.st.DependsOn()
 	}
 	s, dead := newStep(p, q.st, to, &o.out), q.engine.DeadJobs(stepMessages)
+	s.move = o.out.MoveOnLowDisk
 	full := o.moveJobs(s, dead)
 	o.left = s.moved < uint64(len(dead))
 	o.more = !full && s.moved > 0
+	o.paced = s.moved > 0 && to.Target.Full != nil && to.Target.Full()
 	return s.dependsOn()
 }
 
@@ -89,6 +96,8 @@ func (o *moveOp) Done(*plan.Planner) {
 	}
 	q.engine.SetWaiting(o.waiting)
 	switch {
+	case o.paced:
+		q.st.Group.Later(lowDiskPause, q.nextMove)
 	case o.more, q.woken && !o.left:
 		q.nextMove()
 	case o.left:

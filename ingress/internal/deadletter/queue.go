@@ -104,7 +104,7 @@ func (q *Queue) target() (st *leader.Stream, reason string) {
 type step struct {
 	p        *plan.Planner
 	from, to *leader.Stream
-	out      *publish.Appender
+	move     func(s *plan.Stream, subject string, header, payload []byte) *jsapi.Error
 
 	read, bytes uint64
 	moved       uint64
@@ -112,7 +112,7 @@ type step struct {
 
 func newStep(p *plan.Planner, from, to *leader.Stream, out *publish.Appender) *step {
 	out.Begin(p, to.Target)
-	return &step{p: p, from: from, to: to, out: out}
+	return &step{p: p, from: from, to: to, move: out.Move}
 }
 
 // spent reports whether the rest of the work must wait for the next step.
@@ -135,7 +135,7 @@ func (s *step) store(m *record.Message, header []byte) *jsapi.Error {
 	if quota.On() {
 		quota.Set(source.State().Bytes - plan.StoredSize(m.Subject, m.Header, m.Payload))
 	}
-	if err := s.out.Move(s.to.Plan(), m.Subject, header, m.Payload); err != nil {
+	if err := s.move(s.to.Plan(), m.Subject, header, m.Payload); err != nil {
 		if quota.On() {
 			quota.Set(source.State().Bytes)
 		}
