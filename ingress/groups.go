@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/history"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -17,6 +18,10 @@ func (s *Server) ServeQuery(group uint32, query []byte) ([]byte, error) {
 	}
 	if err := e.Term.Check(); err != nil {
 		return nil, err
+	}
+	if r := history.DecodeRequest(query); r != nil {
+		s.engines.EvictRecords(group, r)
+		return []byte{}, nil
 	}
 	return s.metaAPI.ServeQuery(group, query)
 }

@@ -395,7 +395,6 @@ func TestARedrivenJobKeepsItsIDAndLosesItsNotes(t *testing.T) {
 func TestHistoryNeverBlocksAnAck(t *testing.T) {
 	t.Parallel()
 	const count = 100
-	var full atomic.Bool
 	for name, tc := range map[string]struct {
 		cfg   Config
 		block func(n *node)
@@ -407,7 +406,6 @@ func TestHistoryNeverBlocksAnAck(t *testing.T) {
 		}},
 		"max_bytes": {Config{}, func(n *node) { n.setHistory("UPDATE", m{"max_bytes": 1000}) }},
 		"quota":     {Config{Quotas: maxFile(10_000)}, func(*node) {}},
-		"disk":      {Config{Full: full.Load}, func(*node) { full.Store(true) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -421,9 +419,6 @@ func TestHistoryNeverBlocksAnAck(t *testing.T) {
 					t.Errorf("%d records were dropped and %d jobs are left", dropped, n.state().Msgs)
 				}
 				n.wantJobRows(1)
-				if name == "disk" {
-					full.Store(false)
-				}
 				n.wantID("0", count+1, false)
 			})
 		})
@@ -445,7 +440,8 @@ func TestHistoryLeavesQuotaForJobs(t *testing.T) {
 				if len(kept) < count/5 || kept[0].Seq == 1 || kept[len(kept)-1].Seq != count {
 					t.Fatalf("kept %d records, of the jobs %d to %d", len(kept), kept[0].Seq, kept[len(kept)-1].Seq)
 				}
-				n.wantHistoryRows(2 * len(kept))
+				n.wantHistoryRows(2*len(kept) + 1)
+				n.wantEvicted("a storage quota")
 				n.wantID(fmt.Sprint(count), count, true)
 				for range quota * 2 / 5 / 100 {
 					if got := n.answer(n.publish("s.a", "", hundredBytes)).body; strings.Contains(got, "error") {

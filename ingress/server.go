@@ -6,6 +6,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/engine"
+	"github.com/holdfast-mq/holdfast/ingress/internal/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/metaapi"
 	"github.com/holdfast-mq/holdfast/ingress/internal/pace"
 	"github.com/holdfast-mq/holdfast/ingress/internal/pullwatch"
@@ -73,6 +74,8 @@ func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
 	s.scope.Go(s.retryHeld)
 	s.scope.Go(func() { s.copies.Run(s.scope.Ctx) })
 	s.scope.Go(func() { s.pacer.Run(s.scope.Ctx) })
+	histories := &history.Watcher{Ledger: s.quota, DiskSpare: cfg.DiskSpare, Local: s.engines.EvictRecords, Remote: cfg.AskLeader}
+	s.scope.Go(func() { histories.Run(s.scope.Ctx) })
 	s.watcher.Start()
 	return s, nil
 }

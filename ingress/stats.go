@@ -76,6 +76,10 @@ func (s *Server) Firings() (stored, duplicate, rejected uint64) {
 // history stream should have taken.
 func (s *Server) JobRecordsDropped() uint64 { return s.engines.RecordsDropped() }
 
+// JobRecordsEvicted returns how many records were removed early under this node's leadership, to leave the space of a
+// disk or a quota to jobs.
+func (s *Server) JobRecordsEvicted() uint64 { return s.engines.RecordsEvicted() }
+
 // UnservedSubjects describes each stream led by this node that has a subject which cannot be subscribed.
 func (s *Server) UnservedSubjects() []string {
 	return s.engines.UnservedSubjects()

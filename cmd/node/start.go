@@ -88,7 +88,7 @@ func (n *Node) startGroups(context.Context) error {
 		Retention: n.cfg.LogRetention(), Short: n.disk.Short, RecoveryWait: n.cfg.RecoveryWait, Store: n.openCaches(),
 		Handler: gate.Handler, Nodes: n.peers.Live, LastAddress: n.peers.LastHeard, Others: n.cfg.ExpectsOthers(),
 		MoveRate: int64(n.cfg.MoveBytesPerSecond()), Buffers: n.cfg.ReplicaBuffers,
-		Restarting: n.state.Restarting, Fatal: n.state.Fail, Logger: n.log.Named("raft"),
+		Spare: n.disk.Spare, Restarting: n.state.Restarting, Fatal: n.state.Fail, Logger: n.log.Named("raft"),
 	})
 	if err != nil {
 		return fmt.Errorf("data directory %s: %w", n.cfg.DataDir, err)
@@ -99,6 +99,7 @@ func (n *Node) startGroups(context.Context) error {
 	n.front = frontend.New(n.cfg, n.view, gate, n.tasks, frontend.Node{
 		Auth: n.auth, Clocks: n.clocks, Release: Version, Open: n.mayCreateStreams, DiskFull: n.disk.Refusing,
 		Fail: n.state.Fail, ObserveTurn: n.latencies.ObserveTurn, ObservePublish: n.latencies.ObservePublish,
+		DiskSpare: n.disk.Spare,
 	})
 	return cmp.Or(n.cfg.CheckLevel(n.view.Level()), n.cfg.CheckGroups(n.view.ClusterRow().Groups))
 }

@@ -49,16 +49,28 @@ func newCluster(ctx context.Context, t *testing.T, tags ...string) *process.Clus
 // newClusterWith is newCluster with these flags for every node, and no others.
 func newClusterWith(ctx context.Context, t *testing.T, flags []string, tags ...string) *process.Cluster {
 	t.Helper()
-	dir := t.TempDir()
+	return newClusterOf(t, process.Config{Bin: binaryWith(ctx, t, tags...), Nodes: 3, Args: flags})
+}
+
+// binaryWith builds the binary with build tags, or returns HOLDFAST_BIN if it needs none.
+func binaryWith(ctx context.Context, t *testing.T, tags ...string) string {
+	t.Helper()
 	bin := os.Getenv("HOLDFAST_BIN")
 	if bin == "" || len(tags) > 0 {
 		var err error
 		begin := time.Now()
-		bin, err = process.Build(ctx, "../..", dir, tags...)
+		bin, err = process.Build(ctx, "../..", t.TempDir(), tags...)
 		must(t, "building", err)
 		t.Logf("built in %v", time.Since(begin).Round(time.Millisecond))
 	}
-	c, err := process.New(process.Config{Bin: bin, Dir: dir, Nodes: 3, Args: flags})
+	return bin
+}
+
+// newClusterOf returns stopped nodes in a temporary directory.
+func newClusterOf(t *testing.T, cfg process.Config) *process.Cluster {
+	t.Helper()
+	cfg.Dir = t.TempDir()
+	c, err := process.New(cfg)
 	must(t, "preparing the cluster", err)
 	t.Cleanup(func() {
 		if t.Failed() {

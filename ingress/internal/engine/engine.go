@@ -57,6 +57,7 @@ type Engine struct {
 	gets        *direct.Scheduler
 	seenGets    seenGets
 	runner      *maintenance.Runner
+	evictor     *history.Evictor
 	sources     *source.Scheduler
 	reads       readQueue
 	loader      loader
@@ -95,8 +96,9 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term,
 	e.Features, e.reporter, e.handover = mgr.cfg.FeatureLevel, newReporter(), newHandover(e)
 	agesTrusted := func() bool { return mgr.cfg.AgesTrusted == nil || mgr.cfg.AgesTrusted(group) }
 	e.runner = maintenance.NewRunner(e.Group, agesTrusted, &mgr.counts.firings)
+	e.evictor = history.NewEvictor(e.Group, e.findEvictable, &mgr.counts.recordsEvicted)
 	e.consumers = consumer.NewScheduler(e.Group, consumer.Config{
-		History: history.Env{Find: e.findHistory, Dropped: &mgr.counts.recordsDropped},
+		History: history.Env{Find: e.findHistory, Dropped: &mgr.counts.recordsDropped, Evictor: e.evictor},
 		Pacer:   mgr.Pacer, AskReceived: e.askReceived,
 		Version: mgr.cfg.Version, Closing: mgr.closing.Load, Deliveries: &mgr.counts.deliveries,
 		Cluster: func() *jsapi.ClusterInfo { return metaapi.Clustered(mgr.Rules.Cluster(group)) },

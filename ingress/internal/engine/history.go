@@ -2,6 +2,7 @@ package engine
 
 import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -51,6 +52,47 @@ func (e *Engine) findHistory(queue *leader.Stream, name string) *leader.Stream {
 	}
 	return &h.Stream
 }
+
+// EvictRecords passes the request of a history.Watcher to a group, and reports whether this node leads it.
+func (mgr *Manager) EvictRecords(group uint32, r *history.Request) bool {
+	e := mgr.Engine(group)
+	if e == nil {
+		return false
+	}
+	e.Post(func() {
+		for _, id := range r.Streams {
+			if st := e.streams[id]; st != nil && st.Row.Phase == record.StreamLive {
+				e.loadStream(st) // its queue may be gone
+			}
+		}
+		if e.handoff == nil {
+			e.evictor.Handle(r)
+		}
+	})
+	return true
+}
+
+// findEvictable is the lookup of history.NewEvictor.
+func (e *Engine) findEvictable(id record.StreamID) *leader.Stream {
+	st := e.streams[id]
+	if st == nil || !st.loaded || st.Gone || st.Paused || !st.isHistory() || st.Plan() == nil {
+		return nil
+	}
+	return &st.Stream
+}
+
+// notes returns the problems of a loaded stream, or nil.
+func (st *stream) notes() *jsapi.StreamNotes {
+	if st.isHistory() && st.Plan() != nil {
+		if warning := history.Warning(&st.Stream); warning != "" {
+			return &jsapi.StreamNotes{IgnoredHeaders: []string{}, Warnings: []string{warning}}
+		}
+	}
+	return st.ignored.notes()
+}
+
+// RecordsEvicted returns how many records of jobs the engines removed early.
+func (mgr *Manager) RecordsEvicted() uint64 { return mgr.counts.recordsEvicted.Load() }
 
 // RecordsDropped returns how many records of jobs the engines could not store.
 func (mgr *Manager) RecordsDropped() uint64 { return mgr.counts.recordsDropped.Load() }

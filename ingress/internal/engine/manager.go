@@ -176,6 +176,7 @@ func (mgr *Manager) allowsIDGenerations() bool {
 type counters struct {
 	publishes, answers, deliveries, acks, pulls atomic.Uint64
 	unknownHeaders, unloads, recordsDropped     atomic.Uint64
+	recordsEvicted                              atomic.Uint64
 	firings                                     maintenance.Firings
 }
 

@@ -8,5 +8,8 @@
 // record by its job's sequence or ID. Their keys include the queue's stream ID, so that a new queue of the same name
 // does not see the records of its predecessor. The rows are described in docs/contributing/formats.md.
 //
+// Histories give way to jobs. On every node a Watcher compares them with the free space of its disk and of the quotas, and
+// asks a group's Evictor to remove the oldest records. A low disk does not keep a record from being written.
+//
 // A queue without history reads and writes none of these rows.
 package history

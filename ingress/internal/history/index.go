@@ -18,8 +18,9 @@ const hdrReference = "Holdfast-Job"
 
 // The first byte of the key of a history stream's row.
 const (
-	kindBySeq = iota + 1 // the sequence of a job's record
-	kindByID             // the sequence of the last recorded job with an ID
+	kindBySeq   = iota + 1 // the sequence of a job's record
+	kindByID               // the sequence of the last recorded job with an ID
+	kindEvicted            // how many records were removed early, when last, and why
 )
 
 // reference identifies the job of a record.
@@ -106,7 +107,7 @@ func (x *index) Removed(m *record.Message) {
 }
 
 // Purged implements plan.Indexer.
-func (x *index) Purged() { x.rows.DeleteRange([]byte{kindBySeq}, []byte{kindByID + 1}) }
+func (x *index) Purged() { x.rows.DeleteRange([]byte{kindBySeq}, []byte{kindEvicted + 1}) }
 
 // Seal implements plan.Indexer.
 func (*index) Seal() {}

@@ -3,6 +3,7 @@ package history
 import (
 	"encoding/json"
 	"fmt"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -23,6 +24,7 @@ type Env struct {
 	Find func(queue *leader.Stream, name string) *leader.Stream
 	// Dropped counts the records that could not be stored.
 	Dropped *atomic.Uint64
+	Evictor *Evictor
 }
 
 // Queue is the history of one loaded job queue for one leadership term.
@@ -34,6 +36,7 @@ type Queue struct {
 
 	name   string // of the history stream, as planned
 	warned int64  // when a lost record was last logged
+	lowSeq uint64 // the queue's last sequence when the disk or a quota last had no space for jobs
 }
 
 // New returns the Queue of a job queue whose plan has an Indexer.
@@ -120,40 +123,66 @@ func (q *Queue) append(info *jsapi.JobInfo, id jobs.Name) bool {
 		return q.drop("the job's subject is too long")
 	}
 	info.Ended = time.Unix(0, q.st.Group.Clock.Now()).UTC()
+	free, quota := q.freeQuota(to)
+	if free < keptUnder(quota) || to.Target.Full != nil && to.Target.Full() {
+		q.lowSeq = q.st.Plan().State().LastSeq
+	}
+	if info.Seq <= q.lowSeq || info.Published.UnixNano() <= q.env.Evictor.lowUntil {
+		info.Data = info.Data[:min(len(info.Data), lowData)]
+	}
 	body, err := encodeRecord(info)
 	if err != nil {
 		return q.drop(err.Error())
 	}
 	header := reference{queue: q.st.Row.ID, seq: info.Seq, id: id}.header()
-	if limit := to.Config().MaxBytes; limit > 0 && plan.StoredSize(subject, header, body) > uint64(limit) {
+	size := int64(plan.StoredSize(subject, header, body))
+	if limit := to.Config().MaxBytes; limit > 0 && size > limit {
 		return q.drop("the record exceeds the stream's max_bytes") // it would evict all others, and then itself
 	}
+	if free < math.MaxInt64 {
+		q.fitQuota(to, s, size, free, quota)
+	}
 	var out publish.Appender
-	before := s.State().Bytes
 	out.Begin(q.st.Group.Planner, to.Target)
-	if err := out.Move(s, subject, header, body); err != nil {
+	if err := out.MoveOnLowDisk(s, subject, header, body); err != nil {
 		return q.drop(err.Description)
 	}
-	q.leaveRoom(to, s, before)
 	return true
 }
 
-// leaveRoom keeps a history without max_bytes from taking more of a storage quota than it leaves free. It would otherwise
-// fill the quota, and its empty queue would reject jobs. The newest record then replaces the oldest ones, down to the
-// stream's size before it.
-func (q *Queue) leaveRoom(to *leader.Stream, s *plan.Stream, before uint64) {
-	quota := &to.Target.Quota
-	if !quota.On() || to.Config().MaxBytes > 0 || s.State().Bytes <= max(before, quota.Free(to.Config())) {
-		return
+// lowData is how much of its payload a record holds if its job was stored while space was low. A full record is larger than
+// a job of up to jsapi.MaxJobData bytes, so draining a queue would free nothing.
+const lowData = 128
+
+// freeQuota is quota.Meter.Free for the history stream, without the jobs that have just ended.
+func (q *Queue) freeQuota(to *leader.Stream) (free, limit int64) {
+	if !to.Target.Quota.On() {
+		return math.MaxInt64, math.MaxInt64
 	}
-	for s.State().Bytes > before && s.State().Messages > 1 {
-		if !s.Remove(s.State().FirstSeq) {
-			break
-		}
-		q.warn("a history stream is as large as the free storage quota; removing its oldest records early",
-			"the stream has no max_bytes; set it, or raise the quota")
+	q.st.Target.Quota.Set(q.st.Plan().State().Bytes)
+	return to.Target.Quota.Free(to.Config())
+}
+
+// fitQuota removes the oldest records if a new one of size bytes would not fit a quota. It also keeps a history without
+// max_bytes from growing against the Watcher's rule, because a small quota can fill between two of its checks.
+func (q *Queue) fitQuota(to *leader.Stream, s *plan.Stream, size, free, quota int64) {
+	before := int64(s.State().Bytes)
+	if size > free+before {
+		return // it cannot fit, so the others stay
 	}
-	quota.Set(s.State().Bytes)
+	need := size - free
+	if to.Config().MaxBytes <= 0 && before+size > max(free-size, keptUnder(quota)) {
+		need = max(need, size)
+	}
+	var removed uint64
+	for before-int64(s.State().Bytes) < need && s.Remove(s.State().FirstSeq) {
+		removed++
+	}
+	if removed > 0 {
+		to.Target.Quota.Set(s.State().Bytes)
+		q.env.Evictor.note(s, removed, causeQuota)
+		q.env.Evictor.report(to, removed, causeQuota)
+	}
 }
 
 // warnEvery is how often a queue logs that it loses records.
@@ -162,16 +191,13 @@ const warnEvery = int64(time.Minute)
 // drop counts a record that cannot be stored, and returns false.
 func (q *Queue) drop(cause string) bool {
 	q.env.Dropped.Add(1)
-	q.warn("cannot write to a history stream; jobs end without a record", cause)
-	return false
-}
-
-func (q *Queue) warn(message, cause string) {
 	if now := q.st.Group.Clock.Now(); now-q.warned >= warnEvery {
 		q.warned = now
-		q.st.Group.Log.Warn(message, zap.String("account", q.st.Row.Account), zap.String("stream", q.st.Row.Name),
+		q.st.Group.Log.Warn("cannot write to a history stream; jobs end without a record",
+			zap.String("account", q.st.Row.Account), zap.String("stream", q.st.Row.Name),
 			zap.String("history", q.name), zap.String("cause", cause))
 	}
+	return false
 }
 
 // Record returns the planned record of a job, or nil.

@@ -62,6 +62,9 @@ type Config struct {
 	// GroupFull reports whether the leader of a group, or a majority of its voters, is low on disk space. It takes the
 	// place of Full, and is called for every publish. nil = Full.
 	GroupFull func(group uint32) bool
+	// DiskSpare returns how many bytes this node's disk has beyond what it needs to accept publishes, which may be
+	// negative. Histories shrink when it runs out. nil = they do not.
+	DiskSpare func() int64
 	// Quotas are the limits at the start; see SetQuotas. nil = none.
 	Quotas *quota.Limits
 	// PeerAPIStats returns the sum of APIStats on the other nodes. nil = account info counts this node alone.

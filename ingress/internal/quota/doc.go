@@ -24,4 +24,5 @@
 // # Load
 //
 // The Ledger also knows each stream's bytes and message rate (StreamLoads), by which streams are spread over groups.
+// Stored and Crowded tell package history which histories take the space of a disk or a quota.
 package quota

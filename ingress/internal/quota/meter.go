@@ -55,22 +55,24 @@ func (m *Meter) Admit(cfg *jsapi.StreamConfig, planned, size uint64) *jsapi.Erro
 	return nil
 }
 
-// Free returns how many more bytes the limits allow the stream, which Admit has just seen.
-func (m *Meter) Free(cfg *jsapi.StreamConfig) uint64 {
-	l, free := m.ledger, int64(math.MaxInt64)
+// Free returns how many more bytes the tightest limit allows the stream, which is negative above it, and that limit.
+func (m *Meter) Free(cfg *jsapi.StreamConfig) (free, limit int64) {
+	l, k := m.ledger, kindOf(cfg)
+	free, limit = math.MaxInt64, math.MaxInt64
 	limits := l.limits.Load()
+	if limits == nil {
+		return free, limit
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if e, k := l.group(m.group).streams[m.id], kindOf(cfg); limits != nil && e != nil {
-		limit := limits.bytes(m.account, k)
-		if limit.server >= 0 {
-			free = limit.server - l.server.of[k].used
-		}
-		if limit.account >= 0 {
-			free = min(free, (limit.account-e.account.of[k].used)/chargeOf(1, e.replicas).account)
-		}
+	of, replicas := limits.bytes(m.account, k), chargeOf(1, cfg.Replicas).account
+	if of.server >= 0 {
+		free, limit = of.server-l.server.of[k].used, of.server
 	}
-	return uint64(max(free, 0))
+	if left := (of.account - l.books(m.account).of[k].used) / replicas; of.account >= 0 && left < free {
+		free, limit = left, of.account/replicas
+	}
+	return free, limit
 }
 
 // Set records the planned size of the stream.

@@ -12,11 +12,11 @@ import (
 )
 
 // wantFree checks how many bytes stream 9 of account A may add in group 1.
-func wantFree(t *testing.T, what string, l *Ledger, want uint64) {
+func wantFree(t *testing.T, what string, l *Ledger, want int64) {
 	t.Helper()
 	m := l.Meter(&record.StreamRow{ID: 9, Group: 1, Account: "A"})
 	wantCode(t, what, m.Admit(onFile(-1, 1), 0, 0), 0)
-	if got := m.Free(onFile(-1, 1)); got != want {
+	if got, _ := m.Free(onFile(-1, 1)); got != want {
 		t.Errorf("%s: %d bytes are free, want %d", what, got, want)
 	}
 }

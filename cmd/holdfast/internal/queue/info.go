@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -30,12 +31,14 @@ type summary struct {
 	OldestReadyWait time.Duration `json:"oldest_ready_wait"`
 	// Paused names the consumers that are paused.
 	Paused []string `json:"paused,omitempty"`
-	// Warnings are those of all consumers.
+	// Warnings are those of the history and of all consumers.
 	Warnings []string `json:"warnings,omitempty"`
 
 	Config        *jsapi.StreamConfig   `json:"config,omitempty"`
 	Consumers     []*jsapi.ConsumerInfo `json:"consumers,omitempty"`
 	HistoryConfig *jsapi.StreamConfig   `json:"history_config,omitempty"`
+
+	historyWarnings []string
 }
 
 // summarize asks for the consumers of a queue. letters and history are its paired streams, or nil.
@@ -50,6 +53,8 @@ func (c *client) summarize(ctx context.Context, queue, letters, history *jsapi.S
 	}
 	if history != nil {
 		s.History, s.HistoryRecords, s.HistoryConfig = history.Config.Name, history.State.Msgs, &history.Config
+		s.historyWarnings = orZero(history.Holdfast).Warnings
+		s.Warnings = slices.Clone(s.historyWarnings)
 	}
 	for _, consumer := range consumers {
 		s.OldestReadyWait = max(s.OldestReadyWait, readyWait(consumer))
@@ -223,6 +228,9 @@ func (s *summary) describe(w io.Writer) {
 	switch {
 	case s.History != "":
 		line(w, "History\t%s in %s, %s", count(s.HistoryRecords, "record"), s.History, retention(s.HistoryConfig))
+		for _, warning := range s.historyWarnings {
+			line(w, "Warning\t%s", warning)
+		}
 	case cfg.History() != "":
 		line(w, "History\tstream %s is missing, so records are dropped; \"holdfast queue edit --history\" creates it",
 			cfg.History())

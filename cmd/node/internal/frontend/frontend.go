@@ -27,6 +27,8 @@ type Node struct {
 	Release string
 	// Open reports whether streams may be created, and DiskFull whether publishes must be rejected.
 	Open, DiskFull func() bool
+	// DiskSpare is ingress.Config.DiskSpare.
+	DiskSpare func() int64
 	// Fail reports an error after which the node cannot continue.
 	Fail func(error)
 
@@ -119,7 +121,7 @@ func (f *Frontend) StartIngress(context.Context) error {
 		CheckSubject: f.Hub.CheckSubscription, Subscribed: f.Hub.Subscribed, Imported: f.Hub.Imported,
 		BehindUplink: f.Hub.BehindUplink, Detached: f.isDetached, Receivers: receivers,
 		Quotas: f.Quotas(), Backlog: backlog.measure, Open: f.node.Open, GroupFull: announcer.GroupFull,
-		AgesTrusted: f.node.Clocks.AgesTrusted, Now: f.node.Clocks.Now,
+		AgesTrusted: f.node.Clocks.AgesTrusted, Now: f.node.Clocks.Now, DiskSpare: f.node.DiskSpare,
 		ObserveTurn: f.node.ObserveTurn, ObservePublish: f.node.ObservePublish, Logger: f.log.Named("ingress"),
 	}, f.Hub.MaxPayload()), natsHub{f.Hub, f.cfg.NodeID, f.log}, f.view.Meta, f.readReplica)
 	if err != nil {

@@ -47,6 +47,9 @@ func (c collector) collectConnections(e emitter) {
 	e.counter("job_records_dropped_total",
 		"Jobs that ended without the record that their history should have.",
 		float64(c.Server.JobRecordsDropped()))
+	e.counter("job_records_evicted_total",
+		"Records that were removed from a history early, to leave the space of a disk or a quota to jobs.",
+		float64(c.Server.JobRecordsEvicted()))
 	e.gauge("streams_with_unserved_subjects", "Streams led here that have a subject which cannot be subscribed.",
 		float64(len(c.Server.UnservedSubjects())))
 	for _, g := range c.View.Host.Groups() {

@@ -1,0 +1,158 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
+)
+
+const (
+	// maxHeadroom bounds the free space that histories leave for jobs.
+	maxHeadroom = 512 << 20
+	// maxKept is how many bytes of records all histories on a disk keep however full it is, so that the newest IDs and
+	// outcomes outlast a drain. Under a quota it is at most one part in quotaShare.
+	maxKept    = 32 << 20
+	quotaShare = 16
+
+	// lowSpare is the least free space for full records. A busy history turns over that much between two compactions.
+	lowSpare = 64 << 20
+
+	watchEvery = 500 * time.Millisecond
+	// A disk shows removed records as free only after a compaction, or after a backup has ended. Its free space is
+	// therefore turned into a size for the streams once per round, which is shorter while jobs have no space.
+	round, lowRound = 30 * time.Second, 5 * time.Second
+	// maxStreams bounds the histories of one Request.
+	maxStreams = 128
+)
+
+// Watcher finds the histories that take space which jobs need, on this node's disk or under a quota, and asks their
+// leaders to shrink them. The rule is that histories leave as much space free as they take, up to maxHeadroom.
+type Watcher struct {
+	Ledger *quota.Ledger
+	// DiskSpare is ports.Config.DiskSpare.
+	DiskSpare func() int64
+	// Local passes a request to a group if this node leads it, and reports whether it does.
+	Local func(group uint32, r *Request) bool
+	// Remote is ports.Config.AskLeader.
+	Remote func(ctx context.Context, group uint32, query []byte) ([]byte, error)
+
+	began time.Time // of the round
+	size  int64     // what all streams on the disk may hold in this round
+}
+
+// Run watches until ctx ends.
+func (w *Watcher) Run(ctx context.Context) {
+	tick := time.NewTicker(watchEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		if w.DiskSpare != nil {
+			w.checkDisk(ctx)
+		}
+		for _, s := range w.Ledger.Crowded() { // every node sees the quotas, so each acts only as a leader
+			if groups, requests := shrink(s.Histories, excess(s.Histories, s.Free), keptUnder(s.Limit)); len(groups) > 0 {
+				w.Local(groups[0], requests[groups[0]])
+			}
+		}
+	}
+}
+
+func (w *Watcher) checkDisk(ctx context.Context) {
+	spare := w.DiskSpare()
+	if spare >= maxHeadroom {
+		return
+	}
+	stored, histories := w.Ledger.Stored()
+	low, remove := spare < min(2*total(histories), lowSpare), excess(histories, spare)
+	if age := time.Since(w.began); remove > 0 && (age >= round || spare < 0 && age >= lowRound) {
+		w.began, w.size = time.Now(), stored-remove
+	}
+	// New jobs and records displace old records at once, and finished jobs spare them.
+	groups, requests := shrink(histories, min(remove, stored-w.size), maxKept)
+	for _, group := range groups {
+		r := requests[group]
+		if r.Disk, r.Low = true, low; w.send(ctx, group, r) {
+			break
+		}
+	}
+	told := make(map[uint32]bool)
+	for _, h := range histories {
+		if low && !told[h.Group] {
+			told[h.Group] = true
+			w.send(ctx, h.Group, &Request{Low: true})
+		}
+	}
+}
+
+// send reports whether the leader of a group has taken a request.
+func (w *Watcher) send(ctx context.Context, group uint32, r *Request) bool {
+	if taken := w.Local(group, r); taken || w.Remote == nil {
+		return taken
+	}
+	ctx, cancel := context.WithTimeout(ctx, watchEvery)
+	defer cancel()
+	_, err := w.Remote(ctx, group, r.encode())
+	return err == nil
+}
+
+// keptUnder returns how many bytes of records a quota always allows.
+func keptUnder(limit int64) int64 { return min(maxKept, limit/quotaShare) }
+
+// excess returns how many bytes of records must go for the rest to leave enough space free.
+func excess(histories []quota.History, free int64) int64 {
+	return min((total(histories)-free)/2, maxHeadroom-free)
+}
+
+func total(histories []quota.History) (bytes int64) {
+	for _, h := range histories {
+		bytes += h.Bytes
+	}
+	return bytes
+}
+
+// shrink returns the groups that can remove records, the one with the oldest first, and for each a request that removes
+// that many bytes. The histories together keep at least kept bytes. It reorders them.
+func shrink(histories []quota.History, remove, kept int64) (groups []uint32, requests map[uint32]*Request) {
+	if remove <= 0 {
+		return nil, nil
+	}
+	each := share(histories, kept)
+	slices.SortFunc(histories, func(a, b quota.History) int {
+		return cmp.Or(cmp.Compare(a.Oldest, b.Oldest), cmp.Compare(a.ID, b.ID))
+	})
+	requests = make(map[uint32]*Request)
+	for _, h := range histories {
+		if h.Bytes <= each {
+			continue
+		}
+		r := requests[h.Group]
+		if r == nil {
+			r = &Request{Keep: each, Size: -remove}
+			groups, requests[h.Group] = append(groups, h.Group), r
+		}
+		if len(r.Streams) < maxStreams {
+			r.Streams, r.Size = append(r.Streams, h.ID), r.Size+h.Bytes
+		}
+	}
+	return groups, requests
+}
+
+// share returns the size to which the larger histories must be cut for all to take kept bytes. It reorders them.
+func share(histories []quota.History, kept int64) int64 {
+	slices.SortFunc(histories, func(a, b quota.History) int { return cmp.Compare(a.Bytes, b.Bytes) })
+	var each int64
+	for i, h := range histories {
+		if each = kept / int64(len(histories)-i); h.Bytes > each {
+			break
+		}
+		kept -= h.Bytes
+	}
+	return each
+}
