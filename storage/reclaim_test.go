@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -144,5 +145,20 @@ func TestWorthCompacting(t *testing.T) {
 		if got := r.worth(c.used, c.live); got != c.want {
 			t.Errorf("%d bytes alive of %d: %v, want %v", c.live, c.used, got, c.want)
 		}
+	}
+}
+
+// Each flush overlaps only the one before it, as the rows of a queue do between two calls of Reclaim. That adds a sublevel,
+// but Pebble sees no reason to compact.
+func TestCommitsDoNotWaitForACompactionThatIsNotDue(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, Config{FS: vfs.NewMem(), Dir: testDir, MemTableSize: 16 << 20})
+	for n := range l0StopWrites + 1 {
+		must(t, s.h.db.Set(numberKey(n), nil, pebble.NoSync))
+		must(t, s.h.db.Set(numberKey(n+1), nil, pebble.NoSync))
+		must(t, s.h.db.Flush())
+	}
+	if sublevels := s.h.db.Metrics().Levels[0].Sublevels; sublevels < l0StopWrites || s.crowded(s.h) {
+		t.Errorf("level 0 has %d sublevels; commits wait: %v", sublevels, s.crowded(s.h))
 	}
 }

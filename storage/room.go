@@ -157,10 +157,12 @@ func (s *Store) room(h *handle, size int) {
 	}
 }
 
-// crowded says that too much waits to be written out or merged.
+// crowded says that too much waits to be written out or merged. Level 0 counts only while a compaction of it is due: tables
+// that each overlap just the next one add sublevels, but Pebble leaves them until there are l0Tables.
 func (s *Store) crowded(h *handle) bool {
 	m := h.db.Metrics()
-	return m.MemTable.Size > uint64(s.cfg.MemTables)*uint64(s.cfg.MemTableSize) || m.Levels[0].Sublevels >= l0StopWrites
+	return m.MemTable.Size > uint64(s.cfg.MemTables)*uint64(s.cfg.MemTableSize) ||
+		m.Levels[0].Sublevels >= l0StopWrites && m.Levels[0].FillFactor >= 1
 }
 
 // closeHandle closes a database. All that Pebble writes then is the end of a write-ahead log that holds nothing: a full
