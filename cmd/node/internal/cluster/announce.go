@@ -198,7 +198,9 @@ func (a *Announcer) collect(totals Totals) (led []lead) {
 			full = append(full, g.ID())
 		}
 		if placed && t.Check() == nil {
-			led = append(led, lead{Group: g.ID(), Term: t.Number(), Full: majority || a.lowDisk(), Totals: totals.Totals(g.ID())})
+			led = append(led, lead{
+				Group: g.ID(), Term: t.Number(), Full: majority || a.lowDisk(), Totals: totals.Totals(g.ID()),
+			})
 		}
 	}
 	if len(full) == 0 {

@@ -59,8 +59,8 @@ func (v *View) CopiesNote() string {
 // waits for it any longer.
 const openingFor = 20 * time.Second
 
-// GroupsOpening reports whether placement is about to open groups for nodes that have just appeared. Streams that are created
-// meanwhile would crowd the existing groups.
+// GroupsOpening reports whether placement is about to open groups for nodes that have just appeared. Streams that are
+// created meanwhile would crowd the existing groups.
 func (v *View) GroupsOpening() bool {
 	if v.cfg.Copies == 0 {
 		return false
