@@ -30,9 +30,9 @@
 // of the consumer's ack_wait if that is less. The handler's context ends when it should stop, and [context.Cause] says why:
 // [ErrCancelled], [ErrLeaseLost], [ErrShutdown], or [context.DeadlineExceeded] for the job's Holdfast-Timeout.
 //
-// A worker that cannot renew a lease stops the job with [ErrLeaseLost] a third of ack_wait, and at most 10 s, before the lease
-// can end. While a server answers pings, it allows at least 15 s for an election. If the cluster was down, the job has used no
-// attempt. [Config.OutlastOutages] lets jobs continue instead.
+// A worker that cannot renew a lease stops the job with [ErrLeaseLost] a third of ack_wait, and at most 10 s, before the
+// lease can end. While a server answers pings, it allows at least 15 s for an election. If the cluster was down, the job
+// has used no attempt. [Config.OutlastOutages] lets jobs continue instead.
 //
 // # Older servers
 //

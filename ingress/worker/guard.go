@@ -19,8 +19,8 @@ var errNotRenewed = fmt.Errorf("%w, because the server has confirmed no renewal"
 
 // guard calls stop shortly before the lease can end without renewals. It returns then, or when ctx ends.
 //
-// The worker cannot tell whether it is cut off, and the lease runs out, or the cluster is down, and it does not. It assumes the
-// first, except that an election may take longer than a short ack_wait.
+// The worker cannot tell whether it is cut off, and the lease runs out, or the cluster is down, and it does not. It
+// assumes the first, except that an election may take longer than a short ack_wait.
 func (l *lease) guard(ctx context.Context, stop context.CancelCauseFunc) {
 	for {
 		ackWait, renewed := l.w.consumer.Load().AckWait, l.renewed.Load()

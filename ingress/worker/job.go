@@ -145,8 +145,8 @@ type delayedError struct {
 
 func (e delayedError) Unwrap() error { return e.error }
 
-// RetryAfter marks an error whose retry waits for a delay, of up to 366 days, in place of the queue's backoff. Unlike [Snooze],
-// the run uses an attempt. RetryAfter(nil, delay) is nil.
+// RetryAfter marks an error whose retry waits for a delay, of up to 366 days, in place of the queue's backoff. Unlike
+// [Snooze], the run uses an attempt. RetryAfter(nil, delay) is nil.
 func RetryAfter(err error, delay time.Duration) error {
 	if err == nil {
 		return nil

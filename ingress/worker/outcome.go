@@ -47,7 +47,8 @@ func (l *lease) resultMessage(result []byte) *nats.Msg {
 	if size := len(result); size > room() {
 		m.Header.Set(jsapi.HdrJobResultTruncated, "true")
 		result = result[:min(size, room())]
-		l.w.OnError(fmt.Errorf("job %d: its result of %d bytes was %w to %d", l.job.Seq, size, ErrResultTruncated, len(result)))
+		l.w.OnError(fmt.Errorf("job %d: its result of %d bytes was %w to %d", l.job.Seq, size,
+			ErrResultTruncated, len(result)))
 	}
 	m.Data = append(m.Data, result...)
 	return m

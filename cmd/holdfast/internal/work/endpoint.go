@@ -32,8 +32,8 @@ const (
 
 // An endpoint is the circuit breaker of a webhook. It paces the requests, and decides which failures use an attempt.
 //
-// The endpoint is down if it is unreachable, or if two jobs have begun to fail since the last request that found it up. A job
-// that has failed before that request is probably the cause itself, and is no evidence.
+// The endpoint is down if it is unreachable, or if two jobs have begun to fail since the last request that found it up. A
+// job that has failed before that request is probably the cause itself, and is no evidence.
 type endpoint struct {
 	log func(format string, args ...any)
 

@@ -3,6 +3,8 @@ package work
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -299,7 +301,8 @@ func TestASilentHTTP2ConnectionFailsOnce(t *testing.T) {
 	r, hook := testWebhook(t, server.URL)
 	var last atomic.Pointer[silentConn]
 	transport := hook.transport.Load()
-	transport.TLSClientConfig, transport.IdleConnTimeout = server.Client().Transport.(*http.Transport).TLSClientConfig, 0
+	transport.TLSClientConfig, transport.IdleConnTimeout = &tls.Config{RootCAs: x509.NewCertPool()}, 0
+	transport.TLSClientConfig.RootCAs.AddCert(server.Certificate())
 	transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, address)
 		last.Store(&silentConn{Conn: conn})

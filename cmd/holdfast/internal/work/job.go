@@ -54,8 +54,8 @@ func (r *runner) handle(ctx context.Context, job *worker.Job) ([]byte, error) {
 	out := &output{job: job, warn: func(text string) { r.log("Warning: job %d: %s", job.Seq, text) }}
 	r.resources.begin()
 	summary, err := r.attempt(ctx, job, out)
-	short, isShort := errors.AsType[shortageError](err)
-	if r.resources.end(isShort); isShort {
+	r.resources.end(err)
+	if short, ok := errors.AsType[shortageError](err); ok {
 		summary, err = short.summary(), worker.Snooze(0)
 	}
 	if summary != "" {

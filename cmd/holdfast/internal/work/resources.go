@@ -11,7 +11,8 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/work/internal/supervisor"
 )
 
-// isShortage reports whether a process or a connection could not be started for a reason that may pass, and is not the job's.
+// isShortage reports whether a process or a connection could not be started for a reason that may pass, and is not the
+// job's.
 func isShortage(err error) bool {
 	return slices.ContainsFunc([]error{
 		syscall.EMFILE, syscall.ENFILE, syscall.EAGAIN, syscall.ENOMEM, syscall.ENOBUFS,
@@ -41,10 +42,12 @@ func (r *resources) begin() {
 	r.running++
 }
 
-func (r *resources) end(short bool) {
+// end takes the error of the attempt.
+func (r *resources) end(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.running--; short {
+	r.running--
+	if _, short := errors.AsType[shortageError](err); short {
 		r.shortAt, r.fitted = time.Now(), r.running
 	}
 }

@@ -109,8 +109,8 @@ func (c *Command) Run(p *natsclient.Process) error {
 	})
 }
 
-// awaitSecondSignal ends the grace period at the signal after the one that ends untilSignal. SIGHUP does not count, because a
-// terminal that closes can send it twice.
+// awaitSecondSignal ends the grace period at the signal after the one that ends untilSignal. SIGHUP does not count,
+// because a terminal that closes can send it twice.
 func (r *runner) awaitSecondSignal(untilSignal context.Context, signals <-chan os.Signal, done <-chan struct{}) {
 	select {
 	case <-untilSignal.Done():

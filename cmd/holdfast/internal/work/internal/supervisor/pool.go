@@ -170,8 +170,8 @@ func (p *Program) Err() error {
 	return p.err
 }
 
-// Stop sends SIGTERM to the processes that are left, and SIGKILL 10 s later. It returns as soon as all have exited, or with an
-// error if it cannot tell that they have.
+// Stop sends SIGTERM to the processes that are left, and SIGKILL 10 s later. It returns as soon as all have exited, or
+// with an error if it cannot tell that they have.
 func (p *Program) Stop() error {
 	conn := p.supervisor.conn
 	if len(p.ended) == 0 {

@@ -82,7 +82,7 @@ func (t *tree) start(m message) syscall.Errno {
 		attributes.Files = append(attributes.Files, uintptr(fd))
 	}
 	var err error
-	t.leader, err = syscall.ForkExec(m.words[0], m.words[1:1+m.value], attributes)
+	t.leader, err = syscall.ForkExec(m.words[0], m.words[1:1+m.value], attributes) //nolint:gosec // the operator's program
 	for _, fd := range m.files {
 		_ = syscall.Close(fd)
 	}
