@@ -43,7 +43,7 @@ func blockProblem(block, payload []byte) string {
 		return ""
 	}
 	if first, _, _ := bytes.Cut(block, []byte(crlf)); !jsapi.ValidHeader(block) || hasLineBreak(first) {
-		return "malformed header block: begin it with the line NATS/1.0, end each line with CRLF, and close it with an empty line"
+		return "malformed header block: begin with NATS/1.0, end each line with CRLF, and close with an empty line"
 	}
 	r := lineReader{noPayload: len(payload) == 0}
 	for line := range headerLines(block) {
@@ -61,7 +61,8 @@ func blockProblem(block, payload []byte) string {
 // Readable returns the header block of a stored job so that every client reads it as the server does. That is m.Header
 // itself, unless the job comes from a release that did not call CheckBlock.
 func Readable(m *record.Message) []byte {
-	if len(m.Header) == 0 || bytes.HasPrefix(m.Header, []byte(jsapi.HeaderVersion)) && blockProblem(m.Header, m.Payload) == "" {
+	noStatus := len(m.Header) == 0 || bytes.HasPrefix(m.Header, []byte(jsapi.HeaderVersion))
+	if noStatus && blockProblem(m.Header, m.Payload) == "" {
 		return m.Header
 	}
 	r, out := lineReader{noPayload: len(m.Payload) == 0}, jsapi.BeginHeader(nil, nil)

@@ -74,7 +74,8 @@ func (r Rules) WithoutCopiedNames(subject string, block []byte) []byte {
 	var buf [512]byte
 	out, removed := jsapi.BeginHeader(buf[:0], nil), false
 	for line := range headerLines(block) {
-		if _, marker := valueOf(line, hdrFromSubject); marker || redundant(line, HdrTenant, tenant) || redundant(line, HdrKey, key) {
+		_, marker := valueOf(line, hdrFromSubject)
+		if marker || redundant(line, HdrTenant, tenant) || redundant(line, HdrKey, key) {
 			removed = true
 		} else {
 			out = append(append(out, line...), crlf...)

@@ -44,7 +44,7 @@ func (q *queue) checkNotAnID(ctx context.Context, name string, bySeq *jsapi.JobI
 		}
 	}
 	if !slices.ContainsFunc(found, isOther) {
-		if err := q.readNumericIDs(ctx, len(numericIDs(bySeq)) > 0); err != nil {
+		if err := q.readNumericIDs(ctx, bySeq); err != nil {
 			return err
 		}
 		found = q.numericIDs[name]
@@ -57,9 +57,9 @@ func (q *queue) checkNotAnID(ctx context.Context, name string, bySeq *jsapi.JobI
 }
 
 // readNumericIDs fills q.numericIDs, once for all the names of a command. The server has no index of message IDs, nor one
-// across tenants, so this takes scans. They stay short unless the queue is known to have such IDs, or they find one. A
+// across tenants, so this takes scans. They stay short unless example has such an ID, or they find one. A
 // user who may not scan is left with the server's index.
-func (q *queue) readNumericIDs(ctx context.Context, known bool) error {
+func (q *queue) readNumericIDs(ctx context.Context, example *jsapi.JobInfo) error {
 	if q.numericIDs != nil {
 		return nil
 	}
@@ -77,14 +77,15 @@ func (q *queue) readNumericIDs(ctx context.Context, known bool) error {
 		if err := q.scanStored(ctx, jsapi.JobListRequest{}, collect); err != nil {
 			return err
 		}
-		if _, err := q.scanLetters(ctx, "", func(job *jsapi.JobInfo) bool { return !q.predates(job) && collect(job) }); err != nil {
+		current := func(job *jsapi.JobInfo) bool { return !q.predates(job) && collect(job) }
+		if _, err := q.scanLetters(ctx, "", current); err != nil {
 			return err
 		}
 		_, err := q.scanHistory(ctx, "", collect)
 		return err
 	}
 	err := q.IfPermitted(ctx, func(ctx context.Context) error {
-		if !known && (limit < 0 || limit > idSample) {
+		if len(numericIDs(example)) == 0 && (limit < 0 || limit > idSample) {
 			q.scanLimit = idSample
 			if err := scan(ctx); err != nil || len(found) == 0 || len(q.cutScans) == 0 {
 				return err

@@ -55,8 +55,9 @@ func (c *waitCmd) Run(p *natsclient.Process) error {
 			return err
 		case c.Result:
 			if _, err = q.Stdout.Write(job.Result); err == nil && job.ResultTruncated {
-				err = shell.Exit(exitTruncated, fmt.Errorf("job %d is done, but its worker truncated the result to %d bytes; "+
-					"store a larger result elsewhere, and return its name", job.Seq, len(job.Result)))
+				err = shell.Exit(exitTruncated, fmt.Errorf(
+					"job %d is done, but its worker truncated the result to %d bytes; "+
+						"store a larger result elsewhere, and return its name", job.Seq, len(job.Result)))
 			}
 		default:
 			err = q.Print(job, func(w io.Writer) { q.describe(ctx, w, job) })
