@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -133,13 +134,8 @@ func header(h nats.Header, field string) string {
 // newJob finds the names that order a message within its queue.
 func newJob(e entry, m *nats.Msg, queue *jsapi.StreamConfig) *job {
 	j, settings := &job{entry: e, msg: m}, queue.JobQueue()
-	tenant, key := header(m.Header, "Holdfast-Tenant"), header(m.Header, "Holdfast-Key")
-	if tokens := strings.Split(m.Subject, "."); settings.TenantToken > 0 && settings.TenantToken <= len(tokens) {
-		tenant = tokens[settings.TenantToken-1]
-	}
-	if settings.KeyFromSubject {
-		key = m.Subject
-	}
+	tenant, key := settings.FromSubject(m.Subject)
+	tenant, key = cmp.Or(tenant, header(m.Header, "Holdfast-Tenant")), cmp.Or(key, header(m.Header, "Holdfast-Key"))
 	names := func(kind string, values ...string) (all []name) {
 		for _, value := range values {
 			if value = strings.TrimSpace(value); value != "" {
