@@ -54,7 +54,8 @@ func (s *Server) StartPooler(ctx context.Context, port int) (*Pooler, error) {
 	})
 	if err != nil {
 		p.Close()
-		return nil, fmt.Errorf("PgBouncer did not start: %w\n%s", err, harness.Tail(filepath.Join(s.dir, "pooler.log"), 4096))
+		log := harness.Tail(filepath.Join(s.dir, "pooler.log"), 4096)
+		return nil, fmt.Errorf("the pooler did not start: %w\n%s", err, log)
 	}
 	return p, nil
 }

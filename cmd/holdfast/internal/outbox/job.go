@@ -79,7 +79,7 @@ func (r *row) message() (*nats.Msg, error) {
 		return nil, invalid("the header Nats-Trace-Only keeps the job from being stored; leave it out")
 	}
 	if h.Get(jsapi.HdrBatchID) != "" && h.Get(jsapi.HdrBatchCommit) == "" {
-		return nil, invalid("rows are published one by one, not as an atomic batch; leave out the header %s", jsapi.HdrBatchID)
+		return nil, invalid("rows are not published as an atomic batch; leave out the header %s", jsapi.HdrBatchID)
 	}
 	h.Set(jsapi.HdrMsgID, r.ID)
 	if header(h, jsapi.HdrJobID) == "" && h.Get(jsapi.HdrSchedule) == "" { // a schedule cannot have an ID

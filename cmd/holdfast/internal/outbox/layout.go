@@ -40,9 +40,11 @@ const selectPolicy = `SELECT string_agg(rule, ' AND ') FROM (
 		coalesce(string_agg(qual, ' AND ') FILTER (WHERE NOT polpermissive), 'true')) AS rule
 	FROM unnest('{r,w,d}'::text[]) AS command LEFT JOIN (
 		SELECT polcmd::text, polpermissive,
-			CASE WHEN strpos(polqual::text, '{VAR ') > 0 THEN 'false' ELSE '(' || pg_get_expr(polqual, polrelid) || ')' END AS qual
+			CASE WHEN strpos(polqual::text, '{VAR ') > 0 THEN 'false'
+				ELSE '(' || pg_get_expr(polqual, polrelid) || ')' END AS qual
 		FROM pg_policy WHERE polrelid = $1 AND EXISTS (
-			SELECT FROM unnest(polroles) AS grantee WHERE CASE grantee WHEN 0 THEN true ELSE pg_has_role(grantee, 'USAGE') END)
+			SELECT FROM unnest(polroles) AS grantee
+			WHERE CASE grantee WHEN 0 THEN true ELSE pg_has_role(grantee, 'USAGE') END)
 	) AS policy ON polcmd IN (command, '*') GROUP BY command) AS rules`
 
 // inspect reads the layout again, since the table may be altered at any time. It fails if rows may be hidden.

@@ -102,7 +102,7 @@ func newService(client *natsclient.Client, config *pgx.ConnConfig, name string) 
 // run returns an error if the table cannot be opened within startTimeout. Once it was open, every failure is retried.
 func (s *service) run(ctx context.Context, startTimeout time.Duration) error {
 	for opened, deadline := false, time.Now().Add(startTimeout); ; sleep(ctx, reconnectEvery) {
-		t, err := s.open(ctx, opened)
+		t, err := s.open(ctx)
 		if err == nil {
 			opened, err = true, s.serve(ctx, t)
 			t.close(ctx) // frees the lock
@@ -122,8 +122,8 @@ func (s *service) run(ctx context.Context, startTimeout time.Duration) error {
 }
 
 // open returns the table once it is known to be usable.
-func (s *service) open(ctx context.Context, again bool) (*table, error) {
-	if err := s.queues.checkReachable(); err != nil && again {
+func (s *service) open(ctx context.Context) (*table, error) {
+	if err := s.queues.checkReachable(); err != nil {
 		return nil, err
 	}
 	t, err := s.monitor.open(ctx)
@@ -138,7 +138,7 @@ func (s *service) open(ctx context.Context, again bool) (*table, error) {
 		t.close(ctx)
 		return nil, err
 	}
-	if asynchronous && !again {
+	if asynchronous {
 		s.log.warn("synchronous_commit is off, so a crash of PostgreSQL can undo a transaction whose jobs are already " +
 			"stored; turn it on for the transactions that insert into " + s.name)
 	}
@@ -150,7 +150,8 @@ func (s *service) serve(ctx context.Context, t *table) error {
 	// A graceful shutdown interrupts no statement, so that it leaves no stored row behind.
 	statements, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(shutdownWait, cancel) })()
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(shutdownWait, cancel) })
+	defer stop()
 	for announced := false; ctx.Err() == nil; {
 		if err := s.queues.checkReachable(); err != nil {
 			return err

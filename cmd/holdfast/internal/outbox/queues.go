@@ -47,7 +47,7 @@ func (q *queues) noteReply() { q.replied.Store(new(time.Now())) }
 // checkReachable fails if the cluster has not replied for a while.
 func (q *queues) checkReachable() error {
 	if time.Since(*q.replied.Load()) > unreachableAfter {
-		return fmt.Errorf(`Holdfast has not replied for %s, so this relay leaves the table to any other; `+
+		return fmt.Errorf(`the cluster has not replied for %s, so this relay leaves the table to any other; `+
 			`check the network, the user's permissions and "holdfast cluster status"`, unreachableAfter)
 	}
 	return nil
@@ -158,14 +158,14 @@ type index map[string][]*jsapi.StreamConfig
 
 func (x index) add(queue *jsapi.StreamConfig) {
 	for _, filter := range queue.Subjects {
-		prefix := ""
+		end := 0
 		for token := range strings.SplitAfterSeq(filter, ".") {
 			if token == "*." || token == "*" || token == ">" {
 				break
 			}
-			prefix += token
+			end += len(token)
 		}
-		x[prefix] = append(x[prefix], queue)
+		x[filter[:end]] = append(x[filter[:end]], queue)
 	}
 }
 

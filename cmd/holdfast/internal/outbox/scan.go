@@ -24,7 +24,7 @@ type snapshot struct {
 }
 
 func (s snapshot) ended(xid uint32) bool {
-	return int32(xid-s.xmax) < 0 && !slices.Contains(s.running, xid) //nolint:gosec // transaction IDs wrap around
+	return int32(xid-s.xmax) < 0 && !slices.Contains(s.running, xid) // transaction IDs wrap around
 }
 
 // A scanner finds new rows without reading the whole table, whose waiting and deleted rows would make each poll slow.
@@ -106,5 +106,6 @@ func (s *scanner) settle(ctx context.Context, t *table) error {
 		}
 	}
 	s.settled, s.settledAt = s.top, time.Now()
+	clear(s.costs[:]) // scans will start further on
 	return nil
 }
