@@ -60,7 +60,8 @@ func checkImportStep(req *jsapi.ImportRequest) *jsapi.Error {
 		return badImport("part_bytes needs a message, and neither it nor an offset may be negative")
 	case req.Consumer != nil && (req.Consumer.Config.Name == "" || req.Consumer.NextSeq > jsapi.MaxFirstSeq+1):
 		return badImport("a consumer needs a name, and a next_seq of at most 2^62 + 1")
-	case req.Consumer != nil && req.Consumer.LastValuesTo > 0 && req.Consumer.Config.DeliverPolicy != jsapi.DeliverLastPerSubject:
+	case req.Consumer != nil && req.Consumer.LastValuesTo > 0 &&
+		req.Consumer.Config.DeliverPolicy != jsapi.DeliverLastPerSubject:
 		return badImport("last_values_to needs the deliver policy last_per_subject")
 	}
 	return nil

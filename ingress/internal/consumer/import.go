@@ -33,7 +33,7 @@ func (o *createConsumerOp) checkImport() *jsapi.Error {
 	case s.State().LastSeq != s.Applied().LastSeq:
 		return jsapi.NewError(jsapi.CodeStreamTooManyRequests)
 	case o.found.SkipTo > s.Applied().LastSeq: // it would skip later publishes
-		return jsapi.WithText(jsapi.CodeBadRequest, "last_values_to is above the stream's last sequence; import the messages first")
+		return jsapi.WithText(jsapi.CodeBadRequest, "last_values_to is above the last sequence; import the messages first")
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ func TestCopiesRemoveMessagesOnlyByTheirOwnSettings(t *testing.T) {
 }
 
 func checkRemovalsInCopies(t *testing.T, js jetstream.JetStream) {
-	ctx, from := bounded(t), &jetstream.StreamSource{Name: "O"}
+	from := &jetstream.StreamSource{Name: "O"}
 	origin := createStream(t, js, jetstream.StreamConfig{
 		Name: "O", Subjects: []string{"o.>"}, AllowRollup: true, AllowMsgSchedules: true,
 		RePublish: &jetstream.RePublish{Source: "o.>", Destination: "again.>"},
@@ -56,11 +56,11 @@ func checkRemovalsInCopies(t *testing.T, js jetstream.JetStream) {
 	// publish waits for the copies, and then expects all messages in those without rollups and rolledUp in the others.
 	publish := func(subject, payload string, header nats.Header, rolledUp string) {
 		t.Helper()
-		ack, err := js.PublishMsg(ctx, &nats.Msg{Subject: subject, Data: []byte(payload), Header: header})
+		ack, err := js.PublishMsg(bounded(t), &nats.Msg{Subject: subject, Data: []byte(payload), Header: header})
 		noError(t, err)
 		all = append(all, payload)
 		for _, s := range copies {
-			cfg := awaitInfo(ctx, t, s, func(info *jetstream.StreamInfo) bool { return info.State.LastSeq == ack.Sequence }).Config
+			cfg := awaitInfo(bounded(t), t, s, func(info *jetstream.StreamInfo) bool { return info.State.LastSeq == ack.Sequence }).Config
 			want := strings.Join(all, " ")
 			if cfg.AllowRollup {
 				want = rolledUp
@@ -79,8 +79,8 @@ func checkRemovalsInCopies(t *testing.T, js jetstream.JetStream) {
 	publish("o.s", "daily", schedule, "b1 purge daily")
 	publish("o.s", "replaced", schedule, "b1 purge replaced")
 	publish("o.c", "cancel", nats.Header{"Nats-Scheduler": {"o.s"}, "Nats-Schedule-Next": {"purge"}}, "b1 purge cancel")
-	noError(t, origin.DeleteMsg(ctx, 2))
-	noError(t, origin.Purge(ctx))
+	noError(t, origin.DeleteMsg(bounded(t), 2))
+	noError(t, origin.Purge(bounded(t)))
 	publish("o.b", "b2", nil, "b1 purge cancel b2")
 	publish("o.c", "all", nats.Header{"Nats-Rollup": {"all"}}, "all")
 	publish("o.c", "end", nil, "all end")

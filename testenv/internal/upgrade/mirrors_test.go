@@ -32,7 +32,7 @@ func checkMirrors(t *testing.T, js jetstream.JetStream) {
 		must(t, err)
 	}
 	read := func(name string) (messages []message, last uint64) {
-		s, err := js.Stream(ctx, name)
+		s, err := js.Stream(bounded(t), name)
 		must(t, err)
 		last = s.CachedInfo().State.LastSeq
 		return readMessages(t, s, last), last

@@ -2,7 +2,6 @@ package migrate
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
@@ -91,7 +90,7 @@ func (r *run) copyConsumer(ctx context.Context, s *stream, c *jsapi.ConsumerInfo
 				return 0, err
 			}
 		}
-		s.summaries = append(s.summaries, fmt.Sprintf("consumer %s also delivers values that later ones have replaced", c.Name))
+		s.summaries = append(s.summaries, "consumer "+c.Name+" also delivers values that later ones have replaced")
 	}
 	request.LastValuesTo = 0
 	return r.createConsumer(ctx, s, &request)
