@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/link"
@@ -142,7 +142,7 @@ func TestDelayedJobsArriveOnTimeUnlessCancelled(t *testing.T) {
 
 func TestNewConsumerIndexesItsBacklogByPriorityThenSequence(t *testing.T) {
 	t.Parallel()
-	const count = 2*consumer.IndexStep + 100
+	const count = 2*jobqueue.IndexStep + 100
 	priority := func(seq uint64) int { return int(seq * 7 % 10) }
 	for name, create := range map[string]func(n *node, request func()){
 		"undisturbed": func(_ *node, request func()) { request() },

@@ -320,9 +320,18 @@ func (s *Stream) parse(seq uint64, b []byte) *record.Message {
 
 // Remove plans the removal of the message of seq; false if there is none.
 func (s *Stream) Remove(seq uint64) bool {
+	m := s.RemoveJob(seq)
+	if m != nil && s.indexer != nil {
+		s.indexer.Removed(m)
+	}
+	return m != nil
+}
+
+// RemoveJob is Remove for the stream's Indexer, which it does not notify. It returns the message, or nil.
+func (s *Stream) RemoveJob(seq uint64) *record.Message {
 	m := s.Planned(seq)
 	if m == nil || s.p.phase != planning {
-		return false
+		return nil
 	}
 	s.p.touch(s)
 	s.deleted.Put(seq, m.Subject, s.p.tick)
@@ -358,10 +367,7 @@ func (s *Stream) Remove(seq uint64) bool {
 	if seq == s.state.FirstSeq {
 		s.advance(seq + 1)
 	}
-	if s.indexer != nil {
-		s.indexer.Removed(m)
-	}
-	return true
+	return m
 }
 
 // RemoveOldest is Remove for the oldest planned message of its subject. The next search for that subject then starts

@@ -24,17 +24,17 @@ type consumer struct {
 	// before is the consumer of the same name whose removal is planned, until this one is applied.
 	before   *consumer
 	m        *deliver.Consumer
-	jobs     *jobConsumer // nil unless the stream is a job queue
-	settling []uint64     // to be removed from the stream with the next change
-	dirty    bool         // in Scheduler.dirty
-	queued   bool         // in Scheduler.ready
-	paused   bool         // in Scheduler.paused
-	gone     bool         // its removal is planned, or done
-	unloaded bool         // gone from memory only; see Set.Unload
-	used     bool         // since it was found inactive
-	dueAt    int64        // time of a due row that this engine wrote
-	first    uint64       // first sequence of the stream as the machine knows it
-	found    uint64       // round of the matcher that found it last
+	jobs     Jobs     // nil unless the stream is a job queue
+	settling []uint64 // to be removed from the stream with the next change
+	dirty    bool     // in Scheduler.dirty
+	queued   bool     // in Scheduler.ready
+	paused   bool     // in Scheduler.paused
+	gone     bool     // its removal is planned, or done
+	unloaded bool     // gone from memory only; see Set.Unload
+	used     bool     // since it was found inactive
+	dueAt    int64    // time of a due row that this engine wrote
+	first    uint64   // first sequence of the stream as the machine knows it
+	found    uint64   // round of the matcher that found it last
 	finder   plan.Finder
 	skipTo   uint64 // where the history of a last_per_subject consumer ends
 	starting bool   // see delayStart
@@ -137,7 +137,7 @@ func (c *consumer) use(p *plan.Planner, cfg *jsapi.ConsumerConfig) {
 		c.recount(st.e)
 	}
 	if c.jobs != nil {
-		c.jobs.configure()
+		c.jobs.Configure()
 	}
 	c.watchSubscribers()
 	c.after(st.e, nil)
@@ -176,7 +176,7 @@ func (c *consumer) after(e *Scheduler, actions []deliver.Action) {
 	}
 	e.Timers.Set(c, due)
 	if c.jobs != nil {
-		c.jobs.arm()
+		c.jobs.UpdateTimer()
 	} else if !c.dirty {
 		c.dirty = true
 		e.dirty = append(e.dirty, c)
@@ -207,7 +207,7 @@ func (c *consumer) act(e *Scheduler, actions []deliver.Action) {
 		case deliver.ActSettle:
 			c.settling = append(c.settling, act.Seq)
 		case deliver.ActExpire:
-			if c.jobs != nil && c.jobs.sched.Info().Running > 0 {
+			if c.jobs != nil && c.jobs.Running() > 0 {
 				continue
 			}
 			c.used = false

@@ -2,7 +2,6 @@ package consumer
 
 import (
 	"slices"
-	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -12,7 +11,7 @@ import (
 // deliveries and infos wait for it.
 func (c *consumer) recount(e *Scheduler) {
 	s := c.st.Plan()
-	if s == nil || c.st.queue != nil {
+	if s == nil || c.st.isJobQueue() {
 		return
 	}
 	c.counts++
@@ -44,13 +43,17 @@ func (c *consumer) recount(e *Scheduler) {
 // reading reports whether the consumer waits for a read on another goroutine, for its reset or for the planner,
 // before it can deliver.
 func (c *consumer) reading() bool {
-	return c.m.Counting() || c.finder.Waiting() || c.reset != nil || c.jobs != nil && c.jobs.dispatching
+	return c.m.Counting() || c.finder.Waiting() || c.reset != nil || c.jobs != nil && c.jobs.Dispatching()
 }
 
 // whenCounted calls reply once the infos of the consumers are exact, which is at once unless a long read is running.
 func (st *Set) whenCounted(ac *api.Call, consumers []*consumer, reply func()) {
-	if st.queue != nil {
-		st.queue.whenCounted(ac, consumers, time.Now().Add(indexWait), reply)
+	if st.isJobQueue() && len(consumers) > 0 {
+		all := make([]Jobs, len(consumers))
+		for i, c := range consumers {
+			all[i] = c.jobs
+		}
+		all[0].WhenCounted(ac, all, reply)
 		return
 	}
 	s := st.Plan()

@@ -5,7 +5,5 @@
 // A consumer whose receivers have no room (package pace) leaves the ready list and returns to its front when there may
 // be some.
 //
-// On a job queue the scheduler of package jobs decides what is delivered, and deliver keeps only the pull requests.
-// The scheduler follows the planned state: deliveries, acks and lease expiries are operations of the planner, whose
-// effects leave the node once they are applied.
+// On a job queue, package jobqueue decides what is delivered. This package knows it only through the interface Jobs.
 package consumer

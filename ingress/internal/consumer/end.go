@@ -40,8 +40,7 @@ func (c *consumer) deleted(e *Scheduler) {
 // unlist takes a consumer that has ended out of the indexes of its set.
 func (c *consumer) unlist() {
 	if c.jobs != nil {
-		c.jobs.sched.Close()
-		c.jobs.arm()
+		c.jobs.Close()
 	}
 	c.unwatchSubscribers()
 	c.st.match.remove(c)
@@ -53,10 +52,6 @@ func (c *consumer) unlist() {
 
 // End ends all consumers, those too whose place others are to take.
 func (st *Set) End() {
-	if st.queue != nil {
-		st.queue.control.Deleted()
-		st.e.Timers.Set(st.queue.workflows, 0)
-	}
 	st.match = matcher{} // removing them one by one would take quadratic time
 	for _, c := range st.consumers {
 		for c != nil {
@@ -70,13 +65,6 @@ func (st *Set) End() {
 // Leave ends the consumers with the term, and tells the waiting pulls and requests.
 func (st *Set) Leave() {
 	st.each(func(c *consumer) { c.leave(st.e) })
-	st.leaveJobs()
-}
-
-func (st *Set) leaveJobs() {
-	if st.queue != nil {
-		st.queue.control.Leave()
-	}
 }
 
 // TakePulls ends the consumers with the term without telling their workers. It calls waiting for each open request,
@@ -88,5 +76,4 @@ func (st *Set) TakePulls(waiting func(reply string, left jsapi.NextRequest), end
 			ended(act.To)
 		}
 	})
-	st.leaveJobs()
 }

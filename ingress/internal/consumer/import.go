@@ -43,7 +43,7 @@ func (o *createConsumerOp) checkIndexed() *jsapi.Error {
 	if o.source == "" || o.is.jobs == nil {
 		return nil
 	}
-	if _, indexing := o.is.jobs.sched.Backlog(); indexing {
+	if o.is.jobs.Indexing() {
 		return jsapi.WithText(jsapi.CodeStreamTooManyRequests, "its jobs are still being indexed; retry, or raise --timeout")
 	}
 	return nil

@@ -23,14 +23,14 @@ func (c *consumer) info(e *Scheduler) *jsapi.ConsumerInfo {
 	out := &jsapi.ConsumerInfo{
 		Stream: c.st.Row.Name, Name: c.cfg.Name, Created: c.created,
 		Config:        c.public().WithDynamicMetadata(e.cfg.Version, api.Level),
-		Delivered:     sequence(in.State.DeliveredConsumer, in.State.DeliveredStream, in.State.DeliveredTime),
-		AckFloor:      sequence(in.State.AckFloorConsumer, in.State.AckFloorStream, in.State.AckTime),
+		Delivered:     Sequence(in.State.DeliveredConsumer, in.State.DeliveredStream, in.State.DeliveredTime),
+		AckFloor:      Sequence(in.State.AckFloorConsumer, in.State.AckFloorStream, in.State.AckTime),
 		NumAckPending: in.NumAckPending, NumRedelivered: in.NumRedelivered, NumWaiting: in.NumWaiting,
 		NumPending: in.NumPending, Paused: in.Paused, PauseRemaining: in.PauseRemaining,
 		PushBound: c.subscribed(), Cluster: c.cluster(), TimeStamp: e.Wall(), PriorityGroups: c.groupStates(),
 	}
 	if c.jobs != nil {
-		c.jobs.describe(out)
+		c.jobs.Describe(out)
 	}
 	return out
 }
@@ -45,7 +45,8 @@ func (c *consumer) public() *jsapi.ConsumerConfig {
 	return &cfg
 }
 
-func sequence(consumer, stream uint64, at int64) jsapi.SequenceInfo {
+// Sequence returns a position of a consumer's info. at is 0 if nothing has happened.
+func Sequence(consumer, stream uint64, at int64) jsapi.SequenceInfo {
 	out := jsapi.SequenceInfo{Consumer: consumer, Stream: stream}
 	if at != 0 {
 		t := time.Unix(0, at).UTC()

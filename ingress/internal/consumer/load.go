@@ -67,7 +67,7 @@ func (st *Set) Load(rows []Row) (rest []Row) {
 			}
 		}
 		if c.jobs != nil {
-			c.inherited = int(c.jobs.sched.Info().Running)
+			c.inherited = c.jobs.Running()
 		}
 		c.extendWindow(e)
 		c.watchInactive(e)
@@ -75,14 +75,6 @@ func (st *Set) Load(rows []Row) (rest []Row) {
 		if rows = rows[1:]; e.Overtime() {
 			break
 		}
-	}
-	if st.queue == nil {
-		return rows
-	}
-	if st.queue.loading = len(rows) > 0; !st.queue.loading {
-		st.each(func(c *consumer) { c.jobs.resume() })
-		st.queue.workflows.changed()
-		e.Post(st.notifyDead)
 	}
 	return rows
 }
@@ -99,12 +91,9 @@ func (st *Set) newConsumer(id record.ConsumerID, d *plan.ConsumerDescription, fr
 	c.finder.Filter(c.cfg.Filters(), c.skipTo)
 	st.consumers[d.Config.Name], st.byID[id], st.byName = c, c, nil
 	st.match.add(c)
-	if st.queue != nil {
-		if c.jobs = newJobConsumer(c); from.Resumed {
-			c.jobs.load()
-		} else {
-			c.jobs.create()
-		}
+	if st.isJobQueue() {
+		c.jobs = st.NewJobs(Handle{c})
+		c.jobs.Open(from.Resumed)
 	}
 	st.Plan().SetFanout(st.match.fanout())
 	c.recount(st.e)

@@ -2,8 +2,6 @@ package consumer
 
 import (
 	"slices"
-
-	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
 // Settled reports whether every delivery and ack of the stream so far is committed.
@@ -14,7 +12,7 @@ func (st *Set) Settled() bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(st.e.dirty, own) && st.e.Planner.Settled(^st.Row.ID) // the lane of queue.submit
+	return !slices.ContainsFunc(st.e.dirty, own) && st.e.Planner.Settled(^st.Row.ID) // the lane of a job queue's operations
 }
 
 // Resume lets the consumers deliver again after their stream was paused.
@@ -24,9 +22,6 @@ func (st *Set) Resume() {
 
 // Detach is End for a stream that lives on elsewhere, so it tells no client. It follows TakePulls.
 func (st *Set) Detach() {
-	if st.queue != nil {
-		st.e.Timers.Set(st.queue.workflows, 0)
-	}
 	st.match = matcher{}
 	st.each(func(c *consumer) {
 		c.gone = true
@@ -35,12 +30,4 @@ func (st *Set) Detach() {
 		c.unlist()
 	})
 	clear(st.consumers)
-}
-
-// submitTask is submit for a step of the queue's own work, which waits while the stream is paused.
-func (q *queue) submitTask(op plan.Op) {
-	op.Base().Lane = ^q.st.Row.ID
-	if !q.st.Postpone(op) {
-		q.st.e.Submit(op)
-	}
 }

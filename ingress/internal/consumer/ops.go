@@ -42,7 +42,7 @@ func (o *deleteConsumerOp) Plan(p *plan.Planner) uint64 {
 	o.c, c.gone = c, true    // nothing of it is written any more
 	p.Builder().DeleteConsumer(o.st.Row.ID, c.id)
 	if c.jobs != nil {
-		c.jobs.drop()
+		c.jobs.Drop()
 	}
 	o.st.releaseFrom(c.lowestNeeded())
 	return o.st.Changed(p)

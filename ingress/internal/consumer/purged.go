@@ -19,7 +19,7 @@ func (st *Set) Hush(seq uint64) {
 // but what was purged goes on behind it, one that wants more where the stream begins.
 func (st *Set) Purged(subject string) {
 	s := st.Plan()
-	if s == nil || st.queue != nil {
+	if s == nil || st.isJobQueue() {
 		return
 	}
 	var within []*consumer

@@ -127,8 +127,7 @@ func (c *consumer) takeBack(seq, consumerSeq uint64) {
 	switch {
 	case c.gone || c.st.Gone:
 	case c.jobs != nil:
-		c.jobs.Return(seq, consumerSeq)
-		c.jobs.submitReturns()
+		c.jobs.TakeBack(seq, consumerSeq)
 	default:
 		c.m.Unreceived(seq, consumerSeq, c.st.e.Clock.Now())
 		c.after(c.st.e, nil)

@@ -2,13 +2,10 @@ package consumer
 
 import (
 	"cmp"
-	"encoding/binary"
-	"errors"
 	"math"
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -21,6 +18,8 @@ type Replica struct {
 	ID     record.StreamID
 	Config *jsapi.StreamConfig
 	State  record.StreamState
+	// DescribeJobs is Jobs.Describe for a consumer of a job queue.
+	DescribeJobs func(r *Replica, id record.ConsumerID, out *jsapi.ConsumerInfo) error
 }
 
 // Count returns the number of consumers that lists show.
@@ -53,46 +52,7 @@ func (r *Replica) Infos(cancel <-chan struct{}) (infos []jsapi.ConsumerInfo, err
 		}
 	})
 	for i := 0; i < len(infos) && err == nil && r.Config.IsJobQueue(); i++ {
-		err = r.describeJobs(rows[i].id, &infos[i])
+		err = r.DescribeJobs(r, rows[i].id, &infos[i])
 	}
 	return infos, err
-}
-
-func (r *Replica) describeJobs(id record.ConsumerID, out *jsapi.ConsumerInfo) error {
-	store, ok := r.Store.(jobStore)
-	if !ok {
-		return errors.New("the store cannot hold the index of a job queue")
-	}
-	rows := &indexReader{store: store, stream: r.ID, prefix: binary.BigEndian.AppendUint32(nil, uint32(id))}
-	in, err := jobs.PeekInfo(rows)
-	describePosition(out, &in, r.State.FirstSeq)
-	return cmp.Or(rows.err, err)
-}
-
-type jobStore interface {
-	JobRow(stream record.StreamID, key []byte) (value []byte, ok bool, err error)
-	JobRows(stream record.StreamID, from, to []byte, rows int, f func(key, value []byte) bool) (resume []byte, err error)
-}
-
-// indexReader implements writeback.Reader for the index of one consumer, and keeps the first error.
-type indexReader struct {
-	store  jobStore
-	stream record.StreamID
-	prefix []byte
-	err    error
-}
-
-func (r *indexReader) Get(key []byte) (value []byte, ok bool) {
-	value, ok, err := r.store.JobRow(r.stream, slices.Concat(r.prefix, key))
-	r.err = cmp.Or(r.err, err)
-	return value, ok
-}
-
-func (r *indexReader) Each(from, to []byte, f func(value []byte)) {
-	from, to = slices.Concat(r.prefix, from), slices.Concat(r.prefix, to)
-	_, err := r.store.JobRows(r.stream, from, to, math.MaxInt/2, func(_, value []byte) bool {
-		f(value)
-		return true
-	})
-	r.err = cmp.Or(r.err, err)
 }

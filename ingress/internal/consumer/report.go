@@ -47,7 +47,7 @@ func (p *Probe) Read(now int64) (info jsapi.ConsumerInfo, counting bool) {
 	info.Stream, info.Name, info.Created, info.Config = c.st.Row.Name, c.cfg.Name, c.created, c.public()
 	info.PushBound = c.subscribed()
 	if c.jobs != nil {
-		c.jobs.describe(&info)
+		c.jobs.Describe(&info)
 	}
 	return info, counting
 }
@@ -83,8 +83,8 @@ func (s *Stored) Unheld(now int64) (u deliver.Unheld) {
 
 func summarize(in *deliver.Info) jsapi.ConsumerInfo {
 	return jsapi.ConsumerInfo{
-		Delivered:     sequence(in.State.DeliveredConsumer, in.State.DeliveredStream, in.State.DeliveredTime),
-		AckFloor:      sequence(in.State.AckFloorConsumer, in.State.AckFloorStream, in.State.AckTime),
+		Delivered:     Sequence(in.State.DeliveredConsumer, in.State.DeliveredStream, in.State.DeliveredTime),
+		AckFloor:      Sequence(in.State.AckFloorConsumer, in.State.AckFloorStream, in.State.AckTime),
 		NumAckPending: in.NumAckPending, NumRedelivered: in.NumRedelivered, NumWaiting: in.NumWaiting,
 		NumPending: in.NumPending,
 	}

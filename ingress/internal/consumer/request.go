@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// Call answers an API request about the consumers or jobs of the stream. It returns false if the verb is another one.
+// Call answers an API request about the consumers of the stream. It returns false if the verb is another one.
 func (st *Set) Call(ac *api.Call) bool {
 	e := st.e
 	switch ac.Req.Verb {
@@ -31,8 +31,6 @@ func (st *Set) Call(ac *api.Call) bool {
 		st.resetConsumer(ac)
 	case jsapi.VerbConsumerUnpin:
 		st.unpin(ac)
-	case jsapi.VerbJobInfo, jsapi.VerbJobList, jsapi.VerbJobCancel, jsapi.VerbJobRun, jsapi.VerbJobFinish:
-		st.jobCall(ac)
 	default:
 		return false
 	}
@@ -125,7 +123,7 @@ func (st *Set) Ack(subject, reply string, header, body []byte) {
 	}
 	c.used = true
 	if c.jobs != nil {
-		c.jobs.ack(&tok, header, body, reply)
+		c.jobs.Ack(&tok, header, body, reply)
 		return
 	}
 	c.sync(e)

@@ -5,10 +5,8 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
 	"github.com/holdfast-mq/holdfast/ingress/internal/fair"
-	"github.com/holdfast-mq/holdfast/ingress/internal/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/pace"
-	"github.com/holdfast-mq/holdfast/ingress/internal/writeback"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/replication/command"
 )
@@ -23,8 +21,6 @@ type Config struct {
 	Closing func() bool
 	// Deliveries counts the messages sent.
 	Deliveries *atomic.Uint64
-	// History is passed to the history of each job queue.
-	History history.Env
 	// Pacer pauses deliveries while their receivers are behind.
 	Pacer *pace.Pacer
 	// AskReceived asks the nodes of subscriptions how many messages these received. It calls done on the engine's
@@ -55,9 +51,6 @@ type Scheduler struct {
 	routed   []routedReceipt // and from there to other nodes, oldest first
 	// unreleased is the size of the deliveries that wait for their record.
 	unreleased int
-	ackBytes   int             // see maxAckBytes
-	jobWaits   int             // see jobcontrol.Env
-	jobRows    *writeback.Pool // see indexPool
 	// Scratch space of the calls into consumers.
 	actions []deliver.Action
 	change  command.ConsumerChange
@@ -70,17 +63,6 @@ func NewScheduler(g *leader.Group, cfg Config) *Scheduler {
 	e.receipts = make(map[Receivers]*receipts)
 	e.pace = cfg.Pacer.NewSender(func() { g.Post(e.resume) })
 	return e
-}
-
-// indexPool returns the memory for the job indexes of the group: half as much as for its recent messages.
-func (e *Scheduler) indexPool() *writeback.Pool {
-	if e.jobRows == nil {
-		e.jobRows = writeback.NewPool(writeback.Config{
-			Bytes:   e.Planner.Config().TailsBytes / 2,
-			Allowed: func() bool { return e.Features == nil || e.Features() >= jsapi.WorkflowLevel },
-		})
-	}
-	return e.jobRows
 }
 
 // Ready reports whether a consumer has something to deliver.

@@ -1,7 +1,6 @@
 package consumer
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,11 +11,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/link"
-	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // maxUnreleased bounds the bytes of a group's deliveries that wait for their record (jobs, and max_deliver 1).
@@ -80,7 +76,7 @@ func (c *consumer) send(act *deliver.Action) error {
 			expected = e.receiptsOf(c.st.out).expect(subscription, act.To)
 		}
 		if subscription != nil && c.jobs != nil {
-			c.jobs.sched.SetWorker(act.Seq, act.ConsumerSeq, subscription)
+			c.jobs.SetReceiver(act.Seq, act.ConsumerSeq, subscription)
 		}
 	}
 	reply := c.m.AckReply(act)
@@ -111,21 +107,6 @@ func (c *consumer) send(act *deliver.Action) error {
 		}
 		return fmt.Errorf("sequence %d: %w", m.Seq, err)
 	}
-}
-
-// forWorker returns a job as it is delivered: m itself, or a copy with other headers.
-func (q *queue) forWorker(m *record.Message) *record.Message {
-	header := jobs.Readable(m)
-	// An older leader would reject the added headers if a worker copied them to a new job.
-	if level := q.st.e.Features; level == nil || level() >= leader.JobSafetyLevel {
-		header = q.rules.WithNames(m.Subject, header)
-	}
-	if !bytes.Equal(header, m.Header) {
-		delivered := *m
-		delivered.Header = header
-		m = &delivered
-	}
-	return q.history.WithProgress(m)
 }
 
 // deliveriesPerCheck is how many deliveries without acks share a lease check, which costs a system call.

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -45,15 +44,8 @@ type Sender interface {
 type Set struct {
 	*leader.Stream
 
-	// OnDead, if set, is called when a job queue has dead jobs: after it is loaded, and after a death is applied. It may
-	// submit operations.
-	OnDead func()
-	// Recall handles the ack of a job that has left the queue. See deadletter.Queue.Recall.
-	Recall func(ack *jsapi.AckReply, removed func(letter *record.Message), done func(jobs.Outcome))
-	// HasLetter reports whether the dead-letter stream has a sequence.
-	HasLetter func(seq uint64) bool
-	// DeadWaitingFor is why dead jobs are not moved, for the infos of their consumers.
-	DeadWaitingFor string
+	// NewJobs is set before Load if the stream is a job queue.
+	NewJobs func(Handle) Jobs
 
 	e         *Scheduler
 	out       Sender
@@ -67,7 +59,6 @@ type Set struct {
 	hushed  map[uint64]struct{}
 	settled bool // see settles
 	sweep   sweep
-	queue   *queue // nil unless the stream is a job queue
 }
 
 // NewSet returns the set of a stream. It is empty until Load.
@@ -131,7 +122,7 @@ func (st *Set) interest(reply string, since int64) bool {
 // Show tells the consumers of the applied messages that they were not told of.
 func (st *Set) Show(s *plan.Stream) {
 	last := s.Applied().LastSeq
-	if len(st.consumers) == 0 || st.queue != nil {
+	if len(st.consumers) == 0 || st.isJobQueue() {
 		st.seenLast = last
 	}
 	for seq := st.seenLast + 1; seq <= last; seq++ {
@@ -154,7 +145,7 @@ func (st *Set) Show(s *plan.Stream) {
 func (st *Set) Removed(seq uint64, subject string) {
 	_, hushed := st.hushed[seq]
 	delete(st.hushed, seq)
-	if seq > st.seenLast || st.queue != nil {
+	if seq > st.seenLast || st.isJobQueue() {
 		return
 	}
 	reason := deliver.ReasonDeleted

@@ -36,7 +36,7 @@ func (c *consumer) wake(e *Scheduler) {
 		return
 	}
 	if c.jobs != nil {
-		c.jobs.wake()
+		c.jobs.Dispatch()
 		return
 	}
 	c.finder.Step()

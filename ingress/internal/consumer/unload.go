@@ -3,7 +3,7 @@ package consumer
 // Quiesce reports whether every consumer would be the same if it were loaded again. It may start a write after which
 // that is so.
 func (st *Set) Quiesce() bool {
-	if st.queue != nil || len(st.hushed) > 0 {
+	if st.isJobQueue() || len(st.hushed) > 0 {
 		return false
 	}
 	for _, c := range st.consumers {

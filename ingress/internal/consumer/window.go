@@ -32,7 +32,7 @@ func (st *Set) ExtendWindowsAfterOutage() {
 		}
 		unacked := c.m.Info(st.e.Term.Now()).NumAckPending
 		if c.jobs != nil {
-			unacked = int(c.jobs.sched.Info().Running)
+			unacked = c.jobs.Running()
 		}
 		c.discount(st.e, unacked, c.cfg.AckWait)
 	}

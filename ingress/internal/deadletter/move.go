@@ -51,10 +51,10 @@ func (o *moveOp) Plan(p *plan.Planner) uint64 {
 		reason = fmt.Sprintf("dead-letter stream %q is sealed", to.Row.Name)
 	}
 	if reason != "" {
-		o.left, o.waiting = len(q.engine.DeadJobs(1)) > 0, reason
+		o.left, o.waiting = len(q.jobs.Dead(1)) > 0, reason
 		return q.st.DependsOn()
 	}
-	s, dead := newStep(p, q.st, to, &o.out), q.engine.DeadJobs(stepMessages)
+	s, dead := newStep(p, q.st, to, &o.out), q.jobs.Dead(stepMessages)
 	s.move = o.out.MoveOnLowDisk
 	full := o.moveJobs(s, dead)
 	o.left = s.moved < uint64(len(dead))
@@ -83,7 +83,7 @@ func (o *moveOp) moveJobs(s *step, dead []Job) (full bool) {
 			o.waiting = fmt.Sprintf("dead-letter stream %q has no room: %s", target.Name, err.Description)
 			return true
 		}
-		o.q.engine.EndJob(job, s.to.Plan().State().LastSeq)
+		o.q.jobs.End(job, s.to.Plan().State().LastSeq)
 	}
 	return false
 }
@@ -94,7 +94,7 @@ func (o *moveOp) Done(*plan.Planner) {
 	if !o.left {
 		o.waiting = ""
 	}
-	q.engine.SetWaiting(o.waiting)
+	q.jobs.SetWaiting(o.waiting)
 	switch {
 	case o.paced:
 		q.st.Group.Later(lowDiskPause, q.nextMove)

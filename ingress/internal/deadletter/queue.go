@@ -12,33 +12,37 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Engine gives a Queue access to its consumers and to the other streams of its account.
-type Engine interface {
-	// DeadJobs returns up to limit dead jobs in the planned state, oldest first.
-	DeadJobs(limit int) []Job
-	// EndJob removes a dead job from the queue. letter is the sequence of its planned dead letter.
-	EndJob(job *Job, letter uint64)
+// Jobs are those of the Queue's job queue, as planned.
+type Jobs interface {
+	// Dead returns up to limit dead jobs, those of each consumer in the order in which they died. It may return fewer although
+	// there are more.
+	Dead(limit int) []Job
+	// End removes a dead job from the queue. letter is the sequence of its planned dead letter.
+	End(job *Job, letter uint64)
 	// SetWaiting sets the reason why dead jobs stay in the queue, "" for none.
 	SetWaiting(reason string)
-	// Load starts to load a stream, and reports whether that is still in progress. It is not called during Op.Plan.
-	Load(name string) (loading bool)
-	// Find returns a stream if it is live and loaded in this group, and whether the account has it in any group.
-	Find(name string) (st *leader.Stream, exists bool)
-}
-
-// Batches are those of a queue. seq is the sequence that a letter's job had, and job is what the letter becomes.
-type Batches interface {
-	// CanRedrive reports whether the batches of a letter allow its redrive.
+	// CanRedrive reports whether the batches of a letter allow its redrive. seq is the sequence that the letter's job had, and
+	// job is what the letter becomes.
 	CanRedrive(seq uint64, job *record.Message) batch.Revival
-	// Redriven follows the planning of the job that such a letter has become.
+	// Redriven follows the planning of that job.
 	Redriven(seq uint64, job *record.Message)
 }
 
-// Queue is the dead-letter handling of one loaded stream for one leadership term.
+// Streams finds another stream of a queue's account by name.
+type Streams interface {
+	// Load starts to load a stream, and reports whether that is still in progress. It is not called during Op.Plan.
+	Load(queue *leader.Stream, name string) (loading bool)
+	// Find returns a stream if it is live and loaded in this group, and whether the account has it in any group.
+	Find(queue *leader.Stream, name string) (st *leader.Stream, exists bool)
+	// Plan returns the plan of a live stream of this group without loading the stream, or nil.
+	Plan(queue *leader.Stream, name string) *plan.Stream
+}
+
+// Queue is the dead-letter handling of one loaded job queue for one leadership term.
 type Queue struct {
 	st      *leader.Stream
-	engine  Engine
-	batches Batches
+	streams Streams
+	jobs    Jobs
 
 	moving  bool // a step of the move is in flight or scheduled
 	woken   bool // a job has died since the last step was planned
@@ -46,9 +50,15 @@ type Queue struct {
 	letters letterIndex
 }
 
-// New returns the Queue of a stream.
-func New(st *leader.Stream, engine Engine, batches Batches) *Queue {
-	return &Queue{st: st, engine: engine, batches: batches}
+// New returns the Queue of a job queue.
+func New(st *leader.Stream, streams Streams, jobs Jobs) *Queue {
+	return &Queue{st: st, streams: streams, jobs: jobs}
+}
+
+// Has reports whether the dead-letter stream has a sequence. It does not load that stream.
+func (q *Queue) Has(seq uint64) bool {
+	s := q.streams.Plan(q.st, q.TargetName())
+	return s != nil && s.Planned(seq) != nil
 }
 
 const (
@@ -70,7 +80,7 @@ func (q *Queue) TargetName() string {
 func (q *Queue) submit(op plan.Op) {
 	g := q.st.Group
 	g.Post(func() {
-		if name := q.TargetName(); name != "" && q.engine.Load(name) {
+		if name := q.TargetName(); name != "" && q.streams.Load(q.st, name) {
 			g.Later(loadPoll, func() { q.submit(op) })
 			return
 		}
@@ -88,7 +98,7 @@ func (q *Queue) target() (st *leader.Stream, reason string) {
 	if name == "" {
 		return nil, fmt.Sprintf("job queue %q has no dead-letter stream; set its metadata %s", queue, jsapi.MetaDeadLetter)
 	}
-	st, exists := q.engine.Find(name)
+	st, exists := q.streams.Find(q.st, name)
 	switch {
 	case !exists:
 		return nil, fmt.Sprintf("dead-letter stream %q does not exist; create it with the metadata %s=%s",

@@ -47,6 +47,14 @@ func (q *Queue) Resume(row []byte, call func(*record.Request) *api.Call) error {
 	return nil
 }
 
+// ErrNotAQueue is the reply to the redrive of a stream that is not a job queue.
+func ErrNotAQueue(cfg *jsapi.StreamConfig) *jsapi.Error {
+	if queue := cfg.DeadLetterFor(); queue != "" {
+		return badRequest("%q is a dead-letter stream; redrive its job queue %q", cfg.Name, queue)
+	}
+	return badRequest("stream %q is not a job queue (%s)", cfg.Name, jsapi.MetaJobs)
+}
+
 func badRequest(format string, args ...any) *jsapi.Error {
 	return jsapi.WithText(jsapi.CodeBadRequest, "cannot redrive: "+fmt.Sprintf(format, args...))
 }
@@ -115,10 +123,6 @@ func (o *redriveOp) Plan(p *plan.Planner) uint64 {
 func (o *redriveOp) source() (*leader.Stream, *jsapi.Error) {
 	q := o.q
 	switch cfg := q.st.Config(); {
-	case cfg.DeadLetterFor() != "":
-		return nil, badRequest("%q is a dead-letter stream; redrive its job queue %q", cfg.Name, cfg.DeadLetterFor())
-	case !cfg.IsJobQueue():
-		return nil, badRequest("stream %q is not a job queue (%s)", cfg.Name, jsapi.MetaJobs)
 	case cfg.Sealed:
 		return nil, jsapi.NewError(jsapi.CodeStreamSealed)
 	case q.st.Target.Import.Open():
@@ -165,7 +169,7 @@ func (o *redriveOp) moveLetters(s *step) *jsapi.Error {
 			return err
 		}
 		job.Seq = s.to.Plan().State().LastSeq
-		o.q.batches.Redriven(was, job)
+		o.q.jobs.Redriven(was, job)
 		s.from.Plan().Remove(m.Seq)
 		at.countMoved(job.Seq)
 	}

@@ -37,10 +37,10 @@ func (c *skipCounts) named() jsapi.RedriveSkips {
 // jobOf returns the job that a letter becomes, given enough room, or why it is skipped. was is the sequence of its job.
 func (q *Queue) jobOf(letter *record.Message, was uint64) (*record.Message, skip) {
 	job := &record.Message{Subject: letter.Subject, Header: jobHeader(letter.Header), Payload: letter.Payload}
-	revival := q.batches.CanRedrive(was, job)
+	revival := q.jobs.CanRedrive(was, job)
 	if revival == batch.Forgotten && headerText(letter.Header, jsapi.HdrDeadReason) != jsapi.JobReasonDependency {
 		job.Header = withoutWait(job.Header) // it has run, so its wait was over
-		revival = q.batches.CanRedrive(was, job)
+		revival = q.jobs.CanRedrive(was, job)
 	}
 	switch revival {
 	case batch.Forgotten:

@@ -82,8 +82,8 @@ func (e *Engine) handleStreamCall(st *stream, c *request.Call, ac *api.Call) {
 		st.handlePurge(c, ac)
 	case jsapi.VerbStreamRedrive:
 		e.redriveDeadLetters(st, c, ac)
-	case jsapi.VerbStreamRelease:
-		st.consumers.Release(ac)
+	case jsapi.VerbStreamRelease, jsapi.VerbJobInfo, jsapi.VerbJobList, jsapi.VerbJobCancel, jsapi.VerbJobRun, jsapi.VerbJobFinish:
+		st.queue.Call(ac)
 	case jsapi.VerbStreamSnapshot:
 		st.handleSnapshot(ac)
 	case jsapi.VerbStreamRestore:

@@ -188,6 +188,7 @@ func (st *stream) replace() *stream {
 	e.unloader.Remove(&st.usage)
 	st.tasks.Stop()
 	st.sources.Stop()
+	st.queue.Detach()
 	st.consumers.Detach()
 	e.Planner.Detach(st.Row.ID)
 	e.mgr.unserved.Delete(st)

@@ -95,6 +95,7 @@ func (e *Engine) dropStream(st *stream) {
 	st.tasks.Stop()
 	st.sources.Delete()
 	st.batches.Close()
+	st.queue.Delete()
 	st.consumers.End()
 	delete(e.streams, st.Row.ID)
 	if key := (directory.Key{Account: st.Row.Account, Name: st.Row.Name}); e.byName[key] == st {

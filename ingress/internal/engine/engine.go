@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
 	"github.com/holdfast-mq/holdfast/ingress/internal/history"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/internal/metaapi"
@@ -53,6 +54,7 @@ type Engine struct {
 	dirPosition int           // position in the directory's journal of changes
 	dirMayLag   bool          // until catchUpDirectory has run
 	consumers   *consumer.Scheduler
+	jobQueues   *jobqueue.Group
 	gate        *pullGate
 	gets        *direct.Scheduler
 	seenGets    seenGets
@@ -98,10 +100,13 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term,
 	e.runner = maintenance.NewRunner(e.Group, agesTrusted, &mgr.counts.firings)
 	e.evictor = history.NewEvictor(e.Group, e.findEvictable, &mgr.counts.recordsEvicted)
 	e.consumers = consumer.NewScheduler(e.Group, consumer.Config{
-		History: history.Env{Find: e.findHistory, Dropped: &mgr.counts.recordsDropped, Evictor: e.evictor},
-		Pacer:   mgr.Pacer, AskReceived: e.askReceived,
+		Pacer: mgr.Pacer, AskReceived: e.askReceived,
 		Version: mgr.cfg.Version, Closing: mgr.closing.Load, Deliveries: &mgr.counts.deliveries,
 		Cluster: func() *jsapi.ClusterInfo { return metaapi.Clustered(mgr.Rules.Cluster(group)) },
+	})
+	e.jobQueues = jobqueue.NewGroup(e.Group, jobqueue.Config{
+		History: history.Env{Find: e.findHistory, Dropped: &mgr.counts.recordsDropped, Evictor: e.evictor},
+		Streams: siblings{e},
 	})
 	e.noConsumers = e.consumers.NewSet(nil, nil)
 	e.gate, e.uploads, e.layout = newPullGate(e), newUploads(e), newTermLayout(e)
@@ -315,6 +320,7 @@ func (e *Engine) stop() {
 	}
 	for _, st := range e.streams {
 		st.consumers.Leave()
+		st.queue.Leave()
 		st.batches.Close()
 	}
 	e.Planner.Stop()
@@ -346,7 +352,7 @@ func (e *Engine) Rebuilt() {
 			st.useDescription(st.applied)
 			st.consumers.Restore()
 		}
-		st.consumers.ReloadJobs()
+		st.queue.Reload()
 	}
 }
 

@@ -22,7 +22,7 @@ func (e *Engine) loadHistory(st *stream, cfg *jsapi.StreamConfig) {
 			e.applyRow(key, &row, true)
 		}
 	}
-	h := e.findSibling(st, key.Name)
+	h := e.findSibling(&st.Stream, key.Name)
 	if h == nil || h.applied != nil || h.frozen {
 		return
 	}

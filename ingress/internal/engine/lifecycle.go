@@ -199,6 +199,7 @@ func (e *Engine) finishDelete(st *stream) {
 	st.unsubscribe()
 	st.sources.Delete()
 	st.lastNames = st.consumers.Names()
+	st.queue.Delete()
 	st.consumers.End()
 	st.Submit(&deleteOp{st: st})
 }

@@ -76,6 +76,7 @@ func (e *Engine) loadStep(st *stream) bool {
 	for l.rows = st.consumers.Load(l.rows); len(l.rows) > 0 && st.isHistory(); {
 		l.rows = st.consumers.Load(l.rows)
 	}
+	st.queue.SetLoading(len(l.rows) > 0)
 	if len(l.rows) > 0 {
 		e.loader.next = append(e.loader.next, st)
 		return false
@@ -103,9 +104,7 @@ func (e *Engine) loadDescription(st *stream) bool {
 	if st.Plan() == nil {
 		return false
 	}
-	st.Target, st.consumers = new(publish.Target), e.consumers.NewSet(&st.Stream, st.account)
-	st.consumers.OnDead = func() { st.deadLetters().Wake() }
-	st.consumers.Recall, st.consumers.HasLetter = st.recallDeadLetter, st.hasDeadLetter
+	st.Target, st.consumers, st.queue = new(publish.Target), e.consumers.NewSet(&st.Stream, st.account), nil
 	st.useDescription(d)
 	st.applied = d
 	e.loadHistory(st, d.Config)
@@ -302,7 +301,7 @@ func (st *stream) Unload() {
 	st.consumers = st.e.noConsumers
 	st.tasks.Unload()
 	st.e.Planner.Forget(st.Row.ID)
-	st.loaded, st.deferred, st.applied, st.Target, st.dead = false, false, nil, nil, nil
+	st.loaded, st.deferred, st.applied, st.Target = false, false, nil, nil
 	st.sources = nil
 	st.e.mgr.counts.unloads.Add(1)
 }

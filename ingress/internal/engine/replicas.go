@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -86,7 +87,7 @@ func readReplica(
 	out := StreamReport{
 		StreamName: nameOf(row), Group: row.Group, Config: d.Config, Created: d.Created, State: api.State(state, 0),
 	}
-	stream := &consumer.Replica{Store: store, ID: row.ID, Config: d.Config, State: state}
+	stream := &consumer.Replica{Store: store, ID: row.ID, Config: d.Config, State: state, DescribeJobs: jobqueue.DescribeStored}
 	if err := detail(stream, &out); err != nil {
 		return StreamReport{}, err
 	}

@@ -6,9 +6,9 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
-	"github.com/holdfast-mq/holdfast/ingress/internal/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
 	"github.com/holdfast-mq/holdfast/ingress/internal/history"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
@@ -61,11 +61,11 @@ type stream struct {
 	applied    *plan.StreamDescription
 	consumers  *consumer.Set // Engine.noConsumers until the description is loaded
 	tasks      *maintenance.Tasks
-	sources    *source.Set       // nil until the loaded stream has a mirror or sources
-	dead       *deadletter.Queue // see deadLetters
-	publishErr *jsapi.Error      // the reply to every publish, if the stream accepts none
-	purges     api.Slots         // the purges that are under way
-	parts      *importParts      // see usePart
+	sources    *source.Set     // nil until the loaded stream has a mirror or sources
+	queue      *jobqueue.Queue // nil unless it is a job queue whose description is loaded
+	publishErr *jsapi.Error    // the reply to every publish, if the stream accepts none
+	purges     api.Slots       // the purges that are under way
+	parts      *importParts    // see usePart
 }
 
 // useDescription makes later operations follow a description.
@@ -84,7 +84,10 @@ func (st *stream) useDescription(d *plan.StreamDescription) {
 	}
 	st.Target.UseTransforms(st)
 	st.Target.UseJobs(st.account.MaxPayload)
-	st.consumers.UseJobs()
+	if st.queue == nil {
+		st.queue = st.e.jobQueues.Open(&st.Stream, st.consumers, st.account)
+	}
+	st.queue.Configure()
 	st.batches.Configure(d.Config)
 	if s := st.Plan(); s != nil {
 		s.Skipped = d.Skipped

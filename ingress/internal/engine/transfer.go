@@ -155,6 +155,7 @@ func (st *stream) takePulls(pulls pullwatch.OpenPulls) {
 			pulls.Add(a, reply, &jsapi.NextRequest{Heartbeat: time.Second})
 		}
 	})
+	st.queue.Leave()
 }
 
 // stopForHandoff ends the term's own work and leaves the subscriptions to finishHandoff.

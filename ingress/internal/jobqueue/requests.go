@@ -1,4 +1,4 @@
-package consumer
+package jobqueue
 
 import (
 	"cmp"
@@ -10,35 +10,23 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-func (q *queue) newControl() *jobcontrol.Queue {
-	return jobcontrol.New(jobcontrol.Env{
-		Stream: q.st.Stream, Rules: q.rules, Index: jobIndex{q}, History: q.history, Waits: &q.st.e.jobWaits,
-		Batches: q.workflows.batches,
-	})
-}
-
-// jobCall answers a JOB request.
-func (st *Set) jobCall(ac *api.Call) {
-	if st.queue == nil {
-		ac.Error(jobcontrol.ErrNotAQueue(st.Row.Name))
-		return
+// Call answers a JOB request or STREAM.RELEASE about a stream.
+func (q *Queue) Call(ac *api.Call) {
+	switch {
+	case ac.Req.Verb == jsapi.VerbStreamRelease:
+		q.release(ac)
+	case q == nil:
+		ac.Error(jobcontrol.ErrNotAQueue(ac.Req.Stream))
+	default:
+		q.control.Call(ac)
 	}
-	st.queue.control.Call(ac)
 }
-
-// controllable reports whether every node knows the rows and replies of job control.
-func (q *queue) controllable() bool {
-	level := q.st.e.Features
-	return level == nil || level() >= jsapi.JobControlLevel
-}
-
-func (q *queue) schedules() jobs.Schedules { return jobs.Schedules{Rows: q.unique.Rows} }
 
 // jobIndex implements jobcontrol.Index.
-type jobIndex struct{ q *queue }
+type jobIndex struct{ q *Queue }
 
 func (x jobIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
-	now := x.q.st.e.Clock.Now()
+	now := x.q.g.Clock.Now()
 	j := x.q.consumerOf(info.Subject)
 	if j == nil {
 		job.Describe(info, now)
@@ -46,9 +34,10 @@ func (x jobIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
 		info.HeldBy = jsapi.HeldByNoConsumer
 		return
 	}
-	info.Consumer = j.c.cfg.Name
+	info.Consumer = j.c.Config().Name
 	j.sched.Describe(job, info, now)
-	switch x.q.workflows.describe(info, job); info.State {
+	x.q.workflows.describe(info, job)
+	switch info.State {
 	case jsapi.JobRunning:
 		info.Worker = j.workerName(j.sched.Worker(job.Seq))
 	case jsapi.JobBlocked:
@@ -86,11 +75,11 @@ func (j *jobConsumer) keyHolder(job *jobs.Job) uint64 {
 
 // heldBy returns why a ready job is not running.
 func (j *jobConsumer) heldBy(job *jobs.Job, now int64) jsapi.JobHold {
-	if j.c.m.Config().PauseUntil > now {
+	if j.m.Config().PauseUntil > now {
 		return jsapi.HeldByPaused
 	}
 	rest := jsapi.HeldByBacklog
-	if j.sched.Info().Running == 0 && j.c.m.Info(now).NumWaiting == 0 {
+	if j.sched.Info().Running == 0 && j.m.Info(now).NumWaiting == 0 {
 		rest = jsapi.HeldByNoWorker
 	}
 	return cmp.Or(j.sched.Limited(job, now), rest)
@@ -102,23 +91,24 @@ func (x jobIndex) Find(state jsapi.JobState) (all []uint64, ok bool) {
 	}
 	// A job that no consumer has indexed is ready or delayed.
 	complete := state != jsapi.JobReady && state != jsapi.JobDelayed
-	for _, c := range x.q.st.consumers {
-		if c.gone {
+	for j := range x.q.allConsumers {
+		if j.c.Gone() {
 			continue
 		}
-		seqs, ok := c.jobs.sched.Find(state, x.q.st.e.Clock.Now())
-		if c.jobs.check(); !ok {
+		seqs, ok := j.sched.Find(state, x.q.g.Clock.Now())
+		j.check()
+		if !ok {
 			return nil, false
 		}
-		_, indexing := c.jobs.sched.Backlog()
-		all, complete = append(all, seqs...), complete || !indexing && len(c.cfg.Filters()) == 0
+		_, indexing := j.sched.Backlog()
+		all, complete = append(all, seqs...), complete || !indexing && len(j.c.Config().Filters()) == 0
 	}
 	return all, complete
 }
 
 func (x jobIndex) Move(subject string, job *jobs.Job, due int64) bool {
 	j := x.q.consumerOf(subject)
-	moved := j.sched.Move(job, due, x.q.st.e.Clock.Now())
+	moved := j.sched.Move(job, due, x.q.g.Clock.Now())
 	if moved {
 		x.q.workflows.endWait(job)
 	}
@@ -127,7 +117,7 @@ func (x jobIndex) Move(subject string, job *jobs.Job, due int64) bool {
 }
 
 func (x jobIndex) Cancel(subject string, seq uint64) {
-	x.q.s.Remove(seq)
+	x.q.end(seq, cause{state: jsapi.JobCancelled})
 	if j := x.q.consumerOf(subject); j != nil {
 		j.sched.Cancel(seq)
 		j.written()
@@ -135,7 +125,7 @@ func (x jobIndex) Cancel(subject string, seq uint64) {
 }
 
 func (x jobIndex) Finish(seq uint64, result []byte) {
-	x.q.end(seq, ending{state: jsapi.JobDone, result: result})
+	x.q.end(seq, cause{state: jsapi.JobDone, result: result})
 }
 
 func (x jobIndex) CancelBatch(name jobs.Name) {
@@ -151,7 +141,7 @@ const maxWorkerName = 255
 func (j *jobConsumer) workerName(worker any) string {
 	name, named := worker.(string)
 	if !named && worker != nil {
-		name = j.q.st.out.ReceiverName(worker)
+		name = j.q.out.ReceiverName(worker)
 	}
 	return cutWorkerName(name)
 }

@@ -1,4 +1,4 @@
-package consumer
+package jobqueue
 
 import (
 	"cmp"
@@ -129,7 +129,7 @@ type rejectOp struct {
 
 // Plan implements plan.Op.
 func (o *rejectOp) Plan(p *plan.Planner) uint64 {
-	if o.w.live() {
+	if o.w.q.live() {
 		o.w.batches.Reject(o.batches, o.identity, p.Now())
 		o.w.changed()
 	}

@@ -1,4 +1,4 @@
-package consumer
+package jobqueue
 
 import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -18,7 +18,7 @@ func (j *jobConsumer) indexStep() {
 	if !ok {
 		return
 	}
-	s, now := j.q.s, j.q.st.e.Clock.Now()
+	s, now := j.q.s, j.q.g.Clock.Now()
 	last, left := s.State().LastSeq, IndexStep
 	if j.scanned != 0 && last > j.scanned {
 		left += int(min(last-j.scanned, maxIndexStep-IndexStep))
@@ -51,9 +51,9 @@ func (j *jobConsumer) indexStep() {
 func (j *jobConsumer) nextStored(from uint64) (m *record.Message, next uint64) {
 	s := j.q.s
 	if from = max(from, s.State().FirstSeq); from <= s.Applied().LastSeq {
-		return s.Search(from, j.c.m.Config().Filters, IndexStep)
+		return s.Search(from, j.m.Config().Filters, IndexStep)
 	}
-	if m = s.Planned(from); m != nil && j.c.m.Matches(m.Subject) {
+	if m = s.Planned(from); m != nil && j.m.Matches(m.Subject) {
 		return m, from + 1
 	}
 	return nil, from + 1
@@ -63,7 +63,7 @@ func (j *jobConsumer) nextStored(from uint64) (m *record.Message, next uint64) {
 func (j *jobConsumer) continueIndexing() {
 	if _, ok := j.sched.Backlog(); ok && !j.indexing {
 		j.indexing = true
-		j.q.st.e.Post(func() { j.q.submitTask(&indexOp{j: j}) })
+		j.q.g.Post(func() { j.q.submitTask(&indexOp{j: j}) })
 	}
 }
 
@@ -75,7 +75,8 @@ type indexOp struct {
 
 // Plan implements plan.Op.
 func (o *indexOp) Plan(*plan.Planner) uint64 {
-	if o.j.indexing = false; o.j.live() {
+	o.j.indexing = false
+	if o.j.live() {
 		o.j.indexStep()
 	}
 	return o.j.q.st.DependsOn()

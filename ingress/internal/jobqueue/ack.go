@@ -1,4 +1,4 @@
-package consumer
+package jobqueue
 
 import (
 	"bytes"
@@ -6,7 +6,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/ingress/deliver"
 	"github.com/holdfast-mq/holdfast/ingress/internal/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
@@ -18,10 +17,10 @@ import (
 // publishes, which a flood can use up.
 const maxAckBytes = 64 << 20
 
-// ack handles a message to the ack subject of a job.
-func (j *jobConsumer) ack(tok *jsapi.AckReply, header, body []byte, reply string) {
-	c, e := j.c, j.q.st.e
-	c.m.Used(e.Clock.Now())
+// Ack implements consumer.Jobs.
+func (j *jobConsumer) Ack(tok *jsapi.AckReply, header, body []byte, reply string) {
+	g := j.q.g
+	j.m.Used(g.Clock.Now())
 	o := &ackOp{j: j, seq: tok.StreamSeq, consumerSeq: tok.ConsumerSeq, ack: jsapi.ParseAck(body), reply: reply}
 	o.deliveries, o.published = tok.Delivered, tok.Timestamp
 	if rejection := o.parse(header, body); rejection != "" {
@@ -30,19 +29,20 @@ func (j *jobConsumer) ack(tok *jsapi.AckReply, header, body []byte, reply string
 	}
 	o.size = leader.EventOverhead + len(reply) + len(header) + len(body)
 	switch {
-	case e.ackBytes+o.size > maxAckBytes:
+	case g.ackBytes+o.size > maxAckBytes:
 		if reply != "" {
-			c.st.out.Send(reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), nil)
+			j.q.out.Send(reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), nil)
 		}
 		return
 	case o.ack.Kind == jsapi.AckNext: // the reply subject receives the next job
 		o.reply = ""
 		q, err := jsapi.ParseNextRequest(o.ack.Next)
-		c.after(e, c.m.Pull(e.actions[:0], &q, err, reply, e.Clock.Now()))
+		j.c.Run(j.m.Pull(j.c.Scratch(), &q, err, reply, g.Clock.Now()))
 	}
-	e.ackBytes += o.size
-	if j.q.unplanned++; o.wait != nil {
-		c.st.Submit(o) // behind the children that the worker has published
+	g.ackBytes += o.size
+	j.q.unplanned++
+	if o.wait != nil {
+		j.q.st.Submit(o) // behind the children that the worker has published
 		return
 	}
 	j.q.submit(o)
@@ -76,13 +76,31 @@ func (o *ackOp) parse(header, body []byte) (rejection string) {
 	return rejection
 }
 
+// parseWait reads a reply that asks to wait, and ignores any other. It returns the answer to one that it rejects.
+func (o *ackOp) parseWait(body []byte) (rejection string) {
+	q := o.j.q
+	arg, ok := bytes.CutPrefix(body, []byte(jsapi.ReplyWait))
+	switch {
+	case !ok:
+		return ""
+	case len(arg) > 0 && arg[0] != ' ' || !q.g.hasLevel(jsapi.WorkflowLevel):
+		return jsapi.ReplyErrUnknown
+	case !q.history.On():
+		return jsapi.ReplyErrNoHistory
+	}
+	if o.wait = jobs.SplitBatches(bytes.TrimSpace(arg), jsapi.MaxJobAfter); o.wait == nil {
+		return jsapi.ReplyErrBadBatch
+	}
+	return ""
+}
+
 // reject answers a reply that has no effect. It logs the first one of a consumer that cannot be answered.
 func (o *ackOp) reject(answer string) {
-	if j, st := o.j, o.j.q.st; o.reply == "" && !j.warnedOfReply {
+	if j, q := o.j, o.j.q; o.reply == "" && !j.warnedOfReply {
 		j.warnedOfReply = true
-		st.e.Log.Warn("rejected the reply of a worker that awaits no answer; its job will run again",
-			zap.String("account", st.Row.Account), zap.String("stream", st.Row.Name),
-			zap.String("consumer", j.c.cfg.Name), zap.String("answer", answer))
+		q.g.Log.Warn("rejected the reply of a worker that awaits no answer; its job will run again",
+			zap.String("account", q.st.Row.Account), zap.String("stream", q.st.Row.Name),
+			zap.String("consumer", j.c.Config().Name), zap.String("answer", answer))
 	}
 	o.answer([]byte(answer))
 }
@@ -100,7 +118,7 @@ type ackOp struct {
 	worker           []byte
 	notes            history.Reply
 	reply            string
-	size             int // in Scheduler.ackBytes
+	size             int // in Group.ackBytes
 	planned          bool
 	// What Plan decided.
 	result    jobs.Result
@@ -118,21 +136,22 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 		o.planned = true
 		j.q.unplanned--
 	}
-	if o.result, o.silent = (jobs.Result{}), !j.live(); o.silent {
+	o.result, o.silent = jobs.Result{}, !j.live()
+	if o.silent {
 		return j.q.st.DependsOn()
 	}
 	if len(o.worker) > 0 {
 		j.sched.SetWorker(o.seq, o.consumerSeq, cutWorkerName(string(o.worker)))
 	}
-	switch o.result = o.apply(p.Now()); o.result.Outcome {
+	o.result = o.apply(p.Now())
+	switch o.result.Outcome {
 	case jobs.Finished:
-		j.q.end(o.seq, o.ending())
+		j.q.end(o.seq, o.cause())
 	case jobs.Died:
 		if (o.ack.Kind == jsapi.AckNak || o.timedOut) && o.notes.Error != "" {
 			j.sched.Explain(o.seq, o.notes.Error)
 		}
-		j.q.withDead[j] = struct{}{}
-		j.q.control.Changed(o.seq)
+		j.markDead(o.seq)
 	case jobs.Unknown: // a reply would confirm an ack that had no effect
 		o.silent = o.seq > s.State().LastSeq || s.Planned(o.seq) != nil
 	default:
@@ -143,10 +162,12 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 
 func (o *ackOp) apply(now int64) jobs.Result {
 	sched := o.j.sched
-	if o.timedOut = sched.TimedOut(o.seq, o.consumerSeq, now); o.wait != nil && !o.timedOut {
+	o.timedOut = sched.TimedOut(o.seq, o.consumerSeq, now)
+	if o.wait != nil && !o.timedOut {
 		return o.suspend(now)
 	}
-	switch o.takeNotes(); {
+	o.takeNotes()
+	switch {
 	case o.tooLate():
 		return sched.Nak(o.seq, o.consumerSeq, jobs.Backoff, now)
 	case o.snooze:
@@ -181,20 +202,20 @@ func (o *ackOp) tooLate() bool {
 
 // Done implements plan.Op.
 func (o *ackOp) Done(*plan.Planner) {
-	st := o.j.q.st
+	q := o.j.q
 	if !o.silent && o.result.Outcome == jobs.Unknown {
 		o.recall()
 		return
 	}
-	st.e.ackBytes -= o.size
+	q.g.ackBytes -= o.size
 	if o.result.Late {
 		o.j.noteLateAck()
 	}
 	switch {
 	case o.silent:
 	case o.result.Outcome == jobs.LeaseLost:
-		if o.reply != "" && st.e.Term.Check() == nil { // a later leader may have made the delivery, and replies itself
-			st.out.SendFenced(o.reply, nil, []byte(jsapi.ReplyErrLeaseLost))
+		if o.reply != "" && q.g.Term.Check() == nil { // a later leader may have made the delivery, and replies itself
+			q.out.SendFenced(o.reply, nil, []byte(jsapi.ReplyErrLeaseLost))
 		}
 	case o.tooLate():
 		o.answer([]byte(jsapi.ReplyErrLeaseLost))
@@ -208,16 +229,16 @@ func (o *ackOp) Done(*plan.Planner) {
 		o.advise()
 	}
 	if o.result.Outcome == jobs.Died {
-		st.notifyDead()
+		q.notifyDead()
 	}
 }
 
 // recall completes the ack of a job that has left the queue, and may be a dead letter.
 func (o *ackOp) recall() {
-	st := o.j.q.st
+	q := o.j.q
 	ack := jsapi.AckReply{StreamSeq: o.seq, Delivered: o.deliveries, Timestamp: o.published}
-	st.Recall(&ack, o.finishRecord, func(outcome jobs.Outcome) {
-		st.e.ackBytes -= o.size
+	q.deadLetters.Recall(&ack, o.finishRecord, func(outcome jobs.Outcome) {
+		q.g.ackBytes -= o.size
 		switch outcome {
 		case jobs.LeaseLost:
 			o.answer([]byte(jsapi.ReplyErrLeaseLost))
@@ -235,44 +256,6 @@ func (o *ackOp) Fail(bool) {}
 
 func (o *ackOp) answer(body []byte) {
 	if o.reply != "" {
-		o.j.q.st.out.Send(o.reply, nil, body)
+		o.j.q.out.Send(o.reply, nil, body)
 	}
-}
-
-func (o *ackOp) advise() {
-	r := &o.result
-	if r.Outcome == jobs.Unknown || r.Outcome == jobs.Gone {
-		return
-	}
-	advise := func(kind deliver.ActionKind) {
-		o.j.c.advise(&deliver.Action{
-			Kind: kind, Seq: o.seq, ConsumerSeq: o.consumerSeq, Delivered: r.Deliveries,
-			Reason: o.ack.Reason, Elapsed: int64(r.Elapsed),
-		})
-	}
-	kind := o.ack.Kind
-	if o.tooLate() {
-		kind = jsapi.AckNak
-	}
-	switch kind {
-	case jsapi.AckNak:
-		if advise(deliver.ActNaked); r.Outcome == jobs.Died {
-			advise(deliver.ActMaxDeliver)
-		}
-	case jsapi.AckTerm:
-		advise(deliver.ActTerminated)
-	case jsapi.AckAck, jsapi.AckNext:
-		if o.j.sample() {
-			advise(deliver.ActSampled)
-		}
-	default:
-	}
-}
-
-// sample picks sample_freq of every hundred acks.
-func (j *jobConsumer) sample() bool {
-	j.sampled += j.c.m.Config().SampleFreq
-	picked := j.sampled >= 100
-	j.sampled %= 100
-	return picked
 }

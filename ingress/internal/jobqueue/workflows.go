@@ -1,7 +1,6 @@
-package consumer
+package jobqueue
 
 import (
-	"bytes"
 	"fmt"
 	"time"
 
@@ -16,7 +15,7 @@ import (
 // workflows connects the batches of a queue to its stream and its schedulers. The batches decide which jobs wait. A
 // scheduler only keeps such a job at the time jobs.Waiting, so a new consumer learns the waits as it indexes its backlog.
 type workflows struct {
-	q       *queue
+	q       *Queue
 	batches *batch.Set
 	reader  jobs.LinkReader
 
@@ -25,10 +24,10 @@ type workflows struct {
 	rejectOps int   // that are not done
 }
 
-func newWorkflows(q *queue) *workflows {
+func newWorkflows(q *Queue) *workflows {
 	w := &workflows{q: q, batches: batch.New(batch.Env{
-		Rows: q.s.JobRows(0), Settled: func(name jobs.Name) { q.control.Settled(name) }, HasLetter: q.st.HasLetter,
-		Require: func(feature string) *jsapi.Error { return q.st.e.Features.Require(leader.JobSafetyLevel, feature) },
+		Rows: q.s.JobRows(0), Settled: func(name jobs.Name) { q.control.Settled(name) }, HasLetter: q.deadLetters.Has,
+		Require: func(feature string) *jsapi.Error { return q.g.Features.Require(leader.JobSafetyLevel, feature) },
 	})}
 	w.reader.Rules = q.rules
 	w.batches.Keep, w.batches.Max = q.st.Config().BatchLimits()
@@ -44,7 +43,8 @@ func (w *workflows) configure() {
 	w.q.st.Target.UseBatchPreview(w.preview)
 	w.q.st.Target.UseMembers(members{w})
 	keep := w.batches.Keep
-	if w.batches.Keep, w.batches.Max = w.q.st.Config().BatchLimits(); keep != w.batches.Keep {
+	w.batches.Keep, w.batches.Max = w.q.st.Config().BatchLimits()
+	if keep != w.batches.Keep {
 		w.changed()
 	}
 }
@@ -57,21 +57,21 @@ func (w *workflows) reload() {
 
 // changed follows every call that may have changed the batches. It arranges for their next step.
 func (w *workflows) changed() {
-	st := w.q.st
+	q := w.q
 	if err := w.batches.Err(); err != nil {
-		st.e.Planner.Fatal(fmt.Errorf("job queue %s: %w", st.Row.Name, err))
+		q.g.Planner.Fatal(fmt.Errorf("job queue %s: %w", q.st.Row.Name, err))
 	}
 	at := w.batches.Deadline()
-	if at == jobs.Never || w.stepping || st.Gone {
+	if at == jobs.Never || w.stepping || q.st.Gone {
 		at = 0
 	}
 	if at == 1 {
 		at, w.stepping = 0, true
-		st.e.Post(w.submit)
+		q.g.Post(w.submit)
 	}
 	if at != w.timer {
 		w.timer = at
-		st.e.Timers.Set(w, at)
+		q.g.Timers.Set(w, at)
 	}
 }
 
@@ -83,9 +83,7 @@ func (w *workflows) Due(int64) {
 
 func (w *workflows) submit() { w.q.submitTask(&workflowOp{w: w}) }
 
-func (w *workflows) live() bool { return !w.q.loading && !w.q.st.Gone && w.q.st.Plan() != nil }
-
-func (w *workflows) now() int64 { return w.q.st.e.Clock.Now() }
+func (w *workflows) now() int64 { return w.q.g.Clock.Now() }
 
 func (w *workflows) links(m *record.Message) jobs.Links { return w.reader.Read(m.Subject, m.Header) }
 
@@ -104,7 +102,8 @@ func (w *workflows) stored(m *record.Message, job *jobs.Job, j *jobConsumer) {
 		return
 	}
 	p := w.publishOf(m)
-	if w.batches.Accept(p); w.batches.Add(m.Seq, p.Links, w.now()) && j != nil {
+	w.batches.Accept(p)
+	if w.batches.Add(m.Seq, p.Links, w.now()) && j != nil {
 		j.sched.Move(job, jobs.Waiting, w.now())
 	}
 	w.changed()
@@ -118,20 +117,19 @@ func (w *workflows) indexed(job *jobs.Job, j *jobConsumer) {
 	if !w.knows(job) {
 		return
 	}
-	switch status, cause := w.batches.Status(job.Seq); status {
+	switch status, detail := w.batches.Status(job.Seq); status {
 	case batch.Waiting:
 		j.sched.Move(job, jobs.Waiting, w.now())
 	case batch.Failed:
-		w.abandon(job, j, cause)
-		w.q.st.e.Post(w.q.st.notifyDead)
+		w.abandon(job, j, detail)
+		w.q.g.Post(w.q.notifyDead)
 	case batch.Free:
 	}
 }
 
-func (w *workflows) abandon(job *jobs.Job, j *jobConsumer, cause string) {
-	if j.sched.Abandon(job, cause, w.now()) {
-		w.q.withDead[j] = struct{}{}
-		w.q.control.Changed(job.Seq)
+func (w *workflows) abandon(job *jobs.Job, j *jobConsumer, detail string) {
+	if j.sched.Abandon(job, detail, w.now()) {
+		j.markDead(job.Seq)
 	}
 }
 
@@ -186,57 +184,6 @@ func (w *workflows) stepOf(seq uint64, names []string) (s step, ok bool) {
 	return s, w.batches.CanSuspend(seq, w.links(m), s.batches)
 }
 
-// parseWait reads a reply that asks to wait, and ignores any other. It returns the answer to one that it rejects.
-func (o *ackOp) parseWait(body []byte) (rejection string) {
-	q := o.j.q
-	arg, ok := bytes.CutPrefix(body, []byte(jsapi.ReplyWait))
-	switch {
-	case !ok:
-		return ""
-	case len(arg) > 0 && arg[0] != ' ' || q.st.e.Features.Require(jsapi.WorkflowLevel, "") != nil:
-		return jsapi.ReplyErrUnknown
-	case !q.history.On():
-		return jsapi.ReplyErrNoHistory
-	}
-	if o.wait = jobs.SplitBatches(bytes.TrimSpace(arg), jsapi.MaxJobAfter); o.wait == nil {
-		return jsapi.ReplyErrBadBatch
-	}
-	return ""
-}
-
-// suspend ends the lease of a reply that asks to wait. It sets the rejection of one that names a bad batch.
-func (o *ackOp) suspend(now int64) jobs.Result {
-	w, sched := o.j.q.workflows, o.j.sched
-	var s step
-	o.badBatch = false
-	if attempt := sched.Attempt(o.seq); attempt.Start != 0 && attempt.ConsumerSeq == o.consumerSeq && !attempt.Gone {
-		var ok bool
-		if s, ok = w.stepOf(o.seq, o.wait); !ok {
-			o.badBatch = true
-			return jobs.Result{Outcome: jobs.Retrying}
-		}
-	}
-	o.takeNotes()
-	result := sched.Snooze(o.seq, o.consumerSeq, 0, now)
-	if result.Outcome == jobs.Retrying && w.batches.Suspend(o.seq, s.batches, now) {
-		sched.Move(&s.job, jobs.Waiting, now)
-	}
-	w.changed()
-	return result
-}
-
-// CanRedrive reports whether the batches of a dead letter allow its redrive. seq was the sequence of its job.
-func (st *Set) CanRedrive(seq uint64, job *record.Message) batch.Revival {
-	w := st.queue.workflows
-	return w.batches.CanRevive(seq, w.links(job))
-}
-
-// Redriven follows the planning of the job that such a letter has become.
-func (st *Set) Redriven(seq uint64, job *record.Message) {
-	w := st.queue.workflows
-	w.batches.Revive(seq, job.Seq, w.links(job), w.now())
-}
-
 // workflowOp is one step of the work on batches; see batch.Set.Step.
 type workflowOp struct {
 	plan.OpBase
@@ -246,7 +193,8 @@ type workflowOp struct {
 
 // Plan implements plan.Op.
 func (o *workflowOp) Plan(p *plan.Planner) uint64 {
-	if o.bytes = 0; o.w.live() {
+	o.bytes = 0
+	if o.w.q.live() {
 		o.w.batches.Step(p.Now(), o.apply)
 		o.w.changed()
 	}
@@ -275,27 +223,28 @@ func (o *workflowOp) apply(seq uint64, v batch.Verdict) (more bool) {
 		j.changed()
 	}
 	o.bytes += len(m.Header) + len(m.Payload)
-	return o.bytes < plan.StepBytes && !q.st.e.Planner.Full()
+	return o.bytes < plan.StepBytes && !q.g.Planner.Full()
 }
 
 // kill makes a job dead because of a dependency. Like a term, it ends the job if the queue has no dead-letter stream.
 // Otherwise a job that no consumer has indexed dies when one does.
 func (w *workflows) kill(job *jobs.Job, j *jobConsumer) {
-	_, cause := w.batches.Status(job.Seq)
-	w.q.history.AddError(job.Seq, jsapi.JobReasonDependency, cause)
+	_, detail := w.batches.Status(job.Seq)
+	w.q.history.AddError(job.Seq, jsapi.JobReasonDependency, detail)
 	if !w.q.deadLetter {
-		w.q.end(job.Seq, ending{state: jsapi.JobDead, reason: jsapi.JobReasonDependency})
+		w.q.end(job.Seq, cause{state: jsapi.JobDead, reason: jsapi.JobReasonDependency})
 	} else if j != nil {
-		w.abandon(job, j, cause)
+		w.abandon(job, j, detail)
 		j.changed()
 	}
 }
 
 // Done implements plan.Op.
 func (o *workflowOp) Done(*plan.Planner) {
-	if o.w.stepping = false; o.w.live() {
+	o.w.stepping = false
+	if o.w.q.live() {
 		o.w.changed()
-		o.w.q.st.notifyDead()
+		o.w.q.notifyDead()
 	}
 }
 

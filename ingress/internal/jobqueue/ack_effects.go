@@ -1,0 +1,159 @@
+package jobqueue
+
+import (
+	"fmt"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// takeNotes stores the progress and error of a reply from the lease's holder. It precedes the reply's other effects.
+func (o *ackOp) takeNotes() {
+	h := o.j.q.history
+	o.attempt = jobs.Attempt{}
+	if !h.On() && !o.j.q.control.Watches(o.seq) {
+		return
+	}
+	o.attempt = o.j.sched.Attempt(o.seq)
+	if !h.On() || o.attempt.Start == 0 || o.attempt.ConsumerSeq != o.consumerSeq || o.attempt.Gone {
+		return
+	}
+	if o.timedOut { // its progress may belong to a wait that will not happen
+		if o.ack.Kind == jsapi.AckNak || o.tooLate() {
+			h.AddError(o.seq, jsapi.JobReasonTimeout, o.notes.Error)
+		}
+		return
+	}
+	if o.notes.Progress != nil {
+		h.SetProgress(o.seq, o.notes.Progress)
+	}
+	switch o.ack.Kind {
+	case jsapi.AckNak:
+		h.AddError(o.seq, jsapi.JobReasonNak, o.notes.Error)
+	case jsapi.AckTerm:
+		h.AddError(o.seq, jsapi.JobReasonTerm, o.notes.Error)
+	default:
+	}
+}
+
+// cause returns the cause for a reply that has finished its job. A term does so if there is no dead-letter stream.
+func (o *ackOp) cause() cause {
+	if o.ack.Kind == jsapi.AckTerm {
+		return cause{state: jsapi.JobDead, attempt: o.attempt, reason: jsapi.JobReasonTerm}
+	}
+	return cause{state: jsapi.JobDone, attempt: o.attempt, result: o.notes.Result, truncated: o.notes.Truncated}
+}
+
+// finishRecord corrects the record and the batches of a dead job whose letter this ack removes.
+func (o *ackOp) finishRecord(letter *record.Message) {
+	q := o.j.q
+	q.history.Finish(o.seq, &o.notes)
+	q.workflows.batches.Correct(o.seq, q.workflows.links(letter))
+}
+
+// suspend ends the lease of a reply that asks to wait. It sets the rejection of one that names a bad batch.
+func (o *ackOp) suspend(now int64) jobs.Result {
+	w, sched := o.j.q.workflows, o.j.sched
+	var s step
+	o.badBatch = false
+	if attempt := sched.Attempt(o.seq); attempt.Start != 0 && attempt.ConsumerSeq == o.consumerSeq && !attempt.Gone {
+		var ok bool
+		if s, ok = w.stepOf(o.seq, o.wait); !ok {
+			o.badBatch = true
+			return jobs.Result{Outcome: jobs.Retrying}
+		}
+	}
+	o.takeNotes()
+	result := sched.Snooze(o.seq, o.consumerSeq, 0, now)
+	if result.Outcome == jobs.Retrying && w.batches.Suspend(o.seq, s.batches, now) {
+		sched.Move(&s.job, jobs.Waiting, now)
+	}
+	w.changed()
+	return result
+}
+
+func (o *ackOp) advise() {
+	r := &o.result
+	if r.Outcome == jobs.Unknown || r.Outcome == jobs.Gone {
+		return
+	}
+	advise := func(kind deliver.ActionKind) {
+		o.j.c.Advise(&deliver.Action{
+			Kind: kind, Seq: o.seq, ConsumerSeq: o.consumerSeq, Delivered: r.Deliveries,
+			Reason: o.ack.Reason, Elapsed: int64(r.Elapsed),
+		})
+	}
+	kind := o.ack.Kind
+	if o.tooLate() {
+		kind = jsapi.AckNak
+	}
+	switch kind {
+	case jsapi.AckNak:
+		advise(deliver.ActNaked)
+		if r.Outcome == jobs.Died {
+			advise(deliver.ActMaxDeliver)
+		}
+	case jsapi.AckTerm:
+		advise(deliver.ActTerminated)
+	case jsapi.AckAck, jsapi.AckNext:
+		if o.j.sample() {
+			advise(deliver.ActSampled)
+		}
+	default:
+	}
+}
+
+// sample picks sample_freq of every hundred acks.
+func (j *jobConsumer) sample() bool {
+	j.sampled += j.m.Config().SampleFreq
+	picked := j.sampled >= 100
+	j.sampled %= 100
+	return picked
+}
+
+// warnFor is how long the warning about late acks lasts after the last one.
+const warnFor = int64(15 * time.Minute)
+
+// lateAcks counts the jobs that a worker finished after their lease had ended. Such a worker is alive, so either the job
+// waited in its prefetch buffer, or it ran for too long without a progress report.
+type lateAcks struct {
+	count uint64
+	last  int64
+}
+
+// noteLateAck counts a late ack, and logs the first of a series.
+func (j *jobConsumer) noteLateAck() {
+	q := j.q
+	now := q.g.Clock.Now()
+	if now-j.late.last >= warnFor {
+		j.late.count = 0
+	}
+	j.late.last = now
+	j.late.count++
+	if j.late.count == 1 {
+		q.g.Log.Warn("a job was acknowledged after its lease had ended, so jobs may run twice",
+			zap.String("account", q.st.Row.Account), zap.String("stream", q.st.Row.Name),
+			zap.String("consumer", j.c.Config().Name), zap.String("remedy", j.lateRemedy()))
+	}
+}
+
+func (j *jobConsumer) lateRemedy() string {
+	return fmt.Sprintf("Prefetched jobs use up their ack_wait of %v while they wait, so pull only as many as you run at "+
+		"once (nats.go: PullMaxMessages(1)). For long jobs, report progress or raise ack_wait.", j.m.Config().AckWait)
+}
+
+func (j *jobConsumer) warnings() jsapi.Warnings {
+	if j.late.count == 0 || j.q.g.Clock.Now()-j.late.last >= warnFor {
+		return ""
+	}
+	jobs := "1 job was"
+	if j.late.count > 1 {
+		jobs = fmt.Sprintf("%d jobs were", j.late.count)
+	}
+	return jsapi.Warnings(jobs + " acknowledged after the lease had ended, and may have run twice. " + j.lateRemedy())
+}

@@ -1,0 +1,236 @@
+package jobqueue
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+
+	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+// jobConsumer runs the scheduler of one consumer of the queue. It implements consumer.Jobs, deliver.JobSource and jobs.Owner.
+type jobConsumer struct {
+	c     consumer.Handle
+	m     *deliver.Consumer // keeps the waiting pulls
+	q     *Queue
+	rows  *plan.JobRows
+	sched *jobs.Scheduler
+
+	changedAt uint64 // tick of the last envelope that changes the scheduler
+	unflushed bool   // in queue.unflushed
+	// An operation of each kind waits for the planner.
+	dispatching, ticking, indexing, reviewing bool
+
+	readyAt  int64           // when the waiting pulls may get a job, or jobs.Never
+	timer    int64           // as set in the group's timers
+	lastRead uint64          // see message
+	scanned  uint64          // the stream's last sequence at the last step through the backlog
+	sampled  int             // see sample
+	unsent   []jobs.Delivery // see Return
+	late     lateAcks
+
+	warnedOfReply bool // see ackOp.reject
+}
+
+func newJobConsumer(q *Queue, c consumer.Handle) *jobConsumer {
+	j := &jobConsumer{c: c, m: c.Machine(), q: q, rows: q.s.JobRows(c.ID()), readyAt: jobs.Never}
+	j.m.ServeJobs(j)
+	return j
+}
+
+func (j *jobConsumer) env() jobs.Env {
+	return jobs.Env{
+		Rows: j.rows, Pool: j.q.g.indexPool(), Unique: j.q.unique, Owner: j, Rand: rand.Int64N, Expired: j.noteExpiry,
+	}
+}
+
+func (j *jobConsumer) config() jobs.Config {
+	cfg, settings := j.m.Config(), j.c.Config().JobConsumer()
+	window := cfg.MaxAckPending
+	if window < 1 {
+		window = deliver.DefaultMaxUnacked
+	}
+	return jobs.Config{
+		AckWait: cfg.AckWait, MaxDeliver: cfg.MaxDeliver, MaxAckPending: window,
+		RetryBase: settings.RetryBase, RetryMax: settings.RetryMax, TenantMaxRunning: settings.TenantMaxRunning,
+		RateCount: settings.RateCount, RatePeriod: settings.RatePeriod, DeadLetter: j.q.deadLetter,
+		TenantRateCount: settings.TenantRateCount, TenantRatePeriod: settings.TenantRatePeriod,
+		SkipConsumerSeqs: j.q.s.Skipped.Last,
+	}
+}
+
+// Configure implements consumer.Jobs.
+func (j *jobConsumer) Configure() {
+	j.sched.Configure(j.config())
+	if j.sched.Reviewing() && j.q.g.Planner.Planning() && j.live() {
+		j.written() // the review is stored with the settings that started it
+	}
+	j.continueReview()
+	j.UpdateTimer()
+}
+
+// Open implements consumer.Jobs. A new consumer takes the first step through its backlog at once.
+func (j *jobConsumer) Open(stored bool) {
+	if stored {
+		j.load()
+		return
+	}
+	var first uint64
+	if state := j.q.s.State(); state.Messages > 0 {
+		first = state.FirstSeq
+	}
+	j.sched = jobs.Create(j.env(), j.config(), first)
+	j.changed()
+	j.indexStep()
+}
+
+// load reads the scheduler from the applied rows.
+func (j *jobConsumer) load() {
+	if j.sched != nil {
+		j.sched.Close()
+	}
+	sched, err := jobs.Load(j.env(), j.config())
+	if err != nil {
+		j.fail(err)
+		sched = jobs.Create(j.env(), j.config(), 0) // until the term has ended; nothing is planned any more
+	}
+	j.sched = sched
+	if sched.Info().Dead > 0 {
+		j.q.withDead[j] = struct{}{}
+	}
+	j.resume()
+}
+
+// resume starts the work that the rows call for.
+func (j *jobConsumer) resume() {
+	j.continueIndexing()
+	j.continueReview()
+	j.UpdateTimer()
+}
+
+// Drop implements consumer.Jobs.
+func (j *jobConsumer) Drop() {
+	j.sched.EndReplaced()
+	j.removeReplaced()
+	j.changedAt, j.unflushed = j.q.g.Planner.Tick(), false
+	j.rows.DeleteRange(nil, []byte{math.MaxUint8})
+	j.reviewPeers()
+}
+
+// Close implements consumer.Jobs.
+func (j *jobConsumer) Close() {
+	j.sched.Close()
+	j.UpdateTimer()
+}
+
+// live reports whether operations may change the scheduler.
+func (j *jobConsumer) live() bool {
+	return !j.c.Gone() && j.q.live()
+}
+
+func (j *jobConsumer) fail(err error) {
+	j.q.g.Planner.Fatal(fmt.Errorf("consumer %s of job queue %s: %w", j.c.Config().Name, j.q.st.Row.Name, err))
+}
+
+func (j *jobConsumer) check() {
+	if err := j.sched.Err(); err != nil {
+		j.fail(err)
+	}
+}
+
+// written adds the scheduler's changes to the forming envelope. It must follow every call that may have changed the scheduler.
+func (j *jobConsumer) written() {
+	j.check()
+	if j.unflushed || !j.sched.Dirty() {
+		return
+	}
+	j.q.s.Touch()
+	j.changedAt, j.unflushed = j.q.g.Planner.Tick(), true
+	j.q.unflushed = append(j.q.unflushed, j)
+}
+
+// changed is written for a change that may have made a job ready, or ended a lease.
+func (j *jobConsumer) changed() {
+	j.removeReplaced()
+	j.written()
+	j.m.JobsChanged()
+	j.c.Enqueue()
+}
+
+// UpdateTimer implements consumer.Jobs. The timer is for leases, counts and waiting pulls.
+func (j *jobConsumer) UpdateTimer() {
+	at := j.readyAt
+	if !j.ticking {
+		at = min(at, j.sched.Deadline())
+	}
+	if at == jobs.Never || j.c.Gone() {
+		at = 0
+	}
+	if at != j.timer {
+		j.timer = at
+		j.q.g.Timers.Set(j, at)
+	}
+}
+
+// Due implements leader.Timer.
+func (j *jobConsumer) Due(now int64) {
+	j.timer = 0
+	if !j.live() {
+		return
+	}
+	if j.readyAt <= now {
+		j.readyAt = jobs.Never
+		j.m.JobsChanged()
+		j.c.Enqueue()
+	}
+	if j.sched.Deadline() <= now && !j.ticking {
+		j.ticking = true
+		j.q.submitTask(&tickOp{j: j})
+	}
+	j.UpdateTimer()
+}
+
+// tickOp ends the leases that have expired.
+type tickOp struct {
+	plan.OpBase
+	j    *jobConsumer
+	died []jobs.DeadJob
+}
+
+// Plan implements plan.Op.
+func (o *tickOp) Plan(p *plan.Planner) uint64 {
+	j := o.j
+	j.ticking, o.died = false, nil
+	if j.live() {
+		o.died = j.sched.Tick(nil, p.Now())
+		for _, d := range o.died {
+			j.markDead(d.Seq)
+		}
+		j.changed()
+		j.UpdateTimer()
+	}
+	return j.q.st.DependsOn()
+}
+
+// Done implements plan.Op.
+func (o *tickOp) Done(*plan.Planner) {
+	for _, d := range o.died {
+		o.j.c.Advise(&deliver.Action{Kind: deliver.ActMaxDeliver, Seq: d.Seq, Delivered: d.Deliveries})
+	}
+	if len(o.died) > 0 {
+		o.j.q.notifyDead()
+	}
+}
+
+// Fail implements plan.Op.
+func (o *tickOp) Fail(bool) {}
+
+// noteExpiry implements jobs.Env.Expired.
+func (j *jobConsumer) noteExpiry(seq uint64, reason jobs.Reason) {
+	if j.q.history.On() {
+		j.q.history.AddError(seq, reason.String(), "")
+	}
+}

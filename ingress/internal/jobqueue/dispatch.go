@@ -1,0 +1,183 @@
+package jobqueue
+
+import (
+	"bytes"
+	"fmt"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Dispatch implements consumer.Jobs.
+func (j *jobConsumer) Dispatch() {
+	j.dispatching = true
+	j.q.submit(&dispatchOp{j: j})
+}
+
+// Dispatching implements consumer.Jobs.
+func (j *jobConsumer) Dispatching() bool { return j.dispatching }
+
+// dispatchOp leases jobs to the waiting pulls, and sends them once that is applied.
+type dispatchOp struct {
+	plan.OpBase
+	j    *jobConsumer
+	last uint64 // the consumer sequence after Plan
+}
+
+// Plan implements plan.Op.
+func (o *dispatchOp) Plan(p *plan.Planner) uint64 {
+	j := o.j
+	j.dispatching, j.readyAt = false, jobs.Never
+	if j.live() {
+		actions := j.m.Dispatch(j.c.Scratch(), p.Tick(), p.Now())
+		o.last = j.sched.Info().DeliveredConsumer
+		j.written()
+		j.UpdateTimer()
+		j.c.PauseIfFull()
+		j.c.Run(actions)
+	}
+	return j.q.st.DependsOn()
+}
+
+// Done implements plan.Op.
+func (o *dispatchOp) Done(p *plan.Planner) {
+	o.j.c.Run(o.j.m.ReleaseJobs(nil, p.AppliedTick(), p.Now()))
+	o.j.sched.Sent(o.last, p.Now())
+	o.j.submitReturns()
+}
+
+// Fail implements plan.Op.
+func (o *dispatchOp) Fail(bool) {}
+
+// Peek implements deliver.JobSource.
+func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
+	d, m, status := j.next(now)
+	switch status {
+	case jobs.Found:
+		if m != nil {
+			m = j.q.forWorker(m)
+		}
+		a = deliver.Action{Message: m, Seq: d.Seq, ConsumerSeq: d.ConsumerSeq, Delivered: d.Deliveries, Pending: d.Pending}
+		return a, false
+	case jobs.Unfinished:
+		j.m.JobsChanged()
+		return a, true
+	case jobs.Indexing: // its last step wakes the consumer
+		return a, true
+	default:
+	}
+	if j.readyAt = j.sched.ReadyAt(); j.readyAt <= now {
+		j.readyAt = now + int64(time.Millisecond)
+	}
+	return a, false
+}
+
+// next returns the next delivery and its job. It parks the jobs whose keys another consumer holds.
+func (j *jobConsumer) next(now int64) (jobs.Delivery, *record.Message, jobs.Status) {
+	for range jobs.MaxStep {
+		d, status := j.sched.Peek(now)
+		if status != jobs.Found {
+			return d, nil, status
+		}
+		m := j.message(d.Seq)
+		if m == nil {
+			j.fail(fmt.Errorf("%w: job %d is not in the stream", jobs.ErrCorrupt, d.Seq))
+		}
+		if m == nil || !j.q.sharesKeys() {
+			return d, m, status
+		}
+		if job, _ := j.q.rules.Read(m); !j.sched.Park(&job) {
+			return d, m, status
+		}
+	}
+	return jobs.Delivery{}, nil, jobs.Unfinished
+}
+
+// nearby is up to how many sequences after the last delivered one a job counts as next in the stream.
+const nearby = 16
+
+// message returns a planned job. While jobs run in the order of the stream, a scan reads ahead of them.
+func (j *jobConsumer) message(seq uint64) *record.Message {
+	from := j.lastRead + 1
+	if j.lastRead = seq; seq < from || seq-from > nearby {
+		return j.q.s.Planned(seq)
+	}
+	for m := j.q.s.Next(from); m != nil && m.Seq <= seq; m = j.q.s.Next(m.Seq + 1) {
+		if m.Seq == seq {
+			return m
+		}
+	}
+	return nil
+}
+
+// Take implements deliver.JobSource.
+func (j *jobConsumer) Take(a *deliver.Action, now int64) {
+	job, _ := j.q.rules.Read(a.Message)
+	a.Pending = j.sched.Take(&job, now).Pending
+}
+
+// Return implements deliver.JobSource.
+func (j *jobConsumer) Return(seq, consumerSeq uint64) {
+	j.unsent = append(j.unsent, jobs.Delivery{Seq: seq, ConsumerSeq: consumerSeq})
+}
+
+// TakeBack implements consumer.Jobs.
+func (j *jobConsumer) TakeBack(seq, consumerSeq uint64) {
+	j.Return(seq, consumerSeq)
+	j.submitReturns()
+}
+
+// SetReceiver implements consumer.Jobs.
+func (j *jobConsumer) SetReceiver(seq, consumerSeq uint64, subscription any) {
+	j.sched.SetWorker(seq, consumerSeq, subscription)
+}
+
+func (j *jobConsumer) submitReturns() {
+	if unsent := j.unsent; len(unsent) > 0 {
+		j.unsent = nil
+		j.q.submit(&returnOp{j: j, unsent: unsent})
+	}
+}
+
+// returnOp takes back deliveries that were recorded and could not be sent.
+type returnOp struct {
+	plan.OpBase
+	j      *jobConsumer
+	unsent []jobs.Delivery
+}
+
+// Plan implements plan.Op.
+func (o *returnOp) Plan(p *plan.Planner) uint64 {
+	if j := o.j; j.live() {
+		for _, d := range o.unsent {
+			j.sched.Return(d.Seq, d.ConsumerSeq, p.Now())
+		}
+		j.changed()
+	}
+	return o.j.q.st.DependsOn()
+}
+
+// Done implements plan.Op.
+func (o *returnOp) Done(*plan.Planner) {}
+
+// Fail implements plan.Op.
+func (o *returnOp) Fail(bool) {}
+
+// forWorker returns a job as it is delivered: m itself, or a copy with other headers.
+func (q *Queue) forWorker(m *record.Message) *record.Message {
+	header := jobs.Readable(m)
+	// An older leader would reject the added headers if a worker copied them to a new job.
+	if q.g.hasLevel(leader.JobSafetyLevel) {
+		header = q.rules.WithNames(m.Subject, header)
+	}
+	if !bytes.Equal(header, m.Header) {
+		delivered := *m
+		delivered.Header = header
+		m = &delivered
+	}
+	return q.history.WithProgress(m)
+}

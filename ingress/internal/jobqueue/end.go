@@ -1,0 +1,78 @@
+package jobqueue
+
+import (
+	"cmp"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// A cause is why a job leaves its queue.
+type cause struct {
+	state     jsapi.JobState
+	reason    string
+	attempt   jobs.Attempt // empty to ask the job's consumer
+	result    []byte
+	truncated bool   // the worker has truncated the result
+	letter    uint64 // the sequence of the dead letter
+}
+
+// end removes a job from the stream for a cause.
+func (q *Queue) end(seq uint64, why cause) {
+	if m := q.s.RemoveJob(seq); m != nil {
+		q.ended(m, &why)
+	}
+}
+
+// Removed implements plan.Indexer. A job that the stream removes, as for a limit or a delete request, is cancelled.
+func (q *Queue) Removed(m *record.Message) { q.ended(m, &cause{state: jsapi.JobCancelled}) }
+
+// ended plans everything that follows from the removal of a job or a schedule. Only a full purge bypasses it.
+func (q *Queue) ended(m *record.Message, why *cause) {
+	job, ok := q.rules.Read(m)
+	if !ok {
+		q.schedules().Remove(m.Seq)
+		q.control.Changed(m.Seq)
+		return
+	}
+	q.unique.Release(job.Unique, job.Seq)
+	q.unique.Drop(job.ID)
+	j := q.consumerOf(m.Subject)
+	if q.history.On() || q.control.Watches(m.Seq) {
+		q.reportEnd(m, &job, j, why)
+	}
+	if j != nil {
+		j.sched.Remove(&job, q.g.Clock.Now())
+		j.changed()
+	}
+}
+
+// reportEnd passes the final info of a job to its batches, its history and the requests that wait for it. Its consumer j,
+// which may be nil, still knows the job.
+func (q *Queue) reportEnd(m *record.Message, job *jobs.Job, j *jobConsumer, why *cause) {
+	info := jsapi.JobInfo{
+		State: why.state, Reason: why.reason, Result: why.result, ResultTruncated: why.truncated, DeadSeq: why.letter,
+	}
+	q.workflows.ended(m, job, &info)
+	if j != nil {
+		attempt := why.attempt
+		if attempt.Number == 0 {
+			attempt = j.sched.Attempt(m.Seq)
+		}
+		info.Consumer, info.Attempts = j.c.Config().Name, attempt.Number
+		if info.MaxAttempts = cmp.Or(job.Limits.Attempts, attempt.Limit); attempt.Start != 0 {
+			info.Started, info.Worker = jobs.Timestamp(attempt.Start), j.workerName(attempt.Worker)
+		}
+	}
+	if q.history.On() {
+		q.history.End(&info, m, job.ID)
+	} else {
+		q.history.Describe(&info, m)
+	}
+	if q.control.Watches(m.Seq) {
+		final := info
+		final.Ended = cmp.Or(info.Ended, jobs.Timestamp(q.g.Clock.Now()))
+		q.control.Ended(&final)
+	}
+}

@@ -1,0 +1,42 @@
+package jobqueue
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/internal/deadletter"
+	"github.com/holdfast-mq/holdfast/ingress/internal/history"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/writeback"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// Config connects the job queues of a group to their engine.
+type Config struct {
+	History history.Env
+	Streams deadletter.Streams
+}
+
+// Group holds what the job queues of one Raft group share for one leadership term.
+type Group struct {
+	*leader.Group
+
+	cfg      Config
+	ackBytes int             // see maxAckBytes
+	waits    int             // see jobcontrol.Env
+	rows     *writeback.Pool // see indexPool
+}
+
+// NewGroup returns the Group of a term.
+func NewGroup(g *leader.Group, cfg Config) *Group { return &Group{Group: g, cfg: cfg} }
+
+// indexPool returns the memory for the job indexes of the group: half as much as for its recent messages.
+func (g *Group) indexPool() *writeback.Pool {
+	if g.rows == nil {
+		g.rows = writeback.NewPool(writeback.Config{
+			Bytes:   g.Planner.Config().TailsBytes / 2,
+			Allowed: func() bool { return g.hasLevel(jsapi.WorkflowLevel) },
+		})
+	}
+	return g.rows
+}
+
+// hasLevel reports whether every node supports a feature level.
+func (g *Group) hasLevel(level int) bool { return g.Features == nil || g.Features() >= level }

@@ -1,0 +1,164 @@
+package jobqueue
+
+import (
+	"iter"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+// peers iterates over the other consumers of the queue, as far as they can have jobs of the same keys.
+func (j *jobConsumer) peers() iter.Seq[*jobConsumer] {
+	return func(yield func(*jobConsumer) bool) {
+		if !j.q.sharesKeys() {
+			return
+		}
+		for peer := range j.q.allConsumers {
+			if peer != j && !peer.c.Gone() && !yield(peer) {
+				return
+			}
+		}
+	}
+}
+
+// sharesKeys reports whether jobs of one key can belong to several consumers. Their filters are disjoint.
+func (q *Queue) sharesKeys() bool { return q.consumers.Len() > 1 && !q.rules.KeyFromSubject }
+
+// KeyHeld implements jobs.Owner.
+func (j *jobConsumer) KeyHeld(key jobs.Name, seq uint64) bool {
+	for peer := range j.peers() {
+		if peer.sched.Holds(key, seq) {
+			return true
+		}
+		peer.check()
+	}
+	return false
+}
+
+// KeyReleased implements jobs.Owner.
+func (j *jobConsumer) KeyReleased(key jobs.Name) {
+	for peer := range j.peers() {
+		if peer.sched.Unpark(key, j.q.g.Clock.Now()) {
+			peer.changed()
+			return
+		}
+		peer.check()
+	}
+}
+
+// Grace implements jobs.Owner.
+func (j *jobConsumer) Grace(due, heard, wait int64) (until, began int64) {
+	return j.q.consumers.Grace(due, heard, wait)
+}
+
+// Level6 implements jobs.Owner.
+func (j *jobConsumer) Level6() bool { return j.q.g.hasLevel(6) }
+
+// reviewPeers has the other consumers look for the jobs that waited for this one.
+func (j *jobConsumer) reviewPeers() {
+	for peer := range j.peers() {
+		peer.sched.ReviewParked()
+		peer.written()
+		peer.continueReview()
+	}
+}
+
+// continueReview plans the next step of a review in a later turn.
+func (j *jobConsumer) continueReview() {
+	if j.sched.Reviewing() && !j.reviewing {
+		j.reviewing = true
+		j.q.g.Post(func() { j.q.submitTask(&reviewOp{j: j}) })
+	}
+}
+
+// reviewOp is one step of a review; see jobs.Scheduler.Review.
+type reviewOp struct {
+	plan.OpBase
+	j *jobConsumer
+}
+
+// Plan implements plan.Op.
+func (o *reviewOp) Plan(p *plan.Planner) uint64 {
+	j := o.j
+	j.reviewing = false
+	if j.live() {
+		j.sched.Review(p.Now())
+		j.changed()
+		j.continueReview()
+	}
+	return j.q.st.DependsOn()
+}
+
+// Done implements plan.Op.
+func (o *reviewOp) Done(*plan.Planner) {}
+
+// Fail implements plan.Op.
+func (o *reviewOp) Fail(bool) {}
+
+// releaseStep bounds the leases that one step of a release ends.
+const releaseStep = 1024
+
+// release serves STREAM.RELEASE.
+func (q *Queue) release(ac *api.Call) {
+	var req jsapi.ReleaseRequest
+	bad := jsapi.DecodeOptional(ac.Body, &req)
+	switch {
+	case bad != nil:
+		ac.Error(bad)
+	case q == nil:
+		ac.Error(jsapi.WithText(jsapi.CodeBadRequest, "cannot release: the stream is not a job queue ("+jsapi.MetaJobs+")"))
+	case req.All == (req.Key != "") || req.All && req.Tenant != "":
+		ac.Error(jsapi.WithText(jsapi.CodeBadRequest, `cannot release: send either "key", with its "tenant" if it has `+
+			`one, or "all": true`))
+	default:
+		q.st.SubmitCall(&releaseOp{q: q, ac: ac, req: req}, ac)
+	}
+}
+
+// releaseOp ends leases whose jobs have left the queue. It is submitted once for each step.
+type releaseOp struct {
+	plan.OpBase
+	q       *Queue
+	ac      *api.Call
+	req     jsapi.ReleaseRequest
+	earlier int // leases ended by the steps that are applied
+	// What Plan decided.
+	released int
+	next     uint64
+}
+
+// Plan implements plan.Op.
+func (o *releaseOp) Plan(p *plan.Planner) uint64 {
+	o.released, o.next = 0, 0
+	key := jobs.KeyName(o.req.Tenant, o.req.Key)
+	for j := range o.q.allConsumers {
+		switch {
+		case !j.live():
+			continue
+		case o.req.All:
+			o.released += j.sched.ReleaseAll(releaseStep-o.released, p.Now())
+		case j.sched.Release(key, p.Now()):
+			o.released++
+		}
+		if seq, ok := j.sched.KeyOwner(key); ok && (o.next == 0 || seq < o.next) {
+			o.next = seq
+		}
+		j.changed()
+	}
+	return o.q.st.DependsOn()
+}
+
+// Done implements plan.Op.
+func (o *releaseOp) Done(*plan.Planner) {
+	total := o.earlier + o.released
+	if o.released == releaseStep {
+		o.q.submit(&releaseOp{q: o.q, ac: o.ac, req: o.req, earlier: total})
+		return
+	}
+	o.ac.Answer(jsapi.ReleaseResponse{Response: jsapi.NewResponse(o.ac.Req.Verb), Released: uint64(total), HeldBy: o.next})
+}
+
+// Fail implements plan.Op.
+func (o *releaseOp) Fail(bool) { o.ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail)) }

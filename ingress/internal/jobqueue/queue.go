@@ -1,0 +1,165 @@
+package jobqueue
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
+	"github.com/holdfast-mq/holdfast/ingress/internal/deadletter"
+	"github.com/holdfast-mq/holdfast/ingress/internal/history"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobcontrol"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+// Queue is one loaded job queue for one leadership term. It implements plan.Indexer. A nil Queue stands for any other stream:
+// Call rejects requests, and the methods that follow the stream's life do nothing.
+type Queue struct {
+	g         *Group
+	st        *leader.Stream
+	s         *plan.Stream
+	consumers *consumer.Set
+	out       consumer.Sender
+
+	rules       jobs.Rules
+	unique      jobs.Unique // unique names and IDs
+	history     *history.Queue
+	deadLetters *deadletter.Queue
+	control     *jobcontrol.Queue
+	workflows   *workflows
+
+	deadLetter     bool   // a dead-letter stream is set
+	deadWaitingFor string // why dead jobs are not moved there
+	loading        bool   // not all consumers are loaded, so none may change: they share keys
+
+	unflushed []*jobConsumer            // changed by the forming envelope
+	withDead  map[*jobConsumer]struct{} // may have dead jobs
+	unplanned int                       // acks that wait for the planner
+}
+
+// Open returns the Queue of a stream whose description is loaded, or nil if it is not a job queue. Configure and the
+// loading of the consumers follow.
+func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Sender) *Queue {
+	settings, s := st.Config().JobQueue(), st.Plan()
+	if settings == nil || s == nil {
+		return nil
+	}
+	q := &Queue{
+		g: g, st: st, s: s, consumers: consumers, out: out, withDead: make(map[*jobConsumer]struct{}),
+		rules: jobs.Rules{KeyFromSubject: settings.KeyFromSubject, TenantToken: settings.TenantToken},
+	}
+	s.SetIndexer(q)
+	q.unique.Rows = s.JobRows(0)
+	q.history = history.New(g.cfg.History, st, q.rules)
+	q.deadLetters = deadletter.New(st, g.cfg.Streams, deadJobs{q})
+	q.workflows = newWorkflows(q)
+	q.control = jobcontrol.New(jobcontrol.Env{
+		Stream: st, Rules: q.rules, Index: jobIndex{q}, History: q.history, Waits: &g.waits, Batches: q.workflows.batches,
+	})
+	consumers.NewJobs = func(c consumer.Handle) consumer.Jobs { return newJobConsumer(q, c) }
+	return q
+}
+
+// Configure applies the stream's planned configuration, and adds the rules of jobs to its new publish.Target.
+func (q *Queue) Configure() {
+	if q == nil || q.st.Plan() == nil {
+		return
+	}
+	q.history.Configure()
+	q.workflows.configure()
+	q.st.Target.UseIDs(q.history.SeqOfID)
+	q.st.Target.UseReplacer(replacer{q})
+	if deadLetter := q.deadLetters.TargetName() != ""; deadLetter != q.deadLetter {
+		q.deadLetter = deadLetter
+		for j := range q.allConsumers {
+			j.Configure()
+		}
+	}
+}
+
+// SetLoading records whether some consumers are not loaded yet. After the last one, the queue's stored work resumes.
+func (q *Queue) SetLoading(loading bool) {
+	if q == nil {
+		return
+	}
+	if q.loading = loading; loading {
+		return
+	}
+	for j := range q.allConsumers {
+		j.resume()
+	}
+	q.workflows.changed()
+	q.g.Post(q.notifyDead)
+}
+
+// Reload discards the planned state of the jobs, after the plan was rebuilt and the consumers were restored.
+func (q *Queue) Reload() {
+	if q == nil {
+		return
+	}
+	q.unflushed = nil
+	q.workflows.reload()
+	for j := range q.allConsumers {
+		if j.changedAt > q.g.Planner.AppliedTick() {
+			j.changedAt, j.unflushed = 0, false
+			j.m.UndoJobs()
+			j.load()
+			j.c.Run(nil)
+		}
+	}
+}
+
+// Leave ends the waiting requests when this node stops serving the queue.
+func (q *Queue) Leave() {
+	if q != nil {
+		q.control.Leave()
+	}
+}
+
+// Delete ends the waiting requests and the timers of a queue that is being deleted.
+func (q *Queue) Delete() {
+	if q != nil {
+		q.control.Deleted()
+		q.Detach()
+	}
+}
+
+// Detach stops the timers of a queue that has moved to another group.
+func (q *Queue) Detach() {
+	if q != nil {
+		q.g.Timers.Set(q.workflows, 0)
+	}
+}
+
+// allConsumers iterates over the queue's consumers, including those whose removal is planned.
+func (q *Queue) allConsumers(yield func(*jobConsumer) bool) {
+	q.consumers.EachJobs(func(j consumer.Jobs) bool { return yield(j.(*jobConsumer)) }) //nolint:forcetypeassert // see Open
+}
+
+// consumerOf returns the consumer of a subject, or nil.
+func (q *Queue) consumerOf(subject string) *jobConsumer {
+	j, _ := q.consumers.JobsOf(subject).(*jobConsumer)
+	return j
+}
+
+// live reports whether operations may change the queue.
+func (q *Queue) live() bool { return !q.loading && !q.st.Gone && q.st.Plan() != nil }
+
+// submit plans an operation on the jobs. Those have a lane of their own, so that workers do not wait for a flood of
+// publishes.
+func (q *Queue) submit(op plan.Op) {
+	op.Base().Lane = ^q.st.Row.ID
+	q.g.Submit(op)
+}
+
+// submitTask is submit for a step of the queue's own work, which waits while the stream is paused.
+func (q *Queue) submitTask(op plan.Op) {
+	op.Base().Lane = ^q.st.Row.ID
+	if !q.st.Postpone(op) {
+		q.g.Submit(op)
+	}
+}
+
+// controllable reports whether every node knows the rows and replies of job control.
+func (q *Queue) controllable() bool { return q.g.hasLevel(jsapi.JobControlLevel) }
+
+func (q *Queue) schedules() jobs.Schedules { return jobs.Schedules{Rows: q.unique.Rows} }
