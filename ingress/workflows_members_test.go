@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/batch"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -113,7 +113,7 @@ func TestADuplicateThatCannotStandInIsRejected(t *testing.T) {
 		n.wantRejected("which does not wait for batch", jobs.HdrUnique, "callback", hdrAfter, "b")
 		n.job("s.b", hdrAfter, "b")
 		n.wantRejected("is closed", jobs.HdrUnique, "u", hdrBatch, "b")
-		n.burst(batch.MaxJoined, func(i int) (string, string) { return "s.a", header(jobs.HdrUnique, "u", hdrBatch, fmt.Sprint(i)) })
+		n.burst(workflow.MaxJoined, func(i int) (string, string) { return "s.a", header(jobs.HdrUnique, "u", hdrBatch, fmt.Sprint(i)) })
 		n.wantRejected("has joined 1000 batches", jobs.HdrUnique, "u", hdrBatch, "more")
 	})
 }

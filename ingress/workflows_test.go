@@ -13,8 +13,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/batch"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -304,7 +304,7 @@ func TestRunExpiryAndPurgeEndAWait(t *testing.T) {
 
 func TestReleasesAndCancelsContinueUnderTheNextLeader(t *testing.T) {
 	t.Parallel()
-	const count = 3 * batch.MaxStep
+	const count = 3 * workflow.MaxStep
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		interrupt := func(request func()) {
 			n.term.hold()
@@ -332,7 +332,7 @@ func TestReleasesAndCancelsContinueUnderTheNextLeader(t *testing.T) {
 
 func TestACancelEndsMembersThatWaitForEachOtherAsCancelled(t *testing.T) {
 	t.Parallel()
-	const count = 2 * batch.MaxStep
+	const count = 2 * workflow.MaxStep
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		n.job("s.a", hdrBatch, "all,first")
 		n.burst(count, func(int) (string, string) { return "s.a", header(hdrBatch, "all") })

@@ -22,8 +22,7 @@ import (
 )
 
 // The architecture as tests: who may import what, what lies at the top level, and
-// that documents name things that exist. `make arch` runs them; .golangci.yml repeats the import rules so
-// that editors show them at once. Run them with -count=1: the test cache does not see what `go list` reads.
+// that documents name things that exist. `make arch` runs them. Run them with -count=1: the test cache does not see what `go list` reads.
 
 const modulePath = "github.com/holdfast-mq/holdfast"
 
@@ -68,24 +67,20 @@ var ourImports = []importRow{
 	{pkg: "ingress/api", may: ingressPart},
 	{pkg: "ingress/internal/subjecttree"},
 	{pkg: "ingress/internal/schedule", may: []string{"ingress/jsapi"}},
-	{pkg: "ingress/internal/writeback"},
-	{pkg: "ingress/internal/jobs", may: []string{"ingress/internal/writeback", "ingress/jsapi", "storage/record"}},
-	{pkg: "ingress/internal/batch", may: []string{"ingress/internal/jobs", "ingress/jsapi"}},
+	{pkg: jobQueue + "/writeback", listsSiblings: true},
+	{pkg: jobQueue + "/jobs", listsSiblings: true, may: []string{jobQueue + "/writeback", "ingress/jsapi", "storage/record"}},
+	{pkg: jobQueue + "/workflow", listsSiblings: true, may: []string{jobQueue + "/jobs", "ingress/jsapi", "storage/record"}},
 	{pkg: "ingress/internal/directory", may: []string{"ingress/internal/subjecttree", "ingress/jsapi", "storage/record"}},
-	{pkg: "ingress/internal/leader", may: engineShared},
-	{pkg: "ingress/internal/maintenance", may: append([]string{"ingress/internal/leader"}, engineShared...)},
-	{pkg: "ingress/internal/deadletter", may: append([]string{"ingress/internal/leader", "ingress/internal/jobs"}, engineShared...)},
-	{pkg: "ingress/internal/history", may: append([]string{"ingress/internal/leader", "ingress/internal/jobs"}, engineShared...)},
-	{pkg: "ingress/internal/jobcontrol", may: append([]string{
-		"ingress/internal/leader", "ingress/internal/jobs", "ingress/internal/batch",
+	{pkg: "ingress/internal/leader", listsSiblings: true, may: engineShared},
+	{pkg: "ingress/internal/maintenance", listsSiblings: true, may: append([]string{"ingress/internal/leader"}, engineShared...)},
+	{pkg: jobQueue + "/...", listsSiblings: true, may: append([]string{
+		jobQueue + "/...", "ingress/internal/leader", "ingress/internal/consumer", "ingress/deliver",
 	}, engineShared...)},
-	{pkg: "ingress/internal/direct", may: append([]string{
+	{pkg: "ingress/internal/direct", listsSiblings: true, may: append([]string{
 		"ingress/internal/leader", "ingress/internal/pace", "ingress/link",
 	}, engineShared...)},
-	{pkg: "ingress/internal/consumer", may: append([]string{
+	{pkg: "ingress/internal/consumer", listsSiblings: true, may: append([]string{
 		"ingress/internal/leader", "ingress/internal/subjecttree", "ingress/internal/pace", "ingress/deliver", "ingress/link",
-		"ingress/internal/writeback",
-		"ingress/internal/jobs", "ingress/internal/history", "ingress/internal/jobcontrol", "ingress/internal/batch",
 	}, engineShared...)},
 	{pkg: "ingress/internal/scope"},
 	{pkg: "ingress/internal/ports", may: []string{
@@ -155,6 +150,8 @@ var ourImports = []importRow{
 	{pkg: "docs/examples/...", may: []string{"ingress/worker"}},
 	{pkg: "testenv/...", may: []string{"..."}},
 }
+
+const jobQueue = "ingress/internal/jobqueue"
 
 // nodePart returns the row of a package in cmd/node/internal. siblings names the others there that it may import.
 func nodePart(name, siblings string, others ...string) importRow {
@@ -243,6 +240,22 @@ var neverReaches = []reachRow{
 	}},
 }
 
+// A banRow names import paths that some packages may not use, not even in their tests.
+type banRow struct {
+	in, except []string
+	paths      []string // ours are relative to the module; each stands for everything below it too
+}
+
+var bans = []banRow{
+	{in: []string{"storage/..."}, paths: []string{"ingress", "replication", "discovery"}},
+	{in: []string{"discovery/..."}, paths: []string{"ingress", "replication", "storage", "testenv"}},
+	{in: []string{"replication/..."}, paths: []string{"ingress", "discovery"}},
+	{except: []string{"cmd/...", "testenv/...", "ingress/worker"}, paths: []string{"cmd"}},
+	{except: []string{"cmd/...", "testenv/..."}, paths: []string{"github.com/alecthomas/kong", "gopkg.in/yaml.v3"}},
+	{except: []string{"replication/...", "testenv/..."}, paths: []string{"github.com/hashicorp/raft"}},
+	{except: []string{"discovery/..."}, paths: []string{"github.com/hashicorp/serf", "github.com/hashicorp/memberlist"}},
+}
+
 // topLevel is the fixed top level; names with a leading dot and what .gitignore names are free.
 var topLevel = []string{
 	"cmd", "ingress", "replication", "discovery", "storage", "testenv", "docs",
@@ -265,6 +278,12 @@ func TestArchThirdParty(t *testing.T) {
 func TestArchReach(t *testing.T) {
 	t.Parallel()
 	report(t, checkReach(loadGraph(t), neverReaches))
+}
+
+// TestArchBans checks the rules that apply to tests too.
+func TestArchBans(t *testing.T) {
+	t.Parallel()
+	report(t, checkBans(loadGraph(t), bans))
 }
 
 // TestArchPackageDocs checks that every package has a doc.go that opens with its contract.
@@ -371,6 +390,9 @@ func TestArchChecksCanFail(t *testing.T) {
 				"which belongs in replication, replication/transport, testenv/...",
 			"storage/record imports example.com/lib; it may import the standard library only",
 		}},
+		{"bans", checkBans(g, bans), []string{
+			"storage or its tests import github.com/hashicorp/raft", "storage/record/internal/b or its tests import ingress",
+		}},
 		{"reach", checkReach(g, reach), []string{
 			"ingress reaches github.com/hashicorp/serf: " +
 				"ingress > ingress/publish > storage > storage/record > example.com/lib > " +
@@ -408,11 +430,11 @@ func report(t *testing.T, problems []string) {
 
 // A listedPackage is the part of `go list -json` that the checks read.
 type listedPackage struct {
-	ImportPath string
-	Name       string
-	Dir        string
-	Imports    []string
-	Standard   bool
+	ImportPath                         string
+	Name                               string
+	Dir                                string
+	Imports, TestImports, XTestImports []string
+	Standard                           bool
 }
 
 // An importGraph holds every package that the module's code reaches, tests left out.
@@ -421,7 +443,7 @@ type importGraph map[string]listedPackage
 // loadGraph asks the go command; what it prints is complete only if it exits well.
 func loadGraph(t *testing.T) importGraph {
 	t.Helper()
-	fields := "-json=ImportPath,Name,Dir,Imports,Standard"
+	fields := "-json=ImportPath,Name,Dir,Imports,TestImports,XTestImports,Standard"
 	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", fields, "./...")
 	cmd.Dir = moduleRoot(t)
 	var stderr bytes.Buffer
@@ -577,6 +599,23 @@ func checkThirdParty(g importGraph, rows []thirdPartyRow, standard []string) []s
 func (r thirdPartyRow) refuses(name, path string) bool {
 	free := slices.ContainsFunc(r.but, func(b string) bool { return within(b, path) })
 	return within(r.library, path) && !free && !matchesAny(r.only, name) && !matchesAny(r.only, owner(name))
+}
+
+func checkBans(g importGraph, rows []banRow) (problems []string) {
+	for _, p := range g.ours() {
+		name := display(p.ImportPath)
+		for _, r := range rows {
+			if r.in != nil && !matchesAny(r.in, name) || matchesAny(r.except, name) {
+				continue
+			}
+			for _, path := range slices.Concat(p.Imports, p.TestImports, p.XTestImports) {
+				if slices.ContainsFunc(r.paths, func(banned string) bool { return within(banned, display(path)) }) {
+					problems = append(problems, name+" or its tests import "+display(path))
+				}
+			}
+		}
+	}
+	return problems
 }
 
 func checkReach(g importGraph, rows []reachRow) []string {

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
-	"github.com/holdfast-mq/holdfast/ingress/internal/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"

@@ -1,10 +1,10 @@
 package jobqueue
 
 import (
-	"github.com/holdfast-mq/holdfast/ingress/internal/deadletter"
-	"github.com/holdfast-mq/holdfast/ingress/internal/history"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/writeback"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
-	"github.com/holdfast-mq/holdfast/ingress/internal/writeback"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -20,7 +20,7 @@ type Group struct {
 
 	cfg      Config
 	ackBytes int             // see maxAckBytes
-	waits    int             // see jobcontrol.Env
+	waits    int             // see control.Env
 	rows     *writeback.Pool // see indexPool
 }
 

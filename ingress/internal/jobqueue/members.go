@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/batch"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -17,8 +17,8 @@ const maxRejectOps = 4096
 // members accounts for the publishes that name batches and are not stored. It is the argument of publish.Target.UseMembers.
 type members struct{ *workflows }
 
-func (w *workflows) publishOf(m *record.Message) batch.Publish {
-	return batch.Publish{Links: w.links(m), Message: *m}
+func (w *workflows) publishOf(m *record.Message) workflow.Publish {
+	return workflow.Publish{Links: w.links(m), Message: *m}
 }
 
 // Check returns the job that a publish duplicates, or 0, and why its batches reject it.
@@ -44,8 +44,8 @@ func (w members) Check(m record.Message, duplicateOf uint64) (uint64, *jsapi.Err
 }
 
 // original describes a job that is stored or has ended. One without a record is not known to be done, so it has failed.
-func (w *workflows) original(seq uint64) *batch.Original {
-	o := &batch.Original{Seq: seq, Outcome: jsapi.JobCancelled}
+func (w *workflows) original(seq uint64) *workflow.Original {
+	o := &workflow.Original{Seq: seq, Outcome: jsapi.JobCancelled}
 	if m := w.q.s.Planned(seq); m != nil {
 		if _, isJob := w.q.rules.Read(m); isJob {
 			o.Links, o.Outcome, o.Identity = w.links(m), "", jobs.Identities(m)[0]
@@ -70,7 +70,7 @@ func (w members) CheckAtomic(messages []record.Message) *jsapi.Error {
 	if !w.batches.HasRejected() {
 		return nil
 	}
-	all := make([]batch.Publish, len(messages))
+	all := make([]workflow.Publish, len(messages))
 	for i := range messages {
 		all[i] = w.publishOf(&messages[i])
 	}

@@ -2,10 +2,10 @@ package jobqueue
 
 import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
-	"github.com/holdfast-mq/holdfast/ingress/internal/deadletter"
-	"github.com/holdfast-mq/holdfast/ingress/internal/history"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobcontrol"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/control"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -24,7 +24,7 @@ type Queue struct {
 	unique      jobs.Unique // unique names and IDs
 	history     *history.Queue
 	deadLetters *deadletter.Queue
-	control     *jobcontrol.Queue
+	control     *control.Queue
 	workflows   *workflows
 
 	deadLetter     bool   // a dead-letter stream is set
@@ -52,7 +52,7 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	q.history = history.New(g.cfg.History, st, q.rules)
 	q.deadLetters = deadletter.New(st, g.cfg.Streams, deadJobs{q})
 	q.workflows = newWorkflows(q)
-	q.control = jobcontrol.New(jobcontrol.Env{
+	q.control = control.New(control.Env{
 		Stream: st, Rules: q.rules, Index: jobIndex{q}, History: q.history, Waits: &g.waits, Batches: q.workflows.batches,
 	})
 	consumers.NewJobs = func(c consumer.Handle) consumer.Jobs { return newJobConsumer(q, c) }

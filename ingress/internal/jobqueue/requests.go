@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobcontrol"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/control"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -16,13 +16,13 @@ func (q *Queue) Call(ac *api.Call) {
 	case ac.Req.Verb == jsapi.VerbStreamRelease:
 		q.release(ac)
 	case q == nil:
-		ac.Error(jobcontrol.ErrNotAQueue(ac.Req.Stream))
+		ac.Error(control.ErrNotAQueue(ac.Req.Stream))
 	default:
 		q.control.Call(ac)
 	}
 }
 
-// jobIndex implements jobcontrol.Index.
+// jobIndex implements control.Index.
 type jobIndex struct{ q *Queue }
 
 func (x jobIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/batch"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -16,7 +16,7 @@ import (
 // scheduler only keeps such a job at the time jobs.Waiting, so a new consumer learns the waits as it indexes its backlog.
 type workflows struct {
 	q       *Queue
-	batches *batch.Set
+	batches *workflow.Set
 	reader  jobs.LinkReader
 
 	stepping  bool  // a workflowOp is in flight
@@ -25,7 +25,7 @@ type workflows struct {
 }
 
 func newWorkflows(q *Queue) *workflows {
-	w := &workflows{q: q, batches: batch.New(batch.Env{
+	w := &workflows{q: q, batches: workflow.New(workflow.Env{
 		Rows: q.s.JobRows(0), Settled: func(name jobs.Name) { q.control.Settled(name) }, HasLetter: q.deadLetters.Has,
 		Require: func(feature string) *jsapi.Error { return q.g.Features.Require(leader.JobSafetyLevel, feature) },
 	})}
@@ -118,12 +118,12 @@ func (w *workflows) indexed(job *jobs.Job, j *jobConsumer) {
 		return
 	}
 	switch status, detail := w.batches.Status(job.Seq); status {
-	case batch.Waiting:
+	case workflow.Waiting:
 		j.sched.Move(job, jobs.Waiting, w.now())
-	case batch.Failed:
+	case workflow.Failed:
 		w.abandon(job, j, detail)
 		w.q.g.Post(w.q.notifyDead)
-	case batch.Free:
+	case workflow.Free:
 	}
 }
 
@@ -154,7 +154,7 @@ func (w *workflows) endWait(job *jobs.Job) {
 
 // describe corrects the info of a stored job that waits, or is delayed forever.
 func (w *workflows) describe(info *jsapi.JobInfo, job *jobs.Job) {
-	if w.knows(job) && w.batches.Describe(info) != batch.Free && info.State != jsapi.JobDead {
+	if w.knows(job) && w.batches.Describe(info) != workflow.Free && info.State != jsapi.JobDead {
 		if info.Due = (time.Time{}); job.Due > max(w.now(), job.Time) && len(info.Steps) == 0 {
 			info.Due = jobs.Timestamp(job.Due)
 		}
@@ -184,7 +184,7 @@ func (w *workflows) stepOf(seq uint64, names []string) (s step, ok bool) {
 	return s, w.batches.CanSuspend(seq, w.links(m), s.batches)
 }
 
-// workflowOp is one step of the work on batches; see batch.Set.Step.
+// workflowOp is one step of the work on batches; see workflow.Set.Step.
 type workflowOp struct {
 	plan.OpBase
 	w     *workflows
@@ -201,8 +201,8 @@ func (o *workflowOp) Plan(p *plan.Planner) uint64 {
 	return o.w.q.history.DependsOn()
 }
 
-// apply implements batch.Apply.
-func (o *workflowOp) apply(seq uint64, v batch.Verdict) (more bool) {
+// apply implements workflow.Apply.
+func (o *workflowOp) apply(seq uint64, v workflow.Verdict) (more bool) {
 	w, q := o.w, o.w.q
 	m := q.s.Planned(seq)
 	if m == nil {
@@ -210,13 +210,13 @@ func (o *workflowOp) apply(seq uint64, v batch.Verdict) (more bool) {
 	}
 	job, _ := q.rules.Read(m)
 	switch j := q.consumerOf(m.Subject); {
-	case v == batch.Cancel || w.batches.Cancelled(w.links(m)):
+	case v == workflow.Cancel || w.batches.Cancelled(w.links(m)):
 		jobIndex{q}.Cancel(m.Subject, seq)
-	case v == batch.Kill:
+	case v == workflow.Kill:
 		w.kill(&job, j)
 	case j != nil:
 		due := job.Due
-		if v == batch.Resume {
+		if v == workflow.Resume {
 			due = 0
 		}
 		j.sched.Move(&job, due, w.now())

@@ -1,0 +1,115 @@
+package control
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+// cancelWait is how long the reply to the cancel of a batch waits for its members to end. Clients give up after 5 s.
+const cancelWait = 2 * time.Second
+
+// requireWorkflows returns why a part of workflows cannot be used on this queue, or nil.
+func (q *Queue) requireWorkflows(feature string) *jsapi.Error {
+	if err := q.st.Group.Features.Require(jsapi.WorkflowLevel, feature); err != nil {
+		return badRequest("%s", err.Description)
+	}
+	if !q.env.History.On() {
+		return badRequest("%s needs a queue with history: set the queue's metadata %s", feature, jsapi.MetaHistory)
+	}
+	return nil
+}
+
+// checkBatch validates the name of a batch in a field of a request.
+func (q *Queue) checkBatch(field, name string) *jsapi.Error {
+	if !jobs.ValidBatchName(name) {
+		return badRequest("invalid %s %.64q: use a name of 1 to %d bytes without commas or spaces", field, name, maxName)
+	}
+	return q.requireWorkflows(field)
+}
+
+// checkBatchRef validates a reference to a batch in a request with a verb.
+func (q *Queue) checkBatchRef(verb jsapi.Verb, ref *jsapi.JobRef) *jsapi.Error {
+	switch {
+	case verb != jsapi.VerbJobInfo && verb != jsapi.VerbJobCancel:
+		return badRequest(`%s does not accept "batch": name a job by "seq" or "id"`, verb)
+	case ref.Seq != 0 || ref.ID != "":
+		return badRequest(`"batch" cannot be combined with "seq" or "id": name either a batch or a job`)
+	}
+	return q.checkBatch(`"batch"`, ref.Batch)
+}
+
+// findBatch returns the planned info of a batch.
+func (q *Queue) findBatch(tenant, name string) (*jsapi.BatchInfo, *jsapi.Error) {
+	if q.plan() == nil {
+		return nil, jsapi.NewError(jsapi.CodeStreamNotFound)
+	}
+	info := q.env.Batches.Info(jobs.BatchName(tenant, name))
+	if info == nil {
+		owner := "without a tenant"
+		if tenant != "" {
+			owner = fmt.Sprintf("of tenant %.255q", tenant)
+		}
+		return nil, jsapi.WithText(jsapi.CodeNoMessageFound, fmt.Sprintf(
+			"there is no batch %q %s: it has had no member, or was forgotten after %s or a purge",
+			name, owner, jsapi.MetaBatchKeep))
+	}
+	info.Batch, info.Tenant = name, tenant
+	return info, nil
+}
+
+// lookupBatch sets batch or err, after the cancel that the request may ask for. It reports whether members are pending.
+func (o *infoOp) lookupBatch() (pending bool) {
+	q := o.q
+	if o.cancels && q.plan() != nil {
+		if o.err = q.checkDeletable(); o.err != nil {
+			return false
+		}
+		q.env.Index.CancelBatch(jobs.BatchName(o.ref.Tenant, o.ref.Batch))
+	}
+	o.batch, o.err = q.findBatch(o.ref.Tenant, o.ref.Batch)
+	return o.err == nil && o.batch.Pending > 0
+}
+
+// Settled is called when the end of a batch's last pending member has been planned.
+func (q *Queue) Settled(name jobs.Name) { q.wake(watched{batch: name}) }
+
+// listBatch fills the page with the members or waiters of a batch.
+func (o *listOp) listBatch(s *plan.Stream) {
+	q, req, role := o.q, &o.req, workflow.Member
+	if req.After != "" {
+		role = workflow.Waiter
+	}
+	text := cmp.Or(req.Batch, req.After)
+	if _, o.err = q.findBatch(req.Tenant, text); o.err != nil {
+		return
+	}
+	name, limit := jobs.BatchName(req.Tenant, text), cmp.Or(req.Limit, jsapi.DefaultJobListLimit)
+	seq := q.env.Batches.Next(name, role, req.From)
+	for work, bytes := 0, 0; seq != 0 && len(o.page.Jobs) < limit && work < jsapi.MaxJobListScan && bytes < plan.StepBytes; {
+		if m := s.Planned(seq); m != nil {
+			bytes += len(m.Header) + len(m.Payload)
+			o.add(s, m)
+		} else if info := q.env.History.Record(seq); info != nil {
+			bytes += len(info.Data) + len(info.Result)
+			o.addRecord(info)
+		}
+		work, seq = work+1, q.env.Batches.Next(name, role, seq+1)
+	}
+	o.page.Next = seq
+}
+
+// addRecord appends a job that has ended to the page if it meets the conditions.
+func (o *listOp) addRecord(info *jsapi.JobInfo) {
+	req := &o.req
+	if (req.Filter == "" || jsapi.SubjectMatches(req.Filter, info.Subject)) && meets(req.State, info.State) &&
+		meets(req.Key, info.Key) && (meets(req.ID, info.ID) || req.ID == info.MsgID) {
+		info.Data, info.Result = nil, nil
+		o.page.Jobs = append(o.page.Jobs, *info)
+	}
+}

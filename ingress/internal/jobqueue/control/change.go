@@ -1,0 +1,132 @@
+package control
+
+import (
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+func (q *Queue) cancelJob(ac *api.Call) *jsapi.Error {
+	o := &cancelOp{jobOp{q: q, ac: ac}}
+	if err := q.decode(ac, &o.ref, &o.ref); err != nil {
+		return err
+	}
+	if o.ref.Batch != "" {
+		q.st.SubmitCall(&infoOp{jobOp: o.jobOp, cancels: true, until: q.st.Group.Clock.Now() + int64(cancelWait)}, ac)
+		return nil
+	}
+	q.st.SubmitCall(o, ac)
+	return nil
+}
+
+// checkDeletable returns why no job of the queue can be cancelled, or nil.
+func (q *Queue) checkDeletable() *jsapi.Error {
+	if q.st.Config().DenyDelete || q.st.Config().Sealed {
+		return jsapi.NewError(jsapi.CodeStreamMsgDeleteFailed, "cannot cancel a job: the queue has deny_delete")
+	}
+	return nil
+}
+
+// cancelOp is JOB.CANCEL.
+type cancelOp struct{ jobOp }
+
+// Plan implements plan.Op.
+func (o *cancelOp) Plan(p *plan.Planner) uint64 {
+	q := o.q
+	switch m := o.lookup(); {
+	case q.plan() == nil:
+	case q.checkDeletable() != nil:
+		o.err = q.checkDeletable()
+	case m == nil:
+	case o.info.State == jsapi.JobSchedule:
+		q.plan().Remove(m.Seq)
+		o.info.State, o.info.Due, o.info.Ended = jsapi.JobCancelled, time.Time{}, jobs.Timestamp(p.Now())
+	default:
+		q.ending = &o.jobOp // Ended replaces its info
+		q.env.Index.Cancel(m.Subject, m.Seq)
+		q.ending = nil
+	}
+	return q.env.History.DependsOn()
+}
+
+func (q *Queue) run(ac *api.Call) *jsapi.Error {
+	var req jsapi.JobRunRequest
+	if err := q.decode(ac, &req, &req.JobRef); err != nil {
+		return err
+	}
+	now := q.st.Group.Clock.Now()
+	o := &runOp{jobOp: jobOp{q: q, ac: ac, ref: req.JobRef}, due: now}
+	switch {
+	case req.Delay != "" && !req.At.IsZero():
+		return badRequest(`"delay" and "at" cannot be combined: send only one of them`)
+	case req.Delay != "":
+		delay, ok := jobs.ParseDelay(req.Delay)
+		if !ok {
+			return badRequest(`invalid "delay" %.64q: use a duration from 0s to 8784h, such as 90s`, req.Delay)
+		}
+		o.due += int64(delay)
+	case req.At.Sub(time.Unix(0, now)) > jsapi.MaxJobDelay:
+		return badRequest(`invalid "at" %s: use a time at most 366 days ahead`, req.At.Format(time.RFC3339))
+	default:
+		o.due = max(jsapi.UnixNano(req.At), now)
+	}
+	q.st.SubmitCall(o, ac)
+	return nil
+}
+
+// runOp is JOB.RUN.
+type runOp struct {
+	jobOp
+	due int64
+}
+
+// Plan implements plan.Op.
+func (o *runOp) Plan(p *plan.Planner) uint64 {
+	if m := o.lookup(); o.err == nil {
+		o.err = o.move(m, p.Now())
+	}
+	return o.q.env.History.DependsOn()
+}
+
+// move changes the time of the job that info describes. m is nil if that has ended.
+func (o *runOp) move(m *record.Message, now int64) *jsapi.Error {
+	q, info := o.q, o.info
+	switch {
+	case info.State == jsapi.JobDead:
+		return badRequest("job %d is dead: redrive its dead letter to run it again", info.Seq)
+	case m == nil:
+		return badRequest("job %d has ended as %s: publish it again", info.Seq, info.State)
+	case info.State == jsapi.JobRunning:
+		return badRequest("job %d is running: only a waiting job can be moved", info.Seq)
+	case info.State == jsapi.JobSchedule:
+		return badRequest("message %d is a schedule: publish on its target to run a job outside of it", info.Seq)
+	case info.Consumer == "":
+		return jsapi.WithText(jsapi.CodeConsumerNotFound,
+			"no consumer of the queue selects the job's subject: create one first")
+	}
+	if expiry, setting := expiryOf(q.st.Config(), m); o.due >= expiry && o.due > now {
+		return badRequest("job %d would expire first, at %s by %s: use an earlier time",
+			info.Seq, jobs.Timestamp(expiry).Format(time.RFC3339), setting)
+	}
+	if job, _ := q.env.Rules.Read(m); !q.env.Index.Move(m.Subject, &job, o.due) {
+		return badRequest("consumer %q is new and has not indexed job %d yet: try again", info.Consumer, info.Seq)
+	}
+	o.info = q.describe(q.plan(), m)
+	return nil
+}
+
+// expiryOf returns when a stored job expires, or jobs.Never, and the setting that causes it.
+func expiryOf(cfg *jsapi.StreamConfig, m *record.Message) (at int64, setting string) {
+	value, _ := jsapi.HeaderGet(m.Header, jsapi.HdrTTL)
+	switch ttl, _ := jsapi.ParseTTL(value); {
+	case ttl > 0 && (cfg.MaxAge <= 0 || ttl < cfg.MaxAge):
+		return jsapi.After(m.Time, int64(ttl)), "its " + jsapi.HdrTTL
+	case ttl != jsapi.TTLNever && cfg.MaxAge > 0:
+		return jsapi.After(m.Time, int64(cfg.MaxAge)), "the queue's max_age"
+	}
+	return jobs.Never, ""
+}

@@ -1,0 +1,13 @@
+// Package control answers the JOB requests of a job queue: INFO, LIST, CANCEL, RUN and FINISH. Everything runs on
+// the engine's goroutine.
+//
+// Each request is an operation of the planner. It reads the planned state, and is answered once that is applied. The
+// state of a stored job comes from an Index, and that of a job that has ended from a History.
+//
+// An INFO that waits exists only in the leader's memory. The queue's owner reports the jobs that die or end, and the
+// request is then planned again.
+//
+// The CANCEL of a batch only starts to end its members, and then waits like an INFO.
+//
+// LIST takes its candidates from the index if few jobs have the requested state, and otherwise reads the stream in order.
+package control

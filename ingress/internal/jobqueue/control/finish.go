@@ -1,0 +1,49 @@
+package control
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+func (q *Queue) finish(ac *api.Call) *jsapi.Error {
+	var req jsapi.JobFinishRequest
+	if err := q.requireWorkflows(ac.Req.Verb.String()); err != nil {
+		return err
+	}
+	if err := q.decode(ac, &req, &req.JobRef); err != nil {
+		return err
+	}
+	if len(req.Result) > jsapi.MaxJobResult {
+		return badRequest(`"result" has %d bytes: use at most %d`, len(req.Result), jsapi.MaxJobResult)
+	}
+	q.st.SubmitCall(&finishOp{jobOp: jobOp{q: q, ac: ac, ref: req.JobRef}, result: req.Result}, ac)
+	return nil
+}
+
+// finishOp is JOB.FINISH. Repeating it is harmless: a job that is done keeps its result.
+type finishOp struct {
+	jobOp
+	result []byte
+}
+
+// Plan implements plan.Op.
+func (o *finishOp) Plan(*plan.Planner) uint64 {
+	q := o.q
+	switch m := o.lookup(); {
+	case o.err != nil, o.info.State == jsapi.JobDone:
+	case m == nil:
+		o.err = badRequest("job %d has already ended as %s, so it cannot be finished", o.info.Seq, o.info.State)
+	case o.info.State == jsapi.JobRunning:
+		o.err = badRequest("job %d is running: let its worker finish it, or cancel it", o.info.Seq)
+	case o.info.State == jsapi.JobSchedule:
+		o.err = badRequest("message %d is a schedule: cancel it instead", o.info.Seq)
+	case q.st.Config().Sealed:
+		o.err = jsapi.NewError(jsapi.CodeStreamSealed)
+	default:
+		q.ending = &o.jobOp // Ended replaces its info
+		q.env.Index.Finish(m.Seq, o.result)
+		q.ending = nil
+	}
+	return q.env.History.DependsOn()
+}

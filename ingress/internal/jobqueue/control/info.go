@@ -1,0 +1,205 @@
+package control
+
+import (
+	"fmt"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+func (q *Queue) info(ac *api.Call) *jsapi.Error {
+	var req jsapi.JobInfoRequest
+	if err := q.decode(ac, &req, &req.JobRef); err != nil {
+		return err
+	}
+	o := &infoOp{jobOp: jobOp{q: q, ac: ac, ref: req.JobRef}}
+	if req.Wait != "" {
+		wait, err := jsapi.ParseDuration(req.Wait)
+		if err != nil || wait < 0 || wait > jsapi.MaxJobWait {
+			return badRequest(`invalid "wait" %.64q: use a duration from 0s to %v`, req.Wait, jsapi.MaxJobWait)
+		}
+		o.until = q.st.Group.Clock.Now() + int64(wait)
+	}
+	return q.submitRead(o, ac)
+}
+
+// watched is what a request waits for: a job or a batch.
+type watched struct {
+	seq   uint64
+	batch jobs.Name
+}
+
+// infoOp is JOB.INFO. One that waits is planned again whenever its job may have become final, and when its time is up.
+type infoOp struct {
+	jobOp
+	until   int64
+	cancels bool // it is the CANCEL of a batch, until that is applied
+	watched watched
+
+	waiting  bool           // in Queue.waits
+	idle     bool           // it waits, and neither the planner nor Queue.woken has it
+	outdated bool           // it was woken after its last Plan
+	closed   bool           // it has been answered, or left to the next leader
+	final    *jsapi.JobInfo // from Queue.Ended, for a job that leaves no record
+	again    bool           // Plan decided to keep waiting
+}
+
+// Plan implements plan.Op. The wait begins here, so that no change after this state is missed.
+func (o *infoOp) Plan(p *plan.Planner) uint64 {
+	q := o.q
+	pending := o.find()
+	o.outdated, o.again = false, !o.closed && pending && p.Now() < o.until
+	switch {
+	case !o.again || o.waiting:
+	case *q.env.Waits >= jsapi.MaxJobWaits && o.cancels:
+		o.again = false
+	case *q.env.Waits >= jsapi.MaxJobWaits:
+		o.again, o.err = false, jsapi.WithText(jsapi.CodeStreamTooManyRequests, fmt.Sprintf(
+			"%d requests are waiting for jobs already: try again, or follow the queue's history stream", jsapi.MaxJobWaits))
+	default:
+		o.startWaiting()
+	}
+	return q.env.History.DependsOn()
+}
+
+// find looks up the job or batch, and reports whether it is still pending.
+func (o *infoOp) find() (pending bool) {
+	if o.ref.Batch != "" {
+		return o.lookupBatch()
+	}
+	if m := o.lookup(); m != nil {
+		o.final = nil // a rebuild may have undone the end
+	} else if o.info == nil && o.final != nil {
+		o.info, o.err = o.final, nil
+	}
+	return o.err == nil && !o.info.State.Final()
+}
+
+func (o *infoOp) startWaiting() {
+	q := o.q
+	if o.ref.Batch != "" {
+		o.watched.batch = jobs.BatchName(o.ref.Tenant, o.ref.Batch)
+	} else {
+		o.watched.seq, o.ref = o.info.Seq, jsapi.JobRef{Seq: o.info.Seq}
+	}
+	if q.waits[o.watched] == nil {
+		q.waits[o.watched] = make(map[*infoOp]struct{})
+	}
+	q.waits[o.watched][o] = struct{}{}
+	*q.env.Waits++
+	o.waiting = true
+	q.st.Group.Timers.Set(o, o.until)
+}
+
+func (o *infoOp) close() {
+	q := o.q
+	if o.closed = true; !o.waiting {
+		return
+	}
+	if delete(q.waits[o.watched], o); len(q.waits[o.watched]) == 0 {
+		delete(q.waits, o.watched)
+	}
+	*q.env.Waits--
+	o.waiting = false
+	q.st.Group.Timers.Set(o, 0)
+}
+
+// Done implements plan.Op.
+func (o *infoOp) Done(p *plan.Planner) {
+	switch {
+	case o.closed:
+	case !o.again:
+		o.close()
+		o.jobOp.Done(p)
+	default:
+		if o.info, o.idle, o.cancels = nil, true, false; o.outdated {
+			o.wake()
+		}
+	}
+}
+
+// Fail implements plan.Op.
+func (o *infoOp) Fail(bool) {
+	if !o.closed {
+		o.close()
+		o.ac.Abandon()
+	}
+}
+
+// Due implements leader.Timer.
+func (o *infoOp) Due(int64) {
+	o.until = 0
+	o.wake()
+}
+
+// wake plans the operation again. That happens in a later turn, because an Indexer must not submit operations.
+func (o *infoOp) wake() {
+	q := o.q
+	if o.outdated = true; !o.idle {
+		return
+	}
+	if o.idle, q.woken = false, append(q.woken, o); len(q.woken) == 1 {
+		q.st.Group.Post(q.submitWoken)
+	}
+}
+
+func (q *Queue) submitWoken() {
+	woken := q.woken
+	q.woken = nil
+	for _, o := range woken {
+		if !o.closed {
+			q.st.Group.Submit(o)
+		}
+	}
+}
+
+// Watches reports whether the owner must call Ended for a job.
+func (q *Queue) Watches(seq uint64) bool {
+	return len(q.waits[watched{seq: seq}]) > 0 || q.ending != nil && q.ending.info.Seq == seq
+}
+
+// Ended takes the final info of a job whose removal has just been planned.
+func (q *Queue) Ended(info *jsapi.JobInfo) {
+	if q.ending != nil && q.ending.info.Seq == info.Seq {
+		q.ending.info = info
+	}
+	for o := range q.waits[watched{seq: info.Seq}] {
+		o.final = info
+		o.wake()
+	}
+}
+
+// Changed is called when the death of a job or the removal of a schedule has been planned.
+func (q *Queue) Changed(seq uint64) { q.wake(watched{seq: seq}) }
+
+func (q *Queue) wake(w watched) {
+	for o := range q.waits[w] {
+		o.wake()
+	}
+}
+
+// Purged is called when the removal of all jobs has been planned.
+func (q *Queue) Purged() {
+	for w := range q.waits {
+		q.wake(w)
+	}
+}
+
+// Leave ends the waiting requests with the term.
+func (q *Queue) Leave() { q.closeWaits((*api.Call).Abandon) }
+
+// Deleted ends the waiting requests with the stream.
+func (q *Queue) Deleted() {
+	q.closeWaits(func(ac *api.Call) { ac.Error(jsapi.NewError(jsapi.CodeStreamNotFound)) })
+}
+
+func (q *Queue) closeWaits(answer func(*api.Call)) {
+	for _, waits := range q.waits {
+		for o := range waits {
+			o.close()
+			answer(o.ac)
+		}
+	}
+}

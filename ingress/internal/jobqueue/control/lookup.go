@@ -1,0 +1,98 @@
+package control
+
+import (
+	"fmt"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// maxName is the longest ID, tenant or key in bytes.
+const maxName = 255
+
+// decode reads the body of a request about one job into req, which contains ref.
+func (q *Queue) decode(ac *api.Call, req any, ref *jsapi.JobRef) *jsapi.Error {
+	switch err := jsapi.DecodeStrict(ac.Body, req); {
+	case err != nil:
+		return err
+	case ref.Batch != "":
+		return q.checkBatchRef(ac.Req.Verb, ref)
+	case (ref.Seq == 0) == (ref.ID == "") || ref.Seq != 0 && ref.Tenant != "":
+		return badRequest(`name the job either by "seq", or by "id" and its "tenant" if it has one`)
+	case max(len(ref.ID), len(ref.Tenant)) > maxName:
+		return badRequest(`"id" and "tenant" have at most %d bytes`, maxName)
+	case ref.ID != "" && !q.env.History.On():
+		return badRequest(`"id" needs a queue with history: name the job by "seq", or set the queue's metadata %s`,
+			jsapi.MetaHistory)
+	}
+	return nil
+}
+
+// jobOp is the part that all operations about one job share.
+type jobOp struct {
+	plan.OpBase
+	q   *Queue
+	ac  *api.Call
+	ref jsapi.JobRef
+	// What Plan decided.
+	info  *jsapi.JobInfo
+	batch *jsapi.BatchInfo // in place of info, if ref names a batch
+	err   *jsapi.Error
+}
+
+// lookup sets info or err. It returns the job's message if it is stored.
+func (o *jobOp) lookup() *record.Message {
+	q, seq := o.q, o.ref.Seq
+	s := q.plan()
+	if o.info, o.err = nil, nil; s == nil {
+		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
+		return nil
+	}
+	if seq == 0 {
+		seq = q.env.History.SeqOfID(jobs.IDName(o.ref.Tenant, o.ref.ID))
+	}
+	if m := s.Planned(seq); m != nil {
+		o.info = q.describe(s, m)
+		return m
+	}
+	if o.info = q.env.History.Record(seq); o.info == nil {
+		o.err = jsapi.WithText(jsapi.CodeNoMessageFound, o.whyUnknown(s))
+	}
+	return nil
+}
+
+func (o *jobOp) whyUnknown(s *plan.Stream) string {
+	switch ref, last := &o.ref, s.State().LastSeq; {
+	case ref.ID != "" && ref.Tenant != "":
+		return fmt.Sprintf("no job or record of tenant %q has the ID %q", ref.Tenant, ref.ID)
+	case ref.ID != "":
+		return fmt.Sprintf("no job or record without a tenant has the ID %q", ref.ID)
+	case s.Skipped.Contains(ref.Seq):
+		return fmt.Sprintf("there is no job %d: the queue was restored from a backup that ends at job %d", ref.Seq, s.Skipped.First-1)
+	case ref.Seq > last:
+		return fmt.Sprintf("there is no job %d: the queue's last sequence is %d", ref.Seq, last)
+	case o.q.env.History.On():
+		return fmt.Sprintf("job %d has left the queue, and its history has no record of it", ref.Seq)
+	default:
+		return fmt.Sprintf("job %d has left the queue, which keeps no history (%s)", ref.Seq, jsapi.MetaHistory)
+	}
+}
+
+// Done implements plan.Op.
+func (o *jobOp) Done(*plan.Planner) {
+	if o.err != nil {
+		o.ac.Error(o.err)
+		return
+	}
+	if o.batch != nil {
+		o.ac.Answer(jsapi.BatchInfoResponse{Response: jsapi.NewResponse(o.ac.Req.Verb), BatchInfo: o.batch})
+		return
+	}
+	o.ac.Answer(jsapi.JobInfoResponse{Response: jsapi.NewResponse(o.ac.Req.Verb), JobInfo: o.info})
+}
+
+// Fail implements plan.Op.
+func (o *jobOp) Fail(bool) { o.ac.Abandon() }

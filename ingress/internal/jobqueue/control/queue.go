@@ -1,0 +1,127 @@
+package control
+
+import (
+	"fmt"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Index is what the consumers of a queue know about its stored jobs, as planned.
+type Index interface {
+	// Describe adds the state of a job to an info that History.Describe has filled in.
+	Describe(info *jsapi.JobInfo, job *jobs.Job)
+	// Find returns the jobs in a state in no order, or false if the stream must be read for that.
+	Find(state jsapi.JobState) (seqs []uint64, ok bool)
+	// Move changes the due time of a waiting job. It returns false while the job's consumer has not indexed it.
+	Move(subject string, job *jobs.Job, due int64) bool
+	// Cancel removes a job, and lets its worker know.
+	Cancel(subject string, seq uint64)
+	// Finish removes a job that is not running as done.
+	Finish(seq uint64, result []byte)
+	// CancelBatch starts to cancel the members of a batch.
+	CancelBatch(name jobs.Name)
+}
+
+// History is what a queue keeps about its jobs besides their state, as planned. See history.Queue for the methods.
+type History interface {
+	On() bool
+	Describe(info *jsapi.JobInfo, m *record.Message)
+	Record(seq uint64) *jsapi.JobInfo
+	SeqOfID(id jobs.Name) uint64
+	DependsOn() uint64
+}
+
+// Env connects a Queue to its stream and its group.
+type Env struct {
+	Stream  *leader.Stream
+	Rules   jobs.Rules
+	Index   Index
+	History History
+	// Batches is only read.
+	Batches *workflow.Set
+	// Waits counts the waiting requests of all queues of the group.
+	Waits *int
+}
+
+// Queue answers the requests about one loaded job queue for one leadership term.
+type Queue struct {
+	env Env
+	st  *leader.Stream
+
+	waits     map[watched]map[*infoOp]struct{}
+	woken     []*infoOp // to be planned again in the next turn
+	ending    *jobOp    // is being planned, and removes its job
+	schedules unlisted
+}
+
+// New returns the Queue of a stream.
+func New(env Env) *Queue {
+	return &Queue{env: env, st: env.Stream, waits: make(map[watched]map[*infoOp]struct{})}
+}
+
+// ErrNotAQueue is the reply to a JOB request about any other stream.
+func ErrNotAQueue(stream string) *jsapi.Error {
+	return badRequest("stream %q is not a job queue, which is created with the metadata %s=true", stream, jsapi.MetaJobs)
+}
+
+// Call answers a JOB request. The cluster has reached jsapi.JobControlLevel.
+func (q *Queue) Call(ac *api.Call) {
+	var err *jsapi.Error
+	switch ac.Req.Verb {
+	case jsapi.VerbJobInfo:
+		err = q.info(ac)
+	case jsapi.VerbJobList:
+		err = q.list(ac)
+	case jsapi.VerbJobCancel:
+		err = q.cancelJob(ac)
+	case jsapi.VerbJobFinish:
+		err = q.finish(ac)
+	default:
+		err = q.run(ac)
+	}
+	if err != nil {
+		ac.Error(err)
+	}
+}
+
+func badRequest(format string, args ...any) *jsapi.Error {
+	return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(format, args...))
+}
+
+// submitRead plans an operation that changes nothing. It follows the workers' replies instead of the publishes. Unlike
+// leader.Stream.SubmitCall it keeps the call's fence, because a deposed leader would read a stale state.
+func (q *Queue) submitRead(op plan.Op, ac *api.Call) *jsapi.Error {
+	b := op.Base()
+	b.Lane, b.Size = ^q.st.Row.ID, len(ac.Body)+leader.EventOverhead
+	if !q.st.Group.Planner.AdmitOp(b, jsapi.DefaultPrefix) {
+		return jsapi.NewError(jsapi.CodeStreamTooManyRequests)
+	}
+	q.st.Group.Submit(op)
+	return nil
+}
+
+// plan returns the plan of the queue, or nil if the queue is being deleted.
+func (q *Queue) plan() *plan.Stream {
+	if q.st.Gone {
+		return nil
+	}
+	return q.st.Plan()
+}
+
+// describe returns the info of a stored job or schedule.
+func (q *Queue) describe(s *plan.Stream, m *record.Message) *jsapi.JobInfo {
+	info := new(jsapi.JobInfo)
+	q.env.History.Describe(info, m)
+	if job, ok := q.env.Rules.Read(m); ok {
+		q.env.Index.Describe(info, &job)
+	} else {
+		describeSchedule(info, s, m, q.st.Group.Clock.Now())
+	}
+	return info
+}

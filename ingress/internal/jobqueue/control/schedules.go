@@ -1,0 +1,60 @@
+package control
+
+import (
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/publish"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+func describeSchedule(info *jsapi.JobInfo, s *plan.Stream, m *record.Message, now int64) {
+	var h jsapi.PublishHeaders
+	h.Parse(m.Header)
+	info.State, info.Pattern = jsapi.JobSchedule, string(h.Schedule)
+	info.TimeZone, info.Target = string(h.ScheduleTimeZone), string(h.ScheduleTarget)
+	firings := jobs.Schedules{Rows: s.JobRows(0)}.Get(m.Seq)
+	if firings.Last != 0 {
+		info.LastFired = jobs.Timestamp(firings.Last)
+	}
+	if next := publish.NextFiring(m, firings.Next, now); next != 0 {
+		info.Due = jobs.Timestamp(next)
+	}
+}
+
+// unlisted finds the schedules that were stored below jsapi.JobControlLevel, and so may be missing from jobs.Schedules.
+// It reads the queue's timers once per term.
+type unlisted struct {
+	from record.Timer
+	done bool
+	seqs []uint64 // sorted once done; some may have left the queue
+}
+
+// search reads the next timers, and reports whether all are read.
+func (u *unlisted) search(s *plan.Stream) bool {
+	if u.done {
+		return true
+	}
+	rows := jobs.Schedules{Rows: s.JobRows(0)}
+	var more bool
+	u.from, more = s.ScanTimers(u.from, func(t record.Timer) {
+		if t.Kind == publish.TimerSchedule && !rows.Has(t.Seq) {
+			u.seqs = append(u.seqs, t.Seq)
+		}
+	})
+	if u.done = !more; u.done {
+		slices.Sort(u.seqs)
+	}
+	return u.done
+}
+
+// next returns the first sequence at or above from that may be a schedule, or 0.
+func (u *unlisted) next(s *plan.Stream, from uint64) uint64 {
+	old := firstFrom(u.seqs, from)
+	if seq, ok := (jobs.Schedules{Rows: s.JobRows(0)}).Next(from); ok && (old == 0 || seq < old) {
+		return seq
+	}
+	return old
+}

@@ -1,0 +1,65 @@
+package deadletter
+
+import (
+	"bytes"
+	"strings"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Job is a dead job that is still in its queue.
+type Job struct {
+	Consumer        string
+	Seq, Deliveries uint64
+	// Reason is nak, ack_wait or term. Detail is the text of a term, without control characters.
+	Reason, Detail string
+}
+
+const crlf = "\r\n"
+
+// letterHeader returns the header block of the dead letter of a job. The new headers come first, so that nothing in a
+// malformed block can hide or precede them.
+func letterHeader(job *Job, m *record.Message) []byte {
+	h := jsapi.BeginHeader(make([]byte, 0, len(m.Header)+len(job.Consumer)+len(job.Detail)+256), nil)
+	h = jsapi.AppendHeader(h, jsapi.HdrDeadReason, job.Reason)
+	if job.Detail != "" {
+		h = jsapi.AppendHeader(h, jsapi.HdrDeadDetail, job.Detail)
+	}
+	h = jsapi.AppendHeaderUint(h, jsapi.HdrDeadSequence, job.Seq)
+	h = jsapi.AppendHeader(h, jsapi.HdrDeadConsumer, job.Consumer)
+	h = jsapi.AppendHeaderUint(h, jsapi.HdrDeadDeliveries, job.Deliveries)
+	h = jsapi.AppendHeader(h, jsapi.HdrDeadPublished, time.Unix(0, m.Time).UTC().Format(time.RFC3339Nano))
+	_, own, _ := bytes.Cut(jsapi.BeginHeader(nil, jobs.Readable(m)), []byte(crlf))
+	return jsapi.EndHeader(append(h, own...))
+}
+
+// jobHeader returns the header block of the job that a dead letter becomes: without dead-letter headers and delay. A job
+// that was still delayed forever when a dependency killed it stays so: it has not had its signal.
+func jobHeader(letter []byte) []byte {
+	h := jsapi.HeaderRemovePrefix(letter, jsapi.HdrDeadPrefix)
+	for line := range strings.SplitSeq(string(h), crlf) {
+		name, value, _ := strings.Cut(line, ":")
+		if strings.EqualFold(name, jobs.HdrDelay) && strings.TrimSpace(value) == jsapi.DelayForever &&
+			headerText(letter, jsapi.HdrDeadReason) == jsapi.JobReasonDependency {
+			break
+		}
+		if strings.EqualFold(name, jobs.HdrDelay) || strings.EqualFold(name, jobs.HdrDeliverAt) {
+			return jsapi.HeaderRemove(h, name) // a job has at most one of them
+		}
+	}
+	return h
+}
+
+// withoutWait returns the header block of a job without the batches that it waits for.
+func withoutWait(h []byte) []byte {
+	for line := range strings.SplitSeq(string(h), crlf) {
+		name, _, _ := strings.Cut(line, ":")
+		if strings.EqualFold(name, jsapi.HdrJobAfter) || strings.EqualFold(name, jsapi.HdrJobOnFailure) {
+			h = jsapi.HeaderRemove(h, name)
+		}
+	}
+	return h
+}

@@ -1,0 +1,162 @@
+package deadletter
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/publish"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Jobs are those of the Queue's job queue, as planned.
+type Jobs interface {
+	// Dead returns up to limit dead jobs, those of each consumer in the order in which they died. It may return fewer although
+	// there are more.
+	Dead(limit int) []Job
+	// End removes a dead job from the queue. letter is the sequence of its planned dead letter.
+	End(job *Job, letter uint64)
+	// SetWaiting sets the reason why dead jobs stay in the queue, "" for none.
+	SetWaiting(reason string)
+	// CanRedrive reports whether the batches of a letter allow its redrive. seq is the sequence that the letter's job had, and
+	// job is what the letter becomes.
+	CanRedrive(seq uint64, job *record.Message) workflow.Revival
+	// Redriven follows the planning of that job.
+	Redriven(seq uint64, job *record.Message)
+}
+
+// Streams finds another stream of a queue's account by name.
+type Streams interface {
+	// Load starts to load a stream, and reports whether that is still in progress. It is not called during Op.Plan.
+	Load(queue *leader.Stream, name string) (loading bool)
+	// Find returns a stream if it is live and loaded in this group, and whether the account has it in any group.
+	Find(queue *leader.Stream, name string) (st *leader.Stream, exists bool)
+	// Plan returns the plan of a live stream of this group without loading the stream, or nil.
+	Plan(queue *leader.Stream, name string) *plan.Stream
+}
+
+// Queue is the dead-letter handling of one loaded job queue for one leadership term.
+type Queue struct {
+	st      *leader.Stream
+	streams Streams
+	jobs    Jobs
+
+	moving  bool // a step of the move is in flight or scheduled
+	woken   bool // a job has died since the last step was planned
+	redrive *redriveOp
+	letters letterIndex
+}
+
+// New returns the Queue of a job queue.
+func New(st *leader.Stream, streams Streams, jobs Jobs) *Queue {
+	return &Queue{st: st, streams: streams, jobs: jobs}
+}
+
+// Has reports whether the dead-letter stream has a sequence. It does not load that stream.
+func (q *Queue) Has(seq uint64) bool {
+	s := q.streams.Plan(q.st, q.TargetName())
+	return s != nil && s.Planned(seq) != nil
+}
+
+const (
+	// stepMessages bounds the messages that one step reads.
+	stepMessages = 128
+	// loadPoll is the pause between two checks whether the dead-letter stream has loaded.
+	loadPoll = 10 * time.Millisecond
+)
+
+// TargetName returns the name of the dead-letter stream, or "" if the stream names none.
+func (q *Queue) TargetName() string {
+	if settings := q.st.Config().JobQueue(); settings != nil {
+		return settings.DeadLetter
+	}
+	return ""
+}
+
+// submit plans op after the events that wait now, once the dead-letter stream has loaded.
+func (q *Queue) submit(op plan.Op) {
+	g := q.st.Group
+	g.Post(func() {
+		if name := q.TargetName(); name != "" && q.streams.Load(q.st, name) {
+			g.Later(loadPoll, func() { q.submit(op) })
+			return
+		}
+		if _, answersAck := op.(*recallOp); answersAck {
+			q.st.SubmitReply(op)
+		} else {
+			q.st.SubmitBackground(op)
+		}
+	})
+}
+
+// target returns the dead-letter stream, or the reason why the queue has none.
+func (q *Queue) target() (st *leader.Stream, reason string) {
+	name, queue := q.TargetName(), q.st.Row.Name
+	if name == "" {
+		return nil, fmt.Sprintf("job queue %q has no dead-letter stream; set its metadata %s", queue, jsapi.MetaDeadLetter)
+	}
+	st, exists := q.streams.Find(q.st, name)
+	switch {
+	case !exists:
+		return nil, fmt.Sprintf("dead-letter stream %q does not exist; create it with the metadata %s=%s",
+			name, jsapi.MetaDeadLetterFor, queue)
+	case st == nil || st.Config().DeadLetterFor() != queue:
+		return nil, fmt.Sprintf("stream %q is not paired with this queue; a dead-letter stream must be created with "+
+			"the metadata %s=%s", name, jsapi.MetaDeadLetterFor, queue)
+	}
+	return st, ""
+}
+
+// step is one bounded step that moves messages from one stream to another.
+type step struct {
+	p        *plan.Planner
+	from, to *leader.Stream
+	move     func(s *plan.Stream, subject string, header, payload []byte) *jsapi.Error
+
+	read, bytes uint64
+	moved       uint64
+}
+
+func newStep(p *plan.Planner, from, to *leader.Stream, out *publish.Appender) *step {
+	out.Begin(p, to.Target)
+	return &step{p: p, from: from, to: to, move: out.Move}
+}
+
+// spent reports whether the rest of the work must wait for the next step.
+func (s *step) spent() bool { return s.read >= stepMessages || s.bytes >= plan.StepBytes || s.p.Full() }
+
+// get returns a message of the source, or nil if it is removed in the planned state.
+func (s *step) get(seq uint64) *record.Message {
+	s.read++
+	m := s.from.Plan().Planned(seq)
+	if m != nil {
+		s.bytes += plan.StoredSize(m.Subject, m.Header, m.Payload)
+	}
+	return m
+}
+
+// store plans a copy of m with a new header block, after which the caller removes the original. Quotas are checked as
+// if that had gone already, so that a full account can still move messages.
+func (s *step) store(m *record.Message, header []byte) *jsapi.Error {
+	source, quota := s.from.Plan(), &s.from.Target.Quota
+	if quota.On() {
+		quota.Set(source.State().Bytes - plan.StoredSize(m.Subject, m.Header, m.Payload))
+	}
+	if err := s.move(s.to.Plan(), m.Subject, header, m.Payload); err != nil {
+		if quota.On() {
+			quota.Set(source.State().Bytes)
+		}
+		return err
+	}
+	s.moved++
+	return nil
+}
+
+// dependsOn returns the envelope that the result of the step depends on.
+func (s *step) dependsOn() uint64 { return max(s.from.DependsOn(), s.to.DependsOn()) }
+
+// exceeds reports whether n is above a stream limit, where 0 and -1 mean none.
+func exceeds(n uint64, limit int64) bool { return limit > 0 && n > uint64(limit) }

@@ -1,0 +1,130 @@
+package deadletter
+
+import (
+	"maps"
+	"strconv"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// recallWindow is how many of the newest letters a late ack can find.
+const recallWindow = 16 << 10
+
+// Recall handles the ack of a job that has left the queue. If the job died before its worker could finish it, the ack
+// removes its dead letter. done is called once that is applied, and not at all if the term ends first. Its outcome is
+// Finished if the letter was removed, LeaseLost if it must stay, and Unknown if there is none. removed gets the
+// letter while its removal is planned.
+func (q *Queue) Recall(ack *jsapi.AckReply, removed func(*record.Message), done func(jobs.Outcome)) {
+	if q.TargetName() == "" {
+		done(jobs.Unknown)
+		return
+	}
+	q.submit(&recallOp{q: q, ack: *ack, removed: removed, done: done})
+}
+
+// letterIndex finds the newest applied letters by the sequences of their jobs. It is filled only when an ack needs it.
+type letterIndex struct {
+	stream uint64 // id of the dead-letter stream
+	next   uint64 // the first letter that is not indexed
+	byJob  map[uint64]uint64
+}
+
+// update indexes one step of letters, and reports whether the index is complete.
+func (x *letterIndex) update(letters *plan.Stream) bool {
+	if x.byJob == nil || x.stream != uint64(letters.ID) {
+		*x = letterIndex{stream: uint64(letters.ID), byJob: make(map[uint64]uint64)}
+	}
+	state := letters.Applied()
+	first := max(state.FirstSeq, state.LastSeq+1-min(state.LastSeq, recallWindow))
+	if len(x.byJob) > 2*recallWindow {
+		maps.DeleteFunc(x.byJob, func(_, letter uint64) bool { return letter < first })
+	}
+	x.next = max(x.next, first)
+	for read, bytes := 0, 0; x.next <= state.LastSeq && read < stepMessages && bytes < plan.StepBytes; read++ {
+		if m := letters.Get(x.next); m != nil {
+			x.byJob[headerNumber(m.Header, jsapi.HdrDeadSequence)] = m.Seq
+			bytes += len(m.Header) + len(m.Payload)
+		}
+		x.next++
+	}
+	return x.next > state.LastSeq
+}
+
+func headerText(header []byte, name string) string {
+	value, _ := jsapi.HeaderGet(header, name)
+	return string(value)
+}
+
+func headerNumber(header []byte, name string) uint64 {
+	n, _ := strconv.ParseUint(headerText(header, name), 10, 64)
+	return n
+}
+
+// recallOp is a Recall. It is submitted again until the index is complete.
+type recallOp struct {
+	plan.OpBase
+	q       *Queue
+	ack     jsapi.AckReply
+	removed func(letter *record.Message)
+	done    func(jobs.Outcome)
+
+	// What Plan decided.
+	more   bool
+	result jobs.Outcome
+}
+
+// Plan implements plan.Op.
+func (o *recallOp) Plan(*plan.Planner) uint64 {
+	o.more, o.result = false, jobs.Unknown
+	to, _ := o.q.target()
+	if to == nil || o.q.st.Detached {
+		return 0
+	}
+	letters := to.Plan()
+	if o.more = !o.q.letters.update(letters); o.more {
+		return 0
+	}
+	seq, ok := o.q.letters.byJob[o.ack.StreamSeq]
+	if !ok {
+		return 0
+	}
+	switch m := letters.Planned(seq); {
+	case m == nil || !o.isOwnJob(m.Header):
+	case to.Config().DenyDelete || o.gaveUp(m.Header):
+		o.result = jobs.LeaseLost
+	default:
+		letters.Remove(seq)
+		o.removed(m)
+		o.result = jobs.Finished
+	}
+	return to.DependsOn()
+}
+
+// isOwnJob tells the job of the ack from one with the same sequence in an earlier queue of the same name.
+func (o *recallOp) isOwnJob(letter []byte) bool {
+	published, err := time.Parse(time.RFC3339Nano, headerText(letter, jsapi.HdrDeadPublished))
+	return err == nil && published.UnixNano() == o.ack.Timestamp
+}
+
+// gaveUp reports whether the delivery of the ack is the one whose nak or term made the letter.
+func (o *recallOp) gaveUp(letter []byte) bool {
+	reason := headerText(letter, jsapi.HdrDeadReason)
+	return reason != jsapi.JobReasonAckWait && reason != jsapi.JobReasonTimeout &&
+		headerNumber(letter, jsapi.HdrDeadDeliveries) <= o.ack.Delivered
+}
+
+// Done implements plan.Op.
+func (o *recallOp) Done(*plan.Planner) {
+	if o.more {
+		o.q.submit(o)
+		return
+	}
+	o.done(o.result)
+}
+
+// Fail implements plan.Op. The outcome is unknown, so the worker gets no reply and asks again.
+func (o *recallOp) Fail(bool) {}

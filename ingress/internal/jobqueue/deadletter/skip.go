@@ -1,0 +1,83 @@
+package deadletter
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// skip is why a redrive leaves a letter where it is.
+type skip uint8
+
+const (
+	skipNone skip = iota
+	skipNotAccepted
+	skipDuplicate
+	skipForgotten
+	skipCancelled
+	skipCauses
+)
+
+// skipCounts counts letters by cause.
+type skipCounts [skipCauses]uint64
+
+// named returns the counts for a reply.
+func (c *skipCounts) named() jsapi.RedriveSkips {
+	return jsapi.RedriveSkips{
+		NotAccepted: c[skipNotAccepted], Duplicate: c[skipDuplicate],
+		BatchForgotten: c[skipForgotten], BatchCancelled: c[skipCancelled],
+	}
+}
+
+// jobOf returns the job that a letter becomes, given enough room, or why it is skipped. was is the sequence of its job.
+func (q *Queue) jobOf(letter *record.Message, was uint64) (*record.Message, skip) {
+	job := &record.Message{Subject: letter.Subject, Header: jobHeader(letter.Header), Payload: letter.Payload}
+	revival := q.jobs.CanRedrive(was, job)
+	if revival == workflow.Forgotten && headerText(letter.Header, jsapi.HdrDeadReason) != jsapi.JobReasonDependency {
+		job.Header = withoutWait(job.Header) // it has run, so its wait was over
+		revival = q.jobs.CanRedrive(was, job)
+	}
+	switch revival {
+	case workflow.Forgotten:
+		return nil, skipForgotten
+	case workflow.Cancelled:
+		return nil, skipCancelled
+	default:
+		return job, checkAccepted(q.st, job)
+	}
+}
+
+func checkAccepted(queue *leader.Stream, job *record.Message) skip {
+	cfg := queue.Config()
+	if !storesSubject(cfg, job.Subject) || exceeds(uint64(len(job.Header)+len(job.Payload)), int64(cfg.MaxMsgSize)) ||
+		exceeds(plan.StoredSize(job.Subject, job.Header, job.Payload), cfg.MaxBytes) {
+		return skipNotAccepted
+	}
+	switch duplicateOf, err := queue.Target.CheckJob(queue.Plan(), job.Subject, job.Header, job.Payload); {
+	case err != nil:
+		return skipNotAccepted
+	case duplicateOf != 0 || queue.Target.HoldsID(queue.Plan(), job.Subject, job.Header):
+		return skipDuplicate
+	}
+	return skipNone
+}
+
+// storesSubject reports whether a subject is one of the stream's, or starts like the results of its transform.
+func storesSubject(cfg *jsapi.StreamConfig, subject string) bool {
+	if slices.ContainsFunc(cfg.Subjects, func(filter string) bool { return jsapi.SubjectMatches(filter, subject) }) {
+		return true
+	}
+	t := cfg.SubjectTransform
+	if t == nil || t.Destination == "" {
+		return false
+	}
+	if i := strings.IndexAny(t.Destination, "{$>"); i >= 0 {
+		return strings.HasPrefix(subject, t.Destination[:i])
+	}
+	return subject == t.Destination
+}

@@ -1,0 +1,239 @@
+package history
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/publish"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Env connects the Queues of a group to their engine.
+type Env struct {
+	// Find returns the stream of a name in the queue's account if it is loaded in this group, or nil. It is called during
+	// Op.Plan.
+	Find func(queue *leader.Stream, name string) *leader.Stream
+	// Dropped counts the records that could not be stored.
+	Dropped *atomic.Uint64
+	Evictor *Evictor
+}
+
+// Queue is the history of one loaded job queue for one leadership term.
+type Queue struct {
+	env   Env
+	st    *leader.Stream
+	rules jobs.Rules
+	rows  *plan.JobRows // of the queue
+
+	name   string // of the history stream, as planned
+	warned int64  // when a lost record was last logged
+	lowSeq uint64 // the queue's last sequence when the disk or a quota last had no space for jobs
+}
+
+// New returns the Queue of a job queue whose plan has an Indexer.
+func New(env Env, st *leader.Stream, rules jobs.Rules) *Queue {
+	return &Queue{env: env, st: st, rules: rules, rows: st.Plan().JobRows(0)}
+}
+
+// Configure follows the queue's planned configuration.
+func (q *Queue) Configure() {
+	if q.name = q.st.Config().History(); q.On() {
+		q.rows.Filter(jobs.UniqueKind)
+	}
+}
+
+// On reports whether the queue names a history stream. That stream may be missing.
+func (q *Queue) On() bool { return q.name != "" }
+
+// target returns the history stream and its plan, or nils if it is missing or not paired with the queue.
+func (q *Queue) target() (*leader.Stream, *plan.Stream) {
+	if !q.On() {
+		return nil, nil
+	}
+	to := q.env.Find(q.st, q.name)
+	if to == nil || to.Config().HistoryFor() != q.st.Row.Name {
+		return nil, nil
+	}
+	if s := to.Plan(); s != nil {
+		return to, s
+	}
+	return nil, nil
+}
+
+// Describe fills in the fields that follow from a job's or schedule's message, and the job's errors and progress.
+// info.Data shares the message's memory.
+func (q *Queue) Describe(info *jsapi.JobInfo, m *record.Message) {
+	labels := q.rules.Labels(m)
+	info.Seq, info.Subject, info.Published = m.Seq, m.Subject, time.Unix(0, m.Time).UTC()
+	info.ID, info.Tenant, info.Key, info.Priority = labels.ID, labels.Tenant, labels.Key, labels.Priority
+	info.Batches, info.After, info.OnFailure = labels.Batches, labels.After, labels.OnFailure
+	msgID, _ := jsapi.HeaderGet(m.Header, jsapi.HdrMsgID)
+	info.MsgID, info.TraceParent = string(msgID), string(headerValue(m.Header, jsapi.HdrTraceParent))
+	info.Data, info.Size = m.Payload[:min(len(m.Payload), jsapi.MaxJobData)], len(m.Payload)
+	if q.mayHaveNotes(m.Seq) {
+		info.Errors, info.Progress = q.errors(m.Seq), string(q.progress(m.Seq))
+	}
+}
+
+// End appends the record of a job that has just been removed from the planned state. info holds the outcome and what the
+// caller knows of the last attempt. End completes it. id is the job's jobs.Job.ID.
+func (q *Queue) End(info *jsapi.JobInfo, m *record.Message, id jobs.Name) {
+	q.Describe(info, m)
+	q.deleteNotes(info)
+	q.append(info, id)
+}
+
+// Finish corrects the record of a dead job whose letter a late ack has removed.
+func (q *Queue) Finish(seq uint64, ack *Reply) {
+	to, s := q.target()
+	if to == nil {
+		return
+	}
+	old := recordOf(s, q.st.Row.ID, seq)
+	info := decodeRecord(old)
+	if info == nil {
+		return
+	}
+	info.State, info.Result, info.Reason, info.DeadSeq = jsapi.JobDone, ack.Result, "", 0
+	info.ResultTruncated = ack.Truncated
+	id := jobs.IDName(info.Tenant, info.ID)
+	if q.append(info, id) && !to.Config().DenyDelete {
+		s.Remove(old.Seq)
+	}
+}
+
+// append plans a record, and reports whether it was stored.
+func (q *Queue) append(info *jsapi.JobInfo, id jobs.Name) bool {
+	to, s := q.target()
+	subject := string(info.State) + "." + info.Subject
+	switch {
+	case to == nil:
+		return q.drop(fmt.Sprintf("the stream is missing; create it with the metadata %s=%s",
+			jsapi.MetaHistoryFor, q.st.Row.Name))
+	case len(subject) > record.MaxSubject:
+		return q.drop("the job's subject is too long")
+	}
+	info.Ended = time.Unix(0, q.st.Group.Clock.Now()).UTC()
+	free, quota := q.freeQuota(to)
+	if free < keptUnder(quota) || to.Target.Full != nil && to.Target.Full() {
+		q.lowSeq = q.st.Plan().State().LastSeq
+	}
+	if info.Seq <= q.lowSeq || info.Published.UnixNano() <= q.env.Evictor.lowUntil {
+		info.Data = info.Data[:min(len(info.Data), lowData)]
+	}
+	body, err := encodeRecord(info)
+	if err != nil {
+		return q.drop(err.Error())
+	}
+	header := reference{queue: q.st.Row.ID, seq: info.Seq, id: id}.header()
+	size := int64(plan.StoredSize(subject, header, body))
+	if limit := to.Config().MaxBytes; limit > 0 && size > limit {
+		return q.drop("the record exceeds the stream's max_bytes") // it would evict all others, and then itself
+	}
+	if free < math.MaxInt64 {
+		q.fitQuota(to, s, size, free, quota)
+	}
+	var out publish.Appender
+	out.Begin(q.st.Group.Planner, to.Target)
+	if err := out.MoveOnLowDisk(s, subject, header, body); err != nil {
+		return q.drop(err.Description)
+	}
+	return true
+}
+
+// lowData is how much of its payload a record holds if its job was stored while space was low. A full record is larger than
+// a job of up to jsapi.MaxJobData bytes, so draining a queue would free nothing.
+const lowData = 128
+
+// freeQuota is quota.Meter.Free for the history stream, without the jobs that have just ended.
+func (q *Queue) freeQuota(to *leader.Stream) (free, limit int64) {
+	if !to.Target.Quota.On() {
+		return math.MaxInt64, math.MaxInt64
+	}
+	q.st.Target.Quota.Set(q.st.Plan().State().Bytes)
+	return to.Target.Quota.Free(to.Config())
+}
+
+// fitQuota removes the oldest records if a new one of size bytes would not fit a quota. It also keeps a history without
+// max_bytes from growing against the Watcher's rule, because a small quota can fill between two of its checks.
+func (q *Queue) fitQuota(to *leader.Stream, s *plan.Stream, size, free, quota int64) {
+	before := int64(s.State().Bytes)
+	if size > free+before {
+		return // it cannot fit, so the others stay
+	}
+	need := size - free
+	if to.Config().MaxBytes <= 0 && before+size > max(free-size, keptUnder(quota)) {
+		need = max(need, size)
+	}
+	var removed uint64
+	for before-int64(s.State().Bytes) < need && s.Remove(s.State().FirstSeq) {
+		removed++
+	}
+	if removed > 0 {
+		to.Target.Quota.Set(s.State().Bytes)
+		q.env.Evictor.note(s, removed, causeQuota)
+		q.env.Evictor.report(to, removed, causeQuota)
+	}
+}
+
+// warnEvery is how often a queue logs that it loses records.
+const warnEvery = int64(time.Minute)
+
+// drop counts a record that cannot be stored, and returns false.
+func (q *Queue) drop(cause string) bool {
+	q.env.Dropped.Add(1)
+	if now := q.st.Group.Clock.Now(); now-q.warned >= warnEvery {
+		q.warned = now
+		q.st.Group.Log.Warn("cannot write to a history stream; jobs end without a record",
+			zap.String("account", q.st.Row.Account), zap.String("stream", q.st.Row.Name),
+			zap.String("history", q.name), zap.String("cause", cause))
+	}
+	return false
+}
+
+// Record returns the planned record of a job, or nil.
+func (q *Queue) Record(seq uint64) *jsapi.JobInfo {
+	_, s := q.target()
+	if s == nil {
+		return nil
+	}
+	return decodeRecord(recordOf(s, q.st.Row.ID, seq))
+}
+
+func decodeRecord(m *record.Message) *jsapi.JobInfo {
+	info := new(jsapi.JobInfo)
+	if m == nil || json.Unmarshal(m.Payload, info) != nil {
+		return nil
+	}
+	return info
+}
+
+// SeqOfID returns the sequence of the stored job that has an ID, or else that of the last recorded one. It returns 0 if
+// the ID is free.
+func (q *Queue) SeqOfID(id jobs.Name) uint64 {
+	if seq, ok := (jobs.Unique{Rows: q.rows}).Holder(id); ok {
+		return seq
+	}
+	_, s := q.target()
+	if s == nil {
+		return 0
+	}
+	return getNumber(s.JobRows(0), reference{queue: q.st.Row.ID, id: id}.idKey())
+}
+
+// DependsOn returns the envelope that must be applied before a reply shows the result of Record or SeqOfID.
+func (q *Queue) DependsOn() uint64 {
+	if to, _ := q.target(); to != nil {
+		return max(q.st.DependsOn(), to.DependsOn())
+	}
+	return q.st.DependsOn()
+}

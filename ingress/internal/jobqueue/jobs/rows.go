@@ -1,0 +1,221 @@
+package jobs
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/writeback"
+)
+
+// Rows is the planned state of some rows. An implementation copies the arguments that it keeps, and its results need
+// to stay valid only until the next call. It handles its own errors: a failed read finds nothing.
+type Rows interface {
+	Get(key []byte) (value []byte, ok bool)
+	// Seek returns the first row with from <= key < to.
+	Seek(from, to []byte) (key, value []byte, ok bool)
+	Put(key, value []byte)
+	Delete(key []byte)
+	// DeleteRange deletes the rows with from <= key < to.
+	DeleteRange(from, to []byte)
+}
+
+// Store is the Rows of one consumer. Only its Scheduler can read them, because the newest may be in a journal.
+type Store interface {
+	writeback.Store
+	// Emptied is a hint from Flush: no row with from <= key < to is left, and many were deleted since the last Flush.
+	Emptied(from, to []byte)
+}
+
+// ErrCorrupt reports a row that is missing or cannot be decoded.
+var ErrCorrupt = errors.New("job index is corrupt")
+
+// The first byte of a key. A purge deletes kindJob to kindDead as one range. The journal uses 0xf0 and 0xf1.
+const (
+	kindState = iota + 1
+	kindLease
+	kindJob
+	kindEntry
+	kindLane
+	kindTurn
+	kindKey
+	kindChain
+	kindBucket
+	kindDead
+	kindUnique
+	kindReview
+	kindSchedule
+)
+
+// The key functions share one buffer, so a key is valid until the next one is built.
+
+func (s *Scheduler) numberKey(kind byte, n uint64) []byte {
+	return binary.BigEndian.AppendUint64(append(s.keyBuf[:0], kind), n)
+}
+
+func (s *Scheduler) nameKey(kind byte, name Name) []byte {
+	return append(append(s.keyBuf[:0], kind), name[:]...)
+}
+
+func (s *Scheduler) laneKey(id laneID) []byte {
+	return append(s.nameKey(kindLane, id.tenant), id.priority)
+}
+
+func (s *Scheduler) chainKey(key Name, seq uint64) []byte {
+	return binary.BigEndian.AppendUint64(s.nameKey(kindChain, key), seq)
+}
+
+func (s *Scheduler) corrupt(row string) {
+	if s.err == nil {
+		s.err = fmt.Errorf("%w: %s row is missing or invalid", ErrCorrupt, row)
+	}
+}
+
+// decoded reports whether d consumed exactly its row, and records the error otherwise.
+func (s *Scheduler) decoded(d *decoder, row string) bool {
+	if d.bad || len(d.rest) > 0 {
+		s.corrupt(row)
+		return false
+	}
+	return true
+}
+
+func appendUints(b []byte, values ...uint64) []byte {
+	for _, v := range values {
+		b = binary.AppendUvarint(b, v)
+	}
+	return b
+}
+
+func bit(set bool, mask uint64) uint64 { //nolint:revive // flag-parameter: the flag is the data.
+	if set {
+		return mask
+	}
+	return 0
+}
+
+// decoder reads the fields of a value. After an error it returns zeros.
+type decoder struct {
+	rest []byte
+	bad  bool
+}
+
+func (d *decoder) number() uint64 {
+	v, n := binary.Uvarint(d.rest)
+	if n <= 0 {
+		d.rest, d.bad = nil, true
+		return 0
+	}
+	d.rest = d.rest[n:]
+	return v
+}
+
+func (d *decoder) upTo(limit uint64) uint64 {
+	v := d.number()
+	if v > limit {
+		d.rest, d.bad = nil, true
+		return 0
+	}
+	return v
+}
+
+func (d *decoder) time() int64 { return int64(d.number()) }
+
+func (d *decoder) name() (name Name) {
+	n := copy(name[:], d.rest)
+	d.rest, d.bad = d.rest[n:], d.bad || n < len(name)
+	return name
+}
+
+// entry describes a job and its position. It is the value of a job row and of a chain row, and part of a lease row.
+type entry struct {
+	seq         uint64
+	lane        laneID
+	key, unique Name
+	at          int64
+	deliveries  uint64 // without those that ended in a snooze
+	limits      Limits
+	resumed     bool
+	delayed     bool // at was in the future when the entry was made
+	dead        bool // at is its position in the dead list
+	backoff     bool // its last wait was chosen by the server, and not by a nak
+	parked      bool // it owns its key here, but another consumer holds it
+	snoozed     bool // a delivery has ended in a snooze
+}
+
+// The flags of an encoded entry.
+const (
+	flagResumed = 1 << iota
+	flagDelayed
+	flagDead
+	flagTenant
+	flagKey
+	flagUnique
+	flagBackoff // release 0.2.0 ignores it
+	flagParked
+	flagSnoozed
+	flagLimits
+)
+
+func newEntry(job *Job) entry {
+	return entry{
+		seq: job.Seq, lane: laneID{job.Tenant, job.Priority}, key: job.Key, unique: job.Unique,
+		at: job.Due, delayed: job.Due > job.Time, limits: job.Limits,
+	}
+}
+
+func (e *entry) pos() pos { return pos{e.at, e.seq} }
+
+func (e *entry) append(b []byte) []byte {
+	var none Name
+	flags := bit(e.resumed, flagResumed) | bit(e.delayed, flagDelayed) | bit(e.dead, flagDead) |
+		bit(e.backoff, flagBackoff) | bit(e.parked, flagParked) |
+		bit(e.snoozed, flagSnoozed) | bit(e.limits != Limits{}, flagLimits) |
+		bit(e.lane.tenant != none, flagTenant) | bit(e.key != none, flagKey) | bit(e.unique != none, flagUnique)
+	b = appendUints(b, flags, uint64(e.lane.priority), e.seq, uint64(e.at), e.deliveries)
+	for _, name := range [...]Name{e.lane.tenant, e.key, e.unique} {
+		if name != none {
+			b = append(b, name[:]...)
+		}
+	}
+	if flags&flagLimits != 0 {
+		b = appendUints(b, uint64(e.limits.Attempts), uint64(e.limits.Timeout))
+	}
+	return b
+}
+
+func (d *decoder) entry() (e entry) {
+	flags := d.number()
+	e.resumed, e.delayed, e.dead = flags&flagResumed != 0, flags&flagDelayed != 0, flags&flagDead != 0
+	e.backoff, e.parked, e.snoozed = flags&flagBackoff != 0, flags&flagParked != 0, flags&flagSnoozed != 0
+	e.lane.priority, e.seq, e.at, e.deliveries = uint8(d.upTo(priorities-1)), d.number(), d.time(), d.number()
+	if flags&flagTenant != 0 {
+		e.lane.tenant = d.name()
+	}
+	if flags&flagKey != 0 {
+		e.key = d.name()
+	}
+	if flags&flagUnique != 0 {
+		e.unique = d.name()
+	}
+	if flags&flagLimits != 0 {
+		e.limits = Limits{int(d.number()), time.Duration(d.number())}
+	}
+	return e
+}
+
+// jobRow returns the entry of a job that is resumed, parked or dead. Other jobs have no job row.
+func (s *Scheduler) jobRow(seq uint64) (entry, bool) {
+	value, ok := s.rows.Get(s.numberKey(kindJob, seq))
+	if !ok {
+		return entry{}, false
+	}
+	d := decoder{rest: value}
+	e := d.entry()
+	return e, s.decoded(&d, "job")
+}
+
+func (s *Scheduler) putJobRow(e *entry) {
+	s.rows.Put(s.numberKey(kindJob, e.seq), e.append(s.valueBuf[:0]))
+}

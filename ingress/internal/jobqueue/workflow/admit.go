@@ -1,0 +1,79 @@
+package workflow
+
+import (
+	"fmt"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// A Preview admits jobs that will be stored together: each sees the batches as the earlier ones will leave them. It
+// writes no row, and is valid until its Set changes.
+type Preview struct {
+	set     *Set
+	flags   map[jobs.Name]uint64 // of the batches that the admitted jobs name
+	created uint64
+}
+
+// Preview returns a Preview without jobs.
+func (s *Set) Preview() *Preview { return &Preview{set: s, flags: make(map[jobs.Name]uint64)} }
+
+// Admit returns why a new job cannot be stored, or nil.
+func (s *Set) Admit(links jobs.Links) *jsapi.Error { return (&Preview{set: s}).check(links) }
+
+// Admit is Set.Admit for the job that follows those admitted so far.
+func (p *Preview) Admit(links jobs.Links) *jsapi.Error {
+	if err := p.check(links); err != nil {
+		return err
+	}
+	for _, named := range links.Batches {
+		if _, ok := p.flagsOf(named.Name); !ok {
+			p.flags[named.Name] = 0
+			p.created++
+		}
+	}
+	for _, named := range links.After {
+		flags, _ := p.flagsOf(named.Name)
+		p.flags[named.Name] = flags | flagClosed
+	}
+	return nil
+}
+
+func (p *Preview) flagsOf(name jobs.Name) (flags uint64, exists bool) {
+	if flags, ok := p.flags[name]; ok {
+		return flags, true
+	}
+	b, ok := p.set.batch(name)
+	return b.flags, ok
+}
+
+func (p *Preview) check(links jobs.Links) *jsapi.Error {
+	before := p.set.batches + p.created
+	count := before
+	for _, named := range links.Batches {
+		switch flags, ok := p.flagsOf(named.Name); {
+		case !ok:
+			count++
+		case flags&flagCancelled != 0:
+			return badRequest("batch %q was cancelled and takes no more members: use a new name", named.Text)
+		case flags&flagClosed != 0:
+			return badRequest("batch %q is closed, because a job has waited for it: publish all members before the "+
+				"first waiter, and use new names for each run", named.Text)
+		}
+	}
+	for _, named := range links.After {
+		if _, ok := p.flagsOf(named.Name); !ok {
+			return badRequest("%s names the unknown batch %q: publish its members first, in the same queue and tenant",
+				jsapi.HdrJobAfter, named.Text)
+		}
+	}
+	if count > before && count > uint64(p.set.Max) {
+		return jsapi.ErrStoreFailed(fmt.Sprintf("maximum batches exceeded: the queue has %d; raise its %s or lower its %s",
+			before, jsapi.MetaMaxBatches, jsapi.MetaBatchKeep))
+	}
+	return nil
+}
+
+func badRequest(format string, args ...any) *jsapi.Error {
+	return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(format, args...))
+}

@@ -1,0 +1,37 @@
+// Package workflow keeps the batches of a job queue and the jobs that wait for them. It is a pure state machine over ordered
+// rows: it has no goroutine, clock or I/O, and knows nothing of consumers.
+//
+// # Use
+//
+//	Admit, Add, End, Purge        a job is published, is stored or leaves the queue
+//	Join, Alias                   a publish is a duplicate
+//	Reject, Accept, CheckComplete a member is rejected, or comes after all; a waiter needs all members
+//	Preview                       several jobs are published atomically
+//	CanSuspend, Suspend, EndWait  a running job begins to wait; a request ends a wait
+//	Cancel                        end all members of a batch
+//	AddLetter                     a job has become a dead letter
+//	CanRevive, Revive, Correct    a dead letter is redriven, or removed by a late ack
+//	Deadline, Step                the work that a change leaves behind
+//	Status, Describe, Info, Next  inspect
+//
+// A Set follows the planned state and writes its rows at once. Its owner calls Load again after a plan rebuild.
+//
+// # Rules
+//
+// A batch counts its members. Its first waiter closes it, so a job can only wait for earlier jobs. A wait is decided when
+// none of its batches has a pending member. A redrive makes a member pending again, even in a closed batch.
+//
+// No publish that names a batch is lost to it. The original of a duplicate joins in its place. A rejected member is
+// remembered until it is published again; until then the batch takes no waiter that needs all members to be done.
+//
+// An idle batch is forgotten after Keep, but not while one of its jobs is a dead letter.
+//
+// A batch links to its members and waiters until it is forgotten, also to those that have ended. Work that follows these
+// links is a task: to decide waits, to cancel members, or to delete the links. Tasks take turns, and are stored with their
+// position, so the next leader continues them.
+//
+// # Cost
+//
+// Step does about MaxStep row operations, and every other call a few for each batch that its job is in. A queue without
+// batches has no rows, and its jobs read none. The rows are described in docs/contributing/formats.md.
+package workflow

@@ -1,0 +1,156 @@
+package workflow
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// MaxJoined bounds the batches that a job joins through duplicates. They share one row, and one step when the job ends.
+const MaxJoined = 1000
+
+// Original is the job that a publish duplicates.
+type Original struct {
+	Seq uint64
+	// Links are those of its own headers, as far as they are known.
+	Links jobs.Links
+	// Outcome is empty while it is stored. Letter is the sequence of its dead letter, or 0.
+	Outcome jsapi.JobState
+	Letter  uint64
+	// Identity is the strongest one of a stored job.
+	Identity uint64
+}
+
+// Join makes the original of a duplicate a member of the duplicate's batches, or returns why it cannot stand in for it.
+// An original that has ended counts with its outcome.
+func (s *Set) Join(p Publish, o *Original, now int64) *jsapi.Error {
+	join, err := s.toJoin(p.Links, o)
+	if err != nil {
+		return err
+	}
+	joined := s.joinedBy(o.Seq)
+	if len(joined)+len(join) > MaxJoined {
+		return jsapi.ErrStoreFailed(fmt.Sprintf("the job duplicates job %d, which has joined %d batches in this way: "+
+			"retry when it has ended, or use another %s", o.Seq, len(joined), jobs.HdrUnique))
+	}
+	for _, named := range join {
+		var link []byte
+		switch {
+		case has(o.Links.Batches, named.Name):
+		case o.Outcome == "":
+			link, joined = named.Name[:], append(joined, named)
+		case o.Letter != 0:
+			link, joined = []byte{linkDead}, append(joined, named)
+		}
+		if s.addMember(named.Name, o.Seq, link, now); o.Outcome != "" {
+			s.endMember(named.Name, o.Outcome, now)
+			s.keepFor(named.Name, o.Letter)
+		}
+	}
+	if len(join) > 0 {
+		s.putJoined(o.Seq, joined)
+	}
+	s.Accept(p)
+	s.putAlias(p, o)
+	return nil
+}
+
+// toJoin returns the batches of a duplicate that do not count its original yet.
+func (s *Set) toJoin(links jobs.Links, o *Original) (join []jobs.Batch, err *jsapi.Error) {
+	for _, named := range links.After {
+		if b, ok := s.batch(named.Name); ok && !has(o.Links.After, named.Name) && !s.knows(&b, Waiter, o.Seq) {
+			return nil, badRequest("the job duplicates job %d, which does not wait for batch %q: give each waiter its "+
+				"own ID and unique name", o.Seq, named.Text)
+		}
+	}
+	for _, named := range links.Batches {
+		switch b, ok := s.batch(named.Name); {
+		case ok && s.knows(&b, Member, o.Seq), b.closed() && o.Outcome == jsapi.JobDone:
+		case s.extended():
+			join = append(join, named)
+		case !has(o.Links.Batches, named.Name):
+			return nil, badRequest("%s", s.env.Require(fmt.Sprintf("adding job %d to batch %q", o.Seq, named.Text)).Description)
+		}
+	}
+	return join, s.Admit(jobs.Links{Batches: join})
+}
+
+// Counts reports whether the batches of a duplicate need no Join.
+func (s *Set) Counts(links jobs.Links, o *Original) bool {
+	join, err := s.toJoin(links, o)
+	return join == nil && err == nil
+}
+
+// knows reports whether a job has a role in a batch, or had one until its redrive.
+func (s *Set) knows(b *batch, role Role, seq uint64) bool {
+	return s.linked(b.id, role, seq) || s.tagged(b, tagRedriven, seq)
+}
+
+// putAlias remembers the ID of a duplicate whose original has another. A publisher that starts over after the original has
+// ended would otherwise send a new member to a closed batch.
+func (s *Set) putAlias(p Publish, o *Original) {
+	if o.Identity == 0 || len(p.Batches) == 0 {
+		return
+	}
+	ids := jobs.Identities(&p.Message)
+	if len(ids) == 1 || ids[0] == o.Identity || !s.extended() {
+		return
+	}
+	for _, named := range p.Batches {
+		b, _ := s.batch(named.Name)
+		s.putTag(&b, tagAlias, ids[0], s.encode(o.Seq))
+		s.putBatch(&b)
+	}
+}
+
+// Alias returns the job that stood in for an earlier publish of a member with the same ID, or 0.
+func (s *Set) Alias(p Publish) (seq uint64) {
+	for _, named := range p.Batches {
+		if b, _ := s.batch(named.Name); b.flags&flagTags != 0 {
+			if value, ok := s.rows.Get(s.tagKey(b.id, tagAlias, jobs.Identities(&p.Message)[0])); ok {
+				s.decode(value, &seq)
+				break
+			}
+		}
+	}
+	return seq
+}
+
+// withdraw takes a stored job out of a cancelled batch, and reports whether it did. It does so if the job only stands in
+// for a duplicate there, because it is also somebody else's work.
+func (s *Set) withdraw(id, seq uint64, now int64) bool {
+	link, _ := s.rows.Get(s.linkKey(id, Member, seq))
+	if len(link) != len(jobs.Name{}) {
+		return false
+	}
+	name := jobs.Name(link)
+	s.putJoined(seq, slices.DeleteFunc(s.joinedBy(seq), func(b jobs.Batch) bool { return b.Name == name }))
+	s.rows.Put(s.linkKey(id, Member, seq), nil)
+	s.endMember(name, jsapi.JobCancelled, now)
+	return true
+}
+
+// endJoined is End for the batches that a job has joined through duplicates. A dead job keeps its list for a redrive.
+func (s *Set) endJoined(seq uint64, outcome jsapi.JobState, now int64) {
+	var link []byte
+	joined := s.joinedBy(seq)
+	if outcome == jsapi.JobDead {
+		link = []byte{linkDead}
+	} else {
+		s.putJoined(seq, nil)
+	}
+	for _, named := range joined {
+		s.rows.Put(s.linkKey(s.endMember(named.Name, outcome, now), Member, seq), link)
+	}
+}
+
+// memberships returns the batches of a job's header and those that it has joined through duplicates.
+func (s *Set) memberships(seq uint64, links jobs.Links) []jobs.Batch {
+	return append(s.joinedBy(seq), links.Batches...)
+}
+
+func has(batches []jobs.Batch, name jobs.Name) bool {
+	return slices.ContainsFunc(batches, func(b jobs.Batch) bool { return b.Name == name })
+}

@@ -1,0 +1,103 @@
+package workflow
+
+import (
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+)
+
+// AddLetter follows the End of a job that became a dead letter. Its batches are remembered while that exists.
+func (s *Set) AddLetter(seq uint64, links jobs.Links, letter uint64) {
+	for _, named := range slices.Concat(s.memberships(seq, links), links.After) {
+		s.keepFor(named.Name, letter)
+	}
+}
+
+func (s *Set) keepFor(name jobs.Name, letter uint64) {
+	if b, ok := s.batch(name); ok && letter != 0 && s.extended() {
+		if s.putTag(&b, tagLetter, letter, nil); b.letter == 0 || letter < b.letter {
+			b.letter = letter
+		}
+		s.putBatch(&b)
+	}
+}
+
+// nextLetter returns the letter of a batch that follows b.letter, or 0.
+func (s *Set) nextLetter(b *batch) uint64 {
+	next := s.nextLink(b.id, roleTag, tagLetter|(b.letter+1))
+	if next&^tagValue != tagLetter {
+		return 0
+	}
+	return next & tagValue
+}
+
+// Revival says whether the batches of a dead letter allow its redrive.
+type Revival uint8
+
+// The results of CanRevive.
+const (
+	Revivable Revival = iota
+	Forgotten
+	Cancelled
+)
+
+// CanRevive reports whether the dead letter of the job seq may be redriven: none of its batches is forgotten or cancelled.
+// It may have waited for a cancelled batch if that would not kill it again.
+func (s *Set) CanRevive(seq uint64, links jobs.Links) Revival {
+	for _, named := range links.Batches {
+		if b, ok := s.batch(named.Name); !ok || !s.linked(b.id, Member, seq) {
+			return Forgotten
+		} else if b.cancelled() {
+			return Cancelled
+		}
+	}
+	for _, named := range links.After {
+		if b, ok := s.batch(named.Name); !ok || !s.linked(b.id, Waiter, seq) {
+			return Forgotten
+		} else if b.cancelled() && b.failed > 0 && !links.RunOnFailure {
+			return Cancelled
+		}
+	}
+	return Revivable
+}
+
+// Revive takes back the failure of the job seq, after CanRevive and the Add of the job next that its letter has become.
+func (s *Set) Revive(seq, next uint64, links jobs.Links, now int64) {
+	joined := slices.DeleteFunc(s.joinedBy(seq), func(named jobs.Batch) bool {
+		b, ok := s.batch(named.Name)
+		return !ok || b.cancelled() || !s.linked(b.id, Member, seq)
+	})
+	for _, named := range joined {
+		s.addMember(named.Name, next, named.Name[:], now)
+	}
+	s.putJoined(seq, nil)
+	s.putJoined(next, joined)
+	for _, named := range slices.Concat(joined, links.Batches) {
+		s.unlinkRedriven(named.Name, Member, seq)
+	}
+	for _, named := range links.After {
+		s.unlinkRedriven(named.Name, Waiter, seq)
+	}
+}
+
+func (s *Set) unlinkRedriven(name jobs.Name, role Role, seq uint64) {
+	b, _ := s.batch(name)
+	if s.rows.Delete(s.linkKey(b.id, role, seq)); role == Member {
+		b.failed -= min(b.failed, 1)
+	}
+	if s.extended() { // its Nats-Msg-Id still names the old sequence
+		s.putTag(&b, tagRedriven, seq, nil)
+	}
+	s.putBatch(&b)
+}
+
+// Correct counts the job seq, which had ended as dead, as done.
+func (s *Set) Correct(seq uint64, links jobs.Links) {
+	for _, named := range s.memberships(seq, links) {
+		if b, ok := s.batch(named.Name); ok && b.failed > 0 && s.linked(b.id, Member, seq) {
+			b.failed--
+			b.done++
+			s.putBatch(&b)
+		}
+	}
+}

@@ -1,0 +1,206 @@
+package workflow
+
+import (
+	"slices"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// Env connects a Set to its queue. Its functions must not call the Set.
+type Env struct {
+	Rows Rows
+	// Settled is called when the last pending member of a batch ends.
+	Settled func(jobs.Name)
+	// HasLetter reports whether the dead-letter stream has a sequence.
+	HasLetter func(seq uint64) bool
+	// Require returns an error that names a feature while some node cannot read tags and joined rows.
+	Require func(feature string) *jsapi.Error
+}
+
+// Set holds the batches of one queue. It is not safe for concurrent use.
+type Set struct {
+	state
+
+	// Keep is how long an idle batch is remembered, and Max the most batches. The owner may change them at any time.
+	Keep time.Duration
+	Max  int
+
+	env  Env
+	rows Rows
+	err  error
+
+	keyBuf   [32]byte
+	valueBuf [96]byte
+}
+
+// New returns an empty Set.
+func New(env Env) *Set { return &Set{env: env, rows: env.Rows} }
+
+// Load reads the state from the rows.
+func (s *Set) Load() {
+	s.state = state{}
+	if value, ok := s.rows.Get([]byte{kindState}); ok {
+		value = s.decode(value, &s.batches, &s.lastID, &s.firstTask, &s.nextTask, &s.steps, &s.idle, &s.idleFloor)
+		if len(value) > 0 {
+			s.decode(value, &s.empty, &s.rejected, &s.joined)
+		}
+	}
+}
+
+// Err returns an error that wraps jobs.ErrCorrupt once a row was invalid. The owner must then not commit the changes.
+func (s *Set) Err() error { return s.err }
+
+// HasBatches reports whether there is a batch.
+func (s *Set) HasBatches() bool { return s.batches > 0 }
+
+// HasUnlinked reports whether the Set may know a job that has no links.
+func (s *Set) HasUnlinked() bool { return s.steps+s.joined > 0 }
+
+// Add enters a job that was just stored, and reports whether it waits.
+func (s *Set) Add(seq uint64, links jobs.Links, now int64) (waits bool) {
+	for _, named := range links.Batches {
+		s.addMember(named.Name, seq, nil, now)
+	}
+	if len(links.After) == 0 {
+		return false
+	}
+	w := wait{batches: links.After}
+	if links.RunOnFailure {
+		w.flags = waitAlways
+	}
+	return s.beginWait(seq, w, now)
+}
+
+func (s *Set) addMember(name jobs.Name, seq uint64, link []byte, now int64) {
+	b, ok := s.batch(name)
+	if !ok {
+		s.create(&b, now)
+	}
+	b.pending, b.ended = b.pending+1, 0
+	s.putBatch(&b)
+	s.rows.Put(s.linkKey(b.id, Member, seq), link)
+}
+
+func (s *Set) create(b *batch, now int64) {
+	if b.flags&flagEmpty != 0 {
+		s.empty--
+	} else {
+		s.lastID++
+		b.id = s.lastID
+	}
+	s.batches++
+	b.flags, b.created = b.flags&^flagEmpty, uint64(now)
+	s.saveState()
+}
+
+// End is called for a job that has left the queue, unless it has no links and HasUnlinked is false. It returns the batches
+// of the job's latest step.
+func (s *Set) End(seq uint64, links jobs.Links, outcome jsapi.JobState, now int64) (steps []jobs.Batch) {
+	if len(links.After) > 0 || s.steps > 0 {
+		steps = s.dropWait(seq, now)
+	}
+	for _, named := range links.Batches {
+		s.endMember(named.Name, outcome, now)
+	}
+	s.endJoined(seq, outcome, now)
+	return steps
+}
+
+// endMember counts the outcome of a pending member, and returns the ID of the batch.
+func (s *Set) endMember(name jobs.Name, outcome jsapi.JobState, now int64) (id uint64) {
+	b, ok := s.batch(name)
+	if !ok || b.pending == 0 {
+		s.corrupt()
+		return 0
+	}
+	if outcome == jsapi.JobDone {
+		b.done++
+	} else {
+		b.failed++
+	}
+	if b.pending--; b.pending == 0 {
+		if b.ended = uint64(now); b.waiters > 0 {
+			s.addTask(task{kind: taskDecide, id: b.id})
+		}
+		s.env.Settled(b.name)
+	}
+	s.putUsed(&b, now)
+	return b.id
+}
+
+// putUsed stores a batch that has just lost a member or a waiter, and so may have become idle.
+func (s *Set) putUsed(b *batch, now int64) {
+	if b.isIdle() {
+		if b.idleSince = uint64(now); b.flags&flagListed == 0 {
+			s.listIdle(b)
+		}
+	}
+	s.putBatch(b)
+}
+
+func (s *Set) listIdle(b *batch) {
+	if b.flags |= flagListed; s.idle == 0 || b.idleSince < s.idleFloor {
+		s.idleFloor = b.idleSince
+	}
+	s.idle++
+	s.rows.Put(s.idleKey(int64(b.idleSince), b.name), nil)
+	s.saveState()
+}
+
+// Purge forgets everything, after all jobs were removed at once.
+func (s *Set) Purge() {
+	// The wait row of a job that has yet to die can outlast the state row.
+	from, to := []byte{kindState}, []byte{kindEnd}
+	if _, _, ok := s.rows.Seek(from, to); ok {
+		s.state = state{}
+		s.rows.DeleteRange(from, to)
+	}
+}
+
+// Cancel closes a batch, and has Step cancel its members. It does nothing for an unknown batch.
+func (s *Set) Cancel(name jobs.Name) {
+	b, ok := s.batch(name)
+	if !ok || b.cancelled() {
+		return
+	}
+	s.close(&b)
+	b.flags |= flagCancelled
+	if s.putBatch(&b); b.pending > 0 {
+		s.addTask(task{kind: taskCancel, id: b.id})
+	}
+}
+
+// Cancelled reports whether a job is a member of a cancelled batch.
+func (s *Set) Cancelled(links jobs.Links) bool {
+	return slices.ContainsFunc(links.Batches, func(named jobs.Batch) bool {
+		b, _ := s.batch(named.Name)
+		return b.cancelled()
+	})
+}
+
+// Info returns the counts of a batch without its name and tenant, or nil if it is unknown.
+func (s *Set) Info(name jobs.Name) *jsapi.BatchInfo {
+	b, ok := s.batch(name)
+	if !ok {
+		return nil
+	}
+	info := &jsapi.BatchInfo{
+		Pending: b.pending, Done: b.done, Failed: b.failed, Rejected: b.rejected, Waiters: b.waiters, Closed: b.closed(),
+		Cancelled: b.cancelled(), Created: jobs.Timestamp(int64(b.created)),
+	}
+	if b.ended != 0 {
+		info.Ended = jobs.Timestamp(int64(b.ended))
+	}
+	return info
+}
+
+// Next returns the first job at or above from that has or had a role in a batch, or 0.
+func (s *Set) Next(name jobs.Name, role Role, from uint64) uint64 {
+	b, ok := s.batch(name)
+	if !ok {
+		return 0
+	}
+	return s.nextLink(b.id, role, from)
+}

@@ -1,0 +1,208 @@
+package workflow
+
+import (
+	"bytes"
+	"encoding/binary"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+)
+
+// MaxStep bounds the links and batches that one Step visits.
+const MaxStep = 128
+
+// maxQueuedTasks is the number of tasks at which forgetting pauses. Each forgotten batch adds one, and a release must not
+// queue behind all of those.
+const maxQueuedTasks = MaxStep / 4
+
+// Verdict is what the owner must do with a job.
+type Verdict uint8
+
+// The verdicts.
+const (
+	// Release lets the job run once its own delay is over.
+	Release Verdict = iota
+	// Resume lets the job run now. Its step is over.
+	Resume
+	// Kill makes the job dead. Status has the cause.
+	Kill
+	// Cancel removes the job. It may have left the queue already.
+	Cancel
+)
+
+// The kinds of task.
+const (
+	taskDecide        = iota // decide the waits that include the batch
+	taskCancel               // cancel its members
+	taskUnlinkMembers        // delete the links of a forgotten batch
+	taskUnlinkWaiters
+	taskDecideOne  // decide the wait of the job from
+	taskUnlinkTags // precedes taskUnlinkMembers
+)
+
+// task is the value of a task row: work on the links of the batch id, from a sequence on.
+type task struct{ kind, id, from uint64 }
+
+func (t *task) role() Role {
+	switch t.kind {
+	case taskDecide, taskUnlinkWaiters:
+		return Waiter
+	case taskUnlinkTags:
+		return roleTag
+	}
+	return Member
+}
+
+func (s *Set) addTask(t task) {
+	s.rows.Put(s.numberKey(kindTask, s.nextTask), s.encode(t.kind, t.id, t.from))
+	s.nextTask++
+	s.saveState()
+}
+
+// Deadline returns when Step has work to do, or jobs.Never. It is 1 if there is some now. It reads no rows.
+func (s *Set) Deadline() int64 {
+	const second = int64(time.Second)
+	switch {
+	case s.firstTask != s.nextTask:
+		return 1
+	case s.idle == 0:
+		return jobs.Never
+	}
+	return (int64(s.idleFloor) + int64(s.Keep) + second - 1) / second * second // so that one step forgets many
+}
+
+// An Apply carries out a verdict, and may call the Set. It returns false if the rest must wait for the next step.
+type Apply func(seq uint64, v Verdict) (more bool)
+
+// Step forgets the batches that have been idle for Keep, and works on the tasks in turn.
+func (s *Set) Step(now int64, apply Apply) {
+	left := MaxStep
+	for limit := now - int64(s.Keep); left > MaxStep/2 && s.mayForget(limit); left-- {
+		s.visitIdle(limit, now)
+	}
+	for left > 0 && s.firstTask != s.nextTask && s.err == nil {
+		var t task
+		value, _ := s.rows.Get(s.numberKey(kindTask, s.firstTask))
+		s.decode(value, &t.kind, &t.id, &t.from)
+		var finished bool
+		if left, finished = s.work(&t, left, now, apply); !finished {
+			s.addTask(t)
+		}
+		s.rows.Delete(s.numberKey(kindTask, s.firstTask))
+		s.firstTask++
+		s.saveState()
+	}
+}
+
+func (s *Set) mayForget(limit int64) bool {
+	return s.idle > 0 && int64(s.idleFloor) <= limit && s.nextTask-s.firstTask < maxQueuedTasks && s.err == nil
+}
+
+// work advances a task within a budget, and returns the rest of that.
+func (s *Set) work(t *task, budget int, now int64, apply Apply) (left int, finished bool) {
+	if t.kind == taskDecideOne {
+		if !s.decide(t.from, now, apply) {
+			return 0, true
+		}
+		return budget - 1, true
+	}
+	for left = budget; left > 0; left-- {
+		role := t.role()
+		seq, more := s.nextLink(t.id, role, t.from), true
+		switch t.from = seq + 1; {
+		case seq == 0 && t.kind == taskUnlinkTags:
+			t.kind = taskUnlinkMembers
+		case seq == 0 && t.kind == taskUnlinkMembers:
+			t.kind = taskUnlinkWaiters
+		case seq == 0:
+			return left - 1, true
+		case t.kind == taskDecide:
+			more = s.decide(seq, now, apply)
+		case t.kind == taskCancel:
+			more = s.withdraw(t.id, seq, now) || apply(seq, Cancel)
+		default:
+			s.unlink(t.id, role, seq)
+		}
+		if !more {
+			break
+		}
+	}
+	return 0, false
+}
+
+func (s *Set) unlink(id uint64, role Role, seq uint64) {
+	if s.joined > 0 && role == Member {
+		if link, _ := s.rows.Get(s.linkKey(id, role, seq)); bytes.Equal(link, []byte{linkDead}) {
+			s.putJoined(seq, nil)
+		}
+	}
+	s.rows.Delete(s.linkKey(id, role, seq))
+}
+
+// decide ends the wait of a job if none of its batches has a pending member.
+func (s *Set) decide(seq uint64, now int64, apply Apply) (more bool) {
+	w, ok := s.wait(seq)
+	if !ok || w.flags&waitOver != 0 {
+		return true
+	}
+	verdict := Release
+	switch status := s.judge(w); {
+	case status == Waiting:
+		return true
+	case status == Failed:
+		w.flags, verdict = w.flags|waitFailed, Kill
+	case w.flags&waitStep != 0:
+		verdict = Resume
+	}
+	s.endWait(seq, w, now)
+	return apply(seq, verdict)
+}
+
+// visitIdle handles the first idle row, unless that is later than limit. A batch that is used again keeps its row until
+// then, so that one whose members end as fast as they come does not write a row for each.
+func (s *Set) visitIdle(limit, now int64) {
+	defer s.saveState()
+	key, _, ok := s.rows.Seek(s.numberKey(kindIdle, s.idleFloor), []byte{kindIdle + 1})
+	if !ok || len(key) != 1+8+len(jobs.Name{}) {
+		s.corrupt()
+		return
+	}
+	if s.idleFloor = binary.BigEndian.Uint64(key[1:]); int64(s.idleFloor) > limit {
+		return
+	}
+	name := jobs.Name(key[1+8:])
+	b, _ := s.batch(name)
+	if b.letter != 0 && b.isIdle() && int64(b.idleSince) <= limit {
+		if !s.env.HasLetter(b.letter) { // the next visit checks the next one
+			b.letter = s.nextLetter(&b)
+			s.putBatch(&b)
+			return
+		}
+		b.idleSince = uint64(now)
+	}
+	s.rows.Delete(s.idleKey(int64(s.idleFloor), name))
+	s.idle--
+	switch b.flags &^= flagListed; {
+	case !b.isIdle():
+		s.putBatch(&b)
+	case int64(b.idleSince) > limit:
+		s.listIdle(&b)
+		s.putBatch(&b)
+	default:
+		s.forget(&b)
+	}
+}
+
+func (s *Set) forget(b *batch) {
+	s.rows.Delete(s.batchKey(b.name))
+	if s.rejected -= b.rejected; b.flags&flagEmpty != 0 {
+		s.empty--
+	} else {
+		s.batches--
+	}
+	t := task{kind: taskUnlinkMembers, id: b.id}
+	if b.flags&flagTags != 0 {
+		t.kind = taskUnlinkTags
+	}
+	s.addTask(t)
+}

@@ -1,0 +1,164 @@
+package workflow
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// Status says whether batches keep a job from running.
+type Status uint8
+
+// The statuses.
+const (
+	Free Status = iota
+	Waiting
+	// Failed means that the job must die. It stays so until it leaves the queue, also under a new consumer.
+	Failed
+)
+
+// Status returns that of a stored job, and the cause if it is Failed.
+func (s *Set) Status(seq uint64) (status Status, cause string) {
+	switch w, ok := s.wait(seq); {
+	case ok && w.flags&waitFailed != 0:
+		return Failed, s.cause(w)
+	case ok && w.flags&waitOver == 0:
+		return Waiting, ""
+	}
+	return Free, ""
+}
+
+// Describe sets the Steps and WaitingFor of a stored job, and returns its status.
+func (s *Set) Describe(info *jsapi.JobInfo) Status {
+	w, ok := s.wait(info.Seq)
+	if w.flags&waitStep != 0 {
+		info.Steps = jobs.BatchTexts(w.batches)
+	}
+	switch {
+	case w.flags&waitFailed != 0:
+		return Failed
+	case !ok || w.flags&waitOver != 0:
+		return Free
+	}
+	for _, named := range w.batches {
+		if b, _ := s.batch(named.Name); b.pending > 0 {
+			info.WaitingFor = append(info.WaitingFor, named.Text)
+		}
+	}
+	return Waiting
+}
+
+// CanSuspend reports whether a job may wait for the batches: all are known, and it is a member of none. A batch that
+// was closed already must not have rejected members since, which would be the job's children.
+func (s *Set) CanSuspend(seq uint64, links jobs.Links, batches []jobs.Batch) bool {
+	own := s.memberships(seq, links)
+	return !slices.ContainsFunc(batches, func(named jobs.Batch) bool {
+		b, ok := s.batch(named.Name)
+		return !ok || has(own, named.Name) || b.closed() && b.rejected > 0
+	})
+}
+
+// Suspend begins a step of a job whose lease has just ended, after CanSuspend. It reports whether the job waits.
+func (s *Set) Suspend(seq uint64, batches []jobs.Batch, now int64) (waits bool) {
+	s.dropWait(seq, now)
+	s.steps++
+	s.saveState()
+	return s.beginWait(seq, wait{flags: waitStep | waitAlways, batches: batches}, now)
+}
+
+func (s *Set) beginWait(seq uint64, w wait, now int64) (waits bool) {
+	for _, named := range w.batches {
+		b, ok := s.batch(named.Name)
+		if !ok { // the job's own rollup has purged the queue since Admit
+			s.create(&b, now)
+			b.failed, b.ended = 1, uint64(now)
+		}
+		s.close(&b)
+		b.waiters++
+		s.putBatch(&b)
+		s.rows.Put(s.linkKey(b.id, Waiter, seq), nil)
+	}
+	switch s.judge(w) {
+	case Free:
+		s.endWait(seq, w, now)
+		return false
+	case Failed: // the owner cannot remove a job while it stores it
+		s.addTask(task{kind: taskDecideOne, from: seq})
+	case Waiting:
+	}
+	s.putWait(seq, w)
+	return true
+}
+
+// judge returns the status that the batches of a wait call for.
+func (s *Set) judge(w wait) Status {
+	status := Free
+	for _, named := range w.batches {
+		switch b, _ := s.batch(named.Name); {
+		case b.pending > 0:
+			return Waiting
+		case b.failed > 0 && w.flags&waitAlways == 0:
+			status = Failed
+		}
+	}
+	return status
+}
+
+// cause describes why a wait has failed.
+func (s *Set) cause(w wait) string {
+	for _, named := range w.batches {
+		if b, _ := s.batch(named.Name); b.failed > 0 {
+			return fmt.Sprintf("%d of %d members of batch %q did not end as done",
+				b.failed, b.pending+b.done+b.failed, named.Text)
+		}
+	}
+	return "a member of a batch that it waited for did not end as done"
+}
+
+// EndWait frees a job that is Waiting, whatever the state of its batches.
+func (s *Set) EndWait(seq uint64, now int64) {
+	if w, ok := s.wait(seq); ok && w.flags&waitOver == 0 {
+		s.endWait(seq, w, now)
+	}
+}
+
+func (s *Set) endWait(seq uint64, w wait, now int64) {
+	s.leave(w, now)
+	if w.flags |= waitOver; w.flags&(waitStep|waitFailed) != 0 {
+		s.putWait(seq, w)
+	} else {
+		s.rows.Delete(s.numberKey(kindWait, seq))
+	}
+}
+
+// leave takes a wait out of the counts of its batches.
+func (s *Set) leave(w wait, now int64) {
+	for _, named := range w.batches {
+		b, ok := s.batch(named.Name)
+		if !ok || b.waiters == 0 {
+			s.corrupt()
+			continue
+		}
+		b.waiters--
+		s.putUsed(&b, now)
+	}
+}
+
+// dropWait deletes the wait row of a job, if it has one. It returns the batches of a step.
+func (s *Set) dropWait(seq uint64, now int64) (steps []jobs.Batch) {
+	w, ok := s.wait(seq)
+	if !ok {
+		return nil
+	}
+	if s.rows.Delete(s.numberKey(kindWait, seq)); w.flags&waitOver == 0 {
+		s.leave(w, now)
+	}
+	if w.flags&waitStep == 0 {
+		return nil
+	}
+	s.steps--
+	s.saveState()
+	return w.batches
+}
