@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -223,18 +222,18 @@ func TestOpenBatchesAreBoundedAndExpire(t *testing.T) {
 func TestAWorkflowIsEnqueuedAtomically(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, m{"allow_atomic": true}, func(_ *testing.T, n *node) {
-		n.job("s.a", jobs.HdrUnique, "old", jobs.HdrDelay, "1h")
+		n.job("s.a", jsapi.HdrJobUnique, "old", jsapi.HdrJobDelay, "1h")
 		const duplicate = jsapi.CodeAtomicPublishContainsDuplicateMessage
-		member := []string{hdrBatch, "a", jobs.HdrUnique, "u", jsapi.HdrJobID, "first"}
+		member := []string{hdrBatch, "a", jsapi.HdrJobUnique, "u", jsapi.HdrJobID, "first"}
 		for _, c := range []struct {
 			code jsapi.ErrCode
 			text string
 			rest [][]string
 		}{
-			{duplicate, "message 2 of the atomic batch: it duplicates job 1", [][]string{{jobs.HdrUnique, "old"}}},
-			{duplicate, "of message 1", [][]string{{jobs.HdrUnique, "u"}}},
+			{duplicate, "message 2 of the atomic batch: it duplicates job 1", [][]string{{jsapi.HdrJobUnique, "old"}}},
+			{duplicate, "of message 1", [][]string{{jsapi.HdrJobUnique, "u"}}},
 			{duplicate, "of message 1", [][]string{{jsapi.HdrJobID, "first"}}},
-			{jsapi.CodeBadRequest, "message 2 of the atomic batch", [][]string{{jobs.HdrDelay, "soon"}}},
+			{jsapi.CodeBadRequest, "message 2 of the atomic batch", [][]string{{jsapi.HdrJobDelay, "soon"}}},
 			{jsapi.CodeBadRequest, "unknown batch", [][]string{{hdrAfter, "other"}}},
 			{jsapi.CodeBadRequest, "message 3 of the atomic batch: batch \"a\" is closed", [][]string{{hdrAfter, "a"}, {hdrBatch, "a"}}},
 		} {
@@ -246,7 +245,7 @@ func TestAWorkflowIsEnqueuedAtomically(t *testing.T) {
 		var commit string
 		n.rebuild(func() {
 			commit = n.atomically(member, []string{hdrBatch, "a"}, []string{hdrAfter, "a"},
-				[]string{jobs.HdrUnique, "old", jsapi.HdrJobReplace, "true", jobs.HdrDelay, "1m"})
+				[]string{jsapi.HdrJobUnique, "old", jsapi.HdrJobReplace, "true", jsapi.HdrJobDelay, "1m"})
 		})
 		n.wantAck(commit, batchAck(5, 4))
 		n.failOver()

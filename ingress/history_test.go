@@ -13,7 +13,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -111,7 +110,7 @@ func TestARecordIsTheFinalInfoOfItsJob(t *testing.T) {
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		pass(time.Second)
 		published, payload := time.Now().UTC(), strings.Repeat("p", jsapi.MaxJobData+1)
-		n.publish("s.a", header("holdfast-id", "order-7", jobs.HdrTenant, "acme", jobs.HdrKey, "k", jobs.HdrPriority, "6",
+		n.publish("s.a", header("holdfast-id", "order-7", jsapi.HdrJobTenant, "acme", jsapi.HdrJobKey, "k", jsapi.HdrJobPriority, "6",
 			jsapi.HdrMsgID, "m", "Traceparent", "00-1-2-01"), payload)
 		pass(time.Second)
 		n.confirm(n.wantJobs(1)[0], "-NAK smtp timeout", "")
@@ -220,10 +219,10 @@ func TestAnIDIsTakenWhileItsJobOrRecordExists(t *testing.T) {
 		n.setHistory("UPDATE", m{"max_msgs": 2, "max_age": time.Hour})
 		n.wantID("a", 1, false)
 		n.wantID("a", 1, true)
-		n.wantID("a", 2, false, jobs.HdrTenant, "other", jobs.HdrUnique, "a")
-		n.wantID("b", 3, false, jobs.HdrUnique, "a")
-		n.wantID("a", 1, true, jobs.HdrUnique, "a") // the ID is checked first
-		n.wantID("c", 3, true, jobs.HdrUnique, "a")
+		n.wantID("a", 2, false, jsapi.HdrJobTenant, "other", jsapi.HdrJobUnique, "a")
+		n.wantID("b", 3, false, jsapi.HdrJobUnique, "a")
+		n.wantID("a", 1, true, jsapi.HdrJobUnique, "a") // the ID is checked first
+		n.wantID("c", 3, true, jsapi.HdrJobUnique, "a")
 		n.wantError(n.publish("s.a", header(jsapi.HdrJobID, strings.Repeat("x", 256)), ""), jsapi.CodeBadRequest, "255 bytes")
 		running := n.fetch(3)
 		finish := func(seq uint64) {
@@ -237,7 +236,7 @@ func TestAnIDIsTakenWhileItsJobOrRecordExists(t *testing.T) {
 		finish(2)
 		n.failOver()
 		n.wantID("a", 1, true)
-		n.wantID("a", 2, true, jobs.HdrTenant, "other")
+		n.wantID("a", 2, true, jsapi.HdrJobTenant, "other")
 		finish(3) // evicts the record of job 1
 		n.wantHistoryRows(4)
 		n.wantID("a", 4, false)
@@ -333,8 +332,8 @@ func TestOversizedRepliesHaveNoEffect(t *testing.T) {
 func TestAWorkerLearnsThatItsJobHasEndedAndKeepsTheKey(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
-		n.job("s.a", jobs.HdrKey, "k")
-		n.job("s.a", jobs.HdrKey, "k")
+		n.job("s.a", jsapi.HdrJobKey, "k")
+		n.job("s.a", jsapi.HdrJobKey, "k")
 		job := n.wantJobs(1)[0]
 		n.call("STREAM.MSG.DELETE.S", `{"seq":1}`)
 		for range 3 {

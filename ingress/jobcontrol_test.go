@@ -11,7 +11,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -69,7 +68,7 @@ func TestJobInfoDescribesAJob(t *testing.T) {
 		n.jobQueue(nil, nil)
 		n.consumer("W", m{"max_deliver": 5})
 		published, payload := time.Now(), strings.Repeat("p", jsapi.MaxJobData+1)
-		n.publish("s.a", header(jobs.HdrTenant, "acme", jobs.HdrKey, "k", jobs.HdrPriority, "7", jsapi.HdrMsgID, "order-1",
+		n.publish("s.a", header(jsapi.HdrJobTenant, "acme", jsapi.HdrJobKey, "k", jsapi.HdrJobPriority, "7", jsapi.HdrMsgID, "order-1",
 			jsapi.HdrTraceParent, "00-1-2-01"), payload)
 		pass(time.Second)
 		job := n.wantJobs(1)[0]
@@ -102,9 +101,9 @@ func TestJobInfoSaysWhatHoldsAJob(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.jobQueue(nil, nil)
-		n.job("s.a", jobs.HdrKey, "k")
-		n.job("s.a", jobs.HdrKey, "k", jobs.HdrDelay, "1h")
-		n.job("s.a", jobs.HdrDelay, "1h")
+		n.job("s.a", jsapi.HdrJobKey, "k")
+		n.job("s.a", jsapi.HdrJobKey, "k", jsapi.HdrJobDelay, "1h")
+		n.job("s.a", jsapi.HdrJobDelay, "1h")
 		n.job("s.a")
 		n.wantHeld(1, jsapi.JobReady, jsapi.HeldByNoConsumer)
 		n.wantHeld(3, jsapi.JobDelayed, jsapi.HeldByNoConsumer)
@@ -139,8 +138,8 @@ func TestJobInfoNamesTheKeyHolderInAnotherConsumer(t *testing.T) {
 		n.jobQueue(nil, nil)
 		n.consumer("V", m{"filter_subject": "s.b"})
 		n.consumer("W", m{"filter_subject": "s.a"})
-		n.job("s.b", jobs.HdrKey, "k")
-		n.job("s.a", jobs.HdrKey, "k")
+		n.job("s.b", jsapi.HdrJobKey, "k")
+		n.job("s.a", jsapi.HdrJobKey, "k")
 		n.job("s.c")
 		if got := n.wantHeld(2, jsapi.JobBlocked, jsapi.HeldByKey); got.Holder != 1 || got.Consumer != "W" {
 			t.Errorf("parked job: %+v", got)
@@ -225,10 +224,10 @@ func TestJobListFindsRareStatesOnItsFirstPage(t *testing.T) {
 		n.jobQueue(m{"allow_msg_schedules": true}, nil)
 		n.consumer("W", m{"max_deliver": 1})
 		n.burst(backlog, func(int) (string, string) { return "s.bulk", "" })
-		dead := n.job("s.a", jobs.HdrPriority, "9").Seq
-		running := n.job("s.a", jobs.HdrPriority, "9", jobs.HdrTenant, "acme", jobs.HdrKey, "k").Seq
-		blocked := n.job("s.b", jobs.HdrTenant, "acme", jobs.HdrKey, "k").Seq
-		delayed := n.job("s.b", jobs.HdrDelay, "1h", jobs.HdrKey, "k", jsapi.HdrMsgID, "order-1").Seq
+		dead := n.job("s.a", jsapi.HdrJobPriority, "9").Seq
+		running := n.job("s.a", jsapi.HdrJobPriority, "9", jsapi.HdrJobTenant, "acme", jsapi.HdrJobKey, "k").Seq
+		blocked := n.job("s.b", jsapi.HdrJobTenant, "acme", jsapi.HdrJobKey, "k").Seq
+		delayed := n.job("s.b", jsapi.HdrJobDelay, "1h", jsapi.HdrJobKey, "k", jsapi.HdrMsgID, "order-1").Seq
 		schedule := n.job("s.cron", jsapi.HdrSchedule, "@hourly", jsapi.HdrScheduleTarget, "s.a").Seq
 		n.confirm(n.fetch(2)[0], "-NAK", "")
 		for state, seq := range map[jsapi.JobState]uint64{
@@ -287,8 +286,8 @@ func TestCancelStopsTheWorkerAndKeepsItsKey(t *testing.T) {
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.jobQueue(nil, nil)
 		n.consumer("W", nil)
-		n.job("s.a", jobs.HdrKey, "k")
-		n.job("s.a", jobs.HdrKey, "k")
+		n.job("s.a", jsapi.HdrJobKey, "k")
+		n.job("s.a", jsapi.HdrJobKey, "k")
 		n.job("s.a")
 		running := n.wantJobs(1, 3)
 		var inbox string
@@ -317,11 +316,11 @@ func TestRunMovesWaitingJobs(t *testing.T) {
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.jobQueue(nil, nil)
 		n.consumer("W", nil)
-		n.job("s.a", jobs.HdrDelay, "1h")
+		n.job("s.a", jsapi.HdrJobDelay, "1h")
 		n.job("s.a")
-		n.job("s.a", jobs.HdrKey, "k")
-		n.job("s.a", jobs.HdrKey, "k", jobs.HdrDelay, "1h")
-		n.job("s.a", jobs.HdrKey, "k")
+		n.job("s.a", jsapi.HdrJobKey, "k")
+		n.job("s.a", jsapi.HdrJobKey, "k", jsapi.HdrJobDelay, "1h")
+		n.job("s.a", jsapi.HdrJobKey, "k")
 		at := time.Now().Add(10 * time.Second)
 		if got := n.jobCall("RUN", m{"seq": 2, "at": at}); got.State != jsapi.JobDelayed || !got.Due.Equal(at) {
 			t.Errorf("postponed job: %+v", got)
@@ -412,11 +411,11 @@ func TestConsumerInfoShowsSinceWhenAJobIsReady(t *testing.T) {
 		}
 		start := time.Now()
 		n.job("s.cron", jsapi.HdrSchedule, "@daily", jsapi.HdrScheduleTarget, "s.a")
-		n.job("s.a", jobs.HdrDelay, "10s", jobs.HdrKey, "k", jobs.HdrPriority, "0")
-		n.job("s.a", jobs.HdrKey, "k")
+		n.job("s.a", jsapi.HdrJobDelay, "10s", jsapi.HdrJobKey, "k", jsapi.HdrJobPriority, "0")
+		n.job("s.a", jsapi.HdrJobKey, "k")
 		want(time.Time{})
 		pass(15 * time.Second)
-		n.job("s.a", jobs.HdrTenant, "acme")
+		n.job("s.a", jsapi.HdrJobTenant, "acme")
 		want(start.Add(10 * time.Second))
 		n.fetch(1)
 		want(start.Add(10 * time.Second))
@@ -504,7 +503,7 @@ func TestOnlyJobReadsAreRepeatedAfterAnElection(t *testing.T) {
 	inWorld(t, Config{}, func(_ *testing.T, n1 *node) {
 		n1.jobQueue(nil, nil)
 		n1.consumer("W", nil)
-		n1.job("s.a", jobs.HdrDelay, "1h")
+		n1.job("s.a", jsapi.HdrJobDelay, "1h")
 		n2 := n1.w.node("n2", Config{})
 		n1.die()
 		info, list := n2.sendJobCall("INFO", `{"seq":1}`), n2.sendJobCall("LIST", "")
@@ -543,8 +542,8 @@ func TestATransferEndsJobWaits(t *testing.T) {
 func TestJobRequestsFindJobsAndRecordsByID(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
-		n.job("s.a", jsapi.HdrJobID, "a", jobs.HdrTenant, "acme", jobs.HdrDelay, "1h")
-		n.job("s.a", jsapi.HdrJobID, "a", jobs.HdrDelay, "1h")
+		n.job("s.a", jsapi.HdrJobID, "a", jsapi.HdrJobTenant, "acme", jsapi.HdrJobDelay, "1h")
+		n.job("s.a", jsapi.HdrJobID, "a", jsapi.HdrJobDelay, "1h")
 		inbox := n.sendJobCall("INFO", `{"id":"a","tenant":"acme","wait":"30s"}`)
 		n.jobCall("RUN", m{"id": "a", "tenant": "acme"})
 		n.replyWith(n.wantJobs(1)[0], "+ACK 42", "", jsapi.HdrJobWorker, "mailer-3")

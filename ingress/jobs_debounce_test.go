@@ -6,12 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 func replacing(kv ...string) []string {
-	return append(kv, jobs.HdrUnique, "u", jsapi.HdrJobReplace, "true")
+	return append(kv, jsapi.HdrJobUnique, "u", jsapi.HdrJobReplace, "true")
 }
 
 func TestOnlyTheLastReplacingPublishRuns(t *testing.T) {
@@ -20,7 +19,7 @@ func TestOnlyTheLastReplacingPublishRuns(t *testing.T) {
 		n.jobQueue(m{"max_msgs": 1, "max_msgs_per_subject": 1, "discard": "new", "discard_new_per_subject": true}, nil)
 		n.consumer("W", nil)
 		publish := func() {
-			n.burst(100, func(int) (string, string) { return "s.a", header(replacing(jobs.HdrDelay, "2s")...) })
+			n.burst(100, func(int) (string, string) { return "s.a", header(replacing(jsapi.HdrJobDelay, "2s")...) })
 		}
 		for round := range 10 {
 			switch round {
@@ -45,16 +44,16 @@ func TestOnlyTheLastReplacingPublishRuns(t *testing.T) {
 func TestReplacingARunningJobGivesOneMoreRun(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
-		n.job("s.a", jobs.HdrUnique, "u", jobs.HdrKey, "k")
+		n.job("s.a", jsapi.HdrJobUnique, "u", jsapi.HdrJobKey, "k")
 		first := n.wantJobs(1)[0]
-		n.job("s.a", replacing(jobs.HdrKey, "k")...)
-		n.job("s.a", replacing(jobs.HdrKey, "k", jsapi.HdrJobID, "third")...)
+		n.job("s.a", replacing(jsapi.HdrJobKey, "k")...)
+		n.job("s.a", replacing(jsapi.HdrJobKey, "k", jsapi.HdrJobID, "third")...)
 		if got := n.wantRecords("2 cancelled")[0]; got.Reason != jsapi.JobReasonReplaced {
 			t.Errorf("the replaced job has the reason %q", got.Reason)
 		}
 		n.wantJobs()
 		n.confirm(first, "+ACK", "")
-		for _, kv := range [][]string{{jobs.HdrUnique, "u"}, replacing(jsapi.HdrJobID, "third")} {
+		for _, kv := range [][]string{{jsapi.HdrJobUnique, "u"}, replacing(jsapi.HdrJobID, "third")} {
 			if ack := n.job("s.a", kv...); ack.Seq != 3 || !ack.Duplicate {
 				t.Errorf("%v: %+v, want a duplicate of job 3", kv, ack)
 			}
@@ -108,7 +107,7 @@ func TestARejectedPublishReplacesNothing(t *testing.T) {
 		n.job("s.a", replacing()...)
 		n.wantError(n.publish("s.a", header(replacing()...), strings.Repeat("x", 2000)), jsapi.CodeStreamStoreFailed, "bytes")
 		n.wantError(n.publish("s.a", header(jsapi.HdrJobReplace, "true"), ""), jsapi.CodeBadRequest, "needs Holdfast-Unique")
-		n.wantError(n.publish("s.a", header(jobs.HdrUnique, "u", jsapi.HdrJobReplace, "false"), ""), jsapi.CodeBadRequest, "use true")
+		n.wantError(n.publish("s.a", header(jsapi.HdrJobUnique, "u", jsapi.HdrJobReplace, "false"), ""), jsapi.CodeBadRequest, "use true")
 		n.consumer("W", nil)
 		n.wantJobs(1)
 	})
@@ -150,7 +149,7 @@ func TestRaisingTheTenantRateServesAWaitingPull(t *testing.T) {
 		n.jobQueue(nil, nil)
 		n.consumer("W", m{"metadata": m{jsapi.MetaTenantRate: "1/d"}})
 		for _, tenant := range []string{"a", "a", "b"} {
-			n.job("s.a", jobs.HdrTenant, tenant)
+			n.job("s.a", jsapi.HdrJobTenant, tenant)
 		}
 		for _, job := range n.wantJobs(1, 3) {
 			n.confirm(job, "+ACK", "")

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -18,7 +17,7 @@ func (n *node) busyQueue() {
 	n.consumer("W", m{"max_ack_pending": busyJobs})
 	for range busyJobs / busyKeys {
 		n.burst(busyKeys, func(i int) (string, string) {
-			return "s.a", header(jobs.HdrKey, strconv.Itoa(i), jobs.HdrTenant, strconv.Itoa(i%100))
+			return "s.a", header(jsapi.HdrJobKey, strconv.Itoa(i), jsapi.HdrJobTenant, strconv.Itoa(i%100))
 		})
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -119,7 +118,7 @@ func (w *jobWorkers) step() {
 	switch op := w.rng.IntN(100); {
 	case op < 20:
 		subject := fmt.Sprintf("s.%d.%d", w.rng.IntN(3), w.rng.IntN(4))
-		kv := []string{jobs.HdrPriority, strconv.Itoa(w.rng.IntN(3)), jobs.HdrDelay, fmt.Sprint(w.rng.IntN(3)*20, "ms")}
+		kv := []string{jsapi.HdrJobPriority, strconv.Itoa(w.rng.IntN(3)), jsapi.HdrJobDelay, fmt.Sprint(w.rng.IntN(3)*20, "ms")}
 		if w.ids++; w.history {
 			kv = append(kv, jsapi.HdrJobID, strconv.Itoa(w.ids))
 		}

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -24,19 +23,19 @@ func TestWhatFollowsAJobWaitsUntilItHasStopped(t *testing.T) {
 		"cancel":       {timeout, call("JOB.CANCEL.S", `{"seq":1}`), jsapi.ReplyErrLeaseLost, 2},
 		"expiry":       {[]string{jsapi.HdrTTL, "1s"}, nil, jsapi.ReplyErrCancelled, 2},
 		"purge":        {nil, call("STREAM.PURGE.S", ""), jsapi.ReplyErrCancelled, 2},
-		"replacement":  {[]string{jobs.HdrUnique, "u"}, nil, "", 2},
+		"replacement":  {[]string{jsapi.HdrJobUnique, "u"}, nil, "", 2},
 	} {
 		for _, stops := range []bool{true, false} {
 			t.Run(fmt.Sprint(name, " ", stops), func(t *testing.T) {
 				t.Parallel()
 				withHistory(t, Config{}, m{"allow_msg_ttl": true}, func(_ *testing.T, n *node) {
 					n.consumer("W", m{"ack_wait": 3 * time.Second, "metadata": m{jsapi.MetaRetryMax: "0s"}})
-					n.job("s.a", append([]string{jobs.HdrKey, "k"}, tc.headers...)...)
+					n.job("s.a", append([]string{jsapi.HdrJobKey, "k"}, tc.headers...)...)
 					job := n.wantJobs(1)[0]
 					if tc.stop != nil {
 						tc.stop(n)
 					}
-					n.job("s.a", replacing(jobs.HdrKey, "k")...)
+					n.job("s.a", replacing(jsapi.HdrJobKey, "k")...)
 					n.failOver()
 					for range 6 {
 						pass(2 * time.Second)
@@ -59,7 +58,7 @@ func TestAnyReplyButAnAckFailsAnAttemptThatHasTimedOut(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		n.job("s.a", jsapi.HdrJobTimeout, "1s", jsapi.HdrJobMaxAttempts, "5")
-		n.job("s.b", hdrBatch, "children", jobs.HdrDelay, "1h")
+		n.job("s.b", hdrBatch, "children", jsapi.HdrJobDelay, "1h")
 		for _, tc := range [][2]string{
 			{"-NAK stopped", ""}, {"+TERM", jsapi.ReplyErrLeaseLost}, {"+SNOOZE 1h", jsapi.ReplyErrLeaseLost},
 			{"+WAIT children", jsapi.ReplyErrLeaseLost}, {"+ACK", ""},

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/link"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -111,7 +110,7 @@ func TestDelayedJobsArriveOnTimeUnlessCancelled(t *testing.T) {
 		delay := func(i int) time.Duration { return 5*time.Second + time.Duration(i*37%100)*100*time.Millisecond }
 		n.burst(100, func(i int) (string, string) {
 			if i%2 == 0 {
-				return "s.a", header(jobs.HdrDelay, delay(i).String())
+				return "s.a", header(jsapi.HdrJobDelay, delay(i).String())
 			}
 			return "s.a", header("holdfast-deliver-at", start.Add(delay(i)).Format(time.RFC3339Nano))
 		})
@@ -159,7 +158,7 @@ func TestNewConsumerIndexesItsBacklogByPriorityThenSequence(t *testing.T) {
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
 				n.jobQueue(nil, nil)
 				n.burst(count, func(i int) (string, string) {
-					return []string{"s.a.x", "s.b.x"}[min(i%8, 1)], header(jobs.HdrPriority, strconv.Itoa(priority(uint64(i+1))))
+					return []string{"s.a.x", "s.b.x"}[min(i%8, 1)], header(jsapi.HdrJobPriority, strconv.Itoa(priority(uint64(i+1))))
 				})
 				create(n, func() {
 					n.send("$JS.API.CONSUMER.DURABLE.CREATE.S.W", "",
@@ -243,8 +242,8 @@ func TestLeaseIsExtendedOnlyByItsDelivery(t *testing.T) {
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
 		n.jobQueue(nil, nil)
 		n.consumer("W", m{"ack_wait": 2 * time.Second, "metadata": m{jsapi.MetaRetryBase: "0s"}})
-		n.job("s.a", jobs.HdrKey, "k")
-		n.job("s.a", jobs.HdrKey, "k")
+		n.job("s.a", jsapi.HdrJobKey, "k")
+		n.job("s.a", jsapi.HdrJobKey, "k")
 		old := n.wantJobs(1)[0]
 		n.confirm(old, "+WPI 25h", "-ERR bad duration")
 		n.confirm(old, "+WPI 20s", "")
@@ -276,7 +275,7 @@ func TestUniqueNameIsTakenWhileItsJobIsStored(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.jobQueue(nil, nil)
-		unique := header(jobs.HdrUnique, "u")
+		unique := header(jsapi.HdrJobUnique, "u")
 		var inboxes []string
 		n.rebuild(func() {
 			for range 64 {
@@ -293,10 +292,10 @@ func TestUniqueNameIsTakenWhileItsJobIsStored(t *testing.T) {
 				t.Fatalf("answered %s", got)
 			}
 		}
-		n.job("s.b", jobs.HdrUnique, "u")
-		n.job("s.a", jobs.HdrUnique, "u", jobs.HdrTenant, "t")
+		n.job("s.b", jsapi.HdrJobUnique, "u")
+		n.job("s.a", jsapi.HdrJobUnique, "u", jsapi.HdrJobTenant, "t")
 		n.confirm(running, "", "")
-		n.job("s.a", jobs.HdrUnique, "u")
+		n.job("s.a", jsapi.HdrJobUnique, "u")
 		n.wantStored(2, 3, 4)
 	})
 }
@@ -351,7 +350,7 @@ func TestTenantCapLeavesWorkersToOthers(t *testing.T) {
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
 		n.jobQueue(nil, m{jsapi.MetaTenantToken: "2"})
 		n.consumer("W", m{"metadata": m{jsapi.MetaTenantMaxRunning: "2"}})
-		n.burst(5, func(int) (string, string) { return "s.a", header(jobs.HdrPriority, "9") })
+		n.burst(5, func(int) (string, string) { return "s.a", header(jsapi.HdrJobPriority, "9") })
 		n.job("s.b")
 		running := n.wantJobs(1, 2, 6)
 		n.failOver()
@@ -395,8 +394,8 @@ func TestEveryRemovalUpdatesTheIndex(t *testing.T) {
 			inWorld(t, Config{}, func(_ *testing.T, n *node) {
 				n.jobQueue(c.settings, nil)
 				n.consumer("W", m{"ack_wait": time.Hour})
-				for i, kv := range [][]string{{jobs.HdrKey, "k"}, {jobs.HdrKey, "k"}, {jobs.HdrDelay, "2m"}, nil} {
-					n.job("s.a", append(kv, jobs.HdrUnique, strconv.Itoa(i), jsapi.HdrTTL, c.ttl)...)
+				for i, kv := range [][]string{{jsapi.HdrJobKey, "k"}, {jsapi.HdrJobKey, "k"}, {jsapi.HdrJobDelay, "2m"}, nil} {
+					n.job("s.a", append(kv, jsapi.HdrJobUnique, strconv.Itoa(i), jsapi.HdrTTL, c.ttl)...)
 				}
 				running := n.fetch(1)
 				n.wantCounts(jsapi.JobCounts{Running: 1, Blocked: 1, Delayed: 1, Ready: 1})
@@ -418,16 +417,16 @@ func TestInvalidJobsAreRejected(t *testing.T) {
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
 		n.jobQueue(m{"max_age": time.Hour}, m{jsapi.MetaMaxPriority: "5", jsapi.MetaTenantToken: "3", jsapi.MetaKeyFrom: "subject"})
 		for text, h := range map[string]string{
-			jobs.HdrDelay:         header(jobs.HdrDelay, "soon"),
-			"max_age":             header(jobs.HdrDelay, "1h"),
-			"combined":            header(jobs.HdrDelay, "1s", jobs.HdrDeliverAt, "2000-01-01T00:00:00Z"),
-			"empty":               header(jobs.HdrUnique, ""),
-			"repeated":            header(jobs.HdrUnique, "a", "holdfast-unique", "b"),
+			jsapi.HdrJobDelay:     header(jsapi.HdrJobDelay, "soon"),
+			"max_age":             header(jsapi.HdrJobDelay, "1h"),
+			"combined":            header(jsapi.HdrJobDelay, "1s", jsapi.HdrJobDeliverAt, "2000-01-01T00:00:00Z"),
+			"empty":               header(jsapi.HdrJobUnique, ""),
+			"repeated":            header(jsapi.HdrJobUnique, "a", "holdfast-unique", "b"),
 			"Holdfast-Dealy":      header("Holdfast-Dealy", "1s"),
 			"quorum":              withAck("leader"),
-			jsapi.MetaMaxPriority: header(jobs.HdrPriority, "6"),
-			jsapi.MetaKeyFrom:     header(jobs.HdrKey, "k"),
-			jsapi.MetaTenantToken: header(jobs.HdrTenant, "other"),
+			jsapi.MetaMaxPriority: header(jsapi.HdrJobPriority, "6"),
+			jsapi.MetaKeyFrom:     header(jsapi.HdrJobKey, "k"),
+			jsapi.MetaTenantToken: header(jsapi.HdrJobTenant, "other"),
 		} {
 			n.wantError(n.publish("s.a.t", h, "x"), jsapi.CodeBadRequest, text)
 		}
@@ -447,7 +446,7 @@ func TestPlainStreamIgnoresJobHeaders(t *testing.T) {
 		n.stream(m{"retention": "workqueue"})
 		n.consumer("W", nil)
 		for range 2 {
-			n.job("s.a", jobs.HdrDelay, "1h", jobs.HdrUnique, "u", jobs.HdrPriority, "high")
+			n.job("s.a", jsapi.HdrJobDelay, "1h", jsapi.HdrJobUnique, "u", jsapi.HdrJobPriority, "high")
 		}
 		if got := n.wantJobs(1, 2); !strings.Contains(got[0].header, "Holdfast-Delay: 1h") || n.consumerInfo("W").Holdfast != nil {
 			t.Errorf("delivered %+v", got[0])

@@ -34,7 +34,7 @@ func TestAKeyHoldsAcrossConsumers(t *testing.T) {
 		n.keyConsumer("V")
 		n.keyConsumer("W")
 		for _, subject := range []string{"s.V", "s.W", "s.V"} {
-			n.job(subject, jobs.HdrKey, "k")
+			n.job(subject, jsapi.HdrJobKey, "k")
 		}
 		waiting := n.pull("W", "")
 		n.confirm(n.wantJobsOf("V", 1)[0], "-NAK", "")
@@ -57,7 +57,7 @@ func TestKeysFollowConsumersThatComeAndGo(t *testing.T) {
 		const keys = 2*jobs.MaxStep + 1
 		n.jobQueue(nil, nil)
 		n.burst(2*keys, func(i int) (string, string) {
-			return []string{"s.V", "s.W"}[i/keys], header(jobs.HdrKey, fmt.Sprint(i%keys))
+			return []string{"s.V", "s.W"}[i/keys], header(jsapi.HdrJobKey, fmt.Sprint(i%keys))
 		})
 		n.keyConsumer("W")
 		running := n.fetch(1)[0]
@@ -88,8 +88,8 @@ func TestJobsIndexedBeforeAnUpgradeKeepTheirKeyAcrossConsumers(t *testing.T) {
 		n.jobQueue(nil, nil)
 		n.keyConsumer("V")
 		n.keyConsumer("W")
-		n.job("s.V", jobs.HdrKey, "k")
-		n.job("s.W", jobs.HdrKey, "k")
+		n.job("s.V", jsapi.HdrJobKey, "k")
+		n.job("s.W", jsapi.HdrJobKey, "k")
 		n.wantCounts(jsapi.JobCounts{Ready: 1}) // an older leader could not release a parked job
 		level.Store(6)
 		n.wantJobs()
@@ -113,7 +113,7 @@ func TestRandomWorkOfThreeConsumersKeepsTheOrderOfEachKey(t *testing.T) {
 				key := rng.IntN(len(stored))
 				switch op := rng.IntN(20); {
 				case op < 8:
-					stored[key] = append(stored[key], n.job("s."+names[rng.IntN(3)], jobs.HdrKey, fmt.Sprint(key)).Seq)
+					stored[key] = append(stored[key], n.job("s."+names[rng.IntN(3)], jsapi.HdrJobKey, fmt.Sprint(key)).Seq)
 				case op < 9:
 					n.failOver()
 				case len(stored[key]) == 0:
@@ -159,7 +159,7 @@ func TestAnOperatorFreesTheKeyOfARemovedJob(t *testing.T) {
 		n.jobQueue(nil, nil)
 		n.consumer("W", m{"ack_wait": time.Hour, "max_ack_pending": 2000})
 		for range 2 {
-			n.job("s.a", jobs.HdrKey, "k", jobs.HdrTenant, "t")
+			n.job("s.a", jsapi.HdrJobKey, "k", jsapi.HdrJobTenant, "t")
 		}
 		first := n.wantJobs(1)[0]
 		release(m{"key": "k", "tenant": "t"}, 0, 1)
@@ -174,7 +174,7 @@ func TestAnOperatorFreesTheKeyOfARemovedJob(t *testing.T) {
 		n.fetch(1100)
 		must[jsapi.PurgeResponse](n, "STREAM.PURGE.S", nil)
 		kept := n.job("s.a").Seq
-		next := n.job("s.a", jobs.HdrKey, "k", jobs.HdrTenant, "t").Seq
+		next := n.job("s.a", jsapi.HdrJobKey, "k", jsapi.HdrJobTenant, "t").Seq
 		n.wantJobs(kept)
 		release(m{"all": true}, 1101, 0)
 		n.failOver()

@@ -133,7 +133,7 @@ func TestAShortStallProlongsALeaseOnlyByItsLength(t *testing.T) {
 		n.wantJobs(1)
 		pass(59 * time.Minute)
 		n.term.hold()
-		n.publish("s.a", header(jobs.HdrDelay, "1h"), "x")
+		n.publish("s.a", header(jsapi.HdrJobDelay, "1h"), "x")
 		pass(2 * time.Second)
 		n.term.release()
 		pass(59 * time.Second)
@@ -218,7 +218,7 @@ func TestALowerRetryMaxAppliesToWaitingRetries(t *testing.T) {
 				n.jobQueue(nil, nil)
 				n.consumer("W", m{"metadata": m{jsapi.MetaRetryBase: "1h"}})
 				n.burst(count+1, func(int) (string, string) { return "s.a", "" })
-				n.job("s.a", jobs.HdrDelay, "1h")
+				n.job("s.a", jsapi.HdrJobDelay, "1h")
 				running := n.fetch(count + 1)
 				for _, job := range running[1:] {
 					n.ack(job.reply, "-NAK")

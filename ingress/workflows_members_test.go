@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -31,7 +30,7 @@ func (n *node) wantRejected(text string, kv ...string) {
 
 func TestACallbackWaitsForTheOriginalOfADuplicateMember(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{jobs.HdrUnique, jsapi.HdrJobID, jsapi.HdrMsgID} {
+	for _, name := range []string{jsapi.HdrJobUnique, jsapi.HdrJobID, jsapi.HdrMsgID} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			disturbed(t, func(_ *testing.T, n *node, disturb func()) {
@@ -88,9 +87,9 @@ func TestADuplicateOfAJobThatHasEndedCountsWithItsOutcome(t *testing.T) {
 func TestAPublisherStartsOverAfterItsMemberWasADuplicate(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
-		n.job("s.a", jobs.HdrUnique, "u", hdrBatch, "a")
+		n.job("s.a", jsapi.HdrJobUnique, "u", hdrBatch, "a")
 		for round := range 2 {
-			n.wantDuplicate(1, jobs.HdrUnique, "u", hdrBatch, "b", jsapi.HdrJobID, "member")
+			n.wantDuplicate(1, jsapi.HdrJobUnique, "u", hdrBatch, "b", jsapi.HdrJobID, "member")
 			n.wantID("callback", 2, round > 0, hdrAfter, "b")
 			n.finishJobs("+ACK", uint64(round+1))
 		}
@@ -104,25 +103,25 @@ func TestADuplicateThatCannotStandInIsRejected(t *testing.T) {
 	var level atomic.Int32
 	level.Store(leader.JobSafetyLevel - 1)
 	withHistory(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, nil, func(_ *testing.T, n *node) {
-		n.job("s.a", jobs.HdrUnique, "u", hdrBatch, "a")
-		n.wantDuplicate(1, jobs.HdrUnique, "u", hdrBatch, "a")
-		n.wantRejected("needs cluster feature level 11", jobs.HdrUnique, "u", hdrBatch, "b")
+		n.job("s.a", jsapi.HdrJobUnique, "u", hdrBatch, "a")
+		n.wantDuplicate(1, jsapi.HdrJobUnique, "u", hdrBatch, "a")
+		n.wantRejected("needs cluster feature level 11", jsapi.HdrJobUnique, "u", hdrBatch, "b")
 		level.Store(leader.JobSafetyLevel)
 		n.job("s.a", hdrBatch, "b")
-		n.job("s.a", jobs.HdrUnique, "callback", hdrAfter, "a")
-		n.wantRejected("which does not wait for batch", jobs.HdrUnique, "callback", hdrAfter, "b")
+		n.job("s.a", jsapi.HdrJobUnique, "callback", hdrAfter, "a")
+		n.wantRejected("which does not wait for batch", jsapi.HdrJobUnique, "callback", hdrAfter, "b")
 		n.job("s.b", hdrAfter, "b")
-		n.wantRejected("is closed", jobs.HdrUnique, "u", hdrBatch, "b")
-		n.burst(workflow.MaxJoined, func(i int) (string, string) { return "s.a", header(jobs.HdrUnique, "u", hdrBatch, fmt.Sprint(i)) })
-		n.wantRejected("has joined 1000 batches", jobs.HdrUnique, "u", hdrBatch, "more")
+		n.wantRejected("is closed", jsapi.HdrJobUnique, "u", hdrBatch, "b")
+		n.burst(workflow.MaxJoined, func(i int) (string, string) { return "s.a", header(jsapi.HdrJobUnique, "u", hdrBatch, fmt.Sprint(i)) })
+		n.wantRejected("has joined 1000 batches", jsapi.HdrJobUnique, "u", hdrBatch, "more")
 	})
 }
 
 func TestCancellingABatchSparesAJobThatOnlyStandsIn(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
-		n.job("s.a", jobs.HdrUnique, "u", hdrBatch, "a")
-		n.wantDuplicate(1, jobs.HdrUnique, "u", hdrBatch, "b,c")
+		n.job("s.a", jsapi.HdrJobUnique, "u", hdrBatch, "a")
+		n.wantDuplicate(1, jsapi.HdrJobUnique, "u", hdrBatch, "b,c")
 		n.batchReply(n.sendJobCall("CANCEL", `{"batch":"b"}`))
 		n.finishJobs("+ACK", 1)
 		n.wantBatch("a", 0, 1, 0)
@@ -135,7 +134,7 @@ func TestCancellingABatchSparesAJobThatOnlyStandsIn(t *testing.T) {
 func TestABatchTakesNoCallbackWhileItLacksARejectedMember(t *testing.T) {
 	t.Parallel()
 	var full atomic.Bool
-	member := []string{hdrBatch, "a", jobs.HdrUnique, "second"}
+	member := []string{hdrBatch, "a", jsapi.HdrJobUnique, "second"}
 	for cause, reject := range map[string]func(*node){
 		"low disk": func(n *node) {
 			full.Store(true)
@@ -150,10 +149,10 @@ func TestABatchTakesNoCallbackWhileItLacksARejectedMember(t *testing.T) {
 		},
 		"max_batches": func(n *node) {
 			n.setQueueMetadata(m{jsapi.MetaMaxBatches: "1"})
-			n.wantRejected("maximum batches", hdrBatch, "a,b", jobs.HdrUnique, "second")
+			n.wantRejected("maximum batches", hdrBatch, "a,b", jsapi.HdrJobUnique, "second")
 		},
-		"bad header":     func(n *node) { n.wantRejected("Holdfast-Priority", append(member, jobs.HdrPriority, "high")...) },
-		"bad batch list": func(n *node) { n.wantRejected("without spaces", hdrBatch, "b, a", jobs.HdrUnique, "second") },
+		"bad header":     func(n *node) { n.wantRejected("Holdfast-Priority", append(member, jsapi.HdrJobPriority, "high")...) },
+		"bad batch list": func(n *node) { n.wantRejected("without spaces", hdrBatch, "b, a", jsapi.HdrJobUnique, "second") },
 		"bad TTL":        func(n *node) { n.wantRejected("TTL", append(member, jsapi.HdrTTL, "1h")...) },
 	} {
 		t.Log(cause)
@@ -180,7 +179,7 @@ func TestRejectedMembersFailForAWaiterThatRunsAnyway(t *testing.T) {
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
 		n.job("s.parent")
 		parent := n.wantJobs(1)[0]
-		n.wantRejected("Holdfast-Priority", hdrBatch, "a,b", jsapi.HdrJobID, "first", jobs.HdrPriority, "high")
+		n.wantRejected("Holdfast-Priority", hdrBatch, "a,b", jsapi.HdrJobID, "first", jsapi.HdrJobPriority, "high")
 		n.wantRejected("unknown batch", hdrAfter, "a")
 		n.job("s.a", hdrBatch, "a,b")
 		n.job("s.b", hdrAfter, "a", jsapi.HdrJobOnFailure, "run")
@@ -227,12 +226,12 @@ func TestARejectedAtomicBatchLeavesItsBatchesIncomplete(t *testing.T) {
 		}
 		member := func(id string, kv ...string) []string { return append(kv, hdrBatch, "a", jsapi.HdrJobID, id) }
 		callback := []string{hdrAfter, "a"}
-		n.job("s.a", jobs.HdrUnique, "u")
+		n.job("s.a", jsapi.HdrJobUnique, "u")
 		for _, want := range []string{`"count":2`, "10201"} { // a retry is no rejection
 			send(want, member("1"), []string{hdrBatch, "a"})
 		}
-		send("Holdfast-Priority", member("not sent again", jobs.HdrPriority, "high"), callback)
-		send("10201", member("2"), member("3", jobs.HdrUnique, "u"))
+		send("Holdfast-Priority", member("not sent again", jsapi.HdrJobPriority, "high"), callback)
+		send("10201", member("2"), member("3", jsapi.HdrJobUnique, "u"))
 		full.Store(true)
 		send("disk", member("4"))
 		full.Store(false)

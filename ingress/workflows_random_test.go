@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/testseed"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -125,7 +124,7 @@ func (f *flowModel) publish(j *flowJob, bad ...string) {
 	if !rejected && len(j.in) < jsapi.MaxJobBatches {
 		j.in = f.withNewBatch(j.in)
 	}
-	kv := append(bad, jsapi.HdrJobID, j.id, jsapi.HdrMsgID, j.id, jobs.HdrUnique, j.name, jsapi.HdrJobReplace, "true")
+	kv := append(bad, jsapi.HdrJobID, j.id, jsapi.HdrMsgID, j.id, jsapi.HdrJobUnique, j.name, jsapi.HdrJobReplace, "true")
 	add := func(set bool, name, value string) {
 		if set {
 			kv = append(kv, name, value)
@@ -135,7 +134,7 @@ func (f *flowModel) publish(j *flowJob, bad ...string) {
 	add(j.after != nil, hdrAfter, batchNames(j.after))
 	add(j.after != nil && j.always, jsapi.HdrJobOnFailure, "run")
 	add(j.expires, jsapi.HdrTTL, "30s")
-	add(f.rng.IntN(4) == 0, jobs.HdrKey, j.id)
+	add(f.rng.IntN(4) == 0, jsapi.HdrJobKey, j.id)
 	if answer := f.try(func() string { return f.n.publish("s."+j.name, header(kv...), "x") }); strings.Contains(answer, `"error"`) != rejected {
 		f.t.Fatalf("%v: answered %s", kv, answer)
 	}
@@ -184,7 +183,7 @@ func (f *flowModel) publishAgain() {
 	if len(f.rejected) == 0 || f.rng.IntN(3) == 0 {
 		j := f.newJob()
 		j.in, j.after = f.some(nil), nil
-		f.publish(j, jobs.HdrPriority, "high")
+		f.publish(j, jsapi.HdrJobPriority, "high")
 		return
 	}
 	j := f.rejected[len(f.rejected)-1]
@@ -201,7 +200,7 @@ func (f *flowModel) duplicate() {
 	stored, kv := f.stored[j.seq] == j, []string{jsapi.HdrJobID, j.id}
 	switch how := f.rng.IntN(3); {
 	case how == 0 && stored:
-		kv = []string{jobs.HdrUnique, j.name}
+		kv = []string{jsapi.HdrJobUnique, j.name}
 	case how == 1 && time.Since(j.published) < time.Minute:
 		kv = []string{jsapi.HdrMsgID, j.id}
 	}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -99,9 +98,9 @@ func TestAWaiterRunsAfterTheLastMember(t *testing.T) {
 	disturbed(t, func(t *testing.T, n *node, disturb func()) {
 		n.job("s.a", hdrBatch, "a,all")
 		n.job("s.a", "holdfast-batch", "b,all")
-		n.job("s.a", hdrBatch, "a", jobs.HdrTenant, "other", jobs.HdrDelay, "1h")
+		n.job("s.a", hdrBatch, "a", jsapi.HdrJobTenant, "other", jsapi.HdrJobDelay, "1h")
 		n.job("s.b", hdrAfter, "a,b", hdrBatch, "all")
-		n.job("s.b", hdrAfter, "a", jobs.HdrDelay, "10s")
+		n.job("s.b", hdrAfter, "a", jsapi.HdrJobDelay, "10s")
 		disturb()
 		n.wantCounts(jsapi.JobCounts{Ready: 2, Delayed: 1, Waiting: 2})
 		n.wantListed(jsapi.JobListRequest{State: jsapi.JobWaiting}, 1, 4, 5)
@@ -146,8 +145,8 @@ func TestOneRedriveResumesAFailedWorkflow(t *testing.T) {
 	disturbed(t, func(t *testing.T, n *node, disturb func()) {
 		n.job("s.a", hdrBatch, "a")
 		n.job("s.a", hdrBatch, "a", jsapi.HdrJobID, "fails")
-		n.job("s.b", hdrAfter, "a", hdrBatch, "b", jobs.HdrKey, "k")
-		n.job("s.c", hdrAfter, "b", jobs.HdrKey, "k")
+		n.job("s.b", hdrAfter, "a", hdrBatch, "b", jsapi.HdrJobKey, "k")
+		n.job("s.c", hdrAfter, "b", jsapi.HdrJobKey, "k")
 		n.job("s.d", hdrAfter, "b", jsapi.HdrJobOnFailure, "run")
 		members := n.wantJobs(1, 2)
 		n.confirm(members[1], "+TERM", "")
@@ -219,7 +218,7 @@ func TestALateAckOfADeadMemberCountsAsDone(t *testing.T) {
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
 		n.job("s.a", hdrBatch, "a", jsapi.HdrJobMaxAttempts, "1")
 		n.job("s.b", hdrAfter, "a")
-		n.job("s.b", hdrAfter, "a", jobs.HdrDelay, jsapi.DelayForever)
+		n.job("s.b", hdrAfter, "a", jsapi.HdrJobDelay, jsapi.DelayForever)
 		job := n.wantJobs(1)[0]
 		pass(31 * time.Second)
 		n.wantBatch("a", 0, 0, 1)
@@ -237,7 +236,7 @@ func TestAStepWaitsForChildrenAndASignal(t *testing.T) {
 		n.job("s.parent", jsapi.HdrJobMaxAttempts, "1", hdrBatch, "own")
 		parent := n.wantJobs(1)[0]
 		n.job("s.child", hdrBatch, "children")
-		n.job("s.approval", hdrBatch, "approval", jobs.HdrDelay, jsapi.DelayForever, jsapi.HdrTTL, "24h", jsapi.HdrJobID, "ok")
+		n.job("s.approval", hdrBatch, "approval", jsapi.HdrJobDelay, jsapi.DelayForever, jsapi.HdrTTL, "24h", jsapi.HdrJobID, "ok")
 		for _, bad := range []string{"", " unknown", " own", " children, approval", " " + strings.Repeat("children,", 16) + "children"} {
 			n.replyWith(parent, "+WAIT"+bad, jsapi.ReplyErrBadBatch, jsapi.HdrJobProgress, "ignored")
 		}
@@ -278,7 +277,7 @@ func TestAStepWaitsForChildrenAndASignal(t *testing.T) {
 func TestRunExpiryAndPurgeEndAWait(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, m{"allow_msg_ttl": true, "max_age": time.Hour}, func(_ *testing.T, n *node) {
-		n.job("s.a", hdrBatch, "a", jobs.HdrDelay, jsapi.DelayForever, jsapi.HdrTTL, "1m")
+		n.job("s.a", hdrBatch, "a", jsapi.HdrJobDelay, jsapi.DelayForever, jsapi.HdrTTL, "1m")
 		n.job("s.b", hdrAfter, "a")
 		n.job("s.b", hdrAfter, "a")
 		n.jobCall("RUN", m{"seq": 2})
@@ -372,7 +371,7 @@ func TestAMemberThatALimitOrAReplacementRemovesHasFailed(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, m{"max_msgs": 2, "discard": "old"}, func(_ *testing.T, n *node) {
 		n.job("s.a", replacing(hdrBatch, "a")...)
-		n.job("s.a", jobs.HdrUnique, "u", hdrBatch, "a") // its original is a member already
+		n.job("s.a", jsapi.HdrJobUnique, "u", hdrBatch, "a") // its original is a member already
 		n.job("s.a", replacing(hdrBatch, "a")...)
 		n.wantBatch("a", 1, 0, 1)
 		n.job("s.b")
@@ -410,7 +409,7 @@ func TestAQueueWithoutHistoryOrBatchesHasNoRowsOfItsOwn(t *testing.T) {
 		n.jobQueue(nil, nil)
 		n.consumer("W", m{"metadata": m{jsapi.MetaRetryMax: "0s"}})
 		n.job("s.a")
-		n.job("s.a", jobs.HdrKey, "k", jobs.HdrTenant, "acme")
+		n.job("s.a", jsapi.HdrJobKey, "k", jsapi.HdrJobTenant, "acme")
 		wantNone()
 		for _, reply := range []string{"-NAK error", "+SNOOZE 0s", "+ACK"} {
 			for _, job := range n.fetch(2) {
@@ -432,7 +431,7 @@ func TestBadWorkflowsAreRejected(t *testing.T) {
 		for text, kv := range map[string][]string{
 			"is closed":                  {hdrBatch, "new,closed"},
 			`unknown batch "new"`:        {hdrAfter, "new"},
-			`unknown batch "open"`:       {hdrAfter, "open", jobs.HdrTenant, "other"},
+			`unknown batch "open"`:       {hdrAfter, "open", jsapi.HdrJobTenant, "other"},
 			"own batch":                  {hdrAfter, "open", hdrBatch, "open"},
 			"up to 4 batch names":        {hdrBatch, "a,b,c,d,e"},
 			"up to 16 batch names":       {hdrAfter, strings.Repeat("open,", 16) + "open"},
@@ -442,7 +441,7 @@ func TestBadWorkflowsAreRejected(t *testing.T) {
 			"use die or run":             {hdrAfter, "open", jsapi.HdrJobOnFailure, "skip"},
 			"without Holdfast-After":     {jsapi.HdrJobOnFailure, "run"},
 			"each run needs new batches": {hdrBatch, "a", jsapi.HdrSchedule, "@hourly", jsapi.HdrScheduleTarget, "s.b"},
-			"the schedule decides":       {jobs.HdrDelay, "forever", jsapi.HdrSchedule, "@hourly", jsapi.HdrScheduleTarget, "s.b"},
+			"the schedule decides":       {jsapi.HdrJobDelay, "forever", jsapi.HdrSchedule, "@hourly", jsapi.HdrScheduleTarget, "s.b"},
 			"is repeated":                {hdrBatch, "a", "holdfast-batch", "b"},
 		} {
 			n.wantError(n.publish("s.bad", header(kv...), ""), jsapi.CodeBadRequest, text)
@@ -509,14 +508,14 @@ func TestWorkflowsNeedHistoryAndTheirFeatureLevel(t *testing.T) {
 		n.job("s.a")
 		job := n.wantJobs(1)[0]
 		n.wantWorkflowsRejected(job, text, jsapi.ReplyErrUnknown)
-		n.wantError(n.publish("s.a", header(jobs.HdrDelay, jsapi.DelayForever), ""), jsapi.CodeBadRequest, text)
+		n.wantError(n.publish("s.a", header(jsapi.HdrJobDelay, jsapi.DelayForever), ""), jsapi.CodeBadRequest, text)
 		for key, value := range map[string]string{jsapi.MetaBatchKeep: "1h", jsapi.MetaMaxBatches: "5"} {
 			body := fmt.Sprintf(`{"name":"X","retention":"workqueue","metadata":{"holdfast.jobs":"true",%q:%q}}`, key, value)
 			n.wantError(n.send("$JS.API.STREAM.CREATE.X", "", body), jsapi.CodeStreamInvalidConfig, text)
 		}
 		level.Store(jsapi.WorkflowLevel)
 		n.wantWorkflowsRejected(job, "needs a queue with history", jsapi.ReplyErrNoHistory)
-		n.job("s.a", jobs.HdrDelay, jsapi.DelayForever)
+		n.job("s.a", jsapi.HdrJobDelay, jsapi.DelayForever)
 		n.wantJobs()
 		n.jobCall("RUN", m{"seq": 2})
 		n.wantJobs(2)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"iter"
 	"slices"
-	"strings"
 )
 
 // isHoldfastHeader reports whether a header line or name begins with "Holdfast-" in any case, or with "Holdfast_" or
@@ -58,9 +57,7 @@ func UnknownHoldfastHeaders(hdr []byte) iter.Seq[[]byte] {
 // hint for its sender. Both are empty if there is none.
 func UnknownHoldfastHeader(hdr []byte) (name, hint string) {
 	for key := range UnknownHoldfastHeaders(hdr) {
-		switch strings.ToLower(string(key[len("holdfast-"):])) {
-		case "delay", "deliver-at", "priority", "key", "unique", "tenant", "id", "max-attempts", "timeout",
-			"batch", "after", "on-failure", "replace":
+		if JobHeaderAccepts("Holdfast-"+string(key[len("holdfast-"):])) != "" {
 			return string(key), "it takes effect only on a job queue, " +
 				"which is a stream created with the metadata holdfast.jobs=true"
 		}

@@ -5,21 +5,8 @@ import (
 	"time"
 )
 
-// WorkflowLevel is the cluster feature level that the names in this file need.
+// WorkflowLevel is the cluster feature level that batches, HdrJobReplace and the names in this file need.
 const WorkflowLevel = 8
-
-// Publish headers of workflows. Their names match in any case. A batch is a named count of unfinished jobs in one queue
-// and tenant. Its name has 1 to 255 bytes, without commas or spaces.
-const (
-	// HdrJobBatch lists the batches that the job joins, separated by commas. It needs history.
-	HdrJobBatch = "Holdfast-Batch"
-	// HdrJobAfter lists the batches whose members must end before the job runs, and closes them. It needs history.
-	HdrJobAfter = "Holdfast-After"
-	// HdrJobOnFailure is OnFailureDie or OnFailureRun. It needs HdrJobAfter.
-	HdrJobOnFailure = "Holdfast-On-Failure"
-	// HdrJobReplace with the value "true" makes the job replace the holder of its Holdfast-Unique name.
-	HdrJobReplace = "Holdfast-Replace"
-)
 
 // What a job does if a member of a batch that it waits for did not end as done.
 const (

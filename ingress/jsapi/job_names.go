@@ -2,8 +2,8 @@ package jsapi
 
 import "time"
 
-// JobControlLevel is the cluster feature level that the JOB requests, job history, and the headers and replies in this
-// file need.
+// JobControlLevel is the cluster feature level that the JOB requests, job history, a job's ID and limits, and the
+// headers and replies in this file need.
 const JobControlLevel = 7
 
 // Stream metadata that pairs a job queue with its history stream.
@@ -14,17 +14,8 @@ const (
 	MetaHistoryFor = "holdfast.history_for"
 )
 
-// Publish headers of a job. Their names match in any case.
-const (
-	// HdrJobID names a job within its tenant. It needs history.
-	HdrJobID = "Holdfast-Id"
-	// HdrJobMaxAttempts replaces the consumer's max_deliver.
-	HdrJobMaxAttempts = "Holdfast-Max-Attempts"
-	// HdrJobTimeout bounds each lease, despite extensions.
-	HdrJobTimeout = "Holdfast-Timeout"
-	// HdrTraceParent is the W3C trace context. It is stored and delivered unchanged, and shown in JobInfo.
-	HdrTraceParent = "traceparent"
-)
+// HdrTraceParent is the W3C trace context of a job. It is stored and delivered unchanged, and shown in JobInfo.
+const HdrTraceParent = "traceparent"
 
 // Headers of a worker's reply. They are ignored without history.
 const (

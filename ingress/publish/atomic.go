@@ -268,7 +268,7 @@ func (v *preview) checkJob(o *Op) *jsapi.Error {
 	for _, name := range [...]jobs.Name{unique, t.idOf(o.subject, o.header)} {
 		if earlier, repeated := v.names[name]; repeated {
 			return reject(duplicate, fmt.Sprintf("it has the %s or %s of message %d; remove one of them",
-				jobs.HdrUnique, jsapi.HdrJobID, earlier))
+				jsapi.HdrJobUnique, jsapi.HdrJobID, earlier))
 		}
 		if name != (jobs.Name{}) {
 			v.names[name] = place

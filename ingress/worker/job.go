@@ -58,7 +58,7 @@ func newJob(m *nats.Msg, delivery *jsapi.AckReply) *Job {
 	j := &Job{
 		Seq: delivery.StreamSeq, ID: header(m, jsapi.HdrJobID), Subject: m.Subject, Header: m.Header, Data: m.Data,
 		Published: time.Unix(0, delivery.Timestamp), Attempt: int(delivery.Delivered), Trace: map[string]string{},
-		Tenant: header(m, "Holdfast-Tenant"), Key: header(m, "Holdfast-Key"),
+		Tenant: header(m, jsapi.HdrJobTenant), Key: header(m, jsapi.HdrJobKey),
 		progress: header(m, jsapi.HdrJobProgress), changed: make(chan struct{}, 1),
 	}
 	for _, name := range []string{jsapi.HdrTraceParent, "tracestate", "baggage"} {

@@ -52,7 +52,7 @@ func DeadJob(queue *jsapi.StreamInfo, letter *jsapi.StoredMsg) *jsapi.JobInfo {
 	header := func(name string) string { return headers[strings.ToLower(name)] }
 	job := &jsapi.JobInfo{
 		ID: header(jsapi.HdrJobID), MsgID: header(jsapi.HdrMsgID), Subject: letter.Subject,
-		Tenant: header("Holdfast-Tenant"), Key: header("Holdfast-Key"), Priority: jsapi.DefaultJobPriority,
+		Tenant: header(jsapi.HdrJobTenant), Key: header(jsapi.HdrJobKey), Priority: jsapi.DefaultJobPriority,
 		State: jsapi.JobDead, Consumer: header(jsapi.HdrDeadConsumer), Ended: letter.Time,
 		Reason: header(jsapi.HdrDeadReason), DeadSeq: letter.Sequence, TraceParent: header(jsapi.HdrTraceParent),
 		Data: letter.Data[:min(len(letter.Data), jsapi.MaxJobData)], Size: len(letter.Data),
@@ -62,7 +62,7 @@ func DeadJob(queue *jsapi.StreamInfo, letter *jsapi.StoredMsg) *jsapi.JobInfo {
 	job.Seq, _ = strconv.ParseUint(header(jsapi.HdrDeadSequence), 10, 64)
 	job.Attempts, _ = strconv.ParseUint(header(jsapi.HdrDeadDeliveries), 10, 64)
 	job.Published, _ = time.Parse(time.RFC3339Nano, header(jsapi.HdrDeadPublished))
-	if priority, err := strconv.Atoi(header("Holdfast-Priority")); err == nil {
+	if priority, err := strconv.Atoi(header(jsapi.HdrJobPriority)); err == nil {
 		job.Priority = priority
 	}
 	if queue == nil {

@@ -133,9 +133,9 @@ func header(h nats.Header, field string) string {
 
 // newJob finds the names that order a message within its queue.
 func newJob(e entry, m *nats.Msg, queue *jsapi.StreamConfig) *job {
-	j, settings := &job{entry: e, msg: m}, queue.JobQueue()
-	tenant, key := settings.FromSubject(m.Subject)
-	tenant, key = cmp.Or(tenant, header(m.Header, "Holdfast-Tenant")), cmp.Or(key, header(m.Header, "Holdfast-Key"))
+	j := &job{entry: e, msg: m}
+	tenant, key := queue.JobQueue().FromSubject(m.Subject)
+	tenant, key = cmp.Or(tenant, header(m.Header, jsapi.HdrJobTenant)), cmp.Or(key, header(m.Header, jsapi.HdrJobKey))
 	names := func(kind string, values ...string) (all []name) {
 		for _, value := range values {
 			if value = strings.TrimSpace(value); value != "" {
@@ -145,7 +145,7 @@ func newJob(e entry, m *nats.Msg, queue *jsapi.StreamConfig) *job {
 		return all
 	}
 	batches := func(field string) []name { return names("batch", strings.Split(header(m.Header, field), ",")...) }
-	exclusive := append(names("key", key), names("unique", header(m.Header, "Holdfast-Unique"))...)
+	exclusive := append(names("key", key), names("unique", header(m.Header, jsapi.HdrJobUnique))...)
 	j.holds = append(batches(jsapi.HdrJobBatch), exclusive...)
 	j.follows = append(batches(jsapi.HdrJobAfter), exclusive...)
 	return j

@@ -223,8 +223,8 @@ func (h *webhook) headers(job *worker.Job) http.Header {
 	set("Holdfast-Subject", job.Subject)
 	set("Holdfast-Attempt", strconv.Itoa(job.Attempt))
 	set(jsapi.HdrJobID, job.ID)
-	set("Holdfast-Tenant", job.Tenant)
-	set("Holdfast-Key", job.Key)
+	set(jsapi.HdrJobTenant, job.Tenant)
+	set(jsapi.HdrJobKey, job.Key)
 	set(jsapi.HdrJobProgress, job.Progress())
 	for name, value := range job.Trace {
 		set(name, value)

@@ -42,11 +42,11 @@ func jobHeader(letter []byte) []byte {
 	h := jsapi.HeaderRemovePrefix(letter, jsapi.HdrDeadPrefix)
 	for line := range strings.SplitSeq(string(h), crlf) {
 		name, value, _ := strings.Cut(line, ":")
-		if strings.EqualFold(name, jobs.HdrDelay) && strings.TrimSpace(value) == jsapi.DelayForever &&
+		if strings.EqualFold(name, jsapi.HdrJobDelay) && strings.TrimSpace(value) == jsapi.DelayForever &&
 			headerText(letter, jsapi.HdrDeadReason) == jsapi.JobReasonDependency {
 			break
 		}
-		if strings.EqualFold(name, jobs.HdrDelay) || strings.EqualFold(name, jobs.HdrDeliverAt) {
+		if strings.EqualFold(name, jsapi.HdrJobDelay) || strings.EqualFold(name, jsapi.HdrJobDeliverAt) {
 			return jsapi.HeaderRemove(h, name) // a job has at most one of them
 		}
 	}

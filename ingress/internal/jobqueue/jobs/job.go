@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -10,16 +11,6 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
-)
-
-// The publish headers of a job. Their names match in any case.
-const (
-	HdrDelay     = "Holdfast-Delay"
-	HdrDeliverAt = "Holdfast-Deliver-At"
-	HdrPriority  = "Holdfast-Priority"
-	HdrKey       = "Holdfast-Key"
-	HdrUnique    = "Holdfast-Unique"
-	HdrTenant    = "Holdfast-Tenant"
 )
 
 const (
@@ -98,7 +89,7 @@ func (r Rules) Check(subject string, header []byte, now int64) (Name, *jsapi.Err
 		}
 	}
 	if r.Require != nil && bytes.IndexByte(h.delay, 'd') >= 0 {
-		if err := r.Require(HdrDelay + " in days"); err != nil {
+		if err := r.Require(jsapi.HdrJobDelay + " in days"); err != nil {
 			return Name{}, err
 		}
 	}
@@ -110,7 +101,8 @@ func (r Rules) Check(subject string, header []byte, now int64) (Name, *jsapi.Err
 
 func (r Rules) tenant(subject string, h *headers) []byte {
 	if r.TenantToken > 0 {
-		return []byte(token(subject, r.TenantToken))
+		tenant, _ := r.fromSubject(subject)
+		return []byte(tenant)
 	}
 	return h.tenant
 }
@@ -145,28 +137,18 @@ func (r Rules) job(subject string, h *headers, now int64) Job {
 	return job
 }
 
-// token returns the nth token of a subject, or "" if it has fewer.
-func token(subject string, n int) string {
-	for t := range strings.SplitSeq(subject, ".") {
-		if n--; n == 0 {
-			return t
-		}
-	}
-	return ""
-}
-
 func (r Rules) checkDelay(h *headers, now int64) string {
 	if h.delay == nil && h.deliverAt == nil {
 		return ""
 	}
-	name := HdrDelay
+	name := jsapi.HdrJobDelay
 	if h.delay == nil {
-		name = HdrDeliverAt
+		name = jsapi.HdrJobDeliverAt
 	}
 	d, ok := h.wait(now)
 	switch {
 	case h.delay != nil && h.deliverAt != nil:
-		return HdrDelay + " and " + HdrDeliverAt + " cannot be combined: send only one of them"
+		return jsapi.HdrJobDelay + " and " + jsapi.HdrJobDeliverAt + " cannot be combined: send only one of them"
 	case len(h.schedule) > 0:
 		return name + " cannot be combined with " + jsapi.HdrSchedule + ": the schedule decides when its jobs run"
 	case h.forever(): // it may outlast max_age and its TTL, which then end it
@@ -196,10 +178,10 @@ func (r Rules) checkPriority(h *headers) string {
 	switch p, ok := h.level(); {
 	case h.priority == nil:
 	case !ok:
-		return fmt.Sprintf("invalid %s %.64q: use a number from 0 to %d", HdrPriority, h.priority, r.MaxPriority)
+		return fmt.Sprintf("invalid %s %.64q: use a number from 0 to %d", jsapi.HdrJobPriority, h.priority, r.MaxPriority)
 	case int(p) > r.MaxPriority:
 		return fmt.Sprintf("%s %d exceeds the queue's holdfast.max_priority: use a number from 0 to %d",
-			HdrPriority, p, r.MaxPriority)
+			jsapi.HdrJobPriority, p, r.MaxPriority)
 	}
 	return ""
 }
@@ -207,17 +189,17 @@ func (r Rules) checkPriority(h *headers) string {
 func (r Rules) checkNames(subject string, h *headers) string {
 	switch {
 	case len(h.key) > maxNameLen:
-		return tooLong(HdrKey, h.key)
+		return tooLong(jsapi.HdrJobKey, h.key)
 	case len(h.unique) > maxNameLen:
-		return tooLong(HdrUnique, h.unique)
+		return tooLong(jsapi.HdrJobUnique, h.unique)
 	case len(h.tenant) > maxNameLen:
-		return tooLong(HdrTenant, h.tenant)
+		return tooLong(jsapi.HdrJobTenant, h.tenant)
 	case r.KeyFromSubject && h.key != nil:
-		return HdrKey + " is not accepted because holdfast.key_from makes the subject the key: remove the header"
+		return jsapi.HdrJobKey + " is not accepted because holdfast.key_from makes the subject the key: remove the header"
 	case r.TenantToken > 0 && h.tenant != nil:
-		return HdrTenant + " is not accepted because holdfast.tenant_token takes the tenant from the subject: " +
+		return jsapi.HdrJobTenant + " is not accepted because holdfast.tenant_token takes the tenant from the subject: " +
 			"remove the header"
-	case r.TenantToken > 0 && token(subject, r.TenantToken) == "":
+	case r.TenantToken > 0 && len(r.tenant(subject, h)) == 0:
 		return fmt.Sprintf("the subject has no tenant: holdfast.tenant_token requires at least %d tokens", r.TenantToken)
 	}
 	return ""
@@ -267,58 +249,55 @@ func hasPrefix(name []byte) bool {
 }
 
 func (h *headers) set(name, value []byte) {
-	switch field, accepted := h.field(name); {
+	switch field := h.field(name); {
 	case field != nil && *field == nil && len(value) > 0:
 		*field = value
 	case h.problem != "":
 	case field == nil:
-		h.problem = fmt.Sprintf("unknown header %.64q: a job queue accepts %s and %s", name, strings.Join([]string{
-			HdrDelay, HdrDeliverAt, HdrPriority, HdrKey, HdrUnique, HdrTenant, jsapi.HdrJobID,
-			jsapi.HdrJobMaxAttempts, jsapi.HdrJobTimeout, jsapi.HdrJobBatch, jsapi.HdrJobAfter, jsapi.HdrJobOnFailure,
-			jsapi.HdrJobReplace,
-		}, ", "), jsapi.HdrHoldfastAck)
+		h.problem = fmt.Sprintf("unknown header %.64q: a job queue accepts %s and %s", name,
+			strings.Join(jsapi.JobHeaders(), ", "), jsapi.HdrHoldfastAck)
 	case *field != nil:
 		h.problem = fmt.Sprintf("%s is repeated: send it once", name)
 	default:
-		h.problem = fmt.Sprintf("%s is empty: use %s, or remove the header", name, accepted)
+		h.problem = fmt.Sprintf("%s is empty: use %s, or remove the header", name,
+			cmp.Or(jsapi.JobHeaderAccepts(string(name)), jsapi.LevelQuorum.String()))
 	}
 }
 
-// field returns where the value of a header goes and what it accepts, or nil for an unknown header.
-func (h *headers) field(name []byte) (value *[]byte, accepted string) {
-	const anyName = "a name of 1 to 255 bytes"
+// field returns where the value of a header goes, or nil for an unknown header.
+func (h *headers) field(name []byte) *[]byte {
 	is := func(header string) bool { return len(name) == len(header) && bytes.EqualFold(name, []byte(header)) }
 	switch {
-	case is(HdrDelay):
-		return &h.delay, "a duration from 0s to 8784h"
-	case is(HdrDeliverAt):
-		return &h.deliverAt, "an RFC 3339 time at most 366 days ahead"
-	case is(HdrPriority):
-		return &h.priority, "a number from 0 to 9"
-	case is(HdrKey):
-		return &h.key, anyName
-	case is(HdrUnique):
-		return &h.unique, anyName
-	case is(HdrTenant):
-		return &h.tenant, anyName
+	case is(jsapi.HdrJobDelay):
+		return &h.delay
+	case is(jsapi.HdrJobDeliverAt):
+		return &h.deliverAt
+	case is(jsapi.HdrJobPriority):
+		return &h.priority
+	case is(jsapi.HdrJobKey):
+		return &h.key
+	case is(jsapi.HdrJobUnique):
+		return &h.unique
+	case is(jsapi.HdrJobTenant):
+		return &h.tenant
 	case is(jsapi.HdrJobMaxAttempts):
-		return &h.attempts, acceptedAttempts
+		return &h.attempts
 	case is(jsapi.HdrJobTimeout):
-		return &h.timeout, acceptedTimeout
+		return &h.timeout
 	case is(jsapi.HdrJobID):
-		return &h.id, anyName
+		return &h.id
 	case is(jsapi.HdrJobReplace):
-		return &h.replace, "true"
+		return &h.replace
 	case is(jsapi.HdrJobBatch):
-		return &h.batch, acceptedBatches
+		return &h.batch
 	case is(jsapi.HdrJobAfter):
-		return &h.after, acceptedBatches
+		return &h.after
 	case is(jsapi.HdrJobOnFailure):
-		return &h.onFailure, acceptedOnFailure
+		return &h.onFailure
 	case is(jsapi.HdrHoldfastAck):
-		return &h.ack, "quorum"
+		return &h.ack
 	}
-	return nil, ""
+	return nil
 }
 
 // wait returns the delay that the headers ask for, or false if there is none or it cannot be parsed.

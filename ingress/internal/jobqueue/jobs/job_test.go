@@ -133,3 +133,16 @@ func TestScheduleIsNotAJob(t *testing.T) {
 	}
 	read(t, Rules{}, "jobs", "Nats-Schedule: ", "Nats-Scheduler: hourly")
 }
+
+func TestEveryJobHeaderIsParsed(t *testing.T) {
+	t.Parallel()
+	var h headers
+	fields := map[*[]byte]bool{nil: true}
+	for _, name := range jsapi.JobHeaders() {
+		field := h.field([]byte(name))
+		if fields[field] {
+			t.Errorf("%s has no field of its own", name)
+		}
+		fields[field] = true
+	}
+}

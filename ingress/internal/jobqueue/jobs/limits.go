@@ -17,11 +17,6 @@ type Limits struct {
 	Timeout time.Duration
 }
 
-const (
-	acceptedAttempts = "a number from 1 to 10000"
-	acceptedTimeout  = "a duration from 1s to 8784h"
-)
-
 // limits returns the limits that are valid.
 func (h *headers) limits() (l Limits) {
 	if h.attempts != nil {
@@ -41,9 +36,10 @@ func (r Rules) checkLimits(h *headers) string {
 	name := jsapi.HdrJobMaxAttempts
 	switch l := h.limits(); {
 	case h.attempts != nil && l.Attempts == 0:
-		return fmt.Sprintf("invalid %s %.64q: use %s", name, h.attempts, acceptedAttempts)
+		return fmt.Sprintf("invalid %s %.64q: use %s", name, h.attempts, jsapi.JobHeaderAccepts(name))
 	case h.timeout != nil && l.Timeout == 0:
-		return fmt.Sprintf("invalid %s %.64q: use %s, such as 90s", jsapi.HdrJobTimeout, h.timeout, acceptedTimeout)
+		return fmt.Sprintf("invalid %s %.64q: use %s, such as 90s", jsapi.HdrJobTimeout, h.timeout,
+			jsapi.JobHeaderAccepts(jsapi.HdrJobTimeout))
 	case l == Limits{} || r.RequireLevel == nil:
 		return ""
 	case l.Attempts == 0:

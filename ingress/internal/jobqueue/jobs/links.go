@@ -16,11 +16,6 @@ import (
 // batchScope keeps the names of batches apart from all others.
 const batchScope = ","
 
-const (
-	acceptedBatches   = "batch names of 1 to 255 bytes, separated by commas and without spaces"
-	acceptedOnFailure = jsapi.OnFailureDie + " or " + jsapi.OnFailureRun
-)
-
 // Batch names a batch. Name covers the tenant, and Text is what the publisher wrote.
 type Batch struct {
 	Name Name
@@ -159,7 +154,7 @@ func (r Rules) checkLinks(h *headers) string {
 	case h.onFailure != nil:
 		name = jsapi.HdrJobOnFailure
 	case h.forever():
-		name = HdrDelay + ": " + jsapi.DelayForever
+		name = jsapi.HdrJobDelay + ": " + jsapi.DelayForever
 	default:
 		return ""
 	}
@@ -183,15 +178,15 @@ func (r Rules) checkLinks(h *headers) string {
 }
 
 func (h *headers) checkBatchNames() string {
-	const invalid = "invalid %s %.64q: use up to %d " + acceptedBatches
+	const invalid = "invalid %s %.64q: use up to %d %s"
 	batches, after := h.batches(), h.awaited()
 	switch {
 	case h.batch != nil && batches == nil:
-		return fmt.Sprintf(invalid, jsapi.HdrJobBatch, h.batch, jsapi.MaxJobBatches)
+		return fmt.Sprintf(invalid, jsapi.HdrJobBatch, h.batch, jsapi.MaxJobBatches, jsapi.JobHeaderAccepts(jsapi.HdrJobBatch))
 	case h.after != nil && after == nil:
-		return fmt.Sprintf(invalid, jsapi.HdrJobAfter, h.after, jsapi.MaxJobAfter)
+		return fmt.Sprintf(invalid, jsapi.HdrJobAfter, h.after, jsapi.MaxJobAfter, jsapi.JobHeaderAccepts(jsapi.HdrJobAfter))
 	case h.onFailure != nil && string(h.onFailure) != jsapi.OnFailureDie && string(h.onFailure) != jsapi.OnFailureRun:
-		return fmt.Sprintf("invalid %s %.64q: use %s", jsapi.HdrJobOnFailure, h.onFailure, acceptedOnFailure)
+		return fmt.Sprintf("invalid %s %.64q: use %s", jsapi.HdrJobOnFailure, h.onFailure, jsapi.JobHeaderAccepts(jsapi.HdrJobOnFailure))
 	}
 	for _, text := range after {
 		if slices.Contains(batches, text) {

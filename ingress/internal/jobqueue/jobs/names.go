@@ -6,7 +6,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// hdrFromSubject marks a delivery whose HdrTenant or HdrKey the server has taken from the subject. In a publish it shows
+// hdrFromSubject marks a delivery whose jsapi.HdrJobTenant or jsapi.HdrJobKey the server has taken from the subject. In a publish it shows
 // that a worker has copied these headers from another job, and does not claim them for the new one.
 const hdrFromSubject = "Holdfast-From-Subject"
 
@@ -14,7 +14,7 @@ func (r Rules) fromSubject(subject string) (tenant, key string) {
 	return (&jsapi.JobQueue{TenantToken: r.TenantToken, KeyFromSubject: r.KeyFromSubject}).FromSubject(subject)
 }
 
-// WithNames returns the Readable block of a job with its tenant and key under the exact names HdrTenant and HdrKey,
+// WithNames returns the Readable block of a job with its tenant and key under the exact names jsapi.HdrJobTenant and jsapi.HdrJobKey,
 // because clients match names exactly. It returns block itself if nothing is missing.
 func (r Rules) WithNames(subject string, block []byte) []byte {
 	var added []byte
@@ -25,12 +25,12 @@ func (r Rules) WithNames(subject string, block []byte) []byte {
 	}
 	if tenant, key := r.fromSubject(subject); tenant != "" || key != "" {
 		added = make([]byte, 0, 2*len(subject)+64)
-		add(HdrTenant, tenant)
-		add(HdrKey, key)
+		add(jsapi.HdrJobTenant, tenant)
+		add(jsapi.HdrJobKey, key)
 		add(hdrFromSubject, "true")
 	}
 	for line := range headerLines(block) {
-		for _, name := range [...]string{HdrTenant, HdrKey} {
+		for _, name := range [...]string{jsapi.HdrJobTenant, jsapi.HdrJobKey} {
 			if value, ok := valueOf(line, name); ok && string(line[:len(name)]) != name {
 				add(name, string(value))
 			}
@@ -50,8 +50,8 @@ func (r Rules) WithoutCopiedNames(subject string, block []byte) []byte {
 	var copied, hasNames bool
 	for line := range headerLines(block) {
 		_, marker := valueOf(line, hdrFromSubject)
-		_, tenant := valueOf(line, HdrTenant)
-		_, key := valueOf(line, HdrKey)
+		_, tenant := valueOf(line, jsapi.HdrJobTenant)
+		_, key := valueOf(line, jsapi.HdrJobKey)
 		copied, hasNames = copied || marker, hasNames || tenant || key
 	}
 	if !copied && !hasNames {
@@ -75,7 +75,7 @@ func (r Rules) WithoutCopiedNames(subject string, block []byte) []byte {
 	out, removed := jsapi.BeginHeader(buf[:0], nil), false
 	for line := range headerLines(block) {
 		_, marker := valueOf(line, hdrFromSubject)
-		if marker || redundant(line, HdrTenant, tenant) || redundant(line, HdrKey, key) {
+		if marker || redundant(line, jsapi.HdrJobTenant, tenant) || redundant(line, jsapi.HdrJobKey, key) {
 			removed = true
 		} else {
 			out = append(append(out, line...), crlf...)

@@ -21,7 +21,7 @@ func (r Rules) checkReplace(h *headers) string {
 	case string(h.replace) != "true":
 		return fmt.Sprintf("invalid %s %.64q: use true, or remove the header", jsapi.HdrJobReplace, h.replace)
 	case h.unique == nil:
-		return jsapi.HdrJobReplace + " needs " + HdrUnique + ", which names the job to replace"
+		return jsapi.HdrJobReplace + " needs " + jsapi.HdrJobUnique + ", which names the job to replace"
 	case r.RequireLevel != nil:
 		if err := r.RequireLevel(jsapi.WorkflowLevel, jsapi.HdrJobReplace); err != nil {
 			return err.Description

@@ -33,7 +33,7 @@ func (s *Set) Join(p Publish, o *Original, now int64) *jsapi.Error {
 	joined := s.joinedBy(o.Seq)
 	if len(joined)+len(join) > MaxJoined {
 		return jsapi.ErrStoreFailed(fmt.Sprintf("the job duplicates job %d, which has joined %d batches in this way: "+
-			"retry when it has ended, or use another %s", o.Seq, len(joined), jobs.HdrUnique))
+			"retry when it has ended, or use another %s", o.Seq, len(joined), jsapi.HdrJobUnique))
 	}
 	for _, named := range join {
 		var link []byte
