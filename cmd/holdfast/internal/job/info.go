@@ -109,7 +109,7 @@ func (q *queue) explain(ctx context.Context, job *jsapi.JobInfo) string {
 	}
 	switch job.HeldBy {
 	case "":
-		return explainDeath(job)
+		return explainEnd(job)
 	case jsapi.HeldByNoConsumer:
 		return "No consumer takes its subject. See: " + queueCommand("info")
 	case jsapi.HeldByKey:
@@ -162,18 +162,16 @@ func (q *queue) describeWait(job *jsapi.JobInfo) string {
 	return "It waits for the members of " + strings.Join(job.WaitingFor, ", ") + ". See: " + q.CommandLine(list...)
 }
 
-func explainDeath(job *jsapi.JobInfo) string {
-	if job.State != jsapi.JobDead {
-		return ""
-	}
+func explainEnd(job *jsapi.JobInfo) string {
 	text := map[string]string{
 		jsapi.JobReasonNak:        "Its last attempt failed.",
 		jsapi.JobReasonTerm:       "A worker terminated it.",
 		jsapi.JobReasonAckWait:    "The worker of its last attempt did not reply before the lease ended.",
 		jsapi.JobReasonTimeout:    "Its last attempt exceeded its " + jsapi.HdrJobTimeout + ".",
 		jsapi.JobReasonDependency: "A job that it waited for was not done. Redrive that job together with this one.",
+		jsapi.JobReasonReplaced:   "A later job with its unique name has replaced it.",
 	}[job.Reason]
-	if job.Ended.IsZero() {
+	if job.State == jsapi.JobDead && job.Ended.IsZero() {
 		text += ` It has not moved to the dead-letter stream yet; "holdfast queue info" says why.`
 	}
 	return text
