@@ -141,7 +141,8 @@ func (o *listOp) add(s *plan.Stream, m *record.Message) {
 	if req.Filter != "" && !jsapi.SubjectMatches(req.Filter, m.Subject) {
 		return
 	}
-	labels := o.q.env.Rules.Labels(m)
+	var labels jsapi.JobInfo
+	o.q.env.Rules.DescribeHeaders(&labels, m)
 	msgID, _ := jsapi.HeaderGet(m.Header, jsapi.HdrMsgID)
 	if !meets(req.Tenant, labels.Tenant) || !meets(req.Key, labels.Key) ||
 		!meets(req.ID, labels.ID) && req.ID != string(msgID) {

@@ -72,10 +72,8 @@ func (q *Queue) target() (*leader.Stream, *plan.Stream) {
 // Describe fills in the fields that follow from a job's or schedule's message, and the job's errors and progress.
 // info.Data shares the message's memory.
 func (q *Queue) Describe(info *jsapi.JobInfo, m *record.Message) {
-	labels := q.rules.Labels(m)
+	q.rules.DescribeHeaders(info, m)
 	info.Seq, info.Subject, info.Published = m.Seq, m.Subject, time.Unix(0, m.Time).UTC()
-	info.ID, info.Tenant, info.Key, info.Priority = labels.ID, labels.Tenant, labels.Key, labels.Priority
-	info.Batches, info.After, info.OnFailure = labels.Batches, labels.After, labels.OnFailure
 	msgID, _ := jsapi.HeaderGet(m.Header, jsapi.HdrMsgID)
 	info.MsgID, info.TraceParent = string(msgID), string(headerValue(m.Header, jsapi.HdrTraceParent))
 	info.Data, info.Size = m.Payload[:min(len(m.Payload), jsapi.MaxJobData)], len(m.Payload)

@@ -22,30 +22,21 @@ func IDName(tenant, id string) Name {
 	return hashName(scope, idScope, []byte(id))
 }
 
-// Labels are the attributes of a job or schedule as its publisher wrote them.
-type Labels struct {
-	ID, Tenant, Key string
-	Priority        int
-	Batches, After  []string
-	OnFailure       string
-}
-
-// Labels returns those of a message. A schedule has the labels of its jobs.
-func (r Rules) Labels(m *record.Message) Labels {
+// DescribeHeaders sets the fields of an info that a job's publisher has chosen. A schedule has those of its jobs.
+func (r Rules) DescribeHeaders(info *jsapi.JobInfo, m *record.Message) {
 	var h headers
 	h.parse(m.Header)
-	l := Labels{ID: string(h.id), Tenant: string(h.tenant), Key: string(h.key), Priority: jsapi.DefaultJobPriority}
-	l.Batches, l.After, l.OnFailure = h.batches(), h.awaited(), string(h.onFailure)
+	info.ID, info.Priority = string(h.id), jsapi.DefaultJobPriority
+	info.Batches, info.After, info.OnFailure = h.batches(), h.awaited(), string(h.onFailure)
 	if p, ok := h.level(); ok {
-		l.Priority = int(p)
+		info.Priority = int(p)
 	}
 	subject := m.Subject
 	if len(h.schedule) > 0 {
 		subject = cmp.Or(string(h.target), subject)
 	}
 	tenant, key := r.fromSubject(subject)
-	l.Tenant, l.Key = cmp.Or(tenant, l.Tenant), cmp.Or(key, l.Key)
-	return l
+	info.Tenant, info.Key = cmp.Or(tenant, string(h.tenant)), cmp.Or(key, string(h.key))
 }
 
 // ID returns the Job.ID of a publish that has passed Check.
