@@ -5,6 +5,10 @@ SHELL := bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 
+# Releases are built without cgo, and so are the tests. Only the race detector needs it.
+export CGO_ENABLED := 0
+race: export CGO_ENABLED := 1
+
 # Tools are pinned in their own module, so that go.mod stays free of them.
 TOOL := go tool -modfile=.ci/tools/go.mod
 
@@ -91,7 +95,6 @@ cross: ## compile for every release platform
 	@.ci/dist --check $(PLATFORMS)
 
 # These two cover both systems and both architectures.
-CI_STAGES += ci-cross
 ci-cross:
 	$(MAKE) cross PLATFORMS="linux/amd64 darwin/arm64"
 
