@@ -60,8 +60,11 @@ func TestAnyReplyButAnAckFailsAnAttemptThatHasTimedOut(t *testing.T) {
 		n.job("s.a", jsapi.HdrJobTimeout, "1s", jsapi.HdrJobMaxAttempts, "5")
 		n.job("s.b", hdrBatch, "children", jsapi.HdrJobDelay, "1h")
 		for _, tc := range [][2]string{
-			{"-NAK stopped", ""}, {"+TERM", jsapi.ReplyErrLeaseLost}, {"+SNOOZE 1h", jsapi.ReplyErrLeaseLost},
-			{"+WAIT children", jsapi.ReplyErrLeaseLost}, {"+ACK", ""},
+			{"-NAK stopped", ""},
+			{"+TERM", jsapi.ReplyErrLeaseLost},
+			{"+SNOOZE 1h", jsapi.ReplyErrLeaseLost},
+			{"+WAIT children", jsapi.ReplyErrLeaseLost},
+			{"+ACK", ""},
 		} {
 			job := n.wantJobs(1)[0]
 			pass(2 * time.Second)

@@ -124,7 +124,7 @@ func (f *flowModel) publish(j *flowJob, bad ...string) {
 	if !rejected && len(j.in) < jsapi.MaxJobBatches {
 		j.in = f.withNewBatch(j.in)
 	}
-	kv := append(bad, jsapi.HdrJobID, j.id, jsapi.HdrMsgID, j.id, jsapi.HdrJobUnique, j.name, jsapi.HdrJobReplace, "true")
+	kv := append([]string{jsapi.HdrJobID, j.id, jsapi.HdrMsgID, j.id, jsapi.HdrJobUnique, j.name, jsapi.HdrJobReplace, "true"}, bad...)
 	add := func(set bool, name, value string) {
 		if set {
 			kv = append(kv, name, value)

@@ -24,7 +24,7 @@ type members interface {
 func (t *Target) UseMembers(m members) { t.jobs.members = m }
 
 // members returns nil unless the stream is a job queue that can have batches.
-func (t *Target) members() members {
+func (t *Target) members() members { //nolint:ireturn // the server supplies it
 	if t.jobs == nil || !t.jobs.rules.History {
 		return nil
 	}

@@ -117,7 +117,8 @@ func batchOutcome(b *jsapi.BatchInfo) error {
 	case b.Failed > 0:
 		return shell.Exit(exitDead, fmt.Errorf("%s of batch %s failed", natsclient.Count(b.Failed, "job"), b.Batch))
 	case b.Rejected > 0 && !b.Closed:
-		return shell.Exit(exitDead, fmt.Errorf("the queue rejected %s of batch %s", natsclient.Count(b.Rejected, "job"), b.Batch))
+		return shell.Exit(exitDead,
+			fmt.Errorf("the queue rejected %s of batch %s", natsclient.Count(b.Rejected, "job"), b.Batch))
 	}
 	return nil
 }

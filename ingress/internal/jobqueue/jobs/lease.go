@@ -125,7 +125,8 @@ const (
 	LeaseLost
 	// Finished means that the owner must remove the job from the stream, in the same envelope.
 	Finished
-	// Gone means that the job had left the stream already, or is among the Replaced. If the delivery held the lease, that has ended.
+	// Gone means that the job had left the stream already, or is among the Replaced. If the delivery held the lease,
+	// that has ended.
 	Gone
 	// Retrying means that the job will be delivered again.
 	Retrying

@@ -242,14 +242,16 @@ func (r *trial) reply() {
 		}
 	case n < 8:
 		got = r.Term(d.Seq, d.ConsumerSeq, "", r.now)
-		if l != nil && l.replaced {
+		switch {
+		case l == nil:
+		case l.replaced:
 			r.m.endAttempt(*l, r.now)
 			want = Gone
-		} else if l != nil && j != nil && r.m.cfg.DeadLetter {
+		case j != nil && r.m.cfg.DeadLetter:
 			r.m.endLease(*l, r.now)
 			r.m.kill(j, ReasonTerm, r.now)
 			want = Died
-		} else if l != nil {
+		default:
 			want = r.modelAck(d.Seq, l, j)
 		}
 	case n < 9:

@@ -58,12 +58,12 @@ func TestNoPeriodHasMoreDeliveriesThanItsRate(t *testing.T) {
 			}
 			return stall
 		}, func() {
-			switch {
-			case sometimes():
+			switch event := rng.IntN(count + 3); {
+			case event == 0:
 				q.wait(pick(rng, 30*time.Millisecond, 90*time.Millisecond, 3*period))
-			case sometimes():
+			case event == 1:
 				q.Configure(q.settings)
-			case sometimes() && q.now-stalled > int64(period): // a new leader does not know of a stalled commit
+			case event == 2 && q.now-stalled > int64(period): // a new leader does not know of a stalled commit
 				q.failOver()
 			}
 		})

@@ -71,7 +71,8 @@ func (s *Set) toJoin(links jobs.Links, o *Original) (join []jobs.Batch, err *jsa
 		case s.extended():
 			join = append(join, named)
 		case !has(o.Links.Batches, named.Name):
-			return nil, badRequest("%s", s.env.Require(fmt.Sprintf("adding job %d to batch %q", o.Seq, named.Text)).Description)
+			feature := fmt.Sprintf("adding job %d to batch %q", o.Seq, named.Text)
+			return nil, badRequest("%s", s.env.Require(feature).Description)
 		}
 	}
 	return join, s.Admit(jobs.Links{Batches: join})

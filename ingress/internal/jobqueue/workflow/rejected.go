@@ -23,7 +23,8 @@ func (s *Set) Reject(batches []jobs.Batch, identity uint64, now int64) {
 	}
 	for _, named := range batches {
 		b, _ := s.batch(named.Name)
-		if s.tagged(&b, tagRejected, identity) || s.rejected >= 2*maxRejected || s.rejected >= maxRejected && b.rejected > 0 {
+		full := s.rejected >= 2*maxRejected || s.rejected >= maxRejected && b.rejected > 0
+		if full || s.tagged(&b, tagRejected, identity) {
 			continue
 		}
 		if b.id == 0 {
