@@ -99,3 +99,15 @@ func TestSnapshotAcrossTheWraparoundOfTransactionIDs(t *testing.T) {
 		}
 	}
 }
+
+func TestTheSearchForMembersSkipsTheRowsOfOtherQueues(t *testing.T) {
+	b := newBacklog()
+	b.route(routes{unique.Make("a.x"): jobQueue("A", "a.>", "b.*.>", "c"), unique.Make("d.x"): jobQueue("D", "d.>")})
+	b.add(entriesOf(1, slices.Repeat([]string{"a.x"}, pageRows)...))
+	if got := b.crowdedPrefixes(b.lanes["D"]); !slices.Equal(got, []string{"a."}) || len(b.crowdedPrefixes(b.lanes["A"])) > 0 {
+		t.Errorf("the prefixes are %q, want only that of the other queue", got)
+	}
+	if got := mentions([]string{"v1", `a"b`, "v1"}); !slices.Equal(got, []string{"%a%", "%v1%"}) {
+		t.Errorf("the patterns are %q", got)
+	}
+}

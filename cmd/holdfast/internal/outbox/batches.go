@@ -24,7 +24,7 @@ func (r *relay) holdWaiters(ctx context.Context, p *page, rows []*row) error {
 	for _, e := range p.entries {
 		sent = append(sent, e.n)
 	}
-	members, err := r.table.members(ctx, batches, last, sent)
+	members, err := r.table.members(ctx, batches, last, sent, r.backlog.crowdedPrefixes(p.lane))
 	for _, m := range members {
 		if l := r.backlog.laneOf(unique.Make(m.Subject)); l != nil && l.queue != nil && l != p.lane {
 			continue
@@ -54,6 +54,37 @@ func awaitedBy(rows []*row, p *page) (batches []string, last int64) {
 	return batches, last
 }
 
+// crowdedPrefixes returns beginnings of subjects that belong to other lanes with many rows.
+func (b *backlog) crowdedPrefixes(except *lane) []string {
+	prefixes := []string{}
+	for _, l := range b.lanes {
+		if l == except || l.queue == nil || len(l.todo)+len(l.waiting) < pageRows {
+			continue
+		}
+		for _, filter := range l.queue.Subjects {
+			if strings.HasSuffix(filter, ".>") && !strings.Contains(filter, "*") {
+				prefixes = append(prefixes, strings.TrimSuffix(filter, ">"))
+			}
+		}
+	}
+	return prefixes
+}
+
+// mentions returns LIKE patterns, of which the headers of each member of the batches match at least one.
+func mentions(batches []string) (patterns []string) {
+	const maxPatterns = 32 // more cost as much as they save
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(batches))) {
+		if i := strings.IndexFunc(name, func(r rune) bool { return r <= ' ' || r > '~' || r == '"' || r == '\\' }); i >= 0 {
+			name = name[:i] // JSON may escape the rest
+		}
+		patterns = append(patterns, "%"+name+"%")
+	}
+	if len(patterns) > maxPatterns {
+		return []string{"%"}
+	}
+	return patterns
+}
+
 // A member stands for the rows with the same subject, batches and tenant. N is the first of them.
 type member struct {
 	N                        int64
@@ -61,14 +92,19 @@ type member struct {
 }
 
 // members returns the rows before a number that are members of one of the batches, except some. It searches the text of
-// the headers, which may not be valid JSON.
-func (t *table) members(ctx context.Context, batches []string, before int64, except []int64) ([]member, error) {
+// the headers, which may not be valid JSON. That is slow, so cheaper tests first leave out the subjects with one of the
+// prefixes, and the rows that do not mention a batch.
+func (t *table) members(ctx context.Context, batches []string, before int64, except []int64, prefixes []string,
+) ([]member, error) {
 	const value = `"\s*:\s*\[?\s*"?((?<=")(?:[^"\\]|\\.)*|[-.0-9]+)`
 	return query[member](ctx, t, `SELECT min(n)::bigint, subject, batches, tenant FROM (
 			SELECT n, coalesce(left(subject, $6), '') AS subject,
 				regexp_replace(substring(headers::text FROM $4), $7, $8, 'g') AS batches,
 				regexp_replace(coalesce(substring(headers::text FROM $5), ''), $7, $8, 'g') AS tenant
-			FROM `+t.name+` WHERE n < $2::bigint AND headers::text ILIKE '%holdfast-batch%' AND n <> ALL($3::bigint[])
+			FROM `+t.name+` WHERE n < $2::bigint AND CASE WHEN subject ^@ ANY($9::text[]) THEN false
+				WHEN headers::text LIKE ANY($10::text[])
+				THEN headers::text ILIKE '%holdfast-batch%' AND n <> ALL($3::bigint[]) END OFFSET 0
 		) AS earlier WHERE string_to_array(replace(batches, ' ', ''), ',') && $1::text[] GROUP BY subject, batches, tenant`,
-		batches, before, except, `(?i)"holdfast-batch`+value, `(?i)"holdfast-tenant`+value, maxSubject+1, `\\(.)`, `\1`)
+		batches, before, except, `(?i)"holdfast-batch`+value, `(?i)"holdfast-tenant`+value, maxSubject+1, `\\(.)`, `\1`,
+		prefixes, mentions(batches))
 }
