@@ -74,7 +74,9 @@ func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
 	s.scope.Go(s.retryHeld)
 	s.scope.Go(func() { s.copies.Run(s.scope.Ctx) })
 	s.scope.Go(func() { s.pacer.Run(s.scope.Ctx) })
-	histories := &history.Watcher{Ledger: s.quota, DiskSpare: cfg.DiskSpare, Local: s.engines.EvictRecords, Remote: cfg.AskLeader}
+	histories := &history.Watcher{
+		Ledger: s.quota, DiskSpare: cfg.DiskSpare, Local: s.engines.EvictRecords, Remote: cfg.AskLeader,
+	}
 	s.scope.Go(func() { histories.Run(s.scope.Ctx) })
 	s.watcher.Start()
 	return s, nil

@@ -190,7 +190,8 @@ func (r *historyRig) awaitAtMost(ctx context.Context, queue string, jobs uint64)
 // carry passes jobs through a queue.
 func (r *historyRig) carry(ctx context.Context, queue string, count, result int) {
 	r.t.Helper()
-	defer r.work(ctx, queue, result)()
+	stop := r.work(ctx, queue, result)
+	defer stop()
 	began := time.Now()
 	for from := 0; from < count; from += chunk {
 		r.publish(ctx, queue, idRange(from, chunk))
@@ -286,7 +287,8 @@ func TestTmpfsIdleHistoryGivesWayToABacklog(t *testing.T) {
 			break
 		}
 	}
-	defer r.work(ctx, "Q", 0)()
+	stop := r.work(ctx, "Q", 0)
+	defer stop()
 	r.awaitAtMost(ctx, "Q", 0)
 	r.wantKnown(ctx, "Q", 0, stored)
 }
