@@ -109,10 +109,11 @@ var ourImports = []importRow{
 	{pkg: "ingress/internal/engine", may: append([]string{"ingress/internal/...", "ingress/deliver"}, serverShared...)},
 	{pkg: "ingress", may: []string{"ingress/...", "storage/record", "replication/command"}},
 	{pkg: "cmd/internal/archive"},
+	{pkg: jobClient, may: []string{"ingress/jsapi"}},
 	{pkg: "cmd/node/internal/secret"},
 	{
 		pkg: "cmd/node/internal/console",
-		may: []string{"cmd/node/internal/cluster", "cmd/node/internal/monitor", "ingress", "ingress/jsapi", "storage/record"},
+		may: []string{"cmd/node/internal/cluster", "cmd/node/internal/monitor", jobClient, "ingress", "ingress/jsapi", "storage/record"},
 	},
 	{pkg: "cmd/node/internal/monitor", may: []string{"ingress", "ingress/jsapi", "storage/record"}},
 	nodePart("sysreport", "monitor", "ingress", "ingress/jsapi", "replication"),
@@ -139,9 +140,9 @@ var ourImports = []importRow{
 	{pkg: "cmd/holdfast/internal/backup", may: []string{"cmd/internal/archive", "cmd/node", "storage"}},
 	{pkg: "cmd/holdfast/internal/offline", may: []string{"cmd/node", "replication/...", "storage/..."}},
 	{pkg: "cmd/holdfast/internal/demo", may: []string{"cmd/node", "replication"}},
-	{pkg: "cmd/holdfast/internal/natsclient", may: []string{"ingress/jsapi"}},
-	{pkg: "cmd/holdfast/internal/queue", may: []string{"ingress/jsapi", "cmd/holdfast/internal/natsclient"}},
-	{pkg: "cmd/holdfast/internal/job", may: []string{"ingress/jsapi", "cmd/holdfast/internal/natsclient"}},
+	{pkg: "cmd/holdfast/internal/natsclient", may: []string{"ingress/jsapi", jobClient}},
+	{pkg: "cmd/holdfast/internal/queue", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
+	{pkg: "cmd/holdfast/internal/job", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
 	{pkg: "cmd/holdfast/internal/work", may: []string{"ingress/jsapi", "ingress/worker", "cmd/holdfast/internal/natsclient"}},
 	{pkg: "cmd/holdfast/internal/outbox", may: []string{"ingress/jsapi", "cmd/holdfast/internal/natsclient"}},
 	{pkg: "cmd/holdfast/internal/migrate", may: []string{"ingress/jsapi", "cmd/holdfast/internal/natsclient"}},
@@ -151,7 +152,10 @@ var ourImports = []importRow{
 	{pkg: "testenv/...", may: []string{"..."}},
 }
 
-const jobQueue = "ingress/internal/jobqueue"
+const (
+	jobQueue  = "ingress/internal/jobqueue"
+	jobClient = "cmd/internal/jobclient"
+)
 
 // nodePart returns the row of a package in cmd/node/internal. siblings names the others there that it may import.
 func nodePart(name, siblings string, others ...string) importRow {
@@ -219,7 +223,7 @@ var thirdParty = []thirdPartyRow{
 
 // standardOnly lists packages that import nothing but the standard library, apart from the packages of ours
 // in their row.
-var standardOnly = []string{"storage/record", "ingress/jsapi", "replication/command"}
+var standardOnly = []string{"storage/record", "ingress/jsapi", "replication/command", jobClient}
 
 // A reachRow says which libraries a package may not reach over any chain of imports.
 type reachRow struct {

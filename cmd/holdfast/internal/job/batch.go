@@ -30,15 +30,12 @@ func batchRequest(name natsclient.Value, lookup *lookupFlags) jsapi.JobInfoReque
 
 // requestBatch sends JOB.INFO or JOB.CANCEL for a batch.
 func (q *queue) requestBatch(ctx context.Context, verb jsapi.Verb, req jsapi.JobInfoRequest) (*jsapi.BatchInfo, error) {
-	reply, err := natsclient.Request[jsapi.BatchInfoResponse](ctx, q.Client, q.Subject(verb, q.name), req)
-	switch {
-	case natsclient.HasCode(err, jsapi.CodeNoMessageFound):
+	batch, err := q.Jobs.RequestBatch(ctx, verb, q.name, req)
+	if natsclient.HasCode(err, jsapi.CodeNoMessageFound) {
 		return nil, fmt.Errorf("%s has no batch %q: it has had no member, was forgotten, or needs another --tenant",
 			q.name, req.Batch)
-	case err == nil && reply.BatchInfo == nil:
-		return nil, fmt.Errorf("the reply to %s has no batch", verb)
 	}
-	return reply.BatchInfo, err
+	return batch, err
 }
 
 // showBatch sends a request for a batch, and prints the reply.
@@ -133,7 +130,7 @@ func (c *lsCmd) searchBatch(ctx context.Context, q *queue, now time.Time, visit 
 	if req.Batch, req.After = string(c.Batch), string(c.After); len(c.State) > 1 {
 		req.State = ""
 	}
-	return q.ListJobs(ctx, q.name, req, q.bounded("the first %d jobs", func(job *jsapi.JobInfo) bool {
+	return q.Jobs.ScanJobs(ctx, q.name, req, q.bounded("the first %d jobs", func(job *jsapi.JobInfo) bool {
 		return len(c.State) > 0 && !c.wants(job.State) || !c.Match.Selects(job, now) || visit(job)
 	}))
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -203,11 +204,11 @@ func (q *queue) describeLetter(ctx context.Context, job *jsapi.JobInfo) string {
 		return ""
 	}
 	stream := q.info.Config.JobQueue().DeadLetter
-	letter, err := q.Get(ctx, stream, job.DeadSeq)
+	letter, err := q.Jobs.GetMessage(ctx, stream, job.DeadSeq)
 	switch {
 	case err != nil && !natsclient.HasCode(err, jsapi.CodeStreamNotFound):
 		return fmt.Sprintf("%d, which could not be read: %v", job.DeadSeq, err)
-	case letter == nil || natsclient.DeadJob(q.info, letter).Seq != job.Seq:
+	case letter == nil || jobclient.DecodeDeadLetter(&q.info.Config, letter).Seq != job.Seq:
 		return fmt.Sprint(job.DeadSeq, ", which has been redriven or removed")
 	}
 	return fmt.Sprintf("%d in %s. To retry the job: %s", job.DeadSeq, stream,

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -55,11 +56,7 @@ func (q *queue) now() time.Time { return time.Now().Add(q.clockOffset) }
 
 // request sends a JOB request that returns one job.
 func (q *queue) request(ctx context.Context, verb jsapi.Verb, body any) (*jsapi.JobInfo, error) {
-	reply, err := natsclient.Request[jsapi.JobInfoResponse](ctx, q.Client, q.Subject(verb, q.name), body)
-	if err == nil && reply.JobInfo == nil {
-		err = fmt.Errorf("the reply to %s has no job", verb)
-	}
-	return reply.JobInfo, err
+	return q.Jobs.RequestJob(ctx, verb, q.name, body)
 }
 
 // bounded ends a scan at the limit, and records that it was cut. what describes the part that was read.
@@ -85,29 +82,30 @@ func (q *queue) cutNotice() string {
 
 // scanStored visits the stored jobs by sequence.
 func (q *queue) scanStored(ctx context.Context, req jsapi.JobListRequest, visit visitor) error {
-	return q.ListJobs(ctx, q.name, req, q.bounded("the first %d stored jobs", visit))
+	return q.Jobs.ScanJobs(ctx, q.name, req, q.bounded("the first %d stored jobs", visit))
 }
 
 // scanLetters visits the dead letters, newest first. It reports whether the queue has a dead-letter stream.
 func (q *queue) scanLetters(ctx context.Context, filter string, visit visitor) (exists bool, err error) {
-	letters, err := q.DeadLetters(ctx, &q.info.Config)
+	letters, err := q.Companion(ctx, &q.info.Config, jobclient.DeadLetters)
 	if letters == nil {
 		return false, err
 	}
 	visit = q.bounded("the newest %d dead letters", visit)
-	return true, q.Scan(ctx, natsclient.Scan{Stream: letters, Filter: filter, NewestFirst: true},
-		func(m *jsapi.StoredMsg) bool { return visit(natsclient.DeadJob(q.info, m)) })
+	return true, q.Jobs.ScanStream(ctx, jobclient.Scan{Stream: letters, Filter: filter, NewestFirst: true},
+		func(m *jsapi.StoredMsg) bool { return visit(jobclient.DecodeDeadLetter(&q.info.Config, m)) })
 }
 
 // scanHistory visits the records on a subject of the history, newest first. It reports whether the queue has a history.
 func (q *queue) scanHistory(ctx context.Context, filter string, visit visitor) (exists bool, err error) {
-	history, err := q.History(ctx, &q.info.Config)
+	history, err := q.Companion(ctx, &q.info.Config, jobclient.History)
 	if history == nil {
 		return false, err
 	}
 	visit = q.bounded("the newest %d records", visit)
 	var invalid error
-	err = q.Scan(ctx, natsclient.Scan{Stream: history, Filter: filter, NewestFirst: true}, func(m *jsapi.StoredMsg) bool {
+	scan := jobclient.Scan{Stream: history, Filter: filter, NewestFirst: true}
+	err = q.Jobs.ScanStream(ctx, scan, func(m *jsapi.StoredMsg) bool {
 		job := new(jsapi.JobInfo)
 		if err := json.Unmarshal(m.Data, job); err != nil {
 			invalid = fmt.Errorf("message %d of %s is not a record: %w", m.Sequence, history.Config.Name, err)

@@ -3,7 +3,6 @@ package natsclient
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -31,6 +31,7 @@ type Client struct {
 	*Process
 	Flags     *ClientFlags
 	Conn      *nats.Conn
+	Jobs      jobclient.Client
 	name, url string
 }
 
@@ -41,6 +42,7 @@ func (p *Process) Run(name string, flags *ClientFlags, command func(context.Cont
 	ctx, cancel := p.UntilSignal()
 	defer cancel(nil)
 	c := &Client{Process: p, Flags: flags, name: name}
+	c.Jobs = jobclient.Client{Transport: transport{c}, Prefix: jsapi.DomainPrefix(flags.Access.Domain) + "."}
 	err := c.connect(ctx, cancel)
 	if err == nil {
 		defer c.Conn.Close()
@@ -105,19 +107,7 @@ func (c *Client) Subject(verb jsapi.Verb, names ...string) string {
 
 // Request calls the API and decodes the reply into a T. The error of a reply is returned as a *jsapi.Error.
 func Request[T any](ctx context.Context, c *Client, subject string, body any) (reply T, err error) {
-	var data []byte
-	if body != nil {
-		if data, err = json.Marshal(body); err != nil {
-			return reply, err
-		}
-	}
-	bounded, cancel := context.WithTimeout(ctx, c.Flags.Timeout)
-	defer cancel()
-	m, err := c.Conn.RequestWithContext(bounded, subject, data)
-	if err != nil {
-		return reply, c.Explain(ctx, subject, err)
-	}
-	err = Decode(m.Data, &reply)
+	err = c.Jobs.Call(ctx, subject, body, &reply)
 	return reply, err
 }
 

@@ -72,3 +72,11 @@ func (m *Match) Selects(job *jsapi.JobInfo, now time.Time) bool {
 
 // TooOld reports whether a time is before --since, so that a scan from the newest message can stop.
 func (m *Match) TooOld(at, now time.Time) bool { return m.Since.set && at.Before(m.Since.resolve(now)) }
+
+// LastError returns the last failed attempt of a job, or the zero value.
+func LastError(job *jsapi.JobInfo) (last jsapi.JobError) {
+	if n := len(job.Errors); n > 0 {
+		last = job.Errors[n-1]
+	}
+	return last
+}

@@ -1,11 +1,11 @@
 package natsclient
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -69,43 +69,16 @@ func CheckFilter(filter string) error {
 	return fmt.Errorf("--filter: %.300q is not a subject; give one such as 'emails.>'", filter)
 }
 
-// Next returns the first message on a filter from a sequence on, or nil if there is none.
-func (c *Client) Next(ctx context.Context, stream, filter string, from uint64) (*jsapi.StoredMsg, error) {
-	reply, err := Request[jsapi.MsgGetResponse](ctx, c, c.Subject(jsapi.VerbStreamMsgGet, stream),
-		jsapi.MsgGetRequest{Seq: from, NextFor: cmp.Or(filter, ">")})
-	if err != nil && !HasCode(err, jsapi.CodeNoMessageFound) {
-		return nil, fmt.Errorf("reading stream %q from sequence %d: %w", stream, from, err)
-	}
-	return reply.Message, nil
-}
-
-// Get returns a message, or nil if the stream does not have it.
-func (c *Client) Get(ctx context.Context, stream string, seq uint64) (*jsapi.StoredMsg, error) {
-	reply, err := Request[jsapi.MsgGetResponse](ctx, c, c.Subject(jsapi.VerbStreamMsgGet, stream),
-		jsapi.MsgGetRequest{Seq: seq})
-	if err != nil && !HasCode(err, jsapi.CodeNoMessageFound) {
-		return nil, fmt.Errorf("reading message %d of stream %q: %w", seq, stream, err)
-	}
-	return reply.Message, nil
-}
-
-// DeadLetters returns the info of a queue's dead-letter stream, or nil if it is not paired with one.
-func (c *Client) DeadLetters(ctx context.Context, queue *jsapi.StreamConfig) (*jsapi.StreamInfo, error) {
-	return c.paired(ctx, queue.JobQueue().DeadLetter, jsapi.MetaDeadLetterFor, queue.Name)
-}
-
-// History returns the info of a queue's history stream, or nil if it is not paired with one.
-func (c *Client) History(ctx context.Context, queue *jsapi.StreamConfig) (*jsapi.StreamInfo, error) {
-	return c.paired(ctx, queue.History(), jsapi.MetaHistoryFor, queue.Name)
-}
-
-// paired returns a stream if its metadata names the queue under key.
-func (c *Client) paired(ctx context.Context, stream, key, queue string) (*jsapi.StreamInfo, error) {
-	if stream == "" {
+// Companion returns the info of a queue's dead-letter or history stream, or nil if it is not paired with one.
+func (c *Client) Companion(
+	ctx context.Context, queue *jsapi.StreamConfig, kind jobclient.Companion,
+) (*jsapi.StreamInfo, error) {
+	name := kind.StreamOf(queue)
+	if name == "" {
 		return nil, nil
 	}
-	info, err := c.Stream(ctx, stream)
-	if err != nil || info == nil || info.Config.Metadata[key] != queue {
+	info, err := c.Stream(ctx, name)
+	if err != nil || info == nil || !kind.IsPaired(queue, &info.Config) {
 		return nil, err
 	}
 	return info, nil

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -96,7 +97,7 @@ func (a *addCmd) find(ctx context.Context, c *client) (*parts, error) {
 		if have.Consumer, err = a.findConsumer(ctx, c); err != nil {
 			return nil, err
 		}
-		history, err := c.History(ctx, queue)
+		history, err := c.Companion(ctx, queue, jobclient.History)
 		if err != nil {
 			return nil, err
 		}

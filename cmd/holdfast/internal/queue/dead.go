@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -22,19 +23,19 @@ const newestFirst = "newest"
 
 // letterSearch selects dead letters.
 type letterSearch struct {
-	natsclient.Scan
-	queue *jsapi.StreamInfo // nil if it was deleted
+	jobclient.Scan
+	queue *jsapi.StreamConfig // nil if it was deleted
 	match *natsclient.Match
 }
 
 // run calls visit for each letter that it reads, until it returns false. job is nil if the letter does not match.
 func (s letterSearch) run(ctx context.Context, c *client, visit func(m *jsapi.StoredMsg, job *jsapi.JobInfo) bool) error {
 	now := s.Stream.TimeStamp
-	return c.Scan(ctx, s.Scan, func(m *jsapi.StoredMsg) bool {
+	return c.Jobs.ScanStream(ctx, s.Scan, func(m *jsapi.StoredMsg) bool {
 		if s.NewestFirst && s.match.TooOld(m.Time, now) {
 			return false
 		}
-		if job := natsclient.DeadJob(s.queue, m); s.match.Selects(job, now) {
+		if job := jobclient.DecodeDeadLetter(s.queue, m); s.match.Selects(job, now) {
 			return visit(m, job)
 		}
 		return visit(m, nil)
@@ -60,7 +61,10 @@ func (d *deadCmd) Run(p *natsclient.Process) error {
 		if len(d.Select.Seq) > 0 {
 			return d.Select.showSequences(ctx, c, letters.Config.Name, "Dead letter")
 		}
-		search := letterSearch{natsclient.Scan{Stream: letters, Filter: d.Select.Filter}, queue, &d.Match}
+		search := letterSearch{Scan: jobclient.Scan{Stream: letters, Filter: d.Select.Filter}, match: &d.Match}
+		if queue != nil {
+			search.queue = &queue.Config
+		}
 		if !d.Count {
 			return d.list(ctx, c, search)
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -168,11 +169,11 @@ func (i *infoCmd) Run(p *natsclient.Process) error {
 		if err != nil {
 			return err
 		}
-		letters, err := c.DeadLetters(ctx, &queue.Config)
+		letters, err := c.Companion(ctx, &queue.Config, jobclient.DeadLetters)
 		if err != nil {
 			return err
 		}
-		history, err := c.History(ctx, &queue.Config)
+		history, err := c.Companion(ctx, &queue.Config, jobclient.History)
 		if err != nil {
 			return err
 		}

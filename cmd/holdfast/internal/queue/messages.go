@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -41,7 +42,7 @@ func newMessage(stored *jsapi.StoredMsg) *message {
 	if utf8.Valid(m.Data) {
 		m.Text = string(m.Data)
 	}
-	for name, value := range natsclient.Headers(stored) {
+	for name, value := range jobclient.Headers(stored) {
 		m.Headers[name] = append(m.Headers[name], value)
 	}
 	m.Schedule = m.header(jsapi.HdrSchedule) != ""
@@ -62,7 +63,7 @@ func (s *selection) show(ctx context.Context, c *client, stream, noun string) er
 	}
 	found := []*message{}
 	for from := uint64(cmp.Or(orZero(s.From), 1)); ; {
-		m, err := c.Next(ctx, stream, s.Filter, from)
+		m, err := c.Jobs.GetNextMessage(ctx, stream, s.Filter, from)
 		if err != nil {
 			return err
 		}
@@ -82,7 +83,7 @@ func (s *selection) showSequences(ctx context.Context, c *client, stream, noun s
 	var found []*message
 	var missing []uint64
 	for _, seq := range s.Seq {
-		switch m, err := c.Next(ctx, stream, s.Filter, seq); {
+		switch m, err := c.Jobs.GetNextMessage(ctx, stream, s.Filter, seq); {
 		case err != nil:
 			return err
 		case m == nil || m.Sequence != seq:

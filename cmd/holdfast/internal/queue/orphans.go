@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -40,7 +41,7 @@ func (c *client) queueOrOrphan(ctx context.Context, name string) (queue, letters
 	case err != nil:
 		return nil, nil, err
 	case info != nil && info.Config.IsJobQueue():
-		letters, err = c.DeadLetters(ctx, &info.Config)
+		letters, err = c.Companion(ctx, &info.Config, jobclient.DeadLetters)
 		return info, letters, err
 	case info != nil && info.Config.DeadLetterFor() == "":
 		return nil, nil, natsclient.CheckIsQueue(&info.Config)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -131,7 +132,7 @@ func (r *redriveCmd) sendSequences(ctx context.Context, c *client, letters *jsap
 // sendMatching redrives the letters that meet conditions which the server cannot check.
 func (r *redriveCmd) sendMatching(ctx context.Context, c *client, queue, letters *jsapi.StreamInfo) (redriven, error) {
 	var seqs []uint64
-	search := letterSearch{natsclient.Scan{Stream: letters, Filter: r.Filter, NewestFirst: true}, queue, &r.Match}
+	search := letterSearch{jobclient.Scan{Stream: letters, Filter: r.Filter, NewestFirst: true}, &queue.Config, &r.Match}
 	if err := search.run(ctx, c, func(m *jsapi.StoredMsg, job *jsapi.JobInfo) bool {
 		if job != nil {
 			seqs = append(seqs, m.Sequence)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -124,7 +125,7 @@ func (k *purgeCmd) target(ctx context.Context, c *client) (*jsapi.StreamInfo, er
 	if err != nil || !k.History {
 		return queue, err
 	}
-	history, err := c.History(ctx, &queue.Config)
+	history, err := c.Companion(ctx, &queue.Config, jobclient.History)
 	if err == nil && history == nil {
 		err = fmt.Errorf("queue %q has no history", k.Name)
 	}
@@ -211,7 +212,7 @@ func (r *rmCmd) streams(ctx context.Context, c *client) ([]*jsapi.StreamInfo, er
 // histories returns the history of a queue. If the queue is nil, it returns the orphaned histories that the argument names.
 func (r *rmCmd) histories(ctx context.Context, c *client, queue *jsapi.StreamInfo) ([]*jsapi.StreamInfo, error) {
 	if queue != nil {
-		history, err := c.History(ctx, &queue.Config)
+		history, err := c.Companion(ctx, &queue.Config, jobclient.History)
 		if history == nil {
 			return nil, err
 		}

@@ -32,7 +32,7 @@ func (s *schedulesCmd) Run(p *natsclient.Process) error {
 			}
 			now = q.TimeStamp
 			req := jsapi.JobListRequest{State: jsapi.JobSchedule}
-			err := c.ListJobs(ctx, q.Config.Name, req, func(job *jsapi.JobInfo) bool {
+			err := c.Jobs.ScanJobs(ctx, q.Config.Name, req, func(job *jsapi.JobInfo) bool {
 				schedules = append(schedules, schedule{JobInfo: job, Queue: q.Config.Name})
 				return true
 			})

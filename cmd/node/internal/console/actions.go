@@ -87,7 +87,7 @@ func (a *api) act(r *http.Request) (any, error) {
 		return nil, fmt.Errorf("the redrive stopped after %d of the dead letters: %w", done.Redriven, err)
 	case done.Changed > 0:
 		return nil, fmt.Errorf("the action stopped after %d of the selection: %w", done.Changed, err)
-	case statusOf(err) == http.StatusGatewayTimeout || hasCode(err, jsapi.CodeClusterNotAvail):
+	case statusOf(err) == http.StatusGatewayTimeout || jsapi.IsCode(err, jsapi.CodeClusterNotAvail):
 		return nil, fmt.Errorf("%w; the action may still take effect, so check the queue before you repeat it", err)
 	}
 	return nil, err
@@ -95,9 +95,9 @@ func (a *api) act(r *http.Request) (any, error) {
 
 // concernsOneJob reports whether an action on a selection can continue after err.
 func concernsOneJob(name string, err error) bool {
-	return hasCode(err, jsapi.CodeNoMessageFound) || hasCode(err, jsapi.CodeSequenceNotFound) ||
-		name == "cancel" && hasCode(err, jsapi.CodeStreamMsgDeleteFailed) ||
-		(name == "run" || name == "finish") && hasCode(err, jsapi.CodeBadRequest)
+	return jsapi.IsCode(err, jsapi.CodeNoMessageFound) || jsapi.IsCode(err, jsapi.CodeSequenceNotFound) ||
+		name == "cancel" && jsapi.IsCode(err, jsapi.CodeStreamMsgDeleteFailed) ||
+		(name == "run" || name == "finish") && jsapi.IsCode(err, jsapi.CodeBadRequest)
 }
 
 // step is one call of the JetStream API.
@@ -113,7 +113,7 @@ func (a *api) perform(ctx context.Context, account string, s step, done *outcome
 		Purged uint64         `json:"purged"`
 		State  jsapi.JobState `json:"state"`
 	}
-	err := a.call(ctx, account, s.subject, s.request, &reply)
+	err := a.client(account).Call(ctx, s.subject, s.request, &reply)
 	done.Purged += reply.Purged
 	done.Redriven += reply.Redriven
 	done.Skipped += reply.Skipped

@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -185,25 +186,22 @@ func number(q url.Values, name string) (uint64, error) {
 	return n, nil
 }
 
-// call sends a request to the JetStream API. The error of a reply is a *jsapi.Error, and reply is filled in even then.
-func (a *api) call(ctx context.Context, account, subject string, request, reply any) error {
-	body, err := json.Marshal(request)
-	if err != nil {
-		return err
-	}
-	data, err := a.backend.Request(ctx, account, subject, body)
+// client returns a client of an account's JetStream API.
+func (a *api) client(account string) jobclient.Client {
+	return jobclient.Client{Transport: transport{a.backend, account}}
+}
+
+// transport sends the requests of an account through the node.
+type transport struct {
+	backend Backend
+	account string
+}
+
+// Send implements jobclient.Transport.
+func (t transport) Send(ctx context.Context, subject string, body []byte) ([]byte, error) {
+	data, err := t.backend.Request(ctx, t.account, subject, body)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return fail(http.StatusGatewayTimeout, "the stream's leader did not reply in time")
+		return nil, fail(http.StatusGatewayTimeout, "the stream's leader did not reply in time")
 	}
-	if err != nil {
-		return err
-	}
-	var status jsapi.Response
-	if err := errors.Join(json.Unmarshal(data, &status), json.Unmarshal(data, reply)); err != nil {
-		return fmt.Errorf("invalid reply to %s: %w", subject, err)
-	}
-	if status.Error != nil {
-		return status.Error
-	}
-	return nil
+	return data, err
 }

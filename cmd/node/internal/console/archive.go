@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
@@ -12,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -20,6 +20,8 @@ const (
 	// maxGrouped is how many dead letters are grouped by reason, and maxGroups how many of the groups are listed.
 	maxGrouped = 20_000
 	maxGroups  = 8
+	// maxReadAhead is how many messages a search reads at once, which bounds its memory.
+	maxReadAhead = 16
 )
 
 // archive is a search in the history or the dead-letter stream of a queue.
@@ -31,7 +33,7 @@ type archive struct {
 	oldest int64
 }
 
-func (a *api) archive(ctx context.Context, q url.Values, kind companion) (*archive, error) {
+func (a *api) archive(ctx context.Context, q url.Values, kind jobclient.Companion) (*archive, error) {
 	s, err := searchOf(q)
 	if err != nil {
 		return nil, err
@@ -53,9 +55,12 @@ func (a *api) archive(ctx context.Context, q url.Values, kind companion) (*archi
 // scan visits messages newest first, until visit rejects one or the search expires. It returns the sequence at which to
 // continue, or 0 at the end.
 func (r *archive) scan(ctx context.Context, filter string, visit func(*jsapi.StoredMsg) bool) (next uint64, err error) {
-	scan := reverseScan{api: r.api, target: target{r.Account, r.stream.Name}, filter: filter}
+	scan := jobclient.Scan{
+		Stream: &jsapi.StreamInfo{Config: *r.stream.Config, State: r.stream.State}, Filter: filter,
+		From: r.letterSeq, To: cmp.Or(r.letterSeq, r.from), NewestFirst: true, MaxReadAhead: maxReadAhead,
+	}
 	visited := false
-	scan.visit = func(m *jsapi.StoredMsg) bool {
+	err = r.api.client(r.Account).ScanStream(ctx, scan, func(m *jsapi.StoredMsg) bool {
 		if m.Time.UnixNano() < r.oldest {
 			return false
 		}
@@ -64,12 +69,8 @@ func (r *archive) scan(ctx context.Context, filter string, visit func(*jsapi.Sto
 		}
 		visited = true
 		return next == 0
-	}
-	first, last := max(r.stream.State.FirstSeq, r.letterSeq, 1), r.stream.State.LastSeq
-	if _, err := scan.run(ctx, first, min(cmp.Or(r.letterSeq, r.from, last), last)+1); err != nil {
-		return 0, fmt.Errorf("reading %s: %w", r.stream.Name, err)
-	}
-	return next, nil
+	})
+	return next, err
 }
 
 // describer returns the preview of a message, or nil if it does not match.
@@ -94,7 +95,7 @@ func (r *archive) page(ctx context.Context, filter string, describe describer) (
 
 // records returns a page of a queue's history, newest first.
 func (a *api) records(ctx context.Context, q url.Values) (any, error) {
-	r, err := a.archive(ctx, q, historyStream)
+	r, err := a.archive(ctx, q, jobclient.History)
 	if err != nil {
 		return nil, err
 	}
@@ -128,28 +129,17 @@ func (r *archive) letter(m *jsapi.StoredMsg) *preview {
 	if p.Dead == nil {
 		p.Dead = &death{}
 	}
-	// Job headers match in any case.
-	headers := make(map[string]string, len(p.Headers))
-	for _, h := range p.Headers {
-		headers[strings.ToLower(h[0])] = h[1]
-	}
-	info := jsapi.JobInfo{
-		Subject: m.Subject, ID: headers["holdfast-id"], MsgID: headers["nats-msg-id"], Key: headers["holdfast-key"],
-		Tenant: headers["holdfast-tenant"], State: jsapi.JobDead,
-	}
-	info.Seq, _ = strconv.ParseUint(p.Dead.Job, 10, 64)
-	tenant, key := r.queue.Config.JobQueue().FromSubject(m.Subject)
-	info.Tenant, info.Key = cmp.Or(tenant, info.Tenant), cmp.Or(key, info.Key)
-	if !r.matches(&info) || !r.matchesDeath(p.Dead) {
+	info := jobclient.DecodeDeadLetter(r.queue.Config, m)
+	if !r.matches(info) || !r.matchesDeath(p.Dead) {
 		return nil
 	}
-	p.Dead.ID, p.Dead.Key, p.Dead.Tenant = cmp.Or(info.ID, info.MsgID), clip(info.Key), clip(info.Tenant)
+	p.Dead.ID, p.Dead.Key, p.Dead.Tenant = clip(cmp.Or(info.ID, info.MsgID)), clip(info.Key), clip(info.Tenant)
 	return &p
 }
 
 // letters returns a page of a queue's dead letters, newest first.
 func (a *api) letters(ctx context.Context, q url.Values) (any, error) {
-	r, err := a.archive(ctx, q, deadLetterStream)
+	r, err := a.archive(ctx, q, jobclient.DeadLetters)
 	if err != nil {
 		return nil, err
 	}
@@ -172,7 +162,7 @@ type reasonGroup struct {
 }
 
 func (a *api) reasons(ctx context.Context, q url.Values) (any, error) {
-	r, err := a.archive(ctx, q, deadLetterStream)
+	r, err := a.archive(ctx, q, jobclient.DeadLetters)
 	if err != nil {
 		return nil, err
 	}

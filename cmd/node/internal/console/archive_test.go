@@ -3,25 +3,19 @@ package console
 import (
 	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
-	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// serveMessages answers STREAM.MSG.GET from messages, which are sorted by sequence, and counts the requests.
-func serveMessages(f *fakeBackend, messages []jsapi.StoredMsg) *atomic.Int64 {
-	var requests atomic.Int64
+// serveMessages answers STREAM.MSG.GET from messages, which are sorted by sequence.
+func serveMessages(f *fakeBackend, messages []jsapi.StoredMsg) {
 	f.request = func(body []byte) (any, error) {
-		requests.Add(1)
 		var get jsapi.MsgGetRequest
 		err := json.Unmarshal(body, &get)
 		for i, m := range messages {
@@ -31,36 +25,6 @@ func serveMessages(f *fakeBackend, messages []jsapi.StoredMsg) *atomic.Int64 {
 			}
 		}
 		return jsapi.Response{Error: jsapi.NewError(jsapi.CodeNoMessageFound)}, err
-	}
-	return &requests
-}
-
-func TestReverseScanCrossesGapsInFewRequests(t *testing.T) {
-	t.Parallel()
-	for seed := range uint64(10) {
-		random, f := rand.New(rand.NewPCG(seed, 0)), &fakeBackend{}
-		var messages []jsapi.StoredMsg
-		var want, got []uint64
-		seq := uint64(0)
-		for range 200 {
-			if seq++; random.IntN(40) == 0 {
-				seq += random.Uint64N(1 << 30)
-			}
-			m := jsapi.StoredMsg{Sequence: seq, Subject: []string{"a", "a", "b"}[random.IntN(3)]}
-			if messages = append(messages, m); m.Subject == "a" {
-				want = append(want, seq)
-			}
-		}
-		slices.Reverse(want)
-		want = want[:1+random.IntN(len(want))]
-		requests := serveMessages(f, messages)
-		scan := reverseScan{api: NewAPI(f, zap.NewNop()).api, filter: "a", visit: func(m *jsapi.StoredMsg) bool {
-			got = append(got, m.Sequence)
-			return len(got) < len(want)
-		}}
-		if more, err := scan.run(t.Context(), 1, seq+1); more || err != nil || !slices.Equal(got, want) || requests.Load() > 1000 {
-			t.Errorf("seed %d: %v, %v after %d requests:\n%s", seed, more, err, requests.Load(), cmp.Diff(want, got))
-		}
 	}
 }
 

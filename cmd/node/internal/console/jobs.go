@@ -47,7 +47,7 @@ func (a *api) previews(ctx context.Context, t target, infos []jsapi.JobInfo) []p
 			continue
 		}
 		wg.Go(func() {
-			if m, err := a.get(ctx, t, jsapi.MsgGetRequest{Seq: infos[i].Seq}); err == nil && m != nil {
+			if m, err := a.client(t.Account).GetMessage(ctx, t.Stream, infos[i].Seq); err == nil && m != nil {
 				stored := newPreview(m)
 				stored.Job, stored.Dead = out[i].Job, nil
 				out[i] = stored
@@ -60,12 +60,11 @@ func (a *api) previews(ctx context.Context, t target, infos []jsapi.JobInfo) []p
 
 // info returns nil if the queue and its history do not know the job.
 func (a *api) info(ctx context.Context, t target, ref jsapi.JobRef) (*jsapi.JobInfo, error) {
-	var reply jsapi.JobInfoResponse
-	err := a.call(ctx, t.Account, jsapi.VerbJobInfo.String()+"."+t.Stream, ref, &reply)
-	if hasCode(err, jsapi.CodeNoMessageFound) {
+	info, err := a.client(t.Account).RequestJob(ctx, jsapi.VerbJobInfo, t.Stream, ref)
+	if jsapi.IsCode(err, jsapi.CodeNoMessageFound) {
 		err = nil
 	}
-	return reply.JobInfo, err
+	return info, err
 }
 
 // job returns the preview of one job, or null for an unknown one.
@@ -94,7 +93,7 @@ func (a *api) lookUp(ctx context.Context, s *search) (found []jsapi.JobInfo, err
 	}
 	for _, ref := range refs {
 		info, err := a.info(ctx, s.target, ref)
-		if err != nil && !hasCode(err, jsapi.CodeBadRequest) { // a queue without history has no IDs
+		if err != nil && !jsapi.IsCode(err, jsapi.CodeBadRequest) { // a queue without history has no IDs
 			return nil, err
 		}
 		if info != nil && s.matches(info) && (len(found) == 0 || found[0].Seq != info.Seq) {
@@ -115,7 +114,7 @@ func (a *api) jobs(ctx context.Context, q url.Values) (any, error) {
 		return nil, err
 	}
 	found, next, err := a.list(ctx, s)
-	if hasCode(err, jsapi.CodeBadRequest) && s.job+s.key+s.tenant+s.batch+s.after+string(s.state) == "" {
+	if jsapi.IsCode(err, jsapi.CodeBadRequest) && s.job+s.key+s.tenant+s.batch+s.after+string(s.state) == "" {
 		return a.messages(ctx, q) // during an upgrade, the cluster has no JOB requests yet
 	}
 	if err != nil {
@@ -140,8 +139,8 @@ func (a *api) list(ctx context.Context, s *search) (found []jsapi.JobInfo, next 
 		request.Filter = s.filter
 	}
 	for {
-		var reply jsapi.JobListResponse
-		if err := a.call(ctx, s.Account, jsapi.VerbJobList.String()+"."+s.Stream, request, &reply); err != nil {
+		reply, err := a.client(s.Account).ListJobs(ctx, s.Stream, request)
+		if err != nil {
 			return nil, 0, err
 		}
 		for i := range reply.Jobs {

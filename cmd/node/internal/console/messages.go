@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
-	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -83,21 +81,6 @@ type death struct {
 	Tenant string `json:"tenant,omitempty"`
 }
 
-func hasCode(err error, code jsapi.ErrCode) bool {
-	e, ok := errors.AsType[*jsapi.Error](err)
-	return ok && e.ErrCode == code
-}
-
-// get returns a message without consuming it, or nil if there is none.
-func (a *api) get(ctx context.Context, t target, request jsapi.MsgGetRequest) (*jsapi.StoredMsg, error) {
-	var reply jsapi.MsgGetResponse
-	err := a.call(ctx, t.Account, jsapi.VerbStreamMsgGet.String()+"."+t.Stream, request, &reply)
-	if hasCode(err, jsapi.CodeNoMessageFound) {
-		err = nil
-	}
-	return reply.Message, err
-}
-
 func (a *api) messages(ctx context.Context, q url.Values) (any, error) {
 	t, targetErr := targetOf(q)
 	from, fromErr := number(q, "from")
@@ -107,10 +90,10 @@ func (a *api) messages(ctx context.Context, q url.Values) (any, error) {
 	}
 	page := messagePage{Messages: []preview{}}
 	for seq, read := max(from, 1), 0; ; {
-		m, err := a.get(ctx, t, jsapi.MsgGetRequest{Seq: seq, NextFor: filter})
+		m, err := a.client(t.Account).GetNextMessage(ctx, t.Stream, filter, seq)
 		switch {
 		case err != nil && len(page.Messages) == 0:
-			return nil, fmt.Errorf("reading from sequence %d: %w", seq, err)
+			return nil, err
 		case err != nil: // the next page begins with the error
 			page.Next = seq
 		case m == nil:
@@ -131,7 +114,7 @@ func (a *api) payload(ctx context.Context, q url.Values) (any, error) {
 	if err := cmp.Or(targetErr, seqErr); err != nil {
 		return nil, err
 	}
-	m, err := a.get(ctx, t, jsapi.MsgGetRequest{Seq: seq})
+	m, err := a.client(t.Account).GetMessage(ctx, t.Stream, seq)
 	if err != nil {
 		return nil, err
 	}

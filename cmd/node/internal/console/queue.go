@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/monitor"
 	"github.com/holdfast-mq/holdfast/ingress"
 )
@@ -84,8 +85,8 @@ func (a *api) queue(ctx context.Context, q url.Values) (any, error) {
 		Now: report.Now, Subjects: s.Config.Subjects, Leader: report.Group(s.Group).Leader, Store: newStore(s),
 		Page: []consumer{},
 	}
-	letters, lettersErr := a.companionOf(ctx, s, deadLetterStream)
-	records, recordsErr := a.companionOf(ctx, s, historyStream)
+	letters, lettersErr := a.companionOf(ctx, s, jobclient.DeadLetters)
+	records, recordsErr := a.companionOf(ctx, s, jobclient.History)
 	if err := cmp.Or(lettersErr, recordsErr); err != nil {
 		return nil, err
 	}
@@ -113,4 +114,19 @@ func (a *api) reportOf(ctx context.Context, t target) (*monitor.Report, error) {
 		return nil, cmp.Or(report.Err(), fail(http.StatusNotFound, "there is no queue or stream named %s", t.Stream))
 	}
 	return report, nil
+}
+
+// companionOf returns a queue's stream of a kind, or nil if it has none.
+func (a *api) companionOf(
+	ctx context.Context, queue *ingress.StreamReport, kind jobclient.Companion,
+) (*ingress.StreamReport, error) {
+	name := kind.StreamOf(queue.Config)
+	if name == "" {
+		return nil, nil
+	}
+	report := a.backend.Report(ctx, ingress.ReportQuery{Account: queue.Account, Stream: name})
+	if len(report.Streams) == 1 && kind.IsPaired(queue.Config, report.Streams[0].Config) {
+		return &report.Streams[0], nil
+	}
+	return nil, report.Group(queue.Group).Err // the two share a group
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/monitor"
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -155,13 +156,16 @@ func matchingRows(streams []ingress.StreamReport, search string, now time.Time) 
 	rows := []row{}
 	for i := range streams {
 		s := &streams[i]
-		owned := func(c companion) bool { return c.pairs(byName[target{s.Account, c.owner(s)}], s) }
-		if owned(deadLetterStream) || owned(historyStream) {
+		owned := func(kind jobclient.Companion) bool {
+			queue := byName[target{s.Account, kind.QueueOf(s.Config)}]
+			return queue != nil && kind.IsPaired(queue.Config, s.Config)
+		}
+		if owned(jobclient.DeadLetters) || owned(jobclient.History) {
 			continue
 		}
 		if search == "" || contains(s.Name) || s.Account != globalAccount && contains(s.Account) ||
 			slices.ContainsFunc(s.Config.Subjects, contains) {
-			rows = append(rows, newRow(s, byName[target{s.Account, deadLetterStream.of(s)}], now))
+			rows = append(rows, newRow(s, byName[target{s.Account, jobclient.DeadLetters.StreamOf(s.Config)}], now))
 		}
 	}
 	return rows
@@ -176,7 +180,7 @@ func newRow(s, letters *ingress.StreamReport, now time.Time) row {
 	if s.Notes != nil {
 		r.Warnings = slices.Clone(s.Notes.Warnings)
 	}
-	if deadLetterStream.pairs(s, letters) {
+	if letters != nil && jobclient.DeadLetters.IsPaired(s.Config, letters.Config) {
 		r.Dead = letters.State.Msgs
 	}
 	for i := range s.Consumers {

@@ -67,23 +67,22 @@ func (a *api) workflow(ctx context.Context, q url.Values) (any, error) {
 
 // visitBatch adds a batch with its first members and waiters, unless the queue has forgotten it.
 func (a *api) visitBatch(ctx context.Context, w *flowWalk, name string) error {
-	var reply jsapi.BatchInfoResponse
 	ref := jsapi.JobRef{Batch: name, Tenant: w.tenant}
-	err := a.call(ctx, w.Account, jsapi.VerbJobInfo.String()+"."+w.Stream, ref, &reply)
-	if hasCode(err, jsapi.CodeNoMessageFound) {
+	batch, err := a.client(w.Account).RequestBatch(ctx, jsapi.VerbJobInfo, w.Stream, ref)
+	if jsapi.IsCode(err, jsapi.CodeNoMessageFound) {
 		return nil
 	}
-	if err != nil || reply.BatchInfo == nil {
+	if err != nil {
 		return err
 	}
-	w.Batches = append(w.Batches, *reply.BatchInfo)
+	w.Batches = append(w.Batches, *batch)
 	for _, request := range []jsapi.JobListRequest{{Batch: name}, {After: name}} {
 		request.Tenant, request.Limit = w.tenant, maxFlowJobs
 		if request.From, err = a.addPage(ctx, w, request); err != nil {
 			return err
 		}
 		w.Partial = w.Partial || request.From != 0
-		if reply.Failed == 0 {
+		if batch.Failed == 0 {
 			continue
 		}
 		if err := a.addDead(ctx, w, request); err != nil {
@@ -107,9 +106,8 @@ func (a *api) addDead(ctx context.Context, w *flowWalk, rest jsapi.JobListReques
 
 // addPage adds the jobs of one page of a list, and returns where the list continues.
 func (a *api) addPage(ctx context.Context, w *flowWalk, request jsapi.JobListRequest) (next uint64, err error) {
-	var page jsapi.JobListResponse
-	err = a.call(ctx, w.Account, jsapi.VerbJobList.String()+"."+w.Stream, request, &page)
-	if hasCode(err, jsapi.CodeNoMessageFound) { // the batch has just been forgotten
+	page, err := a.client(w.Account).ListJobs(ctx, w.Stream, request)
+	if jsapi.IsCode(err, jsapi.CodeNoMessageFound) { // the batch has just been forgotten
 		return 0, nil
 	}
 	for i := range page.Jobs {

@@ -1,8 +1,7 @@
-package natsclient
+package jobclient
 
 import (
 	"cmp"
-	"context"
 	"iter"
 	"strconv"
 	"strings"
@@ -10,26 +9,6 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
-
-// ListJobs calls visit for each stored job that a request selects, by sequence, until it returns false.
-func (c *Client) ListJobs(
-	ctx context.Context, queue string, req jsapi.JobListRequest, visit func(*jsapi.JobInfo) bool,
-) error {
-	for req.Limit = jsapi.MaxJobListLimit; ; {
-		page, err := Request[jsapi.JobListResponse](ctx, c, c.Subject(jsapi.VerbJobList, queue), req)
-		if err != nil {
-			return err
-		}
-		for i := range page.Jobs {
-			if !visit(&page.Jobs[i]) {
-				return nil
-			}
-		}
-		if req.From = page.Next; page.Next == 0 {
-			return nil
-		}
-	}
-}
 
 // Headers iterates over the names and values of a message's headers.
 func Headers(m *jsapi.StoredMsg) iter.Seq2[string, string] {
@@ -42,8 +21,9 @@ func Headers(m *jsapi.StoredMsg) iter.Seq2[string, string] {
 	}
 }
 
-// DeadJob describes the job in a dead letter. queue is nil if it was deleted; tenant and key then come from headers only.
-func DeadJob(queue *jsapi.StreamInfo, letter *jsapi.StoredMsg) *jsapi.JobInfo {
+// DecodeDeadLetter returns the job in a dead letter. Header names match in any case. queue is nil if it was deleted; tenant
+// and key then come from headers only.
+func DecodeDeadLetter(queue *jsapi.StreamConfig, letter *jsapi.StoredMsg) *jsapi.JobInfo {
 	headers := make(map[string]string)
 	for name, value := range Headers(letter) {
 		name = strings.ToLower(name)
@@ -68,15 +48,7 @@ func DeadJob(queue *jsapi.StreamInfo, letter *jsapi.StoredMsg) *jsapi.JobInfo {
 	if queue == nil {
 		return job
 	}
-	tenant, key := queue.Config.JobQueue().FromSubject(letter.Subject)
+	tenant, key := queue.JobQueue().FromSubject(letter.Subject)
 	job.Tenant, job.Key = cmp.Or(tenant, job.Tenant), cmp.Or(key, job.Key)
 	return job
-}
-
-// LastError returns the last failed attempt of a job, or the zero value.
-func LastError(job *jsapi.JobInfo) (last jsapi.JobError) {
-	if n := len(job.Errors); n > 0 {
-		last = job.Errors[n-1]
-	}
-	return last
 }

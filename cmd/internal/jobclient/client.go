@@ -1,0 +1,116 @@
+package jobclient
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// Transport sends a request and returns its reply. It must be safe for concurrent use.
+type Transport interface {
+	Send(ctx context.Context, subject string, body []byte) ([]byte, error)
+}
+
+// Client calls the JetStream API of one account.
+type Client struct {
+	Transport Transport
+	// Prefix precedes the verb in the subjects that the client builds, as in "$JS.API.".
+	Prefix string
+}
+
+// Call sends a request as JSON, or an empty one for nil. It fills in reply even if the server reports an error.
+func (c Client) Call(ctx context.Context, subject string, request, reply any) (err error) {
+	var data []byte
+	if request != nil {
+		if data, err = json.Marshal(request); err != nil {
+			return err
+		}
+	}
+	if data, err = c.Transport.Send(ctx, subject, data); err != nil {
+		return err
+	}
+	return DecodeReply(data, reply)
+}
+
+// DecodeReply decodes a reply of the JetStream API, and returns the error in it as a *jsapi.Error.
+func DecodeReply(data []byte, reply any) error {
+	var status jsapi.Response
+	if err := errors.Join(json.Unmarshal(data, &status), json.Unmarshal(data, reply)); err != nil {
+		return fmt.Errorf("the reply %.100q is not one of the JetStream API: %w", data, err)
+	}
+	if status.Error != nil {
+		return status.Error
+	}
+	return nil
+}
+
+func callStream[T any](ctx context.Context, c Client, verb jsapi.Verb, stream string, request any) (reply T, err error) {
+	err = c.Call(ctx, c.Prefix+verb.String()+"."+stream, request, &reply)
+	return reply, err
+}
+
+// GetMessage returns a message without consuming it, or nil if the stream does not have it.
+func (c Client) GetMessage(ctx context.Context, stream string, seq uint64) (*jsapi.StoredMsg, error) {
+	reply, err := callStream[jsapi.MsgGetResponse](ctx, c, jsapi.VerbStreamMsgGet, stream, jsapi.MsgGetRequest{Seq: seq})
+	if err != nil && !jsapi.IsCode(err, jsapi.CodeNoMessageFound) {
+		return nil, fmt.Errorf("reading message %d of stream %q: %w", seq, stream, err)
+	}
+	return reply.Message, nil
+}
+
+// GetNextMessage returns the first message at or after from that matches an optional filter, or nil if there is none.
+func (c Client) GetNextMessage(ctx context.Context, stream, filter string, from uint64) (*jsapi.StoredMsg, error) {
+	request := jsapi.MsgGetRequest{Seq: from, NextFor: cmp.Or(filter, ">")}
+	reply, err := callStream[jsapi.MsgGetResponse](ctx, c, jsapi.VerbStreamMsgGet, stream, request)
+	if err != nil && !jsapi.IsCode(err, jsapi.CodeNoMessageFound) {
+		return nil, fmt.Errorf("reading stream %q from sequence %d: %w", stream, from, err)
+	}
+	return reply.Message, nil
+}
+
+// RequestJob sends a JOB request whose reply is one job.
+func (c Client) RequestJob(ctx context.Context, verb jsapi.Verb, queue string, request any) (*jsapi.JobInfo, error) {
+	reply, err := callStream[jsapi.JobInfoResponse](ctx, c, verb, queue, request)
+	if err == nil && reply.JobInfo == nil {
+		err = fmt.Errorf("the reply to %s has no job", verb)
+	}
+	return reply.JobInfo, err
+}
+
+// RequestBatch sends a JOB request whose reply is one batch.
+func (c Client) RequestBatch(ctx context.Context, verb jsapi.Verb, queue string, request any) (*jsapi.BatchInfo, error) {
+	reply, err := callStream[jsapi.BatchInfoResponse](ctx, c, verb, queue, request)
+	if err == nil && reply.BatchInfo == nil {
+		err = fmt.Errorf("the reply to %s has no batch", verb)
+	}
+	return reply.BatchInfo, err
+}
+
+// ListJobs returns one page of the jobs that a request selects.
+func (c Client) ListJobs(ctx context.Context, queue string, request jsapi.JobListRequest) (jsapi.JobListResponse, error) {
+	return callStream[jsapi.JobListResponse](ctx, c, jsapi.VerbJobList, queue, request)
+}
+
+// ScanJobs calls visit for each job that a request selects, by sequence, until visit returns false.
+func (c Client) ScanJobs(
+	ctx context.Context, queue string, req jsapi.JobListRequest, visit func(*jsapi.JobInfo) bool,
+) error {
+	for req.Limit = jsapi.MaxJobListLimit; ; {
+		page, err := c.ListJobs(ctx, queue, req)
+		if err != nil {
+			return err
+		}
+		for i := range page.Jobs {
+			if !visit(&page.Jobs[i]) {
+				return nil
+			}
+		}
+		if req.From = page.Next; page.Next == 0 {
+			return nil
+		}
+	}
+}
