@@ -15,8 +15,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	testprocess "github.com/holdfast-mq/holdfast/testenv/process"
 )
@@ -212,7 +212,7 @@ func (w workTest) job(verb jsapi.Verb, seq int) *jsapi.JobInfo {
 		if err != nil {
 			return err
 		}
-		return natsclient.Decode(m.Data, &reply)
+		return jobclient.DecodeReply(m.Data, &reply)
 	})
 	return reply.JobInfo
 }

@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -38,7 +37,7 @@ func (q *queue) checkNotAnID(ctx context.Context, name string, bySeq *jsapi.JobI
 			job, err := q.request(ctx, jsapi.VerbJobInfo, jsapi.JobRef{ID: name, Tenant: tenant})
 			if err == nil {
 				found = append(found, namesake{job.Seq, job.Tenant})
-			} else if !natsclient.HasCode(err, jsapi.CodeNoMessageFound) {
+			} else if !jsapi.IsCode(err, jsapi.CodeNoMessageFound) {
 				return err
 			}
 		}

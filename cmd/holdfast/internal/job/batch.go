@@ -31,7 +31,7 @@ func batchRequest(name natsclient.Value, lookup *lookupFlags) jsapi.JobInfoReque
 // requestBatch sends JOB.INFO or JOB.CANCEL for a batch.
 func (q *queue) requestBatch(ctx context.Context, verb jsapi.Verb, req jsapi.JobInfoRequest) (*jsapi.BatchInfo, error) {
 	batch, err := q.Jobs.RequestBatch(ctx, verb, q.name, req)
-	if natsclient.HasCode(err, jsapi.CodeNoMessageFound) {
+	if jsapi.IsCode(err, jsapi.CodeNoMessageFound) {
 		return nil, fmt.Errorf("%s has no batch %q: it has had no member, was forgotten, or needs another --tenant",
 			q.name, req.Batch)
 	}

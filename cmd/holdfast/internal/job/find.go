@@ -48,7 +48,7 @@ func (q *queue) find(ctx context.Context, name string, flags *lookupFlags) (*jsa
 // findSeq asks the server for a job, and then searches the dead letters, which outlive the records.
 func (q *queue) findSeq(ctx context.Context, req jsapi.JobInfoRequest) (*jsapi.JobInfo, error) {
 	job, err := q.request(ctx, jsapi.VerbJobInfo, req)
-	if !natsclient.HasCode(err, jsapi.CodeNoMessageFound) {
+	if !jsapi.IsCode(err, jsapi.CodeNoMessageFound) {
 		return job, err
 	}
 	info, err := q.Queue(ctx, q.name)
@@ -79,7 +79,7 @@ func (q *queue) findSeq(ctx context.Context, req jsapi.JobInfoRequest) (*jsapi.J
 func (q *queue) findID(ctx context.Context, id, tenant string) (*jsapi.JobInfo, error) {
 	if q.info.Config.History() != "" {
 		job, err := q.request(ctx, jsapi.VerbJobInfo, jsapi.JobRef{ID: id, Tenant: tenant})
-		if !natsclient.HasCode(err, jsapi.CodeNoMessageFound) {
+		if !jsapi.IsCode(err, jsapi.CodeNoMessageFound) {
 			return job, err
 		}
 	}
@@ -115,7 +115,7 @@ func (q *queue) complete(ctx context.Context, job *jsapi.JobInfo) (*jsapi.JobInf
 		return q.findSeq(ctx, jsapi.JobInfoRequest{JobRef: jsapi.JobRef{Seq: job.Seq}})
 	}
 	record, err := q.request(ctx, jsapi.VerbJobInfo, jsapi.JobRef{Seq: job.Seq})
-	if natsclient.HasCode(err, jsapi.CodeNoMessageFound) || err == nil && !record.Published.Equal(job.Published) {
+	if jsapi.IsCode(err, jsapi.CodeNoMessageFound) || err == nil && !record.Published.Equal(job.Published) {
 		return job, nil
 	}
 	return record, err

@@ -188,7 +188,7 @@ func (q *queue) describeHolder(ctx context.Context, job *jsapi.JobInfo) string {
 	switch {
 	case err == nil && holder.Ended.IsZero():
 		return fmt.Sprintf("%s. That job is %s: %s.", text, holder.State, summarize(holder, q.now()))
-	case err != nil && !natsclient.HasCode(err, jsapi.CodeNoMessageFound):
+	case err != nil && !jsapi.IsCode(err, jsapi.CodeNoMessageFound):
 		return fmt.Sprintf("%s, and could not be read: %v", text, err)
 	}
 	release := []string{"holdfast", "queue", "release", q.name, "--key", job.Key}
@@ -206,7 +206,7 @@ func (q *queue) describeLetter(ctx context.Context, job *jsapi.JobInfo) string {
 	stream := q.info.Config.JobQueue().DeadLetter
 	letter, err := q.Jobs.GetMessage(ctx, stream, job.DeadSeq)
 	switch {
-	case err != nil && !natsclient.HasCode(err, jsapi.CodeStreamNotFound):
+	case err != nil && !jsapi.IsCode(err, jsapi.CodeStreamNotFound):
 		return fmt.Sprintf("%d, which could not be read: %v", job.DeadSeq, err)
 	case letter == nil || jobclient.DecodeDeadLetter(&q.info.Config, letter).Seq != job.Seq:
 		return fmt.Sprint(job.DeadSeq, ", which has been redriven or removed")

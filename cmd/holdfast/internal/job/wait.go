@@ -141,8 +141,8 @@ func (c *waitCmd) await(ctx context.Context, q *queue, poll func(context.Context
 
 // isTemporary recognizes the errors of a leader change, and of a group that has too many waits.
 func isTemporary(err error) bool {
-	return natsclient.IsUnanswered(err) || natsclient.HasCode(err, jsapi.CodeClusterNotAvail) ||
-		natsclient.HasCode(err, jsapi.CodeStreamTooManyRequests)
+	return natsclient.IsUnanswered(err) || jsapi.IsCode(err, jsapi.CodeClusterNotAvail) ||
+		jsapi.IsCode(err, jsapi.CodeStreamTooManyRequests)
 }
 
 // outcome returns an error with an exit code, unless the job is done.

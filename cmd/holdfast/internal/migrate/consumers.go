@@ -82,7 +82,7 @@ func (r *run) copyConsumer(ctx context.Context, s *stream, c *jsapi.ConsumerInfo
 	}
 	if request.LastValuesTo >= next {
 		switch n, err := r.createConsumer(ctx, s, &request); {
-		case natsclient.HasCode(err, jsapi.CodeInvalidJSON): // the target is of release 0.3.0 or earlier
+		case jsapi.IsCode(err, jsapi.CodeInvalidJSON): // the target is of release 0.3.0 or earlier
 		case err != nil, n >= undone(c):
 			return n, err
 		default: // its initial values end earlier, as on a mirror that was behind
@@ -121,7 +121,7 @@ func (r *run) deleteConsumers(ctx context.Context, s *stream) error {
 
 func (r *run) deleteConsumer(ctx context.Context, s *stream, name string) error {
 	_, err := call[jsapi.Response](ctx, r.to, r.to.subject(jsapi.VerbConsumerDelete, s.name, name), nil)
-	if natsclient.HasCode(err, jsapi.CodeConsumerNotFound) {
+	if jsapi.IsCode(err, jsapi.CodeConsumerNotFound) {
 		return nil
 	}
 	return err

@@ -17,7 +17,7 @@ func (r *run) prepare(ctx context.Context, s *stream) (uint64, error) {
 	switch {
 	case s.earlier != nil && r.Restart:
 		_, err = call[jsapi.Response](ctx, r.to, r.to.subject(jsapi.VerbStreamDelete, s.name), nil)
-		if err == nil || natsclient.HasCode(err, jsapi.CodeStreamNotFound) {
+		if err == nil || jsapi.IsCode(err, jsapi.CodeStreamNotFound) {
 			err = r.create(ctx, withoutOrigins(s.config))
 		}
 	case s.earlier != nil:
@@ -52,8 +52,8 @@ func (r *run) step(ctx context.Context, s *stream, req jsapi.ImportRequest) (jsa
 func (r *run) create(ctx context.Context, cfg *jsapi.StreamConfig) error {
 	for wanted := cfg.Replicas; ; cfg.Replicas-- {
 		_, err := call[jsapi.Response](ctx, r.to, r.to.subject(jsapi.VerbStreamCreate, cfg.Name), cfg)
-		tooMany := natsclient.HasCode(err, jsapi.CodeStreamReplicasNotSupported) ||
-			natsclient.HasCode(err, jsapi.CodeClusterNoPeers)
+		tooMany := jsapi.IsCode(err, jsapi.CodeStreamReplicasNotSupported) ||
+			jsapi.IsCode(err, jsapi.CodeClusterNoPeers)
 		if tooMany && cfg.Replicas > 1 {
 			continue
 		}
@@ -115,10 +115,10 @@ func (r *run) copyMessages(ctx context.Context, s *stream) error {
 // explain adds the remedy to the error of a limit.
 func (s *stream) explain(err error) error {
 	switch {
-	case s.config.IsJobQueue() && natsclient.HasCode(err, jsapi.CodeBadRequest),
-		s.config.IsJobQueue() && natsclient.HasCode(err, jsapi.CodeStreamHeaderExceedsMaximum):
+	case s.config.IsJobQueue() && jsapi.IsCode(err, jsapi.CodeBadRequest),
+		s.config.IsJobQueue() && jsapi.IsCode(err, jsapi.CodeStreamHeaderExceedsMaximum):
 		return fmt.Errorf("%w; replace or delete such messages on the source", err)
-	case !natsclient.HasCode(err, jsapi.CodeStreamStoreFailed):
+	case !jsapi.IsCode(err, jsapi.CodeStreamStoreFailed):
 		return err
 	case s.earlier != nil:
 		return fmt.Errorf("%w; use --restart if the source has changed, or else raise the limit on the target", err)

@@ -52,9 +52,9 @@ func (r *run) checkServers(ctx context.Context) error {
 	}
 	_, err := once[jsapi.Response](ctx, r.to, r.to.subject(jsapi.VerbStreamImport, "holdfast-import-probe"), nil)
 	switch {
-	case err == nil, natsclient.HasCode(err, jsapi.CodeStreamNotFound):
+	case err == nil, jsapi.IsCode(err, jsapi.CodeStreamNotFound):
 		return nil
-	case errors.Is(err, errNoReply), natsclient.HasCode(err, jsapi.CodeBadRequest):
+	case errors.Is(err, errNoReply), jsapi.IsCode(err, jsapi.CodeBadRequest):
 		return fmt.Errorf("--to accepts no import; it must be a Holdfast cluster with every node upgraded: %w", err)
 	}
 	return fmt.Errorf("--to accepts no import: %w", err)
@@ -153,9 +153,9 @@ func (s *stream) checkConfig() {
 func (r *run) inspectTarget(ctx context.Context, s *stream) error {
 	status, err := call[jsapi.ImportResponse](ctx, r.to, r.to.subject(jsapi.VerbStreamImport, s.name), nil)
 	switch {
-	case natsclient.HasCode(err, jsapi.CodeStreamNotFound):
+	case jsapi.IsCode(err, jsapi.CodeStreamNotFound):
 		return nil
-	case natsclient.HasCode(err, jsapi.CodeBadRequest), natsclient.HasCode(err, jsapi.CodeStreamInvalidConfig):
+	case jsapi.IsCode(err, jsapi.CodeBadRequest), jsapi.IsCode(err, jsapi.CodeStreamInvalidConfig):
 		s.problem("it exists on the target, where %s", status.Error.Description)
 	case err != nil:
 		return err

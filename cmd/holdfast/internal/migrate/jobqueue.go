@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -69,7 +68,7 @@ func (r *run) inspectJobQueue(ctx context.Context, s *stream) error {
 	}
 	s.note("jobs that are terminated or reach max_deliver move to the dead-letter stream %s", dead)
 	target, err := r.to.streamInfo(ctx, dead)
-	if err != nil && !natsclient.HasCode(err, jsapi.CodeStreamNotFound) {
+	if err != nil && !jsapi.IsCode(err, jsapi.CodeStreamNotFound) {
 		return err
 	}
 	if slices.Contains(r.sourceStreams, dead) || err == nil && target.info.Config.DeadLetterFor() != s.name {
@@ -86,7 +85,7 @@ func (r *run) createDeadLetters(ctx context.Context, s *stream) error {
 		return nil
 	}
 	_, err := r.to.streamInfo(ctx, name)
-	if natsclient.HasCode(err, jsapi.CodeStreamNotFound) {
+	if jsapi.IsCode(err, jsapi.CodeStreamNotFound) {
 		err = r.create(ctx, s.deadLetterConfig())
 	}
 	if err != nil {

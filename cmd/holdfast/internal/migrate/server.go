@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -60,7 +60,7 @@ func (s *server) exchange(ctx context.Context, subject string, body any) ([]byte
 func once[T any](ctx context.Context, s *server, subject string, body any) (reply T, err error) {
 	data, err := s.exchange(ctx, subject, body)
 	if err == nil {
-		err = natsclient.Decode(data, &reply)
+		err = jobclient.DecodeReply(data, &reply)
 	}
 	return reply, err
 }
@@ -82,8 +82,8 @@ func (s *server) retry(ctx context.Context, f func() error) error {
 	began := time.Now()
 	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
 		err := f()
-		transient := errors.Is(err, errNoReply) || natsclient.HasCode(err, jsapi.CodeClusterNotAvail) ||
-			natsclient.HasCode(err, jsapi.CodeStreamTooManyRequests)
+		transient := errors.Is(err, errNoReply) || jsapi.IsCode(err, jsapi.CodeClusterNotAvail) ||
+			jsapi.IsCode(err, jsapi.CodeStreamTooManyRequests)
 		if !transient || time.Since(began)/patience > s.timeout {
 			return err
 		}
@@ -172,7 +172,7 @@ func (s *server) next(ctx context.Context, stream string, req jsapi.MsgGetReques
 		}
 		return fmt.Errorf("%s replied %.100q to a get of message %d", s.flag, data, req.Seq)
 	})
-	if natsclient.HasCode(err, jsapi.CodeNoMessageFound) {
+	if jsapi.IsCode(err, jsapi.CodeNoMessageFound) {
 		return nil, nil
 	}
 	return reply.Message, err

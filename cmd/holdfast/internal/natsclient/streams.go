@@ -12,7 +12,7 @@ import (
 // Stream returns the info of a stream, or nil if it does not exist.
 func (c *Client) Stream(ctx context.Context, name string) (*jsapi.StreamInfo, error) {
 	info, err := Request[*jsapi.StreamInfo](ctx, c, c.Subject(jsapi.VerbStreamInfo, name), nil)
-	if HasCode(err, jsapi.CodeStreamNotFound) {
+	if jsapi.IsCode(err, jsapi.CodeStreamNotFound) {
 		return nil, nil
 	}
 	return info, err
@@ -51,6 +51,15 @@ func CheckIsQueue(cfg *jsapi.StreamConfig) error {
 			`new job queue`, cfg.Name)
 	}
 	return nil
+}
+
+// CheckName rejects a name of a stream, consumer or domain that is neither empty nor valid.
+func CheckName(what, name string) error {
+	if name == "" || jsapi.ValidName(name) && len(name) <= jsapi.MaxNameLen {
+		return nil
+	}
+	return fmt.Errorf(`%s: %.300q is not a name; give up to %d bytes without spaces or any of . * > / \`,
+		what, name, jsapi.MaxNameLen)
 }
 
 // CheckQueueName rejects an empty or invalid name.

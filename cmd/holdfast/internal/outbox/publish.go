@@ -12,7 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -115,7 +115,7 @@ func readAck(m *nats.Msg) error {
 	var ack struct {
 		Stream string `json:"stream"`
 	}
-	err := natsclient.Decode(m.Data, &ack)
+	err := jobclient.DecodeReply(m.Data, &ack)
 	if rejection, ok := errors.AsType[*jsapi.Error](err); ok && blamesJob(rejection) {
 		return invalid("%s (%d)", rejection.Description, rejection.ErrCode)
 	}

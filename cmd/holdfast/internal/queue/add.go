@@ -59,7 +59,7 @@ func (a *addCmd) Run(p *natsclient.Process) error {
 			return err
 		}
 		have, err := a.ensure(ctx, c)
-		if natsclient.HasCode(err, jsapi.CodeStreamNameExist) { // another add was faster, and has added the history
+		if jsapi.IsCode(err, jsapi.CodeStreamNameExist) { // another add was faster, and has added the history
 			have, err = a.ensure(ctx, c)
 		}
 		if err != nil {
@@ -221,7 +221,7 @@ func (a *addCmd) createConsumer(ctx context.Context, c *client) (*jsapi.Consumer
 		generous := cfg.Clone()
 		generous.MaxAckPending = defaultWorkers
 		info, err := c.putConsumer(ctx, a.Name, generous, jsapi.ActionCreate)
-		if !natsclient.HasCode(err, jsapi.CodeConsumerMaxPendingAckExcess) {
+		if !jsapi.IsCode(err, jsapi.CodeConsumerMaxPendingAckExcess) {
 			return info, err
 		}
 	}

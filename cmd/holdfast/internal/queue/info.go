@@ -147,7 +147,7 @@ func (c *client) summaries(ctx context.Context, streams []*jsapi.StreamInfo) ([]
 		}
 		q, err := c.summarize(ctx, s, letters[pair{s.Config.Name, s.Config.JobQueue().DeadLetter}],
 			histories[pair{s.Config.Name, s.Config.History()}])
-		if natsclient.HasCode(err, jsapi.CodeStreamNotFound) { // deleted since it was listed
+		if jsapi.IsCode(err, jsapi.CodeStreamNotFound) { // deleted since it was listed
 			continue
 		}
 		if err != nil {

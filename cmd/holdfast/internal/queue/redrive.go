@@ -196,9 +196,9 @@ func (r *redriveCmd) send(
 		switch result, err = nextResult(ctx, replies); {
 		case errors.Is(context.Cause(ctx), shell.ErrInterrupted) && seq == 0:
 			return result, errors.New("interrupted; the server continues the redrive")
-		case natsclient.HasCode(err, jsapi.CodeClusterNotAvail):
+		case jsapi.IsCode(err, jsapi.CodeClusterNotAvail):
 			silence = err
-		case natsclient.HasCode(err, jsapi.CodeStreamStoreFailed):
+		case jsapi.IsCode(err, jsapi.CodeStreamStoreFailed):
 			return result, fmt.Errorf("queue %q is full: %w; redrive the rest when workers have made room", r.Name, err)
 		case !errors.Is(err, context.DeadlineExceeded):
 			if err != nil {
@@ -216,7 +216,7 @@ func nextResult(ctx context.Context, replies *nats.Subscription) (result redrive
 	defer cancel()
 	m, err := replies.NextMsgWithContext(ctx)
 	if err == nil {
-		err = natsclient.Decode(m.Data, &result)
+		err = jobclient.DecodeReply(m.Data, &result)
 	}
 	return result, err
 }

@@ -97,7 +97,7 @@ func (k *cancelCmd) removeSequences(ctx context.Context, c *client, stream *jsap
 
 // isMissingMessage recognizes the replies to the deletion of a sequence that is gone or was never assigned.
 func isMissingMessage(err error) bool {
-	return natsclient.HasCode(err, jsapi.CodeSequenceNotFound) || natsclient.HasCode(err, jsapi.CodeStreamMsgDeleteFailed) &&
+	return jsapi.IsCode(err, jsapi.CodeSequenceNotFound) || jsapi.IsCode(err, jsapi.CodeStreamMsgDeleteFailed) &&
 		(strings.Contains(err.Error(), "no message found") || strings.Contains(err.Error(), "stream store EOF"))
 }
 
