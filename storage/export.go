@@ -85,8 +85,8 @@ func (s *Store) ImportRows(ctx context.Context, rows func(put func(key, value []
 	})
 }
 
-// RewriteDescriptions returns a put for the rows of an ExportRows. It passes them on, with each stream's description replaced
-// by the result of rewrite.
+// RewriteDescriptions returns a put for the rows of an ExportRows. It passes them on, with each stream's description
+// replaced by the result of rewrite.
 func RewriteDescriptions(
 	put func(key, value []byte) error, rewrite func(description []byte, state record.StreamState) ([]byte, error),
 ) func(key, value []byte) error {

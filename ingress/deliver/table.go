@@ -19,8 +19,8 @@ type slot struct {
 	delivered, due  int64
 	count           uint32
 	stamp           uint32 // low bits of the message's time; 0 if an earlier term delivered it
-	prev, next      int32 // neighbours in its list; next also chains free slots
-	pos             int32 // in the heap
+	prev, next      int32  // neighbours in its list; next also chains free slots
+	pos             int32  // in the heap
 	kind            record.PendingKind
 	home            home
 	dirty           bool   // row differs from what was handed over

@@ -10,8 +10,9 @@ import (
 // Jobs decides what one consumer of a job queue delivers; see package jobqueue. The consumer's deliver.Consumer then keeps
 // only the waiting pulls.
 type Jobs interface {
-	// Open reads the state of a stored consumer, or plans that of a new one.
-	Open(stored bool)
+	// Load reads the state of a stored consumer, and Create plans that of a new one.
+	Load()
+	Create()
 	// Configure applies the consumer's planned configuration.
 	Configure()
 	// Drop plans the removal of the consumer's state.

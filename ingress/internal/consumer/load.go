@@ -93,7 +93,11 @@ func (st *Set) newConsumer(id record.ConsumerID, d *plan.ConsumerDescription, fr
 	st.match.add(c)
 	if st.isJobQueue() {
 		c.jobs = st.NewJobs(Handle{c})
-		c.jobs.Open(from.Resumed)
+		if from.Resumed {
+			c.jobs.Load()
+		} else {
+			c.jobs.Create()
+		}
 	}
 	st.Plan().SetFanout(st.match.fanout())
 	c.recount(st.e)

@@ -76,7 +76,7 @@ func (e *Engine) loadStep(st *stream) bool {
 	for l.rows = st.consumers.Load(l.rows); len(l.rows) > 0 && st.isHistory(); {
 		l.rows = st.consumers.Load(l.rows)
 	}
-	st.queue.SetLoading(len(l.rows) > 0)
+	st.queue.SetUnloaded(len(l.rows))
 	if len(l.rows) > 0 {
 		e.loader.next = append(e.loader.next, st)
 		return false

@@ -87,7 +87,9 @@ func readReplica(
 	out := StreamReport{
 		StreamName: nameOf(row), Group: row.Group, Config: d.Config, Created: d.Created, State: api.State(state, 0),
 	}
-	stream := &consumer.Replica{Store: store, ID: row.ID, Config: d.Config, State: state, DescribeJobs: jobqueue.DescribeStored}
+	stream := &consumer.Replica{
+		Store: store, ID: row.ID, Config: d.Config, State: state, DescribeJobs: jobqueue.DescribeStored,
+	}
 	if err := detail(stream, &out); err != nil {
 		return StreamReport{}, err
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-// jobConsumer runs the scheduler of one consumer of the queue. It implements consumer.Jobs, deliver.JobSource and jobs.Owner.
+// jobConsumer runs the scheduler of one consumer of the queue. It implements consumer.Jobs, deliver.JobSource and
+// jobs.Owner.
 type jobConsumer struct {
 	c     consumer.Handle
 	m     *deliver.Consumer // keeps the waiting pulls
@@ -72,12 +73,8 @@ func (j *jobConsumer) Configure() {
 	j.UpdateTimer()
 }
 
-// Open implements consumer.Jobs. A new consumer takes the first step through its backlog at once.
-func (j *jobConsumer) Open(stored bool) {
-	if stored {
-		j.load()
-		return
-	}
+// Create implements consumer.Jobs. It also takes the first step through the backlog.
+func (j *jobConsumer) Create() {
 	var first uint64
 	if state := j.q.s.State(); state.Messages > 0 {
 		first = state.FirstSeq
@@ -87,8 +84,8 @@ func (j *jobConsumer) Open(stored bool) {
 	j.indexStep()
 }
 
-// load reads the scheduler from the applied rows.
-func (j *jobConsumer) load() {
+// Load implements consumer.Jobs. It reads the applied rows.
+func (j *jobConsumer) Load() {
 	if j.sched != nil {
 		j.sched.Close()
 	}
@@ -141,7 +138,8 @@ func (j *jobConsumer) check() {
 	}
 }
 
-// written adds the scheduler's changes to the forming envelope. It must follow every call that may have changed the scheduler.
+// written adds the scheduler's changes to the forming envelope. It must follow every call that may have changed the
+// scheduler.
 func (j *jobConsumer) written() {
 	j.check()
 	if j.unflushed || !j.sched.Dirty() {

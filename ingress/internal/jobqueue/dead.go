@@ -21,7 +21,8 @@ func (d deadJobs) Dead(limit int) (dead []deadletter.Job) {
 		}
 		for _, job := range j.sched.Dead(limit - len(dead)) {
 			dead = append(dead, deadletter.Job{
-				Consumer: j.c.Config().Name, Seq: job.Seq, Deliveries: job.Deliveries, Reason: job.Reason.String(), Detail: job.Detail,
+				Consumer: j.c.Config().Name, Seq: job.Seq, Deliveries: job.Deliveries,
+				Reason: job.Reason.String(), Detail: job.Detail,
 			})
 		}
 		j.check()

@@ -4,12 +4,12 @@
 //
 // # From publish to record
 //
-//  1. Package publish validates the job's headers with jobs.Rules. It asks the Queue for duplicates, replacements and batches
-//     through the hooks that Queue.Configure installs (store.go, members.go).
+//  1. Package publish validates the job's headers with jobs.Rules. It asks the Queue for duplicates, replacements and
+//     batches through the hooks that Queue.Configure installs (store.go, members.go).
 //  2. The stream stores the message and calls Queue.Stored, which claims the job's ID and unique name, joins its batches
 //     (workflows.go) and adds it to the scheduler of its consumer. A consumer that is created later finds it in backlog.go.
-//  3. A worker pulls. The scheduler picks the next job by time, priority, key and tenant, and records a lease. The job is sent
-//     once the lease is committed (dispatch.go).
+//  3. A worker pulls. The scheduler picks the next job by time, priority, key and tenant, and records a lease. The job
+//     is sent once the lease is committed (dispatch.go).
 //  4. The worker's reply (ack.go) or the end of the lease (consumer.go) retries, suspends, kills or finishes the job.
 //  5. A dead job stays in the queue until package deadletter has moved it (dead.go).
 //  6. Queue.end is given the cause and removes the job (end.go). The same envelope frees its names and its key, counts it in

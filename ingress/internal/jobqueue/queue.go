@@ -11,8 +11,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-// Queue is one loaded job queue for one leadership term. It implements plan.Indexer. A nil Queue stands for any other stream:
-// Call rejects requests, and the methods that follow the stream's life do nothing.
+// Queue is one loaded job queue for one leadership term. It implements plan.Indexer. A nil Queue stands for any other
+// stream: Call rejects requests, and the methods that follow the stream's life do nothing.
 type Queue struct {
 	g         *Group
 	st        *leader.Stream
@@ -76,12 +76,13 @@ func (q *Queue) Configure() {
 	}
 }
 
-// SetLoading records whether some consumers are not loaded yet. After the last one, the queue's stored work resumes.
-func (q *Queue) SetLoading(loading bool) {
+// SetUnloaded records how many consumers are not loaded yet. After the last one, the queue's stored work resumes.
+func (q *Queue) SetUnloaded(consumers int) {
 	if q == nil {
 		return
 	}
-	if q.loading = loading; loading {
+	q.loading = consumers > 0
+	if q.loading {
 		return
 	}
 	for j := range q.allConsumers {
@@ -102,7 +103,7 @@ func (q *Queue) Reload() {
 		if j.changedAt > q.g.Planner.AppliedTick() {
 			j.changedAt, j.unflushed = 0, false
 			j.m.UndoJobs()
-			j.load()
+			j.Load()
 			j.c.Run(nil)
 		}
 	}
@@ -132,7 +133,7 @@ func (q *Queue) Detach() {
 
 // allConsumers iterates over the queue's consumers, including those whose removal is planned.
 func (q *Queue) allConsumers(yield func(*jobConsumer) bool) {
-	q.consumers.EachJobs(func(j consumer.Jobs) bool { return yield(j.(*jobConsumer)) }) //nolint:forcetypeassert // see Open
+	q.consumers.EachJobs(func(j consumer.Jobs) bool { return yield(j.(*jobConsumer)) }) //nolint:errcheck // see Open
 }
 
 // consumerOf returns the consumer of a subject, or nil.

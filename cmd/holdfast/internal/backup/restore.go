@@ -67,7 +67,8 @@ func (c *RestoreCmd) Run(env *shell.Env) (err error) {
 }
 
 func (c *RestoreCmd) restore(ctx context.Context, backup io.Reader) (cluster string, err error) {
-	return node.RestoreWith(ctx, backup, c.DataDir, c.NodeID, node.RestoreOptions{Part: c.part, KeepSequences: c.KeepSequences})
+	opts := node.RestoreOptions{Part: c.part, KeepSequences: c.KeepSequences}
+	return node.RestoreWith(ctx, backup, c.DataDir, c.NodeID, opts)
 }
 
 // stream restores from standard input in one pass. Each block is verified before it is used, and the restore removes

@@ -117,7 +117,9 @@ func Restore(ctx context.Context, backup io.Reader, dir, nodeID string, opts Res
 	return "", err
 }
 
-func seedDataDir(ctx context.Context, r *archive.Reader, dir, nodeID string, opts RestoreOptions) (clusterID string, err error) {
+func seedDataDir(
+	ctx context.Context, r *archive.Reader, dir, nodeID string, opts RestoreOptions,
+) (clusterID string, err error) {
 	marker, part := filepath.Join(dir, datadir.RestoreMarker), opts.Part
 	if err := errors.Join(os.WriteFile(marker, nil, 0o600), datadir.Sync(dir)); err != nil {
 		return "", err

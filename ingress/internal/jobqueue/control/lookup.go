@@ -71,7 +71,8 @@ func (o *jobOp) whyUnknown(s *plan.Stream) string {
 	case ref.ID != "":
 		return fmt.Sprintf("no job or record without a tenant has the ID %q", ref.ID)
 	case s.Skipped.Contains(ref.Seq):
-		return fmt.Sprintf("there is no job %d: the queue was restored from a backup that ends at job %d", ref.Seq, s.Skipped.First-1)
+		return fmt.Sprintf("there is no job %d: the queue was restored from a backup that ends at job %d",
+			ref.Seq, s.Skipped.First-1)
 	case ref.Seq > last:
 		return fmt.Sprintf("there is no job %d: the queue's last sequence is %d", ref.Seq, last)
 	case o.q.env.History.On():

@@ -14,15 +14,15 @@ import (
 
 // Jobs are those of the Queue's job queue, as planned.
 type Jobs interface {
-	// Dead returns up to limit dead jobs, those of each consumer in the order in which they died. It may return fewer although
-	// there are more.
+	// Dead returns up to limit dead jobs, those of each consumer in the order in which they died. It may return fewer
+	// although there are more.
 	Dead(limit int) []Job
 	// End removes a dead job from the queue. letter is the sequence of its planned dead letter.
 	End(job *Job, letter uint64)
 	// SetWaiting sets the reason why dead jobs stay in the queue, "" for none.
 	SetWaiting(reason string)
-	// CanRedrive reports whether the batches of a letter allow its redrive. seq is the sequence that the letter's job had, and
-	// job is what the letter becomes.
+	// CanRedrive reports whether the batches of a letter allow its redrive. seq is the sequence that the letter's job
+	// had, and job is what the letter becomes.
 	CanRedrive(seq uint64, job *record.Message) workflow.Revival
 	// Redriven follows the planning of that job.
 	Redriven(seq uint64, job *record.Message)

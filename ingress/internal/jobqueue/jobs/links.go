@@ -182,11 +182,13 @@ func (h *headers) checkBatchNames() string {
 	batches, after := h.batches(), h.awaited()
 	switch {
 	case h.batch != nil && batches == nil:
-		return fmt.Sprintf(invalid, jsapi.HdrJobBatch, h.batch, jsapi.MaxJobBatches, jsapi.JobHeaderAccepts(jsapi.HdrJobBatch))
+		return fmt.Sprintf(invalid, jsapi.HdrJobBatch, h.batch, jsapi.MaxJobBatches,
+			jsapi.JobHeaderAccepts(jsapi.HdrJobBatch))
 	case h.after != nil && after == nil:
 		return fmt.Sprintf(invalid, jsapi.HdrJobAfter, h.after, jsapi.MaxJobAfter, jsapi.JobHeaderAccepts(jsapi.HdrJobAfter))
 	case h.onFailure != nil && string(h.onFailure) != jsapi.OnFailureDie && string(h.onFailure) != jsapi.OnFailureRun:
-		return fmt.Sprintf("invalid %s %.64q: use %s", jsapi.HdrJobOnFailure, h.onFailure, jsapi.JobHeaderAccepts(jsapi.HdrJobOnFailure))
+		return fmt.Sprintf("invalid %s %.64q: use %s", jsapi.HdrJobOnFailure, h.onFailure,
+			jsapi.JobHeaderAccepts(jsapi.HdrJobOnFailure))
 	}
 	for _, text := range after {
 		if slices.Contains(batches, text) {

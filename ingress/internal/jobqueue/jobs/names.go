@@ -6,7 +6,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// hdrFromSubject marks a delivery whose jsapi.HdrJobTenant or jsapi.HdrJobKey the server has taken from the subject. In a publish it shows
+// hdrFromSubject marks a delivery whose tenant or key header the server has taken from the subject. In a publish it shows
 // that a worker has copied these headers from another job, and does not claim them for the new one.
 const hdrFromSubject = "Holdfast-From-Subject"
 
@@ -14,7 +14,7 @@ func (r Rules) fromSubject(subject string) (tenant, key string) {
 	return (&jsapi.JobQueue{TenantToken: r.TenantToken, KeyFromSubject: r.KeyFromSubject}).FromSubject(subject)
 }
 
-// WithNames returns the Readable block of a job with its tenant and key under the exact names jsapi.HdrJobTenant and jsapi.HdrJobKey,
+// WithNames returns the Readable block of a job with its tenant and key under their exact header names,
 // because clients match names exactly. It returns block itself if nothing is missing.
 func (r Rules) WithNames(subject string, block []byte) []byte {
 	var added []byte
