@@ -3,6 +3,7 @@ package offline
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -148,10 +149,19 @@ func (w *salvager) copyStream(store *storage.Store, row *storage.StreamRow) erro
 	}
 	// A block is corrupt. Look up the remaining messages one by one.
 	w.addProblem(fmt.Errorf("stream %d from sequence %d on: %w", row.ID, next, err))
+	skippedFrom, skippedTo := skippedByRestore(row.Description)
 	for seq := next; seq <= row.State.LastSeq; seq++ {
+		if skippedFrom <= seq && seq <= skippedTo { // a corrupt block may span this gap
+			seq = skippedTo
+			continue
+		}
 		m, err := store.Message(row.ID, seq)
 		switch {
 		case errors.Is(err, record.ErrNotFound):
+			following := row.State.LastSeq + 1
+			if store.ScanKeys(row.ID, seq+1, func(found uint64) bool { following = found; return false }) == nil {
+				seq = following - 1 // a gap can have billions of sequences
+			}
 		case err != nil:
 			f.markUnreadable(seq)
 		case !w.deleted[row.ID].has(seq, origin{}):
@@ -161,6 +171,20 @@ func (w *salvager) copyStream(store *storage.Store, row *storage.StreamRow) erro
 		}
 	}
 	return nil
+}
+
+// skippedByRestore returns the sequences that a stream has skipped after its latest restore, or zeros.
+func skippedByRestore(description []byte) (first, last uint64) {
+	var d struct {
+		Skipped struct {
+			First uint64 `json:"first"`
+			Last  uint64 `json:"last"`
+		} `json:"skipped"`
+	}
+	if json.Unmarshal(description, &d) != nil {
+		return 0, 0
+	}
+	return d.Skipped.First, d.Skipped.Last
 }
 
 // eachEnvelope calls f for the envelopes of the log that the state does not hold and that
