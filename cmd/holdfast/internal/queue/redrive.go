@@ -224,12 +224,13 @@ func nextResult(ctx context.Context, replies *nats.Subscription) (result redrive
 // progress counts the letters that have left a dead-letter stream since a redrive began.
 type progress struct {
 	before *jsapi.StreamInfo
+	last   jsapi.StreamState // at the previous poll
 	moved  uint64
 	at     time.Time // when moved last rose
 }
 
 func newProgress(letters *jsapi.StreamInfo) *progress {
-	return &progress{before: letters, at: time.Now()}
+	return &progress{before: letters, last: letters.State, at: time.Now()}
 }
 
 func (p *progress) poll(ctx context.Context, c *client) {
@@ -237,9 +238,23 @@ func (p *progress) poll(ctx context.Context, c *client) {
 	if err != nil || now == nil {
 		return // the redrive reports what matters
 	}
-	removed := func(s *jsapi.StreamState) uint64 { return s.LastSeq - s.Msgs }
-	if before, after := removed(&p.before.State), removed(&now.State); after > before+p.moved {
-		p.moved, p.at = after-before, time.Now()
+	if p.count(&now.State) {
 		line(c.Stderr, "Moved %d of %d...", p.moved, max(p.moved, p.before.State.Msgs))
 	}
+}
+
+// restoreGap is the least number of sequences that a stream skips after a restore.
+const restoreGap = 1_000_000_000
+
+// count adds the letters that have left since the previous poll, and reports whether there were any.
+func (p *progress) count(now *jsapi.StreamState) bool {
+	held := p.last.Msgs
+	if added := now.LastSeq - p.last.LastSeq; added < restoreGap {
+		held += added
+	}
+	if p.last = *now; held <= now.Msgs {
+		return false
+	}
+	p.moved, p.at = p.moved+held-now.Msgs, time.Now()
+	return true
 }

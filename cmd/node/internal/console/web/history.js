@@ -9,6 +9,9 @@ const span = 15 * 60;
 /** Milliseconds without a response after which the node's samples fill the gap. */
 const gap = 15_000;
 
+/** The least number of sequences that a stream or consumer skips after a restore. A skip is no traffic. */
+const restoreGap = 1e9;
+
 /** @type {Map<string, Sample[]>} */
 const series = new Map();
 
@@ -20,7 +23,7 @@ function append(samples, point) {
   const before = samples.findLast((s) => s.time <= point.time - 1); // a shorter interval gives a noisy rate
   /** @param {"published" | "delivered"} counter */
   const rate = (counter) =>
-    before?.scope === point.scope && point[counter] >= before[counter]
+    before?.scope === point.scope && point[counter] >= before[counter] && point[counter] - before[counter] < restoreGap
       ? (point[counter] - before[counter]) / (point.time - before.time)
       : null;
   samples.push({ ...point, publishRate: rate("published"), deliveryRate: rate("delivered") });
