@@ -102,6 +102,8 @@ func TestClientsCannotMistakeWorkFromBeforeARestore(t *testing.T) {
 		if !strings.Contains(string(reply.Data), "restored from a backup") {
 			t.Errorf("cancelling the lost job: %s", reply.Data)
 		}
+		wantRun(t, shell.ExitFailed, []string{"job", "info", "JOBS", strconv.FormatUint(lostJob.Stream, 10), "--server", now.url},
+			"restored from a backup")
 		if _, err := value(now.js.KeyValue(ctx, "CFG")).Update(ctx, "key", nil, lost.revision); err == nil {
 			t.Error("an update at the lost revision succeeded")
 		}

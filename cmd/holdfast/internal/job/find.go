@@ -51,6 +51,10 @@ func (q *queue) findSeq(ctx context.Context, req jsapi.JobInfoRequest) (*jsapi.J
 	if !jsapi.IsCode(err, jsapi.CodeNoMessageFound) {
 		return job, err
 	}
+	if _, backup, lost := strings.Cut(err.Error(), "restored from a backup"); lost { // only the server knows
+		return nil, fmt.Errorf("job %d %w, which was restored from a backup%s; if it is still needed, publish it again",
+			req.Seq, errLeft, backup)
+	}
 	info, err := q.Queue(ctx, q.name)
 	if err != nil {
 		return nil, err
