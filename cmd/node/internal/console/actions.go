@@ -117,6 +117,7 @@ func (a *api) perform(ctx context.Context, account string, s step, done *outcome
 	done.Purged += reply.Purged
 	done.Redriven += reply.Redriven
 	done.Skipped += reply.Skipped
+	done.Why = cmp.Or(done.Why, whySkipped(reply.SkippedFor))
 	done.FirstSeq, done.LastSeq = cmp.Or(done.FirstSeq, reply.FirstSeq), cmp.Or(reply.LastSeq, done.LastSeq)
 	switch {
 	case err != nil:

@@ -62,9 +62,8 @@ export const redrive = (queue, seqs, note) =>
     ],
     verb: "Redrive",
     async run(report) {
-      const { redriven, skipped, first_seq: first, last_seq: last } =
+      const { redriven, skipped, first_seq: first, last_seq: last, why = "redrive again to see the cause" } =
         await (seqs ? apply("redrive", queue, seqs, report) : post("redrive", queue));
-      const why = "a stored job has the same ID or unique name, or the queue no longer accepts the subject, size, priority or batches";
       const gone = seqs ? seqs.length - redriven - skipped : 0;
       return `Redrove ${plural(redriven, "dead letter")}.` +
         (first ? (first === last ? ` The new job is ${first}.` : ` The new jobs are between ${first} and ${last}.`) : "") +

@@ -1,0 +1,23 @@
+package console
+
+import (
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// whySkipped names the causes for which a redrive has skipped letters, with their remedies. It is empty if there are none.
+func whySkipped(skips jsapi.RedriveSkips) string {
+	const again = " (publish the job again, with a new ID and new batch names)"
+	var causes []string
+	add := func(n uint64, cause string) {
+		if n > 0 {
+			causes = append(causes, cause)
+		}
+	}
+	add(skips.Duplicate, "a stored job has the same ID or unique name (redrive again when it has ended)")
+	add(skips.NotAccepted, "the queue no longer accepts the subject, size or priority (change its settings)")
+	add(skips.BatchCancelled, "the batch was cancelled"+again)
+	add(skips.BatchForgotten, "the batch was forgotten"+again)
+	return strings.Join(causes, "; ")
+}
