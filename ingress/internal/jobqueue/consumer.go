@@ -45,6 +45,7 @@ func newJobConsumer(q *Queue, c consumer.Handle) *jobConsumer {
 func (j *jobConsumer) env() jobs.Env {
 	return jobs.Env{
 		Rows: j.rows, Pool: j.q.g.indexPool(), Unique: j.q.unique, Owner: j, Rand: rand.Int64N, Expired: j.noteExpiry,
+		Stopped: func(seq uint64) { j.q.workflows.stopped(seq) },
 	}
 }
 
@@ -112,6 +113,7 @@ func (j *jobConsumer) resume() {
 func (j *jobConsumer) Drop() {
 	j.sched.EndReplaced()
 	j.removeReplaced()
+	j.sched.ReportOrphans()
 	j.changedAt, j.unflushed = j.q.g.Planner.Tick(), false
 	j.rows.DeleteRange(nil, []byte{math.MaxUint8})
 	j.reviewPeers()

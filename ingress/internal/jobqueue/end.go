@@ -54,7 +54,7 @@ func (q *Queue) reportEnd(m *record.Message, job *jobs.Job, j *jobConsumer, why 
 	info := jsapi.JobInfo{
 		State: why.state, Reason: why.reason, Result: why.result, ResultTruncated: why.truncated, DeadSeq: why.letter,
 	}
-	q.workflows.ended(m, job, &info)
+	q.workflows.ended(m, job, j, &info)
 	if j != nil {
 		attempt := why.attempt
 		if attempt.Number == 0 {

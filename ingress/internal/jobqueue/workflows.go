@@ -133,13 +133,23 @@ func (w *workflows) abandon(job *jobs.Job, j *jobConsumer, detail string) {
 	}
 }
 
-// ended counts a job that has left the queue, and completes its final info.
-func (w *workflows) ended(m *record.Message, job *jobs.Job, info *jsapi.JobInfo) {
+// ended counts a job that has left the queue, and completes its final info. Its consumer j may be nil.
+func (w *workflows) ended(m *record.Message, job *jobs.Job, j *jobConsumer, info *jsapi.JobInfo) {
 	if w.knows(job) {
 		links := w.links(m)
+		if j != nil && j.sched.Running(m.Seq) {
+			w.batches.Stopping(m.Seq, links)
+		}
 		if info.Steps = jobs.BatchTexts(w.batches.End(m.Seq, links, info.State, w.now())); info.DeadSeq != 0 {
 			w.batches.AddLetter(m.Seq, links, info.DeadSeq)
 		}
+		w.changed()
+	}
+}
+
+// stopped follows the end of a job's last lease.
+func (w *workflows) stopped(seq uint64) {
+	if w.batches.Stopped(seq) {
 		w.changed()
 	}
 }

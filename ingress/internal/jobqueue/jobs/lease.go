@@ -92,6 +92,22 @@ func (s *Scheduler) endLease(l *lease) {
 	s.uncountLease(s.lane(l.lane))
 	if l.gone {
 		s.releaseKey(&l.entry)
+		s.reportStopped(l)
+	}
+}
+
+func (s *Scheduler) reportStopped(l *lease) {
+	if s.stopped != nil {
+		s.stopped(l.seq)
+	}
+}
+
+// ReportOrphans calls Env.Stopped for each lease whose job has left the stream. It precedes the deletion of the consumer.
+func (s *Scheduler) ReportOrphans() {
+	for l := s.oldest; l != nil; l = l.newer {
+		if l.gone {
+			s.reportStopped(l)
+		}
 	}
 }
 

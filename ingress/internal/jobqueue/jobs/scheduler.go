@@ -58,6 +58,9 @@ type Env struct {
 	Rand func(n int64) int64
 	// Expired, if set, is called when Tick ends the lease of a stored job. It must not call the Scheduler.
 	Expired func(seq uint64, reason Reason)
+	// Stopped, if set, is called when the lease ends of a job that has left the stream, or is about to. It must not call
+	// the Scheduler.
+	Stopped func(seq uint64)
 }
 
 // state is the value of the state row.
@@ -93,6 +96,7 @@ type Scheduler struct {
 	dirty  bool
 
 	expired func(seq uint64, reason Reason) // may be nil
+	stopped func(seq uint64)                // may be nil
 
 	lanes    map[laneID]*lane
 	touched  []*lane
@@ -123,7 +127,7 @@ type Scheduler struct {
 func newScheduler(env Env, cfg Config, rows *writeback.Buffer) *Scheduler {
 	s := &Scheduler{
 		cfg: cfg, rows: rows, store: env.Rows,
-		unique: env.Unique, owner: env.Owner, random: env.Rand, expired: env.Expired,
+		unique: env.Unique, owner: env.Owner, random: env.Rand, expired: env.Expired, stopped: env.Stopped,
 		lanes: map[laneID]*lane{}, tenants: map[Name]*tenant{}, leases: map[uint64]*lease{}, heldKeys: map[Name]*lease{},
 		windows: map[Name]*window{},
 	}

@@ -9,6 +9,7 @@
 //	Preview                       several jobs are published atomically
 //	CanSuspend, Suspend, EndWait  a running job begins to wait; a request ends a wait
 //	Cancel                        end all members of a batch
+//	Stopping, Stopped             a member leaves the queue while it runs; its lease ends
 //	AddLetter                     a job has become a dead letter
 //	CanRevive, Revive, Correct    a dead letter is redriven, or removed by a late ack
 //	Deadline, Step                the work that a change leaves behind
@@ -20,6 +21,7 @@
 //
 // A batch counts its members. Its first waiter closes it, so a job can only wait for earlier jobs. A wait is decided when
 // none of its batches has a pending member. A redrive makes a member pending again, even in a closed batch.
+// A wait also lasts while a member that has ended, such as a cancelled one, still has a lease.
 //
 // No publish that names a batch is lost to it. The original of a duplicate joins in its place. A rejected member is
 // remembered until it is published again; until then the batch takes no waiter that needs all members to be done.

@@ -26,6 +26,7 @@ const (
 	kindTask
 	kindIdle
 	kindJoined
+	kindStopping
 	kindEnd
 )
 
@@ -46,6 +47,7 @@ const (
 	tagRedriven                           // a job whose letter was redriven
 	tagRejected                           // the identity of a member that was rejected
 	tagAlias                              // the identity of a duplicate; the row has the sequence of its original
+	tagStopping                           // a member that has ended, but whose worker still holds a lease
 	tagValue    uint64 = 1<<56 - 1
 )
 

@@ -31,6 +31,8 @@ type Set struct {
 	rows Rows
 	err  error
 
+	anyStopping bool // there is a stopping row
+
 	keyBuf   [32]byte
 	valueBuf [96]byte
 }
@@ -47,6 +49,7 @@ func (s *Set) Load() {
 			s.decode(value, &s.empty, &s.rejected, &s.joined)
 		}
 	}
+	_, _, s.anyStopping = s.rows.Seek([]byte{kindStopping}, []byte{kindStopping + 1})
 }
 
 // Err returns an error that wraps jobs.ErrCorrupt once a row was invalid. The owner must then not commit the changes.
@@ -154,7 +157,7 @@ func (s *Set) Purge() {
 	// The wait row of a job that has yet to die can outlast the state row.
 	from, to := []byte{kindState}, []byte{kindEnd}
 	if _, _, ok := s.rows.Seek(from, to); ok {
-		s.state = state{}
+		s.state, s.anyStopping = state{}, false
 		s.rows.DeleteRange(from, to)
 	}
 }

@@ -43,7 +43,7 @@ func (s *Set) Describe(info *jsapi.JobInfo) Status {
 		return Free
 	}
 	for _, named := range w.batches {
-		if b, _ := s.batch(named.Name); b.pending > 0 {
+		if b, _ := s.batch(named.Name); b.pending > 0 || s.hasStopping(&b) {
 			info.WaitingFor = append(info.WaitingFor, named.Text)
 		}
 	}
@@ -97,7 +97,7 @@ func (s *Set) judge(w wait) Status {
 	status := Free
 	for _, named := range w.batches {
 		switch b, _ := s.batch(named.Name); {
-		case b.pending > 0:
+		case b.pending > 0 || s.hasStopping(&b):
 			return Waiting
 		case b.failed > 0 && w.flags&waitAlways == 0:
 			status = Failed
