@@ -2,7 +2,6 @@ package ingress
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/holdfast-mq/holdfast/replication/command"
+	"github.com/holdfast-mq/holdfast/replication/fsmtest"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -61,7 +61,7 @@ func (g *fakeGroup) apply(entry []byte, term uint64) error {
 	admitted := fence.Admits(e.Fence, e.Base, term)
 	if admitted {
 		fence = e.Fence
-		if err := e.Each(func(t command.Type, body []byte) error { return writeCommand(b, t, body) }); err != nil {
+		if err := fsmtest.Write(b, &e); err != nil {
 			g.t.Errorf("entry: %v", err)
 		}
 		g.entries = append(g.entries, e)
@@ -96,145 +96,6 @@ func (g *fakeGroup) applied() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return len(g.entries)
-}
-
-func writeCommand(b *storage.Batch, t command.Type, body []byte) error {
-	switch t {
-	case command.StoreBatch:
-		return command.EachItem(body, func(id record.StreamID, it *command.Item) error {
-			if err := b.PutMessage(id, it.Seq, it.Body); err != nil || it.MsgID == "" {
-				return err
-			}
-			at, err := record.MessageTime(it.Body)
-			b.PutDedup(id, it.MsgID, it.Seq, at)
-			return err
-		})
-	case command.DeleteBatch:
-		d, err := command.ParseDeletes(body)
-		for _, k := range d.Keys {
-			b.DeleteMessage(k.Stream, k.Seq)
-		}
-		for _, r := range d.Ranges {
-			b.DeleteMessages(r.Stream, r.First, r.Last)
-		}
-		return errors.Join(err, deleteEntries(b, d.Index))
-	case command.PutStream:
-		id, d, err := command.ParseStream(body)
-		b.PutStream(id, d)
-		return err
-	case command.DeleteStream:
-		id, _, err := command.ParseStream(body)
-		b.DeleteStream(id)
-		return err
-	case command.PutConsumer:
-		r, err := command.ParseConsumer(body)
-		b.PutConsumer(r.Stream, r.Consumer, r.Description)
-		return err
-	case command.DeleteConsumer:
-		r, err := command.ParseConsumer(body)
-		b.DeleteConsumer(r.Stream, r.Consumer)
-		return err
-	case command.ConsumerBatch:
-		return writeChange(b, body)
-	case command.Sweep:
-		s, err := command.ParseSweep(body)
-		if s.Done {
-			b.DeleteSweep(s.Stream, s.Kind)
-		} else {
-			b.PutSweep(s.Stream, s.Kind, s.Cursor)
-		}
-		return err
-	case command.Counters:
-		return writeState(b, body)
-	case command.Timers:
-		return writeTimers(b, body)
-	case command.JobRows:
-		return writeJobRows(b, body)
-	case command.MessageIDs:
-		return writeMessageIDs(b, body)
-	case command.Rows:
-		return record.EachRowChange(body, b.ApplyRow)
-	case command.Index:
-		puts, deletes, err := command.ParseIndex(body)
-		for _, p := range puts {
-			b.PutDue(p.Time, p.Stream, p.Seq, p.Value)
-		}
-		return errors.Join(err, deleteEntries(b, deletes))
-	}
-	return fmt.Errorf("command of type %d", t)
-}
-
-func writeJobRows(b *storage.Batch, body []byte) error {
-	return command.EachJobRow(body, func(stream record.StreamID, row command.JobRow) {
-		switch row.Op {
-		case command.JobPut:
-			b.PutJobRow(stream, row.Key, row.Value)
-		case command.JobDelete:
-			b.DeleteJobRow(stream, row.Key)
-		case command.JobDeleteRange:
-			b.DeleteJobRows(stream, row.Key, row.Value)
-		}
-	})
-}
-
-func writeMessageIDs(b *storage.Batch, body []byte) error {
-	c, err := command.ParseMessageIDs(body)
-	for _, generation := range c.Deletes {
-		b.DeleteIDs(c.Stream, generation)
-	}
-	for _, use := range c.Puts {
-		b.PutID(c.Stream, c.Generation, storage.DedupRow(use))
-	}
-	b.PutIDIndex(c.Stream, c.Index)
-	return err
-}
-
-func writeChange(b *storage.Batch, body []byte) error {
-	c, err := command.ParseConsumerBatch(body)
-	b.PutConsumerState(c.Stream, c.Consumer, &c.State)
-	for i := range c.Puts {
-		b.PutPending(c.Stream, c.Consumer, &c.Puts[i])
-	}
-	for _, seq := range c.Deletes {
-		b.DeletePending(c.Stream, c.Consumer, seq)
-	}
-	for _, r := range c.Ranges {
-		b.DeletePendings(c.Stream, c.Consumer, r[0], r[1])
-	}
-	return err
-}
-
-func writeState(b *storage.Batch, body []byte) error {
-	var rows []command.SubjectRow
-	id, state, err := command.ParseCounters(body, func(r command.SubjectRow) error {
-		rows = append(rows, r)
-		return nil
-	})
-	b.PutStreamState(id, &state)
-	for _, r := range rows {
-		if r.Stat.Count == 0 {
-			b.DeleteSubjectStat(id, r.Subject)
-		} else {
-			b.PutSubjectStat(id, r.Subject, r.Stat)
-		}
-	}
-	return err
-}
-
-func deleteEntries(b *storage.Batch, entries []command.IndexEntry) error {
-	for _, e := range entries {
-		switch e.Kind {
-		case command.IndexSubject:
-			b.DeleteSubject(e.Stream, e.Name, e.Seq)
-		case command.IndexDedup:
-			b.DeleteDedup(e.Stream, e.Name, int64(e.Time))
-		case command.IndexDue:
-			b.DeleteDue(e.Time, e.Stream, e.Seq)
-		default:
-			return fmt.Errorf("delete of index kind %d", e.Kind)
-		}
-	}
-	return nil
 }
 
 // fakeTerm is one term of leadership of a fakeGroup. While it is automatic, every

@@ -10,24 +10,8 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/replication/command"
-	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
-
-func writeTimers(b *storage.Batch, body []byte) error {
-	c, err := command.ParseTimers(body)
-	if c.Clear {
-		b.DeleteTimers(c.Stream)
-	}
-	for _, timer := range c.Puts {
-		b.PutTimer(c.Stream, timer)
-	}
-	for _, timer := range c.Deletes {
-		b.DeleteTimer(c.Stream, timer)
-	}
-	return err
-}
 
 func withTTL(ttl string) string { return header(jsapi.HdrTTL, ttl) }
 

@@ -54,6 +54,7 @@ var ourImports = []importRow{
 	{pkg: "replication/command", may: []string{"storage/record"}},
 	{pkg: "replication/transport", may: transportParts},
 	{pkg: "replication/transport/memnet"},
+	{pkg: "replication/fsmtest", may: []string{"replication/command", "replication/internal/fsm", "storage"}},
 	{pkg: "replication", may: []string{"storage", "storage/seglog", "storage/record", "replication/..."}},
 	{pkg: "ingress/jsapi", may: []string{"ingress/internal/subjecttree"}},
 	{pkg: "ingress/worker", may: []string{"ingress/jsapi"}},

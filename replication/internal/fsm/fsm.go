@@ -246,8 +246,7 @@ func (f *Machine) applyCommand(l *raft.Log) (result, error) {
 		return result{response: staleError(f.pending.Fence, &e, l.Term)}, nil
 	}
 	f.pending.Fence = e.Fence
-	err = e.Each(func(t command.Type, body []byte) error { return writeCommand(f.batch, t, body) })
-	return result{time: e.Time}, err
+	return result{time: e.Time}, Write(f.batch, &e)
 }
 
 func staleError(at record.Fence, e *command.Envelope, term uint64) error {

@@ -11,6 +11,11 @@ import (
 // DueMessage is the kind of the due row that is written for a stored message with an expiry bucket.
 const DueMessage = 0
 
+// Write adds the row changes of an envelope's commands to b.
+func Write(b *storage.Batch, e *command.Envelope) error {
+	return e.Each(func(t command.Type, body []byte) error { return writeCommand(b, t, body) })
+}
+
 // writeCommand adds the row changes of one command to b, without reading the state. An unknown command is an error.
 func writeCommand(b *storage.Batch, t command.Type, body []byte) error {
 	switch t {
