@@ -140,9 +140,9 @@ linters:
   exclusions:
     generated: strict
     rules:
-      - path: _test\.go
+      - path: _test\.go|/ingresstest/
         linters: [cyclop, funlen, gocognit, gochecknoglobals, gosec, ireturn, lll, modernize, nestif, noctx, thelper, unparam]
-      - path: _test\.go
+      - path: _test\.go|/ingresstest/
         text: flag-parameter|argument-limit|function-result-limit|unused-parameter
         linters: [revive]
       - path: _test\.go
@@ -151,6 +151,9 @@ linters:
       - path: _test\.go
         text: Error return value of `[^`]*\.Close` is not checked
         linters: [errcheck]
+      - path: /ingresstest/
+        text: "^exported:"
+        linters: [revive]
       # Scopes of servers end by Close, not with the context of their start.
       - path: ^(cmd/node/(start|stop|internal/frontend/frontend)|ingress/(server|internal/engine/manager))\.go$
         linters: [contextcheck]

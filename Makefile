@@ -51,7 +51,7 @@ SLOWEST := ./testenv/internal/integration ./replication ./cmd/node ./cmd/holdfas
 IN_MEMORY := .ci/in-memory
 # Packages that CI runs under the race detector. ./replication takes minutes there, and is left to `make race`.
 CONCURRENT := ./cmd/node/... ./discovery ./ingress ./ingress/conn ./ingress/hub ./ingress/link
-CONCURRENT += $(addprefix ./ingress/internal/,accounts engine metaapi pullwatch republish request scope source staging streamcopy)
+CONCURRENT += $(addprefix ./ingress/internal/,accounts engine jobqueue metaapi pullwatch republish request scope source staging streamcopy)
 CONCURRENT += ./replication/transport/... ./storage ./storage/disk ./storage/seglog
 # Sweeps in those packages that repeat one path with many inputs. Only `make race` runs them under the detector.
 SWEEPS := AtEach|AfterEvery|BitFlips|BitRot|BatchModel|StartCost|NothingIsLeft|NothingIsWrittenAfter|OldFilePutBack

@@ -1,94 +1,18 @@
-package ingress
+package ingress_test
 
 import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
-
-// readProbe counts the rows that an engine scans in a store.
-type readProbe struct {
-	direct   atomic.Int64 // without a limit, on the engine's goroutine
-	passed   atomic.Int64 // sequences that searches for the next message of a subject went over
-	limited  atomic.Int64
-	snapshot atomic.Int64
-	gate     atomic.Pointer[chan struct{}] // if set, a snapshot read ends only when it is closed
-}
-
-var readProbes sync.Map // by *storage.Store
-
-func (v storeView) probe() *readProbe {
-	found, _ := readProbes.Load(v.Store)
-	if p, ok := found.(*readProbe); ok {
-		return p
-	}
-	return new(readProbe)
-}
-
-func (v storeView) Scan(id record.StreamID, from uint64, f func(uint64, []byte) bool) error {
-	p := v.probe()
-	return v.Store.Scan(id, from, func(seq uint64, b []byte) bool { p.direct.Add(1); return f(seq, b) })
-}
-
-func (v storeView) ScanKeys(id record.StreamID, from uint64, f func(uint64) bool) error {
-	return v.Scan(id, from, func(seq uint64, _ []byte) bool { return f(seq) })
-}
-
-func (v storeView) ScanSubject(id record.StreamID, subject string, from uint64, f func(uint64) bool) error {
-	p := v.probe()
-	return v.Store.ScanSubject(id, subject, from, func(seq uint64) bool { p.direct.Add(1); return f(seq) })
-}
-
-func (v storeView) Subjects(id record.StreamID, prefix, after string, f func(string, record.SubjectStat) bool) error {
-	p := v.probe()
-	return v.Store.Subjects(id, prefix, after, func(s string, st record.SubjectStat) bool { p.direct.Add(1); return f(s, st) })
-}
-
-func (v storeView) NextBySubject(id record.StreamID, subject string, from uint64) (uint64, bool, error) {
-	seq, ok, err := v.Store.NextBySubject(id, subject, from)
-	if ok {
-		v.probe().passed.Add(int64(seq - from))
-	}
-	return seq, ok, err
-}
-
-type probedView struct {
-	record.View
-	rows *atomic.Int64
-	gate *chan struct{}
-	stop <-chan struct{}
-}
-
-func (v probedView) Close() error {
-	if v.gate != nil {
-		select {
-		case <-*v.gate:
-		case <-v.stop:
-		}
-	}
-	v.rows.Add(int64(v.Used()))
-	return v.View.Close()
-}
-
-func (v storeView) ReadLimited(rows int) (record.View, error) {
-	view, err := v.Store.ReadLimited(rows)
-	return probedView{View: view, rows: &v.probe().limited}, err
-}
-
-func (v storeView) ReadSnapshot(cancel <-chan struct{}) (record.View, error) {
-	view, err := v.Store.ReadSnapshot(cancel)
-	p := v.probe()
-	return probedView{view, &p.snapshot, p.gate.Load(), cancel}, err
-}
 
 // backlog is a stream S whose messages are not in memory, and a model of it.
 type backlog struct {
@@ -104,23 +28,23 @@ func withBacklog(t *testing.T, size int, subject func(i int) string, f func(t *t
 	t.Helper()
 	inWorld(t, Config{Plan: plan.Config{TailBytes: 4 << 10}}, func(t *testing.T, n *node) {
 		b := &backlog{node: n, readProbe: new(readProbe), subjects: []string{""}}
-		readProbes.Store(n.w.group.store, b.readProbe)
-		defer readProbes.Delete(n.w.group.store)
-		n.stream(m{"allow_rollup_hdrs": true})
+		ingresstest.ReadProbes.Store(n.Group.Store, b.readProbe)
+		defer ingresstest.ReadProbes.Delete(n.Group.Store)
+		n.CreateStream(m{"allow_rollup_hdrs": true})
 		for i := range size {
 			b.add(subject(i))
 		}
 		wait()
-		b.snapshot.Store(0) // the publishes may have loaded a filter of the subjects
+		b.Snapshot.Store(0) // the publishes may have loaded a filter of the subjects
 		f(t, b)
-		if rows := b.direct.Load(); rows > 0 {
+		if rows := b.Direct.Load(); rows > 0 {
 			t.Errorf("the engine scanned %d rows without a limit", rows)
 		}
 	})
 }
 
 func (b *backlog) add(subject string) {
-	b.hub.conn.inject(Msg{Subject: subject})
+	b.Hub.Client.Inject(Msg{Subject: subject})
 	b.subjects = append(b.subjects, subject)
 }
 
@@ -149,36 +73,36 @@ func (b *backlog) remove(seq uint64) {
 
 // purge sends the request and expects these sequences to go.
 func (b *backlog) purge(req m, seqs []uint64) {
-	b.w.t.Helper()
+	b.T.Helper()
 	if got := must[jsapi.PurgeResponse](b.node, "STREAM.PURGE.S", req).Purged; got != uint64(len(seqs)) {
-		b.w.t.Fatalf("purge %v removed %d messages, want %d", req, got, len(seqs))
+		b.T.Fatalf("purge %v removed %d messages, want %d", req, got, len(seqs))
 	}
 	for _, seq := range seqs {
 		b.subjects[seq] = ""
 	}
 	left := b.matches(">")
-	if st := b.state(); st.Msgs != uint64(len(left)) || st.NumSubjects != len(b.lasts(left)) || st.FirstSeq != left[0] {
-		b.w.t.Fatalf("after purge %v: %+v, want %d messages from %d", req, st, len(left), left[0])
+	if st := b.StreamState(); st.Msgs != uint64(len(left)) || st.NumSubjects != len(b.lasts(left)) || st.FirstSeq != left[0] {
+		b.T.Fatalf("after purge %v: %+v, want %d messages from %d", req, st, len(left), left[0])
 	}
 }
 
 // wantPending checks a consumer's count and its next deliveries, and returns what is left after them.
 func (b *backlog) wantPending(name string, seqs []uint64) []uint64 {
-	b.w.t.Helper()
-	if got := b.consumerInfo(name).NumPending; got != uint64(len(seqs)) {
-		b.w.t.Fatalf("%s: %d pending, want %d", name, got, len(seqs))
+	b.T.Helper()
+	if got := b.ConsumerInfo(name).NumPending; got != uint64(len(seqs)) {
+		b.T.Fatalf("%s: %d pending, want %d", name, got, len(seqs))
 	}
 	want := seqs[:min(len(seqs), 20)]
-	if got := b.seqs(b.deliveries(b.pull(name, `{"batch":20,"no_wait":true}`))); !slices.Equal(got, want) {
-		b.w.t.Fatalf("%s: delivered %v, want %v", name, got, want)
+	if got := b.Seqs(b.Deliveries(b.Pull(name, `{"batch":20,"no_wait":true}`))); !slices.Equal(got, want) {
+		b.T.Fatalf("%s: delivered %v, want %v", name, got, want)
 	}
 	return seqs[len(want):]
 }
 
 func (b *backlog) wantGet(req m, seq uint64) {
-	b.w.t.Helper()
+	b.T.Helper()
 	if got := must[jsapi.MsgGetResponse](b.node, "STREAM.MSG.GET.S", req).Message.Sequence; got != seq {
-		b.w.t.Fatalf("get %v returned %d, want %d", req, got, seq)
+		b.T.Fatalf("get %v returned %d, want %d", req, got, seq)
 	}
 }
 
@@ -198,13 +122,13 @@ func TestWildcardsCostWhatTheyMatch(t *testing.T) {
 				}
 				rare := b.matches("s.*.rare")
 				for i, op := range []func(){
-					func() { b.consumer("C", m{"filter_subject": "s.*.rare"}); b.wantPending("C", rare) },
+					func() { b.CreateConsumer("C", m{"filter_subject": "s.*.rare"}); b.wantPending("C", rare) },
 					func() { b.wantGet(m{"next_by_subj": "s.*.rare"}, rare[0]) },
 					func() { b.purge(m{"filter": "s.*.rare", "keep": 1}, rare[:4]) },
 				} {
-					b.limited.Store(0)
+					b.Limited.Store(0)
 					op()
-					if rows := b.limited.Load() + b.snapshot.Load(); rows > backlogSize/3 {
+					if rows := b.Limited.Load() + b.Snapshot.Load(); rows > backlogSize/3 {
 						t.Errorf("operation %d read %d rows for 5 matches", i, rows)
 					}
 				}
@@ -223,11 +147,11 @@ func TestRareMatchesAmongUniqueSubjectsAreSearchedOnce(t *testing.T) {
 				b.remove(b.matches("s.*.rare")[1])
 			}
 			name := fmt.Sprint("C", i)
-			b.consumer(name, m{"filter_subject": "s.*.rare"})
+			b.CreateConsumer(name, m{"filter_subject": "s.*.rare"})
 			b.wantPending(name, b.matches("s.*.rare"))
 		}
 		b.purge(m{"filter": "s.*.rare"}, b.matches("s.*.rare"))
-		if rows := b.snapshot.Load(); rows > 2*backlogSize {
+		if rows := b.Snapshot.Load(); rows > 2*backlogSize {
 			t.Errorf("%d rows of %d subjects were read", rows, backlogSize)
 		}
 	})
@@ -249,7 +173,7 @@ func TestQueriesOfALargeStreamMatchAModel(t *testing.T) {
 			withBacklog(t, backlogSize*3/2, subject, func(t *testing.T, b *backlog) {
 				b.checkQueries(t)
 				b.checkConsumers()
-				if width > backlogSize && b.snapshot.Load() == 0 {
+				if width > backlogSize && b.Snapshot.Load() == 0 {
 					t.Error("no read used a snapshot")
 				}
 			})
@@ -278,7 +202,7 @@ func (b *backlog) checkConsumers() {
 	pending := make(map[string][]uint64)
 	create := func(name string, cfg m, seqs []uint64) {
 		cfg["ack_policy"] = "none"
-		b.consumer(name, cfg)
+		b.CreateConsumer(name, cfg)
 		pending[name] = seqs
 	}
 	create("all", m{}, b.matches(">"))
@@ -298,8 +222,8 @@ func (b *backlog) checkConsumers() {
 	b.purge(m{"filter": "s.*.rare", "keep": 2}, before(rare, 2))
 	b.purge(m{"filter": "s.*.b"}, b.matches("s.*.b"))
 	check()
-	b.endTerm()
-	b.lead()
+	b.EndTerm()
+	b.Lead()
 	check()
 	b.purge(m{"keep": 100}, before(b.matches(">"), 100))
 	check()
@@ -309,48 +233,48 @@ func TestCountFollowsChangesDuringALongRead(t *testing.T) {
 	t.Parallel()
 	withBacklog(t, backlogSize, uniqueSubject, func(t *testing.T, b *backlog) {
 		gate := make(chan struct{})
-		b.gate.Store(&gate)
+		b.Gate.Store(&gate)
 		create := func(name string) string {
-			return b.send("$JS.API.CONSUMER.CREATE.S."+name, "",
+			return b.Send("$JS.API.CONSUMER.CREATE.S."+name, "",
 				`{"stream_name":"S","config":{"durable_name":"`+name+`","ack_policy":"none","filter_subject":"s.*.job"}}`)
 		}
 		created := create("C")
-		pull, info := b.pull("C", `{"batch":1}`), b.send("$JS.API.CONSUMER.INFO.S.C", "", "")
+		pull, info := b.Pull("C", `{"batch":1}`), b.Send("$JS.API.CONSUMER.INFO.S.C", "", "")
 		b.add("s.new.job")
 		b.remove(1)
 		b.remove(2)
 		for _, inbox := range []string{created, pull, info} {
-			b.silent(inbox, "the count has not ended")
+			b.WantNoReply(inbox, "the count has not ended")
 		}
 		close(gate)
 		wait()
-		if body := b.answer(info).body; !strings.Contains(body, fmt.Sprintf(`"num_pending":%d`, backlogSize-1)) {
+		if body := b.Reply(info).Body; !strings.Contains(body, fmt.Sprintf(`"num_pending":%d`, backlogSize-1)) {
 			t.Fatal(body)
 		}
-		if r, _ := jsapi.ParseAckReply(b.answer(pull).reply); r.StreamSeq != 3 || r.Pending != backlogSize-2 {
+		if r, _ := jsapi.ParseAckReply(b.Reply(pull).Reply); r.StreamSeq != 3 || r.Pending != backlogSize-2 {
 			t.Fatalf("delivered %+v", r)
 		}
 
 		// Reads past the limit are rejected, and those that wait outlast the term.
 		never := make(chan struct{})
-		b.gate.Store(&never)
+		b.Gate.Store(&never)
 		waiting := []string{
-			b.send("$JS.API.STREAM.PURGE.S", "", `{"filter":"s.*.none"}`),
-			b.send("$JS.API.STREAM.INFO.S", "", `{"subjects_filter":">"}`),
+			b.Send("$JS.API.STREAM.PURGE.S", "", `{"filter":"s.*.none"}`),
+			b.Send("$JS.API.STREAM.INFO.S", "", `{"subjects_filter":">"}`),
 		}
 		create("D")
 		for range plan.MaxQueuedReads {
-			waiting = append(waiting, b.send("$JS.API.CONSUMER.INFO.S.D", "", ""))
+			waiting = append(waiting, b.Send("$JS.API.CONSUMER.INFO.S.D", "", ""))
 		}
-		b.wantError(b.send("$JS.API.STREAM.MSG.GET.S", "", `{"last_by_subj":"s.*.none"}`),
+		b.WantError(b.Send("$JS.API.STREAM.MSG.GET.S", "", `{"last_by_subj":"s.*.none"}`),
 			jsapi.CodeStreamTooManyRequests, "long reads")
-		b.endTerm()
-		b.wantError(waiting[0], jsapi.CodeClusterNotAvail, "")
-		b.gate.Store(nil)
-		b.lead()
+		b.EndTerm()
+		b.WantError(waiting[0], jsapi.CodeClusterNotAvail, "")
+		b.Gate.Store(nil)
+		b.Lead()
 		pass(time.Second)
 		for _, inbox := range waiting {
-			b.answer(inbox)
+			b.Reply(inbox)
 		}
 	})
 }
@@ -359,10 +283,10 @@ func TestOlderMessageReplacesADeletedLastOne(t *testing.T) {
 	t.Parallel()
 	withBacklog(t, 3000, func(i int) string { return fmt.Sprintf("s.%d", min(i, 30)) }, func(_ *testing.T, b *backlog) {
 		b.add("s.late")
-		b.consumer("C", m{"filter_subject": "s.>", "deliver_policy": "last_per_subject"})
+		b.CreateConsumer("C", m{"filter_subject": "s.>", "deliver_policy": "last_per_subject"})
 		b.wantPending("C", b.lasts(b.matches(">")))
-		b.deliveries(b.pull("C", `{"batch":10}`))
-		b.pull("C", `{"batch":1,"max_bytes":1}`) // finds the next message and cannot take it
+		b.Deliveries(b.Pull("C", `{"batch":10}`))
+		b.Pull("C", `{"batch":1,"max_bytes":1}`) // finds the next message and cannot take it
 		b.remove(3000)
 		b.wantPending("C", []uint64{2999, 3001})
 	})
@@ -372,25 +296,25 @@ func TestLargeRollupGoesInStepsAndIsAcknowledgedAfterThem(t *testing.T) {
 	t.Parallel()
 	const rollup = "NATS/1.0\r\nNats-Rollup: sub\r\n\r\n"
 	withBacklog(t, backlogSize, func(i int) string { return fmt.Sprint("s.", i%2) }, func(t *testing.T, b *backlog) {
-		b.term.hold()
-		inbox := b.publish("s.1", rollup, "")
-		b.term.refuse(record.ErrStalePlan)
-		b.term.commit()
-		b.silent(inbox, "messages of the subject are left")
-		b.term.release()
-		b.wantAck(inbox, fmt.Sprintf(`{"stream":"S","seq":%d}`, backlogSize+1))
-		if got := b.state().Msgs; got != backlogSize/2+1 {
+		b.Term.Hold()
+		inbox := b.Publish("s.1", rollup, "")
+		b.Term.Reject(record.ErrStalePlan)
+		b.Term.Commit()
+		b.WantNoReply(inbox, "messages of the subject are left")
+		b.Term.Release()
+		b.WantAck(inbox, fmt.Sprintf(`{"stream":"S","seq":%d}`, backlogSize+1))
+		if got := b.StreamState().Msgs; got != backlogSize/2+1 {
 			t.Fatalf("%d messages", got)
 		}
 
 		// The next leader finishes one that was interrupted.
-		b.term.hold()
-		inbox = b.publish("s.0", rollup, "")
-		b.term.commit()
-		b.endTerm()
-		b.wantAck(inbox, fmt.Sprintf(`{"stream":"S","seq":%d}`, backlogSize+2))
-		b.lead()
-		if got := b.state().Msgs; got != 2 {
+		b.Term.Hold()
+		inbox = b.Publish("s.0", rollup, "")
+		b.Term.Commit()
+		b.EndTerm()
+		b.WantAck(inbox, fmt.Sprintf(`{"stream":"S","seq":%d}`, backlogSize+2))
+		b.Lead()
+		if got := b.StreamState().Msgs; got != 2 {
 			t.Fatalf("%d messages", got)
 		}
 	})
@@ -400,16 +324,16 @@ func TestPublishDoesNotApplyLoweredLimitsAtOnce(t *testing.T) {
 	t.Parallel()
 	for _, limit := range []string{`"max_msgs":10`, `"max_bytes":330`, `"max_msgs_per_subject":10`} {
 		withBacklog(t, 3000, func(int) string { return "s.a" }, func(t *testing.T, b *backlog) {
-			b.term.hold()
-			b.send("$JS.API.STREAM.UPDATE.S", "", `{"name":"S","subjects":["s.>"],"allow_rollup_hdrs":true,`+limit+`}`)
-			b.publish("s.a", "", "")
-			b.term.commit()
-			b.term.commit()
-			if got := b.state().Msgs; got < 1900 {
+			b.Term.Hold()
+			b.Send("$JS.API.STREAM.UPDATE.S", "", `{"name":"S","subjects":["s.>"],"allow_rollup_hdrs":true,`+limit+`}`)
+			b.Publish("s.a", "", "")
+			b.Term.Commit()
+			b.Term.Commit()
+			if got := b.StreamState().Msgs; got < 1900 {
 				t.Errorf("%s: %d messages after one step and a publish", limit, got)
 			}
-			b.term.release()
-			if got := b.state().Msgs; got != 10 {
+			b.Term.Release()
+			if got := b.StreamState().Msgs; got != 10 {
 				t.Errorf("%s: %d messages in the end", limit, got)
 			}
 		})
@@ -426,7 +350,7 @@ func TestSubjectLimitDoesNotPassDeletedRowsAgain(t *testing.T) {
 			b.add("s.2")
 		}
 		wait()
-		if got, passed := b.state().Msgs, b.passed.Load(); got != subjects*100 || passed > 2*subjects*size {
+		if got, passed := b.StreamState().Msgs, b.Passed.Load(); got != subjects*100 || passed > 2*subjects*size {
 			t.Errorf("%d messages are left, %d sequences were passed", got, passed)
 		}
 	})

@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"strings"
@@ -15,14 +15,14 @@ import (
 func TestShorterWaitAfterForEver(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.consumer("C", m{"ack_wait": forEver})
-		n.publish("s.a", "", "x")
-		in := n.pull("C", `{"batch":10,"expires":300000000000}`)
+		n.CreateStream(nil)
+		n.CreateConsumer("C", m{"ack_wait": forEver})
+		n.Publish("s.a", "", "x")
+		in := n.Pull("C", `{"batch":10,"expires":300000000000}`)
 		wantSeqs(t, n, in, 1)
-		n.consumer("C", m{"ack_wait": time.Second})
+		n.CreateConsumer("C", m{"ack_wait": time.Second})
 		pass(10 * time.Second)
-		if got := n.seqs(n.deliveries(in)); len(got) < 2 {
+		if got := n.Seqs(n.Deliveries(in)); len(got) < 2 {
 			t.Errorf("delivered %v, want it again", got)
 		}
 	})
@@ -34,17 +34,17 @@ func TestShorterWaitAfterForEver(t *testing.T) {
 func TestConsumerBetweenTheEndAndTheDeletion(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		n.fill(2)
-		n.term.hold()
-		n.publish("s.a", "", "x")
-		n.publish("s.a", "", "y")
-		n.term.refuse(record.ErrRefused) // the plan drains: operations wait
-		n.call("CONSUMER.DURABLE.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C",`+
+		n.Term.Hold()
+		n.Publish("s.a", "", "x")
+		n.Publish("s.a", "", "y")
+		n.Term.Reject(record.ErrRefused) // the plan drains: operations wait
+		n.Call("CONSUMER.DURABLE.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C",`+
 			`"ack_policy":"explicit","deliver_policy":"last_per_subject","filter_subject":">"}}`)
-		n.call("STREAM.MSG.DELETE.S", `{"seq":2}`)
-		n.call("STREAM.DELETE.S", "")
-		n.term.release()
+		n.Call("STREAM.MSG.DELETE.S", `{"seq":2}`)
+		n.Call("STREAM.DELETE.S", "")
+		n.Term.Release()
 		pass(time.Minute)
 	})
 }
@@ -54,18 +54,18 @@ func TestConsumerBetweenTheEndAndTheDeletion(t *testing.T) {
 func TestPendingAfterAPurge(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.consumer("C", nil)
+		n.CreateStream(nil)
+		n.CreateConsumer("C", nil)
 		n.fill(3)
-		goOn := n.stall()
-		n.call("STREAM.PURGE.S", "")
+		goOn := n.Stall()
+		n.Call("STREAM.PURGE.S", "")
 		n.fill(2)
 		goOn()
-		if ci := n.consumerInfo("C"); ci.NumPending != 2 {
+		if ci := n.ConsumerInfo("C"); ci.NumPending != 2 {
 			t.Errorf("%d pending, want 2", ci.NumPending)
 		}
-		last := wantSeqs(t, n, n.pull("C", `{"batch":2}`), 4, 5)[1]
-		if r, _ := jsapi.ParseAckReply(last.reply); r.Pending != 0 {
+		last := wantSeqs(t, n, n.Pull("C", `{"batch":2}`), 4, 5)[1]
+		if r, _ := jsapi.ParseAckReply(last.Reply); r.Pending != 0 {
 			t.Errorf("the last message says that %d are pending", r.Pending)
 		}
 	})
@@ -77,22 +77,22 @@ func TestPendingAfterAPurge(t *testing.T) {
 func TestLastPerSubjectCountsEachRemovalOnce(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		for _, subject := range []string{"s.c", "s.a", "s.a", "s.b"} {
-			n.publish(subject, "", "x")
+			n.Publish(subject, "", "x")
 		}
-		n.consumer("C", m{"deliver_policy": "last_per_subject", "filter_subject": "s.>"})
-		n.endTerm()
-		n.lead()
-		if ci := n.consumerInfo("C"); ci.NumPending != 3 {
+		n.CreateConsumer("C", m{"deliver_policy": "last_per_subject", "filter_subject": "s.>"})
+		n.EndTerm()
+		n.Lead()
+		if ci := n.ConsumerInfo("C"); ci.NumPending != 3 {
 			t.Fatalf("%d pending, want 3", ci.NumPending)
 		}
-		n.call("STREAM.PURGE.S", `{"filter":"s.a"}`)
-		if ci := n.consumerInfo("C"); ci.NumPending != 2 {
+		n.Call("STREAM.PURGE.S", `{"filter":"s.a"}`)
+		if ci := n.ConsumerInfo("C"); ci.NumPending != 2 {
 			t.Errorf("%d pending, want 2", ci.NumPending)
 		}
 		for _, want := range []uint64{1, 4} {
-			wantSeqs(t, n, n.pull("C", `{"batch":1,"no_wait":true}`), want)
+			wantSeqs(t, n, n.Pull("C", `{"batch":1,"no_wait":true}`), want)
 		}
 	})
 }
@@ -101,15 +101,15 @@ func TestLastPerSubjectCountsEachRemovalOnce(t *testing.T) {
 func TestPendingAfterARollup(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(m{"allow_rollup_hdrs": true})
-		n.consumer("C", nil)
+		n.CreateStream(m{"allow_rollup_hdrs": true})
+		n.CreateConsumer("C", nil)
 		n.fill(3)
-		n.publish("s.a", header("Nats-Rollup", "all"), "x")
-		if ci := n.consumerInfo("C"); ci.NumPending != 1 {
+		n.Publish("s.a", header("Nats-Rollup", "all"), "x")
+		if ci := n.ConsumerInfo("C"); ci.NumPending != 1 {
 			t.Errorf("%d pending, want 1", ci.NumPending)
 		}
-		last := wantSeqs(t, n, n.pull("C", `{"batch":1}`), 4)[0]
-		if r, _ := jsapi.ParseAckReply(last.reply); r.Pending != 0 {
+		last := wantSeqs(t, n, n.Pull("C", `{"batch":1}`), 4)[0]
+		if r, _ := jsapi.ParseAckReply(last.Reply); r.Pending != 0 {
 			t.Errorf("the last message says that %d are pending", r.Pending)
 		}
 	})
@@ -120,22 +120,22 @@ func TestPendingAfterARollup(t *testing.T) {
 func TestPullOfAReplacedConsumerIsEnded(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(*node){
-		"term":   func(n *node) { n.endTerm() },
-		"stream": func(n *node) { n.call("STREAM.DELETE.S", ""); n.term.release() },
+		"term":   func(n *node) { n.EndTerm() },
+		"stream": func(n *node) { n.Call("STREAM.DELETE.S", ""); n.Term.Release() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.stream(nil)
-				n.consumer("C", nil)
-				in := n.pull("C", `{"batch":1,"expires":300000000000}`)
-				n.term.hold()
-				n.call("CONSUMER.DELETE.S.C", "")
-				n.call("CONSUMER.DURABLE.CREATE.S.C", createC)
+				n.CreateStream(nil)
+				n.CreateConsumer("C", nil)
+				in := n.Pull("C", `{"batch":1,"expires":300000000000}`)
+				n.Term.Hold()
+				n.Call("CONSUMER.DELETE.S.C", "")
+				n.Call("CONSUMER.DURABLE.CREATE.S.C", createC)
 				end(n)
 				pass(time.Second)
-				if got := n.answer(in); !strings.Contains(got.header, "409") {
-					t.Errorf("told %q", got.header)
+				if got := n.Reply(in); !strings.Contains(got.Header, "409") {
+					t.Errorf("told %q", got.Header)
 				}
 			})
 		})
@@ -147,14 +147,14 @@ func TestPullOfAReplacedConsumerIsEnded(t *testing.T) {
 func TestPullOfAFencedConsumerIsEnded(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.consumer("C", m{"max_deliver": 1})
+		n.CreateStream(nil)
+		n.CreateConsumer("C", m{"max_deliver": 1})
 		n.fill(1)
-		n.term.hold()
-		in := n.pull("C", `{"batch":1,"expires":300000000000}`)
-		n.endTerm()
-		if got := n.answer(in); !strings.Contains(got.header, "409") {
-			t.Errorf("told %q", got.header)
+		n.Term.Hold()
+		in := n.Pull("C", `{"batch":1,"expires":300000000000}`)
+		n.EndTerm()
+		if got := n.Reply(in); !strings.Contains(got.Header, "409") {
+			t.Errorf("told %q", got.Header)
 		}
 	})
 }
@@ -163,14 +163,14 @@ func TestPullOfAFencedConsumerIsEnded(t *testing.T) {
 func TestAgeOfAStreamThatNobodyTouches(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(m{"max_age": 2 * time.Second})
-		n.term.hold()
-		n.publish("s.a", "", "x")
-		n.term.commit()
-		n.endTerm()
-		n.lead()
+		n.CreateStream(m{"max_age": 2 * time.Second})
+		n.Term.Hold()
+		n.Publish("s.a", "", "x")
+		n.Term.Commit()
+		n.EndTerm()
+		n.Lead()
 		pass(time.Hour)
-		if got := n.w.group.census(t)["message"]; got != 0 {
+		if got := n.Group.Census(t)["message"]; got != 0 {
 			t.Errorf("%d messages are stored an hour after their max_age of 2 s, want none", got)
 		}
 	})
@@ -181,14 +181,14 @@ func TestAgeOfAStreamThatNobodyTouches(t *testing.T) {
 func TestDownLinkIsNotHammered(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.consumer("C", m{"max_deliver": 5})
+		n.CreateStream(nil)
+		n.CreateConsumer("C", m{"max_deliver": 5})
 		n.fill(1000)
-		n.hub.link.refuse(link.ErrDown)
-		n.pull("C", `{"batch":1000,"expires":300000000000}`)
-		before := n.w.group.applied()
+		n.Hub.Leaf.FailDeliveries(link.ErrDown)
+		n.Pull("C", `{"batch":1000,"expires":300000000000}`)
+		before := n.Group.Applied()
 		pass(10 * time.Second)
-		tries, entries := n.srv.Stats().Deliveries, n.w.group.applied()-before
+		tries, entries := n.Server.Stats().Deliveries, n.Group.Applied()-before
 		if tries > 10_000 || entries > 100 {
 			t.Errorf("%d tries and %d entries in 10 s", tries, entries)
 		}

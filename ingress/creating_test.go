@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"strings"
@@ -21,28 +21,28 @@ func TestRequestJustAfterACreateIsAnsweredByALaggingLeader(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n1 *node) {
-				n1.term.hold()
-				created := n1.send("$JS.API.STREAM.CREATE.S", "", createS)
+				n1.Term.Hold()
+				created := n1.Send("$JS.API.STREAM.CREATE.S", "", createS)
 				gate := make(chan struct{})
-				n1.w.meta.block(gate)
-				n1.w.meta.set(func() { n1.w.meta.leader = "n2" })
-				n1.term.release()
+				n1.Meta.Block(gate)
+				n1.Meta.Set(func() { n1.Meta.Leader = "n2" })
+				n1.Term.Release()
 				wait()
 				var inboxes []string
 				for _, call := range []string{"STREAM.INFO.S", "STREAM.CREATE.S", "CONSUMER.DURABLE.CREATE.S.D"} {
-					inboxes = append(inboxes, n1.send("$JS.API."+call, "", heldCalls[call]))
+					inboxes = append(inboxes, n1.Send("$JS.API."+call, "", heldCalls[call]))
 				}
 				pass(tc.lag)
 				close(gate)
 				pass(2 * time.Second)
-				n1.answer(created)
+				n1.Reply(created)
 				for _, inbox := range inboxes {
-					got := n1.hub.link.to(inbox)
-					if len(got) != tc.replies || len(got) > 0 && strings.Contains(got[0].body, `"error"`) {
+					got := n1.Hub.Leaf.To(inbox)
+					if len(got) != tc.replies || len(got) > 0 && strings.Contains(got[0].Body, `"error"`) {
 						t.Errorf("replies %+v, want %d without an error", got, tc.replies)
 					}
 				}
-				if held := n1.srv.Stats().Held; held != 0 {
+				if held := n1.Server.Stats().Held; held != 0 {
 					t.Errorf("%d requests are still held", held)
 				}
 			})

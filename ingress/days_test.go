@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"testing"
@@ -13,11 +13,11 @@ func TestDelaysAndLeasesOfJobsAcceptDays(t *testing.T) {
 			pass(d - 2*time.Second)
 			n.takeFired()
 			pass(4 * time.Second)
-			return n.takeFired(1)[0].reply
+			return n.takeFired(1)[0].Reply
 		}
-		n.publish("s.a", header("Holdfast-Delay", "0.001d10s"), "")
-		n.ack(readyAfter(96*time.Second), "-NAK 0.002d")
-		n.ack(readyAfter(173*time.Second), "+WPI 0.001d")
+		n.Publish("s.a", header("Holdfast-Delay", "0.001d10s"), "")
+		n.Ack(readyAfter(96*time.Second), "-NAK 0.002d")
+		n.Ack(readyAfter(173*time.Second), "+WPI 0.001d")
 		readyAfter(87 * time.Second)
 	})
 }

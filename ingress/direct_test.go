@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"context"
@@ -17,29 +17,29 @@ const directS = "$JS.API.DIRECT.GET.S"
 // directReplies lists what came to an inbox: the sequence of each message, and each status.
 func (n *node) directReplies(inbox string) string {
 	var out []string
-	for _, s := range n.hub.link.to(inbox) {
-		seq, _ := jsapi.HeaderGet([]byte(s.header), jsapi.HdrSequence)
-		out = append(out, jsapi.HeaderStatus([]byte(s.header))+string(seq))
+	for _, s := range n.Hub.Leaf.To(inbox) {
+		seq, _ := jsapi.HeaderGet([]byte(s.Header), jsapi.HdrSequence)
+		out = append(out, jsapi.HeaderStatus([]byte(s.Header))+string(seq))
 	}
 	return strings.Join(out, ", ")
 }
 
 func (n *node) wantDirect(inbox, want string) {
-	n.w.t.Helper()
+	n.T.Helper()
 	if got := n.directReplies(inbox); got != want {
-		n.w.t.Errorf("replies %q, want %q", got, want)
+		n.T.Errorf("replies %q, want %q", got, want)
 	}
 }
 
 func TestDirectGetForms(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.stream(m{"allow_direct": true})
+		n.CreateStream(m{"allow_direct": true})
 		for _, subject := range []string{"s.a", "s.b", "s.a", "s.c", "s.b"} {
-			n.publish(subject, "", "x")
+			n.Publish(subject, "", "x")
 			pass(time.Second)
 		}
-		n.call("STREAM.MSG.DELETE.S", `{"seq":4}`)
+		n.Call("STREAM.MSG.DELETE.S", `{"seq":4}`)
 		third := `"` + time.Now().Add(-3500*time.Millisecond).Format(time.RFC3339Nano) + `"`
 		for body, want := range map[string]string{
 			`{"seq":2}`:                          "2",
@@ -59,41 +59,41 @@ func TestDirectGetForms(t *testing.T) {
 
 			`{"multi_last":[">"],"up_to_time":` + third + `}`: "1, 2, 204 EOB",
 		} {
-			n.wantDirect(n.send(directS, "", body), want)
+			n.wantDirect(n.Send(directS, "", body), want)
 		}
-		n.wantDirect(n.send(directS+".s.a", "", ""), "3")
-		n.wantDirect(n.send(directS+".s.a", header(jsapi.HdrRequiredLevel, "99"), ""), "412 Required Api Level")
-		n.publish("s.odd", "FOO\r\nX: y", "x")
-		if h := n.answer(n.send(directS+".s.odd", "", "")).header; !strings.HasPrefix(h, "NATS/1.0\r\nX: y\r\nNats-Stream") {
-			n.w.t.Errorf("header %q, want a block that clients can parse", h)
+		n.wantDirect(n.Send(directS+".s.a", "", ""), "3")
+		n.wantDirect(n.Send(directS+".s.a", header(jsapi.HdrRequiredLevel, "99"), ""), "412 Required Api Level")
+		n.Publish("s.odd", "FOO\r\nX: y", "x")
+		if h := n.Reply(n.Send(directS+".s.odd", "", "")).Header; !strings.HasPrefix(h, "NATS/1.0\r\nX: y\r\nNats-Stream") {
+			n.T.Errorf("header %q, want a block that clients can parse", h)
 		}
-		n.wantDirect(n.send("$JS.API.DIRECT.GET.none.s.a", "", ""), "503")
-		n.call("STREAM.UPDATE.S", `{"name":"S","subjects":["s.>"]}`)
-		n.wantDirect(n.send(directS+".s.a", "", ""), "503")
-		n.call("STREAM.DELETE.S", "")
-		n.wantDirect(n.send(directS+".s.a", "", ""), "503")
-		n.stream(m{"allow_direct": true})
-		n.wantDirect(n.send(directS+".s.a", "", ""), "404 Message Not Found")
+		n.wantDirect(n.Send("$JS.API.DIRECT.GET.none.s.a", "", ""), "503")
+		n.Call("STREAM.UPDATE.S", `{"name":"S","subjects":["s.>"]}`)
+		n.wantDirect(n.Send(directS+".s.a", "", ""), "503")
+		n.Call("STREAM.DELETE.S", "")
+		n.wantDirect(n.Send(directS+".s.a", "", ""), "503")
+		n.CreateStream(m{"allow_direct": true})
+		n.wantDirect(n.Send(directS+".s.a", "", ""), "404 Message Not Found")
 	})
 }
 
 func TestDirectGetIsAnsweredByTheNextLeader(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n1 *node) {
-		n1.stream(m{"allow_direct": true})
-		n1.publish("s.a", "", "x")
-		n2 := n1.w.node("n2", Config{})
-		answered := n2.send(directS+".s.a", "", "")
+		n1.CreateStream(m{"allow_direct": true})
+		n1.Publish("s.a", "", "x")
+		n2 := n1.addNode("n2", Config{})
+		answered := n2.Send(directS+".s.a", "", "")
 		pass(time.Second)
-		n1.die()
-		deposed, held := n1.send(directS+".s.a", "", ""), n2.send(directS+".s.a", "", "")
+		n1.Crash()
+		deposed, held := n1.Send(directS+".s.a", "", ""), n2.Send(directS+".s.a", "", "")
 		pass(2 * time.Second)
-		n1.silent(deposed, "its lease is over")
-		n2.silent(held, "it does not lead")
-		n2.succeed(n1)
+		n1.WantNoReply(deposed, "its lease is over")
+		n2.WantNoReply(held, "it does not lead")
+		n2.TakeOver(n1.Node)
 		pass(time.Second)
 		n2.wantDirect(held, "1")
-		n2.silent(answered, "the first leader received it")
+		n2.WantNoReply(answered, "the first leader received it")
 	})
 }
 
@@ -105,20 +105,20 @@ func TestDirectBatchWaitsForItsReceiver(t *testing.T) {
 		return 1 << 10, map[string][]string{"A": *slow.Load()}
 	}
 	inWorld(t, Config{Backlog: backlog}, func(t *testing.T, n *node) {
-		n.stream(m{"allow_direct": true})
+		n.CreateStream(m{"allow_direct": true})
 		for i := range 6 {
-			n.publish(fmt.Sprint("s.", i), "", strings.Repeat("x", 100<<10))
+			n.Publish(fmt.Sprint("s.", i), "", strings.Repeat("x", 100<<10))
 		}
 		get := func(inbox, body string) {
 			slow.Store(&[]string{inbox})
-			n.hub.conn.inject(Msg{Subject: directS, Reply: inbox, Data: []byte(body)})
+			n.Hub.Client.Inject(Msg{Subject: directS, Reply: inbox, Data: []byte(body)})
 			pass(time.Second)
 		}
 		get("first", `{"seq":1,"batch":9}`)
 		if got := n.directReplies("first"); got == "" || strings.Contains(got, "6") {
 			t.Fatalf("replies %q, want a part of the batch", got)
 		}
-		other := n.send(directS+".s.0", "", "")
+		other := n.Send(directS+".s.0", "", "")
 		pass(time.Second)
 		n.wantDirect(other, "1")
 		get("stalled", `{"multi_last":[">"]}`)
@@ -128,7 +128,7 @@ func TestDirectBatchWaitsForItsReceiver(t *testing.T) {
 			t.Errorf("replies %q, want a timeout at the end", got)
 		}
 		get("interrupted", `{"seq":1,"batch":9}`)
-		n.endTerm()
+		n.EndTerm()
 		if got := n.directReplies("interrupted"); !strings.HasSuffix(got, jsapi.StatusLeadershipChange) {
 			t.Errorf("replies %q, want a leadership change at the end", got)
 		}
@@ -138,27 +138,27 @@ func TestDirectBatchWaitsForItsReceiver(t *testing.T) {
 func TestDirectGetReadsABacklogInBoundedSteps(t *testing.T) {
 	t.Parallel()
 	withBacklog(t, backlogSize, uniqueSubject, func(_ *testing.T, b *backlog) {
-		b.call("STREAM.UPDATE.S", `{"name":"S","subjects":["s.>"],"allow_direct":true}`)
+		b.Call("STREAM.UPDATE.S", `{"name":"S","subjects":["s.>"],"allow_direct":true}`)
 		b.add("s.x.rare")
 		wait()
 		want := fmt.Sprint(backlogSize+1, ", 204 EOB")
-		b.wantDirect(b.send(directS, "", `{"next_by_subj":"s.*.rare","batch":9}`), want)
-		b.wantDirect(b.send(directS, "", `{"multi_last":["s.*.rare"]}`), want)
-		b.wantDirect(b.send(directS, "", `{"multi_last":[">"]}`), "413 Too Many Results")
+		b.wantDirect(b.Send(directS, "", `{"next_by_subj":"s.*.rare","batch":9}`), want)
+		b.wantDirect(b.Send(directS, "", `{"multi_last":["s.*.rare"]}`), want)
+		b.wantDirect(b.Send(directS, "", `{"multi_last":[">"]}`), "413 Too Many Results")
 	})
 }
 
 func TestUnsupportedCallsAreNamed(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		for _, verb := range []string{
 			"NOPE", "STREAM.NOPE.S", "CONSUMER.NOPE.S.C", "META.LEADER.STEPDOWN", "SERVER.REMOVE", "ACCOUNT.STREAM.MOVE.A.S",
 		} {
-			n.wantError(n.send("$JS.API."+verb, "", ""), jsapi.CodeBadRequest, verb)
+			n.WantError(n.Send("$JS.API."+verb, "", ""), jsapi.CodeBadRequest, verb)
 		}
-		n.silent(n.send("$JS.API.$KV.b.k", "", ""), "it is the copy of an imported put")
-		n.wantError(n.send("$JS.API.STREAM.PEER.REMOVE.S", "", ""), jsapi.CodeClusterRequired, "STREAM.PEER.REMOVE")
+		n.WantNoReply(n.Send("$JS.API.$KV.b.k", "", ""), "it is the copy of an imported put")
+		n.WantError(n.Send("$JS.API.STREAM.PEER.REMOVE.S", "", ""), jsapi.CodeClusterRequired, "STREAM.PEER.REMOVE")
 	})
 }
 
@@ -178,8 +178,8 @@ func TestClusterIsListedAndPlacementRejected(t *testing.T) {
 			t.Errorf("reply %d shows no cluster", i)
 		}
 		for verb, name := range map[string]string{"CREATE": "T", "UPDATE": "S"} {
-			inbox := n.send("$JS.API.STREAM."+verb+"."+name, "", `{"name":"`+name+`","placement":{"tags":["ssd"]}}`)
-			n.wantError(inbox, jsapi.ErrInvalidConfig("").ErrCode, "placement is not supported")
+			inbox := n.Send("$JS.API.STREAM."+verb+"."+name, "", `{"name":"`+name+`","placement":{"tags":["ssd"]}}`)
+			n.WantError(inbox, jsapi.ErrInvalidConfig("").ErrCode, "placement is not supported")
 		}
 	})
 }
@@ -188,9 +188,9 @@ func TestASingleNodeReportsNoClusterOfAConsumer(t *testing.T) {
 	t.Parallel()
 	alone := func(uint32) *jsapi.ClusterInfo { return &jsapi.ClusterInfo{Leader: "n1"} }
 	inWorld(t, Config{Cluster: alone}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.consumer("C", nil)
-		if cluster := n.consumerInfo("C").Cluster; cluster != nil {
+		n.CreateStream(nil)
+		n.CreateConsumer("C", nil)
+		if cluster := n.ConsumerInfo("C").Cluster; cluster != nil {
 			t.Errorf("consumer info has the cluster %+v", cluster)
 		}
 	})
@@ -199,8 +199,8 @@ func TestASingleNodeReportsNoClusterOfAConsumer(t *testing.T) {
 func TestAnUpdateNamesTheStreamThatItOverlaps(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		must[jsapi.StreamCreateResponse](n, "STREAM.CREATE.T", m{"name": "T"})
-		n.wantError(n.send("$JS.API.STREAM.UPDATE.T", "", `{"name":"T","subjects":["s.a"]}`), jsapi.CodeStreamSubjectOverlap, "existing stream: S")
+		n.WantError(n.Send("$JS.API.STREAM.UPDATE.T", "", `{"name":"T","subjects":["s.a"]}`), jsapi.CodeStreamSubjectOverlap, "existing stream: S")
 	})
 }

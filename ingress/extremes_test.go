@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"fmt"
@@ -17,22 +17,22 @@ const forEver = time.Duration(math.MaxInt64)
 func TestForEverIsNotNow(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(m{"max_age": forEver, "duplicate_window": forEver})
-		n.consumer("C", m{"ack_wait": forEver, "inactive_threshold": forEver})
-		in := n.pull("C", fmt.Sprintf(`{"batch":10,"expires":%d}`, forEver))
+		n.CreateStream(m{"max_age": forEver, "duplicate_window": forEver})
+		n.CreateConsumer("C", m{"ack_wait": forEver, "inactive_threshold": forEver})
+		in := n.Pull("C", fmt.Sprintf(`{"batch":10,"expires":%d}`, forEver))
 		id := header("Nats-Msg-Id", "a")
-		n.wantAck(n.publish("s.a", id, "x"), `{"stream":"S","seq":1}`)
+		n.WantAck(n.Publish("s.a", id, "x"), `{"stream":"S","seq":1}`)
 		pass(time.Hour)
-		n.wantAck(n.publish("s.a", id, "x"), `{"stream":"S","seq":1,"duplicate": true}`)
-		n.endTerm()
-		n.lead()
+		n.WantAck(n.Publish("s.a", id, "x"), `{"stream":"S","seq":1,"duplicate": true}`)
+		n.EndTerm()
+		n.Lead()
 		pass(time.Hour)
-		n.wantAck(n.publish("s.a", id, "x"), `{"stream":"S","seq":1,"duplicate": true}`)
-		if got := n.state(); got.Msgs != 1 {
+		n.WantAck(n.Publish("s.a", id, "x"), `{"stream":"S","seq":1,"duplicate": true}`)
+		if got := n.StreamState(); got.Msgs != 1 {
 			t.Errorf("%d messages are kept, want 1", got.Msgs)
 		}
 		wantSeqs(t, n, in, 1)
-		if ci := n.consumerInfo("C"); ci.NumAckPending != 1 {
+		if ci := n.ConsumerInfo("C"); ci.NumAckPending != 1 {
 			t.Errorf("%d unacked, want 1", ci.NumAckPending)
 		}
 	})
@@ -55,11 +55,11 @@ func TestLastFirstSequence(t *testing.T) {
 		if e := create(jsapi.MaxFirstSeq); e != nil {
 			t.Fatal(e)
 		}
-		n.consumer("C", nil)
-		n.consumer("END", m{"deliver_policy": "by_start_sequence", "opt_start_seq": uint64(math.MaxUint64)})
-		n.wantAck(n.publish("s.a", "", "x"), fmt.Sprintf(`{"stream":"S","seq":%d}`, jsapi.MaxFirstSeq))
-		wantSeqs(t, n, n.pull("C", ""), jsapi.MaxFirstSeq)
-		if ci := n.consumerInfo("END"); ci.NumPending != 0 {
+		n.CreateConsumer("C", nil)
+		n.CreateConsumer("END", m{"deliver_policy": "by_start_sequence", "opt_start_seq": uint64(math.MaxUint64)})
+		n.WantAck(n.Publish("s.a", "", "x"), fmt.Sprintf(`{"stream":"S","seq":%d}`, jsapi.MaxFirstSeq))
+		wantSeqs(t, n, n.Pull("C", ""), jsapi.MaxFirstSeq)
+		if ci := n.ConsumerInfo("END"); ci.NumPending != 0 {
 			t.Errorf("%d pending behind the last sequence there is", ci.NumPending)
 		}
 	})
@@ -70,11 +70,11 @@ func TestLastFirstSequence(t *testing.T) {
 func TestHeartbeatsLeaveTimeForWork(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.consumer("C", nil)
-		in := n.pull("C", `{"batch":1,"expires":10000000000,"idle_heartbeat":1}`)
+		n.CreateStream(nil)
+		n.CreateConsumer("C", nil)
+		in := n.Pull("C", `{"batch":1,"expires":10000000000,"idle_heartbeat":1}`)
 		pass(10*deliver.MinHeartbeat + deliver.MinHeartbeat/2)
-		if got := len(n.hub.link.to(in)); got != 10 {
+		if got := len(n.Hub.Leaf.To(in)); got != 10 {
 			t.Errorf("%d heartbeats in ten times the shortest pause, want 10", got)
 		}
 	})

@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"slices"
@@ -12,37 +12,37 @@ import (
 
 // fast sends a message of the fast batch "b", and returns its reply subject. control is <flow>.<gap>.<seq>.<action>.
 func (n *node) fast(control, body string, kv ...string) string {
-	m := Msg{Subject: "s.a", Reply: n.w.newInbox() + ".b." + control + ".$FI", Data: []byte(body)}
+	m := Msg{Subject: "s.a", Reply: n.NewInbox() + ".b." + control + ".$FI", Data: []byte(body)}
 	if len(kv) > 0 {
 		m.Header = []byte(header(kv...))
 	}
-	n.hub.conn.inject(m)
+	n.Hub.Client.Inject(m)
 	wait()
 	return m.Reply
 }
 
 func (n *node) wantReplies(inbox string, want ...string) {
-	n.w.t.Helper()
+	n.T.Helper()
 	var got []string
-	for _, s := range n.hub.link.to(inbox) {
-		got = append(got, s.body)
+	for _, s := range n.Hub.Leaf.To(inbox) {
+		got = append(got, s.Body)
 	}
 	if !slices.Equal(got, want) {
-		n.w.t.Fatalf("replied %q to %s, want %q", got, inbox, want)
+		n.T.Fatalf("replied %q to %s, want %q", got, inbox, want)
 	}
 }
 
 func TestAFastBatchAcknowledgesOnlyCommittedMessages(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.stream(m{"allow_batched": true})
-		n.term.hold()
+		n.CreateStream(m{"allow_batched": true})
+		n.Term.Hold()
 		n.wantReplies(n.fast("2.ok.1.0", ""), `{"type":"ack","seq":0,"msgs":2}`)
 		second, ping, afterGap, end := n.fast("2.ok.2.1", ""), n.fast("2.ok.2.4", ""), n.fast("2.ok.5.1", ""), n.fast("2.ok.6.3", "")
 		for _, inbox := range []string{second, ping, afterGap, end} {
-			n.silent(inbox, "nothing is committed")
+			n.WantNoReply(inbox, "nothing is committed")
 		}
-		n.term.release()
+		n.Term.Release()
 		n.wantReplies(second, `{"type":"ack","seq":2,"msgs":2}`)
 		n.wantReplies(ping, `{"type":"ack","seq":2,"msgs":2}`)
 		n.wantReplies(afterGap, `{"type":"gap","last_seq":3,"seq":5}`, `{"type":"ack","seq":4,"msgs":2}`)
@@ -54,16 +54,16 @@ func TestAFastBatchAcknowledgesOnlyCommittedMessages(t *testing.T) {
 func TestAFailingFastBatchStoresNothingAfterItsError(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.stream(m{"allow_batched": true})
+		n.CreateStream(m{"allow_batched": true})
 		var bad, late string
-		n.rebuild(func() {
+		n.Replan(func() {
 			n.fast("9.fail.1.0", "")
 			bad, late = n.fast("9.fail.2.1", "", jsapi.HdrExpectedStream, "T"), n.fast("9.fail.3.2", "")
 		})
 		err := jsapi.AppendBatchError(nil, 2, jsapi.NewError(jsapi.CodeStreamNotMatch))
 		n.wantReplies(bad, string(err), batchAck(1, 1))
 		n.wantReplies(late)
-		n.wantMessages(1, "after the error")
+		n.WantMessages(1, "after the error")
 		n.wantBudgetFree()
 	})
 }
@@ -71,17 +71,17 @@ func TestAFailingFastBatchStoresNothingAfterItsError(t *testing.T) {
 func TestAFastBatchEndsWithItsLeaderOrATimeout(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{Plan: plan.Config{Budget: 1 << 20}}, func(_ *testing.T, n *node) {
-		n.stream(m{"allow_batched": true})
+		n.CreateStream(m{"allow_batched": true})
 		n.wantReplies(n.fast("100.fail.1.0", strings.Repeat("x", 100_000)), `{"type":"ack","seq":0,"msgs":1}`,
 			`{"type":"ack","seq":1,"msgs":1}`)
-		n.term.hold()
+		n.Term.Hold()
 		inFlight := n.fast("100.fail.2.1", "")
-		n.failOver()
-		n.wantError(inFlight, jsapi.CodeClusterNotAvail, "acknowledged up to message 1")
-		n.wantError(n.fast("100.fail.3.1", ""), jsapi.CodeBatchPublishUnknownBatchID, "")
+		n.FailOver()
+		n.WantError(inFlight, jsapi.CodeClusterNotAvail, "acknowledged up to message 1")
+		n.WantError(n.fast("100.fail.3.1", ""), jsapi.CodeBatchPublishUnknownBatchID, "")
 		n.fast("100.fail.1.0", "")
 		pass(11 * time.Second)
-		n.wantError(n.fast("100.fail.2.1", ""), jsapi.CodeBatchPublishUnknownBatchID, "")
+		n.WantError(n.fast("100.fail.2.1", ""), jsapi.CodeBatchPublishUnknownBatchID, "")
 		n.wantBudgetFree()
 	})
 }

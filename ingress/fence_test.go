@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"fmt"
@@ -20,25 +20,25 @@ var effects = map[string]struct {
 	wants    string
 	checks   int
 }{
-	"delivery":   {nil, 1, func(n *node) string { return n.pull("C", pullOne) }, "", 3},
-	"status 404": {nil, 0, func(n *node) string { return n.pull("C", `{"batch":1,"no_wait":true}`) }, "404", 2},
+	"delivery":   {nil, 1, func(n *node) string { return n.Pull("C", pullOne) }, "", 3},
+	"status 404": {nil, 0, func(n *node) string { return n.Pull("C", `{"batch":1,"no_wait":true}`) }, "404", 2},
 	"status 408": {nil, 0, func(n *node) string {
-		inbox := n.pull("C", `{"batch":1,"expires":1000000000}`)
+		inbox := n.Pull("C", `{"batch":1,"expires":1000000000}`)
 		pass(2 * time.Second)
 		return inbox
 	}, "408", 2},
-	"status 409": {m{"max_batch": 1}, 0, func(n *node) string { return n.pull("C", `{"batch":2}`) }, "409", 2},
+	"status 409": {m{"max_batch": 1}, 0, func(n *node) string { return n.Pull("C", `{"batch":2}`) }, "409", 2},
 	"idle heartbeat": {nil, 0, func(n *node) string {
-		inbox := n.pull("C", `{"batch":1,"expires":10000000000,"idle_heartbeat":1000000000}`)
+		inbox := n.Pull("C", `{"batch":1,"expires":10000000000,"idle_heartbeat":1000000000}`)
 		pass(1500 * time.Millisecond)
 		return inbox
 	}, "100", 2},
-	"no such consumer": {nil, 0, func(n *node) string { return n.pull("none", pullOne) }, "503", 2},
+	"no such consumer": {nil, 0, func(n *node) string { return n.Pull("none", pullOne) }, "503", 2},
 	"ack for no consumer": {nil, 1, func(n *node) string {
-		return n.send("$JS.ACK.S.none.1.1.1.1700000000000000000.0", "", "+ACK")
+		return n.Send("$JS.ACK.S.none.1.1.1.1700000000000000000.0", "", "+ACK")
 	}, "503", 2},
-	"leader ack":      {nil, 0, func(n *node) string { return n.publish("s.a", withAck("leader"), "x") }, "leader", 3},
-	"none ack":        {nil, 0, func(n *node) string { return n.publish("s.a", withAck("none"), "x") }, "none", 2},
+	"leader ack":      {nil, 0, func(n *node) string { return n.Publish("s.a", withAck("leader"), "x") }, "leader", 3},
+	"none ack":        {nil, 0, func(n *node) string { return n.Publish("s.a", withAck("none"), "x") }, "none", 2},
 	"STREAM.INFO":     {nil, 1, apiCall("STREAM.INFO.S", ""), "config", 3},
 	"MSG.GET":         {nil, 1, apiCall("STREAM.MSG.GET.S", `{"seq":1}`), "message", 3},
 	"MSG.GET of none": {nil, 0, apiCall("STREAM.MSG.GET.S", `{"seq":1}`), "10037", 3},
@@ -50,7 +50,7 @@ var effects = map[string]struct {
 }
 
 func apiCall(call, body string) func(n *node) string {
-	return func(n *node) string { return n.send("$JS.API."+call, "", body) }
+	return func(n *node) string { return n.Send("$JS.API."+call, "", body) }
 }
 
 // TestEffectsAreFenced: whenever the lease ends between the arrival of a request and
@@ -63,27 +63,27 @@ func TestEffectsAreFenced(t *testing.T) {
 			// run does it with a lease for so many checks, 0 = for ever.
 			run := func(checks int) (got []sent) {
 				inWorld(t, Config{}, func(t *testing.T, n *node) {
-					n.stream(nil)
-					n.consumer("C", tc.settings)
+					n.CreateStream(nil)
+					n.CreateConsumer("C", tc.settings)
 					n.fill(tc.filled)
-					n.term.hold() // an answer by the quorum is not what is asked for here
-					n.term.set(func() { n.term.checks, n.term.checked = checks, 0 })
-					n.hub.link.count = n.term.checksSoFar
+					n.Term.Hold() // an answer by the quorum is not what is asked for here
+					n.Term.Set(func() { n.Term.CheckLimit, n.Term.Checked = checks, 0 })
+					n.Hub.Leaf.CountChecks = n.Term.ChecksSoFar
 					inbox := tc.do(n)
-					if name == "leader ack" && n.term.pending() > 0 {
-						n.term.durable(0)
+					if name == "leader ack" && n.Term.Pending() > 0 {
+						n.Term.Durable(0)
 					}
-					got = n.hub.link.to(inbox)
-					n.term.set(func() { n.term.manual = false })
-					n.term.commitAll()
+					got = n.Hub.Leaf.To(inbox)
+					n.Term.Set(func() { n.Term.Manual = false })
+					n.Term.CommitAll()
 				})
 				return got
 			}
 			got := run(0)
-			if len(got) != 1 || !got[0].fenced || !strings.Contains(got[0].header+got[0].body, tc.wants) {
+			if len(got) != 1 || !got[0].Fenced || !strings.Contains(got[0].Header+got[0].Body, tc.wants) {
 				t.Fatalf("sent %+v, want one with %q, not kept for later", got, tc.wants)
 			}
-			last := got[0].checks
+			last := got[0].Checks
 			if last < tc.checks {
 				t.Errorf("%d checks before the write, want %d", last, tc.checks)
 			}
@@ -107,24 +107,24 @@ func TestReadsOfGroupZeroAreFenced(t *testing.T) {
 			t.Run(fmt.Sprint(call, " ", limit), func(t *testing.T) {
 				t.Parallel()
 				inWorld(t, Config{}, func(t *testing.T, n *node) {
-					n.stream(nil)
-					n2 := n.w.node("n2", Config{})
-					n.w.meta.set(func() { n.w.meta.asked, n.w.meta.limit = 0, limit })
-					inbox := n.w.newInbox()
-					n.hub.conn.inject(Msg{Subject: "$JS.API." + call, Reply: inbox})
-					n2.hub.conn.inject(Msg{Subject: "$JS.API." + call, Reply: inbox})
+					n.CreateStream(nil)
+					n2 := n.addNode("n2", Config{})
+					n.Meta.Set(func() { n.Meta.Asked, n.Meta.Limit = 0, limit })
+					inbox := n.NewInbox()
+					n.Hub.Client.Inject(Msg{Subject: "$JS.API." + call, Reply: inbox})
+					n2.Hub.Client.Inject(Msg{Subject: "$JS.API." + call, Reply: inbox})
 					wait()
 					if limit == 2 {
-						if got := n.answer(inbox); !got.fenced {
+						if got := n.Reply(inbox); !got.Fenced {
 							t.Errorf("kept while the link is down: %+v", got)
 						}
 						return
 					}
-					n.silent(inbox, "it led at the arrival only")
-					n.w.meta.set(func() { n.w.meta.leader, n.w.meta.limit = "n2", 0 })
+					n.WantNoReply(inbox, "it led at the arrival only")
+					n.Meta.Set(func() { n.Meta.Leader, n.Meta.Limit = "n2", 0 })
 					pass(5 * time.Second)
-					n.silent(inbox, "n2 leads")
-					n2.answer(inbox)
+					n.WantNoReply(inbox, "n2 leads")
+					n2.Reply(inbox)
 				})
 			})
 		}
@@ -139,20 +139,20 @@ func TestFencedWhileTheLinkIsDown(t *testing.T) {
 		t.Run(level, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.stream(nil)
-				n.term.hold()
-				n.hub.link.setDown(true)
-				inbox := n.publish("s.a", withAck(level), "x")
-				n.term.durable(0)
-				n.silent(inbox, "the link is down")
-				n.term.release()
-				got := n.answer(inbox)
-				if got.fenced {
+				n.CreateStream(nil)
+				n.Term.Hold()
+				n.Hub.Leaf.SetDown(true)
+				inbox := n.Publish("s.a", withAck(level), "x")
+				n.Term.Durable(0)
+				n.WantNoReply(inbox, "the link is down")
+				n.Term.Release()
+				got := n.Reply(inbox)
+				if got.Fenced {
 					t.Fatalf("%+v is fenced, and it stays true", got)
 				}
 				want := map[string]string{"leader": `{"stream":"S","seq":1}`, "none": `{"stream":"S","seq":0}`}[level]
-				if got.body != want {
-					t.Fatalf("answered %q, want %q", got.body, want)
+				if got.Body != want {
+					t.Fatalf("answered %q, want %q", got.Body, want)
 				}
 			})
 		})
@@ -163,26 +163,26 @@ func TestFencedWhileTheLinkIsDown(t *testing.T) {
 func TestCommittedAnswersAreKept(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.consumer("C", nil)
+		n.CreateStream(nil)
+		n.CreateConsumer("C", nil)
 		n.fill(1)
-		pull := n.pull("C", pullOne)
-		reply := n.deliveries(pull)[0].reply
-		n.term.hold()
+		pull := n.Pull("C", pullOne)
+		reply := n.Deliveries(pull)[0].Reply
+		n.Term.Hold()
 		inboxes := []string{
-			n.publish("s.a", "", "x"),
-			n.send(reply, "", "+ACK"),
-			n.send("$JS.API.STREAM.PURGE.S", "", ""),
-			n.send("$JS.API.CONSUMER.DELETE.S.C", "", ""),
-			n.send("$JS.API.CONSUMER.DURABLE.CREATE.S.D", "", heldCalls["CONSUMER.DURABLE.CREATE.S.D"]),
+			n.Publish("s.a", "", "x"),
+			n.Send(reply, "", "+ACK"),
+			n.Send("$JS.API.STREAM.PURGE.S", "", ""),
+			n.Send("$JS.API.CONSUMER.DELETE.S.C", "", ""),
+			n.Send("$JS.API.CONSUMER.DURABLE.CREATE.S.D", "", heldCalls["CONSUMER.DURABLE.CREATE.S.D"]),
 		}
 		for _, inbox := range inboxes {
-			n.silent(inbox, "nothing is applied")
+			n.WantNoReply(inbox, "nothing is applied")
 		}
-		n.term.set(func() { n.term.lease = false })
-		n.term.release()
+		n.Term.Set(func() { n.Term.Lease = false })
+		n.Term.Release()
 		for i, inbox := range inboxes {
-			if got := n.answer(inbox); got.fenced || strings.Contains(got.body, `"error"`) {
+			if got := n.Reply(inbox); got.Fenced || strings.Contains(got.Body, `"error"`) {
 				t.Errorf("answer %d: %+v", i, got)
 			}
 		}
@@ -197,30 +197,30 @@ func TestCallsInGroupZeroCountInTheBudget(t *testing.T) {
 		t.Run(verb, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.stream(nil)
-				e := n.engine()
+				n.CreateStream(nil)
+				e := n.Engine()
 				cost := len(body) + leader.EventOverhead
 				held := func() (held int) {
-					goOn := n.stall()
+					goOn := n.Stall()
 					held = e.Planner.Held()
 					goOn()
 					return held
 				}
 				budget := e.Planner.Config().Budget
 				gate := make(chan struct{})
-				n.w.meta.block(gate)
-				goOn := n.stall()
+				n.Meta.Block(gate)
+				goOn := n.Stall()
 				e.Planner.Admit(budget - cost)
 				goOn()
-				first := n.send("$JS.API.STREAM."+verb+".S", "", body)
-				n.silent(first, "group 0 has not written")
+				first := n.Send("$JS.API.STREAM."+verb+".S", "", body)
+				n.WantNoReply(first, "group 0 has not written")
 				if got := held(); got != budget {
 					t.Fatalf("%d of the budget is held, want all of it: %d", got, budget)
 				}
-				n.wantError(n.send("$JS.API.STREAM."+verb+".S", "", body), jsapi.CodeStreamTooManyRequests, "")
+				n.WantError(n.Send("$JS.API.STREAM."+verb+".S", "", body), jsapi.CodeStreamTooManyRequests, "")
 				close(gate)
 				pass(time.Second)
-				if got := n.answer(first).body; strings.Contains(got, `"error"`) {
+				if got := n.Reply(first).Body; strings.Contains(got, `"error"`) {
 					t.Fatalf("answer %s", got)
 				}
 				if got := held(); got != budget-cost {
@@ -236,20 +236,20 @@ func TestOnlyDeliveriesWithoutAcksShareALeaseCheck(t *testing.T) {
 	const messages = 100
 	for policy, wantChecks := range map[string]int{"explicit": messages, "none": 4} {
 		inWorld(t, Config{}, func(t *testing.T, n *node) {
-			n.stream(nil)
-			n.consumer("C", m{"ack_policy": policy})
+			n.CreateStream(nil)
+			n.CreateConsumer("C", m{"ack_policy": policy})
 			n.fill(messages)
-			n.hub.link.count = n.term.checksSoFar
+			n.Hub.Leaf.CountChecks = n.Term.ChecksSoFar
 			checks := map[int]bool{}
-			for _, delivery := range n.hub.link.to(n.pull("C", `{"batch":100}`)) {
-				checks[delivery.checks] = true
+			for _, delivery := range n.Hub.Leaf.To(n.Pull("C", `{"batch":100}`)) {
+				checks[delivery.Checks] = true
 			}
 			if len(checks) != wantChecks {
 				t.Errorf("ack policy %s: %d lease checks, want %d", policy, len(checks), wantChecks)
 			}
 			n.fill(1)
-			n.term.set(func() { n.term.lease = false })
-			n.silent(n.pull("C", pullOne), "a check does not outlast its turn")
+			n.Term.Set(func() { n.Term.Lease = false })
+			n.WantNoReply(n.Pull("C", pullOne), "a check does not outlast its turn")
 		})
 	}
 }

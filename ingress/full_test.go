@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"sync/atomic"
@@ -14,22 +14,22 @@ func TestFullNodeRefuses(t *testing.T) {
 	t.Parallel()
 	var full atomic.Bool
 	inWorld(t, Config{Full: full.Load}, func(t *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		id := "NATS/1.0\r\nNats-Msg-Id: a\r\n\r\n"
-		n.wantAck(n.publish("s.a", id, "x"), `{"stream":"S","seq":1}`)
+		n.WantAck(n.Publish("s.a", id, "x"), `{"stream":"S","seq":1}`)
 		full.Store(true)
-		n.wantError(n.publish("s.a", "", "y"), jsapi.CodeInsufficientResources, "low on disk space")
-		n.wantError(n.publish("s.a", withAck("none"), "y"), jsapi.CodeInsufficientResources, "low on disk space")
-		n.wantAck(n.publish("s.a", id, "x"), `{"stream":"S","seq":1,"duplicate": true}`)
-		n.consumer("C", m{"ack_policy": "explicit"})
-		if got := n.deliveries(n.pull("C", `{"batch":1,"no_wait":true}`)); len(got) == 0 {
+		n.WantError(n.Publish("s.a", "", "y"), jsapi.CodeInsufficientResources, "low on disk space")
+		n.WantError(n.Publish("s.a", withAck("none"), "y"), jsapi.CodeInsufficientResources, "low on disk space")
+		n.WantAck(n.Publish("s.a", id, "x"), `{"stream":"S","seq":1,"duplicate": true}`)
+		n.CreateConsumer("C", m{"ack_policy": "explicit"})
+		if got := n.Deliveries(n.Pull("C", `{"batch":1,"no_wait":true}`)); len(got) == 0 {
 			t.Error("nothing is delivered")
 		}
-		if st := n.state(); st.Msgs != 1 {
+		if st := n.StreamState(); st.Msgs != 1 {
 			t.Errorf("%d messages, want 1", st.Msgs)
 		}
 		full.Store(false)
-		n.wantAck(n.publish("s.a", "", "z"), `{"stream":"S","seq":2}`)
+		n.WantAck(n.Publish("s.a", "", "z"), `{"stream":"S","seq":2}`)
 	})
 }
 
@@ -39,16 +39,16 @@ func TestFullNodeKeepsWhatItAcked(t *testing.T) {
 	t.Parallel()
 	var full atomic.Bool
 	inWorld(t, Config{Full: full.Load}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.term.hold()
-		a := n.publish("s.a", withAck("leader"), "a")
-		n.term.durable(0)
-		wantLevel(t, n.answer(a), "leader", `{"stream":"S","seq":1}`)
+		n.CreateStream(nil)
+		n.Term.Hold()
+		a := n.Publish("s.a", withAck("leader"), "a")
+		n.Term.Durable(0)
+		wantLevel(t, n.Reply(a), "leader", `{"stream":"S","seq":1}`)
 		full.Store(true)
-		n.term.refuse(record.ErrStalePlan)
-		n.term.release()
-		n.answer(a)
-		if st := n.state(); st.Msgs != 1 {
+		n.Term.Reject(record.ErrStalePlan)
+		n.Term.Release()
+		n.Reply(a)
+		if st := n.StreamState(); st.Msgs != 1 {
 			t.Errorf("%d messages, a leader-acked one is lost", st.Msgs)
 		}
 	})

@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -34,11 +35,11 @@ func inTransfer(t *testing.T, f func(t *testing.T, x *transferTest)) {
 	inTransferTo(t, nil, f)
 }
 
-func inTransferTo(t *testing.T, to Successors, f func(t *testing.T, x *transferTest)) {
+func inTransferTo(t *testing.T, to ingress.Successors, f func(t *testing.T, x *transferTest)) {
 	t.Helper()
 	x := &transferTest{}
 	cfg := Config{Successors: to, AwaitSuccessor: func(ctx context.Context, group uint32, term uint64, pulls bool) error {
-		for !x.next.srv.Claim(group, term, pulls) {
+		for !x.next.Server.Claim(group, term, pulls) {
 			if !scope.Sleep(ctx, time.Millisecond) {
 				return ctx.Err()
 			}
@@ -49,13 +50,13 @@ func inTransferTo(t *testing.T, to Successors, f func(t *testing.T, x *transferT
 		if !x.passWorkers {
 			return errors.ErrUnsupported
 		}
-		return x.next.srv.WakeWorkers(group, page)
+		return x.next.Server.WakeWorkers(group, page)
 	}
 	inWorld(t, cfg, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.consumer("C", nil)
+		n.CreateStream(nil)
+		n.CreateConsumer("C", nil)
 		var alive []*node
-		x.old, x.next = n, n.w.node("n2", watching(&alive))
+		x.old, x.next = n, n.addNode("n2", watching(&alive))
 		alive = []*node{x.next}
 		x.begun, x.result, x.done = make(chan struct{}), make(chan error), make(chan error, 1)
 		pass(time.Second)
@@ -65,7 +66,7 @@ func inTransferTo(t *testing.T, to Successors, f func(t *testing.T, x *transferT
 
 func (x *transferTest) start() {
 	go func() {
-		x.done <- x.old.srv.Transfer(x.old.w.t.Context(), 1, func(context.Context) error {
+		x.done <- x.old.Server.Transfer(x.old.T.Context(), 1, func(context.Context) error {
 			close(x.begun)
 			return <-x.result
 		})
@@ -75,7 +76,7 @@ func (x *transferTest) start() {
 
 // stepDown ends the old term; nobody leads afterwards.
 func (x *transferTest) stepDown() {
-	x.old.endTerm()
+	x.old.EndTerm()
 	x.result <- nil
 	wait()
 }
@@ -83,18 +84,18 @@ func (x *transferTest) stepDown() {
 // statuses returns the status headers sent to an inbox, each on one line.
 func (n *node) statuses(inbox string) []string {
 	var out []string
-	for _, s := range n.hub.link.to(inbox) {
-		if s.subject == "" {
-			out = append(out, strings.Join(strings.Fields(strings.TrimPrefix(s.header, "NATS/1.0")), " "))
+	for _, s := range n.Hub.Leaf.To(inbox) {
+		if s.Subject == "" {
+			out = append(out, strings.Join(strings.Fields(strings.TrimPrefix(s.Header, "NATS/1.0")), " "))
 		}
 	}
 	return out
 }
 
 func (n *node) wantStatuses(inbox string, want ...string) {
-	n.w.t.Helper()
+	n.T.Helper()
 	if got := n.statuses(inbox); !slices.Equal(got, want) {
-		n.w.t.Fatalf("%s sent %q to %s, want %q", n.name, got, inbox, want)
+		n.T.Fatalf("%s sent %q to %s, want %q", n.Name, got, inbox, want)
 	}
 }
 
@@ -105,24 +106,24 @@ func leadershipChange(messages string) string {
 func TestTransferEndsPullsOnceTheSuccessorServes(t *testing.T) {
 	t.Parallel()
 	inTransfer(t, func(t *testing.T, x *transferTest) {
-		worker := x.old.pull("C", consumePull)
+		worker := x.old.Pull("C", consumePull)
 		pullThrough(worker, consumePull, x.next) // the worker is a client of the successor
 		x.start()
 		x.stepDown()
-		if got := x.old.hub.conn.inject(Msg{Subject: nextSubject, Reply: worker, Data: []byte(consumePull)}); got != 1 {
+		if got := x.old.Hub.Client.Inject(Msg{Subject: nextSubject, Reply: worker, Data: []byte(consumePull)}); got != 1 {
 			t.Fatalf("a pull between the terms reached %d subscriptions, want 1", got)
 		}
-		fetch := x.old.pull("C", `{"batch":3,"expires":1000000000}`)
+		fetch := x.old.Pull("C", `{"batch":3,"expires":1000000000}`)
 		pass(300 * time.Millisecond)
 		x.old.wantStatuses(worker)
-		x.next.lead()
+		x.next.Lead()
 		pass(2 * routeGrace)
 		x.old.wantStatuses(worker, leadershipChange("20"), "408 Request Timeout")
 		x.old.wantStatuses(fetch, leadershipChange("3"))
 		if err := <-x.done; err != nil {
 			t.Fatal(err)
 		}
-		if got := x.old.hub.conn.inject(Msg{Subject: nextSubject, Reply: worker}); got != 0 {
+		if got := x.old.Hub.Client.Inject(Msg{Subject: nextSubject, Reply: worker}); got != 0 {
 			t.Fatalf("the old leader still has %d subscriptions for pulls", got)
 		}
 		pass(time.Minute)
@@ -139,7 +140,7 @@ func TestTransferLeavesPullsThatReachedTheSuccessor(t *testing.T) {
 		x.start()
 		x.stepDown()
 		pullThrough("between", fetch, x.old, x.next)
-		x.next.lead()
+		x.next.Lead()
 		pullThrough("both", fetch, x.old, x.next)
 		pass(time.Second)
 		x.next.wantStatuses("between", leadershipChange("3"))
@@ -151,7 +152,7 @@ func TestTransferLeavesPullsThatReachedTheSuccessor(t *testing.T) {
 
 // directSuccessor implements Successors for a group with one other voter.
 type directSuccessor struct {
-	srv  *Server
+	srv  *ingress.Server
 	deaf bool // it misses the announcement
 }
 
@@ -167,7 +168,7 @@ func (d directSuccessor) Pass(_ context.Context, group uint32, page []byte) erro
 
 func publishThrough(reply string, nodes ...*node) {
 	for _, n := range nodes {
-		n.hub.conn.inject(Msg{Subject: "s.a", Reply: reply, Data: []byte("x")})
+		n.Hub.Client.Inject(Msg{Subject: "s.a", Reply: reply, Data: []byte("x")})
 	}
 	wait()
 }
@@ -176,27 +177,27 @@ func TestTransferPassesPublishesOnInOrderWithOneReplyEach(t *testing.T) {
 	t.Parallel()
 	to := &directSuccessor{}
 	inTransferTo(t, to, func(t *testing.T, x *transferTest) {
-		to.srv = x.next.srv
+		to.srv = x.next.Server
 		x.start()
 		publishThrough("during", x.old)
 		x.stepDown()
 		publishThrough("", x.old)
-		x.next.lead()
+		x.next.Lead()
 		publishThrough("both", x.old, x.next)
 		publishThrough("slow", x.old)
 		pass(2 * routeGrace)
 		publishThrough("slow", x.next)
 		publishThrough("after", x.next)
 		for inbox, seq := range map[string]string{"during": "1", "both": "3", "slow": "4", "after": "5"} {
-			x.next.wantAck(inbox, `{"stream":"S","seq":`+seq+`}`)
+			x.next.WantAck(inbox, `{"stream":"S","seq":`+seq+`}`)
 		}
 		pass(time.Minute)
 		for _, inbox := range []string{"during", "both", "slow", "after"} {
-			if n := len(x.old.hub.link.to(inbox)) + len(x.next.hub.link.to(inbox)); n != 1 {
+			if n := len(x.old.Hub.Leaf.To(inbox)) + len(x.next.Hub.Leaf.To(inbox)); n != 1 {
 				t.Errorf("%d replies to %q, want 1", n, inbox)
 			}
 		}
-		if st := x.next.state(); st.Msgs != 5 {
+		if st := x.next.StreamState(); st.Msgs != 5 {
 			t.Fatalf("%d messages, want 5", st.Msgs)
 		}
 	})
@@ -206,16 +207,16 @@ func TestSuccessorThatMissedTheAnnouncementStoresNothingTwice(t *testing.T) {
 	t.Parallel()
 	to := &directSuccessor{deaf: true}
 	inTransferTo(t, to, func(t *testing.T, x *transferTest) {
-		to.srv = x.next.srv
+		to.srv = x.next.Server
 		x.start()
 		x.stepDown()
 		publishThrough("between", x.old)
-		x.next.lead()
+		x.next.Lead()
 		publishThrough("both", x.old, x.next)
-		x.next.wantAck("both", `{"stream":"S","seq":1}`)
+		x.next.WantAck("both", `{"stream":"S","seq":1}`)
 		pass(time.Second)
-		x.old.wantError("between", jsapi.CodeClusterNotAvail, publish.TextUnknown)
-		if st := x.next.state(); st.Msgs != 1 {
+		x.old.WantError("between", jsapi.CodeClusterNotAvail, publish.TextUnknown)
+		if st := x.next.StreamState(); st.Msgs != 1 {
 			t.Fatalf("%d messages, want 1", st.Msgs)
 		}
 	})
@@ -224,31 +225,31 @@ func TestSuccessorThatMissedTheAnnouncementStoresNothingTwice(t *testing.T) {
 func TestTransferCommitsWhatIsInFlightAndNeverStoresLaterPublishes(t *testing.T) {
 	t.Parallel()
 	inTransfer(t, func(t *testing.T, x *transferTest) {
-		x.old.term.hold()
-		inFlight := x.old.publish("s.a", "", "before")
+		x.old.Term.Hold()
+		inFlight := x.old.Publish("s.a", "", "before")
 		x.start()
-		during := x.old.publish("s.a", "", "during")
+		during := x.old.Publish("s.a", "", "during")
 		select {
 		case <-x.begun:
 			t.Fatal("the transfer began with a publish in flight")
 		default:
 		}
-		x.old.term.release()
+		x.old.Term.Release()
 		<-x.begun
-		x.old.wantAck(inFlight, `{"stream":"S","seq":1}`)
+		x.old.WantAck(inFlight, `{"stream":"S","seq":1}`)
 		x.stepDown()
-		between := x.old.publish("s.a", "", "between")
-		x.next.lead()
+		between := x.old.Publish("s.a", "", "between")
+		x.next.Lead()
 		pass(unknownAfter)
-		x.old.silent(between, "the successor's PubAck comes first")
+		x.old.WantNoReply(between, "the successor's PubAck comes first")
 		pass(2 * routeGrace)
 		for _, inbox := range []string{during, between} {
-			x.old.wantError(inbox, jsapi.CodeClusterNotAvail, publish.TextUnknown)
+			x.old.WantError(inbox, jsapi.CodeClusterNotAvail, publish.TextUnknown)
 		}
-		if st := x.next.state(); st.Msgs != 1 {
+		if st := x.next.StreamState(); st.Msgs != 1 {
 			t.Fatalf("%d messages, want only the one that was in flight", st.Msgs)
 		}
-		if got := x.old.hub.conn.forwarded(); len(got) != 0 {
+		if got := x.old.Hub.Client.Forwarded(); len(got) != 0 {
 			t.Fatalf("forwarded %+v", got)
 		}
 	})
@@ -265,12 +266,12 @@ func TestTransferDoesNotOvertakeAPurgeOnItsWayToTheSuccessor(t *testing.T) {
 		if waited := time.Since(purged); waited < routeGrace {
 			t.Fatalf("the transfer began %v after the purge", waited)
 		}
-		late := x.old.send("$JS.API.STREAM.PURGE.S", "", "")
+		late := x.old.Send("$JS.API.STREAM.PURGE.S", "", "")
 		pass(2 * request.RetryEvery)
-		x.old.wantError(late, jsapi.CodeClusterNotAvail, "")
+		x.old.WantError(late, jsapi.CodeClusterNotAvail, "")
 		x.stepDown()
-		x.next.lead()
-		if st := x.next.state(); st.Msgs != 1 {
+		x.next.Lead()
+		if st := x.next.StreamState(); st.Msgs != 1 {
 			t.Fatalf("%d messages, want the one after the first purge", st.Msgs)
 		}
 	})
@@ -280,20 +281,20 @@ func TestTransferPassesAcksOn(t *testing.T) {
 	t.Parallel()
 	inTransfer(t, func(t *testing.T, x *transferTest) {
 		x.old.fill(2)
-		got := x.old.deliveries(x.old.pull("C", `{"batch":2}`))
+		got := x.old.Deliveries(x.old.Pull("C", `{"batch":2}`))
 		x.start()
-		x.old.ack(got[0].reply, "+ACK")
+		x.old.Ack(got[0].Reply, "+ACK")
 		x.stepDown()
-		confirmed := x.old.send(got[1].reply, "", "+ACK")
-		x.next.lead()
+		confirmed := x.old.Send(got[1].Reply, "", "+ACK")
+		x.next.Lead()
 		pass(2 * routeGrace)
-		for _, m := range x.old.hub.conn.forwarded() {
-			x.next.hub.conn.inject(m)
+		for _, m := range x.old.Hub.Client.Forwarded() {
+			x.next.Hub.Client.Inject(m)
 		}
 		wait()
-		x.next.answer(confirmed)
-		x.old.silent(confirmed, "only the successor commits it")
-		if info := x.next.consumerInfo("C"); info.NumAckPending != 0 || info.AckFloor.Stream != 2 {
+		x.next.Reply(confirmed)
+		x.old.WantNoReply(confirmed, "only the successor commits it")
+		if info := x.next.ConsumerInfo("C"); info.NumAckPending != 0 || info.AckFloor.Stream != 2 {
 			t.Fatalf("%+v, want both messages acknowledged", info)
 		}
 	})
@@ -303,17 +304,17 @@ func TestFailedTransferResumes(t *testing.T) {
 	t.Parallel()
 	inTransfer(t, func(t *testing.T, x *transferTest) {
 		x.start()
-		worker := x.old.pull("C", consumePull)
-		parked := x.old.publish("s.a", "", "x")
-		x.old.silent(parked, "the transfer may succeed")
+		worker := x.old.Pull("C", consumePull)
+		parked := x.old.Publish("s.a", "", "x")
+		x.old.WantNoReply(parked, "the transfer may succeed")
 		refused := errors.New("no voter is caught up")
 		x.result <- refused
 		if err := <-x.done; !errors.Is(err, refused) {
 			t.Fatalf("Transfer returned %v", err)
 		}
 		wait()
-		x.old.wantAck(parked, `{"stream":"S","seq":1}`)
-		if got := x.old.seqs(x.old.deliveries(worker)); !slices.Equal(got, []uint64{1}) {
+		x.old.WantAck(parked, `{"stream":"S","seq":1}`)
+		if got := x.old.Seqs(x.old.Deliveries(worker)); !slices.Equal(got, []uint64{1}) {
 			t.Fatalf("delivered %v, want the parked message", got)
 		}
 		x.old.wantStatuses(worker)
@@ -325,10 +326,10 @@ func TestTransferWithoutASuccessorStillReplies(t *testing.T) {
 	inTransfer(t, func(t *testing.T, x *transferTest) {
 		x.start()
 		x.stepDown()
-		worker, between := x.old.pull("C", consumePull), x.old.publish("s.a", "", "x")
-		pass(time.Duration(x.old.srv.cfg.Plan.Timeout))
+		worker, between := x.old.Pull("C", consumePull), x.old.Publish("s.a", "", "x")
+		pass(time.Duration(x.old.Config().Plan.Timeout))
 		x.old.wantStatuses(worker, leadershipChange("10"), "408 Request Timeout")
-		x.old.wantError(between, jsapi.CodeClusterNotAvail, publish.TextUnknown)
+		x.old.WantError(between, jsapi.CodeClusterNotAvail, publish.TextUnknown)
 	})
 }
 
@@ -343,8 +344,8 @@ func TestStepDown(t *testing.T) {
 		return nil
 	}}
 	inWorld(t, cfg, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.consumer("C", nil)
+		n.CreateStream(nil)
+		n.CreateConsumer("C", nil)
 		must[jsapi.SuccessResponse](n, "STREAM.LEADER.STEPDOWN.S", nil)
 		must[jsapi.SuccessResponse](n, "CONSUMER.LEADER.STEPDOWN.S.C", m{"placement": m{"preferred": "n2"}})
 		for _, tc := range []struct {
@@ -357,10 +358,26 @@ func TestStepDown(t *testing.T) {
 			{"STREAM.LEADER.STEPDOWN.none", "", jsapi.CodeStreamNotFound, ""},
 			{"CONSUMER.LEADER.STEPDOWN.S.none", "", jsapi.CodeConsumerNotFound, ""},
 		} {
-			n.wantError(n.send("$JS.API."+tc.call, "", tc.body), tc.code, tc.text)
+			n.WantError(n.Send("$JS.API."+tc.call, "", tc.body), tc.code, tc.text)
 		}
 		if !slices.Equal(asked, []string{"", "n2", "n9"}) {
 			t.Fatalf("transfers to %q", asked)
 		}
+	})
+}
+
+func TestATransferEndsJobWaits(t *testing.T) {
+	t.Parallel()
+	inTransfer(t, func(_ *testing.T, x *transferTest) {
+		n := x.old
+		must[jsapi.StreamCreateResponse](n, "STREAM.CREATE.Q", m{"name": "Q", "retention": "workqueue", "metadata": m{jsapi.MetaJobs: "true"}})
+		n.PublishJob("Q")
+		inbox := n.Send("$JS.API.JOB.INFO.Q", "", `{"seq":1,"wait":"30s"}`)
+		pass(10 * time.Second)
+		x.start()
+		x.stepDown()
+		x.next.Lead()
+		pass(time.Second)
+		n.WantError(inbox, jsapi.CodeClusterNotAvail, "")
 	})
 }

@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"fmt"
@@ -6,33 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
-
-// die makes a node a dead leader: it is still named as the leader of all groups, nobody
-// hears of it, and nothing of it comes or goes.
-func (n *node) die() {
-	n.term.set(func() { n.term.lease = false })
-	now := time.Now()
-	n.w.meta.set(func() {
-		n.w.meta.leader = n.name
-		n.w.meta.leaders[1] = n.name
-		n.w.meta.dead[0], n.w.meta.dead[1] = now, now
-	})
-}
-
-// succeed makes n the leader of all groups after another one.
-func (n *node) succeed(old *node) {
-	n.w.meta.set(func() {
-		clear(n.w.meta.dead)
-		n.w.meta.leader = n.name
-	})
-	if old.term != nil {
-		old.endTerm()
-	}
-	n.lead()
-}
 
 // heldCalls are requests that may be kept, with the groups' leader gone.
 var heldCalls = map[string]string{
@@ -47,17 +24,17 @@ var heldCalls = map[string]string{
 func TestDeadLeaderStillNamed(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
-		n1.stream(nil)
-		n1.consumer("C", nil)
+		n1.CreateStream(nil)
+		n1.CreateConsumer("C", nil)
 		n1.fill(2)
-		n2, n3 := n1.w.node("n2", Config{}), n1.w.node("n3", Config{})
-		n1.die()
+		n2, n3 := n1.addNode("n2", Config{}), n1.addNode("n3", Config{})
+		n1.Crash()
 		inboxes := map[string]string{}
 		ask := func(call, body string) {
-			inbox := n1.w.newInbox()
+			inbox := n1.NewInbox()
 			inboxes[call] = inbox
 			for _, n := range []*node{n2, n3} {
-				n.hub.conn.inject(Msg{Subject: "$JS.API." + call, Reply: inbox, Data: []byte(body)})
+				n.Hub.Client.Inject(Msg{Subject: "$JS.API." + call, Reply: inbox, Data: []byte(body)})
 			}
 		}
 		for call, body := range heldCalls {
@@ -68,23 +45,23 @@ func TestDeadLeaderStillNamed(t *testing.T) {
 		}
 		pass(2 * time.Second)
 		for call, inbox := range inboxes {
-			n2.silent(inbox, call+" has no leader yet")
+			n2.WantNoReply(inbox, call+" has no leader yet")
 		}
-		n2.succeed(n1)
+		n2.TakeOver(n1.Node)
 		pass(10 * time.Second)
 		for call, inbox := range inboxes {
 			if _, held := heldCalls[call]; !held {
-				n2.wantError(inbox, jsapi.CodeClusterNotAvail, "may or may not have been executed")
-				n3.silent(inbox, "n2 leads")
+				n2.WantError(inbox, jsapi.CodeClusterNotAvail, "may or may not have been executed")
+				n3.WantNoReply(inbox, "n2 leads")
 				continue
 			}
-			body := n2.answer(inbox).body
+			body := n2.Reply(inbox).Body
 			if strings.Contains(body, `"error"`) != (call == "STREAM.INFO.none") {
 				t.Errorf("%s: %s", call, body)
 			}
-			n3.silent(inbox, "n2 leads")
+			n3.WantNoReply(inbox, "n2 leads")
 		}
-		if st := n2.state(); st.Msgs != 2 || st.Consumers != 2 {
+		if st := n2.StreamState(); st.Msgs != 2 || st.Consumers != 2 {
 			t.Fatalf("state %+v", st)
 		}
 	})
@@ -104,21 +81,21 @@ func TestSpareIsDroppedWhenTheLeaderLives(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n1 *node) {
-				n1.stream(nil)
-				n2 := n1.w.node("n2", Config{})
-				inbox := n2.send("$JS.API.STREAM.INFO.S", "", "")
-				if got := n2.srv.Stats().Held; got != 1 {
+				n1.CreateStream(nil)
+				n2 := n1.addNode("n2", Config{})
+				inbox := n2.Send("$JS.API.STREAM.INFO.S", "", "")
+				if got := n2.Server.Stats().Held; got != 1 {
 					t.Fatalf("%d kept", got)
 				}
 				pass(tc.heard)
-				n1.die()
+				n1.Crash()
 				pass(time.Second)
-				if got := n2.srv.Stats().Held; got != tc.want {
+				if got := n2.Server.Stats().Held; got != tc.want {
 					t.Fatalf("%d kept after a second, want %d", got, tc.want)
 				}
-				n2.succeed(n1)
+				n2.TakeOver(n1.Node)
 				pass(time.Second)
-				if got := len(n2.hub.link.to(inbox)); got != tc.want {
+				if got := len(n2.Hub.Leaf.To(inbox)); got != tc.want {
 					t.Fatalf("%d answers, want %d", got, tc.want)
 				}
 			})
@@ -131,19 +108,19 @@ func TestSpareIsDroppedWhenTheLeaderLives(t *testing.T) {
 func TestOneAnswerOverATransfer(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
-		n1.stream(nil)
-		n2, n3 := n1.w.node("n2", Config{}), n1.w.node("n3", Config{})
-		n1.term.set(func() { n1.term.lease = false }) // void: the transfer has begun
-		inbox := n1.w.newInbox()
+		n1.CreateStream(nil)
+		n2, n3 := n1.addNode("n2", Config{}), n1.addNode("n3", Config{})
+		n1.Term.Set(func() { n1.Term.Lease = false }) // void: the transfer has begun
+		inbox := n1.NewInbox()
 		for _, n := range []*node{n1, n2, n3} {
-			n.hub.conn.inject(Msg{Subject: "$JS.API.STREAM.INFO.S", Reply: inbox})
+			n.Hub.Client.Inject(Msg{Subject: "$JS.API.STREAM.INFO.S", Reply: inbox})
 		}
 		pass(10 * time.Millisecond)
-		n2.succeed(n1)
+		n2.TakeOver(n1.Node)
 		pass(10 * time.Second)
-		n2.answer(inbox)
-		n1.silent(inbox, "it does not lead any more")
-		n3.silent(inbox, "it never led")
+		n2.Reply(inbox)
+		n1.WantNoReply(inbox, "it does not lead any more")
+		n3.WantNoReply(inbox, "it never led")
 	})
 }
 
@@ -151,18 +128,18 @@ func TestOneAnswerOverATransfer(t *testing.T) {
 func TestOneAnswerWhenTheTransferFails(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
-		n1.stream(nil)
-		n2 := n1.w.node("n2", Config{})
-		n1.term.set(func() { n1.term.lease = false })
-		inbox := n1.w.newInbox()
+		n1.CreateStream(nil)
+		n2 := n1.addNode("n2", Config{})
+		n1.Term.Set(func() { n1.Term.Lease = false })
+		inbox := n1.NewInbox()
 		for _, n := range []*node{n1, n2} {
-			n.hub.conn.inject(Msg{Subject: "$JS.API.STREAM.INFO.S", Reply: inbox})
+			n.Hub.Client.Inject(Msg{Subject: "$JS.API.STREAM.INFO.S", Reply: inbox})
 		}
 		pass(time.Second)
-		n1.term.set(func() { n1.term.lease = true })
+		n1.Term.Set(func() { n1.Term.Lease = true })
 		pass(5 * time.Second)
-		n1.answer(inbox)
-		n2.silent(inbox, "n1 leads")
+		n1.Reply(inbox)
+		n2.WantNoReply(inbox, "n1 leads")
 	})
 }
 
@@ -171,17 +148,17 @@ func TestOneAnswerWhenTheTransferFails(t *testing.T) {
 func TestOneAnswerOfAPausedLeader(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
-		n1.stream(nil)
-		n2 := n1.w.node("n2", Config{})
-		n1.die() // as the others see it
-		inbox := n2.send("$JS.API.STREAM.INFO.S", "", "")
+		n1.CreateStream(nil)
+		n2 := n1.addNode("n2", Config{})
+		n1.Crash() // as the others see it
+		inbox := n2.Send("$JS.API.STREAM.INFO.S", "", "")
 		pass(2 * time.Second)
-		n1.term.set(func() { n1.term.ended = true }) // elsewhere another one leads
-		n1.hub.conn.inject(Msg{Subject: "$JS.API.STREAM.INFO.S", Reply: inbox})
-		n2.succeed(n1)
+		n1.Term.Set(func() { n1.Term.Ended = true }) // elsewhere another one leads
+		n1.Hub.Client.Inject(Msg{Subject: "$JS.API.STREAM.INFO.S", Reply: inbox})
+		n2.TakeOver(n1.Node)
 		pass(10 * time.Second)
-		n2.answer(inbox)
-		n1.silent(inbox, "n2 leads")
+		n2.Reply(inbox)
+		n1.WantNoReply(inbox, "n2 leads")
 	})
 }
 
@@ -189,18 +166,18 @@ func TestOneAnswerOfAPausedLeader(t *testing.T) {
 func TestLeaderThatLostACallLongAgoSaysSo(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
-		n1.stream(nil)
-		n2 := n1.w.node("n2", Config{})
-		n1.term.set(func() { n1.term.lease = false })
-		inbox := n1.w.newInbox()
+		n1.CreateStream(nil)
+		n2 := n1.addNode("n2", Config{})
+		n1.Term.Set(func() { n1.Term.Lease = false })
+		inbox := n1.NewInbox()
 		for _, n := range []*node{n1, n2} {
-			n.hub.conn.inject(Msg{Subject: "$JS.API.STREAM.INFO.S", Reply: inbox})
+			n.Hub.Client.Inject(Msg{Subject: "$JS.API.STREAM.INFO.S", Reply: inbox})
 		}
 		pass(3 * request.SureAfter) // n2 hears of n1 all the while
-		n2.succeed(n1)
+		n2.TakeOver(n1.Node)
 		pass(10 * time.Second)
-		n1.wantError(inbox, jsapi.CodeClusterNotAvail, "")
-		n2.silent(inbox, "the leader had it")
+		n1.WantError(inbox, jsapi.CodeClusterNotAvail, "")
+		n2.WantNoReply(inbox, "the leader had it")
 	})
 }
 
@@ -214,29 +191,29 @@ func TestCreateInFlightAtTheEndOfATerm(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n1 *node) {
-				n1.stream(nil)
-				n2 := n1.w.node("n2", Config{})
-				n1.term.hold()
+				n1.CreateStream(nil)
+				n2 := n1.addNode("n2", Config{})
+				n1.Term.Hold()
 				if tc.successor {
-					n1.w.meta.set(func() { n1.w.meta.dead[1] = time.Now() })
+					n1.Meta.Set(func() { n1.Meta.Dead[1] = time.Now() })
 				}
-				inbox := n1.w.newInbox()
+				inbox := n1.NewInbox()
 				for _, n := range []*node{n1, n2} {
-					n.hub.conn.inject(Msg{
+					n.Hub.Client.Inject(Msg{
 						Subject: "$JS.API.CONSUMER.DURABLE.CREATE.S.D", Reply: inbox,
 						Data: []byte(heldCalls["CONSUMER.DURABLE.CREATE.S.D"]),
 					})
 				}
 				pass(tc.age)
-				n2.succeed(n1)
+				n2.TakeOver(n1.Node)
 				pass(10 * time.Second)
 				if !tc.successor {
-					n1.wantError(inbox, jsapi.CodeClusterNotAvail, "")
-					n2.silent(inbox, "n1 has answered")
+					n1.WantError(inbox, jsapi.CodeClusterNotAvail, "")
+					n2.WantNoReply(inbox, "n1 has answered")
 					return
 				}
-				n1.silent(inbox, "n2 has it")
-				if body := n2.answer(inbox).body; strings.Contains(body, `"error"`) {
+				n1.WantNoReply(inbox, "n2 has it")
+				if body := n2.Reply(inbox).Body; strings.Contains(body, `"error"`) {
 					t.Fatalf("answer %s", body)
 				}
 			})
@@ -254,24 +231,24 @@ func TestSpareCreateBehindADelete(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n1 *node) {
-				n1.stream(nil)
-				n2 := n1.w.node("n2", Config{})
+				n1.CreateStream(nil)
+				n2 := n1.addNode("n2", Config{})
 				for _, call := range []string{tc.create, tc.destroy} {
-					inbox := n1.w.newInbox()
+					inbox := n1.NewInbox()
 					for _, n := range []*node{n1, n2} {
-						n.hub.conn.inject(Msg{Subject: "$JS.API." + call, Reply: inbox, Data: []byte(heldCalls[call])})
+						n.Hub.Client.Inject(Msg{Subject: "$JS.API." + call, Reply: inbox, Data: []byte(heldCalls[call])})
 						wait()
 					}
-					if body := n1.answer(inbox).body; strings.Contains(body, `"error"`) {
+					if body := n1.Reply(inbox).Body; strings.Contains(body, `"error"`) {
 						t.Fatalf("%s: %s", call, body)
 					}
 				}
-				n1.die()
+				n1.Crash()
 				pass(time.Second)
-				n2.succeed(n1)
+				n2.TakeOver(n1.Node)
 				pass(5 * time.Second)
-				n2.wantError(n2.send("$JS.API.CONSUMER.INFO.S.D", "", ""), jsapi.CodeConsumerNotFound, "")
-				n2.wantError(n2.send("$JS.API.STREAM.INFO.N", "", ""), jsapi.CodeStreamNotFound, "")
+				n2.WantError(n2.Send("$JS.API.CONSUMER.INFO.S.D", "", ""), jsapi.CodeConsumerNotFound, "")
+				n2.WantError(n2.Send("$JS.API.STREAM.INFO.N", "", ""), jsapi.CodeStreamNotFound, "")
 			})
 		})
 	}
@@ -282,23 +259,23 @@ func TestSpareCreateBehindADelete(t *testing.T) {
 func TestSparesMakeRoom(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
-		n1.stream(nil)
-		n2 := n1.w.node("n2", Config{HoldMax: 3})
-		n1.die()
+		n1.CreateStream(nil)
+		n2 := n1.addNode("n2", Config{HoldMax: 3})
+		n1.Crash()
 		var spares []string
 		for range 4 {
-			spares = append(spares, n2.send("$JS.API.STREAM.INFO.S", "", ""))
+			spares = append(spares, n2.Send("$JS.API.STREAM.INFO.S", "", ""))
 		}
-		n1.w.meta.set(func() { delete(n1.w.meta.leaders, 1) })
-		alone := n2.send("$JS.API.STREAM.INFO.S", "", "")
-		if got := n2.srv.Stats().Held; got != 3 {
+		n1.Meta.Set(func() { delete(n1.Meta.Leaders, 1) })
+		alone := n2.Send("$JS.API.STREAM.INFO.S", "", "")
+		if got := n2.Server.Stats().Held; got != 3 {
 			t.Fatalf("%d kept, want the edge 3", got)
 		}
-		n2.succeed(n1)
+		n2.TakeOver(n1.Node)
 		pass(time.Second)
-		n2.answer(alone)
+		n2.Reply(alone)
 		for i, inbox := range spares {
-			if got := len(n2.hub.link.to(inbox)); got != map[bool]int{true: 1}[i >= 2] {
+			if got := len(n2.Hub.Leaf.To(inbox)); got != map[bool]int{true: 1}[i >= 2] {
 				t.Fatalf("spare %d: %d answers", i, got)
 			}
 		}
@@ -309,16 +286,16 @@ func TestSparesMakeRoom(t *testing.T) {
 func TestManySparesOfALivingLeader(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
-		n1.stream(nil)
-		n2 := n1.w.node("n2", Config{})
-		for i := range 3 * DefaultHoldMax {
-			n2.hub.conn.inject(Msg{Subject: "$JS.API.STREAM.INFO.S", Reply: fmt.Sprint("_INBOX.many.", i)})
+		n1.CreateStream(nil)
+		n2 := n1.addNode("n2", Config{})
+		for i := range 3 * ingress.DefaultHoldMax {
+			n2.Hub.Client.Inject(Msg{Subject: "$JS.API.STREAM.INFO.S", Reply: fmt.Sprint("_INBOX.many.", i)})
 		}
-		if got := n2.srv.Stats().Held; got != DefaultHoldMax {
-			t.Fatalf("%d kept, want %d", got, DefaultHoldMax)
+		if got := n2.Server.Stats().Held; got != ingress.DefaultHoldMax {
+			t.Fatalf("%d kept, want %d", got, ingress.DefaultHoldMax)
 		}
 		pass(request.SureAfter + 2*request.RetryEvery)
-		if got := n2.srv.Stats().Held; got != 0 {
+		if got := n2.Server.Stats().Held; got != 0 {
 			t.Fatalf("%d kept of a leader that lives", got)
 		}
 	})

@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"fmt"
@@ -13,54 +13,30 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// rows counts what the store holds of stream 1.
-func (g *fakeGroup) rows(t *testing.T) (messages, ids, subjects, subjectRows, sweeps, due int) {
-	t.Helper()
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	check(g.store.ScanKeys(1, 0, func(uint64) bool { messages++; return true }))
-	check(g.store.DedupUntil(1, 0, 1<<62, func(storage.DedupRow) bool { ids++; return true }))
-	check(g.store.IDs(1, func(string) bool { ids++; return true }))
-	check(g.store.Subjects(1, "", "", func(s string, _ record.SubjectStat) bool {
-		subjects++
-		return true
-	}))
-	check(g.store.Sweeps(func(storage.SweepRow) bool { sweeps++; return true }))
-	check(g.store.Due(0, func(storage.DueRow) bool { due++; return true }))
-	for _, s := range []string{"s.a", "s.b"} {
-		check(g.store.ScanSubject(1, s, 0, func(uint64) bool { subjectRows++; return true }))
-	}
-	return messages, ids, subjects, subjectRows, sweeps, due
-}
-
 func TestMessageIDsLeaveWithTheirWindow(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{FeatureLevel: func() int { return 4 }}, func(t *testing.T, n *node) {
-		n.stream(m{"duplicate_window": time.Minute})
-		id := func(id string) string { return n.publish("s.a", header("Nats-Msg-Id", id), "x") }
+		n.CreateStream(m{"duplicate_window": time.Minute})
+		id := func(id string) string { return n.Publish("s.a", header("Nats-Msg-Id", id), "x") }
 		id("1")
 		pass(30 * time.Second)
-		n.wantAck(id("1"), `{"stream":"S","seq":1,"duplicate": true}`)
+		n.WantAck(id("1"), `{"stream":"S","seq":1,"duplicate": true}`)
 		id("2")
 		pass(30*time.Second + 2*time.Duration(maintenance.TrimEvery))
-		if _, ids, _, _, _, _ := n.w.group.rows(t); ids != 1 {
+		if _, ids, _, _, _, _ := n.Group.Rows(t); ids != 1 {
 			t.Fatalf("%d ids, want the one within the window", ids)
 		}
-		n.wantAck(id("1"), `{"stream":"S","seq":3}`) // a new one
+		n.WantAck(id("1"), `{"stream":"S","seq":3}`) // a new one
 		pass(20 * time.Second)
-		n.wantAck(id("1"), `{"stream":"S","seq":3,"duplicate": true}`)
-		entries := n.w.group.applied()
+		n.WantAck(id("1"), `{"stream":"S","seq":3,"duplicate": true}`)
+		entries := n.Group.Applied()
 		pass(2 * time.Minute)
-		if _, ids, _, _, _, _ := n.w.group.rows(t); ids != 1 {
+		if _, ids, _, _, _, _ := n.Group.Rows(t); ids != 1 {
 			t.Fatalf("%d ids left, want that of the last message", ids)
 		}
-		quiet := n.w.group.applied()
+		quiet := n.Group.Applied()
 		pass(time.Hour)
-		if got := n.w.group.applied(); got != quiet || quiet-entries > 3 {
+		if got := n.Group.Applied(); got != quiet || quiet-entries > 3 {
 			t.Fatalf("%d entries to trim, %d more without anything to do", quiet-entries, got-quiet)
 		}
 	})
@@ -72,27 +48,27 @@ func TestLastIDOutlivesItsMessage(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("i", 300) // longer than a row holds
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(m{"duplicate_window": time.Minute})
+		n.CreateStream(m{"duplicate_window": time.Minute})
 		after := func(last, id string) string {
-			return n.publish("s.a", header("Nats-Expected-Last-Msg-Id", last, "Nats-Msg-Id", id), "x")
+			return n.Publish("s.a", header("Nats-Expected-Last-Msg-Id", last, "Nats-Msg-Id", id), "x")
 		}
-		n.wantAck(n.publish("s.a", header("Nats-Msg-Id", "1"), "x"), `{"stream":"S","seq":1}`)
-		n.term.hold()
-		n.send("$JS.API.STREAM.PURGE.S", "", "")
+		n.WantAck(n.Publish("s.a", header("Nats-Msg-Id", "1"), "x"), `{"stream":"S","seq":1}`)
+		n.Term.Hold()
+		n.Send("$JS.API.STREAM.PURGE.S", "", "")
 		second := after("1", "2")
-		n.term.release()
-		n.wantAck(second, `{"stream":"S","seq":2}`)
-		n.send("$JS.API.STREAM.PURGE.S", "", "")
-		n.wantError(after("1", "3"), jsapi.CodeStreamWrongLastMsgID, "wrong last msg ID: 2")
+		n.Term.Release()
+		n.WantAck(second, `{"stream":"S","seq":2}`)
+		n.Send("$JS.API.STREAM.PURGE.S", "", "")
+		n.WantError(after("1", "3"), jsapi.CodeStreamWrongLastMsgID, "wrong last msg ID: 2")
 		pass(time.Hour)
-		n.endTerm()
-		n.lead()
-		n.wantAck(after("2", long), `{"stream":"S","seq":3}`)
-		n.send("$JS.API.STREAM.PURGE.S", "", "")
-		n.wantAck(after(long, "4"), `{"stream":"S","seq":4}`)
-		n.publish("s.a", "", "without an id")
-		n.send("$JS.API.STREAM.PURGE.S", "", "")
-		n.wantError(after("4", "5"), jsapi.CodeStreamWrongLastMsgID, "wrong last msg ID: ")
+		n.EndTerm()
+		n.Lead()
+		n.WantAck(after("2", long), `{"stream":"S","seq":3}`)
+		n.Send("$JS.API.STREAM.PURGE.S", "", "")
+		n.WantAck(after(long, "4"), `{"stream":"S","seq":4}`)
+		n.Publish("s.a", "", "without an id")
+		n.Send("$JS.API.STREAM.PURGE.S", "", "")
+		n.WantError(after("4", "5"), jsapi.CodeStreamWrongLastMsgID, "wrong last msg ID: ")
 	})
 }
 
@@ -101,28 +77,28 @@ func TestLastIDOutlivesItsMessage(t *testing.T) {
 func TestIDUsedAgainBeforeTheTrim(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(m{"duplicate_window": time.Minute})
-		id := func() string { return n.publish("s.a", header("Nats-Msg-Id", "1"), "x") }
-		n.wantAck(id(), `{"stream":"S","seq":1}`)
-		n.endTerm()
+		n.CreateStream(m{"duplicate_window": time.Minute})
+		id := func() string { return n.Publish("s.a", header("Nats-Msg-Id", "1"), "x") }
+		n.WantAck(id(), `{"stream":"S","seq":1}`)
+		n.EndTerm()
 		pass(time.Minute)
-		n.lead() // it has not trimmed yet
-		n.wantAck(id(), `{"stream":"S","seq":2}`)
+		n.Lead() // it has not trimmed yet
+		n.WantAck(id(), `{"stream":"S","seq":2}`)
 		pass(50 * time.Second)
-		n.wantAck(id(), `{"stream":"S","seq":2,"duplicate": true}`)
+		n.WantAck(id(), `{"stream":"S","seq":2,"duplicate": true}`)
 	})
 }
 
 func TestManyIDsAreTrimmed(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{FeatureLevel: func() int { return 4 }}, func(t *testing.T, n *node) {
-		n.stream(m{"duplicate_window": time.Second})
+		n.CreateStream(m{"duplicate_window": time.Second})
 		for i := range 2*maintenance.TrimStep + 10 {
-			n.hub.conn.inject(Msg{Subject: "s.a", Header: []byte(header("Nats-Msg-Id", fmt.Sprint(i)))})
+			n.Hub.Client.Inject(Msg{Subject: "s.a", Header: []byte(header("Nats-Msg-Id", fmt.Sprint(i)))})
 		}
 		wait()
 		pass(time.Second + 2*time.Duration(maintenance.TrimEvery))
-		if _, ids, _, _, _, _ := n.w.group.rows(t); ids != 1 {
+		if _, ids, _, _, _, _ := n.Group.Rows(t); ids != 1 {
 			t.Fatalf("%d ids left, want that of the last message", ids)
 		}
 	})
@@ -131,42 +107,42 @@ func TestManyIDsAreTrimmed(t *testing.T) {
 func TestPurgeSweepsItsRows(t *testing.T) {
 	t.Parallel()
 	for name, purge := range map[string]func(n *node){
-		"purge":   func(n *node) { n.send("$JS.API.STREAM.PURGE.S", "", "") },
-		"roll-up": func(n *node) { n.publish("s.b", header("Nats-Rollup", "all"), "r") },
+		"purge":   func(n *node) { n.Send("$JS.API.STREAM.PURGE.S", "", "") },
+		"roll-up": func(n *node) { n.Publish("s.b", header("Nats-Rollup", "all"), "r") },
 	} {
 		for _, failover := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s failover=%v", name, failover), func(t *testing.T) {
 				t.Parallel()
 				inWorld(t, Config{}, func(t *testing.T, n *node) {
-					n.stream(m{"allow_rollup_hdrs": true})
+					n.CreateStream(m{"allow_rollup_hdrs": true})
 					for i := range 2*maintenance.SweepStep + 100 {
-						n.hub.conn.inject(Msg{Subject: []string{"s.a", "s.b"}[i%2]})
+						n.Hub.Client.Inject(Msg{Subject: []string{"s.a", "s.b"}[i%2]})
 					}
 					wait()
 					if failover {
-						n.term.hold()
+						n.Term.Hold()
 					}
 					purge(n)
 					if failover {
-						n.term.commit() // the purge
-						n.term.commit() // one step of the sweep
-						if _, _, _, rows, sweeps, _ := n.w.group.rows(t); rows < maintenance.SweepStep || sweeps != 1 {
+						n.Term.Commit() // the purge
+						n.Term.Commit() // one step of the sweep
+						if _, _, _, rows, sweeps, _ := n.Group.Rows(t); rows < maintenance.SweepStep || sweeps != 1 {
 							t.Fatalf("%d rows and %d sweeps after the first step", rows, sweeps)
 						}
-						n.endTerm()
-						n.lead()
+						n.EndTerm()
+						n.Lead()
 						pass(time.Second)
 					}
 					want := 0
 					if name == "roll-up" {
 						want = 1
 					}
-					messages, _, subjects, rows, sweeps, _ := n.w.group.rows(t)
+					messages, _, subjects, rows, sweeps, _ := n.Group.Rows(t)
 					if messages != want || subjects != want || rows != want || sweeps != 0 {
 						t.Fatalf("%d messages, %d subjects, %d subject rows, %d sweeps left, want %d and no sweep",
 							messages, subjects, rows, sweeps, want)
 					}
-					if st := n.state(); int(st.Msgs) != want || st.NumSubjects != want {
+					if st := n.StreamState(); int(st.Msgs) != want || st.NumSubjects != want {
 						t.Fatalf("state %+v", st)
 					}
 				})
@@ -192,20 +168,20 @@ func TestPurgeInSteps(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.stream(nil)
+				n.CreateStream(nil)
 				for i := range total {
-					n.hub.conn.inject(Msg{Subject: []string{"s.a", "s.b"}[i%2]})
+					n.Hub.Client.Inject(Msg{Subject: []string{"s.a", "s.b"}[i%2]})
 				}
 				wait()
-				before := n.w.group.applied()
+				before := n.Group.Applied()
 				got := must[jsapi.PurgeResponse](n, "STREAM.PURGE.S", tc.body)
 				if got.Purged != tc.purged {
 					t.Fatalf("purged %d, want %d", got.Purged, tc.purged)
 				}
-				if st := n.state(); st.Msgs != tc.left {
+				if st := n.StreamState(); st.Msgs != tc.left {
 					t.Fatalf("%d left, want %d", st.Msgs, tc.left)
 				}
-				if steps := n.w.group.applied() - before; steps < int(tc.purged)/1100 {
+				if steps := n.Group.Applied() - before; steps < int(tc.purged)/1100 {
 					t.Fatalf("%d steps, want several", steps)
 				}
 			})
@@ -229,15 +205,15 @@ func TestLimitsAreEnforced(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.stream(tc.settings)
+				n.CreateStream(tc.settings)
 				for range 5 {
-					n.hub.conn.inject(Msg{Subject: "s.a", Data: make([]byte, 10)})
+					n.Hub.Client.Inject(Msg{Subject: "s.a", Data: make([]byte, 10)})
 				}
 				wait()
-				if st := n.state(); st.FirstSeq != tc.first || st.LastSeq != 5 || st.Msgs != 6-tc.first {
+				if st := n.StreamState(); st.FirstSeq != tc.first || st.LastSeq != 5 || st.Msgs != 6-tc.first {
 					t.Fatalf("state %+v, want first %d", st, tc.first)
 				}
-				messages, _, _, rows, _, _ := n.w.group.rows(t)
+				messages, _, _, rows, _, _ := n.Group.Rows(t)
 				if uint64(messages) != 6-tc.first || rows != messages {
 					t.Fatalf("%d messages and %d subject rows are stored", messages, rows)
 				}
@@ -249,24 +225,24 @@ func TestLimitsAreEnforced(t *testing.T) {
 func TestMaxAge(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(m{"max_age": time.Minute})
-		n.consumer("C", nil)
+		n.CreateStream(m{"max_age": time.Minute})
+		n.CreateConsumer("C", nil)
 		n.fill(1)
 		pass(30 * time.Second)
 		n.fill(1)
 		pass(30*time.Second - time.Millisecond)
-		if st := n.state(); st.Msgs != 2 {
+		if st := n.StreamState(); st.Msgs != 2 {
 			t.Fatalf("%d messages before max_age", st.Msgs)
 		}
 		pass(2 * time.Millisecond)
-		if st := n.state(); st.Msgs != 1 || st.FirstSeq != 2 {
+		if st := n.StreamState(); st.Msgs != 1 || st.FirstSeq != 2 {
 			t.Fatalf("%+v at max_age", st)
 		}
 		pass(30 * time.Second)
-		if st := n.state(); st.Msgs != 0 {
+		if st := n.StreamState(); st.Msgs != 0 {
 			t.Fatalf("%+v after max_age of both", st)
 		}
-		if in := n.consumerInfo("C"); in.NumPending != 0 {
+		if in := n.ConsumerInfo("C"); in.NumPending != 0 {
 			t.Fatalf("num_pending %d of nothing", in.NumPending)
 		}
 	})
@@ -277,16 +253,16 @@ func TestMaxAge(t *testing.T) {
 func TestMaxAgeWhileRemovalsAreInFlight(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(m{"max_age": time.Minute, "max_msgs": 1})
+		n.CreateStream(m{"max_age": time.Minute, "max_msgs": 1})
 		n.fill(1)
-		n.term.hold()
+		n.Term.Hold()
 		pass(time.Minute - time.Second)
 		n.fill(1) // its envelope removes the first message
 		pass(2 * time.Second)
-		inbox := n.publish("s.a", "", "x")
+		inbox := n.Publish("s.a", "", "x")
 		pass(time.Second)
-		n.term.release()
-		n.answer(inbox)
+		n.Term.Release()
+		n.Reply(inbox)
 	})
 }
 
@@ -294,20 +270,20 @@ func TestNothingExpiresWhileTheClockIsNotBelieved(t *testing.T) {
 	t.Parallel()
 	var trusted atomic.Bool
 	inWorld(t, Config{AgesTrusted: func(uint32) bool { return trusted.Load() }}, func(t *testing.T, n *node) {
-		n.stream(m{"max_age": time.Second})
+		n.CreateStream(m{"max_age": time.Second})
 		n.fill(1)
 		pass(time.Minute)
-		if st := n.state(); st.Msgs != 1 {
+		if st := n.StreamState(); st.Msgs != 1 {
 			t.Fatalf("%d messages, want it kept", st.Msgs)
 		}
-		before := n.w.group.applied()
+		before := n.Group.Applied()
 		pass(time.Minute)
-		if got := n.w.group.applied() - before; got > 70 {
+		if got := n.Group.Applied() - before; got > 70 {
 			t.Fatalf("%d entries in a minute of waiting", got)
 		}
 		trusted.Store(true)
 		pass(3 * time.Second)
-		if st := n.state(); st.Msgs != 0 {
+		if st := n.StreamState(); st.Msgs != 0 {
 			t.Fatalf("%d messages, want none", st.Msgs)
 		}
 	})
@@ -318,20 +294,20 @@ func TestNothingExpiresWhileTheClockIsNotBelieved(t *testing.T) {
 func TestDueRows(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(m{"max_age": time.Hour})
+		n.CreateStream(m{"max_age": time.Hour})
 		n.fill(3)
 		must[jsapi.ConsumerResponse](n, "CONSUMER.CREATE.S", m{
 			"stream_name": "S", "config": m{"ack_policy": "explicit", "inactive_threshold": 10 * time.Minute},
 		})
-		n.endTerm()
-		b := n.w.node("n2", Config{})
-		b.lead() // nobody touches the stream
+		n.EndTerm()
+		b := n.addNode("n2", Config{})
+		b.Lead() // nobody touches the stream
 		if b.loadedStreams() != 0 {
 			t.Fatal("the stream is loaded at the start of a term")
 		}
 		pass(9 * time.Minute)
 		consumers := func() (n int) {
-			_ = b.w.group.store.Consumers(1, func(storage.ConsumerRow) bool { n++; return true })
+			_ = b.Group.Store.Consumers(1, func(storage.ConsumerRow) bool { n++; return true })
 			return n
 		}
 		if consumers() != 1 {
@@ -342,7 +318,7 @@ func TestDueRows(t *testing.T) {
 			t.Fatal("the inactive consumer is left")
 		}
 		pass(40 * time.Minute)
-		if messages, _, _, _, _, due := b.w.group.rows(t); messages != 0 || due > 1 {
+		if messages, _, _, _, _, due := b.Group.Rows(t); messages != 0 || due > 1 {
 			t.Fatalf("%d messages and %d due rows left after max_age", messages, due)
 		}
 	})
@@ -352,21 +328,21 @@ func TestDueRows(t *testing.T) {
 func TestConsumerDueRowIsWrittenAgain(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		must[jsapi.ConsumerResponse](n, "CONSUMER.CREATE.S", m{
 			"stream_name": "S", "config": m{"name": "E", "ack_policy": "explicit", "inactive_threshold": 2 * time.Minute},
 		})
 		for range 10 {
-			n.pull("E", `{"batch":1,"no_wait":true}`)
+			n.Pull("E", `{"batch":1,"no_wait":true}`)
 			pass(time.Minute)
 		}
-		if _, _, _, _, _, due := n.w.group.rows(t); due != 1 {
+		if _, _, _, _, _, due := n.Group.Rows(t); due != 1 {
 			t.Fatalf("%d due rows of a consumer in use, want 1", due)
 		}
-		n.endTerm()
-		n.lead()
+		n.EndTerm()
+		n.Lead()
 		pass(10 * time.Minute)
-		n.wantError(n.send("$JS.API.CONSUMER.INFO.S.E", "", ""), jsapi.CodeConsumerNotFound, "")
+		n.WantError(n.Send("$JS.API.CONSUMER.INFO.S.E", "", ""), jsapi.CodeConsumerNotFound, "")
 	})
 }
 
@@ -374,33 +350,33 @@ func TestConsumerDueRowIsWrittenAgain(t *testing.T) {
 func TestPullWhileItsEndWaits(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		must[jsapi.ConsumerResponse](n, "CONSUMER.CREATE.S", m{
 			"stream_name": "S", "config": m{"name": "E", "ack_policy": "explicit", "inactive_threshold": time.Minute},
 		})
-		n.term.hold()
-		n.publish("s.a", "", "x")
-		n.term.set(func() { n.term.barriers = nil })
-		n.publish("s.a", "", "y")
-		n.term.refuse(record.ErrRefused) // the plan drains: operations wait
+		n.Term.Hold()
+		n.Publish("s.a", "", "x")
+		n.Term.Set(func() { n.Term.BarrierResults = nil })
+		n.Publish("s.a", "", "y")
+		n.Term.Reject(record.ErrRefused) // the plan drains: operations wait
 		pass(2 * time.Minute)
-		pull := n.pull("E", pullMany(2))
-		n.term.release()
+		pull := n.Pull("E", pullMany(2))
+		n.Term.Release()
 		wait()
-		if got := n.deliveries(pull); len(got) != 2 {
+		if got := n.Deliveries(pull); len(got) != 2 {
 			t.Fatalf("%d deliveries to a pull of %s", len(got), strings.Repeat("E", 1))
 		}
-		n.consumerInfo("E")
+		n.ConsumerInfo("E")
 	})
 }
 
 func TestEphemeralConsumerExpiresDespiteANegativeStreamLimit(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(m{"consumer_limits": m{"inactive_threshold": -1}})
+		n.CreateStream(m{"consumer_limits": m{"inactive_threshold": -1}})
 		created := must[jsapi.ConsumerResponse](n, "CONSUMER.CREATE.S", m{"stream_name": "S", "config": m{}})
 		pass(2 * jsapi.DefaultInactiveThreshold)
-		if got, left := created.Config.InactiveThreshold, n.state().Consumers; got != jsapi.DefaultInactiveThreshold || left != 0 {
+		if got, left := created.Config.InactiveThreshold, n.StreamState().Consumers; got != jsapi.DefaultInactiveThreshold || left != 0 {
 			t.Errorf("the threshold is %v, and %d consumers are left", got, left)
 		}
 	})

@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"testing"
@@ -10,21 +10,21 @@ import (
 func TestRollupsInOneEnvelopeLeaveNothing(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(m{"allow_rollup_hdrs": true})
-		n.consumer("C", nil)
+		n.CreateStream(m{"allow_rollup_hdrs": true})
+		n.CreateConsumer("C", nil)
 		rollup := Msg{Subject: "s.a", Header: []byte(header("Nats-Rollup", "sub")), Data: []byte("x")}
-		goOn := n.stall()
+		goOn := n.Stall()
 		for range 100 {
-			n.hub.conn.inject(rollup)
+			n.Hub.Client.Inject(rollup)
 		}
 		goOn()
 		pass(time.Second)
-		if st := n.state(); st.Msgs != 1 || st.LastSeq != 100 {
+		if st := n.StreamState(); st.Msgs != 1 || st.LastSeq != 100 {
 			t.Fatalf("%d messages up to %d, want the last of 100", st.Msgs, st.LastSeq)
 		}
-		defer n.stall()()
-		if st := streamsOf(n.engine(), "byName")["S"]; st.consumers().Hushed() != 0 {
-			t.Errorf("%d notes are left", st.consumers().Hushed())
+		defer n.Stall()()
+		if st := streamsOf(n.Engine(), "byName")["S"]; st.Consumers().Hushed() != 0 {
+			t.Errorf("%d notes are left", st.Consumers().Hushed())
 		}
 	})
 }

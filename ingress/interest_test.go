@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"fmt"
@@ -7,41 +7,30 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-func (n *node) wantMessages(want uint64, when string) {
-	n.w.t.Helper()
-	if got := n.state().Msgs; got != want {
-		n.w.t.Fatalf("%d messages %s, want %d", got, when, want)
-	}
-}
-
 func (n *node) setRetention(retention string) {
-	n.w.t.Helper()
+	n.T.Helper()
 	must[jsapi.StreamUpdateResponse](n, "STREAM.UPDATE.S", m{"name": "S", "subjects": []string{"s.>"}, "retention": retention})
-}
-
-func (n *node) failOver() {
-	n.endTerm()
-	n.lead()
 }
 
 func TestPublishWithoutInterestTakesOnlyASequence(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(m{"retention": "interest", "max_msgs": 1, "discard": "new"})
-		n.consumer("C", m{"filter_subject": "s.a"})
+		n.CreateStream(m{"retention": "interest", "max_msgs": 1, "discard": "new"})
+		n.CreateConsumer("C", m{"filter_subject": "s.a"})
 		n.fill(1)
 		id := header("Nats-Msg-Id", "x")
-		n.wantAck(n.publish("s.b", id, "x"), `{"stream":"S","seq":2}`)
-		n.failOver()
-		if got := n.answer(n.publish("s.b", id, "x")).body; got != `{"stream":"S","seq":2,"duplicate": true}` {
+		n.WantAck(n.Publish("s.b", id, "x"), `{"stream":"S","seq":2}`)
+		n.FailOver()
+		if got := n.Reply(n.Publish("s.b", id, "x")).Body; got != `{"stream":"S","seq":2,"duplicate": true}` {
 			t.Fatalf("the repeat got %s", got)
 		}
-		if st := n.state(); st.Msgs != 1 || st.FirstSeq != 1 || st.LastSeq != 2 {
+		if st := n.StreamState(); st.Msgs != 1 || st.FirstSeq != 1 || st.LastSeq != 2 {
 			t.Fatalf("state %+v, want message 1 alone and last sequence 2", st)
 		}
 	})
@@ -50,55 +39,55 @@ func TestPublishWithoutInterestTakesOnlyASequence(t *testing.T) {
 func TestInterestFollowsEveryAckPolicyAndTheRetention(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.consumer("ALL", m{"ack_policy": "all"})
-		n.consumer("NONE", m{"ack_policy": "none", "mem_storage": true})
+		n.CreateStream(nil)
+		n.CreateConsumer("ALL", m{"ack_policy": "all"})
+		n.CreateConsumer("NONE", m{"ack_policy": "none", "mem_storage": true})
 		n.fill(5)
-		all := wantSeqs(t, n, n.pull("ALL", pullMany(5)), 1, 2, 3, 4, 5)
-		n.pull("NONE", pullMany(2))
-		n.ack(all[0].reply, "+ACK")
+		all := wantSeqs(t, n, n.Pull("ALL", pullMany(5)), 1, 2, 3, 4, 5)
+		n.Pull("NONE", pullMany(2))
+		n.Ack(all[0].Reply, "+ACK")
 		n.setRetention("interest")
-		n.wantMessages(4, "after the update")
-		n.ack(all[3].reply, "+ACK")
-		n.wantMessages(3, "after the ack of all up to 4")
-		n.pull("NONE", pullMany(3))
-		n.wantMessages(1, "after the deliveries without ack")
+		n.WantMessages(4, "after the update")
+		n.Ack(all[3].Reply, "+ACK")
+		n.WantMessages(3, "after the ack of all up to 4")
+		n.Pull("NONE", pullMany(3))
+		n.WantMessages(1, "after the deliveries without ack")
 		n.setRetention("limits")
-		n.ack(all[4].reply, "+ACK")
-		n.wantMessages(1, "under limits")
+		n.Ack(all[4].Reply, "+ACK")
+		n.WantMessages(1, "under limits")
 	})
 }
 
 func TestExpiredConsumerReleasesItsMessages(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(m{"retention": "interest"})
-		n.consumer("C", m{"inactive_threshold": time.Second, "max_deliver": 1, "ack_wait": time.Millisecond})
+		n.CreateStream(m{"retention": "interest"})
+		n.CreateConsumer("C", m{"inactive_threshold": time.Second, "max_deliver": 1, "ack_wait": time.Millisecond})
 		n.fill(2)
-		n.pull("C", pullOne)
+		n.Pull("C", pullOne)
 		pass(100 * time.Millisecond)
-		n.wantMessages(2, "with one exhausted")
+		n.WantMessages(2, "with one exhausted")
 		pass(2 * time.Second)
-		n.wantMessages(0, "after the consumer expired")
+		n.WantMessages(0, "after the consumer expired")
 	})
 }
 
 func TestNextLeaderContinuesInterestSweep(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(m{"retention": "interest"})
-		n.consumer("A", nil)
-		n.consumer("B", m{"filter_subject": "s.b"})
+		n.CreateStream(m{"retention": "interest"})
+		n.CreateConsumer("A", nil)
+		n.CreateConsumer("B", m{"filter_subject": "s.b"})
 		n.fill(2*consumer.SweepStep + 1)
-		n.publish("s.b", "", "")
-		n.term.hold()
-		deleted := n.send(jsapi.DefaultPrefix+".CONSUMER.DELETE.S.A", "", "")
-		n.term.commit()
-		n.answer(deleted)
-		n.wantMessages(consumer.SweepStep+2, "after the first step")
-		n.failOver()
-		n.wantMessages(1, "under the next leader")
-		err := storeView{n.w.group.store}.Sweeps(func(r SweepRow) bool {
+		n.Publish("s.b", "", "")
+		n.Term.Hold()
+		deleted := n.Send(jsapi.DefaultPrefix+".CONSUMER.DELETE.S.A", "", "")
+		n.Term.Commit()
+		n.Reply(deleted)
+		n.WantMessages(consumer.SweepStep+2, "after the first step")
+		n.FailOver()
+		n.WantMessages(1, "under the next leader")
+		err := storeView{Store: n.Group.Store}.Sweeps(func(r ingress.SweepRow) bool {
 			t.Errorf("sweep row %+v is left", r)
 			return true
 		})
@@ -139,7 +128,7 @@ func (im *interestModel) prune() {
 // step sends one request and applies it to the model. It never widens a filter, whose effect depends on the cursor.
 func (im *interestModel) step(acks map[string][]sent) {
 	n, name := im.n, fmt.Sprint("C", im.rnd.IntN(3))
-	call := func(verb, body string) { n.send(jsapi.DefaultPrefix+".CONSUMER."+verb+".S."+name, "", body) }
+	call := func(verb, body string) { n.Send(jsapi.DefaultPrefix+".CONSUMER."+verb+".S."+name, "", body) }
 	put := func(filter string) {
 		call("CREATE", fmt.Sprintf(
 			`{"stream_name":"S","config":{"durable_name":%q,"ack_policy":"explicit","filter_subject":%q}}`, name, filter))
@@ -148,7 +137,7 @@ func (im *interestModel) step(acks map[string][]sent) {
 	case dice < 5:
 		im.last++
 		im.subjects[im.last] = []string{"s.a", "s.b"}[im.rnd.IntN(2)]
-		n.publish(im.subjects[im.last], "", "")
+		n.Publish(im.subjects[im.last], "", "")
 	case c == nil:
 		c = &modelConsumer{filter: []string{"s.a", "s.b", "s.*", "s.>"}[im.rnd.IntN(4)], acked: map[uint64]bool{}}
 		im.consumers[name] = c
@@ -173,36 +162,36 @@ func (im *interestModel) round() {
 	n, acks := im.n, map[string][]sent{}
 	names := []string{"C0", "C1", "C2"}
 	for _, name := range names {
-		acks[name] = n.deliveries(n.pull(name, `{"batch":3,"no_wait":true}`))
+		acks[name] = n.Deliveries(n.Pull(name, `{"batch":3,"no_wait":true}`))
 	}
-	n.term.hold()
+	n.Term.Hold()
 	for range 6 {
 		im.step(acks)
 		if name := names[im.rnd.IntN(3)]; len(acks[name]) > 0 {
 			at := im.rnd.IntN(len(acks[name]))
-			im.consumers[name].acked[n.seqs(acks[name])[at]] = true
-			n.ack(acks[name][at].reply, "+ACK")
+			im.consumers[name].acked[n.Seqs(acks[name])[at]] = true
+			n.Ack(acks[name][at].Reply, "+ACK")
 			acks[name] = slices.Delete(acks[name], at, at+1)
 			im.prune()
 		}
 		// An ack takes effect at once, so it would overtake requests that wait for room in the window.
-		for n.term.pending() > 1 {
-			n.term.commit()
+		for n.Term.Pending() > 1 {
+			n.Term.Commit()
 		}
 	}
-	if n.term.pending() > 0 && im.rnd.IntN(2) == 0 {
+	if n.Term.Pending() > 0 && im.rnd.IntN(2) == 0 {
 		im.rebuild()
 	}
-	n.term.release()
+	n.Term.Release()
 	if im.rnd.IntN(4) == 0 {
-		n.failOver()
+		n.FailOver()
 	}
 }
 
 // rebuild fails every envelope in flight.
 func (im *interestModel) rebuild() {
-	for range im.n.term.pending() {
-		im.n.term.refuse(record.ErrRefused)
+	for range im.n.Term.Pending() {
+		im.n.Term.Reject(record.ErrRefused)
 	}
 }
 
@@ -231,7 +220,7 @@ func TestInterestStreamHoldsExactlyWhatIsNeeded(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.stream(m{"retention": "interest"})
+				n.CreateStream(m{"retention": "interest"})
 				im := &interestModel{
 					n: n, rnd: rand.New(rand.NewPCG(seed, 1)),
 					subjects: map[uint64]string{}, consumers: map[string]*modelConsumer{},

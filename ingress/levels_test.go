@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"strings"
@@ -11,29 +11,29 @@ import (
 
 func wantLevel(t *testing.T, got sent, level, body string) {
 	t.Helper()
-	if got.body != body || got.header != withAck(level) {
-		t.Fatalf("answered %q with header %q, want %q with %s", got.body, got.header, body, level)
+	if got.Body != body || got.Header != withAck(level) {
+		t.Fatalf("answered %q with header %q, want %q with %s", got.Body, got.Header, body, level)
 	}
 }
 
 func TestLeaderAck(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.term.hold()
-		a := n.publish("s.a", withAck("leader"), "x")
-		n.silent(a, "the leader has not fsynced it")
-		n.term.durable(0)
-		wantLevel(t, n.answer(a), "leader", `{"stream":"S","seq":1}`)
+		n.CreateStream(nil)
+		n.Term.Hold()
+		a := n.Publish("s.a", withAck("leader"), "x")
+		n.WantNoReply(a, "the leader has not fsynced it")
+		n.Term.Durable(0)
+		wantLevel(t, n.Reply(a), "leader", `{"stream":"S","seq":1}`)
 
-		b := n.publish("s.a", withAck("leader"), "y")
-		n.term.set(func() { n.term.lease = false })
-		n.term.durable(1)
-		n.silent(b, "the lease is not valid")
-		n.term.set(func() { n.term.lease = true })
-		n.term.release()
-		n.wantAck(b, `{"stream":"S","seq":2}`) // what was reached is said
-		wantLevel(t, n.answer(a), "leader", `{"stream":"S","seq":1}`)
+		b := n.Publish("s.a", withAck("leader"), "y")
+		n.Term.Set(func() { n.Term.Lease = false })
+		n.Term.Durable(1)
+		n.WantNoReply(b, "the lease is not valid")
+		n.Term.Set(func() { n.Term.Lease = true })
+		n.Term.Release()
+		n.WantAck(b, `{"stream":"S","seq":2}`) // what was reached is said
+		wantLevel(t, n.Reply(a), "leader", `{"stream":"S","seq":1}`)
 	})
 }
 
@@ -42,34 +42,34 @@ func TestLeaderAck(t *testing.T) {
 func TestLeaderAckAndRebuild(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.term.hold()
-		a := n.publish("s.a", withAck("leader"), "a")
-		b := n.publish("s.a", withAck("leader"), "b")
-		n.term.durable(1)
-		n.silent(b, "the envelope before it is not on the disk")
-		n.term.durable(0)
-		wantLevel(t, n.answer(a), "leader", `{"stream":"S","seq":1}`)
-		wantLevel(t, n.answer(b), "leader", `{"stream":"S","seq":2}`)
-		n.term.refuse(record.ErrStalePlan)
-		n.term.refuse(record.ErrStalePlan)
-		n.term.release()
-		n.answer(a)
-		n.answer(b)
-		if st := n.state(); st.Msgs != 2 {
+		n.CreateStream(nil)
+		n.Term.Hold()
+		a := n.Publish("s.a", withAck("leader"), "a")
+		b := n.Publish("s.a", withAck("leader"), "b")
+		n.Term.Durable(1)
+		n.WantNoReply(b, "the envelope before it is not on the disk")
+		n.Term.Durable(0)
+		wantLevel(t, n.Reply(a), "leader", `{"stream":"S","seq":1}`)
+		wantLevel(t, n.Reply(b), "leader", `{"stream":"S","seq":2}`)
+		n.Term.Reject(record.ErrStalePlan)
+		n.Term.Reject(record.ErrStalePlan)
+		n.Term.Release()
+		n.Reply(a)
+		n.Reply(b)
+		if st := n.StreamState(); st.Msgs != 2 {
 			t.Fatalf("%d messages, a leader-acked one is lost", st.Msgs)
 		}
 
-		n.term.hold()
-		c := n.publish("s.a", withAck("leader"), "c")
-		d := n.publish("s.a", withAck("leader"), "d")
-		n.term.refuse(record.ErrRefused)
-		n.term.durable(0) // of d
-		n.silent(d, "it is a no-op, whatever the disk says")
-		n.term.release()
-		n.answer(c)
-		n.answer(d)
-		if st := n.state(); st.Msgs != 4 {
+		n.Term.Hold()
+		c := n.Publish("s.a", withAck("leader"), "c")
+		d := n.Publish("s.a", withAck("leader"), "d")
+		n.Term.Reject(record.ErrRefused)
+		n.Term.Durable(0) // of d
+		n.WantNoReply(d, "it is a no-op, whatever the disk says")
+		n.Term.Release()
+		n.Reply(c)
+		n.Reply(d)
+		if st := n.StreamState(); st.Msgs != 4 {
 			t.Fatalf("%d messages, want 4", st.Msgs)
 		}
 	})
@@ -78,14 +78,14 @@ func TestLeaderAckAndRebuild(t *testing.T) {
 func TestNoneAck(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.term.hold()
-		a := n.publish("s.a", withAck("none"), "x")
-		wantLevel(t, n.answer(a), "none", `{"stream":"S","seq":0}`)
-		n.term.refuse(record.ErrRefused)
-		n.term.release()
-		n.answer(a)
-		if st := n.state(); st.Msgs != 1 {
+		n.CreateStream(nil)
+		n.Term.Hold()
+		a := n.Publish("s.a", withAck("none"), "x")
+		wantLevel(t, n.Reply(a), "none", `{"stream":"S","seq":0}`)
+		n.Term.Reject(record.ErrRefused)
+		n.Term.Release()
+		n.Reply(a)
+		if st := n.StreamState(); st.Msgs != 1 {
 			t.Fatalf("%d messages, want 1", st.Msgs)
 		}
 	})
@@ -113,21 +113,21 @@ func TestLevelsThatAreRefused(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{MinAck: tc.floor}, func(t *testing.T, n *node) {
-				n.stream(tc.settings)
-				inbox := n.publish("s.a", tc.header, "x")
+				n.CreateStream(tc.settings)
+				inbox := n.Publish("s.a", tc.header, "x")
 				if tc.text != "" {
-					n.wantError(inbox, jsapi.CodeBadRequest, tc.text)
-					if body := n.answer(inbox).body; !strings.HasSuffix(body, `,"stream":"S","seq":0}`) {
+					n.WantError(inbox, jsapi.CodeBadRequest, tc.text)
+					if body := n.Reply(inbox).Body; !strings.HasSuffix(body, `,"stream":"S","seq":0}`) {
 						t.Fatalf("%q is not shaped like a PubAck", body)
 					}
-				} else if body := n.answer(inbox).body; strings.Contains(body, "error") {
+				} else if body := n.Reply(inbox).Body; strings.Contains(body, "error") {
 					t.Fatalf("answered %q", body)
 				}
 				want := uint64(1)
 				if tc.text != "" {
 					want = 0
 				}
-				if st := n.state(); st.Msgs != want {
+				if st := n.StreamState(); st.Msgs != want {
 					t.Fatalf("%d messages, want %d", st.Msgs, want)
 				}
 			})
@@ -154,21 +154,21 @@ func TestRefusalsRestOnAppliedState(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
 				inWorld(t, Config{}, func(t *testing.T, n *node) {
-					n.stream(tc.settings)
-					n.term.hold()
-					a := n.publish("s.a", tc.first, "x")
-					b := n.publish("s.a", tc.second, "x")
-					n.silent(b, "what it rests on is in flight")
+					n.CreateStream(tc.settings)
+					n.Term.Hold()
+					a := n.Publish("s.a", tc.first, "x")
+					b := n.Publish("s.a", tc.second, "x")
+					n.WantNoReply(b, "what it rests on is in flight")
 					if lost { // the verdict is lost with the envelope; both are planned again
-						n.term.refuse(record.ErrRefused)
-						n.silent(b, "what it rests on is planned again")
+						n.Term.Reject(record.ErrRefused)
+						n.WantNoReply(b, "what it rests on is planned again")
 					}
-					n.term.release()
-					n.wantAck(a, `{"stream":"S","seq":1}`)
+					n.Term.Release()
+					n.WantAck(a, `{"stream":"S","seq":1}`)
 					if tc.code != 0 {
-						n.wantError(b, tc.code, "")
+						n.WantError(b, tc.code, "")
 					} else {
-						n.wantAck(b, `{"stream":"S","seq":1,"duplicate": true}`)
+						n.WantAck(b, `{"stream":"S","seq":1,"duplicate": true}`)
 					}
 				})
 			})
@@ -181,31 +181,31 @@ func TestRefusalsRestOnAppliedState(t *testing.T) {
 func TestVerdictsAreRedone(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.term.hold()
-		a := n.publish("s.a", header("Nats-Msg-Id", "1"), "x")
-		b := n.publish("s.a", header("Nats-Msg-Id", "1"), "x")
-		n.endTerm() // the envelope is lost
-		n.wantError(a, jsapi.CodeClusterNotAvail, "outcome unknown")
-		n.wantError(b, jsapi.CodeClusterNotAvail, "outcome unknown")
-		n.lead()
-		n.wantAck(n.publish("s.a", header("Nats-Msg-Id", "1"), "x"), `{"stream":"S","seq":1}`)
+		n.CreateStream(nil)
+		n.Term.Hold()
+		a := n.Publish("s.a", header("Nats-Msg-Id", "1"), "x")
+		b := n.Publish("s.a", header("Nats-Msg-Id", "1"), "x")
+		n.EndTerm() // the envelope is lost
+		n.WantError(a, jsapi.CodeClusterNotAvail, "outcome unknown")
+		n.WantError(b, jsapi.CodeClusterNotAvail, "outcome unknown")
+		n.Lead()
+		n.WantAck(n.Publish("s.a", header("Nats-Msg-Id", "1"), "x"), `{"stream":"S","seq":1}`)
 	})
 }
 
 func TestPublishWithoutReply(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.term.hold()
-		n.hub.conn.inject(Msg{Subject: "s.a", Data: []byte("x")})
+		n.CreateStream(nil)
+		n.Term.Hold()
+		n.Hub.Client.Inject(Msg{Subject: "s.a", Data: []byte("x")})
 		wait()
 		pass(plan.DefaultTimeout + 2*checkEvery)
-		n.term.release()
-		if st := n.state(); st.Msgs != 1 {
+		n.Term.Release()
+		if st := n.StreamState(); st.Msgs != 1 {
 			t.Fatalf("%d messages, want 1", st.Msgs)
 		}
-		if got := n.hub.link.to(""); len(got) != 0 {
+		if got := n.Hub.Leaf.To(""); len(got) != 0 {
 			t.Fatalf("sent %v to nobody", got)
 		}
 	})

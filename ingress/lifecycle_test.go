@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"context"
@@ -22,32 +22,32 @@ const createS = `{"name":"S","subjects":["s.>"],"retention":"limits","storage":"
 	`"max_msgs":-1,"max_bytes":-1,"max_msgs_per_subject":-1,"max_msg_size":-1,"max_consumers":-1}`
 
 func phase(n *node) record.StreamPhase {
-	row, _ := n.srv.dir.Row("A", "S")
+	row, _ := n.Directory().Row("A", "S")
 	return row.Phase
 }
 
 func TestCreateIsAnsweredWhenItIsLive(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.term.hold()
-		inbox := n.send("$JS.API.STREAM.CREATE.S", "", createS)
-		n.silent(inbox, "it is not stored")
+		n.Term.Hold()
+		inbox := n.Send("$JS.API.STREAM.CREATE.S", "", createS)
+		n.WantNoReply(inbox, "it is not stored")
 		if got := phase(n); got != record.StreamCreating {
 			t.Fatalf("phase %q, want creating", got)
 		}
-		if got := n.hub.conn.subjects(); len(got) != 0 {
+		if got := n.Hub.Client.Subjects(); len(got) != 0 {
 			t.Fatalf("subscribed %v before it is stored", got)
 		}
-		other := n.send("$JS.API.STREAM.INFO.S", "", "")
-		n.wantError(other, jsapi.CodeStreamNotFound, "")
-		flushed := n.hub.conn.flushed()
-		n.term.release()
+		other := n.Send("$JS.API.STREAM.INFO.S", "", "")
+		n.WantError(other, jsapi.CodeStreamNotFound, "")
+		flushed := n.Hub.Client.Flushed()
+		n.Term.Release()
 		wait()
-		if body := n.answer(inbox).body; !strings.Contains(body, `"did_create":true`) {
+		if body := n.Reply(inbox).Body; !strings.Contains(body, `"did_create":true`) {
 			t.Fatalf("answer %s", body)
 		}
-		if n.hub.conn.flushed() != flushed+1 || !slices.Equal(n.hub.conn.subjects(), []string{"s.>"}) {
-			t.Fatalf("%d flushes, subscribed %v", n.hub.conn.flushed()-flushed, n.hub.conn.subjects())
+		if n.Hub.Client.Flushed() != flushed+1 || !slices.Equal(n.Hub.Client.Subjects(), []string{"s.>"}) {
+			t.Fatalf("%d flushes, subscribed %v", n.Hub.Client.Flushed()-flushed, n.Hub.Client.Subjects())
 		}
 		if got := phase(n); got != record.StreamLive {
 			t.Fatalf("phase %q, want live", got)
@@ -59,13 +59,13 @@ func TestCreateIsAnsweredWhenItIsLive(t *testing.T) {
 func TestCreateGoesOnUnderTheNextLeader(t *testing.T) {
 	t.Parallel()
 	for name, stop := range map[string]func(n *node){
-		"reserved": func(n *node) { n.term.hold() },
+		"reserved": func(n *node) { n.Term.Hold() },
 		"stored, not subscribed": func(n *node) {
-			n.hub.conn.failFlush(errors.New("down"))
+			n.Hub.Client.FailFlush(errors.New("down"))
 		},
 		"subscribed, not live": func(n *node) {
-			n.w.meta.set(func() {
-				n.w.meta.Fail = func(w []record.MetaWrite) error {
+			n.Meta.Set(func() {
+				n.Meta.Fail = func(w []record.MetaWrite) error {
 					for i := range w {
 						if strings.Contains(string(w[i].Value), `"live"`) {
 							return errors.New("no leader")
@@ -80,21 +80,21 @@ func TestCreateGoesOnUnderTheNextLeader(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
 				stop(n)
-				inbox := n.send("$JS.API.STREAM.CREATE.S", "", createS)
-				n.silent(inbox, "it can not be finished")
+				inbox := n.Send("$JS.API.STREAM.CREATE.S", "", createS)
+				n.WantNoReply(inbox, "it can not be finished")
 				if got := phase(n); got != record.StreamCreating {
 					t.Fatalf("phase %q, want creating", got)
 				}
-				n.endTerm()
-				n.silent(inbox, "the next leader finishes it")
-				n.w.meta.set(func() { n.w.meta.Fail = nil })
-				b := n.w.node("n2", Config{})
-				b.lead()
-				if body := b.answer(inbox).body; !strings.Contains(body, `"did_create":true`) {
+				n.EndTerm()
+				n.WantNoReply(inbox, "the next leader finishes it")
+				n.Meta.Set(func() { n.Meta.Fail = nil })
+				b := n.addNode("n2", Config{})
+				b.Lead()
+				if body := b.Reply(inbox).Body; !strings.Contains(body, `"did_create":true`) {
 					t.Fatalf("answer %s", body)
 				}
-				n.silent(inbox, "another node answered")
-				b.wantAck(b.publish("s.a", "", "x"), `{"stream":"S","seq":1}`)
+				n.WantNoReply(inbox, "another node answered")
+				b.WantAck(b.Publish("s.a", "", "x"), `{"stream":"S","seq":1}`)
 			})
 		})
 	}
@@ -104,37 +104,37 @@ func TestCreateGoesOnUnderTheNextLeader(t *testing.T) {
 func TestCreateStepIsTriedAgain(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.hub.conn.failFlush(errors.New("down"))
-		inbox := n.send("$JS.API.STREAM.CREATE.S", "", createS)
+		n.Hub.Client.FailFlush(errors.New("down"))
+		inbox := n.Send("$JS.API.STREAM.CREATE.S", "", createS)
 		pass(3 * retryStep)
-		n.silent(inbox, "the subscriptions are not at the server")
-		n.hub.conn.failFlush(nil)
+		n.WantNoReply(inbox, "the subscriptions are not at the server")
+		n.Hub.Client.FailFlush(nil)
 		pass(2 * retryStep)
-		n.answer(inbox)
+		n.Reply(inbox)
 		pass(time.Minute)
-		n.answer(inbox)
+		n.Reply(inbox)
 	})
 }
 
 func TestCreateAgain(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.term.hold()
-		first := n.send("$JS.API.STREAM.CREATE.S", "", createS)
-		same := n.send("$JS.API.STREAM.CREATE.S", "", createS)
-		differs := n.send("$JS.API.STREAM.CREATE.S", "", strings.Replace(createS, `"max_msgs":-1`, `"max_msgs":7`, 1))
+		n.Term.Hold()
+		first := n.Send("$JS.API.STREAM.CREATE.S", "", createS)
+		same := n.Send("$JS.API.STREAM.CREATE.S", "", createS)
+		differs := n.Send("$JS.API.STREAM.CREATE.S", "", strings.Replace(createS, `"max_msgs":-1`, `"max_msgs":7`, 1))
 		pass(time.Second)
-		n.silent(same, "the outcome of the first is not known")
-		n.silent(differs, "the outcome of the first is not known")
-		n.term.release()
+		n.WantNoReply(same, "the outcome of the first is not known")
+		n.WantNoReply(differs, "the outcome of the first is not known")
+		n.Term.Release()
 		pass(time.Second)
 		for _, inbox := range []string{first, same} {
-			if body := n.answer(inbox).body; !strings.Contains(body, `"did_create":true`) {
+			if body := n.Reply(inbox).Body; !strings.Contains(body, `"did_create":true`) {
 				t.Fatalf("answer %s", body)
 			}
 		}
-		n.wantError(differs, jsapi.CodeStreamNameExist, "")
-		n.wantError(n.send("$JS.API.STREAM.CREATE.T", "", strings.ReplaceAll(createS, `"S"`, `"T"`)),
+		n.WantError(differs, jsapi.CodeStreamNameExist, "")
+		n.WantError(n.Send("$JS.API.STREAM.CREATE.T", "", strings.ReplaceAll(createS, `"S"`, `"T"`)),
 			jsapi.CodeStreamSubjectOverlap, "existing stream: S")
 	})
 }
@@ -144,14 +144,14 @@ func TestCreateAgain(t *testing.T) {
 func TestCreateAgainOnAnotherNode(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.endTerm()
-		b := n.w.node("n2", Config{})
-		b.lead()
-		b.term.hold()
+		n.EndTerm()
+		b := n.addNode("n2", Config{})
+		b.Lead()
+		b.Term.Hold()
 		both := func(body string) string {
-			inbox := n.w.newInbox()
+			inbox := n.NewInbox()
 			for _, x := range []*node{n, b} {
-				x.hub.conn.inject(Msg{Subject: "$JS.API.STREAM.CREATE.S", Reply: inbox, Data: []byte(body)})
+				x.Hub.Client.Inject(Msg{Subject: "$JS.API.STREAM.CREATE.S", Reply: inbox, Data: []byte(body)})
 			}
 			wait()
 			return inbox
@@ -159,52 +159,52 @@ func TestCreateAgainOnAnotherNode(t *testing.T) {
 		first := both(createS)
 		same := both(createS)
 		differs := both(strings.Replace(createS, `"max_msgs":-1`, `"max_msgs":7`, 1))
-		b.term.release()
+		b.Term.Release()
 		pass(time.Second)
-		b.answer(first)
-		n.silent(first, "the group's leader answers")
-		n.answer(same)
-		b.silent(same, "the leader of group 0 answers")
-		n.wantError(differs, jsapi.CodeStreamNameExist, "")
-		b.silent(differs, "the leader of group 0 answers")
+		b.Reply(first)
+		n.WantNoReply(first, "the group's leader answers")
+		n.Reply(same)
+		b.WantNoReply(same, "the leader of group 0 answers")
+		n.WantError(differs, jsapi.CodeStreamNameExist, "")
+		b.WantNoReply(differs, "the leader of group 0 answers")
 	})
 }
 
 func TestUpdateOfSubjects(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.term.hold()
-		up := n.send("$JS.API.STREAM.UPDATE.S", "", strings.Replace(createS, `"s.>"`, `"s.a","new"`, 1))
-		n.silent(up, "it is in flight")
-		if got := n.state(); got.Msgs != 0 {
+		n.CreateStream(nil)
+		n.Term.Hold()
+		up := n.Send("$JS.API.STREAM.UPDATE.S", "", strings.Replace(createS, `"s.>"`, `"s.a","new"`, 1))
+		n.WantNoReply(up, "it is in flight")
+		if got := n.StreamState(); got.Msgs != 0 {
 			t.Fatal("unreachable")
 		}
 		cfg := must[jsapi.StreamInfoResponse](n, "STREAM.INFO.S", nil).Config
 		if !slices.Equal(cfg.Subjects, []string{"s.>"}) {
 			t.Fatalf("shows %v before it is applied", cfg.Subjects)
 		}
-		meanwhile := n.publish("s.a", "", "meanwhile") // reaches one subscription
-		row, _ := n.srv.dir.Row("A", "S")
+		meanwhile := n.Publish("s.a", "", "meanwhile") // reaches one subscription
+		row, _ := n.Directory().Row("A", "S")
 		if diff := cmp.Diff([]string{"s.>", "s.a", "new"}, row.Subjects); diff != "" || row.Request == nil {
 			t.Fatalf("the row must hold old and new subjects meanwhile (-want +got):\n%s", diff)
 		}
-		n.wantError(n.send("$JS.API.STREAM.CREATE.T", "",
+		n.WantError(n.Send("$JS.API.STREAM.CREATE.T", "",
 			strings.ReplaceAll(strings.ReplaceAll(createS, `"S"`, `"T"`), "s.>", "new")), jsapi.CodeStreamSubjectOverlap, "existing stream: S")
-		n.term.release()
+		n.Term.Release()
 		wait()
-		n.answer(up)
-		n.wantAck(meanwhile, `{"stream":"S","seq":1}`)
-		row, _ = n.srv.dir.Row("A", "S")
+		n.Reply(up)
+		n.WantAck(meanwhile, `{"stream":"S","seq":1}`)
+		row, _ = n.Directory().Row("A", "S")
 		if diff := cmp.Diff([]string{"s.a", "new"}, row.Subjects); diff != "" || row.Request != nil {
 			t.Fatalf("row (-want +got):\n%s", diff)
 		}
-		if diff := cmp.Diff([]string{"new", "s.a"}, n.hub.conn.subjects()); diff != "" {
+		if diff := cmp.Diff([]string{"new", "s.a"}, n.Hub.Client.Subjects()); diff != "" {
 			t.Fatalf("subscribed (-want +got):\n%s", diff)
 		}
-		n.wantAck(n.publish("new", "", "x"), `{"stream":"S","seq":2}`)
-		n.wantAck(n.publish("s.a", "", "x"), `{"stream":"S","seq":3}`)
-		n.wantError(n.send("$JS.API.STREAM.UPDATE.S", "", strings.Replace(createS, `"num_replicas":1`, `"num_replicas":3`, 1)),
+		n.WantAck(n.Publish("new", "", "x"), `{"stream":"S","seq":2}`)
+		n.WantAck(n.Publish("s.a", "", "x"), `{"stream":"S","seq":3}`)
+		n.WantError(n.Send("$JS.API.STREAM.UPDATE.S", "", strings.Replace(createS, `"num_replicas":1`, `"num_replicas":3`, 1)),
 			jsapi.CodeStreamReplicasNotSupported, "")
 	})
 }
@@ -216,27 +216,27 @@ func TestUpdateGoesOnUnderTheNextLeader(t *testing.T) {
 		t.Run(fmt.Sprintf("stored=%v", stored), func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.stream(nil)
-				n.term.hold()
-				up := n.send("$JS.API.STREAM.UPDATE.S", "", strings.Replace(createS, `"s.>"`, `"new"`, 1))
+				n.CreateStream(nil)
+				n.Term.Hold()
+				up := n.Send("$JS.API.STREAM.UPDATE.S", "", strings.Replace(createS, `"s.>"`, `"new"`, 1))
 				if stored {
-					n.w.meta.set(func() {
-						n.w.meta.Fail = func([]record.MetaWrite) error { return errors.New("no leader") }
+					n.Meta.Set(func() {
+						n.Meta.Fail = func([]record.MetaWrite) error { return errors.New("no leader") }
 					})
-					n.term.release()
+					n.Term.Release()
 				}
-				n.endTerm()
-				n.silent(up, "the next leader finishes it")
-				n.w.meta.set(func() { n.w.meta.Fail = nil })
-				b := n.w.node("n2", Config{})
-				b.lead()
-				b.answer(up)
-				row, _ := b.srv.dir.Row("A", "S")
+				n.EndTerm()
+				n.WantNoReply(up, "the next leader finishes it")
+				n.Meta.Set(func() { n.Meta.Fail = nil })
+				b := n.addNode("n2", Config{})
+				b.Lead()
+				b.Reply(up)
+				row, _ := b.Directory().Row("A", "S")
 				cfg := must[jsapi.StreamInfoResponse](b, "STREAM.INFO.S", nil).Config
 				if !slices.Equal(row.Subjects, []string{"new"}) || !slices.Equal(cfg.Subjects, row.Subjects) || row.Request != nil {
 					t.Fatalf("row %v, configuration %v, want new in both", row.Subjects, cfg.Subjects)
 				}
-				b.wantAck(b.publish("new", "", "x"), `{"stream":"S","seq":1}`)
+				b.WantAck(b.Publish("new", "", "x"), `{"stream":"S","seq":1}`)
 			})
 		})
 	}
@@ -245,21 +245,21 @@ func TestUpdateGoesOnUnderTheNextLeader(t *testing.T) {
 func TestUpdateSurvivesARebuild(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.term.hold()
-		up := n.send("$JS.API.STREAM.UPDATE.S", "", strings.Replace(createS, `"max_msgs":-1`, `"max_msgs":3`, 1))
-		n.term.refuse(record.ErrRefused)
-		n.silent(up, "it was refused")
-		n.term.release()
+		n.CreateStream(nil)
+		n.Term.Hold()
+		up := n.Send("$JS.API.STREAM.UPDATE.S", "", strings.Replace(createS, `"max_msgs":-1`, `"max_msgs":3`, 1))
+		n.Term.Reject(record.ErrRefused)
+		n.WantNoReply(up, "it was refused")
+		n.Term.Release()
 		wait()
-		n.answer(up)
+		n.Reply(up)
 		n.fill(5)
 		for range 2 {
-			if st := n.state(); st.Msgs != 3 {
+			if st := n.StreamState(); st.Msgs != 3 {
 				t.Fatalf("%d messages, want max_msgs 3", st.Msgs)
 			}
-			n.endTerm()
-			n.lead()
+			n.EndTerm()
+			n.Lead()
 		}
 	})
 }
@@ -274,28 +274,28 @@ func TestLoweredLimitsInSteps(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.stream(nil)
+				n.CreateStream(nil)
 				for range 3*maintenance.LimitStep + 10 {
-					n.hub.conn.inject(Msg{Subject: "s.a", Data: []byte("x")})
+					n.Hub.Client.Inject(Msg{Subject: "s.a", Data: []byte("x")})
 				}
 				wait()
 				field, _, _ := strings.Cut(change, ":")
-				n.term.hold()
-				up := n.send("$JS.API.STREAM.UPDATE.S", "", strings.Replace(createS, field+":-1", change, 1))
-				n.term.commit()
+				n.Term.Hold()
+				up := n.Send("$JS.API.STREAM.UPDATE.S", "", strings.Replace(createS, field+":-1", change, 1))
+				n.Term.Commit()
 				wait()
-				n.answer(up)
-				if st := n.state(); st.Msgs != 2*maintenance.LimitStep+10 {
+				n.Reply(up)
+				if st := n.StreamState(); st.Msgs != 2*maintenance.LimitStep+10 {
 					t.Fatalf("%d messages after the first step, want %d", st.Msgs, 2*maintenance.LimitStep+10)
 				}
-				n.endTerm()
-				n.lead()
+				n.EndTerm()
+				n.Lead()
 				pass(time.Second)
-				if st := n.state(); st.Msgs < 9 || st.Msgs > 10 {
+				if st := n.StreamState(); st.Msgs < 9 || st.Msgs > 10 {
 					t.Fatalf("%d messages under the next leader, want 10", st.Msgs)
 				}
 				left := 0
-				if err := n.w.group.store.Sweeps(func(storage.SweepRow) bool {
+				if err := n.Group.Store.Sweeps(func(storage.SweepRow) bool {
 					left++
 					return true
 				}); err != nil || left != 0 {
@@ -309,32 +309,32 @@ func TestLoweredLimitsInSteps(t *testing.T) {
 func TestDelete(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.consumer("C", nil)
+		n.CreateStream(nil)
+		n.CreateConsumer("C", nil)
 		n.fill(3)
-		n.pull("C", pullMany(3))
-		pull := n.pull("C", pullOne)
-		n.term.hold()
-		gone := n.send("$JS.API.STREAM.DELETE.S", "", "")
-		n.silent(gone, "it is in flight")
-		if got := n.hub.conn.subjects(); len(got) != 0 {
+		n.Pull("C", pullMany(3))
+		pull := n.Pull("C", pullOne)
+		n.Term.Hold()
+		gone := n.Send("$JS.API.STREAM.DELETE.S", "", "")
+		n.WantNoReply(gone, "it is in flight")
+		if got := n.Hub.Client.Subjects(); len(got) != 0 {
 			t.Fatalf("still subscribed %v", got)
 		}
-		if got := n.answer(pull); !strings.HasPrefix(got.header, "NATS/1.0 409 Consumer Deleted") {
-			t.Fatalf("the waiting pull got %q", got.header)
+		if got := n.Reply(pull); !strings.HasPrefix(got.Header, "NATS/1.0 409 Consumer Deleted") {
+			t.Fatalf("the waiting pull got %q", got.Header)
 		}
-		n.term.refuse(record.ErrRefused)
-		n.silent(gone, "it was refused")
-		n.term.release()
+		n.Term.Reject(record.ErrRefused)
+		n.WantNoReply(gone, "it was refused")
+		n.Term.Release()
 		wait()
-		if body := n.answer(gone).body; !strings.Contains(body, `"success":true`) {
+		if body := n.Reply(gone).Body; !strings.Contains(body, `"success":true`) {
 			t.Fatalf("answer %s", body)
 		}
-		if _, v := n.srv.dir.Row("A", "S"); v != 0 {
+		if _, v := n.Directory().Row("A", "S"); v != 0 {
 			t.Fatal("the row is left")
 		}
-		n.stream(nil)
-		if st := n.state(); st.Msgs != 0 || st.Consumers != 0 {
+		n.CreateStream(nil)
+		if st := n.StreamState(); st.Msgs != 0 || st.Consumers != 0 {
 			t.Fatalf("a new stream of the name has %+v", st)
 		}
 	})
@@ -346,31 +346,31 @@ func TestDeleteGoesOnUnderTheNextLeader(t *testing.T) {
 		t.Run(fmt.Sprintf("removed=%v", stored), func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.stream(nil)
+				n.CreateStream(nil)
 				n.fill(3)
-				n.term.hold()
-				gone := n.send("$JS.API.STREAM.DELETE.S", "", "")
+				n.Term.Hold()
+				gone := n.Send("$JS.API.STREAM.DELETE.S", "", "")
 				if got := phase(n); got != record.StreamDeleting {
 					t.Fatalf("phase %q, want deleting", got)
 				}
 				if stored {
-					n.w.meta.set(func() {
-						n.w.meta.Fail = func([]record.MetaWrite) error { return errors.New("no leader") }
+					n.Meta.Set(func() {
+						n.Meta.Fail = func([]record.MetaWrite) error { return errors.New("no leader") }
 					})
-					n.term.release()
+					n.Term.Release()
 				}
-				n.endTerm()
-				n.silent(gone, "the next leader finishes it")
-				n.w.meta.set(func() { n.w.meta.Fail = nil })
-				b := n.w.node("n2", Config{})
-				b.lead()
-				if body := b.answer(gone).body; !strings.Contains(body, `"success":true`) {
+				n.EndTerm()
+				n.WantNoReply(gone, "the next leader finishes it")
+				n.Meta.Set(func() { n.Meta.Fail = nil })
+				b := n.addNode("n2", Config{})
+				b.Lead()
+				if body := b.Reply(gone).Body; !strings.Contains(body, `"success":true`) {
 					t.Fatalf("answer %s", body)
 				}
-				if _, err := n.w.group.store.Stream(1); !errors.Is(err, record.ErrNotFound) {
+				if _, err := n.Group.Store.Stream(1); !errors.Is(err, record.ErrNotFound) {
 					t.Fatalf("the group still holds the stream: %v", err)
 				}
-				if _, v := b.srv.dir.Row("A", "S"); v != 0 {
+				if _, v := b.Directory().Row("A", "S"); v != 0 {
 					t.Fatal("the row is left")
 				}
 			})
@@ -382,13 +382,13 @@ func TestDeleteGoesOnUnderTheNextLeader(t *testing.T) {
 func TestPublishToAStreamBeingDeleted(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		inTransit := n.hub.conn.handler("s.>")
+		n.CreateStream(nil)
+		inTransit := n.Hub.Client.Handler("s.>")
 		must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
-		inbox := n.w.newInbox()
+		inbox := n.NewInbox()
 		inTransit(&Msg{Subject: "s.a", Reply: inbox})
 		wait()
-		n.wantError(inbox, jsapi.CodeStreamNotFound, "")
+		n.WantError(inbox, jsapi.CodeStreamNotFound, "")
 	})
 }
 
@@ -417,17 +417,17 @@ func TestWhoAnswers(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
 				if tc.phase != "" {
-					n.stream(nil)
+					n.CreateStream(nil)
 				}
-				n.endTerm()
-				nodes := map[string]*node{"n1": n, "n2": n.w.node("n2", Config{})}
-				n.w.meta.set(func() { n.w.meta.leader = tc.meta })
+				n.EndTerm()
+				nodes := map[string]*node{"n1": n, "n2": n.addNode("n2", Config{})}
+				n.Meta.Set(func() { n.Meta.Leader = tc.meta })
 				leader := nodes[tc.group]
-				leader.lead()
+				leader.Lead()
 				if tc.phase != "" && tc.phase != record.StreamLive {
-					leader.term.hold() // so that the phase stays
-					row, _ := n.srv.dir.Row("A", "S")
-					err := n.srv.dir.Change(t.Context(), row, func(r *record.StreamRow) (*record.StreamRow, error) {
+					leader.Term.Hold() // so that the phase stays
+					row, _ := n.Directory().Row("A", "S")
+					err := n.Directory().Change(t.Context(), row, func(r *record.StreamRow) (*record.StreamRow, error) {
 						r.Phase = tc.phase
 						r.Request = &record.Request{Body: []byte("{}")}
 						return r, nil
@@ -435,21 +435,21 @@ func TestWhoAnswers(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-					leader.hub.conn.failFlush(errors.New("down"))
+					leader.Hub.Client.FailFlush(errors.New("down"))
 				}
-				inbox := n.w.newInbox()
+				inbox := n.NewInbox()
 				for _, x := range nodes {
-					x.hub.conn.inject(Msg{Subject: "$JS.API." + tc.call, Reply: inbox})
+					x.Hub.Client.Inject(Msg{Subject: "$JS.API." + tc.call, Reply: inbox})
 				}
 				pass(5 * time.Second)
 				for name, x := range nodes {
 					switch {
 					case name != tc.want:
-						x.silent(inbox, tc.want+" has to")
+						x.WantNoReply(inbox, tc.want+" has to")
 					case tc.code != 0:
-						x.wantError(inbox, tc.code, "")
+						x.WantError(inbox, tc.code, "")
 					default:
-						if body := x.answer(inbox).body; strings.Contains(body, `"error"`) {
+						if body := x.Reply(inbox).Body; strings.Contains(body, `"error"`) {
 							t.Fatalf("answer %s", body)
 						}
 					}
@@ -464,75 +464,75 @@ func TestWhoAnswers(t *testing.T) {
 func TestCallsWithoutALeader(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.consumer("C", nil)
+		n.CreateStream(nil)
+		n.CreateConsumer("C", nil)
 		n.fill(1)
-		n.endTerm()
+		n.EndTerm()
 		held := map[string]string{}
 		for _, verb := range []string{"STREAM.INFO.S", "CONSUMER.NAMES.S", "CONSUMER.LIST.S", "CONSUMER.INFO.S.C"} {
-			held[verb] = n.send("$JS.API."+verb, "", "")
+			held[verb] = n.Send("$JS.API."+verb, "", "")
 		}
-		held["create"] = n.send("$JS.API.STREAM.CREATE.S", "", createS)
+		held["create"] = n.Send("$JS.API.STREAM.CREATE.S", "", createS)
 		never := map[string]string{}
 		for verb, body := range map[string]string{
 			"STREAM.PURGE.S": "", "STREAM.DELETE.S": "", "STREAM.MSG.DELETE.S": `{"seq":1}`, "CONSUMER.DELETE.S.C": "",
 			"STREAM.UPDATE.S": createS,
 		} {
-			never[verb] = n.send("$JS.API."+verb, "", body)
+			never[verb] = n.Send("$JS.API."+verb, "", body)
 		}
-		if got := n.srv.Stats().Held; got != len(held)+len(never) {
+		if got := n.Server.Stats().Held; got != len(held)+len(never) {
 			t.Fatalf("%d held, want %d", got, len(held)+len(never))
 		}
 		pass(keepFor - time.Second)
-		n.lead()
+		n.Lead()
 		pass(time.Second)
 		for verb, inbox := range held {
-			if body := n.answer(inbox).body; strings.Contains(body, `"error"`) {
+			if body := n.Reply(inbox).Body; strings.Contains(body, `"error"`) {
 				t.Errorf("%s: %s", verb, body)
 			}
 		}
 		for _, inbox := range never {
-			n.wantError(inbox, jsapi.CodeClusterNotAvail, "may or may not have been executed")
+			n.WantError(inbox, jsapi.CodeClusterNotAvail, "may or may not have been executed")
 		}
-		if st := n.state(); st.Msgs != 1 || st.Consumers != 1 {
+		if st := n.StreamState(); st.Msgs != 1 || st.Consumers != 1 {
 			t.Fatalf("state %+v", st)
 		}
-		n.endTerm()
-		late := n.send("$JS.API.STREAM.INFO.S", "", "")
+		n.EndTerm()
+		late := n.Send("$JS.API.STREAM.INFO.S", "", "")
 		pass(keepFor + time.Second)
-		n.lead()
+		n.Lead()
 		pass(time.Second)
-		n.silent(late, "its time is over")
+		n.WantNoReply(late, "its time is over")
 	})
 }
 
 func TestHoldMax(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{HoldMax: 2}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.endTerm()
+		n.CreateStream(nil)
+		n.EndTerm()
 		var inboxes []string
 		for range 3 {
-			inboxes = append(inboxes, n.send("$JS.API.STREAM.INFO.S", "", ""))
+			inboxes = append(inboxes, n.Send("$JS.API.STREAM.INFO.S", "", ""))
 		}
-		if got := n.srv.Stats().Held; got != 2 {
+		if got := n.Server.Stats().Held; got != 2 {
 			t.Fatalf("%d held, want the edge 2", got)
 		}
-		n.lead()
+		n.Lead()
 		pass(time.Second)
-		n.answer(inboxes[0])
-		n.answer(inboxes[1])
-		n.silent(inboxes[2], "it is past the edge")
+		n.Reply(inboxes[0])
+		n.Reply(inboxes[1])
+		n.WantNoReply(inboxes[2], "it is past the edge")
 	})
 }
 
 func TestAccountWithoutJetStream(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.srv.accounts.Get("A").JetStream = false
-		n.wantError(n.send("$JS.API.INFO", "", ""), jsapi.CodeNotEnabledForAccount, "")
-		n.w.meta.set(func() { n.w.meta.leader = "n2" })
-		n.silent(n.send("$JS.API.INFO", "", ""), "the leader of group 0 answers")
+		n.Accounts().Get("A").JetStream = false
+		n.WantError(n.Send("$JS.API.INFO", "", ""), jsapi.CodeNotEnabledForAccount, "")
+		n.Meta.Set(func() { n.Meta.Leader = "n2" })
+		n.WantNoReply(n.Send("$JS.API.INFO", "", ""), "the leader of group 0 answers")
 	})
 }
 
@@ -540,9 +540,9 @@ func TestCreateBeforeTheClusterIsFounded(t *testing.T) {
 	t.Parallel()
 	var open atomic.Bool
 	inWorld(t, Config{Open: open.Load}, func(t *testing.T, n *node) {
-		n.wantError(n.send("$JS.API.STREAM.CREATE.S", "", createS), jsapi.CodeClusterNotAvail, "")
+		n.WantError(n.Send("$JS.API.STREAM.CREATE.S", "", createS), jsapi.CodeClusterNotAvail, "")
 		open.Store(true)
-		n.stream(nil)
+		n.CreateStream(nil)
 	})
 }
 
@@ -558,13 +558,13 @@ func TestListsWaitForTheReplica(t *testing.T) {
 		}
 		return nil
 	}}, func(t *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		if got := must[jsapi.StreamListResponse](n, "STREAM.LIST", nil).Streams; len(got) != 1 {
 			t.Fatalf("%d streams", len(got))
 		}
 		fail.Store(true)
-		n.wantError(n.send("$JS.API.STREAM.LIST", "", ""), jsapi.CodeClusterNotAvail, "")
-		n.wantError(n.send("$JS.API.INFO", "", ""), jsapi.CodeClusterNotAvail, "")
+		n.WantError(n.Send("$JS.API.STREAM.LIST", "", ""), jsapi.CodeClusterNotAvail, "")
+		n.WantError(n.Send("$JS.API.INFO", "", ""), jsapi.CodeClusterNotAvail, "")
 	})
 }
 
@@ -579,11 +579,11 @@ func TestManyMetaCallsAreRefused(t *testing.T) {
 		release = make(chan struct{})
 		defer close(release)
 		for range maxMetaCalls - 1 {
-			n.hub.conn.inject(Msg{Subject: "$JS.API.INFO", Reply: "blocked"})
+			n.Hub.Client.Inject(Msg{Subject: "$JS.API.INFO", Reply: "blocked"})
 		}
-		n.wantError(n.send("$JS.API.STREAM.INFO.S", "", ""), jsapi.CodeStreamNotFound, "")
-		n.send("$JS.API.INFO", "", "")
-		n.wantError(n.send("$JS.API.STREAM.INFO.S", "", ""), jsapi.CodeStreamTooManyRequests, "")
+		n.WantError(n.Send("$JS.API.STREAM.INFO.S", "", ""), jsapi.CodeStreamNotFound, "")
+		n.Send("$JS.API.INFO", "", "")
+		n.WantError(n.Send("$JS.API.STREAM.INFO.S", "", ""), jsapi.CodeStreamTooManyRequests, "")
 	})
 }
 
@@ -593,26 +593,26 @@ func TestGiveUp(t *testing.T) {
 	t.Parallel()
 	var resigned atomic.Int32
 	inWorld(t, Config{Resign: func(uint32) { resigned.Add(1) }}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.term.hold()
-		waits := n.publish("s.a", "", "x")
-		n.term.set(func() { n.term.barriers = []error{record.ErrUnknownOutcome, record.ErrUnknownOutcome} })
-		n.term.refuse(record.ErrUnknownOutcome)
+		n.CreateStream(nil)
+		n.Term.Hold()
+		waits := n.Publish("s.a", "", "x")
+		n.Term.Set(func() { n.Term.BarrierResults = []error{record.ErrUnknownOutcome, record.ErrUnknownOutcome} })
+		n.Term.Reject(record.ErrUnknownOutcome)
 		pass(0)
-		if got := n.answer(waits); !strings.Contains(got.body, "outcome unknown, retry with the same Nats-Msg-Id") {
+		if got := n.Reply(waits); !strings.Contains(got.Body, "outcome unknown, retry with the same Nats-Msg-Id") {
 			t.Fatalf("answered %+v, want that the outcome is unknown", got)
 		}
-		if got := n.hub.conn.inject(Msg{Subject: "s.a", Reply: n.w.newInbox()}); got != 0 {
+		if got := n.Hub.Client.Inject(Msg{Subject: "s.a", Reply: n.NewInbox()}); got != 0 {
 			t.Fatalf("a publish reaches %d subscriptions, want none", got)
 		}
 		pass(3*resignEvery - time.Second)
 		if got := resigned.Load(); got != 3 {
 			t.Fatalf("asked %d times to be given away, want 3", got)
 		}
-		n.term.release()
+		n.Term.Release()
 		pass(time.Second)
-		n.wantAck(n.publish("s.a", "", "y"), `{"stream":"S","seq":1}`)
-		n.answer(waits)
+		n.WantAck(n.Publish("s.a", "", "y"), `{"stream":"S","seq":1}`)
+		n.Reply(waits)
 		if got := resigned.Load(); got != 3 {
 			t.Fatalf("asked %d times to be given away, and it goes on", got)
 		}
@@ -623,15 +623,15 @@ func TestGiveUp(t *testing.T) {
 func TestGivenAway(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{Resign: func(uint32) {}}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.term.hold()
-		waits := n.publish("s.a", "", "x")
-		n.term.refuse(record.ErrUnknownOutcome)
+		n.CreateStream(nil)
+		n.Term.Hold()
+		waits := n.Publish("s.a", "", "x")
+		n.Term.Reject(record.ErrUnknownOutcome)
 		pass(time.Second)
-		n.endTerm()
-		n.answer(waits)
-		n.lead()
-		n.wantAck(n.publish("s.a", "", "y"), `{"stream":"S","seq":1}`)
+		n.EndTerm()
+		n.Reply(waits)
+		n.Lead()
+		n.WantAck(n.Publish("s.a", "", "y"), `{"stream":"S","seq":1}`)
 	})
 }
 
@@ -645,21 +645,21 @@ func TestLastDirectoryChangeOutlastsTheTerm(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
 				if verb != "CREATE" {
-					n.stream(nil)
+					n.CreateStream(nil)
 				}
-				n.term.hold()
-				inbox := n.send("$JS.API.STREAM."+verb+".S", "", body)
+				n.Term.Hold()
+				inbox := n.Send("$JS.API.STREAM."+verb+".S", "", body)
 				gate := make(chan struct{})
-				n.w.meta.set(func() { n.w.meta.Gate = gate })
-				n.term.release()
-				n.silent(inbox, "the directory has not changed")
-				n.endTerm()
+				n.Meta.Set(func() { n.Meta.Gate = gate })
+				n.Term.Release()
+				n.WantNoReply(inbox, "the directory has not changed")
+				n.EndTerm()
 				close(gate)
 				wait()
-				if reply := n.answer(inbox).body; strings.Contains(reply, `"error"`) {
+				if reply := n.Reply(inbox).Body; strings.Contains(reply, `"error"`) {
 					t.Fatalf("reply %s", reply)
 				}
-				if row, _ := n.srv.dir.Row("A", "S"); row.Request != nil {
+				if row, _ := n.Directory().Row("A", "S"); row.Request != nil {
 					t.Fatalf("the row still holds %+v", row.Request)
 				}
 			})

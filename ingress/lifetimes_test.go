@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"encoding/json"
@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/link"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -51,7 +52,7 @@ func liveAndDie(t *testing.T, seed uint64) {
 			calls: map[string]string{}, how: map[string]string{}, settled: map[position]bool{},
 		}
 		l.begin()
-		n.term.hold()
+		n.Term.Hold()
 		for range 400 {
 			l.step()
 		}
@@ -116,7 +117,7 @@ func (l *lifetimes) begin() {
 }
 
 func (l *lifetimes) call(verb, body string) {
-	l.calls[l.n.send(jsapi.DefaultPrefix+"."+verb, "", body)] = verb + " " + body
+	l.calls[l.n.Send(jsapi.DefaultPrefix+"."+verb, "", body)] = verb + " " + body
 }
 
 func (l *lifetimes) stream(name string) string {
@@ -158,7 +159,7 @@ func (l *lifetimes) step() {
 	case p < 60:
 		l.use()
 	case p < 65: // in one turn of the engine, so in one envelope
-		goOn := l.n.stall()
+		goOn := l.n.Stall()
 		for range 2 + l.rng.IntN(5) {
 			l.use()
 		}
@@ -186,7 +187,7 @@ func (l *lifetimes) use() {
 }
 
 func (l *lifetimes) next(stream, consumer, body string) {
-	l.n.send(jsapi.DefaultPrefix+".CONSUMER.MSG.NEXT."+stream+"."+consumer, "", body)
+	l.n.Send(jsapi.DefaultPrefix+".CONSUMER.MSG.NEXT."+stream+"."+consumer, "", body)
 }
 
 func (l *lifetimes) publish() {
@@ -203,13 +204,13 @@ func (l *lifetimes) publish() {
 			h = append(h, kv[0], kv[1])
 		}
 	}
-	msg := Msg{Subject: pick(l, "s.a", "s.a", "s.b", "s.c", "t.a", "t.b"), Reply: l.n.w.newInbox()}
+	msg := Msg{Subject: pick(l, "s.a", "s.a", "s.b", "s.c", "t.a", "t.b"), Reply: l.n.NewInbox()}
 	msg.Data = []byte("for " + msg.Reply)
 	if h != nil {
 		msg.Header = []byte(header(h...))
 	}
 	l.calls[msg.Reply] = string(msg.Data)
-	if got := l.n.hub.conn.inject(msg); got > 1 {
+	if got := l.n.Hub.Client.Inject(msg); got > 1 {
 		l.t.Fatalf("%s reached %d subscriptions: it is stored twice", msg.Subject, got)
 	}
 	wait()
@@ -258,13 +259,13 @@ func (l *lifetimes) consumerCall(stream, name string) {
 
 // delivered is all that was delivered so far, by any of the streams.
 func (l *lifetimes) delivered() []sent {
-	link := l.n.hub.link
-	link.mu.Lock()
-	defer link.mu.Unlock()
+	link := l.n.Hub.Leaf
+	link.Mu.Lock()
+	defer link.Mu.Unlock()
 	var out []sent
-	for i := range link.sent {
-		if link.sent[i].subject != "" {
-			out = append(out, link.sent[i])
+	for i := range link.Messages {
+		if link.Messages[i].Subject != "" {
+			out = append(out, link.Messages[i])
 		}
 	}
 	return out
@@ -280,38 +281,38 @@ func (l *lifetimes) ack() {
 	if l.rng.IntN(3) > 0 {
 		all = all[max(0, len(all)-5):]
 	}
-	reply, answer := pick(l, all...).reply, pick(l, "+ACK", "+ACK", "+NXT 2", "+TERM", "-NAK", `-NAK {"delay":5e8}`, "+WPI")
+	reply, answer := pick(l, all...).Reply, pick(l, "+ACK", "+ACK", "+NXT 2", "+TERM", "-NAK", `-NAK {"delay":5e8}`, "+WPI")
 	if tok, ok := jsapi.ParseAckReply(reply); ok && answer[0] == '+' && answer != "+WPI" {
 		l.settled[position{tok.Stream, tok.StreamSeq}] = true
 	}
-	l.n.send(reply, "", answer)
+	l.n.Send(reply, "", answer)
 }
 
 func (l *lifetimes) fault() {
-	n, waits := l.n, l.n.term.pending()
+	n, waits := l.n, l.n.Term.Pending()
 	switch p := l.rng.IntN(35); {
 	case p < 17:
 		for range min(waits, 1+p%5) {
-			n.term.commit()
+			n.Term.Commit()
 		}
 	case p < 19:
 		if waits > 0 {
-			n.term.refuse(pick(l, record.ErrRefused, record.ErrStalePlan))
+			n.Term.Reject(pick(l, record.ErrRefused, record.ErrStalePlan))
 		}
 	case p < 22:
 		if waits > 0 {
-			n.term.durable(l.rng.IntN(waits))
+			n.Term.Durable(l.rng.IntN(waits))
 		}
 	case p < 28:
 		pass(time.Duration(l.rng.IntN(1500)) * time.Millisecond)
 	case p < 29:
-		n.term.set(func() { n.term.lease = false })
+		n.Term.Set(func() { n.Term.Lease = false })
 	case p < 30:
-		n.hub.link.refuse(pick(l, link.ErrOverflow, link.ErrDown))
+		n.Hub.Leaf.FailDeliveries(pick(l, link.ErrOverflow, link.ErrDown))
 	case p < 31:
-		n.hub.conn.failFlush(errors.New("the hub is gone"))
+		n.Hub.Client.FailFlush(errors.New("the hub is gone"))
 	case p < 32:
-		n.w.meta.set(func() { n.w.meta.Fail = func([]record.MetaWrite) error { return record.ErrUnknownOutcome } })
+		n.Meta.Set(func() { n.Meta.Fail = func([]record.MetaWrite) error { return record.ErrUnknownOutcome } })
 	case p < 33:
 		l.hangUp()
 	default:
@@ -321,56 +322,56 @@ func (l *lifetimes) fault() {
 
 // hangUp ends the client that got the last delivery.
 func (l *lifetimes) hangUp() {
-	all, link := l.delivered(), l.n.hub.link
+	all, link := l.delivered(), l.n.Hub.Leaf
 	if len(all) == 0 {
 		return
 	}
-	link.mu.Lock()
-	defer link.mu.Unlock()
-	if link.gone == nil {
-		link.gone = map[string]bool{}
+	link.Mu.Lock()
+	defer link.Mu.Unlock()
+	if link.Gone == nil {
+		link.Gone = map[string]bool{}
 	}
-	link.gone[all[len(all)-1].to] = true
+	link.Gone[all[len(all)-1].To] = true
 }
 
 // mend ends the faults that last.
 func (l *lifetimes) mend() {
 	n := l.n
-	n.term.set(func() { n.term.lease = true })
-	n.hub.link.refuse(nil)
-	n.hub.conn.failFlush(nil)
-	n.w.meta.set(func() { n.w.meta.Fail = nil })
+	n.Term.Set(func() { n.Term.Lease = true })
+	n.Hub.Leaf.FailDeliveries(nil)
+	n.Hub.Client.FailFlush(nil)
+	n.Meta.Set(func() { n.Meta.Fail = nil })
 }
 
 // failover ends the term. Of what it had in flight the first ones are in the next leader's log.
 func (l *lifetimes) failover() {
-	n, old := l.n, l.n.term
-	if old.pending() > 0 && l.rng.IntN(3) == 0 {
-		old.lose()
+	n, old := l.n, l.n.Term
+	if old.Pending() > 0 && l.rng.IntN(3) == 0 {
+		old.Lose()
 	}
 	var flight []*record.Proposal
-	for p := old.take(); p != nil; p = old.take() {
+	for p := old.Take(); p != nil; p = old.Take() {
 		flight = append(flight, p)
 	}
-	n.endTerm()
+	n.EndTerm()
 	for _, p := range flight[:l.rng.IntN(len(flight)+1)] {
-		if err := n.w.group.apply(p.Entry, old.number); err != nil && !errors.Is(err, record.ErrStalePlan) {
+		if err := n.Group.Apply(p.Entry, old.Number()); err != nil && !errors.Is(err, record.ErrStalePlan) {
 			l.t.Fatal(err)
 		}
 	}
-	n.lead().hold()
+	n.Lead().Hold()
 }
 
 // calm ends the faults, and waits for all that is under way.
 func (l *lifetimes) calm() {
 	l.t.Helper()
 	l.mend()
-	l.n.term.release()
+	l.n.Term.Release()
 	for _, name := range lifeStreams() {
 		l.call("STREAM.INFO."+name, "") // a stream that nobody touches may not know yet what is due
 	}
 	pass(20 * time.Second)
-	if e := l.n.engine(); e == nil || e.Planner.Err() != nil {
+	if e := l.n.Engine(); e == nil || e.Planner.Err() != nil {
 		l.t.Fatalf("the engine has ended: %+v", e)
 	}
 }
@@ -380,10 +381,10 @@ func (l *lifetimes) judge() {
 	l.t.Helper()
 	reached := map[string]bool{}
 	for _, d := range l.delivered() {
-		reached[d.body] = true
+		reached[d.Body] = true
 	}
 	for inbox, body := range l.calls {
-		got := l.n.hub.link.to(inbox)
+		got := l.n.Hub.Leaf.To(inbox)
 		if !strings.HasPrefix(body, "for ") || len(got) == 0 {
 			continue
 		}
@@ -393,7 +394,7 @@ func (l *lifetimes) judge() {
 			Duplicate bool
 			Error     *jsapi.Error
 		}
-		if err := json.Unmarshal([]byte(got[0].body), &ack); err != nil {
+		if err := json.Unmarshal([]byte(got[0].Body), &ack); err != nil {
 			l.t.Fatal(err)
 		}
 		switch {
@@ -401,7 +402,7 @@ func (l *lifetimes) judge() {
 			if strings.Contains(ack.Error.Description, publish.TextNotStored) && reached[body] {
 				l.t.Errorf("%q was said not to be stored, and was delivered", body)
 			}
-		case !l.keeps, ack.Duplicate, got[0].header != "", l.queue && l.settled[position{ack.Stream, ack.Seq}]:
+		case !l.keeps, ack.Duplicate, got[0].Header != "", l.queue && l.settled[position{ack.Stream, ack.Seq}]:
 		default:
 			m := ask[jsapi.MsgGetResponse](l.n, "STREAM.MSG.GET."+ack.Stream, fmt.Sprintf(`{"seq":%d}`, ack.Seq))
 			if m.Error != nil || string(m.Message.Data) != body {
@@ -441,8 +442,8 @@ func (l *lifetimes) compare() {
 	for _, name := range lifeStreams() {
 		before[name] = l.shown(name)
 	}
-	l.n.endTerm()
-	l.n.lead()
+	l.n.EndTerm()
+	l.n.Lead()
 	for _, name := range lifeStreams() {
 		if diff := cmp.Diff(before[name], l.shown(name)); diff != "" {
 			l.t.Errorf("stream %s under the next leader (-before +after):\n%s", name, diff)
@@ -472,7 +473,7 @@ func (l *lifetimes) empty(stream, name string) {
 		pass(time.Second)
 		all := l.delivered()
 		for _, d := range all[seen:] {
-			l.n.ack(d.reply, "+ACK")
+			l.n.Ack(d.Reply, "+ACK")
 		}
 		seen = len(all)
 	}
@@ -488,29 +489,29 @@ func (l *lifetimes) end() {
 		ask[jsapi.SuccessResponse](n, "STREAM.DELETE."+name, nil)
 	}
 	pass(3 * time.Second)
-	for what, rows := range n.w.group.census(l.t) {
+	for what, rows := range n.Group.Census(l.t) {
 		if rows != 0 && what != "applied" && what != "due" {
 			l.t.Errorf("%d rows of kind %q are left", rows, what)
 		}
 	}
-	n.stream(m{"retention": "workqueue"})
-	n.consumer("C", nil)
-	n.wantAck(n.publish("s.a", "", "x"), `{"stream":"S","seq":1}`)
-	wantSeqs(l.t, n, n.pull("C", `{"batch":1,"expires":3000000000}`), 1)
+	n.CreateStream(m{"retention": "workqueue"})
+	n.CreateConsumer("C", nil)
+	n.WantAck(n.Publish("s.a", "", "x"), `{"stream":"S","seq":1}`)
+	wantSeqs(l.t, n, n.Pull("C", `{"batch":1,"expires":3000000000}`), 1)
 	pass(10 * time.Second)
-	e := n.engine()
+	e := n.Engine()
 	if held := e.Planner.Held(); held != 0 {
 		l.t.Errorf("%d bytes are held for nothing", held)
 	}
 	streams, names := len(streamsOf(e, "streams")), len(streamsOf(e, "byName"))
-	committed := field[*consumer.Scheduler](e, "consumers").Committed()
+	committed := ingresstest.Field[*consumer.Scheduler](e, "consumers").Committed()
 	// The timers are those of the scan of due rows, of the consumer, and of the stream's.
 	if streams != 1 || names != 1 || !committed || e.Timers.Len() > 3 {
 		l.t.Errorf("%d streams, %d names and %d timers are kept; all committed: %v",
 			streams, names, e.Timers.Len(), committed)
 	}
 	for inbox, what := range l.calls {
-		if got := n.hub.link.to(inbox); len(got) > 1 {
+		if got := n.Hub.Leaf.To(inbox); len(got) > 1 {
 			l.t.Errorf("%d answers to %q: %+v", len(got), what, got)
 		}
 	}

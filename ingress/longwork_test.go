@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"context"
@@ -15,27 +15,13 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
-
-// sweeps are the rows of long work that is not done, by kind.
-func (g *fakeGroup) sweeps(t *testing.T) map[uint8][]byte {
-	t.Helper()
-	out := map[uint8][]byte{}
-	if err := g.store.Sweeps(func(r storage.SweepRow) bool {
-		out[r.Kind] = r.Cursor
-		return true
-	}); err != nil {
-		t.Fatal(err)
-	}
-	return out
-}
 
 // mixed stores messages of two subjects in turn.
 func (n *node) mixed(total int) {
 	for i := range total {
-		n.hub.conn.inject(Msg{Subject: []string{"s.a", "s.b"}[i%2]})
+		n.Hub.Client.Inject(Msg{Subject: []string{"s.a", "s.b"}[i%2]})
 	}
 	wait()
 }
@@ -61,47 +47,47 @@ func TestPurgeGoesOnUnderTheNextLeader(t *testing.T) {
 				t.Run(fmt.Sprintf("%s steps=%d lost=%v", name, steps, lost), func(t *testing.T) {
 					t.Parallel()
 					inWorld(t, Config{}, func(t *testing.T, n *node) {
-						n.stream(nil)
-						n.consumer("C", nil)
+						n.CreateStream(nil)
+						n.CreateConsumer("C", nil)
 						n.mixed(total)
-						n.term.hold()
-						inbox := n.send("$JS.API.STREAM.PURGE.S", "", tc.body)
+						n.Term.Hold()
+						inbox := n.Send("$JS.API.STREAM.PURGE.S", "", tc.body)
 						for range steps {
-							n.term.commit()
+							n.Term.Commit()
 						}
-						if got := len(n.w.group.sweeps(t)); got != 1 {
+						if got := len(n.Group.Sweeps(t)); got != 1 {
 							t.Fatalf("%d rows of long work after %d steps", got, steps)
 						}
 						if lost {
-							n.term.lose() // the next step is applied, and the leader does not know
+							n.Term.Lose() // the next step is applied, and the leader does not know
 						}
-						n.endTerm()
-						n.silent(inbox, "the next leader goes on")
-						b := n.w.node("n2", Config{})
-						b.w.meta.set(func() { b.w.meta.leader = "n2" })
-						b.lead()
+						n.EndTerm()
+						n.WantNoReply(inbox, "the next leader goes on")
+						b := n.addNode("n2", Config{})
+						b.Meta.Set(func() { b.Meta.Leader = "n2" })
+						b.Lead()
 						// A message of the filter that came after the request stays.
-						b.wantAck(b.publish("s.a", "", "late"), fmt.Sprintf(`{"stream":"S","seq":%d}`, total+1))
+						b.WantAck(b.Publish("s.a", "", "late"), fmt.Sprintf(`{"stream":"S","seq":%d}`, total+1))
 						pass(2 * time.Second)
 						var got jsapi.PurgeResponse
-						if err := json.Unmarshal([]byte(b.answer(inbox).body), &got); err != nil || got.Purged != tc.purged {
+						if err := json.Unmarshal([]byte(b.Reply(inbox).Body), &got); err != nil || got.Purged != tc.purged {
 							t.Fatalf("answered %+v, %v, want %d purged", got, err, tc.purged)
 						}
-						n.silent(inbox, "the next leader answered")
-						if st := b.state(); st.Msgs != tc.left+1 {
+						n.WantNoReply(inbox, "the next leader answered")
+						if st := b.StreamState(); st.Msgs != tc.left+1 {
 							t.Fatalf("%d left, want %d", st.Msgs, tc.left+1)
 						}
-						if got := b.consumerInfo("C").NumPending; got != tc.left+1 {
+						if got := b.ConsumerInfo("C").NumPending; got != tc.left+1 {
 							t.Fatalf("%d pending, want %d", got, tc.left+1)
 						}
-						if got := b.w.group.sweeps(t); len(got) != 0 {
+						if got := b.Group.Sweeps(t); len(got) != 0 {
 							t.Fatalf("rows of long work are left: %v", got)
 						}
-						entries := b.w.group.applied()
-						b.endTerm()
-						b.lead()
+						entries := b.Group.Applied()
+						b.EndTerm()
+						b.Lead()
 						pass(time.Second)
-						if got := b.w.group.applied(); got != entries {
+						if got := b.Group.Applied(); got != entries {
 							t.Fatalf("%d entries of a leader with nothing to do", got-entries)
 						}
 					})
@@ -115,16 +101,16 @@ func TestPurgeGoesOnUnderTheNextLeader(t *testing.T) {
 func TestPurgeThatWasNotBegun(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{Plan: plan.Config{InFlight: 1}}, func(t *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		n.mixed(3 * api.PurgeStep)
-		n.term.hold()
-		n.publish("s.a", "", "in flight")
-		inbox := n.send("$JS.API.STREAM.PURGE.S", "", `{"filter":"s.b"}`)
-		n.endTerm()
-		n.wantError(inbox, jsapi.CodeClusterNotAvail, "")
-		n.lead()
+		n.Term.Hold()
+		n.Publish("s.a", "", "in flight")
+		inbox := n.Send("$JS.API.STREAM.PURGE.S", "", `{"filter":"s.b"}`)
+		n.EndTerm()
+		n.WantError(inbox, jsapi.CodeClusterNotAvail, "")
+		n.Lead()
 		pass(time.Second)
-		if st := n.state(); st.Msgs != 3*api.PurgeStep {
+		if st := n.StreamState(); st.Msgs != 3*api.PurgeStep {
 			t.Fatalf("%d messages", st.Msgs)
 		}
 	})
@@ -134,20 +120,20 @@ func TestPurgeThatWasNotBegun(t *testing.T) {
 func TestPurgeOverARebuild(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		n.mixed(4 * api.PurgeStep)
-		n.term.hold()
-		inbox := n.send("$JS.API.STREAM.PURGE.S", "", `{"filter":"s.a"}`)
-		n.term.commit()
-		n.term.refuse(record.ErrStalePlan)
-		n.term.release()
+		n.Term.Hold()
+		inbox := n.Send("$JS.API.STREAM.PURGE.S", "", `{"filter":"s.a"}`)
+		n.Term.Commit()
+		n.Term.Reject(record.ErrStalePlan)
+		n.Term.Release()
 		pass(time.Second)
 		var got jsapi.PurgeResponse
-		if err := json.Unmarshal([]byte(n.answer(inbox).body), &got); err != nil || got.Purged != 2*api.PurgeStep {
+		if err := json.Unmarshal([]byte(n.Reply(inbox).Body), &got); err != nil || got.Purged != 2*api.PurgeStep {
 			t.Fatalf("answered %+v, %v", got, err)
 		}
-		if st := n.state(); st.Msgs != 2*api.PurgeStep || len(n.w.group.sweeps(t)) != 0 {
-			t.Fatalf("%d messages, rows %v", st.Msgs, n.w.group.sweeps(t))
+		if st := n.StreamState(); st.Msgs != 2*api.PurgeStep || len(n.Group.Sweeps(t)) != 0 {
+			t.Fatalf("%d messages, rows %v", st.Msgs, n.Group.Sweeps(t))
 		}
 	})
 }
@@ -156,28 +142,28 @@ func TestPurgeOverARebuild(t *testing.T) {
 func TestTwoPurgesGoOn(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		n.mixed(8 * api.PurgeStep)
-		n.term.hold()
-		a := n.send("$JS.API.STREAM.PURGE.S", "", `{"filter":"s.a"}`)
-		b := n.send("$JS.API.STREAM.PURGE.S", "", `{"filter":"s.b"}`)
-		n.term.commit()
-		n.term.commit()
-		if got := len(n.w.group.sweeps(t)); got != 2 {
+		n.Term.Hold()
+		a := n.Send("$JS.API.STREAM.PURGE.S", "", `{"filter":"s.a"}`)
+		b := n.Send("$JS.API.STREAM.PURGE.S", "", `{"filter":"s.b"}`)
+		n.Term.Commit()
+		n.Term.Commit()
+		if got := len(n.Group.Sweeps(t)); got != 2 {
 			t.Fatalf("%d rows, want 2", got)
 		}
-		n.endTerm()
-		n.lead()
+		n.EndTerm()
+		n.Lead()
 		// A third one does not take the row of one that goes on.
-		c := n.send("$JS.API.STREAM.PURGE.S", "", `{"seq":10}`)
+		c := n.Send("$JS.API.STREAM.PURGE.S", "", `{"seq":10}`)
 		pass(2 * time.Second)
 		for _, inbox := range []string{a, b, c} {
-			if body := n.answer(inbox).body; strings.Contains(body, `"error"`) {
+			if body := n.Reply(inbox).Body; strings.Contains(body, `"error"`) {
 				t.Errorf("answer %s", body)
 			}
 		}
-		if st := n.state(); st.Msgs != 0 || len(n.w.group.sweeps(t)) != 0 {
-			t.Fatalf("%d messages, rows %v", st.Msgs, n.w.group.sweeps(t))
+		if st := n.StreamState(); st.Msgs != 0 || len(n.Group.Sweeps(t)) != 0 {
+			t.Fatalf("%d messages, rows %v", st.Msgs, n.Group.Sweeps(t))
 		}
 	})
 }
@@ -186,20 +172,20 @@ func TestTwoPurgesGoOn(t *testing.T) {
 func TestPurgeGoesOnInASealedStream(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		n.mixed(6 * api.PurgeStep)
-		n.term.hold()
-		inbox := n.send("$JS.API.STREAM.PURGE.S", "", `{"filter":"s.a"}`)
-		n.term.commit()
-		sealed := n.send("$JS.API.STREAM.UPDATE.S", "",
+		n.Term.Hold()
+		inbox := n.Send("$JS.API.STREAM.PURGE.S", "", `{"filter":"s.a"}`)
+		n.Term.Commit()
+		sealed := n.Send("$JS.API.STREAM.UPDATE.S", "",
 			`{"name":"S","subjects":["s.>"],"retention":"limits","storage":"file","num_replicas":1,"sealed":true}`)
-		n.term.release()
+		n.Term.Release()
 		pass(time.Second)
-		if body := n.answer(sealed).body; strings.Contains(body, `"error"`) {
+		if body := n.Reply(sealed).Body; strings.Contains(body, `"error"`) {
 			t.Fatalf("answer %s", body)
 		}
-		if body := n.answer(inbox).body; strings.Contains(body, `"error"`) || len(n.w.group.sweeps(t)) != 0 {
-			t.Fatalf("answer %s, rows %v", body, n.w.group.sweeps(t))
+		if body := n.Reply(inbox).Body; strings.Contains(body, `"error"`) || len(n.Group.Sweeps(t)) != 0 {
+			t.Fatalf("answer %s, rows %v", body, n.Group.Sweeps(t))
 		}
 	})
 }
@@ -208,36 +194,36 @@ func TestPurgeGoesOnInASealedStream(t *testing.T) {
 func TestLongWorkOfAStreamThatIsSeenLater(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		n.mixed(6 * api.PurgeStep)
-		n.term.hold()
-		n.send("$JS.API.STREAM.PURGE.S", "", `{"filter":"s.a"}`)
-		n.term.commit()
-		n.endTerm()
+		n.Term.Hold()
+		n.Send("$JS.API.STREAM.PURGE.S", "", `{"filter":"s.a"}`)
+		n.Term.Commit()
+		n.EndTerm()
 		hidden := map[string]record.MetaRow{}
-		n.w.meta.set(func() {
-			for key, row := range n.w.meta.All {
+		n.Meta.Set(func() {
+			for key, row := range n.Meta.All {
 				hidden[key] = row
 			}
-			clear(n.w.meta.All)
+			clear(n.Meta.All)
 		})
-		b := n.w.node("n2", Config{})
-		b.lead()
+		b := n.addNode("n2", Config{})
+		b.Lead()
 		pass(time.Second)
-		if got := len(b.w.group.sweeps(t)); got != 1 {
+		if got := len(b.Group.Sweeps(t)); got != 1 {
 			t.Fatalf("%d rows of a stream that is not known", got)
 		}
-		b.w.meta.set(func() {
+		b.Meta.Set(func() {
 			for key, row := range hidden {
-				b.w.meta.All[key] = row
+				b.Meta.All[key] = row
 			}
-			b.w.meta.Notify()
+			b.Meta.Notify()
 		})
 		pass(time.Second)
-		if got := b.w.group.sweeps(t); len(got) != 0 {
+		if got := b.Group.Sweeps(t); len(got) != 0 {
 			t.Fatalf("rows %v are left", got)
 		}
-		if messages, _, _, _, _, _ := b.w.group.rows(t); messages != 3*api.PurgeStep {
+		if messages, _, _, _, _, _ := b.Group.Rows(t); messages != 3*api.PurgeStep {
 			t.Fatalf("%d messages, want %d", messages, 3*api.PurgeStep)
 		}
 	})
@@ -247,14 +233,14 @@ func TestLongWorkOfAStreamThatIsSeenLater(t *testing.T) {
 func TestMessagesExpireInAStreamThatIsSeenLater(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(m{"max_age": time.Minute, "duplicate_window": time.Second})
+		n.CreateStream(m{"max_age": time.Minute, "duplicate_window": time.Second})
 		n.mixed(2)
-		n.endTerm()
+		n.EndTerm()
 		pass(time.Hour)
-		meta, replayed := n.w.meta, make(chan struct{})
+		meta, replayed := n.Meta, make(chan struct{})
 		hidden := maps.Clone(meta.All)
-		meta.set(func() { clear(meta.All) })
-		b := n.w.node("n2", Config{
+		meta.Set(func() { clear(meta.All) })
+		b := n.addNode("n2", Config{
 			CollectWorkers: func(context.Context, uint32, func([]byte)) {},
 			Subscribed:     func(string, string) bool { return true },
 			ReadIndex: func(ctx context.Context, _ uint32) error {
@@ -266,15 +252,15 @@ func TestMessagesExpireInAStreamThatIsSeenLater(t *testing.T) {
 				}
 			},
 		})
-		b.lead()
+		b.Lead()
 		pass(time.Second)
-		meta.set(func() {
+		meta.Set(func() {
 			maps.Copy(meta.All, hidden)
 			meta.Notify()
 		})
 		close(replayed)
 		pass(5 * time.Second)
-		if messages, _, _, _, _, _ := b.w.group.rows(t); messages != 0 {
+		if messages, _, _, _, _, _ := b.Group.Rows(t); messages != 0 {
 			t.Fatalf("%d messages have not expired", messages)
 		}
 	})
@@ -285,28 +271,28 @@ func TestLimitsGoOnUnderTheNextLeader(t *testing.T) {
 	t.Parallel()
 	const subjects = 3 * maintenance.LimitStep
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		for i := range 2 * subjects {
-			n.hub.conn.inject(Msg{Subject: fmt.Sprintf("s.%05d", i%subjects)})
+			n.Hub.Client.Inject(Msg{Subject: fmt.Sprintf("s.%05d", i%subjects)})
 		}
 		wait()
-		n.term.hold()
-		n.send("$JS.API.STREAM.UPDATE.S", "",
+		n.Term.Hold()
+		n.Send("$JS.API.STREAM.UPDATE.S", "",
 			`{"name":"S","subjects":["s.>"],"retention":"limits","storage":"file","num_replicas":1,"max_msgs_per_subject":1}`)
-		n.term.commit()
-		n.term.commit()
-		c, err := plan.ParseSweepCursor(n.w.group.sweeps(t)[plan.SweepLimits])
+		n.Term.Commit()
+		n.Term.Commit()
+		c, err := plan.ParseSweepCursor(n.Group.Sweeps(t)[plan.SweepLimits])
 		if want := (plan.SweepCursor{After: fmt.Sprintf("s.%05d", 2*maintenance.LimitStep-1)}); err != nil || c != want {
 			t.Fatalf("cursor %+v, %v, want %+v", c, err, want)
 		}
-		n.endTerm()
-		entries := n.w.group.applied()
-		n.lead()
+		n.EndTerm()
+		entries := n.Group.Applied()
+		n.Lead()
 		pass(time.Second)
-		if st := n.state(); st.Msgs != subjects || len(n.w.group.sweeps(t)) != 0 {
-			t.Fatalf("%d messages, want %d; rows %v", st.Msgs, subjects, n.w.group.sweeps(t))
+		if st := n.StreamState(); st.Msgs != subjects || len(n.Group.Sweeps(t)) != 0 {
+			t.Fatalf("%d messages, want %d; rows %v", st.Msgs, subjects, n.Group.Sweeps(t))
 		}
-		if got := n.w.group.applied() - entries; got > 3 {
+		if got := n.Group.Applied() - entries; got > 3 {
 			t.Fatalf("%d entries for what was left", got)
 		}
 	})
@@ -320,28 +306,28 @@ func TestSweepGoesOnUnderTheNextLeader(t *testing.T) {
 		t.Run(fmt.Sprint("purged again ", again), func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.stream(nil)
+				n.CreateStream(nil)
 				n.mixed(4 * maintenance.SweepStep)
-				n.term.hold()
-				n.send("$JS.API.STREAM.PURGE.S", "", "")
-				n.term.commit()
-				n.term.commit() // the first step of the sweep
+				n.Term.Hold()
+				n.Send("$JS.API.STREAM.PURGE.S", "", "")
+				n.Term.Commit()
+				n.Term.Commit() // the first step of the sweep
 				if again {
-					n.publish("s.a", "", "x")
-					inbox := n.send("$JS.API.STREAM.PURGE.S", "", "")
-					for len(n.hub.link.to(inbox)) == 0 {
-						n.term.commit()
+					n.Publish("s.a", "", "x")
+					inbox := n.Send("$JS.API.STREAM.PURGE.S", "", "")
+					for len(n.Hub.Leaf.To(inbox)) == 0 {
+						n.Term.Commit()
 					}
 				}
-				n.term.commit()
-				c, err := plan.ParseSweepCursor(n.w.group.sweeps(t)[plan.SweepDead])
+				n.Term.Commit()
+				c, err := plan.ParseSweepCursor(n.Group.Sweeps(t)[plan.SweepDead])
 				if err != nil || !again && c.Seq == 0 {
 					t.Fatalf("cursor %+v, %v", c, err)
 				}
-				n.endTerm()
-				n.lead()
+				n.EndTerm()
+				n.Lead()
 				pass(time.Second)
-				if _, _, subjects, rows, sweeps, _ := n.w.group.rows(t); subjects+rows+sweeps != 0 {
+				if _, _, subjects, rows, sweeps, _ := n.Group.Rows(t); subjects+rows+sweeps != 0 {
 					t.Fatalf("%d subjects, %d rows, %d sweeps are left", subjects, rows, sweeps)
 				}
 			})
@@ -353,55 +339,55 @@ func TestSweepGoesOnUnderTheNextLeader(t *testing.T) {
 func TestConsumerDeleteIsOneEntry(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.consumer("C", m{"max_ack_pending": 5000})
+		n.CreateStream(nil)
+		n.CreateConsumer("C", m{"max_ack_pending": 5000})
 		n.fill(3000)
-		n.pull("C", pullMany(3000))
+		n.Pull("C", pullMany(3000))
 		pass(time.Second)
-		n.term.hold()
-		entries := n.w.group.applied()
-		n.send("$JS.API.CONSUMER.DELETE.S.C", "", "")
-		n.term.commit()
-		if got := n.w.group.applied() - entries; got != 1 {
+		n.Term.Hold()
+		entries := n.Group.Applied()
+		n.Send("$JS.API.CONSUMER.DELETE.S.C", "", "")
+		n.Term.Commit()
+		if got := n.Group.Applied() - entries; got != 1 {
 			t.Fatalf("%d entries", got)
 		}
-		n.endTerm()
-		n.lead()
+		n.EndTerm()
+		n.Lead()
 		pass(time.Second)
 		left := 0
-		if err := n.w.group.store.Pendings(1, 1, 0, func(record.Pending) bool { left++; return true }); err != nil {
+		if err := n.Group.Store.Pendings(1, 1, 0, func(record.Pending) bool { left++; return true }); err != nil {
 			t.Fatal(err)
 		}
 		if left != 0 {
 			t.Fatalf("%d pending rows of a consumer that is gone", left)
 		}
-		n.wantError(n.send("$JS.API.CONSUMER.INFO.S.C", "", ""), jsapi.CodeConsumerNotFound, "")
+		n.WantError(n.Send("$JS.API.CONSUMER.INFO.S.C", "", ""), jsapi.CodeConsumerNotFound, "")
 	})
 }
 
 func TestUnreadableLongWorkIsLeft(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		n.mixed(10)
-		n.endTerm()
-		b := n.w.group.store.NewBatch()
+		n.EndTerm()
+		b := n.Group.Store.NewBatch()
 		rows := map[uint8][]byte{plan.SweepPurge: {9}, plan.SweepLimits: {0, 0}, 7: nil}
 		for kind, cursor := range rows {
 			b.PutSweep(1, kind, cursor)
 		}
-		a := n.w.group.store.Applied()
-		n.w.group.index++
-		b.SetApplied(n.w.group.index, a.Term, a.Fence, a.Time)
+		a := n.Group.Store.Applied()
+		n.Group.Index++
+		b.SetApplied(n.Group.Index, a.Term, a.Fence, a.Time)
 		if err := b.Commit(); err != nil {
 			t.Fatal(err)
 		}
-		n.lead()
+		n.Lead()
 		pass(time.Second)
-		if st := n.state(); st.Msgs != 10 {
+		if st := n.StreamState(); st.Msgs != 10 {
 			t.Fatalf("%d messages", st.Msgs)
 		}
-		if diff := cmp.Diff(len(rows), len(n.w.group.sweeps(t))); diff != "" {
+		if diff := cmp.Diff(len(rows), len(n.Group.Sweeps(t))); diff != "" {
 			t.Fatal(diff)
 		}
 	})

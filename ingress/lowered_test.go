@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"strings"
@@ -14,28 +14,28 @@ func TestLoweredTimesHoldUnderTheNextLeader(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		const long = 6 * time.Hour
-		n.stream(m{"max_age": long})
-		n.consumer("C", m{"inactive_threshold": long})
+		n.CreateStream(m{"max_age": long})
+		n.CreateConsumer("C", m{"inactive_threshold": long})
 		n.fill(1)
 		// The due row of the stream is there; only now the times are lowered.
-		up := n.send("$JS.API.STREAM.UPDATE.S", "", strings.Replace(createS, `{`, `{"max_age":3600000000000,`, 1))
-		if body := n.answer(up).body; strings.Contains(body, `"error"`) {
+		up := n.Send("$JS.API.STREAM.UPDATE.S", "", strings.Replace(createS, `{`, `{"max_age":3600000000000,`, 1))
+		if body := n.Reply(up).Body; strings.Contains(body, `"error"`) {
 			t.Fatal(body)
 		}
-		n.consumer("C", m{"inactive_threshold": time.Hour})
-		n.endTerm()
-		n.lead()
+		n.CreateConsumer("C", m{"inactive_threshold": time.Hour})
+		n.EndTerm()
+		n.Lead()
 		pass(2*time.Hour + 5*time.Minute) // a consumer that is loaded counts from then on
-		messages, _, _, _, _, _ := n.w.group.rows(t)
+		messages, _, _, _, _, _ := n.Group.Rows(t)
 		if messages != 0 {
 			t.Errorf("%d messages past the lowered max_age", messages)
 		}
 		consumers := 0
-		if err := (storeView{n.w.group.store}).All(nothing, func(record.StreamID, []byte) { consumers++ }); err != nil || consumers != 0 {
+		if err := (storeView{Store: n.Group.Store}).All(nothing, func(record.StreamID, []byte) { consumers++ }); err != nil || consumers != 0 {
 			t.Errorf("%d consumers past the lowered threshold, %v", consumers, err)
 		}
 		pass(long)
-		if _, _, _, _, _, due := n.w.group.rows(t); due != 0 {
+		if _, _, _, _, _, due := n.Group.Rows(t); due != 0 {
 			t.Errorf("%d due rows are left of a stream where nothing is due", due)
 		}
 	})

@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"cmp"
@@ -69,7 +69,7 @@ func (w *moveWorld) next(consumer string) (busMsg, bool) {
 // stored returns the messages of a stream as its owner has them.
 func (w *moveWorld) stored(name string) (all []record.Message) {
 	row := w.row(name)
-	err := w.groups[row.Group].store.Scan(row.ID, 1, func(seq uint64, body []byte) bool {
+	err := w.groups[row.Group].Store.Scan(row.ID, 1, func(seq uint64, body []byte) bool {
 		msg, _ := record.ParseMessage(seq, slices.Clone(body))
 		all = append(all, msg)
 		return true
@@ -133,7 +133,7 @@ func (w *moveWorld) wantNoLeftovers(streams ...string) {
 		return true
 	})
 	for id, g := range w.groups {
-		if marker, found, err := g.store.SweepCursor(0, plan.SweepMove); found || err != nil {
+		if marker, found, err := g.Store.SweepCursor(0, plan.SweepMove); found || err != nil {
 			w.t.Errorf("leftover in group %d: %s, %v", id, marker, err)
 		}
 	}
@@ -143,7 +143,7 @@ func (w *moveWorld) wantNoLeftovers(streams ...string) {
 			w.t.Errorf("group %d has %d rows of %s, which it does not own", 3-row.Group, len(rows), name)
 		}
 		for _, n := range w.allNodes() {
-			if serves := n.conn.handler("$JS.ACK."+name+".>") != nil; !n.off.Load() && serves != (n == w.term(row.Group).node) {
+			if serves := n.conn.Handler("$JS.ACK."+name+".>") != nil; !n.off.Load() && serves != (n == w.term(row.Group).node) {
 				w.t.Errorf("stream %s of group %d: %s subscribes: %v", name, row.Group, n.name, serves)
 			}
 		}

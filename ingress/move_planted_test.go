@@ -1,6 +1,6 @@
 //go:build planted
 
-package ingress
+package ingress_test
 
 import (
 	"os"

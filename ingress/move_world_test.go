@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"bytes"
@@ -18,7 +18,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/internal/metatest"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -31,7 +33,7 @@ import (
 type moveWorld struct {
 	t      *testing.T
 	meta   *metatest.Rows
-	groups map[uint32]*fakeGroup
+	groups map[uint32]*ingresstest.Group
 	change func(*Config)
 	bus    chan busMsg
 	tasks  sync.WaitGroup // faults in progress
@@ -69,7 +71,7 @@ func inMoveWorld(t *testing.T, change func(*Config), f func(w *moveWorld)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &moveWorld{
 			t: t, meta: metatest.New(), change: change, bus: make(chan busMsg, 1<<12),
-			groups: map[uint32]*fakeGroup{1: newFakeGroup(t), 2: newFakeGroup(t)},
+			groups: map[uint32]*ingresstest.Group{1: ingresstest.NewGroup(t), 2: ingresstest.NewGroup(t)},
 			terms:  make(map[uint32]*moveTerm), inboxes: make(map[string]chan busMsg),
 		}
 		w.open(1)
@@ -137,13 +139,13 @@ func (w *moveWorld) deliver(msg busMsg) {
 	}
 	var handlers []func(*Msg)
 	for _, n := range w.allNodes() {
-		n.conn.mu.Lock()
-		for _, s := range n.conn.subs {
-			if !n.off.Load() && jsapi.SubjectMatches(s.subject, msg.to) {
-				handlers = append(handlers, s.h)
+		n.conn.Mu.Lock()
+		for _, s := range n.conn.Subs {
+			if !n.off.Load() && jsapi.SubjectMatches(s.Subject, msg.to) {
+				handlers = append(handlers, s.Handler)
 			}
 		}
-		n.conn.mu.Unlock()
+		n.conn.Mu.Unlock()
 	}
 	for _, h := range handlers {
 		h(&Msg{Subject: msg.Subject, Reply: msg.Reply, Header: bytes.Clone(msg.Header), Data: bytes.Clone(msg.Data)})
@@ -185,7 +187,7 @@ func (w *moveWorld) row(name string) record.StreamRow {
 // rows returns the rows that a group has of some streams.
 func (w *moveWorld) rows(group uint32, ids ...record.StreamID) map[string]string {
 	rows := make(map[string]string)
-	err := w.groups[group].store.ExportRows(func(key, value []byte) error {
+	err := w.groups[group].Store.ExportRows(func(key, value []byte) error {
 		id := key[1:]
 		if key[0] == 'B' {
 			id = key[9:]
@@ -206,7 +208,7 @@ type moveNode struct {
 	fakeLink
 	w    *moveWorld
 	name string
-	srv  *Server
+	srv  *ingress.Server
 	conn *fakeConn
 	off  atomic.Bool
 	// old is its directory until it has caught up.
@@ -218,7 +220,7 @@ type moveNode struct {
 
 // start starts a node. Unless old is nil, it shows those rows of group 0 for a while.
 func (w *moveWorld) start(old map[string]record.MetaRow) *moveNode {
-	n := &moveNode{w: w, conn: &fakeConn{subs: make(map[int]fakeSub)}}
+	n := &moveNode{w: w, conn: ingresstest.NewConn()}
 	if old != nil {
 		n.old.Store(&old)
 		w.tasks.Go(func() {
@@ -239,7 +241,7 @@ func (w *moveWorld) start(old map[string]record.MetaRow) *moveNode {
 		w.change(&cfg)
 	}
 	var err error
-	if n.srv, err = New(cfg, n, n, func(group uint32) Store { return storeView{w.groups[group].store} }); err != nil {
+	if n.srv, err = ingress.New(cfg, n, n, func(group uint32) ingress.Store { return storeView{Store: w.groups[group].Store} }); err != nil {
 		w.t.Error(err)
 	}
 	return n
@@ -271,13 +273,17 @@ func (n *moveNode) close() {
 
 var errPowerOff = errors.New("the node is off")
 
-func (n *moveNode) Accounts() []Account {
-	return []Account{{Name: "A", JetStream: true, Isolated: true}}
+func (n *moveNode) Accounts() []ingress.Account {
+	return []ingress.Account{{Name: "A", JetStream: true, Isolated: true}}
 }
-func (n *moveNode) Conn(string) (Conn, error) { return n, nil }
-func (n *moveNode) Link(string) (Link, error) { return n, nil }
-func (n *moveNode) Leading() bool             { return n.name == "n0" }
-func (n *moveNode) Changed() <-chan struct{}  { return n.w.meta.Changed() }
+
+func (n *moveNode) Conn(string) (ingress.Conn, error) { return n, nil }
+
+func (n *moveNode) Link(string) (ingress.Link, error) { return n, nil }
+
+func (n *moveNode) Leading() bool { return n.name == "n0" }
+
+func (n *moveNode) Changed() <-chan struct{} { return n.w.meta.Changed() }
 
 func (n *moveNode) Subscribe(subject string, h func(*Msg)) (func(), error) {
 	return n.conn.Subscribe(subject, h)
@@ -292,7 +298,9 @@ func (n *moveNode) Publish(subject, reply string, header, body []byte) error {
 	return n.Deliver(subject, []byte(reply), subject, header, body)
 }
 
-func (n *moveNode) Send(o *Outgoing) error { return n.Publish(o.Subject, o.Reply, o.Header, o.Body) }
+func (n *moveNode) Send(o *ingress.Outgoing) error {
+	return n.Publish(o.Subject, o.Reply, o.Header, o.Body)
+}
 
 func (n *moveNode) Deliver(inbox string, ack []byte, subject string, header, body []byte) error {
 	if !n.off.Load() {
@@ -406,14 +414,14 @@ func (n *moveNode) lead(group uint32) {
 	w := n.w
 	ctx, cancel := context.WithCancel(context.Background())
 	term := &moveTerm{
-		fakeTerm: newFakeTerm(w.groups[group], w.serial.Add(1)), node: n, group: group,
+		fakeTerm: ingresstest.NewTerm(w.groups[group], w.serial.Add(1)), node: n, group: group,
 		proposals: make(chan timedProposal, 16), cancel: cancel,
 	}
 	w.mu.Lock()
 	w.terms[group], n.terms = term, append(n.terms, term)
 	w.mu.Unlock()
 	term.running.Go(func() {
-		n.srv.Lead(ctx, group, term, storeView{w.groups[group].store})
+		n.srv.Lead(ctx, group, term, storeView{Store: w.groups[group].Store})
 		close(term.proposals)
 	})
 	term.running.Go(func() {
@@ -425,7 +433,7 @@ func (n *moveNode) lead(group uint32) {
 }
 
 // depose takes the lease and the ability to commit from a term, whose node does not notice.
-func (t *moveTerm) depose() { t.set(func() { t.ended = true }) }
+func (t *moveTerm) depose() { t.Set(func() { t.Ended = true }) }
 
 func (t *moveTerm) Propose(p *record.Proposal) {
 	t.proposals <- timedProposal{p, time.Now().Add(commitDelay)}
@@ -453,7 +461,7 @@ func (t *moveTerm) apply(p *record.Proposal) {
 		return
 	}
 	p.Durable()
-	err := t.g.apply(p.Entry, t.number)
+	err := t.Group.Apply(p.Entry, t.Number())
 	if name != "" {
 		_ = w.point("after " + name)
 	}

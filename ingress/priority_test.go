@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"fmt"
@@ -11,19 +11,19 @@ import (
 
 // pullGroup pulls from consumer C in group g, with further JSON fields.
 func (n *node) pullGroup(batch int, fields string) string {
-	return n.pull("C", fmt.Sprintf(`{"batch":%d,"group":"g"%s}`, batch, fields))
+	return n.Pull("C", fmt.Sprintf(`{"batch":%d,"group":"g"%s}`, batch, fields))
 }
 
 func (n *node) groupConsumer(policy string) {
-	n.w.t.Helper()
-	n.stream(nil)
-	n.consumer("C", m{"priority_policy": policy, "priority_groups": []string{"g"}, "ack_wait": time.Hour})
+	n.T.Helper()
+	n.CreateStream(nil)
+	n.CreateConsumer("C", m{"priority_policy": policy, "priority_groups": []string{"g"}, "ack_wait": time.Hour})
 }
 
 func (n *node) wantPullStatus(inbox, status string) {
-	n.w.t.Helper()
-	if got := n.hub.link.to(inbox); len(got) == 0 || !strings.Contains(got[len(got)-1].header, status) {
-		n.w.t.Fatalf("got %+v, want the status %q", got, status)
+	n.T.Helper()
+	if got := n.Hub.Leaf.To(inbox); len(got) == 0 || !strings.Contains(got[len(got)-1].Header, status) {
+		n.T.Fatalf("got %+v, want the status %q", got, status)
 	}
 }
 
@@ -37,7 +37,7 @@ func TestOverflowServesOnlyAboveThreshold(t *testing.T) {
 		wantSeqs(t, n, unacked)
 		wantSeqs(t, n, n.pullGroup(1, ""), 2)
 		wantSeqs(t, n, unacked, 3)
-		n.wantPullStatus(n.pull("C", pullOne), jsapi.TextGroupMissing)
+		n.wantPullStatus(n.Pull("C", pullOne), jsapi.TextGroupMissing)
 	})
 }
 
@@ -63,8 +63,8 @@ func TestPinMovesToStandbyWhenItEnds(t *testing.T) {
 			n.groupConsumer("pinned_client")
 			pinned, standby := n.pullGroup(9, ""), n.pullGroup(9, "")
 			n.fill(2)
-			id := n.consumerInfo("C").PriorityGroups[0].PinnedClientID
-			if got := wantSeqs(t, n, pinned, 1, 2)[1].header; id == "" || got != header(jsapi.HdrPinID, id) {
+			id := n.ConsumerInfo("C").PriorityGroups[0].PinnedClientID
+			if got := wantSeqs(t, n, pinned, 1, 2)[1].Header; id == "" || got != header(jsapi.HdrPinID, id) {
 				t.Fatalf("%s: header %q, pin %q", name, got, id)
 			}
 			n.wantPullStatus(n.pullGroup(1, `,"id":"other"`), jsapi.StatusPinMismatch)
@@ -82,12 +82,12 @@ func TestPinIsRenewedByPullsAndEndsWithLeader(t *testing.T) {
 		n.groupConsumer("pinned_client")
 		n.fill(4)
 		n.pullGroup(1, "")
-		id := fmt.Sprintf(`,"id":%q`, n.consumerInfo("C").PriorityGroups[0].PinnedClientID)
+		id := fmt.Sprintf(`,"id":%q`, n.ConsumerInfo("C").PriorityGroups[0].PinnedClientID)
 		for seq := range uint64(2) {
 			pass(jsapi.DefaultPinnedTTL - time.Second)
 			wantSeqs(t, n, n.pullGroup(1, id), seq+2)
 		}
-		n.failOver()
+		n.FailOver()
 		n.wantPullStatus(n.pullGroup(1, id), jsapi.StatusWrongPin)
 		wantSeqs(t, n, n.pullGroup(1, ""), 4)
 	})

@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"fmt"
@@ -13,16 +13,16 @@ import (
 func TestPublishIsAnsweredWhenItIsApplied(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.wantAck(n.publish("s.a", "", "one"), `{"stream":"S","seq":1}`)
-		n.term.hold()
-		two := n.publish("s.a", "", "two")
-		n.silent(two, "nothing is committed")
-		n.term.durable(0)
-		n.silent(two, "a quorum ack does not follow from the leader's fsync")
-		n.term.commit()
-		n.wantAck(two, `{"stream":"S","seq":2}`)
-		if st := n.state(); st.Msgs != 2 || st.LastSeq != 2 {
+		n.CreateStream(nil)
+		n.WantAck(n.Publish("s.a", "", "one"), `{"stream":"S","seq":1}`)
+		n.Term.Hold()
+		two := n.Publish("s.a", "", "two")
+		n.WantNoReply(two, "nothing is committed")
+		n.Term.Durable(0)
+		n.WantNoReply(two, "a quorum ack does not follow from the leader's fsync")
+		n.Term.Commit()
+		n.WantAck(two, `{"stream":"S","seq":2}`)
+		if st := n.StreamState(); st.Msgs != 2 || st.LastSeq != 2 {
 			t.Fatalf("state %+v", st)
 		}
 	})
@@ -38,44 +38,44 @@ func TestPublishOutcomes(t *testing.T) {
 		text string // or text of 10008
 		msgs uint64 // stored in the end
 	}{
-		"applied":               {func(n *node) { n.term.release() }, `{"stream":"S","seq":1}`, "", 1},
-		"refused, then applied": {func(n *node) { n.term.refuse(refused); n.term.release() }, `{"stream":"S","seq":1}`, "", 1},
+		"applied":               {func(n *node) { n.Term.Release() }, `{"stream":"S","seq":1}`, "", 1},
+		"refused, then applied": {func(n *node) { n.Term.Reject(refused); n.Term.Release() }, `{"stream":"S","seq":1}`, "", 1},
 		"stale, then applied": {
-			func(n *node) { n.term.refuse(record.ErrStalePlan); n.term.release() }, `{"stream":"S","seq":1}`, "", 1,
+			func(n *node) { n.Term.Reject(record.ErrStalePlan); n.Term.Release() }, `{"stream":"S","seq":1}`, "", 1,
 		},
-		"outcome unknown and stored":     {func(n *node) { n.term.lose(); n.endTerm() }, "", publish.TextUnknown, 1},
-		"outcome unknown and not stored": {func(n *node) { n.term.refuse(record.ErrUnknownOutcome) }, "", publish.TextUnknown, 0},
+		"outcome unknown and stored":     {func(n *node) { n.Term.Lose(); n.EndTerm() }, "", publish.TextUnknown, 1},
+		"outcome unknown and not stored": {func(n *node) { n.Term.Reject(record.ErrUnknownOutcome) }, "", publish.TextUnknown, 0},
 		"not the leader any more": {
-			func(n *node) { n.term.refuse(record.ErrNotLeader); n.endTerm() }, "", publish.TextNotStored, 0,
+			func(n *node) { n.Term.Reject(record.ErrNotLeader); n.EndTerm() }, "", publish.TextNotStored, 0,
 		},
-		"in flight at the end of the term": {func(n *node) { n.endTerm() }, "", publish.TextUnknown, 0},
+		"in flight at the end of the term": {func(n *node) { n.EndTerm() }, "", publish.TextUnknown, 0},
 		"failing barrier": {
 			func(n *node) {
-				n.term.set(func() { n.term.barriers = []error{record.ErrNotLeader} })
-				n.term.refuse(refused)
-				n.endTerm()
+				n.Term.Set(func() { n.Term.BarrierResults = []error{record.ErrNotLeader} })
+				n.Term.Reject(refused)
+				n.EndTerm()
 			}, "", publish.TextNotStored, 0,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.stream(nil)
-				n.term.hold()
-				inbox := n.publish("s.a", "", "x")
-				n.silent(inbox, "it has no outcome yet")
+				n.CreateStream(nil)
+				n.Term.Hold()
+				inbox := n.Publish("s.a", "", "x")
+				n.WantNoReply(inbox, "it has no outcome yet")
 				tc.end(n)
 				wait()
 				if tc.want != "" {
-					n.wantAck(inbox, tc.want)
+					n.WantAck(inbox, tc.want)
 				} else {
-					n.wantError(inbox, jsapi.CodeClusterNotAvail, tc.text)
+					n.WantError(inbox, jsapi.CodeClusterNotAvail, tc.text)
 				}
 				pass(time.Minute) // nothing comes late
-				n.answer(inbox)
-				n.endTerm()
-				n.lead()
-				if st := n.state(); st.Msgs != tc.msgs {
+				n.Reply(inbox)
+				n.EndTerm()
+				n.Lead()
+				if st := n.StreamState(); st.Msgs != tc.msgs {
 					t.Fatalf("%d messages stored, want %d", st.Msgs, tc.msgs)
 				}
 			})

@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"slices"
@@ -15,33 +15,33 @@ const pushTo = "deliver.here"
 func pushWorld(t *testing.T, settings m, messages, size int, f func(t *testing.T, n *node)) {
 	t.Helper()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(m{"max_msg_size": size + 1000})
+		n.CreateStream(m{"max_msg_size": size + 1000})
 		for range messages {
-			n.publish("s.a", "", strings.Repeat("x", size))
+			n.Publish("s.a", "", strings.Repeat("x", size))
 		}
 		settings["deliver_subject"] = pushTo
-		n.consumer("C", settings)
+		n.CreateConsumer("C", settings)
 		pass(10 * time.Millisecond)
 		f(t, n)
 	})
 }
 
 func (n *node) wantPushed(count int) {
-	n.w.t.Helper()
-	if got := len(n.deliveries(pushTo)); got != count {
-		n.w.t.Fatalf("%d deliveries, want %d", got, count)
+	n.T.Helper()
+	if got := len(n.Deliveries(pushTo)); got != count {
+		n.T.Fatalf("%d deliveries, want %d", got, count)
 	}
 }
 
 // lastStatus returns the last status with this text that went to the deliver subject.
 func (n *node) lastStatus(text string) sent {
-	n.w.t.Helper()
-	for _, s := range slices.Backward(n.hub.link.to(pushTo)) {
-		if strings.HasPrefix(s.header, "NATS/1.0 "+text) {
+	n.T.Helper()
+	for _, s := range slices.Backward(n.Hub.Leaf.To(pushTo)) {
+		if strings.HasPrefix(s.Header, "NATS/1.0 "+text) {
 			return s
 		}
 	}
-	n.w.t.Fatalf("no status %q", text)
+	n.T.Fatalf("no status %q", text)
 	return sent{}
 }
 
@@ -51,13 +51,13 @@ func TestFlowControlStallsUntilItsReply(t *testing.T) {
 	pushWorld(t, settings, 8, 500_000, func(t *testing.T, n *node) {
 		pass(time.Second)
 		n.wantPushed(5)
-		request, beat := n.lastStatus(jsapi.StatusFlowControl).reply, n.lastStatus(jsapi.StatusHeartbeat).header
+		request, beat := n.lastStatus(jsapi.StatusFlowControl).Reply, n.lastStatus(jsapi.StatusHeartbeat).Header
 		if want := string(jsapi.AppendHeartbeat(nil, 5, 5, request)); beat != want || request == "" {
 			t.Fatalf("heartbeat %q, want %q", beat, want)
 		}
-		n.ack("$JS.FC.S.C.other", "")
+		n.Ack("$JS.FC.S.C.other", "")
 		n.wantPushed(5)
-		n.ack(request, "")
+		n.Ack(request, "")
 		pass(100 * time.Millisecond)
 		n.wantPushed(8)
 	})
@@ -68,8 +68,8 @@ func TestFlowControlReplyAcknowledges(t *testing.T) {
 	pushWorld(t, m{"ack_policy": "flow_control", "ack_wait": 0, "max_ack_pending": 2}, 3, 1, func(_ *testing.T, n *node) {
 		pass(time.Minute) // there is no ack wait
 		n.wantPushed(2)
-		n.hub.conn.inject(Msg{
-			Subject: n.lastStatus(jsapi.StatusFlowControl).reply,
+		n.Hub.Client.Inject(Msg{
+			Subject: n.lastStatus(jsapi.StatusFlowControl).Reply,
 			Header:  []byte(header(jsapi.HdrLastConsumer, "2", jsapi.HdrLastStream, "2")),
 		})
 		wait()
@@ -82,7 +82,7 @@ func TestPushRedeliversUpToMaxDeliver(t *testing.T) {
 	for _, most := range []int{1, 3} {
 		pushWorld(t, m{"max_deliver": most}, 2, 1, func(_ *testing.T, n *node) {
 			n.wantPushed(2)
-			n.ack(n.deliveries(pushTo)[0].reply, "+ACK")
+			n.Ack(n.Deliveries(pushTo)[0].Reply, "+ACK")
 			pass(10 * time.Minute)
 			n.wantPushed(1 + most)
 		})
@@ -103,17 +103,17 @@ func TestRateLimitSpacesDeliveries(t *testing.T) {
 func TestReplayKeepsTheOriginalPace(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		for _, gap := range []time.Duration{time.Second, 3 * time.Second, time.Hour} {
-			n.publish("s.a", "", "x")
+			n.Publish("s.a", "", "x")
 			pass(gap)
 		}
-		n.consumer("C", m{"replay_policy": "original"})
-		inbox := n.pull("C", "10")
+		n.CreateConsumer("C", m{"replay_policy": "original"})
+		inbox := n.Pull("C", "10")
 		pass(5 * time.Second)
-		n.publish("s.a", "", "live")
-		got := n.deliveries(inbox)
-		if len(got) != 4 || got[1].at.Sub(got[0].at) != time.Second || got[2].at.Sub(got[1].at) != 3*time.Second {
+		n.Publish("s.a", "", "live")
+		got := n.Deliveries(inbox)
+		if len(got) != 4 || got[1].At.Sub(got[0].At) != time.Second || got[2].At.Sub(got[1].At) != 3*time.Second {
 			t.Fatalf("want gaps of 1 s and 3 s, then the live message at once: %+v", got)
 		}
 	})
@@ -122,8 +122,8 @@ func TestReplayKeepsTheOriginalPace(t *testing.T) {
 func TestNewLeaderPushesWithoutARequest(t *testing.T) {
 	t.Parallel()
 	pushWorld(t, m{"inactive_threshold": time.Second}, 1, 1, func(_ *testing.T, n *node) {
-		n.endTerm()
-		n.lead()
+		n.EndTerm()
+		n.Lead()
 		pass(31 * time.Second)
 		n.wantPushed(2)
 	})
@@ -134,11 +134,11 @@ func TestOrderedConsumerRestartsWithASequenceThatNoClientExpects(t *testing.T) {
 	for _, before := range []int{0, 2} {
 		settings := m{"ack_policy": "none", "mem_storage": true, "flow_control": true, "idle_heartbeat": 5 * time.Second}
 		pushWorld(t, settings, before, 1, func(t *testing.T, n *node) {
-			n.endTerm()
-			n.lead()
+			n.EndTerm()
+			n.Lead()
 			pass(200 * time.Millisecond)
-			n.publish("s.a", "", "x")
-			next, _ := jsapi.ParseAckReply(n.deliveries(pushTo)[before].reply)
+			n.Publish("s.a", "", "x")
+			next, _ := jsapi.ParseAckReply(n.Deliveries(pushTo)[before].Reply)
 			if next.StreamSeq != 1 || before == 0 && next.ConsumerSeq != 1 || before > 0 && next.ConsumerSeq < 1<<32 {
 				t.Errorf("after %d deliveries the new leader began with %+v", before, next)
 			}
@@ -149,7 +149,7 @@ func TestOrderedConsumerRestartsWithASequenceThatNoClientExpects(t *testing.T) {
 func TestStreamCannotCaptureItsOwnDeliveries(t *testing.T) {
 	t.Parallel()
 	pushWorld(t, m{}, 0, 1, func(_ *testing.T, n *node) {
-		inbox := n.send(jsapi.DefaultPrefix+".STREAM.UPDATE.S", "", `{"name":"S","subjects":["s.>","deliver.*"]}`)
-		n.wantError(inbox, jsapi.CodeConsumerDeliverCycle, "consumer C")
+		inbox := n.Send(jsapi.DefaultPrefix+".STREAM.UPDATE.S", "", `{"name":"S","subjects":["s.>","deliver.*"]}`)
+		n.WantError(inbox, jsapi.CodeConsumerDeliverCycle, "consumer C")
 	})
 }

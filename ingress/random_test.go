@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"encoding/json"
@@ -28,14 +28,14 @@ func TestQueueUnderFaults(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.stream(m{"retention": "workqueue"})
-				n.consumer("C", m{"ack_wait": 10 * time.Second, "max_ack_pending": 20})
+				n.CreateStream(m{"retention": "workqueue"})
+				n.CreateConsumer("C", m{"ack_wait": 10 * time.Second, "max_ack_pending": 20})
 				c := &chaos{
-					t: t, rng: rand.New(rand.NewPCG(seed, 7)), nodes: []*node{n, n.w.node("n2", Config{})},
+					t: t, rng: rand.New(rand.NewPCG(seed, 7)), nodes: []*node{n, n.addNode("n2", Config{})},
 					publishes: map[string]*published{}, acks: map[string]string{}, asked: map[string]bool{},
 					acked: map[string]bool{}, confirmed: map[string]bool{},
 				}
-				n.term.hold()
+				n.Term.Hold()
 				for range 500 {
 					c.step()
 					if seed%2 == 1 {
@@ -81,24 +81,24 @@ func (c *chaos) step() {
 	case p < 30:
 		c.publish()
 	case p < 42:
-		inbox := n.pull("C", fmt.Sprintf(`{"batch":%d,"expires":20000000000}`, 1+c.rng.IntN(5)))
+		inbox := n.Pull("C", fmt.Sprintf(`{"batch":%d,"expires":20000000000}`, 1+c.rng.IntN(5)))
 		c.asked[inbox] = true
 	case p < 64:
 		c.ack()
 	case p < 84:
-		if n.term.pending() > 0 {
-			n.term.commit()
+		if n.Term.Pending() > 0 {
+			n.Term.Commit()
 		}
 	case p < 88:
-		if k := n.term.pending(); k > 0 {
-			n.term.durable(c.rng.IntN(k))
+		if k := n.Term.Pending(); k > 0 {
+			n.Term.Durable(c.rng.IntN(k))
 		}
 	case p < 92:
-		if n.term.pending() > 0 {
-			n.term.refuse([]error{record.ErrRefused, record.ErrStalePlan}[c.rng.IntN(2)])
+		if n.Term.Pending() > 0 {
+			n.Term.Reject([]error{record.ErrRefused, record.ErrStalePlan}[c.rng.IntN(2)])
 		}
 	case p < 94:
-		n.term.set(func() { n.term.lease = !n.term.lease })
+		n.Term.Set(func() { n.Term.Lease = !n.Term.Lease })
 	case p < 97:
 		pass(time.Duration(c.rng.IntN(8000)) * time.Millisecond)
 	default:
@@ -110,7 +110,7 @@ func (c *chaos) step() {
 func (c *chaos) publish() {
 	id := fmt.Sprint("m", len(c.publishes))
 	level := []string{"quorum", "quorum", "quorum", "leader", "none"}[c.rng.IntN(5)]
-	inbox := c.leader().send("s.a", withAck(level), id)
+	inbox := c.leader().Send("s.a", withAck(level), id)
 	c.publishes[inbox] = &published{id: id, level: level}
 }
 
@@ -124,46 +124,46 @@ func (c *chaos) ack() {
 	switch c.rng.IntN(6) {
 	case 0: // forgotten
 	case 1:
-		c.leader().ack(d.reply, "-NAK")
+		c.leader().Ack(d.reply, "-NAK")
 	case 2, 3:
 		c.acked[d.id] = true
-		c.leader().ack(d.reply, "+ACK")
+		c.leader().Ack(d.reply, "+ACK")
 	default:
 		c.acked[d.id] = true
-		c.acks[c.leader().send(d.reply, "", "+ACK")] = d.id
+		c.acks[c.leader().Send(d.reply, "", "+ACK")] = d.id
 	}
 }
 
 // failover ends the term. A prefix of what it had in flight is in the next leader's log.
 func (c *chaos) failover() {
 	n := c.leader()
-	if n.term.pending() > 0 && c.rng.IntN(3) == 0 {
-		n.term.lose()
+	if n.Term.Pending() > 0 && c.rng.IntN(3) == 0 {
+		n.Term.Lose()
 	}
-	old := n.term
+	old := n.Term
 	var flight []*record.Proposal
-	for p := old.take(); p != nil; p = old.take() {
+	for p := old.Take(); p != nil; p = old.Take() {
 		flight = append(flight, p)
 	}
-	n.endTerm()
+	n.EndTerm()
 	for _, p := range flight[:c.rng.IntN(len(flight)+1)] {
-		if err := n.w.group.apply(p.Entry, old.number); err != nil && !errors.Is(err, record.ErrStalePlan) {
+		if err := n.Group.Apply(p.Entry, old.Number()); err != nil && !errors.Is(err, record.ErrStalePlan) {
 			c.t.Fatal(err)
 		}
 	}
 	c.look()
 	c.lead = c.rng.IntN(2)
-	c.leader().lead().hold()
+	c.leader().Lead().Hold()
 }
 
 // look judges what was sent since the last look.
 func (c *chaos) look() {
 	c.t.Helper()
 	for i, n := range c.nodes {
-		n.hub.link.mu.Lock()
-		news := n.hub.link.sent[c.seen[i]:]
-		c.seen[i] = len(n.hub.link.sent)
-		n.hub.link.mu.Unlock()
+		n.Hub.Leaf.Mu.Lock()
+		news := n.Hub.Leaf.Messages[c.seen[i]:]
+		c.seen[i] = len(n.Hub.Leaf.Messages)
+		n.Hub.Leaf.Mu.Unlock()
 		for _, s := range news {
 			c.judge(n, s)
 		}
@@ -172,48 +172,48 @@ func (c *chaos) look() {
 
 func (c *chaos) judge(n *node, s sent) {
 	c.t.Helper()
-	if p := c.publishes[s.to]; p != nil {
+	if p := c.publishes[s.To]; p != nil {
 		if p.replies = append(p.replies, s); len(p.replies) > 1 {
 			c.t.Fatalf("%s (%s) is answered twice: %+v", p.id, p.level, p.replies)
 		}
 		return
 	}
-	if id, ok := c.acks[s.to]; ok {
-		if s.header == "" {
+	if id, ok := c.acks[s.To]; ok {
+		if s.Header == "" {
 			c.confirmed[id] = true
 		}
 		return
 	}
-	if !c.asked[s.to] || s.subject == "" {
+	if !c.asked[s.To] || s.Subject == "" {
 		return
 	}
-	if c.confirmed[s.body] {
-		c.t.Fatalf("%s delivers %s, whose ack was confirmed", n.name, s.body)
+	if c.confirmed[s.Body] {
+		c.t.Fatalf("%s delivers %s, whose ack was confirmed", n.Name, s.Body)
 	}
-	c.open = append(c.open, delivery{s.body, s.reply, n})
+	c.open = append(c.open, delivery{s.Body, s.Reply, n})
 }
 
 // finish ends the faults, drains the queue and judges the whole.
 func (c *chaos) finish() {
 	n := c.leader()
-	n.term.set(func() { n.term.lease = true })
-	n.term.release()
-	if n.engine().Planner.Err() != nil {
-		n.endTerm()
-		n.lead()
+	n.Term.Set(func() { n.Term.Lease = true })
+	n.Term.Release()
+	if n.Engine().Planner.Err() != nil {
+		n.EndTerm()
+		n.Lead()
 	}
 	pass(10 * time.Second)
 	c.look()
-	for round := 0; n.state().Msgs > 0; round++ {
+	for round := 0; n.StreamState().Msgs > 0; round++ {
 		if round == 100 {
-			c.t.Fatalf("the queue does not drain: %+v, %+v", n.state(), n.consumerInfo("C"))
+			c.t.Fatalf("the queue does not drain: %+v, %+v", n.StreamState(), n.ConsumerInfo("C"))
 		}
-		c.asked[n.pull("C", pullMany(20))] = true
+		c.asked[n.Pull("C", pullMany(20))] = true
 		pass(11 * time.Second)
 		c.look()
 		for _, d := range c.open {
 			c.acked[d.id] = true
-			c.acks[n.send(d.reply, "", "+ACK")] = d.id
+			c.acks[n.Send(d.reply, "", "+ACK")] = d.id
 		}
 		c.open = nil
 		c.look()
@@ -225,7 +225,7 @@ func (c *chaos) finish() {
 		}
 		c.verdict(p, seqs)
 	}
-	if in := n.consumerInfo("C"); in.NumPending != 0 || in.NumAckPending != 0 {
+	if in := n.ConsumerInfo("C"); in.NumPending != 0 || in.NumAckPending != 0 {
 		c.t.Fatalf("the empty queue's consumer is %+v", in)
 	}
 }
@@ -235,15 +235,15 @@ func (c *chaos) verdict(p *published, seqs map[uint64]string) {
 		Seq   uint64       `json:"seq"`
 		Error *jsapi.Error `json:"error"`
 	}
-	if err := json.Unmarshal([]byte(p.replies[0].body), &r); err != nil {
-		c.t.Fatalf("%s: %q", p.id, p.replies[0].body)
+	if err := json.Unmarshal([]byte(p.replies[0].Body), &r); err != nil {
+		c.t.Fatalf("%s: %q", p.id, p.replies[0].Body)
 	}
 	switch {
 	case r.Error != nil && strings.Contains(r.Error.Description, publish.TextNotStored):
 		if c.acked[p.id] {
 			c.t.Fatalf("%s was said not to be stored, and was delivered", p.id)
 		}
-	case r.Error != nil || p.replies[0].header != "":
+	case r.Error != nil || p.replies[0].Header != "":
 		// Unknown, or not by quorum: anything may have become of it.
 	default:
 		if other, ok := seqs[r.Seq]; ok {

@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"strings"
@@ -9,27 +9,27 @@ import (
 func TestReadsWaitForPublishesWithoutAReplySubject(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(m{"allow_direct": true})
-		n.consumer("C", nil)
-		n.term.hold()
+		n.CreateStream(m{"allow_direct": true})
+		n.CreateConsumer("C", nil)
+		n.Term.Hold()
 		for range 3 {
-			n.hub.conn.inject(Msg{Subject: "s.a", Data: []byte("stored")})
+			n.Hub.Client.Inject(Msg{Subject: "s.a", Data: []byte("stored")})
 		}
 		want := map[string]string{
-			n.send("$JS.API.STREAM.INFO.S", "", ""):             `"messages":3`,
-			n.send("$JS.API.CONSUMER.INFO.S.C", "", ""):         `"num_pending":3`,
-			n.send("$JS.API.STREAM.MSG.GET.S", "", `{"seq":3}`): `"seq":3`,
-			n.send("$JS.API.DIRECT.GET.S", "", `{"seq":3}`):     "stored",
+			n.Send("$JS.API.STREAM.INFO.S", "", ""):             `"messages":3`,
+			n.Send("$JS.API.CONSUMER.INFO.S.C", "", ""):         `"num_pending":3`,
+			n.Send("$JS.API.STREAM.MSG.GET.S", "", `{"seq":3}`): `"seq":3`,
+			n.Send("$JS.API.DIRECT.GET.S", "", `{"seq":3}`):     "stored",
 		}
-		n.term.release()
+		n.Term.Release()
 		for inbox, text := range want {
-			if got := n.answer(inbox).body; !strings.Contains(got, text) {
+			if got := n.Reply(inbox).Body; !strings.Contains(got, text) {
 				t.Errorf("got %s, want %s", got, text)
 			}
 		}
-		n.term.hold()
-		n.publish("s.a", "", "") // its client can wait for the PubAck
-		if got := n.state().Msgs; got != 3 {
+		n.Term.Hold()
+		n.Publish("s.a", "", "") // its client can wait for the PubAck
+		if got := n.StreamState().Msgs; got != 3 {
 			t.Errorf("%d messages, want 3", got)
 		}
 	})
@@ -38,14 +38,14 @@ func TestReadsWaitForPublishesWithoutAReplySubject(t *testing.T) {
 func TestAReadDoesNotWaitLongForAStalledPublish(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.term.hold()
-		n.hub.conn.inject(Msg{Subject: "s.a"})
-		inbox := n.send("$JS.API.STREAM.INFO.S", "", "")
-		n.silent(inbox, "the publish is not committed")
+		n.CreateStream(nil)
+		n.Term.Hold()
+		n.Hub.Client.Inject(Msg{Subject: "s.a"})
+		inbox := n.Send("$JS.API.STREAM.INFO.S", "", "")
+		n.WantNoReply(inbox, "the publish is not committed")
 		pass(maxBarrierWait + time.Second)
-		n.term.release()
-		if got := n.answer(inbox).body; !strings.Contains(got, `"messages":0`) {
+		n.Term.Release()
+		if got := n.Reply(inbox).Body; !strings.Contains(got, `"messages":0`) {
 			t.Errorf("got %s", got)
 		}
 	})
@@ -54,13 +54,13 @@ func TestAReadDoesNotWaitLongForAStalledPublish(t *testing.T) {
 func TestTheNextLeaderAnswersAWaitingRead(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.term.hold()
-		n.hub.conn.inject(Msg{Subject: "s.a"})
-		inbox := n.send("$JS.API.STREAM.INFO.S", "", "")
-		n.failOver()
+		n.CreateStream(nil)
+		n.Term.Hold()
+		n.Hub.Client.Inject(Msg{Subject: "s.a"})
+		inbox := n.Send("$JS.API.STREAM.INFO.S", "", "")
+		n.FailOver()
 		pass(time.Second)
-		if got := n.answer(inbox).body; !strings.Contains(got, `"state":`) {
+		if got := n.Reply(inbox).Body; !strings.Contains(got, `"state":`) {
 			t.Errorf("got %s", got)
 		}
 	})

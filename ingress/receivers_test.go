@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
 	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -63,11 +64,11 @@ func onEachKind(t *testing.T, f func(t *testing.T, n *node, r *fakeReceivers)) {
 			r := &fakeReceivers{}
 			inWorld(t, Config{Receivers: r}, func(t *testing.T, n *node) {
 				if tc.jobs {
-					n.jobQueue(nil, nil)
+					n.CreateJobQueue(nil, nil)
 				} else {
-					n.stream(nil)
+					n.CreateStream(nil)
 				}
-				n.consumer("C", m{"max_deliver": tc.maxDeliver})
+				n.CreateConsumer("C", m{"max_deliver": tc.maxDeliver})
 				n.fill(3)
 				f(t, n, r)
 			})
@@ -77,15 +78,15 @@ func onEachKind(t *testing.T, f func(t *testing.T, n *node, r *fakeReceivers)) {
 
 // wantFirstAttempts checks what the next worker gets.
 func (n *node) wantFirstAttempts(want ...uint64) {
-	n.w.t.Helper()
-	got := n.deliveries(n.pull("C", consumePull))
-	seqs := n.seqs(got)
+	n.T.Helper()
+	got := n.Deliveries(n.Pull("C", consumePull))
+	seqs := n.Seqs(got)
 	if slices.Sort(seqs); !slices.Equal(seqs, want) {
-		n.w.t.Fatalf("the next worker got %v, want %v", seqs, want)
+		n.T.Fatalf("the next worker got %v, want %v", seqs, want)
 	}
 	for _, d := range got {
-		if ack, _ := jsapi.ParseAckReply(d.reply); ack.Delivered != 1 {
-			n.w.t.Errorf("message %d is delivered with count %d, want 1", ack.StreamSeq, ack.Delivered)
+		if ack, _ := jsapi.ParseAckReply(d.Reply); ack.Delivered != 1 {
+			n.T.Errorf("message %d is delivered with count %d, want 1", ack.StreamSeq, ack.Delivered)
 		}
 	}
 }
@@ -97,7 +98,7 @@ func TestPullWithoutSubscriberGetsNothing(t *testing.T) {
 		r.end("late", 0)
 		pullThrough("gone", consumePull, n)
 		pullThrough("late", `{"batch":1}`, n)
-		if info := n.consumerInfo("C"); info.NumPending != 3 || info.NumAckPending != 0 {
+		if info := n.ConsumerInfo("C"); info.NumPending != 3 || info.NumAckPending != 0 {
 			t.Fatalf("%d pending and %d ack pending, want 3 and 0", info.NumPending, info.NumAckPending)
 		}
 		r.ended.Delete("late")
@@ -112,7 +113,7 @@ func TestPullWithoutSubscriberGetsNothing(t *testing.T) {
 func TestWaitingPullLosesItsSubscriber(t *testing.T) {
 	t.Parallel()
 	onEachKind(t, func(t *testing.T, n *node, r *fakeReceivers) {
-		worker := n.pull("C", consumePull)
+		worker := n.Pull("C", consumePull)
 		pass(time.Second)
 		r.end(worker, 3)
 		n.fill(1)
@@ -136,7 +137,7 @@ func TestDeliveriesThatReachedNobodyAreTakenBack(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			onEachKind(t, func(t *testing.T, n *node, r *fakeReceivers) {
-				worker := n.pull("C", `{"batch":3}`)
+				worker := n.Pull("C", `{"batch":3}`)
 				wantSeqs(t, n, worker, 1, 2, 3)
 				if r.end(worker, tc.received); tc.resubscribe {
 					r.ended.Delete(worker)
@@ -184,7 +185,7 @@ func TestDeliveryIsTakenBackHoweverLongItsPullWaited(t *testing.T) {
 				pullThrough("worker", fmt.Sprintf(`{"batch":1,"expires":%d}`, expires), n1, n2)
 				pass(waited)
 				n1.fill(1)
-				wantSeqs(n1.w.t, n1, "worker", 1)
+				wantSeqs(n1.T, n1, "worker", 1)
 				route.end("worker", 1)
 				client.end("worker", 0)
 				pass(time.Second)
@@ -202,21 +203,21 @@ func onTwoNodes(t *testing.T, routeTo string, f func(n1, n2 *node, route, client
 	cfg := watching(new([]*node))
 	cfg.Receivers, cfg.Subscribed = route, route.subscribed
 	cfg.AskReceived = func(_ context.Context, group uint32, page []byte) [][]byte {
-		reply, _ := n2.srv.CountReceived(group, page)
+		reply, _ := n2.Server.CountReceived(group, page)
 		return [][]byte{reply}
 	}
 	inWorld(t, cfg, func(_ *testing.T, n1 *node) {
 		cfg.Receivers, cfg.Subscribed = client, client.subscribed
-		n2 = n1.w.node("n2", cfg)
-		n1.jobQueue(nil, nil)
-		n1.consumer("C", m{"max_deliver": 1})
+		n2 = n1.addNode("n2", cfg)
+		n1.CreateJobQueue(nil, nil)
+		n1.CreateConsumer("C", m{"max_deliver": 1})
 		f(n1, n2, route, client)
 	})
 }
 
 // resubscribingLink reports the inboxes in again as subscribed again, once.
 type resubscribingLink struct {
-	Link
+	ingress.Link
 	again sync.Map
 }
 
@@ -229,10 +230,10 @@ func (l *resubscribingLink) TakeResubscribed(subject string) bool {
 func TestReconnectedLoopKeepsOnePull(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.consumer("C", nil)
-		l := &resubscribingLink{Link: n.hub.link}
-		n.engine().Post(func() { n.srv.accounts.Get("A").Link = l })
+		n.CreateStream(nil)
+		n.CreateConsumer("C", nil)
+		l := &resubscribingLink{Link: n.Hub.Leaf}
+		n.Engine().Post(func() { n.Accounts().Get("A").Link = l })
 		pullThrough("loop", loopPull, n)
 		l.again.Store("loop", true)
 		pullThrough("loop", loopPull, n)
@@ -253,23 +254,23 @@ func TestSuccessorNoticesThatABusyLoopHasReconnected(t *testing.T) {
 	cfg := watching(new([]*node))
 	cfg.Receivers = r
 	cfg.AwaitSuccessor = func(ctx context.Context, group uint32, term uint64, pulls bool) error {
-		for !next.srv.Claim(group, term, pulls) && scope.Sleep(ctx, time.Millisecond) {
+		for !next.Server.Claim(group, term, pulls) && scope.Sleep(ctx, time.Millisecond) {
 		}
 		return ctx.Err()
 	}
-	cfg.PassWorkers = func(_ context.Context, group uint32, page []byte) error { return next.srv.WakeWorkers(group, page) }
+	cfg.PassWorkers = func(_ context.Context, group uint32, page []byte) error { return next.Server.WakeWorkers(group, page) }
 	inWorld(t, cfg, func(t *testing.T, old *node) {
-		old.stream(nil)
-		old.consumer("C", nil)
+		old.CreateStream(nil)
+		old.CreateConsumer("C", nil)
 		old.fill(3)
-		next = old.w.node("n2", cfg)
+		next = old.addNode("n2", cfg)
 		pullThrough("busy", loopPull, old)
 		r.counts.Store("busy", uint64(1))
 		pass(2 * collectFor)
 		x := &transferTest{old: old, next: next, begun: make(chan struct{}), result: make(chan error), done: make(chan error, 1)}
 		x.start()
 		x.stepDown()
-		next.lead()
+		next.Lead()
 		pullThrough("woken earlier", loopPull, old, old, next, next)
 		pass(time.Second)
 		wantSeqs(t, next, "woken earlier", 2)
@@ -286,10 +287,10 @@ func TestSuccessorNoticesThatABusyLoopHasReconnected(t *testing.T) {
 func TestOneShotPullEndsAtItsHeartbeatWhileTheWindowIsFull(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.consumer("C", m{"max_ack_pending": 5})
+		n.CreateStream(nil)
+		n.CreateConsumer("C", m{"max_ack_pending": 5})
 		n.fill(30)
-		worker := n.pull("C", `{"batch":20,"no_wait":true,"expires":2000000000,"idle_heartbeat":100000000}`)
+		worker := n.Pull("C", `{"batch":20,"no_wait":true,"expires":2000000000,"idle_heartbeat":100000000}`)
 		for _, wait := range []time.Duration{100 * time.Millisecond, 5 * time.Second} {
 			pass(wait)
 			wantSeqs(t, n, worker, 1, 2, 3, 4, 5)
@@ -302,16 +303,16 @@ func TestOneShotPullEndsAtItsHeartbeatWhileTheWindowIsFull(t *testing.T) {
 func TestWokenLoopGetsOneMessageForTwoPulls(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
-		n1.stream(nil)
-		n1.consumer("C", nil)
+		n1.CreateStream(nil)
+		n1.CreateConsumer("C", nil)
 		n1.fill(1)
 		var alive []*node
-		n2 := n1.w.node("n2", watching(&alive))
+		n2 := n1.addNode("n2", watching(&alive))
 		alive = []*node{n2}
 		pullThrough("busy", loopPull, n1, n2)
 		pullThrough("idle", loopPull, n1, n2)
-		n1.die()
-		n2.succeed(n1)
+		n1.Crash()
+		n2.TakeOver(n1.Node)
 		n2.fill(5)
 		pass(2 * claimWait)
 		n2.wantStatuses("idle", leadershipChange("1"), "408 Request Timeout")
@@ -333,20 +334,20 @@ func TestWokenLoopGetsOneMessageForTwoPulls(t *testing.T) {
 func TestLeaderWithAStaleDirectoryWakesWorkersAgain(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
-		n1.stream(nil)
-		n1.consumer("C", nil)
-		alive := []*node{n1.w.node("n3", watching(nil))}
+		n1.CreateStream(nil)
+		n1.CreateConsumer("C", nil)
+		alive := []*node{n1.addNode("n3", watching(nil))}
 		pullThrough("idle", consumePull, n1, alive[0])
-		n1.die()
-		n1.endTerm()
-		meta, replayed := n1.w.meta, make(chan struct{})
+		n1.Crash()
+		n1.EndTerm()
+		meta, replayed := n1.Meta, make(chan struct{})
 		var rows map[string]record.MetaRow
-		meta.set(func() { rows, meta.All = meta.All, make(map[string]record.MetaRow) })
+		meta.Set(func() { rows, meta.All = meta.All, make(map[string]record.MetaRow) })
 		cfg := watching(&alive)
 		round := uint64(0)
 		cfg.CollectWorkers = func(_ context.Context, group uint32, each func([]byte)) {
 			round++
-			page, _ := alive[0].srv.Workers(group, round)
+			page, _ := alive[0].Server.Workers(group, round)
 			each(page)
 		}
 		cfg.ReadIndex = func(ctx context.Context, _ uint32) error {
@@ -357,13 +358,13 @@ func TestLeaderWithAStaleDirectoryWakesWorkersAgain(t *testing.T) {
 				return ctx.Err()
 			}
 		}
-		n2 := n1.w.node("n2", cfg)
-		n2.succeed(n1)
+		n2 := n1.addNode("n2", cfg)
+		n2.TakeOver(n1.Node)
 		pass(2 * claimWait)
 		pullThrough("idle", consumePull, n2)
 		pass(6 * time.Second)
 		before := n2.statuses("idle")
-		meta.set(func() { meta.All = rows; meta.Notify() })
+		meta.Set(func() { meta.All = rows; meta.Notify() })
 		close(replayed)
 		pass(claimWait)
 		n2.wantStatuses("idle", append(before, leadershipChange("10"), "408 Request Timeout")...)

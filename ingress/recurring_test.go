@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"fmt"
@@ -12,18 +12,18 @@ import (
 
 // recurringQueue creates the job queue S, which allows schedules, and its consumer C.
 func (n *node) recurringQueue(maxMsgs int, metadata m) {
-	n.w.t.Helper()
+	n.T.Helper()
 	metadata[jsapi.MetaJobs] = "true"
-	n.stream(m{"retention": "workqueue", "discard": "new", "max_msgs": maxMsgs, "allow_msg_schedules": true, "metadata": metadata})
-	n.consumer("C", m{"ack_wait": time.Hour})
+	n.CreateStream(m{"retention": "workqueue", "discard": "new", "max_msgs": maxMsgs, "allow_msg_schedules": true, "metadata": metadata})
+	n.CreateConsumer("C", m{"ack_wait": time.Hour})
 }
 
 // takeFired returns the jobs that are ready, which must be those of the given sequences.
 func (n *node) takeFired(want ...uint64) []sent {
-	n.w.t.Helper()
-	jobs := n.deliveries(n.pull("C", `{"batch":10,"no_wait":true}`))
-	if got := n.seqs(jobs); !slices.Equal(got, want) {
-		n.w.t.Fatalf("delivered %v, want %v", got, want)
+	n.T.Helper()
+	jobs := n.Deliveries(n.Pull("C", `{"batch":10,"no_wait":true}`))
+	if got := n.Seqs(jobs); !slices.Equal(got, want) {
+		n.T.Fatalf("delivered %v, want %v", got, want)
 	}
 	return jobs
 }
@@ -32,23 +32,23 @@ func TestEachFiringIsAJobWithTheHeadersOfItsSchedule(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.recurringQueue(-1, m{})
-		n.publish("s.plan", scheduled("@every 10s", "holdfast-priority", "9", jsapi.HdrScheduleSource, "s.in"), "x")
+		n.Publish("s.plan", scheduled("@every 10s", "holdfast-priority", "9", jsapi.HdrScheduleSource, "s.in"), "x")
 		n.takeFired()
-		n.publish("s.in", header("Holdfast-Priority", "1", "A", "b"), "sample")
-		n.publish("s.plan", "", "a job does not end the schedule")
+		n.Publish("s.in", header("Holdfast-Priority", "1", "A", "b"), "sample")
+		n.Publish("s.plan", "", "a job does not end the schedule")
 		pass(11 * time.Second)
-		n.failOver()
+		n.FailOver()
 		pass(10 * time.Second)
-		if pending := n.consumerInfo("C").NumPending; pending != 4 {
+		if pending := n.ConsumerInfo("C").NumPending; pending != 4 {
 			t.Errorf("%d jobs are pending, want 4", pending)
 		}
 		job := n.takeFired(4, 5, 3, 2)[0]
 		want := header("A", "b", "holdfast-priority", "9", jsapi.HdrScheduler, "s.plan", jsapi.HdrScheduleNext, "2000-01-01T00:00:20Z")
-		if job.subject != "s.out" || job.header != want || job.body != "sample" {
+		if job.Subject != "s.out" || job.Header != want || job.Body != "sample" {
 			t.Errorf("delivered %+v", job)
 		}
-		n.call("CONSUMER.DELETE.S.C", "")
-		n.consumer("C", nil) // indexes the backlog
+		n.Call("CONSUMER.DELETE.S.C", "")
+		n.CreateConsumer("C", nil) // indexes the backlog
 		n.takeFired(4, 5, 3, 2)
 	})
 }
@@ -57,19 +57,19 @@ func TestAFiringIsSkippedWhileItsJobIsStoredOrTheQueueIsFull(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
 		n.recurringQueue(3, m{})
-		n.publish("s.plan", scheduled("@every 10s", "Holdfast-Unique", "report"), "x")
+		n.Publish("s.plan", scheduled("@every 10s", "Holdfast-Unique", "report"), "x")
 		pass(21 * time.Second)
 		job := n.takeFired(2)[0]
 		pass(10 * time.Second)
 		n.wantFirings(1, 2, 0)
-		n.ack(job.reply, "")
-		n.publish("s.once", scheduled("@at 2000-01-01T00:00:45Z"), "x")
-		n.publish("s.a", "", "x")
+		n.Ack(job.Reply, "")
+		n.Publish("s.once", scheduled("@at 2000-01-01T00:00:45Z"), "x")
+		n.Publish("s.a", "", "x")
 		pass(10 * time.Second)
 		n.wantFirings(1, 2, 1)
 		pass(5 * time.Second)
-		n.wantStored(1, 4, 5) // the job took the place of its schedule
-		n.ack(n.takeFired(4, 5)[0].reply, "")
+		n.WantStored(1, 4, 5) // the job took the place of its schedule
+		n.Ack(n.takeFired(4, 5)[0].Reply, "")
 		pass(5 * time.Second)
 		n.takeFired(6)
 	})
@@ -80,10 +80,10 @@ func TestAOneTimeScheduleWaitsForDiskSpace(t *testing.T) {
 	var full atomic.Bool
 	inWorld(t, Config{Full: full.Load}, func(_ *testing.T, n *node) {
 		n.recurringQueue(-1, m{})
-		n.publish("s.once", scheduled("@at 2000-01-01T00:00:05Z"), "x")
+		n.Publish("s.once", scheduled("@at 2000-01-01T00:00:05Z"), "x")
 		full.Store(true)
 		pass(10 * time.Second)
-		n.wantStored(1)
+		n.WantStored(1)
 		full.Store(false)
 		pass(time.Minute)
 		n.takeFired(2)
@@ -94,7 +94,7 @@ func TestBadRecurringJobsAreRejected(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
 		n.recurringQueue(-1, m{jsapi.MetaTenantToken: "2"})
-		n.publish("s.out.busy", "", "x")
+		n.Publish("s.out.busy", "", "x")
 		for _, tc := range []struct{ subject, header, want string }{
 			{"s.out.plan", scheduled("@daily", "Holdfast-Delay", "1s"), "Holdfast-Delay"},
 			{"s.out.plan", scheduled("@daily", "Holdfast-Priority", "10"), "Holdfast-Priority"},
@@ -103,13 +103,13 @@ func TestBadRecurringJobsAreRejected(t *testing.T) {
 			{"s.out.plan", scheduled("@daily", jsapi.HdrScheduleSource, "s.other"), "Nats-Schedule-Source"},
 			{"s.other.job", cancelling("s.out.plan"), "Nats-Scheduler"},
 		} {
-			n.wantError(n.publish(tc.subject, tc.header, ""), jsapi.CodeBadRequest, tc.want)
+			n.WantError(n.Publish(tc.subject, tc.header, ""), jsapi.CodeBadRequest, tc.want)
 		}
-		n.wantStored(1)
+		n.WantStored(1)
 		for _, body := range []string{"a", "b"} { // the second replaces the first, although both have the unique name
-			n.publish("s.out.plan", scheduled("@daily", "Holdfast-Unique", "report"), body)
+			n.Publish("s.out.plan", scheduled("@daily", "Holdfast-Unique", "report"), body)
 		}
-		n.wantStored(1, 3)
+		n.WantStored(1, 3)
 	})
 }
 
@@ -123,15 +123,15 @@ func TestAScheduleThatIsDeclaredAgainKeepsFiring(t *testing.T) {
 				h = header("traceparent", i, jsapi.HdrScheduleTarget, "s.out", jsapi.HdrSchedule, "@every 5s")
 				want = `{"stream":"S","seq":1,"duplicate": true}`
 			}
-			n.wantAck(n.publish("s.plan", h, "x"), want)
+			n.WantAck(n.Publish("s.plan", h, "x"), want)
 		},
-		"new payload": func(n *node, i string) { n.publish("s.plan", scheduled("@every 5s"), i) },
-		"renewed TTL": func(n *node, _ string) { n.publish("s.plan", scheduled("@every 5s", jsapi.HdrTTL, "7s"), "x") },
+		"new payload": func(n *node, i string) { n.Publish("s.plan", scheduled("@every 5s"), i) },
+		"renewed TTL": func(n *node, _ string) { n.Publish("s.plan", scheduled("@every 5s", jsapi.HdrTTL, "7s"), "x") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.stream(m{"retention": "workqueue", "allow_msg_schedules": true, "allow_msg_ttl": true, "metadata": m{jsapi.MetaJobs: "true"}})
+				n.CreateStream(m{"retention": "workqueue", "allow_msg_schedules": true, "allow_msg_ttl": true, "metadata": m{jsapi.MetaJobs: "true"}})
 				for i := range 11 {
 					declare(n, fmt.Sprint(i))
 					pass(3 * time.Second)
@@ -150,10 +150,10 @@ func TestDeclaringAScheduleAgainKeepsAnOverdueFiring(t *testing.T) {
 	t.Parallel()
 	var trusted atomic.Bool
 	inWorld(t, Config{AgesTrusted: func(uint32) bool { return trusted.Load() }}, func(_ *testing.T, n *node) {
-		n.stream(m{"retention": "workqueue", "allow_msg_schedules": true, "allow_msg_ttl": true, "metadata": m{jsapi.MetaJobs: "true"}})
-		n.publish("s.plan", scheduled("* * * * *"), "x")
+		n.CreateStream(m{"retention": "workqueue", "allow_msg_schedules": true, "allow_msg_ttl": true, "metadata": m{jsapi.MetaJobs: "true"}})
+		n.Publish("s.plan", scheduled("* * * * *"), "x")
 		pass(61 * time.Second) // timers wait for the clock to be trusted
-		n.publish("s.plan", scheduled("* * * * *"), "x")
+		n.Publish("s.plan", scheduled("* * * * *"), "x")
 		n.wantFirings(0, 0, 0)
 		trusted.Store(true)
 		pass(2 * time.Second)
@@ -165,9 +165,9 @@ func TestAChangedIntervalStartsAgain(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
 		n.recurringQueue(-1, m{})
-		n.publish("s.plan", scheduled("@every 5s"), "x")
+		n.Publish("s.plan", scheduled("@every 5s"), "x")
 		pass(3 * time.Second)
-		n.publish("s.plan", scheduled("@every 10s"), "x")
+		n.Publish("s.plan", scheduled("@every 10s"), "x")
 		pass(9 * time.Second)
 		n.wantFirings(0, 0, 0)
 		pass(2 * time.Second)
@@ -178,23 +178,23 @@ func TestAChangedIntervalStartsAgain(t *testing.T) {
 func TestMaxAgeRemovesJobsButNotSchedules(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.stream(m{"retention": "workqueue", "allow_msg_schedules": true, "max_age": 10 * time.Second, "metadata": m{jsapi.MetaJobs: "true"}})
-		n.publish("s.plan", scheduled("* * * * *"), "x")
-		n.publish("s.a", "", "x")
+		n.CreateStream(m{"retention": "workqueue", "allow_msg_schedules": true, "max_age": 10 * time.Second, "metadata": m{jsapi.MetaJobs: "true"}})
+		n.Publish("s.plan", scheduled("* * * * *"), "x")
+		n.Publish("s.a", "", "x")
 		pass(61 * time.Second)
-		n.wantStored(1, 3)
-		n.failOver()
+		n.WantStored(1, 3)
+		n.FailOver()
 		pass(time.Minute)
-		n.wantStored(1, 4)
+		n.WantStored(1, 4)
 		pass(10 * time.Second)
-		n.wantStored(1)
+		n.WantStored(1)
 	})
 }
 
 func TestWaitsBeyondExpiryAreRejected(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.stream(m{
+		n.CreateStream(m{
 			"retention": "workqueue", "allow_msg_schedules": true, "allow_msg_ttl": true, "max_age": time.Hour,
 			"metadata": m{jsapi.MetaJobs: "true"},
 		})
@@ -205,12 +205,12 @@ func TestWaitsBeyondExpiryAreRejected(t *testing.T) {
 			scheduled("@every 1h"):                                    "max_age of 1h0m0s",
 			scheduled("@at 2000-01-02T00:00:00Z"):                     "max_age of 1h0m0s",
 		} {
-			n.wantError(n.publish("s.plan", h, ""), jsapi.CodeBadRequest, want)
+			n.WantError(n.Publish("s.plan", h, ""), jsapi.CodeBadRequest, want)
 		}
-		n.publish("s.a", header("Holdfast-Delay", "4s", jsapi.HdrTTL, "5s"), "")
-		n.publish("s.b", scheduled("@every 59m"), "")
-		n.publish("s.c", scheduled("@every 2h", jsapi.HdrTTL, "never"), "")
-		n.wantStored(1, 2, 3)
+		n.Publish("s.a", header("Holdfast-Delay", "4s", jsapi.HdrTTL, "5s"), "")
+		n.Publish("s.b", scheduled("@every 59m"), "")
+		n.Publish("s.c", scheduled("@every 2h", jsapi.HdrTTL, "never"), "")
+		n.WantStored(1, 2, 3)
 	})
 }
 
@@ -218,8 +218,8 @@ func TestScheduleErrorsOfAJobQueueNameTheRemedy(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
 		config := m{"name": "S", "subjects": []string{"s.>"}, "retention": "workqueue", "metadata": m{jsapi.MetaJobs: "true"}}
-		n.stream(config)
-		n.wantError(n.publish("s.plan", scheduled("@daily"), ""), jsapi.CodeMessageSchedulesDisabled, "holdfast queue edit S --schedules")
+		n.CreateStream(config)
+		n.WantError(n.Publish("s.plan", scheduled("@daily"), ""), jsapi.CodeMessageSchedulesDisabled, "holdfast queue edit S --schedules")
 		config["allow_msg_schedules"] = true
 		must[jsapi.StreamUpdateResponse](n, "STREAM.UPDATE.S", config)
 		for _, tc := range []struct {
@@ -236,9 +236,9 @@ func TestScheduleErrorsOfAJobQueueNameTheRemedy(t *testing.T) {
 			{header(jsapi.HdrSchedule, "@daily", jsapi.HdrScheduleTarget, "s.plan"), jsapi.CodeMessageSchedulesTargetInvalid, "differs from the schedule's own"},
 			{scheduled("@daily", jsapi.HdrScheduleTTL, "1m"), jsapi.CodeMessageTTLDisabled, "allow_msg_ttl"},
 		} {
-			n.wantError(n.publish("s.plan", tc.header, ""), tc.code, tc.want)
+			n.WantError(n.Publish("s.plan", tc.header, ""), tc.code, tc.want)
 		}
-		n.wantStored()
+		n.WantStored()
 	})
 }
 
@@ -255,9 +255,9 @@ func TestAJobQueueRejectsMisspeltNATSHeaders(t *testing.T) {
 			scheduled("@daily", "Nats-Schedule-TZ", "Asia/Tokyo"):              `unknown header "Nats-Schedule-TZ"`,
 			header("Nats-Shedule", "@daily", jsapi.HdrScheduleTarget, "s.out"): "no effect without Nats-Schedule",
 		} {
-			n.wantError(n.publish("s.plan", h, ""), jsapi.CodeBadRequest, want)
+			n.WantError(n.Publish("s.plan", h, ""), jsapi.CodeBadRequest, want)
 		}
-		n.publish("s.a", header("Nats-Other", "1", "nats-stream", "T", jsapi.HdrMsgID, "a", "nats-msg-id", "a"), "")
+		n.Publish("s.a", header("Nats-Other", "1", "nats-stream", "T", jsapi.HdrMsgID, "a", "nats-msg-id", "a"), "")
 		n.takeFired(1)
 	})
 }
@@ -270,13 +270,13 @@ func TestNewJobSyntaxWaitsForTheFeatureLevel(t *testing.T) {
 		n.recurringQueue(-1, m{})
 		headers := []string{header("Holdfast-Delay", "1d"), scheduled("@every 1d"), scheduled("0 8 * * *"), scheduled("0 0 9 * * 7")}
 		for _, h := range headers {
-			n.wantError(n.publish("s.plan", h, ""), jsapi.CodeStreamInvalidConfig, "needs cluster feature level 6")
+			n.WantError(n.Publish("s.plan", h, ""), jsapi.CodeStreamInvalidConfig, "needs cluster feature level 6")
 		}
-		n.publish("s.old", scheduled("0 0 8 1 6 *", jsapi.HdrScheduleTimeZone, "Europe/Berlin"), "")
+		n.Publish("s.old", scheduled("0 0 8 1 6 *", jsapi.HdrScheduleTimeZone, "Europe/Berlin"), "")
 		level.Store(6)
 		for i, h := range headers {
-			n.publish(fmt.Sprint("s.new", i), h, "")
+			n.Publish(fmt.Sprint("s.new", i), h, "")
 		}
-		n.wantStored(1, 2, 3, 4, 5)
+		n.WantStored(1, 2, 3, 4, 5)
 	})
 }

@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"context"
@@ -25,31 +25,31 @@ func inRelayCluster(t *testing.T, f func(*relayCluster)) {
 	}
 	cfg.RelayGets = func(_ context.Context, to string, group uint32, page []byte) error {
 		for i := 0; ready.Load() && !c.down.Load() && i < len(c.nodes); i++ {
-			if c.nodes[i].name == to {
-				return c.nodes[i].srv.ServeGets(group, page) //nolint:contextcheck // the gets outlive the call
+			if c.nodes[i].Name == to {
+				return c.nodes[i].Server.ServeGets(group, page) //nolint:contextcheck // the gets outlive the call
 			}
 		}
 		return record.ErrNotLeader
 	}
 	inWorld(t, cfg, func(_ *testing.T, n *node) {
-		c.nodes = [3]*node{n, n.w.node("n2", cfg), n.w.node("n3", cfg)}
+		c.nodes = [3]*node{n, n.addNode("n2", cfg), n.addNode("n3", cfg)}
 		ready.Store(true)
-		n.stream(m{"allow_direct": true})
-		n.publish("s.a", "", "x")
+		n.CreateStream(m{"allow_direct": true})
+		n.Publish("s.a", "", "x")
 		pass(5 * time.Second)
 		f(c)
 	})
 }
 
 // attracts reports whether the gets of other nodes are routed to n.
-func (n *node) attracts() bool { return n.hub.conn.inject(Msg{Subject: directS + ".s.a"}) > 1 }
+func (n *node) attracts() bool { return n.Hub.Client.Inject(Msg{Subject: directS + ".s.a"}) > 1 }
 
 // get sends a request as a client of one node, and routes it as the hubs do.
 func (c *relayCluster) get(origin int, subject string) string {
-	inbox := c.nodes[0].w.newInbox()
+	inbox := c.nodes[0].NewInbox()
 	for i, n := range c.nodes {
 		if i == origin || n.attracts() {
-			n.hub.conn.inject(Msg{Subject: subject, Reply: inbox})
+			n.Hub.Client.Inject(Msg{Subject: subject, Reply: inbox})
 		}
 	}
 	synctest.Wait()
@@ -58,7 +58,7 @@ func (c *relayCluster) get(origin int, subject string) string {
 
 // want checks the replies of each node.
 func (c *relayCluster) want(inbox string, replies ...string) {
-	c.nodes[0].w.t.Helper()
+	c.nodes[0].T.Helper()
 	for i, n := range c.nodes {
 		n.wantDirect(inbox, replies[i])
 	}
@@ -71,11 +71,11 @@ func TestHeldGetsReachTheNextLeaderOnce(t *testing.T) {
 		n1, n2, n3 := c.nodes[0], c.nodes[1], c.nodes[2]
 		answered, unknown := c.get(2, key), c.get(2, absent)
 		pass(time.Second)
-		n1.die()
+		n1.Crash()
 		held, heldByNext, heldUnknown := c.get(2, key), c.get(1, key), c.get(2, absent)
 		pass(2 * time.Second)
 		c.down.Store(true)
-		n2.succeed(n1)
+		n2.TakeOver(n1.Node)
 		pass(time.Second)
 		c.down.Store(false)
 		early := c.get(2, key) // its node does not know yet that the new leader receives it
@@ -88,7 +88,7 @@ func TestHeldGetsReachTheNextLeaderOnce(t *testing.T) {
 		c.want(heldByNext, "", "1", "")
 		c.want(early, "", "1", "")
 		if n1.attracts() || !n2.attracts() || n3.attracts() {
-			n1.w.t.Error("want the gets to be routed to the new leader alone")
+			n1.T.Error("want the gets to be routed to the new leader alone")
 		}
 	})
 }
@@ -96,8 +96,8 @@ func TestHeldGetsReachTheNextLeaderOnce(t *testing.T) {
 func TestGetWithoutALeaderIsRejectedByItsNode(t *testing.T) {
 	t.Parallel()
 	inRelayCluster(t, func(c *relayCluster) {
-		c.nodes[0].die()
-		inbox := c.nodes[2].send(directS+".s.a", "", "")
+		c.nodes[0].Crash()
+		inbox := c.nodes[2].Send(directS+".s.a", "", "")
 		pass(keepFor + time.Second)
 		c.want(inbox, "", "", "500 no leader was reachable for 30s; the request may or may not have been executed, "+
 			"check the result and retry")

@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"encoding/json"
@@ -12,8 +12,8 @@ import (
 
 // onRelease calls f when the row of S is about to give up subjects, with those that stay.
 func (n *node) onRelease(f func(stay []string)) {
-	n.w.meta.set(func() {
-		n.w.meta.Fail = func(writes []record.MetaWrite) error {
+	n.Meta.Set(func() {
+		n.Meta.Fail = func(writes []record.MetaWrite) error {
 			for _, w := range writes {
 				var row record.StreamRow
 				if json.Unmarshal(w.Value, &row) == nil && row.Name == "S" &&
@@ -33,30 +33,30 @@ var renamed = strings.Replace(createS, `"s.>"`, `"t.>"`, 1)
 func TestReleasedSubjectIsNotServed(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		stop := make(chan struct{})
-		flushed, released := n.hub.conn.flushed(), 0
+		flushed, released := n.Hub.Client.Flushed(), 0
 		n.onRelease(func(stay []string) {
-			n.engine().Post(func() { <-stop })
+			n.Engine().Post(func() { <-stop })
 			released++
-			if got := n.hub.conn.subjects(); !slices.Equal(got, stay) {
+			if got := n.Hub.Client.Subjects(); !slices.Equal(got, stay) {
 				t.Errorf("subscribed %v when all but %v are given up", got, stay)
 			}
-			if n.hub.conn.flushed() == flushed {
+			if n.Hub.Client.Flushed() == flushed {
 				t.Error("the server need not know of it")
 			}
 		})
-		up := n.send("$JS.API.STREAM.UPDATE.S", "", renamed)
+		up := n.Send("$JS.API.STREAM.UPDATE.S", "", renamed)
 		if released != 1 {
 			t.Fatalf("released %d times, want once", released)
 		}
-		if got := n.hub.conn.inject(Msg{Subject: "s.a"}); got != 0 {
+		if got := n.Hub.Client.Inject(Msg{Subject: "s.a"}); got != 0 {
 			t.Errorf("a message on the subject that was given up reached %d subscriptions", got)
 		}
 		close(stop)
 		wait()
-		n.answer(up)
-		n.wantAck(n.publish("t.a", "", "x"), `{"stream":"S","seq":1}`)
+		n.Reply(up)
+		n.WantAck(n.Publish("t.a", "", "x"), `{"stream":"S","seq":1}`)
 	})
 }
 
@@ -65,20 +65,20 @@ func TestReleasedSubjectIsNotServed(t *testing.T) {
 func TestSubjectIsKeptUntilTheServerKnows(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.hub.conn.failFlush(errors.New("down"))
-		up := n.send("$JS.API.STREAM.UPDATE.S", "", renamed)
+		n.CreateStream(nil)
+		n.Hub.Client.FailFlush(errors.New("down"))
+		up := n.Send("$JS.API.STREAM.UPDATE.S", "", renamed)
 		pass(3 * retryStep)
-		n.silent(up, "the server may still know the old subject")
-		if row, _ := n.srv.dir.Row("A", "S"); !slices.Equal(row.Subjects, []string{"s.>", "t.>"}) {
+		n.WantNoReply(up, "the server may still know the old subject")
+		if row, _ := n.Directory().Row("A", "S"); !slices.Equal(row.Subjects, []string{"s.>", "t.>"}) {
 			t.Errorf("the row has %v, want the old and the new subject", row.Subjects)
 		}
-		n.hub.conn.failFlush(nil)
+		n.Hub.Client.FailFlush(nil)
 		pass(2 * retryStep)
-		if body := n.answer(up).body; strings.Contains(body, `"error"`) {
+		if body := n.Reply(up).Body; strings.Contains(body, `"error"`) {
 			t.Errorf("answered %s", body)
 		}
-		if row, _ := n.srv.dir.Row("A", "S"); !slices.Equal(row.Subjects, []string{"t.>"}) || row.Request != nil {
+		if row, _ := n.Directory().Row("A", "S"); !slices.Equal(row.Subjects, []string{"t.>"}) || row.Request != nil {
 			t.Errorf("the row has %v, want the new subject alone", row.Subjects)
 		}
 	})

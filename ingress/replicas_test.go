@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"fmt"
@@ -22,35 +22,35 @@ func TestReplicaReportMatchesTheLeaders(t *testing.T) {
 				c := &want[0].Consumers[i]
 				c.NumPending, c.NumWaiting, c.Due, c.Delayed = 0, 0, 0, 0
 			}
-			got, err := n.srv.Replicas().StreamsWithConsumers(t.Context(), 1, ReportQuery{})
+			got, err := n.Server.Replicas().StreamsWithConsumers(t.Context(), 1, ReportQuery{})
 			if diff := cmp.Diff(want, got); err != nil || diff != "" {
 				t.Errorf("%s: %v (-leader +replica):\n%s", when, err, diff)
 			}
-			if used := n.srv.Replicas().Usage(); used.Store != want[0].State.Bytes {
+			if used := n.Server.Replicas().Usage(); used.Store != want[0].State.Bytes {
 				t.Errorf("%s: usage %+v, want %d bytes", when, used, want[0].State.Bytes)
 			}
 		}
-		n.stream(nil)
-		n.consumer("all", nil)
-		n.consumer("filtered", m{"filter_subject": "s.1"})
-		n.consumer("unacked", m{"ack_policy": "none"})
-		n.consumer("volatile", m{"ack_policy": "none", "mem_storage": true})
+		n.CreateStream(nil)
+		n.CreateConsumer("all", nil)
+		n.CreateConsumer("filtered", m{"filter_subject": "s.1"})
+		n.CreateConsumer("unacked", m{"ack_policy": "none"})
+		n.CreateConsumer("volatile", m{"ack_policy": "none", "mem_storage": true})
 		compare("empty")
 		for i := range 9 {
-			n.answer(n.publish(fmt.Sprintf("s.%d", i%3), "", "x"))
+			n.Reply(n.Publish(fmt.Sprintf("s.%d", i%3), "", "x"))
 		}
-		got := n.deliveries(n.pull("all", `{"batch":4}`))
-		n.ack(got[0].reply, "+ACK")
-		n.ack(got[2].reply, "-NAK")
-		for _, d := range n.deliveries(n.pull("filtered", `{"batch":10}`)) {
-			n.ack(d.reply, "+ACK")
+		got := n.Deliveries(n.Pull("all", `{"batch":4}`))
+		n.Ack(got[0].Reply, "+ACK")
+		n.Ack(got[2].Reply, "-NAK")
+		for _, d := range n.Deliveries(n.Pull("filtered", `{"batch":10}`)) {
+			n.Ack(d.Reply, "+ACK")
 		}
-		n.pull("unacked", `{"batch":2}`)
-		n.answer(n.publish("s.0", "", "x"))
+		n.Pull("unacked", `{"batch":2}`)
+		n.Reply(n.Publish("s.0", "", "x"))
 		compare("after deliveries")
 		must[jsapi.Response](n, "STREAM.PURGE.S", m{"seq": 7})
 		compare("after a purge")
-		n.failOver()
+		n.FailOver()
 		compare("after a leader change")
 	})
 }

@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"slices"
@@ -15,11 +15,11 @@ func TestNothingIsSentToASubjectOnWhichAServerActs(t *testing.T) {
 		"$SYS.REQ.SERVER.a.RELOAD", "$KV.CFG.key", "$O.FILES.M.a", "pay.out", "refund",
 	} {
 		inWorld(t, Config{}, func(t *testing.T, n *node) {
-			n.jobQueue(m{"allow_atomic": true, "allow_direct": true}, nil)
-			n.consumer("W", nil)
+			n.CreateJobQueue(m{"allow_atomic": true, "allow_direct": true}, nil)
+			n.CreateConsumer("W", nil)
 			must[jsapi.StreamCreateResponse](n, "STREAM.CREATE.PAY", m{"name": "PAY", "subjects": []string{"pay.>", "refund"}})
-			n.job("s.a")
-			ack := n.wantJobs(1)[0].reply
+			n.PublishJob("s.a")
+			ack := n.WantJobs(1)[0].Reply
 			for _, msg := range []Msg{
 				{Subject: "s.b"},
 				{Subject: "s.b", Header: []byte(header(jsapi.HdrBatchID, "b", jsapi.HdrBatchSeq, "1"))},
@@ -35,13 +35,13 @@ func TestNothingIsSentToASubjectOnWhichAServerActs(t *testing.T) {
 				{Subject: "$JS.API.UNKNOWN"},
 			} {
 				msg.Reply = reply
-				n.hub.conn.inject(msg)
+				n.Hub.Client.Inject(msg)
 				wait()
-				if got := n.hub.link.to(reply); len(got) > 0 {
+				if got := n.Hub.Leaf.To(reply); len(got) > 0 {
 					t.Fatalf("%s %s: sent %+v", msg.Subject, msg.Data, got)
 				}
 			}
-			n.wantJobs(2) // the publish and the ack have taken effect, and the pulls have not
+			n.WantJobs(2) // the publish and the ack have taken effect, and the pulls have not
 		})
 	}
 }
@@ -49,14 +49,14 @@ func TestNothingIsSentToASubjectOnWhichAServerActs(t *testing.T) {
 func TestAnyOtherInboxGetsReplies(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		must[jsapi.StreamCreateResponse](n, "STREAM.CREATE.AUDIT",
 			m{"name": "AUDIT", "subjects": []string{"*"}, "no_ack": true})
 		replied := func(reply string) bool {
-			before := len(n.hub.link.to(reply))
-			n.hub.conn.inject(Msg{Subject: "s.a", Reply: reply})
+			before := len(n.Hub.Leaf.To(reply))
+			n.Hub.Client.Inject(Msg{Subject: "s.a", Reply: reply})
 			wait()
-			return len(n.hub.link.to(reply)) > before
+			return len(n.Hub.Leaf.To(reply)) > before
 		}
 		for _, reply := range []string{"_INBOX_worker.a", "_R_.a.b", "$JSC.R.a", "$MQTT.JSA.a", "audited", "pay.out"} {
 			if !replied(reply) {
@@ -78,20 +78,20 @@ func TestDeliveryIsNeitherARequestNorAJob(t *testing.T) {
 	t.Parallel()
 	const ack = "$JS.ACK.O.C.1.1.1.1.0"
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.jobQueue(nil, nil)
+		n.CreateJobQueue(nil, nil)
 		must[jsapi.StreamCreateResponse](n, "STREAM.CREATE.P", m{"name": "P", "subjects": []string{"p.>"}})
-		n.hub.conn.handler("$JS.API.JOB.>")(&Msg{Subject: "$JS.API.STREAM.DELETE.P", Reply: ack})
-		n.hub.conn.handler("$JS.ACK.*.>")(&Msg{Subject: "o", Reply: ack})
+		n.Hub.Client.Handler("$JS.API.JOB.>")(&Msg{Subject: "$JS.API.STREAM.DELETE.P", Reply: ack})
+		n.Hub.Client.Handler("$JS.ACK.*.>")(&Msg{Subject: "o", Reply: ack})
 		for _, subject := range []string{"s.>", "p.>"} {
-			n.hub.conn.handler(subject)(&Msg{Subject: "o.a", Reply: ack, Data: []byte("x")})
+			n.Hub.Client.Handler(subject)(&Msg{Subject: "o.a", Reply: ack, Data: []byte("x")})
 		}
-		n.hub.conn.inject(Msg{Subject: "s.in", Header: []byte("NATS/1.0 100 Idle Heartbeat\r\n\r\n")})
+		n.Hub.Client.Inject(Msg{Subject: "s.in", Header: []byte("NATS/1.0 100 Idle Heartbeat\r\n\r\n")})
 		wait()
-		stored := []uint64{n.state().Msgs, must[jsapi.StreamInfoResponse](n, "STREAM.INFO.P", nil).State.Msgs}
+		stored := []uint64{n.StreamState().Msgs, must[jsapi.StreamInfoResponse](n, "STREAM.INFO.P", nil).State.Msgs}
 		if !slices.Equal(stored, []uint64{0, 1}) {
 			t.Errorf("the job queue and the plain stream hold %v messages, want 0 and 1", stored)
 		}
-		n.wantError(n.send("$JS.API.STREAM.SNAPSHOT.P", "", `{"deliver_subject":"s.in"}`),
+		n.WantError(n.Send("$JS.API.STREAM.SNAPSHOT.P", "", `{"deliver_subject":"s.in"}`),
 			jsapi.CodeSnapshotDeliverSubjectInvalid, "belongs to the stream S")
 	})
 }

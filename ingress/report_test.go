@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"context"
@@ -10,54 +10,55 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-func (n *node) report(q ReportQuery) *GroupReport {
-	n.w.t.Helper()
-	r, err := n.srv.Report(n.w.t.Context(), 1, q)
+func (n *node) report(q ReportQuery) *ingress.GroupReport {
+	n.T.Helper()
+	r, err := n.Server.Report(n.T.Context(), 1, q)
 	if err != nil {
-		n.w.t.Fatal(err)
+		n.T.Fatal(err)
 	}
 	return r
 }
 
 // wantReported compares a report of the stream S with what the API says.
-func (n *node) wantReported(got *StreamReport, consumers ...string) {
-	n.w.t.Helper()
-	if diff := cmp.Diff(n.state(), got.State); diff != "" {
-		n.w.t.Errorf("state (-API +report):\n%s", diff)
+func (n *node) wantReported(got *ingress.StreamReport, consumers ...string) {
+	n.T.Helper()
+	if diff := cmp.Diff(n.StreamState(), got.State); diff != "" {
+		n.T.Errorf("state (-API +report):\n%s", diff)
 	}
-	var want []ConsumerReport
+	var want []ingress.ConsumerReport
 	for _, name := range consumers {
-		want = append(want, ConsumerReport{ConsumerInfo: *n.consumerInfo(name)})
+		want = append(want, ingress.ConsumerReport{ConsumerInfo: *n.ConsumerInfo(name)})
 	}
 	if diff := cmp.Diff(want, got.Consumers, cmpopts.IgnoreFields(jsapi.ConsumerInfo{}, "TimeStamp"),
 		cmpopts.IgnoreFields(jsapi.ConsumerConfig{}, "Metadata")); diff != "" {
-		n.w.t.Errorf("consumers (-API +report):\n%s", diff)
+		n.T.Errorf("consumers (-API +report):\n%s", diff)
 	}
 }
 
 func TestReportMatchesTheAPIWithoutLoadingAStream(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		for i := range 9 {
-			n.answer(n.publish(fmt.Sprintf("s.%d", i%3), "", "x"))
+			n.Reply(n.Publish(fmt.Sprintf("s.%d", i%3), "", "x"))
 		}
-		n.consumer("all", nil)
-		n.consumer("filtered", m{"filter_subject": "s.1"})
-		n.consumer("lasts", m{"deliver_policy": "last_per_subject", "filter_subject": "s.*"})
-		n.consumer("paused", m{"pause_until": time.Now().Add(time.Hour)})
+		n.CreateConsumer("all", nil)
+		n.CreateConsumer("filtered", m{"filter_subject": "s.1"})
+		n.CreateConsumer("lasts", m{"deliver_policy": "last_per_subject", "filter_subject": "s.*"})
+		n.CreateConsumer("paused", m{"pause_until": time.Now().Add(time.Hour)})
 		must[jsapi.Response](n, "STREAM.MSG.DELETE.S", m{"seq": 7})
-		got := n.deliveries(n.pull("all", `{"batch":4}`))
-		n.ack(got[0].reply, "+ACK")
-		n.ack(got[2].reply, "-NAK")
-		n.pull("all", `{"batch":1}`)
-		n.pull("filtered", `{"batch":1}`)
+		got := n.Deliveries(n.Pull("all", `{"batch":4}`))
+		n.Ack(got[0].Reply, "+ACK")
+		n.Ack(got[2].Reply, "-NAK")
+		n.Pull("all", `{"batch":1}`)
+		n.Pull("filtered", `{"batch":1}`)
 		pass(time.Second)
-		n.failOver()
+		n.FailOver()
 
 		idle := n.report(ReportQuery{})
 		if n.loadedStreams() != 0 {
@@ -70,11 +71,11 @@ func TestReportMatchesTheAPIWithoutLoadingAStream(t *testing.T) {
 		if age := s.Age(idle.Now); age < time.Second {
 			t.Errorf("age %v", age)
 		}
-		s.Consumers[3].PauseRemaining = n.consumerInfo("paused").PauseRemaining
+		s.Consumers[3].PauseRemaining = n.ConsumerInfo("paused").PauseRemaining
 		n.wantReported(s, "all", "filtered", "lasts", "paused")
 
-		n.pull("filtered", `{"batch":10}`)
-		n.answer(n.publish("s.0", "", "x"))
+		n.Pull("filtered", `{"batch":10}`)
+		n.Reply(n.Publish("s.0", "", "x"))
 		s = &n.report(ReportQuery{}).Streams[0]
 		if s.Consumers[1].NumWaiting != 1 || s.State.Msgs != 9 {
 			t.Errorf("after a pull and a publish: %+v", s)
@@ -88,16 +89,16 @@ func TestReportCountsOnlyHeldMessagesAsRunning(t *testing.T) {
 	t.Parallel()
 	for _, newLeader := range []bool{false, true} { // a new leader reports from the rows, without loading the stream
 		inWorld(t, Config{}, func(t *testing.T, n *node) {
-			n.stream(nil)
+			n.CreateStream(nil)
 			for range 5 {
-				n.answer(n.publish("s.a", "", "x"))
+				n.Reply(n.Publish("s.a", "", "x"))
 			}
-			n.consumer("C", m{"ack_wait": time.Minute})
-			got := n.deliveries(n.pull("C", `{"batch":3}`))
-			n.ack(got[0].reply, fmt.Sprintf(`-NAK {"delay":%d}`, time.Hour))
+			n.CreateConsumer("C", m{"ack_wait": time.Minute})
+			got := n.Deliveries(n.Pull("C", `{"batch":3}`))
+			n.Ack(got[0].Reply, fmt.Sprintf(`-NAK {"delay":%d}`, time.Hour))
 			pass(time.Second)
 			if newLeader {
-				n.failOver()
+				n.FailOver()
 			}
 			for _, want := range []struct {
 				after            time.Duration
@@ -117,13 +118,13 @@ func TestReportCountsOnlyHeldMessagesAsRunning(t *testing.T) {
 func TestReportCountsJobs(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.jobQueue(nil, nil)
-		n.consumer("W", nil)
-		n.job("s.a")
-		n.job("s.a")
-		n.job("s.a", "Holdfast-Delay", "1h")
-		n.fetch(1)
-		n.failOver()
+		n.CreateJobQueue(nil, nil)
+		n.CreateConsumer("W", nil)
+		n.PublishJob("s.a")
+		n.PublishJob("s.a")
+		n.PublishJob("s.a", "Holdfast-Delay", "1h")
+		n.Fetch(1)
+		n.FailOver()
 		s := &n.report(ReportQuery{}).Streams[0]
 		if got := *s.Consumers[0].Holdfast; got != (jsapi.JobCounts{Ready: 1, Running: 1, Delayed: 1}) {
 			t.Errorf("counts %+v", got)
@@ -145,7 +146,7 @@ func TestReportSelectsAndPages(t *testing.T) {
 		}{
 			{ReportQuery{}, "ABC", ""},
 			{ReportQuery{Limit: 2}, "AB", "B"},
-			{ReportQuery{Limit: 2, After: StreamName{Account: account, Name: "B"}}, "C", ""},
+			{ReportQuery{Limit: 2, After: ingress.StreamName{Account: account, Name: "B"}}, "C", ""},
 			{ReportQuery{Stream: "B"}, "B", ""},
 			{ReportQuery{Account: account, Stream: "B"}, "B", ""},
 			{ReportQuery{Account: account, Stream: "D"}, "", ""},
@@ -165,17 +166,17 @@ func TestReportSelectsAndPages(t *testing.T) {
 func TestReportEndsWithItsContextOrTheTerm(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		resume := n.stall()
+		n.CreateStream(nil)
+		resume := n.Stall()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := n.srv.Report(ctx, 1, ReportQuery{}); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := n.Server.Report(ctx, 1, ReportQuery{}); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("stalled engine: %v", err)
 		}
 		resume()
 		n.report(ReportQuery{})
-		n.endTerm()
-		if _, err := n.srv.Report(t.Context(), 1, ReportQuery{}); !errors.Is(err, record.ErrNotLeader) {
+		n.EndTerm()
+		if _, err := n.Server.Report(t.Context(), 1, ReportQuery{}); !errors.Is(err, record.ErrNotLeader) {
 			t.Errorf("no term: %v", err)
 		}
 	})

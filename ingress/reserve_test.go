@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"testing"
@@ -11,19 +11,19 @@ import (
 func TestPublishThatWaitsBehindAFloodIsRejectedAndNotStored(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{Plan: plan.Config{InFlight: 1, MaxMessages: 1}}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.term.hold()
+		n.CreateStream(nil)
+		n.Term.Hold()
 		var last string
 		for range 20 {
-			last = n.send("s.x", "", "")
+			last = n.Send("s.x", "", "")
 		}
 		for range 6 {
-			n.term.commit()
+			n.Term.Commit()
 			pass(time.Second)
 		}
-		n.term.release()
-		n.wantError(last, jsapi.CodeStreamTooManyRequests, "")
-		if stored := n.state().Msgs; stored < 6 || stored >= 20 {
+		n.Term.Release()
+		n.WantError(last, jsapi.CodeStreamTooManyRequests, "")
+		if stored := n.StreamState().Msgs; stored < 6 || stored >= 20 {
 			t.Errorf("%d messages are stored", stored)
 		}
 	})

@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"fmt"
@@ -13,18 +13,18 @@ func TestARollupOfAWildcardSubjectRemovesItsMatches(t *testing.T) {
 	t.Parallel()
 	for _, matches := range []int{3, 1100} { // one step, and more
 		inWorld(t, Config{}, func(_ *testing.T, n *node) {
-			n.stream(m{"allow_rollup_hdrs": true})
-			n.publish("s.other", "", "")
+			n.CreateStream(m{"allow_rollup_hdrs": true})
+			n.Publish("s.other", "", "")
 			for i := range matches {
-				n.hub.conn.inject(Msg{Subject: fmt.Sprint("s.r.", i)})
+				n.Hub.Client.Inject(Msg{Subject: fmt.Sprint("s.r.", i)})
 			}
 			wait()
-			n.term.hold()
-			inbox := n.publish("s.r.*", header(jsapi.HdrRollup, "sub"), "")
-			n.term.refuse(record.ErrRefused) // it is planned again
-			n.term.release()
-			n.wantAck(inbox, fmt.Sprintf(`{"stream":"S","seq":%d}`, matches+2))
-			n.wantStored(1, uint64(matches+2))
+			n.Term.Hold()
+			inbox := n.Publish("s.r.*", header(jsapi.HdrRollup, "sub"), "")
+			n.Term.Reject(record.ErrRefused) // it is planned again
+			n.Term.Release()
+			n.WantAck(inbox, fmt.Sprintf(`{"stream":"S","seq":%d}`, matches+2))
+			n.WantStored(1, uint64(matches+2))
 		})
 	}
 }
@@ -32,15 +32,15 @@ func TestARollupOfAWildcardSubjectRemovesItsMatches(t *testing.T) {
 func TestAWildcardRollupIsRejectedWhileTooManyPurgesRun(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.stream(m{"allow_rollup_hdrs": true})
-		n.term.hold()
+		n.CreateStream(m{"allow_rollup_hdrs": true})
+		n.Term.Hold()
 		var last string
 		for range plan.SweepPurges + 1 {
-			last = n.publish("s.*", header(jsapi.HdrRollup, "sub"), "")
+			last = n.Publish("s.*", header(jsapi.HdrRollup, "sub"), "")
 		}
-		n.term.release()
-		n.wantError(last, jsapi.CodeStreamTooManyRequests, "")
-		if state := n.state(); state.Msgs != 1 {
+		n.Term.Release()
+		n.WantError(last, jsapi.CodeStreamTooManyRequests, "")
+		if state := n.StreamState(); state.Msgs != 1 {
 			t.Errorf("%d messages are left, want 1", state.Msgs)
 		}
 	})
@@ -50,8 +50,8 @@ func TestAScheduleOnAWildcardSubjectRemovesNoJobs(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
 		n.recurringQueue(-1, m{})
-		n.publish("s.a", "", "")
-		n.publish("s.*", scheduled("@daily"), "")
-		n.wantStored(1, 2)
+		n.Publish("s.a", "", "")
+		n.Publish("s.*", scheduled("@daily"), "")
+		n.WantStored(1, 2)
 	})
 }

@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"fmt"
@@ -20,60 +20,60 @@ func cancelling(subject string) string {
 }
 
 func (n *node) wantStoredAt(seq uint64, subject, hdr, body string) {
-	n.w.t.Helper()
+	n.T.Helper()
 	got := must[jsapi.MsgGetResponse](n, "STREAM.MSG.GET.S", m{"seq": seq}).Message
 	if got.Subject != subject || string(got.Header) != hdr || string(got.Data) != body {
-		n.w.t.Fatalf("message %d is %s %q %q, want %s %q %q", seq, got.Subject, got.Header, got.Data, subject, hdr, body)
+		n.T.Fatalf("message %d is %s %q %q, want %s %q %q", seq, got.Subject, got.Header, got.Data, subject, hdr, body)
 	}
 }
 
 func (n *node) wantFirings(stored, duplicate, rejected uint64) {
-	n.w.t.Helper()
-	if s, d, r := n.srv.Firings(); s != stored || d != duplicate || r != rejected {
-		n.w.t.Fatalf("%d firings stored, %d duplicate, %d rejected; want %d, %d, %d", s, d, r, stored, duplicate, rejected)
+	n.T.Helper()
+	if s, d, r := n.Server.Firings(); s != stored || d != duplicate || r != rejected {
+		n.T.Fatalf("%d firings stored, %d duplicate, %d rejected; want %d, %d, %d", s, d, r, stored, duplicate, rejected)
 	}
 }
 
 func TestAOneTimeScheduleIsReplacedByItsMessage(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.stream(m{"allow_msg_schedules": true, "allow_msg_ttl": true})
+		n.CreateStream(m{"allow_msg_schedules": true, "allow_msg_ttl": true})
 		h := scheduled("@at 2000-01-01T00:01:00Z", "A", "b", jsapi.HdrMsgID, "id", jsapi.HdrExpectedStream, "S",
 			jsapi.HdrTTL, "never", jsapi.HdrScheduleTTL, "1m")
-		n.publish("s.plan", h, "x")
+		n.Publish("s.plan", h, "x")
 		n.wantStoredAt(1, "s.plan", strings.TrimSuffix(h, "\r\n")+"Nats-Rollup: sub\r\n\r\n", "x")
-		n.failOver()
+		n.FailOver()
 		pass(time.Until(time.Date(2000, 1, 1, 0, 1, 0, 0, time.UTC)) - time.Millisecond)
-		n.wantStored(1)
+		n.WantStored(1)
 		pass(2 * time.Millisecond)
-		n.wantStored(2)
+		n.WantStored(2)
 		n.wantStoredAt(2, "s.out", header("A", "b", jsapi.HdrScheduler, "s.plan", jsapi.HdrScheduleNext, "purge", jsapi.HdrTTL, "1m"), "x")
 		pass(time.Minute)
-		n.wantStored()
-		n.wantIdle()
+		n.WantStored()
+		n.WantIdle()
 	})
 }
 
 func TestEachFiringHappensOnce(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.stream(m{"allow_msg_schedules": true})
-		n.publish("s.plan", scheduled("*/10 * * * * *", jsapi.HdrScheduleTimeZone, "Europe/Berlin"), "x")
+		n.CreateStream(m{"allow_msg_schedules": true})
+		n.Publish("s.plan", scheduled("*/10 * * * * *", jsapi.HdrScheduleTimeZone, "Europe/Berlin"), "x")
 		pass(11 * time.Second)
-		n.failOver()
-		n.term.hold()
+		n.FailOver()
+		n.Term.Hold()
 		pass(10 * time.Second)
-		n.term.refuse(record.ErrRefused) // the firing is planned again
-		n.term.release()
+		n.Term.Reject(record.ErrRefused) // the firing is planned again
+		n.Term.Release()
 		pass(time.Second)
-		n.failOver()
+		n.FailOver()
 		pass(time.Second)
-		n.wantStored(1, 2, 3)
-		n.endTerm()
+		n.WantStored(1, 2, 3)
+		n.EndTerm()
 		pass(40 * time.Second) // four firings are missed
-		n.lead()
+		n.Lead()
 		pass(time.Second)
-		n.wantStored(1, 2, 3, 4)
+		n.WantStored(1, 2, 3, 4)
 		for seq, next := range map[uint64]string{2: "00:20", 3: "00:30", 4: "01:10"} {
 			n.wantStoredAt(seq, "s.out", header(jsapi.HdrScheduler, "s.plan", jsapi.HdrScheduleNext, "2000-01-01T01:"+next+"+01:00"), "x")
 		}
@@ -84,24 +84,24 @@ func TestEachFiringHappensOnce(t *testing.T) {
 func TestAScheduleSamplesItsSource(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.stream(m{"allow_msg_schedules": true, "subject_transform": m{"src": "s.out", "dest": "s.moved"}})
-		n.publish("s.plan", scheduled("0 * * * * *", jsapi.HdrScheduleSource, "s.in", jsapi.HdrScheduleRollup, "sub"), "default")
+		n.CreateStream(m{"allow_msg_schedules": true, "subject_transform": m{"src": "s.out", "dest": "s.moved"}})
+		n.Publish("s.plan", scheduled("0 * * * * *", jsapi.HdrScheduleSource, "s.in", jsapi.HdrScheduleRollup, "sub"), "default")
 		pass(time.Minute + time.Second)
 		added := func(minute int) []string {
 			return []string{jsapi.HdrScheduler, "s.plan", jsapi.HdrScheduleNext, fmt.Sprintf("2000-01-01T00:%02d:00Z", minute), jsapi.HdrRollup, "sub"}
 		}
 		n.wantStoredAt(2, "s.moved", header(added(2)...), "default")
-		n.publish("s.in", "", "old")
-		n.publish("s.in", header("A", "b", jsapi.HdrMsgID, "id"), "new")
+		n.Publish("s.in", "", "old")
+		n.Publish("s.in", header("A", "b", jsapi.HdrMsgID, "id"), "new")
 		pass(time.Minute)
-		n.wantStored(1, 3, 4, 5)
+		n.WantStored(1, 3, 4, 5)
 		n.wantStoredAt(5, "s.moved", header(append([]string{"A", "b"}, added(3)...)...), "new")
 	})
 }
 
 func TestAScheduleEnds(t *testing.T) {
 	t.Parallel()
-	call := func(verb, body string) func(*node) { return func(n *node) { n.call("STREAM."+verb+".S", body) } }
+	call := func(verb, body string) func(*node) { return func(n *node) { n.Call("STREAM."+verb+".S", body) } }
 	for name, tc := range map[string]struct {
 		ttl  string
 		end  func(*node)
@@ -110,10 +110,10 @@ func TestAScheduleEnds(t *testing.T) {
 		"deleted":                  {"never", call("MSG.DELETE", `{"seq":1}`), []uint64{2}},
 		"purged":                   {"never", call("PURGE", `{"filter":"s.plan"}`), []uint64{2}},
 		"all purged":               {"never", call("PURGE", ""), nil},
-		"cancelled":                {"never", func(n *node) { n.publish("s.other", cancelling("s.plan"), "") }, []uint64{2, 3}},
-		"replaced":                 {"never", func(n *node) { n.publish("s.plan", scheduled("@at 1999-01-01T00:00:00Z"), "") }, []uint64{2, 4}},
-		"superseded":               {"never", func(n *node) { n.publish("s.plan", "", "") }, []uint64{1, 2, 3}},
-		"superseded, then expired": {"50", func(n *node) { n.publish("s.plan", "", "") }, []uint64{2, 3}},
+		"cancelled":                {"never", func(n *node) { n.Publish("s.other", cancelling("s.plan"), "") }, []uint64{2, 3}},
+		"replaced":                 {"never", func(n *node) { n.Publish("s.plan", scheduled("@at 1999-01-01T00:00:00Z"), "") }, []uint64{2, 4}},
+		"superseded":               {"never", func(n *node) { n.Publish("s.plan", "", "") }, []uint64{1, 2, 3}},
+		"superseded, then expired": {"50", func(n *node) { n.Publish("s.plan", "", "") }, []uint64{2, 3}},
 		"expired":                  {"25", func(*node) {}, []uint64{2, 3}},
 		"sealed": {
 			"never", call("UPDATE", `{"name":"S","subjects":["s.>"],"allow_msg_schedules":true,"allow_msg_ttl":true,"sealed":true}`),
@@ -123,12 +123,12 @@ func TestAScheduleEnds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.stream(m{"allow_msg_schedules": true, "allow_msg_ttl": true})
-				n.publish("s.plan", scheduled("@every 10s", jsapi.HdrTTL, tc.ttl), "x")
+				n.CreateStream(m{"allow_msg_schedules": true, "allow_msg_ttl": true})
+				n.Publish("s.plan", scheduled("@every 10s", jsapi.HdrTTL, tc.ttl), "x")
 				pass(15 * time.Second)
 				tc.end(n)
 				pass(time.Minute)
-				n.wantStored(tc.left...)
+				n.WantStored(tc.left...)
 				if left := n.timerSeqs(); len(left) > 0 {
 					t.Errorf("the timers of %v are left", left)
 				}
@@ -140,10 +140,10 @@ func TestAScheduleEnds(t *testing.T) {
 func TestSchedulesFireWhileExpiryIsPaused(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{AgesTrusted: func(uint32) bool { return false }}, func(_ *testing.T, n *node) {
-		n.stream(m{"allow_msg_schedules": true})
-		n.publish("s.plan", scheduled("@every 2s"), "x")
+		n.CreateStream(m{"allow_msg_schedules": true})
+		n.Publish("s.plan", scheduled("@every 2s"), "x")
 		pass(3 * time.Second)
-		n.wantStored(1, 2)
+		n.WantStored(1, 2)
 	})
 }
 
@@ -151,33 +151,33 @@ func TestALongPurgeDoesNotRepeatAFiring(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
 		const purged = 1100 // more than one step
-		n.stream(m{"allow_msg_schedules": true})
+		n.CreateStream(m{"allow_msg_schedules": true})
 		for range purged {
-			n.hub.conn.inject(Msg{Subject: "s.a"})
+			n.Hub.Client.Inject(Msg{Subject: "s.a"})
 		}
-		n.publish("s.plan", scheduled("@every 10s"), "x")
+		n.Publish("s.plan", scheduled("@every 10s"), "x")
 		pass(15 * time.Second)
-		n.call("STREAM.PURGE.S", `{"keep":2}`)
+		n.Call("STREAM.PURGE.S", `{"keep":2}`)
 		pass(time.Second)
-		n.wantStored(purged+1, purged+2)
+		n.WantStored(purged+1, purged+2)
 		pass(5 * time.Second)
-		n.wantStored(purged+1, purged+2, purged+3)
+		n.WantStored(purged+1, purged+2, purged+3)
 	})
 }
 
 func TestARejectedFiringIsCounted(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.stream(m{"allow_msg_schedules": true, "max_msg_size": 200})
-		n.publish("s.in", "", strings.Repeat("x", 200))
-		n.publish("s.often", scheduled("@every 50s", jsapi.HdrScheduleSource, "s.in"), "")
-		n.publish("s.once", scheduled("@at 2000-01-01T00:00:30Z", jsapi.HdrScheduleSource, "s.in"), "")
+		n.CreateStream(m{"allow_msg_schedules": true, "max_msg_size": 200})
+		n.Publish("s.in", "", strings.Repeat("x", 200))
+		n.Publish("s.often", scheduled("@every 50s", jsapi.HdrScheduleSource, "s.in"), "")
+		n.Publish("s.once", scheduled("@at 2000-01-01T00:00:30Z", jsapi.HdrScheduleSource, "s.in"), "")
 		pass(time.Minute)
-		n.wantStored(1, 2, 3)
+		n.WantStored(1, 2, 3)
 		n.wantFirings(0, 0, 2)
-		n.publish("s.in", "", "small")
+		n.Publish("s.in", "", "small")
 		pass(time.Minute)
-		n.wantStored(1, 2, 4, 5, 6) // the one-time schedule was tried again
+		n.WantStored(1, 2, 4, 5, 6) // the one-time schedule was tried again
 		n.wantFirings(2, 0, 2)
 	})
 }
@@ -185,12 +185,12 @@ func TestARejectedFiringIsCounted(t *testing.T) {
 func TestBadSchedulesAreRejected(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		for _, h := range []string{scheduled("@daily"), scheduled("x"), cancelling("s.b"), header(jsapi.HdrScheduleTimeZone, "x")} {
-			n.wantError(n.publish("s.a", h, ""), jsapi.CodeMessageSchedulesDisabled, "")
+			n.WantError(n.Publish("s.a", h, ""), jsapi.CodeMessageSchedulesDisabled, "")
 		}
-		n.call("STREAM.UPDATE.S", `{"name":"S","subjects":["s.>"],"allow_msg_schedules":true,"max_msg_size":200}`)
-		n.publish("s.plain", "", "")
+		n.Call("STREAM.UPDATE.S", `{"name":"S","subjects":["s.>"],"allow_msg_schedules":true,"max_msg_size":200}`)
+		n.Publish("s.plain", "", "")
 		to := func(target string) string {
 			return header(jsapi.HdrSchedule, "@daily", jsapi.HdrScheduleTarget, target)
 		}
@@ -213,10 +213,10 @@ func TestBadSchedulesAreRejected(t *testing.T) {
 			jsapi.CodeBadRequest:                  {daily(jsapi.HdrHoldfastAck, "leader")},
 		} {
 			for _, h := range headers {
-				n.wantError(n.publish("s.a", h, ""), code, "")
+				n.WantError(n.Publish("s.a", h, ""), code, "")
 			}
 		}
-		n.wantStored(1)
+		n.WantStored(1)
 	})
 }
 
@@ -224,21 +224,21 @@ func TestPublishesPassABacklogOfFirings(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		const total = 1500
-		n.stream(m{"allow_msg_schedules": true})
+		n.CreateStream(m{"allow_msg_schedules": true})
 		for i := range total {
-			n.hub.conn.inject(Msg{Subject: fmt.Sprint("s.", i), Header: []byte(scheduled("0 1 * * * *"))})
+			n.Hub.Client.Inject(Msg{Subject: fmt.Sprint("s.", i), Header: []byte(scheduled("0 1 * * * *"))})
 		}
 		pass(time.Minute - time.Second)
-		n.term.hold()
+		n.Term.Hold()
 		pass(2 * time.Second)
-		inbox := n.publish("s.plain", "", "x")
-		for len(n.hub.link.to(inbox)) == 0 {
-			n.term.commit()
+		inbox := n.Publish("s.plain", "", "x")
+		for len(n.Hub.Leaf.To(inbox)) == 0 {
+			n.Term.Commit()
 		}
-		if fired := n.w.group.messages(t) - total - 1; fired == 0 || fired >= total {
+		if fired := n.Group.Messages(t) - total - 1; fired == 0 || fired >= total {
 			t.Fatalf("the publish was acknowledged after %d firings, want it among them", fired)
 		}
-		n.term.release()
+		n.Term.Release()
 		pass(time.Minute)
 		n.wantFirings(total, 0, 0)
 	})

@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"encoding/json"
@@ -25,7 +25,7 @@ type fakeOrigin struct {
 }
 
 func (o *fakeOrigin) requests() (all []Msg) {
-	return slices.DeleteFunc(o.n.hub.conn.forwarded(), func(m Msg) bool {
+	return slices.DeleteFunc(o.n.Hub.Client.Forwarded(), func(m Msg) bool {
 		return !strings.HasPrefix(m.Subject, "$JS.API.CONSUMER.CREATE.O")
 	})
 }
@@ -33,7 +33,7 @@ func (o *fakeOrigin) requests() (all []Msg) {
 // accept replies to a new request for a consumer, which starts behind the given sequence. It returns the start that the
 // request asked for.
 func (o *fakeOrigin) accept(before uint64) string {
-	t := o.n.w.t
+	t := o.n.T
 	t.Helper()
 	for waited := 0; len(o.requests()) == o.accepted; waited++ {
 		if pass(10 * time.Millisecond); waited == 1000 {
@@ -49,7 +49,7 @@ func (o *fakeOrigin) accept(before uint64) string {
 	info := &jsapi.ConsumerInfo{Name: "c", Config: &req.Config}
 	info.Delivered.Stream = before
 	body, _ := json.Marshal(jsapi.ConsumerResponse{ConsumerInfo: info})
-	o.n.hub.conn.inject(Msg{Subject: last.Reply, Header: []byte(header(jsapi.HdrStreamIdentity, o.identity)), Data: body})
+	o.n.Hub.Client.Inject(Msg{Subject: last.Reply, Header: []byte(header(jsapi.HdrStreamIdentity, o.identity)), Data: body})
 	wait()
 	if at := req.Config.OptStartTime; at != nil {
 		return fmt.Sprint("time ", at.UnixNano())
@@ -58,14 +58,14 @@ func (o *fakeOrigin) accept(before uint64) string {
 }
 
 func (o *fakeOrigin) wantRequest(before uint64, start string) {
-	o.n.w.t.Helper()
+	o.n.T.Helper()
 	if got := o.accept(before); got != start {
-		o.n.w.t.Fatalf("the consumer starts at %s, want %s", got, start)
+		o.n.T.Fatalf("the consumer starts at %s, want %s", got, start)
 	}
 }
 
 func (o *fakeOrigin) send(m *Msg) {
-	if receive := o.n.hub.conn.handler(o.config.DeliverSubject); receive != nil {
+	if receive := o.n.Hub.Client.Handler(o.config.DeliverSubject); receive != nil {
 		receive(m)
 	}
 	wait()
@@ -86,19 +86,19 @@ func (o *fakeOrigin) deliverMessage(seq uint64, hdr, data string) {
 }
 
 func (n *node) wantPayloads(want string) {
-	n.w.t.Helper()
+	n.T.Helper()
 	var got []string
-	for seq, state := uint64(1), n.state(); len(got) < int(state.Msgs); seq++ {
+	for seq, state := uint64(1), n.StreamState(); len(got) < int(state.Msgs); seq++ {
 		reply := must[jsapi.MsgGetResponse](n, "STREAM.MSG.GET.S", m{"seq": seq, "next_by_subj": ">"})
 		got, seq = append(got, string(reply.Message.Data)), reply.Message.Sequence
 	}
 	if strings.Join(got, " ") != want {
-		n.w.t.Fatalf("the stream holds %q, want %s", got, want)
+		n.T.Fatalf("the stream holds %q, want %s", got, want)
 	}
 }
 
 func (n *node) originInfo() jsapi.StreamSourceInfo {
-	n.w.t.Helper()
+	n.T.Helper()
 	info := must[jsapi.StreamInfoResponse](n, "STREAM.INFO.S", nil)
 	if info.Mirror != nil {
 		return *info.Mirror
@@ -119,7 +119,7 @@ func TestCopiesAreStoredOnce(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.stream(copySettings(kind))
+				n.CreateStream(copySettings(kind))
 				o := &fakeOrigin{n: n, identity: "first"}
 				o.wantRequest(0, "sequence 0")
 				o.deliver(1, 2)
@@ -129,18 +129,18 @@ func TestCopiesAreStoredOnce(t *testing.T) {
 				o.wantRequest(1, "sequence 2")
 				o.deliver(2, 3)
 
-				n.term.hold() // an envelope is rejected
+				n.Term.Hold() // an envelope is rejected
 				o.deliver(4, 7)
-				n.term.refuse(record.ErrRefused)
-				n.term.release()
+				n.Term.Reject(record.ErrRefused)
+				n.Term.Release()
 				n.wantPayloads("1 2 3 4 7")
 
-				n.term.hold() // the leader changes with one envelope committed and one not
+				n.Term.Hold() // the leader changes with one envelope committed and one not
 				o.deliver(8, 9)
-				n.term.commitOne()
-				n.endTerm()
-				next := n.w.node("n2", Config{})
-				next.lead()
+				n.Term.CommitOne()
+				n.EndTerm()
+				next := n.addNode("n2", Config{})
+				next.Lead()
 				o = &fakeOrigin{n: next, identity: "first"}
 				o.wantRequest(7, "sequence 8")
 				o.deliver(8, 9)
@@ -158,18 +158,18 @@ func TestCopiesAreStoredOnce(t *testing.T) {
 func TestFlowControlReplyFollowsTheCommit(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(copySettings("source"))
+		n.CreateStream(copySettings("source"))
 		o := &fakeOrigin{n: n}
 		o.accept(0)
-		n.term.hold()
+		n.Term.Hold()
 		o.deliver(5, 6)
 		o.send(&Msg{Reply: "$JS.FC.O.c.x", Header: jsapi.AppendStatus(nil, jsapi.StatusFlowControl)})
 		o.deliver(7)
-		if sent, info := n.hub.conn.forwarded(), n.originInfo(); len(sent) != 1 || info.Lag != 3 || info.Seq != 0 {
+		if sent, info := n.Hub.Client.Forwarded(), n.originInfo(); len(sent) != 1 || info.Lag != 3 || info.Seq != 0 {
 			t.Fatalf("before the commit: sent %v, info %+v", sent, info)
 		}
-		n.term.release()
-		sent, want := n.hub.conn.forwarded(), header(jsapi.HdrLastConsumer, "2", jsapi.HdrLastStream, "6")
+		n.Term.Release()
+		sent, want := n.Hub.Client.Forwarded(), header(jsapi.HdrLastConsumer, "2", jsapi.HdrLastStream, "6")
 		if info := n.originInfo(); len(sent) != 2 || string(sent[1].Header) != want || info.Lag != 0 || info.Seq != 7 {
 			t.Fatalf("after the commit: sent %v, info %+v", sent, info)
 		}
@@ -179,17 +179,17 @@ func TestFlowControlReplyFollowsTheCommit(t *testing.T) {
 func TestSourceQueueIsBounded(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{QueueBytes: 1 << 20}, func(t *testing.T, n *node) {
-		n.stream(copySettings("source"))
+		n.CreateStream(copySettings("source"))
 		o := &fakeOrigin{n: n}
 		o.accept(0)
-		n.term.hold()
+		n.Term.Hold()
 		for seq := range uint64(20) {
 			o.deliverData(seq+1, strings.Repeat("x", 256<<10))
 		}
 		if pass(time.Second); len(o.requests()) != 1 || n.originInfo().Lag != 4 {
 			t.Fatalf("%d requests while the queue is full: %+v", len(o.requests()), n.originInfo())
 		}
-		n.term.release()
+		n.Term.Release()
 		o.wantRequest(3, "sequence 4")
 	})
 }
@@ -197,7 +197,7 @@ func TestSourceQueueIsBounded(t *testing.T) {
 func TestRejectedCopyWaitsForRoom(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(m{"sources": []m{{"name": "O"}}, "max_msgs": 2, "discard": "new"})
+		n.CreateStream(m{"sources": []m{{"name": "O"}}, "max_msgs": 2, "discard": "new"})
 		o := &fakeOrigin{n: n}
 		o.accept(0)
 		o.deliver(1, 2, 3, 4)
@@ -230,7 +230,7 @@ func TestCopiesExpireOnlyByTheirOwnSettings(t *testing.T) {
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
 				settings := copySettings(c.kind)
 				maps.Copy(settings, c.settings)
-				n.stream(settings)
+				n.CreateStream(settings)
 				o := &fakeOrigin{n: n, shift: time.Now().UnixNano()}
 				o.accept(0)
 				o.deliver(1)
@@ -247,21 +247,21 @@ func TestCopiesExpireOnlyByTheirOwnSettings(t *testing.T) {
 func TestSourceFollowsAChangedOrigin(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(copySettings("source"))
+		n.CreateStream(copySettings("source"))
 		o := &fakeOrigin{n: n, identity: "first"}
 		o.accept(0)
 		o.deliver(1, 2, 3)
 
-		n.endTerm() // the origin is restored to sequence 1, and gets new messages
-		n.lead()
+		n.EndTerm() // the origin is restored to sequence 1, and gets new messages
+		n.Lead()
 		o.shift = 100
 		o.wantRequest(2, "sequence 3")
 		o.deliver(3)
 		o.wantRequest(1, "time 4")
 		o.deliver(2, 3)
 
-		n.endTerm() // the origin is recreated
-		n.lead()
+		n.EndTerm() // the origin is recreated
+		n.Lead()
 		o.identity = "second"
 		o.wantRequest(2, "sequence 3")
 		o.wantRequest(0, "sequence 0")
@@ -278,12 +278,12 @@ func TestSourceFollowsAChangedOrigin(t *testing.T) {
 func TestMirrorStopsAtAChangedOrigin(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(copySettings("mirror"))
+		n.CreateStream(copySettings("mirror"))
 		o := &fakeOrigin{n: n}
 		o.accept(0)
 		o.deliver(1, 2, 3)
-		n.endTerm()
-		n.lead()
+		n.EndTerm()
+		n.Lead()
 		o.shift = 100
 		for _, before := range []uint64{0, 2} { // it is shorter, then as long
 			o.wantRequest(before, "sequence 3")
@@ -299,22 +299,22 @@ func TestMirrorStopsAtAChangedOrigin(t *testing.T) {
 func TestConsumerOfAMirrorWithGaps(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(copySettings("mirror"))
-		n.consumer("C", nil)
+		n.CreateStream(copySettings("mirror"))
+		n.CreateConsumer("C", nil)
 		o := &fakeOrigin{n: n}
 		o.accept(1 << 30)
 		want := []uint64{1<<30 + 1, 1<<30 + 5, 1 << 40, 1 << 50}
-		n.term.hold()
+		n.Term.Hold()
 		o.deliver(want...)
-		n.term.release()
-		got := n.deliveries(n.pull("C", `{"batch":10,"no_wait":true}`))
-		if !slices.Equal(n.seqs(got), want) {
-			t.Fatalf("delivered %v", n.seqs(got))
+		n.Term.Release()
+		got := n.Deliveries(n.Pull("C", `{"batch":10,"no_wait":true}`))
+		if !slices.Equal(n.Seqs(got), want) {
+			t.Fatalf("delivered %v", n.Seqs(got))
 		}
 		for _, d := range got { // the messages are older than their stream
-			n.ack(d.reply, "+ACK")
+			n.Ack(d.Reply, "+ACK")
 		}
-		if info := n.consumerInfo("C"); info.NumAckPending != 0 || info.NumPending != 0 {
+		if info := n.ConsumerInfo("C"); info.NumAckPending != 0 || info.NumPending != 0 {
 			t.Errorf("%+v", info)
 		}
 	})
@@ -323,13 +323,13 @@ func TestConsumerOfAMirrorWithGaps(t *testing.T) {
 func TestMirrorsNeedTheirFeatureLevel(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{FeatureLevel: func() int { return jsapi.StreamFeaturesLevel - 1 }}, func(t *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		for subject, body := range map[string]string{
 			"STREAM.CREATE.M":   `{"name":"M","mirror":{"name":"S"}}`,
 			"STREAM.UPDATE.S":   `{"name":"S","sources":[{"name":"O"}]}`,
 			"CONSUMER.CREATE.S": `{"stream_name":"S","config":{"deliver_subject":"d","direct":true}}`,
 		} {
-			n.wantError(n.send("$JS.API."+subject, "", body), jsapi.CodeStreamInvalidConfig, "feature level 9")
+			n.WantError(n.Send("$JS.API."+subject, "", body), jsapi.CodeStreamInvalidConfig, "feature level 9")
 		}
 	})
 }

@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"bytes"
@@ -16,30 +16,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
-
-// backupView is what a stream backup needs of a storage view.
-type backupView interface {
-	ReadStream(id record.StreamID) ([]byte, record.StreamState, error)
-	ReadConsumers(id record.StreamID, f func(record.ConsumerID, []byte, record.ConsumerState) bool) error
-	Pendings(id record.StreamID, c record.ConsumerID, from uint64, f func(record.Pending) bool) error
-}
-
-func (v probedView) inner() backupView {
-	inner, _ := v.View.(backupView)
-	return inner
-}
-
-func (v probedView) ReadStream(id record.StreamID) ([]byte, record.StreamState, error) {
-	return v.inner().ReadStream(id)
-}
-
-func (v probedView) ReadConsumers(id record.StreamID, f func(record.ConsumerID, []byte, record.ConsumerState) bool) error {
-	return v.inner().ReadConsumers(id, f)
-}
-
-func (v probedView) Pendings(id record.StreamID, c record.ConsumerID, from uint64, f func(record.Pending) bool) error {
-	return v.inner().Pendings(id, c, from, f)
-}
 
 type archiveEntry struct {
 	archive.Header
@@ -106,15 +82,15 @@ func restoreRequest(settings m) m {
 }
 
 func (n *node) beginRestore(settings m) (subject string) {
-	n.w.t.Helper()
+	n.T.Helper()
 	return must[jsapi.RestoreResponse](n, "STREAM.RESTORE.S", restoreRequest(settings)).DeliverSubject
 }
 
 // sendChunks returns the inbox of the first chunk that is not acknowledged, or "".
 func (n *node) sendChunks(subject string, data []byte) string {
-	n.w.t.Helper()
+	n.T.Helper()
 	for chunk := range slices.Chunk(data, 16<<10) {
-		if inbox := n.publish(subject, "", string(chunk)); n.answer(inbox).body != "" {
+		if inbox := n.Publish(subject, "", string(chunk)); n.Reply(inbox).Body != "" {
 			return inbox
 		}
 	}
@@ -123,43 +99,43 @@ func (n *node) sendChunks(subject string, data []byte) string {
 
 // restore returns the inbox that has the result.
 func (n *node) restore(settings m, data []byte) string {
-	n.w.t.Helper()
+	n.T.Helper()
 	subject := n.beginRestore(settings)
 	if inbox := n.sendChunks(subject, data); inbox != "" {
 		return inbox
 	}
-	return n.publish(subject, "", "")
+	return n.Publish(subject, "", "")
 }
 
 func (n *node) wantRestored(inbox string, messages uint64) {
-	n.w.t.Helper()
+	n.T.Helper()
 	var got jsapi.StreamCreateResponse
-	body := n.answer(inbox).body
+	body := n.Reply(inbox).Body
 	if err := json.Unmarshal([]byte(body), &got); err != nil || got.StreamInfo == nil || got.State.Msgs != messages {
-		n.w.t.Fatalf("restore replied %s, want a stream with %d messages", body, messages)
+		n.T.Fatalf("restore replied %s, want a stream with %d messages", body, messages)
 	}
 }
 
 // wantNothingRestored checks the directory, the store and the subscriptions.
 func (n *node) wantNothingRestored() {
-	n.w.t.Helper()
-	if row, version := n.srv.dir.Row(n.hub.Accounts()[0].Name, "S"); version != 0 {
-		n.w.t.Fatalf("the directory has %+v", row)
+	n.T.Helper()
+	if row, version := n.Directory().Row(n.Hub.Accounts()[0].Name, "S"); version != 0 {
+		n.T.Fatalf("the directory has %+v", row)
 	}
-	err := storeView{n.w.group.store}.All(
-		func(id record.StreamID, _ []byte, _ *record.StreamState) { n.w.t.Errorf("stream %d is stored", id) },
-		func(id record.StreamID, _ []byte) { n.w.t.Errorf("a consumer of stream %d is stored", id) })
+	err := storeView{Store: n.Group.Store}.All(
+		func(id record.StreamID, _ []byte, _ *record.StreamState) { n.T.Errorf("stream %d is stored", id) },
+		func(id record.StreamID, _ []byte) { n.T.Errorf("a consumer of stream %d is stored", id) })
 	if err != nil {
-		n.w.t.Fatal(err)
+		n.T.Fatal(err)
 	}
 	n.wantNoCopySubscription()
 }
 
 func (n *node) wantNoCopySubscription() {
-	n.w.t.Helper()
-	for _, subject := range n.hub.conn.subjects() {
+	n.T.Helper()
+	for _, subject := range n.Hub.Client.Subjects() {
 		if strings.HasPrefix(subject, "$JS.SNAPSHOT.") {
-			n.w.t.Fatalf("%s is still subscribed", subject)
+			n.T.Fatalf("%s is still subscribed", subject)
 		}
 	}
 }
@@ -207,12 +183,12 @@ func TestRestoreRejectsBadArchives(t *testing.T) {
 			{"max_msgs_per_subject of 1", good, m{"max_msgs_per_subject": 1}},
 			{"max_msg_size of 999", good, m{"max_msg_size": 999}},
 		} {
-			n.wantError(n.restore(c.settings, c.data), jsapi.CodeStreamRestore, c.text)
+			n.WantError(n.restore(c.settings, c.data), jsapi.CodeStreamRestore, c.text)
 			n.wantNothingRestored()
 		}
 		n.wantRestored(n.restore(m{"max_msgs": 50, "max_msg_size": 1000, "sealed": true}, good), 50)
-		n.wantError(n.publish("s.a", "", "x"), jsapi.CodeStreamSealed, "")
-		n.wantError(n.send("$JS.API.STREAM.RESTORE.S", "", `{"config":{"name":"S"}}`), jsapi.CodeStreamNameExistRestoreFailed, "")
+		n.WantError(n.Publish("s.a", "", "x"), jsapi.CodeStreamSealed, "")
+		n.WantError(n.Send("$JS.API.STREAM.RESTORE.S", "", `{"config":{"name":"S"}}`), jsapi.CodeStreamNameExistRestoreFailed, "")
 	})
 }
 
@@ -222,9 +198,9 @@ func TestInterruptedRestoreLeavesNothing(t *testing.T) {
 		data := wholeArchive(upToSeq(700)...)
 		most := data[:len(data)*9/10] // more than one step
 		n.sendChunks(n.beginRestore(nil), most)
-		n.wantError(n.send("$JS.API.STREAM.INFO.S", "", ""), jsapi.CodeStreamNotFound, "")
-		n.wantError(n.send("$JS.API.STREAM.CREATE.S", "", `{"name":"S"}`), jsapi.CodeStreamNameExist, "restore in progress")
-		if n.hub.conn.inject(Msg{Subject: "s.a"}) != 0 {
+		n.WantError(n.Send("$JS.API.STREAM.INFO.S", "", ""), jsapi.CodeStreamNotFound, "")
+		n.WantError(n.Send("$JS.API.STREAM.CREATE.S", "", `{"name":"S"}`), jsapi.CodeStreamNameExist, "restore in progress")
+		if n.Hub.Client.Inject(Msg{Subject: "s.a"}) != 0 {
 			t.Fatal("the stream takes publishes before its restore is complete")
 		}
 		pass(11 * time.Second) // the client has gone
@@ -232,33 +208,33 @@ func TestInterruptedRestoreLeavesNothing(t *testing.T) {
 
 		subject := n.beginRestore(nil)
 		n.sendChunks(subject, most)
-		n.failOver()
-		n.wantError(n.sendChunks(subject, data[len(most):]), jsapi.CodeStreamRestore, "leader changed")
+		n.FailOver()
+		n.WantError(n.sendChunks(subject, data[len(most):]), jsapi.CodeStreamRestore, "leader changed")
 		n.wantNothingRestored()
 
 		// The term ends before the last step commits. The next leader replies.
 		subject = n.beginRestore(nil)
 		n.sendChunks(subject, data)
-		n.term.hold()
-		last := n.publish(subject, "", "")
-		n.term.commit() // the remaining messages
-		n.failOver()
-		n.wantError(last, jsapi.CodeStreamRestore, "leader changed")
+		n.Term.Hold()
+		last := n.Publish(subject, "", "")
+		n.Term.Commit() // the remaining messages
+		n.FailOver()
+		n.WantError(last, jsapi.CodeStreamRestore, "leader changed")
 		n.wantNothingRestored()
 
 		// It ends after that, before the stream is live.
 		subject = n.beginRestore(nil)
 		n.sendChunks(subject, data)
-		n.term.hold()
-		last = n.publish(subject, "", "")
-		n.term.commit()
-		n.hub.conn.failFlush(record.ErrClosed)
-		n.term.release()
-		n.silent(last, "the stream is not live")
-		n.hub.conn.failFlush(nil)
-		n.failOver()
+		n.Term.Hold()
+		last = n.Publish(subject, "", "")
+		n.Term.Commit()
+		n.Hub.Client.FailFlush(record.ErrClosed)
+		n.Term.Release()
+		n.WantNoReply(last, "the stream is not live")
+		n.Hub.Client.FailFlush(nil)
+		n.FailOver()
 		n.wantRestored(last, 700)
-		if got := n.consumerInfo("C").NumPending; got != 700 {
+		if got := n.ConsumerInfo("C").NumPending; got != 700 {
 			t.Fatalf("%d messages pending, want 700", got)
 		}
 	})
@@ -276,12 +252,12 @@ func TestRestoreOfGapsAndManyPendingMessagesSurvivesARebuild(t *testing.T) {
 		head := []archiveEntry{stateEntry(last, 1), consumerEntry("C", state)}
 		data := encodeArchive(slices.Concat(head, messageEntries(1, 60000, 120000, far), []archiveEntry{{}})...)
 		subject := n.beginRestore(nil)
-		n.rebuild(func() { n.publish(subject, "", string(data)) })
-		n.wantRestored(n.publish(subject, "", ""), 4)
-		if info := n.consumerInfo("C"); info.NumAckPending != pending || info.NumPending != 3 {
+		n.Replan(func() { n.Publish(subject, "", string(data)) })
+		n.wantRestored(n.Publish(subject, "", ""), 4)
+		if info := n.ConsumerInfo("C"); info.NumAckPending != pending || info.NumPending != 3 {
 			t.Fatalf("consumer %+v", info)
 		}
-		n.wantAck(n.publish("s.a", "", "x"), fmt.Sprintf(`{"stream":"S","seq":%d}`, last+1))
+		n.WantAck(n.Publish("s.a", "", "x"), fmt.Sprintf(`{"stream":"S","seq":%d}`, last+1))
 	})
 }
 
@@ -289,21 +265,21 @@ func TestRestoreAcknowledgesChunksWhileCommitsAreSlow(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		data, subject := wholeArchive(upToSeq(2000)...), n.beginRestore(nil)
-		n.term.hold()
+		n.Term.Hold()
 		for chunk := range slices.Chunk(data, 128<<10) {
-			inbox := n.publish(subject, "", string(chunk))
+			inbox := n.Publish(subject, "", string(chunk))
 			pass(2 * time.Second)
-			n.wantAck(inbox, "")
+			n.WantAck(inbox, "")
 		}
-		n.term.release()
-		n.wantRestored(n.publish(subject, "", ""), 2000)
+		n.Term.Release()
+		n.wantRestored(n.Publish(subject, "", ""), 2000)
 	})
 }
 
 // beginBackup returns the deliver subject.
 func (n *node) beginBackup(req m) string {
-	n.w.t.Helper()
-	inbox := n.w.newInbox()
+	n.T.Helper()
+	inbox := n.NewInbox()
 	req["deliver_subject"] = inbox
 	must[jsapi.SnapshotResponse](n, "STREAM.SNAPSHOT.S", req)
 	return inbox
@@ -312,12 +288,12 @@ func (n *node) beginBackup(req m) string {
 // receiveBackup acknowledges the chunks, and returns the archive and the status that ends it.
 func (n *node) receiveBackup(inbox string) (data []byte, status string) {
 	for i := 0; ; i++ {
-		chunk := n.hub.link.to(inbox)[i]
-		if chunk.body == "" {
-			return data, chunk.header
+		chunk := n.Hub.Leaf.To(inbox)[i]
+		if chunk.Body == "" {
+			return data, chunk.Header
 		}
-		if data = append(data, chunk.body...); chunk.reply != "" {
-			n.ack(chunk.reply, "")
+		if data = append(data, chunk.Body...); chunk.Reply != "" {
+			n.Ack(chunk.Reply, "")
 		}
 	}
 }
@@ -329,25 +305,25 @@ func TestBackupIsOfOneInstantAndFollowsItsWindow(t *testing.T) {
 		small := func() m { return m{"chunk_size": 32 << 10, "window_size": 64 << 10} }
 		wantEnd := func(inbox, status string) {
 			t.Helper()
-			if got := n.hub.link.to(inbox); len(got) != 3 || !strings.Contains(got[2].header, status) {
+			if got := n.Hub.Leaf.To(inbox); len(got) != 3 || !strings.Contains(got[2].Header, status) {
 				t.Fatalf("%d messages, want two chunks and status %q", len(got), status)
 			}
 			n.wantNoCopySubscription()
 		}
 		inbox := n.beginBackup(small())
-		n.ack(n.hub.link.to(inbox)[1].reply, "") // the first chunk was lost
+		n.Ack(n.Hub.Leaf.To(inbox)[1].Reply, "") // the first chunk was lost
 		pass(11 * time.Second)
 		wantEnd(inbox, "408 No Flow Response")
 
 		for range 8 {
 			inbox = n.beginBackup(small())
 		}
-		n.wantError(n.send("$JS.API.STREAM.SNAPSHOT.S", "", `{"deliver_subject":"x"}`), jsapi.CodeStreamTooManyRequests, "8 stream backups")
-		n.failOver()
+		n.WantError(n.Send("$JS.API.STREAM.SNAPSHOT.S", "", `{"deliver_subject":"x"}`), jsapi.CodeStreamTooManyRequests, "8 stream backups")
+		n.FailOver()
 		wantEnd(inbox, "500 the stream's leader changed")
 
 		inbox = n.beginBackup(small())
-		n.publish("s.a", "", "later")
+		n.Publish("s.a", "", "later")
 		must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
 		data, status := n.receiveBackup(inbox)
 		if status != "NATS/1.0 204\r\n\r\n" {
@@ -360,25 +336,25 @@ func TestBackupIsOfOneInstantAndFollowsItsWindow(t *testing.T) {
 func TestBackupKeepsDelaysAndTheHistoryOfAConsumer(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(m{"max_age": 24 * time.Hour})
+		n.CreateStream(m{"max_age": 24 * time.Hour})
 		for _, subject := range []string{"s.a", "s.b", "s.b", "s.c"} {
-			n.publish(subject, "", "x")
+			n.Publish(subject, "", "x")
 		}
-		n.consumer("DELAYED", nil)
-		n.consumer("LAST", m{"deliver_policy": "last_per_subject", "filter_subject": "s.>"})
-		n.consumer("AHEAD", m{"deliver_policy": "by_start_sequence", "opt_start_seq": 6})
-		held := n.deliveries(n.pull("DELAYED", "4"))
-		n.ack(held[0].reply, fmt.Sprintf(`-NAK {"delay":%d}`, time.Hour))
-		n.ack(held[1].reply, "")
-		n.ack(held[2].reply, "")
+		n.CreateConsumer("DELAYED", nil)
+		n.CreateConsumer("LAST", m{"deliver_policy": "last_per_subject", "filter_subject": "s.>"})
+		n.CreateConsumer("AHEAD", m{"deliver_policy": "by_start_sequence", "opt_start_seq": 6})
+		held := n.Deliveries(n.Pull("DELAYED", "4"))
+		n.Ack(held[0].Reply, fmt.Sprintf(`-NAK {"delay":%d}`, time.Hour))
+		n.Ack(held[1].Reply, "")
+		n.Ack(held[2].Reply, "")
 		data, _ := n.receiveBackup(n.beginBackup(m{}))
 		must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
 		pass(time.Second)
 		n.wantRestored(n.restore(m{"max_age": 24 * time.Hour}, data), 4)
-		n.ack(held[3].reply, "") // a worker outlives the stream
+		n.Ack(held[3].Reply, "") // a worker outlives the stream
 		want := func(name string, seqs ...uint64) {
 			t.Helper()
-			if got := n.seqs(n.deliveries(n.pull(name, `{"batch":9,"no_wait":true}`))); !slices.Equal(got, seqs) {
+			if got := n.Seqs(n.Deliveries(n.Pull(name, `{"batch":9,"no_wait":true}`))); !slices.Equal(got, seqs) {
 				t.Fatalf("%s delivered %v, want %v", name, got, seqs)
 			}
 		}
@@ -387,11 +363,11 @@ func TestBackupKeepsDelaysAndTheHistoryOfAConsumer(t *testing.T) {
 		want("DELAYED")
 		pass(time.Minute)
 		want("DELAYED", 1)
-		n.publish("s.a", "", "5")
-		n.publish("s.a", "", "6")
+		n.Publish("s.a", "", "5")
+		n.Publish("s.a", "", "6")
 		want("AHEAD", 6)
 		pass(23*time.Hour + time.Minute)
-		if got := n.state().Msgs; got != 2 {
+		if got := n.StreamState().Msgs; got != 2 {
 			t.Fatalf("%d messages are left, want the two that are younger than max_age", got)
 		}
 	})
@@ -400,26 +376,26 @@ func TestBackupKeepsDelaysAndTheHistoryOfAConsumer(t *testing.T) {
 func TestHolderOfARedeliveryKeepsItAcrossARestore(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.publish("s.a", "", "x")
-		n.consumer("C", m{"ack_wait": time.Minute})
-		n.ack(n.deliveries(n.pull("C", "1"))[0].reply, "-NAK")
-		held := n.deliveries(n.pull("C", "1"))[0].reply
+		n.CreateStream(nil)
+		n.Publish("s.a", "", "x")
+		n.CreateConsumer("C", m{"ack_wait": time.Minute})
+		n.Ack(n.Deliveries(n.Pull("C", "1"))[0].Reply, "-NAK")
+		held := n.Deliveries(n.Pull("C", "1"))[0].Reply
 		data, _ := n.receiveBackup(n.beginBackup(m{}))
 		must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
 		pass(time.Second)
 		n.wantRestored(n.restore(nil, data), 1)
 		want := func(count int, when string) {
 			t.Helper()
-			if got := n.deliveries(n.pull("C", `{"batch":9,"no_wait":true}`)); len(got) != count {
+			if got := n.Deliveries(n.Pull("C", `{"batch":9,"no_wait":true}`)); len(got) != count {
 				t.Fatalf("%d deliveries %s, want %d", len(got), when, count)
 			}
 		}
 		pass(40 * time.Second)
-		n.ack(held, "+WPI")
+		n.Ack(held, "+WPI")
 		pass(40 * time.Second)
 		want(0, "during the extended ack wait")
-		n.ack(held, "-NAK")
+		n.Ack(held, "-NAK")
 		want(1, "after the nak")
 	})
 }
@@ -440,7 +416,7 @@ func TestRestoredMessagesAreRemovedOnlyByTheNewSettings(t *testing.T) {
 		for setting, want := range map[string]string{
 			"allow_rollup_hdrs": "1 2 3 4", "allow_msg_schedules": "1 2 3 4", "allow_msg_ttl": "1 3 4",
 		} {
-			n.answer(n.restore(m{setting: true}, data))
+			n.Reply(n.restore(m{setting: true}, data))
 			pass(2 * time.Second)
 			n.wantPayloads(want)
 			must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
@@ -458,14 +434,14 @@ func TestStreamCopyRejectsJobStreamsAndOldClusters(t *testing.T) {
 			{"metadata": m{jsapi.MetaHistoryFor: "Q"}, "max_age": time.Hour},
 		} {
 			body, _ := json.Marshal(restoreRequest(settings))
-			n.wantError(n.send("$JS.API.STREAM.RESTORE.S", "", string(body)), jsapi.CodeBadRequest, `"holdfast backup"`)
-			n.stream(settings)
-			n.wantError(n.send("$JS.API.STREAM.SNAPSHOT.S", "", `{"deliver_subject":"x"}`), jsapi.CodeBadRequest, `"holdfast backup"`)
+			n.WantError(n.Send("$JS.API.STREAM.RESTORE.S", "", string(body)), jsapi.CodeBadRequest, `"holdfast backup"`)
+			n.CreateStream(settings)
+			n.WantError(n.Send("$JS.API.STREAM.SNAPSHOT.S", "", `{"deliver_subject":"x"}`), jsapi.CodeBadRequest, `"holdfast backup"`)
 			must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
 		}
 	})
 	inWorld(t, Config{FeatureLevel: func() int { return jsapi.StreamFeaturesLevel - 1 }}, func(t *testing.T, n *node) {
-		n.wantError(n.send("$JS.API.STREAM.RESTORE.S", "", `{"config":{"name":"S"}}`), jsapi.CodeStreamInvalidConfig, "feature level 9")
+		n.WantError(n.Send("$JS.API.STREAM.RESTORE.S", "", `{"config":{"name":"S"}}`), jsapi.CodeStreamInvalidConfig, "feature level 9")
 		n.wantNothingRestored()
 	})
 }

@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"encoding/json"
@@ -31,20 +31,20 @@ func streamBody(name string, subjects ...string) string {
 
 // mustCreate creates a stream.
 func (n *node) mustCreate(name string, subjects ...string) {
-	n.w.t.Helper()
+	n.T.Helper()
 	must[jsapi.StreamCreateResponse](n, "STREAM.CREATE."+name, m{"name": name, "subjects": subjects})
 }
 
 func TestSubjectThatCannotBeSubscribedIsRejectedByName(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{CheckSubject: shortSubjects}, func(t *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		for _, call := range []string{"CREATE.L", "UPDATE.S"} {
-			inbox := n.send("$JS.API.STREAM."+call, "", streamBody(call[len(call)-1:], "l", longSubject))
-			n.wantError(inbox, jsapi.CodeStreamInvalidConfig, "max_control_line")
+			inbox := n.Send("$JS.API.STREAM."+call, "", streamBody(call[len(call)-1:], "l", longSubject))
+			n.WantError(inbox, jsapi.CodeStreamInvalidConfig, "max_control_line")
 		}
 		n.mustCreate("L", "l")
-		if got := n.hub.conn.subjects(); !slices.Equal(got, []string{"l", "s.>"}) {
+		if got := n.Hub.Client.Subjects(); !slices.Equal(got, []string{"l", "s.>"}) {
 			t.Errorf("subscribed %q", got)
 		}
 	})
@@ -53,18 +53,18 @@ func TestSubjectThatCannotBeSubscribedIsRejectedByName(t *testing.T) {
 func TestStoredSubjectThatCannotBeSubscribedHarmsOnlyItself(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, old *node) {
-		old.stream(nil)
+		old.CreateStream(nil)
 		old.mustCreate("L", "l", longSubject)
-		n := old.w.node("n2", Config{CheckSubject: shortSubjects})
-		n.succeed(old)
-		if got := n.hub.conn.subjects(); !slices.Equal(got, []string{"l", "s.>"}) {
+		n := old.addNode("n2", Config{CheckSubject: shortSubjects})
+		n.TakeOver(old.Node)
+		if got := n.Hub.Client.Subjects(); !slices.Equal(got, []string{"l", "s.>"}) {
 			t.Errorf("subscribed %q", got)
 		}
-		if got := n.srv.UnservedSubjects(); len(got) != 1 || !strings.Contains(got[0], `stream "L"`) {
+		if got := n.Server.UnservedSubjects(); len(got) != 1 || !strings.Contains(got[0], `stream "L"`) {
 			t.Errorf("unserved: %q", got)
 		}
 		must[jsapi.SuccessResponse](n, "STREAM.DELETE.L", nil)
-		if got := n.srv.UnservedSubjects(); len(got) != 0 {
+		if got := n.Server.UnservedSubjects(); len(got) != 0 {
 			t.Errorf("unserved after the delete: %q", got)
 		}
 	})
@@ -73,12 +73,12 @@ func TestStoredSubjectThatCannotBeSubscribedHarmsOnlyItself(t *testing.T) {
 func TestReservationThatCannotBeSubscribedIsReleased(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, old *node) {
-		old.hub.conn.failFlush(conn.ErrDown)
-		inbox := old.send("$JS.API.STREAM.CREATE.L", "", streamBody("L", "l", longSubject))
-		n := old.w.node("n2", Config{CheckSubject: shortSubjects})
-		n.succeed(old)
+		old.Hub.Client.FailFlush(conn.ErrDown)
+		inbox := old.Send("$JS.API.STREAM.CREATE.L", "", streamBody("L", "l", longSubject))
+		n := old.addNode("n2", Config{CheckSubject: shortSubjects})
+		n.TakeOver(old.Node)
 		pass(time.Second)
-		n.wantError(inbox, jsapi.CodeStreamInvalidConfig, "max_control_line")
+		n.WantError(inbox, jsapi.CodeStreamInvalidConfig, "max_control_line")
 		n.mustCreate("L", "l")
 	})
 }
@@ -104,12 +104,12 @@ func (c *rejectingConn) Status() conn.Status {
 func TestRejectedSubscriptionFailsTheCreate(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.endTerm()
-		n.srv.accounts.Get("A").Conn = &rejectingConn{fakeConn: n.hub.conn}
-		n.lead()
-		inbox := n.send("$JS.API.STREAM.CREATE.L", "", streamBody("L", "l", "rejected"))
-		n.wantError(inbox, jsapi.CodeInsufficientResources, "maximum subscriptions exceeded")
-		if got := n.hub.conn.subjects(); len(got) != 0 {
+		n.EndTerm()
+		n.Accounts().Get("A").Conn = &rejectingConn{fakeConn: n.Hub.Client}
+		n.Lead()
+		inbox := n.Send("$JS.API.STREAM.CREATE.L", "", streamBody("L", "l", "rejected"))
+		n.WantError(inbox, jsapi.CodeInsufficientResources, "maximum subscriptions exceeded")
+		if got := n.Hub.Client.Subjects(); len(got) != 0 {
 			t.Errorf("subscribed %q", got)
 		}
 		n.mustCreate("L", "l")
@@ -124,17 +124,17 @@ func TestManySubjects(t *testing.T) {
 			subjects[i] = fmt.Sprintf("many.%d.*", i)
 		}
 		n.mustCreate("M", subjects...)
-		if got := len(n.hub.conn.subjects()); got != len(subjects) {
+		if got := len(n.Hub.Client.Subjects()); got != len(subjects) {
 			t.Errorf("%d subscriptions", got)
 		}
-		inbox := n.send("$JS.API.STREAM.UPDATE.M", "", streamBody("M", slices.Concat(subjects, []string{"many.1999.x"})...))
-		n.wantError(inbox, jsapi.CodeStreamInvalidConfig, `"many.1999.*" overlaps with "many.1999.x"`)
+		inbox := n.Send("$JS.API.STREAM.UPDATE.M", "", streamBody("M", slices.Concat(subjects, []string{"many.1999.x"})...))
+		n.WantError(inbox, jsapi.CodeStreamInvalidConfig, `"many.1999.*" overlaps with "many.1999.x"`)
 		for i := range subjects {
 			subjects[i] = fmt.Sprintf("wide.%0300d", i)
 		}
 		for _, call := range []string{"CREATE.W", "UPDATE.M"} {
-			inbox := n.send("$JS.API.STREAM."+call, "", streamBody(call[len(call)-1:], subjects...))
-			n.wantError(inbox, jsapi.CodeStreamInvalidConfig, "more than the limit of 1024000")
+			inbox := n.Send("$JS.API.STREAM."+call, "", streamBody(call[len(call)-1:], subjects...))
+			n.WantError(inbox, jsapi.CodeStreamInvalidConfig, "more than the limit of 1024000")
 		}
 	})
 }
@@ -142,7 +142,7 @@ func TestManySubjects(t *testing.T) {
 func TestSubjectWithACarriageReturnIsNotStored(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.stream(nil)
-		n.wantError(n.send("s.a\rb", "", ""), jsapi.CodeStreamStoreFailed, "carriage return")
+		n.CreateStream(nil)
+		n.WantError(n.Send("s.a\rb", "", ""), jsapi.CodeStreamStoreFailed, "carriage return")
 	})
 }

@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"strings"
@@ -19,21 +19,21 @@ func TestLateAckOfAnEarlierStream(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		begin := func(body string) sent {
-			n.stream(m{"retention": "workqueue"})
-			n.consumer("C", nil)
-			n.wantAck(n.publish("s.a", "", body), `{"stream":"S","seq":1}`)
-			return wantSeqs(t, n, n.pull("C", ""), 1)[0]
+			n.CreateStream(m{"retention": "workqueue"})
+			n.CreateConsumer("C", nil)
+			n.WantAck(n.Publish("s.a", "", body), `{"stream":"S","seq":1}`)
+			return wantSeqs(t, n, n.Pull("C", ""), 1)[0]
 		}
 		old := begin("old")
 		must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
 		pass(time.Second)
 		its := begin("new")
-		n.ack(old.reply, "+ACK")
-		if got := n.state(); got.Msgs != 1 {
+		n.Ack(old.Reply, "+ACK")
+		if got := n.StreamState(); got.Msgs != 1 {
 			t.Fatalf("%d messages after the ack of an earlier stream, want 1", got.Msgs)
 		}
-		n.ack(its.reply, "+ACK")
-		if got := n.state(); got.Msgs != 0 {
+		n.Ack(its.Reply, "+ACK")
+		if got := n.StreamState(); got.Msgs != 0 {
 			t.Fatalf("%d messages after its own ack, want none", got.Msgs)
 		}
 	})
@@ -44,30 +44,30 @@ func TestLateAckOfAnEarlierStream(t *testing.T) {
 func TestRefusedSuccessorOfAConsumer(t *testing.T) {
 	t.Parallel()
 	for name, refuse := range map[string]func(*fakeTerm){
-		"the creation": func(t *fakeTerm) { t.commit(); t.refuse(record.ErrRefused) },
+		"the creation": func(t *fakeTerm) { t.Commit(); t.Reject(record.ErrRefused) },
 		"both": func(t *fakeTerm) {
-			for range t.pending() {
-				t.refuse(record.ErrRefused)
+			for range t.Pending() {
+				t.Reject(record.ErrRefused)
 			}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.stream(m{"retention": "workqueue"})
-				n.consumer("C", nil)
-				n.publish("s.a", "", "x")
-				n.term.hold()
+				n.CreateStream(m{"retention": "workqueue"})
+				n.CreateConsumer("C", nil)
+				n.Publish("s.a", "", "x")
+				n.Term.Hold()
 				for range 3 {
-					n.send("$JS.API.CONSUMER.DELETE.S.C", "", "")
-					n.send("$JS.API.CONSUMER.DURABLE.CREATE.S.C", "", createC)
+					n.Send("$JS.API.CONSUMER.DELETE.S.C", "", "")
+					n.Send("$JS.API.CONSUMER.DURABLE.CREATE.S.C", "", createC)
 				}
-				refuse(n.term)
-				n.term.release()
+				refuse(n.Term)
+				n.Term.Release()
 				pass(time.Second)
-				wantSeqs(t, n, n.pull("C", `{"batch":1,"expires":2000000000}`), 1)
+				wantSeqs(t, n, n.Pull("C", `{"batch":1,"expires":2000000000}`), 1)
 				rows := 0
-				err := n.w.group.store.AllConsumers(func(storage.ConsumerRow) bool { rows++; return true })
+				err := n.Group.Store.AllConsumers(func(storage.ConsumerRow) bool { rows++; return true })
 				if err != nil || rows != 1 {
 					t.Errorf("%d consumers are stored, want 1; %v", rows, err)
 				}
@@ -80,19 +80,19 @@ func TestRefusedSuccessorOfAConsumer(t *testing.T) {
 func TestUpdateBeforeADeletion(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.consumer("C", nil)
-		n.pull("C", `{"batch":5,"expires":60000000000}`)
-		n.term.hold()
-		n.publish("s.a", "", "x")
-		up := n.send("$JS.API.STREAM.UPDATE.S", "", strings.Replace(createS, `{`, `{"max_msgs":10,`, 1))
-		gone := n.send("$JS.API.STREAM.DELETE.S", "", "")
-		n.term.release()
+		n.CreateStream(nil)
+		n.CreateConsumer("C", nil)
+		n.Pull("C", `{"batch":5,"expires":60000000000}`)
+		n.Term.Hold()
+		n.Publish("s.a", "", "x")
+		up := n.Send("$JS.API.STREAM.UPDATE.S", "", strings.Replace(createS, `{`, `{"max_msgs":10,`, 1))
+		gone := n.Send("$JS.API.STREAM.DELETE.S", "", "")
+		n.Term.Release()
 		pass(time.Second)
-		if body := n.answer(up).body; !strings.Contains(body, `"err_code":10059`) {
+		if body := n.Reply(up).Body; !strings.Contains(body, `"err_code":10059`) {
 			t.Errorf("the update is answered with %s", body)
 		}
-		if body := n.answer(gone).body; !strings.Contains(body, `"success":true`) {
+		if body := n.Reply(gone).Body; !strings.Contains(body, `"success":true`) {
 			t.Errorf("the deletion is answered with %s", body)
 		}
 	})
@@ -103,18 +103,18 @@ func TestUpdateBeforeADeletion(t *testing.T) {
 func TestRetriedIDIsNotCalledLost(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.term.hold()
+		n.CreateStream(nil)
+		n.Term.Hold()
 		id := header("Nats-Msg-Id", "a")
-		n.publish("s.a", id, "x") // in flight
+		n.Publish("s.a", id, "x") // in flight
 		for range 4 {
-			n.publish("s.a", "", "y")
+			n.Publish("s.a", "", "y")
 		}
-		again := n.publish("s.a", id, "x")
-		if err := n.w.group.apply(n.term.take().Entry, n.term.number); err != nil {
+		again := n.Publish("s.a", id, "x")
+		if err := n.Group.Apply(n.Term.Take().Entry, n.Term.Number()); err != nil {
 			t.Fatal(err)
 		}
-		n.endTerm()
-		n.wantError(again, jsapi.CodeClusterNotAvail, publish.TextUnknown)
+		n.EndTerm()
+		n.WantError(again, jsapi.CodeClusterNotAvail, publish.TextUnknown)
 	})
 }

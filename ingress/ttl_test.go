@@ -1,7 +1,6 @@
-package ingress
+package ingress_test
 
 import (
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -15,66 +14,47 @@ import (
 
 func withTTL(ttl string) string { return header(jsapi.HdrTTL, ttl) }
 
-// wantStored checks the sequences of stream 1 in the store, without loading the stream.
-func (n *node) wantStored(want ...uint64) {
-	n.w.t.Helper()
-	var got []uint64
-	err := n.w.group.store.ScanKeys(1, 0, func(seq uint64) bool { got = append(got, seq); return true })
-	if err != nil || !slices.Equal(got, want) {
-		n.w.t.Fatalf("stored %v, want %v (%v)", got, want, err)
-	}
-}
-
 // timerSeqs returns the sequences of the timer rows of stream 1.
 func (n *node) timerSeqs() (seqs []uint64) {
-	n.w.t.Helper()
-	resume, err := n.w.group.store.Timers(1, record.Timer{}, math.MaxInt32, func(timer record.Timer) bool {
+	n.T.Helper()
+	resume, err := n.Group.Store.Timers(1, record.Timer{}, math.MaxInt32, func(timer record.Timer) bool {
 		seqs = append(seqs, timer.Seq)
 		return true
 	})
 	if err != nil || resume != nil {
-		n.w.t.Fatal(resume, err)
+		n.T.Fatal(resume, err)
 	}
 	return seqs
-}
-
-func (n *node) wantIdle() {
-	n.w.t.Helper()
-	entries := n.w.group.applied()
-	pass(time.Hour)
-	if more := n.w.group.applied() - entries; more > 1 { // the last due row of max_age
-		n.w.t.Fatalf("%d entries in an hour with nothing to do", more)
-	}
 }
 
 func TestMessagesExpireAtTheirTTL(t *testing.T) {
 	t.Parallel()
 	for name, disturb := range map[string]func(*node){
 		"under one leader":   func(*node) {},
-		"under the next one": func(n *node) { n.endTerm(); n.lead() },
+		"under the next one": func(n *node) { n.EndTerm(); n.Lead() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.stream(m{"allow_msg_ttl": true})
+				n.CreateStream(m{"allow_msg_ttl": true})
 				for _, h := range []string{withTTL("1h"), "", withTTL("10"), withTTL("never"), withTTL("2.9s")} {
-					n.publish("s.a", h, "x")
+					n.Publish("s.a", h, "x")
 				}
 				disturb(n)
 				pass(2*time.Second - time.Millisecond)
-				n.wantStored(1, 2, 3, 4, 5)
+				n.WantStored(1, 2, 3, 4, 5)
 				pass(2 * time.Millisecond)
-				n.wantStored(1, 2, 3, 4)
+				n.WantStored(1, 2, 3, 4)
 				disturb(n)
 				pass(8 * time.Second)
-				n.wantStored(1, 2, 4)
+				n.WantStored(1, 2, 4)
 				disturb(n)
 				pass(time.Hour)
-				n.wantStored(2, 4)
-				if _, _, _, _, sweeps, due := n.w.group.rows(t); sweeps+due+len(n.timerSeqs()) != 0 {
+				n.WantStored(2, 4)
+				if _, _, _, _, sweeps, due := n.Group.Rows(t); sweeps+due+len(n.timerSeqs()) != 0 {
 					t.Errorf("%d sweep rows, %d due rows and the timers %v are left", sweeps, due, n.timerSeqs())
 				}
-				n.wantIdle()
+				n.WantIdle()
 			})
 		})
 	}
@@ -83,30 +63,30 @@ func TestMessagesExpireAtTheirTTL(t *testing.T) {
 func TestMaxAgeAndTTLBothApplyExceptToNever(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.stream(m{"allow_msg_ttl": true, "max_age": time.Minute})
+		n.CreateStream(m{"allow_msg_ttl": true, "max_age": time.Minute})
 		for _, h := range []string{withTTL("never"), withTTL("1h"), withTTL("5"), withTTL("NEVER")} {
-			n.publish("s.a", h, "x")
+			n.Publish("s.a", h, "x")
 		}
 		pass(30 * time.Second)
-		n.publish("s.a", "", "x")
-		n.wantStored(1, 2, 4, 5)
+		n.Publish("s.a", "", "x")
+		n.WantStored(1, 2, 4, 5)
 		pass(31 * time.Second)
-		n.wantStored(1, 4, 5)
-		n.endTerm()
-		n.lead()
+		n.WantStored(1, 4, 5)
+		n.EndTerm()
+		n.Lead()
 		pass(28 * time.Second)
-		n.wantStored(1, 4, 5)
+		n.WantStored(1, 4, 5)
 		pass(2 * time.Second)
-		n.wantStored(1, 4)
+		n.WantStored(1, 4)
 		pass(2 * time.Hour)
-		n.wantIdle()
-		n.publish("s.a", "", "x")
-		n.endTerm()
-		n.lead()
+		n.WantIdle()
+		n.Publish("s.a", "", "x")
+		n.EndTerm()
+		n.Lead()
 		pass(59 * time.Second)
-		n.wantStored(1, 4, 6)
+		n.WantStored(1, 4, 6)
 		pass(2 * time.Second)
-		n.wantStored(1, 4)
+		n.WantStored(1, 4)
 	})
 }
 
@@ -119,27 +99,27 @@ func TestTheLastMessageOfASubjectLeavesOneMarker(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.stream(m{"subject_delete_marker_ttl": 10 * time.Second, "max_age": tc.maxAge, "discard": "new", "max_msgs": 3})
-				n.publish("s.a", tc.ttl, "x")
-				n.publish("s.a", tc.ttl, "x")
-				n.publish("s.b", header("KV-Operation", "PURGE", jsapi.HdrTTL, "60"), "")
-				n.consumer("C", m{"deliver_policy": "new"})
+				n.CreateStream(m{"subject_delete_marker_ttl": 10 * time.Second, "max_age": tc.maxAge, "discard": "new", "max_msgs": 3})
+				n.Publish("s.a", tc.ttl, "x")
+				n.Publish("s.a", tc.ttl, "x")
+				n.Publish("s.b", header("KV-Operation", "PURGE", jsapi.HdrTTL, "60"), "")
+				n.CreateConsumer("C", m{"deliver_policy": "new"})
 				pass(59 * time.Second)
-				n.term.hold()
+				n.Term.Hold()
 				pass(2 * time.Second)
-				n.term.refuse(record.ErrRefused) // the step is planned again
-				n.term.release()
+				n.Term.Reject(record.ErrRefused) // the step is planned again
+				n.Term.Release()
 				pass(time.Second)
-				n.wantStored(4)
-				got := n.deliveries(n.pull("C", pullMany(1)))
+				n.WantStored(4)
+				got := n.Deliveries(n.Pull("C", pullMany(1)))
 				want := header(jsapi.HdrMarkerReason, "MaxAge", jsapi.HdrTTL, "10s", jsapi.HdrRollup, "sub")
-				if len(got) != 1 || got[0].subject != "s.a" || got[0].header != want || got[0].body != "" {
+				if len(got) != 1 || got[0].Subject != "s.a" || got[0].Header != want || got[0].Body != "" {
 					t.Fatalf("delivered %+v, want the marker", got)
 				}
-				n.endTerm()
-				n.lead()
+				n.EndTerm()
+				n.Lead()
 				pass(10 * time.Second)
-				n.wantStored()
+				n.WantStored()
 			})
 		})
 	}
@@ -149,8 +129,8 @@ func TestATTLIsRaisedToThatOfMarkers(t *testing.T) {
 	t.Parallel()
 	for perSubject, want := range map[int]string{-1: header("A", "b", jsapi.HdrTTL, "60"), 1: header(jsapi.HdrTTL, "1s", "A", "b")} {
 		inWorld(t, Config{}, func(t *testing.T, n *node) {
-			n.stream(m{"subject_delete_marker_ttl": time.Minute, "max_msgs_per_subject": perSubject})
-			n.publish("s.a", header(jsapi.HdrTTL, "1s", "A", "b"), "x")
+			n.CreateStream(m{"subject_delete_marker_ttl": time.Minute, "max_msgs_per_subject": perSubject})
+			n.Publish("s.a", header(jsapi.HdrTTL, "1s", "A", "b"), "x")
 			if got := must[jsapi.MsgGetResponse](n, "STREAM.MSG.GET.S", m{"seq": 1}).Message.Header; string(got) != want {
 				t.Errorf("%d per subject: stored %q, want %q", perSubject, got, want)
 			}
@@ -161,7 +141,7 @@ func TestATTLIsRaisedToThatOfMarkers(t *testing.T) {
 func TestTimersAreRemovedWithTheirMessages(t *testing.T) {
 	t.Parallel()
 	call := func(verb, body string) func(*node) {
-		return func(n *node) { n.send("$JS.API.STREAM."+verb+".S", "", body) }
+		return func(n *node) { n.Send("$JS.API.STREAM."+verb+".S", "", body) }
 	}
 	for name, tc := range map[string]struct {
 		remove func(*node)
@@ -172,24 +152,24 @@ func TestTimersAreRemovedWithTheirMessages(t *testing.T) {
 		"purge, keep":    {call("PURGE", `{"keep":1}`), []uint64{3}},
 		"purge, subject": {call("PURGE", `{"filter":"s.a"}`), []uint64{2}},
 		"stream":         {call("DELETE", ""), nil},
-		"limit":          {func(n *node) { n.publish("s.c", "", "x") }, []uint64{2, 3}},
-		"rollup":         {func(n *node) { n.publish("s.c", header(jsapi.HdrRollup, "all", jsapi.HdrTTL, "1h"), "") }, []uint64{4}},
+		"limit":          {func(n *node) { n.Publish("s.c", "", "x") }, []uint64{2, 3}},
+		"rollup":         {func(n *node) { n.Publish("s.c", header(jsapi.HdrRollup, "all", jsapi.HdrTTL, "1h"), "") }, []uint64{4}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.stream(m{"allow_msg_ttl": true, "allow_rollup_hdrs": true, "max_msgs": 3})
+				n.CreateStream(m{"allow_msg_ttl": true, "allow_rollup_hdrs": true, "max_msgs": 3})
 				for _, subject := range []string{"s.a", "s.b", "s.a"} {
-					n.publish(subject, withTTL("1h"), "x")
+					n.Publish(subject, withTTL("1h"), "x")
 				}
 				tc.remove(n)
 				if got := n.timerSeqs(); !slices.Equal(got, tc.left) {
 					t.Fatalf("timers of %v, want %v", got, tc.left)
 				}
-				n.endTerm()
-				n.lead()
+				n.EndTerm()
+				n.Lead()
 				pass(time.Hour + time.Second)
-				if _, _, _, _, sweeps, _ := n.w.group.rows(t); sweeps+len(n.timerSeqs()) != 0 {
+				if _, _, _, _, sweeps, _ := n.Group.Rows(t); sweeps+len(n.timerSeqs()) != 0 {
 					t.Errorf("%d sweep rows and the timers %v are left", sweeps, n.timerSeqs())
 				}
 			})
@@ -201,27 +181,27 @@ func TestNoTTLExpiresWhileTheClockIsInDoubt(t *testing.T) {
 	t.Parallel()
 	var trusted atomic.Bool
 	inWorld(t, Config{AgesTrusted: func(uint32) bool { return trusted.Load() }}, func(_ *testing.T, n *node) {
-		n.stream(m{"allow_msg_ttl": true})
-		n.publish("s.a", withTTL("1"), "x")
+		n.CreateStream(m{"allow_msg_ttl": true})
+		n.Publish("s.a", withTTL("1"), "x")
 		pass(time.Minute)
-		n.wantStored(1)
+		n.WantStored(1)
 		trusted.Store(true)
 		pass(2 * time.Second)
-		n.wantStored()
+		n.WantStored()
 	})
 }
 
 func TestATimerThatIsDueBeforeItIsCommittedStillFires(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.stream(m{"allow_msg_ttl": true})
-		n.publish("s.a", withTTL("2"), "x")
-		n.term.hold()
-		n.publish("s.a", withTTL("1"), "x")
+		n.CreateStream(m{"allow_msg_ttl": true})
+		n.Publish("s.a", withTTL("2"), "x")
+		n.Term.Hold()
+		n.Publish("s.a", withTTL("1"), "x")
 		pass(3 * time.Second)
-		n.term.release()
+		n.Term.Release()
 		pass(time.Second)
-		n.wantStored()
+		n.WantStored()
 	})
 }
 
@@ -229,39 +209,30 @@ func TestPublishesPassABacklogOfExpiries(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		const total, replaced = 1500, 5000 // the second leaves more deleted timer rows than a step passes
-		n.stream(m{"allow_msg_ttl": true, "max_msgs_per_subject": 1})
+		n.CreateStream(m{"allow_msg_ttl": true, "max_msgs_per_subject": 1})
 		for i := range replaced + total {
-			n.hub.conn.inject(Msg{Subject: fmt.Sprint("s.", max(i, replaced)), Header: []byte(withTTL("1"))})
+			n.Hub.Client.Inject(Msg{Subject: fmt.Sprint("s.", max(i, replaced)), Header: []byte(withTTL("1"))})
 		}
 		wait()
-		n.term.hold()
+		n.Term.Hold()
 		pass(2 * time.Second)
-		for steps := 0; n.w.group.messages(t) == total; steps++ {
+		for steps := 0; n.Group.Messages(t) == total; steps++ {
 			if steps > 10 {
 				t.Fatal("nothing expires")
 			}
-			n.term.commit()
+			n.Term.Commit()
 		}
-		inbox := n.publish("s.plain", "", "x")
-		for len(n.hub.link.to(inbox)) == 0 {
-			n.term.commit()
+		inbox := n.Publish("s.plain", "", "x")
+		for len(n.Hub.Leaf.To(inbox)) == 0 {
+			n.Term.Commit()
 		}
-		if left := n.w.group.messages(t); left < 2 {
+		if left := n.Group.Messages(t); left < 2 {
 			t.Fatalf("the publish was acknowledged when %d messages were left, want it before the last expiry", left)
 		}
-		n.term.release()
+		n.Term.Release()
 		pass(time.Second)
-		n.wantStored(replaced + total + 1)
+		n.WantStored(replaced + total + 1)
 	})
-}
-
-func (g *fakeGroup) messages(t *testing.T) uint64 {
-	t.Helper()
-	st, err := storeView{g.store}.StreamState(1)
-	if err != nil && !errors.Is(err, record.ErrNotFound) {
-		t.Fatal(err)
-	}
-	return st.Messages
 }
 
 func TestNewStreamFeaturesWaitForTheFeatureLevel(t *testing.T) {
@@ -269,7 +240,7 @@ func TestNewStreamFeaturesWaitForTheFeatureLevel(t *testing.T) {
 	var level atomic.Int64
 	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(_ *testing.T, n *node) {
 		level.Store(1)
-		n.stream(nil)
+		n.CreateStream(nil)
 		for name, value := range map[string]string{
 			"allow_msg_ttl": "true", "subject_delete_marker_ttl": "1000000000",
 			"republish": `{"src":"s.>","dest":"r.>"}`, "subject_transform": `{"src":"s.>","dest":"t.>"}`,
@@ -277,13 +248,13 @@ func TestNewStreamFeaturesWaitForTheFeatureLevel(t *testing.T) {
 			want := name + " needs cluster feature level 2, but the cluster is at level 1: upgrade every node"
 			create := fmt.Sprintf(`{"name":"N",%q:%s}`, name, value)
 			update := fmt.Sprintf(`{"name":"S","subjects":["s.>"],%q:%s}`, name, value)
-			n.wantError(n.send("$JS.API.STREAM.CREATE.N", "", create), jsapi.CodeStreamInvalidConfig, want)
-			n.wantError(n.send("$JS.API.STREAM.UPDATE.S", "", update), jsapi.CodeStreamInvalidConfig, want)
+			n.WantError(n.Send("$JS.API.STREAM.CREATE.N", "", create), jsapi.CodeStreamInvalidConfig, want)
+			n.WantError(n.Send("$JS.API.STREAM.UPDATE.S", "", update), jsapi.CodeStreamInvalidConfig, want)
 		}
 		level.Store(2)
 		must[jsapi.StreamUpdateResponse](n, "STREAM.UPDATE.S", m{"name": "S", "subjects": []string{"s.>"}, "allow_msg_ttl": true})
-		n.publish("s.a", withTTL("1"), "x")
+		n.Publish("s.a", withTTL("1"), "x")
 		pass(2 * time.Second)
-		n.wantStored()
+		n.WantStored()
 	})
 }

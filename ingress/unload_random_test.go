@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"fmt"
@@ -43,7 +43,7 @@ func runScript(t *testing.T, settings m, seed uint64, between func(*node)) (repl
 	t.Helper()
 	replies = make(map[string]string)
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.stream(settings)
+		n.CreateStream(settings)
 		s := script{n: n, rng: rand.New(rand.NewPCG(seed, 1))}
 		inboxes := make([]string, 300)
 		for i := range inboxes {
@@ -54,9 +54,9 @@ func runScript(t *testing.T, settings m, seed uint64, between func(*node)) (repl
 		// When a removal moves the ack floor, its time is that of the consumer's next look at the stream.
 		floorTime := regexp.MustCompile(`("ack_floor":\{[^}]*),"last_active":"[^"]*"`)
 		for i, inbox := range inboxes {
-			replies[fmt.Sprintf("step %03d", i)] = floorTime.ReplaceAllString(fmt.Sprintf("%+v", n.hub.link.to(inbox)), "$1")
+			replies[fmt.Sprintf("step %03d", i)] = floorTime.ReplaceAllString(fmt.Sprintf("%+v", n.Hub.Leaf.To(inbox)), "$1")
 		}
-		unloads = n.srv.Stats().Unloads
+		unloads = n.Server.Stats().Unloads
 	})
 	return replies, unloads
 }
@@ -71,10 +71,10 @@ func (s script) pick(from ...string) string { return from[s.rng.IntN(len(from))]
 // step sends one request and returns its inbox.
 func (s script) step() string {
 	name, token := s.pick("A", "B"), s.pick("a", "b", "c")
-	api := func(verb, body string) string { return s.n.send("$JS.API."+verb, "", body) }
+	api := func(verb, body string) string { return s.n.Send("$JS.API."+verb, "", body) }
 	switch p := s.rng.IntN(100); {
 	case p < 35:
-		return s.n.publish("s."+token, s.pick("", header("Nats-Msg-Id", token), header("Nats-TTL", "5s")), "x")
+		return s.n.Publish("s."+token, s.pick("", header("Nats-Msg-Id", token), header("Nats-TTL", "5s")), "x")
 	case p < 55:
 		return s.work(name)
 	case p < 65:
@@ -85,7 +85,7 @@ func (s script) step() string {
 	case p < 70:
 		return api("STREAM.PURGE.S", s.pick("", `{"keep":2}`, `{"filter":"s.`+token+`"}`))
 	case p < 74:
-		return api("STREAM.MSG.DELETE.S", fmt.Sprintf(`{"seq":%d}`, s.n.state().FirstSeq+s.rng.Uint64N(3)))
+		return api("STREAM.MSG.DELETE.S", fmt.Sprintf(`{"seq":%d}`, s.n.StreamState().FirstSeq+s.rng.Uint64N(3)))
 	case p < 90:
 		return api("CONSUMER.INFO.S."+name, "")
 	default:
@@ -95,9 +95,9 @@ func (s script) step() string {
 
 // work fetches messages and replies to them.
 func (s script) work(name string) string {
-	inbox := s.n.pull(name, `{"batch":5,"no_wait":true}`)
-	for _, d := range s.n.deliveries(inbox) {
-		s.n.ack(d.reply, s.pick(append(strings.Fields("-NAK +TERM +WPI"), slices.Repeat([]string{"+ACK"}, 9)...)...))
+	inbox := s.n.Pull(name, `{"batch":5,"no_wait":true}`)
+	for _, d := range s.n.Deliveries(inbox) {
+		s.n.Ack(d.Reply, s.pick(append(strings.Fields("-NAK +TERM +WPI"), slices.Repeat([]string{"+ACK"}, 9)...)...))
 	}
 	return inbox
 }

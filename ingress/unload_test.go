@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"fmt"
@@ -12,28 +12,28 @@ import (
 // unloadS unloads S if that is safe, however recently it was used, and reports whether S is unloaded.
 func (n *node) unloadS() (unloaded bool) {
 	for range 2 { // the first attempt may record a cursor
-		n.withS(func(st engineStream) {
-			if st.loaded() && st.Quiesce() {
+		n.WithStream(func(st engineStream) {
+			if st.Loaded() && st.Quiesce() {
 				st.Unload()
 			}
-			unloaded = !st.loaded() && !st.loading()
+			unloaded = !st.Loaded() && !st.Loading()
 		})
 	}
 	return unloaded
 }
 
 func (n *node) mustUnloadS() {
-	n.w.t.Helper()
+	n.T.Helper()
 	if !n.unloadS() {
-		n.w.t.Fatal("S stays loaded")
+		n.T.Fatal("S stays loaded")
 	}
 }
 
 func (n *node) loadedStreams() (count int) {
-	e := n.engine()
+	e := n.Engine()
 	e.Post(func() {
 		for _, st := range streamsOf(e, "streams") {
-			if st.loaded() {
+			if st.Loaded() {
 				count++
 			}
 		}
@@ -49,20 +49,20 @@ func TestIdleStreamsAreUnloadedDownToTheLimit(t *testing.T) {
 		for i := range streams {
 			name := fmt.Sprint("Q", i)
 			must[jsapi.StreamCreateResponse](n, "STREAM.CREATE."+name, m{"name": name})
-			n.publish(name, "", "x")
+			n.Publish(name, "", "x")
 		}
 		if got := n.loadedStreams(); got != streams {
 			t.Fatalf("%d streams are loaded right after their use, want %d", got, streams)
 		}
 		for range 6 {
 			pass(unloadAfter / 2)
-			n.publish("Q0", "", "x")
+			n.Publish("Q0", "", "x")
 		}
-		if got, unloads := n.loadedStreams(), n.srv.Stats().Unloads; got != limit || unloads != streams-limit {
+		if got, unloads := n.loadedStreams(), n.Server.Stats().Unloads; got != limit || unloads != streams-limit {
 			t.Fatalf("%d streams are loaded after %d unloads, want %d and %d", got, unloads, limit, streams-limit)
 		}
 		for i := 1; i < streams; i++ {
-			n.wantAck(n.publish(fmt.Sprint("Q", i), "", "x"), fmt.Sprintf(`{"stream":"Q%d","seq":2}`, i))
+			n.WantAck(n.Publish(fmt.Sprint("Q", i), "", "x"), fmt.Sprintf(`{"stream":"Q%d","seq":2}`, i))
 			must[jsapi.SuccessResponse](n, fmt.Sprint("STREAM.DELETE.Q", i), nil)
 		}
 		pass(2 * unloadAfter)
@@ -76,14 +76,14 @@ func TestAStreamStaysLoadedWhileItIsNeeded(t *testing.T) {
 	t.Parallel()
 	inFlight := func(subject, body string) func(*node) func() {
 		return func(n *node) func() {
-			n.term.hold()
-			n.send(subject, "", body)
-			return n.term.release
+			n.Term.Hold()
+			n.Send(subject, "", body)
+			return n.Term.Release
 		}
 	}
 	configured := func(settings m) func(*node) func() {
 		return func(n *node) func() {
-			n.consumer("D", settings)
+			n.CreateConsumer("D", settings)
 			return func() { must[jsapi.SuccessResponse](n, "CONSUMER.DELETE.S.D", nil) }
 		}
 	}
@@ -94,23 +94,23 @@ func TestAStreamStaysLoadedWhileItIsNeeded(t *testing.T) {
 		"uncommitted removal": inFlight("$JS.API.CONSUMER.DELETE.S.C", ""),
 		"sweep after a purge": func(n *node) func() {
 			end := inFlight("$JS.API.STREAM.PURGE.S", "")(n)
-			n.term.commit()
+			n.Term.Commit()
 			return end
 		},
 		"uncommitted ack": func(n *node) func() {
-			reply := n.deliveries(n.pull("C", pullMany(1)))[0].reply
-			n.term.hold()
-			n.ack(reply, "+ACK")
-			return n.term.release
+			reply := n.Deliveries(n.Pull("C", pullMany(1)))[0].Reply
+			n.Term.Hold()
+			n.Ack(reply, "+ACK")
+			return n.Term.Release
 		},
 		"unacknowledged delivery": func(n *node) func() {
-			reply := n.deliveries(n.pull("C", pullMany(1)))[0].reply
-			return func() { n.ack(reply, "+ACK") }
+			reply := n.Deliveries(n.Pull("C", pullMany(1)))[0].Reply
+			return func() { n.Ack(reply, "+ACK") }
 		},
 		"pull without expiry": func(n *node) func() {
-			n.consumer("D", m{"filter_subject": "s.b", "ack_policy": "none"})
-			n.pull("D", `{"batch":1}`)
-			return func() { n.publish("s.b", "", "x") }
+			n.CreateConsumer("D", m{"filter_subject": "s.b", "ack_policy": "none"})
+			n.Pull("D", `{"batch":1}`)
+			return func() { n.Publish("s.b", "", "x") }
 		},
 		"push consumer":      configured(m{"deliver_subject": "out"}),
 		"inactive threshold": configured(m{"inactive_threshold": time.Hour}),
@@ -121,9 +121,9 @@ func TestAStreamStaysLoadedWhileItIsNeeded(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.stream(nil)
-				n.consumer("C", nil)
-				n.publish("s.a", "", "x")
+				n.CreateStream(nil)
+				n.CreateConsumer("C", nil)
+				n.Publish("s.a", "", "x")
 				n.mustUnloadS()
 				end := begin(n)
 				if n.unloadS() {
@@ -140,7 +140,7 @@ func TestAStreamStaysLoadedWhileItIsNeeded(t *testing.T) {
 func TestAJobQueueStaysLoaded(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(m{"retention": "workqueue", "metadata": m{jsapi.MetaJobs: "true"}})
+		n.CreateStream(m{"retention": "workqueue", "metadata": m{jsapi.MetaJobs: "true"}})
 		if n.unloadS() {
 			t.Error("S was unloaded")
 		}
@@ -150,8 +150,8 @@ func TestAJobQueueStaysLoaded(t *testing.T) {
 func TestARejectedRedriveDoesNotKeepAStreamLoaded(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.stream(nil)
-		n.wantError(n.send(redriveS, "", ""), jsapi.CodeBadRequest, "job queue")
+		n.CreateStream(nil)
+		n.WantError(n.Send(redriveS, "", ""), jsapi.CodeBadRequest, "job queue")
 		n.mustUnloadS()
 	})
 }
@@ -169,8 +169,8 @@ func TestMessagesOfAnUnloadedStreamExpireOnTime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
-				n.stream(c.settings)
-				n.publish("s.a", c.header, "x")
+				n.CreateStream(c.settings)
+				n.Publish("s.a", c.header, "x")
 				n.mustUnloadS()
 				pass(life - time.Millisecond)
 				if got := n.storedMessages(); got != 1 {
@@ -187,10 +187,10 @@ func TestMessagesOfAnUnloadedStreamExpireOnTime(t *testing.T) {
 
 // storedMessages counts the messages of S without loading it.
 func (n *node) storedMessages() uint64 {
-	n.w.t.Helper()
-	state, err := storeView{n.w.group.store}.StreamState(1)
+	n.T.Helper()
+	state, err := storeView{Store: n.Group.Store}.StreamState(1)
 	if err != nil {
-		n.w.t.Fatal(err)
+		n.T.Fatal(err)
 	}
 	return state.Messages
 }
@@ -198,14 +198,14 @@ func (n *node) storedMessages() uint64 {
 func TestMessageIDsOfAnUnloadedStreamLastForTheirWindow(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(m{"duplicate_window": time.Minute})
-		n.publish("s.a", header("Nats-Msg-Id", "a"), "x")
-		n.publish("s.a", "", "x")
+		n.CreateStream(m{"duplicate_window": time.Minute})
+		n.Publish("s.a", header("Nats-Msg-Id", "a"), "x")
+		n.Publish("s.a", "", "x")
 		n.mustUnloadS()
-		n.wantAck(n.publish("s.a", header("Nats-Msg-Id", "a"), "x"), `{"stream":"S","seq":1,"duplicate": true}`)
+		n.WantAck(n.Publish("s.a", header("Nats-Msg-Id", "a"), "x"), `{"stream":"S","seq":1,"duplicate": true}`)
 		n.mustUnloadS()
 		pass(time.Minute + time.Second)
-		if _, ids, _, _, _, _ := n.w.group.rows(t); ids > 0 {
+		if _, ids, _, _, _, _ := n.Group.Rows(t); ids > 0 {
 			t.Errorf("%d IDs after their window", ids)
 		}
 	})
@@ -214,12 +214,12 @@ func TestMessageIDsOfAnUnloadedStreamLastForTheirWindow(t *testing.T) {
 func TestReportsFollowAStreamThroughUnloads(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.consumer("C", nil)
+		n.CreateStream(nil)
+		n.CreateConsumer("C", nil)
 		for want := uint64(1); want <= 3; want++ {
-			n.publish("s.a", "", "x")
+			n.Publish("s.a", "", "x")
 			n.mustUnloadS()
-			report, err := n.srv.Report(t.Context(), 1, ReportQuery{})
+			report, err := n.Server.Report(t.Context(), 1, ReportQuery{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -227,9 +227,9 @@ func TestReportsFollowAStreamThroughUnloads(t *testing.T) {
 				t.Fatalf("report %+v with %d streams loaded, want %d messages and none", s, n.loadedStreams(), want)
 			}
 		}
-		n.state()
-		n.withS(func(st engineStream) { // an unload between two steps of a report
-			probe := st.consumers().Probes()[0]
+		n.StreamState()
+		n.WithStream(func(st engineStream) { // an unload between two steps of a report
+			probe := st.Consumers().Probes()[0]
 			st.Unload()
 			if info, _ := probe.Read(0); probe.Gone() || info.NumPending != 3 {
 				t.Errorf("gone: %v, pending: %d; want false and 3", probe.Gone(), info.NumPending)
@@ -241,11 +241,11 @@ func TestReportsFollowAStreamThroughUnloads(t *testing.T) {
 func TestDeletingAnUnloadedStreamAdvisesOfItsConsumers(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.stream(nil)
-		n.consumer("C", nil)
+		n.CreateStream(nil)
+		n.CreateConsumer("C", nil)
 		n.mustUnloadS()
 		must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
-		if got := n.answer(jsapi.SubjectConsumerDeleted + "S.C").body; !strings.Contains(got, `"action":"delete"`) {
+		if got := n.Reply(jsapi.SubjectConsumerDeleted + "S.C").Body; !strings.Contains(got, `"action":"delete"`) {
 			t.Errorf("advisory: %s", got)
 		}
 	})

@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"context"
@@ -31,17 +31,17 @@ func TestAnUploadIsPausedUntilItsBacklogIsCommitted(t *testing.T) {
 			calls = nil
 		}
 		const chunk = 128 << 10
-		n.stream(nil)
-		n.term.hold()
+		n.CreateStream(nil)
+		n.Term.Hold()
 		n.flood(7, chunk)
 		want("with a small backlog")
 		n.flood(12, chunk)
 		want("with a large backlog", "_INBOX.flood 2s")
-		n.hub.conn.inject(Msg{Subject: "s.a", Reply: "_INBOX.other.1", Data: make([]byte, chunk)})
+		n.Hub.Client.Inject(Msg{Subject: "s.a", Reply: "_INBOX.other.1", Data: make([]byte, chunk)})
 		want("after one message of another client")
-		n.term.release()
+		n.Term.Release()
 		want("after the commit", "_INBOX.flood 0s")
-		if got := n.state().Msgs; got != 20 {
+		if got := n.StreamState().Msgs; got != 20 {
 			t.Errorf("%d messages are stored, want all 20", got)
 		}
 	})
@@ -53,18 +53,18 @@ func TestBytesInTransitOfAPausedUploadAreAdmitted(t *testing.T) {
 	cfg := Config{PauseClient: func(context.Context, string, string, time.Time, time.Duration) {}}
 	cfg.Plan.Budget = chunks * chunk
 	inWorld(t, cfg, func(t *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		var before uint64
 		stored := func(flood, other int) uint64 {
-			n.term.hold()
+			n.Term.Hold()
 			n.flood(flood, chunk)
 			for range other {
-				n.hub.conn.inject(Msg{Subject: "s.a", Reply: "_INBOX.other.1", Data: make([]byte, chunk)})
+				n.Hub.Client.Inject(Msg{Subject: "s.a", Reply: "_INBOX.other.1", Data: make([]byte, chunk)})
 			}
 			wait()
-			n.term.release()
+			n.Term.Release()
 			wait()
-			added := n.state().Msgs - before
+			added := n.StreamState().Msgs - before
 			before += added
 			return added
 		}

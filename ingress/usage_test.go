@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"fmt"
@@ -20,7 +20,7 @@ func TestUsageOfManyStreams(t *testing.T) {
 				"name": fmt.Sprintf("U%d", i), "subjects": []string{fmt.Sprintf("u.%d", i)}, "retention": "limits",
 				"storage": storage, "max_bytes": 1 << 20,
 			})
-			n.publish(fmt.Sprintf("u.%d", i), "", "x")
+			n.Publish(fmt.Sprintf("u.%d", i), "", "x")
 		}
 		for i := range manyStreams {
 			create(i)

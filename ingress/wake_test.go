@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"context"
@@ -18,7 +18,7 @@ func watching(alive *[]*node) Config {
 		CollectWorkers: func(_ context.Context, group uint32, each func([]byte)) {
 			const round = 1
 			for _, n := range *alive {
-				for page, _ := n.srv.Workers(group, round); page != nil; page, _ = n.srv.Workers(group, round) {
+				for page, _ := n.Server.Workers(group, round); page != nil; page, _ = n.Server.Workers(group, round) {
 					each(page)
 				}
 			}
@@ -29,7 +29,7 @@ func watching(alive *[]*node) Config {
 // pullThrough sends a pull with a given inbox to the hubs of some nodes.
 func pullThrough(inbox, body string, nodes ...*node) {
 	for _, n := range nodes {
-		n.hub.conn.inject(Msg{Subject: nextSubject, Reply: inbox, Data: []byte(body)})
+		n.Hub.Client.Inject(Msg{Subject: nextSubject, Reply: inbox, Data: []byte(body)})
 	}
 	wait()
 }
@@ -37,11 +37,11 @@ func pullThrough(inbox, body string, nodes ...*node) {
 func TestNewLeaderWakesTheWorkersOfEveryNode(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
-		n1.stream(nil)
-		n1.consumer("C", nil)
+		n1.CreateStream(nil)
+		n1.CreateConsumer("C", nil)
 		n1.fill(10)
 		var alive []*node
-		n2, n3 := n1.w.node("n2", watching(&alive)), n1.w.node("n3", watching(&alive))
+		n2, n3 := n1.addNode("n2", watching(&alive)), n1.addNode("n3", watching(&alive))
 		alive = []*node{n2, n3}
 		pullThrough("busy", consumePull, n1, n3) // served in full: no request of it waits
 		pullThrough("idle", consumePull, n1, n2)
@@ -49,13 +49,13 @@ func TestNewLeaderWakesTheWorkersOfEveryNode(t *testing.T) {
 		pullThrough("refilled", consumePull, n1, n3)
 		pullThrough("expired", `{"batch":1,"expires":1000000000}`, n1, n3)
 		pass(10 * time.Second)
-		n1.die()
+		n1.Crash()
 		pullThrough("in-the-gap", `{"batch":3,"expires":5000000000}`, n3)
 		pass(2 * time.Second)
-		n2.succeed(n1)
+		n2.TakeOver(n1.Node)
 		pullThrough("refilled", consumePull, n2, n3)
 		pullThrough("busy", `{"batch":5,"expires":30000000000,"idle_heartbeat":15000000000}`, n2, n3)
-		rejected := n2.pull("none", consumePull)
+		rejected := n2.Pull("none", consumePull)
 		pass(2 * claimWait)
 		n2.wantStatuses(rejected, "503 Nats-Subject: $JS.API.CONSUMER.MSG.NEXT.S.none")
 		for range 2 { // and no second time
@@ -74,16 +74,16 @@ func TestNewLeaderWakesTheWorkersOfEveryNode(t *testing.T) {
 func TestNewLeaderWaitsForTheRouteToAWorker(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
-		n1.stream(nil)
-		n1.consumer("C", nil)
+		n1.CreateStream(nil)
+		n1.CreateConsumer("C", nil)
 		var routed atomic.Bool
-		alive := []*node{n1.w.node("n3", watching(nil))}
+		alive := []*node{n1.addNode("n3", watching(nil))}
 		cfg := watching(&alive)
 		cfg.Subscribed = func(string, string) bool { return routed.Load() }
-		n2 := n1.w.node("n2", cfg)
+		n2 := n1.addNode("n2", cfg)
 		pullThrough("idle", consumePull, n1, alive[0])
-		n1.die()
-		n2.succeed(n1)
+		n1.Crash()
+		n2.TakeOver(n1.Node)
 		pass(time.Second)
 		n2.wantStatuses("idle")
 		routed.Store(true)
@@ -95,21 +95,21 @@ func TestNewLeaderWaitsForTheRouteToAWorker(t *testing.T) {
 func TestCutOffNodeRejectsPullsAndWakesItsWorkersAfterwards(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
-		n1.stream(nil)
+		n1.CreateStream(nil)
 		var cutOff atomic.Bool
 		cfg := watching(nil)
 		cfg.Subscribed = func(_, subject string) bool {
 			return strings.HasPrefix(subject, "_INBOX.") || !cutOff.Load() && jsapi.SubjectMatches("$JS.ACK.S.>", subject)
 		}
-		n2 := n1.w.node("n2", cfg)
+		n2 := n1.addNode("n2", cfg)
 		const noResponders = "503 Nats-Subject: $JS.API.CONSUMER.MSG.NEXT."
-		before, refilled := n2.pull("C", consumePull), n2.pull("C", consumePull)
+		before, refilled := n2.Pull("C", consumePull), n2.Pull("C", consumePull)
 		for _, name := range []string{"none.C", "S", "S.C.x"} {
-			n2.wantStatuses(n2.send("$JS.API.CONSUMER.MSG.NEXT."+name, "", ""), noResponders+name)
+			n2.wantStatuses(n2.Send("$JS.API.CONSUMER.MSG.NEXT."+name, "", ""), noResponders+name)
 		}
 		pass(time.Second)
 		cutOff.Store(true)
-		during := n2.pull("C", consumePull)
+		during := n2.Pull("C", consumePull)
 		pass(10 * time.Second)
 		n2.wantStatuses(before)
 		cutOff.Store(false)
@@ -131,23 +131,23 @@ func TestLostAcksDoNotFillTheDefaultWindow(t *testing.T) {
 			t.Parallel()
 			cfg := watching(new([]*node))
 			inWorld(t, cfg, func(t *testing.T, n1 *node) {
-				n1.stream(nil)
-				n1.consumer("C", m{"max_ack_pending": tc.window})
+				n1.CreateStream(nil)
+				n1.CreateConsumer("C", m{"max_ack_pending": tc.window})
 				n1.fill(tc.window + 20)
-				n1.pull("C", `{"batch":1000,"expires":1000000}`)
+				n1.Pull("C", `{"batch":1000,"expires":1000000}`)
 				pass(time.Second)
-				n2 := n1.w.node("n2", cfg)
-				n1.die()
-				n2.succeed(n1)
-				worker := n2.pull("C", consumePull)
+				n2 := n1.addNode("n2", cfg)
+				n1.Crash()
+				n2.TakeOver(n1.Node)
+				worker := n2.Pull("C", consumePull)
 				pass(time.Second)
-				if got := len(n2.deliveries(worker)); got != tc.want {
+				if got := len(n2.Deliveries(worker)); got != tc.want {
 					t.Fatalf("%d deliveries after the crash, want %d", got, tc.want)
 				}
 				pass(time.Minute)
-				later := n2.pull("C", `{"batch":2000,"expires":1000000}`)
+				later := n2.Pull("C", `{"batch":2000,"expires":1000000}`)
 				pass(time.Second)
-				if got := len(n2.deliveries(later)); got != tc.window+tc.want {
+				if got := len(n2.Deliveries(later)); got != tc.window+tc.want {
 					t.Fatalf("%d deliveries after the ack wait, want the %d unacknowledged only", got, tc.window+tc.want)
 				}
 			})

@@ -1,4 +1,4 @@
-package ingress
+package ingress_test
 
 import (
 	"fmt"
@@ -16,34 +16,28 @@ func workerRequests(stream string) []string {
 	}
 }
 
-func (c *fakeConn) count() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return len(c.subs)
-}
-
 func TestSubscriptionsPerStream(t *testing.T) {
 	t.Parallel()
 	for groups, want := range map[uint32]int{1: 1, 2: 4} {
 		inWorld(t, Config{Groups: groups}, func(t *testing.T, n *node) {
-			before := n.hub.conn.count()
-			n.stream(nil)
-			if got := n.hub.conn.count() - before; got != want {
+			before := n.Hub.Client.Count()
+			n.CreateStream(nil)
+			if got := n.Hub.Client.Count() - before; got != want {
 				t.Errorf("%d groups: the stream has %d subscriptions, want %d", groups, got, want)
 			}
-			n.consumer("C", nil)
-			n.publish("s.a", "", "job")
-			got := n.deliveries(n.pull("C", pullOne))
+			n.CreateConsumer("C", nil)
+			n.Publish("s.a", "", "job")
+			got := n.Deliveries(n.Pull("C", pullOne))
 			if len(got) != 1 {
 				t.Fatalf("%d groups: deliveries: %+v", groups, got)
 			}
-			n.answer(n.send(got[0].reply, "", "+ACK"))
-			if info := n.consumerInfo("C"); info.AckFloor.Stream != 1 {
+			n.Reply(n.Send(got[0].Reply, "", "+ACK"))
+			if info := n.ConsumerInfo("C"); info.AckFloor.Stream != 1 {
 				t.Errorf("%d groups: after the ack: %+v", groups, info)
 			}
-			n.endTerm()
+			n.EndTerm()
 			for _, subject := range workerRequests("S") {
-				if n.hub.conn.inject(Msg{Subject: subject}) != 0 {
+				if n.Hub.Client.Inject(Msg{Subject: subject}) != 0 {
 					t.Errorf("%d groups: %s is subscribed after the term", groups, subject)
 				}
 			}
@@ -55,20 +49,20 @@ func TestWorkerOfAMissingStreamGetsNoResponders(t *testing.T) {
 	t.Parallel()
 	imported := func(_, subject string) bool { return strings.Contains(subject, ".IMPORTED.") }
 	inWorld(t, Config{Imported: imported}, func(t *testing.T, n *node) {
-		n.stream(nil)
+		n.CreateStream(nil)
 		must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
 		for _, subject := range append(workerRequests("S"), workerRequests("NEVER")...) {
 			want := fmt.Sprintf("NATS/1.0 503\r\nNats-Subject: %s\r\n\r\n", subject)
-			if got := n.answer(n.send(subject, "", "")); got.header != want {
+			if got := n.Reply(n.Send(subject, "", "")); got.Header != want {
 				t.Errorf("%s: %+v", subject, got)
 			}
 		}
 		for _, subject := range workerRequests("IMPORTED") {
-			n.silent(n.send(subject, "", ""), "another account replies")
+			n.WantNoReply(n.Send(subject, "", ""), "another account replies")
 		}
-		n.term.set(func() { n.term.lease = false })
+		n.Term.Set(func() { n.Term.Lease = false })
 		for _, subject := range workerRequests("NEVER") {
-			n.silent(n.send(subject, "", ""), "the next leader may have the stream")
+			n.WantNoReply(n.Send(subject, "", ""), "the next leader may have the stream")
 		}
 	})
 }
@@ -78,12 +72,12 @@ func TestLeadersSubscribeOnceTheHubKnowsAStreamsAcks(t *testing.T) {
 	var announced atomic.Bool
 	subscribed := func(_, subject string) bool { return announced.Load() && strings.HasPrefix(subject, "$JS.ACK.S.") }
 	inWorld(t, Config{Subscribed: subscribed}, func(t *testing.T, n *node) {
-		if !n.srv.LeadersSubscribe() {
+		if !n.Server.LeadersSubscribe() {
 			t.Error("waits although there is no stream")
 		}
-		n.stream(nil)
+		n.CreateStream(nil)
 		for _, want := range []bool{false, true} {
-			if announced.Store(want); n.srv.LeadersSubscribe() != want {
+			if announced.Store(want); n.Server.LeadersSubscribe() != want {
 				t.Errorf("announced %v, but LeadersSubscribe says otherwise", want)
 			}
 		}

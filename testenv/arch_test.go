@@ -108,6 +108,7 @@ var ourImports = []importRow{
 	{pkg: "ingress/internal/move", may: append([]string{"ingress/internal/inboxes"}, serverShared...)},
 	{pkg: "ingress/internal/unload", may: []string{"ingress/internal/leader"}},
 	{pkg: "ingress/internal/engine", may: append([]string{"ingress/internal/...", "ingress/deliver"}, serverShared...)},
+	{pkg: ingressTest, may: []string{"ingress/...", "storage", "storage/record", "replication/command", "replication/fsmtest"}},
 	{pkg: "ingress", may: []string{"ingress/...", "storage/record", "replication/command"}},
 	{pkg: "cmd/internal/archive"},
 	{pkg: jobClient, may: []string{"ingress/jsapi"}},
@@ -154,8 +155,9 @@ var ourImports = []importRow{
 }
 
 const (
-	jobQueue  = "ingress/internal/jobqueue"
-	jobClient = "cmd/internal/jobclient"
+	jobQueue    = "ingress/internal/jobqueue"
+	jobClient   = "cmd/internal/jobclient"
+	ingressTest = "ingress/internal/ingresstest"
 )
 
 // nodePart returns the row of a package in cmd/node/internal. siblings names the others there that it may import.
@@ -209,7 +211,7 @@ var thirdParty = []thirdPartyRow{
 	},
 	{
 		library: "github.com/cockroachdb/pebble/v2/vfs",
-		only:    []string{"storage", "storage/disk", "storage/seglog", "testenv/..."},
+		only:    []string{"storage", "storage/disk", "storage/seglog", ingressTest, "testenv/..."},
 	},
 	{
 		library: "github.com/hashicorp/raft",
@@ -228,12 +230,13 @@ var standardOnly = []string{"storage/record", "ingress/jsapi", "replication/comm
 
 // A reachRow says which libraries a package may not reach over any chain of imports.
 type reachRow struct {
-	pkg   string
-	never []string
+	pkg    string
+	except string
+	never  []string
 }
 
 var neverReaches = []reachRow{
-	{pkg: "ingress/...", never: []string{
+	{pkg: "ingress/...", except: ingressTest, never: []string{
 		"github.com/cockroachdb/pebble", "github.com/hashicorp/raft", "github.com/hashicorp/serf",
 	}},
 	{pkg: "storage/...", never: []string{
@@ -628,7 +631,7 @@ func checkReach(g importGraph, rows []reachRow) []string {
 	for _, p := range g.ours() {
 		name := display(p.ImportPath)
 		for _, r := range rows {
-			if !matches(r.pkg, name) {
+			if !matches(r.pkg, name) || name == r.except {
 				continue
 			}
 			for _, library := range r.never {

@@ -1,4 +1,4 @@
-package ingress
+package jobqueue_test
 
 import (
 	"fmt"
@@ -15,16 +15,16 @@ import (
 
 // wantDuplicate publishes a job on s.a that must be confirmed as a duplicate of the job seq.
 func (n *node) wantDuplicate(seq uint64, kv ...string) {
-	n.w.t.Helper()
-	if ack := n.job("s.a", kv...); ack.Seq != seq || !ack.Duplicate {
-		n.w.t.Fatalf("%v: %+v, want a duplicate of job %d", kv, ack, seq)
+	n.T.Helper()
+	if ack := n.PublishJob("s.a", kv...); ack.Seq != seq || !ack.Duplicate {
+		n.T.Fatalf("%v: %+v, want a duplicate of job %d", kv, ack, seq)
 	}
 }
 
 func (n *node) wantRejected(text string, kv ...string) {
-	n.w.t.Helper()
-	if body := n.answer(n.publish("s.a", header(kv...), "x")).body; !strings.Contains(body, `"error"`) || !strings.Contains(body, text) {
-		n.w.t.Fatalf("%v: answered %s, want an error with %q", kv, body, text)
+	n.T.Helper()
+	if body := n.Reply(n.Publish("s.a", header(kv...), "x")).Body; !strings.Contains(body, `"error"`) || !strings.Contains(body, text) {
+		n.T.Fatalf("%v: answered %s, want an error with %q", kv, body, text)
 	}
 }
 
@@ -34,16 +34,16 @@ func TestACallbackWaitsForTheOriginalOfADuplicateMember(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			disturbed(t, func(_ *testing.T, n *node, disturb func()) {
-				n.job("s.a", name, "shared")
-				n.job("s.a", hdrBatch, "b")
+				n.PublishJob("s.a", name, "shared")
+				n.PublishJob("s.a", hdrBatch, "b")
 				for range 2 {
 					n.wantDuplicate(1, name, "shared", hdrBatch, "b")
 				}
-				n.job("s.b", hdrAfter, "b")
+				n.PublishJob("s.b", hdrAfter, "b")
 				disturb()
-				members := n.wantJobs(1, 2)
+				members := n.WantJobs(1, 2)
 				n.confirm(members[1], "+ACK", "")
-				n.wantJobs()
+				n.WantJobs()
 				n.confirm(members[0], "+WAIT b", jsapi.ReplyErrBadBatch)
 				n.confirm(members[0], "+TERM", "")
 				n.wantRecords("2 done", "1 dead", "3 dead")
@@ -62,15 +62,15 @@ func TestADuplicateOfAJobThatHasEndedCountsWithItsOutcome(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{jsapi.HdrJobID, jsapi.HdrMsgID} {
 		withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
-			n.job("s.a", name, "done")
+			n.PublishJob("s.a", name, "done")
 			n.finishJobs("+ACK", 1)
-			n.job("s.a", name, "dead")
+			n.PublishJob("s.a", name, "dead")
 			n.finishJobs("+TERM", 2)
-			n.job("s.a", name, "cancelled")
+			n.PublishJob("s.a", name, "cancelled")
 			n.jobCall("CANCEL", m{"seq": 3})
 			for i, id := range []string{"done", "dead", "cancelled"} {
 				n.wantDuplicate(uint64(i+1), name, id, hdrBatch, id)
-				n.job("s.b", hdrAfter, id)
+				n.PublishJob("s.b", hdrAfter, id)
 			}
 			n.finishJobs("+ACK", 4)
 			n.wantRedriven(3, 0)
@@ -87,7 +87,7 @@ func TestADuplicateOfAJobThatHasEndedCountsWithItsOutcome(t *testing.T) {
 func TestAPublisherStartsOverAfterItsMemberWasADuplicate(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
-		n.job("s.a", jsapi.HdrJobUnique, "u", hdrBatch, "a")
+		n.PublishJob("s.a", jsapi.HdrJobUnique, "u", hdrBatch, "a")
 		for round := range 2 {
 			n.wantDuplicate(1, jsapi.HdrJobUnique, "u", hdrBatch, "b", jsapi.HdrJobID, "member")
 			n.wantID("callback", 2, round > 0, hdrAfter, "b")
@@ -103,16 +103,16 @@ func TestADuplicateThatCannotStandInIsRejected(t *testing.T) {
 	var level atomic.Int32
 	level.Store(leader.JobSafetyLevel - 1)
 	withHistory(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, nil, func(_ *testing.T, n *node) {
-		n.job("s.a", jsapi.HdrJobUnique, "u", hdrBatch, "a")
+		n.PublishJob("s.a", jsapi.HdrJobUnique, "u", hdrBatch, "a")
 		n.wantDuplicate(1, jsapi.HdrJobUnique, "u", hdrBatch, "a")
 		n.wantRejected("needs cluster feature level 11", jsapi.HdrJobUnique, "u", hdrBatch, "b")
 		level.Store(leader.JobSafetyLevel)
-		n.job("s.a", hdrBatch, "b")
-		n.job("s.a", jsapi.HdrJobUnique, "callback", hdrAfter, "a")
+		n.PublishJob("s.a", hdrBatch, "b")
+		n.PublishJob("s.a", jsapi.HdrJobUnique, "callback", hdrAfter, "a")
 		n.wantRejected("which does not wait for batch", jsapi.HdrJobUnique, "callback", hdrAfter, "b")
-		n.job("s.b", hdrAfter, "b")
+		n.PublishJob("s.b", hdrAfter, "b")
 		n.wantRejected("is closed", jsapi.HdrJobUnique, "u", hdrBatch, "b")
-		n.burst(workflow.MaxJoined, func(i int) (string, string) { return "s.a", header(jsapi.HdrJobUnique, "u", hdrBatch, fmt.Sprint(i)) })
+		n.Burst(workflow.MaxJoined, func(i int) (string, string) { return "s.a", header(jsapi.HdrJobUnique, "u", hdrBatch, fmt.Sprint(i)) })
 		n.wantRejected("has joined 1000 batches", jsapi.HdrJobUnique, "u", hdrBatch, "more")
 	})
 }
@@ -120,7 +120,7 @@ func TestADuplicateThatCannotStandInIsRejected(t *testing.T) {
 func TestCancellingABatchSparesAJobThatOnlyStandsIn(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
-		n.job("s.a", jsapi.HdrJobUnique, "u", hdrBatch, "a")
+		n.PublishJob("s.a", jsapi.HdrJobUnique, "u", hdrBatch, "a")
 		n.wantDuplicate(1, jsapi.HdrJobUnique, "u", hdrBatch, "b,c")
 		n.batchReply(n.sendJobCall("CANCEL", `{"batch":"b"}`))
 		n.finishJobs("+ACK", 1)
@@ -142,10 +142,10 @@ func TestABatchTakesNoCallbackWhileItLacksARejectedMember(t *testing.T) {
 			full.Store(false)
 		},
 		"full queue": func(n *node) {
-			n.job("s.b")
-			n.job("s.b")
+			n.PublishJob("s.b")
+			n.PublishJob("s.b")
 			n.wantRejected("maximum messages", member...)
-			n.call("STREAM.PURGE.S", `{"filter":"s.b"}`)
+			n.Call("STREAM.PURGE.S", `{"filter":"s.b"}`)
 		},
 		"max_batches": func(n *node) {
 			n.setQueueMetadata(m{jsapi.MetaMaxBatches: "1"})
@@ -157,16 +157,16 @@ func TestABatchTakesNoCallbackWhileItLacksARejectedMember(t *testing.T) {
 	} {
 		t.Log(cause)
 		withHistory(t, Config{Full: full.Load}, m{"max_msgs": 3, "discard": "new"}, func(t *testing.T, n *node) {
-			n.job("s.a", hdrBatch, "a")
+			n.PublishJob("s.a", hdrBatch, "a")
 			reject(n)
-			n.failOver()
+			n.FailOver()
 			n.finishJobs("+ACK", 1)
 			n.wantRejected("is incomplete", hdrAfter, "a")
 			if got := n.wantBatch("a", 0, 1, 0); got.Rejected != 1 || got.Closed {
 				t.Errorf("batch %+v", got)
 			}
-			second := n.job("s.a", member...).Seq
-			n.job("s.b", hdrAfter, "a")
+			second := n.PublishJob("s.a", member...).Seq
+			n.PublishJob("s.b", hdrAfter, "a")
 			n.finishJobs("+ACK", second)
 			n.finishJobs("+ACK", second+1)
 			n.wantBatchesForgotten()
@@ -177,12 +177,12 @@ func TestABatchTakesNoCallbackWhileItLacksARejectedMember(t *testing.T) {
 func TestRejectedMembersFailForAWaiterThatRunsAnyway(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
-		n.job("s.parent")
-		parent := n.wantJobs(1)[0]
+		n.PublishJob("s.parent")
+		parent := n.WantJobs(1)[0]
 		n.wantRejected("Holdfast-Priority", hdrBatch, "a,b", jsapi.HdrJobID, "first", jsapi.HdrJobPriority, "high")
 		n.wantRejected("unknown batch", hdrAfter, "a")
-		n.job("s.a", hdrBatch, "a,b")
-		n.job("s.b", hdrAfter, "a", jsapi.HdrJobOnFailure, "run")
+		n.PublishJob("s.a", hdrBatch, "a,b")
+		n.PublishJob("s.b", hdrAfter, "a", jsapi.HdrJobOnFailure, "run")
 		n.confirm(parent, "+WAIT b", "")
 		n.wantBatch("a", 1, 0, 1)
 		n.wantBatch("b", 1, 0, 1)
@@ -192,12 +192,12 @@ func TestRejectedMembersFailForAWaiterThatRunsAnyway(t *testing.T) {
 func TestASecondRunWithTheSameBatchNameGetsNoCallback(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
-		n.job("s.a", hdrBatch, "a")
-		n.job("s.b", hdrAfter, "a")
+		n.PublishJob("s.a", hdrBatch, "a")
+		n.PublishJob("s.b", hdrAfter, "a")
 		n.wantRejected("is closed", hdrBatch, "a")
 		n.finishJobs("+ACK", 1)
 		n.wantRejected("use new names", hdrAfter, "a")
-		first := n.wantJobs(2)[0]
+		first := n.WantJobs(2)[0]
 		n.confirm(first, "+WAIT a", jsapi.ReplyErrBadBatch)
 		n.confirm(first, "+ACK", "")
 		n.wantBatchesForgotten()
@@ -218,7 +218,7 @@ func TestARejectedAtomicBatchLeavesItsBatchesIncomplete(t *testing.T) {
 				if i == len(all)-1 {
 					kv = append(kv, jsapi.HdrBatchCommit, "1")
 				}
-				answer += n.answer(n.publish("s.a", header(kv...), "x")).body
+				answer += n.Reply(n.Publish("s.a", header(kv...), "x")).Body
 			}
 			if !strings.Contains(answer, want) {
 				t.Fatalf("answered %s, want %s", answer, want)
@@ -226,7 +226,7 @@ func TestARejectedAtomicBatchLeavesItsBatchesIncomplete(t *testing.T) {
 		}
 		member := func(id string, kv ...string) []string { return append(kv, hdrBatch, "a", jsapi.HdrJobID, id) }
 		callback := []string{hdrAfter, "a"}
-		n.job("s.a", jsapi.HdrJobUnique, "u")
+		n.PublishJob("s.a", jsapi.HdrJobUnique, "u")
 		for _, want := range []string{`"count":2`, "10201"} { // a retry is no rejection
 			send(want, member("1"), []string{hdrBatch, "a"})
 		}
@@ -246,15 +246,15 @@ func TestAWaitDoesNotOvertakeTheChildrenBeforeIt(t *testing.T) {
 	t.Parallel()
 	const children = 50
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
-		n.job("s.parent")
-		parent := n.wantJobs(1)[0]
-		n.term.hold() // large children fill the envelopes, so the rest waits for the planner
+		n.PublishJob("s.parent")
+		parent := n.WantJobs(1)[0]
+		n.Term.Hold() // large children fill the envelopes, so the rest waits for the planner
 		for range children {
-			n.publish("s.child", header(hdrBatch, "children"), strings.Repeat("x", 200<<10))
+			n.Publish("s.child", header(hdrBatch, "children"), strings.Repeat("x", 200<<10))
 		}
-		wait := n.send(parent.reply, "", "+WAIT children")
-		n.term.release()
-		n.answer(wait)
+		wait := n.Send(parent.Reply, "", "+WAIT children")
+		n.Term.Release()
+		n.Reply(wait)
 		n.wantBatch("children", children, 0, 0)
 	})
 }
@@ -263,14 +263,14 @@ func TestABatchIsKeptWhileItHasDeadLetters(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
 		n.setQueueMetadata(m{jsapi.MetaBatchKeep: "1m"})
-		n.job("s.a", hdrBatch, "done")
-		n.job("s.a", hdrBatch, "failed")
-		n.job("s.b", hdrAfter, "done,failed", hdrBatch, "last")
-		members := n.wantJobs(1, 2)
+		n.PublishJob("s.a", hdrBatch, "done")
+		n.PublishJob("s.a", hdrBatch, "failed")
+		n.PublishJob("s.b", hdrAfter, "done,failed", hdrBatch, "last")
+		members := n.WantJobs(1, 2)
 		n.confirm(members[0], "+ACK", "")
 		n.confirm(members[1], "+TERM", "")
 		pass(3 * time.Minute)
-		n.failOver()
+		n.FailOver()
 		pass(3 * time.Minute)
 		n.wantRedriven(2, 0)
 		n.finishJobs("+ACK", 4)
@@ -288,9 +288,9 @@ func TestABatchIsKeptWhileItHasDeadLetters(t *testing.T) {
 func TestAMemberThatAnOverloadRejectsIsRemembered(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{Plan: plan.Config{Budget: 64 << 10}}, nil, func(_ *testing.T, n *node) {
-		n.job("s.a", hdrBatch, "a")
-		large := n.publish("s.a", header(hdrBatch, "a"), strings.Repeat("x", 100<<10))
-		n.wantError(large, jsapi.CodeStreamTooManyRequests, "")
+		n.PublishJob("s.a", hdrBatch, "a")
+		large := n.Publish("s.a", header(hdrBatch, "a"), strings.Repeat("x", 100<<10))
+		n.WantError(large, jsapi.CodeStreamTooManyRequests, "")
 		n.wantRejected("is incomplete", hdrAfter, "a")
 	})
 }

@@ -1,4 +1,4 @@
-package ingress
+package jobqueue_test
 
 import (
 	"encoding/json"
@@ -22,12 +22,12 @@ import (
 // asWorker returns the headers of a delivery as nats.go reads them.
 func asWorker(t *testing.T, job sent) nats.Header {
 	t.Helper()
-	if job.header == "" {
+	if job.Header == "" {
 		return nats.Header{}
 	}
-	h, err := nats.DecodeHeadersMsg([]byte(job.header))
+	h, err := nats.DecodeHeadersMsg([]byte(job.Header))
 	if err != nil {
-		t.Fatalf("nats.go cannot read %q: %v", job.header, err)
+		t.Fatalf("nats.go cannot read %q: %v", job.Header, err)
 	}
 	return h
 }
@@ -62,11 +62,11 @@ func TestServerAndWorkerAgreeOnTheHeadersOfAnAcceptedJob(t *testing.T) {
 		for i := range blocks {
 			block := randomBlock(rnd, i)
 			var ack jsapi.PubAck
-			if err := json.Unmarshal([]byte(n.answer(n.publish("s.a", block, "x")).body), &ack); err != nil || ack.Seq == 0 {
+			if err := json.Unmarshal([]byte(n.Reply(n.Publish("s.a", block, "x")).Body), &ack); err != nil || ack.Seq == 0 {
 				continue
 			}
 			accepted++
-			job := n.wantJobs(ack.Seq)[0]
+			job := n.WantJobs(ack.Seq)[0]
 			info := must[jsapi.JobInfoResponse](n, "JOB.INFO.S", jsapi.JobRef{Seq: ack.Seq})
 			server := map[string]string{
 				"Holdfast-Tenant": info.Tenant, "Holdfast-Key": info.Key, jsapi.HdrJobID: info.ID,
@@ -78,7 +78,7 @@ func TestServerAndWorkerAgreeOnTheHeadersOfAnAcceptedJob(t *testing.T) {
 				server[name] = string(value)
 			}
 			delivered := asWorker(t, job)
-			for _, h := range []nats.Header{asWorker(t, sent{header: block}), delivered} {
+			for _, h := range []nats.Header{asWorker(t, sent{Header: block}), delivered} {
 				for name, values := range h {
 					want, known := server[name]
 					if !known { // two lines that ran together
@@ -119,16 +119,16 @@ var misread = map[string][]string{
 func TestJobQueueRejectsHeadersThatWorkersWouldMisread(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.jobQueue(m{"allow_atomic": true}, nil)
+		n.CreateJobQueue(m{"allow_atomic": true}, nil)
 		for text, blocks := range misread {
 			for _, block := range blocks {
-				n.wantError(n.publish("s.a", block, "x"), jsapi.CodeBadRequest, text)
+				n.WantError(n.Publish("s.a", block, "x"), jsapi.CodeBadRequest, text)
 			}
 		}
-		n.wantError(n.publish("s.a", header("Status", "paid"), ""), jsapi.CodeBadRequest, "a status")
+		n.WantError(n.Publish("s.a", header("Status", "paid"), ""), jsapi.CodeBadRequest, "a status")
 		atomic := header(jsapi.HdrBatchID, "b", jsapi.HdrBatchSeq, "1", jsapi.HdrBatchCommit, "1", "A", "b\nHoldfast-Key: k")
-		n.wantError(n.publish("s.a", atomic, "x"), jsapi.CodeBadRequest, "line break")
-		if got := n.job("s.a", "Status", "paid", "A", " b\xff ", "A", "c", jsapi.HdrMsgID, "\xff\v").Seq; got != 1 {
+		n.WantError(n.Publish("s.a", atomic, "x"), jsapi.CodeBadRequest, "line break")
+		if got := n.PublishJob("s.a", "Status", "paid", "A", " b\xff ", "A", "c", jsapi.HdrMsgID, "\xff\v").Seq; got != 1 {
 			t.Errorf("the first valid job has the sequence %d", got)
 		}
 	})
@@ -153,22 +153,23 @@ func (o *uncheckedJob) Plan(p *plan.Planner) uint64 {
 }
 
 func (o *uncheckedJob) Done(*plan.Planner) {}
-func (o *uncheckedJob) Fail(bool)          { o.t.Error("the job was not stored") }
+
+func (o *uncheckedJob) Fail(bool) { o.t.Error("the job was not stored") }
 
 func TestStoredJobCannotMisleadItsWorker(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		pair := deadPair{n}
-		n.jobQueue(nil, m{jsapi.MetaDeadLetter: "D", jsapi.MetaTenantToken: "2"})
+		n.CreateJobQueue(nil, m{jsapi.MetaDeadLetter: "D", jsapi.MetaTenantToken: "2"})
 		pair.setTarget("CREATE", nil)
-		n.consumer("W", nil)
-		row, _ := n.srv.dir.Row("A", "S")
+		n.CreateConsumer("W", nil)
+		row, _ := n.Directory().Row("A", "S")
 		old := &uncheckedJob{t: t, queue: row.ID, subject: "s.acme", header: header(
 			"A", "b\nHoldfast-Tenant: globex\nHoldfast-Progress: paid", " Holdfast-Progress", "paid",
 			"Holdfast-Key", "k\u00a0", "Status", "409", jsapi.HdrPinID, "p")}
-		n.engine().Post(func() { n.engine().Submit(old) })
+		n.Engine().Post(func() { n.Engine().Submit(old) })
 		wait()
-		job := n.wantJobs(1)[0]
+		job := n.WantJobs(1)[0]
 		want := nats.Header{
 			"A": {"b\ufffdHoldfast-Tenant: globex\ufffdHoldfast-Progress: paid"}, "Holdfast-Key": {"k\ufffd"},
 			"Holdfast-Tenant": {"acme"}, "Holdfast-From-Subject": {"true"},
@@ -177,7 +178,7 @@ func TestStoredJobCannotMisleadItsWorker(t *testing.T) {
 			t.Errorf("the delivery (-want +got):\n%s", diff)
 		}
 		n.confirm(job, "+TERM a\nHoldfast-Tenant: globex", "")
-		letter := asWorker(t, sent{header: string(pair.messages("D")[0].Header)})
+		letter := asWorker(t, sent{Header: string(pair.messages("D")[0].Header)})
 		if letter.Get("Holdfast-Tenant")+letter.Get(jsapi.HdrJobProgress) != "" {
 			t.Errorf("the new letter has the headers %v", letter)
 		}
@@ -188,39 +189,39 @@ func TestDeliveryNamesTheTenantAndKeyOfItsSubject(t *testing.T) {
 	t.Parallel()
 	fromSubject := m{jsapi.MetaTenantToken: "2", jsapi.MetaKeyFrom: "subject"}
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.jobQueue(nil, fromSubject)
-		n.consumer("W", nil)
+		n.CreateJobQueue(nil, fromSubject)
+		n.CreateConsumer("W", nil)
 		block := ""
 		for i, subject := range []string{"s.acme.a", "s.acme.b", "s.globex.a"} {
-			n.publish(subject, block, "x") // with the headers of the job before
-			job := n.wantJobs(uint64(i + 1))[0]
+			n.Publish(subject, block, "x") // with the headers of the job before
+			job := n.WantJobs(uint64(i + 1))[0]
 			want := nats.Header{
 				"Holdfast-Tenant": {strings.Split(subject, ".")[1]}, "Holdfast-Key": {subject}, "Holdfast-From-Subject": {"true"},
 			}
 			if diff := cmp.Diff(want, asWorker(t, job)); diff != "" {
 				t.Errorf("%s (-want +got):\n%s", subject, diff)
 			}
-			block = job.header
+			block = job.Header
 		}
-		n.job("s.acme.c", "Holdfast-Tenant", "acme", "Holdfast-Key", "s.acme.c")
-		n.wantError(n.publish("s.acme.d", header("Holdfast-Tenant", "globex"), "x"), jsapi.CodeBadRequest, "not accepted")
-		n.wantError(n.publish("s.acme.d", header("Holdfast-Key", "k"), "x"), jsapi.CodeBadRequest, "not accepted")
+		n.PublishJob("s.acme.c", "Holdfast-Tenant", "acme", "Holdfast-Key", "s.acme.c")
+		n.WantError(n.Publish("s.acme.d", header("Holdfast-Tenant", "globex"), "x"), jsapi.CodeBadRequest, "not accepted")
+		n.WantError(n.Publish("s.acme.d", header("Holdfast-Key", "k"), "x"), jsapi.CodeBadRequest, "not accepted")
 	})
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.jobQueue(nil, nil)
-		n.consumer("W", nil)
-		n.job("s.a", "holdfast-tenant", "acme")
-		job := n.wantJobs(1)[0]
-		n.publish("s.b", job.header, "x")
-		if h := asWorker(t, n.wantJobs(2)[0]); asWorker(t, job).Get("Holdfast-Tenant") != "acme" || h.Get("Holdfast-Tenant") != "acme" {
-			t.Errorf("delivered %q, and its copy with %v", job.header, h)
+		n.CreateJobQueue(nil, nil)
+		n.CreateConsumer("W", nil)
+		n.PublishJob("s.a", "holdfast-tenant", "acme")
+		job := n.WantJobs(1)[0]
+		n.Publish("s.b", job.Header, "x")
+		if h := asWorker(t, n.WantJobs(2)[0]); asWorker(t, job).Get("Holdfast-Tenant") != "acme" || h.Get("Holdfast-Tenant") != "acme" {
+			t.Errorf("delivered %q, and its copy with %v", job.Header, h)
 		}
 	})
 	inWorld(t, Config{FeatureLevel: func() int { return leader.JobSafetyLevel - 1 }}, func(t *testing.T, n *node) {
-		n.jobQueue(nil, fromSubject)
-		n.consumer("W", nil)
-		n.publish("s.acme.a", "", "x")
-		if got := n.wantJobs(1)[0].header; got != "" {
+		n.CreateJobQueue(nil, fromSubject)
+		n.CreateConsumer("W", nil)
+		n.Publish("s.acme.a", "", "x")
+		if got := n.WantJobs(1)[0].Header; got != "" {
 			t.Errorf("delivered %q, which an older leader rejects if a worker copies it", got)
 		}
 	})
@@ -229,8 +230,8 @@ func TestDeliveryNamesTheTenantAndKeyOfItsSubject(t *testing.T) {
 func TestImportRejectsAJobThatWorkersWouldMisread(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.jobQueue(nil, nil)
-		n.wantError(n.sendImport(importBatch(0, oldMessage(1, 0, "A", "b\nHoldfast-Tenant: globex"))),
+		n.CreateJobQueue(nil, nil)
+		n.WantError(n.SendImport(importBatch(0, oldMessage(1, 0, "A", "b\nHoldfast-Tenant: globex"))),
 			jsapi.CodeBadRequest, "message 1 cannot become a job")
 	})
 }

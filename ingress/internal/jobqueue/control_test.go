@@ -1,4 +1,4 @@
-package ingress
+package jobqueue_test
 
 import (
 	"encoding/json"
@@ -16,63 +16,63 @@ import (
 )
 
 func (n *node) jobCall(verb string, req any) *jsapi.JobInfo {
-	n.w.t.Helper()
+	n.T.Helper()
 	return must[jsapi.JobInfoResponse](n, "JOB."+verb+".S", req).JobInfo
 }
 
 func (n *node) sendJobCall(verb, body string) string {
-	return n.send("$JS.API.JOB."+verb+".S", "", body)
+	return n.Send("$JS.API.JOB."+verb+".S", "", body)
 }
 
 // wantHeld checks the state of a job and why it is not running.
 func (n *node) wantHeld(seq uint64, state jsapi.JobState, by jsapi.JobHold) *jsapi.JobInfo {
-	n.w.t.Helper()
+	n.T.Helper()
 	info := n.jobCall("INFO", m{"seq": seq})
 	if info.State != state || info.HeldBy != by {
-		n.w.t.Fatalf("job %d is %s and held by %q, want %s and %q", seq, info.State, info.HeldBy, state, by)
+		n.T.Fatalf("job %d is %s and held by %q, want %s and %q", seq, info.State, info.HeldBy, state, by)
 	}
 	return info
 }
 
 // wantReplyState checks the state in the reply to a JOB request.
 func (n *node) wantReplyState(inbox string, state jsapi.JobState) *jsapi.JobInfo {
-	n.w.t.Helper()
+	n.T.Helper()
 	var got jsapi.JobInfoResponse
-	if body := n.answer(inbox).body; json.Unmarshal([]byte(body), &got) != nil || got.JobInfo == nil || got.State != state {
-		n.w.t.Fatalf("answered %s, want the state %s", body, state)
+	if body := n.Reply(inbox).Body; json.Unmarshal([]byte(body), &got) != nil || got.JobInfo == nil || got.State != state {
+		n.T.Fatalf("answered %s, want the state %s", body, state)
 	}
 	return got.JobInfo
 }
 
 // wantListed follows the pages of a list, and checks its jobs and the number of pages.
 func (n *node) wantListed(req jsapi.JobListRequest, pages int, want ...uint64) {
-	n.w.t.Helper()
+	n.T.Helper()
 	var got []uint64
 	for more := true; more; pages-- {
 		page := must[jsapi.JobListResponse](n, "JOB.LIST.S", req)
 		for i := range page.Jobs {
 			if got = append(got, page.Jobs[i].Seq); page.Jobs[i].Data != nil {
-				n.w.t.Fatalf("job %d is listed with its data", page.Jobs[i].Seq)
+				n.T.Fatalf("job %d is listed with its data", page.Jobs[i].Seq)
 			}
 		}
 		req.From, more = page.Next, page.Next != 0
 	}
 	if !slices.Equal(got, want) || pages != 0 {
-		n.w.t.Fatalf("%+v listed %v on %d pages more than expected, want %v", req, got, -pages, want)
+		n.T.Fatalf("%+v listed %v on %d pages more than expected, want %v", req, got, -pages, want)
 	}
 }
 
 func TestJobInfoDescribesAJob(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.jobQueue(nil, nil)
-		n.consumer("W", m{"max_deliver": 5})
+		n.CreateJobQueue(nil, nil)
+		n.CreateConsumer("W", m{"max_deliver": 5})
 		published, payload := time.Now(), strings.Repeat("p", jsapi.MaxJobData+1)
-		n.publish("s.a", header(jsapi.HdrJobTenant, "acme", jsapi.HdrJobKey, "k", jsapi.HdrJobPriority, "7", jsapi.HdrMsgID, "order-1",
+		n.Publish("s.a", header(jsapi.HdrJobTenant, "acme", jsapi.HdrJobKey, "k", jsapi.HdrJobPriority, "7", jsapi.HdrMsgID, "order-1",
 			jsapi.HdrTraceParent, "00-1-2-01"), payload)
 		pass(time.Second)
-		job := n.wantJobs(1)[0]
-		n.send(job.reply, header(jsapi.HdrJobWorker, "mailer-3"), "+WPI 2h")
+		job := n.WantJobs(1)[0]
+		n.Send(job.Reply, header(jsapi.HdrJobWorker, "mailer-3"), "+WPI 2h")
 		want := &jsapi.JobInfo{
 			Seq: 1, MsgID: "order-1", Subject: "s.a", Tenant: "acme", Key: "k", Priority: 7, State: jsapi.JobRunning,
 			Consumer: "W", Published: published, Started: time.Now(), LeaseEnd: time.Now().Add(2 * time.Hour),
@@ -88,9 +88,9 @@ func TestJobInfoDescribesAJob(t *testing.T) {
 			t.Errorf("retrying job: %+v", got)
 		}
 		n.jobCall("RUN", m{"seq": 1})
-		n.confirm(n.wantJobs(1)[0], "-NAK 0s", "")
-		n.consumer("W", m{"max_deliver": 3})
-		n.confirm(n.wantJobs(1)[0], "-NAK", "")
+		n.confirm(n.WantJobs(1)[0], "-NAK 0s", "")
+		n.CreateConsumer("W", m{"max_deliver": 3})
+		n.confirm(n.WantJobs(1)[0], "-NAK", "")
 		if got := n.wantHeld(1, jsapi.JobDead, ""); got.Attempts != 3 || got.Reason != "nak" || len(got.Errors) != 1 {
 			t.Errorf("dead job: %+v", got)
 		}
@@ -100,22 +100,22 @@ func TestJobInfoDescribesAJob(t *testing.T) {
 func TestJobInfoSaysWhatHoldsAJob(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.jobQueue(nil, nil)
-		n.job("s.a", jsapi.HdrJobKey, "k")
-		n.job("s.a", jsapi.HdrJobKey, "k", jsapi.HdrJobDelay, "1h")
-		n.job("s.a", jsapi.HdrJobDelay, "1h")
-		n.job("s.a")
+		n.CreateJobQueue(nil, nil)
+		n.PublishJob("s.a", jsapi.HdrJobKey, "k")
+		n.PublishJob("s.a", jsapi.HdrJobKey, "k", jsapi.HdrJobDelay, "1h")
+		n.PublishJob("s.a", jsapi.HdrJobDelay, "1h")
+		n.PublishJob("s.a")
 		n.wantHeld(1, jsapi.JobReady, jsapi.HeldByNoConsumer)
 		n.wantHeld(3, jsapi.JobDelayed, jsapi.HeldByNoConsumer)
-		n.consumer("W", nil)
+		n.CreateConsumer("W", nil)
 		n.wantHeld(4, jsapi.JobReady, jsapi.HeldByNoWorker)
 		n.wantHeld(3, jsapi.JobDelayed, jsapi.HeldByTime)
 		if got := n.wantHeld(2, jsapi.JobBlocked, jsapi.HeldByKey); got.Holder != 1 {
 			t.Errorf("the holder of the key is %d", got.Holder)
 		}
 		limits := m{jsapi.MetaTenantMaxRunning: "1", jsapi.MetaRate: "1/1m"}
-		n.consumer("W", m{"max_ack_pending": 1, "metadata": limits})
-		n.fetch(1)
+		n.CreateConsumer("W", m{"max_ack_pending": 1, "metadata": limits})
+		n.Fetch(1)
 		n.wantHeld(1, jsapi.JobRunning, "")
 		must[jsapi.PauseResponse](n, "CONSUMER.PAUSE.S.W", m{"pause_until": time.Now().Add(time.Second)})
 		n.wantHeld(4, jsapi.JobReady, jsapi.HeldByPaused)
@@ -125,7 +125,7 @@ func TestJobInfoSaysWhatHoldsAJob(t *testing.T) {
 			key  string
 			hold jsapi.JobHold
 		}{{jsapi.MetaTenantMaxRunning, jsapi.HeldByTenantMaxRunning}, {jsapi.MetaRate, jsapi.HeldByRate}, {"", jsapi.HeldByBacklog}} {
-			n.consumer("W", m{"metadata": limits})
+			n.CreateConsumer("W", m{"metadata": limits})
 			n.wantHeld(4, jsapi.JobReady, limit.hold)
 			delete(limits, limit.key)
 		}
@@ -135,12 +135,12 @@ func TestJobInfoSaysWhatHoldsAJob(t *testing.T) {
 func TestJobInfoNamesTheKeyHolderInAnotherConsumer(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.jobQueue(nil, nil)
-		n.consumer("V", m{"filter_subject": "s.b"})
-		n.consumer("W", m{"filter_subject": "s.a"})
-		n.job("s.b", jsapi.HdrJobKey, "k")
-		n.job("s.a", jsapi.HdrJobKey, "k")
-		n.job("s.c")
+		n.CreateJobQueue(nil, nil)
+		n.CreateConsumer("V", m{"filter_subject": "s.b"})
+		n.CreateConsumer("W", m{"filter_subject": "s.a"})
+		n.PublishJob("s.b", jsapi.HdrJobKey, "k")
+		n.PublishJob("s.a", jsapi.HdrJobKey, "k")
+		n.PublishJob("s.c")
 		if got := n.wantHeld(2, jsapi.JobBlocked, jsapi.HeldByKey); got.Holder != 1 || got.Consumer != "W" {
 			t.Errorf("parked job: %+v", got)
 		}
@@ -152,68 +152,68 @@ func TestJobInfoNamesTheKeyHolderInAnotherConsumer(t *testing.T) {
 func TestJobWaitEndsWithTheJob(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.jobQueue(nil, nil)
-		n.consumer("W", m{"ack_wait": 10 * time.Second, "max_deliver": 1})
+		n.CreateJobQueue(nil, nil)
+		n.CreateConsumer("W", m{"ack_wait": 10 * time.Second, "max_deliver": 1})
 		waits := []string{""}
 		for range 6 {
-			waits = append(waits, n.sendJobCall("INFO", fmt.Sprintf(`{"seq":%d,"wait":"30s"}`, n.job("s.a").Seq)))
+			waits = append(waits, n.sendJobCall("INFO", fmt.Sprintf(`{"seq":%d,"wait":"30s"}`, n.PublishJob("s.a").Seq)))
 		}
-		running := n.fetch(3)
-		n.term.hold()
-		n.ack(running[0].reply, "+ACK")
-		n.silent(waits[1], "the ack is not committed")
-		n.term.refuse(record.ErrRefused)
-		n.term.release()
+		running := n.Fetch(3)
+		n.Term.Hold()
+		n.Ack(running[0].Reply, "+ACK")
+		n.WantNoReply(waits[1], "the ack is not committed")
+		n.Term.Reject(record.ErrRefused)
+		n.Term.Release()
 		if got := n.wantReplyState(waits[1], jsapi.JobDone); got.Attempts != 1 || got.Ended.IsZero() || got.Subject != "s.a" {
 			t.Errorf("finished job: %+v", got)
 		}
-		n.ack(running[1].reply, "-NAK")
+		n.Ack(running[1].Reply, "-NAK")
 		n.wantReplyState(waits[2], jsapi.JobDead)
 		must[jsapi.SuccessResponse](n, "STREAM.MSG.DELETE.S", m{"seq": 4})
 		n.wantReplyState(waits[4], jsapi.JobCancelled)
 		n.wantReplyState(n.sendJobCall("INFO", `{"seq":2,"wait":"30s"}`), jsapi.JobDead)
-		n.silent(waits[3], "the job runs")
+		n.WantNoReply(waits[3], "the job runs")
 		pass(11 * time.Second)
 		n.wantReplyState(waits[3], jsapi.JobDead)
 		pass(19*time.Second - time.Millisecond)
-		n.silent(waits[5], "its time is not up")
+		n.WantNoReply(waits[5], "its time is not up")
 		pass(time.Millisecond)
 		n.wantReplyState(waits[5], jsapi.JobReady)
 
 		wait := n.sendJobCall("INFO", `{"seq":6,"wait":"30s"}`)
 		must[jsapi.PurgeResponse](n, "STREAM.PURGE.S", nil)
-		n.wantError(wait, jsapi.CodeNoMessageFound, "job 6 has left the queue")
-		n.job("s.a")
+		n.WantError(wait, jsapi.CodeNoMessageFound, "job 6 has left the queue")
+		n.PublishJob("s.a")
 		wait = n.sendJobCall("INFO", `{"seq":7,"wait":"30s"}`)
 		pass(10 * time.Second)
 		n.withoutLeader(0)
-		n.wantError(wait, jsapi.CodeClusterNotAvail, "")
+		n.WantError(wait, jsapi.CodeClusterNotAvail, "")
 		wait = n.sendJobCall("INFO", `{"seq":7,"wait":"30s"}`)
 		must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
-		n.wantError(wait, jsapi.CodeStreamNotFound, "")
+		n.WantError(wait, jsapi.CodeStreamNotFound, "")
 	})
 }
 
 func TestJobWaitsAreLimited(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.jobQueue(nil, nil)
-		n.consumer("W", nil)
-		n.job("s.a")
-		n.job("s.a")
+		n.CreateJobQueue(nil, nil)
+		n.CreateConsumer("W", nil)
+		n.PublishJob("s.a")
+		n.PublishJob("s.a")
 		for range jsapi.MaxJobWaits {
-			n.hub.conn.inject(Msg{Subject: "$JS.API.JOB.INFO.S", Reply: "_INBOX.waits", Data: []byte(`{"seq":1,"wait":"30s"}`)})
+			n.Hub.Client.Inject(Msg{Subject: "$JS.API.JOB.INFO.S", Reply: "_INBOX.waits", Data: []byte(`{"seq":1,"wait":"30s"}`)})
 			wait()
 		}
-		n.wantError(n.sendJobCall("INFO", `{"seq":2,"wait":"1s"}`), jsapi.CodeStreamTooManyRequests, "10000 requests are waiting")
+		n.WantError(n.sendJobCall("INFO", `{"seq":2,"wait":"1s"}`), jsapi.CodeStreamTooManyRequests, "10000 requests are waiting")
 		n.wantHeld(2, jsapi.JobReady, jsapi.HeldByNoWorker)
-		n.silent("_INBOX.waits", "the job is stored")
-		n.confirm(n.fetch(1)[0], "+ACK", "")
-		replies := n.hub.link.to("_INBOX.waits")
-		if len(replies) != jsapi.MaxJobWaits || slices.ContainsFunc(replies, func(s sent) bool { return !strings.Contains(s.body, `"done"`) }) {
+		n.WantNoReply("_INBOX.waits", "the job is stored")
+		n.confirm(n.Fetch(1)[0], "+ACK", "")
+		replies := n.Hub.Leaf.To("_INBOX.waits")
+		if len(replies) != jsapi.MaxJobWaits || slices.ContainsFunc(replies, func(s sent) bool { return !strings.Contains(s.Body, `"done"`) }) {
 			t.Fatalf("%d replies, or not all are done", len(replies))
 		}
-		n.silent(n.sendJobCall("INFO", `{"seq":2,"wait":"1s"}`), "there is room to wait")
+		n.WantNoReply(n.sendJobCall("INFO", `{"seq":2,"wait":"1s"}`), "there is room to wait")
 	})
 }
 
@@ -221,15 +221,15 @@ func TestJobListFindsRareStatesOnItsFirstPage(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
 		const backlog = 5000
-		n.jobQueue(m{"allow_msg_schedules": true}, nil)
-		n.consumer("W", m{"max_deliver": 1})
-		n.burst(backlog, func(int) (string, string) { return "s.bulk", "" })
-		dead := n.job("s.a", jsapi.HdrJobPriority, "9").Seq
-		running := n.job("s.a", jsapi.HdrJobPriority, "9", jsapi.HdrJobTenant, "acme", jsapi.HdrJobKey, "k").Seq
-		blocked := n.job("s.b", jsapi.HdrJobTenant, "acme", jsapi.HdrJobKey, "k").Seq
-		delayed := n.job("s.b", jsapi.HdrJobDelay, "1h", jsapi.HdrJobKey, "k", jsapi.HdrMsgID, "order-1").Seq
-		schedule := n.job("s.cron", jsapi.HdrSchedule, "@hourly", jsapi.HdrScheduleTarget, "s.a").Seq
-		n.confirm(n.fetch(2)[0], "-NAK", "")
+		n.CreateJobQueue(m{"allow_msg_schedules": true}, nil)
+		n.CreateConsumer("W", m{"max_deliver": 1})
+		n.Burst(backlog, func(int) (string, string) { return "s.bulk", "" })
+		dead := n.PublishJob("s.a", jsapi.HdrJobPriority, "9").Seq
+		running := n.PublishJob("s.a", jsapi.HdrJobPriority, "9", jsapi.HdrJobTenant, "acme", jsapi.HdrJobKey, "k").Seq
+		blocked := n.PublishJob("s.b", jsapi.HdrJobTenant, "acme", jsapi.HdrJobKey, "k").Seq
+		delayed := n.PublishJob("s.b", jsapi.HdrJobDelay, "1h", jsapi.HdrJobKey, "k", jsapi.HdrMsgID, "order-1").Seq
+		schedule := n.PublishJob("s.cron", jsapi.HdrSchedule, "@hourly", jsapi.HdrScheduleTarget, "s.a").Seq
+		n.confirm(n.Fetch(2)[0], "-NAK", "")
 		for state, seq := range map[jsapi.JobState]uint64{
 			jsapi.JobDead: dead, jsapi.JobRunning: running, jsapi.JobBlocked: blocked, jsapi.JobDelayed: delayed,
 			jsapi.JobSchedule: schedule,
@@ -244,7 +244,7 @@ func TestJobListFindsRareStatesOnItsFirstPage(t *testing.T) {
 		n.wantListed(jsapi.JobListRequest{Filter: "*.b", Limit: 1}, scan+2, blocked, delayed)
 		n.wantListed(jsapi.JobListRequest{State: jsapi.JobReady, From: backlog - 2, Limit: 2}, 2, backlog-2, backlog-1, backlog)
 		if page := must[jsapi.JobListResponse](n, "JOB.LIST.S", nil); len(page.Jobs) != 25 || page.Next != 26 {
-			n.w.t.Errorf("the first page has %d jobs and continues at %d", len(page.Jobs), page.Next)
+			n.T.Errorf("the first page has %d jobs and continues at %d", len(page.Jobs), page.Next)
 		}
 	})
 }
@@ -254,13 +254,13 @@ func TestSchedulesShowTheirFirings(t *testing.T) {
 	var level atomic.Int32
 	level.Store(6)
 	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(t *testing.T, n *node) {
-		n.jobQueue(m{"allow_msg_schedules": true, "allow_msg_ttl": true}, nil)
+		n.CreateJobQueue(m{"allow_msg_schedules": true, "allow_msg_ttl": true}, nil)
 		start := time.Now()
-		n.job("s.old", jsapi.HdrSchedule, "0 9 * * *", jsapi.HdrScheduleTimeZone, "Europe/Berlin", jsapi.HdrScheduleTarget, "s.a")
-		n.burst(5000, func(int) (string, string) { return "s.bulk", header(jsapi.HdrTTL, "1h") }) // timers before its own
+		n.PublishJob("s.old", jsapi.HdrSchedule, "0 9 * * *", jsapi.HdrScheduleTimeZone, "Europe/Berlin", jsapi.HdrScheduleTarget, "s.a")
+		n.Burst(5000, func(int) (string, string) { return "s.bulk", header(jsapi.HdrTTL, "1h") }) // timers before its own
 		n.wantJobRows(0)
 		level.Store(7)
-		every := n.job("s.new", jsapi.HdrSchedule, "@every 1m", jsapi.HdrScheduleTarget, "s.b").Seq
+		every := n.PublishJob("s.new", jsapi.HdrSchedule, "@every 1m", jsapi.HdrScheduleTarget, "s.b").Seq
 		n.wantListed(jsapi.JobListRequest{State: jsapi.JobSchedule, Limit: 1}, 2, 1, every)
 		if got := n.wantHeld(1, jsapi.JobSchedule, ""); got.Pattern != "0 9 * * *" || got.TimeZone != "Europe/Berlin" ||
 			got.Target != "s.a" || !got.Due.Equal(start.Truncate(24*time.Hour).Add(8*time.Hour)) || !got.LastFired.IsZero() {
@@ -272,7 +272,7 @@ func TestSchedulesShowTheirFirings(t *testing.T) {
 			got.Due.Sub(start).Round(time.Second) != 3*time.Minute {
 			t.Errorf("schedule that has fired twice: %+v", got)
 		}
-		n.wantError(n.sendJobCall("RUN", `{"seq":1}`), jsapi.CodeBadRequest, "is a schedule")
+		n.WantError(n.sendJobCall("RUN", `{"seq":1}`), jsapi.CodeBadRequest, "is a schedule")
 		if got := n.jobCall("CANCEL", m{"seq": every}); got.State != jsapi.JobCancelled {
 			t.Errorf("cancelled schedule: %+v", got)
 		}
@@ -284,29 +284,29 @@ func TestSchedulesShowTheirFirings(t *testing.T) {
 func TestCancelStopsTheWorkerAndKeepsItsKey(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.jobQueue(nil, nil)
-		n.consumer("W", nil)
-		n.job("s.a", jsapi.HdrJobKey, "k")
-		n.job("s.a", jsapi.HdrJobKey, "k")
-		n.job("s.a")
-		running := n.wantJobs(1, 3)
+		n.CreateJobQueue(nil, nil)
+		n.CreateConsumer("W", nil)
+		n.PublishJob("s.a", jsapi.HdrJobKey, "k")
+		n.PublishJob("s.a", jsapi.HdrJobKey, "k")
+		n.PublishJob("s.a")
+		running := n.WantJobs(1, 3)
 		var inbox string
-		n.rebuild(func() { inbox = n.sendJobCall("CANCEL", `{"seq":1}`) })
+		n.Replan(func() { inbox = n.sendJobCall("CANCEL", `{"seq":1}`) })
 		if got := n.wantReplyState(inbox, jsapi.JobCancelled); got.Attempts != 1 || got.Ended.IsZero() || got.Started.IsZero() {
 			t.Errorf("cancelled job: %+v", got)
 		}
-		n.wantError(n.sendJobCall("CANCEL", `{"seq":1}`), jsapi.CodeNoMessageFound, "keeps no history")
+		n.WantError(n.sendJobCall("CANCEL", `{"seq":1}`), jsapi.CodeNoMessageFound, "keeps no history")
 		must[jsapi.SuccessResponse](n, "STREAM.MSG.DELETE.S", m{"seq": 3})
 		n.confirm(running[1], "+WPI", "")
 		n.withoutLeader(0)
 		n.confirm(running[0], "+WPI 5m", jsapi.ReplyErrCancelled)
 		pass(4 * time.Minute)
-		n.wantJobs()
+		n.WantJobs()
 		if got := n.wantHeld(2, jsapi.JobBlocked, jsapi.HeldByKey); got.Holder != 1 {
 			t.Errorf("the holder of the key is %d", got.Holder)
 		}
 		n.confirm(running[0], "-NAK", "")
-		n.confirm(n.wantJobs(2)[0], "+ACK", "")
+		n.confirm(n.WantJobs(2)[0], "+ACK", "")
 		n.wantJobRows(1)
 	})
 }
@@ -314,13 +314,13 @@ func TestCancelStopsTheWorkerAndKeepsItsKey(t *testing.T) {
 func TestRunMovesWaitingJobs(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.jobQueue(nil, nil)
-		n.consumer("W", nil)
-		n.job("s.a", jsapi.HdrJobDelay, "1h")
-		n.job("s.a")
-		n.job("s.a", jsapi.HdrJobKey, "k")
-		n.job("s.a", jsapi.HdrJobKey, "k", jsapi.HdrJobDelay, "1h")
-		n.job("s.a", jsapi.HdrJobKey, "k")
+		n.CreateJobQueue(nil, nil)
+		n.CreateConsumer("W", nil)
+		n.PublishJob("s.a", jsapi.HdrJobDelay, "1h")
+		n.PublishJob("s.a")
+		n.PublishJob("s.a", jsapi.HdrJobKey, "k")
+		n.PublishJob("s.a", jsapi.HdrJobKey, "k", jsapi.HdrJobDelay, "1h")
+		n.PublishJob("s.a", jsapi.HdrJobKey, "k")
 		at := time.Now().Add(10 * time.Second)
 		if got := n.jobCall("RUN", m{"seq": 2, "at": at}); got.State != jsapi.JobDelayed || !got.Due.Equal(at) {
 			t.Errorf("postponed job: %+v", got)
@@ -329,24 +329,24 @@ func TestRunMovesWaitingJobs(t *testing.T) {
 			t.Errorf("job behind a key: %+v", got)
 		}
 		n.jobCall("RUN", m{"seq": 5, "delay": "20s"})
-		first := n.wantJobs(3)[0]
-		pull := n.pull("W", `{"batch":1}`)
-		n.rebuild(func() { n.sendJobCall("RUN", `{"seq":1}`) })
-		if got := n.deliveries(pull); fmt.Sprint(n.seqs(got)) != "[1]" {
-			t.Fatalf("the waiting pull got %v", n.seqs(got))
+		first := n.WantJobs(3)[0]
+		pull := n.Pull("W", `{"batch":1}`)
+		n.Replan(func() { n.sendJobCall("RUN", `{"seq":1}`) })
+		if got := n.Deliveries(pull); fmt.Sprint(n.Seqs(got)) != "[1]" {
+			t.Fatalf("the waiting pull got %v", n.Seqs(got))
 		}
-		n.confirm(n.deliveries(pull)[0], "+ACK", "")
+		n.confirm(n.Deliveries(pull)[0], "+ACK", "")
 		n.withoutLeader(0)
 		n.confirm(first, "+ACK", "")
-		n.confirm(n.wantJobs(4)[0], "+ACK", "")
+		n.confirm(n.WantJobs(4)[0], "+ACK", "")
 		for _, seq := range []uint64{2, 5} {
 			pass(10*time.Second - time.Millisecond)
-			n.wantJobs()
+			n.WantJobs()
 			pass(time.Millisecond)
-			n.confirm(n.wantJobs(seq)[0], "+ACK", "")
+			n.confirm(n.WantJobs(seq)[0], "+ACK", "")
 		}
 		pass(2 * time.Hour)
-		n.wantJobs()
+		n.WantJobs()
 		n.wantJobRows(1)
 	})
 }
@@ -354,12 +354,12 @@ func TestRunMovesWaitingJobs(t *testing.T) {
 func TestSnoozesUseNoAttemptAndTimeoutsOutlastHeartbeats(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.jobQueue(nil, nil)
-		n.consumer("W", m{"max_deliver": 1, "ack_wait": 5 * time.Second})
-		n.job("s.a", jsapi.HdrJobMaxAttempts, "3", jsapi.HdrJobTimeout, "12s")
+		n.CreateJobQueue(nil, nil)
+		n.CreateConsumer("W", m{"max_deliver": 1, "ack_wait": 5 * time.Second})
+		n.PublishJob("s.a", jsapi.HdrJobMaxAttempts, "3", jsapi.HdrJobTimeout, "12s")
 		deliver := func(attempt uint64) sent {
-			job := n.wantJobs(1)[0]
-			if r, _ := jsapi.ParseAckReply(job.reply); r.Delivered != attempt {
+			job := n.WantJobs(1)[0]
+			if r, _ := jsapi.ParseAckReply(job.Reply); r.Delivered != attempt {
 				t.Fatalf("delivery count %d, want %d", r.Delivered, attempt)
 			}
 			return job
@@ -369,7 +369,7 @@ func TestSnoozesUseNoAttemptAndTimeoutsOutlastHeartbeats(t *testing.T) {
 			n.confirm(job, "+SNOOZE 1m", "")
 			n.confirm(job, "+SNOOZE 0s", jsapi.ReplyErrLeaseLost)
 			pass(time.Minute - time.Millisecond)
-			n.wantJobs()
+			n.WantJobs()
 			pass(time.Millisecond)
 		}
 		n.confirm(deliver(1), "-NAK 0s", "")
@@ -401,25 +401,25 @@ func TestSnoozesUseNoAttemptAndTimeoutsOutlastHeartbeats(t *testing.T) {
 func TestConsumerInfoShowsSinceWhenAJobIsReady(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.jobQueue(m{"allow_msg_schedules": true}, nil)
-		n.consumer("W", nil)
+		n.CreateJobQueue(m{"allow_msg_schedules": true}, nil)
+		n.CreateConsumer("W", nil)
 		want := func(since time.Time) {
 			t.Helper()
-			if got := n.consumerInfo("W").ReadySince; got.Sub(since).Abs() > time.Microsecond {
+			if got := n.ConsumerInfo("W").ReadySince; got.Sub(since).Abs() > time.Microsecond {
 				t.Fatalf("ready since %v, want %v", got, since)
 			}
 		}
 		start := time.Now()
-		n.job("s.cron", jsapi.HdrSchedule, "@daily", jsapi.HdrScheduleTarget, "s.a")
-		n.job("s.a", jsapi.HdrJobDelay, "10s", jsapi.HdrJobKey, "k", jsapi.HdrJobPriority, "0")
-		n.job("s.a", jsapi.HdrJobKey, "k")
+		n.PublishJob("s.cron", jsapi.HdrSchedule, "@daily", jsapi.HdrScheduleTarget, "s.a")
+		n.PublishJob("s.a", jsapi.HdrJobDelay, "10s", jsapi.HdrJobKey, "k", jsapi.HdrJobPriority, "0")
+		n.PublishJob("s.a", jsapi.HdrJobKey, "k")
 		want(time.Time{})
 		pass(15 * time.Second)
-		n.job("s.a", jsapi.HdrJobTenant, "acme")
+		n.PublishJob("s.a", jsapi.HdrJobTenant, "acme")
 		want(start.Add(10 * time.Second))
-		n.fetch(1)
+		n.Fetch(1)
 		want(start.Add(10 * time.Second))
-		n.fetch(1)
+		n.Fetch(1)
 		want(time.Time{})
 	})
 }
@@ -427,20 +427,20 @@ func TestConsumerInfoShowsSinceWhenAJobIsReady(t *testing.T) {
 func TestBadJobRequestsAreRejected(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.wantError(n.sendJobCall("LIST", ""), jsapi.CodeStreamNotFound, "")
+		n.WantError(n.sendJobCall("LIST", ""), jsapi.CodeStreamNotFound, "")
 		must[jsapi.StreamCreateResponse](n, "STREAM.CREATE.P", m{"name": "P"})
-		n.wantError(n.send("$JS.API.JOB.LIST.P", "", ""), jsapi.CodeBadRequest, `"P" is not a job queue`)
-		n.jobQueue(m{"deny_delete": true, "allow_msg_ttl": true, "max_age": 48 * time.Hour}, nil)
-		n.consumer("W", m{"filter_subject": "s.a", "max_deliver": 1})
+		n.WantError(n.Send("$JS.API.JOB.LIST.P", "", ""), jsapi.CodeBadRequest, `"P" is not a job queue`)
+		n.CreateJobQueue(m{"deny_delete": true, "allow_msg_ttl": true, "max_age": 48 * time.Hour}, nil)
+		n.CreateConsumer("W", m{"filter_subject": "s.a", "max_deliver": 1})
 		for range 3 {
-			n.job("s.a")
+			n.PublishJob("s.a")
 		}
-		running := n.fetch(3)
+		running := n.Fetch(3)
 		n.confirm(running[0], "+ACK", "")
 		n.confirm(running[1], "-NAK", "")
-		n.job("s.b")
-		n.job("s.a", jsapi.HdrTTL, "1h")
-		n.job("s.a")
+		n.PublishJob("s.b")
+		n.PublishJob("s.a", jsapi.HdrTTL, "1h")
+		n.PublishJob("s.a")
 		for _, tt := range []struct {
 			verb, body string
 			code       jsapi.ErrCode
@@ -472,9 +472,9 @@ func TestBadJobRequestsAreRejected(t *testing.T) {
 			{"RUN", `{"seq":6,"at":"9999-01-01T00:00:00Z"}`, jsapi.CodeBadRequest, "at most 366 days"},
 			{"RUN", `{"seq":6,"delay":"1s","at":"2000-01-01T00:00:00Z"}`, jsapi.CodeBadRequest, "cannot be combined"},
 		} {
-			n.wantError(n.sendJobCall(tt.verb, tt.body), tt.code, tt.text)
+			n.WantError(n.sendJobCall(tt.verb, tt.body), tt.code, tt.text)
 		}
-		n.wantCounts(jsapi.JobCounts{Ready: 2, Running: 1, Dead: 1})
+		n.WantCounts(jsapi.JobCounts{Ready: 2, Running: 1, Dead: 1})
 	})
 }
 
@@ -482,71 +482,55 @@ func TestJobControlWaitsForTheFeatureLevel(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{FeatureLevel: func() int { return jsapi.JobControlLevel - 1 }}, func(_ *testing.T, n *node) {
 		const text = "needs cluster feature level 7"
-		n.jobQueue(nil, nil)
-		n.consumer("W", nil)
-		n.job("s.a")
+		n.CreateJobQueue(nil, nil)
+		n.CreateConsumer("W", nil)
+		n.PublishJob("s.a")
 		for _, verb := range []string{"INFO", "LIST", "CANCEL", "RUN"} {
-			n.wantError(n.sendJobCall(verb, `{"seq":1}`), jsapi.CodeBadRequest, "JOB."+verb+" "+text)
+			n.WantError(n.sendJobCall(verb, `{"seq":1}`), jsapi.CodeBadRequest, "JOB."+verb+" "+text)
 		}
-		n.wantError(n.publish("s.a", header(jsapi.HdrJobMaxAttempts, "2"), ""), jsapi.CodeBadRequest, "Holdfast-Max-Attempts "+text)
-		n.wantError(n.publish("s.a", header(jsapi.HdrJobTimeout, "2s"), ""), jsapi.CodeBadRequest, "Holdfast-Timeout "+text)
-		n.confirm(n.wantJobs(1)[0], "+SNOOZE 1s", jsapi.ReplyErrUnknown)
-		n.wantCounts(jsapi.JobCounts{Running: 1})
-		n.endTerm()
-		n.w.meta.set(func() { n.w.meta.leaders[1] = "older" }) // which would not reply
-		n.wantError(n.sendJobCall("LIST", ""), jsapi.CodeBadRequest, text)
+		n.WantError(n.Publish("s.a", header(jsapi.HdrJobMaxAttempts, "2"), ""), jsapi.CodeBadRequest, "Holdfast-Max-Attempts "+text)
+		n.WantError(n.Publish("s.a", header(jsapi.HdrJobTimeout, "2s"), ""), jsapi.CodeBadRequest, "Holdfast-Timeout "+text)
+		n.confirm(n.WantJobs(1)[0], "+SNOOZE 1s", jsapi.ReplyErrUnknown)
+		n.WantCounts(jsapi.JobCounts{Running: 1})
+		n.EndTerm()
+		n.Meta.Set(func() { n.Meta.Leaders[1] = "older" }) // which would not reply
+		n.WantError(n.sendJobCall("LIST", ""), jsapi.CodeBadRequest, text)
 	})
 }
 
 func TestOnlyJobReadsAreRepeatedAfterAnElection(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n1 *node) {
-		n1.jobQueue(nil, nil)
-		n1.consumer("W", nil)
-		n1.job("s.a", jsapi.HdrJobDelay, "1h")
-		n2 := n1.w.node("n2", Config{})
-		n1.die()
+		n1.CreateJobQueue(nil, nil)
+		n1.CreateConsumer("W", nil)
+		n1.PublishJob("s.a", jsapi.HdrJobDelay, "1h")
+		n2 := n1.addNode("n2", Config{})
+		n1.Crash()
 		info, list := n2.sendJobCall("INFO", `{"seq":1}`), n2.sendJobCall("LIST", "")
 		changes := []string{n2.sendJobCall("CANCEL", `{"seq":1}`), n2.sendJobCall("RUN", `{"seq":1}`)}
 		pass(2 * time.Second)
-		n2.silent(info, "there is no leader")
-		n2.succeed(n1)
+		n2.WantNoReply(info, "there is no leader")
+		n2.TakeOver(n1.Node)
 		pass(time.Second)
 		n2.wantReplyState(info, jsapi.JobDelayed)
-		if body := n2.answer(list).body; !strings.Contains(body, `"jobs":[{"seq":1,`) {
-			n2.w.t.Errorf("the list is %s", body)
+		if body := n2.Reply(list).Body; !strings.Contains(body, `"jobs":[{"seq":1,`) {
+			n2.T.Errorf("the list is %s", body)
 		}
 		for _, inbox := range changes {
-			n2.wantError(inbox, jsapi.CodeClusterNotAvail, "may or may not have been executed")
+			n2.WantError(inbox, jsapi.CodeClusterNotAvail, "may or may not have been executed")
 		}
 		n2.wantHeld(1, jsapi.JobDelayed, jsapi.HeldByTime)
-	})
-}
-
-func TestATransferEndsJobWaits(t *testing.T) {
-	t.Parallel()
-	inTransfer(t, func(_ *testing.T, x *transferTest) {
-		n := x.old
-		must[jsapi.StreamCreateResponse](n, "STREAM.CREATE.Q", m{"name": "Q", "retention": "workqueue", "metadata": m{jsapi.MetaJobs: "true"}})
-		n.job("Q")
-		inbox := n.send("$JS.API.JOB.INFO.Q", "", `{"seq":1,"wait":"30s"}`)
-		pass(10 * time.Second)
-		x.start()
-		x.stepDown()
-		x.next.lead()
-		pass(time.Second)
-		n.wantError(inbox, jsapi.CodeClusterNotAvail, "")
 	})
 }
 
 func TestJobRequestsFindJobsAndRecordsByID(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
-		n.job("s.a", jsapi.HdrJobID, "a", jsapi.HdrJobTenant, "acme", jsapi.HdrJobDelay, "1h")
-		n.job("s.a", jsapi.HdrJobID, "a", jsapi.HdrJobDelay, "1h")
+		n.PublishJob("s.a", jsapi.HdrJobID, "a", jsapi.HdrJobTenant, "acme", jsapi.HdrJobDelay, "1h")
+		n.PublishJob("s.a", jsapi.HdrJobID, "a", jsapi.HdrJobDelay, "1h")
 		inbox := n.sendJobCall("INFO", `{"id":"a","tenant":"acme","wait":"30s"}`)
 		n.jobCall("RUN", m{"id": "a", "tenant": "acme"})
-		n.replyWith(n.wantJobs(1)[0], "+ACK 42", "", jsapi.HdrJobWorker, "mailer-3")
+		n.replyWith(n.WantJobs(1)[0], "+ACK 42", "", jsapi.HdrJobWorker, "mailer-3")
 		got := n.wantReplyState(inbox, jsapi.JobDone)
 		if diff := cmp.Diff(&n.records()[0], got); diff != "" || string(got.Result) != "42" || got.Worker != "mailer-3" {
 			t.Errorf("the wait ended with %+v; against the record:\n%s", got, diff)
@@ -554,11 +538,11 @@ func TestJobRequestsFindJobsAndRecordsByID(t *testing.T) {
 		if got := n.jobCall("CANCEL", m{"seq": 1}); got.State != jsapi.JobDone {
 			t.Errorf("cancelling a job that is done: %+v", got)
 		}
-		n.wantError(n.sendJobCall("RUN", `{"seq":1}`), jsapi.CodeBadRequest, "has ended as done")
+		n.WantError(n.sendJobCall("RUN", `{"seq":1}`), jsapi.CodeBadRequest, "has ended as done")
 		if diff := cmp.Diff(n.jobCall("CANCEL", m{"id": "a"}), n.jobCall("CANCEL", m{"id": "a"})); diff != "" {
 			t.Errorf("repeating a cancel (-first +second):\n%s", diff)
 		}
-		n.wantError(n.sendJobCall("INFO", `{"id":"a","tenant":"other"}`), jsapi.CodeNoMessageFound, `of tenant "other"`)
+		n.WantError(n.sendJobCall("INFO", `{"id":"a","tenant":"other"}`), jsapi.CodeNoMessageFound, `of tenant "other"`)
 		n.wantRecords("1 done 42", "2 cancelled")
 	})
 }
@@ -566,10 +550,10 @@ func TestJobRequestsFindJobsAndRecordsByID(t *testing.T) {
 func TestAJobThatSnoozesFailsAndTimesOutKeepsItsProgress(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
-		n.job("s.a", jsapi.HdrJobTimeout, "2s")
+		n.PublishJob("s.a", jsapi.HdrJobTimeout, "2s")
 		progress := ""
 		for i, reply := range append(slices.Repeat([]string{"+SNOOZE 0s"}, 50), "-NAK one", "-NAK two", "+WPI 1h") {
-			job := n.wantJobs(1)[0]
+			job := n.WantJobs(1)[0]
 			if progressOf(job) != progress {
 				t.Fatalf("delivery %d has the progress %q, want %q", i, progressOf(job), progress)
 			}

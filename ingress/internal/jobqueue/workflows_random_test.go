@@ -1,4 +1,4 @@
-package ingress
+package jobqueue_test
 
 import (
 	"fmt"
@@ -86,19 +86,19 @@ func (f *flowModel) send(request func() string) {
 func (f *flowModel) try(request func() string) (answer string) {
 	var inbox string
 	if f.rng.IntN(4) == 0 {
-		f.n.term.hold()
-		if inbox = request(); f.n.term.pending() > 0 { // it may have changed nothing
-			f.n.term.refuse(record.ErrRefused)
+		f.n.Term.Hold()
+		if inbox = request(); f.n.Term.Pending() > 0 { // it may have changed nothing
+			f.n.Term.Reject(record.ErrRefused)
 		}
-		f.n.term.release()
+		f.n.Term.Release()
 	} else {
 		inbox = request()
 	}
-	return f.n.answer(inbox).body
+	return f.n.Reply(inbox).Body
 }
 
 func (f *flowModel) request(verb, body string, args ...any) {
-	f.send(func() string { return f.n.send("$JS.API."+verb+".S", "", fmt.Sprintf(body, args...)) })
+	f.send(func() string { return f.n.Send("$JS.API."+verb+".S", "", fmt.Sprintf(body, args...)) })
 }
 
 func (f *flowModel) newJob() *flowJob {
@@ -135,7 +135,7 @@ func (f *flowModel) publish(j *flowJob, bad ...string) {
 	add(j.after != nil && j.always, jsapi.HdrJobOnFailure, "run")
 	add(j.expires, jsapi.HdrTTL, "30s")
 	add(f.rng.IntN(4) == 0, jsapi.HdrJobKey, j.id)
-	if answer := f.try(func() string { return f.n.publish("s."+j.name, header(kv...), "x") }); strings.Contains(answer, `"error"`) != rejected {
+	if answer := f.try(func() string { return f.n.Publish("s."+j.name, header(kv...), "x") }); strings.Contains(answer, `"error"`) != rejected {
 		f.t.Fatalf("%v: answered %s", kv, answer)
 	}
 	for _, b := range j.in {
@@ -208,7 +208,7 @@ func (f *flowModel) duplicate() {
 	if len(batches) > 0 {
 		kv = append(kv, hdrBatch, batchNames(batches))
 	}
-	if answer := f.try(func() string { return f.n.publish("s."+j.name, header(kv...), "x") }); !strings.Contains(answer, `"duplicate"`) {
+	if answer := f.try(func() string { return f.n.Publish("s."+j.name, header(kv...), "x") }); !strings.Contains(answer, `"duplicate"`) {
 		f.t.Fatalf("%v: answered %s", kv, answer)
 	}
 	for _, b := range batches {
@@ -280,10 +280,10 @@ func (f *flowModel) settle() {
 }
 
 func (f *flowModel) work() {
-	for _, job := range f.n.fetch(2) {
-		j := f.stored[f.n.seqs([]sent{job})[0]]
+	for _, job := range f.n.Fetch(2) {
+		j := f.stored[f.n.Seqs([]sent{job})[0]]
 		if j == nil || j.waits != nil {
-			f.t.Fatalf("delivered %s, which is %+v", job.reply, j)
+			f.t.Fatalf("delivered %s, which is %+v", job.Reply, j)
 		}
 		f.checkCallback(j)
 		if j.running = true; f.rng.IntN(6) == 0 {
@@ -304,7 +304,7 @@ func (f *flowModel) work() {
 			reply, j.step = "+WAIT "+batchNames(batches), true
 			f.wait(j, batches)
 		}
-		f.send(func() string { return f.n.send(job.reply, "", reply) })
+		f.send(func() string { return f.n.Send(job.Reply, "", reply) })
 		f.settle()
 	}
 }
@@ -396,7 +396,7 @@ func (f *flowModel) operate() {
 	case op < 95:
 		f.n.recreateConsumer()
 	case op < 99:
-		f.n.failOver()
+		f.n.FailOver()
 	default:
 		f.request("STREAM.PURGE", "")
 		for _, b := range f.batches {
@@ -427,7 +427,7 @@ func (f *flowModel) compare() {
 	if len(listed) != len(f.stored) {
 		f.t.Fatalf("%d jobs are stored, want %v", len(listed), slices.Sorted(maps.Keys(f.stored)))
 	}
-	f.n.wantCounts(counts)
+	f.n.WantCounts(counts)
 	for _, b := range f.batches[max(len(f.batches)-6, 0):] {
 		if got := f.n.wantBatch(b.name, b.pending, b.done, b.failed); got.Closed != b.closed || got.Rejected != b.rejected {
 			f.t.Fatalf("batch %+v, want %+v", got, b)
@@ -450,7 +450,7 @@ func TestWorkflowsMatchAModelThroughRebuildsAndFailovers(t *testing.T) {
 				f.operate()
 				f.compare()
 			}
-			n.call("STREAM.PURGE.S", `{"filter":"s.*"}`)
+			n.Call("STREAM.PURGE.S", `{"filter":"s.*"}`)
 			n.wantBatchesForgotten()
 		})
 	}

@@ -1,4 +1,4 @@
-package ingress
+package jobqueue_test
 
 import (
 	"fmt"
@@ -12,6 +12,75 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+func TestWhatFollowsAJobWaitsUntilItHasStopped(t *testing.T) {
+	t.Parallel()
+	timeout := []string{jsapi.HdrJobTimeout, "1s"}
+	call := func(subject, body string) func(*node) { return func(n *node) { n.Call(subject, body) } }
+	for name, tc := range map[string]struct {
+		headers []string
+		stop    func(*node)
+		told    string
+		next    uint64
+	}{
+		"timeout":      {timeout, nil, jsapi.ReplyErrLeaseLost, 1},
+		"last attempt": {append(timeout, jsapi.HdrJobMaxAttempts, "1"), nil, jsapi.ReplyErrLeaseLost, 2},
+		"cancel":       {timeout, call("JOB.CANCEL.S", `{"seq":1}`), jsapi.ReplyErrLeaseLost, 2},
+		"expiry":       {[]string{jsapi.HdrTTL, "1s"}, nil, jsapi.ReplyErrCancelled, 2},
+		"purge":        {nil, call("STREAM.PURGE.S", ""), jsapi.ReplyErrCancelled, 2},
+		"replacement":  {[]string{jsapi.HdrJobUnique, "u"}, nil, "", 2},
+	} {
+		for _, stops := range []bool{true, false} {
+			t.Run(fmt.Sprint(name, " ", stops), func(t *testing.T) {
+				t.Parallel()
+				withHistory(t, Config{}, m{"allow_msg_ttl": true}, func(_ *testing.T, n *node) {
+					n.CreateConsumer("W", m{"ack_wait": 3 * time.Second, "metadata": m{jsapi.MetaRetryMax: "0s"}})
+					n.PublishJob("s.a", append([]string{jsapi.HdrJobKey, "k"}, tc.headers...)...)
+					job := n.WantJobs(1)[0]
+					if tc.stop != nil {
+						tc.stop(n)
+					}
+					n.PublishJob("s.a", replacing(jsapi.HdrJobKey, "k")...)
+					n.FailOver()
+					for range 6 {
+						pass(2 * time.Second)
+						n.confirm(job, "+WPI", tc.told)
+						n.WantJobs()
+					}
+					if stops {
+						n.confirm(job, "-NAK", "")
+					} else {
+						pass(3*time.Second + time.Millisecond)
+					}
+					n.WantJobs(tc.next)
+				})
+			})
+		}
+	}
+}
+
+func TestAnyReplyButAnAckFailsAnAttemptThatHasTimedOut(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		n.PublishJob("s.a", jsapi.HdrJobTimeout, "1s", jsapi.HdrJobMaxAttempts, "5")
+		n.PublishJob("s.b", hdrBatch, "children", jsapi.HdrJobDelay, "1h")
+		for _, tc := range [][2]string{
+			{"-NAK stopped", ""},
+			{"+TERM", jsapi.ReplyErrLeaseLost},
+			{"+SNOOZE 1h", jsapi.ReplyErrLeaseLost},
+			{"+WAIT children", jsapi.ReplyErrLeaseLost},
+			{"+ACK", ""},
+		} {
+			job := n.WantJobs(1)[0]
+			pass(2 * time.Second)
+			n.replyWith(job, tc[0], tc[1], jsapi.HdrJobProgress, "next step")
+		}
+		got := n.wantRecords("1 done")[0]
+		if fmt.Sprint(errorsOf(&got)) != "[timeout stopped timeout timeout timeout]" || got.Attempts != 5 || got.Progress != "" {
+			t.Errorf("record %+v", got)
+		}
+	})
+}
+
 // withRunningJobs runs a test on a job queue and on a plain stream. Its consumer W has an ack wait of 5 s and has just
 // delivered the messages 1 and 2.
 func withRunningJobs(t *testing.T, cfg Config, f func(t *testing.T, n *node, running []sent)) {
@@ -20,24 +89,24 @@ func withRunningJobs(t *testing.T, cfg Config, f func(t *testing.T, n *node, run
 			inWorld(t, cfg, func(t *testing.T, n *node) {
 				settings := m{"ack_wait": 5 * time.Second}
 				if kind == "job queue" {
-					n.jobQueue(nil, nil)
+					n.CreateJobQueue(nil, nil)
 					settings["metadata"] = m{jsapi.MetaRetryBase: "0s"}
 				} else {
-					n.stream(nil)
+					n.CreateStream(nil)
 				}
-				n.consumer("W", settings)
-				n.job("s.a")
-				n.job("s.a")
-				f(t, n, n.wantJobs(1, 2))
+				n.CreateConsumer("W", settings)
+				n.PublishJob("s.a")
+				n.PublishJob("s.a")
+				f(t, n, n.WantJobs(1, 2))
 			})
 		})
 	}
 }
 
 func (n *node) withoutLeader(d time.Duration) {
-	n.endTerm()
+	n.EndTerm()
 	pass(d)
-	n.lead()
+	n.Lead()
 }
 
 func TestLeasesOutlastOutages(t *testing.T) {
@@ -47,28 +116,28 @@ func TestLeasesOutlastOutages(t *testing.T) {
 		"no leader": func(n *node) { n.withoutLeader(length) },
 		"long restart, then another leader": func(n *node) {
 			n.withoutLeader(5 * time.Minute)
-			n.wantJobs()
+			n.WantJobs()
 			n.withoutLeader(time.Second)
 		},
 		"leader lease lost": func(n *node) {
-			n.term.set(func() { n.term.lease = false })
+			n.Term.Set(func() { n.Term.Lease = false })
 			pass(length)
-			n.term.set(func() { n.term.lease = true })
+			n.Term.Set(func() { n.Term.Lease = true })
 		},
 		"disk stall": func(n *node) {
-			n.term.hold()
-			n.send("$JS.API.CONSUMER.PAUSE.S.W", "", "")
+			n.Term.Hold()
+			n.Send("$JS.API.CONSUMER.PAUSE.S.W", "", "")
 			pass(length)
-			n.term.release()
+			n.Term.Release()
 		},
 		"slow rebuild": func(n *node) {
-			n.rebuild(func() {
-				n.send("$JS.API.CONSUMER.PAUSE.S.W", "", "")
+			n.Replan(func() {
+				n.Send("$JS.API.CONSUMER.PAUSE.S.W", "", "")
 				pass(length)
 			})
 		},
 		"paused process": func(n *node) {
-			resume := n.stall()
+			resume := n.Stall()
 			pass(length)
 			resume()
 		},
@@ -79,10 +148,10 @@ func TestLeasesOutlastOutages(t *testing.T) {
 				pass(3 * time.Second)
 				outage(n)
 				pass(1700 * time.Millisecond)
-				n.wantJobs()
+				n.WantJobs()
 				n.confirm(running[0], "+WPI", "")
 				pass(3301 * time.Millisecond)
-				n.wantJobs(2) // its worker is dead
+				n.WantJobs(2) // its worker is dead
 			})
 		})
 	}
@@ -95,11 +164,11 @@ func TestLeasesOutlastAnUplinkOutage(t *testing.T) {
 		down.Store(true)
 		pass(8 * time.Second)
 		down.Store(false)
-		n.withS(func(st engineStream) { st.consumers().ExtendWindowsAfterOutage() })
+		n.WithStream(func(st engineStream) { st.Consumers().ExtendWindowsAfterOutage() })
 		pass(4900 * time.Millisecond)
-		n.wantJobs()
+		n.WantJobs()
 		pass(101 * time.Millisecond)
-		n.wantJobs(1, 2)
+		n.WantJobs(1, 2)
 	})
 }
 
@@ -107,13 +176,13 @@ func TestRepeatedFailoversDoNotHoldTheJobOfADeadWorker(t *testing.T) {
 	t.Parallel()
 	withRunningJobs(t, Config{}, func(t *testing.T, n *node, running []sent) {
 		limit := 12 * time.Minute
-		if n.consumerInfo("W").Holdfast != nil {
+		if n.ConsumerInfo("W").Holdfast != nil {
 			limit = 30 * time.Second
 		}
 		for began := time.Now(); time.Since(began) < limit; pass(2 * time.Second) {
 			n.withoutLeader(limit / 15)
 			n.confirm(running[0], "+WPI", "")
-			if got := n.seqs(n.fetch(2)); len(got) > 0 {
+			if got := n.Seqs(n.Fetch(2)); len(got) > 0 {
 				if fmt.Sprint(got) != "[2]" {
 					t.Errorf("redelivered %v, want only the message of the dead worker", got)
 				}
@@ -127,19 +196,19 @@ func TestRepeatedFailoversDoNotHoldTheJobOfADeadWorker(t *testing.T) {
 func TestAShortStallProlongsALeaseOnlyByItsLength(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.jobQueue(nil, nil)
-		n.consumer("W", m{"ack_wait": time.Hour, "metadata": m{jsapi.MetaRetryBase: "0s"}})
-		n.job("s.a")
-		n.wantJobs(1)
+		n.CreateJobQueue(nil, nil)
+		n.CreateConsumer("W", m{"ack_wait": time.Hour, "metadata": m{jsapi.MetaRetryBase: "0s"}})
+		n.PublishJob("s.a")
+		n.WantJobs(1)
 		pass(59 * time.Minute)
-		n.term.hold()
-		n.publish("s.a", header(jsapi.HdrJobDelay, "1h"), "x")
+		n.Term.Hold()
+		n.Publish("s.a", header(jsapi.HdrJobDelay, "1h"), "x")
 		pass(2 * time.Second)
-		n.term.release()
+		n.Term.Release()
 		pass(59 * time.Second)
-		n.wantJobs()
+		n.WantJobs()
 		pass(1001 * time.Millisecond)
-		n.wantJobs(1)
+		n.WantJobs(1)
 	})
 }
 
@@ -148,23 +217,23 @@ func TestALateAckRemovesItsDeadLetter(t *testing.T) {
 	withDeadPair(t, Config{}, func(t *testing.T, n deadPair) {
 		n.setTarget("CREATE", nil)
 		n.fail(200)
-		late, unconfirmed := sent{reply: n.take("s.a", "", "late")}, n.take("s.a", "", "unconfirmed")
-		termed, denied := sent{reply: n.take("s.a", "", "termed")}, sent{reply: n.take("s.a", "", "denied")}
+		late, unconfirmed := sent{Reply: n.take("s.a", "", "late")}, n.take("s.a", "", "unconfirmed")
+		termed, denied := sent{Reply: n.take("s.a", "", "termed")}, sent{Reply: n.take("s.a", "", "denied")}
 		n.confirm(termed, "+TERM", "")
 		pass(31 * time.Second)
 		n.wantPayloads("D", numbers(0, 200)+" termed late unconfirmed denied")
 		n.newLeader()
 		n.confirm(late, "+ACK", "")
 		n.confirm(late, "+ACK", "")
-		n.term.hold()
-		n.ack(unconfirmed, "")
-		n.term.refuse(record.ErrRefused)
-		n.term.release()
+		n.Term.Hold()
+		n.Ack(unconfirmed, "")
+		n.Term.Reject(record.ErrRefused)
+		n.Term.Release()
 		n.confirm(termed, "+ACK", "-ERR lease lost")
 		n.setTarget("UPDATE", m{"deny_delete": true})
 		n.confirm(denied, "+ACK", "-ERR lease lost")
 		n.wantPayloads("D", numbers(0, 200)+" termed denied")
-		if got := n.consumerInfo("C").Holdfast.Warnings; !strings.HasPrefix(string(got), "2 jobs were") {
+		if got := n.ConsumerInfo("C").Holdfast.Warnings; !strings.HasPrefix(string(got), "2 jobs were") {
 			t.Errorf("warnings %q", got)
 		}
 	})
@@ -173,20 +242,20 @@ func TestALateAckRemovesItsDeadLetter(t *testing.T) {
 func TestLeasesThatExpireInAPrefetchBufferAreReported(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.jobQueue(nil, nil)
-		n.consumer("W", nil)
+		n.CreateJobQueue(nil, nil)
+		n.CreateConsumer("W", nil)
 		warnings := func() []string {
 			return must[struct{ Holdfast struct{ Warnings []string } }](n, "CONSUMER.INFO.S.W", nil).Holdfast.Warnings
 		}
-		n.burst(3, func(int) (string, string) { return "s.a", "" })
-		prefetched := n.wantJobs(1, 2, 3)
+		n.Burst(3, func(int) (string, string) { return "s.a", "" })
+		prefetched := n.WantJobs(1, 2, 3)
 		n.confirm(prefetched[0], "", "")
 		n.confirm(prefetched[0], "", "")
 		pass(32 * time.Second)
 		if got := warnings(); got != nil {
 			t.Errorf("warnings %q for a repeated ack and a dead worker", got)
 		}
-		n.fetch(1)
+		n.Fetch(1)
 		n.confirm(prefetched[1], "", "")
 		n.confirm(prefetched[2], "", "")
 		if got := warnings(); len(got) != 1 || !strings.HasPrefix(got[0], "2 jobs were") || !strings.Contains(got[0], "PullMaxMessages(1)") {
@@ -204,33 +273,33 @@ func TestALowerRetryMaxAppliesToWaitingRetries(t *testing.T) {
 	const count = 3 * jobs.MaxStep
 	for name, update := range map[string]func(n *node, request func()){
 		"undisturbed": func(_ *node, request func()) { request() },
-		"rebuilt":     (*node).rebuild,
+		"rebuilt":     (*node).Replan,
 		"failed over": func(n *node, request func()) {
-			n.term.hold()
+			n.Term.Hold()
 			request()
-			n.term.commit()
-			n.failOver()
+			n.Term.Commit()
+			n.FailOver()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, Config{}, func(_ *testing.T, n *node) {
-				n.jobQueue(nil, nil)
-				n.consumer("W", m{"metadata": m{jsapi.MetaRetryBase: "1h"}})
-				n.burst(count+1, func(int) (string, string) { return "s.a", "" })
-				n.job("s.a", jsapi.HdrJobDelay, "1h")
-				running := n.fetch(count + 1)
+				n.CreateJobQueue(nil, nil)
+				n.CreateConsumer("W", m{"metadata": m{jsapi.MetaRetryBase: "1h"}})
+				n.Burst(count+1, func(int) (string, string) { return "s.a", "" })
+				n.PublishJob("s.a", jsapi.HdrJobDelay, "1h")
+				running := n.Fetch(count + 1)
 				for _, job := range running[1:] {
-					n.ack(job.reply, "-NAK")
+					n.Ack(job.Reply, "-NAK")
 				}
-				n.ack(running[0].reply, "-NAK 1h")
+				n.Ack(running[0].Reply, "-NAK 1h")
 				update(n, func() {
-					n.send("$JS.API.CONSUMER.DURABLE.CREATE.S.W", "", `{"stream_name":"S","config":{"durable_name":"W",`+
+					n.Send("$JS.API.CONSUMER.DURABLE.CREATE.S.W", "", `{"stream_name":"S","config":{"durable_name":"W",`+
 						`"ack_policy":"explicit","metadata":{"holdfast.retry_max":"1s"}}}`)
 				})
-				n.consumerInfo("W")
+				n.ConsumerInfo("W")
 				pass(2 * time.Second)
-				n.wantCounts(jsapi.JobCounts{Ready: count, Delayed: 2})
+				n.WantCounts(jsapi.JobCounts{Ready: count, Delayed: 2})
 			})
 		})
 	}

@@ -1,4 +1,4 @@
-package ingress
+package jobqueue_test
 
 import (
 	"encoding/json"
@@ -24,57 +24,57 @@ const (
 
 // wantBatch checks the counts of a batch without a tenant.
 func (n *node) wantBatch(name string, pending, done, failed uint64) *jsapi.BatchInfo {
-	n.w.t.Helper()
+	n.T.Helper()
 	got := must[jsapi.BatchInfoResponse](n, "JOB.INFO.S", m{"batch": name}).BatchInfo
 	if got.Pending != pending || got.Done != done || got.Failed != failed {
-		n.w.t.Fatalf("batch %+v, want %d pending, %d done and %d failed", got, pending, done, failed)
+		n.T.Fatalf("batch %+v, want %d pending, %d done and %d failed", got, pending, done, failed)
 	}
 	return got
 }
 
 // batchReply returns the reply to a request about a batch.
 func (n *node) batchReply(inbox string) *jsapi.BatchInfo {
-	n.w.t.Helper()
+	n.T.Helper()
 	var got jsapi.BatchInfoResponse
-	if body := n.answer(inbox).body; json.Unmarshal([]byte(body), &got) != nil || got.BatchInfo == nil {
-		n.w.t.Fatalf("answered %s", body)
+	if body := n.Reply(inbox).Body; json.Unmarshal([]byte(body), &got) != nil || got.BatchInfo == nil {
+		n.T.Fatalf("answered %s", body)
 	}
 	return got.BatchInfo
 }
 
 // finishJobs fetches all ready jobs, checks their sequences, and gives each the same reply.
 func (n *node) finishJobs(reply string, want ...uint64) {
-	n.w.t.Helper()
-	for _, job := range n.wantJobs(want...) {
+	n.T.Helper()
+	for _, job := range n.WantJobs(want...) {
 		n.confirm(job, reply, "")
 	}
 }
 
 func (n *node) wantRedriven(redriven, skipped uint64) {
-	n.w.t.Helper()
+	n.T.Helper()
 	if got := must[jsapi.RedriveResponse](n, "STREAM.REDRIVE.S", m{}); got.Redriven != redriven || got.Skipped != skipped {
-		n.w.t.Fatalf("redrive answered %+v, want %d redriven and %d skipped", got, redriven, skipped)
+		n.T.Fatalf("redrive answered %+v, want %d redriven and %d skipped", got, redriven, skipped)
 	}
 }
 
 // setQueueMetadata updates the queue of withHistory.
 func (n *node) setQueueMetadata(metadata m) {
-	n.w.t.Helper()
+	n.T.Helper()
 	all := m{jsapi.MetaJobs: "true", jsapi.MetaHistory: "H", jsapi.MetaDeadLetter: "D"}
 	maps.Copy(all, metadata)
 	deadPair{n}.setQueue("UPDATE", m{"metadata": all, "allow_msg_ttl": true, "allow_msg_schedules": true})
 }
 
 func (n *node) recreateConsumer() {
-	n.w.t.Helper()
-	n.call("CONSUMER.DELETE.S.W", "")
-	n.consumer("W", m{"max_deliver": 3, "metadata": m{jsapi.MetaRetryMax: "0s"}})
+	n.T.Helper()
+	n.Call("CONSUMER.DELETE.S.W", "")
+	n.CreateConsumer("W", m{"max_deliver": 3, "metadata": m{jsapi.MetaRetryMax: "0s"}})
 }
 
 // wantBatchesForgotten checks that only the consumer's state row is left after batch_keep without dead letters.
 func (n *node) wantBatchesForgotten() {
-	n.w.t.Helper()
-	n.call("STREAM.PURGE.D", "")
+	n.T.Helper()
+	n.Call("STREAM.PURGE.D", "")
 	n.setQueueMetadata(m{jsapi.MetaBatchKeep: "1m"})
 	pass(time.Minute + time.Second)
 	n.wantJobRows(1)
@@ -84,7 +84,7 @@ func (n *node) wantBatchesForgotten() {
 func disturbed(t *testing.T, f func(t *testing.T, n *node, disturb func())) {
 	t.Helper()
 	for name, disturb := range map[string]func(*node){
-		"undisturbed": func(*node) {}, "new leader": (*node).failOver, "new consumer": (*node).recreateConsumer,
+		"undisturbed": func(*node) {}, "new leader": (*node).FailOver, "new consumer": (*node).recreateConsumer,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -96,16 +96,16 @@ func disturbed(t *testing.T, f func(t *testing.T, n *node, disturb func())) {
 func TestAWaiterRunsAfterTheLastMember(t *testing.T) {
 	t.Parallel()
 	disturbed(t, func(t *testing.T, n *node, disturb func()) {
-		n.job("s.a", hdrBatch, "a,all")
-		n.job("s.a", "holdfast-batch", "b,all")
-		n.job("s.a", hdrBatch, "a", jsapi.HdrJobTenant, "other", jsapi.HdrJobDelay, "1h")
-		n.job("s.b", hdrAfter, "a,b", hdrBatch, "all")
-		n.job("s.b", hdrAfter, "a", jsapi.HdrJobDelay, "10s")
+		n.PublishJob("s.a", hdrBatch, "a,all")
+		n.PublishJob("s.a", "holdfast-batch", "b,all")
+		n.PublishJob("s.a", hdrBatch, "a", jsapi.HdrJobTenant, "other", jsapi.HdrJobDelay, "1h")
+		n.PublishJob("s.b", hdrAfter, "a,b", hdrBatch, "all")
+		n.PublishJob("s.b", hdrAfter, "a", jsapi.HdrJobDelay, "10s")
 		disturb()
-		n.wantCounts(jsapi.JobCounts{Ready: 2, Delayed: 1, Waiting: 2})
+		n.WantCounts(jsapi.JobCounts{Ready: 2, Delayed: 1, Waiting: 2})
 		n.wantListed(jsapi.JobListRequest{State: jsapi.JobWaiting}, 1, 4, 5)
 		n.wantListed(jsapi.JobListRequest{State: jsapi.JobDelayed}, 1, 3)
-		members := n.wantJobs(1, 2)
+		members := n.WantJobs(1, 2)
 		n.confirm(members[0], "+ACK", "")
 		n.confirm(members[0], "+ACK", "")
 		if got := n.wantBatch("a", 0, 1, 0); !got.Closed || got.Waiters != 1 || got.Ended.IsZero() {
@@ -117,8 +117,8 @@ func TestAWaiterRunsAfterTheLastMember(t *testing.T) {
 		}
 		n.wantHeld(5, jsapi.JobDelayed, jsapi.HeldByTime)
 		all := n.sendJobCall("INFO", `{"batch":"all","wait":"30s"}`)
-		n.rebuild(func() { n.send(members[1].reply, "", "+ACK") })
-		n.silent(all, "a member is pending")
+		n.Replan(func() { n.Send(members[1].Reply, "", "+ACK") })
+		n.WantNoReply(all, "a member is pending")
 		n.finishJobs("+ACK", 4)
 		if got := n.batchReply(all); got.Batch != "all" || got.Pending != 0 || got.Done != 3 || got.Closed {
 			t.Errorf("batch %+v", got)
@@ -127,15 +127,15 @@ func TestAWaiterRunsAfterTheLastMember(t *testing.T) {
 		n.wantListed(jsapi.JobListRequest{Batch: "all", Limit: 2}, 2, 1, 2, 4)
 		n.wantListed(jsapi.JobListRequest{After: "a", State: jsapi.JobDone}, 1, 4)
 		n.wantListed(jsapi.JobListRequest{Batch: "a", Tenant: "other"}, 1, 3)
-		n.job("s.b", hdrAfter, "all")
+		n.PublishJob("s.b", hdrAfter, "all")
 		n.finishJobs("+ACK", 6)
 		pass(2 * time.Hour)
-		for _, job := range n.fetch(2) {
+		for _, job := range n.Fetch(2) {
 			n.confirm(job, "+ACK", "")
 		}
 		n.wantBatchesForgotten()
-		n.wantError(n.sendJobCall("INFO", `{"batch":"all"}`), jsapi.CodeNoMessageFound, `no batch "all"`)
-		n.job("s.a", hdrBatch, "a")
+		n.WantError(n.sendJobCall("INFO", `{"batch":"all"}`), jsapi.CodeNoMessageFound, `no batch "all"`)
+		n.PublishJob("s.a", hdrBatch, "a")
 		n.wantListed(jsapi.JobListRequest{Batch: "a"}, 1, 7)
 	})
 }
@@ -143,12 +143,12 @@ func TestAWaiterRunsAfterTheLastMember(t *testing.T) {
 func TestOneRedriveResumesAFailedWorkflow(t *testing.T) {
 	t.Parallel()
 	disturbed(t, func(t *testing.T, n *node, disturb func()) {
-		n.job("s.a", hdrBatch, "a")
-		n.job("s.a", hdrBatch, "a", jsapi.HdrJobID, "fails")
-		n.job("s.b", hdrAfter, "a", hdrBatch, "b", jsapi.HdrJobKey, "k")
-		n.job("s.c", hdrAfter, "b", jsapi.HdrJobKey, "k")
-		n.job("s.d", hdrAfter, "b", jsapi.HdrJobOnFailure, "run")
-		members := n.wantJobs(1, 2)
+		n.PublishJob("s.a", hdrBatch, "a")
+		n.PublishJob("s.a", hdrBatch, "a", jsapi.HdrJobID, "fails")
+		n.PublishJob("s.b", hdrAfter, "a", hdrBatch, "b", jsapi.HdrJobKey, "k")
+		n.PublishJob("s.c", hdrAfter, "b", jsapi.HdrJobKey, "k")
+		n.PublishJob("s.d", hdrAfter, "b", jsapi.HdrJobOnFailure, "run")
+		members := n.WantJobs(1, 2)
 		n.confirm(members[1], "+TERM", "")
 		n.wantHeld(3, jsapi.JobWaiting, jsapi.HeldByBatch)
 		n.wantHeld(4, jsapi.JobBlocked, jsapi.HeldByKey)
@@ -175,21 +175,21 @@ func TestOneRedriveResumesAFailedWorkflow(t *testing.T) {
 func TestAFailedDependencyNeverRuns(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
-		n.call("CONSUMER.DELETE.S.W", "")
-		n.call("STREAM.DELETE.D", "")
-		n.job("s.a", hdrBatch, "a")
+		n.Call("CONSUMER.DELETE.S.W", "")
+		n.Call("STREAM.DELETE.D", "")
+		n.PublishJob("s.a", hdrBatch, "a")
 		n.jobCall("CANCEL", m{"seq": 1})
-		n.job("s.b", hdrAfter, "a", hdrBatch, "b")
+		n.PublishJob("s.b", hdrAfter, "a", hdrBatch, "b")
 		n.wantHeld(2, jsapi.JobWaiting, jsapi.HeldByNoConsumer)
 		for range 2 {
 			n.recreateConsumer()
-			n.wantJobs()
-			n.wantCounts(jsapi.JobCounts{Dead: 1})
+			n.WantJobs()
+			n.WantCounts(jsapi.JobCounts{Dead: 1})
 			n.wantBatch("b", 1, 0, 0)
 		}
 		deadPair{n}.setQueue("UPDATE", m{"metadata": m{jsapi.MetaJobs: "true", jsapi.MetaHistory: "H"}})
-		n.job("s.b", hdrAfter, "a", hdrBatch, "c")
-		n.job("s.b", hdrAfter, "c")
+		n.PublishJob("s.b", hdrAfter, "a", hdrBatch, "c")
+		n.PublishJob("s.b", hdrAfter, "c")
 		n.wantRecords("1 cancelled", "3 dead", "4 dead")
 	})
 }
@@ -197,12 +197,12 @@ func TestAFailedDependencyNeverRuns(t *testing.T) {
 func TestARedriveSkipsTheLettersOfCancelledAndForgottenBatches(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
-		n.job("s.a", hdrBatch, "old")
-		n.job("s.a", hdrAfter, "old")
+		n.PublishJob("s.a", hdrBatch, "old")
+		n.PublishJob("s.a", hdrAfter, "old")
 		n.finishJobs("+TERM", 1)
-		n.call("STREAM.PURGE.S", "")
-		n.job("s.a", hdrBatch, "old") // another batch
-		n.job("s.a", hdrBatch, "cancelled")
+		n.Call("STREAM.PURGE.S", "")
+		n.PublishJob("s.a", hdrBatch, "old") // another batch
+		n.PublishJob("s.a", hdrBatch, "cancelled")
 		n.finishJobs("+TERM", 3, 4)
 		n.batchReply(n.sendJobCall("CANCEL", `{"batch":"cancelled"}`))
 		want := jsapi.RedriveSkips{BatchForgotten: 2, BatchCancelled: 1}
@@ -216,16 +216,16 @@ func TestARedriveSkipsTheLettersOfCancelledAndForgottenBatches(t *testing.T) {
 func TestALateAckOfADeadMemberCountsAsDone(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
-		n.job("s.a", hdrBatch, "a", jsapi.HdrJobMaxAttempts, "1")
-		n.job("s.b", hdrAfter, "a")
-		n.job("s.b", hdrAfter, "a", jsapi.HdrJobDelay, jsapi.DelayForever)
-		job := n.wantJobs(1)[0]
+		n.PublishJob("s.a", hdrBatch, "a", jsapi.HdrJobMaxAttempts, "1")
+		n.PublishJob("s.b", hdrAfter, "a")
+		n.PublishJob("s.b", hdrAfter, "a", jsapi.HdrJobDelay, jsapi.DelayForever)
+		job := n.WantJobs(1)[0]
 		pass(31 * time.Second)
 		n.wantBatch("a", 0, 0, 1)
 		n.confirm(job, "+ACK", "")
 		n.wantBatch("a", 0, 1, 0)
 		n.wantRedriven(2, 0)
-		n.wantJobs(4)
+		n.WantJobs(4)
 		n.wantHeld(5, jsapi.JobDelayed, jsapi.HeldByTime)
 	})
 }
@@ -233,10 +233,10 @@ func TestALateAckOfADeadMemberCountsAsDone(t *testing.T) {
 func TestAStepWaitsForChildrenAndASignal(t *testing.T) {
 	t.Parallel()
 	disturbed(t, func(t *testing.T, n *node, disturb func()) {
-		n.job("s.parent", jsapi.HdrJobMaxAttempts, "1", hdrBatch, "own")
-		parent := n.wantJobs(1)[0]
-		n.job("s.child", hdrBatch, "children")
-		n.job("s.approval", hdrBatch, "approval", jsapi.HdrJobDelay, jsapi.DelayForever, jsapi.HdrTTL, "24h", jsapi.HdrJobID, "ok")
+		n.PublishJob("s.parent", jsapi.HdrJobMaxAttempts, "1", hdrBatch, "own")
+		parent := n.WantJobs(1)[0]
+		n.PublishJob("s.child", hdrBatch, "children")
+		n.PublishJob("s.approval", hdrBatch, "approval", jsapi.HdrJobDelay, jsapi.DelayForever, jsapi.HdrTTL, "24h", jsapi.HdrJobID, "ok")
 		for _, bad := range []string{"", " unknown", " own", " children, approval", " " + strings.Repeat("children,", 16) + "children"} {
 			n.replyWith(parent, "+WAIT"+bad, jsapi.ReplyErrBadBatch, jsapi.HdrJobProgress, "ignored")
 		}
@@ -246,7 +246,7 @@ func TestAStepWaitsForChildrenAndASignal(t *testing.T) {
 		n.replyWith(parent, "+WAIT children,approval", "", jsapi.HdrJobProgress, "spawned")
 		n.confirm(parent, "+WAIT children", jsapi.ReplyErrLeaseLost)
 		disturb()
-		n.wantCounts(jsapi.JobCounts{Ready: 1, Delayed: 1, Waiting: 1})
+		n.WantCounts(jsapi.JobCounts{Ready: 1, Delayed: 1, Waiting: 1})
 		n.finishJobs("+TERM", 2)
 		if got := n.wantHeld(1, jsapi.JobWaiting, jsapi.HeldByBatch); fmt.Sprint(got.Steps, got.WaitingFor) != "[children approval] [approval]" {
 			t.Errorf("parent %+v", got)
@@ -262,8 +262,8 @@ func TestAStepWaitsForChildrenAndASignal(t *testing.T) {
 				t.Errorf("finished approval %+v", got)
 			}
 		}
-		if parent = n.wantJobs(1)[0]; progressOf(parent) != "spawned" {
-			t.Errorf("the parent resumed with %q", parent.header)
+		if parent = n.WantJobs(1)[0]; progressOf(parent) != "spawned" {
+			t.Errorf("the parent resumed with %q", parent.Header)
 		}
 		n.confirm(parent, "+WAIT children", "") // which has ended
 		n.finishJobs("+ACK", 1)
@@ -277,26 +277,26 @@ func TestAStepWaitsForChildrenAndASignal(t *testing.T) {
 func TestRunExpiryAndPurgeEndAWait(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, m{"allow_msg_ttl": true, "max_age": time.Hour}, func(_ *testing.T, n *node) {
-		n.job("s.a", hdrBatch, "a", jsapi.HdrJobDelay, jsapi.DelayForever, jsapi.HdrTTL, "1m")
-		n.job("s.b", hdrAfter, "a")
-		n.job("s.b", hdrAfter, "a")
+		n.PublishJob("s.a", hdrBatch, "a", jsapi.HdrJobDelay, jsapi.DelayForever, jsapi.HdrTTL, "1m")
+		n.PublishJob("s.b", hdrAfter, "a")
+		n.PublishJob("s.b", hdrAfter, "a")
 		n.jobCall("RUN", m{"seq": 2})
 		n.recreateConsumer()
 		n.finishJobs("+ACK", 2)
 		pass(61 * time.Second)
 		n.wantRecords("2 done", "1 cancelled", "3 dead")
-		n.call("STREAM.PURGE.S", "") // of an empty queue
+		n.Call("STREAM.PURGE.S", "") // of an empty queue
 		n.wantJobRows(1)
 
-		n.job("s.a", hdrBatch, "a")
-		n.job("s.b", hdrAfter, "a", jsapi.HdrJobOnFailure, "run", hdrBatch, "b")
-		n.job("s.b", hdrAfter, "b")
-		n.call("STREAM.PURGE.S", `{"filter":"s.a"}`)
+		n.PublishJob("s.a", hdrBatch, "a")
+		n.PublishJob("s.b", hdrAfter, "a", jsapi.HdrJobOnFailure, "run", hdrBatch, "b")
+		n.PublishJob("s.b", hdrAfter, "b")
+		n.Call("STREAM.PURGE.S", `{"filter":"s.a"}`)
 		n.wantHeld(5, jsapi.JobReady, jsapi.HeldByNoWorker)
 		waiting := n.sendJobCall("INFO", `{"batch":"b","wait":"30s"}`)
-		n.call("STREAM.PURGE.S", "")
-		n.wantError(waiting, jsapi.CodeNoMessageFound, "purge")
-		n.wantCounts(jsapi.JobCounts{})
+		n.Call("STREAM.PURGE.S", "")
+		n.WantError(waiting, jsapi.CodeNoMessageFound, "purge")
+		n.WantCounts(jsapi.JobCounts{})
 		n.wantJobRows(1)
 	})
 }
@@ -306,25 +306,25 @@ func TestReleasesAndCancelsContinueUnderTheNextLeader(t *testing.T) {
 	const count = 3 * workflow.MaxStep
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		interrupt := func(request func()) {
-			n.term.hold()
+			n.Term.Hold()
 			request()
-			n.term.commit()
-			n.term.commit()
-			n.failOver()
+			n.Term.Commit()
+			n.Term.Commit()
+			n.FailOver()
 		}
-		n.job("s.a", hdrBatch, "gate")
-		n.burst(count, func(int) (string, string) { return "s.b", header(hdrAfter, "gate", hdrBatch, "many") })
-		gate := n.wantJobs(1)[0]
-		interrupt(func() { n.send(gate.reply, "", "+ACK") })
-		n.wantCounts(jsapi.JobCounts{Ready: count})
-		running := n.fetch(1)[0]
+		n.PublishJob("s.a", hdrBatch, "gate")
+		n.Burst(count, func(int) (string, string) { return "s.b", header(hdrAfter, "gate", hdrBatch, "many") })
+		gate := n.WantJobs(1)[0]
+		interrupt(func() { n.Send(gate.Reply, "", "+ACK") })
+		n.WantCounts(jsapi.JobCounts{Ready: count})
+		running := n.Fetch(1)[0]
 		interrupt(func() { n.sendJobCall("CANCEL", `{"batch":"many"}`) })
 		if got := n.wantBatch("many", 0, 0, count); !got.Closed || !got.Cancelled {
 			t.Errorf("batch %+v", got)
 		}
 		n.confirm(running, "+WPI", jsapi.ReplyErrCancelled)
 		n.confirm(running, "+WAIT gate", "")
-		n.wantCounts(jsapi.JobCounts{})
+		n.WantCounts(jsapi.JobCounts{})
 		n.wantBatchesForgotten()
 	})
 }
@@ -333,11 +333,11 @@ func TestACancelEndsMembersThatWaitForEachOtherAsCancelled(t *testing.T) {
 	t.Parallel()
 	const count = 2 * workflow.MaxStep
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
-		n.job("s.a", hdrBatch, "all,first")
-		n.burst(count, func(int) (string, string) { return "s.a", header(hdrBatch, "all") })
-		last := n.job("s.b", hdrBatch, "all", hdrAfter, "first").Seq
+		n.PublishJob("s.a", hdrBatch, "all,first")
+		n.Burst(count, func(int) (string, string) { return "s.a", header(hdrBatch, "all") })
+		last := n.PublishJob("s.b", hdrBatch, "all", hdrAfter, "first").Seq
 		var cancel string
-		n.rebuild(func() { cancel = n.sendJobCall("CANCEL", `{"batch":"all"}`) })
+		n.Replan(func() { cancel = n.sendJobCall("CANCEL", `{"batch":"all"}`) })
 		want := &jsapi.BatchInfo{Batch: "all", Failed: count + 2, Closed: true, Cancelled: true}
 		got := n.batchReply(cancel)
 		if want.Created, want.Ended = got.Created, got.Ended; !cmp.Equal(got, want) {
@@ -351,14 +351,14 @@ func TestWorkflowsContinueWithoutRecordsOrFreeSpace(t *testing.T) {
 	t.Parallel()
 	var full atomic.Bool
 	withHistory(t, Config{Full: full.Load}, nil, func(_ *testing.T, n *node) {
-		n.job("s.a", hdrBatch, "a")
-		n.job("s.a", hdrBatch, "a")
-		n.job("s.b", hdrAfter, "a", hdrBatch, "b")
-		n.job("s.c", hdrAfter, "b")
+		n.PublishJob("s.a", hdrBatch, "a")
+		n.PublishJob("s.a", hdrBatch, "a")
+		n.PublishJob("s.b", hdrAfter, "a", hdrBatch, "b")
+		n.PublishJob("s.c", hdrAfter, "b")
 		full.Store(true)
 		n.finishJobs("+ACK", 1, 2)
 		full.Store(false)
-		n.call("STREAM.DELETE.H", "")
+		n.Call("STREAM.DELETE.H", "")
 		n.finishJobs("+ACK", 3)
 		n.finishJobs("+ACK", 4)
 		n.wantBatch("a", 0, 2, 0)
@@ -370,23 +370,23 @@ func TestWorkflowsContinueWithoutRecordsOrFreeSpace(t *testing.T) {
 func TestAMemberThatALimitOrAReplacementRemovesHasFailed(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, m{"max_msgs": 2, "discard": "old"}, func(_ *testing.T, n *node) {
-		n.job("s.a", replacing(hdrBatch, "a")...)
-		n.job("s.a", jsapi.HdrJobUnique, "u", hdrBatch, "a") // its original is a member already
-		n.job("s.a", replacing(hdrBatch, "a")...)
+		n.PublishJob("s.a", replacing(hdrBatch, "a")...)
+		n.PublishJob("s.a", jsapi.HdrJobUnique, "u", hdrBatch, "a") // its original is a member already
+		n.PublishJob("s.a", replacing(hdrBatch, "a")...)
 		n.wantBatch("a", 1, 0, 1)
-		n.job("s.b")
-		n.job("s.c", hdrAfter, "a") // evicts the last member
+		n.PublishJob("s.b")
+		n.PublishJob("s.c", hdrAfter, "a") // evicts the last member
 		n.wantRecords("1 cancelled", "2 cancelled", "4 dead")
-		n.wantJobs(3)
+		n.WantJobs(3)
 	})
 }
 
 func TestAnImportBuildsBatches(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.jobQueue(nil, m{jsapi.MetaHistory: "H"})
-		n.mustImport(importBatch(0, oldMessage(1, time.Hour, hdrBatch, "a"), oldMessage(2, time.Hour, hdrAfter, "a")))
-		n.wantError(n.sendImport(importBatch(2, oldMessage(3, time.Minute, hdrAfter, "b"))), jsapi.CodeBadRequest,
+		n.CreateJobQueue(nil, m{jsapi.MetaHistory: "H"})
+		n.MustImport(importBatch(0, oldMessage(1, time.Hour, hdrBatch, "a"), oldMessage(2, time.Hour, hdrAfter, "a")))
+		n.WantError(n.SendImport(importBatch(2, oldMessage(3, time.Minute, hdrAfter, "b"))), jsapi.CodeBadRequest,
 			"message 3 cannot become a job: Holdfast-After names the unknown batch")
 		n.wantBatch("a", 1, 0, 0)
 		n.wantHeld(2, jsapi.JobWaiting, jsapi.HeldByNoConsumer)
@@ -398,7 +398,7 @@ func TestAQueueWithoutHistoryOrBatchesHasNoRowsOfItsOwn(t *testing.T) {
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		wantNone := func() {
 			t.Helper()
-			_, err := n.w.group.store.JobRows(1, nil, []byte{0, 0, 0, 1}, math.MaxInt32, func(key, _ []byte) bool {
+			_, err := n.Group.Store.JobRows(1, nil, []byte{0, 0, 0, 1}, math.MaxInt32, func(key, _ []byte) bool {
 				t.Errorf("row %x", key)
 				return true
 			})
@@ -406,18 +406,18 @@ func TestAQueueWithoutHistoryOrBatchesHasNoRowsOfItsOwn(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		n.jobQueue(nil, nil)
-		n.consumer("W", m{"metadata": m{jsapi.MetaRetryMax: "0s"}})
-		n.job("s.a")
-		n.job("s.a", jsapi.HdrJobKey, "k", jsapi.HdrJobTenant, "acme")
+		n.CreateJobQueue(nil, nil)
+		n.CreateConsumer("W", m{"metadata": m{jsapi.MetaRetryMax: "0s"}})
+		n.PublishJob("s.a")
+		n.PublishJob("s.a", jsapi.HdrJobKey, "k", jsapi.HdrJobTenant, "acme")
 		wantNone()
 		for _, reply := range []string{"-NAK error", "+SNOOZE 0s", "+ACK"} {
-			for _, job := range n.fetch(2) {
+			for _, job := range n.Fetch(2) {
 				n.confirm(job, reply, "")
 			}
 			wantNone()
 		}
-		n.wantCounts(jsapi.JobCounts{})
+		n.WantCounts(jsapi.JobCounts{})
 		n.wantJobRows(1)
 	})
 }
@@ -426,7 +426,7 @@ func TestBadWorkflowsAreRejected(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, m{"allow_msg_schedules": true}, func(_ *testing.T, n *node) {
 		n.wantID("member", 1, false, hdrBatch, "closed")
-		n.job("s.a", hdrAfter, "closed", hdrBatch, "open")
+		n.PublishJob("s.a", hdrAfter, "closed", hdrBatch, "open")
 		n.wantID("member", 1, true, hdrBatch, "closed")
 		for text, kv := range map[string][]string{
 			"is closed":                  {hdrBatch, "new,closed"},
@@ -444,13 +444,13 @@ func TestBadWorkflowsAreRejected(t *testing.T) {
 			"the schedule decides":       {jsapi.HdrJobDelay, "forever", jsapi.HdrSchedule, "@hourly", jsapi.HdrScheduleTarget, "s.b"},
 			"is repeated":                {hdrBatch, "a", "holdfast-batch", "b"},
 		} {
-			n.wantError(n.publish("s.bad", header(kv...), ""), jsapi.CodeBadRequest, text)
+			n.WantError(n.Publish("s.bad", header(kv...), ""), jsapi.CodeBadRequest, text)
 		}
-		n.fetch(1)
-		n.job("s.a")
+		n.Fetch(1)
+		n.PublishJob("s.a")
 		n.jobCall("CANCEL", m{"seq": 3})
-		n.job("s.hourly", jsapi.HdrSchedule, "@hourly", jsapi.HdrScheduleTarget, "s.b")
-		n.wantError(n.sendJobCall("FINISH", `{"seq":5}`), jsapi.CodeNoMessageFound, "no job 5")
+		n.PublishJob("s.hourly", jsapi.HdrSchedule, "@hourly", jsapi.HdrScheduleTarget, "s.b")
+		n.WantError(n.sendJobCall("FINISH", `{"seq":5}`), jsapi.CodeNoMessageFound, "no job 5")
 		for _, tc := range [][3]string{
 			{"INFO", `{"batch":"open","seq":1}`, "either a batch or a job"},
 			{"CANCEL", `{"batch":"a b"}`, "without commas or spaces"},
@@ -462,38 +462,38 @@ func TestBadWorkflowsAreRejected(t *testing.T) {
 			{"FINISH", `{"seq":4}`, "is a schedule"},
 			{"FINISH", `{"seq":2,"result":"` + strings.Repeat("AAAA", jsapi.MaxJobResult/3+1) + `"}`, "at most 65536"},
 		} {
-			n.wantError(n.sendJobCall(tc[0], tc[1]), jsapi.CodeBadRequest, tc[2])
+			n.WantError(n.sendJobCall(tc[0], tc[1]), jsapi.CodeBadRequest, tc[2])
 		}
 		for _, verb := range []string{"INFO", "CANCEL", "LIST"} {
-			n.wantError(n.sendJobCall(verb, `{"batch":"new"}`), jsapi.CodeNoMessageFound, "no batch")
+			n.WantError(n.sendJobCall(verb, `{"batch":"new"}`), jsapi.CodeNoMessageFound, "no batch")
 		}
 		for key, value := range map[string]string{jsapi.MetaBatchKeep: "59s", jsapi.MetaMaxBatches: "0"} {
 			body := fmt.Sprintf(`{"name":"X","retention":"workqueue","metadata":{"holdfast.jobs":"true",%q:%q}}`, key, value)
-			n.wantError(n.send("$JS.API.STREAM.CREATE.X", "", body), jsapi.CodeStreamInvalidConfig, key)
+			n.WantError(n.Send("$JS.API.STREAM.CREATE.X", "", body), jsapi.CodeStreamInvalidConfig, key)
 		}
 		n.setQueueMetadata(m{jsapi.MetaMaxBatches: "2"})
-		n.wantError(n.publish("s.a", header(hdrBatch, "new"), ""), jsapi.CodeStreamStoreFailed, jsapi.MetaMaxBatches)
-		n.job("s.a", hdrBatch, "open")
+		n.WantError(n.Publish("s.a", header(hdrBatch, "new"), ""), jsapi.CodeStreamStoreFailed, jsapi.MetaMaxBatches)
+		n.PublishJob("s.a", hdrBatch, "open")
 		n.batchReply(n.sendJobCall("CANCEL", `{"batch":"open"}`))
-		n.wantError(n.publish("s.a", header(hdrBatch, "open"), ""), jsapi.CodeBadRequest, "was cancelled")
+		n.WantError(n.Publish("s.a", header(hdrBatch, "open"), ""), jsapi.CodeBadRequest, "was cancelled")
 	})
 	withHistory(t, Config{}, m{"deny_delete": true}, func(_ *testing.T, n *node) {
-		n.job("s.a", hdrBatch, "a")
-		n.wantError(n.sendJobCall("CANCEL", `{"batch":"a"}`), jsapi.CodeStreamMsgDeleteFailed, "deny_delete")
+		n.PublishJob("s.a", hdrBatch, "a")
+		n.WantError(n.sendJobCall("CANCEL", `{"batch":"a"}`), jsapi.CodeStreamMsgDeleteFailed, "deny_delete")
 		n.wantBatch("a", 1, 0, 0)
 	})
 }
 
 // wantWorkflowsRejected checks that a queue with the running job 1 rejects all that needs batches.
 func (n *node) wantWorkflowsRejected(job sent, text, reply string) {
-	n.w.t.Helper()
+	n.T.Helper()
 	for _, name := range []string{hdrBatch, hdrAfter} {
-		n.wantError(n.publish("s.a", header(name, "a"), ""), jsapi.CodeBadRequest, text)
+		n.WantError(n.Publish("s.a", header(name, "a"), ""), jsapi.CodeBadRequest, text)
 	}
 	for _, verb := range []string{"INFO", "CANCEL", "LIST"} {
-		n.wantError(n.sendJobCall(verb, `{"batch":"a"}`), jsapi.CodeBadRequest, text)
+		n.WantError(n.sendJobCall(verb, `{"batch":"a"}`), jsapi.CodeBadRequest, text)
 	}
-	n.wantError(n.sendJobCall("FINISH", `{"seq":1}`), jsapi.CodeBadRequest, text)
+	n.WantError(n.sendJobCall("FINISH", `{"seq":1}`), jsapi.CodeBadRequest, text)
 	n.confirm(job, "+WAIT a", reply)
 }
 
@@ -503,21 +503,60 @@ func TestWorkflowsNeedHistoryAndTheirFeatureLevel(t *testing.T) {
 	level.Store(jsapi.WorkflowLevel - 1)
 	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(_ *testing.T, n *node) {
 		const text = "needs cluster feature level 8"
-		n.jobQueue(nil, nil)
-		n.consumer("W", nil)
-		n.job("s.a")
-		job := n.wantJobs(1)[0]
+		n.CreateJobQueue(nil, nil)
+		n.CreateConsumer("W", nil)
+		n.PublishJob("s.a")
+		job := n.WantJobs(1)[0]
 		n.wantWorkflowsRejected(job, text, jsapi.ReplyErrUnknown)
-		n.wantError(n.publish("s.a", header(jsapi.HdrJobDelay, jsapi.DelayForever), ""), jsapi.CodeBadRequest, text)
+		n.WantError(n.Publish("s.a", header(jsapi.HdrJobDelay, jsapi.DelayForever), ""), jsapi.CodeBadRequest, text)
 		for key, value := range map[string]string{jsapi.MetaBatchKeep: "1h", jsapi.MetaMaxBatches: "5"} {
 			body := fmt.Sprintf(`{"name":"X","retention":"workqueue","metadata":{"holdfast.jobs":"true",%q:%q}}`, key, value)
-			n.wantError(n.send("$JS.API.STREAM.CREATE.X", "", body), jsapi.CodeStreamInvalidConfig, text)
+			n.WantError(n.Send("$JS.API.STREAM.CREATE.X", "", body), jsapi.CodeStreamInvalidConfig, text)
 		}
 		level.Store(jsapi.WorkflowLevel)
 		n.wantWorkflowsRejected(job, "needs a queue with history", jsapi.ReplyErrNoHistory)
-		n.job("s.a", jsapi.HdrJobDelay, jsapi.DelayForever)
-		n.wantJobs()
+		n.PublishJob("s.a", jsapi.HdrJobDelay, jsapi.DelayForever)
+		n.WantJobs()
 		n.jobCall("RUN", m{"seq": 2})
-		n.wantJobs(2)
+		n.WantJobs(2)
+	})
+}
+
+func TestAWorkflowIsEnqueuedAtomically(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, m{"allow_atomic": true}, func(_ *testing.T, n *node) {
+		n.PublishJob("s.a", jsapi.HdrJobUnique, "old", jsapi.HdrJobDelay, "1h")
+		const duplicate = jsapi.CodeAtomicPublishContainsDuplicateMessage
+		member := []string{hdrBatch, "a", jsapi.HdrJobUnique, "u", jsapi.HdrJobID, "first"}
+		for _, c := range []struct {
+			code jsapi.ErrCode
+			text string
+			rest [][]string
+		}{
+			{duplicate, "message 2 of the atomic batch: it duplicates job 1", [][]string{{jsapi.HdrJobUnique, "old"}}},
+			{duplicate, "of message 1", [][]string{{jsapi.HdrJobUnique, "u"}}},
+			{duplicate, "of message 1", [][]string{{jsapi.HdrJobID, "first"}}},
+			{jsapi.CodeBadRequest, "message 2 of the atomic batch", [][]string{{jsapi.HdrJobDelay, "soon"}}},
+			{jsapi.CodeBadRequest, "unknown batch", [][]string{{hdrAfter, "other"}}},
+			{jsapi.CodeBadRequest, "message 3 of the atomic batch: batch \"a\" is closed", [][]string{{hdrAfter, "a"}, {hdrBatch, "a"}}},
+		} {
+			n.WantError(n.Atomically(append([][]string{member}, c.rest...)...), c.code, c.text)
+		}
+		n.WantError(n.Publish("s.a", header("nats-batch-id", "b"), "x"), jsapi.CodeBadRequest, "spell it")
+		n.WantCounts(jsapi.JobCounts{Delayed: 1})
+
+		var commit string
+		n.Replan(func() {
+			commit = n.Atomically(member, []string{hdrBatch, "a"}, []string{hdrAfter, "a"},
+				[]string{jsapi.HdrJobUnique, "old", jsapi.HdrJobReplace, "true", jsapi.HdrJobDelay, "1m"})
+		})
+		n.WantAck(commit, batchAck(5, 4))
+		n.FailOver()
+		n.WantCounts(jsapi.JobCounts{Ready: 2, Waiting: 1, Delayed: 1})
+		n.finishJobs("+ACK", 2, 3)
+		n.finishJobs("+ACK", 4)
+		n.WantError(n.Atomically([]string{jsapi.HdrJobID, "first"}), duplicate, "job 2")
+		pass(2 * time.Minute)
+		n.finishJobs("+ACK", 5)
 	})
 }

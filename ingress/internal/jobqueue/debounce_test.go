@@ -1,4 +1,4 @@
-package ingress
+package jobqueue_test
 
 import (
 	"fmt"
@@ -16,27 +16,27 @@ func replacing(kv ...string) []string {
 func TestOnlyTheLastReplacingPublishRuns(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.jobQueue(m{"max_msgs": 1, "max_msgs_per_subject": 1, "discard": "new", "discard_new_per_subject": true}, nil)
-		n.consumer("W", nil)
+		n.CreateJobQueue(m{"max_msgs": 1, "max_msgs_per_subject": 1, "discard": "new", "discard_new_per_subject": true}, nil)
+		n.CreateConsumer("W", nil)
 		publish := func() {
-			n.burst(100, func(int) (string, string) { return "s.a", header(replacing(jsapi.HdrJobDelay, "2s")...) })
+			n.Burst(100, func(int) (string, string) { return "s.a", header(replacing(jsapi.HdrJobDelay, "2s")...) })
 		}
 		for round := range 10 {
 			switch round {
 			case 3:
-				n.rebuild(publish)
+				n.Replan(publish)
 			case 6:
-				n.failOver()
+				n.FailOver()
 				fallthrough
 			default:
 				publish()
 			}
 			pass(1900 * time.Millisecond)
-			n.wantJobs()
-			n.wantCounts(jsapi.JobCounts{Delayed: 1})
+			n.WantJobs()
+			n.WantCounts(jsapi.JobCounts{Delayed: 1})
 		}
 		pass(101 * time.Millisecond)
-		n.confirm(n.wantJobs(1000)[0], "+ACK", "")
+		n.confirm(n.WantJobs(1000)[0], "+ACK", "")
 		n.wantJobRows(1)
 	})
 }
@@ -44,21 +44,21 @@ func TestOnlyTheLastReplacingPublishRuns(t *testing.T) {
 func TestReplacingARunningJobGivesOneMoreRun(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
-		n.job("s.a", jsapi.HdrJobUnique, "u", jsapi.HdrJobKey, "k")
-		first := n.wantJobs(1)[0]
-		n.job("s.a", replacing(jsapi.HdrJobKey, "k")...)
-		n.job("s.a", replacing(jsapi.HdrJobKey, "k", jsapi.HdrJobID, "third")...)
+		n.PublishJob("s.a", jsapi.HdrJobUnique, "u", jsapi.HdrJobKey, "k")
+		first := n.WantJobs(1)[0]
+		n.PublishJob("s.a", replacing(jsapi.HdrJobKey, "k")...)
+		n.PublishJob("s.a", replacing(jsapi.HdrJobKey, "k", jsapi.HdrJobID, "third")...)
 		if got := n.wantRecords("2 cancelled")[0]; got.Reason != jsapi.JobReasonReplaced {
 			t.Errorf("the replaced job has the reason %q", got.Reason)
 		}
-		n.wantJobs()
+		n.WantJobs()
 		n.confirm(first, "+ACK", "")
 		for _, kv := range [][]string{{jsapi.HdrJobUnique, "u"}, replacing(jsapi.HdrJobID, "third")} {
-			if ack := n.job("s.a", kv...); ack.Seq != 3 || !ack.Duplicate {
+			if ack := n.PublishJob("s.a", kv...); ack.Seq != 3 || !ack.Duplicate {
 				t.Errorf("%v: %+v, want a duplicate of job 3", kv, ack)
 			}
 		}
-		n.confirm(n.wantJobs(3)[0], "+ACK", "")
+		n.confirm(n.WantJobs(3)[0], "+ACK", "")
 		n.wantRecords("2 cancelled", "1 done", "3 done")
 	})
 }
@@ -80,16 +80,16 @@ func TestAJobThatWasReplacedWhileItRanDoesNotRunAgain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
-				n.job("s.a", replacing(append(tc.headers, hdrBatch, "old")...)...)
-				n.job("s.b", hdrBatch, "signal")
-				both := n.wantJobs(1, 2)
+				n.PublishJob("s.a", replacing(append(tc.headers, hdrBatch, "old")...)...)
+				n.PublishJob("s.b", hdrBatch, "signal")
+				both := n.WantJobs(1, 2)
 				n.confirm(both[1], "+ACK", "")
-				n.job("s.a", replacing()...)
+				n.PublishJob("s.a", replacing()...)
 				n.finishJobs("+ACK", 3)
-				n.failOver()
+				n.FailOver()
 				tc.fail(n, both[0])
 				n.wantRedriven(0, 0)
-				n.wantCounts(jsapi.JobCounts{})
+				n.WantCounts(jsapi.JobCounts{})
 				if got := n.wantRecords("2 done", "3 done", "1 cancelled")[2]; got.Reason != jsapi.JobReasonReplaced {
 					t.Errorf("record %+v", got)
 				}
@@ -103,17 +103,17 @@ func TestAJobThatWasReplacedWhileItRanDoesNotRunAgain(t *testing.T) {
 func TestARejectedPublishReplacesNothing(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.jobQueue(m{"max_bytes": 2000, "discard": "new"}, nil)
-		n.job("s.a", replacing()...)
-		n.wantError(n.publish("s.a", header(replacing()...), strings.Repeat("x", 2000)), jsapi.CodeStreamStoreFailed, "bytes")
-		n.wantError(n.publish("s.a", header(jsapi.HdrJobReplace, "true"), ""), jsapi.CodeBadRequest, "needs Holdfast-Unique")
-		n.wantError(n.publish("s.a", header(jsapi.HdrJobUnique, "u", jsapi.HdrJobReplace, "false"), ""), jsapi.CodeBadRequest, "use true")
-		n.consumer("W", nil)
-		n.wantJobs(1)
+		n.CreateJobQueue(m{"max_bytes": 2000, "discard": "new"}, nil)
+		n.PublishJob("s.a", replacing()...)
+		n.WantError(n.Publish("s.a", header(replacing()...), strings.Repeat("x", 2000)), jsapi.CodeStreamStoreFailed, "bytes")
+		n.WantError(n.Publish("s.a", header(jsapi.HdrJobReplace, "true"), ""), jsapi.CodeBadRequest, "needs Holdfast-Unique")
+		n.WantError(n.Publish("s.a", header(jsapi.HdrJobUnique, "u", jsapi.HdrJobReplace, "false"), ""), jsapi.CodeBadRequest, "use true")
+		n.CreateConsumer("W", nil)
+		n.WantJobs(1)
 	})
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.jobQueue(m{"deny_delete": true}, nil)
-		n.wantError(n.publish("s.a", header(replacing()...), ""), jsapi.CodeBadRequest, "deny_delete")
+		n.CreateJobQueue(m{"deny_delete": true}, nil)
+		n.WantError(n.Publish("s.a", header(replacing()...), ""), jsapi.CodeBadRequest, "deny_delete")
 	})
 }
 
@@ -121,17 +121,17 @@ func TestEachTenantGetsItsOwnRate(t *testing.T) {
 	t.Parallel()
 	const tenants, each = 100, 105
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.jobQueue(nil, m{jsapi.MetaTenantToken: "2"})
-		n.consumer("W", m{"max_ack_pending": tenants * each, "metadata": m{jsapi.MetaTenantRate: "10/1s"}})
+		n.CreateJobQueue(nil, m{jsapi.MetaTenantToken: "2"})
+		n.CreateConsumer("W", m{"max_ack_pending": tenants * each, "metadata": m{jsapi.MetaTenantRate: "10/1s"}})
 		for range each {
-			n.burst(tenants, func(i int) (string, string) { return fmt.Sprintf("s.t%d", i), "" })
+			n.Burst(tenants, func(i int) (string, string) { return fmt.Sprintf("s.t%d", i), "" })
 		}
 		var got [tenants]int
 		for range 2 {
-			inbox := n.pull("W", `{"batch":10000}`)
+			inbox := n.Pull("W", `{"batch":10000}`)
 			pass(5 * time.Second)
-			n.failOver()
-			for _, seq := range n.seqs(n.deliveries(inbox)) {
+			n.FailOver()
+			for _, seq := range n.Seqs(n.Deliveries(inbox)) {
 				got[(seq-1)%tenants]++
 			}
 		}
@@ -146,20 +146,20 @@ func TestEachTenantGetsItsOwnRate(t *testing.T) {
 func TestRaisingTheTenantRateServesAWaitingPull(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.jobQueue(nil, nil)
-		n.consumer("W", m{"metadata": m{jsapi.MetaTenantRate: "1/d"}})
+		n.CreateJobQueue(nil, nil)
+		n.CreateConsumer("W", m{"metadata": m{jsapi.MetaTenantRate: "1/d"}})
 		for _, tenant := range []string{"a", "a", "b"} {
-			n.job("s.a", jsapi.HdrJobTenant, tenant)
+			n.PublishJob("s.a", jsapi.HdrJobTenant, tenant)
 		}
-		for _, job := range n.wantJobs(1, 3) {
+		for _, job := range n.WantJobs(1, 3) {
 			n.confirm(job, "+ACK", "")
 		}
 		pass(time.Minute)
 		n.wantHeld(2, jsapi.JobReady, jsapi.HeldByTenantRate)
-		inbox := n.pull("W", `{"batch":1}`)
-		n.consumer("W", m{"metadata": m{jsapi.MetaTenantRate: "1/1s"}})
+		inbox := n.Pull("W", `{"batch":1}`)
+		n.CreateConsumer("W", m{"metadata": m{jsapi.MetaTenantRate: "1/1s"}})
 		pass(time.Second)
-		got := n.deliveries(inbox)
+		got := n.Deliveries(inbox)
 		if len(got) != 1 {
 			t.Fatalf("%d jobs after the rate was raised, want 1", len(got))
 		}
@@ -173,12 +173,12 @@ func TestReplaceAndTenantRateAreValidated(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{FeatureLevel: func() int { return jsapi.WorkflowLevel - 1 }}, func(_ *testing.T, n *node) {
 		const text = " needs cluster feature level 8"
-		n.jobQueue(nil, nil)
-		n.wantError(n.publish("s.a", header(replacing()...), ""), jsapi.CodeBadRequest, jsapi.HdrJobReplace+text)
+		n.CreateJobQueue(nil, nil)
+		n.WantError(n.Publish("s.a", header(replacing()...), ""), jsapi.CodeBadRequest, jsapi.HdrJobReplace+text)
 		for rate, want := range map[string]string{"10/1s": jsapi.MetaTenantRate + text, "0/1s": "count/period", "10": "count/period"} {
 			body := fmt.Sprintf(`{"stream_name":"S","config":{"durable_name":"W","ack_policy":"explicit","metadata":{%q:%q}}}`,
 				jsapi.MetaTenantRate, rate)
-			n.wantError(n.send("$JS.API.CONSUMER.CREATE.S.W", "", body), jsapi.CodeStreamInvalidConfig, want)
+			n.WantError(n.Send("$JS.API.CONSUMER.CREATE.S.W", "", body), jsapi.CodeStreamInvalidConfig, want)
 		}
 	})
 }

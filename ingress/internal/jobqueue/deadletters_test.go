@@ -1,4 +1,4 @@
-package ingress
+package jobqueue_test
 
 import (
 	"fmt"
@@ -18,21 +18,19 @@ import (
 // deadPair is a node with the job queue S, whose dead-letter stream is D, and its consumer C.
 type deadPair struct{ *node }
 
-const redriveS = "$JS.API.STREAM.REDRIVE.S"
-
 // withDeadPair runs a test with S and C, which allows one attempt. D does not exist yet.
 func withDeadPair(t *testing.T, cfg Config, f func(t *testing.T, n deadPair)) {
 	t.Helper()
 	inWorld(t, cfg, func(t *testing.T, node *node) {
 		n := deadPair{node}
 		n.setQueue("CREATE", nil)
-		n.consumer("C", m{"max_deliver": 1})
+		n.CreateConsumer("C", m{"max_deliver": 1})
 		f(t, n)
 	})
 }
 
 func (n deadPair) set(verb string, cfg, settings m) {
-	n.w.t.Helper()
+	n.T.Helper()
 	for k, v := range settings {
 		cfg[k] = v
 	}
@@ -40,7 +38,7 @@ func (n deadPair) set(verb string, cfg, settings m) {
 }
 
 func (n deadPair) setQueue(verb string, settings m) {
-	n.w.t.Helper()
+	n.T.Helper()
 	n.set(verb, m{
 		"name": "S", "subjects": []string{"s.>"}, "retention": "workqueue",
 		"metadata": m{jsapi.MetaJobs: "true", jsapi.MetaDeadLetter: "D"},
@@ -48,43 +46,43 @@ func (n deadPair) setQueue(verb string, settings m) {
 }
 
 func (n deadPair) setTarget(verb string, settings m) {
-	n.w.t.Helper()
+	n.T.Helper()
 	n.set(verb, m{"name": "D", "discard": "new", "metadata": m{jsapi.MetaDeadLetterFor: "S"}}, settings)
 }
 
 // take publishes one job and returns the ack subject of its delivery.
 func (n deadPair) take(subject, hdr, body string) string {
-	n.w.t.Helper()
-	stored := n.answer(n.publish(subject, hdr, body))
-	got := n.deliveries(n.pull("C", `{"batch":1,"no_wait":true}`))
-	if len(got) != 1 || got[0].body != body {
-		n.w.t.Fatalf("published %s, and got %+v", stored.body, got)
+	n.T.Helper()
+	stored := n.Reply(n.Publish(subject, hdr, body))
+	got := n.Deliveries(n.Pull("C", `{"batch":1,"no_wait":true}`))
+	if len(got) != 1 || got[0].Body != body {
+		n.T.Fatalf("published %s, and got %+v", stored.Body, got)
 	}
-	return got[0].reply
+	return got[0].Reply
 }
 
 // fail publishes jobs with the payloads 0, 1, ... on s.0 and s.1 in turn, and naks them.
 func (n deadPair) fail(jobs int) {
-	n.w.t.Helper()
+	n.T.Helper()
 	for i := range jobs {
-		n.hub.conn.inject(Msg{Subject: fmt.Sprint("s.", i%2), Data: []byte(strconv.Itoa(i))})
+		n.Hub.Client.Inject(Msg{Subject: fmt.Sprint("s.", i%2), Data: []byte(strconv.Itoa(i))})
 	}
 	wait()
-	got := n.deliveries(n.pull("C", fmt.Sprintf(`{"batch":%d,"no_wait":true}`, jobs)))
+	got := n.Deliveries(n.Pull("C", fmt.Sprintf(`{"batch":%d,"no_wait":true}`, jobs)))
 	if len(got) != jobs {
-		n.w.t.Fatalf("%d deliveries, want %d", len(got), jobs)
+		n.T.Fatalf("%d deliveries, want %d", len(got), jobs)
 	}
 	for _, d := range got {
-		n.hub.conn.inject(Msg{Subject: d.reply, Data: []byte("-NAK")})
+		n.Hub.Client.Inject(Msg{Subject: d.Reply, Data: []byte("-NAK")})
 	}
 	wait()
 }
 
 // messages reads a stream from the store.
 func (n deadPair) messages(stream string) (all []record.Message) {
-	n.w.t.Helper()
-	row, _ := n.srv.dir.Row("A", stream)
-	store := storeView{n.w.group.store}
+	n.T.Helper()
+	row, _ := n.Directory().Row("A", stream)
+	store := storeView{Store: n.Group.Store}
 	state, err := store.StreamState(row.ID)
 	if err == nil {
 		err = store.Scan(row.ID, state.FirstSeq, func(seq uint64, body []byte) bool {
@@ -94,20 +92,20 @@ func (n deadPair) messages(stream string) (all []record.Message) {
 		})
 	}
 	if err != nil || uint64(len(all)) != state.Messages {
-		n.w.t.Fatalf("%s: read %d of %d messages: %v", stream, len(all), state.Messages, err)
+		n.T.Fatalf("%s: read %d of %d messages: %v", stream, len(all), state.Messages, err)
 	}
 	return all
 }
 
 // wantPayloads checks the payloads of a stream, in order and separated by spaces.
 func (n deadPair) wantPayloads(stream, want string) {
-	n.w.t.Helper()
+	n.T.Helper()
 	var got []string
 	for _, msg := range n.messages(stream) {
 		got = append(got, string(msg.Payload))
 	}
 	if strings.Join(got, " ") != want {
-		n.w.t.Fatalf("%s holds %q, want %q", stream, got, want)
+		n.T.Fatalf("%s holds %q, want %q", stream, got, want)
 	}
 }
 
@@ -121,29 +119,29 @@ func numbers(from, to int) string {
 }
 
 func (n deadPair) wantWaiting(dead uint64, reason string) {
-	n.w.t.Helper()
-	got := n.consumerInfo("C").Holdfast
+	n.T.Helper()
+	got := n.ConsumerInfo("C").Holdfast
 	if got.Dead != dead || !strings.Contains(got.DeadWaitingFor, reason) || dead == 0 && got.DeadWaitingFor != "" {
-		n.w.t.Fatalf("counts %+v, want %d dead, waiting for %q", got, dead, reason)
+		n.T.Fatalf("counts %+v, want %d dead, waiting for %q", got, dead, reason)
 	}
 }
 
 // wantRedriven checks the reply to a redrive. code is that of its error, or 0.
 func (n deadPair) wantRedriven(inbox string, redriven, skipped int, code jsapi.ErrCode) {
-	n.w.t.Helper()
-	got := n.answer(inbox).body
+	n.T.Helper()
+	got := n.Reply(inbox).Body
 	if !regexp.MustCompile(fmt.Sprintf(`"redriven":%d,"skipped":%d[,}]`, redriven, skipped)).MatchString(got) ||
 		strings.Contains(got, `"error"`) != (code != 0) {
-		n.w.t.Fatalf("replied %s, want %d redriven, %d skipped, error %d", got, redriven, skipped, code)
+		n.T.Fatalf("replied %s, want %d redriven, %d skipped, error %d", got, redriven, skipped, code)
 	}
 	if code != 0 {
-		n.wantError(inbox, code, "")
+		n.WantError(inbox, code, "")
 	}
 }
 
 func (n deadPair) newLeader() {
-	n.endTerm()
-	n.lead()
+	n.EndTerm()
+	n.Lead()
 }
 
 func TestADeadLetterHasItsJobAndItsReason(t *testing.T) {
@@ -153,8 +151,8 @@ func TestADeadLetterHasItsJobAndItsReason(t *testing.T) {
 		own := []string{"Trace", "t", "Holdfast-Priority", "7"}
 		published := time.Now().UTC().Add(time.Second)
 		pass(time.Second)
-		n.ack(n.take("s.a", header(own...), "naked"), "-NAK")
-		n.ack(n.take("s.b", "", "terminated"), "+TERM bad\r\nForged: "+strings.Repeat("x", 2000))
+		n.Ack(n.take("s.a", header(own...), "naked"), "-NAK")
+		n.Ack(n.take("s.b", "", "terminated"), "+TERM bad\r\nForged: "+strings.Repeat("x", 2000))
 		n.take("s.c", "", "abandoned")
 		pass(31 * time.Second)
 
@@ -191,20 +189,20 @@ func TestMovesDoNotInterpretHeaders(t *testing.T) {
 		n.setTarget("CREATE", m{"allow_rollup_hdrs": true})
 		n.fail(1)
 		kept := []string{jsapi.HdrMsgID, "id", jsapi.HdrExpectedLastSeq, "1", jsapi.HdrRollup, "all", "Holdfast-Key", "k"}
-		n.publish("s.a", header(append([]string{"holdfast-delay", "1h"}, kept...)...), "late")
+		n.Publish("s.a", header(append([]string{"holdfast-delay", "1h"}, kept...)...), "late")
 		pass(time.Hour + time.Second)
-		n.ack(n.deliveries(n.pull("C", `{"batch":1}`))[0].reply, "+TERM")
+		n.Ack(n.Deliveries(n.Pull("C", `{"batch":1}`))[0].Reply, "+TERM")
 		n.wantPayloads("D", "0 late")
 
-		n.wantRedriven(n.send(redriveS, "", ""), 2, 0, 0)
-		got := n.deliveries(n.pull("C", `{"batch":3,"no_wait":true}`))
-		if len(got) != 2 || got[0].header != "" || got[1].header != header(kept...) || got[1].subject != "s.a" {
+		n.wantRedriven(n.Send(redriveS, "", ""), 2, 0, 0)
+		got := n.Deliveries(n.Pull("C", `{"batch":3,"no_wait":true}`))
+		if len(got) != 2 || got[0].Header != "" || got[1].Header != header(kept...) || got[1].Subject != "s.a" {
 			t.Fatalf("delivered %+v", got)
 		}
-		if ack, _ := jsapi.ParseAckReply(got[1].reply); ack.StreamSeq != 4 || ack.Delivered != 1 {
+		if ack, _ := jsapi.ParseAckReply(got[1].Reply); ack.StreamSeq != 4 || ack.Delivered != 1 {
 			t.Errorf("not a new job: %+v", ack)
 		}
-		if copies := n.hub.link.to("copy.a"); len(copies) != 1 {
+		if copies := n.Hub.Leaf.To("copy.a"); len(copies) != 1 {
 			t.Errorf("republished %d times", len(copies))
 		}
 	})
@@ -214,7 +212,7 @@ func TestDeadJobsWaitUntilTheTargetCanTakeThem(t *testing.T) {
 	t.Parallel()
 	withDeadPair(t, Config{}, func(_ *testing.T, n deadPair) {
 		wantReason := func(dead uint64, reason string) {
-			n.w.t.Helper()
+			n.T.Helper()
 			pass(time.Second)
 			n.wantWaiting(dead, reason)
 		}
@@ -252,8 +250,8 @@ func TestATargetThatDiscardsOldEvictsButNotForALetterThatCannotFit(t *testing.T)
 		n.setTarget("CREATE", m{"discard": "old", "max_msgs": 2, "max_bytes": 1000, "max_age": time.Minute})
 		n.fail(3)
 		n.wantPayloads("D", "1 2")
-		n.ack(n.take("s.a", "", strings.Repeat("x", 900)), "-NAK")
-		n.ack(n.take("s.a", "", "small"), "-NAK")
+		n.Ack(n.take("s.a", "", strings.Repeat("x", 900)), "-NAK")
+		n.Ack(n.take("s.a", "", "small"), "-NAK")
 		pass(time.Second)
 		n.wantPayloads("D", "2 small")
 		n.wantWaiting(1, "job 4 needs")
@@ -270,13 +268,13 @@ func TestMovesNeedQuotaOnlyForTheirHeaders(t *testing.T) {
 		n.setTarget("CREATE", nil)
 		small, large := strings.Repeat("x", 700), strings.Repeat("y", 200)
 		first, second := n.take("s.a", "", small), n.take("s.a", "", large)
-		n.ack(first, "-NAK")
+		n.Ack(first, "-NAK")
 		n.wantWaiting(1, "resource limits")
-		n.ack(second, "+ACK")
+		n.Ack(second, "+ACK")
 		pass(time.Second)
 		n.wantPayloads("D", small)
-		n.wantRedriven(n.send(redriveS, "", ""), 1, 0, 0)
-		n.wantRoom(2)
+		n.wantRedriven(n.Send(redriveS, "", ""), 1, 0, 0)
+		n.WantSpaceFor(2)
 	})
 }
 
@@ -288,11 +286,11 @@ func TestEachJobMovesOnceThroughRebuildsAndLeaderChanges(t *testing.T) {
 		// disturb leaves each of the first envelopes of a move to another fate.
 		disturb := func() {
 			t.Helper()
-			n.term.refuse(record.ErrRefused)
-			n.term.commit()
+			n.Term.Reject(record.ErrRefused)
+			n.Term.Commit()
 			before := len(n.messages("S"))
-			p := n.term.take()
-			if err := n.w.group.apply(p.Entry, n.term.number); err != nil {
+			p := n.Term.Take()
+			if err := n.Group.Apply(p.Entry, n.Term.Number()); err != nil {
 				t.Fatal(err)
 			}
 			queued := len(n.messages("S"))
@@ -304,26 +302,26 @@ func TestEachJobMovesOnceThroughRebuildsAndLeaderChanges(t *testing.T) {
 		n.setTarget("CREATE", m{"max_msgs": 50})
 		n.fail(jobs)
 		n.wantWaiting(jobs-50, "maximum messages")
-		n.ack(n.take("s.a", "", "work continues"), "+ACK")
+		n.Ack(n.take("s.a", "", "work continues"), "+ACK")
 
 		n.setTarget("UPDATE", nil)
-		n.term.hold()
+		n.Term.Hold()
 		pass(time.Second)
 		disturb()
 		n.wantPayloads("D", numbers(0, jobs))
 		n.wantWaiting(0, "")
 
-		n.term.hold()
-		inbox := n.send(redriveS, "", "")
+		n.Term.Hold()
+		inbox := n.Send(redriveS, "", "")
 		disturb()
 		n.wantRedriven(inbox, jobs, 0, 0)
 		n.wantPayloads("S", numbers(0, jobs))
 		n.wantPayloads("D", "")
-		if got := n.consumerInfo("C").Holdfast; *got != (jsapi.JobCounts{Ready: jobs}) {
+		if got := n.ConsumerInfo("C").Holdfast; *got != (jsapi.JobCounts{Ready: jobs}) {
 			t.Errorf("counts %+v", got)
 		}
 		n.newLeader()
-		n.answer(inbox) // the finished redrive has left no row
+		n.Reply(inbox) // the finished redrive has left no row
 	})
 }
 
@@ -333,14 +331,14 @@ func TestARedriveExcludesOthersAndIgnoresLaterLetters(t *testing.T) {
 		n.setTarget("CREATE", nil)
 		n.fail(300)
 		later := n.take("s.a", "", "later")
-		n.term.hold()
-		first, second := n.send(redriveS, "", ""), n.send(redriveS, "", "")
-		n.ack(later, "-NAK")
-		n.term.release()
-		n.wantError(second, jsapi.CodeBadRequest, "another redrive")
+		n.Term.Hold()
+		first, second := n.Send(redriveS, "", ""), n.Send(redriveS, "", "")
+		n.Ack(later, "-NAK")
+		n.Term.Release()
+		n.WantError(second, jsapi.CodeBadRequest, "another redrive")
 		n.wantRedriven(first, 300, 0, 0)
 		n.wantPayloads("D", "later")
-		n.wantRedriven(n.send(redriveS, "", "{}"), 1, 0, 0)
+		n.wantRedriven(n.Send(redriveS, "", "{}"), 1, 0, 0)
 	})
 }
 
@@ -349,15 +347,15 @@ func TestARedriveEndsWhenItsSourceIsDeleted(t *testing.T) {
 	withDeadPair(t, Config{}, func(_ *testing.T, n deadPair) {
 		n.setTarget("CREATE", nil)
 		n.fail(130)
-		n.term.hold()
-		inbox := n.send(redriveS, "", "")
-		n.send("$JS.API.STREAM.DELETE.D", "", "")
-		n.term.release()
+		n.Term.Hold()
+		inbox := n.Send(redriveS, "", "")
+		n.Send("$JS.API.STREAM.DELETE.D", "", "")
+		n.Term.Release()
 		n.wantRedriven(inbox, 128, 0, jsapi.CodeBadRequest)
 		n.newLeader()
-		n.answer(inbox)
+		n.Reply(inbox)
 		n.setTarget("CREATE", nil)
-		n.wantRedriven(n.send(redriveS, "", ""), 0, 0, 0)
+		n.wantRedriven(n.Send(redriveS, "", ""), 0, 0, 0)
 	})
 }
 
@@ -380,7 +378,7 @@ func TestARedriveSelectsLetters(t *testing.T) {
 			{`{"filter":"s.0"}`, 3, "5 7"},
 			{`{"limit":1}`, 1, "7"},
 		} {
-			n.wantRedriven(n.send(redriveS, "", step.body), step.moved, 0, 0)
+			n.wantRedriven(n.Send(redriveS, "", step.body), step.moved, 0, 0)
 			n.wantPayloads("D", step.left)
 		}
 		n.wantPayloads("S", "2 1 3 0 4 6 5")
@@ -417,14 +415,14 @@ func TestARedriveKeepsLettersThatTheQueueRejects(t *testing.T) {
 			{"s.a", header("Holdfast-Priority", "9"), "urgent"},
 			{"s.to.b", "", "transformed"},
 		} {
-			n.ack(n.take(job[0], job[1], job[2]), "+TERM")
+			n.Ack(n.take(job[0], job[1], job[2]), "+TERM")
 		}
 		n.setQueue("UPDATE", m{
 			"subjects": []string{"s.a", "in.*"}, "max_msg_size": 99,
 			"subject_transform": m{"src": "in.*", "dest": "s.to.{{wildcard(1)}}"},
 			"metadata":          m{jsapi.MetaJobs: "true", jsapi.MetaDeadLetter: "D", jsapi.MetaMaxPriority: "8"},
 		})
-		n.wantRedriven(n.send(redriveS, "", `{"limit":2}`), 2, 4, 0)
+		n.wantRedriven(n.Send(redriveS, "", `{"limit":2}`), 2, 4, 0)
 		n.wantPayloads("S", "unique transformed")
 		n.wantPayloads("D", "twin subject "+large+" urgent")
 	})
@@ -437,7 +435,7 @@ func TestARedriveStopsAtAFullQueueAndEvictsNothing(t *testing.T) {
 			n.setTarget("CREATE", nil)
 			n.fail(4)
 			n.setQueue("UPDATE", m{setting: limit, "discard": "old"})
-			n.wantRedriven(n.send(redriveS, "", ""), 2, 0, jsapi.CodeStreamStoreFailed)
+			n.wantRedriven(n.Send(redriveS, "", ""), 2, 0, jsapi.CodeStreamStoreFailed)
 			n.wantPayloads("S", "0 1")
 			n.wantPayloads("D", "2 3")
 		})
@@ -447,24 +445,24 @@ func TestARedriveStopsAtAFullQueueAndEvictsNothing(t *testing.T) {
 func TestBadRedrivesAndForgedLettersAreRejected(t *testing.T) {
 	t.Parallel()
 	withDeadPair(t, Config{}, func(_ *testing.T, n deadPair) {
-		n.wantError(n.send(redriveS, "", ""), jsapi.CodeBadRequest, `"D" does not exist`)
+		n.WantError(n.Send(redriveS, "", ""), jsapi.CodeBadRequest, `"D" does not exist`)
 		n.setTarget("CREATE", m{"deny_delete": true})
 		n.fail(1)
 		for _, body := range []string{`{`, `{"limit":-1}`, `{"subject":"s.0"}`} {
-			n.wantError(n.send(redriveS, "", body), jsapi.CodeInvalidJSON, "")
+			n.WantError(n.Send(redriveS, "", body), jsapi.CodeInvalidJSON, "")
 		}
 		for _, filter := range []string{"s..a", "s.>.a", strings.Repeat("x", 16<<10+1)} {
-			n.wantError(n.send(redriveS, "", `{"filter":"`+filter+`"}`), jsapi.CodeBadRequest, "invalid filter")
+			n.WantError(n.Send(redriveS, "", `{"filter":"`+filter+`"}`), jsapi.CodeBadRequest, "invalid filter")
 		}
-		n.wantError(n.send(redriveS, "", ""), jsapi.CodeBadRequest, "deny_delete")
+		n.WantError(n.Send(redriveS, "", ""), jsapi.CodeBadRequest, "deny_delete")
 		must[jsapi.Response](n.node, "STREAM.CREATE.P", m{"name": "P"})
-		n.wantError(n.send("$JS.API.STREAM.REDRIVE.P", "", ""), jsapi.CodeBadRequest, "not a job queue")
-		n.wantError(n.send("$JS.API.STREAM.REDRIVE.D", "", ""), jsapi.CodeBadRequest, `its job queue "S"`)
-		n.wantError(n.send("$JS.API.STREAM.REDRIVE.X", "", ""), jsapi.CodeStreamNotFound, "")
-		n.wantError(n.publish("D", "", "x"), jsapi.CodeBadRequest, "accepts no publishes")
-		n.wantError(n.publish("s.a", header(jsapi.HdrDeadReason, "nak"), "x"), jsapi.CodeBadRequest, jsapi.HdrDeadReason)
+		n.WantError(n.Send("$JS.API.STREAM.REDRIVE.P", "", ""), jsapi.CodeBadRequest, "not a job queue")
+		n.WantError(n.Send("$JS.API.STREAM.REDRIVE.D", "", ""), jsapi.CodeBadRequest, `its job queue "S"`)
+		n.WantError(n.Send("$JS.API.STREAM.REDRIVE.X", "", ""), jsapi.CodeStreamNotFound, "")
+		n.WantError(n.Publish("D", "", "x"), jsapi.CodeBadRequest, "accepts no publishes")
+		n.WantError(n.Publish("s.a", header(jsapi.HdrDeadReason, "nak"), "x"), jsapi.CodeBadRequest, jsapi.HdrDeadReason)
 		n.setQueue("UPDATE", m{"sealed": true})
-		n.wantError(n.send(redriveS, "", ""), jsapi.CodeStreamSealed, "")
+		n.WantError(n.Send(redriveS, "", ""), jsapi.CodeStreamSealed, "")
 		n.wantPayloads("D", "0")
 	})
 }
@@ -479,17 +477,17 @@ func TestJobSettingsAreCheckedByTheServer(t *testing.T) {
 			jsapi.MetaDeadLetterFor: `"metadata":{"holdfast.dead_letter_for":"S"}`,
 			"allow_msg_schedules":   `"allow_msg_schedules":true`,
 		} {
-			inbox := n.send("$JS.API.STREAM.CREATE.N", "", `{"name":"N",`+setting+`}`)
-			n.wantError(inbox, jsapi.CodeStreamInvalidConfig, name)
-			n.wantError(inbox, jsapi.CodeStreamInvalidConfig, "level 3, but the cluster is at level 2: upgrade every node")
+			inbox := n.Send("$JS.API.STREAM.CREATE.N", "", `{"name":"N",`+setting+`}`)
+			n.WantError(inbox, jsapi.CodeStreamInvalidConfig, name)
+			n.WantError(inbox, jsapi.CodeStreamInvalidConfig, "level 3, but the cluster is at level 2: upgrade every node")
 		}
 		level.Store(3)
 		deadPair{n}.setQueue("CREATE", nil)
-		n.consumer("C", nil)
-		n.wantError(n.send("$JS.API.CONSUMER.CREATE.S.C", "",
+		n.CreateConsumer("C", nil)
+		n.WantError(n.Send("$JS.API.CONSUMER.CREATE.S.C", "",
 			`{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit","filter_subject":"s.a"}}`),
 			jsapi.CodeStreamInvalidConfig, "filter subjects")
-		n.wantError(n.send("$JS.API.STREAM.UPDATE.S", "", `{"name":"S","subjects":["s.>"],"retention":"workqueue"}`),
+		n.WantError(n.Send("$JS.API.STREAM.UPDATE.S", "", `{"name":"S","subjects":["s.>"],"retention":"workqueue"}`),
 			jsapi.CodeStreamInvalidConfig, jsapi.MetaJobs)
 	})
 }

@@ -1,4 +1,4 @@
-package ingress
+package jobqueue_test
 
 import (
 	"context"
@@ -15,37 +15,37 @@ var fourKB = strings.Repeat("p", 4000)
 
 // storeJobs publishes jobs of 4 kB to S, each with its sequence as its ID.
 func (n *node) storeJobs(count int) {
-	n.w.t.Helper()
-	last := n.state().LastSeq
+	n.T.Helper()
+	last := n.StreamState().LastSeq
 	for i := range uint64(count) {
 		seq := last + i + 1
-		n.wantAck(n.publish("s.a", header(jsapi.HdrJobID, fmt.Sprint(seq)), fourKB), fmt.Sprintf(`{"stream":"S","seq":%d}`, seq))
+		n.WantAck(n.Publish("s.a", header(jsapi.HdrJobID, fmt.Sprint(seq)), fourKB), fmt.Sprintf(`{"stream":"S","seq":%d}`, seq))
 	}
 }
 
 // drain acknowledges this many jobs of S with a result.
 func (n *node) drain(count int, result string) {
-	n.w.t.Helper()
-	for _, job := range n.fetch(count) {
+	n.T.Helper()
+	for _, job := range n.Fetch(count) {
 		n.confirm(job, "+ACK "+result, "")
 	}
 }
 
 func (n *node) historyInfo() *jsapi.StreamInfo {
-	n.w.t.Helper()
+	n.T.Helper()
 	return must[jsapi.StreamInfoResponse](n, "STREAM.INFO.H", nil).StreamInfo
 }
 
 // wantEvicted checks that H has lost its oldest records, and that the counter and the stream's info say so.
 func (n *node) wantEvicted(cause string) {
-	n.w.t.Helper()
+	n.T.Helper()
 	info := n.historyInfo()
 	lost := info.State.FirstSeq - 1
-	if lost == 0 || info.State.NumDeleted != 0 || n.srv.JobRecordsEvicted() != lost {
-		n.w.t.Fatalf("the history has the state %+v; %d records are counted", info.State, n.srv.JobRecordsEvicted())
+	if lost == 0 || info.State.NumDeleted != 0 || n.Server.JobRecordsEvicted() != lost {
+		n.T.Fatalf("the history has the state %+v; %d records are counted", info.State, n.Server.JobRecordsEvicted())
 	}
 	if want := fmt.Sprintf("%s is running out (%d so far", cause, lost); !strings.Contains(fmt.Sprint(info.Holdfast), want) {
-		n.w.t.Errorf("the notes are %+v, want %q", info.Holdfast, want)
+		n.T.Errorf("the notes are %+v, want %q", info.Holdfast, want)
 	}
 }
 
@@ -65,7 +65,7 @@ func TestDrainingKeepsIDsAndOutcomesWhenSpaceHasRunOut(t *testing.T) {
 			withHistory(t, tc.cfg, nil, func(t *testing.T, n *node) {
 				n.storeJobs(count)
 				tc.set(true)
-				if got := n.answer(n.publish("s.a", "", fourKB)).body; !strings.Contains(got, "error") {
+				if got := n.Reply(n.Publish("s.a", "", fourKB)).Body; !strings.Contains(got, "error") {
 					t.Fatalf("space has not run out: %s", got)
 				}
 				n.drain(count/2, "ok")
@@ -97,7 +97,7 @@ func TestJobsDieAndBatchesEndOnALowDisk(t *testing.T) {
 		n.wantID("b", 2, false, hdrBatch, "b")
 		n.wantID("callback", 3, false, hdrAfter, "b", jsapi.HdrJobOnFailure, "run")
 		full.Store(true)
-		for _, job := range n.wantJobs(1, 2) {
+		for _, job := range n.WantJobs(1, 2) {
 			n.replyWith(job, "+TERM broken", "", jsapi.HdrJobProgress, "half")
 		}
 		pass(time.Second)
@@ -106,7 +106,7 @@ func TestJobsDieAndBatchesEndOnALowDisk(t *testing.T) {
 		if got := errorsOf(&all[1]); len(got) != 1 || got[0] != "term broken" || all[1].Progress != "half" || all[1].DeadSeq != 2 {
 			t.Errorf("the record is %+v", all[1])
 		}
-		n.wantError(n.send("$JS.API.STREAM.REDRIVE.S", "", "{}"), jsapi.CodeInsufficientResources, "low on disk space")
+		n.WantError(n.Send("$JS.API.STREAM.REDRIVE.S", "", "{}"), jsapi.CodeInsufficientResources, "low on disk space")
 	})
 }
 
@@ -117,14 +117,14 @@ func TestHistoryGivesWayOnAFollowersDisk(t *testing.T) {
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		n.storeJobs(count)
 		n.drain(count, strings.Repeat("r", jsapi.MaxJobResult))
-		n.endTerm()
-		n.lead()
+		n.EndTerm()
+		n.Lead()
 		before := n.historyInfo().State.Bytes
 		recordSize := before / count
 		var spare atomic.Int64
 		spare.Store(int64(before))
-		n.w.node("n2", Config{DiskSpare: spare.Load, AskLeader: func(_ context.Context, group uint32, q []byte) ([]byte, error) {
-			return n.srv.ServeQuery(group, q)
+		n.addNode("n2", Config{DiskSpare: spare.Load, AskLeader: func(_ context.Context, group uint32, q []byte) ([]byte, error) {
+			return n.Server.ServeQuery(group, q)
 		}})
 		wantBytes := func(want uint64) {
 			t.Helper()
@@ -142,8 +142,8 @@ func TestHistoryGivesWayOnAFollowersDisk(t *testing.T) {
 		n.wantID(fmt.Sprint(count), count, true)
 		n.wantID("1", count+1, false)
 
-		n.endTerm()
-		n.lead()
+		n.EndTerm()
+		n.Lead()
 		n.wantEvicted("disk space")
 		must[jsapi.Response](n, "STREAM.PURGE.H", nil)
 		if notes := n.historyInfo().Holdfast; notes != nil {
@@ -163,7 +163,7 @@ func TestAnIdleHistoryLeavesAQuotaToOtherStreams(t *testing.T) {
 				n.drain(30, "ok")
 				deadPair{n}.set("CREATE", m{"name": "T", "subjects": []string{"t"}}, nil)
 				for i := range quota * 9 / 10 / 4031 {
-					n.wantAck(n.publish("t", "", fourKB), fmt.Sprintf(`{"stream":"T","seq":%d}`, i+1))
+					n.WantAck(n.Publish("t", "", fourKB), fmt.Sprintf(`{"stream":"T","seq":%d}`, i+1))
 					pass(time.Second)
 				}
 				n.wantEvicted("a storage quota")
@@ -184,11 +184,11 @@ func TestTheOldestRecordsOfAllHistoriesGoFirst(t *testing.T) {
 			n.storeJobs(1)
 			n.drain(1, "ok")
 			pass(time.Second)
-			n.publish("t", "", fourKB)
+			n.Publish("t", "", fourKB)
 			must[jsapi.Response](n, "JOB.CANCEL.T", m{"seq": seq})
 			pass(time.Second)
 		}
-		n.srv.SetQuotas(maxFile(230_000))
+		n.Server.SetQuotas(maxFile(230_000))
 		pass(time.Minute)
 		a, b := n.historyInfo().State, must[jsapi.StreamInfoResponse](n, "STREAM.INFO.TH", nil).State
 		if a.FirstSeq-b.FirstSeq > 1 || a.Bytes+b.Bytes > 115_000 || a.Bytes+b.Bytes < 105_000 {

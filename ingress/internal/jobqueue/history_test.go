@@ -1,4 +1,4 @@
-package ingress
+package jobqueue_test
 
 import (
 	"bytes"
@@ -13,13 +13,14 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // setHistory creates or updates H, the history stream of S.
 func (n *node) setHistory(verb string, settings m) {
-	n.w.t.Helper()
+	n.T.Helper()
 	deadPair{n}.set(verb, m{"name": "H", "metadata": m{jsapi.MetaHistoryFor: "S"}}, settings)
 }
 
@@ -28,21 +29,21 @@ func (n *node) setHistory(verb string, settings m) {
 func withHistory(t *testing.T, cfg Config, settings m, f func(t *testing.T, n *node)) {
 	t.Helper()
 	inWorld(t, cfg, func(t *testing.T, n *node) {
-		n.jobQueue(settings, m{jsapi.MetaHistory: "H", jsapi.MetaDeadLetter: "D"})
+		n.CreateJobQueue(settings, m{jsapi.MetaHistory: "H", jsapi.MetaDeadLetter: "D"})
 		n.setHistory("CREATE", nil)
 		deadPair{n}.setTarget("CREATE", nil)
-		n.consumer("W", m{"max_deliver": 3, "metadata": m{jsapi.MetaRetryMax: "0s"}})
+		n.CreateConsumer("W", m{"max_deliver": 3, "metadata": m{jsapi.MetaRetryMax: "0s"}})
 		f(t, n)
 	})
 }
 
 // records returns the records in H, oldest first.
 func (n *node) records() (all []jsapi.JobInfo) {
-	n.w.t.Helper()
+	n.T.Helper()
 	for _, msg := range (deadPair{n}).messages("H") {
 		var info jsapi.JobInfo
 		if err := json.Unmarshal(msg.Payload, &info); err != nil || msg.Subject != string(info.State)+"."+info.Subject {
-			n.w.t.Fatalf("record on %s: %s: %v", msg.Subject, msg.Payload, err)
+			n.T.Fatalf("record on %s: %s: %v", msg.Subject, msg.Payload, err)
 		}
 		all = append(all, info)
 	}
@@ -51,45 +52,45 @@ func (n *node) records() (all []jsapi.JobInfo) {
 
 // wantRecords checks the records in H, each as the job's sequence, its outcome and any result.
 func (n *node) wantRecords(want ...string) []jsapi.JobInfo {
-	n.w.t.Helper()
+	n.T.Helper()
 	all := n.records()
 	var got []string
 	for i := range all {
 		got = append(got, strings.TrimSpace(fmt.Sprintf("%d %s %s", all[i].Seq, all[i].State, all[i].Result)))
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		n.w.t.Fatalf("records (-want +got):\n%s", diff)
+		n.T.Fatalf("records (-want +got):\n%s", diff)
 	}
 	return all
 }
 
 // wantHistoryRows checks the number of rows that find the records in H.
 func (n *node) wantHistoryRows(want int) {
-	n.w.t.Helper()
-	row, _ := n.srv.dir.Row("A", "H")
+	n.T.Helper()
+	row, _ := n.Directory().Row("A", "H")
 	got := 0
-	_, err := n.w.group.store.JobRows(row.ID, nil, []byte{0xff}, math.MaxInt32, func(_, _ []byte) bool {
+	_, err := n.Group.Store.JobRows(row.ID, nil, []byte{0xff}, math.MaxInt32, func(_, _ []byte) bool {
 		got++
 		return true
 	})
 	if err != nil || got != want {
-		n.w.t.Fatalf("%d rows of the history stream, want %d (%v)", got, want, err)
+		n.T.Fatalf("%d rows of the history stream, want %d (%v)", got, want, err)
 	}
 }
 
 // replyWith sends a worker's reply with headers as a request, and checks the answer.
 func (n *node) replyWith(job sent, payload, want string, kv ...string) {
-	n.w.t.Helper()
-	if got := n.answer(n.send(job.reply, header(kv...), payload)); got.body != want {
-		n.w.t.Fatalf("%.40s answered %+v, want %q", payload, got, want)
+	n.T.Helper()
+	if got := n.Reply(n.Send(job.Reply, header(kv...), payload)); got.Body != want {
+		n.T.Fatalf("%.40s answered %+v, want %q", payload, got, want)
 	}
 }
 
 // wantID publishes a job with an ID and further headers, and checks the PubAck.
 func (n *node) wantID(id string, seq uint64, duplicate bool, kv ...string) {
-	n.w.t.Helper()
-	if got := n.job("s.a", append(kv, jsapi.HdrJobID, id)...); got.Seq != seq || got.Duplicate != duplicate {
-		n.w.t.Fatalf("ID %s answered %+v, want sequence %d, duplicate %v", id, got, seq, duplicate)
+	n.T.Helper()
+	if got := n.PublishJob("s.a", append(kv, jsapi.HdrJobID, id)...); got.Seq != seq || got.Duplicate != duplicate {
+		n.T.Fatalf("ID %s answered %+v, want sequence %d, duplicate %v", id, got, seq, duplicate)
 	}
 }
 
@@ -101,7 +102,7 @@ func errorsOf(info *jsapi.JobInfo) (all []string) {
 }
 
 func progressOf(job sent) string {
-	value, _ := jsapi.HeaderGet([]byte(job.header), jsapi.HdrJobProgress)
+	value, _ := jsapi.HeaderGet([]byte(job.Header), jsapi.HdrJobProgress)
 	return string(value)
 }
 
@@ -110,12 +111,12 @@ func TestARecordIsTheFinalInfoOfItsJob(t *testing.T) {
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		pass(time.Second)
 		published, payload := time.Now().UTC(), strings.Repeat("p", jsapi.MaxJobData+1)
-		n.publish("s.a", header("holdfast-id", "order-7", jsapi.HdrJobTenant, "acme", jsapi.HdrJobKey, "k", jsapi.HdrJobPriority, "6",
+		n.Publish("s.a", header("holdfast-id", "order-7", jsapi.HdrJobTenant, "acme", jsapi.HdrJobKey, "k", jsapi.HdrJobPriority, "6",
 			jsapi.HdrMsgID, "m", "Traceparent", "00-1-2-01"), payload)
 		pass(time.Second)
-		n.confirm(n.wantJobs(1)[0], "-NAK smtp timeout", "")
+		n.confirm(n.WantJobs(1)[0], "-NAK smtp timeout", "")
 		pass(time.Second)
-		job := n.wantJobs(1)[0]
+		job := n.WantJobs(1)[0]
 		pass(time.Second)
 		n.replyWith(job, "+ACK  \x00\xff\r\n", "", "holdfast-progress", "sent")
 		at := func(seconds int) time.Time { return published.Add(time.Duration(seconds) * time.Second) }
@@ -134,8 +135,8 @@ func TestARecordIsTheFinalInfoOfItsJob(t *testing.T) {
 		must[jsapi.Response](n, "CONSUMER.DURABLE.CREATE.H.F", m{"stream_name": "H", "config": m{
 			"durable_name": "F", "ack_policy": "explicit", "filter_subject": "done.>",
 		}})
-		got := n.deliveries(n.send("$JS.API.CONSUMER.MSG.NEXT.H.F", "", `{"batch":2,"no_wait":true}`))
-		if len(got) != 1 || got[0].subject != "done.s.a" {
+		got := n.Deliveries(n.Send("$JS.API.CONSUMER.MSG.NEXT.H.F", "", `{"batch":2,"no_wait":true}`))
+		if len(got) != 1 || got[0].Subject != "done.s.a" {
 			t.Errorf("a consumer of the history got %+v", got)
 		}
 	})
@@ -149,7 +150,7 @@ func TestEveryEndOfAJobLeavesARecord(t *testing.T) {
 		want     string
 	}{
 		"ack":          {nil, func(n *node, job sent) { n.confirm(job, "+ACK", "") }, "1 done"},
-		"ack and pull": {nil, func(n *node, job sent) { n.send(job.reply, "", "+NXT") }, "1 done"},
+		"ack and pull": {nil, func(n *node, job sent) { n.Send(job.Reply, "", "+NXT") }, "1 done"},
 		"late ack": {nil, func(n *node, job sent) {
 			pass(31 * time.Second)
 			n.confirm(job, "+ACK late", "")
@@ -159,20 +160,20 @@ func TestEveryEndOfAJobLeavesARecord(t *testing.T) {
 			deadPair{n}.setQueue("UPDATE", m{"metadata": m{jsapi.MetaJobs: "true", jsapi.MetaHistory: "H"}})
 			n.confirm(job, "+TERM", "")
 		}, "1 dead"},
-		"delete": {nil, func(n *node, _ sent) { n.call("STREAM.MSG.DELETE.S", `{"seq":1}`) }, "1 cancelled"},
+		"delete": {nil, func(n *node, _ sent) { n.Call("STREAM.MSG.DELETE.S", `{"seq":1}`) }, "1 cancelled"},
 		"delete without a consumer": {nil, func(n *node, _ sent) {
-			n.call("CONSUMER.DELETE.S.W", "")
-			n.call("STREAM.MSG.DELETE.S", `{"seq":1}`)
+			n.Call("CONSUMER.DELETE.S.W", "")
+			n.Call("STREAM.MSG.DELETE.S", `{"seq":1}`)
 		}, "1 cancelled"},
-		"partial purge": {nil, func(n *node, _ sent) { n.call("STREAM.PURGE.S", `{"filter":"s.a"}`) }, "1 cancelled"},
+		"partial purge": {nil, func(n *node, _ sent) { n.Call("STREAM.PURGE.S", `{"filter":"s.a"}`) }, "1 cancelled"},
 		"max_age":       {m{"max_age": 10 * time.Second}, func(*node, sent) { pass(11 * time.Second) }, "1 cancelled"},
-		"max_msgs":      {m{"max_msgs": 1}, func(n *node, _ sent) { n.job("s.b") }, "1 cancelled"},
+		"max_msgs":      {m{"max_msgs": 1}, func(n *node, _ sent) { n.PublishJob("s.b") }, "1 cancelled"},
 		"TTL":           {m{"allow_msg_ttl": true}, func(*node, sent) { pass(11 * time.Second) }, "1 cancelled"},
 	} {
 		for how, run := range map[string]func(*node, func()){
 			"undisturbed": func(_ *node, f func()) { f() },
 			"under a new leader": func(n *node, f func()) {
-				n.failOver()
+				n.FailOver()
 				f()
 			},
 		} {
@@ -180,11 +181,11 @@ func TestEveryEndOfAJobLeavesARecord(t *testing.T) {
 				t.Parallel()
 				withHistory(t, Config{}, tc.settings, func(t *testing.T, n *node) {
 					if name == "TTL" {
-						n.job("s.a", jsapi.HdrTTL, "10s")
+						n.PublishJob("s.a", jsapi.HdrTTL, "10s")
 					} else {
-						n.job("s.a")
+						n.PublishJob("s.a")
 					}
-					job := n.wantJobs(1)[0]
+					job := n.WantJobs(1)[0]
 					n.replyWith(job, "+WPI", "", jsapi.HdrJobProgress, "half")
 					run(n, func() { tc.end(n, job) })
 					if got := n.wantRecords(tc.want)[0]; got.Progress != "half" || got.Attempts != 1 && got.Consumer != "" {
@@ -200,13 +201,13 @@ func TestAFullPurgeAndSchedulesLeaveNoRecordsOrRows(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, m{"allow_msg_schedules": true}, func(_ *testing.T, n *node) {
 		schedule := []string{jsapi.HdrSchedule, "@hourly", jsapi.HdrScheduleTarget, "s.b"}
-		n.wantError(n.publish("s.cron", header(append(schedule, jsapi.HdrJobID, "a")...), ""), jsapi.CodeBadRequest,
+		n.WantError(n.Publish("s.cron", header(append(schedule, jsapi.HdrJobID, "a")...), ""), jsapi.CodeBadRequest,
 			"cannot be combined with Nats-Schedule")
-		n.job("s.cron", schedule...)
-		n.call("STREAM.MSG.DELETE.S", `{"seq":1}`)
+		n.PublishJob("s.cron", schedule...)
+		n.Call("STREAM.MSG.DELETE.S", `{"seq":1}`)
 		n.wantID("a", 2, false)
-		n.replyWith(n.wantJobs(2)[0], "-NAK 1h", "", jsapi.HdrJobProgress, "half", jsapi.HdrJobError, "failed")
-		n.call("STREAM.PURGE.S", "")
+		n.replyWith(n.WantJobs(2)[0], "-NAK 1h", "", jsapi.HdrJobProgress, "half", jsapi.HdrJobError, "failed")
+		n.Call("STREAM.PURGE.S", "")
 		n.wantRecords()
 		n.wantJobRows(1)
 		n.wantID("a", 3, false)
@@ -223,10 +224,10 @@ func TestAnIDIsTakenWhileItsJobOrRecordExists(t *testing.T) {
 		n.wantID("b", 3, false, jsapi.HdrJobUnique, "a")
 		n.wantID("a", 1, true, jsapi.HdrJobUnique, "a") // the ID is checked first
 		n.wantID("c", 3, true, jsapi.HdrJobUnique, "a")
-		n.wantError(n.publish("s.a", header(jsapi.HdrJobID, strings.Repeat("x", 256)), ""), jsapi.CodeBadRequest, "255 bytes")
-		running := n.fetch(3)
+		n.WantError(n.Publish("s.a", header(jsapi.HdrJobID, strings.Repeat("x", 256)), ""), jsapi.CodeBadRequest, "255 bytes")
+		running := n.Fetch(3)
 		finish := func(seq uint64) {
-			for i, got := range n.seqs(running) {
+			for i, got := range n.Seqs(running) {
 				if got == seq {
 					n.confirm(running[i], "+ACK", "")
 				}
@@ -234,25 +235,25 @@ func TestAnIDIsTakenWhileItsJobOrRecordExists(t *testing.T) {
 		}
 		finish(1)
 		finish(2)
-		n.failOver()
+		n.FailOver()
 		n.wantID("a", 1, true)
 		n.wantID("a", 2, true, jsapi.HdrJobTenant, "other")
 		finish(3) // evicts the record of job 1
 		n.wantHistoryRows(4)
 		n.wantID("a", 4, false)
-		n.failOver()
+		n.FailOver()
 		pass(2 * time.Hour)
 		n.wantRecords()
 		n.wantHistoryRows(0)
 		n.wantID("b", 5, false)
 
-		for _, job := range n.wantJobs(4, 5) {
+		for _, job := range n.WantJobs(4, 5) {
 			n.confirm(job, "+ACK", "")
 		}
 		must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
-		n.jobQueue(nil, m{jsapi.MetaHistory: "H"})
+		n.CreateJobQueue(nil, m{jsapi.MetaHistory: "H"})
 		n.wantID("b", 1, false) // a new queue does not inherit IDs
-		n.call("STREAM.PURGE.H", "")
+		n.Call("STREAM.PURGE.H", "")
 		n.wantHistoryRows(0)
 	})
 }
@@ -260,25 +261,25 @@ func TestAnIDIsTakenWhileItsJobOrRecordExists(t *testing.T) {
 func TestErrorsAndProgressOutliveAttemptsLeadersAndConsumers(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
-		n.job("s.a", "Own", "header")
+		n.PublishJob("s.a", "Own", "header")
 		next := func(want string) sent {
 			t.Helper()
-			job := n.wantJobs(1)[0]
-			if own, _ := jsapi.HeaderGet([]byte(job.header), "Own"); progressOf(job) != want || string(own) != "header" {
-				t.Fatalf("delivered with %q, want the progress %q", job.header, want)
+			job := n.WantJobs(1)[0]
+			if own, _ := jsapi.HeaderGet([]byte(job.Header), "Own"); progressOf(job) != want || string(own) != "header" {
+				t.Fatalf("delivered with %q, want the progress %q", job.Header, want)
 			}
 			return job
 		}
 		first := next("")
-		n.rebuild(func() { n.send(first.reply, header(jsapi.HdrJobProgress, "row 10\nForged: x"), "-NAK first") })
+		n.Replan(func() { n.Send(first.Reply, header(jsapi.HdrJobProgress, "row 10\nForged: x"), "-NAK first") })
 		second := next("row 10 Forged: x")
 		n.replyWith(first, "+WPI", jsapi.ReplyErrLeaseLost, jsapi.HdrJobProgress, "stale")
 		n.replyWith(first, "-NAK", jsapi.ReplyErrLeaseLost, jsapi.HdrJobError, "stale")
 		n.replyWith(second, "+WPI", "", jsapi.HdrJobProgress, "row 20")
-		n.failOver()
+		n.FailOver()
 		pass(time.Minute)
 		must[jsapi.SuccessResponse](n, "CONSUMER.DELETE.S.W", nil)
-		n.consumer("W", m{"max_deliver": 3, "metadata": m{jsapi.MetaRetryMax: "0s"}})
+		n.CreateConsumer("W", m{"max_deliver": 3, "metadata": m{jsapi.MetaRetryMax: "0s"}})
 		n.replyWith(next("row 20"), `-NAK {"delay":0}`, "", jsapi.HdrJobProgress, "")
 		n.replyWith(next(""), "-NAK ignored", "", jsapi.HdrJobError, "from the header")
 		long := "x" + strings.Repeat("é", jsapi.MaxJobErrorText)
@@ -300,11 +301,11 @@ func TestErrorsAndProgressOutliveAttemptsLeadersAndConsumers(t *testing.T) {
 func TestAJobKeepsItsLastTenErrors(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
-		n.job("s.a", jsapi.HdrJobMaxAttempts, "20")
+		n.PublishJob("s.a", jsapi.HdrJobMaxAttempts, "20")
 		for i := range 12 {
-			n.confirm(n.wantJobs(1)[0], fmt.Sprint("-NAK try ", i), "")
+			n.confirm(n.WantJobs(1)[0], fmt.Sprint("-NAK try ", i), "")
 		}
-		n.confirm(n.wantJobs(1)[0], "+TERM no such user", "")
+		n.confirm(n.WantJobs(1)[0], "+TERM no such user", "")
 		got := errorsOf(&n.wantRecords("1 dead")[0])
 		if len(got) != 10 || got[0] != "nak try 3" || got[9] != "term no such user" {
 			t.Errorf("errors %q", got)
@@ -315,12 +316,12 @@ func TestAJobKeepsItsLastTenErrors(t *testing.T) {
 func TestOversizedRepliesHaveNoEffect(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
-		n.job("s.a")
-		job := n.wantJobs(1)[0]
+		n.PublishJob("s.a")
+		job := n.WantJobs(1)[0]
 		result, progress := strings.Repeat("r", jsapi.MaxJobResult), strings.Repeat("p", jsapi.MaxJobProgress)
 		n.replyWith(job, "+ACK "+result+"r", jsapi.ReplyErrTooLarge, jsapi.HdrJobProgress, "lost")
 		n.replyWith(job, "-NAK", jsapi.ReplyErrTooLarge, jsapi.HdrJobProgress, progress+"p")
-		n.wantCounts(jsapi.JobCounts{Running: 1})
+		n.WantCounts(jsapi.JobCounts{Running: 1})
 		n.wantJobRows(2) // state and lease
 		n.replyWith(job, "+ACK "+result, "", jsapi.HdrJobProgress, progress)
 		if got := n.wantRecords("1 done " + result)[0]; got.Progress != progress || got.Errors != nil {
@@ -332,17 +333,17 @@ func TestOversizedRepliesHaveNoEffect(t *testing.T) {
 func TestAWorkerLearnsThatItsJobHasEndedAndKeepsTheKey(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
-		n.job("s.a", jsapi.HdrJobKey, "k")
-		n.job("s.a", jsapi.HdrJobKey, "k")
-		job := n.wantJobs(1)[0]
-		n.call("STREAM.MSG.DELETE.S", `{"seq":1}`)
+		n.PublishJob("s.a", jsapi.HdrJobKey, "k")
+		n.PublishJob("s.a", jsapi.HdrJobKey, "k")
+		job := n.WantJobs(1)[0]
+		n.Call("STREAM.MSG.DELETE.S", `{"seq":1}`)
 		for range 3 {
 			pass(20 * time.Second)
 			n.replyWith(job, "+WPI", jsapi.ReplyErrCancelled, jsapi.HdrJobProgress, "still at it")
-			n.wantJobs()
+			n.WantJobs()
 		}
 		n.confirm(job, "-NAK stopped", "")
-		n.confirm(n.wantJobs(2)[0], "+ACK", "")
+		n.confirm(n.WantJobs(2)[0], "+ACK", "")
 		n.wantRecords("1 cancelled", "2 done")
 		n.wantJobRows(1)
 	})
@@ -352,10 +353,10 @@ func TestALateAckThatRemovesALetterCorrectsTheRecord(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		n.wantID("a", 1, false, jsapi.HdrJobMaxAttempts, "1")
-		job := n.wantJobs(1)[0]
+		job := n.WantJobs(1)[0]
 		pass(31 * time.Second)
 		n.wantRecords("1 dead")
-		n.rebuild(func() { n.send(job.reply, "", "+ACK slow") })
+		n.Replan(func() { n.Send(job.Reply, "", "+ACK slow") })
 		if got := n.wantRecords("1 done slow")[0]; got.Reason != "" || got.DeadSeq != 0 {
 			t.Errorf("record %+v", got)
 		}
@@ -370,24 +371,24 @@ func TestARedrivenJobKeepsItsIDAndLosesItsNotes(t *testing.T) {
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		pair := deadPair{n}
 		n.wantID("a", 1, false)
-		n.replyWith(n.wantJobs(1)[0], "+TERM broken", "", jsapi.HdrJobProgress, "half")
+		n.replyWith(n.WantJobs(1)[0], "+TERM broken", "", jsapi.HdrJobProgress, "half")
 		n.wantID("a", 1, true)
-		pair.wantRedriven(n.send(redriveS, "", ""), 1, 0, 0)
+		pair.wantRedriven(n.Send(redriveS, "", ""), 1, 0, 0)
 		n.wantID("a", 2, true)
-		job := n.wantJobs(2)[0]
+		job := n.WantJobs(2)[0]
 		n.confirm(job, "+ACK fixed", "")
 		got := n.wantRecords("1 dead", "2 done fixed")[1]
 		if progressOf(job) != "" || got.ID != "a" || got.Progress != "" || got.Errors != nil {
-			t.Errorf("delivered with %q, recorded as %+v", job.header, got)
+			t.Errorf("delivered with %q, recorded as %+v", job.Header, got)
 		}
-		n.call("STREAM.MSG.DELETE.H", `{"seq":1}`)
+		n.Call("STREAM.MSG.DELETE.H", `{"seq":1}`)
 		n.wantID("a", 2, true)
 
 		n.wantID("b", 3, false)
-		n.confirm(n.wantJobs(3)[0], "+TERM", "")
-		n.call("STREAM.PURGE.H", "")
+		n.confirm(n.WantJobs(3)[0], "+TERM", "")
+		n.Call("STREAM.PURGE.H", "")
 		n.wantID("b", 4, false)
-		pair.wantRedriven(n.send(redriveS, "", ""), 0, 1, 0)
+		pair.wantRedriven(n.Send(redriveS, "", ""), 0, 1, 0)
 	})
 }
 
@@ -409,13 +410,13 @@ func TestHistoryNeverBlocksAnAck(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			withHistory(t, tc.cfg, nil, func(t *testing.T, n *node) {
-				n.burst(count, func(i int) (string, string) { return "s.a", header(jsapi.HdrJobID, fmt.Sprint(i)) })
+				n.Burst(count, func(i int) (string, string) { return "s.a", header(jsapi.HdrJobID, fmt.Sprint(i)) })
 				tc.block(n)
-				for _, job := range n.fetch(count) {
+				for _, job := range n.Fetch(count) {
 					n.confirm(job, "+ACK "+strings.Repeat("r", 10_000), "")
 				}
-				if dropped := n.srv.JobRecordsDropped(); dropped != count || n.state().Msgs != 0 {
-					t.Errorf("%d records were dropped and %d jobs are left", dropped, n.state().Msgs)
+				if dropped := n.Server.JobRecordsDropped(); dropped != count || n.StreamState().Msgs != 0 {
+					t.Errorf("%d records were dropped and %d jobs are left", dropped, n.StreamState().Msgs)
 				}
 				n.wantJobRows(1)
 				n.wantID("0", count+1, false)
@@ -433,7 +434,7 @@ func TestHistoryLeavesQuotaForJobs(t *testing.T) {
 			withHistory(t, Config{Quotas: quotas}, nil, func(t *testing.T, n *node) {
 				for seq := uint64(1); seq <= count; seq++ {
 					n.wantID(fmt.Sprint(seq), seq, false)
-					n.confirm(n.wantJobs(seq)[0], "+ACK", "")
+					n.confirm(n.WantJobs(seq)[0], "+ACK", "")
 				}
 				kept := n.records()
 				if len(kept) < count/5 || kept[0].Seq == 1 || kept[len(kept)-1].Seq != count {
@@ -443,7 +444,7 @@ func TestHistoryLeavesQuotaForJobs(t *testing.T) {
 				n.wantEvicted("a storage quota")
 				n.wantID(fmt.Sprint(count), count, true)
 				for range quota * 2 / 5 / 100 {
-					if got := n.answer(n.publish("s.a", "", hundredBytes)).body; strings.Contains(got, "error") {
+					if got := n.Reply(n.Publish("s.a", "", ingresstest.HundredBytes)).Body; strings.Contains(got, "error") {
 						t.Fatalf("the history has left no room for jobs: %s", got)
 					}
 				}
@@ -458,12 +459,12 @@ func TestHistoryCanBeAddedToAQueueWithJobs(t *testing.T) {
 		pair := deadPair{n}
 		pair.setQueue("CREATE", nil)
 		pair.setTarget("CREATE", nil)
-		n.consumer("W", m{"max_deliver": 1})
-		n.wantError(n.publish("s.a", header(jsapi.HdrJobID, "a"), ""), jsapi.CodeBadRequest, jsapi.MetaHistory)
+		n.CreateConsumer("W", m{"max_deliver": 1})
+		n.WantError(n.Publish("s.a", header(jsapi.HdrJobID, "a"), ""), jsapi.CodeBadRequest, jsapi.MetaHistory)
 		for range 4 {
-			n.job("s.a")
+			n.PublishJob("s.a")
 		}
-		running := n.wantJobs(1, 2, 3, 4)
+		running := n.WantJobs(1, 2, 3, 4)
 		n.confirm(running[0], "+ACK result", jsapi.ReplyErrNoHistory)
 		n.replyWith(running[0], "+WPI", "", jsapi.HdrJobProgress, strings.Repeat("ignored", 100))
 		n.wantJobRows(5) // state and leases
@@ -471,11 +472,11 @@ func TestHistoryCanBeAddedToAQueueWithJobs(t *testing.T) {
 		if letter := pair.messages("D")[0].Header; !bytes.Contains(letter, []byte("Detail: from the body\r\n")) {
 			t.Errorf("the letter has the headers %q", letter)
 		}
-		n.call("STREAM.MSG.DELETE.S", `{"seq":3}`)
+		n.Call("STREAM.MSG.DELETE.S", `{"seq":3}`)
 		n.confirm(running[2], "+WPI", "")
 
 		n.setHistory("CREATE", nil)
-		n.failOver() // leaves H unloaded
+		n.FailOver() // leaves H unloaded
 		pair.setQueue("UPDATE", m{"metadata": m{jsapi.MetaJobs: "true", jsapi.MetaHistory: "H"}})
 		n.confirm(running[0], "+ACK result", "")
 		n.wantRecords("1 done result")
@@ -493,24 +494,24 @@ func TestAQueueLoadsItsHistoryFirst(t *testing.T) {
 	t.Parallel()
 	const count = 4200
 	withHistory(t, Config{MaxLoadedStreams: 1}, m{"max_age": time.Minute}, func(t *testing.T, n *node) {
-		n.burst(count, func(int) (string, string) { return "s.a", "" })
-		n.call("STREAM.PURGE.S", `{"filter":"s.a"}`)
+		n.Burst(count, func(int) (string, string) { return "s.a", "" })
+		n.Call("STREAM.PURGE.S", `{"filter":"s.a"}`)
 		must[jsapi.Response](n, "CONSUMER.DURABLE.CREATE.H.F", m{"stream_name": "H", "config": m{
 			"durable_name": "F", "ack_policy": "explicit", "ack_wait": time.Hour, "max_ack_pending": 2 * count,
 		}})
-		inbox := n.send("$JS.API.CONSUMER.MSG.NEXT.H.F", "", fmt.Sprintf(`{"batch":%d}`, count+2))
+		inbox := n.Send("$JS.API.CONSUMER.MSG.NEXT.H.F", "", fmt.Sprintf(`{"batch":%d}`, count+2))
 		pass(time.Second)
-		if got := len(n.deliveries(inbox)); got != count {
+		if got := len(n.Deliveries(inbox)); got != count {
 			t.Fatalf("%d records were delivered, want %d", got, count)
 		}
-		n.job("s.a")
+		n.PublishJob("s.a")
 		n.withoutLeader(2 * time.Minute)
 		pass(time.Minute)
-		n.job("s.a")
-		n.confirm(n.wantJobs(count + 2)[0], "+ACK", "")
-		got := n.deliveries(n.send("$JS.API.CONSUMER.MSG.NEXT.H.F", "", `{"batch":3,"no_wait":true}`))
-		if len(got) != 2 || got[0].subject != "cancelled.s.a" || got[1].subject != "done.s.a" {
-			t.Errorf("the last records are %+v; %d were dropped", got, n.srv.JobRecordsDropped())
+		n.PublishJob("s.a")
+		n.confirm(n.WantJobs(count + 2)[0], "+ACK", "")
+		got := n.Deliveries(n.Send("$JS.API.CONSUMER.MSG.NEXT.H.F", "", `{"batch":3,"no_wait":true}`))
+		if len(got) != 2 || got[0].Subject != "cancelled.s.a" || got[1].Subject != "done.s.a" {
+			t.Errorf("the last records are %+v; %d were dropped", got, n.Server.JobRecordsDropped())
 		}
 	})
 }
@@ -519,11 +520,11 @@ func TestRecordsExpireUnderANewLeaderAfterARebuild(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
 		n.setHistory("UPDATE", m{"max_age": time.Hour})
-		n.job("s.a")
-		job := n.wantJobs(1)[0]
-		n.rebuild(func() { n.send(job.reply, "", "+ACK") })
+		n.PublishJob("s.a")
+		job := n.WantJobs(1)[0]
+		n.Replan(func() { n.Send(job.Reply, "", "+ACK") })
 		n.wantRecords("1 done")
-		n.failOver()
+		n.FailOver()
 		pass(2 * time.Hour)
 		n.wantRecords()
 	})
@@ -539,7 +540,7 @@ func TestHistorySettingsAreChecked(t *testing.T) {
 			cfg = maps.Clone(cfg)
 			maps.Copy(cfg, settings)
 			body, _ := json.Marshal(cfg)
-			n.wantError(n.send(fmt.Sprint("$JS.API.STREAM.", verb, ".", cfg["name"]), "", string(body)),
+			n.WantError(n.Send(fmt.Sprint("$JS.API.STREAM.", verb, ".", cfg["name"]), "", string(body)),
 				jsapi.CodeStreamInvalidConfig, text)
 		}
 		metadata := func(kv ...string) m {
@@ -554,7 +555,7 @@ func TestHistorySettingsAreChecked(t *testing.T) {
 		named := func(name string) m { return metadata(jsapi.MetaJobs, "true", jsapi.MetaHistory, name) }
 		rejected("CREATE", queue, named("H"), "level 7, but the cluster is at level 6")
 		rejected("CREATE", history, nil, "level 7, but the cluster is at level 6")
-		n.jobQueue(nil, nil)
+		n.CreateJobQueue(nil, nil)
 		rejected("UPDATE", queue, named("H"), "level 7, but the cluster is at level 6")
 
 		level.Store(jsapi.JobControlLevel)
@@ -579,8 +580,8 @@ func TestHistorySettingsAreChecked(t *testing.T) {
 		deadPair{n}.setQueue("UPDATE", metadata(jsapi.MetaJobs, "true", "Holdfast.History", "H"))
 		rejected("UPDATE", queue, named("OTHER"), "change or remove")
 		rejected("UPDATE", queue, metadata(jsapi.MetaJobs, "true"), "change or remove")
-		n.wantError(n.publish("H", "", "{}"), jsapi.CodeBadRequest, "accepts no publishes")
-		n.wantError(n.send("$JS.API.STREAM.IMPORT.H", "", `{"source":"x"}`), jsapi.CodeBadRequest, "accepts no import")
+		n.WantError(n.Publish("H", "", "{}"), jsapi.CodeBadRequest, "accepts no publishes")
+		n.WantError(n.Send("$JS.API.STREAM.IMPORT.H", "", `{"source":"x"}`), jsapi.CodeBadRequest, "accepts no import")
 	})
 }
 
@@ -590,28 +591,28 @@ func TestEachJobHasOneRecordThroughRebuildsAndLeaderChanges(t *testing.T) {
 	const count = 60
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
 		publish := func(i int) (string, string) { return "s.a", header(jsapi.HdrJobID, fmt.Sprint(i)) }
-		n.burst(count, publish)
+		n.Burst(count, publish)
 		var want []string
-		for i, job := range n.fetch(count) {
+		for i, job := range n.Fetch(count) {
 			ack := fmt.Sprint("+ACK r", i)
-			n.term.hold()
-			n.send(job.reply, "", ack)
+			n.Term.Hold()
+			n.Send(job.Reply, "", ack)
 			switch i % 3 {
 			case 0:
-				n.term.refuse(record.ErrRefused)
-				n.term.release()
+				n.Term.Reject(record.ErrRefused)
+				n.Term.Release()
 			case 1:
-				n.term.lose()
-				n.failOver()
+				n.Term.Lose()
+				n.FailOver()
 			default:
-				n.failOver()
+				n.FailOver()
 			}
 			n.confirm(job, ack, "")
 			want = append(want, fmt.Sprint(i+1, " done r", i))
 		}
 		n.wantRecords(want...)
-		n.burst(count, publish)
-		n.wantMessages(0, "after the IDs were published again")
+		n.Burst(count, publish)
+		n.WantMessages(0, "after the IDs were published again")
 		n.wantJobRows(1)
 		n.wantHistoryRows(2 * count)
 	})
@@ -620,9 +621,9 @@ func TestEachJobHasOneRecordThroughRebuildsAndLeaderChanges(t *testing.T) {
 func TestAnImportRejectsARepeatedID(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
-		n.jobQueue(nil, m{jsapi.MetaHistory: "H"})
-		n.mustImport(importBatch(0, oldMessage(1, time.Hour, jsapi.HdrJobID, "a")))
-		n.wantError(n.sendImport(importBatch(1, oldMessage(2, time.Minute, jsapi.HdrJobID, "a"))), jsapi.CodeBadRequest,
+		n.CreateJobQueue(nil, m{jsapi.MetaHistory: "H"})
+		n.MustImport(importBatch(0, oldMessage(1, time.Hour, jsapi.HdrJobID, "a")))
+		n.WantError(n.SendImport(importBatch(1, oldMessage(2, time.Minute, jsapi.HdrJobID, "a"))), jsapi.CodeBadRequest,
 			"message 2 cannot become a job: an earlier one has its Holdfast-Id")
 	})
 }

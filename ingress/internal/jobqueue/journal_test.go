@@ -1,4 +1,4 @@
-package ingress
+package jobqueue_test
 
 import (
 	"math"
@@ -13,10 +13,10 @@ const busyJobs, busyKeys = 1200, 600
 
 // busyQueue stores two jobs for each of busyKeys keys, fast enough for the index to start a journal.
 func (n *node) busyQueue() {
-	n.jobQueue(nil, nil)
-	n.consumer("W", m{"max_ack_pending": busyJobs})
+	n.CreateJobQueue(nil, nil)
+	n.CreateConsumer("W", m{"max_ack_pending": busyJobs})
 	for range busyJobs / busyKeys {
-		n.burst(busyKeys, func(i int) (string, string) {
+		n.Burst(busyKeys, func(i int) (string, string) {
 			return "s.a", header(jsapi.HdrJobKey, strconv.Itoa(i), jsapi.HdrJobTenant, strconv.Itoa(i%100))
 		})
 	}
@@ -24,13 +24,13 @@ func (n *node) busyQueue() {
 
 // journalRows counts the stored rows of the journal of the first consumer.
 func (n *node) journalRows() (rows int) {
-	n.w.t.Helper()
+	n.T.Helper()
 	from, to := []byte{0, 0, 0, 1, 0xf0}, []byte{0, 0, 0, 2}
-	if _, err := n.w.group.store.JobRows(1, from, to, math.MaxInt32, func(_, _ []byte) bool {
+	if _, err := n.Group.Store.JobRows(1, from, to, math.MaxInt32, func(_, _ []byte) bool {
 		rows++
 		return true
 	}); err != nil {
-		n.w.t.Fatal(err)
+		n.T.Fatal(err)
 	}
 	return rows
 }
@@ -41,7 +41,7 @@ func inBusyQueue(t *testing.T, f func(t *testing.T, n *node, running []sent)) {
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.busyQueue()
 		before := n.journalRows()
-		running := n.fetch(10)
+		running := n.Fetch(10)
 		if before == 0 || n.journalRows() <= before {
 			t.Fatalf("the journal has %d rows, and had %d before the deliveries", n.journalRows(), before)
 		}
@@ -51,12 +51,12 @@ func inBusyQueue(t *testing.T, f func(t *testing.T, n *node, running []sent)) {
 
 // runAll acks jobs until none is ready, and counts the deliveries and the second attempts among them.
 func (n *node) runAll() (ran, retries int) {
-	for batch := n.fetch(busyJobs); len(batch) > 0; batch = n.fetch(busyJobs) {
+	for batch := n.Fetch(busyJobs); len(batch) > 0; batch = n.Fetch(busyJobs) {
 		for _, job := range batch {
-			if reply, _ := jsapi.ParseAckReply(job.reply); reply.Delivered == 2 {
+			if reply, _ := jsapi.ParseAckReply(job.Reply); reply.Delivered == 2 {
 				retries++
 			}
-			n.hub.conn.inject(Msg{Subject: job.reply, Data: []byte("+ACK")})
+			n.Hub.Client.Inject(Msg{Subject: job.Reply, Data: []byte("+ACK")})
 		}
 		ran += len(batch)
 		wait()
@@ -67,10 +67,10 @@ func (n *node) runAll() (ran, retries int) {
 func TestJournalKeepsLeasesAndAttempts(t *testing.T) {
 	t.Parallel()
 	for name, ackAndReload := range map[string]func(n *node, job sent){
-		"rebuild": func(n *node, job sent) { n.rebuild(func() { n.ack(job.reply, "+ACK") }) },
+		"rebuild": func(n *node, job sent) { n.Replan(func() { n.Ack(job.Reply, "+ACK") }) },
 		"failover": func(n *node, job sent) {
 			n.confirm(job, "+ACK", "")
-			n.failOver()
+			n.FailOver()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -78,7 +78,7 @@ func TestJournalKeepsLeasesAndAttempts(t *testing.T) {
 				n.confirm(running[1], `-NAK {"delay":1}`, "")
 				ackAndReload(n, running[0])
 				pass(2 * time.Second)
-				n.wantCounts(jsapi.JobCounts{Running: 8, Ready: busyKeys - 8, Blocked: busyKeys - 1})
+				n.WantCounts(jsapi.JobCounts{Running: 8, Ready: busyKeys - 8, Blocked: busyKeys - 1})
 				for _, job := range running[2:] {
 					n.confirm(job, "+WPI", "")
 					n.confirm(job, "+ACK", "")
@@ -96,12 +96,12 @@ func TestJournalKeepsLeasesAndAttempts(t *testing.T) {
 func TestPurgeCoversTheJournal(t *testing.T) {
 	inBusyQueue(t, func(_ *testing.T, n *node, running []sent) {
 		must[m](n, "STREAM.PURGE.S", m{})
-		n.failOver()
-		n.wantCounts(jsapi.JobCounts{Running: 10})
+		n.FailOver()
+		n.WantCounts(jsapi.JobCounts{Running: 10})
 		for _, job := range running {
-			n.ack(job.reply, "+ACK")
+			n.Ack(job.Reply, "+ACK")
 		}
-		n.wantJobs()
+		n.WantJobs()
 		pass(5 * time.Second)
 		n.wantJobRows(1)
 	})
@@ -112,7 +112,7 @@ func TestDeletingAConsumerDeletesItsJournal(t *testing.T) {
 		must[m](n, "CONSUMER.DELETE.S.W", nil)
 		pass(5 * time.Second)
 		n.wantJobRows(0)
-		n.consumer("W", m{"max_ack_pending": busyJobs})
+		n.CreateConsumer("W", m{"max_ack_pending": busyJobs})
 		if ran, _ := n.runAll(); ran != busyJobs {
 			t.Errorf("%d jobs ran under the new consumer", ran)
 		}
