@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/go-cmp/cmp"
@@ -401,6 +402,9 @@ func TestCompacts(t *testing.T) {
 	fs := vfs.NewMem()
 	s := openStore(t, testConfig(fs))
 	for round := 0; s.Stats().Compactions < 3; round++ {
+		for s.crowded(s.h) { // as a commit does, which these small ones check too rarely
+			<-time.After(time.Millisecond)
+		}
 		if round == 500 {
 			t.Fatalf("no compactions after %d flushes: %+v", round, s.Stats())
 		}
@@ -408,7 +412,8 @@ func TestCompacts(t *testing.T) {
 		must(t, s.Flush())
 	}
 	// Pebble starts to compact at half as many sublevels as the threshold, and may then run several compactions.
-	if st := s.Stats(); st.Flushes < l0CompactionThreshold/2 || st.DiskBytes == 0 || st.ReadAmp > l0StopWrites {
+	// A read also looks at the memtable and the lower levels.
+	if st := s.Stats(); st.Flushes < l0CompactionThreshold/2 || st.DiskBytes == 0 || st.ReadAmp > l0StopWrites+8 {
 		t.Errorf("%+v", st)
 	}
 	want := hashOf(t, s)

@@ -6,6 +6,7 @@ import (
 	"math"
 	"sync"
 	"syscall"
+	"time"
 
 	"go.uber.org/zap"
 )
@@ -149,6 +150,7 @@ func (s *Store) room(h *handle, size int) {
 	for s.crowded(h) {
 		select {
 		case <-h.eased:
+		case <-time.After(time.Second): // a compaction still counts as running when it reports its end
 		case <-s.broken:
 			return
 		case <-s.interrupted():
@@ -157,12 +159,12 @@ func (s *Store) room(h *handle, size int) {
 	}
 }
 
-// crowded says that too much waits to be written out or merged. Level 0 counts only while a compaction of it is due: tables
-// that each overlap just the next one add sublevels, but Pebble leaves them until there are l0Tables.
+// crowded says that too much waits to be written out or merged. Level 0 counts only while a compaction runs or is due:
+// tables that each overlap just the next one add sublevels, but Pebble leaves them until there are l0Tables.
 func (s *Store) crowded(h *handle) bool {
 	m := h.db.Metrics()
 	return m.MemTable.Size > uint64(s.cfg.MemTables)*uint64(s.cfg.MemTableSize) ||
-		m.Levels[0].Sublevels >= l0StopWrites && m.Levels[0].FillFactor >= 1
+		m.Levels[0].Sublevels >= l0StopWrites && (m.Levels[0].FillFactor >= 1 || m.Compact.NumInProgress > 0)
 }
 
 // closeHandle closes a database. All that Pebble writes then is the end of a write-ahead log that holds nothing: a full
