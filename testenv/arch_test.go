@@ -145,6 +145,7 @@ var ourImports = []importRow{
 	{pkg: "cmd/holdfast/internal/natsclient", may: []string{"ingress/jsapi", jobClient}},
 	{pkg: "cmd/holdfast/internal/queue", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
 	{pkg: "cmd/holdfast/internal/job", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
+	{pkg: "cmd/holdfast/internal/supervisor"},
 	{pkg: "cmd/holdfast/internal/work", may: []string{"ingress/jsapi", "ingress/worker", "cmd/holdfast/internal/natsclient"}},
 	{pkg: "cmd/holdfast/internal/outbox", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
 	{pkg: "cmd/holdfast/internal/migrate", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},

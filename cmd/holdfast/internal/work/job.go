@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/work/internal/supervisor"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/supervisor"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/worker"
 )

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/work/internal/supervisor"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/supervisor"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/work/internal/supervisor"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/supervisor"
 )
 
 // isShortage reports whether a process or a connection could not be started for a reason that may pass, and is not the

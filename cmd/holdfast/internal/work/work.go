@@ -15,7 +15,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/work/internal/supervisor"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/supervisor"
 	"github.com/holdfast-mq/holdfast/ingress/worker"
 )
 
