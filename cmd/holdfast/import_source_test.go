@@ -49,6 +49,7 @@ func startClusterImportTest(t *testing.T) *importTest {
 // take fetches n messages of a consumer, and acknowledges all but some sequences.
 func (x *importTest) take(s jetstream.Stream, name string, n int, except ...uint64) {
 	c := value(s.Consumer(x.ctx, name))
+	x.awaitPullSubject(c)
 	for range n {
 		if m := value(c.Next(jetstream.FetchContext(x.ctx))); !slices.Contains(except, value(m.Metadata()).Sequence.Stream) {
 			x.must(m.DoubleAck(x.ctx))

@@ -148,6 +148,9 @@ func (x *importTest) fill(cfg jetstream.StreamConfig, n int) jetstream.Stream {
 // consume takes n messages and acknowledges all but some sequences.
 func (x *importTest) consume(s jetstream.Stream, cfg jetstream.ConsumerConfig, n int, except ...uint64) {
 	c := value(s.CreateConsumer(x.ctx, cfg))
+	if n > 0 {
+		x.awaitPullSubject(c)
+	}
 	for range n {
 		m := value(c.Next(jetstream.FetchContext(x.ctx)))
 		if !slices.Contains(except, value(m.Metadata()).Sequence.Stream) {
@@ -156,6 +159,16 @@ func (x *importTest) consume(s jetstream.Stream, cfg jetstream.ConsumerConfig, n
 			value(x.old.Conn().RequestWithContext(x.ctx, m.Reply(), []byte("-NAK")))
 		}
 	}
+}
+
+// awaitPullSubject waits until a consumer of the source replies to a malformed pull. A cluster confirms a new consumer before
+// its subscription has reached the other servers.
+func (x *importTest) awaitPullSubject(c jetstream.Consumer) {
+	subject := "$JS.API.CONSUMER.MSG.NEXT." + c.CachedInfo().Stream + "." + c.CachedInfo().Name
+	x.until("the consumer receives pulls", func() bool {
+		_, err := x.old.Conn().RequestWithContext(x.ctx, subject, []byte("{"))
+		return err == nil
+	})
 }
 
 // wantDeliveries takes and acknowledges all that a consumer of the node has, and checks the first sequences and the number.
