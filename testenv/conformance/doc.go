@@ -1,4 +1,4 @@
-// Package conformance runs the suites of nats.go against Holdfast, unmodified except for one stopwatch (see
+// Package conformance runs the suites of nats.go against Holdfast, unmodified except for two races (see
 // cmd/conformance/patch.go). It is a module of its own, so that what the suites and their tester need stays out of
 // the product's go.mod.
 //
