@@ -160,8 +160,11 @@ export async function onCall(t, browser) {
     assert.equal(await rows.count(), 2);
     await click(row(jobs.blocked).getByRole("link", { name: "order-17" }));
     await page.waitForURL(/key=order-17/);
+    // The page of the first search has the same rows, and stays until the second has loaded.
+    const key = page.getByLabel("Key", { exact: true });
+    for (const deadline = Date.now() + 30_000; await key.inputValue() === "" && Date.now() < deadline;) await page.waitForTimeout(10);
+    assert.equal(await key.inputValue(), "order-17");
     await sees(row(jobs.running), "running");
-    assert.equal(await page.getByLabel("Key", { exact: true }).inputValue(), "order-17");
   });
 
   await ask("which schedules exist, and when do they fire?", async () => {
