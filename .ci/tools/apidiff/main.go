@@ -43,11 +43,19 @@ func main() {
 
 func incompatible(released, current *apidiff.Module) (messages []string) {
 	for _, change := range apidiff.ModuleChanges(released, current).Changes {
-		if !change.Compatible && !expected.MatchString(change.Message) {
+		if !change.Compatible && !expected.MatchString(change.Message) && !movedInternally(change.Message) {
 			messages = append(messages, change.Message)
 		}
 	}
 	return messages
+}
+
+// movedInternally reports whether a signature differs only in the folders of internal packages, which no program can name.
+func movedInternally(message string) bool {
+	message = regexp.MustCompile(`/internal/(\w+/)*`).ReplaceAllString(message, "/internal/")
+	_, signatures, _ := strings.Cut(message, ": changed from ")
+	before, after, changed := strings.Cut(signatures, " to ")
+	return changed && before == after && strings.Contains(before, "/internal/")
 }
 
 // adoptAliased makes pkg the declaring package of each internal type that it exports through an alias. The library would

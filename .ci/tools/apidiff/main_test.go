@@ -46,3 +46,14 @@ func TestMovedTypesKeepTheirMembers(t *testing.T) {
 		}
 	}
 }
+
+func TestInternalPackagesMayMove(t *testing.T) {
+	const from = "./p.F: changed from func(m/internal/q.T) to "
+	for to, want := range map[string]bool{
+		"func(m/internal/r/q.T)": true, "func(m/internal/r/q.U)": false, "func(m/internal/q.T) error": false, "func(m/q.T)": false,
+	} {
+		if got := movedInternally(from + to); got != want {
+			t.Errorf("%s: %v, want %v", to, got, want)
+		}
+	}
+}
