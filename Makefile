@@ -49,8 +49,8 @@ TEST_FLAGS := -count=1 -shuffle=$(SHUFFLE) -timeout 20m -p $(PACKAGES_AT_ONCE) -
 SLOWEST := ./testenv/internal/integration ./replication ./cmd/node ./cmd/holdfast
 # Dozens of test nodes share one disk, and would elect new leaders whenever it stalls. They use memory if there is enough.
 IN_MEMORY := .ci/in-memory
-# Packages that CI runs under the race detector. ./replication takes minutes there, and is left to `make race`.
-CONCURRENT := ./cmd/node/... ./discovery ./ingress ./ingress/conn ./ingress/hub ./ingress/link
+# Packages that CI runs under the race detector. ./replication and ./cmd/node take minutes there, and are left to `make race`.
+CONCURRENT := ./cmd/node/internal/... ./discovery ./ingress ./ingress/conn ./ingress/hub ./ingress/link
 CONCURRENT += $(addprefix ./ingress/internal/,accounts engine jobqueue metaapi pullwatch republish request scope source staging streamcopy)
 CONCURRENT += ./replication/transport/... ./storage ./storage/disk ./storage/seglog
 # Sweeps in those packages that repeat one path with many inputs. Only `make race` runs them under the detector.
