@@ -1,0 +1,235 @@
+package suite
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/testenv/process"
+)
+
+// patience ends a wait that hangs.
+const patience = 2 * time.Minute
+
+var (
+	binary = cmp.Or(os.Getenv("HOLDFAST"), root+"/bin/holdfast")
+	// shared is one node with default settings, for the scenarios that inject no fault.
+	shared *process.Cluster
+)
+
+func TestMain(m *testing.M) {
+	if err := setUp(m.Run); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+func setUp(runTests func() int) error {
+	ctx := context.Background()
+	dir, err := os.MkdirTemp("", "holdfast-suite")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+	goProgram := filepath.Join(dir, "program")
+	if languages = selectLanguages(goProgram); len(languages) == 0 {
+		return fmt.Errorf("LANGUAGES=%s selects no language; see program_test.go", os.Getenv("LANGUAGES"))
+	}
+	if languages[0].name == "go" {
+		if out, err := exec.CommandContext(ctx, "go", "build", "-o", goProgram, "../programs/go").CombinedOutput(); err != nil {
+			return fmt.Errorf("building the Go program: %w\n%s", err, out)
+		}
+	}
+	if shared, err = process.New(process.Config{Bin: binary, Dir: dir, Nodes: 1}); err != nil {
+		return err
+	}
+	defer shared.Close()
+	if err := boot(ctx, shared); err != nil {
+		return err
+	}
+	runTests()
+	return nil
+}
+
+func boot(ctx context.Context, c *process.Cluster) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	if err := c.StartAll(); err != nil {
+		return err
+	}
+	return c.WaitReady(ctx)
+}
+
+func startCluster(t *testing.T, nodes int, flags ...string) *process.Cluster {
+	t.Helper()
+	c, err := process.New(process.Config{Bin: binary, Dir: t.TempDir(), Nodes: nodes, Args: flags})
+	check(t, err)
+	t.Cleanup(func() {
+		c.Close()
+		for _, n := range c.Nodes {
+			if t.Failed() {
+				t.Logf("log of %s:\n%s", n.ID, n.Events(10))
+			}
+		}
+	})
+	check(t, boot(t.Context(), c))
+	return c
+}
+
+// leaderOf returns the node that leads the queues.
+func leaderOf(t *testing.T, c *process.Cluster) *process.Node {
+	t.Helper()
+	const streamGroup = 1
+	leader, err := c.Leader(bounded(t), streamGroup)
+	check(t, err)
+	return leader
+}
+
+// A queue is a name that no other scenario uses, and an operator's view of it that depends on no library.
+type queue struct {
+	t    *testing.T
+	name string
+	url  string
+	nc   *nats.Conn
+}
+
+var queues atomic.Int64
+
+func newQueue(t *testing.T) queue {
+	t.Helper()
+	return newQueueOn(t, shared)
+}
+
+func newQueueOn(t *testing.T, c *process.Cluster) queue {
+	t.Helper()
+	nc, err := nats.Connect(c.URLs(), nats.MaxReconnects(-1), nats.Timeout(patience))
+	check(t, err)
+	t.Cleanup(nc.Close)
+	return queue{t: t, name: fmt.Sprintf("Q%d", queues.Add(1)), url: c.URLs(), nc: nc}
+}
+
+// holdfast runs a command such as "queue add" for the queue.
+func (q queue) holdfast(command string, args ...string) string {
+	q.t.Helper()
+	cmd := exec.CommandContext(bounded(q.t), binary, slices.Concat(strings.Fields(command), []string{q.name}, args)...)
+	cmd.Env = []string{"NATS_URL=" + q.url}
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		q.t.Fatalf("%s: %v\n%s", cmd, err, out)
+	}
+	return string(out)
+}
+
+// request repeats a request that changes nothing until a leader has answered it.
+func (q queue) request(subject, body string) (reply []byte) {
+	q.t.Helper()
+	eventually(q.t, func() error {
+		m, err := q.nc.Request(subject, []byte(body), 5*time.Second)
+		if err != nil {
+			return err
+		}
+		if reply = m.Data; decode[object](q.t, reply)["error"] != nil {
+			return fmt.Errorf("%s %s: %s", subject, body, reply)
+		}
+		return nil
+	})
+	return reply
+}
+
+// jobInfo has the fields of the server's job info that the scenarios check.
+type jobInfo struct {
+	Subject, State, ID, Key, Tenant, Reason, Progress, Consumer string
+	Priority, Attempts                                          int
+	MaxAttempts                                                 int    `json:"max_attempts"`
+	OnFailure                                                   string `json:"on_failure"`
+	Published, Due                                              time.Time
+	Batches, After                                              []string
+	Data, Checkpoint                                            []byte
+	Errors                                                      []struct{ Reason, Text string }
+}
+
+func (q queue) info(seq uint64) jobInfo {
+	q.t.Helper()
+	return decode[jobInfo](q.t, q.request("$JS.API.JOB.INFO."+q.name, fmt.Sprintf(`{"seq":%d}`, seq)))
+}
+
+// await waits until a job has one of the states.
+func (q queue) await(seq uint64, states ...string) (info jobInfo) {
+	q.t.Helper()
+	eventually(q.t, func() error {
+		if info = q.info(seq); !slices.Contains(states, info.State) {
+			return fmt.Errorf("job %d of %s is %s, want %v", seq, q.name, info.State, states)
+		}
+		return nil
+	})
+	return info
+}
+
+type streamState struct {
+	Messages uint64
+	LastSeq  uint64 `json:"last_seq"`
+}
+
+// state returns that of the queue's stream, or with a suffix that of its dead letters or history.
+func (q queue) state(suffix string) streamState {
+	q.t.Helper()
+	return decode[struct{ State streamState }](q.t, q.request("$JS.API.STREAM.INFO."+q.name+suffix, "")).State
+}
+
+// redrive waits for a number of dead letters, and redrives them.
+func (q queue) redrive(letters uint64) {
+	q.t.Helper()
+	eventually(q.t, func() error { return expect(q.state("_DEAD").Messages, letters) })
+	q.holdfast("queue redrive")
+}
+
+func bounded(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+func eventually(t *testing.T, condition func() error) {
+	t.Helper()
+	check(t, process.Until(bounded(t), condition))
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func expect[T comparable](got, want T) error {
+	if got != want {
+		return fmt.Errorf("got %v, want %v", got, want)
+	}
+	return nil
+}
+
+func equal[T comparable](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if err := expect(got, want); err != nil {
+		t.Fatalf("%s: %v", what, err)
+	}
+}
+
+func contains(t *testing.T, text string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(text, part) {
+			t.Fatalf("%q is missing from %.2000q", part, text)
+		}
+	}
+}
