@@ -30,16 +30,16 @@ type remembered struct {
 // workOn takes a new job and a new message without acking them, and writes a key.
 func workOn(t *testing.T, n *testenv.Node, text string) remembered {
 	t.Helper()
-	ctx, nc := t.Context(), value(nats.Connect(n.URL()))
+	ctx, nc := t.Context(), value(nats.Connect(n.URL()))(t)
 	t.Cleanup(nc.Close)
-	js := value(jetstream.New(nc, jetstream.WithDefaultTimeout(time.Minute)))
+	js := value(jetstream.New(nc, jetstream.WithDefaultTimeout(time.Minute)))(t)
 	take := func(stream, subject string) jetstream.Msg {
-		value(js.Publish(ctx, subject, []byte(text)))
-		return value(value(js.Consumer(ctx, stream, "workers")).Next(jetstream.FetchMaxWait(time.Minute)))
+		value(js.Publish(ctx, subject, []byte(text)))(t)
+		return value(value(js.Consumer(ctx, stream, "workers"))(t).Next(jetstream.FetchMaxWait(time.Minute)))(t)
 	}
 	return remembered{
 		js: js, url: n.URL(), job: take("JOBS", "jobs.run"), message: take("LOG", "LOG"),
-		revision: value(value(js.KeyValue(ctx, "CFG")).PutString(ctx, "key", text)),
+		revision: value(value(js.KeyValue(ctx, "CFG"))(t).PutString(ctx, "key", text))(t),
 	}
 }
 
@@ -56,7 +56,7 @@ func (r remembered) checkAcksRejected(t *testing.T, old remembered) {
 		t.Errorf("the ack of the lost message: %v", err)
 	}
 	for _, stream := range []string{"JOBS", "LOG"} {
-		if n := value(r.js.Consumer(t.Context(), stream, "workers")).CachedInfo().NumAckPending; n != 1 {
+		if n := value(r.js.Consumer(t.Context(), stream, "workers"))(t).CachedInfo().NumAckPending; n != 1 {
 			t.Errorf("%s has %d pending deliveries, want 1", stream, n)
 		}
 	}
@@ -68,13 +68,13 @@ func TestClientsCannotMistakeWorkFromBeforeARestore(t *testing.T) {
 	ctx, q, file := t.Context(), queueTest{t: t}, filepath.Join(t.TempDir(), "backup")
 	source := testenv.Start(t, func(c *node.Config) { c.AdminListen = "127.0.0.1:0" })
 	wantRun(t, shell.ExitOK, []string{"queue", "add", "JOBS", "--ack-wait", "1h", "--server", source.URL()})
-	nc := value(nats.Connect(source.URL()))
+	nc := value(nats.Connect(source.URL()))(t)
 	t.Cleanup(nc.Close)
-	js := value(jetstream.New(nc, jetstream.WithDefaultTimeout(time.Minute)))
-	log := value(js.CreateStream(ctx, jetstream.StreamConfig{Name: "LOG"}))
-	value(log.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "workers", AckWait: time.Hour}))
-	value(value(js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "CFG"})).PutString(ctx, "key", "saved"))
-	wantRun(t, shell.ExitOK, []string{"backup", file, "--admin", value(source.Running()).AdminURL()})
+	js := value(jetstream.New(nc, jetstream.WithDefaultTimeout(time.Minute)))(t)
+	log := value(js.CreateStream(ctx, jetstream.StreamConfig{Name: "LOG"}))(t)
+	value(log.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "workers", AckWait: time.Hour}))(t)
+	value(value(js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "CFG"}))(t).PutString(ctx, "key", "saved"))(t)
+	wantRun(t, shell.ExitOK, []string{"backup", file, "--admin", value(source.Running())(t).AdminURL()})
 	lost := workOn(t, source, "lost")
 
 	restore := func(t *testing.T, flags ...string) *testenv.Node {
@@ -94,22 +94,22 @@ func TestClientsCannotMistakeWorkFromBeforeARestore(t *testing.T) {
 		wantRun(t, shell.ExitOK, []string{"queue", "edit", "JOBS", "--max-msgs", "100", "--server", n.URL()})
 		now := workOn(t, n, "new")
 		now.checkAcksRejected(t, lost)
-		job, lostJob := value(now.job.Metadata()).Sequence, value(lost.job.Metadata()).Sequence
+		job, lostJob := value(now.job.Metadata())(t).Sequence, value(lost.job.Metadata())(t).Sequence
 		if job.Consumer <= lostJob.Consumer {
 			t.Errorf("the fencing token fell from %d to %d", lostJob.Consumer, job.Consumer)
 		}
-		reply := value(now.js.Conn().Request("$JS.API.JOB.CANCEL.JOBS", fmt.Appendf(nil, `{"seq":%d}`, lostJob.Stream), time.Minute))
+		reply := value(now.js.Conn().Request("$JS.API.JOB.CANCEL.JOBS", fmt.Appendf(nil, `{"seq":%d}`, lostJob.Stream), time.Minute))(t)
 		if !strings.Contains(string(reply.Data), "restored from a backup") {
 			t.Errorf("cancelling the lost job: %s", reply.Data)
 		}
 		wantRun(t, shell.ExitFailed, []string{"job", "info", "JOBS", strconv.FormatUint(lostJob.Stream, 10), "--server", now.url},
 			"restored from a backup")
-		if _, err := value(now.js.KeyValue(ctx, "CFG")).Update(ctx, "key", nil, lost.revision); err == nil {
+		if _, err := value(now.js.KeyValue(ctx, "CFG"))(t).Update(ctx, "key", nil, lost.revision); err == nil {
 			t.Error("an update at the lost revision succeeded")
 		}
 		reader := value(now.js.OrderedConsumer(ctx, "LOG", jetstream.OrderedConsumerConfig{
-			DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: value(lost.message.Metadata()).Sequence.Stream + 1,
-		}))
+			DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: value(lost.message.Metadata())(t).Sequence.Stream + 1,
+		}))(t)
 		if m, err := reader.Next(jetstream.FetchMaxWait(time.Minute)); err != nil || string(m.Data()) != "new" {
 			t.Errorf("a reader that resumes after the lost message got %v, %v", m, err)
 		}

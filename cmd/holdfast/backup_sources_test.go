@@ -19,15 +19,15 @@ func TestRestoredMirrorsAndSourcesContinue(t *testing.T) {
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	ctx, q := t.Context(), queueTest{t: t}
 	connect := func(n *testenv.Node) jetstream.JetStream {
-		nc := value(nats.Connect(n.URL()))
+		nc := value(nats.Connect(n.URL()))(t)
 		t.Cleanup(nc.Close)
-		return value(jetstream.New(nc, jetstream.WithDefaultTimeout(time.Minute)))
+		return value(jetstream.New(nc, jetstream.WithDefaultTimeout(time.Minute)))(t)
 	}
 	publishAndAwait := func(js jetstream.JetStream, text string, count uint64) {
-		value(js.Publish(ctx, "LOG", []byte(text)))
+		value(js.Publish(ctx, "LOG", []byte(text)))(t)
 		for _, name := range []string{"COPY", "ALL"} {
-			s := value(js.Stream(ctx, name))
-			for deadline := time.Now().Add(time.Minute); value(s.Info(ctx)).State.Msgs < count && time.Now().Before(deadline); {
+			s := value(js.Stream(ctx, name))(t)
+			for deadline := time.Now().Add(time.Minute); value(s.Info(ctx))(t).State.Msgs < count && time.Now().Before(deadline); {
 				<-time.After(10 * time.Millisecond)
 			}
 			state := s.CachedInfo().State
@@ -41,12 +41,12 @@ func TestRestoredMirrorsAndSourcesContinue(t *testing.T) {
 	for _, cfg := range []jetstream.StreamConfig{
 		{Name: "LOG", AllowDirect: true}, {Name: "COPY", Mirror: origin}, {Name: "ALL", Sources: []*jetstream.StreamSource{origin}},
 	} {
-		value(js.CreateStream(ctx, cfg))
+		value(js.CreateStream(ctx, cfg))(t)
 	}
 	publishAndAwait(js, "before", 1)
 
 	file, dir := filepath.Join(t.TempDir(), "backup"), t.TempDir()
-	wantRun(t, shell.ExitOK, []string{"backup", file, "--admin", value(old.Running()).AdminURL()})
+	wantRun(t, shell.ExitOK, []string{"backup", file, "--admin", value(old.Running())(t).AdminURL()})
 	wantRun(t, shell.ExitOK, []string{"restore", file, "--data-dir", dir, "--node-id", "r1"})
 	js = connect(testenv.Start(t, func(c *node.Config) { c.NodeID, c.DataDir = "r1", dir }))
 	publishAndAwait(js, "after", 2)

@@ -21,21 +21,21 @@ func TestImportTurnsAWorkQueueIntoAJobQueue(t *testing.T) {
 	x := startClusterImportTest(t)
 	ctx := x.ctx
 	old := x.fill(jetstream.StreamConfig{Name: "OLD", Retention: jetstream.WorkQueuePolicy, Replicas: 3, AllowMsgSchedules: true}, 240)
-	value(x.old.PublishMsg(ctx, &nats.Msg{Subject: "OLD.0", Header: nats.Header{"Holdfast-Delay": {"1h"}}}))
+	value(x.old.PublishMsg(ctx, &nats.Msg{Subject: "OLD.0", Header: nats.Header{"Holdfast-Delay": {"1h"}}}))(t)
 	value(x.old.PublishMsg(ctx, &nats.Msg{Subject: "OLD.cron", Header: nats.Header{
 		jsapi.HdrSchedule: {"@every 24h"}, jsapi.HdrScheduleTarget: {"OLD.0"},
-	}}))
+	}}))(t)
 	x.consume(old, jetstream.ConsumerConfig{Durable: "a", FilterSubject: "OLD.0", AckWait: time.Hour}, 10, 4)
 	x.consume(old, jetstream.ConsumerConfig{
 		Name: "b", FilterSubjects: []string{"OLD.1", "OLD.2", "OLD.cron"}, InactiveThreshold: time.Hour,
 		MaxDeliver: 3, BackOff: []time.Duration{time.Minute, time.Hour},
 	}, 0)
-	x.until("the acknowledged jobs are removed", func() bool { return value(old.Info(ctx)).State.Msgs == 233 })
+	x.until("the acknowledged jobs are removed", func() bool { return value(old.Info(ctx))(t).State.Msgs == 233 })
 
 	x.run(shell.ExitOK, x.url, nil, "--dry-run", "stays a plain work queue", "--job-queue OLD")
 	x.run(shell.ExitOK, x.url, nil, "--dry-run --job-queue OLD", "becomes a job queue", "dead-letter stream OLD_DEAD",
 		"consumer a has no max_deliver", "consumer b becomes durable", "an ack_wait of 1m0s and retry delays that double from 1m0s to 1h0m0s")
-	if n := value(x.new.AccountInfo(ctx)).Streams; n != 0 {
+	if n := value(x.new.AccountInfo(ctx))(t).Streams; n != 0 {
 		t.Fatalf("the target has %d streams", n)
 	}
 	signals := make(chan os.Signal, 1)
@@ -49,13 +49,13 @@ func TestImportTurnsAWorkQueueIntoAJobQueue(t *testing.T) {
 	x.wantSame("OLD")
 
 	x.wantDeliveries("OLD", "a", 71, 4, 31) // without the delayed job
-	b := value(x.new.Consumer(ctx, "OLD", "b"))
+	b := value(x.new.Consumer(ctx, "OLD", "b"))(t)
 	if cfg := b.CachedInfo().Config; cfg.Metadata[jsapi.MetaRetryMax] != "1h0m0s" || cfg.MaxDeliver != 3 {
 		t.Errorf("consumer b has %+v", cfg)
 	}
-	x.must(value(b.Next(jetstream.FetchContext(ctx))).TermWithReason("no recipient"))
-	dead := value(x.new.Stream(ctx, "OLD_DEAD"))
-	x.until("the job is a dead letter", func() bool { return value(dead.Info(ctx)).State.Msgs == 1 })
+	x.must(value(b.Next(jetstream.FetchContext(ctx)))(t).TermWithReason("no recipient"))
+	dead := value(x.new.Stream(ctx, "OLD_DEAD"))(t)
+	x.until("the job is a dead letter", func() bool { return value(dead.Info(ctx))(t).State.Msgs == 1 })
 	x.want(shell.ExitOK, "dead OLD"+targetFlags, "no recipient")
 	x.want(shell.ExitOK, "redrive OLD"+targetFlags)
 	x.wantDeliveries("OLD", "b", 160, 3, 5)
@@ -77,21 +77,21 @@ func TestImportExplainsWhatCannotBecomeAJobQueue(t *testing.T) {
 	x.fill(jetstream.StreamConfig{Name: "LOG"}, 1)
 	convert(shell.ExitFailed, "LOG", "only a work queue can become a job queue, and its retention is limits")
 	x.run(shell.ExitOK, x.url, nil, "--dry-run --stream LOG --job-queue "+work("OTHER").CachedInfo().Config.Name, "OTHER has no effect")
-	value(work("PUSH").CreatePushConsumer(ctx, jetstream.ConsumerConfig{Durable: "p", DeliverSubject: "to"}))
+	value(work("PUSH").CreatePushConsumer(ctx, jetstream.ConsumerConfig{Durable: "p", DeliverSubject: "to"}))(t)
 	convert(shell.ExitFailed, "PUSH", "consumer p: a consumer of a job queue must be a pull consumer")
 
 	x.run(shell.ExitOK, x.url, nil, "--stream PUSH")
 	convert(shell.ExitFailed, "PUSH", "exists on the target as a plain stream")
 	x.want(shell.ExitOK, "info PUSH"+targetFlags, "holdfast import --job-queue")
 	x.want(shell.ExitFailed, "add PUSH"+targetFlags, "holdfast import --job-queue")
-	cfg := value(x.new.Stream(ctx, "PUSH")).CachedInfo().Config
+	cfg := value(x.new.Stream(ctx, "PUSH"))(t).CachedInfo().Config
 	cfg.Metadata[jsapi.MetaJobs] = "true"
 	if _, err := x.new.UpdateStream(ctx, cfg); err == nil || !strings.Contains(err.Error(), "holdfast import --job-queue") {
 		t.Errorf("an update to a job queue: %v", err)
 	}
 
 	bad := work("BAD")
-	value(x.old.PublishMsg(ctx, &nats.Msg{Subject: "BAD.a", Header: nats.Header{"Holdfast-Dealy": {"1h"}}}))
+	value(x.old.PublishMsg(ctx, &nats.Msg{Subject: "BAD.a", Header: nats.Header{"Holdfast-Dealy": {"1h"}}}))(t)
 	convert(shell.ExitFailed, "BAD", "message 4 cannot become a job", "Holdfast-Dealy", "delete such messages")
 	x.must(bad.DeleteMsg(ctx, 4))
 	convert(shell.ExitOK, "BAD", "verified", "holdfast queue add BAD")

@@ -25,16 +25,16 @@ func (x *importTest) fillKeys(cfg jetstream.StreamConfig) jetstream.Stream {
 func (x *importTest) addLastPerSubject(s jetstream.Stream, name string, filters ...string) {
 	value(s.CreateConsumer(x.ctx, jetstream.ConsumerConfig{
 		Durable: name, DeliverPolicy: jetstream.DeliverLastPerSubjectPolicy, FilterSubjects: filters, AckWait: time.Hour,
-	}))
+	}))(x.t)
 }
 
 // wantOnBothSides expects the copy of a consumer to deliver the sequences, and the original those that it has not yet.
 func (x *importTest) wantOnBothSides(stream, name string, seqs ...uint64) {
 	x.t.Helper()
 	x.wantDeliveries(stream, name, len(seqs), seqs...)
-	original := value(x.old.Consumer(x.ctx, stream, name))
+	original := value(x.old.Consumer(x.ctx, stream, name))(x.t)
 	for _, want := range seqs[original.CachedInfo().NumAckPending:] {
-		if got := value(value(original.Next(jetstream.FetchContext(x.ctx))).Metadata()).Sequence.Stream; got != want {
+		if got := value(value(original.Next(jetstream.FetchContext(x.ctx)))(x.t).Metadata())(x.t).Sequence.Stream; got != want {
 			x.t.Fatalf("%s %s: the source delivered %d, the copy %d", stream, name, got, want)
 		}
 	}

@@ -19,9 +19,9 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv"
 )
 
-func portOf(address string) int {
+func portOf(t *testing.T, address string) int {
 	_, port, _ := net.SplitHostPort(address)
-	return value(strconv.Atoi(port))
+	return value(strconv.Atoi(port))(t)
 }
 
 // startClusterImportTest has a source of three servers.
@@ -30,13 +30,13 @@ func startClusterImportTest(t *testing.T) *importTest {
 	ports := testenv.NewPorts(t)
 	var routes []*url.URL
 	for range 3 {
-		routes = append(routes, &url.URL{Scheme: "nats", Host: value(ports.Address())})
+		routes = append(routes, &url.URL{Scheme: "nats", Host: value(ports.Address())(t)})
 	}
 	var servers []*server.Server
 	for i, route := range routes {
 		options := sourceOptions(t)
 		options.ServerName, options.Routes = fmt.Sprint("old", i), routes
-		options.Cluster = server.ClusterOpts{Name: "old", Host: route.Hostname(), Port: portOf(route.Host)}
+		options.Cluster = server.ClusterOpts{Name: "old", Host: route.Hostname(), Port: portOf(t, route.Host)}
 		servers = append(servers, startSource(t, options))
 	}
 	x := startImportFrom(t, servers[0])
@@ -48,10 +48,10 @@ func startClusterImportTest(t *testing.T) *importTest {
 
 // take fetches n messages of a consumer, and acknowledges all but some sequences.
 func (x *importTest) take(s jetstream.Stream, name string, n int, except ...uint64) {
-	c := value(s.Consumer(x.ctx, name))
+	c := value(s.Consumer(x.ctx, name))(x.t)
 	x.awaitPullSubject(c)
 	for range n {
-		if m := value(c.Next(jetstream.FetchContext(x.ctx))); !slices.Contains(except, value(m.Metadata()).Sequence.Stream) {
+		if m := value(c.Next(jetstream.FetchContext(x.ctx)))(x.t); !slices.Contains(except, value(m.Metadata())(x.t).Sequence.Stream) {
 			x.must(m.DoubleAck(x.ctx))
 		}
 	}
@@ -59,7 +59,7 @@ func (x *importTest) take(s jetstream.Stream, name string, n int, except ...uint
 
 func (x *importTest) publish(subjects ...string) {
 	for _, subject := range subjects {
-		value(x.old.Publish(x.ctx, subject, nil))
+		value(x.old.Publish(x.ctx, subject, nil))(x.t)
 	}
 }
 
@@ -67,7 +67,7 @@ func (x *importTest) publish(subjects ...string) {
 // same sequence on any of them.
 func (x *importTest) replicated(s jetstream.Stream) {
 	x.until("the stream is replicated", func() bool {
-		peers := value(s.Info(x.ctx)).Cluster.Replicas
+		peers := value(s.Info(x.ctx))(x.t).Cluster.Replicas
 		return !slices.ContainsFunc(peers, func(p *jetstream.PeerInfo) bool { return !p.Current || p.Lag > 0 })
 	})
 }
@@ -77,7 +77,7 @@ func TestImportKeepsThePositionsOfReplicatedConsumers(t *testing.T) {
 	x := startClusterImportTest(t)
 	create := func(s jetstream.Stream, cfg jetstream.ConsumerConfig) {
 		cfg.AckWait = time.Hour
-		value(s.CreateConsumer(x.ctx, cfg))
+		value(s.CreateConsumer(x.ctx, cfg))(t)
 	}
 
 	// The ack floor of this consumer passes its last initial message.
@@ -106,7 +106,7 @@ func TestImportKeepsThePositionsOfReplicatedConsumers(t *testing.T) {
 	work := x.fill(jetstream.StreamConfig{Name: "WORK", Replicas: 3, Retention: jetstream.WorkQueuePolicy}, 10)
 	create(work, jetstream.ConsumerConfig{Durable: "w"})
 	x.take(work, "w", 5, 1)
-	x.until("the acknowledged jobs are removed", func() bool { return value(work.Info(x.ctx)).State.Msgs == 6 })
+	x.until("the acknowledged jobs are removed", func() bool { return value(work.Info(x.ctx))(t).State.Msgs == 6 })
 
 	x.run(shell.ExitOK, x.url, nil, "--dry-run", "oldest unacknowledged message of consumer last,", "oldest unacknowledged message of consumer c,")
 	x.run(shell.ExitOK, x.url, nil, "", "the counts are verified", "num_replicas is 1 instead of 3")
@@ -140,7 +140,7 @@ func TestImportFailsIfAConsumerHasLessToDeliverThanOnTheSource(t *testing.T) {
 	cfg := jetstream.ConsumerConfig{Durable: "c", AckWait: time.Hour}
 	x.consume(s, cfg, 2, 1, 2)
 	cfg.FilterSubject = "S.2" // the source still redelivers the two others
-	value(s.UpdateConsumer(x.ctx, cfg))
+	value(s.UpdateConsumer(x.ctx, cfg))(t)
 	x.run(shell.ExitFailed, x.url, nil, "", "consumer c has 3 messages to deliver, but the source has 3 pending and 2 awaiting an ack",
 		"no import was finished")
 	if _, err := x.new.Publish(x.ctx, "A.0", nil); err == nil {
@@ -161,7 +161,7 @@ func TestResumedImportAcceptsOnlyExpiredMessagesAsSurplus(t *testing.T) {
 	work := x.fill(jetstream.StreamConfig{Name: "WORK", Retention: jetstream.WorkQueuePolicy, MaxAge: 7 * 24 * time.Hour}, 20)
 	leaveOpen("WORK")
 	x.consume(work, jetstream.ConsumerConfig{Durable: "w"}, 5)
-	x.until("the acknowledged jobs are removed", func() bool { return value(work.Info(ctx)).State.Msgs == 16 })
+	x.until("the acknowledged jobs are removed", func() bool { return value(work.Info(ctx))(t).State.Msgs == 16 })
 	x.run(shell.ExitFailed, x.url, nil, "--stream WORK", "the source has 16 messages and the target 21", "--restart")
 	x.run(shell.ExitOK, x.url, nil, "--stream WORK --restart", "verified")
 	x.wantDeliveries("WORK", "w", 16, 6)
@@ -172,17 +172,17 @@ func TestResumedImportAcceptsOnlyExpiredMessagesAsSurplus(t *testing.T) {
 	x.run(shell.ExitFailed, x.url, nil, "--stream ERASED", "the source has 20 messages and the target 21", "--restart")
 
 	ttl := x.fill(jetstream.StreamConfig{Name: "TTL", AllowMsgTTL: true}, 20)
-	value(x.old.Publish(ctx, "TTL.short", nil, jetstream.WithMsgTTL(time.Second)))
+	value(x.old.Publish(ctx, "TTL.short", nil, jetstream.WithMsgTTL(time.Second)))(t)
 	leaveOpen("TTL")
-	x.until("the message has expired", func() bool { return value(ttl.Info(ctx)).State.Msgs == 21 })
+	x.until("the message has expired", func() bool { return value(ttl.Info(ctx))(t).State.Msgs == 21 })
 	x.run(shell.ExitOK, x.url, nil, "--stream TTL", "verified")
 
 	aged := x.fill(jetstream.StreamConfig{Name: "AGED", MaxAge: time.Hour}, 20)
 	leaveOpen("AGED")
 	cfg := aged.CachedInfo().Config
 	cfg.MaxAge, cfg.Duplicates = 100*time.Millisecond, 100*time.Millisecond
-	value(x.old.UpdateStream(ctx, cfg))
-	x.until("the messages have expired", func() bool { return value(aged.Info(ctx)).State.Msgs == 0 })
+	value(x.old.UpdateStream(ctx, cfg))(t)
+	x.until("the messages have expired", func() bool { return value(aged.Info(ctx))(t).State.Msgs == 0 })
 	x.run(shell.ExitOK, x.url, nil, "--stream AGED", "20 copied messages have since expired", "verified")
 }
 
@@ -214,10 +214,10 @@ func (l *violationLog) Errorf(format string, args ...any) {
 
 func TestImportDoesNotRepeatAGetThatCutsALeafnodeLink(t *testing.T) {
 	t.Parallel()
-	address := value(testenv.NewPorts(t).Address())
+	address := value(testenv.NewPorts(t).Address())(t)
 	hubOptions, edgeOptions := sourceOptions(t), sourceOptions(t)
 	hubOptions.JetStreamDomain, hubOptions.Users[1].Permissions = "hub", nil
-	hubOptions.LeafNode = server.LeafNodeOpts{Host: "127.0.0.1", Port: portOf(address)}
+	hubOptions.LeafNode = server.LeafNodeOpts{Host: "127.0.0.1", Port: portOf(t, address)}
 	edgeOptions.LeafNode.ReconnectInterval = 10 * time.Millisecond
 	edgeOptions.LeafNode.Remotes = []*server.RemoteLeafOpts{
 		{URLs: []*url.URL{{Scheme: "nats", Host: address, User: url.UserPassword("app", "s3cret")}}},
@@ -228,9 +228,9 @@ func TestImportDoesNotRepeatAGetThatCutsALeafnodeLink(t *testing.T) {
 	large := bytes.Repeat([]byte("x"), 200_000)
 	x.fill(jetstream.StreamConfig{Name: "SMALL"}, 3)
 	x.fill(jetstream.StreamConfig{Name: "LARGE"}, 0)
-	value(x.old.Publish(x.ctx, "LARGE.a", large))
+	value(x.old.Publish(x.ctx, "LARGE.a", large))(t)
 	x.fill(jetstream.StreamConfig{Name: "MIXED"}, 3)
-	value(x.old.Publish(x.ctx, "MIXED.a", large))
+	value(x.old.Publish(x.ctx, "MIXED.a", large))(t)
 	x.until("the hub reaches the source", func() bool {
 		return hub.GlobalAccount().SubscriptionInterest("$JS.old.API.STREAM.NAMES")
 	})

@@ -50,7 +50,7 @@ func sourceOptions(t *testing.T) *server.Options {
 
 func startSource(t *testing.T, options *server.Options) *server.Server {
 	t.Helper()
-	source := value(server.NewServer(options))
+	source := value(server.NewServer(options))(t)
 	source.Start()
 	t.Cleanup(func() { source.Shutdown(); source.WaitForShutdown() })
 	if !source.ReadyForConnections(time.Minute) {
@@ -66,9 +66,9 @@ func startImportFrom(t *testing.T, source *server.Server) *importTest {
 	x := &importTest{ctx: ctx, queueTest: startQueueTest(t, `jetstream { domain: new }, authorization { token: t0ken }, max_payload: 262144`)}
 	x.from = source.ClientURL()
 	connect := func(url string, option nats.Option) jetstream.JetStream {
-		nc := value(nats.Connect(url, option))
+		nc := value(nats.Connect(url, option))(t)
 		t.Cleanup(nc.Close)
-		return value(jetstream.New(nc))
+		return value(jetstream.New(nc))(t)
 	}
 	x.old, x.new = connect(x.from, nats.UserInfo("app", "s3cret")), connect(x.url, nats.Token("t0ken"))
 	return x
@@ -86,12 +86,15 @@ func (x *importTest) until(what string, holds func() bool) {
 	}
 }
 
-// value is for steps that are not under test.
-func value[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
+// value is for steps that are not under test: value(f())(t) returns the result of f, or fails the test with its error.
+func value[T any](v T, err error) func(*testing.T) T {
+	return func(t *testing.T) T {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return v
 	}
-	return v
 }
 
 // run runs the import as a user that can only read the source.
@@ -114,8 +117,8 @@ func (x *importTest) run(code int, to string, signals chan os.Signal, flags stri
 // tap returns an address that forwards one connection to the node. After so many bytes it calls f, and goes on if that
 // returns true.
 func (x *importTest) tap(after int64, f func() bool) string {
-	listener := value(net.Listen("tcp", "127.0.0.1:0"))
-	node := value(net.Dial("tcp", strings.TrimPrefix(x.url, "nats://")))
+	listener := value(net.Listen("tcp", "127.0.0.1:0"))(x.t)
+	node := value(net.Dial("tcp", strings.TrimPrefix(x.url, "nats://")))(x.t)
 	x.t.Cleanup(func() { listener.Close(); node.Close() })
 	go func() {
 		client, err := listener.Accept()
@@ -135,28 +138,28 @@ func (x *importTest) tap(after int64, f func() bool) string {
 
 func (x *importTest) fill(cfg jetstream.StreamConfig, n int) jetstream.Stream {
 	cfg.Subjects = []string{cfg.Name + ".>"}
-	s := value(x.old.CreateStream(x.ctx, cfg))
+	s := value(x.old.CreateStream(x.ctx, cfg))(x.t)
 	for i := range n {
 		value(x.old.PublishMsg(x.ctx, &nats.Msg{
 			Subject: fmt.Sprint(cfg.Name, ".", i%3), Data: bytes.Repeat([]byte{byte(i)}, 1000),
 			Header: nats.Header{"N": {fmt.Sprint(i), "again"}},
-		}))
+		}))(x.t)
 	}
 	return s
 }
 
 // consume takes n messages and acknowledges all but some sequences.
 func (x *importTest) consume(s jetstream.Stream, cfg jetstream.ConsumerConfig, n int, except ...uint64) {
-	c := value(s.CreateConsumer(x.ctx, cfg))
+	c := value(s.CreateConsumer(x.ctx, cfg))(x.t)
 	if n > 0 {
 		x.awaitPullSubject(c)
 	}
 	for range n {
-		m := value(c.Next(jetstream.FetchContext(x.ctx)))
-		if !slices.Contains(except, value(m.Metadata()).Sequence.Stream) {
+		m := value(c.Next(jetstream.FetchContext(x.ctx)))(x.t)
+		if !slices.Contains(except, value(m.Metadata())(x.t).Sequence.Stream) {
 			x.must(m.DoubleAck(x.ctx))
 		} else if cfg.MaxDeliver > 0 {
-			value(x.old.Conn().RequestWithContext(x.ctx, m.Reply(), []byte("-NAK")))
+			value(x.old.Conn().RequestWithContext(x.ctx, m.Reply(), []byte("-NAK")))(x.t)
 		}
 	}
 }
@@ -174,13 +177,13 @@ func (x *importTest) awaitPullSubject(c jetstream.Consumer) {
 // wantDeliveries takes and acknowledges all that a consumer of the node has, and checks the first sequences and the number.
 func (x *importTest) wantDeliveries(stream, name string, n int, first ...uint64) {
 	x.t.Helper()
-	c := value(x.new.Consumer(x.ctx, stream, name))
+	c := value(x.new.Consumer(x.ctx, stream, name))(x.t)
 	if got := c.CachedInfo().NumPending; got != uint64(n) {
 		x.t.Fatalf("%s %s: %d pending, want %d", stream, name, got, n)
 	}
 	var got []uint64
-	for m := range value(c.Fetch(n, jetstream.FetchContext(x.ctx))).Messages() {
-		if got = append(got, value(m.Metadata()).Sequence.Stream); len(got) < n {
+	for m := range value(c.Fetch(n, jetstream.FetchContext(x.ctx)))(x.t).Messages() {
+		if got = append(got, value(m.Metadata())(x.t).Sequence.Stream); len(got) < n {
 			x.must(m.Ack())
 		} else {
 			x.must(m.DoubleAck(x.ctx))
@@ -193,14 +196,14 @@ func (x *importTest) wantDeliveries(stream, name string, n int, first ...uint64)
 
 func (x *importTest) wantSame(name string) {
 	x.t.Helper()
-	a, b := value(x.old.Stream(x.ctx, name)), value(x.new.Stream(x.ctx, name))
+	a, b := value(x.old.Stream(x.ctx, name))(x.t), value(x.new.Stream(x.ctx, name))(x.t)
 	state := a.CachedInfo().State
 	if diff := cmp.Diff(state, b.CachedInfo().State); diff != "" {
 		x.t.Fatalf("%s: %s", name, diff)
 	}
 	for seq, n := uint64(0), state.Msgs; n > 0; n-- {
-		want := value(a.GetMsg(x.ctx, seq+1, jetstream.WithGetMsgSubject(">")))
-		got := value(b.GetMsg(x.ctx, seq+1, jetstream.WithGetMsgSubject(">")))
+		want := value(a.GetMsg(x.ctx, seq+1, jetstream.WithGetMsgSubject(">")))(x.t)
+		got := value(b.GetMsg(x.ctx, seq+1, jetstream.WithGetMsgSubject(">")))(x.t)
 		if seq = want.Sequence; !bytes.Equal(got.Data, want.Data) {
 			x.t.Fatalf("%s: message %d has another payload", name, seq)
 		}
@@ -230,40 +233,40 @@ func TestImportFromJetStreamSurvivesAnInterruption(t *testing.T) {
 	fan := x.fill(jetstream.StreamConfig{Name: "FAN", Retention: jetstream.InterestPolicy}, 0)
 	x.consume(fan, jetstream.ConsumerConfig{Durable: "slow"}, 0)
 	x.consume(fan, jetstream.ConsumerConfig{Durable: "fast"}, 0)
-	value(x.old.Publish(ctx, "FAN.a", nil))
-	value(x.old.Publish(ctx, "FAN.a", nil))
+	value(x.old.Publish(ctx, "FAN.a", nil))(t)
+	value(x.old.Publish(ctx, "FAN.a", nil))(t)
 	x.consume(fan, jetstream.ConsumerConfig{Durable: "fast"}, 1)
 
-	kv := value(x.old.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "b", History: 2}))
+	kv := value(x.old.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "b", History: 2}))(t)
 	for i := range 30 {
-		value(kv.PutString(ctx, fmt.Sprint("k", i%3), fmt.Sprint(i)))
+		value(kv.PutString(ctx, fmt.Sprint("k", i%3), fmt.Sprint(i)))(t)
 	}
 	x.must(kv.Delete(ctx, "k0"))
 	x.must(kv.Purge(ctx, "k1"))
 	object := bytes.Repeat([]byte("object"), 50000)
-	value(value(x.old.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "o"})).PutBytes(ctx, "file", object))
+	value(value(x.old.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "o"}))(t).PutBytes(ctx, "file", object))(t)
 
 	sealed := x.fill(jetstream.StreamConfig{Name: "SEALED"}, 1).CachedInfo().Config
-	value(x.old.Publish(ctx, "SEALED.max", bytes.Repeat([]byte("1234567."), 1<<15)))
+	value(x.old.Publish(ctx, "SEALED.max", bytes.Repeat([]byte("1234567."), 1<<15)))(t)
 	sealed.Sealed = true
-	value(x.old.UpdateStream(ctx, sealed))
+	value(x.old.UpdateStream(ctx, sealed))(t)
 	x.must(x.fill(jetstream.StreamConfig{Name: "EMPTY"}, 3).Purge(ctx))
 	value(x.old.CreateStream(ctx, jetstream.StreamConfig{
 		Name: "QUEUE", Retention: jetstream.WorkQueuePolicy, Metadata: map[string]string{"holdfast.jobs": "true"},
-	}))
+	}))(t)
 
 	x.run(shell.ExitFailed, x.url, nil, "--dry-run", "unsupported: job queues", "--exclude QUEUE", "LOG: 600 messages",
 		"consumer ephemeral is ephemeral", "consumer gaveup may have given up")
 	x.run(shell.ExitFailed, x.url, nil, "", "nothing was changed")
 	x.run(shell.ExitOK, x.url, nil, "--dry-run --exclude QUEUE", "nothing is unsupported")
-	if n := value(x.new.AccountInfo(ctx)).Streams; n != 0 {
+	if n := value(x.new.AccountInfo(ctx))(t).Streams; n != 0 {
 		t.Fatalf("the target has %d streams", n)
 	}
 
 	signals := make(chan os.Signal, 1)
 	interrupt := func() bool { signals <- os.Interrupt; return false }
 	x.run(shell.ExitFailed, x.tap(600_000, interrupt), signals, "--exclude QUEUE", "stream LOG: interrupted", "resume")
-	if n := value(x.new.Stream(ctx, "LOG")).CachedInfo().State.Msgs; n == 0 || n == 600 {
+	if n := value(x.new.Stream(ctx, "LOG"))(t).CachedInfo().State.Msgs; n == 0 || n == 600 {
 		t.Fatalf("interrupted with %d messages", n)
 	}
 	if _, err := x.new.Publish(ctx, "LOG.0", nil); err == nil || !strings.Contains(err.Error(), "being imported") {
@@ -282,22 +285,22 @@ func TestImportFromJetStreamSurvivesAnInterruption(t *testing.T) {
 	x.wantDeliveries("FAN", "slow", 2, 1, 2)
 	x.wantDeliveries("LOG", "half", 596, first+6, first+7)
 	x.wantDeliveries("LOG", "gaveup", 300, first, first+3)
-	value(x.new.Publish(ctx, "LOG.1", nil))
+	value(x.new.Publish(ctx, "LOG.1", nil))(t)
 	x.wantDeliveries("LOG", "new", 1, first+900)
 	for _, name := range []string{"WORK", "FAN"} {
-		if n := value(x.new.Stream(ctx, name)).CachedInfo().State.Msgs; n != 0 {
+		if n := value(x.new.Stream(ctx, name))(t).CachedInfo().State.Msgs; n != 0 {
 			t.Errorf("%s has %d messages after all acks", name, n)
 		}
 	}
-	if !value(x.new.Stream(ctx, "SEALED")).CachedInfo().Config.Sealed {
+	if !value(x.new.Stream(ctx, "SEALED"))(t).CachedInfo().Config.Sealed {
 		t.Error("SEALED is not sealed")
 	}
-	kv = value(x.new.KeyValue(ctx, "b"))
-	if keys, entry := value(kv.Keys(ctx)), value(kv.Get(ctx, "k2")); len(keys) != 1 || string(entry.Value()) != "29" ||
-		value(kv.Update(ctx, "k2", nil, 30)) != 33 || len(value(kv.History(ctx, "k2"))) != 2 {
+	kv = value(x.new.KeyValue(ctx, "b"))(t)
+	if keys, entry := value(kv.Keys(ctx))(t), value(kv.Get(ctx, "k2"))(t); len(keys) != 1 || string(entry.Value()) != "29" ||
+		value(kv.Update(ctx, "k2", nil, 30))(t) != 33 || len(value(kv.History(ctx, "k2"))(t)) != 2 {
 		t.Errorf("the bucket has the keys %v and k2=%s", keys, entry.Value())
 	}
-	if got := value(value(x.new.ObjectStore(ctx, "o")).GetBytes(ctx, "file")); !bytes.Equal(got, object) {
+	if got := value(value(x.new.ObjectStore(ctx, "o"))(t).GetBytes(ctx, "file"))(t); !bytes.Equal(got, object) {
 		t.Errorf("the object has %d bytes", len(got))
 	}
 }
@@ -310,7 +313,7 @@ func TestImportDetectsAChangingSource(t *testing.T) {
 	x.consume(s, jetstream.ConsumerConfig{Durable: "c"}, 5)
 	during := func(f func()) string { return x.tap(20_000, func() bool { f(); return true }) }
 
-	x.run(shell.ExitFailed, during(func() { value(x.old.Publish(ctx, "S.late", nil)) }), nil, "",
+	x.run(shell.ExitFailed, during(func() { value(x.old.Publish(ctx, "S.late", nil))(t) }), nil, "",
 		"went from 50 to 51", "no import was finished")
 	x.must(s.DeleteMsg(ctx, 9))
 	x.run(shell.ExitFailed, x.url, nil, "", "the source has 50 messages and the target 51", "--restart")
@@ -324,16 +327,16 @@ func TestImportDetectsAChangingSource(t *testing.T) {
 	x.wantDeliveries("S", "c", 44, 7, 8, 10)
 	x.wantDeliveries("S", "retried", 11, 41, 42, 43)
 
-	value(x.old.Publish(ctx, "S.late", nil))
+	value(x.old.Publish(ctx, "S.late", nil))(t)
 	x.run(shell.ExitFailed, x.url, nil, "--restart", "the source is now at 52")
 	x.must(x.new.DeleteStream(ctx, "S"))
-	x.run(shell.ExitOK, during(func() { value(x.old.Publish(ctx, "S.late", nil)) }), nil, "--allow-changes --skip-exhausted",
+	x.run(shell.ExitOK, during(func() { value(x.old.Publish(ctx, "S.late", nil))(t) }), nil, "--allow-changes --skip-exhausted",
 		"the copy is not complete")
 	x.wantDeliveries("S", "retried", 1, 52)
 
 	x.fill(jetstream.StreamConfig{Name: "USED"}, 1)
-	value(x.new.CreateStream(ctx, jetstream.StreamConfig{Name: "USED"}))
-	value(x.new.Publish(ctx, "USED", nil))
+	value(x.new.CreateStream(ctx, jetstream.StreamConfig{Name: "USED"}))(t)
+	value(x.new.Publish(ctx, "USED", nil))(t)
 	x.run(shell.ExitFailed, x.url, nil, "--stream USED --restart", "has had a publish")
 	x.run(shell.ExitFailed, x.url, nil, "--stream NONE", `no stream "NONE"`)
 	x.run(shell.ExitFailed, x.url, nil, "--from-password wrong", "check --from-user")
@@ -348,7 +351,7 @@ func TestImportedMirrorsAndSourcesContinue(t *testing.T) {
 	origin := &jetstream.StreamSource{Name: "LOG", FilterSubject: "LOG.2"}
 	configs := []jetstream.StreamConfig{{Name: "COPY", Mirror: origin}, {Name: "ALL", Sources: []*jetstream.StreamSource{origin}}}
 	last := func(js jetstream.JetStream, name string) (string, uint64) {
-		s := value(js.Stream(x.ctx, name))
+		s := value(js.Stream(x.ctx, name))(t)
 		m, err := s.GetMsg(x.ctx, s.CachedInfo().State.LastSeq)
 		if err != nil {
 			return "", 0
@@ -356,13 +359,13 @@ func TestImportedMirrorsAndSourcesContinue(t *testing.T) {
 		return string(m.Data), s.CachedInfo().State.Msgs
 	}
 	for _, cfg := range configs {
-		value(x.old.CreateStream(x.ctx, cfg))
+		value(x.old.CreateStream(x.ctx, cfg))(t)
 		x.until("it has caught up", func() bool { _, n := last(x.old, cfg.Name); return n == 10 })
 	}
 	x.run(shell.ExitOK, x.url, nil, "", "continue to copy from the stream LOG", "Imported 3 streams; the counts are verified")
-	value(x.new.Publish(x.ctx, "LOG.2", []byte("new")))
+	value(x.new.Publish(x.ctx, "LOG.2", []byte("new")))(t)
 	for _, cfg := range configs {
-		if subjects := value(x.new.Stream(x.ctx, cfg.Name)).CachedInfo().Config.Subjects; len(subjects) > 0 {
+		if subjects := value(x.new.Stream(x.ctx, cfg.Name))(t).CachedInfo().Config.Subjects; len(subjects) > 0 {
 			t.Errorf("%s has the subjects %q", cfg.Name, subjects)
 		}
 		x.until("it has the new message", func() bool { data, _ := last(x.new, cfg.Name); return data == "new" })
