@@ -18,7 +18,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	testprocess "github.com/holdfast-mq/holdfast/testenv/process"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // backupClient fills a cluster before a backup, and checks a restored one.
@@ -99,7 +99,7 @@ func (c *backupClient) addJobs() {
 // checkJobs checks what addJobs has left.
 func (c *backupClient) checkJobs() {
 	c.t.Helper()
-	c.must(testprocess.Until(c.ctx, func() error {
+	poll.Until(c.t, func() error {
 		reply, err := c.js.Conn().Request("$JS.API.CONSUMER.INFO.JOBS.workers", nil, 5*time.Second)
 		if err != nil {
 			return err
@@ -110,7 +110,7 @@ func (c *backupClient) checkJobs() {
 			return fmt.Errorf("want the jobs %+v, got %s", want, reply.Data)
 		}
 		return nil
-	}))
+	})
 	c.must(c.takeJob("retried", 3).DoubleAck(c.ctx))
 	if letter, err := c.stream("JOBS_DEAD").GetMsg(c.ctx, 1); err != nil || string(letter.Data) != "dead" {
 		c.t.Errorf("the dead letter: %+v, %v", letter, err)
@@ -192,12 +192,12 @@ func (c *backupClient) startLoad() (acked *atomic.Uint64, stop func()) {
 	}
 	stop = func() { cancel(); wg.Wait() }
 	c.t.Cleanup(stop)
-	c.must(testprocess.Until(c.ctx, func() error {
+	poll.Until(c.t, func() error {
 		if acked.Load() < 20 {
 			return errors.New("the load has not begun")
 		}
 		return nil
-	}))
+	})
 	return acked, stop
 }
 

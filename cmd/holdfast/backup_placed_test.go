@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func restorePart(t *testing.T, file, dir, id, part string) {
@@ -23,7 +24,7 @@ func (c *placedCluster) awaitReason(id, text string) {
 	c.t.Helper()
 	running, err := c.node(id).Running()
 	c.must(err)
-	c.until(func() error {
+	poll.Until(c.t, func() error {
 		if why := strings.Join(running.Readiness(), "; "); !strings.Contains(why, text) {
 			return fmt.Errorf("%s: %q lacks %q", id, why, text)
 		}
@@ -44,7 +45,7 @@ func TestBackupThroughANodeThatLacksGroupsRestoresWholeAndInParts(t *testing.T) 
 	acked := load.Load()
 	wantRun(t, shell.ExitOK, []string{"backup", file, "--admin", source.admin("n4")})
 	stopLoad()
-	source.until(func() error {
+	poll.Until(t, func() error {
 		if left, err := filepath.Glob(filepath.Join(source.dir, "*", "groups", "*", "state", "out-*")); len(left) > 0 || err != nil {
 			return errors.Join(fmt.Errorf("checkpoints are left: %v", left), err)
 		}

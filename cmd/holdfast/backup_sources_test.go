@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func TestRestoredMirrorsAndSourcesContinue(t *testing.T) {
@@ -27,9 +28,7 @@ func TestRestoredMirrorsAndSourcesContinue(t *testing.T) {
 		value(js.Publish(ctx, "LOG", []byte(text)))(t)
 		for _, name := range []string{"COPY", "ALL"} {
 			s := value(js.Stream(ctx, name))(t)
-			for deadline := time.Now().Add(time.Minute); value(s.Info(ctx))(t).State.Msgs < count && time.Now().Before(deadline); {
-				<-time.After(10 * time.Millisecond)
-			}
+			poll.Until(t, func() bool { return value(s.Info(ctx))(t).State.Msgs >= count })
 			state := s.CachedInfo().State
 			if m, err := s.GetMsg(ctx, state.LastSeq); err != nil || string(m.Data) != text || state.Msgs != count {
 				t.Fatalf("%s has %d messages up to %+v, %v; want %d up to %q", name, state.Msgs, m, err, count, text)

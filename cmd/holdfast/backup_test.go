@@ -24,7 +24,7 @@ import (
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/testenv"
-	testprocess "github.com/holdfast-mq/holdfast/testenv/process"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // wantRun runs a command line and checks its exit code, and that its output has the texts.
@@ -165,13 +165,13 @@ func checkWaitsForVoters(ctx context.Context, t *testing.T, n *testenv.Node) {
 	q := queueTest{t: t}
 	running, err := n.Running()
 	q.must(err)
-	q.must(testprocess.Until(ctx, func() error {
+	poll.Until(t, func() error {
 		why := strings.Join(running.Readiness(), "; ")
 		if !strings.Contains(why, "1 of 3 voters") || strings.Contains(why, "no leader") || strings.Contains(why, "clients wait") {
 			return errors.New("readiness: " + why)
 		}
 		return nil
-	}))
+	})
 	if _, err := newBackupClient(ctx, t, n.URL()).js.Conn().RequestWithContext(ctx, "jobs.a", nil); !errors.Is(err, nats.ErrNoResponders) {
 		t.Errorf("a publish before the other voters have joined: %v", err)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 const targetFlags = " --token t0ken --js-domain new"
@@ -30,7 +31,7 @@ func TestImportTurnsAWorkQueueIntoAJobQueue(t *testing.T) {
 		Name: "b", FilterSubjects: []string{"OLD.1", "OLD.2", "OLD.cron"}, InactiveThreshold: time.Hour,
 		MaxDeliver: 3, BackOff: []time.Duration{time.Minute, time.Hour},
 	}, 0)
-	x.until("the acknowledged jobs are removed", func() bool { return value(old.Info(ctx))(t).State.Msgs == 233 })
+	poll.For(t, "the acknowledged jobs are removed", func() bool { return value(old.Info(ctx))(t).State.Msgs == 233 })
 
 	x.run(shell.ExitOK, x.url, nil, "--dry-run", "stays a plain work queue", "--job-queue OLD")
 	x.run(shell.ExitOK, x.url, nil, "--dry-run --job-queue OLD", "becomes a job queue", "dead-letter stream OLD_DEAD",
@@ -55,7 +56,7 @@ func TestImportTurnsAWorkQueueIntoAJobQueue(t *testing.T) {
 	}
 	x.must(value(b.Next(jetstream.FetchContext(ctx)))(t).TermWithReason("no recipient"))
 	dead := value(x.new.Stream(ctx, "OLD_DEAD"))(t)
-	x.until("the job is a dead letter", func() bool { return value(dead.Info(ctx))(t).State.Msgs == 1 })
+	poll.For(t, "the job is a dead letter", func() bool { return value(dead.Info(ctx))(t).State.Msgs == 1 })
 	x.want(shell.ExitOK, "dead OLD"+targetFlags, "no recipient")
 	x.want(shell.ExitOK, "redrive OLD"+targetFlags)
 	x.wantDeliveries("OLD", "b", 160, 3, 5)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func portOf(t *testing.T, address string) int {
@@ -40,7 +41,7 @@ func startClusterImportTest(t *testing.T) *importTest {
 		servers = append(servers, startSource(t, options))
 	}
 	x := startImportFrom(t, servers[0])
-	x.until("the source has a leader and three servers", func() bool {
+	poll.For(t, "the source has a leader and three servers", func() bool {
 		return slices.ContainsFunc(servers, func(s *server.Server) bool { return len(s.JetStreamClusterPeers()) == 3 })
 	})
 	return x
@@ -66,7 +67,7 @@ func (x *importTest) publish(subjects ...string) {
 // replicated waits until every server of the source has all messages of a stream, so that a new consumer starts at the
 // same sequence on any of them.
 func (x *importTest) replicated(s jetstream.Stream) {
-	x.until("the stream is replicated", func() bool {
+	poll.For(x.t, "the stream is replicated", func() bool {
 		peers := value(s.Info(x.ctx))(x.t).Cluster.Replicas
 		return !slices.ContainsFunc(peers, func(p *jetstream.PeerInfo) bool { return !p.Current || p.Lag > 0 })
 	})
@@ -106,7 +107,7 @@ func TestImportKeepsThePositionsOfReplicatedConsumers(t *testing.T) {
 	work := x.fill(jetstream.StreamConfig{Name: "WORK", Replicas: 3, Retention: jetstream.WorkQueuePolicy}, 10)
 	create(work, jetstream.ConsumerConfig{Durable: "w"})
 	x.take(work, "w", 5, 1)
-	x.until("the acknowledged jobs are removed", func() bool { return value(work.Info(x.ctx))(t).State.Msgs == 6 })
+	poll.For(t, "the acknowledged jobs are removed", func() bool { return value(work.Info(x.ctx))(t).State.Msgs == 6 })
 
 	x.run(shell.ExitOK, x.url, nil, "--dry-run", "oldest unacknowledged message of consumer last,", "oldest unacknowledged message of consumer c,")
 	x.run(shell.ExitOK, x.url, nil, "", "the counts are verified", "num_replicas is 1 instead of 3")
@@ -161,7 +162,7 @@ func TestResumedImportAcceptsOnlyExpiredMessagesAsSurplus(t *testing.T) {
 	work := x.fill(jetstream.StreamConfig{Name: "WORK", Retention: jetstream.WorkQueuePolicy, MaxAge: 7 * 24 * time.Hour}, 20)
 	leaveOpen("WORK")
 	x.consume(work, jetstream.ConsumerConfig{Durable: "w"}, 5)
-	x.until("the acknowledged jobs are removed", func() bool { return value(work.Info(ctx))(t).State.Msgs == 16 })
+	poll.For(t, "the acknowledged jobs are removed", func() bool { return value(work.Info(ctx))(t).State.Msgs == 16 })
 	x.run(shell.ExitFailed, x.url, nil, "--stream WORK", "the source has 16 messages and the target 21", "--restart")
 	x.run(shell.ExitOK, x.url, nil, "--stream WORK --restart", "verified")
 	x.wantDeliveries("WORK", "w", 16, 6)
@@ -174,7 +175,7 @@ func TestResumedImportAcceptsOnlyExpiredMessagesAsSurplus(t *testing.T) {
 	ttl := x.fill(jetstream.StreamConfig{Name: "TTL", AllowMsgTTL: true}, 20)
 	value(x.old.Publish(ctx, "TTL.short", nil, jetstream.WithMsgTTL(time.Second)))(t)
 	leaveOpen("TTL")
-	x.until("the message has expired", func() bool { return value(ttl.Info(ctx))(t).State.Msgs == 21 })
+	poll.For(t, "the message has expired", func() bool { return value(ttl.Info(ctx))(t).State.Msgs == 21 })
 	x.run(shell.ExitOK, x.url, nil, "--stream TTL", "verified")
 
 	aged := x.fill(jetstream.StreamConfig{Name: "AGED", MaxAge: time.Hour}, 20)
@@ -182,7 +183,7 @@ func TestResumedImportAcceptsOnlyExpiredMessagesAsSurplus(t *testing.T) {
 	cfg := aged.CachedInfo().Config
 	cfg.MaxAge, cfg.Duplicates = 100*time.Millisecond, 100*time.Millisecond
 	value(x.old.UpdateStream(ctx, cfg))(t)
-	x.until("the messages have expired", func() bool { return value(aged.Info(ctx))(t).State.Msgs == 0 })
+	poll.For(t, "the messages have expired", func() bool { return value(aged.Info(ctx))(t).State.Msgs == 0 })
 	x.run(shell.ExitOK, x.url, nil, "--stream AGED", "20 copied messages have since expired", "verified")
 }
 
@@ -231,7 +232,7 @@ func TestImportDoesNotRepeatAGetThatCutsALeafnodeLink(t *testing.T) {
 	value(x.old.Publish(x.ctx, "LARGE.a", large))(t)
 	x.fill(jetstream.StreamConfig{Name: "MIXED"}, 3)
 	value(x.old.Publish(x.ctx, "MIXED.a", large))(t)
-	x.until("the hub reaches the source", func() bool {
+	poll.For(t, "the hub reaches the source", func() bool {
 		return hub.GlobalAccount().SubscriptionInterest("$JS.old.API.STREAM.NAMES")
 	})
 	viaHub := " --from " + hub.ClientURL()

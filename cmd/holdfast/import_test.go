@@ -18,6 +18,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // importTest has a JetStream source and a node, each with its own password and domain.
@@ -72,18 +73,6 @@ func startImportFrom(t *testing.T, source *server.Server) *importTest {
 	}
 	x.old, x.new = connect(x.from, nats.UserInfo("app", "s3cret")), connect(x.url, nats.Token("t0ken"))
 	return x
-}
-
-// until waits for a condition.
-func (x *importTest) until(what string, holds func() bool) {
-	x.t.Helper()
-	for !holds() {
-		select {
-		case <-time.After(10 * time.Millisecond):
-		case <-x.ctx.Done():
-			x.t.Fatalf("timed out waiting until %s", what)
-		}
-	}
 }
 
 // value is for steps that are not under test: value(f())(t) returns the result of f, or fails the test with its error.
@@ -168,7 +157,7 @@ func (x *importTest) consume(s jetstream.Stream, cfg jetstream.ConsumerConfig, n
 // its subscription has reached the other servers.
 func (x *importTest) awaitPullSubject(c jetstream.Consumer) {
 	subject := "$JS.API.CONSUMER.MSG.NEXT." + c.CachedInfo().Stream + "." + c.CachedInfo().Name
-	x.until("the consumer receives pulls", func() bool {
+	poll.For(x.t, "the consumer receives pulls", func() bool {
 		_, err := x.old.Conn().RequestWithContext(x.ctx, subject, []byte("{"))
 		return err == nil
 	})
@@ -360,7 +349,7 @@ func TestImportedMirrorsAndSourcesContinue(t *testing.T) {
 	}
 	for _, cfg := range configs {
 		value(x.old.CreateStream(x.ctx, cfg))(t)
-		x.until("it has caught up", func() bool { _, n := last(x.old, cfg.Name); return n == 10 })
+		poll.For(t, "it has caught up", func() bool { _, n := last(x.old, cfg.Name); return n == 10 })
 	}
 	x.run(shell.ExitOK, x.url, nil, "", "continue to copy from the stream LOG", "Imported 3 streams; the counts are verified")
 	value(x.new.Publish(x.ctx, "LOG.2", []byte("new")))(t)
@@ -368,7 +357,7 @@ func TestImportedMirrorsAndSourcesContinue(t *testing.T) {
 		if subjects := value(x.new.Stream(x.ctx, cfg.Name))(t).CachedInfo().Config.Subjects; len(subjects) > 0 {
 			t.Errorf("%s has the subjects %q", cfg.Name, subjects)
 		}
-		x.until("it has the new message", func() bool { data, _ := last(x.new, cfg.Name); return data == "new" })
+		poll.For(t, "it has the new message", func() bool { data, _ := last(x.new, cfg.Name); return data == "new" })
 		if _, n := last(x.new, cfg.Name); n != 11 {
 			t.Errorf("%s has %d messages, want 11", cfg.Name, n)
 		}

@@ -103,7 +103,7 @@ func TestJobInfoExplainsEveryState(t *testing.T) {
 	j.job(shell.ExitOK, "info Q 1", "State delayed", "waits for a retry", "holdfast job run Q 1", "nak: smtp timeout")
 	j.job(shell.ExitOK, "run Q first", "Job 1 is ready")
 	j.reply(j.take(), "-NAK mailbox full")
-	j.await(j.ctx, "Q", "1 in Q_DEAD")
+	j.await("Q", "1 in Q_DEAD")
 	j.job(shell.ExitOK, "info Q first", "State dead", "nak: smtp timeout", "nak: mailbox full", "queue redrive Q --seq 1")
 	j.job(shell.ExitFailed, "run Q 1", "queue redrive Q --seq 1")
 	j.job(5, "wait Q 1", "job 1 is dead")
@@ -146,7 +146,7 @@ func TestJobListSelectsAndCounts(t *testing.T) {
 		j.add("q."+[]string{"a", "b"}[i/3]+".old", fmt.Sprint("Nats-Msg-Id:m", i+1))
 		j.reply(j.take(), reply)
 	}
-	j.await(j.ctx, "Q", "2 in Q_DEAD")
+	j.await("Q", "2 in Q_DEAD")
 	const many = jsapi.MaxJobListLimit + 10
 	for range many {
 		_, err := j.js.PublishAsync("q.a.new", nil)
@@ -251,7 +251,7 @@ func TestJobsAreSelectedByEveryReason(t *testing.T) {
 	j.add("q.a", "Holdfast-Batch:b")
 	j.add("q.a", "Holdfast-After:b")
 	j.reply(j.take(), "+TERM")
-	j.await(j.ctx, "Q", "2 in Q_DEAD")
+	j.await("Q", "2 in Q_DEAD")
 	for range 2 {
 		j.add("q.a", "Holdfast-Unique:u", "Holdfast-Replace:true")
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv"
-	testprocess "github.com/holdfast-mq/holdfast/testenv/process"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // placedCluster is nodes with --copies 3 in this process.
@@ -57,11 +57,6 @@ func (c *placedCluster) client(id string) *backupClient {
 	return newBackupClient(c.ctx, c.t, c.node(id).URL())
 }
 
-func (c *placedCluster) until(f func() error) {
-	c.t.Helper()
-	c.must(testprocess.Until(c.ctx, f))
-}
-
 func (c *placedCluster) get(id, path string, out any) error {
 	return (&operate.Flags{Admin: c.admin(id), Timeout: time.Minute}).Get(c.ctx, path, out)
 }
@@ -70,7 +65,7 @@ func (c *placedCluster) get(id, path string, out any) error {
 // returns the voters of all groups.
 func (c *placedCluster) settle() (voters map[uint32][]string) {
 	c.t.Helper()
-	c.until(func() error {
+	poll.Until(c.t, func() error {
 		var a node.Availability
 		if err := c.get(c.Nodes[0].ID(), "/availability", &a); err != nil {
 			return err
@@ -149,7 +144,7 @@ func (c *placedCluster) streamGroups() map[string]uint32 {
 func (c *placedCluster) publish(client *backupClient, stream string, nth uint64) {
 	c.t.Helper()
 	var stored jetstream.Stream
-	c.until(func() error {
+	poll.Until(c.t, func() error {
 		ctx, cancel := context.WithTimeout(c.ctx, 2*time.Second)
 		defer cancel()
 		_, err := client.js.Publish(ctx, stream, nil, jetstream.WithMsgID(strconv.FormatUint(nth, 10)))

@@ -111,10 +111,10 @@ func TestDeadLettersAreCountedFilteredAndRedriven(t *testing.T) {
 		j.must(job.TermWithReason([]string{"bounced", "bounced", "spam\u202e"}[i%3]))
 		i++
 	}
-	j.await(j.ctx, "Q", "600 in Q_DEAD")
+	j.await("Q", "600 in Q_DEAD")
 	j.add("q.late", "holdfast-tenant:acme", "Holdfast-Max-Attempts:1")
 	j.reply(j.take(), "-NAK smtp timeout")
-	j.await(j.ctx, "Q", "601 in Q_DEAD")
+	j.await("Q", "601 in Q_DEAD")
 
 	wantLetters := func(flags string, want ...uint64) {
 		t.Helper()

@@ -17,7 +17,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/testenv"
-	testprocess "github.com/holdfast-mq/holdfast/testenv/process"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func (q queueTest) connect() (context.Context, jetstream.JetStream) {
@@ -42,14 +42,14 @@ func (q queueTest) publish(subjects ...string) {
 }
 
 // await waits until the output of "queue info" has a text.
-func (q queueTest) await(ctx context.Context, name, text string) {
+func (q queueTest) await(name, text string) {
 	q.t.Helper()
-	q.must(testprocess.Until(ctx, func() error {
+	poll.Until(q.t, func() error {
 		if out := q.want(shell.ExitOK, "info "+name); !strings.Contains(out, text) {
 			return fmt.Errorf("info lacks %q: %s", text, out)
 		}
 		return nil
-	}))
+	})
 }
 
 // addDeadLetters creates the queue Q with n dead letters.
@@ -66,7 +66,7 @@ func (q queueTest) addDeadLetters(n int) {
 		q.must(err)
 		q.must(job.Term())
 	}
-	q.await(ctx, "Q", fmt.Sprint(n, " in Q_DEAD"))
+	q.await("Q", fmt.Sprint(n, " in Q_DEAD"))
 }
 
 // runWith runs a command in a process that setUp has changed, and returns all its output.
@@ -130,7 +130,7 @@ func TestQueueAddServesMoreWorkersThanJetStreamsDefaults(t *testing.T) {
 	for i := range workers {
 		q.must(nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.Q.workers", fmt.Sprint("worker.", i), []byte("1")))
 	}
-	q.await(ctx, "Q", "1100 of at most")
+	q.await("Q", "1100 of at most")
 	q.want(shell.ExitOK, "edit Q --max-waiting 1100")
 	q.want(shell.ExitOK, "info Q", "Warning No more workers can wait")
 	for range workers {
@@ -161,7 +161,7 @@ func TestQueuePauseStopsDeliveries(t *testing.T) {
 	jobs, err := js.Conn().SubscribeSync("worker")
 	q.must(err)
 	q.must(js.Conn().PublishRequest("$JS.API.CONSUMER.MSG.NEXT.Q.workers", "worker", []byte("1")))
-	q.await(ctx, "Q", "1 of at most")
+	q.await("Q", "1 of at most")
 	q.want(shell.ExitOK, "info Q", "1 ready", "0 running", "Paused until it is resumed")
 	q.want(shell.ExitOK, "resume Q --json", `"paused": false`)
 	if job, err := jobs.NextMsgWithContext(ctx); err != nil || job.Subject != "q.a" {
@@ -179,9 +179,9 @@ func TestQueueInfoWarnsOfJobsThatOutlastTheirLease(t *testing.T) {
 	q.must(err)
 	job, err := workers.Next()
 	q.must(err)
-	q.await(ctx, "Q", "1 delayed")
+	q.await("Q", "1 delayed")
 	q.must(job.Ack())
-	q.await(ctx, "Q", "Warning")
+	q.await("Q", "Warning")
 	q.want(shell.ExitOK, "info Q", "PullMaxMessages(1)")
 	q.want(shell.ExitOK, "ls --json", "PullMaxMessages(1)")
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/testenv"
-	testprocess "github.com/holdfast-mq/holdfast/testenv/process"
 )
 
 // queueTest runs "holdfast queue" against one node.
@@ -126,12 +125,7 @@ func TestQueueCommandsFromCreationToRedrive(t *testing.T) {
 		q.must(err)
 		q.must(job.TermWithReason("no such user"))
 	}
-	q.must(testprocess.Until(ctx, func() error {
-		if out := q.want(shell.ExitOK, "info EMAILS"); !strings.Contains(out, "2 in EMAILS_DEAD") {
-			return fmt.Errorf("info says %s", out)
-		}
-		return nil
-	}))
+	q.await("EMAILS", "2 in EMAILS_DEAD")
 	q.want(shell.ExitOK, "info EMAILS", "1 ready, 0 delayed", "rate 1000/1s")
 	q.want(shell.ExitOK, "ls", "EMAILS 1 1 0 0 0 2 emails.>")
 	q.want(shell.ExitOK, "dead EMAILS", "Dead letter 2", "Job 1 died by term (no such user) after 1 attempt on consumer workers")

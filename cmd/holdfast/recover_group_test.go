@@ -12,12 +12,13 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // untilRun repeats a command line until it has this exit code, and this text in its output.
 func (c *placedCluster) untilRun(code int, text string, args ...string) {
 	c.t.Helper()
-	c.until(func() error {
+	poll.Until(c.t, func() error {
 		if got, stdout, stderr := try(c.t, args...); got != code || !strings.Contains(stdout+stderr, text) {
 			return fmt.Errorf("%v: exit code %d, want %d and %q:\n%s%s", args, got, code, text, stdout, stderr)
 		}
@@ -28,7 +29,7 @@ func (c *placedCluster) untilRun(code int, text string, args ...string) {
 // awaitQuarantine waits until a node has quarantined a replica of a group, whether it holds that group now or not.
 func (c *placedCluster) awaitQuarantine(id string, group uint32) {
 	c.t.Helper()
-	c.until(func() error {
+	poll.Until(c.t, func() error {
 		held, _ := filepath.Glob(filepath.Join(c.dir, id, "groups", fmt.Sprint(group), "damaged-*"))
 		gone, _ := filepath.Glob(filepath.Join(c.dir, id, "damaged-*", fmt.Sprint("group-", group)))
 		if len(held)+len(gone) == 0 {
@@ -86,7 +87,7 @@ func TestOneGroupIsRecoveredAndAnotherDroppedWhileTheOthersServe(t *testing.T) {
 	c.must(c.node(other).Start(c.ctx))
 	c.untilRun(shell.ExitUsage, streams[dropped], dropArgs...)
 	c.untilRun(shell.ExitOK, "was dropped", append(dropArgs, "--confirm")...)
-	c.until(func() error {
+	poll.Until(t, func() error {
 		_, err := client.js.CreateStream(c.ctx, jetstream.StreamConfig{Name: streams[dropped]})
 		return err
 	})

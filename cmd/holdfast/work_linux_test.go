@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"os"
@@ -15,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // A workChild is "holdfast work" in a process of its own.
@@ -72,7 +72,7 @@ func processState(pid int) string {
 
 func (w workTest) awaitState(pids []int, want string) {
 	w.t.Helper()
-	w.until(func(context.Context) error {
+	poll.Until(w.t, func() error {
 		for _, pid := range pids {
 			if got := processState(pid); got != want {
 				return fmt.Errorf("process %d has the state %q, want %q", pid, got, want)

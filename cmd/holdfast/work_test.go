@@ -10,7 +10,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -18,7 +17,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	testprocess "github.com/holdfast-mq/holdfast/testenv/process"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // workTest is a node with the queue Q, whose retries are immediate.
@@ -45,16 +44,9 @@ func addWorkQueue(q queueTest, queueFlags string) workTest {
 	return w
 }
 
-func (w workTest) until(try func(ctx context.Context) error) {
-	w.t.Helper()
-	ctx, cancel := context.WithTimeout(w.t.Context(), 2*time.Minute)
-	defer cancel()
-	w.must(testprocess.Until(ctx, func() error { return try(ctx) }))
-}
-
 func (w workTest) publish(payload string, header nats.Header) {
 	w.t.Helper()
-	w.until(func(ctx context.Context) error {
+	poll.Until(w.t, func(ctx context.Context) error {
 		_, err := w.js.PublishMsg(ctx, &nats.Msg{Subject: "q.run", Header: header, Data: []byte(payload)})
 		return err
 	})
@@ -62,7 +54,7 @@ func (w workTest) publish(payload string, header nats.Header) {
 
 func (w workTest) awaitStored(stream string, want uint64) {
 	w.t.Helper()
-	w.until(func(ctx context.Context) error {
+	poll.Until(w.t, func(ctx context.Context) error {
 		s, err := w.js.Stream(ctx, stream)
 		if err == nil && s.CachedInfo().State.Msgs != want {
 			err = fmt.Errorf("%s holds %d messages, want %d", stream, s.CachedInfo().State.Msgs, want)
@@ -117,7 +109,7 @@ func (w workTest) start(flags string, more ...string) *workProcess {
 
 func (p *workProcess) awaitLog(text string, count int) {
 	p.test.t.Helper()
-	p.test.until(func(context.Context) error {
+	poll.Until(p.test.t, func() error {
 		if n := strings.Count(p.log(), text); n < count {
 			return fmt.Errorf("the log has %q %d times, want %d", text, n, count)
 		}
@@ -207,7 +199,7 @@ func TestWorkStopsItsProcessesAfterTheGracePeriod(t *testing.T) {
 func (w workTest) job(verb jsapi.Verb, seq int) *jsapi.JobInfo {
 	w.t.Helper()
 	var reply jsapi.JobInfoResponse
-	w.until(func(ctx context.Context) error {
+	poll.Until(w.t, func(ctx context.Context) error {
 		m, err := w.js.Conn().RequestWithContext(ctx, jsapi.JobSubject("$JS.API", verb, "Q"), fmt.Appendf(nil, `{"seq":%d}`, seq))
 		if err != nil {
 			return err

@@ -19,6 +19,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func TestWorkURLTurnsStatusesIntoOutcomes(t *testing.T) {
@@ -119,7 +120,7 @@ func TestWorkURLEndsRequestsThatHang(t *testing.T) {
 
 	w.publish("", nil)
 	p := w.start("--grace 0s --request-timeout 1h --url " + endpoint.URL)
-	w.until(func(ctx context.Context) error {
+	poll.Until(t, func(ctx context.Context) error {
 		select {
 		case <-arrived:
 		case <-ctx.Done():

@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/nodetest"
 	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 const testToken = "0123456789abcdef"
@@ -114,7 +115,7 @@ func TestAdmin(t *testing.T) {
 	})
 	t.Run("members", func(t *testing.T) {
 		var got []MemberStatus
-		wait(t, func() bool { // the node registers itself a moment after it leads
+		poll.Until(t, func() bool { // the node registers itself a moment after it leads
 			_, body := ask(t, n, http.MethodGet, "/members")
 			got = nil
 			return json.Unmarshal([]byte(body), &got) == nil && len(got) == 1 && got[0].NATS != ""
@@ -230,21 +231,6 @@ func TestUnreadyNode(t *testing.T) {
 	}
 	if status, body := ask(t, n, http.MethodGet, "/healthz"); status != http.StatusOK {
 		t.Errorf("healthz: %d %s", status, body)
-	}
-}
-
-// wait returns when f is true.
-func wait(t *testing.T, f func() bool) {
-	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	deadline := time.After(time.Minute)
-	for !f() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatal("not within a minute")
-		}
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/internal/archive"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func TestSecurityBackupNeedsATokenWhereClientsAuthenticate(t *testing.T) {
@@ -97,7 +98,7 @@ func TestAStalledBackupDoesNotHarmTheNode(t *testing.T) {
 		return len(found)
 	}
 	stall := func() (body io.ReadCloser) {
-		wait(t, func() bool { // until the previous backup has ended
+		poll.Until(t, func() bool { // until the previous backup has ended
 			req, err := http.NewRequestWithContext(ctx, http.MethodPost, n.AdminURL()+"/backup", http.NoBody)
 			must(err)
 			req.Header.Set("Authorization", "Bearer "+testToken)
@@ -119,7 +120,7 @@ func TestAStalledBackupDoesNotHarmTheNode(t *testing.T) {
 		t.Errorf("a second backup: %d %.100q", status, text)
 	}
 	must(body.Close())
-	wait(t, func() bool { return checkpoints() == 0 })
+	poll.Until(t, func() bool { return checkpoints() == 0 })
 
 	setFree := func(bytes int64) {
 		disk.free.Store(uint64(bytes))
@@ -127,17 +128,17 @@ func TestAStalledBackupDoesNotHarmTheNode(t *testing.T) {
 	}
 	body = stall()
 	setFree(1 << 29)
-	wait(t, n.disk.Short) // the holder has checked the disk since
+	poll.Until(t, n.disk.Short) // the holder has checked the disk since
 	if err := CheckBackup(body); err != nil {
 		t.Errorf("a backup that keeps no deleted data while the disk fills: %v", err)
 	}
-	wait(t, func() bool { return checkpoints() == 0 })
+	poll.Until(t, func() bool { return checkpoints() == 0 })
 
 	setFree(1 << 40)
 	body = stall()
 	must(stream.Purge(ctx))
 	setFree(1 << 29)
-	wait(t, func() bool { return checkpoints() == 0 })
+	poll.Until(t, func() bool { return checkpoints() == 0 })
 	if err := CheckBackup(body); !errors.Is(err, archive.ErrAborted) || !strings.Contains(err.Error(), "out of space") {
 		t.Errorf("a backup that keeps deleted data while the disk fills: %v", err)
 	}

@@ -14,11 +14,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // A site runs nodes with identical settings and default ports, each on a loopback address of its own (Linux has
@@ -96,24 +96,9 @@ func (s *site) kill(nodes ...*Node) {
 	}
 }
 
-// await polls until missing returns an empty string.
-func (s *site) await(missing func() string) {
-	s.t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	timeout := time.After(90 * time.Second)
-	for why := missing(); why != ""; why = missing() {
-		select {
-		case <-tick.C:
-		case <-timeout:
-			s.t.Fatal(why)
-		}
-	}
-}
-
 func (s *site) awaitReason(n *Node, want string) {
 	s.t.Helper()
-	s.await(func() string {
+	poll.Until(s.t, func() string {
 		if got := strings.Join(n.Readiness(), "; "); !strings.Contains(got, want) {
 			return fmt.Sprintf("%s says %q, want %q", n.cfg.NodeID, got, want)
 		}
@@ -124,7 +109,7 @@ func (s *site) awaitReason(n *Node, want string) {
 func (s *site) awaitReady(nodes ...*Node) {
 	s.t.Helper()
 	for _, n := range nodes {
-		s.await(func() string { return strings.Join(n.Readiness(), "; ") })
+		poll.Until(s.t, func() string { return strings.Join(n.Readiness(), "; ") })
 	}
 }
 
@@ -146,7 +131,7 @@ func TestNewNodesNeverBootstrapBesideAnUnreachableCluster(t *testing.T) {
 	s.awaitReason(nodes[0], "3 of 3 nodes are here (a1, a2, a3), but")
 	founders := func() []replication.Member { return nodes[0].host.Group(replication.Metadata).Status().Members }
 	seen := s.lookupsOf("a1")
-	s.await(func() string { // long enough for a bootstrap to begin
+	poll.Until(t, func() string { // long enough for a bootstrap to begin
 		if s.lookupsOf("a1") < seen+2 && len(founders()) == 0 {
 			return "a1 does not resolve the name again"
 		}
@@ -207,7 +192,7 @@ func TestAdvertisedHostIsWhatClientsAndPeersAreTold(t *testing.T) {
 	if want := `"host":"` + s.ip(9) + `","port":4333`; err != nil || !strings.Contains(info, want) {
 		t.Errorf("clients are told %q (%v), want %s", info, err, want)
 	}
-	s.await(func() string {
+	poll.Until(t, func() string {
 		members := n.view.MemberStatus()
 		if len(members) != 1 || members[0].NATS != s.ip(9)+":4333" || members[0].Raft != s.ip(9)+":7222" {
 			return fmt.Sprintf("registry: %+v", members)

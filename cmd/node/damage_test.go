@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // segment is the oldest segment of a group's log.
@@ -85,20 +86,6 @@ func members(t *testing.T, n *node.Node) []node.MemberStatus {
 	return out
 }
 
-func within(t *testing.T, what string, d time.Duration, f func() bool) {
-	t.Helper()
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	deadline := time.After(d)
-	for !f() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("not within %v: %s", d, what)
-		}
-	}
-}
-
 // TestDamagedGroupOfASingleNode: the node goes on without the group, says which file it
 // is and what to do, and replaces nothing.
 func TestDamagedGroupOfASingleNode(t *testing.T) {
@@ -125,7 +112,7 @@ func TestDamagedGroupOfASingleNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	var status []replication.Status
-	within(t, "the other groups to be led", 20*time.Second, func() bool {
+	poll.For(t, "the other groups to be led", func() bool {
 		status = nil
 		return json.Unmarshal([]byte(get(t, n, "/raft")), &status) == nil && len(status) == 3 &&
 			status[0].Role == replication.RoleLeader && status[2].Role == replication.RoleLeader
@@ -133,7 +120,7 @@ func TestDamagedGroupOfASingleNode(t *testing.T) {
 	if st := status[1]; st.Role != replication.RoleDamaged || st.Damage == nil || st.Damage.File != bad {
 		t.Errorf("group 1: %+v, %+v, want it damaged, file %s", st, st.Damage, bad)
 	}
-	within(t, "health to say what to do", 20*time.Second, func() bool {
+	poll.For(t, "health to say what to do", func() bool {
 		return strings.Contains(get(t, n, "/healthz"), "salvage")
 	})
 	var health node.Health
@@ -191,7 +178,7 @@ func TestDamagedNodeIsReseeded(t *testing.T) {
 			t.Errorf("health right after the start: %+v", h)
 		}
 		publish(10)
-		within(t, "a new replica to have taken its place", time.Minute, func() bool { return n.Health().OK })
+		poll.For(t, "a new replica to have taken its place", func() bool { return n.Health().OK })
 		aside, err := filepath.Glob(filepath.Join(dir, "n3", "groups", fmt.Sprint(group), "damaged-*", "log"))
 		if err != nil || len(aside) != 1 {
 			t.Errorf("set aside: %v, %v", aside, err)
@@ -212,7 +199,7 @@ func servesAll(t *testing.T, c *testenv.Cluster, leader *testenv.Node, stored in
 	}
 	// On a busy machine, an election may replace the leader during the reads. Every read must be correct, but only a
 	// pass that begins and ends with this leader counts.
-	within(t, leader.ID()+" to lead during all reads", time.Minute, func() bool {
+	poll.For(t, leader.ID()+" to lead during all reads", func() bool {
 		if !leads() {
 			for _, n := range c.Nodes { // one of them leads and can transfer leadership
 				if r, err := n.Running(); err == nil && n != leader {
@@ -236,7 +223,7 @@ func servesAll(t *testing.T, c *testenv.Cluster, leader *testenv.Node, stored in
 		}
 		return info.Cluster.Leader == leader.ID()
 	})
-	within(t, "all replicas to hold the same", time.Minute, func() bool {
+	poll.For(t, "all replicas to hold the same", func() bool {
 		var all []string
 		for _, n := range c.Nodes {
 			r, err := n.Running()
@@ -304,7 +291,7 @@ func TestLostDisk(t *testing.T) {
 	for stored < 2*messages {
 		stored = publishMore(t, js, stored, 1)
 	}
-	within(t, "the node to be a voter again", time.Minute, func() bool {
+	poll.For(t, "the node to be a voter again", func() bool {
 		stored = publishMore(t, js, stored, 1)
 		votes := slices.ContainsFunc(members(t, n), func(m node.MemberStatus) bool {
 			return m.ID == "n1" && len(m.Votes) == 2
@@ -368,7 +355,7 @@ func TestDirectoryOfAnotherCluster(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		within(t, "the others to serve", 20*time.Second, func() bool { return len(r.Readiness()) == 0 })
+		poll.For(t, "the others to serve", func() bool { return len(r.Readiness()) == 0 })
 		select {
 		case err := <-r.Failed():
 			t.Errorf("%s ended: %v", o.ID(), err)
@@ -401,7 +388,7 @@ func publishMore(t *testing.T, js nats.JetStreamContext, stored, n int) int {
 	t.Helper()
 	for range n {
 		var ack *nats.PubAck
-		within(t, "a publish to be acknowledged", time.Minute, func() bool {
+		poll.For(t, "a publish to be acknowledged", func() bool {
 			id := fmt.Sprint(stored)
 			var err error
 			ack, err = js.Publish("damage.x", []byte(id), nats.MsgId(id))

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // TestFoundersWithDifferentGroups: founders that were given different numbers of groups found nothing, and each says
@@ -27,7 +27,7 @@ func TestFoundersWithDifferentGroups(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				within(t, "the reason", time.Minute, func() bool { return says(r.Health().Notes) && says(r.Readiness()) })
+				poll.For(t, "the reason", func() bool { return says(r.Health().Notes) && says(r.Readiness()) })
 			}
 			for i, n := range c.nodes {
 				r, err := n.Running()

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // TestNoStreamsBeforeAllFoundersAreThere: a create is answered 10008, and the node is not
@@ -56,7 +57,7 @@ func TestNoStreamsBeforeAllFoundersAreThere(t *testing.T) {
 			if err := n.member.RemoveNode(t.Context(), "late"); err != nil {
 				t.Fatal(err)
 			}
-			wait(t, func() bool { return holding() == 0 })
+			poll.Until(t, func() bool { return holding() == 0 })
 			if !n.view.Leaving("late") {
 				t.Error("it was removed, and does not leave any more")
 			}
@@ -85,7 +86,7 @@ func lateFounder(t *testing.T, n *Node, settle func(*testing.T, *Node)) {
 		}
 		return string(m.Data)
 	}
-	wait(t, func() bool { _, version := n.view.Desired(); return version != 0 })
+	poll.Until(t, func() bool { _, version := n.view.Desired(); return version != 0 })
 	nodetest.Put(t, n.host, cluster.MembershipKey, membership.Desired{Voters: []string{"late", n.cfg.NodeID}})
 	nodetest.Put(t, n.host, cluster.InitialVotersKey, []string{n.cfg.NodeID, "late"})
 	if body := create(); !strings.Contains(body, `"err_code":10008`) {

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -19,6 +18,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // identityDamage is what can happen to a small file.
@@ -168,7 +168,7 @@ func TestAllIdentitiesDamaged(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				within(t, "both groups to wait for the others", time.Minute, func() bool {
+				poll.For(t, "both groups to wait for the others", func() bool {
 					return strings.Count(strings.Join(r.Health().Reasons, "\n"), "a leader with a healthy majority") == 2
 				})
 			}
@@ -262,8 +262,8 @@ func damagedIdentity(t *testing.T, c *trio, damage func(*testing.T, string), fil
 		}
 		saidSo(t, n, filepath.Join(data, file))
 		publish(5)
-		within(t, "the node to be sound", time.Minute, func() bool { return n.Health().OK && len(n.Readiness()) == 0 })
-		within(t, "the node to be a voter", time.Minute, func() bool {
+		poll.For(t, "the node to be sound", func() bool { return n.Health().OK && len(n.Readiness()) == 0 })
+		poll.For(t, "the node to be a voter", func() bool {
 			return slices.ContainsFunc(members(t, n), func(m node.MemberStatus) bool {
 				return m.ID == "n3" && len(m.Votes) == 2 && len(m.Follows) == 0
 			})
@@ -277,7 +277,7 @@ func damagedIdentity(t *testing.T, c *trio, damage func(*testing.T, string), fil
 			t.Error(err)
 		}
 	}
-	within(t, "its cluster to be written", 20*time.Second, func() bool {
+	poll.For(t, "its cluster to be written", func() bool {
 		who, ok, err := replication.ReadIdentity(storage.DefaultFS(), data)
 		return err == nil && ok && who.Node == "n3" && who.Cluster == cluster
 	})
@@ -338,7 +338,7 @@ func complete(t *testing.T, nodes []*testenv.Node, stored int) {
 		t.Fatal(err)
 	}
 	js := client(t, nodes[2].URL())
-	within(t, "all messages", time.Minute, func() bool {
+	poll.For(t, "all messages", func() bool {
 		info, err := js.StreamInfo("DAMAGE")
 		return err == nil && info.State.Msgs == uint64(stored)
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // unseal removes the seal from a stopped node's log, as if the node had crashed.
@@ -63,7 +64,7 @@ func TestHealthShowsTheRecoveryWaitAndAnElectionAfterIt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		within(t, "the note "+want.text, time.Minute, func() bool {
+		poll.For(t, "the note "+want.text, func() bool {
 			return slices.ContainsFunc(n.Health().Notes, func(note string) bool {
 				return strings.HasPrefix(note, want.group) && strings.Contains(note, want.text)
 			})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func (c *trio) running(t *testing.T, i int) *node.Node {
@@ -37,7 +38,7 @@ func restartWithoutJoin(t *testing.T, lostFiles []string) {
 	c := identityCluster(t, "gossip")
 	publishMore(t, stream(t, c.nodes[0].URL()), 0, 1)
 	for i := range c.configs {
-		within(t, "the addresses to be stored", time.Minute, func() bool {
+		poll.For(t, "the addresses to be stored", func() bool {
 			text, _ := os.ReadFile(filepath.Join(c.configs[i].DataDir, "peers"))
 			return strings.Count(string(text), "127.0.0.1:") == 2
 		})
@@ -61,7 +62,7 @@ func restartWithoutJoin(t *testing.T, lostFiles []string) {
 	silent := []string{c.configs[0].SerfListen, c.configs[2].SerfListen}
 	slices.Sort(silent)
 	want := "cannot reach n1, n3; no answer from " + strings.Join(silent, ", ")
-	within(t, want, time.Minute, func() bool {
+	poll.For(t, want, func() bool {
 		return strings.HasPrefix(strings.Join(c.running(t, 1).Readiness(), "; "), want)
 	})
 	if err := errors.Join(c.nodes[0].Start(t.Context()), c.nodes[2].Start(t.Context())); err != nil {
@@ -79,7 +80,7 @@ func TestNodeWithFixedPeersSaysWhomItCannotReach(t *testing.T) {
 	if err := errors.Join(c.nodes[0].Kill(t.Context()), c.nodes[2].Kill(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	within(t, "n2 to name the others", time.Minute, func() bool {
+	poll.For(t, "n2 to name the others", func() bool {
 		return slices.Contains(c.running(t, 1).Readiness(), "cannot reach n1, n3")
 	})
 }

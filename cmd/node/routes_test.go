@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/secret"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func wantNoRoutes(t *testing.T, routes func() ([]string, error)) {
@@ -69,7 +70,7 @@ func TestSecurityRoutesStayWithinOneClusterThatSharesItsSecret(t *testing.T) {
 	t.Parallel()
 	nodes := startSecured(t, oldSecret)
 	for _, n := range nodes[:2] {
-		wait(t, func() bool { _, ok := n.view.Meta.Get(replication.NodeKey("n3")); return ok })
+		poll.Until(t, func() bool { _, ok := n.view.Meta.Get(replication.NodeKey("n3")); return ok })
 	}
 	c := secretConfig(t, "n3", oldSecret) // an unrelated single node with the id and the route address of n3
 	c.RouteListen = nodes[2].front.Hub.RouteAddr()
@@ -85,7 +86,7 @@ func TestSecurityRotationKeepsTheRoutes(t *testing.T) {
 	t.Parallel()
 	nodes := startSecured(t, oldSecret)
 	for _, n := range nodes {
-		wait(t, func() bool { return n.logs.FilterMessage("route is up").Len() >= 2 })
+		poll.Until(t, func() bool { return n.logs.FilterMessage("route is up").Len() >= 2 })
 	}
 	for _, secrets := range [][]string{{oldSecret, newSecret}, {newSecret, oldSecret}, {newSecret}} {
 		for _, n := range nodes {

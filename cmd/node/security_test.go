@@ -26,6 +26,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/secret"
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication/transport"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 const (
@@ -91,16 +92,16 @@ func (o observedNode) halt() {
 
 func (o observedNode) waitReady(t *testing.T) {
 	t.Helper()
-	wait(t, func() bool { return len(o.Readiness()) == 0 })
+	poll.Until(t, func() bool { return len(o.Readiness()) == 0 })
 }
 
 func (o observedNode) waitRejected(t *testing.T, p secret.Plane, r secret.Reason, count uint64) {
 	t.Helper()
-	wait(t, func() bool { return o.auth.Rejections.Count(p, r) >= count })
+	poll.Until(t, func() bool { return o.auth.Rejections.Count(p, r) >= count })
 	lines := func() int {
 		return o.logs.FilterField(zap.String("plane", string(p))).FilterField(zap.String("reason", string(r))).Len()
 	}
-	wait(t, func() bool { return lines() > 0 })
+	poll.Until(t, func() bool { return lines() > 0 })
 	if lines() != 1 {
 		t.Errorf("%s, %s: logged %d times", p, r, lines())
 	}
@@ -134,7 +135,7 @@ func startSecured(t *testing.T, secrets ...string) []observedNode {
 func waitConnected(t *testing.T, nodes []observedNode) {
 	t.Helper()
 	for _, n := range nodes {
-		wait(t, func() bool {
+		poll.Until(t, func() bool {
 			routes, _ := n.Routes()
 			alive := slices.DeleteFunc(n.peers.Gossip().Members(), func(m discovery.Member) bool {
 				return m.Status != discovery.Alive
@@ -157,7 +158,7 @@ func storeOn(t *testing.T, n observedNode, id string) uint64 {
 		t.Fatal(err)
 	}
 	var ack *jetstream.PubAck
-	wait(t, func() bool { // a loaded machine can cause elections
+	poll.Until(t, func() bool { // a loaded machine can cause elections
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
 		if _, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "JOBS"}); err == nil {
@@ -233,7 +234,7 @@ func TestSecurityPeerThatKeepsARemovedSecretIsDisconnected(t *testing.T) {
 		}
 	}
 	for _, n := range nodes[:2] {
-		wait(t, func() bool {
+		poll.Until(t, func() bool {
 			routes, _ := n.Routes()
 			return !slices.Contains(routes, "n3") &&
 				!slices.ContainsFunc(n.host.Transport().Peers(), func(p transport.PeerStats) bool {
@@ -354,7 +355,7 @@ func TestSecurityOnlyTheNodeThatJoinsAnotherClusterExits(t *testing.T) {
 				},
 			} {
 				n2 = n2.restart(t, change)
-				wait(t, func() bool { return len(n2.Failed()) > 0 })
+				poll.Until(t, func() bool { return len(n2.Failed()) > 0 })
 				if r := nodetest.ConfigError(t, <-n2.Failed()); r.Setting != "--data-dir" {
 					t.Errorf("%s: %+v", plane, r)
 				}

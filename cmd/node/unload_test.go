@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func TestANodeWithLittleMemoryUnloadsIdleStreams(t *testing.T) {
@@ -44,7 +45,7 @@ func TestANodeWithLittleMemoryUnloadsIdleStreams(t *testing.T) {
 		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: name})
 		return err
 	})
-	wait(t, func() bool {
+	poll.Until(t, func() bool {
 		_, body := ask(t, n, http.MethodGet, "/metrics")
 		return strings.Contains(body, "holdfast_stream_unloads_total ") &&
 			!strings.Contains(body, "holdfast_stream_unloads_total 0\n")

@@ -15,6 +15,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/nats-io/nats-server/v2/server"
 	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // TestHeadersAreVerbatim: whatever a publisher wrote between HPUB and the payload
@@ -169,7 +171,7 @@ func TestReconnect(t *testing.T) {
 	before := time.Now()
 	s.Shutdown()
 	s.WaitForShutdown()
-	eventually(t, "the Conn notices", func() bool { _, down := c.Down(); return down })
+	poll.Within(t, testTimeout, "the Conn notices", func() bool { _, down := c.Down(); return down })
 	if since, _ := c.Down(); since.Before(before) {
 		t.Fatalf("down since %v, the server stopped at %v", since, before)
 	}
@@ -184,7 +186,7 @@ func TestReconnect(t *testing.T) {
 		t.Fatalf("Subscribe while down: %v", err)
 	}
 	again := startServer(t, server.Options{Port: port})
-	eventually(t, "the Conn is back", func() bool { _, down := c.Down(); return !down })
+	poll.Within(t, testTimeout, "the Conn is back", func() bool { _, down := c.Down(); return !down })
 	flush(t, c)
 	raw := rawDial(t, again)
 	raw.write("PUB gone 1\r\n1\r\nPUB kept 1\r\n2\r\nPUB new 1\r\n3\r\n")
@@ -211,7 +213,7 @@ func TestFlushTellsOfALostConnection(t *testing.T) {
 	}
 	next := <-link.servers
 	next.handshake()
-	eventually(t, "up again", func() bool { _, down := c.conn.Down(); return !down })
+	poll.Within(t, testTimeout, "up again", func() bool { _, down := c.conn.Down(); return !down })
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() { done <- c.conn.Flush(ctx) }()
 	next.line("PING")
@@ -302,7 +304,7 @@ func TestClose(t *testing.T) {
 	if err := c.Flush(t.Context()); !errors.Is(err, ErrClosed) {
 		t.Errorf("Flush: %v", err)
 	}
-	eventually(t, "the server has no client", func() bool { return s.NumClients() == 0 })
+	poll.Within(t, testTimeout, "the server has no client", func() bool { return s.NumClients() == 0 })
 }
 
 func TestSubjects(t *testing.T) {
@@ -463,7 +465,7 @@ func TestNonsenseEndsTheConnection(t *testing.T) {
 			go srv.try(says)
 			next := <-link.servers
 			next.handshake()
-			eventually(t, "up again", func() bool { _, down := c.conn.Down(); return !down })
+			poll.Within(t, testTimeout, "up again", func() bool { _, down := c.conn.Down(); return !down })
 		})
 	}
 }

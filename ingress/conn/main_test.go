@@ -13,6 +13,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -74,19 +76,6 @@ func flush(t *testing.T, c *Conn) {
 	}
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline, tick := time.After(testTimeout), time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-deadline:
-			t.Fatalf("not within %v: %s", testTimeout, what)
-		case <-tick.C:
-		}
-	}
-}
-
 type received struct{ Subject, Reply, Header, Data string }
 
 // inbox gathers messages in the order of their handlers' calls.
@@ -109,7 +98,7 @@ func (i *inbox) all() []received {
 
 func (i *inbox) wait(t *testing.T, n int) []received {
 	t.Helper()
-	eventually(t, fmt.Sprintf("%d messages", n), func() bool { return len(i.all()) >= n })
+	poll.Within(t, testTimeout, fmt.Sprintf("%d messages", n), func() bool { return len(i.all()) >= n })
 	return i.all()
 }
 

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func TestEverySubjectThatTheServerAcceptsArrives(t *testing.T) {
@@ -71,7 +73,7 @@ func TestConnectionThatKeepsFallingIsUnstable(t *testing.T) {
 		if err := s.DisconnectClientByID(<-ids); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "up again", func() bool { st := c.Status(); return st.Up && st.Losses == i+1 })
+		poll.Within(t, testTimeout, "up again", func() bool { st := c.Status(); return st.Up && st.Losses == i+1 })
 	}
 	if st := c.Status(); !st.Unstable || st.Err == nil {
 		t.Errorf("status %+v", st)

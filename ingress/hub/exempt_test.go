@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/conn"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // ownClient opens the client connection of an account as a node does.
@@ -81,7 +82,7 @@ func TestSubscriptionLimitsDoNotBindOurConnection(t *testing.T) {
 			}
 			rewrite(t, path, text+"ping_max: 6")
 			reload(t, h)
-			eventually(t, "subscribed again after a reload", func() bool {
+			poll.Within(t, testTimeout, "subscribed again after a reload", func() bool {
 				s := c.Status()
 				return s.Losses > 0 && s.Up && c.Flush(t.Context()) == nil
 			})
@@ -118,7 +119,7 @@ func TestBacklogPausesPublishersAndKeepsOurConnection(t *testing.T) {
 		sent++
 	}
 	// The backlog shrinks once more, and the stall ends, when the reader takes the message on which it blocks.
-	eventually(t, "the publisher is paused", func() bool {
+	poll.Within(t, testTimeout, "the publisher is paused", func() bool {
 		for state.backlog() <= clientBacklog {
 			publish(body)
 			if err := user.Flush(); err != nil {
@@ -135,7 +136,7 @@ func TestBacklogPausesPublishersAndKeepsOurConnection(t *testing.T) {
 		t.Errorf("another client got %q", reply)
 	}
 	close(release)
-	eventually(t, "every message arrives", func() bool { return got.Load() == sent })
+	poll.Within(t, testTimeout, "every message arrives", func() bool { return got.Load() == sent })
 	if s := c.Status(); s.Losses != 0 {
 		t.Errorf("status %+v", s)
 	}
@@ -170,7 +171,7 @@ func TestOurConnectionsDoNotCount(t *testing.T) {
 			}
 
 			ours.Close()
-			eventually(t, "a client takes our place", func() bool {
+			poll.Within(t, testTimeout, "a client takes our place", func() bool {
 				nc, err := nats.Connect(h.ClientURL(), login...)
 				if err == nil {
 					t.Cleanup(nc.Close)

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func TestDrainDeliversRepliesOnTheirWayAndEndsWithTheLastClient(t *testing.T) {
@@ -24,7 +26,7 @@ func TestDrainDeliversRepliesOnTheirWayAndEndsWithTheLastClient(t *testing.T) {
 
 	drained := make(chan error, 1)
 	go func() { drained <- a.Drain(t.Context()) }()
-	eventually(t, "the client is told", func() bool { return len(told) > 0 })
+	poll.Within(t, testTimeout, "the client is told", func() bool { return len(told) > 0 })
 	if err := responder.Publish("reply", nil); err != nil {
 		t.Fatal(err)
 	}
@@ -32,7 +34,7 @@ func TestDrainDeliversRepliesOnTheirWayAndEndsWithTheLastClient(t *testing.T) {
 		t.Errorf("the reply from another node: %v", err)
 	}
 	client.Close()
-	eventually(t, "Drain returns", func() bool { return len(drained) > 0 })
+	poll.Within(t, testTimeout, "Drain returns", func() bool { return len(drained) > 0 })
 	if err := <-drained; err != nil {
 		t.Error(err)
 	}

@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // dialPlain connects to the leafnode listener without our own dialer.
@@ -117,7 +119,7 @@ func TestLeafRemoteOfTheUser(t *testing.T) {
 	}
 	answer(t, connect(t, up.ClientURL()), "ask", "from above")
 	nc := connect(t, down.ClientURL())
-	eventually(t, "answer over the leafnode", func() bool { return request(nc, "ask") == "from above" })
+	poll.Within(t, testTimeout, "answer over the leafnode", func() bool { return request(nc, "ask") == "from above" })
 }
 
 // certFiles writes a self-signed certificate for names and its key.

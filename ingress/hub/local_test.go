@@ -2,6 +2,8 @@ package hub
 
 import (
 	"testing"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // Pulls must reach a leader on another node, but not every node's watcher.
@@ -17,7 +19,7 @@ func TestPullWatcherStaysOffTheRoutes(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		eventually(t, "the leader's subscription on the other node", func() bool {
+		poll.Within(t, testTimeout, "the leader's subscription on the other node", func() bool {
 			return b.Subscribed("$G", prefix+".CONSUMER.MSG.NEXT.S.C")
 		})
 		if b.Subscribed("$G", prefix+".CONSUMER.MSG.NEXT.other.C") { // subscribed before the leader's
@@ -40,11 +42,11 @@ func TestOnlyALeaderAttractsDirectGets(t *testing.T) {
 		}
 	}
 	subscribe("$JS.API.DIRECT.GET.>", "later")
-	eventually(t, "a later subscription on the other node", func() bool { return b.Subscribed("$G", "later") })
+	poll.Within(t, testTimeout, "a later subscription on the other node", func() bool { return b.Subscribed("$G", "later") })
 	const get = "$JS.API.DIRECT.GET.KV_b.$KV.b.key"
 	if b.Subscribed("$G", get) {
 		t.Error("a follower's subscription reached the other node")
 	}
 	subscribe("$JS.API.DIRECT.GET.*.*.>")
-	eventually(t, "the leader's subscription on the other node", func() bool { return b.Subscribed("$G", get) })
+	poll.Within(t, testTimeout, "the leader's subscription on the other node", func() bool { return b.Subscribed("$G", get) })
 }

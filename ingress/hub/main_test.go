@@ -94,22 +94,6 @@ func request(nc *nats.Conn, subject string) string {
 	return string(m.Data)
 }
 
-// eventually waits for want, checking it every few milliseconds.
-func eventually(t *testing.T, what string, want func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
-	defer cancel()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !want() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("did not happen: %s", what)
-		}
-	}
-}
-
 // leafHello connects a leafnode and returns the account the hub bound it to, or the hub's refusal.
 func leafHello(t *testing.T, a LeafAccess) string {
 	t.Helper()

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func TestOnlyTheOwnerOfAnInboxIsPaused(t *testing.T) {
@@ -53,5 +55,5 @@ func TestOnlyTheOwnerOfAnInboxIsPaused(t *testing.T) {
 	}
 	addr := nc.LocalAddr()
 	nc.Close()
-	eventually(t, "the closed connection is forgotten", func() bool { return h.listener.find(addr) == nil })
+	poll.Within(t, testTimeout, "the closed connection is forgotten", func() bool { return h.listener.find(addr) == nil })
 }

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/testport"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func setPeers(t *testing.T, h *Hub, peers ...*Hub) {
@@ -33,7 +34,7 @@ func waitUp(t *testing.T, hubs ...*Hub) {
 	t.Helper()
 	for _, h := range hubs {
 		for _, o := range hubs {
-			eventually(t, "route from "+h.ServerName()+" to "+o.ServerName(), func() bool {
+			poll.Within(t, testTimeout, "route from "+h.ServerName()+" to "+o.ServerName(), func() bool {
 				up, _ := h.Route(o.ServerName())
 				return up || o == h
 			})
@@ -126,7 +127,7 @@ func TestFailingPeerIsLoggedOnceAndNotDialedAfterItsRemoval(t *testing.T) {
 	if err := h.SetPeers(map[string]string{"gone": addr}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "a second attempt", func() bool { return connects.Load() >= 2 })
+	poll.Within(t, testTimeout, "a second attempt", func() bool { return connects.Load() >= 2 })
 	setPeers(t, h)
 	h.wg.Wait() // nothing is left that could dial
 	if got := logs.FilterField(zap.String("node", "gone")).All(); len(got) != 1 || !strings.Contains(got[0].Message, "rejected") {
@@ -146,8 +147,8 @@ func TestSilentRouteIsDropped(t *testing.T) {
 	routes := func(want int) func() bool {
 		return func() bool { names, _ := h.RouteNames(); return len(names) == want }
 	}
-	eventually(t, "the route is established", routes(1))
-	eventually(t, "the route is dropped", routes(0))
+	poll.Within(t, testTimeout, "the route is established", routes(1))
+	poll.Within(t, testTimeout, "the route is dropped", routes(0))
 }
 
 func TestHeldClientsWaitAndOursDoNot(t *testing.T) {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // These tests check the effect of the fields that private.go writes, so they fail if nats-server keeps a field but no
@@ -95,7 +97,7 @@ func TestLimitsThatCloseAClientDoNotCloseOurConnection(t *testing.T) {
 				if c.reads {
 					_, _ = io.Copy(io.Discard, other.in)
 				}
-				eventually(t, "an ordinary client is closed", func() bool { return h.srv.GetClient(other.id) == nil })
+				poll.Within(t, testTimeout, "an ordinary client is closed", func() bool { return h.srv.GetClient(other.id) == nil })
 			}
 			ours.send("PING")
 			if _, err := ours.await("PONG"); err != nil || h.srv.GetClient(ours.id) == nil {

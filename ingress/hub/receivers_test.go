@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func TestReceiversCountTheMessagesOfASubscription(t *testing.T) {
@@ -33,7 +35,7 @@ func TestReceiversCountTheMessagesOfASubscription(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the subscription", reachable)
+		poll.Within(t, testTimeout, "the subscription", reachable)
 		subscription, _ := r.Find("$G", tc.inbox)
 		if id, routed := r.Server(subscription); id != tc.hub.srv.ID() || routed != (tc.hub == b) {
 			t.Errorf("%s comes from server %q, routed = %v", tc.inbox, id, routed)
@@ -46,7 +48,7 @@ func TestReceiversCountTheMessagesOfASubscription(t *testing.T) {
 		if err := sub.Unsubscribe(); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the end of the subscription", func() bool { return !reachable() })
+		poll.Within(t, testTimeout, "the end of the subscription", func() bool { return !reachable() })
 		send()
 		if got := r.Received(subscription); got != 2 {
 			t.Errorf("%s received %d messages, want 2", tc.inbox, got)

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/testport"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func rewrite(t *testing.T, path, text string) {
@@ -56,14 +57,14 @@ func TestReloadAppliesUsersAndKeepsOwnConnections(t *testing.T) {
 	rewrite(t, path, `accounts { A { jetstream: enabled, users: [
 		{user: stays, password: p, permissions: {publish: {deny: forbidden}}}, {user: new, password: p}] } }`)
 	reload(t, h)
-	eventually(t, "the removed user is disconnected", goes.IsClosed)
+	poll.Within(t, testTimeout, "the removed user is disconnected", goes.IsClosed)
 	if got := request(stays, "x"); got != "hello" {
 		t.Errorf("request to our own connection: %q", got)
 	}
 	if err := stays.Publish("forbidden", nil); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the new permission applies", func() bool { return errors.Is(stays.LastError(), nats.ErrPermissionViolation) })
+	poll.Within(t, testTimeout, "the new permission applies", func() bool { return errors.Is(stays.LastError(), nats.ErrPermissionViolation) })
 	if got := leafAccount(t, h, "A"); got != "A" {
 		t.Errorf("link after a reload: %q", got)
 	}

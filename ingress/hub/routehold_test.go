@@ -4,6 +4,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // remoteFlood connects two hubs and returns the second, whose own client subscribes and handles nothing before release
@@ -15,7 +17,7 @@ func remoteFlood(t *testing.T, release <-chan struct{}) (h *Hub, publish func(n 
 	setPeers(t, h, from, h)
 	waitUp(t, from, h)
 	got = count(t, ownClient(t, h, globalAccount), "x", release)
-	eventually(t, "the subscription crosses the route", func() bool { return from.Subscribed(globalAccount, "x") })
+	poll.Within(t, testTimeout, "the subscription crosses the route", func() bool { return from.Subscribed(globalAccount, "x") })
 	user, body := connect(t, from.ClientURL()), make([]byte, 1<<20)
 	return h, func(n int) {
 		for range n {
@@ -48,7 +50,7 @@ func TestHeldRouteIsNotRead(t *testing.T) {
 	for _, release := range holds {
 		release()
 	}
-	eventually(t, "every message arrives", func() bool { return got.Load() == sent })
+	poll.Within(t, testTimeout, "every message arrives", func() bool { return got.Load() == sent })
 }
 
 func TestBacklogHoldsTheRouteThatFeedsIt(t *testing.T) {
@@ -61,12 +63,12 @@ func TestBacklogHoldsTheRouteThatFeedsIt(t *testing.T) {
 		publish(1)
 	}
 	h.holdRoutes(own) // as the reader does, which this test blocks
-	eventually(t, "the route is held", func() bool {
+	poll.Within(t, testTimeout, "the route is held", func() bool {
 		publish(1)
 		sent++
 		return h.PublisherPauses() > 0
 	})
 	close(release)
-	eventually(t, "every message arrives", func() bool { return got.Load() == sent })
-	eventually(t, "the holds end", func() bool { return !h.throttle.holding.Load() })
+	poll.Within(t, testTimeout, "every message arrives", func() bool { return got.Load() == sent })
+	poll.Within(t, testTimeout, "the holds end", func() bool { return !h.throttle.holding.Load() })
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/testport"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func routed(t *testing.T, name string, cfg Config) *Hub {
@@ -46,7 +47,7 @@ func waitRoutes(t *testing.T, hubs ...*Hub) {
 			}
 		}
 		slices.Sort(want)
-		eventually(t, fmt.Sprintf("routes of %s: %v", h.ServerName(), want), func() bool {
+		poll.Within(t, testTimeout, fmt.Sprintf("routes of %s: %v", h.ServerName(), want), func() bool {
 			got, err := h.RouteNames()
 			return err == nil && slices.Equal(got, want)
 		})
@@ -71,7 +72,7 @@ func hear(t *testing.T, clients ...*nats.Conn) {
 	for i, nc := range clients {
 		// Interest crosses the routes a moment after the flush: repeat until everybody heard this one.
 		for j, sub := range subs {
-			eventually(t, fmt.Sprintf("client %d hears client %d", j, i), func() bool {
+			poll.Within(t, testTimeout, fmt.Sprintf("client %d hears client %d", j, i), func() bool {
 				if err := nc.Publish(subject, fmt.Appendf(nil, "%d", i)); err != nil {
 					t.Fatal(err)
 				}

@@ -20,6 +20,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 	"github.com/holdfast-mq/holdfast/ingress/internal/testport"
 	"github.com/holdfast-mq/holdfast/ingress/link"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 const testTimeout = 10 * time.Second
@@ -76,23 +77,8 @@ func runLink(t *testing.T, h *hub.Hub, account string, change func(*link.Config)
 			t.Errorf("Run: %v", err)
 		}
 	})
-	eventually(t, "the link is up", func() bool { return l.Status().Up })
+	poll.Within(t, testTimeout, "the link is up", func() bool { return l.Status().Up })
 	return l
-}
-
-func eventually(t *testing.T, what string, want func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
-	defer cancel()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !want() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("did not happen: %s", what)
-		}
-	}
 }
 
 func connect(t *testing.T, h *hub.Hub, opts ...nats.Option) *nats.Conn {
@@ -241,7 +227,7 @@ func TestQueueGroups(t *testing.T) {
 	l := runLink(t, h, "$G", nil)
 	nc := connect(t, h)
 	plain, q, other := subscribe(t, nc, "d", ""), subscribe(t, nc, "d", "q"), subscribe(t, nc, "d", "other")
-	eventually(t, "interest of the groups, and of no others", func() bool { // as long as it is unknown there is interest in all
+	poll.Within(t, testTimeout, "interest of the groups, and of no others", func() bool { // as long as it is unknown there is interest in all
 		return l.QueueInterest("d", "q") && l.QueueInterest("d", "other") &&
 			!l.QueueInterest("d", "nobody") && !l.QueueInterest("x", "q")
 	})
@@ -281,21 +267,21 @@ func TestInterestComesAndGoes(t *testing.T) {
 	before := connect(t, h)
 	subscribe(t, before, "early.*", "")
 	l := runLink(t, h, "$G", nil)
-	eventually(t, "the grace is over", func() bool { return !l.Interest("nobody.here") })
+	poll.Within(t, testTimeout, "the grace is over", func() bool { return !l.Interest("nobody.here") })
 	if !l.Interest("early.x") || l.Interest("early") || l.Interest("early.x.y") {
 		t.Error("a subscription older than the link")
 	}
 	nc := connect(t, h)
 	sub := subscribe(t, nc, "late.>", "")
-	eventually(t, "interest appears", func() bool { return l.Interest("late.a.b") })
+	poll.Within(t, testTimeout, "interest appears", func() bool { return l.Interest("late.a.b") })
 	if err := sub.Unsubscribe(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "interest disappears", func() bool { return !l.Interest("late.a.b") })
+	poll.Within(t, testTimeout, "interest disappears", func() bool { return !l.Interest("late.a.b") })
 	subscribe(t, nc, "late", "g")
-	eventually(t, "interest of a group", func() bool { return l.Interest("late") })
+	poll.Within(t, testTimeout, "interest of a group", func() bool { return l.Interest("late") })
 	nc.Close()
-	eventually(t, "its client has gone", func() bool { return !l.Interest("late") })
+	poll.Within(t, testTimeout, "its client has gone", func() bool { return !l.Interest("late") })
 	if !l.Interest("early.x") {
 		t.Error("the other client is still there")
 	}
@@ -398,7 +384,7 @@ func TestReconnectAfterRestart(t *testing.T) {
 		if s := <-states; !s.Up || s.Err != nil {
 			t.Errorf("restart %d: %+v", i, s)
 		}
-		eventually(t, "the client is back", func() bool {
+		poll.Within(t, testTimeout, "the client is back", func() bool {
 			return !l.Interest("nobody.here") && l.Interest("i")
 		})
 		if err := l.Deliver("i", []byte(ack), "again", nil, []byte(strconv.Itoa(i))); err != nil {
@@ -425,7 +411,7 @@ func TestWrongPassword(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- l.Run(ctx) }()
-	eventually(t, "the hub refuses", func() bool {
+	poll.Within(t, testTimeout, "the hub refuses", func() bool {
 		err := l.Status().Err
 		return errors.Is(err, link.ErrHub) && strings.Contains(err.Error(), "Authorization Violation")
 	})
@@ -442,7 +428,7 @@ func cluster(t *testing.T) (a, b *hub.Hub) {
 	a = startHub(t, cfg)
 	cfg.ServerName, cfg.Routes = "b", []string{a.RouteAddr()}
 	b = startHub(t, cfg)
-	eventually(t, "the route", func() bool {
+	poll.Within(t, testTimeout, "the route", func() bool {
 		names, err := b.RouteNames()
 		return err == nil && len(names) == 1
 	})
@@ -455,7 +441,7 @@ func TestOverRoute(t *testing.T) {
 	l := runLink(t, a, "$G", nil)
 	nc := connect(t, b)
 	sub, group := subscribe(t, nc, "i", ""), subscribe(t, nc, "w.*", "q")
-	eventually(t, "interest over the route", func() bool {
+	poll.Within(t, testTimeout, "interest over the route", func() bool {
 		return !l.Interest("nobody") && l.Interest("i") && l.QueueInterest("w.1", "q")
 	})
 	if err := errors.Join(
@@ -479,7 +465,7 @@ func TestOverRoute(t *testing.T) {
 	}
 	check(t, next(t, group), "o", ack, "")
 	acks := subscribe(t, connect(t, a), "$JS.ACK.>", "")
-	eventually(t, "the ack comes back over the route", func() bool {
+	poll.Within(t, testTimeout, "the ack comes back over the route", func() bool {
 		if err := nc.Publish(ack, []byte("+ACK")); err != nil {
 			t.Fatal(err)
 		}
@@ -508,7 +494,7 @@ func TestNothingBleeds(t *testing.T) {
 		name := fmt.Sprintf("_INBOX.%d.%s", i, strings.Repeat("deep.", 60)+"end")
 		inboxes = append(inboxes, inbox{name, subscribe(t, connect(t, on), name, "")})
 	}
-	eventually(t, "interest", func() bool {
+	poll.Within(t, testTimeout, "interest", func() bool {
 		for _, in := range inboxes {
 			if !l.Interest(in.name) {
 				return false

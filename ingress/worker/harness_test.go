@@ -17,7 +17,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/worker"
 	"github.com/holdfast-mq/holdfast/testenv"
-	"github.com/holdfast-mq/holdfast/testenv/process"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // patience ends a test that hangs.
@@ -116,21 +116,10 @@ func addQueue(t *testing.T, url string, consumer jetstream.ConsumerConfig) *queu
 		}},
 		{Name: "Q_DEAD", Discard: jetstream.DiscardNew, Metadata: map[string]string{"holdfast.dead_letter_for": "Q"}},
 	} {
-		q.until(func(ctx context.Context) error { _, err := q.js.CreateStream(ctx, cfg); return err })
+		poll.Until(t, func(ctx context.Context) error { _, err := q.js.CreateStream(ctx, cfg); return err })
 	}
-	q.until(func(ctx context.Context) error { _, err := q.js.CreateConsumer(ctx, "Q", consumer); return err })
+	poll.Until(t, func(ctx context.Context) error { _, err := q.js.CreateConsumer(ctx, "Q", consumer); return err })
 	return q
-}
-
-// until repeats a request, which a leader change can lose, until it succeeds.
-func (q *queue) until(try func(context.Context) error) {
-	q.t.Helper()
-	all := bounded(q.t)
-	check(q.t, process.Until(all, func() error {
-		ctx, cancel := context.WithTimeout(all, 5*time.Second)
-		defer cancel()
-		return try(ctx)
-	}))
 }
 
 // publish takes headers as names and values.
@@ -140,12 +129,12 @@ func (q *queue) publish(data string, headers ...string) {
 	for i := 0; i < len(headers); i += 2 {
 		m.Header.Set(headers[i], headers[i+1])
 	}
-	q.until(func(ctx context.Context) error { _, err := q.js.PublishMsg(ctx, m); return err })
+	poll.Until(q.t, func(ctx context.Context) error { _, err := q.js.PublishMsg(ctx, m); return err })
 }
 
 func (q *queue) stream(name string) (info *jetstream.StreamInfo) {
 	q.t.Helper()
-	q.until(func(ctx context.Context) error {
+	poll.Until(q.t, func(ctx context.Context) error {
 		s, err := q.js.Stream(ctx, name)
 		if err == nil {
 			info = s.CachedInfo()
@@ -157,7 +146,7 @@ func (q *queue) stream(name string) (info *jetstream.StreamInfo) {
 
 func (q *queue) consumer() (info *jetstream.ConsumerInfo) {
 	q.t.Helper()
-	q.until(func(ctx context.Context) error {
+	poll.Until(q.t, func(ctx context.Context) error {
 		c, err := q.js.Consumer(ctx, "Q", "workers")
 		if err == nil {
 			info = c.CachedInfo()
@@ -167,21 +156,9 @@ func (q *queue) consumer() (info *jetstream.ConsumerInfo) {
 	return info
 }
 
-func (q *queue) await(what string, condition func() bool) {
-	q.t.Helper()
-	ctx := bounded(q.t)
-	for !condition() {
-		select {
-		case <-time.After(10 * time.Millisecond):
-		case <-ctx.Done():
-			q.t.Fatalf("waiting until %s", what)
-		}
-	}
-}
-
 func (q *queue) awaitStored(name string, n uint64) {
 	q.t.Helper()
-	q.await(name+" has the expected number of messages", func() bool { return q.stream(name).State.Msgs == n })
+	poll.For(q.t, name+" has the expected number of messages", func() bool { return q.stream(name).State.Msgs == n })
 }
 
 // addHistory gives the queue the history stream Q_HISTORY.
@@ -189,9 +166,9 @@ func (q *queue) addHistory() *queue {
 	q.t.Helper()
 	cfg := q.stream("Q").Config
 	cfg.Metadata[jsapi.MetaHistory] = "Q_HISTORY"
-	q.until(func(ctx context.Context) error { _, err := q.js.UpdateStream(ctx, cfg); return err })
+	poll.Until(q.t, func(ctx context.Context) error { _, err := q.js.UpdateStream(ctx, cfg); return err })
 	history := jetstream.StreamConfig{Name: "Q_HISTORY", Metadata: map[string]string{jsapi.MetaHistoryFor: "Q"}}
-	q.until(func(ctx context.Context) error { _, err := q.js.CreateStream(ctx, history); return err })
+	poll.Until(q.t, func(ctx context.Context) error { _, err := q.js.CreateStream(ctx, history); return err })
 	return q
 }
 
@@ -199,7 +176,7 @@ func (q *queue) addHistory() *queue {
 func (q *queue) job(verb jsapi.Verb, seq int) *jsapi.JobInfo {
 	q.t.Helper()
 	var reply jsapi.JobInfoResponse
-	q.until(func(ctx context.Context) error {
+	poll.Until(q.t, func(ctx context.Context) error {
 		m, err := q.nc.RequestWithContext(ctx, jsapi.JobSubject("$JS.API", verb, "Q"), fmt.Appendf(nil, `{"seq":%d}`, seq))
 		if reply = (jsapi.JobInfoResponse{}); err == nil {
 			err = json.Unmarshal(m.Data, &reply)

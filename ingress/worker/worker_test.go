@@ -18,6 +18,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/worker"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func succeed(context.Context, *worker.Job) ([]byte, error) { return nil, nil }
@@ -159,7 +160,7 @@ func TestShutdownWaitsForRunningJobs(t *testing.T) {
 	})
 	receive(t, started)
 	w.stop()
-	q.await("only the inbox for requests is left", func() bool { return q.nc.NumSubscriptions() == 1 })
+	poll.For(t, "only the inbox for requests is left", func() bool { return q.nc.NumSubscriptions() == 1 })
 	q.publish("later")
 	close(finish)
 	check(t, w.wait())
@@ -253,7 +254,7 @@ func TestAcksSurviveALeaderCrash(t *testing.T) {
 	for i := range jobs {
 		q.publish(strconv.Itoa(i))
 	}
-	q.await("all jobs run", func() bool { return started.Load() == jobs })
+	poll.For(t, "all jobs run", func() bool { return started.Load() == jobs })
 	leader := must(cluster.Node(q.stream("Q").Cluster.Leader))
 	check(t, leader.Kill(bounded(t)))
 	release()

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/internal/external"
 	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // Four nodes hold three copies of four groups, so each node lacks a group, and each group a node.
@@ -46,7 +47,7 @@ func TestGroupsFollowTheUplinksOfTheirHolders(t *testing.T) {
 		}
 	}
 	for _, n := range ours.Nodes {
-		until(t, func() error {
+		poll.Until(t, func() error {
 			var held []json.RawMessage
 			body, err := harness.Request(t.Context(), http.MethodGet, "http://"+n.Config().AdminListen+"/raft")
 			if err != nil || json.Unmarshal(body, &held) != nil || len(held) != 4 {

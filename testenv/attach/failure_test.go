@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv/internal/external"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func TestReadinessNamesWhyTheUplinkIsDown(t *testing.T) {
@@ -122,7 +123,7 @@ func TestLeadershipAndWorkersFollowTheUplink(t *testing.T) {
 
 func leaderOf(t *testing.T, s jetstream.Stream) (id string) {
 	t.Helper()
-	until(t, func() error {
+	poll.Until(t, func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		info, err := s.Info(ctx)

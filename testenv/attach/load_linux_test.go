@@ -18,6 +18,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/testenv/internal/external"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
@@ -104,7 +105,7 @@ func (l *load) outlast(t *testing.T, name string, fault func() error) {
 	l.mu.Lock()
 	want := len(l.acked) + 100
 	l.mu.Unlock()
-	until(t, func() error {
+	poll.Until(t, func() error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if !l.received[want] {
@@ -209,7 +210,7 @@ func TestLoadOutlastsKilledAndFrozenProcesses(t *testing.T) {
 
 	stop()
 	wg.Wait()
-	until(t, func() error { // deliveries that were lost return after the ack wait
+	poll.Until(t, func() error { // deliveries that were lost return after the ack wait
 		info, err := stream.Info(bounded(t))
 		if err == nil && info.State.Msgs > 0 {
 			err = fmt.Errorf("%d messages are left", info.State.Msgs)
@@ -249,7 +250,7 @@ func awaitRouted(t *testing.T, theirs *external.Cluster, s *external.Server, oth
 	t.Helper()
 	_, err := other.Subscribe("ping", func(m *nats.Msg) { _ = m.Respond(nil) })
 	check(t, err)
-	until(t, func() error {
+	poll.Until(t, func() error {
 		nc, err := nats.Connect(theirs.ClientURL(s))
 		if err == nil {
 			defer nc.Close()

@@ -23,7 +23,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/internal/external"
-	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 var (
@@ -57,12 +57,6 @@ func bounded(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
-}
-
-// until polls f until it succeeds.
-func until(t *testing.T, f func() error) {
-	t.Helper()
-	check(t, harness.Until(bounded(t), 10*time.Millisecond, f))
 }
 
 func writeFile(t *testing.T, text string) string {
@@ -111,7 +105,7 @@ func awaitNotReady(t *testing.T, n *testenv.Node, text string) {
 	t.Helper()
 	running, err := n.Running()
 	check(t, err)
-	until(t, func() error {
+	poll.Until(t, func() error {
 		if why := strings.Join(running.Readiness(), "; "); !strings.Contains(why, text) {
 			return fmt.Errorf("the reasons are %q, want %q among them", why, text)
 		}
@@ -127,7 +121,7 @@ func open(t *testing.T, nc *nats.Conn, domain string) jetstream.JetStream {
 		js, err = jetstream.NewWithDomain(nc, domain)
 	}
 	check(t, err)
-	until(t, func() error {
+	poll.Until(t, func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_, err := js.AccountInfo(ctx)
@@ -151,7 +145,7 @@ func workQueue(t *testing.T, js jetstream.JetStream, name, subject string) (jets
 // publish stores a message once, however many attempts that takes.
 func publish(t *testing.T, js jetstream.JetStream, subject, text string) {
 	t.Helper()
-	until(t, func() error {
+	poll.Until(t, func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		defer cancel()
 		_, err := js.Publish(ctx, subject, []byte(text), jetstream.WithMsgID(text))

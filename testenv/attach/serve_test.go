@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv/internal/external"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func TestServesTheClientsOfExistingServers(t *testing.T) {
@@ -79,9 +80,9 @@ func checkWorkQueue(t *testing.T, js jetstream.JetStream) {
 	dead, err := nc.SubscribeSync(nats.NewInbox())
 	check(t, err)
 	check(t, nc.PublishRequest("$JS.holdfast.API.CONSUMER.MSG.NEXT.ORDERS.C", dead.Subject, nil))
-	until(t, waiting(1))
+	poll.Until(t, waiting(1))
 	check(t, dead.Unsubscribe())
-	until(t, waiting(0))
+	poll.Until(t, waiting(0))
 
 	reply, err := onlyReply(t, js, "orders.new", "coffee")
 	check(t, err)
@@ -186,7 +187,7 @@ func checkJobQueue(t *testing.T, js jetstream.JetStream) {
 			}
 		}
 	}
-	until(t, func() error {
+	poll.Until(t, func() error {
 		letter, err := dead.GetMsg(ctx, 1)
 		if err == nil && string(letter.Data) != "poison" {
 			t.Fatalf("the dead letter is %q", letter.Data)

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // A works longer than its ack wait, B has got the message meanwhile. The work was done: A's ack settles the message,
@@ -78,7 +80,7 @@ func waitingNaksKeepTheirPlace(t *testing.T, e *env) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() error {
+	poll.Until(t, func() error {
 		if in := c.info(cons); in.NumWaiting != 1 || in.NumAckPending != 2 || in.NumPending != 3 {
 			return fmt.Errorf("%d requests wait, %d messages are unacked, %d pending; want 1, 2 and 3",
 				in.NumWaiting, in.NumAckPending, in.NumPending)
@@ -114,7 +116,7 @@ func expiryFreesTheWindow(t *testing.T, e *env) {
 		}
 	}
 	age(100 * time.Millisecond)
-	eventually(t, func() error {
+	poll.Until(t, func() error {
 		if st, in := c.state(s), c.info(cons); st.Msgs != 0 || in.NumAckPending != 0 || in.NumPending != 0 {
 			return fmt.Errorf("%d messages, %d unacked, %d pending, want none", st.Msgs, in.NumAckPending, in.NumPending)
 		}

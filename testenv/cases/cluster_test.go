@@ -17,7 +17,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
-	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -27,9 +27,6 @@ const soon = 30 * time.Second
 
 // attempt bounds one try of what can be tried again.
 const attempt = 5 * time.Second
-
-// poll is the pause between two looks at a condition.
-const poll = 10 * time.Millisecond
 
 // TestOneNode runs the cases for which one node is enough.
 func TestOneNode(t *testing.T) {
@@ -113,21 +110,11 @@ func bounded(t *testing.T) context.Context {
 	return ctx
 }
 
-// eventually returns when f finds nothing wrong.
-func eventually(t *testing.T, f func() error) {
-	t.Helper()
-	if err := harness.Until(bounded(t), poll, f); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // read asks a question until it is answered, be it with an error of the API: NATS may lose an answer when the
 // leader changes, which a busy machine can cause at any time.
 func read[T any](t *testing.T, f func(context.Context) (T, error)) (out T, err error) {
 	t.Helper()
-	eventually(t, func() error {
-		ctx, cancel := context.WithTimeout(t.Context(), attempt)
-		defer cancel()
+	poll.Until(t, func(ctx context.Context) error {
 		out, err = f(ctx)
 		if _, said := errors.AsType[*jetstream.APIError](err); said {
 			return nil
@@ -173,7 +160,7 @@ func (e *env) move(t *testing.T, s jetstream.Stream) {
 	t.Helper()
 	from := leader(t, s)
 	e.admin(t, from, http.MethodPost, "/transfer?group=1", nil)
-	eventually(t, func() error {
+	poll.Until(t, func() error {
 		info, err := streamInfo(t, s)
 		if err == nil && (info.Cluster.Leader == from || info.Cluster.Leader == "") {
 			err = fmt.Errorf("%q leads, want another than %q", info.Cluster.Leader, from)
@@ -200,7 +187,7 @@ func streamInfo(t *testing.T, s jetstream.Stream) (*jetstream.StreamInfo, error)
 // replicasAgree waits until every replica holds the same rows.
 func (e *env) replicasAgree(t *testing.T) {
 	t.Helper()
-	eventually(t, func() error {
+	poll.Until(t, func() error {
 		var first node.ReplicaHash
 		for i, n := range e.Nodes {
 			var groups []node.ReplicaHash
@@ -273,7 +260,7 @@ func (c *client) publish(subject, text string) uint64 {
 // publishOnce publishes with an id until a leader knows what became of it: one that loses its term may not.
 func (c *client) publishOnce(subject, text string) {
 	c.t.Helper()
-	eventually(c.t, func() error {
+	poll.Until(c.t, func() error {
 		ctx, cancel := context.WithTimeout(c.t.Context(), attempt)
 		defer cancel()
 		_, err := c.js.Publish(ctx, subject, []byte(text), jetstream.WithMsgID(text))

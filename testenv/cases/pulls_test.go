@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // inactive is the threshold of consumers here; a server may take up to a second longer.
@@ -26,7 +28,7 @@ func workIsNotIdle(t *testing.T, e *env) {
 		})
 	}
 	gone := func(cons jetstream.Consumer) {
-		eventually(t, func() error {
+		poll.Until(t, func() error {
 			_, err := cons.Info(bounded(t))
 			if errors.Is(err, jetstream.ErrConsumerNotFound) {
 				return nil

@@ -11,6 +11,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // The purge of one subject concerns nobody else's pending messages, and leaves room for the next message of the
@@ -133,7 +135,7 @@ func purgeLeavesWhatIsNotBelow(t *testing.T, e *env) {
 		go func() { purged <- theirs.Purge(bounded(t), jetstream.WithPurgeSequence(last+1)) }()
 		seq := c.publish("below", "")
 		if err := <-purged; err != nil { // in doubt, as a leader may be that loses its term: it can be repeated
-			eventually(t, func() error { return theirs.Purge(bounded(t), jetstream.WithPurgeSequence(last+1)) })
+			poll.Until(t, func() error { return theirs.Purge(bounded(t), jetstream.WithPurgeSequence(last+1)) })
 		}
 		if seq != last+1 {
 			t.Fatalf("stored as %d, want %d", seq, last+1)
@@ -156,7 +158,7 @@ func purgeLeavesWhatIsNotBelow(t *testing.T, e *env) {
 		futures = append(futures, f)
 		if i%burst == burst/2 {
 			last = uint64(rounds + i + 1) // this one, which may not be stored yet
-			eventually(t, func() error { return theirs.Purge(bounded(t), jetstream.WithPurgeSequence(last)) })
+			poll.Until(t, func() error { return theirs.Purge(bounded(t), jetstream.WithPurgeSequence(last)) })
 		}
 	}
 	var seqs []uint64

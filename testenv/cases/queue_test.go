@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // An ack settles the message that it names, whatever lies below it and whatever the filter is by then, on every
@@ -181,7 +183,7 @@ func movesEndNoDelivery(t *testing.T, e *env) {
 			e.move(t, s)
 		}
 	}
-	eventually(t, func() error {
+	poll.Until(t, func() error {
 		if n := c.state(s).Msgs; n != 0 {
 			return fmt.Errorf("%d messages are not done", n)
 		}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // Copies reach a queue group and another stream, and a TTL fires after the leader has changed.
@@ -37,7 +39,7 @@ func copiesAndTimers(t *testing.T, e *env) {
 		}
 	}
 	c.wantHeld(origin, 2)
-	eventually(t, func() error {
+	poll.Until(t, func() error {
 		if last := c.state(copies).LastSeq; last != 2 {
 			return fmt.Errorf("the other stream has stored %d copies, want 2", last)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
@@ -91,7 +92,7 @@ func killedWorkersGiveBack(t *testing.T, e *env) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = worker.Signal(syscall.SIGKILL); <-worker.Done() })
-	eventually(t, func() error {
+	poll.Until(t, func() error {
 		if b, err := os.ReadFile(log); err != nil || !bytes.Contains(b, []byte("at work")) {
 			return fmt.Errorf("the worker says %q, %w", b, err)
 		}

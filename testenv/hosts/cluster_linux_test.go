@@ -1,7 +1,6 @@
 package hosts
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,11 +12,11 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
@@ -48,16 +47,6 @@ type cluster struct {
 	zones      int // hosts are dealt to this many zones; 0 for none
 	// diskBytes is the size of the file system that each new host gets for its data; 0 for none.
 	diskBytes int
-}
-
-// await polls until f returns nil.
-func await(t *testing.T, timeout time.Duration, what string, f func() error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	defer cancel()
-	if err := process.Until(ctx, f); err != nil {
-		t.Fatalf("waited %v for %s: %v", timeout, what, err)
-	}
 }
 
 func (c *cluster) newSecret() string {
@@ -131,7 +120,7 @@ func (c *cluster) start(n *node) {
 func (c *cluster) awaitReady(nodes ...*node) {
 	c.t.Helper()
 	for _, n := range nodes {
-		await(c.t, stall, n.name+" to be ready", func() error {
+		poll.Within(c.t, stall, n.name+" to be ready", func() error {
 			if !n.Running() {
 				c.t.Fatalf("%s exited with code %d:\n%s", n.name, n.ExitCode(), n.Tail(2000))
 			}
@@ -160,13 +149,13 @@ func (c *cluster) output(n *node, args ...string) (string, error) {
 func (c *cluster) stop(nodes ...*node) {
 	c.t.Helper()
 	for _, n := range nodes {
-		await(c.t, stall, "ok-to-stop on "+n.name, func() error { return c.okToStop(n) })
+		poll.Within(c.t, stall, "ok-to-stop on "+n.name, func() error { return c.okToStop(n) })
 	}
 	for _, n := range nodes {
 		must(c.t, n.Signal(syscall.SIGTERM))
 	}
 	for _, n := range nodes {
-		await(c.t, stall, n.name+" to exit", func() error {
+		poll.Within(c.t, stall, n.name+" to exit", func() error {
 			if n.Running() {
 				return errors.New("it is still running")
 			}
@@ -201,7 +190,7 @@ func (c *cluster) reloadSecrets(secrets ...string) {
 		before := reloads()
 		must(c.t, n.writeSecrets(secrets...))
 		must(c.t, n.Signal(syscall.SIGHUP))
-		await(c.t, stall, n.name+" to reload", func() error {
+		poll.Within(c.t, stall, n.name+" to reload", func() error {
 			if reloads() == before {
 				return errors.New(`its log has no new "reloaded"`)
 			}
@@ -249,7 +238,7 @@ func (n *node) getJSON(path string, into any) error {
 // leader returns the node that leads the queue's group.
 func (c *cluster) leader() (leader *node) {
 	c.t.Helper()
-	await(c.t, stall, "a leader", func() error {
+	poll.Within(c.t, stall, "a leader", func() error {
 		for _, n := range c.nodes {
 			members, err := n.members()
 			if err != nil {
@@ -268,7 +257,7 @@ func (c *cluster) leader() (leader *node) {
 // awaitVoters waits until every node reports that exactly the current nodes are the voters of both groups.
 func (c *cluster) awaitVoters() {
 	c.t.Helper()
-	await(c.t, stall, "the running nodes to be the voters", func() error {
+	poll.Within(c.t, stall, "the running nodes to be the voters", func() error {
 		return errors.Join(
 			c.listed(func(m member) bool { return slices.Contains(m.Votes, metadataGroup) }),
 			c.listed(func(m member) bool { return slices.Contains(m.Votes, streamGroup) }))

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"text/tabwriter"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // forgetAfter is how long docs/clustering.md says that a cluster remembers a node that is gone.
@@ -134,7 +136,7 @@ func (s *scenario) rejectOldSecret() {
 	must(s.t, stale.writeSecrets(s.oldSecret))
 	s.start(stale)
 	for _, n := range s.nodes {
-		await(s.t, stall, n.name+" to reject the old secret", func() error {
+		poll.Within(s.t, stall, n.name+" to reject the old secret", func() error {
 			if !slices.ContainsFunc(strings.Split(n.output(), "\n"), func(line string) bool {
 				return strings.Contains(line, "peer rejected") && strings.Contains(line, stale.addr.String())
 			}) {
@@ -147,7 +149,7 @@ func (s *scenario) rejectOldSecret() {
 			return err
 		})
 	}
-	await(s.t, stall, "the rejected node to name the cause", func() error {
+	poll.Within(s.t, stall, "the rejected node to name the cause", func() error {
 		reasons, err := stale.get("/readyz")
 		if err == nil {
 			s.t.Fatal("a node with the old secret is ready")
@@ -166,7 +168,7 @@ func (s *scenario) rejectOldSecret() {
 func (s *scenario) cutOff(n *node) {
 	s.load.markCutOff(n)
 	s.disconnect(n.host)
-	await(s.t, stall, n.name+" to report that it is not ready", func() error {
+	poll.Within(s.t, stall, n.name+" to report that it is not ready", func() error {
 		if _, err := n.get("/readyz"); err == nil {
 			return errors.New("it is ready")
 		}
@@ -175,14 +177,14 @@ func (s *scenario) cutOff(n *node) {
 	s.load.awaitProgress(n)
 	for _, other := range s.except(n) {
 		// By then its Raft connections and routes have timed out too, and have to be opened again.
-		await(s.t, stall, other.name+" to see "+n.name+" fail", func() error {
+		poll.Within(s.t, stall, other.name+" to see "+n.name+" fail", func() error {
 			members, err := other.members()
 			if slices.ContainsFunc(members, func(m member) bool { return m.ID == n.name && m.Gossip == "alive" }) {
 				return errors.New("gossip reports it alive")
 			}
 			return err
 		})
-		await(s.t, stall, "ok-to-stop to protect the majority on "+other.name, func() error {
+		poll.Within(s.t, stall, "ok-to-stop to protect the majority on "+other.name, func() error {
 			err := s.okToStop(other)
 			if err == nil {
 				return errors.New("it exits with code 0")
@@ -207,7 +209,7 @@ func (s *scenario) killLeader() {
 }
 
 func (s *scenario) awaitForgotten() {
-	await(s.t, forgetAfter+stall, "the nodes that are gone to be forgotten", func() error {
+	poll.Within(s.t, forgetAfter+stall, "the nodes that are gone to be forgotten", func() error {
 		return s.listed(func(member) bool { return true })
 	})
 }

@@ -15,10 +15,8 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 )
 
-// poll calls f until it returns nil, seldom enough for questions that every node has to work on.
-func poll(ctx context.Context, f func() error) error {
-	return harness.Until(ctx, 500*time.Millisecond, f)
-}
+// slowPoll is the pause between two requests that every node has to work on.
+const slowPoll = 500 * time.Millisecond
 
 // A group is a Raft group as its leader reports it.
 type group struct {
@@ -205,7 +203,7 @@ func (c *cluster) awaitLayout(timeout time.Duration, goals ...goal) (l layout) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), timeout)
 	defer cancel()
-	err := poll(ctx, func() (err error) {
+	err := harness.Until(ctx, slowPoll, func() (err error) {
 		if l, err = c.layout(); err != nil {
 			return err
 		}
@@ -255,7 +253,7 @@ func (c *cluster) awaitMayFail(timeout time.Duration, want int) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), timeout)
 	defer cancel()
-	err := poll(ctx, func() error {
+	err := harness.Until(ctx, slowPoll, func() error {
 		var a struct {
 			MayFail int `json:"may_fail"`
 		}

@@ -15,6 +15,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 const (
@@ -245,7 +247,7 @@ func (l *load) awaitProgress(except ...*node) {
 	if len(goals) == 0 {
 		l.t.Fatal("no client is connected to a node that could serve it")
 	}
-	await(l.t, stall, "the clients to make progress", func() error {
+	poll.Within(l.t, stall, "the clients to make progress", func() error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		var stalled []string
@@ -285,7 +287,7 @@ func (l *load) takePauses() (kept, lost pauses) {
 func (l *load) drain() {
 	l.stop()
 	_, js := l.connect(clusterName)
-	await(l.t, ackWait+stall, "the queue to be empty", func() error {
+	poll.Within(l.t, ackWait+stall, "the queue to be empty", func() error {
 		queue, err := js.Stream(l.t.Context(), stream)
 		if err == nil && queue.CachedInfo().State.Msgs > 0 {
 			err = fmt.Errorf("it holds %d messages", queue.CachedInfo().State.Msgs)

@@ -14,6 +14,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 const (
@@ -235,7 +238,7 @@ func (q *queue) longestPause(from, to time.Time) (longest time.Duration, began t
 func (l *queueLoad) awaitService(since time.Time) (longest time.Duration, description string) {
 	l.t.Helper()
 	now := time.Now()
-	await(l.t, 2*stall, "every queue to serve", func() error {
+	poll.Within(l.t, 2*stall, "every queue to serve", func() error {
 		var errs []error
 		for _, q := range l.queues {
 			if len(q.completions(now)) == 0 {
@@ -294,7 +297,7 @@ func (l *queueLoad) addToBacklog(js jetstream.JetStream, q *queue) error {
 	defer cancel()
 	number := len(q.backlog)
 	var full error
-	err := poll(ctx, func() error {
+	err := harness.Until(ctx, slowPoll, func() error {
 		try, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
 		ack, err := js.Publish(try, q.name+".backlog", l.payload(number, backlogBytes), jetstream.WithMsgID(fmt.Sprint(number)))
@@ -327,7 +330,7 @@ func (l *queueLoad) finishJobs() {
 	var jobs, redelivered int
 	var problems []string
 	for _, q := range l.queues {
-		await(l.t, queueAckWait+stall, q.name+" to be worked off", func() error {
+		poll.Within(l.t, queueAckWait+stall, q.name+" to be worked off", func() error {
 			c, err := js.Consumer(l.t.Context(), q.name, consumer)
 			if err == nil && c.CachedInfo().NumPending+uint64(c.CachedInfo().NumAckPending) > 0 {
 				err = fmt.Errorf("%d jobs wait and %d run", c.CachedInfo().NumPending, c.CachedInfo().NumAckPending)

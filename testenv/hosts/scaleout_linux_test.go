@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 const (
@@ -336,7 +338,7 @@ func (f *fleet) stopTooMany() {
 		f.t.Fatal("all six nodes exited")
 	}
 	for _, n := range running() {
-		await(f.t, stall, n.name+" to say why it stays", func() error {
+		poll.Within(f.t, stall, n.name+" to say why it stays", func() error {
 			if !n.Running() {
 				return nil
 			}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // A cluster with a fixed membership: its hubs find each other, whoever is asked answers, and it goes on
@@ -58,7 +59,7 @@ func TestClusterOfThree(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		confirmAck(t, m)
+		poll.For(t, "the ack is confirmed", m.DoubleAck)
 		got = append(got, string(m.Data()))
 	}
 	if !slices.Equal(got, []string{"1", "2", "3"}) {
@@ -90,24 +91,5 @@ func publishOnce(t *testing.T, js jetstream.JetStream, subject, text string) {
 			t.Fatalf("%s was never stored: %v", text, err)
 		}
 		t.Logf("%s is published again: %v", text, err)
-	}
-}
-
-// confirmAck acks a message as a worker should: an ack that meets an election gets no reply, and is sent again.
-func confirmAck(t *testing.T, m jetstream.Msg) {
-	t.Helper()
-	pace := time.NewTicker(readyPoll)
-	defer pace.Stop()
-	for until := bounded(t); ; <-pace.C {
-		ctx, cancel := context.WithTimeout(until, attempt)
-		err := m.DoubleAck(ctx)
-		cancel()
-		if err == nil {
-			return
-		}
-		if until.Err() != nil {
-			t.Fatalf("the ack of %s was never confirmed: %v", m.Data(), err)
-		}
-		t.Logf("the ack of %s is sent again: %v", m.Data(), err)
 	}
 }

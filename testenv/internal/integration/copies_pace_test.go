@@ -9,12 +9,13 @@ import (
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // holders waits until a node reports three healthy voters and no move for group 1, and returns those voters.
 func (g *testCluster) holders(asked string) (ids []string) {
 	g.t.Helper()
-	g.until("group 1 has three copies", func() string {
+	poll.For(g.t, "group 1 has three copies", func() string {
 		var a node.Availability
 		if err := g.ask(asked, http.MethodGet, "/availability", &a); err != nil {
 			return err.Error()
@@ -44,13 +45,13 @@ func TestCopiesSetThePaceOfExitAndReadiness(t *testing.T) {
 	if !slices.Equal(old, []string{"n1", "n2", "n3"}) {
 		t.Fatalf("group 1 has moved to %v without a reason", old)
 	}
-	g.until("ok-to-stop, asked through a node without the group", func() string { return g.stopCheck("n5", "n1") })
+	poll.For(t, "ok-to-stop, asked through a node without the group", func() string { return g.stopCheck("n5", "n1") })
 
 	g.terminate(old...)
 	g.holders("n4")
 
 	stop(t, g.nodes["n6"].Kill)
-	g.until("the last two copies are needed", func() string {
+	poll.For(t, "the last two copies are needed", func() string {
 		if why := g.stopCheck("n4", "n5"); !strings.Contains(why, "group 1 would have 1 of the 2") {
 			return "ok-to-stop: " + why
 		}

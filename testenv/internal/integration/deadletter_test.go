@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func queueWithLetters(name, letters string) jetstream.StreamConfig {
@@ -33,23 +34,10 @@ func lettersOf(queue, name string) jetstream.StreamConfig {
 	}
 }
 
-// retry repeats a request that is safe to repeat until it succeeds.
-func (g *testCluster) retry(what string, f func(context.Context) error) {
-	g.t.Helper()
-	g.until(what, func() string {
-		ctx, cancel := context.WithTimeout(g.t.Context(), attempt)
-		defer cancel()
-		if err := f(ctx); err != nil {
-			return err.Error()
-		}
-		return ""
-	})
-}
-
 // streamHolds waits until a stream has this many messages.
 func (g *testCluster) streamHolds(js jetstream.JetStream, name string, want uint64) (s jetstream.Stream) {
 	g.t.Helper()
-	g.retry(name+" fills", func(ctx context.Context) (err error) {
+	poll.For(g.t, name+" fills", func(ctx context.Context) (err error) {
 		if s, err = js.Stream(ctx, name); err == nil && s.CachedInfo().State.Msgs != want {
 			err = fmt.Errorf("%d messages, want %d", s.CachedInfo().State.Msgs, want)
 		}
@@ -118,7 +106,7 @@ func TestDeadLettersMoveOnceAcrossLeaderKills(t *testing.T) {
 	// killLeader looks the leader up first, so that it can be killed right after start.
 	killLeader := func(start func()) {
 		var leader string
-		g.retry("finding the leader", func(ctx context.Context) error {
+		poll.For(t, "finding the leader", func(ctx context.Context) error {
 			info, err := queue.Info(ctx)
 			if err == nil {
 				leader = info.Cluster.Leader
@@ -131,14 +119,14 @@ func TestDeadLettersMoveOnceAcrossLeaderKills(t *testing.T) {
 		g.ready(ids...)
 	}
 	publish := func(id string) {
-		g.retry("publishing", func(ctx context.Context) error {
+		poll.For(t, "publishing", func(ctx context.Context) error {
 			_, err := js.Publish(ctx, "Q", fmt.Appendf(nil, "%-128s", id), jetstream.WithMsgID(id))
 			return err
 		})
 	}
 	// work takes jobs one at a time until the consumer has delivered this many.
 	work := func(deliveries uint64, finish func(jetstream.Msg) error) {
-		g.retry("working", func(ctx context.Context) error {
+		poll.For(t, "working", func(ctx context.Context) error {
 			for {
 				info, err := workers.Info(ctx)
 				if err != nil || info.Delivered.Consumer >= deliveries {
@@ -157,7 +145,7 @@ func TestDeadLettersMoveOnceAcrossLeaderKills(t *testing.T) {
 
 	killLeader(func() { work(jobs/2, nak) })
 	work(jobs, nak)
-	g.retry("900 wait", func(ctx context.Context) error {
+	poll.For(t, "900 wait", func(ctx context.Context) error {
 		var info jsapi.ConsumerInfo
 		reply, err := nc.RequestWithContext(ctx, "$JS.API.CONSUMER.INFO.Q.w", nil)
 		if err == nil && (json.Unmarshal(reply.Data, &info) != nil || info.Holdfast == nil || info.Holdfast.Dead != jobs-100) {

@@ -15,13 +15,14 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // newStream creates a stream on the subjects below its name.
 func newStream(t *testing.T, js jetstream.JetStream, cfg jetstream.StreamConfig) (s jetstream.Stream) {
 	t.Helper()
 	cfg.Subjects = []string{cfg.Name + ".>"}
-	waitUntil(t, "the stream is created", func() bool {
+	poll.For(t, "the stream is created", func() bool {
 		var err error
 		s, err = js.CreateStream(bounded(t), cfg)
 		return err == nil
@@ -307,11 +308,11 @@ func TestPullThroughAnImportEndsWithItsWorker(t *testing.T) {
 	sub, err := worker.SubscribeSync(nats.NewInbox())
 	noError(t, err)
 	noError(t, worker.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.C", sub.Subject, []byte("10")))
-	waitUntil(t, "the pull waits", waiting(1))
+	poll.For(t, "the pull waits", waiting(1))
 	mustPublish(t, js, &nats.Msg{Subject: "S.a"})
 	nextMsg(t, sub)
 	worker.Close()
-	waitUntil(t, "the pull is dropped", waiting(0))
+	poll.For(t, "the pull is dropped", waiting(0))
 	mustPublish(t, js, &nats.Msg{Subject: "S.a"})
 	_, err = cons.Next()
 	noError(t, err)

@@ -21,7 +21,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/faultfs"
-	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 const (
@@ -101,7 +101,7 @@ func (d *fullDisks) publish(size int) error {
 func (d *fullDisks) mustPublish(n, size int) {
 	d.t.Helper()
 	for range n {
-		d.eventually("a publish", func() error { return d.publish(size) })
+		poll.For(d.t, "a publish", func() error { return d.publish(size) })
 	}
 }
 
@@ -112,18 +112,10 @@ func refused(err error) bool {
 		api.Description == jsapi.ErrLowDiskSpace().Description
 }
 
-// eventually tries f until it succeeds.
-func (d *fullDisks) eventually(what string, f func() error) {
-	d.t.Helper()
-	if err := harness.Until(bounded(d.t), readyPoll, f); err != nil {
-		d.t.Fatalf("%s: %v", what, err)
-	}
-}
-
 // untilRefused publishes until that is refused.
 func (d *fullDisks) untilRefused(size int) {
 	d.t.Helper()
-	d.eventually("a refusal", func() error {
+	poll.For(d.t, "a refusal", func() error {
 		err := d.publish(size)
 		if refused(err) {
 			return nil
@@ -146,7 +138,7 @@ func (d *fullDisks) take(from, n int) {
 		if want := fmt.Sprintf("%d ", from+i); !strings.HasPrefix(string(m.Data()), want) {
 			d.t.Fatalf("message %d is %.10q", from+i, m.Data())
 		}
-		d.eventually(fmt.Sprintf("ack of message %d", from+i), func() error {
+		poll.For(d.t, fmt.Sprintf("ack of message %d", from+i), func() error {
 			ctx, cancel := context.WithTimeout(d.t.Context(), soon/6) // a leader that loses its term answers none
 			defer cancel()
 			return m.DoubleAck(ctx)
@@ -247,7 +239,7 @@ func TestFullDiskMeetsTheBallast(t *testing.T) {
 	t.Parallel()
 	d := newFullDisks(t, 1, 0)
 	d.mustPublish(5, 100)
-	d.eventually("the ballast", func() error {
+	poll.For(t, "the ballast", func() error {
 		if _, metrics := d.get(0, "/metrics"); !strings.Contains(metrics, fmt.Sprintf("holdfast_disk_ballast_bytes %g\n",
 			float64(testBallast))) {
 			return errors.New("not there")
@@ -279,7 +271,7 @@ func TestFullDiskOfAFollower(t *testing.T) {
 	}
 	d.running()
 	d.disks[follower].SetLimit(plenty)
-	d.eventually("the follower is up to date", func() error {
+	poll.For(t, "the follower is up to date", func() error {
 		applied := make([]uint64, len(d.Nodes))
 		for i := range d.Nodes {
 			_, body := d.get(i, "/raft")
@@ -307,7 +299,7 @@ func TestFullDisksOfAll(t *testing.T) {
 	for _, q := range d.disks {
 		q.Fill(testMinFree / 2)
 	}
-	d.eventually("all nodes are low", func() error { // until then the groups move to those that have not noticed
+	poll.For(t, "all nodes are low", func() error { // until then the groups move to those that have not noticed
 		if _, body := d.get(0, "/availability"); strings.Count(body, `"low_disk": true`) != len(d.Nodes) {
 			return errors.New(body)
 		}
@@ -319,7 +311,7 @@ func TestFullDisksOfAll(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.eventually("another leader", func() error { // one that a slow machine keeps from leading gives it back
+	poll.For(t, "another leader", func() error { // one that a slow machine keeps from leading gives it back
 		info, err := d.cons.Info(bounded(t))
 		if err != nil || info.Cluster.Leader != d.Nodes[old].ID() {
 			return err
@@ -359,7 +351,7 @@ func (d *fullDisks) leaders(asked int) (nodes []int) {
 // awaitLeaders waits until some nodes lead all groups, the metadata group included.
 func (d *fullDisks) awaitLeaders(want ...int) {
 	d.t.Helper()
-	d.eventually("other leaders", func() error {
+	poll.For(d.t, "other leaders", func() error {
 		if got := d.leaders(want[0]); slices.ContainsFunc(got, func(n int) bool { return !slices.Contains(want, n) }) {
 			return fmt.Errorf("the leaders are %v, want only %v", got, want)
 		}

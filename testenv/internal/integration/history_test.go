@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func queueWithHistory(name, letters string) jetstream.StreamConfig {
@@ -86,7 +87,7 @@ func (g *testCluster) publishIDs(js jetstream.JetStream, from, to int) (stored i
 	const window = 500
 	for ; from < to; from += window {
 		var fresh int
-		g.retry("publishing", func(ctx context.Context) error {
+		poll.For(g.t, "publishing", func(ctx context.Context) error {
 			var acks []jetstream.PubAckFuture
 			for i := from; i < min(from+window, to); i++ {
 				ack, err := js.PublishMsgAsync(&nats.Msg{
@@ -159,7 +160,7 @@ func TestEachJobLeavesOneRecordAcrossLeaderKills(t *testing.T) {
 	g.must(err)
 	var queue jetstream.Stream
 	var workers jetstream.Consumer
-	g.retry("creating the queue", func(ctx context.Context) (err error) {
+	poll.For(t, "creating the queue", func(ctx context.Context) (err error) {
 		if queue, err = js.CreateStream(ctx, queueWithHistory("Q", "")); err == nil {
 			_, err = js.CreateStream(ctx, historyOf("Q"))
 		}
@@ -175,7 +176,7 @@ func TestEachJobLeavesOneRecordAcrossLeaderKills(t *testing.T) {
 	for round := range kills {
 		g.publishIDs(js, round*share, (round+1)*share)
 		var leader string
-		g.retry("finding the leader", func(ctx context.Context) error {
+		poll.For(t, "finding the leader", func(ctx context.Context) error {
 			info, err := queue.Info(ctx)
 			if err == nil {
 				leader = info.Cluster.Leader
@@ -205,7 +206,7 @@ func TestEachJobLeavesOneRecordAcrossLeaderKills(t *testing.T) {
 
 	history := g.streamHolds(js, "Q_HISTORY", uint64(jobs))
 	var records jetstream.MessagesContext
-	g.retry("reading the records", func(ctx context.Context) error {
+	poll.For(t, "reading the records", func(ctx context.Context) error {
 		reader, err := history.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{FilterSubjects: []string{"done.Q"}})
 		if err == nil {
 			records, err = reader.Messages()

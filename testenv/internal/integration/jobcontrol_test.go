@@ -14,12 +14,13 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // jobRequest sends a JOB request about the queue Q until the job in the reply has a state.
 func (g *testCluster) jobRequest(nc *nats.Conn, verb jsapi.Verb, body string, want jsapi.JobState) (info *jsapi.JobInfo) {
 	g.t.Helper()
-	g.retry(verb.String()+" "+body, func(ctx context.Context) error {
+	poll.For(g.t, verb.String()+" "+body, func(ctx context.Context) error {
 		reply, err := nc.RequestWithContext(ctx, jsapi.JobSubject(jsapi.DefaultPrefix, verb, "Q"), []byte(body))
 		if err != nil {
 			return err
@@ -37,7 +38,7 @@ func (g *testCluster) jobRequest(nc *nats.Conn, verb jsapi.Verb, body string, wa
 // nextJob fetches a job of the queue Q, and checks its sequence and that it is the first attempt.
 func (g *testCluster) nextJob(js jetstream.JetStream, want uint64) (job jetstream.Msg) {
 	g.t.Helper()
-	g.retry("fetching", func(ctx context.Context) error {
+	poll.For(g.t, "fetching", func(ctx context.Context) error {
 		workers, err := js.Consumer(ctx, "Q", "w")
 		if err == nil {
 			job, err = workers.Next(jetstream.FetchMaxWait(attempt))
@@ -53,7 +54,7 @@ func (g *testCluster) nextJob(js jetstream.JetStream, want uint64) (job jetstrea
 func (g *testCluster) workerReply(nc *nats.Conn, job jetstream.Msg, body, want string) {
 	g.t.Helper()
 	var reply *nats.Msg
-	g.retry(body, func(ctx context.Context) (err error) {
+	poll.For(g.t, body, func(ctx context.Context) (err error) {
 		reply, err = nc.RequestWithContext(ctx, job.Reply(), []byte(body))
 		return err
 	})

@@ -17,6 +17,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // jobLog records deliveries by consumer sequence, which is the order in which their leases began.
@@ -113,15 +114,15 @@ func TestJobsRunInKeyOrderAcrossALeaderCrash(t *testing.T) { //nolint:parallelte
 		noError(t, err)
 		t.Cleanup(consuming.Stop)
 	}
-	waitUntil(t, "some jobs have run", func() bool { return len(log.inOrder()) > jobs/5 })
+	poll.For(t, "some jobs have run", func() bool { return len(log.inOrder()) > jobs/5 })
 	stop(t, leader.Kill)
-	waitUntil(t, "only the delayed and the long job are left", func() bool {
+	poll.For(t, "only the delayed and the long job are left", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second) // the crashed leader may have had the request
 		defer cancel()
 		s, err := js.Stream(ctx, "Q")
 		return err == nil && s.CachedInfo().State.Msgs == 2
 	})
-	confirmAck(t, long)
+	poll.For(t, "the ack is confirmed", long.DoubleAck)
 
 	last, ran := map[string]uint64{}, map[uint64]bool{}
 	for _, m := range log.inOrder() {

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // Only the leader and the client's own node receive a get, so the latter must pass it on when the leader changes.
@@ -46,7 +47,7 @@ func TestKeyValueGetsOutlastLeaderChanges(t *testing.T) {
 		wg.Wait()
 	}
 	getThrough("start", nil)
-	waitUntil(t, "the leader steps down", func() bool {
+	poll.For(t, "the leader steps down", func() bool {
 		reply, err := conns[0].Conn().RequestWithContext(bounded(t), "$JS.API.STREAM.LEADER.STEPDOWN.KV_B", nil)
 		return err == nil && strings.Contains(string(reply.Data), `"success":true`)
 	})

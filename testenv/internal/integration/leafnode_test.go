@@ -14,7 +14,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
-	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // natsFile writes a nats-server configuration file.
@@ -51,17 +51,6 @@ func dialJetStream(t *testing.T, url string, opts ...nats.Option) jetstream.JetS
 	js, err := jetstream.New(nc)
 	noError(t, err)
 	return js
-}
-
-// waitUntil polls a condition.
-func waitUntil(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	noError(t, harness.Until(bounded(t), 5*time.Millisecond, func() error {
-		if holds() {
-			return nil
-		}
-		return fmt.Errorf("did not happen: %s", what)
-	}))
 }
 
 func startJetStream(t *testing.T, text string) *server.Server {
@@ -114,7 +103,7 @@ func TestAcksDoNotCrossALeafnodeLink(t *testing.T) {
 			// Through the other side, so that the link is up and has carried the subscriptions.
 			for range 2 {
 				for i := range sides {
-					waitUntil(t, "a publish crosses the link", func() bool {
+					poll.For(t, "a publish crosses the link", func() bool {
 						_, err := sides[1-i].js.Publish(ctx, fmt.Sprint("side", i), nil)
 						return err == nil
 					})

@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // ledger publishes numbered messages one after the other, each of them until it is stored, and keeps every answer:
@@ -132,7 +134,7 @@ func (l *ledger) await(inbox string) uint64 {
 func (l *ledger) goesOn(g *testCluster, n int) {
 	l.t.Helper()
 	goal := l.count() + n
-	g.until("publishes of "+l.name+" go on", func() string {
+	poll.For(l.t, "publishes of "+l.name+" go on", func() string {
 		select {
 		case <-l.done:
 			l.t.Fatal(l.err)
@@ -159,7 +161,7 @@ func (l *ledger) refused(g *testCluster) {
 		return n
 	}
 	had := refusals()
-	g.until("publishes of "+l.name+" are refused", func() string {
+	poll.For(l.t, "publishes of "+l.name+" are refused", func() string {
 		if refusals() == had {
 			return "not yet"
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // Three become five, three and one, by command, under load. Who was removed says so and stops; with its old data
@@ -78,7 +79,7 @@ func TestDeadAndLiveNodesAreRemoved(t *testing.T) {
 // gossips waits until a node says this of another one.
 func (g *testCluster) gossips(id, of, want string) {
 	g.t.Helper()
-	g.until("gossip of "+id, func() string {
+	poll.For(g.t, "gossip of "+id, func() string {
 		var members []node.MemberStatus
 		if err := g.ask(id, http.MethodGet, "/members", &members); err != nil {
 			return err.Error()
@@ -113,7 +114,7 @@ func TestDeadNodeIsReplacedAndComesBack(t *testing.T) {
 // acceptsClock: any node takes an operator's word on the wall clocks, and tells the leaders of all groups.
 func (g *testCluster) acceptsClock(id string) {
 	g.t.Helper()
-	g.until("accept-clock by "+id, func() string {
+	poll.For(g.t, "accept-clock by "+id, func() string {
 		var groups []node.AcceptedClock
 		if err := g.ask(id, http.MethodPost, "/accept-clock", &groups); err != nil {
 			return err.Error() // no leader at the moment

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // Six groups are led by the voters evenly: by the founders, again so when one of them was away, when two nodes joined,
@@ -45,7 +46,7 @@ func TestLeadersAreSpread(t *testing.T) {
 // spread waits until the voters lead all groups of streams, each as many as another, or one more.
 func (g *testCluster) spread(voters ...string) {
 	g.t.Helper()
-	g.until("leaders are spread", func() string {
+	poll.For(g.t, "leaders are spread", func() string {
 		groups, err := g.groups("n1")
 		if err != nil {
 			return err.Error()
@@ -89,7 +90,7 @@ func TestRollingUpgrade(t *testing.T) {
 		g.ready("n1", "n2", "n3")
 	}
 	for id := range g.nodes {
-		g.until("the level rises", func() string {
+		poll.For(t, "the level rises", func() string {
 			if got := level(id); got != 2 {
 				return fmt.Sprintf("%s: %d", id, got)
 			}

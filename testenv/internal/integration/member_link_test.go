@@ -17,6 +17,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv/netcut"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // How long a leader keeps a group without its hub link, and when another one leads on a busy machine: who gets it
@@ -56,17 +57,12 @@ func (g *testCluster) stream(id string) jetstream.Stream {
 	g.t.Helper()
 	js := g.client(id)
 	var s jetstream.Stream
-	g.until("the stream is made", func() string {
-		ctx, cancel := context.WithTimeout(g.t.Context(), attempt)
-		defer cancel()
+	poll.For(g.t, "the stream is made", func(ctx context.Context) error {
 		var err error
 		s, err = js.CreateStream(ctx, jetstream.StreamConfig{
 			Name: "Q", Subjects: []string{"q.>"}, Replicas: 3, Duplicates: time.Hour,
 		})
-		if err != nil {
-			return err.Error()
-		}
-		return ""
+		return err
 	})
 	return s
 }
@@ -86,7 +82,7 @@ func (g *testCluster) client(id string) jetstream.JetStream {
 func (g *testCluster) leadsAll(id string) {
 	g.t.Helper()
 	g.leads(id)
-	g.until(id+" leads group 0", func() string {
+	poll.For(g.t, id+" leads group 0", func() string {
 		groups, err := g.groups(id)
 		if err != nil {
 			return err.Error()
@@ -145,7 +141,7 @@ func TestLeaderWithoutHubLink(t *testing.T) {
 				g.sever(id)
 			}
 			cut := time.Now()
-			g.until("others lead", func() string {
+			poll.For(t, "others lead", func() string {
 				for group, id := range g.leaders("n3") {
 					if id == "" || slices.Contains(c.cut, id) {
 						return fmt.Sprintf("%q leads group %d", id, group)
@@ -177,7 +173,7 @@ func (l *linked) sever(id string) {
 	l.must(netcut.Sever(l.leafs[id]))
 	running, err := l.nodes[id].Running()
 	l.must(err)
-	l.until("the link of "+id+" is down", func() string {
+	poll.For(l.t, "the link of "+id+" is down", func() string {
 		if why := strings.Join(running.Readiness(), "; "); !strings.Contains(why, "hub link down") {
 			return "not ready because of: " + why
 		}
@@ -193,16 +189,14 @@ func (g *testCluster) apiAnswers(id string) {
 	defer nc.Close()
 	js, err := jetstream.New(nc)
 	g.must(err)
-	g.until("the API answers at "+id, func() string {
-		ctx, cancel := context.WithTimeout(g.t.Context(), attempt)
-		defer cancel()
+	poll.For(g.t, "the API answers at "+id, func(ctx context.Context) error {
 		if _, err := js.Stream(ctx, "none"); !errors.Is(err, jetstream.ErrStreamNotFound) {
-			return fmt.Sprint("a stream that is not there: ", err)
+			return fmt.Errorf("a stream that is not there: %w", err)
 		}
 		cfg := jetstream.StreamConfig{Name: "by-" + id, Subjects: []string{"by." + id}}
 		if _, err := js.CreateStream(ctx, cfg); err != nil {
-			return fmt.Sprint("a new stream: ", err)
+			return fmt.Errorf("a new stream: %w", err)
 		}
-		return ""
+		return nil
 	})
 }

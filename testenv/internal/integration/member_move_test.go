@@ -3,6 +3,8 @@ package integration
 import (
 	"testing"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // move gives a node that does not run other ports for the other nodes.
@@ -76,7 +78,7 @@ func (g *testCluster) caughtUp(ids ...string) {
 		}
 	}
 	for _, id := range ids {
-		g.until(id+" has what is committed", func() string {
+		poll.For(g.t, id+" has what is committed", func() string {
 			groups, err := g.groups(id)
 			if err != nil {
 				return err.Error()

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // The two nodes that were given up when the third was recovered come back with their old data, after it acknowledged
@@ -44,7 +45,7 @@ func TestGivenUpNodesComeBack(t *testing.T) {
 				g.must(g.nodes[id].Start(bounded(t)))
 			}
 			if first {
-				g.until("the others lead", func() string {
+				poll.For(t, "the others lead", func() string {
 					if got := g.leaders("n2"); got[0] == "" || got[1] == "" {
 						return fmt.Sprint(got)
 					}

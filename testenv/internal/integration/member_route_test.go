@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/testenv/netcut"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // The routes between the hubs are cut while Raft is up. Replicas follow, and the group can be moved; clients of the
@@ -36,7 +37,7 @@ func TestRoutesAreCut(t *testing.T) {
 	for _, id := range all {
 		running, err := g.nodes[id].Running()
 		g.must(err)
-		g.until(id+" has no route", func() string {
+		poll.For(t, id+" has no route", func() string {
 			routes, err := running.Routes()
 			g.must(err)
 			return cmp.Diff(routes, []string(nil))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/replication/membership"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // launch starts new nodes with the command line of the first three, and waits only until they are ready.
@@ -44,7 +45,7 @@ func (g *testCluster) terminate(ids ...string) {
 func (g *testCluster) lists(ids ...string) {
 	g.t.Helper()
 	for _, id := range ids {
-		g.until("/members of "+id, func() string {
+		poll.For(g.t, "/members of "+id, func() string {
 			var members []node.MemberStatus
 			if err := g.ask(id, http.MethodGet, "/members", &members); err != nil {
 				return err.Error()
@@ -60,7 +61,7 @@ func (g *testCluster) lists(ids ...string) {
 // leaderOf returns the leader of a group as a node sees it.
 func (g *testCluster) leaderOf(group int, id string) (leader string) {
 	g.t.Helper()
-	g.until("a leader", func() string {
+	poll.For(g.t, "a leader", func() string {
 		groups, err := g.groups(id)
 		if err != nil {
 			return err.Error()
@@ -176,7 +177,7 @@ func TestReportsFollowAFailure(t *testing.T) {
 	g.must(err)
 	replicas := func(want string) {
 		t.Helper()
-		g.until("stream info", func() string {
+		poll.For(t, "stream info", func() string {
 			info, err := stream.Info(bounded(t))
 			if err != nil {
 				return err.Error()
@@ -198,7 +199,7 @@ func TestReportsFollowAFailure(t *testing.T) {
 		}
 	}
 	for _, id := range []string{"", "n1", "n3"} {
-		g.until("ok to stop "+id, func() string { return g.stopCheck("n2", id) })
+		poll.For(t, "ok to stop "+id, func() string { return g.stopCheck("n2", id) })
 	}
 	refused("n2", "n9", "there is no node")
 	replicas("n3 current=true offline=false")
@@ -206,7 +207,7 @@ func TestReportsFollowAFailure(t *testing.T) {
 	stop(t, g.nodes["n3"].Kill)
 	refused("n2", "n1", "n3: it is unreachable")
 	refused("n2", "", "1 of the 2 healthy voters")
-	g.until("ok to stop the dead node", func() string { return g.stopCheck("n2", "n3") })
+	poll.For(t, "ok to stop the dead node", func() string { return g.stopCheck("n2", "n3") })
 	replicas("n3 current=false offline=true")
 }
 
@@ -242,17 +243,14 @@ func TestTransferNamesTheNewLeader(t *testing.T) {
 	g.bootstrap("n1", "n2", "n3")
 	for _, to := range []string{"n2", "n3", "n3"} { // the last one leads already
 		var done node.Transferred
-		g.until("the transfer to "+to, func() string {
-			if err := g.ask(g.leaderOf(1, "n1"), http.MethodPost, "/transfer?group=1&to="+to, &done); err != nil {
-				return err.Error()
-			}
-			return ""
+		poll.For(t, "the transfer to "+to, func() error {
+			return g.ask(g.leaderOf(1, "n1"), http.MethodPost, "/transfer?group=1&to="+to, &done)
 		})
 		if want := (node.Transferred{OK: true, Group: 1, Leader: to}); done != want {
 			t.Errorf("got %+v, want %+v", done, want)
 		}
 	}
-	g.until("the refusal of an unknown node", func() string {
+	poll.For(t, "the refusal of an unknown node", func() string {
 		err := g.ask(g.leaderOf(1, "n1"), http.MethodPost, "/transfer?group=1&to=n9", new(node.Transferred))
 		if err == nil || !strings.Contains(err.Error(), "no node n9") {
 			return fmt.Sprint(err)

@@ -21,6 +21,7 @@ import (
 	"github.com/holdfast-mq/holdfast/replication/membership"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // testCluster is some nodes in this process that find each other by gossip.
@@ -108,21 +109,6 @@ func patiently(t *testing.T) context.Context {
 	return ctx
 }
 
-// until waits until f finds nothing missing.
-func (g *testCluster) until(what string, f func() string) {
-	g.t.Helper()
-	if err := harness.Until(patiently(g.t), readyPoll, func() error { return asError(f()) }); err != nil {
-		g.t.Fatalf("%s: %v", what, err)
-	}
-}
-
-func asError(problem string) error {
-	if problem == "" {
-		return nil
-	}
-	return errors.New(problem)
-}
-
 // ask sends a request to the admin listener of a node and decodes the answer.
 func (g *testCluster) ask(id, method, path string, into any) error {
 	b, err := harness.Request(g.t.Context(), method, "http://"+g.nodes[id].Config().AdminListen+path)
@@ -144,7 +130,7 @@ func (g *testCluster) groups(id string) ([]replication.Status, error) {
 func (g *testCluster) members(want string, ids ...string) {
 	g.t.Helper()
 	for _, id := range ids {
-		g.until("members as "+id+" sees them", func() string {
+		poll.For(g.t, "members as "+id+" sees them", func() string {
 			groups, err := g.groups(id)
 			if err != nil {
 				return err.Error()
@@ -230,16 +216,11 @@ func (g *testCluster) load(replicas int, ids ...string) *traffic {
 	g.t.Cleanup(nc.Close)
 	js, err := jetstream.New(nc)
 	g.must(err)
-	g.until("the stream is made", func() string { // a change of leader may lose the answer
-		try, cancel := context.WithTimeout(g.t.Context(), attempt)
-		defer cancel()
-		_, err := js.CreateStream(try, jetstream.StreamConfig{
+	poll.For(g.t, "the stream is made", func(ctx context.Context) error { // a change of leader may lose the answer
+		_, err := js.CreateStream(ctx, jetstream.StreamConfig{
 			Name: "Q", Subjects: []string{"q.>"}, Replicas: replicas, Duplicates: time.Hour,
 		})
-		if err != nil {
-			return err.Error()
-		}
-		return ""
+		return err
 	})
 	ctx, cancel := context.WithCancel(g.t.Context())
 	l := &traffic{js: js, stop: cancel, done: make(chan struct{})}
@@ -283,15 +264,12 @@ func (l *traffic) end(t *testing.T) {
 		t.Fatal(l.err)
 	}
 	var all jetstream.MessagesContext
-	(&testCluster{t: t}).until("the stream has a leader", func() string {
+	poll.For(t, "the stream has a leader", func() error {
 		c, err := l.js.OrderedConsumer(t.Context(), "Q", jetstream.OrderedConsumerConfig{})
 		if err == nil {
 			all, err = c.Messages()
 		}
-		if err != nil {
-			return err.Error()
-		}
-		return ""
+		return err
 	})
 	defer all.Stop()
 	for i := range l.sent {

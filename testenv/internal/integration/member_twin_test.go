@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // The second of two live nodes with one id is told who has it, and stops; the first goes on. That is so whether
@@ -106,7 +107,7 @@ func TestAbortedBootstrap(t *testing.T) {
 			stop(t, g.nodes["n1"].Kill)
 			g.must(g.nodes["n1"].Start(bounded(t)))
 			g.must(g.nodes["n2"].Start(bounded(t)))
-			g.until("n2 has the first configuration", func() string {
+			poll.For(t, "n2 has the first configuration", func() string {
 				groups, err := g.groups("n2")
 				if err != nil {
 					return err.Error()

@@ -18,7 +18,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
-	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func monitoringGet(t *testing.T, n *testenv.Node, path string) (status int, body string) {
@@ -34,12 +34,6 @@ func monitoringGet(t *testing.T, n *testenv.Node, path string) (status int, body
 	b, err := io.ReadAll(resp.Body)
 	noError(t, err)
 	return resp.StatusCode, string(b)
-}
-
-// pollUntil waits until problem returns "".
-func pollUntil(t *testing.T, problem func() string) {
-	t.Helper()
-	noError(t, harness.Until(bounded(t), 50*time.Millisecond, func() error { return asError(problem()) }))
 }
 
 // sumOf adds up a series over concatenated scrapes, and counts how often it occurs.
@@ -97,7 +91,7 @@ func TestMonitoring(t *testing.T) {
 	noError(t, err)
 
 	var scrapes string
-	pollUntil(t, func() string {
+	poll.Until(t, func() string {
 		scrapes = ""
 		for _, n := range c.Nodes {
 			scrapes += metricsOf(t, n)
@@ -156,7 +150,7 @@ func TestMonitoring(t *testing.T) {
 	t.Run("jsz decodes as JetStream's on every node", func(t *testing.T) {
 		for _, n := range c.Nodes {
 			var body string
-			pollUntil(t, func() string {
+			poll.Until(t, func() string {
 				var status int
 				if status, body = monitoringGet(t, n, "/jsz?consumers=true&config=true&raft=true"); status != http.StatusOK {
 					return body
@@ -179,7 +173,7 @@ func TestMonitoring(t *testing.T) {
 	t.Run("jsz fails without a majority", func(t *testing.T) {
 		noError(t, c.Nodes[1].Kill(bounded(t)))
 		noError(t, c.Nodes[2].Kill(bounded(t)))
-		pollUntil(t, func() string {
+		poll.Until(t, func() string {
 			if status, body := monitoringGet(t, c.Nodes[0], "/jsz"); status != http.StatusServiceUnavailable {
 				return body
 			}

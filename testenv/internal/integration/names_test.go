@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func natsSettings(t *testing.T, format string, args ...any) string {
@@ -80,12 +82,7 @@ func TestOneHoldfastIsALeafnodeOfAnother(t *testing.T) {
 	own := clients(t, &testenv.Cluster{Nodes: []*testenv.Node{center}})[0]
 	edge, err := jetstream.NewWithDomain(own.Conn(), "holdfast")
 	noError(t, err)
-	pollUntil(t, func() string {
-		if _, err := edge.AccountInfo(bounded(t)); err != nil {
-			return err.Error()
-		}
-		return ""
-	})
+	poll.Until(t, func(ctx context.Context) error { _, err := edge.AccountInfo(ctx); return err })
 	for name, js := range map[string]jetstream.JetStream{"CENTER": own, "EDGE": edge} {
 		s, err := js.CreateStream(bounded(t), jetstream.StreamConfig{Name: name, Retention: jetstream.WorkQueuePolicy})
 		noError(t, err)

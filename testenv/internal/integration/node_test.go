@@ -11,6 +11,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func TestMain(m *testing.M) {
@@ -184,7 +185,7 @@ func TestMessagesExpireAfterARestartRightAfterTheFirstStart(t *testing.T) {
 	js := dialJetStream(t, n.URL())
 	_, err = js.Publish(bounded(t), "S", nil)
 	noError(t, err)
-	waitUntil(t, "the message expires", func() bool {
+	poll.For(t, "the message expires", func() bool {
 		s, err := js.Stream(bounded(t), "S")
 		return err == nil && s.CachedInfo().State.Msgs == 0
 	})

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // newWatchedCluster returns a cluster with the default timeouts, and the warnings and errors that its nodes log.
@@ -45,7 +46,7 @@ func reportsDelay(e observer.LoggedEntry) bool {
 // awaitAvailability waits until a node's /availability has the given summary.
 func (g *testCluster) awaitAvailability(id, want string) {
 	g.t.Helper()
-	g.until("/availability of "+id, func() string {
+	poll.For(g.t, "/availability of "+id, func() string {
 		var a node.Availability
 		if err := g.ask(id, http.MethodGet, "/availability", &a); err != nil {
 			return err.Error()
@@ -101,7 +102,7 @@ func TestRestartsLogNoWarningButACrashDoes(t *testing.T) {
 
 	stop(t, g.nodes["n3"].Kill)
 	g.awaitAvailability("n1", "majority=true may_fail=0 n1=true n2=true n3=false")
-	g.until("a warning about the crash", func() string {
+	poll.For(t, "a warning about the crash", func() string {
 		for _, e := range logs.TakeAll() {
 			if !strings.HasPrefix(e.LoggerName, "n3") && strings.Contains(fmt.Sprint(e.ContextMap()), "n3/") {
 				return ""

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // withCopies returns the settings of a cluster whose placement changes within seconds.
@@ -45,17 +46,12 @@ func (g *testCluster) join(ids ...string) {
 func (g *testCluster) createStreams(js jetstream.JetStream, count int) {
 	g.t.Helper()
 	for i := range count {
-		g.until("a stream is created", func() string {
-			try, cancel := context.WithTimeout(g.t.Context(), attempt)
-			defer cancel()
-			_, err := js.CreateStream(try, jetstream.StreamConfig{Name: streamName(i)})
+		poll.For(g.t, "a stream is created", func(ctx context.Context) error {
+			_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: streamName(i)})
 			if err == nil {
-				_, err = js.Publish(try, streamName(i), make([]byte, 64<<10), jetstream.WithMsgID("only"))
+				_, err = js.Publish(ctx, streamName(i), make([]byte, 64<<10), jetstream.WithMsgID("only"))
 			}
-			if err != nil {
-				return err.Error()
-			}
-			return ""
+			return err
 		})
 	}
 }
@@ -64,14 +60,12 @@ func (g *testCluster) createStreams(js jetstream.JetStream, count int) {
 func (g *testCluster) wantStreams(js jetstream.JetStream, count int) {
 	g.t.Helper()
 	for i := range count {
-		g.until("the stream "+streamName(i)+" is intact", func() string {
-			try, cancel := context.WithTimeout(g.t.Context(), attempt)
-			defer cancel()
-			s, err := js.Stream(try, streamName(i))
+		poll.For(g.t, "the stream "+streamName(i)+" is intact", func(ctx context.Context) error {
+			s, err := js.Stream(ctx, streamName(i))
 			if err != nil || s.CachedInfo().State.Msgs != 1 {
-				return fmt.Sprintf("%+v, %v", s, err)
+				return fmt.Errorf("%+v, %w", s, err)
 			}
-			return ""
+			return nil
 		})
 	}
 }
@@ -79,7 +73,7 @@ func (g *testCluster) wantStreams(js jetstream.JetStream, count int) {
 // untilAvailability waits until check finds nothing wrong with what a node reports.
 func (g *testCluster) untilAvailability(id, what string, check func(*node.Availability) string) {
 	g.t.Helper()
-	g.until(what, func() string {
+	poll.For(g.t, what, func() string {
 		var a node.Availability
 		if err := g.ask(id, http.MethodGet, "/availability", &a); err != nil {
 			return err.Error()
@@ -264,17 +258,14 @@ func TestCopiesChangeByARollingRestart(t *testing.T) {
 	g.noted("n1", "stream Q has num_replicas 5")
 	g.members("n1 n2 n3 n4 n5", all...)
 
-	g.until("num_replicas is lowered", func() string {
+	poll.For(t, "num_replicas is lowered", func() error {
 		s, err := load.js.Stream(bounded(t), "Q")
 		if err == nil {
 			cfg := s.CachedInfo().Config
 			cfg.Replicas = 3
 			_, err = load.js.UpdateStream(bounded(t), cfg)
 		}
-		if err != nil {
-			return err.Error()
-		}
-		return ""
+		return err
 	})
 	g.placed(5, 3, all...)
 	g.noted("n1", "")

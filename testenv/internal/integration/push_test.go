@@ -13,6 +13,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func TestPushConsumerFollowsItsSubscribers(t *testing.T) {
@@ -49,7 +51,7 @@ func TestPushConsumerFollowsItsSubscribers(t *testing.T) {
 	cfg.InactiveThreshold = 100 * time.Millisecond
 	_, err = s.UpdatePushConsumer(bounded(t), cfg)
 	noError(t, err)
-	waitUntil(t, "the consumer without subscribers is deleted", func() bool {
+	poll.For(t, "the consumer without subscribers is deleted", func() bool {
 		_, err := c.Info(bounded(t))
 		return errors.Is(err, jetstream.ErrConsumerNotFound)
 	})
@@ -86,7 +88,7 @@ func TestPushConsumersOutlastLeaderChanges(t *testing.T) {
 		t.Logf("%s: all received after %v", event, time.Since(began))
 	}
 	allReceive("start")
-	waitUntil(t, "the leader steps down", func() bool {
+	poll.For(t, "the leader steps down", func() bool {
 		reply, err := js.Conn().RequestWithContext(bounded(t), "$JS.API.STREAM.LEADER.STEPDOWN.S", nil)
 		return err == nil && strings.Contains(string(reply.Data), `"success":true`)
 	})

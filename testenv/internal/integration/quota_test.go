@@ -12,7 +12,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -20,6 +19,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // quotaReply holds the fields of API replies and PubAcks that quotas decide.
@@ -73,19 +73,13 @@ func (c quotaCall) must(t *testing.T, nc *nats.Conn) *quotaReply {
 // await repeats a call until its reply is as wanted.
 func (c quotaCall) await(t *testing.T, nc *nats.Conn, wanted func(*quotaReply) bool) {
 	t.Helper()
-	tick := time.NewTicker(readyPoll)
-	defer tick.Stop()
-	for until := bounded(t); ; <-tick.C {
-		ctx, cancel := context.WithTimeout(until, attempt)
+	poll.For(t, c.subject, func(ctx context.Context) error {
 		reply, err := c.send(ctx, nc)
-		cancel()
-		if err == nil && wanted(reply) {
-			return
+		if err == nil && !wanted(reply) {
+			err = fmt.Errorf("last reply %+v, %v", reply, reply.Error)
 		}
-		if until.Err() != nil {
-			t.Fatalf("%s: last reply %+v, %v, %v", c.subject, reply, reply.Error, err)
-		}
-	}
+		return err
+	})
 }
 
 func hasCode(codes ...jsapi.ErrCode) func(*quotaReply) bool {

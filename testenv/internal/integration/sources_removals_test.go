@@ -8,6 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func payloadsOf(t *testing.T, s jetstream.Stream) string {
@@ -86,7 +88,7 @@ func checkRemovalsInCopies(t *testing.T, js jetstream.JetStream) {
 	publish("o.c", "end", nil, "all end")
 
 	// A republished message is an ordinary publish, which a stream rejects if it does not allow one of its headers.
-	waitUntil(t, "the last message is republished", func() bool { return slices.Contains(strings.Fields(payloadsOf(t, republished)), "end") })
+	poll.For(t, "the last message is republished", func() bool { return slices.Contains(strings.Fields(payloadsOf(t, republished)), "end") })
 	if got, want := payloadsOf(t, republished), "a1 b1 delete b2 end"; got != want {
 		t.Errorf("the stream of republished messages holds %q, want %q", got, want)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func createStream(t *testing.T, js jetstream.JetStream, cfg jetstream.StreamConfig) jetstream.Stream {
@@ -79,7 +80,7 @@ func TestCopiesCrossALeafnodeInBothDirections(t *testing.T) {
 			noError(t, log.DeleteMsg(ctx, 110))
 			remote, err := jetstream.NewWithDomain(sides[to].Conn(), from)
 			noError(t, err)
-			waitUntil(t, "the link is up", func() bool { _, err := remote.Stream(ctx, "LOG"); return err == nil })
+			poll.For(t, "the link is up", func() bool { _, err := remote.Stream(ctx, "LOG"); return err == nil })
 
 			mirror := createStream(t, sides[to], jetstream.StreamConfig{
 				Name: "MIRROR", Mirror: &jetstream.StreamSource{Name: "LOG", Domain: from},

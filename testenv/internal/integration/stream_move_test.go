@@ -17,16 +17,14 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv/internal/jobload"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // startMove asks a node to move a stream to a group. The move is nil if the stream is there already.
 func (g *testCluster) startMove(id, stream string, to int) (move *node.MoveStatus) {
 	g.t.Helper()
-	g.until("a move begins", func() string {
-		if err := g.ask(id, http.MethodPost, fmt.Sprintf("/move?stream=%s&to=%d", stream, to), &move); err != nil {
-			return err.Error()
-		}
-		return ""
+	poll.For(g.t, "a move begins", func() error {
+		return g.ask(id, http.MethodPost, fmt.Sprintf("/move?stream=%s&to=%d", stream, to), &move)
 	})
 	return move
 }
@@ -35,7 +33,7 @@ func (g *testCluster) startMove(id, stream string, to int) (move *node.MoveStatu
 func (g *testCluster) awaitMove(id string, move *node.MoveStatus) (status node.MoveStatus) {
 	g.t.Helper()
 	path := fmt.Sprintf("/move?id=%s&from=%d&to=%d&account=%s&stream=%s", move.ID, move.From, move.To, move.Account, move.Streams[0])
-	g.until("the move ends", func() string {
+	poll.For(g.t, "the move ends", func() string {
 		if err := g.ask(id, http.MethodGet, path, &status); err != nil {
 			return err.Error()
 		}
@@ -78,11 +76,11 @@ func TestClientsWorkThroughStreamMoves(t *testing.T) {
 	failures := func() (n int64) {
 		for _, p := range publishers {
 			target := p.answered.Load() + 100
-			waitUntil(t, "replies to "+p.subject, func() bool { return p.answered.Load() >= target })
+			poll.For(t, "replies to "+p.subject, func() bool { return p.answered.Load() >= target })
 			n += p.failed.Load()
 		}
 		target := worked.Load() + 20
-		waitUntil(t, "deliveries", func() bool { return worked.Load() >= target })
+		poll.Within(t, soon, "deliveries", func() bool { return worked.Load() >= target })
 		return n
 	}
 	for round, clean, limit := 0, 0, patiently(t); clean < 3; round++ {
@@ -144,7 +142,7 @@ func TestJobsSurviveStreamMovesAndLeaderChanges(t *testing.T) {
 	rng, phases := rand.New(rand.NewPCG(1, 1)), make(map[string]int)
 	for round := 0; round < 24; {
 		target := load.Acked() + 100
-		waitUntil(t, "publishes", func() bool { return load.Acked() >= target })
+		poll.For(t, "publishes", func() bool { return load.Acked() >= target })
 		move := g.startMove("n1", []string{"JOBLOAD", "FLOWLOAD"}[rng.IntN(2)], 1+rng.IntN(2))
 		if move == nil {
 			continue

@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // copyClient backs up and restores streams as the nats CLI does.
@@ -227,7 +228,7 @@ func TestStreamArchivesMoveBetweenHoldfastAndJetStream(t *testing.T) {
 	if err := small.restore("S", theirs.backup("S")); err == nil || !strings.Contains(err.Error(), "quota") {
 		t.Fatalf("a restore beyond the quota returned %v", err)
 	}
-	waitUntil(t, "the account is empty", func() bool {
+	poll.For(t, "the account is empty", func() bool {
 		info, err := small.AccountInfo(bounded(t))
 		return err == nil && info.Streams == 0 && info.Store == 0
 	})
@@ -260,7 +261,7 @@ func TestRestoredMirrorsAndSourcesContinue(t *testing.T) {
 			s, err := c.Stream(bounded(t), cfg.Name)
 			noError(t, err)
 			var m *jetstream.RawStreamMsg
-			waitUntil(t, cfg.Name+" has the new message", func() bool {
+			poll.For(t, cfg.Name+" has the new message", func() bool {
 				m, err = s.GetLastMsgForSubject(bounded(t), "ORIGIN")
 				return err == nil && string(m.Data) == fmt.Sprint(i)
 			})

@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // clients connects one client to each node.
@@ -174,7 +175,7 @@ func TestRecreatedStreamOfANodeThatWasAway(t *testing.T) {
 		publishOnce(t, js, "new.x", "new "+strconv.Itoa(i))
 	}
 	for _, id := range []string{"n1", "n2"} {
-		g.until("compaction on "+id, func() string {
+		poll.For(t, "compaction on "+id, func() string {
 			if first := g.streamGroup(id).FirstLog; first <= dropped+1 {
 				return fmt.Sprintf("the log begins at %d, and the stream was deleted by %d", first, dropped)
 			}
@@ -221,7 +222,7 @@ func (g *testCluster) streamGroup(id string) replication.Status {
 // leads hands group 1 to a node and waits until it leads.
 func (g *testCluster) leads(id string) {
 	g.t.Helper()
-	g.until("leader "+id, func() string {
+	poll.For(g.t, "leader "+id, func() string {
 		groups, err := g.groups(id)
 		if err != nil {
 			return err.Error()

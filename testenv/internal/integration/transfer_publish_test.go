@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // pipelinedPublisher publishes without message IDs or retries, and records the sequence of each PubAck.
@@ -74,7 +75,7 @@ func TestPublishesPassThroughTransfersOnceAndInOrder(t *testing.T) {
 	failures := func() (n int64) {
 		for i, p := range publishers {
 			target := p.answered.Load() + int64(conns[i].PublishAsyncPending()) + 20
-			waitUntil(t, "replies to "+p.subject, func() bool { return p.answered.Load() >= target })
+			poll.For(t, "replies to "+p.subject, func() bool { return p.answered.Load() >= target })
 			n += p.failed.Load()
 		}
 		return n

@@ -17,6 +17,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 const sparseQuota = 30_000
@@ -47,17 +48,17 @@ accounts {
 	c.bootstrap(c.ids[:3]...)
 	cfg := c.config("n4", 3)
 	c.must(c.add(&cfg).Start(bounded(t)))
-	c.until("each node lacks one group", c.findLacking)
+	poll.For(t, "each node lacks one group", c.findLacking)
 	c.ready(c.ids...)
 	for _, id := range c.ids {
 		c.conns[id] = login(t, c.nodes[id].URL(), "a")
 	}
 	for n := 1; n <= 4; n++ {
-		c.until(fmt.Sprint("a stream in group ", n), func() string { return c.createIn(n) })
+		poll.For(t, fmt.Sprint("a stream in group ", n), func() string { return c.createIn(n) })
 	}
 	for _, id := range c.ids {
 		sys := login(t, c.nodes[id].URL(), "sys")
-		c.until(id+" no longer attracts every get", func() string {
+		poll.For(t, id+" no longer attracts every get", func() string {
 			m, err := sys.Request("$SYS.REQ.SERVER."+sys.ConnectedServerId()+".SUBSZ",
 				[]byte(`{"subscriptions":true,"test":"$JS.API.DIRECT.GET.NONE.a.b"}`), attempt)
 			if err != nil || !strings.Contains(string(m.Data), "DIRECT.GET.") || strings.Contains(string(m.Data), "DIRECT.GET.*") {
@@ -74,7 +75,7 @@ func (c *sparseCluster) createIn(n int) string {
 	name, nc := fmt.Sprint("S", n), c.conns["n1"]
 	streamCall("CREATE", name, fmt.Sprintf(`,"num_replicas":3,"allow_direct":true,"subjects":["s%d.>"]`, n)).await(c.t, nc, hasCode(0))
 	var report json.RawMessage
-	c.eventually("/jsz", func() error { return c.ask("n1", http.MethodGet, "/jsz?streams=1&raft=1", &report) })
+	poll.For(c.t, "/jsz", func() error { return c.ask("n1", http.MethodGet, "/jsz?streams=1&raft=1", &report) })
 	if strings.Contains(string(report), fmt.Sprintf(`"stream_raft_group":"%d"`, n)) {
 		return ""
 	}
@@ -109,19 +110,8 @@ func (c *sparseCluster) lacked(id string) (stream, subject string) {
 	return fmt.Sprint("S", c.lacks[id]), fmt.Sprintf("s%d.key", c.lacks[id])
 }
 
-// eventually repeats a check that a leader change may interrupt.
-func (c *sparseCluster) eventually(what string, f func() error) {
-	c.t.Helper()
-	c.until(what, func() string {
-		if err := f(); err != nil {
-			return err.Error()
-		}
-		return ""
-	})
-}
-
 func (c *sparseCluster) leaderOf(id, stream string) (leader string) {
-	c.eventually("stream info", func() error {
+	poll.For(c.t, "stream info", func() error {
 		s, err := c.js(id).Stream(c.t.Context(), stream)
 		if err == nil {
 			leader = s.CachedInfo().Cluster.Leader
@@ -151,7 +141,7 @@ func TestANodeServesTheGroupsThatItLacks(t *testing.T) {
 func (c *sparseCluster) checkReads(id string) {
 	js, ctx := c.js(id), c.t.Context()
 	stream, subject := c.lacked(id)
-	c.eventually("the list through "+id, func() error {
+	poll.For(c.t, "the list through "+id, func() error {
 		list, found := js.ListStreams(ctx), 0
 		for info := range list.Info() {
 			if g := info.Cluster; info.State.Msgs != 1 || g == nil || g.Leader == "" || len(g.Replicas) != 2 || !g.Replicas[0].Current {
@@ -164,7 +154,7 @@ func (c *sparseCluster) checkReads(id string) {
 		}
 		return nil
 	})
-	c.eventually("gets through "+id, func() error {
+	poll.For(c.t, "gets through "+id, func() error {
 		for _, get := range [][2]string{{stream + "." + subject, ""}, {stream, `{"seq":1}`}} {
 			if m, err := c.conns[id].Request("$JS.API.DIRECT.GET."+get[0], []byte(get[1]), attempt); err != nil || string(m.Data) != id {
 				return fmt.Errorf("%s: %+v, %w", get[0], m, err)
@@ -183,7 +173,7 @@ func (c *sparseCluster) checkMonitoring(id string) {
 	type report struct {
 		Streams, Messages int
 	}
-	c.eventually("/jsz of "+id, func() error {
+	poll.For(c.t, "/jsz of "+id, func() error {
 		var all report
 		if err := c.ask(id, http.MethodGet, "/jsz", &all); err != nil || all != (report{4, 4}) {
 			return fmt.Errorf("%+v, %w", all, err)
@@ -191,7 +181,7 @@ func (c *sparseCluster) checkMonitoring(id string) {
 		return nil
 	})
 	sys := login(c.t, c.nodes[id].URL(), "sys")
-	c.eventually("the system account's report of "+id, func() error {
+	poll.For(c.t, "the system account's report of "+id, func() error {
 		var own struct{ Data report }
 		m, err := sys.Request("$SYS.REQ.SERVER."+sys.ConnectedServerId()+".JSZ", nil, attempt)
 		if err != nil || json.Unmarshal(m.Data, &own) != nil || own.Data != (report{3, 3}) {
@@ -200,7 +190,7 @@ func (c *sparseCluster) checkMonitoring(id string) {
 		return nil
 	})
 	stream, _ := c.lacked(id)
-	c.until("the metrics of "+stream, func() string {
+	poll.For(c.t, "the metrics of "+stream, func() string {
 		_, body := monitoringGet(c.t, c.nodes[c.leaderOf(id, stream)], "/metrics")
 		if !strings.Contains(body, `holdfast_stream_messages{account="A",stream="`+stream+`"} 1`) {
 			return "its leader has none"
@@ -218,7 +208,7 @@ func (c *sparseCluster) checkCreates() {
 		mirror := `,"mirror":{"name":"` + origin + `"}`
 		streamCall("CREATE", name, mirror).await(t, nc, hasCode(0))
 		streamCall("CREATE", name, mirror).await(t, nc, hasCode(0))
-		c.eventually("the mirror "+name, func() error {
+		poll.For(c.t, "the mirror "+name, func() error {
 			s, err := c.js("n4").Stream(t.Context(), name)
 			if err == nil && (!s.CachedInfo().Config.MirrorDirect || s.CachedInfo().State.Msgs != 1) {
 				err = fmt.Errorf("%+v", s.CachedInfo())
@@ -246,7 +236,7 @@ func (c *sparseCluster) checkQuotas() {
 	sized("B0", sparseQuota-1000).await(t, nc, hasCode(0, jsapi.CodeAccountResourcesExceeded))
 	for n := 1; n < 4; n++ {
 		name := fmt.Sprint("B", n)
-		c.until("the quota in "+name, func() string {
+		poll.For(c.t, "the quota in "+name, func() string {
 			apiCall("STREAM.PURGE."+name).await(t, nc, hasCode(0))
 			if r, err := sized(name, 2000).send(bounded(t), nc); err != nil || r.code() != jsapi.CodeAccountResourcesExceeded {
 				return fmt.Sprintf("%+v, %v", r, err)
@@ -287,7 +277,7 @@ func (c *sparseCluster) startWorker(stream string) *stockWorker {
 	t, js := c.t, c.js("n4")
 	consumerCall(stream, "W", `,"ack_wait":5000000000`).await(t, c.conns["n4"], hasCode(0))
 	w := &stockWorker{name: "W", got: make(chan string, 100)}
-	c.eventually("the worker", func() error {
+	poll.For(c.t, "the worker", func() error {
 		consumer, err := js.Consumer(t.Context(), stream, "W")
 		if err != nil {
 			return err
@@ -326,7 +316,7 @@ func TestReadsAndWorkersFollowAMovingStream(t *testing.T) {
 	stopReaders := func() { cancel(); readers.Wait() }
 	defer stopReaders()
 	for _, to := range []uint32{2, 3, 4, 1, 2, c.lacks["n4"]} {
-		c.until(fmt.Sprint("a move to group ", to), func() string {
+		poll.For(t, fmt.Sprint("a move to group ", to), func() string {
 			var report struct {
 				Accounts []struct {
 					Streams []struct {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // workflowQueue is the job queue Q on three nodes, with history, dead letters and the consumer w.
@@ -42,7 +43,7 @@ func newWorkflowQueue(t *testing.T) *workflowQueue {
 	q.js, err = jetstream.New(q.nc, jetstream.WithPublishAsyncTimeout(attempt))
 	q.must(err)
 	for _, cfg := range []jetstream.StreamConfig{lettersOf("Q", "Q_DEAD"), queueWithHistory("Q", "Q_DEAD"), historyOf("Q")} {
-		q.retry("creating "+cfg.Name, func(ctx context.Context) error {
+		poll.For(t, "creating "+cfg.Name, func(ctx context.Context) error {
 			s, err := q.js.CreateStream(ctx, cfg)
 			if cfg.Name == "Q" {
 				q.queue = s
@@ -50,7 +51,7 @@ func newWorkflowQueue(t *testing.T) *workflowQueue {
 			return err
 		})
 	}
-	q.retry("creating the consumer", func(ctx context.Context) (err error) {
+	poll.For(t, "creating the consumer", func(ctx context.Context) (err error) {
 		q.workers, err = q.queue.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{
 			Durable: "w", AckWait: 2 * time.Second, MaxAckPending: 10_000, Metadata: map[string]string{jsapi.MetaRetryMax: "0s"},
 		})
@@ -72,7 +73,7 @@ func (q *workflowQueue) publish(from, to int, header func(i int) nats.Header) {
 	q.t.Helper()
 	const window = 500
 	for ; from < to; from += window {
-		q.retry("publishing", func(ctx context.Context) error {
+		poll.For(q.t, "publishing", func(ctx context.Context) error {
 			var acks []jetstream.PubAckFuture
 			for i := from; i < min(from+window, to); i++ {
 				m := &nats.Msg{Subject: "Q", Header: header(i), Data: fmt.Appendf(nil, "%-128d", i)}
@@ -135,7 +136,7 @@ func (q *workflowQueue) work(run func(i int, job jetstream.Msg)) (stop func()) {
 }
 
 func (q *workflowQueue) leader() (id string) {
-	q.retry("finding the leader", func(ctx context.Context) error {
+	poll.For(q.t, "finding the leader", func(ctx context.Context) error {
 		info, err := q.queue.Info(ctx)
 		if err == nil {
 			id = info.Cluster.Leader
@@ -167,7 +168,7 @@ func (q *workflowQueue) logSlowTurns(id string) {
 func awaitReply[T any](q *workflowQueue, verb, body string, ok func(*T) bool) *T {
 	q.t.Helper()
 	var reply *T
-	q.retry(verb+" "+body, func(ctx context.Context) error {
+	poll.For(q.t, verb+" "+body, func(ctx context.Context) error {
 		m, err := q.nc.RequestWithContext(ctx, "$JS.API."+verb, []byte(body))
 		if err != nil {
 			return err
@@ -272,7 +273,7 @@ func TestManyWaitersAreReleasedAndCancelledAcrossLeaderKills(t *testing.T) {
 		awaitReply(q, "CONSUMER.INFO.Q.w", "", func(c *jsapi.ConsumerInfo) bool { return *c.Holdfast == want })
 	}
 	counts(jsapi.JobCounts{Delayed: 1, Waiting: uint64(count)})
-	q.until("the metrics count the waiters", func() string {
+	poll.For(t, "the metrics count the waiters", func() string {
 		metrics := metricsOf(t, q.nodes[q.leader()])
 		if sum, _ := sumOf(metrics, `holdfast_jobs{account="$G",consumer="w",state="waiting",stream="Q"}`); sum != float64(count) {
 			return metrics

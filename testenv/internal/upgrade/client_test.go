@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
@@ -58,7 +59,7 @@ func (s *sequences) contains(want map[string]uint64) error {
 
 func startClient(t *testing.T, n *process.Node) *client {
 	c := &client{name: n.ID, js: connect(t, n.Client, nats.IgnoreDiscoveredServers())}
-	c.retry(t, "creating the stream", func(ctx context.Context) error {
+	poll.For(t, c.name+", creating the stream", func(ctx context.Context) error {
 		_, err := c.js.CreateStream(ctx, jetstream.StreamConfig{Name: c.name, Duplicates: time.Hour})
 		return err
 	})
@@ -70,14 +71,6 @@ func startClient(t *testing.T, n *process.Node) *client {
 	c.stopPublishing = func() { cancel(); wg.Wait() }
 	t.Cleanup(c.stopPublishing)
 	return c
-}
-
-// retry repeats a request that a leader change may interrupt. Each try has the client's default timeout.
-func (c *client) retry(t *testing.T, what string, f func(context.Context) error) {
-	t.Helper()
-	if err := process.Until(bounded(t), func() error { return f(t.Context()) }); err != nil {
-		t.Fatalf("client of %s, %s: %v", c.name, what, err)
-	}
 }
 
 // publish sends 100 messages a second, each until it is acknowledged.
@@ -102,7 +95,7 @@ func (c *client) publish(ctx context.Context) {
 func (c *client) consume(t *testing.T, stream, durable string, into *sequences) (stop func()) {
 	t.Helper()
 	var consumer jetstream.Consumer
-	c.retry(t, "creating a consumer", func(ctx context.Context) (err error) {
+	poll.For(t, c.name+", creating a consumer", func(ctx context.Context) (err error) {
 		consumer, err = c.js.CreateConsumer(ctx, stream, jetstream.ConsumerConfig{Durable: durable})
 		return err
 	})
@@ -121,7 +114,7 @@ func (c *client) consume(t *testing.T, stream, durable string, into *sequences) 
 func (c *client) checkService(t *testing.T) {
 	t.Helper()
 	target := len(c.acked.clone()) + 20
-	c.retry(t, "publishing", func(context.Context) error {
+	poll.For(t, c.name+", publishing", func() error {
 		if n := len(c.acked.clone()); n < target {
 			return fmt.Errorf("%d messages acknowledged, want %d", n, target)
 		}
@@ -132,7 +125,7 @@ func (c *client) checkService(t *testing.T) {
 	var read sequences
 	stop := c.consume(t, c.name, durable, &read)
 	defer stop()
-	c.retry(t, "reading the stream", func(context.Context) error { return read.contains(want) })
+	poll.For(t, c.name+", reading the stream", func() error { return read.contains(want) })
 	c.checkAckFloor(t, durable, len(want))
 	c.awaitCopies(t)
 }
@@ -141,7 +134,7 @@ func (c *client) checkService(t *testing.T) {
 func (c *client) checkWorker(t *testing.T) {
 	t.Helper()
 	want := c.acked.clone()
-	c.retry(t, "waiting for the worker", func(context.Context) error { return c.worked.contains(want) })
+	poll.For(t, c.name+", waiting for the worker", func() error { return c.worked.contains(want) })
 	c.checkAckFloor(t, "worker", len(want))
 	t.Logf("%s: %d messages acknowledged and processed", c.name, len(want))
 }
@@ -151,7 +144,7 @@ func (c *client) checkDuplicates(t *testing.T) {
 	t.Helper()
 	for id, seq := range c.acked.clone() {
 		var ack *jetstream.PubAck
-		c.retry(t, "publishing again", func(ctx context.Context) (err error) {
+		poll.For(t, c.name+", publishing again", func(ctx context.Context) (err error) {
 			ack, err = c.js.Publish(ctx, c.name, []byte(id), jetstream.WithMsgID(id))
 			return err
 		})
@@ -163,7 +156,7 @@ func (c *client) checkDuplicates(t *testing.T) {
 
 func (c *client) checkAckFloor(t *testing.T, durable string, want int) {
 	t.Helper()
-	c.retry(t, "waiting for acks", func(ctx context.Context) error {
+	poll.For(t, c.name+", waiting for acks", func(ctx context.Context) error {
 		consumer, err := c.js.Consumer(ctx, c.name, durable)
 		if err != nil {
 			return err

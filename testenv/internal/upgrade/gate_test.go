@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func gatedStream() jetstream.StreamConfig {
@@ -31,7 +33,7 @@ func (c *client) checkGated(t *testing.T) {
 		"allow_msg_ttl": gatedStream(), "holdfast.jobs": queue, "holdfast.dead_letter_for": letters,
 		"allow_msg_schedules": {Name: "SCHEDULES", AllowMsgSchedules: true},
 	} {
-		c.retry(t, "asking for "+feature, func(ctx context.Context) error {
+		poll.For(t, c.name+", asking for "+feature, func(ctx context.Context) error {
 			_, err := c.js.CreateStream(ctx, cfg)
 			if err == nil {
 				t.Fatalf("a stream with %s was created while an old node runs", feature)
@@ -49,13 +51,13 @@ func (c *client) checkUngated(t *testing.T) {
 	t.Helper()
 	c.checkJobQueue(t)
 	var s jetstream.Stream
-	c.retry(t, "using a new feature", func(ctx context.Context) (err error) {
+	poll.For(t, c.name+", using a new feature", func(ctx context.Context) (err error) {
 		if s, err = c.js.CreateStream(ctx, gatedStream()); err == nil {
 			_, err = c.js.Publish(ctx, "gated", nil, jetstream.WithMsgTTL(time.Second))
 		}
 		return err
 	})
-	c.retry(t, "waiting for a TTL", func(ctx context.Context) error {
+	poll.For(t, c.name+", waiting for a TTL", func(ctx context.Context) error {
 		if _, err := s.GetMsg(ctx, 1); !errors.Is(err, jetstream.ErrMsgNotFound) {
 			return errors.Join(fmt.Errorf("message 1 of %s has not expired", gatedStream().Name), err)
 		}
@@ -68,12 +70,12 @@ func (c *client) checkJobQueue(t *testing.T) {
 	t.Helper()
 	queue, letters := gatedQueue()
 	for _, cfg := range []jetstream.StreamConfig{queue, letters} {
-		c.retry(t, "creating "+cfg.Name, func(ctx context.Context) error {
+		poll.For(t, c.name+", creating "+cfg.Name, func(ctx context.Context) error {
 			_, err := c.js.CreateStream(ctx, cfg)
 			return err
 		})
 	}
-	c.retry(t, "terminating a job", func(ctx context.Context) error {
+	poll.For(t, c.name+", terminating a job", func(ctx context.Context) error {
 		workers, err := c.js.CreateConsumer(ctx, queue.Name, jetstream.ConsumerConfig{Durable: "workers"})
 		if err != nil {
 			return err
@@ -87,7 +89,7 @@ func (c *client) checkJobQueue(t *testing.T) {
 		}
 		return job.Term()
 	})
-	c.retry(t, "reading its dead letter", func(ctx context.Context) error {
+	poll.For(t, c.name+", reading its dead letter", func(ctx context.Context) error {
 		s, err := c.js.Stream(ctx, letters.Name)
 		if err == nil {
 			_, err = s.GetMsg(ctx, 1)

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/testenv/process"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // A historySet describes a job queue with a history. It has records of every outcome, jobs with errors and progress, and
@@ -147,7 +147,7 @@ func (q queue) control(verb, members string, into any) {
 
 func (q queue) awaitJob(id string, want *jobFacts) {
 	q.t.Helper()
-	must(q.t, process.Until(bounded(q.t), func() error {
+	poll.Until(q.t, func() error {
 		var info jsapi.JobInfo
 		q.control("INFO", fmt.Sprintf(`"id":%q`, id), &info)
 		got := &jobFacts{info.State, info.Attempts, string(info.Result), info.Progress, info.Reason, nil, info.WaitingFor}
@@ -160,7 +160,7 @@ func (q queue) awaitJob(id string, want *jobFacts) {
 			return fmt.Errorf("job %s of %s (-want +got):\n%s", id, q.name, diff)
 		}
 		return nil
-	}))
+	})
 }
 
 // request sends an API request, fails at an error in the reply, and decodes any other.

@@ -1,18 +1,19 @@
 package upgrade
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // wantReply sends a request until its reply contains all the texts.
 func (c *client) wantReply(t *testing.T, m *nats.Msg, texts ...string) {
 	t.Helper()
-	c.retry(t, "sending to "+m.Subject, func(context.Context) error {
+	poll.For(t, c.name+", sending to "+m.Subject, func() error {
 		reply, err := c.js.Conn().RequestMsg(m, nats.DefaultTimeout)
 		if err != nil {
 			return err

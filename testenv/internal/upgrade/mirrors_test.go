@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
@@ -63,7 +64,7 @@ func (c *client) startCopies(t *testing.T) {
 	for _, cfg := range []jetstream.StreamConfig{
 		{Name: c.name + "_MIRROR", Mirror: origin}, {Name: c.name + "_SOURCE", Sources: []*jetstream.StreamSource{origin}},
 	} {
-		c.retry(t, "creating "+cfg.Name, func(ctx context.Context) error {
+		poll.For(t, c.name+", creating "+cfg.Name, func(ctx context.Context) error {
 			_, err := c.js.CreateStream(ctx, cfg)
 			return err
 		})
@@ -76,7 +77,7 @@ func (c *client) awaitCopies(t *testing.T) {
 	t.Helper()
 	want := uint64(len(c.acked.clone()))
 	for _, name := range c.copies {
-		c.retry(t, "waiting for "+name, func(ctx context.Context) error {
+		poll.For(t, c.name+", waiting for "+name, func(ctx context.Context) error {
 			s, err := c.js.Stream(ctx, name)
 			if err == nil && s.CachedInfo().State.Msgs < want {
 				err = fmt.Errorf("it has %d of %d messages", s.CachedInfo().State.Msgs, want)
@@ -93,6 +94,6 @@ func (c *client) checkCopies(t *testing.T) {
 	for _, name := range c.copies {
 		var read sequences
 		t.Cleanup(c.consume(t, name, "reader", &read))
-		c.retry(t, "reading "+name, func(context.Context) error { return read.contains(want) })
+		poll.For(t, c.name+", reading "+name, func() error { return read.contains(want) })
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
@@ -115,14 +116,14 @@ func snapshot(t *testing.T, n *process.Node, dir string) {
 	}
 	n.Env = []string{fmt.Sprint("HOLDFAST_DISK_MIN_FREE=", 1<<50)}
 	must(t, n.Start())
-	must(t, process.Until(bounded(t), func() error {
+	poll.Until(t, func() error {
 		for path, old := range before {
 			if now, err := os.ReadFile(path); err != nil || bytes.Equal(now, old) {
 				return errors.Join(err, fmt.Errorf("no snapshot in %s", path))
 			}
 		}
 		return nil
-	}))
+	})
 	must(t, n.Stop())
 	n.Env = nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
@@ -112,12 +113,12 @@ func (r *rollout) checkMixed(last int, state string) {
 func (r *rollout) checkUpgraded() {
 	t, first := r.t, r.clients[0]
 	for _, n := range r.c.Nodes {
-		must(t, process.Until(bounded(t), func() error {
+		poll.Until(t, func() error {
 			if got := featureLevel(t, n); got != replication.FeatureLevel {
 				return fmt.Errorf("%s reports feature level %d, want %d", n.ID, got, replication.FeatureLevel)
 			}
 			return nil
-		}))
+		})
 	}
 	r.checkService(r.c.Nodes[0], fmt.Sprint("feature level ", replication.FeatureLevel))
 	first.checkUngated(t)

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
 	"github.com/holdfast-mq/holdfast/storage/record"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func TestReasonsAreComparedWithoutDigits(t *testing.T) {
@@ -53,7 +54,7 @@ func TestNodesThatAreGoneLeaveNothingBehind(t *testing.T) {
 		c.host.Transport().Meet(id)
 	}
 	tasks.Go(c.Run)
-	nodetest.Wait(t, func() bool {
+	poll.Until(t, func() bool {
 		left := len(c.host.Transport().Peers())
 		c.meta.Scan(replication.NodePrefix+"gone", func(record.MetaRow) bool { left++; return true })
 		for i := range 20 {
@@ -90,7 +91,7 @@ func TestMetadataGroupKeepsItsMembersUntilTheBootstrapEnds(t *testing.T) {
 	if err := host.MintCluster(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	nodetest.Wait(t, func() bool { return c.changeGroup(t.Context(), metadata) == membership.AddFollower })
+	poll.Until(t, func() bool { return c.changeGroup(t.Context(), metadata) == membership.AddFollower })
 }
 
 func TestBalanceWaitsForTheHandoverOfAStreamMove(t *testing.T) {

@@ -1,12 +1,10 @@
 package nodetest
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"go.uber.org/zap"
 
@@ -86,17 +84,5 @@ func Put(t *testing.T, host *replication.Host, key string, value any) {
 	}
 	if err := host.Meta().Write(t.Context(), nil, []record.MetaWrite{{Key: key, Value: b}}); err != nil {
 		t.Fatal(err)
-	}
-}
-
-// Wait returns when f is true, and fails the test if that takes a minute.
-func Wait(t *testing.T, f func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	done := false
-	task.Every(ctx, 20*time.Millisecond, func() bool { done = f(); return !done })
-	if !done {
-		t.Fatal("not within a minute")
 	}
 }
