@@ -40,7 +40,7 @@ func (s *Server) retryCall(c *request.Call) {
 		s.held.LeaveToLeader(c)
 	case !request.Repeatable(c.Req.Verb):
 		s.rejectHeld(c)
-	case c.Req.Verb == jsapi.VerbStreamCreate && c.Group == 0:
+	case (c.Req.Verb == jsapi.VerbStreamCreate || c.Req.Verb == jsapi.VerbJobDeclare) && c.Group == 0:
 		c.Mine = true
 		s.metaAPI.Submit(c) // it also handles a stream that has become live since
 	default:

@@ -68,6 +68,7 @@ var ourImports = []importRow{
 	{pkg: "ingress/api", may: ingressPart},
 	{pkg: "ingress/internal/subjecttree"},
 	{pkg: "ingress/internal/schedule", may: []string{"ingress/jsapi"}},
+	{pkg: "ingress/internal/declare", may: []string{"ingress/jsapi"}},
 	{pkg: jobQueue + "/writeback", listsSiblings: true},
 	{pkg: jobQueue + "/jobs", listsSiblings: true, may: []string{jobQueue + "/writeback", "ingress/jsapi", "storage/record"}},
 	{pkg: jobQueue + "/workflow", listsSiblings: true, may: []string{jobQueue + "/jobs", "ingress/jsapi", "storage/record"}},
@@ -82,6 +83,7 @@ var ourImports = []importRow{
 	}, engineShared...)},
 	{pkg: "ingress/internal/consumer", listsSiblings: true, may: append([]string{
 		"ingress/internal/leader", "ingress/internal/subjecttree", "ingress/internal/pace", "ingress/deliver", "ingress/link",
+		"ingress/internal/declare",
 	}, engineShared...)},
 	{pkg: "ingress/internal/scope"},
 	{pkg: "ingress/internal/ports", may: []string{
@@ -103,6 +105,7 @@ var ourImports = []importRow{
 	}, serverShared...)},
 	{pkg: "ingress/internal/metaapi", may: append([]string{
 		"ingress/internal/accounts", "ingress/internal/request", "ingress/internal/consumer", "ingress/internal/source", "ingress/internal/streamcopy",
+		"ingress/internal/declare",
 	}, serverShared...)},
 	{pkg: "ingress/internal/staging", may: append([]string{"ingress/internal/handover"}, serverShared...)},
 	{pkg: "ingress/internal/move", may: append([]string{"ingress/internal/inboxes"}, serverShared...)},

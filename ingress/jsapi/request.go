@@ -60,6 +60,7 @@ const (
 	VerbJobCancel     // Holdfast's own
 	VerbJobRun        // Holdfast's own
 	VerbJobFinish     // Holdfast's own
+	VerbJobDeclare    // Holdfast's own
 )
 
 // verbArgs says which tokens follow a verb.
@@ -123,6 +124,7 @@ var verbRows = [...]verbRow{
 	{VerbJobCancel, argsStream, "JOB.CANCEL", "job_cancel"},
 	{VerbJobRun, argsStream, "JOB.RUN", "job_run"},
 	{VerbJobFinish, argsStream, "JOB.FINISH", "job_finish"},
+	{VerbJobDeclare, argsStream, "JOB.DECLARE", "job_declare"},
 }
 
 func (v Verb) row() *verbRow {

@@ -195,6 +195,16 @@ func (o *createConsumerOp) Done(*plan.Planner) {
 		o.ac.Error(o.err)
 		return
 	}
+	o.applied()
+	if !o.made && o.is.cfg.Sourcing {
+		o.resumeCopy()
+		return
+	}
+	o.st.whenCounted(o.ac, []*consumer{o.is}, o.reply)
+}
+
+// applied puts the planned consumer or configuration into service.
+func (o *createConsumerOp) applied() {
 	e, st := o.st.e, o.st
 	if o.cfg != nil {
 		o.is.shown = o.cfg
@@ -211,11 +221,6 @@ func (o *createConsumerOp) Done(*plan.Planner) {
 			Action: jsapi.ActionCreated,
 		})
 	}
-	if !o.made && o.is.cfg.Sourcing {
-		o.resumeCopy()
-		return
-	}
-	st.whenCounted(o.ac, []*consumer{o.is}, o.reply)
 }
 
 func (o *createConsumerOp) reply() {

@@ -32,6 +32,8 @@ type Jobs interface {
 	// Ack handles a worker's reply to a delivery.
 	Ack(tok *jsapi.AckReply, header, body []byte, reply string)
 
+	// HasHistory reports whether the queue records the jobs that end.
+	HasHistory() bool
 	// Running returns the number of leases.
 	Running() int
 	// Indexing reports whether the counts still lack a part of the backlog.

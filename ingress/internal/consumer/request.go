@@ -13,6 +13,8 @@ func (st *Set) Call(ac *api.Call) bool {
 	switch ac.Req.Verb {
 	case jsapi.VerbConsumerCreate, jsapi.VerbConsumerDurableCreate:
 		e.createConsumer(st, ac)
+	case jsapi.VerbJobDeclare:
+		st.declareConsumer(ac)
 	case jsapi.VerbConsumerInfo:
 		e.consumerInfo(st, ac)
 	case jsapi.VerbConsumerNames:

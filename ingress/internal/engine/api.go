@@ -54,7 +54,7 @@ func (e *Engine) handleJSONCall(c *request.Call) {
 		}
 	case e.Planner.Err() != nil, e.transit.isElsewhere(c): // leave the request to the next leader or the new owner
 		e.mgr.Held.Hold(c)
-	case c.Req.Verb == jsapi.VerbStreamCreate, c.Req.Verb == jsapi.VerbStreamRestore:
+	case c.Req.Verb == jsapi.VerbStreamCreate, c.Req.Verb == jsapi.VerbStreamRestore, c.Req.Verb == jsapi.VerbJobDeclare:
 		e.mgr.MetaAPI.Submit(c) // the stream is being deleted, but the metadata leader saw it as live and did not reply
 	default:
 		metaapi.RejectMissingStream(ac)

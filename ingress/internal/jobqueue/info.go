@@ -29,6 +29,9 @@ func (j *jobConsumer) counts() *jsapi.JobCounts {
 	return counts
 }
 
+// HasHistory implements consumer.Jobs.
+func (j *jobConsumer) HasHistory() bool { return j.q.history.Recording() }
+
 // Running implements consumer.Jobs.
 func (j *jobConsumer) Running() int { return int(j.sched.Info().Running) }
 

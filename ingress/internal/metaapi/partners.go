@@ -16,8 +16,11 @@ func partnersOf(cfg *jsapi.StreamConfig) []string {
 	names := []string{cfg.DeadLetterFor(), cfg.HistoryFor()}
 	if cfg.IsJobQueue() {
 		names = []string{cfg.Metadata[jsapi.MetaDeadLetter], cfg.History()}
+	} else if queue := cmp.Or(names...); queue != "" { // JOB.DECLARE creates the queue last
+		parts := jsapi.DefaultJobQueue(queue)
+		names = []string{queue, parts.DeadLetters.Name, parts.History.Name}
 	}
-	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
+	return slices.DeleteFunc(names, func(name string) bool { return name == "" || name == cfg.Name })
 }
 
 // partnerOf returns the name of the stream whose group a new stream joins, if that stream exists. It rejects a queue

@@ -79,6 +79,10 @@ func (r *Rules) CheckVerbLevel(verb jsapi.Verb) *jsapi.Error {
 		if err := r.Features.Require(jsapi.JobControlLevel, verb.String()); err != nil {
 			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)
 		}
+	case jsapi.VerbJobDeclare:
+		if err := r.Features.Require(leader.JobSafetyLevel, verb.String()); err != nil {
+			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)
+		}
 	case jsapi.VerbJobFinish:
 		if err := r.Features.Require(jsapi.WorkflowLevel, verb.String()); err != nil {
 			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)

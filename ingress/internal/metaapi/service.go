@@ -110,6 +110,8 @@ func (s *Service) handle(c *request.Call) {
 		s.streamList(ctx, c, ac)
 	case jsapi.VerbStreamCreate, jsapi.VerbStreamRestore:
 		s.createStream(ctx, c, ac)
+	case jsapi.VerbJobDeclare:
+		s.declareQueue(ctx, c, ac)
 	case jsapi.VerbStreamUpdate:
 		if _, e := api.PrepareUpdate(ac, nil, s.cfg.Rules.accountEnv(c.Account.Name, 0)); e != nil {
 			ac.Error(e)

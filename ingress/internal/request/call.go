@@ -89,7 +89,7 @@ func Repeatable(v jsapi.Verb) bool {
 
 func creates(v jsapi.Verb) bool {
 	switch v {
-	case jsapi.VerbStreamCreate, jsapi.VerbConsumerCreate, jsapi.VerbConsumerDurableCreate:
+	case jsapi.VerbStreamCreate, jsapi.VerbConsumerCreate, jsapi.VerbConsumerDurableCreate, jsapi.VerbJobDeclare:
 		return true
 	default:
 		return false

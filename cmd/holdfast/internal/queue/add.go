@@ -14,19 +14,11 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-const (
-	defaultConsumer   = "workers"
-	defaultMaxDeliver = 10
-	// defaultWorkers is how many workers of a new queue may wait for a job, and how many may run one.
-	defaultWorkers = 10_000
-)
-
+// queueConfig leaves out the settings that createHistory adds.
 func (a *addCmd) queueConfig() *jsapi.StreamConfig {
-	cfg := a.Queue.apply(&jsapi.StreamConfig{
-		Name: a.Name, Subjects: []string{strings.ToLower(a.Name) + ".>"}, Retention: jsapi.WorkQueuePolicy,
-		Storage: jsapi.FileStorage, Discard: jsapi.DiscardNew,
-		Metadata: map[string]string{jsapi.MetaJobs: "true", jsapi.MetaDeadLetter: a.Name + "_DEAD"},
-	})
+	cfg := a.Queue.apply(jsapi.DefaultJobQueue(a.Name).Queue)
+	cfg.AllowMsgTTL = false
+	delete(cfg.Metadata, jsapi.MetaHistory)
 	if a.KeyFromSubject {
 		cfg.Metadata[jsapi.MetaKeyFrom] = "subject"
 	}
@@ -34,12 +26,11 @@ func (a *addCmd) queueConfig() *jsapi.StreamConfig {
 	return cfg
 }
 
-// consumerConfig leaves max_ack_pending unset unless it is given; see createConsumer.
 func (a *addCmd) consumerConfig() *jsapi.ConsumerConfig {
-	return a.Workers.apply(&jsapi.ConsumerConfig{
-		Durable: cmp.Or(a.Consumer, defaultConsumer), AckPolicy: jsapi.AckExplicit, MaxDeliver: defaultMaxDeliver,
-		MaxWaiting: max(defaultWorkers, orZero(a.Workers.MaxAckPending)),
-	})
+	cfg := jsapi.DefaultJobQueue(a.Name).Consumer
+	cfg.Durable = cmp.Or(a.Consumer, cfg.Durable)
+	cfg.MaxWaiting = max(cfg.MaxWaiting, orZero(a.Workers.MaxAckPending))
+	return a.Workers.apply(cfg)
 }
 
 // parts are the streams and the consumer of a queue. Those that do not exist are nil.
@@ -128,7 +119,7 @@ func (c *client) findDeadLetters(ctx context.Context, queue *jsapi.StreamConfig)
 // findConsumer returns the consumer that the flags name. Without --consumer, any that the queue has will do.
 func (a *addCmd) findConsumer(ctx context.Context, c *client) (*jsapi.ConsumerConfig, error) {
 	all, err := c.consumers(ctx, a.Name)
-	name := cmp.Or(a.Consumer, defaultConsumer)
+	name := a.consumerConfig().Durable
 	i := slices.IndexFunc(all, func(info *jsapi.ConsumerInfo) bool { return info.Name == name })
 	if err != nil || len(all) == 0 || i < 0 && a.Consumer != "" {
 		return nil, err
@@ -201,7 +192,7 @@ func (a *addCmd) create(ctx context.Context, c *client, have *parts) (err error)
 	if have.Consumer == nil {
 		info, err := a.createConsumer(ctx, c)
 		if err != nil {
-			return fmt.Errorf("creating consumer %q: %w"+repeat, cmp.Or(a.Consumer, defaultConsumer), err)
+			return fmt.Errorf("creating consumer %q: %w"+repeat, a.consumerConfig().Durable, err)
 		}
 		if info.Holdfast == nil {
 			return errors.New("the server is not Holdfast: it created plain streams, which ignore the settings of jobs")
@@ -211,20 +202,17 @@ func (a *addCmd) create(ctx context.Context, c *client, have *parts) (err error)
 	return nil
 }
 
-// createConsumer lets defaultWorkers jobs run at once, or as many as the account or the stream allows if that is less.
+// createConsumer lowers the default of max_ack_pending to what the account or the stream allows.
 func (a *addCmd) createConsumer(ctx context.Context, c *client) (*jsapi.ConsumerInfo, error) {
 	cfg, err := checkConfigs(a.queueConfig(), a.consumerConfig())
 	if err != nil {
 		return nil, err
 	}
-	if cfg.MaxAckPending == 0 {
-		generous := cfg.Clone()
-		generous.MaxAckPending = defaultWorkers
-		info, err := c.putConsumer(ctx, a.Name, generous, jsapi.ActionCreate)
-		if !jsapi.IsCode(err, jsapi.CodeConsumerMaxPendingAckExcess) {
-			return info, err
-		}
+	info, err := c.putConsumer(ctx, a.Name, cfg, jsapi.ActionCreate)
+	if a.Workers.MaxAckPending != nil || !jsapi.IsCode(err, jsapi.CodeConsumerMaxPendingAckExcess) {
+		return info, err
 	}
+	cfg.MaxAckPending = 0
 	return c.putConsumer(ctx, a.Name, cfg, jsapi.ActionCreate)
 }
 

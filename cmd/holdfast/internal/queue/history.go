@@ -12,12 +12,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// The retention of a new history.
-const (
-	defaultHistoryAge  = day
-	defaultHistoryMsgs = 1_000_000
-)
-
 // given reports whether any flag of the history is set.
 func (s *historySettings) given() bool { return *s != historySettings{} }
 
@@ -34,12 +28,9 @@ func (s *historySettings) apply(old *jsapi.StreamConfig) *jsapi.StreamConfig {
 
 // newStream returns the configuration of a new history stream for a queue, whose size limit it takes by default.
 func (s *historySettings) newStream(queue *jsapi.StreamConfig) *jsapi.StreamConfig {
-	return s.apply(&jsapi.StreamConfig{
-		Name: cmp.Or(queue.History(), s.Stream, queue.Name+"_HISTORY"), Retention: jsapi.LimitsPolicy,
-		Storage: jsapi.FileStorage, Discard: jsapi.DiscardOld, AllowDirect: true, // for fast searches
-		MaxAge: defaultHistoryAge, MaxMsgs: defaultHistoryMsgs, MaxBytes: queue.MaxBytes,
-		Metadata: map[string]string{jsapi.MetaHistoryFor: queue.Name},
-	})
+	cfg := jsapi.DefaultJobQueue(queue.Name).History
+	cfg.Name, cfg.MaxBytes = cmp.Or(queue.History(), s.Stream, cfg.Name), queue.MaxBytes
+	return s.apply(cfg)
 }
 
 // find returns the history stream that a queue has or would get, or nil if it can still be created.

@@ -49,10 +49,9 @@ func (s *queueSettings) applyToDeadLetters(old *jsapi.StreamConfig) *jsapi.Strea
 
 // newDeadLetters returns the configuration of the dead-letter stream that a queue names.
 func (s *queueSettings) newDeadLetters(queue *jsapi.StreamConfig) *jsapi.StreamConfig {
-	return s.applyToDeadLetters(&jsapi.StreamConfig{
-		Name: queue.JobQueue().DeadLetter, Retention: jsapi.LimitsPolicy, Storage: jsapi.FileStorage,
-		Discard: jsapi.DiscardNew, Metadata: map[string]string{jsapi.MetaDeadLetterFor: queue.Name},
-	})
+	cfg := jsapi.DefaultJobQueue(queue.Name).DeadLetters
+	cfg.Name = queue.JobQueue().DeadLetter
+	return s.applyToDeadLetters(cfg)
 }
 
 // apply returns a copy of a consumer's configuration with the flags that were given.

@@ -54,6 +54,12 @@ func (q *Queue) Configure() {
 // On reports whether the queue names a history stream. That stream may be missing.
 func (q *Queue) On() bool { return q.name != "" }
 
+// Recording reports whether the queue's history stream exists.
+func (q *Queue) Recording() bool {
+	to, _ := q.target()
+	return to != nil
+}
+
 // target returns the history stream and its plan, or nils if it is missing or not paired with the queue.
 func (q *Queue) target() (*leader.Stream, *plan.Stream) {
 	if !q.On() {

@@ -1,0 +1,133 @@
+package main
+
+import (
+	"encoding/json"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+func (q queueTest) dial(options ...nats.Option) *nats.Conn {
+	q.t.Helper()
+	nc, err := nats.Connect(q.url, options...)
+	q.must(err)
+	q.t.Cleanup(nc.Close)
+	return nc
+}
+
+// declareQueue sends JOB.DECLARE. It may be called from any goroutine.
+func declareQueue(t *testing.T, nc *nats.Conn, queue, body string) (reply jsapi.DeclareResponse) {
+	t.Helper()
+	msg, err := nc.Request("$JS.API.JOB.DECLARE."+queue, []byte(body), time.Minute)
+	if err == nil {
+		err = json.Unmarshal(msg.Data, &reply)
+	}
+	if err != nil {
+		t.Errorf("declaring %s: %v", queue, err)
+	}
+	return reply
+}
+
+func TestConcurrentDeclaresNeedOnlyTheirOwnSubject(t *testing.T) {
+	t.Parallel()
+	q := startQueueTest(t, `authorization { users = [{user: app, password: secret, permissions: {
+		publish: ["$JS.API.JOB.DECLARE.ORDERS", "orders.>", "$JS.API.CONSUMER.MSG.NEXT.ORDERS.workers"]}}] }`)
+	var created atomic.Int32
+	var all sync.WaitGroup
+	for range 10 {
+		nc := q.dial(nats.UserInfo("app", "secret"))
+		all.Go(func() {
+			got := declareQueue(t, nc, "ORDERS", `{"tenant_token":2}`)
+			if got.Created {
+				created.Add(1)
+			}
+			want := jsapi.DeclareResponse{
+				Response: jsapi.NewResponse(jsapi.VerbJobDeclare), Created: got.Created, Subjects: []string{"orders.>"},
+				TenantToken: 2, History: true, Consumer: "workers", AckWait: 30 * time.Second,
+			}
+			if diff := cmp.Diff(want, got); diff != "" {
+				t.Errorf("reply (-want +got):\n%s", diff)
+			}
+			for _, subject := range []string{"orders.acme.ship", "$JS.API.CONSUMER.MSG.NEXT.ORDERS.workers"} {
+				if msg, err := nc.Request(subject, nil, time.Minute); err != nil || strings.Contains(string(msg.Data), "error") {
+					t.Errorf("request on %s: %v, %v", subject, msg, err)
+				}
+			}
+		})
+	}
+	all.Wait()
+	if created.Load() != 1 {
+		t.Errorf("%d replies report the creation, want 1", created.Load())
+	}
+}
+
+func TestDeclareKeepsAnExistingQueue(t *testing.T) {
+	t.Parallel()
+	q := startQueueTest(t, "")
+	nc := q.dial()
+	q.want(0, "add A --no-history --consumer mine --subjects jobs.a --ack-wait 5s")
+	got := declareQueue(t, nc, "A", `{"tenant_token":2}`)
+	want := jsapi.DeclareResponse{
+		Response: got.Response, Subjects: []string{"jobs.a"}, Consumer: "mine", AckWait: 5 * time.Second,
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("reply (-want +got):\n%s", diff)
+	}
+
+	declareQueue(t, nc, "B", "")
+	q.want(0, "add B --max-deliver 30 --retry-max 6h", "B_DEAD exists", "B_HISTORY exists")
+	js, err := nc.JetStream()
+	q.must(err)
+	q.must(js.DeleteStream("B_DEAD"))
+	q.must(js.DeleteStream("B_HISTORY"))
+	q.must(js.DeleteConsumer("B", "workers"))
+	if got := declareQueue(t, nc, "B", ""); got.Error != nil || !got.Created || got.History {
+		t.Errorf("after the consumer and the history were deleted: %+v", got)
+	}
+	for name := range js.StreamNames() {
+		if strings.HasPrefix(name, "B_") || name == "A_HISTORY" {
+			t.Errorf("stream %s was created", name)
+		}
+	}
+}
+
+func TestDeclareCompletesOrRejects(t *testing.T) {
+	t.Parallel()
+	q := startQueueTest(t, "")
+	nc := q.dial()
+	q.want(0, "add LEFT --max-bytes 1MiB")
+	q.want(0, "rm LEFT --keep-dead-letters --force")
+	if got := declareQueue(t, nc, "LEFT", "{}"); got.Error != nil || !got.History {
+		t.Errorf("with the dead letters of an earlier queue: %+v", got)
+	}
+	js, err := nc.JetStream()
+	q.must(err)
+	_, err = js.AddStream(&nats.StreamConfig{Name: "X_DEAD", Subjects: []string{"taken.a"}})
+	q.must(err)
+	for _, c := range []struct{ queue, body, want string }{
+		{"X_DEAD", "", "is not a job queue"},
+		{"X", "", `stream "X_DEAD" exists and does not belong to "X"`},
+		{"TAKEN", "", "overlap"},
+		{"Y", `{"tenant_token":1}`, "2 or more"},
+		{"Y", `{"tenant_token":17}`, "from 1 to 16"},
+		{"Y", `{"typo":1}`, "typo"},
+		{"*", "", "not a queue name"},
+		{strings.Repeat("Y", 248), "", "up to 247 bytes"},
+	} {
+		if got := declareQueue(t, nc, c.queue, c.body); got.Error == nil || !strings.Contains(got.Error.Description, c.want) {
+			t.Errorf("%.10s %s: error %v, want %q", c.queue, c.body, got.Error, c.want)
+		}
+	}
+	for name := range js.StreamNames() {
+		if name != "X_DEAD" && !strings.HasPrefix(name, "LEFT") {
+			t.Errorf("stream %s was left behind", name)
+		}
+	}
+}

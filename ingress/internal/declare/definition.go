@@ -1,0 +1,40 @@
+package declare
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// With these settings and the default retry base, the retries of a job last about three days.
+const (
+	maxAttempts = 30
+	retryMax    = "6h"
+)
+
+// Decode reads the body of a JOB.DECLARE.
+func Decode(body []byte) (*jsapi.DeclareRequest, *jsapi.Error) {
+	req := new(jsapi.DeclareRequest)
+	if bad := jsapi.DecodeStrict(body, req); bad != nil {
+		return nil, bad
+	}
+	return req, nil
+}
+
+// Parts returns the definition of a declared queue.
+func Parts(queue string, req *jsapi.DeclareRequest) jsapi.JobQueueParts {
+	parts := jsapi.DefaultJobQueue(queue)
+	if req.TenantToken != 0 {
+		parts.Queue.Metadata[jsapi.MetaTenantToken] = strconv.Itoa(req.TenantToken)
+	}
+	parts.Consumer.MaxDeliver = maxAttempts
+	parts.Consumer.Metadata = map[string]string{jsapi.MetaRetryMax: retryMax}
+	return parts
+}
+
+// NotAQueue returns the error for a stream that has the name of the queue, but is no job queue.
+func NotAQueue(name string) *jsapi.Error {
+	return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(
+		`stream %q is not a job queue; choose another name, or copy it into one with "holdfast import --job-queue"`, name))
+}

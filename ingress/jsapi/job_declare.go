@@ -1,0 +1,60 @@
+package jsapi
+
+import (
+	"strings"
+	"time"
+)
+
+// DeclareRequest is the optional body of JOB.DECLARE.
+type DeclareRequest struct {
+	// TenantToken is the position of the tenant in the subjects of a new queue, counted from 1.
+	TenantToken int `json:"tenant_token,omitempty"`
+}
+
+// DeclareResponse answers JOB.DECLARE. It describes the queue as it is.
+type DeclareResponse struct {
+	Response
+	// Created is true if this request added Consumer, which is the last step in the creation of a queue.
+	Created     bool     `json:"created,omitempty"`
+	Subjects    []string `json:"subjects,omitempty"`
+	TenantToken int      `json:"tenant_token,omitempty"`
+	// History is true if the queue records the jobs that have ended.
+	History bool `json:"history,omitempty"`
+	// Consumer is the consumer to pull from. The fields below are its settings; a limit of 0 is none.
+	Consumer   string        `json:"consumer,omitempty"`
+	AckWait    time.Duration `json:"ack_wait,omitempty"`
+	MaxBatch   int           `json:"max_batch,omitempty"`
+	MaxExpires time.Duration `json:"max_expires,omitempty"`
+}
+
+// JobQueueParts are the streams and the consumer that make up a job queue.
+type JobQueueParts struct {
+	Queue, DeadLetters, History *StreamConfig
+	Consumer                    *ConsumerConfig
+}
+
+// DefaultJobQueue returns the parts of a new job queue with default settings. If the account limits max_ack_pending to
+// less than the consumer has, the caller must lower or clear it.
+func DefaultJobQueue(name string) JobQueueParts {
+	const workers = 10_000 // that may wait for a job, and that may run one
+	letters, history := name+"_DEAD", name+"_HISTORY"
+	return JobQueueParts{
+		Queue: &StreamConfig{
+			Name: name, Subjects: []string{strings.ToLower(name) + ".>"}, Retention: WorkQueuePolicy,
+			Storage: FileStorage, Discard: DiscardNew, AllowMsgTTL: true,
+			Metadata: map[string]string{MetaJobs: "true", MetaDeadLetter: letters, MetaHistory: history},
+		},
+		DeadLetters: &StreamConfig{
+			Name: letters, Retention: LimitsPolicy, Storage: FileStorage, Discard: DiscardNew,
+			Metadata: map[string]string{MetaDeadLetterFor: name},
+		},
+		History: &StreamConfig{
+			Name: history, Retention: LimitsPolicy, Storage: FileStorage, Discard: DiscardOld,
+			AllowDirect: true, // for fast searches
+			MaxAge:      24 * time.Hour, MaxMsgs: 1_000_000, Metadata: map[string]string{MetaHistoryFor: name},
+		},
+		Consumer: &ConsumerConfig{
+			Durable: "workers", AckPolicy: AckExplicit, MaxDeliver: 10, MaxWaiting: workers, MaxAckPending: workers,
+		},
+	}
+}
