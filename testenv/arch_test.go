@@ -70,6 +70,7 @@ var ourImports = []importRow{
 	{pkg: "ingress/internal/schedule", may: []string{"ingress/jsapi"}},
 	{pkg: "ingress/internal/declare", may: []string{"ingress/jsapi"}},
 	{pkg: jobQueue + "/writeback", listsSiblings: true},
+	{pkg: jobQueue + "/coalesce", listsSiblings: true, may: []string{"ingress/jsapi"}},
 	{pkg: jobQueue + "/jobs", listsSiblings: true, may: []string{jobQueue + "/writeback", "ingress/jsapi", "storage/record"}},
 	{pkg: jobQueue + "/workflow", listsSiblings: true, may: []string{jobQueue + "/jobs", "ingress/jsapi", "storage/record"}},
 	{pkg: "ingress/internal/directory", may: []string{"ingress/internal/subjecttree", "ingress/jsapi", "storage/record"}},
@@ -84,6 +85,7 @@ var ourImports = []importRow{
 	{pkg: "ingress/internal/consumer", listsSiblings: true, may: append([]string{
 		"ingress/internal/leader", "ingress/internal/subjecttree", "ingress/internal/pace", "ingress/deliver", "ingress/link",
 		"ingress/internal/declare",
+		jobQueue + "/coalesce",
 	}, engineShared...)},
 	{pkg: "ingress/internal/scope"},
 	{pkg: "ingress/internal/ports", may: []string{

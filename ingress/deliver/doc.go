@@ -82,12 +82,13 @@
 //
 // After ServeJobs a consumer keeps only its requests. Dispatch takes deliveries from a JobSource and holds them until
 // their record is applied. Each is held with its request as it was before, so that the request waits again if the
-// envelope fails or the delivery cannot be sent.
+// envelope fails or the delivery cannot be sent. The deliveries of a request that asks for coalescing go to the Outlet
+// together.
 //
 // # Bounds
 //
 //	pending messages     max_ack_pending, else Limits.MaxUnacked; 100 bytes each
-//	waiting requests     max_waiting; 96 bytes each and the reply subject
+//	waiting requests     max_waiting; 112 bytes each, the reply subject and the worker's name
 //	acked ahead          max_ack_pending, else Limits.MaxAhead; 8 bytes each
 //	exhausted            Limits.MaxExhausted; 8 bytes each; further ones exist only as rows
 //	held replies         Limits.MaxHeld

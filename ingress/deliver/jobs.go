@@ -23,6 +23,10 @@ type dispatcher struct {
 	source     JobSource
 	outbox     []jobLetter
 	unreleased int // size of the deliveries in outbox
+
+	// Scratch space of sendJobs.
+	actions []Action
+	pull    jsapi.NextRequest
 }
 
 // jobLetter is a delivery, or a status behind one, with its request as it was before.
@@ -30,6 +34,13 @@ type jobLetter struct {
 	letter
 	before request
 	void   bool // an earlier delivery to the request failed, so this letter is not sent
+	sent   bool // in the message of an earlier letter
+}
+
+// jobsOutlet is an Outlet that knows the fields that Holdfast adds to a pull request.
+type jobsOutlet interface {
+	// SendJobs is Send for the first of some jobs of one request. It may put further ones in the same message.
+	SendJobs(earlier, jobs []Action, pull *jsapi.NextRequest) (sent int, err error)
 }
 
 // ServeJobs makes this a consumer of a job queue, which needs an Outlet. It then keeps only requests, the pause and the
@@ -120,8 +131,10 @@ func (c *Consumer) ReleaseJobs(out []Action, tag uint64, now int64) []Action {
 		}
 		d.unreleased -= l.size
 		err := ErrNoReceiver
-		if !l.void && c.listening(l.to, l.origin, l.since) {
-			err, out = c.outlet.Send(out, l.action(l.to)), out[:0]
+		if l.sent {
+			err = nil
+		} else if !l.void && c.listening(l.to, l.origin, l.since) {
+			err, out = c.sendJobs(out, d.outbox[n:], tag), out[:0]
 		}
 		if err != nil {
 			out = c.unsentJob(out, d.outbox[n:], err, now)
@@ -131,6 +144,33 @@ func (c *Consumer) ReleaseJobs(out []Action, tag uint64, now int64) []Action {
 	}
 	d.outbox = slices.Delete(d.outbox, 0, n)
 	return out
+}
+
+// sendJobs sends the first of the letters. If its request asks for that, the message also holds later letters up to tag.
+func (c *Consumer) sendJobs(earlier []Action, letters []jobLetter, tag uint64) error {
+	d, first := c.jobs, &letters[0]
+	r := &first.before
+	outlet, ok := c.outlet.(jobsOutlet)
+	if !ok || !r.coalesce && r.worker == "" {
+		return c.outlet.Send(earlier, first.action(first.to))
+	}
+	jobs := append(d.actions[:0], first.action(first.to))
+	for i := 1; r.coalesce && i < len(letters) && letters[i].tag <= tag && len(jobs) < r.batch; i++ {
+		if l := &letters[i]; l.before.id == r.id && l.status == nil {
+			jobs = append(jobs, l.action(l.to))
+		}
+	}
+	d.pull = jsapi.NextRequest{Coalesce: r.coalesce, Worker: r.worker}
+	sent, err := outlet.SendJobs(earlier, jobs, &d.pull)
+	for i := 0; sent > 0; i++ {
+		if l := &letters[i]; l.before.id == r.id && l.status == nil {
+			l.sent = true
+			sent--
+		}
+	}
+	clear(jobs)
+	d.actions = jobs
+	return err
 }
 
 // unsentJob takes the first of the letters back. Its request gets none of the later ones, and waits again or ends.

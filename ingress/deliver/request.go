@@ -20,6 +20,8 @@ type request struct {
 	beat      int64 // when the next heartbeat is due
 	served    int   // messages delivered
 	noWait    bool
+	coalesce  bool
+	worker    string
 }
 
 // waiting is the queue of pull requests: a ring, oldest turn first.
@@ -143,7 +145,7 @@ func (c *Consumer) PullFrom(
 	w.ids++
 	r := request{
 		id: w.ids, reply: reply, origin: origin, batch: q.Batch, bytes: max(q.MaxBytes, 0), expires: Never,
-		received: now, noWait: q.NoWait, group: group,
+		received: now, noWait: q.NoWait, group: group, coalesce: q.Coalesce, worker: q.Worker,
 	}
 	if q.Expires != 0 {
 		r.expires = jsapi.After(now, int64(q.Expires))

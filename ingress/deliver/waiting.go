@@ -13,7 +13,9 @@ func (c *Consumer) EachWaiting(f func(reply string, left jsapi.NextRequest)) {
 	}
 	for i := range c.reqs.n {
 		r := c.reqs.at(i)
-		f(r.reply, jsapi.NextRequest{Batch: r.batch, MaxBytes: r.bytes, Heartbeat: time.Duration(r.heartbeat)})
+		f(r.reply, jsapi.NextRequest{
+			Batch: r.batch, MaxBytes: r.bytes, Heartbeat: time.Duration(r.heartbeat), Coalesce: r.coalesce, Worker: r.worker,
+		})
 	}
 }
 

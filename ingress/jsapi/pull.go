@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -25,7 +26,14 @@ type NextRequest struct {
 	// other bodies bypass the checks of groups.
 	Priority    PriorityGroup
 	HasPriority bool
+	// Coalesce lets a job queue deliver several jobs in one message. It is the field holdfast_coalesce.
+	Coalesce bool
+	// Worker is the name that job info shows for the jobs of this request, cut to 255 bytes. It is the field holdfast_worker.
+	Worker string
 }
+
+// maxWorkerName is how many bytes of NextRequest.Worker are kept.
+const maxWorkerName = 255
 
 // PriorityGroup holds the fields of a pull request for a priority group.
 type PriorityGroup struct {
@@ -74,6 +82,8 @@ func unmarshalNext(body []byte) (NextRequest, error) {
 		MaxBytes  int           `json:"max_bytes,omitempty"`
 		NoWait    bool          `json:"no_wait,omitempty"`
 		Heartbeat time.Duration `json:"idle_heartbeat,omitempty"`
+		Coalesce  bool          `json:"holdfast_coalesce,omitempty"`
+		Worker    string        `json:"holdfast_worker,omitempty"`
 	}
 	var req JSApiConsumerGetNextRequest
 	if err := json.Unmarshal(body, &req); err != nil {
@@ -87,6 +97,8 @@ func unmarshalNext(body []byte) (NextRequest, error) {
 		NoWait:      req.NoWait,
 		HasPriority: true,
 		Priority:    req.PriorityGroup,
+		Coalesce:    req.Coalesce,
+		Worker:      strings.Clone(strings.ToValidUTF8(req.Worker[:min(len(req.Worker), maxWorkerName)], "")),
 	}, nil
 }
 

@@ -36,10 +36,26 @@ func (q *NextRequest) setScanned(key, value []byte) bool {
 	case `"no_wait"`:
 		q.NoWait = string(value) == "true"
 		return q.NoWait || string(value) == "false"
+	case `"holdfast_coalesce"`:
+		q.Coalesce = string(value) == "true"
+		return q.Coalesce || string(value) == "false"
+	case `"holdfast_worker"`:
+		q.Worker, ok = scanName(value)
 	default:
 		return false
 	}
 	return ok
+}
+
+// scanName reads a short JSON string of printable ASCII characters without escapes.
+func scanName(b []byte) (name string, ok bool) {
+	b, opened := bytes.CutPrefix(b, []byte(`"`))
+	b, closed := bytes.CutSuffix(b, []byte(`"`))
+	special := func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' }
+	if !opened || !closed || len(b) > maxWorkerName || bytes.ContainsFunc(b, special) {
+		return "", false
+	}
+	return string(b), true
 }
 
 // scanNumber reads a JSON integer without a sign that is too short to overflow.

@@ -25,12 +25,14 @@ type Jobs interface {
 	Dispatching() bool
 	// UpdateTimer follows every call into the deliver.Consumer.
 	UpdateTimer()
-	// SetReceiver records the subscription that a delivery is sent to.
+	// SetReceiver records the subscription that a delivery is sent to, or the name of its worker.
 	SetReceiver(seq, consumerSeq uint64, subscription any)
 	// TakeBack undoes a delivery that reached nobody.
 	TakeBack(seq, consumerSeq uint64)
 	// Ack handles a worker's reply to a delivery.
 	Ack(tok *jsapi.AckReply, header, body []byte, reply string)
+	// AckMany handles a coalesced message of replies, which was sent below the consumer's ack prefix.
+	AckMany(prefix string, header, body []byte, reply string)
 
 	// HasHistory reports whether the queue records the jobs that end.
 	HasHistory() bool

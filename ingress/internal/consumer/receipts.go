@@ -36,13 +36,26 @@ type receipts struct {
 type receipt struct {
 	inbox   string
 	count   uint64 // of the subscription, before the first of sent
-	sent    []sentDelivery
+	sent    []sentMessage
 	flushed int // how many of sent precede the running flush
 }
 
-type sentDelivery struct {
-	c                *consumer
-	seq, consumerSeq uint64
+// sentMessage is one message to a subscription. Only a coalesced one has other deliveries.
+type sentMessage struct {
+	delivery
+
+	c      *consumer
+	others []delivery
+}
+
+type delivery struct{ seq, consumerSeq uint64 }
+
+// takeBack takes back all deliveries of a message that reached nobody.
+func (m *sentMessage) takeBack() {
+	m.c.takeBack(m.seq, m.consumerSeq)
+	for _, d := range m.others {
+		m.c.takeBack(d.seq, d.consumerSeq)
+	}
 }
 
 // receiptsOf returns the receipts of an account.
@@ -105,7 +118,7 @@ func (rs *receipts) confirm() {
 // takeBack returns the deliveries that the hub has processed without counting them.
 func (rs *receipts) takeBack() {
 	rs.confirm()
-	var lost []sentDelivery
+	var lost []sentMessage
 	for subscription, r := range rs.open {
 		if r.flushed == 0 {
 			continue
@@ -118,7 +131,7 @@ func (rs *receipts) takeBack() {
 		r.sent, r.flushed = r.sent[r.flushed:], 0
 	}
 	for _, d := range lost {
-		d.c.takeBack(d.seq, d.consumerSeq)
+		d.takeBack()
 	}
 }
 

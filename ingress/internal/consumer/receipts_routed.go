@@ -55,7 +55,7 @@ func (e *Scheduler) checkRouted() {
 			count, known := received[i]
 			for position, d := range r.sent {
 				if known && count <= r.count+uint64(position) {
-					d.c.takeBack(d.seq, d.consumerSeq)
+					d.takeBack()
 				}
 			}
 		}

@@ -98,7 +98,7 @@ func (st *Set) Ack(subject, reply string, header, body []byte) {
 	e := st.e
 	tok, ok := jsapi.ParseAckReply(subject)
 	if !ok {
-		if e.Term.Check() == nil {
+		if !st.ackMany(subject, reply, header, body) && e.Term.Check() == nil {
 			st.out.NoResponders(subject, reply)
 		}
 		return

@@ -55,6 +55,7 @@ type Scheduler struct {
 	actions []deliver.Action
 	change  command.ConsumerChange
 	ackBuf  []byte
+	packed  []byte // see consumer.pack
 }
 
 // NewScheduler returns the scheduler of a term.

@@ -91,7 +91,7 @@ func (c *consumer) send(act *deliver.Action) error {
 	switch err := c.st.out.Deliver(act.To, e.ackBuf, m.Subject, header, body); {
 	case err == nil:
 		if expected != nil {
-			expected.sent = append(expected.sent, sentDelivery{c, act.Seq, act.ConsumerSeq})
+			expected.sent = append(expected.sent, sentMessage{c: c, delivery: delivery{act.Seq, act.ConsumerSeq}})
 		}
 		e.cfg.Deliveries.Add(1)
 		e.pace.Sent(len(act.To) + len(e.ackBuf) + len(m.Subject) + len(header) + len(body))

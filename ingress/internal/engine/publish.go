@@ -66,6 +66,9 @@ func (e *Engine) handlePublish(ev *event, leading bool) { //nolint:revive // fla
 			fmt.Errorf("the deliver subject belongs to the job queue %s", st.name))
 		return
 	}
+	if e.enqueueCoalesced(ev) {
+		return
+	}
 	op := publish.New(st.Target, replier{st}, &record.Message{
 		Subject: m.Subject, Header: m.Header, Payload: m.Data,
 	}, m.Reply)

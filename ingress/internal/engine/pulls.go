@@ -48,7 +48,7 @@ func (e *Engine) handleAck(ev *event) {
 	if e.deferUntilLoaded(st, ev) {
 		return
 	}
-	e.mgr.counts.acks.Add(1)
+	e.mgr.counts.acks.Add(countAcks(m))
 	// An ack needs no lease: the work is done, and the reply waits for the commit.
 	if st.Gone || !e.loadStream(st) {
 		return // not recorded: the client retries, or the message is redelivered

@@ -118,7 +118,8 @@ type ackOp struct {
 	worker           []byte
 	notes            history.Reply
 	reply            string
-	size             int // in Group.ackBytes
+	entry            *replyEntry // gets the answer if the reply is part of a coalesced message
+	size             int         // in Group.ackBytes
 	planned          bool
 	// What Plan decided.
 	result    jobs.Result
@@ -213,10 +214,9 @@ func (o *ackOp) Done(*plan.Planner) {
 	}
 	switch {
 	case o.silent:
+		o.answerUnknown()
 	case o.result.Outcome == jobs.LeaseLost:
-		if o.reply != "" && q.g.Term.Check() == nil { // a later leader may have made the delivery, and replies itself
-			q.out.SendFenced(o.reply, nil, []byte(jsapi.ReplyErrLeaseLost))
-		}
+		o.answerLeaseLost()
 	case o.tooLate():
 		o.answer([]byte(jsapi.ReplyErrLeaseLost))
 		o.advise()
@@ -255,7 +255,9 @@ func (o *ackOp) recall() {
 func (o *ackOp) Fail(bool) {}
 
 func (o *ackOp) answer(body []byte) {
-	if o.reply != "" {
+	if o.entry != nil {
+		o.entry.setAnswer(body)
+	} else if o.reply != "" {
 		o.j.q.out.Send(o.reply, nil, body)
 	}
 }

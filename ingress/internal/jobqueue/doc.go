@@ -24,6 +24,7 @@
 //	history     records of ended jobs, and the errors and progress of stored ones
 //	deadletter  dead letters and redrive
 //	control     the JOB requests
+//	coalesce    the format of messages with many jobs or replies (enqueues.go, replies.go); no I/O
 //	writeback   the buffer and journal of a busy index
 //
 // Package consumer keeps the waiting pulls and sends the messages. It calls this package through consumer.Jobs.

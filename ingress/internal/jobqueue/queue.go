@@ -26,6 +26,7 @@ type Queue struct {
 	deadLetters *deadletter.Queue
 	control     *control.Queue
 	workflows   *workflows
+	enqueues    Enqueues
 
 	deadLetter     bool   // a dead-letter stream is set
 	deadWaitingFor string // why dead jobs are not moved there
@@ -48,6 +49,7 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 		rules: jobs.Rules{KeyFromSubject: settings.KeyFromSubject, TenantToken: settings.TenantToken},
 	}
 	s.SetIndexer(q)
+	q.enqueues.q = q
 	q.unique.Rows = s.JobRows(0)
 	q.history = history.New(g.cfg.History, st, q.rules)
 	q.deadLetters = deadletter.New(st, g.cfg.Streams, deadJobs{q})
@@ -89,6 +91,7 @@ func (q *Queue) SetUnloaded(consumers int) {
 		j.resume()
 	}
 	q.workflows.changed()
+	q.enqueues.updateTimer()
 	q.g.Post(q.notifyDead)
 }
 
@@ -128,6 +131,7 @@ func (q *Queue) Delete() {
 func (q *Queue) Detach() {
 	if q != nil {
 		q.g.Timers.Set(q.workflows, 0)
+		q.g.Timers.Set(&q.enqueues, 0)
 	}
 }
 

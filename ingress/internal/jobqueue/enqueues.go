@@ -1,0 +1,113 @@
+package jobqueue
+
+import (
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+// The kinds of the rows of Enqueues.
+const (
+	kindPeriods = iota + 112
+	kindEnqueue
+)
+
+// enqueuePeriod is how long the outcomes of a coalesced enqueue are kept at least, and half as long as at most.
+const enqueuePeriod = int64(2 * time.Minute)
+
+// periodSize is that of an encoded period: the time divided by enqueuePeriod.
+const periodSize = 4
+
+// Enqueues stores the outcomes of recent coalesced enqueues, in one row each. The rows are grouped by period, and a period
+// is deleted as one range. Another row lists the periods, so nothing in memory depends on the planned state.
+type Enqueues struct {
+	q   *Queue
+	key []byte // scratch space
+}
+
+// Enqueues returns the argument of publish.NewCoalesced.
+func (q *Queue) Enqueues() *Enqueues { return &q.enqueues }
+
+func (e *Enqueues) periods() []byte {
+	list, _ := e.q.unique.Rows.Get([]byte{kindPeriods})
+	return list
+}
+
+func (e *Enqueues) rowKey(period, id []byte) []byte {
+	e.key = append(append(append(e.key[:0], kindEnqueue), period...), id...)
+	return e.key
+}
+
+// Get returns the outcomes that were stored under an ID.
+func (e *Enqueues) Get(id []byte) (outcomes []byte, ok bool) {
+	for period := range slices.Chunk(e.periods(), periodSize) {
+		if outcomes, ok = e.q.unique.Rows.Get(e.rowKey(period, id)); ok {
+			break
+		}
+	}
+	return outcomes, ok
+}
+
+// Put stores the outcomes of a message.
+func (e *Enqueues) Put(id, outcomes []byte) {
+	rows, list := e.q.unique.Rows, e.periods()
+	current := uint32(e.q.g.Clock.Now() / enqueuePeriod)
+	if len(list) == 0 || binary.BigEndian.Uint32(list[len(list)-periodSize:]) < current { // the clock may have gone back
+		list = binary.BigEndian.AppendUint32(slices.Clone(list), current)
+		rows.Put([]byte{kindPeriods}, list)
+		e.updateTimer()
+	}
+	rows.Put(e.rowKey(list[len(list)-periodSize:], id), outcomes)
+}
+
+// expiry returns when the first of some periods may be deleted, or 0 if there is none.
+func expiry(periods []byte) int64 {
+	if len(periods) < periodSize {
+		return 0
+	}
+	return (int64(binary.BigEndian.Uint32(periods)) + 2) * enqueuePeriod
+}
+
+func (e *Enqueues) updateTimer() {
+	if e.q.live() { // otherwise SetUnloaded calls it, or the queue is gone
+		e.q.g.Timers.Set(e, expiry(e.periods()))
+	}
+}
+
+// Due implements leader.Timer.
+func (e *Enqueues) Due(int64) {
+	if e.q.live() {
+		e.q.submitTask(&expireEnqueuesOp{e: e})
+	}
+}
+
+// expireEnqueuesOp deletes the oldest period.
+type expireEnqueuesOp struct {
+	plan.OpBase
+	e *Enqueues
+}
+
+// Plan implements plan.Op.
+func (o *expireEnqueuesOp) Plan(p *plan.Planner) uint64 {
+	q := o.e.q
+	if !q.live() {
+		return 0
+	}
+	if rows, list := q.unique.Rows, o.e.periods(); len(list) > 0 && expiry(list) <= p.Now() {
+		rows.DeleteRange([]byte{kindEnqueue}, binary.BigEndian.AppendUint32([]byte{kindEnqueue}, binary.BigEndian.Uint32(list)+1))
+		if list = list[periodSize:]; len(list) > 0 {
+			rows.Put([]byte{kindPeriods}, list)
+		} else {
+			rows.Delete([]byte{kindPeriods})
+		}
+	}
+	return q.st.DependsOn()
+}
+
+// Done implements plan.Op.
+func (o *expireEnqueuesOp) Done(*plan.Planner) { o.e.updateTimer() }
+
+// Fail implements plan.Op.
+func (o *expireEnqueuesOp) Fail(bool) {}

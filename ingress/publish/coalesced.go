@@ -1,0 +1,300 @@
+package publish
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/coalesce"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// coalesceLevel is the feature level from which every leader recognizes the repeat of a coalesced message.
+const coalesceLevel = 11
+
+// jobOverhead is what a job of a coalesced message costs beside its bytes.
+const jobOverhead = 192
+
+// enqueues keeps the outcomes of recent coalesced messages in the planned state.
+type enqueues interface {
+	Get(id []byte) (outcomes []byte, ok bool)
+	Put(id, outcomes []byte)
+}
+
+// Coalesced is a message with many jobs of one subject. Each is checked and stored like a publish of its own, and one
+// reply has all outcomes. Only the server can use it.
+type Coalesced struct {
+	message  *Op // holds the reply; its err rejects all jobs
+	recent   enqueues
+	count    int // 0 if the message is malformed
+	fields   coalesce.Fields
+	outcomes []coalesce.Outcome
+	copies   []*pendingCopy
+
+	// The jobs take turns in these, so that each allocates only what the stream keeps.
+	job     Op
+	headers jsapi.PublishHeaders
+}
+
+// NewCoalesced returns the operation of a coalesced message to a job queue. Its Size is set; the owner sets Arrived.
+func NewCoalesced(target *Target, out Replier, m *record.Message, reply string, recent enqueues) *Coalesced {
+	c := &Coalesced{message: New(target, out, m, reply), recent: recent}
+	count, _ := coalesce.Count(m.Header)
+	fields, err := coalesce.Parse(m.Payload, count, coalesce.EnqueueFields)
+	if err != nil {
+		c.message.err = jsapi.WithText(jsapi.CodeBadRequest, err.Error())
+	} else if c.message.err = c.checkOwnHeaders(); c.message.err == nil {
+		c.count, c.fields = count, fields
+		c.message.Size += count * jobOverhead
+	}
+	return c
+}
+
+// checkOwnHeaders rejects a header of the message that would have an effect on a single job.
+func (c *Coalesced) checkOwnHeaders() *jsapi.Error {
+	if require := c.message.target.Require; require != nil {
+		if err := require(coalesceLevel, coalesce.Header); err != nil {
+			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)
+		}
+	}
+	for line := range bytes.Lines(coalesce.Headers(c.message.header)) {
+		name, _, _ := bytes.Cut(line, []byte(":"))
+		if string(name) == jsapi.HdrMsgID || bytes.EqualFold(name, []byte(coalesce.Header)) {
+			continue
+		}
+		const prefix = "holdfast"
+		if len(name) > len(prefix) && bytes.EqualFold(name[:len(prefix)], []byte(prefix)) ||
+			slices.ContainsFunc(natsHeaders(), func(known string) bool { return sameLetters(string(name), known) }) {
+			return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(
+				"coalesced message has the header %.64q: it takes only %s and %s, and each job has its own headers",
+				name, coalesce.Header, jsapi.HdrMsgID))
+		}
+	}
+	return nil
+}
+
+// eachJob yields a new publish for each job, which is valid until the next one. It has a copy of the job's bytes, because
+// a job that stays in memory must not keep the whole message there.
+func (c *Coalesced) eachJob() iter.Seq2[int, *Op] {
+	return func(yield func(int, *Op) bool) {
+		m, fields := c.message, c.fields
+		for i := range c.count {
+			headers, payload := fields.Next(), fields.Next()
+			o := &c.job
+			*o = Op{target: m.target, subject: m.subject, replied: true, h: &noHeaders}
+			if len(headers) == 0 {
+				o.payload = bytes.Clone(payload)
+			} else {
+				block := coalesce.AppendBlock(make([]byte, 0, coalesce.BlockOverhead+len(headers)+len(payload)), headers)
+				o.header, o.payload, o.h = slices.Clip(block), append(block[len(block):], payload...), &c.headers
+				o.h.Parse(o.header)
+			}
+			if !yield(i, o) {
+				return
+			}
+		}
+	}
+}
+
+// Base implements plan.Op.
+func (c *Coalesced) Base() *plan.OpBase { return &c.message.OpBase }
+
+// CountUnacked is that of Op.
+func (c *Coalesced) CountUnacked(n *int) { c.message.CountUnacked(n) }
+
+// Refuse rejects all jobs without planning.
+func (c *Coalesced) Refuse(e *jsapi.Error) {
+	for _, o := range c.eachJob() {
+		o.noteRefused()
+	}
+	if c.count > 0 {
+		c.message.err = e
+	}
+	c.message.answer()
+}
+
+// Shed is that of Op.
+func (c *Coalesced) Shed() { c.message.Shed() }
+
+// Plan implements plan.Op.
+func (c *Coalesced) Plan(p *plan.Planner) uint64 {
+	m := c.message
+	if c.count == 0 {
+		return 0
+	}
+	m.err, c.outcomes, c.copies = nil, nil, nil
+	s, err := p.Open(m.target.ID)
+	if err != nil {
+		m.err = jsapi.NewError(jsapi.CodeStreamNotFound)
+		return 0
+	}
+	m.planned = true
+	id := c.id()
+	if id != nil {
+		if stored, repeated := c.recent.Get(id); repeated {
+			c.repeat(p, stored)
+			return s.Rests()
+		}
+	}
+	c.storeJobs(p, s)
+	if slices.ContainsFunc(c.outcomes, func(o coalesce.Outcome) bool { return o.Err == nil }) {
+		if id != nil {
+			c.recent.Put(id, coalesce.Encode(c.outcomes))
+		}
+	} else if i := slices.IndexFunc(c.outcomes, func(o coalesce.Outcome) bool { return temporary(o.Err) }); i >= 0 {
+		// Without a row a repeat may store the jobs, so the client must not also send them in a new message.
+		m.err = c.outcomes[i].Err
+	}
+	return s.Rests()
+}
+
+// id returns the key of the message's outcomes, or nil if it has no ID. It covers the subject, so that a publisher can
+// neither read nor suppress the jobs of another.
+func (c *Coalesced) id() []byte {
+	m := c.message
+	if len(m.h.MsgID) == 0 {
+		return nil
+	}
+	var buf [128]byte
+	b := binary.AppendUvarint(binary.AppendUvarint(buf[:0], uint64(c.count)), uint64(len(m.subject)))
+	sum := sha256.Sum256(append(append(b, m.subject...), m.h.MsgID...))
+	return sum[:len(jobs.Name{})]
+}
+
+// repeat takes the outcomes of an earlier copy. If another copy was rejected, its members no longer count as missing.
+func (c *Coalesced) repeat(p *plan.Planner, stored []byte) {
+	var err error
+	if c.outcomes, err = coalesce.Decode(stored, c.count); err != nil {
+		p.Fatal(fmt.Errorf("job queue %s: %w", c.message.target.Config.Name, err))
+		return
+	}
+	batches := c.message.target.members()
+	for i, o := range c.eachJob() {
+		if seq := c.outcomes[i].Seq; batches != nil && seq != 0 && len(o.header) > 0 {
+			job := o.asJob()
+			batches.Retried([]record.Message{job}, job, seq)
+		}
+	}
+}
+
+// temporary reports whether clients retry after an error.
+func temporary(e *jsapi.Error) bool {
+	return e.ErrCode == jsapi.CodeInsufficientResources || e.ErrCode == jsapi.CodeStreamTooManyRequests ||
+		e.ErrCode == jsapi.CodeClusterNotAvail
+}
+
+func (c *Coalesced) storeJobs(p *plan.Planner, s *plan.Stream) {
+	m := c.message
+	c.outcomes = make([]coalesce.Outcome, c.count)
+	var held heldKeys
+	due := m.due // of an earlier Plan, whose row must be written again
+	for i, o := range c.eachJob() {
+		o.shed = m.shed
+		if !o.checkCoalesced(s, &held) {
+			o.due = due
+			o.commit(p, s)
+			m.due, due = max(m.due, o.due), 0
+		}
+		if o.err != nil {
+			o.noteRejected(s, 0)
+			held.add(o)
+			o.ack = jsapi.PubAck{}
+		}
+		if c.outcomes[i] = (coalesce.Outcome{Seq: o.ack.Seq, Duplicate: o.ack.Duplicate, Err: o.err}); o.copy != nil {
+			c.copies = append(c.copies, o.copy)
+		}
+	}
+}
+
+// checkCoalesced reports whether a job of a coalesced message is rejected or a duplicate. o.err or o.ack then says which.
+func (o *Op) checkCoalesced(s *plan.Stream, held *heldKeys) (stop bool) {
+	if o.shed {
+		o.err = jsapi.NewError(jsapi.CodeStreamTooManyRequests)
+	} else if len(o.header) > 0 {
+		o.err = onlyAlone(o.h)
+	}
+	if o.err == nil {
+		o.err = o.checkMessage()
+	}
+	if o.err == nil && *held != nil {
+		o.err = (*held)[o.key()]
+	}
+	if o.err != nil {
+		return true
+	}
+	_, stop = o.checkPlan(s)
+	return stop
+}
+
+// onlyAlone rejects the headers that reach beyond one job: to other subjects, other jobs or other messages.
+func onlyAlone(h *jsapi.PublishHeaders) *jsapi.Error {
+	_, batchSeq := h.BatchSeq()
+	_, lastSeq := h.ExpectedLastSeq()
+	_, lastSubjectSeq := h.ExpectedLastSubjectSeq()
+	var name string
+	switch {
+	case h.HasSchedule():
+		name = jsapi.HdrSchedule + "*"
+	case len(h.Rollup) > 0:
+		name = jsapi.HdrRollup
+	case batchSeq || len(h.BatchID)+len(h.BatchCommit) > 0:
+		name = "Nats-Batch-*"
+	case lastSeq || lastSubjectSeq || len(h.ExpectedLastSubject)+len(h.ExpectedLastMsgID) > 0:
+		name = "Nats-Expected-Last-*"
+	default:
+		return nil
+	}
+	return jsapi.WithText(jsapi.CodeBadRequest, name+" is not accepted in a coalesced message: publish this job alone")
+}
+
+// heldKeys has the keys of the jobs that the client will send again. Their later jobs get the same error, and stay in order.
+type heldKeys map[jobs.Name]*jsapi.Error
+
+func (h *heldKeys) add(o *Op) {
+	if !temporary(o.err) {
+		return
+	}
+	if key := o.key(); key != (jobs.Name{}) {
+		if *h == nil {
+			*h = make(heldKeys)
+		}
+		(*h)[key] = o.err
+	}
+}
+
+// key returns the key of a job, which is zero if it has none.
+func (o *Op) key() jobs.Name {
+	job, _ := o.target.jobs.rules.Read(o.message())
+	return job.Key
+}
+
+// Done implements plan.Op.
+func (c *Coalesced) Done(*plan.Planner) {
+	m := c.message
+	if m.unacked != nil {
+		*m.unacked--
+	}
+	for _, m.copy = range c.copies {
+		m.republish()
+	}
+	if m.err != nil || m.replied {
+		m.answer()
+		return
+	}
+	m.replied = true
+	m.out.Reply(m.reply, nil, coalesce.Reply(m.target.Config.Name, c.outcomes))
+	for i := range c.outcomes {
+		if c.outcomes[i].Err == nil {
+			m.noteAck()
+		}
+	}
+}
+
+// Fail implements plan.Op.
+func (c *Coalesced) Fail(certain bool) { c.message.Fail(certain) }
