@@ -19,6 +19,8 @@ type RedriveRequest struct {
 	Seq uint64 `json:"seq,omitempty"`
 	// Limit bounds the letters that are moved. Skipped ones do not count.
 	Limit uint64 `json:"limit,omitempty"`
+	// Restart drops the checkpoints and signals of the jobs, so that they start from their first step.
+	Restart bool `json:"restart,omitempty"`
 }
 
 // RedriveResponse answers STREAM.REDRIVE. If an error ended the run, the counts are those reached until then.

@@ -16,6 +16,8 @@ type JobRef struct {
 	// Batch names a batch of Tenant in place of a job. JOB.INFO and JOB.CANCEL accept it, and reply with a
 	// BatchInfoResponse.
 	Batch string `json:"batch,omitempty"`
+	// Follow makes Seq name the latest job that redrives have made of that job. It needs feature level 11.
+	Follow bool `json:"follow,omitempty"`
 }
 
 // JobInfoRequest is the body of JOB.INFO.
@@ -64,7 +66,7 @@ type JobListRequest struct {
 // JobListResponse answers JOB.LIST.
 type JobListResponse struct {
 	Response
-	// Jobs are sorted by sequence and have no Data.
+	// Jobs are sorted by sequence and have no Data, Checkpoint or Signals. Their errors are cut to MaxJobErrorText.
 	Jobs []JobInfo `json:"jobs"`
 	// Next is the From of the next page, or 0 after the last. A page may be short or empty although more jobs follow.
 	Next uint64 `json:"next,omitempty"`

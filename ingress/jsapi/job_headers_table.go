@@ -21,6 +21,8 @@ const (
 	HdrJobMaxAttempts = "Holdfast-Max-Attempts"
 	// HdrJobTimeout bounds each attempt, despite extensions.
 	HdrJobTimeout = "Holdfast-Timeout"
+	// HdrJobBackoff replaces the consumer's MetaRetryBase and, after a comma, its MetaRetryMax.
+	HdrJobBackoff = "Holdfast-Backoff"
 	// HdrJobBatch lists the batches that the job joins, separated by commas. A batch is a named count of unfinished jobs in
 	// one queue and tenant. It needs history.
 	HdrJobBatch = "Holdfast-Batch"
@@ -47,6 +49,7 @@ var jobHeaders = []struct{ name, accepts string }{
 	{HdrJobID, acceptsName},
 	{HdrJobMaxAttempts, "a number from 1 to 10000"},
 	{HdrJobTimeout, "a duration from 1s to 8784h"},
+	{HdrJobBackoff, "a duration from 0s to 8784h, optionally with a comma and a longest wait that is not shorter"},
 	{HdrJobBatch, acceptsBatches},
 	{HdrJobAfter, acceptsBatches},
 	{HdrJobOnFailure, OnFailureDie + " or " + OnFailureRun},

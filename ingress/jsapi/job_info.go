@@ -30,6 +30,7 @@ const (
 	HeldByNoConsumer       JobHold = "no_consumer"
 	HeldByKey              JobHold = "key"
 	HeldByBatch            JobHold = "batch"
+	HeldBySignal           JobHold = "signal"
 	HeldByTime             JobHold = "time"
 	HeldByPaused           JobHold = "paused"
 	HeldByMaxAckPending    JobHold = "max_ack_pending"
@@ -91,6 +92,8 @@ type JobInfo struct {
 	Steps []string `json:"steps,omitempty"`
 	// WaitingFor are the batches of After or Steps that still hold the job.
 	WaitingFor []string `json:"waiting_for,omitempty"`
+	// WaitingForSignal is the name of the signal that a delayed job waits for. Due is then the deadline.
+	WaitingForSignal string `json:"waiting_for_signal,omitempty"`
 	// Forever is set, and Due is zero, while the job is delayed by DelayForever.
 	Forever bool `json:"forever,omitempty"`
 
@@ -110,12 +113,22 @@ type JobInfo struct {
 	Attempts uint64 `json:"attempts"`
 	// MaxAttempts comes from HdrJobMaxAttempts or the consumer's max_deliver. 0 means no limit.
 	MaxAttempts int `json:"max_attempts,omitempty"`
+	// Backoff is the value of HdrJobBackoff.
+	Backoff string `json:"backoff,omitempty"`
 	// Errors are the last MaxJobErrors failures, oldest first. Without history, only a dead job has one.
 	Errors []JobError `json:"errors,omitempty"`
 	// Reason says why a dead job died.
 	Reason string `json:"reason,omitempty"`
 	// DeadSeq is the sequence of a dead job's letter in the dead-letter stream.
 	DeadSeq uint64 `json:"dead_seq,omitempty"`
+	// RedrivenFrom are the sequences that the job had before its redrives: the first, and up to 31 of the latest.
+	RedrivenFrom []uint64 `json:"redriven_from,omitempty"`
+
+	// Checkpoint is the last value of HdrJobCheckpoint. CheckpointTruncated is set if a record holds only a part of it.
+	Checkpoint          []byte `json:"checkpoint,omitempty"`
+	CheckpointTruncated bool   `json:"checkpoint_truncated,omitempty"`
+	// Signals are in the order in which they were stored.
+	Signals []JobSignal `json:"signals,omitempty"`
 
 	Progress    string `json:"progress,omitempty"`
 	TraceParent string `json:"traceparent,omitempty"`

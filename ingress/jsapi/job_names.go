@@ -68,7 +68,8 @@ const (
 	// MaxJobResult and MaxJobProgress are the most bytes that are accepted.
 	MaxJobResult   = 64 << 10
 	MaxJobProgress = 512
-	// MaxJobErrorText is the number of bytes that an error is cut to, and MaxJobErrors how many errors a job keeps.
+	// MaxJobErrorText is the number of bytes that an error is cut to in a list, and below feature level 11; see
+	// MaxJobErrorBytes. MaxJobErrors is how many errors a job keeps.
 	MaxJobErrorText = 1 << 10
 	MaxJobErrors    = 10
 	// MaxJobData is the number of payload bytes in JobInfo.Data.

@@ -60,6 +60,7 @@ const (
 	VerbJobCancel     // Holdfast's own
 	VerbJobRun        // Holdfast's own
 	VerbJobFinish     // Holdfast's own
+	VerbJobSignal     // Holdfast's own
 	VerbJobDeclare    // Holdfast's own
 )
 
@@ -124,6 +125,7 @@ var verbRows = [...]verbRow{
 	{VerbJobCancel, argsStream, "JOB.CANCEL", "job_cancel"},
 	{VerbJobRun, argsStream, "JOB.RUN", "job_run"},
 	{VerbJobFinish, argsStream, "JOB.FINISH", "job_finish"},
+	{VerbJobSignal, argsStream, "JOB.SIGNAL", "job_signal"},
 	{VerbJobDeclare, argsStream, "JOB.DECLARE", "job_declare"},
 }
 

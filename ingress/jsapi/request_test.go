@@ -30,6 +30,7 @@ func TestParseRequest(t *testing.T) {
 		"JOB.INFO.S":                   {Verb: VerbJobInfo, Stream: "S"},
 		"JOB.LIST.S":                   {Verb: VerbJobList, Stream: "S"},
 		"JOB.CANCEL.S":                 {Verb: VerbJobCancel, Stream: "S"},
+		"JOB.SIGNAL.S":                 {Verb: VerbJobSignal, Stream: "S"},
 		"JOB.RUN.S":                    {Verb: VerbJobRun, Stream: "S"},
 		"STREAM.IMPORT.S":              {Verb: VerbStreamImport, Stream: "S"},
 		"STREAM.CANCEL_MOVE.S":         {Verb: VerbStreamCancelMove, Stream: "S"},

@@ -145,6 +145,9 @@ func (r *jobIndex) get(key string) (value []byte, ok bool) {
 	return r.getApplied(key)
 }
 
+// maxMemoValue is the largest value that is memoized. The memo's budget assumes small rows.
+const maxMemoValue = 1 << 10
+
 // getApplied reads a row that has no change in flight.
 func (r *jobIndex) getApplied(key string) (value []byte, ok bool) {
 	s := r.s
@@ -162,7 +165,9 @@ func (r *jobIndex) getApplied(key string) (value []byte, ok bool) {
 		if ok && value == nil {
 			value = []byte{}
 		}
-		s.p.jobRows.add(memoKey{s.ID, key}, value)
+		if len(value) <= maxMemoValue {
+			s.p.jobRows.add(memoKey{s.ID, key}, value)
+		}
 	}
 	if !ok && filtered && filter.missed(int(s.state.Messages)) {
 		s.loadFilter(filter, s.jobRowKeys(store))
@@ -187,7 +192,11 @@ func (r *jobIndex) set(key string, value []byte) {
 		r.s.filters.jobRows.add(r.s.p, key)
 	}
 	r.cache.set(key, value)
-	r.s.p.jobRows.changed(memoKey{r.s.ID, key}, value)
+	if k := (memoKey{r.s.ID, key}); len(value) <= maxMemoValue {
+		r.s.p.jobRows.changed(k, value)
+	} else {
+		r.s.p.jobRows.forget(k)
+	}
 }
 
 func (r *jobIndex) deleteRange(from, to string) {

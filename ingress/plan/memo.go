@@ -52,3 +52,9 @@ func (m *memo[V]) changed(k memoKey, v V) {
 		delete(m.older, k)
 	}
 }
+
+// forget drops a row from the memo.
+func (m *memo[V]) forget(k memoKey) {
+	delete(m.recent, k)
+	delete(m.older, k)
+}

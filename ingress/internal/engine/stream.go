@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
 	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
@@ -94,6 +95,8 @@ func (st *stream) useDescription(d *plan.StreamDescription) {
 		s.SetTimerRule(publish.TimerRule(d.Config))
 		if st.isHistory() {
 			history.Index(s)
+		} else if d.Config.DeadLetterFor() != "" {
+			deadletter.Index(s)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -61,6 +62,9 @@ func (o *ackOp) parse(header, body []byte) (rejection string) {
 	if rejection = o.parseWait(body); rejection != "" {
 		return rejection
 	}
+	if rejection = o.parseSteps(header, body); rejection != "" {
+		return rejection
+	}
 	if !valid {
 		return jsapi.ReplyErrBadDuration
 	}
@@ -72,6 +76,11 @@ func (o *ackOp) parse(header, body []byte) (rejection string) {
 	o.notes, rejection = o.j.q.history.ParseReply(&o.ack, header, body)
 	if rejection == "" && o.ack.Kind == jsapi.AckUnknown && !o.snooze && o.wait == nil {
 		return jsapi.ReplyErrUnknown
+	}
+	if after := jobs.HeaderValue(header, jsapi.HdrJobRetryAfter); after != nil && o.ack.Kind == jsapi.AckNak {
+		if o.ack.Delay, o.ack.HasDelay = jobs.ParseDelay(string(after)); !o.ack.HasDelay {
+			return jsapi.ReplyErrBadDuration
+		}
 	}
 	return rejection
 }
@@ -117,6 +126,7 @@ type ackOp struct {
 	wait             []string  // the batches of a reply that suspends the job; ack then has no Kind
 	worker           []byte
 	notes            history.Reply
+	steps            *steps.Reply // nil without a checkpoint or a signal
 	reply            string
 	entry            *replyEntry // gets the answer if the reply is part of a coalesced message
 	size             int         // in Group.ackBytes
@@ -124,7 +134,8 @@ type ackOp struct {
 	// What Plan decided.
 	result    jobs.Result
 	silent    bool
-	badBatch  bool
+	rejection string       // the answer if the reply has no effect
+	signal    []byte       // the answer to a request for a signal that does not suspend the job
 	timedOut  bool         // the attempt had exceeded its timeout
 	cancelled bool         // it extends the lease of a job that its worker should stop
 	attempt   jobs.Attempt // before the reply took effect; empty unless a record or a request needs it
@@ -144,7 +155,11 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 	if len(o.worker) > 0 {
 		j.sched.SetWorker(o.seq, o.consumerSeq, cutWorkerName(string(o.worker)))
 	}
-	o.result = o.apply(p.Now())
+	if o.rejection, o.signal, o.timedOut, o.cancelled = "", nil, false, false; o.steps != nil {
+		o.result = o.applySteps(p.Now())
+	} else {
+		o.result = o.apply(p.Now())
+	}
 	switch o.result.Outcome {
 	case jobs.Finished:
 		j.q.end(o.seq, o.cause())
@@ -172,7 +187,7 @@ func (o *ackOp) apply(now int64) jobs.Result {
 	case o.tooLate():
 		return sched.Nak(o.seq, o.consumerSeq, jobs.Backoff, now)
 	case o.snooze:
-		return sched.Snooze(o.seq, o.consumerSeq, o.ack.Delay, now)
+		return o.sleep(now)
 	}
 	switch o.ack.Kind {
 	case jsapi.AckNak:
@@ -220,12 +235,12 @@ func (o *ackOp) Done(*plan.Planner) {
 	case o.tooLate():
 		o.answer([]byte(jsapi.ReplyErrLeaseLost))
 		o.advise()
-	case o.badBatch:
-		o.reject(jsapi.ReplyErrBadBatch)
+	case o.rejection != "":
+		o.reject(o.rejection)
 	case o.cancelled:
 		o.answer([]byte(jsapi.ReplyErrCancelled))
 	default:
-		o.answer(nil)
+		o.answer(o.signal)
 		o.advise()
 	}
 	if o.result.Outcome == jobs.Died {

@@ -12,7 +12,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// takeNotes stores the progress and error of a reply from the lease's holder. It precedes the reply's other effects.
+// takeNotes stores the progress, checkpoint and error of a reply from the lease's holder. It precedes the reply's other
+// effects.
 func (o *ackOp) takeNotes() {
 	h := o.j.q.history
 	o.attempt = jobs.Attempt{}
@@ -31,6 +32,9 @@ func (o *ackOp) takeNotes() {
 	}
 	if o.notes.Progress != nil {
 		h.SetProgress(o.seq, o.notes.Progress)
+	}
+	if o.steps != nil && o.steps.Checkpoint != nil {
+		o.j.q.steps.Save(o.seq, o.steps.Checkpoint)
 	}
 	switch o.ack.Kind {
 	case jsapi.AckNak:
@@ -60,11 +64,10 @@ func (o *ackOp) finishRecord(letter *record.Message) {
 func (o *ackOp) suspend(now int64) jobs.Result {
 	w, sched := o.j.q.workflows, o.j.sched
 	var s step
-	o.badBatch = false
 	if attempt := sched.Attempt(o.seq); attempt.Start != 0 && attempt.ConsumerSeq == o.consumerSeq && !attempt.Gone {
 		var ok bool
 		if s, ok = w.stepOf(o.seq, o.wait); !ok {
-			o.badBatch = true
+			o.rejection = jsapi.ReplyErrBadBatch
 			return jobs.Result{Outcome: jobs.Retrying}
 		}
 	}

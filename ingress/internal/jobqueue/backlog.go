@@ -35,6 +35,7 @@ func (j *jobConsumer) indexStep() {
 		bytes += len(m.Header) + len(m.Payload)
 		if job, ok := j.q.rules.Read(m); ok && s.Planned(m.Seq) != nil {
 			j.sched.Index(&job, now)
+			j.resumeWait(&job, now)
 			j.q.workflows.indexed(&job, j)
 		}
 	}

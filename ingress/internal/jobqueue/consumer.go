@@ -60,7 +60,7 @@ func (j *jobConsumer) config() jobs.Config {
 		RetryBase: settings.RetryBase, RetryMax: settings.RetryMax, TenantMaxRunning: settings.TenantMaxRunning,
 		RateCount: settings.RateCount, RatePeriod: settings.RatePeriod, DeadLetter: j.q.deadLetter,
 		TenantRateCount: settings.TenantRateCount, TenantRatePeriod: settings.TenantRatePeriod,
-		SkipConsumerSeqs: j.q.s.Skipped.Last,
+		SkipConsumerSeqs: max(j.q.s.Skipped.Last, j.q.steps.Fence()),
 	}
 }
 
@@ -111,6 +111,7 @@ func (j *jobConsumer) resume() {
 
 // Drop implements consumer.Jobs.
 func (j *jobConsumer) Drop() {
+	j.fenceRuns()
 	j.sched.EndReplaced()
 	j.removeReplaced()
 	j.sched.ReportOrphans()

@@ -152,7 +152,7 @@ func TestADeadLetterHasItsJobAndItsReason(t *testing.T) {
 		published := time.Now().UTC().Add(time.Second)
 		pass(time.Second)
 		n.Ack(n.take("s.a", header(own...), "naked"), "-NAK")
-		n.Ack(n.take("s.b", "", "terminated"), "+TERM bad\r\nForged: "+strings.Repeat("x", 2000))
+		n.Ack(n.take("s.b", "", "terminated"), "+TERM bad\r\nForged: "+strings.Repeat("x", 9000))
 		n.take("s.c", "", "abandoned")
 		pass(31 * time.Second)
 
@@ -161,7 +161,7 @@ func TestADeadLetterHasItsJobAndItsReason(t *testing.T) {
 				jsapi.HdrDeadDeliveries, "1",
 				jsapi.HdrDeadPublished, published.Add(time.Duration(seq-1)).Format(time.RFC3339Nano)), own...)...)
 		}
-		detail := ("bad  Forged: " + strings.Repeat("x", 2000))[:1024]
+		detail := ("bad  Forged: " + strings.Repeat("x", 9000))[:jsapi.MaxJobErrorBytes]
 		want := []string{
 			"s.a naked " + letter(1, []string{jsapi.HdrDeadReason, "nak"}, own...),
 			"s.b terminated " + letter(2, []string{jsapi.HdrDeadReason, "term", jsapi.HdrDeadDetail, detail}),

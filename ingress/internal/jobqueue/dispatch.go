@@ -179,5 +179,5 @@ func (q *Queue) forWorker(m *record.Message) *record.Message {
 		delivered.Header = header
 		m = &delivered
 	}
-	return q.history.WithProgress(m)
+	return q.steps.Deliver(q.history.WithProgress(m))
 }

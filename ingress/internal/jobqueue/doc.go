@@ -21,6 +21,7 @@
 //
 //	jobs        headers, and which job runs next; no I/O
 //	workflow    batches and their waiters; no I/O
+//	steps       checkpoints, signals and the earlier sequences of redriven jobs; no I/O
 //	history     records of ended jobs, and the errors and progress of stored ones
 //	deadletter  dead letters and redrive
 //	control     the JOB requests

@@ -42,6 +42,7 @@ func (q *Queue) ended(m *record.Message, why *cause) {
 	if q.history.On() || q.control.Watches(m.Seq) {
 		q.reportEnd(m, &job, j, why)
 	}
+	q.steps.End(m.Seq)
 	if j != nil {
 		j.sched.Remove(&job, q.g.Clock.Now())
 		j.changed()
@@ -55,6 +56,7 @@ func (q *Queue) reportEnd(m *record.Message, job *jobs.Job, j *jobConsumer, why 
 		State: why.state, Reason: why.reason, Result: why.result, ResultTruncated: why.truncated, DeadSeq: why.letter,
 	}
 	q.workflows.ended(m, job, j, &info)
+	q.steps.Summarize(m.Seq, &info)
 	if j != nil {
 		attempt := why.attempt
 		if attempt.Number == 0 {

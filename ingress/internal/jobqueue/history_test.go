@@ -282,16 +282,16 @@ func TestErrorsAndProgressOutliveAttemptsLeadersAndConsumers(t *testing.T) {
 		n.CreateConsumer("W", m{"max_deliver": 3, "metadata": m{jsapi.MetaRetryMax: "0s"}})
 		n.replyWith(next("row 20"), `-NAK {"delay":0}`, "", jsapi.HdrJobProgress, "")
 		n.replyWith(next(""), "-NAK ignored", "", jsapi.HdrJobError, "from the header")
-		long := "x" + strings.Repeat("é", jsapi.MaxJobErrorText)
+		long := "x" + strings.Repeat("é", jsapi.MaxJobErrorBytes)
 		n.confirm(next(""), "-NAK "+long, "")
 
 		got := n.wantRecords("1 dead")[0]
-		want := []string{"nak first", "ack_wait", "nak", "nak from the header", "nak " + long[:jsapi.MaxJobErrorText-1]}
+		want := []string{"nak first", "ack_wait", "nak", "nak from the header", "nak " + long[:jsapi.MaxJobErrorBytes-1]}
 		if diff := cmp.Diff(want, errorsOf(&got)); diff != "" || got.Reason != "nak" || got.DeadSeq != 1 || got.Attempts != 3 {
 			t.Errorf("record %+v, errors (-want +got):\n%s", got, diff)
 		}
 		letter := deadPair{n}.messages("D")[0].Header
-		if detail, _ := jsapi.HeaderGet(letter, jsapi.HdrDeadDetail); string(detail) != long[:jsapi.MaxJobErrorText-1] {
+		if detail, _ := jsapi.HeaderGet(letter, jsapi.HdrDeadDetail); string(detail) != long[:jsapi.MaxJobErrorBytes-1] {
 			t.Errorf("the letter has the headers %q", letter)
 		}
 		n.wantJobRows(1)

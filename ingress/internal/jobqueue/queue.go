@@ -6,6 +6,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -22,6 +23,7 @@ type Queue struct {
 
 	rules       jobs.Rules
 	unique      jobs.Unique // unique names and IDs
+	steps       *steps.Store
 	history     *history.Queue
 	deadLetters *deadletter.Queue
 	control     *control.Queue
@@ -51,11 +53,13 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	s.SetIndexer(q)
 	q.enqueues.q = q
 	q.unique.Rows = s.JobRows(0)
-	q.history = history.New(g.cfg.History, st, q.rules)
-	q.deadLetters = deadletter.New(st, g.cfg.Streams, deadJobs{q})
+	q.steps = steps.Load(q.unique.Rows)
+	q.history = history.New(g.cfg.History, st, q.rules, out.MaxPayload)
+	q.deadLetters = deadletter.New(st, g.cfg.Streams, deadJobs{q}, out.MaxPayload)
 	q.workflows = newWorkflows(q)
 	q.control = control.New(control.Env{
 		Stream: st, Rules: q.rules, Index: jobIndex{q}, History: q.history, Waits: &g.waits, Batches: q.workflows.batches,
+		Steps: q.steps,
 	})
 	consumers.NewJobs = func(c consumer.Handle) consumer.Jobs { return newJobConsumer(q, c) }
 	return q
@@ -101,6 +105,7 @@ func (q *Queue) Reload() {
 		return
 	}
 	q.unflushed = nil
+	q.steps.Reload()
 	q.workflows.reload()
 	for j := range q.allConsumers {
 		if j.changedAt > q.g.Planner.AppliedTick() {

@@ -27,8 +27,10 @@ type jobIndex struct{ q *Queue }
 
 func (x jobIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
 	now := x.q.g.Clock.Now()
+	x.q.steps.Describe(info, now)
 	j := x.q.consumerOf(info.Subject)
 	if j == nil {
+		job.Due = cmp.Or(x.q.steps.Due(job.Seq), job.Due)
 		job.Describe(info, now)
 		x.q.workflows.describe(info, job)
 		info.HeldBy = jsapi.HeldByNoConsumer
@@ -45,7 +47,9 @@ func (x jobIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
 	case jsapi.JobWaiting:
 		info.HeldBy = jsapi.HeldByBatch
 	case jsapi.JobDelayed:
-		info.HeldBy = jsapi.HeldByTime
+		if info.HeldBy = jsapi.HeldByTime; info.WaitingForSignal != "" {
+			info.HeldBy = jsapi.HeldBySignal
+		}
 	case jsapi.JobReady:
 		info.HeldBy = j.heldBy(job, now)
 	default:
@@ -111,6 +115,7 @@ func (x jobIndex) Move(subject string, job *jobs.Job, due int64) bool {
 	moved := j.sched.Move(job, due, x.q.g.Clock.Now())
 	if moved {
 		x.q.workflows.endWait(job)
+		x.q.steps.Reschedule(job.Seq, due, x.q.g.Clock.Now())
 	}
 	j.changed()
 	return moved

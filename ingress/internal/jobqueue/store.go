@@ -35,6 +35,7 @@ func (q *Queue) Stored(m *record.Message) {
 func (q *Queue) Purged() {
 	q.unique.Purge()
 	q.history.Purge()
+	q.steps.Purge()
 	q.schedules().Purge()
 	q.workflows.batches.Purge()
 	q.workflows.changed()

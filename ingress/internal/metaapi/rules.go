@@ -83,6 +83,10 @@ func (r *Rules) CheckVerbLevel(verb jsapi.Verb) *jsapi.Error {
 		if err := r.Features.Require(leader.JobSafetyLevel, verb.String()); err != nil {
 			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)
 		}
+	case jsapi.VerbJobSignal:
+		if err := r.Features.Require(leader.JobSafetyLevel, verb.String()); err != nil {
+			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)
+		}
 	case jsapi.VerbJobFinish:
 		if err := r.Features.Require(jsapi.WorkflowLevel, verb.String()); err != nil {
 			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)

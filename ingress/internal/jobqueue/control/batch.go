@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -110,6 +111,7 @@ func (o *listOp) addRecord(info *jsapi.JobInfo) {
 	if (req.Filter == "" || jsapi.SubjectMatches(req.Filter, info.Subject)) && meets(req.State, info.State) &&
 		meets(req.Key, info.Key) && (meets(req.ID, info.ID) || req.ID == info.MsgID) {
 		info.Data, info.Result = nil, nil
+		history.Abridge(info)
 		o.page.Jobs = append(o.page.Jobs, *info)
 	}
 }

@@ -115,7 +115,7 @@ func (o *runOp) move(m *record.Message, now int64) *jsapi.Error {
 	if job, _ := q.env.Rules.Read(m); !q.env.Index.Move(m.Subject, &job, o.due) {
 		return badRequest("consumer %q is new and has not indexed job %d yet: try again", info.Consumer, info.Seq)
 	}
-	o.info = q.describe(q.plan(), m)
+	o.info = q.details(q.plan(), m)
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -150,6 +151,7 @@ func (o *listOp) add(s *plan.Stream, m *record.Message) {
 	}
 	if info := o.q.describe(s, m); meets(req.State, info.State) {
 		info.Data = nil
+		history.Abridge(info)
 		o.page.Jobs = append(o.page.Jobs, *info)
 	}
 }

@@ -1,10 +1,12 @@
 package control
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -27,6 +29,10 @@ func (q *Queue) decode(ac *api.Call, req any, ref *jsapi.JobRef) *jsapi.Error {
 	case ref.ID != "" && !q.env.History.On():
 		return badRequest(`"id" needs a queue with history: name the job by "seq", or set the queue's metadata %s`,
 			jsapi.MetaHistory)
+	case ref.Follow:
+		if err := q.st.Group.Features.Require(leader.JobSafetyLevel, `"follow"`); err != nil {
+			return badRequest("%s", err.Description)
+		}
 	}
 	return nil
 }
@@ -53,9 +59,11 @@ func (o *jobOp) lookup() *record.Message {
 	}
 	if seq == 0 {
 		seq = q.env.History.SeqOfID(jobs.IDName(o.ref.Tenant, o.ref.ID))
+	} else if o.ref.Follow && s.Planned(seq) == nil {
+		seq = cmp.Or(q.env.Steps.Latest(seq), q.env.History.Latest(seq), seq)
 	}
 	if m := s.Planned(seq); m != nil {
-		o.info = q.describe(s, m)
+		o.info = q.details(s, m)
 		return m
 	}
 	if o.info = q.env.History.Record(seq); o.info == nil {

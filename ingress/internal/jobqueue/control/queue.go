@@ -5,6 +5,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -24,6 +25,8 @@ type Index interface {
 	Cancel(subject string, seq uint64)
 	// Finish removes a job that is not running as done.
 	Finish(seq uint64, result []byte)
+	// Signal stores a signal that a job does not have, and ends the job's wait for it. The error names a limit.
+	Signal(m *record.Message, name string, value []byte) error
 	// CancelBatch starts to cancel the members of a batch.
 	CancelBatch(name jobs.Name)
 }
@@ -34,6 +37,7 @@ type History interface {
 	Describe(info *jsapi.JobInfo, m *record.Message)
 	Record(seq uint64) *jsapi.JobInfo
 	SeqOfID(id jobs.Name) uint64
+	Latest(seq uint64) uint64
 	DependsOn() uint64
 }
 
@@ -45,6 +49,8 @@ type Env struct {
 	History History
 	// Batches is only read.
 	Batches *workflow.Set
+	// Steps is only read.
+	Steps *steps.Store
 	// Waits counts the waiting requests of all queues of the group.
 	Waits *int
 }
@@ -80,6 +86,8 @@ func (q *Queue) Call(ac *api.Call) {
 		err = q.list(ac)
 	case jsapi.VerbJobCancel:
 		err = q.cancelJob(ac)
+	case jsapi.VerbJobSignal:
+		err = q.signal(ac)
 	case jsapi.VerbJobFinish:
 		err = q.finish(ac)
 	default:
@@ -123,5 +131,12 @@ func (q *Queue) describe(s *plan.Stream, m *record.Message) *jsapi.JobInfo {
 	} else {
 		describeSchedule(info, s, m, q.st.Group.Clock.Now())
 	}
+	return info
+}
+
+// details is describe with the checkpoint and the signals.
+func (q *Queue) details(s *plan.Stream, m *record.Message) *jsapi.JobInfo {
+	info := q.describe(s, m)
+	q.env.Steps.Details(info)
 	return info
 }

@@ -14,6 +14,7 @@ type cursor struct {
 	source  uint64 // id of the dead-letter stream
 	limit   uint64
 	skipped uint64
+	restart bool
 
 	// The sequences of the first and the last new job. They are not stored, so they stay 0 if an earlier leader has
 	// moved letters.
@@ -33,9 +34,16 @@ func (c *cursor) countMoved(seq uint64) {
 
 func (c *cursor) finished() bool { return c.From > c.UpTo || c.limit > 0 && c.Purged >= c.limit }
 
+// flagRestart is stored with the id of the dead-letter stream, which has 32 bits.
+const flagRestart = 1 << 32
+
 func (c *cursor) encode() []byte {
 	var b []byte
-	for _, n := range []uint64{c.source, c.limit, c.skipped} {
+	source := c.source
+	if c.restart {
+		source |= flagRestart
+	}
+	for _, n := range []uint64{source, c.limit, c.skipped} {
 		b = binary.AppendUvarint(b, n)
 	}
 	return append(b, c.Encode()...)
@@ -49,6 +57,7 @@ func parseCursor(b []byte) (c cursor, err error) {
 		}
 		*field, b = n, b[size:]
 	}
+	c.source, c.restart = c.source&^flagRestart, c.source&flagRestart != 0
 	c.PurgeCursor, err = plan.ParsePurgeCursor(b)
 	return c, err
 }

@@ -16,6 +16,8 @@ type Job struct {
 	Seq, Deliveries uint64
 	// Reason is nak, ack_wait or term. Detail is the text of a term, without control characters.
 	Reason, Detail string
+
+	saved []byte // see Jobs.Export
 }
 
 const crlf = "\r\n"
@@ -32,8 +34,21 @@ func letterHeader(job *Job, m *record.Message) []byte {
 	h = jsapi.AppendHeader(h, jsapi.HdrDeadConsumer, job.Consumer)
 	h = jsapi.AppendHeaderUint(h, jsapi.HdrDeadDeliveries, job.Deliveries)
 	h = jsapi.AppendHeader(h, jsapi.HdrDeadPublished, time.Unix(0, m.Time).UTC().Format(time.RFC3339Nano))
+	if job.saved != nil {
+		h = jsapi.AppendHeaderUint(h, hdrSaved, uint64(len(job.saved)))
+	}
 	_, own, _ := bytes.Cut(jsapi.BeginHeader(nil, jobs.Readable(m)), []byte(crlf))
 	return jsapi.EndHeader(append(h, own...))
+}
+
+// fittedHeader is letterHeader with the job's Detail cut, so that the block has at most room bytes if that is possible.
+func fittedHeader(job *Job, m *record.Message, room int) []byte {
+	h := letterHeader(job, m)
+	if over := len(h) - min(room, jsapi.MaxHeaderLen); over > 0 {
+		job.Detail = jobs.CutText(job.Detail, len(job.Detail)-over)
+		return letterHeader(job, m)
+	}
+	return h
 }
 
 // jobHeader returns the header block of the job that a dead letter becomes: without dead-letter headers and delay. A job

@@ -73,7 +73,12 @@ func (o *moveOp) moveJobs(s *step, dead []Job) (full bool) {
 		if m == nil {
 			continue
 		}
-		header := letterHeader(job, m)
+		room := int64(o.q.maxPayload() - len(m.Payload))
+		if target.MaxBytes > 0 {
+			room = min(room, target.MaxBytes-int64(plan.StoredSize(m.Subject, []byte(crlf), m.Payload)))
+		}
+		job.saved = o.q.jobs.Export(job.Seq)
+		header := fittedHeader(job, m, int(room))
 		if size := plan.StoredSize(m.Subject, header, m.Payload); exceeds(size, target.MaxBytes) {
 			o.waiting = fmt.Sprintf("job %d needs %d bytes, more than max_bytes of dead-letter stream %q",
 				m.Seq, size, target.Name)
@@ -83,7 +88,11 @@ func (o *moveOp) moveJobs(s *step, dead []Job) (full bool) {
 			o.waiting = fmt.Sprintf("dead-letter stream %q has no room: %s", target.Name, err.Description)
 			return true
 		}
-		o.q.jobs.End(job, s.to.Plan().State().LastSeq)
+		letter := s.to.Plan().State().LastSeq
+		if s.bytes += uint64(len(job.saved)); job.saved != nil && s.to.Plan().Planned(letter) != nil {
+			savedOf(s.to.Plan(), letter).Put(job.saved)
+		}
+		o.q.jobs.End(job, letter)
 	}
 	return false
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -26,6 +27,10 @@ type Jobs interface {
 	CanRedrive(seq uint64, job *record.Message) workflow.Revival
 	// Redriven follows the planning of that job.
 	Redriven(seq uint64, job *record.Message)
+	// Export returns what the letter of a dead job must keep for a redrive, or nil.
+	Export(seq uint64) []byte
+	// Import passes that to the job seq, which a redrive has just made of a letter.
+	Import(seq, letter uint64, from steps.Origin)
 }
 
 // Streams finds another stream of a queue's account by name.
@@ -44,15 +49,17 @@ type Queue struct {
 	streams Streams
 	jobs    Jobs
 
+	maxPayload func() int
+
 	moving  bool // a step of the move is in flight or scheduled
 	woken   bool // a job has died since the last step was planned
 	redrive *redriveOp
 	letters letterIndex
 }
 
-// New returns the Queue of a job queue.
-func New(st *leader.Stream, streams Streams, jobs Jobs) *Queue {
-	return &Queue{st: st, streams: streams, jobs: jobs}
+// New returns the Queue of a job queue. maxPayload returns the account's largest message in bytes.
+func New(st *leader.Stream, streams Streams, jobs Jobs, maxPayload func() int) *Queue {
+	return &Queue{st: st, streams: streams, jobs: jobs, maxPayload: maxPayload}
 }
 
 // Has reports whether the dead-letter stream has a sequence. It does not load that stream.

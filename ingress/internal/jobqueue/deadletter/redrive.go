@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -32,6 +33,8 @@ func (q *Queue) Redrive(call *api.Call, reply string, deadline int64) {
 	at := cursor{limit: req.Limit, PurgeCursor: plan.PurgeCursor{
 		Filter: req.Filter, From: req.Seq, UpTo: cmp.Or(req.Seq, math.MaxUint64), Reply: reply, Deadline: deadline,
 	}}
+	// Below this level no job has anything to drop, and an older leader could not read the flag.
+	at.restart = req.Restart && q.st.Group.Features.Require(leader.JobSafetyLevel, "") == nil
 	q.st.SubmitCall(q.newRedrive(call, at), call)
 }
 
@@ -170,6 +173,7 @@ func (o *redriveOp) moveLetters(s *step) *jsapi.Error {
 		}
 		job.Seq = s.to.Plan().State().LastSeq
 		o.q.jobs.Redriven(was, job)
+		o.q.restore(job.Seq, s.from.Plan(), m, steps.Origin{Seq: was, Restart: at.restart})
 		s.from.Plan().Remove(m.Seq)
 		at.countMoved(job.Seq)
 	}

@@ -36,6 +36,7 @@ func encodeRecord(info *jsapi.JobInfo) ([]byte, error) {
 	if info.MaxAttempts != 0 {
 		b = strconv.AppendInt(append(b, `,"max_attempts":`...), int64(info.MaxAttempts), 10)
 	}
+	b = appendString(b, `,"backoff":`, info.Backoff)
 	b = appendString(b, `,"traceparent":`, info.TraceParent)
 	b = appendBytes(b, `,"result":`, info.Result)
 	b = appendBytes(b, `,"data":`, info.Data)
@@ -51,7 +52,7 @@ func isOrdinary(r jsapi.JobInfo) bool {
 	r.ID, r.MsgID, r.Subject, r.Tenant, r.Key, r.State, r.Consumer, r.Worker = "", "", "", "", "", "", "", ""
 	r.Seq, r.Priority, r.Attempts, r.MaxAttempts, r.Size = 0, 0, 0, 0, 0
 	r.Published, r.Started, r.Ended = time.Time{}, time.Time{}, time.Time{}
-	r.TraceParent, r.Result, r.Data, r.Batches = "", nil, nil, nil
+	r.Backoff, r.TraceParent, r.Result, r.Data, r.Batches = "", "", nil, nil, nil
 	return reflect.ValueOf(&r).Elem().IsZero()
 }
 

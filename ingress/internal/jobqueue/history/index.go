@@ -21,6 +21,7 @@ const (
 	kindBySeq   = iota + 1 // the sequence of a job's record
 	kindByID               // the sequence of the last recorded job with an ID
 	kindEvicted            // how many records were removed early, when last, and why
+	kindLatest             // the sequence of the last recorded job that redrives have made of a job
 )
 
 // reference identifies the job of a record.
@@ -28,6 +29,8 @@ type reference struct {
 	queue record.StreamID
 	seq   uint64
 	id    jobs.Name // zero for none
+	// earlier are the job's sequences before its redrives.
+	earlier []uint64
 }
 
 // header returns the header block of the record.
@@ -39,12 +42,16 @@ func (r reference) header() []byte {
 	if r.id != (jobs.Name{}) {
 		h = hex.AppendEncode(append(h, '.'), r.id[:])
 	}
+	for _, was := range r.earlier {
+		h = strconv.AppendUint(append(h, ','), was, 10)
+	}
 	return append(h, "\r\n\r\n"...)
 }
 
 // referenceOf reads the header of a record. Only Queue writes to a history stream, so the header is valid.
 func referenceOf(m *record.Message) reference {
 	value, _ := jsapi.HeaderGet(m.Header, hdrReference)
+	value, earlier, _ := bytes.Cut(value, []byte(","))
 	queue, value, _ := bytes.Cut(value, []byte("."))
 	seq, id, _ := bytes.Cut(value, []byte("."))
 	var r reference
@@ -53,6 +60,11 @@ func referenceOf(m *record.Message) reference {
 	r.seq, _ = strconv.ParseUint(string(seq), 10, 64)
 	if len(id) == hex.EncodedLen(len(r.id)) {
 		_, _ = hex.Decode(r.id[:], id)
+	}
+	for len(earlier) > 0 {
+		seq, earlier, _ = bytes.Cut(earlier, []byte(","))
+		n, _ = strconv.ParseUint(string(seq), 10, 64)
+		r.earlier = append(r.earlier, n)
 	}
 	return r
 }
@@ -64,6 +76,10 @@ func (r reference) key(kind byte) []byte {
 func (r reference) seqKey() []byte { return binary.BigEndian.AppendUint64(r.key(kindBySeq), r.seq) }
 
 func (r reference) idKey() []byte { return append(r.key(kindByID), r.id[:]...) }
+
+func (r reference) latestKey(was uint64) []byte {
+	return binary.BigEndian.AppendUint64(r.key(kindLatest), was)
+}
 
 // recordOf returns the planned record of a job, or nil.
 func recordOf(s *plan.Stream, queue record.StreamID, seq uint64) *record.Message {
@@ -91,6 +107,9 @@ func (x *index) Stored(m *record.Message) {
 	if r.id != (jobs.Name{}) {
 		putNumber(x.rows, r.idKey(), r.seq)
 	}
+	for _, was := range r.earlier {
+		putNumber(x.rows, r.latestKey(was), r.seq)
+	}
 }
 
 // Removed implements plan.Indexer. A later record may have taken over a row: the ID of a redriven job, or both rows of
@@ -104,10 +123,15 @@ func (x *index) Removed(m *record.Message) {
 	if r.id != (jobs.Name{}) && getNumber(x.rows, r.idKey()) == r.seq {
 		x.rows.Delete(r.idKey())
 	}
+	for _, was := range r.earlier {
+		if getNumber(x.rows, r.latestKey(was)) == r.seq {
+			x.rows.Delete(r.latestKey(was))
+		}
+	}
 }
 
 // Purged implements plan.Indexer.
-func (x *index) Purged() { x.rows.DeleteRange([]byte{kindBySeq}, []byte{kindEvicted + 1}) }
+func (x *index) Purged() { x.rows.DeleteRange([]byte{kindBySeq}, []byte{kindLatest + 1}) }
 
 // Seal implements plan.Indexer.
 func (*index) Seal() {}

@@ -3,8 +3,10 @@ package history
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -78,13 +80,11 @@ func (q *Queue) WithProgress(m *record.Message) *record.Message {
 	if len(progress) == 0 {
 		return m
 	}
-	// The new header comes first, so that nothing in a malformed block can hide it.
-	_, own, _ := bytes.Cut(jsapi.BeginHeader(nil, m.Header), []byte(crlf))
-	header := jsapi.AppendHeader(jsapi.BeginHeader(nil, nil), jsapi.HdrJobProgress, string(progress))
-	delivered := *m
-	delivered.Header = jsapi.EndHeader(append(header, own...))
-	return &delivered
+	return jobs.WithHeader(m, jsapi.HdrJobProgress, string(progress))
 }
+
+// fullErrorBytes is how many bytes of its latest errors a job keeps in full. Earlier ones are cut to jsapi.MaxJobErrorText.
+const fullErrorBytes = 32 << 10
 
 // AddError notes a failed attempt of a stored job. Only the last jsapi.MaxJobErrors are kept.
 func (q *Queue) AddError(seq uint64, reason, text string) {
@@ -93,6 +93,12 @@ func (q *Queue) AddError(seq uint64, reason, text string) {
 		all = q.errors(seq)
 	}
 	all = append(all, jsapi.JobError{Time: time.Unix(0, q.st.Group.Clock.Now()), Reason: reason, Text: text})
+	size := 0
+	for i, e := range slices.Backward(all) {
+		if size += len(e.Text); size > fullErrorBytes {
+			all[i].Text = jobs.CutText(e.Text, jsapi.MaxJobErrorText)
+		}
+	}
 	var value []byte
 	for _, e := range all[max(len(all)-jsapi.MaxJobErrors, 0):] {
 		value = binary.AppendUvarint(value, uint64(e.Time.UnixNano()))
@@ -126,4 +132,12 @@ func cutText(b []byte) (text string, rest []byte) {
 		return "", nil
 	}
 	return string(b[n:][:size]), b[n:][size:]
+}
+
+// Abridge drops the checkpoint and the signals of an info, and cuts its errors to jsapi.MaxJobErrorText.
+func Abridge(info *jsapi.JobInfo) {
+	info.Checkpoint, info.CheckpointTruncated, info.Signals = nil, false, nil
+	for i := range info.Errors {
+		info.Errors[i].Text = jobs.CutText(info.Errors[i].Text, jsapi.MaxJobErrorText)
+	}
 }

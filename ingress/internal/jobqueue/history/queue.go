@@ -34,14 +34,16 @@ type Queue struct {
 	rules jobs.Rules
 	rows  *plan.JobRows // of the queue
 
+	maxPayload func() int
+
 	name   string // of the history stream, as planned
 	warned int64  // when a lost record was last logged
 	lowSeq uint64 // the queue's last sequence when the disk or a quota last had no space for jobs
 }
 
-// New returns the Queue of a job queue whose plan has an Indexer.
-func New(env Env, st *leader.Stream, rules jobs.Rules) *Queue {
-	return &Queue{env: env, st: st, rules: rules, rows: st.Plan().JobRows(0)}
+// New returns the Queue of a job queue whose plan has an Indexer. maxPayload returns the account's largest message in bytes.
+func New(env Env, st *leader.Stream, rules jobs.Rules, maxPayload func() int) *Queue {
+	return &Queue{env: env, st: st, rules: rules, rows: st.Plan().JobRows(0), maxPayload: maxPayload}
 }
 
 // Configure follows the queue's planned configuration.
@@ -81,7 +83,7 @@ func (q *Queue) Describe(info *jsapi.JobInfo, m *record.Message) {
 	q.rules.DescribeHeaders(info, m)
 	info.Seq, info.Subject, info.Published = m.Seq, m.Subject, time.Unix(0, m.Time).UTC()
 	msgID, _ := jsapi.HeaderGet(m.Header, jsapi.HdrMsgID)
-	info.MsgID, info.TraceParent = string(msgID), string(headerValue(m.Header, jsapi.HdrTraceParent))
+	info.MsgID, info.TraceParent = string(msgID), string(jobs.HeaderValue(m.Header, jsapi.HdrTraceParent))
 	info.Data, info.Size = m.Payload[:min(len(m.Payload), jsapi.MaxJobData)], len(m.Payload)
 	if q.mayHaveNotes(m.Seq) {
 		info.Errors, info.Progress = q.errors(m.Seq), string(q.progress(m.Seq))
@@ -133,12 +135,13 @@ func (q *Queue) append(info *jsapi.JobInfo, id jobs.Name) bool {
 	}
 	if info.Seq <= q.lowSeq || info.Published.UnixNano() <= q.env.Evictor.lowUntil {
 		info.Data = info.Data[:min(len(info.Data), lowData)]
+		abridgeRecord(info)
 	}
-	body, err := encodeRecord(info)
+	header := reference{queue: q.st.Row.ID, seq: info.Seq, id: id, earlier: info.RedrivenFrom}.header()
+	body, err := q.encodeToFit(to, info, int(plan.StoredSize(subject, header, nil)))
 	if err != nil {
 		return q.drop(err.Error())
 	}
-	header := reference{queue: q.st.Row.ID, seq: info.Seq, id: id}.header()
 	size := int64(plan.StoredSize(subject, header, body))
 	if limit := to.Config().MaxBytes; limit > 0 && size > limit {
 		return q.drop("the record exceeds the stream's max_bytes") // it would evict all others, and then itself
@@ -152,6 +155,24 @@ func (q *Queue) append(info *jsapi.JobInfo, id jobs.Name) bool {
 		return q.drop(err.Description)
 	}
 	return true
+}
+
+// encodeToFit returns the body of a record that takes overhead more bytes. It abridges one that is too large for the history
+// stream or for a delivery from it.
+func (q *Queue) encodeToFit(to *leader.Stream, info *jsapi.JobInfo, overhead int) ([]byte, error) {
+	body, err := encodeRecord(info)
+	size, limit := len(body)+overhead, to.Config().MaxBytes
+	if size > q.maxPayload() || limit > 0 && int64(size) > limit {
+		abridgeRecord(info)
+		return encodeRecord(info)
+	}
+	return body, err
+}
+
+func abridgeRecord(info *jsapi.JobInfo) {
+	truncated := info.CheckpointTruncated || len(info.Checkpoint) > 0
+	Abridge(info)
+	info.CheckpointTruncated = truncated
 }
 
 // lowData is how much of its payload a record holds if its job was stored while space was low. A full record is larger than
@@ -232,6 +253,15 @@ func (q *Queue) SeqOfID(id jobs.Name) uint64 {
 		return 0
 	}
 	return getNumber(s.JobRows(0), reference{queue: q.st.Row.ID, id: id}.idKey())
+}
+
+// Latest returns the last recorded job that redrives have made of the job seq, or 0.
+func (q *Queue) Latest(seq uint64) uint64 {
+	_, s := q.target()
+	if s == nil {
+		return 0
+	}
+	return getNumber(s.JobRows(0), reference{queue: q.st.Row.ID}.latestKey(seq))
 }
 
 // DependsOn returns the envelope that must be applied before a reply shows the result of Record or SeqOfID.

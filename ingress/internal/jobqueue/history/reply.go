@@ -5,6 +5,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -16,7 +18,7 @@ type Reply struct {
 	Result []byte
 	// Truncated is set if the worker has cut the result.
 	Truncated bool
-	// Error is that of a nak or term: valid UTF-8 of at most jsapi.MaxJobErrorText bytes.
+	// Error is that of a nak or term: valid UTF-8 of at most jsapi.MaxJobErrorBytes.
 	Error string
 	// Progress is nil if the reply has none. An empty one removes the job's progress.
 	Progress []byte
@@ -31,8 +33,8 @@ func (q *Queue) ParseReply(ack *jsapi.Ack, header, body []byte) (r Reply, reject
 	if !q.On() {
 		header = nil
 	}
-	r.Truncated = bytes.EqualFold(headerValue(header, jsapi.HdrJobResultTruncated), []byte("true"))
-	r.Progress = headerValue(header, jsapi.HdrJobProgress)
+	r.Truncated = bytes.EqualFold(jobs.HeaderValue(header, jsapi.HdrJobResultTruncated), []byte("true"))
+	r.Progress = jobs.HeaderValue(header, jsapi.HdrJobProgress)
 	switch {
 	case len(r.Result) > 0 && !q.On():
 		return Reply{}, jsapi.ReplyErrNoHistory
@@ -42,14 +44,14 @@ func (q *Queue) ParseReply(ack *jsapi.Ack, header, body []byte) (r Reply, reject
 		r.Progress = []byte(strings.NewReplacer("\r", " ", "\n", " ").Replace(string(r.Progress)))
 	}
 	if ack.Kind == jsapi.AckNak || ack.Kind == jsapi.AckTerm {
-		r.Error = errorText(ack, header, body)
+		r.Error = q.errorText(ack, header, body)
 	}
 	return r, ""
 }
 
 // errorText returns the error of a nak or term. The header takes precedence over the body.
-func errorText(ack *jsapi.Ack, header, body []byte) string {
-	text := headerValue(header, jsapi.HdrJobError)
+func (q *Queue) errorText(ack *jsapi.Ack, header, body []byte) string {
+	text := jobs.HeaderValue(header, jsapi.HdrJobError)
 	switch {
 	case len(text) > 0:
 	case ack.Kind == jsapi.AckTerm:
@@ -57,30 +59,18 @@ func errorText(ack *jsapi.Ack, header, body []byte) string {
 	case !ack.HasDelay:
 		text = bytes.TrimSpace(body[len(jsapi.ReplyNak):])
 	}
+	limit := jsapi.MaxJobErrorBytes
+	if features := q.st.Group.Features; features != nil && features() < leader.JobSafetyLevel {
+		limit = jsapi.MaxJobErrorText
+	}
 	var b strings.Builder
 	for len(text) > 0 {
 		r, size := utf8.DecodeRune(text)
-		if b.Len()+utf8.RuneLen(r) > jsapi.MaxJobErrorText {
+		if b.Len()+utf8.RuneLen(r) > limit {
 			break
 		}
 		b.WriteRune(r)
 		text = text[size:]
 	}
 	return b.String()
-}
-
-// headerValue returns the value of the first header with a name in any case, or nil if there is none.
-func headerValue(block []byte, name string) []byte {
-	for _, rest, _ := bytes.Cut(block, []byte(crlf)); len(rest) > 0; {
-		var line []byte
-		line, rest, _ = bytes.Cut(rest, []byte(crlf))
-		if len(line) <= len(name) || line[len(name)] != ':' || !bytes.EqualFold(line[:len(name)], []byte(name)) {
-			continue
-		}
-		if value := bytes.Trim(line[len(name)+1:], " \t"); len(value) > 0 {
-			return value
-		}
-		return []byte{}
-	}
-	return nil
 }

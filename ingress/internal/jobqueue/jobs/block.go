@@ -189,3 +189,33 @@ func isStatusCode(value []byte) bool {
 	value = bytes.TrimFunc(value, isTrimmed)
 	return len(value) == len("100") && len(bytes.Trim(value, "0123456789")) == 0 && strings.IndexByte("145", value[0]) >= 0
 }
+
+// HeaderValue returns the value of the first header with a name in any case, or nil if there is none.
+func HeaderValue(block []byte, name string) []byte {
+	for line := range headerLines(block) {
+		if value, ok := valueOf(line, name); ok && len(value) > 0 {
+			return value
+		} else if ok {
+			return []byte{}
+		}
+	}
+	return nil
+}
+
+// WithHeader returns a copy of a job with one more header. That comes first, so that nothing in a malformed block can
+// hide it.
+func WithHeader(m *record.Message, name, value string) *record.Message {
+	_, own, _ := bytes.Cut(jsapi.BeginHeader(nil, m.Header), []byte(crlf))
+	header := jsapi.AppendHeader(jsapi.BeginHeader(nil, nil), name, value)
+	delivered := *m
+	delivered.Header = jsapi.EndHeader(append(header, own...))
+	return &delivered
+}
+
+// CutText returns at most size bytes from the start of a valid UTF-8 text.
+func CutText(text string, size int) string {
+	if len(text) <= size {
+		return text
+	}
+	return strings.ToValidUTF8(text[:max(size, 0)], "")
+}

@@ -31,7 +31,7 @@ func (r Reason) String() string {
 type DeadJob struct {
 	Seq    uint64
 	Reason Reason
-	// Detail is the text of the term or nak, made safe for a header: valid UTF-8 of at most 1 KiB, without control
+	// Detail is the text of the term or nak, made safe for a header: valid UTF-8 of at most 8 KiB, without control
 	// characters.
 	Detail     string
 	Deliveries uint64
@@ -82,7 +82,7 @@ func cleanDetail(text string) string {
 		if unicode.IsControl(r) {
 			r = ' '
 		}
-		if b.Len()+utf8.RuneLen(r) > jsapi.MaxJobErrorText {
+		if b.Len()+utf8.RuneLen(r) > jsapi.MaxJobErrorBytes {
 			break
 		}
 		b.WriteRune(r)

@@ -26,7 +26,7 @@ func IDName(tenant, id string) Name {
 func (r Rules) DescribeHeaders(info *jsapi.JobInfo, m *record.Message) {
 	var h headers
 	h.parse(m.Header)
-	info.ID, info.Priority = string(h.id), jsapi.DefaultJobPriority
+	info.ID, info.Priority, info.Backoff = string(h.id), jsapi.DefaultJobPriority, string(h.backoff)
 	info.Batches, info.After, info.OnFailure = h.batches(), h.awaited(), string(h.onFailure)
 	if p, ok := h.level(); ok {
 		info.Priority = int(p)

@@ -82,7 +82,7 @@ func (r Rules) Check(subject string, header []byte, now int64) (Name, *jsapi.Err
 	}
 	for _, problem := range [...]string{
 		h.problem, r.checkDelay(&h, now), r.checkPriority(&h), r.checkNames(subject, &h), r.checkLimits(&h),
-		r.checkID(&h), r.checkLinks(&h), r.checkReplace(&h),
+		r.checkRetry(&h), r.checkID(&h), r.checkLinks(&h), r.checkReplace(&h),
 	} {
 		if problem != "" {
 			return Name{}, jsapi.WithText(jsapi.CodeBadRequest, problem)
@@ -212,7 +212,7 @@ func tooLong(header string, name []byte) string {
 // headers holds the values of the headers that concern a job. An absent header is nil.
 type headers struct {
 	delay, deliverAt, priority, key, unique, tenant, ack []byte
-	attempts, timeout, replace                           []byte
+	attempts, timeout, replace, backoff                  []byte
 	batch, after, onFailure                              []byte
 	id, schedule, target, ttl                            []byte
 	// problem describes the first header that is unknown, empty or repeated.
@@ -284,6 +284,8 @@ func (h *headers) field(name []byte) *[]byte {
 		return &h.attempts
 	case is(jsapi.HdrJobTimeout):
 		return &h.timeout
+	case is(jsapi.HdrJobBackoff):
+		return &h.backoff
 	case is(jsapi.HdrJobID):
 		return &h.id
 	case is(jsapi.HdrJobReplace):

@@ -111,6 +111,15 @@ func (s *Scheduler) ReportOrphans() {
 	}
 }
 
+// Interrupts reports whether deleting the consumer would end the lease of a job that can then run again.
+func (s *Scheduler) Interrupts() bool {
+	l := s.oldest
+	for l != nil && (l.gone || l.replaced) {
+		l = l.newer
+	}
+	return l != nil
+}
+
 // orphan records that the job of a lease has left the stream.
 func (s *Scheduler) orphan(l *lease) {
 	if !l.gone {
@@ -225,7 +234,7 @@ func (s *Scheduler) fail(l *lease, reason Reason, delay time.Duration) Result {
 		s.kill(l.entry, reason, "")
 		return s.result(l, Died)
 	case l.backoff:
-		delay = s.backoff(l.deliveries)
+		delay = s.backoff(&l.entry)
 	}
 	s.resume(l.entry, jsapi.After(s.clock, int64(max(delay, 0))))
 	s.offerKey(l.key)
@@ -233,10 +242,10 @@ func (s *Scheduler) fail(l *lease, reason Reason, delay time.Duration) Result {
 }
 
 // backoff returns a random time from d/2 to d, where d doubles with each delivery up to RetryMax.
-func (s *Scheduler) backoff(deliveries uint64) time.Duration {
-	d, doublings := s.cfg.RetryMax, deliveries-1
-	if s.cfg.RetryBase <= d>>doublings {
-		d = s.cfg.RetryBase << doublings
+func (s *Scheduler) backoff(e *entry) time.Duration {
+	base, d := s.retryRange(e.limits)
+	if doublings := e.deliveries - 1; base <= d>>doublings {
+		d = base << doublings
 	}
 	return d - time.Duration(s.random(int64(d/2)+1))
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -15,6 +16,58 @@ type Limits struct {
 	Attempts int
 	// Timeout bounds each attempt.
 	Timeout time.Duration
+	// Retry replaces Config.RetryBase and Config.RetryMax.
+	Retry Retry
+}
+
+// Retry is the backoff of one job.
+type Retry struct {
+	Set bool
+	// Max is negative if the job sets only its Base.
+	Base, Max time.Duration
+}
+
+// parseRetry reads the value of jsapi.HdrJobBackoff. It returns the zero Retry for an invalid one.
+func parseRetry(value string) Retry {
+	first, second, both := strings.Cut(value, ",")
+	base, baseOK := ParseDelay(first)
+	longest, longestOK := ParseDelay(strings.TrimLeft(second, " "))
+	switch {
+	case baseOK && !both:
+		return Retry{Set: true, Base: base, Max: -1}
+	case baseOK && longestOK && longest >= base:
+		return Retry{Set: true, Base: base, Max: longest}
+	}
+	return Retry{}
+}
+
+// retryRange returns the longest wait of a job after its first failure, and after any.
+func (s *Scheduler) retryRange(l Limits) (base, longest time.Duration) {
+	switch r := l.Retry; {
+	case !r.Set:
+		return s.cfg.RetryBase, s.cfg.RetryMax
+	case r.Max < 0:
+		return r.Base, max(r.Base, s.cfg.RetryMax)
+	default:
+		return r.Base, r.Max
+	}
+}
+
+// retryLevel is the feature level from which every node reads a Retry.
+const retryLevel = 11
+
+func (r Rules) checkRetry(h *headers) string {
+	switch {
+	case h.backoff == nil:
+	case !h.limits().Retry.Set:
+		return fmt.Sprintf("invalid %s %.64q: use %s, such as 10s,1h", jsapi.HdrJobBackoff, h.backoff,
+			jsapi.JobHeaderAccepts(jsapi.HdrJobBackoff))
+	case r.RequireLevel != nil:
+		if err := r.RequireLevel(retryLevel, jsapi.HdrJobBackoff); err != nil {
+			return err.Description
+		}
+	}
+	return ""
 }
 
 // limits returns the limits that are valid.
@@ -29,6 +82,9 @@ func (h *headers) limits() (l Limits) {
 			l.Timeout = d
 		}
 	}
+	if h.backoff != nil {
+		l.Retry = parseRetry(string(h.backoff))
+	}
 	return l
 }
 
@@ -40,7 +96,7 @@ func (r Rules) checkLimits(h *headers) string {
 	case h.timeout != nil && l.Timeout == 0:
 		return fmt.Sprintf("invalid %s %.64q: use %s, such as 90s", jsapi.HdrJobTimeout, h.timeout,
 			jsapi.JobHeaderAccepts(jsapi.HdrJobTimeout))
-	case l == Limits{} || r.RequireLevel == nil:
+	case l.Attempts == 0 && l.Timeout == 0 || r.RequireLevel == nil:
 		return ""
 	case l.Attempts == 0:
 		name = jsapi.HdrJobTimeout

@@ -178,10 +178,20 @@ func (m *model) fail(l modelLease, reason Reason, delay time.Duration, jitter, n
 
 func (m *model) maxAttempts(j *modelJob) int { return cmp.Or(j.Limits.Attempts, m.cfg.MaxDeliver) }
 
+func (m *model) retryMax(j *modelJob) time.Duration {
+	if r := j.Limits.Retry; r.Set && r.Max >= 0 {
+		return r.Max
+	}
+	return max(m.cfg.RetryMax, j.Limits.Retry.Base)
+}
+
 func (m *model) backoff(j *modelJob, jitter int64) time.Duration {
 	d := m.cfg.RetryBase
+	if j.Limits.Retry.Set {
+		d = j.Limits.Retry.Base
+	}
 	for range j.deliveries - 1 {
-		d = min(2*d, m.cfg.RetryMax)
+		d = min(2*d, m.retryMax(j))
 	}
 	return d - d/2*time.Duration(jitter)/4
 }
@@ -190,7 +200,7 @@ func (m *model) configure(cfg Config, jitter, now int64) {
 	m.convertPaces(cfg, now)
 	m.cfg = cfg
 	for i := range m.jobs {
-		if j := &m.jobs[i]; j.state == queued && j.backoff && j.at > now+int64(cfg.RetryMax) {
+		if j := &m.jobs[i]; j.state == queued && j.backoff && j.at > now+int64(m.retryMax(j)) {
 			j.at = now + int64(m.backoff(j, jitter))
 		}
 	}

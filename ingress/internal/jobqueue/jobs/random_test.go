@@ -152,7 +152,10 @@ func (r *trial) releaseKeys() {
 func (r *trial) publishJob() {
 	tenant := r.rng.IntN(r.tenants)
 	job := Job{Tenant: name(tenant), Priority: pick[uint8](r.rng, 0, 4, 4, 4, 9)}
-	job.Limits = Limits{pick(r.rng, 0, 0, 0, 1, 2), pick(r.rng, 0, 0, 0, time.Second, 30*time.Second)}
+	job.Limits = Limits{
+		Attempts: pick(r.rng, 0, 0, 0, 1, 2), Timeout: pick(r.rng, 0, 0, 0, time.Second, 30*time.Second),
+		Retry: parseRetry(pick(r.rng, "", "", "", "0s", "2s", "400ms,10s")),
+	}
 	if r.rng.IntN(3) == 0 {
 		job.Key = name(1 + 2*tenant + r.rng.IntN(2))
 	}

@@ -33,12 +33,12 @@ func (s *Scheduler) Review(now int64) {
 			return
 		}
 		s.review = e.seq + 1
-		switch {
+		switch _, longest := s.retryRange(e.limits); {
 		case e.parked:
 			s.unpark(e)
-		case e.backoff && !e.dead && e.at > jsapi.After(s.clock, int64(s.cfg.RetryMax)):
+		case e.backoff && !e.dead && e.at > jsapi.After(s.clock, int64(longest)):
 			s.dequeue(&e)
-			s.resume(e, jsapi.After(s.clock, int64(s.backoff(e.deliveries))))
+			s.resume(e, jsapi.After(s.clock, int64(s.backoff(&e))))
 		}
 	}
 }

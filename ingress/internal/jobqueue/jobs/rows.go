@@ -156,6 +156,7 @@ const (
 	flagParked
 	flagSnoozed
 	flagLimits
+	flagRetry
 )
 
 func newEntry(job *Job) entry {
@@ -171,7 +172,7 @@ func (e *entry) append(b []byte) []byte {
 	var none Name
 	flags := bit(e.resumed, flagResumed) | bit(e.delayed, flagDelayed) | bit(e.dead, flagDead) |
 		bit(e.backoff, flagBackoff) | bit(e.parked, flagParked) |
-		bit(e.snoozed, flagSnoozed) | bit(e.limits != Limits{}, flagLimits) |
+		bit(e.snoozed, flagSnoozed) | bit(e.limits != Limits{}, flagLimits) | bit(e.limits.Retry.Set, flagRetry) |
 		bit(e.lane.tenant != none, flagTenant) | bit(e.key != none, flagKey) | bit(e.unique != none, flagUnique)
 	b = appendUints(b, flags, uint64(e.lane.priority), e.seq, uint64(e.at), e.deliveries)
 	for _, name := range [...]Name{e.lane.tenant, e.key, e.unique} {
@@ -181,6 +182,9 @@ func (e *entry) append(b []byte) []byte {
 	}
 	if flags&flagLimits != 0 {
 		b = appendUints(b, uint64(e.limits.Attempts), uint64(e.limits.Timeout))
+	}
+	if r := e.limits.Retry; r.Set {
+		b = appendUints(b, uint64(r.Base), uint64(r.Max+1))
 	}
 	return b
 }
@@ -200,7 +204,10 @@ func (d *decoder) entry() (e entry) {
 		e.unique = d.name()
 	}
 	if flags&flagLimits != 0 {
-		e.limits = Limits{int(d.number()), time.Duration(d.number())}
+		e.limits = Limits{Attempts: int(d.number()), Timeout: time.Duration(d.number())}
+	}
+	if flags&flagRetry != 0 {
+		e.limits.Retry = Retry{Set: true, Base: time.Duration(d.number()), Max: time.Duration(d.number()) - 1}
 	}
 	return e
 }

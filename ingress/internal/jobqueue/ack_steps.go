@@ -1,0 +1,75 @@
+package jobqueue
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// parseSteps reads the checkpoint and the signal of a reply. It returns the answer to one that it rejects.
+func (o *ackOp) parseSteps(header, body []byte) (rejection string) {
+	q := o.j.q
+	switch o.steps, rejection = steps.ParseReply(header, body); {
+	case o.steps == nil:
+		return rejection
+	case !q.g.hasLevel(leader.JobSafetyLevel):
+		return jsapi.ReplyErrUnknown
+	case o.steps.Checkpoint != nil && !q.history.On():
+		return jsapi.ReplyErrNoHistory
+	case o.steps.Signal != "": // unless it suspends the job, it renews the lease
+		o.ack.Kind = jsapi.AckProgress
+	}
+	return ""
+}
+
+// applySteps is apply for a reply with a checkpoint or a signal. Only a run that may continue reads or writes them.
+func (o *ackOp) applySteps(now int64) jobs.Result {
+	q, sched := o.j.q, o.j.sched
+	attempt := sched.Attempt(o.seq)
+	if attempt.Start == 0 || attempt.ConsumerSeq != o.consumerSeq || sched.TimedOut(o.seq, o.consumerSeq, now) {
+		return o.apply(now)
+	}
+	m := q.s.Planned(o.seq)
+	if attempt.Gone || m == nil {
+		result := o.apply(now)
+		o.cancelled = o.ack.Kind == jsapi.AckProgress || o.snooze || o.wait != nil
+		return result
+	}
+	if !o.steps.Fits(m, q.out.MaxPayload()) {
+		o.rejection = jsapi.ReplyErrTooLarge
+		return jobs.Result{Outcome: jobs.Retrying}
+	}
+	if name := o.steps.Signal; name != "" {
+		if value, ok := q.steps.Value(o.seq, name); ok {
+			o.signal = append([]byte(jsapi.ReplyValue+" "), value...)
+		} else if o.steps.Timeout == 0 {
+			o.signal = []byte(jsapi.ReplyErrNoSignal)
+		} else {
+			job, _ := q.rules.Read(m)
+			return o.awaitSignal(&job, now)
+		}
+	}
+	return o.apply(now)
+}
+
+// awaitSignal suspends a job until it has the reply's signal, or the timeout is over.
+func (o *ackOp) awaitSignal(job *jobs.Job, now int64) jobs.Result {
+	o.takeNotes()
+	result := o.j.sched.Snooze(o.seq, o.consumerSeq, 0, now)
+	if result.Outcome == jobs.Retrying {
+		until := o.steps.Deadline(now)
+		o.j.sched.Move(job, until, now)
+		o.j.q.steps.Suspend(o.seq, o.steps.Signal, until)
+	}
+	return result
+}
+
+// sleep ends the lease of a snooze.
+func (o *ackOp) sleep(now int64) jobs.Result {
+	result := o.j.sched.Snooze(o.seq, o.consumerSeq, o.ack.Delay, now)
+	if result.Outcome == jobs.Retrying {
+		o.j.q.steps.Suspend(o.seq, "", jsapi.After(now, int64(o.ack.Delay)))
+	}
+	return result
+}

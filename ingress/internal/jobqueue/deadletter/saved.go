@@ -1,0 +1,58 @@
+package deadletter
+
+import (
+	"encoding/binary"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// hdrSaved marks a letter whose job has a checkpoint, signals or earlier sequences, and has their size. They are in rows of
+// the dead-letter stream, where a publisher cannot put them, and where the limits of a message do not apply.
+const hdrSaved = jsapi.HdrDeadPrefix + "Saved"
+
+// kindSaved is the first byte of the keys of these rows.
+const kindSaved = 1
+
+func savedOf(letters *plan.Stream, seq uint64) steps.Blob {
+	return steps.Blob{Rows: letters.JobRows(0), Key: binary.BigEndian.AppendUint64([]byte{kindSaved}, seq)}
+}
+
+func hasSaved(letter *record.Message) bool {
+	_, ok := jsapi.HeaderGet(letter.Header, hdrSaved)
+	return ok
+}
+
+// Index makes a dead-letter stream remove the rows of a letter with it. It must precede any change of the stream.
+func Index(letters *plan.Stream) { letters.SetIndexer(savedIndex{letters}) }
+
+// savedIndex implements plan.Indexer for a dead-letter stream.
+type savedIndex struct{ letters *plan.Stream }
+
+// Stored implements plan.Indexer.
+func (savedIndex) Stored(*record.Message) {}
+
+// Removed implements plan.Indexer.
+func (x savedIndex) Removed(m *record.Message) {
+	if hasSaved(m) {
+		savedOf(x.letters, m.Seq).Put(nil)
+	}
+}
+
+// Purged implements plan.Indexer.
+func (x savedIndex) Purged() {
+	x.letters.JobRows(0).DeleteRange([]byte{kindSaved}, []byte{kindSaved + 1})
+}
+
+// Seal implements plan.Indexer.
+func (savedIndex) Seal() {}
+
+// restore gives the job seq, which a redrive has just stored, what its letter has saved. The letter is still there.
+func (q *Queue) restore(seq uint64, letters *plan.Stream, letter *record.Message, from steps.Origin) {
+	if hasSaved(letter) {
+		from.Saved = savedOf(letters, letter.Seq).Get()
+	}
+	q.jobs.Import(seq, letter.Seq, from)
+}

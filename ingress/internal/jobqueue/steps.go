@@ -1,0 +1,49 @@
+package jobqueue
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// resumeWait gives a job that a new consumer has just found in its backlog the time at which its sleep or wait ends.
+func (j *jobConsumer) resumeWait(job *jobs.Job, now int64) {
+	if due := j.q.steps.Due(job.Seq); due != 0 {
+		j.sched.Move(job, due, now)
+	}
+}
+
+// fenceRuns precedes the deletion of the consumer. It keeps the runs that lose their leases from writing checkpoints.
+func (j *jobConsumer) fenceRuns() {
+	if j.sched.Interrupts() && j.q.history.On() && j.q.g.hasLevel(leader.JobSafetyLevel) {
+		j.q.steps.RaiseFence(j.sched.Info().DeliveredConsumer)
+	}
+}
+
+func (x jobIndex) Signal(m *record.Message, name string, value []byte) error {
+	q, now := x.q, x.q.g.Clock.Now()
+	wakes, err := q.steps.Signal(m.Seq, name, value, now)
+	if j := q.consumerOf(m.Subject); wakes && j != nil {
+		job, _ := q.rules.Read(m)
+		j.sched.Move(&job, now, now)
+		j.changed()
+	}
+	return err
+}
+
+func (d deadJobs) Export(seq uint64) []byte { return d.q.steps.Export(seq) }
+
+func (d deadJobs) Import(seq, letter uint64, from steps.Origin) {
+	q := d.q
+	if !q.g.hasLevel(leader.JobSafetyLevel) {
+		return
+	}
+	// The letter may be from an earlier queue of the same name, whose sequences now belong to other jobs.
+	if old := q.history.Record(from.Seq); from.Seq >= seq || q.s.Planned(from.Seq) != nil ||
+		old != nil && (old.State != jsapi.JobDead || old.DeadSeq != letter) {
+		from.Seq = 0
+	}
+	q.steps.Import(seq, from)
+}

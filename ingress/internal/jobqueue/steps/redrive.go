@@ -1,0 +1,58 @@
+package steps
+
+import "slices"
+
+// maxEarlier is how many earlier sequences lead to a redriven job: its first one, and the latest of the others.
+const maxEarlier = 32
+
+// Export returns what a stored job needs after a redrive, or nil if it has no state.
+func (s *Store) Export(seq uint64) []byte {
+	h, ok := s.head(seq)
+	if !ok {
+		return nil
+	}
+	h.awaited, h.until = "", 0
+	saved := appendBytes(appendBytes(nil, h.encode()), s.blob(kindSignals, seq).Get())
+	return append(saved, s.blob(kindCheckpoint, seq).Get()...)
+}
+
+// Origin is the dead job that a redrive has turned into a new one.
+type Origin struct {
+	// Seq is its sequence, or 0 if it was in an earlier queue of the same name.
+	Seq uint64
+	// Saved is its Export.
+	Saved []byte
+	// Restart drops its checkpoint and its signals.
+	Restart bool
+}
+
+// Import gives a job that has just been stored the state of its origin.
+func (s *Store) Import(seq uint64, from Origin) {
+	r := reader(from.Saved)
+	h, signals := decodeHead(r.bytes()), r.bytes()
+	if from.Restart {
+		h.checkpoint, h.signals = 0, 0
+	} else if len(from.Saved) > 0 {
+		s.blob(kindSignals, seq).Put(signals)
+		s.blob(kindCheckpoint, seq).Put(r)
+	}
+	if h.earlier = append(h.earlier, from.Seq); from.Seq == 0 {
+		h.earlier = nil
+	} else if len(h.earlier) > maxEarlier {
+		h.earlier = slices.Delete(h.earlier, 1, 2)
+	}
+	for _, was := range h.earlier {
+		s.rows.Put(key(kindLatest, was), appendNumbers(nil, seq))
+	}
+	s.putHead(seq, &h)
+}
+
+// Latest returns the stored job that redrives have made of the job seq, or 0.
+func (s *Store) Latest(seq uint64) uint64 {
+	if seq >= s.highest {
+		return 0
+	}
+	value, _ := s.rows.Get(key(kindLatest, seq))
+	r := reader(value)
+	return r.number()
+}

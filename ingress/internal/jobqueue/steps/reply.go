@@ -1,0 +1,91 @@
+package steps
+
+import (
+	"bytes"
+	"encoding/base64"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Reply is what a worker's reply says about the steps of its job.
+type Reply struct {
+	// Checkpoint is nil if the reply has none. An empty one removes the job's checkpoint.
+	Checkpoint []byte
+	// Signal and Timeout are the arguments of jsapi.ReplySignal.
+	Signal  string
+	Timeout time.Duration
+}
+
+// noTimeout is the Timeout of a wait without a deadline.
+const noTimeout time.Duration = -1
+
+// ParseReply reads a worker's reply. It returns nil for one without a checkpoint or a signal. rejection is the answer to a
+// reply that must have no effect.
+func ParseReply(header, body []byte) (r *Reply, rejection string) {
+	encoded := jobs.HeaderValue(header, jsapi.HdrJobCheckpoint)
+	args, asks := bytes.CutPrefix(body, []byte(jsapi.ReplySignal))
+	switch {
+	case encoded == nil && !asks:
+		return nil, ""
+	case asks && len(args) > 0 && args[0] != ' ':
+		return nil, jsapi.ReplyErrUnknown
+	case len(encoded) > base64.StdEncoding.EncodedLen(jsapi.MaxJobCheckpoint):
+		return nil, jsapi.ReplyErrTooLarge
+	}
+	r = new(Reply)
+	if asks && !r.parseSignal(string(args)) {
+		return nil, jsapi.ReplyErrBadSignal
+	}
+	var err error
+	if encoded != nil {
+		r.Checkpoint, err = base64.StdEncoding.AppendDecode([]byte{}, encoded)
+	}
+	switch {
+	case err != nil:
+		return nil, jsapi.ReplyErrBadCheckpoint
+	case len(r.Checkpoint) > jsapi.MaxJobCheckpoint:
+		return nil, jsapi.ReplyErrTooLarge
+	}
+	return r, ""
+}
+
+func (r *Reply) parseSignal(args string) (valid bool) {
+	name, timeout, _ := strings.Cut(strings.TrimSpace(args), " ")
+	if r.Signal, r.Timeout, valid = name, noTimeout, true; timeout != jsapi.DelayForever {
+		r.Timeout, valid = jobs.ParseDelay(timeout)
+	}
+	return valid && ValidName(name)
+}
+
+// Deadline returns when a wait for the reply's signal ends if it begins now.
+func (r *Reply) Deadline(now int64) int64 {
+	if r.Timeout == noTimeout {
+		return jobs.Forever
+	}
+	return jsapi.After(now, int64(r.Timeout))
+}
+
+// deliveryRoom is what a delivery needs for the job's progress and the names of the added headers.
+const deliveryRoom = 1 << 10
+
+// Fits reports whether the delivery of a job with the reply's checkpoint has at most limit bytes.
+func (r *Reply) Fits(m *record.Message, limit int) bool {
+	names := 2 * len(m.Subject) // see jobs.Rules.WithNames
+	size := len(m.Header) + len(m.Payload) + names + deliveryRoom + base64.StdEncoding.EncodedLen(len(r.Checkpoint))
+	return len(r.Checkpoint) == 0 || size <= limit
+}
+
+// MaxName is the longest name of a signal in bytes.
+const MaxName = 255
+
+// ValidName reports whether text can name a signal.
+func ValidName(text string) bool {
+	return text != "" && len(text) <= MaxName && utf8.ValidString(text) &&
+		!strings.ContainsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) })
+}

@@ -1,0 +1,122 @@
+package steps
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// The first byte of a key. A purge deletes the kinds before kindState as one range.
+const (
+	kindHead = iota + 96
+	kindCheckpoint
+	kindSignals
+	kindLatest
+	kindState
+)
+
+func key(kind byte, seq uint64) []byte {
+	return binary.BigEndian.AppendUint64(append(make([]byte, 0, 10), kind), seq)
+}
+
+// partSize is the size of each part of a Blob but the last. A row holds less than 64 KiB.
+const partSize = 16 << 10
+
+// Blob is a value of up to 4 MiB in the rows whose keys are Key and one more byte. An empty value has no rows.
+type Blob struct {
+	Rows jobs.Rows
+	Key  []byte
+}
+
+func (b Blob) partKey(i int) []byte { return append(b.Key[:len(b.Key):len(b.Key)], byte(i)) }
+
+// Get returns a copy of the value.
+func (b Blob) Get() (value []byte) {
+	for i := 0; len(value) == i*partSize; i++ {
+		part, _ := b.Rows.Get(b.partKey(i))
+		value = append(value, part...)
+	}
+	return value
+}
+
+// Put replaces the value.
+func (b Blob) Put(value []byte) {
+	for i, more := 0, true; more || len(value) > 0; i++ {
+		var old []byte
+		if more {
+			old, _ = b.Rows.Get(b.partKey(i))
+		}
+		part := value[:min(len(value), partSize)]
+		value, more = value[len(part):], len(old) == partSize
+		switch {
+		case bytes.Equal(part, old):
+		case len(part) == 0:
+			b.Rows.Delete(b.partKey(i))
+		default:
+			b.Rows.Put(b.partKey(i), part)
+		}
+	}
+}
+
+// head is the row that every job with any state has.
+type head struct {
+	checkpoint int      // its size
+	signals    int      // their number
+	until      int64    // when the job's latest suspension ends, or 0
+	awaited    string   // the signal that would end it earlier
+	earlier    []uint64 // the job's sequences before its redrives, oldest first
+}
+
+func (h *head) encode() []byte {
+	b := appendNumbers(nil, uint64(h.checkpoint), uint64(h.signals), uint64(h.until))
+	return appendNumbers(appendBytes(b, []byte(h.awaited)), h.earlier...)
+}
+
+func decodeHead(r reader) (h head) {
+	h.checkpoint, h.signals, h.until, h.awaited = int(r.number()), int(r.number()), int64(r.number()), string(r.bytes())
+	for len(r) > 0 {
+		h.earlier = append(h.earlier, r.number())
+	}
+	return h
+}
+
+func decodeSignals(r reader) (all []jsapi.JobSignal) {
+	for len(r) > 0 {
+		all = append(all, jsapi.JobSignal{Name: string(r.bytes()), Value: r.bytes()})
+	}
+	return all
+}
+
+func appendNumbers(b []byte, numbers ...uint64) []byte {
+	for _, n := range numbers {
+		b = binary.AppendUvarint(b, n)
+	}
+	return b
+}
+
+func appendBytes(b, field []byte) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(field))), field...)
+}
+
+// reader reads the fields of a value. Past its end it reads zeros.
+type reader []byte
+
+func (r *reader) number() uint64 {
+	n, size := binary.Uvarint(*r)
+	if size <= 0 {
+		*r = nil
+		return 0
+	}
+	*r = (*r)[size:]
+	return n
+}
+
+func (r *reader) bytes() []byte {
+	size := r.number()
+	size = min(size, uint64(len(*r)))
+	field := (*r)[:size:size]
+	*r = (*r)[size:]
+	return field
+}
