@@ -78,7 +78,7 @@ var ourImports = []importRow{
 	{pkg: "ingress/internal/leader", listsSiblings: true, may: engineShared},
 	{pkg: "ingress/internal/maintenance", listsSiblings: true, may: append([]string{"ingress/internal/leader"}, engineShared...)},
 	{pkg: jobQueue + "/...", listsSiblings: true, may: append([]string{
-		jobQueue + "/...", "ingress/internal/leader", "ingress/internal/consumer", "ingress/deliver",
+		jobQueue + "/...", "ingress/internal/schedule", "ingress/internal/leader", "ingress/internal/consumer", "ingress/deliver",
 	}, engineShared...)},
 	{pkg: "ingress/internal/direct", listsSiblings: true, may: append([]string{
 		"ingress/internal/leader", "ingress/internal/pace", "ingress/link",

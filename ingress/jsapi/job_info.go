@@ -144,4 +144,9 @@ type JobInfo struct {
 	TimeZone  string    `json:"time_zone,omitempty"`
 	Target    string    `json:"target,omitempty"`
 	LastFired time.Time `json:"last_fired,omitzero"`
+	// Next are the next firings of a schedule, up to three.
+	Next []time.Time `json:"next,omitempty"`
+	// Name and Paused describe a schedule that JOB.SCHEDULE has created.
+	Name   string `json:"name,omitempty"`
+	Paused bool   `json:"paused,omitempty"`
 }

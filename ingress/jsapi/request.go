@@ -62,6 +62,7 @@ const (
 	VerbJobFinish     // Holdfast's own
 	VerbJobSignal     // Holdfast's own
 	VerbJobDeclare    // Holdfast's own
+	VerbJobSchedule   // Holdfast's own
 )
 
 // verbArgs says which tokens follow a verb.
@@ -127,6 +128,7 @@ var verbRows = [...]verbRow{
 	{VerbJobFinish, argsStream, "JOB.FINISH", "job_finish"},
 	{VerbJobSignal, argsStream, "JOB.SIGNAL", "job_signal"},
 	{VerbJobDeclare, argsStream, "JOB.DECLARE", "job_declare"},
+	{VerbJobSchedule, argsStream, "JOB.SCHEDULE", "job_schedule"},
 }
 
 func (v Verb) row() *verbRow {

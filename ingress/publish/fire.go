@@ -29,7 +29,7 @@ const (
 
 // firstTimer is the timer rule of a stream with schedules.
 func firstTimer(d schedule.Dialect, m *record.Message) record.Timer {
-	if !isSchedule(m) {
+	if !isSchedule(m) || schedule.IsPaused(m.Subject, m.Header) {
 		return ttlTimer(m)
 	}
 	switch pattern, err := patternOf(d, m); {
@@ -156,6 +156,7 @@ func zoneOf(h *jsapi.PublishHeaders) *time.Location {
 	return time.UTC
 }
 
+// appendFiring stores the result of compose, and sets its ack.Seq.
 func (a *Appender) appendFiring(s *plan.Stream, o *Op) (Firing, *jsapi.Error) {
 	if a.target.transform != nil {
 		if err := o.transformSubject(); err != nil {
@@ -166,7 +167,8 @@ func (a *Appender) appendFiring(s *plan.Stream, o *Op) (Firing, *jsapi.Error) {
 		return FiringRejected, err
 	}
 	last := s.State().LastSeq
-	switch seq, err := a.Append(s, o.subject, o.header, o.payload); {
+	seq, err := a.Append(s, o.subject, o.header, o.payload)
+	switch o.ack.Seq = seq; {
 	case err != nil:
 		return FiringRejected, err
 	case seq <= last:

@@ -24,6 +24,31 @@ func (a *Appender) noteFiring(s *plan.Stream, seq uint64, outcome Firing, next i
 	rows.Put(seq, firings)
 }
 
+// shownFirings is how many of its next firings describe a schedule.
+const shownFirings = 3
+
+// DescribeSchedule fills in the fields that only the schedule m of a job queue has.
+func DescribeSchedule(info *jsapi.JobInfo, s *plan.Stream, m *record.Message, now int64) {
+	var h jsapi.PublishHeaders
+	h.Parse(m.Header)
+	info.State, info.Pattern = jsapi.JobSchedule, string(h.Schedule)
+	info.TimeZone, info.Target = string(h.ScheduleTimeZone), string(h.ScheduleTarget)
+	info.Name, info.Paused = schedule.NameOf(m.Subject), schedule.IsPaused(m.Subject, m.Header)
+	firings := jobs.Schedules{Rows: s.JobRows(0)}.Get(m.Seq)
+	if firings.Last != 0 {
+		info.LastFired = jobs.Timestamp(firings.Last)
+	}
+	next := NextFiring(m, firings.Next, now)
+	if next == 0 || info.Paused {
+		return
+	}
+	info.Due = jobs.Timestamp(next)
+	pattern, _ := patternOf(schedule.Jobs, m)
+	for ; len(info.Next) < shownFirings && nextTimer(m, next).Kind == TimerSchedule; next = pattern.Next(next, next) {
+		info.Next = append(info.Next, jobs.Timestamp(next))
+	}
+}
+
 // NextFiring estimates when the schedule m of a job queue fires next, and returns 0 if it never does. known is the time
 // that its last firing has computed, or 0.
 func NextFiring(m *record.Message, known, now int64) int64 {

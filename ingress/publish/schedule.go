@@ -12,6 +12,9 @@ import (
 
 // checkSchedule validates the headers that create or cancel a schedule, in JetStream's order.
 func (o *Op) checkSchedule(s *plan.Stream) *jsapi.Error {
+	if err := o.checkNotNamed(); err != nil {
+		return err
+	}
 	if len(o.h.Schedule) > 0 || o.h.ScheduleTimeZone != nil {
 		if err := o.checkNewSchedule(s); err != nil {
 			return err
@@ -24,31 +27,17 @@ func (o *Op) checkSchedule(s *plan.Stream) *jsapi.Error {
 }
 
 func (o *Op) checkNewSchedule(s *plan.Stream) *jsapi.Error {
-	dialect := dialectOf(o.target.Config)
-	zone, err := schedule.Zone(o.h.ScheduleTimeZone)
-	switch {
+	switch _, err := schedule.Zone(o.h.ScheduleTimeZone); {
 	case err == nil && len(o.h.Schedule) == 0:
 		return nil
 	case !o.target.Config.AllowSchedules:
 		return o.schedulesDisabled()
-	case err != nil:
-		return dialect.Error(err.ErrCode, "%.64q is unknown: use an IANA name in its exact case, such as Europe/Berlin",
-			o.h.ScheduleTimeZone)
 	}
-	pattern, err := dialect.Parse(string(o.h.Schedule), zone)
+	pattern, err := o.checkPattern(s)
 	if err != nil {
 		return err
 	}
-	if pattern.First(s.NextTime()) == 0 {
-		return dialect.Error(jsapi.CodeMessageSchedulesPatternInvalid,
-			"%.64q matches no date within five years: use a day of month that the month has", o.h.Schedule)
-	}
-	if err := o.checkFiringOptions(dialect); err != nil {
-		return err
-	}
-	if err := o.checkScheduleSubjects(dialect); err != nil {
-		return err
-	}
+	dialect := dialectOf(o.target.Config)
 	if dialect == schedule.Jobs {
 		if err := o.checkRecurringJob(s, pattern); err != nil {
 			return err
@@ -57,10 +46,32 @@ func (o *Op) checkNewSchedule(s *plan.Stream) *jsapi.Error {
 	return o.addRollup(dialect)
 }
 
+// checkPattern validates the Nats-Schedule headers of a new schedule, and returns its pattern.
+func (o *Op) checkPattern(s *plan.Stream) (schedule.Pattern, *jsapi.Error) {
+	dialect := dialectOf(o.target.Config)
+	zone, err := schedule.Zone(o.h.ScheduleTimeZone)
+	if err != nil {
+		return schedule.Pattern{}, dialect.Error(err.ErrCode,
+			"%.64q is unknown: use an IANA name in its exact case, such as Europe/Berlin", o.h.ScheduleTimeZone)
+	}
+	pattern, err := dialect.Parse(string(o.h.Schedule), zone)
+	if err != nil {
+		return pattern, err
+	}
+	if pattern.First(s.NextTime()) == 0 {
+		return pattern, dialect.Error(jsapi.CodeMessageSchedulesPatternInvalid,
+			"%.64q matches no date within five years: use a day of month that the month has", o.h.Schedule)
+	}
+	if err := o.checkFiringOptions(dialect); err != nil {
+		return pattern, err
+	}
+	return pattern, o.checkScheduleSubjects(dialect)
+}
+
 func (o *Op) schedulesDisabled() *jsapi.Error {
 	cfg := o.target.Config
 	return dialectOf(cfg).Error(jsapi.CodeMessageSchedulesDisabled,
-		"allow them with `holdfast queue edit %s --schedules`", cfg.Name)
+		"use `holdfast schedule add`, or let publishers create them with `holdfast queue edit %s --schedules`", cfg.Name)
 }
 
 func (o *Op) checkFiringOptions(d schedule.Dialect) *jsapi.Error {

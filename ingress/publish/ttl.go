@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/schedule"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -17,6 +18,17 @@ func TimerRule(cfg *jsapi.StreamConfig) func(*record.Message) record.Timer {
 	case cfg.AllowSchedules:
 		dialect := dialectOf(cfg)
 		return func(m *record.Message) record.Timer { return firstTimer(dialect, m) }
+	case cfg.IsJobQueue():
+		hasTTLs := cfg.AllowMsgTTL
+		return func(m *record.Message) record.Timer {
+			switch {
+			case schedule.IsNamed(m.Subject):
+				return firstTimer(schedule.Jobs, m)
+			case hasTTLs:
+				return ttlTimer(m)
+			}
+			return record.Timer{}
+		}
 	case cfg.AllowMsgTTL:
 		return ttlTimer
 	}
@@ -35,7 +47,7 @@ func NeverExpires(m *record.Message) bool { return ttlOf(m) == jsapi.TTLNever }
 
 // HasExemptMessages reports whether the stream may store messages that max_age does not remove.
 func (t *Target) HasExemptMessages() bool {
-	return t.Config.AllowMsgTTL || t.jobs != nil && t.Config.AllowSchedules
+	return t.Config.AllowMsgTTL || t.jobs != nil
 }
 
 // Exempt reports whether max_age leaves a stored message alone: its TTL is "never", or it is a job queue's schedule.

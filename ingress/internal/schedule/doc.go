@@ -4,6 +4,11 @@
 // fields (seconds first), or a name such as "@daily". Only the last two take a time zone; their default is UTC. The
 // time zone database is embedded, for hosts that have none. Times are Unix nanoseconds of the cluster clock.
 //
+// # Named schedules
+//
+// JOB.SCHEDULE stores a schedule as a message of its job queue, like a published one, but on a subject that is derived from
+// its name and that publishers cannot use. The message holds all of its settings, so every copy of the queue has them.
+//
 // # Dialects
 //
 // Plain streams use the dialect JetStream. A cron expression fires whenever the local clock matches it, so a time that

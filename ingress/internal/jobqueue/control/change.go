@@ -102,6 +102,8 @@ func (o *runOp) move(m *record.Message, now int64) *jsapi.Error {
 		return badRequest("job %d has ended as %s: publish it again", info.Seq, info.State)
 	case info.State == jsapi.JobRunning:
 		return badRequest("job %d is running: only a waiting job can be moved", info.Seq)
+	case info.Name != "":
+		return badRequest(`message %d is the schedule %q: run it with "holdfast schedule run"`, info.Seq, info.Name)
 	case info.State == jsapi.JobSchedule:
 		return badRequest("message %d is a schedule: publish on its target to run a job outside of it", info.Seq)
 	case info.Consumer == "":

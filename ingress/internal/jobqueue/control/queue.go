@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/publish"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -82,6 +83,8 @@ func (q *Queue) Call(ac *api.Call) {
 	switch ac.Req.Verb {
 	case jsapi.VerbJobInfo:
 		err = q.info(ac)
+	case jsapi.VerbJobSchedule:
+		err = q.changeSchedule(ac)
 	case jsapi.VerbJobList:
 		err = q.list(ac)
 	case jsapi.VerbJobCancel:
@@ -129,7 +132,7 @@ func (q *Queue) describe(s *plan.Stream, m *record.Message) *jsapi.JobInfo {
 	if job, ok := q.env.Rules.Read(m); ok {
 		q.env.Index.Describe(info, &job)
 	} else {
-		describeSchedule(info, s, m, q.st.Group.Clock.Now())
+		publish.DescribeSchedule(info, s, m, q.st.Group.Clock.Now())
 	}
 	return info
 }

@@ -4,25 +4,10 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
-
-func describeSchedule(info *jsapi.JobInfo, s *plan.Stream, m *record.Message, now int64) {
-	var h jsapi.PublishHeaders
-	h.Parse(m.Header)
-	info.State, info.Pattern = jsapi.JobSchedule, string(h.Schedule)
-	info.TimeZone, info.Target = string(h.ScheduleTimeZone), string(h.ScheduleTarget)
-	firings := jobs.Schedules{Rows: s.JobRows(0)}.Get(m.Seq)
-	if firings.Last != 0 {
-		info.LastFired = jobs.Timestamp(firings.Last)
-	}
-	if next := publish.NextFiring(m, firings.Next, now); next != 0 {
-		info.Due = jobs.Timestamp(next)
-	}
-}
 
 // unlisted finds the schedules that were stored below jsapi.JobControlLevel, and so may be missing from jobs.Schedules.
 // It reads the queue's timers once per term.

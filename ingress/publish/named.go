@@ -1,0 +1,131 @@
+package publish
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/schedule"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Schedule plans a JOB.SCHEDULE whose form is valid, on a job queue.
+func (a *Appender) Schedule(s *plan.Stream, req *jsapi.ScheduleRequest) (reply jsapi.ScheduleResponse, err *jsapi.Error) {
+	subject, last := schedule.SubjectOf(req.Name), s.State().LastSeq
+	old := lastMessage(s, subject)
+	switch {
+	case a.target.Import.Open():
+		err = jsapi.ErrImporting()
+	case a.target.Config.Sealed:
+		err = jsapi.NewError(jsapi.CodeStreamSealed)
+	case cmp.Or(req.Action, jsapi.SchedulePut) == jsapi.SchedulePut:
+		err = a.putSchedule(s, a.newSchedule(subject, schedule.Header(req), req.Data), old)
+	case req.Action == jsapi.ScheduleDelete:
+		reply.Changed = old != nil && s.Remove(old.Seq)
+	case old == nil:
+		err = jsapi.WithText(jsapi.CodeNoMessageFound, fmt.Sprintf(
+			`queue %s has no schedule %.64q; "holdfast schedule ls" lists its schedules`, a.target.Config.Name, req.Name))
+	case req.Action == jsapi.ScheduleRun:
+		reply.Seq, err = a.runSchedule(s, old)
+	case schedule.IsPaused(subject, old.Header) == (req.Action == jsapi.SchedulePause):
+	case req.Action == jsapi.SchedulePause:
+		a.replaceSchedule(s, a.newSchedule(subject, jsapi.HeaderSet(old.Header, schedule.HdrPaused, "true"), old.Payload), old)
+	default:
+		a.replaceSchedule(s, a.newSchedule(subject, jsapi.HeaderRemove(old.Header, schedule.HdrPaused), old.Payload), old)
+	}
+	reply.Name, reply.Changed = req.Name, reply.Changed || s.State().LastSeq > last
+	if m := lastMessage(s, subject); m != nil {
+		var info jsapi.JobInfo
+		DescribeSchedule(&info, s, m, a.p.Now())
+		reply.Paused, reply.Next = info.Paused, info.Next
+	}
+	return reply, err
+}
+
+func (a *Appender) newSchedule(subject string, header, payload []byte) *Op {
+	return &Op{target: a.target, subject: subject, header: header, payload: payload, h: parseHeaders(header), replied: true}
+}
+
+// putSchedule stores a named schedule in place of old, which may be nil, unless they are the same.
+func (a *Appender) putSchedule(s *plan.Stream, o *Op, old *record.Message) *jsapi.Error {
+	if err := o.checkForm(); err != nil {
+		return err
+	}
+	if old != nil {
+		if o.replaced = old.Seq; schedule.IsPaused(old.Subject, old.Header) {
+			o.header = jsapi.HeaderSet(o.header, schedule.HdrPaused, "true")
+		}
+	}
+	if o.unchangedSchedule(s) != 0 {
+		return nil
+	}
+	if err := o.checkNamedSchedule(s); err != nil {
+		return err
+	}
+	if a.target.Full != nil && a.target.Full() {
+		return jsapi.ErrLowDiskSpace()
+	}
+	if err := o.checkRoom(s); err != nil {
+		return err
+	}
+	a.replaceSchedule(s, o, old)
+	return nil
+}
+
+func (o *Op) checkNamedSchedule(s *plan.Stream) *jsapi.Error {
+	pattern, err := o.checkPattern(s)
+	if err != nil {
+		return err
+	}
+	if now := s.NextTime(); pattern.First(now) <= now { // an application that declares it at each start would repeat it
+		return schedule.Jobs.Error(jsapi.CodeMessageSchedulesPatternInvalid,
+			"%.64q has passed: use a later time, or enqueue a job", o.h.Schedule)
+	}
+	if err := o.checkScheduleWait(pattern.Wait(s.NextTime())); err != nil {
+		return err
+	}
+	_, err = o.target.CheckJob(s, o.subject, o.header, o.payload)
+	return err
+}
+
+// replaceSchedule stores a named schedule. It continues the rhythm of old, which may be nil, and keeps its last firing. It
+// checks no limit, so that a schedule can be paused in a full queue.
+func (a *Appender) replaceSchedule(s *plan.Stream, o *Op, old *record.Message) {
+	rows := jobs.Schedules{Rows: s.JobRows(0)}
+	var fired int64
+	if old != nil {
+		pattern, _ := patternOf(schedule.Jobs, &record.Message{Header: o.header})
+		o.keepRhythm(old, pattern, s.NextTime())
+		fired = rows.Get(old.Seq).Last
+		s.Remove(old.Seq)
+	}
+	o.replaced, o.ack = 0, jsapi.PubAck{}
+	o.store(a.p, s)
+	o.meter(s)
+	if fired != 0 && s.Planned(o.ack.Seq) != nil {
+		rows.Put(o.ack.Seq, jobs.Firings{Last: fired})
+	}
+}
+
+// runSchedule stores the job of a schedule now. It returns that job, or the stored one that has its unique name.
+func (a *Appender) runSchedule(s *plan.Stream, m *record.Message) (uint64, *jsapi.Error) {
+	if a.target.Full != nil && a.target.Full() {
+		return 0, jsapi.ErrLowDiskSpace()
+	}
+	known := jobs.Schedules{Rows: s.JobRows(0)}.Get(m.Seq).Next
+	o := a.compose(s, m, NextFiring(m, known, a.p.Now()), nil)
+	outcome, err := a.appendFiring(s, o)
+	a.noteFiring(s, m.Seq, outcome, known)
+	return o.ack.Seq, err
+}
+
+// checkNotNamed keeps a publisher from replacing or cancelling a named schedule.
+func (o *Op) checkNotNamed() *jsapi.Error {
+	if o.target.jobs == nil || !schedule.IsNamed(o.subject) && !schedule.IsNamed(string(o.h.Scheduler)) {
+		return nil
+	}
+	return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf("a publish cannot change a named schedule: use the request %s, "+
+		"or remove a %s that was copied from a job", jsapi.VerbJobSchedule, jsapi.HdrScheduler))
+}
