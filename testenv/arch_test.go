@@ -273,7 +273,7 @@ var bans = []banRow{
 
 // topLevel is the fixed top level; names with a leading dot and what .gitignore names are free.
 var topLevel = []string{
-	"cmd", "ingress", "replication", "discovery", "storage", "testenv", "docs",
+	"cmd", "ingress", "replication", "discovery", "storage", "clients", "testenv", "docs",
 	"go.mod", "go.sum", "Makefile", "README.md", "LICENSE", "CHANGELOG.md",
 }
 

@@ -1,0 +1,81 @@
+package holdfast
+
+import (
+	"runtime"
+	"sync"
+)
+
+// maxInFlight is how many messages of one subject may wait for their answers. Further entries gather meanwhile.
+const maxInFlight = 3
+
+// An entry is one or more jobs, or a reply.
+type entry interface {
+	// measure returns the number of jobs or replies, and their size in a message.
+	measure() (count, bytes int)
+}
+
+// A coalescer puts the entries that are waiting anyway into one message. It has no timer, and no goroutine while idle.
+type coalescer[T entry] struct {
+	conn conn
+	// send sends entries that fit one message, and returns when it has finished with them.
+	send func([]T)
+	// idle, if not nil, is called when the last sender has ended.
+	idle func()
+
+	mu      sync.Mutex
+	waiting []T
+	senders int
+	// gathering is set while a sender is about to take the waiting entries.
+	gathering bool
+}
+
+func (c *coalescer[T]) add(e T) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.waiting = append(c.waiting, e)
+	c.startSender()
+}
+
+func (c *coalescer[T]) startSender() {
+	if len(c.waiting) > 0 && !c.gathering && c.senders < maxInFlight {
+		c.senders++
+		c.gathering = true
+		go c.run()
+	}
+}
+
+func (c *coalescer[T]) run() {
+	for {
+		runtime.Gosched() // lets the goroutines that are ready to run add their entries first
+		entries, last := c.take(c.conn.bodyLimit())
+		if len(entries) == 0 {
+			if last && c.idle != nil {
+				c.idle()
+			}
+			return
+		}
+		c.send(entries)
+	}
+}
+
+// take removes the entries of one message. If there are none, the sender ends; last says whether it was the only one.
+func (c *coalescer[T]) take(limit int) (entries []T, last bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.gathering = false
+	n, room := 0, maxEntries
+	for ; n < len(c.waiting); n++ {
+		count, bytes := c.waiting[n].measure()
+		if room, limit = room-count, limit-bytes; n > 0 && (room < 0 || limit < 0) {
+			break
+		}
+	}
+	if entries, c.waiting = c.waiting[:n:n], c.waiting[n:]; len(c.waiting) == 0 {
+		c.waiting = nil
+	}
+	if n == 0 {
+		c.senders--
+	}
+	c.startSender()
+	return entries, c.senders == 0
+}

@@ -1,0 +1,29 @@
+// Package holdfast enqueues and runs typed jobs on Holdfast, a durable job queue for NATS.
+//
+// A [Task] names a kind of job, with the types of its arguments and result. Producers and workers share it:
+//
+//	var Ship = holdfast.NewTask[Order, string]("ORDERS", "ship")
+//
+//	c := holdfast.New(nc)
+//	job, err := Ship.Enqueue(ctx, c, Order{Number: 17}, holdfast.ID("order-17"))
+//	payment, err := job.Result(ctx)
+//
+//	err = c.Work(ctx, holdfast.Worker{Concurrency: 8}, Ship.Handle(
+//		func(ctx context.Context, job *holdfast.Job, o Order) (string, error) {
+//			return holdfast.Step(ctx, job, "charge", func() (string, error) { return charge(ctx, o) })
+//		}))
+//
+// A queue is created at its first use. Arguments and results travel as plain JSON, so programs in other languages can
+// share it. A job runs at least once; make its work safe to repeat.
+//
+// # Steps
+//
+// A handler starts from the top in every run. [Step] saves the value of a function, so that later runs skip it.
+// [Sleep], [WaitFor] and [Map] suspend the job without holding a worker or using an attempt: they return
+// [ErrSuspended], which the handler returns like any other error. Steps are found by name, so a deploy may add, remove
+// and reorder them.
+//
+// # Tests
+//
+// [NewTestClient] returns a client that needs no server. It records jobs, and runs them on request.
+package holdfast

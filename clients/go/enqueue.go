@@ -1,0 +1,203 @@
+package holdfast
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// A Request is a job that is about to be enqueued, as [Middleware] sees it.
+type Request struct {
+	// Queue and Task must not be changed.
+	Queue, Task string
+	Args        json.RawMessage
+
+	subject   string
+	headers   headers
+	seq       uint64
+	duplicate bool
+	err       error
+}
+
+// Header returns the value of a header, or "".
+func (r *Request) Header(name string) string { return r.headers.get(name) }
+
+// SetHeader sets a header, which the handler reads with [Job.Header].
+func (r *Request) SetHeader(name, value string) { r.headers = r.headers.with(name, value) }
+
+// Enqueue stores a job durably. It retries through leader changes and overload for 15 seconds, and stores the job once.
+//
+// If the job is a duplicate by its [ID] or [Unique] name, there is no error, and the Ref is that of the stored job.
+func (t *Task[A, R]) Enqueue(ctx context.Context, c *Client, args A, options ...Option) (*Ref[A, R], error) {
+	job := &Request{}
+	t.prepare(job, &args, options)
+	if err := c.submit(ctx, []*Request{job}, c.store); err != nil {
+		return nil, err
+	}
+	return &Ref[A, R]{Seq: job.seq, Duplicate: job.duplicate, client: c, task: t}, nil
+}
+
+// An Item is one job of [Task.EnqueueMany].
+type Item[A any] struct {
+	Args    A
+	Options []Option
+}
+
+// An Outcome has the job that an [Item] became, or the reason why it did not.
+type Outcome[A, R any] struct {
+	Job *Ref[A, R]
+	Err error
+}
+
+// EnqueueMany stores any number of jobs, much faster than a loop of Enqueue. The options apply to all of them. Jobs with
+// the same [Key] keep their order.
+//
+// It always returns one outcome per item, because a job that fails does not affect the others. The error is nil if
+// all succeeded, and otherwise wraps the first failure.
+func (t *Task[A, R]) EnqueueMany(ctx context.Context, c *Client, items []Item[A], options ...Option) ([]Outcome[A, R], error) {
+	jobs := newRequests(len(items))
+	for i := range items {
+		t.prepare(jobs[i], &items[i].Args, options, items[i].Options)
+	}
+	err := c.submit(ctx, jobs, c.store)
+	outcomes, refs := make([]Outcome[A, R], len(jobs)), make([]Ref[A, R], len(jobs))
+	for i, job := range jobs {
+		if outcomes[i].Err = job.err; job.err == nil {
+			refs[i] = Ref[A, R]{Seq: job.seq, Duplicate: job.duplicate, client: c, task: t}
+			outcomes[i].Job = &refs[i]
+		}
+	}
+	return outcomes, err
+}
+
+func newRequests(count int) []*Request {
+	memory, jobs := make([]Request, count), make([]*Request, count)
+	for i := range jobs {
+		jobs[i] = &memory[i]
+	}
+	return jobs
+}
+
+// An OutboxRow has the columns subject, headers and payload_text of the table that "holdfast outbox" relays.
+type OutboxRow struct{ Subject, Headers, PayloadText string }
+
+// OutboxRow returns a job as a row for the application's own INSERT. The job then exists exactly if that transaction commits.
+func (t *Task[A, R]) OutboxRow(ctx context.Context, c *Client, args A, options ...Option) (OutboxRow, error) {
+	job := &Request{}
+	t.prepare(job, &args, options)
+	if err := c.submit(ctx, []*Request{job}, func(context.Context, []*Request) {}); err != nil {
+		return OutboxRow{}, err
+	}
+	object, err := json.Marshal(job.headers.asMap())
+	return OutboxRow{Subject: job.subject, Headers: string(object), PayloadText: string(job.Args)}, err
+}
+
+var errNotSubmitted = errors.New("holdfast: middleware did not pass the job on")
+
+// submit passes the valid jobs through the middleware to store. Each job that fails gets its err.
+func (c *Client) submit(ctx context.Context, jobs []*Request, store func(context.Context, []*Request)) error {
+	valid := withoutFailed(jobs)
+	if len(valid) == 0 {
+		return firstFailure(jobs)
+	}
+	submitted := false
+	err := wrap(ctx, c.middleware, enqueueHook, valid, func(ctx context.Context) error {
+		if submitted {
+			return errors.New("holdfast: middleware passed the same jobs on twice")
+		}
+		submitted = true
+		c.address(ctx, valid)
+		store(ctx, withoutFailed(valid))
+		return firstFailure(jobs)
+	})
+	if !submitted {
+		fail(valid, cmp.Or(err, errNotSubmitted))
+	}
+	if err != nil {
+		return err
+	}
+	return firstFailure(jobs)
+}
+
+// address validates the headers of jobs, and moves their tenants into their subjects if the queue has them there.
+func (c *Client) address(ctx context.Context, jobs []*Request) {
+	for _, job := range jobs {
+		job.err = job.headers.validate()
+	}
+	if jobs = withoutFailed(jobs); len(jobs) == 0 {
+		return
+	}
+	token, err := c.tenantToken(ctx, jobs)
+	if err != nil {
+		fail(jobs, err)
+	} else if token != 0 {
+		for _, job := range jobs {
+			job.subject, job.err = insertTenant(job.subject, job.Header(hdrTenant), token)
+			job.headers = job.headers.without(hdrTenant)
+		}
+	}
+}
+
+// store publishes jobs, each subject's in order.
+func (c *Client) store(ctx context.Context, jobs []*Request) {
+	if len(jobs) == 0 {
+		return
+	}
+	if !slices.ContainsFunc(jobs, func(job *Request) bool { return job.subject != jobs[0].subject }) {
+		c.backend.publish(ctx, jobs)
+		return
+	}
+	subjects := map[string][]*Request{}
+	for _, job := range jobs {
+		subjects[job.subject] = append(subjects[job.subject], job)
+	}
+	// If the server stops answering, the remaining subjects do not each wait for it.
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	slots := make(chan struct{}, maxSubjects)
+	for _, group := range subjects {
+		slots <- struct{}{}
+		go func() {
+			defer func() { <-slots }()
+			c.backend.publish(ctx, group)
+			if errors.Is(group[0].err, ErrUnconfirmed) {
+				cancel(group[0].err)
+			}
+		}()
+	}
+	for range maxSubjects {
+		slots <- struct{}{}
+	}
+}
+
+// maxSubjects is how many subjects of one call are published at once.
+const maxSubjects = 32
+
+func failed(job *Request) bool { return job.err != nil }
+
+func withoutFailed(jobs []*Request) []*Request {
+	if !slices.ContainsFunc(jobs, failed) {
+		return jobs
+	}
+	return slices.DeleteFunc(slices.Clone(jobs), failed)
+}
+
+func fail(jobs []*Request, err error) {
+	for _, job := range jobs {
+		job.err = err
+	}
+}
+
+func firstFailure(jobs []*Request) error {
+	first := slices.IndexFunc(jobs, failed)
+	switch {
+	case first < 0:
+		return nil
+	case len(jobs) == 1:
+		return jobs[0].err
+	}
+	return fmt.Errorf("%d of %d jobs failed; item %d: %w", len(jobs)-len(withoutFailed(jobs)), len(jobs), first, jobs[first].err)
+}

@@ -1,0 +1,160 @@
+package holdfast
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+)
+
+// The errors of a client's calls. Test for them with [errors.Is]; the full error names the cause and the remedy.
+var (
+	// ErrInvalid means that a name, an option or the arguments are invalid. Nothing was sent.
+	ErrInvalid = errors.New("holdfast: invalid input")
+	// ErrRejected means that the server rejected the job or the request.
+	ErrRejected = errors.New("holdfast: the server rejected the request")
+	// ErrUnconfirmed means that there was no answer for 15 seconds, or until the context ended. The job may be stored;
+	// with an [ID], it is safe to enqueue it again.
+	ErrUnconfirmed = errors.New("holdfast: the server did not answer")
+	// ErrNoQueue means that no job queue takes the task's jobs.
+	ErrNoQueue = errors.New("holdfast: no queue")
+	// ErrPermission means that the NATS user lacks a permission.
+	ErrPermission = errors.New("holdfast: permission denied")
+	// ErrTooOld means that the cluster must be upgraded.
+	ErrTooOld = errors.New("holdfast: the server is too old")
+	// ErrUnknownJob means that there is no such job, or that its record has left the queue's history.
+	ErrUnknownJob = errors.New("holdfast: unknown job")
+	// ErrDead means that a job has failed for good. The error is a [*JobError].
+	ErrDead = errors.New("holdfast: the job is dead")
+	// ErrCancelled means that a job was cancelled. From a call, the error is a [*JobError]. It is also the cause with
+	// which the context of the job's handler ends.
+	ErrCancelled = errors.New("holdfast: the job was cancelled")
+)
+
+// The context of a handler ends with one of these causes, with [ErrCancelled], or after the job's [Timeout] with
+// [context.DeadlineExceeded]. [context.Cause] returns it.
+var (
+	// ErrSuspended means that the job continues in a later run, which is no failure. Once [Sleep], [WaitFor] or [Map]
+	// has returned it, the job does so whatever the handler returns.
+	ErrSuspended = errors.New("holdfast: the job is suspended")
+	// ErrLeaseLost means that the job may be running elsewhere, or soon will be.
+	ErrLeaseLost = errors.New("holdfast: the job's lease was lost")
+	// ErrShutdown means that the worker's grace period is over. Unless the handler succeeds, the job goes to another
+	// worker without using an attempt.
+	ErrShutdown = errors.New("holdfast: the worker is shutting down")
+)
+
+// A JobError says why a job has no result. It matches [ErrDead] or [ErrCancelled].
+type JobError struct {
+	Seq uint64
+	// State is "dead" or "cancelled".
+	State string
+	// Reason is the server's name for the cause, such as "timeout", "dependency" or "replaced". It may be empty.
+	Reason string
+	// LastError is the error of the last attempt that failed, with its stack if it has one.
+	LastError string
+}
+
+func (e *JobError) Error() string {
+	text := fmt.Sprintf("holdfast: job %d is %s", e.Seq, e.State)
+	if e.Reason != "" {
+		text += " (" + e.Reason + ")"
+	}
+	if line, _, _ := strings.Cut(e.LastError, "\n"); line != "" {
+		text += ": " + line
+	}
+	return text
+}
+
+// Unwrap returns [ErrDead] or [ErrCancelled].
+func (e *JobError) Unwrap() error {
+	if e.State == stateCancelled {
+		return ErrCancelled
+	}
+	return ErrDead
+}
+
+// Permanent marks an error that no retry can fix. If a handler returns it, also wrapped, the job becomes a dead letter.
+// Permanent(nil) is nil.
+func Permanent(err error) error {
+	if err == nil {
+		return nil
+	}
+	return permanentError{err}
+}
+
+// RetryAfter marks an error whose retry waits for delay in place of the job's backoff. RetryAfter(nil, delay) is nil.
+func RetryAfter(err error, delay time.Duration) error {
+	if err == nil {
+		return nil
+	}
+	return retryError{err, delay}
+}
+
+// Snooze returns the error with which a handler has its job run again after delay, without using an attempt. It
+// matches [ErrSuspended].
+func Snooze(delay time.Duration) error { return snoozeError{delay} }
+
+type permanentError struct{ error }
+
+func (e permanentError) Unwrap() error { return e.error }
+
+func permanentf(format string, args ...any) error { return permanentError{fmt.Errorf(format, args...)} }
+
+type retryError struct {
+	error
+
+	delay time.Duration
+}
+
+func (e retryError) Unwrap() error { return e.error }
+
+type snoozeError struct{ delay time.Duration }
+
+func (e snoozeError) Error() string { return "holdfast: snoozed for " + e.delay.String() }
+
+func (snoozeError) Unwrap() error { return ErrSuspended }
+
+func invalidf(format string, args ...any) error {
+	return fmt.Errorf("%w: %w", ErrInvalid, fmt.Errorf(format, args...))
+}
+
+// errTransient marks a failure after which the same request is sent again. Callers of the package never see it.
+var errTransient = errors.New("temporary failure")
+
+// apiError is an error in a reply of the server.
+type apiError struct {
+	Code        int    `json:"err_code"`
+	Description string `json:"description"`
+}
+
+const (
+	codeBadRequest      = 10003
+	codeUnavailable     = 10008
+	codeNoResources     = 10023
+	codeNotFound        = 10037
+	codeNoStream        = 10059
+	codeTooManyRequests = 10167
+)
+
+// classify returns the library's error for e.
+func (e *apiError) classify(queue string) error {
+	switch {
+	case e.Code == codeUnavailable, e.Code == codeNoResources, e.Code == codeTooManyRequests:
+		return fmt.Errorf("%w: %s", errTransient, e.Description)
+	case e.Code == codeNotFound:
+		return fmt.Errorf("%w in queue %s: %s", ErrUnknownJob, queue, e.Description)
+	case e.Code == codeNoStream:
+		return fmt.Errorf(`%w is named %s; enqueue a job, or run "holdfast queue add %[2]s"`, ErrNoQueue, queue)
+	case e.tooOld():
+		return fmt.Errorf("%w: this library needs Holdfast 0.4.0 or later (feature level 11) on every node: %s",
+			ErrTooOld, e.Description)
+	}
+	return fmt.Errorf("%w: %s", ErrRejected, e.Description)
+}
+
+func (e *apiError) tooOld() bool {
+	has := func(text string) bool { return strings.Contains(e.Description, text) }
+	return has(`unknown field "follow"`) || e.Code == codeBadRequest && (has("feature level") ||
+		has("not supported by this version") || has(hdrJobs) && !strings.HasPrefix(e.Description, "coalesced message"))
+}

@@ -1,0 +1,166 @@
+package holdfast
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// maxMembers is the most jobs of one fan-out.
+const maxMembers = 1_000_000
+
+// Map runs one child job of task for each item, in parallel, and returns their results in the order of the items. It
+// suspends the job and returns [ErrSuspended] until all have ended. The task must be in the job's queue, and the children
+// have the job's tenant.
+//
+// If a child is dead or cancelled, the error is a [Permanent] [*JobError]. Unless the handler recovers from it, one
+// redrive of the queue's dead letters then resumes both the child and the job.
+func Map[A, R any](ctx context.Context, job *Job, name string, task *Task[A, R], items []A) ([]R, error) {
+	step, saved, err := job.enter(ctx, name, kindMap)
+	switch {
+	case err != nil:
+		return nil, err
+	case step.State == stepWaiting:
+		results, err := batchResults[R](ctx, job, step.Batch)
+		if err == nil && len(results) != step.Count {
+			return nil, permanentf("step %q has %d results for %d items", name, len(results), step.Count)
+		}
+		if !errors.Is(err, errPending) {
+			return results, err
+		}
+	case len(items) == 0 && !saved:
+		return []R{}, nil
+	default:
+		if !saved {
+			step.State, step.Batch, step.Count = stepStarting, rand.Text(), len(items)
+		}
+		if err := job.execute(ctx, func() error { return task.startChildren(ctx, job, step, items) }); err != nil {
+			return nil, err
+		}
+	}
+	step.State = stepWaiting
+	_, err = job.suspend(ctx, step, "+WAIT "+step.Batch)
+	return nil, err
+}
+
+// startChildren saves the step, and then enqueues its children. A repeat finds those that exist by their positions.
+func (t *Task[A, R]) startChildren(ctx context.Context, parent *Job, step savedStep, items []A) error {
+	if t.template.Queue != parent.Queue {
+		return permanentf("step %q maps a task of queue %s, but children must be in their parent's queue, %s",
+			step.Name, t.template.Queue, parent.Queue)
+	}
+	if len(items) != step.Count {
+		return permanentf("step %q began with %d items, and now has %d; compute them in a Step", step.Name, step.Count, len(items))
+	}
+	children, err := t.members(step.Batch, items, []Option{optionFunc(func(child *Request) {
+		if child.headers = child.headers.with(hdrParent, parent.ackSubject).without(hdrTenant); parent.Tenant != "" {
+			child.SetHeader(hdrTenant, parent.Tenant)
+		}
+	})})
+	if err == nil {
+		err = parent.save(step)
+	}
+	if err == nil {
+		err = parent.client.submit(ctx, children, parent.client.store)
+	}
+	switch {
+	case errors.Is(err, ErrInvalid):
+		return permanentf("step %q: %w", step.Name, err)
+	case errors.Is(err, ErrRejected) && strings.Contains(err.Error(), "lease lost"):
+		parent.stopFor(answerLeaseLost)
+		return context.Cause(&parent.ctx)
+	}
+	return err
+}
+
+// members returns the jobs of a fan-out, or an error if any is invalid.
+func (t *Task[A, R]) members(batch string, items []A, options []Option) ([]*Request, error) {
+	if len(items) > maxMembers {
+		return nil, invalidf("a fan-out has %d items; the limit is %d", len(items), maxMembers)
+	}
+	jobs := newRequests(len(items))
+	for i, job := range jobs {
+		t.prepare(job, &items[i], options)
+		job.SetHeader(hdrBatch, strings.TrimSuffix(batch+","+job.Header(hdrBatch), ","))
+		job.SetHeader(hdrPosition, strconv.Itoa(i))
+	}
+	return jobs, firstFailure(jobs)
+}
+
+// FanOut enqueues one job for each item, with the same options. It returns an option for another job of the same queue,
+// the join, which then runs when all of them have ended. The join's handler gets their results from [Task.Results].
+//
+// Inside a handler, use [Map].
+func (t *Task[A, R]) FanOut(ctx context.Context, c *Client, items []A, options ...Option) (Option, error) {
+	batch := rand.Text()
+	jobs, err := t.members(batch, items, options)
+	if err != nil {
+		return nil, err
+	}
+	join := headers{{hdrAfter, batch}}
+	if len(jobs) == 0 {
+		join = join.with(hdrEmpty, batch)
+	}
+	if tenant := t.with(options).Header(hdrTenant); tenant != "" {
+		join = join.with(hdrTenant, tenant)
+	}
+	if err := c.submit(ctx, jobs, c.store); err != nil {
+		return nil, err
+	}
+	return optionFunc(func(job *Request) {
+		if join.apply(job); job.Queue != t.template.Queue {
+			job.err = invalidf("the join is in queue %s, but must be in that of its fan-out, %s", job.Queue, t.template.Queue)
+		}
+	}), nil
+}
+
+// Results returns the results of the [Task.FanOut] that join has waited for, in the order of its items. If one of its jobs
+// is dead or cancelled, which takes [RunOnFailure], the error is a [Permanent] [*JobError].
+func (t *Task[A, R]) Results(ctx context.Context, join *Job) ([]R, error) {
+	batch, _, _ := strings.Cut(join.Header(hdrAfter), ",")
+	switch batch {
+	case "":
+		return nil, permanentf("the job is not the join of a fan-out of %s", t.template.Task)
+	case join.Header(hdrEmpty):
+		return []R{}, nil
+	}
+	return batchResults[R](ctx, join, batch)
+}
+
+var errPending = errors.New("holdfast: some jobs of the fan-out have not ended")
+
+type resultsPage struct {
+	Pending int
+	Results []outcome
+	Next    int
+}
+
+// batchResults reads the results of a batch in the queue and tenant of job.
+func batchResults[R any](ctx context.Context, job *Job, batch string) ([]R, error) {
+	results := []R{}
+	for request := (apiRequest{Batch: batch, Tenant: job.Tenant}); ; {
+		var page resultsPage
+		if err := job.client.call(ctx, "RESULTS", job.Queue, &request, &page); err != nil {
+			return nil, err
+		}
+		if page.Pending > 0 {
+			return nil, errPending
+		}
+		for _, member := range page.Results {
+			if member.Position != len(results) {
+				return nil, permanentf("item %d of the fan-out has no result", len(results))
+			}
+			result, err := resultOf[R](member)
+			if err != nil {
+				return nil, Permanent(fmt.Errorf("item %d: %w", member.Position, err))
+			}
+			results = append(results, result)
+		}
+		if request.From = page.Next; page.Next == 0 {
+			return results, nil
+		}
+	}
+}

@@ -1,0 +1,271 @@
+package holdfast
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	defaultTimeout = time.Hour
+	maxProgress    = 512
+	maxErrorText   = 8 << 10
+)
+
+var (
+	errTimeout    = fmt.Errorf("holdfast: the job exceeded its timeout: %w", context.DeadlineExceeded)
+	errNotRenewed = fmt.Errorf("%w, because the server has confirmed no renewal", ErrLeaseLost)
+	errReturned   = errors.New("holdfast: the job's handler has returned")
+	errHung       = errors.New("nothing, although it was told to stop; it still uses a slot of the worker")
+)
+
+// A Job is one run of a job, as its handler sees it. Its methods and the step functions are safe for concurrent use.
+type Job struct {
+	Queue, Task string
+	// Seq is the job's sequence in its queue.
+	Seq uint64
+	// ID, Tenant and Key are empty unless the job has them.
+	ID, Tenant, Key string
+	// Attempt counts from 1. Runs that were suspended or snoozed do not count.
+	Attempt  int
+	Enqueued time.Time
+	// Args is the JSON from which the handler's arguments are decoded.
+	Args json.RawMessage
+
+	client     *Client
+	owner      owner
+	handler    *Handler
+	ackSubject string
+	headers    string // lines of the form "Name: value\r\n"
+	ctx        runContext
+	stop       context.CancelCauseFunc
+	// ended is set once the outcome or suspension is on its way. A run has only one.
+	ended    atomic.Bool
+	progress atomic.Pointer[string] // nil until this run sets it
+	steps    steps
+	lease    lease
+}
+
+// An owner runs jobs: it is a worker, or a [TestClient].
+type owner interface {
+	// send repeats a reply until it is answered, and then calls its done function.
+	send(r *reply)
+	// report logs a failure of the job.
+	report(job *Job, err error)
+}
+
+// A reply is a message about a running job.
+type reply struct {
+	job     *Job
+	headers headers
+	body    string
+	done    func(*reply)
+
+	answer string
+	sent   time.Time // of the try that was answered
+	// repeated says that an earlier try may have taken effect.
+	repeated bool
+}
+
+// runContext reports the deadline of a run. The worker's timer enforces it, so that a run needs no timer of its own.
+type runContext struct {
+	context.Context //nolint:containedctx // it is a context
+
+	deadline time.Time
+}
+
+func (c *runContext) Deadline() (time.Time, bool) { return c.deadline, true }
+
+func (c *runContext) Err() error {
+	err := c.Context.Err()
+	if err != nil && errors.Is(context.Cause(c.Context), errTimeout) {
+		return context.DeadlineExceeded
+	}
+	return err
+}
+
+// Header returns the value of a header of the job, or "".
+func (j *Job) Header(name string) string { return findHeader(j.headers, name) }
+
+// Progress returns the text last given to [Job.SetProgress], in this run or an earlier one.
+func (j *Job) Progress() string {
+	if text := j.progress.Load(); text != nil {
+		return *text
+	}
+	return j.Header(hdrProgress)
+}
+
+// SetProgress reports how far the job is, in one line of up to 512 bytes. It does not block: the latest text is sent in
+// the background, and with the job's outcome.
+func (j *Job) SetProgress(text string) error {
+	if len(text) > maxProgress || !printable(text) {
+		return invalidf("progress must be one line of at most %d bytes, without control characters", maxProgress)
+	}
+	j.progress.Store(&text)
+	return nil
+}
+
+// begin prepares the run of a job whose headers are set. ctx supplies the values of the handler's context.
+func (j *Job) begin(ctx context.Context, handler *Handler, now time.Time) {
+	timeout := handler.timeout
+	if j.headers != "" {
+		j.ID, j.Tenant, j.Key = j.Header(hdrID), j.Header(hdrTenant), j.Header(hdrKey)
+		if own := parseDuration(j.Header(hdrTimeout)); own > 0 {
+			timeout = own
+		}
+	}
+	if timeout <= 0 {
+		timeout = defaultTimeout
+	}
+	j.handler, j.ctx.deadline = handler, now.Add(timeout)
+	j.ctx.Context, j.stop = context.WithCancelCause(ctx)
+}
+
+// run calls the handler inside the middleware, and sends the outcome.
+func (j *Job) run() {
+	var result []byte
+	err := errGoexit
+	defer func() {
+		if value := recover(); value != nil { // in middleware
+			err = panicError{value, debug.Stack()}
+		}
+		j.finish(result, err)
+		j.stop(errReturned)
+	}()
+	if len(j.client.middleware) == 0 {
+		result, err = j.callHandler(&j.ctx)
+		return
+	}
+	result, err = j.callMiddleware()
+}
+
+var errGoexit = errors.New("the handler called runtime.Goexit")
+
+func (j *Job) callMiddleware() (result []byte, err error) {
+	err = wrap(&j.ctx, j.client.middleware, runHook, j, func(ctx context.Context) (err error) {
+		result, err = j.callHandler(ctx)
+		return err
+	})
+	return result, err
+}
+
+func (j *Job) callHandler(ctx context.Context) (result []byte, err error) {
+	defer func() {
+		if value := recover(); value != nil {
+			err = panicError{value, debug.Stack()}
+		}
+	}()
+	return j.handler.run(ctx, j)
+}
+
+type panicError struct {
+	value any
+	stack []byte
+}
+
+func (e panicError) Error() string { return fmt.Sprintf("panic: %v\n%s", e.value, e.stack) }
+
+// finish sends the outcome of the run, unless it has one.
+func (j *Job) finish(result []byte, err error) {
+	if j.ended.Swap(true) {
+		if errors.As(err, new(panicError)) {
+			j.owner.report(j, err)
+		}
+		return
+	}
+	if err == nil {
+		j.ack(result)
+		return
+	}
+	var snooze snoozeError
+	snoozed := errors.As(err, &snooze)
+	switch cause := context.Cause(&j.ctx); {
+	case errors.Is(cause, ErrShutdown), cause == nil && snoozed:
+		j.reply("+SNOOZE "+formatDelay(snooze.delay), nil, j.checkOutcome)
+	case errors.Is(cause, errNotRenewed): // after an outage of the cluster, the lease is still valid
+		j.owner.report(j, cause)
+		j.reply("+SNOOZE 0s", nil, j.checkOutcome)
+	case errors.Is(cause, ErrCancelled): // the reply frees the job's key
+		j.reply("-NAK "+describe(cause), nil, j.checkOutcome)
+	case cause != nil && !errors.Is(err, cause):
+		j.fail(fmt.Errorf("%w; the handler returned: %s", cause, fmt.Sprint(err)))
+	default:
+		j.fail(err)
+	}
+}
+
+var errNoHistory = errors.New(`the queue has no history; add one with "holdfast queue edit --history"`)
+
+func (j *Job) ack(result []byte) {
+	if len(result) == 0 || string(result) == "null" {
+		j.reply("+ACK", nil, checkAck)
+		return
+	}
+	j.reply("+ACK "+string(result), nil, checkAck)
+}
+
+func checkAck(r *reply) {
+	switch j := r.job; {
+	case r.answer == answerNoHistory && r.body != "+ACK":
+		j.owner.report(j, fmt.Errorf("the job is done, but its result is dropped: %w", errNoHistory))
+		j.ack(nil)
+	case r.answer == answerTooLarge:
+		j.fail(permanentf("the handler succeeded, but its result of %d bytes is too large", len(r.body)-len("+ACK ")))
+	case r.answer == answerLeaseLost && !r.repeated:
+		j.owner.report(j, fmt.Errorf("the handler succeeded too late: %w", ErrLeaseLost))
+	default:
+		j.checkOutcome(r)
+	}
+}
+
+func (j *Job) fail(err error) {
+	j.owner.report(j, err)
+	var retry retryError
+	switch text := describe(err); {
+	case errors.As(err, new(permanentError)):
+		j.reply("+TERM "+text, nil, j.checkOutcome)
+	case errors.As(err, &retry):
+		j.reply("-NAK "+text, headers{{hdrRetryAfter, formatDelay(retry.delay)}}, j.checkOutcome)
+	default:
+		j.reply("-NAK "+text, nil, j.checkOutcome)
+	}
+}
+
+// checkOutcome reports an outcome that had no effect. A lost lease is no failure: an earlier try may have ended it.
+func (j *Job) checkOutcome(r *reply) {
+	if r.answer != "" && r.answer != answerLeaseLost && r.answer != answerCancelled {
+		j.owner.report(j, fmt.Errorf("the outcome was not stored, so the job may run again: %s", r.answer))
+	}
+}
+
+func (j *Job) reply(body string, h headers, done func(*reply)) {
+	if text := j.progress.Load(); text != nil {
+		h = append(h, header{hdrProgress, *text})
+	}
+	j.owner.send(&reply{job: j, headers: h, body: body, done: done})
+}
+
+// describe returns the text that is stored for an error: its type, its message, and a stack if it has one.
+func describe(err error) string {
+	text := fmt.Sprintf("%+v", err)
+	if _, panicked := err.(panicError); !panicked { //nolint:errorlint // a wrapped panic does not start the text
+		text = errorType(err) + ": " + text
+	}
+	return strings.ToValidUTF8(text[:min(len(text), maxErrorText)], "")
+}
+
+// errorType returns the first type in the chain of err that says more than its message does.
+func errorType(err error) string {
+	for ; err != nil; err = errors.Unwrap(err) {
+		name := strings.TrimPrefix(fmt.Sprintf("%T", err), "*")
+		if pkg, _, _ := strings.Cut(name, "."); pkg != "errors" && pkg != "fmt" && pkg != "holdfast" {
+			return name
+		}
+	}
+	return "error"
+}

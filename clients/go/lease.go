@@ -1,0 +1,117 @@
+package holdfast
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// tick is how often a worker looks at its leases and pulls.
+	tick = 200 * time.Millisecond
+	// maxRenewEvery is the longest time between two renewals, and so until a cancellation is noticed.
+	maxRenewEvery = 5 * time.Second
+	// hungAfter is how long a handler gets to return after its timeout, before its job fails without it.
+	hungAfter = 15 * time.Second
+	// stopMargin is the most time that a handler gets to return before a lease ends that cannot be renewed.
+	stopMargin = 10 * time.Second
+	// electionTime is how long a job continues without renewals, whatever its lease, while a server answers pings.
+	electionTime = 15 * time.Second
+)
+
+// A lease is a worker's record of a running job.
+type lease struct {
+	replies *replyLane
+	hasSlot bool
+	// suspending is set while a reply is on its way that may end the lease, so that losing it is no failure.
+	suspending atomic.Bool
+
+	// The worker's mutex guards the rest.
+	renewing      bool
+	sent, renewed time.Time // of the last renewal, and of the last confirmed one
+	progress      *string   // as last sent
+}
+
+// keepLeases renews the leases of all running jobs and enforces their timeouts, until the worker has stopped. It never
+// calls the connection, which blocks while it dials.
+func (w *worker) keepLeases() {
+	for {
+		ackWait := w.info.Load().AckWait
+		select {
+		case <-time.After(min(tick, ackWait/6)):
+		case <-w.stopped:
+			return
+		}
+		for _, job := range w.jobs() {
+			if !job.ended.Load() {
+				w.keepLease(job, ackWait)
+			}
+		}
+	}
+}
+
+func (w *worker) keepLease(job *Job, ackWait time.Duration) {
+	now, l, progress := time.Now(), &job.lease, job.progress.Load()
+	if now.After(job.ctx.deadline) {
+		job.stop(errTimeout)
+	}
+	if now.Sub(job.ctx.deadline) > hungAfter {
+		go job.finish(nil, errHung) // the application's logger must not delay renewals
+		return
+	}
+	w.mu.Lock()
+	due := !l.renewing && (now.Sub(l.sent) >= min(ackWait/3, maxRenewEvery-tick) || progress != l.progress)
+	if due {
+		l.renewing, l.sent, l.progress = true, now, progress
+	}
+	unconfirmed := now.Sub(l.renewed)
+	w.mu.Unlock()
+	if due {
+		job.reply("+WPI", nil, w.renewed)
+	}
+	// The worker cannot tell whether it is cut off, and the lease runs out, or the cluster is down, and it does not. It
+	// assumes the first, except that an election may take longer than a short lease.
+	if !w.OutlastOutages && unconfirmed >= ackWait-min(ackWait/3, stopMargin) &&
+		(unconfirmed >= electionTime || w.ping() > max(ackWait/4, time.Second)) {
+		job.stop(errNotRenewed)
+	}
+}
+
+func (w *worker) renewed(r *reply) {
+	job := r.job
+	w.mu.Lock()
+	if job.lease.renewing = false; r.answer == "" {
+		job.lease.renewed = r.sent
+	}
+	w.mu.Unlock()
+	if !job.lease.suspending.Load() && !job.ended.Load() && job.stopFor(r.answer) && r.answer == answerLeaseLost {
+		w.suspect.Store(true) // the queue's leases may have become shorter
+	}
+}
+
+// ping starts a ping unless one is unanswered, and returns how long that one has waited.
+func (w *worker) ping() time.Duration {
+	if since := w.pingSince.Load(); since != nil {
+		return time.Since(*since)
+	}
+	now := time.Now()
+	w.pingSince.Store(&now)
+	go func() {
+		defer w.pingSince.Store(nil)
+		for w.conn.ready() != nil || w.conn.FlushTimeout(answerTimeout) != nil {
+			if !w.pause(tick) {
+				return
+			}
+		}
+	}()
+	return 0
+}
+
+// pause waits for d, and reports whether the worker is still running.
+func (w *worker) pause(d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-w.stopped:
+		return false
+	}
+}

@@ -1,0 +1,47 @@
+package holdfastotel_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+
+	holdfast "github.com/holdfast-mq/holdfast/clients/go"
+	holdfastotel "github.com/holdfast-mq/holdfast/clients/go/otel"
+)
+
+func TestRunsAreChildrenOfTheEnqueue(t *testing.T) {
+	recorder := tracetest.NewSpanRecorder()
+	provider := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder))
+	c := holdfast.NewTestClient(holdfast.WithMiddleware(holdfastotel.Middleware(provider)))
+	ship := holdfast.NewTask[int, any]("ORDERS", "ship")
+	if _, err := ship.Enqueue(t.Context(), c.Client, 17); err != nil {
+		t.Fatal(err)
+	}
+	failure := errors.New("no courier")
+	err := c.Drain(t.Context(), ship.Handle(func(ctx context.Context, job *holdfast.Job, _ int) (any, error) {
+		if err := holdfast.Sleep(ctx, job, "pause", time.Hour); err != nil {
+			return nil, err
+		}
+		return nil, failure
+	}))
+	if !errors.Is(err, failure) {
+		t.Fatal(err)
+	}
+
+	var got []string
+	spans := recorder.Ended()
+	for _, span := range spans {
+		child := span.Parent().SpanID() == spans[0].SpanContext().SpanID()
+		got = append(got, fmt.Sprint(span.Name(), ", ", span.SpanKind(), ", ", span.Status().Code, ", ", child))
+	}
+	want := []string{"send ship, producer, Unset, false", "process ship, consumer, Unset, true", "process ship, consumer, Error, true"}
+	if !slices.Equal(got, want) {
+		t.Errorf("spans: %q, want %q", got, want)
+	}
+}

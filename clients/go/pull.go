@@ -1,0 +1,280 @@
+package holdfast
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+const (
+	pullExpiry = 30 * time.Second
+	// pullMargin is how long after its expiry a pull without a status counts as lost.
+	pullMargin = 2 * time.Second
+	// rejectedPause follows a pull that the server has rejected, and separates two declarations.
+	rejectedPause = time.Second
+	// spareReplies is how many replies, beyond two for each slot, may be unanswered before pulling stops.
+	spareReplies = 1000
+	// A job whose task has no handler is put off by unknownSnooze, until the task has been unknown for unknownLimit.
+	unknownSnooze = "+SNOOZE 15s"
+	unknownLimit  = time.Hour
+	maxUnknown    = 10_000
+)
+
+// A pull is an open request for jobs.
+type pull struct {
+	inbox string
+	left  int
+	lost  time.Time
+}
+
+type pullRequest struct {
+	Batch    int           `json:"batch"`
+	Expires  time.Duration `json:"expires"`
+	Coalesce bool          `json:"holdfast_coalesce"`
+	Worker   string        `json:"holdfast_worker"`
+}
+
+// keepPulling asks for as many jobs as there are free slots, until ctx ends or the worker cannot continue.
+func (w *worker) keepPulling(ctx context.Context) error {
+	ticker := time.NewTicker(tick)
+	defer ticker.Stop()
+	earlier, reconnects, declared := w.conn.LastError(), w.conn.Stats().Reconnects, time.Now()
+	for count := 0; ctx.Err() == nil; count++ {
+		err := w.conn.ready()
+		if now := w.conn.Stats().Reconnects; err != nil || now != reconnects {
+			reconnects = now
+			w.dropPulls()
+		}
+		if err == nil && time.Since(declared) >= rejectedPause && w.suspect.Swap(false) {
+			err, declared = w.redeclare(ctx), time.Now()
+		}
+		if err == nil {
+			err = w.sendPulls(count)
+		}
+		if err != nil && !errors.Is(err, errTransient) && ctx.Err() == nil {
+			return err
+		}
+		select {
+		case <-w.wake:
+			runtime.Gosched() // lets the handlers that are about to return free their slots first
+		case <-ticker.C:
+			if err := w.conn.denied(w.pullSubject(), w.inbox, earlier); err != nil {
+				return err
+			}
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
+
+// redeclare restores a deleted queue or consumer, and reads its settings again.
+func (w *worker) redeclare(ctx context.Context) error {
+	err := w.declare(ctx)
+	if ctx.Err() == nil && (errors.Is(err, ErrUnconfirmed) || errors.Is(err, ErrRejected)) {
+		w.report(nil, fmt.Errorf("declaring the queue: %w", err))
+		w.suspect.Store(true)
+		return nil
+	}
+	return err
+}
+
+func (w *worker) pullSubject() string {
+	return "$JS.API.CONSUMER.MSG.NEXT." + w.queue + "." + w.info.Load().Consumer
+}
+
+// sendPulls sends the pulls that are due. round makes their inboxes unique.
+func (w *worker) sendPulls(round int) error {
+	for i := 0; ; i++ {
+		request, inbox := w.openPull(round, i)
+		if request.Batch == 0 {
+			return nil
+		}
+		body, err := json.Marshal(request)
+		if err == nil {
+			err = w.conn.PublishRequest(w.pullSubject(), inbox, body)
+		}
+		if err != nil {
+			w.dropPulls()
+			return fmt.Errorf("%w: %w", errTransient, err)
+		}
+	}
+}
+
+// openPull records a pull once the free slots that no pull covers are as many as the open pulls still ask for. This keeps
+// few pulls open. The request's Batch is 0 if none is due.
+func (w *worker) openPull(round, i int) (request pullRequest, inbox string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	now, asked := time.Now(), 0
+	w.pulls = slices.DeleteFunc(w.pulls, func(p pull) bool {
+		if now.After(p.lost) {
+			w.suspect.Store(true)
+			return true
+		}
+		asked += p.left
+		return false
+	})
+	uncovered := w.Concurrency - len(w.running) - asked
+	if uncovered < max(asked, 1) || now.Before(w.pausedTo) || w.unanswered.Load() > int64(2*w.Concurrency+spareReplies) {
+		return request, ""
+	}
+	info := w.info.Load()
+	request = pullRequest{atMost(uncovered, info.MaxBatch), atMost(pullExpiry, info.MaxExpires), true, w.Name}
+	inbox = w.inbox + strconv.Itoa(round) + "-" + strconv.Itoa(i)
+	w.pulls = append(w.pulls, pull{inbox, request.Batch, now.Add(request.Expires + pullMargin)})
+	return request, inbox
+}
+
+// atMost applies a limit of the consumer, which is 0 if it has none.
+func atMost[T int | time.Duration](value, limit T) T {
+	if limit > 0 {
+		return min(value, limit)
+	}
+	return value
+}
+
+func (w *worker) dropPulls() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.pulls = nil
+}
+
+// receive handles a message in the worker's inbox.
+func (w *worker) receive(m *nats.Msg) {
+	switch {
+	case m.Reply != "":
+		var lines headers
+		for name, values := range m.Header {
+			for _, value := range values {
+				lines = append(lines, header{name, value})
+			}
+		}
+		w.accept("", []*Job{w.newJob(m.Subject, m.Reply, string(lines.appendLines(nil)), m.Data)})
+	case m.Header.Get(hdrJobs) != "":
+		count, _ := strconv.Atoi(m.Header.Get(hdrJobs))
+		fields := splitFields(m.Data, 4*count)
+		if fields == nil {
+			w.report(nil, errors.New("a delivery is malformed; its jobs return when their leases end"))
+			w.endPull(m.Subject, "")
+			return
+		}
+		jobs := make([]*Job, 0, count)
+		for f := range slices.Chunk(fields, 4) {
+			jobs = append(jobs, w.newJob(string(f[0]), string(f[1]), string(f[2]), f[3]))
+		}
+		w.accept(m.Subject, jobs)
+	default:
+		w.endPull(m.Subject, status(m))
+	}
+}
+
+// newJob reads a delivery. An ack subject ends with the attempt, the sequence, the consumer's sequence, the time and a count.
+func (w *worker) newJob(subject, ackSubject, headers string, payload []byte) *Job {
+	var numbers [5]uint64
+	prefix := ackSubject
+	for i := len(numbers) - 1; i >= 0; i-- {
+		dot := strings.LastIndexByte(prefix, '.')
+		numbers[i], _ = strconv.ParseUint(prefix[dot+1:], 10, 64)
+		prefix = prefix[:max(dot, 0)]
+	}
+	job := &Job{
+		Queue: w.queue, Task: taskOf(subject, w.info.Load().TenantToken), Attempt: int(numbers[0]), Seq: numbers[1],
+		Enqueued: time.Unix(0, int64(numbers[3])), Args: payload,
+		client: w.client, owner: w, ackSubject: ackSubject, headers: headers,
+	}
+	job.lease.replies = w.replyLane(prefix)
+	return job
+}
+
+// accept starts the jobs of a delivery, and returns those that have no slot or no handler.
+func (w *worker) accept(inbox string, jobs []*Job) {
+	now := time.Now()
+	for _, job := range jobs {
+		if handler := w.handlers[job.Task]; handler != nil {
+			job.begin(w.values, handler, now)
+			job.lease.sent, job.lease.renewed = now, now
+		}
+	}
+	w.mu.Lock()
+	w.charge(inbox, len(jobs))
+	for _, job := range jobs {
+		if job.handler != nil && !w.closing && len(w.running) < w.Concurrency {
+			w.running[job], job.lease.hasSlot = struct{}{}, true
+		}
+	}
+	w.mu.Unlock()
+	for _, job := range jobs {
+		switch {
+		case job.lease.hasSlot:
+			w.dispatch(job)
+		case job.handler != nil:
+			job.reply("+SNOOZE 0s", nil, job.checkOutcome)
+		default:
+			w.putOff(job)
+		}
+	}
+	w.notify()
+}
+
+// charge counts jobs against their pull. An ordinary delivery does not name its pull, and counts against the oldest.
+func (w *worker) charge(inbox string, count int) {
+	for count > 0 && len(w.pulls) > 0 {
+		i := slices.IndexFunc(w.pulls, func(p pull) bool { return p.inbox == inbox })
+		i = max(i, 0)
+		taken := min(count, w.pulls[i].left)
+		if count, w.pulls[i].left = count-taken, w.pulls[i].left-taken; w.pulls[i].left == 0 {
+			w.pulls = slices.Delete(w.pulls, i, i+1)
+		}
+	}
+}
+
+// putOff returns a job whose task has no handler here. During a deploy, a newer worker has one.
+func (w *worker) putOff(job *Job) {
+	w.mu.Lock()
+	since, seen := w.unknown[job.Task]
+	if !seen && len(w.unknown) < maxUnknown {
+		w.unknown[job.Task] = time.Now()
+	}
+	w.mu.Unlock()
+	if seen && time.Since(since) >= unknownLimit {
+		job.fail(fmt.Errorf("unknown task %q: this worker has had no handler for it for an hour", job.Task))
+		return
+	}
+	w.warn(job, fmt.Errorf("unknown task %q: its jobs are put off; add a handler, or set Worker.Service", job.Task))
+	job.reply(unknownSnooze, nil, job.checkOutcome)
+}
+
+// endPull handles the status that ends a pull.
+func (w *worker) endPull(inbox, status string) {
+	var pause time.Duration
+	var problem error
+	switch {
+	case strings.HasPrefix(status, "100"):
+		return
+	case status == "", status == "408 Request Timeout", status == "409 Leadership Change", status == "409 Batch Completed":
+	case status == "503", status == "409 Consumer Deleted", status == "409 Server Shutdown", status == "408 Interest Expired":
+		pause = tick
+	default:
+		pause, problem = rejectedPause, fmt.Errorf("the server rejected a pull: %s", status)
+		w.report(nil, problem)
+	}
+	w.mu.Lock()
+	w.pulls = slices.DeleteFunc(w.pulls, func(p pull) bool { return p.inbox == inbox })
+	if pause > 0 {
+		w.pausedTo = time.Now().Add(pause)
+		w.suspect.Store(true)
+	}
+	if problem != nil {
+		w.problem = problem
+	}
+	w.mu.Unlock()
+	w.notify()
+}

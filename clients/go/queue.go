@@ -1,0 +1,116 @@
+package holdfast
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// queueInfo is the reply to a declaration.
+type queueInfo struct {
+	Subjects    []string      `json:"subjects"`
+	TenantToken int           `json:"tenant_token"`
+	History     bool          `json:"history"`
+	Consumer    string        `json:"consumer"`
+	AckWait     time.Duration `json:"ack_wait"`
+	MaxBatch    int           `json:"max_batch"`
+	MaxExpires  time.Duration `json:"max_expires"`
+}
+
+// declare creates a queue if it is missing, and describes it.
+func (c *Client) declare(ctx context.Context, queue string, request apiRequest) (*queueInfo, error) {
+	info := &queueInfo{AckWait: 30 * time.Second}
+	request.TenantToken = c.tenantTokens[queue]
+	if err := c.call(ctx, "DECLARE", queue, &request, info); err != nil {
+		return nil, err
+	}
+	if request.TenantToken != 0 && request.TenantToken != info.TenantToken {
+		return nil, invalidf("WithTenantToken says %d, but queue %s was created with tenant token %d, which cannot change",
+			request.TenantToken, queue, info.TenantToken)
+	}
+	c.queues.Store(queue, info)
+	return info, nil
+}
+
+// known returns the last description of a queue, or nil.
+func (c *Client) known(queue string) *queueInfo {
+	value, _ := c.queues.Load(queue)
+	info, _ := value.(*queueInfo)
+	return info
+}
+
+// describe declares a queue once. For a user who may not do that, it assumes the defaults.
+func (c *Client) describe(ctx context.Context, queue string) (*queueInfo, error) {
+	if info := c.known(queue); info != nil {
+		return info, nil
+	}
+	info, err := c.declare(ctx, queue, apiRequest{})
+	if errors.Is(err, ErrPermission) {
+		info, err = &queueInfo{History: true}, nil
+		c.queues.Store(queue, info)
+	}
+	return info, err
+}
+
+// tenantToken returns the position of the tenant in a queue's subjects, or 0. It asks the server only for jobs with tenants.
+func (c *Client) tenantToken(ctx context.Context, jobs []*Request) (int, error) {
+	queue := jobs[0].Queue
+	if token := c.tenantTokens[queue]; token != 0 {
+		return token, nil
+	}
+	if info := c.known(queue); info != nil {
+		return info.TenantToken, nil
+	}
+	if !slices.ContainsFunc(jobs, func(job *Request) bool { return job.Header(hdrTenant) != "" }) {
+		return 0, nil
+	}
+	info, err := c.describe(ctx, queue)
+	if err != nil {
+		return 0, err
+	}
+	return info.TenantToken, nil
+}
+
+// takes reports whether the queue stores the jobs of a subject.
+func (q *queueInfo) takes(subject string) bool {
+	return slices.ContainsFunc(q.Subjects, func(filter string) bool {
+		patterns, tokens := strings.Split(filter, "."), strings.Split(subject, ".")
+		if last := len(patterns) - 1; patterns[last] == ">" && len(tokens) > last {
+			patterns, tokens = patterns[:last], tokens[:last]
+		}
+		return slices.EqualFunc(patterns, tokens, func(pattern, token string) bool { return pattern == "*" || pattern == token })
+	})
+}
+
+func (q *queueInfo) errNotTaken(queue, subject string) error {
+	return fmt.Errorf(`%w takes %s: %s has the subjects %q; add it with "holdfast queue edit %[3]s --subjects"`,
+		ErrNoQueue, subject, queue, q.Subjects)
+}
+
+// insertTenant returns the subject of a task in a queue with a tenant token.
+func insertTenant(subject, tenant string, position int) (string, error) {
+	tokens := strings.Split(subject, ".")
+	switch {
+	case tenant == "":
+		return "", invalidf("the queue of %s has a tenant token, so each job needs the option Tenant", subject)
+	case !isWord(tenant, ".*>"):
+		return "", invalidf("the tenant %.100q is part of a subject, and cannot have spaces, dots or wildcards", tenant)
+	case position < 1 || position > len(tokens)+1:
+		return "", invalidf("the tenant cannot be token %d of the subject %s", position, subject)
+	}
+	return strings.Join(slices.Insert(tokens, position-1, tenant), "."), nil
+}
+
+// taskOf returns the task of a job's subject.
+func taskOf(subject string, tenantToken int) string {
+	if tenantToken > 0 {
+		if tokens := strings.Split(subject, "."); tenantToken <= len(tokens) {
+			subject = strings.Join(slices.Delete(tokens, tenantToken-1, tenantToken), ".")
+		}
+	}
+	_, task, _ := strings.Cut(subject, ".")
+	return task
+}

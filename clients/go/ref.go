@@ -1,0 +1,242 @@
+package holdfast
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// resultWait is how long one request waits for a job to end. A request that a leader change loses costs that much time.
+const resultWait = "5s"
+
+// A Ref refers to an enqueued job, also after a redrive. Its requests can reach the jobs of all tenants of the queue, so
+// permit them only to trusted applications.
+type Ref[A, R any] struct {
+	// Seq is the job's sequence in its queue. It is 0 in the Ref of [Task.ByID].
+	Seq uint64
+	// Duplicate says that nothing was stored, because this job already had the ID or unique name.
+	Duplicate bool
+
+	client *Client
+	task   *Task[A, R]
+	name   *Request // with the ID and tenant
+}
+
+// ByID refers to the job with an [ID]. If the job has a [Tenant], pass that option.
+func (t *Task[A, R]) ByID(c *Client, id string, tenant ...Option) *Ref[A, R] {
+	name := t.with(tenant)
+	name.SetHeader(hdrID, id)
+	if id == "" || slices.ContainsFunc(tenant, func(option Option) bool {
+		h, ok := option.(header)
+		return !ok || h.name != hdrTenant
+	}) {
+		name.err = invalidf("ByID needs an ID, and takes no option but Tenant")
+	}
+	return &Ref[A, R]{client: c, task: t, name: name}
+}
+
+// BySeq refers to the job with the sequence that [Ref.Seq] or [Job.Seq] had.
+func (t *Task[A, R]) BySeq(c *Client, seq uint64) *Ref[A, R] {
+	return &Ref[A, R]{Seq: seq, client: c, task: t}
+}
+
+func (r *Ref[A, R]) call(ctx context.Context, verb string, request apiRequest, reply any) error {
+	switch {
+	case r.task.template.err != nil:
+		return r.task.template.err
+	case r.name == nil:
+		request.Seq, request.Follow = r.Seq, true
+	case r.name.err != nil:
+		return r.name.err
+	default:
+		request.ID, request.Tenant = r.name.Header(hdrID), r.name.Header(hdrTenant)
+	}
+	return r.client.call(ctx, verb, r.task.template.Queue, &request, reply)
+}
+
+// Result waits until the job has ended, or ctx has, and returns the result. It waits through retries and outages. If the
+// job is dead or cancelled, the error is a [*JobError].
+func (r *Ref[A, R]) Result(ctx context.Context) (R, error) {
+	var none R
+	for {
+		var info jobInfo
+		err := r.call(ctx, "INFO", apiRequest{Wait: resultWait}, &info)
+		switch {
+		case err != nil && ctx.Err() != nil:
+			return none, ctx.Err()
+		case errors.Is(err, ErrUnconfirmed):
+		case errors.Is(err, ErrUnknownJob), err == nil && info.State == stateDone && len(info.Result) == 0:
+			return none, r.explainNoResult(ctx, err)
+		case err != nil:
+			return none, err
+		case info.State == stateDone, info.State == stateDead, info.State == stateCancelled:
+			return resultOf[R](info.outcome())
+		}
+	}
+}
+
+// explainNoResult returns err, unless the queue cannot keep results.
+func (r *Ref[A, R]) explainNoResult(ctx context.Context, err error) error {
+	queue := r.task.template.Queue
+	if info, _ := r.client.describe(ctx, queue); info != nil && !info.History {
+		return fmt.Errorf(`%w: queue %s has no history, so it keeps no results; run "holdfast queue edit %[2]s --history"`,
+			ErrUnknownJob, queue)
+	}
+	return err
+}
+
+// Cancel removes the job and the children of its [Map] steps, to any depth. The context of a running handler ends within
+// about 5 seconds.
+func (r *Ref[A, R]) Cancel(ctx context.Context) error {
+	return r.call(ctx, "CANCEL", apiRequest{Children: true}, nil)
+}
+
+// RunNow ends the job's delay, its pause before a retry, or its [Sleep].
+func (r *Ref[A, R]) RunNow(ctx context.Context) error { return r.call(ctx, "RUN", apiRequest{}, nil) }
+
+// Signal stores a named value with the job, before or during its [WaitFor]. The first value of a name wins; a later one
+// is no error. A job takes up to 64 signals of 16 KiB each.
+func (r *Ref[A, R]) Signal(ctx context.Context, name string, value any) error {
+	data, err := json.Marshal(value)
+	if err != nil {
+		return invalidf("the value of signal %q: %w", name, err)
+	}
+	if err := checkSignalName(name); err != nil {
+		return err
+	}
+	return r.call(ctx, "SIGNAL", apiRequest{Name: name, Value: data}, nil)
+}
+
+func checkSignalName(name string) error {
+	if !isWord(name, "") {
+		return invalidf("the signal name %.100q is empty, or has a space or a control character", name)
+	}
+	return nil
+}
+
+// Info describes a job. Fields that do not apply are zero.
+type Info[A, R any] struct {
+	Seq             uint64
+	ID, Tenant, Key string
+	Priority        Priority
+	// State is "blocked" (by its key), "waiting" (for other jobs), "delayed", "ready", "running", "done", "dead" or
+	// "cancelled".
+	State string
+	// HeldBy says why the job is not running, such as "time", "key", "signal" or "no_worker".
+	HeldBy string
+	// Attempts includes a running attempt, but no run that was suspended or snoozed.
+	Attempts, MaxAttempts int
+	// Due is when a delayed job may run.
+	Enqueued, Due, Started, Ended time.Time
+	Worker, Progress              string
+	// Errors has the errors of the last ten failed attempts, oldest first.
+	Errors []string
+	Steps  []StepInfo
+	// Args and Result are zero if they do not decode. The server reports only arguments of up to 4 KiB.
+	Args   A
+	Result R
+}
+
+// StepInfo is a saved step of a job.
+type StepInfo struct {
+	Name string
+	// Kind is "step", "sleep", "signal" or "map".
+	Kind string
+	// State is "waiting", "received" or "timeout" for a signal, and "starting" or "waiting" for a map.
+	State string
+	Value json.RawMessage
+}
+
+// Info returns the job's current state, or its record after it has ended.
+func (r *Ref[A, R]) Info(ctx context.Context) (*Info[A, R], error) {
+	var info jobInfo
+	if err := r.call(ctx, "INFO", apiRequest{}, &info); err != nil {
+		return nil, err
+	}
+	return typedInfo[A, R](&info), nil
+}
+
+// jobInfo is the server's description of a job.
+type jobInfo struct {
+	Seq             uint64
+	ID, Tenant, Key string
+	Priority        Priority
+	State, Reason   string
+	HeldBy          string `json:"held_by"`
+	Attempts        int
+	MaxAttempts     int `json:"max_attempts"`
+
+	Published, Due, Started, Ended time.Time
+	Worker, Progress               string
+	Errors                         []attemptError
+	Data, Result, Checkpoint       []byte
+	Size                           int
+	ResultTruncated                bool `json:"result_truncated"`
+}
+
+type attemptError struct{ Reason, Text string }
+
+func (e attemptError) String() string {
+	if e.Text == "" {
+		return e.Reason
+	}
+	return e.Text
+}
+
+func typedInfo[A, R any](job *jobInfo) *Info[A, R] {
+	info := &Info[A, R]{
+		Seq: job.Seq, ID: job.ID, Tenant: job.Tenant, Key: job.Key, Priority: job.Priority, State: job.State,
+		HeldBy: job.HeldBy, Attempts: job.Attempts, MaxAttempts: job.MaxAttempts, Enqueued: job.Published, Due: job.Due,
+		Started: job.Started, Ended: job.Ended, Worker: job.Worker, Progress: job.Progress,
+	}
+	for _, failure := range job.Errors {
+		info.Errors = append(info.Errors, failure.String())
+	}
+	if saved, err := decode[checkpoint](job.Checkpoint); err == nil {
+		for _, s := range saved.Steps {
+			info.Steps = append(info.Steps, StepInfo{Name: s.Name, Kind: s.Kind, State: s.State, Value: s.Value})
+		}
+	}
+	if args, err := decode[A](job.Data); err == nil && len(job.Data) == job.Size {
+		info.Args = args
+	}
+	if result, err := resultOf[R](job.outcome()); err == nil {
+		info.Result = result
+	}
+	return info
+}
+
+// An outcome is the end of a job, as the results of a batch list it.
+type outcome struct {
+	Position             int
+	Seq                  uint64
+	State, Reason, Error string
+	Result               []byte
+	Truncated            bool `json:"result_truncated"`
+}
+
+func (j *jobInfo) outcome() outcome {
+	o := outcome{Seq: j.Seq, State: j.State, Reason: j.Reason, Result: j.Result, Truncated: j.ResultTruncated}
+	if len(j.Errors) > 0 {
+		o.Error = j.Errors[len(j.Errors)-1].String()
+	}
+	return o
+}
+
+func resultOf[R any](o outcome) (R, error) {
+	var none R
+	if o.State != stateDone {
+		return none, &JobError{Seq: o.Seq, State: o.State, Reason: o.Reason, LastError: o.Error}
+	}
+	if o.Truncated {
+		return none, fmt.Errorf("holdfast: job %d is done, but its worker has cut the result", o.Seq)
+	}
+	result, err := decode[R](o.Result)
+	if err != nil {
+		return none, fmt.Errorf("holdfast: job %d is done, but its result does not decode: %w", o.Seq, err)
+	}
+	return result, nil
+}

@@ -1,0 +1,107 @@
+package holdfast
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+// answerAbandoned stands for the answer to a reply that the worker has stopped repeating.
+const answerAbandoned = "the worker has stopped"
+
+// A replyLane coalesces the replies under one ack prefix.
+type replyLane struct {
+	coalescer[*reply]
+
+	prefix string
+}
+
+func (r *reply) measure() (count, bytes int) {
+	return 1, 3*fieldPrefix + len(r.job.ackSubject) + r.headers.size() + len(r.body)
+}
+
+// replyLane returns the lane for an ack prefix, which changes only with the configuration of the NATS account.
+func (w *worker) replyLane(prefix string) *replyLane {
+	lane := w.replies.Load()
+	if lane == nil || lane.prefix != prefix {
+		lane = &replyLane{prefix: prefix}
+		subject := prefix + ".many"
+		lane.conn, lane.send = w.conn, func(replies []*reply) { w.deliver(subject, replies) }
+		w.replies.Store(lane)
+	}
+	return lane
+}
+
+func (w *worker) send(r *reply) {
+	w.unanswered.Add(1)
+	r.job.lease.replies.add(r)
+}
+
+// deliver repeats replies until each is answered, or the worker has stopped.
+func (w *worker) deliver(subject string, replies []*reply) {
+	for try := 0; ; try++ {
+		sent := time.Now()
+		answers, err := w.exchange(subject, replies)
+		var again []*reply
+		for i, r := range replies {
+			if r.sent = sent; err == nil && string(answers[i]) != answerAgain {
+				w.answer(r, string(answers[i]))
+			} else {
+				r.repeated, again = r.repeated || !errors.Is(err, errDisconnected), append(again, r)
+			}
+		}
+		w.notify()
+		if replies = again; len(replies) == 0 {
+			return
+		}
+		if errors.Is(err, nats.ErrNoResponders) {
+			w.suspect.Store(true)
+		}
+		fatal := err != nil && !errors.Is(err, errTransient)
+		if fatal {
+			w.abort(err)
+		}
+		if fatal || !w.pause(backoff(try)) {
+			for _, r := range replies {
+				w.answer(r, answerAbandoned)
+			}
+			return
+		}
+	}
+}
+
+func (w *worker) answer(r *reply, answer string) {
+	r.answer = answer
+	r.done(r)
+	w.unanswered.Add(-1)
+}
+
+// exchange sends replies once, and returns an answer for each.
+func (w *worker) exchange(subject string, replies []*reply) ([][]byte, error) {
+	size := 0
+	for _, r := range replies {
+		_, bytes := r.measure()
+		size += bytes
+	}
+	if len(replies) == 1 && size > w.conn.bodyLimit() {
+		return [][]byte{[]byte(answerTooLarge)}, nil
+	}
+	body := make([]byte, 0, size)
+	for _, r := range replies {
+		body = appendField(r.headers.appendField(appendField(body, r.job.ackSubject)), r.body)
+	}
+	m := &nats.Msg{Subject: subject, Data: body, Header: nats.Header{hdrJobs: {strconv.Itoa(len(replies))}, hdrWorker: {w.Name}}}
+	answer, err := w.conn.request(w.values, m, answerTimeout)
+	if err != nil {
+		return nil, err
+	}
+	answers := splitFields(answer.Data, len(replies))
+	if answers == nil || answer.Header.Get(hdrJobs) == "" {
+		err = fmt.Errorf("%w: the server answered a worker's replies with %.200q", errTransient, answer.Data)
+		w.report(nil, err)
+	}
+	return answers, err
+}

@@ -1,0 +1,53 @@
+package holdfast
+
+import (
+	"context"
+	"errors"
+)
+
+// A Schedule says when a job is repeated.
+type Schedule struct {
+	// Name is unique within the queue.
+	Name string
+	// Pattern is a cron pattern such as "0 8 * * *", or "@every 90s", "@hourly", "@daily" and the like.
+	Pattern string
+	// TimeZone is an IANA name such as "Europe/Berlin". The default is UTC.
+	TimeZone string
+	// Overlap enqueues a job even if the schedule's previous one has not ended. By default, that firing is skipped.
+	Overlap bool
+}
+
+// Schedule has the server enqueue a job at each firing of s. Call it at every start of the application: an unchanged
+// schedule stays as it is, and fires once however many processes declare it.
+func (t *Task[A, R]) Schedule(ctx context.Context, c *Client, s Schedule, args A, options ...Option) error {
+	job := &Request{}
+	if t.prepare(job, &args, options); job.err != nil {
+		return job.err
+	}
+	info, err := c.declare(ctx, job.Queue, apiRequest{})
+	if err != nil {
+		return err
+	}
+	if c.address(ctx, []*Request{job}); job.err != nil {
+		return job.err
+	}
+	if !info.takes(job.subject) {
+		return info.errNotTaken(job.Queue, job.subject)
+	}
+	return c.call(ctx, "SCHEDULE", job.Queue, &apiRequest{
+		Name: s.Name, Pattern: s.Pattern, TimeZone: s.TimeZone, Overlap: s.Overlap,
+		Subject: job.subject, Headers: job.headers.asMap(), Data: job.Args,
+	}, nil)
+}
+
+// Unschedule removes the schedule with this name from the task's queue, if there is one. Its jobs stay.
+func (t *Task[A, R]) Unschedule(ctx context.Context, c *Client, name string) error {
+	if t.template.err != nil {
+		return t.template.err
+	}
+	err := c.call(ctx, "SCHEDULE", t.template.Queue, &apiRequest{Action: "delete", Name: name}, nil)
+	if errors.Is(err, ErrUnknownJob) || errors.Is(err, ErrNoQueue) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,329 @@
+package holdfast
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// Step returns the saved value of the step with this name. If there is none, it calls run, and saves the value durably
+// before it returns. An error is not saved. The value is returned as decoded from its JSON, as a later run would get it.
+//
+// A step runs at least once: a crash just before the save repeats it. Steps may run concurrently, but run must not call
+// [Sleep], [WaitFor] or [Map]. All steps of a job share 256 KiB.
+//
+// The error is [Permanent] if the name was used before in this run, if the value is too large or not JSON, or if a saved
+// value does not decode into T.
+func Step[T any](ctx context.Context, job *Job, name string, run func() (T, error)) (T, error) {
+	var none T
+	step, saved, err := job.enter(ctx, name, kindStep)
+	if err == nil && !saved {
+		err = job.execute(ctx, func() error {
+			value, err := run()
+			if err != nil {
+				return err
+			}
+			if step.Value, err = json.Marshal(&value); err != nil {
+				return permanentf("step %q succeeded, but its value is not JSON: %w", name, err)
+			}
+			return job.save(step)
+		})
+	}
+	if err != nil {
+		return none, err
+	}
+	return stepValue[T](step)
+}
+
+// Sleep suspends the job for d, and returns [ErrSuspended]. In later runs it returns nil.
+func Sleep(ctx context.Context, job *Job, name string, d time.Duration) error {
+	step, saved, err := job.enter(ctx, name, kindSleep)
+	if err != nil || saved {
+		return err
+	}
+	if d > maxDelay {
+		return permanentf("step %q sleeps for %s; the limit is 366 days", name, d)
+	}
+	_, err = job.suspend(ctx, step, "+SNOOZE "+formatDelay(d))
+	return err
+}
+
+// WaitFor returns the value of the signal with this name; see [Ref.Signal]. If there is none yet, it suspends the job and
+// returns [ErrSuspended]. The job runs again when the signal arrives, or else after timeout, which may be [Forever].
+// After a timeout, received is false, also in all later runs.
+func WaitFor[T any](ctx context.Context, job *Job, name string, timeout time.Duration) (value T, received bool, err error) {
+	if err := checkSignalName(name); err != nil {
+		return value, false, Permanent(err)
+	}
+	step, saved, err := job.enter(ctx, name, kindSignal)
+	if saved {
+		timeout = 0 // the wait is over
+	}
+	if err == nil && (!saved || step.State == stepWaiting) {
+		step, err = job.awaitSignal(ctx, step, timeout)
+	}
+	if err != nil || step.State != stepReceived {
+		return value, false, err
+	}
+	value, err = stepValue[T](step)
+	return value, err == nil, err
+}
+
+// awaitSignal suspends the job, or saves the step with its signal or timeout.
+func (j *Job) awaitSignal(ctx context.Context, step savedStep, timeout time.Duration) (savedStep, error) {
+	step.State = stepWaiting
+	answer, err := j.suspend(ctx, step, "+SIGNAL "+step.Name+" "+formatWait(timeout))
+	if err != nil {
+		return step, err
+	}
+	step.State = stepTimeout
+	if value, received := strings.CutPrefix(answer, answerValue); received {
+		step.State, step.Value = stepReceived, json.RawMessage(strings.TrimSpace(value))
+	}
+	if len(step.Value) > 0 && !json.Valid(step.Value) {
+		return step, permanentf("the value of signal %q is not JSON: %.100q", step.Name, step.Value)
+	}
+	return step, j.save(step)
+}
+
+func stepValue[T any](step savedStep) (T, error) {
+	value, err := decode[T](step.Value)
+	if err != nil {
+		return value, permanentf("the saved value of step %q does not decode: %w", step.Name, err)
+	}
+	return value, nil
+}
+
+const (
+	kindStep   = "step"
+	kindSleep  = "sleep"
+	kindSignal = "signal"
+	kindMap    = "map"
+
+	stepStarting = "starting"
+	stepWaiting  = "waiting"
+	stepReceived = "received"
+	stepTimeout  = "timeout"
+)
+
+// A checkpoint has the saved steps of a job, in the format that all libraries and the console share.
+type checkpoint struct {
+	Steps []savedStep `json:"steps"`
+}
+
+type savedStep struct {
+	Name  string          `json:"name"`
+	Kind  string          `json:"kind"`
+	State string          `json:"state,omitempty"`
+	Value json.RawMessage `json:"value,omitempty"`
+	Batch string          `json:"batch,omitempty"`
+	Count int             `json:"count,omitempty"`
+}
+
+// steps is the state of a run's steps.
+type steps struct {
+	// mu is held during each write of the checkpoint, so that an older one cannot overtake a newer one.
+	mu      sync.Mutex
+	saved   []savedStep
+	entered map[string]bool // nil until the first step
+	running int
+	// idle is closed when running returns to 0.
+	idle chan struct{}
+}
+
+func (s *steps) index(name string) int {
+	return slices.IndexFunc(s.saved, func(step savedStep) bool { return step.Name == name })
+}
+
+// stopped returns the reason why no further step may start, if there is one.
+func (j *Job) stopped(ctx context.Context) error {
+	if j.owner == nil {
+		return invalidf("steps need a job from Client.Work or from a TestClient")
+	}
+	if err := context.Cause(&j.ctx); err != nil {
+		return err
+	}
+	return context.Cause(ctx)
+}
+
+// enter claims the name of a step for this run. It returns the saved step, or else a new one.
+func (j *Job) enter(ctx context.Context, name, kind string) (step savedStep, saved bool, err error) {
+	s := &j.steps
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := j.stopped(ctx); err != nil {
+		return step, false, err
+	}
+	if s.entered == nil {
+		data, err := base64.StdEncoding.DecodeString(j.Header(hdrCheckpoint))
+		earlier, invalid := decode[checkpoint](data)
+		if err != nil || invalid != nil {
+			return step, false, permanentf("the job's checkpoint does not hold steps: %.100q", data)
+		}
+		s.saved, s.entered = earlier.Steps, map[string]bool{}
+	}
+	switch {
+	case name == "" || !printable(name):
+		return step, false, permanentf("the step name %.100q is empty or has a control character", name)
+	case s.entered[name]:
+		return step, false, permanentf("the step name %q is used twice in one run; in a loop, add the index to it", name)
+	}
+	s.entered[name] = true
+	i := s.index(name)
+	if i < 0 {
+		return savedStep{Name: name, Kind: kind}, false, nil
+	}
+	if step = s.saved[i]; step.Kind != kind {
+		return step, false, permanentf("step %q was saved as a %s, and is now a %s; give it a new name", name, step.Kind, kind)
+	}
+	return step, true, nil
+}
+
+// execute calls work, and keeps the job from being suspended meanwhile.
+func (j *Job) execute(ctx context.Context, work func() error) error {
+	s := &j.steps
+	s.mu.Lock()
+	if err := j.stopped(ctx); err != nil {
+		s.mu.Unlock()
+		return err
+	}
+	if s.running++; s.running == 1 {
+		s.idle = make(chan struct{})
+	}
+	s.mu.Unlock()
+	defer func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.running--; s.running == 0 {
+			close(s.idle)
+		}
+	}()
+	return work()
+}
+
+// insideStep reports whether the function of a step has called it. A suspension there would wait for itself.
+func insideStep() bool {
+	callers := make([]uintptr, 128)
+	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers)])
+	for {
+		frame, more := frames.Next()
+		if strings.HasSuffix(frame.Function, "/clients/go.(*Job).execute") {
+			return true
+		}
+		if !more || strings.HasSuffix(frame.Function, "/clients/go.(*Job).callHandler") {
+			return false
+		}
+	}
+}
+
+// save stores a step. It does so even if the handler was told to stop, because the step's work is done.
+func (j *Job) save(step savedStep) error {
+	j.steps.mu.Lock()
+	defer j.steps.mu.Unlock()
+	r, err := j.write(step, "+WPI")
+	if err != nil {
+		return err
+	}
+	return j.stepError(step, r.answer)
+}
+
+// suspend stores a step with a reply that may suspend the job, once no other step is running. If the job keeps running,
+// it returns the server's answer.
+func (j *Job) suspend(ctx context.Context, step savedStep, body string) (string, error) {
+	if insideStep() {
+		return "", permanentf("step %q suspends the job, so it cannot be inside the function of another step", step.Name)
+	}
+	s := &j.steps
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for s.running > 0 && j.stopped(ctx) == nil {
+		idle := s.idle
+		s.mu.Unlock()
+		select {
+		case <-idle:
+		case <-ctx.Done():
+		case <-j.ctx.Done():
+		}
+		s.mu.Lock()
+	}
+	if err := j.stopped(ctx); err != nil {
+		return "", err
+	}
+	j.lease.suspending.Store(true)
+	defer j.lease.suspending.Store(false)
+	r, err := j.write(step, body)
+	switch {
+	case err != nil:
+		return "", err
+	case r.answer == "", r.answer == answerLeaseLost && r.repeated:
+		j.ended.Store(true)
+		j.stop(ErrSuspended)
+		return "", ErrSuspended
+	}
+	return r.answer, j.stepError(step, r.answer)
+}
+
+// write sends a reply with the checkpoint that includes step, and waits for the answer. The caller holds steps.mu.
+func (j *Job) write(step savedStep, body string) (*reply, error) {
+	if j.ended.Load() {
+		return nil, cmp.Or(context.Cause(&j.ctx), errReturned)
+	}
+	next := slices.Clone(j.steps.saved)
+	if i := j.steps.index(step.Name); i >= 0 {
+		next[i] = step
+	} else {
+		next = append(next, step)
+	}
+	data, err := json.Marshal(checkpoint{next})
+	if err != nil {
+		return nil, permanentf("step %q: %w", step.Name, err)
+	}
+	answered := make(chan *reply, 1)
+	j.reply(body, headers{{hdrCheckpoint, base64.StdEncoding.EncodeToString(data)}}, func(r *reply) { answered <- r })
+	r := <-answered
+	if accepted(r.answer) {
+		j.steps.saved = next
+	}
+	return r, nil
+}
+
+func accepted(answer string) bool {
+	return answer == "" || answer == answerNoSignal || strings.HasPrefix(answer, answerValue)
+}
+
+// stepError returns the error for the answer to a write of the checkpoint.
+func (j *Job) stepError(step savedStep, answer string) error {
+	switch {
+	case accepted(answer):
+		return nil
+	case j.stopFor(answer):
+		return context.Cause(&j.ctx)
+	case answer == answerTooLarge:
+		return permanentf("step %q makes the job's checkpoint too large; store large values elsewhere", step.Name)
+	case answer == answerNoHistory:
+		return permanentf("step %q cannot be saved: %w", step.Name, errNoHistory)
+	}
+	return Permanent(fmt.Errorf("%w: step %q: %s", ErrRejected, step.Name, answer))
+}
+
+// stopFor ends the handler's context if an answer says that the run is over, and reports whether it does.
+func (j *Job) stopFor(answer string) bool {
+	switch {
+	case answer == answerCancelled:
+		j.stop(ErrCancelled)
+	case answer != answerLeaseLost && answer != answerAbandoned:
+		return false
+	case time.Until(j.ctx.deadline) < tick: // the server's timeout starts a little earlier
+		j.stop(errTimeout)
+	default:
+		j.stop(ErrLeaseLost)
+	}
+	return true
+}

@@ -1,0 +1,136 @@
+package holdfast
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A Task is a kind of job, with arguments of type A and a result of type R. Both are encoded with encoding/json. For a
+// task without a result, let R be any, and return nil.
+//
+// If A has the method Validate() error, an enqueue calls it, and so does a worker before the handler.
+type Task[A, R any] struct {
+	// template has the defaults, and the error of an invalid name or default.
+	template Request
+}
+
+// NewTask declares a task. It contacts no server, so it suits a package-level variable; an invalid name fails each use.
+// The tasks of one queue share its workers and can be parts of one workflow.
+func NewTask[A, R any](queue, name string, defaults ...Option) *Task[A, R] {
+	job := Request{Queue: queue, Task: name, subject: strings.ToLower(queue) + "." + name}
+	for _, option := range defaults {
+		option.apply(&job)
+	}
+	switch {
+	case !isWord(queue, `.*>/\`):
+		job.err = invalidf("the queue name %.100q is empty, or has a space, a dot, a slash or a wildcard", queue)
+	case !isWord(name, "*>") || slices.Contains(strings.Split(name, "."), ""):
+		job.err = invalidf("the task name %.100q is empty, or has a space, a wildcard or a misplaced dot", name)
+	}
+	return &Task[A, R]{template: job}
+}
+
+// A Handler is a task with the function that runs its jobs. [Task.Handle] returns it.
+type Handler struct {
+	task    *Request
+	timeout time.Duration // 0 unless the task has one
+	run     func(context.Context, *Job) ([]byte, error)
+}
+
+// Handle returns the handler that runs the task's jobs with run, for [Client.Work] or [TestClient.Drain].
+//
+// If run returns an error or panics, the job is retried; [Permanent], [RetryAfter] and [Snooze] change that. It should
+// return soon after its context has ended.
+func (t *Task[A, R]) Handle(run func(ctx context.Context, job *Job, args A) (R, error)) Handler {
+	timeout := parseDuration(t.template.Header(hdrTimeout))
+	return Handler{task: &t.template, timeout: timeout, run: func(ctx context.Context, job *Job) ([]byte, error) {
+		args, err := decode[A](job.Args)
+		if err == nil {
+			err = validate(&args)
+		}
+		if err != nil {
+			return nil, permanentf("the arguments are invalid: %w", err)
+		}
+		result, err := run(ctx, job, args)
+		if _, nothing := any(&result).(*struct{}); err != nil || nothing {
+			return nil, err
+		}
+		data, err := json.Marshal(&result)
+		if err != nil {
+			return nil, permanentf("the handler succeeded, but its result is not JSON: %w", err)
+		}
+		return data, nil
+	}}
+}
+
+// indexHandlers returns handlers by queue and task.
+func indexHandlers(handlers []Handler) (map[string]map[string]*Handler, error) {
+	queues := map[string]map[string]*Handler{}
+	for _, h := range handlers {
+		switch {
+		case h.task == nil:
+			return nil, invalidf("a Handler must come from Task.Handle")
+		case h.task.err != nil:
+			return nil, h.task.err
+		case queues[h.task.Queue][h.task.Task] != nil:
+			return nil, invalidf("task %s of queue %s has two handlers", h.task.Task, h.task.Queue)
+		case queues[h.task.Queue] == nil:
+			queues[h.task.Queue] = map[string]*Handler{}
+		}
+		queues[h.task.Queue][h.task.Task] = &h
+	}
+	return queues, nil
+}
+
+// decode reads JSON. Empty data is the zero value.
+func decode[T any](data []byte) (T, error) {
+	var value T
+	if len(data) == 0 {
+		return value, nil
+	}
+	err := json.Unmarshal(data, &value)
+	return value, err
+}
+
+func validate[A any](args *A) error {
+	type validator interface{ Validate() error }
+	if v, ok := any(args).(validator); ok {
+		return v.Validate()
+	}
+	if v, ok := any(*args).(validator); ok {
+		return v.Validate()
+	}
+	return nil
+}
+
+// with returns the template with further options.
+func (t *Task[A, R]) with(options []Option) *Request {
+	job := t.template
+	job.headers = slices.Clone(job.headers)
+	for _, option := range options {
+		option.apply(&job)
+	}
+	return &job
+}
+
+// prepare fills in a new job. If it is invalid, its err is set.
+func (t *Task[A, R]) prepare(job *Request, args *A, options ...[]Option) {
+	*job = t.template
+	job.headers = slices.Clone(job.headers)
+	for _, list := range options {
+		for _, option := range list {
+			option.apply(job)
+		}
+	}
+	err := validate(args)
+	if err == nil {
+		job.Args, err = json.Marshal(args)
+	}
+	if err != nil {
+		job.err = fmt.Errorf("%w: the arguments of %s: %w", ErrInvalid, job.Task, err)
+	}
+}

@@ -1,0 +1,192 @@
+package holdfast
+
+import (
+	"encoding/binary"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+)
+
+const (
+	hdrAfter       = "Holdfast-After"
+	hdrBackoff     = "Holdfast-Backoff"
+	hdrBatch       = "Holdfast-Batch"
+	hdrCheckpoint  = "Holdfast-Checkpoint"
+	hdrDelay       = "Holdfast-Delay"
+	hdrDeliverAt   = "Holdfast-Deliver-At"
+	hdrEmpty       = "Holdfast-Empty"
+	hdrID          = "Holdfast-Id"
+	hdrJobs        = "Holdfast-Jobs"
+	hdrKey         = "Holdfast-Key"
+	hdrMaxAttempts = "Holdfast-Max-Attempts"
+	hdrMaxDelay    = "Holdfast-Max-Delay"
+	hdrOnFailure   = "Holdfast-On-Failure"
+	hdrParent      = "Holdfast-Parent"
+	hdrPosition    = "Holdfast-Position"
+	hdrPriority    = "Holdfast-Priority"
+	hdrProgress    = "Holdfast-Progress"
+	hdrReplace     = "Holdfast-Replace"
+	hdrRetryAfter  = "Holdfast-Retry-After"
+	hdrReuseID     = "Holdfast-Reuse-Id"
+	hdrTenant      = "Holdfast-Tenant"
+	hdrTimeout     = "Holdfast-Timeout"
+	hdrUnique      = "Holdfast-Unique"
+	hdrWorker      = "Holdfast-Worker"
+	hdrTTL         = "Nats-TTL"
+)
+
+// The server's answers to the replies of a worker. An empty answer confirms a reply.
+const (
+	answerAgain     = "-ERR again"
+	answerCancelled = "-ERR cancelled"
+	answerLeaseLost = "-ERR lease lost"
+	answerNoHistory = "-ERR no history"
+	answerNoSignal  = "-ERR no signal"
+	answerTooLarge  = "-ERR too large"
+	answerValue     = "+VALUE"
+)
+
+const (
+	stateDone      = "done"
+	stateDead      = "dead"
+	stateCancelled = "cancelled"
+)
+
+const (
+	// maxEntries is the most jobs or replies in one coalesced message.
+	maxEntries = 1000
+	// fieldPrefix is the size of the length before each field of a coalesced message.
+	fieldPrefix = 4
+	// maxDelay is the longest delay that the server accepts.
+	maxDelay = 366 * 24 * time.Hour
+)
+
+func appendField[T ~string | ~[]byte](body []byte, field T) []byte {
+	return append(binary.BigEndian.AppendUint32(body, uint32(len(field))), field...)
+}
+
+// splitFields returns the fields of a coalesced message, which share its memory. It returns nil if body is malformed.
+func splitFields(body []byte, expected int) [][]byte {
+	fields := make([][]byte, 0, min(max(expected, 0), len(body)/fieldPrefix))
+	for len(body) >= fieldPrefix {
+		end := fieldPrefix + uint64(binary.BigEndian.Uint32(body))
+		if end > uint64(len(body)) {
+			return nil
+		}
+		fields, body = append(fields, body[fieldPrefix:end:end]), body[end:]
+	}
+	if len(body) > 0 || len(fields) != expected {
+		return nil
+	}
+	return fields
+}
+
+type header struct{ name, value string }
+
+// headers are the headers of an outgoing job or reply.
+type headers []header
+
+func (h headers) get(name string) string {
+	for _, entry := range h {
+		if entry.name == name {
+			return entry.value
+		}
+	}
+	return ""
+}
+
+func (h headers) without(name string) headers {
+	return slices.DeleteFunc(h, func(entry header) bool { return entry.name == name })
+}
+
+func (h headers) with(name, value string) headers {
+	return append(h.without(name), header{name, value})
+}
+
+func (h headers) size() int {
+	size := 0
+	for _, entry := range h {
+		size += len(entry.name) + len(": \r\n") + len(entry.value)
+	}
+	return size
+}
+
+func (h headers) appendLines(body []byte) []byte {
+	for _, entry := range h {
+		body = append(append(append(append(body, entry.name...), ": "...), entry.value...), "\r\n"...)
+	}
+	return body
+}
+
+func (h headers) appendField(body []byte) []byte {
+	return h.appendLines(binary.BigEndian.AppendUint32(body, uint32(h.size())))
+}
+
+func (h headers) asMap() map[string]string {
+	values := make(map[string]string, len(h))
+	for _, entry := range h {
+		values[entry.name] = entry.value
+	}
+	return values
+}
+
+// validate rejects headers that would not arrive as they are.
+func (h headers) validate() error {
+	for _, entry := range h {
+		switch {
+		case entry.name == "" || strings.ContainsFunc(entry.name, func(r rune) bool { return r <= ' ' || r > '~' || r == ':' }):
+			return invalidf("%.100q is not a header name", entry.name)
+		case !printable(entry.value):
+			return invalidf("%s %.100q has a control character or is not UTF-8", entry.name, entry.value)
+		case strings.TrimSpace(entry.value) != entry.value:
+			return invalidf("%s %.100q starts or ends with a space", entry.name, entry.value)
+		case entry.value == "" && strings.HasPrefix(entry.name, "Holdfast-"):
+			return invalidf("%s is empty", entry.name)
+		}
+	}
+	return nil
+}
+
+// findHeader returns the value of a header in lines of the form "Name: value\r\n". An exact name comes before other cases.
+func findHeader(lines, name string) string {
+	found := ""
+	for line := range strings.Lines(lines) {
+		if len(line) <= len(name) || line[len(name)] != ':' {
+			continue
+		}
+		if key, value := line[:len(name)], strings.TrimSpace(line[len(name)+1:]); key == name {
+			return value
+		} else if found == "" && strings.EqualFold(key, name) {
+			found = value
+		}
+	}
+	return found
+}
+
+func printable(text string) bool {
+	return utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
+}
+
+// isWord reports whether text is printable, not empty, and free of spaces and the forbidden characters.
+func isWord(text, forbidden string) bool {
+	return text != "" && printable(text) && !strings.ContainsFunc(text, unicode.IsSpace) && !strings.ContainsAny(text, forbidden)
+}
+
+// formatDelay limits a delay of a worker's reply to the range that the server accepts.
+func formatDelay(d time.Duration) string { return min(max(d, 0), maxDelay).String() }
+
+// parseDuration is [time.ParseDuration] with a leading number of days, as in "1d12h". It returns 0 for invalid text.
+func parseDuration(text string) time.Duration {
+	var hours time.Duration
+	if days, rest, found := strings.Cut(text, "d"); found {
+		hours, _ = time.ParseDuration(days + "h")
+		text = rest
+	}
+	if text == "" {
+		return 24 * hours
+	}
+	rest, _ := time.ParseDuration(text)
+	return 24*hours + rest
+}

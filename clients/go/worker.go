@@ -1,0 +1,310 @@
+package holdfast
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	defaultConcurrency = 10
+	defaultGrace       = 25 * time.Second
+	// stopWait is how long handlers get to return after the grace period, and confirmWait how long their outcomes are
+	// repeated. With the default grace, a shutdown thus fits the 30 s that Kubernetes allows.
+	stopWait    = 2 * time.Second
+	confirmWait = 3 * time.Second
+	// warnEvery limits warnings that every job would repeat.
+	warnEvery = time.Minute
+)
+
+// Worker has the settings of [Client.Work]. The zero value is ready to use.
+type Worker struct {
+	// Concurrency is the most jobs of each queue that run at once. The default is 10.
+	Concurrency int
+	// Grace is how long running jobs may continue after the context of Work has ended. The default is 25 seconds; a
+	// negative value means none.
+	Grace time.Duration
+	// Name appears in the info of the jobs that this worker runs. The default is the name of the NATS connection, or else
+	// the host name and process ID.
+	Name string
+	// Service lets programs with different tasks share a queue. The workers of a service get only the jobs of its tasks,
+	// and workers without one get the rest.
+	Service string
+	// OutlastOutages keeps a job running when its lease cannot be renewed. It then survives any outage of the cluster, but
+	// may run beside its retry if only this worker is cut off. By default it is stopped before its lease can end.
+	OutlastOutages bool
+	// OnError is called for each failure that is logged, possibly concurrently. job is nil if the failure is the worker's.
+	OnError func(job *Job, err error)
+}
+
+// Work runs the jobs of the handlers' queues until ctx ends. Use [os/signal.NotifyContext] to end it at SIGTERM.
+//
+// It then takes no more jobs, and waits for the running ones. After the grace period it ends their contexts, returns them
+// to the queue without using an attempt, and returns nil.
+//
+// It keeps running through outages. It returns an error if it cannot start within 15 seconds, lacks a permission, or the
+// connection is closed.
+func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler) error {
+	queues, err := indexHandlers(handlers)
+	host, _ := os.Hostname() // the name is only for display
+	settings.Name = cmp.Or(settings.Name, c.name, host+"-"+strconv.Itoa(os.Getpid()))
+	settings.Concurrency = cmp.Or(settings.Concurrency, defaultConcurrency)
+	settings.Grace = cmp.Or(settings.Grace, defaultGrace)
+	switch {
+	case err != nil:
+		return err
+	case c.conn.transport == nil:
+		return invalidf("a TestClient runs jobs with Drain, not with Work")
+	case len(handlers) == 0 || settings.Concurrency < 0:
+		return invalidf("Work needs a handler, and a concurrency that is not negative")
+	case !printable(settings.Name) || len(settings.Name) > 255:
+		return invalidf("the worker's name %.100q has a control character or over 255 bytes", settings.Name)
+	}
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var running sync.WaitGroup
+	var failure atomic.Pointer[error]
+	for queue, tasks := range queues {
+		w := &worker{
+			Worker: settings, client: c, conn: c.conn, queue: queue, handlers: tasks, values: context.WithoutCancel(ctx),
+			wake: make(chan struct{}, 1), handoff: make(chan *Job), stopped: make(chan struct{}),
+			running: map[*Job]struct{}{}, unknown: map[string]time.Time{}, warned: map[string]time.Time{},
+			abort: func(err error) {
+				failure.CompareAndSwap(nil, &err)
+				fail(err)
+			},
+		}
+		running.Go(func() { w.work(ctx) })
+	}
+	running.Wait()
+	if err := failure.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// A worker runs the jobs of one queue.
+type worker struct {
+	Worker
+
+	client   *Client
+	conn     conn
+	queue    string
+	handlers map[string]*Handler
+	values   context.Context //nolint:containedctx // the parent of the handlers' contexts
+	// abort shuts down all workers of the call to Work, which returns the error.
+	abort func(error)
+	info  atomic.Pointer[queueInfo]
+	inbox string
+	// wake says that a slot is free, a pull is over or replies are answered.
+	wake chan struct{}
+	// handoff passes a job to an idle goroutine, whose stack has grown already.
+	handoff chan *Job
+	stopped chan struct{}
+
+	replies    atomic.Pointer[replyLane]
+	unanswered atomic.Int64
+	// suspect says that the queue may have been deleted or edited.
+	suspect   atomic.Bool
+	pingSince atomic.Pointer[time.Time] // nil unless a ping is unanswered
+
+	mu       sync.Mutex
+	running  map[*Job]struct{}
+	pulls    []pull // oldest first
+	pausedTo time.Time
+	problem  error
+	closing  bool
+	unknown  map[string]time.Time // when each task without a handler was first seen
+	warned   map[string]time.Time
+}
+
+func (w *worker) work(ctx context.Context) {
+	w.setProblem(errors.New("it is starting"))
+	w.client.workers.Store(w, nil)
+	defer w.client.workers.Delete(w)
+	defer close(w.stopped)
+
+	if err := w.declare(ctx); err != nil {
+		if ctx.Err() == nil {
+			w.abort(err)
+		}
+		return
+	}
+	w.inbox = w.conn.NewInbox() + "."
+	unsubscribe, err := w.conn.listen(w.inbox+"*", w.receive)
+	if err != nil {
+		w.abort(fmt.Errorf("holdfast: subscribing for jobs: %w", err))
+		return
+	}
+	go w.keepLeases()
+	if err := w.keepPulling(ctx); err != nil {
+		w.abort(err)
+	}
+	w.shutDown(unsubscribe)
+}
+
+func (w *worker) declare(ctx context.Context) error {
+	request := apiRequest{Service: w.Service}
+	if w.Service != "" {
+		request.Tasks = slices.Sorted(maps.Keys(w.handlers))
+	}
+	info, err := w.client.declare(ctx, w.queue, request)
+	if err == nil {
+		w.info.Store(info)
+	}
+	w.setProblem(err)
+	return err
+}
+
+func (w *worker) shutDown(unsubscribe func()) {
+	graceEnd := time.Now().Add(w.Grace)
+	w.mu.Lock()
+	w.closing, w.problem = true, errors.New("it is shutting down")
+	w.mu.Unlock()
+	unsubscribe()
+
+	idle := func() bool { return len(w.jobs()) == 0 }
+	w.waitUntil(graceEnd, func() bool { return idle() || w.closed() })
+	for _, job := range w.jobs() {
+		job.stop(ErrShutdown)
+	}
+	w.waitUntil(time.Now().Add(stopWait), idle)
+	for _, job := range w.jobs() {
+		job.finish(nil, ErrShutdown)
+	}
+	w.waitUntil(later(graceEnd, time.Now().Add(confirmWait)), func() bool { return w.unanswered.Load() == 0 })
+	if count := w.unanswered.Load(); count > 0 {
+		w.report(nil, fmt.Errorf("%w: stopping with %d unconfirmed replies, whose jobs may run again", ErrUnconfirmed, count))
+	}
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+func (w *worker) closed() bool {
+	err := w.conn.ready()
+	return err != nil && !errors.Is(err, errTransient)
+}
+
+func (w *worker) waitUntil(deadline time.Time, done func() bool) {
+	for !done() && time.Now().Before(deadline) {
+		select {
+		case <-w.wake:
+		case <-time.After(min(tick, time.Until(deadline))):
+		}
+	}
+}
+
+func (w *worker) notify() {
+	select {
+	case w.wake <- struct{}{}:
+	default:
+	}
+}
+
+// jobs returns the jobs whose handlers have not returned.
+func (w *worker) jobs() []*Job {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Collect(maps.Keys(w.running))
+}
+
+// dispatch runs a job that has a slot.
+func (w *worker) dispatch(job *Job) {
+	select {
+	case w.handoff <- job:
+	default:
+		go w.serve(job)
+	}
+}
+
+func (w *worker) serve(job *Job) {
+	for {
+		w.run(job)
+		select {
+		case job = <-w.handoff:
+		case <-w.stopped:
+			return
+		}
+	}
+}
+
+func (w *worker) run(job *Job) {
+	defer func() { // also after runtime.Goexit
+		w.mu.Lock()
+		delete(w.running, job)
+		w.mu.Unlock()
+		w.notify()
+	}()
+	job.run()
+}
+
+func (w *worker) setProblem(err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.problem = err
+}
+
+func (w *worker) health() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.problem != nil {
+		return fmt.Errorf("holdfast: the worker of %s takes no jobs: %w", w.queue, w.problem)
+	}
+	return nil
+}
+
+func (w *worker) report(job *Job, err error) {
+	switch {
+	case job == nil:
+		w.warn(nil, err)
+	case errors.Is(err, errNoHistory) && !errors.As(err, new(permanentError)):
+		w.warn(job, err)
+	default:
+		w.log(slog.LevelError, "job failed", job, err)
+	}
+}
+
+// warn reports a problem, unless it has done so recently.
+func (w *worker) warn(job *Job, err error) {
+	w.mu.Lock()
+	maps.DeleteFunc(w.warned, func(_ string, at time.Time) bool { return time.Since(at) >= warnEvery })
+	_, repeated := w.warned[err.Error()]
+	if repeated = repeated || len(w.warned) >= 100; !repeated {
+		w.warned[err.Error()] = time.Now()
+	}
+	w.mu.Unlock()
+	if !repeated {
+		w.log(slog.LevelWarn, "worker problem", job, err)
+	}
+}
+
+func (w *worker) log(level slog.Level, event string, job *Job, err error) {
+	attrs := []any{"queue", w.queue}
+	if job != nil {
+		attrs = append(attrs, "task", job.Task, "seq", job.Seq, "attempt", job.Attempt)
+	}
+	w.client.log().Log(w.values, level, "holdfast: "+event, append(attrs, "error", err)...)
+	if w.OnError == nil {
+		return
+	}
+	defer func() {
+		if value := recover(); value != nil {
+			w.client.log().Error("holdfast: OnError panicked", "panic", value)
+		}
+	}()
+	w.OnError(job, err)
+}
