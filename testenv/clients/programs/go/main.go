@@ -1,0 +1,195 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+
+	holdfast "github.com/holdfast-mq/holdfast/clients/go"
+	holdfastotel "github.com/holdfast-mq/holdfast/clients/go/otel"
+)
+
+type object = map[string]any
+
+// A command has the fields of all commands.
+type command struct {
+	ID          int
+	Do, Queue   string
+	TenantToken int `json:"tenant_token"`
+
+	Task    string
+	Args    json.RawMessage
+	Options options
+	Jobs    []struct {
+		Args    json.RawMessage
+		Options options
+	}
+	Items []json.RawMessage
+
+	Handle        int
+	JobID         string `json:"job_id"`
+	Tenant        string
+	Seq           uint64
+	Name, Pattern string
+	Value         json.RawMessage
+
+	Tasks       []string
+	Concurrency int
+	Service     string
+	GraceMS     *millis `json:"grace_ms"`
+	Signals     map[string]json.RawMessage
+
+	Run            int
+	Catch, Invalid bool
+	MS             millis
+	RetryMS        *millis `json:"retry_ms"`
+	Text           string
+}
+
+type millis int64
+
+func (m millis) duration() time.Duration { return time.Duration(m) * time.Millisecond }
+
+type program struct {
+	connect    func() (*nats.Conn, error)
+	middleware []holdfast.Middleware
+
+	mu      sync.Mutex
+	out     *json.Encoder
+	clients map[string]*holdfast.Client
+	handles map[int]*rawRef
+	runs    map[int]chan *command
+}
+
+func main() {
+	p := &program{
+		connect: sync.OnceValues(connect), out: json.NewEncoder(os.Stdout),
+		clients: map[string]*holdfast.Client{}, handles: map[int]*rawRef{}, runs: map[int]chan *command{},
+	}
+	if os.Getenv("TRACE") == "1" {
+		p.middleware = append(p.middleware, holdfastotel.Middleware(sdktrace.NewTracerProvider(sdktrace.WithSyncer(p))))
+	}
+	for input := json.NewDecoder(os.Stdin); ; {
+		c := &command{}
+		if err := input.Decode(c); errors.Is(err, io.EOF) {
+			return
+		} else if err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		switch {
+		case c.Run != 0:
+			p.mu.Lock()
+			run := p.runs[c.Run]
+			p.mu.Unlock()
+			run <- c
+		case c.Do == "work":
+			ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+			go func() {
+				p.reply(c, nil, p.work(ctx, c))
+				stop()
+				os.Exit(0)
+			}()
+		default:
+			go func() {
+				value, err := p.execute(context.Background(), c)
+				p.reply(c, value, err)
+			}()
+		}
+	}
+}
+
+func connect() (*nats.Conn, error) {
+	settings := []nats.Option{
+		nats.MaxReconnects(-1), nats.ReconnectBufSize(-1), nats.RetryOnFailedConnect(true), nats.PingInterval(5 * time.Second),
+		nats.UserInfo(os.Getenv("NATS_USER"), os.Getenv("NATS_PASSWORD")),
+	}
+	if file := os.Getenv("NATS_CA"); file != "" {
+		settings = append(settings, nats.RootCAs(file))
+	}
+	if prefix := os.Getenv("NATS_INBOX_PREFIX"); prefix != "" {
+		settings = append(settings, nats.CustomInboxPrefix(prefix))
+	}
+	return nats.Connect(os.Getenv("NATS_URL"), settings...)
+}
+
+func (p *program) settings(c *command) []holdfast.ClientOption {
+	return []holdfast.ClientOption{holdfast.WithMiddleware(p.middleware...), holdfast.WithTenantToken(c.Queue, c.TenantToken)}
+}
+
+// client returns the client for the queue and tenant token of a command.
+func (p *program) client(c *command) (*holdfast.Client, error) {
+	nc, err := p.connect()
+	if err != nil {
+		return nil, err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	key := fmt.Sprint(c.TenantToken, c.Queue)
+	if p.clients[key] == nil {
+		p.clients[key] = holdfast.New(nc, p.settings(c)...)
+	}
+	return p.clients[key], nil
+}
+
+func (p *program) print(line object) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := p.out.Encode(line); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+	}
+}
+
+func (p *program) reply(c *command, value any, err error) {
+	if err != nil {
+		p.print(object{"id": c.ID, "error": describe(err)})
+	} else {
+		p.print(object{"id": c.ID, "ok": value})
+	}
+}
+
+func describe(err error) object {
+	for _, kind := range []struct {
+		name string
+		err  error
+	}{
+		{"invalid", holdfast.ErrInvalid},
+		{"rejected", holdfast.ErrRejected},
+		{"unconfirmed", holdfast.ErrUnconfirmed},
+		{"permission", holdfast.ErrPermission},
+		{"no_queue", holdfast.ErrNoQueue},
+		{"too_old", holdfast.ErrTooOld},
+		{"dead", holdfast.ErrDead},
+		{"cancelled", holdfast.ErrCancelled},
+		{"unknown_job", holdfast.ErrUnknownJob},
+	} {
+		if errors.Is(err, kind.err) {
+			return object{"kind": kind.name, "message": err.Error()}
+		}
+	}
+	return object{"kind": "other", "message": err.Error()}
+}
+
+// ExportSpans implements [sdktrace.SpanExporter].
+func (p *program) ExportSpans(_ context.Context, spans []sdktrace.ReadOnlySpan) error {
+	for _, s := range spans {
+		p.print(object{
+			"event": "span", "name": s.Name(), "trace": s.SpanContext().TraceID(), "span": s.SpanContext().SpanID(),
+			"parent": s.Parent().SpanID(),
+		})
+	}
+	return nil
+}
+
+// Shutdown implements [sdktrace.SpanExporter].
+func (*program) Shutdown(context.Context) error { return nil }

@@ -1,0 +1,186 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	holdfast "github.com/holdfast-mq/holdfast/clients/go"
+)
+
+type (
+	rawTask = holdfast.Task[json.RawMessage, json.RawMessage]
+	rawRef  = holdfast.Ref[json.RawMessage, json.RawMessage]
+)
+
+func newRawTask(queue, name string) *rawTask {
+	return holdfast.NewTask[json.RawMessage, json.RawMessage](queue, name)
+}
+
+type options struct {
+	ID, Priority, Key, Unique, Tenant *string
+	At                                *time.Time
+	MaxAttempts                       *int    `json:"max_attempts"`
+	Delay                             *millis `json:"delay_ms"`
+	Timeout                           *millis `json:"timeout_ms"`
+	TTL                               *millis `json:"ttl_ms"`
+	Backoff                           *millis `json:"backoff_ms"`
+	ReuseID                           bool    `json:"reuse_id"`
+	RunOnFailure                      bool    `json:"run_on_failure"`
+	Batches, After                    []string
+	Debounce                          *debounce
+}
+
+type debounce struct {
+	Name  string
+	Delay millis `json:"delay_ms"`
+	Max   millis `json:"max_ms"`
+}
+
+func add[T any](list *[]holdfast.Option, value *T, option func(T) holdfast.Option) {
+	if value != nil {
+		*list = append(*list, option(*value))
+	}
+}
+
+func (o *options) list() []holdfast.Option {
+	list := []holdfast.Option{holdfast.Batch(o.Batches...), holdfast.After(o.After...)}
+	add(&list, o.ID, holdfast.ID)
+	add(&list, o.Key, holdfast.Key)
+	add(&list, o.Unique, holdfast.Unique)
+	add(&list, o.Tenant, holdfast.Tenant)
+	add(&list, o.At, holdfast.At)
+	add(&list, o.MaxAttempts, holdfast.MaxAttempts)
+	add(&list, o.Delay, func(m millis) holdfast.Option { return holdfast.Delay(m.duration()) })
+	add(&list, o.Timeout, func(m millis) holdfast.Option { return holdfast.Timeout(m.duration()) })
+	add(&list, o.TTL, func(m millis) holdfast.Option { return holdfast.TTL(m.duration()) })
+	add(&list, o.Backoff, func(m millis) holdfast.Option { return holdfast.Backoff(m.duration(), 0) })
+	add(&list, o.Debounce, func(d debounce) holdfast.Option {
+		return holdfast.Debounce(d.Name, d.Delay.duration(), d.Max.duration())
+	})
+	add(&list, o.Priority, func(name string) holdfast.Option {
+		return map[string]holdfast.Priority{
+			"low": holdfast.PriorityLow, "normal": holdfast.PriorityNormal, "high": holdfast.PriorityHigh,
+			"urgent": holdfast.PriorityUrgent,
+		}[name]
+	})
+	if o.ReuseID {
+		list = append(list, holdfast.ReuseID())
+	}
+	if o.RunOnFailure {
+		list = append(list, holdfast.RunOnFailure())
+	}
+	return list
+}
+
+func (p *program) execute(ctx context.Context, c *command) (any, error) {
+	if c.Do == "drain" {
+		return p.drain(ctx, c)
+	}
+	client, err := p.client(c)
+	if err != nil {
+		return nil, err
+	}
+	task := newRawTask(c.Queue, c.Task)
+	switch c.Do {
+	case "enqueue":
+		job, err := task.Enqueue(ctx, client, c.Args, c.Options.list()...)
+		return p.keep(c, job), err
+	case "enqueue_many":
+		return enqueueMany(ctx, client, task, c), nil
+	case "fan_out":
+		afterAll, err := newRawTask(c.Queue, "echo").FanOut(ctx, client, c.Items)
+		if err != nil {
+			return nil, err
+		}
+		job, err := newRawTask(c.Queue, "join").Enqueue(ctx, client, json.RawMessage("{}"), afterAll)
+		return p.keep(c, job), err
+	case "schedule":
+		return nil, task.Schedule(ctx, client, holdfast.Schedule{Name: c.Name, Pattern: c.Pattern}, c.Args)
+	case "outbox_row":
+		row, err := task.OutboxRow(ctx, client, c.Args, c.Options.list()...)
+		return object{"subject": row.Subject, "headers": json.RawMessage(row.Headers), "payload_text": row.PayloadText}, err
+	}
+	return control(ctx, p.find(client, c), c)
+}
+
+func (p *program) keep(c *command, job *rawRef) object {
+	if job == nil {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.handles[c.ID] = job
+	return object{"seq": job.Seq, "duplicate": job.Duplicate}
+}
+
+func enqueueMany(ctx context.Context, client *holdfast.Client, task *rawTask, c *command) []object {
+	var items []holdfast.Item[json.RawMessage]
+	for i := range c.Jobs {
+		items = append(items, holdfast.Item[json.RawMessage]{Args: c.Jobs[i].Args, Options: c.Jobs[i].Options.list()})
+	}
+	outcomes, _ := task.EnqueueMany(ctx, client, items) // each outcome has its error
+	replies := []object{}
+	for _, outcome := range outcomes {
+		if outcome.Err != nil {
+			replies = append(replies, object{"error": describe(outcome.Err)})
+		} else {
+			replies = append(replies, object{"seq": outcome.Job.Seq, "duplicate": outcome.Job.Duplicate})
+		}
+	}
+	return replies
+}
+
+func (p *program) find(client *holdfast.Client, c *command) *rawRef {
+	switch task := newRawTask(c.Queue, "any"); {
+	case c.JobID != "":
+		return task.ByID(client, c.JobID, holdfast.Tenant(c.Tenant))
+	case c.Handle == 0:
+		return task.BySeq(client, c.Seq)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.handles[c.Handle]
+}
+
+func control(ctx context.Context, job *rawRef, c *command) (any, error) {
+	switch c.Do {
+	case "info":
+		info, err := job.Info(ctx)
+		if err != nil {
+			return nil, err
+		}
+		steps := []string{}
+		for _, step := range info.Steps {
+			steps = append(steps, step.Name)
+		}
+		return object{"seq": info.Seq, "state": info.State, "attempts": info.Attempts, "steps": steps}, nil
+	case "result":
+		return job.Result(ctx)
+	case "cancel":
+		return nil, job.Cancel(ctx)
+	case "run_now":
+		return nil, job.RunNow(ctx)
+	case "signal":
+		return nil, job.Signal(ctx, c.Name, c.Value)
+	}
+	return nil, fmt.Errorf("unknown command %q", c.Do)
+}
+
+func (p *program) drain(ctx context.Context, c *command) (any, error) {
+	client := holdfast.NewTestClient(p.settings(c)...)
+	job, err := newRawTask(c.Queue, c.Task).Enqueue(ctx, client.Client, c.Args)
+	if err != nil {
+		return nil, err
+	}
+	for name, value := range c.Signals {
+		if err := job.Signal(ctx, name, value); err != nil {
+			return nil, err
+		}
+	}
+	if err := client.Drain(ctx, p.handlers(c.Queue, []string{"echo", "double", "join", "remote"})...); err != nil {
+		return nil, err
+	}
+	return job.Result(ctx)
+}
