@@ -8,7 +8,7 @@ func JobSubject(prefix string, verb Verb, queue string) string {
 	return prefix + "." + verb.String() + "." + queue
 }
 
-// JobRef names a job by Seq, or by ID and optionally Tenant. An ID needs history. JobRef is the body of JOB.CANCEL.
+// JobRef names a job by Seq, or by ID and optionally Tenant. An ID needs history.
 type JobRef struct {
 	Seq    uint64 `json:"seq,omitempty"`
 	ID     string `json:"id,omitempty"`

@@ -32,6 +32,16 @@ const (
 	HdrJobOnFailure = "Holdfast-On-Failure"
 	// HdrJobReplace with the value "true" makes the job replace the holder of its HdrJobUnique name.
 	HdrJobReplace = "Holdfast-Replace"
+	// HdrJobMaxDelay is how long after its first publish a chain of replacements runs at the latest. It needs HdrJobReplace.
+	HdrJobMaxDelay = "Holdfast-Max-Delay"
+	// HdrJobReuseID with the value "true" lets HdrJobID be that of a dead or cancelled job.
+	HdrJobReuseID = "Holdfast-Reuse-Id"
+	// HdrJobParent is the ack subject of the running job that publishes this one. It needs history.
+	HdrJobParent = "Holdfast-Parent"
+	// HdrJobPosition is the job's place in the first batch of HdrJobBatch, which keeps its outcome for JOB.RESULTS.
+	HdrJobPosition = "Holdfast-Position"
+	// HdrJobEmpty lists the batches of HdrJobAfter that have no members.
+	HdrJobEmpty = "Holdfast-Empty"
 )
 
 const (
@@ -54,6 +64,11 @@ var jobHeaders = []struct{ name, accepts string }{
 	{HdrJobAfter, acceptsBatches},
 	{HdrJobOnFailure, OnFailureDie + " or " + OnFailureRun},
 	{HdrJobReplace, "true"},
+	{HdrJobMaxDelay, "a duration from 0s to 8784h"},
+	{HdrJobReuseID, "true"},
+	{HdrJobParent, "the ack subject of a running job"},
+	{HdrJobPosition, "a number from 0 to 999999"},
+	{HdrJobEmpty, "batch names that are also in " + HdrJobAfter},
 }
 
 // JobHeaders returns the names of the publish headers that only a job queue acts on.

@@ -88,6 +88,9 @@ type JobInfo struct {
 	Batches   []string `json:"batches,omitempty"`
 	After     []string `json:"after,omitempty"`
 	OnFailure string   `json:"on_failure,omitempty"`
+	// Parent is the sequence in HdrJobParent, and Position the value of HdrJobPosition.
+	Parent   uint64  `json:"parent,omitempty"`
+	Position *uint64 `json:"position,omitempty"`
 	// Steps are the batches of the job's latest ReplyWait.
 	Steps []string `json:"steps,omitempty"`
 	// WaitingFor are the batches of After or Steps that still hold the job.

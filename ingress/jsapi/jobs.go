@@ -15,6 +15,7 @@ const (
 	MetaMaxPriority   = "holdfast.max_priority"
 	MetaDeadLetter    = "holdfast.dead_letter"
 	MetaDeadLetterFor = "holdfast.dead_letter_for"
+	MetaKeyPriority   = "holdfast.key_priority"
 )
 
 // Consumer metadata on a job queue.
@@ -51,6 +52,8 @@ type JobQueue struct {
 	MaxPriority int
 	// DeadLetter is the name of the dead-letter stream, if one is set.
 	DeadLetter string
+	// KeyPriority makes the first job of a key run at the highest priority that waits behind it.
+	KeyPriority bool
 }
 
 // IsJobQueue reports whether a validated configuration is that of a job queue.
@@ -63,6 +66,7 @@ func (c *StreamConfig) JobQueue() *JobQueue {
 	}
 	q := &JobQueue{
 		KeyFromSubject: c.Metadata[MetaKeyFrom] != "", MaxPriority: MaxJobPriority, DeadLetter: c.Metadata[MetaDeadLetter],
+		KeyPriority: c.Metadata[MetaKeyPriority] == "true",
 	}
 	q.TenantToken, _ = parseCount(c.Metadata[MetaTenantToken], 1, maxTenantToken)
 	if n, ok := parseCount(c.Metadata[MetaMaxPriority], DefaultJobPriority, MaxJobPriority); ok {

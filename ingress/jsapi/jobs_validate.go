@@ -11,7 +11,7 @@ import (
 func queueKeys() []string {
 	return []string{
 		MetaJobs, MetaKeyFrom, MetaTenantToken, MetaMaxPriority, MetaDeadLetter, MetaHistory,
-		MetaBatchKeep, MetaMaxBatches,
+		MetaBatchKeep, MetaMaxBatches, MetaKeyPriority,
 	}
 }
 
@@ -30,7 +30,7 @@ func lowerJobKeys(kind string, metadata, stored map[string]string, known []strin
 		if !slices.Contains(known, lower) || !isHoldfastKey(key) || inherited(stored, key, value) {
 			continue
 		}
-		if lower == MetaJobs || lower == MetaKeyFrom {
+		if lower == MetaJobs || lower == MetaKeyFrom || lower == MetaKeyPriority {
 			value = strings.ToLower(value)
 		}
 		if other, ok := lowered[lower]; ok && other != value {
@@ -55,6 +55,8 @@ func checkJobValue(key, value string) (ok bool, accepted string) {
 		return value == "true", `"true"; a plain stream leaves the key out`
 	case MetaKeyFrom:
 		return value == "subject", `"subject"`
+	case MetaKeyPriority:
+		return value == "true" || value == "false", `"true" or "false"`
 	case MetaTenantToken:
 		return count(1, maxTenantToken)
 	case MetaMaxPriority:

@@ -60,6 +60,7 @@ const (
 	VerbJobCancel     // Holdfast's own
 	VerbJobRun        // Holdfast's own
 	VerbJobFinish     // Holdfast's own
+	VerbJobResults    // Holdfast's own
 	VerbJobSignal     // Holdfast's own
 	VerbJobDeclare    // Holdfast's own
 	VerbJobSchedule   // Holdfast's own
@@ -126,6 +127,7 @@ var verbRows = [...]verbRow{
 	{VerbJobCancel, argsStream, "JOB.CANCEL", "job_cancel"},
 	{VerbJobRun, argsStream, "JOB.RUN", "job_run"},
 	{VerbJobFinish, argsStream, "JOB.FINISH", "job_finish"},
+	{VerbJobResults, argsStream, "JOB.RESULTS", "job_results"},
 	{VerbJobSignal, argsStream, "JOB.SIGNAL", "job_signal"},
 	{VerbJobDeclare, argsStream, "JOB.DECLARE", "job_declare"},
 	{VerbJobSchedule, argsStream, "JOB.SCHEDULE", "job_schedule"},

@@ -130,7 +130,7 @@ func (o *Op) identifyJob(s *plan.Stream) {
 		o.checkReplace()
 	}
 	if id := o.target.idOf(o.subject, o.header); o.err == nil && id != (jobs.Name{}) {
-		o.ack.Seq = cmp.Or(o.target.jobs.seqOfID(id), o.ack.Seq)
+		o.ack.Seq = cmp.Or(o.holderOfID(id), o.ack.Seq)
 	}
 	if o.err == nil && len(o.h.Schedule) > 0 {
 		o.ack.Seq = o.unchangedSchedule(s)

@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -11,6 +12,8 @@ type members interface {
 	// Check returns the job that a publish duplicates, or 0, and why its batches reject it. The original of a duplicate
 	// joins its batches.
 	Check(m record.Message, duplicateOf uint64) (uint64, *jsapi.Error)
+	// FreesID reports whether a publish may take the ID of the job seq.
+	FreesID(header []byte, seq uint64) bool
 	// CheckAtomic returns why the batches of the jobs of an atomic batch reject them.
 	CheckAtomic(messages []record.Message) *jsapi.Error
 	// Retried reports whether an atomic batch is stored already, given that its message m duplicates the job seq.
@@ -29,6 +32,15 @@ func (t *Target) members() members { //nolint:ireturn // the server supplies it
 		return nil
 	}
 	return t.jobs.members
+}
+
+// holderOfID returns the job that keeps a publish from using its ID, or 0.
+func (o *Op) holderOfID(id jobs.Name) uint64 {
+	seq := o.target.jobs.seqOfID(id)
+	if m := o.target.members(); seq != 0 && m != nil && m.FreesID(o.header, seq) {
+		return 0
+	}
+	return seq
 }
 
 // asJob returns the message with the subject that it would be stored on.

@@ -57,7 +57,7 @@ func (o *ackOp) cause() cause {
 func (o *ackOp) finishRecord(letter *record.Message) {
 	q := o.j.q
 	q.history.Finish(o.seq, &o.notes)
-	q.workflows.batches.Correct(o.seq, q.workflows.links(letter))
+	q.workflows.corrected(o.seq, q.workflows.links(letter), &o.notes)
 }
 
 // suspend ends the lease of a reply that asks to wait. It sets the rejection of one that names a bad batch.

@@ -36,8 +36,7 @@ func (q *Queue) ended(m *record.Message, why *cause) {
 		q.control.Changed(m.Seq)
 		return
 	}
-	q.unique.Release(job.Unique, job.Seq)
-	q.unique.Drop(job.ID)
+	q.releaseNames(&job)
 	j := q.consumerOf(m.Subject)
 	if q.history.On() || q.control.Watches(m.Seq) {
 		q.reportEnd(m, &job, j, why)

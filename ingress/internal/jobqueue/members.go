@@ -27,20 +27,50 @@ func (w members) Check(m record.Message, duplicateOf uint64) (uint64, *jsapi.Err
 		return 0, nil
 	}
 	p := w.publishOf(&m)
-	if p.Batches == nil && p.After == nil {
+	if p.Batches == nil && p.After == nil && p.Parent == nil {
 		return duplicateOf, nil
 	}
-	if duplicateOf = cmp.Or(w.batches.Alias(p), duplicateOf); duplicateOf == 0 {
+	placed := w.batches.At(p.Links)
+	if duplicateOf = cmp.Or(placed, w.batches.Alias(p), duplicateOf); duplicateOf == 0 {
 		if w.batches.HasRejected() {
 			return 0, w.batches.CheckComplete(p)
 		}
 		return 0, nil
 	}
-	defer w.changed()
-	if err := w.batches.Join(p, w.original(duplicateOf), w.now()); err != nil {
+	if err := w.q.checkParent(p.Parent); err != nil {
 		return 0, err
 	}
+	defer w.changed()
+	original := &workflow.Original{Seq: duplicateOf}
+	if placed == 0 || len(p.Batches) > 1 { // otherwise it has no batch to join
+		original = w.original(duplicateOf)
+	}
+	if err := w.batches.Join(p, original, w.now()); err != nil {
+		return 0, err
+	}
+	w.batches.Adopt(p.Links)
 	return duplicateOf, nil
+}
+
+// FreesID reports whether a publish may take the ID of the job seq.
+func (w members) FreesID(header []byte, seq uint64) bool {
+	if !jobs.ReusesID(header) {
+		return false
+	}
+	if m := w.q.s.Planned(seq); m != nil {
+		job, _ := w.q.rules.Read(m)
+		info := jsapi.JobInfo{Seq: seq, Subject: m.Subject}
+		jobIndex{w.q}.Describe(&info, &job)
+		return info.State == jsapi.JobDead
+	}
+	info := w.q.history.Record(seq)
+	return info != nil && info.State != jsapi.JobDone
+}
+
+// lacks reports whether the batches of a rejected job are incomplete without it. A stale run publishes no members, and a
+// position needs only one.
+func (w *workflows) lacks(links jobs.Links) bool {
+	return (links.Parent == nil || w.q.grants(links.Parent)) && w.batches.At(links) == 0
 }
 
 // original describes a job that is stored or has ended. One without a record is not known to be done, so it has failed.
@@ -62,6 +92,7 @@ func (w *workflows) original(seq uint64) *workflow.Original {
 		}
 	}
 	o.Links, o.Outcome, o.Letter = jobs.RecordLinks(info), info.State, info.DeadSeq
+	o.Result = workflow.ResultOf(info)
 	return o
 }
 
@@ -96,7 +127,7 @@ func (w members) Rejected(messages ...record.Message) (member bool) {
 	for i := range slices.Backward(messages) {
 		links := w.links(&messages[i])
 		batches := slices.DeleteFunc(slices.Clone(links.Batches), func(b jobs.Batch) bool { return awaited[b.Name] })
-		if len(batches) > 0 {
+		if len(batches) > 0 && w.lacks(links) {
 			member = true
 			w.batches.Reject(batches, jobs.Identities(&messages[i])[0], w.now())
 			w.changed()
@@ -113,9 +144,9 @@ func (w members) Rejected(messages ...record.Message) (member bool) {
 
 // Refused is Rejected for a job that never reached the planner.
 func (w members) Refused(m record.Message) {
-	if batches := w.links(&m).Batches; batches != nil && w.rejectOps < maxRejectOps {
+	if links := w.links(&m); links.Batches != nil && w.rejectOps < maxRejectOps {
 		w.rejectOps++
-		w.q.st.Submit(&rejectOp{w: w.workflows, batches: batches, identity: jobs.Identities(&m)[0]})
+		w.q.st.Submit(&rejectOp{w: w.workflows, links: links, identity: jobs.Identities(&m)[0]})
 	}
 }
 
@@ -123,14 +154,14 @@ func (w members) Refused(m record.Message) {
 type rejectOp struct {
 	plan.OpBase
 	w        *workflows
-	batches  []jobs.Batch
+	links    jobs.Links
 	identity uint64
 }
 
 // Plan implements plan.Op.
 func (o *rejectOp) Plan(p *plan.Planner) uint64 {
-	if o.w.q.live() {
-		o.w.batches.Reject(o.batches, o.identity, p.Now())
+	if o.w.q.live() && o.w.lacks(o.links) {
+		o.w.batches.Reject(o.links.Batches, o.identity, p.Now())
 		o.w.changed()
 	}
 	return o.w.q.st.DependsOn()

@@ -33,6 +33,7 @@ type Queue struct {
 	deadLetter     bool   // a dead-letter stream is set
 	deadWaitingFor string // why dead jobs are not moved there
 	loading        bool   // not all consumers are loaded, so none may change: they share keys
+	replacedSince  int64  // when the chain of the job began that the next stored one replaces, or 0
 
 	unflushed []*jobConsumer            // changed by the forming envelope
 	withDead  map[*jobConsumer]struct{} // may have dead jobs

@@ -9,6 +9,8 @@ import (
 
 // Stored implements plan.Indexer.
 func (q *Queue) Stored(m *record.Message) {
+	began := q.replacedSince
+	q.replacedSince = 0
 	job, ok := q.rules.Read(m)
 	if !ok {
 		if q.controllable() {
@@ -22,8 +24,12 @@ func (q *Queue) Stored(m *record.Message) {
 	}
 	q.unique.Claim(job.Unique, job.Seq)
 	q.unique.Claim(job.ID, job.Seq)
+	if began != 0 {
+		q.debounces().Continue(&job, began)
+	}
 	if j != nil {
 		j.sched.Add(&job, q.g.Clock.Now())
+		j.limitDelay(&job)
 	}
 	q.workflows.stored(m, &job, j)
 	if j != nil {
@@ -37,6 +43,7 @@ func (q *Queue) Purged() {
 	q.history.Purge()
 	q.steps.Purge()
 	q.schedules().Purge()
+	q.debounces().Purge()
 	q.workflows.batches.Purge()
 	q.workflows.changed()
 	q.control.Purged()
@@ -70,7 +77,37 @@ func (r replacer) Running(subject string, seq uint64) bool {
 	return j != nil && j.sched.Running(seq)
 }
 
-func (r replacer) Replace(seq uint64) { r.q.endReplaced(seq, jobs.Attempt{}) }
+// Replace precedes Stored for the new job, which continues the chain of one that has not run yet.
+func (r replacer) Replace(seq uint64) {
+	q := r.q
+	if m := q.s.Planned(seq); m != nil {
+		if j := q.consumerOf(m.Subject); j == nil || j.sched.Attempt(seq).Number == 0 {
+			job, _ := q.rules.Read(m)
+			q.replacedSince = q.debounces().Began(&job)
+		}
+	}
+	q.endReplaced(seq, jobs.Attempt{})
+}
+
+func (q *Queue) debounces() jobs.Debounces { return jobs.Debounces{Rows: q.unique.Rows} }
+
+// limitDelay brings a job forward that was just indexed, if its chain of replacements has waited long enough.
+func (j *jobConsumer) limitDelay(job *jobs.Job) {
+	if due := j.q.debounces().Due(job); due < job.Due {
+		j.sched.Move(job, due, j.q.g.Clock.Now())
+	}
+}
+
+// releaseNames frees the names of a job that has left the queue. Only a dead one can have lost its ID to another.
+func (q *Queue) releaseNames(job *jobs.Job) {
+	q.unique.Release(job.Unique, job.Seq)
+	q.debounces().Remove(job)
+	if len(q.withDead) > 0 {
+		q.unique.Release(job.ID, job.Seq)
+	} else {
+		q.unique.Drop(job.ID)
+	}
+}
 
 func (q *Queue) endReplaced(seq uint64, attempt jobs.Attempt) {
 	q.end(seq, cause{state: jsapi.JobCancelled, reason: jsapi.JobReasonReplaced, attempt: attempt})

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
@@ -88,12 +89,22 @@ func (w *workflows) now() int64 { return w.q.g.Clock.Now() }
 func (w *workflows) links(m *record.Message) jobs.Links { return w.reader.Read(m.Subject, m.Header) }
 
 func (w *workflows) admit(subject string, header []byte) *jsapi.Error {
-	return w.batches.Admit(w.reader.Read(subject, header))
+	links := w.reader.Read(subject, header)
+	if err := w.q.checkParent(links.Parent); err != nil {
+		return err
+	}
+	return w.batches.Admit(links)
 }
 
 func (w *workflows) preview() func(subject string, header []byte) *jsapi.Error {
 	p := w.batches.Preview()
-	return func(subject string, header []byte) *jsapi.Error { return p.Admit(w.reader.Read(subject, header)) }
+	return func(subject string, header []byte) *jsapi.Error {
+		links := w.reader.Read(subject, header)
+		if err := w.q.checkParent(links.Parent); err != nil {
+			return err
+		}
+		return p.Admit(links)
+	}
 }
 
 // stored enters a job that its consumer j, which may be nil, has just added.
@@ -106,14 +117,18 @@ func (w *workflows) stored(m *record.Message, job *jobs.Job, j *jobConsumer) {
 	if w.batches.Add(m.Seq, p.Links, w.now()) && j != nil {
 		j.sched.Move(job, jobs.Waiting, w.now())
 	}
+	if p.Parent != nil && w.q.grants(p.Parent) { // a redriven child names a lease that is over
+		w.batches.Adopt(p.Links)
+	}
 	w.changed()
 }
 
 // knows reports whether the batches may know a job.
 func (w *workflows) knows(job *jobs.Job) bool { return job.Linked || w.batches.HasUnlinked() }
 
-// indexed holds back a job that a new consumer has just found in its backlog.
+// indexed holds back a job that a new consumer has just found in its backlog, or brings it forward.
 func (w *workflows) indexed(job *jobs.Job, j *jobConsumer) {
+	j.limitDelay(job)
 	if !w.knows(job) {
 		return
 	}
@@ -143,8 +158,22 @@ func (w *workflows) ended(m *record.Message, job *jobs.Job, j *jobConsumer, info
 		if info.Steps = jobs.BatchTexts(w.batches.End(m.Seq, links, info.State, w.now())); info.DeadSeq != 0 {
 			w.batches.AddLetter(m.Seq, links, info.DeadSeq)
 		}
+		final := *info
+		if final.Seq = m.Seq; final.State == jsapi.JobDead {
+			w.q.history.Describe(&final, m) // for its last error
+		}
+		result := workflow.ResultOf(&final)
+		w.batches.Conclude(links, &result, info.DeadSeq, w.now())
 		w.changed()
 	}
+}
+
+// corrected counts a job that had ended as dead as done.
+func (w *workflows) corrected(seq uint64, links jobs.Links, ack *history.Reply) {
+	w.batches.Correct(links, &jsapi.JobResult{
+		Seq: seq, State: jsapi.JobDone, Result: ack.Result, ResultTruncated: ack.Truncated,
+	})
+	w.changed()
 }
 
 // stopped follows the end of a job's last lease.
@@ -164,6 +193,12 @@ func (w *workflows) endWait(job *jobs.Job) {
 
 // describe corrects the info of a stored job that waits, or is delayed forever.
 func (w *workflows) describe(info *jsapi.JobInfo, job *jobs.Job) {
+	if job.Latest != 0 {
+		limited := *job
+		if limited.Due, job = w.q.debounces().Due(job), &limited; info.Consumer == "" {
+			job.Describe(info, w.now())
+		}
+	}
 	if w.knows(job) && w.batches.Describe(info) != workflow.Free && info.State != jsapi.JobDead {
 		if info.Due = (time.Time{}); job.Due > max(w.now(), job.Time) && len(info.Steps) == 0 {
 			info.Due = jobs.Timestamp(job.Due)
@@ -225,7 +260,7 @@ func (o *workflowOp) apply(seq uint64, v workflow.Verdict) (more bool) {
 	case v == workflow.Kill:
 		w.kill(&job, j)
 	case j != nil:
-		due := job.Due
+		due := q.debounces().Due(&job)
 		if v == workflow.Resume {
 			due = 0
 		}

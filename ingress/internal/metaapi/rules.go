@@ -79,11 +79,7 @@ func (r *Rules) CheckVerbLevel(verb jsapi.Verb) *jsapi.Error {
 		if err := r.Features.Require(jsapi.JobControlLevel, verb.String()); err != nil {
 			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)
 		}
-	case jsapi.VerbJobDeclare, jsapi.VerbJobSchedule:
-		if err := r.Features.Require(leader.JobSafetyLevel, verb.String()); err != nil {
-			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)
-		}
-	case jsapi.VerbJobSignal:
+	case jsapi.VerbJobDeclare, jsapi.VerbJobSchedule, jsapi.VerbJobSignal, jsapi.VerbJobResults:
 		if err := r.Features.Require(leader.JobSafetyLevel, verb.String()); err != nil {
 			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)
 		}
@@ -171,6 +167,7 @@ func (r *Rules) checkFeatures(cfg *jsapi.StreamConfig) *jsapi.Error {
 		level int
 		name  string
 	}{
+		{cfg.Metadata[jsapi.MetaKeyPriority] != "", leader.JobSafetyLevel, jsapi.MetaKeyPriority},
 		{cfg.Mirror != nil, jsapi.StreamFeaturesLevel, "mirror"},
 		{len(cfg.Sources) > 0, jsapi.StreamFeaturesLevel, "sources"},
 		{cfg.AllowAtomic, jsapi.StreamFeaturesLevel, "allow_atomic"},

@@ -71,7 +71,11 @@ func (o *infoOp) lookupBatch() (pending bool) {
 		if o.err = q.checkDeletable(); o.err != nil {
 			return false
 		}
-		q.env.Index.CancelBatch(jobs.BatchName(o.ref.Tenant, o.ref.Batch))
+		if name := jobs.BatchName(o.ref.Tenant, o.ref.Batch); o.tree {
+			q.env.Index.CancelTree(name)
+		} else {
+			q.env.Index.CancelBatch(name)
+		}
 	}
 	o.batch, o.err = q.findBatch(o.ref.Tenant, o.ref.Batch)
 	return o.err == nil && o.batch.Pending > 0

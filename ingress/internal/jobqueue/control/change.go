@@ -5,18 +5,26 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 func (q *Queue) cancelJob(ac *api.Call) *jsapi.Error {
-	o := &cancelOp{jobOp{q: q, ac: ac}}
-	if err := q.decode(ac, &o.ref, &o.ref); err != nil {
+	var req jsapi.JobCancelRequest
+	if err := q.decode(ac, &req, &req.JobRef); err != nil {
 		return err
 	}
+	if req.Children {
+		if err := q.st.Group.Features.Require(leader.JobSafetyLevel, `"children"`); err != nil {
+			return badRequest("%s", err.Description)
+		}
+	}
+	o := &cancelOp{jobOp: jobOp{q: q, ac: ac, ref: req.JobRef}, children: req.Children}
 	if o.ref.Batch != "" {
-		q.st.SubmitCall(&infoOp{jobOp: o.jobOp, cancels: true, until: q.st.Group.Clock.Now() + int64(cancelWait)}, ac)
+		until := q.st.Group.Clock.Now() + int64(cancelWait)
+		q.st.SubmitCall(&infoOp{jobOp: o.jobOp, cancels: true, tree: req.Children, until: until}, ac)
 		return nil
 	}
 	q.st.SubmitCall(o, ac)
@@ -32,12 +40,19 @@ func (q *Queue) checkDeletable() *jsapi.Error {
 }
 
 // cancelOp is JOB.CANCEL.
-type cancelOp struct{ jobOp }
+type cancelOp struct {
+	jobOp
+	children bool
+}
 
 // Plan implements plan.Op.
 func (o *cancelOp) Plan(p *plan.Planner) uint64 {
 	q := o.q
-	switch m := o.lookup(); {
+	m := o.lookup()
+	if o.children && o.err == nil && q.checkDeletable() == nil {
+		q.env.Index.CancelChildren(o.info.Seq)
+	}
+	switch {
 	case q.plan() == nil:
 	case q.checkDeletable() != nil:
 		o.err = q.checkDeletable()

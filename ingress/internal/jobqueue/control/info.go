@@ -36,6 +36,7 @@ type infoOp struct {
 	jobOp
 	until   int64
 	cancels bool // it is the CANCEL of a batch, until that is applied
+	tree    bool // that CANCEL includes the descendants
 	watched watched
 
 	waiting  bool           // in Queue.waits

@@ -30,6 +30,9 @@ type Index interface {
 	Signal(m *record.Message, name string, value []byte) error
 	// CancelBatch starts to cancel the members of a batch.
 	CancelBatch(name jobs.Name)
+	// CancelTree is CancelBatch for their descendants too, and CancelChildren for the descendants of one job.
+	CancelTree(name jobs.Name)
+	CancelChildren(seq uint64)
 }
 
 // History is what a queue keeps about its jobs besides their state, as planned. See history.Queue for the methods.
@@ -91,6 +94,8 @@ func (q *Queue) Call(ac *api.Call) {
 		err = q.cancelJob(ac)
 	case jsapi.VerbJobSignal:
 		err = q.signal(ac)
+	case jsapi.VerbJobResults:
+		err = q.results(ac)
 	case jsapi.VerbJobFinish:
 		err = q.finish(ac)
 	default:

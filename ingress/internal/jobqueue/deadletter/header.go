@@ -72,7 +72,8 @@ func jobHeader(letter []byte) []byte {
 func withoutWait(h []byte) []byte {
 	for line := range strings.SplitSeq(string(h), crlf) {
 		name, _, _ := strings.Cut(line, ":")
-		if strings.EqualFold(name, jsapi.HdrJobAfter) || strings.EqualFold(name, jsapi.HdrJobOnFailure) {
+		if strings.EqualFold(name, jsapi.HdrJobAfter) || strings.EqualFold(name, jsapi.HdrJobOnFailure) ||
+			strings.EqualFold(name, jsapi.HdrJobEmpty) {
 			h = jsapi.HeaderRemove(h, name)
 		}
 	}

@@ -28,6 +28,13 @@ func (r Rules) DescribeHeaders(info *jsapi.JobInfo, m *record.Message) {
 	h.parse(m.Header)
 	info.ID, info.Priority, info.Backoff = string(h.id), jsapi.DefaultJobPriority, string(h.backoff)
 	info.Batches, info.After, info.OnFailure = h.batches(), h.awaited(), string(h.onFailure)
+	if parent := h.lease(Name{}); parent != nil {
+		info.Parent = parent.Seq
+	}
+	if position, ok := h.place(); ok {
+		info.Position = new(uint64)
+		*info.Position = position
+	}
 	if p, ok := h.level(); ok {
 		info.Priority = int(p)
 	}

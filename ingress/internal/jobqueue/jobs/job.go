@@ -42,6 +42,8 @@ type Job struct {
 	Linked bool
 	// Replaces is set if it takes its unique name from an earlier job.
 	Replaces bool
+	// Latest is Time plus its longest delay, or 0 if it has none. See Debounces.
+	Latest int64
 }
 
 // Rules are the settings of a queue that apply to a publish.
@@ -82,7 +84,7 @@ func (r Rules) Check(subject string, header []byte, now int64) (Name, *jsapi.Err
 	}
 	for _, problem := range [...]string{
 		h.problem, r.checkDelay(&h, now), r.checkPriority(&h), r.checkNames(subject, &h), r.checkLimits(&h),
-		r.checkRetry(&h), r.checkID(&h), r.checkLinks(&h), r.checkReplace(&h),
+		r.checkRetry(&h), r.checkID(&h), r.checkFlow(&h), r.checkLinks(&h), r.checkReplace(&h),
 	} {
 		if problem != "" {
 			return Name{}, jsapi.WithText(jsapi.CodeBadRequest, problem)
@@ -115,6 +117,7 @@ func (r Rules) job(subject string, h *headers, now int64) Job {
 	} else if h.forever() {
 		job.Due = Forever
 	}
+	job.limitDelay(h)
 	if p, ok := h.level(); ok {
 		job.Priority = p
 	}
@@ -214,6 +217,7 @@ type headers struct {
 	delay, deliverAt, priority, key, unique, tenant, ack []byte
 	attempts, timeout, replace, backoff                  []byte
 	batch, after, onFailure                              []byte
+	parent, position, empty, reuseID, maxDelay           []byte
 	id, schedule, target, ttl                            []byte
 	// problem describes the first header that is unknown, empty or repeated.
 	problem string
@@ -298,6 +302,16 @@ func (h *headers) field(name []byte) *[]byte {
 		return &h.onFailure
 	case is(jsapi.HdrHoldfastAck):
 		return &h.ack
+	case is(jsapi.HdrJobParent):
+		return &h.parent
+	case is(jsapi.HdrJobPosition):
+		return &h.position
+	case is(jsapi.HdrJobEmpty):
+		return &h.empty
+	case is(jsapi.HdrJobReuseID):
+		return &h.reuseID
+	case is(jsapi.HdrJobMaxDelay):
+		return &h.maxDelay
 	}
 	return nil
 }

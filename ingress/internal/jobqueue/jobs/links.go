@@ -26,6 +26,13 @@ type Batch struct {
 type Links struct {
 	Batches, After []Batch
 	RunOnFailure   bool
+	// Empty are the batches of After that have no members.
+	Empty []Batch
+	// Parent is nil unless a running job has published this one.
+	Parent *Lease
+	// Position is the job's place in the first of its Batches, if it is Positioned.
+	Position   uint64
+	Positioned bool
 }
 
 // BatchName returns the Name of a batch of a tenant, which may be empty.
@@ -79,8 +86,8 @@ func (j *Job) Batches(texts []string) (batches []Batch) {
 type LinkReader struct {
 	Rules Rules
 
-	tenant, batch, after string
-	last                 Links
+	tenant, batch, after, empty, parent string
+	last                                Links
 }
 
 // Read returns the links of a job or its dead letter. Their slices must not be changed. From the invalid header of a
@@ -91,11 +98,18 @@ func (r *LinkReader) Read(subject string, header []byte) Links {
 		return Links{}
 	}
 	tenant := r.Rules.tenant(subject, &h)
-	if string(tenant) != r.tenant || string(h.batch) != r.batch || string(h.after) != r.after {
+	if string(tenant) != r.tenant || string(h.batch) != r.batch || string(h.after) != r.after ||
+		string(h.empty) != r.empty || string(h.parent) != r.parent {
+		r.empty, r.parent = string(h.empty), string(h.parent)
 		r.tenant, r.batch, r.after = string(tenant), string(h.batch), string(h.after)
 		job := r.Rules.job(subject, &h, 0)
-		r.last = Links{Batches: job.Batches(namesIn(h.batch)), After: job.Batches(namesIn(h.after))}
+		r.last = Links{
+			Batches: job.Batches(namesIn(h.batch)), After: job.Batches(namesIn(h.after)),
+			Empty: job.Batches(namesIn(h.empty)), Parent: h.lease(job.Tenant),
+		}
 	}
+	position, placed := h.place()
+	r.last.Position, r.last.Positioned = position, placed && r.last.Batches != nil
 	r.last.RunOnFailure = string(h.onFailure) == jsapi.OnFailureRun
 	return r.last
 }
@@ -117,18 +131,27 @@ func RecordLinks(info *jsapi.JobInfo) Links {
 		}
 		return batches
 	}
-	return Links{Batches: named(info.Batches), After: named(info.After)}
+	links := Links{Batches: named(info.Batches), After: named(info.After)}
+	if info.Position != nil {
+		links.Position, links.Positioned = *info.Position, true
+	}
+	return links
 }
 
-// Identities returns the hashes by which a repeated publish is recognized, strongest first: of its Holdfast-Id and its
-// Nats-Msg-Id if it has them, and of its subject, unique name and payload.
+// Identities returns the hashes by which a repeated publish is recognized, strongest first: of its position, its
+// Holdfast-Id and its Nats-Msg-Id if it has them, and of its subject, unique name and payload.
 func Identities(m *record.Message) (all []uint64) {
 	add := func(scope string, text []byte) {
 		name := hashName(Name{}, scope, text)
 		all = append(all, binary.BigEndian.Uint64(name[:]))
 	}
 	var h headers
-	if h.parse(m.Header); h.id != nil && len(h.id) <= maxNameLen {
+	h.parse(m.Header)
+	if position, ok := h.place(); ok {
+		first, _, _ := bytes.Cut(h.batch, []byte(","))
+		add(jsapi.HdrJobPosition, append(binary.AppendUvarint(nil, position), first...))
+	}
+	if h.id != nil && len(h.id) <= maxNameLen {
 		add(jsapi.HdrJobID, h.id)
 	}
 	if id, _ := jsapi.HeaderGet(m.Header, jsapi.HdrMsgID); len(id) > 0 {
@@ -138,7 +161,7 @@ func Identities(m *record.Message) (all []uint64) {
 	return all
 }
 
-func (h *headers) linked() bool      { return h.batch != nil || h.after != nil }
+func (h *headers) linked() bool      { return h.batch != nil || h.after != nil || h.parent != nil }
 func (h *headers) forever() bool     { return string(h.delay) == jsapi.DelayForever }
 func (h *headers) batches() []string { return SplitBatches(h.batch, jsapi.MaxJobBatches) }
 func (h *headers) awaited() []string { return SplitBatches(h.after, jsapi.MaxJobAfter) }

@@ -13,10 +13,18 @@ type Preview struct {
 	set     *Set
 	flags   map[jobs.Name]uint64 // of the batches that the admitted jobs name
 	created uint64
+	placed  map[slot]bool
+}
+
+type slot struct {
+	name     jobs.Name
+	position uint64
 }
 
 // Preview returns a Preview without jobs.
-func (s *Set) Preview() *Preview { return &Preview{set: s, flags: make(map[jobs.Name]uint64)} }
+func (s *Set) Preview() *Preview {
+	return &Preview{set: s, flags: make(map[jobs.Name]uint64), placed: make(map[slot]bool)}
+}
 
 // Admit returns why a new job cannot be stored, or nil.
 func (s *Set) Admit(links jobs.Links) *jsapi.Error { return (&Preview{set: s}).check(links) }
@@ -26,17 +34,21 @@ func (p *Preview) Admit(links jobs.Links) *jsapi.Error {
 	if err := p.check(links); err != nil {
 		return err
 	}
-	for _, named := range links.Batches {
-		if _, ok := p.flagsOf(named.Name); !ok {
-			p.flags[named.Name] = 0
+	p.mark(links.Batches, flagJoined)
+	p.mark(links.After, flagClosed)
+	if links.Positioned {
+		p.placed[slot{links.Batches[0].Name, links.Position}] = true
+	}
+	return nil
+}
+
+func (p *Preview) mark(batches []jobs.Batch, flag uint64) {
+	for _, named := range batches {
+		flags, ok := p.flagsOf(named.Name)
+		if p.flags[named.Name] = flags | flag; !ok {
 			p.created++
 		}
 	}
-	for _, named := range links.After {
-		flags, _ := p.flagsOf(named.Name)
-		p.flags[named.Name] = flags | flagClosed
-	}
-	return nil
 }
 
 func (p *Preview) flagsOf(name jobs.Name) (flags uint64, exists bool) {
@@ -44,10 +56,20 @@ func (p *Preview) flagsOf(name jobs.Name) (flags uint64, exists bool) {
 		return flags, true
 	}
 	b, ok := p.set.batch(name)
+	if b.pending+b.done+b.failed+b.rejected > 0 {
+		b.flags |= flagJoined
+	}
 	return b.flags, ok
 }
 
 func (p *Preview) check(links jobs.Links) *jsapi.Error {
+	if links.Positioned && (p.placed[slot{links.Batches[0].Name, links.Position}] || p.set.At(links) != 0) {
+		return jsapi.WithText(jsapi.CodeAtomicPublishContainsDuplicateMessage, // any other publish is a duplicate by now
+			fmt.Sprintf("position %d of batch %q is taken", links.Position, links.Batches[0].Text))
+	}
+	if err := p.set.checkAdoption(links, int(p.created)); err != nil {
+		return err
+	}
 	before := p.set.batches + p.created
 	count := before
 	for _, named := range links.Batches {
@@ -56,15 +78,22 @@ func (p *Preview) check(links jobs.Links) *jsapi.Error {
 			count++
 		case flags&flagCancelled != 0:
 			return badRequest("batch %q was cancelled and takes no more members: use a new name", named.Text)
-		case flags&flagClosed != 0:
+		case flags&flagClosed != 0 && !p.set.hasParent(named.Name, links):
 			return badRequest("batch %q is closed, because a job has waited for it: publish all members before the "+
 				"first waiter, and use new names for each run", named.Text)
 		}
 	}
 	for _, named := range links.After {
-		if _, ok := p.flagsOf(named.Name); !ok {
-			return badRequest("%s names the unknown batch %q: publish its members first, in the same queue and tenant",
-				jsapi.HdrJobAfter, named.Text)
+		switch flags, ok := p.flagsOf(named.Name); {
+		case !has(links.Empty, named.Name):
+			if !ok {
+				return badRequest("%s names the unknown batch %q: publish its members first, in the same queue and tenant",
+					jsapi.HdrJobAfter, named.Text)
+			}
+		case flags&flagJoined != 0:
+			return badRequest("batch %q has members: remove it from %s, or use a new name", named.Text, jsapi.HdrJobEmpty)
+		case !ok:
+			count++
 		}
 	}
 	if count > before && count > uint64(p.set.Max) {

@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -21,6 +22,8 @@ type Original struct {
 	Letter  uint64
 	// Identity is the strongest one of a stored job.
 	Identity uint64
+	// Result is that of its record, if it has one.
+	Result jsapi.JobResult
 }
 
 // Join makes the original of a duplicate a member of the duplicate's batches, or returns why it cannot stand in for it.
@@ -29,6 +32,12 @@ func (s *Set) Join(p Publish, o *Original, now int64) *jsapi.Error {
 	join, err := s.toJoin(p.Links, o)
 	if err != nil {
 		return err
+	}
+	takesPosition := p.Positioned && s.At(p.Links) == 0 && s.extended()
+	if takesPosition {
+		if err := s.checkStandIn(o); err != nil {
+			return err
+		}
 	}
 	joined := s.joinedBy(o.Seq)
 	if len(joined)+len(join) > MaxJoined {
@@ -52,6 +61,9 @@ func (s *Set) Join(p Publish, o *Original, now int64) *jsapi.Error {
 	if len(join) > 0 {
 		s.putJoined(o.Seq, joined)
 	}
+	if takesPosition {
+		s.standIn(p.Links, o)
+	}
 	s.Accept(p)
 	s.putAlias(p, o)
 	return nil
@@ -65,8 +77,9 @@ func (s *Set) toJoin(links jobs.Links, o *Original) (join []jobs.Batch, err *jsa
 				"own ID and unique name", o.Seq, named.Text)
 		}
 	}
-	for _, named := range links.Batches {
+	for i, named := range links.Batches {
 		switch b, ok := s.batch(named.Name); {
+		case i == 0 && s.At(links) != 0:
 		case ok && s.knows(&b, Member, o.Seq), b.closed() && o.Outcome == jsapi.JobDone:
 		case s.extended():
 			join = append(join, named)
@@ -75,7 +88,7 @@ func (s *Set) toJoin(links jobs.Links, o *Original) (join []jobs.Batch, err *jsa
 			return nil, badRequest("%s", s.env.Require(feature).Description)
 		}
 	}
-	return join, s.Admit(jobs.Links{Batches: join})
+	return join, cmp.Or(s.checkAdoption(links, 0), s.Admit(jobs.Links{Batches: join, Parent: links.Parent}))
 }
 
 // Counts reports whether the batches of a duplicate need no Join.
@@ -92,7 +105,7 @@ func (s *Set) knows(b *batch, role Role, seq uint64) bool {
 // putAlias remembers the ID of a duplicate whose original has another. A publisher that starts over after the original has
 // ended would otherwise send a new member to a closed batch.
 func (s *Set) putAlias(p Publish, o *Original) {
-	if o.Identity == 0 || len(p.Batches) == 0 {
+	if o.Identity == 0 || len(p.Batches) == 0 || p.Positioned {
 		return
 	}
 	ids := jobs.Identities(&p.Message)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // AddLetter follows the End of a job that became a dead letter. Its batches are remembered while that exists.
@@ -78,6 +79,7 @@ func (s *Set) Revive(seq, next uint64, links jobs.Links, now int64) {
 	for _, named := range links.After {
 		s.unlinkRedriven(named.Name, Waiter, seq)
 	}
+	s.reviveTies(seq, next)
 }
 
 func (s *Set) unlinkRedriven(name jobs.Name, role Role, seq uint64) {
@@ -91,8 +93,13 @@ func (s *Set) unlinkRedriven(name jobs.Name, role Role, seq uint64) {
 	s.putBatch(&b)
 }
 
-// Correct counts the job seq, which had ended as dead, as done.
-func (s *Set) Correct(seq uint64, links jobs.Links) {
+// Correct counts the job r.Seq, which had ended as dead, as done with the result r.
+func (s *Set) Correct(links jobs.Links, r *jsapi.JobResult) {
+	seq := r.Seq
+	s.putResults(links, r)
+	if ties := s.ties(seq); ties != nil {
+		s.putTies(seq, s.stopReading(ties))
+	}
 	for _, named := range s.memberships(seq, links) {
 		if b, ok := s.batch(named.Name); ok && b.failed > 0 && s.linked(b.id, Member, seq) {
 			b.failed--

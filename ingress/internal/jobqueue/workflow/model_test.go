@@ -312,7 +312,7 @@ func (m *model) operate() {
 	case op < 70 && letter != nil:
 		m.redrive(dead, letter)
 	case op < 71 && letter != nil:
-		m.set.Correct(dead, letter.links)
+		m.set.Correct(letter.links, &jsapi.JobResult{Seq: dead, State: jsapi.JobDone})
 		for _, b := range letter.in {
 			b.outcomes[dead] = jsapi.JobDone
 		}

@@ -27,6 +27,8 @@ const (
 	kindIdle
 	kindJoined
 	kindStopping
+	kindTies
+	kindResult
 	kindEnd
 )
 
@@ -48,6 +50,8 @@ const (
 	tagRejected                           // the identity of a member that was rejected
 	tagAlias                              // the identity of a duplicate; the row has the sequence of its original
 	tagStopping                           // a member that has ended, but whose worker still holds a lease
+	tagPosition                           // a position; the row has the sequence of its member
+	tagTied                               // a job that has ended, and may still have ties to the batch
 	tagValue    uint64 = 1<<56 - 1
 )
 
@@ -147,26 +151,31 @@ type state struct {
 	idle, idleFloor     uint64 // the number of idle rows, and a time before which there is none
 	empty, rejected     uint64 // batches with flagEmpty, which are not in batches; the sum of batch.rejected
 	joined              uint64 // joined rows
+	tied                uint64 // rows of ties
 }
 
 func (s *Set) saveState() {
 	key := append(s.keyBuf[:0], kindState)
-	if s.batches+s.empty+s.steps+s.joined == 0 && s.firstTask == s.nextTask {
+	if s.batches+s.empty+s.steps+s.joined+s.tied == 0 && s.firstTask == s.nextTask {
 		s.state = state{}
 		s.rows.Delete(key)
 		return
 	}
 	value := s.encode(s.batches, s.lastID, s.firstTask, s.nextTask, s.steps, s.idle, s.idleFloor)
-	s.rows.Put(key, extend(value, s.empty, s.rejected, s.joined))
+	s.rows.Put(key, extend(value, s.empty, s.rejected, s.joined, s.tied))
 }
 
 // The flags of a batch row.
 const (
 	flagClosed = 1 << iota
 	flagCancelled
-	flagListed // it has an idle row, which may be out of date
-	flagTags   // it may have links with roleTag
-	flagEmpty  // all its members were rejected, so it counts as unknown
+	flagListed  // it has an idle row, which may be out of date
+	flagTags    // it may have links with roleTag
+	flagEmpty   // all its members were rejected, so it counts as unknown
+	flagResults // it has positions, or was declared to have no members
+	flagDropped // its results are no longer kept
+	flagTree    // it was cancelled with the descendants of its members
+	flagJoined  // it has had a member; only a Preview uses it
 )
 
 // batch is the value of a batch row.
@@ -178,11 +187,14 @@ type batch struct {
 	created, ended, idleSince      uint64
 	rejected                       uint64 // members that were rejected and have not come since
 	letter                         uint64 // the first of its dead letters that may still exist, or 0
+	holders, readers               uint64 // the stored jobs that hold it; the jobs and dead letters with tieResults
 }
 
-func (b *batch) isIdle() bool    { return b.pending == 0 && b.waiters == 0 }
+func (b *batch) isIdle() bool    { return b.pending == 0 && b.waiters == 0 && b.holders == 0 }
 func (b *batch) closed() bool    { return b.flags&flagClosed != 0 }
 func (b *batch) cancelled() bool { return b.flags&flagCancelled != 0 }
+
+func (b *batch) hasResults() bool { return b.flags&(flagResults|flagDropped) == flagResults }
 
 // batch reads a batch, and reports whether it has had a member.
 func (s *Set) batch(name jobs.Name) (b batch, ok bool) {
@@ -195,14 +207,14 @@ func (s *Set) batch(name jobs.Name) (b batch, ok bool) {
 	}
 	value = s.decode(value, &b.id, &b.flags, &b.pending, &b.done, &b.failed, &b.waiters, &b.created, &b.ended, &b.idleSince)
 	if len(value) > 0 {
-		s.decode(value, &b.rejected, &b.letter)
+		s.decode(value, &b.rejected, &b.letter, &b.holders, &b.readers)
 	}
 	return b, b.flags&flagEmpty == 0
 }
 
 func (s *Set) putBatch(b *batch) {
 	value := s.encode(b.id, b.flags, b.pending, b.done, b.failed, b.waiters, b.created, b.ended, b.idleSince)
-	s.rows.Put(s.batchKey(b.name), extend(value, b.rejected, b.letter))
+	s.rows.Put(s.batchKey(b.name), extend(value, b.rejected, b.letter, b.holders, b.readers))
 }
 
 // joinedBy returns the batches that a job has joined through duplicates, without their texts.

@@ -46,7 +46,7 @@ func (s *Set) Load() {
 	if value, ok := s.rows.Get([]byte{kindState}); ok {
 		value = s.decode(value, &s.batches, &s.lastID, &s.firstTask, &s.nextTask, &s.steps, &s.idle, &s.idleFloor)
 		if len(value) > 0 {
-			s.decode(value, &s.empty, &s.rejected, &s.joined)
+			s.decode(value, &s.empty, &s.rejected, &s.joined, &s.tied)
 		}
 	}
 	_, _, s.anyStopping = s.rows.Seek([]byte{kindStopping}, []byte{kindStopping + 1})
@@ -59,15 +59,25 @@ func (s *Set) Err() error { return s.err }
 func (s *Set) HasBatches() bool { return s.batches > 0 }
 
 // HasUnlinked reports whether the Set may know a job that has no links.
-func (s *Set) HasUnlinked() bool { return s.steps+s.joined > 0 }
+func (s *Set) HasUnlinked() bool { return s.steps+s.joined+s.tied > 0 }
 
 // Add enters a job that was just stored, and reports whether it waits.
 func (s *Set) Add(seq uint64, links jobs.Links, now int64) (waits bool) {
 	for _, named := range links.Batches {
 		s.addMember(named.Name, seq, nil, now)
 	}
+	if links.Positioned {
+		s.place(links.Batches[0].Name, links.Position, seq)
+	}
 	if len(links.After) == 0 {
 		return false
+	}
+	for _, named := range links.Empty {
+		if b, ok := s.batch(named.Name); !ok {
+			s.create(&b, now)
+			b.flags, b.ended = b.flags|flagResults, uint64(now)
+			s.putBatch(&b)
+		}
 	}
 	w := wait{batches: links.After}
 	if links.RunOnFailure {

@@ -38,6 +38,8 @@ const (
 	taskUnlinkWaiters
 	taskDecideOne  // decide the wait of the job from
 	taskUnlinkTags // precedes taskUnlinkMembers
+	taskCancelTree // cancel the members and their children
+	taskDropResults
 )
 
 // task is the value of a task row: work on the links of the batch id, from a sequence on.
@@ -47,7 +49,7 @@ func (t *task) role() Role {
 	switch t.kind {
 	case taskDecide, taskUnlinkWaiters:
 		return Waiter
-	case taskUnlinkTags:
+	case taskUnlinkTags, taskDropResults:
 		return roleTag
 	}
 	return Member
@@ -114,8 +116,15 @@ func (s *Set) work(t *task, budget int, now int64, apply Apply) (left int, finis
 			t.kind = taskUnlinkMembers
 		case seq == 0 && t.kind == taskUnlinkMembers:
 			t.kind = taskUnlinkWaiters
-		case seq == 0:
+		case seq == 0, t.kind == taskDropResults && seq&^tagValue != tagPosition:
 			return left - 1, true
+		case t.kind == taskDropResults:
+			s.resultAt(t.id, seq&tagValue).Put(nil)
+		case t.kind == taskCancelTree:
+			if !s.withdraw(t.id, seq, now) {
+				left -= s.CancelChildren(seq)
+				more = apply(seq, Cancel)
+			}
 		case t.kind == taskDecide:
 			more = s.decide(seq, now, apply)
 		case t.kind == taskCancel:
@@ -135,6 +144,13 @@ func (s *Set) unlink(id uint64, role Role, seq uint64) {
 		if link, _ := s.rows.Get(s.linkKey(id, role, seq)); bytes.Equal(link, []byte{linkDead}) {
 			s.putJoined(seq, nil)
 		}
+	}
+	switch tag, value := seq&^tagValue, seq&tagValue; {
+	case role != roleTag:
+	case tag == tagPosition:
+		s.resultAt(id, value).Put(nil)
+	case tag == tagTied:
+		s.untie(value, id)
 	}
 	s.rows.Delete(s.linkKey(id, role, seq))
 }

@@ -51,10 +51,12 @@ func (s *Set) Describe(info *jsapi.JobInfo) Status {
 }
 
 // CanSuspend reports whether a job may wait for the batches: all are known, and it is a member of none. A batch that
-// was closed already must not have rejected members since, which would be the job's children.
+// was closed already must not have rejected members since, which would be the job's children. The job
+// must be able to hold those that keep results.
 func (s *Set) CanSuspend(seq uint64, links jobs.Links, batches []jobs.Batch) bool {
 	own := s.memberships(seq, links)
-	return !slices.ContainsFunc(batches, func(named jobs.Batch) bool {
+	held := slices.DeleteFunc(slices.Clone(batches), func(named jobs.Batch) bool { return !s.HasResults(named.Name) })
+	return s.holdsWith(seq, held) <= MaxHeld && !slices.ContainsFunc(batches, func(named jobs.Batch) bool {
 		b, ok := s.batch(named.Name)
 		return !ok || has(own, named.Name) || b.closed() && b.rejected > 0
 	})
@@ -62,10 +64,17 @@ func (s *Set) CanSuspend(seq uint64, links jobs.Links, batches []jobs.Batch) boo
 
 // Suspend begins a step of a job whose lease has just ended, after CanSuspend. It reports whether the job waits.
 func (s *Set) Suspend(seq uint64, batches []jobs.Batch, now int64) (waits bool) {
+	earlier := s.latestStep(seq)
 	s.dropWait(seq, now)
 	s.steps++
 	s.saveState()
-	return s.beginWait(seq, wait{flags: waitStep | waitAlways, batches: batches}, now)
+	waits = s.beginWait(seq, wait{flags: waitStep | waitAlways, batches: batches}, now)
+	for _, b := range earlier { // a request may have ended that wait before its members
+		if b.pending > 0 && !has(batches, b.name) && s.holdsWith(seq, nil) < MaxHeld && s.extended() {
+			s.hold(seq, b.name, tieChildren)
+		}
+	}
+	return waits
 }
 
 func (s *Set) beginWait(seq uint64, w wait, now int64) (waits bool) {
@@ -79,6 +88,13 @@ func (s *Set) beginWait(seq uint64, w wait, now int64) (waits bool) {
 		b.waiters++
 		s.putBatch(&b)
 		s.rows.Put(s.linkKey(b.id, Waiter, seq), nil)
+		switch {
+		case !b.hasResults():
+		case w.flags&waitStep != 0:
+			s.hold(seq, b.name, tieResults|tieChildren)
+		default:
+			s.hold(seq, b.name, tieResults)
+		}
 	}
 	switch s.judge(w) {
 	case Free:

@@ -1,0 +1,105 @@
+package jobs
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// flowLevel is leader.JobSafetyLevel, which the headers that checkFlow validates need.
+const flowLevel = 11
+
+// Lease is the delivery that a job names as its parent.
+type Lease struct {
+	Queue, Consumer  string
+	Seq, ConsumerSeq uint64
+	// Tenant is that of the child.
+	Tenant Name
+}
+
+// Grants reports whether a lease of this consumer may publish children: its job is stored, has the child's tenant and has
+// not timed out.
+func (s *Scheduler) Grants(parent *Lease, now int64) bool {
+	l := s.leases[parent.Seq]
+	return l != nil && l.consumerSeq == parent.ConsumerSeq && !l.gone && l.lane.tenant == parent.Tenant &&
+		l.deadline() > max(now, s.clock)
+}
+
+// lease returns the valid parent of a job, or nil.
+func (h *headers) lease(tenant Name) *Lease {
+	if h.parent == nil {
+		return nil
+	}
+	ack, ok := jsapi.ParseAckReply(string(h.parent))
+	if !ok || ack.StreamSeq == 0 || ack.StreamSeq == jsapi.NoSequence {
+		return nil
+	}
+	return &Lease{Queue: ack.Stream, Consumer: ack.Consumer, Seq: ack.StreamSeq, ConsumerSeq: ack.ConsumerSeq, Tenant: tenant}
+}
+
+// place returns the valid position of a job.
+func (h *headers) place() (position uint64, ok bool) {
+	if h.position == nil {
+		return 0, false
+	}
+	position, err := strconv.ParseUint(string(h.position), 10, 32)
+	return position, err == nil && position <= jsapi.MaxJobPosition
+}
+
+// ReusesID reports whether a publish that has passed Check may take the ID of a dead or cancelled job.
+func ReusesID(header []byte) bool {
+	var h headers
+	h.parse(header)
+	return h.reuseID != nil
+}
+
+// checkFlow validates the headers that refine a batch, an ID or a replacement.
+func (r Rules) checkFlow(h *headers) string {
+	if h.parent == nil && h.position == nil && h.empty == nil && h.reuseID == nil && h.maxDelay == nil {
+		return ""
+	}
+	_, placed := h.place()
+	_, bounded := h.longestDelay()
+	for _, header := range [...]struct {
+		name   string
+		value  []byte
+		valid  bool
+		needs  string
+		hasAll bool
+	}{
+		{jsapi.HdrJobParent, h.parent, h.lease(Name{}) != nil, "a queue with history (" + jsapi.MetaHistory + ")", r.History},
+		{jsapi.HdrJobPosition, h.position, placed, jsapi.HdrJobBatch, h.batch != nil},
+		{jsapi.HdrJobEmpty, h.empty, h.awaitsEmpty(), jsapi.HdrJobAfter, h.after != nil},
+		{jsapi.HdrJobReuseID, h.reuseID, string(h.reuseID) == "true", jsapi.HdrJobID, h.id != nil},
+		{jsapi.HdrJobMaxDelay, h.maxDelay, bounded, jsapi.HdrJobReplace, h.replace != nil},
+	} {
+		switch {
+		case header.value == nil:
+		case !header.hasAll:
+			return header.name + " needs " + header.needs + ": add that, or remove the header"
+		case !header.valid:
+			return fmt.Sprintf("invalid %s %.64q: use %s", header.name, header.value, jsapi.JobHeaderAccepts(header.name))
+		case r.RequireLevel != nil:
+			if err := r.RequireLevel(flowLevel, header.name); err != nil {
+				return err.Description
+			}
+		}
+	}
+	if h.parent != nil && len(h.schedule) > 0 {
+		return jsapi.HdrJobParent + " cannot be combined with " + jsapi.HdrSchedule + ", whose jobs outlast the lease: " +
+			"remove the header"
+	}
+	return ""
+}
+
+// awaitsEmpty reports whether the job waits for each batch that it calls empty.
+func (h *headers) awaitsEmpty() bool {
+	empty := SplitBatches(h.empty, jsapi.MaxJobAfter)
+	if empty == nil {
+		return false
+	}
+	awaited := h.awaited()
+	return !slices.ContainsFunc(empty, func(text string) bool { return !slices.Contains(awaited, text) })
+}

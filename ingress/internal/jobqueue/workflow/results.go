@@ -1,0 +1,163 @@
+package workflow
+
+import (
+	"encoding/binary"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// MaxStandIns bounds the positions at which one job stands in for duplicates. Its end writes its result to each.
+const MaxStandIns = 64
+
+// resultAt returns the rows of a result. They have a kind of their own, so that no search through the links reads them.
+func (s *Set) resultAt(id, position uint64) steps.Blob {
+	return steps.Blob{Rows: s.rows, Key: binary.BigEndian.AppendUint64(s.numberKey(kindResult, id), position)}
+}
+
+// At returns the job that already has the position of a publish, or 0.
+func (s *Set) At(links jobs.Links) uint64 {
+	if !links.Positioned {
+		return 0
+	}
+	b, _ := s.batch(links.Batches[0].Name)
+	return s.memberAt(&b, links.Position)
+}
+
+func (s *Set) memberAt(b *batch, position uint64) (seq uint64) {
+	if b.flags&flagResults != 0 {
+		if value, ok := s.rows.Get(s.tagKey(b.id, tagPosition, position)); ok {
+			s.decode(value, &seq)
+		}
+	}
+	return seq
+}
+
+// place gives a position to a member. A redriven one takes it from its dead predecessor.
+func (s *Set) place(name jobs.Name, position, seq uint64) {
+	b, _ := s.batch(name)
+	if s.memberAt(&b, position) != 0 {
+		s.resultAt(b.id, position).Put(nil)
+	}
+	b.flags |= flagResults
+	s.putTag(&b, tagPosition, position, s.encode(seq))
+	s.putBatch(&b)
+}
+
+// checkStandIn returns why an original cannot take one more position, or nil.
+func (s *Set) checkStandIn(o *Original) *jsapi.Error {
+	if len(slices.DeleteFunc(s.ties(o.Seq), tie.isHold)) < MaxStandIns {
+		return nil
+	}
+	return jsapi.ErrStoreFailed(fmt.Sprintf("the job duplicates job %d, which has reached the limit of %d positions taken "+
+		"in this way: retry when it has ended, or use another %s", o.Seq, MaxStandIns, jsapi.HdrJobUnique))
+}
+
+// standIn gives the position of a duplicate to its original.
+func (s *Set) standIn(links jobs.Links, o *Original) {
+	name := links.Batches[0].Name
+	s.place(name, links.Position, o.Seq)
+	b, _ := s.batch(name)
+	if o.Outcome == "" || o.Letter != 0 {
+		s.putTies(o.Seq, append(s.ties(o.Seq), tie{name: name, id: b.id, flags: tiePosition, position: links.Position}))
+	}
+	if o.Outcome != "" {
+		s.putTag(&b, tagTied, o.Seq, nil)
+		result := o.Result
+		result.Seq, result.State = o.Seq, o.Outcome
+		s.putResult(name, links.Position, &result)
+	}
+}
+
+// ResultOf returns what a batch keeps of the final info of a job.
+func ResultOf(info *jsapi.JobInfo) jsapi.JobResult {
+	r := jsapi.JobResult{
+		Seq: info.Seq, State: info.State, Result: info.Result, ResultTruncated: info.ResultTruncated, Reason: info.Reason,
+	}
+	if n := len(info.Errors); n > 0 && info.State == jsapi.JobDead {
+		r.Error = info.Errors[n-1].Text
+	}
+	return r
+}
+
+// Conclude follows the End of the job r.Seq. It keeps r at the job's positions, and releases the batches that the job holds.
+// letter is the sequence of its dead letter, or 0.
+func (s *Set) Conclude(links jobs.Links, r *jsapi.JobResult, letter uint64, now int64) {
+	s.putResults(links, r)
+	s.releaseTies(r.Seq, letter, now)
+}
+
+func (s *Set) putResults(links jobs.Links, r *jsapi.JobResult) {
+	if links.Positioned {
+		s.putResult(links.Batches[0].Name, links.Position, r)
+	}
+	for _, t := range s.ties(r.Seq) {
+		if !t.isHold() {
+			s.putResult(t.name, t.position, r)
+		}
+	}
+}
+
+// storedStates returns the outcomes in the order of their stored numbers.
+func storedStates() []jsapi.JobState {
+	return []jsapi.JobState{jsapi.JobDone, jsapi.JobDead, jsapi.JobCancelled}
+}
+
+func (s *Set) putResult(name jobs.Name, position uint64, r *jsapi.JobResult) {
+	b, _ := s.batch(name)
+	if !b.hasResults() || s.memberAt(&b, position) != r.Seq {
+		return
+	}
+	var truncated uint64
+	if r.ResultTruncated {
+		truncated = 1
+	}
+	value := s.encode(uint64(slices.Index(storedStates(), r.State)), truncated, uint64(len(r.Reason)), uint64(len(r.Error)))
+	s.resultAt(b.id, position).Put(append(append(append(value, r.Reason...), r.Error...), r.Result...))
+}
+
+// HasResults reports whether a batch has positions or was declared empty, and still keeps its results.
+func (s *Set) HasResults(name jobs.Name) bool {
+	b, _ := s.batch(name)
+	return b.hasResults()
+}
+
+// Results yields the positions of a batch that HasResults, starting at from. That of a pending member has no State.
+func (s *Set) Results(name jobs.Name, from uint64) iter.Seq[jsapi.JobResult] {
+	return func(yield func(jsapi.JobResult) bool) {
+		b, _ := s.batch(name)
+		for next := from; next <= jsapi.MaxJobPosition; next++ {
+			tag := s.nextLink(b.id, roleTag, tagPosition|next)
+			if next = tag & tagValue; tag&^tagValue != tagPosition || !yield(s.result(&b, next)) {
+				return
+			}
+		}
+	}
+}
+
+func (s *Set) result(b *batch, position uint64) jsapi.JobResult {
+	r := jsapi.JobResult{Position: position, Seq: s.memberAt(b, position)}
+	value := s.resultAt(b.id, position).Get()
+	if len(value) == 0 {
+		if b.cancelled() && b.pending == 0 { // its stand-in was withdrawn
+			r.State = jsapi.JobCancelled
+		}
+		return r
+	}
+	var state, truncated, reason, text uint64
+	value = s.decode(value, &state, &truncated, &reason, &text)
+	if size := uint64(len(value)); state >= uint64(len(storedStates())) || reason > size || text > size-reason {
+		s.corrupt()
+		return r
+	}
+	r.State, r.ResultTruncated = storedStates()[state], truncated != 0
+	r.Reason, r.Error = string(value[:reason]), string(value[reason:][:text])
+	if rest := value[reason+text:]; len(rest) > 0 {
+		r.Result = rest
+	}
+	return r
+}

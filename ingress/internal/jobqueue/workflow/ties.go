@@ -1,0 +1,252 @@
+package workflow
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// MaxHeld bounds the batches that one job holds. They share one row, and one step when the job ends.
+const MaxHeld = 1000
+
+// The flags of a tie. One without tiePosition is a hold: the batch is not forgotten while the job is stored.
+const (
+	tieChildren = 1 << iota // the members are the job's children
+	tieResults              // the batch keeps its results for the job, and then for its dead letter
+	tiePosition             // the job stands in for a duplicate at a position
+)
+
+// A tie is a relation of a job to a batch that the job's headers do not show. The ties of a dead letter wait for its
+// redrive. Of any other job that has ended only tieChildren is left, so that a cancel still finds its descendants.
+type tie struct {
+	name                jobs.Name
+	id, flags, position uint64
+}
+
+func (t tie) isHold() bool { return t.flags&tiePosition == 0 }
+
+func (s *Set) ties(seq uint64) (ties []tie) {
+	if s.tied == 0 {
+		return nil
+	}
+	for value, _ := s.rows.Get(s.numberKey(kindTies, seq)); len(value) > 0; {
+		var t tie
+		if value = s.decode(value, &t.id, &t.flags, &t.position); len(value) < len(t.name) {
+			s.corrupt()
+			break
+		}
+		value = value[copy(t.name[:], value):]
+		ties = append(ties, t)
+	}
+	return ties
+}
+
+// putTies replaces the ties of a job. An empty list deletes its row.
+func (s *Set) putTies(seq uint64, ties []tie) {
+	if _, ok := s.rows.Get(s.numberKey(kindTies, seq)); ok {
+		s.rows.Delete(s.numberKey(kindTies, seq))
+		s.tied--
+	}
+	var value []byte
+	for _, t := range ties {
+		value = binary.AppendUvarint(binary.AppendUvarint(value, t.id), t.flags)
+		value = append(binary.AppendUvarint(value, t.position), t.name[:]...)
+	}
+	if value != nil {
+		s.rows.Put(s.numberKey(kindTies, seq), value)
+		s.tied++
+	}
+	s.saveState()
+}
+
+// batchOf returns the batch of a tie, unless that is forgotten.
+func (s *Set) batchOf(t tie) (batch, bool) {
+	b, ok := s.batch(t.name)
+	return b, ok && b.id == t.id
+}
+
+func indexOfHold(ties []tie, name jobs.Name) int {
+	return slices.IndexFunc(ties, func(t tie) bool { return t.name == name && t.isHold() })
+}
+
+// hold adds flags to the hold of a stored job on a known batch.
+func (s *Set) hold(seq uint64, name jobs.Name, flags uint64) {
+	ties := s.ties(seq)
+	i := indexOfHold(ties, name)
+	if i >= 0 && flags&^ties[i].flags == 0 {
+		return
+	}
+	b, _ := s.batch(name)
+	if i < 0 {
+		i, ties = len(ties), append(ties, tie{name: name, id: b.id})
+		b.holders++
+	}
+	if flags&^ties[i].flags&tieResults != 0 {
+		b.readers++
+	}
+	ties[i].flags |= flags
+	s.putTies(seq, ties)
+	s.putBatch(&b)
+}
+
+// holdsWith returns how many batches a job would hold with these.
+func (s *Set) holdsWith(seq uint64, batches []jobs.Batch) (n int) {
+	holds := slices.DeleteFunc(s.ties(seq), func(t tie) bool { return !t.isHold() })
+	for _, named := range batches {
+		if indexOfHold(holds, named.Name) < 0 {
+			n++
+		}
+	}
+	return len(holds) + n
+}
+
+// releaseTies ends the holds of a job that has left the queue. letter is the sequence of its dead letter, or 0.
+func (s *Set) releaseTies(seq, letter uint64, now int64) {
+	ties := s.ties(seq)
+	if ties == nil {
+		return
+	}
+	var left []tie
+	for _, t := range ties {
+		b, ok := s.batchOf(t)
+		if !ok {
+			continue
+		}
+		if left = append(left, t); letter != 0 || t.flags&tieChildren != 0 {
+			s.putTag(&b, tagTied, seq, nil)
+		}
+		if t.isHold() {
+			b.holders--
+		}
+		s.putUsed(&b, now)
+		s.keepFor(t.name, letter)
+	}
+	if letter == 0 {
+		left = s.stopReading(left)
+	}
+	s.putTies(seq, left)
+}
+
+// stopReading follows the end of a job that no redrive can bring back. It returns the ties that are left.
+func (s *Set) stopReading(ties []tie) (left []tie) {
+	for _, t := range ties {
+		b, ok := s.batchOf(t)
+		if ok && t.flags&tieResults != 0 {
+			if b.readers--; b.readers == 0 && b.closed() && b.hasResults() {
+				b.flags |= flagDropped
+				s.addTask(task{kind: taskDropResults, id: b.id, from: tagPosition})
+			}
+			s.putBatch(&b)
+		}
+		if t.flags &= tieChildren; ok && t.flags != 0 {
+			left = append(left, t)
+		}
+	}
+	return left
+}
+
+// reviveTies passes the ties of a dead letter to the job that it has become.
+func (s *Set) reviveTies(seq, next uint64) {
+	ties := s.ties(seq)
+	if ties == nil {
+		return
+	}
+	for _, t := range ties {
+		switch b, ok := s.batchOf(t); {
+		case !ok:
+		case t.isHold():
+			s.hold(next, t.name, t.flags)
+		case s.linked(b.id, Member, next):
+			s.place(t.name, t.position, next)
+			s.putTies(next, append(s.ties(next), t))
+		}
+	}
+	s.stopReading(ties)
+	s.putTies(seq, nil)
+}
+
+// untie deletes the ties of a job that has ended to a forgotten batch.
+func (s *Set) untie(seq, id uint64) {
+	if ties := s.ties(seq); ties != nil {
+		s.putTies(seq, slices.DeleteFunc(ties, func(t tie) bool { return t.id == id }))
+	}
+}
+
+// childBatches returns the batches of a job with a parent, except those of the parent itself.
+func (s *Set) childBatches(links jobs.Links) []jobs.Batch {
+	return slices.DeleteFunc(slices.Clone(links.Batches), func(named jobs.Batch) bool {
+		return s.hasParent(named.Name, links)
+	})
+}
+
+// hasParent reports whether the parent of a job is a member of a batch. The owner has checked that it is running.
+func (s *Set) hasParent(name jobs.Name, links jobs.Links) bool {
+	if links.Parent == nil {
+		return false
+	}
+	b, ok := s.batch(name)
+	return ok && s.linked(b.id, Member, links.Parent.Seq)
+}
+
+// checkAdoption returns why a job's parent cannot hold its batches and some others, or nil.
+func (s *Set) checkAdoption(links jobs.Links, others int) *jsapi.Error {
+	if links.Parent == nil || s.holdsWith(links.Parent.Seq, s.childBatches(links))+others <= MaxHeld {
+		return nil
+	}
+	return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf("job %d has reached the limit of %d batches of children: "+
+		"put more children into each batch, or continue in a new job", links.Parent.Seq, MaxHeld))
+}
+
+// Adopt follows the Add or Join of a job whose parent is running. The parent holds the batches of its children.
+func (s *Set) Adopt(links jobs.Links) {
+	if links.Parent == nil || !s.extended() {
+		return
+	}
+	for _, named := range s.childBatches(links) {
+		s.hold(links.Parent.Seq, named.Name, tieChildren|tieResults)
+	}
+}
+
+// CancelChildren cancels the batches of a job's children and of its steps, and has Step do the same for their members. It
+// precedes the End of a stored job, and returns the number of batches.
+func (s *Set) CancelChildren(seq uint64) (batches int) {
+	for _, t := range s.ties(seq) {
+		if _, ok := s.batchOf(t); ok && t.flags&tieChildren != 0 {
+			s.CancelTree(t.name)
+			batches++
+		}
+	}
+	for _, b := range s.latestStep(seq) {
+		s.CancelTree(b.name)
+		batches++
+	}
+	return batches
+}
+
+// CancelTree is Cancel, and also cancels the descendants of the members.
+func (s *Set) CancelTree(name jobs.Name) {
+	if b, ok := s.batch(name); ok && b.flags&flagTree == 0 {
+		s.close(&b)
+		b.flags |= flagCancelled | flagTree
+		s.putBatch(&b)
+		s.addTask(task{kind: taskCancelTree, id: b.id})
+	}
+}
+
+// latestStep returns the batches of a job's latest step that are not forgotten.
+func (s *Set) latestStep(seq uint64) (batches []batch) {
+	if s.steps == 0 {
+		return nil
+	}
+	if w, _ := s.wait(seq); w.flags&waitStep != 0 {
+		for _, named := range w.batches {
+			if b, ok := s.batch(named.Name); ok && s.linked(b.id, Waiter, seq) {
+				batches = append(batches, b)
+			}
+		}
+	}
+	return batches
+}
