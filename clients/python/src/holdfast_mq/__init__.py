@@ -1,0 +1,40 @@
+"""Typed background jobs and durable workflows on Holdfast.
+
+    orders = Holdfast().queue("ORDERS")
+
+    @orders.task("ship")
+    def ship(job: Job, number: int) -> str:
+        return job.step("charge", charge, number)
+
+    ship.using(id="order-17").enqueue(17).result()  # in a producer
+    orders.work(concurrency=8)                      # in a worker
+
+A method that waits for the server has a twin for asyncio whose name starts with `a`, such as `aenqueue`.
+`holdfast_mq.errors` has the exceptions, `holdfast_mq.testing` the test client, and `holdfast_mq.otel` tracing.
+"""
+
+from ._client import Holdfast, Middleware, Queue
+from ._handle import Handle, Info
+from ._job import Job
+from ._options import Debounce, Options
+from ._task import Call, Task
+from ._worker import Worker
+from .errors import HoldfastError, PermanentError, RetryAfter, Snooze
+
+__all__ = [
+    "Call",
+    "Debounce",
+    "Handle",
+    "Holdfast",
+    "HoldfastError",
+    "Info",
+    "Job",
+    "Middleware",
+    "Options",
+    "PermanentError",
+    "Queue",
+    "RetryAfter",
+    "Snooze",
+    "Task",
+    "Worker",
+]

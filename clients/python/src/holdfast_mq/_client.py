@@ -1,0 +1,325 @@
+"""The client and its queues."""
+
+from __future__ import annotations
+
+import base64
+import concurrent.futures
+import contextlib
+import copy
+import secrets
+from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
+
+from . import _codec, _io
+from ._connection import Connection, Settings
+from ._endpoint import TENANT, Endpoint
+from ._handle import Handle
+from ._job import Job
+from ._options import Options
+from ._producer import Outcome, Outgoing, Producer
+from ._task import Call, Task, succeeded
+from ._wire import check_token
+from ._worker import Worker, WorkerOptions
+from .errors import HoldfastError, InvalidError
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+    from ._memory import Memory
+
+P = ParamSpec("P")
+R = TypeVar("R")
+
+
+class Middleware:
+    """Wraps enqueues and runs. Override either method, usually with `contextlib.contextmanager`.
+
+    Both run in the thread or asyncio task of the code that they wrap, and see its exception.
+    """
+
+    def enqueue(self, call: Call[Any]) -> AbstractContextManager[object]:
+        """Wrap the enqueue of one job. It may change `call.headers`."""
+        return contextlib.nullcontext()
+
+    def run(self, job: Job) -> AbstractContextManager[object]:
+        """Wrap one run of a handler. A suspension passes through it as `Interrupted`."""
+        return contextlib.nullcontext()
+
+
+class _Decorator(Protocol):
+    @overload
+    def __call__(self, function: Callable[Concatenate[Job, P], Coroutine[Any, Any, R]], /) -> Task[P, R]: ...
+    @overload
+    def __call__(self, function: Callable[Concatenate[Job, P], R], /) -> Task[P, R]: ...
+    @overload
+    def __call__(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> Task[P, R]: ...
+    @overload
+    def __call__(self, function: Callable[P, R], /) -> Task[P, R]: ...
+
+
+class Holdfast:
+    """A client. It connects at its first use, and again in a forked process. Threads and event loops can share it.
+
+    An argument that is left out comes from the variable of the nats command: NATS_URL, NATS_USER, NATS_CA and so on.
+    `url` may list several servers with commas. `creds`, `nkey`, `ca`, `cert` and `key` are paths.
+    """
+
+    _stand_in: Memory | None = None  # the test client sets it on one instance, or on the class
+
+    def __init__(
+        self,
+        url: str | None = None,
+        *,
+        name: str | None = None,
+        user: str | None = None,
+        password: str | None = None,
+        token: str | None = None,
+        creds: str | None = None,
+        nkey: str | None = None,
+        ca: str | None = None,
+        cert: str | None = None,
+        key: str | None = None,
+        inbox_prefix: str | None = None,
+        middleware: Sequence[Middleware] = (),
+    ) -> None:
+        self._settings = Settings(url, user, password, token, creds, nkey, ca, cert, key, inbox_prefix, name)
+        self._middleware = tuple(middleware)
+        self._queues: dict[str, Queue] = {}
+        self._workers: set[Worker] = set()
+        self._own: Connection | None = None
+
+    def queue(self, name: str, *, tenant_token: int | None = None) -> Queue:
+        """Return a queue, which the server creates at its first use.
+
+        With `tenant_token=2`, subjects are `<queue>.<tenant>.<task>`, so that permissions can confine a user to a tenant.
+        """
+        queue = self._queues.get(name) or self._queues.setdefault(name, Queue(self, name))
+        if tenant_token is not None and tenant_token != queue._tenant_token:
+            if queue._tenant_token is not None or not 2 <= tenant_token <= 16:
+                raise InvalidError(f"tenant_token must be 2 to 16, and the same in each use of the queue {name}")
+            queue._tenant_token, queue._cached = tenant_token, None
+        return queue
+
+    def close(self) -> None:
+        """Shut the workers down, and disconnect. A program can exit without it."""
+        workers = list(self._workers)
+        for worker in workers:
+            worker.stop()
+        concurrent.futures.wait([worker._start() for worker in workers])
+        connection, self._own = self._own, None
+        if connection and connection.loop is _io.loop():
+            _io.call(connection.close())
+
+    def __enter__(self) -> Holdfast:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _connection(self) -> Connection:
+        if self._stand_in:
+            return self._stand_in
+        if (own := self._own) is None or own.loop is not _io.loop():
+            with _io.lock():
+                if (own := self._own) is None or own.loop is not _io.loop():
+                    if own:  # this is a forked child, in which the parent's workers do not run
+                        self._workers.clear()
+                    own = self._own = Connection(self._settings)
+        return own
+
+
+class Queue:
+    """A named queue with its tasks. `Holdfast.queue` returns one."""
+
+    def __init__(self, client: Holdfast, name: str) -> None:
+        self.name = check_token("a queue name", name)
+        self._client, self._middleware = client, client._middleware
+        self._tenant_token: int | None = None
+        self._handlers: dict[str, Task[..., Any]] = {}
+        self._crons: dict[str, tuple[str, str | None]] = {}
+        self._cached: Producer | None = None
+
+    def __repr__(self) -> str:
+        return f"<Queue {self.name}>"
+
+    def task(
+        self, name: str, *, cron: str | None = None, time_zone: str | None = None, **options: Unpack[Options]
+    ) -> _Decorator:
+        """Return a decorator that makes a `def` or `async def` function the handler of a task.
+
+        Its arguments and result are stored as JSON, and decoded by their annotations. Its first parameter may be a `Job`.
+        `options` are the defaults of its jobs. With `cron`, each worker declares a schedule of this name when it starts.
+        """
+        declare = self.declare(name, **options)
+        if time_zone and not cron:
+            raise InvalidError("time_zone needs cron")
+
+        def register(function: Callable[..., Any], /) -> Task[Any, Any]:
+            task: Task[Any, Any] = declare(function)
+            other = self._handlers.get(name)
+            if other and _origin(other.function) != _origin(function):  # a reloaded module may replace its own task
+                raise InvalidError(f"the task {name} of {self.name} has a handler already: {_origin(other.function)}")
+            self._handlers[name] = task
+            if cron:
+                self._crons[name] = cron, time_zone
+            return task
+
+        return register
+
+    def declare(self, name: str, **options: Unpack[Options]) -> _Decorator:
+        """Like `task`, for a task whose handler is in another program. Only the function's signature is used."""
+        if not isinstance(name, str):
+            raise InvalidError('a task needs a name that stays the same across deploys: @queue.task("name")')
+
+        def make(function: Callable[..., Any], /) -> Task[Any, Any]:
+            return Task(self, name, function, options)
+
+        return make
+
+    def enqueue_many(self, calls: Iterable[Call[R]]) -> list[Handle[R] | HoldfastError]:
+        """Store many jobs, and return a handle or an error for each. Jobs with the same key keep their order."""
+        with _Batch(self, calls) as batch:
+            return batch.finish(_io.call(self._producer.enqueue(batch.jobs)))
+
+    async def aenqueue_many(self, calls: Iterable[Call[R]]) -> list[Handle[R] | HoldfastError]:
+        """Like `enqueue_many`, for asyncio."""
+        with _Batch(self, calls) as batch:
+            return batch.finish(await _io.acall(self._producer.enqueue(batch.jobs)))
+
+    def fan_out(self, calls: Iterable[Call[object]], *, then: Call[R]) -> Handle[R]:
+        """Store jobs, and the job `then`, which runs when they are done and reads their results with `Job.results`.
+
+        If one cannot be stored, this raises its error without storing `then`; the others still run.
+        """
+        members, join = self._fan_out(calls, then)
+        succeeded(self.enqueue_many(members))
+        return succeeded(self.enqueue_many([join]))[0]
+
+    async def afan_out(self, calls: Iterable[Call[object]], *, then: Call[R]) -> Handle[R]:
+        """Like `fan_out`, for asyncio."""
+        members, join = self._fan_out(calls, then)
+        succeeded(await self.aenqueue_many(members))
+        return succeeded(await self.aenqueue_many([join]))[0]
+
+    def schedule(
+        self, name: str, pattern: str, call: Call[object], *, time_zone: str | None = None, overlap: bool = False
+    ) -> None:
+        """Store a job at each time of a cron pattern, or of one such as "@every 90s". It is safe to repeat.
+
+        A firing is skipped while the previous job is stored, unless `overlap` is set.
+        """
+        self._check_own(call)
+        _io.call(self._put_schedule(name, pattern, call, time_zone, {"overlap": True} if overlap else {}))
+
+    def unschedule(self, name: str) -> None:
+        """Delete a schedule. Removing `cron` from a task does not."""
+        _io.call(self._endpoint.request("SCHEDULE", {"action": "delete", "name": name}))
+
+    def handle(self, job: str | int, *, tenant: str | None = None) -> Handle[Any]:
+        """Return the handle of a job by its ID or its `seq`. Its result is plain JSON; `Task.handle` decodes it."""
+        return Handle(self, _codec.decoder(Any), job, tenant)
+
+    def work(self, **options: Unpack[WorkerOptions]) -> None:
+        """Run this queue's jobs until SIGTERM or Ctrl-C, and then shut down gracefully.
+
+        The options are `concurrency` (10), `grace` (25 s), `service`, `name` and `on_error`.
+        """
+        self.worker(**options).run()
+
+    def worker(self, **options: Unpack[WorkerOptions]) -> Worker:
+        """Return a worker for a `with` or `async with` block, to run jobs beside other code. See `work`."""
+        return Worker(self, **options)
+
+    @property
+    def _producer(self) -> Producer:
+        connection, producer = self._client._connection(), self._cached
+        if producer is None or producer.endpoint.connection is not connection:
+            token = self._tenant_token
+            if memory := self._client._stand_in:
+                memory.queues[self], token = None, None  # the test client keeps tenants in headers
+            producer = self._cached = Producer(Endpoint(connection, self.name, token))
+        return producer
+
+    @property
+    def _endpoint(self) -> Endpoint:
+        return self._producer.endpoint
+
+    def _check_own(self, call: Call[object]) -> None:
+        if not isinstance(call, Call) or call.task.queue.name != self.name:
+            raise InvalidError(f"expected task.call(...) for a task of the queue {self.name}, not {call!r:.80}")
+
+    @contextlib.contextmanager
+    def _enqueueing(self, call: Call[R]) -> Iterator[Call[R]]:
+        """Run the enqueue middleware around a copy of the call."""
+        call = call._with({})
+        with contextlib.ExitStack() as stack:
+            for middleware in self._middleware:
+                stack.enter_context(middleware.enqueue(call))
+            yield call
+
+    def _fan_out(self, calls: Iterable[Call[object]], then: Call[R]) -> tuple[list[Call[object]], Call[R]]:
+        batch, members = secrets.token_hex(12), list(calls)
+        for call in [then, *members]:
+            self._check_own(call)
+            if call.headers.get(TENANT) != then.headers.get(TENANT):
+                raise InvalidError("the jobs of a fan-out and its join must have the same tenant")
+        headers = {"Holdfast-After": ",".join(filter(None, [batch, then.headers.get("Holdfast-After")]))}
+        if not members:
+            headers["Holdfast-Empty"] = batch
+        return [call._member(batch, position, {}) for position, call in enumerate(members)], then._with(headers)
+
+    async def _put_schedule(
+        self, name: str, pattern: str, call: Call[object], time_zone: str | None, fields: dict[str, Any]
+    ) -> None:
+        await self._endpoint.declare()
+        subject, headers = await self._endpoint.route(call.task.name, call.headers)
+        request = {"name": name, "pattern": pattern, "subject": subject, "headers": headers, **fields}
+        if time_zone:
+            request["time_zone"] = time_zone
+        await self._endpoint.request("SCHEDULE", request | {"data": base64.b64encode(call.payload).decode()})
+
+
+class _Batch(contextlib.ExitStack):
+    """The jobs of one enqueue call, with their middleware entered. Each job's middleware sees that job's error."""
+
+    def __init__(self, queue: Queue, calls: Iterable[Call[Any]]) -> None:
+        super().__init__()
+        self._queue, self._calls = queue, list(calls)
+        self._outcomes: list[Outcome] = []
+        with contextlib.ExitStack() as stack:
+            for i, call in enumerate(self._calls):
+                queue._check_own(call)
+                if queue._middleware:
+                    self._calls[i] = stack.enter_context(self._wrap(i, call))
+            self.push(stack.pop_all())
+        self.jobs = [Outgoing(call.task.name, call.headers, call.payload) for call in self._calls]
+
+    @contextlib.contextmanager
+    def _wrap(self, i: int, call: Call[Any]) -> Iterator[Call[Any]]:
+        own = None
+        try:
+            with self._queue._enqueueing(call) as changed:
+                yield changed
+                if self._outcomes and isinstance(outcome := self._outcomes[i], HoldfastError):
+                    own = copy.copy(outcome)
+                    raise own
+        except HoldfastError as error:
+            if error is not own:
+                raise
+
+    def finish(self, outcomes: list[Outcome]) -> list[Handle[Any] | HoldfastError]:
+        self._outcomes = outcomes
+        results: list[Handle[Any] | HoldfastError] = []
+        for call, outcome in zip(self._calls, outcomes, strict=True):
+            if isinstance(outcome, HoldfastError):
+                results.append(outcome)
+            else:
+                handle: Handle[Any] = Handle(self._queue, call.task._signature.decode_result, outcome.seq)
+                handle.duplicate = outcome.duplicate
+                results.append(handle)
+        return results
+
+
+def _origin(function: object) -> str:
+    return f"{getattr(function, '__module__', '')}.{getattr(function, '__qualname__', '')}"

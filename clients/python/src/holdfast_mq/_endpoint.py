@@ -1,0 +1,150 @@
+"""The subjects and the requests of one queue. Coroutines run on the loop of `_io`."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import json
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from ._connection import Connection, Unavailable, backoff
+from ._wire import check_token
+from .errors import (
+    HoldfastError,
+    InvalidError,
+    NoQueueError,
+    PermissionDeniedError,
+    RejectedError,
+    ServerTooOldError,
+    UnconfirmedError,
+    UnknownJobError,
+)
+
+RETRY_FOR = 15.0
+TRANSIENT = {10008, 10023, 10167}
+TENANT = "Holdfast-Tenant"
+
+
+@dataclass(frozen=True)
+class Layout:
+    """The server's description of a queue and of one consumer. Times are in seconds, and 0 means no limit."""
+
+    subjects: list[str]
+    history: bool
+    consumer: str
+    ack_wait: float
+    max_batch: int
+    max_expires: float
+
+
+class Endpoint:
+    def __init__(self, connection: Connection, name: str, tenant_token: int | None = None) -> None:
+        self.connection = connection
+        self.name = name
+        self.tenant_token = tenant_token
+        """The tenant's position in subjects, 0 if it is a header, or None if that is not known yet."""
+        self._wanted_token = tenant_token
+        self._layout: Layout | None = None
+        self._denied = False
+        self._asking = asyncio.Lock()
+
+    async def request(self, verb: str, body: dict[str, Any], wait: float = 0, deadline: float = 0) -> dict[str, Any]:
+        """Send a JOB request until it is answered. `wait` is how long the server may hold it."""
+        subject, data = f"$JS.API.JOB.{verb}.{self.name}", json.dumps(body).encode()
+        deadline = deadline or time.monotonic() + RETRY_FOR
+        for tries in itertools.count():
+            try:
+                await self.connection.ready(deadline - time.monotonic())
+                message = await self.connection.request(subject, data, wait + try_timeout(tries, deadline))
+                reply = parse_reply(message.data)
+                if "error" in reply:
+                    raise self.error(reply["error"])
+                return reply
+            except Unavailable as problem:
+                await asyncio.sleep(min(backoff(tries), deadline - time.monotonic()))
+                if time.monotonic() >= deadline:
+                    raise UnconfirmedError(f"no answer to {subject} ({problem}); it may have taken effect") from None
+        raise AssertionError
+
+    def error(self, error: dict[str, Any]) -> HoldfastError | Unavailable:
+        """Return the exception for an error of the server."""
+        code, text = error.get("err_code", 0), error.get("description", "")
+        if code in TRANSIENT:
+            return Unavailable(text)
+        unknown_header = "Holdfast-Jobs" in text and not text.startswith("coalesced message")
+        if unknown_header or any(t in text for t in ("feature level", "not supported by this version", "unknown field")):
+            return ServerTooOldError(f"upgrade every node to Holdfast 0.4 or later: {text}")
+        if code == 10059:
+            return NoQueueError(f"there is no queue {self.name}; create it with `holdfast queue add {self.name}`")
+        return UnknownJobError(text) if code == 10037 else RejectedError(text, code)
+
+    async def declare(self, service: str | None = None, tasks: Sequence[str] = (), deadline: float = 0) -> Layout:
+        """Create the queue, and the consumer of a service, unless they exist."""
+        body: dict[str, Any] = {"service": service, "tasks": list(tasks)} if service else {}
+        if self._wanted_token:
+            body["tenant_token"] = self._wanted_token
+        reply = await self.request("DECLARE", body, deadline=deadline)
+        token = reply.get("tenant_token", 0)
+        if self._wanted_token not in (None, token):
+            raise InvalidError(
+                f"the queue {self.name} has tenant_token={token}, not {self._wanted_token}, and cannot change"
+            )
+        self.tenant_token = token
+        self._layout = Layout(
+            subjects=reply.get("subjects") or [],
+            history=reply.get("history", False),
+            consumer=reply.get("consumer") or service or "workers",
+            ack_wait=reply.get("ack_wait", 0) / 1e9 or 30,
+            max_batch=reply.get("max_batch", 0),
+            max_expires=reply.get("max_expires", 0) / 1e9,
+        )
+        return self._layout
+
+    async def layout(self) -> Layout | None:
+        """Return the last known layout, or None if this user may not ask for it."""
+        deadline = time.monotonic() + RETRY_FOR
+        async with self._asking:
+            if self._layout is None and not self._denied:
+                with contextlib.suppress(PermissionDeniedError):
+                    await self.declare(deadline=deadline)
+                self._denied = self._layout is None and self.connection.connected
+        return self._layout
+
+    async def route(self, task: str, headers: dict[str, str]) -> tuple[str, dict[str, str]]:
+        """Return the subject and the headers of a job, with its tenant in the place that the queue uses."""
+        tenant = headers.get(TENANT)
+        if tenant is not None and self.tenant_token is None:
+            await self.layout()
+        subject = f"{self.name.lower()}.{task}"
+        if not self.tenant_token:
+            return subject, headers
+        if tenant is None:
+            raise InvalidError(f"the queue {self.name} has the tenant in its subjects, so each job needs the option tenant")
+        tokens = subject.split(".")
+        if self.tenant_token > len(tokens) + 1:
+            raise InvalidError(f"the subject {subject} is too short for a tenant at position {self.tenant_token}")
+        tokens.insert(self.tenant_token - 1, check_token("a tenant in a subject", tenant))
+        return ".".join(tokens), {name: value for name, value in headers.items() if name != TENANT}
+
+    def task_of(self, subject: str) -> str:
+        if not self.tenant_token:
+            return subject.partition(".")[2]
+        tokens = subject.split(".")
+        del tokens[self.tenant_token - 1 : self.tenant_token]
+        return ".".join(tokens[1:])
+
+
+def try_timeout(tries: int, deadline: float) -> float:
+    """Return how long one try waits for its answer: briefly at first, since a failed leader never answers."""
+    return max(min(2 + tries, deadline - time.monotonic()), 0.25)
+
+
+def parse_reply(data: bytes) -> dict[str, Any]:
+    with contextlib.suppress(ValueError):
+        if isinstance(reply := json.loads(data), dict):
+            return reply
+    raise NoQueueError(f"the reply {data[:80]!r} is not from a job queue; see `holdfast queue ls` and `holdfast queue add`")

@@ -1,0 +1,207 @@
+"""Reads and controls stored jobs."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import contextlib
+import math
+import time
+from dataclasses import dataclass
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
+
+from . import _codec, _io
+from ._codec import Decoder
+from ._wire import Duration, duration, seconds
+from .errors import (
+    HoldfastError,
+    InvalidError,
+    JobCancelledError,
+    JobDeadError,
+    JobFailedError,
+    UnconfirmedError,
+    UnknownJobError,
+)
+
+if TYPE_CHECKING:
+    from ._client import Queue
+
+R_co = TypeVar("R_co", covariant=True)
+POLL = 5.0  # the longest wait of one request, and so the delay after a leader fails without a word
+
+
+@dataclass(frozen=True)
+class Info:
+    """The state of a job."""
+
+    seq: int
+    id: str | None
+    subject: str
+    state: str
+    """One of blocked, waiting, delayed, ready and running; after the job's end, done, dead or cancelled."""
+    args: Any
+    """The arguments as plain JSON, or None if they exceed the 4 KiB that the server reports."""
+    result: Any
+    steps: dict[str, Any]
+    """The saved steps by name, with their values."""
+    priority: int
+    tenant: str | None
+    key: str | None
+    attempts: int
+    max_attempts: int | None
+    errors: list[str]
+    """Those of the last failed attempts, oldest first."""
+    progress: str | None
+    reason: str | None
+    """Why the job died or was cancelled."""
+    held_by: str | None
+    """Why the job is not running, such as time, key, signal or no_worker."""
+    waiting_for_signal: str | None
+    worker: str | None
+    published: datetime | None
+    due: datetime | None
+    started: datetime | None
+    ended: datetime | None
+
+
+def to_info(reply: dict[str, Any]) -> Info:
+    def value(name: str) -> Any:
+        data = base64.b64decode(reply.get(name) or "")
+        try:
+            return _codec.loads(data)
+        except ValueError:
+            return None if name == "data" and len(data) < reply.get("size", 0) else data.decode(errors="replace")
+
+    steps = {}
+    with contextlib.suppress(TypeError, KeyError):  # another kind of worker may write any checkpoint
+        steps = {step["name"]: step.get("value") for step in value("checkpoint")["steps"]}
+    plain = ("id", "tenant", "key", "max_attempts", "progress", "reason", "held_by", "waiting_for_signal", "worker")
+    optional: dict[str, Any] = {name: reply.get(name) for name in plain}
+    for name in ("published", "due", "started", "ended"):
+        optional[name] = _codec.parse_time(reply[name]) if name in reply else None
+    return Info(
+        seq=reply["seq"],
+        subject=reply["subject"],
+        state=reply["state"],
+        args=value("data"),
+        result=value("result"),
+        steps=steps,
+        priority=reply.get("priority", 0),
+        attempts=reply.get("attempts", 0),
+        errors=[error.get("text") or error["reason"] for error in reply.get("errors") or ()],
+        **optional,
+    )
+
+
+def failure(job: dict[str, Any], last_error: str) -> JobFailedError:
+    """Return the error for a job that has ended without a result."""
+    seq, state, reason = job.get("seq", 0), job["state"], job.get("reason", "")
+    message = f"job {seq} is {state}" + (f" ({reason})" if reason else "") + (f": {last_error}" if last_error else "")
+    return (JobDeadError if state == "dead" else JobCancelledError)(message, seq, reason, last_error)
+
+
+def result_of(job: dict[str, Any], decode: Decoder) -> Any:
+    try:
+        if job.get("result_truncated"):
+            raise ValueError("its worker has cut it")
+        return decode(_codec.loads(base64.b64decode(job.get("result") or "")))
+    except ValueError as error:
+        raise HoldfastError(f"job {job.get('seq')} is done, but its result does not decode: {error}") from None
+
+
+class Handle(Generic[R_co]):
+    """A stored job, which it follows through redrives. `Task.enqueue`, `Task.handle` and `Queue.handle` return one."""
+
+    __slots__ = ("_decode", "_queue", "_tenant", "duplicate", "id", "seq")
+
+    def __init__(self, queue: Queue, decode: Decoder, job: str | int, tenant: str | None = None) -> None:
+        self._queue, self._decode, self._tenant = queue, decode, tenant
+        self.seq = job if isinstance(job, int) else None
+        """The job's number in its queue. It is None in a handle that was made from an ID."""
+        self.id = None if isinstance(job, int) else job
+        """The ID that this handle was made from, if any."""
+        self.duplicate = False
+        """Whether the enqueue stored nothing, because this job had its ID or unique name already."""
+
+    def __repr__(self) -> str:
+        return f"<Handle {self._queue.name} {self.seq or self.id!r}>"
+
+    def result(self, timeout: Duration | None = None) -> R_co:
+        """Wait until the job has ended, also through outages, and return its result.
+
+        Raises JobDeadError, JobCancelledError or UnknownJobError, or TimeoutError after `timeout`.
+        """
+        return cast(R_co, result_of(_io.call(self._ended(timeout)), self._decode))
+
+    async def aresult(self, timeout: Duration | None = None) -> R_co:
+        """Like `result`, for asyncio."""
+        return cast(R_co, result_of(await _io.acall(self._ended(timeout)), self._decode))
+
+    def info(self) -> Info:
+        """Return the job's current state."""
+        return to_info(_io.call(self._request("INFO")))
+
+    async def ainfo(self) -> Info:
+        """Like `info`, for asyncio."""
+        return to_info(await _io.acall(self._request("INFO")))
+
+    def cancel(self) -> None:
+        """Cancel the job and its descendants. A running handler is told to stop within seconds."""
+        _io.call(self._request("CANCEL", children=True))
+
+    async def acancel(self) -> None:
+        """Like `cancel`, for asyncio."""
+        await _io.acall(self._request("CANCEL", children=True))
+
+    def run_now(self) -> None:
+        """End the job's delay, backoff or sleep."""
+        _io.call(self._request("RUN"))
+
+    async def arun_now(self) -> None:
+        """Like `run_now`, for asyncio."""
+        await _io.acall(self._request("RUN"))
+
+    def signal(self, name: str, value: object = True) -> None:
+        """Give the job a value for `Job.wait_for`, before or during that wait. The first value of a name wins."""
+        _io.call(self._request("SIGNAL", **_signal(name, value)))
+
+    async def asignal(self, name: str, value: object = True) -> None:
+        """Like `signal`, for asyncio."""
+        await _io.acall(self._request("SIGNAL", **_signal(name, value)))
+
+    async def _request(self, verb: str, hold: float = 0, **fields: object) -> dict[str, Any]:
+        job: dict[str, object] = {"id": self.id} if self.seq is None else {"seq": self.seq, "follow": True}
+        if self.seq is None and self._tenant:
+            job["tenant"] = self._tenant
+        try:
+            return await self._queue._endpoint.request(verb, job | fields, hold)
+        except UnknownJobError as error:
+            hint = "a job that has ended is known only while the queue's history has its record"
+            raise UnknownJobError(f"{self._queue.name} has no job {self.seq or self.id!r} ({error}); {hint}") from None
+
+    async def _ended(self, timeout: Duration | None) -> dict[str, Any]:
+        """Return the info of the job once it is done."""
+        deadline = math.inf if timeout is None else time.monotonic() + seconds(timeout)
+        job: dict[str, Any] = {}
+        while job.get("state") not in ("done", "dead", "cancelled"):
+            left = max(deadline - time.monotonic(), 0)
+            hold = min(POLL, left)
+            with contextlib.suppress(UnconfirmedError, asyncio.TimeoutError):
+                request = self._request("INFO", hold, **({"wait": duration(hold)} if hold > 0.001 else {}))
+                job = await asyncio.wait_for(request, None if timeout is None else left + 1)
+            if time.monotonic() >= deadline and job.get("state") not in ("done", "dead", "cancelled"):
+                raise TimeoutError(f"job {self.seq or self.id!r} has not ended; it is {job.get('state', 'not reachable')}")
+        if job["state"] != "done":
+            raise failure(job, (job.get("errors") or [{}])[-1].get("text", ""))
+        if "result" not in job and (layout := await self._queue._endpoint.layout()) and not layout.history:
+            remedy = f"holdfast queue edit {self._queue.name} --history"
+            raise UnknownJobError(f"job {job['seq']} is done, but a queue without history keeps no results; run `{remedy}`")
+        return job
+
+
+def _signal(name: str, value: object) -> dict[str, Any]:
+    try:
+        return {"name": name, "value": base64.b64encode(_codec.encode(value)).decode()}
+    except ValueError as error:
+        raise InvalidError(f"the value of the signal {name!r} is not JSON: {error}") from None

@@ -1,0 +1,98 @@
+"""The thread whose event loop runs every connection of this process. It never runs the application's code."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import selectors
+import threading
+from collections.abc import Coroutine
+from concurrent.futures import Future
+from typing import Any, TypeVar
+
+T = TypeVar("T")
+log = logging.getLogger("holdfast_mq")
+
+_lock = threading.RLock()
+_current: tuple[asyncio.AbstractEventLoop, selectors.BaseSelector] | None = None
+_tasks: set[asyncio.Task[Any]] = set()  # asyncio holds tasks only weakly
+_inherited: list[object] = []
+
+
+def loop() -> asyncio.AbstractEventLoop:
+    """Return the loop, which starts at its first use in each process."""
+    global _current
+    if _current is None:
+        with _lock:
+            if _current is None:
+                # Unlike epoll and kqueue, poll has no kernel state that a forked child would share.
+                selector = getattr(selectors, "PollSelector", selectors.SelectSelector)()
+                new = asyncio.SelectorEventLoop(selector)
+                threading.Thread(target=new.run_forever, name="holdfast-io", daemon=True).start()
+                _current = new, selector
+    return _current[0]
+
+
+def lock() -> threading.RLock:
+    """Return a lock for lazy initialisation, which is never held in a newly forked process."""
+    return _lock
+
+
+def submit(work: Coroutine[Any, Any, T]) -> Future[T]:
+    """Start a coroutine on the loop from another thread."""
+    return asyncio.run_coroutine_threadsafe(work, loop())
+
+
+def call(work: Coroutine[Any, Any, T]) -> T:
+    """Run a coroutine on the loop, and block until it has ended."""
+    future = submit(work)
+    try:
+        return future.result()
+    except BaseException:
+        future.cancel()  # after KeyboardInterrupt, for example
+        raise
+
+
+async def acall(work: Coroutine[Any, Any, T]) -> T:
+    """Run a coroutine on the loop from another event loop."""
+    return await asyncio.wrap_future(submit(work))
+
+
+def spawn(work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    """Start a background task on the running loop."""
+    task = asyncio.create_task(work)
+    _tasks.add(task)
+    task.add_done_callback(_tasks.discard)
+    return task
+
+
+async def wait(event: asyncio.Event, timeout: float) -> bool:
+    """Report whether the event is set within the timeout."""
+    if not event.is_set():
+        waiter = asyncio.ensure_future(event.wait())
+        try:
+            await asyncio.wait([waiter], timeout=max(timeout, 0))
+        finally:
+            waiter.cancel()
+    return event.is_set()
+
+
+def _after_fork() -> None:
+    """Disconnect the child from its parent's sockets, so that it neither writes to them nor keeps them open."""
+    global _current, _lock
+    _lock = threading.RLock()
+    if _current is None:
+        return
+    old, selector = _current
+    _inherited.append(_current)
+    _current = None
+    old.set_exception_handler(lambda *_: None)  # its tasks never finish here
+    null = os.open(os.devnull, os.O_RDWR)
+    for key in list(selector.get_map().values()):
+        os.dup2(null, key.fd, inheritable=False)
+    os.close(null)
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_after_fork)

@@ -1,0 +1,298 @@
+"""Holds a worker's leases from delivery to confirmed outcome. It knows nothing of tasks, and runs on the loop of `_io`."""
+
+from __future__ import annotations
+
+import asyncio
+import enum
+import math
+import time
+from collections import deque
+from collections.abc import Callable, Sequence
+
+from . import _io, _wire
+from ._endpoint import Endpoint
+from ._io import log
+from ._pulls import Delivery, Pulls
+from ._replies import AGAIN, TOO_LARGE, Replies, Reply
+from .errors import HoldfastError, InvalidError, PermanentError
+
+TICK = 0.1
+ELECTION_TIME = 15.0  # how long a job runs without renewals while a server answers pings
+TIMEOUT_MARGIN = 15.0  # how long a handler may take to return after its timeout
+UNWIND_TIME = 2.0  # the same after the grace period of a shutdown
+CONFIRM_TIME = 10.0  # how long a shutdown waits for the server to confirm outcomes
+
+RETURN = b"+SNOOZE 0s"
+LEASE_LOST = b"-ERR lease lost"
+CANCELLED = b"-ERR cancelled"
+NO_HISTORY = b"-ERR no history"
+
+
+class Cause(enum.Enum):
+    """Why a handler must stop."""
+
+    CANCELLED = "the job was cancelled"
+    TIMEOUT = "the job exceeded its timeout"
+    LOST = "the job's lease was lost"
+    NOT_RENEWED = "the job's lease may be lost, because the server confirmed no renewal"
+    SHUTDOWN = "the worker is shutting down"
+
+
+class Lease:
+    """One delivery. Other threads may read it, set `progress`, and pass it to `LeaseLoop.finish`."""
+
+    # Defaults are class attributes, because most jobs end before any of them changes.
+    deadline = math.inf
+    """The monotonic time at which the handler is stopped."""
+    cause: Cause | None = None
+    on_stop: Callable[[], object] | None = None
+    """Called on the connection's loop when `cause` is set."""
+    progress: str | None = None
+    progress_sent: str | None = None
+    outcome: bytes | None = None
+    """The final reply, once it is decided. It is empty if an earlier reply has suspended the job."""
+
+    def __init__(self, delivery: Delivery, now: float) -> None:
+        self.subject, self.ack, self.headers, self.payload = delivery
+        self.renewed = self.renewal_sent = now
+
+    @property
+    def seq(self) -> int:
+        return int(self.ack.rsplit(b".", 5)[2])
+
+    @property
+    def attempt(self) -> int:
+        return int(self.ack.rsplit(b".", 5)[1])
+
+    def stop(self, cause: Cause) -> None:
+        if self.cause is None:
+            # The server's timeout starts a little before the worker's, which is the better cause.
+            self.cause = Cause.TIMEOUT if cause is Cause.LOST and time.monotonic() > self.deadline - 0.5 else cause
+            if on_stop := self.on_stop:
+                on_stop()
+
+    def pack(self, body: bytes, headers: bytes = b"") -> bytes:
+        if self.progress is not None:
+            headers += f"Holdfast-Progress: {self.progress}\r\n".encode()
+        return _wire.pack(self.ack, headers, body)
+
+
+class LeaseLoop:
+    """Pulls jobs for free slots and passes them to `start`, which must not block. Each needs one call of `finish`."""
+
+    def __init__(
+        self,
+        endpoint: Endpoint,
+        start: Callable[[list[Lease]], None],
+        report: Callable[[Exception], None],
+        *,
+        concurrency: int,
+        name: str | None = None,
+        service: str | None = None,
+        tasks: Sequence[str] = (),
+    ) -> None:
+        self.concurrency = concurrency
+        self._connection, self._start, self._report = endpoint.connection, start, report
+        name = _wire.check_text("a worker's name", name or self._connection.settings.worker_name())
+        name = name.encode()[:255].decode(errors="ignore")
+        self._replies = Replies(self._connection, name, self.fail)
+        self._pulls = Pulls(
+            endpoint, lambda: endpoint.declare(service, tasks), name, self._free_slots, self._deliver, report, self.fail
+        )
+        self._running: set[Lease] = set()  # those that use a slot
+        self._held: set[Lease] = set()  # those that are renewed, until their outcome is confirmed
+        self._unanswered = 0
+        self._finished: deque[tuple[Lease, bytes, bytes]] = deque()
+        self._flush_due = False
+        self._stopping = asyncio.Event()
+        self._grace_end = math.inf
+        self._error: HoldfastError | None = None
+        self._pinging: asyncio.Task[None] | None = None
+        self._warned_of_history = False
+
+    @property
+    def healthy(self) -> bool:
+        return self._pulls.attached and not self._stopping.is_set()
+
+    async def run(self) -> None:
+        """Work until `stop`, and shut down. Raise an error that waiting does not cure, such as a denied permission."""
+        timer = _io.spawn(self._keep_time())
+        try:
+            await self._stopping.wait()
+            await self._pulls.close()
+            await _until(lambda: not self._running or time.monotonic() >= self._grace_end)
+            for lease in list(self._running):
+                lease.stop(Cause.SHUTDOWN)
+            await _until(lambda: not self._running, UNWIND_TIME)
+            self._replies.send([self._end(lease, RETURN) for lease in self._running if lease.outcome is None])
+            await _until(lambda: not self._unanswered, 1 if self._error else CONFIRM_TIME)
+            if self._unanswered:
+                self._report(HoldfastError(f"{self._unanswered} outcomes were not confirmed; those jobs may run again"))
+        finally:
+            timer.cancel()
+            self._replies.close()
+        if self._error:
+            raise self._error
+
+    def stop(self, grace: float) -> None:
+        """Stop pulling, and return the jobs that still run after `grace` seconds."""
+        self._grace_end = min(self._grace_end, time.monotonic() + grace)
+        self._stopping.set()
+
+    def finish(self, lease: Lease, body: bytes, headers: bytes = b"") -> None:
+        """Record a handler's outcome, from any thread. The next `wake` sends it and frees the slot."""
+        self._finished.append((lease, body, headers))
+
+    def wake(self) -> None:
+        """Have the recorded outcomes sent, from any thread."""
+        if self._finished and not self._flush_due:
+            self._flush_due = True
+            self._connection.loop.call_soon_threadsafe(self._flush)
+
+    async def ask(self, lease: Lease, body: bytes, headers: bytes = b"") -> bytes:
+        """Send a reply for a running job, and return the server's answer."""
+        answer: asyncio.Future[bytes] = self._connection.loop.create_future()
+        self._replies.send([(lease.pack(body, headers), _resolve, answer)])
+        return await answer
+
+    def release(self, lease: Lease) -> None:
+        """Note that a reply has suspended the job, which then needs no renewal and no outcome."""
+        lease.outcome = lease.outcome or b""
+        self._held.discard(lease)
+
+    def fail(self, error: HoldfastError) -> None:
+        """Shut down, and have `run` raise the error."""
+        self._error = self._error or error
+        self.stop(0)
+
+    def _free_slots(self) -> int:
+        if self._stopping.is_set() or self._unanswered > max(4 * self.concurrency, 256):
+            return 0
+        return self.concurrency - len(self._running)
+
+    def _deliver(self, jobs: list[Delivery]) -> None:
+        if not self._replies.subject:
+            self._replies.subject = jobs[0][1].rsplit(b".", 5)[0].decode() + ".many"
+        now = time.monotonic()
+        leases = [Lease(job, now) for job in jobs]
+        free = 0 if self._stopping.is_set() else max(self.concurrency - len(self._running), 0)
+        if len(leases) > free:
+            self._replies.send([self._end(lease, RETURN) for lease in leases[free:]])
+            del leases[free:]
+        self._running.update(leases)
+        self._held.update(leases)
+        self._start(leases)
+
+    def _flush(self) -> None:
+        self._flush_due = False
+        replies = []
+        for _ in range(len(self._finished)):
+            lease, body, headers = self._finished.popleft()
+            self._running.discard(lease)
+            lease.on_stop = None
+            if lease.outcome is None:
+                replies.append(self._end(lease, body, headers))
+        self._replies.send(replies)
+        self._pulls.pull()
+
+    def _end(self, lease: Lease, body: bytes, headers: bytes = b"") -> Reply:
+        lease.outcome = body
+        self._unanswered += 1
+        return lease.pack(body, headers), self._ended, lease
+
+    def _ended(self, lease: Lease, answer: bytes) -> None:
+        self._unanswered -= 1
+        if answer and (instead := self._correct(lease, answer)):
+            self._replies.send([self._end(lease, instead)])
+        else:
+            self._held.discard(lease)
+
+    def _correct(self, lease: Lease, answer: bytes) -> bytes | None:
+        """Return the reply to send in place of an outcome that the server did not accept."""
+        outcome, job = lease.outcome or b"", f"job {lease.seq} ({lease.subject})"
+        if answer in (LEASE_LOST, CANCELLED, AGAIN):  # also the answer to a repeat of an outcome that took effect
+            return None
+        if answer == NO_HISTORY and outcome.startswith(b"+ACK "):
+            if not self._warned_of_history:
+                self._warned_of_history = True
+                log.warning(
+                    "the result of %s is dropped: its queue has no history; see `holdfast queue edit --history`", job
+                )
+            return b"+ACK"
+        if answer == TOO_LARGE and outcome.startswith(b"+ACK "):
+            text = (
+                f"the handler succeeded, but its result of {len(outcome) - 5} bytes is too large; return a reference to it"
+            )
+            self._report(PermanentError(f"{job}: {text}"))
+            return f"+TERM PermanentError: {text}".encode()
+        text = f"the server answered {answer.decode(errors='replace')!r} to {outcome[:40].decode(errors='replace')!r}"
+        self._report(InvalidError(f"{job}: {text}"))
+        return None if outcome.startswith(b"-NAK InvalidError: the server") else f"-NAK InvalidError: {text}".encode()
+
+    async def _keep_time(self) -> None:
+        while True:
+            now = time.monotonic()
+            self.wake()
+            self._pulls.tick(now)
+            if self._held and (layout := self._pulls.layout):
+                self._enforce_timeouts(now)
+                self._renew(now, min(layout.ack_wait / 3, 5))
+                self._guard(now, layout.ack_wait)
+            await asyncio.sleep(TICK)
+
+    def _enforce_timeouts(self, now: float) -> None:
+        for lease in [lease for lease in self._held if now >= lease.deadline and lease.outcome is None]:
+            lease.stop(Cause.TIMEOUT)
+            if now >= lease.deadline + TIMEOUT_MARGIN:
+                text = f"{Cause.TIMEOUT.value}, and its handler did not return"
+                self._report(TimeoutError(f"job {lease.seq} ({lease.subject}): {text}; it uses a slot until it does"))
+                self._replies.send([self._end(lease, f"-NAK TimeoutError: {text}".encode())])
+
+    def _renew(self, now: float, every: float) -> None:
+        due = [
+            lease
+            for lease in self._held
+            if lease.progress != lease.progress_sent
+            or now - lease.renewal_sent >= (every if lease.renewed >= lease.renewal_sent else min(every, 1)) - TICK
+        ]
+        for lease in due:
+            lease.renewal_sent, lease.progress_sent = now, lease.progress
+        self._replies.send_once([(lease.pack(b"+WPI"), self._renewed, (lease, now)) for lease in due])
+
+    def _renewed(self, renewal: tuple[Lease, float], answer: bytes) -> None:
+        lease, sent = renewal
+        if not answer:
+            lease.renewed = max(lease.renewed, sent)
+        elif lease.outcome is None and answer == CANCELLED:
+            lease.stop(Cause.CANCELLED)
+        elif lease.outcome is None and answer == LEASE_LOST and lease.cause is None:
+            lease.stop(Cause.LOST)
+            self._pulls.recheck()  # ack_wait may have been lowered
+
+    def _guard(self, now: float, ack_wait: float) -> None:
+        """Stop handlers before their leases can end without renewals, but allow for an election."""
+        limit = ack_wait - min(ack_wait / 3, 10)
+        overdue = [(lease, lease.renewed) for lease in self._held if now - lease.renewed > limit and lease.cause is None]
+        for lease, renewed in overdue:
+            if now - renewed > ELECTION_TIME:
+                lease.stop(Cause.NOT_RENEWED)
+
+        async def stop_unless_reachable() -> None:
+            if not await self._connection.ping(max(ack_wait / 4, 1)):
+                for lease, renewed in overdue:
+                    if lease.renewed == renewed:
+                        lease.stop(Cause.NOT_RENEWED)
+
+        if overdue and (self._pinging is None or self._pinging.done()):
+            self._pinging = _io.spawn(stop_unless_reachable())
+
+
+def _resolve(future: asyncio.Future[bytes], answer: bytes) -> None:
+    if not future.done():
+        future.set_result(answer)
+
+
+async def _until(condition: Callable[[], bool], timeout: float = math.inf) -> None:
+    deadline = time.monotonic() + timeout
+    while not condition() and time.monotonic() < deadline:
+        await asyncio.sleep(0.01)

@@ -1,0 +1,124 @@
+"""Runs a handler, and turns the way it ends into a reply. Workers and the test client share it."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import inspect
+import traceback
+from typing import Any, NamedTuple
+
+from . import _codec, _io
+from ._job import Job
+from ._leases import RETURN, Cause
+from ._wire import duration
+from .errors import Interrupted, InvalidError, JobFailedError, PermanentError, RetryAfter, Snooze
+
+
+class Ending(NamedTuple):
+    body: bytes
+    headers: bytes = b""
+    error: BaseException | None = None
+    """Set if the attempt has failed."""
+
+
+_DONE = Ending(b"+ACK")
+_RETURNED = Ending(RETURN)
+
+
+def run(job: Job) -> Ending:
+    """Run a `def` handler in this thread."""
+    try:
+        try:
+            if job.task.queue._middleware:
+                body = b"+ACK"  # if middleware suppresses the handler's exception
+                with _middleware(job):
+                    body = _ack(job, _call(job))
+            else:
+                body = _ack(job, _call(job))
+        finally:
+            if job._steps and not job.stopped:
+                _io.call(job._steps.settle())
+    except BaseException as error:
+        return _failed(job, error)
+    return _DONE if body == b"+ACK" else Ending(body)
+
+
+async def arun(job: Job) -> Ending:
+    """Run an `async def` handler in this task."""
+    try:
+        try:
+            body = b"+ACK"
+            with _middleware(job):
+                body = _ack(job, await _call(job))
+        finally:
+            if job._steps and not job.stopped:  # after one step of a gather has failed, the others are still saved
+                await _io.acall(job._steps.settle())
+    except BaseException as error:
+        return _failed(job, error)
+    return Ending(body)
+
+
+def _middleware(job: Job) -> contextlib.ExitStack:
+    with contextlib.ExitStack() as stack:
+        for middleware in job.task.queue._middleware:
+            stack.enter_context(middleware.run(job))
+        return stack.pop_all()
+
+
+def _call(job: Job) -> Any:
+    signature = job.task._signature
+    if job._lease.cause:
+        job.check()
+    try:
+        arguments = signature.decode(job._lease.payload)
+    except ValueError as error:
+        raise PermanentError(f"invalid arguments for {job.task.name}: {error}") from None
+    return signature.function(job, **arguments) if signature.takes_job else signature.function(**arguments)
+
+
+def _ack(job: Job, result: object) -> bytes:
+    if result is None or (job._steps and job._steps.suspended):
+        return b"+ACK"
+    try:
+        return b"+ACK " + _codec.encode(result)
+    except ValueError as error:
+        if inspect.iscoroutine(result):
+            result.close()
+            raise PermanentError("the handler returned a coroutine; await it in an `async def` handler") from None
+        raise PermanentError(f"the handler succeeded, but its result is not JSON: {error}") from None
+
+
+def _failed(job: Job, error: BaseException) -> Ending:
+    cause = job._lease.cause
+    if (job._steps and job._steps.suspended) or cause in (Cause.SHUTDOWN, Cause.NOT_RENEWED):
+        return _RETURNED  # a suspended job's outcome is not sent
+    if cause:
+        if isinstance(error, Interrupted | asyncio.CancelledError):
+            stopped = TimeoutError(cause.value) if cause is Cause.TIMEOUT else Interrupted(cause.value)
+            error = stopped.with_traceback(error.__traceback__)
+        return Ending(b"-NAK " + describe(error), error=None if cause is Cause.CANCELLED else error)
+    try:
+        if isinstance(error, Snooze):
+            return Ending(f"+SNOOZE {duration(error.delay)}".encode())
+        headers = f"Holdfast-Retry-After: {duration(error.delay)}\r\n" if isinstance(error, RetryAfter) else ""
+    except InvalidError as invalid:
+        error, headers = invalid, ""
+    return Ending((b"+TERM " if _is_permanent(error) else b"-NAK ") + describe(error), headers.encode(), error)
+
+
+def _is_permanent(error: BaseException) -> bool:
+    if type(error).__name__ == "ExceptionGroup":  # from asyncio.TaskGroup
+        return any(map(_is_permanent, getattr(error, "exceptions", ())))
+    return isinstance(error, PermanentError) or (isinstance(error, JobFailedError) and error._permanent)
+
+
+def describe(error: BaseException) -> bytes:
+    """Return an error's type, message and stack. The server keeps the start, so this keeps the end of a long stack."""
+    try:
+        message = str(error)
+    except Exception:
+        message = "<str() failed>"
+    head = f"{type(error).__name__}: {message}".encode(errors="backslashreplace")[:2000]
+    frames = "".join(traceback.format_exception(error)[:-1]).rstrip().encode(errors="backslashreplace")
+    return (head + b"\n" + frames[len(head) - 8000 :]).decode(errors="ignore").rstrip().encode()

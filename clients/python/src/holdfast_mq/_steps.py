@@ -1,0 +1,191 @@
+"""The checkpoint of one run, and the replies that save it or suspend the job. It runs on the loop of `_io`."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import json
+import secrets
+from typing import Any, Protocol
+
+from . import _codec
+from ._endpoint import Endpoint
+from ._handle import failure
+from ._leases import CANCELLED, LEASE_LOST, NO_HISTORY, Cause, Lease
+from ._replies import AGAIN, TOO_LARGE
+from .errors import Interrupted, PermanentError
+
+Entry = dict[str, Any]
+SUSPENDED = "the job is suspended"
+
+
+class Channel(Protocol):
+    """The part of `LeaseLoop` that steps use."""
+
+    async def ask(self, lease: Lease, body: bytes, headers: bytes = b"") -> bytes: ...
+    def release(self, lease: Lease) -> None: ...
+
+
+class Steps:
+    def __init__(self, lease: Lease, channel: Channel, endpoint: Endpoint) -> None:
+        self.suspended = False
+        self._lease, self._channel, self._endpoint = lease, channel, endpoint
+        self._saved: dict[str, bytes] = {}  # as JSON, so that a handler cannot change a saved value
+        self._reached: set[str] = set()
+        self._executing: set[object] = set()
+        self._idle = asyncio.Event()
+        self._suspending = asyncio.Lock()  # held from the start of a suspension, so that no further step begins
+        self._writing = asyncio.Lock()
+        try:
+            if checkpoint := base64.b64decode(lease.headers.get("Holdfast-Checkpoint", "")):
+                self._saved = {step["name"]: _dump(step) for step in json.loads(checkpoint)["steps"] or ()}
+        except (ValueError, TypeError, KeyError) as error:
+            raise PermanentError(
+                f"the job's checkpoint is not a list of steps; redrive it with a restart: {error!r}"
+            ) from None
+
+    async def begin(self, name: str, kind: str, token: object, *, nested: bool) -> Entry | None:
+        """Return the saved step, if any. Suspensions wait until `end` gets the token."""
+        if not nested:  # a suspension is waiting for the outer step
+            async with self._suspending:
+                pass
+        saved = self._reach(name, kind)
+        self._executing.add(token)
+        return saved
+
+    def end(self, token: object) -> None:
+        self._executing.discard(token)
+        if not self._executing:
+            self._idle.set()
+
+    async def settle(self) -> None:
+        """Wait for the steps and the suspension that are under way."""
+        async with self._suspending:
+            await self._wait_until_idle()
+
+    async def save(self, entry: Entry) -> None:
+        await self._write(b"+WPI", entry)
+
+    async def sleep(self, name: str, delay: str) -> None:
+        if self._reach(name, "sleep") is None:
+            await self._suspend(f"+SNOOZE {delay}", {"name": name, "kind": "sleep"})
+
+    async def wait_for(self, name: str, timeout: str) -> Entry:
+        """Return the step of a signal once its state is received or timeout."""
+        saved = self._reach(name, "signal")
+        if saved and saved.get("state") != "waiting":
+            return saved
+        entry: Entry = {"name": name, "kind": "signal", "state": "waiting"}
+        answer = await self._suspend(f"+SIGNAL {name} {'0s' if saved else timeout}", entry)
+        entry["state"] = "received" if answer.startswith(b"+VALUE") else "timeout"
+        if entry["state"] == "received":
+            try:
+                entry["value"] = _codec.loads(answer[len(b"+VALUE ") :])
+            except ValueError as error:
+                raise PermanentError(f"the value of the signal {name!r} is not JSON: {error}") from None
+        await self.save(entry)
+        return entry
+
+    async def begin_map(self, name: str, count: int, token: object) -> Entry:
+        entry = await self.begin(name, "map", token, nested=False)
+        if entry is None:
+            entry = {"name": name, "kind": "map", "state": "starting", "batch": secrets.token_hex(12), "count": count}
+            if count:
+                await self.save(entry)
+        elif count != entry["count"] and entry["state"] == "starting":
+            raise PermanentError(
+                f"the map {name!r} began with {entry['count']} items, but now has {count}; list them in a step"
+            )
+        return entry
+
+    async def join(self, entry: Entry) -> list[dict[str, Any]]:
+        """Return the children of a map once all are done."""
+        results = None if entry["state"] == "starting" else await self.results(entry["batch"])
+        if results is None:
+            await self._suspend(f"+WAIT {entry['batch']}", entry | {"state": "waiting"})
+        assert results is not None
+        return results
+
+    async def results(self, batch: str) -> list[dict[str, Any]] | None:
+        """Return the members of a batch by position, or None while some are pending. Raise if one has failed."""
+        request: dict[str, Any] = {"batch": batch}
+        if tenant := self._lease.headers.get("Holdfast-Tenant"):
+            request["tenant"] = tenant
+        members: list[dict[str, Any]] = []
+        while True:
+            page = await self._endpoint.request("RESULTS", request)
+            if page.get("pending"):
+                return None
+            members += page.get("results") or ()
+            if not page.get("next"):
+                break
+            request["from"] = page["next"]
+        for member in members:
+            if member["state"] != "done":
+                error = failure(member, member.get("error", ""))
+                error._permanent = True
+                raise error
+        return members
+
+    def _check(self) -> None:
+        if self.suspended:
+            raise Interrupted(SUSPENDED)
+        if self._lease.cause:
+            raise Interrupted(self._lease.cause.value)
+
+    def _reach(self, name: str, kind: str) -> Entry | None:
+        self._check()
+        if not isinstance(name, str) or not name:
+            raise PermanentError(f"the name of a step must be text, not {name!r}")
+        if name in self._reached:
+            raise PermanentError(f"the step name {name!r} is used twice in one run; in a loop, add the index to it")
+        self._reached.add(name)
+        if name not in self._saved:
+            return None
+        saved: Entry = json.loads(self._saved[name])
+        if saved.get("kind") != kind:
+            raise PermanentError(f"{name!r} was saved as a {saved.get('kind')}, but is now a {kind}; give it a new name")
+        return saved
+
+    async def _wait_until_idle(self) -> None:
+        while self._executing:
+            self._idle.clear()
+            await self._idle.wait()
+
+    async def _suspend(self, body: str, entry: Entry) -> bytes:
+        """Send a reply that may suspend the job. Return its answer if the job keeps running."""
+        async with self._suspending:
+            await self._wait_until_idle()
+            self._check()
+            if answer := await self._write(body.encode(), entry):
+                return answer
+            self.suspended = True
+            self._channel.release(self._lease)
+            raise Interrupted(SUSPENDED)
+
+    async def _write(self, body: bytes, entry: Entry) -> bytes:
+        name = entry["name"]
+        async with self._writing:
+            saved = self._saved | {name: _dump(entry)}
+            checkpoint = base64.b64encode(b'{"steps":[%b]}' % b",".join(saved.values()))
+            answer = await self._channel.ask(self._lease, body, b"Holdfast-Checkpoint: %b\r\n" % checkpoint)
+            if not answer or answer.startswith(b"+VALUE") or answer == b"-ERR no signal":
+                self._saved = saved
+                return answer
+        if answer == LEASE_LOST and body != b"+WPI" and not body.endswith(b" 0s"):
+            return b""  # a repeat of a suspension gets this answer, and a lost lease needs no outcome either
+        if cause := {CANCELLED: Cause.CANCELLED, LEASE_LOST: Cause.LOST, AGAIN: Cause.SHUTDOWN}.get(answer):
+            self._lease.stop(cause)
+            self._check()
+        problem = {
+            TOO_LARGE: f"the saved steps would be too large ({len(checkpoint) * 3 // 4} bytes); save a reference instead",
+            NO_HISTORY: f"the queue has no history; run `holdfast queue edit {self._endpoint.name} --history`",
+        }.get(answer, f"the server answered {answer.decode(errors='replace')!r} to {body.decode()!r}")
+        raise PermanentError(f"the step {name!r} was not saved: {problem}")
+
+
+def _dump(entry: Entry) -> bytes:
+    try:
+        return _codec.encode(entry)
+    except ValueError:  # JavaScript can save half of a surrogate pair, which UTF-8 cannot hold
+        return json.dumps(entry).encode()

@@ -1,0 +1,179 @@
+"""Tasks, and their calls with arguments."""
+
+from __future__ import annotations
+
+import copy
+import functools
+import inspect
+import json
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar
+
+from . import _codec, _io
+from ._handle import Handle
+from ._job import Job
+from ._options import Options, to_headers
+from ._wire import check_token
+from .errors import HoldfastError, InvalidError
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+    from ._client import Queue
+
+P = ParamSpec("P")
+R_co = TypeVar("R_co", covariant=True)
+T = TypeVar("T")
+
+
+class Signature:
+    """Maps a function's parameters to the members of a JSON object."""
+
+    def __init__(self, function: Callable[..., Any]) -> None:
+        self.function = function
+        self.is_async = inspect.iscoroutinefunction(function)
+        signature = inspect.signature(function)
+        parameters = list(signature.parameters.values())
+        self.takes_job = bool(parameters) and _is_job(parameters[0], function)
+        self._signature = signature.replace(parameters=parameters[self.takes_job :])
+        self._rest = next((p.name for p in parameters if p.kind is p.VAR_KEYWORD), None)
+        self._required = set()
+        for parameter in self._signature.parameters.values():
+            if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):
+                raise InvalidError(f"arguments are stored by name, so {parameter} of {function} cannot be positional-only")
+            if parameter.default is parameter.empty and parameter.name != self._rest:
+                self._required.add(parameter.name)
+
+    @functools.cached_property
+    def _decoders(self) -> dict[str, _codec.Decoder]:  # built late, because annotations may name later classes
+        return {name: self._decoder(p.annotation) for name, p in self._signature.parameters.items()}
+
+    @functools.cached_property
+    def decode_result(self) -> _codec.Decoder:
+        return self._decoder(self._signature.return_annotation)
+
+    def _decoder(self, annotation: object) -> _codec.Decoder:
+        try:
+            return _codec.decoder(_codec.resolve(annotation, self.function))
+        except NameError as error:
+            raise TypeError(
+                f"the annotations of {self.function} must be defined in its module at run time: {error}"
+            ) from None
+
+    def encode(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
+        try:
+            named = self._signature.bind(*args, **kwargs).arguments if args else kwargs
+        except TypeError as error:
+            raise ValueError(str(error)) from None
+        if args and self._rest:
+            named.update(named.pop(self._rest, {}))
+        payload = _codec.encode(named)
+        self.decode(payload)  # fail in the producer instead of making a dead letter
+        _ = self.decode_result  # and for a bad annotation, before the job is stored
+        return payload
+
+    def decode(self, payload: bytes) -> dict[str, Any]:
+        named = _codec.loads(payload)
+        if named is None:
+            named = {}
+        elif type(named) is not dict:
+            raise ValueError(f"expected a JSON object with the arguments by name, got {payload[:80]!r}")
+        if not self._required <= named.keys():
+            raise ValueError(f"{', '.join(sorted(self._required - named.keys()))}: missing")
+        decoders = self._decoders
+        for name, value in named.items():
+            if (decode := decoders.get(name) or decoders.get(self._rest or "")) is None:
+                raise ValueError(f"{name}: no such parameter")
+            named[name] = _codec.field(name, decode, value)
+        return named
+
+
+def _is_job(parameter: inspect.Parameter, function: object) -> bool:
+    if parameter.annotation is parameter.empty:
+        return parameter.name == "job"
+    try:
+        return _codec.resolve(parameter.annotation, function, {"Job": Job}) is Job
+    except NameError:
+        return False
+
+
+class Task(Generic[P, R_co]):
+    """A kind of job, with the parameters `P` and the result `R_co`. `Queue.task` and `Queue.declare` make one."""
+
+    def __init__(self, queue: Queue, name: str, function: Callable[..., Any], options: Mapping[str, Any]) -> None:
+        for token in name.split("."):
+            check_token(f"each part of the task name {name!r}", token)
+        check_token("a task name", name.replace(".", "_"))
+        self.queue, self.name = queue, name
+        self.function = function
+        """The undecorated function."""
+        self.__doc__ = function.__doc__
+        self._signature = Signature(function)
+        self._options, self._headers = options, to_headers(options)
+
+    def __repr__(self) -> str:
+        return f"<Task {self.queue.name} {self.name}>"
+
+    def using(self, **options: Unpack[Options]) -> Task[P, R_co]:
+        """Return this task with other options: `ship.using(priority="high").enqueue(17)`."""
+        task = copy.copy(self)
+        replaced = {"delay": None, "at": None} if options.get("delay") is not None or options.get("at") else {}
+        task._options = {**self._options, **replaced, **options}
+        task._headers = to_headers(task._options)
+        return task
+
+    def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R_co]:
+        """Store a job, and return when it is durable. It is stored once, also if that takes retries for up to 15 s."""
+        return succeeded(self.queue.enqueue_many([self.call(*args, **kwargs)]))[0]
+
+    async def aenqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R_co]:
+        """Like `enqueue`, for asyncio. If it is cancelled, the job may be stored."""
+        return succeeded(await self.queue.aenqueue_many([self.call(*args, **kwargs)]))[0]
+
+    def call(self, /, *args: P.args, **kwargs: P.kwargs) -> Call[R_co]:
+        """Describe a job without storing it, for `Queue.enqueue_many`, `fan_out`, `schedule` or `Job.map`."""
+        try:
+            return Call(self, dict(self._headers), self._signature.encode(args, kwargs))
+        except ValueError as error:
+            raise InvalidError(f"invalid arguments for {self.name}: {error}") from None
+
+    def handle(self, job: str | int, *, tenant: str | None = None) -> Handle[R_co]:
+        """Return the handle of a job of this task, by its ID or its `seq`."""
+        return Handle(self.queue, self._signature.decode_result, job, tenant or self._options.get("tenant"))
+
+
+@dataclass(frozen=True)
+class Call(Generic[R_co]):
+    """A job that is not stored yet. `Task.call` makes one."""
+
+    task: Task[..., R_co]
+    headers: dict[str, str]
+    """The job's headers, which middleware may change."""
+    payload: bytes
+    """The arguments as JSON."""
+
+    def outbox_row(self) -> dict[str, str]:
+        """Return the columns `subject`, `headers` (JSON text) and `payload_text` for an INSERT into the outbox table."""
+        queue = self.task.queue
+        with queue._enqueueing(self) as call:
+            subject, headers = _io.call(queue._endpoint.route(call.task.name, call.headers))
+            to_headers({"headers": headers})
+        return {"subject": subject, "headers": json.dumps(headers), "payload_text": self.payload.decode()}
+
+    def _with(self, headers: dict[str, str]) -> Call[R_co]:
+        return replace(self, headers=self.headers | headers)
+
+    def _member(self, batch: str, position: int, headers: dict[str, str]) -> Call[R_co]:
+        batches = ",".join(filter(None, [batch, self.headers.get("Holdfast-Batch")]))
+        return self._with({**headers, "Holdfast-Batch": batches, "Holdfast-Position": str(position)})
+
+
+def succeeded(outcomes: list[Handle[T] | HoldfastError]) -> list[Handle[T]]:
+    """Return the handles, or raise the first error."""
+    handles = []
+    for outcome in outcomes:
+        if isinstance(outcome, HoldfastError):
+            raise copy.copy(outcome)  # the jobs of several callers may share one
+        handles.append(outcome)
+    return handles

@@ -1,0 +1,96 @@
+"""The encodings of the protocol: coalesced messages, headers, names and durations."""
+
+from __future__ import annotations
+
+import re
+import struct
+from collections.abc import Mapping
+from datetime import timedelta
+
+from .errors import InvalidError
+
+Duration = float | str | timedelta
+"""Seconds, a timedelta, or text such as "90s", "2h" or "1d12h"."""
+
+COUNT = "Holdfast-Jobs"
+MAX_ENTRIES = 1000
+MESSAGE_OVERHEAD = 512  # room in max_payload for the headers of a coalesced message
+
+_LENGTH = struct.Struct(">I")
+_CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
+_HEADER_NAME = re.compile(r"[!-9;-~]+")
+_TOKEN = re.compile(r"[^\s.*>\x00-\x1f\x7f-\x9f\ud800-\udfff]+")
+_UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400}
+_DURATION_PART = re.compile(rf"(\d+(?:\.\d*)?|\.\d+)({'|'.join(_UNITS)})")
+
+
+def pack(*fields: bytes) -> bytes:
+    return b"".join([_LENGTH.pack(len(field)) + field for field in fields])
+
+
+def unpack(body: bytes) -> list[bytes]:
+    fields, at, size = [], 0, len(body)
+    while at + 4 <= size:
+        start = at + 4
+        at = start + _LENGTH.unpack_from(body, at)[0]
+        fields.append(body[start:at])
+    if at != size:
+        raise ValueError("a coalesced message is truncated")
+    return fields
+
+
+def check_text(what: str, value: str) -> str:
+    """Return a value that is safe in a header."""
+    if not isinstance(value, str) or _CONTROL.search(value):
+        raise InvalidError(f"{what} must be text without control characters, not {value!r}")
+    return value
+
+
+def check_token(what: str, value: str) -> str:
+    """Return a value that is safe as one token of a subject."""
+    if not isinstance(value, str) or not _TOKEN.fullmatch(value) or len(value.encode()) > 255:
+        raise InvalidError(f"{what} must have 1 to 255 bytes without spaces, control characters, '.', '*' or '>': {value!r}")
+    return value
+
+
+def encode_headers(headers: Mapping[str, str]) -> bytes:
+    lines = ""
+    for name, value in headers.items():
+        if not _HEADER_NAME.fullmatch(name):
+            raise InvalidError(f"a header name must be ASCII without spaces or colons, not {name!r}")
+        lines += f"{name}: {check_text(name, value)}\r\n"
+    return lines.encode()
+
+
+def decode_headers(field: bytes) -> dict[str, str]:
+    headers = {}
+    if field:
+        for line in field.decode(errors="replace").split("\r\n"):
+            name, colon, value = line.partition(":")
+            if colon:
+                headers[name] = value.strip(" \t")
+    return headers
+
+
+def seconds(value: Duration) -> float:
+    result = -1.0
+    if isinstance(value, timedelta):
+        result = value.total_seconds()
+    elif isinstance(value, int | float):
+        result = value
+    elif isinstance(value, str) and value and not _DURATION_PART.sub("", value):
+        result = sum(float(number) * _UNITS[unit] for number, unit in _DURATION_PART.findall(value))
+    if not 0 <= result < 1e12:
+        raise InvalidError(f"a duration is zero or more seconds, a timedelta, or text such as '90s' or '2h', not {value!r}")
+    return result
+
+
+def duration(value: Duration) -> str:
+    millis = round(seconds(value) * 1000)
+    return f"{millis}ms" if millis % 1000 else f"{millis // 1000}s"
+
+
+def matches(pattern: str, subject: str) -> bool:
+    """Report whether a subject filter selects the subject."""
+    wildcards = {"*": r"[^.]+", ">": r".+"}
+    return bool(re.fullmatch(r"\.".join(wildcards.get(t) or re.escape(t) for t in pattern.split(".")), subject))

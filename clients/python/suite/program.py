@@ -1,0 +1,341 @@
+"""The program through which the shared client suite drives this library, with JSON lines on standard input and output."""
+
+import asyncio
+import itertools
+import json
+import logging
+import os
+import queue
+import sys
+import threading
+import time
+from collections.abc import Callable
+from datetime import datetime
+from typing import Any
+
+from holdfast_mq import (
+    Call,
+    Debounce,
+    Handle,
+    Holdfast,
+    Job,
+    Middleware,
+    PermanentError,
+    Queue,
+    RetryAfter,
+    Snooze,
+    Task,
+    errors,
+)
+from holdfast_mq.testing import TestClient
+
+Command = dict[str, Any]
+
+KINDS = {
+    errors.InvalidError: "invalid",
+    errors.RejectedError: "rejected",
+    errors.UnconfirmedError: "unconfirmed",
+    errors.NoQueueError: "no_queue",
+    errors.PermissionDeniedError: "permission",
+    errors.ServerTooOldError: "too_old",
+    errors.JobDeadError: "dead",
+    errors.JobCancelledError: "cancelled",
+    errors.UnknownJobError: "unknown_job",
+}
+ENDINGS = ("return", "fail", "permanent", "snooze", "panic")
+TIMED_OUT = object()
+ASYNC = os.environ.get("ASYNC") == "1"
+
+output = threading.Lock()
+run_numbers = itertools.count(1)
+runs: dict[int, Callable[[Command], object]] = {}
+handles: dict[int, Handle[Any]] = {}
+for_main_thread: queue.SimpleQueue[Command | None] = queue.SimpleQueue()
+
+
+def emit(line: dict[str, Any]) -> None:
+    with output:
+        print(json.dumps(line), flush=True)
+
+
+def describe(error: BaseException) -> dict[str, Any]:
+    return {"error": {"kind": KINDS.get(type(error), "other"), "message": str(error) or type(error).__name__}}
+
+
+def middleware() -> list[Middleware]:
+    if os.environ.get("TRACE") != "1":
+        return []
+    from opentelemetry.sdk.trace import ReadableSpan, SpanProcessor, TracerProvider
+
+    from holdfast_mq.otel import Tracing
+
+    class Printer(SpanProcessor):
+        def on_end(self, span: ReadableSpan) -> None:
+            assert span.context
+            ids = {"trace": f"{span.context.trace_id:032x}", "span": f"{span.context.span_id:016x}"}
+            emit({"event": "span", "name": span.name, **ids, "parent": f"{span.parent.span_id:016x}" if span.parent else ""})
+
+    provider = TracerProvider()
+    provider.add_span_processor(Printer())
+    return [Tracing(provider)]
+
+
+def anything(**_: Any) -> Any:
+    raise NotImplementedError
+
+
+def to_call(jobs: Queue, task: str, job: Command) -> Call[Any]:
+    options: dict[str, Any] = {}
+    for name, value in (job.get("options") or {}).items():
+        if name.endswith("_ms"):
+            options[name.removesuffix("_ms")] = value / 1000
+        elif name == "at":
+            options[name] = datetime.fromisoformat(value)
+        elif name == "debounce":
+            options[name] = Debounce(value["name"], value["delay_ms"] / 1000, value.get("max_ms", 0) / 1000 or None)
+        else:
+            options[name] = value
+    return jobs.declare(task)(anything).using(**options).call(**(job.get("args") or {}))
+
+
+def children(job: Job, action: Command) -> list[Call[Any]]:
+    return [to_call(job.task.queue, action["task"], {"args": args}) for args in action.get("items") or ()]
+
+
+def value_of(action: Command) -> Any:
+    return object() if action.get("invalid") else action.get("value")
+
+
+def received(value: object) -> dict[str, Any]:
+    return {"received": value is not TIMED_OUT, "value": None if value is TIMED_OUT else value}
+
+
+def wait_time(action: Command) -> float | None:
+    return None if action.get("ms") is None else action["ms"] / 1000
+
+
+def end(action: Command) -> Any:
+    emit({"id": action["id"], "ok": None})
+    match action["do"]:
+        case "fail" if action.get("retry_ms"):
+            raise RetryAfter(action["retry_ms"] / 1000, action["text"])
+        case "fail":
+            raise RuntimeError(action["text"])
+        case "permanent":
+            raise PermanentError(action["text"])
+        case "snooze":
+            raise Snooze(action.get("ms", 0) / 1000)
+        case "panic":
+            raise SystemExit(action["text"])
+    return value_of(action)
+
+
+def act(job: Job, action: Command) -> Any:
+    match action["do"]:
+        case "step":
+            ran: list[object] = []
+            value = job.step(action["name"], record, ran, action)
+            return {"ran": bool(ran), "value": value}
+        case "sleep":
+            job.sleep(action["name"], action["ms"] / 1000)
+        case "wait_for":
+            return received(job.wait_for(action["name"], wait_time(action), default=TIMED_OUT))
+        case "map":
+            return job.map(action["name"], children(job, action))
+        case "progress":
+            job.set_progress(action["text"])
+        case "block":
+            time.sleep(action["ms"] / 1000)
+        case "await_stop":
+            job.check("1d")
+        case other:
+            raise ValueError(f"unknown action {other}")
+
+
+async def aact(job: Job, action: Command) -> Any:
+    match action["do"]:
+        case "step":
+            ran: list[object] = []
+            value = await job.astep(action["name"], record, ran, action)
+            return {"ran": bool(ran), "value": value}
+        case "sleep":
+            await job.asleep(action["name"], action["ms"] / 1000)
+        case "wait_for":
+            return received(await job.await_for(action["name"], wait_time(action), default=TIMED_OUT))
+        case "map":
+            return await job.amap(action["name"], children(job, action))
+        case "await_stop":
+            job.check()
+            await asyncio.Event().wait()
+        case _:
+            return act(job, action)
+
+
+def record(ran: list[object], action: Command) -> Any:
+    ran.append(True)
+    return value_of(action)
+
+
+def announce(job: Job, value: Any, deliver: Callable[[Command], object]) -> None:
+    runs[run := next(run_numbers)] = deliver
+    emit({"event": "run", "run": run, "seq": job.seq, "attempt": job.attempt, "value": value})
+
+
+def report(action: Command, error: BaseException) -> None:
+    stopped = action["do"] == "await_stop"
+    emit({"id": action["id"], **({"ok": None} if stopped else describe(error))})
+    if not action.get("catch"):
+        raise error
+
+
+def remote(job: Job, value: Any = None) -> Any:
+    actions: queue.SimpleQueue[Command] = queue.SimpleQueue()
+    announce(job, value, actions.put)
+    while (action := actions.get())["do"] not in ENDINGS:
+        try:
+            emit({"id": action["id"], "ok": act(job, action)})
+        except BaseException as error:
+            report(action, error)
+    return end(action)
+
+
+async def aremote(job: Job, value: Any = None) -> Any:
+    actions: asyncio.Queue[Command] = asyncio.Queue()
+    loop = asyncio.get_running_loop()
+    announce(job, value, lambda action: loop.call_soon_threadsafe(actions.put_nowait, action))
+    while True:
+        try:
+            action = await actions.get()
+        except asyncio.CancelledError:  # like a thread, this handler ends only when the suite says so
+            continue
+        if action["do"] in ENDINGS:
+            return end(action)
+        try:
+            emit({"id": action["id"], "ok": await aact(job, action)})
+        except BaseException as error:
+            report(action, error)
+
+
+def register(jobs: Queue, names: list[str]) -> None:
+    member: Task[..., Any] = jobs.declare("echo")(anything)
+
+    def echo(value: Any = None) -> Any:
+        return value
+
+    def double(number: int) -> int:
+        return 2 * number
+
+    def join(job: Job) -> list[Any]:
+        return job.results(member)
+
+    async def aecho(value: Any = None) -> Any:
+        return value
+
+    async def ajoin(job: Job) -> list[Any]:
+        return await job.aresults(member)
+
+    handlers: dict[str, Any] = {"echo": echo, "double": double, "join": join, "remote": remote}
+    if ASYNC:
+        handlers |= {"echo": aecho, "join": ajoin, "remote": aremote}
+    for name in names:
+        jobs.task(name)(handlers[name])
+
+
+def stored(outcome: Handle[Any] | Exception) -> dict[str, Any]:
+    return describe(outcome) if isinstance(outcome, Exception) else {"seq": outcome.seq, "duplicate": outcome.duplicate}
+
+
+def invoke(target: object, method: str, *args: Any, **kwargs: Any) -> Any:
+    """Call a method, or with ASYNC=1 its twin for asyncio."""
+    if ASYNC:
+        return asyncio.run(getattr(target, f"a{method}")(*args, **kwargs))
+    return getattr(target, method)(*args, **kwargs)
+
+
+def enqueue_many(jobs: Queue, task: str, specs: list[Command]) -> list[Any]:
+    calls: list[Call[Any] | Exception] = []
+    for spec in specs:
+        try:
+            calls.append(to_call(jobs, task, spec))
+        except errors.InvalidError as error:
+            calls.append(error)
+    outcomes = iter(invoke(jobs, "enqueue_many", [call for call in calls if isinstance(call, Call)]))
+    return [next(outcomes) if isinstance(call, Call) else call for call in calls]
+
+
+def drain(command: Command) -> Any:
+    own = Holdfast(middleware=middleware())
+    jobs = own.queue(command.get("queue") or "TEST")
+    register(jobs, ["echo", "double", "join", "remote"])
+    with TestClient(own) as test:
+        handle = jobs.declare(command["task"])(anything).enqueue(**(command.get("args") or {}))
+        for name, value in (command.get("signals") or {}).items():
+            handle.signal(name, value)
+        test.drain()
+        return handle.result()
+
+
+def execute(command: Command) -> Any:
+    if command["do"] == "drain":
+        return drain(command)
+    jobs = client.queue(command["queue"], tenant_token=command.get("tenant_token") or None)
+    match command["do"]:
+        case "enqueue":
+            [outcome] = enqueue_many(jobs, command["task"], [command])
+            if isinstance(outcome, Exception):
+                raise outcome
+            return stored(handles.setdefault(command["id"], outcome))
+        case "enqueue_many":
+            return [stored(outcome) for outcome in enqueue_many(jobs, command["task"], command["jobs"])]
+        case "fan_out":
+            members = [to_call(jobs, "echo", {"args": args}) for args in command.get("items") or ()]
+            return stored(
+                handles.setdefault(command["id"], invoke(jobs, "fan_out", members, then=to_call(jobs, "join", {})))
+            )
+        case "schedule":
+            return jobs.schedule(command["name"], command["pattern"], to_call(jobs, command["task"], command))
+        case "outbox_row":
+            row = to_call(jobs, command["task"], command).outbox_row()
+            return row | {"headers": json.loads(row["headers"])}
+        case "work":
+            register(jobs, command["tasks"])
+            grace = command.get("grace_ms", 25_000) / 1000
+            return jobs.work(concurrency=command.get("concurrency") or 10, service=command.get("service"), grace=grace)
+    if command.get("handle"):
+        handle = handles[command["handle"]]
+    else:
+        handle = jobs.handle(command.get("job_id") or command["seq"], tenant=command.get("tenant"))
+    if command["do"] == "info":
+        info = invoke(handle, "info")
+        return {"seq": info.seq, "state": info.state, "attempts": info.attempts, "steps": list(info.steps)}
+    return invoke(handle, command["do"], *([command["name"], command.get("value")] if command["do"] == "signal" else []))
+
+
+def answer(command: Command) -> None:
+    try:
+        emit({"id": command["id"], "ok": execute(command)})
+    except BaseException as error:
+        emit({"id": command["id"], **describe(error)})
+
+
+def read_commands() -> None:
+    # A daemon thread must not hold the lock of sys.stdin when the interpreter exits.
+    with open(sys.stdin.fileno(), "rb", closefd=False) as lines:
+        for line in lines:
+            command = json.loads(line)
+            if "run" in command:
+                runs[command["run"]](command)
+            elif command["do"] == "work":  # only the main thread can handle signals
+                for_main_thread.put(command)
+            else:
+                threading.Thread(target=answer, args=[command], daemon=True).start()
+    client.close()
+    for_main_thread.put(None)
+
+
+if __name__ == "__main__":
+    logging.basicConfig(level=logging.INFO)
+    client = Holdfast(middleware=middleware())
+    threading.Thread(target=read_commands, daemon=True).start()
+    if work := for_main_thread.get():
+        answer(work)

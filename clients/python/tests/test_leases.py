@@ -1,0 +1,75 @@
+"""The rules of the lease loop that take too long to test against a server. Each test supplies the time."""
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+from types import SimpleNamespace
+from typing import Any
+
+from holdfast_mq import _io, _wire
+from holdfast_mq._connection import Connection, Settings
+from holdfast_mq._endpoint import Endpoint
+from holdfast_mq._leases import Cause, Lease, LeaseLoop
+
+
+class Scripted(Connection):
+    reachable = True
+
+    def __init__(self) -> None:
+        super().__init__(Settings())
+        self.sent: asyncio.Queue[list[bytes]] = asyncio.Queue()
+        self.answers: list[bytes] = []
+        self.started: list[Lease] = []
+        self.leases = LeaseLoop(Endpoint(self, "Q"), self.started.extend, lambda _: None, concurrency=1)
+
+    async def request(self, subject: str, data: bytes, timeout: float, headers: Any = None) -> Any:
+        assert subject == "$JS.ACK.Q.workers.many"
+        self.sent.put_nowait(_wire.unpack(data)[2::3])
+        return SimpleNamespace(headers=headers, data=_wire.pack(self.answers.pop(0) if self.answers else b""))
+
+    async def ping(self, timeout: float) -> bool:
+        return self.reachable
+
+    def deliver(self) -> Lease:
+        self.leases._deliver([("q.t", b"$JS.ACK.Q.workers.1.7.1.0.0", {}, b"")])
+        return self.started[-1]
+
+
+def scripted(test: Callable[[Scripted], Awaitable[None]]) -> Callable[[], None]:
+    return lambda: _io.submit(test(Scripted())).result(60)
+
+
+@scripted
+async def test_a_handler_that_ignores_its_timeout_frees_its_key_but_not_its_slot(server: Scripted) -> None:
+    lease = server.deliver()
+    lease.deadline = 100
+    server.leases._enforce_timeouts(114)
+    assert (lease.cause, lease.outcome) == (Cause.TIMEOUT, None)
+    server.leases._enforce_timeouts(115)
+    assert (await server.sent.get())[0].startswith(b"-NAK TimeoutError")
+    server.deliver()
+    assert await server.sent.get() == [b"+SNOOZE 0s"]
+    server.leases.finish(lease, b"+ACK")
+    server.leases._flush()
+    assert server.deliver() is not lease
+    assert lease.outcome != b"+ACK"
+
+
+@scripted
+async def test_an_outcome_is_repeated_and_corrected(server: Scripted) -> None:
+    server.answers = [b"-ERR again", b"-ERR no history"]
+    server.leases.finish(server.deliver(), b"+ACK 1")
+    server.leases.wake()
+    assert [await server.sent.get() for _ in range(3)] == [[b"+ACK 1"], [b"+ACK 1"], [b"+ACK"]]
+
+
+@scripted
+async def test_a_lease_without_renewals_outlasts_an_election_but_not_a_partition(server: Scripted) -> None:
+    for reachable, elapsed, cause in [(True, 14, None), (True, 16, Cause.NOT_RENEWED), (False, 2.5, Cause.NOT_RENEWED)]:
+        lease = server.deliver()
+        server.reachable = reachable
+        server.leases._guard(time.monotonic() + elapsed, ack_wait=3)
+        await server.leases._pinging
+        assert lease.cause is cause
+        server.leases.finish(lease, b"+ACK")
+        server.leases._flush()

@@ -1,0 +1,94 @@
+"""The producer against a scripted connection, for faults that a real server rarely shows."""
+
+import asyncio
+import json
+from collections.abc import Awaitable, Callable
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from holdfast_mq import _io, _wire
+from holdfast_mq._connection import Connection, NoResponders, Settings, Unavailable
+from holdfast_mq._endpoint import Endpoint
+from holdfast_mq._producer import MAX_IN_FLIGHT, Outgoing, Producer, Stored
+from holdfast_mq.errors import PermissionDeniedError
+
+
+class Scripted(Connection):
+    def __init__(self) -> None:
+        super().__init__(Settings())
+        self.requests: asyncio.Queue[SimpleNamespace] = asyncio.Queue()
+        self.producer = Producer(Endpoint(self, "Q"))
+
+    async def ready(self, timeout: float) -> None:
+        pass
+
+    async def request(self, subject: str, data: bytes, timeout: float, headers: Any = None) -> Any:
+        reply = self.loop.create_future()
+        jobs = [int(payload) for payload in _wire.unpack(data)[1::2]] if headers else []
+        self.requests.put_nowait(SimpleNamespace(subject=subject, jobs=jobs, headers=headers, reply=reply))
+        return SimpleNamespace(data=json.dumps(await reply).encode())
+
+    def enqueue(self, *numbers: int, **headers: str) -> asyncio.Task[Any]:
+        headers = {f"Holdfast-{name}": value for name, value in headers.items()}
+        return _io.spawn(self.producer.enqueue([Outgoing("t", headers, b"%d" % n) for n in numbers]))
+
+    async def store(self) -> list[int]:
+        request = await self.requests.get()
+        request.reply.set_result({"seqs": request.jobs})
+        return request.jobs
+
+
+def scripted(test: Callable[[Scripted], Awaitable[None]]) -> Callable[[], None]:
+    return lambda: _io.submit(test(Scripted())).result(60)
+
+
+@scripted
+async def test_waiting_jobs_share_a_message_without_the_cancelled(server: Scripted) -> None:
+    in_flight = []
+    for n in range(MAX_IN_FLIGHT):
+        server.enqueue(n)
+        in_flight.append(await server.requests.get())
+    calls = [server.enqueue(n) for n in (10, 11, 12)]
+    await asyncio.sleep(0)
+    calls[1].cancel()
+    for request in in_flight:
+        request.reply.set_result({"seqs": request.jobs})
+    assert await server.store() == [10, 12]
+    assert await calls[2] == [Stored(12, False)]
+
+
+@scripted
+async def test_a_repeat_keeps_its_id_and_a_key_stays_in_order(server: Scripted) -> None:
+    call = server.enqueue(*range(1, 1003), Key="k")
+    first = await server.requests.get()
+    first.reply.set_exception(Unavailable("no reply"))
+    repeat = await server.requests.get()
+    assert (repeat.headers, repeat.jobs) == (first.headers, list(range(1, 1001)))
+    repeat.reply.set_result({"seqs": [*range(1, 1000), 0], "errors": [{"index": 999, "err_code": 10167}]})
+    rest = await server.requests.get()
+    assert rest.jobs == [1000] and rest.headers["Nats-Msg-Id"] != first.headers["Nats-Msg-Id"]
+    rest.reply.set_result({"seqs": [1000]})
+    assert await server.store() == [1001, 1002]
+    assert [outcome.seq for outcome in await call] == list(range(1, 1003))
+
+
+@scripted
+async def test_a_user_who_may_only_publish_outlasts_an_election(server: Scripted) -> None:
+    async def deny_declare() -> None:
+        (await server.requests.get()).reply.set_exception(NoResponders())
+        (await server.requests.get()).reply.set_exception(PermissionDeniedError("denied"))
+
+    call = server.enqueue(1)
+    await deny_declare()
+    with pytest.raises(PermissionDeniedError, match="holdfast queue add Q"):
+        raise (await call)[0]
+
+    call = server.enqueue(2)
+    await server.store()
+    await call
+    call = server.enqueue(3)
+    await deny_declare()
+    await server.store()
+    assert await call == [Stored(3, False)]
