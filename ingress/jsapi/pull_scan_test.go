@@ -6,6 +6,7 @@ func usualPulls() []string {
 	return []string{
 		`{"batch":1}`, `{"expires":30000000000,"batch":1,"idle_heartbeat":5000000000}`,
 		`{"batch":100,"no_wait":true}`, `{"batch":0,"max_bytes":1024,"no_wait":false}`,
+		`{"batch":8,"expires":30000000000,"holdfast_coalesce":true,"holdfast_worker":"mailer:1"}`,
 	}
 }
 
@@ -23,6 +24,7 @@ func FuzzScannedPullsMatchUnmarshal(f *testing.F) {
 		`}`, `{}`, `{"batch":1,}`, `{"batch":1}}`, `{"batch":1`, `{"batch"}`, `{"batch":}`, `{"batch":01}`, `{"batch":-1}`,
 		`{"batch":1.5}`, `{"batch":true}`, `{"batch":1,"batch":2}`, `{"batch":1}{"batch":2}`, `{"no_wait":1}`,
 		`{"expires":9223372036854775808}`, `{"batch":1,"group":"g"}`, `{"Batch":2}`, `{"batch": 2}`,
+		`{"holdfast_worker":"}`, `{"holdfast_worker":"a,b"}`, `{"holdfast_worker":"a\"b"}`, `{"holdfast_worker":"ü"}`,
 	) {
 		f.Add([]byte(body))
 	}
