@@ -29,7 +29,7 @@ func (e *Engine) handlePull(ev *event) {
 		if m.Reply == "" || st.Gone {
 			return
 		}
-		e.recordPull(st.account, m.Reply, &q)
+		e.recordPull(st.account, m, &q)
 		st.arrival.recordPull(st, m.Reply, &q)
 		if e.gate.holdPull(ev, &q) {
 			return

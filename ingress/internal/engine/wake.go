@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/internal/pullwatch"
 	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -27,9 +28,9 @@ const (
 
 // recordPull notes a pull that this term has received. Its worker must not be woken: a fetch would end early and lose
 // the messages that are on their way to it.
-func (e *Engine) recordPull(a *accounts.Account, reply string, q *jsapi.NextRequest) {
+func (e *Engine) recordPull(a *accounts.Account, m *ports.Msg, q *jsapi.NextRequest) {
 	if e.mgr.cfg.CollectWorkers != nil {
-		w := inboxes.Worker{Inbox: inboxes.Inbox{Account: a.Name, Subject: reply}, Pull: pullwatch.Describe(q)}
+		w := inboxes.Worker{Inbox: inboxes.Inbox{Account: a.Name, Subject: m.Reply}, Pull: pullwatch.DescribeSent(q, m.Subject)}
 		e.mgr.Watcher.Registry(e.group).Receive(e.Term.Number(), w, time.Now())
 	}
 }

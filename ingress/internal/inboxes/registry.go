@@ -43,6 +43,8 @@ type Pull struct {
 	Served bool
 	// Stream is the stream of the request. Only Note uses it.
 	Stream string
+	// Series is the subject of a request that asks for coalesced deliveries, and otherwise empty. See SeriesLength.
+	Series string
 }
 
 // Worker is an inbox and its first request, which for a continuous consumer has the full size of its buffer.
@@ -91,6 +93,7 @@ type entry struct {
 type Registry struct {
 	mu      sync.Mutex
 	entries map[Inbox]*entry
+	series  map[series][]string // subjects of inboxes, oldest first
 	resets  uint64
 }
 
@@ -106,7 +109,8 @@ func (r *Registry) touch(in Inbox, p Pull, now time.Time) *entry {
 		}
 		in.Subject = strings.Clone(in.Subject)
 		e = &entry{first: p}
-		e.first.Stream = ""
+		e.first.Stream, e.first.Series = "", ""
+		r.addToSeries(in, p.Series)
 		r.entries[in] = e
 	}
 	e.seen, e.unsubscribed, e.first.Keep = now, time.Time{}, max(e.first.Keep, p.Keep)
@@ -270,4 +274,5 @@ func (r *Registry) Sweep(now time.Time, subscribed func(Inbox) bool) {
 			delete(r.entries, in)
 		}
 	}
+	r.sweepSeries()
 }

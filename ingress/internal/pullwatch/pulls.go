@@ -21,6 +21,15 @@ func Describe(q *jsapi.NextRequest) inboxes.Pull {
 	return p
 }
 
+// DescribeSent is Describe for a request that a Registry is to remember. subject is where it was sent.
+func DescribeSent(q *jsapi.NextRequest, subject string) inboxes.Pull {
+	p := Describe(q)
+	if q.Coalesce {
+		p.Series = subject
+	}
+	return p
+}
+
 // IsLoop reports whether a pull is of a worker that fetches one message at a time, with heartbeats.
 func IsLoop(p inboxes.Pull) bool { return p.Batch <= 1 && p.Heartbeat }
 

@@ -120,7 +120,7 @@ func (w *Watcher) notePull(a *accounts.Account, stream string, m *ports.Msg, ori
 		return false
 	}
 	q, _ := jsapi.ParseNextRequest(m.Data) // the leader reports a bad request
-	p := Describe(&q)
+	p := DescribeSent(&q, m.Subject)
 	p.Lost, p.Shared, p.Stream = origin.Lost, origin.Shared, stream
 	g := w.watched.get(group)
 	g.probe.offer(key)
