@@ -31,11 +31,12 @@ func TestTheFilterOfJobRowsKnowsEveryKeyAndSavesMostLookups(t *testing.T) {
 	w.p.store = store
 	w.p.notify.Background = func(work, done func()) { *steps = append(*steps, work, done) }
 	rows := w.jobQueue().JobRows(0)
-	key := func(i int) []byte { return []byte("k" + strconv.Itoa(i)) }
+	key := func(i int) []byte { return []byte([]string{"k", "m"}[i%2] + strconv.Itoa(i)) }
 	rows.Put([]byte("other"), []byte("v"))
 	for i := range keys {
 		if i == before {
 			rows.Filter('k')
+			rows.Filter('m')
 		}
 		if i >= before {
 			if _, ok := rows.Get(key(i)); ok {

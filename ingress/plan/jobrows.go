@@ -60,8 +60,12 @@ type JobRows struct {
 func (r *JobRows) Get(key []byte) (value []byte, ok bool) { return r.index.get(r.prefix + string(key)) }
 
 // Filter declares that the keys with this first byte are often looked up before they exist, which a Bloom filter can
-// answer. A stream has one such kind, and it is below 0xff.
-func (r *JobRows) Filter(kind byte) { r.index.s.filters.jobPrefix = r.prefix + string([]byte{kind}) }
+// answer. The kind is below 0xff. A stream declares all such kinds before it looks up any of them.
+func (r *JobRows) Filter(kind byte) {
+	if f, prefix := &r.index.s.filters, r.prefix+string([]byte{kind}); !f.filtersJobRow(prefix) {
+		f.jobPrefixes = append(f.jobPrefixes, prefix)
+	}
+}
 
 // Seek returns the first row from one key to before another.
 func (r *JobRows) Seek(from, to []byte) (key, value []byte, ok bool) {

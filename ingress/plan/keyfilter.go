@@ -174,7 +174,7 @@ func (p *Planner) dropFilter(f *keyFilter) {
 // keyFilters are the filters of a stream.
 type keyFilters struct {
 	ids, subjects, jobRows keyFilter
-	jobPrefix              string // of the keys in jobRows, or empty; see JobRows.Filter
+	jobPrefixes            []string // of the keys in jobRows; see JobRows.Filter
 }
 
 func (s *Stream) idKeys() keySource {
@@ -209,26 +209,29 @@ func (s *Stream) subjectKeys() keySource {
 
 // filtersJobRow reports whether a key of the job index belongs into its filter.
 func (f *keyFilters) filtersJobRow(key string) bool {
-	return f.jobPrefix != "" && strings.HasPrefix(key, f.jobPrefix)
+	return slices.ContainsFunc(f.jobPrefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
 }
 
 // jobRowKeys lists the rows of JobRows.Filter. It reads the store itself, which is at least as new as the snapshot.
 func (s *Stream) jobRowKeys(store jobStore) keySource {
 	const page = 1 << 14
-	prefix := s.filters.jobPrefix
+	prefixes := s.filters.jobPrefixes
 	return keySource{
 		count: int(s.state.Messages),
 		planned: func(each func(string) bool) {
-			s.jobIndex.points.All(func(key string, _ []byte) bool { return !strings.HasPrefix(key, prefix) || each(key) })
+			s.jobIndex.points.All(func(key string, _ []byte) bool { return !s.filters.filtersJobRow(key) || each(key) })
 		},
 		stored: func(_ Store, each func(string) bool) (err error) {
-			from, to, more := []byte(prefix), []byte(prefix), true
-			to[len(to)-1]++
-			for from != nil && more && err == nil {
-				from, err = store.JobRows(s.ID, from, to, page, func(key, _ []byte) bool {
-					more = each(string(key))
-					return more
-				})
+			more := true
+			for _, prefix := range prefixes {
+				from, to := []byte(prefix), []byte(prefix)
+				to[len(to)-1]++
+				for from != nil && more && err == nil {
+					from, err = store.JobRows(s.ID, from, to, page, func(key, _ []byte) bool {
+						more = each(string(key))
+						return more
+					})
+				}
 			}
 			return err
 		},

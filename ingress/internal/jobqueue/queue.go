@@ -53,7 +53,10 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	}
 	s.SetIndexer(q)
 	q.enqueues.q = q
-	q.unique.Rows = s.JobRows(0)
+	rows := s.JobRows(0)
+	rows.Filter(jobs.UniqueKind)
+	rows.Filter(kindEnqueue)
+	q.unique.Rows = rows
 	q.steps = steps.Load(q.unique.Rows)
 	q.history = history.New(g.cfg.History, st, q.rules, out.MaxPayload)
 	q.deadLetters = deadletter.New(st, g.cfg.Streams, deadJobs{q}, out.MaxPayload)

@@ -48,9 +48,7 @@ func New(env Env, st *leader.Stream, rules jobs.Rules, maxPayload func() int) *Q
 
 // Configure follows the queue's planned configuration.
 func (q *Queue) Configure() {
-	if q.name = q.st.Config().History(); q.On() {
-		q.rows.Filter(jobs.UniqueKind)
-	}
+	q.name = q.st.Config().History()
 }
 
 // On reports whether the queue names a history stream. That stream may be missing.
