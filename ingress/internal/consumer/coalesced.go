@@ -22,7 +22,8 @@ const (
 func (c *consumer) SendJobs(earlier, jobs []deliver.Action, pull *jsapi.NextRequest) (sent int, err error) {
 	e := c.st.e
 	c.act(e, earlier)
-	if pull.Coalesce && !c.cfg.HeadersOnly && jobs[0].Pin == nil && (e.Features == nil || e.Features() >= leader.JobSafetyLevel) {
+	allowed := e.Features == nil || e.Features() >= leader.JobSafetyLevel
+	if pull.Coalesce && allowed && !c.cfg.HeadersOnly && jobs[0].Pin == nil {
 		sent = c.pack(jobs)
 	}
 	if sent > 0 {

@@ -36,6 +36,7 @@ func (r *Registry) addToSeries(in Inbox, pullSubject string) {
 // sweepSeries forgets the series without a remembered inbox.
 func (r *Registry) sweepSeries() {
 	maps.DeleteFunc(r.series, func(key series, subjects []string) bool {
-		return !slices.ContainsFunc(subjects, func(subject string) bool { return r.entries[Inbox{key.account, subject}] != nil })
+		remembered := func(subject string) bool { return r.entries[Inbox{key.account, subject}] != nil }
+		return !slices.ContainsFunc(subjects, remembered)
 	})
 }

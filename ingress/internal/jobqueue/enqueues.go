@@ -96,7 +96,8 @@ func (o *expireEnqueuesOp) Plan(p *plan.Planner) uint64 {
 		return 0
 	}
 	if rows, list := q.unique.Rows, o.e.periods(); len(list) > 0 && expiry(list) <= p.Now() {
-		rows.DeleteRange([]byte{kindEnqueue}, binary.BigEndian.AppendUint32([]byte{kindEnqueue}, binary.BigEndian.Uint32(list)+1))
+		end := binary.BigEndian.AppendUint32([]byte{kindEnqueue}, binary.BigEndian.Uint32(list)+1)
+		rows.DeleteRange([]byte{kindEnqueue}, end)
 		if list = list[periodSize:]; len(list) > 0 {
 			rows.Put([]byte{kindPeriods}, list)
 		} else {

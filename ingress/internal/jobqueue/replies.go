@@ -138,6 +138,7 @@ func (o *repliesOp) countAnswer() {
 	}
 	q := o.j.q
 	q.g.ackBytes -= o.size
+	// Answers that do not fit are asked for again. The first always goes, so the worker makes progress.
 	send, body := q.out.Send, make([]byte, 0, len(o.entries)*coalesce.FieldOverhead)
 	room := q.out.MaxPayload() - len(o.entries)*(coalesce.FieldOverhead+len(coalesce.AnswerAgain)) - answerHeaderRoom
 	for i := range o.entries {

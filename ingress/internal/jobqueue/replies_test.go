@@ -119,6 +119,23 @@ func TestCoalescedRepliesHaveTheirOwnAnswers(t *testing.T) {
 	})
 }
 
+func TestAnswersThatExceedAMessageAreAskedForAgain(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		const replies, fitting = 70, 63
+		n.PublishJob("s.a")
+		job, value := n.WantJobs(1)[0], strings.Repeat("v", 16<<10)
+		n.jobCall("SIGNAL", m{"seq": 1, "name": "go", "value": []byte(value)})
+		fields := slices.Repeat([]string{job.Reply, headerLines("Holdfast-Checkpoint", "c2F2ZWQ="), "+SIGNAL go 1h"}, replies)
+		n.wantAnswers(n.SendReplies("W", fields...), slices.Concat(
+			slices.Repeat([]string{"+VALUE " + value}, fitting), slices.Repeat([]string{"-ERR again"}, replies-fitting))...)
+		n.wantAnswers(n.SendReplies("W", job.Reply, "", "+SNOOZE 0s"), "")
+		if got := n.wantCoalesced(n.pullCoalesced(1), 1)[0].Header; got != "Holdfast-Checkpoint: c2F2ZWQ=\r\n" {
+			t.Errorf("the next delivery has the headers %q", got)
+		}
+	})
+}
+
 func TestCoalescedRepliesReachOnlyTheirConsumer(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {

@@ -32,7 +32,7 @@ const (
 
 const crlf = "\r\n"
 
-// Count reports whether a header block marks a coalesced message, and returns its number of entries, or 0 if that is invalid.
+// Count reports whether a header block marks a coalesced message. entries is 0 if its number is invalid.
 func Count(block []byte) (entries int, coalesced bool) {
 	for line := range bytes.Lines(block) {
 		if len(line) <= len(Header) || line[len(Header)] != ':' || !bytes.EqualFold(line[:len(Header)], []byte(Header)) {
