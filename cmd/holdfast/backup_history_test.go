@@ -30,7 +30,7 @@ func (c *backupClient) addHistory() {
 	c.publishID("done")
 	c.publishID("failed")
 	c.runNamed("+ACK 42", nil)
-	c.runNamed("-NAK no route", nats.Header{jsapi.HdrJobProgress: {"row 7"}})
+	c.runNamed("-NAK no route", nats.Header{jsapi.HdrJobProgress: {"row 7"}, jsapi.HdrJobCheckpoint: {"cGFpZA=="}})
 }
 
 func (c *backupClient) publishID(id string) *jetstream.PubAck {
@@ -62,7 +62,8 @@ func (c *backupClient) checkHistory() {
 			c.t.Errorf("publishing the ID %s again: %+v", id, ack)
 		}
 	}
-	if job := c.runNamed("+ACK 43", nil); job.Headers().Get(jsapi.HdrJobProgress) != "row 7" {
+	if job := c.runNamed("+ACK 43", nil); job.Headers().Get(jsapi.HdrJobProgress) != "row 7" ||
+		job.Headers().Get(jsapi.HdrJobCheckpoint) != "cGFpZA==" {
 		c.t.Errorf("delivered with the headers %v", job.Headers())
 	}
 	next := uint64(1)

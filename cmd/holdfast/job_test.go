@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -234,7 +235,7 @@ func TestTruncatedResultIsReported(t *testing.T) {
 	}
 	j.reply(j.take(), `+ACK {"rows":[1,`, jsapi.HdrJobResultTruncated+":true")
 	j.reply(j.take(), "+ACK {}")
-	j.reply(j.take(), "+TERM "+strings.Repeat("e", 2*jsapi.MaxJobErrorText))
+	j.reply(j.take(), "+TERM "+strings.Repeat("e", 2*jsapi.MaxJobErrorBytes))
 	if got := j.job(9, "wait Q 1 --result", "truncated the result to 11 bytes"); got != `{"rows":[1,` {
 		t.Errorf("printed %q", got)
 	}
@@ -242,7 +243,7 @@ func TestTruncatedResultIsReported(t *testing.T) {
 	j.job(shell.ExitOK, "info Q 1", "Result truncated yes")
 	j.job(shell.ExitOK, "ls Q --state done", `truncated result {"rows"`, ", result {}")
 	j.job(shell.ExitOK, "wait Q 2 --result", "{}")
-	j.job(5, "wait Q 3", "e... (the server keeps only the first 1 KiB)")
+	j.job(5, "wait Q 3", "e... (the server keeps only the first 8 KiB)")
 }
 
 func TestJobsAreSelectedByEveryReason(t *testing.T) {
@@ -288,5 +289,34 @@ func TestNumberThatIsASequenceAndAnIDIsRejected(t *testing.T) {
 		j.job(shell.ExitFailed, "cancel Q 2,3", "2,3 is ambiguous")
 		j.job(shell.ExitOK, "cancel Q 2,3 --by-seq", "Job 2 is cancelled", "Job 3 is cancelled")
 		j.want(shell.ExitOK, "rm Q --force")
+	}
+}
+
+func TestJobInfoShowsStepsAndSignalEndsAWait(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "")
+	saving := func(last string) string {
+		return jsapi.HdrJobCheckpoint + ":" + base64.StdEncoding.EncodeToString(
+			[]byte(`{"steps":[{"name":"charge","kind":"step","value":{"payment":"p1"}},`+last+`]}`))
+	}
+	j.add("q.a", "Holdfast-Backoff:1h")
+	j.reply(j.take(), "+SNOOZE 2h", saving(`{"name":"pause\u001b","kind":"sleep"}`))
+	j.job(shell.ExitOK, "info Q 1", "It sleeps, and is due", `Step charge (done): {"payment":"p1"}`, `Step pause\x1b (sleeping)`)
+	j.job(shell.ExitOK, "run Q 1")
+	j.reply(j.take(), "+SIGNAL packed 3d", saving(`{"name":"packed","kind":"signal","state":"waiting"}`))
+	j.job(shell.ExitOK, "info Q 1", "waits for the signal packed, and times out in", "holdfast job signal Q 1 packed", "Backoff 1h")
+	j.job(shell.ExitOK, "ls Q", "waits for signal packed")
+	j.job(shell.ExitOK, "signal Q 1 packed 17", "Job 1 has the signal packed. It is ready")
+	j.job(shell.ExitOK, "signal Q 1 packed 17")
+	j.job(shell.ExitFailed, "signal Q 1 packed 18", `keeps its value "17"`)
+
+	j.reply(j.take(), "+TERM no label\nat print")
+	j.await("Q", "1 in Q_DEAD")
+	j.job(shell.ExitOK, "info Q 1", "Step charge", "Signal packed: 17", "term: no label at print")
+	j.job(shell.ExitFailed, "signal Q 1 other", "has ended as dead")
+	j.want(shell.ExitOK, "redrive Q --restart")
+	j.job(shell.ExitOK, "signal Q 1 packed 18", "Job 2 has the signal")
+	if got := j.job(shell.ExitOK, "info Q 2", "Redriven from 1"); strings.Contains(got, "charge") {
+		t.Errorf("the restarted job has steps:\n%s", got)
 	}
 }

@@ -3,7 +3,7 @@ package jsapi
 import "time"
 
 // JobSubject returns the subject of a JOB request about a queue. prefix is DefaultPrefix or a DomainPrefix, and verb is
-// VerbJobInfo, VerbJobList, VerbJobCancel, VerbJobRun or VerbJobFinish.
+// one of those whose names start with VerbJob.
 func JobSubject(prefix string, verb Verb, queue string) string {
 	return prefix + "." + verb.String() + "." + queue
 }

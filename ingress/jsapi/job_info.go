@@ -97,6 +97,8 @@ type JobInfo struct {
 	WaitingFor []string `json:"waiting_for,omitempty"`
 	// WaitingForSignal is the name of the signal that a delayed job waits for. Due is then the deadline.
 	WaitingForSignal string `json:"waiting_for_signal,omitempty"`
+	// Sleeping is set while a job with a checkpoint is delayed by its own ReplySnooze.
+	Sleeping bool `json:"sleeping,omitempty"`
 	// Forever is set, and Due is zero, while the job is delayed by DelayForever.
 	Forever bool `json:"forever,omitempty"`
 

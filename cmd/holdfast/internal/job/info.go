@@ -66,11 +66,11 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	row("Lease ends", natsclient.When(job.LeaseEnd, now))
 	row("Ended", natsclient.When(job.Ended, now))
 	row("Attempts", attempts(job))
+	row("Backoff", job.Backoff)
+	row("Redriven from", redrivenFrom(job))
+	describeSteps(job, row)
 	for _, e := range job.Errors {
-		if len(e.Text) > jsapi.MaxJobErrorText-utf8.UTFMax {
-			e.Text += "... (the server keeps only the first 1 KiB)"
-		}
-		row("Error", natsclient.When(e.Time, now)+" "+errorText(e))
+		describeError(e, now, row)
 	}
 	row("Progress", job.Progress)
 	row("Result", string(job.Result))
@@ -84,6 +84,20 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	}
 	row("Payload", payload)
 	row("Dead letter", q.describeLetter(ctx, job))
+}
+
+// describeError writes one row for each line of an error.
+func describeError(e jsapi.JobError, now time.Time, row func(name, value string)) {
+	for _, limit := range []int{jsapi.MaxJobErrorBytes, jsapi.MaxJobErrorText} {
+		if limit-utf8.UTFMax < len(e.Text) && len(e.Text) <= limit {
+			e.Text += fmt.Sprintf("... (the server keeps only the first %d KiB)", limit>>10)
+		}
+	}
+	name := "Error"
+	for line := range strings.Lines(natsclient.When(e.Time, now) + " " + errorText(e)) {
+		row(name, strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    "))
+		name = ""
+	}
 }
 
 func attempts(job *jsapi.JobInfo) string {
@@ -117,6 +131,8 @@ func (q *queue) explain(ctx context.Context, job *jsapi.JobInfo) string {
 		return q.describeHolder(ctx, job)
 	case jsapi.HeldByBatch:
 		return q.describeWait(job)
+	case jsapi.HeldBySignal:
+		return q.describeSignalWait(job)
 	case jsapi.HeldByTime:
 		return q.describeDelay(job)
 	case jsapi.HeldByPaused:
@@ -146,6 +162,8 @@ func (q *queue) describeDelay(job *jsapi.JobInfo) string {
 	switch {
 	case job.Forever:
 		return "It waits to be finished, run or cancelled. To finish it: " + command("finish")
+	case job.Sleeping:
+		cause = "It sleeps"
 	case job.Attempts > 0:
 		cause = "It waits for a retry"
 	}
@@ -236,6 +254,9 @@ func summarize(job *jsapi.JobInfo, now time.Time) string {
 		add("key held by job", strconv.FormatUint(job.Holder, 10))
 	case job.State == jsapi.JobWaiting:
 		add("waits for", strings.Join(job.WaitingFor, ","))
+	case job.WaitingForSignal != "":
+		add("waits for signal", job.WaitingForSignal)
+		add("times out", natsclient.Relative(job.Due, now))
 	case job.Forever:
 		add("", "waits to be finished")
 	case job.State == jsapi.JobReady:

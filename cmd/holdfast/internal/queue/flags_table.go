@@ -129,12 +129,13 @@ type schedulesCmd struct {
 }
 
 type redriveCmd struct {
-	Name   string                 `arg:"" help:"Name of the queue."`
-	Filter string                 `once:"" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed."`
-	Seq    sequences              `placeholder:"N" help:"Only these dead letters, as numbered by holdfast queue dead."`
-	Limit  *int                   `placeholder:"N" help:"Move at most this many, oldest first (default: all)."`
-	Match  natsclient.Match       `embed:""`
-	Client natsclient.ClientFlags `embed:""`
+	Name    string                 `arg:"" help:"Name of the queue."`
+	Filter  string                 `once:"" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed."`
+	Seq     sequences              `placeholder:"N" help:"Only these dead letters, as numbered by holdfast queue dead."`
+	Limit   *int                   `placeholder:"N" help:"Move at most this many, oldest first (default: all)."`
+	Restart bool                   `help:"Drop the jobs' checkpoints and signals, so that all their steps run again (default: they continue)."`
+	Match   natsclient.Match       `embed:""`
+	Client  natsclient.ClientFlags `embed:""`
 }
 
 type pauseCmd struct {

@@ -179,7 +179,9 @@ func (r *redriveCmd) send(
 	ctx context.Context, c *client, letters *jsapi.StreamInfo, seq uint64,
 ) (result redriven, err error) {
 	subject := c.Subject(jsapi.VerbStreamRedrive, r.Name)
-	body, err := json.Marshal(jsapi.RedriveRequest{Filter: r.Filter, Seq: seq, Limit: uint64(orZero(r.Limit))})
+	body, err := json.Marshal(jsapi.RedriveRequest{
+		Filter: r.Filter, Seq: seq, Limit: uint64(orZero(r.Limit)), Restart: r.Restart,
+	})
 	if err != nil {
 		return result, err
 	}

@@ -19,6 +19,9 @@ type job struct {
 	Holder  uint64   `json:"holder,string,omitempty"`
 	DeadSeq uint64   `json:"dead_seq,string,omitempty"`
 	Result  *content `json:"result,omitempty"`
+	// Saved takes the place of the checkpoint and the signals.
+	Saved        []savedEntry `json:"saved,omitempty"`
+	RedrivenFrom []string     `json:"redriven_from,omitempty"`
 }
 
 // newJobPreview describes a job from its info alone, so without headers.
@@ -26,6 +29,10 @@ func newJobPreview(info *jsapi.JobInfo) preview {
 	j := &job{JobInfo: *info, Seq: info.Seq, Holder: info.Holder, DeadSeq: info.DeadSeq}
 	if len(info.Result) > 0 {
 		j.Result = new(newContent(info.Result, jsapi.MaxJobResult))
+	}
+	j.Checkpoint, j.Signals = nil, nil
+	for _, seq := range info.RedrivenFrom {
+		j.RedrivenFrom = append(j.RedrivenFrom, strconv.FormatUint(seq, 10))
 	}
 	j.Data, j.JobInfo.Result, j.Subject = nil, nil, clip(info.Subject)
 	p := preview{
@@ -78,7 +85,9 @@ func (a *api) job(ctx context.Context, q url.Values) (any, error) {
 	if err != nil || info == nil {
 		return nil, err
 	}
-	return a.previews(ctx, t, []jsapi.JobInfo{*info})[0], nil
+	p := a.previews(ctx, t, []jsapi.JobInfo{*info})[0]
+	p.Job.Saved = savedEntries(info)
+	return p, nil
 }
 
 // lookUp returns the jobs that the server's indexes have for the first page of a search by sequence or ID. If

@@ -146,9 +146,9 @@ func TestRowsStayReadableByOlderNodesBelowLevel6(t *testing.T) {
 func TestTermTextIsSafeForAHeader(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		"bad input":                    "bad input",
-		"a\r\nHoldfast-Key: b\x00\xff": "a  Holdfast-Key: b \uFFFD",
-		"x" + strings.Repeat("é", 600): "x" + strings.Repeat("é", 511),
+		"bad input":                     "bad input",
+		"a\r\nHoldfast-Key: b\x00\xff":  "a  Holdfast-Key: b \uFFFD",
+		"x" + strings.Repeat("é", 5000): "x" + strings.Repeat("é", 4095),
 	} {
 		q := newQueue(t, Config{DeadLetter: true})
 		q.publish(Job{}, 0)

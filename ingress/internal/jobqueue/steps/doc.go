@@ -1,6 +1,6 @@
 // Package steps keeps what lets a job continue where it stopped: its checkpoint, its signals, the time until which it is
 // suspended, and the sequences that it had before a redrive. It is a pure state machine over rows: it has no goroutine,
-// clock or I/O, and knows nothing of leases. Its owner checks that a writer holds the lease, and moves jobs in their scheduler.
+// clock or I/O, and knows nothing of leases. Its owner checks that a writer holds the lease, and moves the jobs.
 //
 // # Use
 //
@@ -13,8 +13,8 @@
 //	End, Purge                    jobs leave the queue
 //	Fence, RaiseFence             keep the deliveries of a deleted consumer apart from those of its successor
 //
-// A Store follows the planned state and writes its rows at once. Its owner calls Reload after a plan rebuild. The rows belong
-// to the queue, so they outlast its consumers. They are described in docs/contributing/formats.md.
+// A Store follows the planned state and writes its rows at once. Its owner calls Reload after a plan rebuild. The rows
+// belong to the queue, so they outlast its consumers. They are described in docs/contributing/formats.md.
 //
 // # Cost
 //

@@ -139,11 +139,11 @@ func (s *Store) Due(seq uint64) int64 {
 	return h.until
 }
 
-// Describe adds the awaited signal and the earlier sequences to the info of a stored job.
+// Describe adds the wait and the earlier sequences to the info of a stored job.
 func (s *Store) Describe(info *jsapi.JobInfo, now int64) {
 	h, _ := s.head(info.Seq)
 	if info.RedrivenFrom = h.earlier; h.until > now {
-		info.WaitingForSignal = h.awaited
+		info.WaitingForSignal, info.Sleeping = h.awaited, h.awaited == "" && h.checkpoint > 0
 	}
 }
 

@@ -71,6 +71,10 @@ export function situation(queue, job) {
   }
   if (job.held_by === "key" && job.holder) return ["Waits for ", jobLink(queue, job.holder), ", which holds its key"];
   if (job.waiting_for) return [`Waits for the batch${job.waiting_for.length > 1 ? "es" : ""} `, batchLinks(queue, job, job.waiting_for)];
+  if (job.held_by === "signal") {
+    return ["Waits for the signal ", h("strong", {}, name(job.waiting_for_signal ?? "")), job.due && ", and times out ", job.due && moment(job.due)];
+  }
+  if (job.sleeping && job.due) return ["Sleeps, and continues ", moment(job.due)];
   if (job.forever) return ["Waits until it is finished, run or cancelled"];
   if (job.due && (job.held_by === "time" || job.state === "schedule")) {
     return [job.state === "schedule" ? "Fires " : job.attempts > 0 ? "Retries " : "Due ", moment(job.due)];

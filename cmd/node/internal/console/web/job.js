@@ -2,7 +2,7 @@
 
 import { cancel, finish, mayFinish, mayRun, redrive, runNow } from "./actions.js";
 import { get } from "./api.js";
-import { attempts, batchLinks, contents, dump, extent, failure, related, situation, tones } from "./describe.js";
+import { attempts, batchLinks, contents, dump, extent, failure, jobLink, related, situation, tones } from "./describe.js";
 import { h, patch } from "./dom.js";
 import { capital, plural, sentence } from "./format.js";
 import { poll } from "./poll.js";
@@ -10,7 +10,19 @@ import { address, button, empty, moment, name, notice } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
 /** @import { Job, Preview, QueueDetail, Target, Visit } from "./types.js" */
-/** @typedef {{ time: string, tone: string, title: string, body?: Child[] }} Step */
+/** @typedef {{ time: string, tone: string, title: Child, body?: Child[] }} Step */
+
+/**
+ * The first line of an error, and below it the others, such as a stack.
+ * @param {string} reason
+ * @param {string} [text]
+ * @returns {Child[]}
+ */
+function errorBody(reason, text = "") {
+  const [first = "", ...rest] = text.split(/\r?\n/);
+  return [h("p", {}, reason === "nak" ? first && h("span", { class: "failure" }, name(first)) : failure(reason, first)),
+    rest.length > 0 && h("pre", { tabindex: "0" }, rest.join("\n"))];
+}
 
 /**
  * @param {Job} job
@@ -25,7 +37,7 @@ function attemptSteps(job) {
   /** @type {Step[]} */
   const steps = errors.map(({ time, reason, text }, i) => ({
     time, tone: "bad", title: `${label(unlisted + i + 1)} failed`,
-    body: [h("p", {}, reason === "nak" ? text && h("span", { class: "failure" }, name(text)) : failure(reason, text))],
+    body: errorBody(reason, text),
   }));
   if (unlisted > 0) steps.unshift({ time: "", tone: "plain", title: `${plural(unlisted, "attempt")} without a record` });
   if (job.started) {
@@ -33,6 +45,25 @@ function attemptSteps(job) {
     steps.splice(open ? steps.length : -1, 0, { time: job.started, tone: "active", title: `${label(job.attempts)} started`, body });
   }
   return steps;
+}
+
+/**
+ * The job's steps, or its checkpoint if that holds something else, and its signals. They have no times.
+ * @param {Job} job
+ * @returns {Step[]}
+ */
+const savedSteps = (job) => (job.saved ?? []).map(({ kind, name: label, status, open, value }) => ({
+  time: "", tone: open ? "active future" : kind === "step" ? "good" : "plain",
+  title: h("span", {}, capital(kind), label && " ", label && name(label)),
+  body: [status && h("p", { class: "muted small" }, name(capital(status))), value && dump(value),
+    value && value.shown < value.size && h("p", { class: "muted small" }, extent(value))],
+}));
+
+/** @param {Job} job */
+function dueTitle(job) {
+  if (job.state === "schedule") return "Next firing";
+  if (job.waiting_for_signal) return "The wait for the signal times out";
+  return job.sleeping ? "The sleep ends" : "Due";
 }
 
 /** @param {Job} job */
@@ -44,9 +75,11 @@ function timeline(job) {
     { time: job.published, tone: "plain", title: "Published" },
     job.last_fired && { time: job.last_fired, tone: "good", title: "Last firing" },
     ...attemptSteps(job),
+    ...savedSteps(job),
+    job.checkpoint_truncated && { time: "", tone: "plain", title: "The record had no space for the whole checkpoint" },
     progress && { time: "", tone: "active", title: "Last progress", body: [h("p", {}, name(progress))] },
     job.lease_end && { time: job.lease_end, tone: "plain future", title: "The lease ends, unless the worker extends it" },
-    future && { time: job.due ?? "", tone: "plain future", title: job.state === "schedule" ? "Next firing" : "Due" },
+    future && { time: job.due ?? "", tone: "plain future", title: dueTitle(job) },
     job.ended && {
       time: job.ended, tone: tones[job.state], title: capital(job.state),
       body: result && [dump(result), h("p", { class: "muted small" }, `Result: ${extent(result)}`),
@@ -73,7 +106,8 @@ function details(queue, subject, job) {
     "On failure": job.after && (job.on_failure ?? "die"), "Latest wait": batchLinks(queue, job, job.steps),
     Pattern: job.pattern, Zone: schedule && (job.time_zone ?? "UTC"), Target: job.target,
     Priority: job.priority >= 0 && String(job.priority), Attempts: !schedule && attempts(job), Consumer: job.consumer,
-    Trace: job.traceparent,
+    Backoff: job.backoff, Trace: job.traceparent,
+    "Redriven from": job.redriven_from && h("span", {}, ...job.redriven_from.flatMap((seq, i) => [i > 0 && ", ", jobLink(queue, seq)])),
   });
   return h("dl", { class: "details" }, ...rows.flatMap(([label, value]) =>
     value ? [h("dt", {}, label), h("dd", {}, typeof value === "string" ? name(value) : value)] : []));

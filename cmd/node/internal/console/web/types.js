@@ -47,7 +47,10 @@
  *   lease_end?: string, ended?: string, worker?: string, attempts: number, max_attempts?: number, errors?: Failure[],
  *   reason?: string, dead_seq?: string, progress?: string, traceparent?: string, result?: Content, pattern?: string,
  *   time_zone?: string, target?: string, last_fired?: string, batches?: string[], after?: string[], steps?: string[],
- *   waiting_for?: string[], on_failure?: string, forever?: boolean, result_truncated?: boolean }} Job
+ *   waiting_for?: string[], on_failure?: string, forever?: boolean, result_truncated?: boolean, backoff?: string,
+ *   waiting_for_signal?: string, sleeping?: boolean, saved?: Saved[], checkpoint_truncated?: boolean,
+ *   redriven_from?: string[] }} Job
+ * @typedef {{ kind: "step" | "signal" | "checkpoint", name?: string, status?: string, open?: boolean, value?: Content }} Saved
  * @typedef {{ batch: string, tenant?: string, pending: number, done: number, failed: number, waiters: number, closed: boolean,
  *   cancelled?: boolean, created: string, ended?: string }} Batch
  * @typedef {{ seq: string, dead_seq?: string, id?: string, subject: string, state: State, reason?: string, batches?: string[],
