@@ -151,7 +151,7 @@ func TestWorkTurnsExitCodesIntoOutcomes(t *testing.T) {
 	for _, text := range []string{
 		"<flaky 1 q.run 3 00-1-2-01>", "<typo 3 q.run 3 >", "<unread 6 q.run 1 >",
 		"failed: exit status 1", "failed: signal: killed", "failed permanently: exit status 65",
-		`"snoze 1h" is neither`, `cannot snooze for "soon"`,
+		`"snoze 1h" starts with none of`, `cannot snooze for "soon"`,
 		"its result of 3000000 bytes was cut to 65536", "its progress was cut to 512 bytes",
 	} {
 		if !strings.Contains(p.log(), text) {
@@ -351,4 +351,28 @@ func TestWorkNeedsOnlyAWorkersPermissions(t *testing.T) {
 	p := w.work("--user worker --password w --inbox-prefix _INBOX_worker", "echo result")
 	w.awaitStored("Q", 0)
 	p.stop()
+}
+
+func TestWorkKeepsACheckpointAndWaitsForASignal(t *testing.T) {
+	t.Parallel()
+	w := startWorkTest(t, "")
+	w.publish("order", nil)
+	p := w.work("", `case $JOB_CHECKPOINT in
+		"") printf 'checkpoint %060000d\nsync\n' 0 >&3; read -r answer <&4; echo "<charged, $answer>" >&2; exit 65 ;;
+		0*) echo "<resumed with ${#JOB_CHECKPOINT}>" >&2; printf 'await packed 1h\ncheckpoint waiting\n' >&3 ;;
+		waiting) echo signal other >&3; read -r other <&4; echo signal packed >&3; read -r packed <&4
+			echo "<$other, $packed, attempt $JOB_ATTEMPT>" >&2; printf 'snooze 0s\ncheckpoint slept\n' >&3 ;;
+		slept) printf 'await packed\ncheckpoint last\n' >&3 ;;
+		last) echo "<finished>" >&2 ;;
+		esac`)
+	p.awaitLog("<charged, saved>", 1)
+	w.awaitStored("Q_DEAD", 1)
+	w.want(shell.ExitOK, "redrive Q")
+	p.awaitLog("<resumed with 60000>", 1)
+	p.awaitLog("waiting for the signal packed", 1)
+	w.wantOf("job", shell.ExitOK, "signal Q 1 packed T1")
+	p.awaitLog("<none, value T1, attempt 1>", 1)
+	p.awaitLog("<finished>", 1)
+	w.awaitStored("Q", 0)
+	w.wantOf("job", shell.ExitOK, "info Q 2", "State done", "Checkpoint last")
 }

@@ -124,7 +124,7 @@ func TestWorkWaitsForBatches(t *testing.T) {
 	// The step is saved only with a wait that took effect, so these never reach it.
 	w.wantOf("job", 5, "wait Q 3", `cannot wait for "unknown"`, "-ERR bad batch")
 	w.wantOf("job", 5, "wait Q 4", "exit status 1")
-	w.wantOf("job", 5, "wait Q 5", "not both")
+	w.wantOf("job", 5, "wait Q 5", "give only one of")
 	p.awaitLog("waiting for a", 1)
 	w.wantOf("job", shell.ExitOK, "info Q 2", "State waiting", "Step waits for a", "Progress second")
 	w.wantOf("job", shell.ExitOK, "cancel Q 1")

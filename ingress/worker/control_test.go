@@ -185,3 +185,18 @@ func TestRestartsUseNoAttempt(t *testing.T) {
 		t.Errorf("%d dead letters", n)
 	}
 }
+
+func TestACheckpointWithoutHistoryFailsTheAttempt(t *testing.T) {
+	t.Parallel()
+	q := startQueue(t, jetstream.ConsumerConfig{})
+	q.publish("job")
+	err := q.runOne(func(ctx context.Context, job *worker.Job) ([]byte, error) {
+		if err := job.SaveCheckpoint(ctx, []byte("paid")); err == nil || job.Checkpoint() != nil {
+			t.Errorf("saved %q, with the error %v", job.Checkpoint(), err)
+		}
+		return nil, worker.WithCheckpoint(worker.Snooze(time.Hour), []byte("slept"))
+	})
+	if info := q.job(jsapi.VerbJobInfo, 1); err == nil || !strings.Contains(err.Error(), "needs history") || info.Attempts != 1 {
+		t.Errorf("after %v, the job is %+v", err, info)
+	}
+}

@@ -14,6 +14,7 @@
 //	Permanent(err)       The job becomes a dead letter at once.
 //	Snooze(d)            The job runs again after d, and this run uses no attempt.
 //	Wait(step, batch)    The job runs again when the batch has ended, and this run uses no attempt.
+//	WaitForSignal(n, d)  The job runs again when it has the signal n, or after d, and this run uses no attempt.
 //
 // The outcome is sent until the server confirms it, also through a leader change. A job can still run more than once, for
 // example if its worker crashes, so a handler must be safe to repeat.
@@ -23,6 +24,8 @@
 // A job can publish children with the header Holdfast-Batch, and return [Wait] with the name of its next step. Its
 // next run reads the step from [Job.Progress], and the children's results with [Info]. Give each child a Holdfast-Id that
 // derives from the job, so that a repeated step publishes nothing twice.
+//
+// [Job.SaveCheckpoint] stores how far a job has come. Unlike progress, it is confirmed, and survives a redrive.
 //
 // # Leases and cancellation
 //

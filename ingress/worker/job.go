@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"strings"
@@ -48,10 +49,14 @@ type Job struct {
 	// OpenTelemetry reads it as a propagation.MapCarrier.
 	Trace map[string]string
 
-	mu       sync.Mutex
-	progress string
-	reported bool          // by this attempt
-	changed  chan struct{} // wakes the renewal of the lease
+	lease  *lease // nil in a test's own Job
+	saving sync.Mutex
+
+	mu         sync.Mutex
+	checkpoint []byte
+	progress   string
+	reported   bool          // by this attempt
+	changed    chan struct{} // wakes the renewal of the lease
 }
 
 func newJob(m *nats.Msg, delivery *jsapi.AckReply) *Job {
@@ -60,6 +65,9 @@ func newJob(m *nats.Msg, delivery *jsapi.AckReply) *Job {
 		Published: time.Unix(0, delivery.Timestamp), Attempt: int(delivery.Delivered), Trace: map[string]string{},
 		Tenant: header(m, jsapi.HdrJobTenant), Key: header(m, jsapi.HdrJobKey),
 		progress: header(m, jsapi.HdrJobProgress), changed: make(chan struct{}, 1),
+	}
+	if encoded := header(m, jsapi.HdrJobCheckpoint); encoded != "" {
+		j.checkpoint, _ = base64.StdEncoding.DecodeString(encoded) // the server has encoded it
 	}
 	for _, name := range []string{jsapi.HdrTraceParent, "tracestate", "baggage"} {
 		if value := header(m, name); value != "" {

@@ -36,6 +36,7 @@ type lease struct {
 
 func (w *worker) newLease(m *nats.Msg, delivery *jsapi.AckReply) *lease {
 	l := &lease{w: w, job: newJob(m, delivery), subject: m.Reply}
+	l.job.lease = l
 	l.renewed.Store(new(time.Now()))
 	if timeout, err := jsapi.ParseDuration(header(m, jsapi.HdrJobTimeout)); err == nil && timeout > 0 {
 		l.deadline = time.Now().Add(timeout)
@@ -71,6 +72,8 @@ func (l *lease) run(jobs context.Context) error {
 func (l *lease) report(jobs context.Context, result []byte, cause error) error {
 	snooze, snoozed := errors.AsType[snoozeError](l.err)
 	wait, waits := errors.AsType[waitError](l.err)
+	signal, awaits := errors.AsType[signalError](l.err)
+	_, saves := errors.AsType[checkpointError](l.err)
 	switch {
 	case l.err == nil:
 		return l.ack(jobs, result)
@@ -84,6 +87,10 @@ func (l *lease) report(jobs context.Context, result []byte, cause error) error {
 		return withCause(cause, l.err)
 	case waits && !errors.Is(cause, ErrCancelled):
 		return l.wait(jobs, wait)
+	case awaits && !errors.Is(cause, ErrCancelled):
+		return l.suspend(jobs, l.signalMessage(signal.name, signal.timeout))
+	case snoozed && saves && !errors.Is(cause, ErrCancelled):
+		return l.suspend(jobs, l.message(jsapi.ReplySnooze+" "+snooze.delay.String()))
 	case snoozed, errors.Is(cause, ErrShutdown):
 		return l.snooze(jobs, snooze.delay)
 	case errors.Is(cause, ErrCancelled):

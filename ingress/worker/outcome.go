@@ -63,7 +63,8 @@ func (l *lease) snooze(jobs context.Context, delay time.Duration) error {
 
 func (l *lease) fail(jobs context.Context, failure error) error {
 	text := failure.Error()
-	text = strings.TrimSpace(strings.ToValidUTF8(text[:min(len(text), jsapi.MaxJobErrorText)], ""))
+	limit := max(min(jsapi.MaxJobErrorBytes, int(l.w.nc.MaxPayload())/2), jsapi.MaxJobErrorText)
+	text = strings.TrimSpace(strings.ToValidUTF8(text[:min(len(text), limit)], ""))
 	m := l.message(jsapi.ReplyNak + " " + text)
 	if _, permanent := errors.AsType[permanentError](failure); permanent {
 		m = l.message(jsapi.ReplyTerm + " " + text)

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -26,10 +27,10 @@ func Wait(step string, batches ...string) error { return waitError{step, strings
 
 // wait suspends the job. If the server rejects that, the attempt fails with the reason.
 func (l *lease) wait(jobs context.Context, e waitError) error {
-	if err := checkProgress(e.step); err != nil {
+	m := l.message(jsapi.ReplyWait + " " + e.batches)
+	if err := cmp.Or(checkProgress(e.step), l.addCheckpoint(jobs, m)); err != nil {
 		return errors.Join(err, l.fail(jobs, err))
 	}
-	m := l.message(jsapi.ReplyWait + " " + e.batches)
 	m.Header.Set(jsapi.HdrJobProgress, e.step)
 	reply, err := l.confirm(jobs, m)
 	if err != nil || rejection(reply, nil) == nil {
@@ -39,6 +40,8 @@ func (l *lease) wait(jobs context.Context, e waitError) error {
 	if reply == jsapi.ReplyErrBadBatch {
 		remedy = fmt.Sprintf("name 1 to %d batches of the job's tenant that have members, other than the job's own",
 			jsapi.MaxJobAfter)
+	} else if reply == jsapi.ReplyErrTooLarge {
+		remedy = stepError(reply).Error()
 	}
 	failure := fmt.Errorf("cannot wait for %.200q: the server replied %q; %s", e.batches, reply, remedy)
 	return errors.Join(failure, l.fail(jobs, failure))

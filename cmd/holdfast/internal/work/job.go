@@ -75,11 +75,13 @@ func (r *runner) handle(ctx context.Context, job *worker.Job) ([]byte, error) {
 
 // run runs the process of a job.
 func (r *runner) run(ctx context.Context, job *worker.Job, out *output) (summary string, err error) {
+	asking, stopAsking := context.WithCancel(ctx)
+	defer stopAsking()
 	p, err := startProcess(&r.supervisors, r.argv, environment(job), job.Data, []func(io.Reader){
 		out.readResult,
 		func(stderr io.Reader) { out.readError(io.TeeReader(stderr, r.stderr)) },
-		out.readControl,
-	})
+		func(control io.Reader) { out.readControl(asking, control) },
+	}, &out.answers)
 	if err != nil {
 		return r.notStarted(err)
 	}
@@ -91,13 +93,14 @@ func (r *runner) run(ctx context.Context, job *worker.Job, out *output) (summary
 		stopped = context.Cause(ctx)
 	case <-r.abort:
 		stopped = worker.ErrShutdown
+		stopAsking()
 	}
 	if err := p.stop(); err != nil {
 		out.warn(err.Error())
 	}
 	if stopped != nil {
 		summary, err = interrupted(stopped)
-		return summary, out.explain(err)
+		return summary, withCheckpoint(out.explain(err), out.unsaved)
 	}
 	return outcome(job, out, p.Err())
 }
@@ -137,10 +140,12 @@ func outcome(job *worker.Job, out *output, exit error) (summary string, err erro
 	case out.badLine != nil: // it may have been meant as a snooze, so the job is not done
 		return "failed: " + out.badLine.Error(), out.explain(out.badLine)
 	case out.snooze != nil:
-		return out.snooze.Error(), out.snooze
+		return out.snooze.Error(), withCheckpoint(out.snooze, cmp.Or(out.next, out.unsaved))
+	case out.await != nil:
+		return out.await.Error(), withCheckpoint(out.await, cmp.Or(out.next, out.unsaved))
 	case len(out.batches) > 0:
 		err = worker.Wait(cmp.Or(out.step, job.Progress()), out.batches...)
-		return err.Error(), err
+		return err.Error(), withCheckpoint(err, cmp.Or(out.next, out.unsaved))
 	}
 	return "done", nil
 }
@@ -172,6 +177,7 @@ func environment(job *worker.Job) []string {
 	for _, variable := range []string{
 		"JOB_SEQ=" + strconv.FormatUint(job.Seq, 10), "JOB_ID=" + job.ID, "JOB_SUBJECT=" + job.Subject,
 		"JOB_ATTEMPT=" + strconv.Itoa(job.Attempt), "JOB_PROGRESS=" + job.Progress(),
+		"JOB_CHECKPOINT=" + string(job.Checkpoint()),
 		"JOB_TENANT=" + job.Tenant, "JOB_KEY=" + job.Key, "TRACEPARENT=" + job.Trace[jsapi.HdrTraceParent],
 	} {
 		env = append(env, strings.ReplaceAll(variable, "\x00", "\uFFFD"))

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -13,7 +14,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/worker"
 )
 
-// maxControlLine is how much of a line on descriptor 3 is read.
+// maxControlLine is how much of a line on descriptor 3 is read, unless it is a checkpoint.
 const maxControlLine = 4096
 
 // output is the bounded part of what a process has written. Each read method runs on its own goroutine until the end of
@@ -21,6 +22,7 @@ const maxControlLine = 4096
 type output struct {
 	job  *worker.Job
 	warn func(text string)
+	steps
 
 	result          []byte // with one byte too many if it must be cut
 	resultSize      int64  // of the whole output; 0 for a reply
@@ -66,17 +68,17 @@ func (o *output) explain(cause error) error {
 }
 
 // readControl acts on the lines of descriptor 3.
-func (o *output) readControl(r io.Reader) {
+func (o *output) readControl(ctx context.Context, r io.Reader) {
 	lines, warned := bufio.NewReaderSize(r, maxControlLine), false
 	for {
-		start, more, err := lines.ReadLine()
-		line := strings.TrimSpace(string(start))
-		for more {
-			_, more, _ = lines.ReadLine()
-		}
+		start, err := readLine(lines)
 		if err != nil {
+			if o.used && !errors.Is(err, io.EOF) { // a later line may have been a snooze, so the job is not done
+				o.badLine = cmp.Or(o.badLine, errors.New("descriptor 3: the server did not answer in time"))
+			}
 			return
 		}
+		line := strings.TrimSpace(start)
 		if len(start) == maxControlLine && strings.HasPrefix(line, "wait ") {
 			o.badLine = cmp.Or(o.badLine, errors.New(`descriptor 3: a "wait" line is too long; write one for each batch`))
 		}
@@ -93,14 +95,35 @@ func (o *output) readControl(r io.Reader) {
 			o.setSnooze(strings.TrimSpace(arg))
 		case "wait":
 			o.addBatches(arg)
+		case "checkpoint":
+			o.checkpoint(ctx, arg)
+		case "sync":
+			o.sync()
+		case "signal":
+			o.signal(ctx, strings.TrimSpace(arg))
+		case "await":
+			o.setAwait(arg)
 		default:
-			o.badLine = cmp.Or(o.badLine,
-				fmt.Errorf(`descriptor 3: %.80q is neither "progress TEXT" nor "snooze DURATION" nor "wait BATCH"`, line))
+			o.badLine = cmp.Or(o.badLine, fmt.Errorf(
+				"descriptor 3: %.80q starts with none of progress, snooze, wait, checkpoint, sync, signal and await", line))
 		}
-		if o.snooze != nil && len(o.batches) > 0 {
-			o.badLine = cmp.Or(o.badLine, errors.New(`descriptor 3: give "snooze" or "wait", not both`))
+		if o.suspensions() > 1 {
+			o.badLine = cmp.Or(o.badLine, errors.New(`descriptor 3: give only one of "snooze", "wait" and "await"`))
 		}
 	}
+}
+
+// readLine returns the start of the next line. Of a checkpoint, it returns enough to tell whether that is too long.
+func readLine(lines *bufio.Reader) (string, error) {
+	part, more, err := lines.ReadLine()
+	line := string(part)
+	isCheckpoint := strings.HasPrefix(strings.TrimSpace(line), "checkpoint ")
+	for more {
+		if part, more, _ = lines.ReadLine(); isCheckpoint && len(line) < 2*maxCheckpoint {
+			line += string(part)
+		}
+	}
+	return line, err
 }
 
 func (o *output) setProgress(text string) error {

@@ -24,18 +24,21 @@ type process struct {
 	drained chan struct{} // closed when its output has ended
 }
 
-// startProcess starts a process with input on descriptor 0, and one reader for each of the descriptors from 1 on.
-func startProcess(pool *supervisor.Pool, argv, env []string, input []byte, readers []func(io.Reader)) (*process, error) {
+// startProcess starts a process with input on descriptor 0, and one reader for each of the descriptors from 1 on. Before
+// the readers start, it sets answers to a writer for the next descriptor.
+func startProcess(
+	pool *supervisor.Pool, argv, env []string, input []byte, readers []func(io.Reader), answers *io.Writer,
+) (*process, error) {
 	p := &process{drained: make(chan struct{})}
 	var theirs []*os.File
 	defer func() { closeAll(theirs) }()
-	for fd := range len(readers) + 1 {
+	for fd := range len(readers) + 2 {
 		ours, their, err := os.Pipe()
 		if err != nil {
 			closeAll(p.pipes)
 			return nil, err
 		}
-		if fd == 0 {
+		if fd == 0 || fd > len(readers) {
 			ours, their = their, ours
 		}
 		p.pipes, theirs = append(p.pipes, ours), append(theirs, their)
@@ -49,6 +52,7 @@ func startProcess(pool *supervisor.Pool, argv, env []string, input []byte, reade
 		_, _ = p.pipes[0].Write(input) // the process need not read it
 		closeAll(p.pipes[:1])
 	}()
+	*answers = p.pipes[len(readers)+1]
 	var reading sync.WaitGroup
 	for i, read := range readers {
 		reading.Go(func() { read(p.pipes[i+1]) })

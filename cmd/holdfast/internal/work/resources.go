@@ -16,6 +16,7 @@ import (
 func isShortage(err error) bool {
 	return slices.ContainsFunc([]error{
 		syscall.EMFILE, syscall.ENFILE, syscall.EAGAIN, syscall.ENOMEM, syscall.ENOBUFS,
+		syscall.EBADF,   // a forked child could not duplicate a descriptor above the limit
 		syscall.ETXTBSY, // the program is being written
 		supervisor.ErrLost,
 	}, func(target error) bool { return errors.Is(err, target) })
