@@ -23,6 +23,7 @@
 //	job cancel       cancel jobs or a batch
 //	job run          run waiting jobs now, or at another time
 //	job finish       end jobs as done without running them
+//	job signal       send a named value to a job
 //	work             run a program, or call a URL, for each job of a queue
 //	outbox           publish the rows of a PostgreSQL table as jobs
 //	import           copy streams and their consumers from a JetStream server
