@@ -95,7 +95,7 @@ type signalCmd struct {
 	Queue  string                 `arg:"" help:"Name of the queue."`
 	Job    natsclient.Value       `arg:"" help:"Sequence, Holdfast-Id or Nats-Msg-Id of the job. A sequence follows its job through redrives."`
 	Name   natsclient.Value       `arg:"" help:"Name of the signal."`
-	Value  natsclient.Value       `arg:"" optional:"" help:"Its value, up to 16 KiB. The client libraries expect JSON."`
+	Value  literal                `arg:"" optional:"" help:"Its value, up to 16 KiB. The client libraries expect JSON."`
 	Lookup lookupFlags            `embed:""`
 	Client natsclient.ClientFlags `embed:""`
 }
