@@ -1,0 +1,31 @@
+// Builds the package into dist, and the program of the shared test suite into build.
+import { execFileSync } from "node:child_process";
+import { copyFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { execPath } from "node:process";
+import { buildSync } from "esbuild";
+
+rmSync("dist", { recursive: true, force: true });
+execFileSync(execPath, ["node_modules/typescript/bin/tsc", "-p", "tsconfig.build.json"], { stdio: "inherit" });
+
+// The thread's program becomes a string in an ordinary module, so it survives any bundler of the application.
+const node = { bundle: true, platform: "node", target: "node20" };
+const thread = buildSync({
+  ...node,
+  entryPoints: ["src/thread/main.ts"],
+  minifyWhitespace: true,
+  write: false,
+  metafile: true,
+});
+writeFileSync("dist/thread/source.js", `exports.source = ${JSON.stringify(thread.outputFiles[0].text)};\n`);
+
+const inputs = Object.keys(thread.metafile.inputs);
+const embedded = new Set(inputs.flatMap((path) => /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []));
+const notices = [...embedded].map((directory) => {
+  const { name, version, license } = JSON.parse(readFileSync(`${directory}/package.json`, "utf8"));
+  return `${name} ${version} (${license})\n`;
+});
+writeFileSync("dist/NOTICE", `thread/source.js contains these packages:\n\n${notices.join("")}`);
+copyFileSync("../../LICENSE", "dist/LICENSE");
+
+// Without the paths of tsconfig.json, the program loads the built package by its name.
+buildSync({ ...node, entryPoints: ["suite/program.ts"], packages: "external", tsconfigRaw: {}, outdir: "build/suite" });

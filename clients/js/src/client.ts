@@ -1,0 +1,154 @@
+// The state behind a Holdfast object and its queues.
+import { closed, HoldfastError, invalid } from "./errors.js";
+import type { HoldfastOptions, Middleware } from "./holdfast.js";
+import { Producer } from "./producer.js";
+import { call, type CallOptions, type Declared } from "./requests.js";
+import type { Definition } from "./task.js";
+import type { Thread } from "./thread/host.js";
+import type { ConnectOptions } from "./thread/protocol.js";
+import { SuppliedTransport, type Transport } from "./transport.js";
+import { checkToken, type Headers } from "./wire.js";
+import type { Worker } from "./worker.js";
+
+/** Only the entry point for Node sets `thread`. */
+export const platform: { thread?: (options: ConnectOptions) => Thread } = {};
+
+export class Client {
+  readonly queues = new Map<string, QueueState>();
+  readonly workers = new Set<Worker>();
+  readonly aroundEnqueue: NonNullable<Middleware["enqueue"]>[];
+  readonly aroundRun: NonNullable<Middleware["run"]>[];
+  readonly logger: NonNullable<HoldfastOptions["logger"]>;
+  /** Replaces the server in tests. */
+  fake: Transport | undefined;
+  readonly #supplied: Transport | undefined;
+  readonly #options: ConnectOptions;
+  #thread: Thread | undefined;
+  #closing: Promise<void> | undefined;
+  #closed = false;
+
+  constructor({ connection, middleware = [], logger = console, ...options }: HoldfastOptions) {
+    this.aroundEnqueue = middleware.flatMap((layer) => layer.enqueue?.bind(layer) ?? []);
+    this.aroundRun = middleware.flatMap((layer) => layer.run?.bind(layer) ?? []);
+    this.logger = logger;
+    this.#supplied = connection && new SuppliedTransport(connection);
+    this.#options = options;
+  }
+
+  get transport(): Transport {
+    return this.fake ?? this.#supplied ?? this.#ownThread();
+  }
+
+  /** Returns the thread for a new worker. */
+  workerThread(): Thread {
+    if (this.fake) throw invalid("work() needs a server; in a test, call drain() of the TestClient");
+    if (this.#closing) throw closed();
+    if (this.#supplied && !this.#options.servers) {
+      throw invalid("a worker needs a connection of its own; give the option servers beside connection");
+    }
+    return this.#ownThread();
+  }
+
+  #ownThread(): Thread {
+    if (this.#closed) throw closed();
+    if (!platform.thread) throw invalid("outside Node, a client needs the option connection, and cannot run workers");
+    return (this.#thread ??= platform.thread(this.#options));
+  }
+
+  async problem(): Promise<string | undefined> {
+    if (this.#closing) return closed().message;
+    const { transport } = this;
+    return (await transport.problem()) ?? (transport === this.#thread ? undefined : this.#thread?.problem());
+  }
+
+  close(): Promise<void> {
+    return (this.#closing ??= (async () => {
+      await Promise.all([...this.workers].map((worker) => worker.stop()));
+      await Promise.all([...this.queues.values()].map((queue) => queue.producer.idle()));
+      this.#closed = true;
+      await Promise.all([this.#supplied?.close(), this.#thread?.close()]);
+    })());
+  }
+}
+
+export class QueueState {
+  /** The tasks that have a handler. */
+  readonly tasks = new Map<string, Definition>();
+  readonly producer = new Producer(this);
+  #declared: Promise<Declared> | undefined;
+  #description: Promise<Declared | undefined> | undefined;
+
+  constructor(
+    readonly client: Client,
+    readonly name: string,
+    /** The position of the tenant in subjects, 0 if it is a header, or undefined while that is not known. */
+    public tenantToken: number | undefined,
+  ) {}
+
+  get transport(): Transport {
+    return this.client.transport;
+  }
+
+  async call<Body>(verb: string, body: object, options?: CallOptions): Promise<Body> {
+    return call(this.transport, verb, this.name, body, options);
+  }
+
+  /** Creates the queue if it is missing. Concurrent callers share one request. */
+  declare(deadline?: number): Promise<Declared> {
+    return (this.#declared ??= this.call<Declared>("DECLARE", { tenant_token: this.tenantToken || undefined }, { deadline })
+      .then((declared) => {
+        this.learn(declared.tenant_token ?? 0);
+        return declared;
+      })
+      .finally(() => (this.#declared = undefined)));
+  }
+
+  /** Records the layout that the server reports. */
+  learn(tenantToken: number): void {
+    if (this.tenantToken && this.tenantToken !== tenantToken) {
+      throw invalid(`queue ${this.name} has the tenant token ${tenantToken || "none"}; correct or remove tenantToken`);
+    }
+    this.tenantToken = tenantToken;
+  }
+
+  /** Returns the queue's settings as of the first call, or nothing if this user may not ask for them. */
+  describe(): Promise<Declared | undefined> {
+    return (this.#description ??= this.declare().catch((error: unknown) => {
+      if (error instanceof HoldfastError && error.code === "permission") return undefined;
+      this.#description = undefined;
+      throw error;
+    }));
+  }
+
+  /** Reports whether `subject` needs `describe` first. */
+  needsLayout(headers: Headers): boolean {
+    return this.tenantToken === undefined && "Holdfast-Tenant" in headers;
+  }
+
+  /** Returns a job's subject. If that holds the tenant, it removes the tenant from `headers`. */
+  subject(task: string, headers: Headers): string {
+    const subject = `${this.name.toLowerCase()}.${task}`;
+    if (!this.tenantToken) return subject;
+    const tenant = headers["Holdfast-Tenant"];
+    if (tenant === undefined) throw invalid(`queue ${this.name} has tenants in its subjects, so each job needs a tenant`);
+    delete headers["Holdfast-Tenant"];
+    const tokens = subject.split(".");
+    if (this.tenantToken > tokens.length + 1)
+      throw invalid(`${subject} is too short for the tenant token ${this.tenantToken}`);
+    tokens.splice(this.tenantToken - 1, 0, checkToken("the tenant", tenant));
+    return tokens.join(".");
+  }
+}
+
+/** Calls `last` inside the layers of middleware, of which the first is outermost. */
+export function through<Subject, Value>(
+  layers: readonly ((subject: Subject, next: () => Promise<Value>) => Promise<Value>)[],
+  subject: Subject,
+  last: () => Value | Promise<Value>,
+): Promise<Value> {
+  const enter = async (depth: number): Promise<Value> => {
+    const layer = layers[depth];
+    return layer ? layer(subject, () => enter(depth + 1)) : last();
+  };
+  return enter(0);
+}

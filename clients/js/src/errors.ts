@@ -1,0 +1,100 @@
+import type { Duration } from "./options.js";
+
+export type ErrorCode =
+  | "invalid"
+  | "rejected"
+  | "unconfirmed"
+  | "no_queue"
+  | "permission"
+  | "too_old"
+  | "dead"
+  | "cancelled"
+  | "unknown_job"
+  | "timeout"
+  | "lease_lost"
+  | "closed";
+
+/** An error of this library. */
+export class HoldfastError extends Error {
+  override name = "HoldfastError";
+
+  /**
+   * - `invalid`: an argument or option is wrong. Nothing was sent.
+   * - `rejected`: the server rejected the request. Repeating it does not help.
+   * - `unconfirmed`: there was no answer for 15 s. The request may have taken effect.
+   * - `no_queue`: no job queue takes the subject.
+   * - `permission`: the server denied the user or a subject.
+   * - `too_old`: the server must be upgraded.
+   * - `dead`, `cancelled`: the job ended without a result; see {@link JobFailedError}.
+   * - `unknown_job`: the job does not exist, or its record is gone.
+   * - `timeout`: a run, or a wait for a result, exceeded its time.
+   * - `lease_lost`: the job may be running on another worker.
+   * - `closed`: the client or worker has shut down.
+   */
+  readonly code: ErrorCode;
+
+  constructor(code: ErrorCode, message: string, options?: { cause?: unknown }) {
+    super(message, options);
+    this.code = code;
+  }
+}
+
+/** A job whose result was requested is dead or was cancelled. */
+export class JobFailedError extends HoldfastError {
+  override name = "JobFailedError";
+  declare readonly code: "dead" | "cancelled";
+  readonly seq: number;
+  /** Why it ended, such as `nak` (no attempts left), `term` (a permanent error), `timeout` or `dependency`. */
+  readonly reason: string | undefined;
+  /** The error of its last attempt, with the stack. */
+  readonly lastError: string | undefined;
+
+  constructor(code: "dead" | "cancelled", job: { seq: number; reason?: string; lastError?: string }) {
+    const state = code === "dead" ? "is dead" : "was cancelled";
+    const reason = job.reason ? ` (${job.reason})` : "";
+    super(code, `job ${job.seq} ${state}${reason}${job.lastError ? `: ${job.lastError.split("\n", 1)[0]}` : ""}`);
+    this.seq = job.seq;
+    this.reason = job.reason;
+    this.lastError = job.lastError;
+  }
+}
+
+/** Throw this from a handler to make the job a dead letter without further attempts. */
+export class PermanentError extends Error {
+  override name = "PermanentError";
+}
+
+/** Throw this from a handler to fail the attempt and choose the time of the next one. */
+export class RetryError extends Error {
+  override name = "RetryError";
+  readonly after: Duration;
+
+  constructor(message: string, options: { after: Duration; cause?: unknown }) {
+    super(message, options);
+    this.after = options.after;
+  }
+}
+
+export const invalid = (message: string, cause?: unknown) =>
+  new HoldfastError("invalid", message, cause === undefined ? undefined : { cause });
+
+export const closed = () => new HoldfastError("closed", "the Holdfast client is closed");
+
+export const messageOf = (error: unknown) => (error instanceof Error ? error.message : String(error));
+
+/** Formats anything that was thrown as its type, message, stack and causes. It never throws. */
+export function describe(thrown: unknown, depth = 0): string {
+  try {
+    const error = thrown as Partial<Error> | null | undefined;
+    if (typeof error?.message !== "string") {
+      const text: unknown = typeof thrown === "object" ? JSON.stringify(thrown) : thrown;
+      return `Error: ${String(text)}`;
+    }
+    const type = error.name && error.name !== "Error" ? error.name : error.constructor.name;
+    const frames = (error.stack ?? "").split("\n").filter((line) => /^\s+at /.test(line));
+    const cause = error.cause === undefined || depth === 3 ? [] : [`Caused by ${describe(error.cause, depth + 1)}`];
+    return [`${type}: ${error.message.slice(0, 4096)}`, ...frames, ...cause].join("\n");
+  } catch {
+    return "Error: a value that cannot be printed was thrown";
+  }
+}

@@ -1,0 +1,210 @@
+import type { QueueState } from "./client.js";
+import { HoldfastError, JobFailedError } from "./errors.js";
+import { fromJson, type Json, type Stored, toJson } from "./json.js";
+import { type Duration, toMillis } from "./options.js";
+import type { CallOptions } from "./requests.js";
+import { decodeCheckpoint } from "./steps.js";
+import { fromBase64, taskOf, toBase64 } from "./wire.js";
+
+/** How long one request waits for a job to end. A request that a failed node has lost is repeated after that. */
+const WAIT = 10_000;
+
+/** The state of a job at one moment. */
+export interface JobInfo<Args = unknown, Result = unknown> {
+  seq: number;
+  id: string | undefined;
+  task: string;
+  /** `blocked` is behind another job of its key, `waiting` for other jobs, and `delayed` for a time. */
+  state: "blocked" | "waiting" | "delayed" | "ready" | "running" | "done" | "dead" | "cancelled";
+  /** Why it is not running, such as `time`, `key`, `signal` or `no_worker`. */
+  heldBy: string | undefined;
+  /** Missing if they are longer than 4 KiB, or not JSON. */
+  args: Json<Args> | undefined;
+  /** Missing until the job is done, or if it is not JSON. */
+  result: Stored<Result> | undefined;
+  tenant: string | undefined;
+  key: string | undefined;
+  priority: number;
+  attempts: number;
+  maxAttempts: number | undefined;
+  /** The last ten failures, oldest first. */
+  errors: { time: Date; reason: string; text: string }[];
+  /** Why it is dead or was cancelled. */
+  reason: string | undefined;
+  progress: string | undefined;
+  /** The saved steps, sleeps, waits and maps. */
+  steps: { name: string; kind: "step" | "sleep" | "signal" | "map"; state?: string; value?: unknown }[];
+  worker: string | undefined;
+  enqueuedAt: Date;
+  dueAt: Date | undefined;
+  startedAt: Date | undefined;
+  endedAt: Date | undefined;
+}
+
+type Texts = "id" | "held_by" | "tenant" | "key" | "reason" | "progress" | "worker" | "due" | "started" | "ended";
+
+/** @internal */
+export interface WireInfo extends Partial<Record<Texts | "data" | "result" | "checkpoint", string>> {
+  seq: number;
+  subject: string;
+  state: JobInfo["state"];
+  priority: number;
+  attempts: number;
+  max_attempts?: number;
+  published: string;
+  size?: number;
+  errors?: { time: string; reason: string; text?: string }[];
+}
+
+function orUndefined<T>(decode: () => T): T | undefined {
+  try {
+    return decode();
+  } catch {
+    return undefined;
+  }
+}
+
+const toDate = (time: string | undefined) => (time === undefined ? undefined : new Date(time));
+
+/** @internal */
+export const decodeResult = (job: { seq: number; result?: string }) =>
+  fromJson(fromBase64(job.result), `the result of job ${job.seq}`) ?? null;
+
+/**
+ * Refers to a stored job, and follows it through a redrive. Its requests reach every tenant of the queue, so it is for
+ * trusted applications.
+ */
+export class JobHandle<Args = unknown, Result = unknown> {
+  readonly #queue: QueueState;
+  readonly #id: string | number;
+  readonly #tenant: string | undefined;
+
+  /** @internal */
+  constructor(queue: QueueState, id: string | number, tenant?: string) {
+    this.#queue = queue;
+    this.#id = id;
+    this.#tenant = tenant;
+  }
+
+  /** Returns the job's current state. */
+  async info(): Promise<JobInfo<Args, Result>> {
+    const job = await this.#call("INFO");
+    // The task's name depends on whether the subject holds the tenant.
+    if (job.tenant && this.#queue.tenantToken === undefined) await this.#queue.describe();
+    const whole = atob(job.data ?? "").length === (job.size ?? 0);
+    return {
+      seq: job.seq,
+      id: job.id,
+      task: taskOf(job.subject, this.#queue.tenantToken ?? 0),
+      state: job.state,
+      heldBy: job.held_by,
+      args: orUndefined(() => (whole ? fromJson(fromBase64(job.data), "") : undefined)) as Json<Args>,
+      result: orUndefined(() => (job.state === "done" ? decodeResult(job) : undefined)) as Stored<Result>,
+      tenant: job.tenant,
+      key: job.key,
+      priority: job.priority,
+      attempts: job.attempts,
+      maxAttempts: job.max_attempts,
+      errors: (job.errors ?? []).map(({ time, reason, text = "" }) => ({ time: new Date(time), reason, text })),
+      reason: job.reason,
+      progress: job.progress,
+      steps: orUndefined(() => decodeCheckpoint(job.checkpoint)) ?? [],
+      worker: job.worker,
+      enqueuedAt: new Date(job.published),
+      dueAt: toDate(job.due),
+      startedAt: toDate(job.started),
+      endedAt: toDate(job.ended),
+    };
+  }
+
+  /**
+   * Waits until the job has ended, through its retries and through outages, and returns its result.
+   * `timeout` and `signal` end only the wait, not the job.
+   *
+   * @throws {JobFailedError} If the job is dead or was cancelled.
+   */
+  async result(options: { timeout?: Duration | undefined; signal?: AbortSignal | undefined } = {}): Promise<Stored<Result>> {
+    const { timeout, signal } = options;
+    signal?.throwIfAborted();
+    const stop = new AbortController();
+    const abort = () => stop.abort(signal?.reason);
+    const expire = () => stop.abort(new HoldfastError("timeout", `job ${this.#id} has not ended within the timeout`));
+    const timer =
+      timeout === undefined ? undefined : setTimeout(expire, Math.min(toMillis(timeout, "timeout"), 2 ** 31 - 1));
+    signal?.addEventListener("abort", abort);
+    try {
+      const job = await this.#end(stop.signal);
+      if (job.state === "dead" || job.state === "cancelled") {
+        throw new JobFailedError(job.state, { seq: job.seq, reason: job.reason, lastError: job.errors?.at(-1)?.text });
+      }
+      if (job.result === undefined) await this.#checkHistory();
+      return decodeResult(job) as Stored<Result>;
+    } finally {
+      clearTimeout(timer);
+      signal?.removeEventListener("abort", abort);
+    }
+  }
+
+  /** Cancels the job and its children, to any depth. A running handler is told through `job.abortSignal`. */
+  async cancel(): Promise<void> {
+    await this.#call("CANCEL", { children: true });
+  }
+
+  /** Ends the job's delay, backoff or sleep. */
+  async runNow(): Promise<void> {
+    await this.#call("RUN");
+  }
+
+  /**
+   * Stores a value for the job's `waitFor`, before or during that wait. The first value for a name wins.
+   *
+   * @param value Up to 16 KiB of JSON. The default is `true`.
+   */
+  async signal(name: string, value: unknown = true): Promise<void> {
+    await this.#call("SIGNAL", { name, value: toBase64(toJson(value, `the value of signal ${name}`)) });
+  }
+
+  async #end(signal: AbortSignal): Promise<WireInfo> {
+    for (let exists = this instanceof EnqueuedJob; ; exists = true) {
+      try {
+        const job = await this.#call("INFO", { wait: `${WAIT}ms` }, { wait: WAIT, signal });
+        if (job.state === "done" || job.state === "dead" || job.state === "cancelled") return job;
+      } catch (error) {
+        const code = error instanceof HoldfastError && error.code;
+        if (code === "unknown_job") await this.#checkHistory();
+        // Without any answer so far, the address is more likely wrong than the server down.
+        if (code !== "unconfirmed" || !exists) throw error;
+      }
+    }
+  }
+
+  async #checkHistory(): Promise<void> {
+    const declared = await this.#queue.describe();
+    if (!declared || declared.history) return;
+    const { name } = this.#queue;
+    throw new HoldfastError(
+      "unknown_job",
+      `queue ${name} keeps no results without history; run "holdfast queue edit ${name} --history"`,
+    );
+  }
+
+  #call(verb: string, fields?: object, options?: CallOptions): Promise<WireInfo> {
+    const job = typeof this.#id === "number" ? { seq: this.#id, follow: true } : { id: this.#id, tenant: this.#tenant };
+    return this.#queue.call(verb, { ...job, ...fields }, options);
+  }
+}
+
+/** The handle that an enqueue returns. */
+export class EnqueuedJob<Args = unknown, Result = unknown> extends JobHandle<Args, Result> {
+  /** The job's sequence number in its queue. */
+  readonly seq: number;
+  /** Another job had the same `id` or `unique` name, so nothing was stored. The handle refers to that job. */
+  readonly duplicate: boolean;
+
+  /** @internal */
+  constructor(queue: QueueState, seq: number, duplicate: boolean) {
+    super(queue, seq);
+    this.seq = seq;
+    this.duplicate = duplicate;
+  }
+}

@@ -1,0 +1,7 @@
+// The entry point for Node. It adds the connection thread, which index.ts leaves out for edge runtimes.
+import { platform } from "./client.js";
+import { Thread } from "./thread/host.js";
+
+platform.thread = (options) => new Thread(options);
+
+export * from "./index.js";

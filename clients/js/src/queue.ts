@@ -1,0 +1,74 @@
+import type { QueueState } from "./client.js";
+import { JobHandle } from "./handle.js";
+import type { Schema } from "./json.js";
+import type { TaskOptions } from "./options.js";
+import { Definition, type Handler, Task } from "./task.js";
+import { Worker, type WorkOptions } from "./worker.js";
+
+/** A job queue. Get one from `Holdfast.queue`. */
+export class Queue {
+  readonly name: string;
+  readonly #state: QueueState;
+
+  /** @internal */
+  constructor(state: QueueState) {
+    this.name = state.name;
+    this.#state = state;
+  }
+
+  /**
+   * Defines a task. The types of its arguments and result come from the handler. Both travel as JSON.
+   *
+   * A job runs at least once. If its handler throws, it is retried.
+   */
+  task<Args = void, Result = void>(name: string, handler: Handler<Args, Result>): Task<Args, Result>;
+  /**
+   * Defines a task whose arguments are checked by a Standard Schema, such as one of Zod, Valibot or ArkType.
+   * `enqueue` rejects invalid ones, and a worker makes them a dead letter. The handler gets the schema's output.
+   */
+  task<Args, Result = unknown, Parsed = Args>(
+    name: string,
+    options: TaskOptions & { schema: Schema<Args, Parsed> },
+    handler?: Handler<Parsed, Result>,
+  ): Task<Args, Result, Parsed>;
+  /**
+   * Defines a task with defaults for its jobs. A producer leaves out the handler and states the types.
+   *
+   * @example
+   * const resize = images.task<{ url: string }, string>("resize");
+   */
+  task<Args = void, Result = unknown>(
+    name: string,
+    options?: TaskOptions & { schema?: undefined },
+    handler?: Handler<Args, Result>,
+  ): Task<Args, Result>;
+  task(
+    name: string,
+    second: Handler<unknown, unknown> | (TaskOptions & { schema?: Schema<unknown, unknown> | undefined }) = {},
+    third?: Handler<unknown, unknown>,
+  ): Task<unknown, unknown> {
+    const [options, handler] = typeof second === "function" ? [{}, second] : [second, third];
+    const task = new Task(new Definition(this.#state, name, options));
+    return handler ? task.handle(handler) : task;
+  }
+
+  /** Returns the handle of a job of any task, by its ID or its sequence number. `Task.job` has the task's types. */
+  job(id: string | number, options: { tenant?: string | undefined } = {}): JobHandle {
+    return new JobHandle(this.#state, id, options.tenant);
+  }
+
+  /** Removes a schedule that `Task.schedule` has declared. */
+  async unschedule(name: string): Promise<void> {
+    await this.#state.call("SCHEDULE", { action: "delete", name });
+  }
+
+  /**
+   * Runs the jobs of this queue until SIGTERM, SIGINT or `Holdfast.close`, and resolves after a graceful shutdown.
+   * It continues through outages, and rejects only if it cannot work at all, as when a permission is denied.
+   *
+   * Leases are renewed by another thread, so a handler that blocks the event loop keeps its job.
+   */
+  async work(options: WorkOptions = {}): Promise<void> {
+    await new Worker(this.#state, options).run();
+  }
+}

@@ -1,0 +1,100 @@
+// Requests to the job API, with their retries and errors.
+import { HoldfastError } from "./errors.js";
+import { abortable, pause, type Transport } from "./transport.js";
+import { toBytes, toText } from "./wire.js";
+
+/** How long a request is repeated without an answer. */
+export const RETRY_TIME = 15_000;
+
+const TOO_OLD = /feature level|not supported by this version|unknown field "follow"|^(?!coalesced message).*Holdfast-Jobs/;
+
+export interface ApiError {
+  err_code: number;
+  description: string;
+}
+
+/** The reply to DECLARE. */
+export interface Declared {
+  subjects?: string[];
+  tenant_token?: number;
+  history?: boolean;
+  consumer: string;
+  ack_wait: number;
+  max_batch?: number;
+  max_expires?: number;
+}
+
+/** Reports whether an error comes from a leader change or overload. */
+export const isTransient = (error: ApiError) => [10008, 10023, 10167].includes(error.err_code);
+
+export function toError({ err_code: code, description }: ApiError, queue: string): HoldfastError {
+  if (code === 10037) return new HoldfastError("unknown_job", `queue ${queue}: ${description}`);
+  if (code === 10059) return new HoldfastError("no_queue", `there is no queue ${queue}; run "holdfast queue add ${queue}"`);
+  if (TOO_OLD.test(description)) {
+    return new HoldfastError("too_old", `this library needs Holdfast 0.4.0 or later on every node: ${description}`);
+  }
+  return new HoldfastError("rejected", `queue ${queue}: ${description}`);
+}
+
+export function parseReply<Body>(data: Uint8Array, subject: string): Body & { error?: ApiError } {
+  try {
+    return { ...(JSON.parse(toText(data)) as Body & { error?: ApiError }) };
+  } catch {
+    throw new HoldfastError("no_queue", `${subject} was answered by a subscriber that is not Holdfast`);
+  }
+}
+
+/** Paces the tries of one request. */
+export class Retry {
+  #tries = 0;
+
+  constructor(readonly deadline = performance.now() + RETRY_TIME) {}
+
+  /** How long the next try waits for its reply. */
+  get timeout(): number {
+    return Math.max(Math.min(2000 + 500 * this.#tries, 4000, this.deadline - performance.now()), 250);
+  }
+
+  /** Waits before the next try, and reports whether there is time for one. */
+  async again(): Promise<boolean> {
+    const backoff = Math.min(25 * 2 ** this.#tries++, 500) * (0.5 + Math.random());
+    await pause(Math.max(Math.min(backoff, this.deadline - performance.now()), 0));
+    return performance.now() < this.deadline;
+  }
+}
+
+export interface CallOptions {
+  /** How long the server may hold the request. */
+  wait?: number;
+  signal?: AbortSignal | undefined;
+  deadline?: number;
+}
+
+/** Sends `$JS.API.JOB.<verb>.<queue>` until it is answered. */
+export async function call<Body>(
+  transport: Transport,
+  verb: string,
+  queue: string,
+  body: object,
+  { wait = 0, signal, deadline }: CallOptions = {},
+): Promise<Body> {
+  const subject = `$JS.API.JOB.${verb}.${queue}`;
+  const data = toBytes(JSON.stringify(body));
+  const retry = new Retry(deadline);
+  let detail: string;
+  do {
+    const reply = await transport.request({ subject, data, timeout: wait + retry.timeout }, signal);
+    if (reply.failure === "too_large") throw new HoldfastError("rejected", `queue ${queue}: ${reply.detail}`);
+    if (reply.failure) {
+      detail = reply.detail;
+      continue;
+    }
+    const answer = parseReply<Body>(reply.data, subject);
+    if (!answer.error) return answer;
+    if (!isTransient(answer.error)) throw toError(answer.error, queue);
+    detail = answer.error.description;
+  } while (await abortable(retry.again(), signal));
+  throw new HoldfastError("unconfirmed", `no answer to ${subject} for 15 s (${detail}); it may have taken effect`, {
+    cause: detail,
+  });
+}

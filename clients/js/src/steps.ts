@@ -1,0 +1,265 @@
+// The steps of one run, and the checkpoint that holds them.
+import { HoldfastError, invalid, JobFailedError, messageOf, PermanentError } from "./errors.js";
+import { decodeResult } from "./handle.js";
+import { fromJson, toJson } from "./json.js";
+import { type Duration, toSpan } from "./options.js";
+import type { Run } from "./run.js";
+import type { Definition } from "./task.js";
+import { abortable } from "./transport.js";
+import { CANCELLED, fromBase64, LEASE_LOST, NO_HISTORY, toBase64, TOO_LARGE } from "./wire.js";
+
+export interface Step {
+  name: string;
+  kind: "step" | "sleep" | "signal" | "map";
+  state?: string;
+  value?: unknown;
+  batch?: string;
+  count?: number;
+}
+
+/** The reply to RESULTS. */
+export interface ResultPage {
+  pending?: number;
+  results?: { position: number; seq: number; state: string; result?: string; reason?: string; error?: string }[];
+  next?: number;
+}
+
+class Suspension extends Error {
+  override name = "Suspension";
+}
+
+export function decodeCheckpoint(base64: string | undefined): Step[] {
+  if (!base64) return [];
+  const { steps } = JSON.parse(fromBase64(base64)) as { steps: Step[] };
+  if (!Array.isArray(steps)) throw new TypeError("it has no list of steps");
+  return steps;
+}
+
+const ignore = () => {};
+
+/** Runs `convert`, whose error another attempt would only repeat. */
+function orPermanent<T>(convert: () => T, prefix = ""): T {
+  try {
+    return convert();
+  } catch (error) {
+    throw new PermanentError(prefix + messageOf(error));
+  }
+}
+
+export class Steps {
+  /** The JSON of each saved step. It is kept as text, because the handler may change the values that it gets. */
+  #saved: Map<string, string> | undefined;
+  readonly #used = new Set<string>();
+  /** All calls that have not returned, and those of them that a suspension must wait for. */
+  readonly #calls = new Set<Promise<void>>();
+  readonly #working = new Set<Promise<void>>();
+  /** The end of the line of replies. Only one is in flight, so an older checkpoint cannot overtake a newer one. */
+  #line: Promise<unknown> = Promise.resolve();
+  #suspending: Promise<unknown> | undefined;
+  #inStep: string | undefined;
+
+  constructor(private readonly run: Run) {}
+
+  step(name: string, work: () => unknown): Promise<unknown> {
+    return this.#call(name, "step", (saved) =>
+      saved
+        ? Promise.resolve(saved.value)
+        : this.#work(async () => {
+            const result = await this.#enter(name, work);
+            const value = orPermanent(() => fromJson(toJson(result, `the value of step "${name}"`), name));
+            await this.#save({ name, kind: "step", value });
+            return value;
+          }),
+    );
+  }
+
+  sleep(name: string, duration: Duration): Promise<void> {
+    return this.#call(name, "sleep", async (saved) => {
+      if (!saved) await this.#suspend(`+SNOOZE ${toSpan(duration, `sleep "${name}"`)}`, { name, kind: "sleep" });
+    });
+  }
+
+  snooze(delay: Duration): Promise<never> {
+    return track(this.#calls, (async () => this.#suspend(`+SNOOZE ${toSpan(delay, "snooze")}`))()) as Promise<never>;
+  }
+
+  waitFor(name: string, timeout: Duration | undefined): Promise<unknown> {
+    return this.#call(name, "signal", async (saved) => {
+      if (saved && saved.state !== "waiting") return saved.state === "received" ? (saved.value ?? null) : undefined;
+      if (/[\s\p{Cc}]/u.test(name)) throw new PermanentError(`the signal name "${name}" has spaces or control characters`);
+      const span = saved ? "0s" : timeout === undefined ? "forever" : toSpan(timeout, `the timeout of "${name}"`);
+      const waiting: Step = { name, kind: "signal", state: "waiting" };
+      const body = `+SIGNAL ${name} ${span}`;
+      const answer = await (span === "0s" ? this.#work(() => this.#save(waiting, body)) : this.#suspend(body, waiting));
+      const received = answer.startsWith("+VALUE");
+      const value = received ? orPermanent(() => fromJson(answer.slice(7), `signal "${name}"`) ?? null) : undefined;
+      await this.#work(() => this.#save({ name, kind: "signal", state: received ? "received" : "timeout", value }));
+      return value;
+    });
+  }
+
+  map(name: string, child: Definition, items: readonly unknown[]): Promise<unknown[]> {
+    return this.#call(name, "map", async (saved) => {
+      orPermanent(() => child.checkQueue(this.run.queue));
+      if (!saved && items.length === 0) return [];
+      const batch = saved?.batch ?? crypto.randomUUID();
+      const step: Step = { name, kind: "map", state: "starting", batch, count: saved?.count ?? items.length };
+      if (saved?.state === "waiting") {
+        const results = await this.#results(batch);
+        if (results) return results;
+      } else if (step.count !== items.length) {
+        throw new PermanentError(
+          `map "${name}" began with ${step.count} items and now has ${items.length}; get them in a step`,
+        );
+      } else {
+        await this.#work(async () => {
+          if (!saved) await this.#save(step);
+          await this.#startChildren(name, child, batch, items);
+        });
+      }
+      return this.#suspend(`+WAIT ${batch}`, { ...step, state: "waiting" }) as Promise<never>;
+    });
+  }
+
+  async joined(member: Definition): Promise<unknown[]> {
+    orPermanent(() => member.checkQueue(this.run.queue));
+    const { "Holdfast-After": batch, "Holdfast-Empty": empty } = this.run.headers;
+    if (!batch || batch.includes(",")) throw new PermanentError("job.results needs a job that is the join of a fanOut");
+    const results = empty === batch ? [] : await this.#results(batch);
+    return results ?? this.#suspend(`+WAIT ${batch}`).then(() => []);
+  }
+
+  /** Waits for the calls that the handler has left behind, so that their values are saved. */
+  async settled(): Promise<void> {
+    while (this.#calls.size > 0) await Promise.all(this.#calls);
+  }
+
+  /** Checks a name, and calls `body` with what is saved under it. */
+  #call<T>(name: string, kind: Step["kind"], body: (saved: Step | undefined) => Promise<T>): Promise<T> {
+    const call = async () => {
+      this.run.check();
+      if (typeof name !== "string" || name === "") throw new PermanentError(`a ${kind} needs a name`);
+      if (this.#used.has(name)) throw new PermanentError(`the step name "${name}" is used twice in one run`);
+      this.#used.add(name);
+      const text = this.#checkpoint().get(name);
+      const saved = text === undefined ? undefined : (JSON.parse(text) as Step);
+      if (saved && saved.kind !== kind) {
+        throw new PermanentError(`"${name}" was saved as a ${saved.kind} and is now a ${kind}; give it a new name`);
+      }
+      if (kind !== "step" && this.#inStep !== undefined) {
+        throw new PermanentError(`"${name}" cannot suspend the job inside step "${this.#inStep}"; move it out of the step`);
+      }
+      return body(saved);
+    };
+    return track(this.#calls, call());
+  }
+
+  #checkpoint(): Map<string, string> {
+    return (this.#saved ??= orPermanent(() => {
+      const steps = decodeCheckpoint(this.run.headers["Holdfast-Checkpoint"]);
+      return new Map(steps.map((step) => [step.name, JSON.stringify(step)]));
+    }, "the job's checkpoint was not written by a Holdfast library: "));
+  }
+
+  #enter(name: string, work: () => unknown): unknown {
+    const outer = this.#inStep;
+    this.#inStep = name;
+    try {
+      return work();
+    } finally {
+      this.#inStep = outer;
+    }
+  }
+
+  /** Runs work that must not overlap with a suspension. */
+  async #work<T>(work: () => Promise<T>): Promise<T> {
+    while (this.#suspending) await this.#suspending;
+    this.run.check();
+    return track(this.#working, work());
+  }
+
+  /** Sends a reply that suspends the job, and throws. Only a signal that has a value already makes it return. */
+  async #suspend(body: string, step?: Step): Promise<string> {
+    await Promise.resolve(); // The other steps of a Promise.all start first.
+    while (this.#suspending ?? this.#working.size > 0) {
+      await abortable(this.#suspending ?? Promise.all(this.#working), this.run.signal).catch(ignore);
+      this.run.check();
+    }
+    this.run.check();
+    const sent = this.#save(step, body).then((answer) => {
+      if (answer !== "") return answer;
+      throw (this.run.suspension = new Suspension("the job is suspended, and continues in a later run"));
+    });
+    this.#suspending = sent.catch(ignore).then(() => (this.#suspending = undefined));
+    return sent;
+  }
+
+  /** Sends a reply with the checkpoint that includes `step`, and returns the server's answer. */
+  #save(step: Step | undefined, body = "+WPI"): Promise<string> {
+    const answered = this.#line.then(async () => {
+      const { leases, delivery } = this.run;
+      const next = step && new Map(this.#checkpoint()).set(step.name, JSON.stringify(step));
+      const header = next ? `Holdfast-Checkpoint: ${toBase64(`{"steps":[${[...next.values()].join(",")}]}`)}\r\n` : "";
+      const answer = await leases.ask(delivery.lease, header, body);
+      if (answer.startsWith("-ERR") && answer !== "-ERR no signal")
+        this.#refused(answer, step ? `step "${step.name}"` : body);
+      if (next) this.#saved = next;
+      return answer;
+    });
+    this.#line = answered.catch(ignore);
+    return answered;
+  }
+
+  #refused(answer: string, what: string): never {
+    if (answer === LEASE_LOST || answer === CANCELLED) {
+      this.run.stop(answer === CANCELLED ? "cancelled" : "lost");
+      this.run.check();
+    }
+    const causes: Record<string, string> = {
+      [TOO_LARGE]: "the job's checkpoint would be too large; store large values elsewhere, and return a reference",
+      [NO_HISTORY]: `steps need a history; run "holdfast queue edit ${this.run.queue.name} --history"`,
+    };
+    throw new PermanentError(`${what} cannot be saved: ${causes[answer] ?? `the server replied "${answer}"`}`);
+  }
+
+  async #startChildren(name: string, child: Definition, batch: string, items: readonly unknown[]): Promise<void> {
+    try {
+      await child.submitBatch(batch, items, this.run.job.tenant, this.run.delivery.ack);
+    } catch (error) {
+      if (!(error instanceof HoldfastError)) throw error;
+      if (error.code === "rejected" && error.message.includes("lease lost")) this.#refused(LEASE_LOST, name);
+      throw error.code === "invalid" ? new PermanentError(`map "${name}": ${error.message}`) : error;
+    }
+  }
+
+  /** Returns the results of a batch, or nothing while it has pending members. */
+  async #results(batch: string): Promise<unknown[] | undefined> {
+    const { run } = this;
+    const values: unknown[] = [];
+    for (let from: number | undefined = 0; from !== undefined;) {
+      const page: ResultPage = await run.queue.call("RESULTS", { batch, tenant: run.job.tenant, from });
+      if (page.pending) return undefined;
+      for (const member of page.results ?? []) {
+        if (member.position !== values.length) throw invalid(`batch ${batch} has no result for item ${values.length}`);
+        if (member.state !== "done") {
+          const error = new JobFailedError(member.state === "dead" ? "dead" : "cancelled", {
+            ...member,
+            lastError: member.error,
+          });
+          (run.permanent ??= new Set()).add(error);
+          throw error;
+        }
+        values.push(orPermanent(() => decodeResult(member)));
+      }
+      from = page.next || undefined;
+    }
+    return values;
+  }
+}
+
+/** Keeps a promise in `set` until it settles. Its rejection counts as handled, so it cannot end the process. */
+function track<T>(set: Set<Promise<void>>, promise: Promise<T>): Promise<T> {
+  const settled: Promise<void> = promise.then(ignore, ignore).then(() => void set.delete(settled));
+  set.add(settled);
+  return promise;
+}

@@ -1,0 +1,226 @@
+import { type QueueState, through } from "./client.js";
+import { invalid } from "./errors.js";
+import { EnqueuedJob, JobHandle } from "./handle.js";
+import type { Job } from "./job.js";
+import { fromJson, type Schema, toJson, validate } from "./json.js";
+import { type EnqueueOptions, type TaskOptions, toHeaders } from "./options.js";
+import { checkTaskName, encodeHeaders, type Headers, toBase64 } from "./wire.js";
+
+export type Handler<Args, Result> = (args: Args, job: Job) => Result | Promise<Result>;
+
+type ScheduleOptions = Omit<TaskOptions, "delay" | "debounce"> & {
+  /** An IANA name such as `Europe/Berlin`. The default is UTC. */
+  timeZone?: string | undefined;
+  /** By default a firing is skipped while the last job of the schedule is waiting or running. */
+  overlap?: boolean | undefined;
+};
+
+/**
+ * A kind of job. Get one from `Queue.task`.
+ *
+ * @typeParam Args What `enqueue` takes.
+ * @typeParam Result What the handler returns.
+ * @typeParam Parsed What the handler gets, which differs from `Args` only if a schema transforms them.
+ */
+export class Task<Args, Result, Parsed = Args> {
+  readonly name: string;
+  /** @internal */
+  readonly definition: Definition;
+
+  /** @internal */
+  constructor(definition: Definition) {
+    this.name = definition.name;
+    this.definition = definition;
+  }
+
+  /** Sets the handler of a task that was defined without one, so that producers need not import its code. */
+  handle(handler: Handler<Parsed, Result>): this {
+    const { queue } = this.definition;
+    if (queue.tasks.has(this.name)) throw invalid(`task ${this.name} of queue ${queue.name} already has a handler`);
+    this.definition.handler = handler as Handler<unknown, unknown>;
+    queue.tasks.set(this.name, this.definition);
+    return this;
+  }
+
+  /**
+   * Stores a job, and resolves once it is durable. It retries for 15 s through leader changes and overload, and stores
+   * the job once. Concurrent calls share messages to the server.
+   */
+  async enqueue(args: Args, options?: EnqueueOptions): Promise<EnqueuedJob<Args, Result>> {
+    const draft = this.definition.draft(args, options);
+    return (await this.definition.submit(draft instanceof Promise ? await draft : draft)) as EnqueuedJob<Args, Result>;
+  }
+
+  /**
+   * Stores many jobs. Like `Promise.allSettled` it returns one outcome for each and does not throw, so check them.
+   * Jobs with the same key keep their order.
+   */
+  async enqueueMany(
+    jobs: Iterable<{ args: Args; options?: EnqueueOptions | undefined }>,
+  ): Promise<PromiseSettledResult<EnqueuedJob<Args, Result>>[]> {
+    const drafts = await Promise.allSettled(Array.from(jobs, async (job) => this.definition.draft(job.args, job.options)));
+    const submit = this.definition.inOrder();
+    const stored = drafts.map((draft) =>
+      draft.status === "fulfilled" ? submit(draft.value) : Promise.reject(draft.reason as Error),
+    );
+    return Promise.allSettled(stored as Promise<EnqueuedJob<Args, Result>>[]);
+  }
+
+  /**
+   * Enqueues a job for each item, and then a job of `join` that runs when they are all done. Its handler reads their
+   * results with `job.results`. Inside a handler, use `job.map` instead.
+   *
+   * @param options The options of the join. Its tenant is also that of the other jobs.
+   * @returns The job of `join`.
+   */
+  async fanOut<JoinArgs, JoinResult, JoinParsed>(
+    items: readonly Args[],
+    join: Task<JoinArgs, JoinResult, JoinParsed>,
+    ...[args, options]: undefined extends JoinArgs
+      ? [args?: NoInfer<JoinArgs>, options?: Omit<EnqueueOptions, "after">]
+      : [args: NoInfer<JoinArgs>, options?: Omit<EnqueueOptions, "after">]
+  ): Promise<EnqueuedJob<JoinArgs, JoinResult>> {
+    this.definition.checkQueue(join.definition.queue);
+    const batch = crypto.randomUUID();
+    const last = await join.definition.draft(args, { ...options, after: [batch] });
+    if (items.length === 0) last.headers["Holdfast-Empty"] = batch;
+    await this.definition.submitBatch(batch, items, last.headers["Holdfast-Tenant"]);
+    return (await join.definition.submit(last)) as EnqueuedJob<JoinArgs, JoinResult>;
+  }
+
+  /**
+   * Enqueues a job at each time of a pattern. Call it at every start, from any number of processes: an unchanged
+   * schedule is left as it is, and fires once.
+   *
+   * @param name Identifies the schedule in its queue.
+   * @param pattern A cron pattern such as `0 8 * * *`, or `@every 90s`, `@hourly` or `@daily`.
+   * @returns The next firings.
+   */
+  async schedule(name: string, pattern: string, args: Args, options: ScheduleOptions = {}): Promise<Date[]> {
+    const { timeZone, overlap, ...jobOptions } = options;
+    const { queue } = this.definition;
+    const { headers, payload } = await this.definition.draft(args, jobOptions);
+    encodeHeaders(headers);
+    await queue.describe();
+    const subject = queue.subject(this.name, headers);
+    const request = { name, pattern, time_zone: timeZone, overlap, subject, headers, data: toBase64(payload) };
+    const { next = [] } = await queue.call<{ next?: string[] }>("SCHEDULE", request);
+    return next.map((time) => new Date(time));
+  }
+
+  /**
+   * Returns a job as the columns of the outbox table. Insert them in your own transaction, and `holdfast outbox` stores
+   * the job once that commits. Middleware does not run.
+   */
+  async outboxRow(
+    args: Args,
+    options?: EnqueueOptions,
+  ): Promise<{ subject: string; headers: Record<string, string>; payload_text: string }> {
+    const { queue } = this.definition;
+    const { headers, payload } = await this.definition.draft(args, options);
+    encodeHeaders(headers);
+    if (queue.needsLayout(headers)) await queue.describe();
+    return { subject: queue.subject(this.name, headers), headers, payload_text: payload };
+  }
+
+  /** Returns the handle of one of this task's jobs, by its ID or its sequence number. */
+  job(id: string | number, options: { tenant?: string | undefined } = {}): JobHandle<Args, Result> {
+    return new JobHandle(this.definition.queue, id, options.tenant ?? this.definition.defaults["Holdfast-Tenant"]);
+  }
+}
+
+/** A job whose arguments are validated and encoded. */
+interface Draft {
+  queue: string;
+  task: string;
+  args: unknown;
+  headers: Headers;
+  payload: string;
+}
+
+/**
+ * A task without its types.
+ *
+ * @internal
+ */
+export class Definition {
+  readonly defaults: Headers;
+  readonly schema: Schema<unknown, unknown> | undefined;
+  /** Names the arguments in errors. */
+  readonly what: string;
+  handler: Handler<unknown, unknown> | undefined;
+
+  constructor(
+    readonly queue: QueueState,
+    readonly name: string,
+    { schema, ...options }: TaskOptions & { schema?: Schema<unknown, unknown> | undefined },
+  ) {
+    this.what = `the input of task ${checkTaskName(name)}`;
+    if (schema && !schema["~standard"]) throw invalid(`the schema of task ${name} does not implement Standard Schema`);
+    this.schema = schema;
+    this.defaults = toHeaders(options);
+  }
+
+  checkQueue(other: QueueState): void {
+    if (other.name === this.queue.name) return;
+    throw invalid(`a workflow stays within one queue, but task ${this.name} is in ${this.queue.name}, not ${other.name}`);
+  }
+
+  draft(args: unknown, options?: EnqueueOptions): Draft | Promise<Draft> {
+    const payload = toJson(args, this.what);
+    const draft = { queue: this.queue.name, task: this.name, args, headers: toHeaders(options, this.defaults), payload };
+    // The schema checks what a worker will decode, in which a Date has become a string.
+    return this.schema ? validate(this.schema, fromJson(payload, this.what), this.what).then(() => draft) : draft;
+  }
+
+  submit(draft: Draft): Promise<EnqueuedJob> {
+    const layers = this.queue.client.aroundEnqueue;
+    return layers.length === 0 ? this.#store(draft) : through(layers, draft, () => this.#store(draft));
+  }
+
+  /** Returns a `submit` that keeps the order of its calls, however long the middleware takes for each. */
+  inOrder(): (draft: Draft) => Promise<EnqueuedJob> {
+    const layers = this.queue.client.aroundEnqueue;
+    if (layers.length === 0) return (draft) => this.#store(draft);
+    let previous: Promise<unknown> = Promise.resolve();
+    return (draft) => {
+      const turn = previous;
+      let pass: () => void;
+      previous = new Promise((resolve) => (pass = () => resolve(turn)));
+      const store = async () => {
+        await turn;
+        pass();
+        return this.#store(draft);
+      };
+      return through(layers, draft, store).finally(() => pass());
+    };
+  }
+
+  /** Stores the members of a batch that keeps their results. Invalid arguments of one store none. */
+  async submitBatch(batch: string, items: readonly unknown[], tenant: string | undefined, parent?: string): Promise<void> {
+    const drafts = await Promise.all(items.map(async (item) => this.draft(item)));
+    const submit = this.inOrder();
+    const stored = drafts.map((draft, position) => {
+      const { headers } = draft;
+      headers["Holdfast-Batch"] = batch;
+      headers["Holdfast-Position"] = String(position);
+      if (parent) headers["Holdfast-Parent"] = parent;
+      if (tenant === undefined) delete headers["Holdfast-Tenant"];
+      else headers["Holdfast-Tenant"] = tenant;
+      return submit(draft);
+    });
+    for (const outcome of await Promise.allSettled(stored)) if (outcome.status === "rejected") throw outcome.reason;
+  }
+
+  async #store(draft: Draft): Promise<EnqueuedJob> {
+    const { queue } = this;
+    if (queue.needsLayout(draft.headers)) {
+      encodeHeaders(draft.headers); // Invalid headers fail before anything is sent.
+      await queue.describe();
+    }
+    const headers = queue.tenantToken ? { ...draft.headers } : draft.headers;
+    const subject = queue.subject(this.name, headers);
+    const { seq, duplicate } = await queue.producer.store(subject, encodeHeaders(headers), draft.payload);
+    return new EnqueuedJob(queue, seq, duplicate);
+  }
+}

@@ -1,0 +1,52 @@
+import { FakeServer } from "./fake.js";
+import { EnqueuedJob } from "./handle.js";
+import type { Holdfast } from "./holdfast.js";
+import { fromJson, type Json } from "./json.js";
+import type { Task } from "./task.js";
+
+/**
+ * Replaces the server of a client with an empty one in memory. Create one in each test; the latest one gets the jobs.
+ *
+ * @example
+ * const jobs = new TestClient(holdfast);
+ * await signUp("ada");
+ * assert.deepEqual(jobs.enqueued(welcome)[0]?.args, { name: "ada" });
+ * await jobs.drain();
+ */
+export class TestClient {
+  readonly #server: FakeServer;
+
+  constructor(holdfast: Holdfast) {
+    holdfast.client.fake = this.#server = new FakeServer(holdfast.client);
+  }
+
+  /** Lists the jobs of a task that have not ended, oldest first. Each is a handle with its arguments and headers. */
+  enqueued<Args, Result, Parsed>(
+    task: Task<Args, Result, Parsed>,
+  ): (EnqueuedJob<Args, Result> & { args: Json<Args>; headers: Record<string, string> })[] {
+    const { queue, what } = task.definition;
+    return this.#server.jobs
+      .filter((job) => job.queue === queue && job.task === task.name && !job.end)
+      .map(({ seq, payload, headers }) => {
+        const args = fromJson(payload, what) as Json<Args>;
+        return Object.assign(new EnqueuedJob<Args, Result>(queue, seq, false), { args, headers: { ...headers } });
+      });
+  }
+
+  /**
+   * Runs jobs, and those that they enqueue, one at a time until none can run. They pass through JSON, schemas,
+   * middleware and steps as on a worker. Delays and sleeps are skipped, and a `waitFor` without a signal times out.
+   * Jobs of a task without a handler stay enqueued, and schedules do not fire. Waiting for a result also runs jobs.
+   *
+   * @throws The error of the first job that fails. That job is dead, without retries.
+   */
+  drain(): Promise<void> {
+    return this.#server.drain();
+  }
+
+  /** Gives the client its real server back. */
+  restore(): void {
+    const { client } = this.#server;
+    if (client.fake === this.#server) client.fake = undefined;
+  }
+}

@@ -1,0 +1,52 @@
+// The program of the connection thread.
+import { hostname } from "node:os";
+import { parentPort, workerData } from "node:worker_threads";
+import { HoldfastError, messageOf } from "../errors.js";
+import { LEASE_LOST } from "../wire.js";
+import { Consumer } from "./consumer.js";
+import { NatsLink } from "./link.js";
+import type { Call, ConnectOptions, FromThread, ToThread } from "./protocol.js";
+
+const options = workerData as ConnectOptions;
+const link = new NatsLink(options);
+const consumers = new Map<number, Consumer>();
+const post = (message: FromThread) => parentPort!.postMessage(message);
+
+async function answer(call: Call): Promise<unknown> {
+  switch (call.op) {
+    case "request": {
+      const reply = await link.request(call.request);
+      // The data is a view of a larger buffer, all of which would be copied.
+      return reply.failure ? reply : { ...reply, data: new Uint8Array(reply.data) };
+    }
+    case "work": {
+      const { worker, config } = call;
+      config.name ??= options.name ?? `${hostname()}-${process.pid}`;
+      const consumer = new Consumer(link, config, (event) => post({ op: "event", worker, event }));
+      consumers.set(worker, consumer);
+      return consumer.run().finally(() => consumers.delete(worker));
+    }
+    case "ask":
+      return consumers.get(call.worker)?.leases.ask(call.lease, call.headers, call.body) ?? LEASE_LOST;
+    case "problem":
+      return (await link.problem()) ?? [...consumers.values()].find((consumer) => consumer.problem)?.problem;
+    case "close":
+      return link.close();
+  }
+}
+
+parentPort!.on("message", (message: ToThread) => {
+  if (message.op === "call") {
+    const { id } = message;
+    return void answer(message.call).then(
+      (value) => post({ op: "return", id, value }),
+      (error) =>
+        post({ op: "throw", id, code: error instanceof HoldfastError ? error.code : undefined, message: messageOf(error) }),
+    );
+  }
+  const consumer = consumers.get(message.worker);
+  if (message.op === "finish") consumer?.leases.finish(message.outcomes);
+  else if (message.op === "progress") consumer?.leases.progress(message.lease, message.header);
+  else if (message.op === "stop") consumer?.stop();
+  else consumer?.stop(0);
+});

@@ -1,0 +1,55 @@
+// The messages between the application's thread and the connection thread.
+import type { ErrorCode } from "../errors.js";
+import type { HoldfastOptions } from "../holdfast.js";
+import type { Request } from "../transport.js";
+
+export type ConnectOptions = Omit<HoldfastOptions, "connection" | "middleware" | "logger">;
+
+export type StopCause = "cancelled" | "timeout" | "lost" | "unrenewed" | "shutdown";
+
+export interface ConsumerConfig {
+  queue: string;
+  tenantToken: number | undefined;
+  service: string | undefined;
+  /** The tasks that have a handler, each with its timeout if it has one. */
+  timeouts: Map<string, string | undefined>;
+  concurrency: number;
+  grace: number;
+  name: string | undefined;
+}
+
+/** The last replies of some runs. Flat lists are much faster to copy between threads than objects. */
+export interface Outcomes {
+  leases: number[];
+  headers: string[];
+  bodies: string[];
+}
+
+export type ConsumerEvent =
+  /** `fields` has the subject, ack subject, headers and payload of each job. Their leases have consecutive numbers. */
+  | { op: "jobs"; firstLease: number; fields: string[]; tenantToken: number }
+  | { op: "stop"; lease: number; cause: StopCause }
+  | { op: "problem"; message: string };
+
+export type Ask = { op: "ask"; worker: number; lease: number; headers: string; body: string };
+
+/** A message that the thread answers. */
+export type Call =
+  | { op: "request"; request: Request }
+  | { op: "work"; worker: number; config: ConsumerConfig }
+  | Ask
+  | { op: "problem" }
+  | { op: "close" };
+
+/** A message without an answer. */
+export type Notice =
+  | { op: "finish"; worker: number; outcomes: Outcomes }
+  | { op: "progress"; worker: number; lease: number; header: string }
+  | { op: "stop" | "abort"; worker: number };
+
+export type ToThread = Notice | { op: "call"; id: number; call: Call };
+
+export type FromThread =
+  | { op: "return"; id: number; value: unknown }
+  | { op: "throw"; id: number; code: ErrorCode | undefined; message: string }
+  | { op: "event"; worker: number; event: ConsumerEvent };

@@ -1,0 +1,2 @@
+/** The program of main.ts with nats.js, which scripts/build.mjs generates. */
+export const source: string;

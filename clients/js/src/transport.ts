@@ -1,0 +1,106 @@
+import type { MsgHdrs, NatsConnection } from "@nats-io/nats-core";
+import { closed, HoldfastError, messageOf } from "./errors.js";
+import type { Headers } from "./wire.js";
+
+export interface Request {
+  subject: string;
+  data: Uint8Array;
+  headers?: Headers;
+  timeout: number;
+}
+
+/** After `offline` and `too_large`, nothing was sent. */
+export type Reply =
+  | { failure?: undefined; data: Uint8Array; coalesced: boolean }
+  | { failure: "offline" | "no_responders" | "no_reply"; detail: string }
+  | { failure: "too_large"; detail: string; limit: number };
+
+/** Sends single requests. It throws only errors that a retry cannot cure. */
+export interface Transport {
+  request(request: Request, signal?: AbortSignal): Promise<Reply>;
+  /** Returns what keeps it from working, if anything. */
+  problem(): Promise<string | undefined>;
+  close(): Promise<void>;
+}
+
+export const pause = (millis: number) => new Promise<void>((resolve) => setTimeout(resolve, millis));
+
+/** Returns the value of `promise`, or `undefined` once the time is up. */
+export function within<T>(millis: number, promise: Promise<T>): Promise<T | undefined> {
+  let timer: ReturnType<typeof setTimeout>;
+  const expired = new Promise<undefined>((resolve) => (timer = setTimeout(resolve, millis, undefined)));
+  return Promise.race([promise, expired]).finally(() => clearTimeout(timer));
+}
+
+/** Returns the value of `promise`, or throws the reason of `signal` if that is aborted first. */
+export function abortable<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  if (!signal) return promise;
+  return new Promise((resolve, reject) => {
+    const abort = () => reject(signal.reason as Error);
+    if (signal.aborted) abort();
+    signal.addEventListener("abort", abort);
+    void promise.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
+  });
+}
+
+/** Converts a permission violation of nats.js. It compares names, because the application may have its own nats.js. */
+export function denial(error: unknown): HoldfastError | undefined {
+  const { name, operation, subject = "" } = (error ?? {}) as { name?: string; operation?: string; subject?: string };
+  if (name !== "PermissionViolationError") return undefined;
+  const remedy =
+    operation === "publish"
+      ? `publish to ${subject.replace(/^(\$JS\.ACK\..*)\.many$/, "$1.>")}`
+      : `subscribe to ${subject.replace(/\.[^.]+\.\*$/, ".>")}, or set inboxPrefix to an inbox that it may use`;
+  return new HoldfastError("permission", `permission denied for ${subject}: allow this NATS user to ${remedy}`);
+}
+
+export async function send(nc: NatsConnection, newHeaders: () => MsgHdrs, request: Request): Promise<Reply> {
+  const { subject, data, timeout } = request;
+  const headers = request.headers && newHeaders();
+  let size = data.length + (headers ? "NATS/1.0\r\n\r\n".length : 0);
+  for (const [name, value] of Object.entries(request.headers ?? {})) {
+    headers?.set(name, value);
+    size += `${name}: ${value}\r\n`.length;
+  }
+  const limit = nc.info?.max_payload ?? Infinity;
+  if (size > limit)
+    return { failure: "too_large", detail: `${size} bytes exceed the server's max_payload of ${limit}`, limit };
+  try {
+    const reply = await nc.request(subject, data, { timeout, headers });
+    if (reply.headers?.hasError) return { failure: "no_reply", detail: `the server replied ${reply.headers.status}` };
+    return { data: reply.data, coalesced: reply.headers?.has("Holdfast-Jobs") ?? false };
+  } catch (error) {
+    const cause = ((error as Error).cause ?? error) as Error;
+    const fatal = denial(cause) ?? (nc.isClosed() || nc.isDraining() ? closed() : undefined);
+    if (fatal) throw fatal;
+    return { failure: cause.name === "NoResponders" ? "no_responders" : "no_reply", detail: messageOf(cause) };
+  }
+}
+
+/** The transport on a connection that belongs to the application. */
+export class SuppliedTransport implements Transport {
+  #newHeaders: (() => MsgHdrs) | undefined;
+  #closed = false;
+
+  constructor(private readonly nc: NatsConnection) {}
+
+  async request(request: Request, signal?: AbortSignal): Promise<Reply> {
+    // Loaded only here, because nats.js cannot be loaded from every kind of bundle.
+    this.#newHeaders ??= (await import("@nats-io/nats-core")).headers;
+    if (this.#closed) throw closed();
+    if (this.nc.isClosed()) throw new HoldfastError("closed", "the NATS connection of the Holdfast client is closed");
+    // nats.js has no server info while it dials, and would buffer the request.
+    if (!this.nc.info) return { failure: "offline", detail: "the connection is down" };
+    return abortable(send(this.nc, this.#newHeaders, request), signal);
+  }
+
+  async problem(): Promise<string | undefined> {
+    const rtt = await within(2000, this.nc.rtt()).catch(() => undefined);
+    return rtt === undefined ? "the server does not answer" : undefined;
+  }
+
+  close(): Promise<void> {
+    this.#closed = true;
+    return Promise.resolve();
+  }
+}

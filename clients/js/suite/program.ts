@@ -1,0 +1,300 @@
+// The program that the shared test suite in testenv/clients/suite controls, with JSON lines on its standard streams.
+import { writeSync } from "node:fs";
+import { createInterface } from "node:readline";
+import { Holdfast, HoldfastError, PermanentError, RetryError } from "@holdfast-mq/client";
+import type { EnqueuedJob, EnqueueOptions, Job, JobHandle, Middleware, Queue, Task } from "@holdfast-mq/client";
+import { TestClient } from "@holdfast-mq/client/testing";
+
+interface Options extends Pick<EnqueueOptions, "id" | "priority" | "key" | "unique" | "tenant" | "batches" | "after"> {
+  at?: string;
+  delay_ms?: number;
+  max_attempts?: number;
+  timeout_ms?: number;
+  ttl_ms?: number;
+  backoff_ms?: number;
+  reuse_id?: boolean;
+  run_on_failure?: boolean;
+  debounce?: { name: string; delay_ms: number; max_ms?: number };
+}
+
+/** The fields of all commands. Each command has only some of them. */
+interface Command {
+  id: number;
+  do: string;
+  queue: string;
+  tenant_token?: number;
+  task: string;
+  args: unknown;
+  options?: Options;
+  jobs?: { args: unknown; options?: Options }[];
+  items?: unknown[];
+  handle?: number;
+  job_id?: string;
+  tenant?: string;
+  seq: number;
+  name: string;
+  value: unknown;
+  pattern: string;
+  tasks: string[];
+  concurrency?: number;
+  service?: string;
+  grace_ms?: number;
+  signals?: Record<string, unknown>;
+  run?: number;
+  ms: number;
+  retry_ms?: number;
+  text: string;
+  invalid?: boolean;
+  catch?: boolean;
+}
+
+const KINDS = [
+  "invalid",
+  "rejected",
+  "unconfirmed",
+  "no_queue",
+  "permission",
+  "too_old",
+  "dead",
+  "cancelled",
+  "unknown_job",
+];
+const NOT_JSON = 1n;
+
+/** Writes a line before it returns, because the next command may block the event loop. */
+function print(line: object): void {
+  for (let rest = Buffer.from(`${JSON.stringify(line)}\n`); rest.length > 0;) {
+    try {
+      rest = rest.subarray(writeSync(1, rest));
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== "EAGAIN") throw error;
+    }
+  }
+}
+
+const succeed = (command: Command, value?: unknown) => print({ id: command.id, ok: value ?? null });
+
+function failure(error: unknown) {
+  const kind = error instanceof HoldfastError && KINDS.includes(error.code) ? error.code : "other";
+  return { error: { kind, message: error instanceof Error ? error.message : String(error) } };
+}
+
+async function tracing(): Promise<Middleware> {
+  const api = await import("@opentelemetry/api");
+  const { AsyncLocalStorageContextManager } = await import("@opentelemetry/context-async-hooks");
+  const { W3CTraceContextPropagator } = await import("@opentelemetry/core");
+  const { BasicTracerProvider } = await import("@opentelemetry/sdk-trace-base");
+  const { openTelemetry } = await import("@holdfast-mq/client/otel");
+  const provider = new BasicTracerProvider({
+    spanProcessors: [
+      {
+        onStart() {},
+        onEnd(span) {
+          const { traceId, spanId } = span.spanContext();
+          print({
+            event: "span",
+            name: span.name,
+            trace: traceId,
+            span: spanId,
+            parent: span.parentSpanContext?.spanId ?? "",
+          });
+        },
+        forceFlush: () => Promise.resolve(),
+        shutdown: () => Promise.resolve(),
+      },
+    ],
+  });
+  api.trace.setGlobalTracerProvider(provider);
+  api.context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
+  api.propagation.setGlobalPropagator(new W3CTraceContextPropagator());
+  return openTelemetry();
+}
+
+function toOptions(options: Options = {}): EnqueueOptions {
+  const { at, delay_ms, max_attempts, timeout_ms, ttl_ms, backoff_ms, reuse_id, run_on_failure, debounce, ...same } =
+    options;
+  return {
+    ...same,
+    at: at === undefined ? undefined : new Date(at),
+    delay: delay_ms,
+    maxAttempts: max_attempts,
+    timeout: timeout_ms,
+    ttl: ttl_ms,
+    backoff: backoff_ms,
+    reuseId: reuse_id,
+    runOnFailure: run_on_failure,
+    debounce: debounce && { name: debounce.name, delay: debounce.delay_ms, maxWait: debounce.max_ms },
+  };
+}
+
+/** The commands that each run of `remote` has yet to execute. */
+const runs = new Map<number, { commands: Command[]; wake?: () => void }>();
+let lastRun = 0;
+
+async function remote(queue: Queue, value: unknown, job: Job): Promise<unknown> {
+  const run = ++lastRun;
+  const inbox: { commands: Command[]; wake?: () => void } = { commands: [] };
+  runs.set(run, inbox);
+  print({ event: "run", run, seq: job.seq, attempt: job.attempt, value: value ?? null });
+  try {
+    for (;;) {
+      if (inbox.commands.length === 0) await new Promise<void>((resolve) => (inbox.wake = resolve));
+      const command = inbox.commands.shift()!;
+      if (["return", "fail", "permanent", "snooze", "panic", "await_stop"].includes(command.do))
+        return await end(command, job);
+      try {
+        succeed(command, await act(queue, command, job));
+      } catch (error) {
+        print({ id: command.id, ...failure(error) });
+        if (!command.catch) throw error;
+      }
+    }
+  } finally {
+    runs.delete(run);
+  }
+}
+
+async function act(queue: Queue, command: Command, job: Job): Promise<unknown> {
+  switch (command.do) {
+    case "step": {
+      let ran = false;
+      const value = await job.step(command.name, () => {
+        ran = true;
+        return command.invalid ? NOT_JSON : command.value;
+      });
+      return { ran, value: value ?? null };
+    }
+    case "sleep":
+      return job.sleep(command.name, command.ms);
+    case "wait_for": {
+      const value = await job.waitFor(command.name, command.ms);
+      return { received: value !== undefined, value: value ?? null };
+    }
+    case "map":
+      return job.map(command.name, queue.task<unknown>(command.task), command.items ?? []);
+    case "progress":
+      return job.progress(command.text);
+    case "block":
+      return void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, command.ms);
+    default:
+      throw new Error(`unknown action ${command.do}`);
+  }
+}
+
+async function end(command: Command, job: Job): Promise<unknown> {
+  if (command.do === "await_stop" && !job.abortSignal.aborted) {
+    await new Promise((resolve) => job.abortSignal.addEventListener("abort", resolve));
+  }
+  succeed(command);
+  switch (command.do) {
+    case "return":
+      return command.invalid ? NOT_JSON : command.value;
+    case "fail":
+      throw command.retry_ms === undefined
+        ? new Error(command.text)
+        : new RetryError(command.text, { after: command.retry_ms });
+    case "permanent":
+      throw new PermanentError(command.text);
+    case "snooze":
+      return job.snooze(command.ms);
+    case "panic":
+      throw command.text as unknown;
+    default:
+      throw job.abortSignal.reason;
+  }
+}
+
+async function define(queue: Queue, names: string[]): Promise<void> {
+  const echo: Task<{ value?: unknown } | undefined, unknown> = queue.task("echo");
+  if (names.includes("echo")) echo.handle((args) => args?.value);
+  if (names.includes("join")) queue.task("join", (_: unknown, job) => job.results(echo));
+  if (names.includes("remote"))
+    queue.task("remote", (args: { value?: unknown } | undefined, job) => remote(queue, args?.value, job));
+  if (names.includes("double")) {
+    const { z } = await import("zod");
+    queue.task("double", { schema: z.object({ number: z.int() }) }, ({ number }) => 2 * number);
+  }
+}
+
+async function drain(command: Command): Promise<unknown> {
+  const holdfast = new Holdfast();
+  const test = new TestClient(holdfast);
+  const queue = holdfast.queue(command.queue, { tenantToken: command.tenant_token });
+  await define(queue, ["echo", "double", "join", "remote"]);
+  const job = await queue.task<unknown>(command.task).enqueue(command.args);
+  for (const [name, value] of Object.entries(command.signals ?? {})) await job.signal(name, value);
+  await test.drain();
+  return job.result();
+}
+
+const handles = new Map<number, JobHandle>();
+const receipt = ({ seq, duplicate }: EnqueuedJob) => ({ seq, duplicate });
+
+async function execute(holdfast: Holdfast, command: Command): Promise<unknown> {
+  if (command.do === "drain") return drain(command);
+  const queue = () => holdfast.queue(command.queue, { tenantToken: command.tenant_token });
+  const task = (name = command.task) => queue().task<unknown>(name);
+  const job = () =>
+    handles.get(command.handle ?? NaN) ?? queue().job(command.job_id ?? command.seq, { tenant: command.tenant });
+  const keep = (stored: EnqueuedJob) => {
+    handles.set(command.id, stored);
+    return receipt(stored);
+  };
+  switch (command.do) {
+    case "enqueue":
+      return keep(await task().enqueue(command.args, toOptions(command.options)));
+    case "enqueue_many": {
+      const outcomes = await task().enqueueMany(
+        (command.jobs ?? []).map(({ args, options }) => ({ args, options: toOptions(options) })),
+      );
+      return outcomes.map((outcome) => (outcome.status === "fulfilled" ? receipt(outcome.value) : failure(outcome.reason)));
+    }
+    case "fan_out":
+      return keep(await task("echo").fanOut(command.items ?? [], task("join"), {}));
+    case "info": {
+      const { seq, state, attempts, steps } = await job().info();
+      return { seq, state, attempts, steps: steps.map((step) => step.name) };
+    }
+    case "result":
+      return job().result();
+    case "cancel":
+      return job().cancel();
+    case "run_now":
+      return job().runNow();
+    case "signal":
+      return job().signal(command.name, command.value ?? null);
+    case "schedule":
+      return void (await task().schedule(command.name, command.pattern, command.args));
+    case "outbox_row":
+      return task().outboxRow(command.args, toOptions(command.options));
+    case "work":
+      await define(queue(), command.tasks);
+      return queue().work({ concurrency: command.concurrency, service: command.service, grace: command.grace_ms });
+    default:
+      throw new Error(`unknown command ${command.do}`);
+  }
+}
+
+async function main(): Promise<void> {
+  const holdfast = new Holdfast({ middleware: process.env.TRACE === "1" ? [await tracing()] : [] });
+  const exit = () => holdfast.close().then(() => process.exit(0));
+  for await (const line of createInterface({ input: process.stdin })) {
+    const command = JSON.parse(line) as Command;
+    if (command.run === undefined) {
+      void execute(holdfast, command)
+        .then(
+          (value) => succeed(command, value),
+          (error) => print({ id: command.id, ...failure(error) }),
+        )
+        .then(() => (command.do === "work" ? exit() : undefined));
+      continue;
+    }
+    const inbox = runs.get(command.run);
+    if (!inbox) print({ id: command.id, ...failure(new Error(`run ${command.run} has ended`)) });
+    inbox?.commands.push(command);
+    inbox?.wake?.();
+  }
+  await exit();
+}
+
+void main();

@@ -1,0 +1,16 @@
+import type { TestContext } from "node:test";
+
+/** Puts a test on virtual time, and returns the function that advances it. */
+export function virtualTime(t: TestContext): (millis: number) => Promise<void> {
+  t.mock.timers.enable({ apis: ["setTimeout", "setInterval", "Date"] });
+  // An own property, because a mock would record every call.
+  performance.now = () => Date.now();
+  t.after(() => Reflect.deleteProperty(performance, "now"));
+  return async (millis) => {
+    await new Promise(setImmediate);
+    for (let passed = 0; passed < millis; passed += 100) {
+      t.mock.timers.tick(100);
+      await new Promise(setImmediate);
+    }
+  };
+}

@@ -1,0 +1,166 @@
+// Handlers, steps and options, through the test client.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { z } from "zod";
+import { Holdfast, type HoldfastOptions, type Job } from "../src/index.js";
+import { TestClient } from "../src/testing.js";
+
+function setUp(options?: HoldfastOptions) {
+  const holdfast = new Holdfast(options);
+  return { holdfast, jobs: new TestClient(holdfast), queue: holdfast.queue("Q") };
+}
+
+const turn = () => new Promise(setImmediate);
+
+async function resultOf(handler: (job: Job) => unknown): Promise<unknown> {
+  const job = await setUp()
+    .queue.task("t", (_: void, job) => handler(job))
+    .enqueue();
+  return job.result();
+}
+
+test("options become headers, on top of the task's defaults", async () => {
+  const task = setUp().queue.task<string>("a.b", { priority: "low", delay: "1h", maxAttempts: 3 });
+  const at = new Date("2030-01-02T03:04:05Z");
+  assert.deepEqual(await task.outboxRow("é", { priority: "urgent", at, ttl: "1d12h", backoff: { base: 1500, max: "1m" } }), {
+    subject: "q.a.b",
+    payload_text: '"é"',
+    headers: {
+      "Holdfast-Priority": "9",
+      "Holdfast-Max-Attempts": "3",
+      "Holdfast-Deliver-At": "2030-01-02T03:04:05.000Z",
+      "Holdfast-Backoff": "1500ms,60s",
+      "Nats-TTL": "129600s",
+    },
+  });
+});
+
+test("bad input stores nothing", async () => {
+  const { jobs, queue, holdfast } = setUp();
+  const task = queue.task<unknown>("t");
+  for (const options of [{ key: "a\r\nB: c" }, { delay: "soon" }, { delay: -1 }, { attempts: 3 }, { batches: ["a,b"] }]) {
+    await assert.rejects(task.enqueue(1, options as never), { code: "invalid" });
+  }
+  for (const args of [1n, () => 1, { set: new Set([1]) }, [NaN]]) await assert.rejects(task.enqueue(args), /is not JSON/);
+  await assert.rejects(holdfast.queue("T", { tenantToken: 2 }).task("t").enqueue(), /needs a tenant/);
+  assert.throws(() => queue.task("a.*"), { code: "invalid" });
+  assert.throws(() => new Holdfast({ url: "x" } as never), /unknown option "url"/);
+  assert.deepEqual(jobs.enqueued(task), []);
+});
+
+test("a schema checks enqueues and transforms arguments", async () => {
+  const schema = z.object({ at: z.coerce.date(), count: z.number() });
+  const { queue } = setUp();
+  const task = queue.task("t", { schema }, ({ at }) => at.getTime());
+  assert.equal(await (await task.enqueue({ at: new Date(5), count: 1 })).result(), 5);
+  await assert.rejects(task.enqueue({ at: 1, count: "1" as never }), { code: "invalid", message: /count: / });
+  await assert.rejects((await queue.task<number>("t").enqueue(1)).result(), { code: "dead", reason: "term" });
+});
+
+test("jobs run by time, priority and key, and duplicates are not stored", async () => {
+  const { jobs, queue } = setUp();
+  const ran: string[] = [];
+  const task = queue.task("t", (name: string) => void ran.push(name));
+  await task.enqueue("delayed", { delay: "3d", priority: "urgent" });
+  await task.enqueue("first of key", { key: "k", priority: "low" });
+  await task.enqueue("second of key", { key: "k", priority: "high" });
+  const first = await task.enqueue("unique", { unique: "u" });
+  const second = await task.enqueue("duplicate", { unique: "u" });
+  await task.enqueue("replaced", { debounce: { name: "d", delay: "1m" } });
+  await task.enqueue("debounced", { debounce: { name: "d", delay: "1m" } });
+  await jobs.drain();
+  assert.deepEqual([second.seq, second.duplicate], [first.seq, true]);
+  assert.deepEqual(ran, ["unique", "first of key", "second of key", "debounced", "delayed"]);
+});
+
+test("a workflow repeats no step", async () => {
+  const { queue } = setUp();
+  let charges = 0;
+  const square = queue.task("square", (n: number) => n * n);
+  const order = queue.task("order", async (items: number[], job) => {
+    const paid = await job.step("charge", () => ({ count: ++charges, at: new Date(0), notes: [] as string[] }));
+    paid.notes.push("a change of the handler is not saved");
+    await job.sleep("cool", "2h");
+    const answers = [await job.waitFor("approved", "3d"), (await job.waitFor("never", "1h")) ?? "timeout"];
+    return [paid.at, paid.notes.length, answers, await job.map("all", square, items), await job.map("none", square, [])];
+  });
+  const job = await order.enqueue([2, 3], { tenant: "acme" });
+  await job.signal("approved");
+  assert.deepEqual(await job.result(), ["1970-01-01T00:00:00.000Z", 1, [true, "timeout"], [4, 9], []]);
+  assert.equal(charges, 1);
+});
+
+test("a suspension waits for concurrent steps, and cannot be swallowed", async () => {
+  const calls: string[] = [];
+  const result = await resultOf(async (job) => {
+    const slow = (name: string) => job.step(name, () => turn().then(() => calls.push(name)));
+    try {
+      return await Promise.all([job.sleep("one", "1h"), slow("a").then(() => slow("b")), slow("c"), job.sleep("two", "1h")]);
+    } catch {
+      assert.ok(job.suspended);
+      return "swallowed";
+    }
+  });
+  assert.deepEqual(calls.sort(), ["a", "b", "c"]);
+  assert.ok(Array.isArray(result));
+});
+
+test("mistakes in steps and results are permanent", async () => {
+  const cases: [RegExp, (job: Job) => unknown][] = [
+    [/"a" is used twice/, (job) => job.step("a", () => 1).then(() => job.step("a", () => 2))],
+    [/step "a" is not JSON/, (job) => job.step("a", () => new Map())],
+    [/step "a" cannot be saved.*too large/, (job) => job.step("a", () => "x".repeat(300_000))],
+    [/inside step "a"/, (job) => job.step("a", () => job.sleep("b", 1))],
+    [/saved as a sleep/, (job) => (job.headers["Holdfast-Checkpoint"] ? job.step("a", () => 1) : job.sleep("a", 1))],
+    [/handler succeeded.*not JSON/, () => 1n],
+    [/handler succeeded.*too large/, () => "x".repeat(70_000)],
+  ];
+  for (const [lastError, handler] of cases) await assert.rejects(resultOf(handler), { reason: "term", lastError });
+});
+
+test("drain throws the first error, and a failed child kills its parent", async () => {
+  const { jobs, queue } = setUp();
+  const child = queue.task("child", (): void => {
+    throw new RangeError("out of stock");
+  });
+  const parent = await queue.task("parent", (_: void, job) => job.map("m", child, [undefined])).enqueue();
+  await assert.rejects(jobs.drain(), RangeError);
+  await assert.rejects(parent.result(), { reason: "term", lastError: /JobFailedError.*RangeError: out of stock\n\s+at / });
+});
+
+test("a join reads the results of its fan-out", async () => {
+  const { queue } = setUp();
+  const double = queue.task("double", (n: number) => 2 * n);
+  const join = queue.task("join", (_: void, job) => job.results(double));
+  assert.deepEqual(await (await double.fanOut([1, 2], join)).result(), [2, 4]);
+  assert.deepEqual(await (await double.fanOut([], join)).result(), []);
+});
+
+test("middleware wraps enqueues and runs, and cannot reorder the jobs of one call", async () => {
+  const seen: unknown[] = [];
+  const { jobs, queue } = setUp({
+    middleware: [
+      {
+        async enqueue(job, next) {
+          if (job.args === 1) await turn();
+          if (job.args === 2) throw new Error("refused");
+          job.headers["User"] = `u${String(job.args)}`;
+          return next();
+        },
+        async run(job, next) {
+          seen.push([job.headers["User"], await next()]);
+        },
+      },
+    ],
+  });
+  const outcomes = await queue.task("t", (n: number) => -n).enqueueMany([1, 2, 3].map((args) => ({ args })));
+  await jobs.drain();
+  assert.deepEqual(
+    outcomes.map(({ status }) => status),
+    ["fulfilled", "rejected", "fulfilled"],
+  );
+  assert.deepEqual(seen, [
+    ["u1", -1],
+    ["u3", -3],
+  ]);
+});
