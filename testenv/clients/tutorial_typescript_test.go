@@ -1,0 +1,196 @@
+package clients
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+const typeScriptExamples = "../../docs/examples/typescript"
+
+func TestTypeScriptTutorialQuotesItsExamples(t *testing.T) {
+	page, err := os.ReadFile("../../docs/guide/typescript.md")
+	check(t, err)
+	names, err := filepath.Glob(filepath.Join(typeScriptExamples, "*.ts"))
+	check(t, err)
+	var sources [][]byte
+	for _, name := range names {
+		source, err := os.ReadFile(name)
+		check(t, err)
+		sources = append(sources, source)
+	}
+	blocks := regexp.MustCompile("(?s)```(?:ts|typescript)\n(.*?)```").FindAllSubmatch(page, -1)
+	if len(blocks) == 0 {
+		t.Fatal("the tutorial has no TypeScript")
+	}
+	for _, block := range blocks {
+		if !slices.ContainsFunc(sources, func(source []byte) bool { return bytes.Contains(source, block[1]) }) {
+			t.Errorf("no file of %s contains:\n%s", typeScriptExamples, block[1])
+		}
+	}
+}
+
+// enqueueOnlyScript never closes its client.
+const enqueueOnlyScript = `
+const { Holdfast } = require("@holdfast-mq/client");
+new Holdfast().queue("SCRIPTS").task("t").enqueue(1).then((job) => console.log(job.seq));
+`
+
+// bundledScript has no top-level await, so that it can be bundled in both formats.
+const bundledScript = `
+import { Holdfast } from "@holdfast-mq/client";
+const holdfast = new Holdfast();
+const queue = holdfast.queue("BUNDLES");
+const double = queue.task("double", (n) => 2 * n);
+queue.work();
+double.enqueue(21).then((job) => job.result()).then(async (n) => {
+  console.log(n, (await holdfast.health()).ok);
+  await holdfast.close();
+  console.log((await holdfast.health()).ok);
+});
+`
+
+// edgeRuntimeScript calls the edge function as its runtime would.
+const edgeRuntimeScript = `
+import edge from "./edge.bundle.mjs";
+const request = new Request("http://localhost/", { method: "POST", body: "eve@example.com" });
+const response = await edge.fetch(request, { NATS_URL: process.argv[2] });
+const { seq } = await response.json();
+const { mail } = await import("./mail.js");
+console.log(response.status, await mail.job(seq).result());
+`
+
+func TestTypeScriptTutorial(t *testing.T) {
+	t.Parallel()
+	p := newNodeProject(t)
+	p.succeeds(t, "node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022",
+		"--types", "node", "mail.test.ts", "worker.ts", "main.ts", "order.ts", "edge.ts")
+
+	t.Run("tests", func(t *testing.T) {
+		if out := p.succeeds(t, "node", "--test-reporter=tap", "mail.test.js"); !strings.Contains(out, "# pass 2\n") {
+			t.Errorf("two tests should pass:\n%s", out)
+		}
+	})
+	t.Run("mail", func(t *testing.T) {
+		p.startWorker(t)
+		p.prints(t, "sent welcome to ada@example.com\n2\n", "main.js")
+	})
+	t.Run("order", func(t *testing.T) {
+		const receipt = `{"payment":"pay-17","approvedBy":"Ada","labels":["label for lamp","label for desk"]}`
+		p.prints(t, "charging order 17\n"+receipt+"\n", "order.js", "17")
+	})
+	t.Run("a script that requires the library and only enqueues", func(t *testing.T) {
+		p.prints(t, "1\n", p.write(t, "enqueue.cjs", enqueueOnlyScript))
+	})
+	for format, name := range map[string]string{"esm": "app.mjs", "cjs": "app.cjs"} {
+		t.Run("a bundle in "+format, func(t *testing.T) {
+			bundle := filepath.Join(t.TempDir(), name) // away from node_modules
+			p.succeeds(t, "node_modules/.bin/esbuild", p.write(t, "bundled.js", bundledScript), "--bundle", "--minify",
+				"--platform=node", "--format="+format, "--outfile="+bundle)
+			p.prints(t, "42 true\nfalse\n", bundle)
+		})
+	}
+	t.Run("WebSocket", func(t *testing.T) {
+		// For this platform, esbuild rejects any import of a Node module.
+		p.succeeds(t, "node_modules/.bin/esbuild", "edge.ts", "--bundle", "--platform=browser", "--format=esm",
+			"--outfile=edge.bundle.mjs")
+		p.startWorker(t)
+		p.prints(t, "202 sent welcome to eve@example.com\n", "--experimental-websocket", "--no-warnings",
+			p.write(t, "runtime.js", edgeRuntimeScript), "ws://"+p.webSocket)
+	})
+}
+
+// A nodeProject is a directory with the tutorial's files and the installed tarball, and a server for it.
+type nodeProject struct {
+	server    cluster
+	dir       string
+	webSocket string
+}
+
+func newNodeProject(t *testing.T) nodeProject {
+	t.Helper()
+	pattern := cmp.Or(os.Getenv("NPM_TARBALL"), filepath.Join(binDir, "dist", "*.tgz"))
+	tarballs, err := filepath.Glob(pattern)
+	check(t, err)
+	if len(tarballs) != 1 {
+		t.Fatalf("%d files match %s; run npm pack in clients/js, and set NPM_TARBALL to its result", len(tarballs), pattern)
+	}
+	tarball, err := filepath.Abs(tarballs[0])
+	check(t, err)
+
+	p := nodeProject{dir: t.TempDir()}
+	check(t, os.CopyFS(p.dir, os.DirFS(typeScriptExamples)))
+	install := exec.CommandContext(bounded(t), "npm", "install", "--prefer-offline", "--no-audit", "--no-fund",
+		"--ignore-scripts", tarball, "typescript@5.9.3", "@types/node@20.19.43", "esbuild@0.28.2")
+	install.Dir = p.dir
+	if out, err := install.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", install, err, out)
+	}
+
+	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	check(t, err)
+	p.webSocket = listener.Addr().String()
+	check(t, listener.Close())
+	config := p.write(t, "nats.conf", fmt.Sprintf("websocket { listen: %q, no_tls: true }\n", p.webSocket))
+	p.server = startClusterIn(t, t.TempDir(), 1, "--nats-config", config)
+	return p
+}
+
+// write creates a file in the project and returns its path.
+func (p nodeProject) write(t *testing.T, name, content string) string {
+	t.Helper()
+	path := filepath.Join(p.dir, name)
+	check(t, os.WriteFile(path, []byte(content), 0o600))
+	return path
+}
+
+func (p nodeProject) command(t *testing.T, program string, args ...string) *exec.Cmd {
+	cmd := p.server.command(t, program, args...)
+	cmd.Dir = p.dir
+	return cmd
+}
+
+func (p nodeProject) succeeds(t *testing.T, program string, args ...string) string {
+	t.Helper()
+	cmd := p.command(t, program, args...)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", cmd, err, out)
+	}
+	return string(out)
+}
+
+// prints runs node, which must exit by itself.
+func (p nodeProject) prints(t *testing.T, want string, args ...string) {
+	t.Helper()
+	if got := p.succeeds(t, "node", args...); got != want {
+		t.Errorf("node %s printed:\n%s\nwant:\n%s", strings.Join(args, " "), got, want)
+	}
+}
+
+// startWorker runs the tutorial's worker until the test ends. It must then exit silently on SIGTERM.
+func (p nodeProject) startWorker(t *testing.T) {
+	t.Helper()
+	var out bytes.Buffer
+	worker := p.command(t, "node", "worker.js")
+	worker.Stdout, worker.Stderr = &out, &out
+	worker.Cancel = func() error { return worker.Process.Signal(syscall.SIGTERM) }
+	worker.WaitDelay = time.Minute
+	check(t, worker.Start())
+	t.Cleanup(func() {
+		_ = worker.Wait() // reports the end of the test's context, even after a clean exit
+		if !worker.ProcessState.Success() || out.Len() > 0 {
+			t.Errorf("the worker ended with %s and printed:\n%s", worker.ProcessState, &out)
+		}
+	})
+}
