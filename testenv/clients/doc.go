@@ -13,7 +13,4 @@
 // The tests of the outbox and of the workflow guide need the programs of PostgreSQL, and one of them PgBouncer.
 //
 // bullmqbench.mjs belongs to the job benchmark in testenv/bench, and shares the packages of this directory.
-//
-// Node resolves packages from the directory of a script, so `make clients` copies docs/examples to _examples. There the
-// JavaScript examples are type-checked, linted and run with the packages of this directory.
 package clients

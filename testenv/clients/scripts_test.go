@@ -24,22 +24,22 @@ func TestNatsJS(t *testing.T) {
 	onOneAndThreeNodes(t, func(t *testing.T, c cluster) { c.run(t, "node", "natsjs.mjs") })
 }
 
-// Every directory of docs/examples holds a program that prints the lines of its output.txt, in any order.
+// A directory of docs/examples with an output.txt holds a program that prints those lines, in any order. The others
+// belong to the tutorials, which have their own tests.
 func TestExamples(t *testing.T) {
 	const examples = "../../docs/examples"
 	entries, err := os.ReadDir(examples)
 	check(t, err)
+	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool {
+		_, err := os.Stat(filepath.Join(examples, e.Name(), "output.txt"))
+		return err != nil
+	})
 	commands := map[string][]string{}
 	for _, e := range entries {
-		if e.IsDir() {
-			commands[e.Name()] = buildExample(t, filepath.Join(examples, e.Name()))
-		}
+		commands[e.Name()] = buildExample(t, filepath.Join(examples, e.Name()))
 	}
 	onOneAndThreeNodes(t, func(t *testing.T, c cluster) {
 		for _, e := range entries {
-			if !e.IsDir() {
-				continue
-			}
 			t.Run(e.Name(), func(t *testing.T) {
 				if commands[e.Name()][0] == "" {
 					t.Fatal("PYTHON must name an interpreter that has nats-py; make clients sets it")
@@ -58,12 +58,9 @@ func TestExamples(t *testing.T) {
 	})
 }
 
-// buildExample returns the command that runs the main.mjs, the main.py or the Go program in dir.
+// buildExample returns the command that runs the main.py or the Go program in dir.
 func buildExample(t *testing.T, dir string) []string {
 	t.Helper()
-	if _, err := os.Stat(filepath.Join(dir, "main.mjs")); err == nil {
-		return []string{"node", filepath.Join("_examples", filepath.Base(dir), "main.mjs")}
-	}
 	if _, err := os.Stat(filepath.Join(dir, "main.py")); err == nil {
 		return []string{os.Getenv("PYTHON"), "-B", filepath.Join(dir, "main.py")}
 	}
