@@ -117,7 +117,7 @@ deploy-check: ## docs/deploy with the real tools (needs promtool, systemd-analyz
 test: ## the fast tests, shuffled (PKG=./storage/...; SOAK=1 adds the long ones)
 	@# Compile first. Compilers that run beside the tests starve their clusters, which then elect new leaders.
 	go list -test -export $(PKG) >/dev/null
-	$(IN_MEMORY) go test -vet=off $(TEST_FLAGS) $(if $(filter ./...,$(PKG)),$(SLOWEST)) $(PKG)
+	$(IN_MEMORY) go test -vet=off -exec "'$(CURDIR)/.ci/test-priority'" $(TEST_FLAGS) $(if $(filter ./...,$(PKG)),$(SLOWEST)) $(PKG)
 	$(if $(filter ./...,$(PKG)),cd testenv/lazyfs && go vet ./... && go test $(TEST_FLAGS) ./...)
 
 race: ## the tests under the race detector, but for those that only drive processes

@@ -19,6 +19,7 @@ import (
 // groupConfig is what a Host gives a group.
 type groupConfig struct {
 	Timeouts    Timeouts
+	ElectAfter  time.Duration
 	Retention   Retention
 	FS          storage.FS
 	Dir         string // of the group

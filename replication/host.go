@@ -47,6 +47,9 @@ type Config struct {
 	Buffers func(replicas int) Buffers
 	// Timeouts, default LAN. The same on all nodes.
 	Timeouts Timeouts
+	// ElectAfter is for tests on a busy machine. If it exceeds Timeouts.Heartbeat, leaders and followers tolerate silence
+	// for this long before an election. A replica that has just started campaigns as early as without it.
+	ElectAfter time.Duration
 	// RecoveryWait is how long a replica that found its log unsealed waits for all voters before it helps elect a
 	// leader without them. The default is DefaultRecoveryWait.
 	RecoveryWait time.Duration
@@ -267,7 +270,7 @@ func (h *Host) listen(ctx context.Context) error {
 
 func (h *Host) groupConfig(id uint32) groupConfig {
 	c := groupConfig{
-		Timeouts: h.cfg.Timeouts, Retention: h.cfg.Retention, FS: h.cfg.FS,
+		Timeouts: h.cfg.Timeouts, ElectAfter: h.cfg.ElectAfter, Retention: h.cfg.Retention, FS: h.cfg.FS,
 		Dir: h.cfg.groupDir(id),
 		Log: h.cfg.Log, Store: h.cfg.Store, Incarnation: h.identity.first(id),
 	}

@@ -57,7 +57,7 @@ func (g *Group) start(ctx context.Context, r *replica) (*instance, error) {
 	}
 	r.store.Resume()
 	logger := raftlogger.New(g.log, g.host.cfg.NodeID, in.silenceExpected)
-	conf := raftConfig(raft.ServerID(r.server), g.cfg.Timeouts, g.cfg.Retention, logger)
+	conf := raftConfig(raft.ServerID(r.server), g.cfg.raftTimeouts(), g.cfg.Retention, logger)
 	conf.NotifyCh = in.notify
 	in.raft, err = raft.NewRaft(conf, r.fsm, r.logs, r.logs, r.snaps, trans)
 	if err != nil {
@@ -68,6 +68,9 @@ func (g *Group) start(ctx context.Context, r *replica) (*instance, error) {
 	ctx, in.cancel = context.WithCancel(ctx)
 	in.routines.Go(func() { in.watchLeadership(ctx) })
 	in.routines.Go(func() { in.watchLeaders(ctx) })
+	if g.cfg.raftTimeouts() != g.cfg.Timeouts {
+		in.routines.Go(func() { in.startFirstElection(ctx) })
+	}
 	in.hurry()
 	return in, nil
 }
@@ -192,8 +195,7 @@ func (in *instance) answered(err error) {
 }
 
 // hurry lets the only voter of a group elect itself at once, instead of waiting one
-// or two heartbeat timeouts for a leader that cannot be: a follower that is given a
-// shorter heartbeat timeout looks whether to campaign at that moment.
+// or two heartbeat timeouts for a leader that cannot be.
 func (in *instance) hurry() {
 	servers := in.raft.GetConfiguration().Configuration().Servers
 	only := func(s raft.Server) bool {
@@ -202,10 +204,16 @@ func (in *instance) hurry() {
 	if len(servers) == 0 || in.leads() || !all(servers, only) {
 		return
 	}
+	in.expireFollowerTimer()
+}
+
+// expireFollowerTimer makes a follower campaign now, unless it has heard from a leader within the heartbeat timeout.
+// Raft checks that whenever the timeout is shortened.
+func (in *instance) expireFollowerTimer() {
 	r := in.raft.ReloadableConfig()
 	r.HeartbeatTimeout--
 	if err := in.raft.ReloadConfig(r); err != nil {
-		in.g.log.Debug("the only voter waits for its election", zap.Error(err))
+		in.g.log.Debug("cannot start the election early", zap.Error(err))
 	}
 }
 

@@ -86,7 +86,8 @@ func (n *Node) startGroups(context.Context) error {
 			TailBytes: n.cfg.LogTailBytes(),
 		},
 		Retention: n.cfg.LogRetention(), Short: n.disk.Short, RecoveryWait: n.cfg.RecoveryWait, Store: n.openCaches(),
-		Handler: gate.Handler, Nodes: n.peers.Live, LastAddress: n.peers.LastHeard, Others: n.cfg.ExpectsOthers(),
+		ElectAfter: n.cfg.ElectAfter,
+		Handler:    gate.Handler, Nodes: n.peers.Live, LastAddress: n.peers.LastHeard, Others: n.cfg.ExpectsOthers(),
 		MoveRate: int64(n.cfg.MoveBytesPerSecond()), Buffers: n.cfg.ReplicaBuffers,
 		Spare: n.disk.Spare, Restarting: n.state.Restarting, Fatal: n.state.Fail, Logger: n.log.Named("raft"),
 	})

@@ -108,6 +108,9 @@ type Config struct {
 	// Retention is how much log the stream groups keep after a snapshot; zero = the default. Tests lower it to force a
 	// snapshot transfer.
 	Retention replication.Retention `kong:"-"`
+	// ElectAfter is how long leaders and followers tolerate silence before an election; 0 = as Profile says. Tests raise it
+	// to keep their leaders on a busy machine.
+	ElectAfter time.Duration `kong:"-"`
 
 	// Membership holds the rules that choose the voters, except MaxVoters. Zero fields mean their defaults. Tests
 	// shorten its timeouts.

@@ -1,0 +1,35 @@
+package replication
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+)
+
+// raftTimeouts applies Config.ElectAfter. The transport keeps the shorter heartbeat timeout for the lease and for the
+// delay of votes after a start. That is safe, because followers then withhold their votes for longer than the lease needs.
+func (c *groupConfig) raftTimeouts() Timeouts {
+	t := c.Timeouts
+	if c.ElectAfter <= t.Heartbeat {
+		return t
+	}
+	heartbeat := c.ElectAfter + time.Millisecond // expireFollowerTimer shortens it, and it must not fall below Lease
+	return Timeouts{
+		Heartbeat: heartbeat, Election: heartbeat, Lease: c.ElectAfter,
+		Commit: min(t.Commit, t.Heartbeat/10), // Raft's heartbeat interval; idle appends now renew the lease
+	}
+}
+
+// startFirstElection campaigns after the unextended heartbeat timeout, until the group has had a leader.
+func (in *instance) startFirstElection(ctx context.Context) {
+	for timeout := in.g.cfg.Timeouts.Heartbeat; ; in.expireFollowerTimer() {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(timeout + rand.N(timeout)):
+		}
+		if _, leader := in.raft.LeaderWithID(); leader != "" {
+			return
+		}
+	}
+}
