@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // backupClient fills a cluster before a backup, and checks a restored one.
@@ -31,13 +32,7 @@ type backupClient struct {
 
 func newBackupClient(ctx context.Context, t *testing.T, url string) *backupClient {
 	t.Helper()
-	c := &backupClient{t: t, ctx: ctx, url: url}
-	nc, err := nats.Connect(url, nats.NoReconnect(), nats.Timeout(time.Minute)) // a restarted node holds clients back
-	c.must(err)
-	t.Cleanup(nc.Close)
-	c.js, err = jetstream.New(nc)
-	c.must(err)
-	return c
+	return &backupClient{t, ctx, url, testcluster.Connect(t, url, nats.NoReconnect())}
 }
 
 func (c *backupClient) must(err error) {

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // checkOneCopyOfEachStream checks that an archive has exactly the messages of its manifest, and no trace of a move.
@@ -50,7 +51,7 @@ func checkOneCopyOfEachStream(t *testing.T, file string) *archive.Manifest {
 func TestBackupsFinishWhileStreamsMoveAllTheTime(t *testing.T) {
 	needsSoak(t)
 	t.Parallel()
-	c := newPlacedCluster(t, t.TempDir(), []string{"n1", "n2", "n3"}, nil)
+	c := newPlacedTest(t, testcluster.Options{}, "n1", "n2", "n3")
 	c.must(c.Start(c.ctx))
 	c.settle()
 	client := c.client("n1")
@@ -91,7 +92,7 @@ func TestBackupsFinishWhileStreamsMoveAllTheTime(t *testing.T) {
 
 	dir := t.TempDir()
 	wantRun(t, shell.ExitOK, []string{"restore", file, "--data-dir", filepath.Join(dir, "a"), "--node-id", "a"})
-	restored := newPlacedCluster(t, dir, []string{"a"}, nil)
+	restored := newPlacedTest(t, testcluster.Options{Dir: dir}, "a")
 	restored.must(restored.Start(restored.ctx))
 	client = restored.client("a")
 	for _, name := range streams {

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 func restorePart(t *testing.T, file, dir, id, part string) {
@@ -20,10 +22,9 @@ func restorePart(t *testing.T, file, dir, id, part string) {
 }
 
 // awaitReason waits until a node gives a reason why it is not ready.
-func (c *placedCluster) awaitReason(id, text string) {
+func (c *placedTest) awaitReason(id, text string) {
 	c.t.Helper()
-	running, err := c.node(id).Running()
-	c.must(err)
+	running := c.Running(id)
 	poll.Until(c.t, func() error {
 		if why := strings.Join(running.Readiness(), "; "); !strings.Contains(why, text) {
 			return fmt.Errorf("%s: %q lacks %q", id, why, text)
@@ -35,7 +36,7 @@ func (c *placedCluster) awaitReason(id, text string) {
 func TestBackupThroughANodeThatLacksGroupsRestoresWholeAndInParts(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "jobs.backup")
-	source := newPlacedCluster(t, t.TempDir(), []string{"n1", "n2", "n3", "n4"}, nil)
+	source := newPlacedTest(t, testcluster.Options{}, "n1", "n2", "n3", "n4")
 	source.must(source.Start(source.ctx))
 	source.settle()
 	client := source.client("n1")
@@ -46,17 +47,17 @@ func TestBackupThroughANodeThatLacksGroupsRestoresWholeAndInParts(t *testing.T) 
 	wantRun(t, shell.ExitOK, []string{"backup", file, "--admin", source.admin("n4")})
 	stopLoad()
 	poll.Until(t, func() error {
-		if left, err := filepath.Glob(filepath.Join(source.dir, "*", "groups", "*", "state", "out-*")); len(left) > 0 || err != nil {
+		if left, err := filepath.Glob(filepath.Join(source.Dir, "*", "groups", "*", "state", "out-*")); len(left) > 0 || err != nil {
 			return errors.Join(fmt.Errorf("checkpoints are left: %v", left), err)
 		}
 		return nil
 	})
 	source.must(source.Stop(source.ctx))
-	wantRun(t, shell.ExitOK, []string{"check", filepath.Join(source.dir, "n4")})
-	wantRun(t, shell.ExitOK, []string{"dump", filepath.Join(source.dir, "n4")})
-	wantRun(t, shell.ExitOK, []string{"salvage", filepath.Join(source.dir, "n4"), t.TempDir()}, "1 messages")
+	wantRun(t, shell.ExitOK, []string{"check", filepath.Join(source.Dir, "n4")})
+	wantRun(t, shell.ExitOK, []string{"dump", filepath.Join(source.Dir, "n4")})
+	wantRun(t, shell.ExitOK, []string{"salvage", filepath.Join(source.Dir, "n4"), t.TempDir()}, "1 messages")
 
-	check := func(c *placedCluster) {
+	check := func(c *placedTest) {
 		client := c.client("a")
 		for _, name := range streams {
 			c.publish(client, name, 2)
@@ -69,7 +70,7 @@ func TestBackupThroughANodeThatLacksGroupsRestoresWholeAndInParts(t *testing.T) 
 		dir := t.TempDir()
 		wantRun(t, shell.ExitOK, []string{"restore", file, "--data-dir", filepath.Join(dir, "a"), "--node-id", "a"},
 			"--groups 4 --copies 3")
-		c := newPlacedCluster(t, dir, []string{"a"}, func(c *node.Config) { c.Copies = 0 })
+		c := newPlacedTest(t, testcluster.Options{Dir: dir, Configure: func(c *node.Config) { c.Copies = 0 }}, "a")
 		c.must(c.Start(c.ctx))
 		check(c)
 	})
@@ -79,15 +80,15 @@ func TestBackupThroughANodeThatLacksGroupsRestoresWholeAndInParts(t *testing.T) 
 		for i, id := range ids {
 			restorePart(t, file, dir, id, fmt.Sprintf("%d/3", 3-i))
 		}
-		c := newPlacedCluster(t, dir, ids, nil)
-		c.must(c.node("a").Start(c.ctx))
+		c := newPlacedTest(t, testcluster.Options{Dir: dir}, ids...)
+		c.Launch("a")
 		c.awaitReason("a", "waits for the node with part 1/3")
-		c.must(c.node("c").Start(c.ctx))
+		c.Launch("c")
 		c.awaitReason("a", "lacks part 2/3 of")
 		c.must(c.Start(c.ctx))
 		for _, id := range ids {
 			var held []replication.Status
-			if c.must(c.get(id, "/raft", &held)); len(held) != 5 {
+			if c.must(c.Admin(id, http.MethodGet, "/raft", &held)); len(held) != 5 {
 				t.Errorf("the cluster has opened, and %s holds %d groups", id, len(held))
 			}
 		}
@@ -99,7 +100,7 @@ func TestRestoreRejectsAWrongPart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	files := []string{filepath.Join(dir, "first"), filepath.Join(dir, "second")}
-	source := backupCluster(t, t.TempDir(), []string{"n1"}, nil)
+	source := backupCluster(t, testcluster.Options{}, "n1")
 	queueTest{t: t}.must(source.Start(t.Context()))
 	for _, file := range files {
 		wantRun(t, shell.ExitOK, []string{"backup", file, "--admin", source.Nodes[0].Config().AdminListen})
@@ -113,18 +114,17 @@ func TestRestoreRejectsAWrongPart(t *testing.T) {
 	restorePart(t, files[0], dir, "repeated", "2/3")
 	restorePart(t, files[1], dir, "foreign", "3/3")
 	restorePart(t, files[0], dir, "miscounted", "3/4")
-	c := newPlacedCluster(t, dir, []string{"a", "b", "repeated", "foreign", "miscounted"}, func(c *node.Config) {
+	c := newPlacedTest(t, testcluster.Options{Dir: dir, Configure: func(c *node.Config) {
 		c.Groups, c.Membership.Stable = 2, 0 // the wrong nodes get no vote before they exit
-	})
-	c.must(errors.Join(c.node("a").Start(c.ctx), c.node("b").Start(c.ctx)))
+	}}, "a", "b", "repeated", "foreign", "miscounted")
+	c.Launch("a", "b")
 	c.awaitReason("a", "lacks part 3/3 of")
 	wrong := map[string]string{"repeated": "node b has already brought", "foreign": "another backup", "miscounted": "in 3 parts"}
 	for id := range wrong {
-		c.must(c.node(id).Start(c.ctx))
+		c.Launch(id)
 	}
 	for id, text := range wrong {
-		running, err := c.node(id).Running()
-		c.must(err)
+		running := c.Running(id)
 		select {
 		case err := <-running.Failed():
 			if _, usage := errors.AsType[*node.ConfigError](err); !usage || !strings.Contains(err.Error(), text) {

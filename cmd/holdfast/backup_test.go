@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,7 +18,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/internal/archive"
 	"github.com/holdfast-mq/holdfast/cmd/node"
@@ -25,6 +25,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // wantRun runs a command line and checks its exit code, and that its output has the texts.
@@ -37,55 +38,28 @@ func wantRun(t *testing.T, code int, args []string, texts ...string) (stdout str
 	return stdout
 }
 
-// backupCluster describes nodes with two stream groups. Several find each other by --peers, unless change turns on gossip.
-func backupCluster(t *testing.T, dir string, ids []string, change func(all []node.Config, c *node.Config)) *testenv.Cluster {
+// backupCluster describes stopped nodes with two stream groups.
+func backupCluster(t *testing.T, options testcluster.Options, ids ...string) *testcluster.Cluster {
 	t.Helper()
-	q, ports := queueTest{t: t}, testenv.NewPorts(t)
-	configs, peers := make([]node.Config, len(ids)), []string{}
-	for i, id := range ids {
-		c := &configs[i]
-		*c = node.Config{NodeID: id, DataDir: filepath.Join(dir, id), Groups: 2, SegmentSize: 1 << 20}
-		c.Membership.Stable = 100 * time.Millisecond
-		for _, addr := range []*string{&c.RaftListen, &c.RouteListen, &c.SerfListen, &c.AdminListen} {
-			var err error
-			*addr, err = ports.Address()
-			q.must(err)
+	configure := options.Configure
+	options.Configure = func(c *node.Config) {
+		c.Groups, c.SegmentSize, c.Membership.Stable = 2, 1<<20, 100*time.Millisecond
+		c.SerfListen = cmp.Or(c.SerfListen, "127.0.0.1:0") // as on the command line, also with --peers
+		if configure != nil {
+			configure(c)
 		}
-		peers = append(peers, id+"="+c.RaftListen)
 	}
-	cluster := &testenv.Cluster{}
-	for i := range configs {
-		c := configs[i]
-		if change != nil {
-			change(configs, &c)
-		} else if len(ids) > 1 {
-			c.Peers = peers
-		}
-		n, err := testenv.NewNode(c, ports)
-		q.must(err)
-		cluster.Nodes = append(cluster.Nodes, n)
-	}
-	t.Cleanup(func() { q.must(cluster.Stop(context.WithoutCancel(t.Context()))) })
-	return cluster
-}
-
-func byGossip(all []node.Config, c *node.Config) {
-	c.BootstrapExpect = len(all)
-	for i := range all {
-		c.Join = append(c.Join, all[i].SerfListen)
-	}
+	return testcluster.New(t, options, ids...)
 }
 
 // followerOf returns the admin address of a node that leads no stream group; three nodes with two groups have one.
-func followerOf(t *testing.T, c *testenv.Cluster) string {
+func followerOf(t *testing.T, c *testcluster.Cluster) string {
 	t.Helper()
 	for _, n := range c.Nodes {
-		running, err := n.Running()
-		queueTest{t: t}.must(err)
 		var groups []replication.Status
-		queueTest{t: t}.must((&operate.Flags{Admin: running.AdminURL(), Timeout: time.Minute}).Get(t.Context(), "/raft", &groups))
+		queueTest{t: t}.must(c.Admin(n.ID(), http.MethodGet, "/raft", &groups))
 		if !slices.ContainsFunc(groups[1:], func(g replication.Status) bool { return g.Role == replication.RoleLeader }) {
-			return running.AdminURL()
+			return c.Running(n.ID()).AdminURL()
 		}
 	}
 	t.Fatal("every node leads a stream group")
@@ -98,7 +72,7 @@ func TestBackupUnderLoadRestoresIntoNewClusters(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	q, file := queueTest{t: t}, filepath.Join(t.TempDir(), "jobs.backup")
-	source := backupCluster(t, t.TempDir(), []string{"n1", "n2", "n3"}, nil)
+	source := backupCluster(t, testcluster.Options{}, "n1", "n2", "n3")
 	q.must(source.Start(ctx))
 	client := newBackupClient(ctx, t, source.Nodes[0].URL())
 	client.addJobs()
@@ -119,10 +93,7 @@ func TestBackupUnderLoadRestoresIntoNewClusters(t *testing.T) {
 	wantRun(t, shell.ExitUsage, args, "exists")
 	q.must(source.Stop(ctx))
 
-	for name, c := range map[string]struct {
-		ids    []string
-		change func([]node.Config, *node.Config)
-	}{"one node": {[]string{"c"}, nil}, "peers": {[]string{"a", "b", "c"}, nil}, "gossip": {[]string{"a", "b", "c"}, byGossip}} {
+	for name, ids := range map[string][]string{"one node": {"c"}, "peers": {"a", "b", "c"}, "gossip": {"a", "b", "c"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -132,14 +103,14 @@ func TestBackupUnderLoadRestoresIntoNewClusters(t *testing.T) {
 			data := filepath.Join(dir, "c")
 			wantRun(t, shell.ExitOK, []string{"restore", file, "--data-dir", data, "--node-id", "c"}, "Restoring: 100%", "--groups 2")
 			wantRun(t, shell.ExitOK, []string{"check", data})
-			cluster := backupCluster(t, dir, c.ids, c.change)
-			restored := cluster.Nodes[len(c.ids)-1]
+			cluster := backupCluster(t, testcluster.Options{Dir: dir, Gossip: name == "gossip"}, ids...)
+			restored := cluster.Nodes[len(ids)-1]
 			if name == "gossip" { // with --peers, the empty nodes start first
 				q.must(restored.Start(ctx))
 				checkWaitsForVoters(ctx, t, restored)
 			}
 			q.must(cluster.Start(ctx))
-			for _, id := range c.ids {
+			for _, id := range ids {
 				who, _, err := replication.ReadIdentity(storage.DefaultFS(), filepath.Join(dir, id))
 				if first, _, _ := replication.ReadIdentity(storage.DefaultFS(), data); err != nil ||
 					who.Cluster != first.Cluster || who.Cluster == result.Cluster {
@@ -147,7 +118,7 @@ func TestBackupUnderLoadRestoresIntoNewClusters(t *testing.T) {
 				}
 			}
 			q.must(restored.Stop(ctx)) // the others must have the data and the votes
-			if len(c.ids) == 1 {
+			if len(ids) == 1 {
 				q.must(restored.Start(ctx))
 			}
 			q.must(cluster.WaitReady(ctx))

@@ -14,7 +14,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // jobTest runs "holdfast job" on the queue Q, and is its publisher and worker.
@@ -195,11 +195,8 @@ func TestJobCommandsWithoutAHistory(t *testing.T) {
 
 func TestJobWaitSurvivesARestartOfTheLeader(t *testing.T) {
 	t.Parallel()
-	cluster, err := testenv.StartCluster(t.Context(), 1, t.TempDir(), &testenv.Ports{}, nil)
+	cluster := testcluster.Start(t, 1, testcluster.Options{})
 	q := queueTest{t: t}
-	q.must(err)
-	t.Cleanup(func() { q.must(cluster.Stop(context.WithoutCancel(t.Context()))) })
-	q.must(cluster.WaitReady(t.Context()))
 	n := cluster.Nodes[0]
 	q.url = n.URL()
 	j := newJobTest(q, "")

@@ -13,61 +13,48 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/replication"
-	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
-// placedCluster is nodes with --copies 3 in this process.
-type placedCluster struct {
-	*testenv.Cluster
+// placedTest is a test of nodes with --copies 3.
+type placedTest struct {
+	*testcluster.Cluster
 	queueTest
 	ctx context.Context //nolint:containedctx // the test's
-	dir string
 }
 
-// newPlacedCluster describes stopped nodes with four stream groups, so that each of four nodes lacks one.
-func newPlacedCluster(t *testing.T, dir string, ids []string, change func(*node.Config)) *placedCluster {
+// newPlacedTest describes stopped nodes with four stream groups, so that each of four nodes lacks one.
+func newPlacedTest(t *testing.T, options testcluster.Options, ids ...string) *placedTest {
 	t.Helper()
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	t.Cleanup(cancel)
-	cluster := backupCluster(t, dir, ids, func(all []node.Config, c *node.Config) {
-		byGossip(all, c)
+	configure := options.Configure
+	options.Gossip, options.Configure = true, func(c *node.Config) {
 		c.Copies, c.Groups, c.PlacementTuning = 3, 4, "stable=200ms"
-		if change != nil {
-			change(c)
+		if configure != nil {
+			configure(c)
 		}
-	})
-	return &placedCluster{cluster, queueTest{t: t}, ctx, dir}
+	}
+	return &placedTest{backupCluster(t, options, ids...), queueTest{t: t}, ctx}
 }
 
-func (c *placedCluster) node(id string) *testenv.Node {
-	c.t.Helper()
-	n, err := c.Node(id)
-	c.must(err)
-	return n
-}
+func (c *placedTest) admin(id string) string { return c.Get(id).Config().AdminListen }
 
-func (c *placedCluster) admin(id string) string { return c.node(id).Config().AdminListen }
-
-func (c *placedCluster) client(id string) *backupClient {
-	return newBackupClient(c.ctx, c.t, c.node(id).URL())
-}
-
-func (c *placedCluster) get(id, path string, out any) error {
-	return (&operate.Flags{Admin: c.admin(id), Timeout: time.Minute}).Get(c.ctx, path, out)
+func (c *placedTest) client(id string) *backupClient {
+	return newBackupClient(c.ctx, c.t, c.Get(id).URL())
 }
 
 // settle waits until every stream group has three healthy voters and no other replica, and every node at most its share. It
 // returns the voters of all groups.
-func (c *placedCluster) settle() (voters map[uint32][]string) {
+func (c *placedTest) settle() (voters map[uint32][]string) {
 	c.t.Helper()
 	poll.Until(c.t, func() error {
 		var a node.Availability
-		if err := c.get(c.Nodes[0].ID(), "/availability", &a); err != nil {
+		if err := c.Admin(c.Nodes[0].ID(), http.MethodGet, "/availability", &a); err != nil {
 			return err
 		}
 		voters = make(map[uint32][]string)
@@ -84,7 +71,7 @@ func (c *placedCluster) settle() (voters map[uint32][]string) {
 		share, total := (3*(len(a.Groups)-1)+len(c.Nodes)-1)/len(c.Nodes), 0
 		for _, n := range c.Nodes {
 			var held []replication.Status
-			if err := c.get(n.ID(), "/raft", &held); err != nil || len(held)-1 > share {
+			if err := c.Admin(n.ID(), http.MethodGet, "/raft", &held); err != nil || len(held)-1 > share {
 				return errors.Join(fmt.Errorf("%s holds %d stream groups", n.ID(), len(held)-1), err)
 			}
 			total += len(held) - 1
@@ -98,7 +85,7 @@ func (c *placedCluster) settle() (voters map[uint32][]string) {
 }
 
 // addStreams creates the streams S0 to S3, each with one message, and returns them by group.
-func (c *placedCluster) addStreams(client *backupClient) map[uint32]string {
+func (c *placedTest) addStreams(client *backupClient) map[uint32]string {
 	c.t.Helper()
 	for i := range 4 {
 		name := "S" + strconv.Itoa(i)
@@ -117,7 +104,7 @@ func (c *placedCluster) addStreams(client *backupClient) map[uint32]string {
 }
 
 // streamGroups returns the group of each stream.
-func (c *placedCluster) streamGroups() map[string]uint32 {
+func (c *placedTest) streamGroups() map[string]uint32 {
 	c.t.Helper()
 	var jsz struct {
 		Accounts []struct {
@@ -127,7 +114,7 @@ func (c *placedCluster) streamGroups() map[string]uint32 {
 			} `json:"stream_detail"`
 		} `json:"account_details"`
 	}
-	c.must(c.get(c.Nodes[0].ID(), "/jsz?streams=true&raft=true", &jsz))
+	c.must(c.Admin(c.Nodes[0].ID(), http.MethodGet, "/jsz?streams=true&raft=true", &jsz))
 	groups := make(map[string]uint32)
 	for _, account := range jsz.Accounts {
 		for _, s := range account.Streams {
@@ -141,16 +128,12 @@ func (c *placedCluster) streamGroups() map[string]uint32 {
 }
 
 // publish stores a message, which must be the nth of its stream. It waits for the stream's group to serve.
-func (c *placedCluster) publish(client *backupClient, stream string, nth uint64) {
+func (c *placedTest) publish(client *backupClient, stream string, nth uint64) {
 	c.t.Helper()
+	testcluster.Publish(c.t, client.js, stream, "")
 	var stored jetstream.Stream
-	poll.Until(c.t, func() error {
-		ctx, cancel := context.WithTimeout(c.ctx, 2*time.Second)
-		defer cancel()
-		_, err := client.js.Publish(ctx, stream, nil, jetstream.WithMsgID(strconv.FormatUint(nth, 10)))
-		if err == nil {
-			stored, err = client.js.Stream(ctx, stream)
-		}
+	testcluster.Retry(c.t, func(ctx context.Context) (err error) {
+		stored, err = client.js.Stream(ctx, stream)
 		return err
 	})
 	if got := stored.CachedInfo().State.Msgs; got != nth {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -13,7 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 func TestQueueHistoryFromCreationToDeletion(t *testing.T) {
@@ -65,11 +64,7 @@ func TestOnlyEditGivesAnExistingQueueAHistory(t *testing.T) {
 func TestQueueAddSaysWhyAnOlderClusterHasNoHistory(t *testing.T) {
 	t.Parallel()
 	q := queueTest{t: t}
-	cluster, err := testenv.StartCluster(t.Context(), 1, t.TempDir(), &testenv.Ports{},
-		func(c *node.Config) { c.Feature = jsapi.JobControlLevel - 1 })
-	q.must(err)
-	t.Cleanup(func() { q.must(cluster.Stop(context.WithoutCancel(t.Context()))) })
-	q.must(cluster.WaitReady(t.Context()))
+	cluster := testcluster.Start(t, 1, testcluster.Options{Configure: func(c *node.Config) { c.Feature = jsapi.JobControlLevel - 1 }})
 	q.url = cluster.Nodes[0].URL()
 	q.want(shell.ExitOK, "add Q --json", "has no history", "feature level", `"allow_msg_ttl": false`)
 	q.want(shell.ExitFailed, "edit Q --history", "feature level")

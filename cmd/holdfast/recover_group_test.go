@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,10 +12,11 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // untilRun repeats a command line until it has this exit code, and this text in its output.
-func (c *placedCluster) untilRun(code int, text string, args ...string) {
+func (c *placedTest) untilRun(code int, text string, args ...string) {
 	c.t.Helper()
 	poll.Until(c.t, func() error {
 		if got, stdout, stderr := try(c.t, args...); got != code || !strings.Contains(stdout+stderr, text) {
@@ -27,11 +27,11 @@ func (c *placedCluster) untilRun(code int, text string, args ...string) {
 }
 
 // awaitQuarantine waits until a node has quarantined a replica of a group, whether it holds that group now or not.
-func (c *placedCluster) awaitQuarantine(id string, group uint32) {
+func (c *placedTest) awaitQuarantine(id string, group uint32) {
 	c.t.Helper()
 	poll.Until(c.t, func() error {
-		held, _ := filepath.Glob(filepath.Join(c.dir, id, "groups", fmt.Sprint(group), "damaged-*"))
-		gone, _ := filepath.Glob(filepath.Join(c.dir, id, "damaged-*", fmt.Sprint("group-", group)))
+		held, _ := filepath.Glob(filepath.Join(c.Dir, id, "groups", fmt.Sprint(group), "damaged-*"))
+		gone, _ := filepath.Glob(filepath.Join(c.Dir, id, "damaged-*", fmt.Sprint("group-", group)))
 		if len(held)+len(gone) == 0 {
 			return fmt.Errorf("%s has not quarantined group %d", id, group)
 		}
@@ -47,7 +47,7 @@ func TestOneGroupIsRecoveredAndAnotherDroppedWhileTheOthersServe(t *testing.T) {
 	needsSoak(t)
 	t.Parallel()
 	ids := []string{"n1", "n2", "n3", "n4"}
-	c := newPlacedCluster(t, t.TempDir(), ids, nil)
+	c := newPlacedTest(t, testcluster.Options{Failover: true}, ids...)
 	c.must(c.Start(c.ctx))
 	voters := c.settle()
 	streams := c.addStreams(c.client("n1"))
@@ -72,7 +72,7 @@ func TestOneGroupIsRecoveredAndAnotherDroppedWhileTheOthersServe(t *testing.T) {
 	for _, id := range ids { // a backup makes the node catch up: a survivor that lags would lose a message
 		wantRun(t, shell.ExitOK, []string{"backup", filepath.Join(t.TempDir(), "b"), "--admin", c.admin(id)})
 	}
-	c.must(errors.Join(c.node(dead[0]).Kill(c.ctx), c.node(dead[1]).Kill(c.ctx)))
+	c.Kill(dead[0], dead[1])
 
 	c.untilRun(shell.ExitFailed, "give --survivor "+survivor, append(recoverArgs, other)...)
 	c.untilRun(shell.ExitOK, survivor+"/", append(recoverArgs, survivor)...)
@@ -81,10 +81,10 @@ func TestOneGroupIsRecoveredAndAnotherDroppedWhileTheOthersServe(t *testing.T) {
 	}
 
 	c.untilRun(shell.ExitFailed, "node "+other+" has a healthy replica", append(dropArgs, "--confirm")...)
-	c.must(c.node(other).Kill(c.ctx))
-	c.must(os.RemoveAll(filepath.Join(c.dir, other, "groups", fmt.Sprint(dropped))))
-	wantRun(t, shell.ExitCorrupt, []string{"check", filepath.Join(c.dir, other)}, "its directory is missing")
-	c.must(c.node(other).Start(c.ctx))
+	c.Kill(other)
+	c.must(os.RemoveAll(filepath.Join(c.Dir, other, "groups", fmt.Sprint(dropped))))
+	wantRun(t, shell.ExitCorrupt, []string{"check", filepath.Join(c.Dir, other)}, "its directory is missing")
+	c.Launch(other)
 	c.untilRun(shell.ExitUsage, streams[dropped], dropArgs...)
 	c.untilRun(shell.ExitOK, "was dropped", append(dropArgs, "--confirm")...)
 	poll.Until(t, func() error {
@@ -94,7 +94,7 @@ func TestOneGroupIsRecoveredAndAnotherDroppedWhileTheOthersServe(t *testing.T) {
 	c.publish(client, streams[dropped], 1)
 
 	// The lost nodes return. They are a majority of both groups as those were.
-	c.must(errors.Join(c.node(dead[0]).Start(c.ctx), c.node(dead[1]).Start(c.ctx)))
+	c.Launch(dead[0], dead[1])
 	client = c.client(dead[0])
 	c.publish(client, streams[recovered], 3)
 	c.publish(client, streams[dropped], 2)
@@ -111,13 +111,13 @@ func TestOneGroupIsRecoveredAndAnotherDroppedWhileTheOthersServe(t *testing.T) {
 	file, dir := filepath.Join(t.TempDir(), "jobs.backup"), t.TempDir()
 	wantRun(t, shell.ExitOK, []string{"backup", file, "--admin", c.admin(alive[0])}, "4 streams with 9 messages")
 	c.must(c.Stop(c.ctx))
-	_, stdout, _ := try(t, "salvage", filepath.Join(c.dir, dead[0]), t.TempDir())
+	_, stdout, _ := try(t, "salvage", filepath.Join(c.Dir, dead[0]), t.TempDir())
 	if want := fmt.Sprintf("group-%d-damaged-", dropped); !strings.Contains(stdout, want) {
 		t.Errorf("salvage finds nothing of the dropped group:\n%s", stdout)
 	}
 	wantRun(t, shell.ExitOK, []string{"restore", file, "--data-dir", filepath.Join(dir, "a"), "--node-id", "a"})
-	restored := newPlacedCluster(t, dir, []string{"a", "b", "c", "d"}, nil)
-	restored.must(restored.node("a").Start(restored.ctx))
+	restored := newPlacedTest(t, testcluster.Options{Dir: dir}, "a", "b", "c", "d")
+	restored.Launch("a")
 	restored.must(restored.Start(restored.ctx))
 	client = restored.client("d")
 	restored.publish(client, streams[recovered], 4)
@@ -130,7 +130,7 @@ func TestTheMetadataGroupIsRecoveredWithoutEvictingNodes(t *testing.T) {
 	needsSoak(t)
 	t.Parallel()
 	ids := []string{"n1", "n2", "n3", "n4"}
-	c := newPlacedCluster(t, t.TempDir(), ids, nil)
+	c := newPlacedTest(t, testcluster.Options{Failover: true}, ids...)
 	c.must(c.Start(c.ctx))
 	voters := c.settle()
 	streams := c.addStreams(c.client("n1"))
@@ -142,7 +142,7 @@ func TestTheMetadataGroupIsRecoveredWithoutEvictingNodes(t *testing.T) {
 	dead := voters[0][1:]
 	alive := without(ids, dead)
 	recoverArgs := func(id string) []string {
-		return []string{"cluster", "recover", filepath.Join(c.dir, id), "--survivor", id}
+		return []string{"cluster", "recover", filepath.Join(c.Dir, id), "--survivor", id}
 	}
 	wantRun(t, shell.ExitUsage, recoverArgs(voters[0][0]), "only some", "nothing was changed", "--group")
 	wantRun(t, shell.ExitUsage, append(recoverArgs(voters[0][0]), "--group", "0,9"), "group 9")
@@ -153,9 +153,9 @@ func TestTheMetadataGroupIsRecoveredWithoutEvictingNodes(t *testing.T) {
 		}
 	}
 	for _, id := range dead {
-		c.must(os.RemoveAll(filepath.Join(c.dir, id)))
+		c.must(os.RemoveAll(filepath.Join(c.Dir, id)))
 	}
-	c.must(errors.Join(c.node(alive[0]).Start(c.ctx), c.node(alive[1]).Start(c.ctx)))
+	c.Launch(alive[0], alive[1])
 	c.awaitQuarantine(without(alive, voters[0])[0], 0)
 	client := c.client(alive[0])
 	for _, name := range streams {

@@ -14,11 +14,13 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // segment is the oldest segment of a group's log.
@@ -91,13 +93,9 @@ func members(t *testing.T, n *node.Node) []node.MemberStatus {
 func TestDamagedGroupOfASingleNode(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	c, err := testenv.StartCluster(t.Context(), 1, dir, &testenv.Ports{}, func(c *node.Config) {
-		c.Groups, c.AdminListen = 2, "127.0.0.1:0"
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = c.Stop(context.Background()) }()
+	c := testcluster.Start(t, 1, testcluster.Options{Dir: dir, Configure: func(c *node.Config) {
+		c.Groups = 2
+	}})
 	data := filepath.Join(dir, "n1")
 	if err := c.Stop(t.Context()); err != nil {
 		t.Fatal(err)
@@ -107,10 +105,7 @@ func TestDamagedGroupOfASingleNode(t *testing.T) {
 	if err := c.Nodes[0].Start(t.Context()); err != nil {
 		t.Fatalf("one damaged group of three keeps the node from starting: %v", err)
 	}
-	n, err := c.Nodes[0].Running()
-	if err != nil {
-		t.Fatal(err)
-	}
+	n := c.Running(c.Nodes[0].ID())
 	var status []replication.Status
 	poll.For(t, "the other groups to be led", func() bool {
 		status = nil
@@ -150,30 +145,17 @@ func TestDamagedGroupOfASingleNode(t *testing.T) {
 func TestDamagedNodeIsReseeded(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	c, err := testenv.StartCluster(t.Context(), 3, dir, &testenv.Ports{}, func(c *node.Config) {
-		c.AdminListen = "127.0.0.1:0"
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = c.Stop(context.Background()) }()
+	c := testcluster.Start(t, 3, testcluster.Options{Dir: dir, Failover: true})
 	js := stream(t, c.Nodes[0].URL())
 	stored := 0
 	publish := func(n int) { t.Helper(); stored = publishMore(t, js, stored, n) }
 	publish(50)
 	victim := c.Nodes[2]
 	for _, group := range []int{1, 0} {
-		if err := victim.Kill(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		c.Kill(victim.ID())
 		flip(t, segment(t, filepath.Join(dir, "n3"), group), 64+40)
-		if err := victim.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		n, err := victim.Running()
-		if err != nil {
-			t.Fatal(err)
-		}
+		c.Launch(victim.ID())
+		n := c.Running(victim.ID())
 		if h := n.Health(); h.Status != "degraded" {
 			t.Errorf("health right after the start: %+v", h)
 		}
@@ -190,7 +172,7 @@ func TestDamagedNodeIsReseeded(t *testing.T) {
 
 // servesAll checks that a node, as the leader, serves every message that was stored, and that no replica holds
 // anything else.
-func servesAll(t *testing.T, c *testenv.Cluster, leader *testenv.Node, stored int) {
+func servesAll(t *testing.T, c *testcluster.Cluster, leader *testenv.Node, stored int) {
 	t.Helper()
 	js := client(t, leader.URL())
 	leads := func() bool {
@@ -226,10 +208,7 @@ func servesAll(t *testing.T, c *testenv.Cluster, leader *testenv.Node, stored in
 	poll.For(t, "all replicas to hold the same", func() bool {
 		var all []string
 		for _, n := range c.Nodes {
-			r, err := n.Running()
-			if err != nil {
-				t.Fatal(err)
-			}
+			r := c.Running(n.ID())
 			all = append(all, get(t, r, "/hash"))
 		}
 		return len(slices.Compact(all)) == 1
@@ -238,24 +217,20 @@ func servesAll(t *testing.T, c *testenv.Cluster, leader *testenv.Node, stored in
 
 func client(t *testing.T, url string) nats.JetStreamContext {
 	t.Helper()
-	nc, err := nats.Connect(url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(nc.Close)
-	js, err := nc.JetStream(nats.MaxWait(10 * time.Second))
+	js, err := testcluster.Connect(t, url).Conn().JetStream(nats.MaxWait(10 * time.Second))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return js
 }
 
-func stream(t *testing.T, url string) nats.JetStreamContext {
+func stream(t *testing.T, url string) jetstream.JetStream {
 	t.Helper()
-	js := client(t, url)
-	if _, err := js.AddStream(&nats.StreamConfig{Name: "DAMAGE", Subjects: []string{"damage.>"}, Replicas: 3}); err != nil {
-		t.Fatal(err)
-	}
+	js := testcluster.Connect(t, url)
+	testcluster.Retry(t, func(ctx context.Context) error {
+		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "DAMAGE", Subjects: []string{"damage.>"}, Replicas: 3})
+		return err
+	})
 	return js
 }
 
@@ -264,13 +239,7 @@ func stream(t *testing.T, url string) nats.JetStreamContext {
 func TestLostDisk(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	c, err := testenv.StartCluster(t.Context(), 3, dir, &testenv.Ports{}, func(c *node.Config) {
-		c.AdminListen = "127.0.0.1:0"
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = c.Stop(context.Background()) }()
+	c := testcluster.Start(t, 3, testcluster.Options{Dir: dir})
 	js := stream(t, c.Nodes[2].URL())
 	const messages = 200
 	stored := publishMore(t, js, 0, messages)
@@ -281,13 +250,8 @@ func TestLostDisk(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(dir, "n1")); err != nil {
 		t.Fatal(err)
 	}
-	if err := victim.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	n, err := victim.Running()
-	if err != nil {
-		t.Fatal(err)
-	}
+	c.Launch(victim.ID())
+	n := c.Running(victim.ID())
 	for stored < 2*messages {
 		stored = publishMore(t, js, stored, 1)
 	}
@@ -309,17 +273,8 @@ func TestLostDisk(t *testing.T) {
 // and says which two clusters those are; the others go on.
 func TestDirectoryOfAnotherCluster(t *testing.T) {
 	t.Parallel()
-	var dirs [2]string
-	var clusters [2]*testenv.Cluster
-	for i := range clusters {
-		dirs[i] = t.TempDir()
-		c, err := testenv.StartCluster(t.Context(), 3, dirs[i], &testenv.Ports{}, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = c.Stop(context.Background()) })
-		clusters[i] = c
-	}
+	clusters := [2]*testcluster.Cluster{testcluster.Start(t, 3, testcluster.Options{}), testcluster.Start(t, 3, testcluster.Options{})}
+	dirs := [2]string{clusters[0].Dir, clusters[1].Dir}
 	ids := [2]string{clusterID(t, dirs[0]), clusterID(t, dirs[1])}
 	if err := clusters[0].Nodes[2].Stop(t.Context()); err != nil {
 		t.Fatal(err)
@@ -333,13 +288,8 @@ func TestDirectoryOfAnotherCluster(t *testing.T) {
 	if err := os.Rename(filepath.Join(dirs[1], "n3"), filepath.Join(dirs[0], "n3")); err != nil {
 		t.Fatal(err)
 	}
-	if err := clusters[0].Nodes[2].Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	n, err := clusters[0].Nodes[2].Running()
-	if err != nil {
-		t.Fatal(err)
-	}
+	clusters[0].Launch("n3")
+	n := clusters[0].Running("n3")
 	select {
 	case err := <-n.Failed():
 		for _, want := range append(ids[:], "--data-dir") {
@@ -351,10 +301,7 @@ func TestDirectoryOfAnotherCluster(t *testing.T) {
 		t.Fatal("the node runs among the nodes of another cluster")
 	}
 	for _, o := range clusters[0].Nodes[:2] {
-		r, err := o.Running()
-		if err != nil {
-			t.Fatal(err)
-		}
+		r := clusters[0].Running(o.ID())
 		poll.For(t, "the others to serve", func() bool { return len(r.Readiness()) == 0 })
 		select {
 		case err := <-r.Failed():
@@ -382,21 +329,13 @@ func clusterIDOf(t *testing.T, dir, id string) string {
 	return v.Cluster
 }
 
-// publishMore publishes n messages, numbered on from those that are stored, and returns how many are then. A leader
-// may change meanwhile: what has no answer is sent again under its id, and must not be stored twice.
-func publishMore(t *testing.T, js nats.JetStreamContext, stored, n int) int {
+// publishMore publishes n messages, numbered on from those that are stored, and returns how many are stored then.
+func publishMore(t *testing.T, js jetstream.JetStream, stored, n int) int {
 	t.Helper()
-	for range n {
-		var ack *nats.PubAck
-		poll.For(t, "a publish to be acknowledged", func() bool {
-			id := fmt.Sprint(stored)
-			var err error
-			ack, err = js.Publish("damage.x", []byte(id), nats.MsgId(id))
-			return err == nil
-		})
-		if stored++; ack.Sequence != uint64(stored) {
-			t.Fatalf("message %d got sequence %d", stored, ack.Sequence)
+	for i := stored; i < stored+n; i++ {
+		if sequence := testcluster.Publish(t, js, "damage.x", fmt.Sprint(i)); sequence != uint64(i+1) {
+			t.Fatalf("message %d got sequence %d", i+1, sequence)
 		}
 	}
-	return stored
+	return stored + n
 }

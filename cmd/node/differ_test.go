@@ -5,8 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // TestFoundersWithDifferentGroups: founders that were given different numbers of groups found nothing, and each says
@@ -16,40 +18,30 @@ func TestFoundersWithDifferentGroups(t *testing.T) {
 	for _, membership := range []string{"gossip", "fixed"} {
 		t.Run(membership, func(t *testing.T) {
 			t.Parallel()
-			c := newTrio(t, membership)
-			for i, groups := range []int{2, 1, 3} {
-				c.configs[i].Groups = groups
-				c.add(t, i)
-			}
-			c.start(t)
-			for _, n := range c.nodes {
-				r, err := n.Running()
-				if err != nil {
-					t.Fatal(err)
-				}
+			groups := map[string]int{"n1": 2, "n2": 1, "n3": 3}
+			c := testcluster.New(t, testcluster.Options{
+				Gossip: membership == "gossip", Configure: func(cfg *node.Config) { cfg.Groups = groups[cfg.NodeID] },
+			}, threeIDs...)
+			c.Launch(threeIDs...)
+			for _, id := range threeIDs {
+				r := c.Running(id)
 				poll.For(t, "the reason", func() bool { return says(r.Health().Notes) && says(r.Readiness()) })
 			}
-			for i, n := range c.nodes {
-				r, err := n.Running()
-				if err != nil {
-					t.Fatal(err)
-				}
-				if got := statusOf(t, r); slices.ContainsFunc(got, founded) {
+			for _, n := range c.Nodes {
+				if got := statusOf(t, c.Running(n.ID())); slices.ContainsFunc(got, founded) {
 					t.Errorf("%s: %+v, want no configuration of any group", n.ID(), got)
 				}
 				if err := n.Stop(t.Context()); err != nil {
 					t.Fatal(err)
 				}
-				c.configs[i].Groups = 2
-				c.add(t, i)
+				cfg := n.Config()
+				cfg.Groups = 2
+				c.Add(&cfg)
 			}
-			c.start(t)
-			c.ready(t)
-			for _, n := range c.nodes {
-				r, err := n.Running()
-				if err != nil {
-					t.Fatal(err)
-				}
+			c.Launch(threeIDs...)
+			c.Ready(threeIDs...)
+			for _, n := range c.Nodes {
+				r := c.Running(n.ID())
 				if h := r.Health(); !h.OK || len(h.Notes) != 0 {
 					t.Errorf("%s: %+v", n.ID(), h)
 				}

@@ -1,7 +1,6 @@
 package node_test
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,6 +18,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // identityDamage is what can happen to a small file.
@@ -60,87 +60,12 @@ func TestDamagedIdentityIsReplaced(t *testing.T) {
 	}
 }
 
-// trio is three nodes of one cluster.
-type trio struct {
-	dir     string
-	ports   testenv.Ports
-	configs []node.Config
-	nodes   []*testenv.Node
-}
+var threeIDs = []string{"n1", "n2", "n3"}
 
-// identityCluster founds a cluster of three whose members find each other by gossip or are fixed.
-func identityCluster(t *testing.T, membership string) *trio {
+// identityCluster starts three nodes whose membership is "gossip" or "fixed".
+func identityCluster(t *testing.T, membership string) *testcluster.Cluster {
 	t.Helper()
-	c := newTrio(t, membership)
-	for i := range c.configs {
-		c.add(t, i)
-	}
-	c.start(t)
-	c.ready(t)
-	return c
-}
-
-// newTrio configures three founders.
-func newTrio(t *testing.T, membership string) *trio {
-	t.Helper()
-	configs := make([]node.Config, 3)
-	c := &trio{dir: t.TempDir(), configs: configs, nodes: make([]*testenv.Node, len(configs))}
-	var peers, join []string
-	for i := range configs {
-		id := fmt.Sprint("n", i+1)
-		cfg := &configs[i]
-		*cfg = node.Config{NodeID: id, DataDir: filepath.Join(c.dir, id), AdminListen: "127.0.0.1:0"}
-		addresses := []*string{&cfg.RaftListen, &cfg.RouteListen}
-		if membership == "gossip" {
-			addresses = append(addresses, &cfg.SerfListen)
-			cfg.BootstrapExpect = len(configs)
-		}
-		for _, p := range addresses {
-			var err error
-			if *p, err = c.ports.Address(); err != nil {
-				t.Fatal(err)
-			}
-		}
-		peers, join = append(peers, id+"="+cfg.RaftListen), append(join, cfg.SerfListen)
-	}
-	for i := range configs {
-		cfg := &configs[i]
-		if membership == "gossip" {
-			cfg.Join = slices.Delete(slices.Clone(join), i, i+1)
-		} else {
-			cfg.Peers = peers
-		}
-	}
-	return c
-}
-
-// add makes a node of its configuration as it is now.
-func (c *trio) add(t *testing.T, i int) {
-	t.Helper()
-	n, err := testenv.NewNode(c.configs[i], &c.ports)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.nodes[i] = n
-	t.Cleanup(func() { _ = n.Kill(context.Background()) })
-}
-
-func (c *trio) ready(t *testing.T) {
-	t.Helper()
-	for _, n := range c.nodes {
-		if err := n.WaitReady(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
-func (c *trio) start(t *testing.T) {
-	t.Helper()
-	for _, n := range c.nodes {
-		if err := n.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-	}
+	return testcluster.Start(t, 3, testcluster.Options{Gossip: membership == "gossip", Failover: true})
 }
 
 // TestAllIdentitiesDamaged: when no node knows any more who it is, nothing is founded beside
@@ -151,38 +76,28 @@ func TestAllIdentitiesDamaged(t *testing.T) {
 		t.Run(membership, func(t *testing.T) {
 			t.Parallel()
 			c := identityCluster(t, membership)
-			if _, err := stream(t, c.nodes[0].URL()).Publish("damage.x", []byte("0")); err != nil {
-				t.Fatal(err)
-			}
-			cluster := clusterIDOf(t, c.dir, "n1")
-			for i, n := range c.nodes {
-				if err := n.Kill(t.Context()); err != nil {
-					t.Fatal(err)
-				}
+			publishMore(t, stream(t, c.Nodes[0].URL()), 0, 1)
+			cluster := clusterIDOf(t, c.Dir, "n1")
+			for i, n := range c.Nodes {
+				c.Kill(n.ID())
 				kind := []string{"empty", "flipped", "missing"}[i]
-				identityDamage[kind](t, filepath.Join(c.dir, n.ID(), "NODE"))
+				identityDamage[kind](t, filepath.Join(c.Dir, n.ID(), "NODE"))
 			}
-			c.start(t)
-			for _, n := range c.nodes {
-				r, err := n.Running()
-				if err != nil {
-					t.Fatal(err)
-				}
+			c.Launch(threeIDs...)
+			for _, n := range c.Nodes {
+				r := c.Running(n.ID())
 				poll.For(t, "both groups to wait for the others", func() bool {
 					return strings.Count(strings.Join(r.Health().Reasons, "\n"), "a leader with a healthy majority") == 2
 				})
 			}
-			for _, n := range c.nodes {
-				r, err := n.Running()
-				if err != nil {
-					t.Fatal(err)
-				}
+			for _, n := range c.Nodes {
+				r := c.Running(n.ID())
 				for _, st := range statusOf(t, r) {
 					if st.Damage == nil || st.Damage.Aside != "" || st.Leader != "" || st.Role != replication.RoleDamaged {
 						t.Errorf("%s: %+v", n.ID(), st)
 					}
 				}
-				data := filepath.Join(c.dir, n.ID())
+				data := filepath.Join(c.Dir, n.ID())
 				who, ok, err := replication.ReadIdentity(storage.DefaultFS(), data)
 				if err != nil || !ok || who.Cluster != "" && who.Cluster != cluster {
 					t.Errorf("%s: %+v, %t, %v; it was of cluster %s", n.ID(), who, ok, err, cluster)
@@ -200,12 +115,8 @@ func TestDamagedIdentityOfASingleNode(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	data := filepath.Join(dir, "n1")
-	c, err := testenv.StartCluster(t.Context(), 1, dir, &testenv.Ports{}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := testcluster.Start(t, 1, testcluster.Options{Dir: dir})
 	n := c.Nodes[0]
-	defer func() { _ = c.Stop(context.Background()) }()
 	js := client(t, n.URL())
 	if _, err := js.AddStream(&nats.StreamConfig{Name: "DAMAGE", Subjects: []string{"damage.>"}}); err != nil {
 		t.Fatal(err)
@@ -217,7 +128,7 @@ func TestDamagedIdentityOfASingleNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	identityDamage["flipped"](t, filepath.Join(data, "NODE"))
-	err = n.Start(t.Context())
+	err := n.Start(t.Context())
 	for _, want := range []string{filepath.Join(data, "NODE"), "holdfast cluster recover " + data + " --survivor n1", "salvage"} {
 		if !errors.Is(err, record.ErrDamaged) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want one that says %q", err, want)
@@ -226,21 +137,17 @@ func TestDamagedIdentityOfASingleNode(t *testing.T) {
 	if _, err := replication.Recover(replication.Config{NodeID: "n1", Dir: data}); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.WaitReady(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	c.Launch(n.ID())
+	c.Ready(n.ID())
 	m, err := client(t, n.URL()).GetMsg("DAMAGE", 1)
 	if err != nil || string(m.Data) != "0" {
 		t.Errorf("%v, %v", m, err)
 	}
 }
 
-func damagedIdentity(t *testing.T, c *trio, damage func(*testing.T, string), files []string) {
+func damagedIdentity(t *testing.T, c *testcluster.Cluster, damage func(*testing.T, string), files []string) {
 	t.Helper()
-	nodes, dir := c.nodes, c.dir
+	nodes, dir := c.Nodes, c.Dir
 	js := stream(t, nodes[0].URL())
 	stored := 0
 	publish := func(n int) { t.Helper(); stored = publishMore(t, js, stored, n) }
@@ -249,17 +156,10 @@ func damagedIdentity(t *testing.T, c *trio, damage func(*testing.T, string), fil
 	cluster := clusterIDOf(t, dir, "n1")
 	for _, file := range files {
 		before := incarnations(t, victim)
-		if err := victim.Kill(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		c.Kill(victim.ID())
 		damage(t, filepath.Join(data, file))
-		if err := victim.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		n, err := victim.Running()
-		if err != nil {
-			t.Fatal(err)
-		}
+		c.Launch(victim.ID())
+		n := c.Running(victim.ID())
 		saidSo(t, n, filepath.Join(data, file))
 		publish(5)
 		poll.For(t, "the node to be sound", func() bool { return n.Health().OK && len(n.Readiness()) == 0 })

@@ -1,7 +1,6 @@
 package node_test
 
 import (
-	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -13,8 +12,8 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/seglog"
-	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // unseal removes the seal from a stopped node's log, as if the node had crashed.
@@ -39,31 +38,22 @@ func TestHealthShowsTheRecoveryWaitAndAnElectionAfterIt(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	waits := map[string]time.Duration{"n1": time.Hour, "n2": time.Millisecond}
-	c, err := testenv.StartCluster(t.Context(), 3, dir, &testenv.Ports{}, func(c *node.Config) {
+	c := testcluster.Start(t, 3, testcluster.Options{Dir: dir, Failover: true, Configure: func(c *node.Config) {
 		c.RecoveryWait = waits[c.NodeID]
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = c.Stop(context.Background()) }()
+	}})
 	if err := c.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	unseal(t, filepath.Join(dir, "n1", "groups", "0", "log"))
 	unseal(t, filepath.Join(dir, "n2", "groups", "1", "log"))
 	for _, n := range c.Nodes[:2] {
-		if err := n.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		c.Launch(n.ID())
 	}
 	for i, want := range []struct{ group, text string }{
 		{"group 0: ", "waiting to hear from n3, for at most 59m"},
 		{"group 1: ", "without n3, after --recovery-wait ran out"},
 	} {
-		n, err := c.Nodes[i].Running()
-		if err != nil {
-			t.Fatal(err)
-		}
+		n := c.Running(c.Nodes[i].ID())
 		poll.For(t, "the note "+want.text, func() bool {
 			return slices.ContainsFunc(n.Health().Notes, func(note string) bool {
 				return strings.HasPrefix(note, want.group) && strings.Contains(note, want.text)

@@ -1,7 +1,6 @@
 package node_test
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,18 +9,9 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
-	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
-
-func (c *trio) running(t *testing.T, i int) *node.Node {
-	t.Helper()
-	n, err := c.nodes[i].Running()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return n
-}
 
 func TestClusterRestartedWithoutJoinFindsItself(t *testing.T) {
 	t.Parallel()
@@ -36,40 +26,35 @@ func TestClusterRestartedWithoutJoinFindsItself(t *testing.T) {
 
 func restartWithoutJoin(t *testing.T, lostFiles []string) {
 	c := identityCluster(t, "gossip")
-	publishMore(t, stream(t, c.nodes[0].URL()), 0, 1)
-	for i := range c.configs {
+	publishMore(t, stream(t, c.Nodes[0].URL()), 0, 1)
+	for _, id := range threeIDs {
 		poll.For(t, "the addresses to be stored", func() bool {
-			text, _ := os.ReadFile(filepath.Join(c.configs[i].DataDir, "peers"))
+			text, _ := os.ReadFile(filepath.Join(c.Dir, id, "peers"))
 			return strings.Count(string(text), "127.0.0.1:") == 2
 		})
 	}
-	for i, n := range c.nodes {
-		cfg := &c.configs[i]
-		err := n.Kill(t.Context())
+	for _, id := range threeIDs {
+		c.Kill(id)
 		for _, name := range lostFiles {
-			err = errors.Join(err, os.Remove(filepath.Join(cfg.DataDir, name)))
+			if err := os.Remove(filepath.Join(c.Dir, id, name)); err != nil {
+				t.Fatal(err)
+			}
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		cfg := c.Get(id).Config()
 		cfg.Join, cfg.BootstrapExpect = nil, 0
-		c.add(t, i)
+		c.Add(&cfg)
 	}
 
-	if err := c.nodes[1].Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	silent := []string{c.configs[0].SerfListen, c.configs[2].SerfListen}
+	c.Launch("n2")
+	silent := []string{c.Get("n1").Config().SerfListen, c.Get("n3").Config().SerfListen}
 	slices.Sort(silent)
 	want := "cannot reach n1, n3; no answer from " + strings.Join(silent, ", ")
 	poll.For(t, want, func() bool {
-		return strings.HasPrefix(strings.Join(c.running(t, 1).Readiness(), "; "), want)
+		return strings.HasPrefix(strings.Join(c.Running("n2").Readiness(), "; "), want)
 	})
-	if err := errors.Join(c.nodes[0].Start(t.Context()), c.nodes[2].Start(t.Context())); err != nil {
-		t.Fatal(err)
-	}
-	c.ready(t)
-	if m, err := client(t, c.nodes[2].URL()).GetMsg("DAMAGE", 1); err != nil || string(m.Data) != "0" {
+	c.Launch("n1", "n3")
+	c.Ready(threeIDs...)
+	if m, err := client(t, c.Nodes[2].URL()).GetMsg("DAMAGE", 1); err != nil || string(m.Data) != "0" {
 		t.Errorf("the message after the restart: %v, %v", m, err)
 	}
 }
@@ -77,46 +62,42 @@ func restartWithoutJoin(t *testing.T, lostFiles []string) {
 func TestNodeWithFixedPeersSaysWhomItCannotReach(t *testing.T) {
 	t.Parallel()
 	c := identityCluster(t, "fixed")
-	if err := errors.Join(c.nodes[0].Kill(t.Context()), c.nodes[2].Kill(t.Context())); err != nil {
-		t.Fatal(err)
-	}
+	c.Kill("n1", "n3")
 	poll.For(t, "n2 to name the others", func() bool {
-		return slices.Contains(c.running(t, 1).Readiness(), "cannot reach n1, n3")
+		return slices.Contains(c.Running("n2").Readiness(), "cannot reach n1, n3")
 	})
 }
 
 func TestUniqueIDsAreEnoughAfterDuplicateIDs(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "gossip")
-	for i, cfg := range c.configs {
-		cfg.NodeID = "vm"
-		n, err := testenv.NewNode(cfg, &c.ports)
-		if err != nil {
+	c := testcluster.New(t, testcluster.Options{Gossip: true, Configure: func(cfg *node.Config) { cfg.NodeID = "vm" }}, threeIDs...)
+	var failed []<-chan error
+	for _, n := range c.Nodes {
+		if err := n.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		c.nodes[i] = n
+		running, _ := n.Running() // it has just started
+		failed = append(failed, running.Failed())
 	}
-	c.start(t)
 	var refusal error
 	select {
-	case refusal = <-c.running(t, 0).Failed():
-	case refusal = <-c.running(t, 1).Failed():
-	case refusal = <-c.running(t, 2).Failed():
+	case refusal = <-failed[0]:
+	case refusal = <-failed[1]:
+	case refusal = <-failed[2]:
 	case <-time.After(time.Minute):
 	}
-	for i, n := range c.nodes {
-		if err := n.Kill(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		c.add(t, i)
+	for i, n := range c.Nodes {
+		cfg := n.Config()
+		cfg.NodeID = threeIDs[i]
+		c.Add(&cfg)
 	}
 	if refusal == nil || !strings.Contains(refusal.Error(), "give this node a unique id") {
 		t.Fatalf("three nodes with one ID: %v", refusal)
 	}
-	if got := c.configs[0].DefaultNodeID(); got != "n1" {
+	if got := new(c.Nodes[0].Config()).DefaultNodeID(); got != "n1" {
 		t.Errorf("the default ID after the host was renamed to n1 is %q", got)
 	}
-	c.start(t)
-	c.ready(t)
-	publishMore(t, stream(t, c.nodes[0].URL()), 0, 1)
+	c.Launch(threeIDs...)
+	c.Ready(threeIDs...)
+	publishMore(t, stream(t, c.Nodes[0].URL()), 0, 1)
 }

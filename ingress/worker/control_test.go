@@ -17,6 +17,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/worker"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 func TestHistoryKeepsResultsErrorsAndProgress(t *testing.T) {
@@ -139,7 +140,7 @@ func TestRestartsUseNoAttempt(t *testing.T) {
 		nodes, workers, jobs = 3, 8, 10_000
 	}
 	const restarts = 20
-	cluster := startCluster(t, nodes)
+	cluster := testcluster.Start(t, nodes, testcluster.Options{Configure: oneGroup})
 	q := addQueue(t, cluster.Nodes[0].URL(), jetstream.ConsumerConfig{AckWait: time.Hour, MaxDeliver: 1})
 	finished := make([]atomic.Int32, jobs+1)
 	handle := func(ctx context.Context, job *worker.Job) ([]byte, error) {

@@ -56,14 +56,6 @@ func receive[T any](t *testing.T, from <-chan T) T {
 
 func oneGroup(c *node.Config) { c.Groups = 1 }
 
-func startCluster(t *testing.T, size int) *testenv.Cluster {
-	t.Helper()
-	cluster, err := testenv.StartCluster(bounded(t), size, t.TempDir(), &testenv.Ports{}, oneGroup)
-	check(t, err)
-	t.Cleanup(func() { check(t, cluster.Stop(context.Background())) })
-	return cluster
-}
-
 // startExampleQueue starts a node with a queue for the subjects emails.>.
 func startExampleQueue(name string) (nc *nats.Conn, stop func()) {
 	ctx, dir := context.Background(), must(os.MkdirTemp("", "worker"))

@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/worker"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 func succeed(context.Context, *worker.Job) ([]byte, error) { return nil, nil }
@@ -234,7 +235,7 @@ func TestEndsWithItsConsumerOrConnection(t *testing.T) {
 func TestAcksSurviveALeaderCrash(t *testing.T) {
 	t.Parallel()
 	const jobs = 8
-	cluster := startCluster(t, 3)
+	cluster := testcluster.Start(t, 3, testcluster.Options{Failover: true, Configure: oneGroup})
 	q := addQueue(t, cluster.Nodes[0].URL(), jetstream.ConsumerConfig{AckWait: time.Hour}).addHistory()
 
 	// There is a worker on each node, and one slot has an open pull.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv/internal/external"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 func TestConsoleNeedsATokenAndLeavesTheOtherServersStreamsAlone(t *testing.T) {
@@ -42,7 +43,7 @@ func TestConsoleNeedsATokenAndLeavesTheOtherServersStreamsAlone(t *testing.T) {
 	for _, domain := range []string{"holdfast", "second", ""} {
 		js := open(t, nc, domain)
 		streams[domain], _ = workQueue(t, js, "S", "to-"+domain)
-		publish(t, js, "to-"+domain, "job")
+		testcluster.Publish(t, js, "to-"+domain, "job")
 	}
 	if status, body := withoutToken(); status != http.StatusForbidden {
 		t.Errorf("without a token: %d %s", status, body)

@@ -1,7 +1,6 @@
 package attach
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -9,11 +8,9 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
-	"github.com/holdfast-mq/holdfast/replication/membership"
-	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/internal/external"
-	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // Four nodes hold three copies of four groups, so each node lacks a group, and each group a node.
@@ -23,37 +20,18 @@ func TestGroupsFollowTheUplinksOfTheirHolders(t *testing.T) {
 	}
 	t.Parallel()
 	theirs := startServers(t, external.JetStreamOff, 1, unadvertised)
-	ports, paths := testenv.NewPorts(t), make(map[string]*proxy)
-	ours, join := &testenv.Cluster{}, []string(nil)
-	for i := range 4 {
-		id := fmt.Sprint("n", i+1)
-		paths[id] = startProxy(t, theirs.Servers[0].Leaf)
-		cfg := node.Config{
-			NodeID: id, DataDir: t.TempDir(), BootstrapExpect: 3, Join: join, Copies: 3, Groups: 4,
-			PlacementTuning: "stable=200ms", Membership: membership.Settings{Stable: time.Second},
-			NATSLeafURL: theirs.LeafURL(paths[id].addr),
-		}
-		for _, p := range []*string{&cfg.SerfListen, &cfg.RouteListen, &cfg.AdminListen} {
-			var err error
-			*p, err = ports.Address()
-			check(t, err)
-		}
-		n, err := testenv.NewNode(cfg, ports)
-		check(t, err)
-		check(t, n.Start(bounded(t)))
-		t.Cleanup(func() { check(t, n.Kill(context.Background())) })
-		if ours.Nodes, join = append(ours.Nodes, n), []string{cfg.SerfListen}; i >= 2 {
-			check(t, ours.WaitReady(bounded(t)))
-		}
-	}
+	paths := make(map[string]*proxy)
+	ours := testcluster.Start(t, 3, testcluster.Options{Gossip: true, Configure: func(cfg *node.Config) {
+		paths[cfg.NodeID] = startProxy(t, theirs.Servers[0].Leaf)
+		cfg.Copies, cfg.Groups, cfg.PlacementTuning, cfg.Membership.Stable = 3, 4, "stable=200ms", time.Second
+		cfg.BootstrapExpect, cfg.NATSLeafURL = 3, theirs.LeafURL(paths[cfg.NodeID].addr)
+	}})
+	ours.Add(new(ours.Config("n4")))
+	check(t, ours.Start(bounded(t)))
 	for _, n := range ours.Nodes {
-		poll.Until(t, func() error {
+		poll.For(t, n.ID()+" lacks one group", func() bool {
 			var held []json.RawMessage
-			body, err := harness.Request(t.Context(), http.MethodGet, "http://"+n.Config().AdminListen+"/raft")
-			if err != nil || json.Unmarshal(body, &held) != nil || len(held) != 4 {
-				return fmt.Errorf("%s holds %d groups: %w", n.ID(), len(held), err)
-			}
-			return nil
+			return ours.Admin(n.ID(), http.MethodGet, "/raft", &held) == nil && len(held) == 4
 		})
 	}
 
@@ -66,7 +44,7 @@ func TestGroupsFollowTheUplinksOfTheirHolders(t *testing.T) {
 	everyQueueWorks := func(text string) {
 		t.Helper()
 		for i, await := range awaits {
-			publish(t, js, fmt.Sprint("s", i), text)
+			testcluster.Publish(t, js, fmt.Sprint("s", i), text)
 			await(text)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv/internal/external"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 func TestReadinessNamesWhyTheUplinkIsDown(t *testing.T) {
@@ -81,14 +82,14 @@ func TestWorkersResumeWhenTheUplinkReturns(t *testing.T) {
 	js := open(t, theirs.Connect(t, theirs.Servers[0]), "")
 	_, consumer := workQueue(t, js, "S", "s")
 	await := consume(t, consumer)
-	publish(t, js, "s", "before")
+	testcluster.Publish(t, js, "s", "before")
 	await("before")
 	check(t, running.Reload())
 
 	path.frozen.Store(true)
 	awaitNotReady(t, n, "the uplink of account")
 	path.frozen.Store(false)
-	publish(t, js, "s", "after")
+	testcluster.Publish(t, js, "s", "after")
 	await("after")
 	check(t, n.WaitReady(bounded(t)))
 }
@@ -98,26 +99,27 @@ func TestLeadershipAndWorkersFollowTheUplink(t *testing.T) {
 	theirs := startServers(t, external.JetStreamOff, 1, unadvertised)
 	paths := make(map[string]*proxy)
 	ours := attach(t, theirs, 3, func(cfg *node.Config) {
+		cfg.ElectAfter = 0 // the test causes a failover
 		paths[cfg.NodeID] = startProxy(t, theirs.Servers[0].Leaf)
 		cfg.NATSLeafURL = theirs.LeafURL(paths[cfg.NodeID].addr)
 	})
 	js := open(t, theirs.Connect(t, theirs.Servers[0]), "")
 	stream, consumer := workQueue(t, js, "S", "s")
 	await := consume(t, consumer)
-	publish(t, js, "s", "before")
+	testcluster.Publish(t, js, "s", "before")
 	await("before")
 
 	detached, err := ours.Node(leaderOf(t, stream))
 	check(t, err)
 	paths[detached.ID()].close()
 	awaitNotReady(t, detached, "connection refused")
-	publish(t, js, "s", "after the detachment")
+	testcluster.Publish(t, js, "s", "after the detachment")
 	await("after the detachment")
 
 	successor, err := ours.Node(leaderOf(t, stream))
 	check(t, err)
 	check(t, successor.Kill(bounded(t))) // the detached node still votes, and may win
-	publish(t, js, "s", "after the crash")
+	testcluster.Publish(t, js, "s", "after the crash")
 	await("after the crash")
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/internal/external"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 var (
@@ -72,22 +73,19 @@ func startServers(t *testing.T, kind external.Kind, size int, edit func(string) 
 }
 
 // launch starts nodes without waiting for them.
-func launch(t *testing.T, size int, configure func(*node.Config)) *testenv.Cluster {
+func launch(t *testing.T, size int, configure func(*node.Config)) *testcluster.Cluster {
 	t.Helper()
-	c, err := testenv.NewCluster(size, t.TempDir(), &testenv.Ports{}, func(cfg *node.Config) {
+	ids := []string{"n1", "n2", "n3"}[:size]
+	c := testcluster.New(t, testcluster.Options{Configure: func(cfg *node.Config) {
 		cfg.Listen, cfg.SegmentSize = "127.0.0.1:0", 4<<20
 		configure(cfg)
-	})
-	check(t, err)
-	t.Cleanup(func() { check(t, c.Stop(context.Background())) })
-	for _, n := range c.Nodes {
-		check(t, n.Start(bounded(t)))
-	}
+	}}, ids...)
+	c.Launch(ids...)
 	return c
 }
 
 // attach starts nodes that dial the servers in turn, and waits until they are ready.
-func attach(t *testing.T, theirs *external.Cluster, size int, configure func(*node.Config)) *testenv.Cluster {
+func attach(t *testing.T, theirs *external.Cluster, size int, configure func(*node.Config)) *testcluster.Cluster {
 	t.Helper()
 	i := 0
 	c := launch(t, size, func(cfg *node.Config) {
@@ -140,17 +138,6 @@ func workQueue(t *testing.T, js jetstream.JetStream, name, subject string) (jets
 	c, err := s.CreateConsumer(bounded(t), jetstream.ConsumerConfig{Durable: "C"})
 	check(t, err)
 	return s, c
-}
-
-// publish stores a message once, however many attempts that takes.
-func publish(t *testing.T, js jetstream.JetStream, subject, text string) {
-	t.Helper()
-	poll.Until(t, func() error {
-		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
-		defer cancel()
-		_, err := js.Publish(ctx, subject, []byte(text), jetstream.WithMsgID(text))
-		return err
-	})
 }
 
 // consume starts a worker with default options, and returns a function that waits until it gets a text.

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv/internal/external"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 func TestServesTheClientsOfExistingServers(t *testing.T) {
@@ -119,7 +120,7 @@ func checkPush(t *testing.T, js jetstream.JetStream) {
 		cfg.Durable, cfg.DeliverSubject, cfg.DeliverPolicy = fmt.Sprint("P", i), nats.NewInbox(), jetstream.DeliverNewPolicy
 		consumer, err := js.CreatePushConsumer(ctx, "PUSH", cfg)
 		check(t, err)
-		publish(t, js, "orders.push", cfg.Durable) // before anybody subscribes
+		testcluster.Publish(t, js, "orders.push", cfg.Durable) // before anybody subscribes
 		got := make(chan jetstream.Msg, 10)
 		worker, err := consumer.Consume(func(m jetstream.Msg) { got <- m })
 		check(t, err)
@@ -173,7 +174,7 @@ func checkJobQueue(t *testing.T, js jetstream.JetStream) {
 	})
 	check(t, err)
 	for _, job := range []string{"flaky", "poison"} {
-		publish(t, js, "orders.jobs", job)
+		testcluster.Publish(t, js, "orders.jobs", job)
 		for attempt := uint64(1); attempt <= 2; attempt++ {
 			m, err := consumer.Next()
 			check(t, err)
@@ -210,7 +211,7 @@ func checkSameNames(t *testing.T, ours, theirs jetstream.JetStream) {
 		var consumer jetstream.Consumer
 		streams[i], consumer = workQueue(t, js, "S", subject)
 		for j := range 2 {
-			publish(t, js, subject, fmt.Sprint(j))
+			testcluster.Publish(t, js, subject, fmt.Sprint(j))
 			var err error
 			msgs[i][j], err = consumer.Next()
 			check(t, err)

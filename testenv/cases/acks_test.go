@@ -8,13 +8,14 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // A works longer than its ack wait, B has got the message meanwhile. The work was done: A's ack settles the message,
 // as JetStream has it, A is told so, and B's nak of what is settled brings nothing back. But what A only gives back
 // is B's: A's nak and its sign of progress have no effect (https://github.com/nats-io/nats-server/issues/4786).
-func lateWordOfTheFirst(t *testing.T, e *env) {
-	a, b := e.client(t, 0), e.client(t, 0)
+func lateWordOfTheFirst(t *testing.T, e *testcluster.Cluster) {
+	a, b := connect(t, e, 0), connect(t, e, 0)
 	s := a.stream(&jetstream.StreamConfig{Name: "LATE", Subjects: []string{"late"}, Retention: jetstream.WorkQueuePolicy})
 	// The second delivery has an hour.
 	cfg := jetstream.ConsumerConfig{
@@ -63,8 +64,8 @@ func lateWordOfTheFirst(t *testing.T, e *env) {
 // A nak that waits for its delay is unacked, and max_ack_pending bounds what is unacked, as in JetStream. Whoever
 // wants the others now raises it: they come at once, not when something else happens
 // (https://github.com/nats-io/nats-server/issues/6093, https://github.com/nats-io/nats.go/issues/968).
-func waitingNaksKeepTheirPlace(t *testing.T, e *env) {
-	c := e.client(t, 0)
+func waitingNaksKeepTheirPlace(t *testing.T, e *testcluster.Cluster) {
+	c := connect(t, e, 0)
 	s := c.stream(&jetstream.StreamConfig{Name: "NAKS", Subjects: []string{"naks"}})
 	cfg := jetstream.ConsumerConfig{Durable: "c", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: 2}
 	cons := c.consumer(s, &cfg)
@@ -98,8 +99,8 @@ func waitingNaksKeepTheirPlace(t *testing.T, e *env) {
 
 // Messages that expire are not pending any more, so they cannot fill the window for ever
 // (https://github.com/nats-io/nats-server/issues/2083).
-func expiryFreesTheWindow(t *testing.T, e *env) {
-	c := e.client(t, 0)
+func expiryFreesTheWindow(t *testing.T, e *testcluster.Cluster) {
+	c := connect(t, e, 0)
 	cfg := jetstream.StreamConfig{Name: "EXPIRE", Subjects: []string{"expire"}}
 	s := c.stream(&cfg)
 	cons := c.consumer(s, &jetstream.ConsumerConfig{

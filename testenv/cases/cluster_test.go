@@ -2,10 +2,8 @@ package cases
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"testing"
 	"time"
@@ -16,8 +14,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
-	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -25,14 +23,11 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // soon bounds what must happen within a moment, on a machine that does other things, too.
 const soon = 30 * time.Second
 
-// attempt bounds one try of what can be tried again.
-const attempt = 5 * time.Second
-
 // TestOneNode runs the cases for which one node is enough.
 func TestOneNode(t *testing.T) {
 	t.Parallel()
-	e := start(t, 1)
-	for name, f := range map[string]func(*testing.T, *env){
+	e := testcluster.Start(t, 1, testcluster.Options{})
+	for name, f := range map[string]func(*testing.T, *testcluster.Cluster){
 		"a late ack settles, a late nak does not":                     lateWordOfTheFirst,
 		"naks that wait keep their place in the window":               waitingNaksKeepTheirPlace,
 		"messages that expire while they are out free the window":     expiryFreesTheWindow,
@@ -58,10 +53,10 @@ func TestOneNode(t *testing.T) {
 // TestThreeNodes runs the cases that need replicas, routes or another leader, one after the other.
 func TestThreeNodes(t *testing.T) {
 	t.Parallel()
-	e := start(t, 3)
+	e := testcluster.Start(t, 3, testcluster.Options{})
 	for _, c := range []struct {
 		name string
-		f    func(*testing.T, *env)
+		f    func(*testing.T, *testcluster.Cluster)
 	}{
 		{"an ack stays within its filter", ackStaysWithinItsFilter},
 		{"consumers that come and go lose nothing", nothingLostByConsumers},
@@ -77,37 +72,18 @@ func TestThreeNodes(t *testing.T) {
 	}
 }
 
-// env is a cluster and what tells about it.
-type env struct{ *testenv.Cluster }
-
-func start(t *testing.T, size int) *env {
-	t.Helper()
-	var ports testenv.Ports
-	c, err := testenv.StartCluster(bounded(t), size, t.TempDir(), &ports, func(cfg *node.Config) {
-		var err error
-		if cfg.AdminListen, err = ports.Address(); err != nil {
-			t.Fatal(err)
-		}
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		http.DefaultClient.CloseIdleConnections()
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), soon)
-		defer cancel()
-		if err := c.Stop(ctx); err != nil {
-			t.Error(err)
-		}
-	})
-	return &env{c}
-}
-
 func bounded(t *testing.T) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), soon)
 	t.Cleanup(cancel)
 	return ctx
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 // read asks a question until it is answered, be it with an error of the API: NATS may lose an answer when the
@@ -124,42 +100,11 @@ func read[T any](t *testing.T, f func(context.Context) (T, error)) (out T, err e
 	return out, err
 }
 
-// admin sends a request to the admin listener of a node and decodes the answer, if out is not nil.
-func (e *env) admin(t *testing.T, id, method, path string, out any) {
-	t.Helper()
-	n, err := e.Node(id)
-	if err != nil {
-		t.Fatal(err)
-	}
-	running, err := n.Running()
-	if err != nil {
-		t.Fatal(err)
-	}
-	req, err := http.NewRequestWithContext(bounded(t), method, running.AdminURL()+path, http.NoBody)
-	if err != nil {
-		t.Fatal(err)
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	body, err := io.ReadAll(resp.Body)
-	if err := errors.Join(err, resp.Body.Close()); err != nil || resp.StatusCode != http.StatusOK {
-		t.Fatalf("%s: %s %s, %v", path, resp.Status, body, err)
-	}
-	if out == nil {
-		return
-	}
-	if err := json.Unmarshal(body, out); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // move hands the group of the streams to another node and waits until that one answers.
-func (e *env) move(t *testing.T, s jetstream.Stream) {
+func move(t *testing.T, e *testcluster.Cluster, s jetstream.Stream) {
 	t.Helper()
 	from := leader(t, s)
-	e.admin(t, from, http.MethodPost, "/transfer?group=1", nil)
+	must(t, e.Admin(from, http.MethodPost, "/transfer?group=1", nil))
 	poll.Until(t, func() error {
 		info, err := streamInfo(t, s)
 		if err == nil && (info.Cluster.Leader == from || info.Cluster.Leader == "") {
@@ -185,13 +130,13 @@ func streamInfo(t *testing.T, s jetstream.Stream) (*jetstream.StreamInfo, error)
 }
 
 // replicasAgree waits until every replica holds the same rows.
-func (e *env) replicasAgree(t *testing.T) {
+func replicasAgree(t *testing.T, e *testcluster.Cluster) {
 	t.Helper()
 	poll.Until(t, func() error {
 		var first node.ReplicaHash
 		for i, n := range e.Nodes {
 			var groups []node.ReplicaHash
-			e.admin(t, n.ID(), http.MethodGet, "/hash", &groups)
+			must(t, e.Admin(n.ID(), http.MethodGet, "/hash", &groups))
 			switch h := groups[1]; {
 			case i == 0:
 				first = h
@@ -210,19 +155,11 @@ type client struct {
 	js jetstream.JetStream
 }
 
-// client connects to a node; the connection is closed with the test.
-func (e *env) client(t *testing.T, i int) *client {
+// connect connects to a node; the connection is closed with the test.
+func connect(t *testing.T, e *testcluster.Cluster, i int) *client {
 	t.Helper()
-	nc, err := nats.Connect(e.Nodes[i].URL())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(nc.Close)
-	js, err := jetstream.New(nc)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return &client{t, nc, js}
+	js := testcluster.Connect(t, e.Nodes[i].URL())
+	return &client{t, js.Conn(), js}
 }
 
 func (c *client) stream(cfg *jetstream.StreamConfig) jetstream.Stream {
@@ -257,15 +194,10 @@ func (c *client) publish(subject, text string) uint64 {
 	return ack.Sequence
 }
 
-// publishOnce publishes with an id until a leader knows what became of it: one that loses its term may not.
-func (c *client) publishOnce(subject, text string) {
+// publishOnce is publish with a message ID, for a cluster whose leaders change.
+func (c *client) publishOnce(subject, text string) uint64 {
 	c.t.Helper()
-	poll.Until(c.t, func() error {
-		ctx, cancel := context.WithTimeout(c.t.Context(), attempt)
-		defer cancel()
-		_, err := c.js.Publish(ctx, subject, []byte(text), jetstream.WithMsgID(text))
-		return err
-	})
+	return testcluster.Publish(c.t, c.js, subject, text)
 }
 
 // fetch takes n messages, no less.

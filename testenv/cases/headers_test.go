@@ -9,6 +9,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // block is a header block of lines as they are.
@@ -40,8 +42,8 @@ var unusual = map[string]string{
 
 // A stream gives back header blocks as it got them, whatever is in them
 // (https://github.com/nats-io/nats-server/issues/1787, https://github.com/nats-io/nats-server/issues/8103).
-func headersComeBack(t *testing.T, e *env) {
-	c, wire := e.client(t, 0), e.raw(t, 0)
+func headersComeBack(t *testing.T, e *testcluster.Cluster) {
+	c, wire := connect(t, e, 0), connectRaw(t, e, 0)
 	s := c.stream(&jetstream.StreamConfig{Name: "BLOCKS", Subjects: []string{"blocks"}})
 	c.consumer(s, &jetstream.ConsumerConfig{Durable: "c", AckPolicy: jetstream.AckExplicitPolicy})
 	c.consumer(s, &jetstream.ConsumerConfig{Durable: "h", AckPolicy: jetstream.AckExplicitPolicy, HeadersOnly: true})
@@ -83,8 +85,8 @@ func headersComeBack(t *testing.T, e *env) {
 
 // A header counts by its whole name, from the begin of its line, and by nothing else
 // (https://github.com/nats-io/nats-server/issues/3645, https://github.com/nats-io/nats-server/issues/6505).
-func exactNamesOnly(t *testing.T, e *env) {
-	c, wire := e.client(t, 0), e.raw(t, 0)
+func exactNamesOnly(t *testing.T, e *testcluster.Cluster) {
+	c, wire := connect(t, e, 0), connectRaw(t, e, 0)
 	c.stream(&jetstream.StreamConfig{Name: "NAMES", Subjects: []string{"names"}, Duplicates: soon * 10})
 	seq := uint64(0)
 	publish := func(header string) (known uint64) {
@@ -141,8 +143,8 @@ func exactNamesOnly(t *testing.T, e *env) {
 }
 
 // What a client puts into a header, an id or a reason cannot become a line of the protocol, nor break an answer.
-func headersCannotInject(t *testing.T, e *env) {
-	c, wire := e.client(t, 0), e.raw(t, 0)
+func headersCannotInject(t *testing.T, e *testcluster.Cluster) {
+	c, wire := connect(t, e, 0), connectRaw(t, e, 0)
 	s := c.stream(&jetstream.StreamConfig{
 		Name: "INJECT", Subjects: []string{"inject"}, Retention: jetstream.WorkQueuePolicy,
 	})
@@ -196,8 +198,8 @@ func headersCannotInject(t *testing.T, e *env) {
 }
 
 // Names and subjects that hold the end of a line are refused wherever they are sent in a body.
-func namesWithLineEnds(t *testing.T, e *env) {
-	c, wire := e.client(t, 0), e.raw(t, 0)
+func namesWithLineEnds(t *testing.T, e *testcluster.Cluster) {
+	c, wire := connect(t, e, 0), connectRaw(t, e, 0)
 	s := c.stream(&jetstream.StreamConfig{Name: "ENDS", Subjects: []string{"ends"}})
 	c.consumer(s, &jetstream.ConsumerConfig{Durable: "c", AckPolicy: jetstream.AckExplicitPolicy})
 	c.publish("ends", "")

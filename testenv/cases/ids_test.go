@@ -4,12 +4,14 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // What a message id says about a message does not end with the message, nor with the process
 // (https://github.com/nats-io/nats-server/issues/3272, https://github.com/nats-io/nats-server/issues/7302).
-func idsOutliveAPurge(t *testing.T, e *env) {
-	c := e.client(t, 0)
+func idsOutliveAPurge(t *testing.T, e *testcluster.Cluster) {
+	c := connect(t, e, 0)
 	s := c.stream(&jetstream.StreamConfig{Name: "IDS", Subjects: []string{"ids"}})
 	knownAfterPurge(c, s)
 }
@@ -36,14 +38,14 @@ func wantDuplicate(c *client, known bool) {
 
 func TestRestartForgetsNoMessageID(t *testing.T) {
 	t.Parallel()
-	e := start(t, 1)
-	c := e.client(t, 0)
+	e := testcluster.Start(t, 1, testcluster.Options{})
+	c := connect(t, e, 0)
 	s := c.stream(&jetstream.StreamConfig{Name: "IDS", Subjects: []string{"ids"}})
 	knownAfterPurge(c, s)
 	if err := e.Nodes[0].Restart(bounded(t)); err != nil {
 		t.Fatal(err)
 	}
-	c = e.client(t, 0)
+	c = connect(t, e, 0)
 	wantDuplicate(c, true)
 	if st := c.state(s); st.Msgs != 0 || st.LastSeq != 1 {
 		t.Errorf("%+v, want no message, and 1 as the last", st)

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // inactive is the threshold of consumers here; a server may take up to a second longer.
@@ -19,8 +20,8 @@ const inactive = 200 * time.Millisecond
 
 // Somebody works on a message for longer than inactive_threshold: the consumer is in use until he acks
 // (https://github.com/nats-io/nats-server/issues/7052).
-func workIsNotIdle(t *testing.T, e *env) {
-	c := e.client(t, 0)
+func workIsNotIdle(t *testing.T, e *testcluster.Cluster) {
+	c := connect(t, e, 0)
 	s := c.stream(&jetstream.StreamConfig{Name: "IDLE", Subjects: []string{"idle"}})
 	unused := func(name string) jetstream.Consumer {
 		return c.consumer(s, &jetstream.ConsumerConfig{
@@ -75,8 +76,8 @@ func (c *client) wantStatus(sub *nats.Subscription, status, text string) *nats.M
 // A request that does not wait is told that there is nothing, never left in silence: on an empty stream, after
 // the last message, and by the next leader (https://github.com/nats-io/nats-server/issues/7457,
 // https://github.com/nats-io/nats-server/issues/5373).
-func noWaitIsAnswered(t *testing.T, e *env) {
-	c := e.client(t, 0)
+func noWaitIsAnswered(t *testing.T, e *testcluster.Cluster) {
+	c := connect(t, e, 0)
 	s := c.stream(&jetstream.StreamConfig{Name: "NOWAIT", Subjects: []string{"nowait"}, Replicas: 3})
 	c.consumer(s, &jetstream.ConsumerConfig{Durable: "c", AckPolicy: jetstream.AckExplicitPolicy})
 	ask := func() *nats.Subscription { return c.pullOnce("NOWAIT", "c", `{"batch":2,"no_wait":true}`) }
@@ -89,15 +90,15 @@ func noWaitIsAnswered(t *testing.T, e *env) {
 	}
 	c.wantStatus(sub, "404", "No Messages")
 	nothing()
-	e.move(t, s)
+	move(t, e, s)
 	nothing()
 }
 
 // Requests with a budget take turns. Each pays for what it got and for nothing else: not for its turns, and not for
 // messages that were too big for another one (https://github.com/nats-io/nats-server/issues/8314).
-func budgetPaysForWhatCame(t *testing.T, e *env) {
+func budgetPaysForWhatCame(t *testing.T, e *testcluster.Cluster) {
 	const budget, small, messages = 4000, 10, 60
-	c := e.client(t, 0)
+	c := connect(t, e, 0)
 	s := c.stream(&jetstream.StreamConfig{Name: "BUDGET", Subjects: []string{"budget"}})
 	c.consumer(s, &jetstream.ConsumerConfig{Durable: "c", AckPolicy: jetstream.AckExplicitPolicy})
 	ask := func(bytes int) *nats.Subscription {

@@ -13,13 +13,14 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // The purge of one subject concerns nobody else's pending messages, and leaves room for the next message of the
 // subject, which is delivered (https://github.com/nats-io/nats-server/issues/2607,
 // https://github.com/nats-io/nats.go/issues/1202).
-func purgedSubjectIsFree(t *testing.T, e *env) {
-	c := e.client(t, 0)
+func purgedSubjectIsFree(t *testing.T, e *testcluster.Cluster) {
+	c := connect(t, e, 0)
 	s := c.stream(&jetstream.StreamConfig{
 		Name: "PURGED", Subjects: []string{"purged.*.*"}, Retention: jetstream.WorkQueuePolicy,
 		MaxMsgsPerSubject: 1, Discard: jetstream.DiscardNew, DiscardNewPerSubject: true,
@@ -31,7 +32,7 @@ func purgedSubjectIsFree(t *testing.T, e *env) {
 	}
 	a, b := consumer("a"), consumer("b")
 	for _, subject := range []string{"purged.a.1", "purged.b.1", "purged.a.2", "purged.b.2"} {
-		c.publish(subject, "")
+		c.publishOnce(subject, "")
 	}
 	wantSequences(t, c.fetch(a, 1), 1)
 	kept := c.fetch(b, 1)
@@ -78,16 +79,16 @@ type groupState struct {
 
 // A message that is not there cannot be deleted. Whoever tries is told; no replica stops or loses its leader by it
 // (https://github.com/nats-io/nats-server/issues/7308).
-func deleteOfNothing(t *testing.T, e *env) {
-	c := e.client(t, 0)
+func deleteOfNothing(t *testing.T, e *testcluster.Cluster) {
+	c := connect(t, e, 0)
 	s := c.stream(&jetstream.StreamConfig{Name: "DELETE", Subjects: []string{"delete"}, Replicas: 3})
 	for range 3 {
-		c.publish("delete", "")
+		c.publishOnce("delete", "")
 	}
 	states := func() (out []groupState) {
 		for _, n := range e.Nodes {
 			var groups []groupState
-			e.admin(t, n.ID(), http.MethodGet, "/raft", &groups)
+			must(t, e.Admin(n.ID(), http.MethodGet, "/raft", &groups))
 			out = append(out, groups...)
 		}
 		return out
@@ -95,7 +96,7 @@ func deleteOfNothing(t *testing.T, e *env) {
 	if err := s.DeleteMsg(bounded(t), 2); err != nil {
 		t.Fatal(err)
 	}
-	e.replicasAgree(t)
+	replicasAgree(t, e)
 	before := states()
 	for _, seq := range []uint64{2, 4, 1 << 62, 2} {
 		code := "10057"
@@ -111,9 +112,9 @@ func deleteOfNothing(t *testing.T, e *env) {
 			}
 		}
 	}
-	c.publish("delete", "")
+	c.publishOnce("delete", "")
 	c.wantHeld(s, 1, 3, 4)
-	e.replicasAgree(t)
+	replicasAgree(t, e)
 	if diff := cmp.Diff(before, states()); diff != "" {
 		t.Errorf("leaders and terms (-before +after):\n%s", diff)
 	}
@@ -121,9 +122,9 @@ func deleteOfNothing(t *testing.T, e *env) {
 
 // A purge below N and the publish that becomes N meet: N is not below N. What was stored from the sequence of a
 // purge on is there afterwards (https://github.com/nats-io/nats-server/issues/8400).
-func purgeLeavesWhatIsNotBelow(t *testing.T, e *env) {
+func purgeLeavesWhatIsNotBelow(t *testing.T, e *testcluster.Cluster) {
 	const rounds, burst = 20, 20
-	c, purger := e.client(t, 0), e.client(t, 1)
+	c, purger := connect(t, e, 0), connect(t, e, 1)
 	s := c.stream(&jetstream.StreamConfig{Name: "BELOW", Subjects: []string{"below"}, Replicas: 3})
 	theirs, err := purger.js.Stream(bounded(t), "BELOW")
 	if err != nil {
@@ -133,7 +134,7 @@ func purgeLeavesWhatIsNotBelow(t *testing.T, e *env) {
 	for range rounds {
 		purged := make(chan error, 1)
 		go func() { purged <- theirs.Purge(bounded(t), jetstream.WithPurgeSequence(last+1)) }()
-		seq := c.publish("below", "")
+		seq := c.publishOnce("below", "")
 		if err := <-purged; err != nil { // in doubt, as a leader may be that loses its term: it can be repeated
 			poll.Until(t, func() error { return theirs.Purge(bounded(t), jetstream.WithPurgeSequence(last+1)) })
 		}
@@ -186,5 +187,5 @@ func purgeLeavesWhatIsNotBelow(t *testing.T, e *env) {
 	if st := c.state(s); st.FirstSeq > last || st.Msgs != st.LastSeq-st.FirstSeq+1 {
 		t.Errorf("purged below %d: %+v", last, st)
 	}
-	e.replicasAgree(t)
+	replicasAgree(t, e)
 }

@@ -11,12 +11,13 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // An ack settles the message that it names, whatever lies below it and whatever the filter is by then, on every
 // replica; a work queue has no cumulative acks (https://github.com/nats-io/nats-server/issues/8423).
-func ackStaysWithinItsFilter(t *testing.T, e *env) {
-	c := e.client(t, 0)
+func ackStaysWithinItsFilter(t *testing.T, e *testcluster.Cluster) {
+	c := connect(t, e, 0)
 	s := c.stream(&jetstream.StreamConfig{
 		Name: "WITHIN", Subjects: []string{"within.a.*", "within.b.*"}, Retention: jetstream.WorkQueuePolicy, Replicas: 3,
 	})
@@ -27,8 +28,8 @@ func ackStaysWithinItsFilter(t *testing.T, e *env) {
 	}
 	cons := c.consumer(s, &cfg)
 	for i := range 3 {
-		c.publish(fmt.Sprint("within.a.", i), "a")
-		c.publish(fmt.Sprint("within.b.", i), "b")
+		c.publishOnce(fmt.Sprint("within.a.", i), "a")
+		c.publishOnce(fmt.Sprint("within.b.", i), "b")
 	}
 	as := c.fetch(cons, 3)
 	wantSequences(t, as, 1, 3, 5)
@@ -40,27 +41,27 @@ func ackStaysWithinItsFilter(t *testing.T, e *env) {
 	wantSequences(t, bs, 6)
 	c.ack(bs[0])
 	c.wantHeld(s, 1, 2, 3, 4)
-	e.replicasAgree(t)
-	e.move(t, s)
+	replicasAgree(t, e)
+	move(t, e, s)
 	c.wantHeld(s, 1, 2, 3, 4)
 	c.ack(as[1]) // a fact from before the filter changed
 	c.wantHeld(s, 1, 2, 4)
 	if in := c.info(cons); in.NumAckPending != 1 {
 		t.Errorf("%d unacked, want 1", in.NumAckPending)
 	}
-	e.replicasAgree(t)
+	replicasAgree(t, e)
 
 	// The same with cumulative acks, where there are some: those of b do not settle a.
 	s = c.stream(&jetstream.StreamConfig{Name: "CUMULATIVE", Subjects: []string{"cumulative.*"}, Replicas: 3})
 	cfg.AckPolicy, cfg.FilterSubject = jetstream.AckAllPolicy, "cumulative.a"
 	cons = c.consumer(s, &cfg)
 	for range 2 {
-		c.publish("cumulative.a", "")
-		c.publish("cumulative.b", "")
+		c.publishOnce("cumulative.a", "")
+		c.publishOnce("cumulative.b", "")
 	}
 	as = c.fetch(cons, 2)
 	for range 2 {
-		c.publish("cumulative.b", "")
+		c.publishOnce("cumulative.b", "")
 	}
 	cfg.FilterSubject = "cumulative.b"
 	cons = c.consumer(s, &cfg)
@@ -72,9 +73,9 @@ func ackStaysWithinItsFilter(t *testing.T, e *env) {
 
 // Consumers of a part of a work queue take messages, ack none and are deleted, over and over: no message goes with
 // them (https://github.com/nats-io/nats-server/issues/5612).
-func nothingLostByConsumers(t *testing.T, e *env) {
+func nothingLostByConsumers(t *testing.T, e *testcluster.Cluster) {
 	const subjects, messages, rounds = 10, 100, 20
-	c, publisher := e.client(t, 0), e.client(t, 1)
+	c, publisher := connect(t, e, 0), connect(t, e, 1)
 	s := c.stream(&jetstream.StreamConfig{
 		Name: "COME", Subjects: []string{"come.*"}, Retention: jetstream.WorkQueuePolicy, Replicas: 3,
 	})
@@ -120,7 +121,7 @@ func nothingLostByConsumers(t *testing.T, e *env) {
 	if st := c.state(s); st.Msgs != messages || st.LastSeq != messages {
 		t.Fatalf("%+v, want %d messages", st, messages)
 	}
-	e.replicasAgree(t)
+	replicasAgree(t, e)
 	all := c.consumer(s, &jetstream.ConsumerConfig{Durable: "all", AckPolicy: jetstream.AckExplicitPolicy})
 	left, count := c.fetch(all, messages), make(map[string]int)
 	for i, seq := range sequences(t, left) {
@@ -138,9 +139,9 @@ func nothingLostByConsumers(t *testing.T, e *env) {
 
 // Many consumers of one work queue work while its leader moves: nothing is given up, each message is done
 // (https://github.com/nats-io/nats-server/issues/5638).
-func movesEndNoDelivery(t *testing.T, e *env) {
+func movesEndNoDelivery(t *testing.T, e *testcluster.Cluster) {
 	const consumers, each, moves = 250, 2, 2
-	c := e.client(t, 0)
+	c := connect(t, e, 0)
 	s := c.stream(&jetstream.StreamConfig{
 		Name: "MOVES", Subjects: []string{"moves.*"}, Retention: jetstream.WorkQueuePolicy, Replicas: 3,
 	})
@@ -152,7 +153,7 @@ func movesEndNoDelivery(t *testing.T, e *env) {
 	done := make(map[string]int)
 	var workers []*client
 	for i := range e.Nodes {
-		workers = append(workers, e.client(t, i))
+		workers = append(workers, connect(t, e, i))
 	}
 	for i := range consumers {
 		worker := workers[i%len(workers)]
@@ -180,7 +181,7 @@ func movesEndNoDelivery(t *testing.T, e *env) {
 			c.publishOnce(fmt.Sprint("moves.", k), text)
 		}
 		if i%(each/moves) == each/moves/2 {
-			e.move(t, s)
+			move(t, e, s)
 		}
 	}
 	poll.Until(t, func() error {
@@ -194,10 +195,10 @@ func movesEndNoDelivery(t *testing.T, e *env) {
 		t.Errorf("%d messages were delivered, want %d", len(done), consumers*each)
 	}
 	mu.Unlock()
-	e.replicasAgree(t)
+	replicasAgree(t, e)
 
 	// The first word about an end is of the one that is meant.
-	end := c.publish("moves.end", "")
+	end := c.publishOnce("moves.end", "")
 	cons := c.consumer(s, &jetstream.ConsumerConfig{
 		Durable: "end", AckPolicy: jetstream.AckExplicitPolicy, FilterSubject: "moves.end",
 	})
@@ -212,8 +213,8 @@ func movesEndNoDelivery(t *testing.T, e *env) {
 
 // A message that several filters of a consumer match is delivered once, and counted once
 // (https://github.com/nats-io/nats-server/issues/7779).
-func overlappingFiltersDeliverOnce(t *testing.T, e *env) {
-	c := e.client(t, 0)
+func overlappingFiltersDeliverOnce(t *testing.T, e *testcluster.Cluster) {
+	c := connect(t, e, 0)
 	s := c.stream(&jetstream.StreamConfig{
 		Name: "OVERLAP", Subjects: []string{"e.>"}, Retention: jetstream.WorkQueuePolicy,
 	})
@@ -221,7 +222,7 @@ func overlappingFiltersDeliverOnce(t *testing.T, e *env) {
 		Durable: "c", AckPolicy: jetstream.AckExplicitPolicy, FilterSubjects: []string{"e.foo.*", "e.*.foo"},
 	})
 	for _, subject := range []string{"e.foo.foo", "e.foo.bar", "e.bar.bar", "e.bar.foo", "e.foo.foo"} {
-		c.publish(subject, "")
+		c.publishOnce(subject, "")
 	}
 	if in := c.info(cons); in.NumPending != 4 {
 		t.Errorf("%d pending, want 4", in.NumPending)
@@ -240,8 +241,8 @@ func overlappingFiltersDeliverOnce(t *testing.T, e *env) {
 // The rule that filters of a work queue's consumers do not overlap is the same for a new consumer, for an old one
 // that is created anew, and for an update (https://github.com/nats-io/nats-server/issues/4653,
 // https://github.com/nats-io/nats-server/issues/3639).
-func oneConsumerOnEveryPath(t *testing.T, e *env) {
-	c := e.client(t, 0)
+func oneConsumerOnEveryPath(t *testing.T, e *testcluster.Cluster) {
+	c := connect(t, e, 0)
 	s := c.stream(&jetstream.StreamConfig{
 		Name: "PATHS", Subjects: []string{"p.>"}, Retention: jetstream.WorkQueuePolicy,
 	})

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // raw is a client that sends what it is given, header blocks included, and shows what came, byte for byte.
@@ -24,7 +26,7 @@ type raw struct {
 // rawMsg is a message as it was on the wire.
 type rawMsg struct{ subject, reply, header, body string }
 
-func (e *env) raw(t *testing.T, i int) *raw {
+func connectRaw(t *testing.T, e *testcluster.Cluster, i int) *raw {
 	t.Helper()
 	u, err := url.Parse(e.Nodes[i].URL())
 	if err != nil {

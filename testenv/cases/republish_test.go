@@ -10,11 +10,12 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // Copies reach a queue group and another stream, and a TTL fires after the leader has changed.
-func copiesAndTimers(t *testing.T, e *env) {
-	c := e.client(t, 0)
+func copiesAndTimers(t *testing.T, e *testcluster.Cluster) {
+	c := connect(t, e, 0)
 	workers, err := c.nc.QueueSubscribeSync("copied.>", "workers")
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +36,7 @@ func copiesAndTimers(t *testing.T, e *env) {
 			t.Fatalf("copy %d: %+v, %v", i+1, m, err)
 		}
 		if i == 0 {
-			e.move(t, origin)
+			move(t, e, origin)
 		}
 	}
 	c.wantHeld(origin, 2)
@@ -53,7 +54,7 @@ func TestAMillionMessagesExpireAtOnce(t *testing.T) {
 		t.Skip("takes a minute; set SOAK=1")
 	}
 	const total = 1_000_000
-	c := start(t, 1).client(t, 0)
+	c := connect(t, testcluster.Start(t, 1, testcluster.Options{}), 0)
 	s := c.stream(&jetstream.StreamConfig{Name: "MANY", Subjects: []string{"many.>"}, AllowMsgTTL: true})
 	due := time.Now().Add(30 * time.Second)
 	for i := range total {

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // deep is message i of a sender: a subject of many tokens that also sets where it ends, and a body that looks like
@@ -20,16 +22,16 @@ func deep(sender, i int) (subject, body string) {
 
 // Under load, over routes, with deep subjects and deep inboxes, every message, ack reply and answer is whole, and
 // its own (https://github.com/nats-io/nats-server/issues/7842).
-func deepSubjectsDoNotMix(t *testing.T, e *env) {
+func deepSubjectsDoNotMix(t *testing.T, e *testcluster.Cluster) {
 	const each = 100
-	c := e.client(t, 0)
+	c := connect(t, e, 0)
 	s := c.stream(&jetstream.StreamConfig{
 		Name: "DEEP", Subjects: []string{"deep.>"}, Retention: jetstream.WorkQueuePolicy, Replicas: 3,
 	})
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for sender := range e.Nodes {
-		out, in := e.client(t, sender), e.client(t, (sender+1)%len(e.Nodes))
+		out, in := connect(t, e, sender), connect(t, e, (sender+1)%len(e.Nodes))
 		cons := in.consumer(s, &jetstream.ConsumerConfig{
 			Durable: fmt.Sprintf("%d-%s", sender, strings.Repeat("long", 20)), AckPolicy: jetstream.AckExplicitPolicy,
 			FilterSubject: fmt.Sprintf("deep.%d.>", sender), MaxAckPending: each,

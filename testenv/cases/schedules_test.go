@@ -8,6 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 func TestARecurringJobSurvivesLeaderKills(t *testing.T) {
@@ -15,8 +17,8 @@ func TestARecurringJobSurvivesLeaderKills(t *testing.T) {
 		t.Skip("takes a minute; set SOAK=1")
 	}
 	const period, kills, between = 2 * time.Second, 3, 15 * time.Second
-	e := start(t, 3)
-	c := e.client(t, 0)
+	e := testcluster.Start(t, 3, testcluster.Options{Failover: true})
+	c := connect(t, e, 0)
 	s := c.stream(&jetstream.StreamConfig{
 		Name: "REPORTS", Subjects: []string{"reports.>"}, Retention: jetstream.WorkQueuePolicy, Discard: jetstream.DiscardNew,
 		AllowMsgSchedules: true, Metadata: map[string]string{"holdfast.jobs": "true"},
@@ -29,17 +31,10 @@ func TestARecurringJobSurvivesLeaderKills(t *testing.T) {
 	}
 	for range kills {
 		<-time.After(between)
-		n, err := e.Node(leader(t, s))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := n.Kill(bounded(t)); err != nil {
-			t.Fatal(err)
-		}
+		id := leader(t, s)
+		e.Kill(id)
 		leader(t, s) // waits for the next one
-		if err := n.Start(bounded(t)); err != nil {
-			t.Fatal(err)
-		}
+		e.Launch(id)
 	}
 	<-time.After(between)
 
@@ -71,7 +66,7 @@ func TestAMillionSchedulesFireAtOnce(t *testing.T) {
 		t.Skip("takes two minutes; set SOAK=1")
 	}
 	const total = 1_000_000
-	c := start(t, 1).client(t, 0)
+	c := connect(t, testcluster.Start(t, 1, testcluster.Options{}), 0)
 	s := c.stream(&jetstream.StreamConfig{Name: "MANY", Subjects: []string{"many.>"}, AllowMsgSchedules: true})
 	due := time.Now().Add(45 * time.Second)
 	for i := range total {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/process"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // What a worker in a process of its own does: workerVariable is where it connects.
@@ -74,8 +75,8 @@ func TestWorker(t *testing.T) {
 
 // A worker is killed with messages in flight: they are its own while it works on them, and are delivered again, once
 // each, soon after (https://github.com/nsqio/nsq/issues/390). What it had done is not.
-func killedWorkersGiveBack(t *testing.T, e *env) {
-	c := e.client(t, 0)
+func killedWorkersGiveBack(t *testing.T, e *testcluster.Cluster) {
+	c := connect(t, e, 0)
 	s := c.stream(&jetstream.StreamConfig{
 		Name: "KILLED", Subjects: []string{"killed"}, Retention: jetstream.WorkQueuePolicy,
 	})

@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 type advisory struct {
@@ -34,9 +34,7 @@ func nextAdvisory(t *testing.T, sub *nats.Subscription, wanted func(*advisory) b
 
 func TestRequestsAndElectionsAreReported(t *testing.T) {
 	t.Parallel()
-	c, err := testenv.StartCluster(bounded(t), 3, t.TempDir(), &testenv.Ports{}, nil)
-	noError(t, err)
-	t.Cleanup(func() { stop(t, c.Stop) })
+	c := testcluster.Start(t, 3, testcluster.Options{})
 	js := clients(t, c)[0]
 	subscribe := func(subject string) *nats.Subscription {
 		sub, err := js.Conn().SubscribeSync("$JS.EVENT.ADVISORY." + subject)
@@ -53,9 +51,9 @@ func TestRequestsAndElectionsAreReported(t *testing.T) {
 	}
 	nextAdvisory(t, streams, func(a *advisory) bool { return a.Stream == "Q" })
 
-	publishOnce(t, js, "q.x", "secret")
+	testcluster.Publish(t, js, "q.x", "secret")
 	apiGet := "$JS.API.STREAM.MSG.GET.Q"
-	_, err = js.Conn().RequestWithContext(bounded(t), apiGet, []byte(`{"seq":1}`))
+	_, err := js.Conn().RequestWithContext(bounded(t), apiGet, []byte(`{"seq":1}`))
 	noError(t, err)
 	group := func() *jetstream.ClusterInfo {
 		s, err := js.Stream(bounded(t), "Q")

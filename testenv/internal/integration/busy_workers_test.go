@@ -11,16 +11,13 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // A worker that takes one job at a time must not buffer a second one, whose lease it would not renew.
 func TestBusyWorkersHoldOneJobThroughLeaderChanges(t *testing.T) {
 	t.Parallel()
-	c, err := testenv.StartCluster(bounded(t), 3, t.TempDir(), &testenv.Ports{}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { stop(t, c.Stop) })
+	c := testcluster.Start(t, 3, testcluster.Options{Failover: true})
 	queue(t, c.Nodes[0], 3)
 	conns := clients(t, c)
 	js := conns[0]
@@ -51,7 +48,7 @@ func TestBusyWorkersHoldOneJobThroughLeaderChanges(t *testing.T) {
 		t.Cleanup(loop.Stop)
 	}
 	for i := range 20 {
-		publishOnce(t, js, "q.x", fmt.Sprint(i))
+		testcluster.Publish(t, js, "q.x", fmt.Sprint(i))
 	}
 	allStart := func(event string) (jobs []job) {
 		for late := time.After(beforeHeartbeatCheck); len(jobs) < len(conns); {
@@ -77,11 +74,8 @@ func TestBusyWorkersHoldOneJobThroughLeaderChanges(t *testing.T) {
 	}
 	running := allStart("start")
 	for _, event := range []string{"crash", "shutdown"} {
-		old, err := c.Node(info().Cluster.Leader)
-		if err != nil {
-			t.Fatal(err)
-		}
-		publishOnce(t, js, "q.x", "before the "+event) // commits the deliveries
+		old := c.Get(info().Cluster.Leader)
+		testcluster.Publish(t, js, "q.x", "before the "+event) // commits the deliveries
 		stop(t, map[string]func(context.Context) error{"crash": old.Kill, "shutdown": old.Stop}[event])
 		if err := errors.Join(old.Start(bounded(t)), c.WaitReady(bounded(t))); err != nil {
 			t.Fatal(err)
@@ -92,7 +86,7 @@ func TestBusyWorkersHoldOneJobThroughLeaderChanges(t *testing.T) {
 		}
 		running = allStart(event)
 		for _, worker := range conns { // a round trip behind each worker's pulls
-			publishOnce(t, worker, "q.x", "after the "+event)
+			testcluster.Publish(t, worker, "q.x", "after the "+event)
 		}
 		if got := info().NumAckPending; got != len(conns) {
 			t.Fatalf("%d workers hold %d jobs after the %s", len(conns), got, event)
@@ -117,7 +111,7 @@ func confirm(t *testing.T, m jetstream.Msg) {
 // Each worker unsubscribes right behind its pull, so that the delivery races the end of the subscription.
 func TestDrainingWorkersStrandNoMessage(t *testing.T) {
 	t.Parallel()
-	nc, consumer := queue(t, single(t), 1)
+	nc, consumer := queue(t, testenv.Start(t), 1)
 	js, err := jetstream.New(nc)
 	if err != nil {
 		t.Fatal(err)
@@ -128,7 +122,7 @@ func TestDrainingWorkersStrandNoMessage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	publishOnce(t, js, "q.x", "last")
+	testcluster.Publish(t, js, "q.x", "last")
 	received := make(chan *nats.Msg, 2*messages)
 	for i := range messages {
 		sub, err := nc.ChanSubscribe(nats.NewInbox(), received)

@@ -1,8 +1,6 @@
 package integration
 
 import (
-	"context"
-	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -10,19 +8,15 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // A cluster with a fixed membership: its hubs find each other, whoever is asked answers, and it goes on
 // without the node that led.
 func TestClusterOfThree(t *testing.T) {
 	t.Parallel()
-	c, err := testenv.StartCluster(bounded(t), 3, t.TempDir(), &testenv.Ports{}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { stop(t, c.Stop) })
+	c := testcluster.Start(t, 3, testcluster.Options{Failover: true})
 	nc, consumer := queue(t, c.Nodes[1], 3)
 	js, err := jetstream.New(nc)
 	if err != nil {
@@ -30,17 +24,14 @@ func TestClusterOfThree(t *testing.T) {
 	}
 	publish := func(text string) {
 		t.Helper()
-		publishOnce(t, js, "q.x", text)
+		testcluster.Publish(t, js, "q.x", text)
 	}
 	publish("1")
 	info, err := consumer.Info(bounded(t))
 	if err != nil {
 		t.Fatal(err)
 	}
-	leader, err := c.Node(info.Cluster.Leader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	leader := c.Get(info.Cluster.Leader)
 	if leader == c.Nodes[1] {
 		leader = c.Nodes[0] // the client stays connected; the group has one replica less all the same
 	}
@@ -72,24 +63,3 @@ func TestClusterOfThree(t *testing.T) {
 
 // attempt bounds one publish: longer than a leader takes to say that it does not know.
 const attempt = plan.DefaultTimeout + time.Second
-
-// publishOnce publishes a message as a client does that knows of failures: what was on its way to a server
-// that died is lost by NATS together with its answer, and a leader that lost its term may not know what became
-// of it, so it is published again with the same id.
-func publishOnce(t *testing.T, js jetstream.JetStream, subject, text string) {
-	t.Helper()
-	for until := bounded(t); ; {
-		ctx, cancel := context.WithTimeout(until, attempt)
-		// A publish without a leader has no responder; the client tries again by itself.
-		_, err := js.Publish(ctx, subject, []byte(text), jetstream.WithMsgID(text), jetstream.WithRetryAttempts(20))
-		cancel()
-		api, said := errors.AsType[*jetstream.APIError](err)
-		switch {
-		case err == nil:
-			return
-		case until.Err() != nil, said && api.ErrorCode != 10008:
-			t.Fatalf("%s was never stored: %v", text, err)
-		}
-		t.Logf("%s is published again: %v", text, err)
-	}
-}

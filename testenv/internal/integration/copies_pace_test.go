@@ -10,14 +10,15 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // holders waits until a node reports three healthy voters and no move for group 1, and returns those voters.
-func (g *testCluster) holders(asked string) (ids []string) {
+func (g *cluster) holders(asked string) (ids []string) {
 	g.t.Helper()
 	poll.For(g.t, "group 1 has three copies", func() string {
 		var a node.Availability
-		if err := g.ask(asked, http.MethodGet, "/availability", &a); err != nil {
+		if err := g.Admin(asked, http.MethodGet, "/availability", &a); err != nil {
 			return err.Error()
 		}
 		p := a.Groups[1].Placement
@@ -36,7 +37,7 @@ func TestCopiesSetThePaceOfExitAndReadiness(t *testing.T) {
 		t.Skip("runs seven nodes; set SOAK=1")
 	}
 	t.Parallel()
-	g := newTestCluster(t, func(cfg *node.Config) { cfg.Copies, cfg.PlacementTuning = 3, "stable=1h,grow=1h" })
+	g := newCluster(t, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) { cfg.Copies, cfg.PlacementTuning = 3, "stable=1h,grow=1h" }})
 	g.bootstrap("n1", "n2", "n3")
 	g.holders("n1")
 	g.launch("n4", "n5", "n6")
@@ -50,7 +51,7 @@ func TestCopiesSetThePaceOfExitAndReadiness(t *testing.T) {
 	g.terminate(old...)
 	g.holders("n4")
 
-	stop(t, g.nodes["n6"].Kill)
+	g.Kill("n6")
 	poll.For(t, "the last two copies are needed", func() string {
 		if why := g.stopCheck("n4", "n5"); !strings.Contains(why, "group 1 would have 1 of the 2") {
 			return "ok-to-stop: " + why

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // A counter adds up those of its sources and its own increments, and stores what JetStream stores.
@@ -24,7 +25,7 @@ func TestCountersAggregateThroughSources(t *testing.T) {
 		"JetStream": startJetStream(t, "jetstream {}").ClientURL(), "Holdfast": startWithFile(t, 1, "jetstream {}").Nodes[0].URL(),
 	}
 	for name, url := range servers {
-		js, ctx := dialJetStream(t, url), bounded(t)
+		js, ctx := testcluster.Connect(t, url), bounded(t)
 		cfg := jetstream.StreamConfig{Name: "ALL", Subjects: []string{"all.*"}, AllowMsgCounter: true}
 		for region, prefix := range map[string]string{"EU": "eu", "US": "us"} {
 			createStream(t, js, jetstream.StreamConfig{Name: region, Subjects: []string{prefix + ".*"}, AllowMsgCounter: true})

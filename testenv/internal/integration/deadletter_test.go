@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 func queueWithLetters(name, letters string) jetstream.StreamConfig {
@@ -35,7 +36,7 @@ func lettersOf(queue, name string) jetstream.StreamConfig {
 }
 
 // streamHolds waits until a stream has this many messages.
-func (g *testCluster) streamHolds(js jetstream.JetStream, name string, want uint64) (s jetstream.Stream) {
+func (g *cluster) streamHolds(js jetstream.JetStream, name string, want uint64) (s jetstream.Stream) {
 	g.t.Helper()
 	poll.For(g.t, name+" fills", func(ctx context.Context) (err error) {
 		if s, err = js.Stream(ctx, name); err == nil && s.CachedInfo().State.Msgs != want {
@@ -48,7 +49,7 @@ func (g *testCluster) streamHolds(js jetstream.JetStream, name string, want uint
 
 func TestAQueueAndItsDeadLettersShareAGroupInEitherOrder(t *testing.T) {
 	t.Parallel()
-	g := newTestCluster(t, func(cfg *node.Config) { cfg.Groups = 2 })
+	g := newCluster(t, testcluster.Options{Configure: func(cfg *node.Config) { cfg.Groups = 2 }})
 	g.bootstrap("n1")
 	js, ctx := g.client("n1"), bounded(t)
 	for _, cfg := range []jetstream.StreamConfig{
@@ -87,14 +88,11 @@ func TestDeadLettersMoveOnceAcrossLeaderKills(t *testing.T) {
 	}
 	t.Parallel()
 	const jobs = 1000
-	g := newTestCluster(t, func(cfg *node.Config) { cfg.Groups = 4 })
+	g := newCluster(t, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) { cfg.Groups = 4 }})
 	ids := []string{"n1", "n2", "n3"}
 	g.bootstrap(ids...)
-	nc, err := nats.Connect(g.nodes["n1"].URL()+","+g.nodes["n2"].URL(), nats.MaxReconnects(-1), nats.ReconnectWait(readyPoll))
-	g.must(err)
-	t.Cleanup(nc.Close)
-	js, err := jetstream.New(nc)
-	g.must(err)
+	js := g.client("n1", "n2")
+	nc := js.Conn()
 	letters := lettersOf("Q", "D")
 	letters.MaxMsgs = 100
 	queue, err := js.CreateStream(bounded(t), queueWithLetters("Q", "D"))
@@ -114,9 +112,9 @@ func TestDeadLettersMoveOnceAcrossLeaderKills(t *testing.T) {
 			return err
 		})
 		start()
-		stop(t, g.nodes[leader].Kill)
-		g.must(g.nodes[leader].Start(bounded(t)))
-		g.ready(ids...)
+		g.Kill(leader)
+		g.Launch(leader)
+		g.Ready(ids...)
 	}
 	publish := func(id string) {
 		poll.For(t, "publishing", func(ctx context.Context) error {

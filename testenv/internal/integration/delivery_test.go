@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // newStream creates a stream on the subjects below its name.
@@ -84,7 +85,7 @@ func TestSlowReceiverPausesOnlyItself(t *testing.T) {
 		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
 			t.Parallel()
 			c := startWithFile(t, size, "max_pending: 16MB\nwrite_deadline: \"5m\"")
-			js := dialJetStream(t, c.Nodes[0].URL())
+			js := testcluster.Connect(t, c.Nodes[0].URL())
 			s := newStream(t, js, jetstream.StreamConfig{Name: "S"})
 			for range messages {
 				mustPublish(t, js, &nats.Msg{Subject: "S.a", Data: make([]byte, 1_000_000)})
@@ -94,7 +95,7 @@ func TestSlowReceiverPausesOnlyItself(t *testing.T) {
 			conns := make([]*nats.Conn, len(slow))
 			for i := range slow {
 				newConsumer(t, s, jetstream.ConsumerConfig{Durable: fmt.Sprint("slow", i), AckPolicy: jetstream.AckNonePolicy})
-				conns[i] = dialJetStream(t, c.Nodes[i].URL(), nats.SetCustomDialer(&gate), nats.NoReconnect()).Conn()
+				conns[i] = testcluster.Connect(t, c.Nodes[i].URL(), nats.SetCustomDialer(&gate), nats.NoReconnect()).Conn()
 				var err error
 				slow[i], err = conns[i].SubscribeSync(nats.NewInbox())
 				noError(t, err)
@@ -135,11 +136,11 @@ func TestLargeRepliesWaitForASlowClient(t *testing.T) {
 	t.Parallel()
 	const gets = 24 // twice max_pending
 	url := startWithFile(t, 1, "max_pending: 16MB\nwrite_deadline: \"5m\"").Nodes[0].URL()
-	js := dialJetStream(t, url)
+	js := testcluster.Connect(t, url)
 	s := newStream(t, js, jetstream.StreamConfig{Name: "S"})
 	mustPublish(t, js, &nats.Msg{Subject: "S.a", Data: make([]byte, 1_000_000)})
 	var gate pausable
-	nc := dialJetStream(t, url, nats.SetCustomDialer(&gate), nats.NoReconnect()).Conn()
+	nc := testcluster.Connect(t, url, nats.SetCustomDialer(&gate), nats.NoReconnect()).Conn()
 	replies, err := nc.SubscribeSync(nats.NewInbox())
 	noError(t, err)
 	requests, err := js.Conn().SubscribeSync("$JS.API.STREAM.MSG.GET.S")
@@ -166,7 +167,7 @@ func TestLargeRepliesWaitForASlowClient(t *testing.T) {
 
 func TestQueueGroupsReceiveWhatIsSent(t *testing.T) {
 	t.Parallel()
-	js := dialJetStream(t, startWithFile(t, 1, "").Nodes[0].URL())
+	js := testcluster.Connect(t, startWithFile(t, 1, "").Nodes[0].URL())
 	nc := js.Conn()
 	newConsumer(t, newStream(t, js, jetstream.StreamConfig{Name: "S"}), jetstream.ConsumerConfig{Durable: "C"})
 	advisories, err := nc.QueueSubscribeSync("$JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED.>", "dead-letters")
@@ -194,7 +195,7 @@ func TestQueueGroupsReceiveWhatIsSent(t *testing.T) {
 func TestAcknowledgedMessagesAreDeliveredAndRead(t *testing.T) {
 	t.Parallel()
 	const maxPayload = 2048
-	js := dialJetStream(t, startWithFile(t, 1, "max_payload: 2048\nmax_control_line: 131072").Nodes[0].URL())
+	js := testcluster.Connect(t, startWithFile(t, 1, "max_payload: 2048\nmax_control_line: 131072").Nodes[0].URL())
 	traces, err := js.Conn().SubscribeSync("trace")
 	noError(t, err)
 	_, err = js.Conn().SubscribeSync(strings.Repeat("x", 100_000)) // longer than the link's read buffer
@@ -243,7 +244,7 @@ func TestRepliesFollowTheLimitInForce(t *testing.T) {
 	noError(t, err)
 	startJetStream(t, fmt.Sprintf("leafnodes { listen: %q }", uplink))
 	c := startWithFile(t, 1, fmt.Sprintf("max_payload: 2048\nleafnodes { remotes: [{ url: \"nats://%s\" }] }", uplink))
-	js := dialJetStream(t, c.Nodes[0].URL())
+	js := testcluster.Connect(t, c.Nodes[0].URL())
 	const items = 12
 	s := newStream(t, js, jetstream.StreamConfig{Name: "S"})
 	for i := range items {
@@ -295,7 +296,7 @@ func TestPullThroughAnImportEndsWithItsWorker(t *testing.T) {
 		A { jetstream: on, users: [{user: a, password: a}], exports: [{service: "$JS.API.>", response_type: stream}] }
 		B { users: [{user: b, password: b}], imports: [{service: {account: A, subject: "$JS.API.>"}}] }
 	}`).Nodes[0].URL()
-	js := dialJetStream(t, url, nats.UserInfo("a", "a"))
+	js := testcluster.Connect(t, url, nats.UserInfo("a", "a"))
 	cons := newConsumer(t, newStream(t, js, jetstream.StreamConfig{Name: "S"}),
 		jetstream.ConsumerConfig{Durable: "C", MaxDeliver: 1})
 	waiting := func(n int) func() bool {
@@ -304,7 +305,7 @@ func TestPullThroughAnImportEndsWithItsWorker(t *testing.T) {
 			return err == nil && info.NumWaiting == n
 		}
 	}
-	worker := dialJetStream(t, url, nats.UserInfo("b", "b")).Conn()
+	worker := testcluster.Connect(t, url, nats.UserInfo("b", "b")).Conn()
 	sub, err := worker.SubscribeSync(nats.NewInbox())
 	noError(t, err)
 	noError(t, worker.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.C", sub.Subject, []byte("10")))

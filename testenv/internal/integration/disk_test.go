@@ -22,6 +22,7 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/faultfs"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 const (
@@ -32,7 +33,7 @@ const (
 
 // fullDisks is a cluster each of whose nodes has a disk of its own.
 type fullDisks struct {
-	*testenv.Cluster
+	*testcluster.Cluster
 
 	t     *testing.T
 	disks []*faultfs.Quota
@@ -44,8 +45,8 @@ type fullDisks struct {
 
 func newFullDisks(t *testing.T, size, minFree int, options ...func(*node.Config)) *fullDisks {
 	t.Helper()
-	d := &fullDisks{Cluster: new(testenv.Cluster), t: t}
-	g := newTestCluster(t, func(cfg *node.Config) {
+	d := &fullDisks{t: t}
+	g := newCluster(t, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) {
 		q, err := faultfs.NewQuota(vfs.Default, cfg.DataDir, plenty)
 		noError(t, err)
 		d.disks = append(d.disks, q)
@@ -53,11 +54,9 @@ func newFullDisks(t *testing.T, size, minFree int, options ...func(*node.Config)
 		for _, option := range options {
 			option(cfg)
 		}
-	})
+	}})
 	g.bootstrap(nodeIDs(1, size)...)
-	for _, id := range nodeIDs(1, size) {
-		d.Nodes = append(d.Nodes, g.nodes[id])
-	}
+	d.Cluster = g.Cluster
 	d.nc, d.cons = queue(t, d.Nodes[0], size)
 	var err error
 	if d.js, err = jetstream.New(d.nc); err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 func queueWithHistory(name, letters string) jetstream.StreamConfig {
@@ -31,7 +32,7 @@ func historyOf(queue string) jetstream.StreamConfig {
 
 func TestAQueueAndItsHistoryShareAGroupInEitherOrder(t *testing.T) {
 	t.Parallel()
-	g := newTestCluster(t, func(cfg *node.Config) { cfg.Groups = 2 })
+	g := newCluster(t, testcluster.Options{Configure: func(cfg *node.Config) { cfg.Groups = 2 }})
 	g.bootstrap("n1")
 	js, ctx := g.client("n1"), bounded(t)
 	create := func(all ...jetstream.StreamConfig) {
@@ -75,14 +76,14 @@ func TestAQueueAndItsHistoryShareAGroupInEitherOrder(t *testing.T) {
 		finish(queue)
 		g.streamHolds(js, queue+"_HISTORY", 1)
 	}
-	if metrics := metricsOf(t, g.nodes["n1"]); !strings.Contains(metrics, "\nholdfast_job_records_dropped_total 1\n") {
+	if metrics := metricsOf(t, g.Get("n1")); !strings.Contains(metrics, "\nholdfast_job_records_dropped_total 1\n") {
 		t.Errorf("the record that had no stream is not counted in\n%s", metrics)
 	}
 }
 
 // publishIDs publishes the jobs from one number up to another, each with its number as ID and payload. It repeats them
 // until all are confirmed, and returns how many were not confirmed as duplicates.
-func (g *testCluster) publishIDs(js jetstream.JetStream, from, to int) (stored int) {
+func (g *cluster) publishIDs(js jetstream.JetStream, from, to int) (stored int) {
 	g.t.Helper()
 	const window = 500
 	for ; from < to; from += window {
@@ -150,10 +151,10 @@ func TestEachJobLeavesOneRecordAcrossLeaderKills(t *testing.T) {
 	if os.Getenv("SOAK") != "" {
 		jobs, kills = 100_000, 5
 	}
-	g := newTestCluster(t, func(cfg *node.Config) { cfg.Groups = 1 })
+	g := newCluster(t, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) { cfg.Groups = 1 }})
 	ids := []string{"n1", "n2", "n3"}
 	g.bootstrap(ids...)
-	nc, err := nats.Connect(g.nodes["n1"].URL()+","+g.nodes["n2"].URL(), nats.MaxReconnects(-1), nats.ReconnectWait(readyPoll))
+	nc, err := nats.Connect(g.Get("n1").URL()+","+g.Get("n2").URL(), nats.MaxReconnects(-1), nats.ReconnectWait(readyPoll))
 	g.must(err)
 	t.Cleanup(nc.Close)
 	js, err := jetstream.New(nc, jetstream.WithPublishAsyncTimeout(attempt))
@@ -191,9 +192,9 @@ func TestEachJobLeavesOneRecordAcrossLeaderKills(t *testing.T) {
 			_, err := acked.NextMsgWithContext(ctx)
 			g.must(err)
 		}
-		stop(t, g.nodes[leader].Kill)
-		g.must(g.nodes[leader].Start(bounded(t)))
-		g.ready(ids...)
+		g.Kill(leader)
+		g.Launch(leader)
+		g.Ready(ids...)
 		stopWork()
 	}
 	stopWorkers := workWithResults(t.Context(), nc, workers)

@@ -15,10 +15,11 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // jobRequest sends a JOB request about the queue Q until the job in the reply has a state.
-func (g *testCluster) jobRequest(nc *nats.Conn, verb jsapi.Verb, body string, want jsapi.JobState) (info *jsapi.JobInfo) {
+func (g *cluster) jobRequest(nc *nats.Conn, verb jsapi.Verb, body string, want jsapi.JobState) (info *jsapi.JobInfo) {
 	g.t.Helper()
 	poll.For(g.t, verb.String()+" "+body, func(ctx context.Context) error {
 		reply, err := nc.RequestWithContext(ctx, jsapi.JobSubject(jsapi.DefaultPrefix, verb, "Q"), []byte(body))
@@ -36,7 +37,7 @@ func (g *testCluster) jobRequest(nc *nats.Conn, verb jsapi.Verb, body string, wa
 }
 
 // nextJob fetches a job of the queue Q, and checks its sequence and that it is the first attempt.
-func (g *testCluster) nextJob(js jetstream.JetStream, want uint64) (job jetstream.Msg) {
+func (g *cluster) nextJob(js jetstream.JetStream, want uint64) (job jetstream.Msg) {
 	g.t.Helper()
 	poll.For(g.t, "fetching", func(ctx context.Context) error {
 		workers, err := js.Consumer(ctx, "Q", "w")
@@ -51,7 +52,7 @@ func (g *testCluster) nextJob(js jetstream.JetStream, want uint64) (job jetstrea
 	return job
 }
 
-func (g *testCluster) workerReply(nc *nats.Conn, job jetstream.Msg, body, want string) {
+func (g *cluster) workerReply(nc *nats.Conn, job jetstream.Msg, body, want string) {
 	g.t.Helper()
 	var reply *nats.Msg
 	poll.For(g.t, body, func(ctx context.Context) (err error) {
@@ -65,7 +66,7 @@ func (g *testCluster) workerReply(nc *nats.Conn, job jetstream.Msg, body, want s
 
 func TestJobControlSurvivesALeaderKill(t *testing.T) {
 	t.Parallel()
-	g := newTestCluster(t, func(*node.Config) {})
+	g := newCluster(t, testcluster.Options{Failover: true})
 	g.bootstrap("n1", "n2", "n3")
 	cfg := queueWithLetters("Q", "")
 	cfg.Metadata[jsapi.MetaHistory] = "H"
@@ -82,7 +83,7 @@ func TestJobControlSurvivesALeaderKill(t *testing.T) {
 		mustPublish(t, setup, &nats.Msg{Subject: "Q", Header: header})
 	}
 	leader, follower := queue.CachedInfo().Cluster.Leader, queue.CachedInfo().Cluster.Replicas[0].Name
-	named, err := nats.Connect(g.nodes[leader].URL(), nats.Name("mailer"))
+	named, err := nats.Connect(g.Get(leader).URL(), nats.Name("mailer"))
 	g.must(err)
 	defer named.Close()
 	worker, err := jetstream.New(named)
@@ -96,7 +97,7 @@ func TestJobControlSurvivesALeaderKill(t *testing.T) {
 	}
 	g.jobRequest(nc, jsapi.VerbJobCancel, `{"seq":1}`, jsapi.JobCancelled)
 	moved := g.jobRequest(nc, jsapi.VerbJobRun, `{"id":"report","delay":"2h"}`, jsapi.JobDelayed)
-	stop(t, g.nodes[leader].Kill)
+	g.Kill(leader)
 
 	if info := g.jobRequest(nc, jsapi.VerbJobInfo, `{"seq":3}`, jsapi.JobDelayed); !info.Due.Equal(moved.Due) {
 		t.Errorf("the job is due at %v, but was moved to %v", info.Due, moved.Due)
@@ -128,7 +129,7 @@ func TestPermissionsCoverJobRequestsWithADomain(t *testing.T) {
 	t.Parallel()
 	settings := natsSettings(t, `jetstream { domain: hf }, no_auth_user: u
 		authorization { users: [{user: u, password: p, permissions: {publish: {deny: "$JS.API.JOB.CANCEL.*"}}}] }`)
-	g := newTestCluster(t, func(cfg *node.Config) { cfg.NATSConfig = settings })
+	g := newCluster(t, testcluster.Options{Configure: func(cfg *node.Config) { cfg.NATSConfig = settings }})
 	g.bootstrap("n1")
 	js := g.client("n1")
 	nc, violations := js.Conn(), make(chan error, 1)

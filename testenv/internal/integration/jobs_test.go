@@ -3,9 +3,7 @@ package integration
 import (
 	"context"
 	"fmt"
-	"io"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -18,6 +16,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // jobLog records deliveries by consumer sequence, which is the order in which their leases began.
@@ -50,34 +49,22 @@ func (l *jobLog) inOrder() (runs []jetstream.Msg) {
 
 func metricsOf(t *testing.T, n *testenv.Node) string {
 	t.Helper()
-	running, err := n.Running()
-	noError(t, err)
-	req, err := http.NewRequestWithContext(bounded(t), http.MethodGet, running.AdminURL()+"/metrics", http.NoBody)
-	noError(t, err)
-	req.Close = true
-	resp, err := http.DefaultClient.Do(req)
-	noError(t, err)
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	noError(t, err)
-	return string(body)
+	_, body := monitoringGet(t, n, "/metrics")
+	return body
 }
 
 // The crash must be the only leader change. So leaders are not balanced, and the test does not run in parallel with
 // others, whose nodes can starve its heartbeats.
 func TestJobsRunInKeyOrderAcrossALeaderCrash(t *testing.T) { //nolint:paralleltest // see above
 	const keys, jobs = 5, 100
-	c, err := testenv.StartCluster(bounded(t), 3, t.TempDir(), &testenv.Ports{}, func(cfg *node.Config) {
-		cfg.Groups, cfg.AdminListen, cfg.Membership.Balance = 1, "127.0.0.1:0", time.Hour
-	})
-	noError(t, err)
-	t.Cleanup(func() { stop(t, c.Stop) })
+	c := testcluster.Start(t, 3, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) {
+		cfg.Groups, cfg.Membership.Balance = 1, time.Hour
+	}})
 	conns := clients(t, c)
 	s := newStream(t, conns[0], jetstream.StreamConfig{
 		Name: "Q", Replicas: 3, Retention: jetstream.WorkQueuePolicy, Metadata: map[string]string{"holdfast.jobs": "true"},
 	})
-	leader, err := c.Node(s.CachedInfo().Cluster.Leader)
-	noError(t, err)
+	leader := c.Get(s.CachedInfo().Cluster.Leader)
 	at := slices.Index(c.Nodes, leader)
 	conns = slices.Delete(conns, at, at+1)
 	js := conns[0]

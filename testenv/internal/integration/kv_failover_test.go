@@ -11,12 +11,13 @@ import (
 
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // Only the leader and the client's own node receive a get, so the latter must pass it on when the leader changes.
 func TestKeyValueGetsOutlastLeaderChanges(t *testing.T) {
 	t.Parallel()
-	c := startWithFile(t, 3, "")
+	c := testcluster.Start(t, 3, testcluster.Options{Failover: true})
 	conns := clients(t, c)
 	kv, err := conns[0].CreateKeyValue(bounded(t), jetstream.KeyValueConfig{Bucket: "B", Replicas: 3})
 	noError(t, err)
@@ -54,8 +55,7 @@ func TestKeyValueGetsOutlastLeaderChanges(t *testing.T) {
 	getThrough("step-down", nil)
 	s, err := conns[0].Stream(bounded(t), "KV_B")
 	noError(t, err)
-	old, err := c.Node(s.CachedInfo().Cluster.Leader)
-	noError(t, err)
+	old := c.Get(s.CachedInfo().Cluster.Leader)
 	stop(t, old.Kill)
 	getThrough("crash", old)
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // A client lists as many entries as the reply to its create calls pending, so a put in the same envelope must not
@@ -14,7 +16,7 @@ import (
 func TestNewConsumerCountsEveryKeyOfABucketThatIsWritten(t *testing.T) {
 	t.Parallel()
 	const keys = 5
-	js := dialJetStream(t, startWithFile(t, 1, "").Nodes[0].URL())
+	js := testcluster.Connect(t, startWithFile(t, 1, "").Nodes[0].URL())
 	kv, err := js.CreateKeyValue(bounded(t), jetstream.KeyValueConfig{Bucket: "B"})
 	noError(t, err)
 	var wg sync.WaitGroup

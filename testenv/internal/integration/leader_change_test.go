@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // beforeHeartbeatCheck is less than the 30 s after which a default worker recovers without help.
@@ -102,11 +103,7 @@ func (w *stockWorker) await(t *testing.T, text string) {
 // Workers with default options continue after a step-down, a graceful shutdown and a crash of the leader.
 func TestWorkersOutlastLeaderChanges(t *testing.T) {
 	t.Parallel()
-	c, err := testenv.StartCluster(bounded(t), 3, t.TempDir(), &testenv.Ports{}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { stop(t, c.Stop) })
+	c := testcluster.Start(t, 3, testcluster.Options{Failover: true})
 	queue(t, c.Nodes[0], 3)
 	var workers []*stockWorker
 	conns := make(map[*testenv.Node]jetstream.JetStream)
@@ -122,14 +119,11 @@ func TestWorkersOutlastLeaderChanges(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n, err := c.Node(s.CachedInfo().Cluster.Leader)
-		if err != nil {
-			t.Fatal(err)
-		}
+		n := c.Get(s.CachedInfo().Cluster.Leader)
 		return n
 	}
 	allReceive := func(event string) {
-		publishOnce(t, js, "q.x", event)
+		testcluster.Publish(t, js, "q.x", event)
 		for _, w := range workers {
 			w.await(t, event)
 		}

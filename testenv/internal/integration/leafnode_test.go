@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // natsFile writes a nats-server configuration file.
@@ -32,25 +32,11 @@ func noError(t *testing.T, err error) {
 	}
 }
 
-// startWithFile starts nodes that share a nats-server configuration.
-func startWithFile(t *testing.T, size int, text string) *testenv.Cluster {
+func startWithFile(t *testing.T, size int, text string) *testcluster.Cluster {
 	t.Helper()
-	c, err := testenv.StartCluster(bounded(t), size, t.TempDir(), &testenv.Ports{}, func(cfg *node.Config) {
+	return testcluster.Start(t, size, testcluster.Options{Configure: func(cfg *node.Config) {
 		cfg.Listen, cfg.NATSConfig, cfg.Groups = "127.0.0.1:0", natsFile(t, text), 1
-	})
-	noError(t, err)
-	t.Cleanup(func() { stop(t, c.Stop) })
-	return c
-}
-
-func dialJetStream(t *testing.T, url string, opts ...nats.Option) jetstream.JetStream {
-	t.Helper()
-	nc, err := nats.Connect(url, append(opts, nats.Timeout(time.Minute))...)
-	noError(t, err)
-	t.Cleanup(nc.Close)
-	js, err := jetstream.New(nc)
-	noError(t, err)
-	return js
+	}})
 }
 
 func startJetStream(t *testing.T, text string) *server.Server {
@@ -90,7 +76,7 @@ func TestAcksDoNotCrossALeafnodeLink(t *testing.T) {
 				stream jetstream.Stream
 				cons   jetstream.Consumer
 			}
-			sides := []*side{{js: dialJetStream(t, ours.URL())}, {js: dialJetStream(t, theirs.ClientURL())}}
+			sides := []*side{{js: testcluster.Connect(t, ours.URL())}, {js: testcluster.Connect(t, theirs.ClientURL())}}
 			for i, s := range sides {
 				subject := fmt.Sprint("side", i)
 				s.stream, err = s.js.CreateStream(ctx, jetstream.StreamConfig{

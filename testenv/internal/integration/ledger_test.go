@@ -36,9 +36,9 @@ type ledger struct {
 const answerWithin = time.Second
 
 // newLedger publishes to q.NAME through one node, until end; the stream Q must exist.
-func (g *testCluster) newLedger(name, id string) *ledger {
+func (g *cluster) newLedger(name, id string) *ledger {
 	g.t.Helper()
-	nc, err := nats.Connect(g.nodes[id].URL(), nats.MaxReconnects(-1), nats.ReconnectWait(readyPoll))
+	nc, err := nats.Connect(g.Get(id).URL(), nats.MaxReconnects(-1), nats.ReconnectWait(readyPoll))
 	g.must(err)
 	g.t.Cleanup(nc.Close)
 	ctx, cancel := context.WithCancel(g.t.Context())
@@ -131,7 +131,7 @@ func (l *ledger) await(inbox string) uint64 {
 }
 
 // goesOn waits until n more messages are stored.
-func (l *ledger) goesOn(g *testCluster, n int) {
+func (l *ledger) goesOn(g *cluster, n int) {
 	l.t.Helper()
 	goal := l.count() + n
 	poll.For(l.t, "publishes of "+l.name+" go on", func() string {
@@ -148,7 +148,7 @@ func (l *ledger) goesOn(g *testCluster, n int) {
 }
 
 // refused waits until a publish is told that nobody serves.
-func (l *ledger) refused(g *testCluster) {
+func (l *ledger) refused(g *cluster) {
 	l.t.Helper()
 	refusals := func() (n int) {
 		l.mu.Lock()

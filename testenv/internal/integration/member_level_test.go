@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // Six groups are led by the voters evenly: by the founders, again so when one of them was away, when two nodes joined,
@@ -16,35 +17,33 @@ func TestLeadersAreSpread(t *testing.T) {
 		t.Skip("takes half a minute; set SOAK=1")
 	}
 	t.Parallel()
-	g := newTestCluster(t, func(cfg *node.Config) { cfg.Groups, cfg.SegmentSize = 6, 1<<20 })
+	g := newCluster(t, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) { cfg.Groups, cfg.SegmentSize = 6, 1<<20 }})
 	g.bootstrap("n1", "n2", "n3")
 	g.spread("n1", "n2", "n3")
-	stop(t, g.nodes["n2"].Stop)
-	g.must(g.nodes["n2"].Start(bounded(t)))
+	stop(t, g.Get("n2").Stop)
+	g.Launch("n2")
 	g.spread("n1", "n2", "n3")
 	for _, id := range []string{"n4", "n5"} {
-		cfg := g.config(id, 0)
-		g.must(g.add(&cfg).Start(bounded(t)))
+		g.start(id, 0)
 	}
 	g.members("n1 n2 n3 n4 n5", "n1")
 	g.spread("n1", "n2", "n3", "n4", "n5")
 	var done node.Health
 	for _, id := range []string{"n2", "n5"} {
-		g.must(g.ask("n1", http.MethodPost, "/remove?node="+id, &done))
-		stop(t, g.nodes[id].Kill)
+		g.must(g.Admin("n1", http.MethodPost, "/remove?node="+id, &done))
+		g.Kill(id)
 	}
 	g.members("n1 n3 n4", "n1")
 	g.spread("n1", "n3", "n4")
-	cfg := g.config("n6", 0)
-	g.must(g.add(&cfg).Start(bounded(t)))
+	g.start("n6", 0)
 	g.members("n1 n3 n4 n6-", "n1")
-	stop(t, g.nodes["n4"].Kill)
+	g.Kill("n4")
 	g.members("n1 n3 n6", "n1")
 	g.spread("n1", "n3", "n6")
 }
 
 // spread waits until the voters lead all groups of streams, each as many as another, or one more.
-func (g *testCluster) spread(voters ...string) {
+func (g *cluster) spread(voters ...string) {
 	g.t.Helper()
 	poll.For(g.t, "leaders are spread", func() string {
 		groups, err := g.groups("n1")
@@ -71,25 +70,24 @@ func (g *testCluster) spread(voters ...string) {
 // that cannot is refused, a member as well as one that wants to join.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	g := newTestCluster(t, func(cfg *node.Config) { cfg.Feature = 1 })
+	g := newCluster(t, testcluster.Options{Configure: func(cfg *node.Config) { cfg.Feature = 1 }})
 	g.bootstrap("n1", "n2", "n3")
 	l := g.load(3, "n1", "n2", "n3")
 	level := func(id string) int {
-		running, err := g.nodes[id].Running()
-		g.must(err)
+		running := g.Running(id)
 		return running.FeatureLevel()
 	}
 	for _, id := range []string{"n1", "n2", "n3"} {
 		if got := level(id); got != 1 {
 			t.Fatalf("level %d before %s can do 2", got, id)
 		}
-		stop(t, g.nodes[id].Stop)
-		cfg := g.nodes[id].Config()
+		stop(t, g.Get(id).Stop)
+		cfg := g.Get(id).Config()
 		cfg.Feature = 2
-		g.must(g.add(&cfg).Start(bounded(t)))
-		g.ready("n1", "n2", "n3")
+		g.must(g.Add(&cfg).Start(bounded(t)))
+		g.Ready("n1", "n2", "n3")
 	}
-	for id := range g.nodes {
+	for _, id := range nodeIDs(1, 3) {
 		poll.For(t, "the level rises", func() string {
 			if got := level(id); got != 2 {
 				return fmt.Sprintf("%s: %d", id, got)
@@ -97,11 +95,10 @@ func TestRollingUpgrade(t *testing.T) {
 			return ""
 		})
 	}
-	old := g.config("n4", 0)
-	g.must(g.add(&old).Start(bounded(t)))
-	g.refused(g.nodes["n4"], "--data-dir", "its cluster is at feature level 2, but version "+node.Version+" supports at most 1")
-	stop(t, g.nodes["n3"].Stop)
-	cfg := g.nodes["n3"].Config()
+	g.start("n4", 0)
+	g.refused(g.Get("n4"), "--data-dir", "its cluster is at feature level 2, but version "+node.Version+" supports at most 1")
+	stop(t, g.Get("n3").Stop)
+	cfg := g.Get("n3").Config()
 	cfg.Feature = 1
 	g.startRefused(&cfg, "--data-dir", "feature level 2")
 	g.members("n1 n2 n3", "n1", "n2")
@@ -112,7 +109,7 @@ func TestRollingUpgrade(t *testing.T) {
 // a member. With the right one it goes on with the files that it has.
 func TestAnotherNumberOfGroups(t *testing.T) {
 	t.Parallel()
-	g := newTestCluster(t, func(cfg *node.Config) { cfg.Groups = 2 })
+	g := newCluster(t, testcluster.Options{Configure: func(cfg *node.Config) { cfg.Groups = 2 }})
 	g.bootstrap("n1", "n2", "n3")
 	for _, c := range []struct {
 		id    string
@@ -122,21 +119,21 @@ func TestAnotherNumberOfGroups(t *testing.T) {
 		{"n4", 1, "n1 n2 n3 n4-"},
 		{"n5", 3, "n1 n2 n3 n4 n5"},
 	} {
-		cfg := g.config(c.id, 0)
+		cfg := g.Config(c.id)
 		cfg.Groups = c.wrong
-		g.must(g.add(&cfg).Start(bounded(t)))
-		g.refused(g.nodes[c.id], "--groups", fmt.Sprintf("is %d, but the cluster of %s has 2", c.wrong, cfg.DataDir))
+		g.must(g.Add(&cfg).Start(bounded(t)))
+		g.refused(g.Get(c.id), "--groups", fmt.Sprintf("is %d, but the cluster of %s has 2", c.wrong, cfg.DataDir))
 		cfg.Groups = 2
-		g.must(g.add(&cfg).Start(bounded(t)))
+		g.must(g.Add(&cfg).Start(bounded(t)))
 		g.members(c.want, "n1", c.id)
-		g.ready(c.id)
+		g.Ready(c.id)
 	}
 
-	stop(t, g.nodes["n3"].Stop)
-	cfg := g.nodes["n3"].Config()
+	stop(t, g.Get("n3").Stop)
+	cfg := g.Get("n3").Config()
 	cfg.Groups = 3
 	g.startRefused(&cfg, "--groups", "is 3, but the cluster of "+cfg.DataDir+" has 2")
 	cfg.Groups = 2
-	g.must(g.add(&cfg).Start(bounded(t)))
-	g.ready("n3")
+	g.must(g.Add(&cfg).Start(bounded(t)))
+	g.Ready("n3")
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv/netcut"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // How long a leader keeps a group without its hub link, and when another one leads on a busy machine: who gets it
@@ -29,9 +30,9 @@ const (
 	handedOn     = linkPatience + 10*time.Second
 )
 
-// linked is a testCluster whose hubs' leafnode listeners, where the links go, are known.
+// linked is a cluster whose hubs' leafnode listeners, where the links go, are known.
 type linked struct {
-	*testCluster
+	*cluster
 
 	leafs map[string]int
 }
@@ -39,21 +40,21 @@ type linked struct {
 func newLinked(t *testing.T, change func(*node.Config)) *linked {
 	t.Helper()
 	l := &linked{leafs: make(map[string]int)}
-	l.testCluster = newTestCluster(t, func(cfg *node.Config) {
+	l.cluster = newCluster(t, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) {
 		if change != nil {
 			change(cfg)
 		}
-		port, err := l.ports.Reserve()
+		port, err := l.Ports.Reserve()
 		l.must(err)
 		l.leafs[cfg.NodeID] = port
-		cfg.NATSConfig = filepath.Join(l.dir, cfg.NodeID+".conf")
+		cfg.NATSConfig = filepath.Join(l.Dir, cfg.NodeID+".conf")
 		l.must(os.WriteFile(cfg.NATSConfig, fmt.Appendf(nil, "leafnodes { listen: \"127.0.0.1:%d\" }\n", port), 0o600))
-	})
+	}})
 	return l
 }
 
 // stream makes the stream Q. Where gossip takes a busy node for dead for a moment, the request or its answer is lost.
-func (g *testCluster) stream(id string) jetstream.Stream {
+func (g *cluster) stream(id string) jetstream.Stream {
 	g.t.Helper()
 	js := g.client(id)
 	var s jetstream.Stream
@@ -67,19 +68,18 @@ func (g *testCluster) stream(id string) jetstream.Stream {
 	return s
 }
 
-// client returns a client of a node.
-func (g *testCluster) client(id string) jetstream.JetStream {
+// client returns a client of some nodes that reconnects at once.
+func (g *cluster) client(ids ...string) jetstream.JetStream {
 	g.t.Helper()
-	nc, err := nats.Connect(g.nodes[id].URL(), nats.MaxReconnects(-1), nats.ReconnectWait(readyPoll))
-	g.must(err)
-	g.t.Cleanup(nc.Close)
-	js, err := jetstream.New(nc)
-	g.must(err)
-	return js
+	var urls []string
+	for _, id := range ids {
+		urls = append(urls, g.Get(id).URL())
+	}
+	return testcluster.Connect(g.t, strings.Join(urls, ","), nats.MaxReconnects(-1), nats.ReconnectWait(readyPoll))
 }
 
 // leadsAll makes a node the leader of every group.
-func (g *testCluster) leadsAll(id string) {
+func (g *cluster) leadsAll(id string) {
 	g.t.Helper()
 	g.leads(id)
 	poll.For(g.t, id+" leads group 0", func() string {
@@ -94,13 +94,13 @@ func (g *testCluster) leadsAll(id string) {
 			return "it is being elected"
 		}
 		var done any
-		return fmt.Sprint(g.ask(groups[0].Leader, http.MethodPost, "/transfer?group=0&to="+id, &done))
+		return fmt.Sprint(g.Admin(groups[0].Leader, http.MethodPost, "/transfer?group=0&to="+id, &done))
 	})
 	g.leads(id) // it was not taken meanwhile
 }
 
 // leaders are the leaders of all groups as a node sees them.
-func (g *testCluster) leaders(id string) []string {
+func (g *cluster) leaders(id string) []string {
 	g.t.Helper()
 	groups, err := g.groups(id)
 	g.must(err)
@@ -133,7 +133,7 @@ func TestLeaderWithoutHubLink(t *testing.T) {
 			goOn := func(n int) {
 				t.Helper()
 				for _, l := range ledgers {
-					l.goesOn(g.testCluster, n)
+					l.goesOn(g.cluster, n)
 				}
 			}
 			goOn(20)
@@ -171,8 +171,7 @@ func TestLeaderWithoutHubLink(t *testing.T) {
 func (l *linked) sever(id string) {
 	l.t.Helper()
 	l.must(netcut.Sever(l.leafs[id]))
-	running, err := l.nodes[id].Running()
-	l.must(err)
+	running := l.Running(id)
 	poll.For(l.t, "the link of "+id+" is down", func() string {
 		if why := strings.Join(running.Readiness(), "; "); !strings.Contains(why, "hub link down") {
 			return "not ready because of: " + why
@@ -182,13 +181,9 @@ func (l *linked) sever(id string) {
 }
 
 // apiAnswers asks, through a node, what the leader of the metadata group answers. A change of leader may lose an answer.
-func (g *testCluster) apiAnswers(id string) {
+func (g *cluster) apiAnswers(id string) {
 	g.t.Helper()
-	nc, err := nats.Connect(g.nodes[id].URL())
-	g.must(err)
-	defer nc.Close()
-	js, err := jetstream.New(nc)
-	g.must(err)
+	js := g.client(id)
 	poll.For(g.t, "the API answers at "+id, func(ctx context.Context) error {
 		if _, err := js.Stream(ctx, "none"); !errors.Is(err, jetstream.ErrStreamNotFound) {
 			return fmt.Errorf("a stream that is not there: %w", err)

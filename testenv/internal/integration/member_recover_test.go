@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // The two nodes that were given up when the third was recovered come back with their old data, after it acknowledged
@@ -24,26 +25,22 @@ func TestGivenUpNodesComeBack(t *testing.T) {
 	for name, first := range map[string]bool{"after it": false, "before it": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			g := newTestCluster(t, nil)
+			g := newCluster(t, testcluster.Options{Failover: true})
 			g.bootstrap("n1", "n2", "n3")
 			s := g.stream("n1")
 			want := g.publishes("n1", "all", 20)
-			for _, id := range []string{"n1", "n2", "n3"} {
-				stop(t, g.nodes[id].Kill)
-			}
+			g.Kill("n1", "n2", "n3")
 			_, err := replication.Recover(replication.Config{
-				NodeID: "n1", Dir: g.nodes["n1"].Config().DataDir, Logger: zap.NewNop(),
+				NodeID: "n1", Dir: g.Get("n1").Config().DataDir, Logger: zap.NewNop(),
 			})
 			g.must(err)
-			g.must(g.nodes["n1"].Start(bounded(t)))
-			g.ready("n1")
+			g.Launch("n1")
+			g.Ready("n1")
 			want = append(want, g.publishes("n1", "alone", 20)...)
 			if first {
-				stop(t, g.nodes["n1"].Kill)
+				g.Kill("n1")
 			}
-			for _, id := range []string{"n2", "n3"} {
-				g.must(g.nodes[id].Start(bounded(t)))
-			}
+			g.Launch("n2", "n3")
 			if first {
 				poll.For(t, "the others lead", func() string {
 					if got := g.leaders("n2"); got[0] == "" || got[1] == "" {
@@ -52,19 +49,19 @@ func TestGivenUpNodesComeBack(t *testing.T) {
 					return ""
 				})
 				g.publishes("n2", "stale", 20)
-				g.must(g.nodes["n1"].Start(bounded(t)))
+				g.Launch("n1")
 			}
 			for _, id := range []string{"n2", "n3"} {
-				g.refused(g.nodes[id], "--data-dir", "was evicted when its cluster was recovered by n1")
+				g.refused(g.Get(id), "--data-dir", "was evicted when its cluster was recovered by n1")
 			}
-			g.ready("n1")
+			g.Ready("n1")
 			want = append(want, g.publishes("n1", "after", 20)...)
 			if diff := cmp.Diff(want, g.holds(s)); diff != "" {
 				t.Errorf("n1 holds (-want +got):\n%s", diff)
 			}
 			for _, id := range []string{"n2", "n3"} {
 				g.wipe(id)
-				g.must(g.nodes[id].Start(bounded(t)))
+				g.Launch(id)
 			}
 			g.members("n1 n2 n3", "n1", "n2", "n3")
 			g.leads("n2")
@@ -76,19 +73,19 @@ func TestGivenUpNodesComeBack(t *testing.T) {
 }
 
 // publishes publishes messages through a node, each until it is acknowledged, and returns them.
-func (g *testCluster) publishes(id, name string, n int) (sent []string) {
+func (g *cluster) publishes(id, name string, n int) (sent []string) {
 	g.t.Helper()
 	js := g.client(id)
 	for i := range n {
 		text := fmt.Sprintf("%s %d", name, i)
-		publishOnce(g.t, js, "q.x", text)
+		testcluster.Publish(g.t, js, "q.x", text)
 		sent = append(sent, text)
 	}
 	return sent
 }
 
 // holds reads everything that a stream holds.
-func (g *testCluster) holds(s jetstream.Stream) (got []string) {
+func (g *cluster) holds(s jetstream.Stream) (got []string) {
 	g.t.Helper()
 	info, err := s.Info(bounded(g.t))
 	g.must(err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/testenv/netcut"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // The routes between the hubs are cut while Raft is up. Replicas follow, and the group can be moved; clients of the
@@ -20,7 +21,7 @@ import (
 // or delivered to nobody. With routes again all go on, and nothing is lost.
 func TestRoutesAreCut(t *testing.T) {
 	t.Parallel()
-	g := newTestCluster(t, nil)
+	g := newCluster(t, testcluster.Options{})
 	all := []string{"n1", "n2", "n3"}
 	g.bootstrap(all...)
 	s := g.stream("n1")
@@ -32,11 +33,10 @@ func TestRoutesAreCut(t *testing.T) {
 		cons[id] = g.pulls(id)
 	}
 	for _, id := range all {
-		g.must(netcut.Sever(portOf(t, g.nodes[id].Config().RouteListen)))
+		g.must(netcut.Sever(portOf(t, g.Get(id).Config().RouteListen)))
 	}
 	for _, id := range all {
-		running, err := g.nodes[id].Running()
-		g.must(err)
+		running := g.Running(id)
 		poll.For(t, id+" has no route", func() string {
 			routes, err := running.Routes()
 			g.must(err)
@@ -65,10 +65,10 @@ func TestRoutesAreCut(t *testing.T) {
 	apart("n1", "n2")
 	apart("n2", "n1")
 	for _, id := range all { // a severed listener returns only with a restart
-		g.must(g.nodes[id].Stop(bounded(t)))
-		g.must(g.nodes[id].Start(bounded(t)))
+		g.must(g.Get(id).Stop(bounded(t)))
+		g.Launch(id)
 	}
-	g.ready(all...)
+	g.Ready(all...)
 	for _, id := range all[:2] {
 		at[id].goesOn(g, 20)
 	}
@@ -78,7 +78,7 @@ func TestRoutesAreCut(t *testing.T) {
 }
 
 // pulls returns the consumer C of the stream Q, for a client of a node.
-func (g *testCluster) pulls(id string) jetstream.Consumer {
+func (g *cluster) pulls(id string) jetstream.Consumer {
 	g.t.Helper()
 	c, err := g.client(id).CreateOrUpdateConsumer(bounded(g.t), "Q", jetstream.ConsumerConfig{
 		Durable: "C", AckPolicy: jetstream.AckExplicitPolicy, AckWait: time.Hour,

@@ -14,26 +14,26 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/replication/membership"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // launch starts new nodes with the command line of the first three, and waits only until they are ready.
-func (g *testCluster) launch(ids ...string) {
+func (g *cluster) launch(ids ...string) {
 	g.t.Helper()
 	for _, id := range ids {
-		cfg := g.config(id, 3)
-		g.must(g.add(&cfg).Start(bounded(g.t)))
+		g.start(id, 3)
 	}
-	g.ready(ids...)
+	g.Ready(ids...)
 }
 
 // terminate stops nodes gracefully, all at once, and waits until they have exited.
-func (g *testCluster) terminate(ids ...string) {
+func (g *cluster) terminate(ids ...string) {
 	g.t.Helper()
 	errs := make([]error, len(ids))
 	var stops sync.WaitGroup
 	for i, id := range ids {
 		ctx := patiently(g.t)
-		stops.Go(func() { errs[i] = g.nodes[id].Stop(ctx) })
+		stops.Go(func() { errs[i] = g.Get(id).Stop(ctx) })
 	}
 	stops.Wait()
 	for _, err := range errs {
@@ -42,12 +42,12 @@ func (g *testCluster) terminate(ids ...string) {
 }
 
 // lists waits until each of the nodes lists exactly these nodes in /members.
-func (g *testCluster) lists(ids ...string) {
+func (g *cluster) lists(ids ...string) {
 	g.t.Helper()
 	for _, id := range ids {
 		poll.For(g.t, "/members of "+id, func() string {
 			var members []node.MemberStatus
-			if err := g.ask(id, http.MethodGet, "/members", &members); err != nil {
+			if err := g.Admin(id, http.MethodGet, "/members", &members); err != nil {
 				return err.Error()
 			}
 			if !slices.EqualFunc(members, ids, func(m node.MemberStatus, id string) bool { return m.ID == id }) {
@@ -59,7 +59,7 @@ func (g *testCluster) lists(ids ...string) {
 }
 
 // leaderOf returns the leader of a group as a node sees it.
-func (g *testCluster) leaderOf(group int, id string) (leader string) {
+func (g *cluster) leaderOf(group int, id string) (leader string) {
 	g.t.Helper()
 	poll.For(g.t, "a leader", func() string {
 		groups, err := g.groups(id)
@@ -78,10 +78,10 @@ func (g *testCluster) leaderOf(group int, id string) (leader string) {
 // The timers that replace a dead voter never fire here. The new ids sort before the old ones.
 func TestEveryNodeIsReplacedWithoutWaiting(t *testing.T) {
 	t.Parallel()
-	g := newTestCluster(t, func(cfg *node.Config) {
+	g := newCluster(t, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) {
 		cfg.Groups, cfg.SegmentSize = 2, 1<<20
 		cfg.Membership = membership.Settings{Stable: time.Hour, ReapAfter: time.Hour}
-	})
+	}})
 	g.bootstrap("n1", "n2", "n3")
 	l := g.load(3, "n1", "n2", "n3")
 	first := g.leaderOf(0, "n1")
@@ -92,9 +92,9 @@ func TestEveryNodeIsReplacedWithoutWaiting(t *testing.T) {
 	g.launch("m2")
 	g.launch("m1")
 	g.terminate(rest[1])
-	stop(t, g.nodes["m3"].Kill)
+	g.Kill("m3")
 	g.members("m1 m2 m3 n1- n2- n3-", "m1", "m2")
-	g.ready("m1", "m2")
+	g.Ready("m1", "m2")
 	l.end(t)
 }
 
@@ -102,7 +102,7 @@ func TestEveryNodeIsReplacedWithoutWaiting(t *testing.T) {
 // starts again.
 func TestFiveShrinkToThreeAndSurviveAFailure(t *testing.T) {
 	t.Parallel()
-	g := newTestCluster(t, func(cfg *node.Config) { cfg.Membership.ReapAfter = time.Hour })
+	g := newCluster(t, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) { cfg.Membership.ReapAfter = time.Hour }})
 	all := []string{"n1", "n2", "n3", "n4", "n5"}
 	g.bootstrap(all[:3]...)
 	g.launch(all[3:]...)
@@ -110,27 +110,25 @@ func TestFiveShrinkToThreeAndSurviveAFailure(t *testing.T) {
 	l := g.load(3, all...)
 	g.terminate("n1")
 	g.terminate("n2")
-	stop(t, g.nodes["n3"].Kill)
+	g.Kill("n3")
 	g.members("n1- n2- n3 n4 n5", "n4", "n5")
-	g.ready("n4", "n5")
+	g.Ready("n4", "n5")
 	g.terminate("n4", "n5")
-	for _, id := range all {
-		g.must(g.nodes[id].Start(bounded(t)))
-	}
-	g.ready(all...)
+	g.Launch(all...)
+	g.Ready(all...)
 	l.end(t)
 }
 
 func TestForgottenNodeRejoinsWithItsData(t *testing.T) {
 	t.Parallel()
-	g := newTestCluster(t, nil)
+	g := newCluster(t, testcluster.Options{})
 	g.bootstrap("n1", "n2", "n3")
 	l := g.load(3, "n2", "n3")
 	g.launch("n4")
 	g.terminate("n1")
 	g.lists("n2", "n3", "n4")
-	g.must(g.nodes["n1"].Start(bounded(t)))
-	g.ready("n1")
+	g.Launch("n1")
+	g.Ready("n1")
 	g.members("n1- n2 n3 n4", "n1", "n2")
 	g.lists("n1", "n2", "n3", "n4")
 	l.end(t)
@@ -142,22 +140,22 @@ func TestForgottenNodeRejoinsWithCorruptReplicas(t *testing.T) {
 	if !fullSize {
 		t.Skip("takes about 20 s; set SOAK=1")
 	}
-	g := newTestCluster(t, func(cfg *node.Config) { cfg.Membership.Stable = time.Hour })
+	g := newCluster(t, testcluster.Options{Configure: func(cfg *node.Config) { cfg.Membership.Stable = time.Hour }})
 	g.bootstrap("n1", "n2", "n3")
 	g.launch("n4")
 	g.terminate("n1")
 	g.lists("n2", "n3", "n4")
 	for _, group := range []string{"0", "1"} {
-		g.must(os.RemoveAll(filepath.Join(g.nodes["n1"].Config().DataDir, "groups", group, "log")))
+		g.must(os.RemoveAll(filepath.Join(g.Get("n1").Config().DataDir, "groups", group, "log")))
 	}
-	g.must(g.nodes["n1"].Start(bounded(t)))
+	g.Launch("n1")
 	g.members("n1- n2 n3 n4", "n1", "n2")
 }
 
 // stopCheck returns why a node says that another must not stop, or "" if it may.
-func (g *testCluster) stopCheck(asked, id string) string {
+func (g *cluster) stopCheck(asked, id string) string {
 	var check node.StopCheck
-	if err := g.ask(asked, http.MethodGet, "/ok-to-stop?node="+id, &check); err != nil {
+	if err := g.Admin(asked, http.MethodGet, "/ok-to-stop?node="+id, &check); err != nil {
 		return err.Error()
 	}
 	if !check.OK {
@@ -169,7 +167,7 @@ func (g *testCluster) stopCheck(asked, id string) string {
 // The check before a stop and the replicas in stream info follow the failure of a node without waiting for gossip.
 func TestReportsFollowAFailure(t *testing.T) {
 	t.Parallel()
-	g := newTestCluster(t, nil)
+	g := newCluster(t, testcluster.Options{Failover: true})
 	g.bootstrap("n1", "n2", "n3")
 	g.leadsAll("n1")
 	g.load(3, "n1")
@@ -204,7 +202,7 @@ func TestReportsFollowAFailure(t *testing.T) {
 	refused("n2", "n9", "there is no node")
 	replicas("n3 current=true offline=false")
 
-	stop(t, g.nodes["n3"].Kill)
+	g.Kill("n3")
 	refused("n2", "n1", "n3: it is unreachable")
 	refused("n2", "", "1 of the 2 healthy voters")
 	poll.For(t, "ok to stop the dead node", func() string { return g.stopCheck("n2", "n3") })
@@ -218,40 +216,40 @@ func TestDefaultsReplaceKilledVoters(t *testing.T) {
 	if !fullSize {
 		t.Skip("takes about 50 s; set SOAK=1")
 	}
-	g := newTestCluster(t, func(cfg *node.Config) {
+	g := newCluster(t, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) {
 		cfg.Membership = membership.Settings{}
-	})
+	}})
 	all := []string{"n1", "n2", "n3", "n4", "n5"}
 	g.bootstrap(all[:3]...)
 	g.launch(all[3:]...)
 	l := g.load(3, all...)
 	leader := g.leaderOf(0, "n1")
 	rest := slices.DeleteFunc(all, func(id string) bool { return id == leader })
-	stop(t, g.nodes[leader].Kill)
-	stop(t, g.nodes[rest[0]].Kill)
+	g.Kill(leader)
+	g.Kill(rest[0])
 	rest = rest[1:]
 	g.members(strings.Join(rest, " "), rest...)
 	g.lists(rest...)
-	stop(t, g.nodes[rest[0]].Kill)
-	g.ready(rest[1:]...)
+	g.Kill(rest[0])
+	g.Ready(rest[1:]...)
 	l.end(t)
 }
 
 func TestTransferNamesTheNewLeader(t *testing.T) {
 	t.Parallel()
-	g := newTestCluster(t, nil)
+	g := newCluster(t, testcluster.Options{})
 	g.bootstrap("n1", "n2", "n3")
 	for _, to := range []string{"n2", "n3", "n3"} { // the last one leads already
 		var done node.Transferred
 		poll.For(t, "the transfer to "+to, func() error {
-			return g.ask(g.leaderOf(1, "n1"), http.MethodPost, "/transfer?group=1&to="+to, &done)
+			return g.Admin(g.leaderOf(1, "n1"), http.MethodPost, "/transfer?group=1&to="+to, &done)
 		})
 		if want := (node.Transferred{OK: true, Group: 1, Leader: to}); done != want {
 			t.Errorf("got %+v, want %+v", done, want)
 		}
 	}
 	poll.For(t, "the refusal of an unknown node", func() string {
-		err := g.ask(g.leaderOf(1, "n1"), http.MethodPost, "/transfer?group=1&to=n9", new(node.Transferred))
+		err := g.Admin(g.leaderOf(1, "n1"), http.MethodPost, "/transfer?group=1&to=n9", new(node.Transferred))
 		if err == nil || !strings.Contains(err.Error(), "no node n9") {
 			return fmt.Sprint(err)
 		}
@@ -261,10 +259,10 @@ func TestTransferNamesTheNewLeader(t *testing.T) {
 
 func TestTwoNodesSayThatNoVoterMayFail(t *testing.T) {
 	t.Parallel()
-	g := newTestCluster(t, nil)
+	g := newCluster(t, testcluster.Options{})
 	g.bootstrap("n1", "n2")
 	var health node.Health
-	g.must(g.ask("n2", http.MethodGet, "/healthz", &health))
+	g.must(g.Admin("n2", http.MethodGet, "/healthz", &health))
 	if !slices.ContainsFunc(health.Notes, func(note string) bool { return strings.Contains(note, "1 of 2 nodes") }) {
 		t.Errorf("notes are %q", health.Notes)
 	}

@@ -2,12 +2,10 @@ package integration
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -20,85 +18,53 @@ import (
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
 	"github.com/holdfast-mq/holdfast/testenv"
-	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
-// testCluster is some nodes in this process that find each other by gossip.
-type testCluster struct {
-	t      *testing.T
-	dir    string
-	ports  testenv.Ports
-	change func(*node.Config)
-	nodes  map[string]*testenv.Node
+// cluster adds the assertions of this package to a cluster whose nodes find each other by gossip.
+type cluster struct {
+	*testcluster.Cluster
+
+	t *testing.T
 }
 
-// newTestCluster prepares a cluster whose membership changes within seconds; change may be nil.
-func newTestCluster(t *testing.T, change func(*node.Config)) *testCluster {
+// newCluster prepares a cluster without nodes, whose membership changes within seconds.
+func newCluster(t *testing.T, options testcluster.Options) *cluster {
 	t.Helper()
-	g := &testCluster{t: t, dir: t.TempDir(), change: change, nodes: make(map[string]*testenv.Node)}
-	t.Cleanup(func() {
-		for _, n := range g.nodes {
-			stop(t, n.Kill)
+	configure := options.Configure
+	options.Gossip, options.Configure = true, func(cfg *node.Config) {
+		cfg.Membership = membership.Settings{Stable: time.Second, ReapAfter: time.Second, Balance: time.Second}
+		if configure != nil {
+			configure(cfg)
 		}
-	})
-	return g
+	}
+	return &cluster{testcluster.New(t, options), t}
 }
 
-func (g *testCluster) must(err error) {
+func (g *cluster) must(err error) {
 	g.t.Helper()
 	if err != nil {
 		g.t.Fatal(err)
 	}
 }
 
-// config is that of a node with ports of its own that knows the gossip addresses of those prepared before it.
-func (g *testCluster) config(id string, expect int) node.Config {
+// start adds a node with a --bootstrap-expect and starts it.
+func (g *cluster) start(id string, expect int) {
 	g.t.Helper()
-	cfg := node.Config{
-		NodeID: id, DataDir: filepath.Join(g.dir, id), BootstrapExpect: expect,
-		Membership: membership.Settings{Stable: time.Second, ReapAfter: time.Second, Balance: time.Second},
-	}
-	for _, p := range []*string{&cfg.Listen, &cfg.RaftListen, &cfg.SerfListen, &cfg.RouteListen, &cfg.AdminListen} {
-		var err error
-		*p, err = g.ports.Address()
-		g.must(err)
-	}
-	for _, n := range g.nodes {
-		if n.ID() != id {
-			cfg.Join = append(cfg.Join, n.Config().SerfListen)
-		}
-	}
-	if g.change != nil {
-		g.change(&cfg)
-	}
-	return cfg
-}
-
-// add prepares a node, in the place of the one before it of that id.
-func (g *testCluster) add(cfg *node.Config) *testenv.Node {
-	g.t.Helper()
-	n, err := testenv.NewNode(*cfg, &g.ports)
-	g.must(err)
-	g.nodes[cfg.NodeID] = n
-	return n
+	cfg := g.Config(id)
+	cfg.BootstrapExpect = expect
+	g.Add(&cfg)
+	g.Launch(id)
 }
 
 // bootstrap starts the initial voters, in the order given, and waits until all serve.
-func (g *testCluster) bootstrap(order ...string) {
+func (g *cluster) bootstrap(order ...string) {
 	g.t.Helper()
 	for _, id := range order {
-		cfg := g.config(id, len(order))
-		g.must(g.add(&cfg).Start(bounded(g.t)))
+		g.start(id, len(order))
 	}
-	g.ready(order...)
-}
-
-func (g *testCluster) ready(ids ...string) {
-	g.t.Helper()
-	for _, id := range ids {
-		g.must(g.nodes[id].WaitReady(patiently(g.t)))
-	}
+	g.Ready(order...)
 }
 
 // patiently bounds what takes some seconds: gossip finds a death, a replica catches up, groups change one by one.
@@ -109,25 +75,16 @@ func patiently(t *testing.T) context.Context {
 	return ctx
 }
 
-// ask sends a request to the admin listener of a node and decodes the answer.
-func (g *testCluster) ask(id, method, path string, into any) error {
-	b, err := harness.Request(g.t.Context(), method, "http://"+g.nodes[id].Config().AdminListen+path)
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(b, into)
-}
-
 // groups are the groups as a node sees them.
-func (g *testCluster) groups(id string) ([]replication.Status, error) {
+func (g *cluster) groups(id string) ([]replication.Status, error) {
 	var out []replication.Status
-	err := g.ask(id, http.MethodGet, "/raft", &out)
+	err := g.Admin(id, http.MethodGet, "/raft", &out)
 	return out, err
 }
 
 // members waits until every running node of ids sees, in every group, exactly these voters and followers; a
 // follower is written with a '-' behind it.
-func (g *testCluster) members(want string, ids ...string) {
+func (g *cluster) members(want string, ids ...string) {
 	g.t.Helper()
 	for _, id := range ids {
 		poll.For(g.t, "members as "+id+" sees them", func() string {
@@ -159,7 +116,7 @@ func roll(members []replication.Member) string {
 }
 
 // refused waits until a node gives up, and checks the setting and the text of its reason.
-func (g *testCluster) refused(n *testenv.Node, setting, text string) {
+func (g *cluster) refused(n *testenv.Node, setting, text string) {
 	g.t.Helper()
 	running, err := n.Running()
 	g.must(err)
@@ -174,9 +131,9 @@ func (g *testCluster) refused(n *testenv.Node, setting, text string) {
 
 // startRefused starts a node with data, and wants it to give up: at once, if its state says why, else when it has read
 // the log.
-func (g *testCluster) startRefused(cfg *node.Config, setting, text string) {
+func (g *cluster) startRefused(cfg *node.Config, setting, text string) {
 	g.t.Helper()
-	n := g.add(cfg)
+	n := g.Add(cfg)
 	if err := n.Start(bounded(g.t)); err != nil {
 		isSetting(g.t, err, setting, text)
 		return
@@ -193,7 +150,7 @@ func isSetting(t *testing.T, err error, setting, text string) {
 }
 
 // wipe removes the files of a node that does not run.
-func (g *testCluster) wipe(id string) { g.must(os.RemoveAll(g.nodes[id].Config().DataDir)) }
+func (g *cluster) wipe(id string) { g.must(os.RemoveAll(g.Get(id).Config().DataDir)) }
 
 // traffic publishes numbered messages until end, each of them again until it is acknowledged.
 type traffic struct {
@@ -205,11 +162,11 @@ type traffic struct {
 }
 
 // load makes the stream Q and publishes to it through the nodes given.
-func (g *testCluster) load(replicas int, ids ...string) *traffic {
+func (g *cluster) load(replicas int, ids ...string) *traffic {
 	g.t.Helper()
 	var urls []string
 	for _, id := range ids {
-		urls = append(urls, g.nodes[id].URL())
+		urls = append(urls, g.Get(id).URL())
 	}
 	nc, err := nats.Connect(strings.Join(urls, ","), nats.MaxReconnects(-1), nats.ReconnectWait(readyPoll))
 	g.must(err)

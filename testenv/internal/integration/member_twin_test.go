@@ -6,34 +6,32 @@ import (
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
-	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // The second of two live nodes with one id is told who has it, and stops; the first goes on. That is so whether
 // it brings an empty directory or a copy of the first one's.
 func TestTwins(t *testing.T) {
 	t.Parallel()
-	g := newTestCluster(t, nil)
+	g := newCluster(t, testcluster.Options{Failover: true})
 	g.bootstrap("n1", "n2", "n3")
 	l := g.load(3, "n1", "n3")
 	clone := filepath.Join(t.TempDir(), "clone")
-	first := g.nodes["n2"]
+	first := g.Get("n2")
 	stop(t, first.Kill)
 	g.must(os.CopyFS(clone, os.DirFS(first.Config().DataDir)))
 	g.must(first.Start(bounded(t)))
-	g.ready("n1", "n2", "n3")
+	g.Ready("n1", "n2", "n3")
 	for _, dir := range []string{t.TempDir(), clone} {
-		cfg := g.config("n2", 0)
+		cfg := g.Config("n2")
 		cfg.DataDir = dir
-		twin, err := testenv.NewNode(cfg, &g.ports)
-		g.must(err)
-		t.Cleanup(func() { stop(t, twin.Kill) })
+		twin := g.Add(&cfg)
 		g.must(twin.Start(bounded(t)))
 		g.refused(twin, "--node-id",
 			"n2 is in use by another live node, whose gossip address is "+first.Config().SerfListen)
 	}
-	g.ready("n1", "n2", "n3")
+	g.Ready("n1", "n2", "n3")
 	g.members("n1 n2 n3", "n1", "n2", "n3")
 	l.end(t)
 }
@@ -42,39 +40,20 @@ func TestTwins(t *testing.T) {
 // second, and it ends.
 func TestTwinsOfFixedMembership(t *testing.T) {
 	t.Parallel()
-	g := newTestCluster(t, nil)
-	ids := []string{"n1", "n2", "n3"}
-	var peers []string
-	configs := make(map[string]node.Config)
-	fixed := func(id string) node.Config {
-		cfg := g.config(id, 0)
-		cfg.Join, cfg.SerfListen = nil, ""
-		return cfg
-	}
-	for _, id := range ids {
-		configs[id] = fixed(id)
-		peers = append(peers, id+"="+configs[id].RaftListen)
-	}
-	for _, id := range ids {
-		cfg := configs[id]
-		cfg.Peers = peers
-		g.must(g.add(&cfg).Start(bounded(t)))
-	}
-	g.ready(ids...)
+	g := &cluster{testcluster.Start(t, 3, testcluster.Options{Failover: true}), t}
+	ids, peers := nodeIDs(1, 3), g.Get("n1").Config().Peers
 	l := g.load(3, "n1", "n3")
 	clone := filepath.Join(t.TempDir(), "clone")
-	first := g.nodes["n2"]
+	first := g.Get("n2")
 	stop(t, first.Kill)
 	g.must(os.CopyFS(clone, os.DirFS(first.Config().DataDir)))
 	g.must(first.Start(bounded(t)))
-	g.ready(ids...)
+	g.Ready(ids...)
 	for _, dir := range []string{t.TempDir(), clone} {
-		cfg := fixed("n2")
+		cfg := g.Config("n2")
 		cfg.DataDir = dir
 		cfg.Peers = []string{peers[0], "n2=" + cfg.RaftListen, peers[2]}
-		twin, err := testenv.NewNode(cfg, &g.ports)
-		g.must(err)
-		t.Cleanup(func() { stop(t, twin.Kill) })
+		twin := g.Add(&cfg)
 		g.must(twin.Start(bounded(t)))
 		g.refused(twin, "--node-id", "n2 is in use by another live node, which n")
 	}
@@ -85,7 +64,7 @@ func TestTwinsOfFixedMembership(t *testing.T) {
 		t.Errorf("the first one ended, too: %v", err)
 	default:
 	}
-	g.ready(ids...)
+	g.Ready(ids...)
 	g.members("n1 n2 n3", ids...)
 	l.end(t)
 }
@@ -97,16 +76,16 @@ func TestAbortedBootstrap(t *testing.T) {
 	for name, wipe := range map[string]bool{"with its files": false, "without its files": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			g := newTestCluster(t, func(cfg *node.Config) { cfg.BootstrapExpect = 3 })
+			g := newCluster(t, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) { cfg.BootstrapExpect = 3 }})
 			for _, id := range []string{"n3", "n1", "n2"} {
-				cfg := g.config(id, 3)
-				g.add(&cfg)
+				cfg := g.Config(id)
+				g.Add(&cfg)
 			}
-			g.must(g.nodes["n3"].Start(bounded(t)))
-			g.must(g.nodes["n1"].Start(bounded(t)))
-			stop(t, g.nodes["n1"].Kill)
-			g.must(g.nodes["n1"].Start(bounded(t)))
-			g.must(g.nodes["n2"].Start(bounded(t)))
+			g.Launch("n3")
+			g.Launch("n1")
+			g.Kill("n1")
+			g.Launch("n1")
+			g.Launch("n2")
 			poll.For(t, "n2 has the first configuration", func() string {
 				groups, err := g.groups("n2")
 				if err != nil {
@@ -117,12 +96,12 @@ func TestAbortedBootstrap(t *testing.T) {
 				}
 				return ""
 			})
-			stop(t, g.nodes["n1"].Kill)
+			g.Kill("n1")
 			if wipe {
 				g.wipe("n1")
 			}
-			g.must(g.nodes["n1"].Start(bounded(t)))
-			g.ready("n1", "n2", "n3")
+			g.Launch("n1")
+			g.Ready("n1", "n2", "n3")
 			g.members("n1 n2 n3", "n1", "n2", "n3")
 			g.load(3, "n1").end(t)
 		})

@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 func monitoringGet(t *testing.T, n *testenv.Node, path string) (status int, body string) {
@@ -80,14 +81,12 @@ func fillQueues(t *testing.T, js jetstream.JetStream) {
 
 func TestMonitoring(t *testing.T) {
 	t.Parallel()
-	c, err := testenv.StartCluster(bounded(t), 3, t.TempDir(), &testenv.Ports{}, func(cfg *node.Config) {
-		cfg.Groups, cfg.AdminListen, cfg.Membership.Balance = 2, "127.0.0.1:0", time.Hour
-	})
-	noError(t, err)
-	t.Cleanup(func() { stop(t, c.Stop) })
+	c := testcluster.Start(t, 3, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) {
+		cfg.Groups, cfg.Membership.Balance = 2, time.Hour
+	}})
 	js := clients(t, c)[0]
 	fillQueues(t, js)
-	_, err = js.CreateStream(bounded(t), jetstream.StreamConfig{Name: "STANDBY", Mirror: &jetstream.StreamSource{Name: "GONE"}})
+	_, err := js.CreateStream(bounded(t), jetstream.StreamConfig{Name: "STANDBY", Mirror: &jetstream.StreamSource{Name: "GONE"}})
 	noError(t, err)
 
 	var scrapes string

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 func natsSettings(t *testing.T, format string, args ...any) string {
@@ -27,13 +28,11 @@ func natsSettings(t *testing.T, format string, args ...any) string {
 func TestAClusterKeepsTheNamesOfItsNATSFiles(t *testing.T) {
 	t.Parallel()
 	names := map[string]string{"n1": "TEST_SERVER", "n2": "节点/2", "n3": "plain-3"}
-	c, err := testenv.StartCluster(bounded(t), 3, t.TempDir(), &testenv.Ports{}, func(cfg *node.Config) {
+	c := testcluster.Start(t, 3, testcluster.Options{Configure: func(cfg *node.Config) {
 		cfg.NATSConfig = natsSettings(t, `server_name: %q, cluster { name: east }
 			accounts { SYS { users: [{user: s, password: s}] } }, system_account: SYS`, names[cfg.NodeID])
 		cfg.NodeID, cfg.Listen = cfg.DefaultNodeID(), "127.0.0.1:0"
-	})
-	noError(t, err)
-	t.Cleanup(func() { stop(t, c.Stop) })
+	}})
 	all := clients(t, c)
 	newStream(t, all[0], jetstream.StreamConfig{Name: "Q", Replicas: 3})
 	for i, js := range all {
@@ -60,26 +59,16 @@ func TestAClusterKeepsTheNamesOfItsNATSFiles(t *testing.T) {
 
 func TestOneHoldfastIsALeafnodeOfAnother(t *testing.T) {
 	t.Parallel()
-	ports := testenv.NewPorts(t)
-	leafnodes, err := ports.Address()
+	leafnodes, err := testenv.NewPorts(t).Address()
 	noError(t, err)
-	start := func(configure func(*node.Config)) *testenv.Node {
-		routes, err := ports.Address()
-		noError(t, err)
-		cfg := node.Config{NodeID: "n1", DataDir: t.TempDir(), Listen: "127.0.0.1:0", RouteListen: routes}
-		configure(&cfg)
-		n, err := testenv.NewNode(cfg, ports)
-		noError(t, err)
-		c := &testenv.Cluster{Nodes: []*testenv.Node{n}}
-		noError(t, c.Start(bounded(t)))
-		t.Cleanup(func() { stop(t, c.Stop) })
-		return n
+	start := func(settings, leafURL string) *testenv.Node {
+		return testenv.Start(t, func(cfg *node.Config) {
+			cfg.Listen, cfg.RouteListen = "127.0.0.1:0", "127.0.0.1:0"
+			cfg.NATSConfig, cfg.NATSLeafURL = natsSettings(t, "%s", settings), leafURL
+		})
 	}
-	center := start(func(cfg *node.Config) { cfg.NATSConfig = natsSettings(t, `leafnodes { listen: %q }`, leafnodes) })
-	start(func(cfg *node.Config) {
-		cfg.NATSConfig, cfg.NATSLeafURL = natsSettings(t, "cluster { name: edge }"), "nats://"+leafnodes
-	})
-	own := clients(t, &testenv.Cluster{Nodes: []*testenv.Node{center}})[0]
+	own := testcluster.Connect(t, start(fmt.Sprintf("leafnodes { listen: %q }", leafnodes), "").URL())
+	start("cluster { name: edge }", "nats://"+leafnodes)
 	edge, err := jetstream.NewWithDomain(own.Conn(), "holdfast")
 	noError(t, err)
 	poll.Until(t, func(ctx context.Context) error { _, err := edge.AccountInfo(ctx); return err })

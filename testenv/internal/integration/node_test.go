@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 func TestMain(m *testing.M) {
@@ -35,12 +36,6 @@ func bounded(t *testing.T) context.Context {
 	return ctx
 }
 
-// single starts a node alone, stopped with the test.
-func single(t *testing.T) *testenv.Node {
-	t.Helper()
-	return testenv.Start(t)
-}
-
 func stop(t *testing.T, f func(context.Context) error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), soon)
@@ -53,28 +48,16 @@ func stop(t *testing.T, f func(context.Context) error) {
 // queue makes a stream of the subjects q.> with a consumer, and returns a connection.
 func queue(t *testing.T, n *testenv.Node, replicas int) (*nats.Conn, jetstream.Consumer) {
 	t.Helper()
-	nc, err := nats.Connect(n.URL())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(nc.Close)
-	js, err := jetstream.New(nc)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := js.CreateStream(bounded(t), jetstream.StreamConfig{
-		Name: "Q", Subjects: []string{"q.>"}, Replicas: replicas,
+	js := testcluster.Connect(t, n.URL())
+	var c jetstream.Consumer
+	testcluster.Retry(t, func(ctx context.Context) error {
+		s, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "Q", Subjects: []string{"q.>"}, Replicas: replicas})
+		if err == nil {
+			c, err = s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "c", AckWait: time.Hour})
+		}
+		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	c, err := s.CreateConsumer(bounded(t), jetstream.ConsumerConfig{
-		Durable: "c", AckPolicy: jetstream.AckExplicitPolicy, AckWait: time.Hour,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return nc, c
+	return js.Conn(), c
 }
 
 const next = "$JS.API.CONSUMER.MSG.NEXT.Q.c"
@@ -102,7 +85,7 @@ func ask(t *testing.T, nc *nats.Conn, c jetstream.Consumer, waiting int) *nats.S
 
 func TestStopTellsWaitingClients(t *testing.T) {
 	t.Parallel()
-	n := single(t)
+	n := testenv.Start(t)
 	nc, c := queue(t, n, 1)
 	sub := ask(t, nc, c, 1)
 	stop(t, n.Stop)
@@ -118,7 +101,7 @@ func TestStopTellsWaitingClients(t *testing.T) {
 // A request whose client unsubscribed gets nothing, though it is young: another worker waits.
 func TestClientThatLeftGetsNothing(t *testing.T) {
 	t.Parallel()
-	n := single(t)
+	n := testenv.Start(t)
 	nc, c := queue(t, n, 1)
 	left := ask(t, nc, c, 1)
 	stays := ask(t, nc, c, 2)
@@ -146,7 +129,7 @@ func TestClientThatLeftGetsNothing(t *testing.T) {
 
 func TestRestartKeepsDataAndPorts(t *testing.T) {
 	t.Parallel()
-	n := single(t)
+	n := testenv.Start(t)
 	nc, c := queue(t, n, 1)
 	url := n.URL()
 	if _, err := nc.RequestWithContext(bounded(t), "q.x", []byte("kept")); err != nil {
@@ -178,11 +161,11 @@ func TestMessagesExpireAfterARestartRightAfterTheFirstStart(t *testing.T) {
 	t.Parallel()
 	n := testenv.Start(t)
 	cfg := jetstream.StreamConfig{Name: "S", MaxAge: 100 * time.Millisecond}
-	_, err := dialJetStream(t, n.URL()).CreateStream(bounded(t), cfg)
+	_, err := testcluster.Connect(t, n.URL()).CreateStream(bounded(t), cfg)
 	noError(t, err)
 	noError(t, n.Restart(bounded(t)))
 
-	js := dialJetStream(t, n.URL())
+	js := testcluster.Connect(t, n.URL())
 	_, err = js.Publish(bounded(t), "S", nil)
 	noError(t, err)
 	poll.For(t, "the message expires", func() bool {

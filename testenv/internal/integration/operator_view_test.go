@@ -12,15 +12,16 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // newWatchedCluster returns a cluster with the default timeouts, and the warnings and errors that its nodes log.
-func newWatchedCluster(t *testing.T) (*testCluster, *observer.ObservedLogs) {
+func newWatchedCluster(t *testing.T) (*cluster, *observer.ObservedLogs) {
 	t.Helper()
 	core, logs := observer.New(zap.WarnLevel)
-	return newTestCluster(t, func(c *node.Config) {
+	return newCluster(t, testcluster.Options{Failover: true, Configure: func(c *node.Config) {
 		c.Logger = zap.New(core).Named(c.NodeID)
-	}), logs
+	}}), logs
 }
 
 func expectNoWarning(t *testing.T, logged []observer.LoggedEntry, during string) {
@@ -44,11 +45,11 @@ func reportsDelay(e observer.LoggedEntry) bool {
 }
 
 // awaitAvailability waits until a node's /availability has the given summary.
-func (g *testCluster) awaitAvailability(id, want string) {
+func (g *cluster) awaitAvailability(id, want string) {
 	g.t.Helper()
 	poll.For(g.t, "/availability of "+id, func() string {
 		var a node.Availability
-		if err := g.ask(id, http.MethodGet, "/availability", &a); err != nil {
+		if err := g.Admin(id, http.MethodGet, "/availability", &a); err != nil {
 			return err.Error()
 		}
 		got := fmt.Sprintf("majority=%t may_fail=%d", a.Majority, a.MayFail)
@@ -65,11 +66,11 @@ func (g *testCluster) awaitAvailability(id, want string) {
 func TestSingleNodeStartsAndStopsWithoutWarning(t *testing.T) {
 	t.Parallel()
 	g, logs := newWatchedCluster(t)
-	cfg := g.config("n1", 0)
-	g.add(&cfg)
+	cfg := g.Config("n1")
+	g.Add(&cfg)
 	for _, run := range []string{"first run", "second run"} {
-		g.must(g.nodes["n1"].Start(bounded(t)))
-		g.ready("n1")
+		g.Launch("n1")
+		g.Ready("n1")
 		g.awaitAvailability("n1", "majority=true may_fail=0 n1=true")
 		g.terminate("n1")
 		expectNoWarning(t, logs.TakeAll(), run)
@@ -87,20 +88,18 @@ func TestRestartsLogNoWarningButACrashDoes(t *testing.T) {
 
 	for _, id := range ids {
 		g.awaitAvailability(id, allUp)
-		g.must(g.nodes[id].Restart(patiently(t)))
+		g.must(g.Get(id).Restart(patiently(t)))
 		expectNoWarning(t, warnings(), "restart of "+id)
 	}
 
 	g.terminate(ids...)
 	expectNoWarning(t, warnings(), "shutdown of all nodes")
-	for _, id := range ids {
-		g.must(g.nodes[id].Start(bounded(t)))
-	}
-	g.ready(ids...)
+	g.Launch(ids...)
+	g.Ready(ids...)
 	g.awaitAvailability("n1", allUp)
 	expectNoWarning(t, warnings(), "start of all nodes")
 
-	stop(t, g.nodes["n3"].Kill)
+	g.Kill("n3")
 	g.awaitAvailability("n1", "majority=true may_fail=0 n1=true n2=true n3=false")
 	poll.For(t, "a warning about the crash", func() string {
 		for _, e := range logs.TakeAll() {
@@ -110,6 +109,6 @@ func TestRestartsLogNoWarningButACrashDoes(t *testing.T) {
 		}
 		return "no warning names n3"
 	})
-	stop(t, g.nodes["n2"].Kill)
+	g.Kill("n2")
 	g.awaitAvailability("n1", "majority=false may_fail=0 n1=true n2=false n3=false")
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // withCopies returns the settings of a cluster whose placement changes within seconds.
@@ -33,17 +34,16 @@ func nodeIDs(from, to int) (ids []string) {
 }
 
 // join adds nodes to a running cluster, and waits until they are ready.
-func (g *testCluster) join(ids ...string) {
+func (g *cluster) join(ids ...string) {
 	g.t.Helper()
 	for _, id := range ids {
-		cfg := g.config(id, 0)
-		g.must(g.add(&cfg).Start(bounded(g.t)))
+		g.start(id, 0)
 	}
-	g.ready(ids...)
+	g.Ready(ids...)
 }
 
 // createStreams adds streams with one message of 64 KiB each.
-func (g *testCluster) createStreams(js jetstream.JetStream, count int) {
+func (g *cluster) createStreams(js jetstream.JetStream, count int) {
 	g.t.Helper()
 	for i := range count {
 		poll.For(g.t, "a stream is created", func(ctx context.Context) error {
@@ -57,7 +57,7 @@ func (g *testCluster) createStreams(js jetstream.JetStream, count int) {
 }
 
 // wantStreams checks that the streams of createStreams still have their message.
-func (g *testCluster) wantStreams(js jetstream.JetStream, count int) {
+func (g *cluster) wantStreams(js jetstream.JetStream, count int) {
 	g.t.Helper()
 	for i := range count {
 		poll.For(g.t, "the stream "+streamName(i)+" is intact", func(ctx context.Context) error {
@@ -71,11 +71,11 @@ func (g *testCluster) wantStreams(js jetstream.JetStream, count int) {
 }
 
 // untilAvailability waits until check finds nothing wrong with what a node reports.
-func (g *testCluster) untilAvailability(id, what string, check func(*node.Availability) string) {
+func (g *cluster) untilAvailability(id, what string, check func(*node.Availability) string) {
 	g.t.Helper()
 	poll.For(g.t, what, func() string {
 		var a node.Availability
-		if err := g.ask(id, http.MethodGet, "/availability", &a); err != nil {
+		if err := g.Admin(id, http.MethodGet, "/availability", &a); err != nil {
 			return err.Error()
 		}
 		return check(&a)
@@ -84,11 +84,11 @@ func (g *testCluster) untilAvailability(id, what string, check func(*node.Availa
 
 // placed waits for a number of open groups, each with exactly that many voters on the given nodes and in as many zones as
 // possible. Every node holds and leads its share, and has no other replica.
-func (g *testCluster) placed(groups, copies int, ids ...string) {
+func (g *cluster) placed(groups, copies int, ids ...string) {
 	g.t.Helper()
 	zoneOf, zones := make(map[string]string), make(map[string]bool)
 	for _, id := range ids {
-		if zoneOf[id] = g.nodes[id].Config().Zone; zoneOf[id] == "" {
+		if zoneOf[id] = g.Get(id).Config().Zone; zoneOf[id] == "" {
 			zoneOf[id] = id
 		}
 		zones[zoneOf[id]] = true
@@ -123,7 +123,7 @@ func (g *testCluster) placed(groups, copies int, ids ...string) {
 }
 
 // noted waits until a node's notes contain a text, or until it has none if the text is empty.
-func (g *testCluster) noted(id, text string) {
+func (g *cluster) noted(id, text string) {
 	g.t.Helper()
 	g.untilAvailability(id, "the note "+text, func(a *node.Availability) string {
 		if notes := strings.Join(a.Notes, "; "); !strings.Contains(notes, text) || text == "" && notes != "" {
@@ -134,20 +134,20 @@ func (g *testCluster) noted(id, text string) {
 }
 
 // restartWith restarts nodes one at a time with another --copies.
-func (g *testCluster) restartWith(copies int, ids ...string) {
+func (g *cluster) restartWith(copies int, ids ...string) {
 	g.t.Helper()
 	for _, id := range ids {
-		cfg := g.nodes[id].Config()
-		g.must(g.nodes[id].Stop(patiently(g.t)))
+		cfg := g.Get(id).Config()
+		g.must(g.Get(id).Stop(patiently(g.t)))
 		cfg.Copies = copies
-		g.must(g.add(&cfg).Start(bounded(g.t)))
-		g.ready(id)
+		g.must(g.Add(&cfg).Start(bounded(g.t)))
+		g.Ready(id)
 	}
 }
 
 func TestGroupsFollowTheNumberOfNodes(t *testing.T) {
 	t.Parallel()
-	g := newTestCluster(t, withCopies(3))
+	g := newCluster(t, testcluster.Options{Failover: true, Configure: withCopies(3)})
 	g.bootstrap(nodeIDs(1, 3)...)
 	load := g.load(3, "n2", "n3")
 	g.createStreams(load.js, 3)
@@ -156,16 +156,16 @@ func TestGroupsFollowTheNumberOfNodes(t *testing.T) {
 	g.join("n4")
 	g.placed(4, 3, nodeIDs(1, 4)...)
 
-	stop(t, g.nodes["n1"].Kill)
+	g.Kill("n1")
 	g.placed(1, 3, nodeIDs(2, 4)...)
 	load.end(t)
 }
 
 func TestTheFirstStreamsOfANewClusterAreSpread(t *testing.T) {
 	t.Parallel()
-	g := newTestCluster(t, func(cfg *node.Config) { cfg.Copies = 3 })
+	g := newCluster(t, testcluster.Options{Configure: func(cfg *node.Config) { cfg.Copies = 3 }})
 	g.bootstrap(nodeIDs(1, 4)...)
-	nc, _ := queue(t, g.nodes["n1"], 3)
+	nc, _ := queue(t, g.Get("n1"), 3)
 	var creates sync.WaitGroup
 	for i := range 7 {
 		creates.Go(func() { streamCall("CREATE", streamName(i), "").await(t, nc, hasCode(0)) })
@@ -186,11 +186,11 @@ func TestNineNodesSurviveAZoneAndShrinkToThree(t *testing.T) {
 		t.Skip("takes a minute; set SOAK=1")
 	}
 	t.Parallel()
-	g := newTestCluster(t, func(cfg *node.Config) {
+	g := newCluster(t, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) {
 		withCopies(3)(cfg)
 		cfg.Zone = fmt.Sprint("zone", (cfg.NodeID[1]-'1')%3)
 		cfg.PlacementTuning = "stable=2s,retire=10s,rest=1s,min-bytes=1"
-	})
+	}})
 	g.bootstrap(nodeIDs(1, 3)...)
 	load := g.load(3, "n2", "n3")
 	g.createStreams(load.js, 27)
@@ -208,7 +208,7 @@ func TestNineNodesSurviveAZoneAndShrinkToThree(t *testing.T) {
 		votes := make(map[string]int)
 		for _, m := range a.Groups[0].Placement.Members {
 			if m.Voter {
-				votes[g.nodes[m.Node].Config().Zone]++
+				votes[g.Get(m.Node).Config().Zone]++
 			}
 		}
 		if !slices.Equal(slices.Sorted(maps.Values(votes)), []int{1, 2, 2}) {
@@ -218,19 +218,15 @@ func TestNineNodesSurviveAZoneAndShrinkToThree(t *testing.T) {
 	})
 
 	zone := []string{"n1", "n4", "n7"}
-	for _, id := range zone {
-		stop(t, g.nodes[id].Kill)
-	}
+	g.Kill(zone...)
 	g.placed(6, 3, "n2", "n3", "n5", "n6", "n8", "n9")
-	for _, id := range zone {
-		g.must(g.nodes[id].Start(bounded(t)))
-	}
+	g.Launch(zone...)
 	g.placed(9, 3, nodeIDs(1, 9)...)
 
 	var stops sync.WaitGroup
 	for _, id := range []string{"n1", "n4", "n5", "n6", "n8", "n9"} {
 		stops.Go(func() {
-			if err := g.nodes[id].Stop(t.Context()); err != nil {
+			if err := g.Get(id).Stop(t.Context()); err != nil {
 				t.Errorf("%s: %v", id, err)
 			}
 		})
@@ -247,7 +243,7 @@ func TestCopiesChangeByARollingRestart(t *testing.T) {
 	}
 	t.Parallel()
 	all := nodeIDs(1, 5)
-	g := newTestCluster(t, withCopies(0))
+	g := newCluster(t, testcluster.Options{Configure: withCopies(0)})
 	g.bootstrap(all...)
 	load := g.load(5, all...)
 	g.createStreams(load.js, 4)
@@ -284,23 +280,23 @@ func TestCopiesOfWipedAndRemovedNodesAreReplaced(t *testing.T) {
 	}
 	t.Parallel()
 	all := nodeIDs(1, 5)
-	g := newTestCluster(t, func(cfg *node.Config) {
+	g := newCluster(t, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) {
 		withCopies(3)(cfg)
 		cfg.Membership.ReapAfter = 15 * time.Second // so that the wiped node returns before it is replaced
-	})
+	}})
 	g.bootstrap(all...)
 	load := g.load(3, "n1", "n2")
 	g.createStreams(load.js, 4)
 	g.placed(5, 3, all...)
 
-	stop(t, g.nodes["n3"].Kill)
+	g.Kill("n3")
 	g.wipe("n3")
-	g.must(g.nodes["n3"].Start(bounded(t)))
-	g.ready("n3")
+	g.Launch("n3")
+	g.Ready("n3")
 	g.placed(5, 3, all...)
 
-	g.must(g.ask("n1", http.MethodPost, "/remove?node=n5", new(node.Health)))
-	g.refused(g.nodes["n5"], "--data-dir", "was removed")
+	g.must(g.Admin("n1", http.MethodPost, "/remove?node=n5", new(node.Health)))
+	g.refused(g.Get("n5"), "--data-dir", "was removed")
 	g.placed(4, 3, nodeIDs(1, 4)...)
 	g.wantStreams(load.js, 4)
 	load.end(t)

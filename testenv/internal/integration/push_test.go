@@ -15,11 +15,12 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 func TestPushConsumerFollowsItsSubscribers(t *testing.T) {
 	t.Parallel()
-	js := dialJetStream(t, startWithFile(t, 1, "").Nodes[0].URL())
+	js := testcluster.Connect(t, startWithFile(t, 1, "").Nodes[0].URL())
 	nc, s := js.Conn(), newStream(t, js, jetstream.StreamConfig{Name: "S"})
 	cfg := jetstream.ConsumerConfig{
 		Durable: "C", DeliverSubject: "out.jobs", DeliverGroup: "workers", AckPolicy: jetstream.AckNonePolicy,
@@ -60,7 +61,7 @@ func TestPushConsumerFollowsItsSubscribers(t *testing.T) {
 // On each node an ordered subscription must see every message once, and a member of its own deliver group at least once.
 func TestPushConsumersOutlastLeaderChanges(t *testing.T) {
 	t.Parallel()
-	c := startWithFile(t, 3, "")
+	c := testcluster.Start(t, 3, testcluster.Options{Failover: true})
 	conns := clients(t, c)
 	js := conns[0]
 	s := newStream(t, js, jetstream.StreamConfig{Name: "S", Replicas: 3})
@@ -75,7 +76,7 @@ func TestPushConsumersOutlastLeaderChanges(t *testing.T) {
 	}
 	allReceive := func(event string) {
 		began := time.Now()
-		publishOnce(t, js, "S.a", event)
+		testcluster.Publish(t, js, "S.a", event)
 		for i := range conns {
 			if got := string(nextMsg(t, ordered[i]).Data); got != event {
 				t.Fatalf("ordered subscription %d got %q, want %q", i, got, event)
@@ -96,8 +97,7 @@ func TestPushConsumersOutlastLeaderChanges(t *testing.T) {
 
 	info, err := s.Info(bounded(t))
 	noError(t, err)
-	old, err := c.Node(info.Cluster.Leader)
-	noError(t, err)
+	old := c.Get(info.Cluster.Leader)
 	if old == c.Nodes[0] {
 		js = conns[1]
 	}
@@ -114,7 +114,7 @@ func TestListingALargeBucketWhileItIsWritten(t *testing.T) {
 	}
 	const keys = 200_000
 	url := startWithFile(t, 1, "").Nodes[0].URL()
-	js, writer := dialJetStream(t, url), dialJetStream(t, url)
+	js, writer := testcluster.Connect(t, url), testcluster.Connect(t, url)
 	newStream(t, js, jetstream.StreamConfig{Name: "S"})
 	for _, history := range []uint8{1, 5} {
 		bucket := fmt.Sprint("B", history)

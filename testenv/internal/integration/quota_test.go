@@ -18,8 +18,8 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // quotaReply holds the fields of API replies and PubAcks that quotas decide.
@@ -107,12 +107,7 @@ func sized(subject string, bytes int) quotaCall {
 
 func login(t *testing.T, url, user string) *nats.Conn {
 	t.Helper()
-	nc, err := nats.Connect(url, nats.UserInfo(user, "pw"), nats.Timeout(soon))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(nc.Close)
-	return nc
+	return testcluster.Connect(t, url, nats.UserInfo(user, "pw")).Conn()
 }
 
 func writeQuotas(t *testing.T, path, text string) {
@@ -122,21 +117,9 @@ func writeQuotas(t *testing.T, path, text string) {
 	}
 }
 
-func startWithQuotas(t *testing.T, nodes, groups int, file string) *testenv.Cluster {
+func startWithQuotas(t *testing.T, nodes, groups int, file string) *testcluster.Cluster {
 	t.Helper()
-	ports := &testenv.Ports{}
-	c, err := testenv.StartCluster(bounded(t), nodes, t.TempDir(), ports, func(cfg *node.Config) {
-		listen, err := ports.Address()
-		if err != nil {
-			t.Fatal(err)
-		}
-		cfg.NATSConfig, cfg.Listen, cfg.Groups = file, listen, groups
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { stop(t, c.Stop) })
-	return c
+	return testcluster.Start(t, nodes, testcluster.Options{Configure: func(cfg *node.Config) { cfg.NATSConfig, cfg.Groups = file, groups }})
 }
 
 func startJetStreamFrom(t *testing.T, file string) string {
@@ -297,7 +280,7 @@ func admitted(t *testing.T, conns []*nats.Conn, calls []quotaCall, code jsapi.Er
 	var wg sync.WaitGroup
 	for i, call := range calls {
 		wg.Go(func() {
-			askAgain(t, func(ctx context.Context) error {
+			testcluster.Retry(t, func(ctx context.Context) error {
 				reply, err := call.send(ctx, conns[i%len(conns)])
 				if codes[i] = reply.code(); codes[i] == jsapi.CodeClusterNotAvail {
 					return errors.New(reply.Error.Description)
@@ -318,7 +301,7 @@ func admitted(t *testing.T, conns []*nats.Conn, calls []quotaCall, code jsapi.Er
 func placeLeader(t *testing.T, nc *nats.Conn, stream, id string) {
 	t.Helper()
 	move := quotaCall{"$JS.API.STREAM.LEADER.STEPDOWN." + stream, fmt.Sprintf(`{"placement":{"preferred":%q}}`, id)}
-	askAgain(t, func(ctx context.Context) error {
+	testcluster.Retry(t, func(ctx context.Context) error {
 		var info jsapi.StreamInfoResponse
 		m, err := nc.RequestWithContext(ctx, "$JS.API.STREAM.INFO."+stream, nil)
 		if err != nil {

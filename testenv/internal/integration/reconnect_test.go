@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // awaitValue returns the next value of a channel, or fails the test.
@@ -31,11 +32,7 @@ func TestPublishesBufferedDuringARestartAreStored(t *testing.T) {
 		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
 			t.Parallel()
 			const count = 20
-			c, err := testenv.StartCluster(bounded(t), size, t.TempDir(), &testenv.Ports{}, func(cfg *node.Config) { cfg.Groups = 1 })
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { stop(t, c.Stop) })
+			c := testcluster.Start(t, size, testcluster.Options{Configure: func(cfg *node.Config) { cfg.Groups = 1 }})
 			n := c.Nodes[size-1]
 			queue(t, n, size)
 
@@ -74,11 +71,7 @@ func TestPublishesBufferedDuringARestartAreStored(t *testing.T) {
 
 func TestClientsAreToldOfAStopAndMove(t *testing.T) {
 	t.Parallel()
-	c, err := testenv.StartCluster(bounded(t), 3, t.TempDir(), &testenv.Ports{}, func(cfg *node.Config) { cfg.Groups = 1 })
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { stop(t, c.Stop) })
+	c := testcluster.Start(t, 3, testcluster.Options{Configure: func(cfg *node.Config) { cfg.Groups = 1 }})
 	first := c.Nodes[0].URL()
 	told, moved := make(chan string, 10), make(chan string, 10)
 	nc, err := nats.Connect(first,
@@ -97,7 +90,7 @@ func TestClientsAreToldOfAStopAndMove(t *testing.T) {
 
 func TestClientsOfASingleNodeAreToldOfAStop(t *testing.T) {
 	t.Parallel()
-	n := single(t)
+	n := testenv.Start(t)
 	told := make(chan string, 10)
 	nc, err := nats.Connect(n.URL(), nats.LameDuckModeHandler(func(*nats.Conn) { told <- "" }))
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv/faultfs"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // With many queues on disks whose syncs take 200 ms, a node that starts again serves, and has what the others have,
@@ -31,14 +32,12 @@ func TestManyQueuesOnSlowDisks(t *testing.T) {
 		queues = 200
 	}
 	disk := filepath.Join(t.TempDir(), "disk")
-	g := newTestCluster(t, func(cfg *node.Config) {
+	g := newCluster(t, testcluster.Options{Configure: func(cfg *node.Config) {
 		cfg.FS = faultfs.NewSwitch(vfs.Default, disk)
-	})
+	}})
 	all := []string{"n1", "n2", "n3"}
 	g.bootstrap(all...)
-	nc, err := nats.Connect(g.nodes["n1"].URL())
-	g.must(err)
-	t.Cleanup(nc.Close)
+	nc := testcluster.Connect(t, g.Get("n1").URL()).Conn()
 	// Some are in flight at any time. One that a change of the leader cuts short is asked again, as its answer says.
 	each := func(what string, ask func(i int, inbox string) error) {
 		t.Helper()
@@ -84,9 +83,9 @@ func TestManyQueuesOnSlowDisks(t *testing.T) {
 
 	stopped := g.healthy(all[:2]...)
 	begun := time.Now()
-	g.must(g.nodes["n3"].Restart(patiently(t)))
+	g.must(g.Get("n3").Restart(patiently(t)))
 	alsoStopped := g.healthy("n3")
-	g.ready("n3")
+	g.Ready("n3")
 	each("publish", func(i int, inbox string) error {
 		m := nats.NewMsg(fmt.Sprint("many.", i))
 		m.Reply, m.Data = inbox, []byte("x")
@@ -105,7 +104,7 @@ func TestManyQueuesOnSlowDisks(t *testing.T) {
 }
 
 // healthy asks nodes for their health, again and again, and wants an answer each time, until what it returns is called.
-func (g *testCluster) healthy(ids ...string) (stop func()) {
+func (g *cluster) healthy(ids ...string) (stop func()) {
 	ctx, cancel := context.WithCancel(g.t.Context())
 	var wg sync.WaitGroup
 	for _, id := range ids {
@@ -114,7 +113,7 @@ func (g *testCluster) healthy(ids ...string) (stop func()) {
 			for ; ctx.Err() == nil; asked++ {
 				within, done := context.WithTimeout(ctx, soon/6)
 				req, err := http.NewRequestWithContext(within, http.MethodGet,
-					"http://"+g.nodes[id].Config().AdminListen+"/healthz", http.NoBody)
+					"http://"+g.Get(id).Config().AdminListen+"/healthz", http.NoBody)
 				if err == nil {
 					var resp *http.Response
 					if resp, err = http.DefaultClient.Do(req); err == nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 	"github.com/holdfast-mq/holdfast/testenv/process"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // A killer kills a node, and returns the function that brings it back.
@@ -25,14 +26,11 @@ type killer func(id string) (restart func())
 
 // threeInProcess starts three nodes with two groups, and returns their URLs.
 func threeInProcess(t *testing.T, natsConfig string) (string, killer) {
-	c, err := testenv.StartCluster(bounded(t), 3, t.TempDir(), &testenv.Ports{}, func(cfg *node.Config) {
+	c := testcluster.Start(t, 3, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) {
 		cfg.Listen, cfg.NATSConfig, cfg.Groups = "127.0.0.1:0", natsConfig, 2
-	})
-	noError(t, err)
-	t.Cleanup(func() { stop(t, c.Stop) })
+	}})
 	return c.Nodes[0].URL() + "," + c.Nodes[1].URL() + "," + c.Nodes[2].URL(), func(id string) func() {
-		n, err := c.Node(id)
-		noError(t, err)
+		n := c.Get(id)
 		stop(t, n.Kill)
 		return func() { noError(t, n.Restart(bounded(t))) }
 	}
@@ -130,8 +128,8 @@ func TestCopiesSurviveLeaderKills(t *testing.T) {
 	noError(t, err)
 	theirs := startJetStream(t, fmt.Sprintf("jetstream { domain: old }\nleafnodes { listen: %q }", addr))
 	urls, kill := start(t, natsFile(t, fmt.Sprintf("jetstream { domain: hf }\nleafnodes { remotes: [{ url: \"nats://%s\" }] }", addr)))
-	old := dialJetStream(t, theirs.ClientURL())
-	nc := dialJetStream(t, urls, nats.MaxReconnects(-1), nats.ReconnectWait(readyPoll)).Conn()
+	old := testcluster.Connect(t, theirs.ClientURL())
+	nc := testcluster.Connect(t, urls, nats.MaxReconnects(-1), nats.ReconnectWait(readyPoll)).Conn()
 	js, err := jetstream.New(nc, jetstream.WithPublishAsyncTimeout(2*time.Second))
 	noError(t, err)
 

@@ -9,7 +9,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 func payloadsOf(t *testing.T, s jetstream.Stream) string {
@@ -29,10 +31,10 @@ func payloadsOf(t *testing.T, s jetstream.Stream) string {
 // The same expectations hold for Holdfast and for nats-server.
 func TestCopiesRemoveMessagesOnlyByTheirOwnSettings(t *testing.T) {
 	t.Parallel()
-	for name, url := range map[string]string{"holdfast": single(t).URL(), "nats-server": startJetStream(t, "").ClientURL()} {
+	for name, url := range map[string]string{"holdfast": testenv.Start(t).URL(), "nats-server": startJetStream(t, "").ClientURL()} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			checkRemovalsInCopies(t, dialJetStream(t, url))
+			checkRemovalsInCopies(t, testcluster.Connect(t, url))
 		})
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 func createStream(t *testing.T, js jetstream.JetStream, cfg jetstream.StreamConfig) jetstream.Stream {
@@ -61,7 +62,7 @@ func TestCopiesCrossALeafnodeInBothDirections(t *testing.T) {
 	noError(t, err)
 	theirs := startJetStream(t, fmt.Sprintf("jetstream { domain: old }\nleafnodes { listen: %q }", addr))
 	ours := startWithFile(t, 1, fmt.Sprintf("jetstream { domain: hf }\nleafnodes { remotes: [{ url: \"nats://%s\" }] }", addr))
-	sides := map[string]jetstream.JetStream{"old": dialJetStream(t, theirs.ClientURL()), "hf": dialJetStream(t, ours.Nodes[0].URL())}
+	sides := map[string]jetstream.JetStream{"old": testcluster.Connect(t, theirs.ClientURL()), "hf": testcluster.Connect(t, ours.Nodes[0].URL())}
 	for from, to := range map[string]string{"old": "hf", "hf": "old"} {
 		t.Run(from+" to "+to, func(t *testing.T) {
 			t.Parallel()
@@ -103,7 +104,7 @@ func TestCopiesCrossALeafnodeInBothDirections(t *testing.T) {
 func TestPromotedMirrorContinuesTheSourcesOfItsOrigin(t *testing.T) {
 	t.Parallel()
 	n := testenv.Start(t, func(cfg *node.Config) { cfg.Groups, cfg.AdminListen = 2, "127.0.0.1:0" })
-	ctx, js := bounded(t), dialJetStream(t, n.URL())
+	ctx, js := bounded(t), testcluster.Connect(t, n.URL())
 	sources := []*jetstream.StreamSource{
 		{Name: "A", SubjectTransforms: []jetstream.SubjectTransformConfig{{Source: "a.*", Destination: "all.{{ wildcard(1) }}"}}},
 	}
@@ -145,7 +146,7 @@ func TestPromotedMirrorContinuesTheSourcesOfItsOrigin(t *testing.T) {
 
 func TestJobQueueCannotBeCopied(t *testing.T) {
 	t.Parallel()
-	ctx, js := bounded(t), dialJetStream(t, single(t).URL())
+	ctx, js := bounded(t), testcluster.Connect(t, testenv.Start(t).URL())
 	origin := &jetstream.StreamSource{Name: "JOBS"}
 	createStream(t, js, jetstream.StreamConfig{Name: "JOBS", Retention: jetstream.WorkQueuePolicy, Metadata: map[string]string{"holdfast.jobs": "true"}})
 	for _, cfg := range []jetstream.StreamConfig{{Name: "M", Mirror: origin}, {Name: "S", Sources: []*jetstream.StreamSource{origin}}} {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/holdfast-mq/holdfast/testenv"
 )
 
 // A stop in order acknowledges the publishes that are on their way; what comes later
@@ -18,7 +20,7 @@ import (
 func TestStopAnswersWhatIsOnItsWay(t *testing.T) {
 	t.Parallel()
 	const count = 500
-	n := single(t)
+	n := testenv.Start(t)
 	queue(t, n, 1)
 	down := make(chan struct{})
 	nc, err := nats.Connect(n.URL(), nats.NoReconnect(), nats.ClosedHandler(func(*nats.Conn) { close(down) }))

@@ -18,23 +18,24 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv/internal/jobload"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // startMove asks a node to move a stream to a group. The move is nil if the stream is there already.
-func (g *testCluster) startMove(id, stream string, to int) (move *node.MoveStatus) {
+func (g *cluster) startMove(id, stream string, to int) (move *node.MoveStatus) {
 	g.t.Helper()
 	poll.For(g.t, "a move begins", func() error {
-		return g.ask(id, http.MethodPost, fmt.Sprintf("/move?stream=%s&to=%d", stream, to), &move)
+		return g.Admin(id, http.MethodPost, fmt.Sprintf("/move?stream=%s&to=%d", stream, to), &move)
 	})
 	return move
 }
 
 // awaitMove returns how a move has ended.
-func (g *testCluster) awaitMove(id string, move *node.MoveStatus) (status node.MoveStatus) {
+func (g *cluster) awaitMove(id string, move *node.MoveStatus) (status node.MoveStatus) {
 	g.t.Helper()
 	path := fmt.Sprintf("/move?id=%s&from=%d&to=%d&account=%s&stream=%s", move.ID, move.From, move.To, move.Account, move.Streams[0])
 	poll.For(g.t, "the move ends", func() string {
-		if err := g.ask(id, http.MethodGet, path, &status); err != nil {
+		if err := g.Admin(id, http.MethodGet, path, &status); err != nil {
 			return err.Error()
 		}
 		if status.Phase != node.MoveDone && status.Phase != node.MoveAborted {
@@ -50,9 +51,9 @@ func (g *testCluster) awaitMove(id string, move *node.MoveStatus) (status node.M
 func TestClientsWorkThroughStreamMoves(t *testing.T) {
 	t.Parallel()
 	ids := []string{"n1", "n2", "n3"}
-	g := newTestCluster(t, func(cfg *node.Config) { cfg.Groups = 2 })
+	g := newCluster(t, testcluster.Options{Configure: func(cfg *node.Config) { cfg.Groups = 2 }})
 	g.bootstrap(ids...)
-	_, consumer := queue(t, g.nodes["n1"], 3)
+	_, consumer := queue(t, g.Get("n1"), 3)
 	var worked atomic.Int64
 	worker, err := consumer.Consume(func(m jetstream.Msg) {
 		worked.Add(1)
@@ -114,7 +115,7 @@ func TestClientsWorkThroughStreamMoves(t *testing.T) {
 	for query, want := range map[string]string{
 		"stream=Q&to=0": "not a stream group", "stream=X&to=1": "not found", "to=1": "give either", "from=1&to=1": "both the source",
 	} {
-		if err := g.ask("n1", http.MethodPost, "/move?"+query, nil); err == nil || !strings.Contains(err.Error(), want) {
+		if err := g.Admin("n1", http.MethodPost, "/move?"+query, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", query, err, want)
 		}
 	}
@@ -127,14 +128,14 @@ func TestJobsSurviveStreamMovesAndLeaderChanges(t *testing.T) {
 		t.Skip("a minute of load; set SOAK=1")
 	}
 	ids := []string{"n1", "n2", "n3", "n4"}
-	g := newTestCluster(t, func(cfg *node.Config) {
+	g := newCluster(t, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) {
 		cfg.Copies, cfg.Groups, cfg.PlacementTuning = 3, 2, "stable=200ms"
-	})
+	}})
 	g.bootstrap(ids[:3]...)
 	g.launch("n4")
 	var urls []string
 	for _, id := range ids {
-		urls = append(urls, g.nodes[id].URL())
+		urls = append(urls, g.Get(id).URL())
 	}
 	load, err := jobload.Start(t.Context(), jobload.Config{URLs: urls, Rate: 300, Seed: 1, Workflows: true})
 	g.must(err)
@@ -150,16 +151,16 @@ func TestJobsSurviveStreamMovesAndLeaderChanges(t *testing.T) {
 		<-time.After(time.Duration(rng.IntN(60)) * time.Millisecond)
 		group := 1 + rng.IntN(2)
 		var a node.Availability
-		g.must(g.ask("n1", http.MethodGet, "/availability", &a))
-		leader := g.nodes[a.Groups[group].Placement.Leader]
+		g.must(g.Admin("n1", http.MethodGet, "/availability", &a))
+		leader, _ := g.Node(a.Groups[group].Placement.Leader)
 		switch round++; {
 		case leader == nil:
 		case round%3 == 1:
-			_ = g.ask(leader.ID(), http.MethodPost, fmt.Sprint("/transfer?group=", group), new(node.Transferred)) // may fail
+			_ = g.Admin(leader.ID(), http.MethodPost, fmt.Sprint("/transfer?group=", group), new(node.Transferred)) // may fail
 		case round%3 == 2:
 			stop(t, leader.Kill)
 			g.must(leader.Start(bounded(t)))
-			g.ready(ids...)
+			g.Ready(ids...)
 		}
 		phases[string(g.awaitMove("n1", move).Phase)]++
 	}

@@ -15,7 +15,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // copyClient backs up and restores streams as the nats CLI does.
@@ -218,9 +220,9 @@ func TestStreamArchivesMoveBetweenHoldfastAndJetStream(t *testing.T) {
 			A { jetstream: enabled, users: [{user: a, password: a}] }
 			SMALL { jetstream { max_file: 10000 }, users: [{user: small, password: small}] }
 		}`)
-	theirs := copyClient{dialJetStream(t, startJetStream(t, "").ClientURL()), t, "$JS.API"}
+	theirs := copyClient{testcluster.Connect(t, startJetStream(t, "").ClientURL()), t, "$JS.API"}
 	through := func(node int, user string) copyClient {
-		return copyClient{dialJetStream(t, cluster.Nodes[node].URL(), nats.UserInfo(user, user)), t, "$JS.hf.API"}
+		return copyClient{testcluster.Connect(t, cluster.Nodes[node].URL(), nats.UserInfo(user, user)), t, "$JS.hf.API"}
 	}
 
 	theirs.fill()
@@ -244,8 +246,8 @@ func TestStreamArchivesMoveBetweenHoldfastAndJetStream(t *testing.T) {
 
 func TestRestoredMirrorsAndSourcesContinue(t *testing.T) {
 	t.Parallel()
-	ours := copyClient{dialJetStream(t, single(t).URL()), t, "$JS.API"}
-	theirs := copyClient{dialJetStream(t, startJetStream(t, "").ClientURL()), t, "$JS.API"}
+	ours := copyClient{testcluster.Connect(t, testenv.Start(t).URL()), t, "$JS.API"}
+	theirs := copyClient{testcluster.Connect(t, startJetStream(t, "").ClientURL()), t, "$JS.API"}
 	origin := &jetstream.StreamSource{Name: "ORIGIN"}
 	configs := []jetstream.StreamConfig{
 		{Name: "ORIGIN"}, {Name: "MIRROR", Mirror: origin}, {Name: "SOURCED", Sources: []*jetstream.StreamSource{origin}},

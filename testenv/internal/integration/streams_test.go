@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
@@ -19,61 +18,48 @@ import (
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
-// clients connects one client to each node.
-func clients(t *testing.T, c *testenv.Cluster) []jetstream.JetStream {
+// clients connects to each node.
+func clients(t *testing.T, c *testcluster.Cluster) (all []jetstream.JetStream) {
 	t.Helper()
-	out := make([]jetstream.JetStream, 0, len(c.Nodes))
 	for _, n := range c.Nodes {
-		nc, err := nats.Connect(n.URL())
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(nc.Close)
-		js, err := jetstream.New(nc)
-		if err != nil {
-			t.Fatal(err)
-		}
-		out = append(out, js)
+		all = append(all, testcluster.Connect(t, n.URL()))
 	}
-	return out
+	return all
 }
 
 // Whoever was told that a stream or a consumer was made can use it through any node at once, and whoever was told
 // that it was deleted finds nothing (https://github.com/nats-io/nats-server/issues/8410).
 func TestWhatWasMadeIsThereForAll(t *testing.T) {
 	t.Parallel()
-	c, err := testenv.StartCluster(bounded(t), 3, t.TempDir(), &testenv.Ports{}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { stop(t, c.Stop) })
+	c := testcluster.Start(t, 3, testcluster.Options{})
 	js := clients(t, c)
 	for i := range 10 {
 		first, second, third := js[i%3], js[(i+1)%3], js[(i+2)%3]
-		askAgain(t, func(ctx context.Context) error {
+		testcluster.Retry(t, func(ctx context.Context) error {
 			_, err := first.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3})
 			return err
 		})
 		var cons jetstream.Consumer
-		askAgain(t, func(ctx context.Context) (err error) {
+		testcluster.Retry(t, func(ctx context.Context) (err error) {
 			cons, err = second.CreateConsumer(ctx, "S", jetstream.ConsumerConfig{
 				Durable: "c", AckPolicy: jetstream.AckExplicitPolicy,
 			})
 			return err
 		})
-		askAgain(t, func(ctx context.Context) error {
+		testcluster.Retry(t, func(ctx context.Context) error {
 			_, err := third.Consumer(ctx, "S", "c")
 			return err
 		})
-		publishOnce(t, third, "s.x", strconv.Itoa(i))
+		testcluster.Publish(t, third, "s.x", strconv.Itoa(i))
 		m, err := cons.Next(jetstream.FetchMaxWait(soon))
 		if err != nil || string(m.Data()) != strconv.Itoa(i) {
 			t.Fatalf("round %d: got %v, %v", i, m, err)
 		}
 		drop(t, second, "S")
-		askAgain(t, func(ctx context.Context) error {
+		testcluster.Retry(t, func(ctx context.Context) error {
 			_, err := third.Stream(ctx, "S")
 			switch {
 			case errors.Is(err, jetstream.ErrStreamNotFound):
@@ -86,29 +72,10 @@ func TestWhatWasMadeIsThereForAll(t *testing.T) {
 	}
 }
 
-// askAgain makes a call of the API as a client does that knows of failures: when there is no leader, or its answer
-// was lost, it asks again. Any other error fails the test.
-func askAgain(t *testing.T, call func(context.Context) error) {
-	t.Helper()
-	for until := bounded(t); ; {
-		ctx, cancel := context.WithTimeout(until, attempt)
-		err := call(ctx)
-		cancel()
-		api, said := errors.AsType[*jetstream.APIError](err)
-		switch {
-		case err == nil:
-			return
-		case until.Err() != nil, said && api.ErrorCode != 10008:
-			t.Fatal(err)
-		}
-		t.Logf("asked again: %v", err)
-	}
-}
-
 // drop deletes a stream.
 func drop(t *testing.T, js jetstream.JetStream, name string) {
 	t.Helper()
-	askAgain(t, func(ctx context.Context) error {
+	testcluster.Retry(t, func(ctx context.Context) error {
 		err := js.DeleteStream(ctx, name)
 		if errors.Is(err, jetstream.ErrStreamNotFound) { // the call before did it
 			return nil
@@ -125,33 +92,23 @@ const recreateRows = 120
 func TestRecreatedStreamOfANodeThatWasAway(t *testing.T) {
 	t.Parallel()
 	core, logs := observer.New(zap.InfoLevel)
-	var ports testenv.Ports
-	c, err := testenv.StartCluster(bounded(t), 3, t.TempDir(), &ports, func(cfg *node.Config) {
+	c := testcluster.Start(t, 3, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) {
 		cfg.Retention = replication.DefaultRetention()
 		cfg.Retention.MinTrailing, cfg.Retention.MaxTrailing = 64, 64
 		cfg.Retention.SnapshotAge, cfg.Retention.SnapshotCheck = 100*time.Millisecond, 50*time.Millisecond
 		if cfg.NodeID == "n3" {
 			cfg.Logger = zap.New(core)
 		}
-		addr, err := ports.Address()
-		if err != nil {
-			t.Fatal(err)
-		}
-		cfg.AdminListen = addr
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { stop(t, c.Stop) })
+	}})
 	js := clients(t, c)[0]
 	create := func(subject string, consumers ...string) {
 		t.Helper()
-		askAgain(t, func(ctx context.Context) error {
+		testcluster.Retry(t, func(ctx context.Context) error {
 			_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{subject}, Replicas: 3})
 			return err
 		})
 		for _, name := range consumers {
-			askAgain(t, func(ctx context.Context) error {
+			testcluster.Retry(t, func(ctx context.Context) error {
 				_, err := js.CreateConsumer(ctx, "S", jetstream.ConsumerConfig{
 					Durable: name, AckPolicy: jetstream.AckExplicitPolicy,
 				})
@@ -161,18 +118,15 @@ func TestRecreatedStreamOfANodeThatWasAway(t *testing.T) {
 	}
 	create("old.>", "a", "b")
 	for i := range 20 {
-		publishOnce(t, js, "old.x", "old "+strconv.Itoa(i))
+		testcluster.Publish(t, js, "old.x", "old "+strconv.Itoa(i))
 	}
-	g := &testCluster{t: t, nodes: make(map[string]*testenv.Node)}
-	for _, n := range c.Nodes {
-		g.nodes[n.ID()] = n
-	}
+	g := &cluster{c, t}
 	stop(t, c.Nodes[2].Kill)
 	drop(t, js, "S")
 	dropped := max(g.streamGroup("n1").LastLog, g.streamGroup("n2").LastLog)
 	create("new.>", "c")
 	for i := range recreateRows {
-		publishOnce(t, js, "new.x", "new "+strconv.Itoa(i))
+		testcluster.Publish(t, js, "new.x", "new "+strconv.Itoa(i))
 	}
 	for _, id := range []string{"n1", "n2"} {
 		poll.For(t, "compaction on "+id, func() string {
@@ -192,7 +146,7 @@ func TestRecreatedStreamOfANodeThatWasAway(t *testing.T) {
 	}
 	var s jetstream.Stream
 	back := clients(t, c)[2]
-	askAgain(t, func(ctx context.Context) (err error) {
+	testcluster.Retry(t, func(ctx context.Context) (err error) {
 		s, err = back.Stream(ctx, "S")
 		return err
 	})
@@ -200,7 +154,7 @@ func TestRecreatedStreamOfANodeThatWasAway(t *testing.T) {
 	if info.State.Msgs != recreateRows || info.State.Consumers != 1 || !slices.Equal(info.Config.Subjects, []string{"new.>"}) {
 		t.Errorf("the stream has %+v and subjects %q", info.State, info.Config.Subjects)
 	}
-	askAgain(t, func(ctx context.Context) error {
+	testcluster.Retry(t, func(ctx context.Context) error {
 		m, err := s.GetMsg(ctx, 1)
 		if err == nil && string(m.Data) != "new 0" {
 			t.Errorf("message 1 is %+v", m)
@@ -210,7 +164,7 @@ func TestRecreatedStreamOfANodeThatWasAway(t *testing.T) {
 }
 
 // streamGroup returns the status of group 1 on a node.
-func (g *testCluster) streamGroup(id string) replication.Status {
+func (g *cluster) streamGroup(id string) replication.Status {
 	g.t.Helper()
 	groups, err := g.groups(id)
 	if err != nil {
@@ -220,7 +174,7 @@ func (g *testCluster) streamGroup(id string) replication.Status {
 }
 
 // leads hands group 1 to a node and waits until it leads.
-func (g *testCluster) leads(id string) {
+func (g *cluster) leads(id string) {
 	g.t.Helper()
 	poll.For(g.t, "leader "+id, func() string {
 		groups, err := g.groups(id)
@@ -235,7 +189,7 @@ func (g *testCluster) leads(id string) {
 			return "it is being elected"
 		}
 		var done any
-		return fmt.Sprint("asked ", st.Leader, ": ", g.ask(st.Leader, http.MethodPost, "/transfer?group=1&to="+id, &done))
+		return fmt.Sprint("asked ", st.Leader, ": ", g.Admin(st.Leader, http.MethodPost, "/transfer?group=1&to="+id, &done))
 	})
 }
 
@@ -244,7 +198,7 @@ func (g *testCluster) leads(id string) {
 func TestDelaysOutliveTheNode(t *testing.T) {
 	t.Parallel()
 	const count, delay = 200, 3 * time.Second
-	n := single(t)
+	n := testenv.Start(t)
 	nc, c := queue(t, n, 1)
 	for i := range count {
 		if err := nc.Publish("q.x", []byte(strconv.Itoa(i))); err != nil {

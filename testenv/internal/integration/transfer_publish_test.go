@@ -12,8 +12,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // pipelinedPublisher publishes without message IDs or retries, and records the sequence of each PubAck.
@@ -52,14 +52,11 @@ func (p *pipelinedPublisher) run(ctx context.Context, js jetstream.JetStream) {
 // On an overloaded machine a transfer may fall back to "outcome unknown", so the test continues until three have not.
 func TestPublishesPassThroughTransfersOnceAndInOrder(t *testing.T) {
 	t.Parallel()
-	c, err := testenv.StartCluster(bounded(t), 3, t.TempDir(), &testenv.Ports{}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { stop(t, c.Stop) })
+	c := testcluster.Start(t, 3, testcluster.Options{})
 	queue(t, c.Nodes[0], 3)
 	conns := clients(t, c)
 	for i := range conns { // a publish that meets an unplanned election may get no reply
+		var err error
 		conns[i], err = jetstream.New(conns[i].Conn(), jetstream.WithPublishAsyncTimeout(attempt))
 		noError(t, err)
 	}

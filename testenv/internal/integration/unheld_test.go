@@ -18,20 +18,21 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 const sparseQuota = 30_000
 
-// sparseCluster is four nodes with three copies of four groups, so that each node lacks one. Stream Sn is in group n.
-type sparseCluster struct {
-	*testCluster
+// sparseScenario is four nodes with three copies of four groups, so that each node lacks one. Stream Sn is in group n.
+type sparseScenario struct {
+	*cluster
 
 	ids   []string
 	lacks map[string]uint32 // by node
-	conns map[string]*nats.Conn
+	js    map[string]jetstream.JetStream
 }
 
-func startSparseCluster(t *testing.T) *sparseCluster {
+func startSparseScenario(t *testing.T) *sparseScenario {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "nats.conf")
 	writeQuotas(t, file, fmt.Sprintf(`
@@ -41,23 +42,22 @@ accounts {
   B { users: [{user: b, password: pw}], jetstream { max_file: %d } }
   SYS { users: [{user: sys, password: pw}] }
 }`, sparseQuota))
-	c := &sparseCluster{ids: []string{"n1", "n2", "n3", "n4"}, lacks: map[string]uint32{}, conns: map[string]*nats.Conn{}}
-	c.testCluster = newTestCluster(t, func(cfg *node.Config) {
+	c := &sparseScenario{ids: []string{"n1", "n2", "n3", "n4"}, lacks: map[string]uint32{}, js: map[string]jetstream.JetStream{}}
+	c.cluster = newCluster(t, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) {
 		cfg.Copies, cfg.Groups, cfg.NATSConfig, cfg.PlacementTuning = 3, 4, file, "stable=200ms"
-	})
+	}})
 	c.bootstrap(c.ids[:3]...)
-	cfg := c.config("n4", 3)
-	c.must(c.add(&cfg).Start(bounded(t)))
+	c.start("n4", 3)
 	poll.For(t, "each node lacks one group", c.findLacking)
-	c.ready(c.ids...)
+	c.Ready(c.ids...)
 	for _, id := range c.ids {
-		c.conns[id] = login(t, c.nodes[id].URL(), "a")
+		c.js[id] = testcluster.Connect(t, c.Get(id).URL(), nats.UserInfo("a", "pw"))
 	}
 	for n := 1; n <= 4; n++ {
 		poll.For(t, fmt.Sprint("a stream in group ", n), func() string { return c.createIn(n) })
 	}
 	for _, id := range c.ids {
-		sys := login(t, c.nodes[id].URL(), "sys")
+		sys := login(t, c.Get(id).URL(), "sys")
 		poll.For(t, id+" no longer attracts every get", func() string {
 			m, err := sys.Request("$SYS.REQ.SERVER."+sys.ConnectedServerId()+".SUBSZ",
 				[]byte(`{"subscriptions":true,"test":"$JS.API.DIRECT.GET.NONE.a.b"}`), attempt)
@@ -71,11 +71,11 @@ accounts {
 }
 
 // createIn creates stream Sn. It goes to group n, the first empty one, unless that has no leader at the moment.
-func (c *sparseCluster) createIn(n int) string {
-	name, nc := fmt.Sprint("S", n), c.conns["n1"]
+func (c *sparseScenario) createIn(n int) string {
+	name, nc := fmt.Sprint("S", n), c.js["n1"].Conn()
 	streamCall("CREATE", name, fmt.Sprintf(`,"num_replicas":3,"allow_direct":true,"subjects":["s%d.>"]`, n)).await(c.t, nc, hasCode(0))
 	var report json.RawMessage
-	poll.For(c.t, "/jsz", func() error { return c.ask("n1", http.MethodGet, "/jsz?streams=1&raft=1", &report) })
+	poll.For(c.t, "/jsz", func() error { return c.Admin("n1", http.MethodGet, "/jsz?streams=1&raft=1", &report) })
 	if strings.Contains(string(report), fmt.Sprintf(`"stream_raft_group":"%d"`, n)) {
 		return ""
 	}
@@ -83,7 +83,7 @@ func (c *sparseCluster) createIn(n int) string {
 	return string(report)
 }
 
-func (c *sparseCluster) findLacking() string {
+func (c *sparseScenario) findLacking() string {
 	for _, id := range c.ids {
 		groups, err := c.groups(id)
 		if err != nil || len(groups) != 4 {
@@ -99,20 +99,14 @@ func (c *sparseCluster) findLacking() string {
 	return ""
 }
 
-func (c *sparseCluster) js(id string) jetstream.JetStream {
-	js, err := jetstream.New(c.conns[id])
-	c.must(err)
-	return js
-}
-
 // lacked returns the stream that a node has no copy of, and a subject of it.
-func (c *sparseCluster) lacked(id string) (stream, subject string) {
+func (c *sparseScenario) lacked(id string) (stream, subject string) {
 	return fmt.Sprint("S", c.lacks[id]), fmt.Sprintf("s%d.key", c.lacks[id])
 }
 
-func (c *sparseCluster) leaderOf(id, stream string) (leader string) {
+func (c *sparseScenario) leaderOf(id, stream string) (leader string) {
 	poll.For(c.t, "stream info", func() error {
-		s, err := c.js(id).Stream(c.t.Context(), stream)
+		s, err := c.js[id].Stream(c.t.Context(), stream)
 		if err == nil {
 			leader = s.CachedInfo().Cluster.Leader
 		}
@@ -123,10 +117,10 @@ func (c *sparseCluster) leaderOf(id, stream string) (leader string) {
 
 func TestANodeServesTheGroupsThatItLacks(t *testing.T) {
 	t.Parallel()
-	c := startSparseCluster(t)
+	c := startSparseScenario(t)
 	for _, id := range c.ids {
 		_, subject := c.lacked(id)
-		publishOnce(t, c.js(id), subject, id)
+		testcluster.Publish(t, c.js[id], subject, id)
 	}
 	for _, id := range c.ids {
 		c.checkReads(id)
@@ -138,8 +132,8 @@ func TestANodeServesTheGroupsThatItLacks(t *testing.T) {
 }
 
 // checkReads covers the metadata leader too, which replies to lists whichever node is asked.
-func (c *sparseCluster) checkReads(id string) {
-	js, ctx := c.js(id), c.t.Context()
+func (c *sparseScenario) checkReads(id string) {
+	js, ctx := c.js[id], c.t.Context()
 	stream, subject := c.lacked(id)
 	poll.For(c.t, "the list through "+id, func() error {
 		list, found := js.ListStreams(ctx), 0
@@ -156,12 +150,12 @@ func (c *sparseCluster) checkReads(id string) {
 	})
 	poll.For(c.t, "gets through "+id, func() error {
 		for _, get := range [][2]string{{stream + "." + subject, ""}, {stream, `{"seq":1}`}} {
-			if m, err := c.conns[id].Request("$JS.API.DIRECT.GET."+get[0], []byte(get[1]), attempt); err != nil || string(m.Data) != id {
+			if m, err := c.js[id].Conn().Request("$JS.API.DIRECT.GET."+get[0], []byte(get[1]), attempt); err != nil || string(m.Data) != id {
 				return fmt.Errorf("%s: %+v, %w", get[0], m, err)
 			}
 		}
 		for _, absent := range []string{"NONE", "NONE.a.b"} {
-			if _, err := c.conns[id].Request("$JS.API.DIRECT.GET."+absent, nil, attempt); !errors.Is(err, nats.ErrNoResponders) {
+			if _, err := c.js[id].Conn().Request("$JS.API.DIRECT.GET."+absent, nil, attempt); !errors.Is(err, nats.ErrNoResponders) {
 				return fmt.Errorf("%s: %w", absent, err)
 			}
 		}
@@ -169,18 +163,18 @@ func (c *sparseCluster) checkReads(id string) {
 	})
 }
 
-func (c *sparseCluster) checkMonitoring(id string) {
+func (c *sparseScenario) checkMonitoring(id string) {
 	type report struct {
 		Streams, Messages int
 	}
 	poll.For(c.t, "/jsz of "+id, func() error {
 		var all report
-		if err := c.ask(id, http.MethodGet, "/jsz", &all); err != nil || all != (report{4, 4}) {
+		if err := c.Admin(id, http.MethodGet, "/jsz", &all); err != nil || all != (report{4, 4}) {
 			return fmt.Errorf("%+v, %w", all, err)
 		}
 		return nil
 	})
-	sys := login(c.t, c.nodes[id].URL(), "sys")
+	sys := login(c.t, c.Get(id).URL(), "sys")
 	poll.For(c.t, "the system account's report of "+id, func() error {
 		var own struct{ Data report }
 		m, err := sys.Request("$SYS.REQ.SERVER."+sys.ConnectedServerId()+".JSZ", nil, attempt)
@@ -191,7 +185,7 @@ func (c *sparseCluster) checkMonitoring(id string) {
 	})
 	stream, _ := c.lacked(id)
 	poll.For(c.t, "the metrics of "+stream, func() string {
-		_, body := monitoringGet(c.t, c.nodes[c.leaderOf(id, stream)], "/metrics")
+		_, body := monitoringGet(c.t, c.Get(c.leaderOf(id, stream)), "/metrics")
 		if !strings.Contains(body, `holdfast_stream_messages{account="A",stream="`+stream+`"} 1`) {
 			return "its leader has none"
 		}
@@ -200,8 +194,8 @@ func (c *sparseCluster) checkMonitoring(id string) {
 }
 
 // checkCreates validates mirrors against origins in each group, of which the metadata leader lacks one.
-func (c *sparseCluster) checkCreates() {
-	t, nc := c.t, c.conns["n4"]
+func (c *sparseScenario) checkCreates() {
+	t, nc := c.t, c.js["n4"].Conn()
 	streamCall("CREATE", "WIDE", `,"num_replicas":4`).await(t, nc, hasCode(jsapi.CodeClusterNoPeers))
 	for n := 1; n <= 4; n++ {
 		origin, name := fmt.Sprint("S", n%4+1), fmt.Sprint("M", n)
@@ -209,7 +203,7 @@ func (c *sparseCluster) checkCreates() {
 		streamCall("CREATE", name, mirror).await(t, nc, hasCode(0))
 		streamCall("CREATE", name, mirror).await(t, nc, hasCode(0))
 		poll.For(c.t, "the mirror "+name, func() error {
-			s, err := c.js("n4").Stream(t.Context(), name)
+			s, err := c.js["n4"].Stream(t.Context(), name)
 			if err == nil && (!s.CachedInfo().Config.MirrorDirect || s.CachedInfo().State.Msgs != 1) {
 				err = fmt.Errorf("%+v", s.CachedInfo())
 			}
@@ -222,14 +216,14 @@ func (c *sparseCluster) checkCreates() {
 			return strings.Contains(r.Error.Description, "cycle")
 		})
 	}
-	if stream, _ := c.lacked("n4"); fullSize && len(copyClient{c.js("n4"), t, "$JS.API"}.backup(stream).data) == 0 {
+	if stream, _ := c.lacked("n4"); fullSize && len(copyClient{c.js["n4"], t, "$JS.API"}.backup(stream).data) == 0 {
 		t.Errorf("the backup of %s is empty", stream)
 	}
 }
 
 // checkQuotas fills an account through one group, and finds it full in the others.
-func (c *sparseCluster) checkQuotas() {
-	t, nc := c.t, login(c.t, c.nodes["n4"].URL(), "b")
+func (c *sparseScenario) checkQuotas() {
+	t, nc := c.t, login(c.t, c.Get("n4").URL(), "b")
 	for n := range 4 {
 		streamCall("CREATE", fmt.Sprint("B", n), "").await(t, nc, hasCode(0))
 	}
@@ -255,27 +249,27 @@ func (c *sparseCluster) checkQuotas() {
 }
 
 // checkWaking runs a worker with default options on a node that lacks its group, through a step-down and a crash.
-func (c *sparseCluster) checkWaking() {
-	t, js := c.t, c.js("n4")
+func (c *sparseScenario) checkWaking() {
+	t, js := c.t, c.js["n4"]
 	stream, subject := c.lacked("n4")
 	w := c.startWorker(stream)
 	w.await(t, "n4")
-	apiCall("STREAM.LEADER.STEPDOWN."+stream).await(t, c.conns["n4"], hasCode(0))
-	publishOnce(t, js, subject, "step-down")
+	apiCall("STREAM.LEADER.STEPDOWN."+stream).await(t, c.js["n4"].Conn(), hasCode(0))
+	testcluster.Publish(t, js, subject, "step-down")
 	w.await(t, "step-down")
 
-	stop(t, c.nodes[c.leaderOf("n4", stream)].Kill)
-	if m, err := c.conns["n4"].Request("$JS.API.DIRECT.GET."+stream+"."+subject, nil, soon); err != nil || string(m.Data) != "step-down" {
+	c.Kill(c.leaderOf("n4", stream))
+	if m, err := c.js["n4"].Conn().Request("$JS.API.DIRECT.GET."+stream+"."+subject, nil, soon); err != nil || string(m.Data) != "step-down" {
 		t.Errorf("a get during the election: %+v, %v", m, err)
 	}
-	publishOnce(t, js, subject, "crash")
+	testcluster.Publish(t, js, subject, "crash")
 	w.await(t, "crash")
 }
 
 // startWorker runs a worker with default options on n4.
-func (c *sparseCluster) startWorker(stream string) *stockWorker {
-	t, js := c.t, c.js("n4")
-	consumerCall(stream, "W", `,"ack_wait":5000000000`).await(t, c.conns["n4"], hasCode(0))
+func (c *sparseScenario) startWorker(stream string) *stockWorker {
+	t, js := c.t, c.js["n4"]
+	consumerCall(stream, "W", `,"ack_wait":5000000000`).await(t, c.js["n4"].Conn(), hasCode(0))
 	w := &stockWorker{name: "W", got: make(chan string, 100)}
 	poll.For(c.t, "the worker", func() error {
 		consumer, err := js.Consumer(t.Context(), stream, "W")
@@ -296,8 +290,8 @@ func TestReadsAndWorkersFollowAMovingStream(t *testing.T) {
 		t.Skip("moves a stream through every group; set SOAK=1")
 	}
 	t.Parallel()
-	c := startSparseCluster(t)
-	_, err := c.js("n4").Publish(bounded(t), "s1.key", []byte("first")) // 41 bytes in each of three replicas
+	c := startSparseScenario(t)
+	_, err := c.js["n4"].Publish(bounded(t), "s1.key", []byte("first")) // 41 bytes in each of three replicas
 	noError(t, err)
 	w := c.startWorker("S1")
 	w.await(t, "first")
@@ -324,25 +318,25 @@ func TestReadsAndWorkersFollowAMovingStream(t *testing.T) {
 					} `json:"stream_detail"`
 				} `json:"account_details"`
 			}
-			if c.ask("n4", http.MethodGet, "/jsz?streams=1&raft=1", &report) == nil && report.Accounts[0].Streams[0].Group == fmt.Sprint(to) {
+			if c.Admin("n4", http.MethodGet, "/jsz?streams=1&raft=1", &report) == nil && report.Accounts[0].Streams[0].Group == fmt.Sprint(to) {
 				return ""
 			}
-			err := c.ask("n4", http.MethodPost, fmt.Sprint("/move?account=A&stream=S1&to=", to), new(json.RawMessage))
+			err := c.Admin("n4", http.MethodPost, fmt.Sprint("/move?account=A&stream=S1&to=", to), new(json.RawMessage))
 			return fmt.Sprint("not yet: ", err)
 		})
 	}
 	stopReaders()
-	stop(t, c.nodes[c.leaderOf("n4", "S1")].Kill)
-	publishOnce(t, c.js("n4"), "s1.key", "crash")
+	c.Kill(c.leaderOf("n4", "S1"))
+	testcluster.Publish(t, c.js["n4"], "s1.key", "crash")
 	w.await(t, "crash")
 }
 
 // readMoving expects every kind of read to find the one message of S1, once.
-func (c *sparseCluster) readMoving(id string) error {
+func (c *sparseScenario) readMoving(id string) error {
 	for subject, want := range map[string]string{
 		"DIRECT.GET.S1.s1.key": "first", "STREAM.INFO.S1": `"messages":1,`, "STREAM.LIST": `"messages":1,`, "INFO": `"storage":123,`,
 	} {
-		m, err := c.conns[id].Request("$JS.API."+subject, nil, attempt)
+		m, err := c.js[id].Conn().Request("$JS.API."+subject, nil, attempt)
 		if err != nil {
 			return fmt.Errorf("%s: %w", subject, err)
 		}
@@ -351,7 +345,7 @@ func (c *sparseCluster) readMoving(id string) error {
 		}
 	}
 	var all struct{ Streams, Messages int }
-	if err := c.ask(id, http.MethodGet, "/jsz", &all); err != nil || all.Streams != 4 || all.Messages != 1 {
+	if err := c.Admin(id, http.MethodGet, "/jsz", &all); err != nil || all.Streams != 4 || all.Messages != 1 {
 		return fmt.Errorf("/jsz: %+v, %w", all, err)
 	}
 	return nil

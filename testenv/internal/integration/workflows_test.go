@@ -21,11 +21,12 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // workflowQueue is the job queue Q on three nodes, with history, dead letters and the consumer w.
 type workflowQueue struct {
-	*testCluster
+	*cluster
 
 	nc      *nats.Conn
 	js      jetstream.JetStream
@@ -34,12 +35,10 @@ type workflowQueue struct {
 }
 
 func newWorkflowQueue(t *testing.T) *workflowQueue {
-	q := &workflowQueue{testCluster: newTestCluster(t, func(cfg *node.Config) { cfg.Groups = 1 })}
+	q := &workflowQueue{cluster: newCluster(t, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) { cfg.Groups = 1 }})}
 	q.bootstrap("n1", "n2", "n3")
+	q.nc = q.client("n1", "n2").Conn()
 	var err error
-	q.nc, err = nats.Connect(q.nodes["n1"].URL()+","+q.nodes["n2"].URL(), nats.MaxReconnects(-1), nats.ReconnectWait(readyPoll))
-	q.must(err)
-	t.Cleanup(q.nc.Close)
 	q.js, err = jetstream.New(q.nc, jetstream.WithPublishAsyncTimeout(attempt))
 	q.must(err)
 	for _, cfg := range []jetstream.StreamConfig{lettersOf("Q", "Q_DEAD"), queueWithHistory("Q", "Q_DEAD"), historyOf("Q")} {
@@ -148,9 +147,9 @@ func (q *workflowQueue) leader() (id string) {
 
 func (q *workflowQueue) crash(id string) {
 	q.logSlowTurns(id)
-	stop(q.t, q.nodes[id].Kill)
-	q.must(q.nodes[id].Start(bounded(q.t)))
-	q.ready("n1", "n2", "n3")
+	stop(q.t, q.Get(id).Kill)
+	q.Launch(id)
+	q.Ready("n1", "n2", "n3")
 }
 
 var turnBuckets = regexp.MustCompile(`holdfast_engine_turn_seconds_bucket\{le="(0.01|0.025|0.05|0.1|0.25|\+Inf)"\} (\S+)`)
@@ -158,7 +157,7 @@ var turnBuckets = regexp.MustCompile(`holdfast_engine_turn_seconds_bucket\{le="(
 // logSlowTurns logs the upper part of a node's histogram of engine turns.
 func (q *workflowQueue) logSlowTurns(id string) {
 	var counts []string
-	for _, bucket := range turnBuckets.FindAllStringSubmatch(metricsOf(q.t, q.nodes[id]), -1) {
+	for _, bucket := range turnBuckets.FindAllStringSubmatch(metricsOf(q.t, q.Get(id)), -1) {
 		counts = append(counts, bucket[1]+" s: "+bucket[2])
 	}
 	q.t.Logf("engine turns of %s up to %s", id, strings.Join(counts, ", "))
@@ -208,7 +207,7 @@ func TestABatchReleasesItsCallbackOnceAcrossLeaderKills(t *testing.T) {
 	before, began := liveHeap(), time.Now()
 	checkHeap := func(when string) {
 		if fullSize {
-			growth := (liveHeap() - before) >> 20 / int64(len(q.nodes))
+			growth := (liveHeap() - before) >> 20 / int64(len(q.Nodes))
 			if t.Logf("%s after %v: the live heap has grown by %d MB per node", when, time.Since(began), growth); growth >= 64 {
 				t.Error("want less than 64 MB")
 			}
@@ -274,7 +273,7 @@ func TestManyWaitersAreReleasedAndCancelledAcrossLeaderKills(t *testing.T) {
 	}
 	counts(jsapi.JobCounts{Delayed: 1, Waiting: uint64(count)})
 	poll.For(t, "the metrics count the waiters", func() string {
-		metrics := metricsOf(t, q.nodes[q.leader()])
+		metrics := metricsOf(t, q.Get(q.leader()))
 		if sum, _ := sumOf(metrics, `holdfast_jobs{account="$G",consumer="w",state="waiting",stream="Q"}`); sum != float64(count) {
 			return metrics
 		}
