@@ -155,7 +155,7 @@ planted: ## builds with a planted fault must be caught
 	go test -count=1 -tags planted_noflush -run '^TestPlanted' ./storage
 	go test -count=1 -tags planted -run '^TestPlanted' ./replication ./ingress
 	go test -count=1 -tags planted_earlyack -run '^TestPlanted' ./ingress/plan
-	go test -count=1 -tags planted_nosync -timeout 5m -run '^TestPlanted' ./testenv/chaos
+	go test -count=1 -tags planted_nosync -timeout 5m -run '^TestPlanted' ./testenv/chaos ./testenv/internal/ledger
 
 chaos: ## real processes under every kind of fault, histories judged (SEED= MINUTES= ARGS="--nemesis kill,part")
 	go run ./testenv/jepsen/cmd/jepsen --system holdfast --seed $(SEED) --minutes $(MINUTES) $(ARGS)

@@ -97,9 +97,9 @@ func TestBackupOfAGigabyteSurvivesTheCluster(t *testing.T) {
 	if follower == leader {
 		follower = source.Nodes[1]
 	}
-	before, acked := peakMemory(follower.PID()), load.Load()
+	before, acked := peakMemory(follower.PID()), load.Acked()
 	runMeasured(ctx, t, bin, "backup", file, "--admin", follower.Admin)
-	t.Logf("meanwhile: %d publishes; the node's peak RSS went from %s to %s", load.Load()-acked, before, peakMemory(follower.PID()))
+	t.Logf("meanwhile: %d publishes; the node's peak RSS went from %s to %s", load.Acked()-acked, before, peakMemory(follower.PID()))
 	stopLoad()
 	if now, err := source.Leader(ctx, 1); err != nil || now != leader {
 		t.Logf("the leader changed during the backup (%v):\n%s", err, leader.Events(30))
@@ -115,6 +115,6 @@ func TestBackupOfAGigabyteSurvivesTheCluster(t *testing.T) {
 	q.must(first.Stop()) // the others must have the data and the votes
 	client = newBackupClient(ctx, t, "nats://"+target.Nodes[1].Client)
 	client.checkJobs()
-	client.checkLoad(acked)
+	client.checkLoad(load, acked)
 	client.checkNumbered("BULK", messages, size)
 }

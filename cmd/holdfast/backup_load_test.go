@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -152,59 +151,40 @@ func (c *backupClient) checkNumbered(name string, count uint64, size int) {
 	}
 }
 
-// startLoad publishes to the stream LOAD at the level "leader", and keeps creating, changing and deleting streams. It
-// returns the highest acknowledged sequence, once that is not 0.
-func (c *backupClient) startLoad() (acked *atomic.Uint64, stop func()) {
+// startLoad publishes to the stream LOAD at the level "leader", and keeps creating, changing and deleting streams.
+func (c *backupClient) startLoad() (load *testcluster.Load, stop func()) {
 	c.t.Helper()
 	_, err := c.js.CreateStream(c.ctx, jetstream.StreamConfig{Name: "LOAD", Metadata: map[string]string{"holdfast.ack": "leader"}})
 	c.must(err)
-	acked = new(atomic.Uint64)
+	load = testcluster.StartLoad(c.t, c.js, "LOAD")
 	ctx, cancel := context.WithCancel(c.ctx)
 	var wg sync.WaitGroup
-	repeat := func(step func() error) {
+	for _, name := range []string{"CHURN1", "CHURN2"} {
 		wg.Go(func() {
 			for logged := false; ctx.Err() == nil; {
-				if err := step(); err != nil && ctx.Err() == nil && !logged { // a busy machine can cause an election
+				_, created := c.js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".old"}})
+				_, updated := c.js.UpdateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".new"}})
+				if err := errors.Join(created, updated, c.js.DeleteStream(ctx, name)); err != nil && ctx.Err() == nil && !logged {
 					logged = true
-					c.t.Logf("load: %v", err)
+					c.t.Logf("%s: %v", name, err)
 				}
 			}
 		})
 	}
-	repeat(func() error {
-		ack, err := c.js.Publish(ctx, "LOAD", []byte("load"))
-		if err == nil {
-			acked.Store(ack.Sequence)
-		}
-		return err
-	})
-	for _, name := range []string{"CHURN1", "CHURN2"} {
-		repeat(func() error {
-			_, created := c.js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".old"}})
-			_, updated := c.js.UpdateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".new"}})
-			return errors.Join(created, updated, c.js.DeleteStream(ctx, name))
-		})
-	}
-	stop = func() { cancel(); wg.Wait() }
+	stop = func() { cancel(); load.Stop(); wg.Wait() }
 	c.t.Cleanup(stop)
-	poll.Until(c.t, func() error {
-		if acked.Load() < 20 {
-			return errors.New("the load has not begun")
-		}
-		return nil
-	})
-	return acked, stop
+	poll.For(c.t, "the load begins", func() bool { return load.Acked() >= 20 })
+	return load, stop
 }
 
 // checkLoad checks what startLoad has left: each of its changing streams either works or can be created.
-func (c *backupClient) checkLoad(acked uint64) {
+func (c *backupClient) checkLoad(load *testcluster.Load, acked int) {
 	c.t.Helper()
-	if state := c.stream("LOAD").CachedInfo().State; state.Msgs < acked || state.Msgs != state.LastSeq {
-		c.t.Errorf("LOAD: %+v, want at least %d messages", state, acked)
+	s := c.stream("LOAD")
+	if state := s.CachedInfo().State; state.Msgs != state.LastSeq {
+		c.t.Errorf("LOAD has gaps: %+v", state)
 	}
-	if _, err := c.stream("LOAD").GetMsg(c.ctx, acked); err != nil {
-		c.t.Errorf("the last message acknowledged before the backup: %v", err)
-	}
+	load.Check(c.t, s, acked)
 	for _, name := range []string{"CHURN1", "CHURN2"} {
 		s, err := c.js.Stream(c.ctx, name)
 		if errors.Is(err, jetstream.ErrStreamNotFound) {

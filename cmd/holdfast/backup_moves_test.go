@@ -75,13 +75,13 @@ func TestBackupsFinishWhileStreamsMoveAllTheTime(t *testing.T) {
 		})
 	}
 	var file string
-	var acked uint64
+	var acked int
 	for n := 0; n < 5 || moves.Load() < 10; n++ {
 		c.must(c.ctx.Err())
-		file, acked = filepath.Join(t.TempDir(), "jobs.backup"), load.Load()
+		file, acked = filepath.Join(t.TempDir(), "jobs.backup"), load.Acked()
 		wantRun(t, shell.ExitOK, []string{"backup", file, "--admin", c.admin(c.Nodes[n%3].ID())})
 		// Besides the four: JOBS with its dead letters, the bucket and LOAD.
-		if m := checkOneCopyOfEachStream(t, file); m.Streams < 8 || m.Messages < acked {
+		if m := checkOneCopyOfEachStream(t, file); m.Streams < 8 || m.Messages < uint64(acked) {
 			t.Fatalf("%d streams with %d messages, and LOAD had %d", m.Streams, m.Messages, acked)
 		}
 	}
@@ -99,5 +99,5 @@ func TestBackupsFinishWhileStreamsMoveAllTheTime(t *testing.T) {
 		restored.publish(client, name, 2)
 	}
 	client.checkJobs()
-	client.checkLoad(acked)
+	client.checkLoad(load, acked)
 }

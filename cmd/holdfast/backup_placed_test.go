@@ -43,7 +43,7 @@ func TestBackupThroughANodeThatLacksGroupsRestoresWholeAndInParts(t *testing.T) 
 	streams := source.addStreams(client)
 	client.addJobs()
 	load, stopLoad := client.startLoad()
-	acked := load.Load()
+	acked := load.Acked()
 	wantRun(t, shell.ExitOK, []string{"backup", file, "--admin", source.admin("n4")})
 	stopLoad()
 	poll.Until(t, func() error {
@@ -63,7 +63,7 @@ func TestBackupThroughANodeThatLacksGroupsRestoresWholeAndInParts(t *testing.T) 
 			c.publish(client, name, 2)
 		}
 		client.checkJobs()
-		client.checkLoad(acked)
+		client.checkLoad(load, acked)
 	}
 	t.Run("on one node without --copies", func(t *testing.T) {
 		t.Parallel()

@@ -79,7 +79,7 @@ func TestBackupUnderLoadRestoresIntoNewClusters(t *testing.T) {
 	client.addHistory()
 	load, stopLoad := client.startLoad()
 	args := []string{"backup", file, "--json", "--admin", followerOf(t, source)}
-	acked := load.Load()
+	acked := load.Acked()
 	var result struct {
 		archive.Manifest
 		File  string
@@ -125,7 +125,7 @@ func TestBackupUnderLoadRestoresIntoNewClusters(t *testing.T) {
 			client := newBackupClient(ctx, t, cluster.Nodes[0].URL())
 			client.checkJobs()
 			client.checkHistory()
-			client.checkLoad(acked)
+			client.checkLoad(load, acked)
 		})
 	}
 }

@@ -1,123 +1,52 @@
 package attach
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/testenv/internal/external"
+	"github.com/holdfast-mq/holdfast/testenv/internal/ledger"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
-// load publishes numbered messages without a pause, and consumes them with a default worker.
-type load struct {
-	mu                sync.Mutex
-	acked             map[int]bool
-	received          map[int]bool
-	confirmed         map[uint64]bool // by stream sequence
-	again             []uint64        // delivered after their ack was confirmed
-	delayed           map[uint64]bool // a frozen leader may still send one copy of these
-	lastAck, lastJob  time.Time
-	ackGap, workerGap time.Duration
-}
-
-func (l *load) publish(ctx context.Context, js jetstream.JetStream) {
-	pace := time.NewTicker(5 * time.Millisecond)
-	defer pace.Stop()
-	for i := 0; ctx.Err() == nil; <-pace.C {
-		attempt, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
-		_, err := js.Publish(attempt, "s", []byte(strconv.Itoa(i)), jetstream.WithMsgID(strconv.Itoa(i)))
-		cancel()
-		if err == nil {
-			l.mu.Lock()
-			l.acked[i], l.ackGap, l.lastAck = true, max(l.ackGap, time.Since(l.lastAck)), time.Now()
-			l.mu.Unlock()
-			i++
-		}
-	}
-}
-
-func (l *load) handle(m jetstream.Msg) {
-	i, _ := strconv.Atoi(string(m.Data()))
-	meta, _ := m.Metadata()
-	seq := meta.Sequence.Stream
-	l.mu.Lock()
-	switch {
-	case !l.confirmed[seq]:
-	case l.delayed[seq]:
-		delete(l.delayed, seq)
-	default:
-		l.again = append(l.again, seq)
-	}
-	l.received[i], l.workerGap, l.lastJob = true, max(l.workerGap, time.Since(l.lastJob)), time.Now()
-	l.mu.Unlock()
-	go func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
-		if m.DoubleAck(ctx) == nil {
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			l.confirmed[seq] = true
-		}
-	}()
-}
-
 // freezeLeader stops the leader's process. It may have passed its lease check for a delivery that it has not written
 // yet, and writes that copy when it resumes; see the delivery limits in docs/guarantees.md.
-func (l *load) freezeLeader(pid int) error {
+func freezeLeader(l *ledger.Ledger, pid int) error {
 	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
 		return err
 	}
-	if _, err := syscall.Wait4(pid, nil, syscall.WUNTRACED, nil); err != nil {
-		return err
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.delayed = make(map[uint64]bool)
-	for i := range len(l.acked) + 1 { // one publish may be in flight
-		if !l.received[i] {
-			l.delayed[uint64(i+1)] = true
-		}
-	}
-	return nil
+	_, err := syscall.Wait4(pid, nil, syscall.WUNTRACED, nil)
+	l.AllowLateCopies()
+	return err
 }
 
 // outlast applies a fault and waits until 100 messages that were published after it have been received.
-func (l *load) outlast(t *testing.T, name string, fault func() error) {
+func outlast(t *testing.T, l *ledger.Ledger, name string, fault func() error) {
 	t.Helper()
-	l.mu.Lock()
-	l.ackGap, l.workerGap = 0, 0
-	l.mu.Unlock()
+	began := time.Now()
 	check(t, fault())
-	l.mu.Lock()
-	want := len(l.acked) + 100
-	l.mu.Unlock()
-	poll.Until(t, func() error {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		if !l.received[want] {
-			return fmt.Errorf("%s: the clients did not resume", name)
-		}
-		t.Logf("%s: the publisher paused for %v, the worker for %v", name,
-			l.ackGap.Round(time.Millisecond), l.workerGap.Round(time.Millisecond))
-		if l.workerGap > beforeHeartbeatCheck {
-			t.Errorf("%s: nothing woke the worker", name)
-		}
-		return nil
+	var records []ledger.Record
+	want := l.Acked() + 100
+	poll.For(t, name+": the clients resume", func() bool {
+		records = l.Records(time.Time{})
+		return len(records) > want && len(records[want].Deliveries) > 0
 	})
+	publisher, _ := ledger.LongestPause(records, began, time.Now(), func(r *ledger.Record) time.Time { return r.Stored })
+	worker, _ := ledger.LongestPause(records, began, records[want].Delivered, func(r *ledger.Record) time.Time { return r.Delivered })
+	t.Logf("%s: the publisher paused for %v, the worker for %v", name, publisher.Round(time.Millisecond), worker.Round(time.Millisecond))
+	if worker > beforeHeartbeatCheck {
+		t.Errorf("%s: nothing woke the worker", name)
+	}
 }
 
 // The clients are connected to a server that no node knows, because a client of a frozen server notices nothing.
@@ -171,18 +100,12 @@ func TestLoadOutlastsKilledAndFrozenProcesses(t *testing.T) {
 	defer nc.Close()
 	js := open(t, nc, "")
 	stream, consumer := workQueue(t, js, "S", "s")
-	l := &load{
-		acked: map[int]bool{}, received: map[int]bool{}, confirmed: map[uint64]bool{}, lastAck: time.Now(), lastJob: time.Now(),
-	}
-	worker, err := consumer.Consume(l.handle)
+	l := ledger.New(ledger.Config{Subject: "s", Every: 5 * time.Millisecond, Timeout: 250 * time.Millisecond})
+	worker, err := consumer.Consume(l.Work)
 	check(t, err)
 	defer worker.Stop()
-	publishing, stop := context.WithCancel(t.Context())
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer stop()
-	wg.Go(func() { l.publish(publishing, js) })
-	l.outlast(t, "start", func() error { return nil })
+	stop := l.Start(t.Context(), ledger.Through(js))
+	outlast(t, l, "start", func() error { return nil })
 
 	leader := func() *process.Node {
 		check(t, ours.WaitReady(bounded(t)))
@@ -191,25 +114,24 @@ func TestLoadOutlastsKilledAndFrozenProcesses(t *testing.T) {
 		return n
 	}
 	n := leader()
-	l.outlast(t, "leader killed", n.Kill)
-	l.outlast(t, "node restarted", n.Start)
+	outlast(t, l, "leader killed", n.Kill)
+	outlast(t, l, "node restarted", n.Start)
 	n = leader()
-	l.outlast(t, "leader frozen", func() error { return l.freezeLeader(n.PID()) })
-	l.outlast(t, "node thawed", func() error { return syscall.Kill(n.PID(), syscall.SIGCONT) })
+	outlast(t, l, "leader frozen", func() error { return freezeLeader(l, n.PID()) })
+	outlast(t, l, "node thawed", func() error { return syscall.Kill(n.PID(), syscall.SIGCONT) })
 	s := uplinkOf(t, leader(), theirs)
-	l.outlast(t, "leader's server killed", children[s.Leaf].Kill)
-	l.outlast(t, "server restarted", func() error {
+	outlast(t, l, "leader's server killed", children[s.Leaf].Kill)
+	outlast(t, l, "server restarted", func() error {
 		check(t, start(s))
 		awaitRouted(t, theirs, s, nc)
 		return nil
 	})
 	frozen := children[uplinkOf(t, leader(), theirs).Leaf]
-	l.outlast(t, "leader's server frozen", func() error { return frozen.Signal(syscall.SIGSTOP) })
-	l.outlast(t, "server thawed", func() error { return frozen.Signal(syscall.SIGCONT) })
-	l.outlast(t, "leader stopped", leader().Stop)
+	outlast(t, l, "leader's server frozen", func() error { return frozen.Signal(syscall.SIGSTOP) })
+	outlast(t, l, "server thawed", func() error { return frozen.Signal(syscall.SIGCONT) })
+	outlast(t, l, "leader stopped", leader().Stop)
 
-	stop()
-	wg.Wait()
+	check(t, stop())
 	poll.Until(t, func() error { // deliveries that were lost return after the ack wait
 		info, err := stream.Info(bounded(t))
 		if err == nil && info.State.Msgs > 0 {
@@ -217,16 +139,7 @@ func TestLoadOutlastsKilledAndFrozenProcesses(t *testing.T) {
 		}
 		return err
 	})
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for i := range l.acked {
-		if !l.received[i] {
-			t.Errorf("message %d was acknowledged and lost", i)
-		}
-	}
-	if len(l.again) > 0 {
-		t.Errorf("delivered again after a confirmed ack: %v", l.again)
-	}
+	check(t, l.CheckDeliveries().Err())
 }
 
 // uplinkOf returns the server that a node is attached to.

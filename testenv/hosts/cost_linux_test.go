@@ -91,7 +91,7 @@ func (f *fleet) measureCost(nodes, copies int) {
 	used := f.busiest(benchTime)
 	seconds, jobs := time.Since(begin).Seconds(), 0
 	for _, q := range f.load.queues {
-		jobs += len(q.completions(begin))
+		jobs += q.completed(begin)
 	}
 	rate := float64(jobs) / seconds
 	f.logf("%d nodes, %d copies, %.0f jobs/s. Per job on the busiest node: %.0f µs, %.1f KiB of log, %.2f fsyncs. Idle: %.1f%% of a core",
@@ -120,9 +120,9 @@ func TestMeasureNineNodesWithFiveCopies(t *testing.T) {
 // publishTimes returns how long the publishes took that began in a period, with their retries.
 func publishTimes(queues []*queue, from, to time.Time) (times []time.Duration) {
 	for _, q := range queues {
-		for _, j := range q.records(from) {
-			if j.sequence != 0 && j.first.Before(to) {
-				times = append(times, j.stored.Sub(j.first))
+		for _, j := range q.Records(from) {
+			if j.Sequence != 0 && j.First.Before(to) {
+				times = append(times, j.Stored.Sub(j.First))
 			}
 		}
 	}
@@ -154,9 +154,9 @@ func TestMeasureMove(t *testing.T) {
 		return q == moved || !slices.Contains(groups, l.groupOf(q))
 	})
 	for _, q := range neighbours {
-		q.setPace(neighbourPace)
+		q.SetPace(neighbourPace)
 	}
-	moved.setPace(benchLoad)
+	moved.SetPace(benchLoad)
 	conn, js := f.load.connect(f.servers())
 	defer conn.Close()
 	for range backlog / backlogBytes {

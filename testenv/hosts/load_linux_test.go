@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/holdfast-mq/holdfast/testenv/internal/ledger"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
@@ -27,6 +28,8 @@ const (
 	timeFormat = "15:04:05.000"
 	// publishEvery paces each publisher. There are up to nine.
 	publishEvery = 25 * time.Millisecond
+	// publishTimeout is the default of nats.go.
+	publishTimeout = 5 * time.Second
 	// ackWait is the default time after which a message is redelivered.
 	ackWait = 30 * time.Second
 	// maxIdle separates a pause from a stall. A worker whose pull was lost recovers on its own after 30 s, when it
@@ -55,18 +58,14 @@ type client struct {
 // A load is the clients of one work queue and a record of their messages.
 type load struct {
 	t          *testing.T
-	publishers sync.WaitGroup
-	stopping   chan struct{}
-	stop       func() // stops the publishers
+	ledger     *ledger.Ledger
+	publishers []func() error // each stops one
 
 	clients []*client // used only by the test's goroutine
 
 	// mu is never held during a call on a connection. Such a call blocks while the connection dials a host that is
 	// gone, and would pause all other clients.
 	mu         sync.Mutex
-	acked      map[string]uint64   // payload → sequence in the publish acknowledgement
-	delivered  map[string][]uint64 // payload → sequence of each delivery
-	retries    int
 	kept, lost pauses // in this step
 	stalls     []string
 	longPauses []byte // lines for pauses.log
@@ -74,11 +73,9 @@ type load struct {
 
 // newLoad creates the queue. At the end of the test, each pause of a second or more is listed in a file in logs.
 func newLoad(t *testing.T, logs string) *load {
-	l := &load{t: t, stopping: make(chan struct{}), acked: map[string]uint64{}, delivered: map[string][]uint64{}}
-	l.stop = sync.OnceFunc(func() {
-		close(l.stopping)
-		l.publishers.Wait()
-	})
+	l := &load{t: t, ledger: ledger.New(ledger.Config{
+		Subject: subject, Body: func(int) []byte { return []byte(marker) }, Every: publishEvery, Timeout: publishTimeout,
+	})}
 	t.Cleanup(func() {
 		l.stop()
 		l.mu.Lock()
@@ -110,7 +107,7 @@ func (l *load) connect(server string) (*nats.Conn, jetstream.JetStream) {
 func (l *load) attach(nodes ...*node) {
 	for _, n := range nodes {
 		publisher, js := l.addClient(n, &client{name: "publisher-" + n.name})
-		l.publishers.Go(func() { l.publish(publisher, js) })
+		l.publishers = append(l.publishers, l.ledger.Start(l.t.Context(), l.sender(publisher, js)))
 
 		worker, js := l.addClient(n, &client{name: "worker-" + n.name, worker: true})
 		source, err := js.Consumer(l.t.Context(), stream, consumer)
@@ -128,42 +125,28 @@ func (l *load) addClient(n *node, c *client) (*client, jetstream.JetStream) {
 	return c, js
 }
 
-// publish sends one message at a time, and repeats it with the same ID until it is acknowledged.
-func (l *load) publish(c *client, js jetstream.JetStream) {
-	pace := time.NewTicker(publishEvery)
-	defer pace.Stop()
-	for n := 0; ; {
-		select {
-		case <-l.stopping:
-			return
-		case <-pace.C:
-		}
-		id := fmt.Sprint(c.name, "-", n)
-		payload := marker + " " + id
-		ack, err := js.Publish(context.Background(), subject, []byte(payload), jetstream.WithMsgID(id))
+func (l *load) stop() {
+	for _, stop := range l.publishers {
+		must(l.t, stop())
+	}
+}
+
+// sender notes the progress of a publisher.
+func (l *load) sender(c *client, js jetstream.JetStream) ledger.Sender {
+	return func(ctx context.Context, m *nats.Msg) (uint64, error) {
+		sequence, err := ledger.Through(js)(ctx, m)
 		l.mu.Lock()
-		if c.lastErr = err; err == nil {
-			l.acked[payload] = ack.Sequence
-		} else {
-			l.retries++
-		}
+		c.lastErr = err
 		l.mu.Unlock()
 		if err == nil {
 			l.advance(c)
-			n++
 		}
+		return sequence, err
 	}
 }
 
 func (l *load) work(c *client, m jetstream.Msg) {
-	var sequence uint64 // 0 matches no acknowledgement
-	if meta, err := m.Metadata(); err == nil {
-		sequence = meta.Sequence.Stream
-	}
-	payload := string(m.Data())
-	l.mu.Lock()
-	l.delivered[payload] = append(l.delivered[payload], sequence)
-	l.mu.Unlock()
+	l.ledger.Receive(m)
 	_ = m.Ack() // if it fails, the message is redelivered
 	l.advance(c)
 }
@@ -298,26 +281,9 @@ func (l *load) drain() {
 
 // check fails unless every acknowledged message was stored once and delivered unchanged. The queue must be drained.
 func (l *load) check() (summary string, payloadBytes int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	var lost, duplicated []string
-	redelivered := 0
-	for payload, sequence := range l.acked {
-		payloadBytes += len(payload)
-		deliveries := l.delivered[payload]
-		redelivered += max(0, len(deliveries)-1)
-		text := fmt.Sprintf("%q acknowledged as %d, delivered as %v", payload, sequence, deliveries)
-		if !slices.Contains(deliveries, sequence) {
-			lost = append(lost, text)
-		} else if slices.Min(deliveries) != slices.Max(deliveries) {
-			duplicated = append(duplicated, text)
-		}
+	result := l.ledger.CheckDeliveries()
+	if err := result.Err(); err != nil {
+		l.t.Error(err)
 	}
-	for what, list := range map[string][]string{"lost": lost, "stored twice": duplicated} {
-		if len(list) > 0 {
-			l.t.Errorf("%d acknowledged messages were %s, such as:\n%s", len(list), what, strings.Join(list[:min(len(list), 5)], "\n"))
-		}
-	}
-	return fmt.Sprintf("messages: %d acknowledged, %d lost, %d stored twice, %d redelivered, %d publishes retried",
-		len(l.acked), len(lost), len(duplicated), redelivered, l.retries), payloadBytes
+	return result.String(), result.Acked * len(marker)
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
+	"github.com/holdfast-mq/holdfast/testenv/internal/ledger"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
@@ -23,32 +23,18 @@ const (
 	queueCount = 90
 	// jobBytes and backlogBytes are the sizes of a message that a worker takes, and of one that stays in its queue.
 	jobBytes, backlogBytes = 4 << 10, 64 << 10
-	// requestTimeout is short, so that a pause measures the cluster and not the client's wait for a lost reply.
-	requestTimeout = time.Second
-	queueAckWait   = 10 * time.Second
+	queueAckWait           = 10 * time.Second
 	// inFlight is how long after a confirmed ack a copy that was sent before it may still arrive.
 	inFlight = time.Second
 )
 
-// A job is the record of one message.
-type job struct {
-	first, sent time.Time // the first and the last attempt to publish it
-	stored      time.Time // when that was acknowledged
-	confirmed   time.Time // when its ack was first confirmed
-	sequence    uint64    // in the publish acknowledgement
-	deliveries  []uint64  // the sequence of each
-	repeated    bool      // it was delivered after its ack had been confirmed
-}
-
 // A queue is a work queue with one publisher, one worker, and a backlog on a subject that the worker does not read.
 type queue struct {
-	name string
+	*ledger.Ledger
 
-	mu      sync.Mutex
-	every   time.Duration // between two publishes
-	jobs    []job         // by the number in their payload
-	backlog []uint64      // the acknowledged sequence of each message, by the number in its payload
-	lastErr error
+	name    string
+	every   time.Duration // between two publishes, at first
+	backlog []uint64      // the acknowledged sequence of each message, by its number
 }
 
 // A queueLoad is many equal queues and their clients.
@@ -71,6 +57,11 @@ func newQueueLoad(n *network, every time.Duration) *queueLoad {
 	defer conn.Close()
 	for i := range queueCount {
 		q := &queue{name: fmt.Sprintf("Q%02d", i), every: every}
+		// The default timeout is short, so that a pause measures the cluster and not the client's wait for a lost reply.
+		q.Ledger = ledger.New(ledger.Config{
+			Subject: q.name + ".job", Every: every, InFlight: inFlight,
+			Body: func(number int) []byte { return l.payload(number, jobBytes-8) },
+		})
 		l.queues = append(l.queues, q)
 		s, err := js.CreateStream(t.Context(), jetstream.StreamConfig{
 			Name: q.name, Subjects: []string{q.name + ".*"}, Retention: jetstream.WorkQueuePolicy, Replicas: 3,
@@ -93,7 +84,7 @@ func (l *queueLoad) connect(servers string) (*nats.Conn, jetstream.JetStream) {
 	return conn, js
 }
 
-// payload returns a message that begins with its number.
+// payload returns incompressible bytes that begin with a number.
 func (l *queueLoad) payload(number, size int) []byte {
 	from := number * size % (len(l.noise) - size)
 	return append(binary.BigEndian.AppendUint64(make([]byte, 0, size), uint64(number)), l.noise[from:from+size-8]...)
@@ -122,9 +113,14 @@ func (l *queueLoad) attach(nodes ...*node) {
 	for i, q := range l.queues {
 		source, err := contexts[(i+1)%len(nodes)].Consumer(ctx, q.name, consumer)
 		must(l.t, err)
-		_, err = source.Consume(q.work)
+		_, err = source.Consume(q.Work)
 		must(l.t, err)
-		publishers.Go(func() { l.publish(ctx, contexts[i%len(nodes)], q) })
+		publishers.Go(func() {
+			<-time.After(rand.N(q.every)) // the queues do not publish in step
+			stop := q.Start(ctx, ledger.Through(contexts[i%len(nodes)]))
+			<-ctx.Done()
+			_ = stop() // without a deadline, there is no error
+		})
 	}
 }
 
@@ -133,104 +129,14 @@ func (l *queueLoad) detach() {
 	l.disconnect()
 }
 
-// publish sends one job at a time, and repeats it with the same ID until it is acknowledged.
-func (l *queueLoad) publish(ctx context.Context, js jetstream.JetStream, q *queue) {
-	q.mu.Lock()
-	next := time.NewTimer(rand.N(q.every))
-	q.mu.Unlock()
-	defer next.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-next.C:
-		}
-		q.mu.Lock()
-		next.Reset(q.every)
-		if len(q.jobs) == 0 || q.jobs[len(q.jobs)-1].sequence != 0 {
-			q.jobs = append(q.jobs, job{first: time.Now()})
-		}
-		number := len(q.jobs) - 1
-		q.jobs[number].sent = time.Now()
-		q.mu.Unlock()
-
-		try, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
-		ack, err := js.Publish(try, q.name+".job", l.payload(number, jobBytes), jetstream.WithMsgID(fmt.Sprint("job-", number)))
-		cancel()
-
-		q.mu.Lock()
-		if err == nil {
-			q.jobs[number].sequence, q.jobs[number].stored = ack.Sequence, time.Now()
-		} else {
-			q.lastErr = fmt.Errorf("%s: %w", time.Now().Format(timeFormat), err)
-		}
-		q.mu.Unlock()
-	}
-}
-
-// work acks in the background, so that no delivery is recorded later than it arrived.
-func (q *queue) work(m jetstream.Msg) {
-	var sequence uint64 // 0 matches no acknowledgement
-	if meta, err := m.Metadata(); err == nil {
-		sequence = meta.Sequence.Stream
-	}
-	number := binary.BigEndian.Uint64(m.Data())
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	j := &q.jobs[number]
-	j.deliveries = append(j.deliveries, sequence)
-	j.repeated = j.repeated || !j.confirmed.IsZero() && time.Since(j.confirmed) > inFlight
-	go func() {
-		ctx, cancel := context.WithTimeout(context.Background(), queueAckWait)
-		defer cancel()
-		err := m.DoubleAck(ctx)
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		if j := &q.jobs[number]; err == nil && j.confirmed.IsZero() {
-			j.confirmed = time.Now()
-		}
-	}()
-}
-
-func (q *queue) setPace(every time.Duration) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.every = every
-}
-
-// records returns a copy of the jobs that were published since a time.
-func (q *queue) records(since time.Time) []job {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	from, _ := slices.BinarySearchFunc(q.jobs, since, func(j job, t time.Time) int { return j.sent.Compare(t) })
-	return slices.Clone(q.jobs[from:])
-}
-
-// completions returns when the jobs that were published since a time were confirmed, in order.
-func (q *queue) completions(since time.Time) []time.Time {
-	var times []time.Time
-	for _, j := range q.records(since) {
-		if !j.confirmed.IsZero() {
-			times = append(times, j.confirmed)
-		}
-	}
-	slices.SortFunc(times, time.Time.Compare)
-	return times
+// completed returns how many of the jobs that were published since a time are confirmed.
+func (q *queue) completed(since time.Time) int {
+	return len(slices.DeleteFunc(q.Records(since), func(r ledger.Record) bool { return r.Confirmed.IsZero() }))
 }
 
 // longestPause returns the longest time in a period in which the queue completed no job, and when that began.
 func (q *queue) longestPause(from, to time.Time) (longest time.Duration, began time.Time) {
-	last := from
-	for _, at := range q.completions(from) {
-		if last.After(to) {
-			break
-		}
-		if at.Sub(last) > longest {
-			longest, began = at.Sub(last), last
-		}
-		last = at
-	}
-	return longest, began
+	return ledger.LongestPause(q.Records(from), from, to, func(r *ledger.Record) time.Time { return r.Confirmed })
 }
 
 // awaitService waits until every queue has completed a new job. It returns the longest pause of a queue since a time,
@@ -241,21 +147,17 @@ func (l *queueLoad) awaitService(since time.Time) (longest time.Duration, descri
 	poll.Within(l.t, 2*stall, "every queue to serve", func() error {
 		var errs []error
 		for _, q := range l.queues {
-			if len(q.completions(now)) == 0 {
-				q.mu.Lock()
-				errs = append(errs, fmt.Errorf("%s is idle; its last publish error: %w", q.name, q.lastErr))
-				q.mu.Unlock()
+			if q.completed(now) == 0 {
+				errs = append(errs, fmt.Errorf("%s is idle; its last publish error: %w", q.name, q.LastError()))
 			}
 		}
 		return errors.Join(errs...)
 	})
 	for _, q := range l.queues {
 		if pause, began := q.longestPause(since, now); pause > longest {
-			q.mu.Lock()
 			longest = pause
 			description = fmt.Sprintf("%s paused for %.2f s from %s; its last publish error: %v",
-				q.name, pause.Seconds(), began.Format(timeFormat), q.lastErr)
-			q.mu.Unlock()
+				q.name, pause.Seconds(), began.Format(timeFormat), q.LastError())
 		}
 	}
 	return longest, description
@@ -328,7 +230,6 @@ func (l *queueLoad) finishJobs() {
 	conn, js := l.connect(l.network.servers())
 	defer conn.Close()
 	var jobs, redelivered int
-	var problems []string
 	for _, q := range l.queues {
 		poll.Within(l.t, queueAckWait+stall, q.name+" to be worked off", func() error {
 			c, err := js.Consumer(l.t.Context(), q.name, consumer)
@@ -337,30 +238,13 @@ func (l *queueLoad) finishJobs() {
 			}
 			return err
 		})
-		for number, j := range q.records(time.Time{}) {
-			problem := ""
-			switch {
-			case j.repeated:
-				problem = "delivered after its ack was confirmed"
-			case j.sequence == 0:
-				continue
-			case !slices.Contains(j.deliveries, j.sequence):
-				problem = "lost"
-			case slices.Min(j.deliveries) != slices.Max(j.deliveries):
-				problem = "stored twice"
-			}
-			if problem != "" {
-				problems = append(problems, fmt.Sprintf("job %d of %s was %s: acknowledged as %d at %s, delivered as %v",
-					number, q.name, problem, j.sequence, j.stored.Format(timeFormat), j.deliveries))
-			}
-			jobs++
-			redelivered += max(len(j.deliveries)-1, 0)
+		result := q.CheckDeliveries()
+		if err := result.Err(); err != nil {
+			l.t.Errorf("%s: %v", q.name, err)
 		}
+		jobs, redelivered = jobs+result.Acked, redelivered+result.Redelivered
 	}
 	l.disconnect()
-	if len(problems) > 0 {
-		l.t.Errorf("%d problems, such as:\n%s", len(problems), strings.Join(problems[:min(len(problems), 10)], "\n"))
-	}
 	l.t.Logf("checked %d acknowledged jobs (%d redeliveries)", jobs, redelivered)
 }
 

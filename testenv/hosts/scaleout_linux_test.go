@@ -234,7 +234,7 @@ func TestBusyQueueGetsAGroupToItself(t *testing.T) {
 	f.launch(9)
 	f.startLoad(lightLoad)
 	busy := f.load.queues[0]
-	busy.setPace(lightLoad / (queueCount - 1)) // half of all jobs
+	busy.SetPace(lightLoad / (queueCount - 1)) // half of all jobs
 	begin := time.Now()
 	l := f.awaitLayout(settle, hasGroups(9), hasCopies(3), func(l layout) error {
 		if queues := l.group(l.groupOf(busy)).queues; len(queues) != 1 {

@@ -53,21 +53,6 @@ func newLinked(t *testing.T, change func(*node.Config)) *linked {
 	return l
 }
 
-// stream makes the stream Q. Where gossip takes a busy node for dead for a moment, the request or its answer is lost.
-func (g *cluster) stream(id string) jetstream.Stream {
-	g.t.Helper()
-	js := g.client(id)
-	var s jetstream.Stream
-	poll.For(g.t, "the stream is made", func(ctx context.Context) error {
-		var err error
-		s, err = js.CreateStream(ctx, jetstream.StreamConfig{
-			Name: "Q", Subjects: []string{"q.>"}, Replicas: 3, Duplicates: time.Hour,
-		})
-		return err
-	})
-	return s
-}
-
 // client returns a client of some nodes that reconnects at once.
 func (g *cluster) client(ids ...string) jetstream.JetStream {
 	g.t.Helper()
@@ -127,13 +112,13 @@ func TestLeaderWithoutHubLink(t *testing.T) {
 			t.Parallel()
 			g := newLinked(t, nil)
 			g.bootstrap("n1", "n2", "n3")
-			s := g.stream("n3")
+			s := g.createQ(g.client("n3"), 3)
 			g.leadsAll("n1")
-			ledgers := []*ledger{g.newLedger("here", "n1"), g.newLedger("there", "n2")}
+			loads := []*traffic{g.rawLoad(s, "here", "n1"), g.rawLoad(s, "there", "n2")}
 			goOn := func(n int) {
 				t.Helper()
-				for _, l := range ledgers {
-					l.goesOn(g.cluster, n)
+				for _, l := range loads {
+					l.awaitAcks(t, n)
 				}
 			}
 			goOn(20)
@@ -160,8 +145,8 @@ func TestLeaderWithoutHubLink(t *testing.T) {
 				g.apiAnswers(id)
 			}
 			g.caughtUp(c.cut...)
-			for _, l := range ledgers {
-				l.end(s)
+			for _, l := range loads {
+				l.end(t)
 			}
 		})
 	}

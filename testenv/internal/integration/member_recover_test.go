@@ -27,7 +27,7 @@ func TestGivenUpNodesComeBack(t *testing.T) {
 			t.Parallel()
 			g := newCluster(t, testcluster.Options{Failover: true})
 			g.bootstrap("n1", "n2", "n3")
-			s := g.stream("n1")
+			s := g.createQ(g.client("n1"), 3)
 			want := g.publishes("n1", "all", 20)
 			g.Kill("n1", "n2", "n3")
 			_, err := replication.Recover(replication.Config{

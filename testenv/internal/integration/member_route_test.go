@@ -24,12 +24,12 @@ func TestRoutesAreCut(t *testing.T) {
 	g := newCluster(t, testcluster.Options{})
 	all := []string{"n1", "n2", "n3"}
 	g.bootstrap(all...)
-	s := g.stream("n1")
-	at := map[string]*ledger{}
+	s := g.createQ(g.client("n1"), 3)
+	at := map[string]*traffic{}
 	cons := map[string]jetstream.Consumer{}
 	for _, id := range all[:2] {
-		at[id] = g.newLedger(id, id)
-		at[id].goesOn(g, 20)
+		at[id] = g.rawLoad(s, id, id)
+		at[id].awaitAcks(t, 20)
 		cons[id] = g.pulls(id)
 	}
 	for _, id := range all {
@@ -46,9 +46,9 @@ func TestRoutesAreCut(t *testing.T) {
 	apart := func(leader, other string) {
 		t.Helper()
 		g.leads(leader)
-		at[other].refused(g)
-		stored := at[other].count()
-		at[leader].goesOn(g, 50)
+		at[other].replies.awaitNoResponders(t)
+		stored := at[other].Acked()
+		at[leader].awaitAcks(t, 50)
 		if _, err := cons[other].Next(jetstream.FetchMaxWait(soon)); !errors.Is(err, nats.ErrNoResponders) {
 			t.Errorf("a pull at %s: %v, want that nobody serves", other, err)
 		}
@@ -57,7 +57,7 @@ func TestRoutesAreCut(t *testing.T) {
 		} else if meta, err := m.Metadata(); err != nil || meta.NumDelivered != 1 || m.DoubleAck(bounded(t)) != nil {
 			t.Errorf("delivered %+v, %v; want it for the first time", meta, err)
 		}
-		if got := at[other].count(); got != stored {
+		if got := at[other].Acked(); got != stored {
 			t.Errorf("%d publishes at %s were acknowledged without a route", got-stored, other)
 		}
 		g.caughtUp(all...)
@@ -70,10 +70,10 @@ func TestRoutesAreCut(t *testing.T) {
 	}
 	g.Ready(all...)
 	for _, id := range all[:2] {
-		at[id].goesOn(g, 20)
+		at[id].awaitAcks(t, 20)
 	}
 	for _, l := range at {
-		l.end(s)
+		l.end(t)
 	}
 }
 

@@ -11,9 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
-
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
@@ -151,95 +148,3 @@ func isSetting(t *testing.T, err error, setting, text string) {
 
 // wipe removes the files of a node that does not run.
 func (g *cluster) wipe(id string) { g.must(os.RemoveAll(g.Get(id).Config().DataDir)) }
-
-// traffic publishes numbered messages until end, each of them again until it is acknowledged.
-type traffic struct {
-	js   jetstream.JetStream
-	stop context.CancelFunc
-	done chan struct{}
-	sent int
-	err  error
-}
-
-// load makes the stream Q and publishes to it through the nodes given.
-func (g *cluster) load(replicas int, ids ...string) *traffic {
-	g.t.Helper()
-	var urls []string
-	for _, id := range ids {
-		urls = append(urls, g.Get(id).URL())
-	}
-	nc, err := nats.Connect(strings.Join(urls, ","), nats.MaxReconnects(-1), nats.ReconnectWait(readyPoll))
-	g.must(err)
-	g.t.Cleanup(nc.Close)
-	js, err := jetstream.New(nc)
-	g.must(err)
-	poll.For(g.t, "the stream is made", func(ctx context.Context) error { // a change of leader may lose the answer
-		_, err := js.CreateStream(ctx, jetstream.StreamConfig{
-			Name: "Q", Subjects: []string{"q.>"}, Replicas: replicas, Duplicates: time.Hour,
-		})
-		return err
-	})
-	ctx, cancel := context.WithCancel(g.t.Context())
-	l := &traffic{js: js, stop: cancel, done: make(chan struct{})}
-	go func() {
-		defer close(l.done)
-		tick := time.NewTicker(readyPoll)
-		defer tick.Stop()
-		for l.err == nil && (ctx.Err() == nil || l.sent == 0) {
-			<-tick.C
-			l.err = l.publish(ctx)
-		}
-	}()
-	g.t.Cleanup(func() { l.stop(); <-l.done })
-	return l
-}
-
-func (l *traffic) publish(ctx context.Context) error {
-	text := fmt.Sprint(l.sent)
-	until, cancel := context.WithTimeout(context.WithoutCancel(ctx), soon)
-	defer cancel()
-	for {
-		try, cancel := context.WithTimeout(until, time.Second)
-		_, err := l.js.Publish(try, "q.x", []byte(text), jetstream.WithMsgID(text), jetstream.WithRetryAttempts(0))
-		cancel()
-		if err == nil {
-			l.sent++
-			return nil
-		}
-		if until.Err() != nil {
-			return fmt.Errorf("message %s was never acknowledged: %w", text, err)
-		}
-	}
-}
-
-// end ends the load and checks that everything acknowledged is there once, in its order.
-func (l *traffic) end(t *testing.T) {
-	t.Helper()
-	l.stop()
-	<-l.done
-	if l.err != nil {
-		t.Fatal(l.err)
-	}
-	var all jetstream.MessagesContext
-	poll.For(t, "the stream has a leader", func() error {
-		c, err := l.js.OrderedConsumer(t.Context(), "Q", jetstream.OrderedConsumerConfig{})
-		if err == nil {
-			all, err = c.Messages()
-		}
-		return err
-	})
-	defer all.Stop()
-	for i := range l.sent {
-		m, err := all.Next(jetstream.NextMaxWait(soon))
-		if err != nil {
-			t.Fatalf("message %d of %d: %v", i, l.sent, err)
-		}
-		if string(m.Data()) != fmt.Sprint(i) {
-			t.Fatalf("%q where %d was published: lost or twice", m.Data(), i)
-		}
-	}
-	if l.sent == 0 {
-		t.Error("nothing was published")
-	}
-	t.Logf("%d messages, all there", l.sent)
-}
