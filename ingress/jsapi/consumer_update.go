@@ -79,13 +79,16 @@ func CheckWorkQueue(cfg *ConsumerConfig, others iter.Seq[*ConsumerConfig], exist
 		}
 	}
 	for other := range others {
+		theirs := other.Filters()
+		if len(filters) == 0 && other.IsService() || len(theirs) == 0 && cfg.IsService() {
+			continue
+		}
 		if len(filters) == 0 {
 			if exists {
 				return NewError(CodeConsumerWQConsumerNotUnique)
 			}
 			return NewError(CodeConsumerWQMultipleUnfiltered)
 		}
-		theirs := other.Filters()
 		if len(theirs) == 0 || SubjectListsOverlap(filters, theirs) {
 			return NewError(CodeConsumerWQConsumerNotUnique)
 		}

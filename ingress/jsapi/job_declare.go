@@ -9,12 +9,22 @@ import (
 type DeclareRequest struct {
 	// TenantToken is the position of the tenant in the subjects of a new queue, counted from 1.
 	TenantToken int `json:"tenant_token,omitempty"`
+	// Service names a consumer that takes the jobs of Tasks, besides those of the tasks that it has already.
+	Service string   `json:"service,omitempty"`
+	Tasks   []string `json:"tasks,omitempty"`
 }
+
+// MetaService with the value "true" makes a job queue's consumer a service. Its filters can grow, and take subjects from the
+// consumer that has no filters.
+const MetaService = "holdfast.service"
+
+// IsService reports whether a validated consumer has MetaService.
+func (c *ConsumerConfig) IsService() bool { return c.Metadata[MetaService] == "true" }
 
 // DeclareResponse answers JOB.DECLARE. It describes the queue as it is.
 type DeclareResponse struct {
 	Response
-	// Created is true if this request added Consumer, which is the last step in the creation of a queue.
+	// Created is true if this request added a consumer, which is the last step in the creation of a queue.
 	Created     bool     `json:"created,omitempty"`
 	Subjects    []string `json:"subjects,omitempty"`
 	TenantToken int      `json:"tenant_token,omitempty"`

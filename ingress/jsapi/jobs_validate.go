@@ -18,7 +18,7 @@ func queueKeys() []string {
 func jobStreamKeys() []string { return append(queueKeys(), MetaDeadLetterFor, MetaHistoryFor) }
 
 func jobConsumerKeys() []string {
-	return []string{MetaRetryBase, MetaRetryMax, MetaTenantMaxRunning, MetaRate, MetaTenantRate}
+	return []string{MetaRetryBase, MetaRetryMax, MetaTenantMaxRunning, MetaRate, MetaTenantRate, MetaService}
 }
 
 // lowerJobKeys rewrites the new entries of metadata that have one of the known keys to that key's stored form.
@@ -53,6 +53,8 @@ func checkJobValue(key, value string) (ok bool, accepted string) {
 	switch key {
 	case MetaJobs:
 		return value == "true", `"true"; a plain stream leaves the key out`
+	case MetaService:
+		return value == "true", `"true"`
 	case MetaKeyFrom:
 		return value == "subject", `"subject"`
 	case MetaKeyPriority:
@@ -245,6 +247,7 @@ func checkJobConsumer(cfg *ConsumerConfig) *Error {
 			MetaRetryBase, cfg.Metadata[MetaRetryBase], MetaRetryMax, longest))
 	}
 	return firstBroken("a consumer of a job queue", []rule{
+		{cfg.IsService() && len(cfg.Filters()) == 0, "needs filter subjects to be a service (" + MetaService + ")"},
 		{cfg.IsPush(), "must be a pull consumer; remove deliver_subject"},
 		{!cfg.IsDurable(), "must be durable; set durable_name"},
 		{len(cfg.BackOff) > 0, "can not have backoff; use the metadata " + MetaRetryBase + " and " + MetaRetryMax},
@@ -253,11 +256,19 @@ func checkJobConsumer(cfg *ConsumerConfig) *Error {
 	})
 }
 
-// CheckJobConsumerUpdate rejects a change of the filters if stream is a job queue.
+// CheckJobConsumerUpdate rejects a change of the filters if stream is a job queue, except that a service may add some.
 func CheckJobConsumerUpdate(stream *StreamConfig, old, n *ConsumerConfig) *Error {
-	filters := func(c *ConsumerConfig) []string { return slices.Sorted(slices.Values(c.Filters())) }
-	if !stream.IsJobQueue() || slices.Equal(filters(old), filters(n)) {
-		return nil
+	before, after := old.Filters(), slices.Sorted(slices.Values(n.Filters()))
+	removed := slices.ContainsFunc(before, func(filter string) bool {
+		_, kept := slices.BinarySearch(after, filter)
+		return !kept
+	})
+	switch {
+	case !stream.IsJobQueue():
+	case old.IsService() != n.IsService():
+		return ErrInvalidConfig(fmt.Sprintf("consumer metadata %q can not change; delete the consumer first", MetaService))
+	case removed || len(after) > len(before) && !old.IsService():
+		return ErrInvalidConfig("a consumer of a job queue can not change its filter subjects; delete it and create a new one")
 	}
-	return ErrInvalidConfig("a consumer of a job queue can not change its filter subjects; delete it and create a new one")
+	return nil
 }

@@ -91,6 +91,9 @@ func (o *createConsumerOp) Plan(p *plan.Planner) uint64 {
 	if bad == nil && st.Config().IsJobQueue() && cfg.JobConsumer().TenantRateCount > 0 {
 		bad = st.e.Features.Require(jsapi.WorkflowLevel, jsapi.MetaTenantRate)
 	}
+	if bad == nil && cfg.IsService() {
+		bad = st.e.Features.Require(leader.JobSafetyLevel, jsapi.MetaService)
+	}
 	if bad != nil {
 		o.err = bad
 		return st.DependsOn()
@@ -183,7 +186,9 @@ func (c *consumer) describe(p *plan.Planner, d *plan.ConsumerDescription) uint64
 	p.Builder().PutConsumer(c.st.Row.ID, c.id, d.Encode())
 	refiltered := !slices.Equal(c.cfg.Filters(), d.Config.Filters())
 	c.use(p, d.Config)
-	if refiltered {
+	if refiltered && c.jobs != nil {
+		c.jobs.Rescan()
+	} else if refiltered {
 		c.st.releaseFrom(c.lowestNeeded())
 	}
 	return c.st.Changed(p)

@@ -17,61 +17,122 @@ func (st *Set) declareConsumer(ac *api.Call) {
 		ac.Error(bad)
 		return
 	}
-	st.SubmitCall(&declareOp{createConsumerOp: createConsumerOp{st: st, ac: ac, created: st.e.Wall()}, declared: req}, ac)
+	st.SubmitCall(&declareOp{st: st, ac: ac, req: req}, ac)
 }
 
-// declareOp finds the consumer that the sender of a JOB.DECLARE pulls from, and creates it if there is none.
+// declareOp finds the consumer that the sender of a JOB.DECLARE pulls from. It creates the default consumer and that of a
+// service if they are missing, and adds the service's new tasks.
 type declareOp struct {
-	createConsumerOp
-	declared *jsapi.DeclareRequest
+	plan.OpBase
+	st  *Set
+	ac  *api.Call
+	req *jsapi.DeclareRequest
+	// What Plan decided.
+	puts []*createConsumerOp
+	is   *consumer
+	err  *jsapi.Error
 }
 
 // Plan implements plan.Op.
 func (o *declareOp) Plan(p *plan.Planner) uint64 {
 	st := o.st
-	o.err, o.is, o.made, o.cfg = nil, nil, false, nil
-	if st.Plan() == nil || st.Gone {
+	if o.puts = nil; st.Plan() == nil || st.Gone {
 		o.err = jsapi.WithText(jsapi.CodeClusterNotAvail, "the queue is being deleted; retry")
 		return 0
 	}
-	cfg := declare.Parts(st.Row.Name, o.declared).Consumer
-	if o.is = st.defaultConsumer(cfg.Durable); o.is != nil {
-		return st.DependsOn()
+	settings := declare.Parts(st.Row.Name, o.req).Consumer
+	o.is, o.err = o.ensureDefault(p, settings)
+	switch noRoom := jsapi.IsCode(o.err, jsapi.CodeConsumerWQMultipleUnfiltered); {
+	case o.req.Service != "" && (o.err == nil || noRoom):
+		if o.is != nil && len(o.is.cfg.Filters()) == 0 {
+			settings = o.is.cfg
+		}
+		o.is, o.err = o.ensureService(p, settings)
+	case noRoom:
+		o.err = declare.ErrNoDefault(st.Row.Name)
 	}
-	cfg.Name = cfg.Durable
-	o.req = &jsapi.CreateConsumerRequest{Stream: st.Row.Name, Config: *cfg}
-	tick := o.createConsumerOp.Plan(p)
-	if jsapi.IsCode(o.err, jsapi.CodeConsumerMaxPendingAckExcess) {
-		o.req.Config.MaxAckPending = 0 // as many as the limits allow
-		tick = o.createConsumerOp.Plan(p)
-	}
-	return tick
+	return st.DependsOn()
 }
 
-// defaultConsumer returns the consumer without a filter, or else the one with the given name, or nil.
-func (st *Set) defaultConsumer(name string) *consumer {
-	for _, c := range st.match.all {
-		if !c.gone {
-			return c
+func (o *declareOp) ensureDefault(p *plan.Planner, cfg *jsapi.ConsumerConfig) (*consumer, *jsapi.Error) {
+	if c := o.st.defaultConsumer(); c != nil {
+		return c, nil
+	}
+	if c := o.st.consumers[cfg.Durable]; c != nil && !c.gone {
+		return c, nil
+	}
+	return o.put(p, cfg)
+}
+
+// ensureService gives the service its tasks. A new one gets the given settings.
+func (o *declareOp) ensureService(p *plan.Planner, settings *jsapi.ConsumerConfig) (*consumer, *jsapi.Error) {
+	st, name := o.st, o.req.Service
+	c := st.consumers[name]
+	if c != nil && c.gone {
+		c = nil
+	}
+	var unclaimed []string
+	for _, task := range o.req.Tasks {
+		filter, bad := declare.FilterOf(st.Config(), task)
+		if bad != nil {
+			return nil, bad
+		}
+		switch other := st.selecting(filter); {
+		case other != nil && other == c:
+		case other != nil && other != st.defaultConsumer():
+			return nil, declare.ErrClaimed(st.Row.Name, task, other.cfg.Name)
+		case c != nil && !c.cfg.IsService():
+			return nil, declare.ErrFixedFilters(st.Row.Name, name, task)
+		default:
+			unclaimed = append(unclaimed, filter)
 		}
 	}
-	if c := st.consumers[name]; c != nil && !c.gone {
-		return c
+	if len(unclaimed) == 0 {
+		return c, nil
 	}
-	return nil
+	if c != nil {
+		settings = c.cfg
+	}
+	cfg, bad := declare.WithFilters(name, settings, unclaimed)
+	if bad != nil {
+		return nil, bad
+	}
+	return o.put(p, cfg)
+}
+
+// put plans a consumer as CONSUMER.CREATE would. It lowers max_ack_pending to what the limits allow.
+func (o *declareOp) put(p *plan.Planner, cfg *jsapi.ConsumerConfig) (*consumer, *jsapi.Error) {
+	op := &createConsumerOp{st: o.st, ac: o.ac, req: &jsapi.CreateConsumerRequest{Config: *cfg}, created: o.st.e.Wall()}
+	op.req.Config.Name = cfg.Durable
+	if op.Plan(p); jsapi.IsCode(op.err, jsapi.CodeConsumerMaxPendingAckExcess) {
+		op.req.Config.MaxAckPending = 0
+		op.Plan(p)
+	}
+	if op.err != nil {
+		return nil, op.err
+	}
+	o.puts = append(o.puts, op)
+	return op.is, nil
 }
 
 // Done implements plan.Op.
 func (o *declareOp) Done(*plan.Planner) {
+	var created bool
+	for _, op := range o.puts {
+		op.applied()
+		created = created || op.made
+	}
 	if o.err != nil {
 		o.ac.Error(o.err)
 		return
 	}
-	o.applied()
 	queue, cfg := o.st.Config(), o.is.cfg
 	o.ac.Answer(jsapi.DeclareResponse{
-		Response: jsapi.NewResponse(o.ac.Req.Verb), Created: o.made,
+		Response: jsapi.NewResponse(o.ac.Req.Verb), Created: created,
 		Subjects: queue.Subjects, TenantToken: queue.JobQueue().TenantToken, History: o.is.jobs.HasHistory(),
 		Consumer: cfg.Name, AckWait: cfg.AckWait, MaxBatch: cfg.MaxRequestBatch, MaxExpires: cfg.MaxRequestExpires,
 	})
 }
+
+// Fail implements plan.Op.
+func (o *declareOp) Fail(bool) { o.ac.Abandon() }

@@ -15,6 +15,8 @@ type Jobs interface {
 	Create()
 	// Configure applies the consumer's planned configuration.
 	Configure()
+	// Rescan plans the search for the stored jobs that the consumer's new filters select.
+	Rescan()
 	// Drop plans the removal of the consumer's state.
 	Drop()
 	// Close releases the memory and the timer of a consumer that has ended.
@@ -90,14 +92,40 @@ func (st *Set) EachJobs(f func(Jobs) bool) {
 	}
 }
 
-// JobsOf returns the consumer of a job queue that selects a subject, or nil. The filters of its consumers are disjoint.
-func (st *Set) JobsOf(subject string) (j Jobs) { //nolint:ireturn // only package jobqueue knows the type
-	st.match.each(subject, func(c *consumer) {
+// JobsOf returns the consumer of a job queue that takes a subject, or nil.
+func (st *Set) JobsOf(subject string) Jobs { //nolint:ireturn // only package jobqueue knows the type
+	if c := st.selecting(subject); c != nil {
+		return c.jobs
+	}
+	return nil
+}
+
+// DefaultJobs returns the consumer of a job queue that has no filters, or nil.
+func (st *Set) DefaultJobs() Jobs { //nolint:ireturn // only package jobqueue knows the type
+	if c := st.defaultConsumer(); c != nil {
+		return c.jobs
+	}
+	return nil
+}
+
+// selecting returns the consumer of a job queue whose filters match a subject, or else the default one, or nil. The filters
+// of the consumers are disjoint.
+func (st *Set) selecting(subject string) (found *consumer) {
+	st.match.each(subject, func(c *consumer) { // those with filters come last
 		if !c.gone {
-			j = c.jobs
+			found = c
 		}
 	})
-	return j
+	return found
+}
+
+func (st *Set) defaultConsumer() *consumer {
+	for _, c := range st.match.all {
+		if !c.gone {
+			return c
+		}
+	}
+	return nil
 }
 
 func (st *Set) isJobQueue() bool { return st.NewJobs != nil }

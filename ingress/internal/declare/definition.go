@@ -1,7 +1,6 @@
 package declare
 
 import (
-	"fmt"
 	"strconv"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -19,7 +18,7 @@ func Decode(body []byte) (*jsapi.DeclareRequest, *jsapi.Error) {
 	if bad := jsapi.DecodeStrict(body, req); bad != nil {
 		return nil, bad
 	}
-	return req, nil
+	return req, checkService(req)
 }
 
 // Parts returns the definition of a declared queue.
@@ -35,6 +34,6 @@ func Parts(queue string, req *jsapi.DeclareRequest) jsapi.JobQueueParts {
 
 // NotAQueue returns the error for a stream that has the name of the queue, but is no job queue.
 func NotAQueue(name string) *jsapi.Error {
-	return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(
-		`stream %q is not a job queue; choose another name, or copy it into one with "holdfast import --job-queue"`, name))
+	return badRequest(
+		`stream %q is not a job queue; choose another name, or copy it into one with "holdfast import --job-queue"`, name)
 }

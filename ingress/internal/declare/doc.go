@@ -1,4 +1,4 @@
-// Package declare defines the queue that JOB.DECLARE creates, and creates its streams.
+// Package declare defines the queue and the services that JOB.DECLARE creates, and creates the queue's streams.
 //
 // A request about a queue that does not exist reaches the metadata leader, which calls CreateStreams and then publishes the
 // request again. The leader of the queue's group adds the consumer and replies (package consumer). That reply takes the same

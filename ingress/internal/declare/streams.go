@@ -44,11 +44,10 @@ func (a Account) CreateStreams(parts jsapi.JobQueueParts) *jsapi.Error {
 // check finds the common causes of failure before any stream is created.
 func (a Account) check(parts jsapi.JobQueueParts) *jsapi.Error {
 	if extra := len(parts.History.Name) - jsapi.MaxNameLen; extra > 0 {
-		return jsapi.WithText(jsapi.CodeBadRequest,
-			fmt.Sprintf("the name may have up to %d bytes", len(parts.Queue.Name)-extra))
+		return badRequest("the name may have up to %d bytes", len(parts.Queue.Name)-extra)
 	}
 	if parts.Queue.JobQueue().TenantToken == 1 {
-		return jsapi.WithText(jsapi.CodeBadRequest, "tenant_token must be 2 or more, because the first token is the queue's name")
+		return badRequest("tenant_token must be 2 or more, because the first token is the queue's name")
 	}
 	queue := *parts.Queue
 	queue.Metadata = maps.Clone(queue.Metadata)
@@ -63,7 +62,7 @@ func (a Account) createPartner(queue string, want *jsapi.StreamConfig) *jsapi.Er
 	}
 	have, bad := a.call(jsapi.VerbStreamInfo, want.Name, nil)
 	if bad == nil && (have.DeadLetterFor() != want.DeadLetterFor() || have.HistoryFor() != want.HistoryFor()) {
-		return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf("stream %q exists and does not belong to %q", want.Name, queue))
+		return badRequest("stream %q exists and does not belong to %q", want.Name, queue)
 	}
 	return bad
 }

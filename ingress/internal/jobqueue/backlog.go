@@ -1,6 +1,7 @@
 package jobqueue
 
 import (
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -34,9 +35,7 @@ func (j *jobConsumer) indexStep() {
 		}
 		bytes += len(m.Header) + len(m.Payload)
 		if job, ok := j.q.rules.Read(m); ok && s.Planned(m.Seq) != nil {
-			j.sched.Index(&job, now)
-			j.resumeWait(&job, now)
-			j.q.workflows.indexed(&job, j)
+			j.index(m.Subject, &job, now)
 		}
 	}
 	j.sched.Indexed(from, last)
@@ -45,6 +44,24 @@ func (j *jobConsumer) indexStep() {
 	}
 	j.changed()
 	j.continueIndexing()
+}
+
+// index adds a job of the backlog, unless a service has claimed it. It takes a job that the default consumer has from there.
+func (j *jobConsumer) index(subject string, job *jobs.Job, now int64) {
+	if j.q.consumers.Len() > 1 {
+		if j.q.consumerOf(subject) != j {
+			return
+		}
+		if holder := j.q.holderOf(subject, job); holder != j {
+			holder.passOn(subject, job)
+			holder.changed()
+			return
+		}
+	}
+	if j.sched.Index(job, now) {
+		j.resumeWait(job, now)
+		j.q.workflows.indexed(job, j)
+	}
 }
 
 // nextStored returns the consumer's next message, or nil after a bounded search, and the sequence to continue from.

@@ -31,6 +31,7 @@ type jobConsumer struct {
 	scanned  uint64          // the stream's last sequence at the last step through the backlog
 	sampled  int             // see sample
 	unsent   []jobs.Delivery // see Return
+	requeued []uint64        // see noteRequeued
 	late     lateAcks
 
 	warnedOfReply bool // see ackOp.reject
@@ -45,7 +46,7 @@ func newJobConsumer(q *Queue, c consumer.Handle) *jobConsumer {
 func (j *jobConsumer) env() jobs.Env {
 	return jobs.Env{
 		Rows: j.rows, Pool: j.q.g.indexPool(), Unique: j.q.unique, Owner: j, Rand: rand.Int64N, Expired: j.noteExpiry,
-		Stopped: func(seq uint64) { j.q.workflows.stopped(seq) },
+		Stopped: func(seq uint64) { j.q.workflows.stopped(seq) }, Requeued: j.noteRequeued, Job: j.q.readJob,
 	}
 }
 
@@ -117,6 +118,7 @@ func (j *jobConsumer) Drop() {
 	j.sched.ReportOrphans()
 	j.changedAt, j.unflushed = j.q.g.Planner.Tick(), false
 	j.rows.DeleteRange(nil, []byte{math.MaxUint8})
+	j.leaveJobs()
 	j.reviewPeers()
 }
 
@@ -156,6 +158,7 @@ func (j *jobConsumer) written() {
 // changed is written for a change that may have made a job ready, or ended a lease.
 func (j *jobConsumer) changed() {
 	j.removeReplaced()
+	j.passOnRequeued()
 	j.written()
 	j.m.JobsChanged()
 	j.c.Enqueue()

@@ -76,7 +76,8 @@ func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 	return a, false
 }
 
-// next returns the next delivery and its job. It parks the jobs whose keys another consumer holds.
+// next returns the next delivery and its job. It parks the jobs whose keys another consumer holds, and passes on those
+// that a service has claimed.
 func (j *jobConsumer) next(now int64) (jobs.Delivery, *record.Message, jobs.Status) {
 	for range jobs.MaxStep {
 		d, status := j.sched.Peek(now)
@@ -90,7 +91,8 @@ func (j *jobConsumer) next(now int64) (jobs.Delivery, *record.Message, jobs.Stat
 		if m == nil || !j.q.sharesKeys() {
 			return d, m, status
 		}
-		if job, _ := j.q.rules.Read(m); !j.sched.Park(&job) {
+		job, _ := j.q.rules.Read(m)
+		if claimed := j.hasServices() && j.passOn(m.Subject, &job); !claimed && !j.sched.Park(&job) {
 			return d, m, status
 		}
 	}

@@ -15,6 +15,8 @@
 //  6. Queue.end is given the cause and removes the job (end.go). The same envelope frees its names and its key, counts it in
 //     its batches, and appends its record to the history.
 //
+// The jobs of a task move to another consumer when a service claims it (services.go).
+//
 // JOB requests read and change jobs at any step (requests.go).
 //
 // # Packages

@@ -37,7 +37,7 @@ func (q *Queue) ended(m *record.Message, why *cause) {
 		return
 	}
 	q.releaseNames(&job)
-	j := q.consumerOf(m.Subject)
+	j := q.holderOf(m.Subject, &job)
 	if q.history.On() || q.control.Watches(m.Seq) {
 		q.reportEnd(m, &job, j, why)
 	}

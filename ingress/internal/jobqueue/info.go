@@ -49,7 +49,7 @@ func (j *jobConsumer) Describe(out *jsapi.ConsumerInfo) {
 	if since := j.sched.ReadySince(j.q.g.Clock.Now()); since != 0 {
 		out.ReadySince = jobs.Timestamp(since)
 	}
-	if j.Indexing() && len(j.c.Config().Filters()) == 0 {
+	if j.Indexing() && j.q.consumers.Len() == 1 && len(j.c.Config().Filters()) == 0 {
 		out.NumPending = state.Messages - min(state.Messages, in.Delayed) // the rest counts as pending until it is indexed
 	}
 }

@@ -23,8 +23,11 @@ func (j *jobConsumer) peers() iter.Seq[*jobConsumer] {
 	}
 }
 
-// sharesKeys reports whether jobs of one key can belong to several consumers. Their filters are disjoint.
-func (q *Queue) sharesKeys() bool { return q.consumers.Len() > 1 && !q.rules.KeyFromSubject }
+// sharesKeys reports whether jobs of one key can belong to several consumers. Those of one subject can only
+// while they move to a service.
+func (q *Queue) sharesKeys() bool {
+	return q.consumers.Len() > 1 && (!q.rules.KeyFromSubject || q.defaultConsumer() != nil)
+}
 
 // KeyHeld implements jobs.Owner.
 func (j *jobConsumer) KeyHeld(key jobs.Name, seq uint64) bool {

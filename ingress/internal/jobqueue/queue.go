@@ -149,7 +149,7 @@ func (q *Queue) allConsumers(yield func(*jobConsumer) bool) {
 	q.consumers.EachJobs(func(j consumer.Jobs) bool { return yield(j.(*jobConsumer)) }) //nolint:errcheck // see Open
 }
 
-// consumerOf returns the consumer of a subject, or nil.
+// consumerOf returns the consumer that takes new jobs of a subject, or nil. For a stored job, see holderOf.
 func (q *Queue) consumerOf(subject string) *jobConsumer {
 	j, _ := q.consumers.JobsOf(subject).(*jobConsumer)
 	return j

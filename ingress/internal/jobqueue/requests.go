@@ -28,7 +28,7 @@ type jobIndex struct{ q *Queue }
 func (x jobIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
 	now := x.q.g.Clock.Now()
 	x.q.steps.Describe(info, now)
-	j := x.q.consumerOf(info.Subject)
+	j := x.q.holderOf(info.Subject, job)
 	if j == nil {
 		job.Due = cmp.Or(x.q.steps.Due(job.Seq), job.Due)
 		job.Describe(info, now)
@@ -94,7 +94,7 @@ func (x jobIndex) Find(state jsapi.JobState) (all []uint64, ok bool) {
 		state = jsapi.JobDelayed
 	}
 	// A job that no consumer has indexed is ready or delayed.
-	complete := state != jsapi.JobReady && state != jsapi.JobDelayed
+	indexed := x.q.defaultConsumer() != nil
 	for j := range x.q.allConsumers {
 		if j.c.Gone() {
 			continue
@@ -104,14 +104,13 @@ func (x jobIndex) Find(state jsapi.JobState) (all []uint64, ok bool) {
 		if !ok {
 			return nil, false
 		}
-		_, indexing := j.sched.Backlog()
-		all, complete = append(all, seqs...), complete || !indexing && len(j.c.Config().Filters()) == 0
+		all, indexed = append(all, seqs...), indexed && !j.Indexing()
 	}
-	return all, complete
+	return all, indexed || state != jsapi.JobReady && state != jsapi.JobDelayed
 }
 
 func (x jobIndex) Move(subject string, job *jobs.Job, due int64) bool {
-	j := x.q.consumerOf(subject)
+	j := x.q.holderOf(subject, job)
 	moved := j.sched.Move(job, due, x.q.g.Clock.Now())
 	if moved {
 		x.q.workflows.endWait(job)
@@ -123,7 +122,7 @@ func (x jobIndex) Move(subject string, job *jobs.Job, due int64) bool {
 
 func (x jobIndex) Cancel(subject string, seq uint64) {
 	x.q.end(seq, cause{state: jsapi.JobCancelled})
-	if j := x.q.consumerOf(subject); j != nil {
+	if j := x.q.runnerOf(subject, seq); j != nil {
 		j.sched.Cancel(seq)
 		j.written()
 	}

@@ -25,8 +25,8 @@ func (j *jobConsumer) fenceRuns() {
 func (x jobIndex) Signal(m *record.Message, name string, value []byte) error {
 	q, now := x.q, x.q.g.Clock.Now()
 	wakes, err := q.steps.Signal(m.Seq, name, value, now)
-	if j := q.consumerOf(m.Subject); wakes && j != nil {
-		job, _ := q.rules.Read(m)
+	job, _ := q.rules.Read(m)
+	if j := q.holderOf(m.Subject, &job); wakes && j != nil {
 		j.sched.Move(&job, now, now)
 		j.changed()
 	}

@@ -20,7 +20,7 @@ func (q *Queue) Stored(m *record.Message) {
 	}
 	j := q.consumerOf(m.Subject)
 	if j != nil && job.Replaces {
-		j.replaceRunning(job.Unique)
+		q.replaceRunning(m.Subject, job.Unique)
 	}
 	q.unique.Claim(job.Unique, job.Seq)
 	q.unique.Claim(job.ID, job.Seq)
@@ -73,7 +73,7 @@ func (q *Queue) Seal() {
 type replacer struct{ q *Queue }
 
 func (r replacer) Running(subject string, seq uint64) bool {
-	j := r.q.consumerOf(subject)
+	j := r.q.runnerOf(subject, seq)
 	return j != nil && j.sched.Running(seq)
 }
 
@@ -81,8 +81,8 @@ func (r replacer) Running(subject string, seq uint64) bool {
 func (r replacer) Replace(seq uint64) {
 	q := r.q
 	if m := q.s.Planned(seq); m != nil {
-		if j := q.consumerOf(m.Subject); j == nil || j.sched.Attempt(seq).Number == 0 {
-			job, _ := q.rules.Read(m)
+		job, _ := q.rules.Read(m)
+		if j := q.holderOf(m.Subject, &job); j == nil || j.sched.Attempt(seq).Number == 0 {
 			q.replacedSince = q.debounces().Began(&job)
 		}
 	}
@@ -114,9 +114,11 @@ func (q *Queue) endReplaced(seq uint64, attempt jobs.Attempt) {
 }
 
 // replaceRunning precedes the claim of a unique name by a job that replaces its holder. If there still is one, it runs.
-func (j *jobConsumer) replaceRunning(name jobs.Name) {
-	if holder, ok := j.q.unique.Holder(name); ok && j.q.g.hasLevel(leader.JobSafetyLevel) {
+func (q *Queue) replaceRunning(subject string, name jobs.Name) {
+	if holder, ok := q.unique.Holder(name); ok && q.g.hasLevel(leader.JobSafetyLevel) {
+		j := q.runnerOf(subject, holder)
 		j.sched.Replace(holder)
+		j.written()
 	}
 }
 

@@ -254,7 +254,7 @@ func (o *workflowOp) apply(seq uint64, v workflow.Verdict) (more bool) {
 		return true
 	}
 	job, _ := q.rules.Read(m)
-	switch j := q.consumerOf(m.Subject); {
+	switch j := q.holderOf(m.Subject, &job); {
 	case v == workflow.Cancel || w.batches.Cancelled(w.links(m)):
 		jobIndex{q}.Cancel(m.Subject, seq)
 	case v == workflow.Kill:

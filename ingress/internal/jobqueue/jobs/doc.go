@@ -11,6 +11,7 @@
 //	Peek, Park, Take           deliver a job
 //	Sent, Return               the delivery has left, or could not
 //	Holds, Unpark              share keys with the other consumers of the queue
+//	Rescan, Has, Transfer      subjects pass from one consumer of the queue to another
 //	Reviewing, Review          revisit the waiting jobs after a change that affects many
 //	Release, ReleaseAll        end the leases of removed jobs
 //	Ack, Nak, Term, Extend     a worker replied

@@ -6,7 +6,7 @@ import "time"
 // part of the backlog.
 func (s *Scheduler) Add(job *Job, now int64) {
 	if s.backlog == 0 {
-		s.add(job, now)
+		s.add(newEntry(job), max(now, job.Time))
 	}
 }
 
@@ -14,16 +14,18 @@ func (s *Scheduler) Add(job *Job, now int64) {
 // indexed.
 func (s *Scheduler) Backlog() (from uint64, ok bool) { return s.backlog, s.backlog != 0 }
 
-// Index indexes the next job of the backlog. Jobs must come in the order of their sequences.
-func (s *Scheduler) Index(job *Job, now int64) {
-	if s.backlog == 0 || job.Seq < s.backlog {
-		return
+// Index indexes the next job of the backlog. Jobs must come in the order of their sequences. It returns false for a job
+// that is indexed already.
+func (s *Scheduler) Index(job *Job, now int64) bool {
+	if !s.unindexed(job) {
+		return false
 	}
 	s.backlog = job.Seq + 1
 	if _, taken := s.unique.Holder(job.Unique); !taken { // it was dead under an earlier consumer
 		s.unique.Claim(job.Unique, job.Seq)
 	}
-	s.add(job, now)
+	s.add(newEntry(job), max(now, job.Time))
+	return true
 }
 
 // Indexed ends a step of indexing that covered the sequences below next. last is the stream's last planned sequence.
@@ -36,13 +38,15 @@ func (s *Scheduler) Indexed(next, last uint64) {
 	}
 }
 
-func (s *Scheduler) add(job *Job, now int64) {
-	s.advance(max(now, job.Time))
+func (s *Scheduler) add(e entry, now int64) {
+	s.advance(now)
 	s.dirty = true
-	switch e := newEntry(job); {
+	switch {
 	case !s.acquireKey(&e):
 	case s.heldElsewhere(&e):
 		s.park(e)
+	case e.resumed:
+		s.resume(e, e.at)
 	default:
 		s.enqueue(&e)
 	}
@@ -51,7 +55,7 @@ func (s *Scheduler) add(job *Job, now int64) {
 // Remove takes a job out of the index, in whatever state it is. The owner calls it for every job of this consumer that
 // leaves the stream. A lease on the job continues and keeps its key. A job that is not indexed is ignored.
 func (s *Scheduler) Remove(job *Job, now int64) {
-	if job.Seq == s.finished || s.backlog != 0 && job.Seq >= s.backlog {
+	if job.Seq == s.finished || s.unindexed(job) {
 		return
 	}
 	s.advance(now)

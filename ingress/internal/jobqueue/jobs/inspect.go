@@ -22,7 +22,7 @@ const (
 
 // locate returns the entry of a stored job.
 func (s *Scheduler) locate(job *Job) (entry, location) {
-	if s.backlog != 0 && job.Seq >= s.backlog {
+	if s.unindexed(job) {
 		return newEntry(job), inBacklog
 	}
 	if l := s.leases[job.Seq]; l != nil {

@@ -4,7 +4,8 @@ import "math"
 
 // keyRow is the value of a key row.
 type keyRow struct {
-	// owner is the job that is in a lane, is parked or has the lease. All jobs in the chain have higher sequences.
+	// owner is the job that is in a lane, is parked or has the lease. The jobs in the chain have higher sequences,
+	// unless they were indexed during its lease.
 	owner   uint64
 	waiting uint64 // the length of the chain
 }
@@ -37,6 +38,9 @@ func (s *Scheduler) acquireKey(e *entry) bool {
 		s.putKeyRow(e.key, keyRow{owner: e.seq})
 		return true
 	}
+	if s.precedeOwner(e, row) {
+		return true
+	}
 	row.waiting++
 	s.blocked++
 	s.putKeyRow(e.key, row)
@@ -60,6 +64,9 @@ func (s *Scheduler) releaseKey(e *entry) {
 		return
 	}
 	end := append(s.endBuf[:0], s.chainKey(e.key, math.MaxUint64)...)
+	if row.owner <= s.overlap { // earlier jobs may have joined the chain while the owner ran
+		row.owner = 0
+	}
 	_, value, _ := s.rows.Seek(s.chainKey(e.key, row.owner+1), end)
 	d := decoder{rest: value}
 	next := d.entry()
@@ -82,9 +89,12 @@ func (s *Scheduler) unchain(e *entry) bool {
 	if e.key == (Name{}) {
 		return false
 	}
-	if _, ok := s.rows.Get(s.chainKey(e.key, e.seq)); !ok {
+	value, ok := s.rows.Get(s.chainKey(e.key, e.seq))
+	if !ok {
 		return false
 	}
+	chained := (&decoder{rest: value}).entry()
+	s.uncountRedelivered(&chained)
 	row, _ := s.keyRow(e.key)
 	row.waiting--
 	s.blocked--

@@ -55,7 +55,9 @@ func (s *Scheduler) endAttempt(l *lease) (stays bool) {
 		l.gone = true
 		s.uncountRedelivered(&l.entry)
 	}
-	s.endLease(l)
+	if s.endLease(l); !l.gone && s.requeued != nil {
+		s.requeued(l.seq)
+	}
 	return !l.gone
 }
 

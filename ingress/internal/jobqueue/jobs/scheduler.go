@@ -61,6 +61,10 @@ type Env struct {
 	// Stopped, if set, is called when the lease ends of a job that has left the stream, or is about to. It must not call
 	// the Scheduler.
 	Stopped func(seq uint64)
+	// Requeued, if set, is called when a lease ends and its job stays in the index. It must not call the Scheduler.
+	Requeued func(seq uint64)
+	// Job returns a stored job. Only Rescan and Transfer need it.
+	Job func(seq uint64) Job
 }
 
 // state is the value of the state row.
@@ -68,6 +72,7 @@ type state struct {
 	// clock is the latest time seen, including the times of jobs. Those can be nanoseconds ahead of the cluster clock.
 	clock   int64
 	backlog uint64 // the next sequence to index, or 0 when the backlog is indexed
+	overlap uint64 // jobs up to this sequence may be indexed out of order, and so ahead of the backlog
 	purged  uint64 // all jobs below this sequence are gone
 	ordinal uint64 // of the last turn
 	counted int64  // the buckets up to this time are counted as ready
@@ -97,6 +102,9 @@ type Scheduler struct {
 
 	expired func(seq uint64, reason Reason) // may be nil
 	stopped func(seq uint64)                // may be nil
+
+	requeued func(seq uint64) // may be nil
+	readJob  func(seq uint64) Job
 
 	lanes    map[laneID]*lane
 	touched  []*lane
@@ -129,7 +137,7 @@ func newScheduler(env Env, cfg Config, rows *writeback.Buffer) *Scheduler {
 		cfg: cfg, rows: rows, store: env.Rows,
 		unique: env.Unique, owner: env.Owner, random: env.Rand, expired: env.Expired, stopped: env.Stopped,
 		lanes: map[laneID]*lane{}, tenants: map[Name]*tenant{}, leases: map[uint64]*lease{}, heldKeys: map[Name]*lease{},
-		windows: map[Name]*window{},
+		windows: map[Name]*window{}, requeued: env.Requeued, readJob: env.Job,
 	}
 	s.sweep.at = Never
 	s.buckets.prefix, s.dead.prefix = []byte{kindBucket}, []byte{kindDead}
@@ -175,6 +183,9 @@ func (s *state) decode(d *decoder) (leases, floor uint64) {
 	d.list(&s.dead)
 	for p := range s.turns {
 		d.list(&s.turns[p])
+	}
+	if len(d.rest) > 0 {
+		s.overlap = d.number()
 	}
 	return leases, floor
 }
@@ -276,6 +287,9 @@ func (s *Scheduler) flushState() {
 	b = s.dead.append(s.buckets.append(b))
 	for p := range s.turns {
 		b = s.turns[p].append(b)
+	}
+	if s.overlap != 0 {
+		b = appendUints(b, s.overlap)
 	}
 	s.rows.Put(append(s.keyBuf[:0], kindState), b)
 }

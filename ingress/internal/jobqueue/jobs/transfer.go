@@ -1,0 +1,68 @@
+package jobs
+
+// Rescan makes the stored jobs from first to last a backlog again, because the consumer now selects more of them. Index
+// skips those that it has already.
+func (s *Scheduler) Rescan(first, last uint64) { s.backlog, s.overlap, s.dirty = first, last, true }
+
+// unindexed reports whether a job is in the part of the backlog that is still to come.
+func (s *Scheduler) unindexed(job *Job) bool {
+	return s.backlog != 0 && job.Seq >= s.backlog && (job.Seq > s.overlap || !s.has(job))
+}
+
+// Has reports whether a job is in the index, or its lease has just finished it. It changes nothing.
+func (s *Scheduler) Has(job *Job) bool { return s.Runs(job.Seq) || s.has(job) }
+
+// Runs is Has for a job that has a lease or has just been finished. It reads no rows.
+func (s *Scheduler) Runs(seq uint64) bool { return s.leases[seq] != nil || s.finished == seq }
+
+func (s *Scheduler) has(job *Job) bool {
+	if s.leases[job.Seq] != nil {
+		return true
+	}
+	e := newEntry(job)
+	_, ok := s.get(&newLane(e.lane).fresh, e.pos())
+	if !ok {
+		_, ok = s.rows.Get(s.numberKey(kindJob, job.Seq))
+	}
+	if !ok && job.Key != (Name{}) && s.blocked > 0 {
+		_, ok = s.rows.Get(s.chainKey(job.Key, job.Seq))
+	}
+	return ok
+}
+
+// Transfer moves a job that it Has to another consumer of the queue, with its attempts and its time. It leaves a job that is
+// running or dead.
+func (s *Scheduler) Transfer(job *Job, to *Scheduler, now int64) {
+	old, where := s.locate(job)
+	if where == inLease || where == inDeadList {
+		return
+	}
+	e := newEntry(job)
+	e.resumed = old.resumed || old.at != e.at
+	e.at, e.deliveries, e.backoff, e.snoozed = old.at, old.deliveries, old.backoff, old.snoozed
+	if to.overlap = max(to.overlap, job.Seq); e.deliveries > 1 {
+		to.redelivered++
+	}
+	to.add(e, max(now, job.Time)) // first, so that the key is held throughout
+	s.Remove(job, now)
+}
+
+// precedeOwner makes a job the owner of its key if the owner is a later job that is not running, and reports whether it did.
+// Only a Rescan or a Transfer adds jobs out of order.
+func (s *Scheduler) precedeOwner(e *entry, row keyRow) bool {
+	if e.seq > row.owner || s.heldKeys[e.key] != nil {
+		return false
+	}
+	job := s.readJob(row.owner)
+	later, where := s.locate(&job)
+	if where == inParking {
+		s.blocked--
+		s.rows.Delete(s.numberKey(kindJob, later.seq))
+	} else {
+		s.place(s.dequeue(&later))
+	}
+	row.owner, later.parked = e.seq, false
+	s.putKeyRow(e.key, row)
+	s.acquireKey(&later)
+	return true
+}

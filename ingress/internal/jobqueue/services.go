@@ -1,0 +1,99 @@
+package jobqueue
+
+import "github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+
+// A service is a consumer with filters beside the queue's default consumer, which has none and takes all other subjects.
+// When a service claims a subject, the default consumer may have indexed jobs of it. Each of them stays in exactly one
+// scheduler, so keys hold throughout, and moves to the service at the first of these events:
+//
+//   - The service finds it in its backlog.
+//   - The default consumer would deliver it.
+//   - Its lease ends. A running job cannot move, because its worker replies to the default consumer.
+
+// defaultConsumer returns the consumer without filters, or nil.
+func (q *Queue) defaultConsumer() *jobConsumer {
+	j, _ := q.consumers.DefaultJobs().(*jobConsumer)
+	return j
+}
+
+// holderOf returns the consumer that has indexed a stored job, or else the one that will, or nil.
+func (q *Queue) holderOf(subject string, job *jobs.Job) *jobConsumer {
+	j := q.consumerOf(subject)
+	if d := q.defaultConsumer(); d != nil && d != j && !j.sched.Runs(job.Seq) && d.sched.Has(job) {
+		return d
+	}
+	return j
+}
+
+// runnerOf is holderOf for a caller that cares only about the job's lease.
+func (q *Queue) runnerOf(subject string, seq uint64) *jobConsumer {
+	if d := q.defaultConsumer(); d != nil && d.sched.Running(seq) {
+		return d
+	}
+	return q.consumerOf(subject)
+}
+
+// hasServices reports whether this is the default consumer and services may have claimed some of its jobs.
+func (j *jobConsumer) hasServices() bool {
+	return j.q.consumers.Len() > 1 && j.q.defaultConsumer() == j
+}
+
+// passOn moves a job of this consumer to the service that has claimed its subject, and reports whether there is one.
+func (j *jobConsumer) passOn(subject string, job *jobs.Job) bool {
+	to := j.q.consumerOf(subject)
+	if to == j {
+		return false
+	}
+	j.sched.Transfer(job, to.sched, j.q.g.Clock.Now())
+	to.changed()
+	return true
+}
+
+// noteRequeued implements jobs.Env.Requeued.
+func (j *jobConsumer) noteRequeued(seq uint64) {
+	if j.hasServices() {
+		j.requeued = append(j.requeued, seq)
+	}
+}
+
+// passOnRequeued follows the end of leases.
+func (j *jobConsumer) passOnRequeued() {
+	requeued := j.requeued
+	j.requeued = nil
+	for _, seq := range requeued {
+		if m := j.q.s.Planned(seq); m != nil {
+			job, _ := j.q.rules.Read(m)
+			j.passOn(m.Subject, &job)
+		}
+	}
+}
+
+// readJob implements jobs.Env.Job.
+func (q *Queue) readJob(seq uint64) (job jobs.Job) {
+	if m := q.s.Planned(seq); m != nil {
+		job, _ = q.rules.Read(m)
+	}
+	return job
+}
+
+// Rescan implements consumer.Jobs.
+func (j *jobConsumer) Rescan() {
+	if state := j.q.s.State(); state.Messages > 0 {
+		j.sched.Rescan(state.FirstSeq, state.LastSeq)
+		j.indexStep()
+	}
+}
+
+// leaveJobs follows the deletion of the consumer. The default consumer takes the jobs of a service, and the services take
+// those of their jobs that the default consumer has kept.
+func (j *jobConsumer) leaveJobs() {
+	if d := j.q.defaultConsumer(); d != nil {
+		d.Rescan()
+	} else if len(j.c.Config().Filters()) == 0 {
+		for service := range j.q.allConsumers {
+			if !service.c.Gone() {
+				service.Rescan()
+			}
+		}
+	}
+}
