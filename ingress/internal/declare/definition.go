@@ -24,6 +24,7 @@ func Decode(body []byte) (*jsapi.DeclareRequest, *jsapi.Error) {
 // Parts returns the definition of a declared queue.
 func Parts(queue string, req *jsapi.DeclareRequest) jsapi.JobQueueParts {
 	parts := jsapi.DefaultJobQueue(queue)
+	parts.Queue.Metadata[jsapi.MetaKeyPriority] = "true"
 	if req.TenantToken != 0 {
 		parts.Queue.Metadata[jsapi.MetaTenantToken] = strconv.Itoa(req.TenantToken)
 	}

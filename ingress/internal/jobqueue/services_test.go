@@ -295,7 +295,7 @@ func TestKeysHoldAndNoJobIsStrandedWhileServicesComeAndGo(t *testing.T) {
 					n: n, rng: rand.New(rand.NewPCG(seed, 2)),
 					asked: map[string]string{}, open: map[string][]uint64{}, done: map[uint64]bool{},
 				}
-				metadata, publish := m{}, func(int) (string, string) {
+				metadata, publish := m{jsapi.MetaKeyPriority: "true"}, func(int) (string, string) {
 					key := fmt.Sprint(r.rng.IntN(12))
 					return header(jsapi.HdrJobKey, key, jsapi.HdrJobPriority, fmt.Sprint(r.rng.IntN(3))), key
 				}
