@@ -44,6 +44,13 @@ def test_a_task_has_one_handler(queue: Queue) -> None:
         queue.task("a")(json.dumps)
 
 
+def test_a_worker_is_idle_during_a_test(queue: Queue, memory: TestClient, caplog: pytest.LogCaptureFixture) -> None:
+    task = queue.task("tick", cron="@daily")(lambda: None)
+    with queue.worker():
+        task.enqueue()
+    assert (len(memory.enqueued(task)), caplog.text) == (1, "")
+
+
 def test_order_and_duplicates(queue: Queue, memory: TestClient) -> None:
     ran: list[str] = []
 

@@ -103,7 +103,7 @@ class Holdfast:
 
     def close(self) -> None:
         """Shut the workers down, and disconnect. A program can exit without it."""
-        workers = list(self._workers)
+        workers = [w for w in list(self._workers) if w._endpoint.connection.loop is _io.loop()]  # not those of a parent
         for worker in workers:
             worker.stop()
         concurrent.futures.wait([worker._start() for worker in workers])
@@ -123,8 +123,6 @@ class Holdfast:
         if (own := self._own) is None or own.loop is not _io.loop():
             with _io.lock():
                 if (own := self._own) is None or own.loop is not _io.loop():
-                    if own:  # this is a forked child, in which the parent's workers do not run
-                        self._workers.clear()
                     own = self._own = Connection(self._settings)
         return own
 

@@ -189,8 +189,8 @@ class Connection:
     async def close(self) -> None:
         if keeper := self._keeper:
             self._fatal = HoldfastError("the client is closed")
-            keeper.cancel()
-            await asyncio.wait([keeper], timeout=3)
+            while keeper.cancel():  # nats-py swallows a cancellation in places
+                await asyncio.wait([keeper], timeout=1)
             self._decided.set()
 
     async def _keep_connected(self) -> None:

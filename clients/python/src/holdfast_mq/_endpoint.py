@@ -34,7 +34,6 @@ class Layout:
     """The server's description of a queue and of one consumer. Times are in seconds, and 0 means no limit."""
 
     subjects: list[str]
-    history: bool
     consumer: str
     ack_wait: float
     max_batch: int
@@ -47,9 +46,9 @@ class Endpoint:
         self.name = name
         self.tenant_token = tenant_token
         """The tenant's position in subjects, 0 if it is a header, or None if that is not known yet."""
+        self.has_history = False
+        """Set once a job's record has been seen."""
         self._wanted_token = tenant_token
-        self._layout: Layout | None = None
-        self._denied = False
         self._asking = asyncio.Lock()
 
     async def request(self, verb: str, body: dict[str, Any], wait: float = 0, deadline: float = 0) -> dict[str, Any]:
@@ -94,31 +93,30 @@ class Endpoint:
                 f"the queue {self.name} has tenant_token={token}, not {self._wanted_token}, and cannot change"
             )
         self.tenant_token = token
-        self._layout = Layout(
+        return Layout(
             subjects=reply.get("subjects") or [],
-            history=reply.get("history", False),
             consumer=reply.get("consumer") or service or "workers",
             ack_wait=reply.get("ack_wait", 0) / 1e9 or 30,
             max_batch=reply.get("max_batch", 0),
             max_expires=reply.get("max_expires", 0) / 1e9,
         )
-        return self._layout
 
-    async def layout(self) -> Layout | None:
-        """Return the last known layout, or None if this user may not ask for it."""
+    async def _learn_tenant_token(self) -> None:
         deadline = time.monotonic() + RETRY_FOR
         async with self._asking:
-            if self._layout is None and not self._denied:
-                with contextlib.suppress(PermissionDeniedError):
+            try:
+                if self.tenant_token is None:
                     await self.declare(deadline=deadline)
-                self._denied = self._layout is None and self.connection.connected
-        return self._layout
+            except PermissionDeniedError:
+                if not self.connection.connected:
+                    raise
+                self.tenant_token = 0
 
     async def route(self, task: str, headers: dict[str, str]) -> tuple[str, dict[str, str]]:
         """Return the subject and the headers of a job, with its tenant in the place that the queue uses."""
         tenant = headers.get(TENANT)
         if tenant is not None and self.tenant_token is None:
-            await self.layout()
+            await self._learn_tenant_token()
         subject = f"{self.name.lower()}.{task}"
         if not self.tenant_token:
             return subject, headers

@@ -194,9 +194,13 @@ class Handle(Generic[R_co]):
                 raise TimeoutError(f"job {self.seq or self.id!r} has not ended; it is {job.get('state', 'not reachable')}")
         if job["state"] != "done":
             raise failure(job, (job.get("errors") or [{}])[-1].get("text", ""))
-        if "result" not in job and (layout := await self._queue._endpoint.layout()) and not layout.history:
-            remedy = f"holdfast queue edit {self._queue.name} --history"
-            raise UnknownJobError(f"job {job['seq']} is done, but a queue without history keeps no results; run `{remedy}`")
+        if "result" not in job and not (endpoint := self._queue._endpoint).has_history:
+            try:  # a result of None looks like one that was dropped, but then the job has no record either
+                await self._request("INFO")
+            except UnknownJobError:
+                remedy = f"run `holdfast queue edit {endpoint.name} --history`"
+                raise UnknownJobError(f"job {job['seq']} is done, but its queue keeps no results; {remedy}") from None
+            endpoint.has_history = True
         return job
 
 

@@ -75,6 +75,18 @@ class Memory(Connection):
     async def ready(self, timeout: float) -> None:
         pass
 
+    # A worker that the application starts during a test stays idle.
+    connected = True
+
+    def new_inbox(self) -> str:
+        return "inbox"
+
+    async def subscribe(self, *_: Any, **__: Any) -> Any:
+        pass
+
+    async def publish(self, *_: Any, **__: Any) -> None:
+        pass
+
     async def request(self, subject: str, data: bytes, timeout: float, headers: dict[str, str] | None = None) -> Msg:
         if subject.startswith("$JS.API.JOB."):
             verb, queue = subject.split(".")[3:]
@@ -202,7 +214,7 @@ class Memory(Connection):
 
     def _api(self, verb: str, queue: str, request: dict[str, Any]) -> dict[str, Any]:
         if verb in ("DECLARE", "SCHEDULE"):
-            return {"history": True}
+            return {}
         if verb == "RESULTS":
             members = self._batches[request["batch"]]
             results = [self.info(m) | {"error": "".join(m.errors[-1:])} for m in members]

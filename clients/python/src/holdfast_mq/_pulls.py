@@ -113,6 +113,7 @@ class Pulls:
                 self._generation = generation
         except (Unavailable, UnconfirmedError) as error:
             self.report(UnconfirmedError(f"the queue {self.endpoint.name} is not available; retrying: {error}"))
+            self.recheck(0.5)
         except HoldfastError as error:
             if self.layout and not self._connection.connected:  # the credentials worked before, and may again
                 self.report(error)
