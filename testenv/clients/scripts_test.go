@@ -41,9 +41,6 @@ func TestExamples(t *testing.T) {
 	onOneAndThreeNodes(t, func(t *testing.T, c cluster) {
 		for _, e := range entries {
 			t.Run(e.Name(), func(t *testing.T) {
-				if commands[e.Name()][0] == "" {
-					t.Fatal("PYTHON must name an interpreter that has nats-py; make clients sets it")
-				}
 				want, err := os.ReadFile(filepath.Join(examples, e.Name(), "output.txt"))
 				check(t, err)
 				got := c.run(t, commands[e.Name()][0], commands[e.Name()][1:]...)
@@ -58,12 +55,9 @@ func TestExamples(t *testing.T) {
 	})
 }
 
-// buildExample returns the command that runs the main.py or the Go program in dir.
+// buildExample returns the command that runs the Go program in dir.
 func buildExample(t *testing.T, dir string) []string {
 	t.Helper()
-	if _, err := os.Stat(filepath.Join(dir, "main.py")); err == nil {
-		return []string{os.Getenv("PYTHON"), "-B", filepath.Join(dir, "main.py")}
-	}
 	program := filepath.Join(t.TempDir(), filepath.Base(dir))
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", dir, "-o", program).CombinedOutput(); err != nil {
 		t.Fatalf("building %s: %v\n%s", dir, err, out)
