@@ -14,22 +14,23 @@ import (
 
 // cli is the command line.
 type cli struct {
-	Serve   serveCmd           `cmd:"" help:"Run a node."`
-	Queue   queue.Command      `cmd:"" help:"Create, inspect, change and delete job queues, and redrive their dead letters."`
-	Work    work.Command       `cmd:"" help:"Run a program, or call a URL, for each job of a queue."`
-	Job     job.Command        `cmd:"" help:"Find, inspect, wait for, cancel, finish and reschedule jobs and batches."`
-	Outbox  outbox.Command     `cmd:"" help:"Publish the jobs that applications insert into a PostgreSQL table."`
-	Import  importCmd          `cmd:"" help:"Copy streams and their consumers from a JetStream server. Safe to repeat."`
-	Demo    demo.Cmd           `cmd:"" help:"Run three nodes, publish and consume, kill leaders, and count what was lost."`
-	Cluster clusterCmd         `cmd:"" help:"Inspect and manage a cluster."`
-	Leave   operate.LeaveCmd   `cmd:"" help:"Remove a node from its cluster permanently, and stop it."`
-	Backup  backup.Cmd         `cmd:"" help:"Write a backup of a running cluster to a file."`
-	Restore backup.RestoreCmd  `cmd:"" help:"Build the first node of a new cluster from a backup, or one of several from a part of it."`
-	Check   offline.CheckCmd   `cmd:"" help:"Check the files of a stopped node for corruption, without changing them."`
-	Dump    offline.DumpCmd    `cmd:"" help:"List the contents of a stopped node's data directory."`
-	Salvage offline.SalvageCmd `cmd:"" help:"Extract the intact messages from a stopped node's files, and report the corrupt parts."`
-	Secret  secretCmd          `cmd:"" help:"Create cluster secrets."`
-	Version versionCmd         `cmd:"" help:"Print the version."`
+	Serve    serveCmd              `cmd:"" help:"Run a node."`
+	Queue    queue.Command         `cmd:"" help:"Create, inspect, change and delete job queues, and redrive their dead letters."`
+	Work     work.Command          `cmd:"" help:"Run a program, or call a URL, for each job of a queue."`
+	Job      job.Command           `cmd:"" help:"Find, inspect, wait for, cancel, finish and reschedule jobs and batches."`
+	Schedule queue.ScheduleCommand `cmd:"" help:"Create, list, run, pause and delete recurring jobs."`
+	Outbox   outbox.Command        `cmd:"" help:"Publish the jobs that applications insert into a PostgreSQL table."`
+	Import   importCmd             `cmd:"" help:"Copy streams and their consumers from a JetStream server. Safe to repeat."`
+	Demo     demo.Cmd              `cmd:"" help:"Run three nodes, publish and consume, kill leaders, and count what was lost."`
+	Cluster  clusterCmd            `cmd:"" help:"Inspect and manage a cluster."`
+	Leave    operate.LeaveCmd      `cmd:"" help:"Remove a node from its cluster permanently, and stop it."`
+	Backup   backup.Cmd            `cmd:"" help:"Write a backup of a running cluster to a file."`
+	Restore  backup.RestoreCmd     `cmd:"" help:"Build the first node of a new cluster from a backup, or one of several from a part of it."`
+	Check    offline.CheckCmd      `cmd:"" help:"Check the files of a stopped node for corruption, without changing them."`
+	Dump     offline.DumpCmd       `cmd:"" help:"List the contents of a stopped node's data directory."`
+	Salvage  offline.SalvageCmd    `cmd:"" help:"Extract the intact messages from a stopped node's files, and report the corrupt parts."`
+	Secret   secretCmd             `cmd:"" help:"Create cluster secrets."`
+	Version  versionCmd            `cmd:"" help:"Print the version."`
 
 	Completion completionCmd `cmd:"" help:"Print a script that completes commands and flags in bash, zsh or fish."`
 }

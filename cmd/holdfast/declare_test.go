@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -130,4 +131,73 @@ func TestDeclareCompletesOrRejects(t *testing.T) {
 			t.Errorf("stream %s was left behind", name)
 		}
 	}
+}
+
+func TestRetryForSetsTheAttemptsAndCommandsShowTheDuration(t *testing.T) {
+	t.Parallel()
+	q := startQueueTest(t, "")
+	q.want(0, "add A", "attempts 10", "retries last about 6m23s, at most 8m31s")
+	q.want(0, "edit A --retry-for 3d", "--max-deliver 10 -> 108")
+	q.want(0, "add A --retry-for 3d", "retries last about 3d")
+	q.want(0, "edit A --retry-base 0")
+	q.want(shell.ExitFailed, "edit A --retry-for 1h", "needs waits between attempts")
+	q.want(shell.ExitUsage, "add B --retry-for 1h --max-deliver 3", "can't be used together")
+	declareQueue(t, q.dial(), "B", "")
+	q.want(0, "info B", "retries last about 2d22h")
+}
+
+func TestScheduleCommands(t *testing.T) {
+	t.Parallel()
+	q := startQueueTest(t, "")
+	schedule := func(code int, command string, texts ...string) {
+		t.Helper()
+		q.wantOf("schedule", code, command, texts...)
+	}
+	q.want(0, "add MAIL")
+	const add = `add MAIL digest @yearly "all" --time-zone Europe/Berlin -H Holdfast-Priority:7 -H List:a,b`
+	schedule(0, add, "is stored", "mail.digest", "Next", "Then", "-12-31T23:00:00Z")
+	schedule(0, add, "is unchanged")
+	schedule(shell.ExitUsage, add+" -H List", "NAME:VALUE")
+	schedule(shell.ExitFailed, "add MAIL other @yearly --subject post.a", "is not in queue MAIL")
+	schedule(shell.ExitFailed, "add POST digest @yearly", `no queue "POST"`)
+	schedule(0, "run MAIL digest", "has enqueued job 2")
+	schedule(shell.ExitFailed, "run MAIL digest", "job 2 of the schedule is still stored")
+	q.want(0, "peek MAIL --seq 2", `"all"`, "a,b")
+	schedule(0, "pause MAIL digest", "is paused")
+	schedule(0, "ls", "MAIL digest @yearly Europe/Berlin mail.digest", "paused")
+	schedule(0, "resume MAIL digest", "is active", "Then")
+	q.want(0, "schedules", "mail.digest")
+	schedule(0, "rm MAIL digest", "is deleted")
+	schedule(shell.ExitFailed, "rm MAIL digest", `no schedule "digest"`)
+	schedule(0, "ls MAIL", "no schedules")
+}
+
+func TestServiceCommands(t *testing.T) {
+	t.Parallel()
+	q := startQueueTest(t, "")
+	q.want(shell.ExitFailed, "service add M thumbs small", `no queue "M"`)
+	q.want(0, "add M")
+	q.publish("m.small", "m.large", "m.mail")
+	q.want(shell.ExitFailed, "add M --consumer thumbs", "holdfast queue service add M thumbs TASK")
+	q.want(0, "service add M thumbs small large", "takes the jobs on m.large, m.small")
+	q.want(0, "edit M --consumer thumbs --max-deliver 3")
+	q.want(0, "edit M --consumer workers --max-deliver 4")
+	q.want(0, "info M", "Consumer thumbs Subjects m.large, m.small Jobs 2 ready", "Consumer workers Jobs 1 ready")
+	q.want(shell.ExitFailed, "service rm M workers", "is no service")
+
+	nc := q.dial()
+	job, err := nc.Request("$JS.API.CONSUMER.MSG.NEXT.M.thumbs", nil, time.Minute)
+	q.must(err)
+	paused, err := nc.SubscribeSync(jsapi.SubjectConsumerPause + "M.thumbs")
+	q.must(err)
+	q.must(nc.Flush())
+	var worker sync.WaitGroup
+	worker.Go(func() {
+		if _, err := paused.NextMsg(time.Minute); err != nil || job.AckSync() != nil {
+			t.Errorf("the running job could not finish: %v", err)
+		}
+	})
+	q.want(0, "service rm M thumbs", "Removed service thumbs")
+	worker.Wait()
+	q.want(0, "info M", "Consumer workers Jobs 2 ready")
 }

@@ -10,6 +10,9 @@
 //	queue peek       show stored jobs without taking them
 //	queue dead       show dead letters
 //	queue schedules  list the recurring jobs
+//	queue service add
+//	                 give tasks to a consumer of their own
+//	queue service rm return them to the default consumer
 //	queue redrive    move dead letters back into their queue
 //	queue pause      stop delivering jobs
 //	queue resume     deliver them again
@@ -24,6 +27,12 @@
 //	job run          run waiting jobs now, or at another time
 //	job finish       end jobs as done without running them
 //	job signal       send a named value to a job
+//	schedule add     create or replace a recurring job
+//	schedule ls      list the schedules with their next firings
+//	schedule run     enqueue the job of a schedule now
+//	schedule pause   stop firing a schedule
+//	schedule resume  fire it again
+//	schedule rm      delete a schedule
 //	work             run a program, or call a URL, for each job of a queue
 //	outbox           publish the rows of a PostgreSQL table as jobs
 //	import           copy streams and their consumers from a JetStream server

@@ -156,6 +156,9 @@ func (a *addCmd) compare(c *client, have *parts) error {
 		changes = append(changes, historyChanges(have.History, a.History.apply(have.History))...)
 	}
 	if have.Consumer != nil {
+		if err := a.Workers.checkRetryFor(a.Workers.apply(have.Consumer)); err != nil {
+			return err
+		}
 		more := consumerChanges(have.Consumer, a.Workers.apply(have.Consumer))
 		if len(changes) == 0 {
 			what = "consumer " + have.Consumer.Durable
@@ -191,6 +194,10 @@ func (a *addCmd) create(ctx context.Context, c *client, have *parts) (err error)
 	}
 	if have.Consumer == nil {
 		info, err := a.createConsumer(ctx, c)
+		if jsapi.IsCode(err, jsapi.CodeConsumerWQMultipleUnfiltered) {
+			return fmt.Errorf("creating consumer %q: %w; to give it some of the tasks, run: %s", a.consumerConfig().Durable, err,
+				c.CommandLine("holdfast", "queue", "service", "add", a.Name, a.consumerConfig().Durable, "TASK"))
+		}
 		if err != nil {
 			return fmt.Errorf("creating consumer %q: %w"+repeat, a.consumerConfig().Durable, err)
 		}
@@ -248,6 +255,7 @@ func (p *parts) describe(w io.Writer, c *client) {
 	}
 	line(w, "Consumer\t%s\t%s\tattempts %s, ack wait %s, running jobs %s", p.Consumer.Durable, state("consumer"),
 		limit(p.Consumer.MaxDeliver), natsclient.Duration(p.Consumer.AckWait), limit(p.Consumer.MaxAckPending))
+	line(w, "\nFor a job that keeps failing: %s; --retry-for changes that.", describeRetries(p.Consumer))
 	line(w, "\nNext, publish a job, look at the queue, and take the job:")
 	subject := exampleSubject(p.Queue)
 	line(w, "  %s", c.CommandLine("nats", "pub", "--jetstream", subject, "hello"))

@@ -103,6 +103,9 @@ func (e *editCmd) planConsumer(ctx context.Context, c *client, plan *edit, queue
 	}
 	have := found[0].Config
 	want, err := checkConfigs(queue, e.Workers.apply(have))
+	if err == nil {
+		err = e.Workers.checkRetryFor(want)
+	}
 	if err != nil {
 		return err
 	}

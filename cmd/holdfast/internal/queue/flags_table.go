@@ -17,6 +17,7 @@ type Command struct {
 	Peek      peekCmd      `cmd:"" help:"Show stored jobs, oldest first, without taking them."`
 	Dead      deadCmd      `cmd:"" help:"Show dead letters, newest first, and count them by reason."`
 	Schedules schedulesCmd `cmd:"" help:"List the recurring jobs, with their last and next firing."`
+	Service   serviceCmd   `cmd:"" help:"Give some tasks of a queue to a service, which has a consumer of its own."`
 	Redrive   redriveCmd   `cmd:"" help:"Move dead letters back into their queue."`
 	Pause     pauseCmd     `cmd:"" help:"Stop delivering jobs. Running jobs and publishing continue."`
 	Resume    resumeCmd    `cmd:"" help:"Deliver jobs again after a pause."`
@@ -34,7 +35,7 @@ type queueSettings struct {
 	MaxMsgs     *int           `type:"limit" placeholder:"N" help:"Reject publishes while this many jobs are stored. A new queue is unlimited."`
 	MaxBytes    *int           `type:"size-limit" placeholder:"SIZE" help:"Limit the queue and its dead-letter stream to this size each, such as 10GiB. A new queue is unlimited."`
 	MaxPriority *int           `placeholder:"N" help:"Highest priority that publishers may set, 4 to 9. A new queue has 9."`
-	Schedules   bool           `help:"Allow recurring jobs. This cannot be turned off again."`
+	Schedules   bool           `help:"Let publishers create schedules, and with that remove any job. This cannot be turned off again. holdfast schedule does not need it."`
 	Atomic      bool           `help:"Allow publishers to enqueue several jobs atomically."`
 	BatchKeep   *time.Duration `placeholder:"DURATION" help:"How long a batch is remembered after its last job, 1m to 366d. A new queue has 7d."`
 	MaxBatches  *int           `placeholder:"N" help:"Reject new batches while this many are remembered. A new queue has 10000000."`
@@ -49,7 +50,8 @@ type historySettings struct {
 }
 
 type consumerSettings struct {
-	MaxDeliver       *int           `type:"limit" placeholder:"N" help:"Attempts before a job is dead, or unlimited. A new queue has 10."`
+	MaxDeliver       *int           `type:"limit" xor:"attempts" placeholder:"N" help:"Attempts before a job is dead, or unlimited. A new queue has 10."`
+	RetryFor         *time.Duration `xor:"attempts" placeholder:"DURATION" help:"Set --max-deliver so that the retries of a job last about this long, such as 3d."`
 	AckWait          *time.Duration `placeholder:"DURATION" help:"How long a worker may hold a job without reporting progress. A new queue has 30s."`
 	RetryBase        *time.Duration `type:"wait" placeholder:"DURATION" help:"Longest wait before the first retry; it doubles with each failure. A new queue has 1s."`
 	RetryMax         *time.Duration `type:"wait" placeholder:"DURATION" help:"Longest wait before any retry, such as 2d. A new queue has 1h."`
@@ -125,6 +127,28 @@ type deadCmd struct {
 
 type schedulesCmd struct {
 	Name   string                 `arg:"" optional:"" help:"Name of the queue (default: all queues)."`
+	Client natsclient.ClientFlags `embed:""`
+}
+
+type serviceCmd struct {
+	Add serviceAddCmd `cmd:"" help:"Create a service, or add tasks to it. It also takes their stored jobs. Safe to repeat."`
+	Rm  serviceRmCmd  `cmd:"" help:"Wait for the running jobs of a service, and remove it. Its jobs stay, and their attempts start again. Stop its workers first."`
+}
+
+type serviceArgs struct {
+	Queue   string `arg:"" help:"Name of the queue."`
+	Service string `arg:"" help:"Name of the service and its consumer."`
+}
+
+type serviceAddCmd struct {
+	Args   serviceArgs            `embed:""`
+	Tasks  []string               `arg:"" help:"Its tasks. The subject of a task is the queue's name in lower case, a dot, and the task."`
+	Client natsclient.ClientFlags `embed:""`
+}
+
+type serviceRmCmd struct {
+	Args   serviceArgs            `embed:""`
+	Force  bool                   `short:"f" help:"Do not wait for running jobs, which may then run twice at once."`
 	Client natsclient.ClientFlags `embed:""`
 }
 

@@ -273,6 +273,7 @@ func describeConsumer(w io.Writer, info *jsapi.ConsumerInfo) {
 	line(w, "Attempts\t%s, ack wait %s, retry waits from %s to %s",
 		limit(cfg.MaxDeliver), natsclient.Duration(cfg.AckWait),
 		natsclient.Duration(settings.RetryBase), natsclient.Duration(settings.RetryMax))
+	line(w, "On failure\t%s", describeRetries(&cfg))
 	line(w, "Limits\trunning %s, per tenant %s, rate %s",
 		limit(cfg.MaxAckPending), limit(settings.TenantMaxRunning), rate(settings.RateCount, settings.RatePeriod))
 	if settings.TenantRateCount > 0 {

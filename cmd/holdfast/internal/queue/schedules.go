@@ -18,16 +18,27 @@ type schedule struct {
 	Queue string `json:"queue"`
 }
 
-// Run lists the schedules of one queue or of all.
+// Run lists the schedules of one queue or of all by their sequences and subjects.
 func (s *schedulesCmd) Run(p *natsclient.Process) error {
-	return run(p, &s.Client, func(ctx context.Context, c *client) error {
-		queues, err := s.queues(ctx, c)
+	return listSchedules(p, &s.Client, s.Name, describeSchedules)
+}
+
+// Run lists the schedules of one queue or of all by their names.
+func (l *scheduleLsCmd) Run(p *natsclient.Process) error {
+	return listSchedules(p, &l.Client, l.Queue, describeNamedSchedules)
+}
+
+func listSchedules(
+	p *natsclient.Process, flags *natsclient.ClientFlags, queue string, describe func(io.Writer, []schedule, time.Time),
+) error {
+	return run(p, flags, func(ctx context.Context, c *client) error {
+		queues, err := c.queueOrAll(ctx, queue)
 		if err != nil {
 			return err
 		}
 		schedules, now := []schedule{}, time.Time{}
 		for _, q := range queues {
-			if !q.Config.IsJobQueue() || !q.Config.AllowSchedules {
+			if !q.Config.IsJobQueue() || q.State.Msgs == 0 {
 				continue
 			}
 			now = q.TimeStamp
@@ -36,27 +47,45 @@ func (s *schedulesCmd) Run(p *natsclient.Process) error {
 				schedules = append(schedules, schedule{JobInfo: job, Queue: q.Config.Name})
 				return true
 			})
-			if err != nil {
+			// A server that is too old for the request has no named schedules either.
+			if err != nil && (q.Config.AllowSchedules || !jsapi.IsCode(err, jsapi.CodeBadRequest)) {
 				return fmt.Errorf("listing the schedules of %s: %w", q.Config.Name, err)
 			}
 		}
-		return c.Print(schedules, func(w io.Writer) { describeSchedules(w, schedules, now) })
+		return c.Print(schedules, func(w io.Writer) {
+			if len(schedules) == 0 {
+				line(w, "There are no schedules.")
+			} else {
+				describe(w, schedules, now)
+			}
+		})
 	})
 }
 
-func (s *schedulesCmd) queues(ctx context.Context, c *client) ([]*jsapi.StreamInfo, error) {
-	if s.Name == "" {
+func (c *client) queueOrAll(ctx context.Context, name string) ([]*jsapi.StreamInfo, error) {
+	if name == "" {
 		return c.streams(ctx)
 	}
-	queue, err := c.Queue(ctx, s.Name)
+	queue, err := c.Queue(ctx, name)
 	return []*jsapi.StreamInfo{queue}, err
 }
 
-func describeSchedules(w io.Writer, schedules []schedule, now time.Time) {
-	if len(schedules) == 0 {
-		line(w, "There are no schedules.")
-		return
+func describeNamedSchedules(w io.Writer, schedules []schedule, now time.Time) {
+	line(w, "QUEUE\tNAME\tPATTERN\tZONE\tSUBJECT\tLAST\tNEXT")
+	for _, s := range schedules {
+		next := natsclient.When(s.Due, now)
+		for _, at := range s.Next[min(1, len(s.Next)):] {
+			next += ", " + natsclient.Relative(at, now)
+		}
+		if s.Paused {
+			next = "paused"
+		}
+		line(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s", s.Queue, cmp.Or(s.Name, fmt.Sprintf("(message %d)", s.Seq)), s.Pattern,
+			cmp.Or(s.TimeZone, "UTC"), s.Target, natsclient.Relative(s.LastFired, now), next)
 	}
+}
+
+func describeSchedules(w io.Writer, schedules []schedule, now time.Time) {
 	line(w, "QUEUE\tSEQ\tSUBJECT\tPATTERN\tZONE\tTARGET\tLAST\tNEXT")
 	for _, s := range schedules {
 		line(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s", s.Queue, s.Seq, s.Subject, s.Pattern, cmp.Or(s.TimeZone, "UTC"), s.Target,

@@ -76,6 +76,9 @@ func (s *consumerSettings) apply(old *jsapi.ConsumerConfig) *jsapi.ConsumerConfi
 			cfg.Metadata[key] = value
 		}
 	}
+	if s.RetryFor != nil {
+		cfg.MaxDeliver = attemptsFor(cfg.JobConsumer(), *s.RetryFor)
+	}
 	if orZero(s.TenantMaxRunning) < 0 {
 		delete(cfg.Metadata, jsapi.MetaTenantMaxRunning)
 	} else {

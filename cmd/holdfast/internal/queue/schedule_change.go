@@ -1,0 +1,126 @@
+package queue
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// verbatim is an argument that keeps its quotes and spaces. The parser would trim those of a string.
+type verbatim struct{ text string }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (v *verbatim) UnmarshalText(text []byte) error {
+	v.text = string(text)
+	return nil
+}
+
+// Validate checks the form of the headers.
+func (a *scheduleAddCmd) Validate() error {
+	_, err := a.headers()
+	return err
+}
+
+func (a *scheduleAddCmd) headers() (map[string]string, error) {
+	headers := make(map[string]string)
+	for _, header := range a.Header {
+		name, value, ok := strings.Cut(header.text, ":")
+		if _, repeated := headers[name]; !ok || repeated {
+			return nil, fmt.Errorf("--header: %.64q is invalid or repeated; give each header once, as NAME:VALUE", header.text)
+		}
+		headers[name] = strings.TrimSpace(value)
+	}
+	return headers, nil
+}
+
+// Run stores a schedule.
+func (a *scheduleAddCmd) Run(p *natsclient.Process) error {
+	headers, err := a.headers()
+	if err != nil {
+		return err
+	}
+	req := jsapi.ScheduleRequest{
+		Pattern: a.Pattern, TimeZone: a.TimeZone, Headers: headers, Data: []byte(a.Payload.text), Overlap: a.Overlap,
+		Subject: cmp.Or(a.Subject, strings.ToLower(a.Ref.Queue)+"."+string(a.Ref.Name)),
+	}
+	return a.Ref.change(p, &req, func(reply *jsapi.ScheduleResponse) (string, error) {
+		outcome := "is unchanged"
+		if reply.Changed {
+			outcome = "is stored"
+		}
+		if reply.Paused {
+			outcome += " and stays paused"
+		}
+		return outcome + ". Its jobs go to " + req.Subject, nil
+	})
+}
+
+// Run enqueues the job of a schedule.
+func (r *scheduleRunCmd) Run(p *natsclient.Process) error {
+	req := jsapi.ScheduleRequest{Action: jsapi.ScheduleRun}
+	return r.Ref.change(p, &req, func(reply *jsapi.ScheduleResponse) (string, error) {
+		if !reply.Changed {
+			return "", fmt.Errorf(`nothing was enqueued, because job %d of the schedule is still stored; "holdfast job info `+
+				`%s %[1]d" says why`, reply.Seq, r.Ref.Queue)
+		}
+		return fmt.Sprintf("has enqueued job %d", reply.Seq), nil
+	})
+}
+
+// Run pauses a schedule.
+func (k *schedulePauseCmd) Run(p *natsclient.Process) error {
+	req := jsapi.ScheduleRequest{Action: jsapi.SchedulePause}
+	return k.Ref.change(p, &req, func(*jsapi.ScheduleResponse) (string, error) { return "is paused", nil })
+}
+
+// Run resumes a schedule.
+func (r *scheduleResumeCmd) Run(p *natsclient.Process) error {
+	req := jsapi.ScheduleRequest{Action: jsapi.ScheduleResume}
+	return r.Ref.change(p, &req, func(*jsapi.ScheduleResponse) (string, error) { return "is active", nil })
+}
+
+// Run deletes a schedule.
+func (r *scheduleRmCmd) Run(p *natsclient.Process) error {
+	req := jsapi.ScheduleRequest{Action: jsapi.ScheduleDelete}
+	return r.Ref.change(p, &req, func(reply *jsapi.ScheduleResponse) (string, error) {
+		if !reply.Changed {
+			return "", fmt.Errorf(`queue %s has no schedule %.64q; "holdfast schedule ls" lists its schedules, and `+
+				`"holdfast job cancel" removes one that has no name`, r.Ref.Queue, reply.Name)
+		}
+		return "is deleted", nil
+	})
+}
+
+// change sends a request about the schedule. outcome returns the words that follow the schedule's name in the output.
+func (s *scheduleRef) change(
+	p *natsclient.Process, req *jsapi.ScheduleRequest, outcome func(*jsapi.ScheduleResponse) (string, error),
+) error {
+	req.Name = string(s.Name)
+	return run(p, &s.Client, func(ctx context.Context, c *client) error {
+		queue, err := c.Queue(ctx, s.Queue)
+		if err != nil {
+			return err
+		}
+		reply, err := natsclient.Request[*jsapi.ScheduleResponse](ctx, c.Client, c.Subject(jsapi.VerbJobSchedule, s.Queue), req)
+		if err != nil {
+			return err
+		}
+		text, err := outcome(reply)
+		if err != nil {
+			return err
+		}
+		return c.Print(reply, func(w io.Writer) {
+			line(w, "Schedule %s of %s %s.", reply.Name, s.Queue, text)
+			label := "Next"
+			for _, at := range reply.Next {
+				line(w, "%s\t%s", label, natsclient.When(at, queue.TimeStamp))
+				label = "Then"
+			}
+		})
+	})
+}
