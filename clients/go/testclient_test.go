@@ -1,0 +1,62 @@
+package holdfast
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+)
+
+func TestDrainFollowsTheRulesOfAQueue(t *testing.T) {
+	ctx, c := t.Context(), NewTestClient()
+	for n, options := range [][]Option{
+		0: {Delay(time.Hour), Key("k")},
+		1: {Key("k"), PriorityUrgent},
+		2: {ID("a")},
+		3: {ID("a")},
+		4: {PriorityHigh, Unique("u")},
+		5: {Unique("u")},
+		6: {Debounce("d", time.Minute, 0)},
+		7: {Debounce("d", time.Minute, 0)},
+		8: {Delay(Forever), ID("manual")},
+		9: {ID("a"), Tenant("other")},
+	} {
+		equal(t, must(numberTask.Enqueue(ctx, c.Client, n, options...)).Duplicate, n == 3 || n == 5)
+	}
+	var order []int
+	handler := numberTask.Handle(func(_ context.Context, _ *Job, n int) (int, error) {
+		order = append(order, n)
+		return n, nil
+	})
+	equal(t, c.Drain(ctx, handler), nil)
+	equal(t, order, "[4 2 9 7 0 1]")
+	equal(t, must(numberTask.ByID(c.Client, "a", Tenant("other")).Result(ctx)), 9)
+	equal(t, errors.Join(numberTask.ByID(c.Client, "manual").RunNow(ctx), c.Drain(ctx, handler)), nil)
+	equal(t, order[6:], "[8]")
+}
+
+func TestFailedMemberFailsItsJoin(t *testing.T) {
+	ctx, c, join := t.Context(), NewTestClient(), NewTask[any, []int]("Q", "join")
+	afterAll := must(numberTask.FanOut(ctx, c.Client, []int{1}, Tenant("acme"), MaxAttempts(1)))
+	dies, runs := must(join.Enqueue(ctx, c.Client, nil, afterAll)), must(join.Enqueue(ctx, c.Client, nil, afterAll, RunOnFailure()))
+	broken := errors.New("broken")
+	handlers := []Handler{
+		numberTask.Handle(func(context.Context, *Job, int) (int, error) { return 0, broken }),
+		join.Handle(func(ctx context.Context, job *Job, _ any) ([]int, error) { return numberTask.Results(ctx, job) }),
+	}
+	wantError(t, c.Drain(ctx, handlers...), broken, "task number")
+	wantError(t, c.Drain(ctx, handlers...), ErrDead, "broken")
+	_, err := dies.Result(ctx)
+	wantError(t, err, ErrDead, "dependency")
+	equal(t, must(runs.Info(ctx)).Tenant, "acme")
+}
+
+func TestDrainEndsAnEndlessSnooze(t *testing.T) {
+	c := NewTestClient()
+	job := must(numberTask.Enqueue(t.Context(), c.Client, 1))
+	err := c.Drain(t.Context(), numberTask.Handle(func(context.Context, *Job, int) (int, error) { return 0, Snooze(time.Hour) }))
+	equal(t, err, "holdfast: job 1 of task number has not ended after 10000 runs")
+	equal(t, job.Cancel(t.Context()), nil)
+	_, err = job.Result(t.Context())
+	wantError(t, err, ErrCancelled, "job 1")
+}
