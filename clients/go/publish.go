@@ -199,7 +199,7 @@ func (p *publisher) try(queue string, m *message, deadline time.Time) (*enqueueR
 	_, answered := p.answered.Load(queue)
 	// Any subscriber, such as "nats sub '>'", turns "no responders" into a timeout.
 	if errors.Is(err, nats.ErrNoResponders) || errors.Is(err, nats.ErrTimeout) && !answered {
-		return nil, p.findQueue(queue, m.subject, deadline, err)
+		return nil, p.findQueue(queue, m, deadline, err)
 	}
 	if err != nil {
 		return nil, err
@@ -218,22 +218,23 @@ func (p *publisher) try(queue string, m *message, deadline time.Time) (*enqueueR
 }
 
 // findQueue declares the queue of a message that failed with cause. It returns cause if the message is to be sent again.
-func (p *publisher) findQueue(queue, subject string, deadline time.Time, cause error) error {
+func (p *publisher) findQueue(queue string, m *message, deadline time.Time, cause error) error {
+	if m.denied != nil {
+		return cause
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), min(answerTimeout, time.Until(deadline)))
 	defer cancel()
 	info, err := p.client.declare(ctx, queue, apiRequest{})
-	_, answered := p.answered.Load(queue)
 	switch {
-	case err == nil && !info.takes(subject):
-		return info.errNotTaken(queue, subject)
-	case err == nil, errors.Is(err, ErrUnconfirmed), ctx.Err() != nil:
-		return cause
-	case !errors.Is(err, ErrPermission):
+	case err == nil && !info.takes(m.subject):
+		return info.errNotTaken(queue, m.subject)
+	case errors.Is(err, ErrPermission): // the queue may be between two leaders, or a worker may be about to create it
+		m.denied = fmt.Errorf(`%w takes %s; run "holdfast queue add %s", or let this client create it (%s)`,
+			ErrNoQueue, m.subject, queue, err.Error())
+	case err != nil && !errors.Is(err, ErrUnconfirmed) && ctx.Err() == nil:
 		return err
-	case answered, errors.Is(cause, nats.ErrTimeout): // the queue is probably between two leaders
-		return cause
 	}
-	return fmt.Errorf(`%w takes %s; run "holdfast queue add %s", or let this client create it: %w`, ErrNoQueue, subject, queue, err)
+	return cause
 }
 
 // A message is a coalesced enqueue. It keeps its ID through all tries.
@@ -242,6 +243,8 @@ type message struct {
 	parts       []*part
 	// mayBeStored is set once a try may have reached the queue. From then on, each job must keep its index.
 	mayBeStored bool
+	// denied is set if the user may not declare the queue. It is the error if no try finds one.
+	denied error
 }
 
 // expire fails the parts whose calls have ended, with the error of the last try. It returns the earliest deadline of the others.
@@ -251,7 +254,9 @@ func (m *message) expire(last error) (deadline time.Time, waiting bool) {
 		switch {
 		case p.err != nil:
 		case p.abandoned.Load() || !now.Before(p.deadline):
-			p.err = unconfirmed(context.Background(), mayBeStored, last)
+			if p.err = m.denied; p.err == nil || m.mayBeStored {
+				p.err = unconfirmed(context.Background(), mayBeStored, last)
+			}
 			close(p.done)
 		case !waiting || p.deadline.Before(deadline):
 			deadline, waiting = p.deadline, true

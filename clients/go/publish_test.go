@@ -151,7 +151,7 @@ func TestErrorsNameTheRemedy(t *testing.T) {
 			start := time.Now()
 			_, err := numberTask.Enqueue(t.Context(), c, 1)
 			wantError(t, err, test.kind, test.part)
-			equal(t, time.Since(start) > time.Second, errors.Is(err, ErrUnconfirmed))
+			equal(t, time.Since(start) > time.Second, errors.Is(err, ErrUnconfirmed) || test.declare == denied)
 		})
 	}
 }
@@ -175,6 +175,10 @@ func TestInvalidJobsAreNotSent(t *testing.T) {
 		}
 		_, err := NewTask[positive, any]("Q", "n").Enqueue(t.Context(), c, 0)
 		wantError(t, err, ErrInvalid, "not positive")
+		_, err = NewTask[*positive, any]("Q", "n").Enqueue(t.Context(), c, new(positive))
+		wantError(t, err, ErrInvalid, "not positive")
+		_, err = NewTask[*positive, any]("Q", "n").Enqueue(t.Context(), c, nil)
+		wantError(t, err, ErrInvalid, "null")
 		_, err = numberTask.ByID(c, "a", Key("k")).Info(t.Context())
 		wantError(t, err, ErrInvalid, "Tenant")
 		equal(t, len(s.requests), 0)

@@ -167,8 +167,12 @@ func (w *worker) receive(m *nats.Msg) {
 			return
 		}
 		jobs := make([]*Job, 0, count)
+		subject := ""
 		for f := range slices.Chunk(fields, 4) {
-			jobs = append(jobs, w.newJob(string(f[0]), string(f[1]), string(f[2]), f[3]))
+			if subject != string(f[0]) { // most jobs of a delivery share it
+				subject = string(f[0])
+			}
+			jobs = append(jobs, w.newJob(subject, string(f[1]), string(f[2]), f[3]))
 		}
 		w.accept(m.Subject, jobs)
 	default:

@@ -147,6 +147,7 @@ type StepInfo struct {
 	Kind string
 	// State is "waiting", "received" or "timeout" for a signal, and "starting" or "waiting" for a map.
 	State string
+	// Value may be missing after the job has ended: its record keeps 16 KiB of steps.
 	Value json.RawMessage
 }
 

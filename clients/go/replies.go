@@ -54,8 +54,11 @@ func (w *worker) deliver(subject string, replies []*reply) {
 			}
 		}
 		w.notify()
+		progressed := len(again) < len(replies)
 		if replies = again; len(replies) == 0 {
 			return
+		} else if progressed {
+			continue
 		}
 		if errors.Is(err, nats.ErrNoResponders) {
 			w.suspect.Store(true)

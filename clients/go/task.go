@@ -3,7 +3,9 @@ package holdfast
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +18,8 @@ import (
 type Task[A, R any] struct {
 	// template has the defaults, and the error of an invalid name or default.
 	template Request
+	// validate calls the Validate method of the arguments, if they have one.
+	validate func(*A) error
 }
 
 // NewTask declares a task. It contacts no server, so it suits a package-level variable; an invalid name fails each use.
@@ -31,7 +35,7 @@ func NewTask[A, R any](queue, name string, defaults ...Option) *Task[A, R] {
 	case !isWord(name, "*>") || slices.Contains(strings.Split(name, "."), ""):
 		job.err = invalidf("the task name %.100q is empty, or has a space, a wildcard or a misplaced dot", name)
 	}
-	return &Task[A, R]{template: job}
+	return &Task[A, R]{template: job, validate: validatorOf[A]()}
 }
 
 // A Handler is a task with the function that runs its jobs. [Task.Handle] returns it.
@@ -50,21 +54,25 @@ func (t *Task[A, R]) Handle(run func(ctx context.Context, job *Job, args A) (R, 
 	return Handler{task: &t.template, timeout: timeout, run: func(ctx context.Context, job *Job) ([]byte, error) {
 		args, err := decode[A](job.Args)
 		if err == nil {
-			err = validate(&args)
+			err = t.validate(&args)
 		}
 		if err != nil {
 			return nil, permanentf("the arguments are invalid: %w", err)
 		}
 		result, err := run(ctx, job, args)
-		if _, nothing := any(&result).(*struct{}); err != nil || nothing {
+		if err != nil || any(result) == nil || any(result) == struct{}{} {
 			return nil, err
 		}
-		data, err := json.Marshal(&result)
-		if err != nil {
-			return nil, permanentf("the handler succeeded, but its result is not JSON: %w", err)
-		}
-		return data, nil
+		return encodeResult(result)
 	}}
+}
+
+func encodeResult[R any](result R) ([]byte, error) {
+	data, err := json.Marshal(&result)
+	if err != nil {
+		return nil, permanentf("the handler succeeded, but its result is not JSON: %w", err)
+	}
+	return data, nil
 }
 
 // indexHandlers returns handlers by queue and task.
@@ -96,15 +104,21 @@ func decode[T any](data []byte) (T, error) {
 	return value, err
 }
 
-func validate[A any](args *A) error {
+func validatorOf[A any]() func(*A) error {
 	type validator interface{ Validate() error }
-	if v, ok := any(args).(validator); ok {
+	isPointer := reflect.TypeFor[A]().Kind() == reflect.Pointer
+	return func(args *A) error {
+		v, ok := any(args).(validator)
+		if isPointer {
+			if v, ok = any(*args).(validator); ok && reflect.ValueOf(v).IsNil() {
+				return errors.New("they are null")
+			}
+		}
+		if !ok {
+			return nil
+		}
 		return v.Validate()
 	}
-	if v, ok := any(*args).(validator); ok {
-		return v.Validate()
-	}
-	return nil
 }
 
 // with returns the template with further options.
@@ -126,7 +140,7 @@ func (t *Task[A, R]) prepare(job *Request, args *A, options ...[]Option) {
 			option.apply(job)
 		}
 	}
-	err := validate(args)
+	err := t.validate(args)
 	if err == nil {
 		job.Args, err = json.Marshal(args)
 	}
