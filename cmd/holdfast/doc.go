@@ -27,6 +27,7 @@
 //	job run          run waiting jobs now, or at another time
 //	job finish       end jobs as done without running them
 //	job signal       send a named value to a job
+//	job skip         count dead jobs as done, and resume those that died because of them
 //	schedule add     create or replace a recurring job
 //	schedule ls      list the schedules with their next firings
 //	schedule run     enqueue the job of a schedule now

@@ -90,6 +90,37 @@ func TestCommandsExplainAnIncompleteWorkflow(t *testing.T) {
 	}
 }
 
+func TestJobSkipAndCancelWithChildren(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "")
+	j.add("q.parent")
+	parent := j.take()
+	j.add("q.child", "Holdfast-Batch:b", "Holdfast-Position:0", "Holdfast-Parent:"+parent)
+	j.add("q.child", "Holdfast-Batch:b", "Holdfast-Position:1", "Holdfast-Parent:"+parent, "Holdfast-Delay:1h")
+	j.job(shell.ExitFailed, "skip Q 2", "only a dead job can be skipped")
+	j.reply(j.take(), "+TERM")
+	j.job(5, "wait Q 2")
+	for range 2 {
+		j.job(shell.ExitOK, "skip Q 2 --result none", "Job 2 counts as done")
+	}
+	j.job(shell.ExitFailed, "skip Q 2", `already done, with the result "none"`)
+	j.job(shell.ExitOK, "info Q 2", "State done", "Position 0", "Parent job 1")
+	j.job(shell.ExitOK, "cancel Q 1 --children", "Job 1 is cancelled", "descendants")
+	j.job(6, "wait Q 3")
+	j.job(shell.ExitOK, "cancel Q 2 --children", "already ended as done")
+	j.job(shell.ExitOK, "cancel Q --batch b --children", "State cancelled")
+}
+
+func TestQueueSetsTheKeyPriority(t *testing.T) {
+	t.Parallel()
+	q := startQueueTest(t, "")
+	q.want(shell.ExitOK, "add Q")
+	q.want(shell.ExitFailed, "add Q --key-priority", "exists with --key-priority false, not true", "--key-priority=true")
+	q.want(shell.ExitOK, "edit Q --key-priority=true", "false -> true")
+	q.want(shell.ExitOK, "info Q", "Key priority")
+	q.want(shell.ExitOK, "edit Q --no-key-priority", "true -> false")
+}
+
 func TestQueueSetsTheLimitsOfWorkflows(t *testing.T) {
 	t.Parallel()
 	q := startQueueTest(t, "")

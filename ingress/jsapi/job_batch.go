@@ -83,7 +83,8 @@ type BatchInfoResponse struct {
 	*BatchInfo
 }
 
-// JobFinishRequest is the body of JOB.FINISH, which ends a job that is not running as done. It needs history.
+// JobFinishRequest is the body of JOB.FINISH, which ends a job that is not running as done, and of JOB.SKIP, which
+// counts a dead job as done. Both need history.
 type JobFinishRequest struct {
 	JobRef
 	// Result has at most MaxJobResult bytes.

@@ -61,6 +61,7 @@ const (
 	VerbJobRun        // Holdfast's own
 	VerbJobFinish     // Holdfast's own
 	VerbJobResults    // Holdfast's own
+	VerbJobSkip       // Holdfast's own
 	VerbJobSignal     // Holdfast's own
 	VerbJobDeclare    // Holdfast's own
 	VerbJobSchedule   // Holdfast's own
@@ -128,6 +129,7 @@ var verbRows = [...]verbRow{
 	{VerbJobRun, argsStream, "JOB.RUN", "job_run"},
 	{VerbJobFinish, argsStream, "JOB.FINISH", "job_finish"},
 	{VerbJobResults, argsStream, "JOB.RESULTS", "job_results"},
+	{VerbJobSkip, argsStream, "JOB.SKIP", "job_skip"},
 	{VerbJobSignal, argsStream, "JOB.SIGNAL", "job_signal"},
 	{VerbJobDeclare, argsStream, "JOB.DECLARE", "job_declare"},
 	{VerbJobSchedule, argsStream, "JOB.SCHEDULE", "job_schedule"},

@@ -32,6 +32,7 @@ func TestParseRequest(t *testing.T) {
 		"JOB.CANCEL.S":                 {Verb: VerbJobCancel, Stream: "S"},
 		"JOB.SIGNAL.S":                 {Verb: VerbJobSignal, Stream: "S"},
 		"JOB.RESULTS.S":                {Verb: VerbJobResults, Stream: "S"},
+		"JOB.SKIP.S":                   {Verb: VerbJobSkip, Stream: "S"},
 		"JOB.RUN.S":                    {Verb: VerbJobRun, Stream: "S"},
 		"STREAM.IMPORT.S":              {Verb: VerbStreamImport, Stream: "S"},
 		"STREAM.CANCEL_MOVE.S":         {Verb: VerbStreamCancelMove, Stream: "S"},

@@ -82,6 +82,10 @@ func (e *Engine) handleStreamCall(st *stream, c *request.Call, ac *api.Call) {
 		st.handlePurge(c, ac)
 	case jsapi.VerbStreamRedrive:
 		e.redriveDeadLetters(st, c, ac)
+	case jsapi.VerbJobSkip:
+		if st.queue == nil || !e.deferForDeadLetters(st, c) {
+			st.queue.Call(ac)
+		}
 	case jsapi.VerbStreamRelease, jsapi.VerbJobSignal, jsapi.VerbJobSchedule, jsapi.VerbJobResults,
 		jsapi.VerbJobInfo, jsapi.VerbJobList, jsapi.VerbJobCancel, jsapi.VerbJobRun, jsapi.VerbJobFinish:
 		st.queue.Call(ac)

@@ -30,13 +30,16 @@ func (e *Engine) redriveDeadLetters(st *stream, c *request.Call, ac *api.Call) {
 		ac.Error(deadletter.ErrNotAQueue(st.Config()))
 		return
 	}
-	e.syncDirectory() // the dead-letter stream may have just been created
-	q := st.queue.DeadLetters()
-	target := e.findSibling(&st.Stream, q.TargetName())
-	if target != nil && e.deferUntilLoaded(target, &event{kind: evAPI, call: c}) {
-		return
+	if !e.deferForDeadLetters(st, c) {
+		st.queue.DeadLetters().Redrive(ac, c.Msg.Reply, e.mgr.Clock.Deadline(c.At))
 	}
-	q.Redrive(ac, c.Msg.Reply, e.mgr.Clock.Deadline(c.At))
+}
+
+// deferForDeadLetters reports whether a request about a job queue must wait until its dead-letter stream has loaded.
+func (e *Engine) deferForDeadLetters(st *stream, c *request.Call) bool {
+	e.syncDirectory() // the dead-letter stream may have just been created
+	target := e.findSibling(&st.Stream, st.queue.DeadLetters().TargetName())
+	return target != nil && e.deferUntilLoaded(target, &event{kind: evAPI, call: c})
 }
 
 func (st *stream) resumeRedrive(cursor []byte) error {

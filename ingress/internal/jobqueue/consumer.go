@@ -60,6 +60,7 @@ func (j *jobConsumer) config() jobs.Config {
 		AckWait: cfg.AckWait, MaxDeliver: cfg.MaxDeliver, MaxAckPending: window,
 		RetryBase: settings.RetryBase, RetryMax: settings.RetryMax, TenantMaxRunning: settings.TenantMaxRunning,
 		RateCount: settings.RateCount, RatePeriod: settings.RatePeriod, DeadLetter: j.q.deadLetter,
+		KeyPriority:     j.q.keyPriority,
 		TenantRateCount: settings.TenantRateCount, TenantRatePeriod: settings.TenantRatePeriod,
 		SkipConsumerSeqs: max(j.q.s.Skipped.Last, j.q.steps.Fence()),
 	}

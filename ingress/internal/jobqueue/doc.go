@@ -17,7 +17,8 @@
 //
 // The jobs of a task move to another consumer when a service claims it (services.go).
 //
-// JOB requests read and change jobs at any step (requests.go).
+// JOB requests read and change jobs at any step (requests.go). A running job can publish children (children.go). After a
+// dead job was skipped, the jobs that died because of it are redriven (resume.go).
 //
 // # Packages
 //

@@ -188,3 +188,36 @@ func TestAnOperatorFreesTheKeyOfARemovedJob(t *testing.T) {
 		n.WantError(n.Send("$JS.API.STREAM.RELEASE.P", "", `{"all":true}`), jsapi.CodeBadRequest, "not a job queue")
 	})
 }
+
+func TestAnUrgentJobRaisesTheFirstJobOfItsKey(t *testing.T) {
+	t.Parallel()
+	disturbed(t, func(t *testing.T, n *node, disturb func()) {
+		n.setQueueMetadata(m{jsapi.MetaKeyPriority: "true"})
+		runs := func(seqs ...uint64) {
+			t.Helper()
+			for _, seq := range seqs {
+				got := n.Fetch(1)
+				if len(got) != 1 || n.Seqs(got)[0] != seq {
+					t.Fatalf("got the jobs %v, want %d", n.Seqs(got), seq)
+				}
+				n.confirm(got[0], "+ACK", "")
+			}
+		}
+		publish := func() {
+			n.PublishJob("s.a")
+			n.PublishJob("s.a", jsapi.HdrJobKey, "k", jsapi.HdrJobPriority, "1")
+			n.PublishJob("s.a", jsapi.HdrJobKey, "k", jsapi.HdrJobPriority, "2")
+			n.Replan(func() { n.Publish("s.a", header(jsapi.HdrJobKey, "k", jsapi.HdrJobPriority, "9"), "x") })
+			disturb()
+		}
+		publish()
+		runs(2, 3, 4, 1)
+		publish()
+		n.jobCall("CANCEL", m{"seq": 8})
+		runs(5, 6, 7)
+		publish()
+		n.setQueueMetadata(nil)
+		runs(10, 9, 11, 12) // the job that was raised stays so
+		n.wantJobRows(1)
+	})
+}

@@ -31,6 +31,7 @@ type Queue struct {
 	enqueues    Enqueues
 
 	deadLetter     bool   // a dead-letter stream is set
+	keyPriority    bool   // see jobs.Config
 	deadWaitingFor string // why dead jobs are not moved there
 	loading        bool   // not all consumers are loaded, so none may change: they share keys
 	replacedSince  int64  // when the chain of the job began that the next stored one replaces, or 0
@@ -63,7 +64,7 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	q.workflows = newWorkflows(q)
 	q.control = control.New(control.Env{
 		Stream: st, Rules: q.rules, Index: jobIndex{q}, History: q.history, Waits: &g.waits, Batches: q.workflows.batches,
-		Steps: q.steps,
+		Steps: q.steps, Letters: q.deadLetters,
 	})
 	consumers.NewJobs = func(c consumer.Handle) consumer.Jobs { return newJobConsumer(q, c) }
 	return q
@@ -78,8 +79,9 @@ func (q *Queue) Configure() {
 	q.workflows.configure()
 	q.st.Target.UseIDs(q.history.SeqOfID)
 	q.st.Target.UseReplacer(replacer{q})
-	if deadLetter := q.deadLetters.TargetName() != ""; deadLetter != q.deadLetter {
-		q.deadLetter = deadLetter
+	deadLetter, keyPriority := q.deadLetters.TargetName() != "", q.st.Config().JobQueue().KeyPriority
+	if deadLetter != q.deadLetter || keyPriority != q.keyPriority {
+		q.deadLetter, q.keyPriority = deadLetter, keyPriority
 		for j := range q.allConsumers {
 			j.Configure()
 		}

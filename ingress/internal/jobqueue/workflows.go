@@ -21,6 +21,7 @@ type workflows struct {
 	reader  jobs.LinkReader
 
 	stepping  bool  // a workflowOp is in flight
+	resuming  bool  // a resumeOp is in flight
 	timer     int64 // as set in the group's timers
 	rejectOps int   // that are not done
 }
@@ -62,6 +63,7 @@ func (w *workflows) changed() {
 	if err := w.batches.Err(); err != nil {
 		q.g.Planner.Fatal(fmt.Errorf("job queue %s: %w", q.st.Row.Name, err))
 	}
+	w.continueResuming()
 	at := w.batches.Deadline()
 	if at == jobs.Never || w.stepping || q.st.Gone {
 		at = 0
@@ -164,6 +166,9 @@ func (w *workflows) ended(m *record.Message, job *jobs.Job, j *jobConsumer, info
 		}
 		result := workflow.ResultOf(&final)
 		w.batches.Conclude(links, &result, info.DeadSeq, w.now())
+		if info.Reason == jsapi.JobReasonDependency {
+			w.batches.ResumeLate(links, info.DeadSeq)
+		}
 		w.changed()
 	}
 }

@@ -28,19 +28,23 @@ func batchRequest(name natsclient.Value, lookup *lookupFlags) jsapi.JobInfoReque
 	return jsapi.JobInfoRequest{JobRef: jsapi.JobRef{Batch: string(name), Tenant: string(lookup.Tenant)}}
 }
 
-// requestBatch sends JOB.INFO or JOB.CANCEL for a batch.
-func (q *queue) requestBatch(ctx context.Context, verb jsapi.Verb, req jsapi.JobInfoRequest) (*jsapi.BatchInfo, error) {
-	batch, err := q.Jobs.RequestBatch(ctx, verb, q.name, req)
-	if jsapi.IsCode(err, jsapi.CodeNoMessageFound) {
-		return nil, fmt.Errorf("%s has no batch %q: it has had no member, was forgotten, or needs another --tenant",
-			q.name, req.Batch)
-	}
-	return batch, err
+// requestBatch sends JOB.INFO for a batch.
+func (q *queue) requestBatch(ctx context.Context, req jsapi.JobInfoRequest) (*jsapi.BatchInfo, error) {
+	batch, err := q.Jobs.RequestBatch(ctx, jsapi.VerbJobInfo, q.name, req)
+	return batch, q.explainBatchError(req.Batch, err)
 }
 
-// showBatch sends a request for a batch, and prints the reply.
-func (q *queue) showBatch(ctx context.Context, verb jsapi.Verb, req jsapi.JobInfoRequest) error {
-	batch, err := q.requestBatch(ctx, verb, req)
+func (q *queue) explainBatchError(batch string, err error) error {
+	if jsapi.IsCode(err, jsapi.CodeNoMessageFound) {
+		return fmt.Errorf("%s has no batch %q: it has had no member, was forgotten, or needs another --tenant",
+			q.name, batch)
+	}
+	return err
+}
+
+// showBatch prints the info of a batch.
+func (q *queue) showBatch(ctx context.Context, req jsapi.JobInfoRequest) error {
+	batch, err := q.requestBatch(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -87,7 +91,7 @@ func (c *waitCmd) waitForBatch(ctx context.Context, q *queue, client *natsclient
 	var batch *jsapi.BatchInfo
 	req := batchRequest(c.Batch, &c.Lookup)
 	poll := func(ctx context.Context) (ended bool, err error) {
-		latest, err := q.requestBatch(ctx, jsapi.VerbJobInfo, req)
+		latest, err := q.requestBatch(ctx, req)
 		batch = cmp.Or(latest, batch)
 		return err == nil && batch.Pending == 0, err
 	}
@@ -122,7 +126,7 @@ func batchOutcome(b *jsapi.BatchInfo) error {
 
 // searchBatch visits the selected members or waiters of a batch. The server lists those that have ended too.
 func (c *lsCmd) searchBatch(ctx context.Context, q *queue, now time.Time, visit visitor) error {
-	if _, err := q.requestBatch(ctx, jsapi.VerbJobInfo,
+	if _, err := q.requestBatch(ctx,
 		batchRequest(cmp.Or(c.Batch, c.After), &lookupFlags{Tenant: c.Match.Tenant})); err != nil {
 		return err
 	}

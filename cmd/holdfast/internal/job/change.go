@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// change is what cancel, run or finish does to each job.
+// change is what cancel, run, finish or skip does to each job.
 type change struct {
 	// done completes the sentence "the job was ...".
 	done  string
@@ -28,28 +28,40 @@ func (c *cancelCmd) Run(p *natsclient.Process) error {
 	q := &queue{name: c.Queue, scanLimit: c.Lookup.Scan}
 	if c.Batch != "" {
 		return q.run(p, &c.Client, func(ctx context.Context) error {
-			return q.showBatch(ctx, jsapi.VerbJobCancel, batchRequest(c.Batch, &c.Lookup))
+			req := jsapi.JobCancelRequest{JobRef: batchRequest(c.Batch, &c.Lookup).JobRef, Children: c.Children}
+			batch, err := q.Jobs.RequestBatch(ctx, jsapi.VerbJobCancel, q.name, req)
+			if err != nil {
+				return q.explainBatchError(req.Batch, err)
+			}
+			return q.printBatch(batch)
 		})
 	}
 	cancel := change{done: "cancelled"}
 	wasRunning := make(map[uint64]bool)
 	cancel.apply = func(ctx context.Context, job *jsapi.JobInfo) (_ *jsapi.JobInfo, err error) {
-		if wasRunning[job.Seq] = job.State == jsapi.JobRunning; job.Ended.IsZero() {
-			if job, err = q.request(ctx, jsapi.VerbJobCancel, jsapi.JobRef{Seq: job.Seq}); err != nil {
+		if wasRunning[job.Seq] = job.State == jsapi.JobRunning; job.Ended.IsZero() || c.Children {
+			req := jsapi.JobCancelRequest{JobRef: jsapi.JobRef{Seq: job.Seq}, Children: c.Children}
+			if job, err = q.request(ctx, jsapi.VerbJobCancel, req); err != nil {
 				return nil, err
 			}
 		}
-		if job.State != jsapi.JobCancelled {
+		if job.State != jsapi.JobCancelled && !c.Children {
 			return nil, fmt.Errorf("it has already ended as %s", job.State)
 		}
 		return job, nil
 	}
 	cancel.describe = func(job *jsapi.JobInfo) string {
-		if wasRunning[job.Seq] {
-			return fmt.Sprintf("Job %d is cancelled. It was running; its worker learns that when it next extends the lease.",
-				job.Seq)
+		text := fmt.Sprintf("Job %d is cancelled.", job.Seq)
+		switch {
+		case job.State != jsapi.JobCancelled:
+			text = fmt.Sprintf("Job %d had already ended as %s.", job.Seq, job.State)
+		case wasRunning[job.Seq]:
+			text += " It was running; its worker learns that when it next extends the lease."
 		}
-		return fmt.Sprintf("Job %d is cancelled.", job.Seq)
+		if c.Children {
+			text += " Any descendants are being cancelled."
+		}
+		return text
 	}
 	return q.run(p, &c.Client, func(ctx context.Context) error { return q.changeEach(ctx, c.Jobs, &c.Lookup, cancel) })
 }

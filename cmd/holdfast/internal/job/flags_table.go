@@ -15,6 +15,7 @@ type Command struct {
 	Run    runCmd    `cmd:"" help:"Run waiting jobs now, or at another time. Keys and limits still apply."`
 	Finish finishCmd `cmd:"" help:"End jobs that are not running as done, for example to give an approval."`
 	Signal signalCmd `cmd:"" help:"Send a named value to a job, which continues if it waits for that signal. The first value stays."`
+	Skip   skipCmd   `cmd:"" help:"Count dead jobs as done, remove their dead letters, and let the jobs that died because of them continue."`
 }
 
 // lookupFlags say how a job on the command line is found.
@@ -67,11 +68,12 @@ type waitCmd struct {
 }
 
 type cancelCmd struct {
-	Queue  string                 `arg:"" help:"Name of the queue."`
-	Jobs   names                  `arg:"" optional:"" name:"job" help:"Sequence, Holdfast-Id or Nats-Msg-Id of each job."`
-	Batch  natsclient.Value       `once:"" placeholder:"NAME" help:"Close this batch and cancel all its members."`
-	Lookup lookupFlags            `embed:""`
-	Client natsclient.ClientFlags `embed:""`
+	Queue    string                 `arg:"" help:"Name of the queue."`
+	Jobs     names                  `arg:"" optional:"" name:"job" help:"Sequence, Holdfast-Id or Nats-Msg-Id of each job."`
+	Batch    natsclient.Value       `once:"" placeholder:"NAME" help:"Close this batch and cancel all its members."`
+	Children bool                   `help:"Also cancel the jobs that these have published as children or waited for in a step, to any depth."`
+	Lookup   lookupFlags            `embed:""`
+	Client   natsclient.ClientFlags `embed:""`
 }
 
 type runCmd struct {

@@ -23,7 +23,7 @@ func (c *infoCmd) Run(p *natsclient.Process) error {
 	q := &queue{name: c.Queue, scanLimit: c.Lookup.Scan}
 	return q.run(p, &c.Client, func(ctx context.Context) error {
 		if c.Batch != "" {
-			return q.showBatch(ctx, jsapi.VerbJobInfo, batchRequest(c.Batch, &c.Lookup))
+			return q.showBatch(ctx, batchRequest(c.Batch, &c.Lookup))
 		}
 		job, err := q.find(ctx, string(c.Job), &c.Lookup)
 		if err != nil {
@@ -50,6 +50,12 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	row("Tenant", job.Tenant)
 	row("Key", job.Key)
 	row("Batches", strings.Join(job.Batches, ", "))
+	if job.Position != nil {
+		row("Position", strconv.FormatUint(*job.Position, 10))
+	}
+	if job.Parent != 0 {
+		row("Parent", fmt.Sprint("job ", job.Parent))
+	}
 	row("After", strings.Join(job.After, ", "))
 	row("On failure", job.OnFailure)
 	row("Step waits for", strings.Join(job.Steps, ", "))

@@ -35,6 +35,7 @@ type queueSettings struct {
 	MaxMsgs     *int           `type:"limit" placeholder:"N" help:"Reject publishes while this many jobs are stored. A new queue is unlimited."`
 	MaxBytes    *int           `type:"size-limit" placeholder:"SIZE" help:"Limit the queue and its dead-letter stream to this size each, such as 10GiB. A new queue is unlimited."`
 	MaxPriority *int           `placeholder:"N" help:"Highest priority that publishers may set, 4 to 9. A new queue has 9."`
+	KeyPriority *bool          `negatable:"" help:"Run the first job of a key at the highest priority that waits behind it. Off for a new queue."`
 	Schedules   bool           `help:"Let publishers create schedules, and with that remove any job. This cannot be turned off again. holdfast schedule does not need it."`
 	Atomic      bool           `help:"Allow publishers to enqueue several jobs atomically."`
 	BatchKeep   *time.Duration `placeholder:"DURATION" help:"How long a batch is remembered after its last job, 1m to 366d. A new queue has 7d."`

@@ -206,6 +206,9 @@ func (s *summary) describe(w io.Writer) {
 	if settings.KeyFromSubject {
 		line(w, "Key\tthe subject")
 	}
+	if settings.KeyPriority {
+		line(w, "Key priority\tthe first job of a key runs at the highest priority that waits behind it")
+	}
 	if settings.TenantToken > 0 {
 		line(w, "Tenant\tsubject token %d", settings.TenantToken)
 	}

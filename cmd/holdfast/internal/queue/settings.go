@@ -33,6 +33,11 @@ func (s *queueSettings) apply(old *jsapi.StreamConfig) *jsapi.StreamConfig {
 	cfg.AllowAtomic = cfg.AllowAtomic || s.Atomic
 	setNumber(cfg.Metadata, jsapi.MetaMaxPriority, s.MaxPriority)
 	setNumber(cfg.Metadata, jsapi.MetaMaxBatches, s.MaxBatches)
+	if orZero(s.KeyPriority) {
+		cfg.Metadata[jsapi.MetaKeyPriority] = "true"
+	} else if s.KeyPriority != nil {
+		delete(cfg.Metadata, jsapi.MetaKeyPriority)
+	}
 	if s.BatchKeep != nil {
 		cfg.Metadata[jsapi.MetaBatchKeep] = s.BatchKeep.String()
 	}
@@ -116,6 +121,7 @@ func queueChanges(from, to *jsapi.StreamConfig) []change {
 		{"--max-msgs", limit(from.MaxMsgs), limit(to.MaxMsgs)},
 		{"--max-bytes", exactSize(from.MaxBytes), exactSize(to.MaxBytes)},
 		{"--max-priority", strconv.Itoa(a.MaxPriority), strconv.Itoa(b.MaxPriority)},
+		{"--key-priority", strconv.FormatBool(a.KeyPriority), strconv.FormatBool(b.KeyPriority)},
 		{"--schedules", strconv.FormatBool(from.AllowSchedules), strconv.FormatBool(to.AllowSchedules)},
 		{"--atomic", strconv.FormatBool(from.AllowAtomic), strconv.FormatBool(to.AllowAtomic)},
 		{"--batch-keep", natsclient.Duration(oldKeep), natsclient.Duration(newKeep)},
@@ -140,6 +146,9 @@ func consumerChanges(from, to *jsapi.ConsumerConfig) []change {
 
 // words returns the arguments that make the change.
 func (c change) words() []string {
+	if c.Flag == "--key-priority" {
+		return []string{c.Flag + "=" + c.To}
+	}
 	if c.To == "true" && (c.Flag == "--schedules" || c.Flag == "--atomic") {
 		return []string{c.Flag}
 	}

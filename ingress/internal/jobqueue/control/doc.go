@@ -1,5 +1,4 @@
-// Package control answers the JOB requests of a job queue: INFO, LIST, CANCEL, RUN, FINISH and SIGNAL. Everything runs on
-// the engine's goroutine.
+// Package control answers the JOB requests of a job queue. Everything runs on the engine's goroutine.
 //
 // Each request is an operation of the planner. It reads the planned state, and is answered once that is applied. The
 // state of a stored job comes from an Index, and that of a job that has ended from a History.

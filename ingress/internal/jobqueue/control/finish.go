@@ -7,6 +7,16 @@ import (
 )
 
 func (q *Queue) finish(ac *api.Call) *jsapi.Error {
+	o := new(finishOp)
+	if err := q.decodeFinish(ac, o); err != nil {
+		return err
+	}
+	q.st.SubmitCall(o, ac)
+	return nil
+}
+
+// decodeFinish reads a JOB.FINISH or JOB.SKIP into o.
+func (q *Queue) decodeFinish(ac *api.Call, o *finishOp) *jsapi.Error {
 	var req jsapi.JobFinishRequest
 	if err := q.requireWorkflows(ac.Req.Verb.String()); err != nil {
 		return err
@@ -17,7 +27,7 @@ func (q *Queue) finish(ac *api.Call) *jsapi.Error {
 	if len(req.Result) > jsapi.MaxJobResult {
 		return badRequest(`"result" has %d bytes: use at most %d`, len(req.Result), jsapi.MaxJobResult)
 	}
-	q.st.SubmitCall(&finishOp{jobOp: jobOp{q: q, ac: ac, ref: req.JobRef}, result: req.Result}, ac)
+	o.q, o.ac, o.ref, o.result = q, ac, req.JobRef, req.Result
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
@@ -33,6 +34,8 @@ type Index interface {
 	// CancelTree is CancelBatch for their descendants too, and CancelChildren for the descendants of one job.
 	CancelTree(name jobs.Name)
 	CancelChildren(seq uint64)
+	// Skip counts a job that has ended as dead as done, and starts to redrive the jobs that died because of it.
+	Skip(seq uint64, links jobs.Links, result []byte)
 }
 
 // History is what a queue keeps about its jobs besides their state, as planned. See history.Queue for the methods.
@@ -51,6 +54,7 @@ type Env struct {
 	Rules   jobs.Rules
 	Index   Index
 	History History
+	Letters *deadletter.Queue
 	// Batches is only read.
 	Batches *workflow.Set
 	// Steps is only read.
@@ -96,6 +100,8 @@ func (q *Queue) Call(ac *api.Call) {
 		err = q.signal(ac)
 	case jsapi.VerbJobResults:
 		err = q.results(ac)
+	case jsapi.VerbJobSkip:
+		err = q.skip(ac)
 	case jsapi.VerbJobFinish:
 		err = q.finish(ac)
 	default:

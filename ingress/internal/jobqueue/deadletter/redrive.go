@@ -165,18 +165,26 @@ func (o *redriveOp) moveLetters(s *step) *jsapi.Error {
 			at.causes[cause]++
 			continue
 		}
-		if err := checkRoom(s.to, m, job.Header); err != nil {
+		if err := o.q.moveLetter(s, m, job, steps.Origin{Seq: was, Restart: at.restart}); err != nil {
 			return err
 		}
-		if err := s.store(m, job.Header); err != nil {
-			return err
-		}
-		job.Seq = s.to.Plan().State().LastSeq
-		o.q.jobs.Redriven(was, job)
-		o.q.restore(job.Seq, s.from.Plan(), m, steps.Origin{Seq: was, Restart: at.restart})
-		s.from.Plan().Remove(m.Seq)
 		at.countMoved(job.Seq)
 	}
+	return nil
+}
+
+// moveLetter stores the job that a letter becomes, sets its sequence, and removes the letter.
+func (q *Queue) moveLetter(s *step, letter, job *record.Message, from steps.Origin) *jsapi.Error {
+	if err := checkRoom(s.to, letter, job.Header); err != nil {
+		return err
+	}
+	if err := s.store(letter, job.Header); err != nil {
+		return err
+	}
+	job.Seq = s.to.Plan().State().LastSeq
+	q.jobs.Redriven(from.Seq, job)
+	q.restore(job.Seq, s.from.Plan(), letter, from)
+	s.from.Plan().Remove(letter.Seq)
 	return nil
 }
 

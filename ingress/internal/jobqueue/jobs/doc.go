@@ -5,6 +5,7 @@
 //
 //	Rules.Check, Rules.Read    validate a publish; read the attributes of a stored job
 //	Unique                     the unique names of a queue
+//	Debounces                  the chains of replacements that have a longest delay
 //	Create, Load               a Scheduler for one consumer
 //	Backlog, Index, Indexed    index the jobs that were stored before the consumer was created
 //	Add, Remove, Purge         the stream changed
@@ -17,6 +18,7 @@
 //	Ack, Nak, Term, Extend     a worker replied
 //	TimedOut                   the worker should stop
 //	Replace, Replaced          a newer job takes the place of one that runs
+//	Grants                     a lease may publish children
 //	Snooze, Move               change when a job runs
 //	Describe, Find, ReadySince inspect the jobs
 //	Schedules                  the schedules of a queue and their firings
@@ -32,6 +34,8 @@
 // a list of turns, one for each lane that has entries. All lists are sorted by time, so a delay or a retry is a position
 // in the future and nothing moves when it falls due. Only the owner of a key is in a lane; the other jobs of that key
 // wait in its chain. The position of a new job follows from its message, so it needs no row besides its entry.
+//
+// With Config.KeyPriority the owner is in the lane of the highest priority in its chain; see inherit.go.
 //
 // A key holds across the consumers of a queue. Its owner in one consumer is parked, outside of any lane, while another
 // consumer has a lease on the key or an earlier job of it. The Owner carries these questions between the Schedulers.

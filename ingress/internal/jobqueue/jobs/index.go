@@ -45,7 +45,7 @@ func (s *Scheduler) add(e entry, now int64) {
 	case !s.acquireKey(&e):
 	case s.heldElsewhere(&e):
 		s.park(e)
-	case e.resumed:
+	case e.resumed, e.seq <= s.overlap && s.inherited(&e) != e.lane.priority:
 		s.resume(e, e.at)
 	default:
 		s.enqueue(&e)
@@ -150,6 +150,7 @@ func (s *Scheduler) enqueue(e *entry) {
 // resume puts a job into the resumed list of its lane, at the later of due and now.
 func (s *Scheduler) resume(e entry, due int64) {
 	e.resumed, e.delayed, e.at = true, due > s.clock, max(due, s.clock)
+	s.inherit(&e)
 	s.enqueue(&e)
 }
 

@@ -8,6 +8,7 @@ type keyRow struct {
 	// unless they were indexed during its lease.
 	owner   uint64
 	waiting uint64 // the length of the chain
+	urgency
 }
 
 // keyRow reads the row of a key. A purge deletes that row even if a lease still holds the key.
@@ -20,12 +21,12 @@ func (s *Scheduler) keyRow(key Name) (keyRow, bool) {
 		return keyRow{}, false
 	}
 	d := decoder{rest: value}
-	row := keyRow{d.number(), d.number()}
+	row := keyRow{d.number(), d.number(), d.urgency()}
 	return row, s.decoded(&d, "key")
 }
 
 func (s *Scheduler) putKeyRow(key Name, row keyRow) {
-	s.rows.Put(s.nameKey(kindKey, key), appendUints(s.valueBuf[:0], row.owner, row.waiting))
+	s.rows.Put(s.nameKey(kindKey, key), row.append(appendUints(s.valueBuf[:0], row.owner, row.waiting)))
 }
 
 // acquireKey reports whether a new job may enter its lane. Otherwise it appends the job to the chain of its key.
@@ -35,11 +36,23 @@ func (s *Scheduler) acquireKey(e *entry) bool {
 	}
 	row, held := s.keyRow(e.key)
 	if !held {
-		s.putKeyRow(e.key, keyRow{owner: e.seq})
+		s.putKeyRow(e.key, keyRow{owner: e.seq, urgency: urgency{floor: s.floorOf(e)}})
 		return true
 	}
 	if s.precedeOwner(e, row) {
 		return true
+	}
+	if s.chain(e, row) {
+		s.rerank(row.owner)
+	}
+	return false
+}
+
+// chain appends a job to the chain of its key, and reports whether the owner may now run at a higher priority.
+func (s *Scheduler) chain(e *entry, row keyRow) (raises bool) {
+	highest := row.highest()
+	if e.counted = s.cfg.KeyPriority; e.counted {
+		row.counts[e.lane.priority]++
 	}
 	row.waiting++
 	s.blocked++
@@ -49,7 +62,7 @@ func (s *Scheduler) acquireKey(e *entry) bool {
 	} else {
 		s.rows.Put(key, value)
 	}
-	return false
+	return row.highest() != highest
 }
 
 // releaseKey passes the key that a job owns to the first job in its chain.
@@ -75,7 +88,9 @@ func (s *Scheduler) releaseKey(e *entry) {
 	}
 	s.rows.Delete(s.chainKey(e.key, next.seq))
 	s.blocked--
-	s.putKeyRow(e.key, keyRow{next.seq, row.waiting - 1})
+	row.uncount(&next)
+	row.owner, row.waiting, row.floor = next.seq, row.waiting-1, s.floorOf(&next)
+	s.putKeyRow(e.key, row)
 	if s.heldElsewhere(&next) {
 		s.park(next)
 	} else {
@@ -96,10 +111,15 @@ func (s *Scheduler) unchain(e *entry) bool {
 	chained := (&decoder{rest: value}).entry()
 	s.uncountRedelivered(&chained)
 	row, _ := s.keyRow(e.key)
+	highest := row.highest()
+	row.uncount(&chained)
 	row.waiting--
 	s.blocked--
 	s.dirty = true
 	s.putKeyRow(e.key, row)
 	s.rows.Delete(s.chainKey(e.key, e.seq))
+	if row.highest() != highest {
+		s.rerank(row.owner)
+	}
 	return true
 }

@@ -26,9 +26,10 @@ type modelJob struct {
 	snoozed    bool
 	deliveries uint64
 	reason     Reason
+	inherited  uint8
 }
 
-func (j *modelJob) lane() laneID { return laneID{j.Tenant, j.Priority} }
+func (j *modelJob) lane() laneID { return laneID{j.Tenant, max(j.Priority, j.inherited)} }
 
 type modelLease struct {
 	Job
@@ -224,6 +225,25 @@ func (m *model) prolong(l *modelLease, outage, now int64) bool {
 	return true
 }
 
+// inherit gives a job in a lane the highest priority that waits for its key.
+func (m *model) inherit(j *modelJob, now int64) {
+	was := j.lane()
+	j.inherited = 0
+	for _, o := range m.jobs {
+		if m.cfg.KeyPriority && o.state == blocked && o.Key == j.Key && o.Seq > j.Seq {
+			j.inherited = max(j.inherited, o.Priority)
+		}
+	}
+	if j.lane() == was {
+		return
+	}
+	j.resumed, j.at = true, max(j.at, now)
+	if l, ok := m.lanes[was]; ok {
+		l.requeued = now
+		m.lanes[was] = l
+	}
+}
+
 // update releases the jobs whose key is free, and notes which lanes wait.
 func (m *model) update(now int64) {
 	firsts := func() map[laneID]int64 {
@@ -235,11 +255,17 @@ func (m *model) update(now int64) {
 		}
 		return first
 	}
+	for i := range m.jobs {
+		if j := &m.jobs[i]; j.state == queued {
+			m.inherit(j, now)
+		}
+	}
 	first := firsts()
 	maps.DeleteFunc(m.lanes, func(id laneID, _ modelLane) bool { return first[id] == 0 })
 	for i := range m.jobs {
 		if j := &m.jobs[i]; j.state == blocked && !m.keyHeld(j) {
 			j.state, j.resumed, j.at = queued, true, max(j.at, now)
+			m.inherit(j, now)
 		}
 	}
 	for id, at := range firsts() {
@@ -324,8 +350,10 @@ func (m *model) take(j *modelJob, now int64) {
 	if j.Limits.Timeout > 0 {
 		deadline = now + int64(j.Limits.Timeout)
 	}
+	leased := j.Job
+	leased.Priority = j.lane().priority
 	m.leases = append(m.leases, modelLease{
-		Job: j.Job, consumerSeq: m.deliveredConsumer, deliveries: j.deliveries,
+		Job: leased, consumerSeq: m.deliveredConsumer, deliveries: j.deliveries,
 		end: now + int64(m.cfg.AckWait), start: now, heard: now, deadline: deadline,
 	})
 	m.lanes[j.lane()] = modelLane{resumedNext: !j.resumed}

@@ -44,6 +44,7 @@ func TestRandomOperationsMatchTheModel(t *testing.T) {
 			// Without a buffer, with one that is too small for the rows, and with one that holds them all.
 			r.pool = writeback.NewPool(writeback.Config{Bytes: []int{0, 4 << 10, 1 << 20}[seed%3], MinShare: 1, BusyChanges: 4})
 			r.Scheduler = Create(r.env(), r.settings, 0)
+			r.settings.KeyPriority = seed%2 == 1
 			r.tenants = pick(r.rng, 1, 3, 8)
 			r.configure()
 			r.seal()
@@ -94,7 +95,7 @@ func (r *trial) configure() {
 		MaxAckPending: pick(r.rng, 0, 0, 5), TenantMaxRunning: pick(r.rng, 0, 1, 2),
 		RetryBase: pick(r.rng, 0, 300*time.Millisecond), RetryMax: pick(r.rng, time.Second, time.Hour),
 		RateCount: pick(r.rng, 0, 0, 0, 5, 50), RatePeriod: time.Second, DeadLetter: pick(r.rng, false, true),
-		TenantRateCount: pick(r.rng, 0, 0, 0, 1, 4, 100), TenantRatePeriod: 2 * time.Second,
+		TenantRateCount: pick(r.rng, 0, 0, 0, 1, 4, 100), TenantRatePeriod: 2 * time.Second, KeyPriority: r.settings.KeyPriority,
 	}
 	if r.settings.RetryMax == time.Hour && r.rng.IntN(2) == 0 {
 		r.settings.RetryBase = 20 * time.Second

@@ -137,11 +137,13 @@ type entry struct {
 	deliveries  uint64 // without those that ended in a snooze
 	limits      Limits
 	resumed     bool
-	delayed     bool // at was in the future when the entry was made
-	dead        bool // at is its position in the dead list
-	backoff     bool // its last wait was chosen by the server, and not by a nak
-	parked      bool // it owns its key here, but another consumer holds it
-	snoozed     bool // a delivery has ended in a snooze
+	delayed     bool  // at was in the future when the entry was made
+	dead        bool  // at is its position in the dead list
+	backoff     bool  // its last wait was chosen by the server, and not by a nak
+	parked      bool  // it owns its key here, but another consumer holds it
+	snoozed     bool  // a delivery has ended in a snooze
+	counted     bool  // it is in a chain, and in the urgency of its key
+	raised      uint8 // how far the priority of its lane is above its own
 }
 
 // The flags of an encoded entry.
@@ -157,6 +159,8 @@ const (
 	flagSnoozed
 	flagLimits
 	flagRetry
+	flagCounted
+	flagRaised
 )
 
 func newEntry(job *Job) entry {
@@ -173,6 +177,7 @@ func (e *entry) append(b []byte) []byte {
 	flags := bit(e.resumed, flagResumed) | bit(e.delayed, flagDelayed) | bit(e.dead, flagDead) |
 		bit(e.backoff, flagBackoff) | bit(e.parked, flagParked) |
 		bit(e.snoozed, flagSnoozed) | bit(e.limits != Limits{}, flagLimits) | bit(e.limits.Retry.Set, flagRetry) |
+		bit(e.counted, flagCounted) | bit(e.raised > 0, flagRaised) |
 		bit(e.lane.tenant != none, flagTenant) | bit(e.key != none, flagKey) | bit(e.unique != none, flagUnique)
 	b = appendUints(b, flags, uint64(e.lane.priority), e.seq, uint64(e.at), e.deliveries)
 	for _, name := range [...]Name{e.lane.tenant, e.key, e.unique} {
@@ -185,6 +190,9 @@ func (e *entry) append(b []byte) []byte {
 	}
 	if r := e.limits.Retry; r.Set {
 		b = appendUints(b, uint64(r.Base), uint64(r.Max+1))
+	}
+	if e.raised > 0 {
+		b = appendUints(b, uint64(e.raised))
 	}
 	return b
 }
@@ -208,6 +216,9 @@ func (d *decoder) entry() (e entry) {
 	}
 	if flags&flagRetry != 0 {
 		e.limits.Retry = Retry{Set: true, Base: time.Duration(d.number()), Max: time.Duration(d.number()) - 1}
+	}
+	if e.counted = flags&flagCounted != 0; flags&flagRaised != 0 {
+		e.raised = uint8(d.upTo(uint64(e.lane.priority)))
 	}
 	return e
 }

@@ -158,7 +158,11 @@ func newQueue(t *testing.T, cfg Config) *queue {
 }
 
 func (q *queue) env() Env {
-	return Env{Rows: q.rows, Pool: q.pool, Unique: Unique{q.names}, Owner: q.surroundings, Rand: func(n int64) int64 { return (n - 1) * q.jitter / 4 }}
+	return Env{
+		Rows: q.rows, Pool: q.pool, Unique: Unique{q.names}, Owner: q.surroundings,
+		Rand: func(n int64) int64 { return (n - 1) * q.jitter / 4 },
+		Job:  func(seq uint64) Job { return *q.jobs[seq] },
+	}
 }
 
 func (q *queue) reload() {

@@ -29,6 +29,9 @@ type Config struct {
 	TenantRatePeriod    time.Duration
 	// DeadLetter makes a term leave the job dead instead of removing it.
 	DeadLetter bool
+	// KeyPriority lets the jobs that wait for a key raise the priority of its owner. It applies to those that come while it
+	// is set, and needs feature level 11 and Env.Job.
+	KeyPriority bool
 	// SkipConsumerSeqs is the highest consumer sequence that a worker may know from before a restore.
 	SkipConsumerSeqs uint64
 }
@@ -63,7 +66,7 @@ type Env struct {
 	Stopped func(seq uint64)
 	// Requeued, if set, is called when a lease ends and its job stays in the index. It must not call the Scheduler.
 	Requeued func(seq uint64)
-	// Job returns a stored job. Only Rescan and Transfer need it.
+	// Job returns a stored job, or the zero Job. Only Rescan, Transfer and Config.KeyPriority need it.
 	Job func(seq uint64) Job
 }
 

@@ -175,7 +175,9 @@ func (s *Scheduler) Return(seq, consumerSeq uint64, now int64) {
 	e := l.entry
 	s.uncountDelivery(&e)
 	s.lane(e.lane).resumedNext = e.resumed
-	s.enqueue(&e)
+	if s.enqueue(&e); s.inherited(&e) != e.lane.priority {
+		s.rerank(e.seq)
+	}
 	s.offerKey(e.key)
 }
 

@@ -61,8 +61,8 @@ func (s *Scheduler) precedeOwner(e *entry, row keyRow) bool {
 	} else {
 		s.place(s.dequeue(&later))
 	}
-	row.owner, later.parked = e.seq, false
-	s.putKeyRow(e.key, row)
-	s.acquireKey(&later)
+	row.owner, row.floor = e.seq, s.floorOf(e)
+	later.parked, later.lane.priority, later.raised = false, job.Priority, 0
+	s.chain(&later, row)
 	return true
 }

@@ -10,8 +10,12 @@
 //	CanSuspend, Suspend, EndWait  a running job begins to wait; a request ends a wait
 //	Cancel                        end all members of a batch
 //	Stopping, Stopped             a member leaves the queue while it runs; its lease ends
+//	Adopt                         a running job has published a child
+//	CancelChildren, CancelTree    end the descendants of a job or a batch
+//	At, Conclude, Results         the member at a position; it ends; read what the batch has kept
 //	AddLetter                     a job has become a dead letter
 //	CanRevive, Revive, Correct    a dead letter is redriven, or removed by a late ack
+//	Resume, NextVisit, Blocked    a dead member is skipped; find the letters that it has caused
 //	Deadline, Step                the work that a change leaves behind
 //	Status, Describe, Info, Next  inspect
 //
@@ -26,14 +30,19 @@
 // No publish that names a batch is lost to it. The original of a duplicate joins in its place. A rejected member is
 // remembered until it is published again; until then the batch takes no waiter that needs all members to be done.
 //
-// An idle batch is forgotten after Keep, but not while one of its jobs is a dead letter.
+// A member may have a position, at which the batch keeps its result. A parent holds the batches of its children, and a
+// waiter those with results; see the type tie. A closed batch drops its results when the last of these jobs has ended and
+// has no dead letter. Its positions stay, so that a publisher can still start over.
+//
+// A batch without pending members, waiters or holders is idle. It is forgotten after Keep, but not while one of its jobs is
+// a dead letter.
 //
 // A batch links to its members and waiters until it is forgotten, also to those that have ended. Work that follows these
-// links is a task: to decide waits, to cancel members, or to delete the links. Tasks take turns, and are stored with their
+// links is a task: to decide waits, to cancel members, or to delete results or links. Tasks take turns, and are stored with their
 // position, so the next leader continues them.
 //
 // # Cost
 //
-// Step does about MaxStep row operations, and every other call a few for each batch that its job is in. A queue without
-// batches has no rows, and its jobs read none. The rows are described in docs/contributing/formats.md.
+// Step does about MaxStep row operations, and every other call a few for each batch that its job is in or holds. A queue
+// without batches has no rows, and its jobs read none. The rows are described in docs/contributing/formats.md.
 package workflow

@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -55,7 +56,10 @@ func (m *memRows) DeleteRange(from, to []byte) {
 
 func newSet() (*Set, *memRows) {
 	rows := &memRows{values: map[string][]byte{}}
-	s := New(Env{Rows: rows, Settled: func(jobs.Name) {}, Require: func(string) *jsapi.Error { return nil }})
+	s := New(Env{
+		Rows: rows, Settled: func(jobs.Name) {}, HasLetter: func(uint64) bool { return false },
+		Require: func(string) *jsapi.Error { return nil },
+	})
 	s.Keep, s.Max = time.Minute, 6
 	return s, rows
 }
@@ -65,7 +69,11 @@ func named(texts ...string) []jobs.Batch { return new(jobs.Job).Batches(texts) }
 type modelBatch struct {
 	outcomes          map[uint64]jsapi.JobState // of its members; empty while one is pending
 	closed, cancelled bool
-	used              int64 // when it last had a pending member or a waiter
+	used              int64 // when it last had a pending member, a waiter or a holder
+
+	positions               map[uint64]uint64
+	readers                 map[*modelJob]bool
+	declared, dropped, tree bool
 }
 
 func (b *modelBatch) count(states ...jsapi.JobState) (n uint64) {
@@ -81,6 +89,8 @@ type modelJob struct {
 	links        jobs.Links
 	in, after    []*modelBatch
 	waits        []*modelBatch // nil unless it waits
+	latest       []*modelBatch // of its latest step
+	holds        map[*modelBatch]uint64
 	step, failed bool
 }
 
@@ -107,9 +117,9 @@ type model struct {
 	now  int64
 	last uint64
 
-	batches         map[string]*modelBatch
-	stored, letters map[uint64]*modelJob
-	seen            map[string]int
+	batches              map[string]*modelBatch
+	stored, letters, all map[uint64]*modelJob
+	seen                 map[string]int
 }
 
 func (m *model) names(most int) (texts []string) {
@@ -138,18 +148,23 @@ func (m *model) publish() {
 	in := m.names(2)
 	after := slices.DeleteFunc(m.names(2), func(text string) bool { return slices.Contains(in, text) })
 	links := jobs.Links{Batches: named(in...), After: named(after...), RunOnFailure: m.rng.IntN(3) == 0}
-	count, want := len(m.batches), !slices.Contains(m.find(links.After), nil)
-	for _, b := range m.find(links.Batches) {
-		if b == nil {
-			count++
-		}
-		want = want && (b == nil || !b.closed) && count <= m.set.Max
+	parent := m.refine(&links)
+	if got := m.set.At(links); got != m.holderOf(links) {
+		m.t.Fatalf("position %d of %v is held by job %d", links.Position, in, got)
 	}
+	want := m.holderOf(links) == 0 && m.admits(links, parent)
 	if err := m.set.Admit(links); (err == nil) != want {
 		m.t.Fatalf("publishing in %v after %v: %v", in, after, err)
 	}
-	if want {
-		m.add(links)
+	if !want {
+		return
+	}
+	m.add(links)
+	m.set.Adopt(links)
+	for _, b := range m.find(links.Batches) {
+		if parent != nil && !slices.Contains(parent.in, b) {
+			parent.hold(b, tieChildren|tieResults)
+		}
 	}
 }
 
@@ -157,18 +172,30 @@ func (m *model) add(links jobs.Links) {
 	m.last++
 	for _, b := range links.Batches {
 		if m.batches[b.Text] == nil {
-			m.batches[b.Text] = &modelBatch{outcomes: map[uint64]jsapi.JobState{}}
+			m.batches[b.Text] = newModelBatch()
 		}
 		m.batches[b.Text].outcomes[m.last] = ""
 	}
-	j := &modelJob{links: links, in: m.find(links.Batches), after: m.find(links.After)}
-	m.stored[m.last] = j
+	for _, b := range links.Empty {
+		if m.batches[b.Text] == nil {
+			m.batches[b.Text] = newModelBatch()
+			m.batches[b.Text].declared = true
+		}
+	}
+	j := &modelJob{links: links, in: m.find(links.Batches), after: m.find(links.After), holds: map[*modelBatch]uint64{}}
+	if m.stored[m.last], m.all[m.last] = j, j; links.Positioned {
+		j.in[0].positions[links.Position] = m.last
+	}
 	m.beginWait(j, j.after, m.set.Add(m.last, links, m.now))
 }
 
 func (m *model) beginWait(j *modelJob, batches []*modelBatch, waits bool) {
 	for _, b := range batches {
-		b.closed = true
+		if b.closed = true; b.keeps() && j.step {
+			j.hold(b, tieResults|tieChildren)
+		} else if b.keeps() {
+			j.hold(b, tieResults)
+		}
 	}
 	if j.waits = batches; waits != (j.outlook() != Free) {
 		m.t.Fatalf("job %+v waits: %v", j, waits)
@@ -194,9 +221,16 @@ func (m *model) end(seq uint64, outcome jsapi.JobState) {
 		b.outcomes[seq], b.used = outcome, m.now
 	}
 	m.endWait(j)
-	if delete(m.stored, seq); outcome == jsapi.JobDead {
-		m.letters[seq] = j
+	for b := range j.holds {
+		b.used = m.now
 	}
+	var letter uint64
+	if delete(m.stored, seq); outcome == jsapi.JobDead {
+		m.letters[seq], letter = j, seq
+	} else {
+		m.stopReading(j)
+	}
+	m.set.Conclude(j.links, resultOf(seq, outcome), letter, m.now)
 }
 
 func (m *model) suspend(seq uint64, j *modelJob) {
@@ -215,6 +249,12 @@ func (m *model) suspend(seq uint64, j *modelJob) {
 				j.after[i] = m.batches[b.Text]
 			}
 		}
+		for _, b := range j.latest {
+			if b.count("") > 0 && !slices.Contains(m.find(batches), b) {
+				j.hold(b, tieChildren)
+			}
+		}
+		j.latest = m.find(batches)
 		m.beginWait(j, m.find(batches), m.set.Suspend(seq, batches, m.now))
 	}
 }
@@ -235,6 +275,11 @@ func (m *model) redrive(seq uint64, j *modelJob) {
 		for _, b := range j.in {
 			delete(b.outcomes, seq)
 		}
+		for b, flags := range j.holds {
+			m.stored[m.last].hold(b, flags)
+			delete(b.readers, j)
+		}
+		clear(j.holds)
 	}
 }
 
@@ -285,7 +330,7 @@ func (m *model) step() {
 	}
 }
 
-func (m *model) idle(b *modelBatch) bool { return b.count("") == 0 && m.waiters(b) == 0 }
+func (m *model) idle(b *modelBatch) bool { return b.count("") == 0 && m.waiters(b) == 0 && !m.held(b) }
 
 func (m *model) waiters(b *modelBatch) (n uint64) {
 	for _, j := range m.stored {
@@ -312,7 +357,8 @@ func (m *model) operate() {
 	case op < 70 && letter != nil:
 		m.redrive(dead, letter)
 	case op < 71 && letter != nil:
-		m.set.Correct(letter.links, &jsapi.JobResult{Seq: dead, State: jsapi.JobDone})
+		m.set.Correct(letter.links, resultOf(dead, jsapi.JobDone))
+		m.stopReading(letter)
 		for _, b := range letter.in {
 			b.outcomes[dead] = jsapi.JobDone
 		}
@@ -327,6 +373,8 @@ func (m *model) operate() {
 		m.set.Purge()
 		clear(m.batches)
 		clear(m.stored)
+	case op < 75 && m.last > 0:
+		m.cancelChildren(cmp.Or(seq*m.rng.Uint64N(2), 1+m.rng.Uint64N(m.last)))
 	case op < 78:
 		m.set.Load()
 	case op < 86:
@@ -356,6 +404,7 @@ func (m *model) compare() {
 		if *got != want || got.Ended.IsZero() != (got.Pending > 0) || !slices.Equal(members, slices.Sorted(maps.Keys(b.outcomes))) {
 			m.t.Fatalf("batch %s is %+v with the members %v, want %+v with %v", text, got, members, want, b.outcomes)
 		}
+		m.compareResults(text, b)
 	}
 	for seq, j := range m.stored {
 		if got, _ := m.set.Status(seq); (got == Waiting) != (j.waits != nil) || (got == Failed) != j.failed {
@@ -374,6 +423,7 @@ func TestRandomOperationsMatchAModelAndLeaveNoRows(t *testing.T) {
 		m := &model{
 			t: t, rng: rand.New(rand.NewPCG(seed, run)), now: int64(time.Hour), seen: seen,
 			batches: map[string]*modelBatch{}, stored: map[uint64]*modelJob{}, letters: map[uint64]*modelJob{},
+			all: map[uint64]*modelJob{},
 		}
 		m.set, m.rows = newSet()
 		for range 500 {
@@ -388,8 +438,8 @@ func TestRandomOperationsMatchAModelAndLeaveNoRows(t *testing.T) {
 			t.Fatalf("run %d left the rows %x", run, slices.Sorted(maps.Keys(m.rows.values)))
 		}
 	}
-	if len(seen) != 6 {
-		t.Errorf("the runs did not reach every verdict, a redrive and a forgotten batch: %v", seen)
+	if len(seen) != 8 {
+		t.Errorf("the runs did not reach every verdict, a redrive, descendants, dropped results and a forgotten batch: %v", seen)
 	}
 }
 

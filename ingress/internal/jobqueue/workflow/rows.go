@@ -29,6 +29,7 @@ const (
 	kindStopping
 	kindTies
 	kindResult
+	kindResume
 	kindEnd
 )
 
@@ -175,6 +176,7 @@ const (
 	flagResults // it has positions, or was declared to have no members
 	flagDropped // its results are no longer kept
 	flagTree    // it was cancelled with the descendants of its members
+	flagResumed // its failed members were skipped
 	flagJoined  // it has had a member; only a Preview uses it
 )
 

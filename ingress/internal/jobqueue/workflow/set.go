@@ -32,6 +32,7 @@ type Set struct {
 	err  error
 
 	anyStopping bool // there is a stopping row
+	anyResume   bool // there may be a resume row
 
 	keyBuf   [32]byte
 	valueBuf [96]byte
@@ -50,6 +51,7 @@ func (s *Set) Load() {
 		}
 	}
 	_, _, s.anyStopping = s.rows.Seek([]byte{kindStopping}, []byte{kindStopping + 1})
+	_, _, s.anyResume = s.rows.Seek([]byte{kindResume}, []byte{kindResume + 1})
 }
 
 // Err returns an error that wraps jobs.ErrCorrupt once a row was invalid. The owner must then not commit the changes.

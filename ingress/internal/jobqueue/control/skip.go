@@ -1,0 +1,96 @@
+package control
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+// skipOp is JOB.SKIP. The dead-letter stream has loaded. Repeating it is harmless: a job that is done keeps its result.
+type skipOp struct {
+	finishOp
+	searching bool // Plan has not found the letter of a job without a record yet
+}
+
+func (q *Queue) skip(ac *api.Call) *jsapi.Error {
+	o := new(skipOp)
+	if err := q.decodeFinish(ac, &o.finishOp); err != nil {
+		return err
+	}
+	q.st.SubmitCall(o, ac)
+	return nil
+}
+
+// Plan implements plan.Op.
+func (o *skipOp) Plan(p *plan.Planner) uint64 {
+	q := o.q
+	o.searching = false
+	switch m := o.lookup(); {
+	case q.plan() == nil:
+		return 0
+	case q.st.Config().Sealed:
+		o.err = jsapi.NewError(jsapi.CodeStreamSealed)
+	case o.err != nil:
+		o.skipUnrecorded()
+	case o.info.State == jsapi.JobDone:
+	case o.info.State != jsapi.JobDead:
+		o.err = badRequest("job %d is %s: only a dead job can be skipped", o.info.Seq, o.info.State)
+	case m != nil: // its batches still wait for it
+		o.finishOp.Plan(p)
+	default:
+		o.skipEnded(o.letter(o.info.Seq, o.info.DeadSeq))
+	}
+	return max(q.env.History.DependsOn(), q.env.Letters.DependsOn())
+}
+
+// letter returns the letter with a sequence if it is that of the job.
+func (o *skipOp) letter(job, seq uint64) *deadletter.Letter {
+	if l := o.q.env.Letters.Get(seq); l != nil && l.Job == job {
+		return l
+	}
+	return nil
+}
+
+// skipUnrecorded skips a job whose letter has outlived its record. It leaves the error of the lookup if there is none.
+func (o *skipOp) skipUnrecorded() {
+	q, job := o.q, o.ref.Seq
+	if job == 0 || job > q.plan().State().LastSeq {
+		return
+	}
+	seq, complete := q.env.Letters.Search(job)
+	if o.searching = !complete; o.searching {
+		return
+	}
+	if l := o.letter(job, seq); l != nil {
+		o.info, o.err = &jsapi.JobInfo{Seq: job, Subject: l.Subject, Size: len(l.Payload)}, nil
+		q.env.Rules.DescribeHeaders(o.info, l.Message)
+		o.skipEnded(l)
+	}
+}
+
+// skipEnded skips the dead job that info describes. l is nil if it has no letter.
+func (o *skipOp) skipEnded(l *deadletter.Letter) {
+	q, info, links := o.q, o.info, jobs.RecordLinks(o.info)
+	switch {
+	case l != nil:
+		o.err = q.env.Letters.Remove(l)
+	case info.DeadSeq != 0 && !q.env.Batches.HasFailed(info.Seq, links):
+		o.err = badRequest("the dead letter of job %d was redriven or removed, so there is nothing to skip", info.Seq)
+	}
+	if o.err == nil {
+		q.env.Index.Skip(info.Seq, links, o.result)
+		info.State, info.Result, info.Reason, info.DeadSeq = jsapi.JobDone, o.result, "", 0
+	}
+}
+
+// Done implements plan.Op.
+func (o *skipOp) Done(p *plan.Planner) {
+	if !o.searching {
+		o.jobOp.Done(p)
+		return
+	}
+	next := &skipOp{finishOp: finishOp{jobOp: jobOp{q: o.q, ac: o.ac, ref: o.ref}, result: o.result}}
+	o.q.st.Group.Post(func() { o.q.st.SubmitCall(next, o.ac) })
+}

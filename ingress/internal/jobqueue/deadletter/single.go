@@ -1,0 +1,77 @@
+package deadletter
+
+import (
+	"fmt"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/publish"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// The methods in this file act on single letters, during the Plan of another package's operation.
+
+// Letter is a planned dead letter, with the sequence of its job and the reason of its death.
+type Letter struct {
+	*record.Message
+	Job    uint64
+	Reason string
+}
+
+// Submit plans op once the dead-letter stream has loaded.
+func (q *Queue) Submit(op plan.Op) { q.submit(op) }
+
+// Get returns the letter with a sequence of the dead-letter stream, or nil.
+func (q *Queue) Get(seq uint64) *Letter {
+	from, _ := q.target()
+	if from == nil {
+		return nil
+	}
+	m := from.Plan().Planned(seq)
+	if m == nil {
+		return nil
+	}
+	return &Letter{m, headerNumber(m.Header, jsapi.HdrDeadSequence), headerText(m.Header, jsapi.HdrDeadReason)}
+}
+
+// Search returns the sequence of a job's letter among the newest ones, or 0. Until it is complete, it must be repeated in
+// a later turn.
+func (q *Queue) Search(job uint64) (letter uint64, complete bool) {
+	from, _ := q.target()
+	if from == nil {
+		return 0, true
+	}
+	complete = q.letters.update(from.Plan())
+	return q.letters.byJob[job], complete
+}
+
+// Remove removes a letter that Get has returned.
+func (q *Queue) Remove(l *Letter) *jsapi.Error {
+	from, _ := q.target()
+	if from.Config().DenyDelete || from.Config().Sealed {
+		return jsapi.NewError(jsapi.CodeStreamMsgDeleteFailed,
+			fmt.Sprintf("cannot remove the dead letter: stream %q has deny_delete", from.Row.Name))
+	}
+	from.Plan().Remove(l.Seq)
+	return nil
+}
+
+// RedriveOne redrives a letter that Get has returned. The job is nil if the letter must stay. An error means that the queue
+// has no room for it now.
+func (q *Queue) RedriveOne(p *plan.Planner, out *publish.Appender, l *Letter) (*record.Message, *jsapi.Error) {
+	from, _ := q.target()
+	job, cause := q.jobOf(l.Message, l.Job)
+	if cause != skipNone || from.Config().DenyDelete || q.st.Config().Sealed {
+		return nil, nil
+	}
+	return job, q.moveLetter(newStep(p, from, q.st, out), l.Message, job, steps.Origin{Seq: l.Job})
+}
+
+// DependsOn returns the envelope that the results of these methods depend on.
+func (q *Queue) DependsOn() uint64 {
+	if from, _ := q.target(); from != nil {
+		return max(q.st.DependsOn(), from.DependsOn())
+	}
+	return q.st.DependsOn()
+}

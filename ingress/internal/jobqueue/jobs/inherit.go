@@ -1,0 +1,99 @@
+package jobs
+
+// With Config.KeyPriority, the owner of a key is in the lane of the highest priority in its chain, if that is above its own.
+
+// urgency is the part of a key row that decides that lane. It is zero, and takes no space, without Config.KeyPriority.
+type urgency struct {
+	// floor is at most the owner's own priority. It saves reading the owner for a chain that cannot raise it.
+	floor uint8
+	// counts has the counted jobs of the chain by priority.
+	counts [priorities]uint64
+}
+
+func (u *urgency) highest() uint8 {
+	for p := uint8(priorities - 1); p > u.floor; p-- {
+		if u.counts[p] > 0 {
+			return p
+		}
+	}
+	return u.floor
+}
+
+// uncount follows the removal of a job from the chain.
+func (u *urgency) uncount(e *entry) {
+	if e.counted {
+		e.counted = false
+		u.counts[e.lane.priority]--
+	}
+}
+
+func (u *urgency) append(b []byte) []byte {
+	if *u == (urgency{}) {
+		return b
+	}
+	b = appendUints(b, uint64(u.floor))
+	for p, n := range u.counts {
+		if n > 0 {
+			b = appendUints(b, uint64(p), n)
+		}
+	}
+	return b
+}
+
+// urgency reads the rest of a key row.
+func (d *decoder) urgency() (u urgency) {
+	if len(d.rest) > 0 {
+		u.floor = uint8(d.upTo(priorities - 1))
+	}
+	for len(d.rest) > 0 {
+		p := d.upTo(priorities - 1)
+		u.counts[p] = d.number()
+	}
+	return u
+}
+
+// floorOf returns urgency.floor for a job that becomes the owner of its key.
+func (s *Scheduler) floorOf(e *entry) uint8 {
+	if s.cfg.KeyPriority {
+		return e.lane.priority
+	}
+	return 0
+}
+
+// inherited returns the priority at which the owner of a key should run.
+func (s *Scheduler) inherited(e *entry) uint8 {
+	own := e.lane.priority - e.raised
+	if e.key == (Name{}) || !s.cfg.KeyPriority || s.blocked == 0 {
+		return own
+	}
+	row, _ := s.keyRow(e.key)
+	return max(own, row.highest())
+}
+
+// inherit chooses the lane of a job that is in none.
+func (s *Scheduler) inherit(e *entry) {
+	if priority := s.inherited(e); priority != e.lane.priority {
+		s.place(s.lane(e.lane)) // it may just have left that lane
+		e.lane.priority, e.raised = priority, priority-(e.lane.priority-e.raised)
+	}
+}
+
+// rerank moves the owner of a key to the lane that its chain calls for. One that is running or parked inherits when it
+// returns to a lane.
+func (s *Scheduler) rerank(owner uint64) {
+	if s.leases[owner] != nil {
+		return
+	}
+	e, ok := s.jobRow(owner)
+	if !ok {
+		job := s.readJob(owner)
+		if job.Seq == 0 { // Remove follows
+			return
+		}
+		e = newEntry(&job)
+	}
+	if !e.parked && s.inherited(&e) != e.lane.priority {
+		s.dequeue(&e)
+		s.resume(e, e.at)
+	}
+}

@@ -1,0 +1,97 @@
+package jobqueue
+
+import (
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/publish"
+)
+
+// resumePause is the pause between two attempts to bring a job back into a queue that is full.
+const resumePause = time.Second
+
+func (x jobIndex) Skip(seq uint64, links jobs.Links, result []byte) {
+	w, ack := x.q.workflows, &history.Reply{Result: result}
+	x.q.history.Finish(seq, ack)
+	w.corrected(seq, links, ack)
+	w.batches.Resume(seq, links)
+	w.changed()
+}
+
+// continueResuming plans the next resumeOp in a later turn, if there is work for one.
+func (w *workflows) continueResuming() {
+	if w.batches.Resuming() && !w.resuming && w.q.live() {
+		w.resuming = true
+		w.q.deadLetters.Submit(&resumeOp{w: w})
+	}
+}
+
+// resumeOp is one step of redriving the jobs that died because of a member that has since been skipped.
+type resumeOp struct {
+	plan.OpBase
+	w   *workflows
+	out publish.Appender
+	// What Plan decided.
+	bytes int
+	full  bool
+}
+
+// Plan implements plan.Op.
+func (o *resumeOp) Plan(p *plan.Planner) uint64 {
+	w := o.w
+	o.bytes, o.full = 0, false
+	if !w.q.live() {
+		return 0
+	}
+	for left := workflow.MaxStep; left > 0 && w.batches.Resuming() && o.bytes < plan.StepBytes && !p.Full(); left-- {
+		v, ok := w.batches.NextVisit()
+		if !ok {
+			continue
+		}
+		if o.full = o.visit(p, v) != nil; o.full {
+			break
+		}
+		w.batches.Visited(v)
+	}
+	w.changed()
+	return w.q.deadLetters.DependsOn()
+}
+
+func (o *resumeOp) visit(p *plan.Planner, v workflow.Visit) *jsapi.Error {
+	w := o.w
+	letter := w.q.deadLetters.Get(v.Letter)
+	if letter == nil {
+		return nil
+	}
+	o.bytes += len(letter.Header) + len(letter.Payload)
+	links := w.links(letter.Message)
+	dead := &workflow.Casualty{Seq: letter.Job, Links: links, Dependency: letter.Reason == jsapi.JobReasonDependency}
+	if !w.batches.Blocked(v, dead) {
+		return nil
+	}
+	job, err := w.q.deadLetters.RedriveOne(p, &o.out, letter)
+	if job != nil && err == nil {
+		w.batches.Resume(job.Seq, links)
+	}
+	return err
+}
+
+// Done implements plan.Op.
+func (o *resumeOp) Done(*plan.Planner) {
+	next := func() {
+		o.w.resuming = false
+		o.w.continueResuming()
+	}
+	if o.full {
+		o.w.q.g.Later(resumePause, next)
+	} else {
+		next()
+	}
+}
+
+// Fail implements plan.Op. The next leader continues.
+func (o *resumeOp) Fail(bool) {}

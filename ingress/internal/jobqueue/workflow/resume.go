@@ -1,0 +1,105 @@
+package workflow
+
+import (
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+)
+
+// A batch whose failures were all skipped has a resume row until its dead letters have been visited.
+
+func (s *Set) resumeKey(name jobs.Name) []byte {
+	return append(append(s.keyBuf[:0], kindResume), name[:]...)
+}
+
+// HasFailed reports whether a batch still counts a job that has ended as dead.
+func (s *Set) HasFailed(seq uint64, links jobs.Links) bool {
+	return slices.ContainsFunc(s.memberships(seq, links), func(named jobs.Batch) bool {
+		b, ok := s.batch(named.Name)
+		return ok && b.failed > 0 && s.linked(b.id, Member, seq)
+	})
+}
+
+// Resume follows the Correct of a skipped job, or the Revive of one that Blocked had accepted. The dead letters of its
+// batches are then due for a visit, unless other members have failed.
+func (s *Set) Resume(seq uint64, links jobs.Links) {
+	for _, named := range s.memberships(seq, links) {
+		if b, ok := s.batch(named.Name); ok && b.failed == 0 && s.linked(b.id, Member, seq) {
+			b.flags |= flagResumed
+			s.putBatch(&b)
+			s.visitFrom(&b, b.letter)
+		}
+	}
+}
+
+// ResumeLate follows the AddLetter of a job that died of a dependency. The cause may have been skipped meanwhile.
+func (s *Set) ResumeLate(links jobs.Links, letter uint64) {
+	for _, named := range links.After {
+		if b, _ := s.batch(named.Name); b.flags&flagResumed != 0 && b.failed == 0 {
+			s.visitFrom(&b, letter)
+		}
+	}
+}
+
+func (s *Set) visitFrom(b *batch, letter uint64) {
+	if letter == 0 {
+		return
+	}
+	if value, ok := s.rows.Get(s.resumeKey(b.name)); ok {
+		var from uint64
+		s.decode(value, &from)
+		letter = min(letter, from)
+	}
+	s.rows.Put(s.resumeKey(b.name), s.encode(letter))
+	s.anyResume = true
+}
+
+// Resuming reports whether NextVisit has work to do. It reads no rows.
+func (s *Set) Resuming() bool { return s.anyResume }
+
+// A Visit is a dead letter of a member or waiter of a batch.
+type Visit struct {
+	Letter uint64
+	name   jobs.Name
+}
+
+// NextVisit returns the same Visit until Visited. It returns false if it has only finished a batch, or there is none.
+func (s *Set) NextVisit() (v Visit, ok bool) {
+	key, value, ok := s.rows.Seek([]byte{kindResume}, []byte{kindResume + 1})
+	if s.anyResume = ok; !ok {
+		return v, false
+	}
+	copy(v.name[:], key[1:])
+	s.decode(value, &v.Letter)
+	b, known := s.batch(v.name)
+	if next := s.nextLink(b.id, roleTag, tagLetter|v.Letter); known && b.failed == 0 && next&^tagValue == tagLetter {
+		v.Letter = next & tagValue
+		return v, true
+	}
+	s.rows.Delete(s.resumeKey(v.name))
+	return v, false
+}
+
+// Visited ends a Visit.
+func (s *Set) Visited(v Visit) { s.rows.Put(s.resumeKey(v.name), s.encode(v.Letter+1)) }
+
+// A Casualty is the job of a dead letter.
+type Casualty struct {
+	Seq   uint64
+	Links jobs.Links
+	// Dependency is set if it died without running.
+	Dependency bool
+}
+
+// Blocked reports whether the job of a visited letter died because of the batch, and nothing else would kill it again. A job
+// that waited in a step saw the failure itself, so any death counts.
+func (s *Set) Blocked(v Visit, c *Casualty) bool {
+	b, _ := s.batch(v.name)
+	if !s.linked(b.id, Waiter, c.Seq) || !c.Dependency && has(c.Links.After, v.name) {
+		return false
+	}
+	return c.Links.RunOnFailure || !slices.ContainsFunc(c.Links.After, func(named jobs.Batch) bool {
+		awaited, _ := s.batch(named.Name)
+		return awaited.failed > 0
+	})
+}
