@@ -48,16 +48,19 @@ func TestAQueueAndItsHistoryShareAGroupInEitherOrder(t *testing.T) {
 			t.Fatalf("naming a stream in another group: %v", err)
 		}
 	}
-	// Streams without an existing partner go to the group that has fewer.
-	stray := historyOf("OTHER")
-	stray.Name = "C_HISTORY"
-	create(stray, lettersOf("C", "C_DEAD"))
-	wantOtherGroup(js.CreateStream(ctx, queueWithHistory("C", "C_DEAD")))
-	create(queueWithLetters("C", "C_DEAD"))
-	wantOtherGroup(js.UpdateStream(ctx, queueWithHistory("C", "C_DEAD")))
-	g.must(js.DeleteStream(ctx, "C_HISTORY"))
-	_, err := js.UpdateStream(ctx, queueWithHistory("C", "C_DEAD"))
-	g.must(err)
+	// Streams without an existing partner go to the group that has fewer. D_HISTORY would count as a partner of D_DEAD.
+	withStray := queueWithHistory("D", "D_DEAD")
+	withStray.Metadata[jsapi.MetaHistory] = "OTHER_HISTORY"
+	create(historyOf("OTHER"), lettersOf("D", "D_DEAD"))
+	wantOtherGroup(js.CreateStream(ctx, withStray))
+	create(queueWithLetters("D", "D_DEAD"))
+	wantOtherGroup(js.UpdateStream(ctx, withStray))
+	g.must(js.DeleteStream(ctx, "OTHER_HISTORY"))
+	create(lettersOf("C", "C_DEAD"), queueWithLetters("C", "C_DEAD"))
+	for _, cfg := range []jetstream.StreamConfig{withStray, queueWithHistory("C", "C_DEAD")} {
+		_, err := js.UpdateStream(ctx, cfg)
+		g.must(err)
+	}
 	create(queueWithHistory("A", ""), historyOf("A"), historyOf("B"), queueWithHistory("B", "B_DEAD"), lettersOf("B", "B_DEAD"))
 
 	finish := func(queue string) {
