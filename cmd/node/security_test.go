@@ -52,7 +52,7 @@ func writeLines(t *testing.T, path string, lines ...string) {
 func secretConfig(t *testing.T, id string, secrets ...string) Config {
 	t.Helper()
 	c := nodetest.Config(t)
-	c.NodeID, c.Groups, c.SegmentSize = id, 1, 1<<20
+	c.NodeID, c.Groups, c.SegmentSize, c.ElectAfter = id, 1, 1<<20, 4*time.Second
 	if len(secrets) > 0 {
 		c.ClusterSecretFile = filepath.Join(t.TempDir(), "secret")
 		writeLines(t, c.ClusterSecretFile, secrets...)

@@ -17,7 +17,7 @@ import (
 const codeUnavailable = 10008
 
 // Connect returns a client whose connection ends with the test.
-func Connect(tb testing.TB, url string, options ...nats.Option) jetstream.JetStream { //nolint:ireturn // nats.go's type
+func Connect(tb testing.TB, url string, options ...nats.Option) jetstream.JetStream {
 	tb.Helper()
 	nc, err := nats.Connect(url, append(options, nats.Timeout(stepLimit))...) // a restarted node holds clients back
 	if err != nil {

@@ -81,7 +81,8 @@ func New(tb testing.TB, options Options, ids ...string) *Cluster {
 	for i, id := range ids {
 		configs[i] = c.Config(id)
 	}
-	for i, cfg := range configs { //nolint:gocritic // changes a copy
+	for i := range configs {
+		cfg := &configs[i]
 		for j := range configs {
 			switch other := &configs[j]; {
 			case !options.Gossip && len(ids) > 1:
@@ -95,7 +96,7 @@ func New(tb testing.TB, options Options, ids ...string) *Cluster {
 		} else if len(ids) == 1 && cfg.SerfListen == "" {
 			cfg.RouteListen = ""
 		}
-		c.Add(&cfg)
+		c.Add(cfg)
 	}
 	return c
 }
@@ -125,7 +126,8 @@ func (c *Cluster) Config(id string) node.Config {
 		c.options.Configure(&cfg)
 	}
 	log := c.log.With([]zap.Field{zap.String(nodeField, cfg.NodeID)})
-	cfg.Logger = cfg.Logger.WithOptions(zap.WrapCore(func(own zapcore.Core) zapcore.Core { return zapcore.NewTee(own, log) }))
+	tee := func(own zapcore.Core) zapcore.Core { return zapcore.NewTee(own, log) }
+	cfg.Logger = cfg.Logger.WithOptions(zap.WrapCore(tee))
 	return cfg
 }
 

@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"context"
 	"encoding/json"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
@@ -68,7 +70,17 @@ func TestRequestsAndElectionsAreReported(t *testing.T) {
 		return a.Subject == "$JS.API.STREAM.INFO.Q"
 	})
 
-	apiCall("STREAM.LEADER.STEPDOWN.Q").await(t, js.Conn(), hasCode(0))
+	// A step-down with an unknown outcome may have happened, and a second one could bring the first leader back.
+	poll.For(t, "another leader", func(ctx context.Context) error {
+		if group().Leader != before.Leader {
+			return nil
+		}
+		reply, err := apiCall("STREAM.LEADER.STEPDOWN.Q").send(ctx, js.Conn())
+		if err == nil && reply.Error != nil {
+			return reply.Error
+		}
+		return err
+	})
 	for kind, sub := range map[string]*nats.Subscription{"stream": streams, "consumer": consumers} {
 		a := nextAdvisory(t, sub, func(a *advisory) bool { return a.Leader != "" && a.Leader != before.Leader })
 		if a.Type != "io.nats.jetstream.advisory.v1."+kind+"_leader_elected" || a.Stream != "Q" || len(a.Replicas) != 2 ||

@@ -53,11 +53,11 @@ func metricsOf(t *testing.T, n *testenv.Node) string {
 	return body
 }
 
-// The crash must be the only leader change. So leaders are not balanced, and the test does not run in parallel with
-// others, whose nodes can starve its heartbeats.
-func TestJobsRunInKeyOrderAcrossALeaderCrash(t *testing.T) { //nolint:paralleltest // see above
+// The crash must be the only leader change. So leaders are not balanced, and the cluster keeps its long timeouts.
+func TestJobsRunInKeyOrderAcrossALeaderCrash(t *testing.T) {
+	t.Parallel()
 	const keys, jobs = 5, 100
-	c := testcluster.Start(t, 3, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) {
+	c := testcluster.Start(t, 3, testcluster.Options{Configure: func(cfg *node.Config) {
 		cfg.Groups, cfg.Membership.Balance = 1, time.Hour
 	}})
 	conns := clients(t, c)

@@ -81,7 +81,7 @@ func fillQueues(t *testing.T, js jetstream.JetStream) {
 
 func TestMonitoring(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) {
+	c := testcluster.Start(t, 3, testcluster.Options{Configure: func(cfg *node.Config) {
 		cfg.Groups, cfg.Membership.Balance = 2, time.Hour
 	}})
 	js := clients(t, c)[0]

@@ -33,7 +33,7 @@ func nodeIDs(from, to int) (ids []string) {
 	return ids
 }
 
-// join adds nodes to a running cluster, and waits until they are ready.
+// join adds nodes to a running cluster without --bootstrap-expect, and waits until they are ready.
 func (g *cluster) join(ids ...string) {
 	g.t.Helper()
 	for _, id := range ids {

@@ -141,7 +141,9 @@ func (l *Ledger) RequireStored(tb testing.TB, s jetstream.Stream, count int) {
 
 // LongestPause returns the longest time without an event that began within a period, and when it began. The event of a
 // record is one of its times.
-func LongestPause(records []Record, from, to time.Time, event func(*Record) time.Time) (longest time.Duration, began time.Time) {
+func LongestPause(
+	records []Record, from, to time.Time, event func(*Record) time.Time,
+) (longest time.Duration, began time.Time) {
 	times := []time.Time{from}
 	for i := range records {
 		if at := event(&records[i]); at.After(from) {

@@ -98,7 +98,7 @@ func (l *Ledger) publish(ctx context.Context, send Sender) error {
 		err := l.attempt(context.WithoutCancel(ctx), send, number)
 		if err != nil && l.cfg.Deadline > 0 {
 			if time.Since(first) > l.cfg.Deadline {
-				return fmt.Errorf("message %d on %s was not acknowledged within %v: %w", number, l.cfg.Subject, l.cfg.Deadline, err)
+				return fmt.Errorf("message %d on %s was not acknowledged in time: %w", number, l.cfg.Subject, err)
 			}
 			<-time.After(retryPause)
 			continue
@@ -164,7 +164,7 @@ func (l *Ledger) attempt(ctx context.Context, send Sender, number int) error {
 }
 
 func (l *Ledger) payload(number int) []byte {
-	payload := binary.BigEndian.AppendUint64(nil, uint64(number)) //nolint:gosec // never negative
+	payload := binary.BigEndian.AppendUint64(nil, uint64(number))
 	if l.cfg.Body != nil {
 		payload = append(payload, l.cfg.Body(number)...)
 	}
@@ -177,7 +177,7 @@ func (l *Ledger) identify(m jetstream.Msg, count int) (number int, sequence uint
 	if err != nil || len(m.Data()) < numberBytes {
 		return 0, 0, false
 	}
-	number = int(binary.BigEndian.Uint64(m.Data())) //nolint:gosec // checked below
+	number = int(binary.BigEndian.Uint64(m.Data()))
 	return number, meta.Sequence.Stream, number >= 0 && number < count && slices.Equal(m.Data(), l.payload(number))
 }
 
