@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -158,7 +159,8 @@ func TestClaimedJobsThatRunCanBeCancelledAndReplaced(t *testing.T) {
 
 func TestDeclareRejectsConflictingServices(t *testing.T) {
 	t.Parallel()
-	inWorld(t, Config{}, func(t *testing.T, n *node) {
+	level := leader.JobSafetyLevel
+	inWorld(t, Config{FeatureLevel: func() int { return level }}, func(t *testing.T, n *node) {
 		reject := func(body, want string) {
 			t.Helper()
 			got := ingresstest.Request[jsapi.DeclareResponse](n.Node, "JOB.DECLARE.S", body)
@@ -179,12 +181,15 @@ func TestDeclareRejectsConflictingServices(t *testing.T) {
 		n.wantJobsOf("workers", n.PublishJob("s.acme.c").Seq)
 		reject(`{"service":"U","tasks":["c","a.b"]}`, "holdfast queue service rm S V")
 		reject(`{"service":"workers","tasks":["a.b"]}`, "holdfast queue service rm S V")
+		reject(`{"service":"U","tasks":["c`+strings.Repeat(`","c`, 1000)+`"]}`, "name 1 to 1000")
 		reject(`{"service":"U"}`, "name 1 to 1000")
 		reject(`{"tasks":["c"]}`, `invalid "service"`)
 		reject(`{"service":"U","tasks":["c.*"]}`, "invalid task")
 		if names := must[jsapi.ConsumerNamesResponse](n, "CONSUMER.NAMES.S", nil).Consumers; len(names) != 2 {
 			t.Errorf("the consumers are %v", names)
 		}
+		level--
+		reject(`{}`, "feature level")
 	})
 }
 
