@@ -61,7 +61,7 @@ func (s *Scheduler) precedeOwner(e *entry, row keyRow) bool {
 	} else {
 		s.place(s.dequeue(&later))
 	}
-	row.owner, row.floor = e.seq, s.floorOf(e)
+	row.owner, row.floor, e.resumed = e.seq, s.floorOf(e), true // only a resumed job inherits a priority
 	later.parked, later.lane.priority, later.raised = false, job.Priority, 0
 	s.chain(&later, row)
 	return true
