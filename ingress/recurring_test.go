@@ -152,7 +152,8 @@ func TestDeclaringAScheduleAgainKeepsAnOverdueFiring(t *testing.T) {
 	inWorld(t, Config{AgesTrusted: func(uint32) bool { return trusted.Load() }}, func(_ *testing.T, n *node) {
 		n.CreateStream(m{"retention": "workqueue", "allow_msg_schedules": true, "allow_msg_ttl": true, "metadata": m{jsapi.MetaJobs: "true"}})
 		n.Publish("s.plan", scheduled("* * * * *"), "x")
-		pass(61 * time.Second) // timers wait for the clock to be trusted
+		n.PublishJob("s.expiring", jsapi.HdrTTL, "1s")
+		pass(61 * time.Second) // the timers from that TTL on wait for the clock to be trusted
 		n.Publish("s.plan", scheduled("* * * * *"), "x")
 		n.wantFirings(0, 0, 0)
 		trusted.Store(true)

@@ -112,6 +112,17 @@ func TestNamedScheduleSkipsPausesRunsAndEnds(t *testing.T) {
 	})
 }
 
+func TestSchedulesFireWhileExpiryIsPausedUntilATTLIsDue(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{AgesTrusted: func(uint32) bool { return false }}, func(_ *testing.T, n *node) {
+		n.CreateJobQueue(m{"allow_msg_ttl": true}, nil)
+		n.changeSchedule(everyMinute(m{"overlap": true}))
+		n.PublishJob("s.b", jsapi.HdrTTL, "150s")
+		pass(5 * time.Minute)
+		n.WantStored(1, 2, 3, 4)
+	})
+}
+
 func TestPublishersCannotChangeNamedSchedules(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {

@@ -52,7 +52,7 @@ func (m *messageTimers) Due(now int64) {
 	case t.st.Gone:
 	case !t.loaded:
 		t.load()
-	case !t.timersMayFire():
+	case t.timersWait(now):
 		m.notBefore = now + untrustedWait
 		m.set(m.notBefore)
 	default:
@@ -61,10 +61,34 @@ func (m *messageTimers) Due(now int64) {
 	}
 }
 
-// timersMayFire is false while the clock is in doubt and a timer could delete a message. Schedules alone do not wait.
-// No timer fires during an import, because a marker or a firing would take a sequence.
-func (t *Tasks) timersMayFire() bool {
-	return !t.st.Target.Import.Open() && (!t.st.Config().AllowMsgTTL || t.runner.agesTrusted())
+// fireUntil returns the time up to which timers may fire. It is before now while the clock is in doubt and a timer could
+// delete a message; a job queue then fires the schedules that precede its first TTL. No timer fires during an import, because
+// a marker or a firing would take a sequence.
+func (t *Tasks) fireUntil(now int64) int64 {
+	s := t.st.Plan()
+	switch cfg := t.st.Config(); {
+	case s == nil || t.st.Target.Import.Open():
+		return 0
+	case !cfg.AllowMsgTTL || t.runner.agesTrusted():
+		return now
+	case !cfg.IsJobQueue():
+		return 0
+	}
+	unread, more := s.ScanTimers(record.Timer{}, func(timer record.Timer) {
+		if timer.Kind == publish.TimerTTL {
+			now = min(now, timer.At-1)
+		}
+	})
+	if more {
+		return min(now, unread.At-1)
+	}
+	return now
+}
+
+// timersWait reports whether the earliest timer is due and may not fire.
+func (t *Tasks) timersWait(now int64) bool {
+	until := t.fireUntil(now)
+	return until == 0 || until < now && until < t.st.Plan().NextTimer()
 }
 
 // timerOp fires a bounded number of timers.
@@ -83,11 +107,11 @@ func (o *timerOp) Plan(p *plan.Planner) uint64 {
 	o.out.Begin(p, t.st.Target)
 	o.now, o.moved, o.fired = p.Now(), false, [outcomes]uint64{}
 	s := t.st.Plan()
-	if s == nil || t.st.Gone || !t.timersMayFire() {
+	if s == nil || t.st.Gone {
 		return 0
 	}
 	before, step := s.NextTimer(), newStep(s, timerStep)
-	s.FireTimers(o.now, step.spent, func(timer record.Timer, m *record.Message) {
+	s.FireTimers(t.fireUntil(o.now), step.spent, func(timer record.Timer, m *record.Message) {
 		step.count(m)
 		switch timer.Kind {
 		case publish.TimerTTL:
