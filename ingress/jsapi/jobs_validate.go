@@ -268,7 +268,8 @@ func CheckJobConsumerUpdate(stream *StreamConfig, old, n *ConsumerConfig) *Error
 	case old.IsService() != n.IsService():
 		return ErrInvalidConfig(fmt.Sprintf("consumer metadata %q can not change; delete the consumer first", MetaService))
 	case removed || len(after) > len(before) && !old.IsService():
-		return ErrInvalidConfig("a consumer of a job queue can not change its filter subjects; delete it and create a new one")
+		return ErrInvalidConfig(
+			"a consumer of a job queue can not change its filter subjects; delete it and create a new one")
 	}
 	return nil
 }

@@ -31,9 +31,11 @@ func (a *Appender) Schedule(s *plan.Stream, req *jsapi.ScheduleRequest) (reply j
 		reply.Seq, err = a.runSchedule(s, old)
 	case schedule.IsPaused(subject, old.Header) == (req.Action == jsapi.SchedulePause):
 	case req.Action == jsapi.SchedulePause:
-		a.replaceSchedule(s, a.newSchedule(subject, jsapi.HeaderSet(old.Header, schedule.HdrPaused, "true"), old.Payload), old)
+		header := jsapi.HeaderSet(old.Header, schedule.HdrPaused, "true")
+		a.replaceSchedule(s, a.newSchedule(subject, header, old.Payload), old)
 	default:
-		a.replaceSchedule(s, a.newSchedule(subject, jsapi.HeaderRemove(old.Header, schedule.HdrPaused), old.Payload), old)
+		header := jsapi.HeaderRemove(old.Header, schedule.HdrPaused)
+		a.replaceSchedule(s, a.newSchedule(subject, header, old.Payload), old)
 	}
 	reply.Name, reply.Changed = req.Name, reply.Changed || s.State().LastSeq > last
 	if m := lastMessage(s, subject); m != nil {

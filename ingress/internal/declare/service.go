@@ -45,8 +45,8 @@ func FilterOf(queue *jsapi.StreamConfig, task string) (string, *jsapi.Error) {
 	}
 	filter := strings.Join(tokens, ".")
 	if queue.SubjectTransform == nil && !jsapi.SubjectListsOverlap([]string{filter}, queue.Subjects) {
-		return "", badRequest(`queue %s does not take %s, the subject of task %q; add it with "holdfast queue edit --subjects"`,
-			queue.Name, filter, task)
+		return "", badRequest(`queue %s does not take %s, the subject of task %q; `+
+			`add it with "holdfast queue edit --subjects"`, queue.Name, filter, task)
 	}
 	return filter, nil
 }
@@ -56,7 +56,9 @@ func FilterOf(queue *jsapi.StreamConfig, task string) (string, *jsapi.Error) {
 func WithFilters(service string, from *jsapi.ConsumerConfig, filters []string) (*jsapi.ConsumerConfig, *jsapi.Error) {
 	cfg := from.Clone()
 	cfg.Name, cfg.Durable = service, service
-	cfg.FilterSubject, cfg.FilterSubjects = "", slices.Compact(slices.Sorted(slices.Values(slices.Concat(from.Filters(), filters))))
+	filters = slices.Concat(from.Filters(), filters)
+	slices.Sort(filters)
+	cfg.FilterSubject, cfg.FilterSubjects = "", slices.Compact(filters)
 	if len(cfg.FilterSubjects) > maxTasks {
 		return nil, badRequest("service %q would have more than %d tasks: split it", service, maxTasks)
 	}
@@ -69,8 +71,8 @@ func WithFilters(service string, from *jsapi.ConsumerConfig, filters []string) (
 
 // ErrClaimed returns the error for a task whose jobs another consumer takes.
 func ErrClaimed(queue, task, other string) *jsapi.Error {
-	return badRequest(`task %[2]q of queue %[1]s belongs to %[3]q: remove the task here, or stop the workers of %[3]q and run `+
-		`"holdfast queue service rm %[1]s %[3]s"`, queue, task, other)
+	return badRequest(`task %[2]q of queue %[1]s belongs to %[3]q: remove the task here, or stop the workers of %[3]q `+
+		`and run "holdfast queue service rm %[1]s %[3]s"`, queue, task, other)
 }
 
 // ErrNoDefault returns the error for a queue whose consumers leave no room for a default one.

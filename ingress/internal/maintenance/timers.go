@@ -62,8 +62,8 @@ func (m *messageTimers) Due(now int64) {
 }
 
 // fireUntil returns the time up to which timers may fire. It is before now while the clock is in doubt and a timer could
-// delete a message; a job queue then fires the schedules that precede its first TTL. No timer fires during an import, because
-// a marker or a firing would take a sequence.
+// delete a message; a job queue then fires the schedules that precede its first TTL. No timer fires during an import,
+// because a marker or a firing would take a sequence.
 func (t *Tasks) fireUntil(now int64) int64 {
 	s := t.st.Plan()
 	switch cfg := t.st.Config(); {

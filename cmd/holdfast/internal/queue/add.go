@@ -194,9 +194,9 @@ func (a *addCmd) create(ctx context.Context, c *client, have *parts) (err error)
 	}
 	if have.Consumer == nil {
 		info, err := a.createConsumer(ctx, c)
-		if jsapi.IsCode(err, jsapi.CodeConsumerWQMultipleUnfiltered) {
-			return fmt.Errorf("creating consumer %q: %w; to give it some of the tasks, run: %s", a.consumerConfig().Durable, err,
-				c.CommandLine("holdfast", "queue", "service", "add", a.Name, a.consumerConfig().Durable, "TASK"))
+		if a.Consumer != "" && jsapi.IsCode(err, jsapi.CodeConsumerWQMultipleUnfiltered) {
+			return fmt.Errorf("creating consumer %q: %w; to give it some of the tasks, run: %s", a.Consumer, err,
+				c.CommandLine("holdfast", "queue", "service", "add", a.Name, a.Consumer, "TASK"))
 		}
 		if err != nil {
 			return fmt.Errorf("creating consumer %q: %w"+repeat, a.consumerConfig().Durable, err)

@@ -31,7 +31,7 @@ func (a *scheduleAddCmd) headers() (map[string]string, error) {
 	for _, header := range a.Header {
 		name, value, ok := strings.Cut(header.text, ":")
 		if _, repeated := headers[name]; !ok || repeated {
-			return nil, fmt.Errorf("--header: %.64q is invalid or repeated; give each header once, as NAME:VALUE", header.text)
+			return nil, fmt.Errorf("--header: %.64q is invalid or repeated; give each once, as NAME:VALUE", header.text)
 		}
 		headers[name] = strings.TrimSpace(value)
 	}
@@ -106,7 +106,8 @@ func (s *scheduleRef) change(
 		if err != nil {
 			return err
 		}
-		reply, err := natsclient.Request[*jsapi.ScheduleResponse](ctx, c.Client, c.Subject(jsapi.VerbJobSchedule, s.Queue), req)
+		reply, err := natsclient.Request[*jsapi.ScheduleResponse](ctx, c.Client,
+			c.Subject(jsapi.VerbJobSchedule, s.Queue), req)
 		if err != nil {
 			return err
 		}

@@ -67,7 +67,7 @@ func (r *serviceRmCmd) Run(p *natsclient.Process) error {
 			return err
 		}
 		return c.Print(reply, func(w io.Writer) {
-			line(w, "Removed service %s. Its jobs stay in %s, for the consumer without filters or another service.", name, queue)
+			line(w, "Removed service %s. Its jobs stay in %s, for the default consumer or another service.", name, queue)
 		})
 	})
 }
