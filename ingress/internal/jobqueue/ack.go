@@ -169,7 +169,12 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 		}
 		j.markDead(o.seq)
 	case jobs.Unknown: // a reply would confirm an ack that had no effect
-		o.silent = o.seq > s.State().LastSeq || s.Planned(o.seq) != nil
+		m := s.Planned(o.seq)
+		if m != nil && j.hasServices() && j.q.consumerOf(m.Subject) != j { // it has moved since its lease expired
+			o.result.Outcome = jobs.LeaseLost
+		} else {
+			o.silent = o.seq > s.State().LastSeq || m != nil
+		}
 	default:
 	}
 	j.changed()

@@ -61,6 +61,7 @@ func TestServiceTakesStoredJobsWithTheirAttemptsAndTimes(t *testing.T) {
 		pass(5 * time.Minute) // the worker of job 3 has died, and nobody pulls from W
 		n.wantJobIn(3, "V", jsapi.JobReady, 1)
 		n.WantCounts(jsapi.JobCounts{})
+		n.confirm(running[2], "", jsapi.ReplyErrLeaseLost)
 
 		must[jsapi.SuccessResponse](n, "CONSUMER.DELETE.S.V", nil)
 		n.WantJobs(1, 3)
