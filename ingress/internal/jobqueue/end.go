@@ -30,6 +30,7 @@ func (q *Queue) Removed(m *record.Message) { q.ended(m, &cause{state: jsapi.JobC
 
 // ended plans everything that follows from the removal of a job or a schedule. Only a full purge bypasses it.
 func (q *Queue) ended(m *record.Message, why *cause) {
+	q.steps.Trim(q.s.State().FirstSeq)
 	job, ok := q.rules.Read(m)
 	if !ok {
 		q.schedules().Remove(m.Seq)

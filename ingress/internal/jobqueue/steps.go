@@ -15,10 +15,11 @@ func (j *jobConsumer) resumeWait(job *jobs.Job, now int64) {
 	}
 }
 
-// fenceRuns precedes the deletion of the consumer. It keeps the runs that lose their leases from writing checkpoints.
+// fenceRuns precedes the deletion of the consumer. It keeps the earlier runs of stored jobs from writing checkpoints.
 func (j *jobConsumer) fenceRuns() {
-	if j.sched.Interrupts() && j.q.history.On() && j.q.g.hasLevel(leader.JobSafetyLevel) {
-		j.q.steps.RaiseFence(j.sched.Info().DeliveredConsumer)
+	q, in := j.q, j.sched.Info()
+	if q.history.On() && in.DeliveredStream >= q.s.State().FirstSeq && q.g.hasLevel(leader.JobSafetyLevel) {
+		q.steps.RaiseFence(in.DeliveredConsumer, in.DeliveredStream)
 	}
 }
 

@@ -218,7 +218,7 @@ func TestCheckpointsSignalsAndWaitsFollowTheirModel(t *testing.T) {
 					}
 				}
 				n.wantLetterRows(0)
-				n.wantJobRows(2) // the consumer's state, and the fence of its predecessors
+				n.wantJobRows(1)
 			})
 		})
 	}

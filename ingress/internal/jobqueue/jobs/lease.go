@@ -111,15 +111,6 @@ func (s *Scheduler) ReportOrphans() {
 	}
 }
 
-// Interrupts reports whether deleting the consumer would end the lease of a job that can then run again.
-func (s *Scheduler) Interrupts() bool {
-	l := s.oldest
-	for l != nil && (l.gone || l.replaced) {
-		l = l.newer
-	}
-	return l != nil
-}
-
 // orphan records that the job of a lease has left the stream.
 func (s *Scheduler) orphan(l *lease) {
 	if !l.gone {

@@ -11,7 +11,7 @@
 //	Export, Import, Latest        a job becomes a dead letter, is redriven, and is found by an earlier sequence
 //	Describe, Details, Summarize  inspect
 //	End, Purge                    jobs leave the queue
-//	Fence, RaiseFence             keep the deliveries of a deleted consumer apart from those of its successor
+//	Fence, RaiseFence, Trim       keep the deliveries of a deleted consumer apart from those of its successor
 //
 // A Store follows the planned state and writes its rows at once. Its owner calls Reload after a plan rebuild. The rows
 // belong to the queue, so they outlast its consumers. They are described in docs/contributing/formats.md.

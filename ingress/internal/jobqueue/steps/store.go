@@ -17,6 +17,7 @@ type Store struct {
 	count   uint64 // of the jobs that have a head
 	highest uint64 // no job above it has one
 	fence   uint64
+	fenced  uint64 // the highest job that the fence protects
 }
 
 // Load returns the Store of a queue's rows.
@@ -30,7 +31,7 @@ func Load(rows jobs.Rows) *Store {
 func (s *Store) Reload() {
 	value, _ := s.rows.Get([]byte{kindState})
 	r := reader(value)
-	s.count, s.highest, s.fence = r.number(), r.number(), r.number()
+	s.count, s.highest, s.fence, s.fenced = r.number(), r.number(), r.number(), r.number()
 }
 
 func (s *Store) saveState() {
@@ -40,7 +41,7 @@ func (s *Store) saveState() {
 	if s.count == 0 && s.fence == 0 {
 		s.rows.Delete([]byte{kindState})
 	} else {
-		s.rows.Put([]byte{kindState}, appendNumbers(nil, s.count, s.highest, s.fence))
+		s.rows.Put([]byte{kindState}, appendNumbers(nil, s.count, s.highest, s.fence, s.fenced))
 	}
 }
 
@@ -180,9 +181,9 @@ func (s *Store) End(seq uint64) {
 
 // Purge forgets all jobs.
 func (s *Store) Purge() {
-	if s.count > 0 {
+	if s.count > 0 || s.fence > 0 {
 		s.rows.DeleteRange([]byte{kindHead}, []byte{kindState})
-		s.count = 0
+		s.count, s.fence, s.fenced = 0, 0, 0
 		s.saveState()
 	}
 }
@@ -191,10 +192,18 @@ func (s *Store) Purge() {
 // otherwise repeat the ack subject of a run that has lost its lease.
 func (s *Store) Fence() uint64 { return s.fence }
 
-// RaiseFence takes the last consumer sequence of a consumer that is deleted.
-func (s *Store) RaiseFence(consumerSeq uint64) {
-	if consumerSeq > s.fence {
-		s.fence = consumerSeq
+// RaiseFence takes the last consumer sequence and the highest delivered job of a consumer that is deleted.
+func (s *Store) RaiseFence(consumerSeq, job uint64) {
+	if consumerSeq > 0 {
+		s.fence, s.fenced = max(s.fence, consumerSeq), max(s.fenced, job)
+		s.saveState()
+	}
+}
+
+// Trim removes the fence once its jobs have left. first is the first sequence of the queue.
+func (s *Store) Trim(first uint64) {
+	if s.fence > 0 && first > s.fenced {
+		s.fence, s.fenced = 0, 0
 		s.saveState()
 	}
 }
