@@ -73,7 +73,9 @@ var ourImports = []importRow{
 	{pkg: jobQueue + "/coalesce", listsSiblings: true, may: []string{"ingress/jsapi"}},
 	{pkg: jobQueue + "/jobs", listsSiblings: true, may: []string{jobQueue + "/writeback", "ingress/jsapi", "storage/record"}},
 	{pkg: jobQueue + "/steps", listsSiblings: true, may: []string{jobQueue + "/jobs", "ingress/jsapi", "storage/record"}},
-	{pkg: jobQueue + "/workflow", listsSiblings: true, may: []string{jobQueue + "/jobs", "ingress/jsapi", "storage/record"}},
+	{pkg: jobQueue + "/workflow", listsSiblings: true, may: []string{
+		jobQueue + "/steps", jobQueue + "/jobs", "ingress/jsapi", "storage/record",
+	}},
 	{pkg: "ingress/internal/directory", may: []string{"ingress/internal/subjecttree", "ingress/jsapi", "storage/record"}},
 	{pkg: "ingress/internal/leader", listsSiblings: true, may: engineShared},
 	{pkg: "ingress/internal/maintenance", listsSiblings: true, may: append([]string{"ingress/internal/leader"}, engineShared...)},
