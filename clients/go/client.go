@@ -91,7 +91,9 @@ func wrap[T any](ctx context.Context, middleware []Middleware, pick func(Middlew
 ) error {
 	for i, m := range middleware {
 		if around := pick(m); around != nil {
-			return around(ctx, value, func(ctx context.Context) error { return wrap(ctx, middleware[i+1:], pick, value, next) })
+			return around(ctx, value, func(ctx context.Context) error {
+				return wrap(ctx, middleware[i+1:], pick, value, next)
+			})
 		}
 	}
 	return next(ctx)

@@ -57,7 +57,9 @@ type Outcome[A, R any] struct {
 //
 // It always returns one outcome per item, because a job that fails does not affect the others. The error is nil if
 // all succeeded, and otherwise wraps the first failure.
-func (t *Task[A, R]) EnqueueMany(ctx context.Context, c *Client, items []Item[A], options ...Option) ([]Outcome[A, R], error) {
+func (t *Task[A, R]) EnqueueMany(
+	ctx context.Context, c *Client, items []Item[A], options ...Option,
+) ([]Outcome[A, R], error) {
 	jobs := newRequests(len(items))
 	for i := range items {
 		t.prepare(jobs[i], &items[i].Args, options, items[i].Options)
@@ -84,7 +86,8 @@ func newRequests(count int) []*Request {
 // An OutboxRow has the columns subject, headers and payload_text of the table that "holdfast outbox" relays.
 type OutboxRow struct{ Subject, Headers, PayloadText string }
 
-// OutboxRow returns a job as a row for the application's own INSERT. The job then exists exactly if that transaction commits.
+// OutboxRow returns a job as a row for the application's own INSERT. The job then exists exactly if that transaction
+// commits.
 func (t *Task[A, R]) OutboxRow(ctx context.Context, c *Client, args A, options ...Option) (OutboxRow, error) {
 	job := &Request{}
 	t.prepare(job, &args, options)
@@ -199,5 +202,6 @@ func firstFailure(jobs []*Request) error {
 	case len(jobs) == 1:
 		return jobs[0].err
 	}
-	return fmt.Errorf("%d of %d jobs failed; item %d: %w", len(jobs)-len(withoutFailed(jobs)), len(jobs), first, jobs[first].err)
+	count := len(jobs) - len(withoutFailed(jobs))
+	return fmt.Errorf("%d of %d jobs failed; item %d: %w", count, len(jobs), first, jobs[first].err)
 }

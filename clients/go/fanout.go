@@ -53,7 +53,8 @@ func (t *Task[A, R]) startChildren(ctx context.Context, parent *Job, step savedS
 			step.Name, t.template.Queue, parent.Queue)
 	}
 	if len(items) != step.Count {
-		return permanentf("step %q began with %d items, and now has %d; compute them in a Step", step.Name, step.Count, len(items))
+		return permanentf("step %q began with %d items, and now has %d; compute them in a Step",
+			step.Name, step.Count, len(items))
 	}
 	children, err := t.members(step.Batch, items, []Option{optionFunc(func(child *Request) {
 		if child.headers = child.headers.with(hdrParent, parent.ackSubject).without(hdrTenant); parent.Tenant != "" {
@@ -112,7 +113,7 @@ func (t *Task[A, R]) FanOut(ctx context.Context, c *Client, items []A, options .
 	}
 	return optionFunc(func(job *Request) {
 		if join.apply(job); job.Queue != t.template.Queue {
-			job.err = invalidf("the join is in queue %s, but must be in that of its fan-out, %s", job.Queue, t.template.Queue)
+			job.err = invalidf("the join is in queue %s, but its fan-out is in %s", job.Queue, t.template.Queue)
 		}
 	}), nil
 }

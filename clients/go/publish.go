@@ -59,7 +59,8 @@ func (r *Request) size() int { return 2*fieldPrefix + r.headers.size() + len(r.A
 
 func (p *publisher) publish(ctx context.Context, jobs []*Request) {
 	window := maxInFlight
-	if slices.ContainsFunc(jobs, func(job *Request) bool { return job.Header(hdrKey) != "" || job.Header(hdrUnique) != "" }) {
+	ordered := func(job *Request) bool { return job.Header(hdrKey) != "" || job.Header(hdrUnique) != "" }
+	if slices.ContainsFunc(jobs, ordered) {
 		window = 1 // a repeated message must not follow a later one
 	}
 	var open []*part
@@ -72,7 +73,7 @@ func (p *publisher) publish(ctx context.Context, jobs []*Request) {
 			}
 			open = open[1:]
 		case jobs[0].size() > limit:
-			jobs[0].err = invalidf("the job has %d bytes, and the server's max_payload allows %d; store large data elsewhere",
+			jobs[0].err = invalidf("the job has %d bytes, and max_payload allows %d; store large data elsewhere",
 				jobs[0].size(), limit)
 			jobs = jobs[1:]
 		default:
@@ -208,8 +209,8 @@ func (p *publisher) try(queue string, m *message, deadline time.Time) (*enqueueR
 	if err := json.Unmarshal(answer.Data, reply); err == nil && reply.Error != nil {
 		return nil, reply.Error.classify(queue)
 	} else if err != nil || len(reply.Seqs) != count {
-		return nil, fmt.Errorf(`%w takes %s: something else answered %.100q; use another queue name, or remove that stream and `+
-			`run "holdfast queue add %s"`, ErrNoQueue, m.subject, answer.Data, queue)
+		return nil, fmt.Errorf(`%w takes %s: something else answered %.100q; use another queue name, or remove `+
+			`that stream and run "holdfast queue add %s"`, ErrNoQueue, m.subject, answer.Data, queue)
 	}
 	if !answered {
 		p.answered.Store(queue, true)
@@ -247,7 +248,8 @@ type message struct {
 	denied error
 }
 
-// expire fails the parts whose calls have ended, with the error of the last try. It returns the earliest deadline of the others.
+// expire fails the parts whose calls have ended, with the error of the last try. It returns the earliest deadline
+// of the others.
 func (m *message) expire(last error) (deadline time.Time, waiting bool) {
 	now := time.Now()
 	for _, p := range m.parts {
@@ -285,7 +287,8 @@ func (m *message) encode() (*nats.Msg, int) {
 	if len(bodies) > 1 {
 		body = slices.Concat(bodies...)
 	}
-	return &nats.Msg{Subject: m.subject, Data: body, Header: nats.Header{hdrJobs: {strconv.Itoa(count)}, nats.MsgIdHdr: {m.id}}}, count
+	header := nats.Header{hdrJobs: {strconv.Itoa(count)}, nats.MsgIdHdr: {m.id}}
+	return &nats.Msg{Subject: m.subject, Header: header, Data: body}, count
 }
 
 func (m *message) finish(reply *enqueueReply, err error) {

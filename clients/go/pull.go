@@ -180,7 +180,8 @@ func (w *worker) receive(m *nats.Msg) {
 	}
 }
 
-// newJob reads a delivery. An ack subject ends with the attempt, the sequence, the consumer's sequence, the time and a count.
+// newJob reads a delivery. An ack subject ends with the attempt, the sequence, the consumer's sequence, the time
+// and a count.
 func (w *worker) newJob(subject, ackSubject, headers string, payload []byte) *Job {
 	var numbers [5]uint64
 	prefix := ackSubject
@@ -260,11 +261,9 @@ func (w *worker) putOff(job *Job) {
 func (w *worker) endPull(inbox, status string) {
 	var pause time.Duration
 	var problem error
-	switch {
-	case strings.HasPrefix(status, "100"):
-		return
-	case status == "", status == "408 Request Timeout", status == "409 Leadership Change", status == "409 Batch Completed":
-	case status == "503", status == "409 Consumer Deleted", status == "409 Server Shutdown", status == "408 Interest Expired":
+	switch status {
+	case "", "408 Request Timeout", "409 Leadership Change", "409 Batch Completed":
+	case "503", "409 Consumer Deleted", "409 Server Shutdown", "408 Interest Expired":
 		pause = tick
 	default:
 		pause, problem = rejectedPause, fmt.Errorf("the server rejected a pull: %s", status)

@@ -81,11 +81,14 @@ func (q *queueInfo) takes(subject string) bool {
 		if last := len(patterns) - 1; patterns[last] == ">" && len(tokens) > last {
 			patterns, tokens = patterns[:last], tokens[:last]
 		}
-		return slices.EqualFunc(patterns, tokens, func(pattern, token string) bool { return pattern == "*" || pattern == token })
+		return slices.EqualFunc(patterns, tokens, func(p, token string) bool { return p == "*" || p == token })
 	})
 }
 
 func (q *queueInfo) errNotTaken(queue, subject string) error {
+	if q.TenantToken != 0 {
+		subject += " (its jobs need the option Tenant)"
+	}
 	return fmt.Errorf(`%w takes %s: %s has the subjects %q; add it with "holdfast queue edit %[3]s --subjects"`,
 		ErrNoQueue, subject, queue, q.Subjects)
 }

@@ -94,7 +94,7 @@ func (r *Ref[A, R]) Cancel(ctx context.Context) error {
 	return r.call(ctx, "CANCEL", apiRequest{Children: true}, nil)
 }
 
-// RunNow ends the job's delay, its pause before a retry, or its [Sleep].
+// RunNow ends the job's delay, its pause before a retry, or its [Sleep]. A [WaitFor] times out.
 func (r *Ref[A, R]) RunNow(ctx context.Context) error { return r.call(ctx, "RUN", apiRequest{}, nil) }
 
 // Signal stores a named value with the job, before or during its [WaitFor]. The first value of a name wins; a later one

@@ -96,8 +96,8 @@ func (w *worker) exchange(subject string, replies []*reply) ([][]byte, error) {
 	for _, r := range replies {
 		body = appendField(r.headers.appendField(appendField(body, r.job.ackSubject)), r.body)
 	}
-	m := &nats.Msg{Subject: subject, Data: body, Header: nats.Header{hdrJobs: {strconv.Itoa(len(replies))}, hdrWorker: {w.Name}}}
-	answer, err := w.conn.request(w.values, m, answerTimeout)
+	header := nats.Header{hdrJobs: {strconv.Itoa(len(replies))}, hdrWorker: {w.Name}}
+	answer, err := w.conn.request(w.values, &nats.Msg{Subject: subject, Header: header, Data: body}, answerTimeout)
 	if err != nil {
 		return nil, err
 	}

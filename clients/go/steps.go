@@ -181,7 +181,8 @@ func (j *Job) enter(ctx context.Context, name, kind string) (step savedStep, sav
 		return savedStep{Name: name, Kind: kind}, false, nil
 	}
 	if step = s.saved[i]; step.Kind != kind {
-		return step, false, permanentf("step %q was saved as a %s, and is now a %s; give it a new name", name, step.Kind, kind)
+		return step, false, permanentf("step %q was saved as a %s, and is now a %s; give it a new name",
+			name, step.Kind, kind)
 	}
 	return step, true, nil
 }

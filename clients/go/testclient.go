@@ -49,7 +49,8 @@ func (c *TestClient) Drain(ctx context.Context, handlers ...Handler) error {
 		}
 		run.job.run()
 		if err = cmp.Or(run.err, ctx.Err()); err == nil && run.stored.runs >= maxTestRuns {
-			err = fmt.Errorf("holdfast: job %d of task %s has not ended after %d runs", run.job.Seq, run.job.Task, maxTestRuns)
+			err = fmt.Errorf("holdfast: job %d of task %s has not ended after %d runs",
+				run.job.Seq, run.job.Task, maxTestRuns)
 		}
 	}
 	return err
@@ -130,7 +131,8 @@ func (m *memory) publish(_ context.Context, jobs []*Request) {
 
 func (m *memory) newJob(r *Request) *memoryJob {
 	job := &memoryJob{
-		queue: r.Queue, task: r.Task, headers: r.headers, after: splitNames(r.Header(hdrAfter)), signals: map[string][]byte{},
+		queue: r.Queue, task: r.Task, headers: r.headers, after: splitNames(r.Header(hdrAfter)),
+		signals: map[string][]byte{},
 		jobInfo: jobInfo{
 			Seq: uint64(len(m.jobs) + 1), ID: r.Header(hdrID), Tenant: r.Header(hdrTenant), Key: r.Header(hdrKey),
 			Priority: PriorityNormal, Published: m.now, Data: r.Args, Size: len(r.Args),
@@ -168,7 +170,8 @@ func (m *memory) original(job *memoryJob) *memoryJob {
 		return nil
 	}
 	for _, other := range m.open {
-		if other.queue == job.queue && other.task == job.task && other.Tenant == job.Tenant && other.headers.get(hdrUnique) == unique {
+		if other.queue == job.queue && other.task == job.task && other.Tenant == job.Tenant &&
+			other.headers.get(hdrUnique) == unique {
 			if job.headers.get(hdrReplace) == "" {
 				return other
 			}
@@ -184,7 +187,8 @@ func (m *memory) find(queue string, request *apiRequest) *memoryJob {
 		return nil
 	}
 	for _, job := range slices.Backward(m.jobs) {
-		if job.queue == queue && (job.Seq == request.Seq || request.Seq == 0 && job.ID == request.ID && job.Tenant == request.Tenant) {
+		named := request.Seq == 0 && job.ID == request.ID && job.Tenant == request.Tenant
+		if job.queue == queue && (named || job.Seq == request.Seq) {
 			return job
 		}
 	}

@@ -136,7 +136,7 @@ func (h headers) asMap() map[string]string {
 func (h headers) validate() error {
 	for _, entry := range h {
 		switch {
-		case entry.name == "" || strings.ContainsFunc(entry.name, func(r rune) bool { return r <= ' ' || r > '~' || r == ':' }):
+		case entry.name == "" || strings.ContainsFunc(entry.name, notInName):
 			return invalidf("%.100q is not a header name", entry.name)
 		case !printable(entry.value):
 			return invalidf("%s %.100q has a control character or is not UTF-8", entry.name, entry.value)
@@ -148,6 +148,8 @@ func (h headers) validate() error {
 	}
 	return nil
 }
+
+func notInName(r rune) bool { return r <= ' ' || r > '~' || r == ':' }
 
 // findHeader returns the value of a header in lines of the form "Name: value\r\n". An exact name comes before other cases.
 func findHeader(lines, name string) string {
@@ -171,7 +173,8 @@ func printable(text string) bool {
 
 // isWord reports whether text is printable, not empty, and free of spaces and the forbidden characters.
 func isWord(text, forbidden string) bool {
-	return text != "" && printable(text) && !strings.ContainsFunc(text, unicode.IsSpace) && !strings.ContainsAny(text, forbidden)
+	return text != "" && printable(text) && !strings.ContainsFunc(text, unicode.IsSpace) &&
+		!strings.ContainsAny(text, forbidden)
 }
 
 // formatDelay limits a delay of a worker's reply to the range that the server accepts.

@@ -183,7 +183,7 @@ func (w *worker) shutDown(unsubscribe func()) {
 	}
 	w.waitUntil(later(graceEnd, time.Now().Add(confirmWait)), func() bool { return w.unanswered.Load() == 0 })
 	if count := w.unanswered.Load(); count > 0 {
-		w.report(nil, fmt.Errorf("%w: stopping with %d unconfirmed replies, whose jobs may run again", ErrUnconfirmed, count))
+		w.report(nil, fmt.Errorf("%w: stopping with %d replies, whose jobs may run again", ErrUnconfirmed, count))
 	}
 }
 

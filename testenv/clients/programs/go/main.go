@@ -111,8 +111,8 @@ func main() {
 
 func connect() (*nats.Conn, error) {
 	settings := []nats.Option{
-		nats.MaxReconnects(-1), nats.ReconnectBufSize(-1), nats.RetryOnFailedConnect(true), nats.PingInterval(5 * time.Second),
-		nats.UserInfo(os.Getenv("NATS_USER"), os.Getenv("NATS_PASSWORD")),
+		nats.MaxReconnects(-1), nats.ReconnectBufSize(-1), nats.RetryOnFailedConnect(true),
+		nats.PingInterval(5 * time.Second), nats.UserInfo(os.Getenv("NATS_USER"), os.Getenv("NATS_PASSWORD")),
 	}
 	if file := os.Getenv("NATS_CA"); file != "" {
 		settings = append(settings, nats.RootCAs(file))
@@ -124,7 +124,9 @@ func connect() (*nats.Conn, error) {
 }
 
 func (p *program) settings(c *command) []holdfast.ClientOption {
-	return []holdfast.ClientOption{holdfast.WithMiddleware(p.middleware...), holdfast.WithTenantToken(c.Queue, c.TenantToken)}
+	return []holdfast.ClientOption{
+		holdfast.WithMiddleware(p.middleware...), holdfast.WithTenantToken(c.Queue, c.TenantToken),
+	}
 }
 
 // client returns the client for the queue and tenant token of a command.
