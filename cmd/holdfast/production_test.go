@@ -19,7 +19,7 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv"
 )
 
-// recipe runs the blocks of docs/production.md, with only the addresses and the directory replaced.
+// recipe runs the blocks of docs/operations/production.md, with only the addresses and the directory replaced.
 type recipe struct {
 	queueTest
 
@@ -82,7 +82,7 @@ func startRecipe(t *testing.T) recipe {
 	r.must(err)
 	admin, err := ports.Address()
 	r.must(err)
-	page, err := os.ReadFile("../../docs/production.md")
+	page, err := os.ReadFile("../../docs/operations/production.md")
 	r.must(err)
 	r.url = "tls://" + listen
 	r.page = strings.NewReplacer("/etc/holdfast", r.dir, "n1.example.com:4222", listen, "n1.example.com:8222", admin,

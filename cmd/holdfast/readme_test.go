@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 )
 
-// TestReadmeFlags checks that the table of flags in docs/configuration.md matches the command line.
+// TestReadmeFlags checks that the table of flags in docs/reference/configuration.md matches the command line.
 func TestReadmeFlags(t *testing.T) {
 	t.Parallel()
 	var c cli
@@ -48,14 +48,14 @@ func TestReadmeFlags(t *testing.T) {
 			}
 		}
 	}
-	b, err := os.ReadFile("../../docs/configuration.md")
+	b, err := os.ReadFile("../../docs/reference/configuration.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, rest, _ := strings.Cut(string(b), "<!-- flags: checked by a test -->\n")
 	got, _, found := strings.Cut(rest, "<!-- end of flags -->")
 	if diff := cmp.Diff(want.String(), got); diff != "" || !found {
-		t.Errorf("the flags in docs/configuration.md (-command line +document):\n%s\nIt should be:\n%s", diff,
+		t.Errorf("the flags in docs/reference/configuration.md (-command line +document):\n%s\nIt should be:\n%s", diff,
 			want.String())
 	}
 }

@@ -1,4 +1,4 @@
-# Three nodes on one Docker host. Setup: docs/install.md, "Docker Compose".
+# Three nodes on one Docker host. Setup: docs/operations/install.md, "Docker Compose".
 name: holdfast
 
 x-node: &node

@@ -1,4 +1,4 @@
-# A Holdfast cluster of three or more nodes. Setup: docs/install.md, "Kubernetes".
+# A Holdfast cluster of three or more nodes. Setup: docs/operations/install.md, "Kubernetes".
 
 # For the nodes to find each other. It must list pods that are not ready: none is ready before three have met, and
 # a new pod must see every existing one so that it does not start a second cluster.
@@ -45,7 +45,7 @@ spec:
   # With the default policy the second pod would wait for the first to be ready, which needs the second.
   podManagementPolicy: Parallel
   # With Parallel, a rolling update stops a healthy pod even while another is down, and so loses the majority. Replace
-  # the pods as docs/install.md describes. The null removes the setting from a StatefulSet that already has it.
+  # the pods as docs/operations/install.md describes. The null removes the setting from a StatefulSet that already has it.
   updateStrategy: {type: OnDelete, rollingUpdate: null}
   selector:
     matchLabels:

@@ -20,7 +20,7 @@ import (
 )
 
 // freezeLeader stops the leader's process. It may have passed its lease check for a delivery that it has not written
-// yet, and writes that copy when it resumes; see the delivery limits in docs/guarantees.md.
+// yet, and writes that copy when it resumes; see the delivery limits in docs/reference/guarantees.md.
 func freezeLeader(l *ledger.Ledger, pid int) error {
 	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
 		return err

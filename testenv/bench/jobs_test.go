@@ -17,7 +17,7 @@ func TestDocumentHasJobsMarkers(t *testing.T) {
 		}
 	}
 	for _, p := range jobsParts(&jobsConfig{}) {
-		check(p.name, "docs/benchmarks.md")
+		check(p.name, "docs/reference/benchmarks.md")
 	}
 	check("peers", readmePage)
 }

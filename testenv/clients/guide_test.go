@@ -74,7 +74,7 @@ func TestJobGuide(t *testing.T) {
 		// The CLI exits before its term is committed, and a script is faster than a reader.
 		const term = "workers --term\n"
 		const awaitLetter = "until holdfast queue dead EMAILS | grep -q 'no recipient'; do sleep 0.05; done\n"
-		c.runInOrder(t, strings.Replace(commandsOf(t, "docs/jobs.md", ""), term, term+awaitLetter, 1),
+		c.runInOrder(t, strings.Replace(commandsOf(t, "docs/guide/jobs.md", ""), term, term+awaitLetter, 1),
 			"welcome, Ada", "Removed 1 job", "false -> true", "Removed 1 job",
 			"no recipient", "Terminated message", "no recipient", "Moved 1 dead letter", "no recipient",
 			"password reset", "newsletter", "Duplicate: true", "Messages: 2",

@@ -151,7 +151,7 @@ func TestOutboxStandbyTakesOver(t *testing.T) {
 	metrics := first.await("/metrics", http.StatusOK, append(counts, `_active 1$`, `_relayed_total 1$`)...)
 	second.await("/metrics", http.StatusOK, append(counts, `_active 0$`)...)
 	second.await("/healthz", http.StatusOK)
-	manual, err := os.ReadFile("../../docs/monitoring.md")
+	manual, err := os.ReadFile("../../docs/operations/monitoring.md")
 	check(t, err)
 	names := func(text string) []string {
 		return slices.Compact(slices.Sorted(slices.Values(regexp.MustCompile(`holdfast_outbox_\w+`).FindAllString(text, -1))))

@@ -16,7 +16,7 @@ import (
 func TestWorkflowGuide(t *testing.T) {
 	t.Parallel()
 	c, db := startCluster(t, 1), startPostgres(t)
-	cmd := c.command(t, "bash", "-ec", "PATH=$PATH:$POSTGRES_BIN\n"+commandsOf(t, "docs/workflows.md", ""))
+	cmd := c.command(t, "bash", "-ec", "PATH=$PATH:$POSTGRES_BIN\n"+commandsOf(t, "docs/guide/workflows.md", ""))
 	cmd.Dir, cmd.Env = t.TempDir(), append(cmd.Env, "DATABASE_URL="+db.URL(), "POSTGRES_BIN="+db.Bin)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	out, err := cmd.CombinedOutput()
@@ -103,7 +103,7 @@ createServer(async (request, response) => {
 // The documented check accepts the signature of the right secret, also beside another, and no other.
 func TestWebhookGuide(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/workers.md")
+	page, err := os.ReadFile("../../docs/guide/workers.md")
 	check(t, err)
 	_, verify, _ := strings.Cut(string(page), "```js\n")
 	verify, _, _ = strings.Cut(verify, "```")

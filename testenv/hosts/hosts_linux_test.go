@@ -15,7 +15,7 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
-// forgetAfter is how long docs/clustering.md says that a cluster remembers a node that is gone.
+// forgetAfter is how long docs/operations/clustering.md says that a cluster remembers a node that is gone.
 const forgetAfter = 40 * time.Second
 
 // A scenario is the life of one cluster under load.

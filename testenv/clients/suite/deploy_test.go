@@ -60,7 +60,7 @@ func writeFile(t *testing.T, dir, name, text string) string {
 
 func TestProductionRecipe(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile(root + "/docs/production.md")
+	page, err := os.ReadFile(root + "/docs/operations/production.md")
 	check(t, err)
 	_, config, _ := strings.Cut(string(page), "\n# nats.conf\n")
 	config, _, _ = strings.Cut(config, "```")

@@ -68,7 +68,7 @@ func check(t *testing.T, err error) {
 // two levels below the root of the repository.
 func Guide(t *testing.T, comment string) string {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/existing-nats.md")
+	text, err := os.ReadFile("../../docs/operations/existing-nats.md")
 	check(t, err)
 	_, rest, found := strings.Cut(string(text), "```hcl\n# "+comment+"\n")
 	if !found {

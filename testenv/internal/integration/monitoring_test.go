@@ -128,7 +128,7 @@ func TestMonitoring(t *testing.T) {
 	})
 
 	t.Run("the dashboard, the alerts and the manual name metrics that exist", func(t *testing.T) {
-		for _, file := range []string{"deploy/grafana-dashboard.json", "deploy/prometheus-alerts.yaml", "monitoring.md"} {
+		for _, file := range []string{"deploy/grafana-dashboard.json", "deploy/prometheus-alerts.yaml", "operations/monitoring.md"} {
 			text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", file))
 			noError(t, err)
 			names := regexp.MustCompile(`\bholdfast_[a-z_]+`).FindAllString(string(text), -1)

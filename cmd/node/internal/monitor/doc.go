@@ -4,6 +4,6 @@
 // pages. Reports are not cached. A group that cannot be reported is marked with the reason, and never left out silently.
 //
 // JszHandler serves such a report, so it gives the same result on every node. MetricsHandler exports only the groups
-// that its own node leads, so a sum over all nodes counts every stream once. docs/monitoring.md describes both.
+// that its own node leads, so a sum over all nodes counts every stream once. docs/operations/monitoring.md describes both.
 // BuildJsz also serves the system account.
 package monitor
