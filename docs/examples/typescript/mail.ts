@@ -4,9 +4,8 @@ export const holdfast = new Holdfast();
 export const mail = holdfast.queue("MAIL");
 
 type Email = { to: string; subject: string };
-export const send = mail.task("send", { maxAttempts: 5, backoff: "2s" }, (email: Email) => {
-  return `sent ${email.subject} to ${email.to}`;
-});
+const deliver = async (email: Email) => `sent ${email.subject} to ${email.to}`;
+export const send = mail.task("send", { maxAttempts: 5, backoff: "2s" }, deliver);
 
 export async function signUp(to: string) {
   await send.enqueue({ to, subject: "tips" }, { delay: "3d", unique: to });
