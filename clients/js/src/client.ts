@@ -1,5 +1,5 @@
 // The state behind a Holdfast object and its queues.
-import { closed, HoldfastError, invalid } from "./errors.js";
+import { closed, hasCode, invalid } from "./errors.js";
 import type { HoldfastOptions, Middleware } from "./holdfast.js";
 import { Producer } from "./producer.js";
 import { call, type CallOptions, type Declared } from "./requests.js";
@@ -75,6 +75,8 @@ export class QueueState {
   /** The tasks that have a handler. */
   readonly tasks = new Map<string, Definition>();
   readonly producer = new Producer(this);
+  /** The record of a finished job has been seen. */
+  hasHistory = false;
   #declared: Promise<Declared> | undefined;
   #description: Promise<Declared | undefined> | undefined;
 
@@ -114,7 +116,7 @@ export class QueueState {
   /** Returns the queue's settings as of the first call, or nothing if this user may not ask for them. */
   describe(): Promise<Declared | undefined> {
     return (this.#description ??= this.declare().catch((error: unknown) => {
-      if (error instanceof HoldfastError && error.code === "permission") return undefined;
+      if (hasCode(error, "permission")) return undefined;
       this.#description = undefined;
       throw error;
     }));

@@ -80,6 +80,8 @@ export const invalid = (message: string, cause?: unknown) =>
 
 export const closed = () => new HoldfastError("closed", "the Holdfast client is closed");
 
+export const hasCode = (error: unknown, code: ErrorCode) => error instanceof HoldfastError && error.code === code;
+
 export const messageOf = (error: unknown) => (error instanceof Error ? error.message : String(error));
 
 /** Formats anything that was thrown as its type, message, stack and causes. It never throws. */

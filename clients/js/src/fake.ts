@@ -150,7 +150,7 @@ export class FakeServer implements Transport, Leases {
   }
 
   async #answer(verb: string, queue: QueueState, body: Body): Promise<object> {
-    if (verb === "DECLARE") return { history: true, tenant_token: queue.tenantToken };
+    if (verb === "DECLARE") return { tenant_token: queue.tenantToken };
     if (verb === "SCHEDULE") return {};
     if (verb === "RESULTS") {
       const members = this.#find(queue, body.tenant, "Holdfast-Batch", body.batch);

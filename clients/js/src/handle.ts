@@ -1,5 +1,5 @@
 import type { QueueState } from "./client.js";
-import { HoldfastError, JobFailedError } from "./errors.js";
+import { hasCode, HoldfastError, JobFailedError } from "./errors.js";
 import { fromJson, type Json, type Stored, toJson } from "./json.js";
 import { type Duration, toMillis } from "./options.js";
 import type { CallOptions } from "./requests.js";
@@ -90,7 +90,8 @@ export class JobHandle<Args = unknown, Result = unknown> {
   async info(): Promise<JobInfo<Args, Result>> {
     const job = await this.#call("INFO");
     // The task's name depends on whether the subject holds the tenant.
-    if (job.tenant && this.#queue.tenantToken === undefined) await this.#queue.describe();
+    if (this.#queue.tenantToken === undefined && job.subject.split(".").includes(job.tenant ?? ""))
+      await this.#queue.describe();
     const whole = atob(job.data ?? "").length === (job.size ?? 0);
     return {
       seq: job.seq,
@@ -137,7 +138,9 @@ export class JobHandle<Args = unknown, Result = unknown> {
       if (job.state === "dead" || job.state === "cancelled") {
         throw new JobFailedError(job.state, { seq: job.seq, reason: job.reason, lastError: job.errors?.at(-1)?.text });
       }
-      if (job.result === undefined) await this.#checkHistory();
+      // A queue without history reports the end of a job to a waiting request, but has dropped its result.
+      if (job.result === undefined && !this.#queue.hasHistory) await this.#call("INFO", {}, { signal: stop.signal });
+      this.#queue.hasHistory = true;
       return decodeResult(job) as Stored<Result>;
     } finally {
       clearTimeout(timer);
@@ -170,22 +173,10 @@ export class JobHandle<Args = unknown, Result = unknown> {
         const job = await this.#call("INFO", { wait: `${WAIT}ms` }, { wait: WAIT, signal });
         if (job.state === "done" || job.state === "dead" || job.state === "cancelled") return job;
       } catch (error) {
-        const code = error instanceof HoldfastError && error.code;
-        if (code === "unknown_job") await this.#checkHistory();
         // Without any answer so far, the address is more likely wrong than the server down.
-        if (code !== "unconfirmed" || !exists) throw error;
+        if (!hasCode(error, "unconfirmed") || !exists) throw error;
       }
     }
-  }
-
-  async #checkHistory(): Promise<void> {
-    const declared = await this.#queue.describe();
-    if (!declared || declared.history) return;
-    const { name } = this.#queue;
-    throw new HoldfastError(
-      "unknown_job",
-      `queue ${name} keeps no results without history; run "holdfast queue edit ${name} --history"`,
-    );
   }
 
   #call(verb: string, fields?: object, options?: CallOptions): Promise<WireInfo> {

@@ -184,7 +184,7 @@ export class Producer {
       subjects = (await this.queue.declare(retry.deadline)).subjects ?? [];
     } catch (error) {
       if (!(error instanceof HoldfastError)) throw error;
-      if (error.code === "unconfirmed") return;
+      if (error.code === "unconfirmed" || (error.code === "rejected" && this.#hasStored)) return;
       if (error.code !== "permission") throw error;
       const message = `no queue takes ${subject}; run "holdfast queue add ${name}", or let the library create it`;
       return new HoldfastError("permission", `${message} (${error.message})`);

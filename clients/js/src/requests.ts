@@ -17,7 +17,6 @@ export interface ApiError {
 export interface Declared {
   subjects?: string[];
   tenant_token?: number;
-  history?: boolean;
   consumer: string;
   ack_wait: number;
   max_batch?: number;
@@ -28,7 +27,10 @@ export interface Declared {
 export const isTransient = (error: ApiError) => [10008, 10023, 10167].includes(error.err_code);
 
 export function toError({ err_code: code, description }: ApiError, queue: string): HoldfastError {
-  if (code === 10037) return new HoldfastError("unknown_job", `queue ${queue}: ${description}`);
+  if (code === 10037) {
+    const hint = `a finished job and its result are kept only in the queue's history ("holdfast queue edit ${queue} --history")`;
+    return new HoldfastError("unknown_job", `queue ${queue}: ${description}; ${hint}`);
+  }
   if (code === 10059) return new HoldfastError("no_queue", `there is no queue ${queue}; run "holdfast queue add ${queue}"`);
   if (TOO_OLD.test(description)) {
     return new HoldfastError("too_old", `this library needs Holdfast 0.4.0 or later on every node: ${description}`);
