@@ -17,8 +17,11 @@ func TestDocumentHasJobsMarkers(t *testing.T) {
 		}
 	}
 	for _, p := range jobsParts(&jobsConfig{}) {
-		check(p.name, "docs/reference/benchmarks.md")
+		if p.name != "peers" {
+			check(p.name, "docs/contributing/benchmarks.md")
+		}
 	}
+	check("peers", "docs/reference/benchmarks.md")
 	check("peers", readmePage)
 }
 

@@ -9,7 +9,7 @@ import (
 
 func TestDocumentHasMonitoringMarkers(t *testing.T) {
 	t.Parallel()
-	if err := monitoringSection().update(filepath.Join("..", "..", "docs", "reference", "benchmarks.md"), nil); err != nil {
+	if err := monitoringSection().update(filepath.Join("..", "..", "docs", "contributing", "benchmarks.md"), nil); err != nil {
 		t.Error(err)
 	}
 }

@@ -51,7 +51,7 @@ func TestRoutineViolationFailsWithItsTimeline(t *testing.T) {
 
 func TestDocumentHasRoutineMarkers(t *testing.T) {
 	t.Parallel()
-	if err := routineSection().update(filepath.Join("..", "..", "docs", "reference", "benchmarks.md"), nil); err != nil {
+	if err := routineSection().update(filepath.Join("..", "..", "docs", "contributing", "benchmarks.md"), nil); err != nil {
 		t.Error(err)
 	}
 }
