@@ -87,7 +87,7 @@ bin/holdfast:
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 
 .PHONY: dist cross ci-cross
-dist: ## release archives and their checksums, without cgo, into bin/dist (PLATFORMS=linux/amd64)
+dist: ## release archives, the npm tarball, the wheel and their checksums, into bin/dist (PLATFORMS=linux/amd64)
 	@.ci/dist $(PLATFORMS)
 
 SOAK_STAGES += cross
@@ -118,22 +118,24 @@ test: ## the fast tests, shuffled (PKG=./storage/...; SOAK=1 adds the long ones)
 	@# Compile first. Compilers that run beside the tests starve their clusters, which then elect new leaders.
 	go list -test -export $(PKG) >/dev/null
 	$(IN_MEMORY) go test -vet=off -exec "'$(CURDIR)/.ci/test-priority'" $(TEST_FLAGS) $(if $(filter ./...,$(PKG)),$(SLOWEST)) $(PKG)
-	$(if $(filter ./...,$(PKG)),cd testenv/lazyfs && go vet ./... && go test $(TEST_FLAGS) ./...)
+	$(if $(filter ./...,$(PKG)),$(call in_modules,testenv/lazyfs clients/go clients/go/otel,go test $(TEST_FLAGS) ./...))
 
 race: ## the tests under the race detector, but for those that only drive processes
 	SHUFFLE=$(SHUFFLE) $(IN_MEMORY) .ci/race $$(go list $(PKG) | grep -vE '$(NORACE)')
 
-# The load generator for River and asynq is a module of its own.
-PEERBENCH := testenv/bench/peerbench
+# The other Go modules that are vetted and linted.
+MODULES := clients/go clients/go/otel docs/examples/go testenv/clients testenv/lazyfs testenv/bench/peerbench
+in_modules = for module in $(1); do (cd $$module && $(2)) || exit; done
 
 vet: ## go vet
 	go vet $(PKG)
-	$(if $(filter ./...,$(PKG)),go vet -C $(PEERBENCH) .)
+	$(if $(filter ./...,$(PKG)),$(call in_modules,$(MODULES),go vet ./...))
 
 lint: ## golangci-lint, as .golangci.yml says
 	$(TOOL) golangci-lint config verify
 	$(TOOL) golangci-lint run --allow-parallel-runners $(PKG)
-	$(if $(filter ./...,$(PKG)),lint=$$($(TOOL) -n golangci-lint) && cd $(PEERBENCH) && "$$lint" run --allow-parallel-runners)
+	$(if $(filter ./...,$(PKG)),lint=$$($(TOOL) -n golangci-lint) && \
+	  $(call in_modules,$(filter-out testenv/lazyfs,$(MODULES)),"$$lint" run --allow-parallel-runners))
 
 fmt: ## format the tree (gofumpt, import order)
 	$(TOOL) golangci-lint fmt
@@ -186,20 +188,36 @@ conformance: ## nats.go's suites against Holdfast, by testenv/conformance/expect
 	cd testenv/conformance && go vet ./... && go test -count=1 ./... && \
 	  go run ./cmd/conformance $(if $(CORE),-core) $(ARGS)
 
+VENV := $(CURDIR)/.cache/venv
+JS_MODULES := clients/js/node_modules/.package-lock.json
+
+.PHONY: packages
+packages: $(JS_MODULES) clients-python ## the npm tarball and the wheel, into bin/dist (needs Node and Python)
+	mkdir -p bin/dist && rm -f bin/dist/*.tgz bin/dist/*.whl
+	cd clients/js && npm pack --silent --pack-destination ../../bin/dist
+	$(VENV)/bin/python -m build --no-isolation --wheel --outdir bin/dist clients/python | tail -1
+
+CI_STAGES += check-libraries libraries
+.PHONY: check-libraries libraries
+check-libraries: export PATH := $(VENV)/bin:$(PATH)
+check-libraries: $(JS_MODULES) clients-python ## types, linters and unit tests of the TypeScript and Python libraries
+	cd clients/js && npm run --silent check && npm test --silent
+	cd clients/python && ruff check && ruff format --diff && mypy && pytest -q
+	cd docs/examples/python && ruff check --no-cache && ruff format --no-cache --diff && \
+	  MYPYPATH=../../../clients/python/src mypy --strict --cache-dir $(VENV)/mypy .
+
+libraries: bin/holdfast packages ## the shared suite with every client library (LANGUAGES=go,js; ARGS="-run Map")
+	PYTHON=$(VENV)/bin/python $(IN_MEMORY) go test -C testenv/clients -count=1 -parallel 8 -timeout 20m $(ARGS) ./suite
+
 CI_STAGES += clients
 SOAK_STAGES += soak-clients
 .PHONY: clients clients-python soak-clients
-VENV := $(CURDIR)/.cache/venv
-clients: bin/holdfast testenv/clients/node_modules/.package-lock.json clients-python ## the nats CLI, nats.js and docs/examples against the binary (needs Node and Python; ARGS="-run CLI")
+clients: bin/holdfast testenv/clients/node_modules/.package-lock.json packages ## the nats CLI, nats.js, the manual's examples, Celery and Django against the binary (ARGS="-run CLI")
 	go build -C testenv/clients -o $(CURDIR)/bin/nats github.com/nats-io/natscli/nats
 	go build -C testenv/clients -o $(CURDIR)/bin/prometheus-nats-exporter github.com/nats-io/prometheus-nats-exporter
-	rm -rf testenv/clients/_examples && cp -R docs/examples testenv/clients/_examples
-	cd testenv/clients && $(CHECK_PYTHON)
-	cd testenv/clients && npm run --silent check && go vet . && PYTHON=$(VENV)/bin/python \
+	cd testenv/clients && npm run --silent check && PYTHON=$(VENV)/bin/python \
 	  go test -count=1 -parallel $(if $(SOAK),1,4) -timeout 20m $(ARGS) .
-CHECK_PYTHON = $(VENV)/bin/ruff check --no-cache _examples/*/*.py && $(VENV)/bin/ruff format --no-cache --diff _examples/*/*.py && \
-  $(VENV)/bin/mypy --strict --cache-dir $(VENV)/mypy _examples/*/*.py
-clients-python: $(VENV)/installed ## install nats-py, mypy and ruff for `make clients` (needs Python 3.11 and PyPI)
+clients-python: $(VENV)/installed ## install the Python packages of the tests (needs Python 3.11 and PyPI)
 $(VENV)/installed: testenv/clients/requirements.txt
 	python3 -m venv --clear $(VENV)
 	$(VENV)/bin/pip install --quiet -r $<
@@ -207,8 +225,8 @@ $(VENV)/installed: testenv/clients/requirements.txt
 soak-clients:
 	$(MAKE) clients SOAK=1
 
-testenv/clients/node_modules/.package-lock.json: testenv/clients/package.json testenv/clients/package-lock.json
-	cd testenv/clients && npm ci --prefer-offline --include=dev
+%/node_modules/.package-lock.json: %/package.json %/package-lock.json
+	cd $* && npm ci --prefer-offline --include=dev
 
 differential: ## the same calls to Holdfast and to JetStream, answers compared (SEEDS=20, ARGS="-first 7 -v")
 	go run ./testenv/differential/cmd/differential -seeds $(SEEDS) $(ARGS)
@@ -246,7 +264,7 @@ CI_STAGES += console-test
 console-test: bin/holdfast testenv/clients/node_modules/.package-lock.json ## the web console in Chromium; screenshots in bin/console (needs Node)
 	rm -rf bin/console testenv/clients/console/_web && cp -R cmd/node/internal/console/web testenv/clients/console/_web
 	cp testenv/clients/node_modules/uplot/dist/uPlot.d.ts testenv/clients/console/_web/uplot/uPlot.esm.d.ts
-	cd testenv/clients && npm run --silent check-console && go vet ./console
+	cd testenv/clients && npm run --silent check-console
 	$(IN_MEMORY) go test -C testenv/clients -count=1 $(ARGS) ./console
 
 SOAK_STAGES += soak-console
@@ -364,4 +382,4 @@ bench-smoke: ## that the comparison works: every system, measurements of millise
 	BENCH_SMOKE=1 go test -count=1 -run 'Smoke|Leader' -timeout 10m ./testenv/bench
 
 clean: ## remove what the targets above made
-	rm -rf bin data .cache testenv/clients/node_modules testenv/clients/_examples testenv/clients/console/_web
+	rm -rf bin data .cache testenv/clients/node_modules clients/js/node_modules clients/js/build clients/js/dist testenv/clients/console/_web
