@@ -33,7 +33,7 @@ type Batch struct {
 	err    error // the first misuse; Commit returns it
 
 	newMessages bool // no message was stored before; see CommitDeferred
-	rewrites    bool // it has changes from ApplyRow, which may put a message again
+	rewrites    bool // it may put a message row again: by ApplyRow, or as the rest of a pack
 
 	index, term uint64
 	fence       record.Fence

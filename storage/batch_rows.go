@@ -4,12 +4,16 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/holdfast-mq/holdfast/storage/pack"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// PutMessage stores a serialized message and its subject row. The error wraps
+// PutMessage stores a serialized message or a pack, and its subject rows. The error wraps
 // record.ErrFormat if its subject cannot be read.
 func (b *Batch) PutMessage(stream record.StreamID, seq uint64, serialized []byte) error {
+	if pack.Is(serialized) {
+		return b.putPack(stream, seq, serialized)
+	}
 	subject, err := record.MessageSubject(serialized)
 	if err != nil {
 		return fmt.Errorf("message %d of stream %d: %w", seq, stream, err)

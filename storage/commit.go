@@ -29,8 +29,8 @@ func (b *Batch) Commit() error {
 }
 
 // CommitDeferred is Commit for a state that is rarely read. It is cheaper, but the next read may first have to write
-// the deferred commits. The byte slices given to the batch must never change, and only ApplyRow may store a
-// sequence twice.
+// the deferred commits. The byte slices given to the batch must never change, and only ApplyRow and the rest of a pack may
+// store a sequence twice.
 func (b *Batch) CommitDeferred() error {
 	return b.commit(func(h *handle) error {
 		if changes, size := h.deferred.add(b); changes < maxDeferredChanges && size < b.s.cfg.MemTableSize/deferredShare {

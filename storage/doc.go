@@ -15,8 +15,8 @@
 //	!       "covered"                               u64 index of the last local snapshot
 //	S       stream u32, 0                           description of the stream (opaque)
 //	S       stream u32, 1                           record.StreamState
-//	M       stream u32, sequence u64                serialized message
-//	J       stream u32, subject (escaped), seq u64  –
+//	M       stream u32, sequence u64                serialized message, or a pack (feature level 11)
+//	J       stream u32, subject (escaped), seq u64  –, or the sequences in a pack
 //	N       stream u32, subject                     record.SubjectStat
 //	B       bucket u64, stream u32, ticket u64      u8 kind of what falls due
 //	D       stream u32, message id                  u64 sequence, u64 time
@@ -33,6 +33,9 @@
 //
 // J, N, B and D to G are derived rows. Those below their stream's first sequence are dead, and sweeps remove them in
 // steps. Readers are given a start position, because skipping the tombstones at the start of a prefix is slow.
+//
+// A pack holds several messages (see package pack). All reads of messages and subjects expand it, except ScanRows and
+// SubjectRows.
 //
 // A caller that must not block reads through a view. ReadLimited stops after a number of rows, tombstones included, and
 // reports where to continue. ReadSnapshot is for a long read on another goroutine.

@@ -2,12 +2,13 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
-	"math"
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/holdfast-mq/holdfast/storage/pack"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -15,10 +16,16 @@ import (
 // The caller knows the first sequence of the stream: rows below it are dead.
 func (s *Store) Message(stream record.StreamID, seq uint64) (record.Message, error) {
 	var m record.Message
-	ok, err := s.get(messageKey(nil, stream, seq), func(v []byte) (err error) {
-		m, err = record.ParseMessage(seq, bytes.Clone(v))
+	ok := false
+	_, err := s.get(messageKey(nil, stream, seq), func(v []byte) (err error) {
+		if ok = !pack.Is(v); ok {
+			m, err = record.ParseMessage(seq, bytes.Clone(v))
+		}
 		return err
 	})
+	if err == nil && !ok {
+		m, ok, err = s.packedMessage(stream, seq)
+	}
 	if err == nil && !ok {
 		err = fmt.Errorf("message %d of stream %d: %w", seq, stream, record.ErrNotFound)
 	}
@@ -30,15 +37,24 @@ func (s *Store) Message(stream record.StreamID, seq uint64) (record.Message, err
 // at least the first sequence of the stream: what was deleted before it costs
 // time to skip.
 func (s *Store) Scan(stream record.StreamID, from uint64, f func(seq uint64, serialized []byte) bool) error {
-	return s.scanSeqs(messageKey(nil, stream, from), messageKeySize, func(it *pebble.Iterator) bool {
-		return f(lastWord(it.Key()), it.Value())
+	u := unpacker{s: s, stream: stream, from: from}
+	return s.scanSeqs(messageKey(nil, stream, from), messageKeySize, func(it *pebble.Iterator) (bool, error) {
+		row := it.Value()
+		if pack.Is(row) {
+			return u.messages(it.Key(), row, f)
+		}
+		return f(lastWord(it.Key()), row), nil
 	})
 }
 
 // ScanKeys is Scan without the messages themselves.
 func (s *Store) ScanKeys(stream record.StreamID, from uint64, f func(seq uint64) bool) error {
-	return s.scanSeqs(messageKey(nil, stream, from), messageKeySize, func(it *pebble.Iterator) bool {
-		return f(lastWord(it.Key()))
+	u := unpacker{s: s, stream: stream, from: from}
+	return s.scanSeqs(messageKey(nil, stream, from), messageKeySize, func(it *pebble.Iterator) (bool, error) {
+		if row := it.Value(); pack.Is(row) {
+			return u.records(it.Key(), row, func(r pack.Record) bool { return f(r.Seq) })
+		}
+		return f(lastWord(it.Key())), nil
 	})
 }
 
@@ -48,18 +64,18 @@ func (s *Store) ScanKeys(stream record.StreamID, from uint64, f func(seq uint64)
 func (s *Store) ScanSubject(
 	stream record.StreamID, subject string, from uint64, f func(seq uint64) bool,
 ) error {
-	lower := subjectKey(nil, stream, subject, from)
-	return s.scanSeqs(lower, len(lower), func(it *pebble.Iterator) bool { return f(lastWord(it.Key())) })
+	lower, u := subjectKey(nil, stream, subject, from), unpacker{s: s, stream: stream, from: from}
+	return s.scanSeqs(lower, len(lower), func(it *pebble.Iterator) (bool, error) { return u.listed(it.Key(), it.Value(), f) })
 }
 
 // scanSeqs scans from a key that ends in a sequence to the last one with the same beginning.
-func (s *Store) scanSeqs(lower []byte, size int, f func(it *pebble.Iterator) bool) error {
+func (s *Store) scanSeqs(lower []byte, size int, f func(it *pebble.Iterator) (bool, error)) error {
 	upper := appendSuccessor(nil, lower[:size-8])
 	return s.scan(lower, upper, func(it *pebble.Iterator) (bool, error) {
 		if len(it.Key()) != size {
 			return false, fmt.Errorf("%w: key of %d bytes, want %d", record.ErrFormat, len(it.Key()), size)
 		}
-		return f(it), nil
+		return f(it)
 	})
 }
 
@@ -67,7 +83,7 @@ func (s *Store) scanSeqs(lower []byte, size int, f func(it *pebble.Iterator) boo
 // subject and sequence, until it returns false: those of sequences below below, and
 // the first other one of each subject, behind which it goes on with the next subject.
 // So it finds what is dead whatever became of the subject, and a subject of many
-// messages costs a seek.
+// messages costs a seek. The row of a pack has the key of that pack as its sequence.
 func (s *Store) SubjectRows(
 	stream record.StreamID, subject string, from, below uint64, f func(subject string, seq uint64) bool,
 ) error {
@@ -116,17 +132,27 @@ func (s *Store) PrevBySubject(
 	if floor > upTo {
 		return 0, false, nil
 	}
-	lower := subjectKey(nil, stream, subject, floor)
-	upper := appendSuccessor(nil, lower[:len(lower)-8])
-	if upTo < math.MaxUint64 {
-		upper = subjectKey(nil, stream, subject, upTo+1)
-	}
-	err = s.iterate(lower, upper, func(c walker) error {
-		at := c.seekBelow(upper)
-		if ok = at == pebble.IterValid; ok {
-			seq = lastWord(c.it.Key())
+	u := unpacker{s: s, stream: stream, from: floor}
+	take := func(n uint64) bool {
+		if n <= upTo {
+			seq, ok = n, true
 		}
-		return c.end(at)
+		return n < upTo
+	}
+	lower, upper := subjectKey(nil, stream, subject, floor), append(subjectKey(nil, stream, subject, packEnd(upTo)), 0)
+	err = s.iterate(lower, upper, func(c walker) (err error) {
+		key := subjectKey(nil, stream, subject, upTo)
+		at := c.seek(key) // the row of a pack may list sequences below its key
+		if at == pebble.IterValid {
+			_, err = u.listed(c.it.Key(), c.it.Value(), take)
+		}
+		if err != nil || ok || at == pebble.IterAtLimit {
+			return cmp.Or(err, c.end(at))
+		}
+		if at = c.seekBelow(key); at == pebble.IterValid {
+			_, err = u.listed(c.it.Key(), c.it.Value(), take)
+		}
+		return cmp.Or(err, c.end(at))
 	})
 	return seq, ok && err == nil, err
 }

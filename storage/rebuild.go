@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 
+	"github.com/holdfast-mq/holdfast/storage/pack"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -301,7 +302,7 @@ func (r *rebuild) copy(s *Store) error {
 		if last == nil || !bytes.Equal(last, t.key) {
 			last = append(last[:0], t.key...)
 			if !t.delete && !r.deleted(t.key, t.seq) && !bytes.Equal(t.key, format) {
-				r.note(t.key)
+				r.note(t.key, t.value)
 				err = batch.Set(t.key, t.value, nil)
 			}
 		}
@@ -336,7 +337,7 @@ func (r *rebuild) deleted(key []byte, seq uint64) bool {
 }
 
 // note keeps what a row says of its stream.
-func (r *rebuild) note(key []byte) {
+func (r *rebuild) note(key, value []byte) {
 	message := len(key) == messageKeySize && key[0] == prefixMessage
 	state := len(key) == streamKeySize && key[0] == prefixStream && key[streamKeySize-1] == partState
 	if !message && !state {
@@ -353,10 +354,16 @@ func (r *rebuild) note(key []byte) {
 		return
 	}
 	seq := binary.BigEndian.Uint64(key[messageKeySize-8:])
-	if st.count++; st.count == 1 {
-		st.first = seq
+	add := func(m pack.Record) bool {
+		if st.count++; st.count == 1 {
+			st.first = m.Seq
+		}
+		st.last = m.Seq
+		return true
 	}
-	st.last = seq
+	if !pack.Is(value) || pack.Each(seq, value, add) != nil {
+		add(pack.Record{Seq: seq})
+	}
 }
 
 // bounds makes rows for streams that have messages and lost their own.

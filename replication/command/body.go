@@ -12,7 +12,11 @@ type Key struct {
 	Stream record.StreamID
 	Bucket uint64 // its due row's bucket, or 0
 	Seq    uint64
+	// Packed says that the message has no row of its own. The key then only documents the removal. It needs feature level 11.
+	Packed bool
 }
+
+const flagPacked = 1
 
 // Range is the messages First to Last of a stream, both included.
 type Range struct {
@@ -205,9 +209,9 @@ func ParseDeletes(body []byte) (Deletes, error) {
 	n := c.length(24)
 	d.Keys = make([]Key, 0, n)
 	for range n {
-		stream := record.StreamID(c.u32())
-		c.zero(c.u32())
-		d.Keys = append(d.Keys, Key{Stream: stream, Bucket: c.u64(), Seq: c.u64()})
+		stream, flags := record.StreamID(c.u32()), c.u32()
+		c.zero(flags &^ flagPacked)
+		d.Keys = append(d.Keys, Key{Stream: stream, Bucket: c.u64(), Seq: c.u64(), Packed: flags == flagPacked})
 	}
 	n = c.length(24)
 	for range n {

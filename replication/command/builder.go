@@ -77,13 +77,7 @@ const flagAbsent = 1
 // Store appends a message of stream to the open StoreBatch, or opens one. The
 // message is serialized in place from m; it.Body is not used.
 func (b *Builder) Store(stream record.StreamID, it *Item, m *record.Message) {
-	if b.start == 0 || b.open != StoreBatch || b.stream != stream {
-		b.begin(StoreBatch)
-		b.stream = stream
-		b.buf = binary.BigEndian.AppendUint32(b.buf, uint32(stream))
-		b.buf = append(b.buf, 0, 0, 0, 0)
-	}
-	b.count++
+	b.beginItem(stream)
 	if need := itemFixed + len(it.MsgID) + len(m.Subject) + len(m.Header) + len(m.Payload); cap(b.buf)-len(b.buf) < need {
 		b.buf = slices.Grow(b.buf, max(need, len(b.buf))) // append grows a large buffer by only a quarter
 	}
@@ -102,13 +96,32 @@ func (b *Builder) Store(stream record.StreamID, it *Item, m *record.Message) {
 	binary.BigEndian.PutUint32(b.buf[at-4:], uint32(len(b.buf)-body))
 }
 
+// StorePack is Store for a pack (storage/pack) and its key. It needs feature level 11.
+func (b *Builder) StorePack(stream record.StreamID, key uint64, row []byte) {
+	b.beginItem(stream)
+	b.buf = append(binary.BigEndian.AppendUint64(b.buf, key), make([]byte, itemFixed-8-4)...)
+	b.buf = append(binary.BigEndian.AppendUint32(b.buf, uint32(len(row))), row...)
+}
+
+func (b *Builder) beginItem(stream record.StreamID) {
+	if b.start == 0 || b.open != StoreBatch || b.stream != stream {
+		b.begin(StoreBatch)
+		b.stream = stream
+		b.buf = binary.BigEndian.AppendUint32(b.buf, uint32(stream))
+		b.buf = append(b.buf, 0, 0, 0, 0)
+	}
+	b.count++
+}
+
 // Delete appends a DeleteBatch.
 func (b *Builder) Delete(d *Deletes) {
 	b.begin(DeleteBatch)
 	b.buf = binary.BigEndian.AppendUint32(b.buf, uint32(len(d.Keys)))
 	for _, k := range d.Keys {
 		b.buf = binary.BigEndian.AppendUint32(b.buf, uint32(k.Stream))
-		b.buf = append(b.buf, 0, 0, 0, 0)
+		if b.buf = append(b.buf, 0, 0, 0, 0); k.Packed {
+			b.buf[len(b.buf)-1] = flagPacked
+		}
 		b.buf = binary.BigEndian.AppendUint64(b.buf, k.Bucket)
 		b.buf = binary.BigEndian.AppendUint64(b.buf, k.Seq)
 	}

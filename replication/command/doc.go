@@ -40,9 +40,10 @@
 // StoreBatch item: sequence u64, bucket u64 (its due time, or 0), subject hash u64, flags u8 (1 = no body: the sequence
 // is used up and nothing is stored), message ID length u8, message length u32, message ID, serialized message
 // (storage/record). A message ID writes a dedup row. From feature level 5 on, leaders leave it empty and add a
-// MessageIDs command instead.
+// MessageIDs command instead. From feature level 11 on, the message may be a pack (storage/pack), whose key is the sequence.
 //
-// DeleteBatch key: stream u32, flags u32 (zero), bucket u64, sequence u64. Range: stream u32, flags u32 (zero), first
+// DeleteBatch key: stream u32, flags u32 (1 = the message is in a pack, and no row is deleted; feature level 11),
+// bucket u64, sequence u64. Range: stream u32, flags u32 (zero), first
 // u64, last u64 (inclusive). Index section: count u32, then entries. The leader lists each derived row to delete,
 // because a key contains neither subject nor message ID:
 //

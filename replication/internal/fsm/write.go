@@ -86,7 +86,9 @@ func writeDeletes(b *storage.Batch, body []byte) error {
 		return err
 	}
 	for _, k := range d.Keys {
-		b.DeleteMessage(k.Stream, k.Seq)
+		if !k.Packed { // a limited scan that stopped at its tombstone would skip the earlier messages of the pack
+			b.DeleteMessage(k.Stream, k.Seq)
+		}
 		if k.Bucket != 0 {
 			b.DeleteDue(k.Bucket, k.Stream, k.Seq)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/internal/archive"
 	"github.com/holdfast-mq/holdfast/storage"
+	"github.com/holdfast-mq/holdfast/storage/pack"
 )
 
 // backupResult is the output of backup --json.
@@ -142,9 +144,9 @@ func (c *Cmd) download(ctx context.Context, env *shell.Env, w io.Writer) (*backu
 	r, err := archive.NewReader(body)
 	if err == nil {
 		total = r.Manifest.Messages
-		err = r.ReadAll(func(key, _ []byte) error {
+		err = r.ReadAll(func(key, value []byte) error {
 			if storage.IsMessageRow(key) {
-				messages++
+				messages = min(messages+messagesIn(value), total) // a pack may still have removed ones
 			}
 			return nil
 		})
@@ -157,6 +159,14 @@ func (c *Cmd) download(ctx context.Context, env *shell.Env, w io.Writer) (*backu
 		return nil, archiveError(err)
 	}
 	return &backupResult{Manifest: r.Manifest, File: c.File, Bytes: body.bytes}, nil
+}
+
+// messagesIn returns how many messages the value of a message row holds, for the display of progress.
+func messagesIn(row []byte) (n uint64) {
+	if !pack.Is(row) || pack.Each(math.MaxUint64, row, func(pack.Record) bool { n++; return true }) != nil {
+		return 1
+	}
+	return n
 }
 
 func backupRejected(resp *http.Response) error {

@@ -38,10 +38,13 @@ func (w *salvager) withMovedIn(rows []storage.StreamRow) []storage.StreamRow {
 // copyRow copies the message that a change puts, once. An incomplete copy is left out, because its source has the stream.
 func (w *salvager) copyRow(c record.RowChange, at origin) error {
 	id, seqs, ok := storage.ChangedMessages(c)
-	copied, seq := w.movedIn[id], seqs[0]
-	if !ok || c.Op != record.RowPut || copied == nil || copied[seq] || w.deleted[id].has(seq, at) {
+	copied := w.movedIn[id]
+	if !ok || c.Op != record.RowPut || copied == nil {
 		return nil
 	}
-	copied[seq] = true
-	return w.copyLogged(id, seq, c.Value, at)
+	return w.copyMessageRow(id, seqs[0], c.Value, at, func(seq uint64) bool {
+		again := copied[seq]
+		copied[seq] = true
+		return !again
+	})
 }

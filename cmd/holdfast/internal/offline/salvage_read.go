@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/replication/command"
 	"github.com/holdfast-mq/holdfast/storage"
+	"github.com/holdfast-mq/holdfast/storage/pack"
 	"github.com/holdfast-mq/holdfast/storage/record"
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
@@ -295,12 +296,36 @@ func (w *salvager) copyLog() error {
 			return nil
 		}
 		return command.EachItem(body, func(id record.StreamID, it *command.Item) error {
-			if it.Absent || w.deleted[id].has(it.Seq, at) || w.inRebuiltState(id, it.Seq) {
+			if it.Absent || pack.IsRest(it.Body) { // an earlier entry has stored the messages of a rest
 				return nil
 			}
-			return w.copyLogged(id, it.Seq, it.Body, at)
+			return w.copyMessageRow(id, it.Seq, it.Body, at, func(seq uint64) bool { return !w.inRebuiltState(id, seq) })
 		})
 	})
+	return failed
+}
+
+// copyMessageRow copies the messages of a row in the log that are not deleted and that isNew accepts.
+func (w *salvager) copyMessageRow(id record.StreamID, key uint64, row []byte, at origin, isNew func(seq uint64) bool) error {
+	var failed, malformed error
+	copyOne := func(seq uint64, serialized []byte) bool {
+		if !w.deleted[id].has(seq, at) && isNew(seq) {
+			failed = w.copyLogged(id, seq, serialized, at)
+		}
+		return failed == nil
+	}
+	if !pack.Is(row) {
+		copyOne(key, row)
+		return failed
+	}
+	err := pack.Each(key, row, func(r pack.Record) bool {
+		var serialized []byte
+		serialized, malformed = r.AppendMessage(nil)
+		return malformed == nil && copyOne(r.Seq, serialized)
+	})
+	if err = cmp.Or(err, malformed); err != nil {
+		w.addProblem(fmt.Errorf("entry %d: %w", at.entry, err))
+	}
 	return failed
 }
 

@@ -1,0 +1,107 @@
+package pack
+
+import (
+	"encoding/binary"
+	"math"
+)
+
+// MaxRecords bounds the sequences that a pack spans.
+const MaxRecords = 256
+
+// A pack starts like a serialized message without a subject, but with a header length that no message has.
+const (
+	headerLengthAt = 10
+	fixedSize      = headerLengthAt + 4
+
+	markNew  = math.MaxUint32
+	markRest = math.MaxUint32 - 1
+)
+
+func mark(row []byte) uint32 {
+	if len(row) < fixedSize {
+		return 0
+	}
+	return binary.BigEndian.Uint32(row[headerLengthAt:])
+}
+
+// Is reports whether the value of a message row is a pack.
+func Is(row []byte) bool { return mark(row) >= markRest }
+
+// IsRest reports whether the value of a message row was made by AppendRest.
+func IsRest(row []byte) bool { return mark(row) == markRest }
+
+// Append appends a new pack of 1 to MaxRecords records with consecutive sequences. Its key is the last sequence.
+func Append(dst []byte, records []Record) []byte {
+	return appendPack(dst, markNew, records[len(records)-1].Seq, records)
+}
+
+// AppendRest appends a pack that replaces the one with this key, and has some of its records.
+func AppendRest(dst []byte, key uint64, records []Record) []byte {
+	return appendPack(dst, markRest, key, records)
+}
+
+func appendPack(dst []byte, mark uint32, key uint64, records []Record) []byte {
+	at := records[0].Time
+	dst = binary.BigEndian.AppendUint64(dst, uint64(at))
+	dst = binary.BigEndian.AppendUint32(append(dst, 0, 0), mark)
+	subjects, templates := table{}, table{}
+	for i := range records {
+		r := &records[i]
+		dst = binary.AppendVarint(append(dst, byte(key-r.Seq)), r.Time-at)
+		dst = appendShared(appendShared(dst, subjects, r.Subject), templates, r.Template)
+		dst = appendBytes(binary.AppendUvarint(dst, uint64(r.Size)), r.Values)
+		at = r.Time
+	}
+	return dst
+}
+
+// A table numbers the strings that a pack already contains.
+type table map[string]uint64
+
+// appendShared appends the number of a string, and at its first use the string itself.
+func appendShared[T string | []byte](dst []byte, t table, s T) []byte {
+	if n, ok := t[string(s)]; ok {
+		return binary.AppendUvarint(dst, n)
+	}
+	n := uint64(len(t))
+	t[string(s)] = n
+	return appendBytes(binary.AppendUvarint(dst, n), s)
+}
+
+// readShared reads what appendShared wrote.
+func readShared[T string | []byte](r *reader, known []T) (s T, all []T) {
+	switch n := r.number(); {
+	case n < uint64(len(known)):
+		return known[n], known
+	case n > uint64(len(known)):
+		r.fail()
+	}
+	s = T(r.bytes())
+	return s, append(known, s)
+}
+
+// Each calls f for the records of the pack with this key, in order, until f returns false. Their templates and values
+// alias row. Errors wrap record.ErrFormat.
+func Each(key uint64, row []byte, f func(Record) bool) error {
+	if !Is(row) || len(row) == fixedSize {
+		return (&reader{bad: true}).err()
+	}
+	r := reader{b: row[fixedSize:]}
+	rec := Record{Time: int64(binary.BigEndian.Uint64(row))}
+	var subjects []string
+	var templates [][]byte
+	for len(r.b) > 0 {
+		below := uint64(r.b[0])
+		if r.b = r.b[1:]; below >= key || key-below <= rec.Seq {
+			r.fail()
+		}
+		rec.Seq, rec.Time = key-below, rec.Time+r.signed()
+		rec.Subject, subjects = readShared(&r, subjects)
+		rec.Template, templates = readShared(&r, templates)
+		rec.Size, rec.Values = int(r.number()), r.bytes()
+		if r.bad || !f(rec) {
+			break
+		}
+	}
+	return r.err()
+}

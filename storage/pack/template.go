@@ -1,0 +1,181 @@
+package pack
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// The bytes of a template that do not stand for themselves.
+const (
+	opPayload = iota // the header ends here
+	opText
+	opBase64
+	opNumber
+	opTime
+)
+
+// Record is one message of a pack. It has a header.
+type Record struct {
+	Seq              uint64
+	Time             int64
+	Subject          string
+	Template, Values []byte
+	// Size is the length of the rendered header and payload together.
+	Size int
+}
+
+// Writer composes the header and then the payload of a Record. The zero value is ready.
+type Writer struct {
+	template, values []byte
+	size             int
+	time             int64  // the last one written
+	shared           []byte // the template of the previous Record
+}
+
+// Literal appends text that many records have in common. It must not contain the bytes 0 to 4.
+func (w *Writer) Literal(text string) {
+	w.template = append(w.template, text...)
+	w.size += len(text)
+}
+
+// BeginPayload ends the header.
+func (w *Writer) BeginPayload() { w.template = append(w.template, opPayload) }
+
+// Text appends any text.
+func (w *Writer) Text(text string) {
+	w.template, w.values = append(w.template, opText), appendBytes(w.values, text)
+	w.size += len(text)
+}
+
+// Base64 appends bytes in the standard encoding, with padding.
+func (w *Writer) Base64(b []byte) {
+	w.template, w.values = append(w.template, opBase64), appendBytes(w.values, b)
+	w.size += base64.StdEncoding.EncodedLen(len(b))
+}
+
+// Number appends a decimal number.
+func (w *Writer) Number(n uint64) {
+	w.template, w.values = append(w.template, opNumber), binary.AppendUvarint(w.values, n)
+	for w.size++; n >= 10; n /= 10 {
+		w.size++
+	}
+}
+
+// Time appends nanoseconds since 1970 as time.RFC3339Nano in UTC.
+func (w *Writer) Time(at int64) {
+	w.template, w.values = append(w.template, opTime), binary.AppendVarint(w.values, at-w.time)
+	w.time = at
+	w.size += len("2006-01-02T15:04:05Z")
+	if fraction := at % int64(time.Second); fraction != 0 {
+		for w.size += len(".999999999"); fraction%10 == 0; fraction /= 10 {
+			w.size--
+		}
+	}
+}
+
+// Record returns what was written, without sequence and time, and empties the Writer.
+func (w *Writer) Record(subject string) Record {
+	if !bytes.Equal(w.shared, w.template) {
+		w.shared = bytes.Clone(w.template)
+	}
+	r := Record{Subject: subject, Template: w.shared, Values: bytes.Clone(w.values), Size: w.size}
+	w.template, w.values, w.size, w.time = w.template[:0], w.values[:0], 0, 0
+	return r
+}
+
+// AppendHeader appends the rendered header. Errors wrap record.ErrFormat.
+func (r *Record) AppendHeader(dst []byte) ([]byte, error) {
+	header, _, _ := bytes.Cut(r.Template, []byte{opPayload})
+	values := reader{b: r.Values}
+	return values.render(dst, header), values.err()
+}
+
+// AppendMessage appends the serialized message (see package record). Errors wrap record.ErrFormat.
+func (r *Record) AppendMessage(dst []byte) ([]byte, error) {
+	header, payload, _ := bytes.Cut(r.Template, []byte{opPayload})
+	values, start := reader{b: r.Values}, len(dst)
+	dst = slices.Grow(dst, record.MessageSize(r.Subject, r.Template, r.Values)+len(r.Values))
+	dst = record.AppendMessage(dst, &record.Message{Time: r.Time, Subject: r.Subject})
+	before := len(dst)
+	dst = values.render(dst, header)
+	binary.BigEndian.PutUint32(dst[start+headerLengthAt:], uint32(len(dst)-before))
+	return values.render(dst, payload), values.err()
+}
+
+func appendBytes[T string | []byte](dst []byte, b T) []byte {
+	return append(binary.AppendUvarint(dst, uint64(len(b))), b...)
+}
+
+// reader reads a pack or the values of a record. After an error it reads zeros.
+type reader struct {
+	b    []byte
+	time int64 // the last one rendered
+	bad  bool
+}
+
+func (r *reader) render(dst, template []byte) []byte {
+	start := 0
+	for i, op := range template {
+		if op > opTime {
+			continue
+		}
+		dst, start = append(dst, template[start:i]...), i+1
+		switch op {
+		case opText:
+			dst = append(dst, r.bytes()...)
+		case opBase64:
+			dst = base64.StdEncoding.AppendEncode(dst, r.bytes())
+		case opNumber:
+			dst = strconv.AppendUint(dst, r.number(), 10)
+		case opTime:
+			r.time += r.signed()
+			dst = time.Unix(0, r.time).UTC().AppendFormat(dst, time.RFC3339Nano)
+		default:
+			r.fail()
+		}
+	}
+	return append(dst, template[start:]...)
+}
+
+func (r *reader) fail() { r.b, r.bad = nil, true }
+
+func (r *reader) err() error {
+	if r.bad {
+		return fmt.Errorf("%w: malformed pack", record.ErrFormat)
+	}
+	return nil
+}
+
+func (r *reader) number() uint64 {
+	v, n := binary.Uvarint(r.b)
+	if n <= 0 {
+		r.fail()
+		return 0
+	}
+	r.b = r.b[n:]
+	return v
+}
+
+// signed reads what binary.AppendVarint wrote.
+func (r *reader) signed() int64 {
+	v := r.number()
+	return int64(v>>1) ^ -int64(v&1)
+}
+
+func (r *reader) bytes() []byte {
+	n := r.number()
+	if n > uint64(len(r.b)) {
+		r.fail()
+		return nil
+	}
+	b := r.b[:n:n]
+	r.b = r.b[n:]
+	return b
+}

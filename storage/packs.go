@@ -1,0 +1,153 @@
+package storage
+
+import (
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/holdfast-mq/holdfast/storage/pack"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// putPack stores a pack, and for each of its subjects one row that lists how far its sequences are below the key.
+func (b *Batch) putPack(stream record.StreamID, key uint64, row []byte) error {
+	lists := make(map[string][]byte)
+	err := pack.Each(key, row, func(r pack.Record) bool {
+		lists[r.Subject] = append(lists[r.Subject], byte(key-r.Seq))
+		return true
+	})
+	if err != nil {
+		return fmt.Errorf("pack %d of stream %d: %w", key, stream, err)
+	}
+	b.rewrites = b.rewrites || pack.IsRest(row)
+	at := len(b.arena)
+	b.arena = messageKey(b.arena, stream, key)
+	b.put(at, len(b.arena), row)
+	for subject, list := range lists {
+		at = len(b.arena)
+		b.arena = subjectKey(b.arena, stream, subject, key)
+		b.put(at, len(b.arena), list)
+	}
+	return nil
+}
+
+// ScanRows calls f for the message rows of a stream with keys from first to last, until it returns false. Unlike Scan, it
+// passes a pack as it is stored. The bytes are valid during the call only.
+func (s *Store) ScanRows(stream record.StreamID, first, last uint64, f func(key uint64, row []byte) bool) error {
+	lower, upper := messageKey(nil, stream, first), append(messageKey(nil, stream, last), 0)
+	return s.scan(lower, upper, func(it *pebble.Iterator) (bool, error) {
+		return f(lastWord(it.Key()), it.Value()), nil
+	})
+}
+
+// packEnd returns the highest key of a pack that can hold seq.
+func packEnd(seq uint64) uint64 { return max(seq, seq+pack.MaxRecords-1) }
+
+// An unpacker shows one read the sequences of packs from a lower bound on. A pack is deleted only with its last record, so
+// the unpacker also hides those below the stream's first sequence.
+type unpacker struct {
+	s       *Store
+	stream  record.StreamID
+	from    uint64
+	bounded bool // from is at least the stream's first sequence
+}
+
+func (u *unpacker) bound() (err error) {
+	if u.bounded {
+		return nil
+	}
+	u.bounded = true
+	key := streamKey(nil, u.stream, partState)
+	raise := func(v []byte) error {
+		state, err := record.ParseStreamState(v)
+		u.from = max(u.from, state.FirstSeq)
+		return err
+	}
+	if m := u.s.meter; m != nil { // which must not stop a read within a row
+		_, err = m.h.getFrom(m.rows, key, raise)
+	} else {
+		_, err = u.s.get(key, raise)
+	}
+	return err
+}
+
+// records calls f for the records of a pack, and reports whether f wants more.
+func (u *unpacker) records(key, row []byte, f func(pack.Record) bool) (more bool, err error) {
+	if err := u.bound(); err != nil {
+		return false, err
+	}
+	more = true
+	err = pack.Each(lastWord(key), row, func(r pack.Record) bool {
+		if r.Seq >= u.from {
+			more = f(r)
+			u.charge(key)
+		}
+		return more
+	})
+	return more, err
+}
+
+// messages is records with the serialized form of each, which is valid during the call only.
+func (u *unpacker) messages(key, row []byte, f func(seq uint64, serialized []byte) bool) (more bool, err error) {
+	var b []byte
+	var failed error
+	more, err = u.records(key, row, func(r pack.Record) bool {
+		b, failed = r.AppendMessage(b[:0])
+		return failed == nil && f(r.Seq, b)
+	})
+	if failed != nil {
+		return false, failed
+	}
+	return more, err
+}
+
+// listed calls f for the sequences of a subject row, and reports whether f wants more.
+func (u *unpacker) listed(key, list []byte, f func(seq uint64) bool) (more bool, err error) {
+	if len(list) == 0 {
+		seq := lastWord(key)
+		return seq < u.from || f(seq), nil
+	}
+	if err := u.bound(); err != nil {
+		return false, err
+	}
+	for _, below := range list {
+		if seq := lastWord(key) - uint64(below); seq >= u.from {
+			if u.charge(key); !f(seq) {
+				return false, nil
+			}
+		}
+	}
+	return true, nil
+}
+
+// charge counts a sequence of a pack as a row.
+func (u *unpacker) charge(key []byte) {
+	if u.s.meter != nil {
+		u.s.meter.charge(1, key)
+	}
+}
+
+// packedMessage is Message for a sequence that has no row of its own.
+func (s *Store) packedMessage(stream record.StreamID, seq uint64) (m record.Message, ok bool, err error) {
+	u := unpacker{s: s, stream: stream, from: seq}
+	lower, upper := messageKey(nil, stream, seq), append(messageKey(nil, stream, packEnd(seq)), 0)
+	err = s.scan(lower, upper, func(it *pebble.Iterator) (_ bool, err error) {
+		if !pack.Is(it.Value()) {
+			return false, nil
+		}
+		var found pack.Record
+		_, err = u.records(it.Key(), it.Value(), func(r pack.Record) bool {
+			found, ok = r, r.Seq == seq
+			return false
+		})
+		if err != nil || !ok {
+			return false, err
+		}
+		b, err := found.AppendMessage(nil)
+		if err == nil {
+			m, err = record.ParseMessage(seq, b)
+		}
+		return false, err
+	})
+	return m, ok, err
+}
