@@ -44,7 +44,8 @@ var ourImports = []importRow{
 	{pkg: "storage/record"},
 	{pkg: "storage/seglog", may: []string{"storage/record"}},
 	{pkg: "storage/disk"},
-	{pkg: "storage", may: []string{"storage/record", "storage/seglog"}},
+	{pkg: "storage/pack", may: []string{"storage/record"}},
+	{pkg: "storage", may: []string{"storage/pack", "storage/record", "storage/seglog"}},
 	{pkg: "discovery"},
 	{pkg: "replication/clock"},
 	{pkg: "replication/lease"},
@@ -58,7 +59,9 @@ var ourImports = []importRow{
 	{pkg: "replication", may: []string{"storage", "storage/seglog", "storage/record", "replication/..."}},
 	{pkg: "ingress/jsapi", may: []string{"ingress/internal/subjecttree"}},
 	{pkg: "ingress/worker", may: []string{"ingress/jsapi"}},
-	{pkg: "ingress/plan", may: []string{"ingress/jsapi", "ingress/internal/fair", "storage/record", "replication/command"}},
+	{pkg: "ingress/plan", may: []string{
+		"ingress/jsapi", "ingress/internal/fair", "storage/pack", "storage/record", "replication/command",
+	}},
 	{pkg: "ingress/internal/quota", may: []string{"ingress/jsapi", "ingress/plan", "storage/record"}},
 	{pkg: "ingress/link", may: []string{"ingress/jsapi", "storage/record"}},
 	{pkg: "ingress/conn", may: []string{"ingress/jsapi", "storage/record"}},
@@ -147,7 +150,7 @@ var ourImports = []importRow{
 		pkg: "cmd/holdfast/internal/operate",
 		may: []string{"cmd/holdfast/internal/natsclient", "cmd/node", "replication", "storage/record"},
 	},
-	{pkg: "cmd/holdfast/internal/backup", may: []string{"cmd/internal/archive", "cmd/node", "storage"}},
+	{pkg: "cmd/holdfast/internal/backup", may: []string{"cmd/internal/archive", "cmd/node", "storage", "storage/pack"}},
 	{pkg: "cmd/holdfast/internal/offline", may: []string{"cmd/node", "replication/...", "storage/..."}},
 	{pkg: "cmd/holdfast/internal/demo", may: []string{"cmd/node", "replication"}},
 	{pkg: "cmd/holdfast/internal/natsclient", may: []string{"ingress/jsapi", jobClient}},
@@ -184,7 +187,7 @@ var transportParts = []string{"storage/record", "replication/command", "replicat
 // engineShared is what all parts of an engine may import. The consumer and maintenance packages never import each other.
 var engineShared = []string{
 	"ingress/jsapi", "ingress/plan", "ingress/api", "ingress/publish", "ingress/internal/quota", "ingress/internal/fair",
-	"storage/record", "replication/command",
+	"storage/pack", "storage/record", "replication/command",
 }
 
 // serverShared is what all parts of ingress.Server may import. Among themselves they form layers, in the order of their rows.
@@ -196,7 +199,7 @@ var serverShared = append([]string{
 // ingressPart is what publish, deliver and api may import: never each other, they meet in ingress.
 var ingressPart = []string{
 	"ingress/jsapi", "ingress/plan", "ingress/link", "ingress/conn", "storage/record", "replication/command",
-	"ingress/internal/...",
+	"ingress/internal/...", "storage/pack",
 }
 
 // A thirdPartyRow says where a library may be imported directly, in code that is not a test.

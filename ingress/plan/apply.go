@@ -24,13 +24,17 @@ func (s *Stream) seal(p *Planner) {
 	}
 	s.deleteRows(&d)
 	for _, r := range s.removed {
-		d.Index = append(d.Index, command.IndexEntry{
-			Kind: command.IndexSubject, Stream: s.ID, Name: r.subject, Seq: r.seq,
-		})
+		if !r.packed {
+			d.Index = append(d.Index, command.IndexEntry{
+				Kind: command.IndexSubject, Stream: s.ID, Name: r.subject, Seq: r.seq,
+			})
+		}
 	}
+	rests := s.sealPacks(&d)
 	if len(d.Keys)+len(d.Ranges)+len(d.Index) > 0 {
 		p.b.Delete(&d)
 	}
+	s.storeRests(rests)
 	if len(s.puts)+len(s.drops) > 0 {
 		p.b.Index(s.puts, s.drops)
 	}
@@ -62,7 +66,7 @@ func (s *Stream) deleteRows(d *command.Deletes) {
 			d.Ranges = append(d.Ranges, command.Range{Stream: s.ID, First: first, Last: left[n-1].seq})
 		default:
 			for _, r := range left[:n] {
-				d.Keys = append(d.Keys, command.Key{Stream: s.ID, Seq: r.seq})
+				d.Keys = append(d.Keys, command.Key{Stream: s.ID, Seq: r.seq, Packed: r.packed})
 			}
 		}
 		left = left[n:]
@@ -81,6 +85,9 @@ func (s *Stream) apply(p *Planner, tick uint64, st *record.StreamState) {
 	}
 	if s.jobIndex != nil {
 		s.jobIndex.apply(tick)
+	}
+	if s.packs != nil {
+		s.applyPacks(tick)
 	}
 	s.deleted.Applied(tick, func(seq uint64, subject string) {
 		s.tail.Drop(seq)
@@ -117,6 +124,9 @@ func (s *Stream) rebuild(p *Planner) bool {
 	s.deleted.Reset()
 	if s.jobIndex != nil {
 		*s.jobIndex, s.links = *newJobIndex(s), links{}
+	}
+	if s.packs != nil {
+		*s.packs = packs{}
 	}
 	s.forgetAhead()
 	s.tail.Cut(st.LastSeq)

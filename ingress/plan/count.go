@@ -52,7 +52,7 @@ func (s *Stream) countAll(from uint64) uint64 {
 func (s *Stream) countRange(low, high uint64) uint64 {
 	n := uint64(0)
 	for seq := max(low, s.tail.Base()); seq < high; seq++ {
-		if m, _ := s.tail.Get(seq); m != nil {
+		if m, _ := s.tail.peek(seq); m != nil {
 			n++
 		}
 	}

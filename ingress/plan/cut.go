@@ -115,7 +115,7 @@ func (s *Stream) eachPlanned(filter string, low, high uint64, f func(seq uint64)
 		s.storedMatches(filters, func(subject string, st record.SubjectStat) { s.storedSeqs(subject, st, low, stored) })
 	}
 	for seq := max(low, s.tail.Base()); seq <= high; seq++ {
-		if m, _ := s.tail.Get(seq); m != nil && matches(filters, m.Subject) && !s.removing(seq) {
+		if m, _ := s.tail.peek(seq); m != nil && matches(filters, m.Subject) && !s.removing(seq) {
 			f(seq)
 		}
 	}

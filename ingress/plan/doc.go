@@ -51,6 +51,11 @@
 // A stream notifies its Indexer of every message that is stored or removed, and the Indexer changes the stream's
 // JobRows in the same envelope. JobRows is an ordered overlay with range deletes, and reads ahead into a bounded cache.
 //
+// # Packs
+//
+// The messages that StorePacked adds to one envelope share a row, and are rendered only when they are read. Removing a
+// stream's first message changes no row until its pack is empty. Any other removal writes the rest of the pack again.
+//
 // # Sweep rows
 //
 //	kind     work                       cursor: strings are uvarint length and bytes

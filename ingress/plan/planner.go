@@ -148,6 +148,9 @@ type Planner struct {
 	prefetch   func() // see Finder.Prefetch
 	recent     recentJobs
 
+	packReaders []*Stream // see notePackReader
+	packBuffer  []byte
+
 	stats       memo[record.SubjectStat]
 	jobRows     memo[[]byte] // nil for a row that does not exist
 	seed        maphash.Seed

@@ -210,7 +210,7 @@ func (s *Stream) Search(from uint64, filters []string, limit int) (*record.Messa
 		from = max(next, s.tail.Base())
 	}
 	for seq := from; seq <= last; seq++ {
-		m, known := s.tail.Get(seq)
+		m, known := s.tail.peek(seq)
 		if !known {
 			break
 		}
@@ -218,7 +218,7 @@ func (s *Stream) Search(from uint64, filters []string, limit int) (*record.Messa
 			return nil, seq
 		}
 		if m != nil && matches(filters, m.Subject) {
-			return m, seq + 1
+			return rendered(seq, m), seq + 1
 		}
 	}
 	return nil, last + 1
@@ -280,7 +280,7 @@ func (s *Stream) AppliedLastOf(subject string, upTo uint64) (uint64, bool) {
 
 func (s *Stream) lastStored(subject string, upTo uint64) uint64 {
 	for end := upTo - min(upTo, tailProbe); upTo > end && upTo >= max(s.tail.Base(), s.applied.FirstSeq); upTo-- {
-		if m, _ := s.tail.Get(upTo); m != nil && m.Subject == subject {
+		if m, _ := s.tail.peek(upTo); m != nil && m.Subject == subject {
 			return upTo
 		}
 	}

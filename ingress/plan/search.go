@@ -41,7 +41,7 @@ func (s *Stream) next(from, last uint64) *record.Message {
 func (s *Stream) prev(subject string, upTo, low uint64) uint64 {
 	low = max(low, s.state.FirstSeq, 1)
 	for seq := upTo; seq >= max(s.tail.Base(), low); seq-- {
-		m, _ := s.tail.Get(seq)
+		m, _ := s.tail.peek(seq)
 		if m == nil || m.Subject != subject {
 			continue
 		}
@@ -80,7 +80,7 @@ func (s *Stream) FirstOf(subject string, from uint64) uint64 {
 
 func (s *Stream) firstInTail(subject string, from, last uint64) uint64 {
 	for seq := max(from, s.tail.Base()); seq <= last; seq++ {
-		if m, _ := s.tail.Get(seq); m != nil && m.Subject == subject && !s.removing(seq) {
+		if m, _ := s.tail.peek(seq); m != nil && m.Subject == subject && !s.removing(seq) {
 			return seq
 		}
 	}

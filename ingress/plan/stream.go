@@ -57,6 +57,8 @@ type Stream struct {
 	jobIndex *jobIndex
 	links    links
 
+	packs *packs // see UsePacks
+
 	reads   []*Read // the first one is running
 	untold  untold
 	rare    []rareMemo
@@ -71,6 +73,7 @@ type Stream struct {
 type removal struct {
 	seq     uint64
 	subject string
+	packed  bool
 }
 
 // Open returns the plan of a stream, loading its counters on first touch. It
@@ -230,13 +233,20 @@ func (s *Stream) storeMessage(m *record.Message, id string) {
 		it.MsgID = s.useID(id, m)
 	}
 	s.p.b.Store(s.ID, &it, m)
+	s.tail.Append(m)
+	s.countStored(m, StoredSize(subject, header, payload))
+}
+
+// countStored plans the counters and derived rows of the next message.
+func (s *Stream) countStored(m *record.Message, size uint64) {
+	subject := m.Subject
 	s.p.cur.messages += s.weight()
 	s.state.LastSeq, s.state.LastTime = m.Seq, m.Time
 	if s.state.Messages == 0 {
 		s.state.FirstSeq, s.state.FirstTime = m.Seq, m.Time
 	}
 	s.state.Messages++
-	s.state.Bytes += StoredSize(subject, header, payload)
+	s.state.Bytes += size
 	st := s.SubjectStat(subject)
 	if st.Count == 0 {
 		st.First = m.Seq
@@ -246,7 +256,6 @@ func (s *Stream) storeMessage(m *record.Message, id string) {
 	st.Count++
 	st.Last = m.Seq
 	s.putStat(subject, st)
-	s.tail.Append(m)
 	if s.timerOf != nil {
 		s.putTimer(m)
 	}
@@ -329,20 +338,24 @@ func (s *Stream) Remove(seq uint64) bool {
 
 // RemoveJob is Remove for the stream's Indexer, which it does not notify. It returns the message, or nil.
 func (s *Stream) RemoveJob(seq uint64) *record.Message {
-	m := s.Planned(seq)
-	if m == nil || s.p.phase != planning {
-		return nil
+	m, size := s.removePacked(seq)
+	packed := m != nil
+	if !packed {
+		if m = s.Planned(seq); m == nil || s.p.phase != planning {
+			return nil
+		}
+		size = StoredSize(m.Subject, m.Header, m.Payload)
 	}
 	s.p.touch(s)
 	s.deleted.Put(seq, m.Subject, s.p.tick)
-	s.removed = append(s.removed, removal{seq, m.Subject})
+	s.removed = append(s.removed, removal{seq, m.Subject, packed})
 	s.untold.add(m.Subject, seq)
 	if s.timerOf != nil {
 		s.dropTimer(s.timerOf(m))
 	}
 	s.p.cur.messages += s.weight()
 	s.state.Messages--
-	s.state.Bytes -= min(s.state.Bytes, StoredSize(m.Subject, m.Header, m.Payload))
+	s.state.Bytes -= min(s.state.Bytes, size)
 	var st record.SubjectStat
 	if s.state.Subjects != s.state.Messages+1 { // otherwise each subject had one message, and no row needs to be read
 		st = s.SubjectStat(m.Subject)
@@ -388,6 +401,10 @@ func (s *Stream) RemoveOldest(seq uint64) bool {
 func (s *Stream) advance(from uint64) {
 	if s.state.Messages == 0 {
 		s.state.FirstSeq, s.state.FirstTime = s.state.LastSeq+1, 0
+		return
+	}
+	if _, r := s.nextPacked(from); r != nil {
+		s.state.FirstSeq, s.state.FirstTime = r.Seq, r.Time
 		return
 	}
 	m := s.next(from, s.state.LastSeq)

@@ -44,6 +44,12 @@ func (t *Tail) Base() uint64 { return t.base }
 
 // Get returns the message of seq, nil if it has none, and whether the tail knows.
 func (t *Tail) Get(seq uint64) (m *record.Message, known bool) {
+	m, known = t.peek(seq)
+	return rendered(seq, m), known
+}
+
+// peek is Get for a caller that needs only the message's subject and time.
+func (t *Tail) peek(seq uint64) (m *record.Message, known bool) {
 	if seq < t.base || seq >= t.base+uint64(len(t.msgs)) {
 		return nil, false
 	}
@@ -52,7 +58,7 @@ func (t *Tail) Get(seq uint64) (m *record.Message, known bool) {
 
 // Drop forgets the message of seq.
 func (t *Tail) Drop(seq uint64) {
-	if _, ok := t.Get(seq); ok {
+	if _, ok := t.peek(seq); ok {
 		t.clear(int(seq - t.base))
 	}
 }

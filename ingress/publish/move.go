@@ -3,6 +3,7 @@ package publish
 import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/pack"
 )
 
 // Move is Append for a message that comes from another stream. Disk space, quotas, limits and expiry apply to it. It is
@@ -23,5 +24,25 @@ func (a *Appender) MoveOnLowDisk(s *plan.Stream, subject string, header, payload
 	}
 	o.commit(a.p, s)
 	a.due = o.due
+	return nil
+}
+
+// MovePacked is MoveOnLowDisk for plan.Stream.StorePacked. The stream has discard old and no limit per subject.
+func (a *Appender) MovePacked(s *plan.Stream, r pack.Record) *jsapi.Error {
+	t, before := a.target, s.State()
+	if t.Quota.On() {
+		if err := t.Quota.Admit(t.Config, before.Bytes, plan.PackedSize(&r)); err != nil {
+			return err
+		}
+	}
+	s.StorePacked(r)
+	l := limits{discard: jsapi.DiscardOld}
+	l.msgs, l.bytes = atLeast(t.Config.MaxMsgs, before.Messages), atLeast(t.Config.MaxBytes, before.Bytes)
+	if l.enforce(s, ""); t.Quota.On() {
+		t.Quota.Set(s.State().Bytes)
+	}
+	if t.Ages != nil {
+		a.due = t.Ages.Age(s, a.due)
+	}
 	return nil
 }

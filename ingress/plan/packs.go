@@ -1,0 +1,292 @@
+package plan
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/replication/command"
+	"github.com/holdfast-mq/holdfast/storage/pack"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+const (
+	// packBytes is the size at which a pack takes no more records.
+	packBytes = 32 << 10
+	// packReadSeqs and packReadBytes bound what the removal of a stream's first message reads ahead.
+	packReadSeqs  = 4 * pack.MaxRecords
+	packReadBytes = 4 * packBytes
+	// maxPackReaders is how many streams of a group keep the packs that they have read ahead.
+	maxPackReaders = 16
+)
+
+// packStore is a Store that holds packs, as storage.Store does.
+type packStore interface {
+	ScanRows(stream record.StreamID, first, last uint64, f func(key uint64, row []byte) bool) error
+}
+
+// packs is the plan of a stream's packs. The store expands them for all reads, so only changes need it.
+type packs struct {
+	known   []*plannedPack // by key: those with changes in flight, and those that were read ahead
+	changed []*plannedPack // the forming envelope removes records of them
+	open    *plannedPack   // it takes the next record, and is not in the forming envelope yet
+	shown   record.Message // see show
+}
+
+// plannedPack holds all packed messages from first to key. Without records it stands for a range of ordinary messages.
+type plannedPack struct {
+	first, key uint64
+	records    []pack.Record // a removed one has no template
+	bytes      int
+	tick       uint64 // of the last change
+	changed    bool   // it is in packs.changed
+	holes      bool   // the forming envelope removes a record other than the stream's first
+}
+
+// UsePacks declares that the stream may have packed messages (see package pack). It must precede any change of the
+// stream, which has an Indexer and no timer rule. The Indexer sees a packed message without its payload, and must not
+// keep it.
+func (s *Stream) UsePacks() {
+	if s.packs == nil {
+		s.packs = new(packs)
+	}
+}
+
+// Indexer returns what SetIndexer was given, or nil.
+//
+//nolint:ireturn // the caller knows its type
+func (s *Stream) Indexer() Indexer { return s.indexer }
+
+// PackedSize is StoredSize for a packed message.
+func PackedSize(r *pack.Record) uint64 {
+	return StoredSize(r.Subject, []byte{0}, nil) - 1 + uint64(r.Size)
+}
+
+// StorePacked is Store for a message that shares a row with its neighbours in the envelope. It needs UsePacks and feature
+// level 11.
+func (s *Stream) StorePacked(r pack.Record) {
+	s.SkipTo(s.Skipped.Last, 0)
+	s.p.touch(s)
+	r.Seq, r.Time = s.state.LastSeq+1, s.NextTime()
+	size := len(r.Subject) + len(r.Values)
+	if k := s.packs.open; k == nil || k.key+1 != r.Seq || len(k.records) == pack.MaxRecords || k.bytes+size > packBytes {
+		s.closePack()
+		s.packs.open = &plannedPack{first: r.Seq, tick: s.p.tick}
+		s.packs.known = append(s.packs.known, s.packs.open)
+	}
+	k := s.packs.open
+	k.key, k.records, k.bytes = r.Seq, append(k.records, r), k.bytes+size
+	s.tail.Append(&record.Message{Seq: unrendered, Time: r.Time, Subject: r.Subject, Header: r.Template, Payload: r.Values})
+	s.countStored(s.show(&r), PackedSize(&r))
+}
+
+// unrendered is the sequence of a packed message in the tail. Its header is its template, and its payload its values.
+const unrendered = math.MaxUint64
+
+// rendered returns the message that an entry of the tail stands for.
+func rendered(seq uint64, entry *record.Message) *record.Message {
+	if entry == nil || entry.Seq != unrendered {
+		return entry
+	}
+	r := pack.Record{Time: entry.Time, Subject: entry.Subject, Template: entry.Header, Values: entry.Payload}
+	b, _ := r.AppendMessage(nil) // a pack.Writer of this process has made it
+	m, _ := record.ParseMessage(seq, b)
+	return &m
+}
+
+// show returns a packed message without its payload. It is valid until the next call.
+func (s *Stream) show(r *pack.Record) *record.Message {
+	m := &s.packs.shown
+	header, err := r.AppendHeader(m.Header[:0])
+	s.failed(err)
+	*m = record.Message{Seq: r.Seq, Time: r.Time, Subject: r.Subject, Header: header}
+	return m
+}
+
+// closePack adds the open pack to the forming envelope.
+func (s *Stream) closePack() {
+	if k := s.packs.open; k != nil {
+		s.p.packBuffer = pack.Append(s.p.packBuffer[:0], k.records)
+		s.p.b.StorePack(s.ID, k.key, s.p.packBuffer)
+		s.packs.open = nil
+	}
+}
+
+// removePacked marks the planned message of seq as removed from its pack, and returns it with its size. It returns nil if
+// no pack has the message.
+func (s *Stream) removePacked(seq uint64) (m *record.Message, size uint64) {
+	k, r := s.nextPacked(seq)
+	if r == nil || r.Seq != seq || s.p.phase != planning {
+		return nil, 0
+	}
+	if k == s.packs.open {
+		s.closePack()
+	}
+	if !k.changed {
+		s.packs.changed = append(s.packs.changed, k)
+	}
+	k.tick, k.changed, k.holes = s.p.tick, true, k.holes || seq != s.state.FirstSeq
+	m = s.show(r)
+	r.Template = nil
+	return m, PackedSize(r)
+}
+
+// nextPacked returns the first planned message at or above from if the pack at from has it.
+func (s *Stream) nextPacked(from uint64) (*plannedPack, *pack.Record) {
+	if s.packs == nil || from < s.state.FirstSeq || from > s.state.LastSeq {
+		return nil, nil
+	}
+	if m, known := s.tail.peek(from); known && (m == nil || m.Seq != unrendered) {
+		return nil, nil
+	}
+	k := s.packs.at(from)
+	if k == nil {
+		s.readPacks(from)
+		if k = s.packs.at(from); k == nil {
+			return nil, nil
+		}
+	}
+	i := 0
+	if len(k.records) > 0 && from > k.records[0].Seq { // without gaps, that is its position
+		i = min(int(from-k.records[0].Seq), len(k.records))
+	}
+	for i > 0 && k.records[i-1].Seq >= from {
+		i--
+	}
+	for ; i < len(k.records); i++ {
+		if k.records[i].Template != nil {
+			return k, &k.records[i]
+		}
+	}
+	return nil, nil
+}
+
+func (c *packs) search(seq uint64) int {
+	i, _ := slices.BinarySearchFunc(c.known, seq, func(k *plannedPack, seq uint64) int { return cmp.Compare(k.key, seq) })
+	return i
+}
+
+// at returns the known pack that spans seq, or nil.
+func (c *packs) at(seq uint64) *plannedPack {
+	if i := c.search(seq); i < len(c.known) && c.known[i].first <= seq {
+		return c.known[i]
+	}
+	return nil
+}
+
+// readPacks reads the pack at from, and at the start of the stream also the following ones. It stops at a known pack, whose
+// row may be outdated.
+func (s *Stream) readPacks(from uint64) {
+	store, ok := s.p.store.(packStore)
+	if !ok {
+		s.failed(errors.New("the store cannot hold packs"))
+		return
+	}
+	s.p.notePackReader(s)
+	s.packs.forget(s.p.applied, 0)
+	c, left, ahead := s.packs, packReadBytes, from <= s.state.FirstSeq+pack.MaxRecords
+	var plain *plannedPack
+	s.failed(store.ScanRows(s.ID, from, from+packReadSeqs, func(key uint64, row []byte) bool {
+		switch {
+		case c.at(key) != nil:
+			return false
+		case plain != nil && !pack.Is(row):
+			plain.key = key
+		default:
+			k := s.parsePack(from, key, row)
+			if c.known, plain = slices.Insert(c.known, c.search(key), k), nil; k.records == nil {
+				plain = k
+			}
+		}
+		from, left = key+1, left-len(row)
+		return left > 0 && (ahead || plain != nil)
+	}))
+}
+
+// parsePack reads a message row that is the first at or above from.
+func (s *Stream) parsePack(from, key uint64, row []byte) *plannedPack {
+	k := &plannedPack{first: from, key: key}
+	if pack.Is(row) {
+		k.bytes, k.records = len(row), make([]pack.Record, 0, min(key-from+1, pack.MaxRecords))
+		s.failed(pack.Each(key, bytes.Clone(row), func(r pack.Record) bool {
+			k.first, k.records = min(k.first, r.Seq), append(k.records, r)
+			return true
+		}))
+	}
+	return k
+}
+
+// notePackReader makes the stream that has read packs least recently forget them, if too many have.
+func (p *Planner) notePackReader(s *Stream) {
+	p.packReaders = append(slices.DeleteFunc(p.packReaders, func(x *Stream) bool { return x == s }), s)
+	if len(p.packReaders) > maxPackReaders {
+		p.packReaders[0].packs.forget(p.applied, 0)
+		p.packReaders = slices.Delete(p.packReaders, 0, 1)
+	}
+}
+
+// forget drops the packs that have no change after the envelope applied, except those that start below keep.
+func (c *packs) forget(applied, keep uint64) {
+	c.known = slices.DeleteFunc(c.known, func(k *plannedPack) bool {
+		return k.tick <= applied && (k.first >= keep || k.bytes > packReadBytes)
+	})
+}
+
+// applyPacks drops the packs that are not needed once an envelope is applied.
+func (s *Stream) applyPacks(tick uint64) {
+	keep := uint64(0)
+	if slices.Contains(s.p.packReaders, s) {
+		keep = s.state.FirstSeq + packReadSeqs
+	}
+	s.packs.forget(tick, keep)
+	s.packs.known = slices.DeleteFunc(s.packs.known, func(k *plannedPack) bool {
+		return k.tick <= tick && (k.key < s.state.FirstSeq || k.first > s.state.FirstSeq && k.tick > 0)
+	})
+}
+
+// sealPacks adds the rows to d that the removals from packs make obsolete. It returns the packs that replace those with new
+// holes, which must follow d. A pack that only loses the stream's first messages stays as it is.
+func (s *Stream) sealPacks(d *command.Deletes) (rests []plannedPack) {
+	if s.packs == nil {
+		return nil
+	}
+	s.closePack()
+	left := func(r pack.Record) bool { return r.Template != nil && r.Seq >= s.state.FirstSeq }
+	for _, k := range s.packs.changed {
+		holes := k.holes
+		if k.changed, k.holes = false, false; !holes && slices.ContainsFunc(k.records, left) {
+			continue
+		}
+		rest := plannedPack{key: k.key}
+		stays := make(map[string]bool) // by subject
+		for _, r := range k.records {
+			if stays[r.Subject] = stays[r.Subject] || left(r); left(r) {
+				rest.records = append(rest.records, r)
+			}
+		}
+		for _, r := range k.records {
+			if !stays[r.Subject] {
+				stays[r.Subject] = true // it is deleted once
+				d.Index = append(d.Index, command.IndexEntry{
+					Kind: command.IndexSubject, Stream: s.ID, Name: r.Subject, Seq: k.key,
+				})
+			}
+		}
+		if len(rest.records) > 0 {
+			rests = append(rests, rest)
+		} else if k.key >= s.state.FirstSeq {
+			d.Keys = append(d.Keys, command.Key{Stream: s.ID, Seq: k.key})
+		}
+	}
+	s.packs.changed = nil
+	return rests
+}
+
+// storeRests adds the result of sealPacks to the forming envelope.
+func (s *Stream) storeRests(rests []plannedPack) {
+	for _, k := range rests {
+		s.p.b.StorePack(s.ID, k.key, pack.AppendRest(nil, k.key, k.records))
+	}
+}
