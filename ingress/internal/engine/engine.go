@@ -343,6 +343,7 @@ func (e *Engine) Rebuilt() {
 		st.consumers.Unhush()
 		if st.loaded {
 			st.reportSize(st.Plan())
+			history.Rebuilt(st.Plan())
 			if st.sources.Rebuilt(); st.isHistory() || st.sources != nil {
 				st.tasks.ForgetAgeRow()
 			}

@@ -64,15 +64,24 @@ func (n *node) wantRecords(want ...string) []jsapi.JobInfo {
 	return all
 }
 
-// wantHistoryRows checks the number of rows that find the records in H.
+// wantHistoryRows checks the number of rows that find the records in H. Those that find packed records by their job's
+// sequence count as one for each record, and must not outlast the last one.
 func (n *node) wantHistoryRows(want int) {
 	n.T.Helper()
 	row, _ := n.Directory().Row("A", "H")
-	got := 0
-	_, err := n.Group.Store.JobRows(row.ID, nil, []byte{0xff}, math.MaxInt32, func(_, _ []byte) bool {
-		got++
+	const kindAt, firstPackedKind = 4, 5
+	got, packed := 0, false
+	_, err := n.Group.Store.JobRows(row.ID, nil, []byte{0xff}, math.MaxInt32, func(key, _ []byte) bool {
+		if key[kindAt] < firstPackedKind {
+			got++
+		} else {
+			packed = true
+		}
 		return true
 	})
+	if packed {
+		got += max(len(deadPair{n}.messages("H")), 1)
+	}
 	if err != nil || got != want {
 		n.T.Fatalf("%d rows of the history stream, want %d (%v)", got, want, err)
 	}

@@ -8,6 +8,9 @@
 // record by its job's sequence or ID. Their keys include the queue's stream ID, so that a new queue of the same name
 // does not see the records of its predecessor. The rows are described in docs/contributing/formats.md.
 //
+// From feature level 11, the records of one envelope share a compact row (see storage/pack), and segments finds them.
+// Every reader still gets one JSON message per job.
+//
 // Histories give way to jobs. On every node a Watcher compares them with the free space of its disk and of the quotas, and
 // asks a group's Evictor to remove the oldest records. A low disk does not keep a record from being written.
 //

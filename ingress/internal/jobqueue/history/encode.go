@@ -1,101 +1,129 @@
 package history
 
 import (
-	"bytes"
-	"encoding/base64"
 	"encoding/json"
-	"reflect"
-	"strconv"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/pack"
 )
 
-// encodeRecord returns the same as json.Marshal. It writes the record of an ordinary job itself, because reflection took
-// a fifth of the engine's time for such a job.
-func encodeRecord(info *jsapi.JobInfo) ([]byte, error) {
-	if !isOrdinary(*info) {
-		return json.Marshal(*info) // a copy, so that info stays on its caller's stack
+// encoder composes records. The zero value is ready.
+type encoder struct{ pack.Writer }
+
+// encode returns a record whose payload renders to json.Marshal of info. Only that of an ordinary job is compact.
+func (e *encoder) encode(subject string, ref reference, info *jsapi.JobInfo) (pack.Record, error) {
+	ref.writeHeader(&e.Writer)
+	e.BeginPayload()
+	if isOrdinary(info) {
+		e.fields(info)
+		return e.Record(subject), nil
 	}
-	var buf [1024]byte
-	b := strconv.AppendUint(append(buf[:0], `{"seq":`...), info.Seq, 10)
-	b = appendString(b, `,"id":`, info.ID)
-	b = appendString(b, `,"msg_id":`, info.MsgID)
-	b = appendString(b, `,"subject":`, info.Subject)
-	b = appendString(b, `,"tenant":`, info.Tenant)
-	b = appendString(b, `,"key":`, info.Key)
-	b = strconv.AppendInt(append(b, `,"priority":`...), int64(info.Priority), 10)
-	b = appendString(b, `,"state":`, string(info.State))
-	b = appendString(b, `,"consumer":`, info.Consumer)
-	b = appendStrings(b, `,"batches":`, info.Batches)
-	b = appendTime(b, `,"published":`, info.Published)
-	b = appendTime(b, `,"started":`, info.Started)
-	b = appendTime(b, `,"ended":`, info.Ended)
-	b = appendString(b, `,"worker":`, info.Worker)
-	b = strconv.AppendUint(append(b, `,"attempts":`...), info.Attempts, 10)
+	body, err := json.Marshal(*info) // a copy, so that info stays on its caller's stack
+	e.Text(string(body))
+	r := e.Record(subject)
+	e.Writer = pack.Writer{} // its buffer may have become large
+	return r, err
+}
+
+func (e *encoder) fields(info *jsapi.JobInfo) {
+	e.number(`{"seq":`, info.Seq)
+	e.text(`,"id":`, info.ID)
+	e.text(`,"msg_id":`, info.MsgID)
+	e.text(`,"subject":`, info.Subject)
+	e.text(`,"tenant":`, info.Tenant)
+	e.text(`,"key":`, info.Key)
+	e.number(`,"priority":`, uint64(info.Priority))
+	e.constant(`,"state":`, string(info.State))
+	e.constant(`,"consumer":`, info.Consumer)
+	if key := `,"batches":[`; len(info.Batches) > 0 {
+		for _, batch := range info.Batches {
+			e.quoted(key, batch)
+			key = ","
+		}
+		e.Literal("]")
+	}
+	e.time(`,"published":"`, info.Published)
+	e.time(`,"started":"`, info.Started)
+	e.time(`,"ended":"`, info.Ended)
+	e.text(`,"worker":`, info.Worker)
+	e.number(`,"attempts":`, info.Attempts)
 	if info.MaxAttempts != 0 {
-		b = strconv.AppendInt(append(b, `,"max_attempts":`...), int64(info.MaxAttempts), 10)
+		e.number(`,"max_attempts":`, uint64(info.MaxAttempts))
 	}
-	b = appendString(b, `,"backoff":`, info.Backoff)
-	b = appendString(b, `,"traceparent":`, info.TraceParent)
-	b = appendBytes(b, `,"result":`, info.Result)
-	b = appendBytes(b, `,"data":`, info.Data)
-	b = strconv.AppendInt(append(b, `,"size":`...), int64(info.Size), 10)
-	return bytes.Clone(append(b, '}')), nil
+	e.text(`,"backoff":`, info.Backoff)
+	e.text(`,"traceparent":`, info.TraceParent)
+	e.bytes(`,"result":"`, info.Result)
+	e.bytes(`,"data":"`, info.Data)
+	e.number(`,"size":`, uint64(info.Size))
+	e.Literal("}")
 }
 
-// isOrdinary reports whether a record has its required fields, and none that encodeRecord does not write.
-func isOrdinary(r jsapi.JobInfo) bool {
-	if r.Subject == "" || r.State == "" || r.Published.IsZero() {
-		return false
-	}
-	r.ID, r.MsgID, r.Subject, r.Tenant, r.Key, r.State, r.Consumer, r.Worker = "", "", "", "", "", "", "", ""
-	r.Seq, r.Priority, r.Attempts, r.MaxAttempts, r.Size = 0, 0, 0, 0, 0
-	r.Published, r.Started, r.Ended = time.Time{}, time.Time{}, time.Time{}
-	r.Backoff, r.TraceParent, r.Result, r.Data, r.Batches = "", "", nil, nil, nil
-	return reflect.ValueOf(&r).Elem().IsZero()
+// isOrdinary reports whether encoder.fields can write a record. A test fails if this function misses a field of JobInfo.
+func isOrdinary(r *jsapi.JobInfo) bool {
+	required := r.Subject != "" && r.State != "" && !r.Published.IsZero() && min(r.Priority, r.MaxAttempts, r.Size) >= 0
+	texts := len(r.HeldBy) + len(r.OnFailure) + len(r.WaitingForSignal) + len(r.Reason) + len(r.Progress)
+	lists := len(r.After) + len(r.Steps) + len(r.WaitingFor) + len(r.Errors) + len(r.RedrivenFrom) + len(r.Checkpoint) +
+		len(r.Signals)
+	flags := r.Sleeping || r.Forever || r.CheckpointTruncated || r.ResultTruncated
+	schedule := len(r.Pattern)+len(r.TimeZone)+len(r.Target)+len(r.Next)+len(r.Name) > 0 || r.Paused || !r.LastFired.IsZero()
+	return required && texts+lists == 0 && !flags && !schedule && r.Holder|r.Parent|r.DeadSeq == 0 && r.Position == nil &&
+		r.Due.IsZero() && r.LeaseEnd.IsZero()
 }
 
-// appendString, appendStrings, appendTime and appendBytes append a key and its value, unless the value is empty.
-func appendString(b []byte, key, value string) []byte {
-	if value == "" {
-		return b
-	}
-	return appendQuoted(append(b, key...), value)
+func (e *encoder) number(key string, value uint64) {
+	e.Literal(key)
+	e.Number(value)
 }
 
-func appendStrings(b []byte, key string, values []string) []byte {
-	if len(values) == 0 {
-		return b
+// text, constant, time and bytes write a key and its value, unless the value is empty.
+func (e *encoder) text(key, value string) {
+	if value != "" {
+		e.quoted(key, value)
 	}
-	b = append(append(b, key...), '[')
-	for _, value := range values {
-		b = append(appendQuoted(b, value), ',')
-	}
-	b[len(b)-1] = ']'
-	return b
 }
 
-func appendQuoted(b []byte, value string) []byte {
+// constant is text for a value that most records share.
+func (e *encoder) constant(key, value string) {
+	if value != "" {
+		e.Literal(key)
+		e.Literal(`"`)
+		e.Literal(escape(value))
+		e.Literal(`"`)
+	}
+}
+
+// time takes a value that jobs.Timestamp could have returned.
+func (e *encoder) time(key string, value time.Time) {
+	if !value.IsZero() {
+		e.Literal(key)
+		e.Time(value.UnixNano())
+		e.Literal(`"`)
+	}
+}
+
+func (e *encoder) bytes(key string, value []byte) {
+	if len(value) > 0 {
+		e.Literal(key)
+		e.Base64(value)
+		e.Literal(`"`)
+	}
+}
+
+func (e *encoder) quoted(key, value string) {
+	e.Literal(key)
+	e.Literal(`"`)
+	e.Text(escape(value))
+	e.Literal(`"`)
+}
+
+// escape returns a string as JSON has it between its quotes.
+func escape(value string) string {
 	for _, c := range []byte(value) {
 		if c < ' ' || c > '~' || c == '"' || c == '\\' || c == '<' || c == '>' || c == '&' {
 			quoted, _ := json.Marshal(value) // a string always encodes
-			return append(b, quoted...)
+			return string(quoted[1 : len(quoted)-1])
 		}
 	}
-	return append(append(append(b, '"'), value...), '"')
-}
-
-func appendTime(b []byte, key string, value time.Time) []byte {
-	if value.IsZero() {
-		return b
-	}
-	return append(value.AppendFormat(append(append(b, key...), '"'), time.RFC3339Nano), '"')
-}
-
-func appendBytes(b []byte, key string, value []byte) []byte {
-	if len(value) == 0 {
-		return b
-	}
-	return append(base64.StdEncoding.AppendEncode(append(append(b, key...), '"'), value), '"')
+	return value
 }

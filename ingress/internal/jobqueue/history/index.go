@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/pack"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -18,10 +19,13 @@ const hdrReference = "Holdfast-Job"
 
 // The first byte of the key of a history stream's row.
 const (
-	kindBySeq   = iota + 1 // the sequence of a job's record
+	kindBySeq   = iota + 1 // the sequence of a job's record, unless that is packed
 	kindByID               // the sequence of the last recorded job with an ID
 	kindEvicted            // how many records were removed early, when last, and why
 	kindLatest             // the sequence of the last recorded job that redrives have made of a job
+	kindRun                // see segments
+	kindBucket
+	kindSegments
 )
 
 // reference identifies the job of a record.
@@ -33,19 +37,21 @@ type reference struct {
 	earlier []uint64
 }
 
-// header returns the header block of the record.
-func (r reference) header() []byte {
-	const typical = len(jsapi.HeaderVersion+hdrReference) + 64
-	h := append(make([]byte, 0, typical), jsapi.HeaderVersion+hdrReference+": "...)
-	h = strconv.AppendUint(h, uint64(r.queue), 10)
-	h = strconv.AppendUint(append(h, '.'), r.seq, 10)
+// writeHeader writes the header block of the record.
+func (r reference) writeHeader(w *pack.Writer) {
+	w.Literal(jsapi.HeaderVersion + hdrReference + ": ")
+	w.Number(uint64(r.queue))
+	w.Literal(".")
+	w.Number(r.seq)
 	if r.id != (jobs.Name{}) {
-		h = hex.AppendEncode(append(h, '.'), r.id[:])
+		w.Literal(".")
+		w.Text(hex.EncodeToString(r.id[:]))
 	}
 	for _, was := range r.earlier {
-		h = strconv.AppendUint(append(h, ','), was, 10)
+		w.Literal(",")
+		w.Number(was)
 	}
-	return append(h, "\r\n\r\n"...)
+	w.Literal("\r\n\r\n")
 }
 
 // referenceOf reads the header of a record. Only Queue writes to a history stream, so the header is valid.
@@ -83,27 +89,60 @@ func (r reference) latestKey(was uint64) []byte {
 
 // recordOf returns the planned record of a job, or nil.
 func recordOf(s *plan.Stream, queue record.StreamID, seq uint64) *record.Message {
-	if at := getNumber(s.JobRows(0), reference{queue: queue, seq: seq}.seqKey()); at != 0 {
-		return s.Planned(at)
+	if x, ok := s.Indexer().(*index); ok {
+		return s.Planned(x.find(reference{queue: queue, seq: seq}))
 	}
 	return nil
 }
 
 // Index makes a history stream keep the rows that find its records. It must precede any change of the stream.
 func Index(s *plan.Stream) {
+	if _, ok := s.Indexer().(*index); ok {
+		return
+	}
 	x := new(index)
 	s.SetIndexer(x)
+	s.UsePacks()
 	x.rows = s.JobRows(0)
 	x.rows.Filter(kindByID)
+	x.packed = segments{s: s, rows: x.rows}
+}
+
+// Rebuilt must be called for every loaded stream when the planned state has been discarded. s may be nil.
+func Rebuilt(s *plan.Stream) {
+	if s == nil {
+		return
+	}
+	if x, ok := s.Indexer().(*index); ok {
+		x.packed.reset()
+	}
 }
 
 // index implements plan.Indexer for a history stream.
-type index struct{ rows *plan.JobRows }
+type index struct {
+	rows   *plan.JobRows
+	packed segments
+}
+
+// isPacked reports whether a record that the Indexer is shown is packed.
+func isPacked(m *record.Message) bool { return len(m.Payload) == 0 }
+
+// find returns the sequence of a job's latest record, which may have been removed, or 0.
+func (x *index) find(r reference) uint64 {
+	if at := x.packed.find(r.queue, r.seq); at != 0 {
+		return at
+	}
+	return getNumber(x.rows, r.seqKey())
+}
 
 // Stored implements plan.Indexer.
 func (x *index) Stored(m *record.Message) {
 	r := referenceOf(m)
-	putNumber(x.rows, r.seqKey(), m.Seq)
+	if isPacked(m) {
+		x.packed.add(r.queue, r.seq, m.Seq)
+	} else {
+		putNumber(x.rows, r.seqKey(), m.Seq)
+	}
 	if r.id != (jobs.Name{}) {
 		putNumber(x.rows, r.idKey(), r.seq)
 	}
@@ -112,14 +151,20 @@ func (x *index) Stored(m *record.Message) {
 	}
 }
 
-// Removed implements plan.Indexer. A later record may have taken over a row: the ID of a redriven job, or both rows of
+// Removed implements plan.Indexer. A later record may have taken over a row: the ID of a redriven job, or all rows of
 // a dead one (see Queue.Finish).
 func (x *index) Removed(m *record.Message) {
-	r := referenceOf(m)
-	if strings.HasPrefix(m.Subject, string(jsapi.JobDead)) && getNumber(x.rows, r.seqKey()) != m.Seq {
+	r, dead := referenceOf(m), strings.HasPrefix(m.Subject, string(jsapi.JobDead))
+	named := r.id != (jobs.Name{}) || len(r.earlier) > 0
+	replaced := named && dead && x.find(r) != m.Seq
+	if isPacked(m) {
+		x.packed.removed(m.Seq)
+	} else if !dead || getNumber(x.rows, r.seqKey()) == m.Seq {
+		x.rows.Delete(r.seqKey())
+	}
+	if replaced {
 		return
 	}
-	x.rows.Delete(r.seqKey())
 	if r.id != (jobs.Name{}) && getNumber(x.rows, r.idKey()) == r.seq {
 		x.rows.Delete(r.idKey())
 	}
@@ -131,10 +176,13 @@ func (x *index) Removed(m *record.Message) {
 }
 
 // Purged implements plan.Indexer.
-func (x *index) Purged() { x.rows.DeleteRange([]byte{kindBySeq}, []byte{kindLatest + 1}) }
+func (x *index) Purged() {
+	x.rows.DeleteRange([]byte{kindBySeq}, []byte{kindSegments + 1})
+	x.packed.reset()
+}
 
 // Seal implements plan.Indexer.
-func (*index) Seal() {}
+func (x *index) Seal() { x.packed.seal() }
 
 // getNumber returns the value of a row, or 0 if there is none.
 func getNumber(rows *plan.JobRows, key []byte) uint64 {

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
+	"github.com/holdfast-mq/holdfast/storage/pack"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -35,6 +36,7 @@ type Queue struct {
 	rows  *plan.JobRows // of the queue
 
 	maxPayload func() int
+	encoder    encoder
 
 	name   string // of the history stream, as planned
 	warned int64  // when a lost record was last logged
@@ -135,36 +137,45 @@ func (q *Queue) append(info *jsapi.JobInfo, id jobs.Name) bool {
 		info.Data = info.Data[:min(len(info.Data), lowData)]
 		abridgeRecord(info)
 	}
-	header := reference{queue: q.st.Row.ID, seq: info.Seq, id: id, earlier: info.RedrivenFrom}.header()
-	body, err := q.encodeToFit(to, info, int(plan.StoredSize(subject, header, nil)))
+	ref := reference{queue: q.st.Row.ID, seq: info.Seq, id: id, earlier: info.RedrivenFrom}
+	r, err := q.encodeToFit(to, subject, ref, info)
 	if err != nil {
 		return q.drop(err.Error())
 	}
-	size := int64(plan.StoredSize(subject, header, body))
+	size := int64(plan.PackedSize(&r))
 	if limit := to.Config().MaxBytes; limit > 0 && size > limit {
 		return q.drop("the record exceeds the stream's max_bytes") // it would evict all others, and then itself
 	}
 	if free < math.MaxInt64 {
 		q.fitQuota(to, s, size, free, quota)
 	}
-	var out publish.Appender
-	out.Begin(q.st.Group.Planner, to.Target)
-	if err := out.MoveOnLowDisk(s, subject, header, body); err != nil {
+	if err := q.store(to, s, r); err != nil {
 		return q.drop(err.Description)
 	}
 	return true
 }
 
-// encodeToFit returns the body of a record that takes overhead more bytes. It abridges one that is too large for the history
-// stream or for a delivery from it.
-func (q *Queue) encodeToFit(to *leader.Stream, info *jsapi.JobInfo, overhead int) ([]byte, error) {
-	body, err := encodeRecord(info)
-	size, limit := len(body)+overhead, to.Config().MaxBytes
-	if size > q.maxPayload() || limit > 0 && int64(size) > limit {
-		abridgeRecord(info)
-		return encodeRecord(info)
+// store plans a record: packed, or rendered if a node may not know packs.
+func (q *Queue) store(to *leader.Stream, s *plan.Stream, r pack.Record) *jsapi.Error {
+	var out publish.Appender
+	out.Begin(q.st.Group.Planner, to.Target)
+	if features := q.st.Group.Features; features == nil || features() >= leader.JobSafetyLevel {
+		return out.MovePacked(s, r)
 	}
-	return body, err
+	b, _ := r.AppendMessage(nil) // the encoder has just made it
+	m, _ := record.ParseMessage(0, b)
+	return out.MoveOnLowDisk(s, r.Subject, m.Header, m.Payload)
+}
+
+// encodeToFit returns a record. It abridges one that is too large for the history stream or for a delivery from it.
+func (q *Queue) encodeToFit(to *leader.Stream, subject string, ref reference, info *jsapi.JobInfo) (pack.Record, error) {
+	r, err := q.encoder.encode(subject, ref, info)
+	size, limit := int64(plan.PackedSize(&r)), to.Config().MaxBytes
+	if size > int64(q.maxPayload()) || limit > 0 && size > limit {
+		abridgeRecord(info)
+		return q.encoder.encode(subject, ref, info)
+	}
+	return r, err
 }
 
 func abridgeRecord(info *jsapi.JobInfo) {
