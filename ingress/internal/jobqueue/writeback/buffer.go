@@ -107,8 +107,7 @@ func (b *Buffer) Put(key, value []byte) {
 	}
 	r := c.row(c.ensure(at, exact, key, len(value)))
 	r.stored = r.stored || r.presence == unknown
-	c.setValue(r, value)
-	c.change(r)
+	c.change(r, value)
 }
 
 // PutThrough is Put for a row that will not change soon. It takes no room in the journal or in memory.

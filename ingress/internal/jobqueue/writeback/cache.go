@@ -72,7 +72,7 @@ func (c *cache) setValue(r *row, value []byte) {
 func (c *cache) clean(r *row) {
 	if r.dirty() {
 		r.unlist()
-		r.record = 0
+		r.record, r.unrecorded = 0, false
 		c.dirtyBytes -= r.size()
 	}
 }

@@ -81,9 +81,14 @@ func (c *contents) pushDirty(list *rowList, r *row) {
 	list.push(r)
 }
 
-// change notes that the next record must hold the value of a row.
-func (c *contents) change(r *row) {
+// change sets the value of a row, which the next record must hold.
+func (c *contents) change(r *row, value []byte) {
+	if r.unrecorded {
+		c.putBytes -= len(r.data)
+	}
+	c.setValue(r, value)
 	c.pushDirty(&c.unrecorded, r)
+	r.unrecorded = true
 	c.putBytes += len(r.data)
 	c.recordIfLarge()
 }
@@ -108,7 +113,7 @@ func (c *contents) recordIfLarge() {
 func (c *contents) record() {
 	n := c.nextRecord()
 	for r := c.unrecorded.oldest(); r != nil; r = c.unrecorded.oldest() {
-		c.ops, r.record = appendOp(c.ops, opPut, r.key(), r.value()), n
+		c.ops, r.record, r.unrecorded = appendOp(c.ops, opPut, r.key(), r.value()), n, false
 		c.recorded.push(r)
 		if c.added++; len(c.ops) >= recordBytes {
 			c.writeRecord()

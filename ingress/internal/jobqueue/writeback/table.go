@@ -25,10 +25,11 @@ type row struct {
 	linked       bool // no row exists between this key and the next one of the table
 	stored       bool // the Store may have a row of this key
 	used         bool // since the eviction last passed it
+	unrecorded   bool // it has changed since the last record
 }
 
-// rowOverhead is the memory of a row beside its data: the struct, and a slot in a chunk that is half full.
-const rowOverhead = 64 + 32
+// rowOverhead is the memory of a row beside its data: the struct, and a slot in a chunk that is two thirds full.
+const rowOverhead = 64 + 48
 
 func (r *row) key() []byte   { return r.data[:r.keyLen:r.keyLen] }
 func (r *row) value() []byte { return r.data[r.keyLen:len(r.data):len(r.data)] }
@@ -64,25 +65,39 @@ func (r *row) unlist() {
 
 // A slot holds the first bytes of its row's key, so that a search seldom has to visit the row.
 type slot struct {
-	head uint64
+	head head
 	row  *row
 }
 
-func headOf(key []byte) uint64 {
-	if len(key) >= 8 {
-		return binary.BigEndian.Uint64(key)
-	}
-	var padded [8]byte
+// A head is the start of a key, padded with zeros. It reaches beyond a kind and a hash, which many rows share.
+type head struct{ high, middle, low uint64 }
+
+func headOf(key []byte) head {
+	var padded [3 * 8]byte
 	copy(padded[:], key)
-	return binary.BigEndian.Uint64(padded[:])
+	order := binary.BigEndian
+	return head{order.Uint64(padded[:]), order.Uint64(padded[8:]), order.Uint64(padded[16:])}
+}
+
+// atMost reports whether the slot's key is at most a key with the given head.
+func (s *slot) atMost(h head, key []byte) bool {
+	switch {
+	case s.head.high != h.high:
+		return s.head.high < h.high
+	case s.head.middle != h.middle:
+		return s.head.middle < h.middle
+	case s.head.low != h.low:
+		return s.head.low < h.low
+	}
+	return bytes.Compare(s.row.key(), key) <= 0
 }
 
 // lastAtMost returns the last slot whose key is at most key. The first slot must be one.
-func lastAtMost(slots []slot, head uint64, key []byte) int {
+func lastAtMost(slots []slot, h head, key []byte) int {
 	low, high := 0, len(slots)
 	for high-low > 1 {
 		mid := int(uint(low+high) >> 1)
-		if s := &slots[mid]; s.head < head || s.head == head && bytes.Compare(s.row.key(), key) <= 0 {
+		if s := &slots[mid]; s.head.high < h.high || s.head.high == h.high && s.atMost(h, key) {
 			low = mid
 		} else {
 			high = mid
@@ -91,7 +106,7 @@ func lastAtMost(slots []slot, head uint64, key []byte) int {
 	return low
 }
 
-const chunkSlots = 128
+const chunkSlots = 64
 
 // table is a sorted sequence of rows, in chunks. Unlike a general tree, it gives the neighbours of a key without a second
 // search. Its first row has the empty key and is never removed.
@@ -112,11 +127,11 @@ func (t *table) row(at cursor) *row { return t.chunks[at.chunk][at.slot].row }
 
 // floor returns the last row whose key is at most key, and whether it has that key.
 func (t *table) floor(key []byte) (at cursor, exact bool) {
-	head := headOf(key)
-	at.chunk = lastAtMost(t.firsts, head, key)
-	at.slot = lastAtMost(t.chunks[at.chunk], head, key)
-	s := t.chunks[at.chunk][at.slot]
-	return at, s.head == head && bytes.Equal(s.row.key(), key)
+	h := headOf(key)
+	at.chunk = lastAtMost(t.firsts, h, key)
+	at.slot = lastAtMost(t.chunks[at.chunk], h, key)
+	s := &t.chunks[at.chunk][at.slot]
+	return at, s.head == h && bytes.Equal(s.row.key(), key)
 }
 
 // next returns the following position. That of the last row is the first one.
