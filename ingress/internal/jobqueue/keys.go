@@ -5,6 +5,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
@@ -58,6 +59,9 @@ func (j *jobConsumer) Grace(due, heard, wait int64) (until, began int64) {
 
 // Level6 implements jobs.Owner.
 func (j *jobConsumer) Level6() bool { return j.q.g.hasLevel(6) }
+
+// Level11 implements jobs.Owner.
+func (j *jobConsumer) Level11() bool { return j.q.g.hasLevel(leader.JobSafetyLevel) }
 
 // reviewPeers has the other consumers look for the jobs that waited for this one.
 func (j *jobConsumer) reviewPeers() {

@@ -5,10 +5,11 @@ import (
 	"time"
 )
 
-func TestPlainJobCostsFourWritesAndOneSeek(t *testing.T) {
+func TestUnpackedJobCostsFourWritesAndOneSeek(t *testing.T) {
 	t.Parallel()
 	const n = 500
 	q := newQueue(t, Config{})
+	q.level10 = true
 	c := q.measure(func() {
 		var batch []Delivery
 		for range n {

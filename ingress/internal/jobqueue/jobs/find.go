@@ -82,12 +82,22 @@ func (s *Scheduler) findEntries(first, last int64, atMost uint64) (seqs []uint64
 	}
 	from := []byte{kindEntry}
 	for range maxFind {
-		if uint64(len(seqs)) == atMost {
+		if uint64(len(seqs)) >= atMost {
 			return seqs, true
 		}
-		key, _, found := s.rows.Seek(from, []byte{kindEntry + 1})
+		key, value, found := s.rows.Seek(from, []byte{kindEntry + 1})
 		if !found || len(key) <= posLen {
 			return seqs, true
+		}
+		if isPack(key) {
+			if from = append(append(from[:0], key...), 0); first > 0 { // its jobs are ready, like those of the next packs
+				from[lanePrefixLen] = 0xff
+				continue
+			}
+			for ; len(value) >= packedLen; value = value[packedLen:] {
+				seqs = append(seqs, packedAt(packNumber(key), value).id)
+			}
+			continue
 		}
 		l, rest := list{prefix: slices.Clone(key[:len(key)-posLen])}, key[len(key)-posLen:]
 		switch p := (pos{int64(binary.BigEndian.Uint64(rest)), binary.BigEndian.Uint64(rest[8:])}); {

@@ -12,6 +12,7 @@ func TestBatchIsHintedAsTwoRanges(t *testing.T) {
 	t.Parallel()
 	for n, want := range map[int]int{minRun - 1: 0, minRun: 2 * minRun} {
 		q := newQueue(t, Config{})
+		q.level10 = true // one row for each job
 		q.measure(func() {
 			for range n + 1 {
 				q.publish(Job{}, 0)
@@ -32,6 +33,7 @@ func TestHintsNeverCoverALiveRow(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(testseed.Pick(t), 3))
 	q := newQueue(t, Config{})
+	q.level10 = true
 	var held []Delivery
 	for range 40 {
 		for range rng.IntN(6 * minRun) {

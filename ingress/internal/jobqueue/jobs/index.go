@@ -68,14 +68,23 @@ func (s *Scheduler) Remove(job *Job, now int64) {
 		if e = newEntry(job); s.unchain(&e) {
 			return
 		}
-		fresh := &s.lane(e.lane).fresh
-		if ok = fresh.count > 0 && fresh.head == e.pos(); !ok {
-			_, ok = s.get(fresh, e.pos())
-		}
+		l := s.lane(e.lane)
+		ok = l.startsWith(&e) || s.hasNew(l, &e)
 	}
 	if ok {
 		s.discard(&e)
 	}
+}
+
+// hasNew reports whether a job is among the new ones of a lane. It needs only the lane's prefixes.
+func (s *Scheduler) hasNew(l *lane, e *entry) bool {
+	if !e.delayed {
+		if pack, _ := s.findPacked(&l.packed, e.seq); pack != nil {
+			return true
+		}
+	}
+	_, ok := s.get(&l.fresh, e.pos())
+	return ok
 }
 
 // discard removes a job that is in a lane, parked or dead.
@@ -115,6 +124,7 @@ func (s *Scheduler) Purge(next uint64) {
 	}
 	for _, l := range s.lanes {
 		l.fresh.clear()
+		l.packed.clear()
 		l.resumed.clear()
 		l.turn, l.resumedNext, l.listed, l.stored = pos{}, false, false, false
 		s.rank(l)
@@ -133,10 +143,12 @@ const (
 // enqueue puts a job into its lane.
 func (s *Scheduler) enqueue(e *entry) {
 	l := s.lane(e.lane)
-	if to := l.listOf(e); !e.resumed && (to.count >= longList || e.at-s.clock > longDelay) {
+	switch to := l.listOf(e); {
+	case s.pack(&l.packed, e):
+	case !e.resumed && (to.count >= longList || e.at-s.clock > longDelay):
 		s.rows.PutThrough(to.key(s.keyBuf[:0], e.pos()), nil)
 		s.inserted(to, e.pos())
-	} else {
+	default:
 		s.insert(to, e.pos(), nil)
 	}
 	if e.resumed {
@@ -157,7 +169,9 @@ func (s *Scheduler) resume(e entry, due int64) {
 // dequeue takes a job out of its lane. The caller places that lane.
 func (s *Scheduler) dequeue(e *entry) *lane {
 	l := s.lane(e.lane)
-	s.remove(l.listOf(e), e.pos())
+	if !s.unpack(&l.packed, e) {
+		s.remove(l.listOf(e), e.pos())
+	}
 	if e.resumed {
 		s.rows.Delete(s.numberKey(kindJob, e.seq))
 	}

@@ -116,7 +116,7 @@ func (s *Scheduler) ReadySince(now int64) int64 {
 	now = max(now, s.clock)
 	since := Never
 	for _, l := range s.lanes {
-		since = min(since, l.fresh.due(), l.resumed.due())
+		since = min(since, l.due())
 	}
 	for priority := range s.turns {
 		turns := &s.turns[priority]
@@ -147,5 +147,5 @@ func (s *Scheduler) storedDue(id laneID) int64 {
 			s.decodeLane(&l, value)
 		}
 	}
-	return min(l.fresh.due(), l.resumed.due())
+	return l.due()
 }

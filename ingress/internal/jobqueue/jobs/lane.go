@@ -10,6 +10,8 @@ type laneID struct {
 type lane struct {
 	id             laneID
 	fresh, resumed list
+	packed         packedList             // new jobs too; see firstNew
+	prefixes       [3][lanePrefixLen]byte // of the lists
 	resumedNext    bool
 	// turn is when the lane began to wait, or when its first job falls due. It is zero for an empty lane.
 	turn   pos
@@ -52,7 +54,24 @@ func (l *lane) before(other *lane) bool {
 
 func (l *lane) setIndex(i int) { l.index = i }
 
-func (l *lane) empty() bool { return l.fresh.count+l.resumed.count == 0 }
+func (l *lane) empty() bool { return l.fresh.count+l.packed.count+l.resumed.count == 0 }
+
+// firstNew returns the list that has the first new job. Both lists of new jobs are served as one, by position.
+func (l *lane) firstNew() *list {
+	if l.packed.count > 0 && (l.fresh.count == 0 || l.packed.head.before(l.fresh.head)) {
+		return &l.packed.list
+	}
+	return &l.fresh
+}
+
+// startsWith reports whether a job is the first new one.
+func (l *lane) startsWith(e *entry) bool {
+	first := l.firstNew()
+	return first.count > 0 && first.head == e.pos()
+}
+
+// due returns the time of the first job, or Never.
+func (l *lane) due() int64 { return min(l.firstNew().due(), l.resumed.due()) }
 
 func (l *lane) listOf(e *entry) *list {
 	if e.resumed {
@@ -63,19 +82,21 @@ func (l *lane) listOf(e *entry) *list {
 
 // next returns the list that supplies the next job of a lane that is ready.
 func (l *lane) next(now int64) *list {
-	if l.resumed.due() <= now && (l.resumedNext || l.fresh.due() > now) {
+	fresh := l.firstNew()
+	if l.resumed.due() <= now && (l.resumedNext || fresh.due() > now) {
 		return &l.resumed
 	}
-	return &l.fresh
+	return fresh
 }
 
+// lanePrefixLen is the length of the prefix of a lane's list: kind, tenant, priority and the number of the list.
+const lanePrefixLen = 1 + len(Name{}) + 2
+
 func newLane(id laneID) *lane {
-	const n = 1 + len(Name{}) + 2
-	l, prefixes := &lane{id: id}, make([]byte, 0, 2*n)
-	for which := range byte(2) {
-		prefixes = append(append(append(prefixes, kindEntry), id.tenant[:]...), id.priority, which)
+	l := &lane{id: id}
+	for i, list := range [...]*list{&l.fresh, &l.resumed, &l.packed.list} {
+		list.prefix = append(append(append(l.prefixes[i][:0], kindEntry), id.tenant[:]...), id.priority, byte(i))
 	}
-	l.fresh.prefix, l.resumed.prefix = prefixes[:n], prefixes[n:]
 	return l
 }
 
@@ -99,6 +120,7 @@ func (s *Scheduler) decodeLane(l *lane, value []byte) {
 	l.resumedNext, l.listed, l.stored, l.turn = flags&flagResumedNext != 0, flags&flagListed != 0, true, d.pos()
 	d.list(&l.fresh)
 	d.list(&l.resumed)
+	d.packedList(&l.packed)
 	s.decoded(&d, "lane")
 }
 
@@ -119,7 +141,7 @@ func (s *Scheduler) flushLanes() {
 		case !l.empty():
 			flags := bit(l.resumedNext, flagResumedNext) | bit(l.listed, flagListed)
 			value := appendUints(s.valueBuf[:0], flags, uint64(l.turn.at), l.turn.id)
-			s.rows.Put(s.laneKey(l.id), l.resumed.append(l.fresh.append(value)))
+			s.rows.Put(s.laneKey(l.id), l.packed.append(l.resumed.append(l.fresh.append(value))))
 			l.stored = true
 		case l.stored:
 			s.rows.Delete(s.laneKey(l.id))
@@ -137,8 +159,9 @@ func (s *Scheduler) flushLanes() {
 // nextTurn returns the turn that a lane should have. A turn that has come is kept while the lane has a ready job,
 // and the tenant rate allows it.
 func (s *Scheduler) nextTurn(l *lane) pos {
-	first := l.fresh.head
-	if l.resumed.due() < l.fresh.due() {
+	fresh := l.firstNew()
+	first := fresh.head
+	if l.resumed.due() < fresh.due() {
 		first = l.resumed.head
 	}
 	if l.empty() {

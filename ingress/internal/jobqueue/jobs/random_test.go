@@ -48,7 +48,9 @@ func TestRandomOperationsMatchTheModel(t *testing.T) {
 			r.tenants = pick(r.rng, 1, 3, 8)
 			r.configure()
 			r.seal()
-			for range 1000 {
+			upgradeAt := pick(r.rng, 0, 0, 300, 1000)
+			for i := range 1000 {
+				r.level10 = i < upgradeAt
 				r.step()
 				r.check()
 			}

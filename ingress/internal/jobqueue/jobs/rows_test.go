@@ -134,11 +134,13 @@ type surroundings struct {
 	heldByPeer map[Name]bool
 	outage     int64 // when the last one was
 	level5     bool
+	level10    bool
 }
 
 func (o *surroundings) KeyHeld(key Name, _ uint64) bool { return o.heldByPeer[key] }
 func (o *surroundings) KeyReleased(Name)                {}
 func (o *surroundings) Level6() bool                    { return !o.level5 }
+func (o *surroundings) Level11() bool                   { return !o.level5 && !o.level10 }
 
 func (o *surroundings) Grace(due, heard, wait int64) (until, began int64) {
 	if heard < o.outage {

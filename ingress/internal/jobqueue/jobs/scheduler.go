@@ -47,6 +47,8 @@ type Owner interface {
 	Grace(due, heard, wait int64) (until, began int64)
 	// Level6 reports whether every node can read the rows of feature level 6.
 	Level6() bool
+	// Level11 reports whether every node can read packs.
+	Level11() bool
 }
 
 // Env connects a Scheduler to its owner.
@@ -133,6 +135,7 @@ type Scheduler struct {
 
 	keyBuf, endBuf [40]byte
 	valueBuf       [384]byte
+	packBuf        []byte
 }
 
 func newScheduler(env Env, cfg Config, rows *writeback.Buffer) *Scheduler {

@@ -117,7 +117,7 @@ func (s *Scheduler) firstListed(priority uint8) *lane {
 // peeked returns the entry of the job that Peek has just returned.
 func (s *Scheduler) peeked(job *Job) (entry, bool) {
 	e := newEntry(job)
-	if fresh := &s.lane(e.lane).fresh; fresh.count > 0 && fresh.head == e.pos() {
+	if s.lane(e.lane).startsWith(&e) {
 		return e, true
 	}
 	e, ok := s.jobRow(job.Seq)

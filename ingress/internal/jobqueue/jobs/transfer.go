@@ -20,7 +20,7 @@ func (s *Scheduler) has(job *Job) bool {
 		return true
 	}
 	e := newEntry(job)
-	_, ok := s.get(&newLane(e.lane).fresh, e.pos())
+	ok := s.hasNew(newLane(e.lane), &e)
 	if !ok {
 		_, ok = s.rows.Get(s.numberKey(kindJob, job.Seq))
 	}

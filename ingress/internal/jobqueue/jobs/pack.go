@@ -1,0 +1,132 @@
+package jobs
+
+import (
+	"encoding/binary"
+	"math"
+)
+
+const (
+	// packSpan is how many consecutive sequences share a pack.
+	packSpan = 64
+	// packedLen is the size of a job in a pack: the offset of its sequence, and its time.
+	packedLen = 1 + 8
+)
+
+// packedList holds the jobs of a lane that were ready when they were stored. Their times rise with their sequences, so
+// one row, a pack, holds all those of packSpan sequences in order. Its list has no gaps.
+type packedList struct {
+	list
+	last uint64 // the highest sequence that was added since the list was empty
+}
+
+func (l *packedList) key(b []byte, seq uint64) []byte {
+	return binary.BigEndian.AppendUint64(append(b, l.prefix...), seq/packSpan)
+}
+
+// append adds nothing for an empty list, so that nodes below feature level 11 can read the lane.
+func (l *packedList) append(b []byte) []byte {
+	if l.count == 0 {
+		return b
+	}
+	return appendUints(b, l.count, uint64(l.head.at), l.head.id, l.last-l.head.id)
+}
+
+// packedList reads the rest of a lane row.
+func (d *decoder) packedList(l *packedList) {
+	if len(d.rest) > 0 {
+		l.count, l.head = d.number(), d.pos()
+		l.last = l.head.id + d.number()
+	}
+}
+
+// packedAt returns the job at the start of some bytes of a pack.
+func packedAt(number uint64, pack []byte) pos {
+	return pos{int64(binary.BigEndian.Uint64(pack[1:])), number*packSpan + uint64(pack[0])}
+}
+
+func (s *Scheduler) validPack(pack []byte) bool {
+	if len(pack) == 0 || len(pack)%packedLen != 0 {
+		s.corrupt("pack")
+		return false
+	}
+	return true
+}
+
+// pack adds a job to the end of a packed list, and reports whether it belongs there.
+func (s *Scheduler) pack(l *packedList, e *entry) bool {
+	if e.resumed || e.delayed || l.count > 0 && e.seq <= l.last || !s.owner.Level11() {
+		return false
+	}
+	key, pack := l.key(s.keyBuf[:0], e.seq), s.packBuf[:0]
+	if l.count == 0 {
+		l.head = e.pos()
+	} else if l.last/packSpan == e.seq/packSpan {
+		earlier, _ := s.rows.Get(key)
+		pack = append(pack, earlier...)
+	}
+	s.packBuf = binary.BigEndian.AppendUint64(append(pack, byte(e.seq%packSpan)), uint64(e.at))
+	s.rows.Put(key, s.packBuf)
+	l.count, l.last = l.count+1, e.seq
+	return true
+}
+
+// findPacked returns the pack that has a job, and the job's offset in it. The pack is nil if there is none.
+func (s *Scheduler) findPacked(l *packedList, seq uint64) (pack []byte, offset int) {
+	pack, ok := s.rows.Get(l.key(s.keyBuf[:0], seq))
+	if ok && s.validPack(pack) {
+		for ; offset < len(pack); offset += packedLen {
+			if pack[offset] == byte(seq%packSpan) {
+				return pack, offset
+			}
+		}
+	}
+	return nil, 0
+}
+
+// unpack removes a job from a packed list, and reports whether it was there.
+func (s *Scheduler) unpack(l *packedList, e *entry) bool {
+	if e.resumed || e.delayed || l.count == 0 || e.seq < l.head.id || e.seq > l.last {
+		return false
+	}
+	if l.count == 1 && e.seq == l.head.id { // the usual case while workers keep up, and it needs no read
+		s.rows.Delete(l.key(s.keyBuf[:0], e.seq))
+		l.clear()
+		return true
+	}
+	pack, offset := s.findPacked(l, e.seq)
+	if pack == nil {
+		if e.seq == l.head.id {
+			s.corrupt("pack")
+		}
+		return false
+	}
+	s.packBuf = append(append(s.packBuf[:0], pack[:offset]...), pack[offset+packedLen:]...)
+	if key := l.key(s.keyBuf[:0], e.seq); len(s.packBuf) > 0 {
+		s.rows.Put(key, s.packBuf)
+	} else {
+		s.rows.Delete(key)
+	}
+	switch l.count--; {
+	case e.seq != l.head.id:
+	case len(s.packBuf) > 0:
+		l.head = packedAt(e.seq/packSpan, s.packBuf)
+	default:
+		s.seekPack(l, e.seq+packSpan)
+	}
+	return true
+}
+
+// seekPack moves the head to the first pack from that of a sequence on. There must be one.
+func (s *Scheduler) seekPack(l *packedList, from uint64) {
+	key, pack, _ := s.rows.Seek(l.key(s.keyBuf[:0], from), l.key(s.endBuf[:0], math.MaxUint64))
+	if s.validPack(pack) {
+		l.head = packedAt(packNumber(key), pack)
+	} else {
+		l.clear()
+	}
+}
+
+// isPack reports whether the key of an entry row is that of a pack.
+func isPack(key []byte) bool { return len(key) == lanePrefixLen+8 }
+
+func packNumber(key []byte) uint64 { return binary.BigEndian.Uint64(key[len(key)-8:]) }
