@@ -99,10 +99,17 @@ func (s *Stream) apply(p *Planner, tick uint64, st *record.StreamState) {
 	s.untold = untold{}
 }
 
+// jobTailFactor is how many times Config.TailBytes the tail of a job queue may take.
+const jobTailFactor = 4
+
 // evict bounds the tail, after the listener was shown what is new: the store may be
 // ahead, without a message whose removal is told later.
 func (s *Stream) evict(p *Planner) {
-	s.tail.Evict(p.cfg.TailBytes, s.applied.LastSeq)
+	limit := p.cfg.TailBytes
+	if s.indexer != nil { // jobs run in any order, so no scan reads ahead of them
+		limit = max(limit, min(jobTailFactor*limit, p.cfg.TailsBytes/2))
+	}
+	s.tail.Evict(limit, s.applied.LastSeq)
 	p.keepTail(s)
 }
 

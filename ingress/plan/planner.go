@@ -24,7 +24,7 @@ type Config struct {
 	// Timeout is how long an operation may wait for its answer. Default 5 s, in nanoseconds.
 	Timeout int64
 	// TailBytes bounds the in-memory tail of one stream, TailsBytes those of all
-	// streams of the group together. Defaults 8 MiB and 64 MiB.
+	// streams of the group together. Defaults 8 MiB and 64 MiB. See also jobTailFactor.
 	TailBytes, TailsBytes int
 	// AheadBytes bounds what is read ahead below the tails, of all streams of the
 	// group together. Default 16 MiB.

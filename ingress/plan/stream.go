@@ -350,6 +350,7 @@ func (s *Stream) RemoveJob(seq uint64) *record.Message {
 	s.deleted.Put(seq, m.Subject, s.p.tick)
 	s.removed = append(s.removed, removal{seq, m.Subject, packed})
 	s.untold.add(m.Subject, seq)
+	s.links.remove(seq)
 	if s.timerOf != nil {
 		s.dropTimer(s.timerOf(m))
 	}
