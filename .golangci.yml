@@ -107,7 +107,7 @@ linters:
       enable-all: true
       disable: [fieldalignment, shadow]
     ireturn:
-      allow: [anon, error, empty, stdlib, generic, 'github.com/hashicorp/raft\.', 'github.com/cockroachdb/pebble/v2/vfs\.', 'nats.go/jetstream\.']
+      allow: [anon, error, empty, stdlib, generic, 'github.com/hashicorp/raft\.', 'github.com/cockroachdb/pebble/v2/vfs\.', 'nats.go/jetstream\.', 'clients/go\.Option']
     lll:
       line-length: 125
       tab-width: 4
@@ -165,6 +165,20 @@ linters:
       - path: ^cmd/
         text: zap\.
         linters: [forbidigo]
+      # Applications use the standard library's logger, and declare their tasks as variables.
+      - path: ^(clients|docs/examples|testenv/clients)/
+        text: import 'log
+        linters: [depguard]
+      - path: ^(docs/examples|testenv/clients)/
+        linters: [gochecknoglobals]
+      # A coalesced message and a job's outcome outlive the context of any one caller.
+      - path: ^clients/go/
+        linters: [contextcheck]
+      - path: ^clients/go/publish\.go
+        linters: [forbidigo]
+      # These modules use the library or the server from the same checkout.
+      - path: ^(clients/go/otel|docs/examples/go|testenv/.*)/go\.mod$
+        linters: [gomoddirectives]
       # Tables of data: long lines, one variable.
       - path: (^|/)([a-z0-9_]+_table|jsapi/errors)\.go$
         linters: [gochecknoglobals, lll]

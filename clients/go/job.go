@@ -123,7 +123,7 @@ func (j *Job) begin(ctx context.Context, handler *Handler, now time.Time) {
 		timeout = defaultTimeout
 	}
 	j.handler, j.ctx.deadline = handler, now.Add(timeout)
-	j.ctx.Context, j.stop = context.WithCancelCause(ctx)
+	j.ctx.Context, j.stop = context.WithCancelCause(ctx) //nolint:fatcontext // each job has its own
 }
 
 // run calls the handler inside the middleware, and sends the outcome.
