@@ -34,6 +34,7 @@ func newParser(c *cli, env *shell.Env, host string, exit func(int)) (*kong.Kong,
 		kong.NamedMapper("limit", numberMapper(orUnlimited(parseInt))),
 		kong.NamedMapper("size-limit", numberMapper(orUnlimited(parseSize))),
 		kong.NamedMapper("wait", numberMapper(parseDuration)),
+		kong.NamedMapper("delay", numberMapper(parseDelay)),
 		kong.KindMapper(reflect.Int, numberMapper(parseInt)),
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), numberMapper(parseTimeout)),
 	)

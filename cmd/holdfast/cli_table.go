@@ -17,7 +17,7 @@ type cli struct {
 	Serve    serveCmd              `cmd:"" help:"Run a node."`
 	Queue    queue.Command         `cmd:"" help:"Create, inspect, change and delete job queues, and redrive their dead letters."`
 	Work     work.Command          `cmd:"" help:"Run a program, or call a URL, for each job of a queue."`
-	Job      job.Command           `cmd:"" help:"Find, inspect, wait for, cancel, finish and reschedule jobs and batches."`
+	Job      job.Command           `cmd:"" help:"Add, find, inspect, wait for, cancel, finish and reschedule jobs and batches."`
 	Schedule queue.ScheduleCommand `cmd:"" help:"Create, list, run, pause and delete recurring jobs."`
 	Outbox   outbox.Command        `cmd:"" help:"Publish the jobs that applications insert into a PostgreSQL table."`
 	Import   importCmd             `cmd:"" help:"Copy streams and their consumers from a JetStream server. Safe to repeat."`

@@ -60,6 +60,14 @@ func parseDuration(text string) (time.Duration, error) {
 	return d, nil
 }
 
+// parseDelay reads a duration, or "forever", which becomes -1.
+func parseDelay(text string) (time.Duration, error) {
+	if strings.EqualFold(text, jsapi.DelayForever) {
+		return -1, nil
+	}
+	return parseDuration(text)
+}
+
 // parseTimeout reads a duration that cannot be zero.
 func parseTimeout(text string) (time.Duration, error) {
 	d, err := parseDuration(text)

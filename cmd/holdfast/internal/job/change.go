@@ -92,8 +92,8 @@ func (c *runCmd) Run(p *natsclient.Process) error {
 
 // Validate is called by the parser.
 func (c *finishCmd) Validate() error {
-	if len(c.Result) > jsapi.MaxJobResult {
-		return fmt.Errorf("--result has %d bytes; the limit is %d", len(c.Result), jsapi.MaxJobResult)
+	if len(c.Result.Text) > jsapi.MaxJobResult {
+		return fmt.Errorf("--result has %d bytes; the limit is %d", len(c.Result.Text), jsapi.MaxJobResult)
 	}
 	return nil
 }
@@ -104,7 +104,7 @@ func (c *finishCmd) Run(p *natsclient.Process) error {
 	finish := change{done: "finished"}
 	finish.apply = func(ctx context.Context, job *jsapi.JobInfo) (_ *jsapi.JobInfo, err error) {
 		if job.Ended.IsZero() {
-			req := jsapi.JobFinishRequest{JobRef: jsapi.JobRef{Seq: job.Seq}, Result: []byte(c.Result)}
+			req := jsapi.JobFinishRequest{JobRef: jsapi.JobRef{Seq: job.Seq}, Result: []byte(c.Result.Text)}
 			if job, err = q.request(ctx, jsapi.VerbJobFinish, req); err != nil {
 				return nil, err
 			}
@@ -112,7 +112,7 @@ func (c *finishCmd) Run(p *natsclient.Process) error {
 		switch {
 		case job.State != jsapi.JobDone:
 			return nil, fmt.Errorf("it has already ended as %s", job.State)
-		case string(job.Result) != string(c.Result):
+		case string(job.Result) != c.Result.Text:
 			return nil, fmt.Errorf("it is already done, with the result %.80q", job.Result)
 		}
 		return job, nil

@@ -1,4 +1,4 @@
-// Package job implements "holdfast job", a NATS client that shows, waits for, cancels, finishes and reschedules jobs.
+// Package job implements "holdfast job", a NATS client that adds, shows, waits for, cancels, finishes and reschedules jobs.
 // With --batch, it shows, lists, waits for or cancels a batch.
 //
 // The JOB requests answer for stored jobs, and by sequence or Holdfast-Id for recorded ones. Everything else comes from

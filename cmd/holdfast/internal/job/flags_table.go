@@ -8,15 +8,19 @@ import (
 
 // Command is the command line below "holdfast job". It needs the same parser as queue.Command.
 type Command struct {
+	Add    addCmd    `cmd:"" help:"Enqueue a job, or one for each line of standard input."`
 	Info   infoCmd   `cmd:"" help:"Show a job: its state, why it waits, its worker, steps, errors, progress and result. Or show a batch."`
-	Ls     lsCmd     `cmd:"" help:"List or count jobs by state, batch, tenant, key, ID, subject, error or time."`
+	Ls     lsCmd     `cmd:"" aliases:"list" help:"List or count jobs by state, batch, tenant, key, ID, subject, error or time."`
 	Wait   waitCmd   `cmd:"" help:"Wait until a job or a batch ends. Exits with 0 if it is done, 5 if dead, 6 if cancelled, 7 after --timeout, 8 if the outcome is unknown."`
 	Cancel cancelCmd `cmd:"" help:"Cancel jobs, schedules or a batch, without asking. The worker of a running job is told to stop."`
-	Run    runCmd    `cmd:"" help:"Run waiting jobs now, or at another time. Keys and limits still apply."`
+	Run    runCmd    `cmd:"" aliases:"retry" help:"Run waiting jobs now, or at another time. Keys and limits still apply."`
 	Finish finishCmd `cmd:"" help:"End jobs that are not running as done, for example to give an approval."`
 	Signal signalCmd `cmd:"" help:"Send a named value to a job, which continues if it waits for that signal. The first value stays."`
 	Skip   skipCmd   `cmd:"" help:"Count dead jobs as done, remove their dead letters, and let the jobs that died because of them continue."`
 }
+
+// defaultScan is the default of --scan.
+const defaultScan = 250000
 
 // lookupFlags say how a job on the command line is found.
 type lookupFlags struct {
@@ -88,7 +92,7 @@ type runCmd struct {
 type finishCmd struct {
 	Queue  string                 `arg:"" help:"Name of the queue."`
 	Jobs   names                  `arg:"" name:"job" help:"Sequence, Holdfast-Id or Nats-Msg-Id of each job."`
-	Result natsclient.Value       `once:"" placeholder:"TEXT" help:"The result to record, up to 64 KiB."`
+	Result natsclient.Verbatim    `once:"" placeholder:"TEXT" help:"The result to record, up to 64 KiB."`
 	Lookup lookupFlags            `embed:""`
 	Client natsclient.ClientFlags `embed:""`
 }
@@ -97,7 +101,7 @@ type signalCmd struct {
 	Queue  string                 `arg:"" help:"Name of the queue."`
 	Job    natsclient.Value       `arg:"" help:"Sequence, Holdfast-Id or Nats-Msg-Id of the job. A sequence follows its job through redrives."`
 	Name   natsclient.Value       `arg:"" help:"Name of the signal."`
-	Value  literal                `arg:"" optional:"" help:"Its value, up to 16 KiB. The client libraries expect JSON."`
+	Value  natsclient.Verbatim    `arg:"" optional:"" help:"Its value, up to 16 KiB. The client libraries expect JSON."`
 	Lookup lookupFlags            `embed:""`
 	Client natsclient.ClientFlags `embed:""`
 }

@@ -9,15 +9,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// literal is an argument that keeps its quotes, which are part of a JSON string. The parser would trim those of a string.
-type literal struct{ text string }
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (l *literal) UnmarshalText(text []byte) error {
-	l.text = string(text)
-	return nil
-}
-
 // Run stores a signal. Repeating it with the same value is harmless.
 func (c *signalCmd) Run(p *natsclient.Process) error {
 	q := &queue{name: c.Queue, scanLimit: c.Lookup.Scan}
@@ -27,13 +18,13 @@ func (c *signalCmd) Run(p *natsclient.Process) error {
 			return err
 		}
 		job, err := q.request(ctx, jsapi.VerbJobSignal, jsapi.JobSignalRequest{
-			JobRef: jsapi.JobRef{Seq: before.Seq, Follow: true}, Name: string(c.Name), Value: []byte(c.Value.text),
+			JobRef: jsapi.JobRef{Seq: before.Seq, Follow: true}, Name: string(c.Name), Value: []byte(c.Value.Text),
 		})
 		if err != nil {
 			return err
 		}
 		for _, stored := range job.Signals {
-			if stored.Name == string(c.Name) && string(stored.Value) != c.Value.text {
+			if stored.Name == string(c.Name) && string(stored.Value) != c.Value.Text {
 				return fmt.Errorf("job %d already has the signal %q, and keeps its value %.80q",
 					job.Seq, c.Name, stored.Value)
 			}

@@ -19,9 +19,9 @@ func (c *skipCmd) Run(p *natsclient.Process) error {
 	q := &queue{name: c.Queue, scanLimit: c.Lookup.Scan}
 	skip := change{done: "skipped"}
 	skip.apply = func(ctx context.Context, job *jsapi.JobInfo) (*jsapi.JobInfo, error) {
-		req := jsapi.JobFinishRequest{JobRef: jsapi.JobRef{Seq: job.Seq}, Result: []byte(c.Result)}
+		req := jsapi.JobFinishRequest{JobRef: jsapi.JobRef{Seq: job.Seq}, Result: []byte(c.Result.Text)}
 		job, err := q.request(ctx, jsapi.VerbJobSkip, req)
-		if err == nil && string(job.Result) != string(c.Result) {
+		if err == nil && string(job.Result) != c.Result.Text {
 			return nil, fmt.Errorf("it is already done, with the result %.80q", job.Result)
 		}
 		return job, err

@@ -47,23 +47,28 @@ func (c *waitCmd) Run(p *natsclient.Process) error {
 		if c.Batch != "" {
 			return c.waitForBatch(ctx, q, client)
 		}
-		job, err := c.waitForJob(ctx, q, client)
-		switch {
-		case errors.Is(err, errLeft):
-			return shell.Exit(exitUnknown, err)
-		case err != nil:
-			return err
-		case c.Result:
-			if _, err = q.Stdout.Write(job.Result); err == nil && job.ResultTruncated {
-				err = shell.Exit(exitTruncated, fmt.Errorf(
-					"job %d is done, but its worker truncated the result to %d bytes; "+
-						"store a larger result elsewhere, and return its name", job.Seq, len(job.Result)))
-			}
-		default:
-			err = q.Print(job, func(w io.Writer) { q.describe(ctx, w, job) })
-		}
-		return cmp.Or(err, outcome(job))
+		return c.awaitJob(ctx, q, client)
 	})
+}
+
+// awaitJob prints the job or its result when it has ended. Its error has the exit code of the outcome.
+func (c *waitCmd) awaitJob(ctx context.Context, q *queue, client *natsclient.Client) error {
+	job, err := c.waitForJob(ctx, q, client)
+	switch {
+	case errors.Is(err, errLeft):
+		return shell.Exit(exitUnknown, err)
+	case err != nil:
+		return err
+	case c.Result:
+		if _, err = q.Stdout.Write(job.Result); err == nil && job.ResultTruncated {
+			err = shell.Exit(exitTruncated, fmt.Errorf(
+				"job %d is done, but its worker truncated the result to %d bytes; "+
+					"store a larger result elsewhere, and return its name", job.Seq, len(job.Result)))
+		}
+	default:
+		err = q.Print(job, func(w io.Writer) { q.describe(ctx, w, job) })
+	}
+	return cmp.Or(err, outcome(job))
 }
 
 // waitForJob returns the job once its state is final, or its last known state after --timeout.
@@ -93,12 +98,18 @@ func (c *waitCmd) start(ctx context.Context, q *queue, client *natsclient.Client
 	if c.Timeout != nil {
 		limit = min(limit, *c.Timeout)
 	}
-	for began := time.Now(); ; pause(ctx) {
-		err := q.open(ctx, client)
-		if err == nil {
-			err = find()
+	return retry(ctx, limit, func() error {
+		if err := q.open(ctx, client); err != nil {
+			return err
 		}
-		if !isTemporary(err) || time.Since(began) > limit {
+		return find()
+	})
+}
+
+// retry repeats a call while its error is temporary, until the limit has passed.
+func retry(ctx context.Context, limit time.Duration, call func() error) error {
+	for began := time.Now(); ; pause(ctx) {
+		if err := call(); !isTemporary(err) || time.Since(began) > limit {
 			return err
 		}
 	}
@@ -139,10 +150,10 @@ func (c *waitCmd) await(ctx context.Context, q *queue, poll func(context.Context
 	return context.Cause(ctx)
 }
 
-// isTemporary recognizes the errors of a leader change, and of a group that has too many waits.
+// isTemporary recognizes the errors of a leader change and of an overload.
 func isTemporary(err error) bool {
 	return natsclient.IsUnanswered(err) || jsapi.IsCode(err, jsapi.CodeClusterNotAvail) ||
-		jsapi.IsCode(err, jsapi.CodeStreamTooManyRequests)
+		jsapi.IsCode(err, jsapi.CodeStreamTooManyRequests) || jsapi.IsCode(err, jsapi.CodeInsufficientResources)
 }
 
 // outcome returns an error with an exit code, unless the job is done.
@@ -151,6 +162,9 @@ func outcome(job *jsapi.JobInfo) error {
 	case jsapi.JobDone:
 		return nil
 	case jsapi.JobDead:
+		if n := len(job.Errors); n > 0 {
+			return shell.Exit(exitDead, fmt.Errorf("job %d is dead: %.200s", job.Seq, job.Errors[n-1].Text))
+		}
 		return shell.Exit(exitDead, fmt.Errorf("job %d is dead", job.Seq))
 	case jsapi.JobCancelled:
 		return shell.Exit(exitCancelled, fmt.Errorf("job %d was cancelled", job.Seq))

@@ -33,9 +33,12 @@ func (c *Client) Queue(ctx context.Context, name string) (*jsapi.StreamInfo, err
 	return info, CheckIsQueue(&info.Config)
 }
 
+// ErrNoQueue begins the errors of NoQueueError.
+var ErrNoQueue = errors.New("there is no queue")
+
 // NoQueueError reports that a queue does not exist.
 func NoQueueError(name string) error {
-	return fmt.Errorf(`there is no queue %q; "holdfast queue ls" lists the queues`, name)
+	return fmt.Errorf(`%w %q; "holdfast queue ls" lists the queues`, ErrNoQueue, name)
 }
 
 // CheckIsQueue returns an error that says what a stream is, unless it is a job queue.

@@ -10,9 +10,9 @@ import (
 // must provide the mappers "wait", "limit" and "size-limit"; the last two read "unlimited" as -1. It must reject a repeat
 // of a flag with the tag "once".
 type Command struct {
-	Add       addCmd       `cmd:"" help:"Create a job queue with its dead-letter stream, its history and a consumer. Safe to repeat."`
+	Add       addCmd       `cmd:"" aliases:"create" help:"Create a job queue with its dead-letter stream, its history and a consumer. Safe to repeat."`
 	Edit      editCmd      `cmd:"" help:"Change the settings of a queue and its consumer. Those that no flag names stay."`
-	Ls        lsCmd        `cmd:"" help:"List the job queues."`
+	Ls        lsCmd        `cmd:"" aliases:"list" help:"List the job queues."`
 	Info      infoCmd      `cmd:"" help:"Show the settings, the warnings and the jobs of a queue by state."`
 	Peek      peekCmd      `cmd:"" help:"Show stored jobs, oldest first, without taking them."`
 	Dead      deadCmd      `cmd:"" help:"Show dead letters, newest first, and count them by reason."`
@@ -24,7 +24,7 @@ type Command struct {
 	Cancel    cancelCmd    `cmd:"" help:"Remove jobs or schedules by sequence or subject. The worker of a running job learns of it only if the queue has a history."`
 	Purge     purgeCmd     `cmd:"" help:"Remove all jobs and schedules of a queue, or its dead letters, or its history."`
 	Release   releaseCmd   `cmd:"" help:"Free the keys that cancelled or purged jobs still hold, once their workers are dead."`
-	Rm        rmCmd        `cmd:"" help:"Delete a queue with its jobs, consumers, dead letters and history."`
+	Rm        rmCmd        `cmd:"" aliases:"delete" help:"Delete a queue with its jobs, consumers, dead letters and history."`
 }
 
 // queueSettings are the settings of a queue that can change. Like consumerSettings, they hold nil or "" for a flag that
@@ -51,7 +51,7 @@ type historySettings struct {
 }
 
 type consumerSettings struct {
-	MaxDeliver       *int           `type:"limit" xor:"attempts" placeholder:"N" help:"Attempts before a job is dead, or unlimited. A new queue has 10."`
+	MaxDeliver       *int           `type:"limit" xor:"attempts" aliases:"max-attempts" placeholder:"N" help:"Attempts before a job is dead, or unlimited; also --max-attempts. A new queue has 10."`
 	RetryFor         *time.Duration `xor:"attempts" placeholder:"DURATION" help:"Set --max-deliver so that the retries of a job last about this long, such as 3d."`
 	AckWait          *time.Duration `placeholder:"DURATION" help:"How long a worker may hold a job without reporting progress. A new queue has 30s."`
 	RetryBase        *time.Duration `type:"wait" placeholder:"DURATION" help:"Longest wait before the first retry; it doubles with each failure. A new queue has 1s."`

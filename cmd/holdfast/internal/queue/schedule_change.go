@@ -11,41 +11,20 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// verbatim is an argument that keeps its quotes and spaces. The parser would trim those of a string.
-type verbatim struct{ text string }
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (v *verbatim) UnmarshalText(text []byte) error {
-	v.text = string(text)
-	return nil
-}
-
 // Validate checks the form of the headers.
 func (a *scheduleAddCmd) Validate() error {
-	_, err := a.headers()
+	_, err := natsclient.ParseHeaders(a.Header)
 	return err
-}
-
-func (a *scheduleAddCmd) headers() (map[string]string, error) {
-	headers := make(map[string]string)
-	for _, header := range a.Header {
-		name, value, ok := strings.Cut(header.text, ":")
-		if _, repeated := headers[name]; !ok || repeated {
-			return nil, fmt.Errorf("--header: %.64q is invalid or repeated; give each once, as NAME:VALUE", header.text)
-		}
-		headers[name] = strings.TrimSpace(value)
-	}
-	return headers, nil
 }
 
 // Run stores a schedule.
 func (a *scheduleAddCmd) Run(p *natsclient.Process) error {
-	headers, err := a.headers()
+	headers, err := natsclient.ParseHeaders(a.Header)
 	if err != nil {
 		return err
 	}
 	req := jsapi.ScheduleRequest{
-		Pattern: a.Pattern, TimeZone: a.TimeZone, Headers: headers, Data: []byte(a.Payload.text), Overlap: a.Overlap,
+		Pattern: a.Pattern, TimeZone: a.TimeZone, Headers: headers, Data: []byte(a.Payload.Text), Overlap: a.Overlap,
 		Subject: cmp.Or(a.Subject, strings.ToLower(a.Ref.Queue)+"."+string(a.Ref.Name)),
 	}
 	return a.Ref.change(p, &req, func(reply *jsapi.ScheduleResponse) (string, error) {

@@ -20,14 +20,14 @@ type scheduleRef struct {
 }
 
 type scheduleAddCmd struct {
-	Ref     scheduleRef `embed:""`
-	Pattern string      `arg:"" help:"When it fires: a cron expression such as '0 8 * * *', @daily, '@every 5m' or '@at 2030-01-31T08:00:00Z'."`
-	Payload verbatim    `arg:"" optional:"" help:"Payload of each job."`
+	Ref     scheduleRef         `embed:""`
+	Pattern string              `arg:"" help:"When it fires: a cron expression such as '0 8 * * *', @daily, '@every 5m' or '@at 2030-01-31T08:00:00Z'."`
+	Payload natsclient.Verbatim `arg:"" optional:"" help:"Payload of each job."`
 
-	Subject  string     `once:"" placeholder:"SUBJECT" help:"Subject of the jobs (default: the queue's name in lower case, a dot, and the schedule's name)."`
-	TimeZone string     `once:"" placeholder:"ZONE" help:"Time zone of a cron expression, such as Europe/Berlin (default: UTC)."`
-	Header   []verbatim `short:"H" sep:"none" placeholder:"NAME:VALUE" help:"A header of each job, such as Holdfast-Priority:7. May be repeated."`
-	Overlap  bool       `help:"Also fire while the last job is still stored."`
+	Subject  string                `once:"" placeholder:"SUBJECT" help:"Subject of the jobs (default: the queue's name in lower case, a dot, and the schedule's name)."`
+	TimeZone string                `once:"" placeholder:"ZONE" help:"Time zone of a cron expression, such as Europe/Berlin (default: UTC)."`
+	Header   []natsclient.Verbatim `short:"H" sep:"none" placeholder:"NAME:VALUE" help:"A header of each job, such as Holdfast-Priority:7. May be repeated."`
+	Overlap  bool                  `help:"Also fire while the last job is still stored."`
 }
 
 type scheduleLsCmd struct {

@@ -1,0 +1,197 @@
+package job
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// Help returns the details for --help.
+func (*addCmd) Help() string {
+	return `It returns when the job is on disk. It retries through a leader change, and stores the job once.
+
+    holdfast job add EMAILS send '{"to":"ada@example.com"}' --delay 10m
+    holdfast job add EMAILS send --lines < emails.jsonl`
+}
+
+// Validate is called by the parser.
+func (c *addCmd) Validate() error {
+	o := &c.Options
+	switch {
+	case c.Task != "" && c.Subject != "":
+		return errors.New("give a task or --subject, not both; before a payload, write '' for the task")
+	case c.Task != "" && (!jsapi.ValidLiteral(c.Task) || strings.ContainsAny(c.Task[:1], `{["-`)):
+		return fmt.Errorf("%.64q is not the name of a task; give one such as send, and then the payload", c.Task)
+	case c.Subject != "" && !jsapi.ValidLiteral(string(c.Subject)):
+		return fmt.Errorf("--subject: %.64q is not a subject; give one without spaces or wildcards", c.Subject)
+	case c.Lines && !c.readsInput():
+		return errors.New("--lines reads standard input; leave the payload out")
+	case c.Lines && c.waits():
+		return errors.New(`--wait takes one job; with --lines, give --batch and use "holdfast job wait --batch"`)
+	case c.Lines && cmp.Or(o.ID, o.Unique, o.Debounce) != "":
+		return errors.New("--id, --unique and --debounce name one job, so they do not work with --lines")
+	}
+	_, err := o.headerLines()
+	return cmp.Or(err, c.Access.Check("--"))
+}
+
+func (c *addCmd) readsInput() bool { return !c.Payload.Given || c.Payload.Text == "-" }
+
+func (c *addCmd) waits() bool { return c.Wait || c.WaitTimeout != nil }
+
+// Run enqueues one job, or one for each line.
+func (c *addCmd) Run(p *natsclient.Process) error {
+	q := &queue{name: c.Queue, scanLimit: defaultScan}
+	flags := &natsclient.ClientFlags{Server: c.Server, Access: c.Access, Timeout: replyTimeout, JSON: c.JSON}
+	return p.Run(connectionName, flags, func(ctx context.Context, client *natsclient.Client) error {
+		out, err := c.open(ctx, q, client)
+		if err != nil {
+			return err
+		}
+		if c.Lines {
+			return addLines(ctx, out)
+		}
+		payload, err := c.payload(ctx, out)
+		if err != nil {
+			return err
+		}
+		outcomes, err := out.enqueue(ctx, [][]byte{payload})
+		if err == nil && outcomes[0].rejection != nil {
+			err = fmt.Errorf("the job was not stored: %w", outcomes[0].rejection)
+		}
+		if err != nil {
+			return err
+		}
+		return c.report(ctx, q, &outcomes[0])
+	})
+}
+
+// open checks the command against its queue, before anything is stored.
+func (c *addCmd) open(ctx context.Context, q *queue, client *natsclient.Client) (*enqueuer, error) {
+	if err := retry(ctx, findRetries, func() error { return q.open(ctx, client) }); err != nil {
+		if errors.Is(err, natsclient.ErrNoQueue) {
+			err = fmt.Errorf("%w. Create it with: %s", err, q.CommandLine("holdfast", "queue", "add", q.name))
+		}
+		return nil, err
+	}
+	if c.waits() && q.info.Config.History() == "" {
+		return nil, fmt.Errorf("nothing was stored, because --wait needs the job's record, and %s", q.noHistory())
+	}
+	subject, subjectErr := c.subject(&q.info.Config)
+	headers, err := c.Options.headerLines()
+	return &enqueuer{Client: client, subject: subject, headers: headers}, cmp.Or(subjectErr, err)
+}
+
+// payload returns the argument, or else standard input. It does not wait for a terminal, unless the argument asks for that.
+func (c *addCmd) payload(ctx context.Context, out *enqueuer) ([]byte, error) {
+	payload := []byte(c.Payload.Text)
+	if c.readsInput() && (c.Payload.Given || out.Terminal == nil) {
+		var err error
+		if payload, err = io.ReadAll(io.LimitReader(interruptible(ctx, out.Stdin), int64(out.maxPayload())+1)); err != nil {
+			return nil, fmt.Errorf("reading standard input: %w", err)
+		}
+	}
+	if len(payload) > out.maxPayload() {
+		return nil, out.tooLarge("the payload")
+	}
+	return payload, nil
+}
+
+// interruptible returns a reader that fails when the context ends. A read of input that is blocked ends with the process.
+func interruptible(ctx context.Context, input io.Reader) io.Reader {
+	r, w := io.Pipe()
+	context.AfterFunc(ctx, func() { w.CloseWithError(context.Cause(ctx)) })
+	go func() {
+		_, err := io.Copy(w, input)
+		w.CloseWithError(err)
+	}()
+	return r
+}
+
+// report prints the job's sequence, or with --wait its result.
+func (c *addCmd) report(ctx context.Context, q *queue, job *enqueued) error {
+	text := fmt.Sprintf("Job %d is stored.", job.Seq)
+	if job.Duplicate {
+		text = fmt.Sprintf("Nothing was stored, because job %d has the same ID or unique name.", job.Seq)
+	}
+	if !c.waits() {
+		return q.Print(job, func(w io.Writer) { natsclient.Line(w, "%s", text) })
+	}
+	natsclient.Line(q.Stderr, "%s Waiting for its result.", text)
+	wait := &waitCmd{
+		Job: natsclient.Value(fmt.Sprint(job.Seq)), Lookup: lookupFlags{BySeq: true}, Timeout: c.WaitTimeout, Result: !c.JSON,
+	}
+	return wait.awaitJob(ctx, q, q.Client)
+}
+
+// addLines enqueues the lines of standard input. Lines that arrive together share a message, and none waits for a later one.
+// It stops after a message in which a job was rejected.
+func addLines(ctx context.Context, out *enqueuer) (err error) {
+	in := &lineReader{Reader: bufio.NewReaderSize(interruptible(ctx, out.Stdin), out.maxPayload()+len("\r\n"))}
+	jobs := []enqueued{}
+	for err == nil {
+		payloads, numbers, readErr := in.next(out)
+		var outcomes []enqueued
+		outcomes, err = out.enqueue(ctx, payloads)
+		if err != nil {
+			err = fmt.Errorf("stopped at lines %d to %d: %w", numbers[0], in.number, err)
+		}
+		for i, job := range outcomes {
+			if job.Line = numbers[i]; job.rejection == nil {
+				jobs = append(jobs, job)
+				continue
+			}
+			natsclient.Line(out.Stderr, "Line %d was not stored: %s", job.Line, job.rejection.Error())
+			err = fmt.Errorf("stopped after line %d, because jobs were rejected", in.number)
+		}
+		err = cmp.Or(err, readErr)
+	}
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return cmp.Or(err, out.Print(jobs, func(w io.Writer) {
+		natsclient.Line(w, "Enqueued %s.", natsclient.Count(uint64(len(jobs)), "job"))
+	}))
+}
+
+// lineReader reads payloads. Its buffer holds the longest one.
+type lineReader struct {
+	*bufio.Reader
+	// number is that of the last line that was read.
+	number int
+}
+
+// next waits for a line, and returns it with the following ones that have arrived and fit the same message. It also returns
+// their line numbers. An error applies to the input after them.
+func (r *lineReader) next(out *enqueuer) (payloads [][]byte, numbers []int, err error) {
+	for free := out.maxBody(); err == nil && len(payloads) < maxCoalesced; {
+		arrived, _ := r.Peek(r.Buffered()) // this cannot fail
+		if end := bytes.IndexByte(arrived, '\n'); len(payloads) > 0 && (end < 0 || out.entrySize(end) > free) {
+			break
+		}
+		var line []byte
+		line, err = r.ReadSlice('\n')
+		line = bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))
+		switch {
+		case len(line) > out.maxPayload():
+			return payloads, numbers, out.tooLarge(fmt.Sprint("stopped at line ", r.number+1, ", which"))
+		case err != nil && !errors.Is(err, io.EOF):
+			return payloads, numbers, fmt.Errorf("reading standard input after line %d: %w", r.number, err)
+		case err == nil || len(line) > 0:
+			r.number++
+		}
+		if len(line) > 0 {
+			payloads, numbers = append(payloads, bytes.Clone(line)), append(numbers, r.number)
+			free -= out.entrySize(len(line))
+		}
+	}
+	return payloads, numbers, err
+}

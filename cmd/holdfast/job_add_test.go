@@ -1,0 +1,167 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+)
+
+// pipe runs "holdfast job" with a standard input and exact arguments. It returns the standard output and error.
+func (j jobTest) pipe(code int, stdin string, args ...string) (stdout, stderr string) {
+	j.t.Helper()
+	var out, errs bytes.Buffer
+	got := run(&shell.Env{
+		Context: j.ctx, Stdin: strings.NewReader(stdin), Stdout: &out, Stderr: &errs,
+		Args: slices.Concat([]string{"-s", j.url, "job"}, args),
+	})
+	if got != code {
+		j.t.Errorf("%.100q: exit code %d, want %d: %s%s", args, got, code, &out, &errs)
+	}
+	return out.String(), errs.String()
+}
+
+func (j jobTest) wantStored(seq uint64, subject, payload string) nats.Header {
+	j.t.Helper()
+	stream, err := j.js.Stream(j.ctx, "Q")
+	j.must(err)
+	m, err := stream.GetMsg(j.ctx, seq)
+	j.must(err)
+	if m.Subject != subject || string(m.Data) != payload {
+		j.t.Errorf("job %d is %s %.100q, want %s %.100q", seq, m.Subject, m.Data, subject, payload)
+	}
+	return m.Header
+}
+
+func TestJobAddKeepsEveryByte(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "")
+	for i, payload := range []string{`"quoted"`, " {{Count}}, caf\xe9\n", ""} {
+		j.pipe(shell.ExitOK, "not read", "add", "Q", "send", payload)
+		j.wantStored(uint64(2*i+1), "q.send", payload)
+		j.pipe(shell.ExitOK, payload, "add", "Q")
+		j.wantStored(uint64(2*i+2), "q.default", payload)
+	}
+	j.pipe(shell.ExitOK, "", "finish", "Q", "1", "--result", `"yes"`)
+	if result, _ := j.pipe(shell.ExitOK, "", "wait", "Q", "1", "--result"); result != `"yes"` {
+		t.Errorf("the result is %s", result)
+	}
+}
+
+func TestJobAddOptions(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "--max-attempts 3")
+	j.job(shell.ExitOK, "add Q a x --delay 5min --priority high --id one --reuse-id --debounce d --max-delay 1h --key k "+
+		"--tenant acme --max-attempts 2 --backoff 2s --backoff-max 1m --timeout 1m --ttl 1d --batch b,c -H Trace:7",
+		"Job 1 is stored.")
+	want := headersOf(strings.Fields(`Holdfast-Delay:5m0s Holdfast-Priority:7 Holdfast-Id:one Holdfast-Reuse-Id:true
+		Holdfast-Unique:d Holdfast-Replace:true Holdfast-Max-Delay:1h0m0s Holdfast-Key:k Holdfast-Tenant:acme Trace:7
+		Holdfast-Max-Attempts:2 Holdfast-Backoff:2s,1m0s Holdfast-Timeout:1m0s Nats-TTL:24h0m0s Holdfast-Batch:b,c`))
+	if diff := cmp.Diff(want, j.wantStored(1, "q.a", "x")); diff != "" {
+		t.Error(diff)
+	}
+	j.job(shell.ExitOK, "add Q a x --id one --tenant acme --json", `"seq": 1`, `"duplicate": true`)
+	j.job(shell.ExitOK, "add Q a x --after b --on-failure run --tenant acme --delay forever --unique u", "Job 2 is stored.")
+	j.job(shell.ExitOK, "info Q 2 --json", `"forever": true`, `"on_failure": "run"`)
+
+	j.job(shell.ExitFailed, "add Q a x --priority 10", "not stored", "Holdfast-Priority")
+	j.job(shell.ExitFailed, "add Q --subject other.a", "matches q.>")
+	j.job(shell.ExitFailed, "add MISSING a x", "holdfast queue add MISSING")
+	j.job(shell.ExitUsage, `add Q {"a":1}`, "not the name of a task")
+	j.job(shell.ExitUsage, "add Q a --lines --id one", "name one job")
+	j.pipe(shell.ExitUsage, "", "add", "Q", "a", "x", "--key", "k\r\nHoldfast-Priority: 9")
+	if _, text := j.pipe(shell.ExitFailed, strings.Repeat("x", 2<<20), "add", "Q"); !strings.Contains(text, "max_payload") {
+		t.Error(text)
+	}
+	j.wantSeqs("", 1, 2)
+
+	j.want(shell.ExitOK, "create T --tenant-token 2 --no-history")
+	j.job(shell.ExitFailed, "add T a x", "give --tenant")
+	j.job(shell.ExitFailed, "add T a x --tenant acme --wait", "nothing was stored", "--history")
+	j.job(shell.ExitOK, "add T a x --tenant acme", "Job 1 is stored.")
+	j.job(shell.ExitOK, "list T", "t.acme.a")
+	j.want(shell.ExitOK, "delete T --force")
+}
+
+func TestJobAddLines(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "--max-msgs 2504")
+	var lines strings.Builder
+	for i := range 2500 {
+		fmt.Fprintln(&lines, i+1)
+	}
+	large := strings.Repeat("x", 600<<10)
+	lines.WriteString("\n" + large + "\r\n" + large)
+	if out, _ := j.pipe(shell.ExitOK, lines.String(), "add", "Q", "a", "--lines"); out != "Enqueued 2502 jobs.\n" {
+		t.Error(out)
+	}
+	j.wantStored(1001, "q.a", "1001")
+	j.wantStored(2501, "q.a", large)
+	j.wantStored(2502, "q.a", large)
+
+	for _, tc := range [][3]string{
+		{"fits\n" + large + large + "\nnot read\n", "Enqueued 1 job.\n", "stopped at line 2, which exceeds"},
+		{"fits\n\nthe queue is full\n", "Enqueued 1 job.\n", "Line 3 was not stored"},
+	} {
+		if out, text := j.pipe(shell.ExitFailed, tc[0], "add", "Q", "a", "--lines"); out != tc[1] ||
+			!strings.Contains(text, tc[2]) {
+			t.Errorf("%s%swant %q", out, text, tc[1:])
+		}
+	}
+}
+
+func TestJobAddWaitsForTheResult(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "")
+	for reply, want := range map[string]struct {
+		code           int
+		stdout, stderr string
+	}{
+		`+ACK "sent"`:        {shell.ExitOK, `"sent"`, "is stored"},
+		"+TERM no recipient": {5, "", "is dead: no recipient"},
+	} {
+		outputs := make(chan [2]string)
+		go func() {
+			stdout, stderr := j.pipe(want.code, "", "add", "Q", "a", "x", "--wait")
+			outputs <- [2]string{stdout, stderr}
+		}()
+		j.reply(j.take(), reply)
+		if got := <-outputs; got[0] != want.stdout || !strings.Contains(got[1], want.stderr) {
+			t.Errorf("after %s: %q", reply, got)
+		}
+	}
+	j.job(7, "add Q a x --wait-timeout 1ms", "did not end")
+}
+
+// The test's own responder forwards each message to the queue, and loses the first reply as a leader change would.
+func TestJobAddStoresARetriedJobOnce(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, `mappings { "q.lossy": "relay" }`), "")
+	var tries atomic.Int32
+	nc := j.js.Conn()
+	_, err := nc.Subscribe("relay", func(m *nats.Msg) {
+		reply, err := nc.RequestMsgWithContext(j.ctx, &nats.Msg{Subject: "q.a", Header: m.Header, Data: m.Data})
+		if err == nil {
+			if tries.Add(1) == 1 {
+				reply.Data = []byte(`{"error":{"code":503,"err_code":10008,"description":"no leader"}}`)
+			}
+			err = m.Respond(reply.Data)
+		}
+		if err != nil {
+			t.Error(err)
+		}
+	})
+	j.must(err)
+	j.must(nc.Flush())
+	j.job(shell.ExitOK, "add Q lossy x", "Job 1 is stored.")
+	if j.wantSeqs("", 1); tries.Load() != 2 {
+		t.Errorf("%d tries, want 2", tries.Load())
+	}
+}
