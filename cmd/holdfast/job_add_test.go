@@ -49,6 +49,8 @@ func TestJobAddKeepsEveryByte(t *testing.T) {
 		j.pipe(shell.ExitOK, payload, "add", "Q")
 		j.wantStored(uint64(2*i+2), "q.default", payload)
 	}
+	j.job(shell.ExitOK, `add Q --subject q.a.b {"a":1}`)
+	j.wantStored(7, "q.a.b", `{"a":1}`)
 	j.pipe(shell.ExitOK, "", "finish", "Q", "1", "--result", `"yes"`)
 	if result, _ := j.pipe(shell.ExitOK, "", "wait", "Q", "1", "--result"); result != `"yes"` {
 		t.Errorf("the result is %s", result)
@@ -72,7 +74,7 @@ func TestJobAddOptions(t *testing.T) {
 	j.job(shell.ExitOK, "info Q 2 --json", `"forever": true`, `"on_failure": "run"`)
 
 	j.job(shell.ExitFailed, "add Q a x --priority 10", "not stored", "Holdfast-Priority")
-	j.job(shell.ExitFailed, "add Q --subject other.a", "matches q.>")
+	j.job(shell.ExitFailed, "add Q --subject other.a x", "matches q.>")
 	j.job(shell.ExitFailed, "add MISSING a x", "holdfast queue add MISSING")
 	j.job(shell.ExitUsage, `add Q {"a":1}`, "not the name of a task")
 	j.job(shell.ExitUsage, "add Q a --lines --id one", "name one job")

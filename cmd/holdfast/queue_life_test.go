@@ -281,7 +281,8 @@ func TestBannerCreatesAJobQueue(t *testing.T) {
 	q := startQueueTest(t, "jetstream { domain: hub }")
 	for _, steps := range [][]string{attachedSteps("hub"), demo.FirstSteps(q.url)} {
 		q.want(shell.ExitOK, strings.ReplaceAll(strings.TrimPrefix(steps[1], "holdfast queue "), "'", ""), "Queue ORDERS")
-		if !strings.HasSuffix(steps[3], "consumer next ORDERS workers") {
+		q.wantOf("job", shell.ExitOK, strings.TrimPrefix(steps[2], "holdfast job "), "is stored")
+		if !strings.HasPrefix(steps[3], "holdfast work ORDERS ") {
 			t.Errorf("the last step is %q", steps[3])
 		}
 	}

@@ -228,7 +228,7 @@ func announce(env *shell.Env, n *node.Node, dir string) {
 		env.Line("  admin    %s  (/readyz, /raft, /members, /metrics)", n.AdminURL())
 	}
 	env.Line("  data     %s\n", dir)
-	env.Line("Next, in another terminal, with the nats command line:\n")
+	env.Line("Next, in another terminal:\n")
 	for _, line := range steps {
 		env.Line("  %s", line)
 	}
@@ -251,11 +251,7 @@ func announceClients(env *shell.Env, l node.ClientListener) {
 func attachedSteps(domain string) []string {
 	steps := demo.FirstSteps("nats://YOUR-SERVER:4222")
 	for i, step := range steps {
-		if rest, ok := strings.CutPrefix(step, "nats "); ok {
-			steps[i] = "nats --js-domain " + domain + " " + rest
-		} else if strings.HasPrefix(step, "holdfast ") {
-			steps[i] += " --js-domain " + domain
-		}
+		steps[i] = strings.Replace(step, " ORDERS", " ORDERS --js-domain "+domain, 1)
 	}
 	return steps
 }

@@ -284,12 +284,12 @@ func (c *localCluster) watch(ctx context.Context, env *shell.Env) error {
 	return errors.New("all nodes have exited")
 }
 
-// FirstSteps returns commands that create a queue, publish a job and take it.
+// FirstSteps returns commands that create a queue, enqueue a job and run it.
 func FirstSteps(url string) []string {
 	return []string{
 		"export NATS_URL=" + url,
-		"holdfast queue add ORDERS --subjects 'orders.>'",
-		"nats publish --jetstream orders.new 'one coffee'",
-		"nats consumer next ORDERS workers",
+		"holdfast queue add ORDERS",
+		"holdfast job add ORDERS new coffee",
+		"holdfast work ORDERS -- sh -c 'echo \"making $(cat)\" >&2'",
 	}
 }

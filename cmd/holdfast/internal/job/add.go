@@ -22,14 +22,17 @@ func (*addCmd) Help() string {
     holdfast job add EMAILS send --lines < emails.jsonl`
 }
 
-// Validate is called by the parser.
+// Validate is called by the parser. After --subject, the argument that follows the queue is the payload.
 func (c *addCmd) Validate() error {
-	o := &c.Options
+	if c.Subject != "" && !c.Payload.Given {
+		c.Task, c.Payload = natsclient.Verbatim{}, c.Task
+	}
+	o, task := &c.Options, c.Task.Text
 	switch {
-	case c.Task != "" && c.Subject != "":
-		return errors.New("give a task or --subject, not both; before a payload, write '' for the task")
-	case c.Task != "" && (!jsapi.ValidLiteral(c.Task) || strings.ContainsAny(c.Task[:1], `{["-`)):
-		return fmt.Errorf("%.64q is not the name of a task; give one such as send, and then the payload", c.Task)
+	case c.Task.Given && c.Subject != "":
+		return errors.New("give a task or --subject, not both")
+	case c.Task.Given && (!jsapi.ValidLiteral(task) || strings.ContainsAny(task[:1], `{["-`)):
+		return fmt.Errorf("%.64q is not the name of a task; give one such as send, and then the payload", task)
 	case c.Subject != "" && !jsapi.ValidLiteral(string(c.Subject)):
 		return fmt.Errorf("--subject: %.64q is not a subject; give one without spaces or wildcards", c.Subject)
 	case c.Lines && !c.readsInput():

@@ -88,7 +88,7 @@ func durationText(d *time.Duration) string {
 
 // subject returns the subject of the job, which it builds as the client libraries do.
 func (c *addCmd) subject(queue *jsapi.StreamConfig) (string, error) {
-	subject := cmp.Or(string(c.Subject), strings.ToLower(c.Queue)+"."+cmp.Or(c.Task, "default"))
+	subject := cmp.Or(string(c.Subject), strings.ToLower(c.Queue)+"."+cmp.Or(c.Task.Text, "default"))
 	if position := queue.JobQueue().TenantToken; position > 0 && c.Subject == "" {
 		tenant, tokens := string(c.Options.Tenant), strings.Split(subject, ".")
 		if !jsapi.ValidLiteral(tenant) || strings.Contains(tenant, ".") {

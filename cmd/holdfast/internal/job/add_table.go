@@ -10,7 +10,7 @@ import (
 // the mapper "delay", which reads "forever" as -1.
 type addCmd struct {
 	Queue   string              `arg:"" help:"Name of the queue."`
-	Task    string              `arg:"" optional:"" help:"Name of the task (default: default). The job's subject is the queue's name in lower case, a dot, and the task."`
+	Task    natsclient.Verbatim `arg:"" optional:"" help:"Name of the task (default: default). The job's subject is the queue's name in lower case, a dot, and the task."`
 	Payload natsclient.Verbatim `arg:"" optional:"" help:"The payload, byte for byte; the client libraries expect JSON. If it is - or missing, it is read from standard input."`
 
 	Lines       bool           `help:"Enqueue one job for each line of standard input that is not empty."`
@@ -18,7 +18,7 @@ type addCmd struct {
 	WaitTimeout *time.Duration `placeholder:"DURATION" help:"Stop waiting after this long (default: never). It implies --wait."`
 	JSON        bool           `name:"json" help:"Print the outcome as JSON."`
 
-	Subject natsclient.Value `once:"" placeholder:"SUBJECT" help:"The whole subject, for a queue with other subjects. TASK must then be missing or ''." group:"Job"`
+	Subject natsclient.Value `once:"" placeholder:"SUBJECT" help:"The whole subject, for a queue with other subjects. It takes the place of the task." group:"Job"`
 	Options jobOptions       `embed:"" group:"Job"`
 
 	Server string           `short:"s" env:"NATS_URL" placeholder:"URL" help:"Server to connect to, or several separated by commas (default: nats://127.0.0.1:4222, else the node on this host)." group:"Connection"`

@@ -256,11 +256,11 @@ func (p *parts) describe(w io.Writer, c *client) {
 	line(w, "Consumer\t%s\t%s\tattempts %s, ack wait %s, running jobs %s", p.Consumer.Durable, state("consumer"),
 		limit(p.Consumer.MaxDeliver), natsclient.Duration(p.Consumer.AckWait), limit(p.Consumer.MaxAckPending))
 	line(w, "\nFor a job that keeps failing: %s; --retry-for changes that.", describeRetries(p.Consumer))
-	line(w, "\nNext, publish a job, look at the queue, and take the job:")
+	line(w, "\nNext, enqueue a job, look at the queue, and run the job:")
 	subject := exampleSubject(p.Queue)
-	line(w, "  %s", c.CommandLine("nats", "pub", "--jetstream", subject, "hello"))
+	line(w, "  %s", c.CommandLine("holdfast", "job", "add", name, "--subject", subject, "hello"))
 	line(w, "  %s", c.CommandLine("holdfast", "queue", "info", name))
-	line(w, "  %s", c.CommandLine("nats", "consumer", "next", name, p.Consumer.Durable))
+	line(w, "  %s -- cat", c.CommandLine("holdfast", "work", name, "--consumer", p.Consumer.Durable))
 }
 
 // exampleSubject returns a subject that the queue accepts.

@@ -73,11 +73,12 @@ func (o *jobOp) lookup() *record.Message {
 }
 
 func (o *jobOp) whyUnknown(s *plan.Stream) string {
+	const byMsgID = " as its Holdfast-Id; JOB.LIST also finds a stored job by its Nats-Msg-Id"
 	switch ref, last := &o.ref, s.State().LastSeq; {
 	case ref.ID != "" && ref.Tenant != "":
-		return fmt.Sprintf("no job or record of tenant %q has the ID %q", ref.Tenant, ref.ID)
+		return fmt.Sprintf("no job or record of tenant %q has the ID %q"+byMsgID, ref.Tenant, ref.ID)
 	case ref.ID != "":
-		return fmt.Sprintf("no job or record without a tenant has the ID %q", ref.ID)
+		return fmt.Sprintf("no job or record without a tenant has the ID %q"+byMsgID, ref.ID)
 	case s.Skipped.Contains(ref.Seq):
 		return fmt.Sprintf("there is no job %d: the queue was restored from a backup that ends at job %d",
 			ref.Seq, s.Skipped.First-1)
