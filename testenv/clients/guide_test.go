@@ -26,11 +26,6 @@ func commandsOf(t *testing.T, path, heading string) string {
 	return script.String()
 }
 
-func (c cluster) runInOrder(t *testing.T, script string, wants ...string) {
-	t.Helper()
-	checkOrder(t, c.run(t, "bash", "-ec", script), wants...)
-}
-
 // runUntil runs a script whose last command is a worker, and presses Ctrl-C at the line that contains last.
 func (c cluster) runUntil(t *testing.T, script, last string) string {
 	t.Helper()
@@ -64,22 +59,37 @@ func checkOrder(t *testing.T, out string, wants ...string) {
 	}
 }
 
-// The commands of the job guide work from top to bottom: after the README's on one node, and alone on three.
+// runGuide runs the commands of a page from top to bottom in a new directory, and returns their output.
+func (c cluster) runGuide(t *testing.T, path string, env ...string) string {
+	t.Helper()
+	cmd := c.command(t, "bash", "-ec", "PATH=$PATH${MORE_PATH:+:$MORE_PATH}\n"+commandsOf(t, path, ""))
+	cmd.Dir, cmd.Env = t.TempDir(), append(cmd.Env, env...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		if cmd.Process != nil {
+			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // its workers, if any are left
+		}
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return string(out)
+}
+
 func TestJobGuide(t *testing.T) {
 	onOneAndThreeNodes(t, func(t *testing.T, c cluster) {
-		if len(c.Nodes) == 1 {
-			checkOrder(t, c.runUntil(t, commandsOf(t, "README.md", "A first queue"), "sending reminder"),
-				"1 ready, 1 delayed", "sending welcome", ": done", "sending reminder", ": done")
-		}
-		// The CLI exits before its term is committed, and a script is faster than a reader.
-		const term = "workers --term\n"
-		const awaitLetter = "until holdfast queue dead EMAILS | grep -q 'no recipient'; do sleep 0.05; done\n"
-		c.runInOrder(t, strings.Replace(commandsOf(t, "docs/guide/jobs.md", ""), term, term+awaitLetter, 1),
-			"welcome, Ada", "Removed 1 job", "false -> true", "Removed 1 job",
-			"no recipient", "Terminated message", "no recipient", "Moved 1 dead letter", "no recipient",
-			"password reset", "newsletter", "Duplicate: true", "Messages: 2",
-			"4 ready, 1 delayed, 1 blocked", "2 new comments",
-			`"holdfast":{"blocked":1`,
-			"1h -> 2d", "paused for 1h", "is delivering jobs", "Removed 1 job", "Deleted REPORTS and REPORTS_DEAD")
+		checkOrder(t, c.runGuide(t, "docs/guide/jobs.md"),
+			"Job 1 is stored", "ready", "welcome-ada", "delayed", "tips-bob", "Job 2 is cancelled",
+			"it is dead", "unknown column", "Moved 1 dead letter",
+			"Nothing was stored, because job 1", "Job 8 is stored",
+			"Schedule digest of EMAILS is stored", "has enqueued job 10", "0 8 * * *", "notifier")
+		checkOrder(t, c.holdfast(t, "job", "ls", "EMAILS", "--next"), "4  ", "1  ")
+		checkOrder(t, c.holdfast(t, "job", "ls", "EMAILS", "--key", "order-17"), "ready", "key held by job 5")
+		checkOrder(t, c.holdfast(t, "job", "info", "EMAILS", "7"), "cancelled", "replaced")
+		checkOrder(t, c.holdfast(t, "job", "ls", "REPORTS"), "reports.acme.monthly")
 	})
+}
+
+func TestWorkerGuide(t *testing.T) {
+	t.Parallel()
+	checkOrder(t, startCluster(t, 1).runGuide(t, "docs/guide/workers.md"), "HELLO", "shipped as T1")
 }

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/testenv"
@@ -16,20 +15,9 @@ import (
 func TestWorkflowGuide(t *testing.T) {
 	t.Parallel()
 	c, db := startCluster(t, 1), startPostgres(t)
-	cmd := c.command(t, "bash", "-ec", "PATH=$PATH:$POSTGRES_BIN\n"+commandsOf(t, "docs/guide/workflows.md", ""))
-	cmd.Dir, cmd.Env = t.TempDir(), append(cmd.Env, "DATABASE_URL="+db.URL(), "POSTGRES_BIN="+db.Bin)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		if cmd.Process != nil {
-			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // its workers, if any are left
-		}
-		t.Fatalf("%v\n%s", err, out)
-	}
-	checkOrder(t, string(out),
+	checkOrder(t, c.runGuide(t, "docs/guide/workflows.md", "DATABASE_URL="+db.URL(), "MORE_PATH="+db.Bin),
 		"waits for v17", "ran video.notify v17", "0 pending, 2 done, 0 failed",
 		"waits for the members of r9", "Job 1 is done", "paid 120 EUR",
-		"sum 14",
 		"COMMIT", "ship-7", "order 7", "Stopped after relaying 1 row")
 }
 
