@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -392,7 +393,7 @@ func TestArchChecksCanFail(t *testing.T) {
 		{pkg: "later", planned: true},
 	}
 	const document = "# A Title\n[ok](#a-title) [bad](#b) [gone](docs/x.md) [web](https://example.com)\n" +
-		"`storage/gone.go` `a/b`\n"
+		"[ok](a.md#kept) [renamed](a.md#old) `storage/gone.go` `a/b`\n"
 	reach := []reachRow{{pkg: "ingress/...", never: []string{"github.com/hashicorp/serf"}}}
 	tests := []struct {
 		name string
@@ -421,9 +422,10 @@ func TestArchChecksCanFail(t *testing.T) {
 				"ingress/publish > storage > storage/record > example.com/lib > " +
 				"example.com/deep > github.com/hashicorp/serf/serf",
 		}},
-		{"document", checkDocument(os.DirFS(t.TempDir()), "README.md", document), []string{
+		{"document", checkDocument(fstest.MapFS{"a.md": {Data: []byte("# Kept\n")}}, "README.md", document), []string{
 			"README.md links to #b, but has no such heading",
 			"README.md links to docs/x.md, which does not exist",
+			"README.md links to a.md#old, which has no such heading",
 			"README.md names storage/gone.go, which does not exist",
 		}},
 		{"path", outsidePath.FindAllString("see ."+"./shared/x in /work"+"/main", -1), []string{
@@ -719,11 +721,7 @@ var (
 func checkDocument(root fs.FS, file, text string) []string {
 	var problems []string
 	text = fenceMark.ReplaceAllString(text, "")
-	anchors := map[string]bool{}
-	for _, h := range headingMark.FindAllStringSubmatch(text, -1) {
-		anchor := notInAnchor.ReplaceAllString(strings.ToLower(h[1]), "")
-		anchors[strings.ReplaceAll(anchor, " ", "-")] = true
-	}
+	anchors := anchorsOf(text)
 	exists := func(name string) bool {
 		_, err := fs.Stat(root, strings.TrimSuffix(filepath.ToSlash(filepath.Clean(name)), "/"))
 		return err == nil
@@ -736,6 +734,11 @@ func checkDocument(root fs.FS, file, text string) []string {
 			problems = append(problems, fmt.Sprintf("%s links to #%s, but has no such heading", file, anchor))
 		case target != "" && !exists(filepath.Join(filepath.Dir(file), target)):
 			problems = append(problems, fmt.Sprintf("%s links to %s, which does not exist", file, target))
+		case anchor != "" && strings.HasSuffix(target, ".md"):
+			page, err := fs.ReadFile(root, filepath.ToSlash(filepath.Join(filepath.Dir(file), target)))
+			if err != nil || !anchorsOf(string(page))[anchor] {
+				problems = append(problems, fmt.Sprintf("%s links to %s, which has no such heading", file, m[1]))
+			}
 		}
 	}
 	for _, m := range codeMark.FindAllStringSubmatch(text, -1) {
@@ -810,4 +813,14 @@ func sourceFiles(t *testing.T, root string) []string {
 // textFiles are the extensions of files that people write; Makefile, LICENSE and .ci/run have none.
 var textFiles = []string{
 	"", ".go", ".md", ".mod", ".yml", ".yaml", ".sh", ".tsv", ".txt", ".conf", ".html", ".js", ".mjs", ".css",
+}
+
+// anchorsOf returns the anchors of a document's headings.
+func anchorsOf(text string) map[string]bool {
+	anchors := map[string]bool{}
+	for _, h := range headingMark.FindAllStringSubmatch(fenceMark.ReplaceAllString(text, ""), -1) {
+		anchor := notInAnchor.ReplaceAllString(strings.ToLower(h[1]), "")
+		anchors[strings.ReplaceAll(anchor, " ", "-")] = true
+	}
+	return anchors
 }
