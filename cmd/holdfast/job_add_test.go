@@ -139,7 +139,7 @@ func TestJobAddWaitsForTheResult(t *testing.T) {
 			t.Errorf("after %s: %q", reply, got)
 		}
 	}
-	j.job(7, "add Q a x --wait-timeout 1ms", "did not end")
+	j.job(7, "add Q a x --wait-timeout 1ms", "within --wait-timeout")
 }
 
 // The test's own responder forwards each message to the queue, and loses the first reply as a leader change would.

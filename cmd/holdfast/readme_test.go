@@ -75,6 +75,7 @@ func TestReadmeCommands(t *testing.T) {
 	}
 	for _, leaf := range p.Model.Leaves(true) {
 		name, _, _ := strings.Cut(strings.TrimPrefix(leaf.FullPath(), "holdfast "), " <")
+		name, _, _ = strings.Cut(name, " (") // its aliases
 		if !strings.Contains(string(b), "//\t"+name) && !strings.Contains(string(b), ", "+name+" ") {
 			t.Errorf("doc.go does not name the command %q", name)
 		}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -132,7 +133,11 @@ func (c *addCmd) report(ctx context.Context, q *queue, job *enqueued) error {
 	wait := &waitCmd{
 		Job: natsclient.Value(fmt.Sprint(job.Seq)), Lookup: lookupFlags{BySeq: true}, Timeout: c.WaitTimeout, Result: !c.JSON,
 	}
-	return wait.awaitJob(ctx, q, q.Client)
+	err := wait.awaitJob(ctx, q, q.Client)
+	if exit, ok := errors.AsType[*shell.ExitError](err); ok && exit.Code == exitTimeout {
+		return shell.Exit(exitTimeout, fmt.Errorf("job %d did not end within --wait-timeout; it stays in the queue", job.Seq))
+	}
+	return err
 }
 
 // addLines enqueues the lines of standard input. Lines that arrive together share a message, and none waits for a later one.
