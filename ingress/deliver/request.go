@@ -189,17 +189,35 @@ func (c *Consumer) refuse(q *jsapi.NextRequest, err error) string {
 // sweep ends the requests that expired, drops those whose client is gone, and
 // sends the heartbeats that are due.
 func (c *Consumer) sweep(out []Action, now int64) []Action {
-	w := c.reqs
-	if w == nil || w.n == 0 {
+	if c.reqs == nil || c.reqs.n == 0 {
 		return out
 	}
-	w.swept, w.due = now, Never
+	c.reqs.swept = now
+	return c.sweepChecking(out, now, func(*request) bool { return true })
+}
+
+// fewRequests is up to how many waiting requests each expiry and heartbeat checks the clients of all.
+const fewRequests = 32
+
+// sweepDue is sweep for an expiry or a heartbeat. Many requests make those frequent, so it checks the clients of the
+// other requests only once in SweepEvery.
+func (c *Consumer) sweepDue(out []Action, now int64) []Action {
+	if w := c.reqs; w.n <= fewRequests || now-w.swept > SweepEvery {
+		return c.sweep(out, now)
+	}
+	return c.sweepChecking(out, now, func(r *request) bool { return r.heartbeat > 0 && now >= r.beat })
+}
+
+// sweepChecking is sweep, but looks for the clients of only some requests.
+func (c *Consumer) sweepChecking(out []Action, now int64, check func(*request) bool) []Action {
+	w := c.reqs
+	w.due = Never
 	w.keep(func(r *request) bool {
 		if now >= r.expires {
 			out = c.timeout(out, r)
 			return false
 		}
-		if !c.listening(r.reply, r.origin, r.received) {
+		if check(r) && !c.listening(r.reply, r.origin, r.received) {
 			return false
 		}
 		if r.heartbeat > 0 {

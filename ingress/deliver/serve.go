@@ -271,7 +271,7 @@ func (c *Consumer) Tick(out []Action, now int64) []Action {
 		if c.full() { // as in JetStream, a one-shot request waits for acks only until a heartbeat is due
 			out = c.noMore(out, now)
 		}
-		out = c.sweep(out, now)
+		out = c.sweepDue(out, now)
 	}
 	if c.pauseDue <= now {
 		c.pauseDue = Never
