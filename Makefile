@@ -163,8 +163,8 @@ chaos: ## real processes under every kind of fault, histories judged (SEED= MINU
 	go run ./testenv/jepsen/cmd/jepsen --system holdfast --seed $(SEED) --minutes $(MINUTES) $(ARGS)
 
 .PHONY: chaos-jobs
-chaos-jobs: ## the same with a job queue, under kills, power cuts and partitions (SEED= MINUTES=)
-	$(MAKE) chaos ARGS="--jobs --nemesis kill,kill-all,power,power-all,part,part-kill $(ARGS)"
+chaos-jobs: ## the same with job queues and the Go library's steps, under kills, power cuts and partitions (SEED= MINUTES=)
+	$(MAKE) chaos ARGS="--jobs --library --nemesis kill,kill-all,power,power-all,part,part-kill $(ARGS)"
 
 SOAK_STAGES += chaos-scale
 .PHONY: chaos-scale
@@ -343,7 +343,7 @@ bench-growth: ## the rate of each workload at ten times its size (ARGS="--work=i
 	bin/bench-compare growth $(ARGS)
 
 .PHONY: bench-jobs
-bench-jobs: ## job queues: speed beside River, asynq and BullMQ, timing, and the cost of a backlog (ARGS="--only=peers")
+bench-jobs: ## job queues: speed beside other job systems, timing, and the cost of a backlog (ARGS="--only=peers")
 	@mkdir -p bin
 	go build -o bin/bench-compare ./testenv/bench
 	bin/bench-compare jobs $(ARGS)

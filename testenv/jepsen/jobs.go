@@ -28,7 +28,9 @@ func (l *load) startJobs(ctx context.Context, c *Cluster, cfg Config) (err error
 	for _, n := range c.Nodes {
 		urls = append(urls, "nats://"+n.Client)
 	}
-	l.jobs, err = jobload.Start(ctx, jobload.Config{URLs: urls, Rate: cfg.Rate, Seed: cfg.Seed, Workflows: true})
+	l.jobs, err = jobload.Start(ctx, jobload.Config{
+		URLs: urls, Rate: cfg.Rate, Seed: cfg.Seed, Workflows: true, Library: cfg.Library, Dir: cfg.Dir,
+	})
 	return err
 }
 

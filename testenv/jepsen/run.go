@@ -39,6 +39,8 @@ type Config struct {
 	Args    []string
 	// Jobs adds the workload of a job queue, at the same rate.
 	Jobs bool
+	// Library is the program that adds jobs of the Go library to that workload, if any; see jobload.Config.
+	Library string
 	// Skewed: Bin was built with Overlay, so that its wall clock can be moved.
 	Skewed bool
 	// AcceptAfter is for how long the wall clocks must be ahead until Bin follows them, if it

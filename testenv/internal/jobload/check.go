@@ -70,6 +70,10 @@ type Result struct {
 	WorkflowJobs     int `json:"workflow_jobs,omitempty"`
 	Released         int `json:"released,omitempty"`
 	FailedDependency int `json:"failed_dependency,omitempty"`
+	// LibraryJobs, Steps and Signals count the library's confirmed enqueues, saves and signals.
+	LibraryJobs int `json:"library_jobs,omitempty"`
+	Steps       int `json:"steps,omitempty"`
+	Signals     int `json:"signals,omitempty"`
 	// Findings counts the violations by kind, and Examples describes the first of each kind.
 	Findings map[string]int      `json:"findings,omitempty"`
 	Examples map[string][]string `json:"examples,omitempty"`
@@ -82,6 +86,9 @@ func (r *Result) String() string {
 	if r.WorkflowJobs > 0 {
 		text += fmt.Sprintf("; workflows: %d acked, %d released, %d died of a dependency",
 			r.WorkflowJobs, r.Released, r.FailedDependency)
+	}
+	if r.LibraryJobs > 0 {
+		text += fmt.Sprintf("; library: %d enqueued, %d steps saved, %d signals", r.LibraryJobs, r.Steps, r.Signals)
 	}
 	return text
 }

@@ -35,4 +35,20 @@
 //	lost         an acknowledged job has no record, or is done without a worker's ack
 //	misjudged    a job ran despite a failed dependency, or died without one
 //	rejected     a valid publish got error 10003, for example because its batch was forgotten
+//
+// # Library
+//
+// With Config.Library, two processes use clients/go on a queue that it declares. Concurrent enqueues of plain jobs share
+// messages. Orders save four steps, and between them sleep, wait for a signal and fan out. The check compares the events
+// that the processes print with the queue and its history stream. Its findings start with "library":
+//
+//	lost           a job that was confirmed or has started is neither stored, nor finished with a record
+//	duplicated     a job, or a child of a fan-out, has two sequences or two records
+//	step repeated  a step ran after its save was confirmed
+//	step changed   a saved step returned another value in a later run
+//	signal lost    a job did not receive the value of a confirmed signal
+//	stuck          a job never ended, or no enqueue was confirmed
+//	failed         a job is dead or cancelled
+//	rejected       an enqueue failed for another reason than a missing answer
+//	exited         the producer or the worker failed
 package jobload

@@ -33,15 +33,15 @@ func (l *Load) Finish(ctx context.Context) (*Result, error) {
 	})
 	l.stopWorks()
 	l.workers.Wait()
-	if l.saw.stored, err = readAll(ctx, js, queueName); err != nil {
+	if l.saw.stored, err = readAll(ctx, js, queueName, allSubjects); err != nil {
 		return nil, err
 	}
-	if l.saw.dead, err = readAll(ctx, js, deadName); err != nil {
+	if l.saw.dead, err = readAll(ctx, js, deadName, allSubjects); err != nil {
 		return nil, err
 	}
 	r := l.saw.check()
 	if l.flows != nil {
-		if l.flows.records, err = readRecords(ctx, js); err != nil {
+		if l.flows.records, err = readRecords(ctx, js, flowRecords); err != nil {
 			return nil, fmt.Errorf("reading stream %s: %w", flowRecords, err)
 		}
 		l.flows.check(r)
@@ -49,7 +49,10 @@ func (l *Load) Finish(ctx context.Context) (*Result, error) {
 	if stuck != nil {
 		r.add("stuck", "%v", stuck)
 	}
-	return r, nil
+	if l.library.worker != nil {
+		err = l.library.finish(ctx, js, r)
+	}
+	return r, err
 }
 
 // drained returns an error unless the queue holds only parked jobs, and the consumer counts exactly those.
@@ -78,7 +81,7 @@ func drained(ctx context.Context, js jetstream.JetStream) error {
 	return nil
 }
 
-func readAll(ctx context.Context, js jetstream.JetStream, name string) ([]message, error) {
+func readAll(ctx context.Context, js jetstream.JetStream, name, subjects string) ([]message, error) {
 	var stream jetstream.Stream
 	err := retry(ctx, func(ctx context.Context) (err error) {
 		stream, err = js.Stream(ctx, name)
@@ -87,7 +90,7 @@ func readAll(ctx context.Context, js jetstream.JetStream, name string) ([]messag
 	var all []message
 	for from, more := uint64(1), true; more && err == nil; {
 		err = retry(ctx, func(ctx context.Context) error {
-			m, err := stream.GetMsg(ctx, from, jetstream.WithGetMsgSubject(allSubjects))
+			m, err := stream.GetMsg(ctx, from, jetstream.WithGetMsgSubject(subjects))
 			if errors.Is(err, jetstream.ErrMsgNotFound) {
 				more = false
 				return nil

@@ -167,11 +167,11 @@ func flowsDrained(ctx context.Context, js jetstream.JetStream) error {
 	return err
 }
 
-// readRecords reads the history stream of the workflows.
-func readRecords(ctx context.Context, js jetstream.JetStream) (all []flowRecord, err error) {
+// readRecords reads a history stream.
+func readRecords(ctx context.Context, js jetstream.JetStream, name string) (all []flowRecord, err error) {
 	var stream jetstream.Stream
 	err = retry(ctx, func(ctx context.Context) (err error) {
-		stream, err = js.Stream(ctx, flowRecords)
+		stream, err = js.Stream(ctx, name)
 		return err
 	})
 	if err != nil {

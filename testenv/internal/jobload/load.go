@@ -49,6 +49,8 @@ type Config struct {
 	Seed uint64
 	// Workflows adds a second queue, whose jobs wait for each other.
 	Workflows bool
+	// Library is the path of a build of testenv/clients/programs/load. It adds a queue, and its log in Dir.
+	Library, Dir string
 }
 
 // Load is a running workload.
@@ -66,6 +68,8 @@ type Load struct {
 
 	flows  *flowHistory    // guarded by mu; nil without Config.Workflows
 	doomed map[string]bool // guarded by mu; see flowJob
+
+	library libraryLoad // empty without Config.Library
 }
 
 // client is a connection to one node.
@@ -104,6 +108,12 @@ func Start(ctx context.Context, cfg Config) (*Load, error) {
 	}
 	if cfg.Workflows {
 		if err := l.startWorkflows(setup, publishCtx, workCtx, clients, cfg); err != nil {
+			l.Close()
+			return nil, err
+		}
+	}
+	if cfg.Library != "" {
+		if err := l.startLibrary(setup, clients[0].js, cfg); err != nil {
 			l.Close()
 			return nil, err
 		}
@@ -171,6 +181,7 @@ func pause(ctx context.Context, d time.Duration) {
 
 // Close stops the clients.
 func (l *Load) Close() {
+	l.library.close()
 	l.stopPublishers()
 	l.stopWorks()
 	l.publishers.Wait()

@@ -34,6 +34,7 @@ type cli struct {
 	MustRun string   `placeholder:"FAULTS" help:"Fail if one of these faults was in no run of Holdfast; all: of the set."`
 	Rate    int      `default:"300" help:"Publishes per second of all writers together."`
 	Jobs    bool     `help:"Also run the workload of a job queue (Holdfast only)."`
+	Library bool     `help:"Like --jobs, and add jobs in steps on the Go library."`
 	Disk    string   `default:"lazy" help:"Disk of a node: lazy (testenv/lazyfs), lazy-names, loop (ext4, root) or none."`
 
 	From   []string      `placeholder:"FILE" help:"Run nothing: merge reports; the later counts of two of one plan."`
@@ -176,7 +177,7 @@ func (c *cli) one(ctx context.Context, out io.Writer, what run) (*jepsen.Report,
 		strings.Join(what.names, ","))
 	cfg := jepsen.Config{
 		Kind: what.kind, Dir: dir, Seed: what.seed, Length: time.Duration(c.Minutes * float64(time.Minute)), Nodes: c.Nodes,
-		Jobs: c.Jobs, Copies: c.Copies,
+		Jobs: c.Jobs || c.Library, Copies: c.Copies,
 		Nemeses: what.names, Steps: c.Steps, Rate: c.Rate, Disk: jepsen.DiskKind(c.Disk), AcceptAfter: c.Accept,
 		OneVictim: slices.ContainsFunc(c.System, func(s string) bool { return !jepsen.Kind(s).Ours() }),
 		Log:       func(format string, args ...any) { say(out, format, args...) },
@@ -209,6 +210,11 @@ func (c *cli) build(ctx context.Context, cfg *jepsen.Config, skewed bool) (err e
 	if cfg.Disk.Lazy() {
 		if cfg.Lazyfs, err = compile("testenv", "lazyfs"); err != nil {
 			cfg.Log("%v", err) // what needs it is reported as not run
+		}
+	}
+	if c.Library {
+		if cfg.Library, err = compile("testenv/clients", "programs/load"); err != nil {
+			return err
 		}
 	}
 	if skewed {

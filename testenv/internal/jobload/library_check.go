@@ -1,0 +1,106 @@
+package jobload
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// A libraryHistory is what the library's programs reported, and what the server held at the end.
+type libraryHistory struct {
+	// log has lines of the form "event KIND JOB STEP VALUE" in the order of time, between the library's own messages.
+	log     string
+	stored  []message
+	records []flowRecord
+}
+
+// A libraryJob is the events of one job.
+type libraryJob struct {
+	name                string
+	seqs                []uint64 // without repeats
+	confirmed, finished bool
+	signal, received    string
+	saved               map[string]string // values by step
+}
+
+// check adds the counts and the findings of the library's queue to r.
+func (h *libraryHistory) check(r *Result) {
+	states := map[uint64][]string{}
+	for _, record := range h.records {
+		states[record.Seq] = append(states[record.Seq], record.State)
+	}
+	stored := map[uint64]bool{}
+	for _, m := range h.stored {
+		stored[m.seq] = true
+		r.add("library stuck", "job %s, sequence %d, never ended", m.id, m.seq)
+	}
+	for _, j := range h.replay(r) {
+		if len(j.seqs) == 0 {
+			continue // its enqueue was rejected
+		}
+		switch ends := states[j.seqs[0]]; {
+		case len(j.seqs) > 1 || len(ends) > 1:
+			r.add("library duplicated", "job %s has the sequences %v and the records %v", j.name, j.seqs, ends)
+		case stored[j.seqs[0]]:
+		case len(ends) == 1 && ends[0] != "done":
+			r.add("library failed", "job %s is %s", j.name, ends[0])
+		case len(ends) == 0 || !j.finished:
+			r.add("library lost", "job %s, sequence %d, has records %v; finished: %t", j.name, j.seqs[0], ends, j.finished)
+		}
+		if j.confirmed {
+			r.LibraryJobs++
+		}
+		if r.Steps += len(j.saved); j.signal == "" {
+			continue
+		}
+		if r.Signals++; j.received != j.signal {
+			r.add("library signal lost", "job %s was signalled %q, and received %q", j.name, j.signal, j.received)
+		}
+	}
+	if r.LibraryJobs == 0 {
+		r.add("library stuck", "no enqueue was confirmed")
+	}
+}
+
+// replay groups the events by job, and reports the findings that depend on their order.
+func (h *libraryHistory) replay(r *Result) (jobs []*libraryJob) {
+	byName := map[string]*libraryJob{}
+	for line := range strings.Lines(h.log) {
+		fields := strings.SplitN(strings.TrimSuffix(line, "\n"), " ", 5)
+		if len(fields) < 5 || fields[0] != "event" {
+			continue
+		}
+		name := fields[2]
+		if byName[name] == nil {
+			byName[name] = &libraryJob{name: name, saved: map[string]string{}}
+			jobs = append(jobs, byName[name])
+		}
+		byName[name].apply(r, fields[1], fields[3], fields[4])
+	}
+	return jobs
+}
+
+func (j *libraryJob) apply(r *Result, event, step, value string) {
+	switch event {
+	case "enqueued", "started", "finished":
+		j.confirmed, j.finished = j.confirmed || event == "enqueued", j.finished || event == "finished"
+		if seq, _ := strconv.ParseUint(value, 10, 64); !slices.Contains(j.seqs, seq) { // 0 has no record
+			j.seqs = append(j.seqs, seq)
+		}
+	case "rejected":
+		r.add("library rejected", "job %s: %s", j.name, value)
+	case "signalled":
+		j.signal = value
+	case "received":
+		j.received = value
+	case "ran":
+		if j.saved[step] != "" {
+			r.add("library step repeated", "%s of job %s ran again after its save", step, j.name)
+		}
+	case "saved":
+		if earlier := j.saved[step]; earlier != "" && earlier != value {
+			r.add("library step changed", "%s of job %s returned %q, and later %q", step, j.name, earlier, value)
+		}
+		j.saved[step] = value
+	}
+}

@@ -1,0 +1,68 @@
+package jobload
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+// libraryLog has an order whose step ran twice before its save, and a plain job that ran before its enqueue returned.
+const libraryLog = `event enqueued order - 1
+event started order - 1
+event ran order charge a
+2026/01/01 00:00:00 WARN the lease was lost
+event started order - 1
+event ran order charge b
+event saved order charge b
+event started order - 1
+event saved order charge b
+event received order approval yes
+event signalled order approval yes
+event finished order - 1
+event started plain - 2
+event finished plain - 2
+event enqueued plain - 2
+`
+
+func TestLibraryCheck(t *testing.T) {
+	t.Parallel()
+	add := func(line string) func(*libraryHistory) {
+		return func(h *libraryHistory) { h.log += "event " + line + "\n" }
+	}
+	drop := func(line string) func(*libraryHistory) {
+		return func(h *libraryHistory) { h.log = strings.Replace(h.log, "event "+line+"\n", "", 1) }
+	}
+	for _, tt := range []struct {
+		name, want string
+		change     func(*libraryHistory)
+	}{
+		{"correct", "", func(*libraryHistory) {}},
+		{"unconfirmed enqueue", "", drop("enqueued plain - 2")},
+		{"unconfirmed signal", "", drop("signalled order approval yes")},
+		{"confirmed job vanishes", "lost", add("enqueued other - 3")},
+		{"sequence goes to another job", "lost", add("enqueued other - 2")},
+		{"no record", "lost", func(h *libraryHistory) { h.records = h.records[:1] }},
+		{"two sequences", "duplicated", add("started plain - 3")},
+		{"two records", "duplicated", func(h *libraryHistory) { h.records = append(h.records, h.records[0]) }},
+		{"step runs after its save", "step repeated", add("ran order charge c")},
+		{"step returns an unsaved value", "step changed", add("saved order charge a")},
+		{"signal does not arrive", "signal lost", drop("received order approval yes")},
+		{"other signal arrives", "signal lost", add("received order approval no")},
+		{"job stays", "stuck", func(h *libraryHistory) { h.records, h.stored = h.records[:1], []message{{seq: 2}} }},
+		{"no load", "stuck", func(h *libraryHistory) { h.log = "" }},
+		{"job dies", "failed", func(h *libraryHistory) { h.records[0].State = "dead" }},
+		{"valid job is rejected", "rejected", add("rejected other - no queue")},
+	} {
+		h := &libraryHistory{log: libraryLog, records: []flowRecord{{Seq: 1, State: "done"}, {Seq: 2, State: "done"}}}
+		tt.change(h)
+		r := &Result{Findings: map[string]int{}, Examples: map[string][]string{}}
+		h.check(r)
+		var want []string
+		if tt.want != "" {
+			want = []string{"library " + tt.want}
+		}
+		if !slices.Equal(r.Kinds(), want) {
+			t.Errorf("%s: found %v, want %v", tt.name, r.Examples, want)
+		}
+	}
+}
