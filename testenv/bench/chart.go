@@ -19,7 +19,6 @@ const (
 
 // A bar is one workload's ratio to another system.
 type bar struct {
-	group    string // a heading for this bar and the following ones
 	title    string
 	ratio    spread
 	required float64 // 0 for none
@@ -83,10 +82,6 @@ func drawBars(title, legend string, all []bar) string {
 		put(`<path d="M%.1f %dH%.1f" stroke="#333"/>`, x(b.ratio.min), y, x(b.ratio.max))
 		if b.required > 0 {
 			put(`<path d="M%.1f %dv22" stroke="#000" stroke-width="2"/>`, x(b.required), y-11)
-		}
-		if b.group != "" {
-			put(`<path d="M12 %dH%d" stroke="#ccc"/><text x="12" y="%d" font-weight="bold">%s</text>`,
-				y-chartRow/2, chartWidth-12, y+4, html.EscapeString(b.group))
 		}
 		put(`<text x="%d" y="%d" text-anchor="end">%s</text>`, chartWidth-12, y+4, number(b.ratio.median))
 	}

@@ -42,7 +42,7 @@ type routineConfig struct {
 	Restarts  uint          `default:"2" help:"Rolling restarts; each restarts all three nodes in turn."`
 	Stalls    uint          `default:"10" help:"Disk stalls of 1.5 s. They need root."`
 	Workers   uint          `default:"50" help:"Workers; the rate of jobs grows with them."`
-	Kinds     []string      `default:"consume" enum:"consume,package,command" help:"Kinds of workers, used in turn: consume (nats.go), package (ingress/worker), command (holdfast work)."`
+	Kinds     []string      `default:"consume,library" enum:"consume,package,command,library" help:"Kinds of workers. consume (nats.go), package (ingress/worker) and command (holdfast work) share a queue; library (clients/go) has its own cluster."`
 	AckWait   time.Duration `default:"30s" help:"The consumer's ack_wait."`
 	Seed      uint64        `default:"1" help:"Seed of the jobs' lengths."`
 	JetStream bool          `name:"jetstream" default:"true" negatable:"" help:"Run JetStream too. Without it, deploys may strand nothing."`
@@ -112,12 +112,14 @@ type jobsConfig struct {
 	Rounds   int      `default:"3" help:"Rounds; throughput, CPU and failover are medians over them."`
 	Scale    float64  `default:"1" help:"Factor on the length of the timing measurements."`
 
-	Work     []string      `group:"peers" enum:"enqueue,bulk,backlog,worker,mixed,latency,flow,flow-mixed" placeholder:"NAME,…" help:"Only these rows of ${enum} (default: all)."`
-	Systems  []string      `group:"peers" enum:"one,one-history,three,three-history,river,asynq,bullmq,jetstream" placeholder:"NAME,…" help:"Only these of ${enum}. The first four are Holdfast, by its number of nodes (default: all whose servers are on PATH)."`
-	Size     int           `group:"peers" default:"20000" help:"Jobs in a backlog. Twice as many flow through a queue."`
-	Duration time.Duration `group:"peers" default:"1500ms" help:"Length of a measurement of enqueues or latency."`
+	Work     []string      `group:"peers" enum:"backlog,mixed,enqueue,bulk,three,latency,stock,typescript,python" placeholder:"NAME,…" help:"Only these rows of ${enum} (default: all)."`
+	Systems  []string      `group:"peers" enum:"holdfast,river,asynq,graphile,bullmq,celery" placeholder:"NAME,…" help:"Only these of ${enum} (default: all whose programs are on PATH)."`
+	Size     int           `group:"peers" default:"100000" help:"Jobs in a measurement."`
+	Duration time.Duration `group:"peers" default:"3s" help:"Time limit of a measurement of enqueues. Latency is measured for half of it."`
 	Profiles string        `type:"existingdir" placeholder:"DIR" help:"Write CPU and allocation profiles of Holdfast's leader there. Each covers --duration, rounded up to seconds."`
 	Holdfast string        `type:"existingfile" placeholder:"FILE" help:"Measure this binary instead of a new build."`
+
+	HoldfastArgs []string `name:"holdfast-arg" sep:"none" placeholder:"FLAG" help:"Flag of holdfast serve, repeatable."`
 }
 
 // uplinkConfig is the command line of the uplink benchmark.

@@ -87,7 +87,7 @@ func measureJobs(ctx context.Context, c *jobsConfig, out, log io.Writer) error {
 		return err
 	}
 	return withBuild(ctx, &c.reportConfig, func(l *launcher, dir, heading string) error {
-		l.bin.holdfast = cmp.Or(c.Holdfast, l.bin.holdfast)
+		l.bin.holdfast, l.holdfastArgs = cmp.Or(c.Holdfast, l.bin.holdfast), c.HoldfastArgs
 		r := &jobsRun{c: c, launcher: l, dir: dir, log: log}
 		for _, p := range parts {
 			text, err := p.measure(r, ctx)

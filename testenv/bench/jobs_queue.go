@@ -93,14 +93,7 @@ func (q *queue) create(ctx context.Context, metadata map[string]string, consumer
 	}); err != nil {
 		return err
 	}
-	leader, err := q.leader(ctx, time.Time{})
-	if err != nil {
-		return err
-	}
-	if err := q.connect(leader.url); err != nil {
-		return err
-	}
-	if q.stream, err = q.publisher.Stream(ctx, jobStream); err != nil {
+	if err := q.connectToLeader(ctx); err != nil {
 		return err
 	}
 	consumer.Durable = jobConsumer
@@ -108,6 +101,19 @@ func (q *queue) create(ctx context.Context, metadata map[string]string, consumer
 		return err
 	}
 	return rest(ctx, q.system.pids)
+}
+
+// connectToLeader moves the connections to the leader of q.stream.
+func (q *queue) connectToLeader(ctx context.Context) error {
+	leader, err := q.leader(ctx, time.Time{})
+	if err != nil {
+		return err
+	}
+	if err := q.connect(leader.url); err != nil {
+		return err
+	}
+	q.stream, err = q.publisher.Stream(ctx, jobStream)
+	return err
 }
 
 // leader returns the leader of the queue, once all its replicas are current and were heard from after since.
@@ -156,32 +162,25 @@ func lateness(m jetstream.Msg) time.Duration {
 }
 
 // publish sends n jobs and waits for their PubAcks.
-func (q *queue) publish(ctx context.Context, n int, job func(i int) *nats.Msg) error {
-	_, err := q.publishWhile(ctx, func(i int) bool { return i < n }, job)
-	return err
-}
-
-// publishWhile sends jobs until more returns false, waits for their PubAcks, and returns their number.
-func (q *queue) publishWhile(ctx context.Context, more func(i int) bool, job func(i int) *nats.Msg) (n int, err error) {
+func (q *queue) publish(ctx context.Context, n int, job func(i int) *nats.Msg) (err error) {
 	acks := make([]jetstream.PubAckFuture, jobWindow)
-	for i := 0; i-jobWindow < n; i++ { // n grows in the loop
+	for i := range n + jobWindow {
 		if earlier := acks[i%jobWindow]; earlier != nil {
 			select {
 			case <-earlier.Ok():
 			case err := <-earlier.Err():
-				return n, err
+				return err
 			case <-ctx.Done():
-				return n, ctx.Err()
+				return ctx.Err()
 			}
 		}
-		if i == n && more(i) {
+		if i < n {
 			if acks[i%jobWindow], err = q.publisher.PublishMsgAsync(job(i)); err != nil {
-				return n, err
+				return err
 			}
-			n++
 		}
 	}
-	return n, nil
+	return nil
 }
 
 // work starts workers that fetch one job at a time, call handle and ack. They run until stop is called.

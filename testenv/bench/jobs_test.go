@@ -36,8 +36,8 @@ func TestSmokeJobs(t *testing.T) {
 		t.Fatalf("%v\n%s", err, log.String())
 	}
 	titles := []string{"none", "cancelled"}
-	for _, w := range jobWorks() {
-		titles = append(titles, w.title)
+	for _, row := range jobRows() {
+		titles = append(titles, row.title)
 	}
 	for _, row := range historyRows(c.Jobs) {
 		titles = append(titles, row.title)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -38,31 +39,33 @@ func serversCPU(pids []int) (time.Duration, error) {
 	return total, nil
 }
 
-// familyCPU returns the CPU time of a process and its children, running or ended. PostgreSQL has a child per connection.
-func familyCPU(pid int) (time.Duration, error) {
+// familyCPU returns the CPU time of processes and their children, running or ended. PostgreSQL has a child per connection.
+func familyCPU(pids ...int) (time.Duration, error) {
 	files, err := filepath.Glob("/proc/[0-9]*/stat")
 	if err != nil {
 		return 0, err
 	}
 	var total uint64
-	found := false
+	found := 0
 	for _, file := range files {
 		stat, err := os.ReadFile(file)
 		if err != nil {
 			continue // the process has ended
 		}
-		self := file == fmt.Sprintf("/proc/%d/stat", pid)
-		if parent, _ := sumStat(stat, statParent, statParent); !self && parent != uint64(pid) {
+		pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
+		if parent, _ := sumStat(stat, statParent, statParent); slices.Contains(pids, pid) {
+			found++
+		} else if !slices.Contains(pids, int(parent)) {
 			continue
 		}
 		used, err := sumStat(stat, statUser, statChildSystem)
 		if err != nil {
 			return 0, err
 		}
-		total, found = total+used, found || self
+		total += used
 	}
-	if !found {
-		return 0, fmt.Errorf("CPU time of process %d: it has ended", pid)
+	if found < len(pids) {
+		return 0, fmt.Errorf("CPU time of the processes %v: one has ended", pids)
 	}
 	return ticks(total), nil
 }

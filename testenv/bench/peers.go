@@ -17,18 +17,25 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
-// warmUpJobs is the backlog that each system runs before its first measurement.
-const warmUpJobs = 2000
+const (
+	// warmUpJobs is the backlog that each system runs before its first measurement.
+	warmUpJobs = 2000
+	// lateCompletions is how many jobs may have run, but not yet be stored as finished, when a backlog's time is taken.
+	// River delays a batch of fewer completions by up to 250 ms, which would count against a short run.
+	lateCompletions = 100
+	// slowestJobRate, in jobs per second, extends the timeout of a large measurement.
+	slowestJobRate = 2000
+)
 
 // A peerRun is the comparison with other job systems.
 type peerRun struct {
 	*jobsRun
 	*peerResults
 
-	drivers map[kind][]string // the commands of the peers' load generators
+	drivers map[string][]string // the commands of the load generators, by contender
 }
 
-// peers compares Holdfast with other job systems. Every round has new servers, which take turns on each row.
+// peers compares Holdfast with other job systems. Every round has new servers, which take turns on each workload.
 func (r *jobsRun) peers(ctx context.Context) (string, error) {
 	results, err := r.c.planPeers()
 	if err != nil {
@@ -55,13 +62,13 @@ func (r *jobsRun) peers(ctx context.Context) (string, error) {
 // planPeers returns empty results for the chosen rows, and for the chosen systems that are installed.
 func (c *jobsConfig) planPeers() (*peerResults, error) {
 	p := &peerResults{
-		figures: map[cell]series{}, cpu: map[cell]series{}, versions: map[string]string{},
-		sizes: fmt.Sprintf("Rounds: %d, backlog: %d jobs, length of the other rows: %v.", c.Rounds, c.Size, c.Duration),
-		works: slices.DeleteFunc(jobWorks(), func(w jobWork) bool { return !chosen(c.Work, w.name) }),
+		rounds: map[cell][]jobMeasurement{}, versions: map[string]string{},
+		sizes: fmt.Sprintf("Rounds: %d, jobs: %d, time limit of enqueues: %v.", c.Rounds, c.Size, c.Duration),
+		rows:  slices.DeleteFunc(jobRows(), func(r jobRow) bool { return !chosen(c.Work, r.name) }),
 	}
 	for _, system := range contenders() {
-		needed := slices.ContainsFunc(p.works, func(w jobWork) bool { return system.runs(&w) })
-		if !needed || !chosen(c.Systems, system.name) {
+		needed := slices.ContainsFunc(jobWorks(), func(w jobWork) bool { return p.needs(cell{w.name, system.name}) })
+		if !needed || !chosen(c.Systems, string(system.kind)) {
 			continue
 		}
 		switch err := system.installed(); {
@@ -87,100 +94,138 @@ func chosen(list []string, name string) bool { return len(list) == 0 || slices.C
 
 func (p *peerRun) round(ctx context.Context, round int, systems jobSystems) error {
 	for _, c := range p.contenders {
-		if c.records > 0 {
-			continue
-		}
 		t := trialOf(&c, &jobWork{op: opRun}, systems)
-		if _, err := t.run(ctx, t.work.step(min(warmUpJobs, p.c.Size), 0)); err != nil {
+		if _, err := t.run(ctx, t.work.step(c.share(min(warmUpJobs, p.c.Size)), 0)); err != nil {
 			return fmt.Errorf("warming up %s: %w\n%s", c.title, err, t.system.logs())
 		}
 		p.versions[c.name] = t.versions
 	}
-	for i := range p.works {
-		w := &p.works[i]
-		order := slices.DeleteFunc(slices.Clone(p.contenders), func(c contender) bool { return !c.runs(w) })
+	for i, w := range jobWorks() {
+		order := slices.DeleteFunc(slices.Clone(p.contenders), func(c contender) bool {
+			return !p.needs(cell{w.name, c.name})
+		})
 		for turn := range order {
 			c := &order[(turn+round+i)%len(order)]
-			t := trialOf(c, w, systems)
+			t := trialOf(c, &w, systems)
 			if p.c.Profiles != "" && c.kind == holdfast {
 				t.profiles, t.profileFor = filepath.Join(p.c.Profiles, w.name+"-"+c.name), p.c.Duration
 			}
-			m, err := t.run(ctx, w.step(p.c.Size, p.c.Duration))
+			m, err := t.run(ctx, w.step(c.share(p.c.Size), p.c.Duration))
 			if err != nil {
 				return fmt.Errorf("%s on %s: %w\n%s", w.name, c.title, err, t.system.logs())
 			}
-			p.add(cell{w.name, c.name}, round, m)
-			p.say("round %d, %-10s %-13s %8s, %6s CPU µs per job", round+1, w.name, c.name, number(m.figure), number(m.cpu))
+			at := cell{w.name, c.name}
+			p.rounds[at] = append(p.rounds[at], m)
+			p.say("round %d, %-8s %-10s %8s, %s + %s CPU µs per job",
+				round+1, w.name, c.name, number(m.figure), number(m.serverCPU), number(m.clientCPU))
 		}
 	}
 	return nil
 }
 
-// A jobTrial is one measurement of one row on one contender.
+// A jobTrial is one measurement of one workload on one contender.
 type jobTrial struct {
 	work       *jobWork
 	system     *jobSystem
 	all        jobSystems
-	do         jobClient
 	profiles   string // the start of the profiles' file names, if any are wanted
 	profileFor time.Duration
 	versions   string // of a peer, once the trial has run
 }
 
-// A jobMeasurement is the jobs per second, or the latency in milliseconds, and the server CPU µs per job.
-type jobMeasurement struct{ figure, cpu float64 }
+// A jobMeasurement is the result of a jobTrial.
+type jobMeasurement struct {
+	figure               float64 // jobs per second, or the latency in milliseconds
+	serverCPU, clientCPU float64 // µs per job
+	peakMiB              float64 // of Holdfast's largest node, since the start of the round
+}
 
 func trialOf(c *contender, w *jobWork, all jobSystems) *jobTrial {
-	s := all[c.servers()]
-	return &jobTrial{work: w, system: s, all: all, do: s.client(c)}
+	return &jobTrial{work: w, system: all[c.name], all: all}
 }
 
 // run measures a step on a new queue, and checks that every job was stored or run.
 func (t *jobTrial) run(ctx context.Context, s step) (m jobMeasurement, err error) {
-	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
+	ctx, cancel := context.WithTimeout(ctx, operationTimeout+time.Duration(s.Jobs/slowestJobRate)*time.Second)
 	defer cancel()
 	if err := t.prepare(ctx, s); err != nil {
 		return m, err
 	}
 	profiled := t.system.queue.profile(ctx, t.profiles, t.profileFor)
-	before, beforeErr := t.system.cpu()
-	began := time.Now()
-	res, err := t.do(ctx, s)
-	took := time.Since(began)
-	after, afterErr := t.system.cpu()
-	if err := errors.Join(err, beforeErr, afterErr, profiled()); err != nil {
+	m, jobs, err := t.measure(ctx, s)
+	if err := errors.Join(err, profiled()); err != nil {
 		return m, err
 	}
 	left := 0
-	switch {
-	case res.Jobs == 0:
-		return m, errors.New("no job was stored or run: raise --duration")
-	case t.work.stores():
-		left = res.Jobs
-	case res.Jobs != s.Jobs:
-		return m, fmt.Errorf("%d of %d jobs ran", res.Jobs, s.Jobs)
+	if t.work.stores() {
+		left = jobs
 	}
 	if err := t.expect(ctx, left); err != nil {
 		return m, err
 	}
-	m = jobMeasurement{float64(res.Jobs) / took.Seconds(), (after - before).Seconds() * 1e6 / float64(res.Jobs)}
-	if s.Op == opLatency {
-		m.figure = res.Median
+	if t.system.queue != nil {
+		peak, err := largestRSS(t.system.pids, peakRSS)
+		if err != nil {
+			return m, err
+		}
+		m.peakMiB = peak * megabyte / (1 << 20)
 	}
-	_, err = t.do(ctx, step{Op: opClose})
+	_, err = t.system.do(ctx, step{Op: opClose})
 	return m, err
 }
 
-// prepare opens the queue, stores the backlog if there is one, and waits until all servers are idle.
+// measure takes the time and the CPU time of a step, and returns how many jobs it has stored or run.
+func (t *jobTrial) measure(ctx context.Context, s step) (m jobMeasurement, jobs int, err error) {
+	server, client, beforeErr := t.system.cpu()
+	began := time.Now()
+	res, err := t.system.do(ctx, s)
+	if err == nil && s.Op == opRun {
+		err = t.awaitCompletions(ctx)
+	}
+	took := time.Since(began)
+	serverAfter, clientAfter, afterErr := t.system.cpu()
+	switch err := errors.Join(err, beforeErr, afterErr); {
+	case err != nil:
+		return m, 0, err
+	case res.Jobs == 0:
+		return m, 0, errors.New("no job was stored or run: raise --duration")
+	case !t.work.stores() && res.Jobs != s.Jobs:
+		return m, 0, fmt.Errorf("%d of %d jobs ran", res.Jobs, s.Jobs)
+	}
+	perJob := func(d time.Duration) float64 { return d.Seconds() * 1e6 / float64(res.Jobs) }
+	m = jobMeasurement{
+		figure:    float64(res.Jobs) / took.Seconds(),
+		serverCPU: perJob(serverAfter - server), clientCPU: perJob(clientAfter - client),
+	}
+	if s.Op == opLatency {
+		m.figure = res.Median
+	}
+	return m, res.Jobs, nil
+}
+
+// awaitCompletions waits until the server has finished nearly all jobs. It polls often, because it ends a measurement.
+func (t *jobTrial) awaitCompletions(ctx context.Context) error {
+	for {
+		left, err := t.system.do(ctx, step{Op: opCount})
+		if err != nil || left.Jobs < lateCompletions {
+			return err
+		}
+		if err := delay(ctx, 5*time.Millisecond); err != nil {
+			return fmt.Errorf("%d jobs are left in the queue: %w", left.Jobs, err)
+		}
+	}
+}
+
+// prepare opens the queue, stores the backlog if there is one, and waits until all systems are idle.
 func (t *jobTrial) prepare(ctx context.Context, s step) error {
-	opened, err := t.do(ctx, step{Op: opOpen})
+	opened, err := t.system.do(ctx, step{Op: opOpen, Mixed: s.Mixed})
 	if err != nil {
 		return err
 	}
 	t.versions = opened.Versions
-	if t.work.drains() {
-		s.Op, s.Millis = opBulk, operationTimeout.Seconds()*1e3
-		if _, err := t.do(ctx, s); err != nil {
+	if s.Op == opRun {
+		s.Op, s.Millis = opBulk, time.Hour.Seconds()*1e3
+		if _, err := t.system.do(ctx, s); err != nil {
 			return err
 		}
 		if err := t.expect(ctx, s.Jobs); err != nil {
@@ -195,7 +240,7 @@ func (t *jobTrial) expect(ctx context.Context, jobs int) error {
 	waiting, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	return process.Until(waiting, func() error {
-		res, err := t.do(ctx, step{Op: opCount})
+		res, err := t.system.do(ctx, step{Op: opCount})
 		if err == nil && res.Jobs != jobs {
 			err = fmt.Errorf("the queue holds %d jobs, want %d", res.Jobs, jobs)
 		}

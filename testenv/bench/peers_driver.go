@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,37 +9,56 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"syscall"
 )
 
-// buildDrivers prepares the load generators of the peers among the contenders, and returns their commands.
-func buildDrivers(ctx context.Context, root string, all []contender) (map[kind][]string, error) {
+// buildDrivers prepares the load generators of the contenders, and returns their commands, which lack the server's address.
+func buildDrivers(ctx context.Context, root string, all []contender) (map[string][]string, error) {
 	root, err := filepath.Abs(root)
 	if err != nil {
 		return nil, err
 	}
-	commands := map[kind][]string{}
+	var (
+		peerbench = filepath.Join(root, "bin", "compared", "peerbench")
+		script    = filepath.Join(root, "testenv", "clients", "jobbench")
+		python    = os.Getenv("PYTHON")
+	)
+	commands := map[string][]string{}
+	var builds []string // shell commands
 	for _, c := range all {
-		switch c.kind {
-		case river, asynq:
-			bin, err := buildModule(ctx, root, "peerbench", filepath.Join(root, "bin", "compared"))
-			if err != nil {
-				return nil, err
+		switch c.name {
+		case "go", "three", "river", "asynq":
+			commands[c.name] = []string{peerbench, string(c.kind)}
+			builds = append(builds, "go build -C testenv/bench/peerbench -o ../../../bin/compared/peerbench .")
+		case "typescript":
+			commands[c.name] = []string{"node", script + ".mjs", string(c.kind)}
+			builds = append(builds, "make clients/js/node_modules/.package-lock.json && cd clients/js && npm run build")
+		case "graphile", "bullmq":
+			commands[c.name] = []string{"node", script + ".mjs", string(c.kind)}
+			builds = append(builds, "make testenv/clients/node_modules/.package-lock.json")
+		case "python", "celery":
+			commands[c.name] = []string{
+				"env", "PYTHONPATH=" + filepath.Join(root, "clients", "python", "src"),
+				cmp.Or(python, filepath.Join(root, ".cache", "venv", "bin", "python")), script + ".py", string(c.kind),
 			}
-			commands[c.kind] = []string{bin, string(c.kind)}
-		case bullMQ:
-			const dir = "testenv/clients"
-			install := exec.CommandContext(ctx, "make", "-C", root, dir+"/node_modules/.package-lock.json")
-			if text, err := install.CombinedOutput(); err != nil {
-				return nil, fmt.Errorf("installing BullMQ: %w\n%s", err, text)
+			if python == "" {
+				builds = append(builds, "make clients-python")
 			}
-			commands[c.kind] = []string{"node", filepath.Join(root, dir, "bullmqbench.mjs")}
-		default:
+		}
+	}
+	slices.Sort(builds)
+	for _, build := range slices.Compact(builds) {
+		cmd := exec.CommandContext(ctx, "sh", "-c", build)
+		cmd.Dir = root
+		if text, err := cmd.CombinedOutput(); err != nil {
+			return nil, fmt.Errorf("%s: %w\n%s", build, err, text)
 		}
 	}
 	return commands, nil
 }
 
-// A driver is a peer's load generator, which runs as a process for a whole round. ./peerbench describes the protocol.
+// A driver is a load generator, which runs as a process for a whole round. ./peerbench describes the protocol.
 type driver struct {
 	cmd      *exec.Cmd
 	requests *json.Encoder
@@ -47,7 +67,7 @@ type driver struct {
 
 func startDriver(ctx context.Context, command []string) (*driver, error) {
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
-	cmd.Stderr = os.Stderr
+	cmd.Stderr, cmd.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Setpgid: true}
 	in, inErr := cmd.StdinPipe()
 	out, outErr := cmd.StdoutPipe()
 	if err := errors.Join(inErr, outErr); err != nil {
@@ -71,7 +91,8 @@ func (d *driver) do(ctx context.Context, s step) (res stepResult, err error) {
 	return res, err
 }
 
-func (d *driver) kill() { _ = d.cmd.Process.Kill() } // it may have ended already
+// kill ends the process group, which includes Celery's workers.
+func (d *driver) kill() { _ = syscall.Kill(-d.cmd.Process.Pid, syscall.SIGKILL) } // it may have ended already
 
 func (d *driver) stop() {
 	d.kill()

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -17,69 +16,43 @@ const (
 	readmePage = "README.md"
 )
 
-// A cell names a row and a contender.
+// A cell names a workload and a contender.
 type cell struct{ work, contender string }
 
 // peerResults are the measurements of the comparison with other job systems.
 type peerResults struct {
-	works        []jobWork
-	contenders   []contender
-	figures, cpu map[cell]series
-	versions     map[string]string // by contender
-	sizes        string
-	leftOut      []string // reasons
+	rows       []jobRow
+	contenders []contender
+	rounds     map[cell][]jobMeasurement
+	versions   map[string]string // by contender
+	sizes      string
+	leftOut    []string // reasons
 }
 
-func (p *peerResults) add(at cell, round int, m jobMeasurement) {
-	if p.figures[at] == nil {
-		p.figures[at], p.cpu[at] = series{}, series{}
-	}
-	p.figures[at][round], p.cpu[at][round] = m.figure, m.cpu
+// needs reports whether one of the rows uses a cell.
+func (p *peerResults) needs(at cell) bool {
+	return slices.ContainsFunc(p.rows, func(r jobRow) bool { return r.ours == at || slices.Contains(r.peers, at) })
 }
 
-// ours returns the contenders that are Holdfast.
-func (p *peerResults) ours() []contender {
-	return slices.DeleteFunc(slices.Clone(p.contenders), func(c contender) bool { return c.kind != holdfast })
+func (p *peerResults) series(at cell, of func(jobMeasurement) float64) series {
+	s := series{}
+	for round, m := range p.rounds[at] {
+		s[round] = of(m)
+	}
+	return s
 }
 
-// bestPeer returns the title and the figures of the other system with the best median in a row, if any ran.
-func (p *peerResults) bestPeer(w *jobWork) (title string, best series) {
-	for _, c := range p.contenders {
-		s := p.figures[cell{cmp.Or(w.against, w.name), c.name}]
-		if c.kind == holdfast || s == nil {
-			continue
-		}
-		if best == nil || (s.spread().median > best.spread().median) != (w.op == opLatency) {
-			title, best = c.title, s
-		}
-	}
-	return title, best
+func (p *peerResults) figures(at cell) series {
+	return p.series(at, func(m jobMeasurement) float64 { return m.figure })
 }
 
-// lead returns how many times faster than the best peer a contender is in a row.
-func (p *peerResults) lead(w *jobWork, contender string) spread {
-	_, best := p.bestPeer(w)
-	ours := p.figures[cell{w.name, contender}]
-	if w.op == opLatency {
-		return best.ratioTo(ours)
+// cpu returns the server's and the client's CPU time per job.
+func (p *peerResults) cpu(at cell) string {
+	if len(p.rounds[at]) == 0 {
+		return none
 	}
-	return ours.ratioTo(best)
-}
-
-// grid returns a table with a cell for each row and contender.
-func grid(corner string, works []jobWork, columns []contender, text func(*jobWork, *contender) string) *table {
-	t := &table{head: []string{corner}}
-	for _, c := range columns {
-		t.head = append(t.head, c.title)
-	}
-	for _, w := range works {
-		cells := []string{w.title}
-		for _, c := range columns {
-			cells = append(cells, text(&w, &c))
-		}
-		t.add(cells...)
-	}
-	return t
+	return medianOf(p.series(at, func(m jobMeasurement) float64 { return m.serverCPU })) + " + " +
+		medianOf(p.series(at, func(m jobMeasurement) float64 { return m.clientCPU }))
 }
 
 func medianOf(s series) string {
@@ -89,20 +62,73 @@ func medianOf(s series) string {
 	return number(s.spread().median)
 }
 
-func (p *peerResults) medians(corner string, of map[cell]series) *table {
-	return grid(corner, p.works, p.contenders, func(w *jobWork, c *contender) string {
-		return medianOf(of[cell{w.name, c.name}])
-	})
+// A comparison is the outcome of a row.
+type comparison struct {
+	peer     cell   // the one with the best median, if any ran
+	peerText string // its name and its figure
+	lead     spread // how many times faster Holdfast is
 }
 
+func (p *peerResults) compare(r *jobRow) comparison {
+	result, latency := comparison{peerText: none}, r.ours.work == string(opLatency)
+	var best series
+	for _, c := range p.contenders {
+		i := slices.IndexFunc(r.peers, func(at cell) bool { return at.contender == c.name })
+		if i < 0 {
+			continue
+		}
+		if s := p.figures(r.peers[i]); len(s) > 0 && (best == nil || (s.spread().median > best.spread().median) != latency) {
+			best, result.peer, result.peerText = s, r.peers[i], c.title+" "+medianOf(s)
+		}
+	}
+	if result.lead = p.figures(r.ours).ratioTo(best); latency {
+		result.lead = best.ratioTo(p.figures(r.ours))
+	}
+	return result
+}
+
+// ratioTable has every chosen row, whether Holdfast wins it or not.
 func (p *peerResults) ratioTable() *table {
-	t := grid("Times faster than the best peer", p.works, p.ours(), func(w *jobWork, c *contender) string {
-		return ratio(p.lead(w, c.name), noiseLow, noiseHigh)
-	})
-	t.head = append(t.head, "Best peer")
-	for i, w := range p.works {
-		best, _ := p.bestPeer(&w)
-		t.rows[i] = append(t.rows[i], cmp.Or(best, none))
+	t := &table{head: []string{
+		"Jobs per second", "Holdfast", "Best peer", "Times faster", "Required", "Met",
+		"Server + client CPU, µs per job", "The peer's", "Peak RSS of a node, MiB",
+	}}
+	for _, r := range p.rows {
+		c, required, met := p.compare(&r), none, none
+		if r.required > 0 {
+			required = fmt.Sprint("≥ ", r.required)
+		}
+		if r.required > 0 && c.lead.n > 0 {
+			if met = "yes"; c.lead.median < r.required {
+				met = "**no**"
+			}
+		}
+		t.add(r.title, value(p.figures(r.ours).spread()), c.peerText, ratio(c.lead, noiseLow, noiseHigh), required, met,
+			p.cpu(r.ours), p.cpu(c.peer), medianOf(p.series(r.ours, func(m jobMeasurement) float64 { return m.peakMiB })))
+	}
+	return t
+}
+
+// peerTable has every measurement of the peers.
+func (p *peerResults) peerTable() *table {
+	t := &table{head: []string{"Jobs per second (server + client CPU, µs per job)"}}
+	works := slices.DeleteFunc(jobWorks(), func(w jobWork) bool { return w.mixed })
+	for _, w := range works {
+		t.head = append(t.head, w.title)
+	}
+	for _, c := range p.contenders {
+		if c.kind == holdfast {
+			continue
+		}
+		cells := []string{c.title}
+		for _, w := range works {
+			text := none
+			if at := (cell{w.name, c.name}); len(p.rounds[at]) > 0 {
+				text = fmt.Sprintf("%s (%s)", medianOf(p.figures(at)), p.cpu(at))
+			}
+			cells = append(cells, text)
+		}
+		t.add(cells...)
 	}
 	return t
 }
@@ -115,7 +141,11 @@ func (p *peerResults) setup() string {
 			b.WriteString(v + ". ")
 		}
 	}
-	b.WriteString(p.sizes + "\n")
+	b.WriteString(p.sizes)
+	if slices.ContainsFunc(p.contenders, func(c contender) bool { return c.kind == celery }) {
+		fmt.Fprintf(&b, " Celery gets 1/%d of the jobs.", celeryShare)
+	}
+	b.WriteString("\n")
 	if len(p.leftOut) > 0 {
 		b.WriteString("\n**Left out:** " + strings.Join(p.leftOut, "; ") + ".\n")
 	}
@@ -123,38 +153,32 @@ func (p *peerResults) setup() string {
 }
 
 func (p *peerResults) report() string {
-	return fmt.Sprintf("%s\n%s\n%s\n%s", p.setup(),
-		p.medians("Jobs per second", p.figures), p.ratioTable(), p.medians("Server CPU, µs per job", p.cpu))
+	text := p.setup() + "\n" + p.ratioTable().String()
+	if peers := p.peerTable(); len(peers.rows) > 0 {
+		text += "\n" + peers.String()
+	}
+	return text
 }
 
-// readmeTable has the rows that the peers run, and the figures with history in brackets.
 func (p *peerResults) readmeTable() *table {
-	works := slices.DeleteFunc(slices.Clone(p.works), func(w jobWork) bool { return w.op == opFlow || w.op == opWorker })
-	columns := slices.DeleteFunc(slices.Clone(p.contenders), func(c contender) bool {
-		return c.records > 0 || c.kind == streamAlways
-	})
-	return grid("Jobs per second (with history)", works, columns, func(w *jobWork, c *contender) string {
-		text := medianOf(p.figures[cell{w.name, c.name}])
-		if with := p.figures[cell{w.name, c.name + "-history"}]; with != nil {
-			text += " (" + medianOf(with) + ")"
+	t := &table{head: []string{"Jobs per second", "Holdfast", "Best peer", "Times faster"}}
+	for _, r := range p.rows {
+		if c := p.compare(&r); r.main {
+			t.add(r.title, medianOf(p.figures(r.ours)), c.peerText, number(c.lead.median))
 		}
-		return text
-	})
+	}
+	return t
 }
 
 func (p *peerResults) chart() string {
 	var all []bar
-	for _, w := range p.works {
-		group := w.title
-		for _, c := range p.ours() {
-			b := bar{group: group, title: strings.TrimPrefix(c.title, "Holdfast, "), ratio: p.lead(&w, c.name)}
-			if b.ratio.n > 0 {
-				all, group = append(all, b), ""
-			}
+	for _, r := range p.rows {
+		if c := p.compare(&r); c.lead.n > 0 {
+			all = append(all, bar{title: r.title, ratio: c.lead, required: r.required})
 		}
 	}
-	return drawBars("Holdfast's speed relative to the best of River, asynq and BullMQ (last two groups: JetStream always)",
-		"Blue: faster. Red: slower.", all)
+	return drawBars("Holdfast's speed relative to the best peer in each row",
+		"Blue: meets the required ratio (black mark). Orange: below it. Red: slower than the peer.", all)
 }
 
 // illustrate writes the chart beside a document and the table into the README. It returns the report with the chart.

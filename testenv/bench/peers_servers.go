@@ -25,7 +25,7 @@ func startPeerServer(ctx context.Context, k kind, dir string) (*system, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	if k == river {
+	if k == river || k == graphile {
 		return startPostgres(ctx, dir)
 	}
 	return startRedis(ctx, dir)

@@ -13,37 +13,38 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// A contender is one column of the comparison with other job systems.
+// A contender is a client library with its servers.
 type contender struct {
 	name, title string
 	kind        kind
 	nodes       int
-	records     int      // the limit of Holdfast's history, or 0 for none
 	programs    []string // what must be on PATH
 }
 
 func contenders() []contender {
 	return []contender{
-		{name: "one", title: "Holdfast, 1 node", kind: holdfast, nodes: 1},
-		{name: "one-history", title: "1 node, history", kind: holdfast, nodes: 1, records: keptRecords},
-		{name: "three", title: "Holdfast, 3 nodes", kind: holdfast, nodes: jobNodes},
-		{name: "three-history", title: "3 nodes, history", kind: holdfast, nodes: jobNodes, records: keptRecords},
-		{name: "river", title: "River", kind: river, nodes: 1, programs: []string{"postgres", "initdb", "pg_isready"}},
-		{name: "asynq", title: "asynq", kind: asynq, nodes: 1, programs: []string{redisServer}},
-		{name: "bullmq", title: "BullMQ", kind: bullMQ, nodes: 1, programs: []string{redisServer, "node", "npm"}},
-		{name: "jetstream", title: streamAlways.title(), kind: streamAlways, nodes: jobNodes},
+		{"go", "Holdfast, Go", holdfast, 1, nil},
+		{"three", "Holdfast, Go, 3 nodes", holdfast, jobNodes, nil},
+		{"stock", "Holdfast, stock nats.go", holdfast, 1, nil},
+		{"typescript", "Holdfast, TypeScript", holdfast, 1, []string{"node", "npm"}},
+		{"python", "Holdfast, Python", holdfast, 1, []string{"python3"}},
+		{"river", "River", river, 1, []string{"initdb"}},
+		{"asynq", "asynq", asynq, 1, []string{redisServer}},
+		{"graphile", "Graphile Worker", graphile, 1, []string{"initdb", "node", "npm"}},
+		{"bullmq", "BullMQ", bullMQ, 1, []string{redisServer, "node", "npm"}},
+		{"celery", "Celery", celery, 1, []string{redisServer, "python3"}},
 	}
 }
 
-// runs reports whether the contender takes part in a row. Three nodes meet JetStream, and the peers have plain jobs only.
-func (c *contender) runs(w *jobWork) bool {
-	switch {
-	case w.op == opFlow:
-		return c.nodes == jobNodes
-	case c.kind == holdfast:
-		return true
+// celeryShare divides the number of jobs for Celery, which would otherwise take most of a round.
+const celeryShare = 20
+
+// share returns how many jobs the contender gets where the others get size.
+func (c *contender) share(size int) int {
+	if c.kind == celery {
+		return max(size/celeryShare, 1)
 	}
-	return c.kind != streamAlways && w.against == ""
+	return size
 }
 
 // installed returns an error that names the first program that the contender needs and PATH does not have.
@@ -56,33 +57,29 @@ func (c *contender) installed() error {
 	return nil
 }
 
-// servers names the processes that a contender uses. Queues with and without history share them.
-func (c *contender) servers() string { return fmt.Sprintf("%s-%d", c.kind, c.nodes) }
-
 // A jobSystem is the running servers of a contender, and their client.
 type jobSystem struct {
 	*system
 
-	queue  *queue  // of Holdfast and JetStream
-	driver *driver // of the others
+	do     jobClient
+	queue  *queue  // of Holdfast
+	driver *driver // nil if this process generates the load
 }
 
-// client returns the load generator for a contender that uses this system.
-func (s *jobSystem) client(c *contender) jobClient {
-	if s.driver != nil {
-		return s.driver.do
+// cpu returns the CPU time of the servers and of the load generator.
+func (s *jobSystem) cpu() (server, client time.Duration, err error) {
+	if server, err = familyCPU(s.pids...); err != nil {
+		return 0, 0, err
 	}
-	return (&natsClient{q: s.queue, records: c.records}).do
-}
-
-func (s *jobSystem) cpu() (time.Duration, error) {
-	if s.driver != nil {
-		return familyCPU(s.pids[0])
+	if s.driver == nil {
+		client, err = ownCPU()
+	} else {
+		client, err = familyCPU(s.driver.cmd.Process.Pid)
 	}
-	return serversCPU(s.pids)
+	return server, client, err
 }
 
-// jobSystems are the systems of one round, by contender.servers.
+// jobSystems are the systems of one round, by contender.
 type jobSystems map[string]*jobSystem
 
 // withSystems starts the servers of all contenders for the time of f.
@@ -97,12 +94,9 @@ func (p *peerRun) withSystems(ctx context.Context, f func(jobSystems) error) (er
 	}()
 	var g errgroup.Group
 	for _, c := range p.contenders {
-		if systems[c.servers()] != nil {
-			continue
-		}
 		s := &jobSystem{}
-		systems[c.servers()] = s
-		g.Go(func() error { return p.startSystem(ctx, s, &c, filepath.Join(dir, c.servers())) })
+		systems[c.name] = s
+		g.Go(func() error { return p.startSystem(ctx, s, &c, filepath.Join(dir, c.name)) })
 	}
 	if err := g.Wait(); err != nil {
 		return err
@@ -111,16 +105,28 @@ func (p *peerRun) withSystems(ctx context.Context, f func(jobSystems) error) (er
 }
 
 func (p *peerRun) startSystem(ctx context.Context, s *jobSystem, c *contender, dir string) (err error) {
-	if command := p.drivers[c.kind]; command != nil {
-		if s.system, err = startPeerServer(ctx, c.kind, dir); err == nil {
-			s.driver, err = startDriver(ctx, slices.Concat(command, []string{s.urls}))
-		}
+	if c.kind == holdfast {
+		s.system, err = p.launcher.launch(ctx, holdfast, c.nodes, dir)
+	} else {
+		s.system, err = startPeerServer(ctx, c.kind, dir)
+	}
+	if err != nil {
 		return err
 	}
-	if s.system, err = p.launcher.launch(ctx, c.kind, c.nodes, dir); err != nil {
-		return err
+	if command := p.drivers[c.name]; command != nil {
+		if s.driver, err = startDriver(ctx, slices.Concat(command, []string{s.urls})); err != nil {
+			return err
+		}
+		s.do = s.driver.do
+	}
+	if c.kind != holdfast {
+		return nil
 	}
 	s.queue = &queue{system: s.system}
+	if s.driver == nil {
+		s.do = (&stockClient{q: s.queue}).do
+	}
+	s.do = (&holdfastClient{q: s.queue, load: s.do}).do
 	return s.queue.connect(s.urls)
 }
 
@@ -138,14 +144,14 @@ func (s *jobSystem) close() error {
 	return s.stop()
 }
 
-// cpu returns the CPU time of all servers.
-func (all jobSystems) cpu() (total time.Duration, _ error) {
+// cpu returns the CPU time of all servers and of the load generators' processes.
+func (all jobSystems) cpu() (time.Duration, error) {
+	var pids []int
 	for _, s := range all {
-		used, err := s.cpu()
-		if err != nil {
-			return 0, err
+		pids = append(pids, s.pids...)
+		if s.driver != nil {
+			pids = append(pids, s.driver.cmd.Process.Pid)
 		}
-		total += used
 	}
-	return total, nil
+	return familyCPU(pids...)
 }

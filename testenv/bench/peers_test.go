@@ -17,46 +17,58 @@ func TestMissingPeersAreNamed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := "**Left out:** River needs `postgres` on PATH; asynq needs `redis-server` on PATH; BullMQ needs `redis-server` on PATH."
+	want := "River needs `initdb` on PATH; asynq needs `redis-server` on PATH; Graphile Worker needs `initdb` on PATH"
 	if text := p.report(); !strings.Contains(text, want) || strings.Contains(text, "| River") {
 		t.Errorf("want %q and no column for River in\n%s", want, text)
 	}
-	for _, c := range []*jobsConfig{{Systems: []string{"one", "river"}}, {reportConfig: reportConfig{Update: "page.md"}}} {
-		if _, err := c.planPeers(); err == nil || !strings.Contains(err.Error(), "`postgres`") {
-			t.Errorf("%+v: got %v, want an error that names postgres", c, err)
+	for _, c := range []*jobsConfig{{Systems: []string{"river"}}, {reportConfig: reportConfig{Update: "page.md"}}} {
+		if _, err := c.planPeers(); err == nil || !strings.Contains(err.Error(), "on PATH") {
+			t.Errorf("%+v: got %v, want an error that names a program", c, err)
 		}
 	}
 }
 
 func TestRatiosAreToTheBestPeer(t *testing.T) {
 	t.Parallel()
-	p := &peerResults{works: jobWorks(), contenders: contenders(), figures: map[cell]series{}, cpu: map[cell]series{}}
+	p := &peerResults{rows: jobRows(), contenders: contenders(), rounds: map[cell][]jobMeasurement{}}
 	for at, figure := range map[cell]float64{
-		{"backlog", "one"}: 300, {"backlog", "river"}: 50, {"backlog", "asynq"}: 100, {"mixed", "one"}: 50,
-		{"latency", "one"}: 1, {"latency", "river"}: 4, {"latency", "asynq"}: 8,
-		{"flow-mixed", "three"}: 200, {"flow-mixed", "jetstream"}: 100,
+		{"backlog", "go"}: 300, {"backlog", "river"}: 50, {"backlog", "asynq"}: 100, {"mixed", "go"}: 50,
+		{"latency", "go"}: 1, {"latency", "river"}: 4, {"latency", "asynq"}: 8,
+		{"backlog", "typescript"}: 160, {"backlog", "graphile"}: 80, {"backlog", "bullmq"}: 20,
 	} {
-		p.add(at, 0, jobMeasurement{figure: figure})
+		p.rounds[at] = []jobMeasurement{{figure: figure, serverCPU: 1000 / figure, clientCPU: 2, peakMiB: 70}}
 	}
 	text := p.ratioTable().String()
 	for _, want := range []string{
-		"| **3.00** | – | – | – | asynq |",
-		"| **0.50** | – | – | – | asynq |",
-		"| **4.00** | – | – | – | River |",
-		"| – | – | **2.00** | – | JetStream always |",
+		"| 300 | asynq 100 | **3.00** | ≥ 1.5 | yes | 3.33 + 2.00 | 10.0 + 2.00 | 70.0 |",
+		"| 50.0 | asynq 100 | **0.50** | ≥ 0.6 | **no** |",
+		"| 1.00 | River 4.00 | **4.00** | – | – |",
+		"| 160 | Graphile Worker 80.0 | **2.00** | ≥ 1 | yes |",
+		"Python | – | – | – | ≥ 3 | – |",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}
 	}
-	if svg := p.chart(); !strings.Contains(svg, ">0.50<") {
-		t.Errorf("the chart leaves out the lost row:\n%s", svg)
+	if svg, readme := p.chart(), p.readmeTable().String(); !strings.Contains(svg, ">0.50<") || !strings.Contains(readme, "| 0.50 |") {
+		t.Errorf("the chart or the README leaves out the lost row:\n%s\n%s", svg, readme)
+	}
+}
+
+func TestRowRunsOnlyItsMeasurements(t *testing.T) {
+	t.Parallel()
+	p, err := (&jobsConfig{Work: []string{"mixed"}, Systems: []string{"holdfast"}}).planPeers()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(p.contenders) != 1 || !p.needs(cell{"mixed", "go"}) || p.needs(cell{"backlog", "go"}) {
+		t.Errorf("want only the mixed backlog in Go, got %+v", p)
 	}
 }
 
 func TestTrialFailsIfJobsAreMissing(t *testing.T) {
 	t.Parallel()
-	system := &jobSystem{system: &system{pids: []int{os.Getpid()}}, driver: &driver{}}
+	system := &jobSystem{system: &system{pids: []int{os.Getpid()}}}
 	for _, tt := range []struct {
 		op           op
 		jobs, stored int
@@ -67,14 +79,15 @@ func TestTrialFailsIfJobsAreMissing(t *testing.T) {
 		{opLatency, 199, 0, "199 of 200 jobs ran"},
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
-		trial := &jobTrial{work: &jobWork{op: tt.op}, system: system, do: func(_ context.Context, s step) (stepResult, error) {
+		trial := &jobTrial{work: &jobWork{op: tt.op}, system: system, all: jobSystems{}}
+		system.do = func(_ context.Context, s step) (stepResult, error) {
 			if s.Op == opCount {
 				cancel() // the count will not change
 				return stepResult{Jobs: tt.stored}, nil
 			}
 			return stepResult{Jobs: tt.jobs}, nil
-		}}
-		_, err := trial.run(ctx, trial.work.step(10, time.Second))
+		}
+		_, err := trial.run(ctx, trial.work.step(10, 2*time.Second))
 		if cancel(); err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s: got %v, want %q", tt.op, err, tt.want)
 		}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"strconv"
 	"time"
 )
 
@@ -15,7 +14,7 @@ const (
 	latencyInterval = 5 * time.Millisecond
 )
 
-// An op is something that a jobClient does. The documentation of ./peerbench describes those that peers support.
+// An op is something that a jobClient does. The documentation of ./peerbench describes each.
 type op string
 
 const (
@@ -26,8 +25,6 @@ const (
 	opLatency op = "latency"
 	opCount   op = "count"
 	opClose   op = "close"
-	opWorker  op = "worker" // opRun with ingress/worker
-	opFlow    op = "flow"   // jobs are published while workers pull them in batches
 )
 
 // A step is one request to a jobClient. Enqueues end after Jobs or Millis, whichever comes first.
@@ -37,8 +34,8 @@ type step struct {
 	Millis   float64 `json:"ms"` // for opLatency, the interval between jobs
 	Parallel int     `json:"parallel"`
 	Payload  int     `json:"payload"`
-
-	headers func(i int) []string
+	Mixed    bool    `json:"mixed"`
+	URL      string  `json:"url"`
 }
 
 // A stepResult is the reply to a step.
@@ -51,60 +48,65 @@ type stepResult struct {
 // A jobClient loads one job system.
 type jobClient func(context.Context, step) (stepResult, error)
 
-// A jobWork is one row of the comparison with other job systems.
+// A jobWork is a workload that contenders run.
 type jobWork struct {
 	name, title string
 	op          op
-	mixed       bool   // jobs have priorities, tenants and keys
-	against     string // the row in which the peers run, if it is not this one
+	mixed       bool // jobs have random priorities, tenants and keys
 }
 
 func jobWorks() []jobWork {
 	return []jobWork{
-		{name: "enqueue", title: "Enqueue singly, 64 callers", op: opEnqueue},
+		{name: "backlog", title: "Backlog", op: opRun},
+		{name: "mixed", title: "Mixed backlog", op: opRun, mixed: true},
+		{name: "enqueue", title: "Enqueue singly", op: opEnqueue},
 		{name: "bulk", title: "Enqueue in bulk", op: opBulk},
-		{name: "backlog", title: "Run a backlog, 100 handlers", op: opRun},
-		{
-			name: "mixed", title: "Run a backlog with priorities, tenants and keys",
-			op: opRun, mixed: true, against: "backlog",
-		},
-		{name: "worker", title: "Run a backlog with the worker package", op: opWorker, against: "backlog"},
-		{name: "latency", title: "Enqueue to start at 200/s, median ms", op: opLatency},
-		{name: "flow", title: "Publish, consume and ack", op: opFlow},
-		{name: "flow-mixed", title: "The same with priorities, tenants and keys", op: opFlow, mixed: true},
+		{name: "latency", title: "Enqueue to start, ms", op: opLatency},
 	}
 }
 
-// mixedHeaders spreads jobs over 10 priorities, 1,000 tenants and 10,000 keys.
-func mixedHeaders(i int) []string {
-	return []string{
-		"Holdfast-Priority", strconv.Itoa(i / 7 % 10), "Holdfast-Tenant", strconv.Itoa(i % 1000),
-		"Holdfast-Key", strconv.Itoa(i % 10_000),
-	}
+// A jobRow compares one of Holdfast's measurements with the best of some peers.
+type jobRow struct {
+	name, title string
+	ours        cell
+	peers       []cell
+	required    float64 // the ratio, or 0 for none
+	main        bool    // the README shows it
 }
 
-// drains reports whether the work runs jobs that were stored before the measurement.
-func (w *jobWork) drains() bool { return w.op == opRun || w.op == opWorker }
+func jobRows() []jobRow {
+	on := func(work string, names ...string) (cells []cell) {
+		for _, name := range names {
+			cells = append(cells, cell{work, name})
+		}
+		return cells
+	}
+	all := func(work string) []cell { return on(work, "river", "asynq", "graphile", "bullmq") }
+	node := on("backlog", "graphile", "bullmq")
+	return []jobRow{
+		{"backlog", "Run a backlog, 100 handlers", cell{"backlog", "go"}, all("backlog"), 1.5, true},
+		{"mixed", "The same with random priorities, tenants and keys", cell{"mixed", "go"}, all("backlog"), 0.6, true},
+		{"enqueue", "Enqueue singly, 64 callers", cell{"enqueue", "go"}, all("enqueue"), 1.8, true},
+		{"bulk", "Enqueue in bulk", cell{"bulk", "go"}, all("bulk"), 2.5, true},
+		{"three", "Run a backlog on three nodes (peers: one)", cell{"backlog", "three"}, all("backlog"), 1, true},
+		{"latency", "Enqueue to start at 200/s, median ms", cell{"latency", "go"}, all("latency"), 0, true},
+		{"stock", "Run a backlog with stock nats.go", cell{"backlog", "stock"}, all("backlog"), 0, false},
+		{"typescript", "Run a backlog in TypeScript", cell{"backlog", "typescript"}, node, 1, false},
+		{"python", "Run a backlog in Python", cell{"backlog", "python"}, on("backlog", "celery"), 3, false},
+	}
+}
 
 // stores reports whether the work leaves its jobs in the queue.
 func (w *jobWork) stores() bool { return w.op == opEnqueue || w.op == opBulk }
 
-// step returns the measured step of the work, for a backlog of size jobs or a length of time.
+// step returns the measured step of the work, for size jobs. Enqueues take at most length, and opLatency half of it.
 func (w *jobWork) step(size int, length time.Duration) step {
-	const unlimited = 1 << 30
-	s := step{Op: w.op, Jobs: size, Parallel: jobHandlers, Payload: payloadSize, headers: noHeaders}
-	if w.mixed {
-		s.headers = mixedHeaders
-	}
+	s := step{Op: w.op, Jobs: size, Parallel: jobHandlers, Payload: payloadSize, Mixed: w.mixed}
 	switch {
 	case w.stores():
-		s.Jobs, s.Millis, s.Parallel = unlimited, length.Seconds()*1e3, enqueueCallers
+		s.Millis, s.Parallel = length.Seconds()*1e3, enqueueCallers
 	case w.op == opLatency:
-		s.Jobs, s.Millis = max(int(length/latencyInterval), 1), latencyInterval.Seconds()*1e3
-	case w.op == opFlow:
-		s.Jobs = 2 * size
+		s.Jobs, s.Millis = max(int(length/2/latencyInterval), 1), latencyInterval.Seconds()*1e3
 	}
 	return s
 }
-
-func (s *step) duration() time.Duration { return time.Duration(s.Millis * float64(time.Millisecond)) }

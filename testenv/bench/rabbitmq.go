@@ -26,7 +26,7 @@ cluster_formation.peer_discovery_backend = classic_config
 
 // buildModule compiles a load generator that is a module of its own into dir.
 func buildModule(ctx context.Context, root, name, dir string) (string, error) {
-	out := filepath.Join(dir, name)
+	out := filepath.Join(dir, filepath.Base(name))
 	cmd := exec.CommandContext(ctx, "go", "build", "-o", out, ".")
 	cmd.Dir = filepath.Join(root, "testenv", "bench", name)
 	if text, err := cmd.CombinedOutput(); err != nil {

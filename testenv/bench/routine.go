@@ -30,7 +30,7 @@ func (c *routineConfig) Validate() error {
 	case c.Workers == 0:
 		return errors.New("--workers is 0: want at least 1")
 	case len(c.Kinds) == 0:
-		return errors.New("--kinds is empty: want consume, package or command")
+		return errors.New("--kinds is empty: want consume, package, command or library")
 	case c.AckWait < time.Second:
 		return fmt.Errorf("--ack-wait is %v: want at least 1s", c.AckWait)
 	}
@@ -40,9 +40,48 @@ func (c *routineConfig) Validate() error {
 // A routineRun is the outcome on one system. history and result are nil if the run did not reach its end.
 type routineRun struct {
 	kind    kind
+	workers []string // their kinds
 	history *routine.History
 	result  *routine.Result
 	err     error
+}
+
+// libraryKind is the kind of worker that uses clients/go. It runs apart, because JetStream cannot serve it.
+const libraryKind = "library"
+
+// runs returns the systems to start, with their workers.
+func (c *routineConfig) runs() (runs []*routineRun) {
+	others := slices.DeleteFunc(slices.Clone(c.Kinds), func(k string) bool { return k == libraryKind })
+	if len(others) > 0 {
+		runs = append(runs, &routineRun{kind: holdfast, workers: others})
+	}
+	if len(others) < len(c.Kinds) {
+		runs = append(runs, &routineRun{kind: holdfast, workers: []string{libraryKind}})
+	}
+	if len(others) > 0 && c.JetStream {
+		runs = append(runs, &routineRun{kind: streamAlways, workers: others})
+	}
+	return runs
+}
+
+func (r *routineRun) uses(workers string) bool { return slices.Contains(r.workers, workers) }
+
+// runsOnce reports whether a second start of a job is a violation. A loop on Consume cannot avoid it.
+func (r *routineRun) runsOnce() bool { return !r.uses("consume") }
+
+// name is that of the run's directories.
+func (r *routineRun) name() string {
+	if r.uses(libraryKind) {
+		return libraryKind
+	}
+	return string(r.kind)
+}
+
+func (r *routineRun) title() string {
+	if r.uses(libraryKind) {
+		return "Holdfast, Go library"
+	}
+	return r.kind.title()
 }
 
 // checkRoutine runs jobs through routine events on Holdfast and JetStream at once. It writes the report to out, and
@@ -58,29 +97,46 @@ func checkRoutine(ctx context.Context, c *routineConfig, out, log io.Writer) err
 				c.Stalls, notes = 0, notes+fmt.Sprintf("\nThe disk stalls did NOT RUN: %v.\n", reason)
 			}
 		}
-		runs := []*routineRun{{kind: holdfast}}
-		if c.JetStream {
-			runs = append(runs, &routineRun{kind: streamAlways})
-		}
-		(&routineRunner{c, l, log}).runAll(ctx, dir, runs)
-		allowed := 0
-		for _, r := range runs[1:] {
-			if r.err != nil {
-				_, _ = fmt.Fprintf(log, "%s: %v\n", r.kind.title(), r.err)
-				notes += "\nThe run on JetStream failed; the log has the cause.\n"
-			}
-			if r.result != nil {
-				allowed = r.result.Count(routine.Stranded, routine.Deploy)
+		runner, runs := &routineRunner{routineConfig: c, launcher: l, log: log}, c.runs()
+		if slices.Contains(c.Kinds, libraryKind) {
+			var err error
+			runner.library, err = buildModule(ctx, c.Root, "../clients/programs/load", dir)
+			if err != nil {
+				return "", err
 			}
 		}
-		return routineTable(c, runs) + notes, runs[0].verify(allowed, log)
+		runner.runAll(ctx, dir, runs)
+		if last := runs[len(runs)-1]; last.kind != holdfast && last.err != nil {
+			_, _ = fmt.Fprintf(log, "%s: %v\n", last.title(), last.err)
+			notes += "\nThe run on JetStream failed; the log has the cause.\n"
+		}
+		return routineTable(c, runs) + notes, verifyRoutine(runs, log)
 	})
+}
+
+// verifyRoutine checks Holdfast's runs. Their deploys may strand as many deliveries as the same workers' on JetStream.
+func verifyRoutine(runs []*routineRun, log io.Writer) (failed error) {
+	last := runs[len(runs)-1]
+	for _, r := range runs {
+		if r.kind != holdfast {
+			continue
+		}
+		allowed := 0
+		if last.kind != holdfast && last.result != nil && slices.Equal(r.workers, last.workers) {
+			allowed = last.result.Count(routine.Stranded, routine.Deploy)
+		}
+		if err := r.verify(allowed, log); err != nil {
+			failed = errors.Join(failed, fmt.Errorf("%s: %w", r.title(), err))
+		}
+	}
+	return failed
 }
 
 // A routineRunner holds what the runs on all systems share.
 type routineRunner struct {
 	*routineConfig
 	launcher *launcher
+	library  string // the program of the library's workers
 	log      io.Writer
 }
 
@@ -89,7 +145,7 @@ type routineRunner struct {
 func (c *routineRunner) runAll(ctx context.Context, dir string, runs []*routineRun) {
 	systems := make([]*system, len(runs))
 	for i, r := range runs {
-		if dir := filepath.Join(dir, string(r.kind)); c.Stalls > 0 {
+		if dir := filepath.Join(dir, r.name()); c.Stalls > 0 {
 			systems[i], r.err = c.launcher.launchOnDisks(ctx, r.kind, dir)
 		} else {
 			systems[i], r.err = c.launcher.launch(ctx, r.kind, clusterNodes, dir)
@@ -104,10 +160,10 @@ func (c *routineRunner) runAll(ctx context.Context, dir string, runs []*routineR
 			continue
 		}
 		wg.Go(func() {
-			if r.history, r.err = c.run(ctx, r.kind, systems[i]); r.history != nil {
+			if r.history, r.err = c.run(ctx, r, systems[i]); r.history != nil {
 				r.result = routine.Check(r.history)
 			}
-			name := string(r.kind)
+			name := r.name()
 			r.err = errors.Join(r.err, systems[i].stop(),
 				r.keep(filepath.Join(dir, name), filepath.Join(c.Root, "bin", "routine", name)))
 		})
@@ -163,7 +219,7 @@ func routineTable(c *routineConfig, runs []*routineRun) string {
 	runs = slices.DeleteFunc(slices.Clone(runs), func(r *routineRun) bool { return r.result == nil })
 	t := table{head: []string{"Figure"}}
 	for _, r := range runs {
-		t.head = append(t.head, r.kind.title())
+		t.head = append(t.head, r.title())
 	}
 	row := func(title string, cell func(*routineRun) string) {
 		cells := []string{title}
@@ -173,12 +229,17 @@ func routineTable(c *routineConfig, runs []*routineRun) string {
 		t.add(cells...)
 	}
 	count := func(title string, k routine.Kind, cause routine.EventKind) {
-		row(title, func(r *routineRun) string { return strconv.Itoa(r.result.Count(k, cause)) })
+		row(title, func(r *routineRun) string {
+			if (k == routine.PulledAgain || k == routine.Prefetched) && !r.uses("consume") {
+				return none // other workers do not show when a job arrives
+			}
+			return strconv.Itoa(r.result.Count(k, cause))
+		})
 	}
 	row("Jobs", func(r *routineRun) string { return strconv.Itoa(len(r.history.Jobs)) })
 	count("Lost", routine.Lost, "")
 	row("Left in the queue", func(r *routineRun) string { return strconv.FormatUint(r.history.Remaining, 10) })
-	if c.consumes() {
+	if slices.Contains(c.Kinds, "consume") {
 		count("Started while another worker was reporting", routine.Overlapping, "")
 		count("Other repeats", routine.Repeated, "")
 		count("Prefetched by a busy worker after a reconnect", routine.PulledAgain, "")

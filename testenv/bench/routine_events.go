@@ -69,7 +69,7 @@ type routineTrial struct {
 }
 
 // run takes a system and its load through the planned events, and returns the history.
-func (c *routineRunner) run(ctx context.Context, k kind, s *system) (*routine.History, error) {
+func (c *routineRunner) run(ctx context.Context, r *routineRun, s *system) (*routine.History, error) {
 	t := &routineTrial{system: s}
 	nc, err := nats.Connect(t.urls, nats.MaxReconnects(-1), nats.IgnoreDiscoveredServers())
 	if err != nil {
@@ -77,7 +77,7 @@ func (c *routineRunner) run(ctx context.Context, k kind, s *system) (*routine.Hi
 	}
 	defer nc.Close()
 	t.control, _ = jetstream.New(nc) // only options can fail
-	if err := t.createQueue(ctx, k, c.launcher.bin.holdfast, c.AckWait); err != nil {
+	if err := t.createQueue(ctx, r.kind, c.launcher.bin.holdfast, c.AckWait); err != nil {
 		return nil, err
 	}
 	plan := c.plan()
@@ -85,7 +85,7 @@ func (c *routineRunner) run(ctx context.Context, k kind, s *system) (*routine.Hi
 	defer cancel()
 	if t.load, err = routine.Start(ctx, routine.Config{
 		URLs: t.urls, Queue: routineQueue, Consumer: routineConsumer, Subject: routineSubject,
-		AckWait: c.AckWait, Workers: int(c.Workers), Kinds: c.workerKinds(), RunsOnce: !c.consumes(), Seed: c.Seed,
+		AckWait: c.AckWait, Workers: int(c.Workers), Kinds: c.workerKinds(r.workers), RunsOnce: r.runsOnce(), Seed: c.Seed,
 	}); err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (c *routineRunner) run(ctx context.Context, k kind, s *system) (*routine.Hi
 		if err != nil {
 			return nil, fmt.Errorf("event %d (%s): %w", i+1, p.kind, err)
 		}
-		_, _ = fmt.Fprintf(c.log, "%s, %d/%d at %.3f: %v\n", k.title(), i+1, len(plan), e.Begin.Seconds(), e)
+		_, _ = fmt.Fprintf(c.log, "%s, %d/%d at %.3f: %v\n", r.title(), i+1, len(plan), e.Begin.Seconds(), e)
 		next = max(e.End+shortestGap, e.Begin+p.gap)
 		if e.Kind == routine.Kill {
 			next = max(next, e.Serving+p.gap)
@@ -111,15 +111,12 @@ func (c *routineRunner) run(ctx context.Context, k kind, s *system) (*routine.Hi
 	return t.load.Finish(ctx)
 }
 
-// consumes reports whether some workers are loops on nats.go's Consume.
-func (c *routineConfig) consumes() bool { return slices.Contains(c.Kinds, "consume") }
-
-func (c *routineRunner) workerKinds() (kinds []routine.StartWorker) {
+func (c *routineRunner) workerKinds(names []string) (kinds []routine.StartWorker) {
 	known := map[string]routine.StartWorker{
 		"consume": routine.StartConsume, "package": routine.StartPackage,
-		"command": routine.StartCommand(c.launcher.bin.holdfast),
+		"command": routine.StartCommand(c.launcher.bin.holdfast), libraryKind: routine.StartLibrary(c.library),
 	}
-	for _, name := range c.Kinds {
+	for _, name := range names {
 		kinds = append(kinds, known[name])
 	}
 	return kinds

@@ -49,6 +49,23 @@ func TestRoutineViolationFailsWithItsTimeline(t *testing.T) {
 	}
 }
 
+func TestRoutineFailsIfTheLibraryStartsAJobTwice(t *testing.T) {
+	t.Parallel()
+	runs := (&routineConfig{Kinds: []string{"consume", libraryKind}, JetStream: true}).runs()
+	for _, r := range runs {
+		r.history = &routine.History{AckWait: time.Minute, RunsOnce: r.runsOnce(), Jobs: []routine.Job{{ID: 7}}, Steps: []routine.Step{
+			{Action: routine.Started, Worker: 1, Job: 7, Attempt: 1},
+			{At: time.Minute, Action: routine.Started, Worker: 2, Job: 7, Attempt: 2},
+			{At: time.Minute, Action: routine.Finished, Worker: 2, Job: 7, Attempt: 2},
+		}}
+		r.result = routine.Check(r.history)
+	}
+	err := verifyRoutine(runs, &strings.Builder{})
+	if err == nil || !strings.HasPrefix(err.Error(), "Holdfast, Go library: violations map[repeated:1]") {
+		t.Errorf("got %v, want a repeat of the library only", err)
+	}
+}
+
 func TestDocumentHasRoutineMarkers(t *testing.T) {
 	t.Parallel()
 	if err := routineSection().update(filepath.Join("..", "..", "docs", "contributing", "benchmarks.md"), nil); err != nil {

@@ -41,6 +41,8 @@ const (
 	river         kind = "river"
 	asynq         kind = "asynq"
 	bullMQ        kind = "bullmq"
+	graphile      kind = "graphile"
+	celery        kind = "celery"
 )
 
 func kinds() []kind { return []kind{holdfast, streamAlways, streamDefault} }

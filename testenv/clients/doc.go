@@ -12,5 +12,5 @@
 // The Go tests add only what the nats.go suites in testenv/conformance do not cover. With SOAK=1 the objects are large.
 // The tests of the outbox and of the workflow guide need the programs of PostgreSQL, and one of them PgBouncer.
 //
-// bullmqbench.mjs belongs to the job benchmark in testenv/bench, and shares the packages of this directory.
+// jobbench.mjs and jobbench.py belong to the job benchmark in testenv/bench, and share the packages of this directory.
 package clients

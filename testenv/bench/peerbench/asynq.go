@@ -28,7 +28,7 @@ func newAsynq(addr string) *asynqSystem {
 	return &asynqSystem{redis: redis.NewClient(options)}
 }
 
-func (s *asynqSystem) reset(ctx context.Context) (string, error) {
+func (s *asynqSystem) reset(ctx context.Context, _ *request) (string, error) {
 	s.client = asynq.NewClientFromRedisClient(s.redis) // a client registers its queue only once
 	flush, info := s.redis.FlushAll(ctx), s.redis.InfoMap(ctx, "server")
 	library, server := moduleVersion("github.com/hibiken/asynq"), info.Item("Server", "redis_version")

@@ -1,21 +1,25 @@
-// Command peerbench loads River or asynq for the job benchmark in testenv/bench:
+// Command peerbench loads Holdfast's Go library, River or asynq for the job benchmark in testenv/bench:
 //
+//	peerbench holdfast nats://…
 //	peerbench river postgres://…
 //	peerbench asynq HOST:PORT
 //
 // It reads one JSON request per line from standard input, and writes one reply per line. The benchmark takes the time
-// and the server's CPU around each request. testenv/clients/bullmqbench.mjs speaks the same protocol.
+// and the CPU time around each request. jobbench.mjs and jobbench.py in testenv/clients speak the same protocol.
 // The field "op" is one of:
 //
 //	open     empty the queue, and reply with the "versions" of the library and the server
 //	enqueue  add single jobs of "payload" bytes from "parallel" callers, for "ms" milliseconds
 //	bulk     add jobs in the fastest way, until there are "jobs" of them or "ms" have passed
-//	run      run "jobs" stored jobs on "parallel" handlers
+//	run      run "jobs" stored jobs on "parallel" handlers, and reply when the last handler was called
 //	latency  add "jobs" jobs, one every "ms", and reply with the "median_ms" until a handler starts
 //	count    count the unfinished jobs on the server
 //	close    stop the handlers, and empty the queue
 //
 // A reply has the number of "jobs" that were stored, run or counted. After an error the program exits.
+//
+// The benchmark itself creates, counts and deletes Holdfast's queue. Its "open" has the "url" of the queue's leader, and
+// "mixed" if jobs in bulk get random priorities, tenants and keys.
 //
 // It is a module of its own, so that the libraries are no dependencies of Holdfast.
 package main

@@ -12,16 +12,14 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// lateCompletions is how many jobs may have run, but not yet be marked as finished, when a run ends. River delays a
-// batch of fewer completions by up to 250 ms, which would count against a short run.
-const lateCompletions = 100
-
 type request struct {
 	Op       string  `json:"op"`
 	Jobs     int     `json:"jobs"`
 	Millis   float64 `json:"ms"`
 	Parallel int     `json:"parallel"`
 	Payload  int     `json:"payload"`
+	Mixed    bool    `json:"mixed"`
+	URL      string  `json:"url"`
 }
 
 func (r *request) duration() time.Duration {
@@ -51,7 +49,7 @@ func (l *load) do(ctx context.Context, req *request) (res reply, err error) {
 				return res, err
 			}
 		}
-		res.Versions, err = l.reset(ctx)
+		res.Versions, err = l.reset(ctx, req)
 	case "enqueue":
 		res.Jobs, err = fill(req, 1, req.Parallel, func(int) error { return l.enqueue(ctx, req.payload()) })
 	case "bulk":
@@ -104,12 +102,7 @@ func (l *load) run(ctx context.Context, req *request) (_ int, err error) {
 		return 0, err
 	}
 	<-done // the benchmark ends this process if it takes too long
-	for {
-		if left, err := l.unfinished(ctx); err != nil || left < lateCompletions {
-			return int(ran.Load()), err
-		}
-		<-time.After(5 * time.Millisecond)
-	}
+	return int(ran.Load()), nil
 }
 
 // latency returns the median time from the call that enqueues a job to the start of its handler, in milliseconds.

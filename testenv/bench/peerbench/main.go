@@ -13,7 +13,7 @@ import (
 // A system is a job library with its server.
 type system interface {
 	// reset removes all jobs, and returns the versions of the library and the server.
-	reset(ctx context.Context) (string, error)
+	reset(ctx context.Context, req *request) (string, error)
 	// enqueue returns when one job is stored.
 	enqueue(ctx context.Context, payload string) error
 	// enqueueMany stores n jobs. Its callers use the sizes that bulkSizes returns.
@@ -41,8 +41,10 @@ func run(ctx context.Context, args []string) (err error) {
 		}
 	case len(args) == 2 && args[0] == "asynq":
 		l.system = newAsynq(args[1])
+	case len(args) == 2 && args[0] == "holdfast":
+		l.system = &holdfastSystem{}
 	default:
-		return errors.New("want the arguments `river URL` or `asynq HOST:PORT`")
+		return errors.New("want the arguments `holdfast URL`, `river URL` or `asynq HOST:PORT`")
 	}
 	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
 	for {

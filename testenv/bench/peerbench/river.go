@@ -56,7 +56,7 @@ func newRiver(ctx context.Context, url string) (*riverSystem, error) {
 	return s, err
 }
 
-func (s *riverSystem) reset(ctx context.Context) (string, error) {
+func (s *riverSystem) reset(ctx context.Context, _ *request) (string, error) {
 	if _, err := s.pool.Exec(ctx, "TRUNCATE river_job"); err != nil {
 		return "", err
 	}

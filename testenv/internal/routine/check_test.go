@@ -218,8 +218,8 @@ func TestTimelineShowsAJobBesideTheEvents(t *testing.T) {
 
 func TestTapFindsDeliveriesInAnySplitOfTheInput(t *testing.T) {
 	t.Parallel()
-	const input = "PING\r\nMSG _INBOX.a 1 $JS.ACK.JOBS.workers.3.70.81.1700000000.0 9\r\njob 7 100\r\n" +
-		"HMSG _INBOX.a 1 $JS.ACK._.hash.JOBS.workers.2.90.91.1700000000.4 28 37\r\nNATS/1.0\r\nNats-Msg-Id: 9\r\n\r\njob 9 250\r\n"
+	const input = "PING\r\nMSG _INBOX.a 1 $JS.ACK.JOBS.workers.3.70.81.1700000000.0 11\r\n\"job 7 100\"\r\n" +
+		"HMSG _INBOX.a 1 $JS.ACK._.hash.JOBS.workers.2.90.91.1700000000.4 28 39\r\nNATS/1.0\r\nNats-Msg-Id: 9\r\n\r\n\"job 9 250\"\r\n"
 	for i := range input {
 		var got []string
 		tap := &tap{record: func(a Action, job, attempt int) { got = append(got, fmt.Sprint(a, " ", job, attempt)) }}

@@ -6,8 +6,9 @@
 // Ten jobs a second take 0.1 to 15 s, which keeps about 30 workers busy and leaves the others with waiting pulls. Each event
 // falls into a burst of short jobs, so that deliveries are in flight. A publish is retried with its message ID until it is
 // acknowledged. A deploy starts new workers and drains the old ones. A [Worker] runs one job at a time, reports progress,
-// and retries its ack until it is confirmed. There are three kinds: a loop on nats.go's Consume, package ingress/worker, and
-// "holdfast work". The last two do not show their deliveries, renewals and acks, so any second start counts as repeated.
+// and retries its ack until it is confirmed. There are four kinds: a loop on nats.go's Consume, package ingress/worker,
+// "holdfast work" and clients/go. Only the first shows its deliveries, renewals and acks; for the others, any second start
+// counts as repeated.
 //
 // # Check
 //

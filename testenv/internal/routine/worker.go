@@ -26,8 +26,8 @@ type WorkerConfig struct {
 	Record func(a Action, job, attempt int)
 }
 
-// payloadFormat holds a job's ID and its length in milliseconds.
-const payloadFormat = "job %d %d"
+// payloadFormat holds a job's ID and its length in milliseconds. It is a JSON string, because the library needs JSON.
+const payloadFormat = `"job %d %d"`
 
 func parsePayload(payload string) (id int, length time.Duration, err error) {
 	var ms int64

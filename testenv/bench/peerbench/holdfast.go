@@ -1,0 +1,106 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"log"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+
+	"github.com/nats-io/nats.go"
+
+	holdfast "github.com/holdfast-mq/holdfast/clients/go"
+)
+
+const (
+	holdfastBatch     = 10_000
+	holdfastInserters = 2
+
+	mixedPriorities = 10
+	mixedTenants    = 1000
+	mixedKeys       = 10_000
+)
+
+// holdfastSystem uses the library with its default options, except for the concurrency.
+type holdfastSystem struct {
+	conn   *nats.Conn
+	client *holdfast.Client
+	task   *holdfast.Task[string, any]
+
+	mu     sync.Mutex
+	labels *rand.Rand // nil unless the jobs are mixed
+}
+
+func (s *holdfastSystem) reset(_ context.Context, req *request) (_ string, err error) {
+	if s.conn != nil {
+		s.conn.Close()
+	}
+	if req.Op == "close" {
+		return "", nil
+	}
+	if s.conn, err = nats.Connect(req.URL); err != nil {
+		return "", err
+	}
+	s.client, s.task, s.labels = holdfast.New(s.conn), holdfast.NewTask[string, any]("JOBS", "bench"), nil
+	if req.Mixed {
+		s.labels = rand.New(rand.NewPCG(1, 1))
+	}
+	return "", nil
+}
+
+func (s *holdfastSystem) enqueue(ctx context.Context, payload string) error {
+	_, err := s.task.Enqueue(ctx, s.client, payload)
+	return err
+}
+
+func (s *holdfastSystem) enqueueMany(ctx context.Context, payload string, n int) error {
+	items := make([]holdfast.Item[string], n)
+	for i := range items {
+		items[i].Args = payload
+		if s.labels != nil {
+			items[i].Options = s.drawLabels()
+		}
+	}
+	_, err := s.task.EnqueueMany(ctx, s.client, items)
+	return err
+}
+
+// drawLabels derives the tenant from the key. A key belongs to its tenant, so independent draws would hardly repeat one.
+func (s *holdfastSystem) drawLabels() []holdfast.Option {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	key := s.labels.IntN(mixedKeys)
+	return []holdfast.Option{
+		holdfast.Priority(s.labels.IntN(mixedPriorities)),
+		holdfast.Tenant(strconv.Itoa(key % mixedTenants)),
+		holdfast.Key(strconv.Itoa(key)),
+	}
+}
+
+func (*holdfastSystem) bulkSizes() (jobsPerCall, callers int) {
+	return holdfastBatch, holdfastInserters
+}
+
+func (s *holdfastSystem) work(ctx context.Context, handlers int, handle func(string)) (func() error, error) {
+	ctx, stop := context.WithCancel(ctx)
+	handler := s.task.Handle(func(_ context.Context, _ *holdfast.Job, payload string) (any, error) {
+		handle(payload)
+		return nil, nil //nolint:nilnil // the task has no result
+	})
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := s.client.Work(ctx, holdfast.Worker{Concurrency: handlers}, handler); err != nil {
+			log.Fatal(err) //nolint:forbidigo,revive // the main goroutine waits for jobs that will not run
+		}
+	})
+	return func() error {
+		stop()
+		running.Wait()
+		return nil
+	}, nil
+}
+
+func (*holdfastSystem) unfinished(context.Context) (int, error) {
+	return 0, errors.New("the benchmark counts Holdfast's jobs itself")
+}

@@ -1,0 +1,238 @@
+// Loads a Node library for the job benchmark: node jobbench.mjs holdfast|bullmq|graphile ADDRESS.
+// ../bench/peerbench/doc.go describes the protocol. It is in this directory to share its packages, tsc and ESLint.
+import { createRequire } from "node:module";
+import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
+
+/**
+ * @typedef {{op: string, jobs: number, ms: number, parallel: number, payload: number, url: string}} Request
+ * @typedef {{jobs?: number, median_ms?: number, versions?: string}} Reply
+ * @typedef {object} System A job library with its server.
+ * @property {(request: Request) => Promise<string>} reset Removes all jobs, and returns the versions.
+ * @property {(payload: string) => Promise<unknown>} enqueue
+ * @property {(payload: string, n: number) => Promise<unknown>} enqueueMany
+ * @property {{jobsPerCall: number, callers: number}} bulk
+ * @property {(concurrency: number, handle: (payload: string) => void) => Promise<() => Promise<unknown>>} work
+ *   Starts handlers, and returns the function that stops them.
+ * @property {() => Promise<number>} unfinished
+ */
+
+const load = createRequire(import.meta.url);
+const node = `Node ${process.versions.node}`;
+
+/**
+ * Ends the program after an error of a worker.
+ * @param {unknown} error
+ */
+function fail(error) {
+  console.error(error);
+  process.exit(1);
+}
+
+/** @returns {Promise<System>} */
+async function holdfast() {
+  const { Holdfast } = load("../../clients/js");
+  /** @type {(payload: string) => void} */
+  let handler = () => {};
+  /** @param {string} servers */
+  const connect = (servers) => {
+    const client = new Holdfast({ servers });
+    const queue = client.queue("JOBS");
+    return { client, queue, task: queue.task("bench", async (/** @type {string} */ payload) => handler(payload)) };
+  };
+  let app = connect(process.argv[3]);
+  return {
+    async reset(request) {
+      await app.client.close();
+      if (request.op === "open") app = connect(request.url);
+      return "";
+    },
+    enqueue: (payload) => app.task.enqueue(payload),
+    enqueueMany: (args, n) => app.task.enqueueMany(Array(n).fill({ args })), // The benchmark's count finds a failure.
+    bulk: { jobsPerCall: 1000, callers: 4 },
+    async work(concurrency, handle) {
+      handler = handle;
+      const stop = new AbortController();
+      const working = app.queue.work({ concurrency, signal: stop.signal }).catch(fail);
+      return () => {
+        stop.abort();
+        return working;
+      };
+    },
+    unfinished: () => Promise.reject(new Error("the benchmark counts Holdfast's jobs itself")),
+  };
+}
+
+/** @returns {Promise<System>} */
+async function bullmq() {
+  const { Queue, Worker } = await import("bullmq");
+  const { Redis } = await import("ioredis");
+  const connect = () => new Redis(`redis://${process.argv[3]}`, { maxRetriesPerRequest: null });
+  const redis = connect();
+  const connection = connect();
+  const queue = new Queue("bench", { connection: redis, defaultJobOptions: { removeOnComplete: true } });
+  return {
+    async reset() {
+      await queue.waitUntilReady();
+      await redis.flushall();
+      const server = /redis_version:(\S+)/.exec(await redis.info("server"))?.[1];
+      return `BullMQ ${load("bullmq/package.json").version} on Redis ${server} and ${node}`;
+    },
+    enqueue: (payload) => queue.add("job", payload),
+    enqueueMany: (data, n) => queue.addBulk(Array(n).fill({ name: "job", data })),
+    bulk: { jobsPerCall: 250, callers: 8 },
+    async work(concurrency, handle) {
+      const worker = new Worker(queue.name, async (job) => handle(job.data), { connection, concurrency });
+      await worker.on("error", fail).waitUntilReady();
+      return () => worker.close();
+    },
+    unfinished: () => queue.getJobCountByTypes("waiting", "active", "delayed", "failed"),
+  };
+}
+
+/** @returns {Promise<System>} */
+async function graphile() {
+  const { Logger, makeWorkerUtils, run } = await import("graphile-worker");
+  const logger = new Logger(() => (level, message) => {
+    if (level === "error") console.error(message);
+  });
+  // Its own pool would close idle connections, and open them again during a measurement.
+  const { Pool } = await import("pg");
+  const max = 25;
+  const pgPool = new Pool({ connectionString: process.argv[3], max, idleTimeoutMillis: 0 });
+  pgPool.on("error", fail).on("connect", (client) => client.on("error", fail));
+  await Promise.all(Array.from({ length: max }, () => pgPool.query("SELECT 1")));
+  const shared = { pgPool, logger };
+  const batching = { localQueue: { size: 500 }, completeJobBatchDelay: 0, failJobBatchDelay: 0 };
+  const utils = await makeWorkerUtils(shared);
+  await utils.migrate();
+  const table = "graphile_worker._private_jobs";
+  /** @param {string} sql */
+  const query = async (sql) => (await pgPool.query(sql)).rows[0];
+  let analyzed = false;
+  return {
+    async reset() {
+      analyzed = false;
+      await query(`TRUNCATE ${table}`);
+      const { server } = await query("SELECT split_part(current_setting('server_version'), ' ', 1) AS server");
+      return `Graphile Worker ${load("graphile-worker/package.json").version} on PostgreSQL ${server} and ${node}`;
+    },
+    enqueue: (payload) => utils.addJob("bench", payload),
+    enqueueMany: (payload, n) => utils.addJobs(Array(n).fill({ identifier: "bench", payload })),
+    bulk: { jobsPerCall: 2000, callers: 4 },
+    async work(concurrency, handle) {
+      const taskList = { bench: (/** @type {unknown} */ payload) => handle(String(payload)) };
+      const runner = await run({ ...shared, concurrency, taskList, noHandleSignals: true, preset: { worker: batching } });
+      runner.promise.catch(fail);
+      return () => runner.stop();
+    },
+    async unfinished() {
+      // The first count follows the fill. Autovacuum would have refreshed the statistics of a long-lived database.
+      if (!analyzed) await query(`VACUUM ANALYZE ${table}`);
+      analyzed = true;
+      return Number((await query(`SELECT count(*) FROM ${table}`)).count);
+    },
+  };
+}
+
+/** @type {Record<string, () => Promise<System>>} */
+const systems = { holdfast, bullmq, graphile };
+const system = await systems[process.argv[2]]();
+/** @type {(() => Promise<unknown>) | undefined} */
+let stopHandlers;
+
+/**
+ * Returns the current time, padded to the requested size.
+ * @param {Request} request
+ */
+function payload(request) {
+  return String(performance.now()).padStart(request.payload, "0");
+}
+
+/**
+ * Calls store from several callers, for size jobs at a time, until the request's count or time is reached.
+ * @param {Request} request
+ * @param {number} size
+ * @param {number} callers
+ * @param {(n: number) => Promise<unknown>} store
+ * @returns {Promise<Reply>}
+ */
+async function fill(request, size, callers, store) {
+  const end = performance.now() + request.ms;
+  let jobs = 0;
+  const caller = async () => {
+    while (jobs < request.jobs && performance.now() < end) {
+      const n = Math.min(size, request.jobs - jobs);
+      jobs += n;
+      await store(n);
+    }
+  };
+  await Promise.all(Array.from({ length: callers }, caller));
+  return { jobs };
+}
+
+/**
+ * Starts handlers. The promise in the result resolves when they have been called for all jobs of the request.
+ * @param {Request} request
+ * @param {(payload: string) => void} handle
+ * @returns {Promise<{ran: Promise<Reply>}>}
+ */
+async function work(request, handle) {
+  let jobs = 0;
+  /** @type {(reply: Reply) => void} */
+  let done;
+  const ran = new Promise((resolve) => (done = resolve));
+  stopHandlers = await system.work(request.parallel, (payload) => {
+    handle(payload);
+    if (++jobs === request.jobs) done({ jobs });
+  });
+  return { ran };
+}
+
+/**
+ * Measures the median time from the call that adds a job to the start of its handler.
+ * @param {Request} request
+ * @returns {Promise<Reply>}
+ */
+async function latency(request) {
+  /** @type {number[]} */
+  const took = [];
+  const { ran } = await work(request, (at) => took.push(performance.now() - Number(at)));
+  const added = Array.from({ length: request.jobs }, async (_, i) => {
+    await sleep((i + 1) * request.ms);
+    await system.enqueue(payload(request));
+  });
+  const [reply] = await Promise.all([ran, ...added]);
+  return { ...reply, median_ms: took.sort((a, b) => a - b)[took.length >> 1] };
+}
+
+/**
+ * @param {Request} request
+ * @returns {Promise<Reply>}
+ */
+async function serve(request) {
+  switch (request.op) {
+    case "open":
+    case "close":
+      await stopHandlers?.();
+      stopHandlers = undefined;
+      return { versions: await system.reset(request) };
+    case "enqueue":
+      return fill(request, 1, request.parallel, () => system.enqueue(payload(request)));
+    case "bulk":
+      return fill(request, system.bulk.jobsPerCall, system.bulk.callers, (n) => system.enqueueMany(payload(request), n));
+    case "run":
+      return (await work(request, () => {})).ran;
+    case "latency":
+      return latency(request);
+    case "count":
+      return { jobs: await system.unfinished() };
+    default:
+      throw new Error(`unknown operation ${request.op}`);
+  }
+}
+
+for await (const line of createInterface({ input: process.stdin })) {
+  console.log(JSON.stringify(await serve(JSON.parse(line))));
+}
+process.exit(0);
