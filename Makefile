@@ -251,7 +251,7 @@ routine: ## running jobs through deploys, kills, restarts and disk stalls, besid
 	go build -o bin/bench-compare ./testenv/bench
 	bin/bench-compare routine $(ARGS)
 routine-short-leases:
-	$(MAKE) routine ARGS="--ack-wait=5s --deploys=10 --restarts=1 --stalls=2 $(ARGS)"
+	$(MAKE) routine ARGS="--kinds=consume --ack-wait=5s --deploys=10 --restarts=1 --stalls=2 $(ARGS)"
 routine-workers:
 	$(MAKE) routine ARGS="--kinds=package,command --no-jetstream --ack-wait=5s --deploys=10 --restarts=1 --stalls=2 $(ARGS)"
 

@@ -11,9 +11,9 @@ import (
 func TestChartShowsLossesLeftOfOne(t *testing.T) {
 	t.Parallel()
 	text := chart([]bar{
-		{"<all>", "met", spread{3, 2, 1.5, 2}, 2},
-		{"", "missed", spread{1, 1.5, 1.5, 1.5}, 2},
-		{"", "<lost>", spread{1, 0.5, 0.5, 0.5}, 1},
+		{"met", spread{3, 2, 1.5, 2}, 2},
+		{"missed", spread{1, 1.5, 1.5, 1.5}, 2},
+		{"<lost>", spread{1, 0.5, 0.5, 0.5}, 1},
 	})
 	var svg struct {
 		Rects []struct {
