@@ -190,11 +190,15 @@ func (r *readers) note(format string, args ...any) {
 	r.seen = append(r.seen, anyTime.ReplaceAllString(fmt.Sprintf(format, args...), "TIME"))
 }
 
-// call notes the reply to a request.
+// call notes the reply to a request. Of an error it notes only the codes.
 func (r *readers) call(verb, format string, args ...any) {
 	body := fmt.Appendf(nil, format, args...)
 	m, err := r.js.Conn().RequestWithContext(bounded(r.t), "$JS.API."+verb, body)
 	must(r.t, err)
+	var failed jsapi.Response
+	if json.Unmarshal(m.Data, &failed) == nil && failed.Error != nil { // its text may have been improved
+		m.Data = fmt.Appendf(nil, "error %d, %d", failed.Error.Code, failed.Error.ErrCode)
+	}
 	var got struct{ Message *jetstream.RawStreamMsg }
 	var encoded struct{ Message struct{ Hdrs []byte } }
 	if json.Unmarshal(m.Data, &got) == nil && got.Message != nil && json.Unmarshal(m.Data, &encoded) == nil {
