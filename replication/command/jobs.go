@@ -3,6 +3,7 @@ package command
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -24,8 +25,13 @@ type JobRow struct {
 	Key, Value []byte
 }
 
-// JobRow appends a change to the open JobRows command of the stream, or opens one. It needs feature level 3.
+// JobRow appends a change to the open JobRows command of the stream, or opens one. It needs feature level 3. It panics if
+// the key or the value is too long, because no replica could apply the command.
 func (b *Builder) JobRow(stream record.StreamID, op JobOp, key string, value []byte) {
+	if max(len(key), len(value)) > math.MaxUint16 {
+		panic(fmt.Sprintf("job row %.16x of stream %d has a key of %d and a value of %d bytes; the limit is %d each",
+			key, stream, len(key), len(value), math.MaxUint16))
+	}
 	if b.start == 0 || b.open != JobRows || b.stream != stream {
 		b.begin(JobRows)
 		b.stream = stream

@@ -2,6 +2,7 @@ package command
 
 import (
 	"errors"
+	"math"
 	"reflect"
 	"testing"
 
@@ -31,5 +32,18 @@ func TestJobRowsRoundTripAndRejectMalformedBodies(t *testing.T) {
 		if err := EachJobRow(bad, func(record.StreamID, JobRow) {}); !errors.Is(err, record.ErrFormat) {
 			t.Errorf("%x: %v", bad, err)
 		}
+	}
+}
+
+func TestAJobRowThatIsTooLongIsNeverEncoded(t *testing.T) {
+	t.Parallel()
+	panics := func(key, value int) (panicked bool) {
+		defer func() { panicked = recover() != nil }()
+		NewBuilder(0).JobRow(7, JobPut, string(make([]byte, key)), make([]byte, value))
+		return false
+	}
+	const most = math.MaxUint16
+	if panics(most, most) || !panics(most+1, 0) || !panics(1, most+1) {
+		t.Errorf("a key and a value may have up to %d bytes", most)
 	}
 }
