@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -50,7 +51,7 @@ func TestConcurrentDeclaresNeedOnlyTheirOwnSubject(t *testing.T) {
 				created.Add(1)
 			}
 			want := jsapi.DeclareResponse{
-				Response: jsapi.NewResponse(jsapi.VerbJobDeclare), Created: got.Created, Subjects: []string{"orders.>"},
+				Response: jsapi.NewResponse(jsapi.VerbJobDeclare), Created: got.Created, Subjects: []string{"orders.*.>"},
 				TenantToken: 2, History: true, Consumer: "workers", AckWait: 30 * time.Second,
 			}
 			if diff := cmp.Diff(want, got); diff != "" {
@@ -66,6 +67,10 @@ func TestConcurrentDeclaresNeedOnlyTheirOwnSubject(t *testing.T) {
 	all.Wait()
 	if created.Load() != 1 {
 		t.Errorf("%d replies report the creation, want 1", created.Load())
+	}
+	_, err := q.dial(nats.UserInfo("app", "secret")).Request("orders.ship", nil, time.Minute)
+	if !errors.Is(err, nats.ErrNoResponders) {
+		t.Errorf("a job without a tenant: %v", err)
 	}
 }
 
@@ -166,7 +171,7 @@ func TestScheduleCommands(t *testing.T) {
 	schedule(0, "pause MAIL digest", "is paused")
 	schedule(0, "ls", "MAIL digest @yearly Europe/Berlin mail.digest", "paused")
 	schedule(0, "resume MAIL digest", "is active", "Then")
-	q.want(0, "schedules", "mail.digest")
+	q.want(0, "schedules", "$JS.SCHEDULE.digest @yearly Europe/Berlin mail.digest")
 	schedule(0, "rm MAIL digest", "is deleted")
 	schedule(shell.ExitFailed, "rm MAIL digest", `no schedule "digest"`)
 	schedule(0, "ls MAIL", "no schedules")

@@ -191,7 +191,8 @@ export class Producer {
     }
     if (subjects.some((filter) => matches(filter, subject))) return;
     const command = `holdfast queue edit ${name} --subjects '${[...subjects, `${name.toLowerCase()}.>`].join(",")}'`;
-    throw new HoldfastError("no_queue", `queue ${name} does not take the subject ${subject}; run "${command}"`);
+    const hint = this.queue.tenantToken ? "give the job a tenant, or " : "";
+    throw new HoldfastError("no_queue", `queue ${name} does not take the subject ${subject}; ${hint}run "${command}"`);
   }
 
   #unconfirmed(detail: string): HoldfastError {

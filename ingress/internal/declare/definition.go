@@ -2,6 +2,7 @@ package declare
 
 import (
 	"strconv"
+	"strings"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -27,6 +28,10 @@ func Parts(queue string, req *jsapi.DeclareRequest) jsapi.JobQueueParts {
 	parts.Queue.Metadata[jsapi.MetaKeyPriority] = "true"
 	if req.TenantToken != 0 {
 		parts.Queue.Metadata[jsapi.MetaTenantToken] = strconv.Itoa(req.TenantToken)
+	}
+	// The task of a job without a tenant must not pass for one. With a later token, its subject is too short anyway.
+	if req.TenantToken == 2 {
+		parts.Queue.Subjects = []string{strings.ToLower(queue) + ".*.>"}
 	}
 	parts.Consumer.MaxDeliver = maxAttempts
 	parts.Consumer.Metadata = map[string]string{jsapi.MetaRetryMax: retryMax}
