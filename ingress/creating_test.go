@@ -49,3 +49,24 @@ func TestRequestJustAfterACreateIsAnsweredByALaggingLeader(t *testing.T) {
 		})
 	}
 }
+
+// The old leader replies to a step-down once its successor serves, so an error of the successor would come first.
+func TestASuccessorIgnoresAStepDownThatCameJustAfterACreate(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(_ *testing.T, n1 *node) {
+		n2 := n1.addNode("n2", Config{})
+		n1.Term.Hold()
+		created := n1.Send("$JS.API.STREAM.CREATE.S", "", createS)
+		gate := make(chan struct{})
+		n1.Meta.Block(gate)
+		n1.Term.Release()
+		wait()
+		inbox := n2.Send("$JS.API.STREAM.LEADER.STEPDOWN.S", "", "")
+		close(gate)
+		wait()
+		n1.Reply(created)
+		n2.TakeOver(n1.Node)
+		pass(2 * time.Second)
+		n2.WantNoReply(inbox, "the old leader replies")
+	})
+}

@@ -78,6 +78,9 @@ func (s *Server) holdForCreation(c *request.Call) {
 	if !s.metaAPI.IsStored(&row) {
 		return // it goes live only after its group has stored it, and only a node with a replica can lead
 	}
+	if request.IsStepDown(c.Req.Verb) && !s.leadsGroup(row.Group) {
+		return // this node may become the successor, whose error would overtake the old leader's reply
+	}
 	s.held.Hold(&request.Call{
 		Account: c.Account, Msg: c.Msg, Req: c.Req, At: c.At, Group: row.Group, Spare: true, Creating: row.ID,
 	})
