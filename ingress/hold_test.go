@@ -300,3 +300,17 @@ func TestManySparesOfALivingLeader(t *testing.T) {
 		}
 	})
 }
+
+func TestTheNextLeaderAnswersAReadOfResults(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(_ *testing.T, n1 *node) {
+		n1.CreateJobQueue(nil, m{jsapi.MetaHistory: "H"})
+		n1.PublishJob("s.a", jsapi.HdrJobBatch, "b", jsapi.HdrJobPosition, "0")
+		n2 := n1.addNode("n2", Config{})
+		n1.Crash()
+		inbox := n2.Send("$JS.API.JOB.RESULTS.S", "", `{"batch":"b"}`)
+		n2.TakeOver(n1.Node)
+		pass(time.Second)
+		n2.WantAck(inbox, `{"type":"io.nats.jetstream.api.v1.job_results_response","pending":1,"results":[]}`)
+	})
+}
