@@ -186,7 +186,7 @@ func (c *consumer) describe(p *plan.Planner, d *plan.ConsumerDescription) uint64
 	p.Builder().PutConsumer(c.st.Row.ID, c.id, d.Encode())
 	refiltered := !slices.Equal(c.cfg.Filters(), d.Config.Filters())
 	c.use(p, d.Config)
-	if refiltered && c.jobs != nil {
+	if refiltered && c.jobs != nil && c.cfg.IsService() { // other consumers of a job queue can only reorder their filters
 		c.jobs.Rescan()
 	} else if refiltered {
 		c.st.releaseFrom(c.lowestNeeded())
