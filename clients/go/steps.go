@@ -306,8 +306,9 @@ func (j *Job) stepError(step savedStep, answer string) error {
 		return nil
 	case j.stopFor(answer):
 		return context.Cause(&j.ctx)
-	case answer == answerTooLarge:
-		return permanentf("step %q makes the job's checkpoint too large; store large values elsewhere", step.Name)
+	case strings.HasPrefix(answer, answerTooLarge):
+		return permanentf("step %q makes the job's checkpoint too large%s; store large values elsewhere",
+			step.Name, strings.TrimPrefix(answer, answerTooLarge))
 	case answer == answerNoHistory:
 		return permanentf("step %q cannot be saved: %w", step.Name, errNoHistory)
 	}

@@ -32,7 +32,8 @@ const (
 	// ReplyWait is followed by a space and batch names, separated by commas. The job runs again when those batches have
 	// ended, whatever their outcome, with the same delivery count. It needs history.
 	ReplyWait = "+WAIT"
-	// ReplyErrBadBatch rejects a ReplyWait that names no batch, too many, an unknown one or one of the job's own.
+	// ReplyErrBadBatch rejects a ReplyWait that names no batch, too many, an unknown one or one of the job's own. If the job
+	// holds too many batches, a colon and the limit follow.
 	ReplyErrBadBatch = ReplyErrPrefix + "bad batch"
 )
 

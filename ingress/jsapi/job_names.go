@@ -50,7 +50,8 @@ const (
 	ReplyErrBadDuration = ReplyErrPrefix + "bad duration"
 	// ReplyErrNoHistory rejects a result on a queue without history. The job is not acknowledged.
 	ReplyErrNoHistory = ReplyErrPrefix + "no history"
-	// ReplyErrTooLarge rejects a reply whose result or progress exceeds its limit. The reply has no effect.
+	// ReplyErrTooLarge rejects a reply whose result or progress exceeds its limit. The reply has no effect. For a
+	// checkpoint, a colon and the limit follow.
 	ReplyErrTooLarge = ReplyErrPrefix + "too large"
 	// ReplyErrCancelled tells the sender of ReplyProgress that the job has ended. The lease is still extended, so that
 	// the job's key is held until the worker stops and sends an ack, nak or term.

@@ -121,7 +121,7 @@ func (l *lease) ask(ctx context.Context, m *nats.Msg) (value []byte, ok bool, er
 
 // stepError explains why the server has rejected a checkpoint or a request for a signal.
 func stepError(reply string) error {
-	switch reply {
+	switch answer, _, _ := strings.Cut(reply, ":"); answer {
 	case jsapi.ReplyErrLeaseLost:
 		return ErrLeaseLost
 	case jsapi.ReplyErrCancelled:

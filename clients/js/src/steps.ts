@@ -215,11 +215,13 @@ export class Steps {
       this.run.stop(answer === CANCELLED ? "cancelled" : "lost");
       this.run.check();
     }
+    const [kind = ""] = answer.split(":");
+    const limit = answer.slice(kind.length);
     const causes: Record<string, string> = {
-      [TOO_LARGE]: "the job's checkpoint would be too large; store large values elsewhere, and return a reference",
+      [TOO_LARGE]: `the job's checkpoint would be too large${limit}; store large values elsewhere, and return a reference`,
       [NO_HISTORY]: `steps need a history; run "holdfast queue edit ${this.run.queue.name} --history"`,
     };
-    throw new PermanentError(`${what} cannot be saved: ${causes[answer] ?? `the server replied "${answer}"`}`);
+    throw new PermanentError(`${what} cannot be saved: ${causes[kind] ?? `the server replied "${answer}"`}`);
   }
 
   async #startChildren(name: string, child: Definition, batch: string, items: readonly unknown[]): Promise<void> {

@@ -65,9 +65,7 @@ func (o *ackOp) suspend(now int64) jobs.Result {
 	w, sched := o.j.q.workflows, o.j.sched
 	var s step
 	if attempt := sched.Attempt(o.seq); attempt.Start != 0 && attempt.ConsumerSeq == o.consumerSeq && !attempt.Gone {
-		var ok bool
-		if s, ok = w.stepOf(o.seq, o.wait); !ok {
-			o.rejection = jsapi.ReplyErrBadBatch
+		if s, o.rejection = w.stepOf(o.seq, o.wait); o.rejection != "" {
 			return jobs.Result{Outcome: jobs.Retrying}
 		}
 	}

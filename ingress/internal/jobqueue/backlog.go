@@ -59,6 +59,7 @@ func (j *jobConsumer) index(subject string, job *jobs.Job, now int64) {
 		}
 	}
 	if j.sched.Index(job, now) {
+		j.limitDelay(job)
 		j.resumeWait(job, now)
 		j.q.workflows.indexed(job, j)
 	}

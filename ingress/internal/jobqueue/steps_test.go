@@ -48,8 +48,9 @@ func TestABadCheckpointOrSignalHasNoEffect(t *testing.T) {
 		n.PublishJob("s.a")
 		both := n.WantJobs(1, 2)
 		most := strings.Repeat("c", jsapi.MaxJobCheckpoint)
-		n.replyWith(both[0], "+SNOOZE 0s", jsapi.ReplyErrTooLarge, saving(most)...)
-		n.replyWith(both[1], "+ACK", jsapi.ReplyErrTooLarge, saving(most+"c")...)
+		n.replyWith(both[0], "+SNOOZE 0s",
+			"-ERR too large: the job and its checkpoint in base64 must fit max_payload of 1048576 bytes", saving(most)...)
+		n.replyWith(both[1], "+ACK", "-ERR too large: a checkpoint may have 262144 bytes", saving(most+"c")...)
 		n.replyWith(both[1], "-NAK", jsapi.ReplyErrBadCheckpoint, jsapi.HdrJobCheckpoint, "{}")
 		n.replyWith(both[1], "+WAIT unknown", jsapi.ReplyErrBadBatch, saving("lost")...)
 		n.replyWith(both[1], "-NAK", jsapi.ReplyErrBadDuration, jsapi.HdrJobRetryAfter, "soon")

@@ -128,9 +128,8 @@ func (w *workflows) stored(m *record.Message, job *jobs.Job, j *jobConsumer) {
 // knows reports whether the batches may know a job.
 func (w *workflows) knows(job *jobs.Job) bool { return job.Linked || w.batches.HasUnlinked() }
 
-// indexed holds back a job that a new consumer has just found in its backlog, or brings it forward.
+// indexed holds back a job that a new consumer has just found in its backlog.
 func (w *workflows) indexed(job *jobs.Job, j *jobConsumer) {
-	j.limitDelay(job)
 	if !w.knows(job) {
 		return
 	}
@@ -223,15 +222,22 @@ type step struct {
 	batches []jobs.Batch
 }
 
-// stepOf returns the step of a running job, or false if it cannot wait for these batches.
-func (w *workflows) stepOf(seq uint64, names []string) (s step, ok bool) {
+// stepOf returns the step of a running job, or the answer if it cannot wait for these batches.
+func (w *workflows) stepOf(seq uint64, names []string) (s step, rejection string) {
 	m := w.q.s.Planned(seq)
 	if m == nil {
-		return s, false
+		return s, jsapi.ReplyErrBadBatch
 	}
 	s.job, _ = w.q.rules.Read(m)
 	s.batches = s.job.Batches(names)
-	return s, w.batches.CanSuspend(seq, w.links(m), s.batches)
+	switch {
+	case !w.batches.CanSuspend(seq, w.links(m), s.batches):
+		return s, jsapi.ReplyErrBadBatch
+	case !w.batches.CanHold(seq, s.batches):
+		return s, fmt.Sprintf("%s: a job may hold %d batches of children or results",
+			jsapi.ReplyErrBadBatch, workflow.MaxHeld)
+	}
+	return s, ""
 }
 
 // workflowOp is one step of the work on batches; see workflow.Set.Step.

@@ -177,10 +177,12 @@ class Steps:
         if cause := {CANCELLED: Cause.CANCELLED, LEASE_LOST: Cause.LOST, AGAIN: Cause.SHUTDOWN}.get(answer):
             self._lease.stop(cause)
             self._check()
+        kind, colon, limit = answer.partition(b":")
+        size = f"({len(checkpoint) * 3 // 4} bytes){(colon + limit).decode(errors='replace')}"
         problem = {
-            TOO_LARGE: f"the saved steps would be too large ({len(checkpoint) * 3 // 4} bytes); save a reference instead",
+            TOO_LARGE: f"the saved steps would be too large {size}; save a reference instead",
             NO_HISTORY: f"the queue has no history; run `holdfast queue edit {self._endpoint.name} --history`",
-        }.get(answer, f"the server answered {answer.decode(errors='replace')!r} to {body.decode()!r}")
+        }.get(kind, f"the server answered {answer.decode(errors='replace')!r} to {body.decode()!r}")
         raise PermanentError(f"the step {name!r} was not saved: {problem}")
 
 

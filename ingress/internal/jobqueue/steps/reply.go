@@ -3,6 +3,7 @@ package steps
 import (
 	"bytes"
 	"encoding/base64"
+	"fmt"
 	"strings"
 	"time"
 	"unicode"
@@ -36,7 +37,7 @@ func ParseReply(header, body []byte) (r *Reply, rejection string) {
 	case asks && len(args) > 0 && args[0] != ' ':
 		return nil, jsapi.ReplyErrUnknown
 	case len(encoded) > base64.StdEncoding.EncodedLen(jsapi.MaxJobCheckpoint):
-		return nil, jsapi.ReplyErrTooLarge
+		return nil, overLimit()
 	}
 	r = new(Reply)
 	if asks && !r.parseSignal(string(args)) {
@@ -50,9 +51,13 @@ func ParseReply(header, body []byte) (r *Reply, rejection string) {
 	case err != nil:
 		return nil, jsapi.ReplyErrBadCheckpoint
 	case len(r.Checkpoint) > jsapi.MaxJobCheckpoint:
-		return nil, jsapi.ReplyErrTooLarge
+		return nil, overLimit()
 	}
 	return r, ""
+}
+
+func overLimit() string {
+	return fmt.Sprintf("%s: a checkpoint may have %d bytes", jsapi.ReplyErrTooLarge, jsapi.MaxJobCheckpoint)
 }
 
 func (r *Reply) parseSignal(args string) (valid bool) {
@@ -74,11 +79,15 @@ func (r *Reply) Deadline(now int64) int64 {
 // deliveryRoom is what a delivery needs for the job's progress and the names of the added headers.
 const deliveryRoom = 1 << 10
 
-// Fits reports whether the delivery of a job with the reply's checkpoint has at most limit bytes.
-func (r *Reply) Fits(m *record.Message, limit int) bool {
+// CheckDelivery returns the answer to a reply whose checkpoint would make the delivery of a job exceed maxPayload.
+func (r *Reply) CheckDelivery(m *record.Message, maxPayload int) (rejection string) {
 	names := 2 * len(m.Subject) // see jobs.Rules.WithNames
 	size := len(m.Header) + len(m.Payload) + names + deliveryRoom + base64.StdEncoding.EncodedLen(len(r.Checkpoint))
-	return len(r.Checkpoint) == 0 || size <= limit
+	if len(r.Checkpoint) == 0 || size <= maxPayload {
+		return ""
+	}
+	return fmt.Sprintf("%s: the job and its checkpoint in base64 must fit max_payload of %d bytes",
+		jsapi.ReplyErrTooLarge, maxPayload)
 }
 
 // MaxName is the longest name of a signal in bytes.

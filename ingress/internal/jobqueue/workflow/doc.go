@@ -7,7 +7,8 @@
 //	Join, Alias                   a publish is a duplicate
 //	Reject, Accept, CheckComplete a member is rejected, or comes after all; a waiter needs all members
 //	Preview                       several jobs are published atomically
-//	CanSuspend, Suspend, EndWait  a running job begins to wait; a request ends a wait
+//	CanSuspend, CanHold, Suspend  a running job begins to wait
+//	EndWait                       a request ends a wait
 //	Cancel                        end all members of a batch
 //	Stopping, Stopped             a member leaves the queue while it runs; its lease ends
 //	Adopt                         a running job has published a child

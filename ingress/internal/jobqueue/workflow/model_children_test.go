@@ -164,7 +164,7 @@ func TestAJobHoldsALimitedNumberOfBatches(t *testing.T) {
 		t.Errorf("one more batch: %v", err)
 	}
 	s.Add(2+MaxHeld, jobs.Links{Batches: named("other"), Positioned: true}, 1)
-	if !s.CanSuspend(1, jobs.Links{}, named("0")) || s.CanSuspend(1, jobs.Links{}, named("other")) {
+	if !s.CanHold(1, named("0")) || s.CanHold(1, named("other")) {
 		t.Error("a step must be able to wait for a batch that is held, and for no other with results")
 	}
 }

@@ -51,18 +51,22 @@ func (s *Set) Describe(info *jsapi.JobInfo) Status {
 }
 
 // CanSuspend reports whether a job may wait for the batches: all are known, and it is a member of none. A batch that
-// was closed already must not have rejected members since, which would be the job's children. The job
-// must be able to hold those that keep results.
+// was closed already must not have rejected members since, which would be the job's children.
 func (s *Set) CanSuspend(seq uint64, links jobs.Links, batches []jobs.Batch) bool {
 	own := s.memberships(seq, links)
-	held := slices.DeleteFunc(slices.Clone(batches), func(named jobs.Batch) bool { return !s.HasResults(named.Name) })
-	return s.holdsWith(seq, held) <= MaxHeld && !slices.ContainsFunc(batches, func(named jobs.Batch) bool {
+	return !slices.ContainsFunc(batches, func(named jobs.Batch) bool {
 		b, ok := s.batch(named.Name)
 		return !ok || has(own, named.Name) || b.closed() && b.rejected > 0
 	})
 }
 
-// Suspend begins a step of a job whose lease has just ended, after CanSuspend. It reports whether the job waits.
+// CanHold reports whether a job stays within MaxHeld if it waits for the batches.
+func (s *Set) CanHold(seq uint64, batches []jobs.Batch) bool {
+	held := slices.DeleteFunc(slices.Clone(batches), func(named jobs.Batch) bool { return !s.HasResults(named.Name) })
+	return s.holdsWith(seq, held) <= MaxHeld
+}
+
+// Suspend begins a step of a job whose lease has just ended, after CanSuspend and CanHold. It reports whether the job waits.
 func (s *Set) Suspend(seq uint64, batches []jobs.Batch, now int64) (waits bool) {
 	earlier := s.latestStep(seq)
 	s.dropWait(seq, now)
