@@ -98,9 +98,13 @@ func (r *rollout) checkMixed(last int, state string) {
 		cl.checkWorkflowsGated(t, &r.jobs[0])
 	default:
 		written = append(written, writeHistory(t, cl.js, fmt.Sprint("MIXED", last)))
+		if cl.checkStepsRejected(t, &written[0]); !r.placed { // otherwise the queue may have an old leader
+			cl.checkStepsGated(t, &written[0])
+		}
 	}
 	r.checkService(r.c.Nodes[last+1], state)
 	for _, set := range written { // the old leader continues what the new one has stored
+		cl.checkStepsRejected(t, &set)
 		set.check(t, cl.js)
 	}
 	for _, n := range r.c.Nodes[:last+1] {
@@ -129,6 +133,7 @@ func (r *rollout) checkUpgraded() {
 	}
 	for _, set := range r.histories {
 		set.check(t, first.js)
+		first.checkSteps(t, &set)
 	}
 	for _, cl := range r.clients {
 		cl.stopPublishing()
