@@ -179,9 +179,9 @@ export class Producer {
   /** Creates the queue after nothing has answered on its subject. It returns an error if this user may not. */
   async #declare(subject: string, retry: Retry): Promise<HoldfastError | undefined> {
     const { name } = this.queue;
-    let subjects: string[];
+    let declared: Declared;
     try {
-      subjects = (await this.queue.declare(retry.deadline)).subjects ?? [];
+      declared = await this.queue.declare(retry.deadline);
     } catch (error) {
       if (!(error instanceof HoldfastError)) throw error;
       if (error.code === "unconfirmed" || (error.code === "rejected" && this.#hasStored)) return;
@@ -189,10 +189,12 @@ export class Producer {
       const message = `no queue takes ${subject}; run "holdfast queue add ${name}", or let the library create it`;
       return new HoldfastError("permission", `${message} (${error.message})`);
     }
+    const { subjects = [], tenant_token: tenantToken = 0 } = declared;
     if (subjects.some((filter) => matches(filter, subject))) return;
+    if (subject.split(".").length <= tenantToken)
+      throw new HoldfastError("no_queue", `queue ${name} does not take the subject ${subject}; give the job a tenant`);
     const command = `holdfast queue edit ${name} --subjects '${[...subjects, `${name.toLowerCase()}.>`].join(",")}'`;
-    const hint = this.queue.tenantToken ? "give the job a tenant, or " : "";
-    throw new HoldfastError("no_queue", `queue ${name} does not take the subject ${subject}; ${hint}run "${command}"`);
+    throw new HoldfastError("no_queue", `queue ${name} does not take the subject ${subject}; run "${command}"`);
   }
 
   #unconfirmed(detail: string): HoldfastError {

@@ -180,11 +180,10 @@ class Producer:
             remedy = f"create the queue with `holdfast queue add {name}`"
             raise PermissionDeniedError(f"no queue takes {subject}: {remedy}. Declaring it failed: {error}") from None
         if not any(_wire.matches(pattern, subject) for pattern in layout.subjects):
+            if subject.count(".") < (self.endpoint.tenant_token or 0):
+                raise NoQueueError(f"{name} does not take {subject}: give the job a tenant")
             subjects = ",".join([*layout.subjects, f"{name.lower()}.>"])
-            hint = "give the job a tenant, or " if self.endpoint.tenant_token else ""
-            raise NoQueueError(
-                f"{name} does not take {subject}: {hint}run `holdfast queue edit {name} --subjects '{subjects}'`"
-            )
+            raise NoQueueError(f"{name} does not take {subject}: run `holdfast queue edit {name} --subjects '{subjects}'`")
 
 
 async def _pause(tries: int, deadline: float, problem: Unavailable) -> None:
