@@ -136,11 +136,14 @@ func (p pythonProject) tool(t *testing.T, name string, args ...string) *exec.Cmd
 	return cmd
 }
 
-// prints requires a program to exit by itself, with this output and no warning.
+// noWorkerYet matches the warning of a program whose worker is slow to start.
+var noWorkerYet = regexp.MustCompile(`(?m)^job .* no worker takes it.*\n`)
+
+// prints requires a program to exit by itself, with this output and no other warning.
 func (p pythonProject) prints(t *testing.T, want, name string, args ...string) {
 	t.Helper()
 	cmd := p.tool(t, name, args...)
-	if out, err := cmd.CombinedOutput(); err != nil || string(out) != want {
+	if out, err := cmd.CombinedOutput(); err != nil || noWorkerYet.ReplaceAllString(string(out), "") != want {
 		t.Fatalf("%s: %v\n%s\nwant:\n%s", cmd, err, out, want)
 	}
 }

@@ -5,6 +5,7 @@ import time
 from collections.abc import Awaitable, Callable
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import patch
 
 from holdfast_mq import _io, _wire
 from holdfast_mq._connection import Connection, Settings
@@ -73,3 +74,17 @@ async def test_a_lease_without_renewals_outlasts_an_election_but_not_a_partition
         assert lease.cause is cause
         server.leases.finish(lease, b"+ACK")
         server.leases._flush()
+
+
+@scripted
+async def test_a_shutdown_says_what_it_waits_for(server: Scripted) -> None:
+    lease = server.deliver()
+    lease.on_stop = lambda: (server.leases.finish(lease, b"+SNOOZE 0s"), server.leases.wake())
+    server.leases.stop(25)
+    with (
+        patch.object(server.leases, "_keep_time"),
+        patch.object(_io.log, "info", side_effect=lambda *_: server.leases.stop(0)) as info,
+    ):
+        await server.leases.run()
+    waiting, returning = (call.args[0] for call in info.call_args_list)
+    assert "waiting up to" in waiting and "returning unfinished jobs" in returning

@@ -69,7 +69,10 @@ def find_queues(target: str) -> list[Queue]:
     except ModuleNotFoundError as error:
         if not f"{name}.".startswith(f"{error.name}."):
             raise
-        raise HoldfastError(f"there is no module {name} in {os.getcwd()} or on the path; write it as in `import`") from None
+        hint = "leave out .py" if name.endswith(".py") else "write it as in `import`"
+        raise HoldfastError(f"there is no module {name} in {os.getcwd()} or on the path; {hint}") from None
+    if variable and variable not in values:
+        raise HoldfastError(f"{name} has no variable {variable}; leave out :{variable} to run all of its queues")
     queues: list[Queue] = []
     for value in [value for key, value in values.items() if variable in ("", key)]:
         kind = type(value)  # isinstance would evaluate a framework's lazy proxy

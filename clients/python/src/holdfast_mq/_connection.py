@@ -25,6 +25,7 @@ from . import _io
 from ._io import log
 from .errors import HoldfastError, InvalidError, PermissionDeniedError
 
+_NO_SERVER = "no server answers; start one with `holdfast serve`, or check NATS_URL"
 _VIOLATION = re.compile(r'permissions violation for (publish|subscription) to "(.*?)"')
 
 
@@ -216,7 +217,8 @@ class Connection:
                         servers.insert(0, _Server(uri.geturl(), hostname if _is_ip(uri.hostname) else None))
             except Exception as error:
                 cause = client.last_error if isinstance(error, nats.errors.NoServersError) else error
-                self._problem = f"connecting to {_address(server.url)}: {str(cause) or type(cause).__name__}"
+                detail = _NO_SERVER if isinstance(cause, nats.errors.NoServersError) else str(cause) or type(cause).__name__
+                self._problem = f"connecting to {_address(server.url)}: {detail}"
                 self._fatal = _incurable(cause, self._problem)
                 failures += 1
             finally:

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 
 R_co = TypeVar("R_co", covariant=True)
 POLL = 5.0  # the longest wait of one request, and so the delay after a leader fails without a word
+_NO_WORKER = ("no_worker", "no_consumer")
 
 
 @dataclass(frozen=True)
@@ -184,6 +185,7 @@ class Handle(Generic[R_co]):
         """Return the info of the job once it is done."""
         deadline = math.inf if timeout is None else time.monotonic() + seconds(timeout)
         job: dict[str, Any] = {}
+        warned = False
         while job.get("state") not in ("done", "dead", "cancelled"):
             left = max(deadline - time.monotonic(), 0)
             hold = min(POLL, left)
@@ -191,7 +193,10 @@ class Handle(Generic[R_co]):
                 request = self._request("INFO", hold, **({"wait": duration(hold)} if hold > 0.001 else {}))
                 job = await asyncio.wait_for(request, None if timeout is None else left + 1)
             if time.monotonic() >= deadline and job.get("state") not in ("done", "dead", "cancelled"):
-                raise TimeoutError(f"job {self.seq or self.id!r} has not ended; it is {job.get('state', 'not reachable')}")
+                raise TimeoutError(self._unfinished(job))
+            if not warned and job.get("held_by") in _NO_WORKER:
+                warned = True
+                _io.log.warning("%s", self._unfinished(job))
         if job["state"] != "done":
             raise failure(job, (job.get("errors") or [{}])[-1].get("text", ""))
         if "result" not in job and not (endpoint := self._queue._endpoint).has_history:
@@ -202,6 +207,25 @@ class Handle(Generic[R_co]):
                 raise UnknownJobError(f"job {job['seq']} is done, but its queue keeps no results; {remedy}") from None
             endpoint.has_history = True
         return job
+
+    def _unfinished(self, job: dict[str, Any]) -> str:
+        """Say what a job waits for."""
+        text = f"job {self.seq or self.id!r} of {self._queue.name} has not ended; it is {job.get('state', 'not reachable')}"
+        held_by, errors = job.get("held_by"), job.get("errors")
+        if held_by in _NO_WORKER:
+            text += ", but no worker takes it: start one, or check the queue's name"
+        elif signal := job.get("waiting_for_signal"):
+            text += f", and waits for the signal {signal!r}"
+        elif held_by == "time":
+            text += f" until {job['due']}" if "due" in job else ""
+            if not (errors or job.get("sleeping")):
+                text += f", by its options, a snooze, or a worker that has no task for {job['subject']}"
+        elif held_by:
+            text += f" (held by: {held_by})"
+        if errors:
+            last = errors[-1].get("text") or errors[-1]["reason"]
+            text += "; its last error was " + last.partition("\n")[0]
+        return text
 
 
 def _signal(name: str, value: object) -> dict[str, Any]:

@@ -120,7 +120,11 @@ class LeaseLoop:
         try:
             await self._stopping.wait()
             await self._pulls.close()
+            if self._running and (left := self._grace_end - time.monotonic()) > 0:
+                _io.log.info("shutting down: waiting up to %.0f s for running jobs (%d)", left, len(self._running))
             await _until(lambda: not self._running or time.monotonic() >= self._grace_end)
+            if self._running:
+                _io.log.info("shutting down: returning unfinished jobs (%d) to the queue", len(self._running))
             for lease in list(self._running):
                 lease.stop(Cause.SHUTDOWN)
             await _until(lambda: not self._running, UNWIND_TIME)

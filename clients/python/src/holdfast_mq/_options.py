@@ -75,6 +75,12 @@ def _time(value: datetime) -> str:
     return value.isoformat()
 
 
+def _name(value: object) -> str:
+    if isinstance(value, bool):  # unique=True would make all jobs of the task duplicates of the first
+        raise InvalidError(f'expected a name such as "order-17", not {value}')
+    return str(value)
+
+
 def _names(value: Sequence[str]) -> str | None:
     if isinstance(value, str) or any("," in name for name in value):
         raise InvalidError(f"expected a list of names without commas, not {value!r}")
@@ -82,14 +88,14 @@ def _names(value: Sequence[str]) -> str | None:
 
 
 _HEADERS: dict[str, tuple[str, Callable[[Any], str | None]]] = {
-    "id": ("Holdfast-Id", str),
+    "id": ("Holdfast-Id", _name),
     "reuse_id": ("Holdfast-Reuse-Id", lambda on: "true" if on else None),
     "priority": ("Holdfast-Priority", _priority),
     "delay": ("Holdfast-Delay", lambda delay: delay if delay == "forever" else duration(delay)),
     "at": ("Holdfast-Deliver-At", _time),
-    "key": ("Holdfast-Key", str),
-    "unique": ("Holdfast-Unique", str),
-    "tenant": ("Holdfast-Tenant", str),
+    "key": ("Holdfast-Key", _name),
+    "unique": ("Holdfast-Unique", _name),
+    "tenant": ("Holdfast-Tenant", _name),
     "max_attempts": ("Holdfast-Max-Attempts", str),
     "backoff": ("Holdfast-Backoff", lambda v: ",".join(map(duration, v if isinstance(v, tuple) else [v]))),
     "timeout": ("Holdfast-Timeout", duration),

@@ -90,6 +90,10 @@ def _ack(job: Job, result: object) -> bytes:
 
 
 def _failed(job: Job, error: BaseException) -> Ending:
+    stack = error.__traceback__
+    while stack and stack.tb_frame.f_globals is globals():  # so that the stack starts at the handler
+        stack = stack.tb_next
+    BaseException.with_traceback(error, stack)  # an assignment fails for a frozen dataclass
     cause = job._lease.cause
     if (job._steps and job._steps.suspended) or cause in (Cause.SHUTDOWN, Cause.NOT_RENEWED):
         return _RETURNED  # a suspended job's outcome is not sent

@@ -136,7 +136,9 @@ class Task(Generic[P, R_co]):
         try:
             return Call(self, dict(self._headers), self._signature.encode(args, kwargs))
         except ValueError as error:
-            raise InvalidError(f"invalid arguments for {self.name}: {error}") from None
+            misplaced = (kwargs.keys() & Options.__annotations__.keys()) - self._signature._signature.parameters.keys()
+            hint = f"; a job's options go into .using({min(misplaced)}=...)" if misplaced else ""
+            raise InvalidError(f"invalid arguments for {self.name}: {error}{hint}") from None
 
     def handle(self, job: str | int, *, tenant: str | None = None) -> Handle[R_co]:
         """Return the handle of a job of this task, by its ID or its `seq`."""
