@@ -10,8 +10,12 @@ import { SuppliedTransport, type Transport } from "./transport.js";
 import { checkToken, type Headers } from "./wire.js";
 import type { Worker } from "./worker.js";
 
-/** Only the entry point for Node sets `thread`. */
-export const platform: { thread?: (options: ConnectOptions) => Thread } = {};
+/** Only the entry point for Node sets these. */
+export const platform: {
+  thread?: (options: ConnectOptions) => Thread;
+  /** Follows a step's function through its awaits. */
+  stepScope?: { run<T>(scope: object, work: () => T): T; getStore(): object | undefined };
+} = {};
 
 export class Client {
   readonly queues = new Map<string, QueueState>();

@@ -1,4 +1,5 @@
 // The steps of one run, and the checkpoint that holds them.
+import { platform } from "./client.js";
 import { HoldfastError, invalid, JobFailedError, messageOf, PermanentError } from "./errors.js";
 import { decodeResult } from "./handle.js";
 import { fromJson, toJson } from "./json.js";
@@ -37,6 +38,22 @@ export function decodeCheckpoint(base64: string | undefined): Step[] {
 
 const ignore = () => {};
 
+let currentScope: object | undefined;
+
+/** Replaces `platform.stepScope` outside Node, where only the test client runs handlers. */
+const untilFirstAwait = {
+  getStore: () => currentScope,
+  run<T>(scope: object, work: () => T): T {
+    const outer = currentScope;
+    currentScope = scope;
+    try {
+      return work();
+    } finally {
+      currentScope = outer;
+    }
+  },
+};
+
 /** Runs `convert`, whose error another attempt would only repeat. */
 function orPermanent<T>(convert: () => T, prefix = ""): T {
   try {
@@ -56,7 +73,8 @@ export class Steps {
   /** The end of the line of replies. Only one is in flight, so an older checkpoint cannot overtake a newer one. */
   #line: Promise<unknown> = Promise.resolve();
   #suspending: Promise<unknown> | undefined;
-  #inStep: string | undefined;
+  /** The names of the steps whose functions are running, by their scope. */
+  readonly #entered = new Map<object | undefined, string>();
 
   constructor(private readonly run: Run) {}
 
@@ -80,7 +98,11 @@ export class Steps {
   }
 
   snooze(delay: Duration): Promise<never> {
-    return track(this.#calls, (async () => this.#suspend(`+SNOOZE ${toSpan(delay, "snooze")}`))()) as Promise<never>;
+    const call = async () => {
+      this.#checkOutsideStep("snooze");
+      return this.#suspend(`+SNOOZE ${toSpan(delay, "snooze")}`);
+    };
+    return track(this.#calls, call()) as Promise<never>;
   }
 
   waitFor(name: string, timeout: Duration | undefined): Promise<unknown> {
@@ -126,7 +148,9 @@ export class Steps {
     const { "Holdfast-After": batch, "Holdfast-Empty": empty } = this.run.headers;
     if (!batch || batch.includes(",")) throw new PermanentError("job.results needs a job that is the join of a fanOut");
     const results = empty === batch ? [] : await this.#results(batch);
-    return results ?? this.#suspend(`+WAIT ${batch}`).then(() => []);
+    if (results) return results;
+    this.#checkOutsideStep("job.results");
+    return this.#suspend(`+WAIT ${batch}`) as Promise<never>;
   }
 
   /** Waits for the calls that the handler has left behind, so that their values are saved. */
@@ -146,9 +170,7 @@ export class Steps {
       if (saved && saved.kind !== kind) {
         throw new PermanentError(`"${name}" was saved as a ${saved.kind} and is now a ${kind}; give it a new name`);
       }
-      if (kind !== "step" && this.#inStep !== undefined) {
-        throw new PermanentError(`"${name}" cannot suspend the job inside step "${this.#inStep}"; move it out of the step`);
-      }
+      if (kind !== "step") this.#checkOutsideStep(`"${name}"`);
       return body(saved);
     };
     return track(this.#calls, call());
@@ -161,14 +183,21 @@ export class Steps {
     }, "the job's checkpoint was not written by a Holdfast library: "));
   }
 
-  #enter(name: string, work: () => unknown): unknown {
-    const outer = this.#inStep;
-    this.#inStep = name;
+  async #enter(name: string, work: () => unknown): Promise<unknown> {
+    const scope = {};
+    this.#entered.set(scope, name);
     try {
-      return work();
+      return await (platform.stepScope ?? untilFirstAwait).run(scope, work);
     } finally {
-      this.#inStep = outer;
+      this.#entered.delete(scope);
     }
+  }
+
+  /** A suspension waits for all running steps, so one inside a step would wait for itself. */
+  #checkOutsideStep(what: string): void {
+    const step = this.#entered.get((platform.stepScope ?? untilFirstAwait).getStore());
+    if (step === undefined) return;
+    throw new PermanentError(`${what} cannot suspend the job inside step "${step}"; move it out of the step`);
   }
 
   /** Runs work that must not overlap with a suspension. */
