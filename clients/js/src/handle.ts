@@ -8,6 +8,8 @@ import { fromBase64, taskOf, toBase64 } from "./wire.js";
 
 /** How long one request waits for a job to end. A request that a failed node has lost is repeated after that. */
 const WAIT = 10_000;
+/** How long a wait that has timed out asks for the job's state, to explain the timeout. */
+const EXPLAIN_TIME = 250;
 
 /** The state of a job at one moment. */
 export interface JobInfo<Args = unknown, Result = unknown> {
@@ -66,6 +68,14 @@ function orUndefined<T>(decode: () => T): T | undefined {
 
 const toDate = (time: string | undefined) => (time === undefined ? undefined : new Date(time));
 
+/** Says what a job is doing, and how its last attempt failed. */
+function describeState({ state, subject, held_by: heldBy, errors }: WireInfo): string {
+  const why = heldBy === "no_worker" ? ", but no worker is running; start one, or check the queue's name" : "";
+  const hold = heldBy && !why ? ` (held by: ${heldBy})` : "";
+  const error = errors?.at(-1)?.text?.split("\n", 1)[0];
+  return `${subject} is ${state}${hold}${why}${error ? `; its last error was ${error}` : ""}`;
+}
+
 /** @internal */
 export const decodeResult = (job: { seq: number; result?: string }) =>
   fromJson(fromBase64(job.result), `the result of job ${job.seq}`) ?? null;
@@ -120,7 +130,8 @@ export class JobHandle<Args = unknown, Result = unknown> {
 
   /**
    * Waits until the job has ended, through its retries and through outages, and returns its result.
-   * `timeout` and `signal` end only the wait, not the job.
+   * `timeout` and `signal` end only the wait, not the job. The error of a timeout says what the job is doing, which
+   * takes up to 250 ms more.
    *
    * @throws {JobFailedError} If the job is dead or was cancelled.
    */
@@ -129,7 +140,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
     signal?.throwIfAborted();
     const stop = new AbortController();
     const abort = () => stop.abort(signal?.reason);
-    const expire = () => stop.abort(new HoldfastError("timeout", `job ${this.#id} has not ended within the timeout`));
+    const expire = () => void this.#timeoutError().then((error) => stop.abort(error));
     const timer =
       timeout === undefined ? undefined : setTimeout(expire, Math.min(toMillis(timeout, "timeout"), 2 ** 31 - 1));
     signal?.addEventListener("abort", abort);
@@ -165,6 +176,17 @@ export class JobHandle<Args = unknown, Result = unknown> {
    */
   async signal(name: string, value: unknown = true): Promise<void> {
     await this.#call("SIGNAL", { name, value: toBase64(toJson(value, `the value of signal ${name}`)) });
+  }
+
+  async #timeoutError(): Promise<HoldfastError> {
+    const state = await this.#call("INFO", {}, { signal: AbortSignal.timeout(EXPLAIN_TIME) }).then(
+      (job) => `: ${describeState(job)}`,
+      () => "",
+    );
+    return new HoldfastError(
+      "timeout",
+      `job ${this.#id} in queue ${this.#queue.name} has not ended within the timeout${state}`,
+    );
   }
 
   async #end(signal: AbortSignal): Promise<WireInfo> {

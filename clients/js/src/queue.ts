@@ -1,4 +1,5 @@
 import type { QueueState } from "./client.js";
+import { invalid } from "./errors.js";
 import { JobHandle } from "./handle.js";
 import type { Schema } from "./json.js";
 import type { TaskOptions } from "./options.js";
@@ -47,6 +48,9 @@ export class Queue {
     second: Handler<unknown, unknown> | (TaskOptions & { schema?: Schema<unknown, unknown> | undefined }) = {},
     third?: Handler<unknown, unknown>,
   ): Task<unknown, unknown> {
+    if (typeof second === "function" && third !== undefined) {
+      throw invalid(`the options of task ${name} must come before its handler: task(name, options, handler)`);
+    }
     const [options, handler] = typeof second === "function" ? [{}, second] : [second, third];
     const task = new Task(new Definition(this.#state, name, options));
     return handler ? task.handle(handler) : task;

@@ -31,7 +31,10 @@ export function toError({ err_code: code, description }: ApiError, queue: string
     const hint = `a finished job and its result are kept only in the queue's history ("holdfast queue edit ${queue} --history")`;
     return new HoldfastError("unknown_job", `queue ${queue}: ${description}; ${hint}`);
   }
-  if (code === 10059) return new HoldfastError("no_queue", `there is no queue ${queue}; run "holdfast queue add ${queue}"`);
+  if (code === 10059) {
+    const remedy = `check the name, which is case-sensitive, or run "holdfast queue add ${queue}"`;
+    return new HoldfastError("no_queue", `there is no queue ${queue}; ${remedy}`);
+  }
   if (TOO_OLD.test(description)) {
     return new HoldfastError("too_old", `this library needs Holdfast 0.4.0 or later on every node: ${description}`);
   }

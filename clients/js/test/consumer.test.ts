@@ -14,6 +14,7 @@ async function setUp(t: TestContext) {
     pulls: [] as number[],
     replies: [] as string[],
     stops: [] as string[],
+    warnings: [] as string[],
     reachable: true,
     answer: (() => "") as (body: string) => string,
   };
@@ -49,7 +50,10 @@ async function setUp(t: TestContext) {
     grace: 25_000,
     name: "w",
   };
-  const consumer = new Consumer(link, config, (event) => event.op === "stop" && server.stops.push(event.cause));
+  const consumer = new Consumer(link, config, (event) => {
+    if (event.op === "stop") server.stops.push(event.cause);
+    if (event.op === "problem") server.warnings.push(event.message);
+  });
   const done = consumer.run();
   await advance(0);
   const deliver = (count: number, task = "t") => {
@@ -69,7 +73,7 @@ async function setUp(t: TestContext) {
     return advance(0);
   };
   const outcomes = () => server.replies.filter((body) => body !== "+WPI");
-  return { server, consumer, done, advance, deliver, finish, outcomes };
+  return { server, consumer, done, advance, deliver, finish, outcomes, reconnect: () => listener.connectionChanged() };
 }
 
 test("it pulls only for free slots, and returns jobs beyond them", async (t) => {
@@ -122,6 +126,22 @@ test("a job whose lease cannot be renewed is stopped before the lease ends", asy
   assert.deepEqual(server.stops, []);
   await advance(1000);
   assert.deepEqual(server.stops, ["unrenewed"]);
+});
+
+test("the end of an outage is logged if its start was", async (t) => {
+  const { server, advance, reconnect } = await setUp(t);
+  reconnect();
+  await advance(1000);
+  assert.deepEqual(server.warnings, []);
+  server.reachable = false;
+  reconnect();
+  await advance(5000);
+  server.reachable = true;
+  await advance(5000);
+  assert.deepEqual(server.warnings, [
+    "waiting for the server: timeout",
+    "the server is available, and the worker continues",
+  ]);
 });
 
 test("a shutdown waits for the grace period, and then returns the rest", async (t) => {

@@ -3,7 +3,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
 import { Holdfast, type HoldfastOptions, type Job } from "../src/index.js";
+import "../src/step-scope.js";
 import { TestClient } from "../src/testing.js";
+import { abortable } from "../src/transport.js";
+import { toBytes, toText } from "../src/wire.js";
 
 function setUp(options?: HoldfastOptions) {
   const holdfast = new Holdfast(options);
@@ -44,6 +47,7 @@ test("bad input stores nothing", async () => {
   for (const args of [1n, () => 1, { set: new Set([1]) }, [NaN]]) await assert.rejects(task.enqueue(args), /is not JSON/);
   await assert.rejects(holdfast.queue("T", { tenantToken: 2 }).task("t").enqueue(), /needs a tenant/);
   assert.throws(() => queue.task("a.*"), { code: "invalid" });
+  assert.throws(() => queue.task("u", (() => 1) as never, { maxAttempts: 3 } as never), /before its handler/);
   assert.throws(() => new Holdfast({ url: "x" } as never), /unknown option "url"/);
   assert.deepEqual(jobs.enqueued(task), []);
 });
@@ -116,6 +120,52 @@ test("mistakes in steps and results are permanent", async () => {
     [/handler succeeded.*too large/, () => "x".repeat(70_000)],
   ];
   for (const [lastError, handler] of cases) await assert.rejects(resultOf(handler), { reason: "term", lastError });
+});
+
+test("a suspension inside a step is permanent, before and after an await", async () => {
+  const { queue } = setUp();
+  const child = queue.task("child", (n: number) => n);
+  const calls: ((job: Job) => unknown)[] = [
+    (job) => job.sleep("b", 1),
+    (job) => job.waitFor("b"),
+    (job) => job.map("b", child, [1]),
+    (job) => job.snooze(1),
+  ];
+  const task = queue.task("t", ({ call, late }: { call: number; late: boolean }, job) =>
+    job.step("a", async () => {
+      if (late) await turn();
+      await calls[call]!(job);
+    }),
+  );
+  for (const call of calls.keys()) {
+    for (const late of [false, true]) {
+      const job = await task.enqueue({ call, late });
+      await assert.rejects(job.result(), { reason: "term", lastError: /cannot suspend the job inside step "a"/ });
+    }
+  }
+});
+
+test("a step may wait for another job that suspends", async () => {
+  const { queue } = setUp();
+  const inner = queue.task("inner", (_: void, job) => job.sleep("nap", "1h").then(() => "awake"));
+  const outer = queue.task("outer", (_: void, job) => job.step("a", async () => (await inner.enqueue()).result()));
+  assert.equal(await (await outer.enqueue()).result(), "awake");
+});
+
+test("the timeout of a result says what the job is doing", async () => {
+  const { holdfast, queue } = setUp();
+  const failure = { errors: [{ text: "Error: boom\n    at handler" }] };
+  const cases: [object, RegExp][] = [
+    [{ state: "ready", held_by: "no_worker" }, /job 1 in queue Q .* q\.t is ready, but no worker is running/],
+    [{ state: "delayed", held_by: "time", ...failure }, /is delayed \(held by: time\); its last error was Error: boom$/],
+    [{ error: { err_code: 10037 } }, /within the timeout$/],
+  ];
+  for (const [info, message] of cases) {
+    const reply = { data: toBytes(JSON.stringify({ subject: "q.t", ...info })), coalesced: false };
+    holdfast.client.fake!.request = ({ data }, signal) =>
+      toText(data).includes("wait") ? abortable(new Promise<never>(() => {}), signal) : Promise.resolve(reply);
+    await assert.rejects(queue.job(1).result({ timeout: 1 }), { code: "timeout", message });
+  }
 });
 
 test("drain throws the first error, and a failed child kills its parent", async () => {

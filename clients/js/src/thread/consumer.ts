@@ -31,6 +31,8 @@ export class Consumer {
   #graceEnd = Infinity;
   #failure: { error: unknown } | undefined;
   #warned = -Infinity;
+  /** The log says that the worker is waiting for the server. */
+  #outageLogged = false;
   #wake: (() => void) | undefined;
 
   constructor(
@@ -111,7 +113,7 @@ export class Consumer {
       } catch (error) {
         if (signal.aborted) break;
         if (!(error instanceof HoldfastError) || error.code !== "unconfirmed") this.#fail(error);
-        else this.#warn(`waiting for the server: ${messageOf(error.cause)}`);
+        else if (this.#warn(`waiting for the server: ${messageOf(error.cause)}`)) this.#outageLogged = true;
       }
     }
     this.#declaring = false;
@@ -128,6 +130,8 @@ export class Consumer {
     this.leases.ackWait = declared.ack_wait / 1e6;
     this.leases.tenantToken = actual;
     this.problem = undefined;
+    if (this.#outageLogged) this.emit({ op: "problem", message: "the server is available, and the worker continues" });
+    this.#outageLogged = false;
     this.#inbox ??= this.link.inbox({
       message: (message) => this.#receive(message),
       denied: (error) => this.#fail(error),
@@ -138,11 +142,13 @@ export class Consumer {
     });
   }
 
-  #warn(message: string): void {
+  /** Records a problem, and reports whether it was also logged. */
+  #warn(message: string): boolean {
     this.problem = `queue ${this.config.queue}: ${message}`;
-    if (performance.now() - this.#warned < 30_000) return;
+    if (performance.now() - this.#warned < 30_000) return false;
     this.#warned = performance.now();
     this.emit({ op: "problem", message });
+    return true;
   }
 
   /** The number of jobs that the worker can start. */
