@@ -22,6 +22,7 @@ type Client struct {
 	tenantTokens map[string]int
 	queues       sync.Map // name to *queueInfo
 	workers      sync.Map // the running *worker values, as keys
+	noWorker     sync.Map // the queues whose lack of a worker was logged, as keys
 }
 
 // A backend stores jobs: it is a server, or the memory of a [TestClient].
@@ -38,6 +39,9 @@ type backend interface {
 // The client sends nothing while nc is disconnected. nats.ReconnectBufSize(-1) also keeps nats.go from buffering a job
 // that is sent at the moment of a disconnect, and storing it after its call has returned [ErrUnconfirmed].
 func New(nc *nats.Conn, options ...ClientOption) *Client {
+	if nc == nil {
+		panic("holdfast: New needs a connection; check the error of nats.Connect, and that the server is running")
+	}
 	c := connect(natsTransport{nc}, options)
 	c.name = nc.Opts.Name
 	return c

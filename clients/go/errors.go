@@ -57,7 +57,13 @@ type JobError struct {
 
 func (e *JobError) Error() string {
 	text := fmt.Sprintf("holdfast: job %d is %s", e.Seq, e.State)
-	if e.Reason != "" {
+	switch e.Reason {
+	case "":
+	case "nak":
+		text += " (no attempts left)"
+	case "term":
+		text += " (permanent failure)"
+	default:
 		text += " (" + e.Reason + ")"
 	}
 	if line, _, _ := strings.Cut(e.LastError, "\n"); line != "" {
@@ -145,7 +151,8 @@ func (e *apiError) classify(queue string) error {
 	case e.Code == codeNotFound:
 		return fmt.Errorf("%w in queue %s: %s", ErrUnknownJob, queue, e.Description)
 	case e.Code == codeNoStream:
-		return fmt.Errorf(`%w is named %s; enqueue a job, or run "holdfast queue add %[2]s"`, ErrNoQueue, queue)
+		return fmt.Errorf(`%w is named %s (case matters); enqueue a job, or run "holdfast queue add %[2]s"`,
+			ErrNoQueue, queue)
 	case e.tooOld():
 		return fmt.Errorf("%w: this library needs Holdfast 0.4.0 or later (feature level 11) on every node: %s",
 			ErrTooOld, e.Description)

@@ -53,6 +53,9 @@ func (w *worker) keepPulling(ctx context.Context) error {
 			reconnects = now
 			w.dropPulls()
 		}
+		if errors.Is(err, errDisconnected) {
+			w.warn(nil, errors.New("the NATS connection is down; the worker continues when it is back"))
+		}
 		if err == nil && time.Since(declared) >= rejectedPause && w.suspect.Swap(false) {
 			err, declared = w.redeclare(ctx), time.Now()
 		}

@@ -6,11 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
 // resultWait is how long one request waits for a job to end. A request that a leader change loses costs that much time.
-const resultWait = "5s"
+const resultWait = 5 * time.Second
 
 // A Ref refers to an enqueued job, also after a redrive. Its requests can reach the jobs of all tenants of the queue, so
 // permit them only to trusted applications.
@@ -58,15 +59,20 @@ func (r *Ref[A, R]) call(ctx context.Context, verb string, request apiRequest, r
 }
 
 // Result waits until the job has ended, or ctx has, and returns the result. It waits through retries and outages. If the
-// job is dead or cancelled, the error is a [*JobError].
+// job is dead or cancelled, the error is a [*JobError]. If ctx ends first, the error wraps that of ctx, and says what the
+// job was waiting for. A queue without a worker is also logged, once.
 func (r *Ref[A, R]) Result(ctx context.Context) (R, error) {
 	var none R
-	for {
+	var last jobInfo
+	for wait := firstWait(ctx); ; wait = resultWait {
 		var info jobInfo
-		err := r.call(ctx, "INFO", apiRequest{Wait: resultWait}, &info)
+		err := r.call(ctx, "INFO", apiRequest{Wait: wait.String()}, &info)
 		switch {
-		case err != nil && ctx.Err() != nil:
+		case err != nil && ctx.Err() != nil && last.State == "":
 			return none, ctx.Err()
+		case err != nil && ctx.Err() != nil:
+			return none, fmt.Errorf("holdfast: job %d of queue %s was last seen %s: %w",
+				last.Seq, r.task.template.Queue, last.summary(), ctx.Err())
 		case errors.Is(err, ErrUnconfirmed):
 		case errors.Is(err, ErrUnknownJob), err == nil && info.State == stateDone && len(info.Result) == 0:
 			return none, r.explainNoResult(ctx, err)
@@ -74,7 +80,26 @@ func (r *Ref[A, R]) Result(ctx context.Context) (R, error) {
 			return none, err
 		case info.State == stateDone, info.State == stateDead, info.State == stateCancelled:
 			return resultOf[R](info.outcome())
+		default:
+			if last = info; info.lacksWorker() && wait == resultWait {
+				r.client.warnNoWorker(ctx, r.task.template.Queue)
+			}
 		}
+	}
+}
+
+// firstWait is short enough to learn the job's state before the deadline of ctx.
+func firstWait(ctx context.Context) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return min(resultWait, max(time.Until(deadline)/2, time.Millisecond))
+	}
+	return resultWait
+}
+
+func (c *Client) warnNoWorker(ctx context.Context, queue string) {
+	if _, repeated := c.noWorker.LoadOrStore(queue, true); !repeated {
+		c.log().WarnContext(ctx, "holdfast: Result is waiting, but the queue has no worker; "+
+			"run Client.Work, or check the queue's name", "queue", queue)
 	}
 }
 
@@ -176,6 +201,23 @@ type jobInfo struct {
 	Data, Result, Checkpoint       []byte
 	Size                           int
 	ResultTruncated                bool `json:"result_truncated"`
+}
+
+func (j *jobInfo) lacksWorker() bool { return j.HeldBy == "no_worker" || j.HeldBy == "no_consumer" }
+
+// summary describes a job that has not ended.
+func (j *jobInfo) summary() string {
+	text := j.State
+	switch {
+	case j.lacksWorker():
+		text += ", without a worker"
+	case j.HeldBy != "":
+		text += ", held by " + j.HeldBy
+	}
+	if line, _, _ := strings.Cut(j.outcome().Error, "\n"); line != "" {
+		text += fmt.Sprintf(", after the failure %q", line)
+	}
+	return text
 }
 
 type attemptError struct{ Reason, Text string }

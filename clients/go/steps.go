@@ -26,6 +26,9 @@ func Step[T any](ctx context.Context, job *Job, name string, run func() (T, erro
 	step, saved, err := job.enter(ctx, name, kindStep)
 	if err == nil && !saved {
 		err = job.execute(ctx, func() error {
+			if err := checkExported[T](); err != nil {
+				return permanentf("step %q: %w", name, err)
+			}
 			value, err := run()
 			if err != nil {
 				return err
@@ -72,8 +75,10 @@ func WaitFor[T any](ctx context.Context, job *Job, name string, timeout time.Dur
 	if err != nil || step.State != stepReceived {
 		return value, false, err
 	}
-	value, err = stepValue[T](step)
-	return value, err == nil, err
+	if value, err = decode[T](step.Value); err != nil {
+		return value, false, permanentf("the value of signal %q does not decode: %w", name, err)
+	}
+	return value, true, nil
 }
 
 // awaitSignal suspends the job, or saves the step with its signal or timeout.

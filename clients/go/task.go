@@ -1,7 +1,9 @@
 package holdfast
 
 import (
+	"cmp"
 	"context"
+	"encoding"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,7 +24,9 @@ type Task[A, R any] struct {
 	validate func(*A) error
 }
 
-// NewTask declares a task. It contacts no server, so it suits a package-level variable; an invalid name fails each use.
+// NewTask declares a task. It contacts no server, so it suits a package-level variable. An invalid name fails each use, and
+// so does a struct A or R whose fields are all unexported.
+//
 // The tasks of one queue share its workers and can be parts of one workflow.
 func NewTask[A, R any](queue, name string, defaults ...Option) *Task[A, R] {
 	job := Request{Queue: queue, Task: name, subject: strings.ToLower(queue) + "." + name}
@@ -34,8 +38,33 @@ func NewTask[A, R any](queue, name string, defaults ...Option) *Task[A, R] {
 		job.err = invalidf("the queue name %.100q is empty, or has a space, a dot, a slash or a wildcard", queue)
 	case !isWord(name, "*>") || slices.Contains(strings.Split(name, "."), ""):
 		job.err = invalidf("the task name %.100q is empty, or has a space, a wildcard or a misplaced dot", name)
+	default:
+		if err := cmp.Or(checkExported[A](), checkExported[R]()); err != nil {
+			job.err = invalidf("task %s: %w", name, err)
+		}
 	}
 	return &Task[A, R]{template: job, validate: validatorOf[A]()}
+}
+
+// checkExported rejects a struct that encoding/json would silently store as {}.
+func checkExported[T any]() error {
+	t := reflect.TypeFor[T]()
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if t.Kind() != reflect.Struct || t.NumField() == 0 {
+		return nil
+	}
+	for i := range t.NumField() {
+		if field := t.Field(i); field.IsExported() || field.Anonymous {
+			return nil
+		}
+	}
+	switch reflect.New(t).Interface().(type) {
+	case json.Marshaler, encoding.TextMarshaler, json.Unmarshaler, encoding.TextUnmarshaler:
+		return nil
+	}
+	return fmt.Errorf("%s has no exported field, so its JSON would be empty; capitalize the names of its fields", t)
 }
 
 // A Handler is a task with the function that runs its jobs. [Task.Handle] returns it.

@@ -10,7 +10,7 @@ func TestSignUp(t *testing.T) {
 	c := holdfast.NewTestClient()
 	check(signUp(t.Context(), c.Client, "ada"))
 	if jobs := Send.Enqueued(c); len(jobs) != 2 || jobs[0].Args.To != "ada" || jobs[1].State != "delayed" {
-		t.Errorf("enqueued %v", jobs)
+		t.Errorf("got %d jobs, want Ada's two emails", len(jobs))
 	}
 }
 

@@ -1,0 +1,87 @@
+package holdfast
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+func TestResultSaysWhatTheJobWaitsFor(t *testing.T) {
+	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
+		var logged strings.Builder
+		c.logger = slog.New(slog.NewTextHandler(&logged, nil))
+		s.intercept = func(m *nats.Msg) (*nats.Msg, error) {
+			var request apiRequest
+			err := json.Unmarshal(m.Data, &request)
+			s.latency = parseDuration(request.Wait)
+			return text(`{"seq":1,"state":"ready","held_by":"no_worker","errors":[{"text":"busy\nstack"}]}`), err
+		}
+		for _, timeout := range []time.Duration{time.Second, time.Minute} {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			start := time.Now()
+			_, err := numberTask.BySeq(c, 1).Result(ctx)
+			cancel()
+			wantError(t, err, context.DeadlineExceeded, `Q was last seen ready, without a worker, after the failure "busy"`)
+			equal(t, time.Since(start), timeout)
+		}
+		equal(t, strings.Count(logged.String(), "has no worker"), 1)
+	})
+}
+
+func TestStructWithoutExportedFieldsIsRejected(t *testing.T) {
+	type hidden struct{ id int }
+	ctx, c := t.Context(), NewTestClient()
+	_, err := NewTask[hidden, any]("Q", "args").Enqueue(ctx, c.Client, hidden{id: 1})
+	wantError(t, err, ErrInvalid, "hidden has no exported field")
+	_, err = NewTask[int, *hidden]("Q", "result").Enqueue(ctx, c.Client, 1)
+	wantError(t, err, ErrInvalid, "hidden has no exported field")
+	must(NewTask[time.Time, struct{}]("Q", "valid").Enqueue(ctx, c.Client, time.Now()))
+
+	job := must(numberTask.Enqueue(ctx, c.Client, 1))
+	equal(t, c.Drain(ctx, numberTask.Handle(func(ctx context.Context, job *Job, _ int) (int, error) {
+		payment, err := Step(ctx, job, "charge", func() (hidden, error) { panic("the step has run") })
+		return payment.id, err
+	})) != nil, true)
+	_, err = job.Result(ctx)
+	wantError(t, err, ErrDead, `step "charge": holdfast.hidden has no exported field`)
+}
+
+func TestSignalOfAnotherTypeIsNamed(t *testing.T) {
+	ctx, c := t.Context(), NewTestClient()
+	job := must(numberTask.Enqueue(ctx, c.Client, 1))
+	equal(t, job.Signal(ctx, "amount", "ten"), nil)
+	equal(t, c.Drain(ctx, numberTask.Handle(func(ctx context.Context, job *Job, _ int) (int, error) {
+		amount, _, err := WaitFor[int](ctx, job, "amount", time.Hour)
+		return amount, err
+	})) != nil, true)
+	_, err := job.Result(ctx)
+	wantError(t, err, ErrDead, `signal "amount" does not decode`)
+}
+
+func TestJobErrorExplainsItsReason(t *testing.T) {
+	for reason, want := range map[string]string{"nak": "no attempts left", "term": "permanent failure", "timeout": "timeout"} {
+		equal(t, &JobError{Seq: 1, State: stateDead, Reason: reason}, "holdfast: job 1 is dead ("+want+")")
+	}
+}
+
+func TestWorkerReportsAnOutageOnce(t *testing.T) {
+	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
+		reported := make(chan error, 100)
+		defer startWorker(t, c, Worker{OnError: func(_ *Job, err error) { reported <- err }}, untilStopped)()
+		s.set(func() { s.status = nats.RECONNECTING })
+		pass(5 * time.Second)
+		equal(t, len(reported), 1)
+		equal(t, <-reported, "the NATS connection is down; the worker continues when it is back")
+	})
+}
+
+func TestNewNamesAMissingConnection(t *testing.T) {
+	defer func() { equal(t, strings.Contains(fmt.Sprint(recover()), "nats.Connect"), true) }()
+	New(nil)
+}
