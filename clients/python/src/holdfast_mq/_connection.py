@@ -112,6 +112,9 @@ class Connection:
         """Changes when the connection is lost, which ends all subscriptions."""
         self.on_denied: set[Callable[[str], None]] = set()
         """Callbacks for a denied publish, which get its subject in lower case."""
+        self.on_connected: set[Callable[[], object]] = set()
+        self.unreachable = False
+        """Whether every server has failed since the last connection."""
         self._client: Client | None = None
         self._keeper: asyncio.Task[None] | None = None
         self._decided = asyncio.Event()  # set while there is a client, or an error that waiting does not cure
@@ -207,6 +210,9 @@ class Connection:
                     log.info("connected to %s", _address(server.url))
                 failures, warned, self._fatal, self._client = 0, 0.0, None, client
                 self._decided.set()
+                self.unreachable = False
+                for callback in list(self.on_connected):
+                    callback()
                 while client.is_connected:  # nats-py omits its callback if closing the socket fails or hangs
                     await _io.wait(closed, 1)
                 self._problem = f"lost {_address(server.url)}: {client.last_error}"
@@ -228,6 +234,7 @@ class Connection:
                 warned = time.monotonic()
                 log.warning("%s; retrying", self._problem)
             if failures and failures % len(servers) == 0:
+                self.unreachable = True
                 await asyncio.sleep(backoff(failures // len(servers)))
 
     async def _open(self, client: Client, server: _Server, closed: asyncio.Event) -> None:
@@ -242,6 +249,8 @@ class Connection:
                 log.debug("connection error: %r", error)
             elif violation[1] == "publish":
                 self._publish_denied(violation[2])
+            elif client is self._client:
+                log.error("permission denied: allow this user to subscribe to %s", violation[2])
             else:
                 denied = True
 

@@ -51,9 +51,11 @@ class Endpoint:
         self._wanted_token = tenant_token
         self._asking = asyncio.Lock()
 
-    async def request(self, verb: str, body: dict[str, Any], wait: float = 0, deadline: float = 0) -> dict[str, Any]:
-        """Send a JOB request until it is answered. `wait` is how long the server may hold it."""
-        subject, data = f"$JS.API.JOB.{verb}.{self.name}", json.dumps(body).encode()
+    async def request(
+        self, verb: str, body: dict[str, Any], wait: float = 0, deadline: float = 0, api: str = "JOB"
+    ) -> dict[str, Any]:
+        """Send a request until it is answered. `wait` is how long the server may hold it."""
+        subject, data = f"$JS.API.{api}.{verb}.{self.name}", json.dumps(body).encode()
         deadline = deadline or time.monotonic() + RETRY_FOR
         for tries in itertools.count():
             try:

@@ -59,13 +59,13 @@ class Producer:
         self._lanes: dict[str, _Lane] = {}
         self._queue_exists = False
 
-    async def enqueue(self, jobs: Sequence[Outgoing]) -> list[Outcome]:
+    async def enqueue(self, jobs: Sequence[Outgoing], retry_for: float = 0) -> list[Outcome]:
         """Return one outcome per job. Cancelling the call drops the jobs that are not in a message yet."""
         outcomes: dict[int, Outcome] = {}
         for wave in _waves(jobs):
             pending: dict[int, asyncio.Future[Outcome]] = {}
             latest: dict[tuple[str | None, str], asyncio.Future[Outcome]] = {}
-            deadline = time.monotonic() + _endpoint.RETRY_FOR
+            deadline = time.monotonic() + (retry_for or _endpoint.RETRY_FOR)
             try:
                 for i in wave:
                     try:

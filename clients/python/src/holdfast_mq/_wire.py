@@ -53,6 +53,11 @@ def check_token(what: str, value: str) -> str:
     return value
 
 
+def queue_for(name: str) -> str:
+    """Return the job queue for a queue name of Celery or Django."""
+    return check_token("a queue name", re.sub(r"[^\w@:-]", "_", name).upper())
+
+
 def encode_headers(headers: Mapping[str, str]) -> bytes:
     lines = ""
     for name, value in headers.items():

@@ -1,0 +1,102 @@
+"""Converts between kombu's messages and jobs.
+
+A payload is a JSON object. It starts with the member `body` if the message's body is JSON, so that the arguments are
+readable. Any other body comes last, as `body_base64`, and the payload starts with Celery's text for the arguments.
+"""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import json
+import re
+from datetime import datetime, timezone
+from typing import Any
+
+from kombu.utils import json as kombu_json
+
+from .. import _codec
+from .._leases import Lease
+from .._producer import Outgoing
+
+Fields = dict[str, Any]
+"""The arguments of kombu's Message: body, content_type, content_encoding, headers and properties."""
+
+_BODY = '{"body":'
+_NOT_IN_TOKEN = re.compile(r"[\s*>\x00-\x1f\x7f-\x9f]")
+_JOB_HEADERS = {"holdfast_key": "Holdfast-Key", "holdfast_tenant": "Holdfast-Tenant", "holdfast_unique": "Holdfast-Unique"}
+_CLOCK_SKEW = 5.0  # seconds
+_scan = json.JSONDecoder().raw_decode
+
+
+def subject_part(name: str) -> str:
+    return ".".join(token or "_" for token in _NOT_IN_TOKEN.sub("_", name[:255]).split("."))
+
+
+def encode(fields: Fields) -> bytes:
+    rest = dict(fields)
+    body = rest.pop("body")
+    if fields["content_type"] == "application/json":
+        with contextlib.suppress(ValueError):
+            text = body if isinstance(body, str) else str(body, "utf-8")
+            if _scan(text)[1] == len(text):
+                return f"{_BODY}{text}, ".encode() + _dump(rest)[1:]
+    rest["body_base64"] = base64.b64encode(body.encode() if isinstance(body, str) else body).decode()
+    return _dump({name: fields["headers"].get(f"{name}repr") for name in ("args", "kwargs")} | rest)
+
+
+def _dump(members: dict[str, Any]) -> bytes:
+    return str(kombu_json.dumps(members, ensure_ascii=False)).encode(errors="backslashreplace")
+
+
+def decode(payload: bytes) -> Fields:
+    """Return the fields of a message, or raise ValueError."""
+    try:
+        text = payload.decode()
+        if text.startswith(_BODY):
+            end = _scan(text, len(_BODY))[1]
+            fields, body = kombu_json.loads("{" + text[end + 1 :]), text[len(_BODY) : end].encode()
+        else:
+            fields = kombu_json.loads(text)
+            body = base64.b64decode(fields["body_base64"])
+        return {
+            "body": body,
+            "content_type": fields["content_type"],
+            "content_encoding": fields["content_encoding"],
+            "headers": dict(fields["headers"]),
+            "properties": dict(fields["properties"]),
+            "delivery_info": dict(fields["properties"]["delivery_info"]),
+        }
+    except (ValueError, KeyError, TypeError, RecursionError) as error:
+        raise ValueError(f"the payload is not a Celery message ({type(error).__name__}: {error})") from None
+
+
+def to_job(fields: Fields, message_id: str) -> Outgoing:
+    """Return a message's job. The task's ID cannot name it alone, because retries and `Task.replace` use that again."""
+    headers = fields["headers"]
+    if task_id := headers.get("id"):
+        message_id = f"{subject_part(str(task_id)[:40])}/{message_id}"
+    job = {"Nats-Msg-Id": message_id, "Holdfast-Priority": str(min(max(int(fields["properties"]["priority"]), 0), 9))}
+    job.update((name, str(headers[source])) for source, name in _JOB_HEADERS.items() if headers.get(source) is not None)
+    if headers.get("retries"):
+        job.pop("Holdfast-Unique", None)  # the failed attempt still has the name, so the retry would be dropped
+    if eta := _eta(headers):
+        job["Holdfast-Deliver-At"] = eta.isoformat()
+    return Outgoing(subject_part(str(headers.get("task") or "message")), job, encode(fields))
+
+
+def from_job(lease: Lease) -> Fields:
+    fields = decode(lease.payload)
+    fields["delivery_info"]["redelivered"] = lease.attempt > 1
+    eta = _eta(fields["headers"])
+    if eta and (eta - datetime.now(timezone.utc)).total_seconds() > _CLOCK_SKEW:
+        fields["headers"]["eta"] = None  # an operator has run the job early, so the worker must not wait
+    return fields
+
+
+def _eta(headers: dict[str, Any]) -> datetime | None:
+    if isinstance(text := headers.get("eta"), str):
+        with contextlib.suppress(ValueError, OverflowError):  # the worker reports it
+            eta = _codec.parse_time(text)
+            return eta.astimezone(timezone.utc) if eta.tzinfo else eta.replace(tzinfo=timezone.utc)
+    return None

@@ -1,0 +1,345 @@
+"""The kombu transport.
+
+The NATS connection reconnects by itself, and consumers keep their leases meanwhile. So a worker never sees a connection
+error, after which Celery would give up the tasks that it has not acknowledged.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import importlib.metadata
+import itertools
+import math
+import os
+import secrets
+import socket
+import time
+from collections import deque
+from collections.abc import Callable, Coroutine
+from typing import Any, NamedTuple, TypeVar
+
+from amqp.protocol import queue_declare_ok_t
+from kombu import exceptions
+from kombu.transport import base
+
+from .. import _io
+from .._connection import Unavailable
+from .._endpoint import RETRY_FOR
+from .._leases import RETURN
+from ..errors import HoldfastError, NoQueueError, UnconfirmedError
+from . import _broker, _messages, _startup
+from ._messages import Fields
+from ._sources import Delivery, Feed, Mailbox
+
+T = TypeVar("T")
+
+MAX_PREFETCH = 1000  # for a consumer without a limit
+TURN = 0.01  # how long deliveries may keep Celery's event loop from its other work
+PUBLISH_ID = "holdfast_publish_id"
+
+
+class _Consumer(NamedTuple):
+    channel: Channel
+    source: Feed | Mailbox
+    callback: Callable[[Any], object]
+    no_ack: bool
+
+
+class Channel(base.StdChannel):  # type: ignore[misc]
+    """A temporary queue is a mailbox. Any other is a job queue, which the server creates at its first use."""
+
+    def __init__(self, transport: Transport, channel_id: int) -> None:
+        self.connection: Transport | None = transport
+        self.channel_id = channel_id
+        self._transport, self._broker = transport, transport.broker
+        self._consumers: dict[str, _Consumer] = {}
+        self._feeds: list[Feed] = []
+        self._cancelled: list[Feed] = []
+        self._unacked: dict[int, Callable[[bytes], None]] = {}
+        self._tags = itertools.count(1)
+        self._prefetch = MAX_PREFETCH
+
+    def exchange_declare(self, exchange: str, type: str = "direct", **_: object) -> None:
+        if type not in Transport.implements.exchange_type:
+            raise exceptions.ChannelError(f"the exchange {exchange} must be direct, topic or fanout, not {type}")
+        self._broker.exchanges[exchange] = type
+
+    def queue_declare(
+        self, queue: str = "", passive: bool = False, exclusive: bool = False, auto_delete: bool = False, **_: object
+    ) -> Any:
+        queue, link = queue or f"amq.gen-{secrets.token_hex(16)}", self._broker.link
+        if mailbox := link.mailboxes.get(queue):
+            return queue_declare_ok_t(queue, len(mailbox.waiting), 0)
+        if passive:
+            return queue_declare_ok_t(queue, self._stream_request(queue, "INFO", {})["state"]["messages"], 0)
+        if exclusive or auto_delete or queue.endswith(".pidbox") or queue.startswith("celeryev."):
+            link.mailboxes[queue] = Mailbox(link.connection, queue, auto_delete=exclusive or auto_delete)
+            self.queue_bind(queue, "", queue)
+        else:
+            self._broker.job_queues.add(queue)
+        return queue_declare_ok_t(queue, 0, 0)
+
+    def queue_bind(self, queue: str, exchange: str, routing_key: str = "", **_: object) -> None:
+        if mailbox := self._broker.link.mailboxes.get(queue):
+            _call(mailbox.bind(self._broker.filter(exchange, routing_key)))
+        else:
+            self._broker.bindings[exchange].add((routing_key, queue))
+
+    def queue_unbind(self, queue: str, exchange: str, routing_key: str = "", **_: object) -> None:
+        if mailbox := self._broker.link.mailboxes.get(queue):
+            _call(mailbox.unbind(self._broker.filter(exchange, routing_key)))
+        self._broker.bindings[exchange].discard((routing_key, queue))
+
+    def queue_purge(self, queue: str, **_: object) -> int:
+        if mailbox := self._broker.link.mailboxes.get(queue):
+            return sum(1 for _ in iter(mailbox.take, None))
+        subjects = f"{self._broker.link.producer(queue).endpoint.name.lower()}.>"  # a filter spares the schedules
+        try:
+            return int(self._stream_request(queue, "PURGE", {"filter": subjects}).get("purged", 0))
+        except exceptions.ChannelError:
+            return 0
+
+    def queue_delete(self, queue: str, **_: object) -> None:
+        if not (mailbox := self._broker.link.mailboxes.pop(queue, None)):
+            raise exceptions.ChannelError(f"{queue} is not a temporary queue; delete it with `holdfast queue rm`")
+        _call(mailbox.unbind())
+
+    def _stream_request(self, queue: str, verb: str, body: dict[str, Any]) -> dict[str, Any]:
+        try:
+            return _call(self._broker.link.producer(queue).endpoint.request(verb, body, api="STREAM"))
+        except exceptions.OperationalError as error:
+            if isinstance(error.__cause__, NoQueueError):
+                raise exceptions.ChannelError(f"NOT_FOUND - {error}", (50, 10), "Channel.queue_declare", "404") from None
+            raise
+
+    def prepare_message(
+        self,
+        body: str | bytes,
+        priority: int | None,
+        content_type: str,
+        content_encoding: str,
+        headers: Any,
+        properties: Any,
+    ) -> Fields:
+        # kombu passes the same properties to each retry of a publish, so the server can recognize a repeat.
+        properties.setdefault(PUBLISH_ID, secrets.token_urlsafe(12))
+        return {
+            "body": body,
+            "content_type": content_type,
+            "content_encoding": content_encoding,
+            "headers": headers or {},
+            "properties": {**properties, "priority": priority or 0},
+        }
+
+    def basic_publish(self, message: Fields, exchange: str, routing_key: str, **options: Any) -> None:
+        link, exchange, routing_key = self._broker.link, exchange or "", routing_key or ""
+        timeout = options.get("confirm_timeout") or options.get("timeout") or self._transport.timeout
+        message_id = message["properties"].pop(PUBLISH_ID)
+        message["properties"]["delivery_info"] = {"exchange": exchange, "routing_key": routing_key}
+        queues, subject = self._broker.route(message, exchange, routing_key)
+        for queue in queues:
+            _call(link.store(queue, _messages.to_job(message, message_id), timeout))
+        if subject:
+            _call(link.broadcast(subject, _messages.encode(message), timeout))
+
+    def basic_consume(
+        self, queue: str, no_ack: bool, callback: Callable[[Any], object], consumer_tag: str, **_: object
+    ) -> str:
+        link, wake = self._broker.link, self._transport.waker().wake
+        source: Feed | Mailbox
+        if mailbox := link.mailboxes.get(queue):
+            source, mailbox.consumers[consumer_tag] = mailbox, wake
+        else:
+            self._feeds.append(source := Feed(link.producer(queue).endpoint, wake))
+            self._share_prefetch()
+        self._consumers[consumer_tag] = _Consumer(self, source, callback, no_ack)
+        self._transport.consumers.append(self._consumers[consumer_tag])
+        wake()
+        return consumer_tag
+
+    def basic_cancel(self, consumer_tag: str, **_: object) -> None:
+        if not (consumer := self._consumers.pop(consumer_tag, None)) or self._transport.inherited:
+            return
+        self._transport.consumers.remove(consumer)
+        if isinstance(source := consumer.source, Feed):
+            self._feeds.remove(source)
+            self._cancelled = [source, *(feed for feed in self._cancelled if not feed.ended.done())]
+            source.cancel()
+            self._share_prefetch()
+        else:
+            del source.consumers[consumer_tag]
+            if source.auto_delete and not source.consumers and source.name in self._broker.link.mailboxes:
+                self.queue_delete(source.name)
+
+    def basic_get(self, queue: str, no_ack: bool = False, **_: object) -> Any:
+        if not (mailbox := self._broker.link.mailboxes.get(queue)):
+            raise exceptions.ChannelError(f"holdfast:// cannot poll the durable queue {queue}; use a consumer")
+        return (delivery := mailbox.take()) and self.to_message(delivery, no_ack=no_ack)
+
+    def basic_qos(self, prefetch_size: int = 0, prefetch_count: int = 0, apply_global: bool = False) -> None:
+        self._prefetch = prefetch_count or MAX_PREFETCH
+        self._share_prefetch()
+
+    def _share_prefetch(self) -> None:
+        """Let each queue use the slots that the others leave free, and at least an equal share, so that none starves."""
+        feeds = list(self._feeds)
+        free = self._prefetch - sum(len(feed.held) for feed in feeds)
+        for feed in feeds:
+            feed.leases.concurrency = max(len(feed.held) + free, math.ceil(self._prefetch / len(feeds)))
+
+    def to_message(self, delivery: Delivery, *, no_ack: bool) -> Any:
+        (fields, finish), tag = delivery, next(self._tags)
+        if no_ack:
+            finish(b"+ACK")
+        else:
+            self._unacked[tag] = finish
+        if len(self._feeds) > 1:
+            self._share_prefetch()
+        return base.Message(channel=self, delivery_tag=tag, **fields)
+
+    def message_to_python(self, message: T) -> T:
+        return message
+
+    def basic_ack(self, delivery_tag: int, multiple: bool = False) -> None:
+        for tag in [tag for tag in list(self._unacked) if tag <= delivery_tag] if multiple else [delivery_tag]:
+            self._finish(tag, b"+ACK")
+
+    def basic_reject(self, delivery_tag: int, requeue: bool = False) -> None:
+        failed = b"+TERM the task failed or was rejected; the worker's log and the result backend have the cause"
+        self._finish(delivery_tag, b"-NAK the worker requeued the task" if requeue else failed)
+
+    def basic_recover(self, requeue: bool = False) -> None:
+        for tag in list(self._unacked):
+            self._finish(tag, RETURN)
+
+    def _finish(self, tag: int, outcome: bytes) -> None:
+        if finish := self._unacked.pop(tag, None):
+            finish(outcome)
+        if len(self._feeds) > 1:
+            self._share_prefetch()
+
+    def close(self) -> None:
+        """Return the unacknowledged jobs without using an attempt, and wait until all outcomes are confirmed."""
+        self.connection = None
+        self._transport.channels.discard(self)
+        if not self._transport.inherited:
+            for tag in list(self._consumers):
+                self.basic_cancel(tag)
+            self.basic_recover()
+            for feed in self._cancelled:
+                feed.close()
+
+
+class _Waker:
+    """A socket that is readable while messages may be waiting."""
+
+    def __init__(self) -> None:
+        self.reader, self._writer = socket.socketpair()
+        self._writer.setblocking(False)
+
+    def wake(self) -> None:
+        with contextlib.suppress(OSError):  # it is full or closed
+            self._writer.send(b"!")
+
+    def wait(self, timeout: float | None) -> None:
+        self.reader.settimeout(timeout)
+        with contextlib.suppress(TimeoutError, BlockingIOError):
+            self.reader.recv(4096)
+
+    def close(self) -> None:
+        self._writer.close()
+        self.reader.close()
+
+
+class Transport(base.Transport):  # type: ignore[misc]
+    driver_type = "holdfast"
+    driver_name = "holdfast-mq"
+    default_port = 4222
+    recoverable_connection_errors = (exceptions.ConnectionError,)
+    implements = base.Transport.implements.extend(asynchronous=True, exchange_type=frozenset(["direct", "topic", "fanout"]))
+
+    def __init__(self, client: Any, **_: object) -> None:
+        super().__init__(client)
+        _startup.check_environment()
+        self.broker = _broker.shared(_startup.connection_settings(client))
+        self.timeout: float = client.connect_timeout or RETRY_FOR
+        self.channels: set[Channel] = set()
+        self.consumers: deque[_Consumer] = deque()
+        self._channel_ids = itertools.count(1)
+        self._waker: _Waker | None = None
+        self._hub: Any = None
+        self._pid = 0
+
+    @property
+    def inherited(self) -> bool:
+        """Whether the consumers belong to the parent of this process."""
+        return self._pid not in (0, os.getpid())
+
+    def waker(self) -> _Waker:
+        if self._waker is None or self.inherited:
+            self._waker, self._pid, self._hub, self.consumers = _Waker(), os.getpid(), None, deque()
+        return self._waker
+
+    def driver_version(self) -> str:
+        return importlib.metadata.version("holdfast-mq")
+
+    def establish_connection(self) -> Transport:
+        try:
+            _io.call(self.broker.link.connect(self.timeout))
+        except (Unavailable, HoldfastError) as error:
+            raise exceptions.ConnectionError(str(error)) from None
+        return self
+
+    def close_connection(self, connection: object) -> None:
+        for channel in list(self.channels):
+            channel.close()
+        if self._waker:
+            if self._hub and not self.inherited:
+                self._hub.remove(self._waker.reader)
+            self._waker.close()
+            self._waker = None
+
+    def create_channel(self, connection: object) -> Channel:
+        self.channels.add(channel := Channel(self, next(self._channel_ids)))
+        return channel
+
+    def close_channel(self, channel: Channel) -> None:
+        channel.close()
+
+    def drain_events(self, connection: object, timeout: float | None = None, **_: object) -> None:
+        deadline = time.monotonic() + (timeout or 0)
+        while not self._deliver():
+            if timeout is not None and (timeout := deadline - time.monotonic()) <= 0:
+                raise TimeoutError
+            self.waker().wait(timeout)
+
+    def register_with_event_loop(self, connection: object, loop: Any) -> None:
+        loop.add_reader(self.waker().reader, self.on_readable, connection, loop)
+        self._hub = loop
+
+    def on_readable(self, connection: object, loop: object) -> None:
+        waker, end = self.waker(), time.monotonic() + TURN
+        waker.wait(0)
+        while self._deliver():
+            if time.monotonic() > end:
+                waker.wake()
+                break
+
+    def _deliver(self) -> bool:
+        """Pass one message to its consumer, if there is one. The consumers take turns."""
+        for turn, (channel, source, callback, no_ack) in enumerate(list(self.consumers), 1):
+            if delivery := source.take():
+                self.consumers.rotate(-turn)
+                callback(channel.to_message(delivery, no_ack=no_ack))
+                return True
+        return False
+
+
+def _call(work: Coroutine[Any, Any, T]) -> T:
+    """Run a coroutine, and raise an error that kombu retries only if a retry can help."""
+    try:
+        return _io.call(work)
+    except (Unavailable, UnconfirmedError) as error:
+        raise exceptions.ConnectionError(str(error)) from None
+    except HoldfastError as error:
+        raise exceptions.OperationalError(str(error)) from error

@@ -1,0 +1,129 @@
+"""The Celery application of testenv/clients/celery_test.go. Its tasks append their starts and ends to the file `runs`."""
+
+# mypy: disable-error-code="untyped-decorator"
+
+import json
+import os
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+from celery import Celery, chord
+from kombu import Exchange, Queue
+from kombu.common import Broadcast
+from kombu.exceptions import OperationalError
+
+import holdfast_mq.celery  # noqa: F401
+
+app = Celery("celery_app")
+app.conf.result_backend = f"file://{os.getcwd()}"
+app.conf.update(task_acks_late=True, task_acks_on_failure=False, task_ignore_result=True)
+app.conf.beat_schedule = {"tick": {"task": "note", "schedule": 0.5, "args": ["beat"]}}
+app.conf.task_queues = [Queue("celery"), Queue("eu.orders", Exchange("orders", "topic"), "eu.#"), Broadcast("all")]
+app.conf.update(json.loads(os.environ.get("SETTINGS", "{}")))
+WORKER = os.environ.get("WORKER", "")
+
+
+def record(*words: object) -> None:
+    with open("runs", "ab", buffering=0) as file:
+        file.write(" ".join(map(str, words)).encode() + b"\n")
+
+
+@app.task(name="note", bind=True)
+def note(self: Any, name: str, retries: int = 0, seconds: float = 0) -> None:
+    record("start", name, self.request.retries, WORKER)
+    if self.request.retries < retries:
+        raise self.retry(countdown=0.2)
+    time.sleep(seconds)
+    record("end", name)
+
+
+@app.task(name="hold")
+def hold(name: str) -> None:
+    """Run until there is a file with the worker's name."""
+    record("start", name, 0, WORKER)
+    while not Path(WORKER).exists():
+        time.sleep(0.05)
+    record("end", name)
+
+
+@app.task(name="divide", ignore_result=False)
+def divide(a: int, b: int) -> int:
+    return a // b
+
+
+@app.task(name="total")
+def total(numbers: list[int]) -> None:
+    record("total", sum(numbers))
+
+
+def load() -> None:
+    def publish(i: int) -> None:
+        note.apply_async([i, 2 * (i % 20 == 0)], countdown=1 if i % 10 == 1 else None)
+        if i == 300:
+            chord(divide.s(n, 1) for n in range(50))(total.s())
+        while i > 1000 and not Path("killing").exists():  # the rest is published around the leader's kill
+            time.sleep(0.01)
+
+    app.set_default()
+    with ThreadPoolExecutor(8) as threads:
+        list(threads.map(publish, range(2000)))
+
+
+def backlog() -> None:
+    """Store tasks while no worker runs."""
+    note.apply_async(["purged"], queue="spare")
+    with app.connection_for_write() as connection:
+        assert connection.default_channel.queue_declare("spare", passive=True).message_count == 1
+        assert connection.default_channel.queue_purge("spare") == 1
+    divide.delay(17, 0)
+    note.apply_async(["tomorrow"], countdown=86400, headers={"holdfast_key": "k", "holdfast_tenant": "acme"})
+    for priority in None, 1, 9:
+        note.apply_async([f"priority-{priority}"], priority=priority)
+    for name in "unique", "duplicate":
+        note.apply_async([name, 1], headers={"holdfast_unique": "u"})
+    note.apply_async(["compressed"], compression="zlib")
+    note.apply_async(["topic"], exchange="orders", routing_key="eu.berlin")
+    rejected("no durable queue", exchange="orders", routing_key="us.boston")
+    rejected("control characters", headers={"holdfast_key": "a\r\nb"})
+    rejected("366", countdown=400 * 86400)
+
+
+def rejected(cause: str, **options: object) -> None:
+    try:
+        note.apply_async(["rejected"], **options)
+    except Exception as error:
+        assert cause in str(error), error
+    else:
+        raise AssertionError(f"a task with {options} was accepted")
+
+
+def control() -> None:
+    """Use remote control, events, a broadcast and a result of the one worker."""
+    assert app.control.ping(limit=1, timeout=60) == [{f"{WORKER}@test": {"ok": "pong"}}]
+    with app.connection_for_read() as connection:
+        events: list[Any] = []
+        receiver = app.events.Receiver(connection, handlers={"task-succeeded": events.append}, routing_key="task.#")
+        with receiver.consumer_context(wakeup=False) as (consuming, _, _):
+            app.control.enable_events(reply=True, limit=1, timeout=60)
+            result = divide.delay(6, 3)
+            assert result.get(timeout=60, interval=0.05) == 2
+            while not any(event["uuid"] == result.id for event in events):
+                consuming.drain_events(timeout=60)
+    note.apply_async([f"broadcast-{WORKER}"], queue="all")
+
+
+def outage() -> None:
+    """Publish before and during an outage. Each line of input starts the next phase."""
+    note.delay("before")
+    input()
+    start = time.monotonic()
+    try:
+        note.delay("during")
+    except OperationalError as error:
+        limit = (app.conf.task_publish_retry_policy["max_retries"] + 1) * app.conf.broker_connection_timeout
+        assert time.monotonic() - start < limit
+        record("failed", error)
+    input()
+    note.apply_async(["after"], retry_policy={"max_retries": 100})
