@@ -135,6 +135,7 @@ class Queue:
         self._client, self._middleware = client, client._middleware
         self._tenant_token: int | None = None
         self._handlers: dict[str, Task[..., Any]] = {}
+        self._fallback: Task[..., Any] | None = None  # runs the jobs of all tasks that have no handler
         self._crons: dict[str, tuple[str, str | None]] = {}
         self._cached: Producer | None = None
 

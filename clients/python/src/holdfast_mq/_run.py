@@ -22,6 +22,13 @@ class Ending(NamedTuple):
     """Set if the attempt has failed."""
 
 
+class Ended(Exception):
+    """Raised by the handler of a framework that has its own rules for failures."""
+
+    def __init__(self, ending: Ending) -> None:
+        self.ending = ending
+
+
 _DONE = Ending(b"+ACK")
 _RETURNED = Ending(RETURN)
 
@@ -90,6 +97,8 @@ def _ack(job: Job, result: object) -> bytes:
 
 
 def _failed(job: Job, error: BaseException) -> Ending:
+    if isinstance(error, Ended):
+        return error.ending
     stack = error.__traceback__
     while stack and stack.tb_frame.f_globals is globals():  # so that the stack starts at the handler
         stack = stack.tb_next
@@ -117,12 +126,12 @@ def _is_permanent(error: BaseException) -> bool:
     return isinstance(error, PermanentError) or (isinstance(error, JobFailedError) and error._permanent)
 
 
-def describe(error: BaseException) -> bytes:
+def describe(error: BaseException, type_name: str = "") -> bytes:
     """Return an error's type, message and stack. The server keeps the start, so this keeps the end of a long stack."""
     try:
         message = str(error)
     except Exception:
         message = "<str() failed>"
-    head = f"{type(error).__name__}: {message}".encode(errors="backslashreplace")[:2000]
+    head = f"{type_name or type(error).__name__}: {message}".encode(errors="backslashreplace")[:2000]
     frames = "".join(traceback.format_exception(error)[:-1]).rstrip().encode(errors="backslashreplace")
     return (head + b"\n" + frames[len(head) - 8000 :]).decode(errors="ignore").rstrip().encode()

@@ -56,7 +56,7 @@ class Worker:
         concurrency, service = options.get("concurrency", 10), options.get("service")
         if not isinstance(concurrency, int) or concurrency < 1:
             raise InvalidError(f"concurrency must be at least 1, not {concurrency!r}")
-        if not queue._handlers:
+        if not queue._handlers and not queue._fallback:
             raise InvalidError(f"the queue {queue.name} has no tasks; import the modules that define them first")
         self._queue, self._endpoint = queue, queue._endpoint
         self._grace, self._on_error = seconds(options.get("grace", 25)), options.get("on_error")
@@ -144,7 +144,7 @@ class Worker:
         """Start jobs. It runs on the connection's loop."""
         handlers, task_of, coroutines = self._queue._handlers, self._endpoint.task_of, []
         for lease in leases:
-            task = handlers.get(name := task_of(lease.subject))
+            task = handlers.get(name := task_of(lease.subject)) or self._queue._fallback
             if task is None:
                 self._put_off(lease, name)
                 continue

@@ -1,0 +1,154 @@
+package clients
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/holdfast-mq/holdfast/testenv/process"
+)
+
+const djangoTasks = `
+
+@task(takes_context=True, priority=100)
+async def flaky(context, failures):
+    if context.attempt <= failures:
+        raise KeyError(f"attempt {context.attempt}")
+    return context.attempt
+`
+
+const djangoPrelude = `
+import contextlib, datetime, time
+from django.db import connection, transaction
+from django.tasks.exceptions import TaskResultDoesNotExist
+from django.utils import timezone
+from shop.tasks import flaky, greet
+
+def finished(result):
+    while not result.is_finished:
+        time.sleep(0.05)
+        result.refresh()
+    return result
+
+def exists(result_id):
+    with contextlib.suppress(TaskResultDoesNotExist):
+        return bool(greet.get_result(result_id))
+    return False
+
+with contextlib.suppress(KeyError), transaction.atomic():
+    rolled_back = greet.enqueue("rolled back")
+    raise KeyError
+with transaction.atomic():
+    committed = greet.enqueue("committed")
+assert exists(committed.id) and not exists(rolled_back.id) and not exists("nonsense")
+`
+
+const djangoResults = `
+assert finished(committed).return_value == "Hello, committed"
+assert committed.enqueued_at <= committed.started_at <= committed.finished_at and committed.attempts == 1, committed
+
+failed = finished(flaky.enqueue(failures=1))
+[error] = failed.errors
+assert failed.status == "FAILED" and error.exception_class is KeyError and "shop/tasks.py" in error.traceback, failed
+assert (fetched := flaky.get_result(failed.id)).kwargs == {"failures": 1} and fetched.task.priority == 100, fetched
+
+tomorrow = timezone.now() + datetime.timedelta(days=1)
+later = greet.get_result(greet.using(run_after=tomorrow, priority=-1).enqueue("later").id)
+assert later.status == "READY" and later.task.run_after == tomorrow, later
+print(later.id)
+`
+
+const djangoOutbox = `
+with connection.cursor() as cursor:
+    cursor.execute("SELECT count(*) FROM holdfast_outbox")
+    assert cursor.fetchone() == (1,)
+assert greet.get_result(committed.id).args == ["committed"]
+retried = finished(flaky.enqueue(2))
+assert retried.return_value == 3 and len(retried.errors) == 2, retried
+assert finished(flaky.enqueue(3)).status == "FAILED"
+print(committed.id)
+`
+
+// TestDjangoGuide follows the page in a new project. DJANGO_PYTHON names Python 3.12 or later, which Django needs.
+func TestDjangoGuide(t *testing.T) {
+	t.Parallel()
+	venv := newVenv(t, cmp.Or(os.Getenv("DJANGO_PYTHON"), "python3"), "django", "psycopg[binary]")
+	p := pythonProject{cluster: startCluster(t, 1), dir: t.TempDir(), venv: venv}
+	page, err := os.ReadFile("../../docs/guide/django.md")
+	check(t, err)
+	blocks := map[string]string{}
+	for _, block := range regexp.MustCompile("(?s)```python\n# (.*?)\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
+		blocks[block[1]] = block[2]
+	}
+	succeed(t, p.tool(t, "django-admin", "startproject", "shop", "."))
+	generated, err := os.ReadFile(filepath.Join(p.dir, "shop/settings.py"))
+	check(t, err)
+	settings := string(generated) + blocks["shop/settings.py"]
+	p.write(t, "shop/settings.py", settings)
+	p.write(t, "shop/tasks.py", blocks["shop/tasks.py"]+djangoTasks)
+	p.write(t, "shop/urls.py", blocks["shop/urls.py"])
+	work := strings.Fields(commandsOf(t, "docs/guide/django.md", "Enqueue from a view"))
+	shell := func(code string) string {
+		return strings.TrimSpace(succeed(t, p.tool(t, "python", "manage.py", "shell", "-v0", "-c", djangoPrelude+code)))
+	}
+
+	stop := p.background(t, p.tool(t, work[0], work[1:]...))
+	site := fmt.Sprintf("127.0.0.1:%d", reservePort(t))
+	p.background(t, p.tool(t, "python", "manage.py", "runserver", "--noreload", site))
+	id := awaitJSON(t, site+"/greet/Ada", "id", "default:")
+	awaitJSON(t, site+"/results/"+id, "value", "Hello, Ada")
+	checkOrder(t, p.holdfast(t, "job", "info", "DEFAULT", id), "default.shop.tasks.greet", `["Ada"]`)
+	p.awaitOutput(t, "job info DEFAULT --json "+shell(djangoResults), `"delayed"`, `"priority": 3`)
+	check(t, stop())
+
+	settings += blocks["shop/settings.py, with PostgreSQL"]
+	p.write(t, "shop/settings.py", settings)
+	failWith(t, p.tool(t, work[0], work[1:]...), "outbox needs PostgreSQL")
+	db := startPostgres(t)
+	c, err := pgx.ParseConfig(db.URL())
+	check(t, err)
+	p.write(t, "shop/settings.py", settings+fmt.Sprintf(`TASKS["default"]["OPTIONS"].update(max_attempts=3, backoff="100ms")
+DATABASES["default"] = dict(ENGINE="django.db.backends.postgresql", HOST=%q, PORT=%d, NAME=%q, USER=%q, PASSWORD=%q)`,
+		c.Host, c.Port, c.Database, c.User, c.Password))
+	succeed(t, p.tool(t, "python", "manage.py", "migrate", "holdfast_mq"))
+	stop = p.background(t, p.tool(t, work[0], work[1:]...))
+	id = shell(djangoOutbox)
+	p.start(t, []string{"HOLDFAST_POSTGRES=" + db.URL()}, "outbox")
+	p.awaitOutput(t, "job info DEFAULT --json "+id, `"done"`)
+	awaitJSON(t, site+"/results/"+id, "value", "Hello, committed")
+	check(t, stop())
+}
+
+// awaitJSON repeats a request until a member of the reply starts with a text, and returns that member.
+func awaitJSON(t *testing.T, address, member, prefix string) string {
+	t.Helper()
+	var reply map[string]string
+	ctx := bounded(t)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address, http.NoBody)
+	check(t, err)
+	check(t, process.Until(ctx, func() error {
+		response, err := http.DefaultClient.Do(request)
+		if err != nil {
+			return err
+		}
+		body, err := io.ReadAll(response.Body)
+		check(t, cmp.Or(err, response.Body.Close()))
+		if err := json.Unmarshal(body, &reply); err != nil {
+			t.Fatalf("%s replied %.2000s", address, body)
+		}
+		if !strings.HasPrefix(reply[member], prefix) {
+			return fmt.Errorf("%s replied %s", address, body)
+		}
+		return nil
+	}))
+	return reply[member]
+}
