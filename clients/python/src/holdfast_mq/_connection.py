@@ -111,7 +111,7 @@ class Connection:
         self.generation = 0
         """Changes when the connection is lost, which ends all subscriptions."""
         self.on_denied: set[Callable[[str], None]] = set()
-        """Callbacks for a denied publish, which get its subject in lower case."""
+        """Callbacks for a denied publish or subscription, which get its subject in lower case."""
         self.on_connected: set[Callable[[], object]] = set()
         self.unreachable = False
         """Whether every server has failed since the last connection."""
@@ -250,7 +250,8 @@ class Connection:
             elif violation[1] == "publish":
                 self._publish_denied(violation[2])
             elif client is self._client:
-                log.error("permission denied: allow this user to subscribe to %s", violation[2])
+                for callback in list(self.on_denied):
+                    callback(violation[2])
             else:
                 denied = True
 

@@ -88,7 +88,7 @@ class Link:
     def _denied(self, lowered: str) -> None:
         if lowered.startswith(f"{PREFIX.lower()}."):
             self.connection.on_denied.discard(self._denied)
-            log.error("permission denied: remote control and events need this user to publish to %s.>", PREFIX)
+            log.error("permission denied: remote control and events need this user to publish and subscribe to %s.>", PREFIX)
 
 
 class Broker:
