@@ -92,3 +92,12 @@ async def test_a_user_who_may_only_publish_outlasts_an_election(server: Scripted
     await deny_declare()
     await server.store()
     assert await call == [Stored(3, False)]
+
+
+@scripted
+async def test_a_new_cluster_is_not_too_old(server: Scripted) -> None:
+    declared = _io.spawn(server.producer.endpoint.declare())
+    text = "JOB.DECLARE needs cluster feature level 11, but the cluster is at level 1: upgrade every node"
+    (await server.requests.get()).reply.set_result({"error": {"err_code": 10003, "description": text}})
+    (await server.requests.get()).reply.set_result({"subjects": ["q.>"]})
+    assert (await declared).subjects == ["q.>"]
