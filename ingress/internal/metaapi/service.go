@@ -97,6 +97,11 @@ func (s *Service) handle(c *request.Call) {
 		ac.Error(jsapi.NewError(jsapi.CodeNotEnabledForAccount))
 		return
 	}
+	// A new cluster is about to raise its feature level, so the client should retry instead of reporting an old server.
+	if s.cfg.Rules.CheckVerbLevel(c.Req.Verb) != nil && s.cfg.Open != nil && !s.cfg.Open() {
+		ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
+		return
+	}
 	if bad := s.cfg.Rules.Precheck(ac, 0); bad != nil {
 		ac.Error(bad)
 		return
