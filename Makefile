@@ -49,10 +49,11 @@ TEST_FLAGS := -count=1 -shuffle=$(SHUFFLE) -timeout 20m -p $(PACKAGES_AT_ONCE) -
 SLOWEST := ./testenv/internal/integration ./replication ./cmd/node ./cmd/holdfast
 # Dozens of test nodes share one disk, and would elect new leaders whenever it stalls. They use memory if there is enough.
 IN_MEMORY := .ci/in-memory
-# Packages that CI runs under the race detector. ./replication and ./cmd/node take minutes there, and are left to `make race`.
-CONCURRENT := ./cmd/node/internal/... ./discovery ./ingress ./ingress/conn ./ingress/hub ./ingress/link
-CONCURRENT += $(addprefix ./ingress/internal/,accounts engine jobqueue metaapi pullwatch republish request scope source staging streamcopy)
-CONCURRENT += ./replication/transport/... ./storage ./storage/disk ./storage/seglog
+# Packages that CI runs under the race detector. Those that link Pebble or nats-server take minutes to compile for it, and are
+# left to `make race`.
+CONCURRENT := $(addprefix ./cmd/node/internal/,monitor secret task) ./discovery
+CONCURRENT += $(addprefix ./ingress/internal/,accounts engine metaapi pullwatch republish request scope)
+CONCURRENT += ./replication/transport/... ./storage/disk ./storage/seglog
 # Sweeps in those packages that repeat one path with many inputs. Only `make race` runs them under the detector.
 SWEEPS := AtEach|AfterEvery|BitFlips|BitRot|BatchModel|StartCost|NothingIsLeft|NothingIsWrittenAfter|OldFilePutBack
 SWEEPS := $(SWEEPS)|RebuildBehindDamage|InstallGoesOnAfter|RefusingFollower|TailOfADeposed|IsReplaced|TestSim|Random|MatchAModel
@@ -287,6 +288,7 @@ ci-sim:
 	$(MAKE) sim SEEDS=10
 ci-race:
 	$(MAKE) race PKG="$(CONCURRENT)" SKIP="$(SWEEPS)"
+	CGO_ENABLED=1 go test -C clients/go -race -vet=off -count=1 .
 ci-kills:
 	$(MAKE) kills KILLS=1 ALL=1
 ci-differential:
