@@ -310,6 +310,9 @@ func TestJobInfoShowsStepsAndSignalEndsAWait(t *testing.T) {
 	j.reply(j.take(), "+TERM no label\nat print")
 	j.await("Q", "1 in Q_DEAD")
 	j.job(shell.ExitOK, "info Q 1", "Step charge", `Signal packed: "T1"`, "term: no label at print")
+	if got := j.job(shell.ExitOK, "ls Q --state dead", "term: no label"); strings.Contains(got, "at print") {
+		t.Errorf("the list shows a stack:\n%s", got)
+	}
 	j.job(shell.ExitFailed, "signal Q 1 other", "has ended as dead")
 	j.want(shell.ExitOK, "redrive Q --restart")
 	j.job(shell.ExitOK, "signal Q 1 packed 18", "Job 2 has the signal")

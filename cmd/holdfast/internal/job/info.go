@@ -58,7 +58,11 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	}
 	row("After", strings.Join(job.After, ", "))
 	row("On failure", job.OnFailure)
-	row("Step waits for", strings.Join(job.Steps, ", "))
+	if job.State == jsapi.JobWaiting {
+		row("Step waits for", strings.Join(job.Steps, ", "))
+	} else {
+		row("Step waited for", strings.Join(job.Steps, ", "))
+	}
 	row("Priority", strconv.Itoa(job.Priority))
 	row("Pattern", job.Pattern)
 	row("Time zone", job.TimeZone)
@@ -280,7 +284,8 @@ func summarize(job *jsapi.JobInfo, now time.Time) string {
 	case job.State == jsapi.JobDone:
 		add("result", string(job.Result))
 	default:
-		add("", errorText(natsclient.LastError(job)))
+		withoutStack, _, _ := strings.Cut(errorText(natsclient.LastError(job)), "\n")
+		add("", withoutStack)
 	}
 	return shell.Dash(strings.Join(parts, ", "))
 }
