@@ -145,6 +145,10 @@ linters:
       - path: _test\.go|/ingresstest/
         text: flag-parameter|argument-limit|function-result-limit|unused-parameter
         linters: [revive]
+      # A poll ends with its test.
+      - path: _test\.go
+        text: Function `(Until|request)
+        linters: [contextcheck]
       - path: _test\.go
         text: context\.Background|zap\.New
         linters: [forbidigo]

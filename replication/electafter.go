@@ -26,7 +26,7 @@ func (in *instance) startFirstElection(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(timeout + rand.N(timeout)):
+		case <-time.After(timeout + rand.N(timeout)): //nolint:gosec // jitter
 		}
 		if _, leader := in.raft.LeaderWithID(); leader != "" {
 			return

@@ -65,7 +65,9 @@ func (s *Store) ScanSubject(
 	stream record.StreamID, subject string, from uint64, f func(seq uint64) bool,
 ) error {
 	lower, u := subjectKey(nil, stream, subject, from), unpacker{s: s, stream: stream, from: from}
-	return s.scanSeqs(lower, len(lower), func(it *pebble.Iterator) (bool, error) { return u.listed(it.Key(), it.Value(), f) })
+	return s.scanSeqs(lower, len(lower), func(it *pebble.Iterator) (bool, error) {
+		return u.listed(it.Key(), it.Value(), f)
+	})
 }
 
 // scanSeqs scans from a key that ends in a sequence to the last one with the same beginning.

@@ -154,7 +154,8 @@ func (c *Consumer) sendJobs(earlier []Action, letters []jobLetter, tag uint64) e
 	if !ok || !r.coalesce && r.worker == "" {
 		return c.outlet.Send(earlier, first.action(first.to))
 	}
-	jobs := append(d.actions[:0], first.action(first.to))
+	jobs := d.actions[:0]
+	jobs = append(jobs, first.action(first.to))
 	for i := 1; r.coalesce && i < len(letters) && letters[i].tag <= tag && len(jobs) < r.batch; i++ {
 		if l := &letters[i]; l.before.id == r.id && l.status == nil {
 			jobs = append(jobs, l.action(l.to))

@@ -28,7 +28,8 @@ type NextRequest struct {
 	HasPriority bool
 	// Coalesce lets a job queue deliver several jobs in one message. It is the field holdfast_coalesce.
 	Coalesce bool
-	// Worker is the name that job info shows for the jobs of this request, cut to 255 bytes. It is the field holdfast_worker.
+	// Worker is the name that job info shows for the jobs of this request, cut to 255 bytes.
+	// It is the field holdfast_worker.
 	Worker string
 }
 

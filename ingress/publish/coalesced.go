@@ -92,7 +92,8 @@ func (c *Coalesced) eachJob() iter.Seq2[int, *Op] {
 				o.payload = bytes.Clone(payload)
 			} else {
 				block := coalesce.AppendBlock(make([]byte, 0, coalesce.BlockOverhead+len(headers)+len(payload)), headers)
-				o.header, o.payload, o.h = slices.Clip(block), append(block[len(block):], payload...), &c.headers
+				o.header, o.payload, o.h = slices.Clip(block), block[len(block):], &c.headers
+				o.payload = append(o.payload, payload...)
 				o.h.Parse(o.header)
 			}
 			if !yield(i, o) {

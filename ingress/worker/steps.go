@@ -37,12 +37,13 @@ func (l *lease) wait(jobs context.Context, e waitError) error {
 		return err
 	}
 	remedy := "the queue needs history, and every node a release with workflows"
-	if reply == jsapi.ReplyErrBadBatch {
+	switch {
+	case reply == jsapi.ReplyErrBadBatch:
 		remedy = fmt.Sprintf("name 1 to %d batches of the job's tenant that have members, other than the job's own",
 			jsapi.MaxJobAfter)
-	} else if strings.HasPrefix(reply, jsapi.ReplyErrBadBatch) {
+	case strings.HasPrefix(reply, jsapi.ReplyErrBadBatch):
 		remedy = "put more children into each batch, or continue in a new job"
-	} else if strings.HasPrefix(reply, jsapi.ReplyErrTooLarge) {
+	case strings.HasPrefix(reply, jsapi.ReplyErrTooLarge):
 		remedy = stepError(reply).Error()
 	}
 	failure := fmt.Errorf("cannot wait for %.200q: the server replied %q; %s", e.batches, reply, remedy)

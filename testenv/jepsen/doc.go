@@ -54,8 +54,8 @@
 // # Copies
 //
 // With Config.Copies the cluster has more nodes than copies, and a group for each node. Nodes join, leave and lose
-// power at the pace that docs/operations/scale-out.md permits, while every stream is moved from group to group. In the end the
-// streams are read through each node, whoever leads, and the voters of each group are compared.
+// power at the pace that docs/operations/scale-out.md permits, while every stream is moved from group to group. In the
+// end the streams are read through each node, whoever leads, and the voters of each group are compared.
 //
 // # Clocks
 //

@@ -82,17 +82,8 @@ func (o *createConsumerOp) Plan(p *plan.Planner) uint64 {
 		env.StoredMetadata = old.cfg.Metadata
 	}
 	cfg, bad := jsapi.CheckConsumerConfig(&o.req.Config, env)
-	if bad == nil && copies(cfg) {
-		bad = st.e.Features.Require(jsapi.StreamFeaturesLevel, "the consumer of a mirror or source")
-	}
-	if bad == nil && cfg.PriorityPolicy != jsapi.PriorityNone {
-		bad = st.e.Features.Require(2, "priority_policy")
-	}
-	if bad == nil && st.Config().IsJobQueue() && cfg.JobConsumer().TenantRateCount > 0 {
-		bad = st.e.Features.Require(jsapi.WorkflowLevel, jsapi.MetaTenantRate)
-	}
-	if bad == nil && cfg.IsService() {
-		bad = st.e.Features.Require(leader.JobSafetyLevel, jsapi.MetaService)
+	if bad == nil {
+		bad = o.checkLevel(cfg)
 	}
 	if bad != nil {
 		o.err = bad
@@ -114,6 +105,24 @@ func (o *createConsumerOp) Plan(p *plan.Planner) uint64 {
 	o.made, o.is, o.cfg = true, c, cfg
 	c.after(st.e, nil)
 	return st.Changed(p)
+}
+
+// checkLevel rejects the settings that an older node of the cluster would not honor.
+func (o *createConsumerOp) checkLevel(cfg *jsapi.ConsumerConfig) (bad *jsapi.Error) {
+	features := o.st.e.Features
+	if copies(cfg) {
+		bad = features.Require(jsapi.StreamFeaturesLevel, "the consumer of a mirror or source")
+	}
+	if bad == nil && cfg.PriorityPolicy != jsapi.PriorityNone {
+		bad = features.Require(2, "priority_policy")
+	}
+	if bad == nil && o.st.Config().IsJobQueue() && cfg.JobConsumer().TenantRateCount > 0 {
+		bad = features.Require(jsapi.WorkflowLevel, jsapi.MetaTenantRate)
+	}
+	if bad == nil && cfg.IsService() {
+		bad = features.Require(leader.JobSafetyLevel, jsapi.MetaService)
+	}
+	return bad
 }
 
 func start(cfg *jsapi.ConsumerConfig, sc *jsapi.StreamConfig) deliver.Start {

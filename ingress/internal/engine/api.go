@@ -62,6 +62,8 @@ func (e *Engine) handleJSONCall(c *request.Call) {
 }
 
 // handleStreamCall serves an API request about a loaded stream.
+//
+//nolint:cyclop // one case per verb
 func (e *Engine) handleStreamCall(st *stream, c *request.Call, ac *api.Call) {
 	switch c.Req.Verb {
 	case jsapi.VerbStreamCreate:

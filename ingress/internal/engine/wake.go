@@ -30,7 +30,8 @@ const (
 // the messages that are on their way to it.
 func (e *Engine) recordPull(a *accounts.Account, m *ports.Msg, q *jsapi.NextRequest) {
 	if e.mgr.cfg.CollectWorkers != nil {
-		w := inboxes.Worker{Inbox: inboxes.Inbox{Account: a.Name, Subject: m.Reply}, Pull: pullwatch.DescribeSent(q, m.Subject)}
+		inbox := inboxes.Inbox{Account: a.Name, Subject: m.Reply}
+		w := inboxes.Worker{Inbox: inbox, Pull: pullwatch.DescribeSent(q, m.Subject)}
 		e.mgr.Watcher.Registry(e.group).Receive(e.Term.Number(), w, time.Now())
 	}
 }

@@ -24,8 +24,8 @@ type enqueueReply struct {
 	Seqs       []uint64
 	Duplicates []int
 	Errors     []struct {
-		Index int
 		jsapi.Error
+		Index int
 	}
 }
 

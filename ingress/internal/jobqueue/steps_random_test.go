@@ -182,7 +182,7 @@ func (r *stepsTrial) check() {
 		}
 		if info.Seq != j.seq || (info.State == jsapi.JobDead) != j.dead || !maps.Equal(signals, j.signals) ||
 			info.WaitingForSignal != j.awaited || (info.HeldBy == jsapi.HeldBySignal) != (j.awaited != "") ||
-			string(info.Checkpoint) != j.checkpoint && !(j.dead && info.CheckpointTruncated) {
+			string(info.Checkpoint) != j.checkpoint && (!j.dead || !info.CheckpointTruncated) {
 			info.Checkpoint = nil
 			r.T.Fatalf("job %d awaits %q and has %v, but its info is %+v", j.seq, j.awaited, j.signals, info)
 		}

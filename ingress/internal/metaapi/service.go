@@ -93,16 +93,7 @@ func (s *Service) handle(c *request.Call) {
 		return
 	}
 	ac := s.cfg.Held.Fenced(c, s.checkLeading)
-	if !c.Account.JetStream && c.Req.Verb != jsapi.VerbUnknown {
-		ac.Error(jsapi.NewError(jsapi.CodeNotEnabledForAccount))
-		return
-	}
-	// A new cluster is about to raise its feature level, so the client should retry instead of reporting an old server.
-	if s.cfg.Rules.CheckVerbLevel(c.Req.Verb) != nil && s.cfg.Open != nil && !s.cfg.Open() {
-		ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
-		return
-	}
-	if bad := s.cfg.Rules.Precheck(ac, 0); bad != nil {
+	if bad := s.precheck(c, ac); bad != nil {
 		ac.Error(bad)
 		return
 	}
@@ -124,6 +115,17 @@ func (s *Service) handle(c *request.Call) {
 	default:
 		RejectMissingStream(ac)
 	}
+}
+
+func (s *Service) precheck(c *request.Call, ac *api.Call) *jsapi.Error {
+	if !c.Account.JetStream && c.Req.Verb != jsapi.VerbUnknown {
+		return jsapi.NewError(jsapi.CodeNotEnabledForAccount)
+	}
+	// A new cluster is about to raise its feature level, so the client should retry instead of reporting an old server.
+	if s.cfg.Rules.CheckVerbLevel(c.Req.Verb) != nil && s.cfg.Open != nil && !s.cfg.Open() {
+		return jsapi.NewError(jsapi.CodeClusterNotAvail)
+	}
+	return s.cfg.Rules.Precheck(ac, 0)
 }
 
 func (s *Service) checkLeading() error {

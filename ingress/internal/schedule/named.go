@@ -87,7 +87,8 @@ func checkDefinition(req *jsapi.ScheduleRequest) *jsapi.Error {
 		case hasControl(value):
 			return badRequest("header %.64q contains a control character: remove it", name)
 		case name != jsapi.HdrTTL && strings.HasPrefix(strings.ToLower(name), "nats-"):
-			return badRequest("header %.64q: of the Nats- headers, the job of a schedule accepts only %s", name, jsapi.HdrTTL)
+			return badRequest("header %.64q: of the Nats- headers, the job of a schedule accepts only %s",
+				name, jsapi.HdrTTL)
 		}
 	}
 	return nil

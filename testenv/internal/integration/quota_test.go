@@ -76,7 +76,7 @@ func (c quotaCall) await(t *testing.T, nc *nats.Conn, wanted func(*quotaReply) b
 	poll.For(t, c.subject, func(ctx context.Context) error {
 		reply, err := c.send(ctx, nc)
 		if err == nil && !wanted(reply) {
-			err = fmt.Errorf("last reply %+v, %v", reply, reply.Error)
+			err = fmt.Errorf("last reply %+v, %s", reply, fmt.Sprint(reply.Error))
 		}
 		return err
 	})

@@ -48,7 +48,8 @@ func (r *Result) Err() error {
 
 // add checks one message, whose Deliveries are the sequences at which it was found.
 func (r *Result) add(number int, record *Record) {
-	found, violation := record.Deliveries, (*int)(nil)
+	found := record.Deliveries
+	var violation *int
 	if record.Sequence != 0 {
 		r.Acked++
 	}

@@ -114,7 +114,7 @@ func (l *Ledger) publish(ctx context.Context, send Sender) error {
 		switch {
 		case ctx.Err() != nil:
 			l.release(number)
-			return nil
+			return nil //nolint:nilerr // this is how the load is stopped
 		case err == nil:
 			number, first = l.nextNumber()
 		}
@@ -203,7 +203,7 @@ func (l *Ledger) Receive(m jetstream.Msg) int {
 func (l *Ledger) Work(m jetstream.Msg) {
 	number := l.Receive(m)
 	go func() {
-		ctx, cancel := context.WithTimeout(context.Background(), confirmTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), confirmTimeout) //nolint:forbidigo // a handler has none
 		defer cancel()
 		if m.DoubleAck(ctx) == nil && number >= 0 {
 			l.mu.Lock()

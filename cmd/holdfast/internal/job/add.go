@@ -131,11 +131,13 @@ func (c *addCmd) report(ctx context.Context, q *queue, job *enqueued) error {
 	}
 	natsclient.Line(q.Stderr, "%s Waiting for its result.", text)
 	wait := &waitCmd{
-		Job: natsclient.Value(fmt.Sprint(job.Seq)), Lookup: lookupFlags{BySeq: true}, Timeout: c.WaitTimeout, Result: !c.JSON,
+		Job: natsclient.Value(fmt.Sprint(job.Seq)), Lookup: lookupFlags{BySeq: true},
+		Timeout: c.WaitTimeout, Result: !c.JSON,
 	}
 	err := wait.awaitJob(ctx, q, q.Client)
 	if exit, ok := errors.AsType[*shell.ExitError](err); ok && exit.Code == exitTimeout {
-		return shell.Exit(exitTimeout, fmt.Errorf("job %d did not end within --wait-timeout; it stays in the queue", job.Seq))
+		return shell.Exit(exitTimeout,
+			fmt.Errorf("job %d did not end within --wait-timeout; it stays in the queue", job.Seq))
 	}
 	return err
 }

@@ -15,8 +15,11 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// priorities are the names that the client libraries use.
-var priorities = map[natsclient.Value]string{"low": "1", "normal": "4", "high": "7", "urgent": "9"}
+// priorityNumber translates the names that the client libraries use.
+func priorityNumber(priority natsclient.Value) string {
+	numbers := map[natsclient.Value]string{"low": "1", "normal": "4", "high": "7", "urgent": "9"}
+	return cmp.Or(numbers[priority], string(priority))
+}
 
 // headerLines returns the job's headers as the lines of a coalesced message.
 func (o *jobOptions) headerLines() (string, error) {
@@ -47,7 +50,7 @@ func (o *jobOptions) headerLines() (string, error) {
 func (o *jobOptions) flagHeaders() map[string]string {
 	headers := map[string]string{
 		jsapi.HdrJobDelay:     durationText(o.Delay),
-		jsapi.HdrJobPriority:  cmp.Or(priorities[o.Priority], string(o.Priority)),
+		jsapi.HdrJobPriority:  priorityNumber(o.Priority),
 		jsapi.HdrJobID:        string(o.ID),
 		jsapi.HdrJobUnique:    string(cmp.Or(o.Unique, o.Debounce)),
 		jsapi.HdrJobMaxDelay:  durationText(o.MaxDelay),
@@ -92,7 +95,8 @@ func (c *addCmd) subject(queue *jsapi.StreamConfig) (string, error) {
 	if position := queue.JobQueue().TenantToken; position > 0 && c.Subject == "" {
 		tenant, tokens := string(c.Options.Tenant), strings.Split(subject, ".")
 		if !jsapi.ValidLiteral(tenant) || strings.Contains(tenant, ".") {
-			return "", fmt.Errorf("%s has the tenant in its subjects; give --tenant, without dots, spaces or wildcards", c.Queue)
+			return "", fmt.Errorf("%s has the tenant in its subjects; give --tenant, without dots, spaces or wildcards",
+				c.Queue)
 		}
 		subject = strings.Join(slices.Insert(tokens, min(position-1, len(tokens)), tenant), ".")
 	}

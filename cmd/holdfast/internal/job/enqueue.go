@@ -96,7 +96,7 @@ func (e *enqueuer) send(ctx context.Context, payloads [][]byte, indexes []int) (
 	}}
 	for _, i := range indexes {
 		for _, field := range [][]byte{[]byte(e.headers), payloads[i]} {
-			m.Data = binary.BigEndian.AppendUint32(m.Data, uint32(len(field))) //nolint:gosec // at most maxCoalescedLen
+			m.Data = binary.BigEndian.AppendUint32(m.Data, uint32(len(field)))
 			m.Data = append(m.Data, field...)
 		}
 	}

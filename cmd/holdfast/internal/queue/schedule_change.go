@@ -44,8 +44,8 @@ func (r *scheduleRunCmd) Run(p *natsclient.Process) error {
 	req := jsapi.ScheduleRequest{Action: jsapi.ScheduleRun}
 	return r.Ref.change(p, &req, func(reply *jsapi.ScheduleResponse) (string, error) {
 		if !reply.Changed {
-			return "", fmt.Errorf(`nothing was enqueued, because job %d of the schedule is still stored; "holdfast job info `+
-				`%s %[1]d" says why`, reply.Seq, r.Ref.Queue)
+			return "", fmt.Errorf(`nothing was enqueued, because job %d of the schedule is still stored; `+
+				`"holdfast job info %s %[1]d" says why`, reply.Seq, r.Ref.Queue)
 		}
 		return fmt.Sprintf("has enqueued job %d", reply.Seq), nil
 	})

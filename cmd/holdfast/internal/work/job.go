@@ -77,11 +77,12 @@ func (r *runner) handle(ctx context.Context, job *worker.Job) ([]byte, error) {
 func (r *runner) run(ctx context.Context, job *worker.Job, out *output) (summary string, err error) {
 	asking, stopAsking := context.WithCancel(ctx)
 	defer stopAsking()
-	p, err := startProcess(&r.supervisors, r.argv, environment(job), job.Data, []func(io.Reader){
+	readers := []func(io.Reader){
 		out.readResult,
 		func(stderr io.Reader) { out.readError(io.TeeReader(stderr, r.stderr)) },
 		func(control io.Reader) { out.readControl(asking, control) },
-	}, &out.answers)
+	}
+	p, err := startProcess(&r.supervisors, r.argv, environment(job), descriptors{job.Data, readers, &out.answers})
 	if err != nil {
 		return r.notStarted(err)
 	}

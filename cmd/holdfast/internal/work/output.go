@@ -20,9 +20,10 @@ const maxControlLine = 4096
 // output is the bounded part of what a process has written. Each read method runs on its own goroutine until the end of
 // its pipe, and has its own fields. A read error means that the pipe was closed after the process had been stopped.
 type output struct {
+	steps
+
 	job  *worker.Job
 	warn func(text string)
-	steps
 
 	result          []byte // with one byte too many if it must be cut
 	resultSize      int64  // of the whole output; 0 for a reply
@@ -82,35 +83,42 @@ func (o *output) readControl(ctx context.Context, r io.Reader) {
 		if len(start) == maxControlLine && strings.HasPrefix(line, "wait ") {
 			o.badLine = cmp.Or(o.badLine, errors.New(`descriptor 3: a "wait" line is too long; write one for each batch`))
 		}
-		switch verb, arg, _ := strings.Cut(line, " "); verb {
-		case "":
-		case "progress":
-			if len(o.batches) > 0 {
-				o.step = arg
-			} else if err := o.setProgress(arg); err != nil && !warned {
-				o.warn(err.Error())
-				warned = true
-			}
-		case "snooze":
-			o.setSnooze(strings.TrimSpace(arg))
-		case "wait":
-			o.addBatches(arg)
-		case "checkpoint":
-			o.checkpoint(ctx, arg)
-		case "sync":
-			o.sync()
-		case "signal":
-			o.signal(ctx, strings.TrimSpace(arg))
-		case "await":
-			o.setAwait(arg)
-		default:
-			o.badLine = cmp.Or(o.badLine, fmt.Errorf(
-				"descriptor 3: %.80q starts with none of progress, snooze, wait, checkpoint, sync, signal and await", line))
+		if err := o.actOnLine(ctx, line); err != nil && !warned {
+			o.warn(err.Error())
+			warned = true
 		}
 		if o.suspensions() > 1 {
 			o.badLine = cmp.Or(o.badLine, errors.New(`descriptor 3: give only one of "snooze", "wait" and "await"`))
 		}
 	}
+}
+
+// actOnLine acts on one line of descriptor 3. Its error deserves only a warning.
+func (o *output) actOnLine(ctx context.Context, line string) error {
+	switch verb, arg, _ := strings.Cut(line, " "); verb {
+	case "":
+	case "progress":
+		if len(o.batches) == 0 {
+			return o.setProgress(arg)
+		}
+		o.step = arg
+	case "snooze":
+		o.setSnooze(strings.TrimSpace(arg))
+	case "wait":
+		o.addBatches(arg)
+	case "checkpoint":
+		o.checkpoint(ctx, arg)
+	case "sync":
+		o.sync()
+	case "signal":
+		o.signal(ctx, strings.TrimSpace(arg))
+	case "await":
+		o.setAwait(arg)
+	default:
+		o.badLine = cmp.Or(o.badLine, fmt.Errorf(
+			"descriptor 3: %.80q starts with none of progress, snooze, wait, checkpoint, sync, signal and await", line))
+	}
+	return nil
 }
 
 // readLine returns the start of the next line. Of a checkpoint, it returns enough to tell whether that is too long.

@@ -24,12 +24,15 @@ type process struct {
 	drained chan struct{} // closed when its output has ended
 }
 
-// startProcess starts a process with input on descriptor 0, and one reader for each of the descriptors from 1 on. Before
-// the readers start, it sets answers to a writer for the next descriptor.
-func startProcess(
-	pool *supervisor.Pool, argv, env []string, input []byte, readers []func(io.Reader), answers *io.Writer,
-) (*process, error) {
-	p := &process{drained: make(chan struct{})}
+// descriptors are the ends of a process's pipes.
+type descriptors struct {
+	input   []byte            // descriptor 0
+	readers []func(io.Reader) // from 1 on
+	answers *io.Writer        // is set to a writer for the next one before the readers start
+}
+
+func startProcess(pool *supervisor.Pool, argv, env []string, d descriptors) (*process, error) {
+	p, readers := &process{drained: make(chan struct{})}, d.readers
 	var theirs []*os.File
 	defer func() { closeAll(theirs) }()
 	for fd := range len(readers) + 2 {
@@ -49,10 +52,10 @@ func startProcess(
 		return nil, err
 	}
 	go func() {
-		_, _ = p.pipes[0].Write(input) // the process need not read it
+		_, _ = p.pipes[0].Write(d.input) // the process need not read it
 		closeAll(p.pipes[:1])
 	}()
-	*answers = p.pipes[len(readers)+1]
+	*d.answers = p.pipes[len(readers)+1]
 	var reading sync.WaitGroup
 	for i, read := range readers {
 		reading.Go(func() { read(p.pipes[i+1]) })

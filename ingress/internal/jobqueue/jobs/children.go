@@ -36,7 +36,9 @@ func (h *headers) lease(tenant Name) *Lease {
 	if !ok || ack.StreamSeq == 0 || ack.StreamSeq == jsapi.NoSequence {
 		return nil
 	}
-	return &Lease{Queue: ack.Stream, Consumer: ack.Consumer, Seq: ack.StreamSeq, ConsumerSeq: ack.ConsumerSeq, Tenant: tenant}
+	return &Lease{
+		Queue: ack.Stream, Consumer: ack.Consumer, Seq: ack.StreamSeq, ConsumerSeq: ack.ConsumerSeq, Tenant: tenant,
+	}
 }
 
 // place returns the valid position of a job.
@@ -69,7 +71,10 @@ func (r Rules) checkFlow(h *headers) string {
 		needs  string
 		hasAll bool
 	}{
-		{jsapi.HdrJobParent, h.parent, h.lease(Name{}) != nil, "a queue with history (" + jsapi.MetaHistory + ")", r.History},
+		{
+			jsapi.HdrJobParent, h.parent, h.lease(Name{}) != nil,
+			"a queue with history (" + jsapi.MetaHistory + ")", r.History,
+		},
 		{jsapi.HdrJobPosition, h.position, placed, jsapi.HdrJobBatch, h.batch != nil},
 		{jsapi.HdrJobEmpty, h.empty, h.awaitsEmpty(), jsapi.HdrJobAfter, h.after != nil},
 		{jsapi.HdrJobReuseID, h.reuseID, string(h.reuseID) == "true", jsapi.HdrJobID, h.id != nil},

@@ -269,6 +269,8 @@ func (h *headers) set(name, value []byte) {
 }
 
 // field returns where the value of a header goes, or nil for an unknown header.
+//
+//nolint:cyclop // one case per header
 func (h *headers) field(name []byte) *[]byte {
 	is := func(header string) bool { return len(name) == len(header) && bytes.EqualFold(name, []byte(header)) }
 	switch {

@@ -4,11 +4,12 @@ import "math"
 
 // keyRow is the value of a key row.
 type keyRow struct {
+	urgency
+
 	// owner is the job that is in a lane, is parked or has the lease. The jobs in the chain have higher sequences,
 	// unless they were indexed during its lease.
 	owner   uint64
 	waiting uint64 // the length of the chain
-	urgency
 }
 
 // keyRow reads the row of a key. A purge deletes that row even if a lease still holds the key.
@@ -21,7 +22,7 @@ func (s *Scheduler) keyRow(key Name) (keyRow, bool) {
 		return keyRow{}, false
 	}
 	d := decoder{rest: value}
-	row := keyRow{d.number(), d.number(), d.urgency()}
+	row := keyRow{owner: d.number(), waiting: d.number(), urgency: d.urgency()}
 	return row, s.decoded(&d, "key")
 }
 

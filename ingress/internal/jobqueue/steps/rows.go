@@ -3,6 +3,7 @@ package steps
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -30,7 +31,7 @@ type Blob struct {
 	Key  []byte
 }
 
-func (b Blob) partKey(i int) []byte { return append(b.Key[:len(b.Key):len(b.Key)], byte(i)) }
+func (b Blob) partKey(i int) []byte { return append(slices.Clip(b.Key), byte(i)) }
 
 // Get returns a copy of the value.
 func (b Blob) Get() (value []byte) {

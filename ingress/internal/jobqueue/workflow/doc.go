@@ -39,8 +39,8 @@
 // a dead letter.
 //
 // A batch links to its members and waiters until it is forgotten, also to those that have ended. Work that follows these
-// links is a task: to decide waits, to cancel members, or to delete results or links. Tasks take turns, and are stored with their
-// position, so the next leader continues them.
+// links is a task: to decide waits, to cancel members, or to delete results or links. Tasks take turns, and are stored
+// with their position, so the next leader continues them.
 //
 // # Cost
 //

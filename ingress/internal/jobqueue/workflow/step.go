@@ -101,6 +101,8 @@ func (s *Set) mayForget(limit int64) bool {
 }
 
 // work advances a task within a budget, and returns the rest of that.
+//
+//nolint:cyclop // one case per kind of task
 func (s *Set) work(t *task, budget int, now int64, apply Apply) (left int, finished bool) {
 	if t.kind == taskDecideOne {
 		if !s.decide(t.from, now, apply) {
