@@ -164,7 +164,7 @@ linters:
       # The harness starts processes and files of its own.
       - path: ^testenv/
         linters: [gosec]
-      - path: cmd/.*/main\.go|^docs/examples/
+      - path: cmd/.*/main\.go|^docs/examples/|^testenv/clients/(programs/.*/main|suite/cluster_test)\.go
         linters: [forbidigo]
       - path: ^cmd/
         text: zap\.

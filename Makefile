@@ -206,6 +206,7 @@ check-libraries: $(JS_MODULES) clients-python ## types, linters and unit tests o
 	cd clients/python && ruff check && ruff format --diff && mypy && pytest -q
 	cd docs/examples/python && ruff check --no-cache && ruff format --no-cache --diff && \
 	  MYPYPATH=../../../clients/python/src mypy --strict --cache-dir $(VENV)/mypy .
+	ruff check --no-cache --config clients/python/pyproject.toml testenv/clients/*.py
 
 libraries: bin/holdfast packages ## the shared suite with every client library (LANGUAGES=go,js; ARGS="-run Map")
 	PYTHON=$(VENV)/bin/python $(IN_MEMORY) go test -C testenv/clients -count=1 -parallel 8 -timeout 20m $(ARGS) ./suite
@@ -213,10 +214,17 @@ libraries: bin/holdfast packages ## the shared suite with every client library (
 CI_STAGES += clients
 SOAK_STAGES += soak-clients
 .PHONY: clients clients-python soak-clients
-clients: bin/holdfast testenv/clients/node_modules/.package-lock.json packages ## the nats CLI, nats.js, the manual's examples, Celery and Django against the binary (ARGS="-run CLI")
+# Django needs Python 3.12 or later. Without one on PATH, it comes from conda-forge.
+CONDA_PYTHON := $(CURDIR)/.cache/python/bin/python
+DJANGO_PYTHON ?= $(shell python3 -c 'import sys; assert sys.version_info >= (3, 12); print(sys.executable)' 2>/dev/null \
+  || echo $(CONDA_PYTHON))
+$(CONDA_PYTHON):
+	@command -v micromamba >/dev/null || { echo "make: set DJANGO_PYTHON to Python 3.12 or later, or install micromamba" >&2; exit 2; }
+	micromamba create --quiet --yes --prefix $(CURDIR)/.cache/python --channel conda-forge python=3.13
+clients: bin/holdfast testenv/clients/node_modules/.package-lock.json packages $(filter $(CONDA_PYTHON),$(DJANGO_PYTHON)) ## the nats CLI, nats.js, the manual's examples, Celery and Django against the binary (ARGS="-run CLI")
 	go build -C testenv/clients -o $(CURDIR)/bin/nats github.com/nats-io/natscli/nats
 	go build -C testenv/clients -o $(CURDIR)/bin/prometheus-nats-exporter github.com/nats-io/prometheus-nats-exporter
-	cd testenv/clients && npm run --silent check && PYTHON=$(VENV)/bin/python \
+	cd testenv/clients && npm run --silent check && PYTHON=$(VENV)/bin/python DJANGO_PYTHON=$(DJANGO_PYTHON) \
 	  go test -count=1 -parallel $(if $(SOAK),1,4) -timeout 20m $(ARGS) .
 clients-python: $(VENV)/installed ## install the Python packages of the tests (needs Python 3.11 and PyPI)
 $(VENV)/installed: testenv/clients/requirements.txt

@@ -156,7 +156,7 @@ func testLeaderKill(t *testing.T, c cluster) {
 		attempt, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		if _, err := kv.Get(attempt, "expiring"); !errors.Is(err, jetstream.ErrKeyNotFound) {
-			return fmt.Errorf("the key has not expired (get: %v)", err)
+			return fmt.Errorf("the key has not expired (get: %s)", fmt.Sprint(err))
 		}
 		return nil
 	}))

@@ -182,7 +182,8 @@ func TestOutboxRowsThatAreHiddenOrKept(t *testing.T) {
 	x := startOutboxTest(t, 1)
 	x.exec("CREATE ROLE relay LOGIN PASSWORD 'relay'; GRANT SELECT, UPDATE, DELETE ON " + outboxSQL + " TO relay; " +
 		"ALTER ROLE relay SET synchronous_commit = off; ALTER TABLE " + outboxSQL + " ENABLE ROW LEVEL SECURITY")
-	url := "postgres://relay:relay" + x.db.URL()[strings.Index(x.db.URL(), "@"):]
+	_, server, _ := strings.Cut(x.db.URL(), "@")
+	url := "postgres://relay:relay@" + server
 	x.insert("q.a", "null", "first")
 	x.wantStartError(url, "row-level security")
 	for i, policy := range []string{

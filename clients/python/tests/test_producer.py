@@ -95,9 +95,9 @@ async def test_a_user_who_may_only_publish_outlasts_an_election(server: Scripted
 
 
 @scripted
-async def test_a_new_cluster_is_not_too_old(server: Scripted) -> None:
+async def test_a_declare_waits_for_a_new_cluster(server: Scripted) -> None:
     declared = _io.spawn(server.producer.endpoint.declare())
-    text = "JOB.DECLARE needs cluster feature level 11, but the cluster is at level 1: upgrade every node"
-    (await server.requests.get()).reply.set_result({"error": {"err_code": 10003, "description": text}})
+    text = "JetStream system temporarily unavailable"
+    (await server.requests.get()).reply.set_result({"error": {"err_code": 10008, "description": text}})
     (await server.requests.get()).reply.set_result({"subjects": ["q.>"]})
     assert (await declared).subjects == ["q.>"]

@@ -30,7 +30,7 @@ func check(t *testing.T, err error) {
 func TestVendoredChartLibraryEqualsItsPackage(t *testing.T) {
 	t.Parallel()
 	for _, file := range []string{"LICENSE", "dist/uPlot.esm.js", "dist/uPlot.min.css"} {
-		want, err := os.ReadFile(filepath.Join("../node_modules/uplot", file))
+		want, err := os.ReadFile(filepath.Join("..", "node_modules", "uplot", file))
 		check(t, err)
 		got, err := os.ReadFile(filepath.Join(webDir, "uplot", filepath.Base(file)))
 		if check(t, err); !bytes.Equal(got, want) {

@@ -17,8 +17,9 @@ const hourMS = 3_600_000
 func TestEveryProducerWithEveryWorker(t *testing.T) {
 	t.Parallel()
 	values := list{
-		"héllo, 世界 🎉 \u2028 \"quoted\" <b> \r\n\x00", nil, "", false, -1.5, 1 << 52, list{},
-		object{"a": list{1, nil, object{"ü": object{}}}}, strings.Repeat("é", 10_000),
+		"héllo, 世界 🎉 \u2028 \"quoted\" <b> \r\n\x00", nil, "", false, -1.5, 1 << 52, strings.Repeat("é", 10_000),
+		list{},
+		object{"a": list{1, nil, object{"ü": object{}}}},
 	}
 	base := newQueue(t)
 	var producers []*program
@@ -198,9 +199,9 @@ func TestLeaderKillDuringEnqueues(t *testing.T) {
 	c := startCluster(t, 3)
 	type producer struct {
 		queue
-		p       *program
-		result  call
-		calls   []call
+		p      *program
+		result call
+		calls  []call
 	}
 	var producers []*producer
 	for _, l := range languages {

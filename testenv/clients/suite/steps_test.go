@@ -203,7 +203,7 @@ func playOrder(p *program) (executed int) {
 		{"map", object{"name": "labels", "task": "echo", "items": arguments(3)}},
 	}
 nextRun:
-	for range len(commands) {
+	for range commands {
 		r := p.attempt(1)
 		var values []json.RawMessage
 		for _, c := range commands {

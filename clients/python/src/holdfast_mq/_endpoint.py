@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import itertools
 import json
-import re
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -75,7 +74,7 @@ class Endpoint:
     def error(self, error: dict[str, Any]) -> HoldfastError | Unavailable:
         """Return the exception for an error of the server."""
         code, text = error.get("err_code", 0), error.get("description", "")
-        if code in TRANSIENT or re.search("is at level [01]:", text):  # a new cluster raises its level as it starts
+        if code in TRANSIENT:
             return Unavailable(text)
         unknown_header = "Holdfast-Jobs" in text and not text.startswith("coalesced message")
         if unknown_header or any(t in text for t in ("feature level", "not supported by this version", "unknown field")):

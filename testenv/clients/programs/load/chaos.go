@@ -30,7 +30,7 @@ var (
 
 // report writes an event in one call, so that the lines of processes that append to one file are in the order of time.
 func report(event, job, step string, value any) {
-	fmt.Fprintln(os.Stdout, "event", event, job, step, value)
+	_, _ = fmt.Fprintln(os.Stdout, "event", event, job, step, value)
 }
 
 // produce enqueues until ctx ends, and then completes the calls and signals that are under way.
