@@ -163,7 +163,8 @@ func (c *Controller) observeGroup(
 		v.Leads = time.Since(c.leadingSince)
 	}
 	var err error
-	if v.Elsewhere, err = c.streamGroupMembers(layout); err != nil {
+	// A graceful shutdown closes the store before it stops the controller.
+	if v.Elsewhere, err = c.streamGroupMembers(layout); err != nil && !errors.Is(err, record.ErrClosed) {
 		c.log.Warn("membership change is waiting: cannot read the members of the groups", zap.Error(err))
 	}
 	return v, err == nil
