@@ -100,7 +100,10 @@ func TestJobInfoExplainsEveryState(t *testing.T) {
 	j.job(shell.ExitOK, "ls Q", "1 running q.a first acme k 4 1/2 worker mailer-1", "key held by job 1")
 	j.job(shell.ExitFailed, "run Q 1", "Job 1 was not rescheduled")
 
-	j.reply(lease, "-NAK smtp timeout")
+	j.reply(lease, "-NAK smtp timeout\nat connect")
+	if got := j.job(shell.ExitOK, "ls Q", "nak: smtp timeout"); strings.Contains(got, "at connect") {
+		t.Errorf("the list shows a stack:\n%s", got)
+	}
 	j.job(shell.ExitOK, "info Q 1", "State delayed", "waits for a retry", "holdfast job run Q 1", "nak: smtp timeout")
 	j.job(shell.ExitOK, "run Q first", "Job 1 is ready")
 	j.reply(j.take(), "-NAK mailbox full")
@@ -310,9 +313,6 @@ func TestJobInfoShowsStepsAndSignalEndsAWait(t *testing.T) {
 	j.reply(j.take(), "+TERM no label\nat print")
 	j.await("Q", "1 in Q_DEAD")
 	j.job(shell.ExitOK, "info Q 1", "Step charge", `Signal packed: "T1"`, "term: no label at print")
-	if got := j.job(shell.ExitOK, "ls Q --state dead", "term: no label"); strings.Contains(got, "at print") {
-		t.Errorf("the list shows a stack:\n%s", got)
-	}
 	j.job(shell.ExitFailed, "signal Q 1 other", "has ended as dead")
 	j.want(shell.ExitOK, "redrive Q --restart")
 	j.job(shell.ExitOK, "signal Q 1 packed 18", "Job 2 has the signal")
