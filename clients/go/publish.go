@@ -15,7 +15,10 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-const mayBeStored = "the job may be stored"
+const (
+	mayBeStored = "the job may be stored"
+	lastTry     = 250 * time.Millisecond
+)
 
 // A publisher is the backend of a client with a server.
 type publisher struct {
@@ -195,7 +198,8 @@ func (p *publisher) try(queue string, m *message, deadline time.Time) (*enqueueR
 		return nil, err
 	}
 	encoded, count := m.encode()
-	answer, err := p.request(context.Background(), encoded, min(answerTimeout, time.Until(deadline)))
+	// A last try without time for its answer would leave open whether the job is stored.
+	answer, err := p.request(context.Background(), encoded, min(answerTimeout, max(time.Until(deadline), lastTry)))
 	m.mayBeStored = m.mayBeStored || !errors.Is(err, nats.ErrNoResponders) && !errors.Is(err, errDisconnected)
 	_, answered := p.answered.Load(queue)
 	// Any subscriber, such as "nats sub '>'", turns "no responders" into a timeout.

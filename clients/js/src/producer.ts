@@ -5,8 +5,6 @@ import type { Transport } from "./transport.js";
 import { encodeFields, fieldBound, HEADER_ROOM, MAX_ENTRIES } from "./wire.js";
 
 const MAX_IN_FLIGHT = 4;
-/** How long a user who may not create a queue waits for it, because its worker may be starting at the same time. */
-const CREATION_TIME = 3000;
 
 export interface Receipt {
   seq: number;
@@ -145,7 +143,8 @@ export class Producer {
     const data = encodeFields(fields);
     const headers = { "Holdfast-Jobs": String(entries.length), "Nats-Msg-Id": crypto.randomUUID() };
     let detail = "earlier jobs were not confirmed";
-    let declared: { at: number; denied: HoldfastError | undefined } | undefined;
+    let declared: { denied: HoldfastError | undefined } | undefined;
+    let mayBeStored = false;
     for (let left = performance.now() < retry.deadline; left; left = await retry.again()) {
       const reply = await this.queue.transport.request({ subject, data, headers, timeout: retry.timeout });
       if (reply.failure === "too_large") {
@@ -155,12 +154,11 @@ export class Producer {
       }
       if (reply.failure) {
         detail = reply.detail;
-        if (reply.failure !== "no_responders") continue;
-        declared ??= { at: performance.now(), denied: await this.#declare(subject, retry) };
-        // A queue that has stored jobs exists, so its leader is probably changing.
-        if (declared.denied && !this.#hasStored && performance.now() - declared.at > CREATION_TIME) throw declared.denied;
+        if (reply.failure === "no_responders") declared ??= { denied: await this.#declare(subject, retry) };
+        else mayBeStored = true;
         continue;
       }
+      mayBeStored = true;
       const answer = parseReply<Answer>(reply.data, subject);
       if (answer.seqs) {
         this.#hasStored = true;
@@ -173,7 +171,8 @@ export class Producer {
       if (!isTransient(answer.error)) throw toError(answer.error, this.queue.name);
       detail = answer.error.description;
     }
-    throw this.#unconfirmed(detail);
+    // To a user who may only publish, an election looks like a missing queue until the time is up.
+    throw declared?.denied && !mayBeStored && !this.#hasStored ? declared.denied : this.#unconfirmed(detail);
   }
 
   /** Creates the queue after nothing has answered on its subject. It returns an error if this user may not. */
@@ -187,7 +186,7 @@ export class Producer {
       if (error.code === "unconfirmed" || (error.code === "rejected" && this.#hasStored)) return;
       if (error.code !== "permission") throw error;
       const message = `no queue takes ${subject}; run "holdfast queue add ${name}", or let the library create it`;
-      return new HoldfastError("permission", `${message} (${error.message})`);
+      return new HoldfastError("no_queue", `${message} (${error.message})`);
     }
     const { subjects = [], tenant_token: tenantToken = 0 } = declared;
     if (subjects.some((filter) => matches(filter, subject))) return;

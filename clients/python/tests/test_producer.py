@@ -6,8 +6,6 @@ from collections.abc import Awaitable, Callable
 from types import SimpleNamespace
 from typing import Any
 
-import pytest
-
 from holdfast_mq import _io, _wire
 from holdfast_mq._connection import Connection, NoResponders, Settings, Unavailable
 from holdfast_mq._endpoint import Endpoint
@@ -76,20 +74,10 @@ async def test_a_repeat_keeps_its_id_and_a_key_stays_in_order(server: Scripted) 
 
 @scripted
 async def test_a_user_who_may_only_publish_outlasts_an_election(server: Scripted) -> None:
-    async def deny_declare() -> None:
-        (await server.requests.get()).reply.set_exception(NoResponders())
-        (await server.requests.get()).reply.set_exception(PermissionDeniedError("denied"))
-
-    call = server.enqueue(1)
-    await deny_declare()
-    with pytest.raises(PermissionDeniedError, match="holdfast queue add Q"):
-        raise (await call)[0]
-
-    call = server.enqueue(2)
-    await server.store()
-    await call
     call = server.enqueue(3)
-    await deny_declare()
+    (await server.requests.get()).reply.set_exception(NoResponders())
+    (await server.requests.get()).reply.set_exception(PermissionDeniedError("denied"))
+    (await server.requests.get()).reply.set_exception(NoResponders())
     await server.store()
     assert await call == [Stored(3, False)]
 

@@ -80,9 +80,11 @@ func TestProductionRecipe(t *testing.T) {
 		}
 		producer, caller, worker := as("producer"), as("caller"), as("worker")
 
-		// The worker's user declares the queue, so the others wait for it.
+		// Only the worker's user may declare the queue. The others wait for it, as they would for a new leader.
+		producer.tryEnqueue("echo", 1, nil).fails("no_queue", "holdfast queue add EMAILS")
+		waiting := caller.tryEnqueue("remote", nil, nil)
 		worker.work()
-		j := caller.enqueue("remote", nil, nil)
+		j := waiting.job()
 		j.send("signal", object{"name": "approved", "value": true}).ok()
 		r := worker.attempt(1)
 		r.runStep("render", "<p>")

@@ -147,6 +147,7 @@ class Producer:
         connection, deadline = self.endpoint.connection, entries[-1].deadline
         body = b"".join([entry.data for entry in entries])
         headers = {_wire.COUNT: str(len(entries)), "Nats-Msg-Id": secrets.token_urlsafe(16)}
+        denied = None
         for tries in itertools.count():
             try:
                 await connection.ready(deadline - time.monotonic())
@@ -163,30 +164,32 @@ class Producer:
                 return reply
             except Unavailable as problem:
                 # A subscriber to the subject suppresses "no responders", so a missing queue may also cause a timeout.
-                if isinstance(problem, NoResponders) or (not self._queue_exists and tries == 1):
-                    await self._declare(subject, deadline, problem)
-                await _pause(tries, deadline, problem)
+                untaken = isinstance(problem, NoResponders)
+                if not denied and (untaken or (not self._queue_exists and tries == 1)):
+                    denied = await self._declare(subject, deadline, problem)
+                # To a user who may only publish, an election looks like a missing queue until the time is up.
+                await _pause(tries, deadline, denied if denied and untaken and not self._queue_exists else problem)
         return None
 
-    async def _declare(self, subject: str, deadline: float, problem: Unavailable) -> None:
+    async def _declare(self, subject: str, deadline: float, problem: Unavailable) -> NoQueueError | None:
+        """Create the queue. Return an error if this user may not."""
         name = self.endpoint.name
         try:
             layout = await self.endpoint.declare(deadline=deadline)
         except UnconfirmedError:
             raise problem from None
         except PermissionDeniedError as error:
-            if self._queue_exists or not isinstance(problem, NoResponders):
-                return  # a user who may only publish waits for the next leader
             remedy = f"create the queue with `holdfast queue add {name}`"
-            raise PermissionDeniedError(f"no queue takes {subject}: {remedy}. Declaring it failed: {error}") from None
+            return NoQueueError(f"no queue takes {subject}: {remedy}. Declaring it failed: {error}")
         if not any(_wire.matches(pattern, subject) for pattern in layout.subjects):
             if subject.count(".") < (self.endpoint.tenant_token or 0):
                 raise NoQueueError(f"{name} does not take {subject}: give the job a tenant")
             subjects = ",".join([*layout.subjects, f"{name.lower()}.>"])
             raise NoQueueError(f"{name} does not take {subject}: run `holdfast queue edit {name} --subjects '{subjects}'`")
+        return None
 
 
-async def _pause(tries: int, deadline: float, problem: Unavailable) -> None:
+async def _pause(tries: int, deadline: float, problem: Exception) -> None:
     await asyncio.sleep(min(backoff(tries), deadline - time.monotonic()))
     if time.monotonic() >= deadline:
         raise problem
