@@ -206,7 +206,7 @@ check-libraries: $(JS_MODULES) clients-python ## types, linters and unit tests o
 	cd clients/python && ruff check && ruff format --diff && mypy && pytest -q
 	cd docs/examples/python && ruff check --no-cache && ruff format --no-cache --diff && \
 	  MYPYPATH=../../../clients/python/src mypy --strict --cache-dir $(VENV)/mypy .
-	ruff check --no-cache --config clients/python/pyproject.toml testenv/clients/*.py
+	cd clients/python && ruff check ../../testenv/clients/*.py --config pyproject.toml
 
 libraries: bin/holdfast packages ## the shared suite with every client library (LANGUAGES=go,js; ARGS="-run Map")
 	PYTHON=$(VENV)/bin/python $(IN_MEMORY) go test -C testenv/clients -count=1 -parallel 8 -timeout 20m $(ARGS) ./suite
