@@ -1,5 +1,7 @@
 // Lets a run notice that it is inside a step's function, also after an await. Only for Node.
-import { AsyncLocalStorage } from "node:async_hooks";
 import { platform } from "./client.js";
 
-platform.stepScope = new AsyncLocalStorage<object>();
+// A static import would become a require call, which fails in an ES module bundle. Node has this function from 20.16 on.
+const hooks = process.getBuiltinModule?.("node:async_hooks");
+if (hooks) platform.stepScope = new hooks.AsyncLocalStorage();
+else void import("node:async_hooks").then(({ AsyncLocalStorage }) => (platform.stepScope = new AsyncLocalStorage()));
