@@ -285,7 +285,7 @@ vuln: ## known vulnerabilities (needs the vulnerability database; not part of ci
 	$(TOOL) govulncheck ./...
 
 ci: ## everything a change must pass; fixed seeds (STAGES="lint test")
-	@MAKE='$(MAKE)' .ci/stages ci $(or $(STAGES),$(CI_STAGES))
+	@MAKE='$(MAKE)' BACKGROUND='lint apidiff' .ci/stages ci $(or $(STAGES),$(CI_STAGES))
 
 soak: ## the long and the random checks (STAGES="fuzz race"; sizes: docs/contributing/testing.md)
 	@MAKE='$(MAKE)' .ci/stages soak $(or $(STAGES),$(SOAK_STAGES))
