@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -93,6 +94,16 @@ func leaderOf(t *testing.T, c *process.Cluster) *process.Node {
 	leader, err := c.Leader(bounded(t), streamGroup)
 	check(t, err)
 	return leader
+}
+
+// freeze stops a child process. The signal alone would leave its threads running for a moment.
+func freeze(t *testing.T, pid int) {
+	t.Helper()
+	check(t, syscall.Kill(pid, syscall.SIGSTOP))
+	var status syscall.WaitStatus
+	_, err := syscall.Wait4(pid, &status, syscall.WUNTRACED, nil)
+	check(t, err)
+	equal(t, "the process has stopped", status.Stopped(), true)
 }
 
 // A queue is a name that no other scenario uses, and an operator's view of it that depends on no library.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -321,7 +320,7 @@ func TestEnqueueWithoutAnAnswer(t *testing.T) {
 		p.enqueue("echo", "before", nil)
 		programs = append(programs, p)
 	}
-	check(t, syscall.Kill(c.Nodes[0].PID(), syscall.SIGSTOP))
+	freeze(t, c.Nodes[0].PID())
 	var calls []call
 	for _, p := range programs {
 		calls = append(calls, p.tryEnqueue("echo", "unanswered", nil))

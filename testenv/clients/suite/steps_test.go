@@ -56,7 +56,7 @@ func TestSavedStepsNeverRepeat(t *testing.T) {
 	replaceWorkers()
 	var stale []run
 	each(func(o *order) {
-		o.worker.signal(syscall.SIGSTOP)
+		freeze(t, o.worker.cmd.Process.Pid)
 		stale = append(stale, o.run)
 	})
 	replaceWorkers()
