@@ -90,7 +90,7 @@ func TestDjangoGuide(t *testing.T) {
 		blocks[block[1]] = block[2]
 	}
 	succeed(t, p.tool(t, "django-admin", "startproject", "shop", "."))
-	generated, err := os.ReadFile(filepath.Join(p.dir, "shop/settings.py"))
+	generated, err := os.ReadFile(filepath.Join(p.dir, "shop", "settings.py"))
 	check(t, err)
 	settings := string(generated) + blocks["shop/settings.py"]
 	p.write(t, "shop/settings.py", settings)
