@@ -170,7 +170,7 @@ linters:
         text: zap\.
         linters: [forbidigo]
       # Applications use the standard library's logger, and declare their tasks as variables.
-      - path: ^(clients|docs/examples|testenv/clients)/
+      - path: ^(clients|docs/examples|testenv/clients|testenv/bench/peerbench)/
         text: import 'log
         linters: [depguard]
       - path: ^(docs/examples|testenv/clients)/

@@ -91,7 +91,7 @@ func (s *holdfastSystem) work(ctx context.Context, handlers int, handle func(str
 	var running sync.WaitGroup
 	running.Go(func() {
 		if err := s.client.Work(ctx, holdfast.Worker{Concurrency: handlers}, handler); err != nil {
-			log.Fatal(err) //nolint:forbidigo,revive // the main goroutine waits for jobs that will not run
+			log.Fatal(err) // the main goroutine waits for jobs that will not run
 		}
 	})
 	return func() error {
