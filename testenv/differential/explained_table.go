@@ -151,6 +151,12 @@ var explanations = []explanation{
 		optional: true,
 	},
 	{
+		name:     "pull of a deleted stream",
+		reason:   "JetStream queues the status that ends a pull in the stream, and may stop the stream before it is sent",
+		match:    statusLostWithStream,
+		optional: true,
+	},
+	{
 		name:   "sampling that was switched off",
 		reason: "JetStream goes on to sample when an update takes sample_freq away",
 		match:  stillSampled,

@@ -75,6 +75,13 @@ func TestExplained(t *testing.T) {
 			"",
 		},
 
+		{
+			Diff{What: "inbox of step 7", Want: absent, Got: "409 Consumer Deleted"},
+			Op{Subject: api("STREAM.DELETE", "S")},
+			"pull of a deleted stream",
+		},
+		{Diff{What: "inbox of step 7", Want: "409 Consumer Deleted", Got: absent}, Op{Subject: api("STREAM.DELETE", "S")}, ""},
+
 		{Diff{What: term, Want: "a", Got: absent}, Op{Body: "+TERM"}, "repeated term"},
 		{Diff{What: term, Want: absent, Got: "a"}, Op{Body: "+TERM"}, ""},
 		{Diff{What: term, Want: "a", Got: absent}, Op{Body: "+ACK"}, ""},

@@ -138,3 +138,9 @@ func resetWithoutStream(_ *runner, d *Diff, op *Op) bool {
 	return d.Path == "message 1" && d.Want == absent && strings.HasPrefix(op.Subject, apiPrefix+"CONSUMER.RESET.") &&
 		strings.Contains(d.Got, `"err_code":10059`)
 }
+
+// statusLostWithStream matches the status of a waiting pull that JetStream has dropped while it deleted the stream.
+func statusLostWithStream(_ *runner, d *Diff, op *Op) bool {
+	return d.Want == absent && strings.HasPrefix(op.Subject, apiPrefix+"STREAM.DELETE.") &&
+		strings.HasPrefix(d.What, "inbox of step ") && strings.Contains(d.Got, "409 Consumer Deleted")
+}
