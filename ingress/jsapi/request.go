@@ -65,6 +65,8 @@ const (
 	VerbJobSignal     // Holdfast's own
 	VerbJobDeclare    // Holdfast's own
 	VerbJobSchedule   // Holdfast's own
+	VerbJobStats      // Holdfast's own
+	VerbJobWorkers    // Holdfast's own
 )
 
 // verbArgs says which tokens follow a verb.
@@ -133,6 +135,8 @@ var verbRows = [...]verbRow{
 	{VerbJobSignal, argsStream, "JOB.SIGNAL", "job_signal"},
 	{VerbJobDeclare, argsStream, "JOB.DECLARE", "job_declare"},
 	{VerbJobSchedule, argsStream, "JOB.SCHEDULE", "job_schedule"},
+	{VerbJobStats, argsStream, "JOB.STATS", "job_stats"},
+	{VerbJobWorkers, argsStream, "JOB.WORKERS", "job_workers"},
 }
 
 func (v Verb) row() *verbRow {

@@ -31,6 +31,8 @@ func TestParseRequest(t *testing.T) {
 		"JOB.LIST.S":                   {Verb: VerbJobList, Stream: "S"},
 		"JOB.CANCEL.S":                 {Verb: VerbJobCancel, Stream: "S"},
 		"JOB.SIGNAL.S":                 {Verb: VerbJobSignal, Stream: "S"},
+		"JOB.STATS.S":                  {Verb: VerbJobStats, Stream: "S"},
+		"JOB.WORKERS.S":                {Verb: VerbJobWorkers, Stream: "S"},
 		"JOB.RESULTS.S":                {Verb: VerbJobResults, Stream: "S"},
 		"JOB.SKIP.S":                   {Verb: VerbJobSkip, Stream: "S"},
 		"JOB.RUN.S":                    {Verb: VerbJobRun, Stream: "S"},

@@ -64,6 +64,8 @@ type StreamReport struct {
 	Notes *jsapi.StreamNotes
 	// Consumers are sorted by name.
 	Consumers []ConsumerReport
+	// LastHour counts what happened in a job queue in about the last hour. Failed counts attempts, and Rejected publishes.
+	LastHour struct{ Done, Failed, Dead, Rejected uint64 } `json:",omitzero"`
 }
 
 // Age returns the age of the oldest message, or 0 if there is none.

@@ -79,7 +79,8 @@ func (r *Rules) CheckVerbLevel(verb jsapi.Verb) *jsapi.Error {
 		if err := r.Features.Require(jsapi.JobControlLevel, verb.String()); err != nil {
 			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)
 		}
-	case jsapi.VerbJobDeclare, jsapi.VerbJobSchedule, jsapi.VerbJobSignal, jsapi.VerbJobResults, jsapi.VerbJobSkip:
+	case jsapi.VerbJobDeclare, jsapi.VerbJobSchedule, jsapi.VerbJobSignal, jsapi.VerbJobResults, jsapi.VerbJobSkip,
+		jsapi.VerbJobStats, jsapi.VerbJobWorkers:
 		if err := r.Features.Require(leader.JobSafetyLevel, verb.String()); err != nil {
 			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)
 		}

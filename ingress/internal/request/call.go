@@ -80,7 +80,7 @@ func Repeatable(v jsapi.Verb) bool {
 	switch v {
 	case jsapi.VerbInfo, jsapi.VerbStreamNames, jsapi.VerbStreamList, jsapi.VerbStreamInfo, jsapi.VerbStreamMsgGet,
 		jsapi.VerbConsumerInfo, jsapi.VerbConsumerNames, jsapi.VerbConsumerList, jsapi.VerbDirectGet, jsapi.VerbUnknown,
-		jsapi.VerbJobInfo, jsapi.VerbJobList, jsapi.VerbJobResults:
+		jsapi.VerbJobInfo, jsapi.VerbJobList, jsapi.VerbJobResults, jsapi.VerbJobStats, jsapi.VerbJobWorkers:
 		return true
 	default:
 		return creates(v)
