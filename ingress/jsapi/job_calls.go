@@ -61,13 +61,40 @@ type JobListRequest struct {
 	From uint64 `json:"from,omitempty"`
 	// Limit is at most MaxJobListLimit. 0 means DefaultJobListLimit.
 	Limit int `json:"limit,omitempty"`
+	// View answers the request from an index. Data keeps JobInfo.Data in the reply. A leader of release 0.3.0 or earlier
+	// rejects both with CodeInvalidJSON.
+	View JobView `json:"view,omitempty"`
+	Data bool    `json:"data,omitempty"`
 }
+
+// JobView is a form of JOB.LIST whose cost does not grow with the number of waiting jobs or records.
+type JobView string
+
+// The views.
+const (
+	// JobViewRetrying selects the jobs for which JobInfo.Retrying is true. It accepts every condition.
+	JobViewRetrying JobView = "retrying"
+	// JobViewNext lists the ready jobs in the order in which they will probably run. It accepts Tenant, Limit and Data. It
+	// has one page, whose Next is not 0 if more jobs are ready.
+	JobViewNext JobView = "next"
+	// JobViewCounts sets JobListResponse.Counts, and lists no jobs. It accepts no other field.
+	JobViewCounts JobView = "counts"
+	// JobViewID lists the stored job, or else the last record, of each tenant that has ID as its HdrJobID. It also finds
+	// a HdrMsgID within the queue's duplicate window. It needs ID, accepts Tenant, Limit and Data, and has one page.
+	JobViewID JobView = "id"
+)
 
 // JobListResponse answers JOB.LIST.
 type JobListResponse struct {
 	Response
-	// Jobs are sorted by sequence and have no Data, Checkpoint or Signals. Their errors are cut to MaxJobErrorText.
+	// Jobs are sorted by sequence, except in JobViewNext. They have no Checkpoint or Signals, and Data only on request. Their
+	// errors are cut to MaxJobErrorText.
 	Jobs []JobInfo `json:"jobs"`
 	// Next is the From of the next page, or 0 after the last. A page may be short or empty although more jobs follow.
 	Next uint64 `json:"next,omitempty"`
+	// Counts has the number of stored jobs in each state that has any.
+	Counts map[JobState]uint64 `json:"counts,omitempty"`
+	// Partial is set if JobViewNext, JobViewCounts or JobViewID may have missed jobs, for example because no consumer has
+	// indexed them. A list without a view finds those.
+	Partial bool `json:"partial,omitempty"`
 }

@@ -118,8 +118,9 @@ type JobInfo struct {
 	Attempts uint64 `json:"attempts"`
 	// MaxAttempts comes from HdrJobMaxAttempts or the consumer's max_deliver. 0 means no limit.
 	MaxAttempts int `json:"max_attempts,omitempty"`
-	// Backoff is the value of HdrJobBackoff.
+	// Backoff is the value of HdrJobBackoff, and Timeout that of HdrJobTimeout.
 	Backoff string `json:"backoff,omitempty"`
+	Timeout string `json:"timeout,omitempty"`
 	// Errors are the last MaxJobErrors failures, oldest first. Without history, only a dead job has one.
 	Errors []JobError `json:"errors,omitempty"`
 	// Reason says why a dead job died.
@@ -154,4 +155,9 @@ type JobInfo struct {
 	// Name and Paused describe a schedule that JOB.SCHEDULE has created.
 	Name   string `json:"name,omitempty"`
 	Paused bool   `json:"paused,omitempty"`
+}
+
+// Retrying reports whether a job is delayed after a failed attempt. Due is then the time of its next attempt.
+func (j *JobInfo) Retrying() bool {
+	return j.State == JobDelayed && j.Attempts > 0 && !j.Sleeping && !j.Forever && j.WaitingForSignal == ""
 }

@@ -112,6 +112,7 @@ func (q *Queue) Reload() {
 	}
 	q.unflushed = nil
 	q.steps.Reload()
+	q.control.Rebuilt()
 	q.workflows.reload()
 	for j := range q.allConsumers {
 		if j.changedAt > q.g.Planner.AppliedTick() {

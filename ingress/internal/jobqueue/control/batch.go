@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -84,38 +83,15 @@ func (o *infoOp) lookupBatch() (pending bool) {
 // Settled is called when the end of a batch's last pending member has been planned.
 func (q *Queue) Settled(name jobs.Name) { q.wake(watched{batch: name}) }
 
-// listBatch fills the page with the members or waiters of a batch.
-func (o *listOp) listBatch(s *plan.Stream) {
+// batchSource is the source of the members or waiters of a batch. It sets err if there is no such batch.
+func (o *listOp) batchSource(s *plan.Stream) source {
 	q, req, role := o.q, &o.req, workflow.Member
 	if req.After != "" {
 		role = workflow.Waiter
 	}
 	text := cmp.Or(req.Batch, req.After)
-	if _, o.err = q.findBatch(req.Tenant, text); o.err != nil {
-		return
-	}
-	name, limit := jobs.BatchName(req.Tenant, text), cmp.Or(req.Limit, jsapi.DefaultJobListLimit)
-	seq := q.env.Batches.Next(name, role, req.From)
-	for work, bytes := 0, 0; seq != 0 && len(o.page.Jobs) < limit && work < jsapi.MaxJobListScan && bytes < plan.StepBytes; {
-		if m := s.Planned(seq); m != nil {
-			bytes += len(m.Header) + len(m.Payload)
-			o.add(s, m)
-		} else if info := q.env.History.Record(seq); info != nil {
-			bytes += len(info.Data) + len(info.Result)
-			o.addRecord(info)
-		}
-		work, seq = work+1, q.env.Batches.Next(name, role, seq+1)
-	}
-	o.page.Next = seq
-}
-
-// addRecord appends a job that has ended to the page if it meets the conditions.
-func (o *listOp) addRecord(info *jsapi.JobInfo) {
-	req := &o.req
-	if (req.Filter == "" || jsapi.SubjectMatches(req.Filter, info.Subject)) && meets(req.State, info.State) &&
-		meets(req.Key, info.Key) && (meets(req.ID, info.ID) || req.ID == info.MsgID) {
-		info.Data, info.Result = nil, nil
-		history.Abridge(info)
-		o.page.Jobs = append(o.page.Jobs, *info)
-	}
+	_, o.err = q.findBatch(req.Tenant, text)
+	name := jobs.BatchName(req.Tenant, text)
+	return listed(func(from uint64) uint64 { return q.env.Batches.Next(name, role, from) },
+		func(seq uint64) { o.addJobOrRecord(s, seq) })
 }

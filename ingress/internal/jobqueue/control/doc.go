@@ -9,4 +9,6 @@
 // The CANCEL of a batch only starts to end its members, and then waits like an INFO.
 //
 // LIST takes its candidates from the index if few jobs have the requested state, and otherwise reads the stream in order.
+// Its views read only indexes and the jobs that they list. A page is filled in short steps, one per turn of the engine, so
+// that it does not hold up other queues. It is therefore not a snapshot.
 package control

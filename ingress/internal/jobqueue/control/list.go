@@ -1,14 +1,24 @@
 package control
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+const (
+	// listStep and listStepBytes end the reading of a list in one turn of the engine. It reads at least one candidate.
+	listStep      = 100 * time.Microsecond
+	listStepBytes = 256 << 10
+	// maxListData ends a page whose jobs have this many bytes of Data.
+	maxListData = 256 << 10
 )
 
 func (q *Queue) list(ac *api.Call) *jsapi.Error {
@@ -19,6 +29,9 @@ func (q *Queue) list(ac *api.Call) *jsapi.Error {
 		jsapi.JobWaiting,
 	}
 	if err := jsapi.DecodeStrict(ac.Body, req); err != nil {
+		return err
+	}
+	if err := checkView(req); err != nil {
 		return err
 	}
 	if name := cmp.Or(req.Batch, req.After); name != "" {
@@ -47,56 +60,83 @@ type listOp struct {
 	q   *Queue
 	ac  *api.Call
 	req jsapi.JobListRequest
-	// What Plan decided.
-	page      jsapi.JobListResponse
-	err       *jsapi.Error
-	searching bool // for the schedules without a row, so the operation is planned again
+	listing
 }
 
-// A source returns the next candidate at or above a sequence, and where to continue, which is 0 at the end. It may return
-// no message before the end; cost is its work in messages.
-type source func(from uint64) (m *record.Message, next uint64, cost int)
+// listing is the progress of a listOp.
+type listing struct {
+	source   source // nil before the first step
+	rebuilds int    // Queue.rebuilds at the first step
+	// page.Next is the position of the source.
+	page jsapi.JobListResponse
+	err  *jsapi.Error
+	// The candidates and their bytes that were read, and the bytes of Data in the page.
+	work, bytes, data int
+	unfinished        bool // the operation is planned again
+}
 
-// Plan implements plan.Op.
+// A source offers the next candidate at or above a position to the page. It returns where to continue, which is 0 at the
+// end, and its work in messages.
+type source func(from uint64) (next uint64, cost int)
+
+// Plan implements plan.Op. It takes one step. Only the last one waits until the state that was read is applied.
 func (o *listOp) Plan(*plan.Planner) uint64 {
 	s := o.q.plan()
-	o.page = jsapi.JobListResponse{Response: jsapi.NewResponse(jsapi.VerbJobList), Jobs: []jsapi.JobInfo{}}
-	if o.err, o.searching = nil, false; s == nil {
-		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
+	if s == nil {
+		o.listing = listing{err: jsapi.NewError(jsapi.CodeStreamNotFound)}
 		return 0
 	}
-	if o.req.Batch != "" || o.req.After != "" {
-		o.listBatch(s)
-		return o.q.env.History.DependsOn()
-	}
-	if o.searching = o.req.State == jsapi.JobSchedule && !o.q.schedules.search(s); o.searching {
+	if o.unfinished = o.req.State == jsapi.JobSchedule && !o.q.schedules.search(s); o.unfinished {
 		return 0
 	}
-	candidates, from := o.source(s), max(o.req.From, 1)
-	limit, work, bytes := cmp.Or(o.req.Limit, jsapi.DefaultJobListLimit), 0, 0
-	for from != 0 && len(o.page.Jobs) < limit && work < jsapi.MaxJobListScan && bytes < plan.StepBytes {
-		m, next, cost := candidates(from)
-		if from, work = next, work+cost; m != nil {
-			bytes += len(m.Header) + len(m.Payload)
-			o.add(s, m)
+	if o.source == nil || o.rebuilds != o.q.rebuilds {
+		o.listing = listing{rebuilds: o.q.rebuilds, page: jsapi.JobListResponse{
+			Response: jsapi.NewResponse(jsapi.VerbJobList), Jobs: []jsapi.JobInfo{}, Next: max(o.req.From, 1),
+		}}
+		o.source = o.chooseSource(s)
+	}
+	for began, read := time.Now(), o.bytes; !o.ended(); {
+		next, cost := o.source(o.page.Next)
+		o.page.Next, o.work = next, o.work+cost
+		if o.unfinished = !o.ended() && (time.Since(began) > listStep || o.bytes-read > listStepBytes); o.unfinished {
+			return 0
 		}
 	}
-	o.page.Next = from
-	return o.q.st.DependsOn()
+	return o.q.env.History.DependsOn()
 }
 
-func (o *listOp) source(s *plan.Stream) source {
-	switch o.req.State {
-	case "":
-	case jsapi.JobSchedule:
-		return listed(s, func(from uint64) uint64 { return o.q.schedules.next(s, from) })
-	default:
-		if seqs, ok := o.q.env.Index.Find(o.req.State); ok {
+func (o *listOp) limit() int { return cmp.Or(o.req.Limit, jsapi.DefaultJobListLimit) }
+
+// ended reports whether the page is complete. The sources of the views with one page have limits of their own.
+func (o *listOp) ended() bool {
+	switch {
+	case o.err != nil || o.page.Next == 0:
+		return true
+	case o.req.View == jsapi.JobViewID:
+		return false
+	case o.req.View == jsapi.JobViewNext:
+		return o.work >= o.limit()
+	}
+	return len(o.page.Jobs) >= o.limit() || o.work >= jsapi.MaxJobListScan || o.bytes >= plan.StepBytes ||
+		o.data >= maxListData
+}
+
+func (o *listOp) chooseSource(s *plan.Stream) source {
+	add := func(seq uint64) { o.add(s, s.Planned(seq)) }
+	switch req := &o.req; {
+	case req.Batch != "" || req.After != "":
+		return o.batchSource(s)
+	case req.View != "":
+		return o.viewSource(s)
+	case req.State == jsapi.JobSchedule:
+		return listed(func(from uint64) uint64 { return o.q.schedules.next(s, from) }, add)
+	case req.State != "":
+		if seqs, ok := o.q.env.Index.Find(req.State); ok {
 			slices.Sort(seqs)
-			return listed(s, func(from uint64) uint64 { return firstFrom(seqs, from) })
+			return listed(func(from uint64) uint64 { return firstFrom(seqs, from) }, add)
 		}
 	}
-	return scan(s, o.req.Filter)
+	return scan(s, o.req.Filter, add)
 }
 
 // firstFrom returns the first of the sorted sequences at or above from, or 0.
@@ -108,52 +148,78 @@ func firstFrom(seqs []uint64, from uint64) uint64 {
 }
 
 // listed is the source of the sequences that first returns: the lowest at or above from, or 0.
-func listed(s *plan.Stream, first func(from uint64) uint64) source {
-	return func(from uint64) (*record.Message, uint64, int) {
+func listed(first func(from uint64) uint64, add func(seq uint64)) source {
+	return func(from uint64) (uint64, int) {
 		seq := first(from)
 		if seq == 0 {
-			return nil, 0, 0
+			return 0, 0
 		}
-		return s.Planned(seq), first(seq + 1), 1
+		add(seq)
+		return first(seq + 1), 1
 	}
 }
 
 // scan is the source of all messages. It uses the subject index for a filter without wildcards.
-func scan(s *plan.Stream, filter string) source {
+func scan(s *plan.Stream, filter string, add func(seq uint64)) source {
 	var filters []string
 	if filter != "" && !jsapi.HasWildcards(filter) {
 		filters = []string{filter}
 	}
-	return func(from uint64) (*record.Message, uint64, int) {
+	return func(from uint64) (uint64, int) {
 		m, next := s.Search(from, filters, jsapi.MaxJobListScan)
 		if next > s.Applied().LastSeq {
 			next = 0
 		}
 		if m == nil { // the search has passed many rows
-			return nil, next, jsapi.MaxJobListScan
+			return next, jsapi.MaxJobListScan
 		}
-		return s.Planned(m.Seq), next, 1
+		add(m.Seq)
+		return next, 1
 	}
 }
 
-// add appends a job to the page if it meets the conditions.
+// add appends a stored job to the page if it meets the conditions. m may be nil.
 func (o *listOp) add(s *plan.Stream, m *record.Message) {
-	req := &o.req
-	if req.Filter != "" && !jsapi.SubjectMatches(req.Filter, m.Subject) {
+	if m == nil {
 		return
 	}
-	var labels jsapi.JobInfo
-	o.q.env.Rules.DescribeHeaders(&labels, m)
+	o.bytes += len(m.Header) + len(m.Payload)
 	msgID, _ := jsapi.HeaderGet(m.Header, jsapi.HdrMsgID)
-	if !meets(req.Tenant, labels.Tenant) || !meets(req.Key, labels.Key) ||
-		!meets(req.ID, labels.ID) && req.ID != string(msgID) {
+	labels := jsapi.JobInfo{Subject: m.Subject, MsgID: string(msgID)}
+	if o.q.env.Rules.DescribeHeaders(&labels, m); o.selects(&labels) {
+		o.addInfo(o.q.describe(s, m))
+	}
+}
+
+// addJobOrRecord is add for a job that may have ended.
+func (o *listOp) addJobOrRecord(s *plan.Stream, seq uint64) {
+	if m := s.Planned(seq); m != nil {
+		o.add(s, m)
+	} else if info := o.q.env.History.RecordIf(seq, o.req.State); info != nil {
+		if o.bytes += len(info.Data) + len(info.Result); o.selects(info) {
+			o.addInfo(info)
+		}
+	}
+}
+
+// selects reports whether a job meets the conditions that do not depend on its state.
+func (o *listOp) selects(job *jsapi.JobInfo) bool {
+	req := &o.req
+	return (req.Filter == "" || jsapi.SubjectMatches(req.Filter, job.Subject)) && meets(req.Tenant, job.Tenant) &&
+		meets(req.Key, job.Key) && (meets(req.ID, job.ID) || req.ID == job.MsgID)
+}
+
+// addInfo appends a job to the page if it is in the requested state.
+func (o *listOp) addInfo(info *jsapi.JobInfo) {
+	if !meets(o.req.State, info.State) || o.req.View == jsapi.JobViewRetrying && !info.Retrying() {
 		return
 	}
-	if info := o.q.describe(s, m); meets(req.State, info.State) {
+	if !o.req.Data {
 		info.Data = nil
-		history.Abridge(info)
-		o.page.Jobs = append(o.page.Jobs, *info)
 	}
+	info.Data, info.Result = bytes.Clone(info.Data), nil // the page must not keep whole payloads in memory
+	history.Abridge(info)
+	o.page.Jobs, o.data = append(o.page.Jobs, *info), o.data+len(info.Data)
 }
 
 func meets[T ~string](condition, value T) bool { return condition == "" || condition == value }
@@ -163,7 +229,7 @@ func (o *listOp) Done(*plan.Planner) {
 	switch {
 	case o.err != nil:
 		o.ac.Error(o.err)
-	case o.searching:
+	case o.unfinished:
 		o.q.st.YieldReply(o)
 	default:
 		o.ac.Answer(o.page)

@@ -21,6 +21,14 @@ type Index interface {
 	Describe(info *jsapi.JobInfo, job *jobs.Job)
 	// Find returns the jobs in a state in no order, or false if the stream must be read for that.
 	Find(state jsapi.JobState) (seqs []uint64, ok bool)
+	// Counts returns the number of jobs in each state, or false if some are not indexed.
+	Counts() (counts map[jsapi.JobState]uint64, ok bool)
+	// Upcoming returns up to limit ready jobs in their probable order: those of a tenant, or of all if it is empty.
+	Upcoming(tenant string, limit int) []uint64
+	// NextRetry, NextTenant and ActiveTenants combine the methods of jobs.Scheduler for all consumers.
+	NextRetry(from uint64) (seq uint64, retry bool)
+	NextTenant(after jobs.Name) (tenant jobs.Name, ok bool)
+	ActiveTenants() (tenants []jobs.Name, complete bool)
 	// Move changes the due time of a waiting job. It returns false while the job's consumer has not indexed it.
 	Move(subject string, job *jobs.Job, due int64) bool
 	// Cancel removes a job, and lets its worker know.
@@ -43,6 +51,8 @@ type History interface {
 	On() bool
 	Describe(info *jsapi.JobInfo, m *record.Message)
 	Record(seq uint64) *jsapi.JobInfo
+	RecordIf(seq uint64, state jsapi.JobState) *jsapi.JobInfo
+	Tenants() (tenants []string, complete bool)
 	SeqOfID(id jobs.Name) uint64
 	Latest(seq uint64) uint64
 	DependsOn() uint64
@@ -72,12 +82,16 @@ type Queue struct {
 	woken     []*infoOp // to be planned again in the next turn
 	ending    *jobOp    // is being planned, and removes its job
 	schedules unlisted
+	rebuilds  int // counts the calls of Rebuilt
 }
 
 // New returns the Queue of a stream.
 func New(env Env) *Queue {
 	return &Queue{env: env, st: env.Stream, waits: make(map[watched]map[*infoOp]struct{})}
 }
+
+// Rebuilt is called when the planned state has been discarded.
+func (q *Queue) Rebuilt() { q.rebuilds++ }
 
 // ErrNotAQueue is the reply to a JOB request about any other stream.
 func ErrNotAQueue(stream string) *jsapi.Error {

@@ -52,6 +52,7 @@ func (e *encoder) fields(info *jsapi.JobInfo) {
 		e.number(`,"max_attempts":`, uint64(info.MaxAttempts))
 	}
 	e.text(`,"backoff":`, info.Backoff)
+	e.text(`,"timeout":`, info.Timeout)
 	e.text(`,"traceparent":`, info.TraceParent)
 	e.bytes(`,"result":"`, info.Result)
 	e.bytes(`,"data":"`, info.Data)

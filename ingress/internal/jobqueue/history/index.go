@@ -26,6 +26,7 @@ const (
 	kindRun                // see segments
 	kindBucket
 	kindSegments
+	kindTenant // see tenants
 )
 
 // reference identifies the job of a record.
@@ -105,7 +106,7 @@ func Index(s *plan.Stream) {
 	s.UsePacks()
 	x.rows = s.JobRows(0)
 	x.rows.Filter(kindByID)
-	x.packed = segments{s: s, rows: x.rows}
+	x.packed, x.tenants = segments{s: s, rows: x.rows}, tenants{s: s, rows: x.rows}
 }
 
 // Rebuilt must be called for every loaded stream when the planned state has been discarded. s may be nil.
@@ -115,13 +116,15 @@ func Rebuilt(s *plan.Stream) {
 	}
 	if x, ok := s.Indexer().(*index); ok {
 		x.packed.reset()
+		x.tenants.reset()
 	}
 }
 
 // index implements plan.Indexer for a history stream.
 type index struct {
-	rows   *plan.JobRows
-	packed segments
+	rows    *plan.JobRows
+	packed  segments
+	tenants tenants
 }
 
 // isPacked reports whether a record that the Indexer is shown is packed.
@@ -177,8 +180,9 @@ func (x *index) Removed(m *record.Message) {
 
 // Purged implements plan.Indexer.
 func (x *index) Purged() {
-	x.rows.DeleteRange([]byte{kindBySeq}, []byte{kindSegments + 1})
+	x.rows.DeleteRange([]byte{kindBySeq}, []byte{kindTenant + 1})
 	x.packed.reset()
+	x.tenants.reset()
 }
 
 // Seal implements plan.Indexer.

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -152,14 +153,23 @@ func (q *Queue) append(info *jsapi.JobInfo, id jobs.Name) bool {
 	if err := q.store(to, s, r); err != nil {
 		return q.drop(err.Description)
 	}
+	if info.ID != "" && info.Tenant != "" {
+		q.noteTenant(s, info.Tenant)
+	}
 	return true
+}
+
+// packs reports whether every node can read packed records and the rows of their tenants.
+func (q *Queue) packs() bool {
+	features := q.st.Group.Features
+	return features == nil || features() >= leader.JobSafetyLevel
 }
 
 // store plans a record: packed, or rendered if a node may not know packs.
 func (q *Queue) store(to *leader.Stream, s *plan.Stream, r pack.Record) *jsapi.Error {
 	var out publish.Appender
 	out.Begin(q.st.Group.Planner, to.Target)
-	if features := q.st.Group.Features; features == nil || features() >= leader.JobSafetyLevel {
+	if q.packs() {
 		return out.MovePacked(s, r)
 	}
 	b, _ := r.AppendMessage(nil) // the encoder has just made it
@@ -235,12 +245,18 @@ func (q *Queue) drop(cause string) bool {
 }
 
 // Record returns the planned record of a job, or nil.
-func (q *Queue) Record(seq uint64) *jsapi.JobInfo {
+func (q *Queue) Record(seq uint64) *jsapi.JobInfo { return q.RecordIf(seq, "") }
+
+// RecordIf is Record for a job that ended in a state, or in any if that is empty. It decodes no other record.
+func (q *Queue) RecordIf(seq uint64, state jsapi.JobState) *jsapi.JobInfo {
 	_, s := q.target()
 	if s == nil {
 		return nil
 	}
-	return decodeRecord(recordOf(s, q.st.Row.ID, seq))
+	if m := recordOf(s, q.st.Row.ID, seq); m != nil && strings.HasPrefix(m.Subject, string(state)) {
+		return decodeRecord(m)
+	}
+	return nil
 }
 
 func decodeRecord(m *record.Message) *jsapi.JobInfo {

@@ -12,21 +12,29 @@ const idScope = " "
 
 // IDName returns the Job.ID of the job with a tenant, which may be empty, and an ID. It is zero for an empty ID.
 func IDName(tenant, id string) Name {
-	var scope Name
-	switch {
-	case id == "":
+	if id == "" {
 		return Name{}
-	case tenant != "":
-		scope = hashName(Name{}, "", []byte(tenant))
 	}
-	return hashName(scope, idScope, []byte(id))
+	return TenantName(tenant).ID(id)
 }
+
+// TenantName returns the Job.Tenant of a tenant, which may be empty.
+func TenantName(tenant string) Name {
+	if tenant == "" {
+		return Name{}
+	}
+	return hashName(Name{}, "", []byte(tenant))
+}
+
+// ID returns the Job.ID of the job with an ID whose Job.Tenant is n.
+func (n Name) ID(id string) Name { return hashName(n, idScope, []byte(id)) }
 
 // DescribeHeaders sets the fields of an info that a job's publisher has chosen. A schedule has those of its jobs.
 func (r Rules) DescribeHeaders(info *jsapi.JobInfo, m *record.Message) {
 	var h headers
 	h.parse(m.Header)
 	info.ID, info.Priority, info.Backoff = string(h.id), jsapi.DefaultJobPriority, string(h.backoff)
+	info.Timeout = string(h.timeout)
 	info.Batches, info.After, info.OnFailure = h.batches(), h.awaited(), string(h.onFailure)
 	if parent := h.lease(Name{}); parent != nil {
 		info.Parent = parent.Seq

@@ -1,0 +1,153 @@
+package control
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+// maxSearchedTenants is how many tenants the search for an ID tries.
+const maxSearchedTenants = 20_000
+
+// checkView rejects an unknown view, and the fields that a view would ignore.
+func checkView(req *jsapi.JobListRequest) *jsapi.Error {
+	accepted := jsapi.JobListRequest{View: req.View, Tenant: req.Tenant, Limit: req.Limit, Data: req.Data}
+	switch req.View {
+	case "", jsapi.JobViewRetrying:
+	case jsapi.JobViewCounts:
+		if *req != (jsapi.JobListRequest{View: req.View}) {
+			return badRequest(`the view "counts" accepts no other field`)
+		}
+	case jsapi.JobViewNext:
+		if *req != accepted {
+			return badRequest(`the view "next" accepts only "tenant", "limit" and "data"`)
+		}
+	case jsapi.JobViewID:
+		if accepted.ID = req.ID; *req != accepted || req.ID == "" {
+			return badRequest(`the view "id" needs "id", and otherwise accepts only "tenant", "limit" and "data"`)
+		}
+	default:
+		return badRequest(`invalid "view" %.64q: use retrying, next, counts or id`, req.View)
+	}
+	return nil
+}
+
+func (o *listOp) viewSource(s *plan.Stream) source {
+	index := o.q.env.Index
+	if o.req.View == jsapi.JobViewRetrying {
+		return func(from uint64) (uint64, int) {
+			seq, retry := index.NextRetry(from)
+			if seq == 0 {
+				return 0, 0
+			}
+			if retry {
+				o.add(s, s.Planned(seq))
+			}
+			return seq + 1, 1
+		}
+	}
+	counts, indexed := index.Counts()
+	o.page.Partial = !indexed
+	switch o.req.View {
+	case jsapi.JobViewNext:
+		return o.nextSource(s)
+	case jsapi.JobViewID:
+		return o.idSource(s)
+	default:
+		o.page.Counts = counts
+		return func(uint64) (uint64, int) { return 0, 0 }
+	}
+}
+
+// nextSource is the source of JobViewNext. Its position is the sequence of the next job, which it does not need.
+func (o *listOp) nextSource(s *plan.Stream) source {
+	seqs := append(o.q.env.Index.Upcoming(o.req.Tenant, o.limit()+1), 0, 0)
+	return func(uint64) (uint64, int) {
+		o.add(s, s.Planned(seqs[0]))
+		seqs = seqs[1:]
+		return seqs[0], 1
+	}
+}
+
+// idSearch finds an ID in all tenants. The rows of IDs are keyed by a hash that includes the tenant, so it tries the
+// tenants of the stored jobs and then those of the records. A job only moves in that direction.
+type idSearch struct {
+	o *listOp
+	s *plan.Stream
+
+	walking bool      // through the lanes
+	lane    jobs.Name // the tenant of the last one
+	// The tenants that are left to try after the lanes.
+	active   []jobs.Name
+	recorded []string
+	tried    map[jobs.Name]struct{}
+}
+
+// idSource is the source of JobViewID. It has no position.
+func (o *listOp) idSource(s *plan.Stream) source {
+	x := &idSearch{o: o, s: s, tried: make(map[jobs.Name]struct{})}
+	if seq, _, ok := s.Dedup(o.req.ID); ok {
+		x.add(seq)
+	}
+	switch {
+	case !o.q.env.History.On():
+		o.page.Partial = false
+	case o.req.Tenant != "":
+		o.page.Partial, x.recorded = false, []string{o.req.Tenant}
+	default:
+		x.walking, x.active = true, []jobs.Name{{}}
+		x.addActive()
+	}
+	return func(uint64) (uint64, int) {
+		tenant, more := x.nextTenant()
+		if more && len(x.tried) < maxSearchedTenants && len(o.page.Jobs) < o.limit() {
+			x.try(tenant)
+			return 1, 0
+		}
+		o.page.Partial = o.page.Partial || more
+		slices.SortFunc(o.page.Jobs, func(a, b jsapi.JobInfo) int { return cmp.Compare(a.Seq, b.Seq) })
+		return 0, 0
+	}
+}
+
+// addActive is called before and after the walk, during which a job may enter or leave a lane.
+func (x *idSearch) addActive() {
+	tenants, complete := x.o.q.env.Index.ActiveTenants()
+	x.active, x.o.page.Partial = append(x.active, tenants...), x.o.page.Partial || !complete
+}
+
+func (x *idSearch) nextTenant() (tenant jobs.Name, ok bool) {
+	if env := &x.o.q.env; x.walking {
+		if x.lane, x.walking = env.Index.NextTenant(x.lane); x.walking {
+			return x.lane, true
+		}
+		x.addActive()
+		recorded, complete := env.History.Tenants()
+		x.recorded, x.o.page.Partial = recorded, x.o.page.Partial || !complete
+	}
+	switch {
+	case len(x.active) > 0:
+		tenant, x.active = x.active[0], x.active[1:]
+	case len(x.recorded) > 0:
+		tenant, x.recorded = jobs.TenantName(x.recorded[0]), x.recorded[1:]
+	default:
+		return tenant, false
+	}
+	return tenant, true
+}
+
+func (x *idSearch) try(tenant jobs.Name) {
+	if _, tried := x.tried[tenant]; !tried {
+		x.tried[tenant] = struct{}{}
+		x.add(x.o.q.env.History.SeqOfID(tenant.ID(x.o.req.ID)))
+	}
+}
+
+func (x *idSearch) add(seq uint64) {
+	if seq != 0 && !slices.ContainsFunc(x.o.page.Jobs, func(job jsapi.JobInfo) bool { return job.Seq == seq }) {
+		x.o.addJobOrRecord(x.s, seq)
+	}
+}

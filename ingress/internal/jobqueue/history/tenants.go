@@ -1,0 +1,108 @@
+package history
+
+import (
+	"bytes"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+const (
+	// maxTenants is how many tenants a history lists.
+	maxTenants = 10_000
+	// A new tenant starts a sweep if the history has had sweepEvery records since the last one. That deletes up to
+	// sweepEvery rows.
+	sweepEvery = 1024
+	// unlisted stands for all tenants beyond maxTenants.
+	unlisted = ""
+)
+
+// tenants lists the tenants of the records that have an ID. The key of an ID's row is a hash that includes the tenant, so
+// a search across tenants has to try each one. A tenant costs one row, and its later records cost no read or write.
+type tenants struct {
+	s    *plan.Stream
+	rows *plan.JobRows
+	// last has, for each row, a sequence above which the tenant has no record. It is nil until the rows are read.
+	last  map[string]*uint64
+	swept uint64 // the stream's last sequence at the last sweep
+}
+
+func tenantKey(tenant string) []byte { return append([]byte{kindTenant}, tenant...) }
+
+// reset discards what is in memory.
+func (t *tenants) reset() { *t = tenants{s: t.s, rows: t.rows} }
+
+func (t *tenants) load() {
+	if t.last != nil {
+		return
+	}
+	t.last = make(map[string]*uint64)
+	for from, to := []byte{kindTenant}, []byte{kindTenant + 1}; bytes.Compare(from, to) < 0; {
+		from = t.rows.Scan(from, to, maxTenants, func(key, _ []byte) { t.last[string(key[1:])] = new(t.s.State().LastSeq) })
+	}
+}
+
+// add notes that the stream's last record is of a tenant.
+func (t *tenants) add(tenant string) {
+	t.load()
+	last := t.last[tenant]
+	if last == nil {
+		if t.sweep(); len(t.last) >= maxTenants {
+			tenant = unlisted
+		}
+		if last = t.last[tenant]; last == nil {
+			last = new(uint64)
+			t.last[strings.Clone(tenant)] = last
+			t.rows.Put(tenantKey(tenant), nil)
+		}
+	}
+	*last = t.s.State().LastSeq
+}
+
+// sweep forgets tenants whose records have left the stream.
+func (t *tenants) sweep() {
+	state, deleted := t.s.State(), 0
+	if state.LastSeq-t.swept < sweepEvery {
+		return
+	}
+	t.swept = state.LastSeq
+	for tenant, last := range t.last {
+		if *last < state.FirstSeq && deleted < sweepEvery {
+			delete(t.last, tenant)
+			t.rows.Delete(tenantKey(tenant))
+			deleted++
+		}
+	}
+}
+
+func (q *Queue) noteTenant(s *plan.Stream, tenant string) {
+	if x, ok := s.Indexer().(*index); ok && q.packs() {
+		x.tenants.add(tenant)
+	}
+}
+
+// Tenants returns the tenants that may have a record with an ID, in no order. The list is not complete while the history
+// has records from below feature level 11, or of more than maxTenants tenants.
+func (q *Queue) Tenants() (all []string, complete bool) {
+	_, s := q.target()
+	if s == nil || s.State().Messages == 0 {
+		return nil, true
+	}
+	x, ok := s.Indexer().(*index)
+	oldest := s.Next(0)
+	if !ok || oldest == nil {
+		return nil, false
+	}
+	complete = getNumber(x.rows, referenceOf(oldest).seqKey()) != oldest.Seq // it is packed, and so are all later ones
+	x.tenants.load()
+	for tenant, last := range x.tenants.last {
+		switch {
+		case *last < oldest.Seq:
+		case tenant == unlisted:
+			complete = false
+		default:
+			all = append(all, tenant)
+		}
+	}
+	return all, complete
+}

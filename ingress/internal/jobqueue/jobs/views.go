@@ -1,0 +1,140 @@
+package jobs
+
+import (
+	"cmp"
+	"math"
+	"slices"
+)
+
+// The methods in this file change nothing, and their cost does not grow with the number of waiting jobs.
+
+// NextRetry returns the first job at or above a sequence that has a job row, or 0. retry reports whether that job is delayed
+// after a failed attempt.
+func (s *Scheduler) NextRetry(from uint64, now int64) (seq uint64, retry bool) {
+	_, value, ok := s.rows.Seek(s.numberKey(kindJob, from), []byte{kindJob + 1})
+	if !ok {
+		return 0, false
+	}
+	d := decoder{rest: value}
+	e := d.entry()
+	return e.seq, e.deliveries > 0 && !e.dead && !e.parked && e.at > max(now, s.clock) && e.at < Waiting
+}
+
+// NextTenant returns the first tenant above a name that has a lane row. ActiveTenants returns the others.
+func (s *Scheduler) NextTenant(after Name) (tenant Name, ok bool) {
+	key, _, ok := s.rows.Seek(s.laneKey(laneID{after, priorities}), []byte{kindLane + 1})
+	if ok {
+		copy(tenant[:], key[1:])
+	}
+	return tenant, ok
+}
+
+// ActiveTenants returns, with repeats, the tenants that have a lane in memory, a lease or a dead job. It leaves out the
+// last kind if there are more than maxFind dead jobs. A blocked job needs no entry: the holder of its key has its tenant.
+func (s *Scheduler) ActiveTenants() (tenants []Name, complete bool) {
+	for id := range s.lanes { // a lease keeps its lane in memory
+		tenants = append(tenants, id.tenant)
+	}
+	dead, complete := s.findDead()
+	for _, seq := range dead {
+		e, _ := s.jobRow(seq)
+		tenants = append(tenants, e.lane.tenant)
+	}
+	return tenants, complete
+}
+
+// Upcoming is a ready job.
+type Upcoming struct {
+	Seq      uint64
+	Priority uint8
+	// Round counts the jobs of its lane that are ahead of it.
+	Round int
+}
+
+// Upcoming returns up to limit ready jobs in the order in which they would run if no limit applied and no job came or
+// failed: by priority, and within one the lanes in turn. A tenant other than the zero Name selects only its jobs.
+func (s *Scheduler) Upcoming(tenant Name, limit int, now int64) (found []Upcoming) {
+	now = max(now, s.clock)
+	for priority := priorities - 1; priority >= 0 && len(found) < limit; priority-- {
+		lanes := []*lane{s.copyLane(laneID{tenant, uint8(priority)})}
+		if tenant == (Name{}) {
+			lanes = s.copyFirstLanes(uint8(priority), limit, now)
+		}
+		for round := 0; len(lanes) > 0 && len(found) < limit; round++ {
+			lanes = slices.DeleteFunc(lanes, func(l *lane) bool { return l.due() > now })
+			for _, l := range lanes[:min(len(lanes), limit-len(found))] {
+				found = append(found, Upcoming{s.passNext(l, now), uint8(priority), round})
+			}
+		}
+	}
+	return found
+}
+
+// copyLane returns a copy of a lane, which may be empty.
+func (s *Scheduler) copyLane(id laneID) *lane {
+	if l := s.lanes[id]; l != nil {
+		return new(*l)
+	}
+	l := newLane(id)
+	if value, ok := s.rows.Get(s.laneKey(id)); ok {
+		s.decodeLane(l, value)
+	}
+	return l
+}
+
+// copyFirstLanes returns copies of the resident lanes of a priority and of the first limit others, in the order of their turns.
+func (s *Scheduler) copyFirstLanes(priority uint8, limit int, now int64) (lanes []*lane) {
+	for id, l := range s.lanes {
+		if id.priority == priority && !l.listed && l.due() <= now {
+			lanes = append(lanes, new(*l))
+		}
+	}
+	turns := &s.turns[priority]
+	p, ok := turns.head, true
+	for i := range min(turns.count, uint64(limit)) {
+		if i > 0 {
+			p, ok = s.after(turns, p)
+		}
+		if !ok || p.at > now && s.tenantInterval() == 0 {
+			break
+		}
+		if tenant, _ := s.get(turns, p); len(tenant) == len(Name{}) {
+			lanes = append(lanes, s.copyLane(laneID{Name(tenant), priority}))
+		}
+	}
+	slices.SortFunc(lanes, func(a, b *lane) int {
+		return cmp.Or(cmp.Compare(max(a.turn.at, now), max(b.turn.at, now)), a.running-b.running,
+			cmp.Compare(a.turn.at, b.turn.at), cmp.Compare(a.turn.id, b.turn.id))
+	})
+	return lanes
+}
+
+// passNext returns the next job of a ready lane's copy, and moves the copy past it.
+func (s *Scheduler) passNext(l *lane, now int64) (seq uint64) {
+	from := l.next(now)
+	seq, l.resumedNext = from.head.id, from != &l.resumed
+	ok := from.count > 1
+	switch {
+	case !ok:
+	case from == &l.packed.list:
+		from.head, ok = s.afterPacked(&l.packed, seq)
+	default:
+		from.head, ok = s.after(from, from.head)
+	}
+	if from.count--; !ok {
+		from.clear()
+	}
+	return seq
+}
+
+// afterPacked returns the position that follows a job in a packed list.
+func (s *Scheduler) afterPacked(l *packedList, seq uint64) (pos, bool) {
+	if pack, offset := s.findPacked(l, seq); offset+packedLen < len(pack) {
+		return packedAt(seq/packSpan, pack[offset+packedLen:]), true
+	}
+	key, pack, _ := s.rows.Seek(l.key(s.keyBuf[:0], seq+packSpan), l.key(s.endBuf[:0], math.MaxUint64))
+	if !s.validPack(pack) {
+		return pos{}, false
+	}
+	return packedAt(packNumber(key), pack), true
+}

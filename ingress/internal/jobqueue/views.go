@@ -1,0 +1,106 @@
+package jobqueue
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// The methods in this file are those of control.Index for the views of JOB.LIST.
+
+// maxCountedSchedules bounds the rows that Counts reads.
+const maxCountedSchedules = 4096
+
+// schedulers iterates over the schedulers of the queue's consumers.
+func (x jobIndex) schedulers(yield func(*jobs.Scheduler) bool) {
+	for j := range x.q.allConsumers {
+		if j.c.Gone() {
+			continue
+		}
+		more := yield(j.sched)
+		j.check()
+		if !more {
+			return
+		}
+	}
+}
+
+func (x jobIndex) Counts() (map[jsapi.JobState]uint64, bool) {
+	counts := make(map[jsapi.JobState]uint64)
+	var indexed uint64
+	for s := range x.schedulers {
+		if _, indexing := s.Backlog(); indexing {
+			return nil, false
+		}
+		in, waiting := s.Info(), s.CountWaiting()
+		running, _ := s.Find(jsapi.JobRunning, 0) // unlike in.Running, without the leases of removed jobs
+		counts[jsapi.JobBlocked] += in.Blocked
+		counts[jsapi.JobWaiting] += waiting
+		counts[jsapi.JobDelayed] += in.Delayed - waiting
+		counts[jsapi.JobReady] += in.Ready
+		counts[jsapi.JobRunning] += uint64(len(running))
+		counts[jsapi.JobDead] += in.Dead
+		indexed += in.Blocked + in.Delayed + in.Ready + uint64(len(running)) + in.Dead
+	}
+	stored := x.q.s.State().Messages
+	if indexed > stored || x.q.defaultConsumer() == nil && !x.hasSchedules(stored-indexed) {
+		return nil, false
+	}
+	counts[jsapi.JobSchedule] = stored - indexed
+	maps.DeleteFunc(counts, func(_ jsapi.JobState, n uint64) bool { return n == 0 })
+	return counts, true
+}
+
+// hasSchedules reports whether the queue is known to have at least n schedules.
+func (x jobIndex) hasSchedules(n uint64) bool {
+	ok := n <= maxCountedSchedules
+	for seq := uint64(0); ok && n > 0; n-- {
+		seq, ok = x.q.schedules().Next(seq + 1)
+	}
+	return ok
+}
+
+func (x jobIndex) Upcoming(tenant string, limit int) (seqs []uint64) {
+	var all []jobs.Upcoming
+	for s := range x.schedulers {
+		all = append(all, s.Upcoming(jobs.TenantName(tenant), limit, x.q.g.Clock.Now())...)
+	}
+	slices.SortStableFunc(all, func(a, b jobs.Upcoming) int {
+		return cmp.Or(cmp.Compare(b.Priority, a.Priority), a.Round-b.Round)
+	})
+	for _, job := range all[:min(len(all), limit)] {
+		seqs = append(seqs, job.Seq)
+	}
+	return seqs
+}
+
+func (x jobIndex) NextRetry(from uint64) (first uint64, retry bool) {
+	for s := range x.schedulers {
+		if seq, is := s.NextRetry(from, x.q.g.Clock.Now()); seq != 0 && (first == 0 || seq < first) {
+			first, retry = seq, is
+		}
+	}
+	return first, retry
+}
+
+func (x jobIndex) NextTenant(after jobs.Name) (first jobs.Name, found bool) {
+	for s := range x.schedulers {
+		if tenant, ok := s.NextTenant(after); ok && (!found || bytes.Compare(tenant[:], first[:]) < 0) {
+			first, found = tenant, true
+		}
+	}
+	return first, found
+}
+
+func (x jobIndex) ActiveTenants() (all []jobs.Name, complete bool) {
+	complete = true
+	for s := range x.schedulers {
+		tenants, ok := s.ActiveTenants()
+		all, complete = append(all, tenants...), complete && ok
+	}
+	return all, complete
+}
