@@ -90,9 +90,15 @@ func (c Client) RequestBatch(ctx context.Context, verb jsapi.Verb, queue string,
 	return reply.BatchInfo, err
 }
 
-// ListJobs returns one page of the jobs that a request selects.
+// ListJobs returns one page of the jobs that a request selects. With an older leader, it filters for
+// JobViewRetrying itself, and the jobs have no Data.
 func (c Client) ListJobs(ctx context.Context, queue string, request jsapi.JobListRequest) (jsapi.JobListResponse, error) {
-	return callStream[jsapi.JobListResponse](ctx, c, jsapi.VerbJobList, queue, request)
+	page, err := callStream[jsapi.JobListResponse](ctx, c, jsapi.VerbJobList, queue, request)
+	optional := request.View == jsapi.JobViewRetrying || request.View == "" && request.Data
+	if optional && jsapi.IsCode(err, jsapi.CodeInvalidJSON) {
+		return c.listWithoutView(ctx, queue, request)
+	}
+	return page, err
 }
 
 // ScanJobs calls visit for each job that a request selects, by sequence, until visit returns false.
