@@ -186,7 +186,12 @@ func (x *index) Purged() {
 }
 
 // Seal implements plan.Indexer.
-func (x *index) Seal() { x.packed.seal() }
+func (x *index) Seal() {
+	x.packed.seal()
+	if x.tenants.s.State().Messages == 0 { // seal has deleted their rows too
+		x.tenants.reset()
+	}
+}
 
 // getNumber returns the value of a row, or 0 if there is none.
 func getNumber(rows *plan.JobRows, key []byte) uint64 {

@@ -210,7 +210,7 @@ func (x *segments) seal() {
 		return
 	}
 	if state.Messages == 0 {
-		x.rows.DeleteRange([]byte{kindRun}, []byte{kindSegments + 1})
+		x.rows.DeleteRange([]byte{kindRun}, []byte{kindTenant + 1})
 		x.reset()
 		return
 	}
