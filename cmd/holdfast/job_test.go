@@ -176,8 +176,8 @@ func TestJobListSelectsAndCounts(t *testing.T) {
 	j.wantSeqs("--limit 2 --from 9", 9, 10)
 	j.job(shell.ExitOK, "ls Q --state all --count-by tenant", fmt.Sprint("a ", many+3, " 1 cancelled, 1 dead, 2 done, "),
 		"b 4 1 dead, 1 done, 2 ready")
-	j.job(shell.ExitOK, "ls Q --count-by state --scan 3", "ready 3", "Only the first 3 stored jobs were read")
-	j.job(shell.ExitFailed, "info Q m1 --scan 2", "the newest 2 records")
+	j.job(shell.ExitOK, "ls Q --count-by state --state ready --scan 3", "ready 3", "Only the first 3 stored jobs were read")
+	j.job(shell.ExitFailed, "info Q m0 --scan 2", "the newest 2 records")
 	for flags, text := range map[string]string{
 		"--state lost": "--state", "--count-by size": "--count-by", "--tenant=": "is empty", "--since soon": "not a time",
 		"--reason smtp": "--error", "--next --state done": "--next", "--filter a..b": "--filter",

@@ -9,9 +9,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// idSample is how many stored jobs, dead letters and records each are read to learn whether a queue has numeric IDs.
-const idSample = 1024
-
 // sequences matches a name that can be read as one sequence, or as a list of them.
 var sequences = regexp.MustCompile(`^\d+(,\d+)*$`)
 
@@ -31,19 +28,15 @@ func (q *queue) checkNotAnID(ctx context.Context, name string, bySeq *jsapi.JobI
 		same := n.seq == bySeq.Seq || n.tenant == bySeq.Tenant && (bySeq.ID == name || bySeq.MsgID == name) // redriven
 		return !same && (tenant == "" || n.tenant == tenant)
 	}
-	var found []namesake
-	if q.info.Config.History() != "" {
-		for _, tenant := range slices.Compact([]string{tenant, bySeq.Tenant}) {
-			job, err := q.request(ctx, jsapi.VerbJobInfo, jsapi.JobRef{ID: name, Tenant: tenant})
-			if err == nil {
-				found = append(found, namesake{job.Seq, job.Tenant})
-			} else if !jsapi.IsCode(err, jsapi.CodeNoMessageFound) {
-				return err
-			}
-		}
+	found, complete, err := q.indexedNamesakes(ctx, name, tenant, bySeq.Tenant)
+	if err != nil {
+		return err
 	}
 	if !slices.ContainsFunc(found, isOther) {
-		if err := q.readNumericIDs(ctx, bySeq); err != nil {
+		unindexed := func(job *jsapi.JobInfo) bool {
+			return sequences.MatchString(job.MsgID) || !complete && sequences.MatchString(job.ID)
+		}
+		if err := q.readNumericIDs(ctx, bySeq, unindexed); err != nil {
 			return err
 		}
 		found = q.numericIDs[name]
@@ -55,17 +48,43 @@ func (q *queue) checkNotAnID(ctx context.Context, name string, bySeq *jsapi.JobI
 	return nil
 }
 
-// readNumericIDs fills q.numericIDs, once for all the names of a command. The server has no index of message IDs, nor one
-// across tenants, so this takes scans. They stay short unless example has such an ID, or they find one. A
-// user who may not scan is left with the server's index.
-func (q *queue) readNumericIDs(ctx context.Context, example *jsapi.JobInfo) error {
+// indexedNamesakes returns the jobs that the server's indexes have for an ID, and whether no other job has it as its
+// Holdfast-Id. Every release has the index within a tenant, and a user who may not list jobs can read it.
+func (q *queue) indexedNamesakes(ctx context.Context, id, tenant, likely string) (found []namesake, complete bool, _ error) {
+	var jobs []jsapi.JobInfo
+	err := q.IfPermitted(ctx, func(ctx context.Context) (err error) {
+		jobs, complete, err = q.Jobs.FindJobs(ctx, q.name, id, tenant)
+		return err
+	})
+	for i := range jobs {
+		found = append(found, namesake{jobs[i].Seq, jobs[i].Tenant})
+	}
+	if err != nil || complete || q.info.Config.History() == "" {
+		return found, complete, err
+	}
+	for _, tenant := range slices.Compact([]string{tenant, likely}) {
+		job, err := q.request(ctx, jsapi.VerbJobInfo, jsapi.JobRef{ID: id, Tenant: tenant})
+		if err == nil {
+			found = append(found, namesake{job.Seq, job.Tenant})
+		} else if !jsapi.IsCode(err, jsapi.CodeNoMessageFound) {
+			return nil, false, err
+		}
+	}
+	return found, false, nil
+}
+
+// readNumericIDs fills q.numericIDs, once for all the names of a command. It takes scans, for the IDs that the server's
+// indexes lack. They read only a sample unless example has an unindexed numeric ID, or they find one. A user who may not
+// scan is left with the indexes.
+func (q *queue) readNumericIDs(ctx context.Context, example *jsapi.JobInfo, unindexed func(*jsapi.JobInfo) bool) error {
 	if q.numericIDs != nil {
 		return nil
 	}
-	limit, cut := q.scanLimit, q.cutScans
-	defer func() { q.scanLimit, q.cutScans = limit, cut }()
+	cut, needsScan := q.cutScans, unindexed(example)
+	defer func() { q.sampling, q.cutScans = false, cut }()
 	var found map[string][]namesake
 	collect := func(job *jsapi.JobInfo) bool {
+		needsScan = needsScan || unindexed(job)
 		for _, id := range numericIDs(job) {
 			found[id] = append(found[id], namesake{job.Seq, job.Tenant})
 		}
@@ -84,12 +103,11 @@ func (q *queue) readNumericIDs(ctx context.Context, example *jsapi.JobInfo) erro
 		return err
 	}
 	err := q.IfPermitted(ctx, func(ctx context.Context) error {
-		if len(numericIDs(example)) == 0 && (limit < 0 || limit > idSample) {
-			q.scanLimit = idSample
-			if err := scan(ctx); err != nil || len(found) == 0 || len(q.cutScans) == 0 {
+		if q.sampling = !needsScan && (q.scanLimit < 0 || q.scanLimit > sampleJobs); q.sampling {
+			if err := scan(ctx); err != nil || !needsScan || len(q.cutScans) == 0 {
 				return err
 			}
-			q.scanLimit = limit
+			q.sampling = false
 		}
 		return scan(ctx)
 	})

@@ -132,9 +132,9 @@ func (c *lsCmd) searchBatch(ctx context.Context, q *queue, now time.Time, visit 
 	}
 	req, _ := c.storedRequest()
 	if req.Batch, req.After = string(c.Batch), string(c.After); len(c.State) > 1 {
-		req.State = ""
+		req.State, req.View = "", ""
 	}
-	return q.Jobs.ScanJobs(ctx, q.name, req, q.bounded("the first %d jobs", func(job *jsapi.JobInfo) bool {
-		return len(c.State) > 0 && !c.wants(job.State) || !c.Match.Selects(job, now) || visit(job)
+	return q.Jobs.ScanJobs(ctx, q.name, req, q.bounded(q.info, "the first %d jobs", func(job *jsapi.JobInfo) bool {
+		return len(c.State) > 0 && !c.wantsJob(job) || !c.Match.Selects(job, now) || visit(job)
 	}))
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// change is what cancel, run, finish or skip does to each job.
+// change is what cancel, run, rerun, finish or skip does to each job.
 type change struct {
 	// done completes the sentence "the job was ...".
 	done  string
@@ -25,7 +25,7 @@ func (c *cancelCmd) Validate() error { return checkTarget(c.Queue, len(c.Jobs), 
 
 // Run cancels jobs or a batch.
 func (c *cancelCmd) Run(p *natsclient.Process) error {
-	q := &queue{name: c.Queue, scanLimit: c.Lookup.Scan}
+	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit()}
 	if c.Batch != "" {
 		return q.run(p, &c.Client, func(ctx context.Context) error {
 			req := jsapi.JobCancelRequest{JobRef: batchRequest(c.Batch, &c.Lookup).JobRef, Children: c.Children}
@@ -68,7 +68,7 @@ func (c *cancelCmd) Run(p *natsclient.Process) error {
 
 // Run moves the time at which jobs are due.
 func (c *runCmd) Run(p *natsclient.Process) error {
-	q := &queue{name: c.Queue, scanLimit: c.Lookup.Scan}
+	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit()}
 	req := jsapi.JobRunRequest{At: c.At}
 	if c.Delay != nil {
 		req.Delay = c.Delay.String()
@@ -79,7 +79,8 @@ func (c *runCmd) Run(p *natsclient.Process) error {
 		case job.DeadSeq != 0:
 			return nil, fmt.Errorf("it is dead, as letter %s", q.describeLetter(ctx, job))
 		case !job.Ended.IsZero():
-			return nil, fmt.Errorf("it has already ended as %s", job.State)
+			return nil, fmt.Errorf("it has already ended as %s. To run it again: %s", job.State,
+				q.CommandLine("holdfast", "job", "rerun", q.name, fmt.Sprint(job.Seq), "--by-seq"))
 		}
 		req.Seq = job.Seq
 		return q.request(ctx, jsapi.VerbJobRun, req)
@@ -100,7 +101,7 @@ func (c *finishCmd) Validate() error {
 
 // Run ends jobs as done. Repeating it with the same result is harmless.
 func (c *finishCmd) Run(p *natsclient.Process) error {
-	q := &queue{name: c.Queue, scanLimit: c.Lookup.Scan}
+	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit()}
 	finish := change{done: "finished"}
 	finish.apply = func(ctx context.Context, job *jsapi.JobInfo) (_ *jsapi.JobInfo, err error) {
 		if job.Ended.IsZero() {

@@ -51,22 +51,46 @@ func countedField(name string, job *jsapi.JobInfo) (value string, known bool) {
 	return "", false
 }
 
-func (c *lsCmd) count(ctx context.Context, q *queue) error {
-	result, groups := &counts{Groups: []*group{}}, make(map[string]*group)
+// countFromIndex returns the groups of --count-by state, or false if the server's counts do not apply.
+func (c *lsCmd) countFromIndex(ctx context.Context, q *queue) (groups map[string]*group, ok bool, _ error) {
+	if c.CountBy != "state" || len(c.State) > 0 || c.Match.Tenant != "" || !c.selectsOnlyByTenant() {
+		return nil, false, nil
+	}
+	states, ok, err := q.Jobs.CountJobs(ctx, q.name)
+	groups = make(map[string]*group)
+	for state, n := range states {
+		groups[string(state)] = &group{Value: string(state), Jobs: int(n), States: map[jsapi.JobState]int{state: int(n)}}
+	}
+	return groups, ok, err
+}
+
+func (c *lsCmd) countByScan(ctx context.Context, q *queue) (map[string]*group, error) {
+	groups := make(map[string]*group)
 	add := func(job *jsapi.JobInfo) bool {
 		value, _ := countedField(c.CountBy, job)
 		g := groups[value]
 		if g == nil {
 			g = &group{Value: value, States: make(map[jsapi.JobState]int)}
-			groups[value], result.Groups = g, append(result.Groups, g)
+			groups[value] = g
 		}
 		g.Jobs++
 		g.States[job.State]++
-		result.Total++
 		return true
 	}
-	if err := c.search(ctx, q, func() visitor { return add }); err != nil {
+	return groups, c.search(ctx, q, func() visitor { return add })
+}
+
+func (c *lsCmd) count(ctx context.Context, q *queue) error {
+	groups, ok, err := c.countFromIndex(ctx, q)
+	if err == nil && !ok {
+		groups, err = c.countByScan(ctx, q)
+	}
+	if err != nil {
 		return err
+	}
+	result := &counts{Groups: []*group{}}
+	for _, g := range groups {
+		result.Groups, result.Total = append(result.Groups, g), result.Total+g.Jobs
 	}
 	slices.SortFunc(result.Groups, func(a, b *group) int { return cmp.Or(b.Jobs-a.Jobs, strings.Compare(a.Value, b.Value)) })
 	if result.More = c.Limit > 0 && len(groups) > c.Limit; result.More {

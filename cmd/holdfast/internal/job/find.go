@@ -1,9 +1,11 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -18,6 +20,8 @@ const maxCandidates = 10
 
 // errLeft marks a job that existed, and of which neither a record nor a dead letter was found.
 var errLeft = errors.New("has left the queue")
+
+func (f *lookupFlags) scanLimit() int { return cmp.Or(f.Scan, defaultScan) }
 
 // find returns the job that a sequence or ID on the command line names.
 func (q *queue) find(ctx context.Context, name string, flags *lookupFlags) (*jsapi.JobInfo, error) {
@@ -78,8 +82,7 @@ func (q *queue) findSeq(ctx context.Context, req jsapi.JobInfoRequest) (*jsapi.J
 	return nil, fmt.Errorf("job %d %w, and %s", req.Seq, errLeft, q.describeSearch())
 }
 
-// findID asks the server for a Holdfast-Id. For a Nats-Msg-Id, or the ID of an unnamed tenant, it searches the stored jobs,
-// the dead letters and the history, and stops at the first of them that has the ID.
+// findID looks for an ID in the server's indexes, and then by scans.
 func (q *queue) findID(ctx context.Context, id, tenant string) (*jsapi.JobInfo, error) {
 	if q.info.Config.History() != "" {
 		job, err := q.request(ctx, jsapi.VerbJobInfo, jsapi.JobRef{ID: id, Tenant: tenant})
@@ -87,30 +90,60 @@ func (q *queue) findID(ctx context.Context, id, tenant string) (*jsapi.JobInfo, 
 			return job, err
 		}
 	}
-	var found []*jsapi.JobInfo
-	match := natsclient.Match{ID: natsclient.Value(id), Tenant: natsclient.Value(tenant)}
-	collect := func(job *jsapi.JobInfo) bool {
-		if match.Selects(job, time.Time{}) {
-			found = append(found, job)
-		}
-		return len(found) < maxCandidates
-	}
-	err := q.scanStored(ctx, jsapi.JobListRequest{ID: id, Tenant: tenant}, collect)
-	if err == nil && len(found) == 0 {
-		_, err = q.scanLetters(ctx, "", collect)
-	}
-	if err == nil && len(found) == 0 { // the newest record will do, since reading all of them is slow
-		_, err = q.scanHistory(ctx, "", func(job *jsapi.JobInfo) bool { return collect(job) && len(found) == 0 })
+	found, complete, err := q.Jobs.FindJobs(ctx, q.name, id, tenant)
+	switch {
+	case err != nil:
+	case len(found) == 0 || !complete && !q.brief:
+		q.sampling = q.brief && complete
+		defer func() { q.sampling = false }()
+		found, err = q.scanForID(ctx, id, tenant)
+	case !q.exact:
+		found = preferStored(found)
 	}
 	switch {
 	case err != nil:
 		return nil, err
+	case len(found) == 0 && q.sampling && len(q.cutScans) > 0:
+		return nil, fmt.Errorf("no job or record of %s has the ID %q as its Holdfast-Id. A Nats-Msg-Id is indexed only for "+
+			"the queue's duplicate window of %v, and was not among %s; add --scan unlimited to search all",
+			q.name, id, q.info.Config.Duplicates, strings.Join(q.cutScans, " or "))
 	case len(found) == 0:
 		return nil, fmt.Errorf("no stored job of %s has the ID %q, and %s", q.name, id, q.describeSearch())
 	case len(found) > 1:
 		return nil, ambiguousID(id, found)
 	}
-	return q.complete(ctx, found[0])
+	return q.complete(ctx, &found[0])
+}
+
+// preferStored returns the stored jobs among some, or else the one that ended last.
+func preferStored(jobs []jsapi.JobInfo) []jsapi.JobInfo {
+	last := slices.MaxFunc(jobs, func(a, b jsapi.JobInfo) int { return a.Ended.Compare(b.Ended) })
+	if jobs = slices.DeleteFunc(jobs, func(job jsapi.JobInfo) bool { return !job.Ended.IsZero() }); len(jobs) > 0 {
+		return jobs
+	}
+	return []jsapi.JobInfo{last}
+}
+
+// scanForID searches the stored jobs, the dead letters and the history, and stops at the first of them that has the ID.
+func (q *queue) scanForID(ctx context.Context, id, tenant string) (found []jsapi.JobInfo, err error) {
+	match := natsclient.Match{ID: natsclient.Value(id), Tenant: natsclient.Value(tenant)}
+	collect := func(job *jsapi.JobInfo) bool {
+		if match.Selects(job, time.Time{}) {
+			found = append(found, *job)
+		}
+		return len(found) < maxCandidates
+	}
+	req := jsapi.JobListRequest{ID: id, Tenant: tenant}
+	if q.sampling { // a sample counts the jobs that the server returns
+		req = jsapi.JobListRequest{}
+	}
+	if err = q.scanStored(ctx, req, collect); err == nil && len(found) == 0 {
+		_, err = q.scanLetters(ctx, "", collect)
+	}
+	if err == nil && len(found) == 0 { // the newest record will do, since reading all of them is slow
+		_, err = q.scanHistory(ctx, "", func(job *jsapi.JobInfo) bool { return collect(job) && (q.exact || len(found) == 0) })
+	}
+	return found, err
 }
 
 // complete adds what a listing or a dead letter lacks: the payload, or the earlier errors.
@@ -125,9 +158,10 @@ func (q *queue) complete(ctx context.Context, job *jsapi.JobInfo) (*jsapi.JobInf
 	return record, err
 }
 
-func ambiguousID(id string, jobs []*jsapi.JobInfo) error {
+func ambiguousID(id string, jobs []jsapi.JobInfo) error {
 	var candidates []string
-	for _, job := range jobs {
+	for i := range jobs[:min(len(jobs), maxCandidates)] {
+		job := &jobs[i]
 		candidates = append(candidates, fmt.Sprintf("%d (%s, tenant %s)", job.Seq, job.State, shell.Dash(job.Tenant)))
 	}
 	return fmt.Errorf("several jobs have the ID %q: %s; give a sequence, or --tenant", id, strings.Join(candidates, ", "))

@@ -14,6 +14,7 @@ type Command struct {
 	Wait   waitCmd   `cmd:"" help:"Wait until a job or a batch ends. Exits with 0 if it is done, 5 if dead, 6 if cancelled, 7 after --timeout, 8 if the outcome is unknown."`
 	Cancel cancelCmd `cmd:"" help:"Cancel jobs, schedules or a batch, without asking. The worker of a running job is told to stop."`
 	Run    runCmd    `cmd:"" aliases:"retry" help:"Run waiting jobs now, or at another time. Keys and limits still apply."`
+	Rerun  rerunCmd  `cmd:"" help:"Run jobs that have ended again, as new jobs."`
 	Finish finishCmd `cmd:"" help:"End jobs that are not running as done, for example to give an approval."`
 	Signal signalCmd `cmd:"" help:"Send a named value to a job, which continues if it waits for that signal. The first value stays."`
 	Skip   skipCmd   `cmd:"" help:"Count dead jobs as done, remove their dead letters, and let the jobs that died because of them continue."`
@@ -27,7 +28,7 @@ type lookupFlags struct {
 	ByID   bool             `name:"by-id" xor:"by" help:"Take a number as an ID instead of a sequence."`
 	BySeq  bool             `name:"by-seq" xor:"by" help:"Take a number as a sequence, even if another job has it as its ID."`
 	Tenant natsclient.Value `once:"" placeholder:"NAME" help:"The tenant of the batch, or of the job if several use its ID."`
-	Scan   int              `type:"limit" default:"250000" placeholder:"N" help:"Search at most this many dead letters and this many records, or unlimited (default: 250000)."`
+	Scan   int              `type:"limit" placeholder:"N" help:"If no index has the job, search at most this many dead letters and this many records, or unlimited (default: 250000; for an ID, info searches only briefly)."`
 }
 
 // names are jobs on the command line. Unlike a []string, the parser does not split them, since an ID may contain anything.
@@ -43,7 +44,7 @@ type infoCmd struct {
 
 type lsCmd struct {
 	Queue   string           `arg:"" help:"Name of the queue."`
-	State   []string         `enum:"blocked,waiting,delayed,ready,running,schedule,dead,done,cancelled,all" placeholder:"STATE" help:"Only these states: blocked, waiting, delayed, ready, running, schedule, dead, done, cancelled or all (default: the stored jobs; all with --id, --batch or --after). Jobs that have ended are listed newest first."`
+	State   []string         `enum:"blocked,waiting,delayed,retrying,ready,running,schedule,dead,done,cancelled,all" placeholder:"STATE" help:"Only these states: blocked, waiting, delayed, retrying, ready, running, schedule, dead, done, cancelled or all (default: the stored jobs; all with --id, --batch or --after). Retrying jobs are those delayed after a failure. Jobs that have ended are listed newest first."`
 	Filter  natsclient.Value `once:"" aliases:"subject" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed. Also --subject."`
 	Batch   natsclient.Value `xor:"batch" once:"" placeholder:"NAME" help:"Only the members of this batch, by sequence. Give --tenant if it has one."`
 	After   natsclient.Value `xor:"batch" once:"" placeholder:"NAME" help:"Only the jobs that wait, or have waited, for this batch."`
@@ -85,6 +86,13 @@ type runCmd struct {
 	Jobs   names                  `arg:"" name:"job" help:"Sequence, Holdfast-Id or Nats-Msg-Id of each job."`
 	Delay  *time.Duration         `type:"wait" xor:"when" placeholder:"DURATION" help:"Run them after this long (default: now)."`
 	At     time.Time              `xor:"when" placeholder:"TIME" help:"Run them at this RFC 3339 time."`
+	Lookup lookupFlags            `embed:""`
+	Client natsclient.ClientFlags `embed:""`
+}
+
+type rerunCmd struct {
+	Queue  string                 `arg:"" help:"Name of the queue."`
+	Jobs   names                  `arg:"" name:"job" help:"Sequence, Holdfast-Id or Nats-Msg-Id of each job."`
 	Lookup lookupFlags            `embed:""`
 	Client natsclient.ClientFlags `embed:""`
 }

@@ -20,7 +20,7 @@ func (c *infoCmd) Validate() error { return checkTarget(c.Queue, len(c.Job), c.B
 
 // Run shows one job or batch.
 func (c *infoCmd) Run(p *natsclient.Process) error {
-	q := &queue{name: c.Queue, scanLimit: c.Lookup.Scan}
+	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit(), brief: c.Lookup.Scan == 0}
 	return q.run(p, &c.Client, func(ctx context.Context) error {
 		if c.Batch != "" {
 			return q.showBatch(ctx, batchRequest(c.Batch, &c.Lookup))
@@ -77,6 +77,7 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	row("Ended", natsclient.When(job.Ended, now))
 	row("Attempts", attempts(job))
 	row("Backoff", job.Backoff)
+	row("Timeout", job.Timeout)
 	row("Redriven from", redrivenFrom(job))
 	describeSteps(job, row)
 	for _, e := range job.Errors {

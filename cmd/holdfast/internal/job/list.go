@@ -13,8 +13,11 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// allStates is the value of --state that selects the stored and the ended jobs.
-const allStates = "all"
+// The values of --state that are not the state of a job.
+const (
+	allStates = "all" // the stored and the ended jobs
+	retrying  = string(jsapi.JobViewRetrying)
+)
 
 // listing is the result of ls.
 type listing struct {
@@ -48,6 +51,9 @@ func (c *lsCmd) Run(p *natsclient.Process) error {
 	}
 	q := &queue{name: c.Queue, scanLimit: c.Scan}
 	return q.run(p, &c.Client, func(ctx context.Context) error {
+		if slices.Contains(c.State, retrying) && q.info.Config.History() == "" {
+			natsclient.Line(q.Stderr, "The errors of these jobs are not kept. %s", q.noHistory())
+		}
 		if c.CountBy != "" {
 			return c.count(ctx, q)
 		}
@@ -61,6 +67,25 @@ func (c *lsCmd) Run(p *natsclient.Process) error {
 }
 
 func (c *lsCmd) list(ctx context.Context, q *queue) (*listing, error) {
+	if c.Next && c.selectsOnlyByTenant() && c.Limit > 0 && c.Limit <= jsapi.MaxJobListLimit {
+		page, err := q.Jobs.NextJobs(ctx, q.name, string(c.Match.Tenant), c.Limit)
+		if err != nil || !page.Partial {
+			list := &listing{Jobs: []*jsapi.JobInfo{}, More: page.Next != 0}
+			for i := range page.Jobs {
+				list.Jobs = append(list.Jobs, &page.Jobs[i])
+			}
+			return list, err
+		}
+	}
+	return c.scan(ctx, q)
+}
+
+// selectsOnlyByTenant reports whether there is no condition besides --state and --tenant.
+func (c *lsCmd) selectsOnlyByTenant() bool {
+	return c.Filter+c.Batch+c.After == "" && c.From == 0 && c.Match == natsclient.Match{Tenant: c.Match.Tenant}
+}
+
+func (c *lsCmd) scan(ctx context.Context, q *queue) (*listing, error) {
 	list := &listing{Jobs: []*jsapi.JobInfo{}}
 	err := c.search(ctx, q, func() visitor {
 		taken := 0
@@ -90,23 +115,28 @@ func (c *lsCmd) wants(state jsapi.JobState) bool {
 	return slices.Contains(c.State, string(state)) || slices.Contains(c.State, allStates)
 }
 
+// wantsJob reports whether --state selects a job.
+func (c *lsCmd) wantsJob(job *jsapi.JobInfo) bool {
+	return c.wants(job.State) || job.Retrying() && slices.Contains(c.State, retrying)
+}
+
 // search visits the selected jobs among the stored ones, the dead letters and the records, each with a new visitor.
 func (c *lsCmd) search(ctx context.Context, q *queue, newVisitor func() visitor) error {
 	now, filter := q.now(), string(c.Filter)
 	if c.Batch+c.After != "" {
 		return c.searchBatch(ctx, q, now, newVisitor())
 	}
-	selecting := func(wants func(jsapi.JobState) bool) visitor {
+	selecting := func(wants func(*jsapi.JobInfo) bool) visitor {
 		visit := newVisitor()
 		return func(job *jsapi.JobInfo) bool {
 			if !job.Ended.IsZero() && c.Match.TooOld(job.Ended, now) {
 				return false // the remaining ones are older
 			}
-			return !wants(job.State) || !c.Match.Selects(job, now) || visit(job)
+			return !wants(job) || !c.Match.Selects(job, now) || visit(job)
 		}
 	}
 	if req, needed := c.storedRequest(); needed {
-		wants := func(state jsapi.JobState) bool { return len(c.State) == 0 || c.wants(state) }
+		wants := func(job *jsapi.JobInfo) bool { return len(c.State) == 0 || c.wantsJob(job) }
 		if err := q.scanStored(ctx, req, selecting(wants)); err != nil {
 			return err
 		}
@@ -114,7 +144,7 @@ func (c *lsCmd) search(ctx context.Context, q *queue, newVisitor func() visitor)
 	outcomes := slices.DeleteFunc([]jsapi.JobState{jsapi.JobDone, jsapi.JobCancelled},
 		func(state jsapi.JobState) bool { return !c.wants(state) })
 	if c.wants(jsapi.JobDead) {
-		exists, err := q.scanLetters(ctx, filter, selecting(c.wants))
+		exists, err := q.scanLetters(ctx, filter, selecting(c.wantsJob))
 		if err != nil {
 			return err
 		}
@@ -130,7 +160,7 @@ func (c *lsCmd) search(ctx context.Context, q *queue, newVisitor func() visitor)
 		prefix = string(outcomes[0])
 	}
 	exists, err := q.scanHistory(ctx, prefix+"."+cmp.Or(filter, ">"),
-		selecting(func(state jsapi.JobState) bool { return slices.Contains(outcomes, state) }))
+		selecting(func(job *jsapi.JobInfo) bool { return slices.Contains(outcomes, job.State) }))
 	if err == nil && !exists {
 		natsclient.Line(q.Stderr, "Jobs that have ended cannot be listed without a record. %s", q.noHistory())
 	}
@@ -146,7 +176,11 @@ func (c *lsCmd) storedRequest() (req jsapi.JobListRequest, needed bool) {
 	states := slices.DeleteFunc(slices.Clone(c.State), func(s string) bool {
 		return s == string(jsapi.JobDone) || s == string(jsapi.JobCancelled)
 	})
-	if len(states) == 1 && states[0] != allStates {
+	switch {
+	case len(states) != 1 || states[0] == allStates:
+	case states[0] == retrying:
+		req.View = jsapi.JobViewRetrying
+	default:
 		req.State = jsapi.JobState(states[0])
 	}
 	return req, len(states) > 0 || len(c.State) == 0

@@ -25,6 +25,12 @@ type queue struct {
 	// scanLimit bounds each scan, or is -1. cutScans describes those that reached it.
 	scanLimit int
 	cutScans  []string
+	// sampling is set while each scan reads only a sample.
+	sampling bool
+	// brief makes the search for an ID take samples in place of scans, if the server's index of Holdfast-Id is complete.
+	brief bool
+	// exact makes an ID ambiguous even if only one of its jobs is stored, or all have ended.
+	exact bool
 	// numericIDs is nil until readNumericIDs has run.
 	numericIDs map[string][]namesake
 }
@@ -59,11 +65,20 @@ func (q *queue) request(ctx context.Context, verb jsapi.Verb, body any) (*jsapi.
 	return q.Jobs.RequestJob(ctx, verb, q.name, body)
 }
 
-// bounded ends a scan at the limit, and records that it was cut. what describes the part that was read.
-func (q *queue) bounded(what string, visit visitor) visitor {
-	read := 0
+// A sample has at most sampleJobs messages, and about sampleBytes.
+const (
+	sampleJobs  = 1024
+	sampleBytes = 8 << 20
+)
+
+// bounded ends a scan of a stream at the limit, and records that it was cut. what describes the part that was read.
+func (q *queue) bounded(stream *jsapi.StreamInfo, what string, visit visitor) visitor {
+	read, limit := 0, q.scanLimit
+	if average := stream.State.Bytes/max(stream.State.Msgs, 1) + 1; q.sampling {
+		limit = int(min(sampleJobs, sampleBytes/average+1))
+	}
 	return func(job *jsapi.JobInfo) bool {
-		if read == q.scanLimit {
+		if read == limit {
 			q.cutScans = append(q.cutScans, fmt.Sprintf(what, read))
 			return false
 		}
@@ -82,7 +97,7 @@ func (q *queue) cutNotice() string {
 
 // scanStored visits the stored jobs by sequence.
 func (q *queue) scanStored(ctx context.Context, req jsapi.JobListRequest, visit visitor) error {
-	return q.Jobs.ScanJobs(ctx, q.name, req, q.bounded("the first %d stored jobs", visit))
+	return q.Jobs.ScanJobs(ctx, q.name, req, q.bounded(q.info, "the first %d stored jobs", visit))
 }
 
 // scanLetters visits the dead letters, newest first. It reports whether the queue has a dead-letter stream.
@@ -91,7 +106,7 @@ func (q *queue) scanLetters(ctx context.Context, filter string, visit visitor) (
 	if letters == nil {
 		return false, err
 	}
-	visit = q.bounded("the newest %d dead letters", visit)
+	visit = q.bounded(letters, "the newest %d dead letters", visit)
 	return true, q.Jobs.ScanStream(ctx, jobclient.Scan{Stream: letters, Filter: filter, NewestFirst: true},
 		func(m *jsapi.StoredMsg) bool { return visit(jobclient.DecodeDeadLetter(&q.info.Config, m)) })
 }
@@ -102,7 +117,7 @@ func (q *queue) scanHistory(ctx context.Context, filter string, visit visitor) (
 	if history == nil {
 		return false, err
 	}
-	visit = q.bounded("the newest %d records", visit)
+	visit = q.bounded(history, "the newest %d records", visit)
 	var invalid error
 	scan := jobclient.Scan{Stream: history, Filter: filter, NewestFirst: true}
 	err = q.Jobs.ScanStream(ctx, scan, func(m *jsapi.StoredMsg) bool {

@@ -11,7 +11,7 @@ import (
 
 // Run stores a signal. Repeating it with the same value is harmless.
 func (c *signalCmd) Run(p *natsclient.Process) error {
-	q := &queue{name: c.Queue, scanLimit: c.Lookup.Scan}
+	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit()}
 	return q.run(p, &c.Client, func(ctx context.Context) error {
 		before, err := q.find(ctx, string(c.Job), &c.Lookup)
 		if err != nil {

@@ -16,7 +16,7 @@ func (c *skipCmd) Validate() error { return (*finishCmd)(c).Validate() }
 
 // Run counts dead jobs as done. Repeating it with the same result is harmless.
 func (c *skipCmd) Run(p *natsclient.Process) error {
-	q := &queue{name: c.Queue, scanLimit: c.Lookup.Scan}
+	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit()}
 	skip := change{done: "skipped"}
 	skip.apply = func(ctx context.Context, job *jsapi.JobInfo) (*jsapi.JobInfo, error) {
 		req := jsapi.JobFinishRequest{JobRef: jsapi.JobRef{Seq: job.Seq}, Result: []byte(c.Result.Text)}

@@ -41,7 +41,7 @@ func (c *waitCmd) Validate() error {
 
 // Run waits for the end of a job or a batch, and prints it.
 func (c *waitCmd) Run(p *natsclient.Process) error {
-	q := &queue{name: c.Queue, scanLimit: c.Lookup.Scan}
+	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit()}
 	flags := &natsclient.ClientFlags{Server: c.Server, Access: c.Access, Timeout: replyTimeout, JSON: c.JSON}
 	return p.Run(connectionName, flags, func(ctx context.Context, client *natsclient.Client) error {
 		if c.Batch != "" {
