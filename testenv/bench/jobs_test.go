@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -42,7 +43,7 @@ func TestSmokeJobs(t *testing.T) {
 	for _, row := range historyRows(c.Jobs) {
 		titles = append(titles, row.title)
 	}
-	for _, row := range append(timingRows(), requestRows()...) {
+	for _, row := range slices.Concat(timingRows(), requestRows(), lookupRows()) {
 		titles = append(titles, row.title)
 	}
 	for _, title := range titles {
