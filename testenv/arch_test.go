@@ -75,6 +75,7 @@ var ourImports = []importRow{
 	{pkg: "ingress/internal/declare", may: []string{"ingress/jsapi"}},
 	{pkg: jobQueue + "/writeback", listsSiblings: true},
 	{pkg: jobQueue + "/coalesce", listsSiblings: true, may: []string{"ingress/jsapi"}},
+	{pkg: jobQueue + "/stats", listsSiblings: true, may: []string{"ingress/jsapi"}},
 	{pkg: jobQueue + "/jobs", listsSiblings: true, may: []string{jobQueue + "/writeback", "ingress/jsapi", "storage/record"}},
 	{pkg: jobQueue + "/steps", listsSiblings: true, may: []string{jobQueue + "/jobs", "ingress/jsapi", "storage/record"}},
 	{pkg: jobQueue + "/workflow", listsSiblings: true, may: []string{

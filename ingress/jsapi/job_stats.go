@@ -43,8 +43,8 @@ type JobActivity struct {
 	Failed    uint64 `json:"failed"`
 	Dead      uint64 `json:"dead"`
 	Cancelled uint64 `json:"cancelled"`
-	// Wait is the time from when a job was due until an attempt started, and Run the length of an attempt that has
-	// finished its job or failed.
+	// Wait is the time from when a job was due until an attempt started, and Run the time until its worker replied
+	// that it was done or had failed.
 	Wait JobPercentiles `json:"wait,omitzero"`
 	Run  JobPercentiles `json:"run,omitzero"`
 }

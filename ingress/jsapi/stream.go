@@ -201,6 +201,9 @@ type StreamNotes struct {
 	IgnoredHeaders []string `json:"ignored_headers"`
 	// Warnings describe the problems, each with its remedy.
 	Warnings []string `json:"warnings"`
+	// RejectedPublishes counts the publishes that a job queue has ever rejected, and LastRejection is the latest.
+	RejectedPublishes uint64        `json:"rejected_publishes,omitempty"`
+	LastRejection     *JobRejection `json:"last_rejection,omitempty"`
 }
 
 // StreamSourceInfo is the state of one source. Active is the time since the last contact, -1

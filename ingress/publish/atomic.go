@@ -103,6 +103,7 @@ func (a *Atomic) check(s *plan.Stream) *jsapi.Error {
 
 // Done implements plan.Op. The reply follows the last step of every rollup.
 func (a *Atomic) Done(p *plan.Planner) {
+	a.target.countRejected(len(a.members), a.members[0].subject, a.err)
 	a.rollups = 1
 	if a.stored {
 		for _, o := range a.members {

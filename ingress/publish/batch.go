@@ -48,6 +48,7 @@ func (o *Op) JoinBatch(s *plan.Stream) *jsapi.Error {
 	err := o.joinBatch(s)
 	if err != nil {
 		o.noteRefused()
+		o.target.countRejected(1, o.subject, err)
 	}
 	return err
 }

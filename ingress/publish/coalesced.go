@@ -117,6 +117,7 @@ func (c *Coalesced) Refuse(e *jsapi.Error) {
 	if c.count > 0 {
 		c.message.err = e
 	}
+	c.countRejected()
 	c.message.answer()
 }
 
@@ -281,6 +282,7 @@ func (c *Coalesced) Done(*plan.Planner) {
 	if m.unacked != nil {
 		*m.unacked--
 	}
+	c.countRejected()
 	for _, m.copy = range c.copies {
 		m.republish()
 	}

@@ -20,6 +20,8 @@ type jobTarget struct {
 	preview  func() func(subject string, header []byte) *jsapi.Error // see UseBatchPreview
 	replacer Replacer
 	members  members
+
+	rejections rejections
 }
 
 // syntaxLevel is the feature level from which every node reads days in a delay, and the dialect schedule.Jobs.

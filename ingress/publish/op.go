@@ -153,6 +153,7 @@ func (o *Op) CountUnacked(n *int) {
 func (o *Op) Refuse(e *jsapi.Error) {
 	o.err = e
 	o.noteRefused()
+	o.target.countRejected(1, o.subject, e)
 	o.answer()
 }
 
@@ -259,6 +260,7 @@ func (o *Op) Done(p *plan.Planner) {
 	if o.unacked != nil {
 		*o.unacked--
 	}
+	o.target.countRejected(1, o.subject, o.err)
 	o.republish()
 	if o.level == jsapi.LevelLeader && !o.ack.Duplicate {
 		o.level = jsapi.LevelQuorum // the ack says what was reached

@@ -88,7 +88,9 @@ func (e *Engine) handleStreamCall(st *stream, c *request.Call, ac *api.Call) {
 		if st.queue == nil || !e.deferForDeadLetters(st, c) {
 			st.queue.Call(ac)
 		}
-	case jsapi.VerbStreamRelease, jsapi.VerbJobSignal, jsapi.VerbJobSchedule, jsapi.VerbJobResults,
+	case jsapi.VerbJobStats:
+		e.answerJobStats(st, ac)
+	case jsapi.VerbStreamRelease, jsapi.VerbJobWorkers, jsapi.VerbJobSignal, jsapi.VerbJobSchedule, jsapi.VerbJobResults,
 		jsapi.VerbJobInfo, jsapi.VerbJobList, jsapi.VerbJobCancel, jsapi.VerbJobRun, jsapi.VerbJobFinish:
 		st.queue.Call(ac)
 	case jsapi.VerbStreamSnapshot:

@@ -161,9 +161,15 @@ func (d *departure) checkQuiet() {
 	switch {
 	case !d.quiet:
 	case !wasQuiet:
-		e.Post(func() {})
+		e.Post(d.saveStats)
 	default:
 		d.result <- d.freeze()
+	}
+}
+
+func (d *departure) saveStats() {
+	for _, st := range d.streams {
+		st.queue.SaveStats()
 	}
 }
 

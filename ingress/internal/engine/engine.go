@@ -204,6 +204,8 @@ func (e *Engine) runTurn(evs []event) {
 		e.Tick()
 		e.BeginSlice()
 		e.consumers.WakeReady()
+	} else if e.handoff.drained != nil {
+		e.jobQueues.SaveStats()
 	}
 	e.BeginSlice()
 	e.Planner.Flush()
@@ -332,13 +334,17 @@ func (e *Engine) stop() {
 func (e *Engine) Gather(tick uint64) { e.consumers.Gather(tick) }
 
 // Applied implements plan.Listener.
-func (e *Engine) Applied(tick uint64) { e.consumers.Applied(tick) }
+func (e *Engine) Applied(tick uint64) {
+	e.jobQueues.Applied(tick)
+	e.consumers.Applied(tick)
+}
 
 // Failed implements plan.Listener.
 func (e *Engine) Failed(tick uint64) { e.consumers.Failed(tick) }
 
 // Rebuilt implements plan.Listener.
 func (e *Engine) Rebuilt() {
+	e.jobQueues.Rebuilt()
 	for _, st := range e.streams {
 		st.consumers.Unhush()
 		if st.loaded {

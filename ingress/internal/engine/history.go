@@ -88,6 +88,11 @@ func (st *stream) notes() *jsapi.StreamNotes {
 			return &jsapi.StreamNotes{IgnoredHeaders: []string{}, Warnings: []string{warning}}
 		}
 	}
+	if s := st.queue.Summary(); s.Rejected > 0 {
+		return &jsapi.StreamNotes{
+			IgnoredHeaders: []string{}, Warnings: []string{}, RejectedPublishes: s.Rejected, LastRejection: s.LastRejection,
+		}
+	}
 	return st.ignored.notes()
 }
 

@@ -32,9 +32,10 @@ func (st *stream) rejectOversized(m *ports.Msg) bool {
 	if size <= limit {
 		return false
 	}
-	st.account.Send(m.Reply, nil, jsapi.AppendPubError(nil, st.name, jsapi.WithText(jsapi.CodeStreamMessageExceedsMaximum,
-		fmt.Sprintf("message size exceeds maximum allowed: %d bytes, but the uplink carries at most %d; "+
-			"see --nats-max-payload", size, limit))))
+	err := jsapi.WithText(jsapi.CodeStreamMessageExceedsMaximum, fmt.Sprintf(
+		"message size exceeds maximum allowed: %d bytes, but the uplink carries at most %d; see --nats-max-payload", size, limit))
+	st.account.Send(m.Reply, nil, jsapi.AppendPubError(nil, st.name, err))
+	st.countRejectedEarly(m, err)
 	return true
 }
 

@@ -162,6 +162,7 @@ func (mgr *Manager) rejectOverloaded(term ports.Term, ev *event) {
 	case leading:
 		e := jsapi.NewError(jsapi.CodeStreamTooManyRequests)
 		st.account.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), jsapi.AppendPubError(nil, st.name, e))
+		st.countRejectedEarly(m, e)
 	default: // another leader may have stored it
 		mgr.addToLimbo(ev)
 	}

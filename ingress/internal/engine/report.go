@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -36,6 +37,8 @@ type ReportQuery struct {
 	After StreamName
 	// Limit, if positive, is the most streams of one group to report.
 	Limit int
+	// Totals asks for StreamReport.Totals in place of LastHour.
+	Totals bool `json:"-"`
 }
 
 // GroupReport is the state of a group's streams on its leader.
@@ -66,6 +69,8 @@ type StreamReport struct {
 	Consumers []ConsumerReport
 	// LastHour counts what happened in a job queue in about the last hour. Failed counts attempts, and Rejected publishes.
 	LastHour struct{ Done, Failed, Dead, Rejected uint64 } `json:",omitzero"`
+	// Totals are the counts of a job queue since its leader loaded it, by task. See ReportQuery.Totals.
+	Totals *stats.Totals `json:"-"`
 }
 
 // Age returns the age of the oldest message, or 0 if there is none.
@@ -107,7 +112,9 @@ func (mgr *Manager) Report(ctx context.Context, group uint32, q ReportQuery) (*G
 		rows = rows[:q.Limit]
 		out.Next = nameOf(&rows[q.Limit-1])
 	}
-	streams, err := newCollection(e, rows).run(ctx)
+	c := newCollection(e, rows)
+	c.totals = q.Totals
+	streams, err := c.run(ctx)
 	if err == nil && e.Term.Check() != nil {
 		err = record.ErrNotLeader
 	}
@@ -178,9 +185,13 @@ const (
 type reporter struct {
 	stepping chan struct{} // held by the report whose step is posted
 	reading  chan struct{} // held by the task that reads stored streams
+
+	readingStats chan struct{} // held by the task that serves JOB.STATS
 }
 
-func newReporter() reporter { return reporter{make(chan struct{}, 1), make(chan struct{}, 1)} }
+func newReporter() reporter {
+	return reporter{make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)}
+}
 
 // storedReport caches the report of a stream that is not loaded. Such a stream cannot change, and a load discards the
 // cache.
@@ -221,6 +232,7 @@ type collection struct {
 	counting    []probe
 	unread      []*storedReport
 	impatient   bool // counts are no longer waited for
+	totals      bool // see ReportQuery.Totals
 	failed      chan error
 }
 
@@ -317,6 +329,11 @@ func (c *collection) readStream(i int, now int64) {
 			return
 		}
 		*out = StreamReport{Config: st.applied.Config, Created: st.Created, State: api.State(s.Applied(), 0)}
+		if c.totals {
+			out.Totals = st.queue.Totals()
+		} else {
+			out.LastHour = st.queue.Summary().LastHour()
+		}
 		for _, p := range st.consumers.Probes() {
 			c.probes = append(c.probes, probe{p, i})
 		}

@@ -41,6 +41,8 @@ type stream struct {
 
 	// subscribed is set from subscribe until the deletion of the stream begins.
 	subscribed atomic.Bool
+	// rejectedEarly is what countRejectedEarly has not passed to the engine yet.
+	rejectedEarly atomic.Int64
 
 	// gate, if set, orders its publishes behind those of the previous leader. Like arrival, it never changes.
 	gate    *handover.Gate

@@ -316,7 +316,10 @@ func (e *Engine) drainPublishes(ctx context.Context) {
 				_ = a.Conn.Flush(e.ctx) // a connection that is down has nothing in transit
 			}
 			// This event follows every message that the hub had sent.
-			e.q.push(event{kind: evRun, fn: func(e *Engine) { e.idle = done }})
+			e.q.push(event{kind: evRun, fn: func(e *Engine) {
+				e.idle = done
+				e.jobQueues.SaveStats()
+			}})
 		})
 	}})
 	select {

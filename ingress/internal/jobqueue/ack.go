@@ -160,6 +160,7 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 	} else {
 		o.result = o.apply(p.Now())
 	}
+	o.countFailure()
 	switch o.result.Outcome {
 	case jobs.Finished:
 		j.q.end(o.seq, o.cause())

@@ -50,7 +50,9 @@ func (o *ackOp) cause() cause {
 	if o.ack.Kind == jsapi.AckTerm {
 		return cause{state: jsapi.JobDead, attempt: o.attempt, reason: jsapi.JobReasonTerm}
 	}
-	return cause{state: jsapi.JobDone, attempt: o.attempt, result: o.notes.Result, truncated: o.notes.Truncated}
+	return cause{
+		state: jsapi.JobDone, attempt: o.attempt, result: o.notes.Result, truncated: o.notes.Truncated, ran: o.result.Elapsed,
+	}
 }
 
 // finishRecord corrects the record and the batches of a dead job whose letter this ack removes.

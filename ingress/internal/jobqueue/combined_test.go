@@ -14,11 +14,13 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// jobRows returns the index of S, in hexadecimal.
+// jobRows returns the index of S without its statistics, in hexadecimal.
 func (n *node) jobRows() (rows []string) {
 	n.T.Helper()
 	_, err := n.Group.Store.JobRows(1, nil, []byte{0xff}, math.MaxInt32, func(key, value []byte) bool {
-		rows = append(rows, fmt.Sprintf("%x=%x", key, value))
+		if !isStatsRow(key) {
+			rows = append(rows, fmt.Sprintf("%x=%x", key, value))
+		}
 		return true
 	})
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
@@ -119,6 +120,7 @@ func (j *jobConsumer) Drop() {
 	j.sched.ReportOrphans()
 	j.changedAt, j.unflushed = j.q.g.Planner.Tick(), false
 	j.rows.DeleteRange(nil, []byte{math.MaxUint8})
+	j.q.stats.changed()
 	j.leaveJobs()
 	j.reviewPeers()
 }
@@ -154,6 +156,7 @@ func (j *jobConsumer) written() {
 	j.q.s.Touch()
 	j.changedAt, j.unflushed = j.q.g.Planner.Tick(), true
 	j.q.unflushed = append(j.q.unflushed, j)
+	j.q.stats.changed()
 }
 
 // changed is written for a change that may have made a job ready, or ended a lease.
@@ -235,6 +238,7 @@ func (o *tickOp) Fail(bool) {}
 
 // noteExpiry implements jobs.Env.Expired.
 func (j *jobConsumer) noteExpiry(seq uint64, reason jobs.Reason) {
+	j.q.stats.countJob(seq, stats.Failed, 0)
 	if j.q.history.On() {
 		j.q.history.AddError(seq, reason.String(), "")
 	}

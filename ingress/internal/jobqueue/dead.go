@@ -2,6 +2,7 @@ package jobqueue
 
 import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -31,7 +32,7 @@ func (d deadJobs) Dead(limit int) (dead []deadletter.Job) {
 }
 
 func (d deadJobs) End(job *deadletter.Job, letter uint64) {
-	d.q.end(job.Seq, cause{state: jsapi.JobDead, reason: job.Reason, letter: letter})
+	d.q.end(job.Seq, cause{state: jsapi.JobDead, reason: job.Reason, letter: letter, counted: true})
 }
 
 func (d deadJobs) SetWaiting(reason string) { d.q.deadWaitingFor = reason }
@@ -49,6 +50,7 @@ func (d deadJobs) Redriven(seq uint64, job *record.Message) {
 // markDead notes that a job of the consumer has died in the planned state. notifyDead follows once that is applied.
 func (j *jobConsumer) markDead(seq uint64) {
 	j.q.withDead[j] = struct{}{}
+	j.q.stats.countJob(seq, stats.Dead, 0)
 	j.q.control.Changed(seq)
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -120,6 +121,7 @@ func (j *jobConsumer) message(seq uint64) *record.Message {
 func (j *jobConsumer) Take(a *deliver.Action, now int64) {
 	job, _ := j.q.rules.Read(a.Message)
 	a.Pending = j.sched.Take(&job, now).Pending
+	j.q.stats.count(a.Message.Subject, stats.Started, j.sched.Waited())
 }
 
 // Return implements deliver.JobSource.

@@ -27,12 +27,15 @@
 // JOB requests read and change jobs at any step (requests.go). After a dead job was skipped, the jobs that died because of
 // it are redriven (resume.go).
 //
+// Each step is counted for the statistics once it is applied (recorder.go).
+//
 // # Packages
 //
 //	jobs        headers, and which job runs next; no I/O
 //	workflow    batches, their waiters and results, and the children of jobs; no I/O
 //	steps       checkpoints, signals and the earlier sequences of redriven jobs; no I/O
 //	history     records of ended jobs, and the errors and progress of stored ones
+//	stats       outcomes and durations by task, for 24 hours; no I/O
 //	deadletter  dead letters and redrive
 //	control     the JOB requests
 //	coalesce    the format of messages with many jobs or replies; no I/O

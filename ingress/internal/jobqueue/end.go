@@ -2,6 +2,7 @@ package jobqueue
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -16,6 +17,9 @@ type cause struct {
 	result    []byte
 	truncated bool   // the worker has truncated the result
 	letter    uint64 // the sequence of the dead letter
+
+	ran     time.Duration // the length of the attempt that has finished the job, or 0
+	counted bool          // the statistics have counted the job as dead
 }
 
 // end removes a job from the stream for a cause.
@@ -37,6 +41,7 @@ func (q *Queue) ended(m *record.Message, why *cause) {
 		q.control.Changed(m.Seq)
 		return
 	}
+	q.stats.countEnd(m.Subject, why)
 	q.releaseNames(&job)
 	j := q.holderOf(m.Subject, &job)
 	if q.history.On() || q.control.Watches(m.Seq) {

@@ -22,10 +22,15 @@ type Group struct {
 	ackBytes int             // see maxAckBytes
 	waits    int             // see control.Env
 	rows     *writeback.Pool // see indexPool
+
+	events  []plannedEvent         // of the envelopes that are not applied, in order
+	unsaved map[*recorder]struct{} // have a timer for their next save
 }
 
 // NewGroup returns the Group of a term.
-func NewGroup(g *leader.Group, cfg Config) *Group { return &Group{Group: g, cfg: cfg} }
+func NewGroup(g *leader.Group, cfg Config) *Group {
+	return &Group{Group: g, cfg: cfg, unsaved: make(map[*recorder]struct{})}
+}
 
 // indexPool returns the memory for the job indexes of the group: half as much as for its recent messages.
 func (g *Group) indexPool() *writeback.Pool {

@@ -23,12 +23,14 @@ func (n *node) confirm(job sent, payload, want string) {
 	}
 }
 
-// wantJobRows checks the number of rows in the index of stream 1.
+// wantJobRows checks the number of rows in the index of stream 1, without those of its statistics.
 func (n *node) wantJobRows(want int) {
 	n.T.Helper()
 	var keys []string
 	_, err := n.Group.Store.JobRows(1, nil, []byte{0xff}, math.MaxInt32, func(key, _ []byte) bool {
-		keys = append(keys, fmt.Sprintf("%x", key))
+		if !isStatsRow(key) {
+			keys = append(keys, fmt.Sprintf("%x", key))
+		}
 		return true
 	})
 	if err != nil || len(keys) != want {

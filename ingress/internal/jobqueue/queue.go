@@ -6,6 +6,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -29,6 +30,7 @@ type Queue struct {
 	control     *control.Queue
 	workflows   *workflows
 	enqueues    Enqueues
+	stats       recorder
 
 	deadLetter     bool   // a dead-letter stream is set
 	keyPriority    bool   // see jobs.Config
@@ -53,7 +55,7 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 		rules: jobs.Rules{KeyFromSubject: settings.KeyFromSubject, TenantToken: settings.TenantToken},
 	}
 	s.SetIndexer(q)
-	q.enqueues.q = q
+	q.enqueues.q, q.stats.q = q, q
 	rows := s.JobRows(0)
 	rows.Filter(jobs.UniqueKind)
 	rows.Filter(kindEnqueue)
@@ -79,6 +81,8 @@ func (q *Queue) Configure() {
 	q.workflows.configure()
 	q.st.Target.UseIDs(q.history.SeqOfID)
 	q.st.Target.UseReplacer(replacer{q})
+	q.st.Target.UseRejections(q)
+	q.stats.table.SetNamer(stats.NewNamer(q.st.Config().Subjects, q.st.Config().JobQueue()))
 	deadLetter, keyPriority := q.deadLetters.TargetName() != "", q.st.Config().JobQueue().KeyPriority
 	if deadLetter != q.deadLetter || keyPriority != q.keyPriority {
 		q.deadLetter, q.keyPriority = deadLetter, keyPriority
@@ -102,6 +106,7 @@ func (q *Queue) SetUnloaded(consumers int) {
 	}
 	q.workflows.changed()
 	q.enqueues.updateTimer()
+	q.stats.depth = q.depth()
 	q.g.Post(q.notifyDead)
 }
 
@@ -144,6 +149,7 @@ func (q *Queue) Detach() {
 	if q != nil {
 		q.g.Timers.Set(q.workflows, 0)
 		q.g.Timers.Set(&q.enqueues, 0)
+		q.stats.cancelSave()
 	}
 }
 

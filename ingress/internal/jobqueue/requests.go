@@ -17,6 +17,8 @@ func (q *Queue) Call(ac *api.Call) {
 		q.release(ac)
 	case q == nil:
 		ac.Error(control.ErrNotAQueue(ac.Req.Stream))
+	case ac.Req.Verb == jsapi.VerbJobWorkers:
+		q.answerWorkers(ac)
 	default:
 		q.control.Call(ac)
 	}

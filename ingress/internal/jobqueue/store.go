@@ -2,6 +2,7 @@ package jobqueue
 
 import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -18,6 +19,7 @@ func (q *Queue) Stored(m *record.Message) {
 		}
 		return
 	}
+	q.stats.count(m.Subject, stats.Enqueued, 0)
 	j := q.consumerOf(m.Subject)
 	if j != nil && job.Replaces {
 		q.replaceRunning(m.Subject, job.Unique)

@@ -399,7 +399,9 @@ func TestAQueueWithoutHistoryOrBatchesHasNoRowsOfItsOwn(t *testing.T) {
 		wantNone := func() {
 			t.Helper()
 			_, err := n.Group.Store.JobRows(1, nil, []byte{0, 0, 0, 1}, math.MaxInt32, func(key, _ []byte) bool {
-				t.Errorf("row %x", key)
+				if !isStatsRow(key) {
+					t.Errorf("row %x", key)
+				}
 				return true
 			})
 			if err != nil {

@@ -1,0 +1,21 @@
+package jobs
+
+import "time"
+
+// Leases yields the sequence and the attempt of each lease, oldest first. The attempts have no Limit.
+func (s *Scheduler) Leases(yield func(uint64, Attempt) bool) {
+	for l := s.oldest; l != nil; l = l.newer {
+		attempt := Attempt{Number: l.deliveries, ConsumerSeq: l.consumerSeq, Start: l.start, Gone: l.gone, Worker: l.worker}
+		if !yield(l.seq, attempt) {
+			return
+		}
+	}
+}
+
+// Waited follows Take, and returns how long that job had been due.
+func (s *Scheduler) Waited() time.Duration {
+	if s.newest == nil { // the index is corrupt
+		return 0
+	}
+	return time.Duration(s.newest.start - s.newest.at)
+}

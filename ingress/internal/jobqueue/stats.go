@@ -1,0 +1,54 @@
+package jobqueue
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/control"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// PrepareStats starts to serve JOB.STATS. It rejects the call and returns nil, or returns a function that reads the rows of
+// a day and replies. That function may run on any goroutine.
+func (q *Queue) PrepareStats(ac *api.Call) (reply func()) {
+	if q == nil {
+		ac.Error(control.ErrNotAQueue(ac.Req.Stream))
+		return nil
+	}
+	var req jsapi.JobStatsRequest
+	var report *stats.Report
+	bad := jsapi.DecodeOptional(ac.Body, &req)
+	if bad == nil {
+		report, bad = stats.NewReport(req, q.g.Clock.Now())
+	}
+	if bad != nil {
+		ac.Error(bad)
+		return nil
+	}
+	report.Capture(q.unique.Rows, q.stats.peek(), q.depth())
+	store, _ := q.g.Store.(jobStore) // any other store cannot hold a job queue
+	rows := &indexReader{store: store, stream: q.st.Row.ID, prefix: []byte{0, 0, 0, 0}}
+	return func() {
+		if out := report.Build(rows.Each); rows.err == nil {
+			ac.Answer(out)
+		} else {
+			ac.Error(jsapi.WithText(jsapi.CodeClusterNotAvail, "cannot read the statistics: "+rows.err.Error()))
+		}
+	}
+}
+
+// Summary returns the recent counts and the rejected publishes of the queue. They are empty for a nil Queue.
+func (q *Queue) Summary() *stats.Summary {
+	if q == nil || !q.g.hasLevel(leader.JobSafetyLevel) {
+		return new(stats.Summary)
+	}
+	return stats.ReadSummary(q.unique.Rows, q.stats.peek())
+}
+
+// Totals returns what the queue has counted since this leader loaded it, or nil for a nil Queue.
+func (q *Queue) Totals() *stats.Totals {
+	if q == nil {
+		return nil
+	}
+	return q.stats.table.Totals()
+}

@@ -1,0 +1,159 @@
+package stats
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+const (
+	// maxReportTasks bounds the names in a reply. The quietest tasks beyond it count as jsapi.JobOtherTasks.
+	maxReportTasks = 2 * MaxTasks
+	// A task is slower only if both periods have minCompared attempts, and the difference is at least minSlowdown.
+	minCompared = 10
+	minSlowdown = 10 * time.Millisecond
+)
+
+// Report builds the reply to JOB.STATS. Capture runs on the goroutine that owns the queue, and the rest on any one other.
+type Report struct {
+	req            jsapi.JobStatsRequest
+	now            int64
+	first, current uint32 // slots of the window
+
+	// What Capture has found.
+	planned   [2][]byte // the rows of the current and the previous slot
+	unsaved   *Slot
+	depth     jsapi.JobCounts
+	rejection *jsapi.JobRejection
+
+	window, earlier Tallies
+	points          []point // one for each slot of the window
+}
+
+type point struct {
+	Tally
+
+	rejected uint64
+	depth    *jsapi.JobCounts // at its start, if the slot has any part
+}
+
+// NewReport returns an empty report, or why the request is invalid.
+func NewReport(req jsapi.JobStatsRequest, now int64) (*Report, *jsapi.Error) {
+	since, err := jsapi.ParseDuration(cmp.Or(req.Since, "1h"))
+	if err != nil || since <= 0 || since > maxWindow {
+		return nil, jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(
+			`invalid "since" %.64q: statistics are kept for 24 hours, so use a duration up to 24h, such as 15m`, req.Since))
+	}
+	r := &Report{
+		req: req, now: now, first: SlotAt(now - int64(since)), current: SlotAt(now), window: Tallies{}, earlier: Tallies{},
+	}
+	return r, nil
+}
+
+// Capture takes the state that can change while the older rows are read. depth counts the jobs that are stored now.
+func (r *Report) Capture(rows Rows, unsaved *Slot, depth jsapi.JobCounts) {
+	for i := range r.planned {
+		r.planned[i], _ = rows.Get(slotKey(r.current - uint32(i)))
+	}
+	r.unsaved, r.depth, r.rejection = unsaved, depth, ReadSummary(rows, unsaved).LastRejection
+}
+
+// Build follows Capture, and returns the reply. each calls its argument with the stored rows of a range of keys.
+func (r *Report) Build(each func(from, to []byte, f func(value []byte))) *jsapi.JobStatsResponse {
+	r.points = make([]point, r.current-r.first+1)
+	each([]byte{KindSlot}, []byte{KindSlot + 1}, func(value []byte) {
+		if s := decodeSlot(value); s != nil && s.Number <= r.current-uint32(len(r.planned)) {
+			r.add(s)
+		}
+	})
+	for i, value := range r.planned {
+		if s := decodeSlot(value); s != nil && s.Number == r.current-uint32(i) {
+			r.add(s)
+		}
+	}
+	r.add(r.unsaved)
+
+	out := &jsapi.JobStatsResponse{
+		Response: jsapi.NewResponse(jsapi.VerbJobStats), From: startOf(r.first), To: time.Unix(0, r.now).UTC(),
+		Step: SlotLength, Total: describeTask("", new(r.window.sum()), new(r.earlier.sum())), Tasks: r.tasks(),
+	}
+	for i := range r.points {
+		out.Rejected += r.points[i].rejected
+	}
+	if out.Rejected > 0 {
+		out.LastRejection = r.rejection
+	}
+	if r.req.Series {
+		out.Series = r.series()
+	}
+	return out
+}
+
+func (r *Report) add(s *Slot) {
+	if s.Number > r.current || s.Number+ringSlots <= r.current {
+		return
+	}
+	sums, p := r.earlier, new(point)
+	if s.Number >= r.first {
+		sums, p = r.window, &r.points[s.Number-r.first]
+	}
+	p.rejected += s.rejected
+	p.depth = cmp.Or(p.depth, new(s.Depth))
+	for name, t := range s.tasks {
+		if r.req.Task == "" || name == r.req.Task {
+			sums.of(name).add(t)
+			p.add(t)
+		}
+	}
+}
+
+func (r *Report) tasks() []jsapi.JobTaskStats {
+	if len(r.window) > maxReportTasks {
+		r.mergeQuietTasks()
+	}
+	all := make([]jsapi.JobTaskStats, 0, len(r.window))
+	for _, name := range slices.Sorted(maps.Keys(r.window)) {
+		all = append(all, describeTask(name, r.window[name], r.earlier.of(name)))
+	}
+	return all
+}
+
+func (r *Report) mergeQuietTasks() {
+	events := make(map[string]uint64, len(r.window))
+	for name, t := range r.window {
+		events[name] = t.events()
+	}
+	delete(events, jsapi.JobOtherTasks)
+	busiest := slices.SortedFunc(maps.Keys(events), func(a, b string) int {
+		return cmp.Or(cmp.Compare(events[b], events[a]), cmp.Compare(a, b))
+	})
+	for _, name := range busiest[maxReportTasks:] {
+		r.window.of(jsapi.JobOtherTasks).add(r.window[name])
+		delete(r.window, name)
+	}
+}
+
+func describeTask(name string, window, earlier *Tally) jsapi.JobTaskStats {
+	t := jsapi.JobTaskStats{Task: name, JobActivity: window.activity(), EarlierRun: earlier.Run.percentiles()}
+	t.Slower = min(t.Run.Count, t.EarlierRun.Count) >= minCompared &&
+		t.Run.P95 >= max(2*t.EarlierRun.P95, t.EarlierRun.P95+minSlowdown)
+	return t
+}
+
+func (r *Report) series() []jsapi.JobStatsPoint {
+	all, depth := make([]jsapi.JobStatsPoint, len(r.points)), r.depth
+	for i := range slices.Backward(all) {
+		p := &r.points[i]
+		all[i] = jsapi.JobStatsPoint{
+			Time: startOf(r.first + uint32(i)), JobActivity: p.activity(), Rejected: p.rejected, Depth: depth,
+		}
+		if p.depth != nil {
+			depth = *p.depth
+		}
+	}
+	return all
+}

@@ -1,0 +1,90 @@
+package stats
+
+import (
+	"slices"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// hourSlots is how many slots before the current one belong to the last hour, as in a Report.
+const hourSlots = uint32(time.Hour / SlotLength)
+
+// Counts are the main counts of a whole queue. Failed counts attempts, and Rejected publishes.
+type Counts struct{ Done, Failed, Dead, Rejected uint64 }
+
+func (c *Counts) add(other Counts) {
+	*c = Counts{c.Done + other.Done, c.Failed + other.Failed, c.Dead + other.Dead, c.Rejected + other.Rejected}
+}
+
+type slotCounts struct {
+	Counts
+
+	number uint32
+}
+
+// Summary is what a queue's info and a list of queues show.
+type Summary struct {
+	// Rejected counts all rejected publishes of the queue. LastRejection is nil if there was none.
+	Rejected      uint64
+	LastRejection *jsapi.JobRejection
+
+	slots []slotCounts // of the last hour, in order
+}
+
+// ReadSummary returns the stored summary with a part that is not saved yet. The last hour ends with that part.
+func ReadSummary(rows Rows, part *Slot) *Summary {
+	value, _ := rows.Get([]byte{KindSummary})
+	s := decodeSummary(value)
+	s.slots = slices.DeleteFunc(s.slots, func(c slotCounts) bool {
+		return c.number+hourSlots < part.Number || c.number > part.Number
+	})
+	if part.Empty() {
+		return s
+	}
+	if s.Rejected += part.rejected; part.rejection != nil {
+		s.LastRejection = part.rejection
+	}
+	if len(s.slots) == 0 || s.slots[len(s.slots)-1].number != part.Number {
+		s.slots = append(s.slots, slotCounts{number: part.Number})
+	}
+	sum := part.tasks.sum()
+	s.slots[len(s.slots)-1].add(Counts{sum.Done, sum.Failed, sum.Dead, part.rejected})
+	return s
+}
+
+// LastHour returns the counts of the last hour.
+func (s *Summary) LastHour() (sum Counts) {
+	for _, c := range s.slots {
+		sum.add(c.Counts)
+	}
+	return sum
+}
+
+func (s *Summary) encode() []byte {
+	b := appendNumbers(nil, s.Rejected)
+	if last := s.LastRejection; last != nil {
+		b = appendText(appendText(appendNumbers(b, uint64(last.Time.UnixNano())), last.Subject), last.Error)
+	}
+	for _, c := range s.slots {
+		b = appendNumbers(b, uint64(c.number), c.Done, c.Failed, c.Dead, c.Rejected)
+	}
+	return b
+}
+
+func decodeSummary(value []byte) *Summary {
+	d := decoder{rest: value}
+	s := &Summary{Rejected: d.number()}
+	if s.Rejected > 0 {
+		s.LastRejection = &jsapi.JobRejection{Time: time.Unix(0, int64(d.number())).UTC(), Subject: d.text(), Error: d.text()}
+	}
+	for len(d.rest) > 0 {
+		c := slotCounts{number: uint32(d.number())}
+		d.numbers(&c.Done, &c.Failed, &c.Dead, &c.Rejected)
+		s.slots = append(s.slots, c)
+	}
+	if d.bad {
+		*s = Summary{}
+	}
+	return s
+}

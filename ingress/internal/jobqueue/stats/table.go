@@ -1,0 +1,178 @@
+package stats
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+	"unicode/utf8"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+const (
+	// MaxTasks bounds the tasks that a Table counts by name.
+	MaxTasks = 100
+	// maxCandidates bounds the further tasks whose events it counts between two calls of Take.
+	maxCandidates = 32
+	// minBusy is how many of those events let a candidate replace a task that is not idle. One job has about three, so
+	// subjects that are used once do not keep changing the names, each of which is a new series for Prometheus.
+	minBusy = 10
+	// idleSlots is how long a task must be without events until any candidate may replace it.
+	idleSlots = uint32(time.Hour / SlotLength)
+	// maxRejectionText is where the subject and the error of a rejection are cut, in bytes.
+	maxRejectionText = 1 << 10
+)
+
+type task struct {
+	fresh Tally  // since the last Take
+	taken Tally  // before that
+	score uint64 // its events, halved at each Take
+	slot  uint32 // of its last event
+}
+
+// Table counts the events of a queue in memory. Its zero value is empty, and has no memory of its own.
+type Table struct {
+	namer      Namer
+	tasks      map[string]*task
+	other      *task
+	candidates map[string]*uint64
+
+	rejected, rejectedTaken uint64
+	rejection               *jsapi.JobRejection // the latest since the last Take
+}
+
+// SetNamer names the tasks of later events.
+func (t *Table) SetNamer(n Namer) { t.namer = n }
+
+// Name returns the task of a subject.
+func (t *Table) Name(subject string) string { return t.namer.Name(subject) }
+
+// Count counts an event of the job with a subject. It allocates only for a new task or a new range of durations.
+func (t *Table) Count(subject string, event Event, d time.Duration) {
+	var buf [maxName]byte
+	name := t.namer.append(buf[:0], subject)
+	known := t.tasks[string(name)]
+	if known == nil {
+		known = t.admit(name)
+	}
+	known.fresh.count(event, d)
+}
+
+// admit returns the entry that counts a task which the table may not have.
+func (t *Table) admit(name []byte) *task {
+	if !utf8.Valid(name) { // names that differ only in invalid bytes would be equal in JSON and as labels
+		name = validText(name)
+		if known := t.tasks[string(name)]; known != nil {
+			return known
+		}
+	}
+	if t.tasks == nil {
+		t.tasks = make(map[string]*task)
+	}
+	if len(t.tasks) < MaxTasks {
+		added := new(task)
+		t.tasks[string(name)] = added
+		return added
+	}
+	if t.other == nil {
+		t.other, t.candidates = new(task), make(map[string]*uint64)
+	}
+	if events := t.candidates[string(name)]; events != nil {
+		*events++
+	} else if len(t.candidates) < maxCandidates { // the busier a task, the likelier it is among the first
+		t.candidates[string(name)] = new(uint64(1))
+	}
+	return t.other
+}
+
+// Reject counts rejected publishes with one cause.
+func (t *Table) Reject(count int, now int64, subject, description string) {
+	if t.rejection == nil {
+		t.rejection = new(jsapi.JobRejection)
+	}
+	t.rejected += uint64(count)
+	*t.rejection = jsapi.JobRejection{
+		Time:    time.Unix(0, now).UTC(),
+		Subject: subject[:min(len(subject), maxRejectionText)], Error: description[:min(len(description), maxRejectionText)],
+	}
+}
+
+func (t *Table) all(yield func(string, *task) bool) {
+	for name, known := range t.tasks {
+		if !yield(name, known) {
+			return
+		}
+	}
+	if t.other != nil {
+		yield(jsapi.JobOtherTasks, t.other)
+	}
+}
+
+// Peek returns a copy of the counts since the last Take, as a part of the slot with a number.
+func (t *Table) Peek(number uint32) *Slot {
+	s := &Slot{Number: number, tasks: Tallies{}, rejected: t.rejected}
+	if t.rejection != nil {
+		s.rejection = new(*t.rejection)
+	}
+	for name, known := range t.all {
+		if known.fresh.events() > 0 {
+			s.tasks.of(name).add(&known.fresh)
+		}
+	}
+	return s
+}
+
+// Take is Peek, and then starts to count again. Busy tasks without an entry then replace quiet ones.
+func (t *Table) Take(number uint32) *Slot {
+	s := t.Peek(number)
+	t.rejectedTaken += t.rejected
+	t.rejected, t.rejection = 0, nil
+	for _, known := range t.all {
+		events := known.fresh.events()
+		if known.score = known.score/2 + events; events > 0 {
+			known.slot = number
+		}
+		known.taken.add(&known.fresh)
+		known.fresh = Tally{}
+	}
+	if len(t.candidates) > 0 {
+		t.promoteCandidates(number)
+	}
+	return s
+}
+
+func (t *Table) promoteCandidates(now uint32) {
+	quietest := slices.SortedFunc(maps.Keys(t.tasks), func(a, b string) int {
+		return cmp.Or(cmp.Compare(t.tasks[a].score, t.tasks[b].score), cmp.Compare(t.tasks[a].slot, t.tasks[b].slot))
+	})
+	busiest := slices.SortedFunc(maps.Keys(t.candidates), func(a, b string) int {
+		return cmp.Compare(*t.candidates[b], *t.candidates[a])
+	})
+	for i, name := range busiest {
+		events, old := *t.candidates[name], t.tasks[quietest[i]]
+		if old.slot+idleSlots > now && (events < minBusy || events <= old.score) {
+			break
+		}
+		delete(t.tasks, quietest[i])
+		t.tasks[name] = &task{score: events, slot: now}
+	}
+	clear(t.candidates)
+}
+
+// Totals are the counts of a Table since its creation. Those of a task start again when it regains an entry.
+type Totals struct {
+	Tasks    Tallies
+	Rejected uint64
+}
+
+// Totals returns a copy of the counts.
+func (t *Table) Totals() *Totals {
+	totals := &Totals{Rejected: t.rejectedTaken + t.rejected, Tasks: make(Tallies, len(t.tasks))}
+	for name, known := range t.all {
+		sum := totals.Tasks.of(name)
+		sum.add(&known.taken)
+		sum.add(&known.fresh)
+	}
+	return totals
+}

@@ -1,0 +1,31 @@
+package publish
+
+import "github.com/holdfast-mq/holdfast/ingress/jsapi"
+
+// rejections counts the publishes that a job queue has rejected.
+type rejections interface {
+	CountRejected(count int, subject string, err *jsapi.Error)
+}
+
+// UseRejections follows UseJobs on a job queue. Only the server can call it.
+func (t *Target) UseRejections(r rejections) { t.jobs.rejections = r }
+
+// countRejected reports the final error of some publishes, whether or not they get a reply. It ignores nil, and the error
+// of a publish that has timed out and may be stored.
+func (t *Target) countRejected(count int, subject string, err *jsapi.Error) {
+	if err != nil && t.jobs != nil && t.jobs.rejections != nil && err.Description != TextUnknown {
+		t.jobs.rejections.CountRejected(count, subject, err)
+	}
+}
+
+// countRejected counts the jobs of the message that were rejected. A malformed message counts as one.
+func (c *Coalesced) countRejected() {
+	m := c.message
+	if m.err != nil {
+		m.target.countRejected(max(c.count, 1), m.subject, m.err)
+		return
+	}
+	for i := range c.outcomes {
+		m.target.countRejected(1, m.subject, c.outcomes[i].Err)
+	}
+}
