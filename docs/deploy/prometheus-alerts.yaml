@@ -89,6 +89,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} omits queues from its metrics, so their alerts cannot fire. Check --metrics-limit."
+      - alert: HoldfastTaskMetricsIncomplete
+        expr: holdfast_metrics_omitted_task_series > 0
+        for: 10m
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.instance }} omits statistics of tasks from its metrics, so their alerts may not fire. Check --metrics-limit."
 
   - name: holdfast-queues
     rules:
@@ -120,6 +126,31 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} jobs of {{ $labels.stream }} have failed permanently. Fix the cause, then redrive or remove them."
+      - alert: HoldfastTaskFailing
+        expr: >-
+          sum without (instance, pod, event) (rate(holdfast_task_events_total{event="failed"}[10m]))
+          / sum without (instance, pod, event) (rate(holdfast_task_events_total{event=~"done|failed"}[10m])) > 0.25
+          and sum without (instance, pod, event) (increase(holdfast_task_events_total{event="failed"}[10m])) >= 10
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the attempts of {{ $labels.task }} in {{ $labels.stream }} fail. holdfast queue stats shows since when."
+      - alert: HoldfastTaskSlow
+        expr: >-
+          sum without (instance, pod) (rate(holdfast_task_run_seconds_sum[15m]))
+          / sum without (instance, pod) (rate(holdfast_task_run_seconds_count[15m]))
+          > 3 * sum without (instance, pod) (rate(holdfast_task_run_seconds_sum[6h] offset 1h))
+          / sum without (instance, pod) (rate(holdfast_task_run_seconds_count[6h] offset 1h)) + 0.1
+          and sum without (instance, pod) (increase(holdfast_task_run_seconds_count[15m])) >= 10
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Jobs of {{ $labels.task }} in {{ $labels.stream }} run for {{ $value | humanizeDuration }} on average, over three times as long as earlier."
+      - alert: HoldfastPublishesRejected
+        expr: sum without (instance, pod) (increase(holdfast_stream_rejected_publishes_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.stream }} has rejected publishes, so their jobs were not stored. holdfast queue info shows the last cause."
       - alert: HoldfastSourceFailing
         expr: max without (instance, pod) (holdfast_source_errors) > 0
         for: 5m

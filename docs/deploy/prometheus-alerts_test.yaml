@@ -35,6 +35,53 @@ tests:
             exp_annotations: {summary: "A ready job of Q/W has waited 11m 0s. Check the workers and the queue's limits."}
       - {eval_time: 13m, alertname: HoldfastJobsWaiting, exp_alerts: []}
 
+  - name: a failing task fires an alert that survives a leader change, unlike occasional failures and a rare task
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_task_events_total{instance="n1",stream="Q",task="send",event="failed"}', values: 0+10x8 stale}
+      - {series: 'holdfast_task_events_total{instance="n1",stream="Q",task="send",event="done"}', values: 0+10x8 stale}
+      - {series: 'holdfast_task_events_total{instance="n2",stream="Q",task="send",event="failed"}', values: _x9 0+10x20}
+      - {series: 'holdfast_task_events_total{instance="n2",stream="Q",task="send",event="done"}', values: _x9 0+10x20}
+      - {series: 'holdfast_task_events_total{instance="n1",stream="R",task="busy",event="failed"}', values: 0+10x30}
+      - {series: 'holdfast_task_events_total{instance="n1",stream="R",task="busy",event="done"}', values: 0+100x30}
+      - {series: 'holdfast_task_events_total{instance="n1",stream="R",task="rare",event="failed"}', values: 0+0.5x30}
+      - {series: 'holdfast_task_events_total{instance="n1",stream="R",task="rare",event="done"}', values: 0x30}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: HoldfastTaskFailing, exp_alerts: []}
+      - eval_time: 13m
+        alertname: HoldfastTaskFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, stream: Q, task: send}
+            exp_annotations: {summary: "50% of the attempts of send in Q fail. holdfast queue stats shows since when."}
+
+  - name: a task that has become slow fires an alert, unlike one that always was
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_task_run_seconds_count{instance="n1",stream="Q",task="send"}', values: 0+10x180}
+      - {series: 'holdfast_task_run_seconds_sum{instance="n1",stream="Q",task="send"}', values: 0+10x120 1250+50x59}
+      - {series: 'holdfast_task_run_seconds_count{instance="n1",stream="Q",task="render"}', values: 0+10x180}
+      - {series: 'holdfast_task_run_seconds_sum{instance="n1",stream="Q",task="render"}', values: 0+600x180}
+    alert_rule_test:
+      - {eval_time: 130m, alertname: HoldfastTaskSlow, exp_alerts: []}
+      - eval_time: 150m
+        alertname: HoldfastTaskSlow
+        exp_alerts:
+          - exp_labels: {severity: warning, stream: Q, task: send}
+            exp_annotations: {summary: "Jobs of send in Q run for 5s on average, over three times as long as earlier."}
+
+  - name: one rejected publish fires an alert for a while
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_stream_rejected_publishes_total{instance="n1",stream="Q"}', values: 0x5 1x30}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: HoldfastPublishesRejected, exp_alerts: []}
+      - eval_time: 6m
+        alertname: HoldfastPublishesRejected
+        exp_alerts:
+          - exp_labels: {severity: warning, stream: Q}
+            exp_annotations: {summary: "Q has rejected publishes, so their jobs were not stored. holdfast queue info shows the last cause."}
+      - {eval_time: 25m, alertname: HoldfastPublishesRejected, exp_alerts: []}
+
   - name: a healthy cluster with an election, long jobs, a rate limit and an empty queue fires nothing
     interval: 1m
     input_series:
@@ -114,6 +161,7 @@ tests:
       - {series: 'holdfast_publish_duration_seconds_bucket{le="+Inf"}', values: 0+100x60}
       - {series: 'holdfast_metrics_omitted_series{instance="n2"}', values: 5x60}
       - {series: 'holdfast_metrics_omitted_groups{instance="n3"}', values: 1x60}
+      - {series: 'holdfast_metrics_omitted_task_series{instance="n3"}', values: 5x60}
       - {series: 'holdfast_consumer_pending{stream="Q",consumer="W"}', values: 10001x60}
       - {series: 'holdfast_stream_dead_letters{stream="Q"}', values: 1x60}
       - {series: 'holdfast_consumer_dead{stream="R",consumer="W"}', values: 1x60}
@@ -133,6 +181,7 @@ tests:
           - {labels: '{alertname="HoldfastSlowFsync"}', value: 1}
           - {labels: '{alertname="HoldfastSlowPublishes"}', value: 1}
           - {labels: '{alertname="HoldfastMetricsIncomplete"}', value: 2}
+          - {labels: '{alertname="HoldfastTaskMetricsIncomplete"}', value: 1}
           - {labels: '{alertname="HoldfastQueueBacklog"}', value: 1}
           - {labels: '{alertname="HoldfastDeadJobs"}', value: 2}
           - {labels: '{alertname="HoldfastSourceFailing"}', value: 1}

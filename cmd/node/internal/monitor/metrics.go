@@ -46,7 +46,7 @@ func (s *Source) led(ctx context.Context) (streams []ingress.StreamReport, faile
 	for i, group := range held {
 		wg.Go(func() {
 			var report *ingress.GroupReport
-			if report, errs[i] = s.Local.Report(ctx, group, ingress.ReportQuery{}); errs[i] == nil {
+			if report, errs[i] = s.Local.Report(ctx, group, ingress.ReportQuery{Totals: true}); errs[i] == nil {
 				groups[i] = report.Streams
 			}
 		})
@@ -64,7 +64,7 @@ func (s *Source) led(ctx context.Context) (streams []ingress.StreamReport, faile
 // Streams come before consumers, so that one stream's consumers cannot displace other streams.
 func (s *Source) gather(ctx context.Context, limit int) []*dto.MetricFamily {
 	streams, failed := s.led(ctx)
-	b, now := &seriesBuilder{left: limit}, s.Now()
+	b, now := &seriesBuilder{budget: budget{left: limit}}, s.Now()
 	for i := range streams {
 		b.addStream(&streams[i], now, deadLetters(streams, &streams[i]))
 		b.addSources(&streams[i])
@@ -74,7 +74,8 @@ func (s *Source) gather(ctx context.Context, limit int) []*dto.MetricFamily {
 	}
 	b.put(seriesOmitted, nil, float64(b.omitted))
 	b.put(groupsOmitted, nil, float64(failed))
-	return b.families()
+	stats := b.addStats(streams)
+	return append(b.families(), stats...)
 }
 
 // deadLetters returns the dead-letter stream of a job queue, or nil. It is always in the queue's group.

@@ -32,6 +32,7 @@ const (
 	jobsByState
 	seriesOmitted
 	groupsOmitted
+	statsOmitted
 	gauges
 )
 
@@ -43,9 +44,10 @@ type sample struct {
 
 // seriesBuilder collects series up to a limit. It keeps or omits those of one stream or consumer together.
 type seriesBuilder struct {
-	left, omitted int
-	series        [gauges][]*dto.Metric
-	states        map[string]*dto.LabelPair
+	budget
+
+	series [gauges][]*dto.Metric
+	states map[string]*dto.LabelPair
 }
 
 func (b *seriesBuilder) addStream(s *ingress.StreamReport, now time.Time, dead *ingress.StreamReport) {
@@ -109,7 +111,10 @@ func appendConsumer(samples []sample, c *ingress.ConsumerReport, now time.Time) 
 		sample{jobsByState, float64(j.Waiting), "waiting"})
 }
 
-func (b *seriesBuilder) admit(n int) bool {
+// budget counts series against a limit. After the first that it omits, it omits all.
+type budget struct{ left, omitted int }
+
+func (b *budget) admit(n int) bool {
 	if n > b.left {
 		b.left, b.omitted = 0, b.omitted+n
 		return false
@@ -152,10 +157,7 @@ func (b *seriesBuilder) put(g gauge, labels []*dto.LabelPair, value float64) {
 func (b *seriesBuilder) families() (out []*dto.MetricFamily) {
 	for g, series := range &b.series {
 		if len(series) > 0 {
-			d := gaugeTable[g]
-			out = append(out, &dto.MetricFamily{
-				Name: &d.name, Help: &d.help, Type: dto.MetricType_GAUGE.Enum(), Metric: series,
-			})
+			out = append(out, gaugeTable[g].family(dto.MetricType_GAUGE, series))
 		}
 	}
 	return out

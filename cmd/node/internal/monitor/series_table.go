@@ -1,6 +1,6 @@
 package monitor
 
-var gaugeTable = [gauges]struct{ name, help string }{
+var gaugeTable = [gauges]description{
 	streamMessages:      {"holdfast_stream_messages", "Messages stored in a stream."},
 	streamBytes:         {"holdfast_stream_bytes", "Size of the messages stored in a stream, counted once."},
 	streamAge:           {"holdfast_stream_oldest_message_age_seconds", "Time since the oldest message of a stream was stored; 0 if it is empty."},
@@ -18,4 +18,12 @@ var gaugeTable = [gauges]struct{ name, help string }{
 	jobsByState:         {"holdfast_jobs", "Jobs of a consumer by state, for the job queues led here."},
 	seriesOmitted:       {"holdfast_metrics_omitted_series", "Stream and consumer series left out of this scrape because of --metrics-limit."},
 	groupsOmitted:       {"holdfast_metrics_omitted_groups", "Groups led here whose streams are missing from this scrape because they did not report in time."},
+	statsOmitted:        {"holdfast_metrics_omitted_task_series", "Series of task statistics and rejected publishes left out of this scrape because of --metrics-limit. They come last."},
 }
+
+var (
+	rejectedPublishes = description{"holdfast_stream_rejected_publishes_total", "Publishes that a job queue has rejected under this leader, with or without a reply subject."}
+	taskEvents        = description{"holdfast_task_events_total", "Jobs of a task that were enqueued, done, dead or cancelled under this leader, and their failed attempts."}
+	taskWait          = description{"holdfast_task_wait_seconds", "Time from when a job was due until an attempt started."}
+	taskRun           = description{"holdfast_task_run_seconds", "Time from the start of an attempt until its worker replied that it was done or had failed."}
+)

@@ -1,0 +1,105 @@
+package monitor
+
+import (
+	"iter"
+	"maps"
+	"slices"
+
+	dto "github.com/prometheus/client_model/go"
+
+	"github.com/holdfast-mq/holdfast/ingress"
+)
+
+// statsBuilder collects the series of the job queues' statistics up to a limit.
+type statsBuilder struct {
+	budget
+
+	rejected, events, wait, run []*dto.Metric
+}
+
+// histogram counts durations in seconds.
+type histogram interface {
+	Count() uint64
+	Cumulative() iter.Seq2[float64, uint64]
+}
+
+// addStats adds the statistics after all other series, so that they displace none. Their counters come before their
+// histograms, which have five times as many series.
+func (b *seriesBuilder) addStats(streams []ingress.StreamReport) []*dto.MetricFamily {
+	s := &statsBuilder{budget: budget{left: b.left}}
+	var queues []*ingress.StreamReport
+	for i := range streams {
+		if q := &streams[i]; q.Totals != nil {
+			queues = append(queues, q)
+			if s.admit(1) {
+				s.rejected = append(s.rejected, counter(q.Totals.Rejected, label("account", q.Account), label("stream", q.Name)))
+			}
+		}
+	}
+	for _, q := range queues {
+		s.addEvents(q)
+	}
+	for _, q := range queues {
+		s.addDurations(q)
+	}
+	b.put(statsOmitted, nil, float64(s.omitted))
+	return slices.DeleteFunc([]*dto.MetricFamily{
+		rejectedPublishes.family(dto.MetricType_COUNTER, s.rejected), taskEvents.family(dto.MetricType_COUNTER, s.events),
+		taskWait.family(dto.MetricType_HISTOGRAM, s.wait), taskRun.family(dto.MetricType_HISTOGRAM, s.run),
+	}, func(f *dto.MetricFamily) bool { return len(f.Metric) == 0 })
+}
+
+func (s *statsBuilder) addEvents(q *ingress.StreamReport) {
+	account, stream := label("account", q.Account), label("stream", q.Name)
+	events := [...]string{"cancelled", "dead", "done", "enqueued", "failed"}
+	for _, name := range slices.Sorted(maps.Keys(q.Totals.Tasks)) {
+		if !s.admit(len(events)) {
+			continue
+		}
+		t, task := q.Totals.Tasks[name], label("task", name)
+		for i, n := range [len(events)]uint64{t.Cancelled, t.Dead, t.Done, t.Enqueued, t.Failed} {
+			s.events = append(s.events, counter(n, account, label("event", events[i]), stream, task))
+		}
+	}
+}
+
+func (s *statsBuilder) addDurations(q *ingress.StreamReport) {
+	account, stream := label("account", q.Account), label("stream", q.Name)
+	for _, name := range slices.Sorted(maps.Keys(q.Totals.Tasks)) {
+		t := q.Totals.Tasks[name]
+		if !s.admit(seriesOf(&t.Wait) + seriesOf(&t.Run)) {
+			continue
+		}
+		labels := []*dto.LabelPair{account, stream, label("task", name)}
+		s.wait = append(s.wait, &dto.Metric{Label: labels, Histogram: export(&t.Wait, t.Wait.Seconds)})
+		s.run = append(s.run, &dto.Metric{Label: labels, Histogram: export(&t.Run, t.Run.Seconds)})
+	}
+}
+
+// seriesOf returns the number of series of a histogram.
+func seriesOf(h histogram) int {
+	series := 3 // the infinite bucket, the sum and the count
+	for range h.Cumulative() {
+		series++
+	}
+	return series
+}
+
+func export(h histogram, sum float64) *dto.Histogram {
+	out := &dto.Histogram{SampleCount: new(h.Count()), SampleSum: &sum}
+	for bound, count := range h.Cumulative() {
+		out.Bucket = append(out.Bucket, &dto.Bucket{UpperBound: &bound, CumulativeCount: &count})
+	}
+	return out
+}
+
+func counter(value uint64, labels ...*dto.LabelPair) *dto.Metric {
+	return &dto.Metric{Label: labels, Counter: &dto.Counter{Value: new(float64(value))}}
+}
+
+// description names a metric.
+type description struct{ name, help string }
+
+func (d description) family(kind dto.MetricType, series []*dto.Metric) *dto.MetricFamily {
+	return &dto.MetricFamily{Name: &d.name, Help: &d.help, Type: &kind, Metric: series}
+}
