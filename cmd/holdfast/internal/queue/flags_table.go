@@ -14,6 +14,8 @@ type Command struct {
 	Edit      editCmd      `cmd:"" help:"Change the settings of a queue and its consumer. Those that no flag names stay."`
 	Ls        lsCmd        `cmd:"" aliases:"list" help:"List the job queues."`
 	Info      infoCmd      `cmd:"" help:"Show the settings, the warnings and the jobs of a queue by state."`
+	Stats     statsCmd     `cmd:"" help:"Show which tasks fail or have become slow: outcomes, wait and run times for up to 24 hours."`
+	Workers   workersCmd   `cmd:"" help:"List the connected workers, and the jobs that each is running."`
 	Peek      peekCmd      `cmd:"" help:"Show stored jobs, oldest first, without taking them."`
 	Dead      deadCmd      `cmd:"" help:"Show dead letters, newest first, and count them by reason."`
 	Schedules schedulesCmd `cmd:"" help:"List the recurring jobs, with their last and next firing."`
@@ -99,6 +101,19 @@ type lsCmd struct {
 }
 
 type infoCmd struct {
+	Name   string                 `arg:"" help:"Name of the queue."`
+	Client natsclient.ClientFlags `embed:""`
+}
+
+type statsCmd struct {
+	Name     string                 `arg:"" help:"Name of the queue."`
+	Since    time.Duration          `default:"1h" help:"How far to look back, up to 24h. The start is rounded down to 5 minutes."`
+	Task     string                 `once:"" placeholder:"NAME" help:"Only this task."`
+	Timeline bool                   `help:"Also show the figures over time, for every 5 minutes or every hour."`
+	Client   natsclient.ClientFlags `embed:""`
+}
+
+type workersCmd struct {
 	Name   string                 `arg:"" help:"Name of the queue."`
 	Client natsclient.ClientFlags `embed:""`
 }

@@ -32,6 +32,11 @@ type summary struct {
 	OldestReadyWait time.Duration `json:"oldest_ready_wait"`
 	// Paused names the consumers that are paused.
 	Paused []string `json:"paused,omitempty"`
+	// NoWorker names the consumers that have ready jobs and no worker.
+	NoWorker []string `json:"no_worker,omitempty"`
+	// RejectedPublishes and LastRejection are those of jsapi.StreamNotes. Only info has them.
+	RejectedPublishes uint64              `json:"rejected_publishes,omitempty"`
+	LastRejection     *jsapi.JobRejection `json:"last_rejection,omitempty"`
 	// Warnings are those of the history and of all consumers.
 	Warnings []string `json:"warnings,omitempty"`
 
@@ -61,6 +66,9 @@ func (c *client) summarize(ctx context.Context, queue, letters, history *jsapi.S
 		s.OldestReadyWait = max(s.OldestReadyWait, readyWait(consumer))
 		if consumer.Paused {
 			s.Paused = append(s.Paused, consumer.Name)
+		}
+		if consumer.NoWorker() {
+			s.NoWorker = append(s.NoWorker, consumer.Name)
 		}
 		s.Warnings = append(s.Warnings, warnings(consumer)...)
 		n := orZero(consumer.Holdfast)
@@ -120,6 +128,9 @@ func (c *client) describeList(w io.Writer, queues []*summary) {
 		subjects := strings.Join(q.Subjects, ", ")
 		if len(q.Paused) > 0 {
 			subjects += "  (paused: " + strings.Join(q.Paused, ", ") + ")"
+		}
+		if len(q.NoWorker) > 0 {
+			subjects += "  (no worker: " + strings.Join(q.NoWorker, ", ") + ")"
 		}
 		waited, history := "-", "-"
 		if q.OldestReadyWait > 0 {
@@ -181,8 +192,13 @@ func (i *infoCmd) Run(p *natsclient.Process) error {
 		if err != nil {
 			return err
 		}
+		notes := orZero(queue.Holdfast)
+		s.RejectedPublishes, s.LastRejection = notes.RejectedPublishes, notes.LastRejection
 		return c.Print(s, func(w io.Writer) {
 			s.describe(w)
+			if last := s.LastRejection; last != nil {
+				line(w, "Rejected publishes\t%d; the last %s", s.RejectedPublishes, describeRejection(last, queue.TimeStamp))
+			}
 			for _, consumer := range s.Consumers {
 				describeConsumer(w, consumer)
 			}
@@ -271,6 +287,9 @@ func describeConsumer(w io.Writer, info *jsapi.ConsumerInfo) {
 	}
 	if info.Paused {
 		line(w, "Paused\t%s", pauseLength(info.PauseRemaining))
+	}
+	if info.NoWorker() {
+		line(w, "No worker\tjobs are ready, but no worker is running one or asking for one")
 	}
 	line(w, "Waiting pulls\t%d of at most %d", info.NumWaiting, cfg.MaxWaiting)
 	line(w, "Attempts\t%s, ack wait %s, retry waits from %s to %s",
