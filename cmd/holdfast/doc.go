@@ -7,6 +7,8 @@
 //	queue edit       change the settings of a queue and its consumer
 //	queue ls         list the job queues
 //	queue info       show a queue's settings, and its jobs by state
+//	queue stats      show the outcomes, wait and run times of its tasks
+//	queue workers    list its workers and their jobs
 //	queue peek       show stored jobs without taking them
 //	queue dead       show dead letters
 //	queue schedules  list the recurring jobs

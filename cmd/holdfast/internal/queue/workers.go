@@ -43,7 +43,7 @@ func describeWorkers(w io.Writer, list *jsapi.JobWorkersResponse, now time.Time)
 		line(w, "No worker is running a job or asking for one.")
 		return
 	}
-	line(w, "WORKER\tCONSUMER\tFREE\tRUNNING\tJOBS")
+	line(w, "WORKER\tCONSUMER\tASKING FOR\tRUNNING\tJOBS")
 	for _, worker := range list.Workers {
 		jobs := describeLeases(&worker, now)
 		line(w, "%s\t%s\t%d\t%d\t%s", cmp.Or(worker.Name, "(unnamed)"), worker.Consumer, worker.Free, worker.Running, jobs[0])
