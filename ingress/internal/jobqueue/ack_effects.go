@@ -51,7 +51,8 @@ func (o *ackOp) cause() cause {
 		return cause{state: jsapi.JobDead, attempt: o.attempt, reason: jsapi.JobReasonTerm}
 	}
 	return cause{
-		state: jsapi.JobDone, attempt: o.attempt, result: o.notes.Result, truncated: o.notes.Truncated, ran: o.result.Elapsed,
+		state: jsapi.JobDone, attempt: o.attempt, result: o.notes.Result, truncated: o.notes.Truncated,
+		ran: o.result.Elapsed,
 	}
 }
 

@@ -130,7 +130,8 @@ func TestStatsShowThePast(t *testing.T) {
 		run("s.steady", time.Second)
 		run("s.slowing", 3*time.Second)
 
-		if got := n.stats(m{"since": "1s"}).Tasks; len(got) != 2 || !got[0].Slower || got[1].Slower || got[1].EarlierRun.Count != 10 {
+		got := n.stats(m{"since": "1s"}).Tasks
+		if len(got) != 2 || !got[0].Slower || got[1].Slower || got[1].EarlierRun.Count != 10 {
 			t.Errorf("%+v", got)
 		}
 		var depths []jsapi.JobCounts
@@ -182,6 +183,16 @@ func TestRejectedPublishesLeaveATrace(t *testing.T) {
 			}
 			pass(statsSaved)
 			n.FailOver()
+		}
+	})
+}
+
+func TestPublishesThatOverflowTheEngineCountAsRejected(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{QueueBytes: 16 << 10}, nil, func(t *testing.T, n *node) {
+		n.Burst(500, func(int) (string, string) { return "s.a", "" })
+		if got := n.stats(nil); got.Rejected == 0 || got.Rejected+got.Total.Enqueued != 500 {
+			t.Errorf("%d rejected, %d enqueued", got.Rejected, got.Total.Enqueued)
 		}
 	})
 }

@@ -25,7 +25,8 @@ func (s *statsCmd) Run(p *natsclient.Process) error {
 		if _, err := c.Queue(ctx, s.Name); err != nil {
 			return err
 		}
-		stats, err := c.Jobs.Stats(ctx, s.Name, jsapi.JobStatsRequest{Since: s.Since.String(), Task: s.Task, Series: s.Timeline})
+		request := jsapi.JobStatsRequest{Since: s.Since.String(), Task: s.Task, Series: s.Timeline}
+		stats, err := c.Jobs.Stats(ctx, s.Name, request)
 		if err != nil {
 			return err
 		}

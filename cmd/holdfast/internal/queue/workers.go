@@ -31,7 +31,8 @@ func (l *workersCmd) Run(p *natsclient.Process) error {
 			describeWorkers(w, &list, queue.TimeStamp)
 			for _, consumer := range consumers {
 				if consumer.NoWorker() {
-					line(w, "\nConsumer %s has %s and no worker.", consumer.Name, count(consumer.Holdfast.Ready, "ready job"))
+					line(w, "\nConsumer %s has %s and no worker.",
+						consumer.Name, count(consumer.Holdfast.Ready, "ready job"))
 				}
 			}
 		})
@@ -46,7 +47,8 @@ func describeWorkers(w io.Writer, list *jsapi.JobWorkersResponse, now time.Time)
 	line(w, "WORKER\tCONSUMER\tASKING FOR\tRUNNING\tJOBS")
 	for _, worker := range list.Workers {
 		jobs := describeLeases(&worker, now)
-		line(w, "%s\t%s\t%d\t%d\t%s", cmp.Or(worker.Name, "(unnamed)"), worker.Consumer, worker.Free, worker.Running, jobs[0])
+		line(w, "%s\t%s\t%d\t%d\t%s",
+			cmp.Or(worker.Name, "(unnamed)"), worker.Consumer, worker.Free, worker.Running, jobs[0])
 		for _, job := range jobs[1:] {
 			line(w, "\t\t\t\t%s", job)
 		}
@@ -55,15 +57,16 @@ func describeWorkers(w io.Writer, list *jsapi.JobWorkersResponse, now time.Time)
 		line(w, "\nNot listed: %s.", count(uint64(list.Omitted), "further worker"))
 	}
 	if slices.ContainsFunc(list.Workers, func(worker jsapi.JobWorker) bool { return worker.Name == "" }) {
-		line(w, "\n(unnamed) adds up the workers whose name the queue's leader does not know. Holdfast's libraries send one.\n"+
-			"Other clients have the name of their NATS connection, if that goes to the leader's node.")
+		line(w, "\n(unnamed) adds up the workers whose name is unknown. Holdfast's libraries send one.\n"+
+			"Other clients have the name of their NATS connection, if that goes to the node that leads the queue.")
 	}
 }
 
 // describeLeases returns at least one line about the jobs of a worker.
 func describeLeases(worker *jsapi.JobWorker, now time.Time) (lines []string) {
 	for _, job := range worker.Jobs {
-		text := fmt.Sprintf("%d %s, for %s", job.Seq, cmp.Or(job.Task, "(removed)"), natsclient.RoughDuration(now.Sub(job.Started)))
+		age := natsclient.RoughDuration(now.Sub(job.Started))
+		text := fmt.Sprintf("%d %s, for %s", job.Seq, cmp.Or(job.Task, "(removed)"), age)
 		if job.Attempts > 1 {
 			text += fmt.Sprintf(", attempt %d", job.Attempts)
 		}

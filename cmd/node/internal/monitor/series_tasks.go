@@ -32,7 +32,8 @@ func (b *seriesBuilder) addStats(streams []ingress.StreamReport) []*dto.MetricFa
 		if q := &streams[i]; q.Totals != nil {
 			queues = append(queues, q)
 			if s.admit(1) {
-				s.rejected = append(s.rejected, counter(q.Totals.Rejected, label("account", q.Account), label("stream", q.Name)))
+				account, stream := label("account", q.Account), label("stream", q.Name)
+				s.rejected = append(s.rejected, counter(q.Totals.Rejected, account, stream))
 			}
 		}
 	}

@@ -162,7 +162,8 @@ func TestRowsAndRepliesAreBounded(t *testing.T) {
 		got.Total.Done != 2*uint64(ringSlots) {
 		t.Errorf("%d rows, %d tasks, %d points, %d jobs", len(rows), len(got.Tasks), len(got.Series), got.Total.Done)
 	}
-	if hour := ReadSummary(rows, &Slot{Number: last}).LastHour(); hour.Done != rows.report(jsapi.JobStatsRequest{}, last).Total.Done {
+	hour := ReadSummary(rows, &Slot{Number: last}).LastHour()
+	if hour.Done != rows.report(jsapi.JobStatsRequest{}, last).Total.Done {
 		t.Errorf("the summary differs from the report: %+v", hour)
 	}
 	if got := rows.report(jsapi.JobStatsRequest{Since: "24h"}, last+ringSlots); got.Total.Done != 0 {
@@ -180,8 +181,8 @@ func TestATruncatedRowIsReplaced(t *testing.T) {
 		rows[key] = value[:len(value)-1]
 	}
 	Save(rows, part)
-	if got, hour := rows.report(jsapi.JobStatsRequest{}, someSlot), ReadSummary(rows, &Slot{Number: someSlot}).LastHour(); got.Total.Done != 1 ||
-		hour.Done != 1 {
+	got, hour := rows.report(jsapi.JobStatsRequest{}, someSlot), ReadSummary(rows, &Slot{Number: someSlot}).LastHour()
+	if got.Total.Done != 1 || hour.Done != 1 {
 		t.Errorf("%+v, %+v", got.Total, hour)
 	}
 }

@@ -76,7 +76,9 @@ func decodeSummary(value []byte) *Summary {
 	d := decoder{rest: value}
 	s := &Summary{Rejected: d.number()}
 	if s.Rejected > 0 {
-		s.LastRejection = &jsapi.JobRejection{Time: time.Unix(0, int64(d.number())).UTC(), Subject: d.text(), Error: d.text()}
+		s.LastRejection = &jsapi.JobRejection{
+			Time: time.Unix(0, int64(d.number())).UTC(), Subject: d.text(), Error: d.text(),
+		}
 	}
 	for len(d.rest) > 0 {
 		c := slotCounts{number: uint32(d.number())}
