@@ -29,36 +29,17 @@ func ParseDuration(text string) (time.Duration, error) {
 	return 24*hours + more, nil
 }
 
-// parsePeriod reads the period of a rate, where a unit alone means one of it.
-func parsePeriod(text string) (time.Duration, bool) {
-	if len(text) == 1 {
-		text = "1" + text
+// goSyntax spells the duration d, which was parsed from text, as time.ParseDuration reads it. Release 0.2.0 reads nothing
+// else, and would use a setting's default instead when it leads during a rolling upgrade.
+func goSyntax(text string, d time.Duration) string {
+	if _, err := time.ParseDuration(text); err == nil {
+		return text
 	}
-	return parseSpan(text, time.Second, maxRatePeriod)
-}
-
-// normalizeDurations rewrites the valid durations in a job consumer's metadata to Go's syntax, if they are not in it.
-// Release 0.2.0 reads no other, and would use the default instead when it leads during a rolling upgrade.
-func normalizeDurations(metadata map[string]string) {
-	for _, key := range []string{MetaRetryBase, MetaRetryMax} {
-		if value := metadata[key]; strings.Contains(value, "d") {
-			d, _ := ParseDuration(value)
-			metadata[key] = shortDuration(d)
-		}
-	}
-	if count, period, ok := strings.Cut(metadata[MetaRate], "/"); ok {
-		if _, err := time.ParseDuration(period); err != nil {
-			d, _ := parsePeriod(period)
-			metadata[MetaRate] = count + "/" + shortDuration(d)
-		}
-	}
-}
-
-// shortDuration is d.String without trailing units that are zero.
-func shortDuration(d time.Duration) string {
-	text := strings.Replace(d.String(), "m0s", "m", 1)
+	text = strings.Replace(d.String(), "m0s", "m", 1)
 	if d%time.Hour == 0 {
 		text = strings.TrimSuffix(text, "0m")
 	}
 	return text
 }
+
+func asWritten(text string, _ time.Duration) string { return text }

@@ -143,15 +143,15 @@ func readAckLevels(cfg *StreamConfig, skip func(key, value string) bool) (AckLev
 	levels := AckLevels{QuorumOnly: cfg.AllowRollup || cfg.AllowMsgCounter || cfg.IsJobQueue()}
 	fields := map[string]*AckLevel{MetaAck: &levels.Default, MetaMinAck: &levels.Floor}
 	for _, key := range slices.Sorted(maps.Keys(cfg.Metadata)) {
-		if !isHoldfastKey(key) || slices.Contains(jobStreamKeys(), key) || skip(key, cfg.Metadata[key]) {
+		if !isHoldfastKey(key) || slices.Contains(jobKeys(onStream), key) || skip(key, cfg.Metadata[key]) {
 			continue
 		}
 		level, err := ParseAckLevel(cfg.Metadata[key])
 		switch field := fields[strings.ToLower(key)]; {
-		case slices.Contains(jobConsumerKeys(), strings.ToLower(key)):
+		case slices.Contains(jobKeys(onConsumer), strings.ToLower(key)):
 			err = errors.New("accepted only on a consumer of a job queue")
 		case field == nil:
-			err = fmt.Errorf("unknown key, known are %s, %s, %s", MetaAck, MetaMinAck, strings.Join(jobStreamKeys(), ", "))
+			err = fmt.Errorf("unknown key, known are %s, %s, %s", MetaAck, MetaMinAck, strings.Join(jobKeys(onStream), ", "))
 		case err == nil && *field != LevelUnset && *field != level:
 			err = fmt.Errorf("the same key in another case says %q, keep one of them", *field)
 		default:

@@ -68,7 +68,7 @@ func TestStreamAckLevels(t *testing.T) {
 		{
 			name: "unknown key", cfg: StreamConfig{Metadata: meta{"holdfast.foo": "x"}},
 			text: `stream metadata "holdfast.foo": unknown key, known are holdfast.ack, holdfast.min_ack, ` +
-				strings.Join(jobStreamKeys(), ", "),
+				strings.Join(jobKeys(onStream), ", "),
 		},
 		{
 			name: "unknown value", cfg: StreamConfig{Metadata: meta{MetaAck: "all"}},
@@ -180,7 +180,7 @@ func TestConsumerMetadata(t *testing.T) {
 	cfg := &ConsumerConfig{Metadata: map[string]string{"holdfast.ack": "quorum"}}
 	_, err := CheckConsumerConfig(cfg, env)
 	want := ErrInvalidConfig(
-		`consumer metadata "holdfast.ack": unknown key, known on a job queue are ` + strings.Join(jobConsumerKeys(), ", "))
+		`consumer metadata "holdfast.ack": unknown key, known on a job queue are ` + strings.Join(jobKeys(onConsumer), ", "))
 	if diff := cmp.Diff(want, err); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}

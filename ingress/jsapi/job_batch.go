@@ -17,16 +17,6 @@ const (
 // DelayForever is the value of Holdfast-Delay for a job that runs only after JOB.RUN.
 const DelayForever = "forever"
 
-// Metadata of workflows.
-const (
-	// MetaBatchKeep is set on a queue: how long a batch without pending members or waiters is remembered.
-	MetaBatchKeep = "holdfast.batch_keep"
-	// MetaMaxBatches is set on a queue: the most batches that it remembers.
-	MetaMaxBatches = "holdfast.max_batches"
-	// MetaTenantRate is set on a consumer: MetaRate for each tenant.
-	MetaTenantRate = "holdfast.tenant_rate"
-)
-
 // A worker's reply that suspends its job.
 const (
 	// ReplyWait is followed by a space and batch names, separated by commas. The job runs again when those batches have
@@ -46,15 +36,12 @@ const (
 	MinBatchKeep      = time.Minute
 	DefaultBatchKeep  = 168 * time.Hour
 	DefaultMaxBatches = 10_000_000
-
-	highestMaxBatches = 1_000_000_000
 )
 
 // BatchLimits returns MetaBatchKeep and MetaMaxBatches of a validated job queue, or their defaults.
 func (c *StreamConfig) BatchLimits() (keep time.Duration, most int) {
-	keep, _ = parseSpan(c.Metadata[MetaBatchKeep], MinBatchKeep, MaxJobDelay)
-	most, _ = parseCount(c.Metadata[MetaMaxBatches], 1, highestMaxBatches)
-	return cmp.Or(keep, DefaultBatchKeep), cmp.Or(most, DefaultMaxBatches)
+	return cmp.Or(readSetting(c.Metadata, MetaBatchKeep).span, DefaultBatchKeep),
+		cmp.Or(readSetting(c.Metadata, MetaMaxBatches).count, DefaultMaxBatches)
 }
 
 // BatchInfo describes a batch.

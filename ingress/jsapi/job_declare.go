@@ -14,11 +14,8 @@ type DeclareRequest struct {
 	Tasks   []string `json:"tasks,omitempty"`
 }
 
-// MetaService with the value "true" makes a job queue's consumer a service. Its filters can grow, and take subjects from the
-// consumer that has no filters.
-const MetaService = "holdfast.service"
-
-// IsService reports whether a validated consumer has MetaService.
+// IsService reports whether a validated consumer has MetaService. The filters of a service can grow, and take subjects from
+// the consumer that has no filters.
 func (c *ConsumerConfig) IsService() bool { return c.Metadata[MetaService] == "true" }
 
 // DeclareResponse answers JOB.DECLARE. It describes the queue as it is.

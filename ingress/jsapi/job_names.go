@@ -6,14 +6,6 @@ import "time"
 // headers and replies in this file need.
 const JobControlLevel = 7
 
-// Stream metadata that pairs a job queue with its history stream.
-const (
-	// MetaHistory is set on the queue. It can be added, but not changed or removed.
-	MetaHistory = "holdfast.history"
-	// MetaHistoryFor is set on the history stream, when it is created.
-	MetaHistoryFor = "holdfast.history_for"
-)
-
 // HdrTraceParent is the W3C trace context of a job. It is stored and delivered unchanged, and shown in JobInfo.
 const HdrTraceParent = "traceparent"
 

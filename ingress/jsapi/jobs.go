@@ -1,29 +1,8 @@
 package jsapi
 
 import (
-	"strconv"
-	"strings"
+	"cmp"
 	"time"
-)
-
-// Stream metadata of job queues and dead-letter streams. Requests may spell the keys in any case. They are stored in
-// lower case and take effect only in that form, because version 0.1.0 stored other spellings without a meaning.
-const (
-	MetaJobs          = "holdfast.jobs"
-	MetaKeyFrom       = "holdfast.key_from"
-	MetaTenantToken   = "holdfast.tenant_token"
-	MetaMaxPriority   = "holdfast.max_priority"
-	MetaDeadLetter    = "holdfast.dead_letter"
-	MetaDeadLetterFor = "holdfast.dead_letter_for"
-	MetaKeyPriority   = "holdfast.key_priority"
-)
-
-// Consumer metadata on a job queue.
-const (
-	MetaRetryBase        = "holdfast.retry_base"
-	MetaRetryMax         = "holdfast.retry_max"
-	MetaTenantMaxRunning = "holdfast.tenant_max_running"
-	MetaRate             = "holdfast.rate"
 )
 
 // Limits and defaults of jobs.
@@ -37,9 +16,6 @@ const (
 
 	defaultRetryBase = time.Second
 	defaultRetryMax  = time.Hour
-	maxTenantToken   = 16
-	maxJobCount      = 1_000_000 // of a rate, and of a tenant's running jobs
-	maxRatePeriod    = 24 * time.Hour
 )
 
 // JobQueue holds the settings of a job queue.
@@ -64,15 +40,11 @@ func (c *StreamConfig) JobQueue() *JobQueue {
 	if !c.IsJobQueue() {
 		return nil
 	}
-	q := &JobQueue{
-		KeyFromSubject: c.Metadata[MetaKeyFrom] != "", MaxPriority: MaxJobPriority, DeadLetter: c.Metadata[MetaDeadLetter],
-		KeyPriority: c.Metadata[MetaKeyPriority] == "true",
+	return &JobQueue{
+		KeyFromSubject: c.Metadata[MetaKeyFrom] != "", TenantToken: readSetting(c.Metadata, MetaTenantToken).count,
+		MaxPriority: cmp.Or(readSetting(c.Metadata, MetaMaxPriority).count, MaxJobPriority),
+		DeadLetter:  c.Metadata[MetaDeadLetter], KeyPriority: c.Metadata[MetaKeyPriority] == "true",
 	}
-	q.TenantToken, _ = parseCount(c.Metadata[MetaTenantToken], 1, maxTenantToken)
-	if n, ok := parseCount(c.Metadata[MetaMaxPriority], DefaultJobPriority, MaxJobPriority); ok {
-		q.MaxPriority = n
-	}
-	return q
 }
 
 // FromSubject returns the tenant and the key of a job on a subject. Each is empty if the queue takes it from a header.
@@ -88,6 +60,12 @@ func (q *JobQueue) FromSubject(subject string) (tenant, key string) {
 
 // DeadLetterFor returns the name of the job queue whose dead letters the stream takes, or "" for any other stream.
 func (c *StreamConfig) DeadLetterFor() string { return c.Metadata[MetaDeadLetterFor] }
+
+// History returns the name of a validated job queue's history stream, or "" if it has none.
+func (c *StreamConfig) History() string { return c.Metadata[MetaHistory] }
+
+// HistoryFor returns the name of the job queue whose records the stream takes, or "" for any other stream.
+func (c *StreamConfig) HistoryFor() string { return c.Metadata[MetaHistoryFor] }
 
 // JobConsumer holds the settings of a job queue's consumer.
 type JobConsumer struct {
@@ -105,17 +83,18 @@ type JobConsumer struct {
 
 // JobConsumer returns the settings of a validated consumer, with defaults for those that it does not name.
 func (c *ConsumerConfig) JobConsumer() JobConsumer {
-	j := JobConsumer{RetryMax: defaultRetryMax}
-	if d, ok := parseSpan(c.Metadata[MetaRetryMax], 0, MaxJobDelay); ok {
-		j.RetryMax = d
+	all, tenant := readSetting(c.Metadata, MetaRate), readSetting(c.Metadata, MetaTenantRate)
+	j := JobConsumer{
+		RetryMax: defaultRetryMax, TenantMaxRunning: readSetting(c.Metadata, MetaTenantMaxRunning).count,
+		RateCount: all.count, RatePeriod: all.span, TenantRateCount: tenant.count, TenantRatePeriod: tenant.span,
+	}
+	if v := readSetting(c.Metadata, MetaRetryMax); v.stored != "" {
+		j.RetryMax = v.span
 	}
 	j.RetryBase = min(defaultRetryBase, j.RetryMax)
-	if d, ok := parseSpan(c.Metadata[MetaRetryBase], 0, j.RetryMax); ok {
-		j.RetryBase = d
+	if v := readSetting(c.Metadata, MetaRetryBase); v.stored != "" && v.span <= j.RetryMax {
+		j.RetryBase = v.span
 	}
-	j.TenantMaxRunning, _ = parseCount(c.Metadata[MetaTenantMaxRunning], 1, maxJobCount)
-	j.RateCount, j.RatePeriod = parseRate(c.Metadata[MetaRate])
-	j.TenantRateCount, j.TenantRatePeriod = parseRate(c.Metadata[MetaTenantRate])
 	return j
 }
 
@@ -132,31 +111,4 @@ type JobCounts struct {
 	DeadWaitingFor string `json:"dead_waiting_for,omitempty"`
 	// Warnings describe problems that the consumer has had recently, each with its remedy.
 	Warnings Warnings `json:"warnings,omitempty"`
-}
-
-func parseCount(s string, lowest, highest int) (int, bool) {
-	n, err := strconv.ParseUint(s, 10, 31)
-	if err != nil || int(n) < lowest || int(n) > highest {
-		return 0, false
-	}
-	return int(n), true
-}
-
-func parseSpan(s string, shortest, longest time.Duration) (time.Duration, bool) {
-	d, err := ParseDuration(s)
-	if err != nil || d < shortest || d > longest {
-		return 0, false
-	}
-	return d, true
-}
-
-// parseRate reads count/period. It returns zeros for an invalid rate.
-func parseRate(s string) (int, time.Duration) {
-	before, after, _ := strings.Cut(s, "/")
-	count, countOK := parseCount(before, 1, maxJobCount)
-	period, periodOK := parsePeriod(after)
-	if !countOK || !periodOK {
-		return 0, 0
-	}
-	return count, period
 }

@@ -5,21 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 )
-
-func queueKeys() []string {
-	return []string{
-		MetaJobs, MetaKeyFrom, MetaTenantToken, MetaMaxPriority, MetaDeadLetter, MetaHistory,
-		MetaBatchKeep, MetaMaxBatches, MetaKeyPriority,
-	}
-}
-
-func jobStreamKeys() []string { return append(queueKeys(), MetaDeadLetterFor, MetaHistoryFor) }
-
-func jobConsumerKeys() []string {
-	return []string{MetaRetryBase, MetaRetryMax, MetaTenantMaxRunning, MetaRate, MetaTenantRate, MetaService}
-}
 
 // lowerJobKeys rewrites the new entries of metadata that have one of the known keys to that key's stored form.
 // kind is "stream" or "consumer".
@@ -30,7 +16,7 @@ func lowerJobKeys(kind string, metadata, stored map[string]string, known []strin
 		if !slices.Contains(known, lower) || !isHoldfastKey(key) || inherited(stored, key, value) {
 			continue
 		}
-		if lower == MetaJobs || lower == MetaKeyFrom || lower == MetaKeyPriority {
+		if slices.Contains(jobKeys(anyCase), lower) {
 			value = strings.ToLower(value)
 		}
 		if other, ok := lowered[lower]; ok && other != value {
@@ -44,50 +30,16 @@ func lowerJobKeys(kind string, metadata, stored map[string]string, known []strin
 	return nil
 }
 
-// checkJobValue returns whether value is valid for one of the keys of job queues, and a description of valid values.
-func checkJobValue(key, value string) (ok bool, accepted string) {
-	count := func(lowest, highest int) (bool, string) {
-		_, ok := parseCount(value, lowest, highest)
-		return ok, fmt.Sprintf("a number from %d to %d", lowest, highest)
-	}
-	switch key {
-	case MetaJobs:
-		return value == "true", `"true"; a plain stream leaves the key out`
-	case MetaService:
-		return value == "true", `"true"`
-	case MetaKeyFrom:
-		return value == "subject", `"subject"`
-	case MetaKeyPriority:
-		return value == "true" || value == "false", `"true" or "false"`
-	case MetaTenantToken:
-		return count(1, maxTenantToken)
-	case MetaMaxPriority:
-		return count(DefaultJobPriority, MaxJobPriority)
-	case MetaTenantMaxRunning:
-		return count(1, maxJobCount)
-	case MetaMaxBatches:
-		return count(1, highestMaxBatches)
-	case MetaBatchKeep:
-		_, ok := parseSpan(value, MinBatchKeep, MaxJobDelay)
-		return ok, fmt.Sprintf("a duration from 1m to %dh, such as 24h", MaxJobDelay/time.Hour)
-	case MetaRetryBase, MetaRetryMax:
-		_, ok := parseSpan(value, 0, MaxJobDelay)
-		return ok, fmt.Sprintf("a duration from 0s to %dh, such as 90s", MaxJobDelay/time.Hour)
-	case MetaRate, MetaTenantRate:
-		n, _ := parseRate(value)
-		return n > 0, fmt.Sprintf("count/period, such as 100/1s, with a count from 1 to %d and a period from 1s to %dh",
-			maxJobCount, maxRatePeriod/time.Hour)
-	default:
-		return ValidName(value) && len(value) <= MaxNameLen, "the name of a stream"
-	}
-}
-
-func checkJobValues(kind string, metadata map[string]string, keys []string) *Error {
-	for _, key := range keys {
-		value, set := metadata[key]
-		if ok, accepted := checkJobValue(key, value); set && !ok {
-			return ErrInvalidConfig(fmt.Sprintf("%s metadata %q: invalid value %.64q, accepted is %s",
-				kind, key, value, accepted))
+// checkJobValues validates the settings that belong on a stream or a consumer, and rewrites them to their stored spelling.
+func checkJobValues(kind string, metadata map[string]string, on int) *Error {
+	for _, s := range jobSettings {
+		if text, set := metadata[s.key]; set && s.traits&on != 0 {
+			v, valid := s.parse(text)
+			if !valid {
+				return ErrInvalidConfig(fmt.Sprintf("%s metadata %q: invalid value %.64q, accepted is %s",
+					kind, s.key, text, s.accepts))
+			}
+			metadata[s.key] = v.stored
 		}
 	}
 	return nil
@@ -111,16 +63,16 @@ func firstBroken(subject string, rules []rule) *Error {
 // jobs validates the metadata of job queues and their paired streams, and the settings that it rules out.
 func (c *streamCheck) jobs() *Error {
 	cfg := c.cfg
-	if err := lowerJobKeys("stream", cfg.Metadata, c.env.StoredMetadata, jobStreamKeys()); err != nil {
+	if err := lowerJobKeys("stream", cfg.Metadata, c.env.StoredMetadata, jobKeys(onStream)); err != nil {
 		return err
 	}
-	if err := checkJobValues("stream", cfg.Metadata, jobStreamKeys()); err != nil {
+	if err := checkJobValues("stream", cfg.Metadata, onStream); err != nil {
 		return err
 	}
 	if cfg.IsJobQueue() {
 		return checkJobQueue(cfg)
 	}
-	for _, key := range queueKeys() {
+	for _, key := range jobKeys(onQueue) {
 		if _, set := cfg.Metadata[key]; set {
 			return ErrInvalidConfig(fmt.Sprintf(
 				"stream metadata %q: accepted only on a job queue, which is created with %s=true", key, MetaJobs))
@@ -188,30 +140,34 @@ func pairedStreamRules(cfg *StreamConfig, contents string) []rule {
 
 // checkFixedJobKeys rejects an update that adds, changes or drops a key that stored messages depend on.
 func checkFixedJobKeys(old, n *StreamConfig) *Error {
-	fixed := []string{MetaJobs, MetaKeyFrom, MetaTenantToken, MetaDeadLetterFor, MetaHistoryFor}
-	if old.History() != "" {
-		fixed = append(fixed, MetaHistory)
+	key := changedFixedKey(onStream, old.Metadata, n.Metadata)
+	text := fmt.Sprintf(update+"add metadata %q, which is accepted only for a new stream", key)
+	switch was := old.Metadata[key]; {
+	case key == "":
+		return nil
+	case was != "":
+		text = fmt.Sprintf(update+"change or remove metadata %q, accepted is %q", key, was)
+	case key == MetaJobs:
+		text += `; "holdfast import --job-queue" copies a JetStream work queue into a new job queue`
 	}
-	for _, key := range fixed {
-		switch was := old.Metadata[key]; was {
-		case n.Metadata[key]:
-		case "":
-			text := fmt.Sprintf(update+"add metadata %q, which is accepted only for a new stream", key)
-			if key == MetaJobs {
-				text += `; "holdfast import --job-queue" copies a JetStream work queue into a new job queue`
-			}
-			return ErrInvalidConfig(text)
-		default:
-			return ErrInvalidConfig(fmt.Sprintf(update+"change or remove metadata %q, accepted is %q", key, was))
+	return ErrInvalidConfig(text)
+}
+
+// changedFixedKey returns the key of the first setting that differs although no update may change it, or "".
+func changedFixedKey(on int, old, n map[string]string) string {
+	for _, s := range jobSettings {
+		isFixed := s.traits&fixed != 0 || s.traits&fixedOnceSet != 0 && old[s.key] != ""
+		if isFixed && s.traits&on != 0 && old[s.key] != n[s.key] {
+			return s.key
 		}
 	}
-	return nil
+	return ""
 }
 
 // holdfast validates a consumer's holdfast.* metadata, and the settings that a job queue rules out.
 func (c *consumerCheck) holdfast() *Error {
 	cfg, stored := c.cfg, c.env.StoredMetadata
-	if err := lowerJobKeys("consumer", cfg.Metadata, stored, jobConsumerKeys()); err != nil {
+	if err := lowerJobKeys("consumer", cfg.Metadata, stored, jobKeys(onConsumer)); err != nil {
 		return err
 	}
 	for _, key := range slices.Sorted(maps.Keys(cfg.Metadata)) {
@@ -219,10 +175,10 @@ func (c *consumerCheck) holdfast() *Error {
 		switch {
 		case !isHoldfastKey(key) || inherited(stored, key, cfg.Metadata[key]):
 			continue
-		case slices.Contains(jobStreamKeys(), strings.ToLower(key)):
+		case slices.Contains(jobKeys(onStream), strings.ToLower(key)):
 			problem = "accepted only on a stream"
-		case !slices.Contains(jobConsumerKeys(), key):
-			problem = "unknown key, known on a job queue are " + strings.Join(jobConsumerKeys(), ", ")
+		case !slices.Contains(jobKeys(onConsumer), key):
+			problem = "unknown key, known on a job queue are " + strings.Join(jobKeys(onConsumer), ", ")
 		case !c.env.Stream.IsJobQueue():
 			problem = "accepted only on a job queue, which is created with " + MetaJobs + "=true"
 		default:
@@ -237,12 +193,10 @@ func (c *consumerCheck) holdfast() *Error {
 }
 
 func checkJobConsumer(cfg *ConsumerConfig) *Error {
-	if err := checkJobValues("consumer", cfg.Metadata, jobConsumerKeys()); err != nil {
+	if err := checkJobValues("consumer", cfg.Metadata, onConsumer); err != nil {
 		return err
 	}
-	normalizeDurations(cfg.Metadata)
-	base, _ := parseSpan(cfg.Metadata[MetaRetryBase], 0, MaxJobDelay)
-	if longest := cfg.JobConsumer().RetryMax; base > longest {
+	if longest := cfg.JobConsumer().RetryMax; readSetting(cfg.Metadata, MetaRetryBase).span > longest {
 		return ErrInvalidConfig(fmt.Sprintf("consumer metadata %q: invalid value %.64q, accepted is 0s to %s, which is %s",
 			MetaRetryBase, cfg.Metadata[MetaRetryBase], MetaRetryMax, longest))
 	}
@@ -263,10 +217,10 @@ func CheckJobConsumerUpdate(stream *StreamConfig, old, n *ConsumerConfig) *Error
 		_, kept := slices.BinarySearch(after, filter)
 		return !kept
 	})
-	switch {
+	switch key := changedFixedKey(onConsumer, old.Metadata, n.Metadata); {
 	case !stream.IsJobQueue():
-	case old.IsService() != n.IsService():
-		return ErrInvalidConfig(fmt.Sprintf("consumer metadata %q can not change; delete the consumer first", MetaService))
+	case key != "":
+		return ErrInvalidConfig(fmt.Sprintf("consumer metadata %q can not change; delete the consumer first", key))
 	case removed || len(after) > len(before) && !old.IsService():
 		return ErrInvalidConfig(
 			"a consumer of a job queue can not change its filter subjects; delete it and create a new one")

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -113,14 +114,11 @@ func (o *createConsumerOp) checkLevel(cfg *jsapi.ConsumerConfig) (bad *jsapi.Err
 	if copies(cfg) {
 		bad = features.Require(jsapi.StreamFeaturesLevel, "the consumer of a mirror or source")
 	}
-	if bad == nil && cfg.PriorityPolicy != jsapi.PriorityNone {
-		bad = features.Require(2, "priority_policy")
+	if cfg.PriorityPolicy != jsapi.PriorityNone {
+		bad = cmp.Or(bad, features.Require(2, "priority_policy"))
 	}
-	if bad == nil && o.st.Config().IsJobQueue() && cfg.JobConsumer().TenantRateCount > 0 {
-		bad = features.Require(jsapi.WorkflowLevel, jsapi.MetaTenantRate)
-	}
-	if bad == nil && cfg.IsService() {
-		bad = features.Require(leader.JobSafetyLevel, jsapi.MetaService)
+	for level, name := range jsapi.JobSettingLevels(cfg.Metadata) {
+		bad = cmp.Or(bad, features.Require(level, name))
 	}
 	return bad
 }

@@ -163,23 +163,22 @@ func (r *Rules) checkNewStream(account string, group uint32, cfg *jsapi.StreamCo
 
 // checkFeatures rejects a stream configuration that a node of an earlier release would not honor as leader.
 func (r *Rules) checkFeatures(cfg *jsapi.StreamConfig) *jsapi.Error {
+	highest, feature := 0, ""
+	for level, name := range jsapi.JobSettingLevels(cfg.Metadata) {
+		if level > highest {
+			highest, feature = level, name
+		}
+	}
 	for _, gated := range []struct {
 		used  bool
 		level int
 		name  string
 	}{
-		{cfg.Metadata[jsapi.MetaKeyPriority] != "", leader.JobSafetyLevel, jsapi.MetaKeyPriority},
 		{cfg.Mirror != nil, jsapi.StreamFeaturesLevel, "mirror"},
 		{len(cfg.Sources) > 0, jsapi.StreamFeaturesLevel, "sources"},
 		{cfg.AllowAtomic, jsapi.StreamFeaturesLevel, "allow_atomic"},
 		{cfg.AllowBatched, jsapi.StreamFeaturesLevel, "allow_batched"},
 		{cfg.AllowMsgCounter, jsapi.StreamFeaturesLevel, "allow_msg_counter"},
-		{cfg.Metadata[jsapi.MetaBatchKeep] != "", jsapi.WorkflowLevel, jsapi.MetaBatchKeep},
-		{cfg.Metadata[jsapi.MetaMaxBatches] != "", jsapi.WorkflowLevel, jsapi.MetaMaxBatches},
-		{cfg.History() != "", jsapi.JobControlLevel, "job history (" + jsapi.MetaHistory + ")"},
-		{cfg.HistoryFor() != "", jsapi.JobControlLevel, "a history stream (" + jsapi.MetaHistoryFor + ")"},
-		{cfg.IsJobQueue(), 3, "a job queue (" + jsapi.MetaJobs + ")"},
-		{cfg.DeadLetterFor() != "", 3, "a dead-letter stream (" + jsapi.MetaDeadLetterFor + ")"},
 		{cfg.AllowSchedules, 3, "allow_msg_schedules"},
 		{cfg.Retention == jsapi.InterestPolicy, 2, "interest retention"},
 		{cfg.SubjectTransform != nil, 2, "subject_transform"},
@@ -187,11 +186,11 @@ func (r *Rules) checkFeatures(cfg *jsapi.StreamConfig) *jsapi.Error {
 		{cfg.DeleteMarkerTTL > 0, 2, "subject_delete_marker_ttl"}, // which turns allow_msg_ttl on
 		{cfg.AllowMsgTTL, 2, "allow_msg_ttl"},
 	} {
-		if gated.used {
-			return r.Features.Require(gated.level, gated.name)
+		if gated.used && gated.level > highest {
+			highest, feature = gated.level, gated.name
 		}
 	}
-	return nil
+	return r.Features.Require(highest, feature)
 }
 
 // checkPlacement rejects a new placement in a cluster, where it would promise that some nodes do not store the stream.

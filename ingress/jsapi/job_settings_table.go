@@ -1,0 +1,146 @@
+package jsapi
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// The metadata keys of job queues, their paired streams and their consumers. Requests may spell them in any case. They are
+// stored in lower case and take effect only in that form, because version 0.1.0 stored other spellings without a meaning.
+const (
+	MetaJobs             = "holdfast.jobs"
+	MetaKeyFrom          = "holdfast.key_from"
+	MetaTenantToken      = "holdfast.tenant_token"
+	MetaMaxPriority      = "holdfast.max_priority"
+	MetaDeadLetter       = "holdfast.dead_letter"
+	MetaHistory          = "holdfast.history"
+	MetaBatchKeep        = "holdfast.batch_keep"  // how long a batch without pending members or waiters is remembered
+	MetaMaxBatches       = "holdfast.max_batches" // the most batches that a queue remembers
+	MetaKeyPriority      = "holdfast.key_priority"
+	MetaDeadLetterFor    = "holdfast.dead_letter_for"
+	MetaHistoryFor       = "holdfast.history_for"
+	MetaRetryBase        = "holdfast.retry_base"
+	MetaRetryMax         = "holdfast.retry_max"
+	MetaTenantMaxRunning = "holdfast.tenant_max_running"
+	MetaRate             = "holdfast.rate"
+	MetaTenantRate       = "holdfast.tenant_rate" // MetaRate for each tenant
+	MetaService          = "holdfast.service"     // see ConsumerConfig.IsService
+)
+
+// jobSettings are the rules of each key. Error texts list the keys in this order.
+var jobSettings = []jobSetting{
+	{MetaJobs, onQueue | fixed | anyCase, 3, "a job queue (" + MetaJobs + ")", oneOf("true"), `"true"; a plain stream leaves the key out`},
+	{MetaKeyFrom, onQueue | fixed | anyCase, 0, "", oneOf("subject"), `"subject"`},
+	{MetaTenantToken, onQueue | fixed, 0, "", number(1, 16), "a number from 1 to 16"},
+	{MetaMaxPriority, onQueue, 0, "", number(DefaultJobPriority, MaxJobPriority), "a number from 4 to 9"},
+	{MetaDeadLetter, onQueue, 0, "", streamName, "the name of a stream"},
+	{MetaHistory, onQueue | fixedOnceSet, JobControlLevel, "job history (" + MetaHistory + ")", streamName, "the name of a stream"},
+	{MetaBatchKeep, onQueue, WorkflowLevel, "", span(MinBatchKeep, asWritten), "a duration from 1m to 8784h, such as 24h"},
+	{MetaMaxBatches, onQueue, WorkflowLevel, "", number(1, 1_000_000_000), "a number from 1 to 1000000000"},
+	{MetaKeyPriority, onQueue | anyCase, 11, "", oneOf("true", "false"), `"true" or "false"`},
+	{MetaDeadLetterFor, onPairedStream | fixed, 3, "a dead-letter stream (" + MetaDeadLetterFor + ")", streamName, "the name of a stream"},
+	{MetaHistoryFor, onPairedStream | fixed, JobControlLevel, "a history stream (" + MetaHistoryFor + ")", streamName, "the name of a stream"},
+	{MetaRetryBase, onConsumer, 0, "", span(0, goSyntax), "a duration from 0s to 8784h, such as 90s"},
+	{MetaRetryMax, onConsumer, 0, "", span(0, goSyntax), "a duration from 0s to 8784h, such as 90s"},
+	{MetaTenantMaxRunning, onConsumer, 0, "", number(1, 1_000_000), "a number from 1 to 1000000"},
+	{MetaRate, onConsumer, 0, "", rate(goSyntax), "count/period, such as 100/1s, with a count from 1 to 1000000 and a period from 1s to 24h"},
+	{MetaTenantRate, onConsumer, WorkflowLevel, "", rate(asWritten), "count/period, such as 100/1s, with a count from 1 to 1000000 and a period from 1s to 24h"},
+	{MetaService, onConsumer | fixed, 11, "", oneOf("true"), `"true"`},
+}
+
+type jobSetting struct {
+	key     string
+	traits  int
+	level   int    // the cluster feature level that it needs, or 0
+	feature string // its name in the error of a lower level, if that is not the key
+	parse   settingParser
+	accepts string
+}
+
+const (
+	onQueue = 1 << iota
+	onPairedStream
+	onConsumer
+	fixed        // an update cannot add, change or remove it
+	fixedOnceSet // an update can only add it
+	anyCase      // its value is stored in lower case
+	onStream     = onQueue | onPairedStream
+)
+
+type settingParser func(text string) (v settingValue, valid bool)
+
+type settingValue struct {
+	stored string // the spelling to store
+	count  int
+	span   time.Duration
+}
+
+func streamName(s string) (settingValue, bool) {
+	return settingValue{stored: s}, ValidName(s) && len(s) <= MaxNameLen
+}
+
+func oneOf(words ...string) settingParser {
+	return func(text string) (settingValue, bool) {
+		return settingValue{stored: text}, slices.Contains(words, text)
+	}
+}
+
+func number(lowest, highest int) settingParser {
+	return func(text string) (settingValue, bool) {
+		n, err := strconv.ParseUint(text, 10, 31)
+		return settingValue{stored: text, count: int(n)}, err == nil && int(n) >= lowest && int(n) <= highest
+	}
+}
+
+func span(shortest time.Duration, spell func(string, time.Duration) string) settingParser {
+	return func(text string) (settingValue, bool) {
+		d, err := ParseDuration(text)
+		return settingValue{stored: spell(text, d), span: d}, err == nil && d >= shortest && d <= MaxJobDelay
+	}
+}
+
+func rate(spell func(string, time.Duration) string) settingParser {
+	return func(text string) (settingValue, bool) {
+		count, period, _ := strings.Cut(text, "/")
+		v, valid := number(1, 1_000_000)(count)
+		d, err := ParseDuration(period)
+		if err != nil && len(period) == 1 { // a unit alone means one of it
+			d, err = ParseDuration("1" + period)
+		}
+		return settingValue{count + "/" + spell(period, d), v.count, d}, valid && err == nil && d >= time.Second && d <= 24*time.Hour
+	}
+}
+
+// jobKeys returns the keys of the settings that have one of the traits.
+func jobKeys(traits int) (keys []string) {
+	for _, s := range jobSettings {
+		if s.traits&traits != 0 {
+			keys = append(keys, s.key)
+		}
+	}
+	return keys
+}
+
+// readSetting returns the value of a setting. It is zero if the setting is absent or invalid.
+func readSetting(metadata map[string]string, key string) settingValue {
+	s := jobSettings[slices.IndexFunc(jobSettings, func(s jobSetting) bool { return s.key == key })]
+	if v, valid := s.parse(metadata[key]); valid {
+		return v
+	}
+	return settingValue{}
+}
+
+// JobSettingLevels yields the cluster feature level and the name of each job setting in validated metadata.
+func JobSettingLevels(metadata map[string]string) iter.Seq2[int, string] {
+	return func(yield func(int, string) bool) {
+		for _, s := range jobSettings {
+			if metadata[s.key] != "" && !yield(s.level, cmp.Or(s.feature, s.key)) {
+				return
+			}
+		}
+	}
+}
