@@ -58,7 +58,7 @@ var ourImports = []importRow{
 	{pkg: "replication/transport/memnet"},
 	{pkg: "replication/fsmtest", may: []string{"replication/command", "replication/internal/fsm", "storage"}},
 	{pkg: "replication", may: []string{"storage", "storage/seglog", "storage/record", "replication/..."}},
-	{pkg: "ingress/jsapi", may: []string{"ingress/internal/subjecttree"}},
+	{pkg: "ingress/jsapi", may: []string{"ingress/internal/duration", "ingress/internal/subjecttree"}},
 	{pkg: "ingress/worker", may: []string{"ingress/jsapi"}},
 	{pkg: "ingress/plan", may: []string{
 		"ingress/jsapi", "ingress/internal/fair", "storage/pack", "storage/record", "replication/command",
@@ -71,12 +71,15 @@ var ourImports = []importRow{
 	{pkg: "ingress/deliver", may: ingressPart},
 	{pkg: "ingress/api", may: ingressPart},
 	{pkg: "ingress/internal/subjecttree"},
+	{pkg: "ingress/internal/duration"},
 	{pkg: "ingress/internal/schedule", may: []string{"ingress/jsapi"}},
 	{pkg: "ingress/internal/declare", may: []string{"ingress/jsapi"}},
 	{pkg: jobQueue + "/writeback", listsSiblings: true},
 	{pkg: jobQueue + "/coalesce", listsSiblings: true, may: []string{"ingress/jsapi"}},
 	{pkg: jobQueue + "/stats", listsSiblings: true, may: []string{"ingress/jsapi"}},
-	{pkg: jobQueue + "/jobs", listsSiblings: true, may: []string{jobQueue + "/writeback", "ingress/jsapi", "storage/record"}},
+	{pkg: jobQueue + "/jobs", listsSiblings: true, may: []string{
+		jobQueue + "/writeback", "ingress/internal/duration", "ingress/jsapi", "storage/record",
+	}},
 	{pkg: jobQueue + "/steps", listsSiblings: true, may: []string{jobQueue + "/jobs", "ingress/jsapi", "storage/record"}},
 	{pkg: jobQueue + "/workflow", listsSiblings: true, may: []string{
 		jobQueue + "/steps", jobQueue + "/jobs", "ingress/jsapi", "storage/record",

@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -115,8 +116,8 @@ func (j *Job) begin(ctx context.Context, handler *Handler, now time.Time) {
 	timeout := handler.timeout
 	if j.headers != "" {
 		j.ID, j.Tenant, j.Key = j.Header(hdrID), j.Header(hdrTenant), j.Header(hdrKey)
-		if own := parseDuration(j.Header(hdrTimeout)); own > 0 {
-			timeout = own
+		if own := j.Header(hdrTimeout); own != "" {
+			timeout = cmp.Or(parseDuration(own), maxDelay) // the server accepts more spellings, and enforces them itself
 		}
 	}
 	if timeout <= 0 {

@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 	"strings"
@@ -182,14 +183,14 @@ func formatDelay(d time.Duration) string { return min(max(d, 0), maxDelay).Strin
 
 // parseDuration is [time.ParseDuration] with a leading number of days, as in "1d12h". It returns 0 for invalid text.
 func parseDuration(text string) time.Duration {
-	var hours time.Duration
-	if days, rest, found := strings.Cut(text, "d"); found {
-		hours, _ = time.ParseDuration(days + "h")
-		text = rest
+	days, text, found := strings.Cut(text, "d")
+	if !found {
+		days, text = "0", days
 	}
-	if text == "" {
-		return 24 * hours
+	hours, badDays := time.ParseDuration(days + "h")
+	rest, badRest := time.ParseDuration(cmp.Or(text, "0"))
+	if badDays != nil || badRest != nil {
+		return 0
 	}
-	rest, _ := time.ParseDuration(text)
 	return 24*hours + rest
 }

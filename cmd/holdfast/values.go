@@ -43,17 +43,9 @@ func parseSize(text string) (int, error) {
 	return n * unit, nil
 }
 
-// parseDuration reads a duration, whose units may be spelled out. A bare number is seconds.
+// parseDuration reads a duration that is not negative.
 func parseDuration(text string) (time.Duration, error) {
-	units := strings.NewReplacer(
-		" ", "", "seconds", "s", "second", "s", "secs", "s", "sec", "s",
-		"minutes", "m", "minute", "m", "mins", "m", "min", "m", "hours", "h", "hour", "h",
-		"days", "d", "day", "d",
-	).Replace(strings.ToLower(text))
-	if _, err := strconv.ParseFloat(units, 64); err == nil {
-		units += "s"
-	}
-	d, err := jsapi.ParseDuration(units)
+	d, err := jsapi.ParseDuration(text)
 	if err != nil || d < 0 {
 		return 0, fmt.Errorf("%q is not a duration; give one such as 30s or 2m, or 1d for a day", text)
 	}

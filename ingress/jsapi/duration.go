@@ -1,33 +1,16 @@
 package jsapi
 
 import (
-	"fmt"
-	"math"
 	"strings"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/duration"
 )
 
-// ParseDuration is time.ParseDuration with one more unit: a leading number of days of 24 hours, as in "2d", "1.5d" or
-// "1d12h". It reads the durations of job queues. Those that JetStream defines, such as Nats-TTL, have no days.
-func ParseDuration(text string) (time.Duration, error) {
-	days, rest, hasDays := strings.Cut(text, "d")
-	if !hasDays {
-		return time.ParseDuration(text)
-	}
-	hours, err := time.ParseDuration(days + "h")
-	var more time.Duration
-	if err == nil && rest != "" {
-		more, err = time.ParseDuration(rest)
-	}
-	if err != nil || strings.Trim(days, "+-.0123456789") != "" || strings.ContainsAny(rest, "+-") ||
-		hours.Abs() > (math.MaxInt64-more)/24 {
-		return 0, fmt.Errorf("invalid duration %q", text)
-	}
-	if days[0] == '-' {
-		more = -more
-	}
-	return 24*hours + more, nil
-}
+// ParseDuration reads the durations of job queues and of the command line. It is time.ParseDuration with a leading number of
+// days of 24 hours ("1d12h"), units that are spelled out ("5min", "2 hours"), and seconds for a number alone. The durations
+// that JetStream defines, such as Nats-TTL, keep its syntax.
+func ParseDuration(text string) (time.Duration, error) { return duration.Parse(text) }
 
 // goSyntax spells the duration d, which was parsed from text, as time.ParseDuration reads it. Release 0.2.0 reads nothing
 // else, and would use a setting's default instead when it leads during a rolling upgrade.
@@ -42,4 +25,5 @@ func goSyntax(text string, d time.Duration) string {
 	return text
 }
 
-func asWritten(text string, _ time.Duration) string { return text }
+// compact spells a duration as release 0.3.0 reads it.
+func compact(text string, _ time.Duration) string { return duration.Compact(text) }

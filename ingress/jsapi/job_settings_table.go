@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/duration"
 )
 
 // The metadata keys of job queues, their paired streams and their consumers. Requests may spell them in any case. They are
@@ -39,7 +41,7 @@ var jobSettings = []jobSetting{
 	{MetaMaxPriority, onQueue, 0, "", number(DefaultJobPriority, MaxJobPriority), "a number from 4 to 9"},
 	{MetaDeadLetter, onQueue, 0, "", streamName, "the name of a stream"},
 	{MetaHistory, onQueue | fixedOnceSet, JobControlLevel, "job history (" + MetaHistory + ")", streamName, "the name of a stream"},
-	{MetaBatchKeep, onQueue, WorkflowLevel, "", span(MinBatchKeep, asWritten), "a duration from 1m to 8784h, such as 24h"},
+	{MetaBatchKeep, onQueue, WorkflowLevel, "", span(MinBatchKeep, compact), "a duration from 1m to 8784h, such as 24h"},
 	{MetaMaxBatches, onQueue, WorkflowLevel, "", number(1, 1_000_000_000), "a number from 1 to 1000000000"},
 	{MetaKeyPriority, onQueue | anyCase, 11, "", oneOf("true", "false"), `"true" or "false"`},
 	{MetaDeadLetterFor, onPairedStream | fixed, 3, "a dead-letter stream (" + MetaDeadLetterFor + ")", streamName, "the name of a stream"},
@@ -48,7 +50,7 @@ var jobSettings = []jobSetting{
 	{MetaRetryMax, onConsumer, 0, "", span(0, goSyntax), "a duration from 0s to 8784h, such as 90s"},
 	{MetaTenantMaxRunning, onConsumer, 0, "", number(1, 1_000_000), "a number from 1 to 1000000"},
 	{MetaRate, onConsumer, 0, "", rate(goSyntax), "count/period, such as 100/1s, with a count from 1 to 1000000 and a period from 1s to 24h"},
-	{MetaTenantRate, onConsumer, WorkflowLevel, "", rate(asWritten), "count/period, such as 100/1s, with a count from 1 to 1000000 and a period from 1s to 24h"},
+	{MetaTenantRate, onConsumer, WorkflowLevel, "", rate(compact), "count/period, such as 100/1s, with a count from 1 to 1000000 and a period from 1s to 24h"},
 	{MetaService, onConsumer | fixed, 11, "", oneOf("true"), `"true"`},
 }
 
@@ -108,7 +110,7 @@ func rate(spell func(string, time.Duration) string) settingParser {
 		count, period, _ := strings.Cut(text, "/")
 		v, valid := number(1, 1_000_000)(count)
 		d, err := ParseDuration(period)
-		if err != nil && len(period) == 1 { // a unit alone means one of it
+		if err != nil && len(duration.Compact(period)) == 1 { // a unit alone means one of it
 			d, err = ParseDuration("1" + period)
 		}
 		return settingValue{count + "/" + spell(period, d), v.count, d}, valid && err == nil && d >= time.Second && d <= 24*time.Hour

@@ -204,7 +204,7 @@ func TestBadJobConsumersAreRejectedByName(t *testing.T) {
 	t.Parallel()
 	env := &ConsumerEnv{Stream: jobQueueConfig()}
 	for entry, accepted := range map[string]string{
-		"holdfast.retry_base=-1s": "0s to 8784h", "holdfast.retry_base=5": "such as 90s", "holdfast.retry_base=2h": "1h0m0s",
+		"holdfast.retry_base=-1s": "0s to 8784h", "holdfast.retry_base=5x": "such as 90s", "holdfast.retry_base=2h": "1h0m0s",
 		"holdfast.retry_max=8785h": "0s to 8784h", "holdfast.retry_max=": "0s to 8784h",
 		"holdfast.tenant_max_running=0": "1 to 1000000", "holdfast.tenant_max_running=1000001": "1 to 1000000",
 		"holdfast.rate=100": "100/1s", "holdfast.rate=100/x": "100/1s", "holdfast.rate=0/1s": "100/1s",

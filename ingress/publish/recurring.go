@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/duration"
 	"github.com/holdfast-mq/holdfast/ingress/internal/schedule"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -40,16 +41,26 @@ func (o *Op) checkRecurringJob(s *plan.Stream, pattern schedule.Pattern) *jsapi.
 			"%s: subject %q holds jobs, which a schedule would replace; publish it on a subject of its own",
 			jsapi.HdrSchedule, o.subject))
 	}
-	if _, err := schedule.JetStream.Parse(string(o.h.Schedule), nil); err != nil {
-		if err := o.target.requireSyntax(fmt.Sprintf("%s %.64q", jsapi.HdrSchedule, o.h.Schedule)); err != nil {
-			return err
-		}
+	if err := o.target.checkPatternLevel(string(o.h.Schedule)); err != nil {
+		return err
 	}
 	if err := o.checkScheduleWait(pattern.Wait(s.NextTime())); err != nil {
 		return err
 	}
 	o.keepRhythm(last, pattern, s.NextTime())
 	return nil
+}
+
+// checkPatternLevel rejects a valid pattern that an older node of the cluster cannot read.
+func (t *Target) checkPatternLevel(pattern string) *jsapi.Error {
+	if _, err := schedule.JetStream.Parse(pattern, nil); err == nil || t.Require == nil {
+		return nil
+	}
+	level := syntaxLevel
+	if every, ok := strings.CutPrefix(pattern, "@every "); ok && duration.Compact(every) != every {
+		level = duration.Level
+	}
+	return t.Require(level, fmt.Sprintf("%s %.64q", jsapi.HdrSchedule, pattern))
 }
 
 // checkScheduleWait applies the limits of a job's delay to the wait of @at or @every.

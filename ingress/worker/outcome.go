@@ -82,7 +82,8 @@ func (l *lease) fail(jobs context.Context, failure error) error {
 // isDelay reports whether the server might read the text of a nak as its delay.
 func isDelay(text string) bool {
 	_, err := jsapi.ParseDuration(text)
-	return err == nil || jsapi.ParseAck([]byte(jsapi.ReplyNak+" "+text)).HasDelay
+	isNumber := strings.Trim(text, "+-.0123456789 ") == ""
+	return err == nil && !isNumber || jsapi.ParseAck([]byte(jsapi.ReplyNak+" "+text)).HasDelay
 }
 
 // rejection turns the results of confirm into an error. A lost lease is none: an earlier try may have ended it.

@@ -68,9 +68,8 @@ func (o *ackOp) parse(header, body []byte) (rejection string) {
 	if !valid {
 		return jsapi.ReplyErrBadDuration
 	}
-	if o.ack.Kind == jsapi.AckNak && !o.ack.HasDelay && len(body) > len("-NAK") { // JetStream's parser knows no days
-		delay, err := jsapi.ParseDuration(string(bytes.TrimSpace(body[len("-NAK"):])))
-		o.ack.Delay, o.ack.HasDelay = delay, err == nil
+	if o.ack.Kind == jsapi.AckNak && !o.ack.HasDelay {
+		o.ack.Delay, o.ack.HasDelay = parseNakDelay(body[len(jsapi.ReplyNak):])
 	}
 	o.worker, _ = jsapi.HeaderGet(header, jsapi.HdrJobWorker)
 	o.notes, rejection = o.j.q.history.ParseReply(&o.ack, header, body)
@@ -83,6 +82,17 @@ func (o *ackOp) parse(header, body []byte) (rejection string) {
 		}
 	}
 	return rejection
+}
+
+// parseNakDelay reads the delays that JetStream's parser does not know. A number alone is the text of an error, such as an
+// HTTP status.
+func parseNakDelay(arg []byte) (time.Duration, bool) {
+	arg = bytes.TrimSpace(arg)
+	if len(bytes.Trim(arg, "+-.0123456789 ")) == 0 {
+		return 0, false
+	}
+	delay, err := jsapi.ParseDuration(string(arg))
+	return delay, err == nil
 }
 
 // parseWait reads a reply that asks to wait, and ignores any other. It returns the answer to one that it rejects.

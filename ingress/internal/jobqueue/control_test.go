@@ -456,7 +456,7 @@ func TestBadJobRequestsAreRejected(t *testing.T) {
 			{"INFO", `{"id":"` + strings.Repeat("x", 256) + `"}`, jsapi.CodeBadRequest, "at most 255 bytes"},
 			{"INFO", `{"id":"a"}`, jsapi.CodeBadRequest, "needs a queue with history"},
 			{"INFO", `{"seq":3,"wait":"31s"}`, jsapi.CodeBadRequest, "from 0s to 30s"},
-			{"INFO", `{"seq":3,"wait":"5"}`, jsapi.CodeBadRequest, `invalid "wait"`},
+			{"INFO", `{"seq":3,"wait":"soon"}`, jsapi.CodeBadRequest, `invalid "wait"`},
 			{"INFO", `{"seq":1}`, jsapi.CodeNoMessageFound, "job 1 has left the queue"},
 			{"RUN", `{"seq":7}`, jsapi.CodeNoMessageFound, "last sequence is 6"},
 			{"LIST", `{"state":"done"}`, jsapi.CodeBadRequest, "in the history stream"},

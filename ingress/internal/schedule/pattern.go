@@ -67,7 +67,7 @@ func (d Dialect) parseInterval(text string) (time.Duration, error) {
 	if every, err := parse(text); err == nil && every >= time.Second {
 		return every, nil
 	}
-	return 0, fmt.Errorf("bad interval %.64q: use at least 1s, with a unit, such as @every 30s or @every 1d", text)
+	return 0, fmt.Errorf("bad interval %.64q: use at least 1s, such as @every 30s or @every 1d", text)
 }
 
 // Error returns JetStream's error for a code. In the dialect Jobs, the formatted cause and remedy follow its text.

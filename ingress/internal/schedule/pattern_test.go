@@ -146,7 +146,7 @@ func TestErrorsNameTheFieldOnJobQueuesOnly(t *testing.T) {
 		"0 0 8 L * *":     `bad day of month "L"`,
 		"0 8 1 january *": `bad month "january"`,
 		"0 8 * * 8":       `bad day of week "8": use *, or values, rising ranges and steps from 0 to 7`,
-		"@every 30":       "such as @every 30s",
+		"@every 3x":       "such as @every 30s",
 		"@at tomorrow":    "RFC 3339",
 		"@reboot":         "@daily",
 	} {

@@ -251,7 +251,7 @@ def _timeout(text: str) -> float:
     try:
         return seconds(text)
     except InvalidError:  # the server accepts a few more spellings, and enforces them itself
-        return DEFAULT_TIMEOUT
+        return float("inf")
 
 
 def _run_loop(loop: asyncio.AbstractEventLoop) -> None:

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/replication/membership"
 )
 
@@ -52,7 +53,7 @@ func parseTuning(text string) (membership.PlacementSettings, error) {
 	}
 	for pair := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' }) {
 		key, value, _ := strings.Cut(pair, "=")
-		wait, _ := time.ParseDuration(value)         // 0 is rejected below
+		wait, _ := jsapi.ParseDuration(value)        // 0 is rejected below
 		number, _ := strconv.ParseInt(value, 10, 64) // likewise
 		switch {
 		case waits[key] != nil && wait > 0:

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/duration"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -85,6 +86,7 @@ func (r Rules) Check(subject string, header []byte, now int64) (Name, *jsapi.Err
 	for _, problem := range [...]string{
 		h.problem, r.checkDelay(&h, now), r.checkPriority(&h), r.checkNames(subject, &h), r.checkLimits(&h),
 		r.checkRetry(&h), r.checkID(&h), r.checkFlow(&h), r.checkLinks(&h), r.checkReplace(&h),
+		r.checkSpelling(jsapi.HdrJobDelay, h.delay), r.checkSpelling(jsapi.HdrJobTimeout, h.timeout),
 	} {
 		if problem != "" {
 			return Name{}, jsapi.WithText(jsapi.CodeBadRequest, problem)
@@ -163,6 +165,18 @@ func (r Rules) checkDelay(h *headers, now int64) string {
 			name, h.deliverAt, time.Unix(0, now).UTC().Add(time.Hour).Format(time.RFC3339))
 	}
 	return r.checkExpiry(name, d, h)
+}
+
+// checkSpelling rejects a duration that an older node would ignore when it reads the stored job as leader.
+func (r Rules) checkSpelling(name string, value []byte) string {
+	if value == nil || r.RequireLevel == nil || duration.Compact(string(value)) == string(value) {
+		return ""
+	}
+	spelling := fmt.Sprintf("%s %.64q, unlike %.64q,", name, value, duration.Compact(string(value)))
+	if err := r.RequireLevel(duration.Level, spelling); err != nil {
+		return err.Description
+	}
+	return ""
 }
 
 // checkExpiry rejects a delay that the job would not outlive. name is the header that asks for it.

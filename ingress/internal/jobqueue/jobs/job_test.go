@@ -23,7 +23,7 @@ func TestBadHeadersAreRejectedByName(t *testing.T) {
 		header []byte
 		want   string
 	}{
-		{open, block("Holdfast-Delay: 10"), `invalid Holdfast-Delay "10": use a duration`},
+		{open, block("Holdfast-Delay: 10x"), `invalid Holdfast-Delay "10x": use a duration`},
 		{open, block("Holdfast-Delay: -1s"), "invalid Holdfast-Delay"},
 		{open, block("Holdfast-Delay: 8784h1s"), "from 0s to 8784h"},
 		{open, block("Holdfast-Delay:  "), "Holdfast-Delay is empty: use a duration"},
@@ -90,6 +90,7 @@ func TestHeadersSetTimeAndPriority(t *testing.T) {
 		"Holdfast-Key: " + strings.Repeat("x", 255):              {0, 4},
 		"Holdfast-Delay: 0s":                                     {0, 4},
 		"holdfast-delay:90s ":                                    {90 * time.Second, 4},
+		"Holdfast-Delay: 5min":                                   {5 * time.Minute, 4},
 		"Holdfast-Delay: 8784h":                                  {jsapi.MaxJobDelay, 4},
 		"Holdfast-Deliver-At: " + in(jsapi.MaxJobDelay):          {jsapi.MaxJobDelay, 4},
 		"Holdfast-Deliver-At: " + strings.ToLower(in(time.Hour)): {time.Hour, 4},

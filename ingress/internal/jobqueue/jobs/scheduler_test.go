@@ -167,7 +167,7 @@ func TestExtensionIsFromOneSecondToOneDay(t *testing.T) {
 			t.Errorf("ParseExtension(%q) = %v, %t", arg, got, ok)
 		}
 	}
-	for _, arg := range []string{" 0", " 999ms", " 24h1ns", " -1m", " 10", " soon"} {
+	for _, arg := range []string{" 0", " 999ms", " 24h1ns", " -1m", " 10x", " soon"} {
 		if _, ok := ParseExtension([]byte(arg)); ok {
 			t.Errorf("ParseExtension accepted %q", arg)
 		}
