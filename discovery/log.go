@@ -56,7 +56,7 @@ func (l *libraryLog) Write(line []byte) (int, error) {
 	case level >= zapcore.WarnLevel && l.routine(text):
 		l.entry(zapcore.InfoLevel, text)
 	default:
-		l.entry(level, text)
+		l.entry(level, text, unreachable(text)...)
 	}
 	return len(line), nil
 }

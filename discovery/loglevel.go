@@ -2,8 +2,22 @@ package discovery
 
 import (
 	"net"
+	"regexp"
 	"strings"
+
+	"go.uber.org/zap"
 )
+
+// failedSend matches a line about a packet that the network did not take. Its group is the destination.
+var failedSend = regexp.MustCompile(`^memberlist: Failed to (?:send|forward) .* write udp \S+->(\S+): `)
+
+// unreachable returns the field by which the node's log filter recognizes repeats, if a line is about a failed send.
+func unreachable(text string) []zap.Field {
+	if m := failedSend.FindStringSubmatch(text); m != nil {
+		return []zap.Field{zap.String("unreachable", m[1])}
+	}
+	return nil
+}
 
 // routine reports whether a warning or error of Serf or memberlist is a normal part of starting or stopping a node.
 func (l *libraryLog) routine(text string) bool {

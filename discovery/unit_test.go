@@ -377,6 +377,22 @@ func TestSeedsLimit(t *testing.T) {
 	}
 }
 
+func TestFailedSendsNameTheirDestination(t *testing.T) {
+	t.Parallel()
+	const cause = "write udp 10.0.0.1:7223->10.0.0.2:7223: sendto: network is unreachable"
+	for line, want := range map[string]any{
+		"Failed to send gossip to 10.0.0.2:7223: " + cause: "10.0.0.2:7223",
+		"Failed to send UDP ping: " + cause:                "10.0.0.2:7223",
+		"Failed to encode UDP ping message: too long":      nil,
+	} {
+		core, logs := observer.New(zapcore.DebugLevel)
+		_, _ = newLibraryLog(zap.New(core)).Write([]byte("[ERR] memberlist: " + line))
+		if got := logs.All()[0].ContextMap()["unreachable"]; got != want {
+			t.Errorf("%q: marked with %v, want %v", line, got, want)
+		}
+	}
+}
+
 func TestLogLines(t *testing.T) {
 	t.Parallel()
 	core, logs := observer.New(zapcore.DebugLevel)

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/frontend"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/lifecycle"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/metrics"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/outage"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/peerauth"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -33,12 +34,13 @@ type Node struct {
 	auth        *peerauth.Auth
 	credentials *admin.Credentials
 
-	tasks  *task.Group
-	peers  *cluster.Peers
-	lock   *datadir.Lock
-	disk   *disk.Guard
-	caches config.CacheSizes
-	shared *storage.Shared
+	tasks   *task.Group
+	peers   *cluster.Peers
+	outages *outage.Filter
+	lock    *datadir.Lock
+	disk    *disk.Guard
+	caches  config.CacheSizes
+	shared  *storage.Shared
 
 	host     *replication.Host
 	view     *cluster.View

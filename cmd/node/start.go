@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/frontend"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/lifecycle"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/metrics"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/outage"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/recovery"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/sysreport"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
@@ -34,6 +35,9 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		return nil, err
 	}
 	n.tasks, n.peers = task.NewGroup(ctx), cluster.NewPeers(n.cfg)
+	n.outages = outage.NewFilter(n.log, n.peers.NodeAt)
+	n.log = n.outages.Logger()
+	n.cfg.Logger = n.log
 	for _, step := range []func(context.Context) error{
 		n.cfg.AwaitAdvertisedName, n.claimDataDir, n.watchDisk,
 		n.startGroups, n.startFrontend, n.join, n.serveSystemAccount, n.startAdmin,
@@ -95,6 +99,7 @@ func (n *Node) startGroups(context.Context) error {
 		return fmt.Errorf("data directory %s: %w", n.cfg.DataDir, err)
 	}
 	n.host, n.view = host, cluster.NewView(n.cfg, host, n.peers, n.tasks)
+	n.tasks.Go(func(ctx context.Context) { n.outages.Run(ctx, n.view.Connected) })
 	n.clocks = cluster.NewClocks(n.view)
 	n.surveyor = cluster.NewSurveyor(n.view, n.state.Stopping, n.disk.Refusing)
 	n.front = frontend.New(n.cfg, n.view, gate, n.tasks, frontend.Node{

@@ -38,6 +38,16 @@ func (l Logger) adjustLine(level zapcore.Level, msg string, args []any) (zapcore
 	return level, msg
 }
 
+// unreachableNode returns the ID of the node that a line reports as silent or not connected, and "" for any other line.
+func unreachableNode(msg string, args []any) string {
+	peer, err := peerAndError(args)
+	silent := err == nil || errors.Is(err, transport.ErrUnreachable) || errors.Is(err, transport.ErrTimeout)
+	if !silent || peerFailureText(msg) == "" {
+		return ""
+	}
+	return peer
+}
+
 // isRoutine reports whether a line describes a normal step of an election, or of a follower catching up.
 func isRoutine(msg string, err error) bool {
 	switch msg {

@@ -79,7 +79,10 @@ func (l Logger) Log(level hclog.Level, msg string, args ...any) {
 	}
 	at := zapLevel(level)
 	if at >= zapcore.WarnLevel {
-		at, msg = l.adjustLine(at, msg, args)
+		node := unreachableNode(msg, args)
+		if at, msg = l.adjustLine(at, msg, args); node != "" {
+			args = append([]any{"unreachable", node}, args...)
+		}
 	}
 	if e := l.z.Check(at, msg); e != nil {
 		e.Write(zapFields(args)...)

@@ -41,6 +41,19 @@ func TestRaftLinesKeepTheirLevelOnlyForFaults(t *testing.T) {
 	}
 }
 
+func TestOnlyLinesAboutASilentNodeAreMarked(t *testing.T) {
+	t.Parallel()
+	for err, want := range map[error]any{
+		transport.ErrUnreachable: "n2", transport.ErrTimeout: "n2", nil: "n2", transport.ErrRefused: nil, transport.ErrStalled: nil,
+	} {
+		core, logs := observer.New(zap.DebugLevel)
+		New(zap.New(core), "self", nil).Error("failed to heartbeat to", "peer", raft.ServerAddress("n2/1"), "error", err)
+		if got := logs.All()[0].ContextMap()["unreachable"]; got != want {
+			t.Errorf("%v: marked with %v, want %v", err, got, want)
+		}
+	}
+}
+
 func TestRaftLogger(t *testing.T) {
 	t.Parallel()
 	core, logs := observer.New(zapcore.InfoLevel)

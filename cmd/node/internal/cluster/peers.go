@@ -78,6 +78,16 @@ func (p *Peers) Members() []discovery.Member {
 	return nil
 }
 
+// NodeAt returns the ID of the member with a gossip address. It returns any other text unchanged.
+func (p *Peers) NodeAt(addr string) string {
+	for _, m := range p.Members() {
+		if m.Addr.String() == addr {
+			return m.NodeID
+		}
+	}
+	return addr
+}
+
 // Live returns the IDs of the nodes that are alive in gossip or listed in --peers.
 func (p *Peers) Live() []string {
 	var out []string

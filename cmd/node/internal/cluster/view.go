@@ -244,3 +244,13 @@ func ReplicaStates(g *replication.Group, members []replication.Member, last uint
 	}
 	return out
 }
+
+// Connected reports whether this node's own Raft connection to another node is open.
+func (v *View) Connected(node string) bool {
+	for _, p := range v.Host.Transport().Peers() {
+		if p.NodeID == node {
+			return p.Connected
+		}
+	}
+	return false
+}

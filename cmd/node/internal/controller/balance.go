@@ -31,6 +31,7 @@ type balancer struct {
 	sent     map[uint32]sentGroup
 	excluded map[string]time.Time // until when each node gets no group
 	moved    map[uint32]time.Time // when each group's stream move was first seen to have ended; zero while it runs
+	failed   map[uint32]string    // the error of each group's last transfer, which is logged once
 }
 
 type sentGroup struct {
@@ -42,6 +43,7 @@ func newBalancer() *balancer {
 	return &balancer{
 		terms: make(map[uint32]*replication.Term), since: make(map[uint32]time.Time),
 		sent: make(map[uint32]sentGroup), excluded: make(map[string]time.Time), moved: make(map[uint32]time.Time),
+		failed: make(map[uint32]string),
 	}
 }
 
@@ -52,6 +54,7 @@ func (b *balancer) observeTerm(group uint32, t *replication.Term, now time.Time,
 		return
 	}
 	b.terms[group] = t
+	delete(b.failed, group)
 	if t == nil {
 		return
 	}
@@ -82,6 +85,7 @@ func (b *balancer) forget(held func(group uint32) bool) {
 		if !held(group) {
 			delete(b.terms, group)
 			delete(b.since, group)
+			delete(b.failed, group)
 			delete(b.sent, group)
 		}
 	}
@@ -142,7 +146,8 @@ func (c *Controller) transferForBalance(ctx context.Context, g *replication.Grou
 	c.balancer.sent[id] = sentGroup{to, now}
 	if err := c.transfers.Transfer(ctx, g, to); err != nil {
 		delete(c.balancer.sent, id)
-		if !errors.Is(err, record.ErrNotLeader) {
+		if !errors.Is(err, record.ErrNotLeader) && c.balancer.failed[id] != err.Error() {
+			c.balancer.failed[id] = err.Error()
 			c.log.Info("leadership was not transferred for balance",
 				zap.Uint32("group", id), zap.String("to", to), zap.Error(err))
 		}
