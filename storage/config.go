@@ -136,6 +136,12 @@ func NewShared(cacheBytes int64, openFiles int) *Shared {
 	return &Shared{cache: pebble.NewCache(cacheBytes), files: pebble.NewFileCache(fileCacheShards, openFiles)}
 }
 
+// EvictBlocks empties the block cache, which keeps its capacity. It must not be called after Close.
+func (s *Shared) EvictBlocks() {
+	release := s.cache.Reserve(int(s.cache.MaxSize()))
+	release()
+}
+
 // Close gives the caches back. Every store that uses them must be closed before.
 func (s *Shared) Close() {
 	s.files.Unref()

@@ -333,6 +333,13 @@ func TestShared(t *testing.T) {
 	if x, y := hashOf(t, a), hashOf(t, b); x != y {
 		t.Errorf("equal applies give %v and %v", x, y)
 	}
+	before := shared.Stats().Bytes
+	shared.EvictBlocks()
+	evicted := shared.Stats().Bytes
+	hashOf(t, a)
+	if again := shared.Stats().Bytes; before == 0 || evicted != 0 || again == 0 {
+		t.Errorf("the cache has %d bytes, %d after an eviction, and %d after more reads", before, evicted, again)
+	}
 	closeStore(t, a)
 	closeStore(t, b)
 	shared.Close()

@@ -136,6 +136,7 @@ var ourImports = []importRow{
 	{pkg: "cmd/node/internal/monitor", may: []string{"ingress", "ingress/jsapi", "storage/record"}},
 	nodePart("sysreport", "monitor", "ingress", "ingress/jsapi", "replication"),
 	nodePart("task", ""),
+	nodePart("idle", "task"),
 	nodePart("outage", "task"),
 	nodePart("config", "secret task", "discovery", "ingress/...", "replication/...", "storage/..."),
 	nodePart("datadir", "config task", "replication/...", "storage/..."),

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/controller"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/datadir"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/frontend"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/idle"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/lifecycle"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/metrics"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/outage"
@@ -100,6 +101,7 @@ func (n *Node) startGroups(context.Context) error {
 	}
 	n.host, n.view = host, cluster.NewView(n.cfg, host, n.peers, n.tasks)
 	n.tasks.Go(func(ctx context.Context) { n.outages.Run(ctx, n.view.Connected) })
+	n.tasks.Go(func(ctx context.Context) { idle.ReleaseMemory(ctx, n.view.Applied, n.shared.EvictBlocks) })
 	n.clocks = cluster.NewClocks(n.view)
 	n.surveyor = cluster.NewSurveyor(n.view, n.state.Stopping, n.disk.Refusing)
 	n.front = frontend.New(n.cfg, n.view, gate, n.tasks, frontend.Node{

@@ -254,3 +254,11 @@ func (v *View) Connected(node string) bool {
 	}
 	return false
 }
+
+// Applied returns the sum of the applied indexes of this node's replicas.
+func (v *View) Applied() (sum uint64) {
+	for _, g := range v.Host.Groups() {
+		sum += g.Status().Applied
+	}
+	return sum
+}
