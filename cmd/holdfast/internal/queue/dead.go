@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
@@ -21,11 +22,28 @@ const (
 
 const newestFirst = "newest"
 
+// groupID is the value of --group.
+type groupID string
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (g *groupID) UnmarshalText(text []byte) error {
+	if len(text) != jobclient.GroupIDLength || strings.Trim(string(text), "0123456789abcdef") != "" {
+		return fmt.Errorf(`%.64q is not the ID of a group; give one from the column GROUP of "holdfast queue dead"`, text)
+	}
+	*g = groupID(text)
+	return nil
+}
+
+func (g groupID) selects(job *jsapi.JobInfo) bool {
+	return g == "" || string(g) == jobclient.ErrorGroupID(job.Reason, natsclient.LastError(job).Text)
+}
+
 // letterSearch selects dead letters.
 type letterSearch struct {
 	jobclient.Scan
 	queue *jsapi.StreamConfig // nil if it was deleted
 	match *natsclient.Match
+	group groupID
 }
 
 // run calls visit for each letter that it reads, until it returns false. job is nil if the letter does not match.
@@ -35,7 +53,7 @@ func (s letterSearch) run(ctx context.Context, c *client, visit func(m *jsapi.St
 		if s.NewestFirst && s.match.TooOld(m.Time, now) {
 			return false
 		}
-		if job := jobclient.DecodeDeadLetter(s.queue, m); s.match.Selects(job, now) {
+		if job := jobclient.DecodeDeadLetter(s.queue, m); s.match.Selects(job, now) && s.group.selects(job) {
 			return visit(m, job)
 		}
 		return visit(m, nil)
@@ -61,7 +79,8 @@ func (d *deadCmd) Run(p *natsclient.Process) error {
 		if len(d.Select.Seq) > 0 {
 			return d.Select.showSequences(ctx, c, letters.Config.Name, "Dead letter")
 		}
-		search := letterSearch{Scan: jobclient.Scan{Stream: letters, Filter: d.Select.Filter}, match: &d.Match}
+		scan := jobclient.Scan{Stream: letters, Filter: d.Select.Filter}
+		search := letterSearch{Scan: scan, match: &d.Match, group: d.Group}
 		if queue != nil {
 			search.queue = &queue.Config
 		}
@@ -117,7 +136,9 @@ func (d *deadCmd) list(ctx context.Context, c *client, search letterSearch) (err
 // reasonCounts is the result of dead --count.
 type reasonCounts struct {
 	Total int `json:"total"`
-	// Reasons has the largest count first.
+	// Groups joins errors that differ only in numbers, IDs and addresses, and Reasons counts each exact text. Both have the
+	// largest count first.
+	Groups []jobclient.ErrorGroup `json:"groups"`
 	Reasons []*reasonCount `json:"reasons"`
 
 	readOnly int // the letters that were read, if there are more
@@ -131,7 +152,8 @@ type reasonCount struct {
 
 // countReasons groups the newest letters of a search by reason and error.
 func countReasons(ctx context.Context, c *client, search letterSearch, maxLetters, maxBytes int) (*reasonCounts, error) {
-	counts, groups := &reasonCounts{Reasons: []*reasonCount{}}, make(map[reasonCount]*reasonCount)
+	counts, exact := &reasonCounts{Reasons: []*reasonCount{}}, make(map[reasonCount]*reasonCount)
+	var groups jobclient.ErrorGroups
 	letters, bytes := 0, 0
 	search.NewestFirst = true
 	err := search.run(ctx, c, func(m *jsapi.StoredMsg, job *jsapi.JobInfo) bool {
@@ -143,29 +165,38 @@ func countReasons(ctx context.Context, c *client, search letterSearch, maxLetter
 			return true
 		}
 		key := reasonCount{Reason: job.Reason, Error: natsclient.LastError(job).Text}
-		if groups[key] == nil {
-			groups[key] = new(key)
-			counts.Reasons = append(counts.Reasons, groups[key])
+		if exact[key] == nil {
+			exact[key] = new(key)
+			counts.Reasons = append(counts.Reasons, exact[key])
 		}
-		groups[key].Count++
+		exact[key].Count++
+		groups.Add(key.Reason, key.Error)
 		counts.Total++
 		return true
 	})
 	slices.SortStableFunc(counts.Reasons, func(a, b *reasonCount) int { return b.Count - a.Count })
+	counts.Groups = groups.List()
 	return counts, err
 }
 
 // describe writes the largest groups.
 func (r *reasonCounts) describe(w io.Writer, rows int) {
 	const errorLength = 100
-	line(w, "COUNT\tREASON\tERROR")
+	row, merged := "%[1]v\t%[2]s\t%[3]s", len(r.Groups) < len(r.Reasons)
+	if merged { // a group has no exact text for --error
+		row += "\t%[4]s"
+	}
+	line(w, row, "COUNT", "REASON", "ERROR", "GROUP")
 	others := r.Total
-	for _, g := range r.Reasons[:min(rows, len(r.Reasons))] {
-		line(w, "%d\t%s\t%s", g.Count, g.Reason, shell.Dash(natsclient.Clip(g.Error, errorLength)))
+	for _, g := range r.Groups[:min(rows, len(r.Groups))] {
+		line(w, row, g.Count, g.Reason, shell.Dash(natsclient.Clip(g.Error, errorLength)), g.ID)
 		others -= g.Count
 	}
 	if others > 0 {
-		line(w, "%d\t\t(%s; --limit shows more)", others, count(uint64(len(r.Reasons)-rows), "other error"))
+		line(w, "%d\t\t(%s; --limit shows more)", others, count(uint64(len(r.Groups)-rows), "other error"))
+	}
+	if merged {
+		line(w, "A * stands for values that differ. To list or redrive one group, give --group.")
 	}
 	if r.readOnly > 0 {
 		line(w, "These counts cover the newest %d letters; --count reads all.", r.readOnly)

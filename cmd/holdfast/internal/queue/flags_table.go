@@ -136,6 +136,7 @@ type deadCmd struct {
 	Name   string                 `arg:"" help:"Name of the queue."`
 	Select selection              `embed:""`
 	Match  natsclient.Match       `embed:""`
+	Group  groupID                `once:"" placeholder:"ID" help:"Only this group of similar errors, from the column GROUP."`
 	Order  string                 `placeholder:"ORDER" help:"newest or oldest first (default: newest; oldest with --from or --json)."`
 	Count  bool                   `help:"Only count the letters by reason and error."`
 	Client natsclient.ClientFlags `embed:""`
@@ -172,6 +173,7 @@ type redriveCmd struct {
 	Name    string                 `arg:"" help:"Name of the queue."`
 	Filter  string                 `once:"" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed."`
 	Seq     sequences              `placeholder:"N" help:"Only these dead letters, as numbered by holdfast queue dead."`
+	Group   groupID                `once:"" placeholder:"ID" help:"Only this group of similar errors, from the column GROUP of holdfast queue dead."`
 	Limit   *int                   `placeholder:"N" help:"Move at most this many, oldest first (default: all)."`
 	Restart bool                   `help:"Drop the jobs' checkpoints and signals, so that all their steps run again (default: they continue)."`
 	Match   natsclient.Match       `embed:""`

@@ -57,7 +57,7 @@ func (r *redriveCmd) Run(p *natsclient.Process) error {
 		switch {
 		case len(r.Seq) > 0:
 			result, err = r.sendSequences(ctx, c, letters)
-		case r.Match != natsclient.Match{}:
+		case r.Match != natsclient.Match{} || r.Group != "":
 			result, err = r.sendMatching(ctx, c, queue, letters)
 		default:
 			result, err = r.send(ctx, c, letters, 0)
@@ -132,7 +132,10 @@ func (r *redriveCmd) sendSequences(ctx context.Context, c *client, letters *jsap
 // sendMatching redrives the letters that meet conditions which the server cannot check.
 func (r *redriveCmd) sendMatching(ctx context.Context, c *client, queue, letters *jsapi.StreamInfo) (redriven, error) {
 	var seqs []uint64
-	search := letterSearch{jobclient.Scan{Stream: letters, Filter: r.Filter, NewestFirst: true}, &queue.Config, &r.Match}
+	search := letterSearch{
+		Scan:  jobclient.Scan{Stream: letters, Filter: r.Filter, NewestFirst: true},
+		queue: &queue.Config, match: &r.Match, group: r.Group,
+	}
 	if err := search.run(ctx, c, func(m *jsapi.StoredMsg, job *jsapi.JobInfo) bool {
 		if job != nil {
 			seqs = append(seqs, m.Sequence)

@@ -63,17 +63,18 @@ func (d *deadCmd) Validate() error {
 	case d.Order != "" && len(d.Select.Seq) > 0:
 		return errors.New("--order cannot be combined with --seq")
 	}
-	return checkSeqAlone(d.Select.Seq, &d.Match)
+	return checkSeqAlone(d.Select.Seq, &d.Match, d.Group)
 }
 
 // Validate rejects a zero, which the server would read as "all".
 func (r *redriveCmd) Validate() error {
-	return cmp.Or(natsclient.CheckFilter(r.Filter), positive("--limit", r.Limit), checkSeqAlone(r.Seq, &r.Match))
+	return cmp.Or(natsclient.CheckFilter(r.Filter), positive("--limit", r.Limit), checkSeqAlone(r.Seq, &r.Match, r.Group))
 }
 
-func checkSeqAlone(seqs sequences, match *natsclient.Match) error {
-	if len(seqs) > 0 && *match != (natsclient.Match{}) {
-		return errors.New("--seq cannot be combined with --tenant, --key, --id, --reason, --error, --since or --until")
+func checkSeqAlone(seqs sequences, match *natsclient.Match, group groupID) error {
+	if len(seqs) > 0 && (*match != natsclient.Match{} || group != "") {
+		return errors.New(
+			"--seq cannot be combined with --tenant, --key, --id, --reason, --error, --group, --since or --until")
 	}
 	return nil
 }
