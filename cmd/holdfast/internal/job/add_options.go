@@ -12,6 +12,7 @@ import (
 	"unicode"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -91,16 +92,11 @@ func durationText(d *time.Duration) string {
 
 // subject returns the subject of the job, which it builds as the client libraries do.
 func (c *addCmd) subject(queue *jsapi.StreamConfig) (string, error) {
-	subject := cmp.Or(string(c.Subject), strings.ToLower(c.Queue)+"."+cmp.Or(c.Task.Text, "default"))
-	if position := queue.JobQueue().TenantToken; position > 0 && c.Subject == "" {
-		tenant, tokens := string(c.Options.Tenant), strings.Split(subject, ".")
-		if !jsapi.ValidLiteral(tenant) || strings.Contains(tenant, ".") {
-			return "", fmt.Errorf("%s has the tenant in its subjects; give --tenant, without dots, spaces or wildcards",
-				c.Queue)
-		}
-		subject = strings.Join(slices.Insert(tokens, min(position-1, len(tokens)), tenant), ".")
+	subject, ok := jobclient.TaskSubject(queue, cmp.Or(c.Task.Text, "default"), string(c.Options.Tenant))
+	if !ok && c.Subject == "" {
+		return "", fmt.Errorf("%s has the tenant in its subjects; give --tenant, without dots, spaces or wildcards", c.Queue)
 	}
-	if !slices.ContainsFunc(queue.Subjects, func(filter string) bool { return jsapi.SubjectMatches(filter, subject) }) {
+	if subject = cmp.Or(string(c.Subject), subject); !jobclient.TakesSubject(queue, subject) {
 		return "", fmt.Errorf("%s does not take the subject %.300q; give --subject with one that matches %s",
 			c.Queue, subject, strings.Join(queue.Subjects, " or "))
 	}
