@@ -16,8 +16,13 @@ const replyPrefix = "$JSC.HOLDFAST."
 // Request calls the JetStream API of an account as a client would, so it reaches the leader on any node. subject follows
 // the API's prefix. It uses the account's own connection, which counts against no limit, and returns the first reply.
 func (s *Server) Request(ctx context.Context, account, subject string, body []byte) ([]byte, error) {
-	a := s.accounts.Get(account)
-	subject = jsapi.DefaultPrefix + "." + subject
+	return s.RequestMsg(ctx, account, &Msg{Subject: jsapi.DefaultPrefix + "." + subject, Data: body})
+}
+
+// RequestMsg is like Request for a message with a whole subject and optional headers, such as a publish to a stream. It
+// ignores the message's reply subject.
+func (s *Server) RequestMsg(ctx context.Context, account string, request *Msg) ([]byte, error) {
+	a, subject := s.accounts.Get(account), request.Subject
 	switch {
 	case a == nil || !a.JetStream:
 		return nil, jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf("there is no account %.64q with JetStream", account))
@@ -37,7 +42,7 @@ func (s *Server) Request(ctx context.Context, account, subject string, body []by
 		return nil, err
 	}
 	defer cancel()
-	if err := a.Conn.Publish(subject, inbox, nil, body); err != nil {
+	if err := a.Conn.Publish(subject, inbox, request.Header, request.Data); err != nil {
 		return nil, err
 	}
 	select {
