@@ -1,7 +1,7 @@
 // Uses the console in Chromium. console_test.go starts the nodes and sets the variables:
 // OPEN is a follower of three nodes with default settings, and PIDS are the other follower, the leader and that node.
-// LOCKED and GUARDED are single nodes whose clients must authenticate; GUARDED has the admin token TOKEN.
-// ONCALL and WORKFLOWS are single nodes with default settings.
+// LOCKED and GUARDED are single nodes whose clients must authenticate; GUARDED has the tokens TOKEN and READ_ONLY_TOKEN.
+// ONCALL, STATISTICS and WORKFLOWS are single nodes with default settings.
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
@@ -11,6 +11,7 @@ import { chromium } from "playwright-core";
 
 import { onCall } from "./oncall.mjs";
 import { confirm, env, inspect, inspectBoth, markup, open, press, sees } from "./page.mjs";
+import { statistics } from "./statistics.mjs";
 import { workflows } from "./workflows.mjs";
 
 /** @import { TestContext } from "node:test" */
@@ -187,6 +188,7 @@ test("the console", { concurrency: 2 }, async (t) => {
   await Promise.all([
     t.test("on a follower with default settings", { concurrency: 1 }, (t) => operate(t, browser)),
     t.test("for the on-call engineer", { concurrency: 1 }, (t) => onCall(t, browser)),
+    t.test("with statistics", { concurrency: 1 }, (t) => statistics(t, browser)),
     t.test("for a workflow", { concurrency: 1 }, (t) => workflows(t, browser)),
   ]);
 
@@ -199,7 +201,7 @@ test("the console", { concurrency: 2 }, async (t) => {
     await sees(page, "restart the node with --admin-token-file");
     assert.ok(await page.getByRole("button", { name: "Pause workers" }).isDisabled());
     assert.equal(await page.getByText("private").count(), 0);
-    for (const route of ["job", "jobs", "records", "letters", "reasons", "workflow"]) {
+    for (const route of ["job", "jobs", "records", "letters", "reasons", "workflow", "tasks", "workers"]) {
       const url = new URL(`console/api/${route}?account=SHOP&stream=ORDERS&seq=1`, page.url());
       assert.equal((await page.request.get(url.href)).status(), 403, route);
     }
@@ -222,7 +224,13 @@ test("the console", { concurrency: 2 }, async (t) => {
     await sees(page, "private");
     await press(page, "Sign out");
     await page.reload();
-    await sees(page, "Admin token");
+    await page.getByLabel("Admin token").fill(env("READ_ONLY_TOKEN"));
+    await page.keyboard.press("Enter");
+    await sees(page, "This token is read-only");
+    await sees(page, "private");
+    for (const name of ["Add job", "Pause workers", "Purge all"]) assert.ok(await page.getByRole("button", { name }).isDisabled(), name);
+    assert.equal(await page.getByRole("checkbox").or(page.getByRole("button", { name: /^Cancel/ })).count(), 0);
+    await inspectBoth(page, "read-only");
     await close();
   });
 });

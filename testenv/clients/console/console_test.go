@@ -18,6 +18,8 @@ const (
 	binDir = "../../../bin"
 	webDir = "../../../cmd/node/internal/console/web"
 	token  = "a-token-of-the-tëst-✓"
+	// readOnlyToken is the token of support.
+	readOnlyToken = "a-token-that-only-reads"
 )
 
 func check(t *testing.T, err error) {
@@ -66,12 +68,14 @@ func TestBrowser(t *testing.T) {
 	users, tokenFile := filepath.Join(t.TempDir(), "nats.conf"), filepath.Join(t.TempDir(), "token")
 	check(t, os.WriteFile(users, []byte("accounts { SHOP { jetstream: enabled, users: [{user: u, password: p}] } }"), 0o600))
 	check(t, os.WriteFile(tokenFile, []byte(token), 0o600))
+	readOnlyFile := filepath.Join(t.TempDir(), "read-only")
+	check(t, os.WriteFile(readOnlyFile, []byte(readOnlyToken), 0o600))
 
 	open := start(t, 3)
 	locked := start(t, 1, "--nats-config", users)
-	guarded := start(t, 1, "--nats-config", users, "--admin-token-file", tokenFile)
-	onCall, workflows := start(t, 1), start(t, 1)
-	for _, c := range []*process.Cluster{open, locked, guarded, onCall, workflows} {
+	guarded := start(t, 1, "--nats-config", users, "--admin-token-file", tokenFile, "--admin-read-only-token-file", readOnlyFile)
+	onCall, statistics, workflows := start(t, 1), start(t, 1), start(t, 1)
+	for _, c := range []*process.Cluster{open, locked, guarded, onCall, statistics, workflows} {
 		check(t, c.WaitReady(ctx))
 	}
 	leader, err := open.Leader(ctx, 1)
@@ -81,11 +85,12 @@ func TestBrowser(t *testing.T) {
 
 	cmd := exec.CommandContext(ctx, "node", "--test-reporter=spec", "browser.mjs")
 	cmd.WaitDelay = time.Second
-	cmd.Env = append(os.Environ(), "CHROMIUM="+chromium, "BIN="+binDir, "TOKEN="+token,
+	cmd.Env = append(os.Environ(), "CHROMIUM="+chromium, "BIN="+binDir, "TOKEN="+token, "READ_ONLY_TOKEN="+readOnlyToken,
 		"OPEN="+follower.Admin+","+follower.Client,
 		"LOCKED="+locked.Nodes[0].Admin+","+locked.Nodes[0].Client,
 		"GUARDED="+guarded.Nodes[0].Admin+","+guarded.Nodes[0].Client,
 		"ONCALL="+onCall.Nodes[0].Admin+","+onCall.Nodes[0].Client,
+		"STATISTICS="+statistics.Nodes[0].Admin+","+statistics.Nodes[0].Client,
 		"WORKFLOWS="+workflows.Nodes[0].Admin+","+workflows.Nodes[0].Client,
 		"PIDS="+strconv.Itoa(other.PID())+","+strconv.Itoa(leader.PID())+","+strconv.Itoa(follower.PID()))
 	out, err := cmd.CombinedOutput()

@@ -1,16 +1,14 @@
-// The questions of an on-call engineer. Each begins on the list of queues, and must take at most three clicks. Typing,
-// and ticking the rows of a selection, do not count.
+// The questions of an on-call engineer.
 import assert from "node:assert/strict";
 
-import { confirm, inspectBoth, markup, open, options, sees } from "./page.mjs";
+import { confirm, inspectBoth, markup, open, options, questions, sees } from "./page.mjs";
 
-/** @import { Locator } from "playwright-core" */
 /** @import { JsMsg } from "@nats-io/jetstream" */
 
 const size = process.env.SOAK ? { queues: 50, backlog: 100_000, dead: 3000 } : { queues: 2, backlog: 1500, dead: 60 };
 
 /** The errors of six dead letters in a row. */
-const errors = ["550 no such mailbox", "550 no such mailbox", "550 no such mailbox", "template missing", "template missing", markup];
+const errors = ["550 no mailbox user#", "550 no mailbox user#", "550 no mailbox user#", "template # missing", "template # missing", markup];
 
 /**
  * Calls f for 0 to n-1, some hundred at a time.
@@ -42,7 +40,7 @@ async function fill({ nc, js, addQueue }) {
   /** @type {JsMsg[]} */
   const doomed = [];
   for await (const job of await workers.fetch({ max_messages: size.dead })) doomed.push(job);
-  await times(size.dead, (i) => reply(doomed[i], `+TERM ${errors[(doomed[i].seq - 1) % errors.length]}`));
+  await times(size.dead, (i) => reply(doomed[i], `+TERM ${errors[(doomed[i].seq - 1) % errors.length].replace("#", String(i))}`));
 
   const done = await publish({ "Holdfast-Id": markup, "Holdfast-Tenant": "acme" });
   await reply(await next(), "-NAK smtp timeout");
@@ -77,29 +75,13 @@ export async function onCall(t, browser) {
   const rows = page.locator(".messages > li");
   const row = (/** @type {number} */ seq) => rows.filter({ has: page.getByText(`#${seq}`, { exact: true }) });
   const timeline = page.getByLabel("Timeline");
-  const link = (/** @type {string | RegExp} */ name) => page.getByRole("link", { name, exact: true });
-  const button = (/** @type {string | RegExp} */ name) => page.getByRole("button", { name, exact: true });
-  let clicks = 0;
-  const spend = () => assert.ok(++clicks <= 3, "more than three clicks");
-  const click = (/** @type {Locator} */ target) => (spend(), target.click());
-  const accept = (/** @type {string} */ verb, /** @type {string} */ result) => (spend(), confirm(page, verb, result));
-  /** @type {(label: string, text: string) => Promise<void>} */
-  async function search(label, text) {
-    spend();
-    await page.getByLabel(label, { exact: true }).fill(text);
-    await page.keyboard.press("Enter");
-  }
-  /** @type {(name: string, steps: () => Promise<void>) => Promise<void>} */
-  const ask = (name, steps) => t.test(name, async () => {
-    await page.goto(`${home}#/`);
-    clicks = 0;
-    await steps();
-  });
+  const { ask, click, accept, search, link, button } = questions(t, page);
 
   await ask("why did this job fail?", async () => {
     await click(link(/ dead in EMAILS$/));
     await sees(rows.first(), "Failed: smtp timeout");
-    await sees(page.getByLabel("Reasons"), errors[0]);
+    await sees(page.getByLabel("Reasons"), "550 no mailbox *");
+    assert.equal(await page.locator(".reason").count(), 4);
     await inspectBoth(page, "reasons");
     await click(link(`Job ${jobs.failed}`));
     await sees(timeline, "Attempt 1 failed");
@@ -114,6 +96,14 @@ export async function onCall(t, browser) {
     await sees(row(jobs.retrying), /Retries in (\d+m|1h)/);
     await sees(row(jobs.delayed[0]), /Due in (2d 23h|3d)/);
     await inspectBoth(page, "delayed");
+  });
+
+  await ask("what is being retried?", async () => {
+    await click(link("EMAILS"));
+    await click(button("Retrying"));
+    await sees(row(jobs.retrying), "421 try again later");
+    assert.equal(await rows.count(), 1);
+    await inspectBoth(page, "retrying");
   });
 
   await ask("what is running, and on which worker?", async () => {
@@ -213,10 +203,10 @@ export async function onCall(t, browser) {
 
   await ask("retry the dead letters with this error", async () => {
     await click(link(/ dead in EMAILS$/));
-    await click(button(/^Redrive [\d,]+: template missing$/));
+    await click(button(/^Redrive [\d,]+: template \* missing$/));
     await accept("Redrive", `Redrove ${(size.dead / 3).toLocaleString("en")} dead letters.`);
     assert.equal(await stored("EMAILS_DEAD"), (size.dead * 2) / 3 + 1);
-    await page.getByLabel("Reasons").getByText("template missing").waitFor({ state: "detached" });
+    await page.getByLabel("Reasons").getByText("template * missing").waitFor({ state: "detached" });
   });
 
   await ask("retry these three", async () => {
@@ -225,6 +215,29 @@ export async function onCall(t, browser) {
     await click(button("Redrive 3 selected"));
     await accept("Redrive", "Redrove 3 dead letters. The new jobs are between");
     assert.equal(await stored("EMAILS_DEAD"), (size.dead * 2) / 3 - 2);
+  });
+
+  await ask("run this finished job again", async () => {
+    await click(link(/ done in EMAILS$/));
+    await click(button(`Run again record ${jobs.done}`));
+    await accept("Run again", "Added job");
+    const again = await jsm.streams.getMessage("EMAILS", { last_by_subj: "emails.send" });
+    assert.deepEqual([again?.json(), again?.header.get("Holdfast-Tenant")], [{ to: "ada@example.com", template: "receipt" }, "acme"]);
+    assert.match(again?.header.get("Nats-Msg-Id") ?? "", /^console-/);
+  });
+
+  await t.test("a long search shows its progress, stops and continues", async () => {
+    const { last_seq: last } = (await jsm.streams.info("EMAILS_HISTORY")).state;
+    // The first reply ends early, and the second never arrives.
+    const replies = [{ messages: [], partial: true, next: String(Math.floor(last / 2)) }];
+    await page.route(/api\/records/, (route) => replies.length > 0 && route.fulfill({ json: replies.pop() }));
+    await page.goto(`${home}#/queue?stream=EMAILS&tab=history&tenant=globex`);
+    await sees(page, /^Searching: 5\d%/);
+    await inspectBoth(page, "searching");
+    await button("Stop").click();
+    await page.unrouteAll({ behavior: "ignoreErrors" });
+    await button("Search further").click();
+    await sees(rows.first(), "globex");
   });
 
   await t.test("delete one tenant's dead letters", async () => {

@@ -109,9 +109,39 @@ export async function inspectBoth(page, name) {
   await page.setViewportSize({ width: 360, height: 740 });
   assert.notEqual(await background(), light);
   await inspect(page, `${name}-phone`);
-  for (const charts of await page.getByLabel("Charts").all()) {
+  for (const charts of await page.locator(".charts:not(.day)").all()) {
     assert.ok(((await charts.boundingBox())?.height ?? 0) < 740 / 4, "the charts take a quarter of a phone's screen");
   }
   await page.emulateMedia({ colorScheme: "light" });
   if (size) await page.setViewportSize(size);
+}
+
+/**
+ * Asks questions that begin on the list of queues, and must take at most three clicks. Typing, and ticking the rows of a
+ * selection, do not count.
+ * @param {TestContext} t
+ * @param {Page} page
+ */
+export function questions(t, page) {
+  const home = page.url();
+  let clicks = 0;
+  const spend = () => assert.ok(++clicks <= 3, "more than three clicks");
+  return {
+    link: (/** @type {string | RegExp} */ name) => page.getByRole("link", { name, exact: true }),
+    button: (/** @type {string | RegExp} */ name) => page.getByRole("button", { name, exact: true }),
+    click: (/** @type {Locator} */ target) => (spend(), target.click()),
+    accept: (/** @type {string} */ verb, /** @type {string} */ result) => (spend(), confirm(page, verb, result)),
+    /** @type {(label: string, text: string) => Promise<void>} */
+    async search(label, text) {
+      spend();
+      await page.getByLabel(label, { exact: true }).fill(text);
+      await page.keyboard.press("Enter");
+    },
+    /** @type {(name: string, steps: () => Promise<void>) => Promise<void>} */
+    ask: (name, steps) => t.test(name, async () => {
+      await page.goto(`${home}#/`);
+      clicks = 0;
+      await steps();
+    }),
+  };
 }

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
 	"sync"
@@ -50,6 +51,15 @@ func (b consoleBackend) Streams() (n int) {
 
 func (b consoleBackend) Request(ctx context.Context, account, subject string, body []byte) ([]byte, error) {
 	return b.s.node.Frontend.Server.Request(ctx, account, subject, body)
+}
+
+func (b consoleBackend) Publish(ctx context.Context, account string, m *ingress.Msg) ([]byte, error) {
+	// The node's own connection is exempt from this limit.
+	if size, limit := len(m.Header)+len(m.Data), b.s.node.Frontend.Hub.MaxPayload(); size > limit {
+		return nil, jsapi.WithText(jsapi.CodeBadRequest,
+			fmt.Sprintf("the job has %d bytes with its headers, and max_payload is %d", size, limit))
+	}
+	return b.s.node.Frontend.Server.RequestMsg(ctx, account, m)
 }
 
 func (b consoleBackend) Cluster(ctx context.Context) console.Cluster {

@@ -60,8 +60,8 @@ type outcome struct {
 
 func (a *api) act(r *http.Request) (any, error) {
 	name := r.PathValue("action")
-	act, err := readAction(r)
-	if err != nil {
+	var act action
+	if err := readAction(r, maxActionBytes, &act); err != nil {
 		return nil, err
 	}
 	steps, err := act.steps(name)
@@ -154,17 +154,17 @@ func (act *action) steps(name string) ([]step, error) {
 	return steps, nil
 }
 
-func readAction(r *http.Request) (*action, error) {
+// readAction decodes the body of a POST, which has at most limit bytes.
+func readAction(r *http.Request, limit int64, act interface{ check() error }) error {
 	if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind != "application/json" {
-		return nil, fail(http.StatusUnsupportedMediaType, "the Content-Type must be application/json")
+		return fail(http.StatusUnsupportedMediaType, "the Content-Type must be application/json")
 	}
-	var act action
-	dec := json.NewDecoder(io.LimitReader(r.Body, maxActionBytes))
+	dec := json.NewDecoder(io.LimitReader(r.Body, limit))
 	dec.DisallowUnknownFields()
-	if err := dec.Decode(&act); err != nil {
-		return nil, fail(http.StatusBadRequest, "the body must be an action of at most %d bytes: %v", maxActionBytes, err)
+	if err := dec.Decode(act); err != nil {
+		return fail(http.StatusBadRequest, "the body must be an action of at most %d bytes: %v", limit, err)
 	}
-	return &act, act.check()
+	return act.check()
 }
 
 // request translates an action into a call of the JetStream API.

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -46,29 +47,45 @@ func (a API) RecordHistory(ctx context.Context) { a.api.history.run(ctx, a.api.b
 // An endpoint returns the body of a response: a download, or a value for JSON.
 type endpoint func(r *http.Request) (any, error)
 
+// endpoints returns the routes, by method and path below APIPrefix.
+func (a *api) endpoints() map[string]endpoint {
+	return map[string]endpoint{
+		"GET session":   a.session,
+		"GET cluster":   func(r *http.Request) (any, error) { return a.backend.Cluster(r.Context()), nil },
+		"GET queues":    a.reading(a.queues),
+		"GET queue":     a.reading(a.queue),
+		"GET series":    a.reading(a.series),
+		"GET tasks":     a.unlocked(a.reading(a.tasks)),
+		"GET workers":   a.unlocked(a.reading(a.workers)),
+		"GET messages":  a.unlocked(a.reading(a.messages)),
+		"GET job":       a.unlocked(a.reading(a.job)),
+		"GET jobs":      a.unlocked(a.reading(a.jobs)),
+		"GET workflow":  a.unlocked(a.reading(a.workflow)),
+		"GET records":   a.unlocked(a.reading(a.records)),
+		"GET letters":   a.unlocked(a.reading(a.letters)),
+		"GET reasons":   a.unlocked(a.reading(a.reasons)),
+		"GET payload":   a.unlocked(a.reading(a.payload)),
+		"POST add":      a.unlocked(a.add),
+		"POST rerun":    a.unlocked(a.rerun),
+		"POST {action}": a.unlocked(a.act),
+	}
+}
+
 // NewAPI returns the handler of the API. It logs every action.
 func NewAPI(backend Backend, log *zap.Logger) API {
-	a := &api{backend: backend, log: log, readers: make(chan struct{}, maxReaders)}
+	a := &api{backend: readOnlyGuard{backend}, log: log, readers: make(chan struct{}, maxReaders)}
 	mux := http.NewServeMux()
-	handle := func(method, name string, e endpoint) {
-		mux.HandleFunc(method+" "+APIPrefix+name, func(w http.ResponseWriter, r *http.Request) {
+	for route, e := range a.endpoints() {
+		method, path, _ := strings.Cut(route, " ")
+		mux.HandleFunc(method+" "+APIPrefix+path, func(w http.ResponseWriter, r *http.Request) {
+			if method != http.MethodGet && isReadOnly(r.Context()) {
+				respond(w, nil, errReadOnly())
+				return
+			}
 			body, err := e(r)
 			respond(w, body, err)
 		})
 	}
-	handle(http.MethodGet, "session", func(*http.Request) (any, error) { return backend.Session(), nil })
-	handle(http.MethodGet, "cluster", func(r *http.Request) (any, error) { return backend.Cluster(r.Context()), nil })
-	handle(http.MethodGet, "queues", a.reading(a.queues))
-	handle(http.MethodGet, "queue", a.reading(a.queue))
-	handle(http.MethodGet, "messages", a.unlocked(a.reading(a.messages)))
-	handle(http.MethodGet, "job", a.unlocked(a.reading(a.job)))
-	handle(http.MethodGet, "jobs", a.unlocked(a.reading(a.jobs)))
-	handle(http.MethodGet, "workflow", a.unlocked(a.reading(a.workflow)))
-	handle(http.MethodGet, "records", a.unlocked(a.reading(a.records)))
-	handle(http.MethodGet, "letters", a.unlocked(a.reading(a.letters)))
-	handle(http.MethodGet, "reasons", a.unlocked(a.reading(a.reasons)))
-	handle(http.MethodGet, "payload", a.unlocked(a.reading(a.payload)))
-	handle(http.MethodPost, "{action}", a.unlocked(a.act))
 	guarded := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		protect(w.Header())
 		// This also keeps other sites from timing reads. Browsers without the header cannot send an action's
@@ -80,6 +97,12 @@ func NewAPI(backend Backend, log *zap.Logger) API {
 		mux.ServeHTTP(w, r)
 	})
 	return API{Handler: guarded, api: a}
+}
+
+func (a *api) session(r *http.Request) (any, error) {
+	session := a.backend.Session()
+	session.ReadOnly = isReadOnly(r.Context())
+	return session, nil
 }
 
 func (a *api) unlocked(next endpoint) endpoint {

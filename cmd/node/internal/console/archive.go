@@ -4,12 +4,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"maps"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress"
@@ -17,9 +14,8 @@ import (
 )
 
 const (
-	// maxGrouped is how many dead letters are grouped by reason, and maxGroups how many of the groups are listed.
-	maxGrouped = 20_000
-	maxGroups  = 8
+	// maxGrouped is how many dead letters one request groups by reason.
+	maxGrouped = 5000
 	// maxReadAhead is how many messages a search reads at once, which bounds its memory.
 	maxReadAhead = 16
 )
@@ -114,25 +110,31 @@ func (a *api) records(ctx context.Context, q url.Values) (any, error) {
 		info.Result = info.Result[:min(len(info.Result), textBytes)] // the job's page has all of it
 		return new(newJobPreview(&info))
 	})
-	for i := range indexed {
-		j := &indexed[i]
-		if !j.Ended.IsZero() && !slices.ContainsFunc(page.Messages, func(p preview) bool { return p.Seq == j.Seq }) {
-			page.Messages = append(page.Messages, newJobPreview(j))
+	page.addIndexed(indexed, func(j *jsapi.JobInfo) *preview {
+		if j.Ended.IsZero() {
+			return nil
 		}
-	}
+		return new(newJobPreview(j))
+	})
 	return page, err
+}
+
+// deadJob returns the job in a dead letter, or nil if it does not match.
+func (r *archive) deadJob(m *jsapi.StoredMsg) *jsapi.JobInfo {
+	if info := jobclient.DecodeDeadLetter(r.queue.Config, m); r.matches(info) && r.matchesError(&info.Errors[0]) {
+		return info
+	}
+	return nil
 }
 
 // letter returns the preview of a dead letter, or nil if it does not match.
 func (r *archive) letter(m *jsapi.StoredMsg) *preview {
-	p := newPreview(m)
-	if p.Dead == nil {
-		p.Dead = &death{}
-	}
-	info := jobclient.DecodeDeadLetter(r.queue.Config, m)
-	if !r.matches(info) || !r.matchesDeath(p.Dead) {
+	info := r.deadJob(m)
+	if info == nil {
 		return nil
 	}
+	p := newPreview(m)
+	p.Dead = cmp.Or(p.Dead, &death{})
 	p.Dead.ID, p.Dead.Key, p.Dead.Tenant = clip(cmp.Or(info.ID, info.MsgID)), clip(info.Key), clip(info.Tenant)
 	return &p
 }
@@ -143,19 +145,35 @@ func (a *api) letters(ctx context.Context, q url.Values) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r.page(ctx, r.filter, r.letter)
+	indexed, err := a.lookUp(ctx, r.search)
+	if err != nil {
+		return nil, err
+	}
+	page, err := r.page(ctx, r.filter, r.letter)
+	page.addIndexed(indexed, func(j *jsapi.JobInfo) *preview {
+		if j.DeadSeq == 0 {
+			return nil
+		}
+		m, getErr := a.client(r.Account).GetMessage(ctx, r.stream.Name, j.DeadSeq)
+		if err = cmp.Or(err, getErr); m == nil {
+			return nil
+		}
+		return r.letter(m)
+	})
+	return page, err
 }
 
 // reasonList groups the dead letters of a search.
 type reasonList struct {
-	// Seqs are all the letters, newest first. With Partial, older ones were not read.
-	Seqs    []string `json:"seqs"`
-	Partial bool     `json:"partial"`
-	// Groups are the largest ones, largest first.
-	Groups []*reasonGroup `json:"groups"`
+	// Seqs are the letters, newest first. Next is where the search continues, if older ones were not read.
+	Seqs []string `json:"seqs"`
+	Next uint64   `json:"next,string,omitempty"`
+	// Groups has the largest first. The page adds up those of a continued search, by their IDs.
+	Groups []reasonGroup `json:"groups"`
 }
 
 type reasonGroup struct {
+	ID     string   `json:"id"`
 	Reason string   `json:"reason"`
 	Detail string   `json:"detail"`
 	Seqs   []string `json:"seqs"`
@@ -166,24 +184,20 @@ func (a *api) reasons(ctx context.Context, q url.Values) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	list, groups := reasonList{Seqs: []string{}, Groups: []*reasonGroup{}}, make(map[[2]string]*reasonGroup)
-	next, err := r.scan(ctx, r.filter, func(m *jsapi.StoredMsg) bool {
+	var groups jobclient.ErrorGroups
+	list, members := reasonList{Seqs: []string{}, Groups: []reasonGroup{}}, make(map[string][]string)
+	list.Next, err = r.scan(ctx, r.filter, func(m *jsapi.StoredMsg) bool {
 		if len(list.Seqs) == maxGrouped {
 			return false
 		}
-		if p := r.letter(m); p != nil {
-			key, seq := [2]string{p.Dead.Reason, p.Dead.Detail}, strconv.FormatUint(m.Sequence, 10)
-			if groups[key] == nil {
-				groups[key] = &reasonGroup{Reason: key[0], Detail: key[1]}
-			}
-			list.Seqs, groups[key].Seqs = append(list.Seqs, seq), append(groups[key].Seqs, seq)
+		if info := r.deadJob(m); info != nil {
+			id, seq := groups.Add(info.Reason, info.Errors[0].Text), strconv.FormatUint(m.Sequence, 10)
+			list.Seqs, members[id] = append(list.Seqs, seq), append(members[id], seq)
 		}
 		return true
 	})
-	list.Groups = slices.AppendSeq(list.Groups, maps.Values(groups))
-	slices.SortFunc(list.Groups, func(a, b *reasonGroup) int {
-		return cmp.Or(len(b.Seqs)-len(a.Seqs), strings.Compare(a.Detail, b.Detail), strings.Compare(a.Reason, b.Reason))
-	})
-	list.Groups, list.Partial = list.Groups[:min(len(groups), maxGroups)], next != 0
+	for _, g := range groups.List() {
+		list.Groups = append(list.Groups, reasonGroup{g.ID, clip(g.Reason), clip(g.Error), members[g.ID]})
+	}
 	return list, err
 }

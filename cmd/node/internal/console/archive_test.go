@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -37,13 +38,21 @@ func deadLetters() *fakeBackend {
 	var letters []jsapi.StoredMsg
 	for n := 1; n <= 50; n++ {
 		header := fmt.Sprintf("NATS/1.0\r\n%s: nak\r\n%s: %s\r\n%s: %d\r\nholdfast-KEY: k%d\r\nNats-Msg-Id: m%d\r\n\r\n",
-			jsapi.HdrDeadReason, jsapi.HdrDeadDetail, []string{"Timeout", "refused", "refused"}[n%3], jsapi.HdrDeadSequence, 100+n, n%25, n)
+			jsapi.HdrDeadReason, jsapi.HdrDeadDetail, []string{"Timeout", fmt.Sprint("refused ", n), "refused 0"}[n%3],
+			jsapi.HdrDeadSequence, 100+n, n%25, n)
 		letters = append(letters, jsapi.StoredMsg{
 			Sequence: uint64(n), Subject: fmt.Sprint("q.t", n%10), Header: []byte(header),
 			Time: f.report.Now.Add(time.Duration(n-50) * time.Minute),
 		})
 	}
 	serveMessages(f, letters)
+	get := f.request
+	f.request = func(body []byte) (any, error) {
+		if strings.Contains(string(body), `"view"`) {
+			return jsapi.JobListResponse{}, nil
+		}
+		return get(body)
+	}
 	return f
 }
 
@@ -53,7 +62,7 @@ func TestDeadLettersAreSearchedNewestFirst(t *testing.T) {
 		"": "50..31 of 20, next 30", "from=10": "10..1 of 10, next 0", "job=107": "7..7 of 1, next 0", "job=m8": "8..8 of 1, next 0",
 		"letter=9": "9..9 of 1, next 0", "key=k3": "28..3 of 2, next 0", "tenant=t4": "44..4 of 5, next 0",
 		"filter=q.t1": "41..1 of 5, next 0", "within=150": "50..48 of 3, next 0", "error=TIME": "48..3 of 16, next 0",
-		"reason=nak&detail=refused&from=5": "5..1 of 4, next 0",
+		"from=5&group=" + jobclient.ErrorGroupID("nak", "refused 99"): "5..1 of 4, next 0",
 	} {
 		page := ask[messagePage](t, deadLetters(), http.MethodGet, "letters?account=A&stream=Q&"+query, "")
 		m, got := page.Messages, "nothing"
@@ -68,8 +77,9 @@ func TestDeadLettersAreSearchedNewestFirst(t *testing.T) {
 
 func TestDeadLettersAreGroupedByReason(t *testing.T) {
 	t.Parallel()
-	want := reasonList{Seqs: []string{"44", "34", "24", "14", "4"}, Groups: []*reasonGroup{
-		{"nak", "refused", []string{"44", "34", "14", "4"}}, {"nak", "Timeout", []string{"24"}},
+	want := reasonList{Seqs: []string{"44", "34", "24", "14", "4"}, Groups: []reasonGroup{
+		{jobclient.ErrorGroupID("nak", "refused 1"), "nak", "refused *", []string{"44", "34", "14", "4"}},
+		{jobclient.ErrorGroupID("nak", "Timeout"), "nak", "Timeout", []string{"24"}},
 	}}
 	if diff := cmp.Diff(want, ask[reasonList](t, deadLetters(), http.MethodGet, "reasons?account=A&stream=Q&tenant=t4", "")); diff != "" {
 		t.Error(diff)

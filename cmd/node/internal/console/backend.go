@@ -20,6 +20,8 @@ type Backend interface {
 	Streams() int
 	// Request calls the JetStream API of an account. subject follows the API's prefix.
 	Request(ctx context.Context, account, subject string, body []byte) ([]byte, error)
+	// Publish sends a message in an account, and returns the reply.
+	Publish(ctx context.Context, account string, m *ingress.Msg) ([]byte, error)
 }
 
 // Session describes the node that serves the console.
@@ -28,6 +30,8 @@ type Session struct {
 	Version string `json:"version"`
 	// Locked, if set, says why messages may not be read and streams not changed.
 	Locked string `json:"locked,omitempty"`
+	// ReadOnly is set by the API for a request that must change nothing.
+	ReadOnly bool `json:"read_only,omitempty"`
 }
 
 // Cluster is the state of all nodes and groups.

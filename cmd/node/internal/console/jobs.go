@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -22,11 +21,14 @@ type job struct {
 	// Saved takes the place of the checkpoint and the signals.
 	Saved        []savedEntry `json:"saved,omitempty"`
 	RedrivenFrom []string     `json:"redriven_from,omitempty"`
+	// PayloadCut is set if the info has only the start of the payload, so that the job's record cannot run again.
+	PayloadCut bool `json:"payload_cut,omitempty"`
 }
 
 // newJobPreview describes a job from its info alone, so without headers.
 func newJobPreview(info *jsapi.JobInfo) preview {
 	j := &job{JobInfo: *info, Seq: info.Seq, Holder: info.Holder, DeadSeq: info.DeadSeq}
+	j.PayloadCut = len(info.Data) < info.Size
 	if len(info.Result) > 0 {
 		j.Result = new(newContent(info.Result, jsapi.MaxJobResult))
 	}
@@ -39,30 +41,10 @@ func newJobPreview(info *jsapi.JobInfo) preview {
 		Seq: info.Seq, Subject: j.Subject, Time: info.Published, Headers: [][2]string{},
 		content: newContent(info.Data, textBytes-utf8Slack), Schedule: info.State == jsapi.JobSchedule, Job: j,
 	}
-	if len(info.Data) > 0 { // a list has no payloads
+	if len(info.Data) > 0 { // the list of an older leader has no payloads
 		p.Size = info.Size
 	}
 	return p
-}
-
-// previews describes jobs, with the headers and payloads of those that can still be read.
-func (a *api) previews(ctx context.Context, t target, infos []jsapi.JobInfo) []preview {
-	out := make([]preview, len(infos))
-	var wg sync.WaitGroup
-	for i := range infos {
-		if out[i] = newJobPreview(&infos[i]); !infos[i].Ended.IsZero() {
-			continue
-		}
-		wg.Go(func() {
-			if m, err := a.client(t.Account).GetMessage(ctx, t.Stream, infos[i].Seq); err == nil && m != nil {
-				stored := newPreview(m)
-				stored.Job, stored.Dead = out[i].Job, nil
-				out[i] = stored
-			}
-		})
-	}
-	wg.Wait()
-	return out
 }
 
 // info returns nil if the queue and its history do not know the job.
@@ -85,18 +67,35 @@ func (a *api) job(ctx context.Context, q url.Values) (any, error) {
 	if err != nil || info == nil {
 		return nil, err
 	}
-	p := a.previews(ctx, t, []jsapi.JobInfo{*info})[0]
+	p := newJobPreview(info)
+	if info.Ended.IsZero() { // only the stored message has the headers
+		if m, err := a.client(t.Account).GetMessage(ctx, t.Stream, seq); err == nil && m != nil {
+			job := p.Job
+			p = newPreview(m)
+			p.Job, p.Dead = job, nil
+		}
+	}
 	p.Job.Saved = savedEntries(info)
 	return p, nil
 }
 
-// lookUp returns the jobs that the server's indexes have for the first page of a search by sequence or ID. If
-// there are any, it shortens the search for other jobs with that ID.
+// lookUp returns the jobs that the server's indexes have for the first page of a search by sequence or ID. If there are
+// any, it shortens the search for other jobs with that ID.
 func (a *api) lookUp(ctx context.Context, s *search) (found []jsapi.JobInfo, err error) {
-	if s.job == "" || s.from != 0 {
+	if s.job == "" || s.from != 0 || s.letterSeq != 0 {
 		return nil, nil
 	}
-	refs := []jsapi.JobRef{{ID: s.job, Tenant: s.tenant}}
+	listed, complete, err := a.client(s.Account).FindJobs(ctx, s.Stream, s.job, s.tenant)
+	if err != nil && !jsapi.IsCode(err, jsapi.CodeBadRequest) { // the text may not be a valid ID
+		return nil, err
+	}
+	var refs []jsapi.JobRef
+	for i := range listed[:min(len(listed), pageMessages)] {
+		refs = append(refs, jsapi.JobRef{Seq: listed[i].Seq}) // a list lacks results and payloads
+	}
+	if !complete {
+		refs = append(refs, jsapi.JobRef{ID: s.job, Tenant: s.tenant})
+	}
 	if seq, _ := strconv.ParseUint(s.job, 10, 63); seq > 0 {
 		refs = append(refs, jsapi.JobRef{Seq: seq})
 	}
@@ -105,14 +104,15 @@ func (a *api) lookUp(ctx context.Context, s *search) (found []jsapi.JobInfo, err
 		if err != nil && !jsapi.IsCode(err, jsapi.CodeBadRequest) { // a queue without history has no IDs
 			return nil, err
 		}
-		if info != nil && s.matches(info) && (len(found) == 0 || found[0].Seq != info.Seq) {
+		same := func(j jsapi.JobInfo) bool { return j.Seq == info.Seq }
+		if info != nil && s.matches(info) && !slices.ContainsFunc(found, same) {
 			found, s.deadline = append(found, *info), time.Now().Add(searchTime/10)
 		}
 	}
 	return found, nil
 }
 
-// jobs returns a page of the jobs in a queue, by sequence.
+// jobs returns a page of the jobs in a queue, by sequence. It reads no whole payloads, so the jobs have no headers.
 func (a *api) jobs(ctx context.Context, q url.Values) (any, error) {
 	s, err := searchOf(q)
 	if err != nil {
@@ -129,20 +129,37 @@ func (a *api) jobs(ctx context.Context, q url.Values) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	page := messagePage{Messages: []preview{}, Next: next, Partial: next != 0 && len(found) < pageMessages}
+	for i := range found {
+		page.Messages = append(page.Messages, newJobPreview(&found[i]))
+	}
+	page.addIndexed(indexed, func(j *jsapi.JobInfo) *preview {
+		if !j.Ended.IsZero() {
+			return nil
+		}
+		return new(newJobPreview(j))
+	})
+	return page, nil
+}
+
+// addIndexed adds the results of lookUp that the page lacks. describe returns nil for a job that belongs in another list.
+func (page *messagePage) addIndexed(indexed []jsapi.JobInfo, describe func(*jsapi.JobInfo) *preview) {
+	page.Indexed = len(indexed) > 0
 	for i := range indexed {
-		j := &indexed[i]
-		if j.Ended.IsZero() && !slices.ContainsFunc(found, func(o jsapi.JobInfo) bool { return o.Seq == j.Seq }) {
-			found = slices.Insert(found, 0, *j)
+		p := describe(&indexed[i])
+		if p != nil && !slices.ContainsFunc(page.Messages, func(other preview) bool { return other.Seq == p.Seq }) {
+			page.Messages = append(page.Messages, *p)
 		}
 	}
-	partial := next != 0 && len(found) < pageMessages
-	return messagePage{Messages: a.previews(ctx, s.target, found), Next: next, Partial: partial}, nil
 }
 
 func (a *api) list(ctx context.Context, s *search) (found []jsapi.JobInfo, next uint64, err error) {
 	request := jsapi.JobListRequest{
 		State: s.state, ID: s.job, Key: s.key, Tenant: s.tenant, From: s.from, Limit: pageMessages + 1,
-		Batch: s.batch, After: s.after,
+		Batch: s.batch, After: s.after, Data: true,
+	}
+	if s.state == jsapi.JobState(jsapi.JobViewRetrying) {
+		request.State, request.View = "", jsapi.JobViewRetrying
 	}
 	if s.filter != ">" {
 		request.Filter = s.filter

@@ -33,6 +33,9 @@ type messagePage struct {
 	Next uint64 `json:"next,string,omitempty"`
 	// Partial is true if the search stopped before the page was full.
 	Partial bool `json:"partial,omitempty"`
+	// Indexed is true if an index has answered a search by ID, in this list or another one of the queue. The search then
+	// continues only on request.
+	Indexed bool `json:"indexed,omitempty"`
 }
 
 // preview is a bounded description of a message.

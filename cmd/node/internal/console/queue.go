@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/monitor"
 	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // queueDetail is one stream with a page of its consumers.
@@ -23,6 +24,8 @@ type queueDetail struct {
 	Letters  *store     `json:"letters,omitempty"` // the dead-letter stream
 	Records  *store     `json:"records,omitempty"` // the history stream
 	Page     []consumer `json:"page"`
+	// LastRejection is the latest of the publishes that Rejected counts.
+	LastRejection *jsapi.JobRejection `json:"last_rejection,omitempty"`
 }
 
 // store is what the page needs to list and remove the messages of a stream.
@@ -30,6 +33,7 @@ type store struct {
 	Stream    string `json:"stream"`
 	Messages  uint64 `json:"messages"`
 	Bytes     uint64 `json:"bytes"`
+	FirstSeq  uint64 `json:"first_seq,string"`
 	LastSeq   uint64 `json:"last_seq,string"`
 	MayDelete bool   `json:"may_delete"`
 	MayPurge  bool   `json:"may_purge"`
@@ -37,7 +41,7 @@ type store struct {
 
 func newStore(s *ingress.StreamReport) store {
 	return store{
-		Stream: s.Name, Messages: s.State.Msgs, Bytes: s.State.Bytes, LastSeq: s.State.LastSeq,
+		Stream: s.Name, Messages: s.State.Msgs, Bytes: s.State.Bytes, FirstSeq: s.State.FirstSeq, LastSeq: s.State.LastSeq,
 		MayDelete: !s.Config.DenyDelete && !s.Config.Sealed, MayPurge: !s.Config.DenyPurge && !s.Config.Sealed,
 	}
 }
@@ -50,6 +54,7 @@ type consumer struct {
 	Counting    bool `json:"counting"`
 	Redelivered int  `json:"redelivered"`
 	Pulls       int  `json:"pulls"`
+	NoWorker    bool `json:"no_worker"`
 	// PausedFor is the rest of a pause, in seconds.
 	PausedFor float64 `json:"paused_for"`
 	// DeadWaitingFor says why dead jobs are still in the queue.
@@ -59,7 +64,7 @@ type consumer struct {
 func newConsumer(c *ingress.ConsumerReport, now time.Time) consumer {
 	out := consumer{
 		counts: consumerCounts(c, now), Name: c.Name, Counting: c.Counting, Redelivered: c.NumRedelivered,
-		Pulls: c.NumWaiting, PausedFor: c.PauseRemaining.Seconds(),
+		Pulls: c.NumWaiting, PausedFor: c.PauseRemaining.Seconds(), NoWorker: c.NoWorker(),
 	}
 	if c.Config != nil {
 		out.Filters = c.Config.Filters()
@@ -99,6 +104,7 @@ func (a *api) queue(ctx context.Context, q url.Values) (any, error) {
 	if q.Get("history") != "" {
 		d.History = a.history.of(t)
 	}
+	d.LastRejection = a.lastRejection(ctx, &d.row)
 	page, paging := pageOf(s.Consumers, offset)
 	d.paging = paging
 	for i := range page {

@@ -58,6 +58,12 @@ type row struct {
 	Kind      string `json:"kind"`
 	Consumers int    `json:"consumers"`
 	Paused    int    `json:"paused"` // of the consumers
+	// NoWorker is set if a consumer has ready jobs and no worker.
+	NoWorker bool `json:"no_worker"`
+	// Done, Failed and Rejected count the jobs, attempts and publishes of about the last hour.
+	Done     uint64 `json:"done"`
+	Failed   uint64 `json:"failed"`
+	Rejected uint64 `json:"rejected"`
 	// Warnings are those of the stream, and the first ones of its consumers.
 	Warnings []string `json:"warnings,omitempty"`
 	History  []sample `json:"history,omitempty"`
@@ -141,8 +147,10 @@ func ordering(name string) (func(a, b *row) int, error) {
 		return func(a, b *row) int { return cmp.Compare(b.ReadyAge, a.ReadyAge) }, nil
 	case "dead":
 		return func(a, b *row) int { return cmp.Compare(b.Dead, a.Dead) }, nil
+	case "failed":
+		return func(a, b *row) int { return cmp.Compare(b.Failed, a.Failed) }, nil
 	}
-	return nil, fail(http.StatusBadRequest, "cannot sort by %.32q; give name, depth, age, ready_age or dead", name)
+	return nil, fail(http.StatusBadRequest, "cannot sort by %.32q; give name, depth, age, ready_age, dead or failed", name)
 }
 
 // matchingRows lists the streams whose name, account or subjects contain search. Dead-letter and history streams
@@ -177,6 +185,7 @@ const globalAccount = "$G"
 func newRow(s, letters *ingress.StreamReport, now time.Time) row {
 	r := row{target: target{s.Account, s.Name}, Kind: kindOf(s.Config), Consumers: len(s.Consumers)}
 	r.counts = counts{Messages: s.State.Msgs, Bytes: s.State.Bytes, Age: s.Age(now).Seconds(), Published: s.State.LastSeq}
+	r.Done, r.Failed, r.Rejected = s.LastHour.Done, s.LastHour.Failed, s.LastHour.Rejected
 	if s.Notes != nil {
 		r.Warnings = slices.Clone(s.Notes.Warnings)
 	}
@@ -186,6 +195,7 @@ func newRow(s, letters *ingress.StreamReport, now time.Time) row {
 	for i := range s.Consumers {
 		c := &s.Consumers[i]
 		r.add(new(consumerCounts(c, now)))
+		r.NoWorker = r.NoWorker || c.NoWorker()
 		if c.Paused {
 			r.Paused++
 		}

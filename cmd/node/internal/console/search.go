@@ -9,11 +9,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// searchTime is how long a request looks for matches. The next page continues the search.
-const searchTime = 4 * time.Second
+// searchTime is how long a request looks for matches. The page then shows the progress, and continues the search.
+const searchTime = time.Second
 
 // search selects the jobs, records or dead letters of a queue. Empty fields match everything.
 type search struct {
@@ -27,8 +28,8 @@ type search struct {
 	job, key, tenant, filter string
 	// batch selects the members of a batch, and after its waiters, whether they are stored or have ended.
 	batch, after string
-	// reason and detail select one group of dead letters. errorText, in lower case, is a part of the detail.
-	reason, detail, errorText string
+	// group is the ID of a group of dead letters. errorText, in lower case, is a part of their error.
+	group, errorText string
 	// within is the greatest age of a record or dead letter.
 	within   time.Duration
 	deadline time.Time
@@ -42,7 +43,7 @@ func searchOf(q url.Values) (*search, error) {
 	filter, filterErr := filterOf(q)
 	return &search{
 		target: t, from: from, state: jsapi.JobState(q.Get("state")), job: q.Get("job"), key: q.Get("key"),
-		tenant: q.Get("tenant"), filter: filter, reason: q.Get("reason"), detail: q.Get("detail"),
+		tenant: q.Get("tenant"), filter: filter, group: q.Get("group"),
 		errorText: strings.ToLower(q.Get("error")), within: time.Duration(min(within, math.MaxUint32)) * time.Second,
 		batch: q.Get("batch"), after: q.Get("after"), letterSeq: letter, deadline: time.Now().Add(searchTime),
 	}, cmp.Or(targetErr, fromErr, letterErr, withinErr, filterErr)
@@ -64,7 +65,7 @@ func (s *search) matches(j *jsapi.JobInfo) bool {
 		(s.state == "" || s.state == j.State) && jsapi.SubjectMatches(s.filter, j.Subject)
 }
 
-func (s *search) matchesDeath(d *death) bool {
-	return (s.reason == "" || s.reason == d.Reason && s.detail == d.Detail) &&
-		strings.Contains(strings.ToLower(d.Detail), s.errorText)
+func (s *search) matchesError(e *jsapi.JobError) bool {
+	return (s.group == "" || s.group == jobclient.ErrorGroupID(e.Reason, e.Text)) &&
+		strings.Contains(strings.ToLower(e.Text), s.errorText)
 }

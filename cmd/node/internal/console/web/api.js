@@ -14,12 +14,15 @@ export const token = {
   clear: () => sessionStorage.removeItem(tokenKey),
 };
 
+/** Whether the token is the read-only one. The node enforces that; the page only explains it. */
+export const access = { readOnly: false };
+
 /** The node wants a token, or another one. The window also gets an "unauthorized" event. */
 export class Unauthorized extends Error {}
 
 /**
  * @param {string} path
- * @param {Action} [action]
+ * @param {object} [action]
  */
 async function send(path, action) {
   const method = action ? "POST" : "GET";
@@ -57,6 +60,15 @@ export async function get(route, query) {
  */
 export async function post(route, action) {
   return (await send(route, action)).json();
+}
+
+/**
+ * @param {"add" | "rerun"} route
+ * @param {Target & Record<string, string>} job
+ * @returns {Promise<{ seq: string, duplicate: boolean }>}
+ */
+export async function enqueue(route, job) {
+  return (await send(route, job)).json();
 }
 
 /**

@@ -1,6 +1,6 @@
 // The frame of the console: signing in, the header, and which view the address selects.
 
-import { get, token, Unauthorized } from "./api.js";
+import { access, get, token, Unauthorized } from "./api.js";
 import { batchView } from "./batch.js";
 import { clusterView, verdict } from "./cluster.js";
 import { closeDialog } from "./dialog.js";
@@ -47,7 +47,8 @@ function askForToken() {
   const exposed = !isSecureContext;
   leave(h("form", { class: "card sign-in", onsubmit },
     h("h1", {}, "Sign in"),
-    h("p", {}, "Enter the token from this node's ", h("code", {}, "--admin-token-file"), ". It is kept until you close this tab."),
+    h("p", {}, "Enter the token from this node's ", h("code", {}, "--admin-token-file"),
+      ", or its read-only token. It is kept until you close this tab."),
     exposed && notice("warn", "This connection is not encrypted. Start the node with --admin-tls-cert to protect the token."),
     rejected && notice("bad", "The node rejected the token."),
     h("label", {}, "Admin token", input),
@@ -66,6 +67,7 @@ function route(session, nav) {
   const [path] = location.hash.split("?");
   const view = views.get(path) ?? queuesView;
   main.replaceChildren(...view({ session, params: new URLSearchParams(location.hash.slice(path.length)), signal: visit.signal }));
+  if (access.readOnly) main.prepend(notice("plain", "This token is read-only. To change anything, sign in with the admin token."));
   patch(nav,
     h("a", { href: "#/", "aria-current": view !== clusterView && "page" }, "Queues"),
     h("a", { href: "#/cluster", "aria-current": view === clusterView && "page" }, "Cluster"));
@@ -78,6 +80,7 @@ function route(session, nav) {
 /** @param {Session} session */
 function enter(session) {
   leave();
+  access.readOnly = Boolean(session.read_only);
   signedIn = new AbortController();
   const { signal } = signedIn;
   const nav = h("nav", { "aria-label": "Main" });

@@ -8,7 +8,7 @@ import { boxesOf, graph } from "./graph.js";
 import { pagedList } from "./list.js";
 import { poll } from "./poll.js";
 import { storedSource } from "./tabs.js";
-import { address, button, empty, moment, name, notice } from "./widgets.js";
+import { actionButton, address, empty, moment, name, notice } from "./widgets.js";
 
 /** @import { Batch, QueueDetail, Target, Visit, Workflow } from "./types.js" */
 
@@ -116,8 +116,8 @@ export function batchView({ params, signal }) {
         h("div", { class: "buttons" },
           !resumable && b.failed > 0 && !b.cancelled && queue.letters &&
             h("a", { href: address("queue", target, { tab: "dead", tenant }) }, "Dead letters"),
-          resumable && button("Redrive workflow", () => redrive(target, letters, note).then(refresh)),
-          b.pending > 0 && !b.cancelled && queue.store.may_delete && button("Cancel batch", () => cancelBatch(target, b).then(refresh))),
+          resumable && actionButton("Redrive workflow", () => redrive(target, letters, note).then(refresh)),
+          b.pending > 0 && !b.cancelled && queue.store.may_delete && actionButton("Cancel batch", () => cancelBatch(target, b).then(refresh))),
         progress(b)),
       drawing(target, flow));
     lists.show(queue, b);

@@ -3,11 +3,11 @@
 import { payload } from "./api.js";
 import { toast } from "./dialog.js";
 import { h } from "./dom.js";
-import { bytes, plural, sentence } from "./format.js";
-import { address, badge, button, moment, name } from "./widgets.js";
+import { bytes, integer, plural, sentence } from "./format.js";
+import { address, badge, button, moment, name, notice } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
-/** @import { Content, Job, Preview, State, Target } from "./types.js" */
+/** @import { Content, Job, Preview, Rejection, State, Target } from "./types.js" */
 
 /** @type {Record<State, import("./widgets.js").Tone>} */
 export const tones = {
@@ -96,6 +96,16 @@ export function related(queue, field, { key, tenant }) {
   const text = params[field];
   return text && h("a", { href: address("queue", queue, /** @type {Record<string, string>} */ (params)) }, name(text));
 }
+
+/**
+ * A notice of rejected publishes.
+ * @param {number} n
+ * @param {string} period
+ * @param {Rejection} [last]
+ */
+export const rejections = (n, period, last) =>
+  notice("warn", `${integer(n)} ${n === 1 ? "publish was" : "publishes were"} rejected in ${period}.`,
+    last && h("span", {}, " The last, ", moment(last.time), " to ", h("code", {}, name(last.subject)), ": ", name(last.error)));
 
 /** @param {Content} c */
 export const snippet = (c) => (c.binary ? `Binary payload, ${bytes(c.size)}` : c.text.slice(0, 200));

@@ -48,6 +48,7 @@ export function confirm({ title, body, verb, destructive, run }) {
     } catch (error) {
       if (dialog.open) patch(problem, notice("bad", sentence(error)));
       else toast(sentence(error));
+      problem.scrollIntoView({ block: "nearest" }); // a long form scrolls
     }
     submit.ariaDisabled = null;
   }

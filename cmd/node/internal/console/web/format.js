@@ -40,6 +40,16 @@ export function duration(seconds) {
 }
 
 /**
+ * A measured time, which may be far below a second.
+ * @param {number} seconds
+ */
+export function elapsed(seconds) {
+  if (seconds >= 60 || seconds === 0) return duration(seconds);
+  if (seconds < 0.001) return "<1ms";
+  return seconds < 0.9995 ? `${Math.round(seconds * 1000)}ms` : `${Number(seconds.toFixed(1))}s`;
+}
+
+/**
  * An error or a server's message as a sentence.
  * @param {unknown} problem
  */

@@ -1,16 +1,20 @@
 // One job: its state, timeline and payload.
 
 import { cancel, finish, mayFinish, mayRun, redrive, runNow } from "./actions.js";
+import { runAgain } from "./add.js";
 import { get } from "./api.js";
 import { attempts, batchLinks, contents, dump, extent, failure, jobLink, related, situation, tones } from "./describe.js";
 import { h, patch } from "./dom.js";
 import { capital, plural, sentence } from "./format.js";
 import { poll } from "./poll.js";
-import { address, button, empty, moment, name, notice } from "./widgets.js";
+import { actionButton, address, empty, moment, name, notice } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
 /** @import { Job, Preview, QueueDetail, Target, Visit } from "./types.js" */
 /** @typedef {{ time: string, tone: string, title: Child, body?: Child[] }} Step */
+
+/** How often the page continues its search of the dead letters for a job without a record. */
+const maxLetterRequests = 5;
 
 /**
  * The first line of an error, and below it the others, such as a stack.
@@ -145,8 +149,12 @@ export function jobView({ params, signal }) {
     /** @type {Preview | undefined} */
     let letter;
     if (queue.letters && (letterSeq || (!m && !searched))) {
-      const { messages } = await get("letters", { ...target, job: seq, letter: letterSeq ?? "" });
-      letter = messages.find((l) => l.dead?.job === seq);
+      let from = "";
+      for (let requests = 0; requests < maxLetterRequests && !letter && (requests === 0 || from); requests++) {
+        const page = await get("letters", { ...target, job: seq, letter: letterSeq ?? "", from });
+        letter = page.messages.find((l) => l.dead?.job === seq);
+        from = page.next ?? "";
+      }
       letterSeq ??= letter?.seq;
       searched = true;
     }
@@ -165,17 +173,19 @@ export function jobView({ params, signal }) {
       return;
     }
     /** @type {(text: string, action: () => Promise<unknown>) => HTMLElement} */
-    const action = (text, action) => button(text, () => action().then(refresh));
+    const action = (text, action) => actionButton(text, () => action().then(refresh));
     const last = job.state === "dead" && job.reason !== "dependency" && job.errors?.at(-1);
     const noun = job.state === "schedule" ? "schedule" : "job";
     patch(content,
       h("div", { class: `card verdict line ${tones[job.state]}` },
         h("div", {}, h("h2", {}, capital(job.state)), last && h("p", { class: "clamp" }, failure(last.reason, last.text)),
-          h("p", {}, ...situation(target, job), job.dead_seq && !letter && ". Its dead letter has been redriven or removed")),
+          h("p", {}, ...situation(target, job), job.dead_seq && !letter && ". Its dead letter has been redriven or removed"),
+          job.ended && !letter && job.payload_cut && h("p", {}, "It cannot run again, because its record has only the start of the payload.")),
         h("div", { class: "buttons" },
           mayRun(job) && action("Run now", () => runNow(target, [seq])),
           queue.records && mayFinish(job) && action("Finish", () => finish(target, [seq])),
           letter && queue.letters?.may_delete && action("Redrive", () => redrive(target, [letter.seq])),
+          job.ended && !letter && actionButton("Run again", !job.payload_cut && (() => runAgain(target, [seq]))),
           !job.ended && queue.store.may_delete && action(`Cancel ${noun}`, () => cancel(target, [seq], noun)))),
       h("div", { class: "columns" },
         h("section", { class: "card", "aria-label": "Timeline" }, h("h2", {}, "Timeline"), timeline(job)),

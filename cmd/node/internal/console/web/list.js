@@ -1,8 +1,10 @@
 // A paged list with actions on a selection. Its rows change only on request, so that they can be read.
 
-import { get } from "./api.js";
+import { access, get } from "./api.js";
+import { toast } from "./dialog.js";
 import { h, patch } from "./dom.js";
 import { integer, sentence } from "./format.js";
+import { searched, searchProgress } from "./progress.js";
 import { button, empty, notice, steps } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
@@ -30,13 +32,17 @@ import { button, empty, notice, steps } from "./widgets.js";
  * @property {() => unknown} [onload] is called with each load of the first page
  */
 
+/** The rows of a full page. */
+const pageLength = 20;
+
 /**
  * @param {QueueDetail} queue
  * @param {Source} source
  * @param {() => Promise<void>} refreshQueue
  */
 export function pagedList(queue, source, refreshQueue) {
-  const { noun, operations } = source;
+  const { noun } = source;
+  const operations = access.readOnly ? [] : source.operations;
   const searching = Object.entries(source.query).some(([field, value]) => field !== "state" && value);
   /** Where each page begins, up to the current one. */
   let pages = [source.query.from ?? ""];
@@ -44,6 +50,8 @@ export function pagedList(queue, source, refreshQueue) {
   let page;
   let listedVersion = "";
   let latest = 0;
+  /** Whether the search for the rest of the page is continuing. */
+  let running = false;
   /** @type {Set<string>} */
   const selected = new Set();
   const bar = h("div", { class: "toolbar selection" });
@@ -113,26 +121,56 @@ export function pagedList(queue, source, refreshQueue) {
         messages.length === 0
           ? empty(String(title), ...hint)
           : source.layout(queue, { account: queue.account, stream: source.store(queue).stream }, messages.map(entry)),
-        steps(partial ? "More may match" : `Page ${pages.length}`, pages.length > 1 && turn(pages.slice(0, -1)),
-          next ? turn([...pages, next]) : false, partial ? "Search further" : "Next"));
+        partial && next && searchProgress(searched(source.store(queue), next, source.route === "jobs" ? "oldest" : "newest"),
+          running, running ? stop : searchFurther),
+        steps(`Page ${pages.length}`, pages.length > 1 && turn(pages.slice(0, -1)), next && !partial ? turn([...pages, next]) : false));
     }
     // A click separates the state of a checkbox from its attribute.
     for (const box of element.querySelectorAll("input")) box.checked = box.defaultChecked;
   }
 
+  /** @param {string} from */
+  const fetchPage = (from) => get(source.route, { account: queue.account, stream: queue.stream, ...source.query, from });
+
+  function stop() {
+    latest++;
+    running = false;
+    show();
+  }
+
+  /** Adds matches to a partial page, until it is full, the search ends or the user leaves. */
+  async function searchFurther() {
+    const request = ++latest;
+    for (running = true; page?.partial && page.next && page.messages.length < pageLength && element.isConnected;) {
+      show();
+      const [result] = await Promise.allSettled([fetchPage(page.next)]);
+      if (request !== latest) return;
+      if (result.status === "rejected") {
+        toast(sentence(result.reason));
+        break;
+      }
+      const known = new Set(page.messages.map((m) => m.seq));
+      /** @type {Preview[]} */
+      const messages = [...page.messages, ...result.value.messages.filter((m) => !known.has(m.seq))];
+      page = { ...result.value, messages, partial: result.value.partial && messages.length < pageLength };
+    }
+    stop();
+  }
+
   async function load() {
     const request = ++latest;
+    running = false;
     listedVersion = source.version(queue);
     showBar();
     if (pages.length === 1) source.onload?.();
-    const query = { account: queue.account, stream: queue.stream, ...source.query, from: pages.at(-1) ?? "" };
     list.ariaBusy = "true";
-    const [result] = await Promise.allSettled([get(source.route, query)]);
+    const [result] = await Promise.allSettled([fetchPage(pages.at(-1) ?? "")]);
     if (request !== latest) return;
     list.ariaBusy = null;
     page = result.status === "fulfilled" ? result.value : undefined;
     show();
     if (result.status === "rejected") patch(list, notice("bad", sentence(result.reason), " ", button("Try again", load)));
+    else if (page?.partial && !page.indexed) void searchFurther();
   }
 
   const element = h("div", {}, bar, list);
@@ -140,10 +178,11 @@ export function pagedList(queue, source, refreshQueue) {
   return {
     element,
     after,
+    load,
     /** @param {QueueDetail} current */
     update(current) {
       queue = current;
-      const idle = page?.messages.length === 0 && !searching && !list.ariaBusy;
+      const idle = page?.messages.length === 0 && !searching && !page.partial && !list.ariaBusy;
       if (idle && listedVersion !== source.version(queue)) void load();
       else show();
     },

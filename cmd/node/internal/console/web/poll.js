@@ -15,8 +15,9 @@ const maxInterval = 10_000;
  * @param {() => Promise<T>} load
  * @param {(value: T) => void} show
  * @param {(error: unknown) => void} fail
+ * @param {number} [every] milliseconds between two refreshes, for data that changes slowly
  */
-export function poll(signal, load, show, fail) {
+export function poll(signal, load, show, fail, every = 0) {
   let latest = 0;
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   let timer;
@@ -29,7 +30,7 @@ export function poll(signal, load, show, fail) {
     const [result] = await Promise.allSettled([load()]);
     if (signal.aborted || request !== latest) return;
     const pause = result.status === "fulfilled" ? (performance.now() - began) * backoff : 0;
-    timer = setTimeout(refreshIfVisible, Math.min(Math.max(interval, pause), maxInterval));
+    timer = setTimeout(refreshIfVisible, Math.max(Math.min(Math.max(interval, pause), maxInterval), pause && every));
     if (result.status === "fulfilled") show(result.value);
     else fail(result.reason);
   }

@@ -1,15 +1,17 @@
 // One queue: its charts, its consumers, and the tabs with its messages.
 
 import { pause, resume } from "./actions.js";
+import { addJob } from "./add.js";
 import { get } from "./api.js";
-import { charts } from "./charts.js";
+import { rejections } from "./describe.js";
 import { h, patch } from "./dom.js";
 import { bytes, duration, integer, sentence } from "./format.js";
 import { record, withHistory } from "./history.js";
+import { periodCharts } from "./periods.js";
 import { poll } from "./poll.js";
 import { byState, isJobQueue, tags } from "./queues.js";
 import { tabbedLists } from "./tabs.js";
-import { badge, button, count, empty, name, notice, pager, table } from "./widgets.js";
+import { actionButton, badge, count, empty, name, notice, pager, table } from "./widgets.js";
 
 /** @import { Consumer, QueueDetail, Visit } from "./types.js" */
 
@@ -27,6 +29,7 @@ const consumerRow = (c, toggle) => ({
   cells: [
     h("div", { class: "inline" }, name(c.name), ...(c.filters ?? []).map((f) => h("code", {}, name(f))),
       c.paused_for > 0 && badge(c.paused_for > endless ? "paused" : `paused for ${duration(c.paused_for)}`, "warn"),
+      c.no_worker && badge("no worker", "bad"),
       c.dead > 0 && badge(`${integer(c.dead)} dead in the queue: ${c.dead_waiting_for ?? "being moved"}`, "bad")),
     c.counting ? "counting…" : count(byState(c).ready),
     count(c.blocked), count(c.dependent), count(c.delayed), count(c.running), count(c.redelivered), count(c.pulls), toggle,
@@ -48,7 +51,8 @@ export function queueView({ session, params, signal }) {
   const labels = h("div", { class: "inline" });
   const summary = h("p", { class: "facts" });
   const problem = h("div", { class: "stack" });
-  const figures = charts(signal);
+  const figures = periodCharts(params, signal, () => target);
+  const add = h("div");
   const consumers = h("div");
   const lists = tabbedLists({ session, params, signal }, () => refresh());
   const body = h("div", { class: "stack", hidden: true }, figures.element,
@@ -58,15 +62,17 @@ export function queueView({ session, params, signal }) {
   /** @param {Consumer} c */
   function toggle(c) {
     const [text, action] = c.paused_for > 0 ? ["Resume", resume] : ["Pause", pause];
-    return button(text, !session.locked && (() => action(target, c.name).then(refresh)), { "aria-label": `${text} ${c.name}` });
+    return actionButton(text, !session.locked && (() => action(target, c.name).then(refresh)), { "aria-label": `${text} ${c.name}` });
   }
 
   /** @param {QueueDetail} queue */
   function show(queue) {
     body.hidden = false;
     patch(labels, ...tags(queue));
+    patch(add, isJobQueue(queue) && actionButton("Add job", !session.locked && (() => lists.after(addJob(queue)))));
     patch(summary, ...facts(queue));
     patch(problem, session.locked && notice("warn", sentence(session.locked)),
+      queue.rejected > 0 && rejections(queue.rejected, "the last hour", queue.last_rejection),
       ...(queue.warnings ?? []).map((warning) => notice("warn", warning)));
     figures.show(record([queue.account, queue.stream], queue.now, queue, queue.consumers), isJobQueue(queue));
     patch(consumers,
@@ -84,8 +90,9 @@ export function queueView({ session, params, signal }) {
     (error) => patch(problem, notice("bad", sentence(error), !body.hidden && " The figures below may be out of date.")));
   return [
     h("div", {},
-      h("a", { href: "#/", class: "back" }, "All queues"),
-      h("div", { class: "title" }, h("h1", {}, name(target.stream)), labels), summary),
+      h("div", { class: "line" }, h("a", { href: "#/", class: "back" }, "All queues"), add),
+      h("div", { class: "title" }, h("h1", {}, name(target.stream)), labels),
+      h("div", { class: "title" }, summary, figures.chips)),
     problem, body,
   ];
 }

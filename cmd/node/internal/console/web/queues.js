@@ -1,12 +1,13 @@
 // The list of queues.
 
 import { get } from "./api.js";
-import { charts, sparkline } from "./charts.js";
+import { sparkline } from "./charts.js";
 import { h, patch } from "./dom.js";
-import { duration, plural, rate, sentence } from "./format.js";
+import { compact, duration, plural, rate, sentence } from "./format.js";
 import { record, withHistory } from "./history.js";
+import { periodCharts } from "./periods.js";
 import { poll } from "./poll.js";
-import { address, badge, count, empty, name, notice, pager, table } from "./widgets.js";
+import { address, badge, count, empty, name, notice, pager, setParams, table } from "./widgets.js";
 
 /** @import { Counts, QueueList, Row, Visit } from "./types.js" */
 
@@ -15,8 +16,9 @@ const searchDelay = 200;
 
 const orders = {
   name: "Sort by name", depth: "Deepest first", ready_age: "Longest wait", age: "Oldest first", dead: "Most dead first",
+  failed: "Most failures first",
 };
-const columns = ["Queue", "Depth", "Ready", "Blocked", "Waiting", "Delayed", "Running", "Dead", "Oldest ready", "In", "Out"];
+const columns = ["Queue", "Depth", "Ready", "Blocked", "Waiting", "Delayed", "Running", "Dead", "Done (1h)", "Oldest ready", "In", "Out"];
 
 /** @param {Row} queue */
 export const isJobQueue = (queue) => queue.kind === "job queue";
@@ -35,12 +37,21 @@ function oldest(queue) {
   return h("span", { class: "muted", title: stored && "The age of the oldest message" }, stored ? `${duration(queue.age)} old` : "–");
 }
 
+/**
+ * A badge that links to the tab which explains it.
+ * @type {(queue: Row, text: string, tone: "warn" | "bad", tab: string, title: string) => HTMLElement}
+ */
+const mark = (queue, text, tone, tab, title) => h("a", { href: address("queue", queue, { tab }), title }, badge(text, tone));
+
 /** @param {Row} queue */
 export const tags = (queue) => [
   badge(queue.kind),
   queue.account !== "$G" && badge(`account ${queue.account}`),
   queue.paused > 0 && badge(queue.paused === queue.consumers ? "paused" : "partly paused", "warn"),
   queue.warnings && badge(plural(queue.warnings.length, "warning"), "warn"),
+  queue.no_worker && mark(queue, "no worker", "bad", "workers", "Jobs are ready, and no worker asks for them"),
+  queue.failed > 0 && mark(queue, `${compact(queue.failed)} failed`, "warn", "tasks", "Failed attempts in the last hour"),
+  queue.rejected > 0 && mark(queue, `${compact(queue.rejected)} rejected`, "warn", "tasks", "Rejected publishes in the last hour"),
 ];
 
 /**
@@ -62,7 +73,11 @@ function row(queue, now) {
       h("div", { class: "inline" }, h("a", { href }, name(stream)), ...tags(queue)),
       h("span", { class: "depth" }, sparkline(samples), count(queue.messages)),
       ...Object.entries(byState(queue)).map(([state, n]) => link(n, state, { state })),
-      link(queue.dead, "dead", { tab: "dead" }, "bad"), oldest(queue),
+      link(queue.dead, "dead", { tab: "dead" }, "bad"),
+      isJobQueue(queue)
+        ? h("a", { href: address("queue", queue, { tab: "history" }), class: "quiet", "aria-label": `${queue.done} done in ${stream}` }, count(queue.done))
+        : h("span", { class: "muted" }, "–"),
+      oldest(queue),
       ...[publishRate, deliveryRate].map((n) => h("span", { class: n ? undefined : "muted" }, rate(n))),
     ],
   };
@@ -85,7 +100,7 @@ export function queuesView({ params, signal }) {
   function go(change) {
     if (signal.aborted) return;
     Object.assign(query, { offset: "0" }, change);
-    history.replaceState(null, "", `#/?${new URLSearchParams(query)}`);
+    setParams(params, { search: query.search, sort: query.sort, offset: query.offset });
     void refresh();
   }
   /** @type {ReturnType<typeof setTimeout> | undefined} */
@@ -108,7 +123,7 @@ export function queuesView({ params, signal }) {
 
   const total = h("span", { class: "muted" });
   const problem = h("div");
-  const sums = charts(signal);
+  const sums = periodCharts(params, signal, () => ({ search: query.search }));
   const content = h("div", {}, empty("Loading…"));
   /** @param {QueueList} list */
   function show(list) {
@@ -125,7 +140,7 @@ export function queuesView({ params, signal }) {
   const refresh = poll(signal, withHistory(() => query, (q) => get("queues", q)), show,
     (error) => patch(problem, notice("bad", sentence(error), " The figures below may be out of date.")));
   return [
-    h("div", { class: "title" }, h("h1", {}, "Queues"), total), problem, sums.element,
+    h("div", { class: "title" }, h("h1", {}, "Queues"), total, sums.chips), problem, sums.element,
     h("section", { class: "card" }, h("div", { class: "toolbar" }, search, sort), content),
   ];
 }

@@ -1,17 +1,20 @@
 // The tabs and the search of a queue's page. The address holds both.
 
 import { cancel, finish, mayRun, purge, remove, runNow } from "./actions.js";
+import { runAgain } from "./add.js";
 import { h, patch } from "./dom.js";
 import { capital, integer } from "./format.js";
 import { letterPanel, letterSource } from "./letters.js";
 import { pagedList } from "./list.js";
 import { messageList, scheduleTable } from "./messages.js";
 import { byState, isJobQueue } from "./queues.js";
-import { address, badge, button, empty, name } from "./widgets.js";
+import { taskPanel } from "./tasks.js";
+import { actionButton, address, badge, button, choice, empty, name, setParams } from "./widgets.js";
+import { workerPanel } from "./workers.js";
 
 /** @import { Source } from "./list.js" */
 /** @import { QueueDetail, Store, Visit } from "./types.js" */
-/** @typedef {{ element: HTMLElement, update: (queue: QueueDetail) => void }} Panel */
+/** @typedef {{ element: HTMLElement, update: (queue: QueueDetail) => void, load?: () => unknown }} Panel */
 /** @typedef {Record<string, string>} Query */
 
 const labels = {
@@ -27,8 +30,10 @@ const parameters = {
   stored: [...common, "state"],
   schedules: common,
   history: [...common, "state", "within"],
-  dead: [...common, "error", "within", "reason", "detail"],
+  dead: [...common, "error", "within", "group"],
   found: common,
+  tasks: ["since"],
+  workers: /** @type {string[]} */ ([]),
 };
 
 /** @param {Store} store */
@@ -47,7 +52,7 @@ export function storedSource(queue, query) {
   return {
     route: isJobQueue(queue) ? "jobs" : "messages", query, noun, layout: schedules ? scheduleTable : messageList,
     store: (q) => q.store,
-    version: (q) => (query.state ? String(stateCounts(q)[query.state]) : version(q.store)),
+    version: (q) => (query.state ? String(stateCounts(q)[query.state] ?? q.delayed) : version(q.store)),
     nothing: schedules
       ? ["No schedules", "A job with the header Nats-Schedule repeats."]
       : [query.state ? `No ${query.state} jobs` : `No ${noun}s`],
@@ -59,14 +64,16 @@ export function storedSource(queue, query) {
     ],
     buttons: ({ store }, after) => [
       store.may_purge && store.messages > 0 && !Object.values(query).some(Boolean) &&
-        button("Purge all", () => after(purge(queue.account, store, noun)), { class: "danger" }),
+        actionButton("Purge all", () => after(purge(queue.account, store, noun)), { class: "danger" }),
     ],
   };
 }
 
-/** @type {(query: Query) => Source} */
-const recordSource = (query) => ({
-  route: "records", query, noun: "record", layout: messageList, operations: [], store: (q) => q.records ?? q.store,
+/** @type {(queue: QueueDetail, query: Query) => Source} */
+const recordSource = (queue, query) => ({
+  route: "records", query, noun: "record", layout: messageList, store: (q) => q.records ?? q.store,
+  // A job with a dead letter is redriven instead.
+  operations: [{ verb: "Run again", applies: (m) => !m.job?.dead_seq && !m.job?.payload_cut, run: (seqs) => runAgain(queue, seqs) }],
   version: (q) => q.records?.last_seq ?? "",
   nothing: [query.state ? `No ${query.state} jobs in the history` : "No job has ended yet"],
 });
@@ -78,7 +85,7 @@ const stateCounts = (queue) => ({ ...byState(queue), dead: queue.dead - (queue.l
  * @param {Visit} visit
  * @param {() => Promise<void>} refreshQueue
  */
-export function tabbedLists({ session, params }, refreshQueue) {
+export function tabbedLists({ session, params, signal }, refreshQueue) {
   const tabs = h("div", { class: "tabs" });
   const form = h("form", { class: "toolbar search", role: "search" });
   const chips = h("div", { class: "chips", role: "group", "aria-label": "State" });
@@ -87,22 +94,21 @@ export function tabbedLists({ session, params }, refreshQueue) {
   let queue;
   /** @type {Panel[] | undefined} */
   let panels;
+  /** Ends when the panels are replaced. */
+  let opened = new AbortController();
 
   /** @returns {keyof typeof parameters} */
   function currentTab() {
     const tab = params.get("tab");
     if (!isJobQueue(queue)) return "messages";
     if (params.get("job")) return "found";
+    if (tab === "tasks" || tab === "workers") return tab;
     return tab === "schedules" || tab === "history" || (tab === "dead" && queue.letters) ? tab : "stored";
   }
 
   /** @param {Query} change */
   function go(change) {
-    for (const [field, value] of Object.entries(change)) {
-      if (value) params.set(field, value);
-      else params.delete(field);
-    }
-    history.replaceState(null, "", `#/queue?${params}`);
+    setParams(params, change);
     panels = undefined;
     show(queue);
   }
@@ -120,7 +126,7 @@ export function tabbedLists({ session, params }, refreshQueue) {
           pattern: field === "from" && "[0-9]*",
         });
     };
-    const clear = () => go(Object.fromEntries([...fields, "reason", "detail"].map((field) => [field, ""])));
+    const clear = () => go(Object.fromEntries([...fields, "group"].map((field) => [field, ""])));
     patch(form, ...fields.map(control), h("button", { "data-key": "find" }, "Find"),
       fields.some((field) => params.get(field)) && button("Clear", clear, { class: "link" }));
     for (const field of fields) Reflect.set(form.elements.namedItem(field) ?? {}, "value", params.get(field) ?? "");
@@ -137,6 +143,11 @@ export function tabbedLists({ session, params }, refreshQueue) {
     const tab = currentTab();
     /** @type {Query} */
     const query = Object.fromEntries([...params].filter(([field]) => parameters[tab].includes(field)));
+    opened.abort();
+    opened = new AbortController();
+    const shown = AbortSignal.any([signal, opened.signal]);
+    if (tab === "tasks") return [taskPanel(queue, query.since ?? "1h", shown, go)];
+    if (tab === "workers") return [workerPanel(queue, shown)];
     const list = (/** @type {Source} */ source) => pagedList(queue, source, refreshQueue);
     /** @type {(title: string, panel: Panel) => Panel} */
     const titled = (title, { element, update }) =>
@@ -144,7 +155,7 @@ export function tabbedLists({ session, params }, refreshQueue) {
     if (tab === "found") {
       return [
         titled("In the queue", list(storedSource(queue, query))),
-        ...(queue.records ? [titled("In the history", list(recordSource(query)))] : []),
+        ...(queue.records ? [titled("In the history", list(recordSource(queue, query)))] : []),
         ...(queue.letters ? [titled("In the dead letters", list(letterSource(queue, query)))] : []),
       ];
     }
@@ -152,31 +163,31 @@ export function tabbedLists({ session, params }, refreshQueue) {
       const command = h("code", {}, "holdfast queue edit ", name(queue.stream), " --history");
       return [{ element: empty("This queue keeps no history", "To record how its jobs end:", command), update() {} }];
     }
-    if (tab === "history") return [list(recordSource(query))];
+    if (tab === "history") return [list(recordSource(queue, query))];
     if (tab === "dead") return [letterPanel(queue, query, refreshQueue, go)];
     return [list(storedSource(queue, tab === "schedules" ? { ...query, state: "schedule" } : query))];
   }
 
   /** @type {(text: string, pressed: boolean, change: Query, n?: number, alarming?: boolean) => HTMLElement} */
-  const choice = (text, pressed, change, n, alarming) =>
-    h("button", { type: "button", "data-key": text, "aria-pressed": String(pressed), onclick: () => go(change) },
-      text, n !== undefined && " ", n !== undefined && badge(integer(n), alarming && n > 0 ? "bad" : "plain"));
+  const counted = (text, pressed, change, n, alarming) =>
+    choice(text, pressed, () => go(change), n !== undefined && badge(integer(n), alarming && n > 0 ? "bad" : "plain"));
 
   function showChoices() {
     const [current, jobs] = [currentTab(), isJobQueue(queue)];
     /** @type {(tab: string, text: string, n?: number) => HTMLElement} */
-    const tab = (tab, text, n) => choice(text, tab === current, { tab, job: "", state: "", reason: "", detail: "" }, n, tab === "dead");
+    const tab = (tab, text, n) => counted(text, tab === current, { tab, job: "", state: "", group: "" }, n, tab === "dead");
     patch(tabs, jobs ? tab("stored", "Jobs", queue.messages) : tab("messages", "Messages", queue.messages),
+      jobs && tab("tasks", "Tasks"), jobs && tab("workers", "Workers"),
       jobs && tab("schedules", "Schedules"), jobs && tab("history", "History", queue.records?.messages),
       queue.letters && tab("dead", "Dead letters", queue.letters.messages));
     const counts = current === "stored" ? stateCounts(queue) : {};
     const states = current === "stored"
-      ? ["ready", "running", "delayed", "blocked", ...(queue.records ? ["waiting"] : []), ...(counts.dead > 0 ? ["dead"] : [])]
+      ? ["ready", "running", "retrying", "delayed", "blocked", ...(queue.records ? ["waiting"] : []), ...(counts.dead > 0 ? ["dead"] : [])]
       : current === "history" && queue.records ? ["done", "dead", "cancelled"] : [];
     chips.hidden = states.length === 0 || Boolean(session.locked);
     // The counts are those of the whole queue, and would mislead beside a search.
     const whole = !common.some((field) => params.get(field));
-    patch(chips, ...["", ...states].map((state) => choice(capital(state || "all"),
+    patch(chips, ...["", ...states].map((state) => counted(capital(state || "all"),
       state === (params.get("state") ?? ""), { state }, whole ? counts[state] : undefined, state === "dead")));
   }
 
@@ -185,7 +196,7 @@ export function tabbedLists({ session, params }, refreshQueue) {
     const linkedTo = !queue && ["tab", ...parameters.stored].some((field) => params.has(field));
     queue = latest;
     showChoices();
-    form.hidden = Boolean(session.locked);
+    form.hidden = Boolean(session.locked) || ["tasks", "workers"].includes(currentTab());
     if (session.locked) {
       patch(content, empty("Messages are locked", "This node has no admin token."));
     } else if (panels) {
@@ -198,5 +209,11 @@ export function tabbedLists({ session, params }, refreshQueue) {
     if (linkedTo) element.scrollIntoView();
   }
   const element = h("div", { class: "lists" }, h("section", { class: "card", "aria-label": "Messages" }, tabs, form, chips, content));
-  return { element, show };
+  /** @param {Promise<unknown>} action */
+  async function after(action) {
+    await action;
+    await refreshQueue();
+    for (const panel of panels ?? []) panel.load?.();
+  }
+  return { element, show, after };
 }

@@ -1,6 +1,6 @@
 // The responses of the API. The Go types of the same names describe the fields.
 
-/** @typedef {{ node: string, version: string, locked?: string }} Session */
+/** @typedef {{ node: string, version: string, locked?: string, read_only?: boolean }} Session */
 
 /**
  * @typedef {{ id: string, reachable: boolean, stopping: boolean, voter: boolean, clients: string, version: string,
@@ -25,15 +25,30 @@
  *   dependent: number, delayed: number, running: number, dead: number, published: number, delivered: number }} Counts
  * @typedef {{ time: number, scope: number, messages: number, age: number, ready_age: number, dead: number, published: number,
  *   delivered: number }} Point a sample
- * @typedef {Target & Counts & { kind: string, consumers: number, paused: number, warnings?: string[],
- *   history?: Point[] }} Row
+ * @typedef {Target & Counts & { kind: string, consumers: number, paused: number, no_worker: boolean, done: number,
+ *   failed: number, rejected: number, warnings?: string[], history?: Point[] }} Row
  * @typedef {Paging & { now: string, queues: Row[], sum: Counts, history?: Point[], missing: number,
  *   job_queues: number, problem?: string }} QueueList
- * @typedef {{ stream: string, messages: number, bytes: number, last_seq: string, may_delete: boolean, may_purge: boolean }} Store
+ * @typedef {{ stream: string, messages: number, bytes: number, first_seq: string, last_seq: string,
+ *   may_delete: boolean, may_purge: boolean }} Store
  * @typedef {Counts & { name: string, filters?: string[], counting: boolean, redelivered: number, pulls: number,
- *   paused_for: number, dead_waiting_for?: string }} Consumer
+ *   no_worker: boolean, paused_for: number, dead_waiting_for?: string }} Consumer
  * @typedef {Row & Paging & { now: string, subjects: string[] | null, leader: string, store: Store, letters?: Store,
- *   records?: Store, page: Consumer[] }} QueueDetail
+ *   records?: Store, page: Consumer[], last_rejection?: Rejection }} QueueDetail
+ */
+
+/**
+ * @typedef {{ time: string, subject: string, error: string }} Rejection
+ * @typedef {{ count: number, p50: number, p95: number, p99: number }} Percentiles in nanoseconds
+ * @typedef {{ task?: string, enqueued: number, done: number, failed: number, dead: number, cancelled: number,
+ *   wait?: Percentiles, run?: Percentiles, earlier_run?: Percentiles, slower?: boolean }} TaskStats
+ * @typedef {{ total: TaskStats, tasks: TaskStats[] | null, rejected: number, last_rejection?: Rejection }} Stats
+ * @typedef {{ time: number, messages: number, enqueued: number, done: number, failed: number, dead: number,
+ *   rejected: number, wait: number, run: number }} Slot
+ * @typedef {{ slots: Slot[], step: number, omitted: number }} Series
+ * @typedef {{ seq: string, task?: string, started: string, attempts: number }} Lease
+ * @typedef {{ name: string, consumer: string, free: number, running: number, jobs: Lease[] }} Worker
+ * @typedef {{ workers: Worker[], omitted: number }} WorkerList
  */
 
 /**
@@ -49,7 +64,7 @@
  *   time_zone?: string, target?: string, last_fired?: string, batches?: string[], after?: string[], steps?: string[],
  *   waiting_for?: string[], on_failure?: string, forever?: boolean, result_truncated?: boolean, backoff?: string,
  *   waiting_for_signal?: string, sleeping?: boolean, saved?: Saved[], checkpoint_truncated?: boolean,
- *   redriven_from?: string[] }} Job
+ *   redriven_from?: string[], payload_cut?: boolean }} Job
  * @typedef {{ kind: "step" | "signal" | "checkpoint", name?: string, status?: string, open?: boolean, value?: Content }} Saved
  * @typedef {{ batch: string, tenant?: string, pending: number, done: number, failed: number, waiters: number, closed: boolean,
  *   cancelled?: boolean, created: string, ended?: string }} Batch
@@ -58,9 +73,9 @@
  * @typedef {{ batches: Batch[], jobs: FlowJob[], partial: boolean, more_dead: boolean }} Workflow
  * @typedef {Content & { seq: string, subject: string, time: string, headers: [string, string][], more_headers: number,
  *   schedule: boolean, dead?: Death, job?: Job }} Preview
- * @typedef {{ messages: Preview[], next?: string, partial?: boolean }} MessagePage
- * @typedef {{ reason: string, detail: string, seqs: string[] }} ReasonGroup
- * @typedef {{ seqs: string[], partial: boolean, groups: ReasonGroup[] }} ReasonList
+ * @typedef {{ messages: Preview[], next?: string, partial?: boolean, indexed?: boolean }} MessagePage
+ * @typedef {{ id: string, reason: string, detail: string, seqs: string[] }} ReasonGroup
+ * @typedef {{ seqs: string[], next?: string, groups: ReasonGroup[] }} ReasonList
  * @typedef {"redrive" | "cancel" | "cancel-job" | "cancel-batch" | "run" | "finish" | "purge" | "pause" | "resume"} Verb
  * @typedef {Target & { seq?: string, seqs?: string[], filter?: string, consumer?: string, seconds?: number, batch?: string,
  *   tenant?: string, result?: string }} Action
@@ -71,7 +86,7 @@
 /**
  * @typedef {{ session: Session, cluster: Cluster, queues: QueueList, queue: QueueDetail, messages: MessagePage,
  *   job: Preview | null, jobs: MessagePage, records: MessagePage, letters: MessagePage, reasons: ReasonList,
- *   workflow: Workflow }} Responses
+ *   workflow: Workflow, series: Series, tasks: Stats, workers: WorkerList }} Responses
  */
 
 /**

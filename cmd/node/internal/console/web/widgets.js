@@ -1,5 +1,6 @@
 // Small elements that several views share.
 
+import { access } from "./api.js";
 import { h } from "./dom.js";
 import { duration, integer } from "./format.js";
 
@@ -60,6 +61,36 @@ export const button = (text, onclick, attributes) =>
   h("button", { type: "button", onclick, "aria-disabled": !onclick && "true", ...attributes }, text);
 
 /**
+ * A button that changes something, and so is disabled with the read-only token.
+ * @type {typeof button}
+ */
+export const actionButton = (text, onclick, attributes) =>
+  access.readOnly ? button(text, false, { ...attributes, title: "This token is read-only" }) : button(text, onclick, attributes);
+
+/**
+ * One of several tabs or chips.
+ * @param {string} text
+ * @param {boolean} pressed
+ * @param {() => unknown} onclick
+ * @param {Child} [extra]
+ */
+export const choice = (text, pressed, onclick, extra) =>
+  h("button", { type: "button", "data-key": text, "aria-pressed": String(pressed), onclick }, text, extra && " ", extra);
+
+/**
+ * Changes the parameters in the address of the current view, without opening it again.
+ * @param {URLSearchParams} params
+ * @param {Record<string, string>} change an empty value removes its parameter
+ */
+export function setParams(params, change) {
+  for (const [field, value] of Object.entries(change)) {
+    if (value) params.set(field, value);
+    else params.delete(field);
+  }
+  history.replaceState(null, "", `${location.hash.split("?")[0] || "#/"}?${params}`);
+}
+
+/**
  * A count that fades at zero.
  * @param {number} n
  * @param {Tone} [tone]
@@ -87,9 +118,9 @@ export function table(label, columns, rows) {
  * @param {(() => unknown) | false} previous
  * @param {(() => unknown) | false} next
  */
-export const steps = (text, previous, next, onward = "Next") =>
+export const steps = (text, previous, next) =>
   (previous || next) &&
-  h("div", { class: "pager", "data-key": "pager" }, h("span", {}, text), button("Previous", previous), button(onward, next));
+  h("div", { class: "pager", "data-key": "pager" }, h("span", {}, text), button("Previous", previous), button("Next", next));
 
 /**
  * @param {Paging} page
