@@ -19,6 +19,7 @@ func (c *serveCmd) checkConfig(env *shell.Env, cfg node.Config) error {
 	}
 	for _, path := range []*string{
 		&cfg.NATSConfig, &cfg.NATSCreds, &cfg.ClusterSecretFile, &cfg.AdminTokenFile, &cfg.AdminTLSCert, &cfg.AdminTLSKey,
+		&cfg.AdminReadOnlyTokenFile,
 	} {
 		*path = shell.Absolute(*path)
 	}

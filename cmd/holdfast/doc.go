@@ -73,7 +73,7 @@
 //
 // The first SIGTERM or SIGINT stops a node gracefully: its vote and leaderships move, every publish is answered.
 // The second one ends the process at once; if the node is waiting for its copies to be replaced, it ends only that wait.
-// SIGHUP reloads the cluster secret, the admin token and --nats-config.
+// SIGHUP reloads the cluster secret, the admin tokens and --nats-config.
 //
 //	0    done, or stopped in order
 //	1    failed

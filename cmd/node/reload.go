@@ -2,7 +2,7 @@ package node
 
 import "errors"
 
-// Reload reads the cluster secret file, the admin token and certificate, and the NATS configuration file again. Each is
+// Reload reads the cluster secret file, the admin tokens and certificate, and the NATS configuration file again. Each is
 // applied on its own: an invalid one keeps its previous settings and is named in the error.
 func (n *Node) Reload() error {
 	n.reloading.Lock()

@@ -12,9 +12,9 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 )
 
-// authorize requires the token if there is one, and a loopback Host header otherwise. A probe without credentials
-// gets the status of /healthz or /readyz, without the reasons.
-func (s *Server) authorize(next http.Handler) http.Handler {
+// authorize requires a token if there is one, and a loopback Host header otherwise. Requests with the read-only token go
+// to readOnly. A probe without credentials gets the status of /healthz or /readyz, without the reasons.
+func (s *Server) authorize(next, readOnly http.Handler) http.Handler {
 	probes := http.NewServeMux()
 	probes.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
 		replyHealth(w, Health{OK: s.node.Status.Health().OK})
@@ -24,7 +24,7 @@ func (s *Server) authorize(next http.Handler) http.Handler {
 	})
 	probes.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { replyUnauthorized(w) })
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		want, header := s.credentials.token.Load(), r.Header.Get("Authorization")
+		want, header := s.credentials.tokens.Load(), r.Header.Get("Authorization")
 		switch {
 		case want == nil && !isLocalHostHeader(r.Host) && isNATSMonitoring(r):
 			http.Error(w, "the Host header must be localhost or a loopback address", http.StatusForbidden)
@@ -33,8 +33,10 @@ func (s *Server) authorize(next http.Handler) http.Handler {
 			reply(w, http.StatusForbidden, Problem{
 				Error: "without " + config.TokenFlag + ", the Host header must be localhost or a loopback address",
 			})
-		case want == nil, bearsToken(header, want), isOpenMonitoring(s.cfg, r):
+		case want == nil, bearsToken(header, &want.admin), isOpenMonitoring(s.cfg, r):
 			next.ServeHTTP(w, r)
+		case bearsToken(header, &want.readOnly):
+			readOnly.ServeHTTP(w, r)
 		case isNATSMonitoring(r):
 			w.Header().Set("WWW-Authenticate", "Bearer")
 			http.Error(w, "send the admin token, or start the node with --monitoring-auth none", http.StatusUnauthorized)
@@ -51,7 +53,7 @@ func replyUnauthorized(w http.ResponseWriter) {
 	reply(w, http.StatusUnauthorized, Problem{Error: "the request has no valid token (Authorization: Bearer …)"})
 }
 
-func bearsToken(header string, want *[sha256.Size]byte) bool {
+func bearsToken(header string, want *digest) bool {
 	scheme, token, _ := strings.Cut(header, " ")
 	got := sha256.Sum256([]byte(strings.TrimSpace(token)))
 	return strings.EqualFold(scheme, "Bearer") && subtle.ConstantTimeCompare(want[:], got[:]) == 1
@@ -67,7 +69,7 @@ func isLocalHostHeader(header string) bool {
 // mayUseData returns an error if the admin listener must not expose payloads or change queues. Where NATS clients
 // authenticate, a listener without a token would let every local user bypass that.
 func (s *Server) mayUseData() error {
-	if s.credentials.token.Load() != nil || !s.node.Frontend.Hub.AuthenticatesClients() {
+	if s.credentials.tokens.Load() != nil || !s.node.Frontend.Hub.AuthenticatesClients() {
 		return nil
 	}
 	return errors.New("NATS clients of this node must authenticate, so this request needs an admin token; " +

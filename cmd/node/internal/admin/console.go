@@ -18,7 +18,7 @@ import (
 // withConsolePage serves the console's page without the token, which the page asks for. next authorizes all else.
 func (s *Server) withConsolePage(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if console.IsPage(r) && (s.credentials.token.Load() != nil || isLocalHostHeader(r.Host)) {
+		if console.IsPage(r) && (s.credentials.tokens.Load() != nil || isLocalHostHeader(r.Host)) {
 			console.ServePage(w, r)
 			return
 		}

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/tls"
 	"errors"
@@ -11,41 +12,60 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 )
 
-// Credentials are the token and the certificate of the admin listener.
+// Credentials are the tokens and the certificate of the admin listener.
 type Credentials struct {
 	cfg         *config.Settings
-	token       atomic.Pointer[[sha256.Size]byte] // digest of the admin token; nil without one
-	certificate atomic.Pointer[tls.Certificate]   // nil without TLS
+	tokens      atomic.Pointer[tokens]          // nil without an admin token
+	certificate atomic.Pointer[tls.Certificate] // nil without TLS
 }
+
+// digest is the SHA-256 of a token. No token has the zero value.
+type digest = [sha256.Size]byte
+
+// tokens are replaced together, so that they always differ.
+type tokens struct{ admin, readOnly digest }
 
 // LoadCredentials reads the files that the settings name.
 func LoadCredentials(cfg *config.Settings) (*Credentials, error) {
 	c := &Credentials{cfg: cfg}
-	return c, errors.Join(c.loadToken(), c.loadCertificate())
+	return c, c.Reload()
 }
 
 // Reload reads the files again. An invalid one keeps its previous content in effect.
-func (c *Credentials) Reload() error { return errors.Join(c.reloadToken(), c.loadCertificate()) }
+func (c *Credentials) Reload() error { return errors.Join(c.loadTokens(), c.loadCertificate()) }
 
-// loadToken reads the admin token, if one is configured, and keeps its digest.
-func (c *Credentials) loadToken() error {
-	if c.cfg.AdminListen == "" || c.cfg.AdminTokenFile == "" {
+// loadTokens reads the tokens that are configured, and keeps their digests.
+func (c *Credentials) loadTokens() error {
+	switch {
+	case c.cfg.AdminListen == "" || c.cfg.AdminTokenFile == "" && c.cfg.AdminReadOnlyTokenFile == "":
+		return nil
+	case c.cfg.AdminTokenFile == "":
+		return config.NewError(config.ReadOnlyTokenFlag,
+			"is set without "+config.TokenFlag+", so requests without a token could change everything", "give both")
+	}
+	next := *cmp.Or(c.tokens.Load(), &tokens{})
+	err := errors.Join(c.readToken(config.TokenFlag, c.cfg.AdminTokenFile, &next.admin),
+		c.readToken(config.ReadOnlyTokenFlag, c.cfg.AdminReadOnlyTokenFile, &next.readOnly))
+	if next.readOnly == next.admin && next.admin != (digest{}) {
+		return errors.Join(err, config.NewError(config.ReadOnlyTokenFlag, "has the same token as "+config.TokenFlag,
+			"give each file its own token, such as the output of `holdfast secret new`"))
+	}
+	c.tokens.Store(&next)
+	return err
+}
+
+// readToken replaces sum with the digest of the token in a file. It reads a pipe only once.
+func (c *Credentials) readToken(flag, path string, sum *digest) error {
+	if path == "" || *sum != (digest{}) && config.IsPipe(path) {
 		return nil
 	}
-	token, err := config.ReadAdminToken(c.cfg.AdminTokenFile)
+	token, err := config.ReadToken(flag, path)
 	if err != nil {
 		return err
 	}
-	c.cfg.WarnIfReadable(c.cfg.AdminTokenFile)
-	c.token.Store(new(sha256.Sum256([]byte(token))))
+	c.cfg.WarnIfReadable(path)
+	*sum = sha256.Sum256([]byte(token))
 	return nil
-}
-
-func (c *Credentials) reloadToken() error {
-	if config.IsPipe(c.cfg.AdminTokenFile) {
-		return nil
-	}
-	return c.loadToken()
 }
 
 const (

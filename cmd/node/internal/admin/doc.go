@@ -29,4 +29,7 @@
 // Replies are JSON, and errors a Problem. Off loopback AdminTokenFile is required. With that file every request needs
 // its bearer token, except that /healthz and /readyz give their status without it. Without the file the Host header
 // must be loopback. A request that a browser sends for another site is rejected.
+//
+// The token in AdminReadOnlyTokenFile reaches the GET routes except /hash and /debug/pprof/, and gets 403 elsewhere. A new
+// route is closed to it unless it is added with router.handleRead.
 package admin

@@ -12,11 +12,11 @@ import (
 )
 
 // handleMonitoring adds the routes for monitoring systems and profilers.
-func (s *Server) handleMonitoring(mux *http.ServeMux) {
+func (s *Server) handleMonitoring(routes *router) {
 	limit := max(cmp.Or(s.cfg.MetricsLimit, config.DefaultMetricsLimit), 0)
-	mux.Handle("GET /metrics", monitor.MetricsHandler(s.node.Metrics, s.node.Frontend.Reports, limit))
-	mux.Handle("GET /jsz", monitor.JszHandler(s.node.Frontend.Reports, s.describeServer))
-	mux.HandleFunc("GET /varz", func(w http.ResponseWriter, _ *http.Request) {
+	routes.handleRead("/metrics", monitor.MetricsHandler(s.node.Metrics, s.node.Frontend.Reports, limit).ServeHTTP)
+	routes.handleRead("/jsz", monitor.JszHandler(s.node.Frontend.Reports, s.describeServer).ServeHTTP)
+	routes.handleRead("/varz", func(w http.ResponseWriter, _ *http.Request) {
 		body, err := s.node.Frontend.Hub.Varz()
 		if err != nil {
 			http.Error(w, "cannot describe the NATS server: "+err.Error(), http.StatusServiceUnavailable)
@@ -25,10 +25,11 @@ func (s *Server) handleMonitoring(mux *http.ServeMux) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write(body) // the client has gone
 	})
-	// There is no /debug/pprof/cmdline, because flags may hold credentials.
-	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
-	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
-	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
+	// There is no /debug/pprof/cmdline, because flags may hold credentials. Profiles slow the node, and some force a
+	// garbage collection, so they need the admin token.
+	routes.handle("GET /debug/pprof/", pprof.Index)
+	routes.handle("GET /debug/pprof/profile", pprof.Profile)
+	routes.handle("GET /debug/pprof/trace", pprof.Trace)
 }
 
 // describeServer returns what /jsz shows besides the streams.

@@ -18,12 +18,12 @@ import (
 // moveRoutes serves the routes of stream moves.
 type moveRoutes struct{ view *cluster.View }
 
-func (m moveRoutes) register(mux *http.ServeMux) {
-	mux.HandleFunc("GET /moves", func(w http.ResponseWriter, r *http.Request) {
+func (m moveRoutes) register(routes *router) {
+	routes.handleRead("/moves", func(w http.ResponseWriter, r *http.Request) {
 		reply(w, http.StatusOK, m.view.Moves(r.Context()))
 	})
-	mux.HandleFunc("POST /move", m.onStart)
-	mux.HandleFunc("GET /move", m.onStatus)
+	routes.handle("POST /move", m.onStart)
+	routes.handleRead("/move", m.onStatus)
 }
 
 // onStart begins one move, and replies with its row, or with null if nothing is left to move. Of named streams it takes

@@ -108,36 +108,41 @@ func (s *Server) Close() error {
 }
 
 func (s *Server) handler() http.Handler {
-	mux := http.NewServeMux()
+	routes := s.routes()
+	// A page in a browser on this machine must not be able to remove nodes.
+	sameOrigin := http.NewCrossOriginProtection().Handler
+	return s.withConsolePage(s.authorize(sameOrigin(routes.mux), sameOrigin(http.HandlerFunc(routes.serveReadOnly))))
+}
+
+func (s *Server) routes() *router {
+	routes := newRouter()
 	get := func(path string, f func() any) {
-		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) {
-			reply(w, http.StatusOK, f())
-		})
+		routes.handleRead(path, func(w http.ResponseWriter, _ *http.Request) { reply(w, http.StatusOK, f()) })
 	}
 	get("/raft", func() any { return s.node.View.RaftStatus() })
 	get("/members", func() any { return s.node.View.MemberStatus() })
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { replyHealth(w, s.node.Status.Health()) })
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+	routes.handleRead("/healthz", func(w http.ResponseWriter, _ *http.Request) { replyHealth(w, s.node.Status.Health()) })
+	routes.handleRead("/readyz", func(w http.ResponseWriter, _ *http.Request) {
 		why := s.node.Status.Readiness()
 		replyHealth(w, Health{OK: len(why) == 0, Reasons: why})
 	})
-	s.handleMonitoring(mux)
-	mux.HandleFunc("GET /availability", func(w http.ResponseWriter, r *http.Request) {
+	s.handleMonitoring(routes)
+	routes.handleRead("/availability", func(w http.ResponseWriter, r *http.Request) {
 		reply(w, http.StatusOK, s.node.Surveyor.Availability(r.Context()))
 	})
-	mux.HandleFunc("GET /ok-to-stop", s.onOKToStop)
-	mux.HandleFunc("GET /hash", s.onHash)
-	mux.HandleFunc("POST /backup", s.backupHandler())
-	mux.HandleFunc("POST /transfer", s.onTransfer)
-	moveRoutes{s.node.View}.register(mux)
-	mux.HandleFunc("POST /remove", s.onRemove)
-	mux.HandleFunc("POST /recover", s.groupAction(s.recoverGroup))
-	mux.HandleFunc("POST /drop-group", s.groupAction(s.dropGroup))
-	mux.HandleFunc("POST /accept-clock", s.onAcceptClock)
-	mux.HandleFunc("POST /leave", s.onLeave)
+	routes.handleRead("/ok-to-stop", s.onOKToStop)
+	routes.handle("GET /hash", s.onHash) // it reads the whole disk
+	routes.handle("POST /backup", s.backupHandler())
+	routes.handle("POST /transfer", s.onTransfer)
+	moveRoutes{s.node.View}.register(routes)
+	routes.handle("POST /remove", s.onRemove)
+	routes.handle("POST /recover", s.groupAction(s.recoverGroup))
+	routes.handle("POST /drop-group", s.groupAction(s.dropGroup))
+	routes.handle("POST /accept-clock", s.onAcceptClock)
+	routes.handle("POST /leave", s.onLeave)
 	consoleAPI := console.NewAPI(consoleBackend{s}, s.log.Named("console"))
 	s.tasks.Go(consoleAPI.RecordHistory)
-	mux.Handle(console.APIPrefix, consoleAPI)
-	// A page in a browser on this machine must not be able to remove nodes.
-	return s.withConsolePage(s.authorize(http.NewCrossOriginProtection().Handler(mux)))
+	routes.handleRead(console.APIPrefix, consoleAPI.ServeHTTP)
+	routes.handle(console.APIPrefix, consoleAPI.ServeHTTP)
+	return routes
 }

@@ -94,6 +94,8 @@ type Config struct {
 	AdminListen string `name:"admin-listen" env:"HOLDFAST_ADMIN_LISTEN" default:"127.0.0.1:8222" help:"Address for health checks, metrics and admin commands. Does not follow --bind." group:"Admin"`
 	// AdminTokenFile holds the token that requests to AdminListen must send. It is required unless that is on loopback.
 	AdminTokenFile string `name:"admin-token-file" env:"HOLDFAST_ADMIN_TOKEN_FILE" placeholder:"FILE" help:"File with the bearer token for admin requests. Required unless --admin-listen is loopback." group:"Admin"`
+	// AdminReadOnlyTokenFile holds a second token, whose requests change nothing. It needs AdminTokenFile.
+	AdminReadOnlyTokenFile string `name:"admin-read-only-token-file" env:"HOLDFAST_ADMIN_READ_ONLY_TOKEN_FILE" placeholder:"FILE" help:"File with a second bearer token, which can read status, metrics and jobs, but change nothing. Needs --admin-token-file." group:"Admin"`
 	// AdminTLSCert and AdminTLSKey, given together, make AdminListen serve HTTPS only.
 	AdminTLSCert string `name:"admin-tls-cert" env:"HOLDFAST_ADMIN_TLS_CERT" placeholder:"FILE" help:"PEM certificate chain with which the admin listener serves HTTPS." group:"Admin"`
 	AdminTLSKey  string `name:"admin-tls-key" env:"HOLDFAST_ADMIN_TLS_KEY" placeholder:"FILE" help:"PEM private key for --admin-tls-cert." group:"Admin"`

@@ -15,9 +15,10 @@ import (
 
 // Names of the settings that hold credentials.
 const (
-	SecretFlag     = "--cluster-secret-file"
-	TokenFlag      = "--admin-token-file" //nolint:gosec // the name of a flag
-	secretVariable = "HOLDFAST_CLUSTER_SECRET"
+	SecretFlag        = "--cluster-secret-file"
+	TokenFlag         = "--admin-token-file"           //nolint:gosec // the name of a flag
+	ReadOnlyTokenFlag = "--admin-read-only-token-file" //nolint:gosec // the name of a flag
+	secretVariable    = "HOLDFAST_CLUSTER_SECRET"
 )
 
 // MinAdminToken is the shortest token that AdminTokenFile may hold, in bytes.
@@ -54,11 +55,14 @@ func ReadSecrets(c *Config) ([]string, error) {
 }
 
 // ReadAdminToken returns the token in an admin token file, or "" if path is empty.
-func ReadAdminToken(path string) (string, error) {
+func ReadAdminToken(path string) (string, error) { return ReadToken(TokenFlag, path) }
+
+// ReadToken returns the token in the file that flag names, or "" if path is empty.
+func ReadToken(flag, path string) (string, error) {
 	if path == "" {
 		return "", nil
 	}
-	text, err := readCredentialFile(TokenFlag, path)
+	text, err := readCredentialFile(flag, path)
 	if err != nil {
 		return "", err
 	}
@@ -76,7 +80,7 @@ func ReadAdminToken(path string) (string, error) {
 		return token, nil
 	}
 	remedy := fmt.Sprintf("put one line of %d to %d printable characters into the file", MinAdminToken, MaxAdminToken)
-	return "", NewError(TokenFlag, path+" "+problem, remedy)
+	return "", NewError(flag, path+" "+problem, remedy)
 }
 
 // readCredentialFile reads the file that flag names.
