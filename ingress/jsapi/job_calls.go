@@ -87,8 +87,8 @@ const (
 // JobListResponse answers JOB.LIST.
 type JobListResponse struct {
 	Response
-	// Jobs are sorted by sequence, except in JobViewNext. They have no Checkpoint or Signals, and Data only on request. Their
-	// errors are cut to MaxJobErrorText.
+	// Jobs are sorted by sequence, except in JobViewNext. They have no Checkpoint or Signals, and Data only on request.
+	// Their errors are cut to MaxJobErrorText.
 	Jobs []JobInfo `json:"jobs"`
 	// Next is the From of the next page, or 0 after the last. A page may be short or empty although more jobs follow.
 	Next uint64 `json:"next,omitempty"`

@@ -56,7 +56,7 @@ func lookupRows() []timingRow {
 		{"the same, for a mistyped ID", func(r *jobsRun, ctx context.Context, q *queue) (string, error) {
 			return medianTime(r.jobCommand(ctx, q, `has the ID "mistyped"`, "info", "mistyped"))
 		}},
-		{"the console's search for the oldest record by ID", func(_ *jobsRun, ctx context.Context, q *queue) (string, error) {
+		{"the oldest record by ID in the console", func(_ *jobsRun, ctx context.Context, q *queue) (string, error) {
 			return medianTime(q.consoleRequest(ctx, `"ended-0"`, "records", "stream="+jobStream+"&job=ended-0"))
 		}},
 		{"`job ls --batch B --state dead`", func(r *jobsRun, ctx context.Context, q *queue) (string, error) {

@@ -58,7 +58,8 @@ func TestNextViewListsJobsInTheOrderOfDelivery(t *testing.T) {
 		pass(5 * time.Second)
 		page, listed := n.view(jsapi.JobListRequest{View: jsapi.JobViewNext, Limit: jsapi.MaxJobListLimit})
 		short, first := n.view(jsapi.JobListRequest{View: jsapi.JobViewNext, Limit: 40})
-		if len(listed) != 193 || page.Next != 0 || page.Partial || !slices.Equal(first, listed[:40]) || short.Next != listed[40] {
+		if len(listed) != 193 || page.Next != 0 || page.Partial ||
+			!slices.Equal(first, listed[:40]) || short.Next != listed[40] {
 			t.Fatalf("listed %v, then %d; with a limit %v, then %d", listed, page.Next, first, short.Next)
 		}
 		for _, seq := range listed {
@@ -87,7 +88,8 @@ func TestCountsAndRetryingViews(t *testing.T) {
 		n.PublishJob("s.a", jsapi.HdrJobKey, "k")
 		n.PublishJob("s.a", jsapi.HdrJobDelay, "1h")
 		want := map[jsapi.JobState]uint64{"delayed": 3, "running": 1, "waiting": 1, "ready": 1, "blocked": 1}
-		if page, _ := n.view(jsapi.JobListRequest{View: jsapi.JobViewCounts}); page.Partial || !maps.Equal(page.Counts, want) {
+		page, _ := n.view(jsapi.JobListRequest{View: jsapi.JobViewCounts})
+		if page.Partial || !maps.Equal(page.Counts, want) {
 			t.Errorf("counted %+v, want %v", page, want)
 		}
 		n.wantListed(jsapi.JobListRequest{View: jsapi.JobViewRetrying}, 1, 1)
@@ -99,7 +101,9 @@ func TestCountsAndRetryingViews(t *testing.T) {
 				t.Errorf("the view %s is complete without a consumer", view)
 			}
 		}
-		for _, body := range []string{`{"view":"x"}`, `{"view":"id"}`, `{"view":"next","key":"k"}`, `{"view":"counts","from":1}`} {
+		for _, body := range []string{
+			`{"view":"x"}`, `{"view":"id"}`, `{"view":"next","key":"k"}`, `{"view":"counts","from":1}`,
+		} {
 			n.WantError(n.sendJobCall("LIST", body), jsapi.CodeBadRequest, "view")
 		}
 	})

@@ -141,7 +141,9 @@ func (q *queue) scanForID(ctx context.Context, id, tenant string) (found []jsapi
 		_, err = q.scanLetters(ctx, "", collect)
 	}
 	if err == nil && len(found) == 0 { // the newest record will do, since reading all of them is slow
-		_, err = q.scanHistory(ctx, "", func(job *jsapi.JobInfo) bool { return collect(job) && (q.exact || len(found) == 0) })
+		_, err = q.scanHistory(ctx, "", func(job *jsapi.JobInfo) bool {
+			return collect(job) && (q.exact || len(found) == 0)
+		})
 	}
 	return found, err
 }

@@ -90,10 +90,15 @@ func (r reference) latestKey(was uint64) []byte {
 
 // recordOf returns the planned record of a job, or nil.
 func recordOf(s *plan.Stream, queue record.StreamID, seq uint64) *record.Message {
+	return s.Planned(findRecord(s, queue, seq))
+}
+
+// findRecord is index.find for a history stream.
+func findRecord(s *plan.Stream, queue record.StreamID, seq uint64) uint64 {
 	if x, ok := s.Indexer().(*index); ok {
-		return s.Planned(x.find(reference{queue: queue, seq: seq}))
+		return x.find(reference{queue: queue, seq: seq})
 	}
-	return nil
+	return 0
 }
 
 // Index makes a history stream keep the rows that find its records. It must precede any change of the stream.

@@ -245,15 +245,26 @@ func (q *Queue) drop(cause string) bool {
 }
 
 // Record returns the planned record of a job, or nil.
-func (q *Queue) Record(seq uint64) *jsapi.JobInfo { return q.RecordIf(seq, "") }
+func (q *Queue) Record(seq uint64) *jsapi.JobInfo {
+	_, s := q.target()
+	if s == nil {
+		return nil
+	}
+	return decodeRecord(recordOf(s, q.st.Row.ID, seq))
+}
 
-// RecordIf is Record for a job that ended in a state, or in any if that is empty. It decodes no other record.
+// RecordIf is Record for a list of the jobs that ended in a state, or in any if that is empty. It decodes no other record.
+// It reads ahead, because neighbouring jobs mostly have neighbouring records, and a single read expands a whole pack.
 func (q *Queue) RecordIf(seq uint64, state jsapi.JobState) *jsapi.JobInfo {
 	_, s := q.target()
 	if s == nil {
 		return nil
 	}
-	if m := recordOf(s, q.st.Row.ID, seq); m != nil && strings.HasPrefix(m.Subject, string(state)) {
+	at := findRecord(s, q.st.Row.ID, seq)
+	if at >= s.State().FirstSeq {
+		s.Search(at, nil, jsapi.MaxJobListLimit)
+	}
+	if m := s.Planned(at); m != nil && strings.HasPrefix(m.Subject, string(state)) {
 		return decodeRecord(m)
 	}
 	return nil

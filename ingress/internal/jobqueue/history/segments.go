@@ -33,6 +33,11 @@ type segments struct {
 	open   uint64 // it has no bucket rows
 	runs   []run  // of the open segment, joined where possible
 
+	// records has the latest record of each job of the bucket that was last searched, because a list asks for neighbouring
+	// jobs. It is nil if a segment has been dropped since.
+	records  *[bucketSize]uint64
+	searched bucket
+
 	// Of the forming envelope.
 	unwritten []run
 	thinned   []uint64 // the segments of which it removes records
@@ -133,6 +138,9 @@ func (x *segments) add(queue record.StreamID, job, at uint64) {
 		x.save()
 	}
 	x.runs, x.unwritten = extend(x.runs, queue, job, at), extend(x.unwritten, queue, job, at)
+	if x.records != nil && x.searched == (bucket{queue, job / bucketSize}) {
+		x.records[job%bucketSize] = at
+	}
 }
 
 func (x *segments) writeRuns() {
@@ -171,27 +179,35 @@ func invert(runs []run, f func(b bucket, value []byte)) {
 }
 
 // find returns the sequence of the latest packed record of a job, or 0.
-func (x *segments) find(queue record.StreamID, job uint64) (found uint64) {
-	x.load()
+func (x *segments) find(queue record.StreamID, job uint64) uint64 {
+	if x.load(); !x.used {
+		return 0
+	}
+	if b := (bucket{queue, job / bucketSize}); x.records == nil || x.searched != b {
+		x.search(b)
+	}
+	return x.records[job%bucketSize]
+}
+
+// search fills records from the rows of a bucket and the runs of the open segment.
+func (x *segments) search(b bucket) {
+	if x.searched = b; x.records == nil {
+		x.records = new([bucketSize]uint64)
+	}
+	clear(x.records[:])
+	x.scan(b.key(x.oldest), b.key(math.MaxUint64), func(key, value []byte) {
+		first := binary.BigEndian.Uint64(key[len(key)-8:]) * segmentSize
+		for ; len(value) >= 4; value = value[4:] {
+			x.records[binary.BigEndian.Uint16(value)%bucketSize] = first + uint64(binary.BigEndian.Uint16(value[2:]))
+		}
+	})
 	for _, r := range x.runs {
-		r.each(func(other, at uint64) {
-			if other == job && r.queue == queue {
-				found = at
+		r.each(func(job, at uint64) {
+			if b == (bucket{r.queue, job / bucketSize}) {
+				x.records[job%bucketSize] = at
 			}
 		})
 	}
-	if found != 0 || !x.used {
-		return found
-	}
-	b := bucket{queue, job / bucketSize}
-	x.scan(b.key(x.oldest), b.key(math.MaxUint64), func(key, value []byte) {
-		for ; len(value) >= 4; value = value[4:] {
-			if uint64(binary.BigEndian.Uint16(value)) == job%bucketSize {
-				found = binary.BigEndian.Uint64(key[len(key)-8:])*segmentSize + uint64(binary.BigEndian.Uint16(value[2:]))
-			}
-		}
-	})
-	return found
 }
 
 // removed notes that the forming envelope removes the record at.
@@ -244,6 +260,7 @@ func (x *segments) dropBelow(first uint64) {
 
 // drop deletes the rows of a full segment, and reports whether it had any.
 func (x *segments) drop(segment uint64) bool {
+	x.records = nil
 	runs := x.readRuns(segment)
 	for _, r := range runs {
 		x.rows.Delete(runKey(r.first))

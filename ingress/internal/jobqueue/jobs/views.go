@@ -82,7 +82,7 @@ func (s *Scheduler) copyLane(id laneID) *lane {
 	return l
 }
 
-// copyFirstLanes returns copies of the resident lanes of a priority and of the first limit others, in the order of their turns.
+// copyFirstLanes returns copies of the resident lanes of a priority and of the first limit others, sorted by turn.
 func (s *Scheduler) copyFirstLanes(priority uint8, limit int, now int64) (lanes []*lane) {
 	for id, l := range s.lanes {
 		if id.priority == priority && !l.listed && l.due() <= now {
