@@ -28,6 +28,7 @@
 //	job wait         wait until a job or a batch ends
 //	job cancel       cancel jobs or a batch
 //	job run          run waiting jobs now, or at another time
+//	job rerun        run jobs that have ended again, as new jobs
 //	job finish       end jobs as done without running them
 //	job signal       send a named value to a job
 //	job skip         count dead jobs as done, and resume those that died because of them
