@@ -37,7 +37,7 @@ func (s *Scheduler) Move(job *Job, due, now int64) bool {
 	switch due = max(due, s.clock); where {
 	case inChain:
 		e.at, s.dirty = due, true
-		s.rows.Put(s.chainKey(e.key, e.seq), e.append(s.valueBuf[:0]))
+		s.rechain(&e)
 	case inParking:
 		e.at, e.backoff, s.dirty = due, false, true
 		s.putJobRow(&e)

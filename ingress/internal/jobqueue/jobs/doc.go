@@ -34,7 +34,7 @@
 // a list of turns, one for each lane that has entries. All lists are sorted by time, so a delay or a retry is a position
 // in the future and nothing moves when it falls due. Only the owner of a key is in a lane; the other jobs of that key
 // wait in its chain. The position of a new job follows from its message, so it needs no row besides its entry. From
-// feature level 11, the new jobs without a delay share rows; see packedList.
+// feature level 11, the new jobs without a delay share rows, and so do those of a chain; see packedList and chain.
 //
 // With Config.KeyPriority the owner is in the lane of the highest priority in its chain; see inherit.go.
 //

@@ -53,23 +53,27 @@ func (s *Scheduler) findDead() (seqs []uint64, ok bool) {
 	return seqs, true
 }
 
-// findBlocked reads the chains, and then the job rows if some jobs are parked.
+// findBlocked reads the chain rows, and while jobs are missing the job rows of parked ones and the key rows.
 func (s *Scheduler) findBlocked() (seqs []uint64, ok bool) {
 	if s.blocked > maxFind {
 		return nil, false
 	}
-	budget := maxFind
-	for _, kind := range [...]byte{kindChain, kindJob} {
-		for from := []byte{kind}; uint64(len(seqs)) < s.blocked && budget > 0; budget-- {
-			key, value, found := s.rows.Seek(from, []byte{kind + 1})
+	for _, kind := range [...]byte{kindChain, kindJob, kindKey} {
+		from := []byte{kind}
+		for budget := maxFind; uint64(len(seqs)) < s.blocked && budget > 0; budget-- {
+			key, block, found := s.rows.Seek(from, []byte{kind + 1})
 			if !found {
 				break
 			}
-			d := decoder{rest: value}
-			if e := d.entry(); kind == kindChain || e.parked {
-				seqs = append(seqs, e.seq)
+			if from = append(append(from[:0], key...), 0); kind == kindKey {
+				row, _ := s.keyRow(Name(from[1:]))
+				block = slices.Concat(row.head, row.tail)
 			}
-			from = append(append(from[:0], key...), 0)
+			for l := (link{block: block}); s.nextLink(&l, &entry{}); {
+				if kind != kindJob || l.parked {
+					seqs = append(seqs, l.seq)
+				}
+			}
 		}
 	}
 	return seqs, uint64(len(seqs)) == s.blocked
@@ -95,7 +99,7 @@ func (s *Scheduler) findEntries(first, last int64, atMost uint64) (seqs []uint64
 				continue
 			}
 			for ; len(value) >= packedLen; value = value[packedLen:] {
-				seqs = append(seqs, packedAt(packNumber(key), value).id)
+				seqs = append(seqs, packedAt(lastNumber(key), value).id)
 			}
 			continue
 		}

@@ -28,9 +28,6 @@ func (u *urgency) uncount(e *entry) {
 }
 
 func (u *urgency) append(b []byte) []byte {
-	if *u == (urgency{}) {
-		return b
-	}
 	b = appendUints(b, uint64(u.floor))
 	for p, n := range u.counts {
 		if n > 0 {
@@ -42,9 +39,7 @@ func (u *urgency) append(b []byte) []byte {
 
 // urgency reads the rest of a key row.
 func (d *decoder) urgency() (u urgency) {
-	if len(d.rest) > 0 {
-		u.floor = uint8(d.upTo(priorities - 1))
-	}
+	u.floor = uint8(d.upTo(priorities - 1))
 	for len(d.rest) > 0 {
 		p := d.upTo(priorities - 1)
 		u.counts[p] = d.number()
@@ -73,7 +68,9 @@ func (s *Scheduler) inherited(e *entry) uint8 {
 // inherit chooses the lane of a job that is in none.
 func (s *Scheduler) inherit(e *entry) {
 	if priority := s.inherited(e); priority != e.lane.priority {
-		s.place(s.lane(e.lane)) // it may just have left that lane
+		if left := s.lanes[e.lane]; left != nil { // it may just have left that lane
+			s.place(left)
+		}
 		e.lane.priority, e.raised = priority, priority-(e.lane.priority-e.raised)
 	}
 }

@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -28,24 +29,22 @@ func (s *Scheduler) locate(job *Job) (entry, location) {
 	if l := s.leases[job.Seq]; l != nil {
 		return l.entry, inLease
 	}
-	switch e, ok := s.jobRow(job.Seq); {
+	fresh := newEntry(job)
+	e, ok := s.jobRow(job.Seq)
+	where := inLane
+	switch {
+	case ok && e.dead:
+		where = inDeadList
+	case ok && e.parked:
+		where = inParking
 	case !ok:
-	case e.dead:
-		return e, inDeadList
-	case e.parked:
-		return e, inParking
-	default:
-		return e, inLane
-	}
-	if job.Key != (Name{}) && s.blocked > 0 {
-		if value, ok := s.rows.Get(s.chainKey(job.Key, job.Seq)); ok {
-			d := decoder{rest: value}
-			e := d.entry()
-			s.decoded(&d, "chain")
-			return e, inChain
+		if e, ok = s.chained(&fresh); !ok {
+			return fresh, inLane
 		}
+		where = inChain
 	}
-	return newEntry(job), inLane
+	e.at = cmp.Or(e.at, job.Due)
+	return e, where
 }
 
 // Timestamp converts a cluster time for a jsapi.JobInfo.

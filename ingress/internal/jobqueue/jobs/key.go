@@ -1,15 +1,13 @@
 package jobs
 
-import "math"
-
 // keyRow is the value of a key row.
 type keyRow struct {
 	urgency
+	chain
 
 	// owner is the job that is in a lane, is parked or has the lease. The jobs in the chain have higher sequences,
 	// unless they were indexed during its lease.
-	owner   uint64
-	waiting uint64 // the length of the chain
+	owner uint64
 }
 
 // keyRow reads the row of a key. A purge deletes that row even if a lease still holds the key.
@@ -22,12 +20,21 @@ func (s *Scheduler) keyRow(key Name) (keyRow, bool) {
 		return keyRow{}, false
 	}
 	d := decoder{rest: value}
-	row := keyRow{owner: d.number(), waiting: d.number(), urgency: d.urgency()}
+	row := keyRow{owner: d.number(), chain: chain{waiting: d.number()}}
+	if len(d.rest) > 0 {
+		d.inline(&row.chain)
+		row.urgency = d.urgency()
+	}
 	return row, s.decoded(&d, "key")
 }
 
-func (s *Scheduler) putKeyRow(key Name, row keyRow) {
-	s.rows.Put(s.nameKey(kindKey, key), row.append(appendUints(s.valueBuf[:0], row.owner, row.waiting)))
+// putKeyRow writes nothing of feature level 11 that is not in use, so that earlier nodes can read the row.
+func (s *Scheduler) putKeyRow(key Name, row *keyRow) {
+	value := appendUints(s.valueBuf[:0], row.owner, row.waiting)
+	if row.last != 0 || row.urgency != (urgency{}) {
+		value = row.urgency.append(row.appendInline(value))
+	}
+	s.rows.Put(s.nameKey(kindKey, key), value)
 }
 
 // acquireKey reports whether a new job may enter its lane. Otherwise it appends the job to the chain of its key.
@@ -37,32 +44,30 @@ func (s *Scheduler) acquireKey(e *entry) bool {
 	}
 	row, held := s.keyRow(e.key)
 	if !held {
-		s.putKeyRow(e.key, keyRow{owner: e.seq, urgency: urgency{floor: s.floorOf(e)}})
+		s.putKeyRow(e.key, &keyRow{owner: e.seq, urgency: urgency{floor: s.floorOf(e)}})
 		return true
 	}
-	if s.precedeOwner(e, row) {
+	if s.precedeOwner(e, &row) {
 		return true
 	}
-	if s.chain(e, row) {
+	if !e.delayed && !e.resumed && row.last != 0 {
+		e.at = 0 // it is shorter, and locate restores it
+	}
+	if s.chain(e, &row) {
 		s.rerank(row.owner)
 	}
 	return false
 }
 
 // chain appends a job to the chain of its key, and reports whether the owner may now run at a higher priority.
-func (s *Scheduler) chain(e *entry, row keyRow) (raises bool) {
+func (s *Scheduler) chain(e *entry, row *keyRow) (raises bool) {
 	highest := row.highest()
 	if e.counted = s.cfg.KeyPriority; e.counted {
 		row.counts[e.lane.priority]++
 	}
-	row.waiting++
 	s.blocked++
+	s.join(&row.chain, e)
 	s.putKeyRow(e.key, row)
-	if key, value := s.chainKey(e.key, e.seq), e.append(s.valueBuf[:0]); s.blocked >= longList && row.waiting > 1 {
-		s.rows.PutThrough(key, value)
-	} else {
-		s.rows.Put(key, value)
-	}
 	return row.highest() != highest
 }
 
@@ -77,21 +82,14 @@ func (s *Scheduler) releaseKey(e *entry) {
 		s.owner.KeyReleased(e.key)
 		return
 	}
-	end := append(s.endBuf[:0], s.chainKey(e.key, math.MaxUint64)...)
-	if row.owner <= s.overlap { // earlier jobs may have joined the chain while the owner ran
-		row.owner = 0
-	}
-	_, value, _ := s.rows.Seek(s.chainKey(e.key, row.owner+1), end)
-	d := decoder{rest: value}
-	next := d.entry()
-	if !s.decoded(&d, "chain") {
+	next, ok := s.leaveFirst(&row.chain, e, s.chainStart(&row))
+	if !ok {
 		return
 	}
-	s.rows.Delete(s.chainKey(e.key, next.seq))
 	s.blocked--
 	row.uncount(&next)
-	row.owner, row.waiting, row.floor = next.seq, row.waiting-1, s.floorOf(&next)
-	s.putKeyRow(e.key, row)
+	row.owner, row.floor = next.seq, s.floorOf(&next)
+	s.putKeyRow(e.key, &row)
 	if s.heldElsewhere(&next) {
 		s.park(next)
 	} else {
@@ -100,25 +98,42 @@ func (s *Scheduler) releaseKey(e *entry) {
 	s.owner.KeyReleased(e.key)
 }
 
+// chained returns the entry of a job if it is in the chain of its key.
+func (s *Scheduler) chained(e *entry) (entry, bool) {
+	if e.key == (Name{}) || s.blocked == 0 {
+		return entry{}, false
+	}
+	row, _ := s.keyRow(e.key)
+	p, ok := s.findChained(&row, e)
+	return p.entry, ok
+}
+
+// rechain stores a change of a job that is in a chain.
+func (s *Scheduler) rechain(e *entry) {
+	row, _ := s.keyRow(e.key)
+	if p, ok := s.findChained(&row, e); ok {
+		s.replaceChained(&p, row.appendChained(nil, *e))
+		s.putKeyRow(e.key, &row)
+	}
+}
+
 // unchain removes a job from the chain of its key, and reports whether it was there.
 func (s *Scheduler) unchain(e *entry) bool {
 	if e.key == (Name{}) {
 		return false
 	}
-	value, ok := s.rows.Get(s.chainKey(e.key, e.seq))
+	row, _ := s.keyRow(e.key)
+	p, ok := s.findChained(&row, e)
 	if !ok {
 		return false
 	}
-	chained := (&decoder{rest: value}).entry()
-	s.uncountRedelivered(&chained)
-	row, _ := s.keyRow(e.key)
+	s.uncountRedelivered(&p.entry)
 	highest := row.highest()
-	row.uncount(&chained)
-	row.waiting--
+	row.uncount(&p.entry)
+	s.leave(&row.chain, &p)
 	s.blocked--
 	s.dirty = true
-	s.putKeyRow(e.key, row)
-	s.rows.Delete(s.chainKey(e.key, e.seq))
+	s.putKeyRow(e.key, &row)
 	if row.highest() != highest {
 		s.rerank(row.owner)
 	}

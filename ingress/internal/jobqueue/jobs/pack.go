@@ -120,7 +120,7 @@ func (s *Scheduler) unpack(l *packedList, e *entry) bool {
 func (s *Scheduler) seekPack(l *packedList, from uint64) {
 	key, pack, _ := s.rows.Seek(l.key(s.keyBuf[:0], from), l.key(s.endBuf[:0], math.MaxUint64))
 	if s.validPack(pack) {
-		l.head = packedAt(packNumber(key), pack)
+		l.head = packedAt(lastNumber(key), pack)
 	} else {
 		l.clear()
 	}
@@ -129,4 +129,5 @@ func (s *Scheduler) seekPack(l *packedList, from uint64) {
 // isPack reports whether the key of an entry row is that of a pack.
 func isPack(key []byte) bool { return len(key) == lanePrefixLen+8 }
 
-func packNumber(key []byte) uint64 { return binary.BigEndian.Uint64(key[len(key)-8:]) }
+// lastNumber returns the number at the end of a key.
+func lastNumber(key []byte) uint64 { return binary.BigEndian.Uint64(key[len(key)-8:]) }

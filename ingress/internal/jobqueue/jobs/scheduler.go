@@ -34,6 +34,9 @@ type Config struct {
 	KeyPriority bool
 	// SkipConsumerSeqs is the highest consumer sequence that a worker may know from before a restore.
 	SkipConsumerSeqs uint64
+
+	// shareFrom is from how many blocked jobs on they share rows. Tests lower it from maxFind.
+	shareFrom uint64
 }
 
 // Owner tells a Scheduler about its queue and its cluster.
@@ -134,7 +137,7 @@ type Scheduler struct {
 	resumeAt int64 // see loadRates
 
 	keyBuf, endBuf [40]byte
-	valueBuf       [384]byte
+	valueBuf       [512]byte
 	packBuf        []byte
 }
 

@@ -24,8 +24,8 @@ func (s *Scheduler) has(job *Job) bool {
 	if !ok {
 		_, ok = s.rows.Get(s.numberKey(kindJob, job.Seq))
 	}
-	if !ok && job.Key != (Name{}) && s.blocked > 0 {
-		_, ok = s.rows.Get(s.chainKey(job.Key, job.Seq))
+	if !ok {
+		_, ok = s.chained(&e)
 	}
 	return ok
 }
@@ -49,7 +49,7 @@ func (s *Scheduler) Transfer(job *Job, to *Scheduler, now int64) {
 
 // precedeOwner makes a job the owner of its key if the owner is a later job that is not running, and reports whether it did.
 // Only a Rescan or a Transfer adds jobs out of order.
-func (s *Scheduler) precedeOwner(e *entry, row keyRow) bool {
+func (s *Scheduler) precedeOwner(e *entry, row *keyRow) bool {
 	if e.seq > row.owner || s.heldKeys[e.key] != nil {
 		return false
 	}

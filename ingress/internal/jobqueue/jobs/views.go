@@ -136,5 +136,5 @@ func (s *Scheduler) afterPacked(l *packedList, seq uint64) (pos, bool) {
 	if !s.validPack(pack) {
 		return pos{}, false
 	}
-	return packedAt(packNumber(key), pack), true
+	return packedAt(lastNumber(key), pack), true
 }

@@ -1,0 +1,240 @@
+package jobs
+
+import (
+	"bytes"
+	"cmp"
+	"math"
+	"slices"
+)
+
+// A chain holds the jobs that wait for a key, in the order of their sequences. They are stored in blocks. The first and the last
+// block may be part of the key row, which changes with every job anyway, and the others are chain rows. The key of a chain
+// row is at least the sequence of its last job, and below that of the next job.
+//
+// While a consumer has few blocked jobs, and below feature level 11, each job is a block and a row of its own.
+type chain struct {
+	waiting uint64 // the number of jobs
+	// last is the highest sequence that has joined, or 0 while each job has its own row.
+	last       uint64
+	inline     uint64 // the jobs in head and tail
+	head, tail []byte
+}
+
+// blockBytes is the size at which a block takes no more jobs.
+const blockBytes = 128
+
+func (c *chain) appendInline(b []byte) []byte {
+	if c.last == 0 {
+		return appendUints(b, 0)
+	}
+	b = appendUints(b, c.last, c.inline, uint64(len(c.head)), uint64(len(c.tail)))
+	return append(append(b, c.head...), c.tail...)
+}
+
+func (d *decoder) inline(c *chain) {
+	if c.last = d.number(); c.last == 0 {
+		return
+	}
+	c.inline = d.upTo(c.waiting)
+	head := d.upTo(uint64(len(d.rest)))
+	size := head + d.upTo(uint64(len(d.rest)))
+	if size > uint64(len(d.rest)) {
+		d.rest, d.bad = nil, true
+		return
+	}
+	blocks := append(make([]byte, 0, size+blockBytes/4), d.rest[:size]...)
+	c.head, c.tail, d.rest = blocks[:head:head], blocks[head:], d.rest[size:]
+}
+
+// appendChained encodes a job of a chain. In a shared block, it leaves out the names that all jobs of the key have.
+func (c *chain) appendChained(b []byte, e entry) []byte {
+	if c.last != 0 {
+		e.key, e.lane.tenant = Name{}, Name{}
+	}
+	return e.append(b)
+}
+
+// A link is a job in a block.
+type link struct {
+	entry
+	block      []byte
+	start, end int
+}
+
+// nextLink advances a link to the next job of its block, and reports whether there is one. peer has the same key.
+func (s *Scheduler) nextLink(l *link, peer *entry) bool {
+	if l.start = l.end; l.start == len(l.block) {
+		return false
+	}
+	d := decoder{rest: l.block[l.start:]}
+	if l.entry, l.end = d.entry(), len(l.block)-len(d.rest); d.bad {
+		s.corrupt("chain")
+		return false
+	}
+	if l.key == (Name{}) {
+		l.key, l.lane.tenant = peer.key, peer.lane.tenant
+	}
+	return true
+}
+
+// search returns the first job of a block from e's sequence on. Without one, the link starts at the end of the block.
+func (s *Scheduler) search(block []byte, e *entry) (l link, exact bool) {
+	for l.block = block; s.nextLink(&l, e); {
+		if l.seq >= e.seq {
+			return l, l.seq == e.seq
+		}
+	}
+	return l, false
+}
+
+// measure returns the number of jobs in a block, and the sequence of the last one.
+func (s *Scheduler) measure(block []byte) (jobs, last uint64) {
+	for l := (link{block: block}); s.nextLink(&l, &entry{}); {
+		jobs, last = jobs+1, l.seq
+	}
+	return jobs, last
+}
+
+// seekBlock returns a copy of the first chain row of a key from a sequence on, and the sequence in its key, or 0.
+func (s *Scheduler) seekBlock(key Name, from uint64) (block []byte, bound uint64) {
+	end := append(s.endBuf[:0], s.chainKey(key, math.MaxUint64)...)
+	found, value, ok := s.rows.Seek(s.chainKey(key, from), end)
+	if !ok {
+		return nil, 0
+	}
+	return bytes.Clone(value), lastNumber(found)
+}
+
+// putBlock stores a chain row, or deletes it if the block is empty.
+func (s *Scheduler) putBlock(key Name, bound uint64, block []byte) {
+	if len(block) == 0 {
+		s.rows.Delete(s.chainKey(key, bound))
+	} else {
+		s.rows.Put(s.chainKey(key, bound), block)
+	}
+}
+
+// spill moves the head or the tail of a chain to a chain row.
+func (s *Scheduler) spill(c *chain, key Name, block *[]byte) {
+	if jobs, last := s.measure(*block); jobs > 0 {
+		s.rows.PutThrough(s.chainKey(key, last), *block)
+		c.inline, *block = c.inline-jobs, nil
+	}
+}
+
+// join adds a job to a chain. The caller stores the key row.
+func (s *Scheduler) join(c *chain, e *entry) {
+	shares := c.last != 0 || s.blocked >= cmp.Or(s.cfg.shareFrom, maxFind) && s.owner.Level11()
+	switch {
+	case !shares && s.blocked >= longList && c.waiting > 0:
+		s.rows.PutThrough(s.chainKey(e.key, e.seq), e.append(s.valueBuf[:0]))
+	case !shares:
+		s.putBlock(e.key, e.seq, e.append(s.valueBuf[:0]))
+	case c.waiting > 0 && (c.last == 0 || e.seq <= c.last) && s.insertBefore(c, e):
+	default:
+		if len(c.tail) >= blockBytes {
+			s.spill(c, e.key, &c.tail)
+		}
+		c.last, c.inline = max(c.last, e.seq), c.inline+1
+		c.tail = c.appendChained(c.tail, *e)
+	}
+	c.waiting++
+}
+
+// insertBefore adds a job to a chain unless it belongs behind all chain rows, and reports whether it did.
+func (s *Scheduler) insertBefore(c *chain, e *entry) bool {
+	s.spill(c, e.key, &c.head)
+	s.spill(c, e.key, &c.tail)
+	block, bound := s.seekBlock(e.key, e.seq)
+	if bound == 0 && e.seq > c.last {
+		return false
+	}
+	l, _ := s.search(block, e)
+	if l.start > 0 {
+		s.putBlock(e.key, bound, block[l.start:])
+	}
+	s.putBlock(e.key, e.seq, c.appendChained(block[:l.start], *e))
+	return true
+}
+
+// leaveFirst removes the first job from a chain that has one. It is at or above the sequence from. The caller stores the key row.
+func (s *Scheduler) leaveFirst(c *chain, peer *entry, from uint64) (entry, bool) {
+	switch {
+	case len(c.head) > 0:
+	case c.waiting == c.inline:
+		c.head, c.tail = c.tail, nil
+	default:
+		block, bound := s.seekBlock(peer.key, from)
+		jobs, _ := s.measure(block)
+		s.rows.Delete(s.chainKey(peer.key, bound))
+		c.head, c.inline = block, c.inline+jobs
+	}
+	l := link{block: c.head}
+	if !s.nextLink(&l, peer) {
+		s.corrupt("chain")
+		return entry{}, false
+	}
+	c.head, c.inline = c.head[l.end:], c.inline-1
+	c.shorten()
+	return l.entry, true
+}
+
+func (c *chain) shorten() {
+	if c.waiting--; c.waiting == 0 {
+		c.last = 0
+	}
+}
+
+// A place is where the chain of a key row has a job.
+type place struct {
+	link
+	inline *[]byte // the head or the tail, or nil
+	bound  uint64  // otherwise the sequence in the key of the chain row
+}
+
+// findChained looks for a job in the chain of its key.
+func (s *Scheduler) findChained(row *keyRow, e *entry) (place, bool) {
+	for _, block := range [...]*[]byte{&row.head, &row.tail} {
+		if l, ok := s.search(*block, e); ok {
+			return place{link: l, inline: block}, true
+		}
+	}
+	if row.waiting == row.inline || e.seq < s.chainStart(row) {
+		return place{}, false
+	}
+	var block []byte
+	bound := e.seq
+	if row.last == 0 {
+		block, _ = s.rows.Get(s.chainKey(e.key, e.seq))
+	} else {
+		block, bound = s.seekBlock(e.key, e.seq)
+	}
+	l, ok := s.search(block, e)
+	return place{link: l, bound: bound}, ok
+}
+
+// chainStart returns a sequence that no job in the chain of a key row is below.
+func (s *Scheduler) chainStart(row *keyRow) uint64 {
+	if row.owner <= s.overlap { // earlier jobs may have joined the chain while the owner ran
+		return 0
+	}
+	return row.owner + 1
+}
+
+// replaceChained replaces the bytes of a job in its block. The caller stores the key row.
+func (s *Scheduler) replaceChained(p *place, with []byte) {
+	block := slices.Concat(p.block[:p.start], with, p.block[p.end:])
+	if p.inline != nil {
+		*p.inline = block
+	} else {
+		s.putBlock(p.key, p.bound, block)
+	}
+}
+
+// leave removes a job from a chain. The caller stores the key row.
+func (s *Scheduler) leave(c *chain, p *place) {
+	if s.replaceChained(p, nil); p.inline != nil {
+		c.inline--
+	}
+	c.shorten()
+}
