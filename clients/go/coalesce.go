@@ -21,6 +21,8 @@ type coalescer[T entry] struct {
 	send func([]T)
 	// idle, if not nil, is called when the last sender has ended.
 	idle func()
+	// woken counts the goroutines that may add an entry as soon as they run. Senders wait for them.
+	woken *latch
 
 	mu      sync.Mutex
 	waiting []T
@@ -46,7 +48,7 @@ func (c *coalescer[T]) startSender() {
 
 func (c *coalescer[T]) run() {
 	for {
-		runtime.Gosched() // lets the goroutines that are ready to run add their entries first
+		c.woken.wait()
 		entries, last := c.take(c.conn.bodyLimit())
 		if len(entries) == 0 {
 			if last && c.idle != nil {
@@ -78,4 +80,35 @@ func (c *coalescer[T]) take(limit int) (entries []T, last bool) {
 	}
 	c.startSender()
 	return entries, c.senders == 0
+}
+
+// A latch counts goroutines that were woken and have not run yet. Without it, a second CPU would send the first few entries
+// of a burst on their own, and the server would commit them separately. The zero value is open.
+type latch struct {
+	mu     sync.Mutex
+	count  int
+	opened chan struct{} // nil unless a goroutine waits
+}
+
+func (l *latch) add(n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.count += n; l.count == 0 && l.opened != nil {
+		close(l.opened)
+		l.opened = nil
+	}
+}
+
+// wait returns when the count has been 0, and the goroutines that are ready have had a chance to run.
+func (l *latch) wait() {
+	l.mu.Lock()
+	if l.count > 0 && l.opened == nil {
+		l.opened = make(chan struct{})
+	}
+	opened := l.opened
+	l.mu.Unlock()
+	if opened != nil {
+		<-opened
+	}
+	runtime.Gosched()
 }

@@ -38,6 +38,9 @@ type part struct {
 	body      []byte
 	deadline  time.Time
 	abandoned atomic.Bool
+	// awaited is set while the caller waits for done. A sender that clears it counts the caller in woken.
+	awaited atomic.Bool
+	woken   *latch
 	// done is closed when err or reply is set. offset is the index of the first job in the reply.
 	done   chan struct{}
 	err    error
@@ -107,8 +110,9 @@ func (p *publisher) start(jobs []*Request, deadline time.Time) *part {
 	for _, job := range jobs {
 		body = appendField(job.headers.appendField(body), job.Args)
 	}
-	started := &part{jobs: jobs, body: body, deadline: deadline, done: make(chan struct{})}
-	p.lane(jobs[0].Queue, jobs[0].subject).add(started)
+	lane := p.lane(jobs[0].Queue, jobs[0].subject)
+	started := &part{jobs: jobs, body: body, deadline: deadline, woken: lane.woken, done: make(chan struct{})}
+	lane.add(started)
 	return started
 }
 
@@ -117,7 +121,7 @@ func (p *publisher) start(jobs []*Request, deadline time.Time) *part {
 func (p *publisher) lane(queue, subject string) *coalescer[*part] {
 	value, found := p.lanes.Load(subject)
 	if !found {
-		lane := &coalescer[*part]{conn: p.conn, send: func(parts []*part) { p.send(queue, subject, parts) }}
+		lane := &coalescer[*part]{conn: p.conn, woken: &latch{}, send: func(parts []*part) { p.send(queue, subject, parts) }}
 		lane.idle = func() { p.lanes.CompareAndDelete(subject, lane) }
 		value, _ = p.lanes.LoadOrStore(subject, lane)
 	}
@@ -128,9 +132,7 @@ func (p *publisher) lane(queue, subject string) *coalescer[*part] {
 // await sets the outcomes of a part's jobs. It returns the error, if any, that the whole part got.
 func (p *publisher) await(ctx context.Context, sent *part) error {
 	for try := 0; ; try++ {
-		select {
-		case <-sent.done:
-		case <-ctx.Done():
+		if !sent.wait(ctx) {
 			sent.abandoned.Store(true)
 			err := unconfirmed(ctx, mayBeStored, nil)
 			fail(sent.jobs, err)
@@ -151,6 +153,20 @@ func (p *publisher) await(ctx context.Context, sent *part) error {
 		}
 		sent = p.start(again, sent.deadline)
 	}
+}
+
+// wait reports whether the part is done before ctx ends.
+func (p *part) wait(ctx context.Context) (done bool) {
+	p.awaited.Store(true)
+	select {
+	case <-p.done:
+		done = true
+	case <-ctx.Done():
+	}
+	if !p.awaited.Swap(false) {
+		p.woken.add(-1)
+	}
+	return done
 }
 
 // readReply sets the outcomes of the jobs, and returns those that are to be sent again.
@@ -297,6 +313,11 @@ func (m *message) encode() (*nats.Msg, int) {
 
 func (m *message) finish(reply *enqueueReply, err error) {
 	offset := 0
+	for _, p := range m.parts {
+		if p.woken.add(1); p.err != nil || !p.awaited.Swap(false) {
+			p.woken.add(-1)
+		}
+	}
 	for _, p := range m.parts {
 		if p.err == nil {
 			p.reply, p.offset, p.err = reply, offset, err

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -47,7 +46,7 @@ func (w *worker) keepPulling(ctx context.Context) error {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	earlier, reconnects, declared := w.conn.LastError(), w.conn.Stats().Reconnects, time.Now()
-	for count := 0; ctx.Err() == nil; count++ {
+	for ctx.Err() == nil {
 		err := w.conn.ready()
 		if now := w.conn.Stats().Reconnects; err != nil || now != reconnects {
 			reconnects = now
@@ -60,14 +59,14 @@ func (w *worker) keepPulling(ctx context.Context) error {
 			err, declared = w.redeclare(ctx), time.Now()
 		}
 		if err == nil {
-			err = w.sendPulls(count)
+			err = w.sendPulls()
 		}
 		if err != nil && !errors.Is(err, errTransient) && ctx.Err() == nil {
 			return err
 		}
 		select {
 		case <-w.wake:
-			runtime.Gosched() // lets the handlers that are about to return free their slots first
+			w.starting.wait() // handlers that return at once free their slots first
 		case <-ticker.C:
 			if err := w.conn.denied(w.pullSubject(), w.inbox, earlier); err != nil {
 				return err
@@ -93,10 +92,12 @@ func (w *worker) pullSubject() string {
 	return "$JS.API.CONSUMER.MSG.NEXT." + w.queue + "." + w.info.Load().Consumer
 }
 
-// sendPulls sends the pulls that are due. round makes their inboxes unique.
-func (w *worker) sendPulls(round int) error {
-	for i := 0; ; i++ {
-		request, inbox := w.openPull(round, i)
+// sendPulls sends the pulls that are due.
+func (w *worker) sendPulls() error {
+	w.pulling.Lock()
+	defer w.pulling.Unlock()
+	for {
+		request, inbox := w.openPull()
 		if request.Batch == 0 {
 			return nil
 		}
@@ -113,7 +114,7 @@ func (w *worker) sendPulls(round int) error {
 
 // openPull records a pull once the free slots that no pull covers are as many as the open pulls still ask for. This keeps
 // few pulls open. The request's Batch is 0 if none is due.
-func (w *worker) openPull(round, i int) (request pullRequest, inbox string) {
+func (w *worker) openPull() (request pullRequest, inbox string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now, asked := time.Now(), 0
@@ -126,12 +127,14 @@ func (w *worker) openPull(round, i int) (request pullRequest, inbox string) {
 		return false
 	})
 	uncovered := w.Concurrency - len(w.running) - asked
-	if uncovered < max(asked, 1) || now.Before(w.pausedTo) || w.unanswered.Load() > int64(2*w.Concurrency+spareReplies) {
+	if uncovered < max(asked, 1) || w.closing || now.Before(w.pausedTo) ||
+		w.unanswered.Load() > int64(2*w.Concurrency+spareReplies) {
 		return request, ""
 	}
 	info := w.info.Load()
 	request = pullRequest{atMost(uncovered, info.MaxBatch), atMost(pullExpiry, info.MaxExpires), true, w.Name}
-	inbox = w.inbox + strconv.Itoa(round) + "-" + strconv.Itoa(i)
+	w.pulled++
+	inbox = w.inbox + strconv.Itoa(w.pulled)
 	w.pulls = append(w.pulls, pull{inbox, request.Batch, now.Add(request.Expires + pullMargin)})
 	return request, inbox
 }
@@ -213,11 +216,13 @@ func (w *worker) accept(inbox string, jobs []*Job) {
 	}
 	w.mu.Lock()
 	w.charge(inbox, len(jobs))
+	before := len(w.running)
 	for _, job := range jobs {
 		if job.handler != nil && !w.closing && len(w.running) < w.Concurrency {
 			w.running[job], job.lease.hasSlot = struct{}{}, true
 		}
 	}
+	w.starting.add(len(w.running) - before)
 	w.mu.Unlock()
 	for _, job := range jobs {
 		switch {

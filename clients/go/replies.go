@@ -12,6 +12,10 @@ import (
 // answerAbandoned stands for the answer to a reply that the worker has stopped repeating.
 const answerAbandoned = "the worker has stopped"
 
+// manyReplies is from how many replies on their sender also pulls, so that the server commits both together. Fewer go first,
+// because they may release the jobs that should run next.
+const manyReplies = 16
+
 // A replyLane coalesces the replies under one ack prefix.
 type replyLane struct {
 	coalescer[*reply]
@@ -29,7 +33,13 @@ func (w *worker) replyLane(prefix string) *replyLane {
 	if lane == nil || lane.prefix != prefix {
 		lane = &replyLane{prefix: prefix}
 		subject := prefix + ".many"
-		lane.conn, lane.send = w.conn, func(replies []*reply) { w.deliver(subject, replies) }
+		lane.conn, lane.woken = w.conn, &w.starting
+		lane.send = func(replies []*reply) {
+			if len(replies) >= manyReplies && w.conn.ready() == nil {
+				_ = w.sendPulls() // keepPulling repeats them
+			}
+			w.deliver(subject, replies)
+		}
 		w.replies.Store(lane)
 	}
 	return lane

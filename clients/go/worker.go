@@ -110,6 +110,10 @@ type worker struct {
 	// handoff passes a job to an idle goroutine, whose stack has grown already.
 	handoff chan *Job
 	stopped chan struct{}
+	// starting counts the jobs that have a slot, and whose goroutines have not run yet.
+	starting latch
+	// pulling is held while pulls are sent, so that they leave in the order of worker.pulls.
+	pulling sync.Mutex
 
 	replies    atomic.Pointer[replyLane]
 	unanswered atomic.Int64
@@ -120,6 +124,7 @@ type worker struct {
 	mu       sync.Mutex
 	running  map[*Job]struct{}
 	pulls    []pull // oldest first
+	pulled   int    // makes their inboxes unique
 	pausedTo time.Time
 	problem  error
 	closing  bool
@@ -249,6 +254,7 @@ func (w *worker) run(job *Job) {
 		w.mu.Unlock()
 		w.notify()
 	}()
+	w.starting.add(-1)
 	job.run()
 }
 

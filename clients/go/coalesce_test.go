@@ -1,0 +1,52 @@
+package holdfast
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+)
+
+func TestSenderWaitsForWokenGoroutines(t *testing.T) {
+	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
+		var sizes []int
+		lane := coalescer[*part]{conn: c.conn, woken: &latch{}, send: func(parts []*part) {
+			s.set(func() { sizes = append(sizes, len(parts)) })
+		}}
+		lane.woken.add(3)
+		for range 3 {
+			lane.add(&part{})
+			synctest.Wait()
+			equal(t, locked(s, &sizes), "[]")
+			lane.woken.add(-1)
+		}
+		synctest.Wait()
+		equal(t, locked(s, &sizes), "[3]")
+	})
+}
+
+func TestRunningHandlersDoNotHoldBackReplies(t *testing.T) {
+	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
+		const slots = 2 * manyReplies
+		finish := make(chan struct{})
+		defer startWorker(t, c, Worker{Concurrency: slots}, func(_ context.Context, _ *Job, n int) (int, error) {
+			if n == slots {
+				<-finish
+			}
+			return 0, nil
+		})()
+		defer close(finish)
+		seqs := make([]int, slots)
+		for i := range seqs {
+			seqs[i] = i + 1
+		}
+		s.deliver("number", seqs...)
+		equal(t, len(locked(s, &s.replies)), slots-1)
+		asked := 0
+		for _, m := range locked(s, &s.pulls)[1:] {
+			asked += must(decode[pullRequest](m.Data)).Batch
+		}
+		if asked < slots/2 || asked >= slots {
+			t.Fatalf("asked for %d jobs with %d free slots", asked, slots-1)
+		}
+	})
+}
