@@ -17,7 +17,7 @@ type Command struct {
 	Stats     statsCmd     `cmd:"" help:"Show which tasks fail or have become slow: outcomes, wait and run times for up to 24 hours."`
 	Workers   workersCmd   `cmd:"" help:"List the connected workers, and the jobs that each is running."`
 	Peek      peekCmd      `cmd:"" help:"Show stored jobs, oldest first, without taking them."`
-	Dead      deadCmd      `cmd:"" help:"Show dead letters, newest first, and count them by reason."`
+	Dead      deadCmd      `cmd:"" help:"Show dead letters, newest first, and group them by reason and error."`
 	Schedules schedulesCmd `cmd:"" help:"List the recurring jobs, with their last and next firing."`
 	Service   serviceCmd   `cmd:"" help:"Give some tasks of a queue to a service, which has a consumer of its own."`
 	Redrive   redriveCmd   `cmd:"" help:"Move dead letters back into their queue."`
