@@ -106,7 +106,7 @@ const jobTailFactor = 4
 // ahead, without a message whose removal is told later.
 func (s *Stream) evict(p *Planner) {
 	limit := p.cfg.TailBytes
-	if s.indexer != nil { // jobs run in any order, so no scan reads ahead of them
+	if s.indexer != nil && s.packs == nil { // jobs run in any order, so no scan reads ahead of them; a history has packs
 		limit = max(limit, min(jobTailFactor*limit, p.cfg.TailsBytes/2))
 	}
 	s.tail.Evict(limit, s.applied.LastSeq)
