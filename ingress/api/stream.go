@@ -156,23 +156,8 @@ func Get(c *Call, s *plan.Stream) {
 		return
 	}
 	var m *record.Message
-	c.Read(s, func(s *plan.Stream) { m = Find(s, &req) }, func() {
-		if m == nil || len(m.Payload) <= maxInlineGet {
-			answerGet(c, &req, m)
-			return
-		}
-		answer := func() { answerGet(c, &req, m) }
-		s.ReadCommitted(&plan.Read{Run: func(*plan.Stream) {}, Finish: answer, Optional: true, Done: func(err error) {
-			if err != nil { // too many reads are queued, or the term is ending
-				answer()
-			}
-		}})
-	})
+	c.Read(s, func(s *plan.Stream) { m = Find(s, &req) }, func() { answerGet(c, &req, m) })
 }
-
-// maxInlineGet is the largest payload that Get encodes on the engine's goroutine. A larger one would hold up the other
-// streams of the group for milliseconds.
-const maxInlineGet = 64 << 10
 
 func answerGet(c *Call, req *jsapi.MsgGetRequest, m *record.Message) {
 	if m == nil {
