@@ -64,12 +64,7 @@ func TestAStalledBackupDoesNotHarmTheNode(t *testing.T) {
 	t.Parallel()
 	disk := &shrinkingDisk{FS: vfs.Default}
 	disk.free.Store(1 << 40)
-	n := startNode(t, func(c *Config) {
-		c.FS, c.DiskMinFree, c.DiskBallast = disk, 1<<30, 0
-		c.Retention = replication.DefaultRetention()
-		c.Retention.SnapshotAge = time.Second // the interval at which a low disk is compacted
-	})
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	must := func(err error) {
 		t.Helper()
@@ -77,12 +72,24 @@ func TestAStalledBackupDoesNotHarmTheNode(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	nc, err := nats.Connect(n.ClientURL())
-	must(err)
-	defer nc.Close()
-	js, err := jetstream.New(nc)
-	must(err)
-	stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S"})
+	var js jetstream.JetStream
+	dir := t.TempDir()
+	start := func(snapshotAge time.Duration) *Node {
+		n := startNode(t, func(c *Config) {
+			c.DataDir, c.FS, c.DiskMinFree, c.DiskBallast = dir, disk, 1<<30, 0
+			c.Retention = replication.DefaultRetention()
+			c.Retention.SnapshotAge = snapshotAge
+		})
+		nc, err := nats.Connect(n.ClientURL(), nats.NoReconnect())
+		must(err)
+		t.Cleanup(nc.Close)
+		js, err = jetstream.New(nc)
+		must(err)
+		return n
+	}
+	// Each snapshot adds tables, and many of them would start a compaction, whose inputs a backup keeps too.
+	n := start(time.Hour)
+	_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S"})
 	must(err)
 	incompressible := make([]byte, 256<<10)
 	_, _ = rand.Read(incompressible) // never fails
@@ -93,6 +100,10 @@ func TestAStalledBackupDoesNotHarmTheNode(t *testing.T) {
 	for range 128 { // more than the sockets buffer
 		publish()
 	}
+	must(n.Stop(ctx))
+	n = start(time.Second) // the interval at which a low disk is compacted
+	stream, err := js.Stream(ctx, "S")
+	must(err)
 	checkpoints := func() int {
 		found, _ := filepath.Glob(filepath.Join(n.cfg.DataDir, "groups", "*", "state", "out-*"))
 		return len(found)
