@@ -59,9 +59,9 @@ type JobPercentiles struct {
 
 // JobTaskStats is the activity of one task in a window.
 type JobTaskStats struct {
+	JobActivity
 	// Task is the subject without the queue's prefix and the tenant's token, or JobOtherTasks.
 	Task string `json:"task,omitempty"`
-	JobActivity
 	// EarlierRun is Run for the part of the last 24 hours that precedes the window.
 	EarlierRun JobPercentiles `json:"earlier_run,omitzero"`
 	// Slower is set if the P95 of Run is at least twice that of EarlierRun, and both have enough attempts to compare.
@@ -70,8 +70,8 @@ type JobTaskStats struct {
 
 // JobStatsPoint is the activity in the slot that starts at Time.
 type JobStatsPoint struct {
-	Time time.Time `json:"time"`
 	JobActivity
+	Time time.Time `json:"time"`
 	// Rejected and Depth are those of the whole queue. Depth counts the stored jobs at the end of the slot.
 	Rejected uint64    `json:"rejected"`
 	Depth    JobCounts `json:"depth"`

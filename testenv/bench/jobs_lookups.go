@@ -95,7 +95,7 @@ func (r *jobsRun) fillLookupQueue(ctx context.Context, q *queue) (err error) {
 		return newJob(i, time.Now(), jsapi.HdrJobID, fmt.Sprint("ended-", i), jsapi.HdrJobTenant, "ended",
 			jsapi.HdrJobBatch, "B")
 	})
-	if err = errors.Join(err, q.replyTo(ctx, r.c.endedJobs(), jetstream.Msg.Ack)); err != nil {
+	if err := errors.Join(err, q.replyTo(ctx, r.c.endedJobs(), jetstream.Msg.Ack)); err != nil {
 		return err
 	}
 	fail := func(m jetstream.Msg) error { return m.NakWithDelay(time.Hour) }

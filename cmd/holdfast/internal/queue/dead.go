@@ -138,8 +138,8 @@ type reasonCounts struct {
 	Total int `json:"total"`
 	// Groups joins errors that differ only in numbers, IDs and addresses, and Reasons counts each exact text. Both have the
 	// largest count first.
-	Groups []jobclient.ErrorGroup `json:"groups"`
-	Reasons []*reasonCount `json:"reasons"`
+	Groups  []jobclient.ErrorGroup `json:"groups"`
+	Reasons []*reasonCount         `json:"reasons"`
 
 	readOnly int // the letters that were read, if there are more
 }

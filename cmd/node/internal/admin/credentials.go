@@ -28,7 +28,8 @@ type tokens struct{ admin, readOnly digest }
 // LoadCredentials reads the files that the settings name.
 func LoadCredentials(cfg *config.Settings) (*Credentials, error) {
 	c := &Credentials{cfg: cfg}
-	return c, c.Reload()
+	err := c.Reload()
+	return c, err
 }
 
 // Reload reads the files again. An invalid one keeps its previous content in effect.

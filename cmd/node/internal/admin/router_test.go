@@ -63,7 +63,8 @@ func TestSecurityReadOnlyTokenReachesOnlyTheListedRoutes(t *testing.T) {
 		}
 	}
 	for pattern := range routes {
-		path := pattern[strings.Index(pattern, "/"):]
+		_, path, _ := strings.Cut(pattern, "/")
+		path = "/" + path
 		for _, method := range []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"} {
 			if (method == http.MethodGet || method == http.MethodHead) && slices.Contains(reads, path) {
 				continue

@@ -34,7 +34,7 @@ func TestMemoryIsReleasedOnlyByAnIdleNode(t *testing.T) {
 			for range step.seconds {
 				entries.Add(step.entries)
 				allocated.Add(step.allocated)
-				time.Sleep(time.Second)
+				<-time.After(time.Second)
 				synctest.Wait()
 			}
 			if got := releases.Swap(0); got != step.releases {

@@ -87,7 +87,8 @@ func (f *Filter) end(node string) {
 }
 
 func (o *outage) summary() []zap.Field {
-	return []zap.Field{zap.Stringer("failing_for", o.failed.Sub(o.began).Round(time.Second)), zap.Int("failures", o.failures)}
+	length := o.failed.Sub(o.began).Round(time.Second)
+	return []zap.Field{zap.Stringer("failing_for", length), zap.Int("failures", o.failures)}
 }
 
 // record counts a failure, and reports whether its line is a repeat. A reminder gets more fields.

@@ -24,7 +24,7 @@ func TestAnOutageTakesFewLines(t *testing.T) {
 		log := f.Logger().Named("raft").With(zap.Int("group", 1))
 		fail := func(d time.Duration) {
 			for port := range int(d / time.Second) {
-				time.Sleep(time.Second)
+				<-time.After(time.Second)
 				err := zap.Error(fmt.Errorf("dial from port %d: refused", port))
 				log.Error("heartbeat", zap.String(field, "n2"), err)
 				log.Error("replicate", zap.String(field, "n2"), err)
@@ -62,11 +62,11 @@ func TestAnOutageTakesFewLines(t *testing.T) {
 		want("a long outage", "error heartbeat 683 in 5m39s", "error heartbeat 1283 in 10m39s")
 
 		connected.Store(false)
-		time.Sleep(time.Hour)
+		<-time.After(time.Hour)
 		want("nothing is sent to the node")
 
 		connected.Store(true)
-		time.Sleep(time.Minute)
+		<-time.After(time.Minute)
 		want("it is back", "info a node is reachable again 1404 in 11m39s")
 
 		fail(time.Second)

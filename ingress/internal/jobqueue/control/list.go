@@ -57,10 +57,10 @@ func (q *Queue) list(ac *api.Call) *jsapi.Error {
 // listOp is JOB.LIST.
 type listOp struct {
 	plan.OpBase
+	listing
 	q   *Queue
 	ac  *api.Call
 	req jsapi.JobListRequest
-	listing
 }
 
 // listing is the progress of a listOp.

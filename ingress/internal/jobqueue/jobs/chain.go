@@ -7,9 +7,9 @@ import (
 	"slices"
 )
 
-// A chain holds the jobs that wait for a key, in the order of their sequences. They are stored in blocks. The first and the last
-// block may be part of the key row, which changes with every job anyway, and the others are chain rows. The key of a chain
-// row is at least the sequence of its last job, and below that of the next job.
+// A chain holds the jobs that wait for a key, in the order of their sequences. They are stored in blocks. The first and
+// the last block may be part of the key row, which changes with every job anyway, and the others are chain rows. The key
+// of a chain row is at least the sequence of its last job, and below that of the next job.
 //
 // While a consumer has few blocked jobs, and below feature level 11, each job is a block and a row of its own.
 type chain struct {
@@ -157,7 +157,7 @@ func (s *Scheduler) insertBefore(c *chain, e *entry) bool {
 	return true
 }
 
-// leaveFirst removes the first job from a chain that has one. It is at or above the sequence from. The caller stores the key row.
+// leaveFirst removes the first job from a chain that has one, at or above the sequence from. The caller stores the key row.
 func (s *Scheduler) leaveFirst(c *chain, peer *entry, from uint64) (entry, bool) {
 	switch {
 	case len(c.head) > 0:

@@ -32,7 +32,7 @@ func (s *Scheduler) keyRow(key Name) (keyRow, bool) {
 func (s *Scheduler) putKeyRow(key Name, row *keyRow) {
 	value := appendUints(s.valueBuf[:0], row.owner, row.waiting)
 	if row.last != 0 || row.urgency != (urgency{}) {
-		value = row.urgency.append(row.appendInline(value))
+		value = row.append(row.appendInline(value))
 	}
 	s.rows.Put(s.nameKey(kindKey, key), value)
 }
