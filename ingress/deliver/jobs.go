@@ -107,6 +107,16 @@ func (c *Consumer) dispatchOne(out []Action, tag uint64, now int64) ([]Action, o
 	return c.charge(out, &l, now), delivered
 }
 
+// served reports whether the latest delivery is for a request and in the envelope tag. Its receiver was then checked a
+// moment ago, and ReleaseJobs checks it again. d may be nil.
+func (d *dispatcher) served(r *request, tag uint64) bool {
+	if d == nil || len(d.outbox) == 0 {
+		return false
+	}
+	last := &d.outbox[len(d.outbox)-1]
+	return last.tag == tag && last.before.id == r.id
+}
+
 // finish sends the status that ends a request, after the deliveries that wait for their record.
 func (c *Consumer) finish(out []Action, r *request, a Action) []Action {
 	d := c.jobs

@@ -285,7 +285,7 @@ func (c *Consumer) take(out []Action, l *letter, now int64) ([]Action, outcome) 
 		switch {
 		case now >= r.expires:
 			out = c.timeout(out, r)
-		case !c.listening(r.reply, r.origin, r.received):
+		case !c.jobs.served(r, l.tag) && !c.listening(r.reply, r.origin, r.received):
 		case r.bytes > 0 && c.size(l) > r.bytes:
 			out = c.end(out, r, jsapi.StatusMaxBytes)
 		default:

@@ -117,6 +117,7 @@ func (q *Queue) Reload() {
 	}
 	q.unflushed = nil
 	q.steps.Reload()
+	q.history.Reload()
 	q.control.Rebuilt()
 	q.workflows.reload()
 	for j := range q.allConsumers {

@@ -24,13 +24,15 @@ func noteKey(kind byte, seq uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(make([]byte, 0, 9), kind), seq)
 }
 
-func (q *Queue) highest() uint64 { return getNumber(q.rows, []byte{kindHighest}) }
+// Reload follows a rebuild of the planned state.
+func (q *Queue) Reload() { q.highest = getNumber(q.rows, []byte{kindHighest}) }
 
-func (q *Queue) mayHaveNotes(seq uint64) bool { return q.On() && seq <= q.highest() }
+func (q *Queue) mayHaveNotes(seq uint64) bool { return q.On() && seq <= q.highest }
 
 func (q *Queue) putNote(kind byte, seq uint64, value []byte) {
 	q.rows.Put(noteKey(kind, seq), value)
-	if seq > q.highest() {
+	if seq > q.highest {
+		q.highest = seq
 		putNumber(q.rows, []byte{kindHighest}, seq)
 	}
 }
@@ -43,7 +45,8 @@ func (q *Queue) deleteNotes(info *jsapi.JobInfo) {
 	if info.Progress != "" {
 		q.rows.Delete(noteKey(kindProgress, info.Seq))
 	}
-	if highest := q.highest(); highest != 0 && highest < q.st.Plan().State().FirstSeq {
+	if q.highest != 0 && q.highest < q.st.Plan().State().FirstSeq {
+		q.highest = 0
 		q.rows.Delete([]byte{kindHighest})
 	}
 }
@@ -51,6 +54,7 @@ func (q *Queue) deleteNotes(info *jsapi.JobInfo) {
 // Purge forgets the errors and progress of all jobs.
 func (q *Queue) Purge() {
 	if q.On() {
+		q.highest = 0
 		q.rows.DeleteRange([]byte{kindErrors}, []byte{kindHighest + 1})
 	}
 }

@@ -39,14 +39,17 @@ type Queue struct {
 	maxPayload func() int
 	encoder    encoder
 
-	name   string // of the history stream, as planned
-	warned int64  // when a lost record was last logged
-	lowSeq uint64 // the queue's last sequence when the disk or a quota last had no space for jobs
+	highest uint64 // the value of the row kindHighest
+	name    string // of the history stream, as planned
+	warned  int64  // when a lost record was last logged
+	lowSeq  uint64 // the queue's last sequence when the disk or a quota last had no space for jobs
 }
 
 // New returns the Queue of a job queue whose plan has an Indexer. maxPayload returns the account's largest message in bytes.
 func New(env Env, st *leader.Stream, rules jobs.Rules, maxPayload func() int) *Queue {
-	return &Queue{env: env, st: st, rules: rules, rows: st.Plan().JobRows(0), maxPayload: maxPayload}
+	q := &Queue{env: env, st: st, rules: rules, rows: st.Plan().JobRows(0), maxPayload: maxPayload}
+	q.Reload()
+	return q
 }
 
 // Configure follows the queue's planned configuration.
