@@ -174,6 +174,27 @@ func TestDeliveriesThatReachedNobodyOnAnotherNodeAreTakenBack(t *testing.T) {
 	}
 }
 
+// A library's subscription outlives leaders, so it has received messages that the route of this one has not.
+func TestDeliveryIsTakenBackFromAWorkerWithEarlierMessages(t *testing.T) {
+	t.Parallel()
+	const earlier = 7
+	for received, want := range map[uint64][]uint64{earlier: {1}, earlier + 1: nil} {
+		t.Run(fmt.Sprint(received), func(t *testing.T) {
+			t.Parallel()
+			onTwoNodes(t, "hub2", func(n1, n2 *node, route, client *fakeReceivers) {
+				client.counts.Store("worker", uint64(earlier))
+				pullThrough("worker", `{"batch":1,"holdfast_coalesce":true}`, n1, n2)
+				pass(time.Second)
+				n1.fill(1)
+				route.end("worker", 1)
+				client.end("worker", received)
+				pass(time.Second)
+				n1.wantFirstAttempts(want...)
+			})
+		})
+	}
+}
+
 // The nodes forget unused inboxes periodically, which may fall between a delivery and the leader's check of it.
 func TestDeliveryIsTakenBackHoweverLongItsPullWaited(t *testing.T) {
 	t.Parallel()

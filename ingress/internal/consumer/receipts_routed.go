@@ -8,14 +8,16 @@ import (
 // routedDelay is how long the end of a subscription may take to become known over a route.
 const routedDelay = 250 * time.Millisecond
 
-// EndedSubscription is a route's subscription that ended soon after a delivery.
-type EndedSubscription struct {
+// RoutedSubscription is a route's subscription to the inbox of a worker.
+type RoutedSubscription struct {
 	Account, Inbox string
 	Subscription   any
+	// Open asks for the count of the worker's subscription even if that has not ended.
+	Open bool
 }
 
 // routedReceipt holds deliveries that the hub has passed to a route. The subscription of the route began after the
-// worker's, so the worker's count is no lower unless messages were lost.
+// worker's, so the worker's count is no lower unless messages were lost. It may be higher; see offsets.
 type routedReceipt struct {
 	receipt
 
@@ -34,7 +36,7 @@ func (e *Scheduler) followRoute(subscription any, r receipt) {
 // checkRouted takes back the deliveries that a worker's node received after the worker had unsubscribed.
 func (e *Scheduler) checkRouted() {
 	var doubtful []routedReceipt
-	var ended []EndedSubscription
+	var ended []RoutedSubscription
 	n := 0
 	for ; n < len(e.routed) && time.Since(e.routed[n].at) >= routedDelay; n++ {
 		r := e.routed[n]
@@ -44,7 +46,7 @@ func (e *Scheduler) checkRouted() {
 		}
 		if _, reachable := last.c.st.out.FindReceiver(r.inbox); !reachable {
 			doubtful = append(doubtful, r)
-			ended = append(ended, EndedSubscription{last.c.st.Row.Account, r.inbox, r.subscription})
+			ended = append(ended, RoutedSubscription{Account: last.c.st.Row.Account, Inbox: r.inbox, Subscription: r.subscription})
 		}
 	}
 	if e.routed = slices.Delete(e.routed, 0, n); len(e.routed) > 0 {
@@ -54,7 +56,7 @@ func (e *Scheduler) checkRouted() {
 		for i, r := range doubtful {
 			count, known := received[i]
 			for position, d := range r.sent {
-				if known && count <= r.count+uint64(position) {
+				if known && count <= e.offsets.of(r.subscription)+r.count+uint64(position) {
 					d.takeBack()
 				}
 			}

@@ -61,6 +61,9 @@ func (st *Set) Pull(m *Pull) {
 		st.out.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusRequiredLevel), nil) // whoever leads says so
 		return
 	}
+	if m.Request.Coalesce {
+		e.offsets.notePull(st.out, st.Row.Account, m.Reply)
+	}
 	c.used = true
 	c.sync(e)
 	c.after(e, c.m.PullFrom(e.actions[:0], &m.Request, m.Err, m.Reply, originOf(m), e.Clock.Now()))

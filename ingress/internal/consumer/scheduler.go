@@ -24,8 +24,8 @@ type Config struct {
 	// Pacer pauses deliveries while their receivers are behind.
 	Pacer *pace.Pacer
 	// AskReceived asks the nodes of subscriptions how many messages these received. It calls done on the engine's
-	// goroutine with each reply, whose keys are indexes of ended.
-	AskReceived func(ended []EndedSubscription, done func(received map[int]uint64))
+	// goroutine with each reply, whose keys are indexes of the subscriptions.
+	AskReceived func(subscriptions []RoutedSubscription, done func(received map[int]uint64))
 }
 
 // Scheduler gives the consumers of one group their turns and collects their changes.
@@ -49,6 +49,7 @@ type Scheduler struct {
 	// receipts follow the deliveries of each account to the hub.
 	receipts map[Receivers]*receipts
 	routed   []routedReceipt // and from there to other nodes, oldest first
+	offsets  offsets
 	// unreleased is the size of the deliveries that wait for their record.
 	unreleased int
 	// Scratch space of the calls into consumers.
@@ -62,6 +63,7 @@ type Scheduler struct {
 func NewScheduler(g *leader.Group, cfg Config) *Scheduler {
 	e := &Scheduler{Group: g, cfg: cfg, gathered: make(map[uint64][]*consumer), watches: make(map[*consumer]func())}
 	e.receipts = make(map[Receivers]*receipts)
+	e.offsets = offsets{e: e, known: make(map[any]*offset)}
 	e.pace = cfg.Pacer.NewSender(func() { g.Post(e.resume) })
 	return e
 }

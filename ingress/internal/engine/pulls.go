@@ -64,15 +64,15 @@ func (st *stream) endLatePull(m *ports.Msg) {
 }
 
 // askReceived implements consumer.Config.AskReceived.
-func (e *Engine) askReceived(ended []consumer.EndedSubscription, done func(received map[int]uint64)) {
+func (e *Engine) askReceived(asked []consumer.RoutedSubscription, done func(received map[int]uint64)) {
 	mgr := e.mgr
 	var queries []pullwatch.ReceivedQuery
-	for i, sub := range ended {
+	for i, sub := range asked {
 		// The other node knows the subscription of the last pull. Without a new pull, a later one is not the same.
 		in := inboxes.Inbox{Account: sub.Account, Subject: sub.Inbox}
 		if pulled, _ := mgr.Watcher.Registry(e.group).Tracked(in); pulled == sub.Subscription {
 			server, _ := mgr.cfg.Receivers.Server(sub.Subscription)
-			queries = append(queries, pullwatch.ReceivedQuery{ID: i, Inbox: in, Server: server})
+			queries = append(queries, pullwatch.ReceivedQuery{ID: i, Inbox: in, Server: server, Open: sub.Open})
 		}
 	}
 	for some := range slices.Chunk(queries, pullwatch.PageSize) {

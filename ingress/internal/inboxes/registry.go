@@ -110,7 +110,7 @@ func (r *Registry) touch(in Inbox, p Pull, now time.Time) *entry {
 		in.Subject = strings.Clone(in.Subject)
 		e = &entry{first: p}
 		e.first.Stream, e.first.Series = "", ""
-		r.addToSeries(in, p.Series)
+		r.addToSeries(in, e, p.Series)
 		r.entries[in] = e
 	}
 	e.seen, e.unsubscribed, e.first.Keep = now, time.Time{}, max(e.first.Keep, p.Keep)

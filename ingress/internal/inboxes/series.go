@@ -16,13 +16,18 @@ const SeriesLength = 32
 // series identifies the requests of one worker to one consumer.
 type series struct{ account, prefix, pullSubject string }
 
-// addToSeries records a new inbox, and forgets the oldest one of its series.
-func (r *Registry) addToSeries(in Inbox, pullSubject string) {
+// addToSeries records a new inbox, and forgets the oldest one of its series. The inbox inherits what Track has remembered.
+func (r *Registry) addToSeries(in Inbox, e *entry, pullSubject string) {
 	if pullSubject == "" || strings.Count(in.Subject, ".") < 2 { // all clients share the prefix of so short a subject
 		return
 	}
 	key := series{in.Account, in.Subject[:strings.LastIndexByte(in.Subject, '.')], pullSubject}
 	subjects := r.series[key]
+	if len(subjects) > 0 {
+		if last := r.entries[Inbox{in.Account, subjects[len(subjects)-1]}]; last != nil {
+			e.subscription, e.replaced = last.subscription, last.replaced
+		}
+	}
 	if len(subjects) == SeriesLength {
 		delete(r.entries, Inbox{in.Account, subjects[0]})
 		subjects = slices.Delete(subjects, 0, 1)

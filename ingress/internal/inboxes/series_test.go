@@ -25,3 +25,16 @@ func TestOnlyTheLastInboxesOfASeriesAreRemembered(t *testing.T) {
 		t.Fatalf("%d series are left", len(r.series))
 	}
 }
+
+func TestSeriesRemembersThatItsSubscriptionWasReplaced(t *testing.T) {
+	t.Parallel()
+	var r Registry
+	for i, subscription := range []string{"first", "first", "second", "second"} {
+		in := Inbox{"A", "_INBOX.worker." + strconv.Itoa(i)}
+		r.Note(in, Pull{Keep: time.Minute, Series: "pulls"}, time.Now())
+		r.Track(in, subscription)
+		if got, replaced := r.Tracked(in); got != subscription || replaced != (subscription == "second") {
+			t.Errorf("pull %d has the subscription %v, replaced: %t", i, got, replaced)
+		}
+	}
+}

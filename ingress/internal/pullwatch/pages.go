@@ -34,8 +34,11 @@ func DecodeWorkers(page []byte) (workers []inboxes.Worker, err error) {
 	return workers, err
 }
 
-// ReceivedQuery asks the hub Server how many messages the ended subscription of an inbox received.
+// ReceivedQuery asks the hub Server how many messages the subscription of an inbox received, if that has ended.
 type ReceivedQuery struct {
+	// Open also accepts a subscription that has not ended. Earlier releases ignore it.
+	Open bool
+
 	ID     int
 	Inbox  inboxes.Inbox
 	Server string
@@ -58,7 +61,7 @@ func (w *Watcher) CountReceived(group uint32, page []byte) ([]byte, error) {
 			continue
 		}
 		_, alive := r.Find(q.Inbox.Account, q.Inbox.Subject)
-		if server, routed := r.Server(subscription); server == q.Server && !routed && !alive {
+		if server, routed := r.Server(subscription); server == q.Server && !routed && (!alive || q.Open) {
 			received[q.ID] = r.Received(subscription)
 		}
 	}
