@@ -31,7 +31,8 @@ func (s *offsets) notePull(out Receivers, account, inbox string) {
 	o := s.known[subscription]
 	if o == nil {
 		s.sweep()
-		o = &offset{RoutedSubscription: RoutedSubscription{Account: account, Subscription: subscription, Open: true}, out: out}
+		o = &offset{out: out}
+		o.Account, o.Subscription, o.Open = account, subscription, true
 		s.known[subscription] = o
 	}
 	if o.Inbox = inbox; o.measured || o.pending {

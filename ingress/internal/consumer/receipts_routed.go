@@ -46,7 +46,8 @@ func (e *Scheduler) checkRouted() {
 		}
 		if _, reachable := last.c.st.out.FindReceiver(r.inbox); !reachable {
 			doubtful = append(doubtful, r)
-			ended = append(ended, RoutedSubscription{Account: last.c.st.Row.Account, Inbox: r.inbox, Subscription: r.subscription})
+			account := last.c.st.Row.Account
+			ended = append(ended, RoutedSubscription{Account: account, Inbox: r.inbox, Subscription: r.subscription})
 		}
 	}
 	if e.routed = slices.Delete(e.routed, 0, n); len(e.routed) > 0 {
