@@ -56,6 +56,7 @@ func TestDirectGetForms(t *testing.T) {
 			`{}`:                                 "408 Empty Request",
 			`x`:                                  "408 Malformed Request",
 			`{"seq":1,"last_by_subj":"s.a"}`:     "408 Bad Request",
+			`{"seq":1,"max_data":1}`:             "408 Bad Request",
 
 			`{"multi_last":[">"],"up_to_time":` + third + `}`: "1, 2, 204 EOB",
 		} {
@@ -74,6 +75,20 @@ func TestDirectGetForms(t *testing.T) {
 		n.wantDirect(n.Send(directS+".s.a", "", ""), "503")
 		n.CreateStream(m{"allow_direct": true})
 		n.wantDirect(n.Send(directS+".s.a", "", ""), "404 Message Not Found")
+	})
+}
+
+func TestMessageGetTruncatesThePayloadOnRequest(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.CreateStream(nil)
+		n.Publish("s.a", "", "abcd")
+		for limit, want := range map[int]string{0: "abcd 0", 3: "abc 4", 4: "abcd 0", 5: "abcd 0"} {
+			got := must[jsapi.MsgGetResponse](n, "STREAM.MSG.GET.S", m{"seq": 1, "max_data": limit}).Message
+			if text := fmt.Sprintf("%s %d", got.Data, got.Size); text != want {
+				t.Errorf("max_data %d: data and size %q, want %q", limit, text, want)
+			}
+		}
 	})
 }
 

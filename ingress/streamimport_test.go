@@ -148,6 +148,7 @@ func TestBadImportRequestsChangeNothing(t *testing.T) {
 			"at most 512":     importBatch(0, many...),
 			"in the future":   importBatch(0, oldMessage(1, -time.Hour)),
 			"after 1970":      importBatch(0, &jsapi.StoredMsg{Sequence: 1, Subject: "s.a"}),
+			"is truncated":    importBatch(0, &jsapi.StoredMsg{Sequence: 1, Subject: "s.a", Time: time.Now(), Size: 9}),
 			"invalid subject": importBatch(0, spaced),
 			"limit of 2^62":   {"last_seq": uint64(1 << 63)},
 			"exclude":         {"last_seq": 1, "done": true},

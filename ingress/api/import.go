@@ -87,6 +87,8 @@ func checkImportMessage(m *jsapi.StoredMsg, now time.Time, maxPayload int) *jsap
 		return badImport("the headers of message %d exceed %d bytes", m.Sequence, jsapi.MaxHeaderLen)
 	case !m.Time.After(time.Unix(0, 0)):
 		return badImport("message %d needs a time after 1970", m.Sequence)
+	case m.Size != 0:
+		return badImport("message %d is truncated; read it without max_data", m.Sequence)
 	}
 	if bad := CheckImportSize(m.Sequence, len(m.Header)+len(m.Data), maxPayload); bad != nil {
 		return bad

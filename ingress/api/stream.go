@@ -168,6 +168,9 @@ func answerGet(c *Call, req *jsapi.MsgGetRequest, m *record.Message) {
 	if !req.NoHeaders {
 		out.Header = m.Header
 	}
+	if req.MaxData > 0 && len(m.Payload) > int(req.MaxData) {
+		out.Data, out.Size = m.Payload[:req.MaxData], len(m.Payload)
+	}
 	c.Answer(jsapi.MsgGetResponse{Response: jsapi.NewResponse(c.Req.Verb), Message: out})
 }
 

@@ -194,6 +194,8 @@ type MsgGetRequest struct {
 	UpToSeq      uint64     `json:"up_to_seq,omitempty"`
 	UpToTime     *time.Time `json:"up_to_time,omitempty"`
 	NoHeaders    bool       `json:"no_hdr,omitempty"`
+	// MaxData, if set, is the number of payload bytes in the reply. It is an extension of Holdfast, for STREAM.MSG.GET only.
+	MaxData uint32 `json:"max_data,omitempty"`
 }
 
 // StoredMsg is a message in the answer to STREAM.MSG.GET. Header is the whole block.
@@ -203,6 +205,8 @@ type StoredMsg struct {
 	Header   []byte    `json:"hdrs,omitempty"`
 	Data     []byte    `json:"data,omitempty"`
 	Time     time.Time `json:"time"`
+	// Size is the length of the whole payload if MsgGetRequest.MaxData truncated Data, and otherwise 0.
+	Size int `json:"size,omitempty"`
 }
 
 // MsgGetResponse answers STREAM.MSG.GET.

@@ -1,7 +1,6 @@
 package jobclient
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -20,6 +19,8 @@ type Client struct {
 	Transport Transport
 	// Prefix precedes the verb in the subjects that the client builds, as in "$JS.API.".
 	Prefix string
+
+	maxData uint32 // see Previews
 }
 
 // Call sends a request as JSON, or an empty one for nil. It fills in reply even if the server reports an error.
@@ -51,25 +52,6 @@ func DecodeReply(data []byte, reply any) error {
 func callStream[T any](ctx context.Context, c Client, verb jsapi.Verb, stream string, request any) (reply T, err error) {
 	err = c.Call(ctx, c.Prefix+verb.String()+"."+stream, request, &reply)
 	return reply, err
-}
-
-// GetMessage returns a message without consuming it, or nil if the stream does not have it.
-func (c Client) GetMessage(ctx context.Context, stream string, seq uint64) (*jsapi.StoredMsg, error) {
-	reply, err := callStream[jsapi.MsgGetResponse](ctx, c, jsapi.VerbStreamMsgGet, stream, jsapi.MsgGetRequest{Seq: seq})
-	if err != nil && !jsapi.IsCode(err, jsapi.CodeNoMessageFound) {
-		return nil, fmt.Errorf("reading message %d of stream %q: %w", seq, stream, err)
-	}
-	return reply.Message, nil
-}
-
-// GetNextMessage returns the first message at or after from that matches an optional filter, or nil if there is none.
-func (c Client) GetNextMessage(ctx context.Context, stream, filter string, from uint64) (*jsapi.StoredMsg, error) {
-	request := jsapi.MsgGetRequest{Seq: from, NextFor: cmp.Or(filter, ">")}
-	reply, err := callStream[jsapi.MsgGetResponse](ctx, c, jsapi.VerbStreamMsgGet, stream, request)
-	if err != nil && !jsapi.IsCode(err, jsapi.CodeNoMessageFound) {
-		return nil, fmt.Errorf("reading stream %q from sequence %d: %w", stream, from, err)
-	}
-	return reply.Message, nil
 }
 
 // RequestJob sends a JOB request whose reply is one job.

@@ -21,7 +21,7 @@ func parse(r *Request, q *jsapi.MsgGetRequest) string {
 		return jsapi.StatusMalformedRequest
 	}
 	switch {
-	case r.LastFor != "" && (selects(q) || q.Batch != 0 || q.UpToSeq != 0 || q.UpToTime != nil):
+	case q.MaxData > 0, r.LastFor != "" && (selects(q) || q.Batch != 0 || q.UpToSeq != 0 || q.UpToTime != nil):
 		return jsapi.StatusDirectBadRequest
 	case r.LastFor != "":
 		q.LastFor = r.LastFor

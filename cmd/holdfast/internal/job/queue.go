@@ -107,7 +107,7 @@ func (q *queue) scanLetters(ctx context.Context, filter string, visit visitor) (
 		return false, err
 	}
 	visit = q.bounded(letters, "the newest %d dead letters", visit)
-	return true, q.Jobs.ScanStream(ctx, jobclient.Scan{Stream: letters, Filter: filter, NewestFirst: true},
+	return true, q.Jobs.Previews().ScanStream(ctx, jobclient.Scan{Stream: letters, Filter: filter, NewestFirst: true},
 		func(m *jsapi.StoredMsg) bool { return visit(jobclient.DecodeDeadLetter(&q.info.Config, m)) })
 }
 

@@ -44,12 +44,17 @@ type letterSearch struct {
 	queue *jsapi.StreamConfig // nil if it was deleted
 	match *natsclient.Match
 	group groupID
+	// whole reads all of each payload, and not only its start.
+	whole bool
 }
 
 // run calls visit for each letter that it reads, until it returns false. job is nil if the letter does not match.
 func (s letterSearch) run(ctx context.Context, c *client, visit func(m *jsapi.StoredMsg, job *jsapi.JobInfo) bool) error {
-	now := s.Stream.TimeStamp
-	return c.Jobs.ScanStream(ctx, s.Scan, func(m *jsapi.StoredMsg) bool {
+	now, reader := s.Stream.TimeStamp, c.Jobs
+	if !s.whole {
+		reader = reader.Previews()
+	}
+	return reader.ScanStream(ctx, s.Scan, func(m *jsapi.StoredMsg) bool {
 		if s.NewestFirst && s.match.TooOld(m.Time, now) {
 			return false
 		}
@@ -112,6 +117,7 @@ func (d *deadCmd) list(ctx context.Context, c *client, search letterSearch) (err
 	} else {
 		search.From = from
 	}
+	search.whole = true
 	found, more := []*message{}, ""
 	err = search.run(ctx, c, func(m *jsapi.StoredMsg, job *jsapi.JobInfo) bool {
 		if job != nil && len(found) == d.Select.Limit {

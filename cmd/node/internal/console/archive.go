@@ -23,7 +23,7 @@ const (
 // archive is a search in the history or the dead-letter stream of a queue.
 type archive struct {
 	*search
-	api           *api
+	client        jobclient.Client
 	queue, stream *ingress.StreamReport
 	// oldest is the time in Unix nanoseconds of the oldest message that may match.
 	oldest int64
@@ -38,7 +38,10 @@ func (a *api) archive(ctx context.Context, q url.Values, kind jobclient.Companio
 	if err != nil {
 		return nil, err
 	}
-	out := &archive{search: s, api: a, queue: &report.Streams[0]}
+	out := &archive{search: s, client: a.client(s.Account), queue: &report.Streams[0]}
+	if kind == jobclient.DeadLetters { // a record can only be decoded whole
+		out.client = out.client.Previews()
+	}
 	if s.within > 0 {
 		out.oldest = report.Now.Add(-s.within).UnixNano()
 	}
@@ -56,7 +59,7 @@ func (r *archive) scan(ctx context.Context, filter string, visit func(*jsapi.Sto
 		From: r.letterSeq, To: cmp.Or(r.letterSeq, r.from), NewestFirst: true, MaxReadAhead: maxReadAhead,
 	}
 	visited := false
-	err = r.api.client(r.Account).ScanStream(ctx, scan, func(m *jsapi.StoredMsg) bool {
+	err = r.client.ScanStream(ctx, scan, func(m *jsapi.StoredMsg) bool {
 		if m.Time.UnixNano() < r.oldest {
 			return false
 		}
@@ -154,7 +157,7 @@ func (a *api) letters(ctx context.Context, q url.Values) (any, error) {
 		if j.DeadSeq == 0 {
 			return nil
 		}
-		m, getErr := a.client(r.Account).GetMessage(ctx, r.stream.Name, j.DeadSeq)
+		m, getErr := r.client.GetMessage(ctx, r.stream.Name, j.DeadSeq)
 		if err = cmp.Or(err, getErr); m == nil {
 			return nil
 		}

@@ -86,6 +86,32 @@ func TestDeadLettersAreGroupedByReason(t *testing.T) {
 	}
 }
 
+func TestListsReadOnlyTheStartOfPayloads(t *testing.T) {
+	t.Parallel()
+	const size = 1 << 20
+	f := deadLetters()
+	get := f.request
+	f.request = func(body []byte) (any, error) {
+		reply, err := get(body)
+		if found, ok := reply.(jsapi.MsgGetResponse); ok {
+			var request jsapi.MsgGetRequest
+			if err = json.Unmarshal(body, &request); request.MaxData <= textBytes {
+				t.Errorf("%s, want a max_data above %d", body, textBytes)
+			}
+			m := *found.Message
+			m.Data, m.Size = []byte(strings.Repeat("x", int(request.MaxData))), size
+			reply = jsapi.MsgGetResponse{Message: &m}
+		}
+		return reply, err
+	}
+	for _, path := range []string{"letters?account=A&stream=Q", "messages?account=A&stream=DEAD"} {
+		page := ask[messagePage](t, f, http.MethodGet, path, "")
+		if len(page.Messages) != pageMessages || page.Messages[0].Shown != textBytes || page.Messages[0].Size != size {
+			t.Errorf("%s: %.200v", path, page.Messages)
+		}
+	}
+}
+
 func TestActionOnASelection(t *testing.T) {
 	t.Parallel()
 	var calls int

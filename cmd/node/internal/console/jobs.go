@@ -69,7 +69,7 @@ func (a *api) job(ctx context.Context, q url.Values) (any, error) {
 	}
 	p := newJobPreview(info)
 	if info.Ended.IsZero() { // only the stored message has the headers
-		if m, err := a.client(t.Account).GetMessage(ctx, t.Stream, seq); err == nil && m != nil {
+		if m, err := a.client(t.Account).Previews().GetMessage(ctx, t.Stream, seq); err == nil && m != nil {
 			job := p.Job
 			p = newPreview(m)
 			p.Job, p.Dead = job, nil

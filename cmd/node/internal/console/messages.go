@@ -11,6 +11,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -19,7 +20,7 @@ const (
 	pageMessages = 20
 	pageBytes    = 8 << 20
 	// A preview shows this much of a text payload, of a binary one, and of a subject or header.
-	textBytes   = 4 << 10
+	textBytes   = jsapi.MaxJobData
 	binaryBytes = 256
 	fieldBytes  = 1 << 10
 	maxHeaders  = 50
@@ -93,7 +94,7 @@ func (a *api) messages(ctx context.Context, q url.Values) (any, error) {
 	}
 	page := messagePage{Messages: []preview{}}
 	for seq, read := max(from, 1), 0; ; {
-		m, err := a.client(t.Account).GetNextMessage(ctx, t.Stream, filter, seq)
+		m, err := a.client(t.Account).Previews().GetNextMessage(ctx, t.Stream, filter, seq)
 		switch {
 		case err != nil && len(page.Messages) == 0:
 			return nil, err
@@ -136,6 +137,7 @@ func newPreview(m *jsapi.StoredMsg) preview {
 		Seq: m.Sequence, Subject: clip(m.Subject), Time: m.Time, Headers: [][2]string{},
 		content: newContent(m.Data, textBytes), Schedule: header(jsapi.HdrSchedule) != "",
 	}
+	p.Size = jobclient.PayloadSize(m)
 	if reason := header(jsapi.HdrDeadReason); reason != "" {
 		p.Dead = &death{
 			Reason: reason, Detail: header(jsapi.HdrDeadDetail), Job: header(jsapi.HdrDeadSequence),
