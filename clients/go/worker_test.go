@@ -31,6 +31,16 @@ func untilStopped(ctx context.Context, _ *Job, _ int) (int, error) {
 	return 0, context.Cause(ctx)
 }
 
+func TestJobTimeoutInAnUnknownSpellingIsLeftToTheServer(t *testing.T) {
+	for header, want := range map[string]time.Duration{
+		"": defaultTimeout, "90s": 90 * time.Second, "1d12h": 36 * time.Hour, "2 hours": maxDelay, "1 day": maxDelay,
+	} {
+		now, job := time.Now(), &Job{headers: hdrTimeout + ": " + header + "\r\n"}
+		job.begin(t.Context(), &Handler{}, now)
+		equal(t, job.ctx.deadline.Sub(now), want)
+	}
+}
+
 func TestOutcomes(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 		s.answers["+ACK 7"], s.answers["+ACK 8"] = answerNoHistory, answerTooLarge

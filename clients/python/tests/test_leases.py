@@ -11,6 +11,7 @@ from holdfast_mq import _io, _wire
 from holdfast_mq._connection import Connection, Settings
 from holdfast_mq._endpoint import Endpoint
 from holdfast_mq._leases import Cause, Lease, LeaseLoop
+from holdfast_mq._worker import _timeout
 
 
 class Scripted(Connection):
@@ -88,3 +89,8 @@ async def test_a_shutdown_says_what_it_waits_for(server: Scripted) -> None:
         await server.leases.run()
     waiting, returning = (call.args[0] for call in info.call_args_list)
     assert "waiting up to" in waiting and "returning unfinished jobs" in returning
+
+
+def test_a_timeout_in_an_unknown_spelling_is_left_to_the_server() -> None:
+    assert _timeout("1d12h") == 36 * 3600
+    assert _timeout("2 hours") == float("inf")
