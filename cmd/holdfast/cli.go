@@ -6,6 +6,7 @@ import (
 	"os"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -16,7 +17,7 @@ import (
 
 // newParser returns the parser of the command line. host is the default node ID.
 func newParser(c *cli, env *shell.Env, host string, exit func(int)) (*kong.Kong, error) {
-	parser, err := kong.New(c,
+	parser, err := kong.New(grammarFor(c, env.Args),
 		kong.Name("holdfast"),
 		kong.Description("A durable, replicated work queue for NATS. It speaks JetStream to its clients."),
 		kong.Vars{node.Hostname: host},
@@ -42,6 +43,17 @@ func newParser(c *cli, env *shell.Env, host string, exit func(int)) (*kong.Kong,
 		return nil, err
 	}
 	return parser, ignoreEmptyVariables(parser)
+}
+
+// grammarFor returns only the command that args name, because building the parser of all commands takes longer than most
+// of them run. serve needs all of c, to know every environment variable.
+func grammarFor(c *cli, args []string) any {
+	for field := range reflect.TypeFor[cli]().Fields() {
+		if len(args) > 0 && args[0] != "serve" && args[0] == strings.ToLower(field.Name) {
+			return reflect.New(reflect.StructOf([]reflect.StructField{field})).Interface()
+		}
+	}
+	return c
 }
 
 // printHelp leaves out hidden arguments, which the parser's own printer shows.
