@@ -5,7 +5,7 @@ import { confirm, inspectBoth, markup, open, options, questions, sees } from "./
 
 /** @import { JsMsg } from "@nats-io/jetstream" */
 
-const size = process.env.SOAK ? { queues: 50, backlog: 100_000, dead: 3000 } : { queues: 2, backlog: 1500, dead: 60 };
+const size = process.env.SOAK ? { queues: 50, backlog: 1_000_000, dead: 3000 } : { queues: 2, backlog: 1500, dead: 60 };
 
 /** The errors of six dead letters in a row. */
 const errors = ["550 no mailbox user#", "550 no mailbox user#", "550 no mailbox user#", "template # missing", "template # missing", markup];
