@@ -99,7 +99,7 @@ func TestLeadershipAndWorkersFollowTheUplink(t *testing.T) {
 	theirs := startServers(t, external.JetStreamOff, 1, unadvertised)
 	paths := make(map[string]*proxy)
 	ours := attach(t, theirs, 3, func(cfg *node.Config) {
-		cfg.ElectAfter = 0 // the test causes a failover
+		cfg.ElectAfter = 2 * time.Second // the test causes a failover
 		paths[cfg.NodeID] = startProxy(t, theirs.Servers[0].Leaf)
 		cfg.NATSLeafURL = theirs.LeafURL(paths[cfg.NodeID].addr)
 	})

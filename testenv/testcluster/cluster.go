@@ -20,7 +20,10 @@ import (
 )
 
 const (
-	electAfter = 4 * time.Second
+	// electAfter and failoverAfter are how long nodes tolerate silence. By default a leader steps down after 500 ms, and a
+	// test process on a busy machine often stalls for longer.
+	electAfter    = 4 * time.Second
+	failoverAfter = 2 * time.Second
 	// stepLimit bounds a start, a stop or the wait for readiness.
 	stepLimit = 90 * time.Second
 )
@@ -31,7 +34,7 @@ type Options struct {
 	Dir string
 	// Gossip makes the nodes find each other by --join instead of --peers.
 	Gossip bool
-	// Failover keeps the default Raft timeouts, for a test that kills nodes or otherwise causes elections.
+	// Failover shortens the Raft timeouts, for a test that kills nodes or otherwise causes elections.
 	Failover bool
 	// Configure may change the configuration of each node before it is used.
 	Configure func(*node.Config)
@@ -104,9 +107,9 @@ func New(tb testing.TB, options Options, ids ...string) *Cluster {
 // Config returns a configuration with new addresses. With gossip, it joins the other nodes that were added so far.
 func (c *Cluster) Config(id string) node.Config {
 	c.tb.Helper()
-	cfg := node.Config{NodeID: id, DataDir: filepath.Join(c.Dir, id), Logger: zap.NewNop()}
-	if !c.options.Failover {
-		cfg.ElectAfter = electAfter
+	cfg := node.Config{NodeID: id, DataDir: filepath.Join(c.Dir, id), Logger: zap.NewNop(), ElectAfter: electAfter}
+	if c.options.Failover {
+		cfg.ElectAfter = failoverAfter
 	}
 	addresses := []*string{&cfg.Listen, &cfg.RaftListen, &cfg.RouteListen, &cfg.AdminListen}
 	if c.options.Gossip {

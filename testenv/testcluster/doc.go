@@ -4,5 +4,5 @@
 // has failed, it prints the leader changes of each group.
 //
 // A busy machine can stall a node for longer than the default Raft timeouts. So the nodes tolerate four seconds of
-// silence, unless the test sets [Options.Failover]. [Publish] and [Retry] outlast a leader change that happens anyway.
+// silence, or two if the test sets [Options.Failover]. [Publish] and [Retry] outlast a leader change that happens anyway.
 package testcluster

@@ -15,7 +15,7 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
-// newWatchedCluster returns a cluster with the default timeouts, and the warnings and errors that its nodes log.
+// newWatchedCluster returns a cluster that may fail over, and the warnings and errors that its nodes log.
 func newWatchedCluster(t *testing.T) (*cluster, *observer.ObservedLogs) {
 	t.Helper()
 	core, logs := observer.New(zap.WarnLevel)
@@ -36,8 +36,9 @@ func expectNoWarning(t *testing.T, logged []observer.LoggedEntry, during string)
 func reportsDelay(e observer.LoggedEntry) bool {
 	for _, text := range []string{
 		"a voter does not reply", "failed to contact quorum", "timeout reached", "Refuting a suspect", "UDP probes failed",
+		"no reply to a ping",
 	} {
-		if strings.Contains(e.Message, text) {
+		if strings.Contains(fmt.Sprint(e.Message, e.ContextMap()), text) {
 			return true
 		}
 	}
