@@ -115,6 +115,8 @@ deploy-check: ## docs/deploy with the real tools (needs promtool, systemd-analyz
 
 ## Test it.
 
+# Fewer garbage collections save compilers, linkers and tests about a seventh of their time.
+vet test: export GOGC ?= 300
 test: ## the fast tests, shuffled (PKG=./storage/...; SOAK=1 adds the long ones)
 	@# Compile first. Compilers that run beside the tests starve their clusters, which then elect new leaders.
 	go list -test -export $(PKG) >/dev/null

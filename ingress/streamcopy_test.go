@@ -336,7 +336,7 @@ func TestBackupIsOfOneInstantAndFollowsItsWindow(t *testing.T) {
 func TestBackupKeepsDelaysAndTheHistoryOfAConsumer(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.CreateStream(m{"max_age": 24 * time.Hour})
+		n.CreateStream(m{"max_age": 90 * time.Minute})
 		for _, subject := range []string{"s.a", "s.b", "s.b", "s.c"} {
 			n.Publish(subject, "", "x")
 		}
@@ -350,7 +350,7 @@ func TestBackupKeepsDelaysAndTheHistoryOfAConsumer(t *testing.T) {
 		data, _ := n.receiveBackup(n.beginBackup(m{}))
 		must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
 		pass(time.Second)
-		n.wantRestored(n.restore(m{"max_age": 24 * time.Hour}, data), 4)
+		n.wantRestored(n.restore(m{"max_age": 90 * time.Minute}, data), 4)
 		n.Ack(held[3].Reply, "") // a worker outlives the stream
 		want := func(name string, seqs ...uint64) {
 			t.Helper()
@@ -366,7 +366,7 @@ func TestBackupKeepsDelaysAndTheHistoryOfAConsumer(t *testing.T) {
 		n.Publish("s.a", "", "5")
 		n.Publish("s.a", "", "6")
 		want("AHEAD", 6)
-		pass(23*time.Hour + time.Minute)
+		pass(31 * time.Minute)
 		if got := n.StreamState().Msgs; got != 2 {
 			t.Fatalf("%d messages are left, want the two that are younger than max_age", got)
 		}

@@ -24,6 +24,7 @@ func Config(t *testing.T) config.Config {
 	c.NodeID, c.Logger, c.DataDir = "n1", zap.NewNop(), filepath.Join(t.TempDir(), "a", "b")
 	c.Listen, c.RaftListen, c.SerfListen = ephemeral, ephemeral, ephemeral
 	c.RouteListen, c.AdminListen = ephemeral, ephemeral
+	c.DiskBallast = 1 << 20 // every node fills it with random bytes
 	return c
 }
 
