@@ -17,7 +17,8 @@ import (
 
 // newParser returns the parser of the command line. host is the default node ID.
 func newParser(c *cli, env *shell.Env, host string, exit func(int)) (*kong.Kong, error) {
-	parser, err := kong.New(grammarFor(c, env.Args),
+	parser, err := kong.New(c,
+		ignoreOtherCommands(env.Args),
 		kong.Name("holdfast"),
 		kong.Description("A durable, replicated work queue for NATS. It speaks JetStream to its clients."),
 		kong.Vars{node.Hostname: host},
@@ -45,15 +46,23 @@ func newParser(c *cli, env *shell.Env, host string, exit func(int)) (*kong.Kong,
 	return parser, ignoreEmptyVariables(parser)
 }
 
-// grammarFor returns only the command that args name, because building the parser of all commands takes longer than most
-// of them run. serve needs all of c, to know every environment variable.
-func grammarFor(c *cli, args []string) any {
-	for field := range reflect.TypeFor[cli]().Fields() {
-		if len(args) > 0 && args[0] != "serve" && args[0] == strings.ToLower(field.Name) {
-			return reflect.New(reflect.StructOf([]reflect.StructField{field})).Interface()
+// ignoreOtherCommands leaves only the command that args name, because building the parser of all commands takes longer
+// than most of them run. All are needed to tell whether a variable of Holdfast is mistyped, which serve always checks.
+func ignoreOtherCommands(args []string) kong.Option {
+	var others []string
+	commands := reflect.TypeFor[cli]()
+	if len(args) == 0 || args[0] == "serve" || len(unknownVariables(os.Environ(), nil)) > 0 {
+		return kong.IgnoreFields()
+	}
+	for field := range commands.Fields() {
+		if strings.ToLower(field.Name) != args[0] {
+			others = append(others, field.Name)
 		}
 	}
-	return c
+	if len(others) == commands.NumField() { // not a command
+		return kong.IgnoreFields()
+	}
+	return kong.IgnoreFields(`^cli\.(` + strings.Join(others, "|") + `)$`)
 }
 
 // printHelp leaves out hidden arguments, which the parser's own printer shows.
