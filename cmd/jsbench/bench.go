@@ -247,10 +247,7 @@ func (b *bench) openStream(ctx context.Context) error {
 	if b.c.Mode == modeWorkq || b.c.WorkQueue {
 		cfg.Retention = jetstream.WorkQueuePolicy
 	}
-	s, err := b.js.CreateStream(ctx, cfg)
-	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil { // a new cluster may have lost it with a leader
-		s, err = b.js.CreateStream(ctx, cfg)
-	}
+	s, err := create(ctx, b.js.CreateStream, cfg)
 	if err != nil {
 		return fmt.Errorf("create stream %s: %w", b.c.Stream, err)
 	}
@@ -264,6 +261,15 @@ func (b *bench) openStream(ctx context.Context) error {
 		return fmt.Errorf("purge stream %s: %w", b.c.Stream, err)
 	}
 	return nil
+}
+
+// create repeats a request that gets no reply once, because a JetStream cluster loses some while it elects leaders.
+func create[C, T any](ctx context.Context, request func(context.Context, C) (T, error), cfg C) (T, error) {
+	created, err := request(ctx, cfg)
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		return request(ctx, cfg)
+	}
+	return created, err
 }
 
 func (b *bench) deleteStream(ctx context.Context) error {

@@ -27,7 +27,7 @@ func (b *bench) createConsumer(ctx context.Context) (jetstream.Consumer, error) 
 	if err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return nil, fmt.Errorf("delete consumer: %w", err)
 	}
-	cons, err := b.stream.CreateConsumer(ctx, jetstream.ConsumerConfig{
+	cons, err := create(ctx, b.stream.CreateConsumer, jetstream.ConsumerConfig{
 		Durable: durable, AckPolicy: jetstream.AckExplicitPolicy,
 		MaxAckPending: b.c.MaxPending, AckWait: b.c.AckWait,
 	})
