@@ -64,6 +64,7 @@ func lookupRows() []timingRow {
 				r.jobCommand(ctx, q, "No jobs found", "ls", "--batch", "B", "--tenant", "ended", "--state", "dead"))
 		}},
 		{"a page of 1 MiB jobs in the console", (*jobsRun).listLargeJobs},
+		{"the same, as dead letters", (*jobsRun).listLargeLetters},
 	}
 }
 
@@ -208,4 +209,15 @@ func (*jobsRun) listLargeJobs(ctx context.Context, q *queue) (string, error) {
 		return "", err
 	}
 	return q.timeBesideNeighbour(ctx, q.consoleRequest(ctx, "large.a", "jobs", "stream=LARGE"))
+}
+
+// listLargeLetters turns the jobs of listLargeJobs into dead letters.
+func (*jobsRun) listLargeLetters(ctx context.Context, q *queue) (_ string, err error) {
+	if q.consumer, err = q.workers.Consumer(ctx, "LARGE", jobConsumer); err != nil {
+		return "", err
+	}
+	if err := errors.Join(q.replyTo(ctx, largeJobs, jetstream.Msg.Term), rest(ctx, q.system.pids)); err != nil {
+		return "", err
+	}
+	return q.timeBesideNeighbour(ctx, q.consoleRequest(ctx, "large.a", "letters", "stream=LARGE"))
 }
