@@ -6,18 +6,14 @@ import (
 	"time"
 )
 
-// raftTimeouts applies Config.ElectAfter. The transport keeps the shorter heartbeat timeout for the lease and for the
-// delay of votes after a start. That is safe, because followers then withhold their votes for longer than the lease needs.
+// raftTimeouts applies Config.ElectAfter.
 func (c *groupConfig) raftTimeouts() Timeouts {
 	t := c.Timeouts
 	if c.ElectAfter <= t.Heartbeat {
 		return t
 	}
 	heartbeat := c.ElectAfter + time.Millisecond // expireFollowerTimer shortens it, and it must not fall below Lease
-	return Timeouts{
-		Heartbeat: heartbeat, Election: heartbeat, Lease: c.ElectAfter,
-		Commit: min(t.Commit, t.Heartbeat/10), // Raft's heartbeat interval; idle appends now renew the lease
-	}
+	return Timeouts{Heartbeat: heartbeat, Election: heartbeat, Lease: c.ElectAfter, Commit: t.Commit}
 }
 
 // startFirstElection campaigns after the unextended heartbeat timeout, until the group has had a leader.

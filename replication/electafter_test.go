@@ -21,6 +21,9 @@ func TestElectAfterDelaysAFailoverButNotTheFirstElection(t *testing.T) {
 		term := raft.CurrentTerm()
 		w.fabric.Isolate(old.name, w.others(old)...)
 		w.pause(electAfter / 2)
+		if !old.group().inst.Load().trans.LeaseValid(term) {
+			w.t.Error("a short partition ended the lease")
+		}
 		w.fabric.Rejoin(old.name, w.others(old)...)
 		w.pause(2 * electAfter)
 		if w.leader() != old || raft.CurrentTerm() != term {

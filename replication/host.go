@@ -47,8 +47,8 @@ type Config struct {
 	Buffers func(replicas int) Buffers
 	// Timeouts, default LAN. The same on all nodes.
 	Timeouts Timeouts
-	// ElectAfter is for tests on a busy machine. If it exceeds Timeouts.Heartbeat, leaders and followers tolerate silence
-	// for this long before an election. A replica that has just started campaigns as early as without it.
+	// ElectAfter is only for tests on a busy machine. If it exceeds Timeouts.Heartbeat, it replaces that for elections,
+	// connections and the lease. A replica that has just started votes as early as without it; see transport.Config.Embargo.
 	ElectAfter time.Duration
 	// RecoveryWait is how long a replica that found its log unsealed waits for all voters before it helps elect a
 	// leader without them. The default is DefaultRecoveryWait.
@@ -61,7 +61,7 @@ type Config struct {
 	Store storage.Config
 	// MetaSegmentSize is the segment size of the metadata group's log, default 4 MiB.
 	MetaSegmentSize int64
-	// Transport is a template: NodeID, ClusterID, HeartbeatTimeout and Logger are
+	// Transport is a template: NodeID, ClusterID, HeartbeatTimeout, Embargo and Logger are
 	// filled in; a node that Resolve does not know is looked up in the node rows.
 	Transport transport.Config
 	// LastAddress returns where a node was last, for one that neither Transport.Resolve nor the node rows know; nil
@@ -251,7 +251,8 @@ func (h *Host) address(node string) (string, bool) {
 // listen opens the port. The transport outlives the groups: their last words go through it.
 func (h *Host) listen(ctx context.Context) error {
 	tc := h.cfg.Transport
-	tc.NodeID, tc.ClusterID, tc.HeartbeatTimeout = h.cfg.NodeID, h.ClusterID, h.cfg.Timeouts.Heartbeat
+	tc.NodeID, tc.ClusterID = h.cfg.NodeID, h.ClusterID
+	tc.HeartbeatTimeout, tc.Embargo = max(h.cfg.Timeouts.Heartbeat, h.cfg.ElectAfter), h.cfg.Timeouts.Heartbeat
 	tc.Logger = h.log
 	tc.Resolve = h.address
 	var err error

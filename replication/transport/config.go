@@ -61,8 +61,11 @@ type Config struct {
 	Rejected func(peer net.Addr, cause error)
 
 	// HeartbeatTimeout is Raft's, the same on all nodes: the deadline of
-	// heartbeats and votes and the length of the embargo.
+	// heartbeats and votes.
 	HeartbeatTimeout time.Duration
+	// Embargo is how long a new Raft instance withholds its vote; 0 = HeartbeatTimeout. Only tests may shorten it, because
+	// a restarted replica can then help to elect a leader while the lease of the old one is still valid.
+	Embargo time.Duration
 	// AppendTimeout is the deadline of an append that is not a heartbeat, and of one write.
 	AppendTimeout time.Duration
 	// SnapshotIdle ends an install that made no progress for so long.
@@ -118,6 +121,7 @@ func (c Config) withDefaults() Config {
 		}
 	}
 	c.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, DefaultHeartbeatTimeout)
+	c.Embargo = cmp.Or(c.Embargo, c.HeartbeatTimeout)
 	c.AppendTimeout = cmp.Or(c.AppendTimeout, DefaultAppendTimeout)
 	c.SnapshotIdle = cmp.Or(c.SnapshotIdle, DefaultSnapshotIdle)
 	c.RestoreTimeout = cmp.Or(c.RestoreTimeout, DefaultRestoreTimeout)

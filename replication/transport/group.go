@@ -77,7 +77,7 @@ func (t *Transport) Group(cfg GroupConfig) (*GroupTransport, error) {
 		consumer: make(chan raft.RPC), closed: make(chan struct{}),
 		wake: make(chan struct{}, 1), gate: make(chan struct{}, 1),
 	}
-	g.st.embargo = newEmbargo(cfg.Boottime(), t.cfg.HeartbeatTimeout, string(cfg.Local))
+	g.st.embargo = newEmbargo(cfg.Boottime(), t.cfg.Embargo, string(cfg.Local))
 	g.st.lease = lease.New(t.cfg.HeartbeatTimeout)
 	g.st.written = map[lease.Token]uint64{}
 	g.st.peers = map[raft.ServerAddress]*peerState{}

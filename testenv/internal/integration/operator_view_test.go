@@ -36,9 +36,8 @@ func expectNoWarning(t *testing.T, logged []observer.LoggedEntry, during string)
 func reportsDelay(e observer.LoggedEntry) bool {
 	for _, text := range []string{
 		"a voter does not reply", "failed to contact quorum", "timeout reached", "Refuting a suspect", "UDP probes failed",
-		"no reply to a ping",
 	} {
-		if strings.Contains(fmt.Sprint(e.Message, e.ContextMap()), text) {
+		if strings.Contains(e.Message, text) {
 			return true
 		}
 	}
