@@ -160,6 +160,7 @@ func (c Config) validate() error {
 		v    time.Duration
 	}{
 		{"HeartbeatTimeout", c.HeartbeatTimeout},
+		{"Embargo", c.Embargo},
 		{"AppendTimeout", c.AppendTimeout},
 		{"SnapshotIdle", c.SnapshotIdle},
 		{"RestoreTimeout", c.RestoreTimeout},
