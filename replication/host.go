@@ -48,7 +48,7 @@ type Config struct {
 	// Timeouts, default LAN. The same on all nodes.
 	Timeouts Timeouts
 	// ElectAfter is only for tests on a busy machine. If it exceeds Timeouts.Heartbeat, it replaces that for elections,
-	// connections and the lease. A replica that has just started votes as early as without it; see transport.Config.Embargo.
+	// connections and the lease. A replica that has just started votes as early as without it (Transport.Embargo).
 	ElectAfter time.Duration
 	// RecoveryWait is how long a replica that found its log unsealed waits for all voters before it helps elect a
 	// leader without them. The default is DefaultRecoveryWait.

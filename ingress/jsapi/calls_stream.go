@@ -194,7 +194,7 @@ type MsgGetRequest struct {
 	UpToSeq      uint64     `json:"up_to_seq,omitempty"`
 	UpToTime     *time.Time `json:"up_to_time,omitempty"`
 	NoHeaders    bool       `json:"no_hdr,omitempty"`
-	// MaxData, if set, is the number of payload bytes in the reply. It is an extension of Holdfast, for STREAM.MSG.GET only.
+	// MaxData, if set, is the number of payload bytes in the reply. Only the STREAM.MSG.GET of Holdfast takes it.
 	MaxData uint32 `json:"max_data,omitempty"`
 }
 

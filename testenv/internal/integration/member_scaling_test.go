@@ -1,6 +1,8 @@
 package integration
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -240,13 +242,25 @@ func TestTransferNamesTheNewLeader(t *testing.T) {
 	g := newCluster(t, testcluster.Options{})
 	g.bootstrap("n1", "n2", "n3")
 	for _, to := range []string{"n2", "n3", "n3"} { // the last one leads already
-		var done node.Transferred
 		poll.For(t, "the transfer to "+to, func() error {
-			return g.Admin(g.leaderOf(1, "n1"), http.MethodPost, "/transfer?group=1&to="+to, &done)
+			var done node.Transferred
+			from, began := g.leaderOf(1, "n1"), time.Now()
+			if err := g.Admin(from, http.MethodPost, "/transfer?group=1&to="+to, &done); err != nil {
+				return err
+			}
+			// The target may lose its election. The reply then names the winner, unless that takes too long.
+			if done.Leader == "" && time.Since(began) > time.Second {
+				return errors.New("the election is not over")
+			}
+			leader := g.leaderOf(1, cmp.Or(done.Leader, to))
+			if want := (node.Transferred{OK: true, Group: 1, Leader: leader}); done != want {
+				t.Errorf("got %+v, want %+v", done, want)
+			}
+			if leader != to {
+				return fmt.Errorf("%s won the election", leader)
+			}
+			return nil
 		})
-		if want := (node.Transferred{OK: true, Group: 1, Leader: to}); done != want {
-			t.Errorf("got %+v, want %+v", done, want)
-		}
 	}
 	poll.For(t, "the refusal of an unknown node", func() string {
 		err := g.Admin(g.leaderOf(1, "n1"), http.MethodPost, "/transfer?group=1&to=n9", new(node.Transferred))
