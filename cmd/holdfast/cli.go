@@ -18,7 +18,7 @@ import (
 // newParser returns the parser of the command line. host is the default node ID.
 func newParser(c *cli, env *shell.Env, host string, exit func(int)) (*kong.Kong, error) {
 	parser, err := kong.New(c,
-		ignoreOtherCommands(env.Args),
+		kong.IgnoreFields(otherCommands(env.Args)...),
 		kong.Name("holdfast"),
 		kong.Description("A durable, replicated work queue for NATS. It speaks JetStream to its clients."),
 		kong.Vars{node.Hostname: host},
@@ -46,23 +46,23 @@ func newParser(c *cli, env *shell.Env, host string, exit func(int)) (*kong.Kong,
 	return parser, ignoreEmptyVariables(parser)
 }
 
-// ignoreOtherCommands leaves only the command that args name, because building the parser of all commands takes longer
-// than most of them run. All are needed to tell whether a variable of Holdfast is mistyped, which serve always checks.
-func ignoreOtherCommands(args []string) kong.Option {
+// otherCommands returns a pattern of the commands that args do not name, because building their parsers takes longer than
+// most commands run. All are needed to tell whether a variable of Holdfast is mistyped, which serve always checks.
+func otherCommands(args []string) []string {
+	if len(args) == 0 || args[0] == "serve" || len(unknownVariables(os.Environ(), nil)) > 0 {
+		return nil
+	}
 	var others []string
 	commands := reflect.TypeFor[cli]()
-	if len(args) == 0 || args[0] == "serve" || len(unknownVariables(os.Environ(), nil)) > 0 {
-		return kong.IgnoreFields()
-	}
 	for field := range commands.Fields() {
-		if strings.ToLower(field.Name) != args[0] {
+		if !strings.EqualFold(field.Name, args[0]) {
 			others = append(others, field.Name)
 		}
 	}
 	if len(others) == commands.NumField() { // not a command
-		return kong.IgnoreFields()
+		return nil
 	}
-	return kong.IgnoreFields(`^cli\.(` + strings.Join(others, "|") + `)$`)
+	return []string{`^cli\.(` + strings.Join(others, "|") + `)$`}
 }
 
 // printHelp leaves out hidden arguments, which the parser's own printer shows.
