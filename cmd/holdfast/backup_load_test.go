@@ -186,13 +186,21 @@ func (c *backupClient) checkLoad(load *testcluster.Load, acked int) {
 	}
 	load.Check(c.t, s, acked)
 	for _, name := range []string{"CHURN1", "CHURN2"} {
-		s, err := c.js.Stream(c.ctx, name)
-		if errors.Is(err, jetstream.ErrStreamNotFound) {
-			s, err = c.js.CreateStream(c.ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".old"}})
-		}
-		c.must(err)
-		_, err = c.js.Publish(c.ctx, s.CachedInfo().Config.Subjects[0], nil, jetstream.WithExpectStream(name))
-		c.must(errors.Join(err, c.js.DeleteStream(c.ctx, name)))
+		// The backup may have caught a deletion, which the restored cluster completes in the background.
+		poll.For(c.t, name+" to work", func(ctx context.Context) error {
+			s, err := c.js.Stream(ctx, name)
+			if errors.Is(err, jetstream.ErrStreamNotFound) {
+				s, err = c.js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".old"}})
+			}
+			if err != nil {
+				return err
+			}
+			subject := s.CachedInfo().Config.Subjects[0]
+			if _, err := c.js.Publish(ctx, subject, nil, jetstream.WithExpectStream(name)); err != nil {
+				return err
+			}
+			return c.js.DeleteStream(ctx, name)
+		})
 	}
 	if s, err := c.js.CreateStream(c.ctx, jetstream.StreamConfig{Name: "AFTER"}); err != nil || s.CachedInfo().State.LastSeq != 0 {
 		c.t.Errorf("a new stream is not empty, or: %v", err)
