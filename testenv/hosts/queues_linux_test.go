@@ -28,13 +28,14 @@ const (
 	inFlight = time.Second
 )
 
-// A queue is a work queue with one publisher, one worker, and a backlog on a subject that the worker does not read.
+// A queue is a work queue with publishers, one worker, and a backlog on a subject that the worker does not read.
 type queue struct {
 	*ledger.Ledger
 
-	name    string
-	every   time.Duration // between two publishes, at first
-	backlog []uint64      // the acknowledged sequence of each message, by its number
+	name       string
+	publishers int
+	every      time.Duration // between two publishes, at first
+	backlog    []uint64      // the acknowledged sequence of each message, by its number
 }
 
 // A queueLoad is many equal queues and their clients.
@@ -56,7 +57,7 @@ func newQueueLoad(n *network, every time.Duration) *queueLoad {
 	conn, js := l.connect(l.network.servers())
 	defer conn.Close()
 	for i := range queueCount {
-		q := &queue{name: fmt.Sprintf("Q%02d", i), every: every}
+		q := &queue{name: fmt.Sprintf("Q%02d", i), publishers: 1, every: every}
 		// The default timeout is short, so that a pause measures the cluster and not the client's wait for a lost reply.
 		q.Ledger = ledger.New(ledger.Config{
 			Subject: q.name + ".job", Every: every, InFlight: inFlight,
@@ -115,12 +116,14 @@ func (l *queueLoad) attach(nodes ...*node) {
 		must(l.t, err)
 		_, err = source.Consume(q.Work)
 		must(l.t, err)
-		publishers.Go(func() {
-			<-time.After(rand.N(q.every)) // the queues do not publish in step
-			stop := q.Start(ctx, ledger.Through(contexts[i%len(nodes)]))
-			<-ctx.Done()
-			_ = stop() // without a deadline, there is no error
-		})
+		for range q.publishers {
+			publishers.Go(func() {
+				<-time.After(rand.N(q.every)) // they do not publish in step
+				stop := q.Start(ctx, ledger.Through(contexts[i%len(nodes)]))
+				<-ctx.Done()
+				_ = stop() // without a deadline, there is no error
+			})
+		}
 	}
 }
 

@@ -232,9 +232,13 @@ func TestBusyQueueGetsAGroupToItself(t *testing.T) {
 	}
 	f.flags = []string{"--copies", "3"}
 	f.launch(9)
-	f.startLoad(lightLoad)
+	f.load = newQueueLoad(f.network, lightLoad)
+	// It gets half of all jobs. One publisher, which waits for each reply, would not reach that rate on a busy machine.
 	busy := f.load.queues[0]
-	busy.SetPace(lightLoad / (queueCount - 1)) // half of all jobs
+	busy.publishers = 10
+	busy.SetPace(time.Duration(busy.publishers) * lightLoad / (queueCount - 1))
+	f.load.attach(f.nodes...)
+	f.load.awaitService(time.Now())
 	begin := time.Now()
 	l := f.awaitLayout(settle, hasGroups(9), hasCopies(3), func(l layout) error {
 		if queues := l.group(l.groupOf(busy)).queues; len(queues) != 1 {
