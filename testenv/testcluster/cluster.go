@@ -12,7 +12,6 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
-	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
@@ -69,14 +68,14 @@ func Start(tb testing.TB, size int, options Options) *Cluster {
 // New returns a cluster whose initial members have the given IDs and are stopped.
 func New(tb testing.TB, options Options, ids ...string) *Cluster {
 	tb.Helper()
-	log, logged := observer.New(zap.InfoLevel)
+	changes := &leaderChanges{groups: map[string]string{}}
 	c := &Cluster{
 		Cluster: new(testenv.Cluster), Dir: cmp.Or(options.Dir, tb.TempDir()), Ports: testenv.NewPorts(tb),
-		tb: tb, options: options, log: log,
+		tb: tb, options: options, log: leaderCore{LevelEnabler: zap.InfoLevel, changes: changes},
 	}
 	tb.Cleanup(func() {
 		if tb.Failed() {
-			tb.Log(leaderChanges(logged.All()))
+			tb.Log(changes)
 		}
 		c.within(c.Stop)
 	})
