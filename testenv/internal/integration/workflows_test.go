@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"regexp"
 	"runtime"
@@ -191,11 +192,32 @@ func (q *workflowQueue) finished(i int) *jsapi.JobInfo {
 	return awaitReply(q, "JOB.INFO.Q", fmt.Sprintf(`{"id":"%d"}`, i), func(j *jsapi.JobInfo) bool { return j.State == jsapi.JobDone })
 }
 
+// pebbleBuffers matches the functions that allocate Pebble's memtables and cached blocks.
+var pebbleBuffers = regexp.MustCompile(`/pebble/v2/internal/(manual|cache)\.`)
+
+// liveHeap estimates the live heap from the memory profile. It leaves out Pebble's buffers, which the memory budget limits,
+// and which are on the heap only in a build without cgo.
 func liveHeap() int64 {
-	var stats runtime.MemStats
 	runtime.GC()
-	runtime.ReadMemStats(&stats)
-	return int64(stats.HeapAlloc)
+	var records []runtime.MemProfileRecord
+	count, complete := 0, false
+	for !complete {
+		records = make([]runtime.MemProfileRecord, count+100)
+		count, complete = runtime.MemProfile(records, false)
+	}
+	var bytes float64
+	for _, r := range records[:count] {
+		frames := runtime.CallersFrames(r.Stack())
+		caller, more := frames.Next()
+		for more && strings.HasPrefix(caller.Function, "runtime.") {
+			caller, more = frames.Next()
+		}
+		if !pebbleBuffers.MatchString(caller.Function) {
+			size := float64(r.InUseBytes()) / float64(r.InUseObjects())
+			bytes += float64(r.InUseBytes()) / -math.Expm1(-size/float64(runtime.MemProfileRate)) // the chance to be sampled
+		}
+	}
+	return int64(bytes)
 }
 
 func TestABatchReleasesItsCallbackOnceAcrossLeaderKills(t *testing.T) {
