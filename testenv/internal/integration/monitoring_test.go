@@ -109,6 +109,15 @@ func TestMonitoring(t *testing.T) {
 				return series + " is not exported once with the value " + strconv.Itoa(int(want)) + ":\n" + scrapes
 			}
 		}
+		// The cluster clock may be a little ahead of the wall clock, so an age is 0 at first.
+		for _, series := range []string{
+			`holdfast_stream_oldest_message_age_seconds{account="$G",stream="ORDERS"}`,
+			`holdfast_consumer_oldest_ready_age_seconds{account="$G",consumer="W",stream="JOBS"}`,
+		} {
+			if sum, _ := sumOf(scrapes, series); sum <= 0 {
+				return series + " is not positive:\n" + scrapes
+			}
+		}
 		return ""
 	})
 
@@ -118,8 +127,6 @@ func TestMonitoring(t *testing.T) {
 		}
 		for _, series := range []string{
 			`holdfast_publish_duration_seconds_sum{level="quorum"}`, "holdfast_log_fsync_duration_seconds_count",
-			`holdfast_stream_oldest_message_age_seconds{account="$G",stream="ORDERS"}`,
-			`holdfast_consumer_oldest_ready_age_seconds{account="$G",consumer="W",stream="JOBS"}`,
 		} {
 			if sum, _ := sumOf(scrapes, series); sum <= 0 {
 				t.Errorf("%s is %v", series, sum)
