@@ -118,6 +118,9 @@ func (in *instance) runTerm(ctx context.Context, t *Term) {
 	a := in.rep.store.Applied()
 	in.rep.clock.Stored(a.Time)
 	in.rep.clock.Lead(a.Time == 0)
+	if in.g.host.sparse.Load() { // streams move between the groups, whose clocks must therefore agree
+		in.rep.clock.CatchUp()
+	}
 	// Before the first write: a restart that finds messages but no clock suspends expiry.
 	if err := in.rep.clock.persist(); err != nil {
 		log.Warn("cannot persist the cluster clock", zap.Error(err))

@@ -19,7 +19,7 @@
 //     (AgeTrusted). Followers inherit that wait, so a failover does not shorten it. Accept ends it.
 //   - A clock that is ahead of wall time stays ahead, and Health reports it.
 //   - Where streams move between groups, followers discount late heartbeats (Track), and leaders gradually remove a
-//     difference from wall time that is within Tolerance (Slew).
+//     difference from wall time that is within Tolerance (Slew). A new leader regains up to 200 ms at once (CatchUp).
 //   - Health.WallOff reports a node whose own wall clock differs from the median by more than Tolerance. It should not
 //     lead if another node can.
 //

@@ -3,8 +3,8 @@ package clock
 import "time"
 
 const (
-	// slewAbove is the difference from wall time that Slew leaves alone, because late replies distort the median.
-	slewAbove = 200 * time.Millisecond
+	// maxLateness is by how much late replies may distort the median of the wall clocks.
+	maxLateness = 200 * time.Millisecond
 	// slewDivisor limits a gradual correction to this fraction of the time that passes.
 	slewDivisor = 100
 	// slewStep is how much one call of Slew corrects, and trackStep how far one call of Track may set a clock back.
@@ -32,10 +32,33 @@ func (c *Clock) Slew() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.cfg.Boottime()
-	lag := c.lag(now)
-	if !c.running || lag.Abs() <= slewAbove || lag.Abs() > c.cfg.Tolerance {
-		return
+	if by := c.offset(now); by != 0 {
+		c.stored = c.now(now)
+		c.step(c.stored+int64(min(max(by, -slewStep), slewStep)), now)
 	}
-	c.stored = c.now(now)
-	c.step(c.stored+int64(min(max(lag, -slewStep), slewStep)), now)
+}
+
+// CatchUp regains the time that a new leader's clock has lost to late heartbeats or replies. Call it after Lead, in a
+// group that uses Slew. Otherwise a job that the clock delays would be due early in a group whose clock is on time.
+func (c *Clock) CatchUp() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := c.cfg.Boottime()
+	if by := c.offset(now); by > 0 {
+		c.step(c.now(now)+int64(min(by, maxLateness)), now)
+	}
+}
+
+// offset returns by how much the clock should move to agree with those of other groups. The own wall clock is the only
+// one that is read without a delay, so it is the goal as far as the median allows. c.mu is held.
+func (c *Clock) offset(now time.Duration) time.Duration {
+	lag := c.lag(now)
+	switch {
+	case !c.running || lag.Abs() > c.cfg.Tolerance:
+		return 0
+	case lag < -maxLateness:
+		return lag + maxLateness
+	}
+	own := time.Duration(c.cfg.Wall().UnixNano() - c.now(c.cfg.Boottime()))
+	return max(min(own, lag+maxLateness), lag-maxLateness, 0)
 }
