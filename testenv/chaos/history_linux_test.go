@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -37,6 +38,7 @@ type historyRig struct {
 	t        *testing.T
 	bin      string
 	js       jetstream.JetStream
+	stored   []int // the IDs of the jobs, in the order in which they were stored
 	rejected int   // publishes, for lack of space
 	lastErr  error // of a publish
 }
@@ -91,8 +93,8 @@ func (r *historyRig) metric(ctx context.Context, name string, nodes ...*process.
 	return sum
 }
 
-// try publishes the jobs with these IDs once, and returns those that failed and the number of duplicates.
-func (r *historyRig) try(queue string, ids []int) (failed []int, duplicates int) {
+// try publishes the jobs with these IDs once, and returns those that failed.
+func (r *historyRig) try(queue string, ids []int) (failed []int) {
 	r.t.Helper()
 	acks := make([]jetstream.PubAckFuture, len(ids))
 	for i, id := range ids {
@@ -105,8 +107,8 @@ func (r *historyRig) try(queue string, ids []int) (failed []int, duplicates int)
 	for i, ack := range acks {
 		select {
 		case ok := <-ack.Ok():
-			if ok.Duplicate {
-				duplicates++
+			if !ok.Duplicate {
+				r.stored = append(r.stored, ids[i])
 			}
 		case err := <-ack.Err():
 			if api, ok := errors.AsType[*jetstream.APIError](err); ok && api.ErrorCode == noRoom {
@@ -115,7 +117,7 @@ func (r *historyRig) try(queue string, ids []int) (failed []int, duplicates int)
 			failed, r.lastErr = append(failed, ids[i]), err
 		}
 	}
-	return failed, duplicates
+	return failed
 }
 
 func noise(seed, size int) []byte {
@@ -138,7 +140,7 @@ func (r *historyRig) publish(ctx context.Context, queue string, ids []int) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	must(r.t, "publishing", process.Until(ctx, func() error {
-		if ids, _ = r.try(queue, ids); len(ids) > 0 {
+		if ids = r.try(queue, ids); len(ids) > 0 {
 			return fmt.Errorf("job %d and %d others are not stored: %w", ids[0], len(ids)-1, r.lastErr)
 		}
 		return nil
@@ -202,13 +204,14 @@ func (r *historyRig) carry(ctx context.Context, queue string, count, result int)
 		r.rejected, r.state(ctx, queue+"_HISTORY").Msgs)
 }
 
-// wantKnown checks that the jobs with these IDs would not run again, and that no disk has run out.
-func (r *historyRig) wantKnown(ctx context.Context, queue string, from, count int) {
+// wantKnown checks that the jobs that were stored last would not run again, and that no disk has run out. They need not
+// have the highest IDs, because a rejected job is stored later.
+func (r *historyRig) wantKnown(ctx context.Context, queue string, count int) {
 	r.t.Helper()
-	for at := from; at < from+count; at += chunk {
-		ids := idRange(at, min(chunk, from+count-at))
-		if _, duplicates := r.try(queue, ids); duplicates != len(ids) {
-			r.t.Fatalf("%d of the %d IDs from %d on are known", duplicates, len(ids), at)
+	before := len(r.stored)
+	for ids := range slices.Chunk(r.stored[before-count:], chunk) {
+		if r.publish(ctx, queue, ids); len(r.stored) > before {
+			r.t.Fatalf("%d of the %d IDs from %d on are unknown", len(r.stored)-before, len(ids), ids[0])
 		}
 	}
 	for _, name := range []string{"job_records_dropped_total", "disk_full_total"} {
@@ -247,7 +250,7 @@ func TestTmpfsHistoryGivesWayToItsQueue(t *testing.T) {
 			ctx, r := newHistoryRig(t, nil, c.disks...)
 			r.queue(ctx, "add", "Q")
 			r.carry(ctx, "Q", c.jobs, c.result)
-			r.wantKnown(ctx, "Q", c.jobs-c.known, c.known)
+			r.wantKnown(ctx, "Q", c.known)
 			r.wantReported(ctx, "Q")
 		})
 	}
@@ -263,7 +266,7 @@ func TestTmpfsHistoryGivesWayOnAFollower(t *testing.T) {
 		must(t, "waiting for the cluster", r.WaitReady(ctx))
 	}
 	r.carry(ctx, "Q", jobs, 0)
-	r.wantKnown(ctx, "Q", jobs-chunk, chunk)
+	r.wantKnown(ctx, "Q", chunk)
 	if r.metric(ctx, "job_records_evicted_total", r.Nodes[:2]...) == 0 {
 		t.Error("the nodes with large disks have removed no record")
 	}
@@ -280,15 +283,14 @@ func TestTmpfsIdleHistoryGivesWayToABacklog(t *testing.T) {
 		r.publish(ctx, "Q", idRange(from, chunk))
 	}
 	r.wantReported(ctx, "IDLE")
-	stored := jobs
-	for ; ; stored += chunk {
+	for from := jobs; ; from += chunk {
 		r.rejected = 0
-		if r.try("Q", idRange(stored, chunk)); r.rejected > 0 {
+		if r.try("Q", idRange(from, chunk)); r.rejected > 0 {
 			break
 		}
 	}
 	stop := r.work(ctx, "Q", 0)
 	defer stop()
 	r.awaitAtMost(ctx, "Q", 0)
-	r.wantKnown(ctx, "Q", 0, stored)
+	r.wantKnown(ctx, "Q", len(r.stored)-old)
 }
