@@ -116,6 +116,26 @@ func TestTransferFollowsTheLeader(t *testing.T) {
 	}
 }
 
+func TestTransferFailsIfAnotherNodeWinsTheElection(t *testing.T) {
+	t.Parallel()
+	addr, _ := fakeAdmin(t, map[string]any{"/transfer": node.Transferred{OK: true, Group: 1, Leader: "n3"}})
+	const lost = "n2 did not win the election, and group 1 is led by n3"
+	for _, tt := range []struct {
+		flags, stdout, stderr string
+		code                  int
+	}{
+		{"", "Group 1 is now led by n3.", "", shell.ExitOK},
+		{"--to n3", "Group 1 is now led by n3.", "", shell.ExitOK},
+		{"--to n2", "", lost, shell.ExitFailed},
+		{"--to n2 --json", `"leader": "n3"`, lost, shell.ExitFailed},
+	} {
+		code, stdout, stderr := try(t, strings.Fields("cluster transfer --group 1 --admin "+addr+" "+tt.flags)...)
+		if code != tt.code || !strings.Contains(stdout, tt.stdout) || !strings.Contains(stderr, tt.stderr) {
+			t.Errorf("%q: code %d, %q, %q", tt.flags, code, stdout, stderr)
+		}
+	}
+}
+
 func TestAcceptClock(t *testing.T) {
 	t.Parallel()
 	addr, asked := fakeAdmin(t, map[string]any{"/accept-clock": []node.AcceptedClock{

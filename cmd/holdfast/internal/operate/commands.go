@@ -75,14 +75,19 @@ func (c *TransferCmd) Run(env *shell.Env) error {
 	if err != nil {
 		return err
 	}
-	if printed, err := c.Client.Print(env, done); printed {
+	printed, err := c.Client.Print(env, done)
+	switch {
+	case err != nil:
 		return err
-	}
-	if done.Leader == "" { // an older node, or the election is not over
+	case c.To != "" && done.Leader != "" && done.Leader != c.To:
+		return fmt.Errorf("%s did not win the election, and group %d is led by %s; run the command again",
+			c.To, c.Group, done.Leader)
+	case printed:
+	case done.Leader == "": // an older node, or the election is not over
 		env.Line("The leadership of group %d was transferred.", c.Group)
-		return nil
+	default:
+		env.Line("Group %d is now led by %s.", c.Group, done.Leader)
 	}
-	env.Line("Group %d is now led by %s.", c.Group, done.Leader)
 	return nil
 }
 
