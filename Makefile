@@ -8,6 +8,9 @@ MAKEFLAGS += --no-print-directory
 # Releases are built without cgo, and so are the tests. Only the race detector needs it.
 export CGO_ENABLED := 0
 race: export CGO_ENABLED := 1
+# Nor do they have the tables for debuggers, which take time to compile and link. Stack traces and profiles do not use them.
+NO_DWARF := -gcflags=all=-dwarf=false
+export GOFLAGS := $(strip $(NO_DWARF) $(filter-out $(NO_DWARF),$(shell go env GOFLAGS)))
 
 # Tools are pinned in their own module, so that go.mod stays free of them.
 TOOL := go tool -modfile=.ci/tools/go.mod
@@ -115,8 +118,8 @@ deploy-check: ## docs/deploy with the real tools (needs promtool, systemd-analyz
 
 ## Test it.
 
-# Fewer garbage collections save compilers, linkers and tests about a seventh of their time.
-vet test: export GOGC ?= 300
+# Fewer garbage collections save compilers, linters and tests about a seventh of their time.
+vet lint test ci-race: export GOGC ?= 300
 test: ## the fast tests, shuffled (PKG=./storage/...; SOAK=1 adds the long ones)
 	@# Compile first. Compilers that run beside the tests starve their clusters, which then elect new leaders.
 	go list -test -export $(PKG) >/dev/null
