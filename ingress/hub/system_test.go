@@ -50,6 +50,13 @@ system_account: SYS
 func startWithSystemReports(t *testing.T) (h *Hub, path string) {
 	path = write(t, "nats.conf", systemTestConfig)
 	h = start(t, Config{ServerName: "node1", ConfigFile: path})
+	// The server sends itself requests when it starts, and reads the callbacks that ServeSystem replaces without a lock.
+	// This reply is queued behind those requests.
+	nc := connect(t, h.ClientURL(), nats.UserInfo("sys", "p"))
+	if _, err := nc.RequestWithContext(t.Context(), serverRequests+"PING.IDZ", nil); err != nil {
+		t.Fatal(err)
+	}
+	nc.Close()
 	if err := h.ServeSystem(echoReports{}); err != nil {
 		t.Fatal(err)
 	}
