@@ -1,5 +1,5 @@
-// Package clock is a replica's cluster clock, which timestamps messages and measures their age. A failover moves it by at
-// most 200 ms, and it does not follow a step of a wall clock, because a clock that jumps forward deletes messages by age.
+// Package clock is a replica's cluster clock, which timestamps messages and measures their age. A failover moves a running
+// clock by at most 200 ms. It ignores a step of a wall clock, because a clock that jumps forward deletes messages by age.
 //
 // The caller supplies CLOCK_BOOTTIME and the wall clock; Boottime and BootID read the machine's. Times are Unix
 // nanoseconds.
