@@ -21,11 +21,15 @@ const loopPull = `{"batch":1,"expires":30000000000,"idle_heartbeat":15000000000}
 type fakeReceivers struct {
 	ended, counts sync.Map
 	moved         sync.Map // inboxes that have their second subscription
+	routes        sync.Map // subscriptions that are routed, if not all are
 	server        string
 	routed        bool
 }
 
-func (r *fakeReceivers) Server(any) (string, bool) { return r.server, r.routed }
+func (r *fakeReceivers) Server(subscription any) (string, bool) {
+	_, routed := r.routes.Load(subscription)
+	return r.server, r.routed || routed
+}
 
 func (r *fakeReceivers) Find(_, subject string) (any, bool) {
 	if _, ended := r.ended.Load(subject); ended {
@@ -174,20 +178,46 @@ func TestDeliveriesThatReachedNobodyOnAnotherNodeAreTakenBack(t *testing.T) {
 	}
 }
 
-// A library's subscription outlives leaders, so it has received messages that the route of this one has not.
+// A worker's subscription outlives leaders, so it has received messages that the route of this one has not.
 func TestDeliveryIsTakenBackFromAWorkerWithEarlierMessages(t *testing.T) {
 	t.Parallel()
 	const earlier = 7
-	for received, want := range map[uint64][]uint64{earlier: {1}, earlier + 1: nil} {
-		t.Run(fmt.Sprint(received), func(t *testing.T) {
+	pulls := map[string]string{"library": `{"batch":1,"holdfast_coalesce":true}`, "loop": loopPull, "fetch": `{"batch":1}`}
+	for name, pull := range pulls {
+		for received, want := range map[uint64][]uint64{earlier: {1}, earlier + 1: nil} {
+			t.Run(fmt.Sprint(name, received), func(t *testing.T) {
+				t.Parallel()
+				onTwoNodes(t, "hub2", func(n1, n2 *node, route, client *fakeReceivers) {
+					client.counts.Store("worker", uint64(earlier))
+					pullThrough("worker", pull, n1, n2)
+					pass(time.Second)
+					n1.fill(1)
+					route.end("worker", 1)
+					client.end("worker", received)
+					pass(time.Second)
+					n1.wantFirstAttempts(want...)
+				})
+			})
+		}
+	}
+}
+
+// A former leader has seen the worker behind a route. Two subscriptions of its own clients could have overlapped.
+func TestDeliveryIsTakenBackFromAWorkerThatMovedToAFormerLeader(t *testing.T) {
+	t.Parallel()
+	for wasRouted, want := range map[bool][]uint64{true: {1}, false: nil} {
+		t.Run(fmt.Sprint(wasRouted), func(t *testing.T) {
 			t.Parallel()
 			onTwoNodes(t, "hub2", func(n1, n2 *node, route, client *fakeReceivers) {
-				client.counts.Store("worker", uint64(earlier))
-				pullThrough("worker", `{"batch":1,"holdfast_coalesce":true}`, n1, n2)
-				pass(time.Second)
+				if wasRouted {
+					client.routes.Store("worker", true)
+				}
+				pullThrough("worker", `{"batch":1}`, n2)
+				client.moved.Store("worker", true)
+				pullThrough("worker", `{"batch":1}`, n1, n2)
 				n1.fill(1)
 				route.end("worker", 1)
-				client.end("worker", received)
+				client.end("worker", 0)
 				pass(time.Second)
 				n1.wantFirstAttempts(want...)
 			})

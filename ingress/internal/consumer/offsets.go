@@ -1,9 +1,12 @@
 package consumer
 
-import "maps"
+import (
+	"maps"
+	"slices"
+)
 
 // offsets finds out how many messages a worker on another node has received that did not come from this hub: those of
-// earlier leaders, and the statuses of its own node. The libraries keep one subscription for life, so without that number
+// earlier leaders, and the statuses of its own node. Most workers keep one subscription for life, so without that number
 // any leader change would hide their lost deliveries from checkRouted.
 //
 // The worker's count is read before the route's, so messages in transit can only make the result too low, which is safe.
@@ -22,7 +25,7 @@ type offset struct {
 	measured, pending bool
 }
 
-// notePull is called for a pull that asks for coalesced deliveries.
+// notePull is called for a pull whose deliveries need an ack.
 func (s *offsets) notePull(out Receivers, account, inbox string) {
 	subscription, _ := out.FindReceiver(inbox)
 	if subscription == nil || !out.Routed(subscription) {
@@ -46,7 +49,13 @@ func (s *offsets) notePull(out Receivers, account, inbox string) {
 
 // measure asks the workers' nodes. A worker without a reply is asked about again after its next pull.
 func (s *offsets) measure() {
-	asked := s.pending
+	asked := slices.DeleteFunc(s.pending, func(o *offset) bool {
+		current, _ := o.out.FindReceiver(o.Inbox)
+		if current != o.Subscription { // as after a fetch, which has a subscription of its own
+			delete(s.known, o.Subscription)
+		}
+		return current != o.Subscription
+	})
 	s.pending = nil
 	subscriptions := make([]RoutedSubscription, len(asked))
 	for i, o := range asked {

@@ -61,7 +61,7 @@ func (st *Set) Pull(m *Pull) {
 		st.out.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusRequiredLevel), nil) // whoever leads says so
 		return
 	}
-	if m.Request.Coalesce {
+	if c.cfg.AckPolicy != jsapi.AckNone {
 		e.offsets.notePull(st.out, st.Row.Account, m.Reply)
 	}
 	c.used = true

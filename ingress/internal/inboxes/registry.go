@@ -149,14 +149,19 @@ func (r *Registry) Receive(term uint64, w Worker, now time.Time) {
 	}
 }
 
-// Track remembers the subscription that an inbox had on this node's hub at its last request.
-func (r *Registry) Track(in Inbox, subscription any) {
+// Track remembers the subscription that an inbox had on this node's hub at its last request. A subscription that follows
+// a routed one does not count as a replacement, because other nodes never sent through the routed one.
+func (r *Registry) Track(in Inbox, subscription any, routed func(subscription any) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if e := r.entries[in]; e != nil {
-		e.replaced = e.replaced || e.subscription != nil && e.subscription != subscription
-		e.subscription = subscription
+	e := r.entries[in]
+	if e == nil {
+		return
 	}
+	if e.subscription != nil && e.subscription != subscription && (subscription == nil || !routed(e.subscription)) {
+		e.replaced = true
+	}
+	e.subscription = subscription
 }
 
 // Tracked returns what Track remembered, or nil, and whether the inbox had another subscription before.

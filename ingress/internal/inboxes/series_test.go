@@ -32,7 +32,7 @@ func TestSeriesRemembersThatItsSubscriptionWasReplaced(t *testing.T) {
 	for i, subscription := range []string{"first", "first", "second", "second"} {
 		in := Inbox{"A", "_INBOX.worker." + strconv.Itoa(i)}
 		r.Note(in, Pull{Keep: time.Minute, Series: "pulls"}, time.Now())
-		r.Track(in, subscription)
+		r.Track(in, subscription, func(any) bool { return false })
 		if got, replaced := r.Tracked(in); got != subscription || replaced != (subscription == "second") {
 			t.Errorf("pull %d has the subscription %v, replaced: %t", i, got, replaced)
 		}

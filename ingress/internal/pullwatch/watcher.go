@@ -135,7 +135,7 @@ func (w *Watcher) notePull(a *accounts.Account, stream string, m *ports.Msg, ori
 		})
 	}
 	if subscription, reachable := a.FindReceiver(m.Reply); reachable {
-		g.workers.Track(in, subscription)
+		g.workers.Track(in, subscription, a.Routed)
 	}
 	if p.Lost && w.leaderSubscribes(key) { // the probe may have woken the other workers already
 		w.wakeLocalWorkers(group, []inboxes.Worker{{Inbox: in, Pull: p}})
