@@ -14,6 +14,8 @@ const (
 	retryBase = time.Second
 	// slack covers timers and the network.
 	slack = time.Second
+	// transit is how long a delivery may be on its way after a later one has arrived.
+	transit = 250 * time.Millisecond
 )
 
 // A Kind is a kind of finding; the package comment defines them.
@@ -208,7 +210,7 @@ func (c *checker) firstDelivery(selected func(Job) bool) time.Duration {
 // strand records the missing deliveries before the run next, and checks the deadline if a kill caused them.
 func (c *checker) strand(job Job, next *run, missing int, from, to time.Duration) {
 	cause := Deploy
-	i := slices.IndexFunc(c.Events, func(e Event) bool { return e.Kind != Deploy && e.Begin <= to && from <= e.End })
+	i := slices.IndexFunc(c.Events, func(e Event) bool { return e.Kind != Deploy && e.Begin-transit <= to && from <= e.End })
 	if i >= 0 {
 		cause = c.Events[i].Kind
 	}

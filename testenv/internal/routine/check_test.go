@@ -139,6 +139,11 @@ func TestCheck(t *testing.T) {
 			s.event(Kill, 2, 4, true)
 			s.run(15, 1, 1, 2)
 		}, "stranded/deploy", "stranded/deploy"},
+		{"a kill loses a delivery that a later one has overtaken", func(s *script) {
+			s.other(2, 1.001)
+			s.event(Kill, 1.002, 4, true)
+			s.run(15, 1, 1, 2)
+		}, "stranded/kill", ""},
 		{"a restart strands a job", func(s *script) { s.event(Restart, 1, 2, true); s.other(2, 2); s.run(12, 1, 1, 2) }, "stranded/restart", ""},
 		{"a kill strands a job for one ack_wait", func(s *script) { s.strandedByKill(15); s.other(3, 17) }, "stranded/kill", ""},
 		{

@@ -25,7 +25,7 @@
 //	overdue       a job that a kill stranded, and that did not return within one ack_wait of the new leader's service
 //
 // A stranded delivery shows as a job that later jobs overtook, or as an attempt that is missing between two runs. It is
-// charged to the kill, restart or stall during which it can have happened, and otherwise to the deploys.
+// charged to the kill, restart or stall during which it can have been on its way, and otherwise to the deploys.
 //
 // A job is overdue only if a job published after its deadline overtook it, so busy workers cause no false report. The
 // deadline includes the retry delay and a second of slack. A later stall moves it by its length, and a later leader change
