@@ -297,6 +297,38 @@ func TestReconnectedLoopKeepsOnePull(t *testing.T) {
 	})
 }
 
+// A loop that read its wake-up while it was sending a pull counts no pull as open, and pulls at any further status.
+func TestWokenLoopIsMadeToCheckItsCount(t *testing.T) {
+	t.Parallel()
+	for _, miscounted := range []bool{false, true} {
+		t.Run(fmt.Sprint(miscounted), func(t *testing.T) {
+			t.Parallel()
+			r := &fakeReceivers{}
+			cfg := watching(new([]*node))
+			cfg.Receivers = r
+			inWorld(t, cfg, func(t *testing.T, n *node) {
+				n.CreateStream(nil)
+				n.CreateConsumer("C", nil)
+				pass(2 * collectFor)
+				pullThrough("loop", loopPull, n)
+				r.moved.Store("loop", true)
+				pullThrough("loop", loopPull, n)
+				n.fill(3)
+				pass(10 * time.Second)
+				pullThrough("loop", loopPull, n) // after its job
+				pass(statusRoundTrip - mergeFor)
+				wantSeqs(t, n, "loop")
+				if miscounted {
+					pullThrough("loop", loopPull, n)
+				}
+				pass(time.Second)
+				wantSeqs(t, n, "loop", 1)
+				n.wantStatuses("loop", "408 Request Timeout Nats-Pending-Messages: 1 Nats-Pending-Bytes: 0", "408 Request Timeout")
+			})
+		})
+	}
+}
+
 // In a rolling restart the leader transfers its group, and then its busy workers reconnect.
 func TestSuccessorNoticesThatABusyLoopHasReconnected(t *testing.T) {
 	t.Parallel()

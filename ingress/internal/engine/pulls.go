@@ -96,6 +96,8 @@ const (
 	mergeFor = 50 * time.Millisecond
 	// statusRoundTrip is how long after its status a loop is served at the earliest. The first pull may have crossed it.
 	statusRoundTrip = 250 * time.Millisecond
+	// recountAfter is how long after its last pull a woken loop is made to check its count again.
+	recountAfter = 10 * time.Millisecond
 	// sweepLoopsEvery is how often woken loops without a subscriber are forgotten.
 	sweepLoopsEvery = time.Minute
 	// maxExpired is how many pulls in a row are ended early because their inbox was subscribed again.
@@ -121,6 +123,9 @@ type resubscriptions interface {
 // time. From then on it would buffer a job whose lease it does not renew. The two pulls are therefore merged.
 //
 // A busy loop also pulls when it reconnects. That pull is ended at once, which wakes the loop in the same way.
+//
+// If nats.go reads a status while it is sending a pull, it skips the next pull and counts none as open. After its next job
+// it would ask for two. So a woken loop gets one more status, without counts, at which only such a loop pulls.
 type pullGate struct {
 	e             *Engine
 	woken         map[inboxes.Inbox]*wokenLoop
@@ -134,6 +139,7 @@ type wokenLoop struct {
 	pull    *event    // waits for mergeFor
 	status  time.Time // when the last one was sent
 	expired int       // see maxExpired
+	recount bool      // the status without counts is still to be sent
 }
 
 func newPullGate(e *Engine) *pullGate {
@@ -184,14 +190,24 @@ func (g *pullGate) expectPull(in inboxes.Inbox) *wokenLoop {
 		g.e.Later(sweepLoopsEvery, g.sweepLoops)
 	}
 	loop := g.woken[in]
-	loop.pull, loop.status = nil, time.Now() // the status ends the pull
+	loop.pull, loop.status, loop.recount = nil, time.Now(), true // the status ends the pull
 	return loop
 }
 
 func (g *pullGate) mergePull(in inboxes.Inbox, loop *wokenLoop, pull event) {
 	loop.pull = &pull
-	g.e.Later(max(mergeFor, statusRoundTrip-time.Since(loop.status)), func() {
-		if loop.pull == &pull {
+	wait := max(mergeFor, statusRoundTrip-time.Since(loop.status))
+	if loop.recount {
+		wait = recountAfter
+	}
+	g.e.Later(wait, func() {
+		switch {
+		case loop.pull != &pull:
+		case loop.recount:
+			loop.status, loop.recount = time.Now(), false
+			pull.stream.account.Send(in.Subject, jsapi.AppendStatus(nil, jsapi.StatusRequestTimeout), nil)
+			g.mergePull(in, loop, pull)
+		default:
 			delete(g.woken, in)
 			g.e.handlePull(&pull)
 		}
