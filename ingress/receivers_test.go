@@ -297,6 +297,26 @@ func TestReconnectedLoopKeepsOnePull(t *testing.T) {
 	})
 }
 
+// The pull that a loop sent before it reconnected may have a delivery that waits for its commit.
+func TestReconnectedLoopGetsNothingForItsEarlierPull(t *testing.T) {
+	t.Parallel()
+	onEachKind(t, func(t *testing.T, n *node, r *fakeReceivers) {
+		n.Term.Hold()
+		pullThrough("loop", loopPull, n)
+		sent := len(n.Deliveries("loop")) // a stream with more attempts sends before the commit
+		r.moved.Store("loop", true)
+		pullThrough("loop", loopPull, n)
+		n.Term.Release()
+		pass(time.Second)
+		if got := len(n.Deliveries("loop")); got != sent {
+			t.Errorf("%d deliveries followed the end of the pull", got-sent)
+		}
+		if sent == 0 {
+			n.wantFirstAttempts(1, 2, 3)
+		}
+	})
+}
+
 // A loop that read its wake-up while it was sending a pull counts no pull as open, and pulls at any further status.
 func TestWokenLoopIsMadeToCheckItsCount(t *testing.T) {
 	t.Parallel()

@@ -59,6 +59,7 @@ type letter struct {
 	tag                       uint64
 	status                    []byte // not a delivery but a status
 	reply                     string // of the status
+	void                      bool   // its request was dropped, or an earlier delivery to it failed
 }
 
 func (g *changes) idle() bool {
@@ -348,7 +349,7 @@ func (c *Consumer) release(out []Action, tag uint64, now int64) []Action {
 			continue
 		}
 		s.due = jsapi.After(now, c.cfg.wait(s.count)) // not worth another record
-		if !c.listening(l.to, l.origin, l.since) {
+		if l.void || !c.listening(l.to, l.origin, l.since) {
 			c.takeBack(s, now) // for the next who asks
 			c.t.requeue(i)
 			c.ready = true

@@ -33,7 +33,6 @@ type dispatcher struct {
 type jobLetter struct {
 	letter
 	before request
-	void   bool // an earlier delivery to the request failed, so this letter is not sent
 	sent   bool // in the message of an earlier letter
 }
 

@@ -19,9 +19,24 @@ func (c *Consumer) EachWaiting(f func(reply string, left jsapi.NextRequest)) {
 	}
 }
 
-// DropRequests silently ends the waiting pull requests with a reply subject.
+// DropRequests silently ends the waiting pull requests with a reply subject. Deliveries to it that wait for their record
+// are taken back instead of being sent.
 func (c *Consumer) DropRequests(reply string) {
 	if c.reqs != nil {
 		c.reqs.keep(func(r *request) bool { return r.reply != reply })
 	}
+	if c.jobs != nil {
+		for i := range c.jobs.outbox {
+			c.jobs.outbox[i].voidIfTo(reply)
+		}
+	}
+	if c.log != nil {
+		for i := range c.log.outbox {
+			c.log.outbox[i].voidIfTo(reply)
+		}
+	}
+}
+
+func (l *letter) voidIfTo(reply string) {
+	l.void = l.void || l.to == reply
 }
