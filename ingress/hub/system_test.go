@@ -50,17 +50,34 @@ system_account: SYS
 func startWithSystemReports(t *testing.T) (h *Hub, path string) {
 	path = write(t, "nats.conf", systemTestConfig)
 	h = start(t, Config{ServerName: "node1", ConfigFile: path})
-	// The server sends itself requests when it starts, and reads the callbacks that ServeSystem replaces without a lock.
-	// This reply is queued behind those requests.
-	nc := connect(t, h.ClientURL(), nats.UserInfo("sys", "p"))
-	if _, err := nc.RequestWithContext(t.Context(), serverRequests+"PING.IDZ", nil); err != nil {
-		t.Fatal(err)
-	}
-	nc.Close()
 	if err := h.ServeSystem(echoReports{}); err != nil {
 		t.Fatal(err)
 	}
 	return h, path
+}
+
+// Peers and tools send requests before the node serves them. The race detector checks that this is safe.
+func TestEveryRequestGetsAReplyWhileTheSystemAccountIsHooked(t *testing.T) {
+	t.Parallel()
+	h := start(t, Config{ServerName: "node1", ConfigFile: write(t, "nats.conf", systemTestConfig)})
+	nc := connect(t, h.ClientURL(), nats.UserInfo("sys", "p"))
+	hooked := make(chan error, 1)
+	for i := 0; ; i++ {
+		if i == 1 {
+			go func() { hooked <- h.ServeSystem(echoReports{}) }()
+		}
+		last := len(hooked) > 0
+		m, err := nc.Request(serverRequests+"PING.JSZ", nil, testTimeout)
+		if err != nil {
+			t.Fatalf("request %d: %v", i, err)
+		}
+		if last {
+			if err := <-hooked; err != nil || !bytes.Contains(m.Data, []byte(`"data":{"jsz":{}}`)) {
+				t.Errorf("ServeSystem returned %v, and the next reply is %s", err, m.Data)
+			}
+			return
+		}
+	}
 }
 
 func TestSystemRequestsGetOneReplyWithJetStream(t *testing.T) {

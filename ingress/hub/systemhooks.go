@@ -21,7 +21,8 @@ type systemHooks struct {
 	info     *server.Info
 
 	clientMu *sync.RWMutex
-	subs     reflect.Value // a map of subscriptions
+	subs     reflect.Value    // a map of subscriptions
+	sublist  **server.Sublist // of the client's account
 
 	queueMu *sync.Mutex
 	queued  reflect.Value // a slice of outgoing messages
@@ -60,9 +61,11 @@ func systemHooksOf(s *server.Server) (*systemHooks, error) {
 	client, queue := sys.follow("client"), sys.follow("sendq")
 	h.clientMu, h.subs = field[sync.RWMutex](client, "mu"), client.settable("subs", reflect.Map)
 	field[int](client, "pa", "hdr") // see splitMessage
+	account := client.follow("acc")
+	h.sublist = field[*server.Sublist](account, "sl")
 	h.queueMu, h.wake = field[sync.Mutex](queue, "Mutex"), field[chan struct{}](queue, "ch")
 	h.queued, h.measure = queue.settable("elts", reflect.Slice), queue.settable("calc", reflect.Func)
-	if err := cmp.Or(f.err, sys.err, client.err, queue.err); err != nil {
+	if err := cmp.Or(f.err, sys.err, client.err, account.err, queue.err); err != nil {
 		return nil, err
 	}
 	message := h.queued.Type().Elem()
@@ -152,11 +155,14 @@ const (
 )
 
 // intercept puts the interceptor that choose returns, if any, before each subscription to a request subject.
+// The server reads a subscription's callback without a lock, so the subscription is replaced by a changed copy.
 func (h *systemHooks) intercept(choose func(subject string) interceptor) error {
 	h.clientMu.Lock()
 	defer h.clientMu.Unlock()
-	for _, sub := range h.subs.Seq2() {
-		f := &fields{of: reflect.Indirect(sub)}
+	for id, sub := range h.subs.Seq2() {
+		changed := reflect.New(sub.Type().Elem())
+		changed.Elem().Set(sub.Elem())
+		f := &fields{of: changed.Elem()}
 		subject, callback := field[[]byte](f, "subject"), f.settable("icb", reflect.Func)
 		if f.err != nil {
 			return f.err
@@ -166,11 +172,27 @@ func (h *systemHooks) intercept(choose func(subject string) interceptor) error {
 			t.In(subjectParam) != text || t.In(replyParam) != text || t.In(messageParam) != reflect.TypeFor[[]byte]() {
 			return fmt.Errorf("%w: a callback has the type %v", errLayout, t)
 		}
-		if first := choose(string(*subject)); first != nil {
-			callback.Set(wrapCallback(reflect.ValueOf(callback.Interface()), first))
+		first := choose(string(*subject))
+		if first == nil {
+			continue
+		}
+		callback.Set(wrapCallback(reflect.ValueOf(callback.Interface()), first))
+		h.subs.SetMapIndex(id, changed)
+		// In this order a request in between gets two replies, not none.
+		if err := cmp.Or(callWith((*h.sublist).Insert, changed), callWith((*h.sublist).Remove, sub)); err != nil {
+			return fmt.Errorf("replacing the subscription to %s: %w", *subject, err)
 		}
 	}
 	return nil
+}
+
+// callWith calls a function whose parameter has a type that cannot be named here.
+func callWith[T any](f func(*T) error, argument reflect.Value) error {
+	typed, ok := reflect.TypeAssert[*T](argument)
+	if !ok {
+		return fmt.Errorf("%w: a subscription has the type %v", errLayout, argument.Type())
+	}
+	return f(typed)
 }
 
 func wrapCallback(callback reflect.Value, first interceptor) reflect.Value {
