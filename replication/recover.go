@@ -48,7 +48,8 @@ func Recover(cfg Config) ([]Recovered, error) {
 	if err != nil {
 		return nil, err
 	}
-	if placed := placedGroups(h.cfg.FS, h.cfg.Dir); placed != nil {
+	placed := placedGroups(h.cfg.FS, h.cfg.Dir)
+	if placed != nil {
 		missing := slices.DeleteFunc(slices.Clone(placed), func(id uint32) bool { return slices.Contains(held, id) })
 		if len(missing) > 0 {
 			return nil, fmt.Errorf("%w: it has groups %v and lacks %v", ErrPartial, held, missing)
@@ -58,6 +59,9 @@ func Recover(cfg Config) ([]Recovered, error) {
 		}
 	}
 	all, err := h.openRecoveries(held)
+	if placed != nil && len(all) > 0 && errors.Is(err, errNotMember) { // a copy to or from this node was in progress
+		err = fmt.Errorf("%w: %w", ErrPartial, err)
+	}
 	if err == nil {
 		err = h.giveUp(all) // first: without the others this node can do nothing, with them it could lose what it has
 	}
@@ -70,6 +74,8 @@ func Recover(cfg Config) ([]Recovered, error) {
 
 // ErrPartial means that Recover would evict nodes that hold the only copies of other groups.
 var ErrPartial = errors.New("the node holds only some of its cluster's groups")
+
+var errNotMember = errors.New("is not a member")
 
 // newRecoveryHost returns a host that runs nothing, and the groups that have a directory.
 func newRecoveryHost(cfg Config) (*Host, []uint32, error) {
@@ -268,7 +274,7 @@ func (r *recovery) look() error {
 		}
 	}
 	if !member {
-		return fmt.Errorf("%w: this replica, %s, is not a member; the voters are %v", errConfig, r.Server, r.Before)
+		return fmt.Errorf("%w: this replica, %s, %w; the voters are %v", errConfig, r.Server, errNotMember, r.Before)
 	}
 	r.Changed = len(conf.Servers) != 1
 	return nil

@@ -27,6 +27,25 @@ func (p *placedWorld) wantNoService(nodes ...*node) {
 	}
 }
 
+func TestAnEmptyReplicaDoesNotCountAsHeld(t *testing.T) {
+	withPlacement(t, nil, func(p *placedWorld) {
+		p.whole("a", "b", "c")
+		d := p.node("d")
+		d.down()
+		cfg := d.config()
+		h, _, err := newRecoveryHost(cfg)
+		if err == nil {
+			err = cfg.FS.MkdirAll(h.groupConfig(1).Dir, 0o750) // as when a copy has just begun
+		}
+		if err != nil {
+			p.t.Fatal(err)
+		}
+		if _, err := Recover(cfg); !errors.Is(err, ErrPartial) || !errors.Is(err, errNotMember) {
+			p.t.Errorf("a recovery of all groups: %v", err)
+		}
+	})
+}
+
 func TestEvictedReplicasNeverServeAndAreReplaced(t *testing.T) {
 	withPlacement(t, nil, func(p *placedWorld) {
 		a, b, c := p.node("a"), p.node("b"), p.node("c")

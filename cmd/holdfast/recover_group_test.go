@@ -137,6 +137,7 @@ func TestTheMetadataGroupIsRecoveredWithoutEvictingNodes(t *testing.T) {
 	for _, id := range ids { // each node catches up
 		wantRun(t, shell.ExitOK, []string{"backup", filepath.Join(t.TempDir(), "b"), "--admin", c.admin(id)})
 	}
+	c.Kill(voters[0][0]) // first, or it might be sent the group that it lacks when another node stops
 	c.must(c.Stop(c.ctx))
 
 	dead := voters[0][1:]
