@@ -1,12 +1,14 @@
 package integration
 
 import (
+	"errors"
 	"math/rand/v2"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/disk"
 )
 
@@ -20,9 +22,14 @@ func TestLoadFillsTheDisk(t *testing.T) {
 	for name, makeRoom := range map[string]func(t *testing.T, s jetstream.Stream, n int){
 		"purge": func(t *testing.T, s jetstream.Stream, _ int) {
 			t.Helper()
-			if err := s.Purge(bounded(t)); err != nil {
-				t.Fatal(err)
+			// A leader that runs low first transfers its group, and a purge at that moment is told to try again.
+			unknown := &jetstream.APIError{ErrorCode: jetstream.ErrorCode(jsapi.CodeClusterNotAvail)}
+			ctx := bounded(t)
+			err := s.Purge(ctx)
+			for errors.Is(err, unknown) {
+				err = s.Purge(ctx)
 			}
+			noError(t, err)
 		},
 		"work": workOff,
 	} {
@@ -107,7 +114,7 @@ func workOff(t *testing.T, s jetstream.Stream, n int) {
 			}
 			got++
 		}
-		if n -= got; got == 0 {
+		if n -= got; got == 0 && !errors.Is(b.Error(), jetstream.ErrConsumerLeadershipChanged) {
 			t.Fatalf("%d messages were not delivered: %v", n, b.Error())
 		}
 	}
