@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/replication/internal/logstore"
 	"github.com/holdfast-mq/holdfast/replication/internal/planted"
 	"github.com/holdfast-mq/holdfast/replication/internal/raftlogger"
 	"github.com/holdfast-mq/holdfast/replication/transport"
@@ -59,10 +61,13 @@ func (g *Group) start(ctx context.Context, r *replica) (*instance, error) {
 	logger := raftlogger.New(g.log, g.host.cfg.NodeID, in.silenceExpected)
 	conf := raftConfig(raft.ServerID(r.server), g.cfg.raftTimeouts(), g.cfg.Retention, logger)
 	conf.NotifyCh = in.notify
-	in.raft, err = raft.NewRaft(conf, r.fsm, r.logs, r.logs, r.snaps, trans)
+	logs := &logstore.Lazy{Store: r.logs}
+	send := sender{trans, logs, cmp.Or(g.host.cfg.Transport.AppendBytes, transport.DefaultAppendBytes)}
+	in.raft, err = raft.NewRaft(conf, r.fsm, logs, r.logs, r.snaps, send)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("group %d: start Raft: %w", g.id, err), trans.Close())
 	}
+	logs.Start()
 	in.setVoters(in.raft.GetConfiguration().Configuration())
 	in.collect = newCollector(in.answered)
 	ctx, in.cancel = context.WithCancel(ctx)

@@ -39,6 +39,19 @@ func (l *Log) Get(index uint64, e *Entry) error {
 	return readEntry(seg, &l.buffers, span{from: from, to: to, index: index}, e)
 }
 
+// ReadSize returns an upper bound on the bytes that Get would read from disk for the entry at index. It is 0 if the entry
+// is in memory or not in the log.
+func (l *Log) ReadSize(index uint64) int64 {
+	l.view.mu.RLock()
+	defer l.view.mu.RUnlock()
+	var e Entry
+	if l.view.closed || l.view.tail.get(index, &e) || index == 0 || index < l.view.st.first || index > l.view.st.last {
+		return 0
+	}
+	_, from, to := l.view.st.locate(index)
+	return to - from
+}
+
 // span is where a record lies: in [from+4, to), behind the chain value it continues.
 type span struct {
 	from, to int64
