@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -331,6 +332,7 @@ func (in *instance) setVoters(c raft.Configuration) {
 		}
 	}
 	in.trans.SetVoters(voters)
+	in.catchUp.voter.Store(slices.Contains(voters, in.rep.server))
 	names := make([]string, len(voters))
 	for i, v := range voters {
 		names[i] = string(v)

@@ -31,6 +31,7 @@ type instance struct {
 	gone    chan struct{} // closed when Raft's goroutines have ended
 	collect *collector
 	limit   int64
+	catchUp catchUp
 	// term is the term that is being served, nil without one.
 	term     atomic.Pointer[Term]
 	inFlight atomic.Int64
@@ -71,6 +72,7 @@ func (g *Group) start(ctx context.Context, r *replica) (*instance, error) {
 	in.setVoters(in.raft.GetConfiguration().Configuration())
 	in.collect = newCollector(in.answered)
 	ctx, in.cancel = context.WithCancel(ctx)
+	in.catchUp.applied, in.catchUp.limit, in.catchUp.stopped = r.fsm.Wait, 2*g.cfg.Timeouts.Heartbeat, ctx
 	in.routines.Go(func() { in.watchLeadership(ctx) })
 	in.routines.Go(func() { in.watchLeaders(ctx) })
 	if g.cfg.raftTimeouts() != g.cfg.Timeouts {

@@ -143,8 +143,12 @@ func (e replicaEvents) StoringConfiguration(c raft.Configuration) {
 }
 
 func (e replicaEvents) StoringEntries(logs []*raft.Log) {
-	if in := e.g.inst.Load(); in != nil && in.leads() {
+	switch in := e.g.inst.Load(); {
+	case in == nil:
+	case in.leads():
 		in.trans.SendEarly(logs, in.raft.CommitIndex())
+	default:
+		in.catchUp.beforeStoring(logs, in.raft.CommitIndex())
 	}
 }
 
