@@ -99,11 +99,12 @@ func (m *Member) mustCatchUp(group uint32) bool {
 // awaitMissingCopies keeps a new node unready while a group lacks a copy that it could take. A node that restarts does not
 // wait: after an outage, that would keep most of the cluster from its clients.
 func (m *Member) awaitMissingCopies(ctx context.Context) {
+	var wait cluster.CopyWait
 	task.Every(ctx, censusTick, func() bool {
 		if !m.isNew || !m.view.Layout().Limited() {
 			return false
 		}
-		why := m.node.Census(ctx).Lacking(m.cfg.NodeID)
+		why := wait.Reason(m.node.Census(ctx), m.cfg.NodeID, time.Now())
 		if why != "" {
 			m.state.joining.Store(&why)
 		}
