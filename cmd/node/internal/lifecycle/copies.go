@@ -104,10 +104,6 @@ func (m *Member) awaitMissingCopies(ctx context.Context) {
 		if !m.isNew || !m.view.Layout().Limited() {
 			return false
 		}
-		why := wait.Reason(m.node.Census(ctx), m.cfg.NodeID, time.Now())
-		if why != "" {
-			m.state.joining.Store(&why)
-		}
-		return why != ""
+		return m.state.delayReadiness(wait.Reason(m.node.Census(ctx), m.cfg.NodeID, time.Now()))
 	})
 }

@@ -33,7 +33,7 @@ const (
 func (m *Member) becomeReady(ctx context.Context) {
 	mayVote := time.Now().Add(m.cfg.Timeouts().Heartbeat)
 	await := func(group uint32) {
-		m.state.joining.Store(new(fmt.Sprintf("group %d is catching up with its leader", group)))
+		m.state.delayReadiness(fmt.Sprintf("group %d is catching up with its leader", group))
 		task.Every(ctx, cluster.PollInterval, func() bool { return m.mustCatchUp(group) && !m.catchUp(ctx, group) })
 	}
 	// The second pass covers what was written during the first, which may have been a long snapshot transfer.
@@ -45,26 +45,21 @@ func (m *Member) becomeReady(ctx context.Context) {
 	}
 	// A replica neither votes nor takes over for one heartbeat timeout after it starts. If the leader were stopped
 	// in that time, its transfer could fail.
-	m.state.joining.Store(new("the node cannot vote yet"))
+	m.state.delayReadiness("the node cannot vote yet")
 	task.Every(ctx, cluster.PollInterval, func() bool {
 		return m.view.Voters(replication.Metadata) > 1 && time.Now().Before(mayVote)
 	})
 	wait, cancel := context.WithTimeout(ctx, promotionTimeout)
 	defer cancel()
 	// Restarted before it has registered, a node with replaced replicas would have them replaced again.
-	m.state.joining.Store(new("the node is not registered yet"))
+	m.state.delayReadiness("the node is not registered yet")
 	task.Every(wait, cluster.PollInterval, func() bool { return !m.registered.Load() })
 	task.Every(wait, cluster.PollInterval, func() bool {
-		if m.votesAreFixed() {
-			return false
-		}
-		why := m.askPendingChange(wait)
-		m.state.joining.Store(&why)
-		return why != ""
+		return !m.votesAreFixed() && m.state.delayReadiness(m.askPendingChange(wait))
 	})
 	m.awaitMissingCopies(ctx)
 	if ctx.Err() == nil {
-		m.state.joining.Store(new(string))
+		m.state.markReady()
 		m.AnnouncePhase(ctx)
 	}
 }

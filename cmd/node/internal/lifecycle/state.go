@@ -67,6 +67,18 @@ func (s *State) Transition() string {
 	}
 }
 
+// delayReadiness records the reason, if there is one, and reports whether there is. A check that passes leaves the
+// previous reason in place, because later checks may still fail.
+func (s *State) delayReadiness(why string) bool {
+	if why != "" {
+		s.joining.Store(&why)
+	}
+	return why != ""
+}
+
+// markReady follows the last check.
+func (s *State) markReady() { s.joining.Store(new(string)) }
+
 // Restarting reports whether a failure to reach a node is explained by a start or a graceful shutdown.
 func (s *State) Restarting(id string) bool {
 	return s.stopping.Load() || s.restarts.expected(id, s.started, time.Now())

@@ -5,6 +5,26 @@ import (
 	"time"
 )
 
+func TestANodeIsNotReadyBetweenTwoChecks(t *testing.T) {
+	t.Parallel()
+	s := NewState()
+	for _, step := range []struct{ why, want string }{
+		{"", "the node is starting"},
+		{"a vote is moving", "a vote is moving"},
+		{"", "a vote is moving"},
+		{"group 1 lacks a copy", "group 1 lacks a copy"},
+		{"", "group 1 lacks a copy"},
+	} {
+		if delayed := s.delayReadiness(step.why); delayed != (step.why != "") || s.Transition() != step.want {
+			t.Fatalf("after %q: delayed=%t with %q, want %q", step.why, delayed, s.Transition(), step.want)
+		}
+	}
+	s.markReady()
+	if why := s.Transition(); why != "" {
+		t.Errorf("not ready after the last check: %s", why)
+	}
+}
+
 func TestAnAbsenceIsExpectedOnlyForAWhile(t *testing.T) {
 	t.Parallel()
 	var r restarts
