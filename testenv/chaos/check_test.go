@@ -3,7 +3,10 @@ package chaos
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/testenv/jepsen"
 )
@@ -16,6 +19,40 @@ func wantProblem(t *testing.T, name string, v *Verdict, want string) {
 	if got := v.Failed(); !strings.Contains(got, want) || want == "" && got != "" {
 		t.Errorf("%s: got %q, want %q", name, got, want)
 	}
+}
+
+// workMessage is a delivery that has only a payload.
+type workMessage struct {
+	jetstream.Msg
+
+	id string
+}
+
+func (m workMessage) Data() []byte { return []byte(m.id) }
+
+func TestAfterAckCheckUsesTheTimeOfArrival(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var l Load
+		l.saw.confirmed, l.saw.seen = make(map[string]time.Time), make(map[string]int)
+		deliver := func(ids ...string) {
+			arrivals := make(chan jetstream.Msg, len(ids))
+			for _, id := range ids {
+				arrivals <- workMessage{id: id}
+			}
+			close(arrivals)
+			for range l.recordArrivals(arrivals, len(ids)) {
+				l.confirm("b") // by another worker, while this ack times out
+				pause(t.Context(), requestTimeout)
+			}
+		}
+		if deliver("a", "b"); len(l.saw.afterAck) != 0 {
+			t.Fatalf("a message that arrived before its ack was reported: %v", l.saw.afterAck)
+		}
+		if deliver("b"); len(l.saw.afterAck) != 1 {
+			t.Errorf("a message that arrived after its ack was reported as %v, want once", l.saw.afterAck)
+		}
+	})
 }
 
 func TestPushCheckRejectsLossAndDisorder(t *testing.T) {

@@ -227,13 +227,26 @@ func (l *Load) fetch(ctx context.Context, js jetstream.JetStream, batch int, set
 		pause(ctx, 50*time.Millisecond)
 		return
 	}
-	for m := range b.Messages() {
-		l.delivered(string(m.Data()))
+	for m := range l.recordArrivals(b.Messages(), batch) {
 		settle(ctx, m)
 	}
 	if err := b.Error(); err != nil && !errors.Is(err, nats.ErrTimeout) {
 		pause(ctx, 20*time.Millisecond)
 	}
+}
+
+// recordArrivals passes on a batch of at most size messages, and records each as soon as it arrives. An ack can block for
+// seconds, and the messages that wait behind it would otherwise appear to have arrived that much later.
+func (l *Load) recordArrivals(arrivals <-chan jetstream.Msg, size int) <-chan jetstream.Msg {
+	recorded := make(chan jetstream.Msg, size)
+	go func() {
+		defer close(recorded)
+		for m := range arrivals {
+			l.delivered(string(m.Data()))
+			recorded <- m
+		}
+	}()
+	return recorded
 }
 
 func (l *Load) delivered(id string) {
