@@ -150,6 +150,39 @@ func TestTransferLeavesPullsThatReachedTheSuccessor(t *testing.T) {
 	})
 }
 
+// A worker that the first transfer has woken pulls again during the second, and that pull reaches neither leader.
+func TestTransferRightAfterAnotherWakesTheWorkersOfEveryNode(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
+		n1.CreateStream(nil)
+		n1.CreateConsumer("C", nil)
+		var alive []*node
+		third, home := n1.addNode("n3", watching(&alive)), n1.addNode("n4", watching(&alive))
+		cfg := watching(&alive)
+		cfg.AwaitSuccessor = func(ctx context.Context, group uint32, term uint64, pulls bool) error {
+			for !third.Server.Claim(group, term, pulls) && scope.Sleep(ctx, time.Millisecond) {
+				continue
+			}
+			return ctx.Err()
+		}
+		second := n1.addNode("n2", cfg)
+		alive = []*node{second, third, home}
+		pass(time.Second)
+		n1.EndTerm()
+		second.Server.Claim(1, 1, true) // as n1 does in a planned transfer
+		second.Lead()
+		pass(200 * time.Millisecond)
+
+		x := &transferTest{old: second, begun: make(chan struct{}), result: make(chan error), done: make(chan error, 1)}
+		x.start()
+		x.stepDown()
+		pullThrough("worker", consumePull, home)
+		third.Lead()
+		pass(time.Second)
+		third.wantStatuses("worker", leadershipChange("10"), "408 Request Timeout")
+	})
+}
+
 // directSuccessor implements Successors for a group with one other voter.
 type directSuccessor struct {
 	srv  *ingress.Server

@@ -41,7 +41,7 @@ type Engine struct {
 
 	// Leader changes: see transfer.go and wake.go. Only the last two belong to the goroutine of run.
 	handover     *handover.Gate // nil unless the term began with a planned transfer
-	woken        atomic.Bool    // true once no worker waits on a pull of an earlier leader
+	woken        atomic.Bool    // true once no worker waits on a pull of an earlier leader, or is about to replace one
 	transferring chan struct{}  // held by the Transfer in progress
 	stepDowns    chan struct{}  // one slot per step-down in progress
 	released     chan struct{}  // closed when the subscriptions have ended and the workers are notified

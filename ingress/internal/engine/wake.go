@@ -69,6 +69,9 @@ func (e *Engine) wakeAfterLeaderChange(known int) {
 		e.woken.Store(true)
 		return
 	}
+	// After a planned transfer, all workers pull again at once. A second transfer could lose the pulls that are in transit,
+	// so this term does not account for them until they have arrived.
+	refilled := time.Now().Add(collectFor)
 	if !scope.Sleep(e.ctx, claimWait) {
 		return
 	}
@@ -82,7 +85,7 @@ func (e *Engine) wakeAfterLeaderChange(known int) {
 	if e.catchUpDirectory(known) && scope.Sleep(e.ctx, time.Until(collected)) {
 		collected = e.collectWorkers()
 	}
-	e.woken.Store(scope.Sleep(e.ctx, time.Until(collected)))
+	e.woken.Store(scope.Sleep(e.ctx, max(time.Until(collected), time.Until(refilled))))
 }
 
 // collectWorkers starts to wake the workers of all nodes. It returns the time by which the live nodes will have reported.
