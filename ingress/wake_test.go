@@ -70,6 +70,38 @@ func TestNewLeaderWakesTheWorkersOfEveryNode(t *testing.T) {
 	})
 }
 
+// A worker's node sees a pull before the leader does, so its report can arrive first.
+func TestNewLeaderLeavesAPullThatIsInTransit(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
+		n1.CreateStream(nil)
+		n1.CreateConsumer("C", nil)
+		n1.fill(1)
+		home := n1.addNode("n3", watching(nil))
+		cfg, reported := watching(&[]*node{home}), make(chan struct{})
+		collect := cfg.CollectWorkers
+		cfg.CollectWorkers = func(ctx context.Context, group uint32, each func([]byte)) {
+			collect(ctx, group, each)
+			close(reported)
+		}
+		n2 := n1.addNode("n2", cfg)
+		n1.Crash()
+		n2.TakeOver(n1.Node)
+		const fetch = `{"batch":1,"expires":5000000000}`
+		pullThrough("in-transit", fetch, home)
+		pullThrough("lost", fetch, home)
+		<-reported
+		pass(routeGrace / 2)
+		pullThrough("in-transit", fetch, n2)
+		pass(time.Second)
+		n2.wantStatuses("in-transit")
+		if got := len(n2.Deliveries("in-transit")); got != 1 {
+			t.Errorf("%d deliveries, want 1", got)
+		}
+		n2.wantStatuses("lost", leadershipChange("1"))
+	})
+}
+
 // A restarted node can win the election before its routes are up.
 func TestNewLeaderWaitsForTheRouteToAWorker(t *testing.T) {
 	t.Parallel()

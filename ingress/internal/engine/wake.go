@@ -98,7 +98,7 @@ func (e *Engine) collectWorkers() time.Time {
 				e.Log.Warn("cannot decode a node's list of workers; they will resume late", zap.Error(err))
 				return
 			}
-			e.Post(func() { e.wakeListed(workers, woken, time.Now()) })
+			e.wakeReported(workers, woken)
 		})
 	})
 	return time.Now().Add(collectFor)
@@ -141,6 +141,16 @@ func (e *Engine) catchUpDirectory(known int) bool {
 
 // wokenInboxes are the inboxes that were woken after one outage. Several nodes may report the same one.
 type wokenInboxes map[inboxes.Inbox]bool
+
+// wakeReported wakes the workers that a node has reported. That node sees a pull before the leader does, so the report
+// waits for the pulls in transit, and then takes its turn behind them in the queue.
+func (e *Engine) wakeReported(workers []inboxes.Worker, woken wokenInboxes) {
+	e.tasks.Go(func() {
+		if scope.Sleep(e.ctx, routeGrace) {
+			e.Post(func() { e.wakeListed(workers, woken, time.Now()) })
+		}
+	})
+}
 
 // wakeListed ends the pulls of the workers that need it, each once, as soon as this node has a route to it.
 func (e *Engine) wakeListed(workers []inboxes.Worker, woken wokenInboxes, began time.Time) {
@@ -207,7 +217,7 @@ func (e *Engine) wakeAfterReattach(account string, dialed time.Time) {
 			workers = slices.DeleteFunc(workers, func(w inboxes.Worker) bool {
 				return w.Inbox.Account != account || !w.Pull.Shared
 			})
-			e.Post(func() { e.wakeListed(workers, woken, time.Now()) })
+			e.wakeReported(workers, woken)
 		})
 	})
 }
