@@ -19,7 +19,7 @@ export async function statistics(t, browser) {
     await js.publish(`images.${task}`, "{}");
     await nc.request((await pull()).reply ?? "", reply, options({}));
   }
-  await addQueue("IMAGES", "--subjects", "images.>");
+  await addQueue("IMAGES", "--subjects", "images.>", "--ack-wait", "1h"); // one job runs until the last question
   await addQueue("REPORTS", "--subjects", "reports.>");
   for (const reply of ["+ACK", "+ACK", "+ACK"]) await run(good, reply);
   for (const reply of ["+ACK", "+TERM corrupt", "+TERM corrupt", "+TERM corrupt"]) await run(bad, reply);
