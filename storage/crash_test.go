@@ -99,12 +99,25 @@ type explorer struct {
 	published atomic.Uint64 // snapshot index that a publication has returned for
 }
 
+// lockedLinks holds a mutex during Link. MemFS.Link read-locks twice, and deadlocks if a CrashClone starts in between.
+type lockedLinks struct {
+	vfs.FS
+
+	mu *sync.Mutex
+}
+
+func (l lockedLinks) Link(oldname, newname string) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.FS.Link(oldname, newname)
+}
+
 func newExplorer(tb testing.TB, sc *script, seed uint64) *explorer {
 	tb.Helper()
 	x := &explorer{tb: tb, sc: sc, mem: vfs.NewCrashableMem(), rng: newRNG(seed)}
 	x.shared = NewShared(1<<20, 100)
 	tb.Cleanup(x.shared.Close)
-	x.fs = errorfs.Wrap(x.mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+	x.fs = errorfs.Wrap(lockedLinks{x.mem, &x.mu}, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind.ReadOrWrite() != errorfs.OpIsWrite || op.Kind == errorfs.OpFileClose || x.off.Load() {
 			return nil
 		}
