@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-// The range is above that of testenv.Ports and below the system's ephemeral ports.
+// The range is above those of testenv.Ports and holdfast demo, and below the system's ephemeral ports.
 const (
-	first = 20000
-	count = 12000
+	first = 26000
+	count = 6000
 )
 
 // Reserve returns a TCP address that no other caller gets until the test ends, even while nothing listens on it.

@@ -98,12 +98,11 @@ func (c *Cmd) Run(env *shell.Env) (err error) {
 			}
 		}()
 	}
-	each := make([]ports, localNodes)
-	for i := range each {
-		if each[i], err = freePorts(ctx); err != nil {
-			return err
-		}
+	each, lock, err := reservePorts(ctx)
+	if err != nil {
+		return err
 	}
+	defer func() { err = errors.Join(err, lock.Close()) }()
 	cluster, err := newLocalCluster(dir, c.Profile, each)
 	if err != nil {
 		return err

@@ -4,14 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
@@ -34,61 +34,6 @@ const (
 	// localStop bounds a graceful shutdown.
 	localStop = 20 * time.Second
 )
-
-// ports are those of one node.
-type ports struct{ client, raft, serf, route, admin int }
-
-// fixedPorts are those of cluster local: the defaults for the first node.
-func fixedPorts(i int) ports {
-	return ports{client: 4222 + i, raft: 7222 + 10*i, serf: 7223 + 10*i, route: 6222 + i, admin: 8222 + i}
-}
-
-// Free ports are chosen below the ephemeral port range.
-const (
-	firstFreePort = 20000
-	lastFreePort  = 32000
-	freePortTries = 1000
-)
-
-// freePorts finds ports that are not in use.
-func freePorts(ctx context.Context) (ports, error) {
-	var p ports
-	taken := make(map[int]bool)
-	for _, port := range []*int{&p.client, &p.raft, &p.serf, &p.route, &p.admin} {
-		for try := 0; *port == 0; try++ {
-			if try == freePortTries {
-				return p, fmt.Errorf("no free port between %d and %d", firstFreePort, lastFreePort)
-			}
-			candidate := firstFreePort + rand.IntN(lastFreePort-firstFreePort) //nolint:gosec // no secret
-			if !taken[candidate] && isPortFree(ctx, candidate) {
-				*port = candidate
-				taken[candidate] = true
-			}
-		}
-	}
-	return p, nil
-}
-
-// checkFree returns an error that names the first port in use.
-func (p ports) checkFree(ctx context.Context) error {
-	for _, port := range []int{p.client, p.raft, p.serf, p.route, p.admin} {
-		if !isPortFree(ctx, port) {
-			return fmt.Errorf("%s is in use; stop the process that listens there", loopback(port))
-		}
-	}
-	return nil
-}
-
-func isPortFree(ctx context.Context, port int) bool {
-	var lc net.ListenConfig
-	l, err := lc.Listen(ctx, "tcp", loopback(port))
-	if err != nil {
-		return false
-	}
-	return l.Close() == nil
-}
-
-func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
 // localCluster is several nodes on this machine, each in a process of its own.
 type localCluster struct {
@@ -143,12 +88,12 @@ func (c *localCluster) start(ctx context.Context) error {
 			return err
 		}
 	}
+	// A node that exits keeps the others from serving, so all are watched at once.
+	group, ctx := errgroup.WithContext(ctx)
 	for _, n := range c.nodes {
-		if err := c.awaitReady(ctx, n); err != nil {
-			return err
-		}
+		group.Go(func() error { return c.awaitReady(ctx, n) })
 	}
-	return nil
+	return group.Wait()
 }
 
 // awaitReady returns when a node serves.

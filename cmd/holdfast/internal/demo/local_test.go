@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net"
 	"net/http"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -22,15 +21,8 @@ func TestLocalCluster(t *testing.T) {
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	each := make([]ports, localNodes)
-	for i := range each {
-		var err error
-		if each[i], err = freePorts(ctx); err != nil {
-			t.Fatal(err)
-		}
-	}
 	dir := t.TempDir()
-	c, err := newLocalCluster(dir, "lan", each)
+	c, err := newLocalCluster(dir, "lan", reserved(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,12 +58,8 @@ func TestLocalCluster(t *testing.T) {
 // is refused by its name, and the first one stops in order.
 func TestDirectoryInUse(t *testing.T) {
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
-	p, err := freePorts(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
 	dir := t.TempDir()
-	c, err := newLocalCluster(dir, "lan", []ports{p})
+	c, err := newLocalCluster(dir, "lan", reserved(t)[:1])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,18 +161,24 @@ func TestLocalClusterFailsWhenNoNodeIsLeft(t *testing.T) {
 	}
 }
 
-func TestLocalClusterNamesThePortInUse(t *testing.T) {
-	t.Parallel()
+func TestLocalClusterNamesTheNodeThatExitsAtItsStart(t *testing.T) {
+	t.Cleanup(http.DefaultClient.CloseIdleConnections)
+	each := reserved(t)
 	var lc net.ListenConfig
-	l, err := lc.Listen(t.Context(), "tcp", "127.0.0.1:0")
+	taken, err := lc.Listen(t.Context(), "tcp", loopback(each[1].raft))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
-	taken := ports{route: int(netip.MustParseAddrPort(l.Addr().String()).Port())}
-	if err := taken.checkFree(t.Context()); err == nil || !strings.Contains(err.Error(), l.Addr().String()) {
-		t.Errorf("%v does not name %s", err, l.Addr())
+	defer taken.Close()
+	c, err := newLocalCluster(t.TempDir(), "lan", each)
+	if err != nil {
+		t.Fatal(err)
 	}
+	c.program = binary
+	if err := c.start(t.Context()); err == nil || !strings.Contains(err.Error(), "n2 exited") {
+		t.Errorf("a start with n2's port in use: %v", err)
+	}
+	_ = c.stop(context.Background()) // the other nodes may not handle signals yet
 }
 
 func TestLocalClusterRejectsADirectoryItCannotCreate(t *testing.T) {

@@ -23,14 +23,7 @@ func TestGoOnWithOneOfThree(t *testing.T) {
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	each := make([]ports, localNodes)
-	for i := range each {
-		var err error
-		if each[i], err = freePorts(ctx); err != nil {
-			t.Fatal(err)
-		}
-	}
-	c, err := newLocalCluster(t.TempDir(), "lan", each)
+	c, err := newLocalCluster(t.TempDir(), "lan", reserved(t))
 	if err != nil {
 		t.Fatal(err)
 	}
