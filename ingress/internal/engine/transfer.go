@@ -22,7 +22,7 @@ import (
 const (
 	// drainTimeout bounds the wait for operations in flight before a transfer.
 	drainTimeout = 500 * time.Millisecond
-	// routeGrace lets the successor's subscriptions reach every server before the old ones end.
+	// routeGrace is the time allowed for a subscription, a request or a pull to cross the routes between servers.
 	routeGrace = 50 * time.Millisecond
 	// unknownAfter lets the PubAck of the successor precede "outcome unknown" for a publish that was not passed on.
 	unknownAfter = 500 * time.Millisecond
