@@ -107,6 +107,9 @@ func (r *round) spreadOverZones() {
 
 // evenReplicas moves copies to nodes that hold at least two fewer, the smallest groups first.
 func (r *round) evenReplicas() {
+	if slices.ContainsFunc(r.groups, (*group).opening) {
+		return // a new group is empty, and is about to be the cheapest to move
+	}
 	nodes := slices.DeleteFunc(slices.Clone(r.nodes), func(n *node) bool { return !n.up() })
 	slices.SortStableFunc(nodes, lighter)
 	for _, from := range slices.Backward(nodes) {

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -68,6 +69,28 @@ func TestNewNodesWaitForStabilityAndThenGetTheirShare(t *testing.T) {
 	w.replicaMoves, w.streamMoves = 0, 0
 	if w.run(30 * time.Minute); w.replicaMoves+w.streamMoves != 0 {
 		t.Errorf("%d replicas and %d sets of streams moved in a settled cluster", w.replicaMoves, w.streamMoves)
+	}
+}
+
+// The groups that were added before the last nodes joined are spread unevenly. They are empty, unlike the first group.
+func TestReplicasAreEvenedOutWithEmptyGroups(t *testing.T) {
+	t.Parallel()
+	for early := 4; early < 9; early++ {
+		w := newWorld(t, 3, early, 3, equalStreams(1, 1024*mib))
+		w.run(tick)
+		for _, n := range w.nodes {
+			n.deaf = true // the new groups open only after the nodes count as stable
+		}
+		for w.run(tick); len(w.nodes) < 9; {
+			w.join(fmt.Sprint("z", len(w.nodes)%3))
+		}
+		w.run(90 * time.Second)
+		for _, n := range w.nodes {
+			n.deaf = false
+		}
+		w.settle(10 * time.Minute)
+		w.wantEven(9)
+		w.wantVoters(1, 0, 1, 2)
 	}
 }
 
