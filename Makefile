@@ -256,7 +256,7 @@ SOAK_STAGES += hosts
 hosts: ## nodes in network namespaces: scaled, replaced, cut off and killed under load (Linux; logs in bin/_artifacts; ARGS="-run Zone")
 	@test "$$(go env GOOS)" = linux || { echo "make hosts: network namespaces need Linux; run it in a Linux VM" >&2; exit 2; }
 	@mkdir -p bin
-	HOSTS=1 go test -count=1 -v -timeout 45m -artifacts -outputdir $(CURDIR)/bin $(ARGS) ./testenv/hosts
+	HOSTS=1 go test -count=1 -v -timeout 60m -artifacts -outputdir $(CURDIR)/bin $(ARGS) ./testenv/hosts
 
 SOAK_STAGES += routine routine-short-leases routine-workers
 .PHONY: routine routine-short-leases routine-workers

@@ -28,6 +28,9 @@ const (
 	lightLoad = 500 * time.Millisecond
 	// settle is how long placement may take to reach its goal.
 	settle = 5 * time.Minute
+	// With the default waits, 1 GiB must spread over new nodes within 10 min, and return to one group within 20 min. These
+	// are the two limits less the time that shortWaits saves.
+	spreadLimit, shrinkLimit = 9 * time.Minute, 10 * time.Minute
 	// failover is how soon all queues must serve after a kill.
 	failover = 10 * time.Second
 )
@@ -166,7 +169,7 @@ func TestUpgradedClusterGrowsLosesAZoneAndShrinks(t *testing.T) {
 	f.load.attach(f.nodes...)
 	attached := time.Now()
 	spread := []goal{hasGroups(9), hasCopies(3), everyGroupServes, noNodeLeadsTwo, sharesAtMost(0.4), f.spansZones}
-	f.awaitLayout(settle, spread...)
+	f.awaitLayout(spreadLimit-time.Since(begin), spread...)
 	f.logf("spread over nine nodes after %v", time.Since(begin).Round(time.Second))
 	l := f.awaitLayout(settle, append(spread, restsFor(2*rest))...)
 	f.logf("at rest after %v; the fullest node holds %.0f%%:\n%s", (time.Since(begin) - 2*rest).Round(time.Second), 100*l.largestShare(), l)
@@ -184,7 +187,7 @@ func TestUpgradedClusterGrowsLosesAZoneAndShrinks(t *testing.T) {
 	f.awaitCleanExit(leaving...)
 	f.logf("six nodes exited after %v", time.Since(begin).Round(time.Second))
 	f.updateNames()
-	f.awaitLayout(settle, hasGroups(1), hasCopies(3))
+	f.awaitLayout(shrinkLimit-time.Since(begin), hasGroups(1), hasCopies(3))
 	f.logf("one group after %v", time.Since(begin).Round(time.Second))
 	f.requirePause("shrank", begin, 5*time.Second)
 	f.load.finish()

@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	// rowsPerPage and changesPerPage bound a step, in bytes. The other streams of the target wait for its envelope.
+	// rowsPerPage and changesPerPage bound a step, in bytes. The other streams of the target wait for its envelope, so
+	// larger pages raise their latency. The cost is that a move stays below its rate where commits are slow.
 	rowsPerPage, changesPerPage = 128 << 10, 1 << 20
 	// maxUnsent is how many bytes of changes may wait before the move is aborted.
 	maxUnsent = 64 << 20
