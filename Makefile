@@ -102,8 +102,8 @@ cross: ## compile for every release platform
 ci-cross:
 	$(MAKE) cross PLATFORMS="linux/amd64 darwin/arm64"
 
-# The commits of all releases, oldest first: 0.1.0, 0.2.0, 0.3.0.
-RELEASES := 712a4be 1cea2d1 014a114
+# The commits of all releases, oldest first: 0.1.0, 0.2.0, 0.3.0, 0.4.0.
+RELEASES := 712a4be 1cea2d1 014a114 57e384f0
 
 CI_STAGES += apidiff
 .PHONY: apidiff
