@@ -230,6 +230,6 @@ class Handle(Generic[R_co]):
 
 def _signal(name: str, value: object) -> dict[str, Any]:
     try:
-        return {"name": name, "value": base64.b64encode(_codec.encode(value)).decode()}
+        return {"name": name, "value": base64.b64encode(_codec.encode_signal(value)).decode()}
     except ValueError as error:
-        raise InvalidError(f"the value of the signal {name!r} is not JSON: {error}") from None
+        raise InvalidError(f"the value of the signal {name!r} is not JSON that restores it: {error}") from None

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import dataclasses
 import inspect
 import threading
 import warnings
@@ -15,6 +14,7 @@ from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, overload
 from . import _codec, _io
 from ._handle import Handle, result_of
 from ._leases import Cause, Lease
+from ._shapes import is_record, shape_of
 from ._steps import Channel, Entry, Steps
 from ._wire import Duration, check_text, duration, seconds
 from .errors import HoldfastError, Interrupted, InvalidError, PermanentError
@@ -109,14 +109,14 @@ class Job:
         The value passes through JSON, and is decoded to the function's return annotation. A lambda has none, so its
         value stays plain JSON.
         """
-        steps = self._blocking("astep")
+        steps, kind = self._blocking("astep"), _codec.return_type(function)
         with self._executing() as token:
             entry = _io.call(steps.begin(name, "step", token, nested=_in_step.get() is self))
             if entry is None:
                 with self._inside_step():
-                    entry = _step_entry(name, function, function(*args, **kwargs))
+                    entry = _step_entry(name, kind, function(*args, **kwargs))
                 _io.call(steps.save(entry))
-        return _value(entry, _codec.return_type(function))  # type: ignore[no-any-return]
+        return _value(entry, kind)  # type: ignore[no-any-return]
 
     @overload
     async def astep(self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
@@ -124,15 +124,15 @@ class Job:
     async def astep(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
     async def astep(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Like `step`, for an `async def` handler. Steps may run concurrently, as with `asyncio.gather`."""
-        steps = self._load()
+        steps, kind = self._load(), _codec.return_type(function)
         with self._executing() as token:
             entry = await _io.acall(steps.begin(name, "step", token, nested=_in_step.get() is self))
             if entry is None:
                 with self._inside_step():
                     value = function(*args, **kwargs)
-                    entry = _step_entry(name, function, await value if inspect.isawaitable(value) else value)
+                    entry = _step_entry(name, kind, await value if inspect.isawaitable(value) else value)
                 await _uninterrupted(steps.save(entry))
-        return _value(entry, _codec.return_type(function))
+        return _value(entry, kind)
 
     def sleep(self, name: str, delay: Duration) -> None:
         """Suspend the job for up to 366 days. `Handle.run_now` ends the sleep."""
@@ -275,12 +275,12 @@ async def _uninterrupted(work: Coroutine[Any, Any, T]) -> T:
     return await asyncio.shield(asyncio.wrap_future(_io.submit(work)))
 
 
-def _step_entry(name: str, function: object, value: object) -> Entry:
+def _step_entry(name: str, kind: Any, value: object) -> Entry:
     try:
-        entry = {"name": name, "kind": "step", "value": _codec.loads(_codec.encode(value))}
+        entry = {"name": name, "kind": "step", "value": _codec.loads(_codec.encode_as(shape_of(kind), value))}
     except ValueError as error:
-        raise PermanentError(f"the step {name!r} ran, but its value is not JSON: {error}") from None
-    if (dataclasses.is_dataclass(value) or hasattr(value, "model_dump")) and _codec.return_type(function) is Any:
+        raise PermanentError(f"the step {name!r} ran, but its value is not JSON that restores it: {error}") from None
+    if kind is Any and is_record(value):
         text = f"the step {name!r} returns a dict; for a {type(value).__name__}, pass a function with a return annotation"
         warnings.warn(text, stacklevel=3)
     return entry
@@ -288,7 +288,8 @@ def _step_entry(name: str, function: object, value: object) -> Entry:
 
 def _value(entry: Entry, kind: Any) -> Any:
     try:
-        return _codec.decoder(kind)(entry.get("value"))
+        value = entry.get("value")
+        return _codec.decode_signal(kind, value) if entry["kind"] == "signal" else _codec.decoder(kind)(value)
     except ValueError as error:
         raise PermanentError(f"the saved value of {entry['name']!r} does not fit its type: {error}") from None
 

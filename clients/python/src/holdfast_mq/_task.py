@@ -14,6 +14,7 @@ from . import _codec, _io
 from ._handle import Handle
 from ._job import Job
 from ._options import Options, to_headers
+from ._shapes import ANY, Shape, shape_of
 from ._wire import check_token
 from .errors import HoldfastError, InvalidError
 
@@ -37,7 +38,7 @@ class Signature:
         parameters = list(signature.parameters.values())
         self.takes_job = bool(parameters) and _is_job(parameters[0], function)
         self._signature = signature.replace(parameters=parameters[self.takes_job :])
-        self._rest = next((p.name for p in parameters if p.kind is p.VAR_KEYWORD), None)
+        self._rest = next((p.name for p in parameters if p.kind is p.VAR_KEYWORD), "")
         self._required = set()
         for parameter in self._signature.parameters.values():
             if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):
@@ -46,16 +47,28 @@ class Signature:
                 self._required.add(parameter.name)
 
     @functools.cached_property
-    def _decoders(self) -> dict[str, _codec.Decoder]:  # built late, because annotations may name later classes
-        return {name: self._decoder(p.annotation) for name, p in self._signature.parameters.items()}
+    def _shapes(self) -> dict[str, Shape]:  # built late, because annotations may name later classes
+        return {name: self._shape(p.annotation) for name, p in self._signature.parameters.items()}
+
+    @functools.cached_property
+    def _is_plain(self) -> bool:
+        return all(shape.plain for shape in self._shapes.values())
 
     @functools.cached_property
     def decode_result(self) -> _codec.Decoder:
-        return self._decoder(self._signature.return_annotation)
+        return self._shape(self._signature.return_annotation).decode
 
-    def _decoder(self, annotation: object) -> _codec.Decoder:
+    @functools.cached_property
+    def encode_result(self) -> Callable[[object], bytes]:
         try:
-            return _codec.decoder(_codec.resolve(annotation, self.function))
+            shape = self._shape(self._signature.return_annotation)
+        except (TypeError, AttributeError):  # only a reader of the result needs its annotation
+            shape = ANY
+        return functools.partial(_codec.encode_as, shape)
+
+    def _shape(self, annotation: object) -> Shape:
+        try:
+            return shape_of(_codec.resolve(annotation, self.function))
         except NameError as error:
             raise TypeError(
                 f"the annotations of {self.function} must be defined in its module at run time: {error}"
@@ -68,9 +81,12 @@ class Signature:
             raise ValueError(str(error)) from None
         if args and self._rest:
             named.update(named.pop(self._rest, {}))
-        payload = _codec.encode(named)
-        self.decode(payload)  # fail in the producer instead of making a dead letter
+        payload, extended = _codec.dump(named)
+        got = self.decode(payload)  # fail in the producer instead of making a dead letter
         _ = self.decode_result  # and for a bad annotation, before the job is stored
+        if extended or not self._is_plain:
+            for name, value in named.items():
+                (self._shapes.get(name) or self._shapes[self._rest]).compare_part(name, value, got[name], extended)
         return payload
 
     def decode(self, payload: bytes) -> dict[str, Any]:
@@ -79,13 +95,13 @@ class Signature:
             named = {}
         elif type(named) is not dict:
             raise ValueError(f"expected a JSON object with the arguments by name, got {payload[:80]!r}")
+        shapes = self._shapes
+        if not self._rest and not named.keys() <= shapes.keys():
+            raise _codec.UnknownArgument(min(named.keys() - shapes.keys()))
         if not self._required <= named.keys():
             raise ValueError(f"{', '.join(sorted(self._required - named.keys()))}: missing")
-        decoders = self._decoders
         for name, value in named.items():
-            if (decode := decoders.get(name) or decoders.get(self._rest or "")) is None:
-                raise ValueError(f"{name}: no such parameter")
-            named[name] = _codec.field(name, decode, value)
+            named[name] = (shapes.get(name) or shapes[self._rest]).decode_part(name, value)
         return named
 
 

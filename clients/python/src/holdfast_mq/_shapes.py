@@ -1,0 +1,553 @@
+"""One shape per kind of annotation. A shape decodes parsed JSON, and compares the result with the value that was sent."""
+
+from __future__ import annotations
+
+import base64
+import collections
+import contextlib
+import dataclasses
+import enum
+import functools
+import inspect
+import json
+import reprlib
+import sys
+import types
+import typing
+from collections import abc
+from collections.abc import Callable, Iterable
+from datetime import date, datetime, time, timedelta
+from decimal import Decimal
+from pathlib import PurePath
+from typing import Any
+from uuid import UUID
+
+from . import _json
+from ._json import SCALARS
+
+_MAPPINGS = (dict, abc.Mapping, abc.MutableMapping, collections.OrderedDict, collections.Counter)
+_COLLECTIONS = (list, tuple, set, frozenset, collections.deque)
+_ABSTRACT_COLLECTIONS = (abc.Iterable, abc.Collection, abc.Sequence, abc.MutableSequence, abc.Set, abc.MutableSet)
+
+
+class UnknownArgument(ValueError):
+    """A job has an argument or a field that this version of its handler does not declare."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__(f"{name}: no such parameter")
+        self.name = name
+
+
+def located(name: object, error: ValueError) -> ValueError:
+    """Return the error of a part of a value, with the name of that part."""
+    return UnknownArgument(f"{name}.{error.name}") if isinstance(error, UnknownArgument) else ValueError(f"{name}: {error}")
+
+
+class Shape:
+    """The base class is the shape of `Any`, whose values arrive as plain JSON."""
+
+    def __init__(self, kind: Any, *, plain: bool = False) -> None:
+        self.kind = kind
+        self.plain = plain
+        """Whether JSON keeps every value of this type, so that a comparison is needless."""
+
+    def decode(self, value: Any) -> Any:
+        """Convert parsed JSON to the type, or raise ValueError."""
+        return value
+
+    def decode_part(self, name: object, value: Any) -> Any:
+        try:
+            return self.decode(value)
+        except ValueError as error:
+            raise located(name, error) from None
+
+    def accepts(self, value: Any) -> bool:
+        """Report whether a value has this type, whatever its parts are."""
+        return False
+
+    def compare(self, sent: Any, got: Any, extended: bool) -> None:
+        """Raise ValueError if a value of this type has changed. One of another type, as text for a UUID, is converted.
+
+        `extended` says that the JSON came from `to_plain`, so that it may have parts which need their annotation.
+        """
+        if self.accepts(sent):
+            self._compare_accepted(sent, got, extended)
+        elif extended:
+            try:
+                _json.encode(sent)
+            except ValueError as error:
+                raise ValueError(f"{error}, unless the annotation names that type") from None
+
+    def compare_part(self, name: object, sent: Any, got: Any, extended: bool) -> None:
+        if type(sent) not in SCALARS or type(sent) is not type(got) or sent != got:
+            try:
+                self.compare(sent, got, extended)
+            except ValueError as error:
+                raise located(name, error) from None
+
+    def _compare_accepted(self, sent: Any, got: Any, extended: bool) -> None:
+        if not self.accepts(got) or not _equal(sent, got):
+            raise _changed(sent, got)
+
+    def _mismatch(self, value: Any) -> ValueError:
+        name = self.kind.__name__ if isinstance(self.kind, type) else self.kind
+        return ValueError(f"expected {name}, got {reprlib.repr(value)}")
+
+
+class _Instance(Shape):
+    """A class. Unless a subclass decodes it, only the instances that are plain JSON arrive unchanged."""
+
+    def accepts(self, value: Any) -> bool:
+        try:
+            return isinstance(value, self.kind)
+        except TypeError:  # a protocol
+            return True
+
+
+class _Exact(_Instance):
+    def decode(self, value: Any) -> Any:
+        if type(value) is not self.kind:
+            raise self._mismatch(value)
+        return value
+
+
+class _Converted(_Instance):
+    def __init__(self, kind: Any, source: Any, convert: Callable[[Any], Any]) -> None:
+        super().__init__(kind)
+        self._source, self._convert = source, convert
+
+    def decode(self, value: Any) -> Any:
+        try:
+            if isinstance(value, self._source) and (self._source is object or not isinstance(value, bool)):
+                return self._convert(value)
+        except (ValueError, TypeError, ArithmeticError):
+            pass
+        raise self._mismatch(value)
+
+
+class _Float(_Converted):
+    def accepts(self, value: Any) -> bool:
+        return isinstance(value, int | float)
+
+
+class _Bytes(_Converted):
+    def compare(self, sent: Any, got: Any, extended: bool) -> None:
+        if sent != got:  # also for text, which would be read as base64
+            raise _changed(sent, got)
+
+
+class _Literal(Shape):
+    def __init__(self, kind: Any) -> None:
+        super().__init__(kind)
+        self._choices = [(choice, getattr(choice, "value", choice)) for choice in typing.get_args(kind)]
+
+    def decode(self, value: Any) -> Any:
+        equal = [choice for choice, plain in self._choices if plain == value]
+        if not equal:
+            raise self._mismatch(value)
+        return next((choice for choice in equal if type(choice) is type(value)), equal[0])
+
+    def accepts(self, value: Any) -> bool:
+        return any(type(choice) is type(value) and choice == value for choice, _ in self._choices)
+
+
+class _Alias(Shape):
+    """It finds its target late, because an alias may refer to itself."""
+
+    @functools.cached_property
+    def _target(self) -> Shape:
+        return shape_of(self.kind)
+
+    def decode(self, value: Any) -> Any:
+        return self._target.decode(value)
+
+    def accepts(self, value: Any) -> bool:
+        return self._target.accepts(value)
+
+    def compare(self, sent: Any, got: Any, extended: bool) -> None:
+        self._target.compare(sent, got, extended)
+
+
+class _Collection(_Instance):
+    def __init__(self, kind: Any, args: tuple[Any, ...]) -> None:
+        self._fixed = kind is tuple and bool(args) and args[-1] is not ...
+        self._items = [shape_of(arg) for arg in (args if self._fixed else args[:1] or [Any])]
+        self._make = kind if not inspect.isabstract(kind) else set if issubclass(kind, abc.Set) else list
+        super().__init__(kind, plain=kind is list and self._items[0].plain)
+
+    def _shapes(self, count: int) -> list[Shape]:
+        return self._items if self._fixed else self._items * count
+
+    def decode(self, value: Any) -> Any:
+        if not isinstance(value, list):
+            raise self._mismatch(value)
+        if len(shapes := self._shapes(len(value))) != len(value):
+            raise ValueError(f"expected {len(shapes)} items, got {len(value)}")
+        try:
+            return self._make([shapes[i].decode_part(i, item) for i, item in enumerate(value)])
+        except TypeError as error:  # an item of a set is not hashable
+            raise ValueError(str(error)) from None
+
+    def compare(self, sent: Any, got: Any, extended: bool) -> None:
+        if not isinstance(sent, _COLLECTIONS):
+            super().compare(sent, got, extended)
+        elif not self.accepts(got):
+            raise _changed(sent, got)
+        elif isinstance(got, abc.Set):
+            members, shape = {item: item for item in got}, self._items[0]
+            for item in sent:
+                if shape.accepts(item) and item not in members:
+                    raise _changed(sent, got)
+                shape.compare(item, members[item] if shape.accepts(item) else None, extended)
+        elif len(sent) != len(got):
+            raise _changed(sent, got)
+        else:
+            for i, (shape, before, after) in enumerate(zip(self._shapes(len(sent)), sent, got, strict=False)):
+                shape.compare_part(i, before, after, extended)
+
+
+class _Mapping(_Instance):
+    def __init__(self, kind: Any, args: tuple[Any, ...]) -> None:
+        self._key, self._item = map(shape_of, (*args, Any, Any)[:2])
+        self._make = dict if inspect.isabstract(kind) else kind
+        super().__init__(kind, plain=self._key.kind is str and self._item.plain)
+
+    def decode(self, value: Any) -> Any:
+        if not isinstance(value, dict):
+            raise self._mismatch(value)
+        return self._make({self._decode_key(key): self._item.decode_part(key, item) for key, item in value.items()})
+
+    def _decode_key(self, text: str) -> Any:
+        try:
+            return int(text) if self._key.kind is int else self._key.decode(text)
+        except ValueError:
+            with contextlib.suppress(ValueError):
+                if type(scalar := json.loads(text)) in SCALARS:
+                    return self._key.decode(scalar)
+            raise
+
+    def _compare_accepted(self, sent: Any, got: Any, extended: bool) -> None:
+        if not self.accepts(got) or len(sent) != len(got):
+            raise _changed(sent, got)
+        for (key, before), (new_key, after) in zip(sent.items(), got.items(), strict=True):
+            if self._key.accepts(key):
+                self._key.compare_part("a key", key, new_key, extended)
+            elif extended:
+                ANY.compare({key: None}, None, extended)
+            self._item.compare_part(key, before, after, extended)
+
+
+class _Record(_Instance):
+    """A dataclass, and the base of other classes with named fields. It ignores unknown fields, which a deploy may add."""
+
+    def __init__(self, kind: Any, args: tuple[Any, ...]) -> None:
+        super().__init__(kind)
+        self._args = args
+
+    @functools.cached_property
+    def _fields(self) -> dict[str, Shape]:  # built late, because a class may refer to itself
+        hints = typing.get_type_hints(self.kind, include_extras=dataclasses.is_dataclass(self.kind))
+        variables = _variables(self.kind, self._args)
+        names = hints if typing.is_typeddict(self.kind) else _field_names(self.kind)
+        return {name: shape_of(_substitute(hints.get(name, Any), variables)) for name in names}
+
+    @functools.cached_property
+    def _unstored(self) -> list[str]:
+        fields = dataclasses.fields(self.kind) if dataclasses.is_dataclass(self.kind) else ()
+        return [field.name for field in fields if field.compare and not field.init]
+
+    def decode(self, value: Any) -> Any:
+        if not isinstance(value, dict):
+            raise self._mismatch(value)
+        try:
+            return self.kind(**{n: shape.decode_part(n, value[n]) for n, shape in self._fields.items() if n in value})
+        except TypeError as error:  # a missing field
+            raise ValueError(str(error)) from None
+
+    def compare(self, sent: Any, got: Any, extended: bool) -> None:
+        if type(sent) is not type(got) and self.accepts(got):
+            self._check_known(_field_names(type(sent)))
+        super().compare(sent, got, extended)
+
+    def _check_known(self, names: Iterable[object]) -> None:
+        if lost := [str(name) for name in names if name not in self._fields]:
+            raise ValueError(f"{self.kind.__name__} would lose {', '.join(lost)}; annotate a type that has every field")
+
+    def _compare_accepted(self, sent: Any, got: Any, extended: bool) -> None:
+        if type(sent) is not type(got):
+            raise _changed(sent, got)
+        for name, shape in self._fields.items():
+            shape.compare_part(name, getattr(sent, name, None), getattr(got, name, None), extended)
+        for name in self._unstored:
+            if not _equal(getattr(sent, name, None), getattr(got, name, None)):
+                raise ValueError(f"{name}: a field with init=False is not stored; remove that, or add compare=False")
+
+
+class _NamedTuple(_Record):
+    def decode(self, value: Any) -> Any:
+        if not isinstance(value, list):
+            raise self._mismatch(value)
+        return super().decode(dict(zip(self._fields, value, strict=False)))
+
+
+class _TypedDict(_Record):
+    def decode(self, value: Any) -> Any:
+        if isinstance(value, dict) and (missing := self.kind.__required_keys__ - value.keys()):
+            raise ValueError(f"{self.kind.__name__} needs {', '.join(sorted(missing))}")
+        return super().decode(value)
+
+    def accepts(self, value: Any) -> bool:
+        return isinstance(value, dict)
+
+    def _compare_accepted(self, sent: Any, got: Any, extended: bool) -> None:
+        if not isinstance(got, dict):
+            raise _changed(sent, got)
+        self._check_known(name for name in sent if name not in got)
+        for name, shape in self._fields.items():
+            if name in sent:
+                shape.compare_part(name, sent[name], got.get(name), extended)
+
+
+class _Model(_Record):
+    """Compares Pydantic models, which `_Validated` decodes."""
+
+    @functools.cached_property
+    def _fields(self) -> dict[str, Shape]:
+        return {name: shape_of(field.annotation) for name, field in self.kind.model_fields.items()}
+
+    def _compare_accepted(self, sent: Any, got: Any, extended: bool) -> None:
+        try:
+            super()._compare_accepted(sent, got, False)  # Pydantic has encoded the fields
+        except NameError:  # a field is a local dataclass, whose annotations only Pydantic can resolve
+            if sent != got:
+                raise _changed(sent, got) from None
+
+
+class _Validated(Shape):
+    """A type that Pydantic decodes. `inner` compares its values."""
+
+    def __init__(self, kind: Any, inner: Shape) -> None:
+        super().__init__(kind)
+        self._inner = inner
+
+    @functools.cached_property
+    def _adapter(self) -> Any:
+        return sys.modules["pydantic"].TypeAdapter(self.kind)
+
+    def decode(self, value: Any) -> Any:
+        try:
+            return self._adapter.validate_json(json.dumps(value))
+        except sys.modules["pydantic"].ValidationError as error:
+            if all(problem["type"] == "extra_forbidden" for problem in error.errors()):
+                raise UnknownArgument(".".join(map(str, error.errors()[0]["loc"]))) from None
+            raise
+
+    def accepts(self, value: Any) -> bool:
+        return self._inner.accepts(value)
+
+    def compare(self, sent: Any, got: Any, extended: bool) -> None:
+        self._inner.compare(sent, got, extended)
+
+
+class Union(Shape):
+    def __init__(self, kind: Any) -> None:
+        self._members = [shape_of(arg) for arg in typing.get_args(kind)]
+        self._scalars = {scalar for scalar in SCALARS if scalar in typing.get_args(kind)}
+        self._has_rivals = sum(not isinstance(member, _Exact) for member in self._members) > 1
+        super().__init__(kind, plain=all(member.plain for member in self._members))
+
+    def decode(self, value: Any) -> Any:
+        """Decode the member that fits best, and among equals the first."""
+        if type(value) in self._scalars:
+            return value
+        fits: list[tuple[tuple[int, int], Any]] = []
+        problems = []
+        for member in self._members:
+            if isinstance(member, _Mapping) and any(not lost and not isinstance(fit, dict) for (lost, _), fit in fits):
+                continue  # a dict fits every object, but an earlier class that only adds its defaults is what was meant
+            try:
+                decoded = member.decode(value)
+            except ValueError as error:
+                problems.append(error)
+                continue
+            if not self._has_rivals or not any(misfit := _misfit(value, decoded)):
+                return decoded
+            fits.append((misfit, decoded))
+        if fits:
+            return min(fits, key=lambda fit: fit[0])[1]
+        unknown = [problem for problem in problems if isinstance(problem, UnknownArgument)]
+        raise unknown[0] if unknown else ValueError("; or ".join(map(str, problems)))
+
+    def check_unambiguous(self, value: Any) -> None:
+        """Raise ValueError if the JSON is exactly that of several classes."""
+        classes = set()
+        for member in self._members:
+            with contextlib.suppress(ValueError):
+                if is_record(decoded := member.decode(value)) and not any(_misfit(value, decoded)):
+                    classes.add(type(decoded).__name__)
+        if len(classes) > 1:
+            raise ValueError(f"{' and '.join(sorted(classes))} have the same JSON; give each a field with its own Literal")
+
+    def accepts(self, value: Any) -> bool:
+        return any(member.accepts(value) for member in self._members)
+
+    def compare(self, sent: Any, got: Any, extended: bool) -> None:
+        members = [m for m in self._members if m.accepts(sent)] or [m for m in self._members if m.accepts(got)] or [ANY]
+        if len(members) > 1:
+            for member in members:
+                member.compare(sent, got, False)
+            for member in members[1:]:  # it is enough that one member names the types that need an annotation
+                with contextlib.suppress(ValueError):
+                    return member.compare(sent, got, True) if extended else None
+        members[0].compare(sent, got, extended)
+
+
+ANY = Shape(Any, plain=True)
+
+
+def shape_of(kind: Any) -> Shape:
+    try:
+        hash(kind)
+    except TypeError:
+        return _build(kind)
+    return _cached(kind, repr(kind))
+
+
+@functools.lru_cache(maxsize=1024)
+def _cached(kind: Any, _text: str) -> Shape:  # the text tells apart unions that differ only in their order
+    return _build(kind)
+
+
+def _build(kind: Any) -> Shape:
+    origin, args = typing.get_origin(kind) or kind, typing.get_args(kind)
+    if origin is typing.Annotated:
+        return _build_annotated(kind, shape_of(args[0]), args[1:])
+    if "pydantic" in sys.modules and hasattr(origin, "__get_pydantic_core_schema__"):
+        return _Validated(kind, _Model(origin, ()) if hasattr(origin, "model_fields") else _build_class(origin, args))
+    if origin is typing.Final and args:
+        return shape_of(args[0])
+    if inner := getattr(kind, "__supertype__", None) or getattr(kind, "__value__", None):  # NewType, or a type statement
+        return _Alias(_substitute(inner, _variables(origin, args)))
+    if origin in (typing.Union, types.UnionType):
+        return Union(kind)
+    if origin is typing.Literal:
+        return _Literal(kind)
+    if kind in (None, type(None), str, int, bool):
+        return _Exact(kind or type(None), plain=True)
+    if isinstance(kind, typing.TypeVar) and kind.__bound__:
+        return _Alias(kind.__bound__)
+    return _build_class(origin, args) if isinstance(origin, type) and origin not in (Any, object) else ANY
+
+
+def _build_annotated(kind: Any, inner: Shape, notes: tuple[Any, ...]) -> Shape:
+    # Pydantic reads bytes as UTF-8, and their form must not depend on whether a process happens to have imported it.
+    has_rules = any(type(note).__module__.startswith(("pydantic", "annotated_types")) for note in notes)
+    if "pydantic" not in sys.modules or (not has_rules and _has_bytes(kind)):
+        return inner
+    converts = inner.plain or any(hasattr(note, "func") for note in notes)  # a validator changes values on purpose
+    return _Validated(kind, ANY if converts else inner)
+
+
+def _has_bytes(kind: Any) -> bool:
+    return kind is bytes or any(map(_has_bytes, typing.get_args(kind)))
+
+
+def _build_class(kind: Any, args: tuple[Any, ...]) -> Shape:
+    if dataclasses.is_dataclass(kind):
+        return _Record(kind, args)
+    if typing.is_typeddict(kind):
+        return _TypedDict(kind, args)
+    if issubclass(kind, tuple) and hasattr(kind, "_fields"):
+        return _NamedTuple(kind, args)
+    if kind in _MAPPINGS:
+        return _Mapping(kind, args)
+    if kind in _COLLECTIONS or kind in _ABSTRACT_COLLECTIONS:
+        return _Collection(kind, args)
+    return _build_scalar(kind)
+
+
+def _build_scalar(kind: Any) -> Shape:
+    if issubclass(kind, enum.Enum):
+        return _Converted(kind, object, kind)
+    if issubclass(kind, float):
+        return _Float(kind, int | float, kind)
+    if issubclass(kind, str | int):
+        return _Converted(kind, str if issubclass(kind, str) else int, kind)
+    if issubclass(kind, date | time):
+        return _Converted(kind, str, _json.parse_time if kind is datetime else kind.fromisoformat)
+    if issubclass(kind, UUID | Decimal | PurePath):
+        return _Converted(kind, str | int | float if kind is Decimal else str, lambda value: kind(str(value)))
+    if kind is timedelta:
+        return _Converted(kind, str | int | float, _json.parse_timedelta)
+    if kind in (bytes, bytearray):
+        return _Bytes(kind, str, lambda text: kind(base64.b64decode(text, validate=True)))
+    return _Instance(kind)
+
+
+def _variables(generic: Any, args: tuple[Any, ...]) -> dict[Any, Any]:
+    """Return the values of the type variables of a generic class or alias, and of its bases."""
+    variables = dict(zip(getattr(generic, "__parameters__", ()), args, strict=False))
+    for base in getattr(generic, "__orig_bases__", ()):
+        given = tuple(_substitute(arg, variables) for arg in typing.get_args(base))
+        variables = _variables(typing.get_origin(base), given) | variables
+    return variables
+
+
+def _substitute(kind: Any, variables: dict[Any, Any]) -> Any:
+    if isinstance(kind, typing.TypeVar):
+        return variables.get(kind, kind)
+    if variables and typing.get_origin(kind) and (parameters := getattr(kind, "__parameters__", ())):
+        return kind[tuple(variables.get(parameter, parameter) for parameter in parameters)]
+    return kind
+
+
+def is_record(value: object) -> bool:
+    return dataclasses.is_dataclass(type(value)) or hasattr(value, "model_dump")
+
+
+def _field_names(kind: Any) -> Iterable[str]:
+    if dataclasses.is_dataclass(kind):
+        return [field.name for field in dataclasses.fields(kind) if field.init]
+    return getattr(kind, "model_fields", None) or getattr(kind, "_fields", ())
+
+
+def _misfit(value: Any, decoded: Any) -> tuple[int, int]:
+    """Return how many parts of parsed JSON its decoded value has lost, and how many it has added or altered."""
+    try:
+        pairs, lost, altered = [(value, _json.to_plain(decoded))], 0, 0
+    except ValueError:  # a type that only Pydantic knows
+        return 0, 0
+    for before, after in pairs:
+        if isinstance(before, list) and isinstance(after, list):
+            before, after = dict(enumerate(before)), dict(enumerate(after))
+        if isinstance(before, dict) and isinstance(after, dict):
+            lost += len(before.keys() - after.keys())
+            altered += len(after.keys() - before.keys())
+            pairs.extend((item, after[key]) for key, item in before.items() if key in after)
+        else:
+            altered += type(before) is not type(after) or before != after
+    return lost, altered
+
+
+def _equal(sent: Any, got: Any) -> bool:
+    if isinstance(sent, datetime | time) and isinstance(got, datetime | time):
+        # A zone arrives as its offset, and == is false between zones in the hour that daylight saving time repeats.
+        return bool(sent.tzinfo) == bool(got.tzinfo) and (sent == got or sent.isoformat() == got.isoformat())
+    if type(sent) is type(got) and type(sent).__eq__ is object.__eq__ and not isinstance(sent, enum.Enum):
+        return True  # such as a lock, which has no value to compare
+    try:
+        return bool(sent == got or (sent != sent and got != got))
+    except (ValueError, ArithmeticError):  # an array, or a signalling NaN
+        return repr(sent) == repr(got)
+
+
+def _changed(sent: Any, got: Any) -> ValueError:
+    if hasattr(sent, "get_secret_value"):
+        return ValueError(f"a {type(sent).__name__} would arrive as asterisks; {_json.SECRET_REMEDY}")
+    if type(sent) is type(got) or got is None:
+        remedy = "check the annotation, and the class's validators, aliases and excluded fields"
+        return ValueError(f"{reprlib.repr(sent)} would arrive as {reprlib.repr(got)}; {remedy}")
+    return ValueError(
+        f"a value of the type {type(sent).__name__} would arrive as {type(got).__name__}; convert it, or annotate its "
+        "exact type. The members of a union must differ in JSON, as classes do by a field with a Literal"
+    )
