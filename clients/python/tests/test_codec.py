@@ -1,9 +1,11 @@
 from __future__ import annotations
 
 import enum
+import json
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
+from pathlib import Path
 from typing import Annotated, Any, Literal, NamedTuple, TypedDict
 from uuid import UUID
 
@@ -93,6 +95,19 @@ def test_durations() -> None:
         "250ms",
         "60s",
     ]
+
+
+@pytest.mark.parametrize(
+    "case", json.loads((Path(__file__).parents[3] / "testenv/cases/durations.json").read_bytes()), ids=ascii
+)
+def test_the_shared_spellings_of_durations(case: dict[str, Any], caplog: pytest.LogCaptureFixture) -> None:
+    _wire._parse_duration.cache_clear()
+    if case.get("error"):
+        with pytest.raises(InvalidError):
+            _wire.seconds(case["text"])
+    else:
+        assert [round(_wire.seconds(case["text"]) * 1000) for _ in range(2)] == [case["ms"]] * 2
+    assert sum("ambiguous" in message for message in caplog.messages) == case.get("warning", 0)
 
 
 def test_headers_of_options() -> None:

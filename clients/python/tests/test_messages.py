@@ -1,14 +1,12 @@
 """Common mistakes get a message that names the cause or the remedy."""
 
-import socket
 from dataclasses import dataclass
 from typing import Any
 
 import pytest
 
-from holdfast_mq import Handle, HoldfastError, Queue, _io, errors
+from holdfast_mq import Handle, HoldfastError, Queue, errors
 from holdfast_mq._cli import find_queues
-from holdfast_mq._connection import Connection, Settings
 from holdfast_mq.testing import TestClient
 
 
@@ -79,19 +77,3 @@ def test_a_stack_starts_at_the_handler(queue: Queue, memory: TestClient) -> None
 def test_a_mistyped_target(target: str, message: str) -> None:
     with pytest.raises(HoldfastError, match=message):
         find_queues(target)
-
-
-def test_no_server(monkeypatch: pytest.MonkeyPatch) -> None:
-    async def first_warning(port: int) -> str:
-        connection = Connection(Settings(url=f"127.0.0.1:{port}"))
-        warning = connection.loop.create_future()
-        monkeypatch.setattr(_io.log, "warning", lambda _, problem: warning.set_result(problem))
-        connection._keeper = _io.spawn(connection._keep_connected())
-        try:
-            return await warning
-        finally:
-            await connection.close()
-
-    with socket.socket() as unused:
-        unused.bind(("127.0.0.1", 0))
-        assert "holdfast serve" in _io.submit(first_warning(unused.getsockname()[1])).result(60)

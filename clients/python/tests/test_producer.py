@@ -7,13 +7,18 @@ from types import SimpleNamespace
 from typing import Any
 
 from holdfast_mq import _io, _wire
-from holdfast_mq._connection import Connection, NoResponders, Settings, Unavailable
-from holdfast_mq._endpoint import Endpoint
+from holdfast_mq._connection import Connection, NoResponders, Unavailable
+from holdfast_mq._endpoint import NO_TENANT, Endpoint
 from holdfast_mq._producer import MAX_IN_FLIGHT, Outgoing, Producer, Stored
-from holdfast_mq.errors import PermissionDeniedError
+from holdfast_mq._session import LimitLowered
+from holdfast_mq._settings import Settings
+from holdfast_mq._transit import NoReply
+from holdfast_mq.errors import InvalidError, PermissionDeniedError
 
 
 class Scripted(Connection):
+    max_payload = 1 << 20
+
     def __init__(self) -> None:
         super().__init__(Settings())
         self.requests: asyncio.Queue[SimpleNamespace] = asyncio.Queue()
@@ -89,3 +94,55 @@ async def test_a_declare_waits_for_a_new_cluster(server: Scripted) -> None:
     (await server.requests.get()).reply.set_result({"error": {"err_code": 10008, "description": text}})
     (await server.requests.get()).reply.set_result({"subjects": ["q.>"]})
     assert (await declared).subjects == ["q.>"]
+
+
+@scripted
+async def test_a_message_is_split_for_a_node_with_a_lower_limit(server: Scripted) -> None:
+    call = server.enqueue(1, 2, 3, 4, Key="k")
+    (await server.requests.get()).reply.set_result({"error": {"err_code": 10054}})
+    assert [await server.store(), await server.store()] == [[1, 2], [3, 4]]
+    assert [outcome.seq for outcome in await call] == [1, 2, 3, 4]
+
+
+@scripted
+async def test_a_lowered_max_payload_splits_a_rejected_message(server: Scripted) -> None:
+    call = server.enqueue(1, 2)
+    (await server.requests.get()).reply.set_exception(LimitLowered())
+    server.max_payload = _wire.MESSAGE_OVERHEAD + 10
+    assert [await server.store(), await server.store()] == [[1], [2]]
+    assert [outcome.seq for outcome in await call] == [1, 2]
+
+
+@scripted
+async def test_a_message_that_may_be_stored_is_not_split(server: Scripted) -> None:
+    call = server.enqueue(1, 2)
+    (await server.requests.get()).reply.set_exception(Unavailable("the connection was lost"))
+    server.max_payload = _wire.MESSAGE_OVERHEAD + 10
+    assert [(error.not_stored, "may be stored" in str(error)) for error in await call] == [(False, True)] * 2
+
+
+@scripted
+async def test_a_silent_subscriber_does_not_hide_a_deleted_queue(server: Scripted) -> None:
+    for timeouts in 1, 2:  # the queue is new, and then it has existed
+        call = server.enqueue(1)
+        for _ in range(timeouts):
+            (await server.requests.get()).reply.set_exception(NoReply())
+        declare = await server.requests.get()
+        assert declare.subject == "$JS.API.JOB.DECLARE.Q"
+        declare.reply.set_result({"subjects": ["q.>"]})
+        await server.store()
+        assert await call == [Stored(1, False)]
+
+
+@scripted
+async def test_the_server_checks_for_a_forgotten_tenant_until_a_job_is_stored(server: Scripted) -> None:
+    rejection = {"seqs": [0], "errors": [{"index": 0, "err_code": 10003, "description": "so each job needs a tenant"}]}
+    for reply, marked, kind in (
+        (rejection, True, InvalidError),
+        ({"seqs": [1]}, True, Stored),
+        ({"seqs": [2]}, False, Stored),
+    ):
+        call = server.enqueue(1)
+        request = await server.requests.get()
+        request.reply.set_result(reply)
+        assert (NO_TENANT.items() <= request.headers.items(), type((await call)[0])) == (marked, kind)

@@ -10,7 +10,7 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 
-from holdfast_mq import Call, Debounce, Holdfast, HoldfastError, Job, Middleware, PermanentError, Queue, _run, errors
+from holdfast_mq import Call, Debounce, Holdfast, HoldfastError, Job, Middleware, PermanentError, Queue, _io, _run, errors
 from holdfast_mq.otel import Tracing
 from holdfast_mq.testing import TestClient
 
@@ -216,3 +216,41 @@ def test_a_long_error_keeps_its_type_and_innermost_frame() -> None:
     text = _run.describe(caught.value)
     assert len(text) <= 8192
     assert text.startswith("ValueError: é".encode()) and b"raise ValueError" in text
+
+
+def test_a_number_never_reaches_the_wrong_job(queue: Queue) -> None:
+    task = queue.task("order")(lambda: None)
+    first, second, _, _ = (task.using(id=id).enqueue() for id in ("2", "other", "3", "17"))
+    with pytest.raises(errors.InvalidError, match=r"2 is ambiguous.*handle\(id=2\) or handle\(seq=2\)"):
+        task.handle(2).cancel()
+    with pytest.raises(errors.UnknownJobError, match=r"handle\(id=17\)"):
+        task.handle(17).cancel()
+    assert first.info().state == second.info().state == "ready"
+    assert [handle.info().seq for handle in (task.handle(id=2), queue.handle("2"), queue.handle(1))] == [1, 1, 1]
+    assert [handle.info().seq for handle in (task.handle(seq=2), task.handle(second.seq), task.handle(3))] == [2, 2, 3]
+    assert queue.handle(second.info().seq).info().id == "other"
+    with pytest.raises(errors.InvalidError, match="name one job"):
+        queue.handle(id=1, seq=1)
+
+
+def test_a_bulk_enqueue_warns_or_raises(queue: Queue, caplog: pytest.LogCaptureFixture) -> None:
+    task = queue.task("note")(lambda text: None)
+    calls = [task.call("short"), task.call("x" * 2_000_000)]
+    with pytest.raises(errors.InvalidError, match="1 of 2 jobs were not enqueued") as caught:
+        queue.enqueue_many(calls, strict=True)
+    assert not caught.value.not_stored and not caplog.messages
+    queue.enqueue_many(calls)
+    [warning] = caplog.messages
+    assert "1 of 2 jobs were not enqueued" in warning and "max_payload" in warning
+
+
+def test_a_task_name_has_at_most_255_bytes(queue: Queue) -> None:
+    assert queue.task("a." * 127 + "a")(lambda: None).enqueue().seq == 1
+    with pytest.raises(errors.InvalidError, match="255 bytes"):
+        queue.task("é." * 85 + "a")(lambda: None)
+
+
+def test_the_log_escapes_control_characters(caplog: pytest.LogCaptureFixture) -> None:
+    text = "müller\x1b[2J\r\x9b\nERROR forged"
+    _io.log.error("failed: %s", text, exc_info=ValueError(text))
+    assert caplog.text.count("müller\\x1b[2J\\r\\x9b\n    ERROR forged") == 2

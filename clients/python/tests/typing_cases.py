@@ -48,6 +48,7 @@ async def producers() -> None:
     assert_type(await (await coroutine.aenqueue("x")).aresult(), int)
     assert_type(elsewhere.handle("id").result(), list[int])
     assert_type(queue.enqueue_many([plain.call(1)]), list[Handle[str] | HoldfastError])
+    assert_type(queue.enqueue_many([plain.call(1)], strict=True), list[Handle[str]])
     assert_type(queue.fan_out([plain.call(1), with_job.call(Order(1))], then=coroutine.call("x")), Handle[int])
 
     plain.enqueue("1")  # type: ignore[arg-type]

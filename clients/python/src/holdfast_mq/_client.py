@@ -9,17 +9,18 @@ import copy
 import secrets
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol, TypeVar, overload
 
 from . import _codec, _io
-from ._connection import Connection, Settings
+from ._connection import Connection
 from ._endpoint import TENANT, Endpoint
-from ._handle import Handle
+from ._handle import Handle, reference
 from ._job import Job
 from ._options import Options
 from ._producer import Outcome, Outgoing, Producer
-from ._task import Call, Task, succeeded
-from ._wire import check_token
+from ._settings import DEFAULT_TIMEOUT, Settings
+from ._task import Call, Task
+from ._wire import Duration, Seq, check_token, seconds
 from ._worker import Worker, WorkerOptions
 from .errors import HoldfastError, InvalidError
 
@@ -62,7 +63,9 @@ class Holdfast:
     """A client. It connects at its first use, and again in a forked process. Threads and event loops can share it.
 
     An argument that is left out comes from the variable of the nats command: NATS_URL, NATS_USER, NATS_CA and so on.
-    `url` may list several servers with commas. `creds`, `nkey`, `ca`, `cert` and `key` are paths.
+    `url` may list several servers with commas. `creds`, `nkey`, `ca`, `cert` and `key` are paths, which are read at each
+    connect. `tls_first` is for a server with `handshake_first`, and `js_domain` for nodes behind other NATS servers.
+    `request_timeout` is how long an enqueue or another request is retried without progress.
     """
 
     _stand_in: Memory | None = None  # the test client sets it on one instance, or on the class
@@ -81,9 +84,16 @@ class Holdfast:
         cert: str | None = None,
         key: str | None = None,
         inbox_prefix: str | None = None,
+        js_domain: str | None = None,
+        tls_first: bool | None = None,
+        request_timeout: Duration = DEFAULT_TIMEOUT,
         middleware: Sequence[Middleware] = (),
     ) -> None:
-        self._settings = Settings(url, user, password, token, creds, nkey, ca, cert, key, inbox_prefix, name)
+        if not (timeout := seconds(request_timeout)):
+            raise InvalidError("request_timeout must be more than zero")
+        self._settings = Settings(
+            url, user, password, token, creds, nkey, ca, cert, key, inbox_prefix, name, js_domain, tls_first, timeout
+        )
         self._middleware = tuple(middleware)
         self._queues: dict[str, Queue] = {}
         self._workers: set[Worker] = set()
@@ -176,15 +186,28 @@ class Queue:
 
         return make
 
-    def enqueue_many(self, calls: Iterable[Call[R]]) -> list[Handle[R] | HoldfastError]:
-        """Store many jobs, and return a handle or an error for each. Jobs with the same key keep their order."""
-        with _Batch(self, calls) as batch:
-            return batch.finish(_io.call(self._producer.enqueue(batch.jobs)))
+    @overload
+    def enqueue_many(self, calls: Iterable[Call[R]], *, strict: Literal[True]) -> list[Handle[R]]: ...
+    @overload
+    def enqueue_many(self, calls: Iterable[Call[R]], *, strict: bool = False) -> list[Handle[R] | HoldfastError]: ...
+    def enqueue_many(self, calls: Iterable[Call[R]], *, strict: bool = False) -> list[Any]:
+        """Store many jobs, and return a handle or an error for each. Jobs with the same key keep their order.
 
-    async def aenqueue_many(self, calls: Iterable[Call[R]]) -> list[Handle[R] | HoldfastError]:
+        Failures are also logged. With `strict`, the first one is raised instead; the other jobs may be stored.
+        """
+        with _Batch(self, calls) as batch:
+            results = batch.finish(_io.call(self._producer.enqueue(batch.jobs)))
+        return self._report_failures(results, strict)
+
+    @overload
+    async def aenqueue_many(self, calls: Iterable[Call[R]], *, strict: Literal[True]) -> list[Handle[R]]: ...
+    @overload
+    async def aenqueue_many(self, calls: Iterable[Call[R]], *, strict: bool = False) -> list[Handle[R] | HoldfastError]: ...
+    async def aenqueue_many(self, calls: Iterable[Call[R]], *, strict: bool = False) -> list[Any]:
         """Like `enqueue_many`, for asyncio."""
         with _Batch(self, calls) as batch:
-            return batch.finish(await _io.acall(self._producer.enqueue(batch.jobs)))
+            results = batch.finish(await _io.acall(self._producer.enqueue(batch.jobs)))
+        return self._report_failures(results, strict)
 
     def fan_out(self, calls: Iterable[Call[object]], *, then: Call[R]) -> Handle[R]:
         """Store jobs, and the job `then`, which runs when they are done and reads their results with `Job.results`.
@@ -192,14 +215,14 @@ class Queue:
         If one cannot be stored, this raises its error without storing `then`; the others still run.
         """
         members, join = self._fan_out(calls, then)
-        succeeded(self.enqueue_many(members))
-        return succeeded(self.enqueue_many([join]))[0]
+        self.enqueue_many(members, strict=True)
+        return self.enqueue_many([join], strict=True)[0]
 
     async def afan_out(self, calls: Iterable[Call[object]], *, then: Call[R]) -> Handle[R]:
         """Like `fan_out`, for asyncio."""
         members, join = self._fan_out(calls, then)
-        succeeded(await self.aenqueue_many(members))
-        return succeeded(await self.aenqueue_many([join]))[0]
+        await self.aenqueue_many(members, strict=True)
+        return (await self.aenqueue_many([join], strict=True))[0]
 
     def schedule(
         self, name: str, pattern: str, call: Call[object], *, time_zone: str | None = None, overlap: bool = False
@@ -215,9 +238,15 @@ class Queue:
         """Delete a schedule. Removing `cron` from a task does not."""
         _io.call(self._endpoint.request("SCHEDULE", {"action": "delete", "name": name}))
 
-    def handle(self, job: str | int, *, tenant: str | None = None) -> Handle[Any]:
-        """Return the handle of a job by its ID or its `seq`. Its result is plain JSON; `Task.handle` decodes it."""
-        return Handle(self, _codec.decoder(Any), job, tenant)
+    def handle(
+        self, job: str | int | None = None, *, id: str | int | None = None, seq: int | None = None, tenant: str | None = None
+    ) -> Handle[Any]:
+        """Return the handle of a job by its ID or its sequence. Its result is plain JSON; `Task.handle` decodes it.
+
+        As the first argument, text is an ID and a number is a sequence. The handle's methods raise InvalidError if that
+        number is also the ID of another job, unless it is a `seq` that the library has returned.
+        """
+        return Handle(self, _codec.decoder(Any), reference(job, id, seq), tenant)
 
     def work(self, **options: Unpack[WorkerOptions]) -> None:
         """Run this queue's jobs until SIGTERM or Ctrl-C, and then shut down gracefully.
@@ -243,6 +272,18 @@ class Queue:
     @property
     def _endpoint(self) -> Endpoint:
         return self._producer.endpoint
+
+    def _report_failures(self, results: list[R], strict: bool) -> list[R]:
+        if not (errors := [result for result in results if isinstance(result, HoldfastError)]):
+            return results
+        summary = f"{len(errors)} of {len(results)} jobs were not enqueued in {self.name}; the first error: {errors[0]}"
+        if not strict:
+            _io.log.warning("%s", summary)
+            return results
+        error = copy.copy(errors[0])  # the jobs of several callers may share one
+        if len(results) > 1:
+            error.args, error.not_stored = (summary,), sum(e.not_stored for e in errors) == len(results)
+        raise error
 
     def _check_own(self, call: Call[object]) -> None:
         if not isinstance(call, Call) or call.task.queue.name != self.name:
@@ -276,7 +317,9 @@ class Queue:
         request = {"name": name, "pattern": pattern, "subject": subject, "headers": headers, **fields}
         if time_zone:
             request["time_zone"] = time_zone
-        await self._endpoint.request("SCHEDULE", request | {"data": base64.b64encode(call.payload).decode()})
+        reply = await self._endpoint.request("SCHEDULE", request | {"data": base64.b64encode(call.payload).decode()})
+        for warning in reply.get("warnings") or ():
+            _io.log.warning("the schedule %s of %s: %s", name, self.name, warning)
 
 
 class _Batch(contextlib.ExitStack):
@@ -314,7 +357,7 @@ class _Batch(contextlib.ExitStack):
             if isinstance(outcome, HoldfastError):
                 results.append(outcome)
             else:
-                handle: Handle[Any] = Handle(self._queue, call.task._signature.decode_result, outcome.seq)
+                handle: Handle[Any] = Handle(self._queue, call.task._signature.decode_result, Seq(outcome.seq))
                 handle.duplicate = outcome.duplicate
                 results.append(handle)
         return results

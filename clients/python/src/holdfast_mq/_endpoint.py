@@ -12,6 +12,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from ._connection import Connection, Unavailable, backoff
+from ._io import log
+from ._window import SMALL_MESSAGE
 from ._wire import check_token
 from .errors import (
     HoldfastError,
@@ -24,9 +26,10 @@ from .errors import (
     UnknownJobError,
 )
 
-RETRY_FOR = 15.0
 TRANSIENT = {10008, 10023, 10167}
 TENANT = "Holdfast-Tenant"
+NO_TENANT = {"X-Holdfast-No-Tenant": "true"}
+"""Has a queue with tenants in its subjects reject a job, instead of reading a part of the task's name as the tenant."""
 
 
 @dataclass(frozen=True)
@@ -51,15 +54,34 @@ class Endpoint:
         self._wanted_token = tenant_token
         self._asking = asyncio.Lock()
 
+    @property
+    def api(self) -> str:
+        """The prefix of the subjects of requests."""
+        return self.connection.settings.api_prefix()
+
+    def adopt_name(self, stream: str) -> None:
+        """Use the name of the queue that has stored a job, if this one is a misspelling of it."""
+        if stream != self.name and stream.lower() == self.name.lower():
+            log.warning(
+                "the name %s differs only in case from the queue %s, which has its jobs; use that name", self.name, stream
+            )
+            self.name = stream
+
     async def request(
         self, verb: str, body: dict[str, Any], wait: float = 0, deadline: float = 0, api: str = "JOB"
     ) -> dict[str, Any]:
         """Send a request until it is answered. `wait` is how long the server may hold it."""
-        subject, data = f"$JS.API.{api}.{verb}.{self.name}", json.dumps(body).encode()
-        deadline = deadline or time.monotonic() + RETRY_FOR
+        subject, data = f"{self.api}.{api}.{verb}.{self.name}", json.dumps(body).encode()
+        deadline = deadline or time.monotonic() + self.connection.settings.timeout
+        effect = "it was not sent"
         for tries in itertools.count():
             try:
                 await self.connection.ready(deadline - time.monotonic())
+                if len(data) > SMALL_MESSAGE:
+                    start = time.monotonic()
+                    await self.connection.window.wait_for_room()
+                    deadline += 0 if tries else time.monotonic() - start
+                effect = "it may have taken effect"
                 message = await self.connection.request(subject, data, wait + try_timeout(tries, deadline))
                 reply = parse_reply(message.data)
                 if "error" in reply:
@@ -68,7 +90,7 @@ class Endpoint:
             except Unavailable as problem:
                 await asyncio.sleep(min(backoff(tries), deadline - time.monotonic()))
                 if time.monotonic() >= deadline:
-                    raise UnconfirmedError(f"no answer to {subject} ({problem}); it may have taken effect") from None
+                    raise UnconfirmedError(f"no answer to {subject} ({problem}); {effect}") from None
         raise AssertionError
 
     def error(self, error: dict[str, Any]) -> HoldfastError | Unavailable:
@@ -79,6 +101,10 @@ class Endpoint:
         unknown_header = "Holdfast-Jobs" in text and not text.startswith("coalesced message")
         if unknown_header or any(t in text for t in ("feature level", "not supported by this version", "unknown field")):
             return ServerTooOldError(f"upgrade every node to Holdfast 0.4 or later: {text}")
+        if "so each job needs a tenant" in text:
+            return InvalidError(text)
+        if code == 10059 and "differs only in case" in text:
+            return NoQueueError(text)
         if code == 10059:
             return NoQueueError(f"there is no queue {self.name}; create it with `holdfast queue add {self.name}`")
         return UnknownJobError(text) if code == 10037 else RejectedError(text, code)
@@ -104,7 +130,7 @@ class Endpoint:
         )
 
     async def _learn_tenant_token(self) -> None:
-        deadline = time.monotonic() + RETRY_FOR
+        deadline = time.monotonic() + self.connection.settings.timeout
         async with self._asking:
             try:
                 if self.tenant_token is None:

@@ -13,13 +13,15 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
 from . import _codec, _io
 from ._codec import Decoder
-from ._wire import Duration, duration, seconds
+from ._wire import Duration, Seq, duration, seconds
 from .errors import (
     HoldfastError,
     InvalidError,
     JobCancelledError,
     JobDeadError,
     JobFailedError,
+    PermissionDeniedError,
+    RejectedError,
     UnconfirmedError,
     UnknownJobError,
 )
@@ -82,7 +84,7 @@ def to_info(reply: dict[str, Any]) -> Info:
     for name in ("published", "due", "started", "ended"):
         optional[name] = _codec.parse_time(reply[name]) if name in reply else None
     return Info(
-        seq=reply["seq"],
+        seq=Seq(reply["seq"]),
         subject=reply["subject"],
         state=reply["state"],
         args=value("data"),
@@ -97,7 +99,7 @@ def to_info(reply: dict[str, Any]) -> Info:
 
 def failure(job: dict[str, Any], last_error: str) -> JobFailedError:
     """Return the error for a job that has ended without a result."""
-    seq, state, reason = job.get("seq", 0), job["state"], job.get("reason", "")
+    seq, state, reason = Seq(job.get("seq", 0)), job["state"], job.get("reason", "")
     message = f"job {seq} is {state}" + (f" ({reason})" if reason else "") + (f": {last_error}" if last_error else "")
     return (JobDeadError if state == "dead" else JobCancelledError)(message, seq, reason, last_error)
 
@@ -114,14 +116,15 @@ def result_of(job: dict[str, Any], decode: Decoder) -> Any:
 class Handle(Generic[R_co]):
     """A stored job, which it follows through redrives. `Task.enqueue`, `Task.handle` and `Queue.handle` return one."""
 
-    __slots__ = ("_decode", "_queue", "_tenant", "duplicate", "id", "seq")
+    __slots__ = ("_decode", "_queue", "_tenant", "_unchecked", "duplicate", "id", "seq")
 
     def __init__(self, queue: Queue, decode: Decoder, job: str | int, tenant: str | None = None) -> None:
-        self._queue, self._decode, self._tenant = queue, decode, tenant
+        self._queue, self._decode, self._tenant = queue, decode, None if tenant is None else str(tenant)
         self.seq = job if isinstance(job, int) else None
         """The job's number in its queue. It is None in a handle that was made from an ID."""
         self.id = None if isinstance(job, int) else job
         """The ID that this handle was made from, if any."""
+        self._unchecked = self.seq is not None and type(job) is not Seq
         self.duplicate = False
         """Whether the enqueue stored nothing, because this job had its ID or unique name already."""
 
@@ -172,6 +175,8 @@ class Handle(Generic[R_co]):
         await _io.acall(self._request("SIGNAL", **_signal(name, value)))
 
     async def _request(self, verb: str, hold: float = 0, **fields: object) -> dict[str, Any]:
+        if self._unchecked:
+            await self._check_not_an_id()
         job: dict[str, object] = {"id": self.id} if self.seq is None else {"seq": self.seq, "follow": True}
         if self.seq is None and self._tenant:
             job["tenant"] = self._tenant
@@ -180,6 +185,24 @@ class Handle(Generic[R_co]):
         except UnknownJobError as error:
             hint = "a job that has ended is known only while the queue's history has its record"
             raise UnknownJobError(f"{self._queue.name} has no job {self.seq or self.id!r} ({error}); {hint}") from None
+
+    async def _check_not_an_id(self) -> None:
+        """Raise an error if the number that this handle was made from is also the ID of another job."""
+        number, remedy = self.seq, f"use handle(id={self.seq}) or handle(seq={self.seq})"
+        by_seq = await self._find(seq=number, follow=True)
+        for tenant in dict.fromkeys([self._tenant or "", by_seq.get("tenant", "")]):
+            by_id = await self._find(id=str(number), tenant=tenant)
+            if by_id and not by_seq:
+                raise UnknownJobError(f"no job has the sequence {number}, but job {by_id['seq']} has it as its ID; {remedy}")
+            if by_id and by_id["seq"] != by_seq["seq"]:
+                raise InvalidError(f"{number} is ambiguous: it is a sequence, and the ID of job {by_id['seq']}; {remedy}")
+        self._unchecked = False
+
+    async def _find(self, **job: object) -> dict[str, Any]:
+        try:
+            return await self._queue._endpoint.request("INFO", job)
+        except (UnknownJobError, RejectedError, PermissionDeniedError):  # without a history, or the right to read jobs
+            return {}
 
     async def _ended(self, timeout: Duration | None) -> dict[str, Any]:
         """Return the info of the job once it is done."""
@@ -226,6 +249,16 @@ class Handle(Generic[R_co]):
             last = errors[-1].get("text") or errors[-1]["reason"]
             text += "; its last error was " + last.partition("\n")[0]
         return text
+
+
+def reference(job: object, id: object, seq: int | None) -> str | int:
+    """Return the job that the arguments of `handle` name: an ID as text, a `Seq`, or a number that may be either."""
+    given = [value for value in (job, id, seq) if value is not None]
+    if len(given) != 1 or isinstance(given[0], bool) or not isinstance(seq, int | None):
+        raise InvalidError(f'name one job, as in handle(id="order-17") or handle(seq=17), not {given!r}')
+    if seq is not None:
+        return Seq(seq)
+    return job if isinstance(job, int | str) else str(given[0])
 
 
 def _signal(name: str, value: object) -> dict[str, Any]:

@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 import os
 import selectors
 import threading
-from collections.abc import Coroutine
+from collections.abc import Awaitable, Coroutine
 from concurrent.futures import Future
 from typing import Any, TypeVar
 
+from ._logs import escape_record
+
 T = TypeVar("T")
 log = logging.getLogger("holdfast_mq")
+log.addFilter(escape_record)
 
 _lock = threading.RLock()
 _current: tuple[asyncio.AbstractEventLoop, selectors.BaseSelector] | None = None
@@ -76,6 +80,19 @@ async def wait(event: asyncio.Event, timeout: float) -> bool:
         finally:
             waiter.cancel()
     return event.is_set()
+
+
+async def finishes(work: Awaitable[object], timeout: float) -> bool:
+    """Report whether a call of nats-py succeeds in time. It is never cancelled: a cancelled ping ends the read loop."""
+
+    async def run() -> bool:
+        with contextlib.suppress(Exception):
+            await work
+            return True
+        return False
+
+    done, _ = await asyncio.wait([spawn(run())], timeout=timeout)
+    return any(task.result() for task in done)
 
 
 def _after_fork() -> None:

@@ -12,11 +12,11 @@ from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, overload
 
 from . import _codec, _io
-from ._handle import Handle, result_of
+from ._handle import result_of
 from ._leases import Cause, Lease
 from ._shapes import is_record, shape_of
 from ._steps import Channel, Entry, Steps
-from ._wire import Duration, check_text, duration, seconds
+from ._wire import Duration, Seq, check_text, duration, seconds
 from .errors import HoldfastError, Interrupted, InvalidError, PermanentError
 
 if TYPE_CHECKING:
@@ -49,7 +49,7 @@ class Job:
     @property
     def seq(self) -> int:
         """The job's number in its queue."""
-        return self._lease.seq
+        return Seq(self._lease.seq)
 
     @property
     def attempt(self) -> int:
@@ -175,7 +175,8 @@ class Job:
             if not children:
                 return []
             if entry["state"] == "starting":
-                self._check_started(self.task.queue.enqueue_many(self._members(entry, children)))
+                with self._starting_children():
+                    self.task.queue.enqueue_many(self._members(entry, children), strict=True)
         return _results(_io.call(steps.join(entry)), [child.task for child in children])
 
     async def amap(self, name: str, calls: Iterable[Call[T]]) -> list[T]:
@@ -186,7 +187,8 @@ class Job:
             if not children:
                 return []
             if entry["state"] == "starting":
-                self._check_started(await self.task.queue.aenqueue_many(self._members(entry, children)))
+                with self._starting_children():
+                    await self.task.queue.aenqueue_many(self._members(entry, children), strict=True)
         return _results(await _uninterrupted(steps.join(entry)), [child.task for child in children])
 
     def results(self, task: Task[..., T]) -> list[T]:
@@ -255,15 +257,17 @@ class Job:
         headers = {"Holdfast-Parent": self._lease.ack.decode()} | ({"Holdfast-Tenant": self.tenant} if self.tenant else {})
         return [child._member(entry["batch"], position, headers) for position, child in enumerate(children)]
 
-    def _check_started(self, outcomes: list[Handle[T] | HoldfastError]) -> None:
-        for error in outcomes:
+    @contextlib.contextmanager
+    def _starting_children(self) -> Iterator[None]:
+        try:
+            yield
+        except HoldfastError as error:
             if isinstance(error, InvalidError):
-                raise PermanentError(f"a child job is not valid: {error}")
-            if isinstance(error, HoldfastError):
-                if "lease lost" in str(error):
-                    _io.call(_stop(self._lease))
-                    self.check()
-                raise error
+                raise PermanentError(f"a child job is not valid: {error}") from None
+            if "lease lost" in str(error):
+                _io.call(_stop(self._lease))
+                self.check()
+            raise
 
 
 async def _stop(lease: Lease) -> None:

@@ -15,9 +15,10 @@ from nats.aio.client import Client
 from nats.aio.msg import Msg
 
 from . import _codec, _wire
-from ._connection import Connection, Settings
+from ._connection import Connection
 from ._leases import CANCELLED, Lease
 from ._replies import TOO_LARGE
+from ._settings import Settings
 from .errors import HoldfastError
 
 if TYPE_CHECKING:
@@ -88,8 +89,8 @@ class Memory(Connection):
         pass
 
     async def request(self, subject: str, data: bytes, timeout: float, headers: dict[str, str] | None = None) -> Msg:
-        if subject.startswith("$JS.API.JOB."):
-            verb, queue = subject.split(".")[3:]
+        if subject.startswith("$JS."):
+            verb, queue = subject.split(".")[-2:]
             reply = self._api(verb, queue.lower(), json.loads(data))
         else:
             fields = _wire.unpack(data)
@@ -222,7 +223,7 @@ class Memory(Connection):
         job = self._named.get(("Holdfast-Id", queue, request.get("tenant", ""), request.get("id", "")))
         if 0 < request.get("seq", 0) <= len(self.jobs):
             job = self.jobs[request["seq"] - 1]
-        if job is None:
+        if job is None or not job.subject.startswith(f"{queue}."):
             return {"error": {"err_code": 10037, "description": "job not found"}}
         if "wait" in request and not job.ended:
             raise HoldfastError(f"job {job.seq} has not ended; the test client runs jobs only in drain()")

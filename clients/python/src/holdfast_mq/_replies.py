@@ -9,7 +9,8 @@ from typing import Any
 
 from . import _io, _wire
 from ._connection import Connection, Unavailable, backoff
-from .errors import HoldfastError
+from ._window import SMALL_MESSAGE
+from .errors import HoldfastError, InvalidError
 
 MAX_IN_FLIGHT = 2  # further replies gather meanwhile
 AGAIN = b"-ERR again"
@@ -54,6 +55,8 @@ class Replies:
                 for _, answered, argument in replies:
                     answered(argument, AGAIN)
                 continue
+            if sum([len(reply[0]) for reply in replies]) > SMALL_MESSAGE:
+                await self._connection.window.wait_for_room()
             again = await self._exchange(replies, min(2 + failures, 5))
             self._waiting.extendleft(reversed(again))
             if again and len(again) == len(replies):
@@ -64,14 +67,14 @@ class Replies:
         self._senders -= 1
 
     def _take(self, waiting: deque[Reply]) -> list[Reply]:
-        room = limit = self._connection.max_payload - _wire.MESSAGE_OVERHEAD
+        room, limit = self._connection.message_size, self._connection.max_payload - _wire.MESSAGE_OVERHEAD
         replies: list[Reply] = []
         while waiting and len(replies) < _wire.MAX_ENTRIES:
             size = len(waiting[0][0])
             if size > limit:
                 _, answered, argument = waiting.popleft()
                 answered(argument, TOO_LARGE)
-            elif size > room:
+            elif replies and size > room:
                 break
             else:
                 replies.append(waiting.popleft())
@@ -85,7 +88,7 @@ class Replies:
         headers = {_wire.COUNT: str(len(replies)), "Holdfast-Worker": self._worker}
         try:
             message = await self._connection.request(self.subject, b"".join([r[0] for r in replies]), timeout, headers)
-        except Unavailable:
+        except (Unavailable, InvalidError):  # the latter if max_payload has just been lowered
             return replies
         except HoldfastError as error:
             self._fail(error)

@@ -11,12 +11,13 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar
 
 from . import _codec, _io
-from ._handle import Handle
+from ._endpoint import NO_TENANT
+from ._handle import Handle, reference
 from ._job import Job
 from ._options import Options, to_headers
 from ._shapes import ANY, Shape, shape_of
 from ._wire import check_token
-from .errors import HoldfastError, InvalidError
+from .errors import InvalidError
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -25,7 +26,6 @@ if TYPE_CHECKING:
 
 P = ParamSpec("P")
 R_co = TypeVar("R_co", covariant=True)
-T = TypeVar("T")
 
 
 class Signature:
@@ -140,12 +140,12 @@ class Task(Generic[P, R_co]):
         return task
 
     def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R_co]:
-        """Store a job, and return when it is durable. It is stored once, also if that takes retries for up to 15 s."""
-        return succeeded(self.queue.enqueue_many([self.call(*args, **kwargs)]))[0]
+        """Store a job, and return when it is durable. It is stored once, also if that takes retries."""
+        return self.queue.enqueue_many([self.call(*args, **kwargs)], strict=True)[0]
 
     async def aenqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R_co]:
         """Like `enqueue`, for asyncio. If it is cancelled, the job may be stored."""
-        return succeeded(await self.queue.aenqueue_many([self.call(*args, **kwargs)]))[0]
+        return (await self.queue.aenqueue_many([self.call(*args, **kwargs)], strict=True))[0]
 
     def call(self, /, *args: P.args, **kwargs: P.kwargs) -> Call[R_co]:
         """Describe a job without storing it, for `Queue.enqueue_many`, `fan_out`, `schedule` or `Job.map`."""
@@ -156,9 +156,13 @@ class Task(Generic[P, R_co]):
             hint = f"; a job's options go into .using({min(misplaced)}=...)" if misplaced else ""
             raise InvalidError(f"invalid arguments for {self.name}: {error}{hint}") from None
 
-    def handle(self, job: str | int, *, tenant: str | None = None) -> Handle[R_co]:
-        """Return the handle of a job of this task, by its ID or its `seq`."""
-        return Handle(self.queue, self._signature.decode_result, job, tenant or self._options.get("tenant"))
+    def handle(
+        self, job: str | int | None = None, *, id: str | int | None = None, seq: int | None = None, tenant: str | None = None
+    ) -> Handle[R_co]:
+        """Return the handle of a job of this task, by its ID or its sequence. See `Queue.handle`."""
+        return Handle(
+            self.queue, self._signature.decode_result, reference(job, id, seq), tenant or self._options.get("tenant")
+        )
 
 
 @dataclass(frozen=True)
@@ -175,7 +179,10 @@ class Call(Generic[R_co]):
         """Return the columns `subject`, `headers` (JSON text) and `payload_text` for an INSERT into the outbox table."""
         queue = self.task.queue
         with queue._enqueueing(self) as call:
-            subject, headers = _io.call(queue._endpoint.route(call.task.name, call.headers))
+            endpoint = queue._endpoint
+            subject, headers = _io.call(endpoint.route(call.task.name, call.headers))
+            if endpoint.tenant_token is None and "." in call.task.name and not queue._client._stand_in:
+                headers = headers | NO_TENANT
             to_headers({"headers": headers})
         return {"subject": subject, "headers": json.dumps(headers), "payload_text": self.payload.decode()}
 
@@ -185,13 +192,3 @@ class Call(Generic[R_co]):
     def _member(self, batch: str, position: int, headers: dict[str, str]) -> Call[R_co]:
         batches = ",".join(filter(None, [batch, self.headers.get("Holdfast-Batch")]))
         return self._with({**headers, "Holdfast-Batch": batches, "Holdfast-Position": str(position)})
-
-
-def succeeded(outcomes: list[Handle[T] | HoldfastError]) -> list[Handle[T]]:
-    """Return the handles, or raise the first error."""
-    handles = []
-    for outcome in outcomes:
-        if isinstance(outcome, HoldfastError):
-            raise copy.copy(outcome)  # the jobs of several callers may share one
-        handles.append(outcome)
-    return handles

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import functools
 import re
 import struct
 from collections.abc import Mapping
 from datetime import timedelta
 
+from ._io import log
 from .errors import InvalidError
 
 Duration = float | str | timedelta
-"""Seconds, a timedelta, or text such as "90s", "2h" or "1d12h"."""
+"""Seconds, a timedelta, or text such as "90s", "5min", "1d12h" or "2 hours"."""
 
 COUNT = "Holdfast-Jobs"
 MAX_ENTRIES = 1000
@@ -20,8 +22,12 @@ _LENGTH = struct.Struct(">I")
 _CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 _HEADER_NAME = re.compile(r"[!-9;-~]+")
 _TOKEN = re.compile(r"[^\s.*>\x00-\x1f\x7f-\x9f\ud800-\udfff]+")
-_UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400}
-_DURATION_PART = re.compile(rf"(\d+(?:\.\d*)?|\.\d+)({'|'.join(_UNITS)})")
+_UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "\u03bcs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400}
+_DURATION_PART = re.compile(rf"(\d+(?:\.\d*)?|\.\d+)({'|'.join(_UNITS)})", re.ASCII)
+_LONG_UNIT = re.compile(r" |(s)ec(?:ond)?s?|(m)in(?:ute)?s?|(h)ours?|(d)ays?")
+_TWO_NUMBERS = re.compile(r"[\d.] +[\d.]")
+_MAYBE_MONTHS = re.compile(r" *\+?([\d.]+) *M *")
+_MAX_TEXT_DURATION = 2**63 / 1e9  # as in the server
 
 
 def pack(*fields: bytes) -> bytes:
@@ -77,14 +83,38 @@ def decode_headers(field: bytes) -> dict[str, str]:
     return headers
 
 
-def seconds(value: Duration) -> float:
+class Seq(int):
+    """A job's sequence that came from the library, and so cannot be meant as an ID."""
+
+    __slots__ = ()
+
+    def __reduce__(self) -> tuple[type[int], tuple[int]]:
+        return int, (int(self),)
+
+
+@functools.lru_cache(maxsize=256)  # which also keeps a warning from repeating
+def _parse_duration(text: str, warn: bool) -> float:
+    """Return seconds, or -1."""
+    compact = _LONG_UNIT.sub(r"\1\2\3\4", text.lower()).removeprefix("+")
+    if _DURATION_PART.fullmatch(compact + "s") and not compact[-1].isalpha():
+        compact += "s"
+    if not compact or _DURATION_PART.sub("", compact) or _TWO_NUMBERS.search(text):
+        return -1
+    if warn and (months := _MAYBE_MONTHS.fullmatch(text)):
+        remedy = f"write {months[1]}m for minutes, or give days such as 30d"
+        log.warning('the duration "%s" is ambiguous: it is read as minutes, not months; %s', text, remedy)
+    total = sum(float(number) * _UNITS[unit] for number, unit in _DURATION_PART.findall(compact))
+    return total if total < _MAX_TEXT_DURATION else -1
+
+
+def seconds(value: Duration, *, warn: bool = True) -> float:
     result = -1.0
     if isinstance(value, timedelta):
         result = value.total_seconds()
     elif isinstance(value, int | float):
         result = value
-    elif isinstance(value, str) and value and not _DURATION_PART.sub("", value):
-        result = sum(float(number) * _UNITS[unit] for number, unit in _DURATION_PART.findall(value))
+    elif isinstance(value, str):
+        result = _parse_duration(value, warn)
     if not 0 <= result < 1e12:
         raise InvalidError(f"a duration is zero or more seconds, a timedelta, or text such as '90s' or '2h', not {value!r}")
     return result

@@ -6,9 +6,14 @@ import datetime as _datetime
 class HoldfastError(Exception):
     """The base of the library's errors."""
 
+    not_stored = False
+    """True if an enqueue has certainly stored nothing, so that it is safe to repeat."""
+
 
 class InvalidError(HoldfastError, ValueError):
-    """A name, an option or a value is not valid. Nothing was sent."""
+    """A name, an option or a value is not valid. Nothing was stored."""
+
+    not_stored = True
 
 
 class RejectedError(HoldfastError):
@@ -20,7 +25,10 @@ class RejectedError(HoldfastError):
 
 
 class UnconfirmedError(HoldfastError):
-    """The server did not confirm a job or a request within 15 s. It may have taken effect."""
+    """The server did not confirm a job or a request within the client's `request_timeout`.
+
+    It may have taken effect, unless `not_stored` is set.
+    """
 
 
 class NoQueueError(HoldfastError):

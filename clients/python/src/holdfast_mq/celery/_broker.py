@@ -15,11 +15,12 @@ from celery._state import _get_active_apps
 from kombu.transport.virtual.exchange import TopicExchange
 
 from .. import _io, _wire
-from .._connection import Connection, Settings, Unavailable
+from .._connection import Connection, Unavailable
 from .._endpoint import Endpoint
 from .._io import log
-from .._producer import Outgoing, Producer
-from ..errors import HoldfastError, InvalidError
+from .._producer import NOT_STORED, Outgoing, Producer
+from .._settings import Settings
+from ..errors import HoldfastError, InvalidError, UnconfirmedError
 from ._messages import Fields, subject_part
 from ._sources import Mailbox
 from ._startup import uses_holdfast
@@ -70,11 +71,19 @@ class Link:
                 if self.connection.unreachable or time.monotonic() >= deadline:
                     raise
                 await asyncio.sleep(0.01)
+            except HoldfastError as error:
+                if not self.connection.has_connected:
+                    raise
+                if time.monotonic() >= deadline:  # the credentials may be about to be renewed, so kombu should retry
+                    raise Unavailable(f"no connection: {error}") from None
 
     async def store(self, queue: str, job: Outgoing, timeout: float) -> None:
         await self.connect(timeout)
         [outcome] = await self.producer(queue).enqueue([job], timeout)
         if isinstance(outcome, HoldfastError):
+            if isinstance(outcome, UnconfirmedError) or not self.connection.connected:
+                # kombu repeats the call, so one try cannot tell that the task is not stored.
+                raise Unavailable(str(outcome).removeprefix(NOT_STORED))
             raise outcome
 
     async def broadcast(self, subject: str, payload: bytes, timeout: float) -> None:

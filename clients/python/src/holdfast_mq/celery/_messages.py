@@ -33,6 +33,11 @@ def subject_part(name: str) -> str:
     return ".".join(token or "_" for token in _NOT_IN_TOKEN.sub("_", name[:255]).split("."))
 
 
+def _task_name(name: str) -> str:
+    """Return at most 255 bytes. A worker reads the whole name from the payload."""
+    return subject_part(name).encode()[:255].decode(errors="ignore").rstrip(".")
+
+
 def encode(fields: Fields) -> bytes:
     rest = dict(fields)
     body = rest.pop("body")
@@ -82,7 +87,7 @@ def to_job(fields: Fields, message_id: str) -> Outgoing:
         job.pop("Holdfast-Unique", None)  # the failed attempt still has the name, so the retry would be dropped
     if eta := _eta(headers):
         job["Holdfast-Deliver-At"] = eta.isoformat()
-    return Outgoing(subject_part(str(headers.get("task") or "message")), job, encode(fields))
+    return Outgoing(_task_name(str(headers.get("task") or "message")), job, encode(fields))
 
 
 def from_job(lease: Lease) -> Fields:

@@ -9,10 +9,10 @@ from celery.exceptions import ImproperlyConfigured
 from kombu.utils.compat import detect_environment
 from kombu.utils.url import parse_url
 
-from .._connection import Settings
 from .._io import log
+from .._settings import Settings
 
-_OPTIONS = ("creds", "nkey", "inbox_prefix")
+_OPTIONS = ("creds", "nkey", "inbox_prefix", "js_domain", "tls_first")
 _KOMBU_OPTIONS = ("max_retries", "interval_start", "interval_step", "interval_max", "connect_retries_timeout")
 _TLS_FILES = {"ca_certs": "ca", "certfile": "cert", "keyfile": "key"}
 

@@ -24,8 +24,8 @@ from kombu.transport import base
 
 from .. import _io
 from .._connection import Unavailable
-from .._endpoint import RETRY_FOR
 from .._leases import RETURN
+from .._settings import DEFAULT_TIMEOUT
 from ..errors import HoldfastError, NoQueueError, UnconfirmedError
 from . import _broker, _messages, _startup
 from ._messages import Fields
@@ -262,7 +262,7 @@ class Transport(base.Transport):  # type: ignore[misc]
         super().__init__(client)
         _startup.check_environment()
         self.broker = _broker.shared(_startup.connection_settings(client))
-        self.timeout: float = client.connect_timeout or RETRY_FOR
+        self.timeout: float = client.connect_timeout or DEFAULT_TIMEOUT
         self.channels: set[Channel] = set()
         self.consumers: deque[_Consumer] = deque()
         self._channel_ids = itertools.count(1)

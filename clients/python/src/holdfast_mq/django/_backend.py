@@ -30,7 +30,7 @@ from ..errors import InvalidError, NoQueueError, UnknownJobError
 
 _CLIENT_OPTIONS = tuple(inspect.signature(Holdfast).parameters)
 _JOB_OPTIONS = ("max_attempts", "backoff", "timeout")
-_OPTIONS = (*_CLIENT_OPTIONS, *_JOB_OPTIONS, "database", "outbox")
+_OPTIONS = (*_CLIENT_OPTIONS, *_JOB_OPTIONS, "database", "outbox", "on_start", "on_stop")
 _STATUS = {"running": "RUNNING", "done": "SUCCESSFUL", "dead": "FAILED", "cancelled": "FAILED"}
 
 _clients: dict[str, Holdfast] = {}  # Django makes a backend for each thread
@@ -41,7 +41,10 @@ def stored(args: list[Any], kwargs: dict[str, Any], priority: int = 0, run_after
 
 
 class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
-    """Its OPTIONS are the arguments of `Holdfast`, and `max_attempts`, `backoff`, `timeout`, `database` and `outbox`."""
+    """Its OPTIONS are the arguments of `Holdfast`, and `max_attempts`, `backoff`, `timeout`, `database` and `outbox`.
+
+    `on_start` and `on_stop` are the hooks of its workers.
+    """
 
     supports_defer = supports_async_task = supports_get_result = supports_priority = True
 
@@ -81,7 +84,7 @@ class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
         )
         announce = functools.partial(task_enqueued.send, type(self), task_result=result)
         if not connections[self._database].in_atomic_block:
-            _task.succeeded(queue.enqueue_many([call]))
+            queue.enqueue_many([call], strict=True)
             announce()
             return result
         if self.options.get("outbox"):
@@ -92,7 +95,7 @@ class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
                     [row_id, row["subject"], row["headers"], row["payload_text"]],
                 )
         else:
-            transaction.on_commit(lambda: _task.succeeded(queue.enqueue_many([call])), self._database)
+            transaction.on_commit(lambda: queue.enqueue_many([call], strict=True), self._database)
         transaction.on_commit(announce, self._database)
         return result
 

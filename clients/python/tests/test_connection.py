@@ -1,0 +1,74 @@
+"""Connects that fail, and the order of addresses. The shared suite covers connections to real servers."""
+
+import socket
+from collections.abc import Iterator
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from holdfast_mq import Holdfast, HoldfastError, _io
+from holdfast_mq._connection import Connection
+from holdfast_mq._servers import Server, Servers
+from holdfast_mq._settings import Settings
+from holdfast_mq.errors import InvalidError, UnconfirmedError
+
+
+@pytest.fixture
+def closed_port() -> Iterator[int]:
+    with socket.socket() as unused:
+        unused.bind(("127.0.0.1", 0))
+        yield unused.getsockname()[1]
+
+
+def enqueue_error(port: int, tenant: str | None = None, **options: Any) -> HoldfastError:
+    with Holdfast(f"127.0.0.1:{port}", **options) as client, pytest.raises(HoldfastError, match="not stored") as caught:
+        client.queue("Q").task("t", tenant=tenant)(lambda: None).enqueue()
+    assert caught.value.not_stored
+    return caught.value
+
+
+@pytest.mark.parametrize("tenant", [None, "acme"])
+def test_an_unsent_job_is_not_stored(closed_port: int, tenant: str | None) -> None:
+    error = enqueue_error(closed_port, tenant, request_timeout="50ms")
+    assert type(error) is UnconfirmedError and "may" not in str(error)
+
+
+def test_each_address_has_its_cause(
+    closed_port: int, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    addresses = [(socket.AF_INET, ("127.0.0.1", 0)), (socket.AF_INET6, ("::ffff:127.0.0.1", 0))]
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *_: addresses)
+    assert _io.call(Connection(Settings())._try_servers(Servers([f"nats://ada:s3cret@queue.test:{closed_port}"]))) is None
+    [warning] = caplog.messages
+    assert f"queue.test:{closed_port} at 127.0.0.1:{closed_port}: connection refused" in warning
+    assert "at [::ffff:127.0.0.1]" in warning and "holdfast serve" in warning and "s3cret" not in warning
+
+
+@pytest.mark.parametrize(
+    ("option", "content"),
+    [("creds", ""), ("creds", "BEGIN NATS USER JWT\ney"), ("nkey", "SU"), ("creds", None), ("ca", None)],
+)
+def test_a_missing_or_incomplete_file_is_named(closed_port: int, tmp_path: Path, option: str, content: str | None) -> None:
+    if content is not None:
+        (tmp_path / "file").write_text(content)
+    error = enqueue_error(closed_port, **{option: str(tmp_path / "file")})
+    assert type(error) is InvalidError and str(tmp_path / "file") in str(error)
+
+
+@pytest.mark.parametrize(("variable", "value"), [("NATS_TLS_FIRST", "maybe"), ("NATS_JS_DOMAIN", "a.b")])
+def test_a_bad_variable_is_named(closed_port: int, monkeypatch: pytest.MonkeyPatch, variable: str, value: str) -> None:
+    monkeypatch.setenv(variable, value)
+    assert variable in str(enqueue_error(closed_port))
+
+
+def test_silent_announced_addresses_do_not_keep_a_client_from_its_balancer(monkeypatch: pytest.MonkeyPatch) -> None:
+    servers, tried = Servers(["nats://balancer"]), list[str]()
+    servers.announce(Server("nats://balancer"), ["nats://a", "nats://balancer", "nats://b"])
+    assert [server.address for server in servers.round()] == ["balancer", "a", "b"]
+    monkeypatch.setattr("holdfast_mq._servers.time", SimpleNamespace(monotonic=lambda: 2 * len(tried)))
+    for _ in range(2):
+        for server in servers.round():
+            tried.append(server.address)
+    assert tried == ["balancer", "a", "balancer", "b"]
