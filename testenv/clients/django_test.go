@@ -24,6 +24,24 @@ async def flaky(context, failures):
     if context.attempt <= failures:
         raise KeyError(f"attempt {context.attempt}")
     return context.attempt
+
+
+import asyncio, os, threading
+from asgiref.sync import sync_to_async
+
+loops = []
+
+async def open_pool():
+    loops.append(asyncio.get_running_loop())
+
+def close_pool():
+    print("closing the pool")
+
+@task
+async def pooled():
+    assert loops == [asyncio.get_running_loop()]
+    assert (await sync_to_async(threading.current_thread)()).name.startswith("holdfast-DEFAULT"), "the thread of the ORM"
+    return os.getpid()
 `
 
 const djangoPrelude = `
@@ -31,7 +49,7 @@ import contextlib, datetime, time
 from django.db import connection, transaction
 from django.tasks.exceptions import TaskResultDoesNotExist
 from django.utils import timezone
-from shop.tasks import flaky, greet
+from shop.tasks import flaky, greet, pooled
 
 def finished(result):
     while not result.is_finished:
@@ -67,6 +85,27 @@ assert later.status == "READY" and later.task.run_after == tomorrow, later
 print(later.id)
 `
 
+const djangoHooks = `
+TASKS["default"]["OPTIONS"].update(on_start="shop.tasks.open_pool", on_stop=["shop.tasks.close_pool"])
+`
+
+const djangoSupervisor = `
+import os, subprocess, sys
+from django.core.management import call_command
+
+results = [pooled.enqueue() for _ in range(5)]
+newer = [greet.enqueue("Ada", title="Dr"), flaky.enqueue(0, "more")]
+subprocess.run([sys.executable, "manage.py", "holdfast_work", "--burst", "--max-jobs", "4"], check=True)
+assert len({finished(result).return_value for result in results}) > 1, results
+for result in newer:
+    result.refresh()
+    assert result.status == "READY" and not result.errors, result
+
+result = pooled.enqueue()
+call_command("holdfast_work", burst=True)
+assert finished(result).return_value == os.getpid()
+`
+
 const djangoOutbox = `
 with connection.cursor() as cursor:
     cursor.execute("SELECT count(*) FROM holdfast_outbox")
@@ -92,7 +131,7 @@ func TestDjangoGuide(t *testing.T) {
 	succeed(t, p.tool(t, "django-admin", "startproject", "shop", "."))
 	generated, err := os.ReadFile(filepath.Join(p.dir, "shop", "settings.py"))
 	check(t, err)
-	settings := string(generated) + blocks["shop/settings.py"]
+	settings := string(generated) + blocks["shop/settings.py"] + djangoHooks
 	p.write(t, "shop/settings.py", settings)
 	p.write(t, "shop/tasks.py", blocks["shop/tasks.py"]+djangoTasks)
 	p.write(t, "shop/urls.py", blocks["shop/urls.py"])
@@ -101,7 +140,9 @@ func TestDjangoGuide(t *testing.T) {
 		return strings.TrimSpace(succeed(t, p.tool(t, "python", "manage.py", "shell", "-v0", "-c", djangoPrelude+code)))
 	}
 
-	stop := p.background(t, p.tool(t, work[0], work[1:]...))
+	probe := fmt.Sprintf("127.0.0.1:%d", reservePort(t))
+	stop := p.background(t, p.tool(t, work[0], append(work[1:], "--health-listen", probe)...))
+	awaitHealth(t, probe+"/readyz", "200 ok")
 	site := fmt.Sprintf("127.0.0.1:%d", reservePort(t))
 	p.background(t, p.tool(t, "python", "manage.py", "runserver", "--noreload", site))
 	id := awaitJSON(t, site+"/greet/Ada", "id", "default:")
@@ -109,6 +150,7 @@ func TestDjangoGuide(t *testing.T) {
 	checkOrder(t, p.holdfast(t, "job", "info", "DEFAULT", id), "default.shop.tasks.greet", `["Ada"]`)
 	p.awaitOutput(t, "job info DEFAULT --json "+shell(djangoResults), `"delayed"`, `"priority": 3`)
 	check(t, stop())
+	checkOrder(t, shell(djangoSupervisor), "reached --max-jobs 4", "closing the pool")
 
 	settings += blocks["shop/settings.py, with PostgreSQL"]
 	p.write(t, "shop/settings.py", settings)

@@ -1,15 +1,19 @@
 """The program through which the shared client suite drives this library, with JSON lines on standard input and output."""
 
 import asyncio
+import contextlib
 import itertools
 import json
 import logging
+import math
 import os
 import queue
+import signal
 import sys
 import threading
 import time
 from collections.abc import Callable
+from contextvars import ContextVar
 from datetime import datetime
 from typing import Any
 
@@ -31,7 +35,7 @@ from holdfast_mq.testing import TestClient
 
 Command = dict[str, Any]
 
-KINDS = {
+KINDS: dict[type, str] = {
     errors.InvalidError: "invalid",
     errors.RejectedError: "rejected",
     errors.UnconfirmedError: "unconfirmed",
@@ -46,6 +50,7 @@ ENDINGS = ("return", "fail", "permanent", "snooze", "panic")
 TIMED_OUT = object()
 ASYNC = os.environ.get("ASYNC") == "1"
 
+variable: ContextVar[Any] = ContextVar("variable", default=None)
 output = threading.Lock()
 run_numbers = itertools.count(1)
 runs: dict[int, Callable[[Command], object]] = {}
@@ -59,7 +64,9 @@ def emit(line: dict[str, Any]) -> None:
 
 
 def describe(error: BaseException) -> dict[str, Any]:
-    return {"error": {"kind": KINDS.get(type(error), "other"), "message": str(error) or type(error).__name__}}
+    kind = next((KINDS[base] for base in type(error).__mro__ if base in KINDS), "other")
+    flags = {"not_stored": True} if isinstance(error, errors.HoldfastError) and error.not_stored else {}
+    return {"error": {"kind": kind, "message": str(error) or type(error).__name__, **flags}}
 
 
 def middleware() -> list[Middleware]:
@@ -95,7 +102,8 @@ def to_call(jobs: Queue, task: str, job: Command) -> Call[Any]:
             options[name] = Debounce(value["name"], value["delay_ms"] / 1000, value.get("max_ms", 0) / 1000 or None)
         else:
             options[name] = value
-    return jobs.declare(task)(anything).using(**options).call(**(job.get("args") or {}))
+    args = {"value": math.nan} if job.get("invalid") else job.get("args") or {}
+    return jobs.declare(task)(anything).using(**options).call(**args)
 
 
 def children(job: Job, action: Command) -> list[Call[Any]]:
@@ -216,6 +224,59 @@ async def aremote(job: Job, value: Any = None) -> Any:
             report(action, error)
 
 
+def crash(**_: Any) -> None:
+    os.kill(os.getpid(), signal.SIGKILL)
+
+
+def hang(**_: Any) -> None:
+    threading.Event().wait()
+
+
+async def ahang(**_: Any) -> None:
+    while True:
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.sleep(3600)
+
+
+def busy(job: Job, ms: int) -> None:
+    emit({"event": "busy", "seq": job.seq})
+    time.sleep(ms / 1000)
+
+
+async def abusy(job: Job, ms: int) -> None:
+    busy(job, ms)
+
+
+def pause(job: Job, ms: int) -> None:
+    job.check(ms / 1000)
+
+
+async def apause(ms: int) -> None:
+    await asyncio.sleep(ms / 1000)
+
+
+def steps(job: Job, count: int, bytes: int) -> int:
+    for i in range(count):
+        job.step(f"step-{i}", lambda: "x" * bytes)
+    return count
+
+
+async def asteps(job: Job, count: int, bytes: int) -> int:
+    for i in range(count):
+        await job.astep(f"step-{i}", lambda: "x" * bytes)
+    return count
+
+
+def context(value: Any = None) -> Any:
+    found = variable.get()
+    variable.set(value)
+    return found
+
+
+async def acontext(value: Any = None) -> Any:
+    return context(value)
+
+
 def register(jobs: Queue, names: list[str]) -> None:
     member: Task[..., Any] = jobs.declare("echo")(anything)
 
@@ -235,8 +296,10 @@ def register(jobs: Queue, names: list[str]) -> None:
         return await job.aresults(member)
 
     handlers: dict[str, Any] = {"echo": echo, "double": double, "join": join, "remote": remote}
+    handlers |= {"crash": crash, "hang": hang, "busy": busy, "pause": pause, "steps": steps, "context": context}
     if ASYNC:
         handlers |= {"echo": aecho, "join": ajoin, "remote": aremote}
+        handlers |= {"hang": ahang, "busy": abusy, "pause": apause, "steps": asteps, "context": acontext}
     for name in names:
         jobs.task(name)(handlers[name])
 
@@ -275,16 +338,30 @@ def drain(command: Command) -> Any:
         return handle.result()
 
 
+def work(jobs: Queue, command: Command) -> None:
+    register(jobs, command["tasks"])
+    options: dict[str, Any] = {name: command[name] for name in ("concurrency", "service") if command.get(name)}
+    if "grace_ms" in command:
+        options["grace"] = command["grace_ms"] / 1000
+    if command.get("linger"):
+        threading.Thread(target=hang, daemon=False).start()
+    jobs.work(health_listen=command.get("health"), **options)
+
+
 def execute(command: Command) -> Any:
     if command["do"] == "drain":
         return drain(command)
     jobs = client.queue(command["queue"], tenant_token=command.get("tenant_token") or None)
     match command["do"]:
         case "enqueue":
+            variable.set("producer")
             [outcome] = enqueue_many(jobs, command["task"], [command])
             if isinstance(outcome, Exception):
                 raise outcome
             return stored(handles.setdefault(command["id"], outcome))
+        case "enqueue_many" if command.get("strict"):
+            calls = [to_call(jobs, command["task"], spec) for spec in command["jobs"]]
+            return [stored(outcome) for outcome in invoke(jobs, "enqueue_many", calls, strict=True)]
         case "enqueue_many":
             return [stored(outcome) for outcome in enqueue_many(jobs, command["task"], command["jobs"])]
         case "fan_out":
@@ -298,13 +375,15 @@ def execute(command: Command) -> Any:
             row = to_call(jobs, command["task"], command).outbox_row()
             return row | {"headers": json.loads(row["headers"])}
         case "work":
-            register(jobs, command["tasks"])
-            grace = command.get("grace_ms", 25_000) / 1000
-            return jobs.work(concurrency=command.get("concurrency") or 10, service=command.get("service"), grace=grace)
+            return work(jobs, command)
     if command.get("handle"):
         handle = handles[command["handle"]]
+    elif "number" in command:
+        handle = jobs.handle(command["number"], tenant=command.get("tenant"))
+    elif command.get("job_id"):
+        handle = jobs.handle(id=command["job_id"], tenant=command.get("tenant"))
     else:
-        handle = jobs.handle(command.get("job_id") or command["seq"], tenant=command.get("tenant"))
+        handle = jobs.handle(seq=command["seq"])
     if command["do"] == "info":
         info = invoke(handle, "info")
         return {"seq": info.seq, "state": info.state, "attempts": info.attempts, "steps": list(info.steps)}
@@ -335,7 +414,8 @@ def read_commands() -> None:
 
 if __name__ == "__main__":
     logging.basicConfig(level=logging.INFO)
-    client = Holdfast(middleware=middleware())
+    limit: dict[str, Any] = {"request_timeout": int(ms) / 1000} if (ms := os.environ.get("TIMEOUT_MS")) else {}
+    client = Holdfast(middleware=middleware(), **limit)
     threading.Thread(target=read_commands, daemon=True).start()
-    if work := for_main_thread.get():
-        answer(work)
+    if request := for_main_thread.get():
+        answer(request)

@@ -10,8 +10,8 @@ from unittest.mock import patch
 from holdfast_mq import _io, _wire
 from holdfast_mq._connection import Connection, Settings
 from holdfast_mq._endpoint import Endpoint
+from holdfast_mq._engine import _timeout, _UnknownJobs
 from holdfast_mq._leases import Cause, Lease, LeaseLoop
-from holdfast_mq._worker import _timeout
 
 
 class Scripted(Connection):
@@ -32,6 +32,10 @@ class Scripted(Connection):
     async def ping(self, timeout: float) -> bool:
         return self.reachable
 
+    def tick(self) -> None:
+        with patch.object(self.leases._pulls, "tick"):
+            self.leases._tick(time.monotonic())
+
     def deliver(self) -> Lease:
         self.leases._deliver([("q.t", b"$JS.ACK.Q.workers.1.7.1.0.0", {}, b"")])
         return self.started[-1]
@@ -42,19 +46,38 @@ def scripted(test: Callable[[Scripted], Awaitable[None]]) -> Callable[[], None]:
 
 
 @scripted
-async def test_a_handler_that_ignores_its_timeout_frees_its_key_but_not_its_slot(server: Scripted) -> None:
-    lease = server.deliver()
-    lease.deadline = 100
-    server.leases._enforce_timeouts(114)
-    assert (lease.cause, lease.outcome) == (Cause.TIMEOUT, None)
-    server.leases._enforce_timeouts(115)
-    assert (await server.sent.get())[0].startswith(b"-NAK TimeoutError")
+async def test_abandoned_handlers_free_their_slots_up_to_a_limit(server: Scripted) -> None:
+    for count in range(1, 11):
+        lease = server.deliver()
+        assert len(server.started) == count and not server.leases.health.dead
+        lease.timeout, lease.deadline = 3600, lease.received
+        server.leases._enforce_timeouts(lease.deadline + 14, ack_wait=30)
+        assert (lease.cause, lease.outcome) == (Cause.TIMEOUT, None)
+        server.leases._enforce_timeouts(lease.deadline + 15, ack_wait=30)
+        assert await server.sent.get() == [b"-NAK TimeoutError: the job timed out, and its handler did not stop within 15 s"]
+        server.tick()
+    assert all("abandoned" in cause for cause in server.leases.health)
     server.deliver()
     assert await server.sent.get() == [b"+SNOOZE 0s"]
     server.leases.finish(lease, b"+ACK")
-    server.leases._flush()
-    assert server.deliver() is not lease
+    server.tick()
+    assert not server.leases.health.dead and server.deliver() is not lease
     assert lease.outcome != b"+ACK"
+
+
+@scripted
+async def test_an_outage_abandons_no_handler_and_a_late_success_counts(server: Scripted) -> None:
+    lease = server.deliver()
+    lease.timeout = 3600
+    lease.stop(Cause.NOT_RENEWED)
+    server.leases._enforce_timeouts(time.monotonic() + 600, ack_wait=30)
+    assert not lease.abandoned
+    server.leases._renewed((lease, 0), b"-ERR lease lost")
+    server.leases._enforce_timeouts(time.monotonic() + 15, ack_wait=30)
+    assert b"lease was lost, and its handler did not stop" in (await server.sent.get())[0]
+    server.leases.finish(lease, b"+ACK 1")
+    server.tick()
+    assert await server.sent.get() == [b"+ACK 1"]
 
 
 @scripted
@@ -93,4 +116,12 @@ async def test_a_shutdown_says_what_it_waits_for(server: Scripted) -> None:
 
 def test_a_timeout_in_an_unknown_spelling_is_left_to_the_server() -> None:
     assert _timeout("1d12h") == 36 * 3600
-    assert _timeout("2 hours") == float("inf")
+    assert _timeout("2 fortnights") == float("inf")
+
+
+def test_an_unknown_argument_is_put_off_for_an_hour() -> None:
+    unknown = _UnknownJobs()
+    with patch("holdfast_mq._engine.time") as clock:
+        clock.monotonic.side_effect = [0, 3600, 3601]
+        replies = [unknown.put_off("cc", "-NAK UnknownArgument") for _ in range(3)]
+    assert replies == [b"+SNOOZE 15s", b"+SNOOZE 15s", b"-NAK UnknownArgument: cc"]

@@ -1,65 +1,52 @@
-"""The command `holdfast-mq`, which runs the tasks of modules in one or more processes."""
+"""The command `holdfast-mq`, which runs the tasks of modules in supervised processes."""
 
 from __future__ import annotations
 
 import argparse
 import contextlib
 import importlib
-import logging
-import multiprocessing
-import multiprocessing.connection
+import importlib.util
 import os
-import signal
 import sys
-import threading
-import time
-from multiprocessing.connection import Connection
-from multiprocessing.process import BaseProcess
 
 from ._client import Holdfast, Queue
+from ._engine import Engine, WorkerOptions
+from ._flags import Flags, add_flags
 from ._io import log
+from ._link import FATAL, Link
+from ._process import WorkerProcess
+from ._signals import ensure_exit
+from ._supervisor import configure_logging, own_command, supervise
 from ._task import Task
-from ._wire import seconds
-from ._worker import Worker, run_until_signal
 from .errors import HoldfastError
-
-FATAL = 78  # the exit code of a worker process that a restart would not help
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(
-        prog="holdfast-mq",
-        description="Run the tasks of Python modules until SIGTERM or Ctrl-C.",
-        formatter_class=argparse.ArgumentDefaultsHelpFormatter,
+        prog="holdfast-mq", description="Run the tasks of Python modules until SIGTERM or Ctrl-C."
     )
     add = parser.add_argument
     add("modules", nargs="+", metavar="MODULE[:QUEUE]", help="a module such as shop.tasks, or one of its queue variables")
-    add(
-        "-p", "--processes", type=_count, default=1, help="worker processes; if there are several, one that dies is replaced"
-    )
-    add("-c", "--concurrency", type=_count, default=10, help="jobs at once, per process and queue")
-    add("--grace", type=_duration, default="25s", help="how long a shutdown waits for running jobs")
+    add_flags(parser)
     add("--service", help="take only the jobs of these tasks, and leave the rest of the queue to other services")
     args = parser.parse_args()
-    sys.exit(1 if (_work(args) if args.processes == 1 else _supervise(args)) else 0)
+    flags = Flags.pick(vars(args))
+    sys.path.insert(0, os.getcwd())
+    if link := Link.inherit():
+        with contextlib.suppress(KeyboardInterrupt):  # during the start
+            sys.exit(_work(args.modules, args.service, flags, link))
+    else:
+        sys.exit(supervise(flags, own_command(), _locate_sources(args.modules)))
 
 
-def _count(text: str) -> int:
-    if not text.isdecimal() or int(text) < 1:
-        raise argparse.ArgumentTypeError(f"expected a number of at least 1, not {text!r}")
-    return int(text)
-
-
-def _duration(text: str) -> float:
-    try:
-        return seconds(float(text) if text.isdecimal() else text)
-    except HoldfastError as error:
-        raise argparse.ArgumentTypeError(str(error)) from None
-
-
-def _configure_logging() -> None:
-    """Log to standard error, unless the application has chosen otherwise."""
-    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s [%(process)d] %(name)s: %(message)s")
+def _locate_sources(targets: list[str]) -> list[str]:
+    """Return the working directory and the top-level packages of the modules, without importing them."""
+    paths = [os.getcwd()]
+    for target in targets:
+        with contextlib.suppress(ImportError, ValueError):  # the worker process reports it
+            if spec := importlib.util.find_spec(target.partition(":")[0].partition(".")[0]):
+                paths += spec.submodule_search_locations or [spec.origin or "."]
+    return paths
 
 
 def find_queues(target: str) -> list[Queue]:
@@ -85,71 +72,17 @@ def find_queues(target: str) -> list[Queue]:
     return queues
 
 
-def _work(args: argparse.Namespace, parent: Connection | None = None) -> int:
-    sys.path.insert(0, os.getcwd())
+def _work(targets: list[str], service: str | None, flags: Flags, link: Link) -> int:
+    options: WorkerOptions = {"concurrency": flags.concurrency, "grace": flags.grace, "service": service}
     try:
-        queues = dict.fromkeys(queue for target in args.modules for queue in find_queues(target))
-        workers = [queue.worker(concurrency=args.concurrency, grace=args.grace, service=args.service) for queue in queues]
+        queues = dict.fromkeys(queue for target in targets for queue in find_queues(target))
+        engines = [Engine(queue, options) for queue in queues]
     except Exception as error:
-        _configure_logging()
+        configure_logging()
         log.error("cannot start: %s", error, exc_info=not isinstance(error, HoldfastError))
+        ensure_exit(FATAL)
         return FATAL
-    _configure_logging()
+    configure_logging()
     for queue in queues:
         log.info("working on %s: %s", queue.name, ", ".join(queue._handlers))
-    if parent:
-        threading.Thread(target=_obey, args=[parent, workers], daemon=True).start()
-    try:
-        run_until_signal(workers)
-    except HoldfastError:  # the worker has logged it
-        return FATAL
-    return 0
-
-
-def _obey(parent: Connection, workers: list[Worker]) -> None:
-    """Shut down when the parent asks or dies. A forwarded signal could not be told from a second one."""
-    with contextlib.suppress(EOFError, OSError):
-        while True:
-            grace = parent.recv()
-            for worker in workers:
-                worker.stop(grace)
-    for worker in workers:
-        worker.stop()
-
-
-def _child(args: argparse.Namespace, parent: Connection) -> None:
-    sys.exit(_work(args, parent))
-
-
-def _supervise(args: argparse.Namespace) -> int:
-    _configure_logging()
-    context = multiprocessing.get_context("spawn")
-    children: dict[BaseProcess, Connection] = {}
-    signals, failed, next_start = 0, False, 0.0
-
-    def on_signal(*_: object) -> None:
-        nonlocal signals
-        signals += 1
-
-    for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, on_signal)
-    while children or not (signals or failed):
-        if signals or failed:
-            for pipe in children.values():
-                with contextlib.suppress(OSError):
-                    pipe.send(0 if signals > 1 else None)
-        elif len(children) < args.processes and time.monotonic() >= next_start:
-            receiver, sender = context.Pipe(duplex=False)
-            process = context.Process(target=_child, args=(args, receiver))
-            process.start()
-            receiver.close()
-            children[process] = sender
-            continue
-        multiprocessing.connection.wait([child.sentinel for child in children], 0.2)
-        for child in [child for child in children if child.exitcode is not None]:
-            children.pop(child).close()
-            failed = failed or child.exitcode == FATAL
-            if not (signals or failed):
-                log.error("worker process %s ended with code %s; starting another", child.pid, child.exitcode)
-                next_start = time.monotonic() + 1
-    return FATAL if failed else 0
+    return WorkerProcess(engines, flags, link).run()

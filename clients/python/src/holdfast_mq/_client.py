@@ -14,14 +14,16 @@ from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol
 from . import _codec, _io
 from ._connection import Connection
 from ._endpoint import TENANT, Endpoint
+from ._engine import Engine, WorkerOptions
 from ._handle import Handle, reference
+from ._hooks import Hook, Hooks, check_hook
 from ._job import Job
 from ._options import Options
 from ._producer import Outcome, Outgoing, Producer
 from ._settings import DEFAULT_TIMEOUT, Settings
 from ._task import Call, Task
 from ._wire import Duration, Seq, check_token, seconds
-from ._worker import Worker, WorkerOptions
+from ._worker import Worker
 from .errors import HoldfastError, InvalidError
 
 if TYPE_CHECKING:
@@ -31,6 +33,7 @@ if TYPE_CHECKING:
 
 P = ParamSpec("P")
 R = TypeVar("R")
+H = TypeVar("H", bound=Hook)
 
 
 class Middleware:
@@ -96,7 +99,7 @@ class Holdfast:
         )
         self._middleware = tuple(middleware)
         self._queues: dict[str, Queue] = {}
-        self._workers: set[Worker] = set()
+        self._workers: set[Engine] = set()
         self._own: Connection | None = None
 
     def queue(self, name: str, *, tenant_token: int | None = None) -> Queue:
@@ -113,10 +116,10 @@ class Holdfast:
 
     def close(self) -> None:
         """Shut the workers down, and disconnect. A program can exit without it."""
-        workers = [w for w in list(self._workers) if w._endpoint.connection.loop is _io.loop()]  # not those of a parent
+        workers = [w for w in list(self._workers) if w.endpoint.connection.loop is _io.loop()]  # not those of a parent
         for worker in workers:
             worker.stop()
-        concurrent.futures.wait([worker._start() for worker in workers])
+        concurrent.futures.wait([worker.start() for worker in workers])
         connection, self._own = self._own, None
         if connection and connection.loop is _io.loop():
             _io.call(connection.close())
@@ -145,7 +148,7 @@ class Queue:
         self._client, self._middleware = client, client._middleware
         self._tenant_token: int | None = None
         self._handlers: dict[str, Task[..., Any]] = {}
-        self._fallback: Task[..., Any] | None = None  # runs the jobs of all tasks that have no handler
+        self._hooks = Hooks()
         self._crons: dict[str, tuple[str, str | None]] = {}
         self._cached: Producer | None = None
 
@@ -248,10 +251,23 @@ class Queue:
         """
         return Handle(self, _codec.decoder(Any), reference(job, id, seq), tenant)
 
+    def on_start(self, hook: H) -> H:
+        """A decorator for a function that each worker process calls before its first job. An exception prevents the start.
+
+        An `async def` function runs on the event loop of the handlers, so it can open a pool for them.
+        """
+        self._hooks.start.append(check_hook(hook))
+        return hook
+
+    def on_stop(self, hook: H) -> H:
+        """Like `on_start`, after the last job. These hooks run in reverse order, and their exceptions are logged."""
+        self._hooks.stop.append(check_hook(hook))
+        return hook
+
     def work(self, **options: Unpack[WorkerOptions]) -> None:
         """Run this queue's jobs until SIGTERM or Ctrl-C, and then shut down gracefully.
 
-        The options are `concurrency` (10), `grace` (25 s), `service`, `name` and `on_error`.
+        The options are `concurrency` (10), `grace` (25 s), `service`, `name`, `on_error` and `health_listen`.
         """
         self.worker(**options).run()
 

@@ -8,9 +8,11 @@ import math
 import time
 from collections import deque
 from collections.abc import Callable, Sequence
+from typing import Protocol
 
 from . import _io, _wire
-from ._endpoint import Endpoint
+from ._endpoint import Endpoint, Layout
+from ._health import Health, Obstacle
 from ._io import log
 from ._pulls import Delivery, Pulls
 from ._replies import AGAIN, TOO_LARGE, Replies, Reply
@@ -18,11 +20,15 @@ from .errors import HoldfastError, InvalidError, PermanentError
 
 TICK = 0.1
 ELECTION_TIME = 15.0  # how long a job runs without renewals while a server answers pings
-TIMEOUT_MARGIN = 15.0  # how long a handler may take to return after its timeout
+STOP_TIME = 15.0  # how long a handler may take to return after it was told to stop
 UNWIND_TIME = 2.0  # the same after the grace period of a shutdown
 CONFIRM_TIME = 10.0  # how long a shutdown waits for the server to confirm outcomes
+TRANSIT_TIME = 0.5  # how much earlier than the server's deadline a reply is sent
+STALL_TIME = 25.0  # how long the connection's thread may miss its ticks
+MIN_ABANDONED_LIMIT = 10
 
 RETURN = b"+SNOOZE 0s"
+BLOCKED = b"X-Holdfast-Blocked: true\r\n"
 LEASE_LOST = b"-ERR lease lost"
 CANCELLED = b"-ERR cancelled"
 NO_HISTORY = b"-ERR no history"
@@ -36,14 +42,20 @@ class Cause(enum.Enum):
     LOST = "the job's lease was lost"
     NOT_RENEWED = "the job's lease may be lost, because the server confirmed no renewal"
     SHUTDOWN = "the worker is shutting down"
+    BLOCKED = "the job was returned, because the event loop was blocked"
 
 
 class Lease:
     """One delivery. Other threads may read it, set `progress`, and pass it to `LeaseLoop.finish`."""
 
     # Defaults are class attributes, because most jobs end before any of them changes.
+    timeout = 0.0
+    """It stays 0 for a handler that cannot be told to stop, which is never abandoned."""
     deadline = math.inf
     """The monotonic time at which the handler is stopped."""
+    revoked: tuple[float, Cause] | None = None
+    """When and why the run lost its right to continue. An outage alone does not take that right."""
+    abandoned = False
     cause: Cause | None = None
     on_stop: Callable[[], object] | None = None
     """Called on the connection's loop when `cause` is set."""
@@ -54,7 +66,10 @@ class Lease:
 
     def __init__(self, delivery: Delivery, now: float) -> None:
         self.subject, self.ack, self.headers, self.payload = delivery
-        self.renewed = self.renewal_sent = now
+        self.received = self.renewed = self.renewal_sent = now
+
+    def __str__(self) -> str:
+        return f"job {self.seq} ({self.subject})"
 
     @property
     def seq(self) -> int:
@@ -64,10 +79,22 @@ class Lease:
     def attempt(self) -> int:
         return int(self.ack.rsplit(b".", 5)[1])
 
+    def start(self) -> None:
+        """Start the timeout, in the handler's thread."""
+        self.deadline = time.monotonic() + self.timeout
+
+    def is_near_timeout(self, now: float) -> bool:
+        """Report whether the server's timeout, which counts from the delivery, has passed or is about to."""
+        return bool(self.timeout) and now > self.received + self.timeout - TRANSIT_TIME
+
     def stop(self, cause: Cause) -> None:
+        now = time.monotonic()
+        if cause is Cause.LOST and self.is_near_timeout(now):
+            cause = Cause.TIMEOUT
+        if self.timeout and not self.revoked and cause in (Cause.TIMEOUT, Cause.CANCELLED, Cause.LOST):
+            self.revoked = min(now, self.deadline), cause
         if self.cause is None:
-            # The server's timeout starts a little before the worker's, which is the better cause.
-            self.cause = Cause.TIMEOUT if cause is Cause.LOST and time.monotonic() > self.deadline - 0.5 else cause
+            self.cause = cause
             if on_stop := self.on_stop:
                 on_stop()
 
@@ -75,6 +102,16 @@ class Lease:
         if self.progress is not None:
             headers += f"Holdfast-Progress: {self.progress}\r\n".encode()
         return _wire.pack(self.ack, headers, body)
+
+
+class Runner(Protocol):
+    """The side that runs handlers, if it can be unable to use a free slot."""
+
+    def capacity(self) -> int:
+        """Return how many more jobs it could start."""
+
+    def check(self, now: float) -> str | None:
+        """Do the work of a tick, and return the cause for which it needs a restart, if any."""
 
 
 class LeaseLoop:
@@ -90,8 +127,9 @@ class LeaseLoop:
         name: str | None = None,
         service: str | None = None,
         tasks: Sequence[str] = (),
+        runner: Runner | None = None,
     ) -> None:
-        self.concurrency = concurrency
+        self.concurrency, self._runner = concurrency, runner
         self._connection, self._start, self._report = endpoint.connection, start, report
         name = _wire.check_text("a worker's name", name or self._connection.settings.worker_name())
         name = name.encode()[:255].decode(errors="ignore")
@@ -101,6 +139,11 @@ class LeaseLoop:
         )
         self._running: set[Lease] = set()  # those that use a slot
         self._held: set[Lease] = set()  # those that are renewed, until their outcome is confirmed
+        self._abandoned: set[Lease] = set()  # those whose handlers did not stop, and still run
+        self._stuck, self._unconfirmed = Obstacle(endpoint.name), Obstacle(endpoint.name)
+        self._renewing_since = math.inf  # the time of the first renewal since the server's last answer
+        self._ticked = math.inf
+        self._queue, self._was_ready = endpoint.name, True
         self._unanswered = 0
         self._finished: deque[tuple[Lease, bytes, bytes]] = deque()
         self._flush_due = False
@@ -111,8 +154,46 @@ class LeaseLoop:
         self._warned_of_history = False
 
     @property
-    def healthy(self) -> bool:
-        return self._pulls.attached and not self._stopping.is_set()
+    def health(self) -> Health:
+        """Any thread may read it, like the other properties."""
+        if self._error:
+            dead: str | None = f"the worker was stopped by an error: {self._error}"
+        elif self.stopping:
+            return Health("the worker is stopping")
+        elif self.stalled:
+            dead = "the thread of the worker's connection is blocked"
+        else:
+            dead = self._stuck.cause
+        return Health(dead or self._pulls.problem or self._unconfirmed.cause, dead)
+
+    @property
+    def stopping(self) -> bool:
+        return self._stopping.is_set()
+
+    @property
+    def stuck(self) -> str | None:
+        """Why handlers that do not return keep the worker from taking jobs."""
+        return self._stuck.cause
+
+    @property
+    def stalled(self) -> bool:
+        return time.monotonic() - self._ticked > STALL_TIME
+
+    @property
+    def idle(self) -> bool:
+        return not self._running and not self._unanswered
+
+    @property
+    def full(self) -> bool:
+        return len(self._running) >= self.concurrency
+
+    @property
+    def abandoned(self) -> int:
+        return len(self._abandoned)
+
+    @property
+    def layout(self) -> Layout | None:
+        return self._pulls.layout
 
     async def run(self) -> None:
         """Work until `stop`, and shut down. Raise an error that waiting does not cure, such as a denied permission."""
@@ -120,7 +201,7 @@ class LeaseLoop:
         try:
             await self._stopping.wait()
             await self._pulls.close()
-            if self._running and (left := self._grace_end - time.monotonic()) > 0:
+            if self._running and 0 < (left := self._grace_end - time.monotonic()) < math.inf:
                 _io.log.info("shutting down: waiting up to %.0f s for running jobs (%d)", left, len(self._running))
             await _until(lambda: not self._running or time.monotonic() >= self._grace_end)
             if self._running:
@@ -134,6 +215,7 @@ class LeaseLoop:
                 self._report(HoldfastError(f"{self._unanswered} outcomes were not confirmed; those jobs may run again"))
         finally:
             timer.cancel()
+            self._ticked = math.inf
             self._replies.close()
         if self._error:
             raise self._error
@@ -164,22 +246,32 @@ class LeaseLoop:
         lease.outcome = lease.outcome or b""
         self._held.discard(lease)
 
-    def fail(self, error: HoldfastError) -> None:
+    def give_back(self, leases: list[Lease]) -> None:
+        """Return jobs without using an attempt, and free their slots without waiting for `finish`."""
+        # The header excuses a return that arrives after the timeout. A job that was told to stop has no such excuse.
+        open_ = [lease for lease in leases if lease.outcome is None]
+        self._replies.send([self._end(lease, RETURN, b"" if lease.revoked else BLOCKED) for lease in open_])
+        self._running.difference_update(leases)
+        for lease in leases:
+            lease.stop(Cause.BLOCKED)
+
+    def fail(self, error: HoldfastError, grace: float = 0) -> None:
         """Shut down, and have `run` raise the error."""
         self._error = self._error or error
-        self.stop(0)
+        self.stop(grace)
 
     def _free_slots(self) -> int:
-        if self._stopping.is_set() or self._unanswered > max(4 * self.concurrency, 256):
+        if self._stopping.is_set() or self._stuck.cause or self._unanswered > max(4 * self.concurrency, 256):
             return 0
-        return self.concurrency - len(self._running)
+        free = self.concurrency - len(self._running)
+        return min(free, self._runner.capacity()) if self._runner else free
 
     def _deliver(self, jobs: list[Delivery]) -> None:
         if not self._replies.subject:
             self._replies.subject = jobs[0][1].rsplit(b".", 5)[0].decode() + ".many"
         now = time.monotonic()
         leases = [Lease(job, now) for job in jobs]
-        free = 0 if self._stopping.is_set() else max(self.concurrency - len(self._running), 0)
+        free = 0 if self._stopping.is_set() or self._stuck.cause else max(self.concurrency - len(self._running), 0)
         if len(leases) > free:
             self._replies.send([self._end(lease, RETURN) for lease in leases[free:]])
             del leases[free:]
@@ -196,6 +288,11 @@ class LeaseLoop:
             lease.on_stop = None
             if lease.outcome is None:
                 replies.append(self._end(lease, body, headers))
+            elif lease.abandoned:
+                self._abandoned.discard(lease)
+                log.info("the abandoned handler of %s has returned", lease)
+                if lease.cause in (Cause.LOST, Cause.NOT_RENEWED) and body.startswith(b"+ACK"):
+                    replies.append(self._end(lease, body, headers))  # a late ack still finishes the job
         self._replies.send(replies)
         self._pulls.pull()
 
@@ -213,7 +310,7 @@ class LeaseLoop:
 
     def _correct(self, lease: Lease, answer: bytes) -> bytes | None:
         """Return the reply to send in place of an outcome that the server did not accept."""
-        outcome, job = lease.outcome or b"", f"job {lease.seq} ({lease.subject})"
+        outcome, job = lease.outcome or b"", str(lease)
         if answer in (LEASE_LOST, CANCELLED, AGAIN):  # also the answer to a repeat of an outcome that took effect
             return None
         if answer == NO_HISTORY and outcome.startswith(b"+ACK "):
@@ -234,23 +331,56 @@ class LeaseLoop:
         return None if outcome.startswith(b"-NAK InvalidError: the server") else f"-NAK InvalidError: {text}".encode()
 
     async def _keep_time(self) -> None:
-        while True:
-            now = time.monotonic()
-            self.wake()
-            self._pulls.tick(now)
-            if self._held and (layout := self._pulls.layout):
-                self._enforce_timeouts(now)
-                self._renew(now, min(layout.ack_wait / 3, 5))
-                self._guard(now, layout.ack_wait)
-            await asyncio.sleep(TICK)
+        try:
+            while True:
+                self._tick(time.monotonic())
+                await asyncio.sleep(TICK)
+        except Exception as error:
+            log.exception("the worker's timer failed")
+            self.fail(HoldfastError(f"leases can no longer be renewed: {error!r}"))
 
-    def _enforce_timeouts(self, now: float) -> None:
-        for lease in [lease for lease in self._held if now >= lease.deadline and lease.outcome is None]:
-            lease.stop(Cause.TIMEOUT)
-            if now >= lease.deadline + TIMEOUT_MARGIN:
-                text = f"{Cause.TIMEOUT.value}, and its handler did not return"
-                self._report(TimeoutError(f"job {lease.seq} ({lease.subject}): {text}; it uses a slot until it does"))
-                self._replies.send([self._end(lease, f"-NAK TimeoutError: {text}".encode())])
+    def _tick(self, now: float) -> None:
+        self._ticked = now
+        if self._finished:
+            self._flush()
+        if layout := self.layout:
+            self._enforce_timeouts(now, layout.ack_wait)
+            self._renew(now, min(layout.ack_wait / 3, 5))
+            self._guard(now, layout.ack_wait)
+        stuck = self._runner.check(now) if self._runner else None
+        if self.abandoned >= (limit := max(self.concurrency, MIN_ABANDONED_LIMIT)):
+            stuck = stuck or f"the limit of {limit} abandoned handlers that still run is reached"
+        self._stuck.set(stuck)
+        if not self._held:
+            self._renewing_since = math.inf
+        silent = now - self._renewing_since > ELECTION_TIME
+        self._unconfirmed.set("the server confirms no renewals; the queue may have no leader" if silent else None)
+        self._pulls.tick(now)
+        ready = not self.health.unready
+        if ready and not self._was_ready:
+            log.info("worker of %s is ready again", self._queue)
+        if layout or self._connection.unreachable or self._pulls.obstructed:  # an ordinary start is no recovery
+            self._was_ready = ready
+
+    def _enforce_timeouts(self, now: float, ack_wait: float) -> None:
+        for lease in [lease for lease in self._running if now >= lease.deadline or lease.revoked]:
+            if now >= lease.deadline:
+                lease.stop(Cause.TIMEOUT)
+            if lease.revoked:
+                since, cause = lease.revoked
+                # With a short ack_wait, the server would end the lease just before the nak that explains it.
+                if now >= since + STOP_TIME or lease.is_near_timeout(now - max(ack_wait, STOP_TIME)):
+                    self._abandon(lease, cause)
+
+    def _abandon(self, lease: Lease, cause: Cause) -> None:
+        lease.abandoned = True
+        self._running.discard(lease)
+        self._abandoned.add(lease)
+        kind, event = (TimeoutError, "the job timed out") if cause is Cause.TIMEOUT else (HoldfastError, cause.value)
+        text = f"{event}, and its handler did not stop within {STOP_TIME:.0f} s"
+        self._report(kind(f"{lease}: {text}; the handler is abandoned, and its slot is free"))
+        if lease.outcome is None:
+            self._replies.send([self._end(lease, f"-NAK {kind.__name__}: {text}".encode())])
 
     def _renew(self, now: float, every: float) -> None:
         due = [
@@ -261,17 +391,22 @@ class LeaseLoop:
         ]
         for lease in due:
             lease.renewal_sent, lease.progress_sent = now, lease.progress
+            self._renewing_since = min(self._renewing_since, now)
         self._replies.send_once([(lease.pack(b"+WPI"), self._renewed, (lease, now)) for lease in due])
 
     def _renewed(self, renewal: tuple[Lease, float], answer: bytes) -> None:
         lease, sent = renewal
+        self._renewing_since = math.inf
         if not answer:
             lease.renewed = max(lease.renewed, sent)
         elif lease.outcome is None and answer == CANCELLED:
             lease.stop(Cause.CANCELLED)
-        elif lease.outcome is None and answer == LEASE_LOST and lease.cause is None:
+        elif lease.outcome is None and answer == LEASE_LOST:
+            if lease.is_near_timeout(now := time.monotonic()) and lease.deadline - now < STOP_TIME:
+                return  # the server extends the lease past its timeout, so the handler gets all of its own
+            if lease.cause is None:
+                self._pulls.recheck()  # ack_wait may have been lowered
             lease.stop(Cause.LOST)
-            self._pulls.recheck()  # ack_wait may have been lowered
 
     def _guard(self, now: float, ack_wait: float) -> None:
         """Stop handlers before their leases can end without renewals, but allow for an election."""

@@ -16,10 +16,14 @@ from nats.aio.subscription import Subscription
 from . import _io, _wire
 from ._connection import Connection, Unavailable, finishes, publish_denied, status
 from ._endpoint import Endpoint, Layout
-from .errors import HoldfastError, UnconfirmedError
+from ._health import Obstacle
+from .errors import HoldfastError, PermissionDeniedError, UnconfirmedError
 
-EXPIRY = 30.0
+EXPIRY = 10.0  # its status is an idle worker's evidence that the queue has a leader
+RECOVERY_EXPIRY = 1.0
 EXPIRY_MARGIN = 2.0
+DECLARE_TIME = 15.0
+MAX_BYTES = 2 << 20  # leases run during a download, and the answers to renewals wait behind it
 
 Delivery = tuple[str, bytes, dict[str, str], bytes]
 """A job's subject, ack subject, headers and payload."""
@@ -28,6 +32,7 @@ Delivery = tuple[str, bytes, dict[str, str], bytes]
 @dataclass
 class _Pull:
     left: int
+    sent: float
     deadline: float
 
 
@@ -52,6 +57,10 @@ class Pulls:
         self._declared = False
         self._resume = 0.0
         self._attaching: asyncio.Task[None] | None = None
+        self._attach_started = self._answered = self._delivered = 0.0
+        self._job_size = 0  # the mean of the last delivery
+        self._max_bytes = MAX_BYTES
+        self._obstacle = Obstacle(self.endpoint.name)
         self._closed = False
         self._connection.on_denied.add(self._denied)
 
@@ -61,19 +70,40 @@ class Pulls:
         connection = self._connection
         return self._declared and not self._closed and self._generation == connection.generation and connection.connected
 
+    @property
+    def problem(self) -> str | None:
+        """Why no jobs can arrive. Any thread may read it."""
+        if not self._connection.connected:
+            return f"no connection: {self._connection.problem}"
+        if self._generation != self._connection.generation:
+            return self._obstacle.cause or f"the queue {self.endpoint.name} is not declared yet"
+        return self._obstacle.cause
+
+    @property
+    def obstructed(self) -> bool:
+        return self._obstacle.cause is not None
+
     def recheck(self, pause: float = 0) -> None:
         """Declare the queue again before the next pull, since it may have been deleted or edited."""
         self._declared = False
         self._resume = max(self._resume, time.monotonic() + pause)
 
     def tick(self, now: float) -> None:
-        for inbox in [inbox for inbox, pull in self._open.items() if now > pull.deadline]:
-            del self._open[inbox]
-            self.recheck()
+        for inbox, pull in list(self._open.items()):
+            if now > pull.deadline and self._connection.caught_up(pull.deadline):
+                del self._open[inbox]
+                if self._answered <= pull.sent and self.attached:
+                    self._note_silence()
+                self.recheck()
         if self.attached:
             self.pull()
-        elif not self._closed and now >= self._resume and (self._attaching is None or self._attaching.done()):
-            self._attaching = _io.spawn(self._attach())
+            if not self._open:  # the worker is busy
+                self._obstacle.set(None)
+        elif self._attaching and not self._attaching.done():
+            if now - self._attach_started > DECLARE_TIME and self._connection.connected and not self._obstacle.cause:
+                self._note_silence()
+        elif not self._closed and now >= self._resume:
+            self._attach_started, self._attaching = now, _io.spawn(self._attach())
 
     def pull(self) -> None:
         """Ask for more jobs once that would at least double the number that is asked for."""
@@ -83,15 +113,19 @@ class Pulls:
             batch = self.free_slots() - asked
             if batch <= 0 or batch < asked:
                 return
-            batch, expiry = min(batch, layout.max_batch or batch), min(EXPIRY, layout.max_expires or EXPIRY)
+            now, expiry = time.monotonic(), RECOVERY_EXPIRY if self._obstacle.cause else EXPIRY
+            batch, expiry = min(batch, layout.max_batch or batch), min(expiry, layout.max_expires or expiry)
             inbox = f"{self._inbox}.{next(self._tokens)}"
-            self._open[inbox] = _Pull(batch, time.monotonic() + expiry + EXPIRY_MARGIN)
+            self._open[inbox] = _Pull(batch, now, now + expiry + EXPIRY_MARGIN)
             request = {
                 "batch": batch,
                 "expires": int(expiry * 1e9),
                 "holdfast_coalesce": True,
                 "holdfast_worker": self.worker,
             }
+            # A limit costs a status message per pull, so a backlog of small jobs goes without.
+            if self._max_bytes and batch > 1 and (now - self._delivered > 1 or batch * self._job_size > MAX_BYTES // 4):
+                request["max_bytes"] = self._max_bytes
             _io.spawn(self._publish(json.dumps(request).encode(), inbox))
 
     async def close(self) -> None:
@@ -108,22 +142,31 @@ class Pulls:
             layout = await self.declare()
             if self._generation != self._connection.generation:
                 self._open.clear()
-                generation, self._inbox = self._connection.generation, self._connection.new_inbox()
+                # The server recognizes the worker by its inbox, so that stays the same.
+                generation, self._inbox = self._connection.generation, self._inbox or self._connection.new_inbox()
                 self._subscription = await self._connection.subscribe(f"{self._inbox}.*", self._receive)
                 self._generation = generation
         except (Unavailable, UnconfirmedError) as error:
-            self.report(UnconfirmedError(f"the queue {self.endpoint.name} is not available; retrying: {error}"))
+            state = "may have no leader" if self._connection.connected else "is not available"
+            self._report_once(UnconfirmedError(f"the queue {self.endpoint.name} {state}; retrying: {error}"))
             self.recheck(0.5)
         except HoldfastError as error:
-            if self.layout and not self._connection.connected:  # the credentials worked before, and may again
-                self.report(error)
-                self.recheck(5)
+            denied = isinstance(error, PermissionDeniedError) and self._connection.connected
+            if self.layout and not denied:  # the credentials and the queue worked before, and may again
+                self._report_once(error)
+                self.recheck(1)
             else:
                 self.fail(error)
         else:
             self.layout, self._declared = layout, True
-            self._subject = f"$JS.API.CONSUMER.MSG.NEXT.{self.endpoint.name}.{layout.consumer}"
+            self._subject = f"{self.endpoint.api}.CONSUMER.MSG.NEXT.{self.endpoint.name}.{layout.consumer}"
             self.pull()
+
+    def _note_silence(self) -> None:
+        self._obstacle.set(f"pulls of the queue {self.endpoint.name} are unanswered; it may have no leader")
+
+    def _report_once(self, error: HoldfastError) -> None:
+        self._obstacle.set(str(error), lambda: self.report(error))
 
     async def _publish(self, request: bytes, inbox: str) -> None:
         with contextlib.suppress(Unavailable):  # the reconnect ends all pulls
@@ -137,7 +180,7 @@ class Pulls:
         if message.reply:
             jobs = [(message.subject, message.reply.encode(), message.headers or {}, message.data)]
         elif problem := status(message):
-            self._ended(message.subject, problem)
+            self._ended(message, problem)
             return
         else:
             fields = iter(_wire.unpack(message.data))
@@ -151,15 +194,25 @@ class Pulls:
             pull.left -= len(jobs)
             if pull.left <= 0:
                 del self._open[inbox]
+        self._answered = self._delivered = time.monotonic()
+        self._job_size = (len(message.data) + len((message.headers or {}).get("Holdfast-Checkpoint", ""))) // len(jobs)
+        self._obstacle.set(None)
         self.deliver(jobs)
         self.pull()
 
-    def _ended(self, inbox: str, problem: str) -> None:
-        self._open.pop(inbox, None)
-        if problem in ("408 Request Timeout", "409 Leadership Change"):
-            self.pull()
+    def _ended(self, message: Msg, problem: str) -> None:
+        self._open.pop(message.subject, None)
+        if problem in ("408 Request Timeout", "409 Batch Completed", "409 Message Size Exceeds MaxBytes"):
+            if problem.endswith("MaxBytes") and (message.headers or {}).get("Nats-Pending-Bytes") == str(self._max_bytes):
+                self._max_bytes *= 2  # a single job is larger
+            self._answered = time.monotonic()
+            self._obstacle.set(None)
+        elif problem.startswith("409 Exceeded MaxRequestMaxBytes"):
+            self._max_bytes = 0
         elif problem.startswith(("503", "408", "409 Consumer Deleted", "409 Server Shutdown")):
+            self._obstacle.set(f"the queue {self.endpoint.name} has no leader, or was deleted (status {problem})")
             self.recheck(0.2)
-        else:
-            self.report(HoldfastError(f"the queue {self.endpoint.name} rejected a pull; retrying: {problem}"))
+        elif problem != "409 Leadership Change":
+            self._report_once(HoldfastError(f"the queue {self.endpoint.name} rejected a pull; retrying: {problem}"))
             self.recheck(2)
+        self.pull()

@@ -29,6 +29,14 @@ class Ended(Exception):
         self.ending = ending
 
 
+class NotDeployed(PermanentError):
+    """This process lacks a job's task or one of its parameters. A worker puts the job off, and later sends `last_reply`."""
+
+    def __init__(self, message: str, last_reply: str = "-NAK UnknownArgument") -> None:
+        super().__init__(message)
+        self.last_reply = last_reply
+
+
 _DONE = Ending(b"+ACK")
 _RETURNED = Ending(RETURN)
 
@@ -79,6 +87,8 @@ def _call(job: Job) -> Any:
         job.check()
     try:
         arguments = signature.decode(job._lease.payload)
+    except _codec.UnknownArgument as error:
+        raise NotDeployed(f"invalid arguments for {job.task.name}: {error.name}: no such parameter in this worker") from None
     except ValueError as error:
         raise PermanentError(f"invalid arguments for {job.task.name}: {error}") from None
     return signature.function(job, **arguments) if signature.takes_job else signature.function(**arguments)
@@ -88,12 +98,12 @@ def _ack(job: Job, result: object) -> bytes:
     if result is None or (job._steps and job._steps.suspended):
         return b"+ACK"
     try:
-        return b"+ACK " + _codec.encode(result)
+        return b"+ACK " + job.task._signature.encode_result(result)
     except ValueError as error:
         if inspect.iscoroutine(result):
             result.close()
             raise PermanentError("the handler returned a coroutine; await it in an `async def` handler") from None
-        raise PermanentError(f"the handler succeeded, but its result is not JSON: {error}") from None
+        raise PermanentError(f"the handler succeeded, but its result is not JSON that restores it: {error}") from None
 
 
 def _failed(job: Job, error: BaseException) -> Ending:
@@ -104,7 +114,7 @@ def _failed(job: Job, error: BaseException) -> Ending:
         stack = stack.tb_next
     BaseException.with_traceback(error, stack)  # an assignment fails for a frozen dataclass
     cause = job._lease.cause
-    if (job._steps and job._steps.suspended) or cause in (Cause.SHUTDOWN, Cause.NOT_RENEWED):
+    if (job._steps and job._steps.suspended) or cause in (Cause.SHUTDOWN, Cause.NOT_RENEWED, Cause.BLOCKED):
         return _RETURNED  # a suspended job's outcome is not sent
     if cause:
         if isinstance(error, Interrupted | asyncio.CancelledError):

@@ -2,72 +2,126 @@
 
 from __future__ import annotations
 
-import functools
-import time
+import asyncio
+import inspect
+import os
+from collections.abc import Callable
 from datetime import datetime
 from typing import Any
 
+from asgiref.sync import SyncToAsync, async_to_sync
 from django.db import close_old_connections, reset_queries
 from django.tasks import TaskContext, TaskResultStatus
 from django.tasks.signals import task_finished, task_started
 from django.utils import timezone
 from django.utils.json import normalize_json
+from django.utils.module_loading import import_string
 
-from .._client import Queue
-from .._io import log
+from .._engine import Engine, WorkerOptions
+from .._hooks import Hook, Hooks, check_hook
 from .._job import Job
-from .._run import Ended, Ending, describe
-from .._worker import UNKNOWN_TASK_PATIENCE
-from ..errors import PermanentError, Snooze
+from .._leases import RETURN, Lease
+from .._run import Ended, Ending, NotDeployed, describe
+from ..errors import InvalidError, PermanentError
 from ._backend import HoldfastBackend, _error
 
+_FAIL = "+TERM PermanentError"
 
-def prepare(backend: HoldfastBackend, queue_name: str) -> Queue:
-    """Return a queue whose workers find each job's task by its module path."""
-    queue = backend._queue(queue_name)
 
-    def run(job: Job, args: list[Any], kwargs: dict[str, Any], priority: int = 0, run_after: datetime | None = None) -> Any:
+class Runner:
+    """Finds each job's task by its module path. Every job has a thread, for signals and for its database connection."""
+
+    def __init__(self, backend: HoldfastBackend, queue_name: str, options: WorkerOptions) -> None:
+        self._backend, self._queue_name = backend, queue_name
+        queue = backend._queue(queue_name)
+        self.engine = Engine(queue, options, queue.declare("django")(self._run))
+        self.engine.hooks = Hooks(self._import_hooks("on_start"), self._import_hooks("on_stop"))
+
+    def _import_hooks(self, option: str) -> list[Hook]:
+        paths = self._backend.options.get(option) or []
         try:
-            task = backend._find_task(job._lease.subject, queue_name, priority, run_after)
+            paths = paths if isinstance(paths, list | tuple) else [paths]
+            return [check_hook(import_string(path) if isinstance(path, str) else path) for path in paths]
+        except (ImportError, InvalidError) as error:
+            raise InvalidError(
+                f"{option} in TASKS[{self._backend.alias!r}] must be the path of a function: {error}"
+            ) from None
+
+    def _run(
+        self, job: Job, args: list[Any], kwargs: dict[str, Any], priority: int = 0, run_after: datetime | None = None
+    ) -> Any:
+        backend, lease = self._backend, job._lease
+        try:
+            task = backend._find_task(lease.subject, self._queue_name, priority, run_after)
         except ImportError as error:
-            if time.monotonic() - _first_missed(job._lease.subject) > UNKNOWN_TASK_PATIENCE:
-                raise PermanentError(f"this worker has no such task: {error}") from None
-            raise Snooze("15s") from None
+            raise NotDeployed(f"this worker cannot import the task of {lease.subject}: {error}", _FAIL) from None
         now, workers = timezone.now(), [backend._client._settings.worker_name()] * job.attempt
         state = {"status": TaskResultStatus.RUNNING, "started_at": now, "last_attempted_at": now, "worker_ids": workers}
         close_old_connections()
         try:
-            return _attempt(backend, backend._result(task, job.id or "", args, kwargs, **state))
+            return self._attempt(lease, backend._result(task, job.id or "", args, kwargs, **state))
         finally:
             reset_queries()
             close_old_connections()
 
-    queue._fallback = queue.declare("django")(run)
-    return queue
+    def _attempt(self, lease: Lease, result: Any) -> Any:
+        task_started.send_robust(type(self._backend), task_result=result)
+        task = result.task
+        args = [TaskContext(task_result=result), *result.args] if task.takes_context else result.args
+        try:
+            if inspect.iscoroutinefunction(task.func):
+                value = self._call_on_loop(lease, lambda: task.acall(*args, **result.kwargs))
+            else:
+                value = task.call(*args, **result.kwargs)
+            value = normalize_json(value)
+        except BaseException as error:
+            if isinstance(error, Ended) or (lease.cause and isinstance(error, asyncio.CancelledError)):
+                raise
+            if _is_unknown_argument(error, task.func, args, result.kwargs):
+                raise NotDeployed(f"in this worker, {task.module_path} lacks a parameter: {error}", _FAIL) from None
+            text = describe(error, f"{type(error).__module__}.{type(error).__qualname__}")
+            if result.attempts < self._backend._max_attempts and not isinstance(error, PermanentError):
+                raise Ended(Ending(b"-NAK " + text, error=error)) from None
+            self._finish(result, status=TaskResultStatus.FAILED, errors=[_error(text.decode())])
+            raise Ended(Ending(b"+TERM " + text, error=error)) from None
+        self._finish(result, status=TaskResultStatus.SUCCESSFUL, _return_value=value)
+        return value
+
+    def _call_on_loop(self, lease: Lease, function: Callable[[], Any]) -> Any:
+        """Run a coroutine on the loop of the process. Its calls of the ORM come back to this thread."""
+        guard = self.engine.guard
+
+        async def run() -> Any:
+            if not guard.enter(lease):
+                raise Ended(Ending(RETURN))
+            try:
+                if lease.cause:
+                    raise asyncio.CancelledError
+                return await function()
+            finally:
+                guard.leave(lease)
+
+        # asgiref has no parameter for the loop. It uses the one on whose behalf this thread runs, or else a new one.
+        state = vars(SyncToAsync.threadlocal)
+        state.update(main_event_loop=guard.loop, main_event_loop_pid=os.getpid())
+        try:
+            guard.expect(lease)
+            return async_to_sync(run)()
+        finally:
+            state.clear()
+
+    def _finish(self, result: Any, **fields: object) -> None:
+        for name, value in {"finished_at": timezone.now(), **fields}.items():
+            object.__setattr__(result, name, value)
+        task_finished.send_robust(type(self._backend), task_result=result)  # a receiver's error must not repeat the task
 
 
-@functools.lru_cache(maxsize=1000)
-def _first_missed(subject: str) -> float:
-    log.warning("this worker cannot import the task of %s; its jobs are put off for up to an hour", subject)
-    return time.monotonic()
-
-
-def _attempt(backend: HoldfastBackend, result: Any) -> Any:
-    task_started.send_robust(type(backend), task_result=result)
-    context = [TaskContext(task_result=result)] if result.task.takes_context else []
+def _is_unknown_argument(error: BaseException, function: Any, args: list[Any], kwargs: dict[str, Any]) -> bool:
+    """Report whether a call has failed on a surplus argument. Only a call can tell, since a decorator may consume it."""
+    if type(error) is not TypeError or not any(f"{function.__name__}() {t}" in str(error) for t in ("got an", "takes")):
+        return False
     try:
-        value = normalize_json(result.task.call(*context, *result.args, **result.kwargs))
-    except BaseException as error:
-        text = describe(error, f"{type(error).__module__}.{type(error).__qualname__}")
-        if result.attempts < backend._max_attempts and not isinstance(error, PermanentError):
-            raise Ended(Ending(b"-NAK " + text, error=error)) from None
-        _finish(backend, result, status=TaskResultStatus.FAILED, errors=[_error(text.decode())])
-        raise Ended(Ending(b"+TERM " + text, error=error)) from None
-    _finish(backend, result, status=TaskResultStatus.SUCCESSFUL, _return_value=value)
-    return value
-
-
-def _finish(backend: HoldfastBackend, result: Any, **fields: object) -> None:
-    for name, value in {"finished_at": timezone.now(), **fields}.items():
-        object.__setattr__(result, name, value)
-    task_finished.send_robust(type(backend), task_result=result)  # a receiver's error must not repeat the task
+        inspect.signature(function).bind_partial(*args, **kwargs)
+    except TypeError:
+        return True
+    return False

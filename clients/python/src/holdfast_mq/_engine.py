@@ -1,0 +1,247 @@
+"""Hands the leased jobs of one queue to threads and to an event loop."""
+
+from __future__ import annotations
+
+import concurrent.futures
+import contextvars
+import functools
+import math
+import queue as queues
+import threading
+import time
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, TypedDict
+
+from . import _io, _run
+from ._health import parse_address
+from ._io import log
+from ._job import Job
+from ._leases import Lease, LeaseLoop
+from ._limits import Limits
+from ._loop import LoopGuard
+from ._signals import HandlerThread
+from ._wire import Duration, check_token, seconds
+from .errors import HoldfastError, InvalidError, UnconfirmedError
+
+if TYPE_CHECKING:
+    from ._client import Queue
+    from ._task import Task
+
+DEFAULT_TIMEOUT = 3600.0
+UNKNOWN_TASK_PATIENCE = 3600.0
+MAX_UNKNOWN_TASKS = 1000
+
+
+class WorkerOptions(TypedDict, total=False):
+    concurrency: int
+    """How many jobs run at once. The default is 10."""
+    grace: Duration
+    """How long a shutdown waits for running jobs. The default is 25 s."""
+    service: str | None
+    """Take only the jobs of this process's tasks, so that several services can share the queue."""
+    name: str | None
+    """What job info shows as the worker. The default is the client's name, or the host and process ID."""
+    on_error: Callable[[BaseException, Job | None], object] | None
+    """Called after each failed attempt, and with None for a problem of the worker itself. Both are logged anyway."""
+    health_listen: str | None
+    """Serve /readyz and /livez on this HOST:PORT or :PORT. The workers of a process can share one address."""
+
+
+class Engine:
+    """The worker of one queue. `fallback` runs the jobs of all tasks that have no handler."""
+
+    def __init__(self, queue: Queue, options: WorkerOptions, fallback: Task[..., Any] | None = None) -> None:
+        if unknown := options.keys() - WorkerOptions.__annotations__.keys():
+            raise InvalidError(f"{min(unknown)} is not an option of a worker: {', '.join(WorkerOptions.__annotations__)}")
+        concurrency, service = options.get("concurrency", 10), options.get("service")
+        if not isinstance(concurrency, int) or concurrency < 1:
+            raise InvalidError(f"concurrency must be at least 1, not {concurrency!r}")
+        if address := options.get("health_listen"):
+            parse_address(address)
+        self._queue, self._handlers, self._fallback = queue, queue._handlers, fallback
+        if not self._handlers and not fallback:
+            raise InvalidError(f"the queue {queue.name} has no tasks; import the modules that define them first")
+        self.endpoint, self.hooks, self.limits = queue._endpoint, queue._hooks, Limits()
+        self.leases = LeaseLoop(
+            self.endpoint,
+            self._dispatch,
+            self._report,
+            concurrency=concurrency,
+            name=options.get("name"),
+            service=service and check_token("a service", service),
+            tasks=list(self._handlers),
+            runner=self,
+        )
+        self.guard = LoopGuard(queue.name, self.leases.give_back)
+        self.grace, self._on_error = seconds(options.get("grace", 25)), options.get("on_error")
+        self._unknown = _UnknownJobs()
+        self._jobs: queues.SimpleQueue[Job | None] = queues.SimpleQueue()
+        self._threads = 0
+        self._in_threads: set[Job] = set()
+        self._done: concurrent.futures.Future[None] | None = None
+
+    def start(self) -> concurrent.futures.Future[None]:
+        """Start unless that has happened, and return the future of the worker's end."""
+        if self._done is None:
+            self._queue._client._workers.add(self)
+            self._done = _io.submit(self._main())
+        return self._done
+
+    @property
+    def ended(self) -> bool:
+        return self._done is not None and self._done.done()
+
+    def stop(self, grace: float | None = None) -> None:
+        self.endpoint.connection.loop.call_soon_threadsafe(self.leases.stop, self.grace if grace is None else grace)
+
+    def capacity(self) -> int:
+        return min(self.guard.capacity(), self.limits.capacity())
+
+    def check(self, now: float) -> str | None:
+        self.guard.check(now)
+        return self.guard.hung
+
+    async def _main(self) -> None:
+        schedules = _io.spawn(self._declare_schedules())
+        try:
+            await self.leases.run()
+        except HoldfastError as error:
+            self._report(error)
+            raise
+        finally:
+            schedules.cancel()
+            self._queue._client._workers.discard(self)
+            for _ in range(self._threads):
+                self._jobs.put(None)
+
+    async def _declare_schedules(self) -> None:
+        for name, (pattern, time_zone) in list(self._queue._crons.items()):
+            while True:
+                try:
+                    await self._queue._put_schedule(name, pattern, self._handlers[name].call(), time_zone, {})
+                    break
+                except UnconfirmedError as error:
+                    self._report(error)
+                except HoldfastError as error:
+                    self.leases.fail(type(error)(f"the schedule of {name}: {error}"))
+                    return
+
+    def _dispatch(self, leases: list[Lease]) -> None:
+        """Start jobs. It runs on the connection's loop."""
+        handlers, task_of, coroutines = self._handlers, self.endpoint.task_of, []
+        if len(leases) > (allowed := self.limits.capacity()):  # the pulls of several queues can exceed a limit together
+            self.leases.give_back(leases[allowed:])
+            leases = leases[:allowed]
+        self.limits.taken += len(leases)
+        for lease in leases:
+            task = handlers.get(name := task_of(lease.subject)) or self._fallback
+            if task is None:
+                self.limits.taken -= 1
+                text = f"this worker has no handler for the task {name!r} of {self._queue.name}"
+                self.leases.finish(lease, self._unknown.put_off(text, "-NAK UnknownTask"))
+                self.leases.wake()
+                continue
+            timeout = lease.headers.get("Holdfast-Timeout") or task._headers.get("Holdfast-Timeout")
+            lease.timeout = _timeout(timeout) if timeout else DEFAULT_TIMEOUT
+            job = Job(task, lease, self.leases)
+            if task._signature.is_async:
+                self.guard.expect(lease)
+                coroutines.append(job)
+            else:
+                self._in_threads.add(job)
+                self._jobs.put(job)
+        self._add_threads()
+        if coroutines:
+            self.guard.call_soon(self._start_coroutines, coroutines)
+
+    def _add_threads(self) -> None:
+        try:
+            while self._threads < len(self._in_threads):
+                HandlerThread(target=self._serve, name=f"holdfast-{self._queue.name}-{self._threads}", daemon=True).start()
+                self._threads += 1
+        except RuntimeError as error:
+            self.leases.fail(HoldfastError(f"{error} after {self._threads}; lower the worker's concurrency"))
+
+    def _serve(self) -> None:
+        # Waking the connection's thread costs more than a short job, so only the thread that empties the queue does it.
+        # Every queued job has an idle thread, so no outcome waits for another handler.
+        jobs, wake = self._jobs, self.leases.wake
+        while job := jobs.get():
+            if jobs.empty():
+                wake()
+            lease = job._lease
+            lease.start()
+            ending = contextvars.Context().run(_run.run, job)
+            if ending.error:
+                ending = self._handle_failure(job, lease, ending)
+            self._in_threads.discard(job)
+            self.leases.finish(lease, ending.body, ending.headers)
+            del job, lease, ending
+            if jobs.empty():
+                wake()
+
+    def _start_coroutines(self, jobs: list[Job]) -> None:
+        for job in jobs:
+            _io.spawn(self._run_coroutine(job))
+
+    async def _run_coroutine(self, job: Job) -> None:
+        lease = job._lease
+        if not self.guard.enter(lease, lambda: job._stop_event and job._stop_event.set()):
+            return
+        ending = await _run.arun(job)
+        if ending.error:
+            ending = self._handle_failure(job, lease, ending)
+        self.guard.leave(lease)
+        self.leases.finish(lease, ending.body, ending.headers)
+        self.leases.wake()
+
+    def _handle_failure(self, job: Job, lease: Lease, ending: _run.Ending) -> _run.Ending:
+        assert ending.error
+        if isinstance(ending.error, _run.NotDeployed):
+            return _run.Ending(self._unknown.put_off(str(ending.error), ending.error.last_reply))
+        consequence = "permanently" if ending.body.startswith(b"+TERM") else f"in attempt {job.attempt}"
+        log.error("job %d (%s) failed %s", job.seq, lease.subject, consequence, exc_info=ending.error)
+        self._notify(ending.error, job)
+        return ending
+
+    def _report(self, error: Exception) -> None:
+        log.error("worker of %s: %s", self._queue.name, error)
+        if self._on_error:  # the hook may block, so it stays off the connection's loop
+            self.endpoint.connection.loop.run_in_executor(None, self._notify, error, None)
+
+    def _notify(self, error: BaseException, job: Job | None) -> None:
+        try:
+            if self._on_error:
+                self._on_error(error, job)
+        except BaseException:
+            log.exception("the worker's on_error hook failed")
+
+
+class _UnknownJobs:
+    """Leaves jobs with an unknown task or argument to newer workers, for an hour."""
+
+    def __init__(self) -> None:
+        self._seen: dict[str, tuple[float, float]] = {}  # when each problem was first seen, and last logged
+        self._lock = threading.Lock()
+
+    def put_off(self, problem: str, last_reply: str) -> bytes:
+        """Return the reply for such a job."""
+        now, problem = time.monotonic(), problem[:1000]
+        with self._lock:
+            first, logged = self._seen.pop(problem, (now, -math.inf))
+            due = now - logged > 60
+            self._seen[problem] = first, now if due else logged
+            if len(self._seen) > MAX_UNKNOWN_TASKS:
+                del self._seen[next(iter(self._seen))]
+        expired = now - first > UNKNOWN_TASK_PATIENCE
+        if due:
+            log.warning("%s; its jobs %s", problem, "now fail" if expired else "are put off")
+        return f"{last_reply}: {problem}".encode(errors="backslashreplace") if expired else b"+SNOOZE 15s"
+
+
+@functools.lru_cache(maxsize=256)
+def _timeout(text: str) -> float:
+    try:
+        return seconds(text, warn=False)
+    except InvalidError:  # a newer server may accept more spellings, and enforces them itself
+        return math.inf
