@@ -5,6 +5,7 @@ import json
 from collections.abc import Awaitable, Callable
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import patch
 
 from holdfast_mq import _io, _wire
 from holdfast_mq._connection import Connection, NoResponders, Unavailable
@@ -146,3 +147,12 @@ async def test_the_server_checks_for_a_forgotten_tenant_until_a_job_is_stored(se
         request = await server.requests.get()
         request.reply.set_result(reply)
         assert (NO_TENANT.items() <= request.headers.items(), type((await call)[0])) == (marked, kind)
+
+
+@scripted
+async def test_a_message_is_not_repeated_once_the_server_may_have_forgotten_it(server: Scripted) -> None:
+    with patch("holdfast_mq._producer.REPEAT_WINDOW", 0):
+        call = server.enqueue(1)
+        (await server.requests.get()).reply.set_exception(Unavailable("the connection was lost"))
+        [error] = await call
+    assert "twice" in str(error) and not error.not_stored and server.requests.empty()

@@ -24,6 +24,7 @@ from .errors import HoldfastError, InvalidError, NoQueueError, PermissionDeniedE
 MAX_IN_FLIGHT = 4  # messages per subject; further jobs gather meanwhile
 DEADLINE_SPREAD = 1.0  # jobs share a message, and so a deadline, only if their own deadlines are this close
 MAX_WAVE_BYTES = 8 << 20
+REPEAT_WINDOW = 100.0  # the server recognizes a repeated message for two minutes
 MESSAGE_TOO_LARGE = 10054
 NOT_STORED = "the job was not stored: "
 UNSENT = "the server did not confirm an earlier job of the same call"
@@ -216,10 +217,15 @@ class Producer:
         if not lane.has_tenant and not self._needs_no_tenant:
             headers |= NO_TENANT
         denied, violations = None, 0
+        first_sent, unanswered_before = time.monotonic(), message.unanswered
         for tries in itertools.count():
             try:
-                if tries or not has_turn:
-                    await self._wait_for_link(message.deadline)
+                if (tries or not has_turn) and await self._wait_for_link(message.deadline):
+                    message.deadline = lane.deadline(message.entries[-1])
+                if message.unanswered == unanswered_before:
+                    first_sent = time.monotonic()
+                elif time.monotonic() - first_sent > REPEAT_WINDOW:
+                    raise UnconfirmedError("a repeat after this long could store it twice")
                 if all(entry.outcome.done() for entry in message.entries):
                     break
                 if len(body) + _wire.MESSAGE_OVERHEAD > self.endpoint.connection.max_payload:

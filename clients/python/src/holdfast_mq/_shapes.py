@@ -210,11 +210,13 @@ class _Mapping(_Instance):
     def __init__(self, kind: Any, args: tuple[Any, ...]) -> None:
         self._key, self._item = map(shape_of, (*args, Any, Any)[:2])
         self._make = dict if inspect.isabstract(kind) else kind
-        super().__init__(kind, plain=self._key.kind is str and self._item.plain)
+        super().__init__(kind, plain=self._key.kind in (str, Any) and self._item.plain)
 
     def decode(self, value: Any) -> Any:
         if not isinstance(value, dict):
             raise self._mismatch(value)
+        if self.plain and self._item is ANY:
+            return self._make(value)
         return self._make({self._decode_key(key): self._item.decode_part(key, item) for key, item in value.items()})
 
     def _decode_key(self, text: str) -> Any:
@@ -508,7 +510,7 @@ def is_record(value: object) -> bool:
 def _field_names(kind: Any) -> Iterable[str]:
     if dataclasses.is_dataclass(kind):
         return [field.name for field in dataclasses.fields(kind) if field.init]
-    return getattr(kind, "model_fields", None) or getattr(kind, "_fields", ())
+    return getattr(kind, "model_fields", None) or getattr(kind, "_fields", None) or ()
 
 
 def _misfit(value: Any, decoded: Any) -> tuple[int, int]:
@@ -533,7 +535,8 @@ def _equal(sent: Any, got: Any) -> bool:
     if isinstance(sent, datetime | time) and isinstance(got, datetime | time):
         # A zone arrives as its offset, and == is false between zones in the hour that daylight saving time repeats.
         return bool(sent.tzinfo) == bool(got.tzinfo) and (sent == got or sent.isoformat() == got.isoformat())
-    if type(sent) is type(got) and type(sent).__eq__ is object.__eq__ and not isinstance(sent, enum.Enum):
+    kind: Any = type(sent)
+    if kind is type(got) and kind.__eq__ is object.__eq__ and not isinstance(sent, enum.Enum):
         return True  # such as a lock, which has no value to compare
     try:
         return bool(sent == got or (sent != sent and got != got))
