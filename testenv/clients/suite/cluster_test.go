@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -24,6 +25,7 @@ const patience = 2 * time.Minute
 
 var (
 	binary = cmp.Or(os.Getenv("HOLDFAST"), root+"/bin/holdfast")
+	soak   = os.Getenv("SOAK") == "1"
 	// shared is one node with default settings, for the scenarios that inject no fault.
 	shared *process.Cluster
 )
@@ -123,10 +125,15 @@ func newQueue(t *testing.T) queue {
 
 func newQueueOn(t *testing.T, c *process.Cluster) queue {
 	t.Helper()
-	nc, err := nats.Connect(c.URLs(), nats.MaxReconnects(-1), nats.Timeout(patience))
+	return newQueueAt(t, c.URLs())
+}
+
+func newQueueAt(t *testing.T, url string, options ...nats.Option) queue {
+	t.Helper()
+	nc, err := nats.Connect(url, append(options, nats.MaxReconnects(-1), nats.Timeout(patience))...)
 	check(t, err)
 	t.Cleanup(nc.Close)
-	return queue{t: t, name: fmt.Sprintf("Q%d", queues.Add(1)), url: c.URLs(), nc: nc}
+	return queue{t: t, name: fmt.Sprintf("Q%d", queues.Add(1)), url: url, nc: nc}
 }
 
 // holdfast runs a command such as "queue add" for the queue.
@@ -163,6 +170,7 @@ type jobInfo struct {
 	Priority, Attempts                                          int
 	MaxAttempts                                                 int    `json:"max_attempts"`
 	OnFailure                                                   string `json:"on_failure"`
+	DeadSeq                                                     uint64 `json:"dead_seq"`
 	Published, Due                                              time.Time
 	Batches, After                                              []string
 	Data, Checkpoint                                            []byte
@@ -197,6 +205,16 @@ func (q queue) state(suffix string) streamState {
 	return decode[struct{ State streamState }](q.t, q.request("$JS.API.STREAM.INFO."+q.name+suffix, "")).State
 }
 
+// awaitDone waits until the queue is empty, and requires that so many jobs have ended, all of them done.
+func (q queue) awaitDone(jobs uint64) {
+	q.t.Helper()
+	within(q.t, time.Now(), patience, func() error { return expect(q.state("").Messages, 0) })
+	if q.state("_DEAD").Messages > 0 {
+		q.t.Fatal(q.holdfast("queue dead"))
+	}
+	equal(q.t, "records", q.state("_HISTORY").Messages, jobs)
+}
+
 // redrive waits for a number of dead letters, and redrives them.
 func (q queue) redrive(letters uint64) {
 	q.t.Helper()
@@ -213,6 +231,38 @@ func bounded(t *testing.T) context.Context {
 func eventually(t *testing.T, condition func() error) {
 	t.Helper()
 	check(t, process.Until(bounded(t), condition))
+}
+
+// slowPoll is the pause between the checks of a long wait.
+const slowPoll = 250 * time.Millisecond
+
+// within requires that a condition holds at most limit after since.
+func within(t *testing.T, since time.Time, limit time.Duration, condition func() error) {
+	t.Helper()
+	for ; ; <-time.After(slowPoll) {
+		late := time.Since(since) > limit // before the check, so that a delay of this process fails nothing
+		if err := condition(); err == nil {
+			return
+		} else if late {
+			t.Fatalf("after %v: %v", limit, err)
+		}
+	}
+}
+
+// throughout requires that a condition holds for a period.
+func throughout(t *testing.T, period time.Duration, condition func() error) {
+	t.Helper()
+	for since := time.Now(); time.Since(since) < period; <-time.After(time.Second) {
+		check(t, condition())
+	}
+}
+
+// match looks for a regular expression, in any case.
+func match(what, text, pattern string) error {
+	if !regexp.MustCompile("(?i)" + pattern).MatchString(text) {
+		return fmt.Errorf("%s does not match %q: %.1000q", what, pattern, text)
+	}
+	return nil
 }
 
 func check(t *testing.T, err error) {

@@ -326,7 +326,7 @@ func TestEnqueueWithoutAnAnswer(t *testing.T) {
 		calls = append(calls, p.tryEnqueue("echo", "unanswered", nil))
 	}
 	for _, call := range calls {
-		call.fails("unconfirmed", "may")
+		equal(t, call.p.name+": known not to be stored", call.fails("unconfirmed", "may").NotStored, false)
 	}
 
 	// The node has read none of that, so only a client's buffer could still store it.

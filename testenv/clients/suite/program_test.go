@@ -4,15 +4,18 @@ import (
 	"bufio"
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"io"
 	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 )
@@ -54,12 +57,39 @@ func inEachLanguage(t *testing.T, scenario func(*testing.T, language)) {
 	}
 }
 
+// without returns the selected languages, except those to which a scenario does not apply.
+func without(names ...string) []language {
+	return slices.DeleteFunc(slices.Clone(languages), func(l language) bool { return slices.Contains(names, l.name) })
+}
+
+// libraries returns the languages for a scenario about connections, which Python's two kinds of handlers share.
+func libraries() []language {
+	if soak || len(languages) == 1 {
+		return languages
+	}
+	return without("python-async")
+}
+
+func (l language) String() string { return l.name }
+
+// together runs subtests that mostly wait. They all overlap, and count as one test towards -parallel.
+func together[T fmt.Stringer](t *testing.T, cases []T, scenario func(*testing.T, T)) {
+	var running sync.WaitGroup
+	for _, c := range cases {
+		running.Go(func() { t.Run(c.String(), func(t *testing.T) { scenario(t, c) }) })
+	}
+	running.Wait()
+}
+
 type (
 	object = map[string]any
 	list   = []any
 )
 
-type failure struct{ Kind, Message string }
+type failure struct {
+	Kind, Message string
+	NotStored     bool `json:"not_stored"`
+}
 
 // A line is a reply or an event of a program.
 type line struct {
@@ -76,8 +106,8 @@ type line struct {
 
 // A program is a running program of one language. Its commands name its queue, unless they name another.
 type program struct {
+	language
 	t     *testing.T
-	name  string
 	queue string
 	cmd   *exec.Cmd
 	stdin io.WriteCloser
@@ -85,6 +115,7 @@ type program struct {
 
 	runs, spans chan line
 	exited      chan struct{}
+	busyRuns    atomic.Int64
 
 	mu      sync.Mutex
 	lastID  int
@@ -97,7 +128,7 @@ func (q queue) start(l language, env ...string) *program {
 	t.Helper()
 	const buffered = 1000
 	p := &program{
-		t: t, name: l.name, queue: q.name, log: filepath.Join(t.TempDir(), "log"), replies: map[int]chan line{},
+		t: t, language: l, queue: q.name, log: filepath.Join(t.TempDir(), "log"), replies: map[int]chan line{},
 		runs: make(chan line, buffered), spans: make(chan line, buffered), exited: make(chan struct{}),
 	}
 	log, err := os.Create(p.log)
@@ -121,6 +152,36 @@ func (q queue) start(l language, env ...string) *program {
 	return p
 }
 
+// loading limits how many programs load at once, so that overlapping scenarios do not starve each other of CPU.
+var loading = make(chan struct{}, 2)
+
+// launch starts a program, and waits until it reads commands. It has not connected yet.
+func (q queue) launch(l language, env ...string) *program {
+	q.t.Helper()
+	loading <- struct{}{}
+	defer func() { <-loading }()
+	p := q.start(l, env...)
+	p.send("drain", object{"queue": "not a name", "task": "echo", "args": object{}}).fails("invalid")
+	return p
+}
+
+func (p *program) hasExited() bool {
+	select {
+	case <-p.exited:
+		return true
+	default:
+		return false
+	}
+}
+
+// awaitLog waits until the log has the texts.
+func (p *program) awaitLog(texts ...string) {
+	p.t.Helper()
+	for _, text := range texts {
+		eventually(p.t, func() error { return match(p.name+": the log", p.logged(), regexp.QuoteMeta(text)) })
+	}
+}
+
 func (p *program) read(stdout io.Reader) {
 	defer close(p.exited)
 	lines := bufio.NewScanner(stdout)
@@ -133,6 +194,8 @@ func (p *program) read(stdout io.Reader) {
 			}
 		case l.Event == "run":
 			p.runs <- l
+		case l.Event == "busy":
+			p.busyRuns.Add(1)
 		case l.Event == "span":
 			p.spans <- l
 		default:
@@ -230,13 +293,14 @@ func (c call) is(want any) {
 }
 
 // fails requires an error whose message has the texts. kinds lists the accepted kinds, or is empty for any.
-func (c call) fails(kinds string, texts ...string) {
+func (c call) fails(kinds string, texts ...string) failure {
 	c.p.t.Helper()
 	l := c.wait()
 	if l.Error == nil || kinds != "" && !slices.Contains(strings.Fields(kinds), l.Error.Kind) {
 		c.p.t.Fatalf("%s: %s: got %.200s, %+v; want an error of the kind %q", c.p.name, c.text, l.OK, l.Error, kinds)
 	}
 	contains(c.p.t, l.Error.Message, texts...)
+	return *l.Error
 }
 
 // A job is the handle that an enqueue has returned.
@@ -277,6 +341,20 @@ func (p *program) tryEnqueue(task string, value any, options object) call {
 func (p *program) enqueue(task string, value any, options object) job {
 	p.t.Helper()
 	return p.tryEnqueue(task, value, options).job()
+}
+
+// enqueueMany requires that all jobs are stored, and returns their sequences.
+func (p *program) enqueueMany(task string, count int, args, options object) (seqs []uint64) {
+	p.t.Helper()
+	jobs := slices.Repeat(list{object{"args": args, "options": options}}, count)
+	for i, outcome := range decode[[]line](p.t, p.send("enqueue_many", object{"task": task, "jobs": jobs}).ok()) {
+		if outcome.Error != nil {
+			p.t.Fatalf("%s: job %d of %d: %+v", p.name, i, count, *outcome.Error)
+		}
+		seqs = append(seqs, outcome.Seq)
+	}
+	equal(p.t, "outcomes", len(seqs), count)
+	return seqs
 }
 
 // work starts the program's worker, by default for all tasks.

@@ -61,18 +61,20 @@ func (c *Cluster) operatorConfig(t *testing.T) string {
 	claims.Limits.LeafNodeConn = 3
 	claims.AddMapping("$JS.API.>", jwt.WeightedMapping{Subject: "$JS.holdfast.API.>"})
 	claims.AddMapping("$KV.>", jwt.WeightedMapping{Subject: "$JS.holdfast.API.$KV.>"})
-	user := func(name, connectionType string) string {
+	user := func(connectionType string, validFor time.Duration) string {
 		key, id := newKey(nkeys.PrefixByteUser)
 		claims := jwt.NewUserClaims(id)
+		claims.Expires = time.Now().Add(validFor).Unix()
 		claims.AllowedConnectionTypes.Add(connectionType)
 		seed, err := key.Seed()
 		check(t, err)
 		creds, err := jwt.FormatUserConfig(must(claims.Encode(account)), seed)
 		check(t, err)
-		return c.write(t, name, string(creds))
+		return string(creds)
 	}
-	c.LeafCreds = user("holdfast.creds", jwt.ConnectionTypeLeafnode)
-	c.AppCreds = user("app.creds", jwt.ConnectionTypeStandard)
+	c.IssueCreds = func(validFor time.Duration) string { return user(jwt.ConnectionTypeStandard, validFor) }
+	c.LeafCreds = c.write(t, "holdfast.creds", user(jwt.ConnectionTypeLeafnode, 24*time.Hour))
+	c.AppCreds = c.write(t, "app.creds", c.IssueCreds(24*time.Hour))
 	return fmt.Sprintf("operator: %q\nsystem_account: %s\nresolver: MEMORY\nresolver_preload { %s: %q, %s: %q }\n",
 		must(jwt.NewOperatorClaims(operatorID).Encode(operator)), systemID,
 		accountID, must(claims.Encode(operator)), systemID, must(jwt.NewAccountClaims(systemID).Encode(operator)))

@@ -41,6 +41,8 @@ type Cluster struct {
 	CAFile string
 	// LeafCreds and AppCreds are the .creds files of Holdfast and of the applications, in operator mode.
 	LeafCreds, AppCreds string
+	// IssueCreds returns the text of a new .creds file for an application, in operator mode.
+	IssueCreds func(validFor time.Duration) string
 
 	dir   string
 	ports testenv.Ports
@@ -65,10 +67,14 @@ func check(t *testing.T, err error) {
 }
 
 // Guide returns the configuration block of the guide that starts with the given comment. The working directory must be
-// two levels below the root of the repository.
+// two or three levels below the root of the repository.
 func Guide(t *testing.T, comment string) string {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/operations/existing-nats.md")
+	const page = "../../docs/operations/existing-nats.md"
+	text, err := os.ReadFile(page)
+	if os.IsNotExist(err) {
+		text, err = os.ReadFile("../" + page)
+	}
 	check(t, err)
 	_, rest, found := strings.Cut(string(text), "```hcl\n# "+comment+"\n")
 	if !found {

@@ -1,0 +1,106 @@
+package suite
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/holdfast-mq/holdfast/testenv/proxy"
+)
+
+const (
+	slowRate  = 5_000_000 / 8 // 5 Mbit/s
+	slowBytes = 10_000_000
+)
+
+func text(bytes int) string { return strings.Repeat("x", bytes) }
+
+func slowLink(t *testing.T) *proxy.Proxy {
+	link := sharedLink(t)
+	link.Limit(slowRate, slowRate)
+	return link
+}
+
+// requireEconomy requires that one connection has carried at most 1.5 times the useful bytes, in both directions together.
+func requireEconomy(t *testing.T, link *proxy.Proxy, useful int64) {
+	t.Helper()
+	up, down := link.Bytes()
+	t.Logf("%d bytes up and %d down, for %d useful ones", up, down, useful)
+	if up+down > useful*3/2 {
+		t.Error("want at most 1.5 times as many")
+	}
+	equal(t, "connections", link.Accepted(), 1)
+}
+
+func TestSlowLinkBulkEnqueue(t *testing.T) {
+	t.Parallel()
+	const jobs = 5000
+	together(t, libraries(), func(t *testing.T, l language) {
+		q, link := newQueue(t), slowLink(t)
+		q.launch(l, via(link)).enqueueMany("echo", jobs, object{"value": text(slowBytes / jobs)}, object{})
+		equal(t, "stored jobs", q.state(""), streamState{Messages: jobs, LastSeq: jobs})
+		requireEconomy(t, link, slowBytes)
+	})
+}
+
+func TestSlowLinkConcurrentEnqueues(t *testing.T) {
+	t.Parallel()
+	jobs := 100
+	if soak {
+		jobs = 1000
+	}
+	together(t, libraries(), func(t *testing.T, l language) {
+		q, link := newQueue(t), slowLink(t)
+		p := q.launch(l, via(link))
+		var calls []call
+		for range jobs {
+			calls = append(calls, p.tryEnqueue("echo", text(slowBytes/jobs), nil))
+		}
+		for _, c := range calls {
+			equal(t, "duplicate", c.job().Duplicate, false)
+		}
+		equal(t, "stored jobs", q.state("").Messages, uint64(jobs))
+		requireEconomy(t, link, slowBytes)
+	})
+}
+
+// The library has measured a fast link, and so may send too much at first.
+func TestSlowLinkAfterAFastOne(t *testing.T) {
+	t.Parallel()
+	const jobs = 200
+	together(t, libraries(), func(t *testing.T, l language) {
+		q, link := newQueue(t), sharedLink(t)
+		p := q.launch(l, via(link))
+		args := object{"value": text(slowBytes / jobs)}
+		p.enqueueMany("echo", jobs/2, args, object{})
+		link.Limit(slowRate, slowRate)
+		p.enqueueMany("echo", jobs, args, object{})
+		equal(t, "stored jobs", q.state("").Messages, jobs/2+jobs)
+	})
+}
+
+func TestSlowLinkDeliveriesAndResults(t *testing.T) {
+	t.Parallel()
+	const jobs = 200
+	together(t, libraries(), func(t *testing.T, l language) {
+		q, link := newQueue(t), slowLink(t)
+		q.launch(languages[0]).enqueueMany("echo", jobs, object{"value": text(slowBytes / jobs)}, object{"max_attempts": 1})
+		q.launch(l, via(link)).work(object{"tasks": list{"echo"}, "concurrency": jobs})
+		q.awaitDone(jobs)
+		requireEconomy(t, link, 2*slowBytes)
+	})
+}
+
+// The checkpoints take longer than a lease, so renewals must pass them.
+func TestSlowLinkSteps(t *testing.T) {
+	t.Parallel()
+	const jobs, bytes = 20, 60_000
+	together(t, libraries(), func(t *testing.T, l language) {
+		q, link := newQueue(t), slowLink(t)
+		q.holdfast("queue add", "--ack-wait", "6s")
+		p := q.launch(l, via(link))
+		p.enqueueMany("steps", jobs, object{"count": 3, "bytes": bytes}, object{"max_attempts": 1})
+		p.work(object{"tasks": list{"steps"}, "concurrency": jobs})
+		q.awaitDone(jobs)
+		requireEconomy(t, link, jobs*(1+2+3)*bytes*4/3) // a checkpoint has all steps so far, in base64
+	})
+}
