@@ -17,7 +17,7 @@ import pytest
 from holdfast_mq import Holdfast, Queue, _health
 from holdfast_mq._flags import add_flags
 from holdfast_mq._health import Health
-from holdfast_mq._leases import Lease
+from holdfast_mq._leases import Cause, Lease
 from holdfast_mq._loop import LoopGuard
 from holdfast_mq._reload import Sources
 from holdfast_mq.errors import InvalidError
@@ -120,7 +120,7 @@ def test_a_blocked_loop_harms_only_the_job_that_blocks_it() -> None:
             blocking.set()
             release.wait(120)
         await asyncio.to_thread(release.wait, 120)
-        guard.leave(lease)
+        await guard.leave(lease)
         return True
 
     for lease, timeout in zip(leases, [3600, 5, 5, 3600], strict=True):
@@ -142,6 +142,29 @@ def test_a_blocked_loop_harms_only_the_job_that_blocks_it() -> None:
     assert [run.result(120) for run in runs] == [True, True, True, False]
     guard.check(21)
     assert (guard.hung, guard.capacity()) == (None, 1)
+
+
+def test_the_threads_of_a_cancelled_handler_keep_its_run_open_and_starve_no_other() -> None:
+    guard, release = LoopGuard("Q", print), threading.Event()
+
+    async def run(lease: Lease, cancelled: threading.Event) -> None:
+        guard.enter(lease)
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.to_thread(lambda: (lease.stop(Cause.TIMEOUT), release.wait(120)))
+        cancelled.set()
+        await guard.leave(lease)
+
+    runs = []
+    for _ in range(40):  # more than the threads of a default executor
+        lease, cancelled = Lease(("q.t", b"", {}, b""), 0), threading.Event()
+        lease.timeout = 1
+        guard.expect(lease)
+        runs.append(asyncio.run_coroutine_threadsafe(run(lease, cancelled), guard.loop))
+        assert cancelled.wait(60)
+    assert not any(run.done() for run in runs)
+    release.set()
+    for each in runs:
+        each.result(120)
 
 
 def test_flags_reject_values_that_would_be_misread(capsys: pytest.CaptureFixture[str]) -> None:

@@ -186,12 +186,12 @@ class Engine:
 
     async def _run_coroutine(self, job: Job) -> None:
         lease = job._lease
-        if not self.guard.enter(lease, lambda: job._stop_event and job._stop_event.set()):
+        if not self.guard.enter(lease, lambda: event.set() if (event := job._stop_event) else None):
             return
         ending = await _run.arun(job)
         if ending.error:
             ending = self._handle_failure(job, lease, ending)
-        self.guard.leave(lease)
+        await self.guard.leave(lease)
         self.leases.finish(lease, ending.body, ending.headers)
         self.leases.wake()
 

@@ -72,7 +72,8 @@ def serve(address: str, check: Callable[[], Health]) -> Callable[[], None]:
 
     def close() -> None:
         with _io.lock():
-            if _listeners.get(key) is listener and listener.checks.pop(token, None) and not listener.checks:
+            listener.checks.pop(token, None)
+            if _listeners.get(key) is listener and not listener.checks:
                 del _listeners[key]
                 listener.shutdown()
                 listener.server_close()

@@ -8,6 +8,7 @@ import contextvars
 import os
 import sys
 from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
 from . import _io
@@ -18,7 +19,25 @@ from ._signals import HandlerThread
 BLOCKED_TIME = 0.5  # a loop that runs no callback for this long is blocked
 
 _loops: dict[int, asyncio.AbstractEventLoop] = {}  # by process, since a fork does not copy the thread
-_runs: dict[asyncio.Task[Any] | None, Lease] = {}  # of all queues, which share a loop
+_runs: dict[asyncio.Task[Any], Lease] = {}  # of all queues, which share a loop
+_current: contextvars.ContextVar[Lease | None] = contextvars.ContextVar("holdfast_run", default=None)
+_thread_calls: dict[Future[Any], Lease | None] = {}
+_leaked_calls: set[Future[Any]] = set()  # those of stopped handlers
+
+
+class _Executor(ThreadPoolExecutor):
+    """Runs the calls of `asyncio.to_thread`, which continue when their handler is cancelled."""
+
+    def __init__(self) -> None:
+        super().__init__(thread_name_prefix="holdfast-to-thread")
+        self._size = self._max_workers
+
+    def submit(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
+        self._max_workers = self._size + len(_leaked_calls)  # so that they cannot starve other jobs
+        future = super().submit(function, *args, **kwargs)
+        _thread_calls[future] = _current.get()
+        future.add_done_callback(_thread_calls.pop)
+        return future
 
 
 def process_loop() -> asyncio.AbstractEventLoop:
@@ -26,6 +45,7 @@ def process_loop() -> asyncio.AbstractEventLoop:
     with _io.lock():
         if (loop := _loops.get(os.getpid())) is None:
             loop = _loops[os.getpid()] = asyncio.new_event_loop()
+            loop.set_default_executor(_Executor())
             HandlerThread(target=_run_loop, args=[loop], name="holdfast-asyncio", daemon=True).start()
             asyncio.run_coroutine_threadsafe(asyncio.sleep(0), loop).result()  # asgiref ignores a loop that is not running
         return loop
@@ -93,11 +113,18 @@ class LoopGuard:
             self.call_soon(self._cancel, lease)
 
         self._started[lease], _runs[task], lease.on_stop, self._misses = task, lease, cancel, 0
+        _current.set(lease)
         lease.start()
         return True
 
-    def leave(self, lease: Lease) -> None:
+    async def leave(self, lease: Lease) -> None:
+        """End the run. A stopped one first waits for its threads, and so is abandoned if they hang."""
         del _runs[self._started.pop(lease)]
+        if lease.revoked:
+            calls = [call for call, owner in _thread_calls.copy().items() if owner is lease]
+            _leaked_calls.update(calls)
+            await asyncio.gather(*map(asyncio.wrap_future, calls), return_exceptions=True)
+            _leaked_calls.difference_update(calls)
 
     def check(self, now: float) -> None:
         """Return the jobs that a blocked loop would harm, and adjust `capacity` and `hung`."""
@@ -138,10 +165,9 @@ class LoopGuard:
 
     def _find_victims(self, now: float) -> list[Lease]:
         """Decide whether the loop is hung, and return the started jobs that cannot wait for it any longer."""
-        culprit = _runs.get(asyncio.current_task(self._loop))  # None if, for example, a handler's subtask blocks
-        suspects = (
-            [culprit] if culprit else [run for task, run in _runs.copy().items() if task and task.get_loop() is self._loop]
-        )
+        runs = {task: run for task, run in _runs.copy().items() if task.get_loop() is self._loop}
+        culprit = _find_owner(asyncio.current_task(self._loop), runs)
+        suspects = [culprit] if culprit else list(runs.values())
         if self._blocked >= STOP_TIME - 2 and not self.hung:
             if abandoned := next((lease for lease in suspects if lease.abandoned), None):
                 self.hung = f"the event loop is blocked by the abandoned handler of {abandoned}"
@@ -151,3 +177,11 @@ class LoopGuard:
         if self.hung:
             return others
         return [lease for lease in others if culprit and not lease.cause and lease.is_near_timeout(now)]
+
+
+def _find_owner(task: asyncio.Task[Any] | None, runs: dict[asyncio.Task[Any], Lease]) -> Lease | None:
+    """Return the running job that a task works for. Before Python 3.12, that is unknown for a handler's subtask."""
+    if task is None:
+        return None
+    owner: Lease | None = task.get_context().get(_current) if hasattr(task, "get_context") else runs.get(task)
+    return owner if owner in runs.values() else None

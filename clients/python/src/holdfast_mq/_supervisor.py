@@ -32,6 +32,7 @@ SILENCE_TIME = 20.0  # a process that sends no status for this long is not ready
 MAX_SILENCE = 3600.0  # its handler may still return, and its late ack then finishes the job
 HANDOVER_TIME = 20.0  # how long a replacement for a limit may take without failing readiness
 MAX_RESTART_PAUSE = 10.0
+RETRY_TIME = 5.0  # how long --burst waits for the retries of a dead process's jobs, after their leases
 FORWARDED = [getattr(signal, name) for name in ("SIGHUP", "SIGUSR1", "SIGUSR2") if hasattr(signal, name)]
 
 
@@ -138,7 +139,7 @@ class Supervisor:
         self._children: list[Child] = []
         self._selector = selectors.DefaultSelector()
         self._now, self._ticked = 0.0, time.monotonic()
-        self._next_start = self._handover_end = 0.0
+        self._next_start = self._handover_end = self._retries_end = 0.0
         self._failed_starts = 0
         self._last_exit: str | None = None
         self._worked = self._crashed = False
@@ -310,7 +311,9 @@ class Supervisor:
     def _end_burst(self) -> None:
         children = [child for child in self._children if not child.is_frozen(self._now)]
         if self._crashed and any(child.status.running_elsewhere for child in children):
-            return  # the jobs of a dead process come back when their leases end
+            self._retries_end = self._now + RETRY_TIME
+        if self._now < self._retries_end:
+            return
         if is_over(overlap(child.status.idle if child.grace is None else None for child in children)):
             log.info("no job is ready; shutting down")
             self._stop()

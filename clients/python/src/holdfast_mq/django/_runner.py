@@ -99,7 +99,7 @@ class Runner:
                     raise asyncio.CancelledError
                 return await function()
             finally:
-                guard.leave(lease)
+                await guard.leave(lease)
 
         # asgiref has no parameter for the loop. It uses the one on whose behalf this thread runs, or else a new one.
         state = vars(SyncToAsync.threadlocal)
