@@ -85,6 +85,9 @@ func checkDirectory(t *testing.T, want *manifest, dir string) {
 	for _, set := range want.Histories {
 		set.check(t, js)
 	}
+	for _, set := range want.Steps {
+		set.check(t, js)
+	}
 	checkWrites(t, js, want.Streams)
 	if want.Mirrors {
 		checkMirrors(t, js)

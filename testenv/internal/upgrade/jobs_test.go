@@ -198,7 +198,12 @@ func (q queue) publishTo(subject, payload string, headers []string) *jetstream.P
 // take expects the next job to be this attempt of this payload, and returns its ack subject.
 func (q queue) take(payload string, attempt uint64) string {
 	q.t.Helper()
-	workers, err := q.js.Consumer(bounded(q.t), q.name, "workers")
+	return q.takeFrom("workers", payload, attempt).Reply()
+}
+
+func (q queue) takeFrom(consumer, payload string, attempt uint64) jetstream.Msg {
+	q.t.Helper()
+	workers, err := q.js.Consumer(bounded(q.t), q.name, consumer)
 	must(q.t, err)
 	job := fetch(q.t, workers, 1)[0]
 	meta, err := job.Metadata()
@@ -206,7 +211,7 @@ func (q queue) take(payload string, attempt uint64) string {
 	if string(job.Data()) != payload || meta.NumDelivered != attempt {
 		q.t.Fatalf("%s delivered attempt %d of %q, want attempt %d of %q", q.name, meta.NumDelivered, job.Data(), attempt, payload)
 	}
-	return job.Reply()
+	return job
 }
 
 // reply sends an ack, nak or term, and waits for its confirmation.

@@ -22,11 +22,13 @@ type manifest struct {
 	// Jobs is empty, and Backup false, for the first release, which had neither.
 	Jobs   []jobSet `json:",omitempty"`
 	Backup bool     `json:",omitempty"`
-	// The others are set from 0.3.0 on. Copies is the node's --copies, and Archived the stream in the stream archive.
+	// These are set from 0.3.0 on. Copies is the node's --copies, and Archived the stream in the stream archive.
 	Histories []historySet `json:",omitempty"`
 	Mirrors   bool         `json:",omitempty"`
 	Copies    int          `json:",omitempty"`
 	Archived  string       `json:",omitempty"`
+	// Steps is set from 0.4.0 on.
+	Steps []stepSet `json:",omitempty"`
 }
 
 // A stream is everything that a client can read about a stream without changing it.

@@ -63,6 +63,9 @@ func record(t *testing.T, release, base string) {
 			w.writeTTLs()
 			m.Jobs = append(m.Jobs, writeJobs(t, w.js, fmt.Sprint(round)))
 		}
+		if level >= stepsLevel {
+			m.Steps = append(m.Steps, writeSteps(t, w.js, fmt.Sprint("steps", round)))
+		}
 		if level >= historyLevel {
 			m.Histories = append(m.Histories, writeHistory(t, w.js, fmt.Sprint("FLOW", round)))
 			w.writeMirrors(round)

@@ -28,6 +28,7 @@ const (
 	firstLevel   = 1  // 0.1.0
 	jobsLevel    = 5  // 0.2.0: job queues, TTLs and backups
 	historyLevel = 10 // 0.3.0: histories, batches, mirrors, sources, stream archives, --copies and stream moves
+	stepsLevel   = 11 // 0.4.0: checkpoints, signals, children, services, named schedules and packed rows
 )
 
 // levelOf returns the feature level of a revision from git history.

@@ -44,6 +44,7 @@ type rollout struct {
 	clients   []*client
 	jobs      []jobSet
 	histories []historySet
+	steps     []stepSet
 }
 
 func (r *rollout) upgradeTo(current string) {
@@ -84,29 +85,39 @@ func (r *rollout) start() {
 	if r.level >= historyLevel {
 		r.histories = append(r.histories, writeHistory(t, r.clients[0].js, "OLD"))
 	}
+	if r.level >= stepsLevel {
+		r.steps = append(r.steps, writeSteps(t, r.clients[0].js, "oldsteps"))
+	}
 }
 
 // checkMixed begins with the leader that was upgraded last, and ends with an old one, which is the next to stop.
 func (r *rollout) checkMixed(last int, state string) {
 	t, cl := r.t, r.clients[last]
-	var written []historySet
+	onOldLeader := func() {} // continues what the new leader has stored
 	switch {
 	case r.level == firstLevel:
 		cl.checkGated(t)
 	case r.level < historyLevel:
 		cl.checkJobControlGated(t)
 		cl.checkWorkflowsGated(t, &r.jobs[0])
+	case r.level < stepsLevel:
+		set := writeHistory(t, cl.js, fmt.Sprint("MIXED", last))
+		if cl.checkStepsRejected(t, &set); !r.placed { // otherwise the queue may have an old leader
+			cl.checkStepsGated(t, &set)
+		}
+		onOldLeader = func() {
+			cl.checkStepsRejected(t, &set)
+			set.check(t, cl.js)
+		}
 	default:
-		written = append(written, writeHistory(t, cl.js, fmt.Sprint("MIXED", last)))
-		if cl.checkStepsRejected(t, &written[0]); !r.placed { // otherwise the queue may have an old leader
-			cl.checkStepsGated(t, &written[0])
+		history, steps := writeHistory(t, cl.js, fmt.Sprint("MIXED", last)), writeSteps(t, cl.js, fmt.Sprint("steps", last))
+		onOldLeader = func() {
+			history.check(t, cl.js)
+			steps.check(t, cl.js)
 		}
 	}
 	r.checkService(r.c.Nodes[last+1], state)
-	for _, set := range written { // the old leader continues what the new one has stored
-		cl.checkStepsRejected(t, &set)
-		set.check(t, cl.js)
-	}
+	onOldLeader()
 	for _, n := range r.c.Nodes[:last+1] {
 		if got := featureLevel(t, n); got != r.level {
 			t.Fatalf("%s: %s reports feature level %d, want %d while old nodes run", state, n.ID, got, r.level)
@@ -134,6 +145,9 @@ func (r *rollout) checkUpgraded() {
 	for _, set := range r.histories {
 		set.check(t, first.js)
 		first.checkSteps(t, &set)
+	}
+	for _, set := range r.steps {
+		set.check(t, first.js)
 	}
 	for _, cl := range r.clients {
 		cl.stopPublishing()
