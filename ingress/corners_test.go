@@ -40,12 +40,22 @@ func TestConsumerBetweenTheEndAndTheDeletion(t *testing.T) {
 		n.Publish("s.a", "", "x")
 		n.Publish("s.a", "", "y")
 		n.Term.Reject(record.ErrRefused) // the plan drains: operations wait
-		n.Call("CONSUMER.DURABLE.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C",`+
+		create := n.Send("$JS.API.CONSUMER.DURABLE.CREATE.S.C", "", `{"stream_name":"S","config":{"durable_name":"C",`+
 			`"ack_policy":"explicit","deliver_policy":"last_per_subject","filter_subject":">"}}`)
-		n.Call("STREAM.MSG.DELETE.S", `{"seq":2}`)
-		n.Call("STREAM.DELETE.S", "")
+		remove := n.Send("$JS.API.STREAM.MSG.DELETE.S", "", `{"seq":2}`)
+		drop := n.Send("$JS.API.STREAM.DELETE.S", "", "")
 		n.Term.Release()
 		pass(time.Minute)
+		for inbox, want := range map[string]string{create: `"num_pending":1`, remove: `"success":true`, drop: `"success":true`} {
+			if got := n.Reply(inbox).Body; !strings.Contains(got, want) {
+				t.Errorf("the reply lacks %s: %s", want, got)
+			}
+		}
+		for kind, rows := range n.Group.Census(t) {
+			if kind != "applied" && rows != 0 {
+				t.Errorf("the deleted stream left %d rows of the kind %q", rows, kind)
+			}
+		}
 	})
 }
 

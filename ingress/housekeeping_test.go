@@ -261,8 +261,12 @@ func TestMaxAgeWhileRemovalsAreInFlight(t *testing.T) {
 		pass(2 * time.Second)
 		inbox := n.Publish("s.a", "", "x")
 		pass(time.Second)
+		n.WantNoReply(inbox, "the publish is not committed")
 		n.Term.Release()
-		n.Reply(inbox)
+		n.WantAck(inbox, `{"stream":"S","seq":3}`)
+		n.WantStored(3)
+		pass(2 * time.Minute)
+		n.WantStored()
 	})
 }
 
