@@ -45,7 +45,7 @@ type routineConfig struct {
 	Kinds     []string      `default:"consume,library" enum:"consume,package,command,library" help:"Kinds of workers. consume (nats.go), package (ingress/worker) and command (holdfast work) share a queue; library (clients/go) has its own cluster."`
 	AckWait   time.Duration `default:"30s" help:"The consumer's ack_wait."`
 	Seed      uint64        `default:"1" help:"Seed of the jobs' lengths."`
-	JetStream bool          `name:"jetstream" default:"true" negatable:"" help:"Run JetStream too. Without it, deploys may strand nothing."`
+	JetStream bool          `name:"jetstream" default:"true" negatable:"" help:"Run JetStream too, for comparison."`
 	Holdfast  string        `type:"existingfile" placeholder:"FILE" help:"Test this binary instead of a new build."`
 }
 

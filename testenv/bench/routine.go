@@ -94,7 +94,7 @@ func checkRoutine(ctx context.Context, c *routineConfig, out, log io.Writer) err
 		}
 		if c.Stalls > 0 {
 			if reason := loopdisk.Check(ctx, dir); reason != nil {
-				c.Stalls, notes = 0, notes+fmt.Sprintf("\nThe disk stalls did NOT RUN: %v.\n", reason)
+				return "", fmt.Errorf("cannot stall disks: %w; run as root, or leave the stalls out with --stalls=0", reason)
 			}
 		}
 		runner, runs := &routineRunner{routineConfig: c, launcher: l, log: log}, c.runs()
@@ -110,20 +110,23 @@ func checkRoutine(ctx context.Context, c *routineConfig, out, log io.Writer) err
 			_, _ = fmt.Fprintf(log, "%s: %v\n", last.title(), last.err)
 			notes += "\nThe run on JetStream failed; the log has the cause.\n"
 		}
-		return routineTable(c, runs) + notes, verifyRoutine(runs, log)
+		return routineTable(c, runs) + notes, c.verify(runs, log)
 	})
 }
 
-// verifyRoutine checks Holdfast's runs. Their deploys may strand as many deliveries as the same workers' on JetStream.
-func verifyRoutine(runs []*routineRun, log io.Writer) (failed error) {
-	last := runs[len(runs)-1]
+// drainsPerStranding limits the deliveries that deploys may strand. When nats.go drains a loop on Consume, it can drop a
+// delivery that is in transit. The other kinds of workers return it, and so may strand none.
+const drainsPerStranding = 250
+
+// verify checks Holdfast's runs.
+func (c *routineConfig) verify(runs []*routineRun, log io.Writer) (failed error) {
 	for _, r := range runs {
 		if r.kind != holdfast {
 			continue
 		}
 		allowed := 0
-		if last.kind != holdfast && last.result != nil && slices.Equal(r.workers, last.workers) {
-			allowed = last.result.Count(routine.Stranded, routine.Deploy)
+		if r.uses("consume") {
+			allowed = int(c.Deploys*c.Workers+drainsPerStranding-1) / drainsPerStranding
 		}
 		if err := r.verify(allowed, log); err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%s: %w", r.title(), err))

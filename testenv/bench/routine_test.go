@@ -3,6 +3,7 @@ package main
 import (
 	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -60,9 +61,25 @@ func TestRoutineFailsIfTheLibraryStartsAJobTwice(t *testing.T) {
 		}}
 		r.result = routine.Check(r.history)
 	}
-	err := verifyRoutine(runs, &strings.Builder{})
+	err := new(routineConfig).verify(runs, &strings.Builder{})
 	if err == nil || !strings.HasPrefix(err.Error(), "Holdfast, Go library: violations map[repeated:1]") {
 		t.Errorf("got %v, want a repeat of the library only", err)
+	}
+}
+
+func TestRoutineLimitsStrandingsWhateverJetStreamDoes(t *testing.T) {
+	t.Parallel()
+	for stranded, passes := range map[[3]int]bool{ // by Consume, by the library, and on JetStream
+		{4, 0, 0}: true, {5, 0, 50}: false, {0, 1, 50}: false,
+	} {
+		c := &routineConfig{Kinds: []string{"consume", libraryKind}, JetStream: true, Deploys: 20, Workers: 50}
+		runs := c.runs()
+		for i, r := range runs {
+			r.result = &routine.Result{Findings: slices.Repeat([]routine.Finding{{Kind: routine.Stranded, Cause: routine.Deploy}}, stranded[i])}
+		}
+		if err := c.verify(runs, &strings.Builder{}); (err == nil) != passes {
+			t.Errorf("with %v stranded deliveries: %v", stranded, err)
+		}
 	}
 }
 
