@@ -163,7 +163,7 @@ func ids(ns []*Node) string {
 	return strings.Join(names, " and ")
 }
 
-// killOne is S1.
+// killOne kills and restarts a minority, up to three times.
 func killOne(ctx context.Context, w *world, s Step) error {
 	for range 1 + s.Choice/2%kills {
 		hit := w.victims(ctx, s)
@@ -176,7 +176,7 @@ func killOne(ctx context.Context, w *world, s Step) error {
 	return w.ready(ctx)
 }
 
-// killAll is S2 without a loss of power.
+// killAll kills and restarts all nodes at once. Unsynced writes survive.
 func killAll(ctx context.Context, w *world, _ Step) error {
 	var errs []error
 	for _, n := range w.c.Nodes {
@@ -192,13 +192,13 @@ func powerOne(ctx context.Context, w *world, s Step) error {
 		w.ready(ctx))
 }
 
-// powerAll is S2.
+// powerAll cuts the power of all nodes at once, which loses their unsynced writes.
 func powerAll(ctx context.Context, w *world, _ Step) error {
 	return errors.Join(w.c.CutPower(ctx, w.c.Nodes...), w.c.StartAll(), w.ready(ctx))
 }
 
-// partKill is S3: what was acked by B and C must survive that C loses what it had not
-// synced, and that B is then cut off. Each time those that are left must be a majority:
+// partKill partitions A, cuts the power of C, and then partitions B. Writes that B and C
+// acknowledged must survive. Each time those that are left must be a majority:
 // else there would be nothing to lose, or nothing that could differ.
 func partKill(ctx context.Context, w *world, s Step) error {
 	a, b, c := w.sides(s)
@@ -216,7 +216,7 @@ func partKill(ctx context.Context, w *world, s Step) error {
 	})
 }
 
-// pauseKill is S3 with pauses.
+// pauseKill is partKill with SIGSTOP in place of partitions.
 func pauseKill(ctx context.Context, w *world, s Step) error {
 	a, b, c := w.sides(s)
 	return w.during(s.Name, func() error {
@@ -239,7 +239,7 @@ func (w *world) leftAlone(ctx context.Context, within time.Duration) error {
 	return errors.Join(err, hold(ctx, aloneTime-time.Since(begin)))
 }
 
-// pauseLeader is S11.
+// pauseLeader stops the leader with SIGSTOP for the duration that the variant names.
 func pauseLeader(ctx context.Context, w *world, s Step) error {
 	d, err := time.ParseDuration(s.Variant)
 	if err != nil {
@@ -320,7 +320,7 @@ func delays(ctx context.Context, w *world, s Step) error {
 	return errors.Join(append(errs, w.ready(ctx))...)
 }
 
-// rolling is S12.
+// rolling restarts each node gracefully, and checks the latency of publishes meanwhile.
 func rolling(ctx context.Context, w *world, s Step) error {
 	m, err := startMeter(ctx, w.c)
 	if err != nil {

@@ -18,7 +18,7 @@ const (
 	yieldsWithin = 50 * time.Second
 )
 
-// clocks is S8.
+// clocks moves or freezes the wall clocks of nodes.
 func clocks(ctx context.Context, w *world, s Step) error {
 	switch s.Variant {
 	case clockCorrect:

@@ -32,7 +32,7 @@ const (
 // dice are the chance of a step.
 func (s Step) dice() *rand.Rand { return rand.New(rand.NewPCG(s.Choice, 2)) }
 
-// bitflip and truncate are S4.
+// bitflip corrupts a file of a killed node.
 func bitflip(ctx context.Context, w *world, s Step) error {
 	return damaging(ctx, w, s, w.few(s), func(h *harm, rng *rand.Rand) error {
 		file, err := pick(w, h.node, rng)
@@ -58,7 +58,7 @@ func truncate(ctx context.Context, w *world, s Step) error {
 	})
 }
 
-// snapshot is S5.
+// snapshot corrupts or removes a snapshot or pointer file of a killed node.
 func snapshot(ctx context.Context, w *world, s Step) error {
 	return damaging(ctx, w, s, w.few(s), func(h *harm, rng *rand.Rand) error {
 		var files []string
@@ -120,7 +120,7 @@ func syncFile(path string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// slowSync is S10: the disk of the leader answers late, or not at all until the fault ends.
+// slowSync delays the leader's syncs, possibly until the fault ends.
 func slowSync(ctx context.Context, w *world, s Step) error {
 	n := w.leader(ctx, s)
 	sick, err := n.sick()

@@ -149,7 +149,7 @@ func (h *History) refusals(since Moment) int {
 	return n
 }
 
-// diskFull is S9: disks are short of space first, so that what would use more of it is refused, then they are full.
+// diskFull first leaves disks low on space, so that requests for more are rejected, and then fills them.
 func diskFull(ctx context.Context, w *world, s Step) error {
 	hit := w.c.Nodes
 	switch leader := w.leader(ctx, s); s.Variant {

@@ -46,7 +46,7 @@ func membershipFaults() map[string]nemesis {
 	}
 }
 
-// member is S7: who comes anew while one of its links is cut needs the others to pass on what he missed.
+// member replaces a node, or restarts it without its files. If one of its links is partitioned, it must catch up over the others.
 func member(ctx context.Context, w *world, s Step) error {
 	n := w.victim(ctx, s)
 	if s.Variant == memberReplaced {
@@ -181,7 +181,7 @@ func (n *Node) voting(ctx context.Context, voters int) error {
 // grownBy is how many nodes join for a while.
 const grownBy = 2
 
-// grow is S7 with more nodes.
+// grow adds two nodes and removes them again, with a leader kill in between.
 func grow(ctx context.Context, w *world, s Step) (err error) {
 	var more []*Node
 	defer func() {

@@ -32,7 +32,7 @@ func oldFile(fault string) string {
 	}[variant]
 }
 
-// timeTravel is S6: files of a minority are what they were a while ago.
+// timeTravel reverts files of a minority to an earlier state.
 func timeTravel(ctx context.Context, w *world, s Step) error {
 	few := w.few(s)
 	then := statusOf(ctx, few)

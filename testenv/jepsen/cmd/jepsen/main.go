@@ -29,7 +29,8 @@ type cli struct {
 	Copies  int      `help:"Run Holdfast with --copies on more nodes than that, and keep streams moving."`
 	Seeds   int      `default:"1" help:"So many seeds in a row from each of them on."`
 	Minutes float64  `default:"3" env:"MINUTES" help:"How long load and faults last."`
-	Steps   int      `help:"End after so many faults, if that is earlier: so that each system gets the same ones."`
+	Steps   int      `xor:"end" help:"End after so many faults, if that is earlier: so that each system gets the same ones."`
+	Once    bool     `xor:"end" help:"End when each fault has run once, if that is earlier."`
 	Nemesis string   `default:"" help:"Faults, with :VARIANT or not; empty: the common ones; all; none; help lists them."`
 	MustRun string   `placeholder:"FAULTS" help:"Fail if one of these faults was in no run of Holdfast; all: of the set."`
 	Rate    int      `default:"300" help:"Publishes per second of all writers together."`
@@ -84,6 +85,9 @@ func (c *cli) run(ctx context.Context, out io.Writer) error {
 	seeds, err := c.seeds()
 	if err != nil {
 		return err
+	}
+	if c.Once {
+		c.Steps = len(names)
 	}
 	if c.Dir == "" {
 		c.Dir = filepath.Join(c.Root, "bin", "jepsen")
