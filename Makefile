@@ -5,15 +5,22 @@ SHELL := bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 
+# All targets compile with the same flags, and so share one build.
 # Releases are built without cgo, and so are the tests. Only the race detector needs it.
 export CGO_ENABLED := 0
 race: export CGO_ENABLED := 1
 # Nor do they have the tables for debuggers, which take time to compile and link. Stack traces and profiles do not use them.
 NO_DWARF := -gcflags=all=-dwarf=false
 export GOFLAGS := $(strip $(NO_DWARF) $(filter-out $(NO_DWARF),$(shell go env GOFLAGS)))
+# Fewer garbage collections save compilers, linters and tests about a seventh of their time.
+vet lint test test-slow race install bin/holdfast: export GOGC ?= 300
 
 # Tools are pinned in their own module, so that go.mod stays free of them.
 TOOL := go tool -modfile=.ci/tools/go.mod
+
+# The commits of all releases, oldest first: 0.1.0, 0.2.0, 0.3.0, 0.4.0.
+RELEASES := 712a4be 1cea2d1 014a114 57e384f0
+releases_from = $(wordlist $(1),$(words $(RELEASES)),$(RELEASES))
 
 # Settings, all of which can be given on the command line.
 ARGS     ?=
@@ -34,49 +41,52 @@ ROUNDS   ?= 3
 SCALE    ?= 1
 OUT      ?= bin/bench-compare.md
 RELEASE  ?= $(RELEASES)
-SHUFFLE  ?= 1
+SHUFFLE  ?=
+PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 SOAK_SEEDS ?= 20
 SOAK_KILLS ?= 3
 SOAK_ALL   ?= 2
 
-# The stages of `make ci` and `make soak`, in order. STAGES="a b" runs only those.
-CI_STAGES := vet lint test
-CI_STAGES += ci-sim ci-race ci-kills ci-differential ci-conformance
+# The stages of `make ci`, `make release-check` and `make soak`, in order. STAGES="a b" runs only those.
+CI_STAGES := vet lint test test-slow ci-sim ci-race ci-kills ci-differential ci-conformance apidiff deploy-check
+CI_STAGES += check-libraries oldest-python libraries released-programs clients console-test
 
-SOAK_STAGES := soak-test race planted fuzz soak-sim
-SOAK_STAGES += soak-kills soak-full-disks soak-chaos upgrade soak-differential conformance
+RELEASE_STAGES := chaos-jobs release-upgrade release-race release-routine release-hosts conformance planted
 
-# Most tests wait for timers, so more of them run at once than there are cores, and the slowest packages start first.
-PACKAGES_AT_ONCE ?= 4
-TEST_FLAGS := -count=1 -shuffle=$(SHUFFLE) -timeout 20m -p $(PACKAGES_AT_ONCE) -parallel 6
-SLOWEST := ./testenv/internal/integration ./replication ./cmd/node ./cmd/holdfast
+SOAK_STAGES := chaos-jobs conformance planted soak-test race fuzz soak-sim soak-kills soak-full-disks soak-chaos chaos-scale
+SOAK_STAGES += upgrade soak-differential cross soak-libraries soak-clients soak-console hosts
+SOAK_STAGES += routine routine-short-leases routine-workers floods bench-smoke
+
 # Dozens of test nodes share one disk, and would elect new leaders whenever it stalls. They use memory if there is enough.
 IN_MEMORY := .ci/in-memory
-# Packages that CI runs under the race detector. Those that link Pebble or nats-server take minutes to compile for it, and are
-# left to `make race`.
-CONCURRENT := $(addprefix ./cmd/node/internal/,monitor secret task) ./discovery
-CONCURRENT += $(addprefix ./ingress/internal/,accounts engine metaapi pullwatch republish request scope)
-CONCURRENT += ./replication/transport/... ./storage/disk ./storage/seglog
-# Sweeps in those packages that repeat one path with many inputs. Only `make race` runs them under the detector.
-SWEEPS := AtEach|AfterEvery|BitFlips|BitRot|BatchModel|StartCost|NothingIsLeft|NothingIsWrittenAfter|OldFilePutBack
-SWEEPS := $(SWEEPS)|RebuildBehindDamage|InstallGoesOnAfter|RefusingFollower|TailOfADeposed|IsReplaced|TestSim|Random|MatchAModel
-# Packages that only drive processes of their own: the race detector would watch nothing but the driver.
-NORACE := /(testenv/(bench|chaos|jepsen|process)|cmd/holdfast/internal/demo)(/|$$)
 
-# Runs a command that may mount without being root, and whose mounts end with it. Until then it holds on to those of
-# others: a power cut of `make chaos` at the same time waits for it.
-OWN_MOUNTS := unshare --map-root-user --mount
+VENV := $(CURDIR)/.cache/venv
+OLDEST_VENV := $(CURDIR)/.cache/venv-3.10
+JS_MODULES := clients/js/node_modules/.package-lock.json
+# python_for returns the program $(1) if it is Python $(2) or later, and otherwise the path of version $(3) from conda-forge.
+python_for = $(shell $(1) -c 'import sys; assert sys.version_info.minor >= $(subst 3.,,$(2)); print(sys.executable)' 2>/dev/null \
+  || echo $(CURDIR)/.cache/python-$(3)/bin/python)
+DJANGO_PYTHON ?= $(call python_for,python3,3.12,3.13)
+OLDEST_PYTHON ?= $(call python_for,python3.10,3.10,3.10)
 
-.PHONY: help run cluster demo test race lint fmt vet arch ci soak fuzz bench benchcmp bench-compare bench-failover bench-smoke \
-	conformance differential chaos kills chaos-power full-disks upgrade crash sim planted jepsen-compare security console-test vuln clean
+# Every target without a slash is a command. Go decides whether the two binaries are up to date.
+.PHONY: $(shell sed -n 's/^\([a-z][a-z -]*\):.*/\1/p' Makefile) bin/holdfast bin/bench-compare
 
-help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' Makefile
-
-## Run it.
+## Every day
 
 run: bin/holdfast ## one node on port 4222, data in ./data (ARGS="--listen …")
 	exec bin/holdfast serve $(ARGS)
+
+GO_TESTS = PKG='$(PKG)' SHUFFLE='$(SHUFFLE)' .ci/test
+test: ## the quick tests, with cached results; needs only Go (PKG=./storage/... runs all tests of those packages)
+	@$(GO_TESTS) quick $(ARGS)
+	@$(if $(filter ./...,$(PKG)),,$(GO_TESTS) slow $(ARGS))
+
+test-all: ## the quick tests, then whole systems and simulations (SOAK=1 adds the long ones; SHUFFLE=1 uses no cached result)
+	@$(MAKE) -j1 --keep-going test $(if $(filter ./...,$(PKG)),test-slow)
+
+install: ## install the holdfast command into GOBIN, by default ~/go/bin
+	go install ./cmd/holdfast
 
 cluster: bin/holdfast ## three nodes that find each other by gossip, data in ./data/cluster; Ctrl-C stops them
 	exec bin/holdfast cluster local $(ARGS)
@@ -84,50 +94,8 @@ cluster: bin/holdfast ## three nodes that find each other by gossip, data in ./d
 demo: bin/holdfast ## three nodes under load, two leaders killed with SIGKILL; counts what was lost (about a minute)
 	exec bin/holdfast demo $(ARGS)
 
-.PHONY: bin/holdfast
-bin/holdfast:
-	go build -o $@ ./cmd/holdfast
-
-PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
-
-.PHONY: dist cross ci-cross
-dist: ## release archives, the npm tarball, the wheel and their checksums, into bin/dist (PLATFORMS=linux/amd64)
-	@.ci/dist $(PLATFORMS)
-
-SOAK_STAGES += cross
-cross: ## compile for every release platform
-	@.ci/dist --check $(PLATFORMS)
-
-# These two cover both systems and both architectures.
-ci-cross:
-	$(MAKE) cross PLATFORMS="linux/amd64 darwin/arm64"
-
-# The commits of all releases, oldest first: 0.1.0, 0.2.0, 0.3.0, 0.4.0.
-RELEASES := 712a4be 1cea2d1 014a114 57e384f0
-
-CI_STAGES += apidiff
-.PHONY: apidiff
-# 0.1.0 is left out: 0.2.0 changed four of its constants, and made two structs incomparable.
-apidiff: ## the exported Go API is compatible with that of every release from 0.2.0 on
-	@.ci/apidiff $(filter-out $(firstword $(RELEASES)),$(RELEASES))
-
-CI_STAGES += deploy-check
-.PHONY: deploy-check
-deploy-check: ## docs/deploy with the real tools (needs promtool, systemd-analyze and docker-compose)
-	@.ci/deploy
-
-## Test it.
-
-# Fewer garbage collections save compilers, linters and tests about a seventh of their time.
-vet lint test ci-race: export GOGC ?= 300
-test: ## the fast tests, shuffled (PKG=./storage/...; SOAK=1 adds the long ones)
-	@# Compile first. Compilers that run beside the tests starve their clusters, which then elect new leaders.
-	go list -test -export $(PKG) >/dev/null
-	$(IN_MEMORY) go test -vet=off -exec "'$(CURDIR)/.ci/test-priority'" $(TEST_FLAGS) $(if $(filter ./...,$(PKG)),$(SLOWEST)) $(PKG)
-	$(if $(filter ./...,$(PKG)),$(call in_modules,testenv/lazyfs clients/go clients/go/otel,go test $(TEST_FLAGS) ./...))
-
-race: ## the tests under the race detector, but for those that only drive processes
-	SHUFFLE=$(SHUFFLE) $(IN_MEMORY) .ci/race $$(go list $(PKG) | grep -vE '$(NORACE)')
+fmt: ## format the tree (gofumpt, import order)
+	$(TOOL) golangci-lint fmt
 
 # The other Go modules that are vetted and linted.
 MODULES := clients/go clients/go/otel docs/examples/go testenv/clients testenv/lazyfs testenv/bench/peerbench
@@ -143,11 +111,60 @@ lint: ## golangci-lint, as .golangci.yml says
 	$(if $(filter ./...,$(PKG)),lint=$$($(TOOL) -n golangci-lint) && \
 	  $(call in_modules,$(filter-out testenv/lazyfs,$(MODULES)),"$$lint" run --allow-parallel-runners))
 
-fmt: ## format the tree (gofumpt, import order)
-	$(TOOL) golangci-lint fmt
+clean: ## remove what the targets above made
+	rm -rf bin data .cache testenv/clients/node_modules clients/js/node_modules clients/js/build clients/js/dist testenv/clients/console/_web
+
+help: ## list the targets
+	@awk -F ':.*## ' '/^## / { printf "%s%s\n", gap, substr($$0, 4); gap = "\n" } \
+	  /^[a-z-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' Makefile
+
+## Before a merge or a release
+
+ci: ## everything a change must pass, with fixed seeds and no cached test result (STAGES="lint test")
+	@SHUFFLE=$(or $(SHUFFLE),1) BACKGROUND='lint apidiff' $(RUN_STAGES) ci $(or $(STAGES),$(CI_STAGES))
+
+release-check: ## what a release must pass besides ci, in under an hour; resumes (Linux, as root)
+	@$(KEEP_RESULTS) $(RUN_STAGES) release-check $(or $(STAGES),$(RELEASE_STAGES))
+
+soak: ## the long and the random checks, for hours; resumes (STAGES="fuzz race"; sizes: docs/contributing/testing.md)
+	@$(KEEP_RESULTS) $(RUN_STAGES) soak $(or $(STAGES),$(SOAK_STAGES))
+
+RUN_STAGES = MAKE='$(MAKE)' .ci/stages
+# A result counts only for the settings that it was obtained with.
+STAGE_SETTINGS := ARGS BACKLOG_MIB CORE FIRST FUZZTIME LANGUAGES MINUTES ONLY PKG PLATFORMS RELEASE SEED SHUFFLE SKIP
+STAGE_SETTINGS += SOAK SOAK_ALL SOAK_KILLS SOAK_SEEDS
+given_settings = $(strip $(foreach name,$(STAGE_SETTINGS),$(if $(filter command environment,$(origin $(name))),$(name)=$($(name)))))
+KEEP_RESULTS = RESULTS=.cache/results SETTINGS='$(subst ',,$(given_settings))'
+
+dist: ## release archives, the npm tarball, the wheel and their checksums, into bin/dist (PLATFORMS=linux/amd64)
+	@.ci/dist $(PLATFORMS)
+
+packages: $(JS_MODULES) clients-python ## the npm tarball and the wheel, into bin/dist (needs Node and Python)
+	mkdir -p bin/dist && rm -f bin/dist/*.tgz bin/dist/*.whl
+	cd clients/js && npm pack --silent --pack-destination ../../bin/dist
+	$(VENV)/bin/python -m build --no-isolation --wheel --outdir bin/dist clients/python | tail -1
+
+cross: ## compile for every release platform
+	@.ci/dist --check $(PLATFORMS)
+
+vuln: ## known vulnerabilities (needs the vulnerability database; not part of ci)
+	$(TOOL) govulncheck ./...
+
+## Parts of the server's tests
+
+test-slow: ## the tests that test-all adds to test
+	@$(GO_TESTS) slow $(ARGS)
+
+# Packages that only drive processes of their own: the race detector would watch nothing but the driver.
+NORACE := /(testenv/(bench|chaos|jepsen|process)|cmd/holdfast/internal/demo)(/|$$)
+race: ## the tests under the race detector, but for those that only drive processes
+	SHUFFLE=$(SHUFFLE) $(IN_MEMORY) .ci/race $$(go list $(PKG) | grep -vE '$(NORACE)')
 
 arch: ## imports, package comments, README links
 	go test -count=1 -run '^TestArch' ./testenv
+
+security: ## the tests of the cluster secret, rejected peers, reloads and the admin listener
+	$(IN_MEMORY) go test -count=1 -timeout 20m -parallel 6 -run '^TestSecurity' ./cmd/node/... ./cmd/holdfast ./ingress/hub
 
 fuzz: ## every fuzz target for FUZZTIME (ONLY=regexp)
 	@FUZZTIME=$(FUZZTIME) .ci/fuzz
@@ -158,22 +175,73 @@ crash: ## crash clones after every step of log, state, snapshot and restore
 sim: ## clusters in virtual time (SEEDS=500, FIRST=1; SEED=n replays one)
 	SEEDS=$(SEEDS) FIRST=$(FIRST) go test -count=1 -timeout 90m -run '^TestSim$$' ./replication
 
-planted: ## builds with a planted fault must be caught
+planted: ## builds with an injected bug must be caught
 	go test -count=1 -tags planted_nosync -run '^TestPlanted' ./storage/seglog
 	go test -count=1 -tags planted_noflush -run '^TestPlanted' ./storage
 	go test -count=1 -tags planted -run '^TestPlanted' ./replication ./ingress
 	go test -count=1 -tags planted_earlyack -run '^TestPlanted' ./ingress/plan
 	go test -count=1 -tags planted_nosync -timeout 5m -run '^TestPlanted' ./testenv/chaos ./testenv/internal/ledger
 
+deploy-check: ## docs/deploy with the real tools (needs promtool, systemd-analyze and docker-compose)
+	@.ci/deploy
+
+console-test: bin/holdfast testenv/clients/node_modules/.package-lock.json ## the web console in Chromium; screenshots in bin/console (needs Node)
+	rm -rf bin/console testenv/clients/console/_web && cp -R cmd/node/internal/console/web testenv/clients/console/_web
+	cp testenv/clients/node_modules/uplot/dist/uPlot.d.ts testenv/clients/console/_web/uplot/uPlot.esm.d.ts
+	cd testenv/clients && npm run --silent check-console
+	$(IN_MEMORY) go test -C testenv/clients -count=1 $(ARGS) ./console
+
+## Client libraries
+
+check-libraries: export PATH := $(VENV)/bin:$(PATH)
+check-libraries: $(JS_MODULES) clients-python ## types, linters and unit tests of the TypeScript and Python libraries
+	cd clients/js && npm run --silent check && npm test --silent
+	cd clients/python && ruff check && ruff format --diff && mypy && pytest -q
+	cd docs/examples/python && ruff check --no-cache && ruff format --no-cache --diff && \
+	  MYPYPATH=../../../clients/python/src mypy --strict --cache-dir $(VENV)/mypy .
+	cd clients/python && ruff check ../../testenv/clients/*.py --config pyproject.toml
+
+oldest-python: $(OLDEST_VENV)/installed ## the Python library's unit tests on Python 3.10
+	cd clients/python && $(OLDEST_VENV)/bin/pytest -q -p no:cacheprovider
+
+libraries: bin/holdfast packages ## the shared suite with every client library (LANGUAGES=go,js; ARGS="-run Map")
+	PYTHON=$(VENV)/bin/python $(IN_MEMORY) go test -C testenv/clients -count=1 -parallel 8 -timeout 20m $(ARGS) ./suite
+
+clients: bin/holdfast testenv/clients/node_modules/.package-lock.json packages $(filter $(CURDIR)/.cache/%,$(DJANGO_PYTHON)) ## the nats CLI, nats.js, the manual's examples, Celery and Django against the binary (ARGS="-run CLI")
+	go build -C testenv/clients -o $(CURDIR)/bin/nats github.com/nats-io/natscli/nats
+	go build -C testenv/clients -o $(CURDIR)/bin/prometheus-nats-exporter github.com/nats-io/prometheus-nats-exporter
+	cd testenv/clients && npm run --silent check && PYTHON=$(VENV)/bin/python DJANGO_PYTHON=$(DJANGO_PYTHON) \
+	  go test -count=1 -parallel $(if $(SOAK),1,4) -timeout 20m $(ARGS) .
+
+clients-python: $(VENV)/installed ## install the Python packages of the tests (needs Python 3.11 and PyPI)
+
+## Compatibility
+
+# 0.1.0 is left out: 0.2.0 changed four of its constants, and made two structs incomparable.
+apidiff: ## the exported API of the server and the Go library is compatible with every release from 0.2.0 on
+	@.ci/apidiff $(call releases_from,2)
+
+released-programs: bin/holdfast packages $(OLDEST_VENV)/installed ## the libraries' suite of each release from 0.4.0 on, with today's server and libraries
+	PYTHON=$(OLDEST_VENV)/bin/python $(IN_MEMORY) .ci/released-programs $(call releases_from,4)
+
+upgrade: ## build each release from git history and upgrade a running cluster of it (RELEASE=commit; RECORD=1 keeps its fixture)
+	RELEASE="$(RELEASE)" go test -count=1 -v -timeout 20m ./testenv/internal/upgrade
+
+conformance: ## nats.go's suites against Holdfast, by testenv/conformance/expected.tsv (CORE=1, ARGS="-run X -jobs 4")
+	cd testenv/conformance && go vet ./... && go test -count=1 ./... && \
+	  go run ./cmd/conformance $(if $(CORE),-core) $(ARGS)
+
+differential: ## the same calls to Holdfast and to JetStream, answers compared (SEEDS=20, ARGS="-first 7 -v")
+	go run ./testenv/differential/cmd/differential -seeds $(SEEDS) $(ARGS)
+
+## Faults
+
 chaos: ## real processes under every kind of fault, histories judged (SEED= MINUTES= ARGS="--nemesis kill,part")
 	go run ./testenv/jepsen/cmd/jepsen --system holdfast --seed $(SEED) --minutes $(MINUTES) $(ARGS)
 
-.PHONY: chaos-jobs
 chaos-jobs: ## the same with job queues and the Go library's steps, under kills, power cuts and partitions (SEED= MINUTES=)
-	$(MAKE) chaos ARGS="--jobs --library --nemesis kill,kill-all,power,power-all,part,part-kill $(ARGS)"
+	$(MAKE) chaos ARGS="--jobs --library --nemesis kill,kill-all,power,power-all,part,part-kill --must-run all $(ARGS)"
 
-SOAK_STAGES += chaos-scale
-.PHONY: chaos-scale
 SCALING := scale-out,scale-in,crash
 chaos-scale: ## seven nodes with three copies, which join, leave and lose power while streams move (SEED= MINUTES=)
 	$(MAKE) chaos ARGS="--nodes 7 --copies 3 --jobs --rate 100 --disk none --tags powerloss --nemesis $(SCALING) --must-run all $(ARGS)"
@@ -184,149 +252,27 @@ kills: ## kills only: KILLS of the leader, ALL of everybody
 chaos-power: ## the same to a build in which SIGKILL is a power cut: what was not synced is lost (KILLS= ALL=)
 	KILLS=$(KILLS) ALL=$(ALL) go test -count=1 -v -timeout 80m -run '^TestNothingAckedIsLostByPowerCuts$$' ./testenv/chaos
 
+# Runs a command that may mount without being root, and whose mounts end with it. Until then it holds on to those of
+# others: a power cut of `make chaos` at the same time waits for it.
+OWN_MOUNTS := unshare --map-root-user --mount
 full-disks: ## real processes with the default settings, each on a tmpfs that gets full (Linux; 4 GiB of memory)
 	TMPFS=1 go test -count=1 -v -timeout 20m -exec '$(OWN_MOUNTS)' -run '^TestTmpfs' ./testenv/chaos
 
-upgrade: ## build each release from git history and upgrade a running cluster of it (RELEASE=commit; RECORD=1 keeps its fixture)
-	RELEASE="$(RELEASE)" go test -count=1 -v -timeout 20m ./testenv/internal/upgrade
+floods: ## real processes under floods of publishes: they stay up, within 1 GiB, and serve others (Linux)
+	FLOODS=1 go test -count=1 -v -timeout 15m ./testenv/flood
 
-conformance: ## nats.go's suites against Holdfast, by testenv/conformance/expected.tsv (CORE=1, ARGS="-run X -jobs 4")
-	cd testenv/conformance && go vet ./... && go test -count=1 ./... && \
-	  go run ./cmd/conformance $(if $(CORE),-core) $(ARGS)
-
-VENV := $(CURDIR)/.cache/venv
-JS_MODULES := clients/js/node_modules/.package-lock.json
-
-.PHONY: packages
-packages: $(JS_MODULES) clients-python ## the npm tarball and the wheel, into bin/dist (needs Node and Python)
-	mkdir -p bin/dist && rm -f bin/dist/*.tgz bin/dist/*.whl
-	cd clients/js && npm pack --silent --pack-destination ../../bin/dist
-	$(VENV)/bin/python -m build --no-isolation --wheel --outdir bin/dist clients/python | tail -1
-
-CI_STAGES += check-libraries libraries
-.PHONY: check-libraries libraries
-check-libraries: export PATH := $(VENV)/bin:$(PATH)
-check-libraries: $(JS_MODULES) clients-python ## types, linters and unit tests of the TypeScript and Python libraries
-	cd clients/js && npm run --silent check && npm test --silent
-	cd clients/python && ruff check && ruff format --diff && mypy && pytest -q
-	cd docs/examples/python && ruff check --no-cache && ruff format --no-cache --diff && \
-	  MYPYPATH=../../../clients/python/src mypy --strict --cache-dir $(VENV)/mypy .
-	cd clients/python && ruff check ../../testenv/clients/*.py --config pyproject.toml
-
-libraries: bin/holdfast packages ## the shared suite with every client library (LANGUAGES=go,js; ARGS="-run Map")
-	PYTHON=$(VENV)/bin/python $(IN_MEMORY) go test -C testenv/clients -count=1 -parallel 8 -timeout 20m $(ARGS) ./suite
-
-CI_STAGES += clients
-SOAK_STAGES += soak-clients
-.PHONY: clients clients-python soak-clients
-# Django needs Python 3.12 or later. Without one on PATH, it comes from conda-forge.
-CONDA_PYTHON := $(CURDIR)/.cache/python/bin/python
-DJANGO_PYTHON ?= $(shell python3 -c 'import sys; assert sys.version_info >= (3, 12); print(sys.executable)' 2>/dev/null \
-  || echo $(CONDA_PYTHON))
-$(CONDA_PYTHON):
-	@command -v micromamba >/dev/null || { echo "make: set DJANGO_PYTHON to Python 3.12 or later, or install micromamba" >&2; exit 2; }
-	micromamba create --quiet --yes --prefix $(CURDIR)/.cache/python --channel conda-forge python=3.13
-clients: bin/holdfast testenv/clients/node_modules/.package-lock.json packages $(filter $(CONDA_PYTHON),$(DJANGO_PYTHON)) ## the nats CLI, nats.js, the manual's examples, Celery and Django against the binary (ARGS="-run CLI")
-	go build -C testenv/clients -o $(CURDIR)/bin/nats github.com/nats-io/natscli/nats
-	go build -C testenv/clients -o $(CURDIR)/bin/prometheus-nats-exporter github.com/nats-io/prometheus-nats-exporter
-	cd testenv/clients && npm run --silent check && PYTHON=$(VENV)/bin/python DJANGO_PYTHON=$(DJANGO_PYTHON) \
-	  go test -count=1 -parallel $(if $(SOAK),1,4) -timeout 20m $(ARGS) .
-clients-python: $(VENV)/installed ## install the Python packages of the tests (needs Python 3.11 and PyPI)
-$(VENV)/installed: testenv/clients/requirements.txt
-	python3 -m venv --clear $(VENV)
-	$(VENV)/bin/pip install --quiet -r $<
-	touch $@
-soak-clients:
-	$(MAKE) clients SOAK=1
-
-%/node_modules/.package-lock.json: %/package.json %/package-lock.json
-	cd $* && npm ci --prefer-offline --include=dev
-
-differential: ## the same calls to Holdfast and to JetStream, answers compared (SEEDS=20, ARGS="-first 7 -v")
-	go run ./testenv/differential/cmd/differential -seeds $(SEEDS) $(ARGS)
-
-jepsen-compare: ## the same faults to Holdfast, JetStream and JetStream with sync_interval always; a table (SEED= MINUTES=)
-	go run ./testenv/jepsen/cmd/jepsen --system holdfast,default,always --disk lazy-names --seed $(SEED) --minutes $(MINUTES) $(ARGS)
-
-security: ## the part of `make test` about the cluster secret, rejected peers, reloads and the admin listener
-	$(IN_MEMORY) go test $(TEST_FLAGS) -run '^TestSecurity' ./cmd/node/... ./cmd/holdfast ./ingress/hub
-
-SOAK_STAGES += hosts
-.PHONY: hosts
 hosts: ## nodes in network namespaces: scaled, replaced, cut off and killed under load (Linux; logs in bin/_artifacts; ARGS="-run Zone")
 	@test "$$(go env GOOS)" = linux || { echo "make hosts: network namespaces need Linux; run it in a Linux VM" >&2; exit 2; }
 	@mkdir -p bin
 	HOSTS=1 go test -count=1 -v -timeout 60m -artifacts -outputdir $(CURDIR)/bin $(ARGS) ./testenv/hosts
 
-SOAK_STAGES += routine routine-short-leases routine-workers
-.PHONY: routine routine-short-leases routine-workers
-routine: ## running jobs through deploys, kills, restarts and disk stalls, beside JetStream (ARGS="--kills=1 --deploys=4 --stalls=2")
-	@mkdir -p bin
-	go build -o bin/bench-compare ./testenv/bench
+routine: bin/bench-compare ## running jobs through deploys, kills, restarts and disk stalls, beside JetStream (ARGS="--kills=1 --deploys=4 --stalls=2")
 	bin/bench-compare routine $(ARGS)
-routine-short-leases:
-	$(MAKE) routine ARGS="--kinds=consume --ack-wait=5s --deploys=10 --restarts=1 --stalls=2 $(ARGS)"
-routine-workers:
-	$(MAKE) routine ARGS="--kinds=package,command --no-jetstream --ack-wait=5s --deploys=10 --restarts=1 --stalls=2 $(ARGS)"
 
-SOAK_STAGES += floods
-.PHONY: floods
-floods: ## real processes under floods of publishes: they stay up, within 1 GiB, and serve others (Linux)
-	FLOODS=1 go test -count=1 -v -timeout 15m ./testenv/flood
+jepsen-compare: ## the same faults to Holdfast, JetStream and JetStream with sync_interval always; a table (SEED= MINUTES=)
+	go run ./testenv/jepsen/cmd/jepsen --system holdfast,default,always --disk lazy-names --seed $(SEED) --minutes $(MINUTES) $(ARGS)
 
-CI_STAGES += console-test
-console-test: bin/holdfast testenv/clients/node_modules/.package-lock.json ## the web console in Chromium; screenshots in bin/console (needs Node)
-	rm -rf bin/console testenv/clients/console/_web && cp -R cmd/node/internal/console/web testenv/clients/console/_web
-	cp testenv/clients/node_modules/uplot/dist/uPlot.d.ts testenv/clients/console/_web/uplot/uPlot.esm.d.ts
-	cd testenv/clients && npm run --silent check-console
-	$(IN_MEMORY) go test -C testenv/clients -count=1 $(ARGS) ./console
-
-SOAK_STAGES += soak-console
-.PHONY: soak-console
-soak-console:
-	$(MAKE) console-test SOAK=1
-
-vuln: ## known vulnerabilities (needs the vulnerability database; not part of ci)
-	$(TOOL) govulncheck ./...
-
-ci: ## everything a change must pass; fixed seeds (STAGES="lint test")
-	@MAKE='$(MAKE)' BACKGROUND='lint apidiff' .ci/stages ci $(or $(STAGES),$(CI_STAGES))
-
-soak: ## the long and the random checks (STAGES="fuzz race"; sizes: docs/contributing/testing.md)
-	@MAKE='$(MAKE)' .ci/stages soak $(or $(STAGES),$(SOAK_STAGES))
-
-# Short runs for CI. Their seeds are fixed.
-.PHONY: ci-sim ci-race ci-kills ci-differential ci-conformance
-ci-sim:
-	$(MAKE) sim SEEDS=10
-ci-race:
-	$(MAKE) race PKG="$(CONCURRENT)" SKIP="$(SWEEPS)"
-	CGO_ENABLED=1 go test -C clients/go -race -vet=off -count=1 .
-ci-kills:
-	$(MAKE) kills KILLS=1 ALL=1
-ci-differential:
-	$(MAKE) differential SEEDS=3
-# One core test publishes 100,000 messages in sequence, and takes a third of the time. The soak runs it.
-ci-conformance:
-	$(MAKE) conformance CORE=1 ARGS="-skip test.TestJetStreamStreamInfoWithSubjectDetails"
-
-# Runs for `make soak`.
-.PHONY: soak-test soak-kills soak-full-disks soak-chaos soak-sim soak-differential ci-full-disks ci-chaos
-soak-test:
-	$(MAKE) test SOAK=1 SHUFFLE=on PACKAGES_AT_ONCE=2
-soak-kills:
-	$(MAKE) kills KILLS=$(SOAK_KILLS) ALL=$(SOAK_ALL)
-soak-full-disks ci-full-disks: full-disks
-# One fault of each kind that needs no right to mount.
-SOAK_FAULTS := kill,pause:20s,part:both,bitflip,truncate,member:replaced
-soak-chaos ci-chaos:
-	$(MAKE) chaos ARGS="--nemesis $(SOAK_FAULTS) --must-run $(SOAK_FAULTS)"
-soak-sim:
-	$(MAKE) sim SEEDS=$(SOAK_SEEDS)
-soak-differential:
-	$(MAKE) differential SEEDS=$(SOAK_SEEDS)
-
-## Measure it.
+## Benchmarks
 
 bench: ## Go benchmarks, COUNT runs, into bin/bench.txt (BENCH=regexp BENCHTIME=)
 	@mkdir -p bin
@@ -336,65 +282,124 @@ bench: ## Go benchmarks, COUNT runs, into bin/bench.txt (BENCH=regexp BENCHTIME=
 benchcmp: ## compare two runs: make benchcmp OLD=a.txt NEW=b.txt
 	$(TOOL) benchstat $(OLD) $(NEW)
 
-bench-compare: ## Holdfast against JetStream on this machine, interleaved (ROUNDS= SCALE= OUT= ARGS="--work=ids --systems=holdfast")
-	@mkdir -p bin
-	go build -o bin/bench-compare ./testenv/bench
+bench-jobs: bin/bench-compare ## job queues: speed beside other job systems, timing, and the cost of a backlog (ARGS="--only=peers")
+	bin/bench-compare jobs $(ARGS)
+
+bench-compare: bin/bench-compare ## Holdfast against JetStream on this machine, interleaved (ROUNDS= SCALE= OUT= ARGS="--work=ids --systems=holdfast")
 	bin/bench-compare --rounds $(ROUNDS) --scale $(SCALE) --out $(OUT) $(ARGS)
 
-.PHONY: bench-scale
-bench-scale: ## 100,000 queues, 10,000,000 messages, a drained queue, ephemeral consumers (ARGS="--work=queues --sizes=0.1")
-	@mkdir -p bin
-	go build -o bin/bench-compare ./testenv/bench
+bench-failover: bin/bench-compare ## how long clients pause during transfers, restarts, kills and disk stalls, beside JetStream (ARGS="--events=kill")
+	bin/bench-compare failover $(ARGS)
+
+bench-growth: bin/bench-compare ## the rate of each workload at ten times its size (ARGS="--work=ids --rounds=1")
+	bin/bench-compare growth $(ARGS)
+
+bench-kv: bin/bench-compare ## Key-Value, push delivery and message TTLs, beside JetStream (ARGS="--keys=10000 --expiries=0")
+	bin/bench-compare kv $(ARGS)
+
+bench-monitoring: bin/bench-compare ## a scrape, /jsz and the console's queue list with 10,000 queues (ARGS="--queues=1000")
+	bin/bench-compare monitoring $(ARGS)
+
+bench-noisy: bin/bench-compare ## how operations on a large stream delay another stream, beside JetStream (ARGS="--messages=300000")
+	bin/bench-compare noisy $(ARGS)
+
+bench-scale: bin/bench-compare ## 100,000 queues, 10,000,000 messages, a drained queue, ephemeral consumers (ARGS="--work=queues --sizes=0.1")
 	bin/bench-compare scale $(ARGS)
 
-.PHONY: bench-scale-out
 bench-scale-out: ## the busiest node's cost per job with three nodes and nine, and pauses while a queue moves (needs what hosts does)
 	BENCH_SCALE_OUT=1 $(MAKE) hosts ARGS="-run Measure $(ARGS)"
 
-.PHONY: bench-growth
-bench-growth: ## the rate of each workload at ten times its size (ARGS="--work=ids --rounds=1")
-	@mkdir -p bin
-	go build -o bin/bench-compare ./testenv/bench
-	bin/bench-compare growth $(ARGS)
-
-.PHONY: bench-jobs
-bench-jobs: ## job queues: speed beside other job systems, timing, and the cost of a backlog (ARGS="--only=peers")
-	@mkdir -p bin
-	go build -o bin/bench-compare ./testenv/bench
-	bin/bench-compare jobs $(ARGS)
-
-.PHONY: bench-uplink
-bench-uplink: ## the work queue through an external NATS server, beside a direct connection (ARGS="--rounds=3")
-	@mkdir -p bin
-	go build -o bin/bench-compare ./testenv/bench
+bench-uplink: bin/bench-compare ## the work queue through an external NATS server, beside a direct connection (ARGS="--rounds=3")
 	bin/bench-compare uplink $(ARGS)
-
-bench-failover: ## how long clients pause during transfers, restarts, kills and disk stalls, beside JetStream (ARGS="--events=kill")
-	@mkdir -p bin
-	go build -o bin/bench-compare ./testenv/bench
-	bin/bench-compare failover $(ARGS)
-
-.PHONY: bench-kv
-bench-kv: ## Key-Value, push delivery and message TTLs, beside JetStream (ARGS="--keys=10000 --expiries=0")
-	@mkdir -p bin
-	go build -o bin/bench-compare ./testenv/bench
-	bin/bench-compare kv $(ARGS)
-
-.PHONY: bench-noisy
-bench-noisy: ## how operations on a large stream delay another stream, beside JetStream (ARGS="--messages=300000")
-	@mkdir -p bin
-	go build -o bin/bench-compare ./testenv/bench
-	bin/bench-compare noisy $(ARGS)
-
-.PHONY: bench-monitoring
-bench-monitoring: ## a scrape, /jsz and the console's queue list with 10,000 queues (ARGS="--queues=1000")
-	@mkdir -p bin
-	go build -o bin/bench-compare ./testenv/bench
-	bin/bench-compare monitoring $(ARGS)
 
 bench-smoke: ## that the comparison works: every system, measurements of milliseconds
 	cd testenv/bench/amqpbench && go vet .
 	BENCH_SMOKE=1 go test -count=1 -run 'Smoke|Leader' -timeout 10m ./testenv/bench
 
-clean: ## remove what the targets above made
-	rm -rf bin data .cache testenv/clients/node_modules clients/js/node_modules clients/js/build clients/js/dist testenv/clients/console/_web
+# Stages of `make ci`. Their seeds are fixed.
+
+# Packages that CI runs under the race detector. The others take minutes, and are left to the release check and the soak.
+CONCURRENT := $(addprefix ./cmd/node/internal/,monitor secret task) ./discovery
+CONCURRENT += $(addprefix ./ingress/internal/,accounts engine jobqueue/... metaapi pullwatch republish request scope)
+CONCURRENT += ./replication/transport/... ./storage/disk ./storage/seglog
+# Sweeps in those packages that repeat one path with many inputs. Only `make race` runs them under the detector.
+SWEEPS := AtEach|AfterEvery|BitFlips|BitRot|BatchModel|StartCost|NothingIsLeft|NothingIsWrittenAfter|OldFilePutBack
+SWEEPS := $(SWEEPS)|RebuildBehindDamage|InstallGoesOnAfter|RefusingFollower|TailOfADeposed|IsReplaced|TestSim|Random|MatchAModel
+ci-race:
+	$(MAKE) race PKG="$(CONCURRENT)" SKIP="$(SWEEPS)"
+	CGO_ENABLED=1 go test -C clients/go -race -vet=off -count=1 .
+ci-sim:
+	$(MAKE) sim SEEDS=10
+ci-kills:
+	$(MAKE) kills KILLS=1 ALL=1
+ci-differential:
+	$(MAKE) differential SEEDS=3
+# One core test publishes 100,000 messages in sequence, and takes a third of the time. The soak runs it.
+ci-conformance:
+	$(MAKE) conformance CORE=1 ARGS="-skip test.TestJetStreamStreamInfoWithSubjectDetails"
+# These two cover both systems and both architectures.
+ci-cross:
+	$(MAKE) cross PLATFORMS="linux/amd64 darwin/arm64"
+
+# Stages of `make release-check`.
+
+release-upgrade:
+	$(MAKE) upgrade RELEASE=$(lastword $(RELEASES))
+release-race:
+	$(MAKE) race PKG="./ingress/... ./cmd/node/..."
+release-routine:
+	$(MAKE) routine ARGS="--kinds=library --deploys=10 --kills=2 --restarts=1 --stalls=4 $(ARGS)"
+release-hosts:
+	$(MAKE) hosts ARGS="-run SeparateHosts $(ARGS)"
+
+# Stages of `make soak`.
+
+soak-test:
+	$(MAKE) test-all SOAK=1 SHUFFLE=on PACKAGES_AT_ONCE=2
+soak-kills:
+	$(MAKE) kills KILLS=$(SOAK_KILLS) ALL=$(SOAK_ALL)
+soak-full-disks ci-full-disks: full-disks
+# Every fault but the three of chaos-scale. The seed rises with each commit, which rotates their order and their variants.
+soak-chaos ci-chaos:
+	$(MAKE) chaos SEED=$(if $(filter file,$(origin SEED)),$(shell git rev-list --count HEAD),$(SEED)) MINUTES=60 ARGS="--once --must-run all $(ARGS)"
+soak-sim:
+	$(MAKE) sim SEEDS=$(SOAK_SEEDS)
+soak-differential:
+	$(MAKE) differential SEEDS=$(SOAK_SEEDS)
+soak-libraries:
+	$(MAKE) libraries SOAK=1
+soak-clients:
+	$(MAKE) clients SOAK=1
+soak-console:
+	$(MAKE) console-test SOAK=1
+routine-short-leases:
+	$(MAKE) routine ARGS="--kinds=consume --ack-wait=5s --deploys=10 --restarts=1 --stalls=2 $(ARGS)"
+routine-workers:
+	$(MAKE) routine ARGS="--kinds=package,command --no-jetstream --ack-wait=5s --deploys=10 --restarts=1 --stalls=2 $(ARGS)"
+
+# Files that other targets need.
+
+bin/holdfast:
+	go build -o $@ ./cmd/holdfast
+
+bin/bench-compare:
+	go build -o $@ ./testenv/bench
+
+%/node_modules/.package-lock.json: %/package.json %/package-lock.json
+	cd $* && npm ci --prefer-offline --include=dev
+
+$(VENV)/installed: testenv/clients/requirements.txt
+	python3 -m venv --clear $(VENV)
+	$(VENV)/bin/pip install --quiet -r $<
+	touch $@
+
+# Some of the pinned tools need a later Python, so this has only the packages that the library and its tests import.
+$(OLDEST_VENV)/installed: testenv/clients/requirements.txt | $(filter $(CURDIR)/.cache/%,$(OLDEST_PYTHON))
+	$(OLDEST_PYTHON) -m venv --clear $(OLDEST_VENV)
+	$(OLDEST_VENV)/bin/pip install --quiet --constraint $< celery nats-py nkeys opentelemetry-sdk pydantic pytest
+	touch $@
+
+$(CURDIR)/.cache/python-%/bin/python:
+	@command -v micromamba >/dev/null || \
+	  { echo "make: install micromamba, or set OLDEST_PYTHON to Python 3.10 and DJANGO_PYTHON to 3.12 or later" >&2; exit 2; }
+	micromamba create --quiet --yes --prefix $(CURDIR)/.cache/python-$* --channel conda-forge python=$*

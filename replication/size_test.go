@@ -2,7 +2,7 @@ package replication
 
 import "os"
 
-// fullSize reports whether the sweeps run every case (`make soak`) or a fixed sample (`make test`).
+// fullSize reports whether the sweeps run every case (`make soak`) or a fixed sample (`make test-all`).
 var fullSize = os.Getenv("SOAK") == "1"
 
 // inSample reports whether case i of a sweep runs: all do at full size, otherwise one in n.
