@@ -14,6 +14,8 @@ type Account struct {
 	Request func(subject string, body []byte) ([]byte, error)
 	// Check rejects a queue that cannot be created, as far as that is known beforehand.
 	Check func(queue *jsapi.StreamConfig) *jsapi.Error
+	// CheckRoom rejects streams that the account's quota cannot take together.
+	CheckRoom func(streams ...string) *jsapi.Error
 }
 
 // CreateStreams creates the streams of a queue, unless a stream of its name exists. Concurrent calls are safe.
@@ -51,7 +53,10 @@ func (a Account) check(parts jsapi.JobQueueParts) *jsapi.Error {
 	}
 	queue := *parts.Queue
 	queue.Metadata = maps.Clone(queue.Metadata)
-	return a.Check(&queue)
+	if bad := a.Check(&queue); bad != nil {
+		return bad
+	}
+	return a.CheckRoom(queue.Name, parts.DeadLetters.Name, parts.History.Name)
 }
 
 // createPartner creates a dead-letter or history stream. One that the queue has left behind is kept with its settings.

@@ -326,3 +326,14 @@ func TestKeysHoldAndNoJobIsStrandedWhileServicesComeAndGo(t *testing.T) {
 		})
 	}
 }
+
+func TestAQueueNameInAnotherCaseNamesTheQueue(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(_ *testing.T, n *node) {
+		const text = `differs only in case from the queue`
+		n.CreateJobQueue(nil, nil)
+		n.WantError(n.Send("$JS.API.JOB.DECLARE.s", "", "{}"), jsapi.CodeStreamSubjectOverlap, text)
+		n.WantError(n.Send("$JS.API.JOB.INFO.s", "", `{"seq":1}`), jsapi.CodeStreamNotFound, text)
+		n.WantError(n.Send("$JS.API.STREAM.INFO.s", "", ""), jsapi.CodeStreamNotFound, "stream not found")
+	})
+}

@@ -3,9 +3,11 @@ package metaapi
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/declare"
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -18,12 +20,7 @@ func (s *Service) declareQueue(ctx context.Context, c *request.Call, ac *api.Cal
 		bad = jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(`%.64q is not a queue name; leave out * > / and \`, name))
 	}
 	if bad == nil {
-		bad = declare.Account{
-			Request: func(subject string, body []byte) ([]byte, error) {
-				return s.cfg.Request(ctx, c.Account.Name, subject, body)
-			},
-			Check: func(queue *jsapi.StreamConfig) *jsapi.Error { return s.checkDeclared(c.Account.Name, queue) },
-		}.CreateStreams(declare.Parts(name, req))
+		bad = s.createQueue(ctx, c.Account.Name, declare.Parts(name, req))
 	}
 	if bad == nil && c.Account.Conn.Publish(c.Msg.Subject, c.Msg.Reply, nil, c.Msg.Data) != nil {
 		bad = jsapi.NewError(jsapi.CodeClusterNotAvail)
@@ -31,6 +28,67 @@ func (s *Service) declareQueue(ctx context.Context, c *request.Call, ac *api.Cal
 	if bad != nil {
 		ac.Error(bad)
 	}
+}
+
+func (s *Service) createQueue(ctx context.Context, account string, parts jsapi.JobQueueParts) *jsapi.Error {
+	if bad := s.checkCase(account, parts.Queue.Name, jsapi.CodeStreamSubjectOverlap); bad != nil {
+		return bad
+	}
+	maxStreams := s.cfg.Quota.Limits().Account(account).MaxStreams
+	if maxStreams > 0 { // queues that are declared together must not each take a part of the last streams
+		select {
+		case s.declaring <- struct{}{}:
+			defer func() { <-s.declaring }()
+		case <-ctx.Done():
+			return jsapi.NewError(jsapi.CodeClusterNotAvail)
+		}
+	}
+	return declare.Account{
+		Request: func(subject string, body []byte) ([]byte, error) { return s.cfg.Request(ctx, account, subject, body) },
+		Check:   func(queue *jsapi.StreamConfig) *jsapi.Error { return s.checkDeclared(account, queue) },
+		CheckRoom: func(streams ...string) *jsapi.Error {
+			return s.checkMaxStreams(account, maxStreams, streams)
+		},
+	}.CreateStreams(parts)
+}
+
+func (s *Service) checkMaxStreams(account string, limit int, streams []string) *jsapi.Error {
+	have, _ := s.cfg.Dir.Load(account)
+	missing := 0
+	for _, name := range streams {
+		if _, exists := s.cfg.Dir.Cached(directory.Key{Account: account, Name: name}); !exists {
+			missing++
+		}
+	}
+	if limit <= 0 || have+missing <= limit {
+		return nil
+	}
+	return jsapi.WithText(jsapi.CodeMaximumStreamsLimit, fmt.Sprintf(
+		"maximum number of streams reached: it needs %d more, and the account has %d of %d; raise max_streams",
+		missing, have, limit))
+}
+
+// checkCase returns an error with a code if the subjects of a missing queue belong to one whose name differs only in case.
+func (s *Service) checkCase(account, queue string, code jsapi.ErrCode) *jsapi.Error {
+	other := s.cfg.Dir.Overlap(account, queue, []string{strings.ToLower(queue) + ".>"})
+	if other == "" || !strings.EqualFold(other, queue) {
+		return nil
+	}
+	if _, exists := s.cfg.Dir.Cached(directory.Key{Account: account, Name: queue}); exists {
+		return nil
+	}
+	return jsapi.WithText(code, fmt.Sprintf("queue %q differs only in case from the queue %q: use that name", queue, other))
+}
+
+// rejectMissing is RejectMissingStream, with a hint for a JOB request that misspells its queue.
+func (s *Service) rejectMissing(account string, ac *api.Call) {
+	if strings.HasPrefix(ac.Req.Verb.String(), "JOB.") {
+		if bad := s.checkCase(account, ac.Req.Stream, jsapi.CodeStreamNotFound); bad != nil {
+			ac.Error(bad)
+			return
+		}
+	}
+	RejectMissingStream(ac)
 }
 
 func (s *Service) checkDeclared(account string, queue *jsapi.StreamConfig) *jsapi.Error {

@@ -45,10 +45,14 @@ type Service struct {
 	// calls and bytes are the number and the size of the calls in progress.
 	calls atomic.Int32
 	bytes atomic.Int64
+	// declaring is held while a queue is created in an account with max_streams.
+	declaring chan struct{}
 }
 
 // New returns a service. The caller must make Admit the admission of the directory.
-func New(cfg Config) *Service { return &Service{cfg: cfg, facts: newFacts()} }
+func New(cfg Config) *Service {
+	return &Service{cfg: cfg, facts: newFacts(), declaring: make(chan struct{}, 1)}
+}
 
 // Bounds of the calls that the leader of group 0 works on at a time. A single call may be larger.
 const (
@@ -113,7 +117,7 @@ func (s *Service) handle(c *request.Call) {
 			ac.Error(e)
 		}
 	default:
-		RejectMissingStream(ac)
+		s.rejectMissing(c.Account.Name, ac)
 	}
 }
 

@@ -3,7 +3,9 @@ package integration
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -38,4 +40,30 @@ func TestDeclaredQueuesWorkAtOnceOnEveryNode(t *testing.T) {
 		})
 	}
 	all.Wait()
+}
+
+func TestDeclaresBeyondMaxStreamsLeaveNoStream(t *testing.T) {
+	t.Parallel()
+	cluster := startWithFile(t, 1, `accounts { A { jetstream { max_streams: 5 }, users: [{user: u, password: p}] } }, no_auth_user: u`)
+	c := copyClient{testcluster.Connect(t, cluster.Nodes[0].URL()), t, "$JS.API"}
+	var all sync.WaitGroup
+	var rejected atomic.Int32
+	for i := range 4 {
+		all.Go(func() {
+			testcluster.Retry(t, func(context.Context) error {
+				err := c.request(fmt.Sprint("$JS.API.JOB.DECLARE.q", i), nil, new(jsapi.DeclareResponse))
+				if jsapi.IsCode(err, jsapi.CodeMaximumStreamsLimit) && strings.Contains(err.Error(), "raise max_streams") {
+					rejected.Add(1)
+					return nil
+				}
+				return err
+			})
+		})
+	}
+	all.Wait()
+	var names struct{ Streams []string }
+	noError(t, c.request("$JS.API.STREAM.NAMES", nil, &names))
+	if len(names.Streams) != 3 || rejected.Load() != 3 {
+		t.Errorf("%d queues were rejected, and the streams are %v", rejected.Load(), names.Streams)
+	}
 }
