@@ -161,3 +161,24 @@ func TestCoalescedRepliesReachOnlyTheirConsumer(t *testing.T) {
 		n.WantCounts(jsapi.JobCounts{Running: 1})
 	})
 }
+
+func TestRepeatedAcksDoNotFallBehindLaterRequests(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		n.Enqueue("s.a", "m", "", "")
+		running := n.WantJobs(1, 2)
+		n.confirm(running[1], "+TERM", "")
+		ack := func() string { return n.SendReplies("W", running[0].Reply, "", "+ACK") }
+		n.wantAnswers(ack(), "")
+		n.wantAnswers(ack(), "") // indexes the dead letters
+		resume := n.Stall()
+		repeat, later := ack(), n.Enqueue("s.a", "m", "", "")
+		resume()
+		n.wantAnswers(repeat, "")
+		n.Hub.Leaf.Mu.Lock()
+		defer n.Hub.Leaf.Mu.Unlock()
+		if all := n.Hub.Leaf.Messages; all[len(all)-1].To != later {
+			t.Error("an enqueue has overtaken the repeated ack")
+		}
+	})
+}

@@ -19,11 +19,25 @@ const recallWindow = 16 << 10
 // Finished if the letter was removed, LeaseLost if it must stay, and Unknown if there is none. removed gets the
 // letter while its removal is planned.
 func (q *Queue) Recall(ack *jsapi.AckReply, removed func(*record.Message), done func(jobs.Outcome)) {
-	if q.TargetName() == "" {
+	if q.TargetName() == "" || q.hasNoLetter(ack.StreamSeq) {
 		done(jobs.Unknown)
 		return
 	}
-	q.submit(&recallOp{q: q, ack: *ack, removed: removed, done: done})
+	op := &recallOp{q: q, ack: *ack, removed: removed, done: done}
+	op.Lane = ^q.st.Row.ID // with the other replies, not behind the group's background work
+	q.submit(op)
+}
+
+// hasNoLetter reports whether the index is complete and lacks a job. That is so for the acks that workers repeat under
+// overload. An operation for each would make a repeat slower than the message that timed out, and so sustain the overload.
+func (q *Queue) hasNoLetter(seq uint64) bool {
+	to, _ := q.target()
+	if to == nil || q.st.Detached {
+		return false
+	}
+	letters, x := to.Plan(), &q.letters
+	_, found := x.byJob[seq]
+	return letters != nil && !found && x.stream == uint64(letters.ID) && x.next > letters.State().LastSeq
 }
 
 // letterIndex finds the newest applied letters by the sequences of their jobs. It is filled only when an ack needs it.
