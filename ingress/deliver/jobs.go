@@ -24,6 +24,9 @@ type dispatcher struct {
 	outbox     []jobLetter
 	unreleased int // size of the deliveries in outbox
 
+	workers workerSource // source, if it is one
+	chosen  uint64       // the request that the source has chosen during Peek, or 0
+
 	// Scratch space of sendJobs.
 	actions []Action
 	pull    jsapi.NextRequest
@@ -44,7 +47,13 @@ type jobsOutlet interface {
 
 // ServeJobs makes this a consumer of a job queue, which needs an Outlet. It then keeps only requests, the pause and the
 // inactive threshold. The owner calls Dispatch instead of Wake, and tells it nothing of acks or messages.
-func (c *Consumer) ServeJobs(source JobSource) { c.jobs = &dispatcher{source: source} }
+func (c *Consumer) ServeJobs(source JobSource) {
+	c.jobs = &dispatcher{source: source}
+	if workers, ok := source.(workerSource); ok {
+		c.jobs.workers = workers
+		workers.UsePulls(jobPulls{c})
+	}
+}
 
 // JobsChanged makes the consumer Ready if a request waits.
 func (c *Consumer) JobsChanged() { c.rouse() }
@@ -83,6 +92,7 @@ func (c *Consumer) Dispatch(out []Action, tag uint64, now int64) []Action {
 
 func (c *Consumer) dispatchOne(out []Action, tag uint64, now int64) ([]Action, outcome) {
 	d := c.jobs
+	d.chosen = 0
 	a, searching := d.source.Peek(now)
 	switch {
 	case searching:
@@ -94,6 +104,10 @@ func (c *Consumer) dispatchOne(out []Action, tag uint64, now int64) ([]Action, o
 	out, res := c.take(out, &l, now)
 	if res != delivered {
 		return out, res
+	}
+	if d.chosen != 0 && d.chosen != c.reqs.at(0).id { // that request has ended, because the job exceeds its max_bytes
+		c.rouse()
+		return out, unfinished
 	}
 	d.source.Take(&a, now)
 	l.pending = a.Pending

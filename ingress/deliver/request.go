@@ -22,6 +22,7 @@ type request struct {
 	noWait    bool
 	coalesce  bool
 	worker    string
+	workerID  uint64 // see workerID; 0 without a name
 }
 
 // waiting is the queue of pull requests: a ring, oldest turn first.
@@ -156,6 +157,7 @@ func (c *Consumer) PullFrom(
 		r.beat = jsapi.After(now, r.heartbeat)
 		w.due = min(w.due, r.beat)
 	}
+	c.jobs.identify(&r)
 	w.push(&r)
 	c.ready = true
 	return out

@@ -41,6 +41,8 @@ type ScheduleResponse struct {
 	Paused  bool   `json:"paused,omitempty"`
 	// Next are the next firings, up to three.
 	Next []time.Time `json:"next,omitempty"`
-	// Seq is the job that ScheduleRun has stored or, if Changed is false, the stored job that prevented that.
+	// Seq is the job that ScheduleRun has stored or retried or, if Changed is false, the stored job that prevented that.
 	Seq uint64 `json:"seq,omitempty"`
+	// Warnings describe how the ambiguous parts of a SchedulePut's pattern are read.
+	Warnings []string `json:"warnings,omitempty"`
 }

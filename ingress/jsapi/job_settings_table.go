@@ -29,8 +29,9 @@ const (
 	MetaRetryMax         = "holdfast.retry_max"
 	MetaTenantMaxRunning = "holdfast.tenant_max_running"
 	MetaRate             = "holdfast.rate"
-	MetaTenantRate       = "holdfast.tenant_rate" // MetaRate for each tenant
-	MetaService          = "holdfast.service"     // see ConsumerConfig.IsService
+	MetaTenantRate       = "holdfast.tenant_rate"   // MetaRate for each tenant
+	MetaService          = "holdfast.service"       // see ConsumerConfig.IsService
+	MetaASCIIHeaders     = "holdfast.ascii_headers" // "true" encodes the header values of deliveries that are not ASCII
 )
 
 // jobSettings are the rules of each key. Error texts list the keys in this order.
@@ -52,6 +53,7 @@ var jobSettings = []jobSetting{
 	{MetaRate, onConsumer, 0, "", rate(goSyntax), "count/period, such as 100/1s, with a count from 1 to 1000000 and a period from 1s to 24h"},
 	{MetaTenantRate, onConsumer, WorkflowLevel, "", rate(compact), "count/period, such as 100/1s, with a count from 1 to 1000000 and a period from 1s to 24h"},
 	{MetaService, onConsumer | fixed, 11, "", oneOf("true"), `"true"`},
+	{MetaASCIIHeaders, onConsumer | anyCase, 12, "", oneOf("true", "false"), `"true" or "false"`},
 }
 
 type jobSetting struct {

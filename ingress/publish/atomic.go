@@ -188,11 +188,12 @@ func (v *preview) checkIdentity(o *Op) *jsapi.Error {
 		}
 		return err
 	}
-	if id := o.h.MsgID; len(id) > 0 {
-		if _, repeated := v.ids[string(id)]; repeated || o.duplicate(v.s) {
+	if len(o.h.MsgID) > 0 {
+		id := o.dedupKey()
+		if _, repeated := v.ids[id]; repeated || o.duplicate(v.s) {
 			return jsapi.NewError(jsapi.CodeAtomicPublishContainsDuplicateMessage)
 		}
-		v.ids[string(id)] = struct{}{}
+		v.ids[id] = struct{}{}
 	}
 	if o.h.StreamSource != nil {
 		return jsapi.NewError(jsapi.CodeMessageSourceHdrNotAllowed)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/replication/command"
@@ -215,7 +216,7 @@ func (o *Op) duplicate(s *plan.Stream) bool {
 	if len(o.h.MsgID) == 0 || window <= 0 {
 		return false
 	}
-	seq, at, ok := s.Dedup(DedupKey(o.h.MsgID))
+	seq, at, ok := o.findID(s)
 	if !ok || at <= o.target.IDsExpired || jsapi.After(at, window) <= s.NextTime() {
 		return false
 	}
@@ -225,7 +226,7 @@ func (o *Op) duplicate(s *plan.Stream) bool {
 
 func (o *Op) checkLate(s *plan.Stream) *jsapi.Error {
 	if want := o.h.ExpectedLastMsgID; len(want) > 0 {
-		if got := lastMsgID(s); got != string(want) && got != DedupKey(want) {
+		if got := o.target.lastMsgID(s); got != string(want) && got != DedupKey(want) {
 			return jsapi.ErrWrongLastMsgID(got)
 		}
 	}
@@ -248,8 +249,11 @@ func (o *Op) checkLate(s *plan.Stream) *jsapi.Error {
 
 // lastMsgID is the message id of the last stored message. When the message has left the stream
 // the row of its id tells, as DedupKey gives it; a stream without a duplicate window has none.
-func lastMsgID(s *plan.Stream) string {
+func (t *Target) lastMsgID(s *plan.Stream) string {
 	m := s.Planned(s.State().LastSeq)
+	if m == nil && t.jobs != nil {
+		return jobs.BareMsgID(s.LastID())
+	}
 	if m == nil {
 		return s.LastID()
 	}

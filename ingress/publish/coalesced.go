@@ -195,9 +195,13 @@ func (c *Coalesced) storeJobs(p *plan.Planner, s *plan.Stream) {
 	m := c.message
 	c.outcomes = make([]coalesce.Outcome, c.count)
 	var held heldKeys
+	var common *jsapi.Error
+	if _, ok := jsapi.HeaderGet(m.header, hdrNoTenant); ok {
+		common = m.target.checkTenantOptional()
+	}
 	due := m.due // of an earlier Plan, whose row must be written again
 	for i, o := range c.eachJob() {
-		o.shed = m.shed
+		o.shed, o.err = m.shed, common
 		if !o.checkCoalesced(s, &held) {
 			o.due = due
 			o.commit(p, s)
@@ -218,7 +222,7 @@ func (c *Coalesced) storeJobs(p *plan.Planner, s *plan.Stream) {
 func (o *Op) checkCoalesced(s *plan.Stream, held *heldKeys) (stop bool) {
 	if o.shed {
 		o.err = jsapi.NewError(jsapi.CodeStreamTooManyRequests)
-	} else if len(o.header) > 0 {
+	} else if o.err == nil && len(o.header) > 0 {
 		o.err = onlyAlone(o.h)
 	}
 	if o.err == nil {

@@ -84,6 +84,7 @@ func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(
 		a.target.removeSchedule(s, m.Seq) // first, so that a full queue has room for the job
 	}
 	outcome, err := a.appendFiring(s, o)
+	a.retryDuplicate(outcome, o.ack.Seq)
 	switch {
 	case next != 0:
 		s.MoveTimer(nextTimer(m, next))
@@ -175,4 +176,11 @@ func (a *Appender) appendFiring(s *plan.Stream, o *Op) (Firing, *jsapi.Error) {
 		return FiringDuplicate, nil
 	}
 	return FiringStored, nil
+}
+
+// retryDuplicate follows appendFiring. If the firing was skipped for a job that waits for its retry, that job runs in its
+// place: its backoff would otherwise suppress the schedule for hours. It reports whether that was so.
+func (a *Appender) retryDuplicate(outcome Firing, seq uint64) bool {
+	queue := a.target.jobs
+	return outcome == FiringDuplicate && queue != nil && queue.earlier != nil && queue.earlier.RetryNow(seq)
 }

@@ -41,7 +41,7 @@ func (t *Target) StoreImported(s *plan.Stream, m *record.Message, now int64) *js
 	}
 	key := ""
 	if id, _ := jsapi.HeaderGet(m.Header, jsapi.HdrMsgID); len(id) > 0 && m.Time > now-int64(t.Config.Duplicates) {
-		key = DedupKey(id)
+		key = DedupKey(t.idScope(m.Subject, m.Header).MsgID(id))
 	}
 	s.Import(m, key)
 	if metered {

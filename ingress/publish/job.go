@@ -20,6 +20,7 @@ type jobTarget struct {
 	preview  func() func(subject string, header []byte) *jsapi.Error // see UseBatchPreview
 	replacer Replacer
 	members  members
+	earlier  earlierJobs // may be nil
 
 	rejections rejections
 }

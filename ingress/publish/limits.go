@@ -100,7 +100,7 @@ func (o *Op) store(p *plan.Planner, s *plan.Stream) *record.Message {
 	}
 	id := ""
 	if len(o.h.MsgID) > 0 && o.target.Config.Duplicates > 0 {
-		id = DedupKey(o.h.MsgID)
+		id = o.dedupKey()
 	}
 	before := s.State()
 	header, payload, unwanted := o.header, o.payload, o.unwanted(s)

@@ -22,13 +22,14 @@ func (a *Appender) Schedule(s *plan.Stream, req *jsapi.ScheduleRequest) (reply j
 		err = jsapi.NewError(jsapi.CodeStreamSealed)
 	case cmp.Or(req.Action, jsapi.SchedulePut) == jsapi.SchedulePut:
 		err = a.putSchedule(s, a.newSchedule(subject, schedule.Header(req), req.Data), old)
+		reply.Warnings = schedule.Warnings(req.Pattern)
 	case req.Action == jsapi.ScheduleDelete:
 		reply.Changed = old != nil && s.Remove(old.Seq)
 	case old == nil:
 		err = jsapi.WithText(jsapi.CodeNoMessageFound, fmt.Sprintf(
 			`queue %s has no schedule %.64q; "holdfast schedule ls" lists its schedules`, a.target.Config.Name, req.Name))
 	case req.Action == jsapi.ScheduleRun:
-		reply.Seq, err = a.runSchedule(s, old)
+		reply.Seq, reply.Changed, err = a.runSchedule(s, old)
 	case schedule.IsPaused(subject, old.Header) == (req.Action == jsapi.SchedulePause):
 	case req.Action == jsapi.SchedulePause:
 		header := jsapi.HeaderSet(old.Header, schedule.HdrPaused, "true")
@@ -112,15 +113,15 @@ func (a *Appender) replaceSchedule(s *plan.Stream, o *Op, old *record.Message) {
 }
 
 // runSchedule stores the job of a schedule now. It returns that job, or the stored one that has its unique name.
-func (a *Appender) runSchedule(s *plan.Stream, m *record.Message) (uint64, *jsapi.Error) {
+func (a *Appender) runSchedule(s *plan.Stream, m *record.Message) (seq uint64, retried bool, err *jsapi.Error) {
 	if a.target.Full != nil && a.target.Full() {
-		return 0, jsapi.ErrLowDiskSpace()
+		return 0, false, jsapi.ErrLowDiskSpace()
 	}
 	known := jobs.Schedules{Rows: s.JobRows(0)}.Get(m.Seq).Next
 	o := a.compose(s, m, NextFiring(m, known, a.p.Now()), nil)
 	outcome, err := a.appendFiring(s, o)
 	a.noteFiring(s, m.Seq, outcome, known)
-	return o.ack.Seq, err
+	return o.ack.Seq, a.retryDuplicate(outcome, o.ack.Seq), err
 }
 
 // checkNotNamed keeps a publisher from replacing or cancelling a named schedule.

@@ -14,8 +14,19 @@ type Replacer interface {
 	Replace(seq uint64)
 }
 
+// earlierJobs gives access to the job that a publish or a firing duplicates. The server's Replacer implements it.
+type earlierJobs interface {
+	// TenantOf returns the tenant of a job that is stored or has a record.
+	TenantOf(seq uint64) (tenant jobs.Name, known bool)
+	// RetryNow ends the backoff of a stored job, and reports whether it had one.
+	RetryNow(seq uint64) bool
+}
+
 // UseReplacer follows UseJobs on a job queue.
-func (t *Target) UseReplacer(r Replacer) { t.jobs.replacer = r }
+func (t *Target) UseReplacer(r Replacer) {
+	t.jobs.replacer = r
+	t.jobs.earlier, _ = r.(earlierJobs)
+}
 
 // checkReplace lets a valid job with Holdfast-Replace take its unique name from the holder, which is in o.ack.Seq.
 func (o *Op) checkReplace() {

@@ -31,7 +31,7 @@ func (o *Op) checkJobBlock() *jsapi.Error {
 		return err
 	}
 	o.header = o.target.jobs.rules.WithoutCopiedNames(o.subject, o.header)
-	return nil
+	return o.checkNoTenant()
 }
 
 // checkSpelling rejects a client's publish to a job queue if JetStream's exact matching would ignore one of its Nats-

@@ -18,6 +18,9 @@ import (
 // publishes, which a flood can use up.
 const maxAckBytes = 64 << 20
 
+// hdrBlocked marks the snooze of a job whose thread another job has blocked. Its timeout is then not its own failure.
+const hdrBlocked = "X-Holdfast-Blocked"
+
 // Ack implements consumer.Jobs.
 func (j *jobConsumer) Ack(tok *jsapi.AckReply, header, body []byte, reply string) {
 	g := j.q.g
@@ -56,7 +59,7 @@ func (o *ackOp) parse(header, body []byte) (rejection string) {
 		o.ack.Kind = jsapi.AckProgress
 		o.ack.Delay, valid = jobs.ParseExtension(arg)
 	} else if arg, ok := bytes.CutPrefix(body, []byte(jsapi.ReplySnooze)); ok && o.j.q.controllable() {
-		o.snooze = true
+		o.snooze, o.blocked = true, string(jobs.HeaderValue(header, hdrBlocked)) == "true"
 		o.ack.Delay, valid = jobs.ParseDelay(string(bytes.TrimSpace(arg)))
 	}
 	if rejection = o.parseWait(body); rejection != "" {
@@ -133,6 +136,7 @@ type ackOp struct {
 	published        int64
 	ack              jsapi.Ack // the Delay of AckProgress is the argument of jobs.Scheduler.Extend
 	snooze           bool      // ack has no Kind, and its Delay is that of the snooze
+	blocked          bool      // see hdrBlocked
 	wait             []string  // the batches of a reply that suspends the job; ack then has no Kind
 	worker           []byte
 	notes            history.Reply
@@ -194,7 +198,7 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 
 func (o *ackOp) apply(now int64) jobs.Result {
 	sched := o.j.sched
-	o.timedOut = sched.TimedOut(o.seq, o.consumerSeq, now)
+	o.timedOut = !o.blocked && sched.TimedOut(o.seq, o.consumerSeq, now)
 	if o.wait != nil && !o.timedOut {
 		return o.suspend(now)
 	}

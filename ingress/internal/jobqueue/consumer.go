@@ -17,6 +17,7 @@ import (
 type jobConsumer struct {
 	c     consumer.Handle
 	m     *deliver.Consumer // keeps the waiting pulls
+	pulls jobs.Pulls
 	q     *Queue
 	rows  *plan.JobRows
 	sched *jobs.Scheduler
@@ -35,6 +36,7 @@ type jobConsumer struct {
 	requeued []uint64        // see noteRequeued
 	late     lateAcks
 
+	asciiHeaders  bool // the setting, as of the last dispatch
 	warnedOfReply bool // see ackOp.reject
 }
 
@@ -48,6 +50,7 @@ func (j *jobConsumer) env() jobs.Env {
 	return jobs.Env{
 		Rows: j.rows, Pool: j.q.g.indexPool(), Unique: j.q.unique, Owner: j, Rand: rand.Int64N, Expired: j.noteExpiry,
 		Stopped: func(seq uint64) { j.q.workflows.stopped(seq) }, Requeued: j.noteRequeued, Job: j.q.readJob,
+		Pulls: j.pulls,
 	}
 }
 
@@ -218,7 +221,7 @@ func (o *tickOp) Plan(p *plan.Planner) uint64 {
 			j.markDead(d.Seq)
 		}
 		j.changed()
-		j.UpdateTimer()
+		j.c.Run(nil) // for the timers, also of the pulls that Tick has ended
 	}
 	return j.q.st.DependsOn()
 }
@@ -237,9 +240,9 @@ func (o *tickOp) Done(*plan.Planner) {
 func (o *tickOp) Fail(bool) {}
 
 // noteExpiry implements jobs.Env.Expired.
-func (j *jobConsumer) noteExpiry(seq uint64, reason jobs.Reason) {
+func (j *jobConsumer) noteExpiry(seq uint64, reason jobs.Reason, text string) {
 	j.q.stats.countJob(seq, stats.Failed, 0)
 	if j.q.history.On() {
-		j.q.history.AddError(seq, reason.String(), "")
+		j.q.history.AddError(seq, reason.String(), text)
 	}
 }

@@ -2,6 +2,7 @@ package jobqueue
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -34,6 +36,7 @@ func (o *dispatchOp) Plan(p *plan.Planner) uint64 {
 	j := o.j
 	j.dispatching, j.readyAt = false, jobs.Never
 	if j.live() {
+		j.asciiHeaders = j.c.Config().Metadata[jsapi.MetaASCIIHeaders] == "true"
 		actions := j.m.Dispatch(j.c.Scratch(), p.Tick(), p.Now())
 		o.last = j.sched.Info().DeliveredConsumer
 		j.written()
@@ -54,13 +57,21 @@ func (o *dispatchOp) Done(p *plan.Planner) {
 // Fail implements plan.Op.
 func (o *dispatchOp) Fail(bool) {}
 
+// UsePulls is called by deliver.Consumer.ServeJobs.
+func (j *jobConsumer) UsePulls(pulls jobs.Pulls) { j.pulls = pulls }
+
+// Pulled is called by the deliver.Consumer for each pull that names its worker.
+func (j *jobConsumer) Pulled(worker uint64, now int64) { j.sched.Pulled(worker, now) }
+
 // Peek implements deliver.JobSource.
 func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 	d, m, status := j.next(now)
 	switch status {
 	case jobs.Found:
 		if m != nil {
-			m = j.q.forWorker(m)
+			if m = j.q.forWorker(m); j.asciiHeaders {
+				m = jobs.WithASCIIHeaders(m)
+			}
 		}
 		a = deliver.Action{Message: m, Seq: d.Seq, ConsumerSeq: d.ConsumerSeq, Delivered: d.Deliveries, Pending: d.Pending}
 		return a, false
@@ -69,6 +80,9 @@ func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 		return a, true
 	case jobs.Indexing: // its last step wakes the consumer
 		return a, true
+	case jobs.Withheld:
+		j.readyAt = now + int64(jobs.WithheldPause)
+		return a, false
 	default:
 	}
 	if j.readyAt = j.sched.ReadyAt(); j.readyAt <= now {
@@ -119,7 +133,11 @@ func (j *jobConsumer) message(seq uint64) *record.Message {
 
 // Take implements deliver.JobSource.
 func (j *jobConsumer) Take(a *deliver.Action, now int64) {
-	job, _ := j.q.rules.Read(a.Message)
+	m := a.Message
+	if j.asciiHeaders { // the index knows the names as they are stored
+		m = cmp.Or(j.q.s.Planned(a.Seq), m)
+	}
+	job, _ := j.q.rules.Read(m)
 	a.Pending = j.sched.Take(&job, now).Pending
 	j.q.stats.count(a.Message.Subject, stats.Started, j.sched.Waited())
 }

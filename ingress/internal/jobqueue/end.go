@@ -69,7 +69,7 @@ func (q *Queue) reportEnd(m *record.Message, job *jobs.Job, j *jobConsumer, why 
 		}
 		info.Consumer, info.Attempts = j.c.Config().Name, attempt.Number
 		if info.MaxAttempts = cmp.Or(job.Limits.Attempts, attempt.Limit); attempt.Start != 0 {
-			info.Started, info.Worker = jobs.Timestamp(attempt.Start), j.workerName(attempt.Worker)
+			info.Started, info.Worker = jobs.Timestamp(attempt.Start), j.WorkerName(attempt.Worker)
 		}
 	}
 	if q.history.On() {

@@ -63,6 +63,9 @@ func (j *jobConsumer) Level6() bool { return j.q.g.hasLevel(6) }
 // Level11 implements jobs.Owner.
 func (j *jobConsumer) Level11() bool { return j.q.g.hasLevel(leader.JobSafetyLevel) }
 
+// Level12 implements jobs.Owner.
+func (j *jobConsumer) Level12() bool { return j.q.g.hasLevel(leader.LostWorkerLevel) }
+
 // reviewPeers has the other consumers look for the jobs that waited for this one.
 func (j *jobConsumer) reviewPeers() {
 	for peer := range j.peers() {

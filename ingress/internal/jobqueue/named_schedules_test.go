@@ -170,3 +170,47 @@ func TestInvalidScheduleRequestsChangeNothing(t *testing.T) {
 		n.WantMessages(0, "after invalid requests")
 	})
 }
+
+func TestAFiringEndsTheBackoffOfTheLastJob(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.CreateJobQueue(nil, nil)
+		n.CreateConsumer("W", m{"metadata": m{jsapi.MetaRetryBase: "1h"}})
+		n.changeSchedule(everyMinute(m{"pattern": "@every 2s"}))
+		pass(time.Second)
+		for i := range 35 {
+			if n.WantJobs(); i == 10 {
+				n.FailOver()
+			}
+			n.Replan(func() { pass(2 * time.Second) })
+			n.finishJobs("-NAK the database is down", 2)
+		}
+		if got := n.changeSchedule(scheduleAction(jsapi.ScheduleRun)); !got.Changed || got.Seq != 2 {
+			t.Errorf("reply %+v", got)
+		}
+		for _, reply := range []string{"-NAK 10s", "+SNOOZE 10s"} {
+			n.finishJobs(reply, 2)
+			pass(8 * time.Second)
+			n.WantJobs()
+			pass(2 * time.Second)
+		}
+		n.finishJobs("", 2)
+		pass(2 * time.Second)
+		n.WantJobs(3)
+	})
+}
+
+func TestEveryPutOfAnAmbiguousPatternWarns(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.CreateJobQueue(nil, nil)
+		for _, pattern := range []string{"@every 3M", "0 12 * * ? *", "*/90 * * * *", "*/90 * * * *"} {
+			if got := n.changeSchedule(everyMinute(m{"pattern": pattern})).Warnings; len(got) != 1 || !strings.Contains(got[0], "ambiguous") {
+				t.Errorf("%s has the warnings %q", pattern, got)
+			}
+		}
+		if got := n.changeSchedule(everyMinute(nil)).Warnings; got != nil {
+			t.Errorf("warnings %q", got)
+		}
+	})
+}

@@ -43,7 +43,7 @@ func (x jobIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
 	x.q.workflows.describe(info, job)
 	switch info.State {
 	case jsapi.JobRunning:
-		info.Worker = j.workerName(j.sched.Worker(job.Seq))
+		info.Worker = j.WorkerName(j.sched.Worker(job.Seq))
 	case jsapi.JobBlocked:
 		info.HeldBy, info.Holder = jsapi.HeldByKey, j.keyHolder(job)
 	case jsapi.JobWaiting:
@@ -142,9 +142,9 @@ func (x jobIndex) CancelBatch(name jobs.Name) {
 // maxWorkerName is how many bytes of a worker's name are kept.
 const maxWorkerName = 255
 
-// workerName returns the name for a result of jobs.Scheduler.Worker: the name from a reply, or the subscription that
+// WorkerName returns the name for a result of jobs.Scheduler.Worker: the name from a reply, or the subscription that
 // received the job.
-func (j *jobConsumer) workerName(worker any) string {
+func (j *jobConsumer) WorkerName(worker any) string {
 	name, named := worker.(string)
 	if !named && worker != nil {
 		name = j.q.out.ReceiverName(worker)

@@ -71,12 +71,36 @@ func (q *Queue) Seal() {
 	q.unflushed = q.unflushed[:0]
 }
 
-// replacer implements publish.Replacer.
+// replacer implements publish.Replacer, and the access of package publish to the jobs that others duplicate.
 type replacer struct{ q *Queue }
 
 func (r replacer) Running(subject string, seq uint64) bool {
 	j := r.q.runnerOf(subject, seq)
 	return j != nil && j.sched.Running(seq)
+}
+
+func (r replacer) TenantOf(seq uint64) (tenant jobs.Name, known bool) {
+	if m := r.q.s.Planned(seq); m != nil {
+		return r.q.rules.Tenant(m.Subject, m.Header), true
+	}
+	if info := r.q.history.Record(seq); info != nil {
+		return jobs.TenantName(info.Tenant), true
+	}
+	return tenant, false
+}
+
+func (r replacer) RetryNow(seq uint64) bool {
+	m := r.q.s.Planned(seq)
+	if m == nil {
+		return false
+	}
+	job, _ := r.q.rules.Read(m)
+	j := r.q.holderOf(m.Subject, &job)
+	if j == nil || !j.live() || !j.sched.RetryNow(seq, r.q.g.Clock.Now()) {
+		return false
+	}
+	j.changed()
+	return true
 }
 
 // Replace precedes Stored for the new job, which continues the chain of one that has not run yet.

@@ -50,7 +50,7 @@ func (l *workerList) workersOf(j *jobConsumer) (all []jsapi.JobWorker) {
 	find := func(worker any) *jsapi.JobWorker {
 		name, known := names[worker]
 		if !known {
-			name = j.workerName(worker)
+			name = j.WorkerName(worker)
 			names[worker] = name
 		}
 		if byName[name] == nil {

@@ -9,6 +9,9 @@ import (
 // JobSafetyLevel is the feature level of the job queue's rows and commands that release 0.3.0 cannot read.
 const JobSafetyLevel = 11
 
+// LostWorkerLevel is the feature level of the job queue's rows that release 0.4.0 cannot read.
+const LostWorkerLevel = 12
+
 // Features returns the feature level of the cluster. If it is nil, every feature may be used.
 type Features func() int
 

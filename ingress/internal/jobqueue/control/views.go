@@ -7,6 +7,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/publish"
 )
 
 // maxSearchedTenants is how many tenants the search for an ID tries.
@@ -89,15 +90,10 @@ type idSearch struct {
 // idSource is the source of JobViewID. It has no position.
 func (o *listOp) idSource(s *plan.Stream) source {
 	x := &idSearch{o: o, s: s, tried: make(map[jobs.Name]struct{})}
-	if seq, _, ok := s.Dedup(o.req.ID); ok {
-		x.add(seq)
-	}
-	switch {
-	case !o.q.env.History.On():
-		o.page.Partial = false
-	case o.req.Tenant != "":
+	x.tryMsgID(jobs.Name{})
+	if o.req.Tenant != "" {
 		o.page.Partial, x.recorded = false, []string{o.req.Tenant}
-	default:
+	} else {
 		x.walking, x.active = true, []jobs.Name{{}}
 		x.addActive()
 	}
@@ -143,6 +139,13 @@ func (x *idSearch) try(tenant jobs.Name) {
 	if _, tried := x.tried[tenant]; !tried {
 		x.tried[tenant] = struct{}{}
 		x.add(x.o.q.env.History.SeqOfID(tenant.ID(x.o.req.ID)))
+		x.tryMsgID(tenant)
+	}
+}
+
+func (x *idSearch) tryMsgID(tenant jobs.Name) {
+	if seq, _, ok := x.s.Dedup(publish.DedupKey(tenant.MsgID([]byte(x.o.req.ID)))); ok {
+		x.add(seq)
 	}
 }
 

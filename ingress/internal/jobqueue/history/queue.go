@@ -156,7 +156,7 @@ func (q *Queue) append(info *jsapi.JobInfo, id jobs.Name) bool {
 	if err := q.store(to, s, r); err != nil {
 		return q.drop(err.Description)
 	}
-	if info.ID != "" && info.Tenant != "" {
+	if info.Tenant != "" && (info.ID != "" || info.MsgID != "") {
 		q.noteTenant(s, info.Tenant)
 	}
 	return true

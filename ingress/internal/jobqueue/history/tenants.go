@@ -17,8 +17,8 @@ const (
 	unlisted = ""
 )
 
-// tenants lists the tenants of the records that have an ID. The key of an ID's row is a hash that includes the tenant, so
-// a search across tenants has to try each one. A tenant costs one row, and its later records cost no read or write.
+// tenants lists the tenants of the records that have an ID or a message ID. The keys of both include the tenant, so a
+// search across tenants has to try each one. A tenant costs one row, and its later records cost no read or write.
 type tenants struct {
 	s    *plan.Stream
 	rows *plan.JobRows

@@ -16,11 +16,17 @@ func (s *Scheduler) Snooze(seq, consumerSeq uint64, delay time.Duration, now int
 		return s.result(l, Gone)
 	}
 	e := l.entry
-	s.uncountDelivery(&e)
-	e.snoozed, e.backoff = true, false
+	s.refundAttempt(&e)
+	e.suspicion, e.backoff = suspicion{}, false
 	s.resume(e, jsapi.After(s.clock, int64(delay)))
 	s.offerKey(e.key)
 	return s.result(l, Retrying)
+}
+
+// refundAttempt uncounts a delivery that a late ack can still finish.
+func (s *Scheduler) refundAttempt(e *entry) {
+	s.uncountDelivery(e)
+	e.snoozed = true
 }
 
 // ParseDelay reads the delay of a snooze or a move. It returns false unless that is from 0s to 8784h.
@@ -51,6 +57,25 @@ func (s *Scheduler) Move(job *Job, due, now int64) bool {
 	default:
 		return false
 	}
+	return true
+}
+
+// RetryNow ends the backoff of a job, and reports whether it had one. A delay that a worker has asked for stays, and so
+// does the trial of a suspect.
+func (s *Scheduler) RetryNow(seq uint64, now int64) bool {
+	s.advance(now)
+	e, ok := s.jobRow(seq)
+	due := s.clock
+	if e.losses >= trialLosses {
+		due += s.roster.window
+	}
+	if !ok || !e.backoff || e.dead || e.parked || e.at <= due {
+		return false
+	}
+	if s.dequeue(&e); due > s.clock {
+		due = s.roster.offerTrial(seq, s.clock)
+	}
+	s.resume(e, due)
 	return true
 }
 

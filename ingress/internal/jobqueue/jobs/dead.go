@@ -31,7 +31,7 @@ func (r Reason) String() string {
 type DeadJob struct {
 	Seq    uint64
 	Reason Reason
-	// Detail is the text of the term or nak, made safe for a header: valid UTF-8 of at most 8 KiB, without control
+	// Detail is the text of the last error, made safe for a header: valid UTF-8 of at most 8 KiB, without control
 	// characters.
 	Detail     string
 	Deliveries uint64

@@ -10,6 +10,7 @@
 //	Backlog, Index, Indexed    index the jobs that were stored before the consumer was created
 //	Add, Remove, Purge         the stream changed
 //	Peek, Park, Take           deliver a job
+//	Pulled                     a worker is alive
 //	Sent, Return               the delivery has left, or could not
 //	Holds, Unpark              share keys with the other consumers of the queue
 //	Rescan, Has, Transfer      subjects pass from one consumer of the queue to another
@@ -19,7 +20,7 @@
 //	TimedOut                   the worker should stop
 //	Replace, Replaced          a newer job takes the place of one that runs
 //	Grants                     a lease may publish children
-//	Snooze, Move               change when a job runs
+//	Snooze, Move, RetryNow     change when a job runs
 //	Describe, Find, ReadySince inspect the jobs
 //	Schedules                  the schedules of a queue and their firings
 //	Deadline, Tick, ReadyAt    timers
@@ -48,6 +49,8 @@
 //
 // Under a tenant rate, a row holds the earliest time of each tenant's next delivery, and a lane's turn is never served
 // before it. A periodic sweep deletes the rows of idle tenants.
+//
+// A lease records its worker. The jobs of a lost worker become suspects, which are kept apart; see lost.go and roster.
 //
 // Buckets only serve the counts. Each holds the number of delayed entries that fall due in one second.
 //

@@ -2,6 +2,8 @@ package jobs
 
 import (
 	"cmp"
+	"slices"
+	"strings"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -28,6 +30,28 @@ func TenantName(tenant string) Name {
 
 // ID returns the Job.ID of the job with an ID whose Job.Tenant is n.
 func (n Name) ID(id string) Name { return hashName(n, idScope, []byte(id)) }
+
+// MsgID returns a message ID as the duplicate window of the tenant n holds it. No ID of a job has a line break.
+func (n Name) MsgID(id []byte) []byte {
+	if n == (Name{}) {
+		return id
+	}
+	return slices.Concat(id, []byte{'\n'}, n[:])
+}
+
+// BareMsgID reverses Name.MsgID.
+func BareMsgID(scoped string) string {
+	id, _, _ := strings.Cut(scoped, "\n")
+	return id
+}
+
+// Tenant returns the Job.Tenant of a publish.
+func (r Rules) Tenant(subject string, header []byte) Name {
+	if tenant, _ := r.fromSubject(subject); tenant != "" {
+		return TenantName(tenant)
+	}
+	return TenantName(string(HeaderValue(header, jsapi.HdrJobTenant)))
+}
 
 // DescribeHeaders sets the fields of an info that a job's publisher has chosen. A schedule has those of its jobs.
 func (r Rules) DescribeHeaders(info *jsapi.JobInfo, m *record.Message) {

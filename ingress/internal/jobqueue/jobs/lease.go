@@ -20,6 +20,13 @@ type lease struct {
 	graces      uint64 // the outages that have prolonged it since it was last renewed
 	heard       int64  // when it was made, renewed or prolonged; 0 if that was before Load
 
+	holder   *holder
+	company  company // when it was made or last renewed
+	isolated bool    // it began as a trial
+	renewed  bool
+	loaded   bool  // it was made before Load
+	probes   uint8 // see lostByElection
+
 	index        int
 	older, newer *lease
 }
@@ -34,6 +41,9 @@ func (l *lease) setIndex(i int) { l.index = i }
 const (
 	flagCancelled = 8
 	flagReplaced  = 16
+	flagHolder    = 32
+	flagRenewed   = 64
+	flagIsolated  = 128
 )
 
 func (s *Scheduler) putLease(l *lease) {
@@ -41,16 +51,34 @@ func (s *Scheduler) putLease(l *lease) {
 	if l.graces > 0 && s.owner.Level6() {
 		flags |= l.graces << 1
 	}
-	value := appendUints(s.valueBuf[:0], flags, uint64(l.start), uint64(l.end-l.start))
-	s.rows.Put(s.numberKey(kindLease, l.consumerSeq), l.append(value))
+	if l.holder.named() {
+		flags |= flagHolder | bit(l.renewed, flagRenewed) | bit(l.isolated, flagIsolated)
+	}
+	value := l.append(appendUints(s.valueBuf[:0], flags, uint64(l.start), uint64(l.end-l.start)))
+	if l.holder.named() {
+		value = appendUints(value, l.holder.id, l.company.jobs, l.company.suspects)
+		// Most leases are short first attempts. They leave out the name, unless a dead letter may need it.
+		if l.renewed || l.deliveries > 1 || l.company.jobs == 0 || s.maxAttempts(l.limits) == 1 {
+			value = append(value, l.holder.name...)
+		}
+	}
+	s.rows.Put(s.numberKey(kindLease, l.consumerSeq), value)
 	s.dirty = true
 }
 
-func (d *decoder) lease(consumerSeq uint64) *lease {
-	flags := d.upTo(flagReplaced | flagCancelled | maxGraces<<1 | 1)
+func (d *decoder) lease(consumerSeq uint64, r *roster) *lease {
+	flags := d.upTo(2*flagIsolated - 1)
 	l := &lease{consumerSeq: consumerSeq, gone: flags&1 != 0, graces: flags >> 1 & maxGraces, start: d.time()}
 	l.end, l.cancelled, l.replaced = l.start+d.time(), flags&flagCancelled != 0, flags&flagReplaced != 0
 	l.entry = d.entry()
+	l.loaded, l.renewed, l.isolated = true, flags&flagRenewed != 0, flags&flagIsolated != 0
+	if flags&flagHolder == 0 {
+		l.holder = r.holderOf(0, "")
+		return l
+	}
+	worker := d.number()
+	l.company = company{d.number(), d.number()}
+	l.holder, d.rest = r.holderOf(worker, string(d.rest)), nil
 	return l
 }
 
@@ -61,6 +89,7 @@ func (s *Scheduler) track(l *lease) *tenant {
 		s.heldKeys[l.key] = l
 	}
 	s.expiries.add(l)
+	s.roster.add(l)
 	if l.older = s.newest; l.older == nil {
 		s.oldest = l
 	} else {
@@ -79,6 +108,7 @@ func (s *Scheduler) endLease(l *lease) {
 		delete(s.heldKeys, l.key)
 	}
 	s.expiries.remove(l.index)
+	s.roster.remove(l)
 	if l.older == nil {
 		s.oldest = l.newer
 	} else {
@@ -196,6 +226,7 @@ func (s *Scheduler) finish(l *lease) Result {
 		s.uncountRedelivered(&l.entry)
 	}
 	s.ackTime = s.clock
+	l.holder.noteContact(s.clock)
 	s.endLease(l)
 	return s.result(l, outcome)
 }
@@ -210,19 +241,19 @@ func (s *Scheduler) Nak(seq, consumerSeq uint64, delay time.Duration, now int64)
 		return Result{Outcome: LeaseLost}
 	}
 	if l.deadline() <= s.clock {
-		return s.fail(l, ReasonTimeout, delay)
+		return s.fail(l, ReasonTimeout, "", delay)
 	}
-	return s.fail(l, ReasonNak, delay)
+	return s.fail(l, ReasonNak, "", delay)
 }
 
-func (s *Scheduler) fail(l *lease, reason Reason, delay time.Duration) Result {
+func (s *Scheduler) fail(l *lease, reason Reason, detail string, delay time.Duration) Result {
 	if !s.endAttempt(l) {
 		return s.result(l, Gone)
 	}
-	l.backoff = delay == Backoff
+	l.suspicion, l.backoff = suspicion{}, delay == Backoff
 	switch limit := s.maxAttempts(l.limits); {
 	case limit > 0 && l.deliveries >= uint64(limit):
-		s.kill(l.entry, reason, "")
+		s.kill(l.entry, reason, detail)
 		return s.result(l, Died)
 	case l.backoff:
 		delay = s.backoff(&l.entry)
@@ -235,7 +266,7 @@ func (s *Scheduler) fail(l *lease, reason Reason, delay time.Duration) Result {
 // backoff returns a random time from d/2 to d, where d doubles with each delivery up to RetryMax.
 func (s *Scheduler) backoff(e *entry) time.Duration {
 	base, d := s.retryRange(e.limits)
-	if doublings := e.deliveries - 1; base <= d>>doublings {
+	if doublings := max(e.deliveries, 1) - 1; base <= d>>doublings {
 		d = base << doublings
 	}
 	return d - time.Duration(s.random(int64(d/2)+1))
@@ -268,8 +299,11 @@ func (s *Scheduler) Extend(seq, consumerSeq uint64, d time.Duration, now int64) 
 		end = max(l.end, jsapi.After(s.clock, int64(s.cfg.AckWait)))
 	}
 	end = min(end, s.latestEnd(l))
-	if l.heard = s.clock; end != l.end || l.graces > 0 {
-		l.end, l.graces = end, 0
+	if l.holder.noteContact(s.clock); s.clock-l.start > s.roster.window {
+		l.holder.longJobAt = s.clock
+	}
+	if l.heard = s.clock; end != l.end || l.graces > 0 || !l.renewed {
+		l.end, l.graces, l.renewed, l.company = end, 0, true, l.currentCompany()
 		s.expiries.fix(l.index)
 		s.putLease(l)
 	}

@@ -19,14 +19,16 @@ const (
 
 type modelJob struct {
 	Job
-	state      jobState
-	at         int64
-	resumed    bool
-	backoff    bool
-	snoozed    bool
-	deliveries uint64
-	reason     Reason
-	inherited  uint8
+	state         jobState
+	at            int64
+	resumed       bool
+	backoff       bool
+	snoozed       bool
+	deliveries    uint64
+	reason        Reason
+	inherited     uint8
+	losses, share uint32
+	trial         modelTrial
 }
 
 func (j *modelJob) lane() laneID { return laneID{j.Tenant, max(j.Priority, j.inherited)} }
@@ -38,6 +40,7 @@ type modelLease struct {
 	graces                  int
 	deadline                int64
 	cancelled, replaced     bool
+	modelHolder
 }
 
 func (l *modelLease) expiry() Reason {
@@ -67,7 +70,7 @@ type model struct {
 	last                           uint64
 	deliveredConsumer, deliveredTo uint64
 	resumeAt                       int64
-	paced                          int64
+	paced, singleAt                int64
 	paces                          map[Name]modelPace
 }
 
@@ -170,6 +173,7 @@ func (m *model) fail(l modelLease, reason Reason, delay time.Duration, jitter, n
 		m.kill(j, reason, now)
 		return Died
 	}
+	j.losses, j.share = 0, 0
 	if j.backoff = delay == Backoff; j.backoff {
 		delay = m.backoff(j, jitter)
 	}
@@ -191,7 +195,7 @@ func (m *model) backoff(j *modelJob, jitter int64) time.Duration {
 	if j.Limits.Retry.Set {
 		d = j.Limits.Retry.Base
 	}
-	for range j.deliveries - 1 {
+	for range max(j.deliveries, 1) - 1 {
 		d = min(2*d, m.retryMax(j))
 	}
 	return d - d/2*time.Duration(jitter)/4
@@ -201,7 +205,8 @@ func (m *model) configure(cfg Config, jitter, now int64) {
 	m.convertPaces(cfg, now)
 	m.cfg = cfg
 	for i := range m.jobs {
-		if j := &m.jobs[i]; j.state == queued && j.backoff && j.at > now+int64(m.retryMax(j)) {
+		j := &m.jobs[i]
+		if j.state == queued && j.backoff && j.at > now+int64(m.retryMax(j)+time.Duration(min(j.losses, 1))*maxWindow) {
 			j.at = now + int64(m.backoff(j, jitter))
 		}
 	}

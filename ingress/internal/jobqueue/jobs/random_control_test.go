@@ -18,6 +18,7 @@ func (r *trial) snooze(d Delivery, l *modelLease, j *modelJob) (Result, Outcome)
 	}
 	j.state, j.resumed, j.snoozed, j.backoff, j.at = queued, true, true, false, r.now+int64(delay)
 	j.deliveries--
+	j.losses, j.share = 0, 0
 	return got, Retrying
 }
 

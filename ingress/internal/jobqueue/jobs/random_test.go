@@ -24,6 +24,7 @@ type trial struct {
 	m           *model
 	rng         *rand.Rand
 	tenants     int
+	workers     *fakePulls // nil if the Scheduler does not know its workers
 	sent        []Delivery
 	checkpoints []checkpoint
 }
@@ -43,6 +44,10 @@ func TestRandomOperationsMatchTheModel(t *testing.T) {
 			r.heldByPeer = r.m.heldByPeer
 			// Without a buffer, with one that is too small for the rows, and with one that holds them all.
 			r.pool = writeback.NewPool(writeback.Config{Bytes: []int{0, 4 << 10, 1 << 20}[seed%3], MinShare: 1, BusyChanges: 4})
+			if seed%5 >= 3 {
+				r.workers = &fakePulls{}
+				r.pulls = r.workers
+			}
 			r.Scheduler = Create(r.env(), r.settings, 0)
 			r.settings.KeyPriority = seed%2 == 1
 			r.tenants = pick(r.rng, 1, 3, 8)
@@ -50,7 +55,7 @@ func TestRandomOperationsMatchTheModel(t *testing.T) {
 			r.seal()
 			upgradeAt := pick(r.rng, 0, 0, 300, 1000)
 			for i := range 1000 {
-				r.level10 = i < upgradeAt
+				r.level10 = i < upgradeAt && r.workers == nil
 				r.step()
 				r.check()
 			}
@@ -72,7 +77,7 @@ func (r *trial) step() {
 		{20, r.inspect},
 		{200, r.reply},
 		{20, r.movePeer},
-		{20, func() { r.outage = r.now }},
+		{20, r.beginOutage},
 		{10, r.releaseKeys},
 		{100, r.passTime},
 		{50, r.removeJob},
@@ -187,7 +192,16 @@ func (r *trial) publishJob() {
 func (r *trial) deliver() {
 	seqs, want := r.m.candidates(r.now)
 	readyAt := r.ReadyAt()
+	if r.workers != nil {
+		r.workers.waiting = []uint64{r.rng.Uint64N(4)}
+	}
 	peeked, status := r.Peek(r.now)
+	if r.workers != nil {
+		var held bool
+		if seqs, want, held = r.checkPlacement(seqs, want, status); held {
+			return
+		}
+	}
 	if status != want || status == Found && !slices.Contains(seqs, peeked.Seq) {
 		r.t.Fatalf("Peek = %+v with status %d, want one of %v with status %d", peeked, status, seqs, want)
 	}
@@ -197,7 +211,7 @@ func (r *trial) deliver() {
 		}
 		return
 	}
-	if readyAt > r.now {
+	if readyAt > r.now && r.m.job(peeked.Seq).at <= r.now {
 		r.t.Fatalf("ReadyAt was %v ahead although a job was ready", time.Duration(readyAt-r.now))
 	}
 	if r.rng.IntN(10) == 0 {
@@ -215,6 +229,9 @@ func (r *trial) deliver() {
 	d := r.Take(r.jobs[peeked.Seq], r.now)
 	r.Sent(d.ConsumerSeq, 0) // the model has no late deliveries
 	r.m.take(j, r.now)
+	if r.workers != nil {
+		r.m.assign(j, r.workers.waiting[0], r.now)
+	}
 	in := r.Info()
 	peeked.Pending = d.Pending
 	if want := (Delivery{j.Seq, r.m.deliveredConsumer, j.deliveries, in.Ready + in.Blocked}); d != want || peeked != want {
@@ -305,6 +322,7 @@ func (r *trial) extend(d Delivery, l *modelLease) {
 		l.end = r.now + int64(by)
 	}
 	l.end = min(l.end, r.m.latestEnd(l))
+	l.renewed, l.company = true, r.m.companyOf(l)
 }
 
 func (r *trial) giveBack(d Delivery, l *modelLease, j *modelJob) {
@@ -312,8 +330,10 @@ func (r *trial) giveBack(d Delivery, l *modelLease, j *modelJob) {
 		return
 	}
 	r.m.refund(l)
-	if r.m.endAttempt(*l, r.now) != nil {
-		j.state = queued
+	if isolated := l.isolated; r.m.endAttempt(*l, r.now) != nil {
+		if j.state = queued; isolated {
+			r.m.offerTrial(j, r.now)
+		}
 		j.deliveries--
 		lane := r.m.lanes[j.lane()]
 		lane.resumedNext = j.resumed
@@ -328,9 +348,10 @@ func (r *trial) passTime() {
 func (r *trial) expire(after time.Duration) {
 	var want []DeadJob
 	got := r.wait(after)
-	for _, l := range slices.Clone(r.m.leases) {
+	byEnd := func(a, b modelLease) int { return cmp.Compare(a.end, b.end) }
+	for _, l := range slices.SortedStableFunc(slices.Values(r.m.leases), byEnd) {
 		if l.end <= r.now && !r.m.prolong(r.m.lease(l.Seq, l.consumerSeq), r.outage, r.now) &&
-			r.m.fail(l, l.expiry(), Backoff, r.jitter, r.now) == Died {
+			r.lose(l) == Died {
 			want = append(want, DeadJob{Seq: l.Seq, Reason: l.expiry(), Deliveries: l.deliveries})
 		}
 	}
@@ -409,6 +430,7 @@ func (r *trial) rebuild() {
 	for i := range r.m.leases {
 		r.m.leases[i].heard = 0
 	}
+	r.m.forgetTrials()
 	clear(r.jobs)
 	for _, j := range r.m.jobs {
 		r.jobs[j.Seq] = &j.Job
@@ -473,5 +495,7 @@ func (r *trial) drain() {
 		r.check()
 	}
 	r.wait(time.Minute) // for the sweep
+	r.wait(2 * time.Hour)
+	r.Peek(r.now) // drops the trials of removed jobs
 	r.wantDrained()
 }

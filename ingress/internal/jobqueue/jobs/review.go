@@ -33,7 +33,11 @@ func (s *Scheduler) Review(now int64) {
 			return
 		}
 		s.review = e.seq + 1
-		switch _, longest := s.retryRange(e.limits); {
+		_, longest := s.retryRange(e.limits)
+		if e.suspect() { // its trial precedes its place in the lane
+			longest += maxWindow
+		}
+		switch {
 		case e.parked:
 			s.unpark(e)
 		case e.backoff && !e.dead && e.at > jsapi.After(s.clock, int64(longest)):

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/writeback"
@@ -130,6 +131,8 @@ func (d *decoder) name() (name Name) {
 
 // entry describes a job and its position. It is the value of a job row and of a chain row, and part of a lease row.
 type entry struct {
+	suspicion
+
 	seq         uint64
 	lane        laneID
 	key, unique Name
@@ -141,7 +144,7 @@ type entry struct {
 	dead        bool  // at is its position in the dead list
 	backoff     bool  // its last wait was chosen by the server, and not by a nak
 	parked      bool  // it owns its key here, but another consumer holds it
-	snoozed     bool  // a delivery has ended in a snooze
+	snoozed     bool  // a delivery has ended without using an attempt
 	counted     bool  // it is in a chain, and in the urgency of its key
 	raised      uint8 // how far the priority of its lane is above its own
 }
@@ -161,6 +164,7 @@ const (
 	flagRetry
 	flagCounted
 	flagRaised
+	flagSuspect
 )
 
 func newEntry(job *Job) entry {
@@ -177,7 +181,7 @@ func (e *entry) append(b []byte) []byte {
 	flags := bit(e.resumed, flagResumed) | bit(e.delayed, flagDelayed) | bit(e.dead, flagDead) |
 		bit(e.backoff, flagBackoff) | bit(e.parked, flagParked) |
 		bit(e.snoozed, flagSnoozed) | bit(e.limits != Limits{}, flagLimits) | bit(e.limits.Retry.Set, flagRetry) |
-		bit(e.counted, flagCounted) | bit(e.raised > 0, flagRaised) |
+		bit(e.counted, flagCounted) | bit(e.raised > 0, flagRaised) | bit(e.suspect(), flagSuspect) |
 		bit(e.lane.tenant != none, flagTenant) | bit(e.key != none, flagKey) | bit(e.unique != none, flagUnique)
 	b = appendUints(b, flags, uint64(e.lane.priority), e.seq, uint64(e.at), e.deliveries)
 	for _, name := range [...]Name{e.lane.tenant, e.key, e.unique} {
@@ -193,6 +197,9 @@ func (e *entry) append(b []byte) []byte {
 	}
 	if e.raised > 0 {
 		b = appendUints(b, uint64(e.raised))
+	}
+	if e.suspect() {
+		b = appendUints(b, uint64(e.losses), uint64(e.share))
 	}
 	return b
 }
@@ -219,6 +226,9 @@ func (d *decoder) entry() (e entry) {
 	}
 	if e.counted = flags&flagCounted != 0; flags&flagRaised != 0 {
 		e.raised = uint8(d.upTo(uint64(e.lane.priority)))
+	}
+	if flags&flagSuspect != 0 {
+		e.suspicion = suspicion{uint32(d.upTo(math.MaxUint32)), uint32(d.upTo(math.MaxUint32))}
 	}
 	return e
 }

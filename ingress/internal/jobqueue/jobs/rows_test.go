@@ -122,6 +122,8 @@ type queue struct {
 	t           *testing.T
 	rows, names *memRows
 	pool        *writeback.Pool
+	pulls       Pulls
+	rand        func(int64) int64 // replaces jitter
 	settings    Config
 	now         int64
 	last        uint64
@@ -142,6 +144,9 @@ func (o *surroundings) KeyReleased(Name)                {}
 func (o *surroundings) Level6() bool                    { return !o.level5 }
 func (o *surroundings) Level11() bool                   { return !o.level5 && !o.level10 }
 
+func (o *surroundings) Level12() bool         { return o.Level11() }
+func (o *surroundings) WorkerName(any) string { return "" }
+
 func (o *surroundings) Grace(due, heard, wait int64) (until, began int64) {
 	if heard < o.outage {
 		return o.outage + wait, o.outage
@@ -161,9 +166,14 @@ func newQueue(t *testing.T, cfg Config) *queue {
 
 func (q *queue) env() Env {
 	return Env{
-		Rows: q.rows, Pool: q.pool, Unique: Unique{q.names}, Owner: q.surroundings,
-		Rand: func(n int64) int64 { return (n - 1) * q.jitter / 4 },
-		Job:  func(seq uint64) Job { return *q.jobs[seq] },
+		Rows: q.rows, Pool: q.pool, Unique: Unique{q.names}, Owner: q.surroundings, Pulls: q.pulls,
+		Rand: func(n int64) int64 {
+			if q.rand != nil {
+				return q.rand(n)
+			}
+			return (n - 1) * q.jitter / 4
+		},
+		Job: func(seq uint64) Job { return *q.jobs[seq] },
 	}
 }
 
@@ -253,7 +263,7 @@ func (q *queue) wantDrained() {
 	if _, ok := q.rows.values[string([]byte{kindState})]; !ok || len(q.rows.values) != 1 || len(q.names.values) != 0 {
 		q.t.Fatalf("a drained queue has the rows %x and %x", slices.Sorted(maps.Keys(q.rows.values)), q.names.values)
 	}
-	if n := len(q.lanes) + len(q.tenants) + len(q.leases) + len(q.heldKeys) + q.sleeping.Len(); n != 0 {
+	if n := len(q.lanes) + len(q.tenants) + len(q.leases) + len(q.heldKeys) + q.sleeping.Len() + len(q.roster.holders) + q.roster.onTrial; n != 0 {
 		q.t.Fatalf("a drained queue keeps %d objects in memory", n)
 	}
 	if q.Deadline() != Never || q.ReadyAt() != Never {

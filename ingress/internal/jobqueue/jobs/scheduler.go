@@ -52,6 +52,10 @@ type Owner interface {
 	Level6() bool
 	// Level11 reports whether every node can read packs.
 	Level11() bool
+	// Level12 reports whether every node can read the workers of leases, and suspects.
+	Level12() bool
+	// WorkerName returns the name for an argument of SetWorker, or "".
+	WorkerName(worker any) string
 }
 
 // Env connects a Scheduler to its owner.
@@ -62,10 +66,12 @@ type Env struct {
 	Pool   *writeback.Pool
 	Unique Unique
 	Owner  Owner
+	// Pulls, if set, lets the Scheduler choose the worker of a delivery.
+	Pulls Pulls
 	// Rand returns a random number in [0, n), like rand.Int64N.
 	Rand func(n int64) int64
 	// Expired, if set, is called when Tick ends the lease of a stored job. It must not call the Scheduler.
-	Expired func(seq uint64, reason Reason)
+	Expired func(seq uint64, reason Reason, text string)
 	// Stopped, if set, is called when the lease ends of a job that has left the stream, or is about to. It must not call
 	// the Scheduler.
 	Stopped func(seq uint64)
@@ -108,8 +114,8 @@ type Scheduler struct {
 	err    error
 	dirty  bool
 
-	expired func(seq uint64, reason Reason) // may be nil
-	stopped func(seq uint64)                // may be nil
+	expired func(seq uint64, reason Reason, text string) // may be nil
+	stopped func(seq uint64)                             // may be nil
 
 	requeued func(seq uint64) // may be nil
 	readJob  func(seq uint64) Job
@@ -127,6 +133,8 @@ type Scheduler struct {
 	ended          []uint64      // consumer sequences of the leases that ended since the last Flush
 	finished       uint64        // the last job that the owner was asked to remove
 	replaced       []replacedJob // see Replaced
+
+	roster roster
 
 	review, storedReview uint64 // the next sequence that Review visits, or 0; and its value in the review row
 
@@ -149,6 +157,7 @@ func newScheduler(env Env, cfg Config, rows *writeback.Buffer) *Scheduler {
 		windows: map[Name]*window{}, requeued: env.Requeued, readJob: env.Job,
 	}
 	s.sweep.at = Never
+	s.roster = roster{pulls: env.Pulls, holders: map[uint64]*holder{}, window: int64(min(cfg.AckWait, maxWindow))}
 	s.buckets.prefix, s.dead.prefix = []byte{kindBucket}, []byte{kindDead}
 	for p := range s.turns {
 		s.turns[p].prefix = []byte{kindTurn, byte(p)}
@@ -227,7 +236,7 @@ func (s *Scheduler) loadLeases(count, floor uint64) {
 		}
 		floor = binary.BigEndian.Uint64(key[1:])
 		d := decoder{rest: value}
-		l := d.lease(floor)
+		l := d.lease(floor, &s.roster)
 		if !s.decoded(&d, "lease") {
 			return
 		}
@@ -261,6 +270,7 @@ func (s *Scheduler) Configure(cfg Config) {
 	if cfg.tenantRate().interval != s.tenantInterval() {
 		s.restartSweep()
 	}
+	s.roster.window = int64(min(cfg.AckWait, maxWindow))
 	changed := cfg.TenantMaxRunning != s.cfg.TenantMaxRunning
 	if s.cfg = cfg; changed {
 		for _, t := range s.tenants {
@@ -361,14 +371,8 @@ func (s *Scheduler) Tick(died []DeadJob, now int64) []DeadJob {
 		if l == nil || l.end > s.clock {
 			break
 		}
-		if s.prolong(l) {
-			continue
-		}
-		if s.expired != nil && !l.gone {
-			s.expired(l.seq, l.expiry())
-		}
-		if r := s.fail(l, l.expiry(), Backoff); r.Outcome == Died {
-			died = append(died, DeadJob{Seq: l.seq, Reason: l.expiry(), Deliveries: r.Deliveries})
+		if !s.prolong(l) && !s.lostByElection(l) && s.expire(l) {
+			died = append(died, DeadJob{Seq: l.seq, Reason: l.expiry(), Deliveries: l.deliveries})
 		}
 	}
 	s.countDue()

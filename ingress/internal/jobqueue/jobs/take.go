@@ -19,6 +19,8 @@ const (
 	Indexing
 	// Unfinished means that the search used up its steps. The owner calls Peek again in its next turn.
 	Unfinished
+	// Withheld means that a job is ready, but the waiting workers are kept free for suspects.
+	Withheld
 )
 
 // Delivery holds the numbers in the reply subject of a delivery.
@@ -40,6 +42,22 @@ func (s *Scheduler) Peek(now int64) (Delivery, Status) {
 	case s.windowFull():
 		return Delivery{}, WindowFull
 	}
+	if s.roster.trials.Len() == 0 {
+		return s.peekLanes(nil)
+	}
+	switch e, status := s.dueTrial(); {
+	case status == Empty:
+		return s.peekLanes(nil)
+	case status != Found:
+		return Delivery{}, status
+	case s.Limited(&Job{Tenant: e.lane.tenant}, now) == "" && s.roster.chooseIdle(s.clock):
+		return s.nextDelivery(&e), Found
+	}
+	return s.peekLanes(s.roster.leastBusy(s.clock))
+}
+
+// peekLanes is Peek without the trials. The worker that is being drained, if any, gets no job.
+func (s *Scheduler) peekLanes(draining *holder) (Delivery, Status) {
 	l, status := s.pick()
 	if status != Found {
 		return Delivery{}, status
@@ -48,16 +66,22 @@ func (s *Scheduler) Peek(now int64) (Delivery, Status) {
 		return Delivery{}, RateLimited
 	}
 	from := l.next(s.clock)
-	d := Delivery{Seq: from.head.id, ConsumerSeq: s.nextConsumerSeq(), Deliveries: 1, Pending: s.pending()}
+	e := entry{seq: from.head.id}
 	if from == &l.resumed {
-		e, ok := s.jobRow(d.Seq)
-		if !ok {
+		var ok bool
+		if e, ok = s.jobRow(e.seq); !ok {
 			s.corrupt("job")
 			return Delivery{}, Empty
 		}
-		d.Deliveries += e.deliveries
 	}
-	return d, Found
+	if status = s.chooseWorker(&e, draining); status != Found {
+		return Delivery{}, status
+	}
+	return s.nextDelivery(&e), Found
+}
+
+func (s *Scheduler) nextDelivery(e *entry) Delivery {
+	return Delivery{Seq: e.seq, ConsumerSeq: s.nextConsumerSeq(), Deliveries: e.deliveries + 1, Pending: s.pending()}
 }
 
 func (s *Scheduler) windowFull() bool {
@@ -147,6 +171,7 @@ func (s *Scheduler) Take(job *Job, now int64) Delivery {
 		entry: e, consumerSeq: s.deliveredConsumer, start: s.clock, end: jsapi.After(s.clock, int64(s.cfg.AckWait)),
 		heard: s.clock,
 	}
+	s.assignWorker(l)
 	t := s.track(l)
 	s.putLease(l)
 	if ln.listed {
@@ -158,6 +183,24 @@ func (s *Scheduler) Take(job *Job, now int64) Delivery {
 		s.rankTenant(t)
 	}
 	return Delivery{Seq: e.seq, ConsumerSeq: l.consumerSeq, Deliveries: e.deliveries, Pending: s.pending()}
+}
+
+// assignWorker gives a new lease to the worker of the next pull.
+func (s *Scheduler) assignWorker(l *lease) {
+	r := &s.roster
+	if s.tracksWorkers() {
+		l.holder = r.holderOf(r.pulls.Next())
+	} else {
+		l.holder = r.holderOf(0, "")
+	}
+	l.company = company{l.holder.running, l.holder.suspects}
+	if l.suspect() && l.at > s.clock { // only a trial starts ahead of its place in the lane
+		l.isolated, l.at, l.delayed = true, s.clock, false
+		r.trials.remove(0)
+	}
+	if s.maxAttempts(l.limits) == 1 {
+		r.singleAt = s.clock
+	}
 }
 
 // Return takes back a delivery that could not be sent. The attempt is not counted, and the job regains its position.
@@ -175,7 +218,9 @@ func (s *Scheduler) Return(seq, consumerSeq uint64, now int64) {
 	e := l.entry
 	s.uncountDelivery(&e)
 	s.lane(e.lane).resumedNext = e.resumed
-	if s.enqueue(&e); s.inherited(&e) != e.lane.priority {
+	if l.isolated {
+		s.resume(e, s.roster.offerTrial(e.seq, s.clock))
+	} else if s.enqueue(&e); s.inherited(&e) != e.lane.priority {
 		s.rerank(e.seq)
 	}
 	s.offerKey(e.key)
@@ -193,9 +238,9 @@ func (s *Scheduler) ReadyAt() int64 {
 	if s.backlog != 0 || s.windowFull() || s.err != nil {
 		return Never
 	}
-	at := Never
+	at := s.roster.trialAt(s.clock)
 	if l := s.sleeping.first(); l != nil {
-		at = l.turn.at
+		at = min(at, l.turn.at)
 	}
 	for p := range s.turns {
 		if at = min(at, s.turns[p].due()); s.ready[p].Len() > 0 {

@@ -38,7 +38,7 @@ func (s *Scheduler) Transfer(job *Job, to *Scheduler, now int64) {
 		return
 	}
 	e := newEntry(job)
-	e.resumed = old.resumed || old.at != e.at
+	e.resumed, e.suspicion = old.resumed || old.at != e.at, old.suspicion
 	e.at, e.deliveries, e.backoff, e.snoozed = old.at, old.deliveries, old.backoff, old.snoozed
 	if to.overlap = max(to.overlap, job.Seq); e.deliveries > 1 {
 		to.redelivered++

@@ -1,0 +1,81 @@
+package deliver
+
+import (
+	"hash/fnv"
+	"strings"
+)
+
+// workerSource is a JobSource that chooses the worker of a delivery.
+type workerSource interface {
+	// UsePulls is called once, before any other method.
+	UsePulls(pulls workerPulls)
+	// Pulled reports the arrival of a pull that names its worker.
+	Pulled(worker uint64, now int64)
+}
+
+// workerPulls gives a workerSource the waiting pulls by worker. Pulls without a name have the worker 0.
+type workerPulls = interface {
+	// Choose gives the next delivery to the first pull of an accepted worker, and reports whether there is one.
+	Choose(accept func(worker uint64) bool, now int64) bool
+	// Next returns the worker of the delivery that is being taken.
+	Next() (worker uint64, name string)
+	// Expire makes the pulls of a worker due to end, so that it has to ask again.
+	Expire(worker uint64, now int64)
+}
+
+// workerIDBits keeps the ID of a worker short, because every lease stores one.
+const workerIDBits = 42
+
+// workerID identifies the worker of a pull by its name, and by its inbox without the last token. Replicas may share a
+// name, and a restarted process may keep it, but each has its own inbox.
+func workerID(r *request) uint64 {
+	inbox := r.reply
+	if r.origin != nil {
+		inbox = r.origin.Inbox
+	}
+	h := fnv.New64a()
+	_, _ = h.Write([]byte(r.worker)) // it cannot fail
+	_, _ = h.Write([]byte(inbox[:strings.LastIndexByte(inbox, '.')+1]))
+	return max(h.Sum64()%(1<<workerIDBits), 1)
+}
+
+// identify sets the worker ID of a new request. d may be nil.
+func (d *dispatcher) identify(r *request) {
+	if d != nil && d.workers != nil && r.worker != "" {
+		r.workerID = workerID(r)
+		d.workers.Pulled(r.workerID, r.received)
+	}
+}
+
+// jobPulls implements workerPulls.
+type jobPulls struct{ *Consumer }
+
+func (c jobPulls) Choose(accept func(worker uint64) bool, now int64) bool {
+	w := c.waiting()
+	for range w.n {
+		switch r := w.at(0); {
+		case now >= r.expires || !accept(r.workerID) || !c.outlet.Room(r.reply, r.origin):
+			w.turn()
+		case !c.listening(r.reply, r.origin, r.received):
+			w.pop()
+		default:
+			c.jobs.chosen = r.id
+			return true
+		}
+	}
+	return false
+}
+
+func (c jobPulls) Next() (worker uint64, name string) {
+	r := c.reqs.at(0)
+	return r.workerID, r.worker
+}
+
+func (c jobPulls) Expire(worker uint64, now int64) {
+	w := c.waiting()
+	for i := range w.n {
+		if r := w.at(i); r.workerID == worker {
+			r.expires, w.due = min(r.expires, now), min(w.due, now)
+		}
+	}
+}

@@ -1,0 +1,239 @@
+package jobs
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// A job that kills its worker takes the worker's other jobs with it. Each becomes a suspect until it next gets a reply,
+// and these rules find the culprit among them:
+//
+//   - Most losses are ordinary kills, so suspects run as usual after the first.
+//   - After each further loss, a suspect gets a trial: for one window it can start only on an idle worker, which then takes
+//     no other job for up to one window. One worker is drained if none is idle.
+//   - Long jobs outlast that. So that they neither run one by one nor stop the queue, they then run in company, but from
+//     the third loss on in ever smaller groups of suspects.
+//   - A loss in company does not use the last attempt of a job, or any attempt of a fresh job beside a suspect.
+//
+// A job with a single attempt must never start twice, so it dies with its worker. While such jobs are being delivered,
+// suspects have a trial after their first loss too. The jobs of unnamed workers use all their attempts, because stock
+// clients fail a job by letting its lease expire.
+
+const (
+	// From so many losses in a row on, a suspect has a trial; has a share; can die beside jobs that are not suspects.
+	trialLosses, shareLosses, guiltyLosses = 2, 3, 5
+	// shareDivisor is the factor by which each loss shrinks a group of suspects.
+	shareDivisor = 4
+	maxWindow    = 30 * time.Second
+	// A worker gets maxProbes times probePause to pull again; see lostByElection.
+	probePause, maxProbes = 250 * time.Millisecond, 12
+
+	// WithheldPause is how long after the status Withheld the owner calls Peek again, unless something changes first.
+	WithheldPause = 100 * time.Millisecond
+)
+
+// suspicion is the part of an entry that records lost workers. It needs feature level 12.
+type suspicion struct {
+	losses uint32 // leases in a row that have expired
+	share  uint32 // the most suspects, with this one, that its worker may run; 0 for any number
+}
+
+func (s suspicion) suspect() bool { return s.losses > 0 }
+
+// loss is an expired lease whose worker is presumed dead.
+type loss struct {
+	suspicion // before it
+	company
+	named          bool
+	attempt, limit uint64
+}
+
+// lossOf counts the jobs that began before the last renewal of a lease from its row, because their leases may have
+// expired first. Those that began later are still running.
+func lossOf(l *lease, limit int) loss {
+	now := l.currentCompany()
+	return loss{
+		suspicion: l.suspicion, named: l.holder.named(), attempt: l.deliveries, limit: uint64(limit),
+		company: company{max(now.jobs, l.company.jobs), max(now.suspects, l.company.suspects)},
+	}
+}
+
+func (l loss) usesAttempt() bool {
+	switch {
+	case !l.named || l.limit == 1 || l.jobs == 0:
+		return true
+	case l.limit > 0 && l.attempt >= l.limit:
+		return l.suspects == 0 && l.losses+1 >= guiltyLosses
+	}
+	return l.suspect() || l.suspects == 0
+}
+
+// next returns the suspicion of the job after the loss.
+func (l loss) next() suspicion {
+	next := suspicion{losses: min(l.losses, math.MaxUint32-1) + 1}
+	if l.named && next.losses >= shareLosses {
+		group := min(l.suspects+1, uint64(cmp.Or(l.share, math.MaxUint32)))
+		next.share = uint32(max(group/shareDivisor, 1))
+	}
+	return next
+}
+
+// needsTrial reports whether the next attempt after a loss should start alone.
+func (r *roster) needsTrial(l loss, now int64) bool {
+	repeated := l.losses+1 >= trialLosses
+	if !l.named {
+		return repeated && l.suspects > 0 && l.attempt+1 == l.limit
+	}
+	return repeated || now-r.singleAt < 2*r.window
+}
+
+// describe returns the text of the job's error. Without the worker's name or ID, the reason says all that is known.
+func (l loss) describe(worker string) string {
+	if worker == "" && !l.named {
+		return ""
+	}
+	text := workerPhrase(worker) + " was lost"
+	switch {
+	case !l.named:
+	case l.jobs == 0:
+		text += " while it ran only this job"
+	default:
+		text += " while it ran this job and others"
+	}
+	if text += ": it crashed, froze or was cut off, and did not renew the lease"; l.suspect() {
+		text += fmt.Sprintf("; the job has lost its worker %d times in a row", l.losses+1)
+	}
+	if !l.usesAttempt() {
+		text += "; another job may be the cause, so no attempt was used"
+	}
+	return text
+}
+
+func workerPhrase(name string) string {
+	if name == "" {
+		return "the worker"
+	}
+	return "worker " + cleanDetail(name)
+}
+
+// tracksWorkers reports whether the rows may hold workers and suspicions.
+func (s *Scheduler) tracksWorkers() bool { return s.roster.pulls != nil && s.owner.Level12() }
+
+// Pulled notes the arrival of a worker's pull.
+func (s *Scheduler) Pulled(worker uint64, now int64) {
+	if h := s.roster.holders[worker]; h != nil {
+		h.noteContact(max(now, s.clock))
+	}
+}
+
+// expire ends a lease that was not renewed in time, and reports whether its job has died.
+func (s *Scheduler) expire(l *lease) (died bool) {
+	lost, name := lossOf(l, s.maxAttempts(l.limits)), l.holder.name
+	if name == "" && l.worker != nil {
+		name = s.owner.WorkerName(l.worker)
+	}
+	text := lost.describe(name)
+	// A lease that was renewed after its timeout has failed, whatever became of its worker.
+	overran := l.renewed && l.graces == 0 && l.end >= jsapi.After(l.deadline(), int64(s.cfg.AckWait))
+	if overran && text != "" {
+		text = "the job timed out, and " + workerPhrase(name) + " did not stop it"
+	}
+	if s.expired != nil && !l.gone {
+		s.expired(l.seq, l.expiry(), text)
+	}
+	last := lost.limit > 0 && lost.attempt >= lost.limit
+	if overran || !s.tracksWorkers() || last && lost.usesAttempt() {
+		return s.fail(l, l.expiry(), text, Backoff).Outcome == Died
+	}
+	if s.endAttempt(l) {
+		s.retrySuspect(l, lost)
+	}
+	return false
+}
+
+func (s *Scheduler) retrySuspect(l *lease, lost loss) {
+	e := l.entry
+	due := jsapi.After(s.clock, int64(s.backoff(&e)))
+	if e.suspicion, e.backoff = lost.next(), true; !lost.usesAttempt() {
+		s.refundAttempt(&e)
+	}
+	if s.roster.needsTrial(lost, s.clock) {
+		if due = s.roster.offerTrial(e.seq, due); lost.named {
+			s.roster.pulls.Expire(l.holder.id, s.clock) // a frozen worker would look idle
+		}
+	}
+	s.resume(e, due)
+	s.offerKey(e.key)
+}
+
+// offerTrial returns when a suspect that may start alone from a time on is due in its lane.
+func (r *roster) offerTrial(seq uint64, from int64) (due int64) {
+	if r.trials.Len() >= maxTrials {
+		return from
+	}
+	due = jsapi.After(from, r.window)
+	r.trials.add(&trialOffer{seq: seq, from: from, until: due})
+	return due
+}
+
+// dueTrial returns the suspect whose trial is next, if its time has come. It drops the trials that are over, or whose
+// jobs have moved. The status is Found, Empty or Unfinished.
+func (s *Scheduler) dueTrial() (entry, Status) {
+	for range MaxStep {
+		t := s.roster.trials.first()
+		if t == nil || t.from > s.clock {
+			return entry{}, Empty
+		}
+		if t.until > s.clock {
+			if e, ok := s.jobRow(t.seq); ok && e.at == t.until && e.suspect() && !e.parked {
+				return e, Found
+			}
+		}
+		s.roster.trials.remove(0)
+	}
+	return entry{}, Unfinished
+}
+
+// chooseWorker returns Found if a waiting worker may take the next job of a lane. If only other suspects are in the way,
+// it postpones the job, so that those behind it can run.
+func (s *Scheduler) chooseWorker(e *entry, draining *holder) Status {
+	r := &s.roster
+	switch {
+	case !e.suspect() && draining == nil && r.onTrial == 0, r.choose(e.suspicion, draining, s.clock):
+		return Found
+	case !e.suspect() || !r.choose(suspicion{}, draining, s.clock):
+		return Withheld
+	}
+	s.dequeue(e)
+	s.resume(*e, s.clock+int64(WithheldPause)+s.random(r.window/2+1))
+	return Unfinished
+}
+
+// lostByElection handles an expired lease if its delivery may have been lost with an earlier leader, and reports whether
+// it did. A worker renews every job that it has. If it has been in contact with this leader for a while and never did,
+// the job has not started, and uses no attempt. An idle worker is silent, so its pulls are ended to make it ask again.
+func (s *Scheduler) lostByElection(l *lease) bool {
+	h := l.holder
+	switch {
+	case !l.loaded || l.graces == 0 || l.renewed || !h.named() || h.firstHeard == 0:
+		return false
+	case h.lastHeard-h.firstHeard >= s.roster.window/2:
+		if e := l.entry; s.endAttempt(l) {
+			s.refundAttempt(&e)
+			s.resume(e, s.clock)
+			s.offerKey(e.key)
+		}
+	case l.probes == maxProbes:
+		return false
+	default:
+		s.roster.pulls.Expire(h.id, s.clock)
+		l.probes, l.end = l.probes+1, jsapi.After(s.clock, int64(probePause))
+		s.expiries.fix(l.index)
+		s.putLease(l)
+	}
+	return true
+}

@@ -1,0 +1,145 @@
+package jobs
+
+import (
+	"slices"
+	"time"
+)
+
+// modelHolder is what a lease knows about its worker.
+type modelHolder struct {
+	worker                     uint64
+	company                    company
+	share                      uint32
+	suspect, isolated, renewed bool
+}
+
+type modelTrial struct{ from, until int64 }
+
+func (m *model) window() int64 { return int64(min(m.cfg.AckWait, 30*time.Second)) }
+
+func (m *model) companyOf(l *modelLease) (c company) {
+	for _, o := range m.leases {
+		if o.worker == l.worker && o.Seq != l.Seq {
+			c = company{c.jobs + 1, c.suspects + bit(o.suspect, 1)}
+		}
+	}
+	return c
+}
+
+// assign follows take.
+func (m *model) assign(j *modelJob, worker uint64, now int64) {
+	l := &m.leases[len(m.leases)-1]
+	l.modelHolder = modelHolder{worker: worker, share: j.share, suspect: j.losses > 0, isolated: j.at > now}
+	l.company, j.trial = m.companyOf(l), modelTrial{}
+	if m.maxAttempts(j) == 1 {
+		m.singleAt = now
+	}
+}
+
+func (m *model) offerTrial(j *modelJob, from int64) {
+	j.at = from + m.window()
+	j.trial = modelTrial{from, j.at}
+}
+
+// forgetTrials drops what is not stored.
+func (m *model) forgetTrials() {
+	m.singleAt = 0
+	for i := range m.jobs {
+		m.jobs[i].trial = modelTrial{}
+	}
+	for i := range m.leases {
+		if l := &m.leases[i]; l.worker == 0 {
+			l.company, l.isolated, l.renewed = company{}, false, false
+		}
+	}
+}
+
+// beginOutage replaces the outage by a silence in which leases expire, if the workers are known. The tests of package
+// jobqueue cover their deliveries across elections.
+func (r *trial) beginOutage() {
+	if r.workers == nil {
+		r.outage = r.now
+	} else {
+		r.expire(r.settings.AckWait)
+	}
+}
+
+// lose ends an expired lease.
+func (r *trial) lose(l modelLease) Outcome {
+	m, j := r.m, r.m.job(l.Seq)
+	if r.workers == nil || j == nil || l.replaced || l.renewed && l.end-int64(m.cfg.AckWait) >= l.deadline {
+		return m.fail(l, l.expiry(), Backoff, r.jitter, r.now)
+	}
+	limit, losses, named := uint64(m.maxAttempts(j)), j.losses+1, l.worker != 0
+	shared := named && limit != 1 && l.company.jobs+m.companyOf(&l).jobs > 0
+	suspects, last := max(l.company.suspects, m.companyOf(&l).suspects), limit > 0 && j.deliveries >= limit
+	spared := shared && (last && (losses < 5 || suspects > 0) || losses == 1 && suspects > 0)
+	if last && !spared {
+		return m.fail(l, l.expiry(), Backoff, r.jitter, r.now)
+	}
+	m.endLease(l, r.now)
+	j.state, j.resumed, j.backoff, j.at = queued, true, true, r.now+int64(m.backoff(j, r.jitter))
+	if named && (losses > 1 || r.now-m.singleAt < 2*m.window()) || losses > 1 && suspects > 0 && j.deliveries+1 == limit {
+		m.offerTrial(j, j.at)
+	}
+	if j.losses, j.share = losses, 0; named && losses >= 3 {
+		j.share = shrunk(l.share, uint32(suspects)+1)
+	}
+	if spared {
+		j.deliveries, j.snoozed = j.deliveries-1, true
+	}
+	return Retrying
+}
+
+func shrunk(share, group uint32) uint32 {
+	if share != 0 {
+		group = min(group, share)
+	}
+	return max(group/4, 1)
+}
+
+// admits reports whether the shares of a job and of a worker's suspects let them run together.
+func (m *model) admits(worker uint64, j *modelJob) bool {
+	suspects := uint32(m.companyOf(&modelLease{modelHolder: modelHolder{worker: worker}}).suspects)
+	exceeds := func(share uint32) bool { return share != 0 && suspects >= share }
+	return worker == 0 || j.losses == 0 || !exceeds(j.share) &&
+		!slices.ContainsFunc(m.leases, func(l modelLease) bool { return l.worker == worker && exceeds(l.share) })
+}
+
+func (m *model) dueTrial(now int64) (first *modelJob) {
+	for i := range m.jobs {
+		j := &m.jobs[i]
+		if j.state == queued && j.at == j.trial.until && j.trial.from <= now && now < j.at &&
+			(first == nil || j.trial.from < first.trial.from) {
+			first = j
+		}
+	}
+	return first
+}
+
+// checkPlacement narrows the result of candidates to what the waiting worker may take. held is set if Peek was right to
+// hold a job back.
+func (r *trial) checkPlacement(seqs []uint64, want, got Status) (allowed []uint64, status Status, held bool) {
+	worker, due := r.workers.waiting[0], r.m.dueTrial(r.now)
+	busy := worker != 0 && slices.ContainsFunc(r.m.leases, func(l modelLease) bool { return l.worker == worker })
+	onTrial := slices.ContainsFunc(r.m.leases, func(l modelLease) bool {
+		return l.worker == worker && l.isolated && r.now-l.start < r.m.window()
+	})
+	switch {
+	case due != nil && !busy && !onTrial && !r.m.indexing && r.Limited(&due.Job, r.now) == "":
+		return []uint64{due.Seq}, Found, false
+	case want != Found:
+		return seqs, want, false
+	case busy && (onTrial || due != nil && got == Withheld):
+		return nil, Withheld, got == Withheld
+	}
+	for _, seq := range seqs {
+		j := r.m.job(seq)
+		if e, _ := r.jobRow(seq); r.m.admits(worker, j) {
+			allowed = append(allowed, seq)
+		} else if got == Unfinished && e.at > r.now {
+			j.at, held = e.at, true
+		}
+	}
+	return allowed, Found, held
+}
