@@ -100,6 +100,7 @@ func TestTypeScriptTutorial(t *testing.T) {
 			p.prints(t, "42 true\nfalse\n", bundle)
 		})
 	}
+	t.Run("process", p.testProcess)
 	t.Run("WebSocket", func(t *testing.T) {
 		// For this platform, esbuild rejects any import of a Node module.
 		p.succeeds(t, "node_modules/.bin/esbuild", "edge.ts", "--bundle", "--platform=browser", "--format=esm",
@@ -131,7 +132,7 @@ func newNodeProject(t *testing.T) nodeProject {
 	p := nodeProject{dir: t.TempDir()}
 	check(t, os.CopyFS(p.dir, os.DirFS(typeScriptExamples)))
 	install := exec.CommandContext(bounded(t), "npm", "install", "--prefer-offline", "--no-audit", "--no-fund",
-		"--ignore-scripts", tarball, "typescript@5.9.3", "@types/node@20.19.43", "esbuild@0.28.2")
+		"--ignore-scripts", tarball, "typescript@5.9.3", "@types/node@20.19.43", "esbuild@0.28.2", "zod@4.6.7")
 	install.Dir = p.dir
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", install, err, out)

@@ -1,8 +1,11 @@
 // The state behind a Holdfast object and its queues.
 import { closed, hasCode, invalid } from "./errors.js";
 import type { HoldfastOptions, Middleware } from "./holdfast.js";
+import { Log } from "./log.js";
+import { toMillis } from "./options.js";
 import { Producer } from "./producer.js";
-import { call, type CallOptions, type Declared } from "./requests.js";
+import { call, type CallOptions, type Declared, RETRY_TIME } from "./requests.js";
+import { Sequences } from "./sequences.js";
 import type { Definition } from "./task.js";
 import type { Thread } from "./thread/host.js";
 import type { ConnectOptions } from "./thread/protocol.js";
@@ -13,6 +16,9 @@ import type { Worker } from "./worker.js";
 /** Only the entry point for Node sets these. */
 export const platform: {
   thread?: (options: ConnectOptions) => Thread;
+  /** Calls a function without the values of any AsyncLocalStorage. */
+  inFreshContext?: <T>(work: () => T) => T;
+  asyncHooks?: typeof import("node:async_hooks");
   /** Follows a step's function through its awaits. */
   stepScope?: { run<T>(scope: object, work: () => T): T; getStore(): object | undefined };
 } = {};
@@ -22,7 +28,11 @@ export class Client {
   readonly workers = new Set<Worker>();
   readonly aroundEnqueue: NonNullable<Middleware["enqueue"]>[];
   readonly aroundRun: NonNullable<Middleware["run"]>[];
-  readonly logger: NonNullable<HoldfastOptions["logger"]>;
+  readonly log: Log;
+  /** How long a request may go without progress. */
+  readonly patience: number;
+  /** Why workers have ended without the application asking for it, by queue. */
+  readonly stopped = new Map<string, string>();
   /** Replaces the server in tests. */
   fake: Transport | undefined;
   readonly #supplied: Transport | undefined;
@@ -31,11 +41,14 @@ export class Client {
   #closing: Promise<void> | undefined;
   #closed = false;
 
-  constructor({ connection, middleware = [], logger = console, ...options }: HoldfastOptions) {
+  constructor({ connection, middleware = [], logger = console, requestTimeout = RETRY_TIME, ...options }: HoldfastOptions) {
     this.aroundEnqueue = middleware.flatMap((layer) => layer.enqueue?.bind(layer) ?? []);
     this.aroundRun = middleware.flatMap((layer) => layer.run?.bind(layer) ?? []);
-    this.logger = logger;
-    this.#supplied = connection && new SuppliedTransport(connection);
+    this.log = new Log(logger);
+    this.patience = toMillis(requestTimeout, "requestTimeout", this.log.once);
+    if (this.patience === 0) throw invalid("requestTimeout must be more than 0");
+    if (typeof (options.tlsFirst ?? false) !== "boolean") throw invalid("tlsFirst must be true or false");
+    this.#supplied = connection && new SuppliedTransport(connection, options.jsDomain);
     this.#options = options;
   }
 
@@ -61,6 +74,7 @@ export class Client {
 
   async problem(): Promise<string | undefined> {
     if (this.#closing) return closed().message;
+    if (this.stopped.size > 0) return [...this.stopped.values()].join("; ");
     const { transport } = this;
     return (await transport.problem()) ?? (transport === this.#thread ? undefined : this.#thread?.problem());
   }
@@ -79,8 +93,11 @@ export class QueueState {
   /** The tasks that have a handler. */
   readonly tasks = new Map<string, Definition>();
   readonly producer = new Producer(this);
+  readonly sequences = new Sequences();
   /** The record of a finished job has been seen. */
   hasHistory = false;
+  /** The server's spelling of the name, if that differs. */
+  #stream: string | undefined;
   #declared: Promise<Declared> | undefined;
   #description: Promise<Declared | undefined> | undefined;
 
@@ -95,18 +112,36 @@ export class QueueState {
     return this.client.transport;
   }
 
+  get log(): Log {
+    return this.client.log;
+  }
+
+  get patience(): number {
+    return this.client.patience;
+  }
+
+  /** Subjects are in lower case, so the jobs of `emails` reach an existing `EMAILS`. Their handles must follow them. */
+  storedIn(stream: string): void {
+    if (stream === (this.#stream ?? this.name) || stream.toLowerCase() !== this.name.toLowerCase()) return;
+    this.#stream = stream;
+    this.log.once(
+      `queue "${this.name}" differs only in case from the queue "${stream}", which gets its jobs: use that name`,
+    );
+  }
+
   async call<Body>(verb: string, body: object, options?: CallOptions): Promise<Body> {
-    return call(this.transport, verb, this.name, body, options);
+    return call(this.transport, verb, this.#stream ?? this.name, body, { patience: this.patience, ...options });
   }
 
   /** Creates the queue if it is missing. Concurrent callers share one request. */
-  declare(deadline?: number): Promise<Declared> {
-    return (this.#declared ??= this.call<Declared>("DECLARE", { tenant_token: this.tenantToken || undefined }, { deadline })
-      .then((declared) => {
-        this.learn(declared.tenant_token ?? 0);
-        return declared;
-      })
-      .finally(() => (this.#declared = undefined)));
+  declare(deadline: number): Promise<Declared> {
+    return (this.#declared ??= this.#declare(deadline).finally(() => (this.#declared = undefined)));
+  }
+
+  async #declare(deadline?: number): Promise<Declared> {
+    const declared = await this.call<Declared>("DECLARE", { tenant_token: this.tenantToken || undefined }, { deadline });
+    this.learn(declared.tenant_token ?? 0);
+    return declared;
   }
 
   /** Records the layout that the server reports. */
@@ -119,7 +154,7 @@ export class QueueState {
 
   /** Returns the queue's settings as of the first call, or nothing if this user may not ask for them. */
   describe(): Promise<Declared | undefined> {
-    return (this.#description ??= this.declare().catch((error: unknown) => {
+    return (this.#description ??= this.#declare().catch((error: unknown) => {
       if (hasCode(error, "permission")) return undefined;
       this.#description = undefined;
       throw error;

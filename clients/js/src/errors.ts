@@ -21,7 +21,7 @@ export class HoldfastError extends Error {
   /**
    * - `invalid`: an argument or option is wrong. Nothing was sent.
    * - `rejected`: the server rejected the request. Repeating it does not help.
-   * - `unconfirmed`: there was no answer for 15 s. The request may have taken effect.
+   * - `unconfirmed`: there was no answer within `requestTimeout`. The request may have taken effect, unless `notStored`.
    * - `no_queue`: no job queue takes the subject.
    * - `permission`: the server denied the user or a subject.
    * - `too_old`: the server must be upgraded.
@@ -32,10 +32,13 @@ export class HoldfastError extends Error {
    * - `closed`: the client or worker has shut down.
    */
   readonly code: ErrorCode;
+  /** The request never reached a queue, so it has certainly stored nothing, and repeating it cannot duplicate a job. */
+  declare readonly notStored?: true;
 
-  constructor(code: ErrorCode, message: string, options?: { cause?: unknown }) {
+  constructor(code: ErrorCode, message: string, options?: { cause?: unknown; notStored?: boolean }) {
     super(message, options);
     this.code = code;
+    if (options?.notStored) this.notStored = true;
   }
 }
 
@@ -77,6 +80,13 @@ export class RetryError extends Error {
 
 export const invalid = (message: string, cause?: unknown) =>
   new HoldfastError("invalid", message, cause === undefined ? undefined : { cause });
+
+/** Converts an error that has kept a job from being sent. */
+export function unsent(error: unknown, queue: string): unknown {
+  if (!(error instanceof HoldfastError) || (error.code !== "unconfirmed" && error.code !== "permission")) return error;
+  const cause = typeof error.cause === "string" ? error.cause : error.message;
+  return new HoldfastError(error.code, `queue ${queue}: the job was not stored: ${cause}`, { notStored: true });
+}
 
 export const closed = () => new HoldfastError("closed", "the Holdfast client is closed");
 

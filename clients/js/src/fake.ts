@@ -1,5 +1,5 @@
 // The server of the test client. It speaks the wire protocol, so that tests run the same code as a worker.
-import type { Client, QueueState } from "./client.js";
+import { type Client, platform, type QueueState } from "./client.js";
 import { describe, invalid } from "./errors.js";
 import type { WireInfo } from "./handle.js";
 import { toMillis } from "./options.js";
@@ -245,7 +245,8 @@ export class FakeServer implements Transport, Leases {
     job.after = [];
     job.signal = undefined;
     const delivery = { lease: job.seq, ack: ackOf(job), headers: wire.encodeHeaders(job.headers), payload: job.payload };
-    const running = (job.run = new Run(job.queue.tasks.get(job.task)!, delivery, this)).execute();
+    const run = (job.run = new Run(job.queue.tasks.get(job.task)!, delivery, this));
+    const running = platform.inFreshContext?.(() => run.execute()) ?? run.execute();
     this.#active.add(running);
     const outcome = await running;
     this.#active.delete(running);

@@ -1,5 +1,5 @@
 import type { QueueState } from "./client.js";
-import { hasCode, HoldfastError, JobFailedError } from "./errors.js";
+import { hasCode, HoldfastError, invalid, JobFailedError } from "./errors.js";
 import { fromJson, type Json, type Stored, toJson } from "./json.js";
 import { type Duration, toMillis } from "./options.js";
 import type { CallOptions } from "./requests.js";
@@ -10,6 +10,21 @@ import { fromBase64, taskOf, toBase64 } from "./wire.js";
 const WAIT = 10_000;
 /** How long a wait that has timed out asks for the job's state, to explain the timeout. */
 const EXPLAIN_TIME = 250;
+
+/**
+ * Names a job by its ID or its sequence number. A bare string is an ID. A bare number is a sequence number, but is
+ * rejected if it is also the ID of another job, unless this client has returned it as a `seq`.
+ */
+export type JobRef = string | number | { id: string | number; seq?: undefined } | { seq: number; id?: undefined };
+
+/** Returns an ID as a string, and a sequence number as a number. */
+function readRef(ref: JobRef): string | number {
+  if (typeof ref === "string" || typeof ref === "number") return ref;
+  const { id, seq } = ref ?? {};
+  if (id === undefined && typeof seq === "number") return seq;
+  if (seq === undefined && (typeof id === "string" || typeof id === "number")) return String(id);
+  throw invalid("name a job either by { id }, or by { seq } with a number");
+}
 
 /** The state of a job at one moment. */
 export interface JobInfo<Args = unknown, Result = unknown> {
@@ -88,11 +103,14 @@ export class JobHandle<Args = unknown, Result = unknown> {
   readonly #queue: QueueState;
   readonly #id: string | number;
   readonly #tenant: string | undefined;
+  /** The job was named by a number that may have been meant as an ID. */
+  #doubtful: boolean;
 
   /** @internal */
-  constructor(queue: QueueState, id: string | number, tenant?: string) {
+  constructor(queue: QueueState, ref: JobRef, tenant?: string) {
     this.#queue = queue;
-    this.#id = id;
+    this.#id = readRef(ref);
+    this.#doubtful = typeof ref === "number" && !queue.sequences.has(ref);
     this.#tenant = tenant;
   }
 
@@ -104,7 +122,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
       await this.#queue.describe();
     const whole = atob(job.data ?? "").length === (job.size ?? 0);
     return {
-      seq: job.seq,
+      seq: this.#queue.sequences.add(job.seq),
       id: job.id,
       task: taskOf(job.subject, this.#queue.tenantToken ?? 0),
       state: job.state,
@@ -142,12 +160,18 @@ export class JobHandle<Args = unknown, Result = unknown> {
     const abort = () => stop.abort(signal?.reason);
     const expire = () => void this.#timeoutError().then((error) => stop.abort(error));
     const timer =
-      timeout === undefined ? undefined : setTimeout(expire, Math.min(toMillis(timeout, "timeout"), 2 ** 31 - 1));
+      timeout === undefined
+        ? undefined
+        : setTimeout(expire, Math.min(toMillis(timeout, "timeout", this.#queue.log.once), 2 ** 31 - 1));
     signal?.addEventListener("abort", abort);
     try {
       const job = await this.#end(stop.signal);
       if (job.state === "dead" || job.state === "cancelled") {
-        throw new JobFailedError(job.state, { seq: job.seq, reason: job.reason, lastError: job.errors?.at(-1)?.text });
+        throw new JobFailedError(job.state, {
+          seq: this.#queue.sequences.add(job.seq),
+          reason: job.reason,
+          lastError: job.errors?.at(-1)?.text,
+        });
       }
       // A queue without history reports the end of a job to a waiting request, but has dropped its result.
       if (job.result === undefined && !this.#queue.hasHistory) await this.#call("INFO", {}, { signal: stop.signal });
@@ -175,7 +199,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
    * @param value Up to 16 KiB of JSON. The default is `true`.
    */
   async signal(name: string, value: unknown = true): Promise<void> {
-    await this.#call("SIGNAL", { name, value: toBase64(toJson(value, `the value of signal ${name}`)) });
+    await this.#call("SIGNAL", { name, value: toBase64(toJson(value, `the value of signal ${name}`, true)) });
   }
 
   async #timeoutError(): Promise<HoldfastError> {
@@ -201,7 +225,25 @@ export class JobHandle<Args = unknown, Result = unknown> {
     }
   }
 
-  #call(verb: string, fields?: object, options?: CallOptions): Promise<WireInfo> {
+  /** Rejects a number that is the sequence number of one job and the ID of another. */
+  async #checkNumber(signal: AbortSignal | undefined): Promise<void> {
+    const find = (job: object) =>
+      this.#queue.call<WireInfo>("INFO", job, { signal }).catch((error: unknown) => {
+        if (hasCode(error, "unknown_job") || hasCode(error, "rejected") || hasCode(error, "permission")) return undefined;
+        throw error;
+      });
+    const number = this.#id;
+    const byId = await find({ id: String(number), tenant: this.#tenant });
+    const bySeq = byId && (await find({ seq: number, follow: true }));
+    if (bySeq && bySeq.seq !== byId.seq) {
+      const cause = `${number} is ambiguous: it is a sequence number, and the ID of job ${byId.seq}`;
+      throw invalid(`queue ${this.#queue.name}: ${cause}; use job({ seq: ${number} }) or job({ id: "${number}" })`);
+    }
+    this.#doubtful = byId !== undefined && !bySeq;
+  }
+
+  async #call(verb: string, fields?: object, options?: CallOptions): Promise<WireInfo> {
+    if (this.#doubtful) await this.#checkNumber(options?.signal);
     const job = typeof this.#id === "number" ? { seq: this.#id, follow: true } : { id: this.#id, tenant: this.#tenant };
     return this.#queue.call(verb, { ...job, ...fields }, options);
   }
@@ -216,8 +258,8 @@ export class EnqueuedJob<Args = unknown, Result = unknown> extends JobHandle<Arg
 
   /** @internal */
   constructor(queue: QueueState, seq: number, duplicate: boolean) {
-    super(queue, seq);
-    this.seq = seq;
+    super(queue, { seq });
+    this.seq = queue.sequences.add(seq);
     this.duplicate = duplicate;
   }
 }

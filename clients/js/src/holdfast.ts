@@ -3,11 +3,14 @@ import { Client, QueueState } from "./client.js";
 import { invalid, messageOf } from "./errors.js";
 import type { EnqueuedJob } from "./handle.js";
 import type { Job } from "./job.js";
-import { checkOptions } from "./options.js";
+import { checkOptions, type Duration } from "./options.js";
 import { Queue } from "./queue.js";
 import { checkToken } from "./wire.js";
 
-/** The options of a client. A missing one is read from the environment variable that its comment names. */
+/**
+ * The options of a client. A missing one is read from the environment variable that its comment names.
+ * Files are read at each connect.
+ */
 export interface HoldfastOptions {
   /** The URLs of one or more nodes. `NATS_URL`, or else `nats://127.0.0.1:4222`. */
   servers?: string | string[] | undefined;
@@ -27,6 +30,12 @@ export interface HoldfastOptions {
   certFile?: string | undefined;
   /** The path of that certificate's key. `NATS_KEY` */
   keyFile?: string | undefined;
+  /** Starts TLS before the server's greeting, for a server with `handshake_first`. `NATS_TLS_FIRST` */
+  tlsFirst?: boolean | undefined;
+  /** The JetStream domain of a Holdfast that is attached to other NATS servers. `NATS_JS_DOMAIN` */
+  jsDomain?: string | undefined;
+  /** How long an enqueue or another request is repeated without any progress. The default is 15 s. */
+  requestTimeout?: Duration | undefined;
   /** The prefix of reply subjects, for a user who may not subscribe to `_INBOX.>`. `NATS_INBOX_PREFIX` */
   inboxPrefix?: string | undefined;
   /** The name of the connection, and by default of its workers. */
@@ -38,7 +47,7 @@ export interface HoldfastOptions {
   connection?: NatsConnection | undefined;
   /** Wraps every enqueue and every run. The first is outermost. */
   middleware?: readonly Middleware[] | undefined;
-  /** Receives the warnings of workers and the failures of jobs. The default is `console`. */
+  /** Receives warnings and the failures of jobs. The default is `console`. */
   logger?: { warn(message: string): void; error(message: string): void } | undefined;
 }
 
@@ -70,7 +79,7 @@ export class Holdfast {
   constructor(options: HoldfastOptions = {}) {
     checkOptions(options, [
       ...(["servers", "user", "password", "token", "credsFile", "nkeyFile", "caFile", "certFile", "keyFile"] as const),
-      ...(["inboxPrefix", "name", "connection", "middleware", "logger"] as const),
+      ...(["tlsFirst", "jsDomain", "requestTimeout", "inboxPrefix", "name", "connection", "middleware", "logger"] as const),
     ]);
     this.client = new Client(options);
   }

@@ -1,10 +1,12 @@
 import { invalid } from "./errors.js";
+import type { Warn } from "./log.js";
 import type { Headers } from "./wire.js";
 
 type Span = `${number}${"ms" | "s" | "m" | "h" | "d"}`;
+type LongSpan = `${number}${"sec" | "second" | "min" | "minute" | "hour" | "day"}${"" | "s"}`;
 
-/** Milliseconds, or a text such as `"90s"`, `"2h"` or `"1d12h"`. */
-export type Duration = number | Span | `${Span}${Span}`;
+/** Milliseconds, or a text such as `"90s"`, `"5min"`, `"2 hours"` or `"1d12h"`. */
+export type Duration = number | Span | `${Span}${Span}` | LongSpan | `${LongSpan} ${string}`;
 
 /** The defaults for the jobs of a task. Each enqueue can override them. */
 export interface TaskOptions {
@@ -48,22 +50,36 @@ export interface EnqueueOptions extends TaskOptions {
   runOnFailure?: boolean | undefined;
 }
 
-const UNITS: Record<string, number> = { ns: 1e-6, us: 1e-3, µs: 1e-3, ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5 };
-const SPAN = /(\d+\.?\d*|\.\d+)(ns|us|µs|ms|s|m|h|d)/g;
+const UNITS: Record<string, number> = { ns: 1e-6, us: 1e-3, µs: 1e-3, μs: 1e-3, ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5 };
+const SPAN = /(\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h|d)/g;
 const PRIORITIES: Record<string, number> = { low: 1, normal: 4, high: 7, urgent: 9 };
 
-export function toMillis(duration: number | string, what: string): number {
-  let millis = typeof duration === "number" ? duration : NaN;
-  if (typeof duration === "string" && duration !== "" && duration.replace(SPAN, "") === "") {
-    millis = [...duration.matchAll(SPAN)].reduce((sum, [, count, unit]) => sum + Number(count) * UNITS[unit!]!, 0);
-  }
+const LONG_UNIT = / |(s)ec(?:ond)?s?|(m)in(?:ute)?s?|(h)ours?|(d)ays?/g;
+/** The server's durations are 63 bits of nanoseconds. */
+const MAX_MILLIS = 2 ** 63 / 1e6;
+
+/** Reads the server's grammar of durations. It returns NaN for any other text. */
+function parseDuration(text: string, warn: Warn | undefined): number {
+  const compact = text.toLowerCase().replace(LONG_UNIT, "$1$2$3$4").replace(/^\+/, "");
+  const bare = /^[\d.]+$/.test(compact);
+  const spans = bare ? `${compact}s` : compact;
+  if (spans === "" || spans.replace(SPAN, "") !== "" || /[\d.] +[\d.]/.test(text)) return NaN;
+  const millis = [...spans.matchAll(SPAN)].reduce((sum, [, count, unit]) => sum + Number(count) * UNITS[unit!]!, 0);
+  const ambiguous = (reading: string) => warn?.(`the duration "${text}" is ambiguous: it is read as ${reading}`);
+  if (/^[ +\d.]+M *$/.test(text)) ambiguous(`minutes, not months; write ${compact} for minutes, or give days such as 30d`);
+  if (bare && millis > 0) ambiguous(`seconds, although a number is milliseconds; write ${compact}s or ${compact}ms`);
+  return millis < MAX_MILLIS ? millis : NaN;
+}
+
+export function toMillis(duration: number | string, what: string, warn?: Warn): number {
+  const millis = typeof duration === "string" ? parseDuration(duration, warn) : duration;
   if (millis >= 0 && Number.isFinite(millis)) return Math.ceil(millis);
   throw invalid(`${what} must be milliseconds or a duration such as "90s", "2h" or "3d", not ${String(duration)}`);
 }
 
 /** Formats a duration for the server. */
-export function toSpan(duration: Duration, what: string): string {
-  const millis = toMillis(duration, what);
+export function toSpan(duration: Duration, what: string, warn: Warn): string {
+  const millis = toMillis(duration, what, warn);
   return millis % 1000 === 0 ? `${millis / 1000}s` : `${millis}ms`;
 }
 
@@ -74,16 +90,16 @@ function batchList(header: string, names: readonly string[]): Headers {
   return names.length > 0 ? { [header]: names.join(",") } : {};
 }
 
-const HEADERS: { [Name in keyof EnqueueOptions]-?: (value: NonNullable<EnqueueOptions[Name]>) => Headers } = {
+const HEADERS: { [Name in keyof EnqueueOptions]-?: (value: NonNullable<EnqueueOptions[Name]>, warn: Warn) => Headers } = {
   id: (id) => ({ "Holdfast-Id": id }),
   reuseId: (reuse): Headers => (reuse ? { "Holdfast-Reuse-Id": "true" } : {}),
   key: (key) => ({ "Holdfast-Key": key }),
   unique: (name) => ({ "Holdfast-Unique": name }),
   tenant: (tenant) => ({ "Holdfast-Tenant": tenant }),
   maxAttempts: (count) => ({ "Holdfast-Max-Attempts": String(count) }),
-  timeout: (timeout) => ({ "Holdfast-Timeout": toSpan(timeout, "timeout") }),
-  ttl: (ttl) => ({ "Nats-TTL": toSpan(ttl, "ttl") }),
-  delay: (delay) => ({ "Holdfast-Delay": delay === "forever" ? delay : toSpan(delay, "delay") }),
+  timeout: (timeout, warn) => ({ "Holdfast-Timeout": toSpan(timeout, "timeout", warn) }),
+  ttl: (ttl, warn) => ({ "Nats-TTL": toSpan(ttl, "ttl", warn) }),
+  delay: (delay, warn) => ({ "Holdfast-Delay": delay === "forever" ? delay : toSpan(delay, "delay", warn) }),
   batches: (names) => batchList("Holdfast-Batch", names),
   after: (names) => batchList("Holdfast-After", names),
   runOnFailure: (run): Headers => (run ? { "Holdfast-On-Failure": "run" } : {}),
@@ -97,20 +113,20 @@ const HEADERS: { [Name in keyof EnqueueOptions]-?: (value: NonNullable<EnqueueOp
     if (typeof level !== "number") throw invalid(`priority must be low, normal, high, urgent or 0 to 9, not ${priority}`);
     return { "Holdfast-Priority": String(level) };
   },
-  backoff(backoff) {
+  backoff(backoff, warn) {
     const spans = typeof backoff === "object" ? [backoff.base, backoff.max] : [backoff];
-    return { "Holdfast-Backoff": spans.map((span) => toSpan(span, "backoff")).join(",") };
+    return { "Holdfast-Backoff": spans.map((span) => toSpan(span, "backoff", warn)).join(",") };
   },
-  debounce: ({ name, delay, maxWait }) => ({
+  debounce: ({ name, delay, maxWait }, warn) => ({
     "Holdfast-Unique": name,
     "Holdfast-Replace": "true",
-    "Holdfast-Delay": toSpan(delay, "debounce.delay"),
-    ...(maxWait !== undefined && { "Holdfast-Max-Delay": toSpan(maxWait, "debounce.maxWait") }),
+    "Holdfast-Delay": toSpan(delay, "debounce.delay", warn),
+    ...(maxWait !== undefined && { "Holdfast-Max-Delay": toSpan(maxWait, "debounce.maxWait", warn) }),
   }),
 };
 
 /** Returns the headers for a job's options, on top of those of its task. */
-export function toHeaders(options: EnqueueOptions | undefined, defaults?: Headers): Headers {
+export function toHeaders(options: EnqueueOptions | undefined, warn: Warn, defaults?: Headers): Headers {
   const headers = { ...defaults };
   if (!options) return headers;
   if (options.debounce && (options.unique ?? options.delay ?? options.at) !== undefined) {
@@ -120,7 +136,7 @@ export function toHeaders(options: EnqueueOptions | undefined, defaults?: Header
   for (const name of Object.keys(options) as (keyof EnqueueOptions)[]) {
     if (!Object.hasOwn(HEADERS, name)) throw unknownOption(name, Object.keys(HEADERS));
     const value = options[name] ?? undefined;
-    if (value !== undefined) Object.assign(headers, HEADERS[name](value as never));
+    if (value !== undefined) Object.assign(headers, HEADERS[name](value as never, warn));
   }
   return headers;
 }

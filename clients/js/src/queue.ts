@@ -1,6 +1,6 @@
 import type { QueueState } from "./client.js";
 import { invalid } from "./errors.js";
-import { JobHandle } from "./handle.js";
+import { JobHandle, type JobRef } from "./handle.js";
 import type { Schema } from "./json.js";
 import type { TaskOptions } from "./options.js";
 import { Definition, type Handler, Task } from "./task.js";
@@ -56,9 +56,9 @@ export class Queue {
     return handler ? task.handle(handler) : task;
   }
 
-  /** Returns the handle of a job of any task, by its ID or its sequence number. `Task.job` has the task's types. */
-  job(id: string | number, options: { tenant?: string | undefined } = {}): JobHandle {
-    return new JobHandle(this.#state, id, options.tenant);
+  /** Returns the handle of a job of any task, by `{ id }` or `{ seq }`. `Task.job` has the task's types. */
+  job(ref: JobRef, options: { tenant?: string | undefined } = {}): JobHandle {
+    return new JobHandle(this.#state, ref, options.tenant);
   }
 
   /** Removes a schedule that `Task.schedule` has declared. */
@@ -69,6 +69,7 @@ export class Queue {
   /**
    * Runs the jobs of this queue until SIGTERM, SIGINT or `Holdfast.close`, and resolves after a graceful shutdown.
    * It continues through outages, and rejects only if it cannot work at all, as when a permission is denied.
+   * After a signal the process ends, once the code behind this call and your own signal handlers have finished.
    *
    * Leases are renewed by another thread, so a handler that blocks the event loop keeps its job.
    */

@@ -1,10 +1,13 @@
 // Requests to the job API, with their retries and errors.
 import { HoldfastError } from "./errors.js";
-import { abortable, pause, type Transport } from "./transport.js";
+import { abortable, pause, type Reply, type Transport } from "./transport.js";
 import { toBytes, toText } from "./wire.js";
 
-/** How long a request is repeated without an answer. */
+/** How long a request is repeated without an answer, unless the client has a `requestTimeout`. */
 export const RETRY_TIME = 15_000;
+
+/** A larger request waits its turn with the enqueues. */
+const BULK_SIZE = 4096;
 
 const TOO_OLD = /feature level|not supported by this version|unknown field "follow"|^(?!coalesced message).*Holdfast-Jobs/;
 
@@ -31,7 +34,9 @@ export function toError({ err_code: code, description }: ApiError, queue: string
     const hint = `a finished job and its result are kept only in the queue's history ("holdfast queue edit ${queue} --history")`;
     return new HoldfastError("unknown_job", `queue ${queue}: ${description}; ${hint}`);
   }
+  if (description.includes("each job needs a tenant")) return new HoldfastError("invalid", description);
   if (code === 10059) {
+    if (description.includes("differs only in case")) return new HoldfastError("no_queue", description);
     const remedy = `check the name, which is case-sensitive, or run "holdfast queue add ${queue}"`;
     return new HoldfastError("no_queue", `there is no queue ${queue}; ${remedy}`);
   }
@@ -51,13 +56,30 @@ export function parseReply<Body>(data: Uint8Array, subject: string): Body & { er
 
 /** Paces the tries of one request. */
 export class Retry {
+  /** A try was written to a connection. */
+  sent = false;
   #tries = 0;
 
-  constructor(readonly deadline = performance.now() + RETRY_TIME) {}
+  constructor(
+    /** How long the request may go without progress. */
+    readonly patience: number,
+    public deadline = performance.now() + patience,
+  ) {}
+
+  /** How long the next try may take in all. */
+  get limit(): number {
+    return Math.max(this.deadline - performance.now(), 250);
+  }
 
   /** How long the next try waits for its reply. */
   get timeout(): number {
-    return Math.max(Math.min(2000 + 500 * this.#tries, 4000, this.deadline - performance.now()), 250);
+    return Math.min(2000 + 500 * this.#tries, 4000, this.patience / 2, this.limit);
+  }
+
+  /** Moves the deadline by the time that the first try has spent on a slow link. Repeats are no progress. */
+  record({ failure, transit = 0 }: Reply): void {
+    if (!this.sent) this.deadline += transit;
+    this.sent ||= failure !== "offline";
   }
 
   /** Waits before the next try, and reports whether there is time for one. */
@@ -72,6 +94,7 @@ export interface CallOptions {
   /** How long the server may hold the request. */
   wait?: number;
   signal?: AbortSignal | undefined;
+  patience?: number;
   deadline?: number;
 }
 
@@ -81,14 +104,19 @@ export async function call<Body>(
   verb: string,
   queue: string,
   body: object,
-  { wait = 0, signal, deadline }: CallOptions = {},
+  { wait = 0, signal, patience = RETRY_TIME, deadline }: CallOptions = {},
 ): Promise<Body> {
   const subject = `$JS.API.JOB.${verb}.${queue}`;
   const data = toBytes(JSON.stringify(body));
-  const retry = new Retry(deadline);
+  const retry = new Retry(patience, deadline);
+  const bulk = data.length > BULK_SIZE;
   let detail: string;
   do {
-    const reply = await transport.request({ subject, data, timeout: wait + retry.timeout }, signal);
+    const reply = await transport.request(
+      { subject, data, bulk, timeout: wait + retry.timeout, limit: wait + retry.limit },
+      signal,
+    );
+    retry.record(reply);
     if (reply.failure === "too_large") throw new HoldfastError("rejected", `queue ${queue}: ${reply.detail}`);
     if (reply.failure) {
       detail = reply.detail;
@@ -99,7 +127,7 @@ export async function call<Body>(
     if (!isTransient(answer.error)) throw toError(answer.error, queue);
     detail = answer.error.description;
   } while (await abortable(retry.again(), signal));
-  throw new HoldfastError("unconfirmed", `no answer to ${subject} for 15 s (${detail}); it may have taken effect`, {
-    cause: detail,
-  });
+  const effect = retry.sent ? "it may have taken effect" : "it was not sent";
+  const message = `no answer to ${subject} for ${patience / 1000} s (${detail}); ${effect}`;
+  throw new HoldfastError("unconfirmed", message, { cause: detail, notStored: !retry.sent });
 }

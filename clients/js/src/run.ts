@@ -2,7 +2,7 @@
 import { type QueueState, through } from "./client.js";
 import { describe, type ErrorCode, HoldfastError, messageOf, PermanentError, RetryError } from "./errors.js";
 import { Job } from "./job.js";
-import { fromJson, toJson, validate } from "./json.js";
+import { fromJson, toJson, UndeclaredKeys, validate } from "./json.js";
 import { toSpan } from "./options.js";
 import { Steps } from "./steps.js";
 import type { Definition } from "./task.js";
@@ -30,6 +30,8 @@ export interface Outcome {
   headers: string;
   body: string;
   failure?: { error: unknown };
+  /** The arguments have keys that only a newer version of the task may know. */
+  undeclared?: string;
 }
 
 const STOPS: Record<StopCause, [ErrorCode, string]> = {
@@ -104,7 +106,8 @@ export class Run {
       if (schema) this.args = await validate(schema, this.args, what);
     } catch (error) {
       const invalid = error instanceof HoldfastError && error.code === "invalid";
-      return this.#fail(invalid ? new PermanentError(error.message) : error);
+      const outcome = this.#fail(invalid ? new PermanentError(error.message) : error);
+      return error instanceof UndeclaredKeys ? { ...outcome, undeclared: error.message } : outcome;
     }
     try {
       const layers = this.queue.client.aroundRun;
@@ -135,7 +138,8 @@ export class Run {
     }
     let headers = "";
     try {
-      if (error instanceof RetryError) headers = `Holdfast-Retry-After: ${toSpan(error.after, "RetryError.after")}\r\n`;
+      if (error instanceof RetryError)
+        headers = `Holdfast-Retry-After: ${toSpan(error.after, "RetryError.after", this.queue.log.once)}\r\n`;
     } catch (badDelay) {
       error = new HoldfastError("invalid", messageOf(badDelay), { cause: error });
     }

@@ -2,7 +2,7 @@
 import { platform } from "./client.js";
 import { HoldfastError, invalid, JobFailedError, messageOf, PermanentError } from "./errors.js";
 import { decodeResult } from "./handle.js";
-import { fromJson, toJson } from "./json.js";
+import { fromJson, parse, stringify, toJson } from "./json.js";
 import { type Duration, toSpan } from "./options.js";
 import type { Run } from "./run.js";
 import type { Definition } from "./task.js";
@@ -31,7 +31,7 @@ class Suspension extends Error {
 
 export function decodeCheckpoint(base64: string | undefined): Step[] {
   if (!base64) return [];
-  const { steps } = JSON.parse(fromBase64(base64)) as { steps: Step[] };
+  const { steps } = parse(fromBase64(base64)) as { steps: Step[] };
   if (!Array.isArray(steps)) throw new TypeError("it has no list of steps");
   return steps;
 }
@@ -93,14 +93,14 @@ export class Steps {
 
   sleep(name: string, duration: Duration): Promise<void> {
     return this.#call(name, "sleep", async (saved) => {
-      if (!saved) await this.#suspend(`+SNOOZE ${toSpan(duration, `sleep "${name}"`)}`, { name, kind: "sleep" });
+      if (!saved) await this.#suspend(`+SNOOZE ${this.#span(duration, `sleep "${name}"`)}`, { name, kind: "sleep" });
     });
   }
 
   snooze(delay: Duration): Promise<never> {
     const call = async () => {
       this.#checkOutsideStep("snooze");
-      return this.#suspend(`+SNOOZE ${toSpan(delay, "snooze")}`);
+      return this.#suspend(`+SNOOZE ${this.#span(delay, "snooze")}`);
     };
     return track(this.#calls, call()) as Promise<never>;
   }
@@ -109,7 +109,7 @@ export class Steps {
     return this.#call(name, "signal", async (saved) => {
       if (saved && saved.state !== "waiting") return saved.state === "received" ? (saved.value ?? null) : undefined;
       if (/[\s\p{Cc}]/u.test(name)) throw new PermanentError(`the signal name "${name}" has spaces or control characters`);
-      const span = saved ? "0s" : timeout === undefined ? "forever" : toSpan(timeout, `the timeout of "${name}"`);
+      const span = saved ? "0s" : timeout === undefined ? "forever" : this.#span(timeout, `the timeout of "${name}"`);
       const waiting: Step = { name, kind: "signal", state: "waiting" };
       const body = `+SIGNAL ${name} ${span}`;
       const answer = await (span === "0s" ? this.#work(() => this.#save(waiting, body)) : this.#suspend(body, waiting));
@@ -166,7 +166,7 @@ export class Steps {
       if (this.#used.has(name)) throw new PermanentError(`the step name "${name}" is used twice in one run`);
       this.#used.add(name);
       const text = this.#checkpoint().get(name);
-      const saved = text === undefined ? undefined : (JSON.parse(text) as Step);
+      const saved = text === undefined ? undefined : (parse(text) as Step);
       if (saved && saved.kind !== kind) {
         throw new PermanentError(`"${name}" was saved as a ${saved.kind} and is now a ${kind}; give it a new name`);
       }
@@ -176,10 +176,14 @@ export class Steps {
     return track(this.#calls, call());
   }
 
+  #span(duration: Duration, what: string): string {
+    return toSpan(duration, what, this.run.queue.log.once);
+  }
+
   #checkpoint(): Map<string, string> {
     return (this.#saved ??= orPermanent(() => {
       const steps = decodeCheckpoint(this.run.headers["Holdfast-Checkpoint"]);
-      return new Map(steps.map((step) => [step.name, JSON.stringify(step)]));
+      return new Map(steps.map((step) => [step.name, stringify(step)]));
     }, "the job's checkpoint was not written by a Holdfast library: "));
   }
 
@@ -227,7 +231,7 @@ export class Steps {
   #save(step: Step | undefined, body = "+WPI"): Promise<string> {
     const answered = this.#line.then(async () => {
       const { leases, delivery } = this.run;
-      const next = step && new Map(this.#checkpoint()).set(step.name, JSON.stringify(step));
+      const next = step && new Map(this.#checkpoint()).set(step.name, stringify(step));
       const header = next ? `Holdfast-Checkpoint: ${toBase64(`{"steps":[${[...next.values()].join(",")}]}`)}\r\n` : "";
       const answer = await leases.ask(delivery.lease, header, body);
       if (answer.startsWith("-ERR") && answer !== "-ERR no signal")

@@ -1,10 +1,12 @@
 import { type QueueState, through } from "./client.js";
-import { invalid } from "./errors.js";
-import { EnqueuedJob, JobHandle } from "./handle.js";
+import { HoldfastError, invalid, messageOf, unsent } from "./errors.js";
+import { EnqueuedJob, JobHandle, type JobRef } from "./handle.js";
 import type { Job } from "./job.js";
 import { fromJson, type Schema, toJson, validate } from "./json.js";
 import { type EnqueueOptions, type TaskOptions, toHeaders } from "./options.js";
-import { checkTaskName, encodeHeaders, type Headers, toBase64 } from "./wire.js";
+import { checkTaskName, encodeHeaders, type Headers, NO_TENANT, toBase64, toBytes } from "./wire.js";
+
+const MAX_NAME = 255;
 
 export type Handler<Args, Result> = (args: Args, job: Job) => Result | Promise<Result>;
 
@@ -43,8 +45,8 @@ export class Task<Args, Result, Parsed = Args> {
   }
 
   /**
-   * Stores a job, and resolves once it is durable. It retries for 15 s through leader changes and overload, and stores
-   * the job once. Concurrent calls share messages to the server.
+   * Stores a job, and resolves once it is durable. It retries through leader changes and overload for `requestTimeout`,
+   * and stores the job once. Concurrent calls share messages to the server.
    */
   async enqueue(args: Args, options?: EnqueueOptions): Promise<EnqueuedJob<Args, Result>> {
     const draft = this.definition.draft(args, options);
@@ -53,17 +55,29 @@ export class Task<Args, Result, Parsed = Args> {
 
   /**
    * Stores many jobs. Like `Promise.allSettled` it returns one outcome for each and does not throw, so check them.
-   * Jobs with the same key keep their order.
+   * It logs a warning if any has failed. Jobs with the same key keep their order.
    */
   async enqueueMany(
     jobs: Iterable<{ args: Args; options?: EnqueueOptions | undefined }>,
   ): Promise<PromiseSettledResult<EnqueuedJob<Args, Result>>[]> {
-    const drafts = await Promise.allSettled(Array.from(jobs, async (job) => this.definition.draft(job.args, job.options)));
-    const submit = this.definition.inOrder();
-    const stored = drafts.map((draft) =>
-      draft.status === "fulfilled" ? submit(draft.value) : Promise.reject(draft.reason as Error),
-    );
-    return Promise.allSettled(stored as Promise<EnqueuedJob<Args, Result>>[]);
+    const outcomes = await this.definition.submitEach<Args, Result>(jobs);
+    const error = bulkError(this.name, outcomes);
+    if (error) this.definition.queue.log.write("warn", error.message);
+    return outcomes;
+  }
+
+  /**
+   * Stores many jobs like `enqueueMany`, but throws if any has failed. The others stay stored.
+   *
+   * @throws {HoldfastError} With the code of the first failure. Its `cause` is the list that `enqueueMany` would return.
+   */
+  async enqueueAll(
+    jobs: Iterable<{ args: Args; options?: EnqueueOptions | undefined }>,
+  ): Promise<EnqueuedJob<Args, Result>[]> {
+    const outcomes = await this.definition.submitEach<Args, Result>(jobs);
+    const error = bulkError(this.name, outcomes);
+    if (error) throw error;
+    return outcomes.flatMap((outcome) => (outcome.status === "fulfilled" ? outcome.value : []));
   }
 
   /**
@@ -104,7 +118,8 @@ export class Task<Args, Result, Parsed = Args> {
     await queue.describe();
     const subject = queue.subject(this.name, headers);
     const request = { name, pattern, time_zone: timeZone, overlap, subject, headers, data: toBase64(payload) };
-    const { next = [] } = await queue.call<{ next?: string[] }>("SCHEDULE", request);
+    const { next = [], warnings = [] } = await queue.call<{ next?: string[]; warnings?: string[] }>("SCHEDULE", request);
+    for (const warning of warnings) queue.log.once(`schedule ${name} of queue ${queue.name}: ${warning}`);
     return next.map((time) => new Date(time));
   }
 
@@ -120,13 +135,25 @@ export class Task<Args, Result, Parsed = Args> {
     const { headers, payload } = await this.definition.draft(args, options);
     encodeHeaders(headers);
     if (queue.needsLayout(headers)) await queue.describe();
+    if (queue.tenantToken === undefined && this.name.includes(".") && !queue.client.fake) headers[NO_TENANT] = "true";
     return { subject: queue.subject(this.name, headers), headers, payload_text: payload };
   }
 
-  /** Returns the handle of one of this task's jobs, by its ID or its sequence number. */
-  job(id: string | number, options: { tenant?: string | undefined } = {}): JobHandle<Args, Result> {
-    return new JobHandle(this.definition.queue, id, options.tenant ?? this.definition.defaults["Holdfast-Tenant"]);
+  /** Returns the handle of one of this task's jobs, by `{ id }` or `{ seq }`. */
+  job(ref: JobRef, options: { tenant?: string | undefined } = {}): JobHandle<Args, Result> {
+    return new JobHandle(this.definition.queue, ref, options.tenant ?? this.definition.defaults["Holdfast-Tenant"]);
   }
+}
+
+/** Summarizes the failures of a bulk enqueue, if it has any. */
+function bulkError(task: string, outcomes: PromiseSettledResult<unknown>[]): HoldfastError | undefined {
+  const errors = outcomes.filter((outcome) => outcome.status === "rejected").map(({ reason }): unknown => reason);
+  if (errors.length === 0) return undefined;
+  const [first] = errors;
+  const count = `${errors.length} of ${outcomes.length} jobs of task ${task} were not enqueued`;
+  const notStored = errors.filter((error) => error instanceof HoldfastError && error.notStored).length === outcomes.length;
+  const code = first instanceof HoldfastError ? first.code : "rejected";
+  return new HoldfastError(code, `${count}; the first cause: ${messageOf(first)}`, { cause: outcomes, notStored });
 }
 
 /** A job whose arguments are validated and encoded. */
@@ -149,6 +176,7 @@ export class Definition {
   /** Names the arguments in errors. */
   readonly what: string;
   handler: Handler<unknown, unknown> | undefined;
+  readonly #nameSize: number;
 
   constructor(
     readonly queue: QueueState,
@@ -158,7 +186,8 @@ export class Definition {
     this.what = `the input of task ${checkTaskName(name)}`;
     if (schema && !schema["~standard"]) throw invalid(`the schema of task ${name} does not implement Standard Schema`);
     this.schema = schema;
-    this.defaults = toHeaders(options);
+    this.defaults = toHeaders(options, queue.log.once);
+    this.#nameSize = toBytes(name).length;
   }
 
   checkQueue(other: QueueState): void {
@@ -167,8 +196,12 @@ export class Definition {
   }
 
   draft(args: unknown, options?: EnqueueOptions): Draft | Promise<Draft> {
-    const payload = toJson(args, this.what);
-    const draft = { queue: this.queue.name, task: this.name, args, headers: toHeaders(options, this.defaults), payload };
+    // A worker may still define such a task, for the jobs that are stored.
+    if (this.#nameSize > MAX_NAME)
+      throw invalid(`the task name has ${this.#nameSize} bytes; shorten it to at most ${MAX_NAME}`);
+    const payload = toJson(args, this.what, true);
+    const headers = toHeaders(options, this.queue.log.once, this.defaults);
+    const draft = { queue: this.queue.name, task: this.name, args, headers, payload };
     // The schema checks what a worker will decode, in which a Date has become a string.
     return this.schema ? validate(this.schema, fromJson(payload, this.what), this.what).then(() => draft) : draft;
   }
@@ -196,6 +229,17 @@ export class Definition {
     };
   }
 
+  async submitEach<Args, Result>(
+    jobs: Iterable<{ args: Args; options?: EnqueueOptions | undefined }>,
+  ): Promise<PromiseSettledResult<EnqueuedJob<Args, Result>>[]> {
+    const drafts = await Promise.allSettled(Array.from(jobs, async (job) => this.draft(job.args, job.options)));
+    const submit = this.inOrder();
+    const stored = drafts.map((draft) =>
+      draft.status === "fulfilled" ? submit(draft.value) : Promise.reject(draft.reason as Error),
+    );
+    return Promise.allSettled(stored as Promise<EnqueuedJob<Args, Result>>[]);
+  }
+
   /** Stores the members of a batch that keeps their results. Invalid arguments of one store none. */
   async submitBatch(batch: string, items: readonly unknown[], tenant: string | undefined, parent?: string): Promise<void> {
     const drafts = await Promise.all(items.map(async (item) => this.draft(item)));
@@ -216,11 +260,14 @@ export class Definition {
     const { queue } = this;
     if (queue.needsLayout(draft.headers)) {
       encodeHeaders(draft.headers); // Invalid headers fail before anything is sent.
-      await queue.describe();
+      await queue.describe().catch((error: unknown) => {
+        throw unsent(error, queue.name);
+      });
     }
     const headers = queue.tenantToken ? { ...draft.headers } : draft.headers;
     const subject = queue.subject(this.name, headers);
-    const { seq, duplicate } = await queue.producer.store(subject, encodeHeaders(headers), draft.payload);
+    const guessed = queue.tenantToken === undefined;
+    const { seq, duplicate } = await queue.producer.store(subject, encodeHeaders(headers), draft.payload, guessed);
     return new EnqueuedJob(queue, seq, duplicate);
   }
 }

@@ -8,6 +8,11 @@ export const MAX_ENTRIES = 1000;
 /** The part of `max_payload` that is kept for the headers of a coalesced message. */
 export const HEADER_ROOM = 512;
 
+/** The largest coalesced message. A node behind another NATS server takes no more by default, whatever that one allows. */
+export const MAX_COALESCED = 1 << 20;
+/** Says that the subject holds no tenant, so that a queue which expects one there rejects the job. */
+export const NO_TENANT = "X-Holdfast-No-Tenant";
+
 export const LEASE_LOST = "-ERR lease lost";
 export const CANCELLED = "-ERR cancelled";
 export const TOO_LARGE = "-ERR too large";

@@ -1,11 +1,14 @@
 // The half of a worker that runs handlers. The other half, which holds the leases, is in thread/consumer.ts.
-import type { QueueState } from "./client.js";
-import { describe, invalid } from "./errors.js";
+import { platform, type QueueState } from "./client.js";
+import { describe, invalid, messageOf } from "./errors.js";
 import type { Job } from "./job.js";
 import { checkOptions, type Duration, toMillis } from "./options.js";
 import { type Delivery, type Leases, type Outcome, Run } from "./run.js";
+import { register } from "./signals.js";
+import { Exchange } from "./thread/exchange.js";
 import type { Thread } from "./thread/host.js";
-import type { ConsumerConfig, ConsumerEvent, Outcomes } from "./thread/protocol.js";
+import { LoopReporter } from "./thread/loop.js";
+import type { ConsumerConfig, ConsumerEvent } from "./thread/protocol.js";
 import { checkToken, taskOf } from "./wire.js";
 
 /** The options of `Queue.work`. */
@@ -19,20 +22,30 @@ export interface WorkOptions {
   service?: string | undefined;
   /** How long a shutdown waits for running jobs. The rest return to the queue and use no attempt. The default is 25 s. */
   grace?: Duration | undefined;
-  /** Starts the shutdown, in place of SIGTERM and SIGINT. */
+  /** Starts the shutdown, in place of SIGTERM and SIGINT. The library then leaves the end of the process to you. */
   signal?: AbortSignal | undefined;
   /** The name that job info shows. The default is the client's name, or else the host and process ID. */
   name?: string | undefined;
+  /** Serves `/readyz` and `/livez` on `"HOST:PORT"` or `":PORT"`. The workers of one client may share an address. */
+  healthListen?: string | undefined;
+  /**
+   * By default a worker that cannot recover ends, so that its supervisor replaces it. It kills the process if a handler
+   * still blocks the event loop 20 s after its timeout, and `work` rejects after a minute at the limit of abandoned
+   * handlers. With `false`, only its health checks fail.
+   */
+  exitOnHang?: boolean | undefined;
   /** Called for each failed attempt, and without `job` for a problem of the worker. Both are also logged. */
   onError?: ((error: unknown, job?: Job) => unknown) | undefined;
 }
 
-const SIGNALS = ["SIGTERM", "SIGINT"] as const;
+/** The outcomes of handlers that are quicker than this share one message to the thread. */
+const QUICK = 2;
 /** How long the jobs of an unknown task are put off, as during a deploy, before they use attempts. */
 const UNKNOWN_TASK_TIME = 3_600_000;
 const MAX_UNKNOWN_TASKS = 1000;
 
 let lastId = 0;
+let loop: LoopReporter | undefined;
 
 /** @internal */
 export class Worker implements Leases {
@@ -41,46 +54,71 @@ export class Worker implements Leases {
   readonly #config: ConsumerConfig;
   readonly #runs = new Map<number, Run>();
   readonly #unknown = new Map<string, { since: number; warned: number }>();
-  #outcomes: Outcomes | undefined;
+  readonly #exchange: Exchange;
+  readonly #loop: LoopReporter;
+  /** The running jobs that have reported progress. */
+  readonly #reporting = new Set<number>();
+  /** When the handler was called that has not yet given the event loop back. */
+  #entered = Infinity;
+  #uncollected = false;
   #done: Promise<unknown> | undefined;
 
   constructor(
     private readonly queue: QueueState,
     private readonly options: WorkOptions,
   ) {
-    checkOptions(options, ["concurrency", "service", "grace", "signal", "name", "onError"]);
-    const { concurrency = 10, service, grace = "25s", name } = options;
+    checkOptions(options, ["concurrency", "service", "grace", "signal", "name", "healthListen", "exitOnHang", "onError"]);
+    const { concurrency = 10, service, grace = "25s", name, healthListen, exitOnHang = true } = options;
     if (!Number.isInteger(concurrency) || concurrency < 1)
       throw invalid(`concurrency must be 1 or more, not ${concurrency}`);
     if (queue.tasks.size === 0) throw invalid(`queue ${queue.name} has no task with a handler; import them before work()`);
     if (name !== undefined && /\p{Cc}/u.test(name)) throw invalid("a worker's name must not contain control characters");
+    if (typeof exitOnHang !== "boolean") throw invalid("exitOnHang must be true or false");
+    this.#thread = queue.client.workerThread();
+    this.#exchange = new Exchange();
+    this.#loop = loop ??= new LoopReporter();
     this.#config = {
       queue: queue.name,
       tenantToken: queue.tenantToken,
       service: service === undefined ? undefined : checkToken("the service", service),
       timeouts: new Map([...queue.tasks].map(([task, { defaults }]) => [task, defaults["Holdfast-Timeout"]])),
       concurrency,
-      grace: toMillis(grace, "grace"),
+      grace: toMillis(grace, "grace", queue.log.once),
       name,
+      healthListen,
+      exitOnHang,
+      worker: this.#id,
+      exchange: this.#exchange.memory,
+      loop: this.#loop.cells,
     };
-    this.#thread = queue.client.workerThread();
   }
 
   async run(): Promise<void> {
     const { signal } = this.options;
     if (signal?.aborted) return;
-    let signals = 0;
-    // A second signal ends the grace period.
-    const stop = () => this.#thread.post({ op: signals++ === 0 ? "stop" : "abort", worker: this.#id });
-    if (signal) signal.addEventListener("abort", stop);
-    else for (const name of SIGNALS) process.on(name, stop);
-    this.queue.client.workers.add(this);
+    const { queue } = this;
+    const { workers, stopped } = queue.client;
+    stopped.delete(queue.name);
+    workers.add(this);
+    this.#done = this.#thread.work(this.#config, (event) => this.#receive(event));
+    const stop = () => void this.stop();
+    signal?.addEventListener("abort", stop);
+    const drain = (now: boolean) => {
+      stopped.set(queue.name, `queue ${queue.name}: the worker is shutting down`);
+      this.#thread.post({ op: now ? "abort" : "stop", worker: this.#id });
+    };
+    const unregister = register({ queue, grace: this.#config.grace, ignoresSignals: Boolean(signal), drain });
     try {
-      await (this.#done = this.#thread.work(this.#id, this.#config, (event) => this.#receive(event)));
+      await this.#done;
+    } catch (error) {
+      const problem = `queue ${queue.name}: the worker has stopped: ${messageOf(error)}`;
+      stopped.set(queue.name, problem);
+      queue.log.write("error", problem);
+      throw error;
     } finally {
-      this.queue.client.workers.delete(this);
+      workers.delete(this);
       signal?.removeEventListener("abort", stop);
-      for (const name of SIGNALS) process.off(name, stop);
+      unregister();
       for (const run of this.#runs.values()) run.stop("shutdown");
     }
   }
@@ -95,32 +133,55 @@ export class Worker implements Leases {
   }
 
   progress(lease: number, header: string): void {
+    if (this.#runs.has(lease)) this.#reporting.add(lease);
     this.#thread.post({ op: "progress", worker: this.#id, lease, header });
   }
 
   #receive(event: ConsumerEvent): void {
-    if (event.op === "stop") return this.#runs.get(event.lease)?.stop(event.cause);
+    if (event.op === "pulse") return this.#loop.pulse();
+    if (event.op === "draining")
+      return this.queue.log.write(
+        "warn",
+        `queue ${this.queue.name}: the worker is shutting down, and waits for its running jobs`,
+      );
+    // It waits for its turn, because the job may not have started yet.
+    if (event.op === "stop") return void setImmediate(() => this.#runs.get(event.lease)?.stop(event.cause));
     if (event.op === "problem")
       return this.#report("warn", `queue ${this.queue.name}: ${event.message}`, new Error(event.message));
     const { fields, tenantToken } = event;
     this.queue.tenantToken = tenantToken;
     for (let i = 0, lease = event.firstLease; i < fields.length; i += 4, lease++) {
-      this.#start(taskOf(fields[i]!, tenantToken), {
-        lease,
-        ack: fields[i + 1]!,
-        headers: fields[i + 2]!,
-        payload: fields[i + 3]!,
-      });
+      const delivery = { lease, ack: fields[i + 1]!, headers: fields[i + 2]!, payload: fields[i + 3]! };
+      // Each job has its own callback, and so its own context. One that does not wait ends before the next one starts.
+      setImmediate(this.#start, taskOf(fields[i]!, tenantToken), delivery);
     }
+    setImmediate(() => {
+      this.#loop.leave();
+      this.#entered = Infinity;
+      this.#notify();
+    });
   }
 
-  #start(task: string, delivery: Delivery): void {
+  readonly #start = (task: string, delivery: Delivery): void => {
+    if (!this.#exchange.claim(delivery.lease)) return;
     const definition = this.queue.tasks.get(task);
-    if (!definition) return this.#finish(delivery.lease, { headers: "", body: this.#putOff(task) });
+    if (!definition) {
+      return this.#putOff(delivery.lease, task, `unknown task ${JSON.stringify(task)}: this worker has no handler for it`);
+    }
+    // Once jobs have different timeouts, it matters which of them blocks the event loop.
+    if (
+      !this.#loop.following &&
+      (definition.defaults["Holdfast-Timeout"] || delivery.headers.includes("Holdfast-Timeout:"))
+    ) {
+      this.#loop.follow(platform.asyncHooks!);
+    }
+    this.#loop.enter(this.#id, delivery.lease);
+    this.#entered = performance.now();
     const run = new Run(definition, delivery, this);
     this.#runs.set(delivery.lease, run);
     void run.execute().then((outcome) => {
       this.#runs.delete(delivery.lease);
+      if (outcome.undeclared) return this.#putOff(delivery.lease, task, outcome.undeclared);
       this.#finish(delivery.lease, outcome);
       if (!outcome.failure) return;
       const { job } = run;
@@ -128,44 +189,47 @@ export class Worker implements Leases {
       const how = outcome.body.startsWith("+TERM") ? "permanently" : `in attempt ${job.attempt}`;
       this.#report("error", `${what} failed ${how}: ${describe(outcome.failure.error)}`, outcome.failure.error, job);
     });
-  }
+  };
 
-  /** Passes an outcome to the thread, together with the others of this turn of the event loop. */
+  /** Passes an outcome to the thread, which also finds it if the next handler blocks the event loop. */
   #finish(lease: number, { headers, body }: Outcome): void {
-    if (!this.#outcomes) {
-      const outcomes = (this.#outcomes = { leases: [], headers: [], bodies: [] });
-      setImmediate(() => {
-        this.#outcomes = undefined;
-        this.#thread.post({ op: "finish", worker: this.#id, outcomes });
+    // In the shared memory, an outcome could overtake the message with its job's progress.
+    if (this.#reporting.delete(lease) || headers !== "" || !this.#exchange.put(lease, body)) {
+      return this.#thread.post({
+        op: "finish",
+        worker: this.#id,
+        outcomes: { leases: [lease], headers: [headers], bodies: [body] },
       });
     }
-    this.#outcomes.leases.push(lease);
-    this.#outcomes.headers.push(headers);
-    this.#outcomes.bodies.push(body);
+    if (!this.#uncollected && this.#entered === Infinity) setImmediate(() => this.#notify());
+    this.#uncollected = true;
+    if (performance.now() - this.#entered >= QUICK) this.#notify();
   }
 
-  /** Returns the reply for a job of an unknown task. */
-  #putOff(task: string): string {
+  #notify(): void {
+    if (this.#uncollected) this.#thread.post({ op: "collect", worker: this.#id });
+    this.#uncollected = false;
+  }
+
+  /** Leaves a job to a worker with newer code. */
+  #putOff(lease: number, task: string, message: string): void {
     const now = performance.now();
     const seen = this.#unknown.get(task) ?? { since: now, warned: -Infinity };
     this.#unknown.set(task, seen);
     if (this.#unknown.size > MAX_UNKNOWN_TASKS) this.#unknown.delete(this.#unknown.keys().next().value!);
     const overdue = now - seen.since >= UNKNOWN_TASK_TIME;
-    const message = `unknown task ${JSON.stringify(task)}: this worker has no handler for it`;
     if (now - seen.warned >= 60_000) {
       seen.warned = now;
       const consequence = overdue ? "its jobs fail" : "its jobs are put off for another worker";
       this.#report("warn", `queue ${this.queue.name}: ${message}; ${consequence}`, new Error(message));
     }
-    return overdue ? `-NAK Error: ${message}` : "+SNOOZE 15s";
+    this.#finish(lease, { headers: "", body: overdue ? `-NAK Error: ${message}` : "+SNOOZE 15s" });
   }
 
   #report(level: "warn" | "error", message: string, error: unknown, job?: Job): void {
-    const { logger } = this.queue.client;
-    const report = async () => {
-      logger[level](`holdfast: ${message}`);
-      await this.options.onError?.(error, job);
-    };
-    report().catch((thrown: unknown) => console.error(`holdfast: the logger or onError failed: ${describe(thrown)}`));
+    const { log } = this.queue;
+    log.write(level, message);
+    const report = async () => await this.options.onError?.(error, job);
+    report().catch((thrown: unknown) => log.write("error", `onError failed: ${describe(thrown)}`));
   }
 }

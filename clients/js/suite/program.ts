@@ -1,6 +1,9 @@
 // The program that the shared test suite in testenv/clients/suite controls, with JSON lines on its standard streams.
+import { AsyncLocalStorage } from "node:async_hooks";
 import { writeSync } from "node:fs";
+import { createServer } from "node:http";
 import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Holdfast, HoldfastError, PermanentError, RetryError } from "@holdfast-mq/client";
 import type { EnqueuedJob, EnqueueOptions, Job, JobHandle, Middleware, Queue, Task } from "@holdfast-mq/client";
 import { TestClient } from "@holdfast-mq/client/testing";
@@ -32,6 +35,10 @@ interface Command {
   job_id?: string;
   tenant?: string;
   seq: number;
+  number?: number;
+  strict?: boolean;
+  health?: string;
+  linger?: boolean;
   name: string;
   value: unknown;
   pattern: string;
@@ -61,6 +68,9 @@ const KINDS = [
 ];
 const NOT_JSON = 1n;
 
+const context = new AsyncLocalStorage<unknown>();
+const block = (ms: number) => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+
 /** Writes a line before it returns, because the next command may block the event loop. */
 function print(line: object): void {
   for (let rest = Buffer.from(`${JSON.stringify(line)}\n`); rest.length > 0;) {
@@ -76,7 +86,8 @@ const succeed = (command: Command, value?: unknown) => print({ id: command.id, o
 
 function failure(error: unknown) {
   const kind = error instanceof HoldfastError && KINDS.includes(error.code) ? error.code : "other";
-  return { error: { kind, message: error instanceof Error ? error.message : String(error) } };
+  const not_stored = error instanceof HoldfastError ? error.notStored : undefined;
+  return { error: { kind, not_stored, message: error instanceof Error ? error.message : String(error) } };
 }
 
 async function tracing(): Promise<Middleware> {
@@ -175,7 +186,7 @@ async function act(queue: Queue, command: Command, job: Job): Promise<unknown> {
     case "progress":
       return job.progress(command.text);
     case "block":
-      return void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, command.ms);
+      return block(command.ms);
     default:
       throw new Error(`unknown action ${command.do}`);
   }
@@ -204,12 +215,32 @@ async function end(command: Command, job: Job): Promise<unknown> {
   }
 }
 
+const HANDLERS: Record<string, (args: { ms: number; count: number; bytes: number; value: unknown }, job: Job) => unknown> = {
+  crash: () => process.kill(process.pid, "SIGKILL"),
+  hang: () => new Promise(() => {}),
+  pause: ({ ms }) => sleep(ms),
+  busy({ ms }, job) {
+    print({ event: "busy", seq: job.seq });
+    block(ms);
+  },
+  async steps({ count, bytes }, job) {
+    for (let i = 0; i < count; i++) await job.step(`step-${i}`, () => "x".repeat(bytes));
+    return count;
+  },
+  context({ value }) {
+    const found = context.getStore();
+    context.enterWith(value);
+    return found;
+  },
+};
+
 async function define(queue: Queue, names: string[]): Promise<void> {
   const echo: Task<{ value?: unknown } | undefined, unknown> = queue.task("echo");
   if (names.includes("echo")) echo.handle((args) => args?.value);
   if (names.includes("join")) queue.task("join", (_: unknown, job) => job.results(echo));
   if (names.includes("remote"))
     queue.task("remote", (args: { value?: unknown } | undefined, job) => remote(queue, args?.value, job));
+  for (const [name, handler] of Object.entries(HANDLERS)) if (names.includes(name)) queue.task(name, handler);
   if (names.includes("double")) {
     const { z } = await import("zod");
     queue.task("double", { schema: z.object({ number: z.int() }) }, ({ number }) => 2 * number);
@@ -234,19 +265,21 @@ async function execute(holdfast: Holdfast, command: Command): Promise<unknown> {
   if (command.do === "drain") return drain(command);
   const queue = () => holdfast.queue(command.queue, { tenantToken: command.tenant_token });
   const task = (name = command.task) => queue().task<unknown>(name);
-  const job = () =>
-    handles.get(command.handle ?? NaN) ?? queue().job(command.job_id ?? command.seq, { tenant: command.tenant });
+  const ref = command.number ?? (command.job_id === undefined ? { seq: command.seq } : { id: command.job_id });
+  const job = () => handles.get(command.handle ?? NaN) ?? queue().job(ref, { tenant: command.tenant });
   const keep = (stored: EnqueuedJob) => {
     handles.set(command.id, stored);
     return receipt(stored);
   };
   switch (command.do) {
-    case "enqueue":
-      return keep(await task().enqueue(command.args, toOptions(command.options)));
+    case "enqueue": {
+      const args = command.invalid ? { value: NaN } : command.args;
+      return keep(await context.run("producer", () => task().enqueue(args, toOptions(command.options))));
+    }
     case "enqueue_many": {
-      const outcomes = await task().enqueueMany(
-        (command.jobs ?? []).map(({ args, options }) => ({ args, options: toOptions(options) })),
-      );
+      const jobs = (command.jobs ?? []).map(({ args, options }) => ({ args, options: toOptions(options) }));
+      if (command.strict) return (await task().enqueueAll(jobs)).map(receipt);
+      const outcomes = await task().enqueueMany(jobs);
       return outcomes.map((outcome) => (outcome.status === "fulfilled" ? receipt(outcome.value) : failure(outcome.reason)));
     }
     case "fan_out":
@@ -269,14 +302,23 @@ async function execute(holdfast: Holdfast, command: Command): Promise<unknown> {
       return task().outboxRow(command.args, toOptions(command.options));
     case "work":
       await define(queue(), command.tasks);
-      return queue().work({ concurrency: command.concurrency, service: command.service, grace: command.grace_ms });
+      if (command.linger) createServer().listen(0, "127.0.0.1");
+      return queue().work({
+        concurrency: command.concurrency,
+        service: command.service,
+        grace: command.grace_ms,
+        healthListen: command.health,
+      });
     default:
       throw new Error(`unknown command ${command.do}`);
   }
 }
 
 async function main(): Promise<void> {
-  const holdfast = new Holdfast({ middleware: process.env.TRACE === "1" ? [await tracing()] : [] });
+  const holdfast = new Holdfast({
+    middleware: process.env.TRACE === "1" ? [await tracing()] : [],
+    requestTimeout: process.env.TIMEOUT_MS ? Number(process.env.TIMEOUT_MS) : undefined,
+  });
   const exit = () => holdfast.close().then(() => process.exit(0));
   for await (const line of createInterface({ input: process.stdin })) {
     const command = JSON.parse(line) as Command;
@@ -286,7 +328,7 @@ async function main(): Promise<void> {
           (value) => succeed(command, value),
           (error) => print({ id: command.id, ...failure(error) }),
         )
-        .then(() => (command.do === "work" ? exit() : undefined));
+        .then(() => (command.do === "work" && !command.linger ? exit() : undefined));
       continue;
     }
     const inbox = runs.get(command.run);

@@ -3,12 +3,14 @@ import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
 import { headers } from "@nats-io/nats-core";
 import { Consumer } from "../src/thread/consumer.js";
+import { Exchange } from "../src/thread/exchange.js";
 import type { InboxListener, Link } from "../src/thread/link.js";
+import { LoopReporter } from "../src/thread/loop.js";
 import type { Reply } from "../src/transport.js";
 import { decodeFields, encodeFields, toBytes } from "../src/wire.js";
 import { virtualTime } from "./clock.js";
 
-async function setUp(t: TestContext) {
+async function setUp(t: TestContext, exitOnHang = true) {
   const advance = virtualTime(t);
   const server = {
     pulls: [] as number[],
@@ -16,11 +18,14 @@ async function setUp(t: TestContext) {
     stops: [] as string[],
     warnings: [] as string[],
     reachable: true,
+    servesPulls: true,
     answer: (() => "") as (body: string) => string,
   };
   let listener: InboxListener;
   const link: Link = {
     connected: true,
+    offline: "",
+    flush: () => Promise.resolve(),
     request({ subject, data }): Promise<Reply> {
       if (!server.reachable) return Promise.resolve({ failure: "no_reply", detail: "timeout" });
       if (!subject.endsWith(".many")) {
@@ -32,8 +37,12 @@ async function setUp(t: TestContext) {
     },
     inbox(given) {
       listener = given;
-      const request = (_: string, __: number, body: string) =>
-        server.pulls.push((JSON.parse(body) as { batch: number }).batch);
+      const request = (_: string, token: number, body: string) => {
+        const { batch, expires } = JSON.parse(body) as { batch: number; expires: number };
+        const status = { subject: `inbox.${token}`, headers: headers(408, "Request Timeout"), data: new Uint8Array() };
+        server.pulls.push(batch);
+        setTimeout(() => server.servesPulls && listener.message(status), expires / 1e6);
+      };
       return { request, close: () => Promise.resolve() };
     },
     ping: () => Promise.resolve(server.reachable),
@@ -41,6 +50,10 @@ async function setUp(t: TestContext) {
     close: () => Promise.resolve(),
   };
   const timeouts = new Map([["slow", "10s"]]);
+  const exchange = new Exchange();
+  const loop = new LoopReporter();
+  /** The application's thread. The handler of the lease `blocker` blocks it. */
+  const app = { blocker: NaN, blocked: false, log: [] as string[], exited: false };
   const config = {
     queue: "Q",
     tenantToken: undefined,
@@ -49,8 +62,25 @@ async function setUp(t: TestContext) {
     concurrency: 4,
     grace: 25_000,
     name: "w",
+    healthListen: undefined,
+    exitOnHang,
+    worker: 1,
+    exchange: exchange.memory,
+    loop: loop.cells,
   };
-  const consumer = new Consumer(link, config, (event) => {
+  const emergency = { log: (line: string) => app.log.push(line), exit: () => (app.exited = true) };
+  const unblock = () => {
+    app.blocked = false;
+    loop.leave();
+    loop.pulse();
+  };
+  const consumer = new Consumer(link, config, emergency, (event) => {
+    if (event.op === "pulse" && !app.blocked) loop.pulse();
+    for (let i = 0; event.op === "jobs" && i < event.fields.length / 4 && !app.blocked; i++) {
+      exchange.claim(event.firstLease + i);
+      app.blocked = event.firstLease + i === app.blocker;
+      if (app.blocked) loop.enter(1, app.blocker);
+    }
     if (event.op === "stop") server.stops.push(event.cause);
     if (event.op === "problem") server.warnings.push(event.message);
   });
@@ -73,7 +103,19 @@ async function setUp(t: TestContext) {
     return advance(0);
   };
   const outcomes = () => server.replies.filter((body) => body !== "+WPI");
-  return { server, consumer, done, advance, deliver, finish, outcomes, reconnect: () => listener.connectionChanged() };
+  return {
+    server,
+    app,
+    exchange,
+    unblock,
+    consumer,
+    done,
+    advance,
+    deliver,
+    finish,
+    outcomes,
+    reconnect: () => listener.connectionChanged(),
+  };
 }
 
 test("it pulls only for free slots, and returns jobs beyond them", async (t) => {
@@ -104,16 +146,17 @@ test("a lost lease is no failure for a repeated snooze", async (t) => {
   assert.equal(await answer, "");
 });
 
-test("a handler that ignores its timeout is failed 15 s later, and keeps its slot", async (t) => {
+test("a handler that ignores its timeout is abandoned 15 s later", async (t) => {
   const { server, consumer, deliver, finish, advance, outcomes } = await setUp(t);
   await deliver(1, "slow");
   await advance(10_100);
   assert.deepEqual([server.stops, outcomes()], [["timeout"], []]);
   await advance(15_000);
-  assert.match(server.replies.at(-1)!, /^-NAK .*timeout/);
+  assert.match(server.replies.at(-1)!, /^-NAK .*timed out.*did not stop/);
+  assert.match(server.warnings.join(), /job 0 of task slow .*abandoned/);
   const count = server.replies.length;
   await advance(10_000);
-  assert.equal(consumer.leases.running, 1);
+  assert.deepEqual([consumer.leases.running, consumer.problem], [0, undefined]);
   await finish(0);
   assert.equal(server.replies.length, count);
 });
@@ -139,8 +182,8 @@ test("the end of an outage is logged if its start was", async (t) => {
   server.reachable = true;
   await advance(5000);
   assert.deepEqual(server.warnings, [
-    "waiting for the server: timeout",
-    "the server is available, and the worker continues",
+    "waiting for the server: the queue has no leader, or it does not answer (timeout)",
+    "the worker is ready again",
   ]);
 });
 
@@ -154,4 +197,82 @@ test("a shutdown waits for the grace period, and then returns the rest", async (
   await advance(4000);
   await done;
   assert.deepEqual([server.stops, outcomes()], [["shutdown"], ["+ACK", "+SNOOZE 0s"]]);
+});
+
+test("unanswered pulls fail readiness, but not liveness", async (t) => {
+  const { server, consumer, advance } = await setUp(t);
+  server.servesPulls = false;
+  await advance(20_000);
+  assert.match(consumer.problem!, /no leader/);
+  assert.equal(consumer.fault, undefined);
+  server.servesPulls = true;
+  await advance(5000);
+  assert.deepEqual([consumer.problem, server.warnings.length], [undefined, 2]);
+});
+
+test("a handler that outlasts an outage is not abandoned", async (t) => {
+  const { server, deliver, finish, advance, outcomes } = await setUp(t);
+  await deliver(1);
+  server.reachable = false;
+  await advance(60_000);
+  server.reachable = true;
+  await finish(0);
+  assert.deepEqual(outcomes(), ["+ACK"]);
+});
+
+test("ten abandoned handlers stop the pulls until one returns, and at last end the worker", async (t) => {
+  const { server, consumer, done, deliver, finish, advance } = await setUp(t);
+  const abandon = (count: number) => deliver(count, "slow").then(() => advance(25_200));
+  for (const count of [4, 4, 2]) await abandon(count);
+  assert.match(consumer.fault!, /10 abandoned/);
+  const pulls = server.pulls.length;
+  await advance(20_000);
+  assert.equal(server.pulls.length, pulls);
+  await finish(0);
+  assert.deepEqual([consumer.problem, server.pulls.slice(pulls)], [undefined, [4]]);
+  await abandon(1);
+  await Promise.all([assert.rejects(done, /abandoned.*restart/), advance(61_000)]);
+  assert.match(consumer.fault!, /has stopped/);
+});
+
+test("a blocked event loop holds neither outcomes nor waiting jobs, and the worker then pulls fewer", async (t) => {
+  const { server, app, exchange, unblock, deliver, finish, advance, outcomes } = await setUp(t);
+  app.blocker = 1;
+  await deliver(4);
+  exchange.put(0, "+ACK 1");
+  await advance(700);
+  assert.deepEqual(outcomes(), ["+ACK 1", "+SNOOZE 0s", "+SNOOZE 0s"]);
+  await advance(12_000);
+  const pulls = server.pulls.length;
+  unblock();
+  await finish(1);
+  await advance(100);
+  assert.deepEqual(server.pulls.slice(pulls), [1]);
+  await advance(2000);
+  assert.deepEqual(server.pulls.slice(pulls), [1, 1, 2]);
+});
+
+for (const exitOnHang of [true, false]) {
+  test(`a hung event loop fails only its own job (exitOnHang: ${exitOnHang})`, async (t) => {
+    const { app, unblock, consumer, deliver, advance, outcomes } = await setUp(t, exitOnHang);
+    app.blocker = 1;
+    await deliver(2, "slow");
+    await advance(26_000);
+    assert.match(outcomes().join("|"), /^-NAK [^|]*did not stop[^|]*\|\+SNOOZE 0s$/);
+    for (const text of [consumer.fault!, app.log.join()]) assert.match(text, /abandoned handler of job 1 of task slow/);
+    await advance(5000);
+    assert.equal(app.exited, exitOnHang);
+    unblock();
+    await advance(100);
+    assert.equal(consumer.problem, undefined);
+  });
+}
+
+test("a job may block the event loop within its own timeout, whatever the timeouts of others", async (t) => {
+  const { app, consumer, deliver, advance, outcomes } = await setUp(t);
+  app.blocker = 1;
+  await deliver(1, "slow");
+  await deliver(1);
+  await advance(60_000);
+  assert.deepEqual([outcomes(), consumer.problem, app.exited], [[], undefined, false]);
 });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
 import { Holdfast, type HoldfastOptions, type Job } from "../src/index.js";
-import "../src/step-scope.js";
+import "../src/context.js";
 import { TestClient } from "../src/testing.js";
 import { abortable } from "../src/transport.js";
 import { toBytes, toText } from "../src/wire.js";

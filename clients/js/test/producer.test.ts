@@ -21,7 +21,7 @@ function setUp(answer: (payloads: string[], count: number, request: Request) => 
     close: () => Promise.resolve(),
   };
   const declare = () => Promise.resolve({ subjects: ["q.>"], consumer: "workers", ack_wait: 0 });
-  const producer = new Producer({ name: "Q", transport, declare });
+  const producer = new Producer({ name: "Q", transport, patience: 15_000, declare, storedIn() {} });
   const store = (count: number, headers = "") =>
     Promise.all(Array.from({ length: count }, (_, i) => producer.store("q.t", headers, String(i)).then(({ seq }) => seq)));
   return { sent, producer, store };
@@ -78,4 +78,22 @@ test("each enqueue of an outage fails after about 15 s, and is not sent afterwar
   const count = sent.length;
   await advance(5000);
   assert.equal(sent.length, count);
+});
+
+test("a message is split if the node behind the server rejects its size", async () => {
+  const error = { err_code: 10054, description: "message size exceeds maximum allowed" };
+  const { store } = setUp((payloads, _, { data }) => (data.length > 2048 ? json({ error }) : stored(payloads)));
+  assert.deepEqual(await store(2500), [...Array(2500).keys()]);
+});
+
+test("a job is reported as not stored only if no try was written", async (t) => {
+  const advance = virtualTime(t);
+  const offline: Reply = { failure: "offline", detail: "maximum connections exceeded" };
+  const never = setUp(() => offline).store(1);
+  const once = setUp((_, count) => (count === 1 ? SILENCE : offline)).store(1);
+  await Promise.all([
+    assert.rejects(never, { code: "unconfirmed", notStored: true, message: /not stored: maximum connections/ }),
+    assert.rejects(once, (error: Error) => !("notStored" in error) && error.message.includes("may be stored")),
+    advance(16_000),
+  ]);
 });

@@ -56,7 +56,7 @@ export async function producers(error: JobFailedError): Promise<void> {
   // @ts-expect-error: there is no such priority
   await ship.enqueue({ number: 1 }, { priority: "highest" });
   // @ts-expect-error: that is no duration
-  await ship.enqueue({ number: 1 }, { delay: "5 minutes" });
+  await ship.enqueue({ number: 1 }, { delay: "5 weeks" });
   // @ts-expect-error: an ID cannot be the default of a task
   queue.task("same", { id: "one" });
   // @ts-expect-error: the handler does not return the declared result

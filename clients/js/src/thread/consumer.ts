@@ -1,14 +1,23 @@
 // The half of a worker that talks to the server: it declares the queue, pulls for free slots, and shuts down.
-import { HoldfastError, invalid, messageOf } from "../errors.js";
+import { hasCode, HoldfastError, invalid, messageOf } from "../errors.js";
 import { call, type Declared } from "../requests.js";
 import { abortable, pause } from "../transport.js";
 import { decodeFields, toText } from "../wire.js";
+import { Downloads } from "./downloads.js";
+import { type Emergency, Hangs } from "./hangs.js";
 import { Leases } from "./leases.js";
 import type { Inbox, Link, Message } from "./link.js";
+import { BLOCK_TIME, LoopMonitor } from "./loop.js";
 import type { ConsumerConfig, ConsumerEvent } from "./protocol.js";
 
 const TICK = 100;
-const PULL_EXPIRY = 30_000;
+/** How long the connection may be down, or a shutdown may take, before that is logged. */
+const QUIET_TIME = 1000;
+/** The status at a pull's expiry shows that the queue has a leader. While that is in doubt, pulls are shorter. */
+const PULL_EXPIRY = 10_000;
+const SHORT_EXPIRY = 1000;
+/** How long pulls may keep failing, as during an election, before the worker is not ready. */
+const ELECTION_TIME = 5000;
 /** How long after its expiry a pull without a status counts as lost. */
 const PULL_MARGIN = 2000;
 /** Pulling stops while this many replies, beyond one per slot, are unanswered. */
@@ -16,37 +25,69 @@ const MAX_UNANSWERED = 2000;
 /** After the grace period: how long handlers get to stop, and then how long the last replies are repeated. */
 const STOP_TIME = 2000;
 const LAST_TRIES = 5000;
+const NO_LEADER = "waiting for the server: the queue has no leader, or it does not answer";
 
 export class Consumer {
   readonly leases: Leases;
-  /** Why the worker cannot get jobs, if it cannot. */
-  problem: string | undefined;
+  readonly #loop: LoopMonitor;
+  readonly #downloads = new Downloads();
+  readonly #hangs: Hangs;
+  /** Why the queue cannot be declared, and why pulls fail. */
+  #declareProblem: string | undefined;
+  #pullProblem: string | undefined;
+  #pullsFailingSince: number | undefined;
+  /** The problems that were logged since the worker was last ready. */
+  readonly #logged = new Set<string>();
+  /** After the event loop was blocked, the number of jobs that may wait for it. It doubles while the loop keeps up. */
+  #throttle: { jobs: number; since: number } | undefined;
   /** The open pulls by the last token of their inbox, oldest first. */
   readonly #pulls = new Map<number, { left: number; lostAt: number }>();
   readonly #stopping = new AbortController();
+  #offlineFor = 0;
   #lastToken = 0;
   #declared: Declared | undefined;
   #declaring = false;
   #inbox: Inbox | undefined;
   #graceEnd = Infinity;
   #failure: { error: unknown } | undefined;
-  #warned = -Infinity;
-  /** The log says that the worker is waiting for the server. */
-  #outageLogged = false;
   #wake: (() => void) | undefined;
 
   constructor(
     private readonly link: Link,
     private readonly config: ConsumerConfig,
+    emergency: Emergency,
     private readonly emit: (event: ConsumerEvent) => void,
   ) {
-    this.problem = `the worker of queue ${config.queue} is starting`;
-    this.leases = new Leases(link, config, {
+    this.#loop = new LoopMonitor(config.loop, config.worker, () => emit({ op: "pulse" }));
+    this.#hangs = new Hangs(this.#loop, config, emergency);
+    this.leases = new Leases(link, config, this.#loop, this.#hangs, {
       emit,
+      overloaded: () => (this.#throttle = { jobs: 1, since: performance.now() }),
       changed: () => this.#update(),
       lost: () => void this.#declare(0),
       failed: (error) => this.#fail(error, 0),
     });
+  }
+
+  get queue(): string {
+    return this.config.queue;
+  }
+
+  /** Why the worker needs a restart, if it does. */
+  get fault(): string | undefined {
+    const hung = this.#loop.is("hung") ? "the event loop is blocked by an abandoned handler of another queue" : undefined;
+    const cause = this.#failure
+      ? `the worker has stopped: ${messageOf(this.#failure.error)}`
+      : (this.#hangs.problem ?? hung);
+    return cause && `queue ${this.queue}: ${cause}`;
+  }
+
+  /** Why the worker cannot take jobs, if it cannot. */
+  get problem(): string | undefined {
+    let cause = this.#declareProblem ?? this.#pullProblem ?? (this.#declared ? undefined : "the worker is starting");
+    if (!this.link.connected) cause = this.link.offline;
+    if (this.#stopping.signal.aborted) cause = "the worker is shutting down";
+    return this.fault ?? (cause && `queue ${this.queue}: ${cause}`);
   }
 
   /** Works until `stop`, or an error that waiting cannot cure. */
@@ -56,7 +97,10 @@ export class Consumer {
     void this.#declare(0);
     await this.#until(() => this.#stopping.signal.aborted);
     await this.#inbox?.close();
-    await this.#until(() => leases.running === 0 || performance.now() >= this.#graceEnd);
+    const drained = () => leases.running === 0 || performance.now() >= this.#graceEnd;
+    await this.#until(drained, QUIET_TIME);
+    if (!drained()) this.emit({ op: "draining" });
+    await this.#until(drained);
     leases.stopAll();
     await this.#until(() => leases.running === 0, STOP_TIME);
     leases.returnAll();
@@ -70,7 +114,6 @@ export class Consumer {
 
   stop(grace = this.config.grace): void {
     this.#graceEnd = Math.min(this.#graceEnd, performance.now() + grace);
-    this.problem = `the worker of queue ${this.config.queue} is shutting down`;
     this.#stopping.abort();
     this.#update();
   }
@@ -90,10 +133,39 @@ export class Consumer {
     this.leases.tick();
     for (const [token, pull] of this.#pulls) {
       if (performance.now() < pull.lostAt) continue;
-      this.#pulls.delete(token);
-      void this.#declare(0);
+      pull.lostAt = Infinity;
+      // Its jobs or its status may be behind a slow download.
+      void this.link.flush().then(() => this.#pulls.delete(token) && this.#unanswered(0));
     }
+    if (this.#throttle && performance.now() - this.#throttle.since >= BLOCK_TIME) {
+      const jobs = 2 * this.#throttle.jobs;
+      this.#throttle = jobs > this.config.concurrency ? undefined : { jobs, since: performance.now() };
+    }
+    if (this.#hangs.hopeless) {
+      this.#fail(
+        new HoldfastError("timeout", `${this.#hangs.problem}; restart the process, and let handlers obey job.abortSignal`),
+      );
+    }
+    this.#logChanges();
     this.#update();
+  }
+
+  /** Logs each cause of an outage once, and its end. */
+  #logChanges(): void {
+    // A reconnect that succeeds at once is not worth a line.
+    const offline = this.link.connected ? undefined : this.link.offline;
+    this.#offlineFor = offline ? this.#offlineFor + TICK : 0;
+    const server = offline
+      ? this.#offlineFor >= QUIET_TIME && `waiting for the server: ${offline}`
+      : (this.#declareProblem ?? this.#pullProblem);
+    const message = this.#hangs.problem ?? server;
+    if (message && !this.#logged.has(message)) {
+      this.#logged.add(message);
+      this.emit({ op: "problem", message });
+    } else if (this.#logged.size > 0 && !this.problem) {
+      this.#logged.clear();
+      this.emit({ op: "problem", message: "the worker is ready again" });
+    }
   }
 
   /** Creates the queue and consumer if they are missing, and reads their settings. Pulling waits for it. */
@@ -112,8 +184,12 @@ export class Consumer {
         break;
       } catch (error) {
         if (signal.aborted) break;
-        if (!(error instanceof HoldfastError) || error.code !== "unconfirmed") this.#fail(error);
-        else if (this.#warn(`waiting for the server: ${messageOf(error.cause)}`)) this.#outageLogged = true;
+        // At the start, a rejection is a mistake of the program. Later it is the server's state, which may change again.
+        if (this.#declared && (hasCode(error, "rejected") || hasCode(error, "no_queue") || hasCode(error, "too_old"))) {
+          this.#declareProblem = `the queue cannot be declared (${messageOf(error)})`;
+          await pause(1500);
+        } else if (!(error instanceof HoldfastError) || error.code !== "unconfirmed") this.#fail(error);
+        else if (this.link.connected) this.#declareProblem = `${NO_LEADER} (${messageOf(error.cause)})`;
       }
     }
     this.#declaring = false;
@@ -129,9 +205,7 @@ export class Consumer {
     this.#declared = declared;
     this.leases.ackWait = declared.ack_wait / 1e6;
     this.leases.tenantToken = actual;
-    this.problem = undefined;
-    if (this.#outageLogged) this.emit({ op: "problem", message: "the server is available, and the worker continues" });
-    this.#outageLogged = false;
+    this.#declareProblem = undefined;
     this.#inbox ??= this.link.inbox({
       message: (message) => this.#receive(message),
       denied: (error) => this.#fail(error),
@@ -142,18 +216,17 @@ export class Consumer {
     });
   }
 
-  /** Records a problem, and reports whether it was also logged. */
-  #warn(message: string): boolean {
-    this.problem = `queue ${this.config.queue}: ${message}`;
-    if (performance.now() - this.#warned < 30_000) return false;
-    this.#warned = performance.now();
-    this.emit({ op: "problem", message });
-    return true;
-  }
-
   /** The number of jobs that the worker can start. */
   get #room(): number {
-    return this.#stopping.signal.aborted ? 0 : this.config.concurrency - this.leases.running;
+    return this.#stopping.signal.aborted || this.#hangs.problem ? 0 : this.config.concurrency - this.leases.running;
+  }
+
+  /** The number of jobs to ask for. Those that would only wait for the event loop are left to other workers. */
+  get #wanted(): number {
+    if (this.leases.replies.congested) return 0;
+    if (!this.#throttle) return this.#room;
+    if (this.#loop.blocked || (this.#loop.inHandler && this.leases.running > 0)) return 0;
+    return Math.min(this.#room, this.#throttle.jobs - this.leases.unstarted);
   }
 
   /** Sends the pulls that are due, and continues the shutdown. */
@@ -163,13 +236,16 @@ export class Consumer {
     const declared = this.#declared;
     if (!declared || this.#declaring || !this.link.connected || this.leases.replies.open > concurrency + MAX_UNANSWERED)
       return;
+    const wanted = this.#wanted;
+    const expiry = this.#pullsFailingSince === undefined ? PULL_EXPIRY : SHORT_EXPIRY;
     let asked = 0;
     for (const pull of this.#pulls.values()) asked += pull.left;
     // Waiting until a pull is at least as large as the open ones keeps their number small.
-    while (this.#room - asked >= Math.max(asked, 1)) {
-      const batch = Math.min(this.#room - asked, declared.max_batch || Infinity);
-      const expires = Math.min(PULL_EXPIRY * 1e6, declared.max_expires || Infinity);
-      const body = JSON.stringify({ batch, expires, holdfast_coalesce: true, holdfast_worker: name });
+    while (wanted - asked >= Math.max(asked, 1)) {
+      const batch = Math.min(wanted - asked, declared.max_batch || Infinity);
+      const expires = Math.min(expiry * 1e6, declared.max_expires || Infinity);
+      const limit = this.#downloads.limit(batch);
+      const body = JSON.stringify({ batch, expires, max_bytes: limit, holdfast_coalesce: true, holdfast_worker: name });
       this.#pulls.set(++this.#lastToken, { left: batch, lostAt: performance.now() + expires / 1e6 + PULL_MARGIN });
       this.#inbox!.request(`$JS.API.CONSUMER.MSG.NEXT.${queue}.${declared.consumer}`, this.#lastToken, body);
       asked += batch;
@@ -181,18 +257,20 @@ export class Consumer {
     if (reply) {
       // An ordinary delivery has the job's subject, so its pull is not known.
       const lines = [...(headers ?? [])].map(([name, values]) => `${name}: ${values[0]}\r\n`);
-      this.#deliver([subject, reply, lines.join(""), toText(data)], []);
+      this.#deliver([subject, reply, lines.join(""), toText(data)], [], data.length + lines.join("").length);
     } else if (headers?.has("Holdfast-Jobs")) {
-      this.#deliver(decodeFields(data), [token]);
-    } else if (this.#pulls.delete(token)) {
+      this.#deliver(decodeFields(data), [token], data.length);
+    } else if (this.#pulls.delete(token) && !this.#downloads.explains(headers)) {
       this.#afterStatus(headers?.status ?? "");
     }
     this.#update();
   }
 
   /** Counts jobs against the given pulls, and then against the oldest ones. */
-  #deliver(fields: string[], tokens: number[]): void {
+  #deliver(fields: string[], tokens: number[], bytes: number): void {
+    this.#pullsFailingSince = this.#pullProblem = undefined;
     let count = fields.length / 4;
+    this.#downloads.delivered(count, bytes);
     for (const token of [...tokens, ...this.#pulls.keys()]) {
       const pull = this.#pulls.get(token);
       if (!pull) continue;
@@ -204,9 +282,21 @@ export class Consumer {
   }
 
   #afterStatus(status: string): void {
-    if (/^408|Leadership Change/.test(status)) return;
-    const expected = /^503|Consumer Deleted|Server Shutdown/.test(status);
-    if (!expected) this.#warn(`the server rejected a pull with "${status}"`);
-    void this.#declare(expected ? 250 : 2000);
+    if (status.startsWith("408")) {
+      this.#pullsFailingSince = this.#pullProblem = undefined;
+    } else if (/^503|Consumer Deleted|Server Shutdown/.test(status)) {
+      this.#unanswered(250);
+    } else if (!status.includes("Leadership Change")) {
+      this.#pullsFailingSince ??= performance.now();
+      this.#pullProblem = `the server rejected a pull with "${status}"`;
+      void this.#declare(2000);
+    }
+  }
+
+  /** Handles a pull that no consumer has served. */
+  #unanswered(delay: number): void {
+    this.#pullsFailingSince ??= performance.now();
+    if (performance.now() - this.#pullsFailingSince >= ELECTION_TIME) this.#pullProblem = `${NO_LEADER} (pulls fail)`;
+    void this.#declare(delay);
   }
 }

@@ -3,13 +3,17 @@
 // The whole NATS connection lives in that thread. It therefore answers pings, takes deliveries and renews leases while
 // a handler blocks the event loop, and it can be left open without keeping the process alive.
 import type { Worker } from "node:worker_threads";
+import { platform } from "../client.js";
 import { closed, HoldfastError } from "../errors.js";
+import { FIRST_MESSAGE_SIZE } from "../flow.js";
 import { abortable, type Reply, type Request, type Transport } from "../transport.js";
 import { LEASE_LOST } from "../wire.js";
 import type { Ask, Call, ConnectOptions, ConsumerConfig, ConsumerEvent, FromThread, Notice } from "./protocol.js";
 import { source } from "./source.js";
 
 export class Thread implements Transport {
+  messageSize = FIRST_MESSAGE_SIZE;
+  maxPayload: number | undefined;
   readonly #calls = new Map<number, { resolve(value: unknown): void; reject(error: unknown): void }>();
   readonly #listeners = new Map<number, (event: ConsumerEvent) => void>();
   #thread: Promise<Worker> | undefined;
@@ -27,9 +31,10 @@ export class Thread implements Transport {
   }
 
   /** Runs a consumer until it has shut down. */
-  async work(worker: number, config: ConsumerConfig, listener: (event: ConsumerEvent) => void): Promise<void> {
+  async work(config: ConsumerConfig, listener: (event: ConsumerEvent) => void): Promise<void> {
+    const { worker } = config;
     this.#listeners.set(worker, listener);
-    await this.#call({ op: "work", worker, config }).finally(() => this.#listeners.delete(worker));
+    await this.#call({ op: "work", config }).finally(() => this.#listeners.delete(worker));
   }
 
   ask(ask: Ask): Promise<string> {
@@ -72,7 +77,9 @@ export class Thread implements Transport {
   async #start(): Promise<Worker> {
     // A static require fails in an application that is bundled as an ES module, and import() fails under Jest.
     const { Worker } = process.getBuiltinModule?.("node:worker_threads") ?? (await import("node:worker_threads"));
-    const thread = new Worker(source, { eval: true, workerData: this.options, execArgv: [] });
+    const create = () => new Worker(source, { eval: true, workerData: this.options, execArgv: [] });
+    // The thread's messages, and so all handlers, would otherwise inherit the context of the client's first call.
+    const thread = platform.inFreshContext?.(create) ?? create();
     let cause: unknown;
     thread.on("message", (message: FromThread) => this.#receive(message));
     thread.on("error", (error) => (cause = error));
@@ -85,6 +92,7 @@ export class Thread implements Transport {
 
   #receive(message: FromThread): void {
     if (message.op === "event") return this.#listeners.get(message.worker)?.(message.event);
+    if (message.op === "sizes") return void Object.assign(this, message.sizes);
     const call = this.#calls.get(message.id);
     if (message.op === "return") call?.resolve(message.value);
     else call?.reject(message.code ? new HoldfastError(message.code, message.message) : new Error(message.message));

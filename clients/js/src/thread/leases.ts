@@ -1,13 +1,22 @@
 // Holds the leases of a worker: renews them, enforces their timeouts, and reports their outcomes.
 import { toMillis } from "../options.js";
 import { CANCELLED, decodeHeaders, LEASE_LOST, NO_HISTORY, parseAck, RETURN, taskOf, TOO_LARGE } from "../wire.js";
+import { Exchange } from "./exchange.js";
+import { type Hangs, OVERRUN } from "./hangs.js";
 import type { Link } from "./link.js";
+import { BLOCK_TIME, type LoopMonitor } from "./loop.js";
 import type { ConsumerConfig, ConsumerEvent, Outcomes, StopCause } from "./protocol.js";
-import { type Pending, Replies } from "./replies.js";
+import { isBulk, type Pending, Replies } from "./replies.js";
 
 const DEFAULT_TIMEOUT = 3_600_000;
-/** How long a handler may continue after its timeout before the job is failed without it. */
-const OVERRUN = 15_000;
+/** Tells the server that another job has blocked this one, which therefore uses no attempt even after its timeout. */
+const BLOCKED = "X-Holdfast-Blocked: true\r\n";
+/** The causes after which a handler must stop. After an outage, its job may still be its own. */
+const ENDINGS: Partial<Record<StopCause, string>> = {
+  timeout: "timed out",
+  cancelled: "was cancelled",
+  lost: "lost its lease",
+};
 /** How long a job continues without renewals, whatever its ack_wait, while a server answers pings. */
 const ELECTION_TIME = 15_000;
 
@@ -19,8 +28,12 @@ interface Lease {
   readonly arrived: number;
   /** When the last confirmed renewal was sent. */
   renewed: number;
-  /** Computed at the first tick, which most jobs never see. */
+  /** Computed at the first tick after the handler's start, which most jobs never see. */
   deadline: number | undefined;
+  /** Why and since when its handler must stop. */
+  ending: { text: string; since: number } | undefined;
+  /** How long other jobs have blocked its handler. */
+  delayed: number;
   /** The header with the handler's progress, and whether that is newer than the last renewal. */
   progress: string;
   changed: boolean;
@@ -36,6 +49,8 @@ export interface LeaseListener {
   emit(event: ConsumerEvent): void;
   /** Slots were freed, or replies were answered. */
   changed(): void;
+  /** Jobs have waited too long for the event loop. */
+  overloaded(): void;
   /** The consumer's settings may have changed. */
   lost(): void;
   failed(error: unknown): void;
@@ -46,6 +61,11 @@ export class Leases {
   tenantToken = 0;
   readonly replies: Replies;
   readonly #running = new Map<number, Lease>();
+  /** Finished jobs whose outcomes may be waiting for a slow link. */
+  readonly #uploading = new Map<object, Lease>();
+  /** The lost leases of abandoned handlers. A late success still finishes their jobs. */
+  readonly #abandoned = new Map<number, Lease>();
+  readonly #exchange: Exchange;
   #nextId = 0;
   #pinging = false;
   #warnedOfHistory = false;
@@ -53,14 +73,25 @@ export class Leases {
   constructor(
     private readonly link: Link,
     private readonly config: ConsumerConfig,
+    private readonly loop: LoopMonitor,
+    private readonly hangs: Hangs,
     private readonly listener: LeaseListener,
   ) {
-    this.replies = new Replies(link, { answered: () => listener.changed(), failed: (error) => listener.failed(error) });
+    this.#exchange = new Exchange(config.exchange);
+    this.replies = new Replies(link, config.name ?? "", {
+      answered: () => listener.changed(),
+      failed: (error) => listener.failed(error),
+    });
   }
 
   /** The number of slots in use. */
   get running(): number {
     return this.#running.size;
+  }
+
+  /** The number of jobs whose handlers have yet to start. */
+  get unstarted(): number {
+    return this.#exchange.unclaimed(this.#nextId);
   }
 
   /** Passes up to `room` delivered jobs to the handlers, and returns the others to the queue. */
@@ -82,6 +113,8 @@ export class Leases {
         arrived: now,
         renewed: now,
         deadline: undefined,
+        ending: undefined,
+        delayed: 0,
         progress: "",
         changed: false,
         renewing: false,
@@ -115,44 +148,90 @@ export class Leases {
     });
   }
 
+  /** Finishes the jobs whose outcomes are in the shared memory. */
+  collect(): void {
+    this.finish(this.#exchange.take());
+  }
+
   /** Frees the slots of handlers that have returned, and sends their outcomes. */
   finish({ leases, headers, bodies }: Outcomes): void {
     leases.forEach((id, i) => {
       const lease = this.#running.get(id);
       this.#running.delete(id);
       if (lease) this.#end(lease, headers[i]!, bodies[i]!);
+      else this.#finishLate(id, bodies[i]!);
     });
     // The outcomes go out before the next pull, so that the server can commit both at once.
     queueMicrotask(() => this.listener.changed());
   }
 
   stopAll(): void {
+    this.#returnUnstarted();
     for (const lease of this.#running.values()) this.#stop(lease, "shutdown");
   }
 
   /** Returns the jobs whose handlers have not stopped to the queue. */
   returnAll(): void {
+    this.collect();
     for (const lease of this.#running.values()) this.#end(lease, "", RETURN);
   }
 
   /** Does everything that depends on time, for all leases. */
   tick(): void {
+    const { loop } = this;
     const now = performance.now();
-    const interval = Math.min(this.ackWait / 3, 5000);
+    const elapsed = loop.sample();
+    this.collect();
+    const oldest = this.#running.get(this.#nextId - this.unstarted);
+    const late = oldest !== undefined && now - oldest.arrived >= BLOCK_TIME;
+    if (late) this.#returnUnstarted();
+    if (late || loop.blocked) this.listener.overloaded();
+    this.hangs.check(this.#running);
+    const [hung, identified] = [loop.is("hung"), loop.is("identified")];
+    const firstUnstarted = this.#nextId - this.unstarted;
+    for (const lease of this.#uploading.values()) this.#renewIfDue(lease, now);
     for (const lease of this.#running.values()) {
-      if (lease.ended) continue;
-      lease.deadline ??= lease.arrived + this.#timeout(lease);
-      if (now >= lease.deadline) this.#stop(lease, "timeout");
-      if (now >= lease.deadline + OVERRUN) {
-        this.#problem(lease, "has not stopped 15 s after its timeout; the attempt has failed, and its slot stays in use");
-        this.#end(lease, "", "-NAK HoldfastError: the job exceeded its timeout, and its handler did not stop");
-      } else if (!lease.renewing && (lease.changed || now - lease.renewed >= interval * 0.9)) {
-        this.#renew(lease);
+      if (lease.id < firstUnstarted) lease.deadline ??= now + this.#timeout(lease);
+      if (identified && lease.id !== loop.holder) lease.delayed += elapsed;
+      if (hung && lease.id < firstUnstarted && lease.id !== loop.holder) {
+        this.#stop(lease, "lost");
+        this.#end(lease, BLOCKED, RETURN);
       }
+      if (now >= (lease.deadline ?? Infinity)) this.#stop(lease, "timeout");
+      if (lease.ending && now >= lease.ending.since + OVERRUN + lease.delayed) this.#abandon(lease, lease.ending.text);
+      if (lease.ended) continue;
+      this.#renewIfDue(lease, now);
       if (!this.#overdue(lease)) continue;
       if (now - lease.renewed >= ELECTION_TIME) this.#stop(lease, "unrenewed");
       else void this.#ping();
     }
+  }
+
+  #returnUnstarted(): void {
+    for (let id = this.#nextId - this.#exchange.revoke(this.#nextId); id < this.#nextId; id++) {
+      this.#end(this.#running.get(id)!, BLOCKED, RETURN);
+      this.#running.delete(id);
+    }
+  }
+
+  /** Fails a job without its handler, and frees its slot. */
+  #abandon(lease: Lease, ending: string): void {
+    const task = `of task ${taskOf(lease.subject, this.tenantToken)}`;
+    const event = `${ending}, and its handler did not stop within ${OVERRUN / 1000} s`;
+    const job = `job ${parseAck(lease.ack).seq} ${task}`;
+    this.#running.delete(lease.id);
+    this.hangs.abandoned.set(lease.id, { job, since: performance.now(), deadline: lease.deadline ?? Infinity });
+    if (ending === ENDINGS.lost) this.#abandoned.set(lease.id, lease);
+    this.#problem(lease, `${task} ${event}; the handler is abandoned, and its slot is free`);
+    this.#end(lease, "", `-NAK HoldfastError: the job ${event}`);
+  }
+
+  /** Handles the return of an abandoned handler. */
+  #finishLate(id: number, body: string): void {
+    const lease = this.#abandoned.get(id);
+    this.#abandoned.delete(id);
+    this.hangs.abandoned.delete(id);
+    if (lease && body.startsWith("+ACK")) this.replies.add({ lease, headers: "", body, answered: this.#confirmed });
   }
 
   #timeout({ headers, subject }: Lease): number {
@@ -165,17 +244,19 @@ export class Leases {
     }
   }
 
-  #renew(lease: Lease): void {
+  #renewIfDue(lease: Lease, now: number): void {
+    const interval = Math.min(this.ackWait / 3, 5000);
+    if (lease.renewing || (!lease.changed && now - lease.renewed < interval * 0.9)) return;
     lease.renewing = true;
     lease.changed = false;
     const answered = (answer: string, reply: Pending) => {
       lease.renewing = false;
       lease.renewed = reply.sent!;
-      if (lease.suspending || lease.ended || lease.stopped) return;
+      if (lease.suspending || lease.ended || lease.ending) return;
       if (answer === CANCELLED) this.#stop(lease, "cancelled");
       if (answer !== LEASE_LOST) return;
       // The server's timeout starts a little earlier than this one, and is the better cause.
-      this.#stop(lease, lease.deadline! - performance.now() < 500 ? "timeout" : "lost");
+      this.#stop(lease, (lease.deadline ?? Infinity) - performance.now() < 2 * BLOCK_TIME ? "timeout" : "lost");
       this.listener.lost();
     };
     this.replies.add({ lease, headers: "", body: "+WPI", answered });
@@ -199,15 +280,23 @@ export class Leases {
   #stop(lease: Lease, cause: StopCause): void {
     if (!lease.stopped) this.listener.emit({ op: "stop", lease: lease.id, cause });
     lease.stopped = true;
+    const text = ENDINGS[cause];
+    if (text) lease.ending ??= { text, since: performance.now() };
   }
 
   #end(lease: Lease, headers: string, body: string): void {
-    if (!lease.ended && body !== "") this.replies.add({ lease, headers, body, answered: this.#confirmed });
+    if (!lease.ended && body !== "") {
+      const reply = { lease, headers, body, answered: this.#confirmed };
+      this.replies.add(reply);
+      if (isBulk(reply)) this.#uploading.set(lease, lease);
+      lease.changed = false;
+    }
     lease.ended = true;
   }
 
   /** Replaces an outcome that the server has not accepted. */
   readonly #confirmed = (answer: string, { lease, headers, body, repeated }: Pending): void => {
+    if (this.#uploading.size > 0) this.#uploading.delete(lease);
     if (answer === "" || answer === CANCELLED) return;
     const instead = (other: string) => this.replies.add({ lease, headers: "", body: other, answered: this.#confirmed });
     const { queue } = this.config;

@@ -1,9 +1,17 @@
-// The NATS connection of the thread.
-import { readFileSync } from "node:fs";
+// The NATS connection of the thread, which is replaced whenever it ends or stops responding.
 import * as nats from "@nats-io/transport-node";
 import { HoldfastError, invalid, messageOf } from "../errors.js";
-import { denial, type Reply, type Request, send, type Transport, within } from "../transport.js";
+import { FIRST_MESSAGE_SIZE, Flow } from "../flow.js";
+import { apiPrefix, denial, inDomain, pause, type Reply, type Request, send, type Transport, within } from "../transport.js";
+import { Dialer } from "./dialer.js";
 import type { ConnectOptions } from "./protocol.js";
+import { readSettings, type Settings } from "./settings.js";
+import type { Connection } from "./socket.js";
+
+const PING_INTERVAL = 3000;
+/** How long a connection may be silent after a ping. A worker waits longer, because it would lose the deliveries on it. */
+const PATIENCE = 2000;
+const WORKER_PATIENCE = 5000;
 
 export type Message = Pick<nats.Msg, "subject" | "reply" | "headers" | "data">;
 
@@ -23,159 +31,193 @@ export interface InboxListener {
 /** What a consumer needs from the connection. */
 export interface Link extends Transport {
   readonly connected: boolean;
+  /** Why there is no connection. */
+  readonly offline: string;
+  /** Reports whether anything arrives from the server within this time. */
   ping(timeout: number): Promise<boolean>;
+  /** Resolves when all that the server has sent until now has arrived, or the connection has ended. */
+  flush(): Promise<void>;
   inbox(listener: InboxListener): Inbox;
 }
 
-function toNatsOptions(options: ConnectOptions): nats.NodeConnectionOptions {
-  const setting = (value: string | undefined, variable: string) => value ?? (process.env[variable] || undefined);
-  const file = (path: string | undefined, variable: string) => {
-    const name = setting(path, variable);
-    return name === undefined ? undefined : readFileSync(name);
-  };
-  const urls = [options.servers ?? setting(undefined, "NATS_URL") ?? "127.0.0.1"]
-    .flat()
-    .flatMap((list) => list.split(","))
-    .map((url) => new URL(url.includes("://") ? url.trim() : `nats://${url.trim()}`));
-  if (urls.some((url) => url.protocol.startsWith("ws"))) throw new Error("for a WebSocket, use the option connection");
-  // nats.js ignores credentials in a URL.
-  const login = urls.find((url) => url.username);
-  const [name, secret] = [login?.username, login?.password].map((part) => (part ? decodeURIComponent(part) : undefined));
-  const creds = file(options.credsFile, "NATS_CREDS");
-  const seed = file(options.nkeyFile, "NATS_NKEY")
-    ?.toString()
-    .match(/^\s*(SU[A-Z2-7]+)\s*$/m)?.[1];
-  if (!seed && setting(options.nkeyFile, "NATS_NKEY")) throw new Error("the NKey file has no user seed");
-  const [ca, cert, key] = [
-    file(options.caFile, "NATS_CA"),
-    file(options.certFile, "NATS_CERT"),
-    file(options.keyFile, "NATS_KEY"),
-  ].map((content) => content?.toString());
-  return {
-    servers: urls.map((url) => url.host),
-    name: options.name,
-    user: setting(options.user, "NATS_USER") ?? (secret && name),
-    pass: setting(options.password, "NATS_PASSWORD") ?? secret,
-    token: setting(options.token, "NATS_TOKEN") ?? (secret ? undefined : name),
-    authenticator: creds ? nats.credsAuthenticator(creds) : seed ? nats.nkeyAuthenticator(Buffer.from(seed)) : undefined,
-    tls: (ca ?? cert ?? urls.some((url) => url.protocol === "tls:")) ? { ca, cert, key } : undefined,
-    inboxPrefix: setting(options.inboxPrefix, "NATS_INBOX_PREFIX"),
-    timeout: 5000,
-    pingInterval: 5000,
-    maxReconnectAttempts: -1,
-    reconnectTimeWait: 250,
-    reconnectJitterTLS: 250,
-    ignoreAuthErrorAbort: true,
-    noAsyncTraces: true,
-  };
-}
-
 export class NatsLink implements Link {
-  connected = false;
-  #nc: nats.NatsConnection | undefined;
+  readonly #dialer = new Dialer();
+  #current: (Connection & { flow: Flow }) | undefined;
   #inboxPrefix: string | undefined;
+  #api = "";
   #dialing: Promise<void> | undefined;
-  #offline = "not connected yet";
-  /** Called when the connection comes or goes, or with an error that the server has sent. */
-  readonly #watchers = new Set<(error?: Error) => void>();
+  #hasConnected = false;
+  #closed = false;
+  #lost = "the first connection is not established yet";
+  #badSettings: string | undefined;
+  #inboxes = 0;
+  /** Called when the connection comes or goes, or with a subject that the server has denied. */
+  readonly #watchers = new Set<(denied?: { subject: string; error: HoldfastError }) => void>();
 
   constructor(private readonly options: ConnectOptions) {}
 
+  get connected(): boolean {
+    return this.#current !== undefined;
+  }
+
+  get offline(): string {
+    return this.#badSettings ?? this.#dialer.problem ?? this.#lost;
+  }
+
+  get messageSize(): number {
+    return this.#current?.flow.messageSize ?? FIRST_MESSAGE_SIZE;
+  }
+
+  get maxPayload(): number | undefined {
+    return this.#current?.nc.info?.max_payload;
+  }
+
   async request(request: Request): Promise<Reply> {
-    if (!this.connected) {
+    if (!this.#current) {
       const start = performance.now();
-      if (!(await this.#ready(Math.min(request.timeout, 4000)))) return { failure: "offline", detail: this.#offline };
-      request = { ...request, timeout: Math.max(request.timeout - (performance.now() - start), 250) };
+      await this.#ready(Math.min(request.timeout, 4000));
+      request = { ...request, limit: Math.max((request.limit ?? Infinity) - (performance.now() - start), 250) };
     }
-    return (
-      (await this.#untilChange(send(this.#nc!, nats.headers, request))) ?? { failure: "no_reply", detail: this.#offline }
-    );
+    return this.#current?.flow.request(request) ?? { failure: "offline", detail: this.offline };
   }
 
   async ping(timeout: number): Promise<boolean> {
-    const pong = async () => (await this.#ready(timeout)) && (await this.#nc!.rtt()) >= 0;
-    return (await within(timeout, pong()).catch(() => false)) ?? false;
+    const end = performance.now() + timeout;
+    await this.#ready(timeout).catch(() => {});
+    const connection = this.#current;
+    if (!connection) return false;
+    const before = connection.bytesReceived();
+    await within(Math.max(end - performance.now(), 250), this.flush());
+    return connection.bytesReceived() > before;
+  }
+
+  async flush(): Promise<void> {
+    if (this.#current) await this.#untilChange(this.#current.nc.flush());
   }
 
   async problem(): Promise<string | undefined> {
-    if (!(await this.#ready(2000))) return this.#offline;
-    return (await this.ping(2000)) ? undefined : "the server does not answer";
+    await this.#ready(2000);
+    if (!this.#current) return this.offline;
+    return (await this.ping(2000)) ? undefined : "the server does not answer on its connection";
   }
 
   inbox(listener: InboxListener): Inbox {
-    const nc = this.#nc!;
     const prefix = nats.createInbox(this.#inboxPrefix);
     const subjects = new Set([`${prefix}.*`]);
-    const watch = (error?: Error) => {
-      if (!error) listener.connectionChanged();
-      else if (error instanceof nats.PermissionViolationError && subjects.has(error.subject))
-        listener.denied(denial(error)!);
+    const live = () => (this.#current?.nc.isClosed() ? undefined : this.#current?.nc);
+    const subscribe = () =>
+      live()?.subscribe(`${prefix}.*`, { callback: (error, message) => void (error ?? listener.message(message)) });
+    let subscription = subscribe();
+    const watch = (denied?: { subject: string; error: HoldfastError }) => {
+      if (denied) return void (subjects.has(denied.subject) && listener.denied(denied.error));
+      subscription = subscribe();
+      listener.connectionChanged();
     };
     this.#watchers.add(watch);
-    const subscription = nc.subscribe(`${prefix}.*`, {
-      callback: (error, message) => void (error ?? listener.message(message)),
-    });
+    this.#inboxes++;
     return {
-      request(subject, token, body) {
+      request: (subject, token, body) => {
         subjects.add(subject);
-        nc.publish(subject, body, { reply: `${prefix}.${token}` });
+        live()?.publish(inDomain(subject, this.#api), body, { reply: `${prefix}.${token}` });
       },
       close: async () => {
         this.#watchers.delete(watch);
-        if (this.connected && !subscription.isClosed()) await within(2000, subscription.drain());
-        subscription.unsubscribe();
+        if (subscription && !subscription.isClosed()) await within(2000, this.#untilChange(subscription.drain()));
+        subscription?.unsubscribe();
+        this.#inboxes--;
       },
     };
   }
 
   async close(): Promise<void> {
-    await within(1000, this.#nc?.close() ?? Promise.resolve());
+    this.#closed = true;
+    await within(1000, this.#current?.nc.close() ?? Promise.resolve());
   }
 
-  /** Waits for a connection. Once there has been one, nats.js reconnects. */
-  async #ready(timeout: number): Promise<boolean> {
-    if (this.connected) return true;
-    if (this.#nc) await this.#untilChange(new Promise((resolve) => setTimeout(resolve, timeout)));
-    else await within(timeout, (this.#dialing ??= this.#dial().finally(() => (this.#dialing = undefined))));
-    return this.connected;
+  /** Waits for a connection. Until there has been one, bad settings and rejected credentials are errors. */
+  async #ready(timeout: number): Promise<void> {
+    if (this.#current) return;
+    if (this.#hasConnected) return this.#untilChange(pause(timeout));
+    await within(timeout, (this.#dialing ??= this.#dial().finally(() => (this.#dialing = undefined))));
+    if (this.#hasConnected) return;
+    if (this.#badSettings) throw invalid(this.#badSettings);
+    if (!this.#dialer.refused) return;
+    throw new HoldfastError("permission", `${this.offline}; check the user and password, token or credentials file`);
   }
 
-  /** Returns the value of `promise`, or nothing if the connection comes or goes first. */
-  #untilChange<T>(promise: Promise<T>): Promise<T | undefined> {
-    return new Promise((resolve, reject) => {
-      const watch = (error?: Error) => void (error ?? resolve(undefined));
+  /** Waits until `promise` settles, or the connection comes or goes. */
+  #untilChange(promise: Promise<unknown>): Promise<void> {
+    return new Promise((resolve) => {
+      const watch = (denied?: object) => void (denied ?? done());
+      const done = () => {
+        this.#watchers.delete(watch);
+        resolve();
+      };
       this.#watchers.add(watch);
-      void promise.then(resolve, reject).finally(() => this.#watchers.delete(watch));
+      promise.then(done, done);
     });
   }
 
   async #dial(): Promise<void> {
-    let options: nats.NodeConnectionOptions;
+    let settings: Settings;
     try {
-      options = toNatsOptions(this.options);
-      nats.createInbox((this.#inboxPrefix = options.inboxPrefix));
+      settings = readSettings(this.options);
+      this.#api = apiPrefix(this.options.jsDomain);
+      this.#inboxPrefix = settings.nats.inboxPrefix;
+      this.#badSettings = undefined;
     } catch (error) {
-      throw invalid(`the connection options are invalid: ${messageOf(error)}`);
+      this.#badSettings = `the connection options are invalid: ${messageOf(error)}`;
+      return;
     }
-    const servers = String(options.servers);
-    try {
-      this.#nc = await nats.connect(options);
-    } catch (error) {
-      this.#offline = `cannot connect to ${servers}: ${messageOf(error)}`;
-      if (!(error instanceof nats.AuthorizationError)) return;
-      throw new HoldfastError("permission", `${this.#offline}; check the user and password, token or credentials file`);
-    }
-    this.connected = true;
-    void this.#watch(this.#nc);
+    const connection = await this.#dialer.dial(settings);
+    if (this.#closed) connection?.destroy();
+    else if (connection) void this.#use(connection);
   }
 
-  async #watch(nc: nats.NatsConnection): Promise<void> {
+  /** Uses a connection until it ends, and then dials until there is another. */
+  async #use(connection: Connection): Promise<void> {
+    const { nc, address } = connection;
+    const opened = performance.now();
+    let cause: string | undefined;
+    let announced = nc.info?.connect_urls;
+    const wire = {
+      send: (request: Request) => send(nc, nats.headers, request, this.#api),
+      ping: () => nc.flush(),
+      bytesReceived: () => connection.bytesReceived(),
+      patience: () => (this.#inboxes > 0 ? WORKER_PATIENCE : PATIENCE),
+      dead() {
+        cause ??= "the server does not answer";
+        connection.destroy();
+      },
+    };
+    const flow = new Flow(wire, connection.roundTrip);
+    const pings = setInterval(() => flow.probe(), PING_INTERVAL);
+    this.#current = { ...connection, flow };
+    this.#hasConnected = true;
+    for (const watch of [...this.#watchers]) watch();
+
     for await (const status of nc.status()) {
-      if (status.type === "disconnect") this.#offline = `the connection to ${status.server} is lost`;
-      if (status.type === "error" && !this.connected) this.#offline = `cannot reconnect: ${status.error.message}`;
-      if (status.type === "disconnect" || status.type === "reconnect") this.connected = status.type === "reconnect";
-      else if (status.type !== "error") continue;
-      for (const watch of [...this.#watchers]) watch(status.type === "error" ? status.error : undefined);
+      announced = nc.info?.connect_urls ?? announced;
+      if (status.type !== "error") continue;
+      if (status.error instanceof nats.PermissionViolationError) {
+        const denied = { subject: status.error.subject.replace(this.#api, () => "$JS.API."), error: denial(status.error)! };
+        flow.reject(denied.subject, denied.error);
+        for (const watch of [...this.#watchers]) watch(denied);
+      } else {
+        cause = status.error.message;
+      }
+    }
+
+    clearInterval(pings);
+    connection.destroy();
+    this.#current = undefined;
+    this.#lost = `the connection to ${address} is lost${cause ? `: ${cause}` : ""}`;
+    this.#dialer.lost(address, announced ?? []);
+    flow.close(this.#lost);
+    for (const watch of [...this.#watchers]) watch();
+    for (let wait = performance.now() - opened < 1000; !this.connected && !this.#closed; wait = true) {
+      if (wait) await pause(250 + Math.random() * 100);
+      await this.#dial();
     }
   }
 }

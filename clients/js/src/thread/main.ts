@@ -2,29 +2,41 @@
 import { hostname } from "node:os";
 import { parentPort, workerData } from "node:worker_threads";
 import { HoldfastError, messageOf } from "../errors.js";
+import type { Sizes } from "../transport.js";
 import { LEASE_LOST } from "../wire.js";
 import { Consumer } from "./consumer.js";
+import { emergency } from "./emergency.js";
 import { NatsLink } from "./link.js";
+import { Probes } from "./probe.js";
 import type { Call, ConnectOptions, FromThread, ToThread } from "./protocol.js";
 
 const options = workerData as ConnectOptions;
 const link = new NatsLink(options);
 const consumers = new Map<number, Consumer>();
+const probes = new Probes();
+let sizes: Sizes = {};
 const post = (message: FromThread) => parentPort!.postMessage(message);
 
 async function answer(call: Call): Promise<unknown> {
   switch (call.op) {
     case "request": {
       const reply = await link.request(call.request);
+      const { messageSize, maxPayload } = link;
+      if (messageSize !== sizes.messageSize || maxPayload !== sizes.maxPayload) {
+        post({ op: "sizes", sizes: (sizes = { messageSize, maxPayload }) });
+      }
       // The data is a view of a larger buffer, all of which would be copied.
       return reply.failure ? reply : { ...reply, data: new Uint8Array(reply.data) };
     }
     case "work": {
-      const { worker, config } = call;
+      const { config } = call;
+      const { worker, healthListen } = config;
       config.name ??= options.name ?? `${hostname()}-${process.pid}`;
-      const consumer = new Consumer(link, config, (event) => post({ op: "event", worker, event }));
+      const consumer = new Consumer(link, config, emergency, (event) => post({ op: "event", worker, event }));
       consumers.set(worker, consumer);
-      return consumer.run().finally(() => consumers.delete(worker));
+      const running =
+        healthListen === undefined ? consumer.run() : probes.serve(healthListen, consumer, () => consumer.run());
+      return running.finally(() => consumers.delete(worker));
     }
     case "ask":
       return consumers.get(call.worker)?.leases.ask(call.lease, call.headers, call.body) ?? LEASE_LOST;
@@ -45,7 +57,8 @@ parentPort!.on("message", (message: ToThread) => {
     );
   }
   const consumer = consumers.get(message.worker);
-  if (message.op === "finish") consumer?.leases.finish(message.outcomes);
+  if (message.op === "collect") consumer?.leases.collect();
+  else if (message.op === "finish") consumer?.leases.finish(message.outcomes);
   else if (message.op === "progress") consumer?.leases.progress(message.lease, message.header);
   else if (message.op === "stop") consumer?.stop();
   else consumer?.stop(0);

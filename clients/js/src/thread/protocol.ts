@@ -1,9 +1,9 @@
 // The messages between the application's thread and the connection thread.
 import type { ErrorCode } from "../errors.js";
 import type { HoldfastOptions } from "../holdfast.js";
-import type { Request } from "../transport.js";
+import type { Request, Sizes } from "../transport.js";
 
-export type ConnectOptions = Omit<HoldfastOptions, "connection" | "middleware" | "logger">;
+export type ConnectOptions = Omit<HoldfastOptions, "connection" | "middleware" | "logger" | "requestTimeout">;
 
 export type StopCause = "cancelled" | "timeout" | "lost" | "unrenewed" | "shutdown";
 
@@ -16,9 +16,16 @@ export interface ConsumerConfig {
   concurrency: number;
   grace: number;
   name: string | undefined;
+  healthListen: string | undefined;
+  exitOnHang: boolean;
+  /** The worker's number in this process. */
+  worker: number;
+  /** The memory of its `Exchange`, and the cells of the `LoopReporter`. */
+  exchange: SharedArrayBuffer;
+  loop: Float64Array;
 }
 
-/** The last replies of some runs. Flat lists are much faster to copy between threads than objects. */
+/** The last replies of some runs. */
 export interface Outcomes {
   leases: number[];
   headers: string[];
@@ -29,27 +36,26 @@ export type ConsumerEvent =
   /** `fields` has the subject, ack subject, headers and payload of each job. Their leases have consecutive numbers. */
   | { op: "jobs"; firstLease: number; fields: string[]; tenantToken: number }
   | { op: "stop"; lease: number; cause: StopCause }
+  | { op: "pulse" }
+  | { op: "draining" }
   | { op: "problem"; message: string };
 
 export type Ask = { op: "ask"; worker: number; lease: number; headers: string; body: string };
 
 /** A message that the thread answers. */
 export type Call =
-  | { op: "request"; request: Request }
-  | { op: "work"; worker: number; config: ConsumerConfig }
-  | Ask
-  | { op: "problem" }
-  | { op: "close" };
+  { op: "request"; request: Request } | { op: "work"; config: ConsumerConfig } | Ask | { op: "problem" } | { op: "close" };
 
 /** A message without an answer. */
 export type Notice =
   | { op: "finish"; worker: number; outcomes: Outcomes }
   | { op: "progress"; worker: number; lease: number; header: string }
-  | { op: "stop" | "abort"; worker: number };
+  | { op: "collect" | "stop" | "abort"; worker: number };
 
 export type ToThread = Notice | { op: "call"; id: number; call: Call };
 
 export type FromThread =
   | { op: "return"; id: number; value: unknown }
+  | { op: "sizes"; sizes: Sizes }
   | { op: "throw"; id: number; code: ErrorCode | undefined; message: string }
   | { op: "event"; worker: number; event: ConsumerEvent };

@@ -1,0 +1,138 @@
+// Durations, JSON values, names of jobs and log entries.
+import assert from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import "../src/context.js";
+import { Holdfast } from "../src/index.js";
+import { fromJson, toJson } from "../src/json.js";
+import { toLogEntry } from "../src/log.js";
+import { toMillis } from "../src/options.js";
+import { TestClient } from "../src/testing.js";
+
+function setUp() {
+  const logged: string[] = [];
+  const log = (line: string) => void logged.push(line);
+  const holdfast = new Holdfast({ logger: { warn: log, error: log } });
+  return { holdfast, logged, jobs: new TestClient(holdfast), queue: holdfast.queue("Q") };
+}
+
+test("durations have the spellings of the shared table", () => {
+  const table = readFileSync("../../testenv/cases/durations.json", "utf8");
+  for (const { text, ms, warning = false } of JSON.parse(table) as { text: string; ms?: number; warning?: boolean }[]) {
+    let warned = false;
+    const read = () => toMillis(text, "it", (message) => (warned = message.includes("ambiguous")));
+    if (ms === undefined) assert.throws(read, { code: "invalid" }, text);
+    // Only in this library does a number mean milliseconds, which makes the text of one ambiguous.
+    else assert.deepEqual([read(), warned], [ms, warning || Number(text) > 0], text);
+  }
+  assert.equal(toMillis("1h2d", "it"), 49 * 3_600_000);
+});
+
+test("an ambiguous duration is logged once", async () => {
+  const { queue, logged } = setUp();
+  for (const delay of ["3M" as never, "3M" as never, "5min", "2 hours", "1 day 12 hours"] as const)
+    await queue.task("t").enqueue(undefined, { delay });
+  assert.match(logged.join("\n"), /^holdfast: the duration "3M" is ambiguous.*minutes.*$/);
+});
+
+test("a value arrives unchanged as argument, step and result, or its enqueue fails", async () => {
+  const task = setUp().queue.task("t", async (value: unknown, job) => {
+    const saved = await job.step("save", () => value);
+    await job.sleep("reload", 1);
+    return saved;
+  });
+  const kept = [
+    null,
+    true,
+    -1.5,
+    2 ** 60,
+    1e21,
+    2n ** 63n + 1n,
+    -(10n ** 30n),
+    '": 12345678901234567891\\',
+    "\ud800",
+    {},
+    { 0: 1 },
+  ];
+  const lost = [
+    NaN,
+    Infinity,
+    1n,
+    new Map(),
+    new Set(),
+    /a/,
+    new Error("e"),
+    new Date(NaN),
+    new Uint8Array(1),
+    new Blob([]),
+  ];
+  let seed = 1;
+  const pick = <T>(items: T[]) => items[(seed = (seed * 48271) % 2147483647) % items.length]!;
+  const nest = (leaf: unknown, depth: number): unknown =>
+    depth === 0 ? leaf : nest(pick<unknown>([[pick(kept), leaf], { a: leaf, b: pick(kept) }]), depth - 1);
+  for (let i = 0; i < 200; i++) {
+    const value = nest(pick(kept), i % 4);
+    assert.deepEqual(await (await task.enqueue(value)).result(), value);
+    await assert.rejects(task.enqueue(nest(pick(lost), i % 4)), { code: "invalid" });
+  }
+});
+
+test("the 64-bit integers of other languages are not rounded", () => {
+  const text = '{"id":9007199254740993,"ratio":0.12345678901234568}';
+  assert.deepEqual(fromJson(text, "it"), { id: 9007199254740993n, ratio: 0.12345678901234568 });
+  assert.equal(toJson(fromJson(text, "it"), "it"), text);
+});
+
+test("a handler may return a Response in passing", async () => {
+  const task = setUp().queue.task("t", () => new Response());
+  assert.deepEqual(await (await task.enqueue()).result(), {});
+});
+
+test("a number that names two jobs is rejected, unless the client has returned it", async (t) => {
+  const { holdfast, queue } = setUp();
+  await queue.task("t").enqueue(undefined, { id: "2" });
+  const { seq } = await queue.task("t").enqueue();
+  assert.equal((await queue.job(seq).info()).seq, 2);
+  t.mock.method(holdfast.client.queues.get("Q")!.sequences, "has", () => false);
+  await assert.rejects(queue.job(2).cancel(), { code: "invalid", message: /2 is ambiguous.*\{ seq: 2 \}/ });
+  const found = await Promise.all([1, "2", { id: 2 }, { seq: 2 }].map((ref) => queue.job(ref).info()));
+  assert.deepEqual(
+    found.map(({ seq, state }) => `${seq} ${state}`),
+    ["1 ready", "1 ready", "1 ready", "2 ready"],
+  );
+  assert.throws(() => queue.job({ id: "1", seq: 1 } as never), { code: "invalid" });
+});
+
+test("a task name has at most 255 bytes", async () => {
+  const { queue } = setUp();
+  await queue.task("x".repeat(255)).enqueue();
+  await assert.rejects(queue.task("é".repeat(128), () => {}).enqueue(), { code: "invalid", message: /255/ });
+});
+
+test("the failures of a bulk enqueue are logged or thrown", async () => {
+  const { queue, logged } = setUp();
+  const task = queue.task<number>("t");
+  const jobs = [1, NaN, NaN].map((args) => ({ args }));
+  const message = /^.*2 of 3 jobs of task t were not enqueued.*NaN.*$/;
+  await task.enqueueMany(jobs);
+  await assert.rejects(task.enqueueAll(jobs), { code: "invalid", message });
+  assert.match(logged.join("\n"), message);
+  assert.equal((await task.enqueueAll([{ args: 1 }]))[0]?.seq, 3);
+});
+
+test("text in a log entry cannot control a terminal or forge an entry", () => {
+  assert.equal(toLogEntry("é\x1b[2J\r\x9b\nholdfast: x"), "holdfast: é\\u001b[2J\\u000d\\u009b\n    holdfast: x");
+});
+
+test("the test client gives each run a fresh context", async () => {
+  const { queue, jobs } = setUp();
+  const user = new AsyncLocalStorage<string>();
+  const seen: unknown[] = [];
+  const task = queue.task("t", (name: string) => {
+    seen.push(user.getStore());
+    user.enterWith(name);
+  });
+  await user.run("caller", () => task.enqueueAll([{ args: "a" }, { args: "b" }]).then(() => jobs.drain()));
+  assert.deepEqual(seen, [undefined, undefined]);
+});
