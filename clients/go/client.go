@@ -2,8 +2,8 @@ package holdfast
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
-	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -11,18 +11,27 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
+// defaultCallTimeout covers an election.
+const defaultCallTimeout = 15 * time.Second
+
 // A Client enqueues and runs jobs. It is safe for concurrent use; share one, because concurrent enqueues then share
-// messages. It needs no closing.
+// messages. [Connect] and [New] return one.
 type Client struct {
-	backend      backend
-	conn         conn // without a transport in a test client
-	name         string
-	logger       *slog.Logger
-	middleware   []Middleware
-	tenantTokens map[string]int
-	queues       sync.Map // name to *queueInfo
-	workers      sync.Map // the running *worker values, as keys
-	noWorker     sync.Map // the queues whose lack of a worker was logged, as keys
+	backend       backend
+	conn          *conn      // without a transport in a test client
+	owned         *ownedConn // nil unless Connect has made the client
+	natsOptions   []nats.Option
+	domain        string
+	callTimeout   time.Duration
+	name          string
+	logger        *slog.Logger
+	middleware    []Middleware
+	tenantTokens  map[string]int
+	queues        sync.Map // name to *queueInfo
+	workers       sync.Map // the *workerHealth of each running worker, to its queue
+	failedWorkers sync.Map // queue to the error with which its last worker has stopped
+	storedNames   sync.Map // name to that of the queue, where they differ in case
+	noWorker      sync.Map // the queues whose lack of a worker was logged, as keys
 }
 
 // A backend stores jobs: it is a server, or the memory of a [TestClient].
@@ -33,8 +42,9 @@ type backend interface {
 	call(ctx context.Context, verb, queue string, request *apiRequest, reply any) error
 }
 
-// New returns a client that uses nc, which the caller still owns. Connect with nats.MaxReconnects(-1), so that the
-// connection outlasts any outage.
+// New returns a client that uses nc, which the caller still owns. Prefer [Connect] unless the application must share its
+// connection. nc needs nats.MaxReconnects(-1) and nats.IgnoreAuthErrorAbort() to outlast any outage. If nc receives nothing
+// for 8 seconds while a call or a worker waits for a ping, the client makes it reconnect.
 //
 // The client sends nothing while nc is disconnected. nats.ReconnectBufSize(-1) also keeps nats.go from buffering a job
 // that is sent at the moment of a disconnect, and storing it after its call has returned [ErrUnconfirmed].
@@ -42,20 +52,42 @@ func New(nc *nats.Conn, options ...ClientOption) *Client {
 	if nc == nil {
 		panic("holdfast: New needs a connection; check the error of nats.Connect, and that the server is running")
 	}
-	c := connect(natsTransport{nc}, options)
+	c := connect(&borrowedConn{Conn: nc}, options)
 	c.name = nc.Opts.Name
 	return c
 }
 
 func connect(t transport, options []ClientOption) *Client {
 	c := newClient(options)
-	c.conn = conn{t}
-	c.backend = &publisher{conn: c.conn, client: c}
+	c.attach(t)
+	if c.conn.invalid = c.checkOptions(); len(c.natsOptions) > 0 {
+		c.conn.invalid = invalidf("WithNATSOptions is for Connect; with New, pass the options to nats.Connect")
+	}
 	return c
 }
 
+func (c *Client) attach(t transport) {
+	c.conn = &conn{transport: t, api: apiPrefix}
+	c.conn.pinger = pinger{transport: t, window: &c.conn.window}
+	if c.domain != "" {
+		c.conn.api = "$JS." + c.domain + ".API."
+	}
+	c.backend = &publisher{conn: c.conn, client: c}
+}
+
+func (c *Client) checkOptions() error {
+	switch {
+	case c.domain != "" && !isWord(c.domain, ".*>"):
+		return invalidf("the JetStream domain %.100q has a space, a dot or a wildcard; check NATS_JS_DOMAIN and WithDomain",
+			c.domain)
+	case c.callTimeout < time.Millisecond:
+		return invalidf("the call timeout is %s; give WithCallTimeout a millisecond or more", c.callTimeout)
+	}
+	return nil
+}
+
 func newClient(options []ClientOption) *Client {
-	c := &Client{tenantTokens: map[string]int{}}
+	c := &Client{conn: &conn{}, tenantTokens: map[string]int{}, callTimeout: defaultCallTimeout}
 	for _, option := range options {
 		option(c)
 	}
@@ -67,6 +99,17 @@ type ClientOption func(*Client)
 
 // WithLogger sets the logger for failed jobs and a worker's problems. The default is [slog.Default].
 func WithLogger(logger *slog.Logger) ClientOption { return func(c *Client) { c.logger = logger } }
+
+// WithCallTimeout sets how long an enqueue or another call is retried without progress, before it returns [ErrUnconfirmed].
+// The default is 15 seconds, which covers an election. Time behind other uploads on a slow link does not count; use the
+// context to limit a call's total time. A job that may be stored is retried for 100 seconds at most, so that it is never
+// stored twice.
+func WithCallTimeout(d time.Duration) ClientOption {
+	return func(c *Client) { c.callTimeout = min(d, maxDelay) }
+}
+
+// WithDomain sets the JetStream domain of a Holdfast cluster that is attached to other NATS servers.
+func WithDomain(domain string) ClientOption { return func(c *Client) { c.domain = domain } }
 
 // WithMiddleware adds middleware. The first is the outermost.
 func WithMiddleware(middleware ...Middleware) ClientOption {
@@ -109,25 +152,6 @@ func enqueueHook(m Middleware) hook[[]*Request] { return m.Enqueue }
 
 func runHook(m Middleware) hook[*Job] { return m.Run }
 
-// Health returns nil if the client is connected, and each of its running workers can take jobs. It sends nothing, so a
-// readiness probe can call it often.
-func (c *Client) Health() error {
-	if c.conn.transport == nil {
-		return nil
-	}
-	if state := c.conn.Status(); state != nats.CONNECTED {
-		return fmt.Errorf("holdfast: the NATS connection is %s", state)
-	}
-	var problems []error
-	c.workers.Range(func(key, _ any) bool {
-		if w, ok := key.(*worker); ok {
-			problems = append(problems, w.health())
-		}
-		return true
-	})
-	return errors.Join(problems...)
-}
-
 func (c *Client) log() *slog.Logger {
 	if c.logger != nil {
 		return c.logger
@@ -140,23 +164,27 @@ func (c *Client) call(ctx context.Context, verb, queue string, request *apiReque
 	if err := context.Cause(ctx); err != nil {
 		return err
 	}
-	bounded, cancel := context.WithTimeout(ctx, retryFor)
-	defer cancel()
+	deadline := time.Now().Add(c.callTimeout + parseDuration(request.Wait))
 	for try := 0; ; try++ {
-		err := c.backend.call(bounded, verb, queue, request, reply)
-		if !errors.Is(err, errTransient) {
-			return err
+		if size := len(request.Value) + len(request.Data); size > 0 {
+			queued := time.Now()
+			request.flight = c.conn.window.admit(ctx, base64.StdEncoding.EncodedLen(size))
+			deadline = deadline.Add(time.Since(queued))
 		}
-		if !sleep(bounded, backoff(try)) {
-			return unconfirmed(ctx, "the request may have taken effect", err)
+		bounded, cancel := context.WithDeadline(ctx, deadline)
+		err := c.backend.call(bounded, verb, c.storedName(queue), request, reply)
+		request.flight.end(flightReleased)
+		temporary := errors.Is(err, errTransient)
+		again := temporary && sleep(bounded, backoff(try))
+		if cancel(); !temporary {
+			return err
+		} else if !again {
+			return c.unconfirmed(ctx, mayHaveEffect, err)
 		}
 	}
 }
 
 // unconfirmed returns the error of a call that ended without an answer. last is the failure of its last try.
-func unconfirmed(ctx context.Context, consequence string, last error) error {
-	if ctx.Err() != nil {
-		return fmt.Errorf("%w before the context ended, so %s: %w", ErrUnconfirmed, consequence, ctx.Err())
-	}
-	return fmt.Errorf("%w for %d s, so %s (%s)", ErrUnconfirmed, retryFor/time.Second, consequence, last.Error())
+func (c *Client) unconfirmed(ctx context.Context, consequence string, last error) error {
+	return unconfirmedError{limit: c.callTimeout, consequence: consequence, last: last, ended: ctx.Err()}
 }

@@ -16,7 +16,8 @@ type entry interface {
 
 // A coalescer puts the entries that are waiting anyway into one message. It has no timer, and no goroutine while idle.
 type coalescer[T entry] struct {
-	conn conn
+	// limit returns up to which size entries share a message.
+	limit func() int
 	// send sends entries that fit one message, and returns when it has finished with them.
 	send func([]T)
 	// idle, if not nil, is called when the last sender has ended.
@@ -26,16 +27,25 @@ type coalescer[T entry] struct {
 
 	mu      sync.Mutex
 	waiting []T
+	bytes   int // of the waiting entries
 	senders int
 	// gathering is set while a sender is about to take the waiting entries.
 	gathering bool
 }
 
 func (c *coalescer[T]) add(e T) {
+	_, bytes := e.measure()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.waiting = append(c.waiting, e)
+	c.waiting, c.bytes = append(c.waiting, e), c.bytes+bytes
 	c.startSender()
+}
+
+// backlog returns the entries that no sender has taken, and their size. The caller must not change the slice.
+func (c *coalescer[T]) backlog() (entries []T, bytes int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.waiting, c.bytes
 }
 
 func (c *coalescer[T]) startSender() {
@@ -49,7 +59,7 @@ func (c *coalescer[T]) startSender() {
 func (c *coalescer[T]) run() {
 	for {
 		c.woken.wait()
-		entries, last := c.take(c.conn.bodyLimit())
+		entries, last := c.take(c.limit())
 		if len(entries) == 0 {
 			if last && c.idle != nil {
 				c.idle()
@@ -71,6 +81,7 @@ func (c *coalescer[T]) take(limit int) (entries []T, last bool) {
 		if room, limit = room-count, limit-bytes; n > 0 && (room < 0 || limit < 0) {
 			break
 		}
+		c.bytes -= bytes
 	}
 	if entries, c.waiting = c.waiting[:n:n], c.waiting[n:]; len(c.waiting) == 0 {
 		c.waiting = nil

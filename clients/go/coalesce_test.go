@@ -9,7 +9,7 @@ import (
 func TestSenderWaitsForWokenGoroutines(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 		var sizes []int
-		lane := coalescer[*part]{conn: c.conn, woken: &latch{}, send: func(parts []*part) {
+		lane := coalescer[*part]{limit: c.conn.packLimit, woken: &latch{}, send: func(parts []*part) {
 			s.set(func() { sizes = append(sizes, len(parts)) })
 		}}
 		lane.woken.add(3)
@@ -35,11 +35,7 @@ func TestRunningHandlersDoNotHoldBackReplies(t *testing.T) {
 			return 0, nil
 		})()
 		defer close(finish)
-		seqs := make([]int, slots)
-		for i := range seqs {
-			seqs[i] = i + 1
-		}
-		s.deliver("number", seqs...)
+		s.deliver("number", sequences(slots)...)
 		equal(t, len(locked(s, &s.replies)), slots-1)
 		asked := 0
 		for _, m := range locked(s, &s.pulls)[1:] {

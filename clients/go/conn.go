@@ -5,93 +5,107 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
 )
 
 const (
-	// retryFor is how long a call is repeated without an answer. It covers an election.
-	retryFor = 15 * time.Second
-	// answerTimeout is how long a request waits for its answer before it is sent again.
+	// answerTimeout is how long a request that has reached the server waits for its answer before it is sent again.
 	answerTimeout = 2 * time.Second
-	// deniedAfter is when a request without an answer first looks for a permission violation.
-	deniedAfter = 50 * time.Millisecond
+	// watchAfter is when a request without an answer starts to look for the cause.
+	watchAfter = 50 * time.Millisecond
+	// maxPacked is the most that entries are coalesced to. It fits the default limit of a node behind another NATS server.
+	maxPacked = 1<<20 - headerRoom
+	apiPrefix = "$JS.API."
 	// headerRoom is the part of max_payload that is left for the headers of a coalesced message.
 	headerRoom = 384
 )
 
-var errDisconnected = fmt.Errorf("%w: the NATS connection is down", errTransient)
+// A connectionError is a temporary failure of the connection.
+type connectionError string
 
-// transport is the part of a NATS connection that the library uses.
-type transport interface {
-	RequestMsgWithContext(ctx context.Context, m *nats.Msg) (*nats.Msg, error)
-	PublishRequest(subject, reply string, data []byte) error
-	FlushTimeout(timeout time.Duration) error
-	Status() nats.Status
-	Stats() nats.Statistics
-	LastError() error
-	MaxPayload() int64
-	NewInbox() string
-	NewRespInbox() string
-	// listen subscribes. The function that it returns ends the subscription, after the messages on their way.
-	listen(subject string, receive nats.MsgHandler) (func(), error)
-}
+func (e connectionError) Error() string { return string(e) }
 
-type natsTransport struct{ *nats.Conn }
+func (connectionError) Unwrap() error { return errTransient }
 
-func (t natsTransport) listen(subject string, receive nats.MsgHandler) (func(), error) {
-	sub, err := t.Subscribe(subject, receive)
-	if err != nil {
-		return nil, err
-	}
-	closed := sub.StatusChanged(nats.SubscriptionClosed)
-	return func() {
-		if t.IsConnected() && sub.Drain() == nil {
-			select {
-			case <-closed:
-			case <-time.After(answerTimeout):
-			}
-		}
-		_ = sub.Unsubscribe() // fails if the drain has ended it
-	}, sub.SetPendingLimits(-1, -1) // pulls bound the deliveries
-}
+// errDisconnected means that nothing was written.
+const errDisconnected = connectionError("the NATS connection is down")
 
 // conn sends requests to a server.
-type conn struct{ transport }
+type conn struct {
+	transport
 
-// bodyLimit returns the largest body of a coalesced message.
-func (c conn) bodyLimit() int {
-	if limit := int(c.MaxPayload()); limit > 0 {
-		return limit - headerRoom
+	// api is the prefix of the API's subjects, with the JetStream domain.
+	api string
+	// invalid is the error of the client's options, which fails each use.
+	invalid       error
+	window        window
+	pinger        pinger
+	lastBodyLimit atomic.Int64
+}
+
+// bodyLimit returns the largest body that the connection takes now. There is no limit before the first connection.
+func (c *conn) bodyLimit() int {
+	payload := c.MaxPayload()
+	if payload <= 0 {
+		return math.MaxInt
 	}
-	return 1<<20 - headerRoom // the default, until the first connection
+	limit := max(payload-headerRoom, 1)
+	c.lastBodyLimit.Store(limit)
+	return int(limit)
+}
+
+// packLimit returns up to which size entries share a message. It never blocks.
+func (c *conn) packLimit() int {
+	return atMost(min(c.window.size()/2, maxPacked), int(c.lastBodyLimit.Load()))
 }
 
 // ready returns an error unless a message would be sent now. nats.go would keep it until it has reconnected.
-func (c conn) ready() error {
+func (c *conn) ready() error {
+	var err error
 	switch c.Status() {
 	case nats.CONNECTED, nats.DRAINING_SUBS:
-		return nil
+		return c.invalid
 	case nats.CLOSED, nats.DRAINING_PUBS:
-		return fmt.Errorf("holdfast: %w", nats.ErrConnectionClosed)
+		err = fmt.Errorf("holdfast: %w", nats.ErrConnectionClosed)
 	default:
-		return errDisconnected
+		err = errDisconnected
 	}
+	c.window.reset()
+	if cause := c.LastError(); cause != nil {
+		return fmt.Errorf("%w: %s", err, cause.Error())
+	}
+	return err
 }
 
-// request sends m once. If sending it again may help, the error is errTransient.
-func (c conn) request(ctx context.Context, m *nats.Msg, timeout time.Duration) (*nats.Msg, error) {
+// health returns an error unless the connection works.
+func (c *conn) health() error {
+	if c.pinger.frozen() {
+		return errFrozen
+	}
+	if state := c.Status(); state == nats.DRAINING_SUBS {
+		return nats.ErrConnectionDraining
+	}
+	return c.ready()
+}
+
+// request sends m once, and ends its flight, which may be nil. The timeout counts from its arrival at the server. If sending
+// it again may help, the error is errTransient.
+func (c *conn) request(ctx context.Context, m *nats.Msg, timeout time.Duration, f *flight) (*nats.Msg, error) {
+	defer f.end(flightReleased)
 	if err := c.ready(); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	earlier, deadline := c.LastError(), time.Now().Add(timeout)
-	watch := time.AfterFunc(deniedAfter, func() { cancel(c.watch(ctx, m.Subject, earlier, deadline)) })
+	earlier := c.LastError()
+	watch := time.AfterFunc(watchAfter, func() { cancel(c.watch(ctx, m.Subject, earlier, timeout, f)) })
 	defer watch.Stop()
 
 	answer, err := c.RequestMsgWithContext(ctx, m)
@@ -99,42 +113,76 @@ func (c conn) request(ctx context.Context, m *nats.Msg, timeout time.Duration) (
 	case err == nil && len(answer.Data) == 0 && answer.Header.Get("Status") != "":
 		return nil, fmt.Errorf("%w: %s", errTransient, status(answer))
 	case err == nil:
+		f.end(flightAnswered)
 		return answer, nil
-	case errors.Is(context.Cause(ctx), ErrPermission):
+	case errors.Is(context.Cause(ctx), ErrPermission), errors.Is(context.Cause(ctx), errTransient):
 		return nil, context.Cause(ctx)
 	case errors.Is(err, nats.ErrMaxPayload):
-		return nil, invalidf("the message exceeds the server's max_payload of %d bytes", c.MaxPayload())
+		return nil, invalidf("the message exceeds the server's max_payload of %d bytes (%w)", c.MaxPayload(), err)
+	case errors.Is(err, nats.ErrReconnectBufExceeded):
+		return nil, errDisconnected
+	case errors.Is(err, nats.ErrConnectionClosed):
+		return nil, errConnectionLost
 	case ctx.Err() != nil:
 		err = nats.ErrTimeout
 	}
 	return nil, fmt.Errorf("%w: %s: %w", errTransient, m.Subject, err)
 }
 
-// watch returns when a request is denied, has timed out or has ended.
-func (c conn) watch(ctx context.Context, subject string, earlier error, deadline time.Time) error {
-	for pause := deniedAfter; ; pause *= 2 {
+// watch returns when a request is denied, has timed out, has lost its connection or has ended.
+func (c *conn) watch(ctx context.Context, subject string, earlier error, timeout time.Duration, f *flight) error {
+	if err := c.roundTrip(ctx); err != nil {
+		return err
+	}
+	f.end(flightArrived)
+	deadline := time.Now().Add(timeout)
+	for pause := watchAfter; ; pause *= 2 {
 		if err := c.denied(subject, c.NewRespInbox(), earlier); err != nil {
 			return err
 		}
-		if left := time.Until(deadline); left <= 0 || !sleep(ctx, min(pause, left)) {
-			return nats.ErrTimeout
+		left := time.Until(deadline)
+		if left <= 0 {
+			break
 		}
+		if !sleep(ctx, min(pause, left)) {
+			return ctx.Err()
+		}
+	}
+	// The answer may be behind a download. nats.go hands it over a little later than the pong that follows it.
+	if err := c.roundTrip(ctx); err != nil {
+		return err
+	}
+	sleep(ctx, watchAfter)
+	return nats.ErrTimeout
+}
+
+func (c *conn) roundTrip(ctx context.Context) error {
+	p := c.pinger.ping()
+	select {
+	case <-p.done:
+		return p.err
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }
 
 // denied returns an error if the server has denied a publish to subject since the connection's error was earlier, or the
 // subscription for inbox. NATS reports both only to the connection, whose error handler belongs to the application.
-func (c conn) denied(subject, inbox string, earlier error) error {
+func (c *conn) denied(subject, inbox string, earlier error) error {
 	err := c.LastError()
 	if !errors.Is(err, nats.ErrPermissionViolation) {
 		return nil
 	}
-	if !errors.Is(err, earlier) && strings.Contains(err.Error(), "Publish to "+strconv.Quote(subject)) {
-		return fmt.Errorf("%w: allow the NATS user to publish to %s", ErrPermission, subject)
+	// A node removes its domain from the subject before it checks permissions.
+	for _, subject := range []string{subject, strings.Replace(subject, c.api, apiPrefix, 1)} {
+		if !errors.Is(err, earlier) && strings.Contains(err.Error(), "Publish to "+strconv.Quote(subject)) {
+			return fmt.Errorf("%w: allow the NATS user to publish to %s", ErrPermission, subject)
+		}
 	}
 	inbox = inbox[:strings.LastIndexByte(inbox, '.')]
 	if strings.Contains(err.Error(), "Subscription to "+strconv.Quote(inbox+".*")) {
-		return fmt.Errorf("%w: allow the NATS user to subscribe to %s.>, or connect with nats.CustomInboxPrefix",
+		return fmt.Errorf("%w: allow the NATS user to subscribe to %s.>, or set another inbox prefix "+
+			"(NATS_INBOX_PREFIX for Connect, or nats.CustomInboxPrefix)",
 			ErrPermission, inbox[:strings.LastIndexByte(inbox, '.')])
 	}
 	return nil
@@ -145,13 +193,13 @@ func status(m *nats.Msg) string {
 }
 
 // call sends one request of the job API, and decodes its reply.
-func (c conn) call(ctx context.Context, verb, queue string, request *apiRequest, reply any) error {
+func (c *conn) call(ctx context.Context, verb, queue string, request *apiRequest, reply any) error {
 	body, err := json.Marshal(request)
 	if err != nil {
 		return invalidf("%w", err)
 	}
-	m := &nats.Msg{Subject: "$JS.API.JOB." + verb + "." + queue, Data: body}
-	answer, err := c.request(ctx, m, answerTimeout+parseDuration(request.Wait))
+	m := &nats.Msg{Subject: c.api + "JOB." + verb + "." + queue, Data: body}
+	answer, err := c.request(ctx, m, answerTimeout+parseDuration(request.Wait), request.flight)
 	if err != nil {
 		return err
 	}
@@ -192,6 +240,8 @@ type apiRequest struct {
 	Headers  map[string]string `json:"headers,omitempty"`
 	Data     []byte            `json:"data,omitempty"`
 	Overlap  bool              `json:"overlap,omitempty"`
+
+	flight *flight // of the current try, if the request carries the application's data
 }
 
 // backoff returns the pause after a failed try, which counts from 0.

@@ -4,7 +4,8 @@
 //
 //	var Ship = holdfast.NewTask[Order, string]("ORDERS", "ship")
 //
-//	c := holdfast.New(nc)
+//	c, err := holdfast.Connect("") // NATS_URL, or the local node
+//	defer c.Close()
 //	job, err := Ship.Enqueue(ctx, c, Order{Number: 17}, holdfast.ID("order-17"))
 //	payment, err := job.Result(ctx)
 //

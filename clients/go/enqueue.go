@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // A Request is a job that is about to be enqueued, as [Middleware] sees it.
@@ -15,11 +16,12 @@ type Request struct {
 	Queue, Task string
 	Args        json.RawMessage
 
-	subject   string
-	headers   headers
-	seq       uint64
-	duplicate bool
-	err       error
+	subject         string
+	headers         headers
+	seq             uint64
+	duplicate       bool
+	tenantInSubject bool
+	err             error
 }
 
 // Header returns the value of a header, or "".
@@ -28,7 +30,8 @@ func (r *Request) Header(name string) string { return r.headers.get(name) }
 // SetHeader sets a header, which the handler reads with [Job.Header].
 func (r *Request) SetHeader(name, value string) { r.headers = r.headers.with(name, value) }
 
-// Enqueue stores a job durably. It retries through leader changes and overload for 15 seconds, and stores the job once.
+// Enqueue stores a job durably. It retries through leader changes and overload for the time of [WithCallTimeout], and
+// stores the job once.
 //
 // If the job is a duplicate by its [ID] or [Unique] name, there is no error, and the Ref is that of the stored job.
 func (t *Task[A, R]) Enqueue(ctx context.Context, c *Client, args A, options ...Option) (*Ref[A, R], error) {
@@ -94,6 +97,9 @@ func (t *Task[A, R]) OutboxRow(ctx context.Context, c *Client, args A, options .
 	if err := c.submit(ctx, []*Request{job}, func(context.Context, []*Request) {}); err != nil {
 		return OutboxRow{}, err
 	}
+	if !job.tenantInSubject && strings.Contains(job.Task, ".") && c.mayHaveTenantToken(job.Queue) {
+		job.SetHeader(hdrNoTenant, "true")
+	}
 	object, err := json.Marshal(job.headers.asMap())
 	return OutboxRow{Subject: job.subject, Headers: string(object), PayloadText: string(job.Args)}, err
 }
@@ -135,11 +141,11 @@ func (c *Client) address(ctx context.Context, jobs []*Request) {
 	}
 	token, err := c.tenantToken(ctx, jobs)
 	if err != nil {
-		fail(jobs, err)
+		fail(jobs, withConsequence(err, jobNotStored))
 	} else if token != 0 {
 		for _, job := range jobs {
 			job.subject, job.err = insertTenant(job.subject, job.Header(hdrTenant), token)
-			job.headers = job.headers.without(hdrTenant)
+			job.headers, job.tenantInSubject = job.headers.without(hdrTenant), true
 		}
 	}
 }
@@ -202,6 +208,10 @@ func firstFailure(jobs []*Request) error {
 	case len(jobs) == 1:
 		return jobs[0].err
 	}
+	err, mayBeStored := jobs[first].err, func(job *Request) bool { return !errors.Is(job.err, ErrNotStored) }
+	if errors.Is(err, ErrNotStored) && slices.ContainsFunc(jobs, mayBeStored) {
+		err = withConsequence(err, someMayBeStored)
+	}
 	count := len(jobs) - len(withoutFailed(jobs))
-	return fmt.Errorf("%d of %d jobs failed; item %d: %w", count, len(jobs), first, jobs[first].err)
+	return fmt.Errorf("%d of %d jobs failed; item %d: %w", count, len(jobs), first, err)
 }

@@ -9,13 +9,16 @@ import (
 
 // The errors of a client's calls. Test for them with [errors.Is]; the full error names the cause and the remedy.
 var (
-	// ErrInvalid means that a name, an option or the arguments are invalid. Nothing was sent.
+	// ErrInvalid means that a name, an option or the arguments are invalid. Nothing was stored.
 	ErrInvalid = errors.New("holdfast: invalid input")
 	// ErrRejected means that the server rejected the job or the request.
 	ErrRejected = errors.New("holdfast: the server rejected the request")
-	// ErrUnconfirmed means that there was no answer for 15 seconds, or until the context ended. The job may be stored;
-	// with an [ID], it is safe to enqueue it again.
+	// ErrUnconfirmed means that there was no answer for the time of [WithCallTimeout], or until the context ended. Unless
+	// the error also matches [ErrNotStored], the job may be stored; with an [ID], it is safe to enqueue it again.
 	ErrUnconfirmed = errors.New("holdfast: the server did not answer")
+	// ErrNotStored accompanies [ErrUnconfirmed] if the job is certainly not stored, as when there was no connection.
+	// [Task.EnqueueMany] and [Task.FanOut] return it only if that holds for all their jobs.
+	ErrNotStored = errors.New("holdfast: the job was not stored")
 	// ErrNoQueue means that no job queue takes the task's jobs.
 	ErrNoQueue = errors.New("holdfast: no queue")
 	// ErrPermission means that the NATS user lacks a permission.
@@ -125,6 +128,44 @@ func invalidf(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", ErrInvalid, fmt.Errorf(format, args...))
 }
 
+// The consequences of a call without an answer.
+const (
+	mayHaveEffect   = "the request may have taken effect"
+	jobMayBeStored  = "the job may be stored"
+	jobNotStored    = "the job was not stored"
+	someMayBeStored = "this job was not stored, but others may be"
+)
+
+type unconfirmedError struct {
+	limit       time.Duration
+	consequence string
+	last        error // of the last try
+	ended       error // of the caller's context
+}
+
+func (e unconfirmedError) Error() string {
+	if e.ended != nil {
+		return fmt.Sprintf("%v before the context ended, so %s (%v): %v", ErrUnconfirmed, e.consequence, e.last, e.ended)
+	}
+	return fmt.Sprintf("%v for %g s, so %s (%v)", ErrUnconfirmed, e.limit.Seconds(), e.consequence, e.last)
+}
+
+func (e unconfirmedError) Is(target error) bool {
+	return target == ErrUnconfirmed || target == ErrNotStored && e.consequence == jobNotStored
+}
+
+func (e unconfirmedError) Unwrap() error { return e.ended }
+
+// withConsequence changes what an unconfirmedError says about its job. It returns other errors as they are.
+func withConsequence(err error, consequence string) error {
+	var e unconfirmedError
+	if !errors.As(err, &e) {
+		return err
+	}
+	e.consequence = consequence
+	return e
+}
+
 // errTransient marks a failure after which the same request is sent again. Callers of the package never see it.
 var errTransient = errors.New("temporary failure")
 
@@ -139,6 +180,7 @@ const (
 	codeUnavailable     = 10008
 	codeNoResources     = 10023
 	codeNotFound        = 10037
+	codeTooLarge        = 10054
 	codeNoStream        = 10059
 	codeTooManyRequests = 10167
 )
@@ -150,6 +192,10 @@ func (e *apiError) classify(queue string) error {
 		return fmt.Errorf("%w: %s", errTransient, e.Description)
 	case e.Code == codeNotFound:
 		return fmt.Errorf("%w in queue %s: %s", ErrUnknownJob, queue, e.Description)
+	case e.Code == codeBadRequest && strings.Contains(e.Description, "each job needs a tenant"):
+		return invalidf("%s", e.Description)
+	case e.Code == codeNoStream && strings.Contains(e.Description, "differs only in case"):
+		return fmt.Errorf("%w: %s", ErrNoQueue, e.Description)
 	case e.Code == codeNoStream:
 		return fmt.Errorf(`%w is named %s (case matters); enqueue a job, or run "holdfast queue add %[2]s"`,
 			ErrNoQueue, queue)

@@ -10,8 +10,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/nats-io/nats.go"
-
 	holdfast "github.com/holdfast-mq/holdfast/clients/go"
 )
 
@@ -25,7 +23,7 @@ func check(err error) {
 	}
 }
 
-// The examples use a test client, so that they run without a server. A program has holdfast.New and Work in its place.
+// The examples use a test client, so that they run without a server. A program has Connect and Work in its place.
 func Example() {
 	ctx, c := context.Background(), holdfast.NewTestClient()
 
@@ -37,13 +35,13 @@ func Example() {
 }
 
 func ExampleClient_Work() {
-	nc, err := nats.Connect(os.Getenv("NATS_URL"), nats.MaxReconnects(-1), nats.PingInterval(5*time.Second))
+	c, err := holdfast.Connect("")
 	check(err)
-	defer nc.Close()
+	defer c.Close()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
-	check(holdfast.New(nc).Work(ctx, holdfast.Worker{Concurrency: 8}, Square.Handle(square)))
+	check(c.Work(ctx, holdfast.Worker{Concurrency: 8}, Square.Handle(square)))
 }
 
 func ExampleTask_EnqueueMany() {

@@ -33,13 +33,22 @@ type fakeServer struct {
 	pulls    []*nats.Msg
 	receive  nats.MsgHandler
 	lastSeq  int
+
+	maxPayload int64
+	stats      nats.Statistics
+	// rate, unless it is 0, limits uploads in bytes per second. uploaded is when all that was written has arrived.
+	rate, written int
+	uploaded      time.Time
+	// thawed, unless it is nil, holds back all answers and pongs until it is closed.
+	thawed chan struct{}
+	log    strings.Builder
 }
 
 // withFake runs a test in virtual time.
 func withFake(t *testing.T, test func(*testing.T, *fakeServer, *Client)) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &fakeServer{t: t, status: nats.CONNECTED, answers: map[string]string{}}
-		test(t, s, connect(s, []ClientOption{WithLogger(slog.New(slog.DiscardHandler))}))
+		s := &fakeServer{t: t, status: nats.CONNECTED, answers: map[string]string{}, maxPayload: 1 << 20}
+		test(t, s, connect(s, []ClientOption{WithLogger(slog.New(slog.NewTextHandler(s, nil)))}))
 		pass(time.Minute) // for senders whose callers have left
 	})
 }
@@ -62,17 +71,86 @@ func locked[T any](s *fakeServer, value *T) T {
 	return *value
 }
 
-func (s *fakeServer) Status() nats.Status            { return locked(s, &s.status) }
-func (s *fakeServer) LastError() error               { return locked(s, &s.lastErr) }
-func (*fakeServer) FlushTimeout(time.Duration) error { return nil }
-func (*fakeServer) Stats() nats.Statistics           { return nats.Statistics{} }
-func (*fakeServer) MaxPayload() int64                { return 1 << 20 }
-func (*fakeServer) NewInbox() string                 { return "_INBOX.jobs" }
-func (*fakeServer) NewRespInbox() string             { return "_INBOX.answers.1" }
+func (s *fakeServer) Status() nats.Status       { return locked(s, &s.status) }
+func (s *fakeServer) LastError() error          { return locked(s, &s.lastErr) }
+func (s *fakeServer) Stats() nats.Statistics    { return locked(s, &s.stats) }
+func (s *fakeServer) MaxPayload() int64         { return locked(s, &s.maxPayload) }
+func (*fakeServer) silenceLimit() time.Duration { return answerTimeout }
+func (*fakeServer) NewInbox() string            { return "_INBOX.jobs" }
+func (*fakeServer) NewRespInbox() string        { return "_INBOX.answers.1" }
 
-func (s *fakeServer) listen(_ string, receive nats.MsgHandler) (func(), error) {
+// Write takes the client's log.
+func (s *fakeServer) Write(line []byte) (int, error) {
+	s.set(func() { s.log.Write(line) })
+	return len(line), nil
+}
+
+// logged returns how often the log has a text.
+func (s *fakeServer) logged(text string) (count int) {
+	synctest.Wait()
+	s.set(func() { count = strings.Count(s.log.String(), text) })
+	return count
+}
+
+// upload returns when bytes that are written now have arrived, or their connection has ended.
+func (s *fakeServer) upload(bytes int) error {
+	var arrival time.Time
+	s.set(func() {
+		if s.written += bytes; s.rate > 0 {
+			s.uploaded = later(s.uploaded, time.Now()).Add(time.Duration(bytes) * time.Second / time.Duration(s.rate))
+			arrival = s.uploaded
+		}
+	})
+	before := s.Stats().Reconnects
+	if !arrival.IsZero() {
+		<-time.After(time.Until(arrival))
+	}
+	if thawed := locked(s, &s.thawed); thawed != nil {
+		<-thawed
+	}
+	if s.Stats().Reconnects != before {
+		return nats.ErrConnectionClosed
+	}
+	return nil
+}
+
+func (s *fakeServer) FlushTimeout(time.Duration) error { return s.upload(len("PING\r\n")) }
+
+func (s *fakeServer) freeze() { s.set(func() { s.thawed = make(chan struct{}) }) }
+
+func (s *fakeServer) thaw() {
+	s.set(func() {
+		if s.thawed != nil {
+			close(s.thawed)
+			s.thawed = nil
+		}
+	})
+}
+
+func (s *fakeServer) reconnect() bool {
+	s.set(func() { s.stats.Reconnects++ })
+	s.thaw()
+	return true
+}
+
+// endLastPull sends a status to the newest pull.
+func (s *fakeServer) endLastPull(code, description string) {
+	pulls := locked(s, &s.pulls)
+	header := nats.Header{"Status": {code}, "Description": {description}}
+	locked(s, &s.receive)(&nats.Msg{Subject: pulls[len(pulls)-1].Reply, Header: header})
+	synctest.Wait()
+}
+
+func sequences(count int) (seqs []int) {
+	for i := range count {
+		seqs = append(seqs, i+1)
+	}
+	return seqs
+}
+
+func (s *fakeServer) listen(_ string, receive nats.MsgHandler) (func(time.Duration), error) {
 	s.set(func() { s.receive = receive })
-	return func() {}, nil
+	return func(time.Duration) {}, nil
 }
 
 func (s *fakeServer) PublishRequest(subject, reply string, data []byte) error {
@@ -82,6 +160,9 @@ func (s *fakeServer) PublishRequest(subject, reply string, data []byte) error {
 
 // RequestMsgWithContext never answers if the scripted error is nats.ErrTimeout.
 func (s *fakeServer) RequestMsgWithContext(ctx context.Context, m *nats.Msg) (answer *nats.Msg, err error) {
+	if err := s.upload(m.Size()); err != nil {
+		return nil, err
+	}
 	s.set(func() {
 		if s.requests = append(s.requests, m); s.intercept != nil {
 			answer, err = s.intercept(m)
@@ -110,7 +191,7 @@ func entries(m *nats.Msg, fields int) [][][]byte {
 
 func (s *fakeServer) confirm(m *nats.Msg) *nats.Msg {
 	switch {
-	case strings.HasPrefix(m.Subject, "$JS.API."):
+	case strings.Contains(m.Subject, ".API."):
 		return text(`{"subjects":["q.>"],"history":true,"consumer":"workers","ack_wait":30000000000}`)
 	case m.Subject == "$JS.ACK.Q.workers.many":
 		answer := &nats.Msg{Header: m.Header}
@@ -125,7 +206,7 @@ func (s *fakeServer) confirm(m *nats.Msg) *nats.Msg {
 		s.lastSeq++
 		seqs = append(seqs, s.lastSeq)
 	}
-	data, _ := json.Marshal(map[string]any{"seqs": seqs})
+	data, _ := json.Marshal(map[string]any{"stream": "Q", "seqs": seqs})
 	return text(string(data))
 }
 

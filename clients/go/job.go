@@ -22,7 +22,6 @@ var (
 	errTimeout    = fmt.Errorf("holdfast: the job exceeded its timeout: %w", context.DeadlineExceeded)
 	errNotRenewed = fmt.Errorf("%w, because the server has confirmed no renewal", ErrLeaseLost)
 	errReturned   = errors.New("holdfast: the job's handler has returned")
-	errHung       = errors.New("nothing, although it was told to stop; it still uses a slot of the worker")
 )
 
 // A Job is one run of a job, as its handler sees it. Its methods and the step functions are safe for concurrent use.
@@ -117,7 +116,7 @@ func (j *Job) begin(ctx context.Context, handler *Handler, now time.Time) {
 	if j.headers != "" {
 		j.ID, j.Tenant, j.Key = j.Header(hdrID), j.Header(hdrTenant), j.Header(hdrKey)
 		if own := j.Header(hdrTimeout); own != "" {
-			timeout = cmp.Or(parseDuration(own), maxDelay) // the server accepts more spellings, and enforces them itself
+			timeout = cmp.Or(parseDuration(own), maxDelay) // a newer server may accept more spellings
 		}
 	}
 	if timeout <= 0 {

@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"fmt"
 	"sync/atomic"
 	"time"
 )
@@ -10,8 +11,6 @@ const (
 	tick = 200 * time.Millisecond
 	// maxRenewEvery is the longest time between two renewals, and so until a cancellation is noticed.
 	maxRenewEvery = 5 * time.Second
-	// hungAfter is how long a handler gets to return after its timeout, before its job fails without it.
-	hungAfter = 15 * time.Second
 	// stopMargin is the most time that a handler gets to return before a lease ends that cannot be renewed.
 	stopMargin = 10 * time.Second
 	// electionTime is how long a job continues without renewals, whatever its lease, while a server answers pings.
@@ -24,8 +23,15 @@ type lease struct {
 	hasSlot bool
 	// suspending is set while a reply is on its way that may end the lease, so that losing it is no failure.
 	suspending atomic.Bool
+	// saving is set while the handler waits for the answer to a checkpoint.
+	saving atomic.Bool
+	// revoked is set once the server has said that the run is over.
+	revoked atomic.Bool
+	// stopped is when keepLeases saw that the handler must stop.
+	stopped time.Time
 
 	// The worker's mutex guards the rest.
+	abandoned     bool
 	renewing      bool
 	sent, renewed time.Time // of the last renewal, and of the last confirmed one
 	progress      *string   // as last sent
@@ -41,23 +47,33 @@ func (w *worker) keepLeases() {
 		case <-w.stopped:
 			return
 		}
+		now := time.Now()
 		for _, job := range w.jobs() {
-			if !job.ended.Load() {
+			if now.After(job.ctx.deadline) {
+				job.stop(errTimeout)
+			}
+			if job.ignoresStop(now) {
+				w.abandon(job)
+			} else if !job.ended.Load() {
 				w.keepLease(job, ackWait)
 			}
+		}
+		// On a slow link, an outcome may wait for longer than a lease.
+		waiting, _ := w.replyBacklog()
+		for _, r := range waiting {
+			if r.job.ended.Load() {
+				w.renewIfDue(r.job, ackWait)
+			}
+		}
+		if err := w.health.abandoned.failureFor(giveUpAfter); err != nil {
+			w.abort(fmt.Errorf("holdfast: the worker of %s has taken no jobs for %s: %w", w.queue, giveUpAfter, err))
 		}
 	}
 }
 
-func (w *worker) keepLease(job *Job, ackWait time.Duration) {
+// renewIfDue returns the time since the last confirmed renewal.
+func (w *worker) renewIfDue(job *Job, ackWait time.Duration) time.Duration {
 	now, l, progress := time.Now(), &job.lease, job.progress.Load()
-	if now.After(job.ctx.deadline) {
-		job.stop(errTimeout)
-	}
-	if now.Sub(job.ctx.deadline) > hungAfter {
-		go job.finish(nil, errHung) // the application's logger must not delay renewals
-		return
-	}
 	w.mu.Lock()
 	due := !l.renewing && (now.Sub(l.sent) >= min(ackWait/3, maxRenewEvery-tick) || progress != l.progress)
 	if due {
@@ -68,6 +84,11 @@ func (w *worker) keepLease(job *Job, ackWait time.Duration) {
 	if due {
 		job.reply("+WPI", nil, w.renewed)
 	}
+	return unconfirmed
+}
+
+func (w *worker) keepLease(job *Job, ackWait time.Duration) {
+	unconfirmed := w.renewIfDue(job, ackWait)
 	// The worker cannot tell whether it is cut off, and the lease runs out, or the cluster is down, and it does not. It
 	// assumes the first, except that an election may take longer than a short lease.
 	if !w.OutlastOutages && unconfirmed >= ackWait-min(ackWait/3, stopMargin) &&
@@ -97,7 +118,7 @@ func (w *worker) ping() time.Duration {
 	w.pingSince.Store(&now)
 	go func() {
 		defer w.pingSince.Store(nil)
-		for w.conn.ready() != nil || w.conn.FlushTimeout(answerTimeout) != nil {
+		for w.conn.roundTrip(w.values) != nil {
 			if !w.pause(tick) {
 				return
 			}

@@ -85,3 +85,61 @@ func TestNewNamesAMissingConnection(t *testing.T) {
 	defer func() { equal(t, strings.Contains(fmt.Sprint(recover()), "nats.Connect"), true) }()
 	New(nil)
 }
+
+func TestLongTaskNameFailsOnlyEnqueues(t *testing.T) {
+	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
+		name := strings.Repeat("é", 128)
+		task := NewTask[int, int]("Q", name)
+		_, err := task.Enqueue(t.Context(), c, 1)
+		wantError(t, err, ErrInvalid, "256 bytes; the limit is 255")
+		must(NewTask[int, int]("Q", strings.Repeat("x", 255)).Enqueue(t.Context(), c, 1))
+		defer startHandler(t, c, Worker{}, task.Handle(func(context.Context, *Job, int) (int, error) { return 7, nil }))()
+		s.deliver(name, 1)
+		s.wantReplies("1 +ACK 7")
+	})
+}
+
+func TestForgottenTenantIsLeftToTheServer(t *testing.T) {
+	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
+		task := NewTask[int, int]("Q", "billing.run")
+		equal(t, must(task.OutboxRow(t.Context(), c, 1)).Headers, `{"X-Holdfast-No-Tenant":"true"}`)
+		s.intercept = func(*nats.Msg) (*nats.Msg, error) {
+			s.intercept = nil
+			return text(`{"seqs":[0],"errors":[{"index":0,"err_code":10003,"description":"so each job needs a tenant"}]}`), nil
+		}
+		_, err := task.Enqueue(t.Context(), c, 1)
+		wantError(t, err, ErrInvalid, "needs a tenant")
+		must(task.Enqueue(t.Context(), c, 2))
+		must(task.Enqueue(t.Context(), c, 3))
+		for i, want := range []string{"true", "true", ""} {
+			equal(t, s.requests[i].Header.Get(hdrNoTenant), want)
+		}
+	})
+}
+
+func TestQueueNameInAnotherCase(t *testing.T) {
+	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
+		for range 2 {
+			must(must(NewTask[int, int]("q", "number").Enqueue(t.Context(), c, 1)).Info(t.Context()))
+		}
+		equal(t, s.requests[1].Subject, "$JS.API.JOB.INFO.Q")
+		equal(t, s.logged("differs only in case"), 1)
+	})
+}
+
+func TestScheduleLogsTheServersWarnings(t *testing.T) {
+	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
+		s.intercept = func(*nats.Msg) (*nats.Msg, error) { return text(`{"subjects":["q.>"],"warnings":["ambiguous"]}`), nil }
+		equal(t, numberTask.Schedule(t.Context(), c, Schedule{Name: "n", Pattern: "*/90 * * * *"}, 1), nil)
+		equal(t, s.logged("ambiguous"), 1)
+	})
+}
+
+func TestLogEscapesControlCharacters(t *testing.T) {
+	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
+		defer startWorker(t, c, Worker{}, func(context.Context, *Job, int) (int, error) { panic("a\x1b[2J\r\u009bb") })()
+		s.deliver("number", 1)
+		equal(t, s.logged(`a\x1b[2J\r\u009bb`), 1)
+		equal(t, s.logged("\n"), 1)
+	})
+}

@@ -1,13 +1,13 @@
 package holdfast
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,93 +15,215 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-const (
-	mayBeStored = "the job may be stored"
-	lastTry     = 250 * time.Millisecond
-)
+// lastTry is how long a try may outlast its call. Without an answer, it would leave open whether the job is stored.
+const lastTry = 250 * time.Millisecond
+
+// repeatFor is how long a message that may be stored is repeated. The server recognizes a repeat for two minutes.
+const repeatFor = 100 * time.Second
+
+// errSplit says that a message stored nothing, and that its jobs are to be sent in smaller ones.
+var errSplit = errors.New("the message is too large")
+
+// A jobTooLargeError fails one job, and not the rest of its call.
+type jobTooLargeError struct{ error }
+
+func (e jobTooLargeError) Unwrap() error { return e.error }
 
 // A publisher is the backend of a client with a server.
 type publisher struct {
-	conn
+	*conn
 
 	client *Client
-	// lanes has a *coalescer[*part] for each subject that is being published to.
-	lanes sync.Map
-	// answered has the names of the queues that have answered an enqueue.
-	answered sync.Map
+	lanes  sync.Map // destination to *enqueueLane, while it is being published to
+	queues sync.Map // name to *queueFacts
+	timers sync.Pool
 }
 
-// A part is as many jobs of one call as fit a message. Its sender and its caller share no other memory, so the caller can
-// leave at any time.
-type part struct {
-	jobs      []*Request // only for the caller
-	body      []byte
-	deadline  time.Time
-	abandoned atomic.Bool
-	// awaited is set while the caller waits for done. A sender that clears it counts the caller in woken.
-	awaited atomic.Bool
-	woken   *latch
-	// done is closed when err or reply is set. offset is the index of the first job in the reply.
-	done   chan struct{}
-	err    error
-	reply  *enqueueReply
-	offset int
+type destination struct {
+	queue, subject string
+	hasTenant      bool // in the subject
 }
 
-func (p *part) measure() (count, bytes int) { return len(p.jobs), len(p.body) }
-
-type enqueueReply struct {
-	Error      *apiError `json:"error"`
-	Seqs       []uint64  `json:"seqs"`
-	Duplicates []int     `json:"duplicates"`
-	Errors     []struct {
-		apiError
-
-		Index int `json:"index"`
-	} `json:"errors"`
+// queueFacts is what the answers to enqueues have shown about a queue.
+type queueFacts struct {
+	// answers is set unless no enqueue was answered yet, or the last one timed out.
+	answers atomic.Bool
+	// needsNoTenant is set once the queue has stored a job that said that it has no tenant in its subject.
+	needsNoTenant atomic.Bool
+	// bodyLimit is 0 unless the queue's node has a lower limit than the NATS server in front of it.
+	bodyLimit atomic.Int64
 }
 
 func (r *Request) size() int { return 2*fieldPrefix + r.headers.size() + len(r.Args) }
 
 func (p *publisher) publish(ctx context.Context, jobs []*Request) {
-	window := maxInFlight
-	ordered := func(job *Request) bool { return job.Header(hdrKey) != "" || job.Header(hdrUnique) != "" }
-	if slices.ContainsFunc(jobs, ordered) {
-		window = 1 // a repeated message must not follow a later one
-	}
-	var open []*part
-	limit, err := p.bodyLimit(), context.Cause(ctx)
-	for len(open) > 0 || len(jobs) > 0 && err == nil {
-		switch {
-		case len(open) == window || len(jobs) == 0 || err != nil:
-			if failure := p.await(ctx, open[0]); err == nil {
-				err = failure
-			}
-			open = open[1:]
-		case jobs[0].size() > limit:
-			jobs[0].err = invalidf("the job has %d bytes, and max_payload allows %d; store large data elsewhere",
-				jobs[0].size(), limit)
-			jobs = jobs[1:]
-		default:
-			n := fitting(jobs, limit)
-			open, jobs = append(open, p.start(jobs[:n], time.Now().Add(retryFor))), jobs[n:]
-		}
-	}
-	fail(jobs, err)
+	_ = p.publishParts(ctx, jobs) // the jobs have the error
 }
 
-// fitting returns how many of the first jobs fit one message.
+// publishParts returns the error, if any, that has kept it from sending all jobs.
+func (p *publisher) publishParts(ctx context.Context, jobs []*Request) error {
+	maxOpen := maxInFlight
+	ordered := func(job *Request) bool { return job.Header(hdrKey) != "" || job.Header(hdrUnique) != "" }
+	if slices.ContainsFunc(jobs, ordered) {
+		maxOpen = 1 // a repeated message must not follow a later one
+	}
+	var open []*part
+	err := context.Cause(ctx)
+	for len(open) > 0 || len(jobs) > 0 && err == nil {
+		if len(open) == maxOpen || len(jobs) == 0 || err != nil {
+			err, open = cmp.Or(err, p.await(ctx, open[0])), open[1:]
+			continue
+		}
+		lane, now := p.lane(jobs[0]), time.Now()
+		n := fitting(jobs, lane.limit())
+		open, jobs = append(open, lane.start(jobs[:n], partState{since: now, queued: now})), jobs[n:]
+	}
+	if len(jobs) > 0 {
+		fail(jobs, withConsequence(err, jobNotStored))
+	}
+	return err
+}
+
+// fitting returns how many of the first jobs share a message.
 func fitting(jobs []*Request, limit int) int {
 	for n, job := range jobs {
 		if limit -= job.size(); limit < 0 || n == maxEntries {
-			return n
+			return max(n, 1)
 		}
 	}
 	return len(jobs)
 }
 
-// start hands jobs to the senders of their subject.
-func (p *publisher) start(jobs []*Request, deadline time.Time) *part {
+// lane returns the lane of a job. An idle one is dropped, because each tenant may have a subject; it still works for a
+// caller that holds it.
+func (p *publisher) lane(job *Request) *enqueueLane {
+	to := destination{job.Queue, job.subject, job.tenantInSubject}
+	value, found := p.lanes.Load(to)
+	if !found {
+		facts, _ := p.queues.LoadOrStore(to.queue, &queueFacts{})
+		lane := &enqueueLane{destination: to, conn: p.conn, client: p.client}
+		lane.facts, _ = facts.(*queueFacts)
+		lane.woken, lane.send, lane.limit = &latch{}, lane.sendParts, lane.packLimit
+		lane.idle = func() { p.lanes.CompareAndDelete(lane.destination, lane) }
+		value, _ = p.lanes.LoadOrStore(to, lane)
+	}
+	lane, _ := value.(*enqueueLane)
+	return lane
+}
+
+// await sets the outcomes of a part's jobs. It returns the error, if any, that the rest of the call would get too.
+func (p *publisher) await(ctx context.Context, sent *part) error {
+	for try := 0; ; try++ {
+		switch err := p.wait(ctx, sent); {
+		case err == nil:
+		case errors.Is(err, errSplit):
+			return p.publishParts(ctx, sent.jobs)
+		case errors.As(err, new(jobTooLargeError)):
+			fail(sent.jobs, err)
+			return nil
+		default:
+			fail(sent.jobs, err)
+			return err
+		}
+		again := sent.readReply()
+		if len(again) == 0 {
+			return nil
+		}
+		state := partState{since: sent.update((*partState).withdraw).since, last: again[0].err}
+		if pause := backoff(try); time.Since(state.since)+pause > p.client.callTimeout || !sleep(ctx, pause) {
+			err := p.client.unconfirmed(ctx, jobNotStored, state.last)
+			fail(again, err)
+			return err
+		}
+		state.queued = time.Now()
+		sent = p.lane(again[0]).start(again, state)
+	}
+}
+
+// wait returns nil once a part has its reply. After an error, the part is not sent any more.
+func (p *publisher) wait(ctx context.Context, sent *part) error {
+	sent.awaited.Store(true)
+	done := p.waitForSender(ctx, sent)
+	if !sent.awaited.Swap(false) {
+		sent.lane.woken.add(-1)
+	}
+	if done && !errors.Is(sent.err, errWithdrawn) {
+		return sent.err
+	}
+	state := sent.update((*partState).withdraw)
+	last := cmp.Or(state.last, sent.lane.failure())
+	switch {
+	case state.mayBeStored || !state.answerDue.IsZero():
+		return p.client.unconfirmed(ctx, jobMayBeStored, last)
+	case errors.Is(last, ErrNoQueue) && ctx.Err() == nil:
+		return last
+	}
+	return p.client.unconfirmed(ctx, jobNotStored, last)
+}
+
+// waitForSender reports whether a part is done before ctx ends or the call's time is up.
+func (p *publisher) waitForSender(ctx context.Context, sent *part) bool {
+	timer, ok := p.timers.Get().(*time.Timer)
+	if !ok {
+		timer = time.NewTimer(p.client.callTimeout)
+	}
+	defer p.timers.Put(timer)
+	defer timer.Stop()
+	for {
+		left := sent.timeLeft(p.client.callTimeout)
+		if left <= 0 {
+			return isClosed(sent.done)
+		}
+		timer.Reset(left)
+		select {
+		case <-sent.done:
+			return true
+		case <-ctx.Done():
+			return false
+		case <-timer.C:
+		}
+	}
+}
+
+// An enqueueLane sends the jobs of one subject.
+type enqueueLane struct {
+	coalescer[*part]
+	destination
+
+	conn   *conn
+	client *Client
+	facts  *queueFacts
+	stall  atomic.Pointer[stall] // nil unless the last try has failed
+}
+
+// A stall is a series of failed tries.
+type stall struct {
+	progress time.Time // of the connection, when it began
+	last     error
+}
+
+// progress returns when the parts that wait in the lane last came closer to being sent.
+func (l *enqueueLane) progress() time.Time {
+	if s := l.stall.Load(); s != nil {
+		return s.progress
+	}
+	return l.conn.window.progress()
+}
+
+// failure returns why the parts that wait in the lane are not sent.
+func (l *enqueueLane) failure() error {
+	if s := l.stall.Load(); s != nil {
+		return s.last
+	}
+	return nats.ErrTimeout
+}
+
+func (l *enqueueLane) packLimit() int {
+	return atMost(l.conn.packLimit(), int(l.facts.bodyLimit.Load()))
+}
+
+// start hands jobs to the senders.
+func (l *enqueueLane) start(jobs []*Request, state partState) *part {
 	size := 0
 	for _, job := range jobs {
 		size += job.size()
@@ -110,219 +232,150 @@ func (p *publisher) start(jobs []*Request, deadline time.Time) *part {
 	for _, job := range jobs {
 		body = appendField(job.headers.appendField(body), job.Args)
 	}
-	lane := p.lane(jobs[0].Queue, jobs[0].subject)
-	started := &part{jobs: jobs, body: body, deadline: deadline, woken: lane.woken, done: make(chan struct{})}
-	lane.add(started)
+	started := &part{jobs: jobs, body: body, lane: l, state: state, done: make(chan struct{})}
+	l.add(started)
 	return started
 }
 
-// lane returns the coalescer of a subject. An idle one is dropped, because each tenant may have a subject; it still works
-// for a caller that holds it.
-func (p *publisher) lane(queue, subject string) *coalescer[*part] {
-	value, found := p.lanes.Load(subject)
-	if !found {
-		lane := &coalescer[*part]{conn: p.conn, woken: &latch{}, send: func(parts []*part) { p.send(queue, subject, parts) }}
-		lane.idle = func() { p.lanes.CompareAndDelete(subject, lane) }
-		value, _ = p.lanes.LoadOrStore(subject, lane)
-	}
-	lane, _ := value.(*coalescer[*part])
-	return lane
-}
-
-// await sets the outcomes of a part's jobs. It returns the error, if any, that the whole part got.
-func (p *publisher) await(ctx context.Context, sent *part) error {
+// sendParts repeats the message of some parts until it is answered, or all their calls have ended.
+func (l *enqueueLane) sendParts(parts []*part) {
+	m := &message{id: rand.Text(), parts: parts}
 	for try := 0; ; try++ {
-		if !sent.wait(ctx) {
-			sent.abandoned.Store(true)
-			err := unconfirmed(ctx, mayBeStored, nil)
-			fail(sent.jobs, err)
-			return err
-		}
-		if sent.err != nil {
-			fail(sent.jobs, sent.err)
-			return sent.err
-		}
-		again := sent.readReply()
-		if len(again) == 0 {
-			return nil
-		}
-		if pause := backoff(try); time.Until(sent.deadline) < pause || !sleep(ctx, pause) {
-			err := unconfirmed(ctx, mayBeStored, again[0].err)
-			fail(again, err)
-			return err
-		}
-		sent = p.start(again, sent.deadline)
-	}
-}
-
-// wait reports whether the part is done before ctx ends.
-func (p *part) wait(ctx context.Context) (done bool) {
-	p.awaited.Store(true)
-	select {
-	case <-p.done:
-		done = true
-	case <-ctx.Done():
-	}
-	if !p.awaited.Swap(false) {
-		p.woken.add(-1)
-	}
-	return done
-}
-
-// readReply sets the outcomes of the jobs, and returns those that are to be sent again.
-func (p *part) readReply() []*Request {
-	for i, job := range p.jobs {
-		job.seq, job.err = p.reply.Seqs[p.offset+i], nil
-	}
-	for _, index := range p.reply.Duplicates {
-		if i := index - p.offset; i >= 0 && i < len(p.jobs) {
-			p.jobs[i].duplicate = true
-		}
-	}
-	var again []*Request
-	for _, failure := range p.reply.Errors {
-		if i := failure.Index - p.offset; i >= 0 && i < len(p.jobs) {
-			job := p.jobs[i]
-			if job.err = failure.classify(job.Queue); errors.Is(job.err, errTransient) {
-				again = append(again, job)
+		reply, err := l.try(m)
+		if errors.Is(err, errTransient) {
+			err = l.prepareRetry(m, err)
+			if err == nil {
+				time.Sleep(backoff(try))
+				now := time.Now()
+				m.update(func(s *partState) { s.queued = now })
+				continue
 			}
+		} else if !errors.Is(err, errWithdrawn) {
+			l.stall.Store(nil)
 		}
-	}
-	return again
-}
-
-// send repeats the message of some parts until it is answered, or all their calls have ended.
-func (p *publisher) send(queue, subject string, parts []*part) {
-	m := message{subject: subject, id: rand.Text(), parts: parts}
-	for try, err := 0, errDisconnected; ; try++ {
-		deadline, waiting := m.expire(err)
-		if !waiting {
-			return
-		}
-		var reply *enqueueReply
-		if reply, err = p.try(queue, &m, deadline); !errors.Is(err, errTransient) {
-			m.finish(reply, err)
-			return
-		}
-		time.Sleep(min(backoff(try), time.Until(deadline)))
+		m.finish(l.woken, reply, err)
+		return
 	}
 }
 
-// try sends a message once. If nothing takes it, it declares the queue.
-func (p *publisher) try(queue string, m *message, deadline time.Time) (*enqueueReply, error) {
-	if err := p.ready(); err != nil {
+// try sends a message once.
+func (l *enqueueLane) try(m *message) (*enqueueReply, error) {
+	if len(m.parts) == 0 {
+		return nil, errWithdrawn
+	}
+	count, size := m.measure()
+	limit := l.conn.bodyLimit()
+	if size <= limit {
+		return l.exchange(m, size, m.body)
+	}
+	if m.mayBeStored {
+		// The limit has fallen since an earlier try. If that was stored, a repeat without the jobs gets its reply.
+		body := placeholders(count)
+		if reply, err := l.exchange(m, len(body), func() []byte { return body }); err != nil || reply.storedAny() {
+			return reply, err
+		}
+	}
+	if count > 1 {
+		return nil, errSplit
+	}
+	return nil, jobTooLargeError{
+		invalidf("the job has %d bytes, and max_payload allows %d; store large data elsewhere", size, limit),
+	}
+}
+
+// exchange waits for the window, writes a message, and reads the answer.
+func (l *enqueueLane) exchange(m *message, size int, body func() []byte) (*enqueueReply, error) {
+	window := &l.conn.window
+	f := window.admit(context.Background(), size)
+	defer f.end(flightReleased)
+	if !m.mayBeStored {
+		m.firstSent = time.Now()
+	} else if time.Since(m.firstSent) > repeatFor {
+		return nil, unconfirmedError{limit: repeatFor, consequence: jobMayBeStored, last: l.failure()}
+	}
+	err, progress, due := l.conn.ready(), l.progress(), time.Now().Add(lastTry)
+	if size > window.size() {
+		due = due.Add(window.uploadTime())
+	}
+	if !m.update(func(s *partState) {
+		s.credit(progress)
+		if s.queued = (time.Time{}); err == nil && !s.withdrawn {
+			s.answerDue = due
+		}
+	}) {
+		return nil, errWithdrawn
+	} else if err != nil {
 		return nil, err
 	}
-	encoded, count := m.encode()
-	// A last try without time for its answer would leave open whether the job is stored.
-	answer, err := p.request(context.Background(), encoded, min(answerTimeout, max(time.Until(deadline), lastTry)))
-	m.mayBeStored = m.mayBeStored || !errors.Is(err, nats.ErrNoResponders) && !errors.Is(err, errDisconnected)
-	_, answered := p.answered.Load(queue)
-	// Any subscriber, such as "nats sub '>'", turns "no responders" into a timeout.
-	if errors.Is(err, nats.ErrNoResponders) || errors.Is(err, nats.ErrTimeout) && !answered {
-		return nil, p.findQueue(queue, m, deadline, err)
+	encoded := &nats.Msg{Subject: l.subject, Header: m.header(), Data: body()}
+	if !l.hasTenant && !l.facts.needsNoTenant.Load() {
+		encoded.Header.Set(hdrNoTenant, "true")
 	}
+	answer, err := l.conn.request(context.Background(), encoded, answerTimeout, f)
+	if errors.Is(err, nats.ErrMaxPayload) { // it has just fallen
+		return nil, fmt.Errorf("%w: %w", errTransient, nats.ErrMaxPayload)
+	}
+	m.mayBeStored = m.mayBeStored || !errors.Is(err, nats.ErrNoResponders) && !errors.Is(err, errDisconnected)
 	if err != nil {
 		return nil, err
 	}
+	return l.readAnswer(m, answer.Data)
+}
+
+func (l *enqueueLane) readAnswer(m *message, data []byte) (*enqueueReply, error) {
+	count, size := m.measure()
 	reply := &enqueueReply{}
-	if err := json.Unmarshal(answer.Data, reply); err == nil && reply.Error != nil {
-		return nil, reply.Error.classify(queue)
-	} else if err != nil || len(reply.Seqs) != count {
+	switch err := json.Unmarshal(data, reply); {
+	case err != nil, reply.Error == nil && len(reply.Seqs) != count:
 		return nil, fmt.Errorf(`%w takes %s: something else answered %.100q; use another queue name, or remove `+
-			`that stream and run "holdfast queue add %s"`, ErrNoQueue, m.subject, answer.Data, queue)
+			`that stream and run "holdfast queue add %s"`, ErrNoQueue, l.subject, data, l.queue)
+	case reply.Error == nil:
+	case reply.Error.Code != codeTooLarge:
+		return nil, reply.Error.classify(l.queue)
+	case count == 1:
+		return nil, jobTooLargeError{reply.Error.classify(l.queue)}
+	default:
+		l.facts.bodyLimit.Store(int64(atMost(size/2, int(l.facts.bodyLimit.Load()))))
+		return nil, errSplit
 	}
-	if !answered {
-		p.answered.Store(queue, true)
+	l.facts.answers.Store(true)
+	if !l.hasTenant && reply.storedAny() {
+		l.facts.needsNoTenant.Store(true)
+	}
+	if reply.Stream != l.queue {
+		l.client.learnName(l.queue, reply.Stream)
 	}
 	return reply, nil
 }
 
-// findQueue declares the queue of a message that failed with cause. It returns cause if the message is to be sent again.
-func (p *publisher) findQueue(queue string, m *message, deadline time.Time, cause error) error {
-	if m.denied != nil {
-		return cause
+// prepareRetry records a temporary failure, and declares the queue if it may be missing. It returns an error if the message
+// is not to be sent again.
+func (l *enqueueLane) prepareRetry(m *message, cause error) error {
+	// Any subscriber, such as "nats sub '>'", turns "no responders" into a timeout.
+	missing := errors.Is(cause, nats.ErrNoResponders) || errors.Is(cause, nats.ErrTimeout) && !l.facts.answers.Swap(false)
+	if missing && m.denied != nil {
+		cause, missing = m.denied, false
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), min(answerTimeout, time.Until(deadline)))
+	l.stall.Store(&stall{l.progress(), cause})
+	if !m.recordFailure(cause) {
+		return errWithdrawn
+	}
+	if !missing {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), answerTimeout)
 	defer cancel()
-	info, err := p.client.declare(ctx, queue, apiRequest{})
+	info, err := l.client.declare(ctx, l.queue, apiRequest{})
 	switch {
-	case err == nil && !info.takes(m.subject):
-		return info.errNotTaken(queue, m.subject)
+	case err == nil && !info.takes(l.subject):
+		return info.errNotTaken(l.queue, l.subject)
+	case err == nil && errors.Is(cause, nats.ErrNoResponders):
+		l.stall.Store(nil)
 	case errors.Is(err, ErrPermission): // the queue may be between two leaders, or a worker may be about to create it
 		m.denied = fmt.Errorf(`%w takes %s; run "holdfast queue add %s", or let this client create it (%s)`,
-			ErrNoQueue, m.subject, queue, err.Error())
+			ErrNoQueue, l.subject, l.queue, err.Error())
 	case err != nil && !errors.Is(err, ErrUnconfirmed) && ctx.Err() == nil:
 		return err
 	}
-	return cause
-}
-
-// A message is a coalesced enqueue. It keeps its ID through all tries.
-type message struct {
-	subject, id string
-	parts       []*part
-	// mayBeStored is set once a try may have reached the queue. From then on, each job must keep its index.
-	mayBeStored bool
-	// denied is set if the user may not declare the queue. It is the error if no try finds one.
-	denied error
-}
-
-// expire fails the parts whose calls have ended, with the error of the last try. It returns the earliest deadline
-// of the others.
-func (m *message) expire(last error) (deadline time.Time, waiting bool) {
-	now := time.Now()
-	for _, p := range m.parts {
-		switch {
-		case p.err != nil:
-		case p.abandoned.Load() || !now.Before(p.deadline):
-			if p.err = m.denied; p.err == nil || m.mayBeStored {
-				p.err = unconfirmed(context.Background(), mayBeStored, last)
-			}
-			close(p.done)
-		case !waiting || p.deadline.Before(deadline):
-			deadline, waiting = p.deadline, true
-		}
-	}
-	if !m.mayBeStored {
-		m.parts = slices.DeleteFunc(m.parts, func(p *part) bool { return p.err != nil })
-	}
-	return deadline, waiting
-}
-
-// encode returns the message and its number of jobs. The job of a call that has ended is replaced by one that the server
-// rejects, so that it is not stored later and the others keep their indexes.
-func (m *message) encode() (*nats.Msg, int) {
-	count, bodies := 0, make([][]byte, 0, len(m.parts))
-	for _, p := range m.parts {
-		count += len(p.jobs)
-		if p.err == nil {
-			bodies = append(bodies, p.body)
-			continue
-		}
-		withdrawn := appendField(headers{{hdrID, ""}}.appendField(nil), "")
-		bodies = append(bodies, slices.Repeat(withdrawn, len(p.jobs)))
-	}
-	body := bodies[0]
-	if len(bodies) > 1 {
-		body = slices.Concat(bodies...)
-	}
-	header := nats.Header{hdrJobs: {strconv.Itoa(count)}, nats.MsgIdHdr: {m.id}}
-	return &nats.Msg{Subject: m.subject, Header: header, Data: body}, count
-}
-
-func (m *message) finish(reply *enqueueReply, err error) {
-	offset := 0
-	for _, p := range m.parts {
-		if p.woken.add(1); p.err != nil || !p.awaited.Swap(false) {
-			p.woken.add(-1)
-		}
-	}
-	for _, p := range m.parts {
-		if p.err == nil {
-			p.reply, p.offset, p.err = reply, offset, err
-			close(p.done)
-		}
-		offset += len(p.jobs)
-	}
+	return nil
 }

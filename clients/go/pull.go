@@ -14,7 +14,10 @@ import (
 )
 
 const (
-	pullExpiry = 30 * time.Second
+	// pullExpiry bounds the time until an idle worker notices that nothing serves its pulls. From then on probeExpiry
+	// applies, so that it notices the recovery soon.
+	pullExpiry  = 10 * time.Second
+	probeExpiry = time.Second
 	// pullMargin is how long after its expiry a pull without a status counts as lost.
 	pullMargin = 2 * time.Second
 	// rejectedPause follows a pull that the server has rejected, and separates two declarations.
@@ -29,9 +32,11 @@ const (
 
 // A pull is an open request for jobs.
 type pull struct {
-	inbox string
-	left  int
-	lost  time.Time
+	inbox   string
+	left    int
+	overdue time.Time
+	// flush is sent once the pull is overdue. Until it returns, the deliveries may still be on their way.
+	flush *ping
 }
 
 type pullRequest struct {
@@ -52,9 +57,6 @@ func (w *worker) keepPulling(ctx context.Context) error {
 			reconnects = now
 			w.dropPulls()
 		}
-		if errors.Is(err, errDisconnected) {
-			w.warn(nil, errors.New("the NATS connection is down; the worker continues when it is back"))
-		}
 		if err == nil && time.Since(declared) >= rejectedPause && w.suspect.Swap(false) {
 			err, declared = w.redeclare(ctx), time.Now()
 		}
@@ -68,6 +70,7 @@ func (w *worker) keepPulling(ctx context.Context) error {
 		case <-w.wake:
 			w.starting.wait() // handlers that return at once free their slots first
 		case <-ticker.C:
+			w.dropLostPulls()
 			if err := w.conn.denied(w.pullSubject(), w.inbox, earlier); err != nil {
 				return err
 			}
@@ -80,16 +83,21 @@ func (w *worker) keepPulling(ctx context.Context) error {
 // redeclare restores a deleted queue or consumer, and reads its settings again.
 func (w *worker) redeclare(ctx context.Context) error {
 	err := w.declare(ctx)
-	if ctx.Err() == nil && (errors.Is(err, ErrUnconfirmed) || errors.Is(err, ErrRejected)) {
-		w.report(nil, fmt.Errorf("declaring the queue: %w", err))
-		w.suspect.Store(true)
-		return nil
+	switch {
+	case ctx.Err() != nil, !errors.Is(err, ErrUnconfirmed) && !errors.Is(err, ErrRejected):
+		w.health.declaration.set(nil)
+		return err
+	case errors.Is(err, ErrRejected):
+		w.health.declaration.set(fmt.Errorf("declaring the queue: %w", err))
+	default:
+		w.health.declaration.set(fmt.Errorf("%w: %w", errNoLeader, err))
 	}
-	return err
+	w.suspect.Store(true)
+	return nil
 }
 
 func (w *worker) pullSubject() string {
-	return "$JS.API.CONSUMER.MSG.NEXT." + w.queue + "." + w.info.Load().Consumer
+	return w.conn.api + "CONSUMER.MSG.NEXT." + w.client.storedName(w.queue) + "." + w.info.Load().Consumer
 }
 
 // sendPulls sends the pulls that are due.
@@ -118,28 +126,53 @@ func (w *worker) openPull() (request pullRequest, inbox string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now, asked := time.Now(), 0
-	w.pulls = slices.DeleteFunc(w.pulls, func(p pull) bool {
-		if now.After(p.lost) {
-			w.suspect.Store(true)
-			return true
-		}
+	for _, p := range w.pulls {
 		asked += p.left
-		return false
-	})
-	uncovered := w.Concurrency - len(w.running) - asked
-	if uncovered < max(asked, 1) || w.closing || now.Before(w.pausedTo) ||
-		w.unanswered.Load() > int64(2*w.Concurrency+spareReplies) {
+	}
+	uncovered := w.freeSlots() - asked
+	if uncovered < max(asked, 1) || now.Before(w.pausedTo) || w.unanswered.Load() > int64(2*w.Concurrency+spareReplies) {
 		return request, ""
 	}
-	info := w.info.Load()
-	request = pullRequest{atMost(uncovered, info.MaxBatch), atMost(pullExpiry, info.MaxExpires), true, w.Name}
+	if _, bytes := w.replyBacklog(); bytes > 2*w.conn.window.size() {
+		return request, ""
+	}
+	info, expiry := w.info.Load(), pullExpiry
+	if w.health.pulls.isSet() {
+		expiry = probeExpiry
+	}
+	request = pullRequest{atMost(uncovered, info.MaxBatch), atMost(expiry, info.MaxExpires), true, w.Name}
 	w.pulled++
 	inbox = w.inbox + strconv.Itoa(w.pulled)
-	w.pulls = append(w.pulls, pull{inbox, request.Batch, now.Add(request.Expires + pullMargin)})
+	w.pulls = append(w.pulls, pull{inbox: inbox, left: request.Batch, overdue: now.Add(request.Expires + pullMargin)})
 	return request, inbox
 }
 
-// atMost applies a limit of the consumer, which is 0 if it has none.
+// freeSlots returns how many more jobs the worker takes. The caller holds w.mu.
+func (w *worker) freeSlots() int {
+	if w.closing || w.health.abandoned.isSet() {
+		return 0
+	}
+	return w.Concurrency - len(w.running)
+}
+
+// dropLostPulls forgets the pulls that have expired without a status.
+func (w *worker) dropLostPulls() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	open := len(w.pulls)
+	w.pulls = slices.DeleteFunc(w.pulls, func(p pull) bool { return p.flush != nil && isClosed(p.flush.done) })
+	if len(w.pulls) < open {
+		w.suspect.Store(true)
+		w.health.pulls.setAfter(leaderlessAfter, errNoLeader)
+	}
+	for i, p := range w.pulls {
+		if p.flush == nil && time.Now().After(p.overdue) {
+			w.pulls[i].flush = w.conn.pinger.ping()
+		}
+	}
+}
+
+// atMost applies a limit, which is 0 if there is none.
 func atMost[T int | time.Duration](value, limit T) T {
 	if limit > 0 {
 		return min(value, limit)
@@ -151,6 +184,7 @@ func (w *worker) dropPulls() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.pulls = nil
+	w.health.pulls.set(nil) // the connection explains their failure
 }
 
 // receive handles a message in the worker's inbox.
@@ -215,10 +249,11 @@ func (w *worker) accept(inbox string, jobs []*Job) {
 		}
 	}
 	w.mu.Lock()
+	w.health.pulls.set(nil)
 	w.charge(inbox, len(jobs))
 	before := len(w.running)
 	for _, job := range jobs {
-		if job.handler != nil && !w.closing && len(w.running) < w.Concurrency {
+		if job.handler != nil && w.freeSlots() > 0 {
 			w.running[job], job.lease.hasSlot = struct{}{}, true
 		}
 	}
@@ -268,23 +303,21 @@ func (w *worker) putOff(job *Job) {
 // endPull handles the status that ends a pull.
 func (w *worker) endPull(inbox, status string) {
 	var pause time.Duration
-	var problem error
 	switch status {
 	case "", "408 Request Timeout", "409 Leadership Change", "409 Batch Completed":
+		w.health.pulls.set(nil)
 	case "503", "409 Consumer Deleted", "409 Server Shutdown", "408 Interest Expired":
 		pause = tick
+		w.health.pulls.setAfter(leaderlessAfter, errNoLeader)
 	default:
-		pause, problem = rejectedPause, fmt.Errorf("the server rejected a pull: %s", status)
-		w.report(nil, problem)
+		pause = rejectedPause
+		w.health.pulls.set(fmt.Errorf("the server rejected a pull: %s", status))
 	}
 	w.mu.Lock()
 	w.pulls = slices.DeleteFunc(w.pulls, func(p pull) bool { return p.inbox == inbox })
 	if pause > 0 {
 		w.pausedTo = time.Now().Add(pause)
 		w.suspect.Store(true)
-	}
-	if problem != nil {
-		w.problem = problem
 	}
 	w.mu.Unlock()
 	w.notify()

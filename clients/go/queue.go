@@ -18,6 +18,8 @@ type queueInfo struct {
 	AckWait     time.Duration `json:"ack_wait"`
 	MaxBatch    int           `json:"max_batch"`
 	MaxExpires  time.Duration `json:"max_expires"`
+
+	assumed bool // because the user may not declare the queue
 }
 
 // declare creates a queue if it is missing, and describes it.
@@ -49,7 +51,7 @@ func (c *Client) describe(ctx context.Context, queue string) (*queueInfo, error)
 	}
 	info, err := c.declare(ctx, queue, apiRequest{})
 	if errors.Is(err, ErrPermission) {
-		info, err = &queueInfo{History: true}, nil
+		info, err = &queueInfo{History: true, assumed: true}, nil
 		c.queues.Store(queue, info)
 	}
 	return info, err
@@ -72,6 +74,32 @@ func (c *Client) tenantToken(ctx context.Context, jobs []*Request) (int, error) 
 		return 0, err
 	}
 	return info.TenantToken, nil
+}
+
+// mayHaveTenantToken reports whether the client has not been told the layout of a queue's subjects.
+func (c *Client) mayHaveTenantToken(queue string) bool {
+	info := c.known(queue)
+	return c.conn.transport != nil && (info == nil || info.assumed)
+}
+
+// learnName records which queue has stored a job. Subjects are in lower case, so its name may differ in case.
+func (c *Client) learnName(queue, stored string) {
+	if !strings.EqualFold(queue, stored) {
+		return
+	}
+	if _, repeated := c.storedNames.Swap(queue, stored); !repeated {
+		c.log().Warn("holdfast: the queue's name differs only in case from that of an existing queue, which is used instead",
+			"queue", queue, "existing", stored)
+	}
+}
+
+// storedName returns the name under which the server knows a queue.
+func (c *Client) storedName(queue string) string {
+	value, _ := c.storedNames.Load(queue)
+	if stored, ok := value.(string); ok {
+		return stored
+	}
+	return queue
 }
 
 // takes reports whether the queue stores the jobs of a subject.

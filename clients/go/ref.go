@@ -125,7 +125,7 @@ func (r *Ref[A, R]) RunNow(ctx context.Context) error { return r.call(ctx, "RUN"
 // Signal stores a named value with the job, before or during its [WaitFor]. The first value of a name wins; a later one
 // is no error. A job takes up to 64 signals of 16 KiB each.
 func (r *Ref[A, R]) Signal(ctx context.Context, name string, value any) error {
-	data, err := json.Marshal(value)
+	data, err := encode(value)
 	if err != nil {
 		return invalidf("the value of signal %q: %w", name, err)
 	}

@@ -18,14 +18,16 @@ const manyReplies = 16
 
 // A replyLane coalesces the replies under one ack prefix.
 type replyLane struct {
-	coalescer[*reply]
-
 	prefix string
+	// Renewals bypass the window, so that they never wait for results and checkpoints.
+	renewals, others coalescer[*reply]
 }
 
 func (r *reply) measure() (count, bytes int) {
 	return 1, 3*fieldPrefix + len(r.job.ackSubject) + r.headers.size() + len(r.body)
 }
+
+func (r *reply) isRenewal() bool { return r.body == "+WPI" && r.headers.get(hdrCheckpoint) == "" }
 
 // replyLane returns the lane for an ack prefix, which changes only with the configuration of the NATS account.
 func (w *worker) replyLane(prefix string) *replyLane {
@@ -33,8 +35,10 @@ func (w *worker) replyLane(prefix string) *replyLane {
 	if lane == nil || lane.prefix != prefix {
 		lane = &replyLane{prefix: prefix}
 		subject := prefix + ".many"
-		lane.conn, lane.woken = w.conn, &w.starting
-		lane.send = func(replies []*reply) {
+		lane.renewals.limit, lane.renewals.woken = w.conn.packLimit, &w.starting
+		lane.renewals.send = func(replies []*reply) { w.deliver(subject, replies) }
+		lane.others.limit, lane.others.woken = w.conn.packLimit, &w.starting
+		lane.others.send = func(replies []*reply) {
 			if len(replies) >= manyReplies && w.conn.ready() == nil {
 				_ = w.sendPulls() // keepPulling repeats them
 			}
@@ -47,7 +51,19 @@ func (w *worker) replyLane(prefix string) *replyLane {
 
 func (w *worker) send(r *reply) {
 	w.unanswered.Add(1)
-	r.job.lease.replies.add(r)
+	if lane := r.job.lease.replies; r.isRenewal() {
+		lane.renewals.add(r)
+	} else {
+		lane.others.add(r)
+	}
+}
+
+// replyBacklog returns the outcomes and checkpoints that wait for a message, and their size.
+func (w *worker) replyBacklog() (replies []*reply, bytes int) {
+	if lane := w.replies.Load(); lane != nil {
+		return lane.others.backlog()
+	}
+	return nil, 0
 }
 
 // deliver repeats replies until each is answered, or the worker has stopped.
@@ -55,6 +71,12 @@ func (w *worker) deliver(subject string, replies []*reply) {
 	for try := 0; ; try++ {
 		sent := time.Now()
 		answers, err := w.exchange(subject, replies)
+		if errors.Is(err, errSplit) {
+			w.deliver(subject, replies[:len(replies)/2])
+			replies = replies[len(replies)/2:]
+			continue
+		}
+		w.noteReplies(err)
 		var again []*reply
 		for i, r := range replies {
 			if r.sent = sent; err == nil && string(answers[i]) != answerAgain {
@@ -70,9 +92,6 @@ func (w *worker) deliver(subject string, replies []*reply) {
 		} else if progressed {
 			continue
 		}
-		if errors.Is(err, nats.ErrNoResponders) {
-			w.suspect.Store(true)
-		}
 		fatal := err != nil && !errors.Is(err, errTransient)
 		if fatal {
 			w.abort(err)
@@ -83,6 +102,18 @@ func (w *worker) deliver(subject string, replies []*reply) {
 			}
 			return
 		}
+	}
+}
+
+// noteReplies records whether the queue has answered a message of replies.
+func (w *worker) noteReplies(err error) {
+	if !errors.Is(err, nats.ErrNoResponders) && !errors.Is(err, nats.ErrTimeout) {
+		w.health.replies.set(nil)
+		return
+	}
+	w.health.replies.setAfter(leaderlessAfter, errNoLeader)
+	if errors.Is(err, nats.ErrNoResponders) || w.health.replies.failure() != nil {
+		w.suspect.Store(true)
 	}
 }
 
@@ -99,7 +130,10 @@ func (w *worker) exchange(subject string, replies []*reply) ([][]byte, error) {
 		_, bytes := r.measure()
 		size += bytes
 	}
-	if len(replies) == 1 && size > w.conn.bodyLimit() {
+	if size > w.conn.bodyLimit() {
+		if len(replies) > 1 {
+			return nil, errSplit
+		}
 		return [][]byte{[]byte(answerTooLarge)}, nil
 	}
 	body := make([]byte, 0, size)
@@ -107,8 +141,14 @@ func (w *worker) exchange(subject string, replies []*reply) ([][]byte, error) {
 		body = appendField(r.headers.appendField(appendField(body, r.job.ackSubject)), r.body)
 	}
 	header := nats.Header{hdrJobs: {strconv.Itoa(len(replies))}, hdrWorker: {w.Name}}
-	answer, err := w.conn.request(w.values, &nats.Msg{Subject: subject, Header: header, Data: body}, answerTimeout)
-	if err != nil {
+	var f *flight
+	if !replies[0].isRenewal() {
+		f = w.conn.window.admit(w.values, size)
+	}
+	answer, err := w.conn.request(w.values, &nats.Msg{Subject: subject, Header: header, Data: body}, answerTimeout, f)
+	if errors.Is(err, nats.ErrMaxPayload) { // it has just fallen
+		return nil, fmt.Errorf("%w: %w", errTransient, nats.ErrMaxPayload)
+	} else if err != nil {
 		return nil, err
 	}
 	answers := splitFields(answer.Data, len(replies))

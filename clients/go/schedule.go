@@ -34,10 +34,15 @@ func (t *Task[A, R]) Schedule(ctx context.Context, c *Client, s Schedule, args A
 	if !info.takes(job.subject) {
 		return info.errNotTaken(job.Queue, job.subject)
 	}
-	return c.call(ctx, "SCHEDULE", job.Queue, &apiRequest{
+	var reply struct{ Warnings []string }
+	err = c.call(ctx, "SCHEDULE", job.Queue, &apiRequest{
 		Name: s.Name, Pattern: s.Pattern, TimeZone: s.TimeZone, Overlap: s.Overlap,
 		Subject: job.subject, Headers: job.headers.asMap(), Data: job.Args,
-	}, nil)
+	}, &reply)
+	for _, warning := range reply.Warnings {
+		c.log().WarnContext(ctx, "holdfast: check the schedule", "queue", job.Queue, "schedule", s.Name, "warning", warning)
+	}
+	return err
 }
 
 // Unschedule removes the schedule with this name from the task's queue, if there is one. Its jobs stay.

@@ -33,7 +33,7 @@ func Step[T any](ctx context.Context, job *Job, name string, run func() (T, erro
 			if err != nil {
 				return err
 			}
-			if step.Value, err = json.Marshal(&value); err != nil {
+			if step.Value, err = encode(&value); err != nil {
 				return permanentf("step %q succeeded, but its value is not JSON: %w", name, err)
 			}
 			return job.save(step)
@@ -291,6 +291,8 @@ func (j *Job) write(step savedStep, body string) (*reply, error) {
 	if err != nil {
 		return nil, permanentf("step %q: %w", step.Name, err)
 	}
+	j.lease.saving.Store(true)
+	defer j.lease.saving.Store(false)
 	answered := make(chan *reply, 1)
 	j.reply(body, headers{{hdrCheckpoint, base64.StdEncoding.EncodeToString(data)}}, func(r *reply) { answered <- r })
 	r := <-answered
@@ -332,5 +334,6 @@ func (j *Job) stopFor(answer string) bool {
 	default:
 		j.stop(ErrLeaseLost)
 	}
+	j.lease.revoked.Store(true)
 	return true
 }

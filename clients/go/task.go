@@ -16,6 +16,9 @@ import (
 // A Task is a kind of job, with arguments of type A and a result of type R. Both are encoded with encoding/json. For a
 // task without a result, let R be any, and return nil.
 //
+// A value that JSON would change is an error: a string that is not UTF-8, or a struct whose content is all unexported. In a
+// value of type any, an integer that a float64 would round arrives as an int64, or beyond that range as a [json.Number].
+//
 // If A has the method Validate() error, an enqueue calls it, and so does a worker before the handler.
 type Task[A, R any] struct {
 	// template has the defaults, and the error of an invalid name or default.
@@ -52,6 +55,10 @@ func checkExported[T any]() error {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
+	return checkFields(t)
+}
+
+func checkFields(t reflect.Type) error {
 	if t.Kind() != reflect.Struct || t.NumField() == 0 {
 		return nil
 	}
@@ -97,7 +104,7 @@ func (t *Task[A, R]) Handle(run func(ctx context.Context, job *Job, args A) (R, 
 }
 
 func encodeResult[R any](result R) ([]byte, error) {
-	data, err := json.Marshal(&result)
+	data, err := encode(&result)
 	if err != nil {
 		return nil, permanentf("the handler succeeded, but its result is not JSON: %w", err)
 	}
@@ -121,16 +128,6 @@ func indexHandlers(handlers []Handler) (map[string]map[string]*Handler, error) {
 		queues[h.task.Queue][h.task.Task] = &h
 	}
 	return queues, nil
-}
-
-// decode reads JSON. Empty data is the zero value.
-func decode[T any](data []byte) (T, error) {
-	var value T
-	if len(data) == 0 {
-		return value, nil
-	}
-	err := json.Unmarshal(data, &value)
-	return value, err
 }
 
 func validatorOf[A any]() func(*A) error {
@@ -169,9 +166,12 @@ func (t *Task[A, R]) prepare(job *Request, args *A, options ...[]Option) {
 			option.apply(job)
 		}
 	}
+	if len(job.Task) > maxName { // a worker still runs the stored jobs of such a task
+		job.err = invalidf("the task name %.100q has %d bytes; the limit is %d", job.Task, len(job.Task), maxName)
+	}
 	err := t.validate(args)
 	if err == nil {
-		job.Args, err = json.Marshal(args)
+		job.Args, err = encode(args)
 	}
 	if err != nil {
 		job.err = fmt.Errorf("%w: the arguments of %s: %w", ErrInvalid, job.Task, err)

@@ -3,6 +3,8 @@ package holdfast
 import (
 	"cmp"
 	"encoding/binary"
+	"math"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -35,6 +37,7 @@ const (
 	hdrTimeout     = "Holdfast-Timeout"
 	hdrUnique      = "Holdfast-Unique"
 	hdrWorker      = "Holdfast-Worker"
+	hdrNoTenant    = "X-Holdfast-No-Tenant"
 	hdrTTL         = "Nats-TTL"
 )
 
@@ -60,6 +63,8 @@ const (
 	maxEntries = 1000
 	// fieldPrefix is the size of the length before each field of a coalesced message.
 	fieldPrefix = 4
+	// maxName is the most bytes in the name of a task or a worker.
+	maxName = 255
 	// maxDelay is the longest delay that the server accepts.
 	maxDelay = 366 * 24 * time.Hour
 )
@@ -181,15 +186,27 @@ func isWord(text, forbidden string) bool {
 // formatDelay limits a delay of a worker's reply to the range that the server accepts.
 func formatDelay(d time.Duration) string { return min(max(d, 0), maxDelay).String() }
 
-// parseDuration is [time.ParseDuration] with a leading number of days, as in "1d12h". It returns 0 for invalid text.
+var (
+	longUnit     = regexp.MustCompile(` |(s)ec(?:ond)?s?|(m)in(?:ute)?s?|(h)ours?|(d)ays?`)
+	splitNumber  = regexp.MustCompile(`[\d.] +[\d.]`)
+	durationForm = regexp.MustCompile(`^\+?(?:([\d.]+)d)?([^+-]*)$`)
+)
+
+// parseDuration reads the server's spellings, such as "90s", "1d12h", "2 hours" and "30". It returns 0 for invalid text.
 func parseDuration(text string) time.Duration {
-	days, text, found := strings.Cut(text, "d")
-	if !found {
-		days, text = "0", days
+	if d, err := time.ParseDuration(cmp.Or(text, "0")); err == nil || splitNumber.MatchString(text) {
+		return d
 	}
-	hours, badDays := time.ParseDuration(days + "h")
-	rest, badRest := time.ParseDuration(cmp.Or(text, "0"))
-	if badDays != nil || badRest != nil {
+	if text = longUnit.ReplaceAllString(strings.ToLower(text), "$1$2$3$4"); strings.Trim(text, "+.0123456789") == "" {
+		text += "s"
+	}
+	match := durationForm.FindStringSubmatch(text)
+	if match == nil {
+		return 0
+	}
+	hours, badDays := time.ParseDuration(cmp.Or(match[1], "0") + "h")
+	rest, badRest := time.ParseDuration(cmp.Or(match[2], "0"))
+	if badDays != nil || badRest != nil || hours > (math.MaxInt64-rest)/24 {
 		return 0
 	}
 	return 24*hours + rest

@@ -23,7 +23,8 @@ const (
 	stopWait    = 2 * time.Second
 	confirmWait = 3 * time.Second
 	// warnEvery limits warnings that every job would repeat.
-	warnEvery = time.Minute
+	warnEvery   = time.Minute
+	maxWarnings = 100
 )
 
 // Worker has the settings of [Client.Work]. The zero value is ready to use.
@@ -33,8 +34,8 @@ type Worker struct {
 	// Grace is how long running jobs may continue after the context of Work has ended. The default is 25 seconds; a
 	// negative value means none.
 	Grace time.Duration
-	// Name appears in the info of the jobs that this worker runs. The default is the name of the NATS connection, or else
-	// the host name and process ID.
+	// Name appears in the info of the jobs that this worker runs. It should differ between processes. The default is the
+	// name of the connection that [New] was given, or else the host name and process ID.
 	Name string
 	// Service lets programs with different tasks share a queue. The workers of a service get only the jobs of its tasks,
 	// and workers without one get the rest.
@@ -51,8 +52,12 @@ type Worker struct {
 // It then takes no more jobs, and waits for the running ones. After the grace period it ends their contexts, returns them
 // to the queue without using an attempt, and returns nil.
 //
-// It keeps running through outages. It returns an error if it cannot start within 15 seconds, lacks a permission, or the
-// connection is closed.
+// A handler that has not returned 15 seconds after a timeout, a cancellation or the loss of its lease is abandoned: its
+// attempt fails, and its slot is free again. While as many abandoned handlers of a queue are running as the concurrency,
+// and at least 10, that queue gets no slots.
+//
+// Work keeps running through outages. It returns an error if it cannot start within the time of [WithCallTimeout], lacks a
+// permission, has had too many abandoned handlers for a minute, or the connection is closed. The process should then exit.
 func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler) error {
 	queues, err := indexHandlers(handlers)
 	host, _ := os.Hostname() // the name is only for display
@@ -66,7 +71,7 @@ func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler)
 		return invalidf("a TestClient runs jobs with Drain, not with Work")
 	case len(handlers) == 0 || settings.Concurrency < 0:
 		return invalidf("Work needs a handler, and a concurrency that is not negative")
-	case !printable(settings.Name) || len(settings.Name) > 255:
+	case !printable(settings.Name) || len(settings.Name) > maxName:
 		return invalidf("the worker's name %.100q has a control character or over 255 bytes", settings.Name)
 	}
 	ctx, fail := context.WithCancelCause(ctx)
@@ -83,10 +88,15 @@ func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler)
 				fail(err)
 			},
 		}
+		c.failedWorkers.Delete(queue)
 		running.Go(func() { w.work(ctx) })
 	}
 	running.Wait()
 	if err := failure.Load(); err != nil {
+		for queue := range queues {
+			c.failedWorkers.Store(queue, *err)
+		}
+		c.log().ErrorContext(ctx, "holdfast: the worker has stopped", "error", *err)
 		return *err
 	}
 	return nil
@@ -97,14 +107,15 @@ type worker struct {
 	Worker
 
 	client   *Client
-	conn     conn
+	conn     *conn
 	queue    string
 	handlers map[string]*Handler
 	values   context.Context //nolint:containedctx // the parent of the handlers' contexts
 	// abort shuts down all workers of the call to Work, which returns the error.
-	abort func(error)
-	info  atomic.Pointer[queueInfo]
-	inbox string
+	abort  func(error)
+	info   atomic.Pointer[queueInfo]
+	inbox  string
+	health workerHealth
 	// wake says that a slot is free, a pull is over or replies are answered.
 	wake chan struct{}
 	// handoff passes a job to an idle goroutine, whose stack has grown already.
@@ -121,22 +132,24 @@ type worker struct {
 	suspect   atomic.Bool
 	pingSince atomic.Pointer[time.Time] // nil unless a ping is unanswered
 
-	mu       sync.Mutex
-	running  map[*Job]struct{}
-	pulls    []pull // oldest first
-	pulled   int    // makes their inboxes unique
-	pausedTo time.Time
-	problem  error
-	closing  bool
-	unknown  map[string]time.Time // when each task without a handler was first seen
-	warned   map[string]time.Time
+	mu        sync.Mutex
+	running   map[*Job]struct{}
+	pulls     []pull // oldest first
+	pulled    int    // makes their inboxes unique
+	pausedTo  time.Time
+	abandoned int // handlers that still run
+	closing   bool
+	unknown   map[string]time.Time // when each task without a handler was first seen
+	warned    map[string]time.Time
 }
 
 func (w *worker) work(ctx context.Context) {
-	w.setProblem(errors.New("it is starting"))
-	w.client.workers.Store(w, nil)
-	defer w.client.workers.Delete(w)
+	w.health.phase.set(errStarting)
+	w.client.workers.Store(&w.health, w.queue)
+	defer w.client.workers.Delete(&w.health)
 	defer close(w.stopped)
+	go w.logHealth()
+	go w.conn.pinger.watchWorker(w.stopped)
 
 	if err := w.declare(ctx); err != nil {
 		if ctx.Err() == nil {
@@ -150,6 +163,7 @@ func (w *worker) work(ctx context.Context) {
 		w.abort(fmt.Errorf("holdfast: subscribing for jobs: %w", err))
 		return
 	}
+	w.health.phase.set(nil)
 	go w.keepLeases()
 	if err := w.keepPulling(ctx); err != nil {
 		w.abort(err)
@@ -166,16 +180,20 @@ func (w *worker) declare(ctx context.Context) error {
 	if err == nil {
 		w.info.Store(info)
 	}
-	w.setProblem(err)
 	return err
 }
 
-func (w *worker) shutDown(unsubscribe func()) {
+func (w *worker) shutDown(unsubscribe func(time.Duration)) {
 	graceEnd := time.Now().Add(w.Grace)
 	w.mu.Lock()
-	w.closing, w.problem = true, errors.New("it is shutting down")
+	w.closing = true
+	running := len(w.running)
 	w.mu.Unlock()
-	unsubscribe()
+	w.health.phase.set(errStopping)
+	if running > 0 {
+		w.client.log().InfoContext(w.values, "holdfast: the worker is shutting down", "queue", w.queue, "running", running)
+	}
+	unsubscribe(max(w.Grace, answerTimeout))
 
 	idle := func() bool { return len(w.jobs()) == 0 }
 	w.waitUntil(graceEnd, func() bool { return idle() || w.closed() })
@@ -220,7 +238,7 @@ func (w *worker) notify() {
 	}
 }
 
-// jobs returns the jobs whose handlers have not returned.
+// jobs returns the jobs that have a slot.
 func (w *worker) jobs() []*Job {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -250,27 +268,14 @@ func (w *worker) serve(job *Job) {
 func (w *worker) run(job *Job) {
 	defer func() { // also after runtime.Goexit
 		w.mu.Lock()
-		delete(w.running, job)
+		if delete(w.running, job); job.lease.abandoned {
+			w.countAbandoned(-1)
+		}
 		w.mu.Unlock()
 		w.notify()
 	}()
 	w.starting.add(-1)
 	job.run()
-}
-
-func (w *worker) setProblem(err error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.problem = err
-}
-
-func (w *worker) health() error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.problem != nil {
-		return fmt.Errorf("holdfast: the worker of %s takes no jobs: %w", w.queue, w.problem)
-	}
-	return nil
 }
 
 func (w *worker) report(job *Job, err error) {
@@ -289,7 +294,7 @@ func (w *worker) warn(job *Job, err error) {
 	w.mu.Lock()
 	maps.DeleteFunc(w.warned, func(_ string, at time.Time) bool { return time.Since(at) >= warnEvery })
 	_, repeated := w.warned[err.Error()]
-	if repeated = repeated || len(w.warned) >= 100; !repeated {
+	if repeated = repeated || len(w.warned) >= maxWarnings; !repeated {
 		w.warned[err.Error()] = time.Now()
 	}
 	w.mu.Unlock()

@@ -16,9 +16,13 @@ import (
 
 // startWorker runs the jobs of numberTask. The function that it returns stops the worker, and waits for it.
 func startWorker(t *testing.T, c *Client, w Worker, run func(context.Context, *Job, int) (int, error)) func() {
+	return startHandler(t, c, w, numberTask.Handle(run))
+}
+
+func startHandler(t *testing.T, c *Client, w Worker, handler Handler) func() {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
-	go func() { done <- c.Work(ctx, w, numberTask.Handle(run)) }()
+	go func() { done <- c.Work(ctx, w, handler) }()
 	synctest.Wait()
 	return func() {
 		cancel()
@@ -33,7 +37,7 @@ func untilStopped(ctx context.Context, _ *Job, _ int) (int, error) {
 
 func TestJobTimeoutInAnUnknownSpellingIsLeftToTheServer(t *testing.T) {
 	for header, want := range map[string]time.Duration{
-		"": defaultTimeout, "90s": 90 * time.Second, "1d12h": 36 * time.Hour, "2 hours": maxDelay, "1 day": maxDelay,
+		"": defaultTimeout, "90s": 90 * time.Second, "1d12h": 36 * time.Hour, "2 hours": 2 * time.Hour, "1 week": maxDelay,
 	} {
 		now, job := time.Now(), &Job{headers: hdrTimeout + ": " + header + "\r\n"}
 		job.begin(t.Context(), &Handler{}, now)
@@ -107,32 +111,8 @@ func TestOutcomeIsRepeatedUntilAnswered(t *testing.T) {
 		s.set(func() { s.intercept = nil })
 		pass(5 * time.Second)
 		s.wantReplies("1 +ACK 1")
+		s.endLastPull("408", "Request Timeout")
 		equal(t, c.Health(), nil)
-	})
-}
-
-func TestHungHandlerFreesItsJobButNotItsSlot(t *testing.T) {
-	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
-		stopped, release := make(chan error, 1), make(chan struct{})
-		defer startWorker(t, c, Worker{Concurrency: 1}, func(ctx context.Context, _ *Job, _ int) (int, error) {
-			<-ctx.Done()
-			stopped <- ctx.Err()
-			<-release
-			return 0, nil
-		})()
-		start := time.Now()
-		s.deliver("number", 1)
-		equal(t, <-stopped, context.DeadlineExceeded)
-		equal(t, time.Since(start).Round(time.Second), time.Hour)
-		s.wantReplies()
-		pass(hungAfter + time.Second)
-		s.wantReplies("1 -NAK context.deadlineExceededError: holdfast: the job exceeded its timeout")
-		pass(time.Minute)
-		equal(t, len(locked(s, &s.replies)), 0)
-		equal(t, len(locked(s, &s.pulls)), 1)
-		close(release)
-		s.wantReplies()
-		equal(t, len(locked(s, &s.pulls)), 2)
 	})
 }
 
@@ -215,6 +195,8 @@ func TestWorkReturnsWhatItCannotOutlast(t *testing.T) {
 		withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 			time.AfterFunc(time.Second, func() { s.set(func() { breakIt(s) }) })
 			wantError(t, c.Work(t.Context(), Worker{}, numberTask.Handle(untilStopped)), want, "")
+			wantProbes(t, c, "has stopped", "has stopped")
+			equal(t, s.logged("the worker has stopped"), 1)
 		})
 	}
 }

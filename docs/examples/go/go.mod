@@ -2,13 +2,11 @@ module example.com/tutorial
 
 go 1.25.0
 
-require (
-	github.com/holdfast-mq/holdfast/clients/go v0.0.0
-	github.com/nats-io/nats.go v1.53.1
-)
+require github.com/holdfast-mq/holdfast/clients/go v0.0.0
 
 require (
 	github.com/klauspost/compress v1.18.5 // indirect
+	github.com/nats-io/nats.go v1.53.1 // indirect
 	github.com/nats-io/nkeys v0.4.15 // indirect
 	github.com/nats-io/nuid v1.0.1 // indirect
 	golang.org/x/crypto v0.49.0 // indirect

@@ -11,8 +11,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/nats-io/nats.go"
-
 	holdfast "github.com/holdfast-mq/holdfast/clients/go"
 )
 
@@ -60,10 +58,9 @@ func startAlbum(ctx context.Context, c *holdfast.Client, title string) (*holdfas
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	nc, err := nats.Connect(os.Getenv("NATS_URL"), nats.MaxReconnects(-1))
+	c, err := holdfast.Connect("")
 	check(err)
-	defer nc.Close()
-	c := holdfast.New(nc)
+	defer c.Close()
 
 	check(Send.Schedule(ctx, c, holdfast.Schedule{Name: "digest", Pattern: "0 8 * * *"}, Email{"all", "Digest"}))
 	check(signUp(ctx, c, "ada"))

@@ -11,8 +11,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/nats-io/nats.go"
-
 	holdfast "github.com/holdfast-mq/holdfast/clients/go"
 )
 
@@ -80,10 +78,10 @@ func run(ctx context.Context, c *holdfast.Client, command string) error {
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	nc, err := nats.Connect(os.Getenv("NATS_URL"), nats.MaxReconnects(-1))
+	c, err := holdfast.Connect("")
 	if err == nil {
-		err = run(ctx, holdfast.New(nc), os.Args[len(os.Args)-1])
-		nc.Close()
+		err = run(ctx, c, os.Args[len(os.Args)-1])
+		c.Close()
 	}
 	if stop(); err != nil {
 		log.Fatal(err)

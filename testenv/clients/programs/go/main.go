@@ -12,7 +12,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
 	holdfast "github.com/holdfast-mq/holdfast/clients/go"
@@ -34,7 +33,8 @@ type command struct {
 		Args    json.RawMessage
 		Options options
 	}
-	Items []json.RawMessage
+	Strict bool
+	Items  []json.RawMessage
 
 	Handle        int
 	JobID         string `json:"job_id"`
@@ -46,6 +46,7 @@ type command struct {
 	Tasks       []string
 	Concurrency int
 	Service     string
+	Health      string
 	GraceMS     *millis `json:"grace_ms"`
 	Signals     map[string]json.RawMessage
 
@@ -61,7 +62,6 @@ type millis int64
 func (m millis) duration() time.Duration { return time.Duration(m) * time.Millisecond }
 
 type program struct {
-	connect    func() (*nats.Conn, error)
 	middleware []holdfast.Middleware
 
 	mu      sync.Mutex
@@ -73,7 +73,7 @@ type program struct {
 
 func main() {
 	p := &program{
-		connect: sync.OnceValues(connect), out: json.NewEncoder(os.Stdout),
+		out:     json.NewEncoder(os.Stdout),
 		clients: map[string]*holdfast.Client{}, handles: map[int]*rawRef{}, runs: map[int]chan *command{},
 	}
 	if os.Getenv("TRACE") == "1" {
@@ -109,39 +109,29 @@ func main() {
 	}
 }
 
-func connect() (*nats.Conn, error) {
-	settings := []nats.Option{
-		nats.MaxReconnects(-1), nats.ReconnectBufSize(-1), nats.RetryOnFailedConnect(true),
-		nats.PingInterval(5 * time.Second), nats.UserInfo(os.Getenv("NATS_USER"), os.Getenv("NATS_PASSWORD")),
-	}
-	if file := os.Getenv("NATS_CA"); file != "" {
-		settings = append(settings, nats.RootCAs(file))
-	}
-	if prefix := os.Getenv("NATS_INBOX_PREFIX"); prefix != "" {
-		settings = append(settings, nats.CustomInboxPrefix(prefix))
-	}
-	return nats.Connect(os.Getenv("NATS_URL"), settings...)
-}
-
 func (p *program) settings(c *command) []holdfast.ClientOption {
-	return []holdfast.ClientOption{
+	settings := []holdfast.ClientOption{
 		holdfast.WithMiddleware(p.middleware...), holdfast.WithTenantToken(c.Queue, c.TenantToken),
 	}
+	if timeout, err := time.ParseDuration(os.Getenv("TIMEOUT_MS") + "ms"); err == nil {
+		settings = append(settings, holdfast.WithCallTimeout(timeout))
+	}
+	return settings
 }
 
-// client returns the client for the queue and tenant token of a command.
+// client returns the client for the tenant token of a command.
 func (p *program) client(c *command) (*holdfast.Client, error) {
-	nc, err := p.connect()
-	if err != nil {
-		return nil, err
-	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	key := fmt.Sprint(c.TenantToken, c.Queue)
-	if p.clients[key] == nil {
-		p.clients[key] = holdfast.New(nc, p.settings(c)...)
+	key := ""
+	if c.TenantToken != 0 {
+		key = fmt.Sprint(c.TenantToken, c.Queue)
 	}
-	return p.clients[key], nil
+	var err error
+	if p.clients[key] == nil {
+		p.clients[key], err = holdfast.Connect("", p.settings(c)...)
+	}
+	return p.clients[key], err
 }
 
 func (p *program) print(line object) {
@@ -176,7 +166,7 @@ func describe(err error) object {
 		{"unknown_job", holdfast.ErrUnknownJob},
 	} {
 		if errors.Is(err, kind.err) {
-			return object{"kind": kind.name, "message": err.Error()}
+			return object{"kind": kind.name, "message": err.Error(), "not_stored": errors.Is(err, holdfast.ErrNotStored)}
 		}
 	}
 	return object{"kind": "other", "message": err.Error()}

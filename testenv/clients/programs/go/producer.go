@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
 	"time"
 
 	holdfast "github.com/holdfast-mq/holdfast/clients/go"
@@ -85,10 +86,13 @@ func (p *program) execute(ctx context.Context, c *command) (any, error) {
 	task := newRawTask(c.Queue, c.Task)
 	switch c.Do {
 	case "enqueue":
+		if c.Invalid {
+			return holdfast.NewTask[object, any](c.Queue, c.Task).Enqueue(ctx, client, object{"value": math.NaN()})
+		}
 		job, err := task.Enqueue(ctx, client, c.Args, c.Options.list()...)
 		return p.keep(c, job), err
 	case "enqueue_many":
-		return enqueueMany(ctx, client, task, c), nil
+		return enqueueMany(ctx, client, task, c)
 	case "fan_out":
 		afterAll, err := newRawTask(c.Queue, "echo").FanOut(ctx, client, c.Items)
 		if err != nil {
@@ -115,12 +119,15 @@ func (p *program) keep(c *command, job *rawRef) object {
 	return object{"seq": job.Seq, "duplicate": job.Duplicate}
 }
 
-func enqueueMany(ctx context.Context, client *holdfast.Client, task *rawTask, c *command) []object {
+func enqueueMany(ctx context.Context, client *holdfast.Client, task *rawTask, c *command) ([]object, error) {
 	var items []holdfast.Item[json.RawMessage]
 	for i := range c.Jobs {
 		items = append(items, holdfast.Item[json.RawMessage]{Args: c.Jobs[i].Args, Options: c.Jobs[i].Options.list()})
 	}
-	outcomes, _ := task.EnqueueMany(ctx, client, items) // each outcome has its error
+	outcomes, err := task.EnqueueMany(ctx, client, items)
+	if err != nil && c.Strict {
+		return nil, err
+	}
 	replies := []object{}
 	for _, outcome := range outcomes {
 		if outcome.Err != nil {
@@ -129,7 +136,7 @@ func enqueueMany(ctx context.Context, client *holdfast.Client, task *rawTask, c 
 			replies = append(replies, object{"seq": outcome.Job.Seq, "duplicate": outcome.Job.Duplicate})
 		}
 	}
-	return replies
+	return replies, nil
 }
 
 func (p *program) find(client *holdfast.Client, c *command) *rawRef {

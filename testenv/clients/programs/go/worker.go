@@ -6,6 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"syscall"
 	"time"
 
 	holdfast "github.com/holdfast-mq/holdfast/clients/go"
@@ -23,6 +28,13 @@ func (p *program) work(ctx context.Context, c *command) error {
 	client, err := p.client(c)
 	if err != nil {
 		return err
+	}
+	if c.Health != "" {
+		listener, err := new(net.ListenConfig).Listen(ctx, "tcp", c.Health)
+		if err != nil {
+			return err
+		}
+		go func() { _ = http.Serve(listener, client.HealthHandler()) }() // until the program exits
 	}
 	settings := holdfast.Worker{Concurrency: c.Concurrency, Service: c.Service}
 	if c.GraceMS != nil {
@@ -45,11 +57,41 @@ func (p *program) handlers(queue string, tasks []string) []holdfast.Handler {
 			}),
 		"remote": holdfast.NewTask[valueArgs, any](queue, "remote").Handle(p.remote),
 	}
+	for _, name := range []string{"crash", "hang", "busy", "pause", "steps"} {
+		all[name] = holdfast.NewTask[loadArgs, any](queue, name).Handle(p.load)
+	}
 	var handlers []holdfast.Handler
 	for _, task := range tasks {
 		handlers = append(handlers, all[task])
 	}
 	return handlers
+}
+
+type loadArgs struct {
+	MS           millis
+	Count, Bytes int
+}
+
+// load runs the tasks that strain a worker.
+func (p *program) load(ctx context.Context, job *holdfast.Job, args loadArgs) (any, error) {
+	switch job.Task {
+	case "crash":
+		return nil, syscall.Kill(os.Getpid(), syscall.SIGKILL)
+	case "hang":
+		select {}
+	case "busy":
+		p.print(object{"event": "busy", "seq": job.Seq})
+	case "steps":
+		value := func() (string, error) { return strings.Repeat("x", args.Bytes), nil }
+		for i := range args.Count {
+			if _, err := holdfast.Step(ctx, job, fmt.Sprint("step-", i), value); err != nil {
+				return nil, err
+			}
+		}
+		return args.Count, nil
+	}
+	<-time.After(args.MS.duration())
+	return nil, nil
 }
 
 // remote executes the suite's commands for one run.

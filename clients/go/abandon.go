@@ -1,0 +1,66 @@
+package holdfast
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+)
+
+const (
+	// abandonAfter is how long a handler gets to return after it was told to stop.
+	abandonAfter = 15 * time.Second
+	// minAbandoned is how many abandoned handlers a worker with few slots tolerates.
+	minAbandoned = 10
+	// giveUpAfter is how long a worker waits at its limit of abandoned handlers before Work returns.
+	giveUpAfter = time.Minute
+)
+
+// ignoresStop reports whether the job's handler has had its time to return. An outage never makes that so: a lease that
+// merely cannot be renewed may still be valid, and a step cannot return before the server answers.
+func (j *Job) ignoresStop(now time.Time) bool {
+	l := &j.lease
+	if l.stopped.IsZero() || l.saving.Load() {
+		if l.revoked.Load() || now.After(j.ctx.deadline) {
+			l.stopped = now
+		}
+		return false
+	}
+	return now.Sub(l.stopped) >= abandonAfter
+}
+
+// abandon frees the slot of a job whose handler does not return, and fails the job. Go cannot end the goroutine.
+func (w *worker) abandon(job *Job) {
+	w.mu.Lock()
+	_, running := w.running[job]
+	if running {
+		delete(w.running, job)
+		job.lease.abandoned = true
+		w.countAbandoned(1)
+	}
+	w.mu.Unlock()
+	if !running {
+		return
+	}
+	cause, event := context.Cause(&job.ctx), "was stopped"
+	if errors.Is(cause, errTimeout) {
+		event = "timed out"
+	}
+	err := fmt.Errorf("the job %s, and its handler did not stop within %s, so it is abandoned; "+
+		"make it return when its context ends (%w)", event, abandonAfter, cause)
+	if !job.ended.Swap(true) {
+		job.reply("-NAK "+describe(err), nil, job.checkOutcome)
+	}
+	w.notify()
+	go w.log(slog.LevelError, "job failed", job, err) // the application's logger must not delay renewals
+}
+
+// countAbandoned changes the number of abandoned handlers that still run. The caller holds w.mu.
+func (w *worker) countAbandoned(change int) {
+	var err error
+	if w.abandoned += change; w.abandoned >= max(w.Concurrency, minAbandoned) {
+		err = fmt.Errorf("%d abandoned handlers are still running; restart the process", w.abandoned)
+	}
+	w.health.abandoned.set(err)
+}

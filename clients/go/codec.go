@@ -1,0 +1,166 @@
+package holdfast
+
+import (
+	"bytes"
+	"encoding"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+)
+
+// encode returns the JSON of a value, or an error if encoding/json would silently change the value.
+func encode(value any) ([]byte, error) {
+	data, err := json.Marshal(value)
+	// Each loss leaves one of these traces, so most values need no inspection.
+	if err == nil && (bytes.Contains(data, []byte(`\ufffd`)) || bytes.Contains(data, []byte("{}"))) {
+		err = findLoss(reflect.ValueOf(value), 0)
+	}
+	return data, err
+}
+
+// maxDepth ends the inspection of a cycle through fields that encoding/json leaves out.
+const maxDepth = 64
+
+// findLoss returns an error for a string that is not UTF-8, and for a struct whose content is all in unexported fields.
+func findLoss(v reflect.Value, depth int) (err error) {
+	if !v.IsValid() || depth > maxDepth || implements[json.Marshaler](v.Type()) ||
+		implements[encoding.TextMarshaler](v.Type()) {
+		return nil
+	}
+	check := func(element reflect.Value) {
+		if err == nil {
+			err = findLoss(element, depth+1)
+		}
+	}
+	switch v.Kind() {
+	case reflect.String:
+		if !utf8.ValidString(v.String()) {
+			return fmt.Errorf("a string of %d bytes is not UTF-8; use []byte, or strings.ToValidUTF8", v.Len())
+		}
+	case reflect.Map:
+		for key, value := range v.Seq2() {
+			check(key)
+			check(value)
+		}
+	case reflect.Struct:
+		if err := checkFields(v.Type()); err != nil && !v.IsZero() {
+			return err
+		}
+	default:
+	}
+	eachElement(v, check)
+	return err
+}
+
+func implements[I any](t reflect.Type) bool {
+	return reflect.PointerTo(t).Implements(reflect.TypeFor[I]())
+}
+
+// eachElement visits what a pointer, an interface, a list or a struct contributes to JSON.
+func eachElement(v reflect.Value, visit func(reflect.Value)) {
+	switch v.Kind() {
+	case reflect.Pointer, reflect.Interface:
+		visit(v.Elem())
+	case reflect.Slice, reflect.Array:
+		for i := 0; i < v.Len() && v.Type().Elem().Kind() != reflect.Uint8; i++ {
+			visit(v.Index(i))
+		}
+	case reflect.Struct:
+		for i := range v.NumField() {
+			switch field := v.Type().Field(i); {
+			case field.Tag.Get("json") == "-":
+			case field.Anonymous && field.Type.Kind() == reflect.Struct: // its fields count as those of v
+				eachElement(v.Field(i), visit)
+			case field.Anonymous, field.IsExported():
+				visit(v.Field(i))
+			}
+		}
+	default:
+	}
+}
+
+// decode reads JSON. Empty data is the zero value. Where T has the type any, an integer that a float64 would round becomes
+// an int64, or beyond that range a json.Number.
+func decode[T any](data []byte) (T, error) {
+	var value T
+	if len(data) == 0 {
+		return value, nil
+	}
+	if !hasLongNumber(data) || !holdsInterface(reflect.TypeFor[T](), map[reflect.Type]bool{}) || !json.Valid(data) {
+		err := json.Unmarshal(data, &value)
+		return value, err
+	}
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.UseNumber()
+	err := decoder.Decode(&value)
+	convertNumbers(reflect.ValueOf(&value))
+	return value, err
+}
+
+// hasLongNumber reports whether data has more digits in a row than a float64 always holds.
+func hasLongNumber(data []byte) bool {
+	const length = 16
+	for end := length; end <= len(data); {
+		start := end
+		for start > end-length && data[start-1] >= '0' && data[start-1] <= '9' {
+			start--
+		}
+		if start == end-length {
+			return true
+		}
+		end = start + length
+	}
+	return false
+}
+
+func holdsInterface(t reflect.Type, seen map[reflect.Type]bool) bool {
+	if seen[t] {
+		return false
+	}
+	switch seen[t] = true; t.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+		return holdsInterface(t.Elem(), seen)
+	case reflect.Struct:
+		for i := range t.NumField() {
+			if field := t.Field(i); (field.IsExported() || field.Anonymous) && holdsInterface(field.Type, seen) {
+				return true
+			}
+		}
+	default:
+	}
+	return t.Kind() == reflect.Interface
+}
+
+// convertNumbers replaces each json.Number that a decoder has put into an interface.
+func convertNumbers(v reflect.Value) {
+	switch {
+	case !v.IsValid(), implements[json.Unmarshaler](v.Type()):
+	case v.Kind() == reflect.Interface && v.CanSet() && !v.IsNil() && v.Elem().Type() == reflect.TypeFor[json.Number]():
+		v.Set(reflect.ValueOf(exactNumber(v.Elem().String())))
+	case v.Kind() == reflect.Map:
+		for key, value := range v.Seq2() {
+			settable := reflect.New(value.Type()).Elem()
+			settable.Set(value)
+			convertNumbers(settable)
+			v.SetMapIndex(key, settable)
+		}
+	default:
+		eachElement(v, convertNumbers)
+	}
+}
+
+// exactNumber returns the usual float64, unless that would change an integer.
+func exactNumber(text string) any {
+	float, err := strconv.ParseFloat(text, 64)
+	same := err == nil && (strings.ContainsAny(text, ".eE") || strconv.FormatFloat(float, 'f', -1, 64) == text)
+	if integer, err := strconv.ParseInt(text, 10, 64); err == nil && (!same || int64(float) != integer) {
+		return integer
+	}
+	if same {
+		return float
+	}
+	return json.Number(text)
+}

@@ -1,0 +1,79 @@
+package holdfast
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"math"
+	"math/rand/v2"
+	"os"
+	"reflect"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+func TestDurationSpellings(t *testing.T) {
+	cases := must(decode[[]struct {
+		Text string
+		MS   int64
+	}](must(os.ReadFile("../../testenv/cases/durations.json"))))
+	equal(t, len(cases) > 0, true)
+	for _, c := range cases {
+		if got := parseDuration(c.Text); got != time.Duration(c.MS)*time.Millisecond {
+			t.Errorf("%q: got %v, want %d ms", c.Text, got, c.MS)
+		}
+	}
+}
+
+func TestValuesThatJSONWouldChangeAreRejected(t *testing.T) {
+	type secret struct{ text string }
+	task := NewTask[any, any]("Q", "any")
+	for want, value := range map[string]any{
+		"NaN":                    math.NaN(),
+		"1 bytes is not UTF-8":   []string{"é"[:1]},
+		"2 bytes is not UTF-8":   map[string]int{"a\xff": 1},
+		"secret has no exported": struct{ Password *secret }{&secret{"a"}},
+		"errorString has no":     map[string]any{"cause": errors.New("a")},
+	} {
+		ctx, c := t.Context(), NewTestClient()
+		_, err := task.Enqueue(ctx, c.Client, value)
+		wantError(t, err, ErrInvalid, want)
+		job := must(task.Enqueue(ctx, c.Client, nil))
+		wantError(t, job.Signal(ctx, "name", value), ErrInvalid, want)
+		equal(t, c.Drain(ctx, task.Handle(func(ctx context.Context, job *Job, _ any) (any, error) {
+			_, err := Step(ctx, job, "step", func() (any, error) { return value, nil })
+			equal(t, strings.Contains(err.Error(), want), true)
+			return value, nil
+		})) != nil, true)
+		_, err = job.Result(ctx)
+		wantError(t, err, ErrDead, want)
+	}
+	must(encode([]any{
+		"\ufffd", `\ufffd`, json.RawMessage(`"\ufffd"`), []byte{255}, time.Now(), struct{}{}, &sync.Mutex{}, nil,
+		struct {
+			Skipped secret `json:"-"`
+			private string
+		}{secret{"a"}, "\xff"},
+	}))
+}
+
+func TestNumbersKeepTheirValues(t *testing.T) {
+	type entry struct {
+		Any    any
+		Number json.Number
+	}
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 1000 {
+		integer, float := random.Int64()>>random.IntN(10)|1<<53|1, random.Float64()
+		sent := map[string]entry{strings.Repeat("k", random.IntN(20)): {
+			[]any{integer, map[string]any{"a": -integer, "b": nil}, float, 1e18, 7.0, json.Number("18446744073709551615")}, "1",
+		}}
+		if got := must(decode[map[string]entry](must(encode(sent)))); !reflect.DeepEqual(got, sent) {
+			t.Fatalf("got %v, want %v", got, sent)
+		}
+		padded := strings.Repeat(" ", random.IntN(40)) + string(must(encode(integer)))
+		equal(t, must(decode[any]([]byte(padded))), integer)
+	}
+}

@@ -1,0 +1,176 @@
+package holdfast
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"strconv"
+	"strings"
+
+	"github.com/nats-io/nats.go"
+)
+
+// Connect returns a client with a connection of its own, which [Client.Close] ends. servers is one URL, or several with
+// commas between them. If it is empty, the variable NATS_URL applies, or else the local node.
+//
+// These variables supply the settings that [WithNATSOptions] and [WithDomain] leave open: NATS_USER, NATS_PASSWORD,
+// NATS_TOKEN, NATS_CREDS, NATS_NKEY, NATS_CA, NATS_CERT, NATS_KEY, NATS_TLS_FIRST, NATS_INBOX_PREFIX and NATS_JS_DOMAIN.
+// Files are read again at each reconnect.
+//
+// Connect returns once it is connected or has tried each server, and fails only if a setting is invalid. While no server
+// accepts the client, it logs the cause and keeps trying; [Client.Health] and failed calls have the cause too. It
+// replaces a frozen connection within 15 seconds, and tries the given servers before those that the cluster announces.
+func Connect(servers string, options ...ClientOption) (*Client, error) {
+	c := newClient(append([]ClientOption{WithDomain(os.Getenv("NATS_JS_DOMAIN"))}, options...))
+	if err := c.checkOptions(); err != nil {
+		return nil, err
+	}
+	urls, err := parseServers(cmp.Or(servers, os.Getenv("NATS_URL"), nats.DefaultURL))
+	if err != nil {
+		return nil, err
+	}
+	settings, variables := c.natsOptions, readVariables()
+	d := &dialer{configured: urls, options: func() (nats.Options, error) { return natsOptions(settings, variables) }}
+	if _, err := d.options(); err != nil {
+		return nil, invalidf("%w", err)
+	}
+	c.owned = newOwnedConn(d, c.logConnection(), c.log)
+	c.attach(c.owned)
+	c.owned.start()
+	go c.conn.pinger.keepAlive(c.owned.closed)
+	return c, nil
+}
+
+// Close ends the connection that [Connect] has made. Call it after [Client.Work] has returned, because running jobs need
+// the connection for their outcomes. It does nothing for other clients.
+func (c *Client) Close() {
+	if c.owned != nil {
+		c.owned.close()
+	}
+}
+
+// WithNATSOptions passes options of nats.go to [Connect], such as [nats.UserCredentials] or [nats.RootCAs]. They are applied
+// again at each reconnect. The client reconnects in its own way, so it rejects the options that configure reconnects.
+func WithNATSOptions(options ...nats.Option) ClientOption {
+	return func(c *Client) { c.natsOptions = append(c.natsOptions, options...) }
+}
+
+func parseServers(list string) ([]*url.URL, error) {
+	var urls []*url.URL
+	for text := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' || r == ' ' }) {
+		if !strings.Contains(text, "://") {
+			text = "nats://" + text
+		}
+		u, err := url.Parse(text)
+		if err != nil || u.Host == "" { // the error could show a password
+			return nil, invalidf("server URL %d is malformed; write it as nats://user:password@host:4222, "+
+				"and percent-encode special characters", len(urls)+1)
+		}
+		port, known := map[string]string{"nats": "4222", "tls": "4222", "ws": "80", "wss": "443"}[u.Scheme]
+		if !known {
+			return nil, invalidf("the server URL has the scheme %q; use nats, tls, ws or wss", u.Scheme)
+		}
+		u.Host = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port))
+		urls = append(urls, u)
+	}
+	if len(urls) == 0 {
+		return nil, invalidf("the list of servers %q has no URL", list)
+	}
+	return urls, nil
+}
+
+// variables has the NATS_ variables as they were when the client was made.
+type variables map[string]string
+
+func readVariables() variables {
+	values := variables{}
+	for _, entry := range os.Environ() {
+		if name, value, _ := strings.Cut(entry, "="); strings.HasPrefix(name, "NATS_") {
+			values[name] = value
+		}
+	}
+	return values
+}
+
+// natsOptions returns the settings of one connection. It reads their files.
+func natsOptions(options []nats.Option, v variables) (nats.Options, error) {
+	o := nats.GetDefaultOptions()
+	for _, option := range options {
+		if option == nil {
+			continue
+		}
+		if err := option(&o); err != nil {
+			return o, err
+		}
+	}
+	if configuresReconnects(&o) {
+		return o, errors.New("the client of Connect chooses its servers and reconnects for ever, " +
+			"so it takes no NATS option for either; remove the option, or use New")
+	}
+	err := errors.Join(v.applyLogin(&o), v.applyTLS(&o))
+	if err == nil && o.InboxPrefix == "" {
+		err = v.apply(&o, "NATS_INBOX_PREFIX", nats.CustomInboxPrefix)
+	}
+	return o, err
+}
+
+func configuresReconnects(o *nats.Options) bool {
+	return !o.AllowReconnect || o.MaxReconnect >= 0 && o.MaxReconnect != nats.DefaultMaxReconnect ||
+		o.ReconnectBufSize > 0 && o.ReconnectBufSize != nats.DefaultReconnectBufSize ||
+		o.ReconnectWait != nats.DefaultReconnectWait || o.ReconnectJitter != nats.DefaultReconnectJitter ||
+		o.CustomReconnectDelayCB != nil || o.ReconnectedCB != nil || o.ReconnectErrCB != nil || o.ClosedCB != nil ||
+		o.ReconnectToServerCB != nil || o.InProcessServer != nil || o.Url != "" || len(o.Servers) > 0
+}
+
+// apply applies the option of a variable, if that is set.
+func (v variables) apply(o *nats.Options, name string, option func(value string) nats.Option) error {
+	if v[name] == "" {
+		return nil
+	}
+	if err := option(v[name])(o); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
+}
+
+func (v variables) applyLogin(o *nats.Options) error {
+	switch {
+	case o.User != "", o.UserInfo != nil, o.Token != "", o.TokenHandler != nil, o.UserJWT != nil, o.Nkey != "":
+		return nil
+	case v["NATS_PASSWORD"] != "" && v["NATS_USER"] == "":
+		return errors.New("NATS_PASSWORD needs NATS_USER")
+	case v["NATS_CREDS"] != "" && v["NATS_NKEY"] != "":
+		return errors.New("NATS_CREDS and NATS_NKEY are both set; remove one")
+	}
+	o.User, o.Password, o.Token = v["NATS_USER"], v["NATS_PASSWORD"], v["NATS_TOKEN"]
+	if file := v["NATS_NKEY"]; file != "" {
+		option, err := nats.NkeyOptionFromSeed(file)
+		if err != nil {
+			return fmt.Errorf("NATS_NKEY: %w", err)
+		}
+		return option(o)
+	}
+	return v.apply(o, "NATS_CREDS", func(file string) nats.Option { return nats.UserCredentials(file) })
+}
+
+func (v variables) applyTLS(o *nats.Options) error {
+	first, err := strconv.ParseBool(cmp.Or(v["NATS_TLS_FIRST"], "false"))
+	if err != nil {
+		return fmt.Errorf("NATS_TLS_FIRST is %q; use true or false", v["NATS_TLS_FIRST"])
+	}
+	o.TLSHandshakeFirst = o.TLSHandshakeFirst || first
+	given := o.TLSConfig
+	if o.RootCAsCB == nil && (given == nil || given.RootCAs == nil) {
+		err = v.apply(o, "NATS_CA", func(file string) nats.Option { return nats.RootCAs(file) })
+	}
+	switch {
+	case err != nil, o.TLSCertCB != nil, given != nil && (len(given.Certificates) > 0 || given.GetClientCertificate != nil):
+		return err
+	case (v["NATS_CERT"] == "") != (v["NATS_KEY"] == ""):
+		return errors.New("NATS_CERT and NATS_KEY must be set together")
+	}
+	return v.apply(o, "NATS_CERT", func(file string) nats.Option { return nats.ClientCert(file, v["NATS_KEY"]) })
+}

@@ -1,0 +1,235 @@
+package holdfast
+
+import (
+	"cmp"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+// A dialer chooses servers and connects to them. It is not safe for concurrent use.
+type dialer struct {
+	options    func() (nats.Options, error)
+	configured []*url.URL
+	announced  []*url.URL
+	// origin is the configured server that was last connected. Announced servers share its login and its TLS name.
+	origin *url.URL
+}
+
+// A session is a NATS connection that never reconnects.
+type session struct {
+	*nats.Conn
+
+	server *url.URL
+	socket *socket
+	ended  chan struct{}
+	// cause, if set, says more about the end than LastError does.
+	cause atomic.Pointer[error]
+}
+
+// dial tries all configured servers, and then announced ones. Unreachable announced servers take turns, so that they never
+// keep the client from a configured one for long. onError gets the errors that do not end the connection.
+func (d *dialer) dial(onError func(error)) (*session, error) {
+	o, err := d.options()
+	if err != nil {
+		return nil, err
+	}
+	if d.origin == nil && !o.NoRandomize {
+		shuffle(d.configured)
+	}
+	var failures []string
+	for _, server := range d.configured {
+		s, err := d.connect(o, server, onError)
+		if err == nil {
+			d.origin = server
+			return s, nil
+		}
+		failures = append(failures, err.Error())
+	}
+	for tried, start := 0, time.Now(); tried < len(d.announced) && time.Since(start) < time.Second; tried++ {
+		server := d.announced[0]
+		moveToEnd(d.announced, server)
+		s, err := d.connect(d.forAnnounced(o, server), server, onError)
+		if err == nil {
+			return s, nil
+		}
+		failures = append(failures, err.Error())
+	}
+	slices.Sort(failures)
+	return nil, errors.New(strings.Join(failures, "; "))
+}
+
+// forAnnounced expects the configured host's certificate from a server that is known only by its address.
+func (d *dialer) forAnnounced(o nats.Options, server *url.URL) nats.Options {
+	if net.ParseIP(server.Hostname()) != nil && net.ParseIP(d.origin.Hostname()) == nil {
+		o.TLSConfig = cmp.Or(o.TLSConfig.Clone(), &tls.Config{MinVersion: tls.VersionTLS12})
+		o.TLSConfig.ServerName = cmp.Or(o.TLSConfig.ServerName, d.origin.Hostname())
+	}
+	return o
+}
+
+// learnFrom takes the servers that an ended session has announced. Its own server is tried last among its kind.
+func (d *dialer) learnFrom(s *session) {
+	d.announced = nil
+	for _, text := range s.Servers() {
+		if u, err := url.Parse(text); err == nil && !slices.ContainsFunc(d.configured, sameHost(u)) {
+			u.Scheme, u.User = d.origin.Scheme, d.origin.User
+			d.announced = append(d.announced, u)
+		}
+	}
+	moveToEnd(d.configured, s.server)
+	moveToEnd(d.announced, s.server)
+}
+
+func sameHost(a *url.URL) func(*url.URL) bool {
+	return func(b *url.URL) bool { return a.Host == b.Host }
+}
+
+func moveToEnd(servers []*url.URL, server *url.URL) {
+	if i := slices.IndexFunc(servers, sameHost(server)); i >= 0 {
+		copy(servers[i:], servers[i+1:])
+		servers[len(servers)-1] = server
+	}
+}
+
+func shuffle(servers []*url.URL) {
+	rand.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
+}
+
+// connect opens a session with one server. After a failed handshake, nats.go moves on to the servers that it has just heard
+// of, and forgets the cause. Only a second handshake that ignores those servers reveals it.
+func (d *dialer) connect(o nats.Options, server *url.URL, onError func(error)) (*session, error) {
+	s, err := d.open(o, server, onError)
+	if !errors.Is(err, errHandshake) {
+		return s, err
+	}
+	o.IgnoreDiscoveredServers = true
+	s, cause := d.open(o, server, onError)
+	if cause == nil {
+		s.Close() // it would know no server to fail over to
+	}
+	return nil, cmp.Or(cause, err)
+}
+
+var errHandshake = errors.New("the handshake failed")
+
+func (d *dialer) open(o nats.Options, server *url.URL, onError func(error)) (*session, error) {
+	sockets := &socketDialer{dialer: o.CustomDialer}
+	if sockets.dialer == nil {
+		sockets.dialer = cmp.Or(o.Dialer, &net.Dialer{Timeout: o.Timeout})
+	}
+	s := &session{server: server, ended: make(chan struct{})}
+	o.Url, o.CustomDialer, o.AllowReconnect, o.RetryOnFailedConnect = server.String(), sockets, false, false
+	// As in nats.go, one secure URL requires TLS of all servers.
+	secure := func(u *url.URL) bool { return u.Scheme == "tls" || u.Scheme == "wss" }
+	o.Secure = o.Secure || slices.ContainsFunc(d.configured, secure)
+	o.ClosedCB = func(*nats.Conn) { close(s.ended) }
+	if o.AsyncErrorCB == nil {
+		o.AsyncErrorCB = func(_ *nats.Conn, _ *nats.Subscription, err error) { s.handleError(err, onError) }
+	}
+	nc, err := o.Connect()
+	if s.Conn, s.socket = nc, sockets.socket; s.socket == nil && len(sockets.failures) > 0 {
+		slices.Sort(sockets.failures)
+		return nil, errors.New(strings.Join(sockets.failures, "; "))
+	}
+	if err == nil {
+		// The limits of the account follow the handshake, and so may its refusal.
+		if err = nc.FlushTimeout(nc.Opts.Timeout); err == nil {
+			return s, nil
+		}
+		err = cmp.Or(nc.LastError(), err)
+		nc.Close()
+	}
+	if s.socket != nil {
+		_ = s.socket.Close() // nats.go may have closed it
+	}
+	return nil, fmt.Errorf("%s: %w%s", server.Host, err, handshakeHint(err, s.socket))
+}
+
+func handshakeHint(err error, s *socket) string {
+	var record tls.RecordHeaderError
+	switch {
+	case errors.As(err, &record) && string(record.RecordHeader[:]) == "-ERR ":
+		return " (the server rejected the client before TLS, as it does at its maximum connections)"
+	case errors.As(err, &record) && string(record.RecordHeader[:]) == "INFO ":
+		return " (the server does not use handshake_first; unset NATS_TLS_FIRST)"
+	case errors.Is(err, os.ErrDeadlineExceeded) && s != nil && s.received.Load() == 0:
+		return " (the server sent nothing; if it uses handshake_first, set NATS_TLS_FIRST)"
+	}
+	return ""
+}
+
+func (s *session) handleError(err error, report func(error)) {
+	switch {
+	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, nats.ErrAuthExpired), errors.Is(err, nats.ErrAuthRevoked),
+		errors.Is(err, nats.ErrAccountAuthExpired):
+		s.cause.Store(&err)
+	case errors.Is(err, nats.ErrPermissionViolation), errors.As(err, new(net.Error)): // calls report these
+	default:
+		report(err)
+	}
+}
+
+// drop ends the session at once, even while a write blocks nats.go.
+func (s *session) drop(cause error) {
+	s.cause.Store(&cause)
+	_ = s.socket.Close() // it may have ended already
+}
+
+// failure returns why the session has ended.
+func (s *session) failure() error {
+	err := cmp.Or(s.LastError(), nats.ErrConnectionClosed)
+	if cause := s.cause.Load(); cause != nil {
+		err = *cause
+	}
+	return fmt.Errorf("%s: %w", s.server.Host, err)
+}
+
+// A socketDialer keeps the socket of one connection, and the error of each address, which nats.go discards.
+type socketDialer struct {
+	dialer   nats.CustomDialer
+	socket   *socket
+	failures []string
+}
+
+func (d *socketDialer) Dial(network, address string) (net.Conn, error) {
+	if d.socket != nil {
+		return nil, errHandshake
+	}
+	c, err := d.dialer.Dial(network, address)
+	if err != nil {
+		d.failures = append(d.failures, err.Error())
+		return nil, err
+	}
+	d.socket = &socket{Conn: c}
+	return d.socket, nil
+}
+
+// SkipTLSHandshake passes on an optional method of [nats.CustomDialer].
+func (d *socketDialer) SkipTLSHandshake() bool {
+	skipper, ok := d.dialer.(interface{ SkipTLSHandshake() bool })
+	return ok && skipper.SkipTLSHandshake()
+}
+
+// A socket counts the bytes that it receives, which tells a slow download from a frozen connection.
+type socket struct {
+	net.Conn
+
+	received atomic.Uint64
+}
+
+func (s *socket) Read(buffer []byte) (int, error) {
+	n, err := s.Conn.Read(buffer)
+	s.received.Add(uint64(n))
+	return n, err
+}

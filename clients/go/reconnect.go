@@ -1,0 +1,203 @@
+package holdfast
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+// stableAfter is how long a connection must last for the pause between reconnects to start from its minimum again.
+const stableAfter = time.Second
+
+// An ownedConn is the transport of [Connect]: a series of sessions. It does not use the reconnects of nats.go, which hide
+// the cause of a refusal, block all calls while they dial, and stop for good at an error that nats.go does not know.
+type ownedConn struct {
+	dialer *dialer
+	// changed gets the cause of each failed reconnect, and nil after each connect.
+	changed func(error)
+	logger  func() *slog.Logger
+	closed  chan struct{}
+	state   atomic.Pointer[connState]
+
+	mu        sync.Mutex // held while state changes
+	listeners map[string]*listener
+}
+
+type connState struct {
+	status nats.Status
+	// session is the latest one, which may have ended. It is nil before the first, when conn.ready lets nothing be sent.
+	session  *session
+	sessions uint64
+	cause    error // of the status RECONNECTING
+}
+
+type listener struct {
+	receive     nats.MsgHandler
+	unsubscribe func(time.Duration) // nil if the session had ended
+}
+
+func newOwnedConn(d *dialer, changed func(error), logger func() *slog.Logger) *ownedConn {
+	c := &ownedConn{
+		dialer: d, changed: changed, logger: logger, closed: make(chan struct{}), listeners: map[string]*listener{},
+	}
+	c.state.Store(&connState{status: nats.CONNECTING})
+	return c
+}
+
+// start tries each server once, and then keeps the client connected in the background.
+func (c *ownedConn) start() { go c.keepConnected(c.connect()) }
+
+func (c *ownedConn) keepConnected(s *session) {
+	for try := 0; ; try++ {
+		if since := time.Now(); s != nil {
+			select {
+			case <-s.ended:
+			case <-c.closed:
+				return
+			}
+			c.setDown(s.failure())
+			c.dialer.learnFrom(s)
+			if time.Since(since) > stableAfter && c.Status() != nats.CLOSED {
+				c.logger().Info("holdfast: the NATS connection has ended; reconnecting", "error", s.failure())
+				try = 0
+			}
+		}
+		select {
+		case <-time.After(2 * backoff(try)):
+			s = c.connect()
+		case <-c.closed:
+			return
+		}
+	}
+}
+
+// connect returns a new session with all subscriptions, or nil.
+func (c *ownedConn) connect() *session {
+	s, err := c.dialer.dial(func(err error) { c.logger().Warn("holdfast: NATS reported an error", "error", err) })
+	if err != nil {
+		c.setDown(err)
+	} else if !c.setUp(s) {
+		s.Close()
+	}
+	if c.Status() != nats.CLOSED {
+		c.changed(err)
+	}
+	return s
+}
+
+func (c *ownedConn) setUp(s *session) bool {
+	return c.update(func(state *connState) {
+		for subject, l := range c.listeners {
+			l.unsubscribe, _ = subscribe(s.Conn, subject, l.receive) // fails only if the session has ended
+		}
+		*state = connState{status: nats.CONNECTED, session: s, sessions: state.sessions + 1}
+	})
+}
+
+func (c *ownedConn) setDown(cause error) {
+	c.update(func(state *connState) { state.status, state.cause = nats.RECONNECTING, cause })
+}
+
+// update changes the state, unless the connection is closed. It reports whether it did.
+func (c *ownedConn) update(change func(*connState)) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	state := *c.state.Load()
+	if state.status == nats.CLOSED {
+		return false
+	}
+	change(&state)
+	c.state.Store(&state)
+	return true
+}
+
+func (c *ownedConn) close() {
+	if !c.update(func(state *connState) { state.status, state.cause = nats.CLOSED, nil }) {
+		return
+	}
+	close(c.closed)
+	if s := c.session(); s != nil {
+		blocked := time.AfterFunc(time.Second, func() { s.drop(nats.ErrConnectionClosed) })
+		defer blocked.Stop()
+		s.Close()
+	}
+}
+
+func (c *ownedConn) session() *session { return c.state.Load().session }
+
+func (c *ownedConn) listen(subject string, receive nats.MsgHandler) (func(time.Duration), error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	unsubscribe, err := subscribe(c.session().Conn, subject, receive)
+	if err != nil && !c.session().IsClosed() {
+		return nil, err
+	}
+	l := &listener{receive, unsubscribe}
+	c.listeners[subject] = l
+	return func(limit time.Duration) {
+		c.mu.Lock()
+		delete(c.listeners, subject)
+		c.mu.Unlock()
+		if l.unsubscribe != nil {
+			l.unsubscribe(limit)
+		}
+	}, nil
+}
+
+func (*ownedConn) silenceLimit() time.Duration { return answerTimeout }
+
+func (c *ownedConn) reconnect() bool {
+	s := c.session()
+	s.drop(errors.New("the server has not answered a ping"))
+	select {
+	case <-s.ended:
+	case <-c.closed:
+	}
+	return true
+}
+
+func (c *ownedConn) RequestMsgWithContext(ctx context.Context, m *nats.Msg) (*nats.Msg, error) {
+	return c.session().RequestMsgWithContext(ctx, m)
+}
+
+func (c *ownedConn) PublishRequest(subject, reply string, data []byte) error {
+	return c.session().PublishRequest(subject, reply, data)
+}
+
+func (c *ownedConn) FlushTimeout(timeout time.Duration) error {
+	return c.session().FlushTimeout(timeout)
+}
+
+func (c *ownedConn) NewInbox() string { return c.session().NewInbox() }
+
+func (c *ownedConn) NewRespInbox() string { return c.session().NewRespInbox() }
+
+func (c *ownedConn) Status() nats.Status { return c.state.Load().status }
+
+func (c *ownedConn) Stats() nats.Statistics {
+	state := c.state.Load()
+	if state.session == nil {
+		return nats.Statistics{}
+	}
+	return nats.Statistics{Reconnects: state.sessions, InBytes: state.session.socket.received.Load()}
+}
+
+func (c *ownedConn) LastError() error {
+	state := c.state.Load()
+	if state.status != nats.CONNECTED {
+		return state.cause
+	}
+	return state.session.LastError()
+}
+
+func (c *ownedConn) MaxPayload() int64 {
+	if s := c.session(); s != nil {
+		return s.MaxPayload()
+	}
+	return 0
+}

@@ -1,0 +1,82 @@
+package holdfast
+
+import (
+	"context"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+// transport is the part of a NATS connection that the library uses.
+type transport interface {
+	RequestMsgWithContext(ctx context.Context, m *nats.Msg) (*nats.Msg, error)
+	PublishRequest(subject, reply string, data []byte) error
+	FlushTimeout(timeout time.Duration) error
+	Status() nats.Status
+	// Stats has at least Reconnects and InBytes.
+	Stats() nats.Statistics
+	LastError() error
+	MaxPayload() int64
+	NewInbox() string
+	NewRespInbox() string
+	// listen subscribes. The function that it returns ends the subscription, after the messages on their way or a time.
+	listen(subject string, receive nats.MsgHandler) (func(time.Duration), error)
+	// silenceLimit returns how long InBytes may stay the same while a ping is unanswered.
+	silenceLimit() time.Duration
+	// reconnect drops a frozen connection, and reports whether it could.
+	reconnect() bool
+}
+
+const (
+	// borrowedSilence is longer than the limit of the client's own connection, because nats.go counts a message only once
+	// all of it has arrived. It doubles with each recent reconnect, so that a very slow download gets through at last.
+	borrowedSilence = 8 * time.Second
+	maxDoublings    = 3
+	recentReconnect = 5 * time.Minute
+)
+
+// A borrowedConn is a connection that the application owns.
+type borrowedConn struct {
+	*nats.Conn
+
+	// Only the pinger uses these.
+	doublings   int
+	reconnected time.Time
+}
+
+func (c *borrowedConn) listen(subject string, receive nats.MsgHandler) (func(time.Duration), error) {
+	return subscribe(c.Conn, subject, receive)
+}
+
+func (c *borrowedConn) silenceLimit() time.Duration {
+	if time.Since(c.reconnected) > recentReconnect {
+		c.doublings = 0
+	}
+	return borrowedSilence << c.doublings
+}
+
+func (c *borrowedConn) reconnect() bool {
+	if !c.Opts.AllowReconnect || c.Opts.MaxReconnect == 0 {
+		return false
+	}
+	c.doublings, c.reconnected = min(c.doublings+1, maxDoublings), time.Now()
+	return c.ForceReconnect() == nil
+}
+
+func subscribe(nc *nats.Conn, subject string, receive nats.MsgHandler) (func(time.Duration), error) {
+	sub, err := nc.Subscribe(subject, receive)
+	if err != nil {
+		return nil, err
+	}
+	closed := make(chan struct{})
+	sub.SetClosedHandler(func(string) { close(closed) })
+	return func(limit time.Duration) {
+		if nc.IsConnected() && sub.Drain() == nil {
+			select {
+			case <-closed:
+			case <-time.After(limit):
+			}
+		}
+		_ = sub.Unsubscribe() // fails if the drain has ended it
+	}, sub.SetPendingLimits(-1, -1) // pulls bound the deliveries
+}

@@ -1,0 +1,134 @@
+package holdfast
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	minWindow = 64 << 10
+	maxWindow = 16 << 20
+	// windowTime is how long a full window takes to upload, and so how long a renewal or a ping can wait behind it.
+	windowTime = 500 * time.Millisecond
+	// windowGrowth is the most that the window can exceed the bytes that have been seen to arrive in time.
+	windowGrowth = 8
+	// uploadMargin is how many times slower than expected an upload may be.
+	uploadMargin = 4
+)
+
+// A window bounds the bytes that have been written to a connection and have not reached the server. Its size follows the
+// speed of the link. The zero value is ready to use.
+type window struct {
+	estimate atomic.Int64
+
+	mu       sync.Mutex
+	inFlight int
+	queue    []*flight
+	answered time.Time
+}
+
+// A flight is one message's share of a window. A nil flight is that of a message that bypasses the window.
+type flight struct {
+	window   *window
+	bytes    int
+	admitted chan struct{} // nil if it did not wait
+	// ahead is the bytes in flight when it started, with its own. It is 0 before and after the flight.
+	ahead   int
+	started time.Time
+}
+
+func (w *window) size() int { return max(int(w.estimate.Load()), minWindow) }
+
+// reset forgets the speed of a connection that has ended.
+func (w *window) reset() { w.estimate.Store(0) }
+
+// admit waits until a message may be written, or ctx has ended. The caller releases the flight in either case.
+func (w *window) admit(ctx context.Context, bytes int) *flight {
+	f := &flight{window: w, bytes: bytes}
+	w.mu.Lock()
+	if len(w.queue) > 0 || !w.tryStart(f) {
+		f.admitted = make(chan struct{})
+		w.queue = append(w.queue, f)
+	}
+	w.mu.Unlock()
+	if f.admitted == nil {
+		return f
+	}
+	select {
+	case <-f.admitted:
+	case <-ctx.Done():
+		w.mu.Lock()
+		w.queue = slices.DeleteFunc(w.queue, func(queued *flight) bool { return queued == f })
+		w.mu.Unlock()
+	}
+	return f
+}
+
+func (w *window) tryStart(f *flight) bool {
+	if w.inFlight > 0 && w.inFlight+f.bytes > w.size() {
+		return false
+	}
+	w.inFlight += f.bytes
+	f.ahead, f.started = w.inFlight, time.Now()
+	return true
+}
+
+// uploadTime returns the longest time that the bytes in flight may still need.
+func (w *window) uploadTime() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return uploadMargin * windowTime * time.Duration(w.inFlight) / time.Duration(w.size())
+}
+
+// progress returns when a message of the window was last answered.
+func (w *window) progress() time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.answered
+}
+
+// A flightEnd says what is known about a message.
+type flightEnd int
+
+const (
+	flightReleased flightEnd = iota
+	flightArrived
+	flightAnswered
+)
+
+// end frees the flight's bytes. It may be called again as more becomes known.
+func (f *flight) end(how flightEnd) {
+	if f == nil {
+		return
+	}
+	w := f.window
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if how == flightAnswered {
+		w.answered = time.Now()
+	}
+	if f.ahead == 0 {
+		return
+	}
+	if how != flightReleased {
+		w.adapt(f.ahead, time.Since(f.started))
+	}
+	w.inFlight, f.ahead = w.inFlight-f.bytes, 0
+	for len(w.queue) > 0 && w.tryStart(w.queue[0]) {
+		close(w.queue[0].admitted)
+		w.queue = w.queue[1:]
+	}
+}
+
+// adapt resizes the window after some bytes have arrived.
+func (w *window) adapt(bytes int, took time.Duration) {
+	size, fit := int64(w.size()), int64(bytes)*int64(windowTime)/int64(max(took, windowTime/windowGrowth))
+	if took <= windowTime {
+		w.estimate.Store(min(max(size, fit), maxWindow))
+	} else {
+		w.estimate.Store(min(size, fit))
+	}
+}
