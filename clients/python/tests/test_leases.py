@@ -56,7 +56,7 @@ async def test_abandoned_handlers_free_their_slots_up_to_a_limit(server: Scripte
         server.leases._enforce_timeouts(lease.deadline + 15, ack_wait=30)
         assert await server.sent.get() == [b"-NAK TimeoutError: the job timed out, and its handler did not stop within 15 s"]
         server.tick()
-    assert all("abandoned" in cause for cause in server.leases.health)
+    assert all("abandoned" in cause for cause in server.leases.health) and server.leases.clogged
     server.deliver()
     assert await server.sent.get() == [b"+SNOOZE 0s"]
     server.leases.finish(lease, b"+ACK")

@@ -86,12 +86,14 @@ def test_the_probe_combines_the_checks_of_an_address(caplog: pytest.LogCaptureFi
 
 SIGNALLED = """
 import atexit, signal, sys, threading
+from concurrent.futures import ThreadPoolExecutor
 from holdfast_mq import _signals
 
 _signals.REPEAT_TIME, _signals.HANDLED_EXIT_TIME = 3600, 0
 signal.signal(signal.SIGTERM, lambda *_: sys.exit(print("handler")))
 atexit.register(print, "atexit")
-threading.Thread(target=threading.Event().wait, name="server").start()
+forever = threading.Event().wait
+exec(sys.argv[1])
 with _signals.StopSignals(lambda: print("stop"), lambda: print("hurry")):
     signal.raise_signal(signal.SIGTERM)
     signal.raise_signal(signal.SIGTERM)
@@ -101,11 +103,18 @@ print("after")
 """
 
 
-def test_a_signal_ends_the_process_after_the_drain_and_the_code_of_the_application() -> None:
+@pytest.mark.parametrize(
+    "linger",
+    [
+        "threading.Thread(target=forever).start()",
+        "t = threading.Thread(target=ThreadPoolExecutor().submit, args=[forever], daemon=True); t.start(); t.join()",
+    ],
+)
+def test_a_signal_ends_the_process_after_the_drain_and_the_code_of_the_application(linger: str) -> None:
     env = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}
-    result = subprocess.run([sys.executable, "-c", SIGNALLED], env=env, capture_output=True, text=True, timeout=120)
+    result = subprocess.run([sys.executable, "-c", SIGNALLED, linger], env=env, capture_output=True, text=True, timeout=120)
     assert (result.returncode, result.stdout.split()) == (0, ["stop", "drained", "handler", "after", "atexit"])
-    assert "threads still run: server" in result.stderr
+    assert "threads still run" in result.stderr
 
 
 def test_a_blocked_loop_harms_only_the_job_that_blocks_it() -> None:

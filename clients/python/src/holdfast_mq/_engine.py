@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 DEFAULT_TIMEOUT = 3600.0
 UNKNOWN_TASK_PATIENCE = 3600.0
 MAX_UNKNOWN_TASKS = 1000
+STUCK_PATIENCE = 60.0
+HUNG_LOOP_PATIENCE = 5.0
 
 
 class WorkerOptions(TypedDict, total=False):
@@ -93,6 +95,12 @@ class Engine:
 
     def stop(self, grace: float | None = None) -> None:
         self.endpoint.connection.loop.call_soon_threadsafe(self.leases.stop, self.grace if grace is None else grace)
+
+    def patience(self) -> float:
+        """Return how long it is worth waiting for a stuck worker. A cancelled handler has until its job's timeout."""
+        if self.guard.hung and (blocker := self.guard.blocker):
+            return HUNG_LOOP_PATIENCE if time.monotonic() >= blocker.deadline else math.inf
+        return STUCK_PATIENCE if self.guard.hung or self.leases.clogged else math.inf
 
     def capacity(self) -> int:
         return min(self.guard.capacity(), self.limits.capacity())

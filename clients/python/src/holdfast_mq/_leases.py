@@ -192,6 +192,12 @@ class LeaseLoop:
         return len(self._abandoned)
 
     @property
+    def clogged(self) -> bool:
+        """Whether the abandoned handlers that are past their timeouts reach the limit by themselves."""
+        now = time.monotonic()
+        return sum(now >= lease.deadline for lease in self._abandoned.copy()) >= max(self.concurrency, MIN_ABANDONED_LIMIT)
+
+    @property
     def layout(self) -> Layout | None:
         return self._pulls.layout
 

@@ -67,6 +67,8 @@ class LoopGuard:
     def __init__(self, queue: str, give_back: Callable[[list[Lease]], None]) -> None:
         self.hung: str | None = None
         """Set while the loop is blocked, and no job has the right to block it."""
+        self.blocker: Lease | None = None
+        """The abandoned job for which `hung` is set, if any."""
         self._queue, self._give_back = queue, give_back
         self._choose_loop = process_loop
         self._loop: asyncio.AbstractEventLoop | None = None  # watched from the first job that needs it
@@ -169,8 +171,9 @@ class LoopGuard:
         culprit = _find_owner(asyncio.current_task(self._loop), runs)
         suspects = [culprit] if culprit else list(runs.values())
         if self._blocked >= STOP_TIME - 2 and not self.hung:
-            if abandoned := next((lease for lease in suspects if lease.abandoned), None):
-                self.hung = f"the event loop is blocked by the abandoned handler of {abandoned}"
+            self.blocker = next((lease for lease in suspects if lease.abandoned), None)
+            if self.blocker:
+                self.hung = f"the event loop is blocked by the abandoned handler of {self.blocker}"
             elif not suspects:
                 self.hung = "the event loop is blocked by code outside of any job"
         others = [lease for lease in self._started.copy() if lease is not culprit and lease.outcome is None]

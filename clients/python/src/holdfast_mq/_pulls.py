@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import itertools
 import json
+import math
 import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
@@ -22,6 +23,7 @@ from .errors import HoldfastError, PermissionDeniedError, UnconfirmedError
 EXPIRY = 10.0  # its status is an idle worker's evidence that the queue has a leader
 RECOVERY_EXPIRY = 1.0
 EXPIRY_MARGIN = 2.0
+FAILOVER_TIME = 5.0  # pulls may fail for this long without failing readiness
 DECLARE_TIME = 15.0
 MAX_BYTES = 2 << 20  # leases run during a download, and the answers to renewals wait behind it
 
@@ -58,6 +60,7 @@ class Pulls:
         self._resume = 0.0
         self._attaching: asyncio.Task[None] | None = None
         self._attach_started = self._answered = self._delivered = 0.0
+        self._failing_since = math.inf
         self._job_size = 0  # the mean of the last delivery
         self._max_bytes = MAX_BYTES
         self._obstacle = Obstacle(self.endpoint.name)
@@ -95,10 +98,14 @@ class Pulls:
                 if self._answered <= pull.sent and self.attached:
                     self._note_silence()
                 self.recheck()
+        if not self._connection.connected:
+            self._failing_since = math.inf
+        elif now - self._failing_since > FAILOVER_TIME and not self.obstructed:
+            self._note_silence()
         if self.attached:
             self.pull()
             if not self._open:  # the worker is busy
-                self._obstacle.set(None)
+                self._note_recovery()
         elif self._attaching and not self._attaching.done():
             if now - self._attach_started > DECLARE_TIME and self._connection.connected and not self._obstacle.cause:
                 self._note_silence()
@@ -113,7 +120,7 @@ class Pulls:
             batch = self.free_slots() - asked
             if batch <= 0 or batch < asked:
                 return
-            now, expiry = time.monotonic(), RECOVERY_EXPIRY if self._obstacle.cause else EXPIRY
+            now, expiry = time.monotonic(), RECOVERY_EXPIRY if self.obstructed or self._failing_since < math.inf else EXPIRY
             batch, expiry = min(batch, layout.max_batch or batch), min(expiry, layout.max_expires or expiry)
             inbox = f"{self._inbox}.{next(self._tokens)}"
             self._open[inbox] = _Pull(batch, now, now + expiry + EXPIRY_MARGIN)
@@ -162,6 +169,10 @@ class Pulls:
             self._subject = f"{self.endpoint.api}.CONSUMER.MSG.NEXT.{self.endpoint.name}.{layout.consumer}"
             self.pull()
 
+    def _note_recovery(self) -> None:
+        self._failing_since = math.inf
+        self._obstacle.set(None)
+
     def _note_silence(self) -> None:
         self._obstacle.set(f"pulls of the queue {self.endpoint.name} are unanswered; it may have no leader")
 
@@ -196,7 +207,7 @@ class Pulls:
                 del self._open[inbox]
         self._answered = self._delivered = time.monotonic()
         self._job_size = (len(message.data) + len((message.headers or {}).get("Holdfast-Checkpoint", ""))) // len(jobs)
-        self._obstacle.set(None)
+        self._note_recovery()
         self.deliver(jobs)
         self.pull()
 
@@ -206,11 +217,11 @@ class Pulls:
             if problem.endswith("MaxBytes") and (message.headers or {}).get("Nats-Pending-Bytes") == str(self._max_bytes):
                 self._max_bytes *= 2  # a single job is larger
             self._answered = time.monotonic()
-            self._obstacle.set(None)
+            self._note_recovery()
         elif problem.startswith("409 Exceeded MaxRequestMaxBytes"):
             self._max_bytes = 0
         elif problem.startswith(("503", "408", "409 Consumer Deleted", "409 Server Shutdown")):
-            self._obstacle.set(f"the queue {self.endpoint.name} has no leader, or was deleted (status {problem})")
+            self._failing_since = min(self._failing_since, time.monotonic())
             self.recheck(0.2)
         elif problem != "409 Leadership Change":
             self._report_once(HoldfastError(f"the queue {self.endpoint.name} rejected a pull; retrying: {problem}"))

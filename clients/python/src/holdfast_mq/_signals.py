@@ -77,12 +77,17 @@ class StopSignals:
 
 def ensure_exit(code: int, patience: float = EXIT_TIME) -> None:
     """End the process if other threads keep it alive after the main thread's code has finished."""
-    finished = threading.Event()
+    finished, joined = threading.Event(), threading.Event()
+
+    def before_joins() -> None:
+        atexit.register(joined.set)
+        finished.set()
 
     def watch() -> None:
         finished.wait()
-        time.sleep(patience)
-        if names := [t.name for t in threading.enumerate() if not t.daemon and t is not threading.main_thread()]:
+        if not joined.wait(patience):
+            names = [t.name for t in threading.enumerate() if not t.daemon and t is not threading.main_thread()]
+            names = names or ["those of a ThreadPoolExecutor"]  # which are joined even if they are daemons
             try:
                 log.warning("the worker has stopped; exiting although these threads still run: %s", ", ".join(names))
                 atexit._run_exitfuncs()
@@ -91,7 +96,7 @@ def ensure_exit(code: int, patience: float = EXIT_TIME) -> None:
                 os._exit(1 if hasattr(sys, "last_value") else code)  # an uncaught exception sets last_value
 
     # The public atexit runs too late: after the interpreter has joined all threads.
-    threading._register_atexit(finished.set)  # type: ignore[attr-defined]
+    threading._register_atexit(before_joins)  # type: ignore[attr-defined]
     threading.Thread(target=watch, name="holdfast-exit", daemon=True).start()
 
 

@@ -24,8 +24,6 @@ if TYPE_CHECKING:
 
     from ._client import Queue
 
-RECOVERY_TIME = 30.0  # how long a worker that owns its process waits for abandoned handlers before it exits
-
 
 class Worker:
     """Runs a queue's jobs in the background while its `with` or `async with` block lasts. `Queue.worker` makes one.
@@ -49,7 +47,7 @@ class Worker:
     def run(self) -> None:
         """Work until SIGTERM, Ctrl-C or `stop`, and shut down. Another signal after a second ends the grace period.
 
-        In the main thread, it raises HoldfastError if abandoned handlers have kept the worker from taking jobs for 30 s.
+        In the main thread, it raises HoldfastError if handlers that ignore their timeouts keep the worker from all work.
         """
         self._group.run()
 
@@ -141,7 +139,7 @@ class Group:
                     self.stop()
                 if not (may_exit and (cause := self.health().dead)):
                     alive = time.monotonic()
-                elif time.monotonic() - alive > RECOVERY_TIME and not self._all_stopping():
+                elif time.monotonic() - alive > min(e.patience() for e in self.engines) and not self._all_stopping():
                     self._give_up(cause)
                     may_exit = False
                 poll()
