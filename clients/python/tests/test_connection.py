@@ -1,6 +1,7 @@
 """Connects that fail, and the order of addresses. The shared suite covers connections to real servers."""
 
 import socket
+import ssl
 from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
@@ -11,6 +12,7 @@ import pytest
 from holdfast_mq import Holdfast, HoldfastError, _io
 from holdfast_mq._connection import Connection
 from holdfast_mq._servers import Server, Servers
+from holdfast_mq._session import Session
 from holdfast_mq._settings import Settings
 from holdfast_mq.errors import InvalidError, UnconfirmedError
 
@@ -72,3 +74,16 @@ def test_silent_announced_addresses_do_not_keep_a_client_from_its_balancer(monke
         for server in servers.round():
             tried.append(server.address)
     assert tried == ["balancer", "a", "balancer", "b"]
+
+
+def test_an_announced_node_may_have_a_certificate_for_its_own_address(monkeypatch: pytest.MonkeyPatch) -> None:
+    names = []
+
+    async def verify(_: Session, server: Server, __: object) -> None:
+        names.append(server.tls_hostname)
+        if server.tls_hostname:
+            raise ssl.SSLCertVerificationError
+
+    monkeypatch.setattr(Session, "open", verify)
+    assert _io.call(Connection(Settings())._dial(Server("tls://127.0.0.2:1", "127.0.0.1"), {}))
+    assert names == ["127.0.0.1", None]

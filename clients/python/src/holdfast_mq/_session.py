@@ -84,7 +84,8 @@ class Session(Client):
         await self.subscribe(f"{self._reply_prefix}.*", cb=self._receive, pending_bytes_limit=0)
         answered = await self.round_trip()
         if self._inbox_denied:
-            raise PermissionDeniedError(f"allow this user to subscribe to {options['inbox_prefix']}.>, or set inbox_prefix")
+            remedy = f"allow this user to subscribe to {options['inbox_prefix']}.>, or set inbox_prefix"
+            raise PermissionDeniedError(f"permission denied: {remedy}")
         if not answered:
             raise ConnectionError(await self.ended())
         self._window.reset(time.monotonic() - start)
