@@ -139,6 +139,9 @@ func fetch(t *testing.T, c jetstream.Consumer, n int) (messages []jetstream.Msg)
 	for m := range batch.Messages() {
 		messages = append(messages, m)
 	}
+	if errors.Is(batch.Error(), jetstream.ErrConsumerLeadershipChanged) { // a cluster with --copies spreads its leaders at any time
+		return append(messages, fetch(t, c, n-len(messages))...)
+	}
 	must(t, batch.Error())
 	if len(messages) != n {
 		t.Fatalf("consumer %s delivered %d messages, want %d", c.CachedInfo().Name, len(messages), n)
