@@ -328,8 +328,9 @@ SWEEPS := $(SWEEPS)|RebuildBehindDamage|InstallGoesOnAfter|RefusingFollower|Tail
 ci-race:
 	$(MAKE) race PKG="$(CONCURRENT)" SKIP="$(SWEEPS)"
 	CGO_ENABLED=1 go test -C clients/go -race -vet=off -count=1 .
+# The slow tier runs the first two seeds.
 ci-sim:
-	$(MAKE) sim SEEDS=10
+	$(MAKE) sim FIRST=3 SEEDS=10
 ci-kills:
 	$(MAKE) kills KILLS=1 ALL=1
 ci-differential:
