@@ -37,7 +37,7 @@ func (w *worker) abandon(job *Job) {
 	if running {
 		delete(w.running, job)
 		job.lease.abandoned = true
-		w.countAbandoned(1)
+		w.setAbandoned(append(w.abandoned, job))
 	}
 	w.mu.Unlock()
 	if !running {
@@ -56,11 +56,32 @@ func (w *worker) abandon(job *Job) {
 	go w.log(slog.LevelError, "job failed", job, err) // the application's logger must not delay renewals
 }
 
-// countAbandoned changes the number of abandoned handlers that still run. The caller holds w.mu.
-func (w *worker) countAbandoned(change int) {
+func (w *worker) maxAbandoned() int { return max(w.Concurrency, minAbandoned) }
+
+// setAbandoned records the abandoned handlers that still run. The caller holds w.mu.
+func (w *worker) setAbandoned(jobs []*Job) {
 	var err error
-	if w.abandoned += change; w.abandoned >= max(w.Concurrency, minAbandoned) {
-		err = fmt.Errorf("%d abandoned handlers are still running; restart the process", w.abandoned)
+	if w.abandoned = jobs; len(jobs) >= w.maxAbandoned() {
+		err = fmt.Errorf("%d abandoned handlers are still running; restart the process", len(jobs))
 	}
 	w.health.abandoned.set(err)
+}
+
+// giveUpIfHung ends a worker that will not recover. A handler that ignores a cancellation may return until its timeout.
+func (w *worker) giveUpIfHung(now time.Time) {
+	err := w.health.abandoned.failureFor(giveUpAfter)
+	if err == nil {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	hung := 0
+	for _, job := range w.abandoned {
+		if now.After(job.ctx.deadline) {
+			hung++
+		}
+	}
+	if hung >= w.maxAbandoned() {
+		w.abort(fmt.Errorf("holdfast: the worker of %s cannot take jobs: %w", w.queue, err))
+	}
 }

@@ -11,27 +11,27 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// defaultCallTimeout covers an election.
-const defaultCallTimeout = 15 * time.Second
+// defaultRequestTimeout covers an election.
+const defaultRequestTimeout = 15 * time.Second
 
 // A Client enqueues and runs jobs. It is safe for concurrent use; share one, because concurrent enqueues then share
 // messages. [Connect] and [New] return one.
 type Client struct {
-	backend       backend
-	conn          *conn      // without a transport in a test client
-	owned         *ownedConn // nil unless Connect has made the client
-	natsOptions   []nats.Option
-	domain        string
-	callTimeout   time.Duration
-	name          string
-	logger        *slog.Logger
-	middleware    []Middleware
-	tenantTokens  map[string]int
-	queues        sync.Map // name to *queueInfo
-	workers       sync.Map // the *workerHealth of each running worker, to its queue
-	failedWorkers sync.Map // queue to the error with which its last worker has stopped
-	storedNames   sync.Map // name to that of the queue, where they differ in case
-	noWorker      sync.Map // the queues whose lack of a worker was logged, as keys
+	backend        backend
+	conn           *conn      // without a transport in a test client
+	owned          *ownedConn // nil unless Connect has made the client
+	natsOptions    []nats.Option
+	domain         string
+	requestTimeout time.Duration
+	name           string
+	logger         *slog.Logger
+	middleware     []Middleware
+	tenantTokens   map[string]int
+	queues         sync.Map // name to *queueInfo
+	workers        sync.Map // the *workerHealth of each running worker, to its queue
+	failedWorkers  sync.Map // queue to the error with which its last worker has stopped
+	storedNames    sync.Map // name to that of the queue, where they differ in case
+	noWorker       sync.Map // the queues whose lack of a worker was logged, as keys
 }
 
 // A backend stores jobs: it is a server, or the memory of a [TestClient].
@@ -78,16 +78,16 @@ func (c *Client) attach(t transport) {
 func (c *Client) checkOptions() error {
 	switch {
 	case c.domain != "" && !isWord(c.domain, ".*>"):
-		return invalidf("the JetStream domain %.100q has a space, a dot or a wildcard; check NATS_JS_DOMAIN and WithDomain",
+		return invalidf("the domain %.100q has a space, a dot or a wildcard; check NATS_JS_DOMAIN and WithJSDomain",
 			c.domain)
-	case c.callTimeout < time.Millisecond:
-		return invalidf("the call timeout is %s; give WithCallTimeout a millisecond or more", c.callTimeout)
+	case c.requestTimeout < time.Millisecond:
+		return invalidf("the request timeout is %s; give WithRequestTimeout a millisecond or more", c.requestTimeout)
 	}
 	return nil
 }
 
 func newClient(options []ClientOption) *Client {
-	c := &Client{conn: &conn{}, tenantTokens: map[string]int{}, callTimeout: defaultCallTimeout}
+	c := &Client{conn: &conn{}, tenantTokens: map[string]int{}, requestTimeout: defaultRequestTimeout}
 	for _, option := range options {
 		option(c)
 	}
@@ -100,16 +100,16 @@ type ClientOption func(*Client)
 // WithLogger sets the logger for failed jobs and a worker's problems. The default is [slog.Default].
 func WithLogger(logger *slog.Logger) ClientOption { return func(c *Client) { c.logger = logger } }
 
-// WithCallTimeout sets how long an enqueue or another call is retried without progress, before it returns [ErrUnconfirmed].
+// WithRequestTimeout sets how long a call is retried without progress, before it returns [ErrUnconfirmed].
 // The default is 15 seconds, which covers an election. Time behind other uploads on a slow link does not count; use the
 // context to limit a call's total time. A job that may be stored is retried for 100 seconds at most, so that it is never
 // stored twice.
-func WithCallTimeout(d time.Duration) ClientOption {
-	return func(c *Client) { c.callTimeout = min(d, maxDelay) }
+func WithRequestTimeout(d time.Duration) ClientOption {
+	return func(c *Client) { c.requestTimeout = min(d, maxDelay) }
 }
 
-// WithDomain sets the JetStream domain of a Holdfast cluster that is attached to other NATS servers.
-func WithDomain(domain string) ClientOption { return func(c *Client) { c.domain = domain } }
+// WithJSDomain sets the JetStream domain of a Holdfast cluster that is attached to other NATS servers.
+func WithJSDomain(domain string) ClientOption { return func(c *Client) { c.domain = domain } }
 
 // WithMiddleware adds middleware. The first is the outermost.
 func WithMiddleware(middleware ...Middleware) ClientOption {
@@ -164,7 +164,7 @@ func (c *Client) call(ctx context.Context, verb, queue string, request *apiReque
 	if err := context.Cause(ctx); err != nil {
 		return err
 	}
-	deadline := time.Now().Add(c.callTimeout + parseDuration(request.Wait))
+	deadline := time.Now().Add(c.requestTimeout + parseDuration(request.Wait))
 	for try := 0; ; try++ {
 		if size := len(request.Value) + len(request.Data); size > 0 {
 			queued := time.Now()
@@ -186,5 +186,5 @@ func (c *Client) call(ctx context.Context, verb, queue string, request *apiReque
 
 // unconfirmed returns the error of a call that ended without an answer. last is the failure of its last try.
 func (c *Client) unconfirmed(ctx context.Context, consequence string, last error) error {
-	return unconfirmedError{limit: c.callTimeout, consequence: consequence, last: last, ended: ctx.Err()}
+	return unconfirmedError{limit: c.requestTimeout, consequence: consequence, last: last, ended: ctx.Err()}
 }

@@ -51,7 +51,11 @@ func TestValuesThatJSONWouldChangeAreRejected(t *testing.T) {
 		wantError(t, err, ErrDead, want)
 	}
 	must(encode([]any{
-		"\ufffd", `\ufffd`, json.RawMessage(`"\ufffd"`), []byte{255}, time.Now(), struct{}{}, &sync.Mutex{}, nil,
+		"\ufffd", `\ufffd`, json.RawMessage(`"\ufffd"`),
+		[]byte{255},
+		time.Now(),
+		struct{}{},
+		&sync.Mutex{}, nil,
 		struct {
 			Skipped secret `json:"-"`
 			private string

@@ -16,7 +16,7 @@ import (
 // Connect returns a client with a connection of its own, which [Client.Close] ends. servers is one URL, or several with
 // commas between them. If it is empty, the variable NATS_URL applies, or else the local node.
 //
-// These variables supply the settings that [WithNATSOptions] and [WithDomain] leave open: NATS_USER, NATS_PASSWORD,
+// These variables supply the settings that [WithNATSOptions] and [WithJSDomain] leave open: NATS_USER, NATS_PASSWORD,
 // NATS_TOKEN, NATS_CREDS, NATS_NKEY, NATS_CA, NATS_CERT, NATS_KEY, NATS_TLS_FIRST, NATS_INBOX_PREFIX and NATS_JS_DOMAIN.
 // Files are read again at each reconnect.
 //
@@ -24,7 +24,7 @@ import (
 // accepts the client, it logs the cause and keeps trying; [Client.Health] and failed calls have the cause too. It
 // replaces a frozen connection within 15 seconds, and tries the given servers before those that the cluster announces.
 func Connect(servers string, options ...ClientOption) (*Client, error) {
-	c := newClient(append([]ClientOption{WithDomain(os.Getenv("NATS_JS_DOMAIN"))}, options...))
+	c := newClient(append([]ClientOption{WithJSDomain(os.Getenv("NATS_JS_DOMAIN"))}, options...))
 	if err := c.checkOptions(); err != nil {
 		return nil, err
 	}

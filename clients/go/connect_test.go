@@ -119,7 +119,11 @@ func TestRefusalsAreNamedAndRetried(t *testing.T) {
 		}
 		n.refuse("b.test:2")
 	}
-	equal(t, (<-connected).Health(),
+	c := <-connected
+	defer func() {
+		wantError(t, c.Work(t.Context(), Worker{}, numberTask.Handle(untilStopped)), ErrPermission, "Violation")
+	}()
+	equal(t, c.Health(),
 		"holdfast: the NATS connection is down: a.test:1: nats: Authorization Violation; b.test:2: connection refused")
 }
 
@@ -154,7 +158,7 @@ func TestInvalidSettingsAreNamed(t *testing.T) {
 	}
 	n := newNetwork(t)
 	for want, option := range map[string]ClientOption{
-		"WithCallTimeout": WithCallTimeout(15), "reconnects for ever": WithNATSOptions(nats.MaxReconnects(3)),
+		"WithRequestTimeout": WithRequestTimeout(15), "reconnects for ever": WithNATSOptions(nats.MaxReconnects(3)),
 	} {
 		_, err := Connect("a.test", n.options(), option)
 		wantError(t, err, ErrInvalid, want)
@@ -176,7 +180,7 @@ func TestOptionsOfABorrowedConnection(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, _ *Client) {
 		_, err := numberTask.Enqueue(t.Context(), connect(s, []ClientOption{WithNATSOptions(nats.Token("a"))}), 1)
 		wantError(t, err, ErrInvalid, "is for Connect")
-		startWorker(t, connect(s, []ClientOption{WithDomain("hub")}), Worker{}, untilStopped)()
+		startWorker(t, connect(s, []ClientOption{WithJSDomain("hub")}), Worker{}, untilStopped)()
 		equal(t, s.requests[0].Subject, "$JS.hub.API.JOB.DECLARE.Q")
 		equal(t, s.pulls[0].Subject, "$JS.hub.API.CONSUMER.MSG.NEXT.Q.workers")
 	})

@@ -47,14 +47,14 @@ func (d *dialer) dial(onError func(error)) (*session, error) {
 	if d.origin == nil && !o.NoRandomize {
 		shuffle(d.configured)
 	}
-	var failures []string
+	var failures []error
 	for _, server := range d.configured {
 		s, err := d.connect(o, server, onError)
 		if err == nil {
 			d.origin = server
 			return s, nil
 		}
-		failures = append(failures, err.Error())
+		failures = append(failures, err)
 	}
 	for tried, start := 0, time.Now(); tried < len(d.announced) && time.Since(start) < time.Second; tried++ {
 		server := d.announced[0]
@@ -63,10 +63,30 @@ func (d *dialer) dial(onError func(error)) (*session, error) {
 		if err == nil {
 			return s, nil
 		}
-		failures = append(failures, err.Error())
+		failures = append(failures, err)
 	}
-	slices.Sort(failures)
-	return nil, errors.New(strings.Join(failures, "; "))
+	if slices.ContainsFunc(failures, isLoginFailure) {
+		return nil, loginError{joinFailures(failures)}
+	}
+	return nil, joinFailures(failures)
+}
+
+// A loginError says that no server has accepted the client, and that one has refused its credentials.
+type loginError struct{ error }
+
+func isLoginFailure(err error) bool {
+	return errors.Is(err, nats.ErrAuthorization) || errors.Is(err, nats.ErrAuthExpired) ||
+		errors.Is(err, nats.ErrAuthRevoked) || errors.Is(err, nats.ErrAccountAuthExpired)
+}
+
+// joinFailures returns one line that does not depend on the order of the tries.
+func joinFailures(failures []error) error {
+	texts := make([]string, len(failures))
+	for i, err := range failures {
+		texts[i] = err.Error()
+	}
+	slices.Sort(texts)
+	return errors.New(strings.Join(texts, "; "))
 }
 
 // forAnnounced expects the configured host's certificate from a server that is known only by its address.
@@ -139,8 +159,7 @@ func (d *dialer) open(o nats.Options, server *url.URL, onError func(error)) (*se
 	}
 	nc, err := o.Connect()
 	if s.Conn, s.socket = nc, sockets.socket; s.socket == nil && len(sockets.failures) > 0 {
-		slices.Sort(sockets.failures)
-		return nil, errors.New(strings.Join(sockets.failures, "; "))
+		return nil, joinFailures(sockets.failures)
 	}
 	if err == nil {
 		// The limits of the account follow the handshake, and so may its refusal.
@@ -171,8 +190,7 @@ func handshakeHint(err error, s *socket) string {
 
 func (s *session) handleError(err error, report func(error)) {
 	switch {
-	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, nats.ErrAuthExpired), errors.Is(err, nats.ErrAuthRevoked),
-		errors.Is(err, nats.ErrAccountAuthExpired):
+	case isLoginFailure(err):
 		s.cause.Store(&err)
 	case errors.Is(err, nats.ErrPermissionViolation), errors.As(err, new(net.Error)): // calls report these
 	default:
@@ -199,7 +217,7 @@ func (s *session) failure() error {
 type socketDialer struct {
 	dialer   nats.CustomDialer
 	socket   *socket
-	failures []string
+	failures []error
 }
 
 func (d *socketDialer) Dial(network, address string) (net.Conn, error) {
@@ -208,7 +226,7 @@ func (d *socketDialer) Dial(network, address string) (net.Conn, error) {
 	}
 	c, err := d.dialer.Dial(network, address)
 	if err != nil {
-		d.failures = append(d.failures, err.Error())
+		d.failures = append(d.failures, err)
 		return nil, err
 	}
 	d.socket = &socket{Conn: c}

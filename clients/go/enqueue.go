@@ -30,7 +30,7 @@ func (r *Request) Header(name string) string { return r.headers.get(name) }
 // SetHeader sets a header, which the handler reads with [Job.Header].
 func (r *Request) SetHeader(name, value string) { r.headers = r.headers.with(name, value) }
 
-// Enqueue stores a job durably. It retries through leader changes and overload for the time of [WithCallTimeout], and
+// Enqueue stores a job durably. It retries through leader changes and overload for the time of [WithRequestTimeout], and
 // stores the job once.
 //
 // If the job is a duplicate by its [ID] or [Unique] name, there is no error, and the Ref is that of the stored job.

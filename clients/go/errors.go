@@ -13,7 +13,7 @@ var (
 	ErrInvalid = errors.New("holdfast: invalid input")
 	// ErrRejected means that the server rejected the job or the request.
 	ErrRejected = errors.New("holdfast: the server rejected the request")
-	// ErrUnconfirmed means that there was no answer for the time of [WithCallTimeout], or until the context ended. Unless
+	// ErrUnconfirmed means that there was no answer for the time of [WithRequestTimeout], or until the context ended. Unless
 	// the error also matches [ErrNotStored], the job may be stored; with an [ID], it is safe to enqueue it again.
 	ErrUnconfirmed = errors.New("holdfast: the server did not answer")
 	// ErrNotStored accompanies [ErrUnconfirmed] if the job is certainly not stored, as when there was no connection.

@@ -38,6 +38,7 @@ type fakeServer struct {
 	stats      nats.Statistics
 	// rate, unless it is 0, limits uploads in bytes per second. uploaded is when all that was written has arrived.
 	rate, written int
+	roundTrip     time.Duration
 	uploaded      time.Time
 	// thawed, unless it is nil, holds back all answers and pongs until it is closed.
 	thawed chan struct{}
@@ -98,7 +99,7 @@ func (s *fakeServer) upload(bytes int) error {
 	s.set(func() {
 		if s.written += bytes; s.rate > 0 {
 			s.uploaded = later(s.uploaded, time.Now()).Add(time.Duration(bytes) * time.Second / time.Duration(s.rate))
-			arrival = s.uploaded
+			arrival = s.uploaded.Add(s.roundTrip)
 		}
 	})
 	before := s.Stats().Reconnects

@@ -146,3 +146,30 @@ func TestReadinessFollowsThePulls(t *testing.T) {
 		})
 	}
 }
+
+func TestCancelledHandlersDoNotEndTheWorker(t *testing.T) {
+	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
+		s.answers["+WPI"] = answerCancelled
+		release := make(chan struct{})
+		defer startWorker(t, c, Worker{}, hangUntil(release))()
+		s.deliver("number", sequences(minAbandoned)...)
+		pass(3 * giveUpAfter)
+		wantProbes(t, c, "abandoned", "abandoned")
+		close(release)
+		wantProbes(t, c, "ok", "ok")
+	})
+}
+
+func TestWorkerWithItsOwnConnectionWaitsAtItsStart(t *testing.T) {
+	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
+		s.status = nats.RECONNECTING
+		wantError(t, c.Work(t.Context(), Worker{}, numberTask.Handle(untilStopped)), ErrUnconfirmed, "connection is down")
+		c.owned = &ownedConn{}
+		defer startWorker(t, c, Worker{}, untilStopped)()
+		pass(time.Minute)
+		wantProbes(t, c, "connection is down", "ok")
+		s.set(func() { s.status = nats.CONNECTED })
+		pass(time.Second)
+		wantProbes(t, c, "ok", "ok")
+	})
+}

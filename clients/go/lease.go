@@ -1,7 +1,6 @@
 package holdfast
 
 import (
-	"fmt"
 	"sync/atomic"
 	"time"
 )
@@ -65,9 +64,7 @@ func (w *worker) keepLeases() {
 				w.renewIfDue(r.job, ackWait)
 			}
 		}
-		if err := w.health.abandoned.failureFor(giveUpAfter); err != nil {
-			w.abort(fmt.Errorf("holdfast: the worker of %s has taken no jobs for %s: %w", w.queue, giveUpAfter, err))
-		}
+		w.giveUpIfHung(now)
 	}
 }
 

@@ -38,7 +38,7 @@ func TestSlowLinkCarriesEachJobOnce(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
-				s.rate, c.callTimeout, c.tenantTokens["Q"] = fiveMbit, 5*time.Second, 2
+				s.rate, c.requestTimeout, c.tenantTokens["Q"] = fiveMbit, 5*time.Second, 2
 				start, items := time.Now(), texts(total/test.bytes/test.calls, test.bytes)
 				equal(t, concurrently(test.calls, func(i int) error {
 					_, err := textTask.EnqueueMany(t.Context(), c, items, Tenant(strconv.Itoa(i%test.tenants)))
@@ -53,7 +53,7 @@ func TestSlowLinkCarriesEachJobOnce(t *testing.T) {
 	}
 }
 
-func TestUploadMayOutlastTheCallTimeout(t *testing.T) {
+func TestUploadMayOutlastTheRequestTimeout(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 		s.rate = 50_000
 		job := must(textTask.Enqueue(t.Context(), c, strings.Repeat("x", 1_000_000)))
@@ -179,7 +179,7 @@ func TestRepliesAreSplitWhenTheLimitFalls(t *testing.T) {
 
 func TestErrorSaysWhetherAJobMayBeStored(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
-		WithCallTimeout(time.Second)(c)
+		WithRequestTimeout(time.Second)(c)
 		s.status, s.lastErr = nats.RECONNECTING, nats.ErrMaxConnectionsExceeded
 		for _, option := range []Option{PriorityLow, Tenant("acme")} {
 			start := time.Now()
@@ -230,7 +230,7 @@ func TestProgressOfAnotherQueueDoesNotProlongACall(t *testing.T) {
 			_, err := textTask.Enqueue(t.Context(), c, strings.Repeat("x", 100_000))
 			return err
 		}), ErrUnconfirmed, "timeout")
-		equal(t, time.Since(start) < defaultCallTimeout+2*answerTimeout, true)
+		equal(t, time.Since(start) < defaultRequestTimeout+2*answerTimeout, true)
 	})
 }
 
@@ -250,7 +250,7 @@ func TestDeletedQueueIsCreatedBesideASubscriber(t *testing.T) {
 
 func TestRepeatsEndBeforeTheServerForgetsTheMessage(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
-		WithCallTimeout(time.Hour)(c)
+		WithRequestTimeout(time.Hour)(c)
 		s.status, s.intercept = nats.RECONNECTING, func(*nats.Msg) (*nats.Msg, error) { return nil, nats.ErrTimeout }
 		call := enqueueLater(t.Context(), c, 1)
 		pass(10 * time.Minute)
@@ -260,4 +260,28 @@ func TestRepeatsEndBeforeTheServerForgetsTheMessage(t *testing.T) {
 		wantError(t, err, ErrUnconfirmed, "for 100 s, so the job may be stored")
 		equal(t, time.Since(start).Round(20*time.Second), repeatFor)
 	})
+}
+
+func TestWindowGrowsOnADistantLink(t *testing.T) {
+	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
+		s.rate, s.roundTrip = 10_000_000, 600*time.Millisecond
+		must(textTask.EnqueueMany(t.Context(), c, texts(200, 20_000)))
+		equal(t, c.conn.window.size() > 1<<20, true)
+	})
+}
+
+func TestPullsAreBoundedUnlessSmallJobsAreFlowing(t *testing.T) {
+	var budget pullBudget
+	now := time.Now()
+	budget.noteDelivery([]*Job{{Args: make([]byte, 100)}}, now)
+	equal(t, []int{budget.limit(100, now), budget.limit(100, now.Add(time.Minute))}, []int{0, pullBytes})
+	budget.noteDelivery([]*Job{{Args: make([]byte, 100_000)}}, now)
+	for _, test := range []struct {
+		status       string
+		unused, want int
+	}{{statusPullFull, 1, pullBytes}, {statusPullFull, pullBytes, 2 * pullBytes}, {statusPullTooLarge + " of 1000", 0, 0}} {
+		header := nats.Header{"Status": {test.status}, "Nats-Pending-Bytes": {strconv.Itoa(test.unused)}}
+		equal(t, budget.noteStatus(&nats.Msg{Header: header}), true)
+		equal(t, budget.limit(100, now), test.want)
+	}
 }

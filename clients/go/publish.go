@@ -130,7 +130,7 @@ func (p *publisher) await(ctx context.Context, sent *part) error {
 			return nil
 		}
 		state := partState{since: sent.update((*partState).withdraw).since, last: again[0].err}
-		if pause := backoff(try); time.Since(state.since)+pause > p.client.callTimeout || !sleep(ctx, pause) {
+		if pause := backoff(try); time.Since(state.since)+pause > p.client.requestTimeout || !sleep(ctx, pause) {
 			err := p.client.unconfirmed(ctx, jobNotStored, state.last)
 			fail(again, err)
 			return err
@@ -165,12 +165,12 @@ func (p *publisher) wait(ctx context.Context, sent *part) error {
 func (p *publisher) waitForSender(ctx context.Context, sent *part) bool {
 	timer, ok := p.timers.Get().(*time.Timer)
 	if !ok {
-		timer = time.NewTimer(p.client.callTimeout)
+		timer = time.NewTimer(p.client.requestTimeout)
 	}
 	defer p.timers.Put(timer)
 	defer timer.Stop()
 	for {
-		left := sent.timeLeft(p.client.callTimeout)
+		left := sent.timeLeft(p.client.requestTimeout)
 		if left <= 0 {
 			return isClosed(sent.done)
 		}

@@ -81,7 +81,7 @@ func TestNothingIsSentWhileDisconnectedOrAfterTheCall(t *testing.T) {
 		late := enqueueLater(t.Context(), c, 2)
 		_, err := early()
 		wantError(t, err, ErrUnconfirmed, "connection is down")
-		equal(t, time.Since(start), defaultCallTimeout)
+		equal(t, time.Since(start), defaultRequestTimeout)
 		s.set(func() { s.status = nats.CONNECTED })
 		must(late())
 		equal(t, s.enqueues(), "[2]")

@@ -44,6 +44,7 @@ type pullRequest struct {
 	Expires  time.Duration `json:"expires"`
 	Coalesce bool          `json:"holdfast_coalesce"`
 	Worker   string        `json:"holdfast_worker"`
+	MaxBytes int           `json:"max_bytes,omitempty"`
 }
 
 // keepPulling asks for as many jobs as there are free slots, until ctx ends or the worker cannot continue.
@@ -140,7 +141,8 @@ func (w *worker) openPull() (request pullRequest, inbox string) {
 	if w.health.pulls.isSet() {
 		expiry = probeExpiry
 	}
-	request = pullRequest{atMost(uncovered, info.MaxBatch), atMost(expiry, info.MaxExpires), true, w.Name}
+	batch := atMost(uncovered, info.MaxBatch)
+	request = pullRequest{batch, atMost(expiry, info.MaxExpires), true, w.Name, w.budget.limit(batch, now)}
 	w.pulled++
 	inbox = w.inbox + strconv.Itoa(w.pulled)
 	w.pulls = append(w.pulls, pull{inbox: inbox, left: request.Batch, overdue: now.Add(request.Expires + pullMargin)})
@@ -216,7 +218,13 @@ func (w *worker) receive(m *nats.Msg) {
 		}
 		w.accept(m.Subject, jobs)
 	default:
-		w.endPull(m.Subject, status(m))
+		text := status(m)
+		w.mu.Lock()
+		if w.budget.noteStatus(m) {
+			text = ""
+		}
+		w.mu.Unlock()
+		w.endPull(m.Subject, text)
 	}
 }
 
@@ -250,6 +258,7 @@ func (w *worker) accept(inbox string, jobs []*Job) {
 	}
 	w.mu.Lock()
 	w.health.pulls.set(nil)
+	w.budget.noteDelivery(jobs, now)
 	w.charge(inbox, len(jobs))
 	before := len(w.running)
 	for _, job := range jobs {

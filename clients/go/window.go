@@ -13,6 +13,8 @@ const (
 	maxWindow = 16 << 20
 	// windowTime is how long a full window takes to upload, and so how long a renewal or a ping can wait behind it.
 	windowTime = 500 * time.Millisecond
+	// maxLatency is the longest round trip that is added to windowTime.
+	maxLatency = time.Second
 	// windowGrowth is the most that the window can exceed the bytes that have been seen to arrive in time.
 	windowGrowth = 8
 	// uploadMargin is how many times slower than expected an upload may be.
@@ -23,6 +25,8 @@ const (
 // speed of the link. The zero value is ready to use.
 type window struct {
 	estimate atomic.Int64
+	// latency is the shortest time in which a few bytes have arrived, in nanoseconds. It is 0 until then.
+	latency atomic.Int64
 
 	mu       sync.Mutex
 	inFlight int
@@ -43,7 +47,10 @@ type flight struct {
 func (w *window) size() int { return max(int(w.estimate.Load()), minWindow) }
 
 // reset forgets the speed of a connection that has ended.
-func (w *window) reset() { w.estimate.Store(0) }
+func (w *window) reset() {
+	w.estimate.Store(0)
+	w.latency.Store(0)
+}
 
 // admit waits until a message may be written, or ctx has ended. The caller releases the flight in either case.
 func (w *window) admit(ctx context.Context, bytes int) *flight {
@@ -125,8 +132,12 @@ func (f *flight) end(how flightEnd) {
 
 // adapt resizes the window after some bytes have arrived.
 func (w *window) adapt(bytes int, took time.Duration) {
-	size, fit := int64(w.size()), int64(bytes)*int64(windowTime)/int64(max(took, windowTime/windowGrowth))
-	if took <= windowTime {
+	if bytes <= minWindow {
+		w.latency.Store(int64(atMost(min(took+1, maxLatency), time.Duration(w.latency.Load()))))
+	}
+	target := windowTime + time.Duration(w.latency.Load())
+	size, fit := int64(w.size()), int64(bytes)*int64(target)/int64(max(took, target/windowGrowth))
+	if took <= target {
 		w.estimate.Store(min(max(size, fit), maxWindow))
 	} else {
 		w.estimate.Store(min(size, fit))

@@ -56,8 +56,9 @@ type Worker struct {
 // attempt fails, and its slot is free again. While as many abandoned handlers of a queue are running as the concurrency,
 // and at least 10, that queue gets no slots.
 //
-// Work keeps running through outages. It returns an error if it cannot start within the time of [WithCallTimeout], lacks a
-// permission, has had too many abandoned handlers for a minute, or the connection is closed. The process should then exit.
+// Work keeps running through outages. It returns an error if its login or its queue is rejected at the start, it lacks
+// a permission, or the connection is closed. It also does after a minute with too many abandoned handlers that are past
+// their timeouts, and with [New] if it cannot start within the time of [WithRequestTimeout]. The process should then exit.
 func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler) error {
 	queues, err := indexHandlers(handlers)
 	host, _ := os.Hostname() // the name is only for display
@@ -137,7 +138,8 @@ type worker struct {
 	pulls     []pull // oldest first
 	pulled    int    // makes their inboxes unique
 	pausedTo  time.Time
-	abandoned int // handlers that still run
+	budget    pullBudget
+	abandoned []*Job // whose handlers still run
 	closing   bool
 	unknown   map[string]time.Time // when each task without a handler was first seen
 	warned    map[string]time.Time
@@ -151,7 +153,7 @@ func (w *worker) work(ctx context.Context) {
 	go w.logHealth()
 	go w.conn.pinger.watchWorker(w.stopped)
 
-	if err := w.declare(ctx); err != nil {
+	if err := w.start(ctx); err != nil {
 		if ctx.Err() == nil {
 			w.abort(err)
 		}
@@ -169,6 +171,22 @@ func (w *worker) work(ctx context.Context) {
 		w.abort(err)
 	}
 	w.shutDown(unsubscribe)
+}
+
+// start declares the queue. With a connection of its own, the client waits through an outage, but not for a valid login.
+func (w *worker) start(ctx context.Context) error {
+	for {
+		if cause := w.conn.LastError(); errors.As(cause, new(loginError)) {
+			return fmt.Errorf("%w: check the NATS credentials: %w", ErrPermission, cause)
+		}
+		err := w.declare(ctx)
+		if w.client.owned == nil || ctx.Err() != nil || !errors.Is(err, ErrUnconfirmed) {
+			return err
+		}
+		if w.conn.ready() == nil {
+			w.health.phase.set(fmt.Errorf("%w, or need a JetStream domain: %w", errNoLeader, err))
+		}
+	}
 }
 
 func (w *worker) declare(ctx context.Context) error {
@@ -269,7 +287,7 @@ func (w *worker) run(job *Job) {
 	defer func() { // also after runtime.Goexit
 		w.mu.Lock()
 		if delete(w.running, job); job.lease.abandoned {
-			w.countAbandoned(-1)
+			w.setAbandoned(slices.DeleteFunc(w.abandoned, func(other *Job) bool { return other == job }))
 		}
 		w.mu.Unlock()
 		w.notify()

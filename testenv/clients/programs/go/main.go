@@ -114,7 +114,7 @@ func (p *program) settings(c *command) []holdfast.ClientOption {
 		holdfast.WithMiddleware(p.middleware...), holdfast.WithTenantToken(c.Queue, c.TenantToken),
 	}
 	if timeout, err := time.ParseDuration(os.Getenv("TIMEOUT_MS") + "ms"); err == nil {
-		settings = append(settings, holdfast.WithCallTimeout(timeout))
+		settings = append(settings, holdfast.WithRequestTimeout(timeout))
 	}
 	return settings
 }

@@ -1,0 +1,55 @@
+package holdfast
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+const (
+	// pullBytes bounds the deliveries of one pull. Their leases run during the download, and the answers to renewals wait
+	// behind it.
+	pullBytes = 2 << 20
+
+	statusPullFull     = "409 Message Size Exceeds MaxBytes"
+	statusPullTooLarge = "409 Exceeded MaxRequestMaxBytes"
+)
+
+// A pullBudget chooses the max_bytes of a worker's pulls. The zero value is ready to use.
+type pullBudget struct {
+	doublings int
+	rejected  bool // by a limit of the consumer
+	jobSize   int  // the mean of the last delivery
+	delivered time.Time
+}
+
+// limit returns the max_bytes of a pull, or 0. A limit costs a status message, so a backlog of small jobs has none.
+func (b *pullBudget) limit(batch int, now time.Time) int {
+	if batch == 1 || b.rejected || now.Sub(b.delivered) < time.Second && batch*b.jobSize <= pullBytes/4 {
+		return 0
+	}
+	return pullBytes << b.doublings
+}
+
+func (b *pullBudget) noteDelivery(jobs []*Job, now time.Time) {
+	bytes := 0
+	for _, job := range jobs {
+		bytes += len(job.Args) + len(job.headers)
+	}
+	b.jobSize, b.delivered = bytes/max(len(jobs), 1), now
+}
+
+// noteStatus reports whether a pull has ended because of its max_bytes.
+func (b *pullBudget) noteStatus(m *nats.Msg) bool {
+	switch text := status(m); {
+	case strings.HasPrefix(text, statusPullTooLarge):
+		b.rejected = true
+	case text != statusPullFull:
+		return false
+	case m.Header.Get("Nats-Pending-Bytes") == strconv.Itoa(pullBytes<<b.doublings): // a single job is larger
+		b.doublings++
+	}
+	return true
+}
