@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -249,5 +250,14 @@ type socket struct {
 func (s *socket) Read(buffer []byte) (int, error) {
 	n, err := s.Conn.Read(buffer)
 	s.received.Add(uint64(n))
+	return n, err
+}
+
+// Write leaves it to Read to report a connection that the server has closed, because its reason may still be unread.
+func (s *socket) Write(data []byte) (int, error) {
+	n, err := s.Conn.Write(data)
+	if errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) {
+		return len(data), nil
+	}
 	return n, err
 }
