@@ -75,11 +75,6 @@ class Connection:
         """The size up to which entries are coalesced. A node may take less than the server in front of it."""
         return min(self.window.message_size, min(self.max_payload, DEFAULT_MAX_PAYLOAD) - MESSAGE_OVERHEAD)
 
-    @property
-    def last_received(self) -> float:
-        """The monotonic time at which a byte last arrived."""
-        return self._session.transit.last_received if self._session else -math.inf
-
     def caught_up(self, moment: float) -> bool:
         """Report whether nothing that the server had sent by a monotonic time can still arrive. If not, ask again soon."""
         return self._session is None or not self._session.usable or self._session.transit.caught_up(moment)
@@ -135,7 +130,7 @@ class Connection:
         """Report whether a server answers before it has been silent for this time, which may be after a reconnect."""
         start = time.monotonic()
         while not (self.connected and self.caught_up(start)):
-            if time.monotonic() >= max(start, self.last_received) + timeout:
+            if time.monotonic() >= max(start, self._session.transit.last_received if self._session else 0) + timeout:
                 return False
             await asyncio.sleep(0.01)
         return True

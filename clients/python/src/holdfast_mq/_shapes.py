@@ -536,7 +536,7 @@ def _equal(sent: Any, got: Any) -> bool:
         # A zone arrives as its offset, and == is false between zones in the hour that daylight saving time repeats.
         return bool(sent.tzinfo) == bool(got.tzinfo) and (sent == got or sent.isoformat() == got.isoformat())
     kind: Any = type(sent)
-    if kind is type(got) and kind.__eq__ is object.__eq__ and not isinstance(sent, enum.Enum):
+    if kind.__eq__ is object.__eq__ and kind is type(got) and not isinstance(sent, enum.Enum):
         return True  # such as a lock, which has no value to compare
     try:
         return bool(sent == got or (sent != sent and got != got))
