@@ -11,6 +11,7 @@ import (
 	"io"
 	"math/big"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -25,7 +26,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nkeys"
 
+	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/process"
+	"github.com/holdfast-mq/holdfast/testenv/proxy"
 )
 
 // newVenv returns a virtual environment of this interpreter, with these extras of the wheel and further packages.
@@ -71,6 +74,7 @@ func TestCelery(t *testing.T) {
 	check(t, err)
 	for name, test := range map[string]func(celeryTest){
 		"Kills": celeryTest.kills, "Features": celeryTest.features, "Outage": celeryTest.outage, "Logins": celeryTest.logins,
+		"Network": celeryTest.network, "Crash": celeryTest.crash,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -286,6 +290,92 @@ func (x celeryTest) outage() {
 	if !acknowledged || !ranOrReturned || strings.Contains(stored, "running") || strings.Contains(runs, "during") {
 		t.Errorf("runs:\n%s\nstored jobs:\n%s", runs, stored)
 	}
+}
+
+// network watches a worker's probe while its link is slow and frozen, and while its key is renewed.
+func (x celeryTest) network() {
+	t := x.t
+	cert, user := x.write(t, "cert.pem", selfSigned(t)), newKey(t, nkeys.CreateUser)
+	config := x.write(t, "nats.conf", fmt.Sprintf(`tls {cert_file: %[1]q, key_file: %[1]q, handshake_first: true}
+		authorization {users: [{nkey: %s, permissions: {subscribe: ["_OWN.>", "_CELERY.>"]}}]}`, cert, user.public))
+	x.cluster = startClusterIn(t, t.TempDir(), 1, "--nats-config", config, "--js-domain", "jobs")
+	x.write(t, "user.nk", string(user.seed))
+	link := proxy.Start(t, x.Nodes[0].Client)
+	probe, err := testenv.NewPorts(t).Address()
+	check(t, err)
+	x = x.with("CELERY_BROKER_URL=holdfast://"+link.Addr(), "NATS_CA=cert.pem", "HOLDFAST_HEALTH_LISTEN="+probe,
+		`SETTINGS={"broker_transport_options": {"nkey": "user.nk", "tls_first": true, "js_domain": "jobs", "inbox_prefix": "_OWN"}}`)
+	_, stop := x.worker("w", "-c", "2", "--without-mingle")
+	x.awaitProbe(probe+"/readyz", http.StatusOK, "ok")
+	second := x.with("HOLDFAST_HEALTH_LISTEN=", fmt.Sprintf(`SETTINGS={"broker_transport_options": {"health_listen": %q}}`, probe))
+	failWith(t, second.celery("worker"), "cannot listen on "+probe)
+
+	const rate, tasks, size = 625_000, 50, 60_000
+	link.Limit(rate, rate)
+	succeed(t, x.python(fmt.Sprintf("upload(%d, %d)", tasks, size)))
+	for i := range tasks {
+		x.await("runs", fmt.Sprintf("weighed %d %d\n", i, size))
+	}
+	if up, _ := link.Bytes(); up > tasks*size*3/2 {
+		t.Errorf("tasks of %d bytes took %d on the wire", tasks*size, up)
+	}
+
+	succeed(t, x.python(`hold.delay("running")`))
+	x.await("runs", "start running")
+	link.Freeze()
+	x.awaitProbe(probe+"/readyz", http.StatusServiceUnavailable, "no connection")
+	x.write(t, "user.nk", string(newKey(t, nkeys.CreateUser).seed))
+	link.Drop()
+	link.Thaw()
+	x.awaitProbe(probe+"/readyz", http.StatusServiceUnavailable, "check the credentials")
+	x.awaitProbe(probe+"/livez", http.StatusOK, "ok")
+	x.await("w.log", "has not answered a ping", "check the credentials")
+	x.write(t, "user.nk", string(user.seed))
+	x.awaitProbe(probe+"/readyz", http.StatusOK, "ok")
+	succeed(t, x.python(`note.delay("renewed")`))
+	x.await("runs", "end renewed")
+
+	stopped := make(chan error, 1)
+	go func() { stopped <- stop() }()
+	x.awaitProbe(probe+"/readyz", http.StatusServiceUnavailable, "stopping")
+	x.write(t, "w", "")
+	check(t, receive(t, stopped))
+	if runs := x.read("runs"); strings.Count(runs, "weighed") != tasks || !strings.Contains(runs, "end running") {
+		t.Errorf("a task ran twice, or was interrupted:\n%s", runs)
+	}
+}
+
+func (x celeryTest) awaitProbe(url string, code int, text string) {
+	x.t.Helper()
+	request, err := http.NewRequestWithContext(bounded(x.t), http.MethodGet, "http://"+url, http.NoBody)
+	check(x.t, err)
+	check(x.t, process.Until(request.Context(), func() error {
+		response, err := http.DefaultClient.Do(request)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = response.Body.Close() }()
+		body, err := io.ReadAll(response.Body)
+		if err == nil && (response.StatusCode != code || !strings.Contains(string(body), text)) {
+			return fmt.Errorf("%s replied %d %q, want %d with %q", url, response.StatusCode, body, code, text)
+		}
+		return err
+	}))
+}
+
+// crash has one task kill a worker that holds nine others.
+func (x celeryTest) crash() {
+	t := x.t
+	x = x.on(startCluster(t, 1))
+	x.holdfast(t, "queue", "add", "CELERY", "--ack-wait", "3s", "--max-attempts", "2")
+	succeed(t, x.python(`crash.delay(); [note.delay(i, 0, 0.2) for i in range(9)]`))
+	stop := x.background(t, x.with("WORKER=w").python(`supervise("--pool", "threads", "-c", "4", "--without-mingle")`))
+	awaitEmpty(t, x.cluster, "CELERY")
+	if dead := x.holdfast(t, "queue", "dead", "CELERY"); strings.Contains(dead, "celery.note") {
+		t.Errorf("other tasks have died with the one that crashed:\n%s", dead)
+	}
+	x.awaitOutput(t, "job info CELERY 1", "celery.crash", "dead", "was lost")
+	check(t, stop())
 }
 
 // logins also covers the library's options, from which the transport gets its connection.

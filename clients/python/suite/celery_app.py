@@ -4,6 +4,9 @@
 
 import json
 import os
+import signal
+import subprocess
+import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -56,6 +59,31 @@ def divide(a: int, b: int) -> int:
 @app.task(name="total")
 def total(numbers: list[int]) -> None:
     record("total", sum(numbers))
+
+
+@app.task(name="weigh")
+def weigh(number: int, text: str) -> None:
+    record("weighed", number, len(text))
+
+
+@app.task(name="crash")
+def crash() -> None:
+    os.kill(os.getpid(), signal.SIGKILL)
+
+
+def supervise(*flags: str) -> None:
+    """Run a worker until SIGTERM, and replace it when it exits."""
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+    while True:
+        subprocess.run([sys.executable, "-m", "celery", "-A", "celery_app", "worker", *flags])  # an exit kills it
+
+
+def upload(count: int, size: int) -> None:
+    app.conf.broker_pool_limit = count
+    app.set_default()
+    weigh.delay(0, "x" * size)
+    with ThreadPoolExecutor(count) as threads:
+        list(threads.map(lambda number: weigh.delay(number, "x" * size), range(1, count)))
 
 
 def load() -> None:

@@ -9,7 +9,7 @@ from celery import signals
 from celery.worker.consumer import Gossip, Mingle
 from kombu.transport import TRANSPORT_ALIASES
 
-from . import _startup
+from . import _probe, _startup
 
 __all__: list[str] = []
 
@@ -18,4 +18,5 @@ TRANSPORT_ALIASES["holdfast"] = f"{__name__}._transport:Transport"
 Mingle.compatible_transports.add("holdfast")
 Gossip.compatible_transports.add("holdfast")
 signals.worker_init.connect(_startup.check_pool)
+signals.worker_init.connect(_probe.start)
 signals.worker_ready.connect(_startup.warn_of_settings)

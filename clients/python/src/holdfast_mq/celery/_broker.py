@@ -22,7 +22,7 @@ from .._producer import NOT_STORED, Outgoing, Producer
 from .._settings import Settings
 from ..errors import HoldfastError, InvalidError, UnconfirmedError
 from ._messages import Fields, subject_part
-from ._sources import Mailbox
+from ._sources import Feed, Mailbox
 from ._startup import uses_holdfast
 
 PREFIX = "_CELERY"  # no job queue takes it, because their subjects are in lower case
@@ -51,6 +51,8 @@ class Link:
     def __init__(self, settings: Settings) -> None:
         self.pid, self.connection = os.getpid(), Connection(settings)
         self.mailboxes: dict[str, Mailbox] = {}
+        self.feeds: set[Feed] = set()
+        """Those that are being consumed."""
         self._producers: dict[str, Producer] = {}
         self.connection.on_connected.add(self._subscribe)
         self.connection.on_denied.add(self._denied)

@@ -12,6 +12,7 @@ from kombu.utils.url import parse_url
 from .._io import log
 from .._settings import Settings
 
+PROBE_OPTION = "health_listen"
 _OPTIONS = ("creds", "nkey", "inbox_prefix", "js_domain", "tls_first")
 _KOMBU_OPTIONS = ("max_retries", "interval_start", "interval_step", "interval_max", "connect_retries_timeout")
 _TLS_FILES = {"ca_certs": "ca", "certfile": "cert", "keyfile": "key"}
@@ -76,7 +77,7 @@ def warn_of_settings(sender: Any, **_: object) -> None:
     setting = "acks_on_failure" if hasattr(app.Task, "acks_on_failure") else "acks_on_failure_or_timeout"  # before 5.7
     if hidden := [task.name for task in tasks if getattr(task, setting)]:
         log.warning("failed tasks show as done and leave no dead letter (%s); set task_%s = False", _some(hidden), setting)
-    if unused := sorted(app.conf.broker_transport_options.keys() - {*_OPTIONS, *_KOMBU_OPTIONS}):
+    if unused := sorted(app.conf.broker_transport_options.keys() - {PROBE_OPTION, *_OPTIONS, *_KOMBU_OPTIONS}):
         log.warning("holdfast:// does not use these broker_transport_options: %s", ", ".join(unused))
 
 

@@ -151,6 +151,7 @@ class Channel(base.StdChannel):  # type: ignore[misc]
             source, mailbox.consumers[consumer_tag] = mailbox, wake
         else:
             self._feeds.append(source := Feed(link.producer(queue).endpoint, wake))
+            link.feeds.add(source)
             self._share_prefetch()
         self._consumers[consumer_tag] = _Consumer(self, source, callback, no_ack)
         self._transport.consumers.append(self._consumers[consumer_tag])
@@ -163,6 +164,7 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         self._transport.consumers.remove(consumer)
         if isinstance(source := consumer.source, Feed):
             self._feeds.remove(source)
+            self._broker.link.feeds.discard(source)
             self._cancelled = [source, *(feed for feed in self._cancelled if not feed.ended.done())]
             source.cancel()
             self._share_prefetch()
