@@ -135,9 +135,15 @@ func (l *lease) deadline() int64 {
 	return jsapi.After(l.start, int64(l.limits.Timeout))
 }
 
-// expiry returns the reason of the failure when the lease expires.
-func (l *lease) expiry() Reason {
-	if l.end >= l.deadline() {
+// overran reports whether a lease was renewed after its timeout. Its attempt has then failed, whatever became of its worker.
+func (l *lease) overran(ackWait time.Duration) bool {
+	return l.renewed && l.graces == 0 && l.end >= jsapi.After(l.deadline(), int64(ackWait))
+}
+
+// expiry returns the reason of the failure when the lease expires. A named worker renews its leases, so without a renewal
+// after the timeout, it was lost before that.
+func (l *lease) expiry(ackWait time.Duration) Reason {
+	if l.overran(ackWait) || !l.holder.named() && l.end >= l.deadline() {
 		return ReasonTimeout
 	}
 	return ReasonAckWait

@@ -131,23 +131,21 @@ func (s *Scheduler) Pulled(worker uint64, now int64) {
 }
 
 // expire ends a lease that was not renewed in time, and reports whether its job has died.
-func (s *Scheduler) expire(l *lease) (died bool) {
+func (s *Scheduler) expire(l *lease, reason Reason) (died bool) {
 	lost, name := lossOf(l, s.maxAttempts(l.limits)), l.holder.name
 	if name == "" && l.worker != nil {
 		name = s.owner.WorkerName(l.worker)
 	}
-	text := lost.describe(name)
-	// A lease that was renewed after its timeout has failed, whatever became of its worker.
-	overran := l.renewed && l.graces == 0 && l.end >= jsapi.After(l.deadline(), int64(s.cfg.AckWait))
+	text, overran := lost.describe(name), l.overran(s.cfg.AckWait)
 	if overran && text != "" {
 		text = "the job timed out, and " + workerPhrase(name) + " did not stop it"
 	}
 	if s.expired != nil && !l.gone {
-		s.expired(l.seq, l.expiry(), text)
+		s.expired(l.seq, reason, text)
 	}
 	last := lost.limit > 0 && lost.attempt >= lost.limit
 	if overran || !s.tracksWorkers() || last && lost.usesAttempt() {
-		return s.fail(l, l.expiry(), text, Backoff).Outcome == Died
+		return s.fail(l, reason, text, Backoff).Outcome == Died
 	}
 	if s.endAttempt(l) {
 		s.retrySuspect(l, lost)
@@ -178,6 +176,16 @@ func (r *roster) offerTrial(seq uint64, from int64) (due int64) {
 	due = jsapi.After(from, r.window)
 	r.trials.add(&trialOffer{seq: seq, from: from, until: due})
 	return due
+}
+
+// useOffer reports whether the job that Peek has returned is on trial, and removes that offer. Only such a job is ahead of
+// its place in its lane.
+func (r *roster) useOffer(e *entry, now int64) bool {
+	offered := e.suspect() && e.at > now
+	if offered {
+		r.trials.remove(0)
+	}
+	return offered
 }
 
 // dueTrial returns the suspect whose trial is next, if its time has come. It drops the trials that are over, or whose

@@ -202,7 +202,7 @@ func (tc crashCase) run(t *testing.T, seed uint64) {
 		}
 	}
 	for _, d := range f.Dead(MaxStep) {
-		if n := f.crashes[d.Seq]; n == 0 || n > tc.mostCrashes || int(d.Deliveries) != f.settings.MaxDeliver ||
+		if n := f.crashes[d.Seq]; n == 0 || n > tc.mostCrashes || int(d.Deliveries) != f.settings.MaxDeliver || d.Reason != ReasonAckWait ||
 			!tc.unnamed && !strings.HasPrefix(d.Detail, "worker pid-") {
 			t.Errorf("%+v has died after it crashed %d workers", d, n)
 		}

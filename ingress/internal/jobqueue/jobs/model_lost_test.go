@@ -30,7 +30,7 @@ func (m *model) companyOf(l *modelLease) (c company) {
 func (m *model) assign(j *modelJob, worker uint64, now int64) {
 	l := &m.leases[len(m.leases)-1]
 	l.modelHolder = modelHolder{worker: worker, share: j.share, suspect: j.losses > 0, isolated: j.at > now}
-	l.company, j.trial = m.companyOf(l), modelTrial{}
+	l.company, j.trial, j.at = m.companyOf(l), modelTrial{}, min(j.at, now)
 	if m.maxAttempts(j) == 1 {
 		m.singleAt = now
 	}
@@ -67,15 +67,15 @@ func (r *trial) beginOutage() {
 // lose ends an expired lease.
 func (r *trial) lose(l modelLease) Outcome {
 	m, j := r.m, r.m.job(l.Seq)
-	if r.workers == nil || j == nil || l.replaced || l.renewed && l.end-int64(m.cfg.AckWait) >= l.deadline {
-		return m.fail(l, l.expiry(), Backoff, r.jitter, r.now)
+	if r.workers == nil || j == nil || l.replaced || m.overran(l) {
+		return m.fail(l, m.expiry(l), Backoff, r.jitter, r.now)
 	}
 	limit, losses, named := uint64(m.maxAttempts(j)), j.losses+1, l.worker != 0
 	shared := named && limit != 1 && l.company.jobs+m.companyOf(&l).jobs > 0
 	suspects, last := max(l.company.suspects, m.companyOf(&l).suspects), limit > 0 && j.deliveries >= limit
 	spared := shared && (last && (losses < 5 || suspects > 0) || losses == 1 && suspects > 0)
 	if last && !spared {
-		return m.fail(l, l.expiry(), Backoff, r.jitter, r.now)
+		return m.fail(l, m.expiry(l), Backoff, r.jitter, r.now)
 	}
 	m.endLease(l, r.now)
 	j.state, j.resumed, j.backoff, j.at = queued, true, true, r.now+int64(m.backoff(j, r.jitter))

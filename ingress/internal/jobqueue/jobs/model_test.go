@@ -43,8 +43,12 @@ type modelLease struct {
 	modelHolder
 }
 
-func (l *modelLease) expiry() Reason {
-	if l.end >= l.deadline {
+func (m *model) overran(l modelLease) bool {
+	return l.renewed && l.end-int64(m.cfg.AckWait) >= l.deadline
+}
+
+func (m *model) expiry(l modelLease) Reason {
+	if l.end >= l.deadline && (l.worker == 0 || m.overran(l)) {
 		return ReasonTimeout
 	}
 	return ReasonAckWait

@@ -46,6 +46,7 @@ func (s *Scheduler) Park(job *Job) bool {
 	}
 	e, ok := s.peeked(job)
 	if ok {
+		s.roster.useOffer(&e, s.clock)
 		s.place(s.dequeue(&e))
 		s.park(e)
 	}

@@ -222,7 +222,7 @@ func (r *trial) deliver() {
 		r.t.Fatalf("Park of job %d = %t", j.Seq, parked)
 	} else if parked {
 		lane := r.m.lanes[j.lane()]
-		j.state, lane.requeued = blocked, r.now
+		j.state, j.trial, lane.requeued = blocked, modelTrial{}, r.now
 		r.m.lanes[j.lane()] = lane
 		return
 	}
@@ -352,7 +352,7 @@ func (r *trial) expire(after time.Duration) {
 	for _, l := range slices.SortedStableFunc(slices.Values(r.m.leases), byEnd) {
 		if l.end <= r.now && !r.m.prolong(r.m.lease(l.Seq, l.consumerSeq), r.outage, r.now) &&
 			r.lose(l) == Died {
-			want = append(want, DeadJob{Seq: l.Seq, Reason: l.expiry(), Deliveries: l.deliveries})
+			want = append(want, DeadJob{Seq: l.Seq, Reason: r.m.expiry(l), Deliveries: l.deliveries})
 		}
 	}
 	r.removeReplaced()

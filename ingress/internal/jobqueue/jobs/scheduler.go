@@ -371,8 +371,11 @@ func (s *Scheduler) Tick(died []DeadJob, now int64) []DeadJob {
 		if l == nil || l.end > s.clock {
 			break
 		}
-		if !s.prolong(l) && !s.lostByElection(l) && s.expire(l) {
-			died = append(died, DeadJob{Seq: l.seq, Reason: l.expiry(), Deliveries: l.deliveries})
+		if s.prolong(l) || s.lostByElection(l) {
+			continue
+		}
+		if reason := l.expiry(s.cfg.AckWait); s.expire(l, reason) {
+			died = append(died, DeadJob{Seq: l.seq, Reason: reason, Deliveries: l.deliveries})
 		}
 	}
 	s.countDue()

@@ -194,9 +194,8 @@ func (s *Scheduler) assignWorker(l *lease) {
 		l.holder = r.holderOf(0, "")
 	}
 	l.company = company{l.holder.running, l.holder.suspects}
-	if l.suspect() && l.at > s.clock { // only a trial starts ahead of its place in the lane
+	if r.useOffer(&l.entry, s.clock) {
 		l.isolated, l.at, l.delayed = true, s.clock, false
-		r.trials.remove(0)
 	}
 	if s.maxAttempts(l.limits) == 1 {
 		r.singleAt = s.clock
