@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -55,11 +56,27 @@ func (w *worker) watchConsumer(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if err, unusable := errors.AsType[unusableError](w.readConsumer(ctx)); unusable {
+		err := w.readConsumer(ctx)
+		switch _, unusable := errors.AsType[unusableError](err); {
+		case unusable:
 			w.fail(err)
+		case err == nil:
+			w.readiness.noteResult(infoRequest, nil)
+		case ctx.Err() == nil:
+			w.readiness.noteResult(infoRequest, w.unavailable(err))
+			w.recheckConsumer() // a worker without a free slot has no pull that would notice the recovery
 		}
 		sleep(ctx, infoPause)
 	}
+}
+
+// unavailable explains the failure of a request to the consumer.
+func (w *worker) unavailable(err error) error {
+	if !w.nc.IsConnected() {
+		return fmt.Errorf("disconnected from NATS: %w", cmp.Or(w.nc.LastError(), nats.ErrNoServers))
+	}
+	return fmt.Errorf("queue %s does not reply (%w); check that it has a leader, the network and the user's permissions",
+		w.Queue, err)
 }
 
 func (w *worker) recheckConsumer() { notify(w.suspect) }

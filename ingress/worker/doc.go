@@ -2,7 +2,7 @@
 //
 // [Run] is the loop of a service, and [RunOne] runs a single job for a test. Both are ordinary NATS clients. They need
 // permission for the consumer's info, pull and ack subjects only. A job's info shows the connection's name as its
-// worker.
+// worker, or else the host and the process ID.
 //
 // # Outcomes
 //
@@ -36,6 +36,18 @@
 // A worker that cannot renew a lease stops the job with [ErrLeaseLost] a third of ack_wait, and at most 10 s, before the
 // lease can end. While a server answers pings, it allows at least 15 s for an election. If the cluster was down, the job
 // has used no attempt. [Config.OutlastOutages] lets jobs continue instead.
+//
+// # Abandoned handlers
+//
+// A handler that is still running 15 s after a timeout, a cancellation or a lost lease is abandoned: the worker fails the
+// attempt, tells [Config.OnError] and frees the slot. Go cannot stop the handler, so it may run beside the job's retry. While
+// as many abandoned handlers are running as the worker has slots, and at least ten, the worker takes no jobs, and
+// [Config.OnReady] gets [ErrAbandoned].
+//
+// # Slow links
+//
+// About 256 KiB of results, errors and checkpoints are on their way at a time, and renewals do not wait for the rest. A reply
+// is repeated only after it has reached the server, or the connection was lost.
 //
 // # Older servers
 //

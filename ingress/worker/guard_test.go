@@ -41,8 +41,9 @@ func (c *cable) Write(p []byte) (int, error) {
 
 func (c *cable) unplug(unplugged bool) {
 	c.mu.Lock()
-	defer c.mu.Unlock()
 	c.unplugged = unplugged
+	c.mu.Unlock()
+	_, _ = c.Write(nil) // delivers what was held
 }
 
 // cutOff starts a worker that loses its network during its first job. It returns that job's context.

@@ -16,7 +16,8 @@ import (
 
 // The causes with which the context of a [Handler] ends; see [context.Cause].
 var (
-	// ErrCancelled means that the job was cancelled or removed. Its key stays held until the handler returns.
+	// ErrCancelled means that the job was cancelled or removed. Its key stays held until the handler returns, or is
+	// abandoned.
 	ErrCancelled = errors.New("the job was cancelled")
 	// ErrLeaseLost means that the job may be running elsewhere, or soon will: its lease has ended, or could not be renewed.
 	// Test for it with [errors.Is].

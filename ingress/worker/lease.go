@@ -31,7 +31,7 @@ type lease struct {
 	deadline time.Time // zero without Holdfast-Timeout
 	lost     atomic.Bool
 	renewed  atomic.Pointer[time.Time] // when the last confirmed renewal was sent, or else the job arrived
-	err      error                     // the handler's, once run has returned
+	err      error                     // the handler's, once the run is done
 }
 
 func (w *worker) newLease(m *nats.Msg, delivery *jsapi.AckReply) *lease {
@@ -44,28 +44,41 @@ func (w *worker) newLease(m *nats.Msg, delivery *jsapi.AckReply) *lease {
 	return l
 }
 
-// run runs the job and sends its outcome. It returns an error if the job failed, or its outcome was not confirmed.
-func (l *lease) run(jobs context.Context) error {
+// run runs the job, sends its outcome, and calls done. That gets an error if the job failed, or its outcome was not
+// confirmed. If the handler is abandoned, another goroutine calls done, and run may never return.
+func (l *lease) run(jobs context.Context, done func(error)) {
 	ctx, cancel := context.WithCancelCause(jobs)
 	defer cancel(nil)
 
 	// Renewals continue until the outcome is confirmed. They hold a cancelled job's key, and cover a slow ack.
 	var renewing sync.WaitGroup
-	defer renewing.Wait()
 	held, release := context.WithCancel(context.WithoutCancel(jobs))
-	defer release()
 	renewing.Go(func() { l.renew(held, cancel) })
+	finish := func(err error) {
+		release()
+		renewing.Wait()
+		done(err)
+	}
 
 	if !l.deadline.IsZero() {
 		var stop context.CancelFunc
 		ctx, stop = context.WithDeadline(ctx, l.deadline)
 		defer stop()
 	}
-	var result []byte
-	if l.err = context.Cause(ctx); l.err == nil {
-		result, l.err = l.call(ctx)
-	}
-	return l.report(jobs, result, context.Cause(ctx))
+	var decided atomic.Bool
+	unwatch := context.AfterFunc(ctx, func() {
+		if cause := l.awaitOverdue(held, context.Cause(ctx)); cause != nil && !decided.Swap(true) {
+			finish(l.abandon(jobs, cause))
+		}
+	})
+	l.call(ctx, func(result []byte, err error) {
+		if unwatch(); decided.Swap(true) {
+			l.finishAbandoned(jobs, result, err)
+			return
+		}
+		l.err = err
+		finish(l.report(jobs, result, context.Cause(ctx)))
+	})
 }
 
 // report sends the outcome of a handler that has returned. cause is why it was told to stop, if it was.
@@ -113,14 +126,23 @@ func withCause(cause, err error) error {
 	return fmt.Errorf("%w: %w", cause, err)
 }
 
-// call turns a panic of the handler into an error.
-func (l *lease) call(ctx context.Context) (result []byte, err error) {
+var errGoexit = errors.New("the handler ended its goroutine without returning")
+
+// call runs the handler, unless ctx has ended, and then calls ended. A panic or runtime.Goexit becomes an error.
+func (l *lease) call(ctx context.Context, ended func(result []byte, err error)) {
+	var result []byte
+	err := errGoexit
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("panic: %v\n%s", r, debug.Stack())
 		}
+		ended(result, err)
 	}()
-	return l.w.handle(ctx, l.job)
+	if ctx.Err() != nil {
+		err = context.Cause(ctx)
+		return
+	}
+	result, err = l.w.handle(ctx, l.job)
 }
 
 // renew extends the lease and reports progress until ctx ends. It calls stop if the handler should return.
@@ -166,18 +188,14 @@ func (l *lease) renew(ctx context.Context, stop context.CancelCauseFunc) {
 // message returns a reply to the job.
 func (l *lease) message(body string) *nats.Msg {
 	m := &nats.Msg{Subject: l.subject, Header: nats.Header{}, Data: []byte(body)}
-	if name := l.w.nc.Opts.Name; name != "" {
-		m.Header.Set(jsapi.HdrJobWorker, name)
-	}
+	m.Header.Set(jsapi.HdrJobWorker, l.w.name)
 	l.job.addProgress(m.Header)
 	return m
 }
 
 // request sends one reply to the job, and returns the body of the server's answer.
 func (l *lease) request(ctx context.Context, m *nats.Msg, timeout time.Duration) (string, error) {
-	bounded, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	answer, err := l.w.nc.RequestMsgWithContext(bounded, m)
+	answer, err := l.w.sender.request(ctx, m, timeout)
 	if err == nil && answer.Header.Get("Status") != "" {
 		err = fmt.Errorf("the server replied %s %s", answer.Header.Get("Status"), answer.Header.Get("Description"))
 	}

@@ -96,23 +96,31 @@ func rejection(reply string, err error) error {
 
 // confirm sends an outcome until the server answers. It gives up only lastTries after the end of jobs or of the lease.
 func (l *lease) confirm(jobs context.Context, m *nats.Msg) (string, error) {
-	ctx := context.WithoutCancel(jobs)
-	var giveUp time.Time
-	for {
-		if giveUp.IsZero() && (jobs.Err() != nil || l.lost.Load()) {
-			giveUp = time.Now().Add(lastTries)
-		}
-		// While nats.go reconnects, it would buffer every try.
-		reply, err := "", nats.ErrConnectionReconnecting
-		if !l.w.nc.IsReconnecting() {
-			reply, err = l.request(ctx, m, confirmTimeout)
-		}
-		if err == nil {
-			return reply, nil
-		}
-		if isClosed(err) || errors.Is(err, nats.ErrMaxPayload) || !giveUp.IsZero() && time.Now().After(giveUp) {
-			return "", fmt.Errorf("the outcome was not confirmed, so the job may run again: %w", err)
-		}
-		sleep(ctx, retryPause)
+	reply, err := l.repeat(jobs, m, l.lost.Load)
+	if mayRepeat(err) {
+		last, cancel := context.WithTimeout(context.WithoutCancel(jobs), lastTries)
+		defer cancel()
+		reply, err = l.repeat(last, m, func() bool { return false })
 	}
+	if err != nil {
+		return "", fmt.Errorf("the outcome was not confirmed, so the job may run again: %w", err)
+	}
+	return reply, nil
+}
+
+// repeat sends a reply until the server answers, ctx ends or giveUp returns true.
+func (l *lease) repeat(ctx context.Context, m *nats.Msg, giveUp func() bool) (reply string, err error) {
+	for err = nats.ErrConnectionReconnecting; ctx.Err() == nil && !giveUp(); sleep(ctx, retryPause) {
+		if l.w.nc.IsReconnecting() { // nats.go would buffer every try
+			continue
+		}
+		if reply, err = l.request(ctx, m, confirmTimeout); !mayRepeat(err) {
+			break
+		}
+	}
+	return reply, err
+}
+
+func mayRepeat(err error) bool {
+	return err != nil && !isClosed(err) && !errors.Is(err, nats.ErrMaxPayload)
 }

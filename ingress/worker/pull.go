@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -15,6 +16,8 @@ const (
 	// pullExpiry is the lifetime of a pull. The server reports a pull that a leader change has lost, so this only bounds
 	// the pause if that report is lost too.
 	pullExpiry = 10 * time.Second
+	// probeExpiry replaces it after a failure, so that an idle worker soon notices the recovery.
+	probeExpiry = time.Second
 	// pullMargin is how long after its expiry a pull without a status counts as lost.
 	pullMargin = 2 * time.Second
 	// maxBatch bounds the buffer of one pull, and maxStatuses is the room for statuses in it.
@@ -32,15 +35,16 @@ func (w *worker) pull(ctx context.Context, free int, start func(*lease)) {
 	disconnected := w.nc.StatusChanged(nats.RECONNECTING, nats.CLOSED)
 	defer w.nc.RemoveStatusListener(disconnected)
 	if w.nc.IsReconnecting() {
+		w.readiness.noteResult(pullRequest, w.unavailable(nats.ErrDisconnected))
 		sleep(ctx, retryPause)
 		return
 	}
-	consumer := w.consumer.Load()
-	left, expiry := atMost(min(free, maxBatch), consumer.MaxRequestBatch), atMost(pullExpiry, consumer.MaxRequestExpires)
+	left, expiry := w.pullLimits(free)
 	inbox := make(chan *nats.Msg, left+maxStatuses)
-	sub, err := w.nc.ChanSubscribe(w.nc.NewInbox(), inbox)
+	w.pulls++
+	sub, err := w.nc.ChanSubscribe(w.inbox+"."+strconv.Itoa(w.pulls), inbox)
 	if err == nil {
-		request := fmt.Appendf(nil, `{"batch":%d,"expires":%d}`, left, expiry.Nanoseconds())
+		request := fmt.Appendf(nil, `{"batch":%d,"expires":%d,"holdfast_worker":%s}`, left, expiry.Nanoseconds(), w.nameJSON)
 		err = w.nc.PublishRequest(w.subject(jsapi.VerbConsumerNext), sub.Subject, request)
 	}
 	if err != nil {
@@ -55,16 +59,23 @@ func (w *worker) pull(ctx context.Context, free int, start func(*lease)) {
 			status = strings.TrimSpace(m.Header.Get("Status") + " " + m.Header.Get("Description"))
 		} else if left > 0 {
 			left--
+			w.readiness.noteServed()
 			start(w.newLease(m, &delivery))
 		}
 	}
-	lost := time.After(expiry + pullMargin)
+	lost := make(chan struct{})
+	overdue := time.AfterFunc(expiry+pullMargin, func() {
+		w.recheckConsumer()
+		w.sender.flush(ctx) // on a slow link, jobs may still be arriving
+		close(lost)
+	})
+	defer overdue.Stop()
 	for open := true; open && left > 0 && status == ""; {
 		select {
 		case m := <-inbox:
 			receive(m)
 		case <-lost:
-			w.recheckConsumer()
+			w.readiness.noteResult(pullRequest, w.unavailable(nats.ErrTimeout))
 			open = false
 		case <-disconnected:
 			open = false
@@ -83,11 +94,23 @@ func (w *worker) pull(ctx context.Context, free int, start func(*lease)) {
 	w.afterStatus(ctx, status)
 }
 
+// pullLimits returns the size and the lifetime of the next pull.
+func (w *worker) pullLimits(free int) (batch int, expiry time.Duration) {
+	consumer := w.consumer.Load()
+	if expiry = pullExpiry; w.readiness.isFailing() {
+		expiry = probeExpiry
+	}
+	return atMost(min(free, maxBatch), consumer.MaxRequestBatch), atMost(expiry, consumer.MaxRequestExpires)
+}
+
 // afterStatus waits for as long as the status that ended a pull requires.
 func (w *worker) afterStatus(ctx context.Context, status string) {
 	switch status {
-	case "", jsapi.StatusRequestTimeout, jsapi.StatusLeadershipChange:
+	case "", jsapi.StatusLeadershipChange:
+	case jsapi.StatusRequestTimeout:
+		w.readiness.noteServed()
 	case jsapi.StatusNoResponders, jsapi.StatusServerShutdown, jsapi.StatusConsumerDeleted, jsapi.StatusInterestExpired:
+		w.readiness.noteResult(pullRequest, w.unavailable(fmt.Errorf("status %s", status)))
 		w.recheckConsumer()
 		sleep(ctx, retryPause)
 	default:
@@ -99,7 +122,9 @@ func (w *worker) pullFailed(ctx context.Context, err error) {
 	if isClosed(err) {
 		w.fail(err)
 	} else {
-		w.OnError(fmt.Errorf("pulling jobs: %w", err))
+		err = fmt.Errorf("pulling jobs: %w", err)
+		w.OnError(err)
+		w.readiness.noteResult(pullRequest, err)
 		w.recheckConsumer()
 	}
 	sleep(ctx, rejectedPause)

@@ -3,9 +3,12 @@ package worker
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -49,11 +52,14 @@ type Config struct {
 	// OnError is told of failed jobs, and of problems that do not stop the worker. Several goroutines may call it at once.
 	// The default prints to standard error.
 	OnError func(error)
+	// OnReady is called with nil when the worker can take jobs, first at its start, and with the cause when it no longer
+	// can. Busy slots and a paused queue are no cause. It must not block. By default the causes go to OnError.
+	OnReady func(cause error)
 }
 
 // Run runs jobs until ctx ends, and then shuts down: it stops pulling, waits up to [Config.Grace] for the running jobs, and
-// cancels the rest with [ErrShutdown]. It returns nil when every handler has returned and the outcomes are sent. The
-// handlers' contexts have the values of ctx.
+// cancels the rest with [ErrShutdown]. It returns nil when every handler has returned or is abandoned, and the outcomes are
+// sent. The handlers' contexts have the values of ctx.
 //
 // Run continues through outages. It returns an error if the consumer cannot be found at the start, if it is deleted, or if
 // nc is closed. Connect with nats.MaxReconnects(-1) and a short nats.PingInterval: by default nats.go closes nc after two
@@ -73,13 +79,14 @@ func (w *worker) runJobs(pulling, jobs context.Context) {
 		busy    atomic.Int64
 	)
 	defer running.Wait()
-	freed := make(chan struct{}, 1)
 	start := func(l *lease) {
 		busy.Add(1)
-		running.Go(func() {
-			defer notify(freed)
+		running.Add(1)
+		go l.run(jobs, func(err error) {
+			defer running.Done()
+			defer notify(w.freed)
 			defer busy.Add(-1)
-			if err := l.run(jobs); err != nil {
+			if err != nil {
 				w.OnError(fmt.Errorf("job %d, attempt %d: %w", l.job.Seq, l.job.Attempt, err))
 			}
 		})
@@ -90,12 +97,12 @@ func (w *worker) runJobs(pulling, jobs context.Context) {
 		if w.Limit != nil {
 			slots, again = max(min(slots, w.Limit()), 0), time.After(retryPause)
 		}
-		if free := slots - int(busy.Load()); free > 0 {
+		if free := slots - int(busy.Load()); free > 0 && !w.readiness.atAbandonedLimit() {
 			w.pull(pulling, free, start)
 			continue
 		}
 		select {
-		case <-freed:
+		case <-w.freed:
 		case <-again:
 		case <-pulling.Done():
 		}
@@ -103,7 +110,7 @@ func (w *worker) runJobs(pulling, jobs context.Context) {
 }
 
 // RunOne waits for one job, runs it as [Run] does, and returns when the server has confirmed the outcome. It returns the
-// handler's error, or that of ctx if no job arrived. It is meant for tests.
+// handler's error, or that of ctx if no job arrived. It is meant for tests, so the handler runs on the caller's goroutine.
 func RunOne(ctx context.Context, nc *nats.Conn, cfg Config, handle Handler) error {
 	w, err := newWorker(nc, cfg, handle)
 	if err != nil {
@@ -118,7 +125,9 @@ func RunOne(ctx context.Context, nc *nats.Conn, cfg Config, handle Handler) erro
 			w.pull(pulling, 1, func(next *lease) { l = next })
 		}
 		if l != nil {
-			runErr = l.run(jobs)
+			done := make(chan error, 1)
+			l.run(jobs, func(err error) { done <- err })
+			runErr = <-done
 		}
 	})
 	if l == nil {
@@ -129,9 +138,17 @@ func RunOne(ctx context.Context, nc *nats.Conn, cfg Config, handle Handler) erro
 
 type worker struct {
 	Config
-	nc     *nats.Conn
-	handle Handler
+	nc           *nats.Conn
+	handle       Handler
+	name         string
+	nameJSON     []byte
+	inbox        string // begins the reply subject of each pull, by which the server recognizes the worker
+	pulls        int
+	abandonAfter time.Duration
+	sender       *sender
+	readiness    *readiness
 
+	freed    chan struct{}                        // a slot may have become free
 	consumer atomic.Pointer[jsapi.ConsumerConfig] // as last read
 	suspect  chan struct{}                        // asks for the consumer to be read again
 	fail     context.CancelCauseFunc              // stops the worker with an error
@@ -141,7 +158,7 @@ func newWorker(nc *nats.Conn, cfg Config, handle Handler) (*worker, error) {
 	cfg.Consumer, cfg.Grace = cmp.Or(cfg.Consumer, defaultConsumer), cmp.Or(cfg.Grace, defaultGrace)
 	cfg.Concurrency = cmp.Or(cfg.Concurrency, 1)
 	if cfg.OnError == nil {
-		cfg.OnError = func(err error) { _, _ = fmt.Fprintf(os.Stderr, "worker of %s: %v\n", cfg.Queue, err) }
+		cfg.OnError = func(err error) { _, _ = fmt.Fprintf(os.Stderr, "worker of %s: %s\n", cfg.Queue, logText(err)) }
 	}
 	switch {
 	case nc == nil || handle == nil:
@@ -155,7 +172,34 @@ func newWorker(nc *nats.Conn, cfg Config, handle Handler) (*worker, error) {
 	case cfg.Concurrency < 0:
 		return nil, fmt.Errorf("the concurrency is %d; it must be at least 1", cfg.Concurrency)
 	}
-	return &worker{Config: cfg, nc: nc, handle: handle, suspect: make(chan struct{}, 1)}, nil
+	w := &worker{
+		Config: cfg, nc: nc, handle: handle, name: nc.Opts.Name, inbox: nc.NewInbox(), abandonAfter: abandonAfter,
+		readiness: newReadiness(&cfg), freed: make(chan struct{}, 1), suspect: make(chan struct{}, 1),
+	}
+	w.sender = newSender(nc, w.recheckConsumer)
+	if w.name == "" {
+		host, _ := os.Hostname() // the process ID alone is a name too
+		w.name = fmt.Sprintf("%s:%d", host, os.Getpid())
+	}
+	var err error
+	w.nameJSON, err = json.Marshal(w.name)
+	return w, err
+}
+
+// logText escapes the characters of an error that a terminal would act on, and indents its further lines.
+func logText(err error) string {
+	var text strings.Builder
+	for _, r := range err.Error() {
+		switch {
+		case r == '\n':
+			text.WriteString("\n\t")
+		case r == '\t' || strconv.IsGraphic(r):
+			text.WriteRune(r)
+		default:
+			text.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
+		}
+	}
+	return text.String()
 }
 
 // serve finds the consumer and calls loop. The first context of loop ends with ctx, and the second after the grace period.
@@ -164,6 +208,7 @@ func (w *worker) serve(ctx context.Context, loop func(pulling, jobs context.Cont
 	if err := w.findConsumer(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
+	w.readiness.noteResult(infoRequest, nil)
 	var background sync.WaitGroup
 	defer background.Wait()
 	healthy, fail := context.WithCancelCause(context.WithoutCancel(ctx))
