@@ -63,6 +63,7 @@ type consumerSettings struct {
 	TenantMaxRunning *int           `type:"limit" placeholder:"N" help:"Most jobs of one tenant that run at once. A new queue is unlimited."`
 	Rate             string         `placeholder:"COUNT/PERIOD" help:"Most deliveries per period, such as 100/s or 5/10m. A new queue is unlimited."`
 	TenantRate       string         `placeholder:"COUNT/PERIOD" help:"Most deliveries to one tenant per period. A new queue is unlimited."`
+	ASCIIHeaders     *bool          `name:"ascii-headers" negatable:"" help:"Encode the header values of deliveries that are not ASCII, for clients such as Java's jnats. Off for a new queue."`
 }
 
 type addCmd struct {

@@ -301,6 +301,9 @@ func describeConsumer(w io.Writer, info *jsapi.ConsumerInfo) {
 	if settings.TenantRateCount > 0 {
 		line(w, "Tenant rate\t%s", rate(settings.TenantRateCount, settings.TenantRatePeriod))
 	}
+	if hasASCIIHeaders(&cfg) {
+		line(w, "Headers\tdelivered as ASCII")
+	}
 	for _, warning := range warnings(info) {
 		line(w, "Warning\t%s", warning)
 	}

@@ -81,6 +81,11 @@ func (s *consumerSettings) apply(old *jsapi.ConsumerConfig) *jsapi.ConsumerConfi
 			cfg.Metadata[key] = value
 		}
 	}
+	if orZero(s.ASCIIHeaders) {
+		cfg.Metadata[jsapi.MetaASCIIHeaders] = "true"
+	} else if s.ASCIIHeaders != nil {
+		delete(cfg.Metadata, jsapi.MetaASCIIHeaders)
+	}
 	if s.RetryFor != nil {
 		cfg.MaxDeliver = attemptsFor(cfg.JobConsumer(), *s.RetryFor)
 	}
@@ -141,12 +146,17 @@ func consumerChanges(from, to *jsapi.ConsumerConfig) []change {
 		{"--tenant-max-running", limit(a.TenantMaxRunning), limit(b.TenantMaxRunning)},
 		{"--rate", rate(a.RateCount, a.RatePeriod), rate(b.RateCount, b.RatePeriod)},
 		{"--tenant-rate", rate(a.TenantRateCount, a.TenantRatePeriod), rate(b.TenantRateCount, b.TenantRatePeriod)},
+		{"--ascii-headers", strconv.FormatBool(hasASCIIHeaders(from)), strconv.FormatBool(hasASCIIHeaders(to))},
 	})
+}
+
+func hasASCIIHeaders(cfg *jsapi.ConsumerConfig) bool {
+	return cfg.Metadata[jsapi.MetaASCIIHeaders] == "true"
 }
 
 // words returns the arguments that make the change.
 func (c change) words() []string {
-	if c.Flag == "--key-priority" {
+	if c.Flag == "--key-priority" || c.Flag == "--ascii-headers" {
 		return []string{c.Flag + "=" + c.To}
 	}
 	if c.To == "true" && (c.Flag == "--schedules" || c.Flag == "--atomic") {
